@@ -206,7 +206,7 @@ var mayImport = map[string][]string{
 		"internal/cluster/peers", "internal/core/meta", "internal/delivery/dispatch", "internal/delivery/push/service", "internal/engine",
 		"internal/frontend/cmqtcp", "internal/frontend/awscall", "internal/frontend/sns", "internal/frontend/sqs",
 		"internal/iam/certs", "internal/observe/diskspace", "internal/observe/history", "internal/observe/monitor",
-		"internal/observe/slow", "internal/raft/set",
+		"internal/observe/slow", "internal/raft/set", "internal/frontend",
 	},
 	"internal/cluster/peers": {
 		"internal/api", "internal/api/adminapi", "internal/base/clock", "internal/base/wake", "internal/cluster/controller",
@@ -262,6 +262,7 @@ var mayImport = map[string][]string{
 	"test/subprocess": {},
 	"test/awsclient":  {"internal/iam/auth"},
 	"test/cluster":    {"client", "test/loopback", "test/subprocess"},
+	"test/dashboard":  {},
 	"test/e2e":        {"client", "test/cluster"},
 	"test/faults":     {"test/cluster"},
 	"test/golden":     {},

@@ -270,7 +270,7 @@ func (n *Node) buildObservability() (err error) {
 func (n *Node) metricSources() metrics.Sources {
 	return metrics.Sources{
 		Self: n.opt.ID, FirstAccount: n.opt.Key.Owner, Metadata: n.metadataCache, Replicas: n.sets, Network: n.network, Certificates: n.certs,
-		Disk: n.disk, Push: n.push, Mover: n.mover, Attendance: n.attendance, Slow: n.slow, Clock: n.clock,
+		Disk: n.disk, Push: n.push, Mover: n.mover, Attendance: n.attendance, Slow: n.slow, Requests: &n.requests, Clock: n.clock,
 		Ready: n.isReadyForClients, HTTPConns: n.httpServer.Conns, TCPStats: n.tcpServer.Stats, OpenPolls: n.polls.Open,
 		SpansDropped: n.spans.Dropped, LinesDropped: n.opt.LinesDropped, EndedRelocations: n.placer.EndedRelocations,
 	}

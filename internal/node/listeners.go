@@ -34,7 +34,7 @@ func (n *Node) startFrontends() {
 	pages := n.newConsole(backend)
 	n.httpServer = cmqhttp.New(cmqhttp.Config{
 		Pages: pages, PagesPath: n.opt.Console, Admin: http.HandlerFunc(n.serveAdminForAccounts), AdminPath: adminapi.ClientPrefix + "/",
-		Polls: n.polls, Quotas: n.quotas.Limiter, Audit: &n.notes, NodeClock: n.clock, Proxies: n.trustedProxies,
+		Polls: n.polls, Quotas: n.quotas.Limiter, Audit: &n.notes, Requests: &n.requests, NodeClock: n.clock, Proxies: n.trustedProxies,
 		Backend: backend, Keys: n.keys.UnlessStale(n.contact.MetadataStale), Limits: n.opt.Limits, Logger: n.log,
 		Hosts: n.opt.HostAliases, Window: n.opt.ClockSkew, Endpoint: n.push.CheckEndpoint, Protocols: n.push.Protocols(),
 		Producers: n.producers, Unavailable: n.contact.RejectsClients, Ready: n.isReadyForClients,
@@ -52,7 +52,8 @@ func (n *Node) startFrontends() {
 		n.serve(n.httpServer.NewHTTPServer(), n.maybeTLS(n.maybeProxied("http", n.opt.HTTP), n.httpServer.AnswerPlaintext))
 	}
 	n.tcpServer = cmqtcp.New(cmqtcp.Config{
-		Producers: n.producers, Polls: n.polls, Quotas: n.quotas.Limiter, Audit: &n.notes, Backend: backend, Keys: n.keys, Limits: n.opt.Limits, Logger: n.log,
+		Producers: n.producers, Polls: n.polls, Quotas: n.quotas.Limiter, Audit: &n.notes, Requests: &n.requests,
+		Backend: backend, Keys: n.keys, Limits: n.opt.Limits, Logger: n.log,
 		MaxConns: n.opt.TCPLimits.MaxConns, MaxUnauthenticated: n.opt.TCPLimits.MaxUnauthenticated,
 		AuthTimeout: n.opt.TCPLimits.AuthTimeout, IdleTimeout: n.opt.TCPLimits.IdleTimeout, Clock: n.clock,
 		MaxJoined: (n.opt.SetRate + 9) / 10, // a joined call passes the rate limit as a whole and delays other calls in proportion to its size

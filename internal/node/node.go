@@ -100,6 +100,7 @@ type Node struct {
 	monitoring *monitor.Service
 	sender     *notify.Sender // sends alarm notifications
 	notes      frontend.AuditBuffer
+	requests   frontend.RequestCounts
 	audit      *audit.Reporter
 
 	// The front ends.

@@ -355,7 +355,8 @@ func TestAdmin(t *testing.T) {
 		require.NoError(t, err)
 		for path, want := range map[string]string{
 			"/metrics?": "cmq_queue_messages{queue=\"(others)\",state=\"active\"} 0\ncmq_queue_messages{queue=\"(others)\",state=\"delayed\"} 0\n" +
-				"cmq_queue_messages{queue=\"(others)\",state=\"locked\"} 0\ncmq_queue_messages{queue=\"orders\",state=\"active\"} 1\n",
+				"cmq_queue_messages{queue=\"(others)\",state=\"locked\"} 0\ncmq_queue_messages{queue=\"idle\",state=\"active\"} 0\n",
+			"/metrics?a":                  "cmq_queue_messages{queue=\"orders\",state=\"active\"} 1\n",
 			"/metrics/queues?search=IDLE": "cmq_queue_arrived_total{queue=\"idle\"} 0\n# HELP",
 			"/livez":                      "ok", "/readyz?verbose": "[+] set-0-replica ok\n[+] set-0-leader ok", "/metrics": "cmq_set_applied_index{set=\"1\"}", "/debug/pprof/cmdline": "",
 		} {

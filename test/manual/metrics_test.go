@@ -21,7 +21,7 @@ This page lists the metrics that each node serves at ` + "`GET /metrics`" + ` on
 Names that end in ` + "`_total`" + ` are counters. ` + "`cmq_queue_wait_seconds`" + ` has a ` + "`_sum`" + ` and a ` + "`_count`" + `. All other metrics are gauges.
 
 A metric with the label ` + "`set`" + ` has one series for each replica set (Raft group) of which the node has a replica.
-The label ` + "`direction`" + ` is ` + "`in`" + ` or ` + "`out`" + `.
+The label ` + "`direction`" + ` is ` + "`in`" + ` or ` + "`out`" + `. The label ` + "`reason`" + ` is the [reason of a discard](../operate/discards.md#reasons).
 
 This page is generated with ` + "`go test ./test/manual -update`" + `.
 `
@@ -29,13 +29,20 @@ This page is generated with ` + "`go test ./test/manual -update`" + `.
 // aboutQueues is the text above the metrics of queues.
 const aboutQueues = `
 A node reports these metrics for the queues that it leads. To limit the number of series, it reports only the 50 busiest queues and the 50 queues
-with the largest backlog individually. All other queues are summed under ` + "`queue=\"(others)\"`" + `, whose age is that of their oldest message.
+with the largest backlog individually, and idle queues up to a total of 50.
+All other queues are summed under ` + "`queue=\"(others)\"`" + `, whose age is that of their oldest message.
 ` + "`GET /metrics/queues?search=TEXT`" + ` reports each queue whose name contains TEXT, up to 1000 queues.
 
 The queues of all accounts except the first also have the label ` + "`account`" + `, with the name of the account.
 
 When another node becomes the leader of a queue, the queue's counters start at 0 on that node, as after a restart. The message counts and the age
 of the oldest message are correct immediately.
+`
+
+// aboutTopics is the text above the metrics of topics and subscriptions.
+const aboutTopics = `
+A node reports these metrics for the topics that it leads, with the same limits and the same label for the account as for queues. For a subscription
+that an SNS client has created, the label ` + "`destination`" + ` has its queue, its address, or the host of its URL.
 `
 
 // aboutSites is the text above the metrics of two sites.
@@ -47,6 +54,7 @@ The label ` + "`lane`" + ` is the replication mode, async or sync. A queue with 
 // metricGroups are the sections of the page. A metric belongs to the first group whose pattern matches.
 var metricGroups = []struct{ heading, pattern string }{
 	{"Queues", `^cmq_(queue|dead)_`},
+	{"Topics and subscriptions", `^cmq_(topic|subscription)_`},
 	{"Messages", `^cmq_(messages|receives|requests|transaction)_`},
 	{"Clients", `^cmq_(http_|tcp_|polls)`},
 	{"Deliveries to endpoints", `^cmq_(push|agent)`},
@@ -58,13 +66,18 @@ var metricGroups = []struct{ heading, pattern string }{
 	{"The node", `^cmq_`},
 }
 
-var declared = regexp.MustCompile(`(single|perSet|perQueue)\("(cmq_\w+)",\s*"([^"]+)"(?:,\s*"(\w+)")?\)`)
+var declared = regexp.MustCompile(`(single|perSet|perQueue|perTopic|perSubscription)\("(cmq_\w+)",\s*"([^"]+)"((?:,\s*"\w+")*)\)`)
+
+// impliedLabels has the labels that each function in declared adds.
+var impliedLabels = map[string]string{
+	"perSet": "set", "perQueue": "queue", "perTopic": "topic", "perSubscription": "topic subscription destination",
+}
 
 // TestMetrics checks that the page lists each metric with its description.
 func TestMetrics(t *testing.T) {
 	t.Parallel()
 	var code []byte
-	for _, name := range []string{"observe/metrics/node", "observe/metrics/queues", "site/health/metrics"} {
+	for _, name := range []string{"observe/metrics/node", "observe/metrics/queues", "observe/metrics/topics", "site/health/metrics"} {
 		more, err := os.ReadFile("../../internal/" + name + ".go")
 		require.NoError(t, err)
 		code = append(code, more...)
@@ -74,17 +87,7 @@ func TestMetrics(t *testing.T) {
 	require.Len(t, all, strings.Count(string(code), `"cmq_`))
 	rows := map[string]string{}
 	for _, m := range all {
-		label := m[4]
-		switch {
-		case m[1] == "perSet" && label != "":
-			label = "set, " + label
-		case m[1] == "perSet":
-			label = "set"
-		case m[1] == "perQueue" && label != "":
-			label = "queue, " + label
-		case m[1] == "perQueue":
-			label = "queue"
-		}
+		label := strings.Join(regexp.MustCompile(`\w+`).FindAllString(impliedLabels[m[1]]+m[4], -1), ", ")
 		for _, g := range metricGroups {
 			if regexp.MustCompile(g.pattern).MatchString(m[2]) {
 				rows[g.heading] += fmt.Sprintf("| `%s` | %s | %s |\n", m[2], label, m[3])
@@ -98,6 +101,9 @@ func TestMetrics(t *testing.T) {
 		want += "\n## " + g.heading + "\n"
 		if g.heading == "Queues" {
 			want += aboutQueues
+		}
+		if g.heading == "Topics and subscriptions" {
+			want += aboutTopics
 		}
 		if g.heading == "Two sites" {
 			want += aboutSites

@@ -75,6 +75,11 @@ var table = []group{
 			defaults: []string{"CMQ_E2E_PUSHES=100000", "CMQ_E2E_PUSH_PAUSE=10", "CMQ_E2E_PUSH_KILLS=1000"}, steps: e2e("TestPushThroughFailover"),
 		},
 		{
+			name: "dashboard", shows: "the queries of the Grafana dashboard, run by Prometheus, agree with a client's own counts for queues and topics",
+			needs: needs{programs: []program{{name: "prometheus", debian: "prometheus"}}}, limit: 10 * time.Minute,
+			steps: []step{goTest{packages: []string{"./test/dashboard"}, tag: "prometheus"}},
+		},
+		{
 			name: "redrive", shows: "100,000 dead letters return to their queue exactly once while the leader is killed three times",
 			takes: "2 min", limit: 40 * time.Minute,
 			defaults: []string{"CMQ_E2E_DEAD_LETTERS=100000", "CMQ_E2E_DEAD_LETTER_KILLS=3"}, steps: e2e("TestRedriveThroughLeaderKills"),

@@ -34,7 +34,7 @@ func monitored(t *testing.T, text string) {
 	labels["cmq_site_link_up"], labels["cmq_site_behind_seconds"] = "", ""                                    // nor another site
 	for _, s := range series.FindAllStringSubmatch(text, -1) {
 		labels[s[1]] = s[2]
-		if strings.HasPrefix(s[1], "cmq_queue_") { // only the queues of further accounts have this label, and this node has none
+		if regexp.MustCompile(`^cmq_(queue|topic|subscription)_`).MatchString(s[1]) { // only the resources of further accounts have this label, and this node has none
 			labels[s[1]] += " account "
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/vfs"
 	"github.com/opencmq/cmq/internal/node"
+	"github.com/opencmq/cmq/test/cluster"
 )
 
 // TestSurfaceOfNode reads metrics from the code and admin routes from the endpoint table, and confirms them with a running node.
@@ -54,5 +55,7 @@ func startNode(t *testing.T) string {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	require.NoError(t, n.Ready(ctx))
+	_, err = cluster.Get("http://" + web.Addr().String() + "/?Action=ListQueue") // so that the node has counted a request
+	require.NoError(t, err)
 	return "http://" + admin.Addr().String()
 }

@@ -159,6 +159,7 @@ func (c *Call) requestID() string { return api.FormatUUID(bits.RotateLeft64(c.ID
 // Respond sends c.Result. Finish calls it unless the action has done so.
 func (c *Call) Respond(flush bool) error {
 	id := c.requestID()
+	c.count("")
 	switch {
 	case !c.json:
 		return c.send(http.StatusOK, id, "", awswire.EncodeResponse(c.name, c.service.Namespace, id, c.Result), flush)
@@ -174,6 +175,7 @@ func (c *Call) Respond(flush bool) error {
 // respondWithError sends an error response, and logs failures that are the server's fault.
 func (c *Call) respondWithError(err error) {
 	e, id := c.Translate(err), c.requestID()
+	c.count(e.Code)
 	if c.json {
 		body := awswire.EncodeJSON(struct {
 			Type    string `json:"__type"`
@@ -187,6 +189,15 @@ func (c *Call) respondWithError(err error) {
 		Error     detail
 		RequestID string `query:"RequestId"`
 	}{detail{e.Fault(), e.Code, e.Message}, id}), false)
+}
+
+// count counts the request with the error code of its response, which is empty for a success.
+func (c *Call) count(code string) {
+	kind := frontend.RequestKind{Protocol: c.service.Name, Name: code}
+	if c.service.Actions[c.name].Run != nil {
+		kind.Action = c.name
+	}
+	c.server.config.Port.Requests.Count(kind)
 }
 
 func (c *Call) send(status int, requestID, headers string, body []byte, flush bool) error {

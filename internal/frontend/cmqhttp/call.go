@@ -33,6 +33,7 @@ type call struct {
 	panicked    bool // the handler panicked, so other goroutines may still refer to the call, and it is not reused
 	unavailable bool // the response tells the client to try another server
 	sent        bool
+	code        int // api.Error.Module of the response; 0: success
 }
 
 // scratch holds the buffers for parsing a request and building its response.

@@ -63,7 +63,8 @@ type Config struct {
 	MaxConns      int           // at this limit, new connections evict unauthenticated ones; default: 20,000
 	MaxConnsPerIP int           // default: MaxConns
 
-	Audit *frontend.AuditBuffer // nil disables auditing
+	Audit    *frontend.AuditBuffer   // nil disables auditing
+	Requests *frontend.RequestCounts // may be nil
 
 	// Pages serves the web pages below PagesPath, which begins and ends with a slash. A browser that requests "/" is redirected
 	// there. An empty PagesPath disables the pages. RemoteAddr of their requests is the client's address, also behind a trusted
@@ -140,7 +141,8 @@ func New(config Config) *Server {
 		AnyAWSKey: config.AnyAWSKey,
 	})
 	return &Server{config: config, port: httpcall.NewPort(httpcall.Config{
-		Verifier: verifier, Quotas: config.Quotas, Polls: config.Polls, Audit: config.Audit, Proxies: config.Proxies, Clock: nodeClock, Logger: config.Logger,
+		Verifier: verifier, Quotas: config.Quotas, Polls: config.Polls, Audit: config.Audit, Requests: config.Requests,
+		Proxies: config.Proxies, Clock: nodeClock, Logger: config.Logger,
 		CallTimeout: config.CallTimeout, MaxPollWait: time.Duration(config.Limits.PollingWaitSeconds.Max) * time.Second,
 		MaxBodyMemory: config.MaxBodyMemory, MaxConns: config.MaxConns, MaxConnsPerIP: config.MaxConnsPerIP,
 	})}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/frontend"
 )
 
 // A response is one JSON object, written from left to right:
@@ -23,9 +24,11 @@ func (c *call) envelope(refusal *api.Error) {
 		c.api3.refusal = refusal
 	}
 	out := c.out[:0]
+	c.code = 0
 	if refusal == nil {
 		out = append(out, `{"code":0,"message":"","requestId":`...)
 	} else {
+		c.code = refusal.Module
 		out = append(out, `{"code":`...)
 		out = strconv.AppendInt(out, int64(refusal.Code), 10)
 		out = append(out, `,"message":`...)
@@ -100,6 +103,7 @@ func (c *call) unix(name string, t time.Time) { c.number(name, max(0, t.Unix()))
 // by themselves, and closing the connection lets a client behind a load balancer reach another node.
 func (c *call) send(flush bool) error {
 	c.sent = true
+	c.count()
 	if c.api3 != nil {
 		return c.Peer.Respond(http.StatusOK, "Content-Type: "+api3Type+"\r\n", c.api3.response(c), flush)
 	}
@@ -108,4 +112,13 @@ func (c *call) send(flush bool) error {
 		return c.Peer.Respond(http.StatusServiceUnavailable, "Content-Type: "+contentType+"\r\nRetry-After: 0\r\n", c.out, flush)
 	}
 	return c.Peer.Respond(http.StatusOK, "Content-Type: "+contentType+"\r\n", c.out, flush)
+}
+
+// count counts the request with the result that its response has.
+func (c *call) count() {
+	kind := frontend.RequestKind{Protocol: "cmq-http", Action: c.Action.String(), Code: c.code}
+	if c.api3 != nil && c.api3.failure != nil {
+		kind.Code, kind.Name = 0, c.api3.failure.Code
+	}
+	c.server.config.Requests.Count(kind)
 }

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/frontend"
 
 	pb "github.com/opencmq/cmq/internal/frontend/cmqtcp/tcppb"
 )
@@ -33,7 +34,8 @@ const ok = `result:0 error:""`
 // A one-way request gets no response, whether it succeeds or not.
 func TestOneWay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, nil)
+		var requests frontend.RequestCounts
+		r := newRig(t, func(c *Config) { c.Requests = &requests })
 		c := r.login()
 		for _, m := range []*pb.CMQProto{sendTo(1, "jq", "a"), sendTo(2, "none", "a"), sendTo(3, "jq", ""), deleteFrom(4, "jq", 1), batchDeleteFrom(5, "jq", 1)} {
 			m.IsOneway = proto.Int32(1)
@@ -41,6 +43,12 @@ func TestOneWay(t *testing.T) {
 		}
 		synctest.Wait()
 		c.silent()
+		counted := uint64(0)
+		for _, n := range requests.All() {
+			counted += n
+		}
+		require.EqualValues(t, 5, counted, "each request counts once, although it gets no response")
+		require.EqualValues(t, 1, requests.All()[frontend.RequestKind{Protocol: "cmq-tcp", Action: "SendMessage"}])
 		m := receiveFrom(6, "jq", 0)
 		m.IsOneway = proto.Int32(1)
 		require.Equal(t, "a", string(c.call(m).PullRsp.MsgBody), "whoever receives wants to know what")

@@ -305,7 +305,7 @@ func (c *conn) handle(frame []byte, owned bool) error {
 		return c.auth()
 	case !c.refreshCaller():
 		c.forgetProducer()
-		c.respond(head{e.seqno, e.cmd, resultNotAuthorized, textNotAuthorized})
+		c.respond(c.counted(0, head{e.seqno, e.cmd, resultNotAuthorized, textNotAuthorized}))
 		return nil
 	case e.cmd == cmdHeartbeat:
 		c.respond(head{seqno: e.seqno, cmd: e.cmd})
@@ -313,7 +313,7 @@ func (c *conn) handle(frame []byte, owned bool) error {
 	}
 	if excess := c.takeQuota(len(frame)); excess != nil {
 		if e.oneWay == 0 {
-			c.respondLater(refusal(e.seqno, e.cmd, frontend.OverQuota(excess)), excess.Hold)
+			c.respondLater(c.counted(0, refusal(e.seqno, e.cmd, frontend.OverQuota(excess))), excess.Hold)
 			return nil
 		}
 		c.wait(excess.Hold) // a one-way client would not see a refusal, so it is slowed down instead
@@ -339,7 +339,7 @@ func (c *conn) handle(frame []byte, owned bool) error {
 	case cmdDeadLetter:
 		c.deadLetter()
 	default:
-		c.respond(refusal(e.seqno, e.cmd, api.ErrAction(strconv.Itoa(int(e.cmd)))))
+		c.respond(c.counted(0, refusal(e.seqno, e.cmd, api.ErrAction(strconv.Itoa(int(e.cmd))))))
 	}
 	return nil
 }

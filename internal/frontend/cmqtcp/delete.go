@@ -100,14 +100,16 @@ func (r *request) settled(handles []api.Handle, reply *api.Reply, err error, som
 			failed = append(failed, deleteFailure{handles[i], e})
 		}
 	}
-	h := r.head(nil)
+	var result *api.Error
 	switch {
-	case r.oneWay:
-		return
 	case len(failed) == len(handles):
-		h = r.head(all)
+		result = all
 	case len(failed) > 0:
-		h = r.head(some)
+		result = some
+	}
+	h := r.conclude(result)
+	if r.oneWay {
+		return
 	}
 	if b := r.c.out.lock(); b != nil {
 		b.failures(h, failed)

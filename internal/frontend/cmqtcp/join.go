@@ -218,9 +218,9 @@ func (j *joinedCall) sent(reply *api.Reply, err error) {
 	default:
 		j.respondAll(func(b *batch, i int, r *request) {
 			if i < len(reply.IDs) {
-				b.ids(r.head(nil), reply.IDs[i:i+1], r.hasKeys)
+				b.ids(r.conclude(nil), reply.IDs[i:i+1], r.hasKeys)
 			} else {
-				b.empty(r.head(api.ErrHeapFull))
+				b.empty(r.conclude(api.ErrHeapFull))
 			}
 		})
 	}
@@ -241,7 +241,7 @@ func (j *joinedCall) deleted(reply *api.Reply, err error) {
 		}
 		return
 	}
-	j.respondAll(func(b *batch, i int, r *request) { b.empty(r.head(reply.Errors[i])) })
+	j.respondAll(func(b *batch, i int, r *request) { b.empty(r.conclude(reply.Errors[i])) })
 }
 
 // received distributes the messages among the members. The joined call does not wait for messages, so the remaining members are
@@ -287,7 +287,11 @@ func (j *joinedCall) respondAll(write func(b *batch, i int, r *request)) {
 	c.mu.Unlock()
 	if b := c.out.lock(); b != nil {
 		for i, r := range j.members {
-			if endedHere[i] && !r.oneWay {
+			switch {
+			case !endedHere[i]:
+			case r.oneWay: // the response is not sent, but its result is counted
+				write(new(batch), i, r)
+			default:
 				write(b, i, r)
 			}
 		}

@@ -184,9 +184,9 @@ func (r *request) deliver(messages []api.Message) {
 		return
 	}
 	if r.poll.batch {
-		b.messages(r.head(nil), messages)
+		b.messages(r.conclude(nil), messages)
 	} else {
-		b.message(r.head(nil), &messages[0])
+		b.message(r.conclude(nil), &messages[0])
 	}
 	handles := r.handle[:]
 	handles[0] = messages[0].Handle

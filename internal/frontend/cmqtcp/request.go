@@ -231,17 +231,26 @@ func (r *request) refuse(err error) {
 
 // respond sends a response without a body. A nil error means success.
 func (r *request) respond(e *api.Error) {
+	h := r.conclude(e)
 	switch {
 	case r.refusalDelay > 0:
-		r.c.respondLater(r.head(e), r.refusalDelay)
+		r.c.respondLater(h, r.refusalDelay)
 	case !r.oneWay:
-		r.c.respond(r.head(e))
+		r.c.respond(h)
 	}
 }
 
-func (r *request) head(e *api.Error) head {
+// conclude counts the request with its result, and returns the head of its response. It must be called once, also for a one-way request.
+func (r *request) conclude(e *api.Error) head {
+	h := head{seqno: r.seqno, cmd: r.cmd}
 	if e != nil {
-		return refusal(r.seqno, r.cmd, e)
+		h = refusal(r.seqno, r.cmd, e)
 	}
-	return head{seqno: r.seqno, cmd: r.cmd}
+	return r.c.counted(r.action, h)
+}
+
+// counted counts a request whose response has this head, and returns the head. action is 0 if the request was not examined.
+func (c *conn) counted(action frontend.Action, h head) head {
+	c.server.config.Requests.Count(frontend.RequestKind{Protocol: "cmq-tcp", Action: action.String(), Code: h.result})
+	return h
 }

@@ -143,9 +143,11 @@ func (r *request) sent(reply *api.Reply, err error) {
 	switch {
 	case err != nil:
 		r.refuse(err)
-	case !r.oneWay:
+	case r.oneWay:
+		r.respond(nil)
+	default:
 		if b := r.c.out.lock(); b != nil {
-			b.ids(r.head(nil), reply.IDs, r.hasKeys)
+			b.ids(r.conclude(nil), reply.IDs, r.hasKeys)
 		}
 		r.c.unlockOutbox()
 	}

@@ -43,7 +43,8 @@ type Config struct {
 	MaxMemory          int64         // total bytes of messages in progress, beyond which sends fail with 10250; default: 256 MiB
 	MaxJoined          int           // requests that are combined into one call; default and maximum: 256
 
-	Audit *frontend.AuditBuffer // nil disables auditing
+	Audit    *frontend.AuditBuffer   // nil disables auditing
+	Requests *frontend.RequestCounts // may be nil
 }
 
 // Server is the TCP front end. It is safe for concurrent use.

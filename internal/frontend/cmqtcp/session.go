@@ -38,9 +38,11 @@ func (r *request) opened(reply *api.Reply, err error) {
 	switch {
 	case err != nil:
 		r.refuse(err)
-	case !r.oneWay:
+	case r.oneWay:
+		r.respond(nil)
+	default:
 		if b := r.c.out.lock(); b != nil {
-			b.epoch(r.head(nil), reply.Number)
+			b.epoch(r.conclude(nil), reply.Number)
 		}
 		r.c.unlockOutbox()
 	}

@@ -98,8 +98,6 @@ func (r *request) decided(decisions []api.Decision, reply *api.Reply, err error)
 	case err != nil:
 		r.refuse(err)
 		return
-	case r.oneWay:
-		return
 	}
 	list := make([]confirmed, len(decisions))
 	failed := 0
@@ -113,12 +111,16 @@ func (r *request) decided(decisions []api.Decision, reply *api.Reply, err error)
 			failed++
 		}
 	}
-	h := r.head(nil)
+	var result *api.Error
 	switch {
 	case failed == len(list):
-		h = r.head(api.ErrConfirm)
+		result = api.ErrConfirm
 	case failed > 0:
-		h = r.head(api.ErrConfirmPart)
+		result = api.ErrConfirmPart
+	}
+	h := r.conclude(result)
+	if r.oneWay {
+		return
 	}
 	if b := r.c.out.lock(); b != nil {
 		b.confirmation(h, r.target.Name(), list)

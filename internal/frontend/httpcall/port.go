@@ -16,12 +16,13 @@ import (
 	"github.com/opencmq/cmq/internal/iam/quota"
 )
 
-// Config configures a Port. Only Audit and Proxies may be omitted.
+// Config configures a Port. Only Audit, Requests and Proxies may be omitted.
 type Config struct {
 	Verifier *auth.Verifier
 	Quotas   *quota.Limiter
 	Polls    *frontend.Polls
 	Audit    *frontend.AuditBuffer
+	Requests *frontend.RequestCounts
 	Proxies  proxy.Trusted // the proxies whose X-Forwarded-For headers are trusted
 	Clock    clock.Clock   // for the delay of responses to requests that exceed a quota
 	Logger   *slog.Logger

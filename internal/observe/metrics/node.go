@@ -33,6 +33,9 @@ type collector struct {
 	committed, rolledBack, asked                  *prometheus.Desc
 	steps                                         *prometheus.Desc
 	repeated                                      *prometheus.Desc
+	published, filtered                           *prometheus.Desc
+	forwarded, pushedBySet, deadLettered          *prometheus.Desc
+	discarded, requests                           *prometheus.Desc
 	free, diskFull, space, snapshot               *prometheus.Desc
 	logBytes, archiveBytes                        *prometheus.Desc
 	traceBytes, traceGaps, spansDropped           *prometheus.Desc
@@ -81,13 +84,23 @@ func newCollector(src *Sources) *collector {
 		logFirst:        perSet("cmq_set_log_first_index", "Oldest Raft index in this node's log."),
 		logLast:         perSet("cmq_set_log_last_index", "Newest Raft index in this node's log."),
 		dropped:         perSet("cmq_set_inbox_dropped_total", "Raft messages from other replicas that were dropped because this replica could not keep up."),
-		sent:            perSet("cmq_messages_sent_total", "Messages stored by this node as leader."),
-		received:        perSet("cmq_messages_received_total", "Messages delivered to consumers by this node as leader, including redeliveries."),
-		deleted:         perSet("cmq_messages_deleted_total", "Messages deleted by consumers, counted on the leader."),
-		released:        perSet("cmq_messages_released_total", "Deliveries undone without counting as a receive, because the client had disconnected or had released the message with the uncounted option."),
-		empty:           perSet("cmq_receives_empty_total", "Receives that ended without a message."),
-		busy:            perSet("cmq_requests_busy_total", "Requests refused because the set had too many pending requests."),
-		full:            perSet("cmq_requests_full_total", "Requests refused because the disks of the set are full."),
+		requests: single("cmq_requests_total",
+			"Answered requests of clients. The code is ok, or the error code of the protocol. The action is unknown if the request has no valid action, or was refused before its action was read.",
+			"protocol", "action", "code"),
+		sent:         perSet("cmq_messages_sent_total", "Messages that clients sent to queues, counted on the leader."),
+		published:    perSet("cmq_messages_published_total", "Messages that clients published to topics, counted on the leader."),
+		filtered:     perSet("cmq_messages_filtered_total", "Published messages that the filter of a subscription did not accept, once for each such subscription."),
+		forwarded:    perSet("cmq_messages_forwarded_total", "Messages that subscriptions delivered to their queues, counted on the leader of the topic."),
+		pushedBySet:  perSet("cmq_messages_pushed_total", "Messages that the endpoints of subscriptions accepted from a node or an agent, counted on the leader."),
+		deadLettered: perSet("cmq_messages_dead_lettered_total", "Messages that moved to a dead-letter queue, counted on the leader of their source."),
+		discarded: single("cmq_messages_discarded_total", "Messages that were discarded, counted on the leader. It includes those of deleted queues and subscriptions.",
+			"set", "reason"),
+		received: perSet("cmq_messages_received_total", "Messages delivered to consumers by this node as leader, including redeliveries."),
+		deleted:  perSet("cmq_messages_deleted_total", "Messages deleted by consumers, counted on the leader. It includes cmq_messages_pushed_total."),
+		released: perSet("cmq_messages_released_total", "Deliveries undone without counting as a receive, because the client had disconnected or had released the message with the uncounted option."),
+		empty:    perSet("cmq_receives_empty_total", "Receives that ended without a message."),
+		busy:     perSet("cmq_requests_busy_total", "Requests refused because the set had too many pending requests."),
+		full:     perSet("cmq_requests_full_total", "Requests refused because the disks of the set are full."),
 		// "mended" is the released name for repaired messages.
 		repaired:    perSet("cmq_messages_mended_total", "Messages that were unreadable on this node and were repaired from another replica."),
 		quarantined: perSet("cmq_messages_quarantined_total", "Messages deleted because they were unreadable on every replica."),
@@ -189,6 +202,13 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	gauge(c.topics, float64(table.TopicCount()))
 	gauge(c.subscriptions, float64(table.SubscriptionCount()))
 	gauge(c.tableVersion, float64(table.Version()))
+	for kind, n := range c.src.Requests.All() {
+		code := cmp.Or(kind.Name, "ok")
+		if kind.Code != 0 {
+			code = strconv.Itoa(kind.Code)
+		}
+		counter(c.requests, n, kind.Protocol, cmp.Or(kind.Action, "unknown"), code)
+	}
 	c.collectPush(gauge, counter)
 	c.collectRelocations(gauge, counter, table)
 	for _, h := range c.src.Replicas.All() {
@@ -290,6 +310,14 @@ func (c *collector) collectSet(gauge func(*prometheus.Desc, float64, ...string),
 
 func (c *collector) collectEngine(counter counterFunc, s *engine.Stats, label string) {
 	counter(c.sent, s.Sent.Load(), label)
+	counter(c.published, s.Published.Load(), label)
+	counter(c.filtered, s.Filtered.Load(), label)
+	counter(c.forwarded, s.Removed[api.RemovalForwarded].Load(), label)
+	counter(c.pushedBySet, s.Removed[api.RemovalPushed].Load(), label)
+	counter(c.deadLettered, s.Removed[api.RemovalDeadLettered].Load(), label)
+	for how := api.FirstDiscard; how < api.RemovalEnd; how++ {
+		counter(c.discarded, s.Removed[how].Load(), label, how.String())
+	}
 	counter(c.received, s.Received.Load(), label)
 	counter(c.deleted, s.Deleted.Load(), label)
 	counter(c.released, s.Released.Load(), label)

@@ -17,7 +17,7 @@ import (
 
 const (
 	// maxNamedQueues is how many of the busiest queues, and how many of the deepest queues, get their own metrics. Each queue has
-	// ten series, which a monitoring system keeps for weeks.
+	// about twenty series, which a monitoring system keeps for weeks. The same limit applies to subscriptions and to topics.
 	maxNamedQueues = 50
 	// otherQueues is the label value for the sum of all other queues. It is not a valid queue name.
 	otherQueues = "(others)"
@@ -29,17 +29,14 @@ const (
 
 // queueSamples describes the metrics of a queue.
 type queueSamples struct {
-	messages, oldest, wait            *prometheus.Desc
-	arrived, received, deleted, empty *prometheus.Desc
+	messages, oldest, wait               *prometheus.Desc
+	arrived, received, deleted, empty    *prometheus.Desc
+	deadLettered, moved, rewound         *prometheus.Desc
+	discarded, blockedGroups, oldestDead *prometheus.Desc
 }
 
-// newQueueSamples describes the metrics of the queues of an account. For the first account, account is empty and the label is
-// omitted, so its series are the same as in a cluster with only one account.
-func newQueueSamples(account string) *queueSamples {
-	var labels prometheus.Labels
-	if account != "" {
-		labels = prometheus.Labels{"account": account}
-	}
+// newQueueSamples describes the metrics of the queues of the account with these labels.
+func newQueueSamples(labels prometheus.Labels) *queueSamples {
 	perQueue := func(name, help string, more ...string) *prometheus.Desc {
 		return prometheus.NewDesc(name, help, append([]string{"queue"}, more...), labels)
 	}
@@ -48,16 +45,23 @@ func newQueueSamples(account string) *queueSamples {
 			"Messages by state. The label value active means ready, locked means in flight, and delayed means not due yet.", "state"),
 		oldest: perQueue("cmq_queue_oldest_seconds",
 			"Age of the oldest ready or in-flight message, since it was sent or, if it was delayed, since it became due. 0 if there is no such message, and for dead-letter queues."),
-		arrived:  perQueue("cmq_queue_arrived_total", "Messages that arrived: sent, forwarded by a topic, moved here, or dead-lettered by another queue."),
-		received: perQueue("cmq_queue_received_total", "Messages delivered to consumers, including redeliveries."),
-		deleted:  perQueue("cmq_queue_deleted_total", "Messages deleted by their consumers."),
-		empty:    perQueue("cmq_queue_receives_empty_total", "Receive requests that returned no message."),
-		wait:     perQueue("cmq_queue_wait_seconds", "How long messages waited until they were received for the first time."),
+		arrived:      perQueue("cmq_queue_arrived_total", "Messages that arrived: sent, forwarded by a topic, moved here, or dead-lettered by another queue."),
+		received:     perQueue("cmq_queue_received_total", "Messages delivered to consumers, including redeliveries."),
+		deleted:      perQueue("cmq_queue_deleted_total", "Messages deleted by their consumers."),
+		empty:        perQueue("cmq_queue_receives_empty_total", "Receive requests that returned no message."),
+		wait:         perQueue("cmq_queue_wait_seconds", "How long messages waited until they were received for the first time."),
+		deadLettered: perQueue("cmq_queue_dead_lettered_total", "Messages that moved to the queue's dead-letter queue."),
+		moved:        perQueue("cmq_queue_moved_total", "Messages that a job moved to another queue, and dead letters that were resent."),
+		rewound:      perQueue("cmq_queue_rewound_total", "Deleted messages that a rewind restored."),
+		discarded:    perQueue("cmq_queue_discarded_total", "Messages that were discarded.", "reason"),
+		blockedGroups: perQueue("cmq_queue_blocked_groups",
+			"Message groups whose waiting messages cannot be received now. A lower bound if more than 10,000 groups of a shard have messages in flight or delayed."),
+		oldestDead: perQueue("cmq_queue_oldest_dead_letter_seconds", "Time since the oldest message of a dead-letter queue arrived there. 0 for other queues."),
 	}
 }
 
-// collect sends the samples of one queue to ch.
-func (s *queueSamples) collect(ch chan<- prometheus.Metric, queue string, l *api.Load) {
+// collect sends the samples of one queue to ch. oldestDead is in milliseconds.
+func (s *queueSamples) collect(ch chan<- prometheus.Metric, queue string, l *api.Load, oldestDead int64) {
 	for _, m := range []struct {
 		state string
 		n     int64
@@ -65,46 +69,71 @@ func (s *queueSamples) collect(ch chan<- prometheus.Metric, queue string, l *api
 		ch <- prometheus.MustNewConstMetric(s.messages, prometheus.GaugeValue, float64(m.n), queue, m.state)
 	}
 	ch <- prometheus.MustNewConstMetric(s.oldest, prometheus.GaugeValue, float64(l.Oldest)/1000, queue)
+	ch <- prometheus.MustNewConstMetric(s.oldestDead, prometheus.GaugeValue, float64(oldestDead)/1000, queue)
+	ch <- prometheus.MustNewConstMetric(s.blockedGroups, prometheus.GaugeValue, float64(l.BlockedGroups), queue)
+	collectDiscards(ch, s.discarded, &l.Tally, []api.Removal{api.DiscardExpired, api.DiscardPurged, api.DiscardRemoved}, queue)
 	for _, m := range []struct {
 		desc *prometheus.Desc
 		n    int64
-	}{{s.arrived, l.All.Arrived}, {s.received, l.All.Received}, {s.deleted, l.All.Deleted}, {s.empty, l.All.Empty}} {
+	}{
+		{s.arrived, l.All.Arrived}, {s.received, l.All.Received}, {s.deleted, l.All.Deleted}, {s.empty, l.All.Empty},
+		{s.deadLettered, l.Tally.Removed[api.RemovalDeadLettered]}, {s.moved, l.Tally.Removed[api.RemovalMoved]}, {s.rewound, l.Tally.Rewound},
+	} {
 		ch <- prometheus.MustNewConstMetric(m.desc, prometheus.CounterValue, float64(m.n), queue)
 	}
 	ch <- prometheus.MustNewConstSummary(s.wait, uint64(l.All.FirstReceived), float64(l.All.Waited)/1000, nil, queue)
 }
 
-// samplesByOwner returns a function that finds the metric descriptions for an account number.
-func (e *Exporter) samplesByOwner(table *meta.Table) func(owner string) *queueSamples {
-	known := map[string]*queueSamples{e.cfg.FirstAccount: newQueueSamples("")}
-	return func(owner string) *queueSamples {
+// collectDiscards sends a sample for each of the usual reasons, and for each other reason that has occurred.
+func collectDiscards(ch chan<- prometheus.Metric, d *prometheus.Desc, t *api.Tally, usual []api.Removal, labels ...string) {
+	for how := api.FirstDiscard; how < api.RemovalEnd; how++ {
+		if t.Removed[how] > 0 || slices.Contains(usual, how) {
+			ch <- prometheus.MustNewConstMetric(d, prometheus.CounterValue, float64(t.Removed[how]), append(slices.Clip(labels), how.String())...)
+		}
+	}
+}
+
+// samplesByOwner returns a function that finds the metric descriptions for an account number. The first account has no label, so its
+// series are the same as in a cluster with only one account.
+func samplesByOwner[S any](e *Exporter, table *meta.Table, describe func(prometheus.Labels) *S) func(owner string) *S {
+	known := map[string]*S{e.cfg.FirstAccount: describe(nil)}
+	return func(owner string) *S {
 		if known[owner] == nil {
 			name := owner
 			if a := table.Account(owner); a != nil {
 				name = cmp.Or(a.Name, owner)
 			}
-			known[owner] = newQueueSamples(name)
+			known[owner] = describe(prometheus.Labels{"account": name})
 		}
 		return known[owner]
 	}
 }
 
-// queueLoads returns the backlogs and rates of the queues that this node leads, and the number of messages in dead-letter queues. It
-// omits the age of dead letters, which says nothing about consumers.
-func (e *Exporter) queueLoads(table *meta.Table) (loads map[api.QueueID]*api.Load, dead int64) {
+// ledLoads has the loads of the queues and subscriptions that this node leads.
+type ledLoads struct {
+	queues, subscriptions map[api.QueueID]*api.Load
+	dead                  int64                 // messages in dead-letter queues
+	oldestDead            map[api.QueueID]int64 // Load.Oldest of those queues; it is 0 in queues, because it says nothing about consumers
+}
+
+// loads queries the sets that this node leads.
+func (e *Exporter) loads(table *meta.Table) *ledLoads {
+	all := &ledLoads{queues: e.fetchLoads(), subscriptions: map[api.QueueID]*api.Load{}, oldestDead: map[api.QueueID]int64{}}
 	ofSubscriptions := make(map[api.QueueID]bool)
-	loads = e.fetchLoads()
 	for _, s := range table.AllSubscriptions() {
 		ofSubscriptions[s.Push.DeadLetter] = true
-		delete(loads, api.QueueID(s.ID))
-	}
-	for id, l := range loads {
-		if l.Messages() > 0 && (ofSubscriptions[id] || len(table.Sources(id)) > 0) {
-			dead += l.Messages()
-			l.Oldest = 0
+		if id := api.QueueID(s.ID); all.queues[id] != nil {
+			all.subscriptions[id] = all.queues[id]
+			delete(all.queues, id)
 		}
 	}
-	return loads, dead
+	for id, l := range all.queues {
+		if l.Messages() > 0 && (ofSubscriptions[id] || len(table.Sources(id)) > 0) {
+			all.dead += l.Messages()
+			all.oldestDead[id], l.Oldest = l.Oldest, 0
+		}
+	}
+	return all
 }
 
 // fetchLoads queries the sets that this node leads, and sums their shards by queue.
@@ -122,7 +151,7 @@ func (e *Exporter) fetchLoads() map[api.QueueID]*api.Load {
 			mu.Lock()
 			defer mu.Unlock()
 			api.ReadLoads(answer, func(id api.ShardID, l *api.Load) {
-				e.queueCounters.count(h.ID, id, l.All)
+				e.queueCounters.count(h.ID, id, countsOf(l))
 				if sum := all[id.Queue()]; sum != nil {
 					sum.Add(l)
 				} else {
@@ -136,53 +165,15 @@ func (e *Exporter) fetchLoads() map[api.QueueID]*api.Load {
 	return all
 }
 
-// queueCounters keeps the counters of a queue from decreasing when one of its shards leaves this node and another stays. Prometheus
-// would treat the decrease as a restart, and count the remaining shard's total as new.
-type queueCounters struct {
-	mu     sync.Mutex
-	queues map[api.QueueID]*queueCounter
-}
-
-type queueCounter struct {
-	total api.Flow
-	seen  map[api.Shard]api.Flow
-}
-
-// count adds the increase of a shard's counters since they were last seen.
-func (f *queueCounters) count(set api.SetID, id api.ShardID, all api.Flow) {
-	if all == (api.Flow{}) && f.queues[id.Queue()] == nil {
-		return // most queues are idle
-	}
-	if f.queues == nil {
-		f.queues = make(map[api.QueueID]*queueCounter)
-	}
-	q, shard := f.queues[id.Queue()], api.Shard{ID: id, Set: set}
-	if q == nil {
-		q = &queueCounter{seen: make(map[api.Shard]api.Flow)}
-		f.queues[id.Queue()] = q
-	}
-	q.total.Add(all.Since(q.seen[shard]))
-	q.seen[shard] = all
-}
-
-// applyTotals writes the accumulated counters into loads, and forgets the queues that are not in loads.
-func (f *queueCounters) applyTotals(loads map[api.QueueID]*api.Load) {
-	for id, q := range f.queues {
-		if l := loads[id]; l != nil {
-			l.All = q.total
-		} else {
-			delete(f.queues, id)
-		}
-	}
-}
-
-// queueCollector exports separate metrics for the busiest and deepest queues, and one sum for all other queues.
+// queueCollector exports separate metrics for the busiest and deepest queues, and one sum for all other queues. It does the same
+// for topics and subscriptions, because one query of the sets has all their loads.
 type queueCollector struct {
 	exporter *Exporter
 	dead     *prometheus.Desc
 
 	mu      sync.Mutex
 	ranking ranking
+	topics  topicCollector
 }
 
 func newQueueCollector(e *Exporter) *queueCollector {
@@ -199,66 +190,24 @@ func (c *queueCollector) Describe(chan<- *prometheus.Desc) {}
 // Collect implements prometheus.Collector.
 func (c *queueCollector) Collect(ch chan<- prometheus.Metric) {
 	table := c.exporter.cfg.Metadata.Table()
-	loads, dead := c.exporter.queueLoads(table)
-	ch <- prometheus.MustNewConstMetric(c.dead, prometheus.GaugeValue, float64(dead))
+	loads := c.exporter.loads(table)
+	ch <- prometheus.MustNewConstMetric(c.dead, prometheus.GaugeValue, float64(loads.dead))
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	others := c.ranking.rank(loads, func(id api.QueueID) bool { return table.QueueByID(id) != nil })
-	samples := c.exporter.samplesByOwner(table)
+	others := c.ranking.rank(loads.queues, func(id api.QueueID) bool { return table.QueueByID(id) != nil })
+	samples := samplesByOwner(c.exporter, table, newQueueSamples)
 	for id := range c.ranking.named {
 		q := table.QueueByID(id)
-		samples(q.Owner).collect(ch, q.Name, loads[id])
+		samples(q.Owner).collect(ch, q.Name, loads.queues[id], loads.oldestDead[id])
 	}
-	samples(c.exporter.cfg.FirstAccount).collect(ch, otherQueues, others)
-}
-
-// ranking chooses the queues that get their own metrics.
-type ranking struct {
-	named map[api.QueueID]bool
-	// The counters of the other queues must not decrease when a queue gets its own metrics, nor jump when it loses them. So they
-	// grow only by the traffic that each queue had while it was among the others.
-	seen   map[api.QueueID]api.Flow
-	others api.Flow
-}
-
-// rank chooses the named queues again, among those for which hasName is true, and returns the total load of all other queues.
-func (r *ranking) rank(loads map[api.QueueID]*api.Load, hasName func(api.QueueID) bool) *api.Load {
-	named := make(map[api.QueueID]bool)
-	r.choose(named, loads, hasName, func(l *api.Load) int64 { return l.Recent.Arrived + l.Recent.Received })
-	r.choose(named, loads, hasName, (*api.Load).Messages)
-	others, seen := new(api.Load), make(map[api.QueueID]api.Flow, len(loads))
-	for id, l := range loads {
-		seen[id] = l.All
-		if !named[id] {
-			r.others.Add(l.All.Since(r.seen[id]))
-			others.Add(l)
+	oldestDead := int64(0)
+	for id, age := range loads.oldestDead {
+		if !c.ranking.named[id] {
+			oldestDead = max(oldestDead, age)
 		}
 	}
-	r.named, r.seen, others.All = named, seen, r.others
-	return others
-}
-
-// choose adds the queues with the largest values to named. A queue that is already named stays until another has twice its value,
-// because series that come and go with every scrape are expensive and of little use.
-func (r *ranking) choose(named map[api.QueueID]bool, loads map[api.QueueID]*api.Load, hasName func(api.QueueID) bool, of func(*api.Load) int64) {
-	type place struct {
-		id api.QueueID
-		n  int64
-	}
-	var places []place
-	for id, l := range loads {
-		p := place{id, of(l)}
-		if r.named[id] {
-			p.n *= 2
-		}
-		if p.n > 0 && hasName(id) {
-			places = append(places, p)
-		}
-	}
-	slices.SortFunc(places, func(a, b place) int { return cmp.Or(cmp.Compare(b.n, a.n), cmp.Compare(a.id, b.id)) })
-	for _, p := range places[:min(len(places), maxNamedQueues)] {
-		named[p.id] = true
-	}
+	samples(c.exporter.cfg.FirstAccount).collect(ch, otherQueues, others, oldestDead)
+	c.topics.collect(ch, c.exporter, table, loads.subscriptions)
 }
 
 // searchCollector exports the metrics of the queues whose names contain a text. If there are more than maxSearchedQueues, it exports
@@ -274,16 +223,16 @@ func (c *searchCollector) Describe(chan<- *prometheus.Desc) {}
 // Collect implements prometheus.Collector.
 func (c *searchCollector) Collect(ch chan<- prometheus.Metric) {
 	table := c.exporter.cfg.Metadata.Table()
-	loads, _ := c.exporter.queueLoads(table)
+	loads := c.exporter.loads(table)
 	var list []*api.QueueLoad
 	for _, q := range table.AllQueues() {
-		if l := loads[q.ID]; l != nil && strings.Contains(api.FoldName(q.Name), api.FoldName(c.search)) {
+		if l := loads.queues[q.ID]; l != nil && strings.Contains(api.FoldName(q.Name), api.FoldName(c.search)) {
 			list = append(list, &api.QueueLoad{Queue: q, Load: *l})
 		}
 	}
 	api.SortLoads(list, "active")
-	samples := c.exporter.samplesByOwner(table)
+	samples := samplesByOwner(c.exporter, table, newQueueSamples)
 	for _, q := range list[:min(len(list), maxSearchedQueues)] {
-		samples(q.Queue.Owner).collect(ch, q.Queue.Name, &q.Load)
+		samples(q.Queue.Owner).collect(ch, q.Queue.Name, &q.Load, loads.oldestDead[q.Queue.ID])
 	}
 }

@@ -54,7 +54,7 @@ func TestCountersOfAQueueStayWhenAShardLeaves(t *testing.T) {
 	const q = api.QueueID(1)
 	arrived := func(bySet map[api.SetID]int64) int64 {
 		for set, n := range bySet {
-			f.count(set, q.Shard(uint8(set)), api.Flow{Arrived: n})
+			f.count(set, q.Shard(uint8(set)), counts{flow: api.Flow{Arrived: n}})
 		}
 		loads := map[api.QueueID]*api.Load{q: {}}
 		f.applyTotals(loads)

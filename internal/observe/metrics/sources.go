@@ -13,6 +13,7 @@ import (
 	"github.com/opencmq/cmq/internal/cluster/peers"
 	"github.com/opencmq/cmq/internal/delivery/dispatch"
 	"github.com/opencmq/cmq/internal/delivery/push/service"
+	"github.com/opencmq/cmq/internal/frontend"
 	"github.com/opencmq/cmq/internal/frontend/cmqtcp"
 	"github.com/opencmq/cmq/internal/iam/certs"
 	"github.com/opencmq/cmq/internal/observe/diskspace"
@@ -32,6 +33,7 @@ type Sources struct {
 	Mover        *dispatch.Mover
 	Attendance   *dispatch.Presence // the connected agents; valid while this node leads set 0
 	Slow         *slow.Recorder
+	Requests     *frontend.RequestCounts
 	Clock        clock.Clock
 
 	Ready            func() bool

@@ -1,0 +1,2 @@
+// Package dashboard runs the queries of docs/operate/dashboard.json in a real Prometheus server. Run it with: make soak NAME=dashboard
+package dashboard
