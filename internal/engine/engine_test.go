@@ -23,6 +23,8 @@ import (
 
 // rig drives a machine that leads a set with one replica. Proposed entries are applied at once, or when the test says so.
 type rig struct {
+	logged bytes.Buffer
+
 	set   api.SetID
 	t     *testing.T
 	m     *Machine
@@ -70,7 +72,7 @@ func newRigOf(t *testing.T, set api.SetID, now int64) *rig {
 
 func (r *rig) config() Config {
 	return Config{
-		Set: r.set, ExportBytes: 256, Node: 1, Logger: slog.New(slog.DiscardHandler),
+		Set: r.set, ExportBytes: 256, Node: 1, Logger: slog.New(slog.NewTextHandler(&r.logged, nil)),
 		FS: r.fs, Messages: r.messages, Fetch: r.fetch,
 		Go: func(work, then func()) {
 			r.loads++

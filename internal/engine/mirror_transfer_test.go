@@ -34,6 +34,7 @@ func TestLongOutageDegradesTheSourceBeforeItIsReleased(t *testing.T) {
 	arrived, _ := p.a.submit(deadLetter(0))
 	p.pass(5500 * time.Millisecond)
 	require.True(t, p.a.wire.sourceDegraded)
+	require.Contains(t, p.a.logged.String(), "is now degraded")
 	require.EqualValues(t, 1, arrived.got.Reply.Number)
 }
 

@@ -43,6 +43,9 @@ func (sd *Sender) askSource(s *stream, n *RequiredChange) {
 	n.asking = true
 	sd.cfg.Link.ControlSource(n.source, step, func(status *api.MirrorStatus) {
 		n.asking, n.sourceStatus = false, status
+		if step == api.MirrorDegrade && status != nil && status.Degraded {
+			sd.warnDegraded(status.PlacementUnit)
+		}
 		if unprotected(status) && sd.streamOf(s.Unit) == s { // otherwise the periodic check asks again
 			sd.releaseReplies(s)
 		}

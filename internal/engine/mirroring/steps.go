@@ -46,10 +46,14 @@ func (sd *Sender) logStep(s *stream, step api.MirrorControl) {
 	sd.cfg.Propose(s.Unit, &step, func(refusal *api.Error, err error) {
 		s.stepInFlight = false
 		if err == nil && refusal == nil && step.Step == api.MirrorDegrade && s.Degraded && s.Mode != api.SiteAsync {
-			sd.cfg.Logger.Warn("the other site does not answer: a synchronous queue or topic is now degraded, and acknowledges writes without its mirror, as its policy allows",
-				"set", sd.cfg.Set, "name", sd.cfg.QueueName(s.Unit.Queue()))
+			sd.warnDegraded(s.Unit)
 		}
 	})
+}
+
+func (sd *Sender) warnDegraded(unit api.ShardID) {
+	sd.cfg.Logger.Warn("the other site does not answer: a synchronous queue or topic is now degraded, "+
+		"and acknowledges writes without its mirror, as its policy allows", "set", sd.cfg.Set, "name", sd.cfg.QueueName(unit.Queue()))
 }
 
 // nearlyCaughtUp reports whether the mirror is reachable, needs no seed and lags by at most maxNearLag.
