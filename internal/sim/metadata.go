@@ -204,18 +204,31 @@ func (m *metadata) createTopic(name string, set api.SetID) *topic {
 	}}
 }
 
-// subscribe creates the metadata record of a subscription. Only its existence and its version matter.
+// subscribe creates the metadata record of a subscription. Only its existence, its version and its SNS identity matter.
 func (m *metadata) subscribe(t *topic) api.SubscriptionID {
 	settings := api.SubscriptionSettings{Protocol: new(api.ProtocolHTTP), Endpoint: new("http://nowhere")}
+	if m.table().SharedLevel() >= api.FeatureSNS {
+		settings.SNS.Identity = &api.SNSIdentity{UUID: m.newName(), BaseURL: "http://first"}
+	}
 	id := m.must(&meta.Subscribe{Owner: owner, Topic: t.asQueue.subject.Name, Name: m.newName(), Settings: settings}).Subscription.ID
 	m.w.topicOf[id.Shard()] = t
 	return id
 }
 
-// resubscribe gives a subscription a new version.
+// resubscribe gives a subscription a new version. If the level allows, it also moves its SNS links, as the removal of a node does.
+// The other site must adopt that change, at whichever level it is.
 func (m *metadata) resubscribe(t *topic, id api.SubscriptionID) {
-	name := m.table().SubscriptionByShard(id.Shard()).Name
-	m.must(&meta.SetSubscription{Owner: owner, Topic: t.asQueue.subject.Name, Name: name, Settings: api.SubscriptionSettings{Tags: &[]string{m.newName()}}})
+	sub := m.table().SubscriptionByShard(id.Shard())
+	settings, identity := api.SubscriptionSettings{Tags: &[]string{m.newName()}}, sub.SNS.SNSIdentity
+	if identity.UUID != "" && m.table().Level() >= api.FeatureMovableLinks {
+		identity.BaseURL = "http://" + m.newName()
+		settings.SNS.Identity = &identity
+		m.w.stats.hit("SNS links moved")
+	}
+	changed := m.must(&meta.SetSubscription{Owner: owner, Topic: t.asQueue.subject.Name, Name: sub.Name, Settings: settings}).Subscription
+	if changed.SNS.SNSIdentity != identity {
+		m.w.violation("SNS links", "subscription %d has the identity %+v, and should have %+v", id, changed.SNS.SNSIdentity, identity)
+	}
 }
 
 func (m *metadata) unsubscribe(t *topic, id api.SubscriptionID) {

@@ -20,7 +20,8 @@ type model struct {
 	created  int         // queues, topics and subscriptions, which share one id counter
 	dropping []api.Shard // Epoch holds the version of the task
 	limit    int
-	newest   bool   // the newest feature level is active
+	newest   bool // level 3 or a later level is active
+	level    api.Level
 	by       string // the user of account 1 who issues all commands; empty if there is no actor
 }
 
@@ -401,7 +402,11 @@ func TestStateAgainstModel(t *testing.T) {
 				c = &WithActor{api.Actor{Account: "1", User: m.by}, c}
 			}
 			got, other := state.Apply(c, now), replica.Apply(c, now)
-			require.Equal(t, want, got.Err)
+			if want == errUnsupported { // the model does not repeat the explanations
+				require.True(t, got.Err != nil && got.Err.Is(want), "%v", got.Err)
+			} else {
+				require.Equal(t, want, got.Err)
+			}
 			require.Equal(t, got, other)
 			require.Equal(t, now, state.Time())
 			require.False(t, got.Err != nil && state.Version() != version, "a refusal changes nothing")
@@ -441,7 +446,8 @@ func TestStateAgainstModel(t *testing.T) {
 				step(t, &CompleteTask{task.Shard, version}, nil)
 			},
 			"finish the upgrade": func(t *rapid.T) {
-				step(t, &RaiseLevel{api.NewestLevel}, nil)
+				m.level = max(m.level, rapid.SampledFrom([]api.Level{api.Level3, api.NewestLevel}).Draw(t, "level"))
+				step(t, &RaiseLevel{m.level}, nil)
 				m.newest = true
 			},
 			"somebody else comes": func(t *rapid.T) { m.by = rapid.SampledFrom([]string{"", "1", "7"}).Draw(t, "by") },

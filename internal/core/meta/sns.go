@@ -69,7 +69,7 @@ func (s *State) applySNSSettings(sub, old *api.Subscription, settings *api.Subsc
 
 // checkFIFOSubscription checks that a subscription fits the type of its topic. For a subscription of an SNS client, it also applies
 // the rules of SNS for FIFO queues. The queue need not exist, so those rules apply only when the settings name the queues.
-func (s *State) checkFIFOSubscription(topic *api.Topic, sub *api.Subscription, settings *api.SubscriptionSettings) *api.Error {
+func (s *State) checkFIFOSubscription(topic *api.Topic, sub, old *api.Subscription, settings *api.SubscriptionSettings) *api.Error {
 	if sub.Protocol != api.ProtocolQueue {
 		if topic.Groups.FIFO {
 			return api.ErrUnsupported("a FIFO topic delivers only to queues")
@@ -80,8 +80,9 @@ func (s *State) checkFIFOSubscription(topic *api.Topic, sub *api.Subscription, s
 	if !createdBySNS(sub) || target == nil || !target.Attributes.Groups.FIFO {
 		return nil
 	}
+	movesLinks := sub.SNS.BaseURL != old.SNS.BaseURL
 	switch dlq := s.byID(sub.Push.DeadLetter); {
-	case settings.SNS.Identity != nil && !topic.Groups.FIFO:
+	case settings.SNS.Identity != nil && !movesLinks && !topic.Groups.FIFO:
 		return api.ErrUnsupported("an SNS client cannot subscribe a FIFO queue to a standard topic")
 	case settings.DeadLetter != nil && dlq != nil && !dlq.Attributes.Groups.FIFO:
 		return api.ErrUnsupported("the subscription of a FIFO queue must have a FIFO queue as its dead-letter queue")

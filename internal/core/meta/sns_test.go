@@ -317,3 +317,16 @@ func TestOnlyTheBaseURLOfAnIdentityCanChange(t *testing.T) {
 	moved.TopicARN = "arn:other"
 	require.ErrorContains(t, set(moved), "cannot be changed")
 }
+
+func TestLinksMoveAlthoughTheQueueWasCreatedLaterAsFIFO(t *testing.T) {
+	s, _ := clusterWithTopic(t)
+	s.level = api.FeatureMovableLinks
+	settings := bySNS(api.SubscriptionSettings{Protocol: new(api.ProtocolQueue), Endpoint: new("later")})
+	subscribe(t, s, "news", "sns", settings)
+	require.Nil(t, s.Apply(&CreateQueue{Owner: owner, Name: "later", Shards: 1}, start).Err)
+	s.find(owner, "later").Attributes.Groups.FIFO = true
+	moved := *settings.SNS.Identity
+	moved.BaseURL = "http://other"
+	change := api.SubscriptionSettings{SNS: api.SNSSubscriptionSettings{Identity: &moved}}
+	require.Nil(t, s.Apply(&SetSubscription{owner, "news", "sns", change}, start).Err)
+}

@@ -139,7 +139,7 @@ func (s *State) changeSubscription(topic *api.Topic, old *api.Subscription, sett
 	case sub.ByAgent() && !sub.Protocol.SupportsAgents():
 		return nil, api.ErrParameterRange("agent")
 	}
-	if err := cmp.Or(sub.CheckGroups(), s.checkFIFOSubscription(topic, &sub, settings), s.checkFilterPolicy(topic, old.Policy, sub.Policy)); err != nil {
+	if err := cmp.Or(sub.CheckGroups(), s.checkFIFOSubscription(topic, &sub, old, settings), s.checkFilterPolicy(topic, old.Policy, sub.Policy)); err != nil {
 		return nil, err
 	}
 	return &sub, nil

@@ -18,6 +18,8 @@ const (
 	maxModelSubscriptions = 3
 )
 
+var errUnsupported = api.ErrUnsupported("")
+
 type modelTopic struct {
 	id          api.TopicID
 	owner, name string
@@ -43,6 +45,7 @@ type modelSubscription struct {
 	ordered  bool
 	agent    string
 	policy   string
+	identity api.SNSIdentity // zero unless an SNS client has created the subscription
 	dlq      *modelQueue
 	version  uint64
 	reported uint64 // version the shard's set is known to have
@@ -50,6 +53,8 @@ type modelSubscription struct {
 	created  int64
 	modified int64
 }
+
+func (s *modelSubscription) bySNS() bool { return s.identity.UUID != "" }
 
 // filter returns the subscription's filter as its shard must know it.
 func (s *modelSubscription) filter() []any {
@@ -66,7 +71,7 @@ func (s *modelSubscription) keeps(topic *modelTopic) int64 {
 
 // inShard describes, as text, all settings that the shard depends on.
 func (s *modelSubscription) inShard() string {
-	inOrder := s.ordered || s.strategy == api.BackoffRetry
+	inOrder := s.ordered || s.strategy == api.BackoffRetry && !s.bySNS()
 	if s.dlq == nil {
 		return fmt.Sprint(s.filter(), inOrder)
 	}
@@ -189,6 +194,9 @@ func (m *model) subscribe(c *Subscribe, now int64) *api.Error {
 		name: c.Name, protocol: *c.Settings.Protocol, endpoint: *c.Settings.Endpoint, strategy: api.ExponentialRetry,
 		version: 1, want: 1, created: now, modified: now,
 	}
+	if identity := c.Settings.SNS.Identity; identity != nil {
+		sub.identity = *identity
+	}
 	if err := m.changeSubscription(topic, sub, &c.Settings); err != nil {
 		return err
 	}
@@ -199,7 +207,7 @@ func (m *model) subscribe(c *Subscribe, now int64) *api.Error {
 }
 
 func (m *model) changeSubscription(topic *modelTopic, sub *modelSubscription, s *api.SubscriptionSettings) *api.Error {
-	if s.FilterPolicy != nil && !m.newest {
+	if (s.FilterPolicy != nil || s.SNS.Identity != nil) && !m.newest {
 		return api.ErrUpgradePending
 	}
 	if s.DeadLetter != nil {
@@ -216,6 +224,17 @@ func (m *model) changeSubscription(topic *modelTopic, sub *modelSubscription, s 
 			}
 			sub.dlq = target
 		}
+	}
+	if identity := s.SNS.Identity; identity != nil {
+		if m.level >= api.FeatureMovableLinks {
+			sub.identity.BaseURL = identity.BaseURL
+		}
+		if sub.identity != *identity {
+			return errUnsupported
+		}
+	}
+	if sub.bySNS() && (s.Endpoint != nil && *s.Endpoint != sub.endpoint || s.Agent != nil && *s.Agent != "") {
+		return errUnsupported
 	}
 	if s.Endpoint != nil {
 		sub.endpoint = *s.Endpoint
@@ -305,7 +324,7 @@ func (m *model) describeTopics(owner string) (list []string) {
 			if s.dlq != nil {
 				dlq = s.dlq.id
 			}
-			list = append(list, fmt.Sprint(s.id, topic.id, s.name, s.protocol, s.endpoint, s.strategy, s.tags, s.keys, s.ordered, s.agent, s.policy, dlq, s.version, s.created, s.modified))
+			list = append(list, fmt.Sprint(s.id, topic.id, s.name, s.protocol, s.endpoint, s.strategy, s.tags, s.keys, s.ordered, s.agent, s.policy, s.identity, dlq, s.version, s.created, s.modified))
 		}
 	}
 	return list
@@ -316,7 +335,7 @@ func describeTopics(t *Table, owner string) (list []string) {
 		list = append(list, fmt.Sprint(topic.ID, topic.Name, topic.Creator, topic.Set, topic.Filter, int64(topic.MaxMsgSize), int64(topic.MsgRetention/time.Second),
 			topic.Version, topic.Created.UnixMilli(), topic.Modified.UnixMilli()))
 		for _, s := range t.Subscriptions(topic.ID) {
-			list = append(list, fmt.Sprint(s.ID, s.Topic, s.Name, s.Protocol, s.Endpoint, s.Strategy, s.Tags, s.Keys, s.Push.Ordered, s.Push.Agent, s.Policy.Text, s.Push.DeadLetter,
+			list = append(list, fmt.Sprint(s.ID, s.Topic, s.Name, s.Protocol, s.Endpoint, s.Strategy, s.Tags, s.Keys, s.Push.Ordered, s.Push.Agent, s.Policy.Text, s.SNS.SNSIdentity, s.Push.DeadLetter,
 				s.Version, s.Created.UnixMilli(), s.Modified.UnixMilli()))
 		}
 	}
@@ -365,9 +384,40 @@ func drawSubscriptionSettings(t *rapid.T, queues *rapid.Generator[string]) (s ap
 	return s
 }
 
+func drawIdentity(t *rapid.T) *api.SNSIdentity {
+	return &api.SNSIdentity{
+		UUID:    rapid.SampledFrom([]string{"u", "u", "u", "v"}).Draw(t, "UUID"),
+		BaseURL: rapid.SampledFrom([]string{"http://node1", "http://node2"}).Draw(t, "base URL"),
+	}
+}
+
+// snsActions adds the actions that create subscriptions as SNS clients do, and that move their links. Both choose a topic that exists,
+// because otherwise few runs would reach a move.
+func snsActions(actions map[string]func(*rapid.T), m *model, step func(*rapid.T, Command, *api.Error), names *rapid.Generator[string], now *int64) {
+	actions["subscribe by SNS"] = func(t *rapid.T) {
+		if len(m.topics) == 0 {
+			return
+		}
+		topic := rapid.SampledFrom(m.topics).Draw(t, "topic")
+		c := &Subscribe{topic.owner, topic.name, names.Draw(t, "name"), api.SubscriptionSettings{
+			Protocol: ptr(api.ProtocolHTTP), Endpoint: ptr("a"), Keys: &[]string{"#"}, SNS: api.SNSSubscriptionSettings{Identity: drawIdentity(t)},
+		}}
+		step(t, c, m.subscribe(c, *now))
+	}
+	actions["move links"] = func(t *rapid.T) {
+		for _, topic := range m.topics {
+			for _, sub := range topic.subs {
+				c := &SetSubscription{topic.owner, topic.name, sub.name, api.SubscriptionSettings{SNS: api.SNSSubscriptionSettings{Identity: drawIdentity(t)}}}
+				step(t, c, m.setSubscription(c, *now))
+			}
+		}
+	}
+}
+
 // topicActions adds the random actions for topics and subscriptions.
 func topicActions(actions map[string]func(*rapid.T), m *model, step func(*rapid.T, Command, *api.Error), owners, queues *rapid.Generator[string], now *int64) {
 	names := rapid.SampledFrom([]string{"a", "A", "b", "c", "d"})
+	snsActions(actions, m, step, names, now)
 	actions["create topic"] = func(t *rapid.T) {
 		c := &CreateTopic{owners.Draw(t, "owner"), names.Draw(t, "name"), drawTopicSettings(t)}
 		if rapid.Bool().Draw(t, "keys") {
@@ -391,6 +441,9 @@ func topicActions(actions map[string]func(*rapid.T), m *model, step func(*rapid.
 	}
 	actions["set subscription"] = func(t *rapid.T) {
 		c := &SetSubscription{owners.Draw(t, "owner"), names.Draw(t, "topic"), names.Draw(t, "name"), drawSubscriptionSettings(t, queues)}
+		if topic := m.topic(c.Owner, c.Topic); topic != nil && topic.sub(c.Name) != nil && topic.sub(c.Name).bySNS() {
+			c.Settings.DeadLetter = nil // the model does not have the rules of SNS for dead-letter queues
+		}
 		step(t, c, m.setSubscription(c, *now))
 	}
 	actions["unsubscribe"] = func(t *rapid.T) {
