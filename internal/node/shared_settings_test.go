@@ -144,6 +144,24 @@ func TestSecretsAndAuthoritiesAreComparedByContent(t *testing.T) {
 	})
 }
 
+func TestOnlyOperatorsSeeTheTextOfSettings(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		a := startSite(t, 1, configured(t, "CMQ_PUSH_ALLOW=10.7.0.0/16", "CMQ_TLS_REQUIRED=true")).nodes[0]
+		b := startSite(t, 2, configured(t, "CMQ_PUSH_SMS_URL=https://sms.example/token/?to={to}")).nodes[0]
+		linkSites(t, a, b)
+		remote := &adminapi.Client{URL: "http://node", Transport: adminapi.HandlerTransport(a.admin.Load().ServeHTTP)}
+		for _, client := range []*adminapi.Client{remote, remote.Via(1)} {
+			state, err := adminapi.GetState.Call(timeout(t), client, url.Values{adminapi.CompareSettings: {""}})
+			require.NoError(t, err)
+			require.Equal(t, `the setting tls.required differs: "true" on node 1 of site-1; "false" on node 1 of site-2. `+
+				"Also, the setting push.allow differs: hidden value 1 on node 1 of site-1; not set on node 1 of site-2. "+
+				"Also, the setting push.sms_url differs: not set on node 1 of site-1; hidden value 1 on node 1 of site-2",
+				drift.Summary(state.Settings.Differences))
+		}
+		require.Contains(t, drift.Summary(a.compareSettings(t).Differences), "10.7.0.0/16")
+	})
+}
+
 func TestNewNodeGetsEverySettingThatMustAgree(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		password, file := tempFile(t, []byte(hiddenText)), tempFile(t, []byte("no certificate"))
@@ -206,6 +224,14 @@ func TestDrainToANodeWithHarmfulSettingsIsRefused(t *testing.T) {
 		nodes, err := drain(false, allow, required, "CMQ_AUTH_UNSIGNED_ADMIN=off", "CMQ_PUSH_SMTP_ADDR=mail:25", "CMQ_CLUSTER_BALANCE=off")
 		require.NoError(t, err, "a node with more protection and more abilities is accepted")
 		require.Len(t, nodes.Warnings, 3)
+
+		m.join(4, 1, configured(t, required))
+		m.ready()
+		m.awaitSettings(1)
+		nodes, err = adminapi.ChangeNode.Call(m.timeout(), m.nodes[1].adminClient(), &adminapi.NodeChange{Do: "drain", Node: 3, DryRun: true})
+		require.NoError(t, err)
+		require.Len(t, nodes.Warnings, 1, "a drain without a target may move replicas to node 4 too")
+		m.stop(4)
 
 		m.stop(3)
 		_, err = drain(false, allow)

@@ -48,5 +48,5 @@ func TestClusterPageShowsSettingsThatDiffer(t *testing.T) {
 	})
 	require.NoError(t, err)
 	defer func() { require.NoError(t, second.Stop(t.Context())) }()
-	s.awaitText("cluster", "on node 1; not set on node 2")
+	s.awaitText("cluster", `10.0.0.0/8&#34; on node 1; not set on node 2`)
 }

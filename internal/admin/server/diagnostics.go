@@ -33,7 +33,8 @@ type diagnosticsHandlers struct {
 	*Node
 	Diagnostics
 	slowRelocations func(ctx context.Context, now time.Time) []adminapi.Relocation
-	compareSettings func(context.Context) *adminapi.Settings
+	compareSettings func(ctx context.Context, forOperator bool) *adminapi.Settings
+	auth            *authenticator
 }
 
 func (h *diagnosticsHandlers) serveLiveness(w http.ResponseWriter, r *http.Request) {
@@ -50,7 +51,7 @@ func (h *diagnosticsHandlers) serveState(w http.ResponseWriter, r *http.Request)
 	state.SlowRelocations = h.slowRelocations(ctx, state.Now)
 	w.Header().Set("Content-Type", "application/json")
 	if r.URL.Query().Has(adminapi.CompareSettings) {
-		state.Settings = h.compareSettings(r.Context())
+		state.Settings = h.compareSettings(r.Context(), h.auth.authorizeOperator(r, nil) == nil)
 	}
 	encoder := json.NewEncoder(w)
 	encoder.SetIndent("", "  ")

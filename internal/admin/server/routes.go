@@ -11,7 +11,7 @@ func (s *Server) bindEndpoints(cfg *Config) {
 	n := &cfg.Node
 	placement := &placementHandlers{n, cfg.Placement}
 
-	diagnostics := &diagnosticsHandlers{n, cfg.Diagnostics, placement.slowRelocations, cfg.Membership.compareSettings}
+	diagnostics := &diagnosticsHandlers{n, cfg.Diagnostics, placement.slowRelocations, cfg.Membership.compareSettings, s.auth}
 	s.bindHTTP(adminapi.GetLiveness.Route, diagnostics.serveLiveness)
 	s.bindHTTP(adminapi.GetReadiness.Route, cfg.Diagnostics.Readiness)
 	s.bindHTTP(adminapi.GetMetrics.Route, cfg.Diagnostics.Metrics)

@@ -12,8 +12,9 @@ import (
 	"github.com/opencmq/cmq/internal/cluster/drift"
 )
 
-// compareSettings returns State.Settings. It needs neither set 0 nor the other site.
-func (h *Membership) compareSettings(ctx context.Context) *adminapi.Settings {
+// compareSettings returns State.Settings. It needs neither set 0 nor the other site. The endpoint is public, so only an operator gets
+// all values.
+func (h *Membership) compareSettings(ctx context.Context, forOperator bool) *adminapi.Settings {
 	var unchecked []string
 	here := h.CollectSettings(ctx)
 	for _, id := range here.Unchecked {
@@ -25,6 +26,9 @@ func (h *Membership) compareSettings(ctx context.Context) *adminapi.Settings {
 	}
 	for _, id := range there.Unchecked {
 		unchecked = append(unchecked, fmt.Sprintf("node %d of %s", id, there.Name))
+	}
+	if !forOperator {
+		here, there = here.Redacted(), there.Redacted()
 	}
 	return &adminapi.Settings{Differences: drift.Compare(here, there), Unchecked: unchecked}
 }
@@ -46,22 +50,22 @@ func (h *membershipHandlers) nodeConfig(ctx context.Context, query url.Values) (
 }
 
 // checkSuccessorSettings refuses a drain to a node whose settings may lose messages or lower security. It returns warnings about what
-// the operator has overridden, and about what could not be compared.
+// could not be compared, and about the differences that it does not refuse. A drain without a successor gets only warnings.
 func (h *membershipHandlers) checkSuccessorSettings(ctx context.Context, c *adminapi.NodeChange) (warnings []string, err error) {
-	if c.Do != "drain" || c.Successor == 0 {
+	if c.Do != "drain" {
 		return nil, nil
 	}
 	site := h.CollectSettings(ctx)
 	for _, id := range site.Unchecked {
 		switch {
-		case !h.IsResponsive(id): // for example the lost node that is being replaced
-		case h.NodeLevel(id).Level < api.FeatureSettingsComparison || c.IgnoreSettings:
+		case !h.IsResponsive(id) && id != c.Successor: // for example the lost node that is being replaced
+		case h.NodeLevel(id).Level < api.FeatureSettingsComparison || c.IgnoreSettings || c.Successor == 0:
 			warnings = append(warnings, fmt.Sprintf("node %d does not report its settings, so they were not compared; check its configuration", id))
 		default:
 			return nil, adminapi.Errorf(adminapi.CodeUnavailable, "node %d has not reported its settings in time; try again", id)
 		}
 	}
-	harmful := drift.AgainstNode(site, c.Successor)
+	harmful := drift.AgainstNode(site, c.Successor, c.Node)
 	if len(harmful) > 0 && !c.IgnoreSettings {
 		return nil, adminapi.Errorf(adminapi.CodeSettingsDiffer, "node %d cannot take the replicas of node %d, because that could lose messages or "+
 			"lower security: %s. Correct the configuration and restart the node, or add --ignore-settings", c.Successor, c.Node, drift.Summary(harmful))

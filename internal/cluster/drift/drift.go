@@ -18,6 +18,7 @@ type Setting struct {
 	Name   string          `json:"name"`
 	Value  string          `json:"value,omitempty"`  // in the syntax of a flag; empty if Hidden
 	Hidden bool            `json:"hidden,omitempty"` // it has a value that is a secret, or may contain one
+	Public bool            `json:"public,omitempty"` // the value is a number or one of a few words, so any caller may see it
 	Impact adminapi.Impact `json:"impact,omitempty"`
 
 	// Digest must be equal on the nodes of one cluster, and SiteDigest on the nodes of different sites. An empty digest is not compared.
@@ -46,6 +47,22 @@ type Site struct {
 	Unchecked []api.NodeID `json:"unchecked,omitempty"`
 }
 
+// Redacted returns a copy for a caller without operator permissions. It hides every value that is not Public, because addresses,
+// paths and user names help an attacker, and some providers put a token into a user name or the path of a URL.
+func (s Site) Redacted() Site {
+	s.Nodes = slices.Clone(s.Nodes)
+	for i, node := range s.Nodes {
+		settings := slices.Clone(node.Settings)
+		for j, setting := range settings {
+			if setting.Value != "" && !setting.Public {
+				settings[j].Value, settings[j].Hidden = "", true
+			}
+		}
+		s.Nodes[i].Settings = settings
+	}
+	return s
+}
+
 // sample is one node's value of a setting.
 type sample struct {
 	*Setting
@@ -71,9 +88,15 @@ func Compare(here, there Site) []adminapi.SettingDifference {
 	return differences(here, there, func(a, b sample) bool { return !a.remote && a.differs(b) })
 }
 
-// AgainstNode lists the differences that may lose messages or lower security if the node takes over replicas of the other nodes.
-func AgainstNode(here Site, node api.NodeID) []adminapi.SettingDifference {
-	return differences(here, Site{}, func(a, b sample) bool { return a.node == node && a.worseThan(b) })
+// AgainstNode lists the differences that may lose messages or lower security if node takes over the replicas of leaving.
+// A setting that leaving lacks is compared only with the nodes that stay, if there are any. So a correct node can replace one with
+// an incomplete configuration.
+func AgainstNode(here Site, node, leaving api.NodeID) []adminapi.SettingDifference {
+	othersStay := slices.ContainsFunc(here.Nodes, func(n Node) bool { return n.ID != node && n.ID != leaving })
+	return differences(here, Site{}, func(a, b sample) bool {
+		ignored := othersStay && b.node == leaving && b.Value == "" && !b.Hidden
+		return a.node == node && !ignored && a.worseThan(b)
+	})
 }
 
 // AgainstSite lists the differences that may lose messages or lower security if there becomes active in place of here.

@@ -24,6 +24,7 @@ func (c *Config) Shared() (list []drift.Setting) {
 	for _, k := range keys {
 		class, value := classes[k.Name], values[k.Name]
 		s := drift.Setting{Name: k.Name, Value: value, Default: value == k.Default, Impact: class.impact}
+		s.Public = len(k.oneof) > 0 || k.kind != reflect.String && k.kind != reflect.Slice
 		switch {
 		case k.Name == "site.addr": // it is local, but a new node of a linked site needs a listener too
 			list = append(list, s)
@@ -66,7 +67,8 @@ func mayContainCredential(name, value string) bool {
 	})
 }
 
-// digestBytes is enough to notice a difference, and too little to identify a long secret.
+// digestBytes is enough to notice a difference, and too little to identify a random secret. It is enough to test guesses of a weak
+// password, so digests go only to other nodes and to the linked site.
 const digestBytes = 4
 
 // digest hashes the compared form of a value.

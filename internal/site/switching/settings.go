@@ -3,6 +3,7 @@ package switching
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/cluster/drift"
@@ -25,15 +26,20 @@ func (c *Cluster) checkSettings(ctx context.Context) api.SwitchCheck {
 	}
 	here := c.settings.SiteSettings(ctx)
 	harmful, all := drift.AgainstSite(here, there), drift.Compare(here, there)
-	switch {
-	case len(harmful) > 0:
+	if len(harmful) > 0 {
 		check.Problem = drift.Summary(harmful)
-	case len(all) > 0:
-		check.Problem, check.Warning = drift.Summary(all), true
-	case len(there.Nodes) == 0:
-		check.Problem, check.Warning = there.Name+" runs a release that does not report its settings; compare the configuration files", true
-	case len(there.Unchecked) > 0:
-		check.Problem, check.Warning = fmt.Sprintf("nodes %v of %s have not reported their settings", there.Unchecked, there.Name), true
+		return check
 	}
+	var warnings []string
+	if len(all) > 0 {
+		warnings = append(warnings, drift.Summary(all))
+	}
+	if len(there.Nodes) == 0 {
+		warnings = append(warnings, there.Name+" runs a release that does not report its settings; compare the configuration files")
+	}
+	for _, id := range there.Unchecked {
+		warnings = append(warnings, fmt.Sprintf("node %d of %s has not reported its settings", id, there.Name))
+	}
+	check.Problem, check.Warning = strings.Join(warnings, ". Also, "), len(warnings) > 0
 	return check
 }
