@@ -2,7 +2,6 @@ package meta
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 )
 
@@ -23,11 +22,15 @@ func newestFirst(a, b Revocation) int {
 
 // trimRevocations discards the records that exceed the limits. total is the limit for all accounts together. It modifies list.
 func trimRevocations(list Revocations, total int) Revocations {
+	var revokers []string
 	counts := map[string]int{}
-	for i := range list {
-		counts[list[i].By]++
+	for _, r := range list {
+		if counts[r.By] == 0 {
+			revokers = append(revokers, r.By)
+		}
+		counts[r.By]++
 	}
-	limits := revocationLimits(counts, total)
+	limits := revocationLimits(revokers, counts, total)
 	var overLimit Revocations
 	for _, r := range list {
 		if counts[r.By] > limits[r.By] {
@@ -45,15 +48,15 @@ func trimRevocations(list Revocations, total int) Revocations {
 	return slices.DeleteFunc(list, func(r Revocation) bool { return discarded[r] })
 }
 
-// revocationLimits returns how many of its records each value of Revocation.By keeps. The accounts take turns to keep one more record
-// until the total is used up (max-min fairness). So an account that has at most an equal share of the total loses nothing, however
-// much other accounts revoke.
+// revocationLimits returns how many of its records each revoker (a value of Revocation.By) keeps. The accounts take turns to keep one more
+// record until the total is used up (max-min fairness). So an account that has at most an equal share of the total loses nothing,
+// however much other accounts revoke.
 //
 // A record that is discarded from a list is also discarded from every longer list. Therefore the order of merges does not matter.
-func revocationLimits(counts map[string]int, total int) map[string]int {
+func revocationLimits(revokers []string, counts map[string]int, total int) map[string]int {
 	limits := map[string]int{"": min(counts[""], maxOperatorRevocations)}
 	isServed := func(by string) bool { return by == "" || limits[by] == min(counts[by], maxAccountRevocations) }
-	for waiting := slices.Sorted(maps.Keys(counts)); len(waiting) > 0 && total > 0; {
+	for waiting := slices.Sorted(slices.Values(revokers)); len(waiting) > 0 && total > 0; {
 		waiting = slices.DeleteFunc(waiting, isServed)
 		for _, account := range waiting[:min(len(waiting), total)] {
 			limits[account]++
