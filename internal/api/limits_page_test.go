@@ -102,6 +102,15 @@ Other pages have the limits of [HTTP connections](api/README.md#a-request), of [
 [moving and splitting queues](../operate/placement.md#limits).
 `
 
+const limitsOfSearches = `
+## Searches
+
+| Limit | Maximum | Result if out of range |
+|---|---|---|
+| ~searchWord~, ~jsonPath~, ~jsonValue~, ~headerName~ and ~headerValue~ of a peek or a job, together | %d KiB | 4000 ~(11480)~ |
+| Keys and indexes in a ~jsonPath~ | %d | 4000 ~(11480)~ |
+`
+
 const limitsOfSites = `
 ## Two sites
 
@@ -139,6 +148,7 @@ func TestLimitsPageIsCurrent(t *testing.T) {
 			written++
 		}
 	}
+	fmt.Fprintf(&page, strings.ReplaceAll(limitsOfSearches, "~", "`"), MaxSearchBytes>>10, MaxJSONPathSteps)
 	fmt.Fprintf(&page, limitsOfSites, FirstSite, grouped(MaxSiteNumber), MaxNameLength, firstSiteSetLimit-1, setsPerSite)
 	require.Equal(t, values.NumField(), written, "a limit has no line, or two")
 	checkPage(t, "limits.md", bytes.ReplaceAll(page.Bytes(), []byte("  |"), []byte(" |")))

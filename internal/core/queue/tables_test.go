@@ -243,33 +243,34 @@ func TestSpansAgreeWithASet(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		a, b, at := draw.Draw(t, "a"), draw.Draw(t, "b"), rapid.Uint64Range(0, 40).Draw(t, "at")
 		before := slices.Clone(a.list)
-		checkSpans(t, spans{slices.Clone(a.list), a.n}.with(b), func(x uint64) bool { return a.has(x) || b.has(x) })
-		checkSpans(t, union(a, b), func(x uint64) bool { return a.has(x) || b.has(x) })
-		checkSpans(t, a.minus(b), func(x uint64) bool { return a.has(x) && !b.has(x) })
-		checkSpans(t, a.from(at), func(x uint64) bool { return a.has(x) && x >= at })
+		checkSpans(t, spans{slices.Clone(a.list), a.n}.with(b), func(x uint64) bool { return a.contains(x) || b.contains(x) })
+		checkSpans(t, union(a, b), func(x uint64) bool { return a.contains(x) || b.contains(x) })
+		checkSpans(t, a.minus(b), func(x uint64) bool { return a.contains(x) && !b.contains(x) })
+		checkSpans(t, a.from(at), func(x uint64) bool { return a.contains(x) && x >= at })
 		end := at
-		for a.has(end) {
+		for a.contains(end) {
 			end++
 		}
 		got, rest := a.from(at).pass(at)
 		if got != end {
 			t.Fatalf("passed to %d, want %d", got, end)
 		}
-		checkSpans(t, rest, func(x uint64) bool { return a.has(x) && x >= end })
+		checkSpans(t, rest, func(x uint64) bool { return a.contains(x) && x >= end })
 		if !slices.Equal(a.list, before) {
 			t.Fatal("an operand was changed")
 		}
 	})
 }
 
-func (s spans) has(x uint64) bool {
+// contains is a simple form of spans.has, which the test compares with it.
+func (s spans) contains(x uint64) bool {
 	return slices.ContainsFunc(s.list, func(p span) bool { return p.lo <= x && x < p.hi })
 }
 
 func checkSpans(t *rapid.T, s spans, want func(uint64) bool) {
 	n := uint64(0)
 	for x := range uint64(60) {
-		if s.has(x) != want(x) {
+		if s.has(x) != want(x) || s.contains(x) != want(x) {
 			t.Fatalf("%d in %v: %v", x, s.list, s.has(x))
 		}
 		if want(x) {
