@@ -74,7 +74,7 @@ func (r costRow) using(memory int) costRow {
 
 // searchedBody returns a body of this size. With 200 policies on it, 1 MiB of such bodies take almost all steps of a publish.
 func searchedBody(size int) string {
-	text := `{"a":"` + strings.Repeat("a", size/15) + `b","pad":"`
+	text := `{"a":"` + strings.Repeat("ab", size/32) + `aa","pad":"`
 	return text + strings.Repeat("x", size-len(text)-2) + `"}`
 }
 
@@ -176,7 +176,7 @@ func (f *costRig) wideTopic(name string, n int, topicSettings string, filter []s
 	for i := range n {
 		content := each(15, func(i int) string { return fmt.Sprintf("filterHeader.%d=%064d", i+1, i) })
 		if i < n*2/5 {
-			content = []string{`filterPolicy={"a":[{"wildcard":"*b*"}]}`, "filterPolicyScope=MessageBody"}
+			content = []string{`filterPolicy={"a":[{"wildcard":"*aa*"}]}`, "filterPolicyScope=MessageBody"}
 		}
 		f.must(cmqProtocol, "Subscribe", join("topicName="+name, fmt.Sprint("subscriptionName=s", i), agentDelivery, filter, content)...)
 	}

@@ -27,8 +27,9 @@ func (s alternativeSet) without(t alternativeSet) alternativeSet {
 	return s
 }
 
-// rule has the requirements for one path of keys.
+// rule has the requirements for one path of keys, while a policy is parsed. See tree for the form that is kept.
 type rule struct {
+	index  int32  // in parser.rules
 	name   string // the last key of the path
 	parent *rule  // nil at the root
 	in     alternativeSet
@@ -43,6 +44,17 @@ type rule struct {
 type edge struct {
 	in alternativeSet
 	to *rule
+}
+
+// test is a key of the policy with its array of conditions.
+type test struct {
+	in          alternativeSet
+	rule        *rule
+	source      string      // the JSON text of the array
+	conditions  []condition // the test passes if any value of the message satisfies any condition
+	comparisons int         // for each value
+	steps       int         // for each value, beside one for each comparison, and beside searches
+	ifAbsent    bool        // the array has {"exists": false}
 }
 
 // link adds a test to its rule, and the edges that lead there. Tests must be linked in the order of the policy's text.

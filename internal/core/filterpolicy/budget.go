@@ -38,6 +38,8 @@ const (
 	stepsPerAddress    = 64   // parsing an IP address
 	stepsPerKey        = 100  // of a policy that is being parsed; each part of a dotted key counts
 	stepsPerExcluded   = 24   // a value in the list of anything-but, in a policy that is being parsed
+	stepsPerCandidate  = 3    // a position at which a search compares its word
+	bytesPerCount      = 3    // of a text whose bytes are counted, for one step
 	bytesPerStep       = 64   // that are compared for equality
 	skipsPerStep       = 4    // keys and tests of other alternatives that are passed over
 )
@@ -47,6 +49,8 @@ type Budget struct {
 	limited bool
 	steps   int64
 	body    error // why a policy could not be applied to a body
+
+	counts map[*value]*byteCounts // of the long texts that were searched
 
 	tooManyRules bool // in a new policy
 }

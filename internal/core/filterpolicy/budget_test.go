@@ -1,10 +1,13 @@
 package filterpolicy
 
 import (
+	"bytes"
+	"math/rand/v2"
 	"runtime"
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -40,9 +43,11 @@ var branches = `"$or":[` + repeat(`{"kind":[%d]}`, 150) + `]`
 func costliest() []load {
 	wildcard := func(inner string) string { return `{"a":[{"wildcard":"*` + inner + `*"}]}` }
 	return []load{
-		{"short wildcard", wildcard("aab"), inText("a", 250_000), 200, 4},
-		{"medium wildcard", wildcard(strings.Repeat("a", 30) + "b" + strings.Repeat("a", 20)), inText("a", 25_000), 200, 16},
-		{"long wildcard", wildcard(strings.Repeat("a", 70) + "b"), inText("a", 250_000), 200, 4},
+		{"short wildcard", wildcard("aab"), inText("ab", 125_000), 200, 4},
+		{"medium wildcard", wildcard(strings.Repeat("a", 30) + "b" + strings.Repeat("a", 20)), inText("ab", 12_500), 200, 16},
+		{"long wildcard", wildcard(strings.Repeat("a", 70) + "b"), inText("ab", 125_000), 200, 4},
+		{"wildcard with a rare byte", wildcard("abb"), inText("aaaaaaaaaaaab", 19_000), 200, 4},
+		{"wildcard with a missing byte", wildcard("b"), inText("a", 500_000), 800, 1},
 		{"numbers", `{"a":[1]}`, inArray("0", 100_000), 200, 5},
 		{"values", `{"b":[1]}`, inArray("[0]", 16_000), 1, 16},
 		{"unread arrays", `{"a":[0]}`, inArray("0", 32_000), 1, 16},
@@ -59,7 +64,7 @@ func costliest() []load {
 		{"comparisons", `{"a":` + array(150) + `}`, inArray("-1", 6000), 200, 16},
 		{"ignoring case", `{"a":[{"suffix":{"equals-ignore-case":"` + strings.Repeat("ǅ", 2000) + `x"}}]}`, inText("Ǆ", 2001), 200, 16},
 		{"addresses", `{"a":[` + listed(`{"cidr":"::1/128"}`, 150) + `]}`, inArray(`"1:2:3:4:5:6:7:8:9"`, 3000), 200, 16},
-		{"hashing", `{"a":[{"anything-but":[` + repeat("%d", 100) + `]}],"b":[1]}`, inText("a", 250_000), 200, 4},
+		{"excluded texts", `{"a":[{"anything-but":[` + repeat(`"`+strings.Repeat("a", 16_000)+`%d"`, 15) + `]}],"b":[1]}`, inText("a", 16_001), 400, 16},
 		{"branches", `{"a":{"$or":[` + repeat(`{"k%d":[1]}`, 75) + `]}}`, inArray("{}", 1000), 200, 16},
 	}
 }
@@ -94,7 +99,10 @@ func TestRealisticLoadsFitTheBudget(t *testing.T) {
 		{"a search of a long array", `{"order":{"items":{"price":[{"numeric":[">",100]}]}}}`, order(1000), 200, 1},
 		{"samples that no policy tests", `{"type":["x"]}`, inArray("0", 500_000), 200, 1},
 		{"amounts with many digits", `{"a":[{"numeric":["<",0]}]}`, inArray("1000000000000000000001", 5000), 20, 1},
-		{"a search outside a $or runs once", `{"a":[{"wildcard":"*error*"}],` + branches + `}`, inText("a", 250_000), 50, 1},
+		{"eighty searches of a long text", `{"a":[{"wildcard":"*error*"},{"wildcard":"*fatal*"},{"wildcard":"*panic*"},{"wildcard":"*timeout*"}]}`,
+			inText("the order was packed and has left our store in the north today. ", 3875), 20, 1},
+		{"searches that end early", `{"a":[{"wildcard":"*ab*"}]}`, inText("ab", 125_000), 200, 4},
+		{"a search outside a $or runs once", `{"a":[{"wildcard":"*error*"}],` + branches + `}`, inText("erro", 62_500), 50, 1},
 	} {
 		budget := l.apply(mustParse(t, l.policy, true))
 		require.Nil(t, budget.Err(), l.name)
@@ -138,6 +146,56 @@ func TestMemoryOfAPolicyIsLinearInItsText(t *testing.T) {
 			require.Nil(t, refusal, name)
 		})
 		require.Less(t, allocated, uint64(MemoryFor(len(text))), name)
+	}
+}
+
+// An account may have 16 MiB of text in 10,000 policies, and every replica keeps them parsed.
+func TestNewPoliciesKeepLittleMemory(t *testing.T) {
+	const perPolicy, perByte, copies = 2 << 10, 11, 20
+	or := func(branch string, n int) string { return `{"$or":[` + repeat(branch, n) + `]}` }
+	for name, text := range map[string]string{
+		"tests":            or(`{"a":[%d],"b":[1],"c":[1],"d":[1],"e":[1]}`, 150),
+		"keys":             or(`{"a%[1]d":[1],"b%[1]d":[1],"c%[1]d":[1],"d%[1]d":[1],"e%[1]d":[1]}`, 150),
+		"dotted keys":      or(`{"%d`+strings.Repeat(".abcdefg", 140)+`":[1]}`, 10),
+		"values":           `{"a":[` + listed("1", 150) + `]}`,
+		"excluded numbers": `{"a":[{"anything-but":[` + listed("0", 4000) + `]}]}`,
+		"excluded texts":   `{"a":[{"anything-but":[` + repeat(`"%d"`, 1000) + `]}]}`,
+	} {
+		before := liveBytes()
+		var kept [copies]*Policy
+		for i := range kept {
+			var refusal *api.Error
+			kept[i], refusal = ParseNew(api.FilterPolicy{Text: text, OnBody: true})
+			require.Nil(t, refusal, name)
+		}
+		each := (liveBytes() - before) / copies
+		runtime.KeepAlive(&kept)
+		t.Logf("%s: %d bytes for %d bytes of text", name, each, len(text))
+		assert.Less(t, each, perPolicy+perByte*len(text), name)
+	}
+}
+
+func liveBytes() int {
+	var stats runtime.MemStats
+	runtime.GC()
+	runtime.ReadMemStats(&stats)
+	return int(stats.HeapAlloc)
+}
+
+func TestSearchFindsTheFirstOccurrence(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	for range 2000 {
+		text := bytes.Repeat([]byte("a"), minCountedBytes+10)
+		for range random.IntN(8) { // mostly near the ends
+			text[(len(text)-8+random.IntN(16))%len(text)] = "bc"[random.IntN(2)]
+		}
+		word := make([]byte, 1+random.IntN(4))
+		for i := range word {
+			word[i] = "abc"[random.IntN(3)]
+		}
+		v := &value{text: string(text)}
+		rest := v.text[random.IntN(4):]
+		require.Equal(t, strings.Index(rest, string(word)), NewBudget().search(v, rest, string(word)))
 	}
 }
 

@@ -1,15 +1,18 @@
 package filterpolicy
 
 import (
+	"cmp"
 	"math"
+	"math/bits"
 	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
 )
 
-// condition reports whether a string, a number or a keyword of a message satisfies an element of an array in the policy.
-type condition func(*value) bool
+// condition reports whether a string, a number or a keyword of a message satisfies an element of an array in the policy. It
+// charges the budget only for work that depends on the value; the rest is in test.steps.
+type condition func(*value, *Budget) bool
 
 // The operators.
 const (
@@ -50,9 +53,8 @@ func (b *testBuilder) add(v *value) error {
 	case v.kind == kindArray:
 		return invalid("Match value must be String, number, true, false, or null")
 	case v.kind != kindObject:
-		want := scalarOf(v)
-		b.steps += len(want.text) / bytesPerStep
-		b.conditions = append(b.conditions, func(got *value) bool { return scalarOf(got) == want })
+		b.steps += len(v.text) / bytesPerStep
+		b.conditions = append(b.conditions, equalTo(v))
 		return checkNumber(v)
 	case len(v.items) == 0:
 		return invalid("Match expression name not found")
@@ -84,23 +86,21 @@ func (b *testBuilder) operator(operand *value) (condition, error) {
 		if operand.kind != kindKeyword || operand.isNull() {
 			return nil, invalid("exists match pattern must be either true or false.")
 		}
-		return func(v *value) bool { return !v.isNull() }, nil
+		return func(v *value, _ *Budget) bool { return !v.isNull() }, nil
 	}
 	return nil, invalidf("Unrecognized match type %s", shorten(operand.key))
 }
 
-// scalar is a string, a number or a keyword in a form that == compares by value.
-type scalar struct {
-	kind   kind
-	number float64
-	text   string
-}
-
-func scalarOf(v *value) scalar {
-	if v.kind == kindNumber {
-		return scalar{kind: kindNumber, number: v.number}
+// equalTo returns the condition for a string, a number or a keyword. Each function captures as little as it can, because it is kept.
+func equalTo(want *value) condition {
+	number, text := want.number, want.text
+	switch want.kind {
+	case kindNumber:
+		return func(v *value, _ *Budget) bool { return v.kind == kindNumber && v.number == number }
+	case kindString:
+		return func(v *value, _ *Budget) bool { return v.kind == kindString && v.text == text }
 	}
-	return scalar{kind: v.kind, text: v.text}
+	return func(v *value, _ *Budget) bool { return v.kind == kindKeyword && v.text == text }
 }
 
 // checkNumber refuses a number that is too large to be compared exactly. Such a number, for example a 64-bit id, would also match
@@ -124,9 +124,9 @@ func (b *testBuilder) anythingBut(operand *value) (condition, error) {
 	if !b.budget.spend(stepsPerExcluded * int64(len(list))) {
 		return nil, errExhausted
 	}
-	b.steps += 2 * stepsPerLookup
-	b.passes += 2 // hashing the text, and comparing it
-	excluded := make(map[scalar]bool, len(list))
+	var numbers []float64
+	var texts []string
+	longest := 0
 	for i := range list {
 		v := &list[i]
 		if v.kind != kindString && v.kind != kindNumber {
@@ -138,9 +138,33 @@ func (b *testBuilder) anythingBut(operand *value) (condition, error) {
 		if err := checkNumber(v); err != nil {
 			return nil, err
 		}
-		excluded[scalarOf(v)] = true
+		if v.kind == kindNumber {
+			numbers = append(numbers, v.number)
+		} else {
+			texts, longest = append(texts, v.text), max(longest, len(v.text))
+		}
 	}
-	return func(v *value) bool { return !excluded[scalarOf(v)] }, nil
+	b.steps += stepsPerLookup + bits.Len(uint(len(list)))*(2+longest/bytesPerStep)
+	return noneOf(sortedSet(numbers), sortedSet(texts)), nil
+}
+
+func sortedSet[T cmp.Ordered](list []T) []T {
+	slices.Sort(list)
+	return trimmed(slices.Compact(list))
+}
+
+// noneOf searches sorted lists. A map would take several times their memory.
+func noneOf(numbers []float64, texts []string) condition {
+	return func(v *value, _ *Budget) bool {
+		found := false
+		switch v.kind {
+		case kindNumber:
+			_, found = slices.BinarySearch(numbers, v.number)
+		case kindString:
+			_, found = slices.BinarySearch(texts, v.text)
+		}
+		return !found
+	}
 }
 
 func (b *testBuilder) anythingButPattern(object *value) (condition, error) {
@@ -176,7 +200,9 @@ func (b *testBuilder) anythingButPattern(object *value) (condition, error) {
 		}
 		excluded[i] = c
 	}
-	return func(v *value) bool { return !slices.ContainsFunc(excluded, func(c condition) bool { return c(v) }) }, nil
+	return func(v *value, budget *Budget) bool {
+		return !slices.ContainsFunc(excluded, func(c condition) bool { return c(v, budget) })
+	}, nil
 }
 
 // listOf returns the elements of an array, or any other value as a list of one.
@@ -225,7 +251,7 @@ func numeric(operand *value) (condition, error) {
 	case len(terms) > 4:
 		return nil, invalid("Too many terms in numeric range expression")
 	}
-	return func(v *value) bool { return first(v) && second(v) }, nil
+	return func(v *value, budget *Budget) bool { return first(v, budget) && second(v, budget) }, nil
 }
 
 // comparison parses the first two terms. The first is known to be a valid operator.
@@ -239,7 +265,7 @@ func comparison(terms []value) (condition, error) {
 	}
 	bound := terms[1].number
 	below, equal, above := operator[0] == '<', strings.HasSuffix(operator, "="), operator[0] == '>'
-	return func(v *value) bool {
+	return func(v *value, _ *Budget) bool {
 		return v.kind == kindNumber && (below && v.number < bound || equal && v.number == bound || above && v.number > bound)
 	}, checkNumber(&terms[1])
 }
@@ -255,7 +281,7 @@ func cidr(operand *value) (condition, error) {
 		return nil, invalid("Malformed CIDR, one '/' required")
 	}
 	addressText, bitsText, _ := strings.Cut(operand.text, "/")
-	bits, err := strconv.Atoi(bitsText)
+	length, err := strconv.Atoi(bitsText)
 	if err != nil {
 		return nil, invalid("Malformed CIDR, mask bits must be an integer")
 	}
@@ -263,11 +289,11 @@ func cidr(operand *value) (condition, error) {
 	if err != nil || address.Zone() != "" {
 		return nil, invalidf("Nonstandard IP address: %s", shorten(addressText))
 	}
-	network, err := address.Prefix(bits)
+	network, err := address.Prefix(length)
 	if err != nil {
 		return nil, invalidf("Malformed CIDR, mask bits must be from 0 to %d", address.BitLen())
 	}
-	return func(v *value) bool {
+	return func(v *value, _ *Budget) bool {
 		if v.kind != kindString || len(v.text) > maxAddressLength {
 			return false
 		}

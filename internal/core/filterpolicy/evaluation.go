@@ -3,6 +3,7 @@ package filterpolicy
 // evaluation is the state of applying one policy to one message.
 type evaluation struct {
 	budget      *Budget
+	tree        *tree
 	alternative int
 	comparisons int    // does not depend on what the Message or the evaluation has cached
 	failed      testAt // the last test that failed
@@ -13,7 +14,7 @@ type evaluation struct {
 
 // testAt is a test applied to a node, which is nil if the message does not have the path.
 type testAt struct {
-	test *test
+	test *packedTest
 	node *node
 }
 
@@ -35,8 +36,9 @@ func (e *evaluation) stopped() bool { return !e.spend(0, 0) }
 
 // matchAny tries the alternatives in order. onMismatch, unless it is nil, gets the reason for each that does not match.
 func (e *evaluation) matchAny(p *Policy, root *node, onMismatch func(testAt)) bool {
+	e.tree = &p.tree
 	for e.alternative = range p.alternatives {
-		if e.match(&p.tree, root) {
+		if e.match(rootRule, root) {
 			return true
 		}
 		if e.stopped() {
@@ -50,15 +52,17 @@ func (e *evaluation) matchAny(p *Policy, root *node, onMismatch func(testAt)) bo
 }
 
 // match applies a rule to a node, which is nil if the message does not have the path.
-func (e *evaluation) match(r *rule, n *node) bool {
-	e.spend(0, int64(len(r.tests)/skipsPerStep))
-	for _, t := range r.tests {
-		if t.in.has(e.alternative) && !e.passes(testAt{t, n}) {
+func (e *evaluation) match(r int32, n *node) bool {
+	tests := e.tree.testsOf(r)
+	e.spend(0, int64(len(tests)/skipsPerStep))
+	for i := range tests {
+		t := &tests[i]
+		if e.tree.sets[t.set].has(e.alternative) && !e.passes(testAt{t, n}) {
 			e.failed = testAt{t, n}
 			return false
 		}
 	}
-	if len(r.edges) == 0 {
+	if len(e.tree.edgesOf(r)) == 0 {
 		return true
 	}
 	if n == nil || len(n.elements) == 0 {
@@ -76,14 +80,15 @@ func (e *evaluation) match(r *rule, n *node) bool {
 }
 
 // matchChildren is true, without any comparison, if the alternative has no children below r.
-func (e *evaluation) matchChildren(r *rule, n *node) bool {
-	e.spend(0, int64(len(r.edges)/skipsPerStep))
-	for i := range r.edges {
-		if !r.edges[i].in.has(e.alternative) {
+func (e *evaluation) matchChildren(r int32, n *node) bool {
+	edges := e.tree.edgesOf(r)
+	e.spend(0, int64(len(edges)/skipsPerStep))
+	for _, edge := range edges {
+		if !e.tree.sets[edge.set].has(e.alternative) {
 			continue
 		}
-		child := r.edges[i].to
-		if !e.spend(1, stepsPerLookup) || !e.match(child, n.child(child.name, e.budget)) {
+		name := e.tree.textOf(e.tree.rules[edge.to].name)
+		if !e.spend(1, stepsPerLookup) || !e.match(edge.to, n.child(name, e.budget)) {
 			return false
 		}
 	}
@@ -108,15 +113,15 @@ func (e *evaluation) passes(at testAt) bool {
 	return passed
 }
 
-func (e *evaluation) compare(t *test, values []*value) bool {
+func (e *evaluation) compare(t *packedTest, values []*value) bool {
 	present := false
+	steps := stepsPerTest + int64(t.comparisons) + int64(t.steps)
 	for _, v := range values {
-		steps := int64(stepsPerTest+t.comparisons+t.steps) + int64(t.passes)*int64(len(v.text))/bytesPerStep
-		if !e.spend(t.comparisons, steps) || !v.convertNumbers(e.budget) {
+		if !e.spend(int(t.comparisons), steps) || !v.convertNumbers(e.budget) {
 			return false
 		}
-		for _, satisfies := range t.conditions {
-			if satisfies(v) {
+		for _, satisfies := range e.tree.conditionsOf(t) {
+			if satisfies(v, e.budget) {
 				return true
 			}
 		}

@@ -16,19 +16,7 @@ var errComparisons = fmt.Errorf("the arrays of the message are too long: the pol
 type Policy struct {
 	onBody       bool
 	alternatives int // one must match; 0: the policy matches every message
-	tree         rule
-}
-
-// test is a key of the policy with its array of conditions.
-type test struct {
-	in          alternativeSet
-	rule        *rule
-	source      string      // the JSON text of the array
-	conditions  []condition // the test passes if any value of the message satisfies any condition
-	comparisons int         // for each value
-	steps       int         // for each value, beside one for each comparison
-	passes      int         // how often the conditions read the whole text of a value, at the speed of bytesPerStep
-	ifAbsent    bool        // the array has {"exists": false}
+	tree
 }
 
 // ReadsBody reports whether Match needs the body of the message.
@@ -98,7 +86,7 @@ func (p *Policy) root(m *Message) (*node, error) {
 	return m.attributeNode(), nil
 }
 
-func (p *Policy) describe(t *test, n *node) string {
+func (p *Policy) describe(t *packedTest, n *node) string {
 	noun := "attribute"
 	if p.onBody {
 		noun = "key"
@@ -114,10 +102,10 @@ func (p *Policy) describe(t *test, n *node) string {
 	case n != nil:
 		found = "has only objects or an empty array"
 	}
-	wanted := shorten(strings.Join(strings.Fields(t.source), " "))
+	wanted := shorten(strings.Join(strings.Fields(p.textOf(t.source)), " "))
 	var path []string
-	for r := t.rule; r.parent != nil; r = r.parent {
-		path = append(path, shorten(r.name))
+	for r := t.rule; r != rootRule; r = p.rules[r].parent {
+		path = append(path, shorten(p.textOf(p.rules[r].name)))
 	}
 	slices.Reverse(path)
 	return fmt.Sprintf("%s %q %s, but the policy requires %s", noun, shorten(strings.Join(path, ".")), found, wanted)

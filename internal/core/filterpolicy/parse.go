@@ -21,7 +21,7 @@ const (
 // maxPathKeys limits the parts of a path such as "a.b.c". Nested objects cannot exceed it, because their depth counts as combinations.
 const maxPathKeys = maxCombinations
 
-// A new policy may have freeRules rules, and one more for each bytesPerRule bytes of its text. Replicas keep over 100 bytes for each rule,
+// A new policy may have freeRules rules, and one more for each bytesPerRule bytes of its text. Replicas keep about 30 bytes for each rule,
 // and in a dotted key one byte can be a rule. So the limit on an account's policy texts would not limit their memory.
 const (
 	freeRules    = 64
@@ -96,8 +96,12 @@ func parse(source api.FilterPolicy, budget *Budget) (*Policy, error) {
 	case !document.convertNumbers(budget):
 		return nil, errExhausted
 	}
-	p := parser{onBody: source.OnBody, budget: budget, rules: make(map[childKey]*rule), maxRules: freeRules + len(source.Text)/bytesPerRule}
-	whole, err := p.object(&document, place{rule: &policy.tree, depth: 1})
+	root := new(rule)
+	p := parser{
+		onBody: source.OnBody, budget: budget,
+		rules: []*rule{root}, children: make(map[childKey]*rule), maxRules: freeRules + len(source.Text)/bytesPerRule,
+	}
+	whole, err := p.object(&document, place{rule: root, depth: 1})
 	switch {
 	case err != nil:
 		return nil, err
@@ -112,10 +116,11 @@ func parse(source api.FilterPolicy, budget *Budget) (*Policy, error) {
 		t.link()
 	}
 	for i := range policy.alternatives {
-		if policy.tree.countChildren(i) > maxKeys {
+		if root.countChildren(i) > maxKeys {
 			return nil, errTooManyKeys
 		}
 	}
+	policy.tree = pack(p.rules)
 	return policy, nil
 }
 
@@ -124,7 +129,8 @@ type parser struct {
 	budget         *Budget
 	nested         bool // the policy has a nested key
 	wildcardPoints int
-	rules          map[childKey]*rule
+	rules          []*rule
+	children       map[childKey]*rule
 	maxRules       int     // applies only to a new policy
 	tests          []*test // in the order of the text
 }
@@ -143,10 +149,11 @@ type place struct {
 
 // child returns the rule for a key below parent, and creates it if necessary.
 func (p *parser) child(parent *rule, name string) *rule {
-	r := p.rules[childKey{parent, name}]
+	r := p.children[childKey{parent, name}]
 	if r == nil {
-		r = &rule{name: name, parent: parent}
-		p.rules[childKey{parent, name}] = r
+		r = &rule{index: int32(len(p.rules)), name: name, parent: parent}
+		p.rules = append(p.rules, r)
+		p.children[childKey{parent, name}] = r
 	}
 	return r
 }
@@ -207,7 +214,7 @@ func (p *parser) member(member *value, at place) (formula, error) {
 	for _, name := range keys {
 		inner.rule = p.child(inner.rule, name)
 	}
-	if p.budget.limited && len(p.rules) > p.maxRules {
+	if p.budget.limited && len(p.children) > p.maxRules {
 		p.budget.tooManyRules = true
 		return formula{}, invalidf("a policy of this size may have at most %d keys, counting each part of a key with periods; use fewer levels", p.maxRules)
 	}

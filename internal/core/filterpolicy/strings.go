@@ -25,8 +25,8 @@ func (b *testBuilder) stringCondition(operator string, operand *value) (conditio
 		if err != nil {
 			return nil, err
 		}
-		b.passes += parts.passes()
-		matches = parts.match
+		b.steps += stepsToCompare(want, false)
+		return func(v *value, budget *Budget) bool { return v.kind == kindString && parts.match(v, budget) }, nil
 	case operator == opIgnoreCase:
 		matches = func(text string) bool { return strings.EqualFold(text, want) }
 	case operator == opPrefix && ignoreCase:
@@ -39,7 +39,7 @@ func (b *testBuilder) stringCondition(operator string, operand *value) (conditio
 		matches = func(text string) bool { return strings.HasSuffix(text, want) }
 	}
 	b.steps += stepsToCompare(want, ignoreCase || operator == opIgnoreCase)
-	return func(v *value) bool { return v.kind == kindString && matches(v.text) }, nil
+	return func(v *value, _ *Budget) bool { return v.kind == kindString && matches(v.text) }, nil
 }
 
 // stepsToCompare returns the cost of comparing want with a text of any length.
@@ -105,27 +105,21 @@ func (b *testBuilder) wildcard(pattern string) (parts wildcardPattern, err error
 	return append(parts, string(part)), nil
 }
 
-// passes returns the cost of match, in comparisons of the whole text for equality. Together, the searches for the inner parts read the text
-// once. In the worst case they compare a part at each position.
-func (parts wildcardPattern) passes() (n int) {
-	const search = 16
-	for i := 1; i < len(parts)-1; i++ {
-		n = max(n, search+len(parts[i])/2)
-	}
-	return n
-}
-
 // match takes the earliest occurrence of each inner part. That leaves the most text for the following parts, so it never backtracks.
-func (parts wildcardPattern) match(text string) bool {
+func (parts wildcardPattern) match(v *value, budget *Budget) bool {
 	if len(parts) == 1 {
-		return text == parts[0]
+		return v.text == parts[0]
 	}
-	text, ok := strings.CutPrefix(text, parts[0])
+	text, ok := strings.CutPrefix(v.text, parts[0])
+	if !ok {
+		return false
+	}
 	for _, part := range parts[1 : len(parts)-1] {
-		if !ok {
+		at := budget.search(v, text, part)
+		if at < 0 {
 			return false
 		}
-		_, text, ok = strings.Cut(text, part)
+		text = text[at+len(part):]
 	}
-	return ok && strings.HasSuffix(text, parts[len(parts)-1])
+	return strings.HasSuffix(text, parts[len(parts)-1])
 }
