@@ -16,10 +16,6 @@ type Memory struct {
 // NewMemory returns a Memory of limit bytes.
 func NewMemory(limit int64) *Memory { return &Memory{limit: limit} }
 
-// Reserve reserves memory for a request whose account is not known yet, or frees it if bytes is negative. It reports false if the limit
-// would be exceeded.
-func (m *Memory) Reserve(bytes int64) bool { return m.reserveUpTo(bytes, m.limit) }
-
 func (m *Memory) reserveUpTo(bytes, limit int64) bool {
 	if m.used.Add(bytes) > limit && bytes > 0 {
 		m.used.Add(-bytes)
@@ -46,7 +42,7 @@ type AccountMemory struct {
 	used atomic.Int64
 }
 
-// Reserve is like Memory.Reserve.
+// Reserve reserves memory for a request, or frees it if bytes is negative. It reports false if there is no room.
 func (a *AccountMemory) Reserve(bytes int64) bool {
 	limit := a.all.limit
 	if a.used.Load() > limit/8 {

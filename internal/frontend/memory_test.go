@@ -14,7 +14,7 @@ func TestOneAccountLeavesMemoryForOthers(t *testing.T) {
 	}
 	require.EqualValues(t, 60, m.Reserved())
 	require.True(t, m.Of("2").Reserve(10))
-	require.True(t, m.Reserve(10))
+	require.True(t, m.Of("2").Reserve(10))
 	require.False(t, m.Of("3").Reserve(1))
 	require.EqualValues(t, 80, m.Reserved())
 }

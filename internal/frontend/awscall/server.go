@@ -106,13 +106,13 @@ func (c *Call) serve() error {
 		return c.serveUnsigned(service, service.ServeFile)
 	}
 	gate := c.server.config.Port.Decoding
-	if err := gate.Run(size, c.authenticate); err != nil {
+	if err := gate.Run(&c.Call, size, c.authenticate); err != nil {
 		return c.serveLink(err)
 	}
 	if !c.server.used.Load() { // a store for each request would make the processors contend
 		c.server.used.Store(true)
 	}
-	if err := gate.Run(size, c.parseBody); err != nil {
+	if err := gate.Run(&c.Call, size, c.parseBody); err != nil {
 		return err
 	}
 	err := c.findAction()

@@ -59,7 +59,7 @@ type Config struct {
 	Producers *frontend.Producers // provides the addresses of producers of prepared messages; may be nil
 
 	CallTimeout   time.Duration // for Backend calls other than polls; default: 8 s, because clients give up after 10 s
-	MaxBodyMemory int64         // total bytes of concurrent requests larger than 64 KiB, as read and as decoded; default: 256 MiB, or 8 times Limits.RequestBytes if that is more
+	MaxBodyMemory int64         // total bytes of concurrent requests larger than 64 KiB, as read and as decoded; default: 256 MiB, or 11 times Limits.RequestBytes if that is more
 	MaxConns      int           // at this limit, new connections evict unauthenticated ones; default: 20,000
 	MaxConnsPerIP int           // default: MaxConns
 
@@ -133,7 +133,8 @@ func New(config Config) *Server {
 	}
 	orDefault(&config.CallTimeout, 8*time.Second)
 	// The largest request of any protocol must fit. It has twice RequestBytes, and exists four times: see awscall.Call.Decode.
-	orDefault(&config.MaxBodyMemory, max(256<<20, 8*int64(config.Limits.RequestBytes)))
+	// One account gets three quarters of the limit.
+	orDefault(&config.MaxBodyMemory, max(256<<20, 11*int64(config.Limits.RequestBytes)))
 	orDefault(&config.MaxConns, 20_000)
 	orDefault(&config.MaxConnsPerIP, config.MaxConns)
 	verifier := auth.NewVerifier(auth.Config{
@@ -232,7 +233,7 @@ func (c *call) serve(first bool) error {
 	if c.api3 != nil {
 		return c.serveHeaderSigned()
 	}
-	if err := c.server.port.Decoding.Run(c.size(), c.authenticate); err != nil {
+	if err := c.server.port.Decoding.Run(&c.Call, c.size(), c.authenticate); err != nil {
 		return err
 	}
 	name, _ := auth.Find(c.params, "Action")

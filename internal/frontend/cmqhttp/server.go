@@ -26,7 +26,7 @@ func (s *Server) NewHTTPServer() *http1.Server {
 		MaxHead:         maxHeader,
 		MaxBody:         s.config.Limits.RequestBytes,
 		MaxBodyOf:       s.maxBodyOf,
-		Reserve:         s.port.Reserve,
+		Reserve:         s.port.ReserveBody,
 		HeadTimeout:     headerTimeout,
 		IdleTimeout:     idleTimeout,
 		ShutdownTimeout: shutdownTimeout,

@@ -15,7 +15,7 @@ type input struct {
 	small     *smallBuffer
 	large     *largeBuffer
 	moved     bool    // the bytes were moved, so slices into buf are stale
-	reserved  int64   // bytes reserved with Config.Reserve; 0 for a pooled buffer
+	free      func()  // frees the reservation of buf; nil if buf is pooled
 	probeByte [1]byte // receives a read while the connection has no buffer
 
 	request    Request // the latest request
@@ -299,13 +299,14 @@ func (c *Conn) grow(want, have int) error {
 		return nil
 	}
 	size := min(max(want, len(c.buf)+len(c.buf)/4), 2*len(c.buf))
-	if !c.server.config.Reserve(int64(size)) {
+	free := c.server.config.Reserve(c.net, int64(size))
+	if free == nil {
 		return ErrNoMemory
 	}
 	buf := make([]byte, size)
 	copy(buf, c.buf[c.pos:c.end])
 	c.releaseBuffer()
-	c.buf, c.end, c.reserved = buf, have, int64(size)
+	c.buf, c.end, c.free = buf, have, free
 	return nil
 }
 
@@ -313,7 +314,7 @@ func (c *Conn) grow(want, have int) error {
 // buffer, so it is left to the garbage collector. switchBuffer returns false if the new buffer would be full too, or if the old
 // buffer is reserved memory.
 func (c *Conn) switchBuffer() bool {
-	if c.end-c.pos >= len(largeBuffer{}) || c.reserved > 0 {
+	if c.end-c.pos >= len(largeBuffer{}) || c.free != nil {
 		return false
 	}
 	large := largeBuffers.Get().(*largeBuffer)
@@ -330,10 +331,10 @@ func (c *Conn) releaseBuffer() {
 	if c.large != nil {
 		largeBuffers.Put(c.large)
 	}
-	if c.reserved > 0 {
-		c.server.config.Reserve(-c.reserved)
+	if c.free != nil {
+		c.free()
 	}
-	c.small, c.large, c.reserved = nil, nil, 0
+	c.small, c.large, c.free = nil, nil, nil
 	c.buf, c.pos, c.end, c.scanned = nil, 0, 0, 0
 }
 

@@ -37,7 +37,7 @@ const testMaxHead, testMaxBody = 8 << 10, 100 << 10
 
 func testConfig() Config {
 	return Config{
-		MaxHead: testMaxHead, MaxBody: testMaxBody, Reserve: func(int64) bool { return true }, HeadTimeout: time.Second, IdleTimeout: time.Minute, ShutdownTimeout: time.Second,
+		MaxHead: testMaxHead, MaxBody: testMaxBody, Reserve: func(net.Conn, int64) func() { return func() {} }, HeadTimeout: time.Second, IdleTimeout: time.Minute, ShutdownTimeout: time.Second,
 		Enter: func(net.Conn) net.Conn { return nil }, Leave: func(net.Conn) {}, Logger: slog.New(slog.DiscardHandler),
 	}
 }

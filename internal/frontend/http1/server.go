@@ -81,7 +81,8 @@ type Config struct {
 	// MaxBodyOf may allow a request more than MaxBody bytes. Its argument has only the query and the headers. It may be nil.
 	MaxBodyOf func(*Request) int
 
-	Reserve func(bytes int64) bool // reserves memory for a request larger than the pooled buffers; a negative number frees it
+	// Reserve reserves memory for a request that is larger than the pooled buffers. It returns nil if there is no room.
+	Reserve func(conn net.Conn, bytes int64) (free func())
 
 	HeadTimeout     time.Duration // from the first byte of a request to the end of its head, and from accepting to its beginning
 	IdleTimeout     time.Duration // between requests

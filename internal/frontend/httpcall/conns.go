@@ -74,6 +74,16 @@ func (s *connTracker) markAuthenticated(conn net.Conn, account string) *quota.Ex
 	return nil
 }
 
+// accountOf returns the account for which the connection is counted, or "".
+func (s *connTracker) accountOf(conn net.Conn) string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if m := s.all[conn]; m != nil {
+		return m.account
+	}
+	return ""
+}
+
 // removeUnauthenticated removes the connection from the unauthenticated list, if it is there.
 func (s *connTracker) removeUnauthenticated(m *trackedConn) {
 	if m.unauthenticated != nil {

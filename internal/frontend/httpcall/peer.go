@@ -135,7 +135,8 @@ func (p *Port) ReadRequest(w http.ResponseWriter, r *http.Request, maxBodyOf fun
 	if r.ContentLength > 0 {
 		limit = min(limit, r.ContentLength)
 	}
-	if !p.Reserve(2 * limit) {
+	reserved := p.ReserveBody(peer.Conn(), 2*limit)
+	if reserved == nil {
 		request.Err = http1.ErrNoMemory
 		return peer, request, free
 	}
@@ -154,7 +155,7 @@ func (p *Port) ReadRequest(w http.ResponseWriter, r *http.Request, maxBodyOf fun
 	if request.Err != nil {
 		w.Header().Set("Connection", "close")
 	}
-	return peer, request, func() { p.Reserve(-2 * limit) }
+	return peer, request, reserved
 }
 
 // rawPath returns the path as it appears on the request line. net/http's URL.Path is decoded.

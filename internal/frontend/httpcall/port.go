@@ -40,7 +40,7 @@ type Port struct {
 	*frontend.Memory // of large requests
 
 	// Decoding is for verifying and decoding requests, and Policies for parsing and testing filter policies, which takes longer.
-	Decoding, Policies Gate
+	Decoding, Policies *Gate
 
 	conns       connTracker
 	timers      sync.Pool    // stopped timers

@@ -1,0 +1,80 @@
+package httpcall
+
+import (
+	"net"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/internal/iam/quota"
+)
+
+// connFrom is a connection that has only an address.
+type connFrom struct {
+	net.Conn
+	host byte
+}
+
+func (c *connFrom) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IP{192, 0, 2, c.host}, Port: 1} }
+
+func TestLargeBodiesOfOneSenderLeaveMemoryForOthers(t *testing.T) {
+	const limit, body = 256 << 20, 8 << 20
+	type client struct {
+		host    byte
+		account string // "": its connections are new
+	}
+	for name, clients := range map[string]struct{ flooding, other client }{
+		"two accounts at one address":   {client{1, "1"}, client{1, "2"}},
+		"new connections of the flood":  {client{1, ""}, client{1, "2"}},
+		"a new connection of the other": {client{1, "1"}, client{1, ""}},
+		"new connections of both":       {client{1, ""}, client{2, ""}},
+	} {
+		p := NewPort(Config{Quotas: quota.NewLimiter(clock.OrReal(nil)), MaxBodyMemory: limit, MaxConns: 100, MaxConnsPerIP: 100})
+		var frees []func()
+		reserve := func(c client) bool {
+			conn := &connFrom{host: c.host}
+			require.Nil(t, p.Enter(conn))
+			if c.account != "" {
+				require.Nil(t, p.conns.markAuthenticated(conn, c.account))
+			}
+			free := p.ReserveBody(conn, body)
+			if free != nil {
+				frees = append(frees, free)
+			}
+			return free != nil
+		}
+		for reserve(clients.flooding) {
+		}
+		require.EqualValues(t, limit/4*3, p.Reserved(), name)
+		require.True(t, reserve(clients.other), name)
+		for _, free := range frees {
+			free()
+		}
+		require.Zero(t, p.Reserved(), name)
+	}
+}
+
+func TestSendersTakeTurnsAtAGate(t *testing.T) {
+	g := newGate()
+	g.free = 1
+	var flood []<-chan struct{}
+	for range 30 {
+		flood = append(flood, g.enter("1"))
+	}
+	other := g.enter("2")
+	order := append([]<-chan struct{}{flood[0], flood[1], other}, flood[2:]...)
+	for running := range order {
+		for i, admitted := range order {
+			select {
+			case <-admitted:
+				require.LessOrEqual(t, i, running)
+			default:
+				require.Greater(t, i, running)
+			}
+		}
+		g.leave()
+	}
+	require.Equal(t, 1, g.free)
+	require.Empty(t, g.waiting)
+}
