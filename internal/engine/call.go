@@ -25,6 +25,7 @@ type Result struct {
 	bySQSRules  bool              // the deliveries may have no lock; see api.Receive.SQSRules
 	inOrder     bool              // a delivery must not reach the consumer without the earlier deliveries of its lane
 	groups      *groupListing     // the groups whose ids must be read; nil: the request is not a ListGroups
+	jobs        []storedJob       // the list of jobs to encode; nil: none
 	peek        *peekState        // the peek to carry out; nil: none
 	trace       *trace.Query      // the trace query to answer; nil: none
 	readRecall  func(*Result)     // reads the answer to a ReadForReport; nil: the request is not a ReadForReport
@@ -51,7 +52,7 @@ type readFailure struct {
 
 // Unread reports whether messages have to be read before the reply is complete.
 func (r *Result) Unread() bool {
-	return len(r.positions) > 0 || r.hasPrepared || r.groups != nil || r.peek != nil || r.trace != nil || r.readRecall != nil
+	return len(r.positions) > 0 || r.hasPrepared || r.groups != nil || r.jobs != nil || r.peek != nil || r.trace != nil || r.readRecall != nil
 }
 
 // unreadCount returns how many messages must be read. A list of prepared messages counts as one, because little of each record is
@@ -74,7 +75,7 @@ func (r *Result) isSearch() bool {
 	if l := r.peek; l != nil {
 		return l.request.Searches() && (l.request.ID == 0 || l.hasForeignMessages) || l.request.Remaining || l.timesInBodies()
 	}
-	return r.trace != nil || r.readRecall != nil || r.groups != nil && r.groups.more != nil
+	return r.trace != nil || r.readRecall != nil || len(r.jobs) > maxQuickJobs || r.groups != nil && r.groups.more != nil
 }
 
 // readerLimit returns how many goroutines may read results of this kind at the same time.

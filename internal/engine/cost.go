@@ -12,6 +12,7 @@ const (
 	stepsPerByte       = 4   // so a full entry has 2 million steps
 	stepsPerMessage    = 40  // that is received, or placed by reference
 	stepsPerLane       = 400 // that is rewound
+	stepsPerFlight     = 2   // a message in flight that a rewind passes over
 	stepsPerPolicyByte = 16  // that is parsed
 )
 
@@ -63,9 +64,15 @@ func (m *Machine) chargeCostlyShards() {
 	if m.entryExcess < fifoCost/2 {
 		return
 	}
+	filters := make(map[api.ShardID]bool) // by topic, because finding out visits all its subscriptions
 	m.queue.regular.advanceOthers(m.entryExcess, func(c *Call) bool {
-		_, isPublish := c.req.Call.(*api.Publish)
-		return c.isUnmeasured() && (!isPublish || m.b.FiltersMessages(c.req.Shard))
+		if _, isPublish := c.req.Call.(*api.Publish); !isPublish {
+			return c.isUnmeasured()
+		}
+		if _, known := filters[c.req.Shard]; !known {
+			filters[c.req.Shard] = m.b.FiltersMessages(c.req.Shard)
+		}
+		return filters[c.req.Shard]
 	})
 }
 

@@ -35,7 +35,7 @@ func newTopicRig(t *testing.T, n int, policy string) *rig {
 }
 
 func publishOfText(bytes int) api.Request {
-	body := []byte(`{"a":"` + strings.Repeat("a", bytes) + `"}`)
+	body := []byte(`{"a":"` + strings.Repeat("ab", bytes/2) + `"}`)
 	return api.Request{Shard: topic.Shard(), Call: &api.Publish{Bodies: [][]byte{body}, AllowUnmatched: true}}
 }
 
@@ -112,9 +112,9 @@ func TestLargeSendsOvertakeTheCostlyPublishesOfManyTopics(t *testing.T) {
 	r := newTopicRig(t, 0, "")
 	publishes := make([]api.Request, topics)
 	for i := range publishes {
-		publishes[i] = publishOfText(10_000)
+		publishes[i] = publishOfText(44_000)
 		publishes[i].Shard = api.TopicID(200 + i).Shard()
-		open := subscriptionWith(`{"a":[{"wildcard":"*`+strings.Repeat("a", 50_000)+`*"}]}`, 1)
+		open := subscriptionWith(`{"a":[{"wildcard":"*`+strings.Repeat("a", 22_000)+`*"}]}`, 1)
 		open.Subscriber.Topic = publishes[i].Shard
 		require.Nil(t, r.do(api.Request{Shard: api.SubscriptionID(100 + i).Shard(), Call: open}).Err)
 	}
@@ -230,4 +230,67 @@ func BenchmarkFanOut(b *testing.B) {
 	for b.Loop() {
 		r.do(api.Request{Shard: topic.Shard(), Call: publish})
 	}
+}
+
+func TestRewindWithManyMessagesInFlightRunsInParts(t *testing.T) {
+	for name, c := range map[string]struct{ groups, perGroup int }{
+		"many lanes": {lanesPerRewind + 256, 2},
+		"long lanes": {flightsPerRewind/255 + 8, 256},
+	} {
+		r := newRig(t)
+		r.do(api.Request{Call: &api.RaiseLevel{Level: api.NewestLevel}})
+		r.open(func(a *api.ShardAttributes) { a.Rewind = time.Hour })
+		for lo := 0; lo < c.groups*c.perGroup; lo += 256 {
+			send := new(api.Send)
+			for i := lo; i < lo+256; i++ {
+				send.Bodies = append(send.Bodies, []byte(fmt.Sprint(i%c.perGroup)))
+				send.Headers = append(send.Headers, api.WithKeys(nil, api.MessageKeys{GroupID: fmt.Sprint(i / c.perGroup)}))
+			}
+			require.Nil(t, r.do(api.Request{Call: send}).Err)
+		}
+		for r.status().Active > 0 { // only the first message of each group is deleted
+			var handles []api.Handle
+			for _, m := range r.receive(256) {
+				if string(m.Body) == "0" {
+					handles = append(handles, m.Handle)
+				}
+			}
+			if len(handles) > 0 {
+				r.delete(handles...)
+			}
+		}
+		inFlight := r.status().Inactive
+		rewound, _ := r.submit(api.Request{Call: &api.Rewind{Time: at(start)}})
+		r.nextEntry()
+		require.Zero(t, rewound.n, name)
+		restored := r.m.MessageCount(testShard) - inFlight
+		require.Positive(t, restored, name)
+		require.LessOrEqual(t, restored, int64(min(lanesPerRewind, flightsPerRewind/c.perGroup+1)), name)
+		r.settle()
+		require.Nil(t, rewound.got.Reply.Err, name)
+		require.EqualValues(t, c.groups, r.status().Active, name)
+		require.Equal(t, inFlight, r.status().Inactive, name)
+	}
+}
+
+func TestListOfJobsIsEncodedOffTheLoop(t *testing.T) {
+	const jobs = 20
+	r := newRig(t)
+	r.do(api.Request{Call: &api.RaiseLevel{Level: api.NewestLevel}})
+	spec := api.JobSpec{To: 7, Target: strings.Repeat("x", 8000)}
+	for i := range jobs {
+		shard := api.QueueID(100 + i).Shard(0)
+		r.do(api.Request{Shard: shard, Call: &api.OpenShard{Attributes: api.DefaultQueueAttributes().ShardAttributes, Version: 1}})
+		require.Nil(t, r.do(api.Request{Shard: shard, Call: &api.Job{ID: 5, Spec: &spec}}).Err)
+	}
+	var result *Result
+	r.m.Submit(r.now, api.Request{Call: &api.Job{}}, func(got *Result, _ error) { result = got })
+	r.settle()
+	require.Empty(t, result.Reply.Payload, "bytes that the loop has encoded")
+	require.True(t, result.Unread())
+	r.m.ReadBodies(result)
+	list, err := api.ReadPayload[[]api.JobStatus](result.Reply.Payload)
+	require.NoError(t, err)
+	require.Len(t, list, jobs)
+	require.Equal(t, spec, list[jobs-1].Spec)
 }

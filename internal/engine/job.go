@@ -56,7 +56,11 @@ func toLaneSeq(p api.Position) command.LaneSeq { return command.LaneSeq{Lane: p.
 // answerJob answers with the status of the shard's job, or of all jobs if the request names no shard.
 func (m *Machine) answerJob(c *Call, refusal *api.Error) {
 	if c.req.Shard == 0 && refusal == nil {
-		c.finish(&Result{Reply: api.Reply{Payload: api.Payload(m.jobs(c.req.Call.(*api.Job).WithStandby))}}, nil)
+		r := &Result{jobs: m.jobs(c.req.Call.(*api.Job).WithStandby)}
+		if len(r.jobs) == 0 {
+			r.encodeJobs()
+		}
+		c.finish(r, nil)
 		return
 	}
 	if refusal == nil {
@@ -70,24 +74,51 @@ func (m *Machine) answerJob(c *Call, refusal *api.Error) {
 }
 
 // jobs lists the jobs of the shards that are served here and, if asked, of mirrors and of shards that are being relocated.
-func (m *Machine) jobs(withStandby bool) (list []api.JobStatus) {
+func (m *Machine) jobs(withStandby bool) (list []storedJob) {
 	visit := m.b.Jobs
 	if withStandby && m.b.HasOwnerships() {
 		visit = m.b.Shards
 	}
 	visit(func(id api.ShardID) bool {
 		if j, _ := m.b.Job(id); j.ID != 0 {
-			status := m.jobStatus(id)
+			job := m.storedJob(id)
 			mirror, mirrored := m.b.Mirror(id)
-			status.Standby = !m.b.Serves(id) || mirrored && m.mirrors.Fenced(&mirror)
-			list = append(list, status)
+			job.status.Standby = !m.b.Serves(id) || mirrored && m.mirrors.Fenced(&mirror)
+			list = append(list, job)
 		}
 		return true
 	})
 	return list
 }
 
-func (m *Machine) jobStatus(id api.ShardID) api.JobStatus {
+// maxQuickJobs is the length up to which a list of jobs is encoded by the readers of messages. A longer list counts as a search.
+const maxQuickJobs = 16
+
+// storedJob is the status of a job with its specification still as JSON, which may have many kilobytes.
+type storedJob struct {
+	status api.JobStatus
+	spec   string
+}
+
+func (j storedJob) decode() api.JobStatus {
+	if json.Unmarshal([]byte(j.spec), &j.status.Spec) != nil {
+		j.status.Spec = api.JobSpec{} // cannot happen with an order that jobCall wrote
+	}
+	return j.status
+}
+
+// encodeJobs completes the reply that lists all jobs. Unless the list is empty, it must be called off the loop.
+func (r *Result) encodeJobs() {
+	var list []api.JobStatus
+	for _, j := range r.jobs {
+		list = append(list, j.decode())
+	}
+	r.Reply.Payload, r.jobs = api.Payload(list), nil
+}
+
+func (m *Machine) jobStatus(id api.ShardID) api.JobStatus { return m.storedJob(id).decode() }
+
+func (m *Machine) storedJob(id api.ShardID) storedJob {
 	j, leaving := m.b.Job(id)
 	s := api.JobStatus{
 		Shard: id,
@@ -97,10 +128,7 @@ func (m *Machine) jobStatus(id api.ShardID) api.JobStatus {
 	if j.ID != 0 {
 		s.Began = m.displayClockOf(id).At(j.Created)
 	}
-	if json.Unmarshal([]byte(j.Spec), &s.Spec) != nil {
-		s.Spec = api.JobSpec{} // cannot happen with an order that jobCall wrote
-	}
-	return s
+	return storedJob{s, j.Spec}
 }
 
 // announceJob calls Config.OnJob if the shard has a running job.

@@ -50,6 +50,10 @@ func (br *bodyReader) readAll(results []*Result) {
 			r.Reply.Payload = api.Payload(br.cfg.Traces.Find(*r.trace))
 			continue
 		}
+		if r.jobs != nil {
+			r.encodeJobs()
+			continue
+		}
 		if r.groups != nil {
 			br.readGroupIDs(r)
 			continue

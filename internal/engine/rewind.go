@@ -12,6 +12,9 @@ import (
 // lanesPerRewind is how many lanes one operation rewinds. A shard may have millions, and then takes many entries.
 const lanesPerRewind = 4096
 
+// flightsPerRewind is the number of messages in flight after which a part takes no further lane. The operation sorts them.
+const flightsPerRewind = 16_384
+
 // rewindParts is the progress of a rewind through the lanes of its shard.
 type rewindParts struct {
 	from int64 // cluster time
@@ -107,13 +110,14 @@ func (m *Machine) rewindPositions(c *Call, folds int) (to []command.LaneSeq, unr
 	unread = m.refs.lookup()
 	parts.next = 0
 	status, _ := m.b.Status(c.req.Shard, m.now)
-	limit := max(lanesPerRewind, int(status.Inactive)) // each operation may sort all messages in flight
+	inFlight, flights := uint64(status.Inactive), uint64(0) // of the shard, and at most of the part
 	m.b.LanesFrom(c.req.Shard, parts.lane, func(i broker.LaneInfo) bool {
-		if visited >= limit {
+		if visited >= lanesPerRewind || flights > flightsPerRewind {
 			parts.next = i.Lane
 			return false
 		}
 		visited++
+		flights = min(flights+min(i.Passed, i.Tail-i.Oldest), inFlight)
 		if i.Passed == 0 {
 			return true // no message of this lane was ever received, so there is nothing to rewind
 		}
@@ -140,6 +144,6 @@ func (m *Machine) rewindPositions(c *Call, folds int) (to []command.LaneSeq, unr
 		}
 		return true
 	})
-	m.chargeMeasured(c, visited*stepsPerLane)
+	m.chargeMeasured(c, visited*stepsPerLane+int(flights)*stepsPerMessage+int(inFlight)*stepsPerFlight)
 	return to, unread
 }

@@ -55,6 +55,7 @@ type Broker struct {
 
 	candidates []subscription // scratch buffer
 	filtered   []Counted      // scratch buffer
+	unparsed   []api.ShardID  // added subscriptions whose filter policies may not be parsed yet; not replicated
 }
 
 // New returns the empty state of a set.
@@ -83,6 +84,7 @@ func (b *Broker) ruleLevel() api.Level {
 // Apply applies the operations of the batch at this Raft index. An error means that this program cannot apply the log. The replica
 // must then stop, because skipping the batch would make it diverge from the others.
 func (b *Broker) Apply(index uint64, batch command.Batch, out *Output) error {
+	b.parsePolicies(policyBytesPerEntry)
 	if index <= b.index {
 		return fmt.Errorf("BUG: batch %d applied after batch %d", index, b.index)
 	}

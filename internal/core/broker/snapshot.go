@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/codec"
@@ -178,6 +179,7 @@ func Decode(set api.SetID, snapshot []byte, o Options) (*Broker, error) {
 	for _, one := range all {
 		b.insert(one.id, one.shard)
 	}
+	b.parsePolicies(math.MaxInt) // now, while no request waits for this replica
 	return b, nil
 }
 

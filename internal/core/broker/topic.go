@@ -57,6 +57,19 @@ func (s *shard) parsePolicy() {
 	}
 }
 
+// policyBytesPerEntry is how much of the policies in Broker.unparsed each entry parses.
+const policyBytesPerEntry = 128 << 10
+
+// parsePolicies parses waiting policies until it has read limit bytes. A topic that moves here brings all its policies in one operation.
+func (b *Broker) parsePolicies(limit int) {
+	for limit > 0 && len(b.unparsed) > 0 {
+		if s := b.shards[b.unparsed[0]]; s != nil && s.sub != nil {
+			limit -= s.sub.filter.ParsePolicy()
+		}
+		b.unparsed = b.unparsed[1:]
+	}
+}
+
 // subscription is a subscription's shard with its id.
 type subscription struct {
 	id    api.ShardID
@@ -78,6 +91,9 @@ func (b *Broker) subscribe(id api.ShardID, s *shard) {
 	t := b.topics[s.sub.Topic]
 	i, _ := t.find(id)
 	b.topics[s.sub.Topic] = slices.Insert(t, i, subscription{id, s})
+	if s.sub.Policy.Text != "" {
+		b.unparsed = append(b.unparsed, id)
+	}
 }
 
 func (b *Broker) unsubscribe(id api.ShardID, s *shard) {

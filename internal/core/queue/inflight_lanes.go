@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/command"
 )
 
 // maxFlightScans is how often one operation may scan the in-flight table to find the messages of delayed lanes. After that many scans,
@@ -33,6 +34,32 @@ func (s *Shard) flightsOf(l *lane, visit func(*flight)) {
 			visit(f)
 		}
 	})
+}
+
+// flightFinder is flightsOf, or a function that gives the same messages.
+type flightFinder func(l *lane, visit func(*flight))
+
+// flightsOfLanes returns a flightFinder for these lanes, which is valid until a message is received. It sorts only the messages of the range
+// of lanes that they span, whereas flightsOf may sort all messages in flight.
+func (s *Shard) flightsOfLanes(lanes []command.LaneSeq) flightFinder {
+	var list []flightRef
+	return func(l *lane, visit func(*flight)) {
+		if l.live == 0 {
+			return
+		}
+		if l.id == 0 || api.IsGroupLane(l.id) && s.FIFO() { // flightsOf sorts nothing for these
+			s.flightsOf(l, visit)
+			return
+		}
+		if list == nil {
+			lo, hi := l.id, l.id
+			for _, p := range lanes {
+				lo, hi = min(lo, p.Lane), max(hi, p.Lane)
+			}
+			list = s.sortedFlightRefs(func(lane int64) bool { return lane != 0 && lo <= lane && lane <= hi }, 0)
+		}
+		s.visitFlightRefs(list, l.id, visit)
+	}
 }
 
 // flightsOfGroup visits the messages of a group that are in flight, by position. One operation may ask for thousands of groups, so

@@ -15,9 +15,10 @@ func (s *Shard) Rewind(to []command.LaneSeq) *api.Error {
 	if !s.rewinds() {
 		return api.ErrNotRewindable
 	}
+	flightsOf := s.flightsOfLanes(to)
 	for _, p := range to {
 		if l := s.touch(p.Lane); l != nil {
-			s.rewind(l, p.Seq)
+			s.rewind(l, p.Seq, flightsOf)
 			s.spend(l) // in case no message was restored
 		}
 	}
@@ -25,14 +26,14 @@ func (s *Shard) Rewind(to []command.LaneSeq) *api.Error {
 }
 
 // rewind restores the lane's deleted messages at or after to, and moves the cursor back to there if it is further on.
-func (s *Shard) rewind(l *lane, to uint64) {
+func (s *Shard) rewind(l *lane, to uint64, flightsOf flightFinder) {
 	to = max(to, l.floor, l.low)
 	if to >= l.tail {
 		return
 	}
 	before := l.pending()
 	kept := l.skip().minus(l.skip().from(to))
-	l.setSkip(union(kept, s.used(l, to), l.purged().from(to)))
+	l.setSkip(union(kept, s.used(l, to, flightsOf), l.purged().from(to)))
 	rewound := newSpans([]span{{to, l.tail}}).minus(l.skip())
 	l.seek(min(l.cursor, to))
 	if l.pending() > before { // a lane without deleted messages may have a state of its own on only some replicas
@@ -45,9 +46,13 @@ func (s *Shard) rewind(l *lane, to uint64) {
 }
 
 // used returns the lane's positions at or after from that are in flight, returned or dead.
-func (s *Shard) used(l *lane, from uint64) spans {
+func (s *Shard) used(l *lane, from uint64, flightsOf flightFinder) spans {
 	var list []span
-	s.eachLive(l, func(p span) {
+	s.eachLive(l, flightsOf, func(p span) {
+		if last := len(list) - 1; last >= 0 && p.lo >= from && list[last].hi == p.lo { // the usual order, which leaves little to sort
+			list[last].hi = p.hi
+			return
+		}
 		list = append(list, span{max(p.lo, from), p.hi})
 	})
 	return newSpans(list)
@@ -131,7 +136,7 @@ func (s *Shard) raiseFloor(l *lane, floor uint64) {
 	}
 	l.under = 0
 	oldest := l.tail
-	s.eachLive(l, func(p span) {
+	s.eachLive(l, s.flightsOf, func(p span) {
 		oldest = min(oldest, p.lo)
 		if p.lo < floor {
 			l.under += min(p.hi, floor) - p.lo
@@ -192,7 +197,7 @@ func (s *Shard) Adjust(a api.ShardAttributes) {
 	switch {
 	case old.Rewind <= 0 && a.Rewind > 0:
 		for _, l := range s.opened() {
-			l.setPurged(union(l.purged(), l.skip().minus(s.used(l, l.cursor))))
+			l.setPurged(union(l.purged(), l.skip().minus(s.used(l, l.cursor, s.flightsOf))))
 			s.raiseFloor(l, l.cursor)
 		}
 	case old.Rewind > 0 && a.Rewind <= 0:

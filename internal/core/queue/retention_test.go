@@ -94,7 +94,8 @@ func TestManyDelayedLanesInOneOperation(t *testing.T) {
 		}
 		for part := range slices.Chunk(rewinds, lanesPerOperation) {
 			require.Nil(t, s.Rewind(part))
-			settle()
+			require.Nil(t, s.delayed.sortedFlights, "a rewind sorts only the messages of its own lanes")
+			s.Settle()
 		}
 		again, _ := s.Receive(api.NewestLevel, afterDelays, lanes*perLane, 0, nil)
 		require.Len(t, again, lanes, "the rewind restores only the deleted messages")

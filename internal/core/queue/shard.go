@@ -315,13 +315,13 @@ func (s *Shard) removeLive(r run) {
 }
 
 // eachLive visits the positions of the lane that are in flight, returned or dead, in no particular order.
-func (s *Shard) eachLive(l *lane, visit func(span)) {
+func (s *Shard) eachLive(l *lane, flightsOf flightFinder, visit func(span)) {
 	left := l.live
 	see := func(r run) {
 		left -= r.n
 		visit(span{r.seq, r.seq + r.n})
 	}
-	s.flightsOf(l, func(f *flight) { see(f.run()) })
+	flightsOf(l, func(f *flight) { see(f.run()) })
 	s.returned.eachOf(l.id, see)
 	for _, r := range s.dead.list() {
 		if left == 0 {

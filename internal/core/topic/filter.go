@@ -88,11 +88,13 @@ func (f *Filter) Steps(p *api.Publication) (publication, content int) {
 	return 2 + publication + len(f.tags)*len(p.Tags), 2 + 8*len(f.headers)
 }
 
-// ParsePolicy parses the filter policy now. Otherwise the first message does it, together with all other policies of its topic.
-func (f *Filter) ParsePolicy() {
-	if f.policy != nil {
-		f.policy.parse()
+// ParsePolicy parses the filter policy now. Otherwise the first message does it, together with all other policies of its topic. It
+// returns the number of bytes that it has parsed, which is 0 from the second call on.
+func (f *Filter) ParsePolicy() (bytes int) {
+	if f.policy == nil {
+		return 0
 	}
+	return f.policy.parse()
 }
 
 // Match reports whether a message's tags or routing key match the subscription.

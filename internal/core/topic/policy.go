@@ -25,10 +25,12 @@ func newPolicy(p api.FilterPolicy) *policy {
 	return &policy{source: p, input: input}
 }
 
-func (p *policy) parse() {
-	if p.parsed == nil && p.err == nil {
-		p.parsed, p.err = filterpolicy.Parse(p.source)
+func (p *policy) parse() (bytes int) {
+	if p.parsed != nil || p.err != nil {
+		return 0
 	}
+	p.parsed, p.err = filterpolicy.Parse(p.source)
+	return len(p.source.Text)
 }
 
 // match reports whether the policy accepts the message. An invalid policy, which the metadata never stores, accepts no message.
