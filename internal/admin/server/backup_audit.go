@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"fmt"
+	"net"
 	"sync"
 	"time"
 
@@ -29,7 +30,7 @@ func (a *backupAudit) record(ctx context.Context, n *Node, backupID uint64) erro
 	note := api.AuditCount{Actor: api.ActorOf(ctx), Action: "CreateBackup", On: fmt.Sprint("backup ", backupID)}
 	note.Request = ""
 	a.mu.Lock()
-	at, known := a.recorded[note]
+	at, known := a.recorded[withoutPort(note)]
 	a.mu.Unlock()
 	if known && n.Clock.Mono()-at < backupAuditPeriod || n.Meta.Table().Level() < api.FeatureAuditLog {
 		return nil
@@ -42,6 +43,14 @@ func (a *backupAudit) record(ctx context.Context, n *Node, backupID uint64) erro
 	if a.recorded == nil || len(a.recorded) >= maxAuditedBackups {
 		a.recorded = make(map[api.AuditCount]time.Duration)
 	}
-	a.recorded[note] = n.Clock.Mono()
+	a.recorded[withoutPort(note)] = n.Clock.Mono()
 	return nil
+}
+
+// withoutPort returns a note that is the same for all connections of its caller. A backup opens many.
+func withoutPort(note api.AuditCount) api.AuditCount {
+	if host, _, err := net.SplitHostPort(note.Address); err == nil {
+		note.Address = host
+	}
+	return note
 }
