@@ -42,7 +42,7 @@ of the oldest message are correct immediately.
 // aboutTopics is the text above the metrics of topics and subscriptions.
 const aboutTopics = `
 A node reports these metrics for the topics that it leads, with the same limits and the same label for the account as for queues. For a subscription
-that an SNS client has created, the label ` + "`destination`" + ` has its queue, its address, or the host of its URL.
+that an SNS client has created, the label ` + "`destination`" + ` has its queue or the host of its URL. It never has a mail address or a phone number, only the protocol.
 `
 
 // aboutSites is the text above the metrics of two sites.

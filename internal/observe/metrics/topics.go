@@ -74,8 +74,7 @@ func (c *topicCollector) collect(ch chan<- prometheus.Metric, e *Exporter, table
 	})
 	for id := range c.subscriptions.named {
 		s := table.SubscriptionByShard(id.Shard(0))
-		destination := strings.ToValidUTF8(s.Destination(), "?") // a label must be UTF-8, but a URL can encode any host name
-		samples(s.Owner).collect(ch, subscriptions[id], table.TopicByID(s.Topic).Name, s.Name, destination)
+		samples(s.Owner).collect(ch, subscriptions[id], table.TopicByID(s.Topic).Name, s.Name, destinationLabel(s))
 	}
 	ofOthers.collect(ch, others, otherQueues, otherQueues, "")
 
@@ -86,6 +85,15 @@ func (c *topicCollector) collect(ch chan<- prometheus.Metric, e *Exporter, table
 		ch <- prometheus.MustNewConstMetric(samples(t.Owner).published, prometheus.CounterValue, float64(c.published[id].All.Arrived), t.Name)
 	}
 	ch <- prometheus.MustNewConstMetric(ofOthers.published, prometheus.CounterValue, float64(others.All.Arrived), otherQueues)
+}
+
+// destinationLabel is like api.Subscription.Destination, but omits mail addresses and phone numbers: reading metrics needs no key, and
+// monitoring systems keep labels for months.
+func destinationLabel(s *api.Subscription) string {
+	if s.Format.OfSNS() && (s.Protocol == api.ProtocolMail || s.Protocol == api.ProtocolSMS) {
+		return string(s.Protocol)
+	}
+	return strings.ToValidUTF8(s.Destination(), "?") // a label must be UTF-8, but a URL can encode any host name
 }
 
 // countPublished updates c.published. It has the topics that this node leads, and those with messages since the previous call.
