@@ -86,7 +86,7 @@ func (c *RemovalCounts) Sum(is func(Removal) bool) (sum int64) {
 //
 //	Flow.Arrived + Rewound = sum of Removed + growth of Load.Messages
 //
-// A prepared message counts from its commit.
+// A prepared message counts as arrived when it is committed or discarded.
 type Tally struct {
 	Rewound  int64 // deleted messages that a rewind restored
 	Filtered int64 // published messages that the subscription's filter did not accept
@@ -118,7 +118,7 @@ func (t *Tally) Since(before *Tally) Tally {
 const LossMemory = time.Hour
 
 // Discards counts the messages that a queue or subscription has discarded, from FeatureDiscardCounts on. The counts are replicated
-// state of a set. A shard that moves to another set or site starts at zero there.
+// state of a set. They move with a shard to another set, but not to the other site.
 type Discards struct {
 	Counts   RemovalCounts `json:"counts"`            // only discards are counted
 	LastLoss time.Time     `json:"lastLoss,omitzero"` // see Removal.IsLoss

@@ -65,7 +65,7 @@ type ShardLoad struct {
 	Requests, Messages, Bytes int64
 
 	Backlog int64 `json:"Held"` // ready, locked and delayed messages
-	Drained bool  // the shard is sealed and empty
+	Drained bool  // the shard is sealed and empty, and has lost no message for LossMemory
 }
 
 // Work counts the requests that a leader received for a shard.

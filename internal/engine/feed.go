@@ -142,7 +142,7 @@ func (ex *exporter) finishExport(c *Call, f *feed, l *seed.Buffer) {
 	}
 	if follows && handedOver && len(f.backlog) == 0 {
 		b := seed.NewChangeBuilder(ex.b.Level())
-		b.Add(command.Op{Shard: f.unit, Call: &command.TakeOver{Sum: ex.b.SumOf(f.unit)}})
+		ex.b.AddTakeOver(b, f.unit, ex.now)
 		l.Batches = append(l.Batches, b.Finish(ex.b.TimeOf(f.unit, ex.now)))
 	}
 	changes := command.FeedBatch{Epoch: f.epoch, Copy: f.copy, Feed: f.id, First: f.next, Final: handedOver, Batches: l.Batches}

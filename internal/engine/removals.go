@@ -19,6 +19,7 @@ func (m *Machine) countRemovals() {
 		}
 		t := m.trafficOf(r.Shard)
 		t.tally().Removed[r.How] += r.N
+		t.all.Arrived += r.Prepared // no commit has counted them
 		switch r.How {
 		case api.RemovalDeleted, api.RemovalPushed:
 			m.stats.Deleted.Add(uint64(r.N))
@@ -41,6 +42,13 @@ func (m *Machine) countRemovals() {
 			m.trafficOf(p.Shard).tally().Failed++
 		}
 	}
+}
+
+// MayRetire reports whether a shard is sealed and empty, and has no recent loss. Its counts of discards end with it, so an earlier
+// retirement would clear the alarm, or prevent it if the loss is what emptied the shard.
+func (m *Machine) MayRetire(id api.ShardID) bool {
+	_, recentlyLost := m.b.Discards(id, m.now)
+	return recentlyLost == 0 && m.b.Drained(id)
 }
 
 // trafficOf returns the counters of a shard. If the set no longer serves the shard, they are not kept.

@@ -100,3 +100,56 @@ func TestLossesAreRecentForAnHour(t *testing.T) {
 	require.Zero(t, r.loadsNow()[pushed.Shard()].RecentlyLost)
 	require.EqualValues(t, 3, r.discardsOf(pushed).Lost())
 }
+
+func TestPreparedMessagesAreDiscardedUnlessTheyAreDecided(t *testing.T) {
+	for how, call := range map[api.Removal]api.Call{api.DiscardPurged: &api.Clear{}, api.DiscardOwnerDeleted: &api.DropShard{}} {
+		t.Run(how.String(), func(t *testing.T) {
+			r, log := countingRig(t)
+			r.open(func(a *api.ShardAttributes) { a.Transaction.On = true })
+			ids := r.prepare(1, "committed", "rolled back", "undecided", "undecided")
+			r.do(api.Request{Call: &api.Decide{Decisions: []api.Decision{{ID: ids[0], Commit: true}, {ID: ids[1]}}}})
+			r.do(api.Request{Call: call})
+			require.EqualValues(t, 3, r.m.stats.Removed[how].Load())
+			require.Contains(t, log.String(), "reason="+how.String()+" messages=3")
+			if load := r.loadsNow()[testShard]; how == api.DiscardPurged {
+				require.Equal(t, []int64{3, 3, 3}, []int64{load.All.Arrived, load.Tally.Removed[how], load.Discarded})
+			}
+		})
+	}
+}
+
+func TestLossesMoveWithTheirShard(t *testing.T) {
+	for _, ahead := range []time.Duration{0, 100 * time.Hour} {
+		a, b := twoSets(t, ahead, func(a *api.ShardAttributes) { a.MsgRetention = time.Minute })
+		pass := func(d time.Duration) { a.pass(d); b.pass(d) }
+		a.send("expires before the copy is made")
+		pass(2 * time.Minute)
+		c := beginCopy(a, b, 2)
+		c.catchUp()
+		a.send("expires while the copy follows")
+		pass(10 * time.Minute)
+		c.finish()
+		require.Zero(t, b.m.stats.Removed[api.DiscardExpired].Load(), "the old owner has counted them")
+
+		b.restart()
+		load := b.loadsNow()[testShard]
+		require.Equal(t, []int64{2, 2}, []int64{load.Discarded, load.RecentlyLost}, ahead)
+		pass(api.LossMemory - 12*time.Minute)
+		require.EqualValues(t, 2, b.loadsNow()[testShard].RecentlyLost, ahead)
+		pass(4 * time.Minute)
+		require.Zero(t, b.loadsNow()[testShard].RecentlyLost, ahead)
+	}
+}
+
+func TestSealedShardStaysWhileItHasARecentLoss(t *testing.T) {
+	r, _ := twoSets(t, 0, func(a *api.ShardAttributes) { a.MsgRetention = time.Minute })
+	r.send("expires")
+	r.progress(api.StepSeal, 2)
+	require.False(t, r.m.MayRetire(testShard))
+	r.pass(2 * time.Minute)
+	require.True(t, r.m.Broker().Drained(testShard))
+	require.False(t, r.m.MayRetire(testShard))
+	r.pass(api.LossMemory)
+	r.m.Due(r.now)
+	require.True(t, r.m.MayRetire(testShard))
+}

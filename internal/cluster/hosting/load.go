@@ -76,7 +76,7 @@ func (m *Manager) measureLoad(h *Replica) *api.SetLoad {
 	if !h.onLoop(ctx, func(set.Now) {
 		for i := range load.Shards {
 			s := &load.Shards[i]
-			s.Backlog, s.Drained = machine.MessageCount(s.Shard), machine.Broker().Drained(s.Shard)
+			s.Backlog, s.Drained = machine.MessageCount(s.Shard), machine.MayRetire(s.Shard)
 		}
 	}) {
 		return nil

@@ -56,6 +56,8 @@ func (b *Broker) follow(batch *command.Batch, op *command.Op, r *Result, out *Ou
 		fits = b.stage(t, op, c, out)
 	case *command.Install:
 		fits = b.install(t, c, out)
+	case *command.SetDiscards:
+		fits = b.setDiscards(t, op.Shard, c)
 	case *command.TakeOver:
 		fits = b.takeOver(t, c.Sum, out)
 	default:
@@ -269,6 +271,17 @@ func (b *Broker) replace(t *ownership, role Role, f *UnitSnapshot, out *Output) 
 		m.shard.saved = b.writers
 		b.insert(m.id, m.shard)
 	}
+}
+
+// AddTakeOver adds the operations of the last change of a unit that this set has handed over. now is the set's time.
+func (b *Broker) AddTakeOver(change *command.Builder, unit api.ShardID, now int64) {
+	for _, m := range b.members(unit) {
+		if d := m.shard.discards; d != nil {
+			call := &command.SetDiscards{Counts: d.counts, RecentlyLost: d.recentlyLost, SinceLoss: b.at(now) - d.lastLoss}
+			change.Add(command.Op{Shard: m.id, Call: call})
+		}
+	}
+	change.Add(command.Op{Shard: unit, Call: &command.TakeOver{Sum: b.SumOf(unit)}})
 }
 
 // takeOver makes a copy the owner, if its checksum equals sum, the old owner's checksum at the hand-over. The unit's clock continues

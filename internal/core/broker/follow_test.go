@@ -67,9 +67,13 @@ func (c *copies) play(units ...api.ShardID) {
 		if c.a.Role(unit) != HandedOver {
 			continue
 		}
-		c.give(unit, c.a.Time(), func(b *command.Builder) {
-			b.Add(command.Op{Shard: unit, Call: &command.TakeOver{Sum: c.a.SumOf(unit)}})
-		})
+		c.give(unit, c.a.Time(), func(b *command.Builder) { c.a.AddTakeOver(b, unit, c.a.Time()) })
+		for _, m := range c.a.members(unit) {
+			want, _ := c.a.Discards(m.id, 0)
+			if got, _ := c.to.Discards(m.id, 0); got.Counts != want.Counts {
+				c.Fatalf("shard %d has discarded %v, but its copy %v", m.id, want.Counts, got.Counts)
+			}
+		}
 		if c.to.Role(unit) != Active || c.to.TimeOf(unit, c.to.Time()) != c.a.Time() {
 			c.Fatalf("the copy is %v at %d, the owner handed over at %d", c.to.Role(unit), c.to.TimeOf(unit, c.to.Time()), c.a.Time())
 		}

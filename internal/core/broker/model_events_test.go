@@ -98,12 +98,12 @@ func (h *history) compareRemovals(before map[location]condition) {
 		unexplained[c.Shard] += c.N
 	}
 	for _, r := range h.out.Removed {
-		unexplained[r.Shard] -= r.N
+		unexplained[r.Shard] -= r.N - r.Prepared
 		if r.How == api.DiscardUnexplained {
 			h.Fatalf("%+v has no reason", r)
 		}
 		if r.How != api.DiscardPurged && r.How != api.DiscardOwnerDeleted { // their event has no positions
-			untraced[r.Shard] += r.N
+			untraced[r.Shard] += r.N - r.Prepared
 		}
 	}
 	for _, e := range h.out.Events() {

@@ -19,6 +19,8 @@ type Removed struct {
 	Shard api.ShardID
 	How   api.Removal
 	N     int64
+
+	Prepared int64 // how many of the N messages were not committed yet
 }
 
 // Counted says that something happened to N messages of a shard that this set serves.
@@ -32,13 +34,18 @@ type Counted struct {
 func (b *Broker) isCounted(id api.ShardID) bool { return b.following == nil && !id.Internal() }
 
 // account records the difference between the number of messages that a shard would have if none had left, and the number that it has.
-func (b *Broker) account(id api.ShardID, s *shard, expected int64, out *Output) {
-	switch left := expected - s.Backlog(); {
+// held is the number of its prepared messages before the operation.
+func (b *Broker) account(id api.ShardID, s *shard, expected, held int64, out *Output) {
+	prepared := max(held-s.PreparedCount(), 0)
+	if _, decided := b.call.(*api.Decide); decided {
+		prepared = 0
+	}
+	switch left := expected + prepared - s.Backlog(); {
 	case left == 0 || !b.isCounted(id):
 	case left < 0:
 		out.Rewound = append(out.Rewound, Counted{id, -left})
 	default:
-		b.recordRemoval(id, s, removalBy(b.call, b.caller, s), left, out)
+		b.recordRemoval(s, Removed{id, removalBy(b.call, b.caller, s), left, prepared}, out)
 	}
 }
 
@@ -84,11 +91,12 @@ func removalBy(call api.Call, by api.Caller, s *shard) api.Removal {
 	return api.DiscardUnexplained
 }
 
-func (b *Broker) recordRemoval(id api.ShardID, s *shard, how api.Removal, n int64, out *Output) {
+func (b *Broker) recordRemoval(s *shard, r Removed, out *Output) {
+	how, n := r.How, r.N
 	if how == api.DiscardExpired && mutant.On(mutant.ExpiryNotCounted) {
 		return
 	}
-	out.Removed = append(out.Removed, Removed{id, how, n})
+	out.Removed = append(out.Removed, r)
 	if !how.IsDiscard() || b.ruleLevel() < api.FeatureDiscardCounts {
 		return
 	}
@@ -105,16 +113,17 @@ func (b *Broker) recordRemoval(id api.ShardID, s *shard, how api.Removal, n int6
 
 // discardAll accounts for the messages of a shard that is being deleted.
 func (b *Broker) discardAll(id api.ShardID, s *shard, out *Output) {
-	if s.Backlog() == 0 || !s.ownership.serves() || !b.isCounted(id) {
+	n := s.Backlog() + s.PreparedCount()
+	if n == 0 || !s.ownership.serves() || !b.isCounted(id) {
 		return
 	}
-	out.Removed = append(out.Removed, Removed{id, api.DiscardOwnerDeleted, s.Backlog()})
+	out.Removed = append(out.Removed, Removed{id, api.DiscardOwnerDeleted, n, s.PreparedCount()})
 	if b.ruleLevel() >= api.FeatureDiscardCounts {
 		b.eventsOf(id, b.caller, out).Add(event.Event{Kind: event.Cleared})
 	}
 }
 
-// discards counts the messages that a shard has discarded on this set. A value is never modified, so snapshots may share it.
+// discards counts the messages that a shard has discarded at this site. A value is never modified, so snapshots may share it.
 type discards struct {
 	counts       api.RemovalCounts
 	recentlyLost int64 // messages lost since the last api.LossMemory without a loss, as of lastLoss
@@ -129,6 +138,25 @@ func (d *discards) lostAt(now int64) int64 {
 	return d.recentlyLost
 }
 
+// setDiscards applies a SetDiscards to the copy t, and reports whether it is valid. If this set has not been raised to the level of the
+// counts yet, it drops them, because its snapshots would not have them.
+func (b *Broker) setDiscards(t *ownership, id api.ShardID, c *command.SetDiscards) bool {
+	s := b.shards[id]
+	if t.role != Following || s == nil || s.ownership != t {
+		return false
+	}
+	if b.ruleLevel() < api.FeatureDiscardCounts {
+		return true
+	}
+	b.saveForSnapshot(id, s)
+	d := &discards{counts: c.Counts, recentlyLost: c.RecentlyLost}
+	if c.RecentlyLost > 0 {
+		d.lastLoss = max(b.time-c.SinceLoss, 1)
+	}
+	s.discards = d
+	return true
+}
+
 // fieldsOfDiscards encodes or decodes a shard's discards for a snapshot:
 //
 //	present, recently lost, time of the last loss, a count for each api.Removal from DiscardExpired to DiscardOwnerDeleted
@@ -138,12 +166,12 @@ func fieldsOfDiscards(f *codec.Form, d **discards) {
 	}
 	codec.Int(f, &(*d).recentlyLost)
 	codec.Int(f, &(*d).lastLoss)
-	for r := api.FirstDiscard; r < api.RemovalEnd; r++ {
+	for r := api.FirstDiscard; r <= api.DiscardOwnerDeleted; r++ {
 		codec.Int(f, &(*d).counts[r])
 	}
 }
 
-// Discards returns the messages that a shard has discarded on this set, and the value of api.MetricLost at now.
+// Discards returns the messages that a shard has discarded at this site, and the value of api.MetricLost at now.
 func (b *Broker) Discards(id api.ShardID, now int64) (all api.Discards, recentlyLost int64) {
 	s := b.shards[id]
 	if s == nil || s.discards == nil {

@@ -43,7 +43,7 @@ func (b *Broker) touch(id api.ShardID, s *shard, out *Output, change func()) {
 		s.Settle()
 	})
 	s.ReportTo(nil)
-	b.account(id, s, stored+arrivedIn(id, out.Placed[placed:]), out)
+	b.account(id, s, stored+arrivedIn(id, out.Placed[placed:]), held, out)
 	s.ownership.convertEventTimes(id, out.events.Events[reported:])
 	if hasDead := s.Dead() > 0; hasDead != hadDead && s.ownership.serves() {
 		b.setHasDead(id, hasDead)

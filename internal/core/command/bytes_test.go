@@ -38,6 +38,13 @@ func TestBytesOfWallOffset(t *testing.T) {
 	golden.Bytes(t, fmt.Sprintf("batch with an operation of kind %d", op.Number()), version+api.FeatureWallOffset, b.Finish(33))
 }
 
+func TestBytesOfDiscards(t *testing.T) {
+	b, op := NewBuilder(), discardsOp()
+	b.Reset(Header{Level: api.FeatureDiscardCounts, Proposer: 31, Number: 32})
+	b.Add(op)
+	golden.Bytes(t, fmt.Sprintf("batch with an operation of kind %d", op.Number()), version+api.FeatureDiscardCounts, b.Finish(33))
+}
+
 func TestBytesOfSQSCalls(t *testing.T) {
 	for _, op := range sqsOps() {
 		b := NewBuilder()

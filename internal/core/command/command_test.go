@@ -95,6 +95,11 @@ func sqsOps() []Op {
 
 func wallOffsetOp() Op { return Op{Call: &SetWallOffset{Offset: -4001}} }
 
+func discardsOp() Op {
+	counts := api.RemovalCounts{api.DiscardExpired: 53, api.DiscardOwnerDeleted: 54}
+	return Op{Shard: 47, Call: &SetDiscards{Counts: counts, RecentlyLost: 55, SinceLoss: 1 << 41}}
+}
+
 // The sizes of the properties in everyOp: flags, id and source for its Transfer; flags, two tags and the routing key for its
 // Publish.
 const (
@@ -124,7 +129,7 @@ func TestSubscriberRoundTripsItsOptionalFields(t *testing.T) {
 }
 
 func TestBatchRoundTripsEveryOperation(t *testing.T) {
-	ops := slices.Concat(everyOp(), joinedOps(), sqsOps(), []Op{wallOffsetOp()})
+	ops := slices.Concat(everyOp(), joinedOps(), sqsOps(), []Op{wallOffsetOp(), discardsOp()})
 	if len(ops) != len(kinds)-1 {
 		t.Fatalf("%d operations for %d kinds", len(ops), len(kinds)-1)
 	}

@@ -79,6 +79,8 @@ func (op *Op) fields(f *codec.Form) {
 		f.Bytes(&c.Bytes)
 	case *MirrorHeader:
 		c.fields(f)
+	case *SetDiscards:
+		c.fields(f)
 	case *TakeOver:
 		codec.Uint(f, &c.Sum)
 	case *api.RaiseLevel:

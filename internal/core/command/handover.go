@@ -80,6 +80,22 @@ type Install struct {
 // valid only after a FeedHeader.
 type TakeOver struct{ Sum uint64 }
 
+// SetDiscards gives a shard of a copy the old owner's counts of discarded messages, just before the TakeOver. It is valid only after a
+// FeedHeader. It exists from api.FeatureDiscardCounts on, because no shard has such counts earlier.
+type SetDiscards struct {
+	Counts       api.RemovalCounts // only discards are counted
+	RecentlyLost int64             // messages lost since the last api.LossMemory without a loss, as of the last loss; 0: there was none
+	SinceLoss    int64             // milliseconds from the last loss to the export; the clocks of two sets need not agree
+}
+
+func (c *SetDiscards) fields(f *codec.Form) {
+	codec.Int(f, &c.RecentlyLost)
+	codec.Int(f, &c.SinceLoss)
+	for r := api.FirstDiscard; r <= api.DiscardOwnerDeleted; r++ {
+		codec.Int(f, &c.Counts[r])
+	}
+}
+
 func (c *FeedHeader) fields(f *codec.Form) {
 	codec.Uint(f, &c.Epoch)
 	codec.Uint(f, &c.Copy)

@@ -65,6 +65,7 @@ var kinds = [...]kind{
 	publishWithOptions: {"publish", api.KindPublish.New},
 
 	48: {"set wall offset", func() api.Call { return new(SetWallOffset) }},
+	49: {"set discards", func() api.Call { return new(SetDiscards) }},
 }
 
 // Kinds that are variants of a kind with a lower number.
@@ -183,6 +184,7 @@ const (
 	kindTakeOver
 	kindMirrorHeader
 	kindSetWallOffset
+	kindSetDiscards
 )
 
 // Kind implements api.Call.
@@ -202,3 +204,4 @@ func (*Stage) Kind() api.Kind         { return kindStage }
 func (*Install) Kind() api.Kind       { return kindInstall }
 func (*MirrorHeader) Kind() api.Kind  { return kindMirrorHeader }
 func (*TakeOver) Kind() api.Kind      { return kindTakeOver }
+func (*SetDiscards) Kind() api.Kind   { return kindSetDiscards }
