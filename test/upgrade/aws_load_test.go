@@ -164,10 +164,15 @@ func (l *awsLoad) consume(ctx context.Context, queue string) {
 			cluster.Pause(ctx)
 			continue
 		}
-		for at, next := "Message", 2; r[at+".Body"] != ""; at, next = fmt.Sprint("Message#", next), next+1 {
-			attribute := at + ".MessageAttribute.remainder"
+		var entries []string
+		for i, at := 1, "Message"; r[at+".Body"] != ""; i, at = i+1, fmt.Sprint("Message#", i+1) {
+			attribute, entry := at+".MessageAttribute.remainder", fmt.Sprint("DeleteMessageBatchRequestEntry.", i)
 			l.record(queue, awsMessage{r[at+".Body"], r[attribute+".DataType"], r[attribute+".StringValue"]})
-			_, _ = l.call(ctx, "sqs", "DeleteMessage", "QueueUrl", queue, "ReceiptHandle", r[at+".ReceiptHandle"]) // or it is delivered again
+			entries = append(entries, entry+".Id", strconv.Itoa(i), entry+".ReceiptHandle", r[at+".ReceiptHandle"])
+		}
+		if len(entries) > 0 {
+			// One request, so that a busy machine finishes it within the visibility timeout. If it fails, the messages are delivered again.
+			_, _ = l.call(ctx, "sqs", "DeleteMessageBatch", append(entries, "QueueUrl", queue)...)
 		}
 	}
 }
