@@ -220,7 +220,7 @@ func (m *metadata) subscribe(t *topic) api.SubscriptionID {
 func (m *metadata) resubscribe(t *topic, id api.SubscriptionID) {
 	sub := m.table().SubscriptionByShard(id.Shard())
 	settings, identity := api.SubscriptionSettings{Tags: &[]string{m.newName()}}, sub.SNS.SNSIdentity
-	if identity.UUID != "" && m.table().Level() >= api.FeatureMovableLinks {
+	if identity.UUID != "" && m.table().CanMoveLinks() {
 		identity.BaseURL = "http://" + m.newName()
 		settings.SNS.Identity = &identity
 		m.w.stats.hit("SNS links moved")

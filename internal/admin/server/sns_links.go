@@ -42,7 +42,7 @@ func (h *membershipHandlers) moveSNSLinks(ctx context.Context, c *adminapi.NodeC
 			base, err := url.Parse(s.SNS.BaseURL)
 			switch {
 			case err != nil || base.Host == "" || slices.ContainsFunc(others, func(n *api.Node) bool { return leadsTo(base, n) }):
-			case !leadsTo(base, leaving) || successor == "" || table.Level() < api.FeatureMovableLinks:
+			case !leadsTo(base, leaving) || successor == "" || !table.CanMoveLinks():
 				doubtful[s.SNS.BaseURL] = true
 			default:
 				identity := s.SNS.SNSIdentity

@@ -256,6 +256,12 @@ func (t *Table) Sites() *api.Sites { return &t.sites }
 // SharedLevel returns the feature level that this cluster and its linked site both have; see api.Sites.SharedLevel.
 func (t *tables) SharedLevel() api.Level { return t.sites.SharedLevel(t.level) }
 
+// CanMoveLinks reports whether api.SNSIdentity.BaseURL can be changed. Like every SNS setting, it is refused while the other site is not
+// known to support SNS, as after a new link.
+func (t *tables) CanMoveLinks() bool {
+	return t.level >= api.FeatureMovableLinks && t.SharedLevel() >= api.FeatureSNS
+}
+
 // Site returns this cluster's site number, which is derived from its set numbers.
 func (t *tables) Site() api.SiteID {
 	last := sortedmap.MaxKey(t.sets)
