@@ -1,3 +1,5 @@
+//go:build !race
+
 package protocol
 
 import (
@@ -79,7 +81,8 @@ type costRig struct {
 // without permission, with each parameter far above its limit, and with far too many parameters. It bounds the memory that the server
 // allocates and the steps on the loops of its replica sets. With -v, it lists the costs.
 //
-// It must not run in parallel with other tests, because it measures the allocations of the process.
+// It must not run in parallel with other tests, because it measures the allocations of the process. The race detector changes them, so
+// it does not run this test.
 func TestCostOfEveryAction(t *testing.T) {
 	oversize := tier.Size(96<<10, 1200<<10)
 	inMemory(t, func(s *server) {

@@ -77,5 +77,5 @@ func TestTrials(t *testing.T) {
 		require.Contains(t, trial(p, &Failure{Reason: Unreachable, Err: secret}).Advice, "Ask the operator")
 		require.Contains(t, trial(p, &Failure{Reason: Invalid}).Advice, "spelling")
 	}
-	require.Equal(t, string(Invalid), New(Config{}).Trial(t.Context(), Outlet{Subscription: &api.Subscription{Protocol: "pigeon"}}, nil).Reason)
+	require.Equal(t, string(Unconfigured), New(Config{}).Trial(t.Context(), Outlet{Subscription: &api.Subscription{Protocol: "pigeon"}}, nil).Reason)
 }
