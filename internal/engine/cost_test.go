@@ -67,6 +67,21 @@ func TestPublishIsMeasuredWithThePolicyThatPrecedesItInTheLog(t *testing.T) {
 	require.ErrorContains(t, published.got.Reply.Err, "steps")
 }
 
+func TestRefusedPublishesLetPendingEntriesCommit(t *testing.T) {
+	r := newTopicRig(t, 40, searchingPolicy)
+	require.NotNil(t, r.do(publishOfText(250_000)).Err)
+	sent, _ := r.submit(smallSend())
+	r.propose()
+	published, _ := r.submit(publishOfText(250_000))
+	steps := r.m.stats.Steps.Load()
+	r.propose()
+	require.Equal(t, steps, r.m.stats.Steps.Load(), "the send's entry is pending")
+	r.applyHeld()
+	r.settle()
+	require.Nil(t, sent.got.Reply.Err)
+	require.ErrorContains(t, published.got.Reply.Err, "steps")
+}
+
 func TestLeaderWakesUpAfterAnEntryOfRefusedCalls(t *testing.T) {
 	r := newTopicRig(t, 40, searchingPolicy)
 	r.submit(publishOfText(250_000))

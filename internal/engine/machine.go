@@ -47,8 +47,10 @@ type Machine struct {
 	sequences map[api.ShardID]uint64
 	// policyChanges has, by topic, the number of the last of these entries that changes a subscription with a filter policy.
 	policyChanges map[api.ShardID]uint64
-	entrySteps    int // of the entry being built; see entryCost
-	entryExcess   int // the cost by which that entry's calls have exceeded their estimates
+	// refusedPublish is set if the last publish that was measured was too costly.
+	refusedPublish bool
+	entrySteps     int // of the entry being built; see entryCost
+	entryExcess    int // the cost by which that entry's calls have exceeded their estimates
 
 	// Waiting calls and housekeeping, on the leader.
 	alarms    alarms
