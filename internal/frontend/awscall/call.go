@@ -141,7 +141,7 @@ func (c *Call) Decode(into any) error {
 	if !c.Reserve(decodedPerByte * size) {
 		return c.ErrNoMemory()
 	}
-	err := c.server.config.Port.Decoding.Run(&c.Call, size, func() error {
+	err := c.server.config.Port.Gate.Run(&c.Call, size, func() error {
 		if c.json {
 			return awswire.DecodeJSON(c.request.Body, into)
 		}

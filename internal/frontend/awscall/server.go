@@ -105,7 +105,7 @@ func (c *Call) serve() error {
 	if service := c.server.serviceOfFile(r.Path); service != nil {
 		return c.serveUnsigned(service, service.ServeFile)
 	}
-	gate := c.server.config.Port.Decoding
+	gate := c.server.config.Port.Gate
 	if err := gate.Run(&c.Call, size, c.authenticate); err != nil {
 		return c.serveLink(err)
 	}

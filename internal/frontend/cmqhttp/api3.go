@@ -59,7 +59,7 @@ func (c *call) detectApi3() {
 
 // serveHeaderSigned serves a request whose signature is in its headers.
 func (c *call) serveHeaderSigned() error {
-	if err := c.server.port.Decoding.Run(&c.Call, c.size(), c.readHeaderSigned); err != nil {
+	if err := c.server.port.Gate.Run(&c.Call, c.size(), c.readHeaderSigned); err != nil {
 		return err
 	}
 	return c.serveApi3(c.params)

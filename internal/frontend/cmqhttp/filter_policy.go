@@ -61,7 +61,7 @@ func (c *call) filterPolicySettings(s *api.SubscriptionSettings) error {
 // memory are available.
 func (c *call) withPolicyResources(bytes int, work func() error) error {
 	memory := filterpolicy.MemoryFor(bytes)
-	return c.server.port.Policies.Run(&c.Call, memory, func() error {
+	return c.server.port.Gate.Run(&c.Call, memory, func() error {
 		if !c.Reserve(memory) {
 			return api.ErrThrottled
 		}

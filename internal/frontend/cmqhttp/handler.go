@@ -233,7 +233,7 @@ func (c *call) serve(first bool) error {
 	if c.api3 != nil {
 		return c.serveHeaderSigned()
 	}
-	if err := c.server.port.Decoding.Run(&c.Call, c.size(), c.authenticate); err != nil {
+	if err := c.server.port.Gate.Run(&c.Call, c.size(), c.authenticate); err != nil {
 		return err
 	}
 	name, _ := auth.Find(c.params, "Action")

@@ -39,8 +39,9 @@ type Port struct {
 	Config
 	*frontend.Memory // of large requests
 
-	// Decoding is for verifying and decoding requests, and Policies for parsing and testing filter policies, which takes longer.
-	Decoding, Policies *Gate
+	// Gate is for verifying and decoding requests, and for parsing and testing filter policies. With a gate for each kind of work, one
+	// account could occupy all processors.
+	Gate *Gate
 
 	conns       connTracker
 	timers      sync.Pool    // stopped timers
@@ -50,7 +51,7 @@ type Port struct {
 // NewPort creates a Port.
 func NewPort(config Config) *Port {
 	return &Port{
-		Config: config, Memory: frontend.NewMemory(config.MaxBodyMemory), Decoding: newGate(), Policies: newGate(),
+		Config: config, Memory: frontend.NewMemory(config.MaxBodyMemory), Gate: newGate(),
 		conns: connTracker{quotas: config.Quotas, all: make(map[net.Conn]*trackedConn), perIP: make(map[netip.Addr]int)},
 	}
 }
