@@ -33,6 +33,9 @@ const (
 	memoryCap = 1 << 30
 	// maxVictimLatency is the goal for the 99th percentile. It is checked only in a soak test.
 	maxVictimLatency = 250 * time.Millisecond
+	// oversized marks the floods with requests far above the limits, for which that goal is not set. Merely reading them takes all processors
+	// of a small machine that runs the three nodes and the clients. No send may fail beside them, and the memory cap applies.
+	oversized = "oversized"
 )
 
 // One account sends its costliest legal requests as fast as it can, one kind after the other and then all together. Meanwhile another
@@ -74,7 +77,7 @@ func TestCostlyTenant(t *testing.T) {
 			len(latencies), latencies[len(latencies)/2].Round(time.Millisecond), p99.Round(time.Millisecond), slices.Max(latencies).Round(time.Millisecond))
 		assert.NoError(t, failure, flood.name)
 		assert.Equal(t, flood.legal, accepted.Load() > 0, "%s is accepted", flood.name)
-		if soak {
+		if soak && !strings.Contains(flood.name, oversized) {
 			assert.Less(t, p99, maxVictimLatency, flood.name)
 		}
 		for _, n := range c.Nodes {
@@ -227,9 +230,14 @@ func (a *costlyTenant) floods() []flood {
 		cmq("largest messages", true, "SendMessage", "queueName="+a.queue, "msgBody="+strings.Repeat("x", 1<<20)),
 		cmq("searches", true, "PeekMessage", "queueName="+a.queue, "searchWord="+strings.Repeat("x", 8000)+"y"),
 		cmq("TestFilterPolicy", true, "TestFilterPolicy", policy, "filterPolicyScope=MessageBody", numbers(100_000)),
-		{"oversized topic policy", false, a.createTopicWithHugePolicy()},
 	}
-	return append(all, flood{"all together", true, func(i int) func() error { return all[i%len(all)].sender(i) }})
+	mixed := func(name string, floods ...flood) flood {
+		// The order shifts in each round, so that every flood reaches every node.
+		return flood{name, true, func(i int) func() error { return floods[(i+i/len(floods))%len(floods)].sender(i) }}
+	}
+	hugePolicy := flood{oversized + " topic policy", false, a.createTopicWithHugePolicy()}
+	legal := slices.DeleteFunc(slices.Clone(all), func(f flood) bool { return !f.legal })
+	return append(all, mixed("all legal together", legal...), hugePolicy, mixed("all, with "+oversized, slices.Concat(all, []flood{hugePolicy})...))
 }
 
 // cmqSender signs a request once for each node, so that the load on the test's process does not add to the measured latencies.

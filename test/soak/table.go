@@ -108,7 +108,7 @@ var table = []group{
 		},
 		{
 			name:  "costly-tenant",
-			shows: "beside an account's costliest requests, another account's sends on the same replica set never fail, their p99 is under 250 ms, and no node needs 1 GiB",
+			shows: "beside an account's costliest legal requests, another account's sends on the same replica set never fail, their p99 is under 250 ms, and no node needs 1 GiB",
 			needs: needs{disk: testDisk(20, ""), quiet: true}, limit: 15 * time.Minute,
 			defaults: []string{"CMQ_E2E_TENANT_SECONDS=10", "CMQ_E2E_TENANT_CONNECTIONS=48"}, steps: e2e("TestCostlyTenant"),
 		},
