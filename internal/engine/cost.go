@@ -97,14 +97,17 @@ func (m *Machine) chargeAdded(c *Call) {
 // admitPublish measures a publish with the filters that will be in force when it is applied, and refuses it if it is too costly. wait
 // means that these filters are not known yet, because an entry that changes them has not been applied.
 //
-// It also means that the previous publish was refused and entries are pending. A refusal creates no entry, so nothing else would keep a
-// series of refusals from delaying every step that the pending entries need to commit.
+// The publish after a refusal also waits for the entries that are pending when its turn comes. A refusal creates no entry, so nothing else
+// would keep a series of refusals from delaying every step of their commit. It must not wait for later entries, which may never end.
 func (m *Machine) admitPublish(c *Call, call *api.Publish) (refusal *api.Error, wait bool) {
 	unapplied := m.number
 	if len(m.pending) > 0 {
 		unapplied = m.pending[0].number
 	}
-	if m.policyChanges[c.req.Shard] >= unapplied || m.refusedPublish && len(m.pending) > 0 {
+	if m.refusedPublish {
+		m.refusedPublish, m.publishAfter = false, m.number-1
+	}
+	if max(m.policyChanges[c.req.Shard], m.publishAfter) >= unapplied {
 		return nil, true
 	}
 	steps, refusal := m.b.MeasurePublish(c.req.Shard, call)

@@ -82,6 +82,25 @@ func TestRefusedPublishesLetPendingEntriesCommit(t *testing.T) {
 	require.ErrorContains(t, published.got.Reply.Err, "steps")
 }
 
+func TestPublishAfterARefusalDoesNotWaitForLaterEntries(t *testing.T) {
+	r := newTopicRig(t, 40, searchingPolicy)
+	require.NotNil(t, r.do(publishOfText(250_000)).Err)
+	proposeDelete := func() {
+		r.submit(api.Request{Call: &api.Delete{Handles: []api.Handle{1}}})
+		require.NotNil(t, r.propose())
+	}
+	proposeDelete()
+	published, _ := r.submit(publishOfText(250_000))
+	for range 3 { // an entry is pending at all times
+		proposeDelete()
+		later := r.held[1:]
+		r.held = r.held[:1]
+		r.applyHeld()
+		r.held = later
+	}
+	require.NotZero(t, published.n, "the publish still waits")
+}
+
 func TestLeaderWakesUpAfterAnEntryOfRefusedCalls(t *testing.T) {
 	r := newTopicRig(t, 40, searchingPolicy)
 	r.submit(publishOfText(250_000))

@@ -47,8 +47,10 @@ type Machine struct {
 	sequences map[api.ShardID]uint64
 	// policyChanges has, by topic, the number of the last of these entries that changes a subscription with a filter policy.
 	policyChanges map[api.ShardID]uint64
-	// refusedPublish is set if the last publish that was measured was too costly.
+	// refusedPublish is set from the refusal of a costly publish until the next publish is looked at. That one then waits for the
+	// entries up to the number publishAfter.
 	refusedPublish bool
+	publishAfter   uint64
 	entrySteps     int // of the entry being built; see entryCost
 	entryExcess    int // the cost by which that entry's calls have exceeded their estimates
 
