@@ -16,6 +16,7 @@ import (
 
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/store/datadir"
 	"github.com/opencmq/cmq/test/cluster"
 )
@@ -139,8 +140,14 @@ func (v *visitor) checkAnswers() {
 	}
 }
 
-// checkTasks uses the queues whose creation, change or deletion was in progress.
+// checkTasks uses the queues whose creation, change or deletion was in progress. No client was told that these were complete, so the
+// nodes may serve clients before they have completed them.
 func (v *visitor) checkTasks() {
+	admin := &adminapi.Client{URL: "http://" + v.at.admin}
+	require.Eventually(v.t, func() bool {
+		state, err := adminapi.GetState.Call(v.ctx, admin, nil)
+		return err == nil && state.Metadata.Tasks == 0
+	}, waitTimeout, 10*time.Millisecond)
 	for _, name := range v.r.Tasks.Deleted {
 		_, err := v.c.Queue(name).Attributes(v.ctx)
 		require.ErrorIs(v.t, err, client.ErrQueueNotExist, name)
