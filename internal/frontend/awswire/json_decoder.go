@@ -49,7 +49,7 @@ func (d *decoder) value(p *plan, v reflect.Value) bool {
 	switch p.kind {
 	case stringKind:
 		text, ok := d.string()
-		v.SetString(string(text))
+		v.SetString(d.keep(text))
 		return ok
 	case bytesKind:
 		text, ok := d.string()
@@ -155,8 +155,18 @@ func (d *decoder) string() (text []byte, ok bool) {
 		text, d.rest = d.rest[:n], d.rest[n+1:]
 		return text, true
 	}
-	d.unescaped = slices.Grow(d.unescaped[:0], len(d.rest)) // this is enough for all later strings too
-	return d.restOfString(append(d.unescaped, d.rest[:n]...), d.rest[n:])
+	text = slices.Grow(d.unescaped[:0], len(d.rest)) // this is enough for all later strings too
+	d.unescaped, ok = d.restOfString(append(text, d.rest[:n]...), d.rest[n:])
+	return d.unescaped, ok
+}
+
+// keep converts the result of the latest call of string. If that fills most of the buffer, keep gives the buffer away instead of copying.
+func (d *decoder) keep(text []byte) string {
+	if len(text) <= cap(d.unescaped)/2 || len(d.unescaped) == 0 || &text[0] != &d.unescaped[0] {
+		return string(text)
+	}
+	d.unescaped = nil
+	return StringOf(text)
 }
 
 // restOfString appends the characters of a string to text, and reads the closing quote.
@@ -168,7 +178,7 @@ func (d *decoder) restOfString(text, rest []byte) (_ []byte, ok bool) {
 			d.rest = rest[1:]
 			return text, true
 		case c == '\\' && len(rest) > 1 && rest[1] == '"': // by far the most frequent escape
-			text, size = append(text, '"'), 2
+			text, size = removeBackslashes(text, rest)
 		case c == '\\':
 			var r rune
 			r, size = unescape(rest)

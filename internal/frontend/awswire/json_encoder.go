@@ -97,7 +97,8 @@ func appendString(out []byte, text string) []byte {
 		size := 1
 		switch c := text[0]; {
 		case c == '"' || c == '\\':
-			out = append(out, '\\', c)
+			out, size = addBackslashes(append(out, '\\', c), text[1:])
+			size++
 		case c >= ' ' && c < utf8.RuneSelf:
 			out, size = appendUnescaped(out, text)
 		default:
