@@ -14,8 +14,9 @@ type input struct {
 	scanned   int // number of unconsumed bytes already searched for the end of a head
 	small     *smallBuffer
 	large     *largeBuffer
+	reserved  *[]byte // buf, if it is larger than largeBuffer
 	moved     bool    // the bytes were moved, so slices into buf are stale
-	free      func()  // frees the reservation of buf; nil if buf is pooled
+	free      func()  // frees the reservation of buf; nil if buf is small or large
 	probeByte [1]byte // receives a read while the connection has no buffer
 
 	request    Request // the latest request
@@ -32,6 +33,9 @@ type (
 var (
 	smallBuffers = sync.Pool{New: func() any { return new(smallBuffer) }}
 	largeBuffers = sync.Pool{New: func() any { return new(largeBuffer) }}
+	// doubledBuffers has buffers of 128 KiB to 2 MiB, which is enough for most requests with a message of the maximum size. Without
+	// them, such a request would allocate twice its size on its way through the sizes.
+	doubledBuffers [5]sync.Pool // *[]byte
 )
 
 // Time limits for reading a body. A body gets bodyBaseTimeout, plus one second for every minBodyRate bytes received, up to
@@ -265,7 +269,7 @@ func (c *Conn) fill(want int, deadline time.Time, slack time.Duration) error {
 	return err
 }
 
-// makeRoom makes space after the buffered bytes. Beyond the pooled sizes, a buffer is never more than twice as large as the data
+// makeRoom makes space after the buffered bytes. Beyond the size of largeBuffer, a buffer is never more than twice as large as the data
 // that has arrived.
 func (c *Conn) makeRoom(want int) error {
 	have := c.end - c.pos
@@ -298,15 +302,35 @@ func (c *Conn) grow(want, have int) error {
 		c.large, c.buf, c.end = large, large[:], have
 		return nil
 	}
-	size := min(max(want, len(c.buf)+len(c.buf)/4), 2*len(c.buf))
+	size := 2 * len(c.buf)
+	pool := poolOfSize(size)
+	if pool == nil {
+		size = min(max(want, len(c.buf)+len(c.buf)/4), size)
+	}
 	free := c.server.config.Reserve(c.net, int64(size))
 	if free == nil {
 		return ErrNoMemory
 	}
-	buf := make([]byte, size)
-	copy(buf, c.buf[c.pos:c.end])
+	var buf *[]byte
+	if pool != nil {
+		buf, _ = pool.Get().(*[]byte)
+	}
+	if buf == nil {
+		buf = new(make([]byte, size))
+	}
+	copy(*buf, c.buf[c.pos:c.end])
 	c.releaseBuffer()
-	c.buf, c.end, c.free = buf, have, free
+	c.reserved, c.buf, c.end, c.free = buf, *buf, have, free
+	return nil
+}
+
+// poolOfSize returns the pool of doubledBuffers that has buffers of this size, or nil.
+func poolOfSize(size int) *sync.Pool {
+	for i := range doubledBuffers {
+		if size == len(largeBuffer{})<<(i+1) {
+			return &doubledBuffers[i]
+		}
+	}
 	return nil
 }
 
@@ -333,8 +357,11 @@ func (c *Conn) releaseBuffer() {
 	}
 	if c.free != nil {
 		c.free()
+		if pool := poolOfSize(len(c.buf)); pool != nil {
+			pool.Put(c.reserved)
+		}
 	}
-	c.small, c.large, c.free = nil, nil, nil
+	c.small, c.large, c.reserved, c.free = nil, nil, nil, nil
 	c.buf, c.pos, c.end, c.scanned = nil, 0, 0, 0
 }
 

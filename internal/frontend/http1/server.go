@@ -81,7 +81,7 @@ type Config struct {
 	// MaxBodyOf may allow a request more than MaxBody bytes. Its argument has only the query and the headers. It may be nil.
 	MaxBodyOf func(*Request) int
 
-	// Reserve reserves memory for a request that is larger than the pooled buffers. It returns nil if there is no room.
+	// Reserve reserves memory for a request that is larger than 64 KiB. It returns nil if there is no room.
 	Reserve func(conn net.Conn, bytes int64) (free func())
 
 	HeadTimeout     time.Duration // from the first byte of a request to the end of its head, and from accepting to its beginning
