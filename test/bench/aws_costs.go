@@ -177,13 +177,12 @@ func signatureCost() (float64, error) {
 	if err != nil {
 		return 0, err
 	}
-	before, _ := load.UsageOf(os.Getpid())
+	before := cpuOf(os.Getpid())
 	err = inParallel(n, func(int) error {
 		_, err := rsa.SignPKCS1v15(nil, key, crypto.SHA1, make([]byte, crypto.SHA1.Size()))
 		return err
 	})
-	after, _ := load.UsageOf(os.Getpid())
-	return (after.CPU - before.CPU).Seconds() * 1e3 / n, err
+	return (cpuOf(os.Getpid()) - before).Seconds() * 1e3 / n, err
 }
 
 // reportCosts prints the two tables.

@@ -16,8 +16,9 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/opencmq/cmq/client"
-	"github.com/opencmq/cmq/internal/cli/bench/load"
 	testcluster "github.com/opencmq/cmq/test/cluster"
 )
 
@@ -261,9 +262,13 @@ func (p *process) rss() (now, peak int64) {
 }
 
 // cpu is the processor time used so far.
-func (p *process) cpu() time.Duration {
-	u, _ := load.UsageOf(p.cmd.Process.Pid)
-	return u.CPU
+func (p *process) cpu() time.Duration { return cpuOf(p.cmd.Process.Pid) }
+
+// cpuOf reads the CPU-time clock of a process on Linux, and returns 0 elsewhere. The ticks of 10 ms in /proc are too coarse for short turns.
+func cpuOf(pid int) time.Duration {
+	var t unix.Timespec
+	_ = unix.ClockGettime(int32(^pid<<3|2), &t) // the id that clock_getcpuclockid(3) returns
+	return time.Duration(t.Nano())
 }
 
 // cpu is the processor time that all nodes have used.
