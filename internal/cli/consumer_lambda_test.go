@@ -7,10 +7,16 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -164,6 +170,32 @@ func TestLambdaDeletesOnlyAfterASuccess(t *testing.T) {
 	s.awaitMetric("failed_total", 5)
 	require.Equal(t, exit.OK, s.stop())
 	require.Equal(t, strings.Fields("b:1 c:1 d:1 e:1 f:1 i:0 j:0"), s.remaining(), "no runtime has asked for the last batch")
+}
+
+// A delete overlaps the next receive. If the command kept too few connections for both, it would open a new one for most batches.
+func TestLambdaReusesItsConnections(t *testing.T) {
+	t.Parallel()
+	const batches = 50
+	s := newConsumerScene(t)
+	s.send(slices.Repeat([]string{"a"}, batches)...)
+	node, err := url.Parse(s.Endpoint())
+	require.NoError(t, err)
+	var connections atomic.Int64
+	proxy := httptest.NewUnstartedServer(httputil.NewSingleHostReverseProxy(node))
+	proxy.Config.ConnState = func(_ net.Conn, state http.ConnState) {
+		if state == http.StateNew {
+			connections.Add(1)
+		}
+	}
+	proxy.Start()
+	t.Cleanup(proxy.Close)
+	runtime := s.startLambda("--endpoint", proxy.URL, "--batch-size", "1", "--parallel", "1")
+	for i := range batches {
+		call := runtime.next()
+		s.awaitMetric("deleted_total", i) // both connections are idle now
+		call.respond()
+	}
+	require.LessOrEqual(t, connections.Load(), int64(batches/10))
 }
 
 func TestLambdaErrorAppearsInTheTrace(t *testing.T) {

@@ -165,7 +165,8 @@ func (h *handlerOptions) run(cmd *cobra.Command, a *app.App, queue string, confi
 	c := &h.lambda
 	c.Region = cmp.Or(a.Env("AWS_REGION"), a.Env("AWS_DEFAULT_REGION"), "us-east-1")
 	c.Name = cmp.Or(a.Env("AWS_LAMBDA_FUNCTION_NAME"), queue)
-	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, MaxIdleConnsPerHost: config.Consumer.Concurrency, IdleConnTimeout: 30 * time.Second}
+	connections := 2 * config.Consumer.Concurrency // a delete overlaps the next receive
+	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, MaxIdleConnsPerHost: connections, IdleConnTimeout: 30 * time.Second}
 	defer transport.CloseIdleConnections()
 	c.Client, err = a.AWSClient(c.Region, func(private *tls.Config) *http.Transport {
 		transport.TLSClientConfig = private
