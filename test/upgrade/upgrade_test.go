@@ -134,6 +134,8 @@ func TestUpgradeFrom03(t *testing.T) {
 	aws.requireProgress()
 	_, err := command(u.released, "backup", "restore", f.backup(one), filepath.Join(t.TempDir(), "data"))
 	require.ErrorContains(t, err, "the backup has feature level 4, and this version supports levels up to 3")
+	_, err = command(u.released, "backup", "create", filepath.Join(t.TempDir(), "backup"), "--admin", one.Admin)
+	require.ErrorContains(t, err, "use cmq 0.4.0 or later for the backup")
 	u.finish(refusals{data: "start cmq 0.4.0 or newer; nothing was changed", join: "0.4.0 or newer"})
 	aws.nothingIsLost()
 	f.check(two)

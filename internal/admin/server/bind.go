@@ -131,11 +131,15 @@ func declaredParams(route *adminapi.Route, r *http.Request) url.Values {
 
 // writeResponse writes the result of a handler. Errors of writing are ignored, because they only mean that the client has disconnected.
 func writeResponse(w http.ResponseWriter, r *http.Request, route *adminapi.Route, response any, err error) {
+	level := levelOfClient(r)
+	if info, ok := response.(adminapi.BackupInfo); ok && err == nil {
+		err = checkBackupProgram(info, level)
+	}
 	if err != nil && adminapi.ResponseCode(err) != route.NegativeResult {
 		writeError(w, err)
 		return
 	}
-	if level := levelOfClient(r); level < api.NewestLevel {
+	if level < api.NewestLevel {
 		response = hideNewMetrics(response, level)
 	}
 	body, isRaw := response.([]byte)

@@ -128,6 +128,9 @@ func (h *maintenanceHandlers) anyNodeEncrypts(ctx context.Context) bool {
 	return encrypted
 }
 
+var errPlaintextBackup = adminapi.Errorf(adminapi.CodeInvalidRequest,
+	"the cluster encrypts its files, so it sends no backup data as plaintext: use cmq 0.4.0 or later for the backup")
+
 // checkRecipient refuses a malformed public key, and a plaintext response of an encrypted cluster. Every backup begins with getBackupInfo,
 // so the other nodes are not asked again for each request.
 func (h *maintenanceHandlers) checkRecipient(ctx context.Context, recipient string) error {
@@ -138,7 +141,7 @@ func (h *maintenanceHandlers) checkRecipient(ctx context.Context, recipient stri
 		return nil
 	}
 	if known := h.encrypted.Load(); known != nil && *known || known == nil && h.anyNodeEncrypts(ctx) {
-		return adminapi.Errorf(adminapi.CodeInvalidRequest, "the cluster encrypts its files, so it sends no backup data as plaintext: use cmq 0.4.0 or later for the backup")
+		return errPlaintextBackup
 	}
 	return nil
 }

@@ -23,6 +23,22 @@ func levelOfClient(r *http.Request) api.Level {
 	return level
 }
 
+// checkBackupProgram refuses the first request of a backup that the command line of an earlier level could not complete. To find the messages
+// to copy, that program must read the snapshots of the data sets, and it would fail only there. Release 0.2.0 is not refused, because it cannot
+// be told from other programs in Go.
+func checkBackupProgram(info adminapi.BackupInfo, level api.Level) error {
+	switch {
+	case level <= api.Level2:
+		return nil
+	case level < info.Level:
+		return adminapi.Errorf(adminapi.CodeConflict, "the cluster has feature level %d, and this program can back up only levels up to %d: "+
+			"use cmq %s or later for the backup", info.Level, level, info.Level.Release())
+	case level < api.FeatureStorageEncryption && info.Encrypted:
+		return errPlaintextBackup
+	}
+	return nil
+}
+
 // hideNewMetrics changes a response so that the command line of an earlier level can decode it. That program rejects a whole response if it has
 // the name of an unknown metric, but accepts an empty name. Alarms and rules stay in the response, so that an operator misses no alarm.
 func hideNewMetrics(response any, level api.Level) any {

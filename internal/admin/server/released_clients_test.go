@@ -2,6 +2,7 @@ package server
 
 import (
 	"net/http"
+	"net/http/httptest"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -26,5 +27,24 @@ func TestClientsGetOnlyTheMetricsThatTheyCanDecode(t *testing.T) {
 		for i, a := range hideNewMetrics(alarms, level).(adminapi.Alarms).Active {
 			require.Equal(t, want[i], a.Metric, userAgent)
 		}
+	}
+}
+
+func TestBackupIsRefusedToAProgramThatCannotCompleteIt(t *testing.T) {
+	for _, c := range []struct {
+		userAgent string
+		cluster   adminapi.BackupInfo
+		refusal   string
+	}{
+		{"cmq (feature level 3)", adminapi.BackupInfo{Level: api.Level3}, ""},
+		{"cmq (feature level 3)", adminapi.BackupInfo{Level: api.Level4}, "has feature level 4"},
+		{"cmq (feature level 3)", adminapi.BackupInfo{Level: api.Level3, Encrypted: true}, "encrypts its files"},
+		{adminapi.UserAgent, adminapi.BackupInfo{Level: api.NewestLevel, Encrypted: true}, ""},
+		{"Go-http-client/1.1", adminapi.BackupInfo{Level: api.NewestLevel}, ""},
+	} {
+		w := httptest.NewRecorder()
+		writeResponse(w, &http.Request{Header: http.Header{"User-Agent": {c.userAgent}}}, &adminapi.GetBackupInfo.Route, c.cluster, nil)
+		require.Equal(t, c.refusal == "", w.Code == http.StatusOK, "%+v", c)
+		require.Contains(t, w.Body.String(), c.refusal)
 	}
 }
