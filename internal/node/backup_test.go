@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -165,4 +166,60 @@ func TestBackupWhileMessagesChangeSets(t *testing.T) {
 		}
 		require.ElementsMatch(t, sent, there)
 	})
+}
+
+// The metadata is copied last, so it has these changes as complete, while the copies of the data sets lack them.
+func TestRestoredShardsGetTheChangesMadeDuringTheBackup(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		m, one := newMemCluster(t), []api.NodeID{1}
+		n := m.start(1, one, keepAudit)
+		m.ready()
+		m.awaitNewestLevel(n)
+		ctx := m.timeout()
+		_, err := n.router.CreateQueue(ctx, "1", "resumed", api.QueueSettings{Paused: new(true)})
+		require.NoError(t, err)
+		_, err = n.calls().Send(ctx, "1", "resumed", [][]byte{[]byte("m")}, 0)
+		require.NoError(t, err)
+		_, err = n.router.CreateTopic(ctx, "1", "news", api.TopicSettings{})
+		require.NoError(t, err)
+
+		var hook api.SubscriptionID
+		untilSet0 := 2*len(n.meta.Table().DataSets()) + 1
+		change := func() {
+			untilSet0--
+			if untilSet0 != 0 {
+				return
+			}
+			_, err := n.router.SetQueueAttributes(ctx, "1", "resumed", api.QueueSettings{Paused: new(false)})
+			require.NoError(t, err)
+			_, err = n.router.CreateQueue(ctx, "1", "created", api.QueueSettings{})
+			require.NoError(t, err)
+			hook, err = n.router.Subscribe(ctx, "1", "news", "hook", api.SubscriptionSettings{Protocol: new(api.ProtocolQueue), Endpoint: new("created")})
+			require.NoError(t, err)
+			awaitSites(t, func() bool { return len(n.meta.Table().Tasks()) == 0 })
+		}
+		place := backup.Dir(t.TempDir())
+		_, err = backup.Create(ctx, backupSource(n, change), place, backup.Options{Temp: t.TempDir()})
+		require.NoError(t, err)
+		m.stop(1)
+
+		m.restoreOn(1, place)
+		n = m.start(1, one, keepAudit)
+		m.ready()
+		awaitSites(t, func() bool { return len(n.meta.Table().Tasks()) == 0 })
+		table := n.meta.Table()
+		created := table.Queue("1", "created").Shards[0]
+		assert.True(t, n.hasShard(t, created.Set, created.ID), "the queue's shard")
+		assert.True(t, n.hasShard(t, table.Topic("1", "news").Set, hook.Shard()), "the subscription's shard")
+		got, err := n.calls().Receive(ctx, "1", "resumed", 1, zero(), 0)
+		require.NoError(t, err)
+		require.Len(t, got, 1, "the queue is no longer paused")
+	})
+}
+
+// hasShard reports whether a set of the node's site serves the shard.
+func (n *Node) hasShard(t *testing.T, set api.SetID, shard api.ShardID) bool {
+	reply, err := n.router.DoHere(timeout(t), set, api.Request{Shard: shard, Call: &api.Status{}})
+	require.NoError(t, err)
+	return reply.Err == nil
 }

@@ -269,6 +269,7 @@ func (c *backupRun) restore() (*world, error) {
 	if err != nil {
 		return nil, err
 	}
+	r.metadata.state.ResetToSingleNode(r.nodes[0].id)
 	for _, q := range w.queues {
 		again := *q
 		again.w, again.push, again.handles, again.sendTimes, again.drained, again.decided = r, nil, nil, nil, false, true

@@ -277,6 +277,9 @@ func (m *metadata) callForTask(c *client, task meta.Task, wanted *api.OpenShard,
 	k := c.call(task.Set, api.Request{Shard: task.Shard, Call: wanted.As(kind)}, time.Second, func(a answer) {
 		_, err := a.result()
 		switch {
+		case m.w.restored && kind == api.KindOpenShard && err == nil: // the shard may exist, with older attributes
+			m.callForTask(c, task, wanted, api.KindSetShard, done)
+			return
 		case m.w.pair == nil:
 		case kind == api.KindOpenShard && task.Kind == meta.OpenShard && (err == nil || err == api.ErrOtherSite):
 			if _, q := layout.Find(m.table(), task.Shard); q != nil {

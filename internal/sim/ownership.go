@@ -125,8 +125,7 @@ func (h logWatcher) Handle(ctx context.Context, r slog.Record) error {
 	return h.Handler.Handle(ctx, r)
 }
 
-// checkLayout checks at the very end that the sets have exactly the shards and versions that the metadata records. A backup copies
-// set 0 last, so after a restore the sets may miss the last changes of attributes and subscriptions.
+// checkLayout checks at the very end that the sets have exactly the shards and versions that the metadata records.
 func (o *oracle) checkLayout() {
 	for _, s := range o.w.sites {
 		if s.relocator != nil && !s.lost {
@@ -146,9 +145,7 @@ func (o *oracle) checkLayoutAt(at *site) {
 		}
 	}
 	for _, s := range table.AllSubscriptions() {
-		if !o.w.restored {
-			wanted[shardOnSet{s.ID.Shard(), table.TopicByID(s.Topic).Set}] = s.Version
-		}
+		wanted[shardOnSet{s.ID.Shard(), table.TopicByID(s.Topic).Set}] = s.Version
 	}
 	for _, id := range at.setIDs() {
 		o.checkShards(table, id, wanted)
@@ -168,7 +165,8 @@ func (o *oracle) checkShards(table *meta.Table, id api.SetID, wanted map[shardOn
 		case shard == divergenceShard(id) || shard.Internal() || o.w.isDedupShardOn(table, id, shard):
 		// A forced failover has undone the unsubscribe on the set, or has lost the subscribe in the metadata.
 		case !known && o.w.pair != nil && b.Subscriber(shard) != nil && o.w.pair.topicFailedOver(b, b.Subscriber(shard).Topic):
-		case o.w.restored && b.Role(shard) == broker.Active && (known || b.Subscriber(shard) != nil):
+		// Restore drops the subscriptions that were deleted during the backup, but the simulator gives it only a stub of the metadata.
+		case !known && o.w.restored && b.Role(shard) == broker.Active && b.Subscriber(shard) != nil:
 		case !known || b.Role(shard) != broker.Active && b.Role(shard) != broker.Standby:
 			o.w.violation("left behind", "set %d has shard %d of %d as %s; the metadata has it there: %t", id, shard.Ordinal(), shard.Queue(), b.Role(shard), known)
 		case version != want && o.w.pair == nil:

@@ -389,8 +389,11 @@ func (s *State) RecoverReplicas(holders []api.Set) {
 
 // ResetToSingleNode makes node the only node of the cluster, with a replica of every set. It is used to restore a backup,
 // independently of the nodes that existed when the backup was taken. It is not a command, because it runs offline, like
-// RecoverReplicas.
+// RecoverReplicas. It also creates the tasks that bring the restored shards up to date with the metadata.
 func (s *State) ResetToSingleNode(node api.NodeID) {
+	if !s.sites.Linked() { // a linked cluster serves nothing until the unlink, which creates these tasks; see onLinkChange
+		s.repeatTasks()
+	}
 	s.nodes, s.encryptionKeys, s.states = &sortedmap.Map[api.NodeID, *api.Node]{}, &sortedmap.Map[api.NodeID, []string]{}, &sortedmap.Map[api.NodeID, *NodeState]{}
 	sortedmap.Set(s.nodes, node, &api.Node{ID: node})
 	for _, old := range sortedmap.Values(s.sets) {

@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"slices"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -70,6 +71,28 @@ func (s *State) changeShard(shard api.Shard, version uint64) {
 		kind = OpenShard
 	}
 	sortedmap.Set(s.tasks, shard.ID, task{Kind: kind, Set: shard.Set, Version: version})
+}
+
+// repeatTasks creates a task for every shard of a restored cluster. A backup copies the metadata up to a later moment than the data
+// sets, so it may record a task as complete whose effect it does not contain. Without a new task, such a shard would be missing, or
+// keep its old attributes and, for example, stay paused. A task has no effect on a shard that is up to date.
+func (s *State) repeatTasks() {
+	for _, q := range slices.Concat(sortedmap.Values(s.queues), s.ledgers) {
+		_, relocating := sortedmap.Get(s.relocations, q.ID)
+		for _, shard := range q.Shards {
+			// A relocation begins only with open shards, and the backup barrier covers its steps. So such a shard exists, but may have
+			// left its set, and must not be opened there again.
+			if relocating || shard.Epoch > 1 {
+				s.changeShard(shard, q.Version)
+			} else {
+				sortedmap.Set(s.tasks, shard.ID, task{Kind: OpenShard, Set: shard.Set, Version: q.Version})
+			}
+		}
+	}
+	for _, sub := range sortedmap.Values(s.subscriptions) {
+		topic, _ := sortedmap.Get(s.topics, sub.Topic)
+		sortedmap.Set(s.tasks, sub.ID.Shard(), task{Kind: OpenShard, Set: topic.Set, Version: sub.Version})
+	}
 }
 
 // execute completes the shard's task. A report for an older version only proves that the shard exists, so it turns an OpenShard task

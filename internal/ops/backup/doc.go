@@ -45,5 +45,7 @@
 // leaders.
 //
 // The controller's set is read last, because every queue and relocation that a data set has must be in the metadata. It is read
-// before the barrier is lifted, because the metadata must not know of a step that the copies of the data sets are missing.
+// before the barrier is lifted, because the metadata must not know of a step that the copies of the data sets are missing. The
+// barrier does not stop the creation of a queue or a change of its settings, so the metadata may be ahead of a shard in these. The
+// restored controller therefore sends every shard its settings again (meta.State.ResetToSingleNode).
 package backup
