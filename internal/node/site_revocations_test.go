@@ -2,8 +2,11 @@ package node
 
 import (
 	"context"
+	"errors"
+	"net"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -149,6 +152,33 @@ func TestRebuiltSiteRestoresNoRevokedKey(t *testing.T) {
 			require.False(t, south.nodes[0].acceptsKey(key))
 		}
 	})
+}
+
+// The guest has a key of the host, which is local only until the host's metadata arrives.
+func TestJoinJudgesKeysByTheMetadataOfTheHost(t *testing.T) {
+	for delay, want := range map[time.Duration]string{6 * time.Second: "^$", time.Hour: "^the metadata of site-1 has not arrived yet.*AKIDboth"} {
+		test := func(t *testing.T) {
+			var linkUp time.Time
+			var dials atomic.Int32
+			options := func(o *Options) {
+				o.Key.ID = "AKIDboth"
+				o.Link.Dial = func(ctx context.Context, protocol, addr string) (net.Conn, error) {
+					if dials.Add(1) > 2 && time.Now().Before(linkUp) { // the join itself takes two connections
+						return nil, errors.New("the link is not up yet")
+					}
+					return network.Dial(ctx, protocol, addr)
+				}
+			}
+			host, guest := startSite(t, 1, options).nodes[0], startSite(t, 2, options).nodes[0]
+			code := host.mustChangeLink(t, adminapi.LinkChange{Do: adminapi.Invite}).Code
+			linkUp = time.Now().Add(delay)
+			require.Regexp(t, want, warningsOf(t, func(ctx context.Context) error {
+				_, err := guest.site.Linker.ChangeLink(ctx, &adminapi.LinkChange{Do: adminapi.Join, Code: code})
+				return err
+			}))
+		}
+		t.Run(delay.String(), func(t *testing.T) { inVirtualTime(t, test) })
+	}
 }
 
 func TestChangeRightAfterAStartWaitsForTheOtherSite(t *testing.T) {

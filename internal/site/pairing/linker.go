@@ -13,7 +13,6 @@ import (
 	"github.com/opencmq/cmq/internal/site/failover"
 	"github.com/opencmq/cmq/internal/site/link"
 	"github.com/opencmq/cmq/internal/site/local"
-	"github.com/opencmq/cmq/internal/site/metasync"
 )
 
 // CheckReport returns an error if the other site's reconciliation report forbids an unlink. Otherwise it describes what the unlink
@@ -46,7 +45,7 @@ func (l *Linker) ChangeLink(ctx context.Context, c *adminapi.LinkChange) (*admin
 	if err != nil || c.Do != adminapi.Join || c.DryRun {
 		return result, err
 	}
-	table, _ := l.meta.AwaitTable(ctx, metasync.PollTimeout, func(t *meta.Table) bool { return t.GlobalSync().Version != meta.MetadataVersion{} })
+	table, arrived := l.meta.AwaitTable(ctx, local.CallTimeout, func(t *meta.Table) bool { return t.GlobalSync().Version != meta.MetadataVersion{} })
 	var own, revoked []string
 	for _, old := range before.Keys() {
 		if key := table.Key(old.ID); key == nil || old.Enabled && !key.Enabled {
@@ -59,7 +58,12 @@ func (l *Linker) ChangeLink(ctx context.Context, c *adminapi.LinkChange) (*admin
 	if len(revoked) > 0 {
 		adminapi.Warn(ctx, fmt.Sprintf("%s has deleted or disabled these access keys, so they no longer work at %s either: %s", other, here, abbreviateIDs(revoked)))
 	}
-	if len(own) > 0 {
+	switch {
+	case len(own) == 0:
+	case !arrived: // the other site may have these keys too, or may have revoked them
+		adminapi.Warn(ctx, fmt.Sprintf("the metadata of %s has not arrived yet, so it is not known which of these access keys will work only at %s, "+
+			"with access to the queues and topics of both sites: %s. To find out, run this command again", other, here, abbreviateIDs(own)))
+	default:
 		adminapi.Warn(ctx, fmt.Sprintf("these access keys work only at %[1]s, where they now give access to the queues and topics of both sites: %[2]s. "+
 			"If a key should not have that access, delete it at %[1]s: cmq key delete ID", here, abbreviateIDs(own)))
 	}
