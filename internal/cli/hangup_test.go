@@ -17,6 +17,7 @@ import (
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/commands/servercmd"
 	"github.com/opencmq/cmq/internal/cli/exit"
+	"github.com/opencmq/cmq/internal/iam/secret"
 )
 
 // stderrWatcher collects standard error, so that a test can wait for a text.
@@ -96,6 +97,33 @@ func TestServerReloads(t *testing.T) {
 	sendInterrupt(t)
 	require.Equal(t, exit.OK, <-code)
 	require.InDelta(t, time.Hour, stopTimeout, float64(time.Minute))
+}
+
+// A malformed file of secrets also makes the configuration invalid. The node must still learn that its reload has failed.
+func TestServerRemembersUnreadableKeys(t *testing.T) {
+	key := filepath.Join(t.TempDir(), "key")
+	require.NoError(t, os.WriteFile(key, []byte(secret.New()), 0o600))
+	var o servercmd.NodeOptions
+	errs, code := newStderrWatcher(), make(chan int)
+	a := &app.App{Stdout: new(syncBuffer), Stderr: errs, Environ: []string{"CMQ_SECRET_ID=AKIDa", "CMQ_SECRET_KEY=b"}}
+	start := func(_ context.Context, given servercmd.NodeOptions) (servercmd.Process, error) {
+		o = given
+		return &fakeNode{options: o, failed: make(chan struct{}), stop: func(context.Context) error { return nil }}, nil
+	}
+	args := strings.Fields("server --data-dir d --http-addr 127.0.0.1:0 --tcp-addr off --peer-addr off --admin-addr off")
+	go func() {
+		code <- run(t.Context(), a, start, append(args, "--storage-key-file", key, "--cluster-secret-file", key))
+	}()
+	errs.next(`"msg":"ready"`)
+
+	require.NoError(t, os.WriteFile(key, []byte("short"), 0o600))
+	hangup(t)
+	errs.next("the storage keys cannot be reloaded")
+	require.NotEmpty(t, o.StorageKeys.ReadFailure())
+	require.NotEmpty(t, o.Secret.ReadFailure())
+
+	sendInterrupt(t)
+	require.Equal(t, exit.OK, <-code)
 }
 
 // On SIGHUP an agent reloads its configuration, as a server does.

@@ -105,6 +105,8 @@ func TestReloadThatDropsANeededLineNamesTheMissingStep(t *testing.T) {
 		require.ErrorContains(t, r.reload(0, r.next), "is still the first line on node 3")
 		require.ErrorContains(t, r.reload(2, r.old), "still encrypts 1 stored secret", "the way back needs a reseal too")
 		r.reloadAll(r.next, r.old)
+		require.Error(t, r.reload(0, "short"))
+		require.Contains(t, r.nodes[0].state(timeout(t)).Encryption.RefusedReload, "the node's log")
 		r.reloadAll(r.next)
 		require.Empty(t, r.nodes[0].state(timeout(t)).Encryption.RefusedReload)
 		r.requireKeyWorks(firstKey)

@@ -42,6 +42,7 @@ type Ring struct {
 	dataDirs []string
 	lines    atomic.Pointer[[]string] // at least one; the first is used to encrypt and to authenticate
 	guard    atomic.Pointer[Guard]    // nil: Reload accepts every valid file
+	invalid  atomic.Bool              // the last reload has read no valid content
 }
 
 // Guard lets the code that uses a ring refuse a reload, because only that code knows which lines are still needed.
@@ -83,15 +84,36 @@ func (r *Ring) read(ctx context.Context) (string, error) {
 	return readFile(r.path)
 }
 
-// ReloadContext is Reload, but stops a key command when ctx ends.
-func (r *Ring) ReloadContext(ctx context.Context) error {
+func (r *Ring) readLines(ctx context.Context) ([]string, error) {
 	text, err := r.read(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	lines, err := parse(text)
 	if err != nil {
-		return fmt.Errorf("%s %w", r.path, err)
+		return nil, fmt.Errorf("%s %w", r.path, err)
+	}
+	return lines, nil
+}
+
+// ReadFailure says that the last reload has read no valid content, or returns "". It omits the cause, which may quote a command's
+// standard error, because a node's state needs no permission. r may be nil.
+func (r *Ring) ReadFailure() string {
+	switch {
+	case r == nil || !r.invalid.Load():
+		return ""
+	case r.command != "":
+		return "the key command failed or printed no valid key; the node's log has the cause"
+	}
+	return "the file is unreadable or malformed; the node's log has the cause"
+}
+
+// ReloadContext is Reload, but stops a key command when ctx ends.
+func (r *Ring) ReloadContext(ctx context.Context) error {
+	lines, err := r.readLines(ctx)
+	r.invalid.Store(err != nil)
+	if err != nil {
+		return err
 	}
 	guard := r.guard.Load()
 	if guard == nil {

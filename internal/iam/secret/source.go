@@ -55,15 +55,18 @@ func runCommand(ctx context.Context, command string, interactive bool) (string, 
 	err := cmd.Run()
 	shell.KillGroup(cmd)
 	said := strings.Join(strings.Fields(string(stderr)), " ")
+	if said != "" {
+		said = ": " + said
+	}
 	switch code := cmd.ProcessState.ExitCode(); {
 	case cmd.ProcessState == nil || code == 126 || code == 127: // the shell's codes for a program that it cannot run
-		return "", fmt.Errorf("the key command cannot be run (%w): %.500s", err, said)
+		return "", fmt.Errorf("the key command cannot be run (%w)%.500s", err, said)
 	case errors.Is(ctx.Err(), context.DeadlineExceeded):
 		return "", fmt.Errorf("%w: it did not finish in %v", ErrUnavailable, commandTimeout)
 	case err != nil && !errors.Is(err, exec.ErrWaitDelay):
-		return "", fmt.Errorf("%w (%w): %.500s", ErrUnavailable, err, said)
+		return "", fmt.Errorf("%w (%w)%.500s", ErrUnavailable, err, said)
 	case strings.TrimSpace(string(stdout)) == "": // a pipeline has the exit code of its last command
-		return "", fmt.Errorf("%w (it printed no key): %.500s", ErrUnavailable, said)
+		return "", fmt.Errorf("%w (it printed no key)%.500s", ErrUnavailable, said)
 	case len(stdout) > maxFile:
 		return "", fmt.Errorf("the key command printed more than %d bytes; it must print only keys, one per line", maxFile)
 	}

@@ -61,11 +61,13 @@ func TestBadSources(t *testing.T) {
 		{Source{Command: "echo hunter2"}, "invalid secret in line 1", false},
 		{Source{Command: "head -c 100000 /dev/zero"}, "more than 65536 bytes", false},
 		{Source{Command: "echo hunter2; echo sealed >&2; exit 2"}, "(exit status 2): sealed", true},
+		{Source{Command: "exit 1"}, "(exit status 1)", true},
 		{Source{Command: "false | cat"}, "printed no key", true},
 	} {
 		_, err := c.source.Read(t.Context())
 		require.ErrorContains(t, err, c.says)
 		require.NotContains(t, err.Error(), "hunter2")
+		require.NotRegexp(t, ": $", err.Error())
 		require.Equal(t, c.retry, errors.Is(err, ErrUnavailable), c.says)
 	}
 }

@@ -1,6 +1,7 @@
 package vault
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -172,6 +173,7 @@ func (v *Vault) Status(table *meta.Table) adminapi.EncryptionStatus {
 	if why := v.refusedReload.Load(); why != nil {
 		s.RefusedReload = *why
 	}
+	s.RefusedReload = cmp.Or(v.cfg.Secret.ReadFailure(), s.RefusedReload)
 	if reported := v.Fingerprints(); len(reported) > 0 {
 		s.Key = reported[0]
 		s.Without = append(s.Without, v.nodesWithoutKey(table, s.Key)...)

@@ -15,7 +15,7 @@ func judgeStorageEncryption(node string, e *adminapi.StorageEncryption) (list []
 	if e.RefusedReload != "" {
 		list = append(list, Finding{Warning, node, "the node rejected its changed storage keys at the last SIGHUP: " + e.RefusedReload,
 			"The node still uses the keys that it read before. It would not start with the changed keys.",
-			"Put the missing line back, and send the node a SIGHUP. Remove a line only when cmq cluster status no longer lists its key."})
+			"Correct the key file or the key command, and send the node a SIGHUP. Remove a line only when cmq cluster status no longer lists its key."})
 	}
 	if !e.Converting && e.Problem == "" {
 		return list

@@ -211,6 +211,10 @@ func TestRotationWaitsForSpaceAndKeepsTheOldKeyUntilThen(t *testing.T) {
 		s.requireIntact(s.m.FS())
 
 		require.Empty(t, settle(1<<20).RefusedReload, "the node would now start without the old key")
+		s.writeKeys("short")
+		require.Error(t, s.ring.Reload())
+		require.Contains(t, s.m.Status().RefusedReload, "the node's log")
+		s.writeKeys(s.b)
 		require.NoError(t, s.ring.Reload())
 		require.Equal(t, &adminapi.StorageEncryption{Key: b, Needed: []string{b}}, settle(1<<20))
 		s.requireIntact(s.m.FS())

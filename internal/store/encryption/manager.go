@@ -237,7 +237,8 @@ func (m *Manager) Status() *adminapi.StorageEncryption {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	s := &adminapi.StorageEncryption{Key: m.encrypts, Needed: m.neededLocked(), Problem: m.problem, RefusedReload: m.refusalLocked()}
+	s := &adminapi.StorageEncryption{Key: m.encrypts, Needed: m.neededLocked(), Problem: m.problem}
+	s.RefusedReload = cmp.Or(m.cfg.Keys.ReadFailure(), m.refusalLocked())
 	var wanted []string
 	if !m.cfg.Off {
 		wanted = []string{m.keys[0].Fingerprint()}

@@ -113,18 +113,20 @@ func (r *nodeRunner) serve(ctx context.Context, c config.Config, notes []string,
 	})
 	defer stopReloads()
 	r.reload = func() {
+		// The secrets are read whether or not the configuration is valid. A malformed file of theirs makes it invalid, and the node's state
+		// must show that failure.
+		if ring != nil {
+			if err := ring.Reload(); err != nil {
+				log.logAlways(slog.LevelError, "the cluster secret cannot be reloaded; the previous secret stays in effect", "error", err)
+			}
+		}
+		reloadKeys()
 		reloadConfig(log, &c, load, func() {
 			log.setLevel(c.Log.Level) // the level has been validated
 			r.deadline = c.Shutdown.Deadline
 			for _, p := range r.nodes {
 				p.SetPeerTLS(c.Peer.TLS)
 			}
-			if ring != nil {
-				if err := ring.Reload(); err != nil {
-					log.logAlways(slog.LevelError, "the cluster secret cannot be reloaded; the previous secret stays in effect", "error", err)
-				}
-			}
-			reloadKeys()
 		})
 	}
 	return r.run(ctx, []NodeOptions{options}, func(context.Context) error {
