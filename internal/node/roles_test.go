@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/client"
+	adminserver "github.com/opencmq/cmq/internal/admin/server"
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/iam/auth"
@@ -434,5 +435,22 @@ func TestTemporaryKeyLogsInOverTCP(t *testing.T) {
 		mustPost(t, r.shop.admin, adminapi.DisableTrustRule, adminapi.TrustRuleID{ID: r.rule.ID})
 		require.Nil(t, verifier.Renew(principal))
 		require.True(t, principal.KeyRevoked(), "although the principal had already ended")
+	})
+}
+
+func TestEqualRulesAddedAtOnceAreOneRule(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		r := startRoleRig(t)
+		add := adminapi.NewTrustRule{Operator: true, TrustConditions: trusting("x")}
+		var first adminapi.TrustRule
+		overtaken := r.nodes[0].adminClientWith(func(c *adminserver.Config) {
+			c.Access.EncryptKey = func(key *api.AccessKey) string { // runs after the request has looked for an equal rule
+				first = mustPost(t, r.operator, adminapi.AddTrustRule, add)
+				return key.Secret
+			}
+		})
+		second := mustPost(t, overtaken, adminapi.AddTrustRule, add)
+		require.Equal(t, first.ID, second.ID)
+		require.Len(t, mustGet(t, r.operator, adminapi.ListTrustRules, "").Rules, 2)
 	})
 }

@@ -44,7 +44,7 @@ func (l *keyLedger) newRules(at *site) (commands []meta.Command) {
 	for _, rule := range rules {
 		l.created++
 		rule.ID = fmt.Sprintf("%s%016x", api.RulePrefix, l.created)
-		rule.Secret, rule.Enabled, rule.Trust = "secret of "+rule.ID, true, api.Trust{Issuer: "k8s", Audience: "cmq"}
+		rule.Secret, rule.Enabled, rule.Trust = "secret of "+rule.ID, true, api.Trust{Issuer: "k8s", Audience: rule.ID}
 		commands = append(commands, &meta.AddTrustRule{Rule: rule})
 	}
 	return commands

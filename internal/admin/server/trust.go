@@ -3,6 +3,7 @@ package server
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/url"
 	"slices"
@@ -112,10 +113,8 @@ func (h *accessHandlers) addTrustRule(ctx context.Context, c *adminapi.NewTrustR
 	if err := roles.Check(&rule.Trust); err != nil {
 		return r, adminapi.Errorf(adminapi.CodeInvalidRequest, "%v", err)
 	}
-	for _, old := range table.TrustRules() {
-		if old.Owner == rule.Owner && old.User == rule.User && old.Trust == rule.Trust {
-			return h.ruleToAdmin(table, old), nil
-		}
+	if old := table.EqualTrustRule(&rule, ""); old != nil {
+		return h.ruleToAdmin(table, old), nil
 	}
 	if c.Issuer != "" && !slices.Contains(h.Issuers, c.Issuer) {
 		return r, adminapi.Errorf(adminapi.CodeNotFound, "there is no issuer %.64q; an operator adds issuers to the setting auth.issuers, which has: %s",
@@ -180,14 +179,24 @@ func trustedCaller(s scope, table *meta.Table, owner string, c *adminapi.TrustCo
 	return a.Number, u.Number, nil
 }
 
-// storeTrustRule stores a rule under a new id, with a new secret.
+// storeTrustRule stores a rule under a new id, with a new secret. rule.ID is empty, or names the rule that is being reset. If another
+// request has stored an equal rule meanwhile, it returns that rule.
 func (h *accessHandlers) storeTrustRule(ctx context.Context, rule api.AccessKey) (r adminapi.TrustRule, err error) {
 	if err := checkKeyLimits(scopeOf(ctx), h.Meta.Table().Keys(), true); err != nil {
 		return r, err
 	}
+	replaces := rule.ID
 	rule.ID, rule.Secret = api.RulePrefix+randomHex(8), randomHex(32)
 	rule.Secret = h.EncryptKey(&rule)
-	if err := h.Meta.ChangeIAM(ctx, &meta.AddTrustRule{Rule: rule}); err != nil {
+	err = h.Meta.ChangeIAM(ctx, &meta.AddTrustRule{Rule: rule, Replaces: replaces})
+	if errors.Is(err, api.ErrKeyExists) && h.Meta.Sync(ctx) == nil {
+		table := h.Meta.Table()
+		if equal := table.EqualTrustRule(&rule, replaces); equal != nil {
+			return h.ruleToAdmin(table, equal), nil
+		}
+		err = adminapi.Errorf(adminapi.CodeConflict, "an equal trust rule has just been added; see: cmq trust list")
+	}
+	if err != nil {
 		return r, err
 	}
 	h.Log.Info("a trust rule was added", "rule", rule.ID, "account", rule.Owner, "user", rule.User)

@@ -77,7 +77,7 @@ func commands() []Command {
 		&AddKey{api.AccessKey{ID: "k", Secret: "s", Owner: "12", User: "13", Enabled: true, Expires: 5}},
 		&AddTrustRule{api.AccessKey{ID: "RULE0123456789abcdef", Secret: "s", Owner: "12", User: "13", Enabled: true, Trust: api.Trust{
 			Issuer: "i", Audience: "a", Claims: api.NewTextMap(map[string]string{"sub": "x"}), FromAccount: "14", FromUser: "15", ExternalID: "e",
-		}}},
+		}}, "r"},
 		&SetGrant{"13", api.Grant{Policy: "p", Preset: true, Queue: "q", Topic: "t"}, true},
 		&PutPolicy{api.Policy{Account: "12", Name: "p", Document: "{}", Lenient: true, Version: 1}},
 		&DeletePolicy{"12", "p"},

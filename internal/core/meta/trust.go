@@ -8,13 +8,18 @@ import (
 // A trust rule is stored as an access key that has conditions. So EnableKey, DeleteKey, the revocation records, the encryption of secrets
 // and the copy at the other site apply to rules as they do to keys.
 
-// AddTrustRule adds a rule for a user or for the operators. Rules do not count toward MaxKeysOfUser.
-type AddTrustRule struct{ Rule api.AccessKey }
+// AddTrustRule adds a rule for a user or for the operators. Rules do not count toward MaxKeysOfUser. It is refused with
+// api.ErrKeyExists if an equal rule exists, because disabling one of two equal rules would revoke nothing.
+type AddTrustRule struct {
+	Rule     api.AccessKey
+	Replaces string // the id of an equal rule that the caller deletes next; may be empty
+}
 
 func (c *AddTrustRule) fields(f *form) {
 	accessKey(f, &c.Rule)
 	text(f, &c.Rule.User)
 	trust(f, &c.Rule.Trust)
+	text(f, &c.Replaces)
 }
 
 func trust(f *form, t *api.Trust) {
@@ -44,7 +49,7 @@ func (c *AddTrustRule) execute(s *State) Result {
 		return Result{Err: api.ErrUserNotExist}
 	case known && *old == rule:
 		return Result{}
-	case known:
+	case known || s.EqualTrustRule(&rule, c.Replaces) != nil:
 		return Result{Err: api.ErrKeyExists}
 	case sortedmap.Len(s.keys) >= MaxKeys:
 		return Result{Err: api.ErrKeyLimit}
@@ -56,7 +61,7 @@ func (c *AddTrustRule) execute(s *State) Result {
 }
 
 // TrustRules lists the trust rules by id.
-func (t *Table) TrustRules() (rules []*api.AccessKey) {
+func (t *tables) TrustRules() (rules []*api.AccessKey) {
 	sortedmap.Ascend(t.keys, api.RulePrefix, func(id string, k *api.AccessKey) bool {
 		if k.IsRule() {
 			rules = append(rules, k)
@@ -64,6 +69,16 @@ func (t *Table) TrustRules() (rules []*api.AccessKey) {
 		return id < api.RulePrefix+"g"
 	})
 	return rules
+}
+
+// EqualTrustRule returns a rule with the role and the conditions of rule, other than the one with the id except, or nil.
+func (t *tables) EqualTrustRule(rule *api.AccessKey, except string) *api.AccessKey {
+	for _, old := range t.TrustRules() {
+		if old.ID != except && old.Owner == rule.Owner && old.User == rule.User && old.Trust == rule.Trust {
+			return old
+		}
+	}
+	return nil
 }
 
 // addTrust adds the conditions of a rule to its audit record.
