@@ -55,6 +55,9 @@ func TestTrustRulesInCommandsExportAndApply(t *testing.T) {
 		exported := cmq(exit.OK, "export", `trust: - user: orders from-user: lead external-id: "0123" - user: orders`, "enabled: false")
 		write(exported)
 		cmq(exit.OK, "diff -f "+file)
+		write(strings.ReplaceAll(exported, "enabled: false", ""))
+		cmq(exit.OK, "apply -f "+file, "stays disabled")
+		cmq(exit.OK, "trust list", "disabled - issuer k8s")
 		write(strings.NewReplacer("enabled: false", "enabled: true", "0123", "4567").Replace(exported))
 		cmq(exit.OK, "apply -f "+file, "created trust rule for orders (from-user lead, external-id 4567)", "enabled true (was false)", "0123) is not in the file")
 		cmq(exit.OK, "apply --prune --yes --admin "+p.Admin+" -f "+file, "deleted trust rule for orders (from-user lead, external-id 0123)")
@@ -68,6 +71,6 @@ func TestTrustRulesInCommandsExportAndApply(t *testing.T) {
 		useKeyOf("orders")
 		write("trust: []")
 		cmq(exit.Failure, "apply --prune --yes -f "+file, "not an administrator's")
-		require.NotContains(t, cmq(exit.OK, "export"), "trust")
+		require.NotContains(t, cmq(exit.OK, "export", "trust rules are not exported: the access key is not an administrator's"), "trust")
 	})
 }

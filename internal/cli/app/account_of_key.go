@@ -8,8 +8,7 @@ import (
 )
 
 // errNotAdministrator is the error of AdministerOwnAccount for a key without that permission.
-var errNotAdministrator = errors.New("the access key is not an administrator's; use the key of a user with the preset account-admin, " +
-	"or also give --admin to act as an operator")
+var errNotAdministrator = errors.New("the access key is not an administrator's (preset account-admin); use such a key, or add --admin to act as an operator")
 
 // AdministerOwnAccount prepares a client command with AccountAdminFlags for admin requests about the account of its access key, and returns
 // the account's number. It acts as an operator only if flags, variables or a login say so: the default admin address may belong to another cluster

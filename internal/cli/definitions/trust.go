@@ -26,7 +26,8 @@ type TrustRules interface {
 // trustDefinition is an entry of the section trust. A rule has no name: its role and its conditions identify it.
 type trustDefinition struct {
 	definition
-	add adminapi.NewTrustRule
+	add     adminapi.NewTrustRule
+	enables bool // the file says enabled: true; without that, a disabled rule stays disabled
 }
 
 func describeRule(user string, c adminapi.TrustConditions) string {
@@ -82,7 +83,7 @@ func (d *trustDefinition) set(key string, value *yaml.Node) error {
 	case key == "operator":
 		c.Operator = on
 	default:
-		c.Disabled = !on
+		c.Disabled, d.enables = !on, on
 	}
 	return nil
 }
@@ -92,8 +93,8 @@ func (all *Set) FetchTrust(ctx context.Context, from TrustRules) error {
 	rules, err := from.List(ctx)
 	for _, r := range rules {
 		all.trust = append(all.trust, &trustDefinition{
-			definition{name: describeRule(r.User, r.TrustConditions)},
-			adminapi.NewTrustRule{User: r.User, Operator: r.Operator, TrustConditions: r.TrustConditions, Disabled: !r.Enabled},
+			definition: definition{name: describeRule(r.User, r.TrustConditions)},
+			add:        adminapi.NewTrustRule{User: r.User, Operator: r.Operator, TrustConditions: r.TrustConditions, Disabled: !r.Enabled},
 		})
 	}
 	slices.SortFunc(all.trust, func(a, b *trustDefinition) int { return strings.Compare(a.name, b.name) })
@@ -179,6 +180,8 @@ func (p *Plan) trustStep(ctx context.Context, d *trustDefinition, current []admi
 		if err != nil {
 			s.blocker = err.Error()
 		}
+	case !old.Enabled && !d.add.Disabled && !d.enables:
+		p.warnings = append(p.warnings, "the trust rule "+d.name+" stays disabled; to enable it, write enabled: true")
 	case old.Enabled == d.add.Disabled:
 		do := "enable"
 		if d.add.Disabled {

@@ -40,7 +40,7 @@ func Apply(a *app.App) *cobra.Command {
 			"  queues:\n    failed:\n    orders:\n      retention: 7d\n      dead-letter: failed\n      max-receives: 5\n" +
 			"  topics:\n    news:\n      subscriptions:\n        desk:\n          queue: orders\n          tag: [sport, weather]\n" +
 			"  trust:\n    - user: orders\n      issuer: k8s\n      audience: cmq\n      claims: {sub: \"system:serviceaccount:shop:orders\"}\n\n" +
-			"A trust rule has the flags of cmq trust add, and enabled: false if it is disabled. Its user must exist.\n" + trustHelp + "\n\n" +
+			"A trust rule has the flags of cmq trust add, and may have enabled: true or false. Its user must exist.\n" + trustHelp + "\n\n" +
 			"The whole file is checked against the cluster first: if a part of it cannot be applied, nothing is changed. Only settings that differ are\n" +
 			"changed, and nothing is deleted without --prune. If the command is interrupted, run it again to apply the rest.",
 	}

@@ -23,7 +23,7 @@ func Export(a *app.App) *cobra.Command {
 		Long: "Prints the definitions of all queues, topics and subscriptions of the account, with all their settings, as YAML. Messages are\n" +
 			"not included. Apply the file with: cmq apply -f FILE\n\n" +
 			"Credentials are not included either. A subscription with a push secret has signed: true, and credentials in a URL appear as ***.\n\n" +
-			trustHelp + " Otherwise they are left out.",
+			trustHelp + " Otherwise they are left out, with a note.",
 	}
 	trust := &trustRules{admin: a.AccountAdminFlags(cmd)}
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -33,8 +33,12 @@ func Export(a *app.App) *cobra.Command {
 				return err
 			}
 			err = all.FetchTrust(ctx, trust)
-			if err != nil && trust.intended && adminapi.CodeOf(err) != adminapi.CodeUnknownEndpoint { // an older release has no rules
+			switch {
+			case err == nil || adminapi.CodeOf(err) == adminapi.CodeUnknownEndpoint: // an older release has no rules
+			case trust.intended:
 				return fmt.Errorf("the trust rules cannot be read: %w", err)
+			default: // a YAML comment, because docker run -t and kubectl exec -t mix standard error into the file
+				fmt.Fprintf(a.Stderr, "# trust rules are not exported: %v\n", err)
 			}
 			incomplete := complete(ctx, a, all)
 			if err := write(a, all); err != nil || incomplete == nil {
