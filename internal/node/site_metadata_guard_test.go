@@ -2,6 +2,7 @@ package node
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -97,4 +98,33 @@ func TestQueueDeletedBehindTheActiveSiteKeepsItsMessages(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestUnlinkDropsASubscriptionThatOnlyTheLostSiteKnew(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		ctx, p := timeout(t), startPartitionablePair(t)
+		p.createPayAndNews(t)
+		topic := p.a.meta.Table().Topic("1", "news")
+		hook := p.a.meta.Table().Subscriptions(topic.ID)[0]
+		// The shard of the next subscription reaches the mirror, and its record does not.
+		lost := (hook.ID + 1).Shard()
+		open := &api.OpenShard{Version: 1, Attributes: hook.ShardAttributes(topic), Subscriber: hook.Subscriber(topic)}
+		reply, err := p.a.router.DoHere(ctx, topic.Set, api.Request{Shard: lost, Call: open})
+		require.NoError(t, err)
+		require.Nil(t, reply.Err)
+		p.a.pause(nil, time.Second)
+		p.partition(t)
+		p.failOverToSouth(t)
+		p.north.stop(0)
+		later, err := p.b.router.Subscribe(ctx, "1", "news", "later", api.SubscriptionSettings{Protocol: new(api.ProtocolQueue), Endpoint: new("pay")})
+		require.NoError(t, err)
+		set := p.b.meta.Table().Topic("1", "news").Set
+		p.b.pause(nil, 2*time.Second)
+		require.True(t, p.b.hasShard(t, set, lost), "north may still return and offer the subscription")
+
+		p.b.mustChangeLink(t, adminapi.LinkChange{Do: adminapi.Unlink, OperatorConfirmed: true})
+		awaitSites(t, func() bool { return !p.b.hasShard(t, set, lost) })
+		p.b.pause(nil, 2*time.Second)
+		require.True(t, p.b.hasShard(t, set, hook.ID.Shard()) && p.b.hasShard(t, set, later.Shard()))
+	})
 }

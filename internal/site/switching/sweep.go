@@ -14,23 +14,40 @@ import (
 // listShardsTimeout is how long the sets have to list their shards.
 const listShardsTimeout = 2 * time.Second
 
-// SweepAfterFailover calls dropLeftovers after each forced failover, while this node leads set 0.
-func (d *Driver) SweepAfterFailover() {
-	for swept := api.SwitchID(0); d.node.Ctx.Err() == nil; {
+// sweepCause identifies the event that needs a sweep. It is zero if there is none.
+type sweepCause struct {
+	failover api.SwitchID // a forced failover that has ended
+	unlinked uint64       // the revision of the site record after an unlink
+}
+
+func sweepCauseOf(s *api.Sites) sweepCause {
+	switch {
+	case s.Failover != nil && s.Failover.Ended != 0:
+		return sweepCause{failover: s.Failover.SwitchID}
+	case !s.Linked() && len(s.Former) > 0:
+		return sweepCause{unlinked: s.Revision}
+	}
+	return sweepCause{}
+}
+
+// Sweep calls dropLeftovers after each forced failover and each unlink, while this node leads set 0.
+func (d *Driver) Sweep() {
+	for swept := (sweepCause{}); d.node.Ctx.Err() == nil; {
 		changed, table := d.meta.Changed(), d.meta.Table()
-		switch forced := table.Sites().Failover; {
-		case forced == nil || forced.Ended == 0 || forced.SwitchID == swept || !d.meta.Leading():
+		switch cause := sweepCauseOf(table.Sites()); {
+		case cause == sweepCause{} || cause == swept || !d.meta.Leading():
 			d.node.Pause(changed, time.Hour)
 		case d.dropLeftovers(table):
-			swept = forced.SwitchID
+			swept = cause
 		default:
 			d.node.Pause(nil, time.Second)
 		}
 	}
 }
 
-// dropLeftovers drops the subscriptions that a forced failover has revived. Their deletion was adopted in the metadata here, but had
-// not been replicated to the mirror of their topic. It reports whether all sets have responded.
+// dropLeftovers drops the subscriptions that a forced failover has left without a record, and reports whether all sets have responded.
+// Either the metadata here had their deletion and the mirror of their topic did not, or the mirror had their creation and the metadata
+// did not. The second kind must stay until the unlink, because the old site may return with the record.
 func (d *Driver) dropLeftovers(table *meta.Table) (done bool) {
 	ctx, cancel := clock.WithTimeout(d.node.Ctx, d.node.Clock, local.CallTimeout)
 	defer cancel()
@@ -41,7 +58,7 @@ func (d *Driver) dropLeftovers(table *meta.Table) (done bool) {
 			continue
 		}
 		api.ReadLoads(list.Reply.Numbers, func(shard api.ShardID, _ *api.Load) {
-			if table.Deleted(shard) {
+			if table.Deleted(shard) || table.Abandoned(shard) {
 				reply, err := d.sets.Do(ctx, list.Set, api.Request{Shard: shard, Call: new(api.DropShard)})
 				done = done && err == nil && reply.Err == nil
 			}
