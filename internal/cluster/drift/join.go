@@ -33,7 +33,13 @@ func JoinConfig(j Joiner, from Node) adminapi.NodeConfig {
 		}
 	}
 	file.set("cluster.nodes", nodes)
-	file.set("peer.addr", fmt.Sprintf("%q", ":"+j.Port))
+	// The peer address may be that of a NAT, so the node listens on all interfaces. A loopback address never is, and other nodes of the
+	// same machine may use the same port.
+	listen := ":" + j.Port
+	if net.ParseIP(j.Host).IsLoopback() {
+		listen = at(j.Port)
+	}
+	file.set("peer.addr", fmt.Sprintf("%q", listen))
 	file.set("peer.advertise", fmt.Sprintf("%q", at(j.Port)))
 	// The default is the loopback address, which clients on other machines cannot reach.
 	file.set("http.addr", fmt.Sprintf("%q", at("7670")))
