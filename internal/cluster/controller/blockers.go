@@ -20,10 +20,13 @@ func (s *ClusterView) Blockers() []string {
 				list = append(list, why)
 			}
 		case p.Up || s.shouldReplace(p) || !s.holds(p.Node) || !s.Balance:
+		case len(s.Nodes) < minNodesToReplace:
+			list = append(list, fmt.Sprintf("node %d does not answer, and a cluster of fewer than %d nodes does not replace it automatically; "+
+				"start it, or use cmq node add and cmq node replace", p.Node, minNodesToReplace))
 		case !p.ReplaceDue:
 			list = append(list, fmt.Sprintf("node %d does not answer: until it answers or cluster.replace_after has passed, replicas are moved only off draining nodes", p.Node))
 		default:
-			list = append(list, fmt.Sprintf("node %d has been unreachable for longer than cluster.replace_after, but is not replaced: another node or its whole zone is unreachable too, or there are fewer than %d nodes", p.Node, minNodesToReplace))
+			list = append(list, fmt.Sprintf("node %d has been unreachable for longer than cluster.replace_after, but is not replaced: another node or its whole zone is unreachable too", p.Node))
 		}
 	}
 	if why := then.underReplicated(); why != "" {

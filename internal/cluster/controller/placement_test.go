@@ -130,6 +130,10 @@ func TestBlockersIncludeAdvice(t *testing.T) {
 	}{
 		{"all is well", 4, 5, func(*ClusterView) {}, nil},
 		{"a node does not answer", 4, 5, func(s *ClusterView) { s.Nodes[1].Up = false }, []string{"node 2 does not answer"}},
+		{"three nodes do not wait for a replacement", 3, 3, func(s *ClusterView) { s.Nodes[1].Up = false },
+			[]string{"node 2 does not answer, and a cluster of fewer than 4 nodes does not replace it automatically"}},
+		{"not even after the timeout", 3, 3, func(s *ClusterView) { s.Nodes[1].Up, s.Nodes[1].ReplaceDue = false, true },
+			[]string{"start it, or use cmq node add and cmq node replace"}},
 		{"it is replaced", 4, 5, func(s *ClusterView) { s.Nodes[1].Up, s.Nodes[1].ReplaceDue = false, true }, nil},
 		{"and another one is away", 4, 5, func(s *ClusterView) { s.Nodes[1].Up, s.Nodes[1].ReplaceDue, s.Nodes[2].Up = false, true, false },
 			[]string{"node 2 has been unreachable for longer than cluster.replace_after", "node 3 does not answer"}},
