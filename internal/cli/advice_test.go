@@ -80,8 +80,10 @@ func TestAdviceOnEndpointsThatDoNotAnswer(t *testing.T) {
 	go closeAll(closing)
 	const off = "127.0.0.1:1"
 	for endpoint, want := range map[string]string{
-		"http://" + off: "start one with: cmq dev\n     if cmq dev is already running, its ports may have changed",
-		"tcp://" + off:  "start one with: cmq dev",
+		"http://" + off:  "start one with: cmq dev\n     if cmq dev is already running, its ports may have changed",
+		"tcp://" + off:   "start one with: cmq dev",
+		"https://" + off: "start one with: cmq dev --tls\n",
+		"tcps://" + off:  "start one with: cmq dev --tls\n",
 		strings.Replace(plain, "http", "https", 1): "does not speak TLS at this address: begin the address with http://",
 		"tcp://" + closing.Addr().String():         "a program accepts connections at this address",
 	} {

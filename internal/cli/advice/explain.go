@@ -103,8 +103,12 @@ func connectionAdvice(e *client.TransportError) string {
 			"no contact with the other nodes; check with: cmq doctor --admin http://HOST:PORT"
 	}
 	if u, err := url.Parse(e.Endpoint); err == nil && (u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback()) {
-		return "is the server running at this address? start one with: cmq dev\nif cmq dev is already running, its ports may have changed; paste the " +
-			"export line that it printed again"
+		start := "cmq dev"
+		if u.Scheme == "https" || u.Scheme == "tcps" {
+			start += " --tls"
+		}
+		return "is the server running at this address? start one with: " + start + "\nif cmq dev is already running, its ports may have changed; " +
+			"paste the export line that it printed again"
 	}
 	return "is the server running, and can this machine reach it? by default a server accepts connections only from its own machine (setting http.addr)"
 }
