@@ -12,8 +12,10 @@ import (
 	"os/signal"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -56,9 +58,13 @@ func runDevWith(t *testing.T, change, onReady func(*devRun), args ...string) (in
 	defer cancel()
 	r := &devRun{onReady: onReady, cancel: cancel}
 	r.app = &app.App{Stdout: r, Stderr: &r.errs, Environ: []string{"HOME=/nowhere"}, Exit: func(int) {}}
+	var mu sync.Mutex
 	r.start = func(_ context.Context, o servercmd.NodeOptions) (servercmd.Process, error) {
+		mu.Lock()
+		defer mu.Unlock()
 		n := &fakeNode{options: o, failed: make(chan struct{}), problem: r.problem, stop: r.stop}
 		r.nodes = append(r.nodes, n)
+		slices.SortFunc(r.nodes, func(a, b *fakeNode) int { return int(a.options.Config.Node.ID) - int(b.options.Config.Node.ID) })
 		return n, nil
 	}
 	change(r)
@@ -182,6 +188,31 @@ func TestDevPrintsAWSVariables(t *testing.T) {
 		require.ElementsMatch(t, want, regexp.MustCompile(`(?m)^AWS_.*$`).FindAllString(string(environ), -1))
 		require.NotRegexp(t, `CMQ_ENDPOINT.*AWS_|AWS_.*CMQ_ENDPOINT`, r.out.String(), "the line for cmq's commands leaves AWS credentials alone")
 	}
+}
+
+func TestDevStartsItsNodesTogetherAndStopsThemIfOneCannotStart(t *testing.T) {
+	var starting sync.WaitGroup
+	starting.Add(3)
+	var stopped atomic.Int32
+	code, r := runDevWith(t, func(r *devRun) {
+		r.stop = func(context.Context) error {
+			stopped.Add(1)
+			return nil
+		}
+		start := r.start
+		r.start = func(ctx context.Context, o servercmd.NodeOptions) (servercmd.Process, error) {
+			starting.Done()
+			starting.Wait()
+			if o.Config.Node.ID == 2 {
+				o.Listeners.Close()
+				return nil, errors.New("damaged snapshot")
+			}
+			return start(ctx, o)
+		}
+	}, nil, "--nodes", "3", "--data-dir", t.TempDir())
+	require.Equal(t, exit.Failure, code)
+	require.Contains(t, r.errs.String(), "node 2: damaged snapshot")
+	require.EqualValues(t, 2, stopped.Load())
 }
 
 func TestDevEndsWhenANodeFails(t *testing.T) {

@@ -165,22 +165,34 @@ func (r *nodeRunner) run(ctx context.Context, options []NodeOptions, ready func(
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
 	defer signal.Stop(signals)
-	for i, o := range options {
-		p, err := r.start(ctx, o)
-		if err != nil {
-			for _, unused := range options[i+1:] {
-				unused.Listeners.Close()
-			}
-			r.stop(signals)
-			return fmt.Errorf("node %d: %w", o.Config.Node.ID, err)
-		}
-		r.nodes = append(r.nodes, p)
+	if err := r.startAll(ctx, options); err != nil {
+		r.stop(signals)
+		return err
 	}
 	err := r.wait(ctx, signals, ready)
 	if failed := new(nodeFailure); errors.As(err, &failed) {
 		return err
 	}
 	return errors.Join(err, r.stop(signals))
+}
+
+// startAll starts the nodes concurrently, because loading a large state keeps a core busy for seconds. It adds the started nodes to
+// r.nodes in the order of options, and returns the error of the first node that could not start.
+func (r *nodeRunner) startAll(ctx context.Context, options []NodeOptions) (first error) {
+	started, errs := make([]Process, len(options)), make([]error, len(options))
+	var wg sync.WaitGroup
+	for i, o := range options {
+		wg.Go(func() { started[i], errs[i] = r.start(ctx, o) })
+	}
+	wg.Wait()
+	for i, err := range errs {
+		if err == nil {
+			r.nodes = append(r.nodes, started[i])
+		} else if first == nil {
+			first = fmt.Errorf("node %d: %w", options[i].Config.Node.ID, err)
+		}
+	}
+	return first
 }
 
 // wait returns nil at the first signal to stop or when ctx is canceled, and an error if a node fails before that.
