@@ -235,7 +235,8 @@ func (c *copies) apply(to *Broker, now int64, out *Output, ops func(*command.Bui
 func (c *copies) equal(unit api.ShardID) {
 	snapshot := func(b *Broker) (all []byte) {
 		for _, m := range b.members(unit) {
-			s, err := readShard(new(codec.NewReader(m.shard.appendSnapshot(nil, b.level))), m.id, b.level, false, func(api.ShardID) int64 { return 0 })
+			s := new(shard)
+			err := s.read(new(codec.NewReader(m.shard.appendSnapshot(nil, b.level))), m.id, b.level, false, func(api.ShardID) int64 { return 0 })
 			if err != nil {
 				c.Fatal(err)
 			}

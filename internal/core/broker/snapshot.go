@@ -190,13 +190,14 @@ func Decode(set api.SetID, snapshot []byte, o Options) (*Broker, error) {
 }
 
 // WalkSnapshot visits the shards of a snapshot in order of id, holding one in memory at a time. It stops at the first error from f
-// and returns it. The snapshot may be split into parts as by SnapshotWriter.Parts. f must not modify the shards.
+// and returns it. The snapshot may be split into parts as by SnapshotWriter.Parts. f must not modify or keep the shards.
 func WalkSnapshot(set api.SetID, parts [][]byte, f func(api.ShardID, *queue.Shard) error) error {
 	_, err := walk(set, parts, true, func(id api.ShardID, s *shard) error { return f(id, &s.Shard) })
 	return err
 }
 
-// walk decodes a snapshot. inPlace is as for queue.ReadSnapshot.
+// walk decodes a snapshot. inPlace is as for queue.ReadSnapshot, and also decodes all shards into the same memory. Otherwise each
+// walk would leave as much garbage as the state is large.
 func walk(set api.SetID, parts [][]byte, inPlace bool, f func(api.ShardID, *shard) error) (head, error) {
 	if len(parts) == 0 || len(parts[0]) < len(snapshotMagic) || string(parts[0][:len(snapshotMagic)]) != snapshotMagic {
 		return head{}, fmt.Errorf("%w: it does not begin with %q", errSnapshot, snapshotMagic)
@@ -208,12 +209,16 @@ func walk(set api.SetID, parts [][]byte, inPlace bool, f func(api.ShardID, *shar
 		return h, err
 	}
 	last := api.ShardID(0)
+	var s *shard
 	for i := 0; i < h.shards && !r.Bad(); i++ {
 		if r.Len() == 0 && len(parts) > 0 {
 			r, parts = codec.NewReader(parts[0]), parts[1:]
 		}
 		last = readID(&r, last, i)
-		s, err := readShard(&r, last, h.level, inPlace, h.timeOf)
+		if s == nil || !inPlace {
+			s = new(shard)
+		}
+		err := s.read(&r, last, h.level, inPlace, h.timeOf)
 		if err == nil && h.dropped.has(last) {
 			err = fmt.Errorf("%w: shard %d is listed both as existing and as deleted", errSnapshot, last)
 		}
@@ -292,32 +297,40 @@ func readArrivals(r *codec.Reader) (list []arrival) {
 	return list
 }
 
-func readShard(r *codec.Reader, id api.ShardID, level api.Level, inPlace bool, timeOf func(unit api.ShardID) int64) (*shard, error) {
-	s := &shard{version: r.Uvarint(), sub: newSubscriber(codec.Read(r, command.Subscriber))}
+// read replaces s with what appendSnapshot wrote. It avoids codec.Read, which allocates on every call.
+func (s *shard) read(r *codec.Reader, id api.ShardID, level api.Level, inPlace bool, timeOf func(unit api.ShardID) int64) (err error) {
+	*s = shard{version: r.Uvarint()}
+	var subscriber *api.Subscriber
+	f := codec.Form{Reader: *r}
+	command.Subscriber(&f, &subscriber)
+	*r, s.sub = f.Reader, newSubscriber(subscriber)
 	if list := readArrivals(r); len(list) > 0 {
-		s.arrivals, s.adopts = &list, true
+		s.arrivals, s.adopts = new(list), true
 	}
-	q, err := queue.ReadSnapshot(r, id.Ordinal(), timeOf(s.unit(id)), inPlace)
-	if err == nil && level >= api.FeatureJobs {
-		q.ReadJob(r)
-		q.ReadDeaths(r)
-	}
-	if err == nil && level >= api.FeatureUsageMetering {
-		s.meter = codec.Read(r, fieldsOfMeter)
-	}
-	if err == nil && level >= api.FeatureRelocation {
-		s.adopts = codec.Read(r, (*codec.Form).Bool)
-		q.ReadCopied(r)
-	}
-	if err == nil && level >= api.FeatureSites {
-		q.ReadKept(r)
-	}
-	if err == nil && level >= api.FeatureDiscardCounts {
-		s.discards = codec.Read(r, fieldsOfDiscards)
-	}
+	s.Shard, err = queue.ReadSnapshot(r, id.Ordinal(), timeOf(s.unit(id)), inPlace)
 	if err != nil {
-		return nil, fmt.Errorf("%w: shard %d: %w", errSnapshot, id, err)
+		return fmt.Errorf("%w: shard %d: %w", errSnapshot, id, err)
 	}
-	s.Shard = q
-	return s, nil
+	if level >= api.FeatureJobs {
+		s.ReadJob(r)
+		s.ReadDeaths(r)
+	}
+	if level >= api.FeatureUsageMetering {
+		f.Reader = *r
+		fieldsOfMeter(&f, &s.meter)
+		*r = f.Reader
+	}
+	if level >= api.FeatureRelocation {
+		s.adopts = r.Bool()
+		s.ReadCopied(r)
+	}
+	if level >= api.FeatureSites {
+		s.ReadKept(r)
+	}
+	if level >= api.FeatureDiscardCounts {
+		f.Reader = *r
+		fieldsOfDiscards(&f, &s.discards)
+		*r = f.Reader
+	}
+	return nil
 }

@@ -98,7 +98,8 @@ func readUnit(data []byte, id api.ShardID) (f UnitSnapshot, ok bool) {
 	}
 	for n, last := r.Count(2), api.ShardID(0); n > 0; n-- {
 		member := api.ShardID(r.Uvarint())
-		s, err := readShard(&r.Reader, member, f.level, false, func(api.ShardID) int64 { return f.time })
+		s := new(shard)
+		err := s.read(&r.Reader, member, f.level, false, func(api.ShardID) int64 { return f.time })
 		if err != nil || member <= last || id != 0 && s.unit(member) != id {
 			return UnitSnapshot{}, false
 		}

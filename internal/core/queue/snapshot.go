@@ -42,8 +42,9 @@ const flightBytes = 24
 
 // AppendSnapshot appends the shard's snapshot to b.
 func (s *Shard) AppendSnapshot(b []byte) []byte {
-	a := s.Attributes()
-	b = codec.Append(b, command.Attributes, &a)
+	a, f := s.Attributes(), codec.Writer(b) // codec.Append would allocate both for every shard
+	command.Attributes(&f, &a)
+	b = f.Out
 	counter := s.counter
 	if s.NextHeld() != 0 {
 		counter |= hasHeldLanes
@@ -138,7 +139,11 @@ var errSnapshot = errors.New("snapshot of a shard is damaged")
 // memory for a caller that only walks the shard once, on one goroutine, and leaves the bytes unchanged meanwhile.
 func ReadSnapshot(r *codec.Reader, ordinal uint8, now int64, inPlace bool) (Shard, error) {
 	s := Shard{ordinal: ordinal, now: now}
-	s.storeAttributes(codec.Read(r, command.Attributes))
+	var a api.ShardAttributes
+	f := codec.Form{Reader: *r} // codec.Read would allocate a and f for every shard
+	command.Attributes(&f, &a)
+	*r = f.Reader
+	s.storeAttributes(a)
 	s.counter, s.sent = r.Uvarint(), r.Uvarint()
 	held := s.counter&hasHeldLanes != 0
 	s.counter &^= hasHeldLanes
@@ -283,7 +288,7 @@ func (s *Shard) readDead(r *codec.Reader) {
 		dead.n += v.n
 	}
 	if dead.next > 0 {
-		s.dead = &dead
+		s.dead = new(dead)
 	}
 }
 
