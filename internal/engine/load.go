@@ -116,7 +116,8 @@ type loadListing struct {
 	call  *api.ListLoads
 	next  api.ShardID
 	list  []uint64
-	tries int // how often references were read for the current step
+	loads []api.Load // of the current step
+	tries int        // how often references were read for the current step
 }
 
 // listLoads answers with the message counts and traffic of the queues on the set.
@@ -154,7 +155,8 @@ func (ll *loadLister) continueLoads(l *loadListing) {
 		return // this replica no longer leads
 	}
 	ids, times := ll.nextShards(l), ll.refs.lookup()
-	loads := make([]api.Load, len(ids))
+	l.loads = append(l.loads[:0], make([]api.Load, len(ids))...)
+	loads := l.loads
 	for i, id := range ids {
 		if ll.hasLoad(id) {
 			loads[i] = ll.loadOf(id, &times, l.call.Changed)
@@ -169,6 +171,9 @@ func (ll *loadLister) continueLoads(l *loadListing) {
 			ll.continueLoads(l)
 		})
 		return
+	}
+	if len(l.list) > cap(l.list)*3/4 { // append grows a long list by only a quarter, and so would copy it five times
+		l.list = slices.Grow(l.list, len(l.list))
 	}
 	for i, id := range ids {
 		if l.call.Changed || ll.hasLoad(id) {
