@@ -45,6 +45,7 @@ type Machine struct {
 	state    *meta.State
 	recent   changeLog
 	snapshot *meta.Table // frozen by StartSnapshot
+	changes  uint64      // see CostlyChanges
 
 	leading  bool
 	term     uint64     // the term in which this replica leads, or last led
@@ -371,10 +372,17 @@ func (m *Machine) Apply(index, term uint64, data []byte) {
 	m.announceRecords()
 }
 
+var _ set.CostlyChangeCounter = (*Machine)(nil)
+
+// CostlyChanges implements set.CostlyChangeCounter. Every change of the metadata counts, because it is validated and audited.
+func (m *Machine) CostlyChanges() uint64 { return m.changes }
+
 // applyAll applies a batch and returns the replies. Each reply carries the version after the whole batch, because only that table is
 // published.
 func (m *Machine) applyAll(b *meta.Batch) []*api.Reply {
+	before := m.state.Version()
 	results := m.state.ApplyBatch(b)
+	m.changes += m.state.Version() - before
 	replies := make([]*api.Reply, len(results))
 	for i, result := range results {
 		r := &api.Reply{Err: result.Err, MetadataVersion: m.state.Version()}

@@ -155,6 +155,18 @@ func TestWaitingRequestsShareOneEntry(t *testing.T) {
 	require.Zero(t, g.machines[0].Wake())
 }
 
+func TestOnlyCommandsThatChangeTheMetadataAreCostly(t *testing.T) {
+	g := newGroup(3, nil)
+	g.elect(0)
+	g.run(0)
+	before := g.machines[1].CostlyChanges()
+	for _, name := range []string{"a", "b", "a"} {
+		submit(g.machines[0], createPayload(name))
+	}
+	g.run(0)
+	require.Equal(t, before+2, g.machines[1].CostlyChanges())
+}
+
 func TestNextEntryRespectsSizeLimit(t *testing.T) {
 	g := newGroup(1, nil)
 	g.elect(0)

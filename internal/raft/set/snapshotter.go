@@ -21,10 +21,12 @@ const (
 	// soon.
 	lowSpaceSnapshotInterval = 2 * time.Second
 	// A snapshot costs as much as the whole state, however little has changed. So a timed snapshot of more than cheapSnapshotBytes
-	// waits up to maxStretch times as long, if the change is smaller than the state. A released message counts as releasedBytes.
+	// waits up to maxStretch times as long, if the change is smaller than the state. A released message counts as releasedBytes,
+	// and a costly change as costlyBytes: a restart takes about as long to apply the change again as to decode so much of a snapshot.
 	cheapSnapshotBytes = 128 << 10
 	maxStretch         = 20
 	releasedBytes      = 1 << 10
+	costlyBytes        = 4 << 10
 )
 
 // errStop ends a background job early, because the host is stopping or the job's files are about to be replaced.
@@ -38,6 +40,7 @@ type snapshotter struct {
 	last      uint64         // index of the newest snapshot
 	size      int            // its size in bytes
 	released  [2]uint64      // ReleaseCounter.Released at the two newest snapshots, the older first
+	costly    uint64         // CostlyChangeCounter.CostlyChanges at the newest snapshot
 	sameIndex bool           // the two newest snapshots have the same index
 	requested int            // number of snapshots to take regardless of size and time
 	encoding  bool           // a snapshot is being encoded
@@ -79,7 +82,7 @@ func (c *snapshotter) stretch(r *Replica) int {
 	if c.size <= cheapSnapshotBytes {
 		return 1
 	}
-	changed := c.bytes + releasedBytes*int(released(r.machine)-c.released[0])
+	changed := c.bytes + releasedBytes*int(released(r.machine)-c.released[0]) + costlyBytes*int(costlyChanges(r.machine)-c.costly)
 	return min(max(c.size/max(changed, cheapSnapshotBytes), 1), maxStretch)
 }
 
@@ -92,6 +95,19 @@ type ReleaseCounter interface {
 func released(m Machine) uint64 {
 	if counter, ok := m.(ReleaseCounter); ok {
 		return counter.Released()
+	}
+	return 0
+}
+
+// CostlyChangeCounter is a Machine in which a small entry takes long to apply, so that a short log can slow down a restart.
+type CostlyChangeCounter interface {
+	// CostlyChanges counts such changes since the machine was created.
+	CostlyChanges() uint64
+}
+
+func costlyChanges(m Machine) uint64 {
+	if counter, ok := m.(CostlyChangeCounter); ok {
+		return counter.CostlyChanges()
 	}
 	return 0
 }
@@ -121,6 +137,7 @@ func (c *snapshotter) step(r *Replica, now Now) {
 		c.conf = r.conf
 		c.requested, c.encoding = max(c.requested-1, 0), true
 		c.bytes, c.released = 0, [2]uint64{c.released[1], released(r.machine)}
+		c.costly = costlyChanges(r.machine)
 		r.machine.StartSnapshot()
 		c.encode(r, now)
 	}
