@@ -98,17 +98,19 @@ func (r *Row) Read(from *codec.Reader) {
 	}
 }
 
+// Size ranks queues when not all can be kept. It counts the stored messages and the traffic of a minute.
+func (r *Row) Size() float64 {
+	v := &r.Values
+	return v[api.MetricActive] + v[api.MetricLocked] + v[api.MetricDelayed] + 60*(v[api.MetricIn]+v[api.MetricReceived])
+}
+
 // limitQueues keeps the values of the busiest and deepest queues and marks the others as left out.
 func limitQueues(rows []*Row, limit int) {
 	queues := slices.DeleteFunc(slices.Clone(rows), func(r *Row) bool { return r.Key >= accountKeys })
 	if len(queues) <= limit {
 		return
 	}
-	size := func(r *Row) float64 {
-		v := &r.Values
-		return v[api.MetricActive] + v[api.MetricLocked] + v[api.MetricDelayed] + 60*(v[api.MetricIn]+v[api.MetricReceived])
-	}
-	slices.SortFunc(queues, func(a, b *Row) int { return cmp.Or(cmp.Compare(size(b), size(a)), cmp.Compare(a.Key, b.Key)) })
+	slices.SortFunc(queues, func(a, b *Row) int { return cmp.Or(cmp.Compare(b.Size(), a.Size()), cmp.Compare(a.Key, b.Key)) })
 	for _, r := range queues[limit:] {
 		*r = Row{Key: r.Key, Unknown: AllMetrics | leftOut}
 	}

@@ -60,9 +60,11 @@ func (m *Meter) Measure(set api.SetID, term uint64, loads []uint64, now, interva
 	}
 	seconds := max(now-m.at, time.Millisecond).Seconds()
 	report, listed := SetReport{Set: set, Term: term}, map[api.ShardID]stock{}
+	measure := func(id api.ShardID, l *api.Load) history.Row { return rowOf(id, l, l.All.Since(before[id]), seconds) }
+	excess := newOverflow(loads, measure, s)
 	api.ReadLoads(loads, func(id api.ShardID, l *api.Load) {
-		row := rowOf(id, l, l.All.Since(before[id]), seconds)
-		if !row.Idle() {
+		row := measure(id, l)
+		if !row.Idle() && !excess.take(row, id) {
 			report.Rows = append(report.Rows, ShardRow{id, row})
 		}
 		if l.All != (api.Flow{}) {
@@ -77,7 +79,7 @@ func (m *Meter) Measure(set api.SetID, term uint64, loads []uint64, now, interva
 		}
 	})
 	m.itemized = m.summary.update(m.itemized, s, now)
-	report.Rows = m.summary.appendTotals(report.Rows, now)
+	report.Rows = excess.appendTotals(m.summary.appendTotals(report.Rows, now))
 	for id, resting := range m.itemized {
 		report.Rows = append(report.Rows, ShardRow{id, resting.row(id, now)})
 		listed[id] = resting

@@ -20,6 +20,14 @@ type Summaries struct {
 	MaxQueues int // that the history keeps
 }
 
+// room returns one set's share of the queues that the history keeps. It returns false if nothing may be summarized.
+func (c Summaries) room() (int, bool) {
+	if c.Table == nil || c.Table.Level() < api.FeatureLoadSummaries {
+		return 0, false
+	}
+	return c.MaxQueues / max(len(c.Table.DataSets()), 1), true
+}
+
 const (
 	// summaryLifetime is how far a summary looks ahead for alarms, and so the longest time for which it is reused.
 	summaryLifetime = 5 * time.Minute
@@ -34,7 +42,7 @@ const (
 // changes or an alarm is near.
 type summary struct {
 	shards    map[api.ShardID]stock
-	totals    map[history.Key]*history.Row // by account, at the time at
+	totals    accountTotals // at the time at
 	at, until time.Duration
 	version   uint64 // of the table
 	itemized  int    // shards at rest that it left with their own rows
@@ -64,10 +72,10 @@ func (s *summary) remove(id api.ShardID, table *meta.Table) {
 
 // update builds the summary again if necessary. It takes and returns the shards at rest that are not in the summary.
 func (s *summary) update(itemized map[api.ShardID]stock, c Summaries, now time.Duration) map[api.ShardID]stock {
-	if c.Table == nil || c.Table.Level() < api.FeatureLoadSummaries {
+	room, allowed := c.room()
+	if !allowed {
 		return itemized
 	}
-	room := c.MaxQueues / max(len(c.Table.DataSets()), 1)
 	if len(itemized)+len(s.shards) <= room {
 		maps.Copy(itemized, s.shards)
 		*s = summary{}
@@ -95,12 +103,12 @@ func (s *summary) build(table *meta.Table, deepest int, now time.Duration) map[a
 	}
 	slices.SortFunc(order, func(a, b depth) int { return cmp.Or(cmp.Compare(b.messages, a.messages), cmp.Compare(a.id, b.id)) })
 
-	*s = summary{shards: s.shards, totals: map[history.Key]*history.Row{}, at: now, until: now + summaryLifetime, version: table.Version()}
+	*s = summary{shards: s.shards, totals: accountTotals{}, at: now, until: now + summaryLifetime, version: table.Version()}
 	itemized, watch := map[api.ShardID]stock{}, newAlarmWatch(table)
 	for rank, one := range order {
 		held := s.shards[one.id]
 		b, exists := backlogOf(table, one.id.Queue())
-		if !exists || rank < deepest || b.isDeadLetterQueue || len(b.shards) > 1 || b.relocating {
+		if !exists || rank < deepest || !b.canSummarize() {
 			itemized[one.id] = held
 			continue
 		}
@@ -113,11 +121,7 @@ func (s *summary) build(table *meta.Table, deepest int, now time.Duration) map[a
 		if soon || (row.Values[api.MetricExpiresIn] == 0) != (later.Values[api.MetricExpiresIn] == 0) {
 			s.until = 0
 		}
-		key := history.AccountKey(b.subject.Account)
-		if s.totals[key] == nil {
-			s.totals[key] = &history.Row{Key: key}
-		}
-		addUp(s.totals[key], &row)
+		s.totals.add(b.subject.Account, &row)
 	}
 	for id := range itemized {
 		delete(s.shards, id)
@@ -140,6 +144,22 @@ func (s *summary) appendTotals(rows []ShardRow, now time.Duration) []ShardRow {
 		rows = append(rows, ShardRow{Row: row})
 	}
 	return rows
+}
+
+// accountTotals has the sum of the summarized rows of each account.
+type accountTotals map[history.Key]*history.Row
+
+func (t accountTotals) add(account string, row *history.Row) {
+	key := history.AccountKey(account)
+	if t[key] == nil {
+		t[key] = &history.Row{Key: key}
+	}
+	addUp(t[key], row)
+}
+
+// canSummarize reports whether the row of the backlog's shard is needed for no other row than its totals.
+func (b *backlog) canSummarize() bool {
+	return !b.isDeadLetterQueue && len(b.shards) == 1 && !b.relocating
 }
 
 // restingRow returns the row of the backlog's only shard, with the derived metrics.

@@ -45,9 +45,11 @@ func TestSummariesChangeNoTotalAndNoAlarm(t *testing.T) {
 	}
 	rules := map[int]api.AlarmRule{
 		20:  {Name: "slow", Match: "q3*", Metric: api.MetricOldest, Threshold: 900, ForSeconds: 30},
+		60:  {Name: "flooded", Match: "q5*", Metric: api.MetricIn, Threshold: 0.15},
 		120: {Name: "starved", Match: "q4*", Metric: api.MetricActive, Below: true, Threshold: 1},
 	}
 	active, since := make([]int64, queues), make([]time.Duration, queues)
+	arrived := make([]int64, queues)
 	summarized, fired := 0, map[string]bool{}
 	for step := range 250 {
 		now.Advance(history.Step)
@@ -55,6 +57,11 @@ func TestSummariesChangeNoTotalAndNoAlarm(t *testing.T) {
 		for q := range queues {
 			if step == 0 && q%10 != 9 || rng.IntN(400) == 0 {
 				active[q], since[q], changed[q] = rng.Int64N(4), now.Mono()-time.Duration(rng.IntN(9000))*time.Millisecond, true
+			}
+		}
+		if step%25 == 15 { // more queues are busy than the history keeps
+			for q := range queues {
+				arrived[q], changed[q] = arrived[q]+rng.Int64N(4), true
 			}
 		}
 		active[0] = max(active[0], 1) // the dead-letter queue
@@ -71,7 +78,8 @@ func TestSummariesChangeNoTotalAndNoAlarm(t *testing.T) {
 			var answer []uint64
 			for q, id := range s.shards {
 				if !onlyChanges || changed[q] {
-					answer = api.AppendLoad(answer, id, &api.Load{Active: active[q], Oldest: min(active[q], 1) * (now.Mono() - since[q]).Milliseconds()})
+					oldest := min(active[q], 1) * (now.Mono() - since[q]).Milliseconds()
+					answer = api.AppendLoad(answer, id, &api.Load{Active: active[q], Oldest: oldest, All: api.Flow{Arrived: arrived[q]}})
 				}
 			}
 			measured := s.meter.Measure(1, 1, answer, now.Mono(), history.Step, summaries)
@@ -104,5 +112,27 @@ func TestSummariesChangeNoTotalAndNoAlarm(t *testing.T) {
 		}
 	}
 	require.Greater(t, summarized, 200)
-	require.Subset(t, fired, map[string]bool{"slow": true, "starved": true, "dead-letters": true, "messages-expiring": true})
+	require.Subset(t, fired, map[string]bool{"slow": true, "starved": true, "flooded": true, "dead-letters": true, "messages-expiring": true})
+}
+
+func TestReportOfManyBusyShardsHasRowsOnlyForTheLargest(t *testing.T) {
+	const queues, maxQueues = 40, 10
+	s := newSetZero(t)
+	s.must(&meta.RaiseLevel{Level: api.FeatureLoadSummaries})
+	var answer []uint64
+	for q := range int64(queues) {
+		id := s.queue(fmt.Sprint("q", q), api.QueueSettings{})
+		answer = api.AppendLoad(answer, id, &api.Load{Active: 1 + q/36, All: api.Flow{Arrived: 10}})
+	}
+	room, _ := Summaries{s.Table(), maxQueues}.room()
+	own, deep, active, in := 0, 0, 0.0, 0.0
+	for _, row := range new(Meter).Measure(1, 1, answer, 0, 10*time.Second, Summaries{s.Table(), maxQueues}).Rows {
+		active, in = active+row.Values[api.MetricActive], in+row.Values[api.MetricIn]
+		if row.Shard != 0 {
+			own++
+			deep += int(row.Values[api.MetricActive]) - 1
+		}
+	}
+	require.Equal(t, []int{room, 4}, []int{own, deep})
+	require.Equal(t, []float64{queues + 4, queues}, []float64{active, in})
 }
