@@ -9,8 +9,8 @@ import (
 	"github.com/opencmq/cmq/internal/base/clock"
 )
 
-// expiryInterval is the time between two searches for expired subscriptions. Each search reads all subscriptions, and a minute is
-// short compared with api.ConfirmationTimeout.
+// expiryInterval is the time between two searches for expired subscriptions. A minute is short compared with
+// api.ConfirmationTimeout.
 const expiryInterval = time.Minute
 
 // ExpireSubscriptions deletes the subscriptions that stay unconfirmed for api.ConfirmationTimeout, until the context ends. It acts

@@ -190,7 +190,7 @@ func DecodeGlobalRecords(data []byte) (list []GlobalRecord, err error) {
 	return list, f.end()
 }
 
-// AppendGlobalRecords appends all records that the other site must have too, ordered by key.
+// AppendGlobalRecords appends all records that the other site must have too, ordered by key. GlobalRevision must cover them.
 func (t *Table) AppendGlobalRecords(list []GlobalRecord) []GlobalRecord {
 	list = appendRecords(list, t.accounts)
 	list = appendRecords(list, t.users)

@@ -9,6 +9,15 @@ import (
 // idSet is a sorted set of ids.
 type idSet[V cmp.Ordered] = sortedmap.Map[V, struct{}]
 
+// setMember adds id to the set, or removes it.
+func setMember[V cmp.Ordered](ids *idSet[V], id V, member bool) {
+	if member {
+		sortedmap.Set(ids, id, struct{}{})
+	} else {
+		sortedmap.Delete(ids, id)
+	}
+}
+
 // The following functions work on maps from a key to a set of ids. A set that is stored in a map is immutable, so a copy of the map
 // is a snapshot. A stored set is never empty.
 

@@ -112,6 +112,23 @@ func (t *Table) PushSubscriptions() []*api.Subscription {
 	return valuesOf(sortedmap.Keys(t.pushed), t.subscriptions)
 }
 
+// AgentSubscriptions lists, by id, the subscriptions that an agent delivers.
+func (t *Table) AgentSubscriptions() []*api.Subscription {
+	return valuesOf(sortedmap.Keys(t.byAgent), t.subscriptions)
+}
+
+// CountResources returns the number of the owner's queues, topics and subscriptions. It stops counting somewhere above limit.
+func (t *Table) CountResources(owner string, limit int) int {
+	n := lenOf(t.owned, owner) + lenOf(t.topicsOf, owner)
+	if topics, ok := sortedmap.Get(t.topicsOf, owner); ok {
+		sortedmap.Scan(topics, func(id api.TopicID, _ struct{}) bool {
+			n += lenOf(t.subscribed, id)
+			return n <= limit
+		})
+	}
+	return n
+}
+
 // SubscriptionsUsing lists, by id, the subscriptions whose dead letters go to the queue dlq.
 func (t *Table) SubscriptionsUsing(dlq api.QueueID) []*api.Subscription {
 	return valuesByKey(t.deadLetterUsers, dlq, t.subscriptions)

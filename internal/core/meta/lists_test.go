@@ -40,3 +40,42 @@ func TestPagesAreRangesOfTheWholeList(t *testing.T) {
 	require.Equal(t, names[3:], slices.Collect(func(yield func(string) bool) { table.QueueNames("1", names[3], yield) }))
 	require.Equal(t, slices.DeleteFunc(table.AllQueues(), func(q *api.Queue) bool { return len(q.Shards) == 1 }), table.SplitQueues())
 }
+
+func TestRevisionsChangeOnlyWithTheirPart(t *testing.T) {
+	s, _ := clusterWithTopic(t)
+	parts := map[string]func(*Table) Revision{
+		"global": (*Table).GlobalRevision, "keys": (*Table).KeysRevision, "monitoring": (*Table).MonitoringRevision,
+		"secrets": (*Table).SecretsRevision, "subscriptions": (*Table).SubscriptionsRevision,
+	}
+	for _, row := range []struct {
+		command Command
+		changes string
+	}{
+		{&PutKey{api.AccessKey{ID: "k", Secret: "s", Owner: owner}}, "global keys secrets"},
+		{&RecordKeyUse{[]string{"k"}}, ""},
+		{&ReencryptSecret{Key: "k", Old: "s", New: "t"}, "global keys secrets"},
+		{&CreateUser{api.User{Number: "77", Account: api.FirstAccount, Name: "u"}}, "global keys"},
+		{&CreateQueue{Owner: owner, Name: "q", Shards: 1}, "global monitoring"},
+		{&Subscribe{owner, "news", "web", toURL()}, "global monitoring secrets subscriptions"},
+		{&Unsubscribe{Owner: owner, Topic: "news", Name: "web"}, "global monitoring secrets subscriptions"},
+		{&RaiseLevel{api.NewestLevel}, "global keys monitoring secrets subscriptions"},
+	} {
+		before := s.Table()
+		require.Nil(t, s.Apply(row.command, start).Err)
+		require.NotEqual(t, before.Version(), s.Version())
+		for name, of := range parts {
+			require.Equal(t, strings.Contains(row.changes, name), of(before) != of(s.Table()), "%T and %s", row.command, name)
+		}
+	}
+}
+
+func TestIndexOfAgentSubscriptionsFollowsChanges(t *testing.T) {
+	s, _ := clusterWithTopic(t)
+	subscribe(t, s, "news", "web", toURL())
+	for _, agent := range []string{"edge", "", "edge"} {
+		require.Nil(t, s.Apply(&SetSubscription{owner, "news", "web", api.SubscriptionSettings{Agent: &agent}}, start).Err)
+		require.Len(t, s.Table().AgentSubscriptions(), min(len(agent), 1))
+	}
+	require.Nil(t, s.Apply(&Unsubscribe{Owner: owner, Topic: "news", Name: "web"}, start).Err)
+	require.Empty(t, s.Table().AgentSubscriptions())
+}

@@ -262,7 +262,7 @@ func appendQueueUnits(list []Unit, q *api.Queue) []Unit {
 }
 
 func (t *Table) topicUnit(topic *api.Topic) Unit {
-	return Unit{topic.ID.Shard(), topic.Set, true, len(t.Subscriptions(topic.ID)) == 0, topic.Owner, topic.Name, topic.Site}
+	return Unit{topic.ID.Shard(), topic.Set, true, lenOf(t.subscribed, topic.ID) == 0, topic.Owner, topic.Name, topic.Site}
 }
 
 // IsMetadataFollower reports whether the other site owns the global metadata.

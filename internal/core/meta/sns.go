@@ -111,12 +111,11 @@ func confirmationExpired(sub *api.Subscription, now time.Time) bool {
 
 // ExpiredSubscriptions returns the commands that delete the subscriptions whose confirmation has expired at the time now.
 func (t *Table) ExpiredSubscriptions(now time.Time) (list []*Unsubscribe) {
-	sortedmap.Scan(t.subscriptions, func(_ api.SubscriptionID, sub *api.Subscription) bool {
+	for _, sub := range valuesOf(sortedmap.Keys(t.unconfirmed), t.subscriptions) {
 		if confirmationExpired(sub, now) {
 			list = append(list, &Unsubscribe{Owner: sub.Owner, Topic: t.TopicByID(sub.Topic).Name, Name: sub.Name, IfExpired: true})
 		}
-		return true
-	})
+	}
 	return list
 }
 

@@ -97,6 +97,8 @@ type tables struct {
 	topicsByName *sortedmap.Map[string, api.TopicID] // see exactNameKey
 	split        *idSet[api.QueueID]                 // the queues that have several shards
 	pushed       *idSet[api.SubscriptionID]          // the subscriptions whose endpoint is not a queue
+	byAgent      *idSet[api.SubscriptionID]          // the subscriptions that an agent delivers
+	unconfirmed  *idSet[api.SubscriptionID]          // the subscriptions that are not confirmed
 
 	topicNames        *sortedmap.Map[string, api.TopicID]                     // see nameKey
 	topicsOf          *sortedmap.Map[string, *idSet[api.TopicID]]             // by owner
@@ -139,6 +141,8 @@ func newTables() tables {
 		topicsByName:   &sortedmap.Map[string, api.TopicID]{},
 		split:          &idSet[api.QueueID]{},
 		pushed:         &idSet[api.SubscriptionID]{},
+		byAgent:        &idSet[api.SubscriptionID]{},
+		unconfirmed:    &idSet[api.SubscriptionID]{},
 
 		topics:            &sortedmap.Map[api.TopicID, *api.Topic]{},
 		subscriptions:     &sortedmap.Map[api.SubscriptionID, *api.Subscription]{},
@@ -182,6 +186,8 @@ func (t *tables) snapshot() tables {
 	c.topicsByName = sortedmap.Copy(t.topicsByName)
 	c.split = sortedmap.Copy(t.split)
 	c.pushed = sortedmap.Copy(t.pushed)
+	c.byAgent = sortedmap.Copy(t.byAgent)
+	c.unconfirmed = sortedmap.Copy(t.unconfirmed)
 	c.topics = sortedmap.Copy(t.topics)
 	c.subscriptions = sortedmap.Copy(t.subscriptions)
 	c.topicNames = sortedmap.Copy(t.topicNames)

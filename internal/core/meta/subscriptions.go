@@ -19,12 +19,17 @@ func (t *tables) addSubscription(topic *api.Topic, sub *api.Subscription) {
 	sortedmap.Set(t.subscriptions, sub.ID, sub)
 	sortedmap.Set(t.subscriptionNames, subscriptionKey(topic.ID, sub.Name), sub.ID)
 	addID(t, t.subscribed, topic.ID, sub.ID)
-	if sub.Protocol != api.ProtocolQueue {
-		sortedmap.Set(t.pushed, sub.ID, struct{}{})
-	}
+	t.classifySubscription(sub)
 	t.addDeadLetterUser(sub)
 	t.countFilterPolicy(sub, 1)
 	t.addLoad(topic.Set, 1)
+}
+
+// classifySubscription updates the indexes that list the subscriptions with some property.
+func (t *tables) classifySubscription(sub *api.Subscription) {
+	setMember(t.pushed, sub.ID, sub.Protocol != api.ProtocolQueue)
+	setMember(t.byAgent, sub.ID, sub.ByAgent())
+	setMember(t.unconfirmed, sub.ID, sub.SNS.Confirmation.State != api.Confirmed)
 }
 
 // removeSubscription deletes a subscription from the table and from every derived index except load, which counts the subscription's
@@ -34,6 +39,8 @@ func (t *tables) removeSubscription(sub *api.Subscription) {
 	sortedmap.Delete(t.subscriptionNames, subscriptionKey(sub.Topic, sub.Name))
 	removeID(t.subscribed, sub.Topic, sub.ID)
 	sortedmap.Delete(t.pushed, sub.ID)
+	sortedmap.Delete(t.byAgent, sub.ID)
+	sortedmap.Delete(t.unconfirmed, sub.ID)
 	t.dropDeadLetterUser(sub)
 	t.countFilterPolicy(sub, -1)
 }
@@ -197,6 +204,7 @@ func (s *State) replaceSubscription(topic *api.Topic, old, sub *api.Subscription
 	}
 	sub.Modified = s.nowTime()
 	sortedmap.Set(s.subscriptions, sub.ID, sub)
+	s.classifySubscription(sub)
 	if old.Push.DeadLetter != sub.Push.DeadLetter {
 		s.dropDeadLetterUser(old)
 		s.addDeadLetterUser(sub)

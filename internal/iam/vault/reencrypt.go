@@ -42,7 +42,7 @@ func (v *Vault) Run(ctx context.Context) {
 			purged = v.purgeOldEntries(table, purged)
 		}
 		logged = v.logMissingSecret(ctx, logged)
-		// A metadata change does not end the wait, because each round scans all subscriptions.
+		// A metadata change does not end the wait, because a round may scan all subscriptions.
 		clock.Wait(ctx, v.cfg.Clock, clock.Align(v.cfg.Clock, checkInterval), reloaded)
 	}
 }
@@ -84,6 +84,9 @@ func (v *Vault) encryptPlaintextSecrets(ctx context.Context, table *meta.Table, 
 	}
 	if encryptionIsBeingDisabled(table) {
 		return v.decryptAllSecrets(ctx, table)
+	}
+	if v.secretsByKey(table)[""] == 0 {
+		return nil
 	}
 	_, err := v.reencryptSecrets(ctx, table, func(fingerprint string) bool { return fingerprint == "" })
 	return err
@@ -146,7 +149,7 @@ func (v *Vault) purgeOldEntries(table *meta.Table, done string) string {
 	if v.cfg.Secret == nil || !v.cfg.HasLog() {
 		return ""
 	}
-	count := countSecretsByKey(table)
+	count := v.secretsByKey(table)
 	if count[""] > 0 || len(count) == 0 {
 		return ""
 	}
@@ -162,7 +165,7 @@ func (v *Vault) purgeOldEntries(table *meta.Table, done string) string {
 // Status reports which keys encrypt the secrets in the metadata.
 func (v *Vault) Status(table *meta.Table) adminapi.EncryptionStatus {
 	s := adminapi.EncryptionStatus{Encrypted: []adminapi.EncryptedWith{}, Without: []api.NodeID{}}
-	count := countSecretsByKey(table)
+	count := v.secretsByKey(table)
 	for _, fingerprint := range slices.Sorted(maps.Keys(count)) {
 		if fingerprint == "" {
 			s.Plaintext = count[fingerprint]

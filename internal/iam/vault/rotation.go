@@ -66,7 +66,7 @@ func (v *Vault) checkReload(ctx context.Context, next []string) error {
 		return errors.New("it drops a line, and this node has no metadata yet to check whether that line still encrypts stored secrets. " +
 			"Keep the old line below the new one until the node is ready, or restart the node if the old line never belonged to this cluster")
 	}
-	count := countSecretsByKey(table)
+	count := v.secretsByKey(table)
 	for _, fingerprint := range dropped {
 		if count[fingerprint] == 0 {
 			continue

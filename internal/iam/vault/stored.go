@@ -96,3 +96,19 @@ func countSecretsByKey(table *meta.Table) map[string]int {
 	}
 	return count
 }
+
+// secretCounts is the result of countSecretsByKey for a revision of the metadata.
+type secretCounts struct {
+	revision meta.Revision
+	byKey    map[string]int
+}
+
+// secretsByKey is like countSecretsByKey, but counts again only if a secret may have changed. The result must not be modified.
+func (v *Vault) secretsByKey(table *meta.Table) map[string]int {
+	v.countMu.Lock()
+	defer v.countMu.Unlock()
+	if revision := table.SecretsRevision(); v.counted.revision != revision {
+		v.counted = secretCounts{revision, countSecretsByKey(table)}
+	}
+	return v.counted.byKey
+}

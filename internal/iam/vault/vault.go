@@ -4,7 +4,6 @@ import (
 	"context"
 	"log/slog"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -48,13 +47,13 @@ type Config struct {
 type Vault struct {
 	cfg Config
 
-	mu           sync.RWMutex
-	keys         map[string]decrypted[api.AccessKey]
-	subs         map[api.SubscriptionID]decrypted[api.Subscription]
-	signingKey   decrypted[api.SigningKey]
-	checkedTable *meta.Table // the table for which missing was computed
-	checkedKeys  string      // the fingerprints of this node's keys at that time
-	missing      []string
+	mu         sync.RWMutex
+	keys       map[string]decrypted[api.AccessKey]
+	subs       map[api.SubscriptionID]decrypted[api.Subscription]
+	signingKey decrypted[api.SigningKey]
+
+	countMu sync.Mutex
+	counted secretCounts // the last result of secretsByKey
 
 	refusedReload atomic.Pointer[string] // why the last reload of the ring was rejected; nil if it was accepted
 }
@@ -150,21 +149,15 @@ func (v *Vault) Subscription(topic string, s *api.Subscription) (*api.Subscripti
 }
 
 // MissingKeys returns the fingerprints of the keys that encrypt secrets in the table and that this node does not have.
-func (v *Vault) MissingKeys(table *meta.Table) []string {
+func (v *Vault) MissingKeys(table *meta.Table) (missing []string) {
 	have := v.Fingerprints()
-	with := strings.Join(have, " ")
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if v.checkedTable != table || v.checkedKeys != with {
-		v.checkedTable, v.checkedKeys, v.missing = table, with, nil
-		for fingerprint := range countSecretsByKey(table) {
-			if fingerprint != "" && !slices.Contains(have, fingerprint) {
-				v.missing = append(v.missing, fingerprint)
-			}
+	for fingerprint := range v.secretsByKey(table) {
+		if fingerprint != "" && !slices.Contains(have, fingerprint) {
+			missing = append(missing, fingerprint)
 		}
-		slices.Sort(v.missing)
 	}
-	return v.missing
+	slices.Sort(missing)
+	return missing
 }
 
 // encryptionKey returns the key for encrypting secrets: the first key that all nodes have, or that is already in use. It returns nil
@@ -175,7 +168,7 @@ func (v *Vault) encryptionKey(table *meta.Table) []byte {
 		return nil
 	}
 	for _, key := range v.encryptionKeys() {
-		if fingerprint := encrypt.Fingerprint(key); len(v.nodesWithoutKey(table, fingerprint)) == 0 || countSecretsByKey(table)[fingerprint] > 0 {
+		if fingerprint := encrypt.Fingerprint(key); len(v.nodesWithoutKey(table, fingerprint)) == 0 || v.secretsByKey(table)[fingerprint] > 0 {
 			return key
 		}
 	}

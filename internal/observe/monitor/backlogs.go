@@ -61,20 +61,20 @@ func allBacklogs(table *meta.Table) (ids []api.QueueID) {
 
 // idleWatch lists the backlogs that can start an alarm while they are idle, as with a rule that asks for a minimum rate.
 type idleWatch struct {
-	version uint64 // of the table
-	rules   []*api.AlarmRule
-	ids     []api.QueueID
+	revision meta.Revision // of the table
+	rules    []*api.AlarmRule
+	ids      []api.QueueID
 	// rulesChanged is set for the first sample with new rules. The leaders may have summarized a backlog without knowing them.
 	rulesChanged bool
 }
 
 func (w *idleWatch) update(table *meta.Table) {
 	w.rulesChanged = false
-	if w.version == table.Version() {
+	if w.revision == table.MonitoringRevision() {
 		return
 	}
 	rules := slices.DeleteFunc(backlogRules(table), func(r *api.AlarmRule) bool { return !alarm.Violated(r, 0) })
-	*w = idleWatch{version: table.Version(), rules: rules, rulesChanged: len(rules) > 0 && !reflect.DeepEqual(rules, w.rules)}
+	*w = idleWatch{revision: table.MonitoringRevision(), rules: rules, rulesChanged: len(rules) > 0 && !reflect.DeepEqual(rules, w.rules)}
 	if len(rules) == 0 {
 		return
 	}

@@ -43,6 +43,7 @@ type Monitor struct {
 	samplesSinceGap int           // samples since the last gap in sampling
 	shards          shards        // as reported for the last sample
 	idleWatch       idleWatch
+	keyExpiries     keyExpiries
 
 	mu     sync.Mutex
 	latest map[api.NodeID]receivedReport
@@ -103,7 +104,7 @@ func (m *Monitor) Sample(at time.Time) *Sample {
 	m.sampled = now
 	m.samplesSinceGap++
 	m.idleWatch.update(table)
-	sampled := sampleOf(table, reports, m.shards, &m.idleWatch, at, m.samplesSinceGap < reportTTLIntervals)
+	sampled := sampleOf(table, reports, m.shards, &m.idleWatch, &m.keyExpiries, at, m.samplesSinceGap < reportTTLIntervals)
 	s.list, s.rows, s.table, s.summarized, m.shards = sampled.list, sampled.historyRows(), table, sampled.summarized, sampled.shards
 	s.partial = len(reports) < len(table.Nodes())
 	m.newest.Store(s)

@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"time"
@@ -20,7 +21,7 @@ type sampler struct {
 	leaders        map[api.SetID]api.NodeID
 	shards, before shards                       // as reported for this sample and for the previous one
 	rows           map[history.Key]*history.Row // without idle queues
-	idle           *history.Row                 // shared by all idle queues
+	idle           *history.Row                 // shared by all idle queues and accounts
 	watch          *idleWatch
 	list           []alarm.Measurement
 	summarized     bool                 // a set has summarized shards
@@ -38,7 +39,9 @@ type reported struct {
 
 // sampleOf computes the measurements of the cluster, its nodes and accounts, and the backlogs of backlogIDs. A node without a report
 // counts as down, or as unknown if early is set.
-func sampleOf(table *meta.Table, reports map[api.NodeID]*Report, before shards, watch *idleWatch, now time.Time, early bool) *sampler {
+func sampleOf(
+	table *meta.Table, reports map[api.NodeID]*Report, before shards, watch *idleWatch, keys *keyExpiries, now time.Time, early bool,
+) *sampler {
 	s := &sampler{
 		table: table, leaders: map[api.SetID]api.NodeID{}, shards: shards{}, before: before, watch: watch,
 		rows: map[history.Key]*history.Row{}, idle: new(history.Row), unreported: map[history.Key]bool{},
@@ -51,7 +54,7 @@ func sampleOf(table *meta.Table, reports map[api.NodeID]*Report, before shards, 
 		}
 	}
 	s.addBacklogs()
-	s.addAccounts(now)
+	s.addAccounts(now, keys.update(table, now))
 	s.list = append(s.list, alarm.Measurement{Subject: api.Subject{Scope: api.ScopeCluster}, Row: s.row(history.ClusterKey)})
 	return s
 }
@@ -251,14 +254,12 @@ func messages(r *history.Row) float64 {
 }
 
 // addAccounts adds the accounts. The operators count as an account that has only keys.
-func (s *sampler) addAccounts(now time.Time) {
-	for _, k := range s.table.Keys() {
-		if k.Expires != 0 && !k.Expired(now) && s.table.Usable(k) {
-			var row history.Row
-			row.Values[api.MetricKeyExpiresIn] = Countdown(time.UnixMilli(k.Expires).Sub(now))
-			addUp(s.row(history.AccountKey(k.Owner)), &row)
-			addUp(s.row(history.ClusterKey), &row)
-		}
+func (s *sampler) addAccounts(now time.Time, keyExpiries map[string]time.Time) {
+	for account, expires := range keyExpiries {
+		var row history.Row
+		row.Values[api.MetricKeyExpiresIn] = Countdown(expires.Sub(now))
+		addUp(s.row(history.AccountKey(account)), &row)
+		addUp(s.row(history.ClusterKey), &row)
 	}
 	numbers := []string{api.Operators}
 	for _, a := range s.table.Accounts() {
@@ -266,6 +267,33 @@ func (s *sampler) addAccounts(now time.Time) {
 	}
 	s.row(history.AccountKey(api.Operators)).Unknown = messageMetrics
 	for _, number := range numbers {
-		s.list = append(s.list, alarm.Measurement{Subject: api.Subject{Scope: api.ScopeAccount, Account: number}, Row: s.row(history.AccountKey(number))})
+		row := cmp.Or(s.rows[history.AccountKey(number)], s.idle)
+		s.list = append(s.list, alarm.Measurement{Subject: api.Subject{Scope: api.ScopeAccount, Account: number}, Row: row})
 	}
+}
+
+// keyExpiries remembers when the next usable access key of each account expires.
+type keyExpiries struct {
+	revision meta.Revision
+	next     map[string]time.Time // by account
+}
+
+// update returns the time for each account that has one. It reads all keys only if they have changed, or if one has expired.
+func (e *keyExpiries) update(table *meta.Table, now time.Time) map[string]time.Time {
+	current := e.revision == table.KeysRevision()
+	for _, expires := range e.next {
+		current = current && expires.After(now)
+	}
+	if current {
+		return e.next
+	}
+	*e = keyExpiries{table.KeysRevision(), map[string]time.Time{}}
+	for _, k := range table.Keys() {
+		expires := time.UnixMilli(k.Expires)
+		other, known := e.next[k.Owner]
+		if k.Expires != 0 && !k.Expired(now) && table.Usable(k) && (!known || expires.Before(other)) {
+			e.next[k.Owner] = expires
+		}
+	}
+	return e.next
 }

@@ -38,14 +38,14 @@ const (
 	maxNewAlarms = 1000
 )
 
-// summary holds the shards at rest that have no rows of their own. Building it visits all of them, so it is reused until the metadata
-// changes or an alarm is near.
+// summary holds the shards at rest that have no rows of their own. Building it visits all of them, so it is reused until queues, subscriptions
+// or alarms change, or an alarm is near.
 type summary struct {
 	shards    map[api.ShardID]stock
 	totals    accountTotals // at the time at
 	at, until time.Duration
-	version   uint64 // of the table
-	itemized  int    // shards at rest that it left with their own rows
+	revision  meta.Revision // of the table
+	itemized  int           // shards at rest that it left with their own rows
 }
 
 // remove takes out a shard that has changed.
@@ -55,7 +55,7 @@ func (s *summary) remove(id api.ShardID, table *meta.Table) {
 		return
 	}
 	delete(s.shards, id)
-	if table.Version() != s.version {
+	if table.MonitoringRevision() != s.revision {
 		return
 	}
 	b, _ := backlogOf(table, id.Queue())
@@ -81,7 +81,7 @@ func (s *summary) update(itemized map[api.ShardID]stock, c Summaries, now time.D
 		*s = summary{}
 		return itemized
 	}
-	if now < s.until && s.version == c.Table.Version() && len(itemized) <= s.itemized+room/deepestShare {
+	if now < s.until && s.revision == c.Table.MonitoringRevision() && len(itemized) <= s.itemized+room/deepestShare {
 		return itemized
 	}
 	if s.shards == nil {
@@ -103,7 +103,7 @@ func (s *summary) build(table *meta.Table, deepest int, now time.Duration) map[a
 	}
 	slices.SortFunc(order, func(a, b depth) int { return cmp.Or(cmp.Compare(b.messages, a.messages), cmp.Compare(a.id, b.id)) })
 
-	*s = summary{shards: s.shards, totals: accountTotals{}, at: now, until: now + summaryLifetime, version: table.Version()}
+	*s = summary{shards: s.shards, totals: accountTotals{}, at: now, until: now + summaryLifetime, revision: table.MonitoringRevision()}
 	itemized, watch := map[api.ShardID]stock{}, newAlarmWatch(table)
 	for rank, one := range order {
 		held := s.shards[one.id]

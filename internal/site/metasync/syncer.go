@@ -71,10 +71,10 @@ type Response struct {
 
 // viewCache holds the most recently built view of this site's global metadata.
 type viewCache struct {
-	mu      sync.Mutex
-	viewer  globalmeta.Viewer
-	version uint64 // version of the table from which last was built
-	last    globalmeta.View
+	mu       sync.Mutex
+	viewer   globalmeta.Viewer
+	revision meta.Revision // of the table from which last was built
+	last     globalmeta.View
 }
 
 // viewOf returns the global records of a table.
@@ -82,7 +82,7 @@ func (s *Syncer) viewOf(table *meta.Table) (globalmeta.View, error) {
 	v := &s.views
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if v.last == nil || v.version != table.Version() {
+	if v.revision != table.GlobalRevision() {
 		view, err := v.viewer.View(table, func(x meta.GlobalRecord) (meta.GlobalRecord, error) {
 			x, err := transformSecret(x, s.secrets.Decrypt)
 			if _, ok := x.Value.(*api.Subscription); ok && table.IsMetadataFollower() {
@@ -95,7 +95,7 @@ func (s *Syncer) viewOf(table *meta.Table) (globalmeta.View, error) {
 		if err != nil {
 			return nil, err
 		}
-		v.version, v.last = table.Version(), view
+		v.revision, v.last = table.GlobalRevision(), view
 	}
 	return v.last, nil
 }
