@@ -13,6 +13,9 @@ func (m *Machine) SetSpace(level set.Space) {
 	m.cfg.Logger.Warn("the replica set's free disk space has crossed a threshold; the fields sends and receives say whether the set now accepts those requests", "set", m.cfg.Set, "sends", level < set.SpaceSoft, "receives", level < set.SpaceHard)
 	m.space = level
 	for _, id := range sortedShards(m.views.byID) {
+		if !m.b.Serves(id) { // at most a watch waits there, for the shard to arrive
+			continue
+		}
 		s := m.views.byID[id]
 		if !m.diskTooFullFor(api.KindReceive) {
 			m.polls.wake(s)

@@ -45,7 +45,11 @@ func (m *Machine) submit(now int64, c *Call, req api.Request, done resultHandler
 		return
 	}
 	if refusal := m.misdirected(req); refusal != nil {
-		c.refuse(refusal)
+		if m.polls.waitsAtMirror(req, refusal) {
+			m.polls.parkWatch(m.views.shard(req.Shard), c)
+		} else {
+			c.refuse(refusal)
+		}
 		return
 	}
 	if m.b.HasOwnerships() && m.guard.reject(c) {

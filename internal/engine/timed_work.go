@@ -63,7 +63,7 @@ func (m *Machine) RunTimedWork(now int64, pushed []api.ShardID) TimedWork {
 		dueAt(r.at)
 	}
 	for _, id := range pushed {
-		if s := m.views.byID[id]; s != nil && s.parkedCount() > 0 {
+		if s := m.views.byID[id]; s != nil && s.hasWaiters() {
 			work.Polled++
 			dueAt(m.b.NextWake(id, m.now))
 		}

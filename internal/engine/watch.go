@@ -2,9 +2,9 @@ package engine
 
 import "github.com/opencmq/cmq/internal/api"
 
-// A watch represents all polls that wait at one node for a queue with several shards. It locks nothing. All watches of a shard are
-// therefore answered as soon as the shard has more messages than its parked receives take. A node whose receive then comes too late
-// gets an empty reply, which costs no entry.
+// A watch represents all polls that wait at one node for a queue with several shards, or the push worker of an idle subscription. It locks
+// nothing. All watches of a shard are therefore answered as soon as the shard has more messages than its parked receives take. A node whose
+// receive then comes too late gets an empty reply, which costs no entry.
 
 // watch handles a Watch. Reply.Ready is the number of ready messages, or 0 after a timeout.
 func (p *polls) watch(c *Call, call *api.Watch) {
@@ -19,17 +19,29 @@ func (p *polls) watch(c *Call, call *api.Watch) {
 	case p.b.Outdated(s.id, c.req.Epoch):
 		c.refuse(api.ErrSealed)
 	default:
-		c.parked = true
-		b := s.ensureWaitState()
-		b.watches = append(b.watches, c)
-		p.alarms.set(p.now+call.Wait.Milliseconds(), func(int64) {
-			if c.parked && c.done != nil {
-				p.views.unpark(c)
-				c.finish(&Result{}, nil)
-			}
-		})
+		p.parkWatch(s, c)
 		p.scheduleWakeup(s)
 	}
+}
+
+// parkWatch lets a watch wait at its shard until its time is up.
+func (p *polls) parkWatch(s *shard, c *Call) {
+	c.parked = true
+	b := s.ensureWaitState()
+	b.watches = append(b.watches, c)
+	p.alarms.set(p.now+c.req.Wait().Milliseconds(), func(int64) {
+		if c.parked && c.done != nil {
+			p.views.unpark(c)
+			c.finish(&Result{}, nil)
+		}
+	})
+}
+
+// waitsAtMirror reports whether a request that was refused with this error should wait instead. That holds for the watch of a
+// subscription whose topic is active at the other site: it comes from the push worker, which delivers only for this site and would
+// otherwise keep asking. When the topic arrives, dropView ends the watch.
+func (p *polls) waitsAtMirror(req api.Request, refusal *api.Error) bool {
+	return req.Call.Kind() == api.KindWatch && refusal.Is(api.ErrOtherSite) && !p.b.Serves(req.Shard) && p.b.Subscriber(req.Shard) != nil
 }
 
 // notifyWatches answers all watches of a shard with the number of ready messages.

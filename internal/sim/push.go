@@ -266,7 +266,9 @@ func newPusher(p *replica, q *queue, i int) *pusher {
 	n := p.node
 	c := n.newClient(fmt.Sprint("courier ", n.id, n.incarnation, q.name, n.w.now))
 	c.leaders[p.set] = n.id
-	return &pusher{node: n, schedule: scheduler.New(q.push.schedulerTopic(), q.push.sub), actor: &actor{q: q, number: 4000 + 10*int(n.id) + i, client: c}}
+	schedule := scheduler.New(q.push.schedulerTopic(), q.push.sub)
+	schedule.SetMayWatch(true)
+	return &pusher{node: n, schedule: schedule, actor: &actor{q: q, number: 4000 + 10*int(n.id) + i, client: c}}
 }
 
 // now returns the scheduler's current time.
@@ -326,6 +328,8 @@ func (c *pusher) ask(of api.Request, then func(*api.Reply, error)) *queueRequest
 		lock = call.Lock
 		one := &api.Receive{Max: call.Max, Lock: toClusterTime(lock), Wait: toClusterTime(call.Wait)}
 		req.Call, op = one, &check.Op{Kind: check.Receive, Max: one.Max, Lock: one.Lock}
+	case *api.Watch:
+		req = of.WithWait(toClusterTime(call.Wait))
 	case *api.Delete:
 		op = &check.Op{Kind: check.Delete, Handles: call.Handles}
 	case *api.Release:

@@ -74,7 +74,7 @@ func (e *queueRequest) route(q *api.Queue) {
 		e.onHandles(*api.HandlesIn(c))
 	case *api.Receive:
 		e.receive(layout.ShardsForReceive(q, e.turn, func(api.ShardID) bool { return false }), nil)
-	case *api.Queries:
+	case *api.Queries, *api.Watch:
 		e.callShard(pick(e.rng, q.Shards), e.withRemainingWait(c), e.end)
 	case *api.ChangeDelay:
 		e.changeDelay(c, q.Shards, nil)

@@ -31,6 +31,7 @@ type Outlet struct {
 	Topic        *api.Topic
 	Subscription *api.Subscription
 	Shared       bool // other agents deliver the subscription too, and schedule retries that this Dispatcher does not know
+	MayWatch     bool // see scheduler.Scheduler.SetMayWatch
 }
 
 // Config configures a Dispatcher.
@@ -128,6 +129,7 @@ func (d *Dispatcher) Update(outlets []Outlet) {
 func (d *Dispatcher) open(shard api.ShardID, o Outlet) {
 	c := &worker{d: d, set: o.Set, task: clock.StartTask(d.cfg.Clock), wake: make(chan struct{}, 1), scheduler: scheduler.New(o.Topic, o.Subscription), outlet: o}
 	c.scheduler.SetShared(o.Shared, clock.Instant(d.cfg.Clock))
+	c.scheduler.SetMayWatch(o.MayWatch)
 	c.ctx, c.stop = context.WithCancel(d.ctx)
 	d.byShard[shard] = c
 	d.workers.Add(1)

@@ -31,6 +31,7 @@ func (c *worker) change(o Outlet) {
 	c.outlet = o
 	c.scheduler.Change(o.Topic, o.Subscription)
 	c.scheduler.SetShared(o.Shared, clock.Instant(c.d.cfg.Clock))
+	c.scheduler.SetMayWatch(o.MayWatch)
 	c.mu.Unlock()
 	c.changed()
 }

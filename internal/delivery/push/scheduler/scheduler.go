@@ -26,6 +26,8 @@ const (
 	ExtendEvery = LockTime / 2
 	// PollTime is how long one receive waits for a message.
 	PollTime = 20 * time.Second
+	// maxWatchTime limits how long one watch of an idle subscription waits.
+	maxWatchTime = 10 * time.Minute
 
 	// blockedBackoff is the pause when the shard refuses a receive because an earlier message, which a previous leader has locked,
 	// blocks the others.
@@ -59,6 +61,11 @@ type Scheduler struct {
 	blockedPause  time.Duration // the latest pause after a blocked attempt; 0: the latest attempt was not blocked
 	shardFound    bool          // a request to the shard has succeeded
 	shardOpening  bool          // see Step.ShardOpening
+
+	mayWatch  bool      // see SetMayWatch
+	watching  bool      // the request in progress is a watch
+	idleSince time.Time // since when the shard has had no message for this Scheduler; zero: the next request must be a receive
+	standby   bool      // the topic was at the other site, and only watches have been answered since
 }
 
 // New returns the Scheduler for a subscription of the topic t, whose set this node has begun to lead.
@@ -85,6 +92,10 @@ func lowerLimit(a, b int) int {
 
 // SetShared sets whether other agents deliver the subscription too, and schedule retries that this Scheduler does not know.
 func (c *Scheduler) SetShared(shared bool, now time.Time) { c.flow.share(shared, now) }
+
+// SetMayWatch sets whether the shard accepts api.Watch from the caller. An idle subscription then waits with watches instead of
+// receives. A watch locks nothing, does not count as traffic and also waits at a mirror, so it can wait for minutes.
+func (c *Scheduler) SetMayWatch(may bool) { c.mayWatch = may }
 
 // CircuitOpen reports whether the circuit breaker is open: the endpoint is failing. Only due retries and occasional probes are then
 // attempted, unless single groups may be the cause.
@@ -117,6 +128,12 @@ func (c *Scheduler) Next(now time.Time) Step {
 	if c.asked.n == 0 {
 		return Step{Until: c.asked.until}
 	}
+	c.watching = c.mayWatch && !c.idleSince.IsZero() && (c.standby || c.asked.wait && len(c.flow.waiting) == 0)
+	if c.watching {
+		// The leader keeps a timer for the whole wait, also if the watch ends early. So only a long idle time earns a long wait.
+		wait := min(max(now.Sub(c.idleSince), PollTime), maxWatchTime)
+		return Step{Ask: api.Request{Shard: c.shard, Call: &api.Watch{Wait: wait}}}
+	}
 	receive := &api.Receive{Max: min(c.asked.n, maxReceived), Lock: LockTime}
 	if c.asked.wait {
 		receive.Wait = PollTime
@@ -139,6 +156,7 @@ func (c *Scheduler) Answered(now time.Time, reply *api.Reply, err error) []*Atte
 	c.flow.lastReceive = now
 	c.shardFound = c.shardFound || err == nil
 	c.shardOpening = !c.shardFound && errors.Is(err, api.ErrQueueNotExist) && c.backoff < maxBackoff
+	c.noteIdle(now, reply, err)
 	switch {
 	case !c.checkedStatus:
 		c.checkedStatus = true
@@ -152,11 +170,29 @@ func (c *Scheduler) Answered(now time.Time, reply *api.Reply, err error) []*Atte
 	case err != nil:
 		c.notBefore = now.Add(c.backoff)
 		c.backoff = min(2*c.backoff, maxBackoff)
+	case c.watching:
+		c.backoff = minBackoff
 	default:
 		c.backoff = minBackoff
 		return c.received(now, reply.Messages)
 	}
 	return nil
+}
+
+// noteIdle updates idleSince and standby with the outcome of a request.
+func (c *Scheduler) noteIdle(now time.Time, reply *api.Reply, err error) {
+	if c.standby { // the topic may have come back just now
+		c.flow.foreignUntil = now.Add(foreignRetryWindow)
+	}
+	elsewhere := errors.Is(err, api.ErrOtherSite)
+	waitedInVain := err == nil && (c.watching || c.asked.wait) && len(reply.Messages) == 0 && reply.Ready == 0
+	c.standby = elsewhere || c.standby && c.watching && waitedInVain
+	switch {
+	case !elsewhere && !waitedInVain:
+		c.idleSince = time.Time{}
+	case c.idleSince.IsZero():
+		c.idleSince = now
+	}
 }
 
 func (c *Scheduler) received(now time.Time, messages []api.Message) (tries []*Attempt) {

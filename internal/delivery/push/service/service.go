@@ -79,9 +79,12 @@ type Service struct {
 	dispatcher        *push.Dispatcher
 	endpoints         *web.Client
 	gateway           *web.Client   // client for the SMS gateway; nil if none is configured
-	updateMu          sync.Mutex    // keeps an older list of subscriptions from replacing a newer list
 	leadershipChanged chan struct{} // capacity 1; signals that the sets led by this node have changed
 	testDeliverySlots chan struct{} // semaphore that limits concurrent test deliveries
+
+	updateMu sync.Mutex    // keeps an older list of subscriptions from replacing a newer list
+	listed   meta.Revision // of the subscriptions that the dispatcher has
+	led      []api.SetID   // the sets of those subscriptions
 }
 
 // New returns a Service. It delivers nothing until Run is called.
@@ -242,18 +245,24 @@ func (p *Service) Run() {
 func (p *Service) Update() {
 	p.updateMu.Lock()
 	defer p.updateMu.Unlock()
-	p.dispatcher.Update(p.outlets())
-}
-
-func (p *Service) outlets() (list []push.Outlet) {
 	table := p.cfg.Meta.Table()
+	led := slices.DeleteFunc(table.DataSets(), func(set api.SetID) bool { return p.cfg.Leader(set) != p.cfg.Self })
+	if p.listed == table.SubscriptionsRevision() && slices.Equal(p.led, led) {
+		return
+	}
+	p.listed, p.led = table.SubscriptionsRevision(), led
+	var list []push.Outlet
 	for _, s := range table.PushSubscriptions() {
 		topic := table.TopicByID(s.Topic)
-		if !s.ByAgent() && topic != nil && p.cfg.Leader(topic.Set) == p.cfg.Self {
-			if s, ok := p.cfg.Decrypt(topic.Name, s); ok {
-				list = append(list, push.Outlet{Set: topic.Set, Topic: topic, Subscription: s})
-			}
+		if s.ByAgent() || topic == nil || !slices.Contains(led, topic.Set) {
+			continue
 		}
+		plain, ok := p.cfg.Decrypt(topic.Name, s)
+		if !ok {
+			p.listed = meta.Revision{} // the next call tries again
+			continue
+		}
+		list = append(list, push.Outlet{Set: topic.Set, Topic: topic, Subscription: plain, MayWatch: table.Level() >= api.FeatureRelocation})
 	}
-	return list
+	p.dispatcher.Update(list)
 }
