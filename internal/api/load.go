@@ -186,6 +186,7 @@ type LoadList struct {
 // LoadQuery filters, sorts and pages a LoadList.
 type LoadQuery struct {
 	Search        string // text to find in queue names
+	WholeName     bool   // Search is the whole name of a queue
 	By            string // one of LoadSortKeys; empty: in order of creation
 	Offset, Limit int
 	Visible       func(name string) bool // reports whether the caller may see a queue; nil: all queues

@@ -14,10 +14,8 @@ import (
 func (g *Guard) sourceOf(t *Target, id api.QueueID) api.TraceLocation {
 	source, owner := g.unguarded.Place(id.Shard(0))
 	if owner != t.owner && source.Subscription != "" { // the topic may be shared with the account
-		for _, s := range g.unguarded.KnownSubscriptions(t.owner) {
-			if s.Subscription.ID.Shard() == source.Shard {
-				return api.TraceLocation{Shard: source.Shard, Topic: s.Topic.Name, Subscription: s.Subscription.Name}
-			}
+		if known := g.unguarded.KnownSubscription(t.owner, source.Shard); len(known) > 0 {
+			return api.TraceLocation{Shard: source.Shard, Topic: known[0].Topic.Name, Subscription: known[0].Subscription.Name}
 		}
 	}
 	if owner != t.owner || source.Queue == "" && source.Subscription == "" {
@@ -63,11 +61,8 @@ func (b *Backend) subscriptionsUsing(t *Target) (list []api.TraceLocation) {
 	if q == nil || t.isForeign() {
 		return nil
 	}
-	for _, s := range b.unguarded.KnownSubscriptions(t.owner) {
-		source := api.TraceLocation{Shard: s.Subscription.ID.Shard(), Topic: s.Topic.Name, Subscription: s.Subscription.Name}
-		if s.Subscription.Push.DeadLetter == q.ID {
-			list = append(list, source)
-		}
+	for _, s := range b.unguarded.KnownSubscriptionsUsing(t.owner, q.ID) {
+		list = append(list, api.TraceLocation{Shard: s.Subscription.ID.Shard(), Topic: s.Topic.Name, Subscription: s.Subscription.Name})
 	}
 	return list
 }

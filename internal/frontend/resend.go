@@ -229,14 +229,11 @@ func (b *Backend) findDeadLetter(ctx context.Context, t Target, r *Resend) (*api
 // accepted, so the source's present size limit does not apply.
 func (b *Backend) sendCopy(ctx context.Context, t Target, source api.TraceLocation, m *api.Message, fits bool) (*api.Reply, error) {
 	by, queue := t.caller.traceCaller().WithRelated(m.ID), source.Queue
-	for _, s := range b.unguarded.KnownSubscriptions(t.owner) {
-		switch {
-		case s.Subscription.ID.Shard() != source.Shard:
-		case s.Subscription.Protocol == api.ProtocolQueue:
-			queue, fits = s.Subscription.Endpoint, false // only the topic has accepted the message
-		default:
+	for _, s := range b.unguarded.KnownSubscription(t.owner, source.Shard) {
+		if s.Subscription.Protocol != api.ProtocolQueue {
 			return b.sendToEndpoint(ctx, t, by, s, m, fits)
 		}
+		queue, fits = s.Subscription.Endpoint, false // only the topic has accepted the message
 	}
 	q := b.unguarded.KnownQueue(t.owner, queue)
 	switch {

@@ -68,6 +68,9 @@ type Topics interface {
 	// KnownSubscriptions lists the subscriptions of the owner's topics, and those that it has made to shared topics, from this node's copy
 	// of the metadata. Their credentials may be encrypted, and they must not be modified.
 	KnownSubscriptions(owner string) []api.AgentSubscription
+	// KnownSubscription and KnownSubscriptionsUsing select from that list by shard and by dead-letter queue, and cost what they return.
+	KnownSubscription(owner string, shard api.ShardID) []api.AgentSubscription
+	KnownSubscriptionsUsing(owner string, dlq api.QueueID) []api.AgentSubscription
 
 	// Unsubscribe deletes the subscription and its undelivered messages.
 	Unsubscribe(ctx context.Context, owner, topic, name string) error

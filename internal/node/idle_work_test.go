@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net/http"
 	"runtime"
 	"sync"
 	"testing"
@@ -27,27 +28,45 @@ func allocatedBy(f func()) uint64 {
 	return after.TotalAlloc - before.TotalAlloc
 }
 
+func scrapeText(t *testing.T, c *cluster) string {
+	request, err := http.NewRequest(http.MethodGet, "http://"+c.opts[0].Admin.Addr().String()+"/metrics", nil)
+	require.NoError(t, err)
+	request.Header.Set("Accept-Encoding", "identity") // a compressor is large, and comes from a pool only by chance
+	response, err := httpClient().Do(request)
+	require.NoError(t, err)
+	defer response.Body.Close()
+	text, err := io.ReadAll(response.Body)
+	require.NoError(t, err)
+	return string(text)
+}
+
+// forEachName calls do for n names, several at a time.
+func forEachName(t *testing.T, n int, do func(name string) error) {
+	const workers = 20
+	var wg sync.WaitGroup
+	for first := range workers {
+		wg.Go(func() {
+			for i := first; i < n && assert.NoError(t, do(numberedName(i))); i += workers {
+				<-time.After(time.Millisecond) // lists sort the queues of one millisecond together
+			}
+		})
+	}
+	wg.Wait()
+}
+
+func numberedName(i int) string { return fmt.Sprintf("q%05d", i) }
+
 // workWithQueues returns the work of an idle node, and of one page of each list, with this many queues.
 func workWithQueues(t *testing.T, queues int) map[string]uint64 {
-	const workers, page, settle, idle = 20, 50, 21 * time.Minute, 10 * time.Minute
+	const page, settle, idle = 50, 21 * time.Minute, 10 * time.Minute
 	c := startCluster(t, 1, func(o *Options) {
 		o.Limits, o.Logger, o.Monitor.MaxQueues = api.DefaultLimits(), slog.New(slog.DiscardHandler), 500
 		o.Limits.QueuesPerOwner = queues
 	})
 	ctx, r := t.Context(), c.nodes[0].calls()
 	c.ready(ctx)
-	name := func(i int) string { return fmt.Sprintf("q%05d", i) }
-	eachQueue := func(do func(name string) error) {
-		var wg sync.WaitGroup
-		for first := range workers {
-			wg.Go(func() {
-				for i := first; i < queues && assert.NoError(t, do(name(i))); i += workers {
-					<-time.After(time.Millisecond) // lists sort the queues of one millisecond together
-				}
-			})
-		}
-		wg.Wait()
-	}
+	name := numberedName
+	eachQueue := func(do func(name string) error) { forEachName(t, queues, do) }
 	send := func(name string) error {
 		_, err := r.Send(ctx, "1", name, [][]byte{[]byte("m")}, 0)
 		return err
@@ -84,18 +103,11 @@ func workWithQueues(t *testing.T, queues int) map[string]uint64 {
 		})
 	}
 	work["the count for a backlog quota"] = allocatedBy(func() {
-		messages, complete := r.StoredMessages(ctx, "1")
-		require.Equal(t, []any{int64(1), true}, []any{messages, complete})
+		messages, incomplete := r.StoredMessages(ctx, []string{"1"})
+		require.Equal(t, []any{int64(1), false}, []any{messages["1"], incomplete["1"]})
 	})
 
-	work["a scrape"] = allocatedBy(func() {
-		response, err := httpClient().Get("http://" + c.opts[0].Admin.Addr().String() + "/metrics")
-		require.NoError(t, err)
-		defer response.Body.Close()
-		text, err := io.ReadAll(response.Body)
-		require.NoError(t, err)
-		require.Contains(t, string(text), `cmq_queue_arrived_total{queue="`+last+`"} 1`)
-	})
+	work["a scrape"] = allocatedBy(func() { require.Contains(t, scrapeText(t, c), `cmq_queue_arrived_total{queue="`+last+`"} 1`) })
 
 	eachQueue(send)
 	<-time.After(settle)

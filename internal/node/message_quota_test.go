@@ -50,8 +50,8 @@ func TestMessageQuotaCountsPreparedMessages(t *testing.T) {
 		s.must(s.root, "CreateQueue queueName=payments transaction=1")
 		_, err := frontend.Ask(s.ctx, s.nodes[0].router, "1", "payments", &api.Prepare{Bodies: [][]byte{[]byte("a")}})
 		require.NoError(t, err)
-		messages, complete := s.nodes[0].router.StoredMessages(s.ctx, "1")
-		require.True(t, complete)
-		require.EqualValues(t, 1, messages)
+		messages, incomplete := s.nodes[0].router.StoredMessages(s.ctx, []string{"1"})
+		require.False(t, incomplete["1"])
+		require.EqualValues(t, 1, messages["1"])
 	})
 }

@@ -21,7 +21,7 @@ func (r *Router) AgentSubscriptions(ctx context.Context, owner, agent string, p 
 	}
 	var list []api.AgentSubscription
 	table := r.cfg.Meta.Table()
-	for _, s := range table.PushSubscriptions() {
+	for _, s := range table.AgentSubscriptions() {
 		if s.Owner != owner || !belongsToAgent(s, agent) {
 			continue
 		}

@@ -20,8 +20,12 @@ func (r *Router) Jobs(ctx context.Context, owner string) ([]api.QueueJob, error)
 	if table.Level() < api.FeatureJobs {
 		return nil, api.ErrUpgradePending
 	}
-	queues := table.Queues(owner)
-	parts, err := r.jobsOfSets(ctx, setsWith(table, queues))
+	total, queues := table.QueuePage(owner, "", 0, api.MaxSelectedShards)
+	sets := setsWith(table, queues)
+	if total > len(queues) {
+		sets = table.DataSets()
+	}
+	parts, err := r.jobsOfSets(ctx, sets)
 	if err != nil {
 		return nil, err
 	}
@@ -35,12 +39,16 @@ func (r *Router) Jobs(ctx context.Context, owner string) ([]api.QueueJob, error)
 		}
 	}
 	list := []api.QueueJob{}
-	for _, q := range queues {
+	for _, first := range parts {
+		q := table.QueueByID(first.Shard.Queue())
+		if q == nil || q.Owner != owner {
+			continue
+		}
 		var own []api.JobStatus
 		for _, shard := range placesOf(table, q) {
 			if part, ok := found[shard.ID]; ok {
 				own = append(own, part)
-				delete(found, shard.ID) // a shard that is being copied is listed on two sets
+				delete(found, shard.ID) // the queue may have further parts, and a shard that is being copied has two
 			}
 		}
 		if len(own) > 0 {

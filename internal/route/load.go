@@ -81,16 +81,12 @@ func (r *Router) loadsForPage(
 	ctx context.Context, table Table, owner string, o *api.LoadQuery, shared []*api.Queue,
 ) (queues []*api.Queue, idle int, loads *setLoads) {
 	total, _ := table.QueuePage(owner, "", 0, 0)
-	if o.Search == "" && o.Visible == nil && total > api.MaxSelectedShards && mayOmitEmpty(table) {
-		loads = r.loads(ctx, table.DataSets(), &api.ListLoads{NonEmpty: true})
+	if o.Search == "" && o.Visible == nil && total > api.MaxSelectedShards {
+		loads = r.nonEmptyLoads(ctx, table)
 	}
-	if loads == nil || len(loads.known) < len(table.DataSets()) {
-		_, queues = table.QueuePage(owner, o.Search, 0, total)
-		queues = append(queues, shared...)
-		if loads == nil {
-			loads = r.loadsOfBothSites(ctx, table, withDeadLetterQueues(table, queues))
-		}
-		return queues, 0, loads
+	if !loads.complete(table) {
+		queues = append(matchingQueues(table, owner, o), shared...)
+		return queues, 0, r.loadsOf(ctx, table, withDeadLetterQueues(table, queues), loads)
 	}
 	switch first := min(o.Offset, total) + min(o.Limit, total); {
 	case o.OmitEmpty:
@@ -114,6 +110,16 @@ func (r *Router) loadsForPage(
 	return append(queues, shared...), total - len(queues), loads
 }
 
+// matchingQueues returns the owner's queues that match the search, in order of creation.
+func matchingQueues(table Table, owner string, o *api.LoadQuery) (queues []*api.Queue) {
+	if !o.WholeName {
+		_, queues = table.QueuePage(owner, o.Search, 0, math.MaxInt)
+	} else if q := table.Queue(owner, o.Search); q != nil {
+		queues = append(queues, q)
+	}
+	return queues
+}
+
 // withDeadLetterQueues returns the queues and their dead-letter queues. It may repeat a queue.
 func withDeadLetterQueues(table Table, queues []*api.Queue) []*api.Queue {
 	all := slices.Clip(queues)
@@ -125,10 +131,7 @@ func withDeadLetterQueues(table Table, queues []*api.Queue) []*api.Queue {
 	return all
 }
 
-// mayOmitEmpty reports whether the sets may omit empty shards. With two sites, a missing shard is one that the other site serves.
-func mayOmitEmpty(table Table) bool { return !table.Sites().Linked() }
-
-// selectLoads returns the cheapest call that lists the loads of these queues.
+// selectLoads returns the call that lists the loads of these queues. If they are too many to name, it lists all shards.
 func selectLoads(table Table, queues []*api.Queue) *api.ListLoads {
 	var ids []api.ShardID
 	for _, q := range queues {
@@ -136,7 +139,7 @@ func selectLoads(table Table, queues []*api.Queue) *api.ListLoads {
 			ids = append(ids, shard.ID)
 		}
 		if len(ids) > api.MaxSelectedShards {
-			return &api.ListLoads{NonEmpty: mayOmitEmpty(table)}
+			return new(api.ListLoads)
 		}
 	}
 	slices.Sort(ids)
@@ -150,7 +153,7 @@ func (r *Router) TopicLoads(ctx context.Context, topics []*api.Topic) ([]api.Top
 		return nil, api.ErrUpgradePending
 	}
 	backlogs := subscriptionsAsQueues(table, topics)
-	loads, list := r.loadsOfBothSites(ctx, table, backlogs), make([]api.TopicLoad, len(topics))
+	loads, list := r.loadsOf(ctx, table, backlogs, nil), make([]api.TopicLoad, len(topics))
 	for i, t := range topics {
 		sum := api.TopicLoad{Known: true, Subscriptions: make(map[api.SubscriptionID]*api.Load)}
 		for _, s := range table.Subscriptions(t.ID) {
@@ -176,7 +179,7 @@ func (r *Router) TopicLoads(ctx context.Context, topics []*api.Topic) ([]api.Top
 func subscriptionsAsQueues(table Table, topics []*api.Topic) (queues []*api.Queue) {
 	for _, t := range topics {
 		for _, s := range table.Subscriptions(t.ID) {
-			q := &api.Queue{ID: api.QueueID(s.ID), Shards: []api.Shard{{ID: s.ID.Shard(), Set: t.Set}}}
+			q := &api.Queue{ID: api.QueueID(s.ID), Owner: s.Owner, Shards: []api.Shard{{ID: s.ID.Shard(), Set: t.Set}}}
 			q.Attributes.Site = t.Site
 			queues = append(queues, q)
 		}
@@ -184,36 +187,46 @@ func subscriptionsAsQueues(table Table, topics []*api.Topic) (queues []*api.Queu
 	return queues
 }
 
-// StoredMessages counts the messages in the owner's queues and subscriptions, including prepared messages. If complete is false, a set
-// has not answered, and the owner may have more.
-func (r *Router) StoredMessages(ctx context.Context, owner string) (messages int64, complete bool) {
-	if r.cfg.Meta.Table().Level() < api.FeatureQueueMetrics {
-		return 0, false
+// StoredMessages counts the messages in the queues and subscriptions of each owner, including prepared messages. An owner is in
+// incomplete if a set has not answered, so that it may have more. Each set is asked once for all owners.
+func (r *Router) StoredMessages(ctx context.Context, owners []string) (messages map[string]int64, incomplete map[string]bool) {
+	messages, incomplete = make(map[string]int64, len(owners)), make(map[string]bool)
+	supported := r.cfg.Meta.Table().Level() >= api.FeatureQueueMetrics
+	current := supported && r.sync(ctx) == nil
+	for _, owner := range owners {
+		messages[owner], incomplete[owner] = 0, !current
 	}
-	complete = r.sync(ctx) == nil
+	if !supported {
+		return messages, incomplete
+	}
 	table := r.cfg.Meta.Table()
-	queues, loads := r.backlogsOf(ctx, table, owner)
+	queues, loads := r.backlogsOf(ctx, table, owners)
 	for _, q := range queues {
-		load := loads.of(table, q)
-		messages += load.Messages() + load.Prepared
-		complete = complete && load.Known
+		if _, wanted := messages[q.Owner]; wanted {
+			load := loads.of(table, q)
+			messages[q.Owner] += load.Messages() + load.Prepared
+			incomplete[q.Owner] = incomplete[q.Owner] || !load.Known
+		}
 	}
-	return messages, complete
+	return messages, incomplete
 }
 
-// backlogsOf returns the owner's queues and subscriptions with their loads. Of many, it returns only those that may have messages.
-func (r *Router) backlogsOf(ctx context.Context, table Table, owner string) (backlogs []*api.Queue, loads *setLoads) {
-	queues, _ := table.QueuePage(owner, "", 0, 0)
-	topics, _ := table.TopicPage(owner, "", 0, 0)
-	if queues+topics > api.MaxSelectedShards && mayOmitEmpty(table) {
-		loads = r.loads(ctx, table.DataSets(), &api.ListLoads{NonEmpty: true})
+// backlogsOf returns the owners' queues and subscriptions with their loads. If they are many, it returns those of all accounts that may
+// have messages instead.
+func (r *Router) backlogsOf(ctx context.Context, table Table, owners []string) (backlogs []*api.Queue, loads *setLoads) {
+	room := api.MaxSelectedShards
+	for i := 0; i < len(owners) && room >= 0; i++ {
+		room -= table.CountResources(owners[i], room)
 	}
-	if loads == nil || len(loads.known) < len(table.DataSets()) {
-		backlogs = slices.Concat(table.Queues(owner), subscriptionsAsQueues(table, table.Topics(owner)))
-		if loads == nil {
-			loads = r.loadsOfBothSites(ctx, table, backlogs)
+	if room < 0 {
+		loads = r.nonEmptyLoads(ctx, table)
+	}
+	if !loads.complete(table) {
+		for _, owner := range owners {
+			backlogs = append(backlogs, table.Queues(owner)...)
+			backlogs = append(backlogs, subscriptionsAsQueues(table, table.Topics(owner))...)
 		}
-		return backlogs, loads
+		return backlogs, r.loadsOf(ctx, table, backlogs, loads)
 	}
 	seen := make(map[api.QueueID]bool)
 	for at := range loads.shards {
@@ -222,10 +235,10 @@ func (r *Router) backlogsOf(ctx context.Context, table Table, owner string) (bac
 			continue
 		}
 		seen[id] = true
-		if q := table.QueueByID(id); q != nil && q.Owner == owner {
+		if q := table.QueueByID(id); q != nil {
 			backlogs = append(backlogs, q)
-		} else if s := table.SubscriptionByShard(at.shard); s != nil && s.Owner == owner {
-			backlogs = append(backlogs, &api.Queue{ID: id, Shards: []api.Shard{{ID: at.shard, Set: at.set}}})
+		} else if s := table.SubscriptionByShard(at.shard); s != nil {
+			backlogs = append(backlogs, &api.Queue{ID: id, Owner: s.Owner, Shards: []api.Shard{{ID: at.shard, Set: at.set}}})
 		}
 	}
 	return backlogs, loads
@@ -236,6 +249,11 @@ type setLoads struct {
 	known            map[api.SetID]bool // the sets that have answered
 	shards           map[place]*api.Load
 	otherSiteUnknown bool // the other site, or one of its sets, has not answered
+}
+
+// complete reports whether all sets of both sites have answered. l may be nil.
+func (l *setLoads) complete(table Table) bool {
+	return l != nil && !l.otherSiteUnknown && len(l.known) == len(table.DataSets())
 }
 
 // of sums up the shards of a queue. A shard that is not open yet counts as empty.
@@ -289,15 +307,37 @@ func partsOf[T any](table Table, q *api.Queue, reported map[place]T) (parts []T)
 	return parts
 }
 
-// loadsOfBothSites asks the sets of the queues and, if necessary, the other site. A shard that is active there is recorded under the
-// local set that has its mirror.
-func (r *Router) loadsOfBothSites(ctx context.Context, table Table, queues []*api.Queue) *setLoads {
+// loadsOf asks the sets of the queues and, if necessary, the other site. nonEmpty is the result of nonEmptyLoads if the caller has it
+// already, and otherwise nil.
+func (r *Router) loadsOf(ctx context.Context, table Table, queues []*api.Queue, nonEmpty *setLoads) *setLoads {
 	call := selectLoads(table, queues)
+	if nonEmpty == nil && len(queues) > 0 && call.Shards == nil {
+		nonEmpty = r.nonEmptyLoads(ctx, table)
+	}
+	if nonEmpty != nil && !nonEmpty.otherSiteUnknown {
+		return nonEmpty
+	}
 	l := r.loads(ctx, setsWith(table, queues), call)
 	elsewhere := func(q *api.Queue) bool { return q.Linked() && len(partsOf(table, q, l.shards)) < len(q.Shards) }
-	if call.NonEmpty || !slices.ContainsFunc(queues, elsewhere) {
-		return l
+	if slices.ContainsFunc(queues, elsewhere) {
+		r.addOtherSite(ctx, table, l, call)
 	}
+	return l
+}
+
+// nonEmptyLoads asks all sets of both sites for the shards that are not empty. The result is of no use if otherSiteUnknown is set,
+// because a missing shard may then be empty here or active there.
+func (r *Router) nonEmptyLoads(ctx context.Context, table Table) *setLoads {
+	call := &api.ListLoads{NonEmpty: true}
+	l := r.loads(ctx, table.DataSets(), call)
+	if table.Sites().Linked() {
+		r.addOtherSite(ctx, table, l, call)
+	}
+	return l
+}
+
+// addOtherSite records each shard that is active at the other site under the local set that has its mirror.
+func (r *Router) addOtherSite(ctx context.Context, table Table, l *setLoads, call *api.ListLoads) {
 	ctx, cancel := context.WithTimeout(ctx, 2*loadTimeout)
 	defer cancel()
 	reply, err := refusalToError(r.There(ctx, api.Request{Call: call}))
@@ -309,7 +349,6 @@ func (r *Router) loadsOfBothSites(ctx context.Context, table Table, queues []*ap
 			}
 		})
 	}
-	return l
 }
 
 // loadsHere answers the other site's ListLoads for all sets of this site. Reply.MissingSets is the number of sets that did not answer.

@@ -33,7 +33,8 @@ type Table interface {
 	QueueNames(owner, from string, yield func(string) bool)
 	TopicNames(owner, from string, yield func(string) bool)
 	FirstQueuesByName(owner string, n int) []*api.Queue
-	PushSubscriptions() []*api.Subscription
+	CountResources(owner string, limit int) int
+	AgentSubscriptions() []*api.Subscription
 	SubscriptionsUsing(dlq api.QueueID) []*api.Subscription
 
 	TaskSet(api.ShardID) (api.SetID, bool)     // the set that still has to apply a metadata change to the shard

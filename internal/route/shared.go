@@ -127,20 +127,20 @@ func (r *Router) TopicNames(ctx context.Context, account, from string, withShare
 	}, nil
 }
 
-// subscriptionsToShared returns the subscriptions that an account has made to shared topics, with the names that it uses.
-func subscriptionsToShared(table Table, account string) (list []api.AgentSubscription) {
-	for _, x := range table.SharedWith(account) {
-		t := table.Topic(x.Owner, x.Name)
-		if t == nil || !x.Topic || x.Preset != api.SubscriberPreset {
-			continue
+// knownTo selects the subscriptions of an account's own topics, and those that it has made to shared topics. The latter have the names
+// that the account uses, and are listed once for each share.
+func knownTo(table Table, account string, subscriptions ...*api.Subscription) (list []api.AgentSubscription) {
+	shares := table.SharedWith(account)
+	for _, s := range subscriptions {
+		t := table.TopicByID(s.Topic)
+		if s.Owner == account {
+			list = append(list, api.AgentSubscription{Topic: t, Subscription: s})
 		}
-		t = new(*t)
-		t.Name = x.As
-		for _, s := range table.Subscriptions(t.ID) {
-			if s.Account() == account {
-				s = new(*s)
-				s.Endpoint = s.QueueName()
-				list = append(list, api.AgentSubscription{Topic: t, Subscription: s})
+		for _, x := range shares {
+			if x.Topic && x.Preset == api.SubscriberPreset && s.Account() == account && table.Topic(x.Owner, x.Name) == t {
+				shared := api.AgentSubscription{Topic: new(*t), Subscription: new(*s)}
+				shared.Topic.Name, shared.Subscription.Endpoint = x.As, s.QueueName()
+				list = append(list, shared)
 			}
 		}
 	}

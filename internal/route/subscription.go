@@ -212,5 +212,25 @@ func (r *Router) KnownSubscriptions(owner string) (list []api.AgentSubscription)
 			list = append(list, api.AgentSubscription{Topic: t, Subscription: s})
 		}
 	}
-	return append(list, subscriptionsToShared(table, owner)...)
+	for _, x := range table.SharedWith(owner) {
+		if t := table.Topic(x.Owner, x.Name); t != nil && x.Topic {
+			list = append(list, knownTo(table, owner, table.Subscriptions(t.ID)...)...)
+		}
+	}
+	return list
+}
+
+// KnownSubscription is like KnownSubscriptions, but lists only the subscription with this shard.
+func (r *Router) KnownSubscription(owner string, shard api.ShardID) []api.AgentSubscription {
+	table := r.cfg.Meta.Table()
+	if s := table.SubscriptionByShard(shard); s != nil {
+		return knownTo(table, owner, s)
+	}
+	return nil
+}
+
+// KnownSubscriptionsUsing is like KnownSubscriptions, but lists only the subscriptions with this dead-letter queue.
+func (r *Router) KnownSubscriptionsUsing(owner string, dlq api.QueueID) []api.AgentSubscription {
+	table := r.cfg.Meta.Table()
+	return knownTo(table, owner, table.SubscriptionsUsing(dlq)...)
 }

@@ -139,8 +139,11 @@ func (r *Router) readTrace(ctx context.Context, set api.SetID, id api.MsgID) (tr
 }
 
 // setsOf lists the sets that have, or may have had, queues or topics of an account. The metadata does not record earlier locations,
-// so after any relocation these are all data sets.
+// so after any relocation these are all data sets. So they are for an account with many queues.
 func setsOf(table Table, owner string) (sets []api.SetID) {
+	if table.CountResources(owner, api.MaxSelectedShards) > api.MaxSelectedShards {
+		return table.DataSets()
+	}
 	relocated := false
 	for _, q := range table.Queues(owner) {
 		relocated = relocated || q.Placement.Relocations > 0 || table.Relocation(q.ID) != nil

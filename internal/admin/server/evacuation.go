@@ -38,7 +38,7 @@ func (h *placementHandlers) planEvacuation(ctx context.Context, query url.Values
 	case len(others) == 0:
 		others = slices.DeleteFunc(slices.Clone(sets), isEmptied)
 	}
-	return h.fetchInventory(ctx, table, sets).planEvacuation(emptied, others), nil
+	return h.fetchFullInventory(ctx, table, sets).planEvacuation(emptied, others), nil
 }
 
 // setParameters returns the sets in the query parameters with the given name, sorted and without duplicates.

@@ -27,8 +27,18 @@ type setInventory struct {
 	work   int64 // messages that were recently stored, received or deleted
 }
 
-// fetchInventory queries sets in parallel.
+// fetchInventory asks sets for the shards that are not empty.
 func (h *placementHandlers) fetchInventory(ctx context.Context, table *meta.Table, sets []api.SetID) *inventory {
+	return h.querySets(ctx, table, sets, &api.ListLoads{NonEmpty: true})
+}
+
+// fetchFullInventory asks sets for all shards. A plan needs that, because it compares the sets by their numbers of shards.
+func (h *placementHandlers) fetchFullInventory(ctx context.Context, table *meta.Table, sets []api.SetID) *inventory {
+	return h.querySets(ctx, table, sets, new(api.ListLoads))
+}
+
+// querySets queries sets in parallel.
+func (h *placementHandlers) querySets(ctx context.Context, table *meta.Table, sets []api.SetID, call *api.ListLoads) *inventory {
 	ctx, cancel := clock.WithTimeout(ctx, h.Clock, setCallTimeout)
 	defer cancel()
 	v := &inventory{table: table, sets: map[api.SetID]*setInventory{}}
@@ -38,7 +48,7 @@ func (h *placementHandlers) fetchInventory(ctx context.Context, table *meta.Tabl
 	responses := make([]*setInventory, len(sets))
 	var wg sync.WaitGroup
 	for i, set := range sets {
-		wg.Go(func() { responses[i] = h.fetchSetInventory(ctx, set) })
+		wg.Go(func() { responses[i] = h.fetchSetInventory(ctx, set, call) })
 	}
 	wg.Wait()
 	for i, set := range sets {
@@ -47,8 +57,8 @@ func (h *placementHandlers) fetchInventory(ctx context.Context, table *meta.Tabl
 	return v
 }
 
-func (h *placementHandlers) fetchSetInventory(ctx context.Context, set api.SetID) *setInventory {
-	reply, err := h.Do(ctx, set, api.Request{Call: &api.ListLoads{}})
+func (h *placementHandlers) fetchSetInventory(ctx context.Context, set api.SetID, call *api.ListLoads) *setInventory {
+	reply, err := h.Do(ctx, set, api.Request{Call: call})
 	if err != nil || reply.Err != nil {
 		return nil
 	}

@@ -69,7 +69,7 @@ func (h *placementHandlers) relocateManually(ctx context.Context, table *meta.Ta
 	}
 	v := &inventory{table: table}
 	if c.DryRun || len(c.To) == 0 {
-		v = h.fetchInventory(ctx, table, table.DataSets())
+		v = h.fetchFullInventory(ctx, table, table.DataSets())
 		h.countShards(ctx, v, s, q)
 	}
 	command, r, err := v.relocationFor(s, q, c)

@@ -28,13 +28,13 @@ func TestIncompleteCountOnlyRaisesTheBacklog(t *testing.T) {
 		}{{10, false}, {0, false}, {0, true}, {0, true}}
 		var fullBefore []bool
 		ctx, stop := context.WithCancel(t.Context())
-		e.StoredMessages = func(context.Context, string) (int64, bool) {
+		e.StoredMessages = func(context.Context, []string) (map[string]int64, map[string]bool) {
 			next := counts[len(fullBefore)]
 			fullBefore = append(fullBefore, e.Limiter.CheckBacklog("1") != nil)
 			if len(fullBefore) == len(counts) {
 				stop()
 			}
-			return next.messages, next.complete
+			return map[string]int64{"1": next.messages}, map[string]bool{"1": !next.complete}
 		}
 		e.CountBacklogs(ctx)
 		require.Equal(t, []bool{false, true, true, false}, fullBefore)

@@ -20,7 +20,7 @@ const reportInterval = clock.WakeInterval
 // backlogInterval is how often CountBacklogs runs.
 const backlogInterval = 2 * time.Second
 
-// backlogTimeout limits the time for counting the messages of one account.
+// backlogTimeout limits the time for counting the messages of all accounts.
 const backlogTimeout = 10 * time.Second
 
 // Table is the part of the metadata that holds the quotas.
@@ -44,8 +44,8 @@ type Exchange struct {
 	Network Network
 	Clock   clock.Clock
 
-	// StoredMessages counts the messages in an account's queues and subscriptions. A count that is not complete may be too low.
-	StoredMessages func(ctx context.Context, account string) (messages int64, complete bool)
+	// StoredMessages counts the messages in each account's queues and subscriptions. An incomplete count may be too low.
+	StoredMessages func(ctx context.Context, accounts []string) (messages map[string]int64, incomplete map[string]bool)
 }
 
 // Run applies the accounts' quotas from the metadata, and reports the accounts' activity on this node to all peers.
@@ -76,17 +76,23 @@ func (e *Exchange) Run(ctx context.Context) {
 func (e *Exchange) CountBacklogs(ctx context.Context) {
 	for ctx.Err() == nil {
 		clock.Wait(ctx, e.Clock, clock.Align(e.Clock, backlogInterval), nil)
+		var limited []string
 		for _, a := range e.Table().Accounts() {
-			if a.Quotas.Backlog <= 0 {
-				continue
+			if a.Quotas.Backlog > 0 {
+				limited = append(limited, a.Number)
 			}
-			ctx, cancel := clock.WithTimeout(ctx, e.Clock, backlogTimeout)
-			messages, complete := e.StoredMessages(ctx, a.Number)
-			cancel()
-			if !complete {
-				messages = max(messages, e.Limiter.Backlog(a.Number))
+		}
+		if len(limited) == 0 {
+			continue
+		}
+		ctx, cancel := clock.WithTimeout(ctx, e.Clock, backlogTimeout)
+		counts, incomplete := e.StoredMessages(ctx, limited)
+		cancel()
+		for account, messages := range counts {
+			if incomplete[account] {
+				messages = max(messages, e.Limiter.Backlog(account))
 			}
-			e.Limiter.SetBacklog(a.Number, messages)
+			e.Limiter.SetBacklog(account, messages)
 		}
 	}
 }

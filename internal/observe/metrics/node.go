@@ -337,10 +337,7 @@ func (s *Sources) agentCounts() (connected, waiting int) {
 	if s.Replicas.Leader(api.ControllerSet) != s.Self {
 		return 0, 0
 	}
-	for _, sub := range s.Metadata.Table().PushSubscriptions() {
-		if !sub.ByAgent() {
-			continue
-		}
+	for _, sub := range s.Metadata.Table().AgentSubscriptions() {
 		if count, known := s.Attendance.Count(api.AgentGroup(sub.Owner, sub.Push.Agent)); known && count == 0 {
 			waiting++
 		}

@@ -96,7 +96,7 @@ func destinationLabel(s *api.Subscription) string {
 	return strings.ToValidUTF8(s.Destination(), "?") // a label must be UTF-8, but a URL can encode any host name
 }
 
-// countPublished updates c.published. It has the topics that this node leads, and those with messages since the previous call.
+// countPublished updates c.published. It has the candidates that this node leads, and the topics with messages since the previous call.
 func (c *topicCollector) countPublished(e *Exporter, table *meta.Table) {
 	before := c.published
 	c.published = make(map[api.QueueID]*api.Load)
@@ -110,7 +110,7 @@ func (c *topicCollector) countPublished(e *Exporter, table *meta.Table) {
 		}
 		return c.published[id]
 	}
-	for _, t := range table.AllTopics() {
+	for _, t := range c.candidates(table) {
 		if e.cfg.Replicas.Leader(t.Set) == e.cfg.Self {
 			loadOf(t.ID)
 		}
@@ -122,4 +122,17 @@ func (c *topicCollector) countPublished(e *Exporter, table *meta.Table) {
 			l.Recent.Arrived += n
 		}
 	}
+}
+
+// candidates returns the topics that may have a series while they are idle. Among many topics, these are the ones that have it already.
+func (c *topicCollector) candidates(table *meta.Table) (topics []*api.Topic) {
+	if table.TopicCount() <= api.MaxSelectedShards {
+		return table.AllTopics()
+	}
+	for id := range c.topics.named {
+		if t := table.TopicByID(api.TopicID(id)); t != nil {
+			topics = append(topics, t)
+		}
+	}
+	return topics
 }

@@ -20,7 +20,15 @@ import (
 const (
 	setStatusTimeout  = time.Second
 	siteStatusTimeout = 2 * time.Second
+	// timePerUnit is added to a timeout for each placement unit and hop, because a report lists every unit.
+	timePerUnit = 30 * time.Microsecond
 )
+
+// listingTime returns the time that is allowed for one hop of a list of all placement units.
+func (m *Monitor) listingTime() time.Duration {
+	table := m.meta.Table()
+	return time.Duration(table.QueueCount()+table.TopicCount()) * timePerUnit
+}
 
 // Status returns the state of both sites, and with queues set also that of each queue and topic. It needs neither set 0 nor the other
 // site, and never fails: the result says which sets or sites have not responded.
@@ -82,7 +90,7 @@ func (m *Monitor) OtherSiteSettings(ctx context.Context) (drift.Site, error) {
 }
 
 func (m *Monitor) reportOfOtherSite(ctx context.Context, other api.Site) *status.Report {
-	ctx, cancel := clock.WithTimeout(ctx, m.node.Clock, siteStatusTimeout)
+	ctx, cancel := clock.WithTimeout(ctx, m.node.Clock, siteStatusTimeout+2*m.listingTime())
 	defer cancel()
 	var report status.Report
 	answer, err := m.link.Call(ctx, link.Status, nil)
@@ -103,7 +111,7 @@ func (m *Monitor) reportOfOtherSite(ctx context.Context, other api.Site) *status
 
 // siteReport asks the leaders of this site's sets about their placement units.
 func (m *Monitor) siteReport(ctx context.Context) *status.Report {
-	ctx, cancel := clock.WithTimeout(ctx, m.node.Clock, setStatusTimeout)
+	ctx, cancel := clock.WithTimeout(ctx, m.node.Clock, setStatusTimeout+m.listingTime())
 	defer cancel()
 	table := m.meta.Table()
 	report := &status.Report{Switch: table.Sites().Switch, Site: adminapi.SiteStatus{Number: m.node.Site, Name: m.node.SiteName, Answers: true}}
