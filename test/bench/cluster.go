@@ -243,8 +243,10 @@ func pause(ctx context.Context, d time.Duration) bool {
 }
 
 // rss is the resident memory in bytes, and its highest value so far.
-func (p *process) rss() (now, peak int64) {
-	f, err := os.Open(fmt.Sprintf("/proc/%d/status", p.cmd.Process.Pid))
+func (p *process) rss() (now, peak int64) { return rssOf(p.cmd.Process.Pid) }
+
+func rssOf(pid int) (now, peak int64) {
+	f, err := os.Open(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {
 		return 0, 0
 	}

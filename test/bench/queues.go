@@ -145,10 +145,19 @@ func (o *options) measureQueues(n int, settle, idle time.Duration) (r *queuesRes
 func (c *cluster) limitMemory(limit int64) (ctx context.Context, stop func() error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	result := make(chan error, 1)
+	var pids []int // the time limit may end the processes during the watch
+	for _, p := range c.nodes {
+		pids = append(pids, p.cmd.Process.Pid)
+	}
 	go func() {
 		defer close(result)
 		for pause(ctx, 200*time.Millisecond) {
-			if used := c.rss(); used > limit {
+			var used int64
+			for _, pid := range pids {
+				now, _ := rssOf(pid)
+				used += now
+			}
+			if used > limit {
 				result <- fmt.Errorf("the nodes use %s, and -memory-mb allows %s", mb(used), mb(limit))
 				cancel()
 			}
