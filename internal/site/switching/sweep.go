@@ -32,15 +32,17 @@ func sweepCauseOf(s *api.Sites) sweepCause {
 
 // Sweep calls dropLeftovers after each forced failover and each unlink, while this node leads set 0.
 func (d *Driver) Sweep() {
+	pause := time.Second
 	for swept := (sweepCause{}); d.node.Ctx.Err() == nil; {
 		changed, table := d.meta.Changed(), d.meta.Table()
 		switch cause := sweepCauseOf(table.Sites()); {
 		case cause == sweepCause{} || cause == swept || !d.meta.Leading():
 			d.node.Pause(changed, time.Hour)
 		case d.dropLeftovers(table):
-			swept = cause
-		default:
-			d.node.Pause(nil, time.Second)
+			swept, pause = cause, time.Second
+		default: // each attempt lists all shards, and a set may be down for long
+			d.node.Pause(nil, pause)
+			pause = min(2*pause, time.Minute)
 		}
 	}
 }
@@ -57,8 +59,9 @@ func (d *Driver) dropLeftovers(table *meta.Table) (done bool) {
 			done = false
 			continue
 		}
-		api.ReadLoads(list.Reply.Numbers, func(shard api.ShardID, _ *api.Load) {
+		api.ReadLoads(list.Reply.Numbers, func(shard api.ShardID, load *api.Load) {
 			if table.Deleted(shard) || table.Abandoned(shard) {
+				d.node.Log.Warn("dropping a subscription that a forced failover has left without a record", "set", list.Set, "shard", shard, "messages", load.Messages())
 				reply, err := d.sets.Do(ctx, list.Set, api.Request{Shard: shard, Call: new(api.DropShard)})
 				done = done && err == nil && reply.Err == nil
 			}
