@@ -212,8 +212,10 @@ func (r *Router) KnownSubscriptions(owner string) (list []api.AgentSubscription)
 			list = append(list, api.AgentSubscription{Topic: t, Subscription: s})
 		}
 	}
+	visited := make(map[*api.Topic]bool) // a topic can be shared under several names, and knownTo lists them all
 	for _, x := range table.SharedWith(owner) {
-		if t := table.Topic(x.Owner, x.Name); t != nil && x.Topic {
+		if t := table.Topic(x.Owner, x.Name); t != nil && x.Topic && !visited[t] {
+			visited[t] = true
 			list = append(list, knownTo(table, owner, table.Subscriptions(t.ID)...)...)
 		}
 	}
