@@ -122,7 +122,7 @@ func (v *inventory) relocationFor(s meta.Subject, q *api.Queue, c *adminapi.Plac
 			"or sealed; to move it to another set: cmq queue move %s --to SET", q.Name, q.Name)
 	}
 	if slices.ContainsFunc(v.table.Tasks(), func(t meta.Task) bool { return t.Kind == meta.OpenShard && t.Shard.Queue() == q.ID }) {
-		return nil, nil, adminapi.Errorf(adminapi.CodeBusy, "%s was just created, and %s has not finished creating its storage; try again in a moment", q.Name, setNames(setsOf(q.Shards)))
+		return nil, nil, adminapi.Errorf(adminapi.CodeBusy, "%s was just created or restored, and %s has not finished preparing its storage; try again in a moment", q.Name, setNames(setsOf(q.Shards)))
 	}
 	command.Subject, command.Epoch, command.Why = s, q.Placement.Epoch(), byOperator
 	command.Sets = slices.Sorted(slices.Values(command.Sets)) // new shards are numbered in this order, whether the operator or the node chose the sets

@@ -80,8 +80,8 @@ func (s *State) repeatTasks() {
 	for _, q := range slices.Concat(sortedmap.Values(s.queues), s.ledgers) {
 		_, relocating := sortedmap.Get(s.relocations, q.ID)
 		for _, shard := range q.Shards {
-			// A relocation begins only with open shards, and the backup barrier covers its steps. So such a shard exists, but may have
-			// left its set, and must not be opened there again.
+			// A relocation begins only with open shards, and the backup barrier covers its steps. So such a shard may have left its
+			// set, and must not be opened there again. It exists, unless both its creation and the start of the relocation fell within the barrier.
 			if relocating || shard.Epoch > 1 {
 				s.changeShard(shard, q.Version)
 			} else {
