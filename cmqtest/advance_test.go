@@ -2,6 +2,7 @@ package cmqtest_test
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"sync/atomic"
@@ -40,6 +41,25 @@ func lifeOfAMessage(t *testing.T, srv *cmqtest.Server, c *client.Client) {
 }
 
 func TestDelayLockDeadLetterAndExpiry(t *testing.T) { overBothProtocols(t, lifeOfAMessage) }
+
+// The test takes the best of several runs, because other tests may keep the machine busy.
+func TestStartAndAdvanceAreQuick(t *testing.T) {
+	const startLimit, testLimit = 100 * time.Millisecond, time.Second
+	start, whole := time.Hour, time.Hour
+	for i := range 20 {
+		t.Run(fmt.Sprint(i), func(t *testing.T) {
+			began := time.Now()
+			srv := cmqtest.Start(t)
+			start = min(start, time.Since(began))
+			t.Logf("start %v", time.Since(began))
+			lifeOfAMessage(t, srv, srv.Client())
+			whole = min(whole, time.Since(began))
+			t.Logf("whole test %v", time.Since(began))
+		})
+	}
+	require.Less(t, start, startLimit)
+	require.Less(t, whole, testLimit)
+}
 
 func TestOneAdvanceKeepsTheOrderOfEvents(t *testing.T) {
 	t.Parallel()
