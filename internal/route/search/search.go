@@ -279,14 +279,11 @@ func (s *Search) finalError(err error) error {
 // became of that attempt, so the outcome is unknown. If the shard has been relocated since, the error matches both the refusal and
 // api.ErrUnknownOutcome. The caller may then retry at the new location, and must pass the result through Repeated.
 func (s *Search) Settle(reply *api.Reply) (*api.Reply, error) {
-	kind := s.req.Call.Kind()
 	switch {
 	case !s.outcomeUnknown:
-	case reply.Err != nil && layout.Outdated(reply.Err) && kind.ForClients() && kind.Logged() && !kind.Waits():
+	case reply.Err != nil && layout.Outdated(reply.Err) && changesForClient(s.req):
 		return nil, fmt.Errorf("set %d: an earlier attempt got no response: %w; the last attempt: %w", s.set, api.ErrUnknownOutcome, reply.Err)
-	case reply.Err != nil && reply.Err.Is(api.ErrSiteDown):
-		return nil, s.finalError(reply.Err)
-	case Elsewhere(reply) && kind.ForClients() && kind.Logged() && !kind.Waits(): // the site that forwarded the request must learn that its outcome is unknown
+	case reply.Err != nil && (reply.Err.Is(api.ErrSiteDown) || refusesRepetition(s.req, reply)):
 		return nil, s.finalError(reply.Err)
 	case refusesRepetition(s.req, reply):
 		return nil, fmt.Errorf("set %d: the request was retried, and an earlier attempt may have succeeded: %w", s.set, api.ErrUnknownOutcome)
@@ -305,14 +302,21 @@ func Repeated(req api.Request, reply *api.Reply, err error) (*api.Reply, error) 
 	return reply, nil
 }
 
-// refusesRepetition reports whether a refusal may apply only to the repetition, while an earlier attempt succeeded. A delete may
-// find its handles invalid because the earlier attempt deleted the messages. A session's send is refused on a full disk without a
-// check for duplicates; a later retry at a leader with free space finds out whether it was stored.
+// refusesRepetition reports whether a refusal may apply only to the repetition, while an earlier attempt succeeded. A leader refuses
+// a whole request, for example on a full disk, before it looks for a duplicate. A delete may find its handles invalid because the
+// earlier attempt deleted the messages. api.ErrNoJob is no refusal: it is the status of a shard that has no part in a job.
 func refusesRepetition(req api.Request, reply *api.Reply) bool {
-	if req.Call.Kind() == api.KindSend {
-		return reply.Err != nil
+	if reply.Err != nil {
+		return changesForClient(req) && !reply.Err.Is(api.ErrNoJob)
 	}
 	return req.FailsIfRepeated() && slices.ContainsFunc(reply.Errors, func(e *api.Error) bool { return e != nil })
+}
+
+// changesForClient reports whether a client must learn if the request may have been executed. That leaves out polls, whose lost
+// answers only leave locks that expire.
+func changesForClient(req api.Request) bool {
+	kind := req.Call.Kind()
+	return kind.ForClients() && kind.Logged() && !kind.Waits()
 }
 
 // NoLeaderError means that no leader of a set was found in time. The request was certainly not executed, unless it was a receive:

@@ -182,6 +182,10 @@ func TestRefusedRepetition(t *testing.T) {
 		{&api.Delete{}, api.ErrDropped, invalid, nil},
 		{&api.Send{Session: api.Session{ID: 1}}, api.ErrUnknownOutcome, full, api.ErrUnknownOutcome},
 		{&api.Send{Session: api.Session{ID: 1}}, api.ErrDropped, full, nil},
+		{&api.Publish{FIFO: true}, api.ErrUnknownOutcome, full, api.ErrUnknownOutcome},
+		{&api.Publish{FIFO: true}, api.ErrDropped, full, nil},
+		{&api.Receive{}, api.ErrUnknownOutcome, full, nil},
+		{&api.Job{}, api.ErrUnknownOutcome, &api.Reply{Err: api.ErrNoJob}, nil},
 	} {
 		w, s := newWorld(), new(Search)
 		w.run(s, api.Request{Call: row.call}, row.first)
@@ -189,6 +193,21 @@ func TestRefusedRepetition(t *testing.T) {
 		require.ErrorIs(t, err, row.answer, "%T after %v", row.call, row.first)
 		_, err = s.Settle(&api.Reply{Errors: []*api.Error{nil, nil}})
 		require.NoError(t, err)
+	}
+}
+
+// A refusal tells a client that nothing was done. A new kind of call is covered without a change to this test.
+func TestNoChangeIsReportedAsRefusedAfterALostAnswer(t *testing.T) {
+	for kind := range api.KindEnd {
+		if !kind.ForClients() || !kind.Logged() || kind.Waits() {
+			continue
+		}
+		for _, refusal := range []*api.Error{api.ErrDiskFull, api.ErrHeapFull, api.ErrQueueNotExist, api.ErrNoSubscription, api.ErrOtherSite} {
+			s := Search{req: api.Request{Call: kind.New()}, outcomeUnknown: true}
+			_, err := s.Settle(&api.Reply{Err: refusal})
+			require.ErrorIs(t, err, api.ErrUnknownOutcome, "%s refused with %v", kind, refusal)
+			require.NotErrorIs(t, err, refusal, "%s", kind)
+		}
 	}
 }
 
