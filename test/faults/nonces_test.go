@@ -24,8 +24,7 @@ func readCiphertexts(t *testing.T, dir string) ciphertexts {
 	all := ciphertexts{}
 	for _, name := range names {
 		file, _ := os.ReadFile(name) // it may have been removed
-		again, _ := os.ReadFile(name)
-		if min(len(file), len(again)) < header || !bytes.Equal(file[:header], again[:header]) { // a slot may have been added during the read
+		if len(file) < header || !beginsWith(name, file[:header]) { // a slot may have been added during the read
 			continue
 		}
 		content := file[header:]
@@ -40,12 +39,25 @@ func readCiphertexts(t *testing.T, dir string) ciphertexts {
 	return all
 }
 
+// beginsWith reports whether the file exists and begins with these bytes.
+func beginsWith(name string, want []byte) bool {
+	f, err := os.Open(name)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	have := make([]byte, len(want))
+	_, err = f.ReadAt(have, 0)
+	return err == nil && bytes.Equal(have, want)
+}
+
 // requireNoReuse fails if a salt has other ciphertext at an offset than it had before. It returns the number of bytes compared.
 func (now ciphertexts) requireNoReuse(t *testing.T, before ciphertexts) (compared int) {
 	for salt, old := range before {
+		current := now[salt]
 		differing := 0 // consecutive words; one word may have been read during its write
-		for i := 0; i+8 <= min(len(old), len(now[salt])); i += 8 {
-			a, b := binary.LittleEndian.Uint64(old[i:]), binary.LittleEndian.Uint64(now[salt][i:])
+		for i := 0; i+8 <= min(len(old), len(current)); i += 8 {
+			a, b := binary.LittleEndian.Uint64(old[i:]), binary.LittleEndian.Uint64(current[i:])
 			differing++
 			if a == 0 || b == 0 || a == b {
 				differing = 0
