@@ -9,6 +9,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/route/layout"
+	"github.com/opencmq/cmq/internal/route/search"
 )
 
 // call is a request about the messages of a queue or topic. Most calls need one answer from one shard, and use no goroutine:
@@ -167,10 +168,13 @@ func (c *call) run(ctx context.Context) (reply *api.Reply, err error) {
 		reply, err = c.runWithRetrier(ctx, c.r.newRetrier(q), c.dispatch)
 		return err
 	})
-	if err != nil {
-		return nil, err
+	switch {
+	case err == nil:
+		return reply, nil
+	case errors.Is(c.refusal, api.ErrUnknownOutcome): // the queue was not found, so no retrier has taken over the first attempt
+		return search.Repeated(c.req, nil, err)
 	}
-	return reply, nil
+	return nil, err
 }
 
 // runWithRetrier runs the call with a retrier. If the first attempt was refused for an outdated layout, the retrier starts from that

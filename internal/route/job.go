@@ -26,6 +26,9 @@ func (c *call) job(ctx context.Context, t *retrier, ask *api.Job) (*api.Reply, e
 		if one.Spec != nil && len(parts) > 0 { // the job could not be started on every shard, so cancel it on all
 			c.r.cancelJob(ctx, t.q, ask.ID)
 		}
+		if len(parts) > 0 && (one.Spec != nil || one.State != 0) {
+			err = afterPartialSuccess(err)
+		}
 		return nil, err
 	}
 	all := newestJob(parts)

@@ -69,7 +69,7 @@ func (c *call) storeByKey(ctx context.Context, q *api.Queue, send *api.Send) (*a
 }
 
 // failureOfParts returns the error of a divided send, or nil if all its messages are stored. It returns a shard's own error only if
-// no shard has stored anything.
+// no shard has stored anything, and prefers an error that leaves this open.
 func failureOfParts(parts []layout.SendPart, replies []*api.Reply, errs []error) (failure error) {
 	stored := false
 	for i, err := range errs {
@@ -77,7 +77,9 @@ func failureOfParts(parts []layout.SendPart, replies []*api.Reply, errs []error)
 		case errors.Is(err, api.ErrUnknownOutcome):
 			return err
 		case err != nil:
-			failure = err
+			if failure == nil || neverArrived(failure) || errors.As(failure, new(*api.Error)) {
+				failure = err
+			}
 		case len(replies[i].IDs) < len(parts[i].Indexes): // a joined send stores as many messages as fit
 			stored, failure = true, api.ErrHeapFull
 		default:

@@ -205,8 +205,13 @@ func checkAnswerCount(set api.SetID, req api.Request, reply *api.Reply) error {
 // afterPartialSuccess converts the error of a step that follows successful steps. An error that means "nothing was done" would be
 // false for the whole request, so it becomes api.ErrUnknownOutcome.
 func afterPartialSuccess(err error) error {
-	if errors.Is(err, api.ErrNoContact) || errors.Is(err, api.ErrBusy) || errors.Is(err, api.ErrSiteDown) {
+	if neverArrived(err) {
 		return fmt.Errorf("only a part of the request was carried out: %w: %v", api.ErrUnknownOutcome, err)
 	}
 	return err
+}
+
+// neverArrived reports whether the error says that no leader has accepted the request.
+func neverArrived(err error) bool {
+	return errors.Is(err, api.ErrNoContact) || errors.Is(err, api.ErrBusy) || errors.Is(err, api.ErrSiteDown) || errors.Is(err, api.ErrExpired)
 }

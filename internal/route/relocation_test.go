@@ -310,6 +310,23 @@ func TestLostAnswerBeforeARelocation(t *testing.T) {
 			require.NotErrorAs(t, err, new(*api.Error))
 		})
 	})
+	t.Run("the queue is deleted before the next attempt", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			c, q := withQueue(t, 1)
+			c.ask(q.Shards[0].ID, &api.Send{Bodies: bodies("x")})
+			held := <-c.poll(t, 3, 0)
+			c.loseAnswer(api.KindDelete, c.begin(t, theQueue, api.Copying, 2))
+			c.before = func(_ api.NodeID, req api.Request) error {
+				if req.Call.Kind() == api.KindDelete {
+					c.table = func(t route.Table) route.Table { return otherQueues{t, none} }
+				}
+				return nil
+			}
+			_, err := c.router(1).Delete(t.Context(), "me", "q", handles(held))
+			require.ErrorIs(t, err, api.ErrUnknownOutcome)
+			require.NotErrorAs(t, err, new(*api.Error))
+		})
+	})
 	for name, w := range ways {
 		t.Run("the send of a session is stored once, "+name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

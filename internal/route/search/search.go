@@ -281,7 +281,7 @@ func (s *Search) finalError(err error) error {
 func (s *Search) Settle(reply *api.Reply) (*api.Reply, error) {
 	switch {
 	case !s.outcomeUnknown:
-	case reply.Err != nil && layout.Outdated(reply.Err) && changesForClient(s.req):
+	case reply.Err != nil && layout.Outdated(reply.Err) && isClientWrite(s.req):
 		return nil, fmt.Errorf("set %d: an earlier attempt got no response: %w; the last attempt: %w", s.set, api.ErrUnknownOutcome, reply.Err)
 	case reply.Err != nil && (reply.Err.Is(api.ErrSiteDown) || refusesRepetition(s.req, reply)):
 		return nil, s.finalError(reply.Err)
@@ -302,19 +302,24 @@ func Repeated(req api.Request, reply *api.Reply, err error) (*api.Reply, error) 
 	return reply, nil
 }
 
-// refusesRepetition reports whether a refusal may apply only to the repetition, while an earlier attempt succeeded. A leader refuses
-// a whole request, for example on a full disk, before it looks for a duplicate. A delete may find its handles invalid because the
-// earlier attempt deleted the messages. api.ErrNoJob is no refusal: it is the status of a shard that has no part in a job.
+// refusesRepetition reports whether a refusal may apply only to the repetition, while an earlier attempt succeeded. A leader with a
+// full disk refuses a request before it looks for duplicates, and so does a full queue with the last messages of a joined send. A
+// delete may find its handles invalid because the earlier attempt deleted the messages.
+//
+// Callers need api.ErrNoJob to skip a shard, and an earlier attempt never causes it.
 func refusesRepetition(req api.Request, reply *api.Reply) bool {
 	if reply.Err != nil {
-		return changesForClient(req) && !reply.Err.Is(api.ErrNoJob)
+		return isClientWrite(req) && !reply.Err.Is(api.ErrNoJob)
+	}
+	if send, ok := req.Call.(*api.Send); ok {
+		return send.Joined && len(reply.IDs) < len(send.Bodies)
 	}
 	return req.FailsIfRepeated() && slices.ContainsFunc(reply.Errors, func(e *api.Error) bool { return e != nil })
 }
 
-// changesForClient reports whether a client must learn if the request may have been executed. That leaves out polls, whose lost
-// answers only leave locks that expire.
-func changesForClient(req api.Request) bool {
+// isClientWrite reports whether a client changes a queue or topic with the request. Receive and Queries do not count, because the
+// shard offers their results again.
+func isClientWrite(req api.Request) bool {
 	kind := req.Call.Kind()
 	return kind.ForClients() && kind.Logged() && !kind.Waits()
 }

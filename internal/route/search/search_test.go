@@ -170,6 +170,7 @@ func TestOutcomeUnknown(t *testing.T) {
 // repeated send may have had room for the first attempt.
 func TestRefusedRepetition(t *testing.T) {
 	invalid, full := &api.Reply{Errors: []*api.Error{nil, api.ErrHandleInvalid}}, &api.Reply{Err: api.ErrDiskFull}
+	joined := &api.Send{Joined: true, Bodies: make([][]byte, 2)}
 	for _, row := range []struct {
 		call    api.Call
 		first   error
@@ -182,6 +183,8 @@ func TestRefusedRepetition(t *testing.T) {
 		{&api.Delete{}, api.ErrDropped, invalid, nil},
 		{&api.Send{Session: api.Session{ID: 1}}, api.ErrUnknownOutcome, full, api.ErrUnknownOutcome},
 		{&api.Send{Session: api.Session{ID: 1}}, api.ErrDropped, full, nil},
+		{joined, api.ErrUnknownOutcome, &api.Reply{IDs: []api.MsgID{1}}, api.ErrUnknownOutcome},
+		{joined, api.ErrDropped, &api.Reply{IDs: []api.MsgID{1}}, nil},
 		{&api.Publish{FIFO: true}, api.ErrUnknownOutcome, full, api.ErrUnknownOutcome},
 		{&api.Publish{FIFO: true}, api.ErrDropped, full, nil},
 		{&api.Receive{}, api.ErrUnknownOutcome, full, nil},
@@ -191,17 +194,16 @@ func TestRefusedRepetition(t *testing.T) {
 		w.run(s, api.Request{Call: row.call}, row.first)
 		_, err := s.Settle(row.refusal)
 		require.ErrorIs(t, err, row.answer, "%T after %v", row.call, row.first)
-		_, err = s.Settle(&api.Reply{Errors: []*api.Error{nil, nil}})
+		_, err = s.Settle(&api.Reply{Errors: []*api.Error{nil, nil}, IDs: []api.MsgID{1, 2}})
 		require.NoError(t, err)
 	}
 }
 
-// A refusal tells a client that nothing was done. A new kind of call is covered without a change to this test.
+// A refusal would tell the client that nothing was done.
 func TestNoChangeIsReportedAsRefusedAfterALostAnswer(t *testing.T) {
-	for kind := range api.KindEnd {
-		if !kind.ForClients() || !kind.Logged() || kind.Waits() {
-			continue
-		}
+	for _, kind := range []api.Kind{
+		api.KindSend, api.KindPublish, api.KindDelete, api.KindRelease, api.KindChangeVisibility, api.KindDeadLetterNow, api.KindDecide, api.KindJob,
+	} {
 		for _, refusal := range []*api.Error{api.ErrDiskFull, api.ErrHeapFull, api.ErrQueueNotExist, api.ErrNoSubscription, api.ErrOtherSite} {
 			s := Search{req: api.Request{Call: kind.New()}, outcomeUnknown: true}
 			_, err := s.Settle(&api.Reply{Err: refusal})
