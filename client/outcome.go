@@ -38,6 +38,7 @@ func (o Outcome) String() string {
 //	*NeedsEndpointError, ErrClosed, ErrGroupStopped  NotStored
 //	*DeliveryError (of several attempts)             its Outcome
 //	*BatchError (some handles were rejected)         Unknown; Failed lists the handles that were not processed
+//	*ConfirmError                                    Unknown if other messages were confirmed, and otherwise NotStored
 //	anything else                                    Unknown
 func OutcomeOf(err error) Outcome {
 	if err == nil || errors.Is(err, ErrKeysIgnored) {
@@ -45,6 +46,7 @@ func OutcomeOf(err error) Outcome {
 	}
 	var (
 		batch   *BatchError
+		confirm *ConfirmError
 		refused *Error
 		broken  *TransportError
 		needs   *NeedsEndpointError
@@ -53,7 +55,7 @@ func OutcomeOf(err error) Outcome {
 	switch {
 	case errors.As(err, &several):
 		return several.Outcome
-	case errors.As(err, &batch):
+	case errors.As(err, &batch), errors.As(err, &confirm) && confirm.partial:
 		return Unknown
 	case errors.As(err, new(*CredentialsError)):
 		return NotStored
@@ -118,7 +120,7 @@ var ErrClosed = errors.New("closed")
 //   - A Producer has made several attempts, or its caller has stopped waiting.
 //   - An idempotent request, such as a send in a session or with a DedupID, was certainly not executed in its last attempt, but the outcome of an
 //     earlier attempt is unknown.
-//   - A call with more handles than fit in one request failed after some of its requests had succeeded.
+//   - A call with more handles or decisions than fit in one request failed after some of its requests had succeeded.
 type DeliveryError struct {
 	Attempts int     // 0: the caller stopped waiting
 	Outcome  Outcome // of all attempts together

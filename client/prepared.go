@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"slices"
 	"strconv"
 	"time"
 )
@@ -81,7 +82,7 @@ func unixOrZero(seconds int64) time.Time {
 
 // confirm sends the commits and then the rollbacks. Over HTTP, one request has the same state for all its messages.
 func (h httpCarrier) confirm(ctx context.Context, queue string, decisions []Decision) error {
-	failed := &ConfirmError{}
+	failed, requests, answered := &ConfirmError{}, 0, 0
 	for _, state := range []State{Commit, Rollback} {
 		var ids []string
 		for _, d := range decisions {
@@ -89,10 +90,17 @@ func (h httpCarrier) confirm(ctx context.Context, queue string, decisions []Deci
 				ids = append(ids, d.ID)
 			}
 		}
-		for rest := ids; len(rest) > 0; rest = rest[min(len(rest), MaxBatch):] {
-			if err := h.confirmSome(ctx, queue, state, rest[:min(len(rest), MaxBatch)], failed); err != nil {
+		for some := range slices.Chunk(ids, MaxBatch) {
+			requests++
+			err := h.confirmSome(ctx, queue, state, some, failed)
+			if err != nil && failed.partial { // err alone would suggest that nothing was done
+				return &DeliveryError{Attempts: requests, Outcome: Unknown, Err: err}
+			}
+			if err != nil {
 				return err
 			}
+			answered += len(some)
+			failed.partial = len(failed.Failed) < answered
 		}
 	}
 	if len(failed.Failed) > 0 {

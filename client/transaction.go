@@ -88,6 +88,8 @@ func (q *Queue) Confirm(ctx context.Context, decisions ...Decision) error {
 // ConfirmError is returned by Confirm when some messages could not be confirmed. The others were.
 type ConfirmError struct {
 	Failed []UnconfirmedMessage
+
+	partial bool // some messages were confirmed
 }
 
 // UnconfirmedMessage says why one message was not confirmed.
@@ -150,6 +152,7 @@ func (t *tcpCarrier) confirm(ctx context.Context, queue string, decisions []Deci
 		}
 	}
 	if len(failed.Failed) > 0 {
+		failed.partial = len(failed.Failed) < len(call.Request.Decisions)
 		return failed
 	}
 	return err

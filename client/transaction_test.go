@@ -173,9 +173,24 @@ func TestConfirmOverHTTP(t *testing.T) {
 	require.Len(t, failed.Failed, 1)
 	require.Equal(t, "7", failed.Failed[0].ID)
 	require.ErrorIs(t, err, client.ErrNotPrepared)
+	require.Equal(t, client.Unknown, client.OutcomeOf(err), "the other messages were committed")
 	require.Equal(t, []string{"ConfirmTransaction orders 1 16 from 100", "ConfirmTransaction orders 1 1 from 116", "ConfirmTransaction orders 2 1 from 7"}, asked)
 	require.NoError(t, q.Confirm(t.Context(), client.Decision{ID: "8"}), "nothing is decided, nothing is asked")
 	require.Len(t, asked, 3)
+	require.Equal(t, client.NotStored, client.OutcomeOf(q.Confirm(t.Context(), decisions[:2]...)))
+}
+
+func TestConfirmThatIsRefusedAfterItsFirstRequest(t *testing.T) {
+	srv := service(t, func(form url.Values) string {
+		if form.Get("state") == "2" {
+			return `{"code":4100,"message":"(10030)authentication failed","requestId":"1"}`
+		}
+		return `{"code":0,"message":"","requestId":"1"}`
+	})
+	q := newClient(t, srv.URL).Queue("orders")
+	commit, rollback := client.Decision{ID: "1", State: client.Commit}, client.Decision{ID: "2", State: client.Rollback}
+	require.Equal(t, client.NotStored, client.OutcomeOf(q.Confirm(t.Context(), rollback)))
+	require.Equal(t, client.Unknown, client.OutcomeOf(q.Confirm(t.Context(), commit, rollback)))
 }
 
 func TestListOfPreparedMessages(t *testing.T) {

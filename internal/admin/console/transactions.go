@@ -56,19 +56,26 @@ func (v *pageRequest) decide(q *queueHead) error {
 		return nil
 	}
 	var failed []string
+	done := 0
 	for batch := range slices.Chunk(decisions, v.config.Limits.BatchEntries) {
 		reply, err := v.callAndWait(frontend.ConfirmTransaction, q.Name, &api.Decide{Decisions: batch})
-		if err != nil {
+		if err != nil && done == 0 {
 			return err
+		}
+		if err != nil {
+			failed = append(failed, fmt.Sprintf("%s, …: %v", batch[0].ID, err))
+			break
 		}
 		for i, refusal := range reply.Errors {
 			if refusal != nil {
 				failed = append(failed, fmt.Sprintf("%s: %s", batch[i].ID, refusal.Text))
+			} else {
+				done++
 			}
 		}
 	}
 	if len(failed) > 0 {
-		return v.localizedError("decide.partly", len(ids)-len(failed), len(ids), strings.Join(failed, "; "))
+		return v.localizedError("decide.partly", done, len(ids), strings.Join(failed, "; "))
 	}
 	return v.redirectDone("access", "queue/"+q.Name+"/transactions")
 }
