@@ -243,3 +243,30 @@ func TestTornBookmark(t *testing.T) {
 	require.Contains(t, errs, "is not a progress file")
 	require.Empty(t, r.f.sent())
 }
+
+// A refusal in this run does not show what became of the same request in the earlier run.
+func TestResumeWhenAStoredRequestIsNowRefused(t *testing.T) {
+	r := newResumeFixture(t)
+	all := numbered(1, 100)
+	r.write(all...)
+	r.f.intercept = func(form url.Values) object {
+		if form.Get("msgBody.1") == "order 49" {
+			r.f.do(form) // stored
+			return object{"code": "no number"}
+		}
+		return nil
+	}
+	code, _, _ := r.send()
+	require.Equal(t, exit.Unreachable, code)
+
+	r.f.intercept = refuseBody("order 20", 4400, 10230)
+	code, _, errs := r.send()
+	require.Equal(t, exit.Failure, code)
+	require.Contains(t, errs, "all lines before 17 were sent; lines 17 to 100 may have been sent")
+	require.NotContains(t, errs, "correct this line")
+
+	r.f.intercept = nil
+	code, _, errs = r.send()
+	require.Equal(t, exit.OK, code, errs)
+	require.Equal(t, all, r.f.sent())
+}

@@ -331,13 +331,24 @@ func (b *bookmark) sessionLost(some []inputMessage) error {
 	if at == nil {
 		at = &checkpoint{Requests: []int{len(some)}, First: some[0].line, Last: some[len(some)-1].line}
 	}
+	return &sessionLostError{text + b.howToContinue(at)}
+}
+
+// repetitionRefused returns the error for a request of an earlier run that the service now refuses. That run may have stored the
+// request, for example under a higher size limit, so the checkpoint must not change.
+func (b *bookmark) repetitionRefused(some []inputMessage, err error) error {
+	at := b.saved
+	at.First = some[0].line
+	return fmt.Errorf("repeating the request with line %d: %w\nremove this cause without changing the file, and run the same command again\notherwise: %s",
+		at.First, err, b.howToContinue(&at))
+}
+
+// howToContinue says which lines were sent according to a checkpoint, and how to continue without the bookmark.
+func (b *bookmark) howToContinue(at *checkpoint) string {
 	if !at.Done && len(at.Requests) > 0 {
-		text += fmt.Sprintf("all lines before %d were sent; lines %d to %d may have been sent, in order, up to any point\nfind the last of them that is "+
+		return fmt.Sprintf("all lines before %d were sent; lines %d to %d may have been sent, in order, up to any point\nfind the last of them that is "+
 			"in the queue, remove %s, and continue at the next line with --from-line", at.First, at.First, at.Last, b.path)
-	} else {
-		text += fmt.Sprintf("all lines up to %d were sent; to continue after them, remove %s and add --from-line %d; to send all lines to a different "+
-			"queue, only remove that file",
-			at.Last, b.path, at.Last+1)
 	}
-	return &sessionLostError{text}
+	return fmt.Sprintf("all lines up to %d were sent; to continue after them, remove %s and add --from-line %d; to send all lines to a different "+
+		"queue, only remove that file", at.Last, b.path, at.Last+1)
 }

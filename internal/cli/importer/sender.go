@@ -27,6 +27,8 @@ type sender struct {
 	bookmark *bookmark                                                                 // nil without --resume
 	sent     int                                                                       // including the duplicates
 
+	repeating bool // the requests were pending in an earlier run, which may have stored them
+
 	duplicates    int
 	reported      int // duplicates that have got their own line
 	refusedCopies int // see concludeDuplicates
@@ -132,8 +134,8 @@ func (s *sender) resendPending(ctx context.Context, from messageSource) error {
 	if err != nil {
 		return err
 	}
-	s.quiet = s.bookmark.saved.Done
-	defer func() { s.quiet = false }()
+	s.quiet, s.repeating = s.bookmark.saved.Done, true
+	defer func() { s.quiet, s.repeating = false, false }()
 	return s.sendRequests(ctx, requests)
 }
 
@@ -228,6 +230,9 @@ func (s *sender) sendRequests(ctx context.Context, all [][]inputMessage) error {
 			s.progress.update()
 			continue
 		}
+		if s.repeating && refusedForGood(err) {
+			return s.bookmark.repetitionRefused(some, s.explainSize(ctx, some, err))
+		}
 		if len(some) > 1 && s.shouldSplitBatch(err) {
 			return s.sendRequests(ctx, slices.Concat(slices.Collect(slices.Chunk(some, 1)), all[i+1:]))
 		}
@@ -267,10 +272,14 @@ func (s *sender) explainSize(ctx context.Context, some []inputMessage, err error
 }
 
 // shouldSplitBatch reports whether the service may have rejected a batch because of one message, and has stored nothing of it. With
-// a bookmark, an earlier run may have stored the batch. It is then split only after a permanent error, which the earlier run would
-// have received too.
+// a bookmark, the next run repeats a batch that got a temporary error.
 func (s *sender) shouldSplitBatch(err error) bool {
 	return errors.As(err, new(*client.Error)) && client.OutcomeOf(err) == client.NotStored && (s.bookmark == nil || !client.Temporary(err))
+}
+
+// refusedForGood reports whether this run has certainly not stored a request, and a retry would fail too.
+func refusedForGood(err error) bool {
+	return client.OutcomeOf(err) == client.NotStored && !client.Temporary(err)
 }
 
 // sentView is the JSON form of the result for one message.
@@ -311,7 +320,7 @@ func (s *sender) failureAt(some []inputMessage, err error, unsent bool) error {
 	if errors.As(err, new(*sessionLostError)) {
 		return err
 	}
-	if s.bookmark != nil && !unsent && client.OutcomeOf(err) == client.NotStored && !client.Temporary(err) {
+	if s.bookmark != nil && !unsent && refusedForGood(err) {
 		if err := s.bookmark.savePending(nil, some[0].line); err != nil {
 			return err
 		}
