@@ -2,7 +2,6 @@ package api
 
 import (
 	"cmp"
-	"slices"
 	"time"
 
 	"github.com/opencmq/cmq/internal/base/codec"
@@ -165,9 +164,17 @@ type DeadLetterSettings struct {
 	MaxTimeToLive   int64 // seconds; used with PolicyAge
 }
 
+// The capacities of QueueTable and AddedQueueSettings. Every replica builds these tables several times for each new queue, and a
+// constant capacity lets them stay on the caller's stack.
+const queueTableRoom, addedTableRoom = 32, 12
+
 // QueueTable returns the settings of a queue, for the change s and the attributes a.
 func QueueTable(s *QueueSettings, a *QueueAttributes, l *Limits) SettingTable {
-	return slices.Concat(SettingTable{
+	return appendQueueSettings(make(SettingTable, 0, queueTableRoom), s, a, l)
+}
+
+func appendQueueSettings(t SettingTable, s *QueueSettings, a *QueueAttributes, l *Limits) SettingTable {
+	t = append(t, SettingTable{
 		{
 			Name: "visibilityTimeout", Flag: "visibility-timeout", Type: SecondsSetting, Given: &s.VisibilityTimeout, Value: &a.VisibilityTimeout,
 			Range: l.VisibilityTimeout, Published: true,
@@ -199,7 +206,9 @@ func QueueTable(s *QueueSettings, a *QueueAttributes, l *Limits) SettingTable {
 			Name: "maxInFlight", Flag: "max-in-flight", Given: &s.MaxInFlight, Value: &a.MaxInFlight, Range: l.MaxInFlight,
 			Usage: "maximum number of messages in flight, 1 to 10000000",
 		},
-	}, AddedQueueSettings(s, a, l), SettingTable{
+	}...)
+	t = appendAddedSettings(t, s, a, l)
+	t = append(t, SettingTable{
 		{
 			Name: "fifo", Flag: "fifo", Type: SwitchSetting, Given: &s.Groups.FIFO, Value: &a.Groups.FIFO,
 			Section: GroupSection, AddedIn: FeatureGroups, Fixed: true,
@@ -242,13 +251,18 @@ func QueueTable(s *QueueSettings, a *QueueAttributes, l *Limits) SettingTable {
 			Range: l.MaxQueryCount, Section: TransactionSection, Published: true,
 			Usage: "maximum number of times that the producer of a prepared message is asked whether to commit or roll it back, 1 to 100",
 		},
-	}, sharedSettings(&s.Trace, &a.Trace, &s.SQS.Tags, &s.SQS.Stored, &a.SQS.Tags, &a.SQS.Stored))
+	}...)
+	return appendSharedSettings(t, &s.Trace, &a.Trace, &s.SQS.Tags, &s.SQS.Stored, &a.SQS.Tags, &a.SQS.Stored)
 }
 
 // AddedQueueSettings returns the numbers and switches of QueueTable that the metadata encodes by their position in this list. So a new
 // row must be added at the end. Its default must be 0, because older data has no value for it.
 func AddedQueueSettings(s *QueueSettings, a *QueueAttributes, l *Limits) SettingTable {
-	return SettingTable{
+	return appendAddedSettings(make(SettingTable, 0, addedTableRoom), s, a, l)
+}
+
+func appendAddedSettings(t SettingTable, s *QueueSettings, a *QueueAttributes, l *Limits) SettingTable {
+	return append(t, SettingTable{
 		{
 			Name: "delaySeconds", Flag: "delay", Type: SecondsSetting, Given: &s.DelaySeconds, Value: &a.Delay, Range: l.DelaySeconds, AddedIn: FeatureSQS,
 			Usage: "delay of messages that are sent without a delay of their own, up to 87600h",
@@ -293,7 +307,7 @@ func AddedQueueSettings(s *QueueSettings, a *QueueAttributes, l *Limits) Setting
 			Name: "paused", Flag: "paused", Type: SwitchSetting, Given: &s.Paused, Value: &a.Paused, AddedIn: FeaturePause,
 			Usage: "deliver nothing until the queue is resumed; sends are accepted, and the retention still applies",
 		},
-	}
+	}...)
 }
 
 // Table returns the table of the change, without attributes and ranges.

@@ -306,9 +306,9 @@ func (s *Setting) Refusal(why string) *Error {
 	return refusal
 }
 
-// sharedSettings returns the last rows of a queue and of a topic.
-func sharedSettings(trace **bool, traced *bool, tags, stored **MapChange, hasTags, hasStored *TextMap) SettingTable {
-	return SettingTable{
+// appendSharedSettings appends the last rows of a queue and of a topic.
+func appendSharedSettings(t SettingTable, trace **bool, traced *bool, tags, stored **MapChange, hasTags, hasStored *TextMap) SettingTable {
+	return append(t, SettingTable{
 		{
 			Name: "sitePolicy", Flag: "site-policy", Type: CompoundSetting, Published: true,
 			Usage: "with two sites: async acknowledges a send when the active site has stored it, sync when both sites have",
@@ -327,7 +327,7 @@ func sharedSettings(trace **bool, traced *bool, tags, stored **MapChange, hasTag
 			Usage: "accept what only AWS clients can otherwise create: their names, a visibility timeout of 0, and chains of dead-letter " +
 				"queues with any number of sources; not stored",
 		},
-	}
+	}...)
 }
 
 func awsAttributesSetting(given **MapChange, value *TextMap, usage string) Setting {

@@ -15,7 +15,7 @@ func DefaultTopic() Topic {
 
 // TopicTable returns the settings of a topic, for the change s and the topic t.
 func TopicTable(s *TopicSettings, t *Topic, l *Limits) SettingTable {
-	return append(SettingTable{
+	return appendSharedSettings(SettingTable{
 		{
 			Name: "filterType", Flag: "filter", Given: &s.Filter, Value: &t.Filter, Published: true, Fixed: true,
 			Range: Range{int64(FilterTags), int64(FilterKeys)}, Choices: []Choice{{"1", "tags"}, {"2", "keys"}},
@@ -45,7 +45,7 @@ func TopicTable(s *TopicSettings, t *Topic, l *Limits) SettingTable {
 			Section: GroupSection, AddedIn: FeatureSNS,
 			Usage: "for a FIFO topic: treat equal deduplication ids in different groups as different messages",
 		},
-	}, sharedSettings(&s.Trace, &t.Trace, &s.SNS.Tags, &s.SNS.Stored, &t.SNS.Tags, &t.SNS.Stored)...)
+	}, &s.Trace, &t.Trace, &s.SNS.Tags, &s.SNS.Stored, &t.SNS.Tags, &t.SNS.Stored)
 }
 
 // Table returns the table of the change, without attributes and ranges.
