@@ -204,11 +204,11 @@ func (p PackedAttributes) scan() (s scanned) {
 	return s
 }
 
-// Scan returns the number of typed attributes, and whether the message has a Structure. It does not allocate, and returns 0 for
-// attributes that are OnlyHeaders.
-func (p PackedAttributes) Scan() (typed int, structured bool) {
+// Scan returns the number of typed attributes, whether the message has a Structure, and IsCopy. It does not allocate, and returns
+// 0 for attributes that are OnlyHeaders.
+func (p PackedAttributes) Scan() (typed int, structured, isCopy bool) {
 	s := p.scan()
-	return s.typed, s.structured
+	return s.typed, s.structured, len(s.copy) > 0
 }
 
 func decodePriority(value []byte) Priority {

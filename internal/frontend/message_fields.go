@@ -74,7 +74,7 @@ func (b *Backend) CheckAttributes(packed api.PackedAttributes, body []byte) *api
 	if !packed.OnlyHeaders() && b.SharedLevel() < api.FeatureSQS {
 		return api.ErrUpgradePending
 	}
-	if _, structured := packed.Scan(); structured && !notification.HasDefaultText(body) {
+	if _, structured, _ := packed.Scan(); structured && !notification.HasDefaultText(body) {
 		return api.ErrAttributes(`with MessageStructure json, the body must be a JSON object that has a string under the key "default"`)
 	}
 	return nil

@@ -72,12 +72,12 @@ func onAllProcessors(n int, do func(i int)) {
 // raw returns the message's text for the subscription, with its attributes. Most messages stay unchanged, and are not even decoded.
 func (c *converter) raw(m *api.Message) (transfer.Converted, error) {
 	out := transfer.Unchanged(m)
-	typed, structured := m.Attributes.Scan()
+	typed, structured, isCopy := m.Attributes.Scan()
 	// The headers of a CMQ client, which has no Sender, are delivered in any number.
 	if typed > maxRawAttributes && c.sub.Format == api.FormatSNSRaw && m.Attributes.Unpack().Sender != "" {
 		out.Refusal = fmt.Errorf("the message has %d attributes; raw delivery to a queue allows %d", typed, maxRawAttributes)
 	}
-	if !structured && !c.dropKeys && (!c.ownID || m.Attributes.IsCopy()) {
+	if !structured && !c.dropKeys && (!c.ownID || isCopy) {
 		return out, nil
 	}
 	out.Body, out.Attributes, out.Changed = notification.Text(c.sub, m), c.forQueue(m.Attributes.Unpack()), true

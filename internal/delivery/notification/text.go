@@ -12,7 +12,7 @@ import (
 // MessageStructure json. The body is then a JSON object, and the text is the string under the name of the subscription's protocol, or
 // under "default".
 func Text(s *api.Subscription, m *api.Message) []byte {
-	if _, structured := m.Attributes.Scan(); !structured {
+	if _, structured, _ := m.Attributes.Scan(); !structured {
 		return m.Body
 	}
 	for _, name := range []string{protocolName(s), "default"} {
