@@ -251,7 +251,7 @@ var table = []group{
 		},
 		{
 			name: "powercuts-encrypted", shows: "the same with encrypted disks, and no key and nonce are used twice",
-			needs: faultNeeds, limit: time.Hour,
+			needs: faultNeeds, takes: "22 min", limit: time.Hour,
 			defaults: []string{"CMQ_ENCRYPT=1", "CMQ_POWERCUTS=300", "CMQ_POWERCUTS_ALL=100"}, steps: faults("PowerCuts"),
 		},
 		{
