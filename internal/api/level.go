@@ -190,7 +190,8 @@ const (
 	FeatureRewindWindowBeyondCursor = Level4
 
 	// FeatureReopenedSubscriptions means that a mirror keeps no tombstone of a subscription that the active site has dropped. Tombstones
-	// belong to the set, so the level of the other site does not matter.
+	// belong to the set, so the level of the other site does not matter. It also stands for OpenShard.Reopen, which needs the level at
+	// both sites.
 	FeatureReopenedSubscriptions = Level4
 
 	FeatureLoadSummaries = Level4 // reports and history frames may omit queues that hold messages; see monitor.Summaries
@@ -202,6 +203,9 @@ func RequiredLevel(call Call) Level {
 	switch c := call.(type) {
 	case *OpenShard:
 		c.Attributes.Tagged(&t)
+		if c.Reopen {
+			t.Level = max(t.Level, FeatureReopenedSubscriptions)
+		}
 		if s := c.Subscriber; s != nil && (s.Policy != FilterPolicy{} || s.Inactive) {
 			return max(t.Level, FeatureSNS)
 		}

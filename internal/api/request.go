@@ -191,6 +191,10 @@ type OpenShard struct {
 	Version    uint64 // version of the metadata that the attributes come from
 	Attributes ShardAttributes
 	Subscriber *Subscriber // nil for the shard of a queue
+
+	// Reopen opens a subscription's shard although the set has dropped it. Only this site's metadata can tell that the deletion was
+	// undone, so the call is never forwarded to the other site.
+	Reopen bool
 }
 
 // SetShard changes a shard. Nothing happens if Version is not newer.

@@ -149,6 +149,8 @@ func TaggedFields(t *Tags, call Call) {
 		t.Flag(3, FeatureSNS, &c.AllowNoSubscription)
 		t.Flag(4, FeatureSNS, &c.FIFO)
 		t.Flag(5, FeatureSNS, &c.DedupPerGroup)
+	case *OpenShard:
+		t.Flag(1, FeatureReopenedSubscriptions, &c.Reopen)
 	case *Spread:
 		t.Duration(1, FeatureDelayedDeliveries, &c.Delay)
 	case *Transfer: // the log has Returned under tag 1

@@ -36,6 +36,7 @@ var level4Fields = []string{
 	"Send.GroupedDelay", "Receive.Schedule", "Reply.ReadyPriorities", "Delete.RequireLock", "ChangeVisibility.RequireLock",
 	"Send.Imported", "Transfer.Remember", "ReadForReport.Keys", "Receive.At", "Receive.OrderedDeadLetters", "Reply.Orders",
 	"Message.Order", "Spread.Delay", "ChangeVisibility.UntilRetry", "ListLoads.Shards", "ListLoads.NonEmpty", "ListLoads.Changed",
+	"OpenShard.Reopen",
 }
 
 func needsTags(of reflect.Type, i int) bool {
@@ -46,7 +47,11 @@ func needsTags(of reflect.Type, i int) bool {
 }
 
 // notFilled are fields that travel in Reply.Payload or in the sign of a lock, or that only the router reads.
-var notFilled = []string{"ShardStatus.Discards", "Receive.NoLock", "ChangeVisibility.DeadLetter", "Receive.DefaultWait", "Send.IgnoreQueueDelay", "Send.Oversized"}
+// SetShard has no use for Reopen.
+var notFilled = []string{
+	"ShardStatus.Discards", "Receive.NoLock", "ChangeVisibility.DeadLetter", "Receive.DefaultWait", "Send.IgnoreQueueDelay", "Send.Oversized",
+	"SetShard.Reopen",
+}
 
 // send is the call of the replies in these tests. otherNumbers are the fields that the replies to other calls have in place of Duplicates.
 var (
@@ -304,6 +309,11 @@ func TestBytesOfMessageChanges(t *testing.T) {
 	golden.Bytes(t, "request to change a message", versionTagged, encodeRequest(api.FeatureMessageChanges, 1, api.Request{Shard: 2, Call: change}))
 	pause := &api.SetShard{Version: 3, Attributes: api.ShardAttributes{Paused: true}}
 	golden.Bytes(t, "request to pause a shard", versionTagged, encodeRequest(api.FeaturePause, 1, api.Request{Shard: 2, Call: pause}))
+}
+
+func TestBytesOfAReopening(t *testing.T) {
+	open := &api.OpenShard{Version: 3, Subscriber: &api.Subscriber{Topic: 4}, Reopen: true}
+	golden.Bytes(t, "request to reopen a subscription", versionTagged, encodeRequest(api.FeatureReopenedSubscriptions, 1, api.Request{Shard: 2, Call: open}))
 }
 
 func FuzzDecodeRequest(f *testing.F) {

@@ -281,6 +281,12 @@ func (m *metadata) callForTask(c *client, task meta.Task, wanted *api.OpenShard,
 			m.callForTask(c, task, wanted, api.KindSetShard, done)
 			return
 		case m.w.pair == nil:
+		case kind == api.KindOpenShard && task.Kind == meta.OpenShard && !wanted.Reopen && controller.MustReopen(&task, err, m.table()):
+			m.w.stats.hit("subscriptions reopened")
+			again := *wanted
+			again.Reopen = true
+			m.callForTask(c, task, &again, api.KindOpenShard, func(bool) { done(false) })
+			return
 		case kind == api.KindOpenShard && task.Kind == meta.OpenShard && (err == nil || err == api.ErrOtherSite):
 			if _, q := layout.Find(m.table(), task.Shard); q != nil {
 				m.site.opened[q.ID] = true

@@ -277,7 +277,7 @@ func (r *Reconciler) execute(ctx context.Context, t *meta.Task) error {
 	wanted := &api.OpenShard{Version: t.Version, Attributes: t.Attributes, Subscriber: t.Subscriber}
 	switch t.Kind {
 	case meta.OpenShard:
-		if err := r.send(ctx, t, wanted); err != nil {
+		if err := r.open(ctx, t, *wanted); err != nil {
 			return err
 		}
 		if t.Version > 1 {
@@ -298,6 +298,30 @@ func (r *Reconciler) execute(ctx context.Context, t *meta.Task) error {
 		return api.ErrSite("a forced failover to this site happened while the controller was applying a metadata change to a replica set")
 	}
 	return r.cfg.Meta.Done(ctx, t.Shard, t.Version)
+}
+
+// open sends an OpenShard task to its set, and reopens a subscription whose deletion was undone.
+func (r *Reconciler) open(ctx context.Context, t *meta.Task, call api.OpenShard) error {
+	refusal := r.send(ctx, t, new(call))
+	if !MustReopen(t, refusal, r.cfg.Meta.Table()) {
+		return refusal
+	}
+	if err := r.cfg.Meta.Sync(ctx); err != nil { // the subscription may have been deleted during the attempt
+		return err
+	}
+	if !MustReopen(t, refusal, r.cfg.Meta.Table()) {
+		return refusal
+	}
+	call.Reopen = true
+	return r.send(ctx, t, &call)
+}
+
+// MustReopen reports whether an OpenShard task must be sent again with Reopen. The table must be newer than the refusal.
+//
+// A set drops a shard only after the deletion is in the metadata. If the metadata has the subscription nevertheless, a forced failover
+// to the other site has undone its deletion, and the topic has returned to this site without being seeded.
+func MustReopen(t *meta.Task, refusal error, table *meta.Table) bool {
+	return errors.Is(refusal, api.ErrQueueNotExist) && table.SharedLevel() >= api.FeatureReopenedSubscriptions && table.SubscriptionByShard(t.Shard) != nil
 }
 
 // MustRepeat reports whether a task must be executed again although it has succeeded. before and now are the records of the link at

@@ -256,6 +256,34 @@ func TestFeatureLevelReachesAllSets(t *testing.T) {
 	})
 }
 
+func TestDroppedSubscriptionIsReopenedOnlyIfItExists(t *testing.T) {
+	for _, deleted := range []bool{false, true} {
+		withReconciler(t, func(t *testing.T, w *reconcilerFixture) {
+			_, err := w.m.CreateTopic(t.Context(), owner, "news", api.TopicSettings{})
+			require.NoError(t, err)
+			reopened := false
+			w.world.sets = func(ctx context.Context, set api.SetID, req api.Request) (*api.Reply, error) {
+				open, ok := req.Call.(*api.OpenShard)
+				if !ok || open.Reopen {
+					reopened = reopened || ok
+					return w.shards.do(ctx, set, req)
+				}
+				if deleted { // during the attempt
+					if _, _, err := w.m.Unsubscribe(ctx, owner, "news", "reader"); err != nil {
+						return nil, err
+					}
+				}
+				return &api.Reply{Err: api.ErrQueueNotExist}, nil
+			}
+			_, _, err = w.m.Subscribe(t.Context(), owner, "news", "reader", api.SubscriptionSettings{Protocol: ptr(api.ProtocolHTTP), Endpoint: ptr("http://e")})
+			require.NoError(t, err)
+			pass(maxBackoff)
+			require.Empty(t, w.m.Table().Tasks())
+			require.Equal(t, !deleted, reopened)
+		})
+	}
+}
+
 func TestDropOfAnUnknownShardIsDone(t *testing.T) {
 	withReconciler(t, func(t *testing.T, w *reconcilerFixture) {
 		q := w.create(t, "q")

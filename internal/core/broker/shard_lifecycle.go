@@ -22,6 +22,8 @@ func (b *Broker) open(id api.ShardID, c *api.OpenShard) *api.Error {
 		return t.notServedError()
 	case b.following != nil && id != unit:
 		b.clearTombstone(id)
+	case c.Reopen && id != unit && b.dropped.has(id) && !b.dropped.has(unit):
+		b.clearTombstone(id)
 	// a unit that was promoted while uninitialized has an ownership record but no shard
 	case b.dropped.has(id) || b.ownershipOf(id) != nil && !b.ownershipOf(id).mirrored():
 		return b.WhyNotServed(id)

@@ -27,7 +27,9 @@ const (
 // the router forwards only the refused shares.
 func Crosses(req api.Request) bool {
 	switch req.Call.Kind() {
-	case api.KindOpenShard, api.KindSetShard, api.KindDropShard:
+	case api.KindOpenShard:
+		return !req.Call.(*api.OpenShard).Reopen
+	case api.KindSetShard, api.KindDropShard:
 		return true
 	}
 	return CrossesWithoutLeader(req)

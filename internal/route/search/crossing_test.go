@@ -34,3 +34,9 @@ func TestChangeByIDExpires(t *testing.T) {
 	s.setExpiry(new(expiry.Validity), expiry.InCluster, now)
 	require.True(t, s.withExpiry(s.req).Expires.After(now))
 }
+
+// The other site may have a deletion that this site's metadata does not have yet.
+func TestReopeningStaysAtThisSite(t *testing.T) {
+	require.True(t, Crosses(api.Request{Shard: 128, Call: &api.OpenShard{}}))
+	require.False(t, Crosses(api.Request{Shard: 128, Call: &api.OpenShard{Reopen: true}}))
+}
