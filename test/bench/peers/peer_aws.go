@@ -2,7 +2,7 @@ package main
 
 import (
 	"context"
-	"fmt"
+	"net/url"
 
 	"github.com/opencmq/cmq/internal/cli/bench/load"
 	"github.com/opencmq/cmq/test/bench/rawhttp"
@@ -64,18 +64,27 @@ type cmqSNS struct {
 	arn string // Setup sets it
 }
 
+// Setup first deletes the topic of an earlier row, whose remaining deliveries would count in this row.
 func (p *cmqSNS) Setup() error {
-	for _, name := range fanOutQueues {
-		if err := p.named(name).Setup(); err != nil {
-			return err
-		}
-	}
+	const topic = "fan-out"
 	conn, err := rawhttp.Dial(p.addrs[0])
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
-	p.arn, err = conn.CreateSNSTopic(fmt.Sprint("raw-", p.raw), fanOutQueues, p.raw, accessKey)
+	earlier, err := conn.CreateSNSTopic(topic, nil, false, accessKey) // returns the topic if it exists
+	if err != nil {
+		return err
+	}
+	if err := conn.RoundTrip(rawhttp.SNSTopic(conn.Host, "", accessKey).Request("DeleteTopic", "&TopicArn=", url.QueryEscape(earlier))); err != nil {
+		return err
+	}
+	for _, name := range fanOutQueues {
+		if err := p.named(name).Setup(); err != nil {
+			return err
+		}
+	}
+	p.arn, err = conn.CreateSNSTopic(topic, fanOutQueues, p.raw, accessKey)
 	return err
 }
 
