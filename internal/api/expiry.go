@@ -18,6 +18,8 @@ func (r Request) CanExpire() bool {
 		return !call.IsQuery()
 	case *TestDelivery, *ChangeMessage:
 		return true
+	case *OpenShard:
+		return call.Reopen // no tombstone would stop it
 	}
 	kind := r.Call.Kind()
 	return kind.ForClients() && kind.Logged()

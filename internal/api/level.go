@@ -189,9 +189,8 @@ const (
 	// FeatureRewindWindowBeyondCursor means that a deleted message leaves the rewind window even while an older message waits for its first receive.
 	FeatureRewindWindowBeyondCursor = Level4
 
-	// FeatureReopenedSubscriptions means that a mirror keeps no tombstone of a subscription that the active site has dropped. Tombstones
-	// belong to the set, so the level of the other site does not matter. It also stands for OpenShard.Reopen, which needs the level at
-	// both sites.
+	// FeatureReopenedSubscriptions enables two rules. A mirror keeps no tombstone of a dropped subscription; this needs the level only at
+	// the mirror's site. The controller may send OpenShard.Reopen; this needs it at both sites, because the mirror decodes the call.
 	FeatureReopenedSubscriptions = Level4
 
 	FeatureLoadSummaries = Level4 // reports and history frames may omit queues that hold messages; see monitor.Summaries

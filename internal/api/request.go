@@ -192,8 +192,8 @@ type OpenShard struct {
 	Attributes ShardAttributes
 	Subscriber *Subscriber // nil for the shard of a queue
 
-	// Reopen opens a subscription's shard although the set has dropped it. Only this site's metadata can tell that the deletion was
-	// undone, so the call is never forwarded to the other site.
+	// Reopen creates a subscription's shard even if the set has a tombstone for it. The call is never forwarded, because the other
+	// site may have a deletion that this site has not received.
 	Reopen bool
 }
 

@@ -277,11 +277,12 @@ func (m *metadata) callForTask(c *client, task meta.Task, wanted *api.OpenShard,
 	k := c.call(task.Set, api.Request{Shard: task.Shard, Call: wanted.As(kind)}, time.Second, func(a answer) {
 		_, err := a.result()
 		switch {
+		case wanted.Reopen: // the task is repeated
 		case m.w.restored && kind == api.KindOpenShard && err == nil: // the shard may exist, with older attributes
 			m.callForTask(c, task, wanted, api.KindSetShard, done)
 			return
 		case m.w.pair == nil:
-		case kind == api.KindOpenShard && task.Kind == meta.OpenShard && !wanted.Reopen && controller.MustReopen(&task, err, m.table()):
+		case kind == api.KindOpenShard && task.Kind == meta.OpenShard && controller.MustReopen(&task, err, m.table()):
 			m.w.stats.hit("subscriptions reopened")
 			again := *wanted
 			again.Reopen = true

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -313,10 +314,23 @@ func (r *Reconciler) open(ctx context.Context, t *meta.Task, call api.OpenShard)
 		return refusal
 	}
 	call.Reopen = true
-	return r.send(ctx, t, &call)
+	err := r.send(ctx, t, &call)
+	return cmp.Or(r.dropIfDeleted(ctx, t), err)
 }
 
-// MustReopen reports whether an OpenShard task must be sent again with Reopen. The table must be newer than the refusal.
+// dropIfDeleted follows a call with Reopen, which may have overridden the tombstone of a new deletion. That call has been executed or
+// has expired by now. If this check fails, the next leader's sweep of leftover subscriptions drops the shard.
+func (r *Reconciler) dropIfDeleted(ctx context.Context, t *meta.Task) error {
+	ctx, cancel := r.withTimeout(context.WithoutCancel(ctx))
+	defer cancel()
+	if err := r.cfg.Meta.Sync(ctx); err != nil || r.cfg.Meta.Table().SubscriptionByShard(t.Shard) != nil {
+		return err
+	}
+	return r.send(ctx, t, new(api.DropShard))
+}
+
+// MustReopen reports whether an OpenShard task must be sent again with Reopen. A true result is reliable only if the table
+// was synchronized after the refusal.
 //
 // A set drops a shard only after the deletion is in the metadata. If the metadata has the subscription nevertheless, a forced failover
 // to the other site has undone its deletion, and the topic has returned to this site without being seeded.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"sync"
 	"testing"
@@ -256,30 +257,43 @@ func TestFeatureLevelReachesAllSets(t *testing.T) {
 	})
 }
 
+// The set has a tombstone. Another node deletes the subscription during one of the calls, and this node's table learns of it only in Sync.
 func TestDroppedSubscriptionIsReopenedOnlyIfItExists(t *testing.T) {
-	for _, deleted := range []bool{false, true} {
-		withReconciler(t, func(t *testing.T, w *reconcilerFixture) {
-			_, err := w.m.CreateTopic(t.Context(), owner, "news", api.TopicSettings{})
-			require.NoError(t, err)
-			reopened := false
+	for deletedDuring, want := range map[string][]string{"": {"open", "reopen"}, "open": {"open"}, "reopen": {"open", "reopen", "drop"}} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newReconcilerFixture()
+			other := w.m
+			w.m = NewMeta(MetaConfig{MetadataCache: NewMetadataCache(), Do: w.do})
+			var calls []string
 			w.world.sets = func(ctx context.Context, set api.SetID, req api.Request) (*api.Reply, error) {
-				open, ok := req.Call.(*api.OpenShard)
-				if !ok || open.Reopen {
-					reopened = reopened || ok
+				name, reply := "drop", new(api.Reply)
+				switch call := req.Call.(type) {
+				case *api.RaiseLevel:
 					return w.shards.do(ctx, set, req)
-				}
-				if deleted { // during the attempt
-					if _, _, err := w.m.Unsubscribe(ctx, owner, "news", "reader"); err != nil {
-						return nil, err
+				case *api.OpenShard:
+					name = "reopen"
+					if !call.Reopen {
+						name, reply.Err = "open", api.ErrQueueNotExist
 					}
 				}
-				return &api.Reply{Err: api.ErrQueueNotExist}, nil
+				calls = append(calls, name)
+				if name != deletedDuring {
+					return reply, nil
+				}
+				if _, _, err := other.Unsubscribe(ctx, owner, "news", "reader"); err != nil {
+					return nil, err
+				}
+				return reply, other.Done(ctx, req.Shard, math.MaxInt32) // that node has dropped the shard itself
 			}
-			_, _, err = w.m.Subscribe(t.Context(), owner, "news", "reader", api.SubscriptionSettings{Protocol: ptr(api.ProtocolHTTP), Endpoint: ptr("http://e")})
-			require.NoError(t, err)
-			pass(maxBackoff)
-			require.Empty(t, w.m.Table().Tasks())
-			require.Equal(t, !deleted, reopened)
+			w.reconcile(t, func() {
+				_, err := w.m.CreateTopic(t.Context(), owner, "news", api.TopicSettings{})
+				require.NoError(t, err)
+				_, _, err = w.m.Subscribe(t.Context(), owner, "news", "reader", api.SubscriptionSettings{Protocol: ptr(api.ProtocolHTTP), Endpoint: ptr("http://e")})
+				require.NoError(t, err)
+				pass(maxBackoff)
+				require.Empty(t, other.Table().Tasks())
+				require.Equal(t, want, calls, "deleted during %q", deletedDuring)
+			})
 		})
 	}
 }

@@ -3,6 +3,8 @@ package broker
 import (
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/command"
 )
@@ -63,4 +65,29 @@ func TestRetirementOutlastsDowntime(t *testing.T) {
 	if role := r.b.Role(id); role != Absent {
 		t.Errorf("the role is still %v after two tombstone periods without downtime", role)
 	}
+}
+
+func TestReopenedSubscription(t *testing.T) {
+	r := newTopicRig(t)
+	r.one(start, command.Op{Call: &api.RaiseLevel{Level: api.FeatureReopenedSubscriptions}})
+	id := r.subscribe(51, forward)
+	r.one(start, command.Op{Shard: id, Call: &api.DropShard{}})
+	const lastEpoch = 18
+	open := func(shard api.ShardID, reopen bool, subscriber *api.Subscriber) *api.Error {
+		call := &api.OpenShard{Version: (lastEpoch + 1) << 32, Attributes: api.DefaultQueueAttributes().ShardAttributes, Subscriber: subscriber, Reopen: reopen}
+		return r.one(start, command.Op{Shard: shard, Call: call}).Err
+	}
+	subscriber := &api.Subscriber{Topic: theTopic.Shard(), Filter: api.FilterTags, Forward: true}
+	require.ErrorIs(t, open(id, false, subscriber), api.ErrQueueNotExist)
+	require.Nil(t, open(id, true, subscriber))
+	r.published(1, nil, id)
+	require.Greater(t, r.b.shards[id].HighestCounter(), uint64(lastEpoch<<failoverEpochBits+arrivalReach), "the queue may remember the numbers of the last epoch")
+	require.Less(t, r.b.shards[id].HighestCounter(), uint64((lastEpoch+1)<<failoverEpochBits))
+
+	queue := api.QueueID(60).Shard(0)
+	for _, shard := range []api.ShardID{id, theTopic.Shard(), queue} {
+		r.one(start, command.Op{Shard: shard, Call: &api.DropShard{}})
+	}
+	require.ErrorIs(t, open(id, true, subscriber), api.ErrQueueNotExist, "the topic is deleted")
+	require.ErrorIs(t, open(queue, true, nil), api.ErrQueueNotExist)
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/opencmq/cmq/internal/core/sorted"
 )
 
-// open creates a shard, unless it exists or has existed.
+// open creates a shard, unless it exists or has existed. A copy, a mirror and a call with Reopen may recreate a subscription's shard.
 func (b *Broker) open(id api.ShardID, c *api.OpenShard) *api.Error {
 	unit := id
 	if c.Subscriber != nil {
@@ -34,8 +34,14 @@ func (b *Broker) open(id api.ShardID, c *api.OpenShard) *api.Error {
 
 // newShard returns an empty shard for the placement unit t, which may be nil.
 func (b *Broker) newShard(id api.ShardID, c *api.OpenShard, t *ownership) *shard {
-	s := &shard{Shard: queue.NewAtFloor(id.Ordinal(), c.Attributes, t.epochBase()), version: c.Version, sub: newSubscriber(c.Subscriber), saved: b.writers}
-	if floor := t.epochBase(); floor != 0 {
+	floor := t.epochBase()
+	// A queue would discard the transfers of a reopened shard that repeated earlier numbers. After an unlink the topic has no failover
+	// epoch, but the upper half of the version is above every epoch so far (see meta.epochBaseVersion).
+	if nextEpoch := c.Version >> 32; c.Reopen && nextEpoch > 0 {
+		floor = max(floor, nextEpoch<<failoverEpochBits-minAdvance)
+	}
+	s := &shard{Shard: queue.NewAtFloor(id.Ordinal(), c.Attributes, floor), version: c.Version, sub: newSubscriber(c.Subscriber), saved: b.writers}
+	if floor != 0 {
 		s.AdvanceToEpochBase(floor)
 	}
 	return s

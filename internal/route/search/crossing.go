@@ -24,7 +24,7 @@ const (
 
 // Crosses reports whether a request is forwarded to the other site after this site has refused it with api.ErrOtherSite. Requests
 // that a leader makes for its own background work are not, because the leader at the other site does that work. For an api.Spread,
-// the router forwards only the refused shares.
+// the router forwards only the refused shares. See also api.OpenShard.Reopen.
 func Crosses(req api.Request) bool {
 	switch req.Call.Kind() {
 	case api.KindOpenShard:
