@@ -166,11 +166,11 @@ type DeadLetterSettings struct {
 
 // The capacities of QueueTable and AddedQueueSettings. Every replica builds these tables several times for each new queue, and a
 // constant capacity lets them stay on the caller's stack.
-const queueTableRoom, addedTableRoom = 32, 12
+const queueTableCapacity, addedTableCapacity = 32, 12
 
 // QueueTable returns the settings of a queue, for the change s and the attributes a.
 func QueueTable(s *QueueSettings, a *QueueAttributes, l *Limits) SettingTable {
-	return appendQueueSettings(make(SettingTable, 0, queueTableRoom), s, a, l)
+	return appendQueueSettings(make(SettingTable, 0, queueTableCapacity), s, a, l)
 }
 
 func appendQueueSettings(t SettingTable, s *QueueSettings, a *QueueAttributes, l *Limits) SettingTable {
@@ -258,7 +258,7 @@ func appendQueueSettings(t SettingTable, s *QueueSettings, a *QueueAttributes, l
 // AddedQueueSettings returns the numbers and switches of QueueTable that the metadata encodes by their position in this list. So a new
 // row must be added at the end. Its default must be 0, because older data has no value for it.
 func AddedQueueSettings(s *QueueSettings, a *QueueAttributes, l *Limits) SettingTable {
-	return appendAddedSettings(make(SettingTable, 0, addedTableRoom), s, a, l)
+	return appendAddedSettings(make(SettingTable, 0, addedTableCapacity), s, a, l)
 }
 
 func appendAddedSettings(t SettingTable, s *QueueSettings, a *QueueAttributes, l *Limits) SettingTable {

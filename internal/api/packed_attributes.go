@@ -204,8 +204,8 @@ func (p PackedAttributes) scan() (s scanned) {
 	return s
 }
 
-// Scan returns the number of typed attributes, whether the message has a Structure, and IsCopy. It does not allocate, and returns
-// 0 for attributes that are OnlyHeaders.
+// Scan returns the number of typed attributes, whether the message has a Structure, and whether it is a copy (see IsCopy). It does
+// not allocate, and returns 0 for attributes that are OnlyHeaders.
 func (p PackedAttributes) Scan() (typed int, structured, isCopy bool) {
 	s := p.scan()
 	return s.typed, s.structured, len(s.copy) > 0

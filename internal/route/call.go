@@ -171,7 +171,7 @@ func (c *call) run(ctx context.Context) (reply *api.Reply, err error) {
 	switch {
 	case err == nil:
 		return reply, nil
-	case errors.Is(c.refusal, api.ErrUnknownOutcome): // the queue was not found, so no retrier has taken over the first attempt
+	case errors.Is(c.refusal, api.ErrUnknownOutcome): // the first attempt may have been executed, and no retrier has recorded that
 		return search.Repeated(c.req, nil, err)
 	}
 	return nil, err

@@ -69,7 +69,7 @@ func (c *call) storeByKey(ctx context.Context, q *api.Queue, send *api.Send) (*a
 }
 
 // failureOfParts returns the error of a divided send, or nil if all its messages are stored. It returns a shard's own error only if
-// no shard has stored anything, and prefers an error that leaves this open.
+// no shard has stored anything. If several shards fail, it prefers an error after which messages may be stored.
 func failureOfParts(parts []layout.SendPart, replies []*api.Reply, errs []error) (failure error) {
 	stored := false
 	for i, err := range errs {

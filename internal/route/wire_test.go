@@ -47,7 +47,7 @@ func needsTags(of reflect.Type, i int) bool {
 }
 
 // notFilled are fields that travel in Reply.Payload or in the sign of a lock, or that only the router reads.
-// SetShard has no use for Reopen.
+// SetShard shares its struct with OpenShard, but does not encode Reopen.
 var notFilled = []string{
 	"ShardStatus.Discards", "Receive.NoLock", "ChangeVisibility.DeadLetter", "Receive.DefaultWait", "Send.IgnoreQueueDelay", "Send.Oversized",
 	"SetShard.Reopen",

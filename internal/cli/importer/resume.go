@@ -339,8 +339,9 @@ func (b *bookmark) sessionLost(some []inputMessage) error {
 func (b *bookmark) repetitionRefused(some []inputMessage, err error) error {
 	at := b.saved
 	at.First = some[0].line
-	return fmt.Errorf("repeating the request with line %d: %w\nremove this cause without changing the file, and run the same command again\notherwise: %s",
-		at.First, err, b.howToContinue(&at))
+	return fmt.Errorf("the service refused lines %d to %d, which an earlier run may have stored: %w\n"+
+		"fix that without changing the file, and run the same command again\nif the file must change: %s",
+		at.First, some[len(some)-1].line, err, b.howToContinue(&at))
 }
 
 // howToContinue says which lines were sent according to a checkpoint, and how to continue without the bookmark.

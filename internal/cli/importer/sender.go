@@ -272,7 +272,7 @@ func (s *sender) explainSize(ctx context.Context, some []inputMessage, err error
 }
 
 // shouldSplitBatch reports whether the service may have rejected a batch because of one message, and has stored nothing of it. With
-// a bookmark, the next run repeats a batch that got a temporary error.
+// a bookmark, the next run repeats a batch that got a temporary error, so that batch is not split.
 func (s *sender) shouldSplitBatch(err error) bool {
 	return errors.As(err, new(*client.Error)) && client.OutcomeOf(err) == client.NotStored && (s.bookmark == nil || !client.Temporary(err))
 }

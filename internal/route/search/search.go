@@ -303,10 +303,10 @@ func Repeated(req api.Request, reply *api.Reply, err error) (*api.Reply, error) 
 }
 
 // refusesRepetition reports whether a refusal may apply only to the repetition, while an earlier attempt succeeded. A leader with a
-// full disk refuses a request before it looks for duplicates, and so does a full queue with the last messages of a joined send. A
-// delete may find its handles invalid because the earlier attempt deleted the messages.
+// full disk refuses a request before it looks for duplicates. A nearly full queue likewise refuses the last messages of a joined send.
+// A delete may find its handles invalid because the earlier attempt deleted the messages.
 //
-// Callers need api.ErrNoJob to skip a shard, and an earlier attempt never causes it.
+// api.ErrNoJob is passed on: callers use it to skip a shard, and a repetition never causes it.
 func refusesRepetition(req api.Request, reply *api.Reply) bool {
 	if reply.Err != nil {
 		return isClientWrite(req) && !reply.Err.Is(api.ErrNoJob)
