@@ -319,7 +319,7 @@ func (r *Reconciler) open(ctx context.Context, t *meta.Task, call api.OpenShard)
 }
 
 // dropIfDeleted follows a call with Reopen, which may have overridden the tombstone of a new deletion. That call has been executed or
-// has expired by now. If this check fails, the next leader's sweep of leftover subscriptions drops the shard.
+// has expired by now. If this check fails, the shard stays until the next sweep of leftover subscriptions.
 func (r *Reconciler) dropIfDeleted(ctx context.Context, t *meta.Task) error {
 	ctx, cancel := r.withTimeout(context.WithoutCancel(ctx))
 	defer cancel()

@@ -83,6 +83,9 @@ func TestReopenedSubscription(t *testing.T) {
 	r.published(1, nil, id)
 	require.Greater(t, r.b.shards[id].HighestCounter(), uint64(lastEpoch<<failoverEpochBits+arrivalReach), "the queue may remember the numbers of the last epoch")
 	require.Less(t, r.b.shards[id].HighestCounter(), uint64((lastEpoch+1)<<failoverEpochBits))
+	withoutTombstone := api.SubscriptionID(52).Shard()
+	require.Nil(t, open(withoutTombstone, false, subscriber))
+	require.Greater(t, r.b.shards[withoutTombstone].HighestCounter(), uint64(lastEpoch<<failoverEpochBits+arrivalReach))
 
 	queue := api.QueueID(60).Shard(0)
 	for _, shard := range []api.ShardID{id, theTopic.Shard(), queue} {

@@ -35,9 +35,11 @@ func (b *Broker) open(id api.ShardID, c *api.OpenShard) *api.Error {
 // newShard returns an empty shard for the placement unit t, which may be nil.
 func (b *Broker) newShard(id api.ShardID, c *api.OpenShard, t *ownership) *shard {
 	floor := t.epochBase()
-	// A queue would discard the transfers of a reopened shard that repeated earlier numbers. After an unlink the topic has no failover
-	// epoch, but the upper half of the version is above every epoch so far (see meta.epochBaseVersion).
-	if nextEpoch := c.Version >> 32; c.Reopen && nextEpoch > 0 {
+	// A subscription's shard may have existed before, here or at the other site, and its queue would discard transfers that repeated
+	// earlier numbers. After an unlink the topic has no failover epoch, but the upper half of the version is above every epoch so far
+	// (see meta.epochBaseVersion). The rule leaves out mirrored topics, because the mirror may have a lower level.
+	unlinked := c.Subscriber != nil && !t.mirrored() && b.ruleLevel() >= api.FeatureReopenedSubscriptions
+	if nextEpoch := c.Version >> 32; (c.Reopen || unlinked) && nextEpoch > 0 {
 		floor = max(floor, nextEpoch<<failoverEpochBits-minAdvance)
 	}
 	s := &shard{Shard: queue.NewAtFloor(id.Ordinal(), c.Attributes, floor), version: c.Version, sub: newSubscriber(c.Subscriber), saved: b.writers}
