@@ -23,7 +23,7 @@ func readCiphertexts(t *testing.T, dir string) ciphertexts {
 	require.NoError(t, err)
 	all := ciphertexts{}
 	for _, name := range names {
-		file, _ := os.ReadFile(name) // it may have been removed
+		file, _ := os.ReadFile(name)                                // it may have been removed
 		if len(file) < header || !beginsWith(name, file[:header]) { // a slot may have been added during the read
 			continue
 		}
