@@ -214,7 +214,7 @@ var foreignRequests = map[string][]string{
 // settingsOf returns everything that an account administrator could change.
 func settingsOf(table *meta.Table) string {
 	var records [][]byte
-	for _, x := range table.AppendGlobalRecords(nil) {
+	for _, x := range table.GlobalRecords() {
 		records = append(records, x.CanonicalBytes())
 	}
 	rules := table.AlarmRules()

@@ -37,7 +37,7 @@ func TestBytesOfSites(t *testing.T) {
 	golden.Bytes(t, "settings of a linked queue", queue[0], queue)
 	golden.Bytes(t, "settings of a linked topic", topic[0], topic)
 
-	records := s.Table().AppendGlobalRecords(nil)
+	records := s.Table().GlobalRecords()
 	for name, c := range map[string]Command{
 		"PutSites": link,
 		"SetLead":  &SetMetadataOwner{Owner: 1, OwnerSince: 2, Forced: true},

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/codec"
@@ -190,22 +191,37 @@ func DecodeGlobalRecords(data []byte) (list []GlobalRecord, err error) {
 	return list, f.end()
 }
 
-// AppendGlobalRecords appends all records that the other site must have too, ordered by key. GlobalRevision must cover them.
-func (t *Table) AppendGlobalRecords(list []GlobalRecord) []GlobalRecord {
-	list = appendRecords(list, t.accounts)
-	list = appendRecords(list, t.users)
-	list = appendRecords(list, t.policies)
-	for _, k := range sortedmap.Values(t.keys) {
-		if !t.IsLocalKey(k.ID) {
+// GlobalRecords returns all records that the other site must have too, ordered by key.
+func (t *Table) GlobalRecords() []GlobalRecord { return t.globalRecordsApartFrom(New().Table()) }
+
+// ChangedGlobalRecords compares the global records with those of the table before. It returns the old and
+// the new versions of those that may differ, each ordered by key. GlobalRevision must cover them.
+func (t *Table) ChangedGlobalRecords(before *Table) (was, is []GlobalRecord) {
+	return before.globalRecordsApartFrom(t), t.globalRecordsApartFrom(before)
+}
+
+// globalRecordsApartFrom omits the records that the other table shares with t.
+func (t *Table) globalRecordsApartFrom(other *Table) (list []GlobalRecord) {
+	list = appendChanged(list, t.accounts, other.accounts)
+	list = appendChanged(list, t.users, other.users)
+	list = appendChanged(list, t.policies, other.policies)
+	keys := t.ChangedKeys(other)
+	if !slices.Equal(t.localKeys, other.localKeys) {
+		keys = sortedmap.Keys(t.keys)
+	}
+	for _, id := range keys {
+		if k := t.Key(id); k != nil && !t.IsLocalKey(id) {
 			list = append(list, GlobalRecord{Value: k})
 		}
 	}
-	list = appendRecords(list, t.queues)
-	list = appendRecords(list, t.topics)
-	for _, sub := range sortedmap.Values(t.subscriptions) {
-		list = append(list, GlobalRecord{Value: sub, Topic: t.TopicByID(sub.Topic).Name})
+	list = appendChanged(list, t.queues, other.queues)
+	list = appendChanged(list, t.topics, other.topics)
+	for _, id := range t.ChangedResources(other) {
+		if sub, ok := sortedmap.Get(t.subscriptions, api.SubscriptionID(id)); ok {
+			list = append(list, GlobalRecord{Value: sub, Topic: t.TopicByID(sub.Topic).Name})
+		}
 	}
-	list = appendRecords(list, t.shares)
+	list = appendChanged(list, t.shares, other.shares)
 	for _, n := range append([]api.QueueID{0}, sortedmap.Keys(t.idRanges)...) {
 		list = append(list, GlobalRecord{Value: new(t.counter(n))})
 	}
@@ -215,10 +231,11 @@ func (t *Table) AppendGlobalRecords(list []GlobalRecord) []GlobalRecord {
 	return list
 }
 
-func appendRecords[K cmp.Ordered, T any](list []GlobalRecord, values *sortedmap.Map[K, *T]) []GlobalRecord {
-	sortedmap.Scan(values, func(_ K, v *T) bool {
-		list = append(list, GlobalRecord{Value: v})
-		return true
-	})
+func appendChanged[K cmp.Ordered, T any](list []GlobalRecord, values, other *sortedmap.Map[K, *T]) []GlobalRecord {
+	for _, key := range sortedmap.Changed(other, values) {
+		if v, ok := sortedmap.Get(values, key); ok {
+			list = append(list, GlobalRecord{Value: v})
+		}
+	}
 	return list
 }

@@ -44,21 +44,20 @@ func TestPagesAreRangesOfTheWholeList(t *testing.T) {
 func TestRevisionsChangeOnlyWithTheirPart(t *testing.T) {
 	s, _ := clusterWithTopic(t)
 	parts := map[string]func(*Table) Revision{
-		"global": (*Table).GlobalRevision, "keys": (*Table).KeysRevision, "monitoring": (*Table).MonitoringRevision,
-		"secrets": (*Table).SecretsRevision, "subscriptions": (*Table).SubscriptionsRevision,
+		"global": (*Table).GlobalRevision, "keys": (*Table).KeysRevision, "alarms": (*Table).AlarmsRevision,
 	}
 	for _, row := range []struct {
 		command Command
 		changes string
 	}{
-		{&PutKey{api.AccessKey{ID: "k", Secret: "s", Owner: owner}}, "global keys secrets"},
+		{&PutKey{api.AccessKey{ID: "k", Secret: "s", Owner: owner}}, "global keys"},
 		{&RecordKeyUse{[]string{"k"}}, ""},
-		{&ReencryptSecret{Key: "k", Old: "s", New: "t"}, "global keys secrets"},
+		{&ReencryptSecret{Key: "k", Old: "s", New: "t"}, "global keys"},
 		{&CreateUser{api.User{Number: "77", Account: api.FirstAccount, Name: "u"}}, "global keys"},
-		{&CreateQueue{Owner: owner, Name: "q", Shards: 1}, "global monitoring"},
-		{&Subscribe{owner, "news", "web", toURL()}, "global monitoring secrets subscriptions"},
-		{&Unsubscribe{Owner: owner, Topic: "news", Name: "web"}, "global monitoring secrets subscriptions"},
-		{&RaiseLevel{api.NewestLevel}, "global keys monitoring secrets subscriptions"},
+		{&CreateQueue{Owner: owner, Name: "q", Shards: 1}, "global"},
+		{&Subscribe{owner, "news", "web", toURL()}, "global"},
+		{&Unsubscribe{Owner: owner, Topic: "news", Name: "web"}, "global"},
+		{&RaiseLevel{api.NewestLevel}, "global keys alarms"},
 	} {
 		before := s.Table()
 		require.Nil(t, s.Apply(row.command, start).Err)
@@ -78,4 +77,21 @@ func TestIndexOfAgentSubscriptionsFollowsChanges(t *testing.T) {
 	}
 	require.Nil(t, s.Apply(&Unsubscribe{Owner: owner, Topic: "news", Name: "web"}, start).Err)
 	require.Empty(t, s.Table().AgentSubscriptions())
+}
+
+func TestChangedResourcesIncludeTheSubscriptionsOfAChangedTopic(t *testing.T) {
+	s, _ := clusterWithTopic(t)
+	subscribe(t, s, "news", "web", toURL())
+	first := s.Table()
+	topic := first.Topic(owner, "news").ID
+	both := []api.QueueID{api.QueueID(topic), api.QueueID(first.Subscription(topic, "web").ID)}
+	require.Equal(t, both, first.ChangedResources(nil))
+
+	queue := s.Apply(&CreateQueue{Owner: owner, Name: "q", Shards: 1}, start).Queue.ID
+	second := s.Table()
+	require.Equal(t, []api.QueueID{queue}, second.ChangedResources(first))
+
+	require.Nil(t, s.Apply(&SetTopic{Owner: owner, Name: "news", Settings: api.TopicSettings{MaxMsgSize: new(int64(2048))}}, start).Err)
+	require.Equal(t, both, s.Table().ChangedResources(second))
+	require.Equal(t, append(both, queue), s.Table().ChangedResources(first))
 }

@@ -1,6 +1,8 @@
 package meta
 
 import (
+	"slices"
+
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/meta/sortedmap"
 )
@@ -16,7 +18,6 @@ type Revision struct {
 	otherSite  uint64 // its cluster id; 0: not linked
 	witness    string
 	follower   bool
-	pairSecret string
 	maps       [10]sortedmap.Revision
 	signingKey *api.SigningKey
 	nextQueue  api.QueueID
@@ -32,33 +33,19 @@ func (t *Table) revision(maps ...sortedmap.Revision) Revision {
 	return r
 }
 
-// SubscriptionsRevision covers topics and subscriptions.
-func (t *Table) SubscriptionsRevision() Revision {
-	return t.revision(sortedmap.RevisionOf(t.topics), sortedmap.RevisionOf(t.subscriptions))
-}
-
 // KeysRevision covers access keys, users and accounts, but not the histories of keys.
 func (t *Table) KeysRevision() Revision {
 	return t.revision(sortedmap.RevisionOf(t.keys), sortedmap.RevisionOf(t.users), sortedmap.RevisionOf(t.accounts))
 }
 
-// SecretsRevision covers everything that can hold a secret.
-func (t *Table) SecretsRevision() Revision {
-	r := t.revision(sortedmap.RevisionOf(t.keys), sortedmap.RevisionOf(t.subscriptions), sortedmap.RevisionOf(t.alarms.channels))
-	r.signingKey, r.pairSecret = t.signingKey, t.sites.Secret
-	return r
-}
-
-// MonitoringRevision covers queues, topics, subscriptions, relocations and accounts, and the alarms with their rules and channels.
-func (t *Table) MonitoringRevision() Revision {
+// AlarmsRevision covers the alarms, their rules and channels, and the accounts.
+func (t *Table) AlarmsRevision() Revision {
 	return t.revision(
-		sortedmap.RevisionOf(t.queues), sortedmap.RevisionOf(t.topics), sortedmap.RevisionOf(t.subscriptions),
-		sortedmap.RevisionOf(t.relocations), sortedmap.RevisionOf(t.accounts),
-		sortedmap.RevisionOf(t.alarms.active), sortedmap.RevisionOf(t.alarms.rules), sortedmap.RevisionOf(t.alarms.channels),
+		sortedmap.RevisionOf(t.accounts), sortedmap.RevisionOf(t.alarms.active), sortedmap.RevisionOf(t.alarms.rules), sortedmap.RevisionOf(t.alarms.channels),
 	)
 }
 
-// GlobalRevision covers the result of AppendGlobalRecords.
+// GlobalRevision covers the records of ChangedGlobalRecords.
 func (t *Table) GlobalRevision() Revision {
 	r := t.revision(
 		sortedmap.RevisionOf(t.accounts), sortedmap.RevisionOf(t.users), sortedmap.RevisionOf(t.policies), sortedmap.RevisionOf(t.keys),
@@ -67,4 +54,39 @@ func (t *Table) GlobalRevision() Revision {
 	)
 	r.signingKey, r.nextQueue, r.localKeys = t.signingKey, t.nextQueue, len(t.localKeys)
 	return r
+}
+
+// orEmpty returns t, or an empty table in place of nil.
+func (t *Table) orEmpty() *Table {
+	if t == nil {
+		return New().Table()
+	}
+	return t
+}
+
+// ChangedResources lists, sorted, the ids of the queues, topics and subscriptions that were created, changed or deleted since the table
+// before. A change of a relocation counts as a change of its resource, and a change of a topic as one of its subscriptions. The work is
+// proportional to the changes. If before is nil, it lists all resources.
+func (t *Table) ChangedResources(before *Table) []api.QueueID {
+	before = before.orEmpty()
+	ids := append(sortedmap.Changed(before.queues, t.queues), sortedmap.Changed(before.relocations, t.relocations)...)
+	for _, id := range sortedmap.Changed(before.topics, t.topics) {
+		ids = append(ids, api.QueueID(id))
+	}
+	subscriptions := sortedmap.Changed(before.subscriptions, t.subscriptions)
+	for _, id := range ids {
+		if ofTopic, ok := sortedmap.Get(t.subscribed, api.TopicID(id)); ok {
+			subscriptions = append(subscriptions, sortedmap.Keys(ofTopic)...)
+		}
+	}
+	for _, id := range subscriptions {
+		ids = append(ids, api.QueueID(id))
+	}
+	slices.Sort(ids)
+	return slices.Compact(ids)
+}
+
+// ChangedKeys is like ChangedResources for access keys.
+func (t *Table) ChangedKeys(before *Table) []string {
+	return sortedmap.Changed(before.orEmpty().keys, t.keys)
 }

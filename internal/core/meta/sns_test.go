@@ -87,7 +87,7 @@ func TestSNSFieldsAreStored(t *testing.T) {
 	require.Equal(t, sub, gotSub)
 	restored, err := DecodeState(s.Encode())
 	require.NoError(t, err)
-	require.Equal(t, s.Table().AppendGlobalRecords(nil), restored.Table().AppendGlobalRecords(nil))
+	require.Equal(t, s.Table().GlobalRecords(), restored.Table().GlobalRecords())
 	require.Equal(t, []string{"new", "old"}, restored.SigningCertificates())
 	require.Equal(t, sortedmap.Values(s.filterPolicies), sortedmap.Values(restored.filterPolicies))
 	golden.Bytes(t, "settings of an SNS topic", topicVersion, EncodeTopic(topic, sub))

@@ -33,10 +33,16 @@ type confirmation struct {
 
 func confirmed(s *api.Subscription) bool { return s.SNS.Confirmation.State == api.Confirmed }
 
-// updateConfirmations starts sending the confirmations that are new, and stops those that are no longer needed. The caller holds d.mu.
-func (d *Dispatcher) updateConfirmations(outlets []Outlet) {
-	former := d.confirmations
-	d.confirmations = make(map[api.ShardID]confirmation)
+// updateConfirmations starts sending the confirmations that are new, and stops those of these shards that are no longer needed. The caller
+// holds d.mu.
+func (d *Dispatcher) updateConfirmations(shards []api.ShardID, outlets []Outlet) {
+	former := make(map[api.ShardID]confirmation)
+	for _, shard := range shards {
+		if c, ok := d.confirmations[shard]; ok {
+			former[shard] = c
+			delete(d.confirmations, shard)
+		}
+	}
 	for _, o := range outlets {
 		if confirmed(o.Subscription) || o.Subscription.Push.Paused {
 			continue

@@ -3,6 +3,8 @@ package push
 import (
 	"context"
 	"log/slog"
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -77,6 +79,7 @@ type Dispatcher struct {
 func New(cfg Config) *Dispatcher {
 	cfg.Clock = clock.OrReal(cfg.Clock)
 	d := &Dispatcher{cfg: cfg, logLimit: rate.NewLimiter(1, logBurst), byShard: make(map[api.ShardID]*worker)}
+	d.confirmations = make(map[api.ShardID]confirmation)
 	d.ctx, d.cancel = context.WithCancel(context.Background())
 	return d
 }
@@ -97,10 +100,22 @@ func (d *Dispatcher) Workers() int {
 func (d *Dispatcher) Update(outlets []Outlet) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	d.replace(slices.AppendSeq(slices.Collect(maps.Keys(d.byShard)), maps.Keys(d.confirmations)), outlets)
+}
+
+// UpdateSome is like Update, but affects only the subscriptions with these shards. All outlets must be among them.
+func (d *Dispatcher) UpdateSome(shards []api.ShardID, outlets []Outlet) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.replace(shards, outlets)
+}
+
+// replace delivers the outlets, and stops the subscriptions of former that are not among them. The caller holds d.mu.
+func (d *Dispatcher) replace(former []api.ShardID, outlets []Outlet) {
 	if d.closed {
 		return
 	}
-	d.updateConfirmations(outlets)
+	d.updateConfirmations(former, outlets)
 	wanted := make(map[api.ShardID]bool, len(outlets))
 	for _, o := range outlets {
 		if o.Subscription.Push.Paused || !confirmed(o.Subscription) {
@@ -118,8 +133,8 @@ func (d *Dispatcher) Update(outlets []Outlet) {
 			c.change(o)
 		}
 	}
-	for shard, c := range d.byShard {
-		if !wanted[shard] {
+	for _, shard := range former {
+		if c := d.byShard[shard]; c != nil && !wanted[shard] {
 			c.close()
 			delete(d.byShard, shard)
 		}
@@ -141,7 +156,7 @@ func (d *Dispatcher) open(shard api.ShardID, o Outlet) {
 func (d *Dispatcher) Close(ctx context.Context) {
 	d.mu.Lock()
 	d.closed = true
-	d.updateConfirmations(nil)
+	d.updateConfirmations(slices.Collect(maps.Keys(d.confirmations)), nil)
 	for shard, c := range d.byShard {
 		c.close()
 		delete(d.byShard, shard)

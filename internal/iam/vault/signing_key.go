@@ -40,5 +40,5 @@ func signingKeyIsLost(table *meta.Table) bool {
 		reported := table.EncryptionKeysOf(n.ID)
 		return slices.Contains(reported, fingerprint) || slices.Contains(reported, fingerprintOff) // the latter hides the node's keys
 	}
-	return !slices.ContainsFunc(table.Nodes(), hasKey) && countSecretsByKey(table)[fingerprint] == 1
+	return !slices.ContainsFunc(table.Nodes(), hasKey) && new(secretCounts).update(table)[fingerprint] == 1
 }

@@ -2,6 +2,7 @@ package vault
 
 import (
 	"encoding/base64"
+	"maps"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/meta"
@@ -55,9 +56,16 @@ type storedSecret struct {
 	owner []string
 }
 
-func listStoredSecrets(table *meta.Table) (list []storedSecret) {
-	for _, k := range table.Keys() {
-		list = append(list, storedSecret{meta.ReencryptSecret{Key: k.ID, Old: k.Secret}, OwnerOfKey(k)})
+func listStoredSecrets(table *meta.Table) []storedSecret {
+	return secretsOf(table, table.ChangedKeys(nil), table.ChangedResources(nil))
+}
+
+// secretsOf lists the secrets of the table. Of the access keys and subscriptions it looks only at the given ones, which need not exist.
+func secretsOf(table *meta.Table, keys []string, resources []api.QueueID) (list []storedSecret) {
+	for _, id := range keys {
+		if k := table.Key(id); k != nil {
+			list = append(list, storedSecret{meta.ReencryptSecret{Key: k.ID, Old: k.Secret}, OwnerOfKey(k)})
+		}
 	}
 	if secret := table.Sites().Secret; secret != "" {
 		list = append(list, storedSecret{meta.ReencryptSecret{Old: UnpackSecret(secret)}, OwnerOfPair()})
@@ -68,7 +76,11 @@ func listStoredSecrets(table *meta.Table) (list []storedSecret) {
 	for _, ch := range table.AllAlarmChannels() {
 		list = append(list, storedSecret{meta.ReencryptSecret{Channel: ch.Name, Old: ch.Secret}, OwnerOfChannel(ch.Name)})
 	}
-	for _, s := range table.AllSubscriptions() {
+	for _, id := range resources {
+		s := table.SubscriptionByShard(api.SubscriptionID(id).Shard())
+		if s == nil {
+			continue
+		}
 		topic := table.TopicByID(s.Topic)
 		if topic == nil {
 			continue
@@ -83,32 +95,44 @@ func listStoredSecrets(table *meta.Table) (list []storedSecret) {
 	return list
 }
 
-// countSecretsByKey counts the secrets in the table by the fingerprint of their encryption key. Plaintext secrets have an empty
+// secretCounts has the number of secrets in a table by the fingerprint of their encryption key. Plaintext secrets have an empty
 // fingerprint.
-func countSecretsByKey(table *meta.Table) map[string]int {
-	count := map[string]int{}
-	for _, text := range listStoredSecrets(table) {
-		fingerprint := ""
-		if encrypt.IsEncrypted(text.Old) {
-			fingerprint = encrypt.KeyOf(text.Old)
-		}
-		count[fingerprint]++
+type secretCounts struct {
+	table *meta.Table
+	byKey map[string]int // not modified once it is returned
+}
+
+// update counts the secrets of another table. It reads only the access keys and subscriptions that have changed.
+func (c *secretCounts) update(table *meta.Table) map[string]int {
+	if table == c.table {
+		return c.byKey
 	}
+	if c.table != nil && c.table.Level() != table.Level() { // see encryptsEndpoint
+		*c = secretCounts{}
+	}
+	keys, resources, count := table.ChangedKeys(c.table), table.ChangedResources(c.table), map[string]int{}
+	add := func(of *meta.Table, n int) {
+		for _, secret := range secretsOf(of, keys, resources) {
+			fingerprint := ""
+			if encrypt.IsEncrypted(secret.Old) {
+				fingerprint = encrypt.KeyOf(secret.Old)
+			}
+			count[fingerprint] += n
+		}
+	}
+	if c.table != nil {
+		maps.Copy(count, c.byKey)
+		add(c.table, -1)
+	}
+	add(table, 1)
+	maps.DeleteFunc(count, func(_ string, n int) bool { return n == 0 })
+	*c = secretCounts{table, count}
 	return count
 }
 
-// secretCounts is the result of countSecretsByKey for a revision of the metadata.
-type secretCounts struct {
-	revision meta.Revision
-	byKey    map[string]int
-}
-
-// secretsByKey is like countSecretsByKey, but counts again only if a secret may have changed. The result must not be modified.
+// secretsByKey returns secretCounts.byKey for the table. The result must not be modified.
 func (v *Vault) secretsByKey(table *meta.Table) map[string]int {
 	v.countMu.Lock()
 	defer v.countMu.Unlock()
-	if revision := table.SecretsRevision(); v.counted.revision != revision {
-		v.counted = secretCounts{revision, countSecretsByKey(table)}
-	}
-	return v.counted.byKey
+	return v.counted.update(table)
 }

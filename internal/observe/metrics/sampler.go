@@ -30,7 +30,7 @@ func NewSampler(s Sources, interval time.Duration, maxQueues int, measureSite fu
 }
 
 // Measure queries all replicas in parallel, so that a hung replica does not hide the others. Calls must not overlap.
-func (m *Sampler) Measure(ctx context.Context) *monitor.Report {
+func (m *Sampler) Measure(ctx context.Context, occupancy monitor.Occupancy) *monitor.Report {
 	interval := m.interval
 	ctx, cancel := clock.WithTimeout(ctx, m.cfg.Clock, max(interval/2, loadsTimeout))
 	defer cancel()
@@ -53,7 +53,7 @@ func (m *Sampler) Measure(ctx context.Context) *monitor.Report {
 			complete[h.Set()] = isComplete
 			values[api.MetricSync] = max(values[api.MetricSync], syncTime.Seconds())
 			if leads {
-				summaries := monitor.Summaries{Table: m.cfg.Metadata.Table(), MaxQueues: m.maxQueues}
+				summaries := monitor.Summaries{Table: m.cfg.Metadata.Table(), MaxQueues: m.maxQueues, Occupancy: occupancy}
 				report.Sets = append(report.Sets, meter.Measure(h.Set(), term, loads, m.cfg.Clock.Mono(), interval, summaries))
 			}
 		})

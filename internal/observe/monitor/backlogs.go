@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"maps"
 	"reflect"
 	"slices"
 
@@ -61,27 +62,32 @@ func allBacklogs(table *meta.Table) (ids []api.QueueID) {
 
 // idleWatch lists the backlogs that can start an alarm while they are idle, as with a rule that asks for a minimum rate.
 type idleWatch struct {
-	revision meta.Revision // of the table
-	rules    []*api.AlarmRule
-	ids      []api.QueueID
+	table *meta.Table
+	rules []*api.AlarmRule
+	ids   map[api.QueueID]bool
 	// rulesChanged is set for the first sample with new rules. The leaders may have summarized a backlog without knowing them.
 	rulesChanged bool
 }
 
 func (w *idleWatch) update(table *meta.Table) {
-	w.rulesChanged = false
-	if w.revision == table.MonitoringRevision() {
+	before := w.table
+	w.table, w.rulesChanged = table, false
+	if before == nil || before.AlarmsRevision() != table.AlarmsRevision() {
+		rules := slices.DeleteFunc(backlogRules(table), func(r *api.AlarmRule) bool { return !alarm.Violated(r, 0) })
+		if !reflect.DeepEqual(rules, w.rules) {
+			w.rules, w.ids, w.rulesChanged, before = rules, map[api.QueueID]bool{}, len(rules) > 0, nil
+		}
+	}
+	if len(w.rules) == 0 {
 		return
 	}
-	rules := slices.DeleteFunc(backlogRules(table), func(r *api.AlarmRule) bool { return !alarm.Violated(r, 0) })
-	*w = idleWatch{revision: table.MonitoringRevision(), rules: rules, rulesChanged: len(rules) > 0 && !reflect.DeepEqual(rules, w.rules)}
-	if len(rules) == 0 {
-		return
+	for _, id := range table.ChangedResources(before) {
+		delete(w.ids, id)
+		b, exists := backlogOf(table, id)
+		if exists && slices.ContainsFunc(w.rules, func(r *api.AlarmRule) bool { return alarm.Covers(r, &b.subject) }) {
+			w.ids[id] = true
+		}
 	}
-	w.ids = slices.DeleteFunc(allBacklogs(table), func(id api.QueueID) bool {
-		b, _ := backlogOf(table, id)
-		return !slices.ContainsFunc(rules, func(r *api.AlarmRule) bool { return alarm.Covers(r, &b.subject) })
-	})
 }
 
 // backlogIDs returns, sorted, the backlogs that the sample needs. All others are idle or summarized, and cannot affect an alarm.
@@ -89,7 +95,7 @@ func (s *sampler) backlogIDs() []api.QueueID {
 	if slices.ContainsFunc(s.table.DataSets(), func(set api.SetID) bool { return s.leaders[set] == 0 }) {
 		return allBacklogs(s.table) // those of that set are unknown
 	}
-	ids := slices.Clone(s.watch.ids)
+	ids := slices.Collect(maps.Keys(s.watch.ids))
 	for _, reported := range []shards{s.shards, s.before} {
 		for shard := range reported {
 			id := shard.Queue()

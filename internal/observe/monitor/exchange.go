@@ -16,14 +16,14 @@ const ReportTag = 0xfc
 
 // reportMetrics periodically measures this node and the sets that it leads, and sends the report to all peers. It also measures at
 // feature level 1, where nothing is sent, so that the first reported rates are correct.
-func (s *Service) reportMetrics(ctx context.Context, measure func(context.Context) *Report) {
+func (s *Service) reportMetrics(ctx context.Context, measure func(context.Context, Occupancy) *Report) {
 	var sent []api.Pending
 	s.eachInterval(ctx, 0, func(time.Time) {
 		for _, p := range sent {
 			p.Cancel() // calls to a hung node must not accumulate
 		}
 		sent = nil
-		report := measure(ctx)
+		report := measure(ctx, s.occupancy())
 		s.Receive(s.cfg.Self, report)
 		if s.enabled() {
 			payload := report.Append([]byte{ReportTag})

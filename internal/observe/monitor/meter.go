@@ -61,7 +61,8 @@ func (m *Meter) Measure(set api.SetID, term uint64, loads []uint64, now, interva
 	seconds := max(now-m.at, time.Millisecond).Seconds()
 	report, listed := SetReport{Set: set, Term: term}, map[api.ShardID]stock{}
 	measure := func(id api.ShardID, l *api.Load) history.Row { return rowOf(id, l, l.All.Since(before[id]), seconds) }
-	excess := newOverflow(loads, measure, s)
+	m.summary.follow(s.Table, m.itemized)
+	excess := newOverflow(set, loads, measure, s)
 	api.ReadLoads(loads, func(id api.ShardID, l *api.Load) {
 		row := measure(id, l)
 		if !row.Idle() && !excess.take(row, id) {
@@ -73,12 +74,12 @@ func (m *Meter) Measure(set api.SetID, term uint64, loads []uint64, now, interva
 			delete(m.seen, id)
 		}
 		delete(m.itemized, id)
-		m.summary.remove(id, s.Table)
+		m.summary.remove(id)
 		if l.Messages() > 0 {
 			listed[id] = stock{l.Active, l.Inactive, l.Delayed, l.Oldest, now}
 		}
 	})
-	m.itemized = m.summary.update(m.itemized, s, now)
+	m.itemized = m.summary.update(m.itemized, set, s, now)
 	report.Rows = excess.appendTotals(m.summary.appendTotals(report.Rows, now))
 	for id, resting := range m.itemized {
 		report.Rows = append(report.Rows, ShardRow{id, resting.row(id, now)})

@@ -9,7 +9,7 @@ import (
 	"github.com/opencmq/cmq/internal/observe/history"
 )
 
-// overflow summarizes the smallest of the shards that have changed in one interval, if they are more than the set's share of the
+// overflow summarizes the smallest of the shards that have changed in one interval, if they are more than the set's room in the
 // history. Otherwise every node would decode, evaluate and store their rows, only to mark them as left out. A nil overflow takes no row.
 type overflow struct {
 	table   *meta.Table
@@ -20,8 +20,8 @@ type overflow struct {
 }
 
 // newOverflow returns nil if the rows of all loads fit.
-func newOverflow(loads []uint64, measure func(api.ShardID, *api.Load) history.Row, c Summaries) *overflow {
-	room, allowed := c.room()
+func newOverflow(set api.SetID, loads []uint64, measure func(api.ShardID, *api.Load) history.Row, c Summaries) *overflow {
+	room, allowed := c.room(set)
 	if !allowed || c.Table.QueueCount()+c.Table.SubscriptionCount() <= c.MaxQueues {
 		return nil
 	}

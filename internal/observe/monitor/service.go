@@ -56,7 +56,7 @@ type Service struct {
 func NewService(cfg ServiceConfig) *Service { return &Service{Monitor: New(cfg.Config), cfg: cfg} }
 
 // Start starts the loops with spawn. They run until ctx ends. measure returns the current measurements of this node.
-func (s *Service) Start(ctx context.Context, spawn func(func()), measure func(context.Context) *Report) {
+func (s *Service) Start(ctx context.Context, spawn func(func()), measure func(context.Context, Occupancy) *Report) {
 	evaluating, stop := context.WithCancel(ctx)
 	s.stop, s.stopped = stop, make(chan struct{})
 	samples := make(chan *Sample, 1)

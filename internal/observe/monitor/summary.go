@@ -18,14 +18,48 @@ import (
 type Summaries struct {
 	Table     *meta.Table
 	MaxQueues int // that the history keeps
+	Occupancy Occupancy
 }
 
-// room returns one set's share of the queues that the history keeps. It returns false if nothing may be summarized.
-func (c Summaries) room() (int, bool) {
+// Occupancy has the number of rows in the latest report of each set that has summarized nothing.
+type Occupancy map[api.SetID]int
+
+// occupancy evaluates the newest reports of all nodes.
+func (m *Monitor) occupancy() Occupancy {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	rows, terms := Occupancy{}, map[api.SetID]uint64{}
+	for _, report := range m.latest {
+		for _, set := range report.Sets {
+			if set.Term < terms[set.Set] {
+				continue
+			}
+			rows[set.Set], terms[set.Set] = len(set.Rows), set.Term
+			if slices.ContainsFunc(set.Rows, func(r ShardRow) bool { return r.Shard == 0 }) {
+				delete(rows, set.Set)
+			}
+		}
+	}
+	return rows
+}
+
+// room returns how many of the queues that the history keeps may belong to a set. The sets that need more rows than they have divide
+// what the others leave, and every set gets at least an equal share. It returns false if nothing may be summarized.
+func (c Summaries) room(set api.SetID) (int, bool) {
 	if c.Table == nil || c.Table.Level() < api.FeatureLoadSummaries {
 		return 0, false
 	}
-	return c.MaxQueues / max(len(c.Table.DataSets()), 1), true
+	sets, free, sharing := c.Table.DataSets(), c.MaxQueues, 1
+	for _, other := range sets {
+		switch rows, fits := c.Occupancy[other]; {
+		case other == set:
+		case fits:
+			free -= rows
+		default:
+			sharing++
+		}
+	}
+	return max(free/sharing, c.MaxQueues/max(len(sets), 1)), true
 }
 
 const (
@@ -38,27 +72,51 @@ const (
 	maxNewAlarms = 1000
 )
 
-// summary holds the shards at rest that have no rows of their own. Building it visits all of them, so it is reused until queues, subscriptions
-// or alarms change, or an alarm is near.
+// summary holds the shards at rest that have no rows of their own. Building it visits all of them, so it is reused until alarms or
+// their rules change, or an alarm is near.
 type summary struct {
 	shards    map[api.ShardID]stock
 	totals    accountTotals // at the time at
 	at, until time.Duration
-	revision  meta.Revision // of the table
-	itemized  int           // shards at rest that it left with their own rows
+	table     *meta.Table // describes the shards
+	itemized  int         // shards at rest that it left with their own rows
+}
+
+// follow moves to a newer table. The shards whose queues or subscriptions have changed go back to itemized. So do their dead-letter
+// queues, which may just have become such.
+func (s *summary) follow(table *meta.Table, itemized map[api.ShardID]stock) {
+	if s.table == nil {
+		return
+	}
+	if table.AlarmsRevision() != s.table.AlarmsRevision() {
+		s.until = 0
+	}
+	for _, id := range table.ChangedResources(s.table) {
+		affected := []api.QueueID{id}
+		if b, exists := backlogOf(table, id); exists {
+			affected = append(affected, b.attributes.DeadLetter.Queue)
+		}
+		for _, id := range affected {
+			b, _ := backlogOf(s.table, id)
+			for _, shard := range b.shards {
+				if held, ok := s.shards[shard.ID]; ok {
+					itemized[shard.ID] = held
+					s.remove(shard.ID)
+				}
+			}
+		}
+	}
+	s.table = table
 }
 
 // remove takes out a shard that has changed.
-func (s *summary) remove(id api.ShardID, table *meta.Table) {
+func (s *summary) remove(id api.ShardID) {
 	old, ok := s.shards[id]
 	if !ok {
 		return
 	}
 	delete(s.shards, id)
-	if table.MonitoringRevision() != s.revision {
-		return
-	}
-	b, _ := backlogOf(table, id.Queue())
+	b, _ := backlogOf(s.table, id.Queue())
 	row, total := b.restingRow(id, &old, s.at), &s.totals[history.AccountKey(b.subject.Account)].Values
 	for _, m := range []api.Metric{api.MetricActive, api.MetricLocked, api.MetricDelayed} {
 		total[m] -= row.Values[m]
@@ -71,8 +129,8 @@ func (s *summary) remove(id api.ShardID, table *meta.Table) {
 }
 
 // update builds the summary again if necessary. It takes and returns the shards at rest that are not in the summary.
-func (s *summary) update(itemized map[api.ShardID]stock, c Summaries, now time.Duration) map[api.ShardID]stock {
-	room, allowed := c.room()
+func (s *summary) update(itemized map[api.ShardID]stock, set api.SetID, c Summaries, now time.Duration) map[api.ShardID]stock {
+	room, allowed := c.room(set)
 	if !allowed {
 		return itemized
 	}
@@ -81,7 +139,7 @@ func (s *summary) update(itemized map[api.ShardID]stock, c Summaries, now time.D
 		*s = summary{}
 		return itemized
 	}
-	if now < s.until && s.revision == c.Table.MonitoringRevision() && len(itemized) <= s.itemized+room/deepestShare {
+	if now < s.until && len(itemized) <= s.itemized+room/deepestShare {
 		return itemized
 	}
 	if s.shards == nil {
@@ -103,7 +161,7 @@ func (s *summary) build(table *meta.Table, deepest int, now time.Duration) map[a
 	}
 	slices.SortFunc(order, func(a, b depth) int { return cmp.Or(cmp.Compare(b.messages, a.messages), cmp.Compare(a.id, b.id)) })
 
-	*s = summary{shards: s.shards, totals: accountTotals{}, at: now, until: now + summaryLifetime, revision: table.MonitoringRevision()}
+	*s = summary{shards: s.shards, totals: accountTotals{}, at: now, until: now + summaryLifetime, table: table}
 	itemized, watch := map[api.ShardID]stock{}, newAlarmWatch(table)
 	for rank, one := range order {
 		held := s.shards[one.id]

@@ -48,6 +48,13 @@ func TestSummariesChangeNoTotalAndNoAlarm(t *testing.T) {
 		60:  {Name: "flooded", Match: "q5*", Metric: api.MetricIn, Threshold: 0.15},
 		120: {Name: "starved", Match: "q4*", Metric: api.MetricActive, Below: true, Threshold: 1},
 	}
+	changedSettings := map[int]func(q int) api.QueueSettings{
+		5: func(q int) api.QueueSettings { return api.QueueSettings{MsgRetentionSeconds: new(int64(60 + q))} },
+		8: func(int) api.QueueSettings { return api.QueueSettings{MsgRetentionSeconds: new(int64(86400))} },
+		105: func(q int) api.QueueSettings {
+			return api.QueueSettings{DeadLetter: &api.DeadLetterSettings{Queue: fmt.Sprint("q", q+13+q/17*8), MaxReceiveCount: 1}}
+		},
+	}
 	active, since := make([]int64, queues), make([]time.Duration, queues)
 	arrived := make([]int64, queues)
 	summarized, fired := 0, map[string]bool{}
@@ -68,12 +75,17 @@ func TestSummariesChangeNoTotalAndNoAlarm(t *testing.T) {
 		var totals, alarms [2][]string
 		for i := range both {
 			s := &both[i]
+			if settings, ok := changedSettings[step]; ok {
+				for q := 10; q < 20; q++ {
+					s.must(&meta.SetQueue{Owner: "1", Name: fmt.Sprint("q", q), Settings: settings(q)})
+				}
+			}
 			summaries, onlyChanges := Summaries{}, false
 			if i == 1 {
 				if step%100 == 99 {
 					s.meter.Request(1) // its reply is lost
 				}
-				summaries, onlyChanges = Summaries{s.Table(), maxQueues}, s.meter.Request(1).Changed
+				summaries, onlyChanges = Summaries{Table: s.Table(), MaxQueues: maxQueues}, s.meter.Request(1).Changed
 			}
 			var answer []uint64
 			for q, id := range s.shards {
@@ -124,9 +136,9 @@ func TestReportOfManyBusyShardsHasRowsOnlyForTheLargest(t *testing.T) {
 		id := s.queue(fmt.Sprint("q", q), api.QueueSettings{})
 		answer = api.AppendLoad(answer, id, &api.Load{Active: 1 + q/36, All: api.Flow{Arrived: 10}})
 	}
-	room, _ := Summaries{s.Table(), maxQueues}.room()
+	room, _ := Summaries{Table: s.Table(), MaxQueues: maxQueues}.room(1)
 	own, deep, active, in := 0, 0, 0.0, 0.0
-	for _, row := range new(Meter).Measure(1, 1, answer, 0, 10*time.Second, Summaries{s.Table(), maxQueues}).Rows {
+	for _, row := range new(Meter).Measure(1, 1, answer, 0, 10*time.Second, Summaries{Table: s.Table(), MaxQueues: maxQueues}).Rows {
 		active, in = active+row.Values[api.MetricActive], in+row.Values[api.MetricIn]
 		if row.Shard != 0 {
 			own++
@@ -135,4 +147,42 @@ func TestReportOfManyBusyShardsHasRowsOnlyForTheLargest(t *testing.T) {
 	}
 	require.Equal(t, []int{room, 4}, []int{own, deep})
 	require.Equal(t, []float64{queues + 4, queues}, []float64{active, in})
+}
+
+func TestSetsShareTheHistoryByTheirNeed(t *testing.T) {
+	const maxQueues = 90
+	for _, row := range []struct{ need, rows [3]int }{ // 0 rows: the set summarizes
+		{[3]int{80, 4, 5}, [3]int{80, 4, 5}},
+		{[3]int{50, 35, 5}, [3]int{50, 35, 5}},
+		{[3]int{70, 35, 5}, [3]int{0, 35, 5}},
+		{[3]int{70, 70, 5}, [3]int{0, 0, 5}},
+	} {
+		s := &setZero{state: meta.New(), t: t}
+		nodes := []api.NodeID{1}
+		s.must(&meta.Bootstrap{Cluster: 7, Nodes: []api.Node{{ID: 1}}, Sets: []api.Set{
+			{Replicas: nodes}, {ID: 1, Replicas: nodes}, {ID: 2, Replicas: nodes}, {ID: 3, Replicas: nodes},
+		}})
+		s.must(&meta.RaiseLevel{Level: api.FeatureLoadSummaries})
+		var answers [3][]uint64
+		for set, need := range row.need {
+			for q := range need {
+				answers[set] = api.AppendLoad(answers[set], s.queue(fmt.Sprint("q", set, "-", q), api.QueueSettings{}), &api.Load{Active: 1})
+			}
+		}
+		m := New(Config{Meta: s, Interval: history.Step, Clock: clock.NewManual(noon), Logger: quiet})
+		var meters [3]Meter
+		for step := range 10 {
+			report, summaries := new(Report), Summaries{s.Table(), maxQueues, m.occupancy()}
+			for i := range meters {
+				if meters[i].Request(1).Changed {
+					answers[i] = nil
+				}
+				report.Sets = append(report.Sets, meters[i].Measure(api.SetID(i+1), 1, answers[i], time.Duration(step)*history.Step, history.Step, summaries))
+			}
+			m.Receive(1, report)
+			if rows := m.occupancy(); step >= 4 {
+				require.Equal(t, row.rows, [3]int{rows[1], rows[2], rows[3]}, "need %v, step %d", row.need, step)
+			}
+		}
+	}
 }

@@ -124,7 +124,7 @@ func (s *site) follow(owner *site, limit int) {
 		}
 		s.must(&meta.AdoptRecords{OwnerSince: sites.OwnerSince, After: s.Table().Adoptions(), Records: []meta.GlobalRecord{x}})
 		s.restart()
-		for _, x := range owner.Table().AppendGlobalRecords(nil) {
+		for _, x := range owner.Table().GlobalRecords() {
 			if x.ID() != 0 && s.Table().Deleted(x.ID().Shard(0)) {
 				require.True(s.t, s.anyDeleted(owner, x), "%v has not arrived yet, and counts as deleted", x.ID())
 			}
@@ -138,14 +138,14 @@ func (s *site) follow(owner *site, limit int) {
 }
 
 func (s *site) contents() (list []string) {
-	for _, x := range s.Table().AppendGlobalRecords(nil) {
+	for _, x := range s.Table().GlobalRecords() {
 		list = append(list, string(x.CanonicalBytes()))
 	}
 	return list
 }
 
 func (s *site) ids() (list []api.QueueID) {
-	for _, x := range s.Table().AppendGlobalRecords(nil) {
+	for _, x := range s.Table().GlobalRecords() {
 		if x.ID() != 0 {
 			list = append(list, x.ID())
 		}
@@ -223,7 +223,7 @@ func TestFollowerConvergesToOwner(t *testing.T) {
 				owner.must(&meta.SetMetadataOwner{Owner: owner.Site(), OwnerSince: order, Forced: true})
 				owner.change(t)
 			}
-			had := follower.Table().AppendGlobalRecords(nil)
+			had := follower.Table().GlobalRecords()
 			follower.follow(owner, rapid.SampledFrom([]int{-1, -1, 1, 2, 5}).Draw(t, "stop after"))
 			for _, x := range had {
 				if id := x.ID(); id != 0 && !slices.Contains(follower.ids(), id) {
@@ -318,7 +318,7 @@ func TestKeptSubscriptionFollowsItsRenamedQueue(t *testing.T) {
 		a.follow(b, stopAfter)
 		a.follow(b, -1)
 		var endpoints []string
-		for _, x := range b.Table().AppendGlobalRecords(nil) {
+		for _, x := range b.Table().GlobalRecords() {
 			if sub, ok := x.Value.(*api.Subscription); ok {
 				endpoints = append(endpoints, sub.Endpoint)
 			}

@@ -80,35 +80,33 @@ func (v View) with(removed []string, added []*entry) View {
 	return next
 }
 
-// Viewer builds the views of one site's tables. It compares a table's records with the last ones by address, and processes only those
-// that have changed. The zero value is ready to use.
+// Viewer builds the views of one site's tables. It processes only the records that have changed since the last table. The zero value
+// is ready to use.
 type Viewer struct {
-	last    View
-	records []meta.GlobalRecord // those of last, ordered by key
-	spare   []meta.GlobalRecord // empty; the memory for the next records
+	last  View
+	table *meta.Table // of last
 }
 
 // View returns the view of a table. decrypt returns a record with its secret decrypted.
 func (w *Viewer) View(table *meta.Table, decrypt func(meta.GlobalRecord) (meta.GlobalRecord, error)) (View, error) {
-	records := table.AppendGlobalRecords(w.spare)
-	var removed []string
-	var added []*entry
-	for was, is := w.records, records; len(was) > 0 || len(is) > 0; {
-		switch {
-		case len(was) > 0 && len(is) > 0 && was[0] == is[0]:
-			was, is = was[1:], is[1:]
-		case len(is) == 0 || len(was) > 0 && was[0].Key() <= is[0].Key():
-			removed, was = append(removed, was[0].Key()), was[1:]
-		default:
-			plain, err := decrypt(is[0])
-			if err != nil {
-				return nil, err
-			}
-			added, is = append(added, newEntry(plain)), is[1:]
-		}
+	var was, is []meta.GlobalRecord
+	if w.table == nil {
+		is = table.GlobalRecords()
+	} else {
+		was, is = table.ChangedGlobalRecords(w.table)
 	}
-	clear(w.records) // so that they keep no deleted secrets in memory
-	w.last, w.records, w.spare = w.last.with(removed, added), records, w.records[:0]
+	removed, added := make([]string, len(was)), make([]*entry, len(is))
+	for i, x := range was {
+		removed[i] = x.Key()
+	}
+	for i, x := range is {
+		plain, err := decrypt(x)
+		if err != nil {
+			return nil, err
+		}
+		added[i] = newEntry(plain)
+	}
+	w.last, w.table = w.last.with(removed, added), table
 	return w.last, nil
 }
 

@@ -13,15 +13,9 @@ import (
 
 // Map is a map that is sorted by key. The zero value is empty. Copy it with Copy, not by assignment. V must not be an interface type.
 type Map[K cmp.Ordered, V any] struct {
-	tree     sorted.Map[K, any]
-	revision Revision // nil if the map has changed since it was last copied
+	tree    sorted.Map[K, any]
+	history history[K]
 }
-
-// Revision identifies the content of a map within this process. Copies of a map have equal revisions only if no change lies between them.
-type Revision *byte
-
-// RevisionOf returns the revision of a map that Copy has returned, and that has not changed since.
-func RevisionOf[K cmp.Ordered, V any](m *Map[K, V]) Revision { return m.revision }
 
 // Get returns the value of key, or the zero value and false.
 func Get[K cmp.Ordered, V any](m *Map[K, V], key K) (V, bool) {
@@ -30,14 +24,14 @@ func Get[K cmp.Ordered, V any](m *Map[K, V], key K) (V, bool) {
 
 // Set stores value under key, and reports whether the key already had a value.
 func Set[K cmp.Ordered, V any](m *Map[K, V], key K, value V) (replaced bool) {
-	m.revision = nil
+	noteChange(m, key)
 	_, replaced = sorted.AsMap(&m.tree).Set(key, value)
 	return replaced
 }
 
 // Delete removes key and returns its value, or the zero value and false.
 func Delete[K cmp.Ordered, V any](m *Map[K, V], key K) (V, bool) {
-	m.revision = nil
+	noteChange(m, key)
 	return typed[V](sorted.AsMap(&m.tree).Delete(key))
 }
 
@@ -52,10 +46,8 @@ func Len[K cmp.Ordered, V any](m *Map[K, V]) int { return sorted.AsMap(&m.tree).
 
 // Copy copies m in constant time. Both maps share the nodes of the tree until either map changes them.
 func Copy[K cmp.Ordered, V any](m *Map[K, V]) *Map[K, V] {
-	if m.revision == nil {
-		m.revision = new(byte)
-	}
-	return &Map[K, V]{sorted.CopyMap(&m.tree), m.revision}
+	closeRevision(&m.history)
+	return &Map[K, V]{sorted.CopyMap(&m.tree), m.history}
 }
 
 // MaxKey returns the largest key, or the zero value if the map is empty.

@@ -27,7 +27,7 @@ import (
 const (
 	// stopTimeout is how long a stopping node waits for deliveries in progress before it transfers its leaderships.
 	stopTimeout = 10 * time.Second
-	// outletsMinInterval is the minimum time between two scans of all subscriptions, however often the metadata changes.
+	// outletsMinInterval is the minimum time between two updates of the dispatcher, however often the metadata changes.
 	outletsMinInterval = 50 * time.Millisecond
 )
 
@@ -82,9 +82,10 @@ type Service struct {
 	leadershipChanged chan struct{} // capacity 1; signals that the sets led by this node have changed
 	testDeliverySlots chan struct{} // semaphore that limits concurrent test deliveries
 
-	updateMu sync.Mutex    // keeps an older list of subscriptions from replacing a newer list
-	listed   meta.Revision // of the subscriptions that the dispatcher has
-	led      []api.SetID   // the sets of those subscriptions
+	updateMu    sync.Mutex    // keeps an older list of subscriptions from replacing a newer list
+	listed      *meta.Table   // has the subscriptions that the dispatcher has
+	led         []api.SetID   // the sets of those subscriptions
+	undecrypted []api.QueueID // the subscriptions of listed that this node could not decrypt
 }
 
 // New returns a Service. It delivers nothing until Run is called.
@@ -247,22 +248,40 @@ func (p *Service) Update() {
 	defer p.updateMu.Unlock()
 	table := p.cfg.Meta.Table()
 	led := slices.DeleteFunc(table.DataSets(), func(set api.SetID) bool { return p.cfg.Leader(set) != p.cfg.Self })
-	if p.listed == table.SubscriptionsRevision() && slices.Equal(p.led, led) {
+	if p.listed == nil || p.listed.Level() != table.Level() || !slices.Equal(p.led, led) {
+		p.listed, p.led = table, led
+		p.dispatcher.Update(p.outletsOf(table.PushSubscriptions()))
 		return
 	}
-	p.listed, p.led = table.SubscriptionsRevision(), led
-	var list []push.Outlet
-	for _, s := range table.PushSubscriptions() {
-		topic := table.TopicByID(s.Topic)
-		if s.ByAgent() || topic == nil || !slices.Contains(led, topic.Set) {
+	ids := append(table.ChangedResources(p.listed), p.undecrypted...)
+	slices.Sort(ids)
+	var shards []api.ShardID
+	var changed []*api.Subscription
+	for _, id := range slices.Compact(ids) {
+		shard := api.SubscriptionID(id).Shard()
+		shards = append(shards, shard)
+		if s := table.SubscriptionByShard(shard); s != nil && s.Protocol != api.ProtocolQueue {
+			changed = append(changed, s)
+		}
+	}
+	p.listed = table
+	p.dispatcher.UpdateSome(shards, p.outletsOf(changed))
+}
+
+// outletsOf selects the push subscriptions that this node delivers, and sets p.undecrypted. The caller holds p.updateMu.
+func (p *Service) outletsOf(subscriptions []*api.Subscription) (list []push.Outlet) {
+	p.undecrypted = nil
+	for _, s := range subscriptions {
+		topic := p.listed.TopicByID(s.Topic)
+		if s.ByAgent() || topic == nil || !slices.Contains(p.led, topic.Set) {
 			continue
 		}
 		plain, ok := p.cfg.Decrypt(topic.Name, s)
 		if !ok {
-			p.listed = meta.Revision{} // the next call tries again
+			p.undecrypted = append(p.undecrypted, api.QueueID(s.ID))
 			continue
 		}
-		list = append(list, push.Outlet{Set: topic.Set, Topic: topic, Subscription: plain, MayWatch: table.Level() >= api.FeatureRelocation})
+		list = append(list, push.Outlet{Set: topic.Set, Topic: topic, Subscription: plain, MayWatch: p.listed.Level() >= api.FeatureRelocation})
 	}
-	p.dispatcher.Update(list)
+	return list
 }
