@@ -17,8 +17,11 @@ type mirrorGuard struct {
 
 // reject refuses a call that a mirrored unit cannot serve now, and reports whether it did. A fenced unit refuses with
 // api.ErrOtherSite, and a stalled unit refuses new work with api.ErrSiteDown. Nothing was logged, so the caller can retry safely.
-// Calls for replication, failover, relocation, reconciliation and traces always pass.
+// Calls for replication, failover, relocation, reconciliation and traces always pass, and so does the watch of a subscription.
 func (g *mirrorGuard) reject(c *Call) bool {
+	if watchesSubscription(g.b, c.req) {
+		return false
+	}
 	id := c.req.Shard
 	switch call := c.req.Call.(type) {
 	case *api.MirrorControl, *api.Replicate, *api.Handover, *api.Export, *api.Follow, *api.ReadForReport, *api.ReadTrace:
@@ -77,7 +80,7 @@ func (g *mirrorGuard) rejectSpread(c *Call, call *api.Spread) bool {
 // guardReply makes the reply to a call pass through Sender.Confirm if the call concerns a mirrored unit. Control and status calls are
 // exempt. A Spread is always guarded, because its shares name their own shards.
 func (g *mirrorGuard) guardReply(c *Call) {
-	if c.done == nil || c.guarded || !g.b.HasOwnerships() {
+	if c.done == nil || c.guarded || !g.b.HasOwnerships() || watchesSubscription(g.b, c.req) {
 		return
 	}
 	switch c.req.Call.(type) {

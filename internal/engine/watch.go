@@ -1,6 +1,9 @@
 package engine
 
-import "github.com/opencmq/cmq/internal/api"
+import (
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/broker"
+)
 
 // A watch represents all polls that wait at one node for a queue with several shards, or the push worker of an idle subscription. It locks
 // nothing. All watches of a shard are therefore answered as soon as the shard has more messages than its parked receives take. A node whose
@@ -37,11 +40,17 @@ func (p *polls) parkWatch(s *shard, c *Call) {
 	})
 }
 
-// waitsAtMirror reports whether a request that was refused with this error should wait instead. That holds for the watch of a
-// subscription whose topic is active at the other site: it comes from the push worker, which delivers only for this site and would
-// otherwise keep asking. When the topic arrives, dropView ends the watch.
+// watchesSubscription reports whether the request is the watch of a push worker. The worker delivers only for this site, and would keep
+// asking after a refusal. The answer promises nothing, because a receive must follow. So the watch also waits at a mirror, and at a unit
+// that is fenced or stalled.
+func watchesSubscription(b *broker.Broker, req api.Request) bool {
+	return req.Call.Kind() == api.KindWatch && b.Subscriber(req.Shard) != nil
+}
+
+// waitsAtMirror reports whether a request that was refused with this error should wait instead. When the topic arrives, dropView ends
+// the watch.
 func (p *polls) waitsAtMirror(req api.Request, refusal *api.Error) bool {
-	return req.Call.Kind() == api.KindWatch && refusal.Is(api.ErrOtherSite) && !p.b.Serves(req.Shard) && p.b.Subscriber(req.Shard) != nil
+	return watchesSubscription(p.b, req) && refusal.Is(api.ErrOtherSite) && !p.b.Serves(req.Shard)
 }
 
 // notifyWatches answers all watches of a shard with the number of ready messages.

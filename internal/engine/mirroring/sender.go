@@ -80,6 +80,7 @@ type leadership struct {
 	streams        map[api.ShardID]*stream // by placement unit
 	unsettled      map[api.ShardID]*stream // the streams that are checked periodically; includes every stream with held replies
 	watched        map[api.ShardID]*stream // the streams that Stats must visit; all others are uneventful
+	needLink       map[api.ShardID]bool    // the uneventful streams that are stalled whenever the link is down, as of the last Stats
 	queues         [api.NumLinkModes]modeQueue
 	checkScheduled bool           // the alarm of scheduleCheck is set
 	probeScheduled bool           // the alarm of scheduleProbe is set
@@ -93,7 +94,7 @@ type leadership struct {
 // streams start unchecked.
 func (sd *Sender) Start() {
 	sd.leadership = &leadership{streams: make(map[api.ShardID]*stream), unsettled: make(map[api.ShardID]*stream)}
-	sd.leadership.watched = make(map[api.ShardID]*stream)
+	sd.leadership.watched, sd.leadership.needLink = make(map[api.ShardID]*stream), make(map[api.ShardID]bool)
 	sd.leadership.lastResponse = sd.cfg.Now()
 	sd.cfg.Broker().Mirrors(0, func(unit api.ShardID) bool {
 		if s := sd.updateStream(unit); s != nil {

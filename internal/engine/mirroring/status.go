@@ -69,14 +69,13 @@ func (sd *Sender) Progress() (p Progress) {
 	return p
 }
 
-// uneventful reports whether the stream counts in Stats only as active while the link is up. That lasts at least until the next
-// updateStream or checkStream.
+// uneventful reports whether the stream counts in Stats only as active, and perhaps as stalled while the link is down. That lasts at
+// least until the next updateStream or checkStream.
 func (s *stream) uneventful() bool {
 	return s.serves() && s.settled() && !s.hasDataToSend() && !s.reportsSeeding() && s.lag(0) == api.Lag{}
 }
 
-// Stats sums up the streams of this replica. The result is zero unless the replica leads. While the link is up, it costs nothing for
-// idle units.
+// Stats sums up the streams of this replica. The result is zero unless the replica leads. It costs nothing for idle units.
 func (sd *Sender) Stats() (sum Stats) {
 	if sd.leadership == nil {
 		return sum
@@ -88,9 +87,6 @@ func (sd *Sender) Stats() (sum Stats) {
 	}
 	l := sd.leadership
 	visited := l.watched
-	if !sd.cfg.Link.Up() { // idle units may be stalled too
-		visited = l.streams
-	}
 	l.watched = make(map[api.ShardID]*stream) // a map that is emptied stays slow to visit
 	sum.Active = len(l.streams)
 	for unit := range visited {
@@ -98,9 +94,14 @@ func (sd *Sender) Stats() (sum Stats) {
 		if s == nil {
 			continue
 		}
-		if !s.uneventful() {
-			l.watched[unit] = s
+		delete(l.needLink, unit)
+		if s.uneventful() {
+			if !s.Degraded && s.mustWait() {
+				l.needLink[unit] = true
+			}
+			continue
 		}
+		l.watched[unit] = s
 		if !s.serves() {
 			sum.Active--
 		}
@@ -113,6 +114,9 @@ func (sd *Sender) Stats() (sum Stats) {
 		count(&sum.Degraded, s.Degraded && mode == api.SyncMode)
 		count(&sum.Stalled, sd.stalled(s))
 		count(&sum.Seeding, s.reportsSeeding())
+	}
+	if !sd.cfg.Link.Up() && !sd.cfg.Link.Standalone() {
+		sum.Stalled += len(l.needLink)
 	}
 	sum.Unreported = sd.cfg.Broker().Unreported()
 	return sum

@@ -157,6 +157,7 @@ func (l *leadership) remove(s *stream) {
 	delete(l.streams, s.Unit)
 	delete(l.unsettled, s.Unit)
 	delete(l.watched, s.Unit)
+	delete(l.needLink, s.Unit)
 }
 
 // Append adds the changes of the entry just applied to the streams of the affected units. If a change cannot be encoded or

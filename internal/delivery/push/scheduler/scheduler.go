@@ -65,7 +65,7 @@ type Scheduler struct {
 	mayWatch  bool      // see SetMayWatch
 	watching  bool      // the request in progress is a watch
 	idleSince time.Time // since when the shard has had no message for this Scheduler; zero: the next request must be a receive
-	standby   bool      // the topic was at the other site, and only watches have been answered since
+	standby   bool      // the topic was at the other site or stalled, and only watches have been answered since
 }
 
 // New returns the Scheduler for a subscription of the topic t, whose set this node has begun to lead.
@@ -184,7 +184,7 @@ func (c *Scheduler) noteIdle(now time.Time, reply *api.Reply, err error) {
 	if c.standby { // the topic may have come back just now
 		c.flow.foreignUntil = now.Add(foreignRetryWindow)
 	}
-	elsewhere := errors.Is(err, api.ErrOtherSite)
+	elsewhere := errors.Is(err, api.ErrOtherSite) || errors.Is(err, api.ErrSiteDown)
 	waitedInVain := err == nil && (c.watching || c.asked.wait) && len(reply.Messages) == 0 && reply.Ready == 0
 	c.standby = elsewhere || c.standby && c.watching && waitedInVain
 	switch {
