@@ -125,7 +125,7 @@ func (ll *loadLister) listLoads(c *Call, call *api.ListLoads) {
 	ll.cfg.Read(c.unlessFailed(func() {
 		l := &loadListing{c: c, call: call}
 		ll.active = append(ll.active, l)
-		ll.views.changes.timers.fireDue(ll.now)
+		ll.views.changes.advance(ll.now)
 		ll.continueLoads(l)
 	}))
 }
@@ -139,6 +139,8 @@ func (ll *loadLister) nextShards(l *loadListing) (ids []api.ShardID) {
 	switch changes := &ll.views.changes; {
 	case l.call.Changed:
 		changes.changed.Ascend(l.next, add)
+	case l.call.Recent:
+		return changes.recent(l.next, loadsPerStep)
 	case l.call.NonEmpty:
 		changes.nonEmpty.Ascend(l.next, add)
 	case len(l.call.Shards) > 0:
@@ -225,7 +227,7 @@ func (m *Machine) Counters(id api.ShardID) api.Load { return m.loads.countersOf(
 
 // ChangedCounters is like Counters for the shards that ListLoads with Changed would list, and counts as such a call.
 func (m *Machine) ChangedCounters(visit func(api.ShardID, api.Load)) {
-	m.views.changes.timers.fireDue(m.now)
+	m.views.changes.advance(m.now)
 	for id := range m.views.changes.changed.Copy().Scan {
 		var load api.Load
 		if m.loads.hasLoad(id) {

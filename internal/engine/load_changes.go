@@ -1,20 +1,47 @@
 package engine
 
 import (
+	"slices"
+
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/broker"
 )
 
-// loadChanges records which shards a ListLoads with Changed or NonEmpty must examine, so that idle shards cost it nothing.
+// loadChanges records which shards a ListLoads with Changed, Recent or NonEmpty must examine, so that idle shards cost it nothing.
 //
 // Invariants: a served shard that is not in changed, and has no timer that is due, has the load with which it was last listed as
 // changed, except for Oldest, Recent and BlockedGroups. Every shard in changed is in nonEmpty.
 type loadChanges struct {
 	changed  broker.ShardSet
 	nonEmpty broker.ShardSet
+	// A shard that leaves changed enters listed, which later replaces listedBefore. So it stays in one of them for api.RecentLoadsSpan.
+	listed, listedBefore broker.ShardSet
+	listedSince          int64
 	// timers mark a shard when a lock ends or a delayed message becomes due. They also omit empty shards. They fire only
 	// before a listing, so they never wake the loop.
 	timers alarms
+}
+
+// advance brings the sets up to date before a listing.
+func (c *loadChanges) advance(now int64) {
+	c.timers.fireDue(now)
+	if now-c.listedSince >= api.RecentLoadsSpan.Milliseconds() {
+		c.listed, c.listedBefore, c.listedSince = broker.ShardSet{}, *c.listed.Copy(), now
+	}
+}
+
+// recent returns the first n shards, beginning at from, that may have changed within api.RecentLoadsSpan.
+func (c *loadChanges) recent(from api.ShardID, n int) (ids []api.ShardID) {
+	for _, set := range []*broker.ShardSet{&c.changed, &c.listed, &c.listedBefore} {
+		end := len(ids) + n
+		set.Ascend(from, func(id api.ShardID) bool {
+			ids = append(ids, id)
+			return len(ids) < end
+		})
+	}
+	slices.Sort(ids)
+	ids = slices.Compact(ids)
+	return ids[:min(n, len(ids))]
 }
 
 // markChanged notes that the load of a shard may have changed. s is nil if a former leader completes its proposals.
@@ -41,6 +68,7 @@ func (v *shardViews) markListed(id api.ShardID, load *api.Load) {
 		return
 	}
 	s.changed = false
+	v.changes.listed.Insert(id)
 	if load.Messages()+load.Discarded == 0 && !v.b.Paused(id) {
 		v.omitLater(s)
 	}

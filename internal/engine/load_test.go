@@ -94,6 +94,30 @@ func TestLoadsOfChangedAndOfNonEmptyShards(t *testing.T) {
 	require.Empty(t, list(changed))
 }
 
+func TestRecentLoadsListAChangeForTheirWholeSpan(t *testing.T) {
+	for phase := time.Duration(0); phase < api.RecentLoadsSpan; phase += 3 * time.Second {
+		r := newRig(t)
+		r.m.cfg.NoDowntime = true // a keepalive entry would touch the shard
+		r.open(nil)
+		listedFor := func(d time.Duration) (seconds int) {
+			for range d / time.Second {
+				r.do(api.Request{Call: &api.ListLoads{Changed: true}})
+				r.pass(time.Second)
+				api.ReadLoads(r.do(api.Request{Call: &api.ListLoads{Recent: true}}).Numbers, func(api.ShardID, *api.Load) { seconds++ })
+			}
+			return seconds
+		}
+		listedFor(3*api.RecentLoadsSpan + phase)
+		r.do(api.Request{Call: &api.Send{Bodies: [][]byte{[]byte("later")}, Delay: time.Minute}})
+		for _, change := range []string{"it was sent", "it has become due"} {
+			require.EqualValues(t, api.RecentLoadsSpan/time.Second, listedFor(api.RecentLoadsSpan), change)
+			listedFor(api.RecentLoadsSpan + time.Second)
+			require.Zero(t, listedFor(time.Minute-2*api.RecentLoadsSpan-2*time.Second), "long after %s", change)
+			r.pass(time.Second)
+		}
+	}
+}
+
 func TestChangedShardIsListedWithItsCurrentOldestMessage(t *testing.T) {
 	r := newRig(t)
 	r.open(func(a *api.ShardAttributes) { a.VisibilityTimeout = time.Hour })

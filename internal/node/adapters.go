@@ -5,6 +5,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/cluster/controller"
+	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/iam/vault"
 	"github.com/opencmq/cmq/internal/observe/monitor"
 	"github.com/opencmq/cmq/internal/route"
@@ -20,6 +21,11 @@ type routerMeta struct {
 
 // Table implements route.Meta.
 func (m routerMeta) Table() route.Table { return m.Meta.Table() }
+
+// changedResources compares two results of routerMeta.Table.
+func changedResources(before, after route.Table) []api.QueueID {
+	return after.(*meta.Table).ChangedResources(before.(*meta.Table))
+}
 
 // Subscribe implements route.Meta. It encrypts secrets before they enter the log.
 func (m routerMeta) Subscribe(ctx context.Context, owner, topic, name string, settings api.SubscriptionSettings) (*api.Topic, *api.Subscription, error) {

@@ -55,6 +55,9 @@ func workOfLinkedSites(t *testing.T, n int) map[string]uint64 {
 			<-time.After(time.Second)
 		}
 	})
+	work["a subscription changes every second"] = allocatedBetweenSnapshots(func(i int) {
+		require.NoError(t, a.router.SetSubscriptionAttributes(ctx, "1", last, "web", api.SubscriptionSettings{Rate: new(int64(100 + i))}))
+	})
 	for site, r := range map[string]calls{"active site": a.calls(), "mirror": b.calls()} {
 		work["a page of loads at the "+site] = allocatedBy(func() {
 			list, err := r.QueueLoads(ctx, "1", api.LoadQuery{By: "active", Limit: page})
@@ -131,6 +134,48 @@ func TestIdleSubscriptionIsDeliveredAtOnceAtEitherSite(t *testing.T) {
 				require.NoError(t, err)
 				require.Less(t, nextRequest(t, requests).at.Sub(began), time.Second)
 			}
+		}
+	})
+}
+
+// It does not run in parallel, because it counts the allocations of the whole process.
+func TestIdleSubscriptionsDoNotPollWhileTheirTopicIsStalled(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const subscriptions = 100
+		silent := func(o *Options) { o.Limits, o.Logger = api.DefaultLimits(), slog.New(slog.DiscardHandler) }
+		north, south := startSite(t, 1, silent, allowLoopback), startSite(t, 2, silent, allowLoopback)
+		ctx, a := t.Context(), north.nodes[0]
+		linkSites(t, a, south.nodes[0])
+		url, requests := snsEndpoint(t, func(string) int { return http.StatusOK })
+		_, err := a.router.CreateTopic(ctx, "1", "news", api.TopicSettings{SiteMode: new(api.SiteWait)})
+		require.NoError(t, err)
+		stalledMinute := func() uint64 {
+			<-time.After(time.Minute)
+			south.stop(0)
+			<-time.After(7 * time.Minute)
+			_, err := a.calls().Publish(ctx, "1", "news", [][]byte{[]byte("m")}, api.Publication{})
+			require.ErrorIs(t, err, api.ErrSiteDown)
+			defer south.startAgain()
+			return allocatedBy(func() { <-time.After(time.Minute) })
+		}
+		subscribe := func(name string) error {
+			_, err := a.router.Subscribe(ctx, "1", "news", name, api.SubscriptionSettings{Protocol: new(api.ProtocolHTTP), Endpoint: &url})
+			return err
+		}
+		require.NoError(t, subscribe("first"))
+		one := stalledMinute()
+		<-time.After(time.Minute)
+		forEachName(t, subscriptions-1, subscribe)
+		many := stalledMinute()
+		t.Logf("%d bytes with one subscription, and %d with %d", one, many, subscriptions)
+		require.Less(t, many, one*3/2)
+
+		<-time.After(time.Minute)
+		began := time.Now()
+		_, err = a.calls().Publish(ctx, "1", "news", [][]byte{[]byte("m")}, api.Publication{})
+		require.NoError(t, err)
+		for range subscriptions {
+			require.Less(t, nextRequest(t, requests).at.Sub(began), time.Second)
 		}
 	})
 }

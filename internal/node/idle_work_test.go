@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"math"
 	"net/http"
 	"runtime"
 	"sync"
@@ -15,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/api/adminapi"
 )
 
 // allocatedBy counts the work of a node as the bytes that the process allocates during f. A walk over all queues builds lists, rows,
@@ -26,6 +28,21 @@ func allocatedBy(f func()) uint64 {
 	f()
 	runtime.ReadMemStats(&after)
 	return after.TotalAlloc - before.TotalAlloc
+}
+
+// allocatedBetweenSnapshots counts the work of ten seconds, each of which begins with a change. It takes the least of several such
+// periods, because a snapshot of the whole set may fall into some.
+func allocatedBetweenSnapshots(change func(i int)) uint64 {
+	least := uint64(math.MaxUint64)
+	for period := range 4 {
+		least = min(least, allocatedBy(func() {
+			for second := range 10 {
+				change(10*period + second)
+				<-time.After(time.Second)
+			}
+		}))
+	}
+	return least
 }
 
 func scrapeText(t *testing.T, c *cluster) string {
@@ -52,6 +69,11 @@ func forEachName(t *testing.T, n int, do func(name string) error) {
 		})
 	}
 	wg.Wait()
+}
+
+func limitMessages(t *testing.T, n *Node, messages int64) {
+	_, err := adminapi.ChangeAccount.Call(t.Context(), n.adminClient(), &adminapi.AccountChange{Do: "limit", Account: "1", Quotas: adminapi.Quotas{Messages: messages}})
+	require.NoError(t, err)
 }
 
 func numberedName(i int) string { return fmt.Sprintf("q%05d", i) }
@@ -114,6 +136,12 @@ func workWithQueues(t *testing.T, queues int) map[string]uint64 {
 	work["idle, a message in each queue"] = allocatedBy(func() { <-time.After(idle) })
 	total, known := c.nodes[0].monitoring.CurrentValue(api.Subject{Scope: api.ScopeCluster}, api.MetricActive)
 	require.Equal(t, []any{float64(queues + 1), true}, []any{total, known})
+
+	limitMessages(t, c.nodes[0], 1_000_000)
+	<-time.After(time.Minute)
+	work["a message quota, and one queue in use"] = allocatedBetweenSnapshots(func(int) { require.NoError(t, send(last)) })
+	<-time.After(5 * time.Second)
+	require.EqualValues(t, queues+41, c.nodes[0].quotas.Limiter.Backlog("1"))
 	return work
 }
 

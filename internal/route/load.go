@@ -179,69 +179,16 @@ func (r *Router) TopicLoads(ctx context.Context, topics []*api.Topic) ([]api.Top
 func subscriptionsAsQueues(table Table, topics []*api.Topic) (queues []*api.Queue) {
 	for _, t := range topics {
 		for _, s := range table.Subscriptions(t.ID) {
-			q := &api.Queue{ID: api.QueueID(s.ID), Owner: s.Owner, Shards: []api.Shard{{ID: s.ID.Shard(), Set: t.Set}}}
-			q.Attributes.Site = t.Site
-			queues = append(queues, q)
+			queues = append(queues, subscriptionAsQueue(t, s))
 		}
 	}
 	return queues
 }
 
-// StoredMessages counts the messages in the queues and subscriptions of each owner, including prepared messages. An owner is in
-// incomplete if a set has not answered, so that it may have more. Each set is asked once for all owners.
-func (r *Router) StoredMessages(ctx context.Context, owners []string) (messages map[string]int64, incomplete map[string]bool) {
-	messages, incomplete = make(map[string]int64, len(owners)), make(map[string]bool)
-	supported := r.cfg.Meta.Table().Level() >= api.FeatureQueueMetrics
-	current := supported && r.sync(ctx) == nil
-	for _, owner := range owners {
-		messages[owner], incomplete[owner] = 0, !current
-	}
-	if !supported {
-		return messages, incomplete
-	}
-	table := r.cfg.Meta.Table()
-	queues, loads := r.backlogsOf(ctx, table, owners)
-	for _, q := range queues {
-		if _, wanted := messages[q.Owner]; wanted {
-			load := loads.of(table, q)
-			messages[q.Owner] += load.Messages() + load.Prepared
-			incomplete[q.Owner] = incomplete[q.Owner] || !load.Known
-		}
-	}
-	return messages, incomplete
-}
-
-// backlogsOf returns the owners' queues and subscriptions with their loads. If they are many, it returns those of all accounts that may
-// have messages instead.
-func (r *Router) backlogsOf(ctx context.Context, table Table, owners []string) (backlogs []*api.Queue, loads *setLoads) {
-	room := api.MaxSelectedShards
-	for i := 0; i < len(owners) && room >= 0; i++ {
-		room -= table.CountResources(owners[i], room)
-	}
-	if room < 0 {
-		loads = r.nonEmptyLoads(ctx, table)
-	}
-	if !loads.complete(table) {
-		for _, owner := range owners {
-			backlogs = append(backlogs, table.Queues(owner)...)
-			backlogs = append(backlogs, subscriptionsAsQueues(table, table.Topics(owner))...)
-		}
-		return backlogs, r.loadsOf(ctx, table, backlogs, loads)
-	}
-	seen := make(map[api.QueueID]bool)
-	for at := range loads.shards {
-		id := at.shard.Queue()
-		if seen[id] {
-			continue
-		}
-		seen[id] = true
-		if q := table.QueueByID(id); q != nil {
-			backlogs = append(backlogs, q)
-		} else if s := table.SubscriptionByShard(at.shard); s != nil {
-			backlogs = append(backlogs, &api.Queue{ID: id, Owner: s.Owner, Shards: []api.Shard{{ID: at.shard, Set: at.set}}})
-		}
-	}
-	return backlogs, loads
+func subscriptionAsQueue(t *api.Topic, s *api.Subscription) *api.Queue {
+	q := &api.Queue{ID: api.QueueID(s.ID), Owner: s.Owner, Shards: []api.Shard{{ID: s.ID.Shard(), Set: t.Set}}}
+	q.Attributes.Site = t.Site
+	return q
 }
 
 // setLoads holds the statistics that the sets have reported.
@@ -328,7 +275,10 @@ func (r *Router) loadsOf(ctx context.Context, table Table, queues []*api.Queue, 
 // nonEmptyLoads asks all sets of both sites for the shards that are not empty. The result is of no use if otherSiteUnknown is set,
 // because a missing shard may then be empty here or active there.
 func (r *Router) nonEmptyLoads(ctx context.Context, table Table) *setLoads {
-	call := &api.ListLoads{NonEmpty: true}
+	return r.loadsOfBothSites(ctx, table, &api.ListLoads{NonEmpty: true})
+}
+
+func (r *Router) loadsOfBothSites(ctx context.Context, table Table, call *api.ListLoads) *setLoads {
 	l := r.loads(ctx, table.DataSets(), call)
 	if table.Sites().Linked() {
 		r.addOtherSite(ctx, table, l, call)

@@ -128,6 +128,8 @@ type Config struct {
 	Relay func(api.NodeID) api.NodeID
 	// DecryptSigningKey returns a stored signing key with its private key in plaintext. Nil means that Meta does not encrypt it.
 	DecryptSigningKey func(*api.SigningKey) (*api.SigningKey, error)
+	// ChangedResources is meta.Table.ChangedResources for two results of Meta.Table. If it is nil, StoredMessages always counts anew.
+	ChangedResources func(before, after Table) []api.QueueID
 	// Controllers are the nodes to ask for set 0 while the table does not name them yet.
 	Controllers []api.NodeID
 	// LeaderWait bounds the search for a set's leader: 8 s if zero.
@@ -151,6 +153,7 @@ type Router struct {
 	pollGroups pollGroups
 	polls      polls
 	backoffs   backoffs
+	count      keptCount
 
 	refreshing  atomic.Bool   // refresh is running
 	creatingKey chan struct{} // full while createSigningKey is running

@@ -36,7 +36,7 @@ var level4Fields = []string{
 	"Send.GroupedDelay", "Receive.Schedule", "Reply.ReadyPriorities", "Delete.RequireLock", "ChangeVisibility.RequireLock",
 	"Send.Imported", "Transfer.Remember", "ReadForReport.Keys", "Receive.At", "Receive.OrderedDeadLetters", "Reply.Orders",
 	"Message.Order", "Spread.Delay", "ChangeVisibility.UntilRetry", "ListLoads.Shards", "ListLoads.NonEmpty", "ListLoads.Changed",
-	"OpenShard.Reopen",
+	"ListLoads.Recent", "OpenShard.Reopen",
 }
 
 func needsTags(of reflect.Type, i int) bool {

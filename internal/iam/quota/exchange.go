@@ -44,7 +44,8 @@ type Exchange struct {
 	Network Network
 	Clock   clock.Clock
 
-	// StoredMessages counts the messages in each account's queues and subscriptions. An incomplete count may be too low.
+	// StoredMessages counts the messages in each account's queues and subscriptions. An incomplete count may be too low. It is also
+	// called without accounts, so that it can release what it remembers.
 	StoredMessages func(ctx context.Context, accounts []string) (messages map[string]int64, incomplete map[string]bool)
 }
 
@@ -81,9 +82,6 @@ func (e *Exchange) CountBacklogs(ctx context.Context) {
 			if a.Quotas.Backlog > 0 {
 				limited = append(limited, a.Number)
 			}
-		}
-		if len(limited) == 0 {
-			continue
 		}
 		ctx, cancel := clock.WithTimeout(ctx, e.Clock, backlogTimeout)
 		counts, incomplete := e.StoredMessages(ctx, limited)

@@ -1,0 +1,174 @@
+package route
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/opencmq/cmq/internal/api"
+)
+
+// recountInterval is how often a messageCount is made anew while a set or the other site does not answer. In between, a set that answers
+// only at times may have unnoticed changes.
+const recountInterval = time.Minute
+
+// maxCountAge is how long a messageCount can be updated. The margin is the time for which a request may wait at a leader.
+const maxCountAge = api.RecentLoadsSpan - loadTimeout
+
+// messageCount has the number of messages in each queue and subscription of some owners.
+type messageCount struct {
+	owners   []string
+	backlogs map[api.QueueID]backlogCount // without those that are known to be empty
+	messages map[string]int64             // by owner
+	unknown  map[string]int               // by owner: the backlogs on sets that have not answered
+
+	table         Table
+	made, updated time.Duration // monotonic times at which the first and the latest listing began
+	missedChanges bool          // a listing was incomplete
+}
+
+type backlogCount struct {
+	owner    string
+	messages int64
+	unknown  int // 1 if a set of the backlog has not answered
+}
+
+// keptCount lets StoredMessages update its last count, if the owners have too many queues and subscriptions to ask for all of them.
+type keptCount struct {
+	mu   sync.Mutex
+	last *messageCount
+}
+
+// StoredMessages counts the messages in the queues and subscriptions of each owner, including prepared messages. An owner is in
+// incomplete if a set has not answered, so that it may have more. If it is called every few seconds with the same owners, its work is
+// proportional to the queues and subscriptions that have changed.
+func (r *Router) StoredMessages(ctx context.Context, owners []string) (messages map[string]int64, incomplete map[string]bool) {
+	count, current := new(messageCount), false
+	r.count.mu.Lock()
+	defer r.count.mu.Unlock()
+	if len(owners) == 0 {
+		r.count.last = nil
+	} else if r.cfg.Meta.Table().Level() >= api.FeatureQueueMetrics {
+		current = r.sync(ctx) == nil
+		count = r.countMessages(ctx, r.cfg.Meta.Table(), owners)
+	}
+	messages, incomplete = make(map[string]int64, len(owners)), make(map[string]bool)
+	for _, owner := range owners {
+		messages[owner], incomplete[owner] = count.messages[owner], !current || count.unknown[owner] > 0
+	}
+	return messages, incomplete
+}
+
+// countMessages updates the last count or makes a new one. The caller holds r.count.mu.
+func (r *Router) countMessages(ctx context.Context, table Table, owners []string) *messageCount {
+	owners = slices.Sorted(slices.Values(owners))
+	if last := r.count.last; last != nil && slices.Equal(last.owners, owners) && r.updateCount(ctx, table, last) {
+		return last
+	}
+	now := r.cfg.Clock.Mono()
+	count := &messageCount{
+		owners: owners, backlogs: map[api.QueueID]backlogCount{}, messages: map[string]int64{}, unknown: map[string]int{},
+		table: table, made: now, updated: now,
+	}
+	room := api.MaxSelectedShards
+	for i := 0; i < len(owners) && room >= 0; i++ {
+		room -= table.CountResources(owners[i], room)
+	}
+	r.count.last = nil
+	var nonEmpty *setLoads
+	if room < 0 {
+		nonEmpty = r.nonEmptyLoads(ctx, table)
+		if r.cfg.ChangedResources != nil {
+			r.count.last = count
+		}
+	}
+	if nonEmpty.complete(table) {
+		for at := range nonEmpty.shards {
+			count.record(nonEmpty, backlogByID(table, at.shard.Queue()))
+		}
+		return count
+	}
+	var backlogs []*api.Queue
+	for _, owner := range owners {
+		backlogs = append(backlogs, table.Queues(owner)...)
+		backlogs = append(backlogs, subscriptionsAsQueues(table, table.Topics(owner))...)
+	}
+	count.record(r.loadsOf(ctx, table, backlogs, nonEmpty), backlogs...)
+	count.missedChanges = true
+	return count
+}
+
+// updateCount counts again the backlogs whose messages or metadata have changed. It returns false if a new count is necessary.
+func (r *Router) updateCount(ctx context.Context, table Table, count *messageCount) bool {
+	began := r.cfg.Clock.Mono()
+	recent := r.loadsOfBothSites(ctx, table, &api.ListLoads{Recent: true})
+	complete := recent.complete(table)
+	if r.cfg.Clock.Mono()-count.updated >= maxCountAge || count.missedChanges && (complete || began-count.made >= recountInterval) {
+		return false
+	}
+	ids := r.cfg.ChangedResources(count.table, table)
+	for at := range recent.shards {
+		ids = append(ids, at.shard.Queue())
+	}
+	slices.Sort(ids)
+	count.table, count.updated, count.missedChanges = table, began, count.missedChanges || !complete
+	var unlisted []*api.Queue // they have shards that recent omits
+	for _, id := range slices.Compact(ids) {
+		switch q := backlogByID(table, id); {
+		case !count.covers(q):
+			count.set(id, backlogCount{})
+		case len(partsOf(table, q, recent.shards)) < len(q.Shards):
+			unlisted = append(unlisted, q)
+		default:
+			count.record(recent, q)
+		}
+	}
+	count.record(r.loadsOf(ctx, table, unlisted, nil), unlisted...)
+	return true
+}
+
+// backlogByID returns a queue, a subscription described as a queue, or nil.
+func backlogByID(table Table, id api.QueueID) *api.Queue {
+	if s := table.SubscriptionByShard(api.SubscriptionID(id).Shard()); s != nil {
+		return subscriptionAsQueue(table.TopicByID(s.Topic), s)
+	}
+	return table.QueueByID(id)
+}
+
+// covers reports whether q belongs to one of the owners. q may be nil.
+func (c *messageCount) covers(q *api.Queue) bool {
+	if q == nil {
+		return false
+	}
+	_, found := slices.BinarySearch(c.owners, q.Owner)
+	return found
+}
+
+// record takes the messages of the owners' backlogs from the loads.
+func (c *messageCount) record(loads *setLoads, backlogs ...*api.Queue) {
+	for _, q := range backlogs {
+		if !c.covers(q) {
+			continue
+		}
+		load := loads.of(c.table, q)
+		one := backlogCount{owner: q.Owner, messages: load.Messages() + load.Prepared}
+		if !load.Known {
+			one.unknown, c.missedChanges = 1, true
+		}
+		c.set(q.ID, one)
+	}
+}
+
+func (c *messageCount) set(id api.QueueID, one backlogCount) {
+	if old, ok := c.backlogs[id]; ok {
+		c.messages[old.owner] -= old.messages
+		c.unknown[old.owner] -= old.unknown
+		delete(c.backlogs, id)
+	}
+	if one.messages > 0 || one.unknown > 0 {
+		c.messages[one.owner] += one.messages
+		c.unknown[one.owner] += one.unknown
+		c.backlogs[id] = one
+	}
+}
