@@ -83,6 +83,8 @@ func TestPreparedMessages(t *testing.T) {
 		require.ErrorAs(t, err, &failed)
 		require.Equal(t, "8", failed.Failed[0].ID)
 		require.ErrorContains(t, err, "message id is invalid")
+		require.Equal(t, client.Unknown, client.OutcomeOf(err), "message 7 was committed")
+		require.Equal(t, client.NotStored, client.OutcomeOf(q.Confirm(ctx, client.Decision{ID: "8", State: client.Rollback})))
 		next = tcptest.Answer{Result: 10790, Error: "transaction message is not supported"}
 		require.ErrorContains(t, q.Confirm(ctx, client.Decision{ID: "7", State: client.Commit}), "not supported")
 		require.ErrorContains(t, q.Confirm(ctx, client.Decision{ID: "x"}), "not a number")

@@ -19,13 +19,13 @@ type ListLoads struct {
 	// A shard that the set no longer serves has a zero Load. Only the node's own sampler sets it, because a leader tracks changes for
 	// one caller.
 	Changed bool `json:",omitempty"`
-	// Recent lets the set omit the shards whose numbers of messages have not changed in the last RecentLoadsSpan. Any number of callers
-	// may set it.
+	// Recent lets the set omit the shards whose numbers of messages have not changed in the last RecentLoadsSpan. A shard that the
+	// set has stopped serving has a zero Load. Any number of callers may set it.
 	Recent bool `json:",omitempty"`
 }
 
 // RecentLoadsSpan is the least time for which ListLoads.Recent lists a change.
-const RecentLoadsSpan = 12 * time.Second
+const RecentLoadsSpan = 24 * time.Second
 
 // MaxSelectedShards limits ListLoads.Shards. It is far more than a page of a list shows.
 const MaxSelectedShards = 2048

@@ -178,7 +178,7 @@ func (ll *loadLister) continueLoads(l *loadListing) {
 		l.list = slices.Grow(l.list, len(l.list))
 	}
 	for i, id := range ids {
-		if l.call.Changed || ll.hasLoad(id) {
+		if l.call.Changed || l.call.Recent || ll.hasLoad(id) {
 			l.list = api.AppendLoad(l.list, id, &loads[i])
 		}
 		if l.call.Changed && len(times.misses) == 0 {

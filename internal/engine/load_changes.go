@@ -62,13 +62,13 @@ func (v *shardViews) markListed(id api.ShardID, load *api.Load) {
 		return
 	}
 	v.changes.changed.Delete(id)
+	v.changes.listed.Insert(id)
 	s := v.byID[id]
 	if s == nil {
 		v.changes.nonEmpty.Delete(id)
 		return
 	}
 	s.changed = false
-	v.changes.listed.Insert(id)
 	if load.Messages()+load.Discarded == 0 && !v.b.Paused(id) {
 		v.omitLater(s)
 	}

@@ -95,7 +95,7 @@ func TestLoadsOfChangedAndOfNonEmptyShards(t *testing.T) {
 }
 
 func TestRecentLoadsListAChangeForTheirWholeSpan(t *testing.T) {
-	for phase := time.Duration(0); phase < api.RecentLoadsSpan; phase += 3 * time.Second {
+	for phase := time.Duration(0); phase < api.RecentLoadsSpan; phase += 7 * time.Second {
 		r := newRig(t)
 		r.m.cfg.NoDowntime = true // a keepalive entry would touch the shard
 		r.open(nil)
@@ -108,13 +108,15 @@ func TestRecentLoadsListAChangeForTheirWholeSpan(t *testing.T) {
 			return seconds
 		}
 		listedFor(3*api.RecentLoadsSpan + phase)
-		r.do(api.Request{Call: &api.Send{Bodies: [][]byte{[]byte("later")}, Delay: time.Minute}})
+		r.do(api.Request{Call: &api.Send{Bodies: [][]byte{[]byte("later")}, Delay: 2 * time.Minute}})
 		for _, change := range []string{"it was sent", "it has become due"} {
 			require.EqualValues(t, api.RecentLoadsSpan/time.Second, listedFor(api.RecentLoadsSpan), change)
 			listedFor(api.RecentLoadsSpan + time.Second)
-			require.Zero(t, listedFor(time.Minute-2*api.RecentLoadsSpan-2*time.Second), "long after %s", change)
+			require.Zero(t, listedFor(2*time.Minute-2*api.RecentLoadsSpan-2*time.Second), "long after %s", change)
 			r.pass(time.Second)
 		}
+		r.do(api.Request{Call: &api.DropShard{}})
+		require.EqualValues(t, api.RecentLoadsSpan/time.Second, listedFor(api.RecentLoadsSpan), "it has left the set")
 	}
 }
 

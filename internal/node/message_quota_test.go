@@ -112,5 +112,17 @@ func TestMessageQuotaOfALargeAccountFollowsAllChanges(t *testing.T) {
 		succeeds(frontend.Ask(ctx, b.router, "1", numberedName(1), new(api.Clear)))
 		<-time.After(10 * time.Second)
 		expect(2, "a purge without the other site", b)
+
+		a = north.startAgain()
+		<-time.After(time.Minute)
+		send(b, numberedName(queues-1), 5)
+		expect(7, "the return of the other site", a, b)
+		b.mustChangeLink(t, adminapi.LinkChange{Do: adminapi.Pause})
+		a.mustSwitch(t, adminapi.SwitchChange{To: "site-1", Force: true, OperatorConfirmed: true}, a)
+		succeeds(frontend.Ask(ctx, a.router, "1", numberedName(queues-1), new(api.Clear)))
+		<-time.After(3 * time.Minute)
+		b.mustChangeLink(t, adminapi.LinkChange{Do: adminapi.Resume})
+		awaitSites(t, func() bool { return b.mirrorOf(ctx, numberedName(queues-1)).Role != api.MirrorActive })
+		expect(2, "a forced failover", a, b)
 	})
 }

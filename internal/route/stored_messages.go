@@ -9,9 +9,9 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 )
 
-// recountInterval is how often a messageCount is made anew while a set or the other site does not answer. In between, a set that answers
-// only at times may have unnoticed changes.
-const recountInterval = time.Minute
+// A messageCount is made anew from time to time, because it can miss a change: if a set answers only at times, or if a leader changes just
+// as a shard has left it.
+const recountInterval, incompleteRecountInterval = 10 * time.Minute, time.Minute
 
 // maxCountAge is how long a messageCount can be updated. The margin is the time for which a request may wait at a leader.
 const maxCountAge = api.RecentLoadsSpan - loadTimeout
@@ -102,14 +102,24 @@ func (r *Router) countMessages(ctx context.Context, table Table, owners []string
 // updateCount counts again the backlogs whose messages or metadata have changed. It returns false if a new count is necessary.
 func (r *Router) updateCount(ctx context.Context, table Table, count *messageCount) bool {
 	began := r.cfg.Clock.Mono()
+	expired := func() bool {
+		age := began - count.made
+		return r.cfg.Clock.Mono()-count.updated >= maxCountAge || age >= recountInterval || count.missedChanges && age >= incompleteRecountInterval
+	}
+	if expired() {
+		return false
+	}
 	recent := r.loadsOfBothSites(ctx, table, &api.ListLoads{Recent: true})
 	complete := recent.complete(table)
-	if r.cfg.Clock.Mono()-count.updated >= maxCountAge || count.missedChanges && (complete || began-count.made >= recountInterval) {
+	if expired() || count.missedChanges && complete {
 		return false
 	}
 	ids := r.cfg.ChangedResources(count.table, table)
-	for at := range recent.shards {
+	for at, load := range recent.shards {
 		ids = append(ids, at.shard.Queue())
+		if *load == (api.Load{}) { // another set or the other site may serve it
+			delete(recent.shards, at)
+		}
 	}
 	slices.Sort(ids)
 	count.table, count.updated, count.missedChanges = table, began, count.missedChanges || !complete

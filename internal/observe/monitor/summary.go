@@ -166,7 +166,7 @@ func (s *summary) build(table *meta.Table, deepest int, now time.Duration) map[a
 	for rank, one := range order {
 		held := s.shards[one.id]
 		b, exists := backlogOf(table, one.id.Queue())
-		if !exists || rank < deepest || !b.canSummarize() {
+		if !exists || rank < deepest || !b.canSummarize() || b.shards[0].ID != one.id { // the table may not know a split yet
 			itemized[one.id] = held
 			continue
 		}
