@@ -154,14 +154,26 @@ func AppendLoad(answer []uint64, shard ShardID, l *Load) []uint64 {
 	return answer
 }
 
+// GrowLoads makes room in a reply for this many more shards.
+func GrowLoads(answer []uint64, shards int) []uint64 {
+	return slices.Grow(answer, 1+shards*(1+len(new(Load).numbers())))
+}
+
 // ReadLoads calls visit for each load in a reply. A node of another release may send fewer or more values for each shard.
 func ReadLoads(answer []uint64, visit func(ShardID, *Load)) {
+	ScanLoads(answer, func(id ShardID, l *Load) { visit(id, new(*l)) })
+}
+
+// ScanLoads is like ReadLoads, but reuses one Load, which visit must neither change nor keep.
+func ScanLoads(answer []uint64, visit func(ShardID, *Load)) {
 	if len(answer) == 0 || answer[0] == 0 || answer[0] > uint64(len(answer)) {
 		return
 	}
+	var l Load
+	numbers := l.numbers()
 	for row := range slices.Chunk(answer[1:], int(answer[0])) {
-		var l Load
-		for i, n := range l.numbers() {
+		for i, n := range &numbers {
+			*n = 0
 			if i+1 < len(row) {
 				*n = int64(row[i+1])
 			}

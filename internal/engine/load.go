@@ -126,6 +126,9 @@ func (ll *loadLister) listLoads(c *Call, call *api.ListLoads) {
 		l := &loadListing{c: c, call: call}
 		ll.active = append(ll.active, l)
 		ll.views.changes.advance(ll.now)
+		if call.Changed { // an eighth more shards may change during a long listing
+			l.list = api.GrowLoads(nil, ll.views.changes.changed.Len()*9/8)
+		}
 		ll.continueLoads(l)
 	}))
 }
@@ -174,7 +177,7 @@ func (ll *loadLister) continueLoads(l *loadListing) {
 		})
 		return
 	}
-	if len(l.list) > cap(l.list)*3/4 { // append grows a long list by only a quarter, and so would copy it five times
+	if !l.call.Changed && len(l.list) > cap(l.list)*3/4 { // append grows a long list by only a quarter, and so would copy it five times
 		l.list = slices.Grow(l.list, len(l.list))
 	}
 	for i, id := range ids {

@@ -298,7 +298,7 @@ func readArrivals(r *codec.Reader) (list []arrival) {
 }
 
 // read replaces s with what appendSnapshot wrote. It avoids codec.Read, which allocates on every call.
-func (s *shard) read(r *codec.Reader, id api.ShardID, level api.Level, inPlace bool, timeOf func(unit api.ShardID) int64) (err error) {
+func (s *shard) read(r *codec.Reader, id api.ShardID, level api.Level, inPlace bool, timeOf func(unit api.ShardID) int64) error {
 	*s = shard{version: r.Uvarint()}
 	var subscriber *api.Subscriber
 	f := codec.Form{Reader: *r}
@@ -307,8 +307,7 @@ func (s *shard) read(r *codec.Reader, id api.ShardID, level api.Level, inPlace b
 	if list := readArrivals(r); len(list) > 0 {
 		s.arrivals, s.adopts = new(list), true
 	}
-	s.Shard, err = queue.ReadSnapshot(r, id.Ordinal(), timeOf(s.unit(id)), inPlace)
-	if err != nil {
+	if err := s.ReadSnapshot(r, id.Ordinal(), timeOf(s.unit(id)), inPlace); err != nil {
 		return fmt.Errorf("%w: shard %d: %w", errSnapshot, id, err)
 	}
 	if level >= api.FeatureJobs {

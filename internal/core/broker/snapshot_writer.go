@@ -129,9 +129,10 @@ func (s *SnapshotWriter) freeze(gap uint64, sh *shard) {
 
 // openPart returns the part to which the next shard can be appended, after appending the shard's id to it.
 func (s *SnapshotWriter) openPart(gap uint64) *[]byte {
-	if !s.open || len(s.parts[len(s.parts)-1].data) >= partSize {
-		s.parts = append(s.parts, snapshotPart{})
-		s.open = true
+	if !s.open {
+		s.parts, s.open = append(s.parts, snapshotPart{}), true
+	} else if len(s.parts[len(s.parts)-1].data) >= partSize { // the next part will probably be filled too
+		s.parts = append(s.parts, snapshotPart{data: make([]byte, 0, partSize+partSize/32)})
 	}
 	data := &s.parts[len(s.parts)-1].data
 	*data = binary.AppendUvarint(*data, gap)

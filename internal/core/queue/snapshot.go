@@ -132,13 +132,13 @@ func appendSpans(b []byte, s spans) []byte {
 // errSnapshot is the error for a snapshot that no shard can have written.
 var errSnapshot = errors.New("snapshot of a shard is damaged")
 
-// ReadSnapshot reads what AppendSnapshot wrote. It also detects damage that leaves the snapshot readable but makes its positions or
-// counts inconsistent. now must not be before the time of the last operation.
+// ReadSnapshot replaces s with what AppendSnapshot wrote. It also detects damage that leaves the snapshot readable but makes its
+// positions or counts inconsistent. now must not be before the time of the last operation.
 //
 // If inPlace is true, the shard keeps its groups in the snapshot's bytes, and decodes them when they are visited. That saves their
 // memory for a caller that only walks the shard once, on one goroutine, and leaves the bytes unchanged meanwhile.
-func ReadSnapshot(r *codec.Reader, ordinal uint8, now int64, inPlace bool) (Shard, error) {
-	s := Shard{ordinal: ordinal, now: now}
+func (s *Shard) ReadSnapshot(r *codec.Reader, ordinal uint8, now int64, inPlace bool) error {
+	*s = Shard{ordinal: ordinal, now: now}
 	var a api.ShardAttributes
 	f := codec.Form{Reader: *r} // codec.Read would allocate a and f for every shard
 	command.Attributes(&f, &a)
@@ -175,10 +175,10 @@ func ReadSnapshot(r *codec.Reader, ordinal uint8, now int64, inPlace bool) (Shar
 	s.readSessions(r)
 	s.now = 0 // the time of the last operation is unknown
 	if r.Bad() || !s.consistent() {
-		return Shard{}, errSnapshot
+		return errSnapshot
 	}
 	s.settleMarked()
-	return s, nil
+	return nil
 }
 
 // adoptLane adds a delayed lane from a snapshot. A lane that was only sent to needs no state of its own.

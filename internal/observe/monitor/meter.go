@@ -63,7 +63,7 @@ func (m *Meter) Measure(set api.SetID, term uint64, loads []uint64, now, interva
 	measure := func(id api.ShardID, l *api.Load) history.Row { return rowOf(id, l, l.All.Since(before[id]), seconds) }
 	m.summary.follow(s.Table, m.itemized)
 	excess := newOverflow(set, loads, measure, s)
-	api.ReadLoads(loads, func(id api.ShardID, l *api.Load) {
+	api.ScanLoads(loads, func(id api.ShardID, l *api.Load) {
 		row := measure(id, l)
 		if !row.Idle() && !excess.take(row, id) {
 			report.Rows = append(report.Rows, ShardRow{id, row})

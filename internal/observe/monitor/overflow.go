@@ -26,7 +26,7 @@ func newOverflow(set api.SetID, loads []uint64, measure func(api.ShardID, *api.L
 		return nil
 	}
 	var sizes []float64
-	api.ReadLoads(loads, func(id api.ShardID, l *api.Load) {
+	api.ScanLoads(loads, func(id api.ShardID, l *api.Load) {
 		if row := measure(id, l); !row.Idle() {
 			sizes = append(sizes, row.Size())
 		}
