@@ -3,63 +3,59 @@ package sortedmap
 import (
 	"cmp"
 	"slices"
-	"sync/atomic"
 )
 
 // Revision identifies the content of a map within this process. Copies of a map have equal revisions only if no change lies between them.
-type Revision *revision
-
-// revision is an element of a linked list. The links point to later revisions, so the list is kept only as far back as somebody has a
-// copy of the map.
-type revision struct {
-	keys any // []K, which have changed since the previous revision
-	next atomic.Pointer[revision]
+type Revision struct {
+	lineage *byte // equal for a map and its unchanged copies; nil before the first copy
+	changes int   // since the lineage began
 }
 
-// history is a map's place in the list of revisions.
+// history has the keys of a map's latest changes.
 type history[K cmp.Ordered] struct {
-	last    *revision // of the last copy; nil: the next revision begins a new list
-	changed []K       // since last
-	length  int       // of the list, in keys
+	Revision
+	keys   []K  // oldest first; copies share the array, so only the original appends to it
+	isCopy bool // a change begins a new lineage
 }
 
-// A list of revisions ends after minListLength keys plus a quarter of the map's size. That bounds the memory that an old copy keeps
-// in use. Changed then reads the whole map once, which averages four entries for each change.
-const minListLength = 1024
+// A history has up to minHistory keys plus a quarter of the map's size, and then forgets the older half. So Changed reads a whole map only
+// if an eighth as many changes were made as it has entries.
+const minHistory = 1024
 
 func noteChange[K cmp.Ordered, V any](m *Map[K, V], key K) {
-	switch h := &m.history; {
-	case h.last == nil:
-	case h.length > minListLength+Len(m)/4:
+	h := &m.history
+	if h.isCopy {
 		*h = history[K]{}
-	default:
-		h.changed, h.length = append(h.changed, key), h.length+1
 	}
+	if h.lineage == nil {
+		return
+	}
+	if len(h.keys) >= minHistory+Len(m)/4 {
+		h.keys = slices.Clone(h.keys[len(h.keys)/2:])
+	}
+	h.keys, h.changes = append(h.keys, key), h.changes+1
 }
 
-// closeRevision gives the current content a revision, unless it has one.
-func closeRevision[K cmp.Ordered](h *history[K]) {
-	switch {
-	case h.last == nil:
-		h.last = new(revision)
-	case h.changed != nil:
-		next := &revision{keys: h.changed}
-		h.last.next.CompareAndSwap(nil, next) // if two copies are changed, the second one begins a new list
-		h.last, h.changed = next, nil
+func copyHistory[K cmp.Ordered](h *history[K]) history[K] {
+	if h.lineage == nil {
+		h.lineage = new(byte)
 	}
+	return history[K]{h.Revision, h.keys, true}
 }
 
 // RevisionOf returns the revision of a map that Copy has returned, and that has not changed since.
-func RevisionOf[K cmp.Ordered, V any](m *Map[K, V]) Revision { return m.history.last }
+func RevisionOf[K cmp.Ordered, V any](m *Map[K, V]) Revision { return m.history.Revision }
 
-// Changed returns, sorted, the keys whose values differ between two maps, including the keys that only one of them has. Both maps must be
-// unchanged results of Copy. If one descends from the other, the work is proportional to the changes between them.
-func Changed[K cmp.Ordered, V comparable](a, b *Map[K, V]) []K {
-	keys, linked := keysBetween[K](a.history.last, b.history.last)
-	if !linked {
-		keys, linked = keysBetween[K](b.history.last, a.history.last)
+// Changed returns, sorted, the keys whose values differ between two maps, including the keys that only one of them has. If both are
+// copies of the same map, the work is proportional to the changes between them.
+func Changed[K cmp.Ordered, V comparable](a, b *Map[K, V]) (keys []K) {
+	older, newer := &a.history, &b.history
+	if older.changes > newer.changes {
+		older, newer = newer, older
 	}
-	if !linked {
+	if n := newer.changes - older.changes; older.lineage != nil && older.lineage == newer.lineage && n <= len(newer.keys) {
+		keys = slices.Clone(newer.keys[len(newer.keys)-n:])
+	} else {
 		keys = append(Keys(a), Keys(b)...)
 	}
 	slices.Sort(keys)
@@ -68,14 +64,4 @@ func Changed[K cmp.Ordered, V comparable](a, b *Map[K, V]) []K {
 		inB, hasB := Get(b, key)
 		return hasA == hasB && inA == inB
 	})
-}
-
-func keysBetween[K cmp.Ordered](from, to *revision) (keys []K, linked bool) {
-	for from != to {
-		if from = from.next.Load(); from == nil {
-			return nil, false
-		}
-		keys = append(keys, from.keys.([]K)...)
-	}
-	return keys, true
 }

@@ -37,17 +37,13 @@ func TestChangedAgreesWithAComparisonOfAllEntries(t *testing.T) {
 	}
 }
 
-func TestOldCopyKeepsALimitedListOfRevisions(t *testing.T) {
+func TestChangedFindsAChangeThatTheHistoryHasForgotten(t *testing.T) {
 	m := new(Map[int, int])
 	old := Copy(m)
-	for i := range 10 * minListLength {
+	Set(m, 1, 1)
+	for i := range 10 * minHistory {
 		Set(m, 0, i)
-		Copy(m)
 	}
-	kept := 0
-	for r := old.history.last; r != nil; r = r.next.Load() {
-		kept++
-	}
-	require.InDelta(t, minListLength, kept, 2)
-	require.Equal(t, []int{0}, Changed(old, Copy(m)))
+	require.LessOrEqual(t, len(m.history.keys), minHistory)
+	require.Equal(t, []int{0, 1}, Changed(old, Copy(m)))
 }

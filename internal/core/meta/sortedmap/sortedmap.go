@@ -46,8 +46,7 @@ func Len[K cmp.Ordered, V any](m *Map[K, V]) int { return sorted.AsMap(&m.tree).
 
 // Copy copies m in constant time. Both maps share the nodes of the tree until either map changes them.
 func Copy[K cmp.Ordered, V any](m *Map[K, V]) *Map[K, V] {
-	closeRevision(&m.history)
-	return &Map[K, V]{sorted.CopyMap(&m.tree), m.history}
+	return &Map[K, V]{sorted.CopyMap(&m.tree), copyHistory(&m.history)}
 }
 
 // MaxKey returns the largest key, or the zero value if the map is empty.
