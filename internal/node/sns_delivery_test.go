@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -276,5 +277,19 @@ func TestSNSDeliveryPolicy(t *testing.T) {
 		secretUUID, dead := regexp.MustCompile(`(SubscriptionArn=`+newsARN+`):[^"]+`), string(c.next("dead").Body)
 		require.NotEqual(t, secretUUID.FindString(string(last.body)), secretUUID.FindString(dead))
 		require.Equal(t, secretUUID.ReplaceAllString(string(last.body), "$1"), secretUUID.ReplaceAllString(dead, "$1"))
+	})
+}
+
+func TestChangeOfASubscriptionAppliesToTheNextMessage(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := startSNSTopic(t, api.TopicSettings{}, allowLoopback)
+		url, requests := snsEndpoint(t, func(string) int { return http.StatusOK })
+		_, err := c.nodes[0].router.Subscribe(timeout(t), "1", "news", "web", toHTTP(url))
+		require.NoError(t, err)
+		for _, format := range slices.Repeat([]api.Format{api.FormatJSON, api.FormatSimplified}, 3) {
+			require.NoError(t, c.nodes[0].router.SetSubscriptionAttributes(timeout(t), "1", "news", "web", api.SubscriptionSettings{Format: &format}))
+			c.publish("m", api.MessageAttributes{})
+			require.Equal(t, format == api.FormatSimplified, string(nextRequest(t, requests).body) == "m", format)
+		}
 	})
 }

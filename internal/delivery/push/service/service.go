@@ -10,6 +10,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -27,7 +28,7 @@ import (
 const (
 	// stopTimeout is how long a stopping node waits for deliveries in progress before it transfers its leaderships.
 	stopTimeout = 10 * time.Second
-	// outletsMinInterval is the minimum time between two updates of the dispatcher, however often the metadata changes.
+	// outletsMinInterval is the minimum time between two updates of the dispatcher by Run, however often the metadata changes.
 	outletsMinInterval = 50 * time.Millisecond
 )
 
@@ -81,6 +82,8 @@ type Service struct {
 	gateway           *web.Client   // client for the SMS gateway; nil if none is configured
 	leadershipChanged chan struct{} // capacity 1; signals that the sets led by this node have changed
 	testDeliverySlots chan struct{} // semaphore that limits concurrent test deliveries
+
+	applied atomic.Pointer[meta.Table] // of the last completed Update
 
 	updateMu    sync.Mutex    // keeps an older list of subscriptions from replacing a newer list
 	listed      *meta.Table   // has the subscriptions that the dispatcher has
@@ -171,7 +174,11 @@ func (p *Service) doPush(ctx context.Context, id api.SetID, req api.Request) (*a
 	if api.HandlesIn(req.Call) != nil {
 		return p.cfg.Router.Follow(ctx, req)
 	}
-	return p.cfg.Router.DoHere(ctx, id, req)
+	reply, err := p.cfg.Router.DoHere(ctx, id, req)
+	if err == nil && len(reply.Messages) > 0 && p.applied.Load() != p.cfg.Meta.Table() {
+		p.Update() // the messages may have been published right after a change of their subscription
+	}
+	return reply, err
 }
 
 // Protocols returns the protocols that subscriptions may use on this node. Mail and SMS need a configured server.
@@ -247,6 +254,7 @@ func (p *Service) Update() {
 	p.updateMu.Lock()
 	defer p.updateMu.Unlock()
 	table := p.cfg.Meta.Table()
+	defer p.applied.Store(table)
 	led := slices.DeleteFunc(table.DataSets(), func(set api.SetID) bool { return p.cfg.Leader(set) != p.cfg.Self })
 	if p.listed == nil || p.listed.Level() != table.Level() || !slices.Equal(p.led, led) {
 		p.listed, p.led = table, led
