@@ -70,12 +70,8 @@ func (m *Machine) answerJob(c *Call, refusal *api.Error) {
 
 // jobs lists the jobs of the shards that are served here and, if asked, of mirrors and of shards that are being relocated.
 func (m *Machine) jobs(withStandby bool) (list []storedJob) {
-	visit := m.b.Jobs
-	if withStandby && m.b.HasOwnerships() {
-		visit = m.b.Shards
-	}
-	visit(func(id api.ShardID) bool {
-		if j, _ := m.b.Job(id); j.ID != 0 {
+	m.b.Jobs(func(id api.ShardID) bool {
+		if withStandby || m.b.Serves(id) {
 			job := m.storedJob(id)
 			mirror, mirrored := m.b.Mirror(id)
 			job.status.Standby = !m.b.Serves(id) || mirrored && m.mirrors.Fenced(&mirror)

@@ -127,7 +127,6 @@ func (b *Broker) suspend(t *ownership, out *Output) {
 		b.saveForSnapshot(m.id, m.shard)
 		b.endMeter(m.id, m.shard)
 		b.dead.Delete(m.id)
-		b.jobs.Delete(m.id)
 		out.Departed = append(out.Departed, m.id)
 	}
 }

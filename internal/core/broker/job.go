@@ -20,7 +20,7 @@ func (b *Broker) job(s *shard, op *command.Op, r *Result) {
 	switch c := op.Call.(type) {
 	case *command.StartJob:
 		r.Err = s.StartJob(c.ID, c.Spec)
-		if r.Err == nil && s.ownership.serves() {
+		if r.Err == nil {
 			b.jobs.Insert(op.Shard)
 		}
 	case *command.SetJobState:

@@ -143,7 +143,7 @@ func (b *Broker) Job(id api.ShardID) (j Job, leaving uint64) {
 	return Job{}, 0
 }
 
-// Jobs visits the shards that have a job, finished or not, in order, until yield returns false.
+// Jobs visits the shards that have a job, finished or not, served or not, in order, until yield returns false.
 func (b *Broker) Jobs(yield func(api.ShardID) bool) { b.jobs.Scan(yield) }
 
 // JobRunning reports whether the shard has a running job.

@@ -55,6 +55,9 @@ func (b *Broker) insert(id api.ShardID, s *shard) {
 	b.order.Insert(id)
 	b.subscribe(id, s)
 	b.preparedCount += s.PreparedCount()
+	if s.HasJob() {
+		b.jobs.Insert(id)
+	}
 	s.ownership, _ = sorted.AsMap(&b.ownerships).Get(s.unit(id))
 	if s.ownership != nil {
 		s.DivideLimit(s.ownership.hashRange.Count)
@@ -64,12 +67,9 @@ func (b *Broker) insert(id api.ShardID, s *shard) {
 	}
 }
 
-// registerWork adds a served shard to the lists of background work: dead messages, jobs and meters.
+// registerWork adds a served shard to the lists of background work: dead messages and meters.
 func (b *Broker) registerWork(id api.ShardID, s *shard) {
 	b.setHasDead(id, s.Dead() > 0)
-	if s.HasJob() {
-		b.jobs.Insert(id)
-	}
 	if s.meter != nil {
 		b.meters.open.Insert(id)
 	}
