@@ -20,9 +20,12 @@ type ListLoads struct {
 	// one caller.
 	Changed bool `json:",omitempty"`
 	// Recent lets the set omit the shards whose numbers of messages have not changed in the last RecentLoadsSpan. A shard that the
-	// set has stopped serving has a zero Load. Any number of callers may set it.
+	// set has stopped serving has DepartedLoad. Any number of callers may set it.
 	Recent bool `json:",omitempty"`
 }
+
+// DepartedLoad stands for a shard that another set or the other site may now serve; see ListLoads.Recent.
+var DepartedLoad = Load{Active: -1}
 
 // RecentLoadsSpan is the least time for which ListLoads.Recent lists a change.
 const RecentLoadsSpan = 24 * time.Second

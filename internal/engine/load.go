@@ -126,7 +126,7 @@ func (ll *loadLister) listLoads(c *Call, call *api.ListLoads) {
 		l := &loadListing{c: c, call: call}
 		ll.active = append(ll.active, l)
 		ll.views.changes.advance(ll.now)
-		if call.Changed { // an eighth more shards may change during a long listing
+		if call.Changed { // reserve an eighth more, for shards that change during the listing
 			l.list = api.GrowLoads(nil, ll.views.changes.changed.Len()*9/8)
 		}
 		ll.continueLoads(l)
@@ -165,6 +165,8 @@ func (ll *loadLister) continueLoads(l *loadListing) {
 	for i, id := range ids {
 		if ll.hasLoad(id) {
 			loads[i] = ll.loadOf(id, &times, l.call.Changed)
+		} else if l.call.Recent {
+			loads[i] = api.DepartedLoad
 		}
 	}
 	if len(times.misses) > 0 && l.tries < maxLoads {

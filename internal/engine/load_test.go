@@ -117,6 +117,7 @@ func TestRecentLoadsListAChangeForTheirWholeSpan(t *testing.T) {
 		}
 		r.do(api.Request{Call: &api.DropShard{}})
 		require.EqualValues(t, api.RecentLoadsSpan/time.Second, listedFor(api.RecentLoadsSpan), "it has left the set")
+		api.ReadLoads(r.do(api.Request{Call: &api.ListLoads{Recent: true}}).Numbers, func(_ api.ShardID, l *api.Load) { require.Equal(t, api.DepartedLoad, *l) })
 	}
 }
 

@@ -40,9 +40,8 @@ func (p *polls) parkWatch(s *shard, c *Call) {
 	})
 }
 
-// watchesSubscription reports whether the request is the watch of a push worker. The worker delivers only for this site, and would keep
-// asking after a refusal. The answer promises nothing, because a receive must follow. So the watch also waits at a mirror, and at a unit
-// that is fenced or stalled.
+// watchesSubscription reports whether the request is the watch of a push worker. Such a watch waits even at a mirror, and at a unit that
+// is fenced or stalled, because a refused worker would keep asking. That is safe, because only a receive returns messages.
 func watchesSubscription(b *broker.Broker, req api.Request) bool {
 	return req.Call.Kind() == api.KindWatch && b.Subscriber(req.Shard) != nil
 }

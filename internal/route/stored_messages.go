@@ -9,11 +9,11 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 )
 
-// A messageCount is made anew from time to time, because it can miss a change: if a set answers only at times, or if a leader changes just
-// as a shard has left it.
+// A messageCount is made anew from time to time, because it can miss a change: if a set misses some requests, or if its leader changes
+// right after a shard has left the set.
 const recountInterval, incompleteRecountInterval = 10 * time.Minute, time.Minute
 
-// maxCountAge is how long a messageCount can be updated. The margin is the time for which a request may wait at a leader.
+// maxCountAge is the longest time between two updates of a messageCount. The margin is the time for which a request may wait at a leader.
 const maxCountAge = api.RecentLoadsSpan - loadTimeout
 
 // messageCount has the number of messages in each queue and subscription of some owners.
@@ -117,7 +117,7 @@ func (r *Router) updateCount(ctx context.Context, table Table, count *messageCou
 	ids := r.cfg.ChangedResources(count.table, table)
 	for at, load := range recent.shards {
 		ids = append(ids, at.shard.Queue())
-		if *load == (api.Load{}) { // another set or the other site may serve it
+		if *load == api.DepartedLoad {
 			delete(recent.shards, at)
 		}
 	}

@@ -192,16 +192,16 @@ func DecodeGlobalRecords(data []byte) (list []GlobalRecord, err error) {
 }
 
 // GlobalRecords returns all records that the other site must have too, ordered by key.
-func (t *Table) GlobalRecords() []GlobalRecord { return t.globalRecordsApartFrom(New().Table()) }
+func (t *Table) GlobalRecords() []GlobalRecord { return t.globalRecordsNotIn(New().Table()) }
 
 // ChangedGlobalRecords compares the global records with those of the table before. It returns the old and
 // the new versions of those that may differ, each ordered by key. GlobalRevision must cover them.
 func (t *Table) ChangedGlobalRecords(before *Table) (was, is []GlobalRecord) {
-	return before.globalRecordsApartFrom(t), t.globalRecordsApartFrom(before)
+	return before.globalRecordsNotIn(t), t.globalRecordsNotIn(before)
 }
 
-// globalRecordsApartFrom omits the records that the other table shares with t.
-func (t *Table) globalRecordsApartFrom(other *Table) (list []GlobalRecord) {
+// globalRecordsNotIn omits the records that the other table shares with t.
+func (t *Table) globalRecordsNotIn(other *Table) (list []GlobalRecord) {
 	list = appendChanged(list, t.accounts, other.accounts)
 	list = appendChanged(list, t.users, other.users)
 	list = appendChanged(list, t.policies, other.policies)

@@ -24,7 +24,7 @@ type Summaries struct {
 // Occupancy has the number of rows in the latest report of each set that has summarized nothing.
 type Occupancy map[api.SetID]int
 
-// occupancy evaluates the newest reports of all nodes.
+// occupancy counts each set's rows in the newest reports.
 func (m *Monitor) occupancy() Occupancy {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -43,8 +43,8 @@ func (m *Monitor) occupancy() Occupancy {
 	return rows
 }
 
-// room returns how many of the queues that the history keeps may belong to a set. The sets that need more rows than they have divide
-// what the others leave, and every set gets at least an equal share. It returns false if nothing may be summarized.
+// room returns how many of the queues that the history keeps may belong to a set. A set may use the rows that the others did not need
+// in their last reports. Sets that need more share those rows equally. It returns false if nothing may be summarized.
 func (c Summaries) room(set api.SetID) (int, bool) {
 	if c.Table == nil || c.Table.Level() < api.FeatureLoadSummaries {
 		return 0, false
@@ -83,7 +83,7 @@ type summary struct {
 }
 
 // follow moves to a newer table. The shards whose queues or subscriptions have changed go back to itemized. So do their dead-letter
-// queues, which may just have become such.
+// queues, because a dead-letter queue is never summarized.
 func (s *summary) follow(table *meta.Table, itemized map[api.ShardID]stock) {
 	if s.table == nil {
 		return

@@ -18,8 +18,8 @@ type history[K cmp.Ordered] struct {
 	isCopy bool // a change begins a new lineage
 }
 
-// A history has up to minHistory keys plus a quarter of the map's size, and then forgets the older half. So Changed reads a whole map only
-// if an eighth as many changes were made as it has entries.
+// A history has up to minHistory keys plus a quarter of the map's size, and then forgets the older half. So within one lineage, Changed
+// reads the whole map only after more changes than an eighth of its entries.
 const minHistory = 1024
 
 func noteChange[K cmp.Ordered, V any](m *Map[K, V], key K) {

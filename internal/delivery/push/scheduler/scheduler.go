@@ -184,11 +184,11 @@ func (c *Scheduler) noteIdle(now time.Time, reply *api.Reply, err error) {
 	if c.standby { // the topic may have come back just now
 		c.flow.foreignUntil = now.Add(foreignRetryWindow)
 	}
-	elsewhere := errors.Is(err, api.ErrOtherSite) || errors.Is(err, api.ErrSiteDown)
+	unavailable := errors.Is(err, api.ErrOtherSite) || errors.Is(err, api.ErrSiteDown)
 	waitedInVain := err == nil && (c.watching || c.asked.wait) && len(reply.Messages) == 0 && reply.Ready == 0
-	c.standby = elsewhere || c.standby && c.watching && waitedInVain
+	c.standby = unavailable || c.standby && c.watching && waitedInVain
 	switch {
-	case !elsewhere && !waitedInVain:
+	case !unavailable && !waitedInVain:
 		c.idleSince = time.Time{}
 	case c.idleSince.IsZero():
 		c.idleSince = now

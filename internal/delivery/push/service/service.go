@@ -83,7 +83,7 @@ type Service struct {
 	leadershipChanged chan struct{} // capacity 1; signals that the sets led by this node have changed
 	testDeliverySlots chan struct{} // semaphore that limits concurrent test deliveries
 
-	applied atomic.Pointer[meta.Table] // of the last completed Update
+	applied atomic.Pointer[meta.Table] // the table that the last completed Update used
 
 	updateMu    sync.Mutex    // keeps an older list of subscriptions from replacing a newer list
 	listed      *meta.Table   // has the subscriptions that the dispatcher has
