@@ -37,11 +37,6 @@ func TestGCPercentFollowsGarbageLimit(t *testing.T) {
 	const live, maxGarbage = 64 << 20, 16 << 20
 	held := make([]byte, live)
 	BoundGarbage(ctx, maxGarbage)
-	percent := func() int {
-		p := debug.SetGCPercent(100)
-		debug.SetGCPercent(p)
-		return p
-	}
 	collectUntil(t, func() bool { return percent() == 25 })
 
 	require.Less(t, heapGoal(), uint64(live+maxGarbage+maxGarbage/2), "collected when so much is there")
@@ -49,6 +44,13 @@ func TestGCPercentFollowsGarbageLimit(t *testing.T) {
 
 	cancel()
 	collectUntil(t, func() bool { return percent() == 100 })
+}
+
+// percent returns GOGC. Reading it with debug.SetGCPercent could undo a concurrent change.
+func percent() uint64 {
+	s := []metrics.Sample{{Name: "/gc/gogc:percent"}}
+	metrics.Read(s)
+	return s[0].Value.Uint64()
 }
 
 // heapGoal returns the heap size at which the next collection starts.
