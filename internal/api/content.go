@@ -102,6 +102,7 @@ func (p *Publish) Add(c Content) { appendContent(&p.Bodies, &p.Attributes, &c) }
 // appendContent appends a message to the lists of a call. The list of attributes stays empty until a message has some.
 func appendContent(bodies *[][]byte, attributes *[]PackedAttributes, c *Content) {
 	if packed := c.Pack(); !packed.IsZero() || len(*attributes) > 0 {
+		*attributes = slices.Grow(*attributes, cap(*bodies)-len(*attributes))
 		*attributes = append(*attributes, make([]PackedAttributes, len(*bodies)-len(*attributes))...)
 		*attributes = append(*attributes, packed)
 	}

@@ -98,6 +98,9 @@ func (d *decoder) list(p *plan, v reflect.Value) bool {
 	v.Set(reflect.MakeSlice(v.Type(), 0, 0))
 	return d.sequence("[", "]", func() bool {
 		n := v.Len()
+		if n == 1 { // a batch has up to ten entries
+			v.Grow(9)
+		}
 		v.Grow(1)
 		v.SetLen(n + 1)
 		return d.value(p.elem, v.Index(n))

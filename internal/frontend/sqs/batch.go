@@ -50,7 +50,7 @@ func (b *batch) runGroups(together func(i, k int) bool, run func(group []int) er
 		}
 		at := slices.IndexFunc(groups, func(group []int) bool { return together(group[0], i) })
 		if at < 0 {
-			at, groups = len(groups), append(groups, nil)
+			at, groups = len(groups), append(groups, make([]int, 0, len(b.errors)-i))
 		}
 		groups[at] = append(groups[at], i)
 	}

@@ -1,6 +1,7 @@
 package sqs
 
 import (
+	"slices"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -24,12 +25,12 @@ func (s *settlement) sharesCallWith(other *settlement) bool {
 
 // settleCall returns the call that executes the settlements. In a FIFO queue, a handle expires with its visibility timeout.
 func settleCall(list ...*settlement) api.Call {
-	var handles []api.Handle
+	handles := make([]api.Handle, len(list))
 	var receipts []api.Receipt
-	for _, s := range list {
-		handles = append(handles, s.handle)
+	for i, s := range list {
+		handles[i] = s.handle
 		if s.hasReceipt() {
-			receipts = append(receipts, s.receipt)
+			receipts = append(slices.Grow(receipts, len(list)-i), s.receipt)
 		}
 	}
 	if list[0].deletes {
