@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -249,7 +250,11 @@ func (o *operations) lookForOlderCopy() {
 func (o *operations) unlinkFromLostSite(s *site) {
 	o.step(s, func(ctx context.Context, c *siteTask) error {
 		err := c.unlink(ctx, true)
-		if err != nil && ctx.Err() == nil {
+		switch {
+		case err == nil || ctx.Err() != nil:
+		case s.metadata.table().Sites().Standalone && strings.Contains(err.Error(), "first switch them to this site"):
+			o.p.requestFailover(s, nil) // the last failover did not cover them
+		default:
 			o.p.takeOver(s)
 		}
 		return err

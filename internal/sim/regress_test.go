@@ -88,6 +88,7 @@ var regressions = []struct {
 	{"the checker drained a restored queue that was paused at the backup", Config{Seed: 0x75b00398, Mode: Safety, Steps: 15000, Nodes: 3, Encrypt: true}},
 	{"a stored publish was reported as refused, because its retry met a full disk", Config{Seed: 0x76b008d2, Mode: Safety, Steps: 15000, Nodes: 3, Sites: true, Encrypt: true}},
 	{"a tombstone blocked a subscription whose deletion was undone before its topic returned", Config{Seed: 0x77b000ec, Mode: Safety, Steps: 15000, Nodes: 3, Sites: true, Encrypt: true}},
+	{"the simulated operator did not fail over again for the shared topic, which was active at a lost site", Config{Seed: 0x78c00742, Mode: Safety, Steps: 15000, Nodes: 3, Sites: true, Encrypt: true}},
 }
 
 func TestRegressions(t *testing.T) {
