@@ -18,11 +18,12 @@ const (
 	FirstLevel Level = 1 // release 0.1.0
 	Level2     Level = 2 // release 0.2.0
 	Level3     Level = 3 // release 0.3.0
-	Level4     Level = 4 // release 0.4.0, in development
+	Level4     Level = 4 // release 0.4.0
+	Level5     Level = 5 // release 0.5.0, in development
 
 	// NewestLevel is the highest level that this program reads and writes. It never decides whether a feature is available: a cluster
 	// that is not finalized runs at a lower level. A feature compares the level in force with its own constant below.
-	NewestLevel = Level4
+	NewestLevel = Level5
 )
 
 // ForReplication returns the level at which a set that runs at level l encodes the state and the operations of a queue or topic for
@@ -47,6 +48,8 @@ func (l Level) Release() string {
 		return "0.3.0"
 	case Level4:
 		return "0.4.0"
+	case Level5:
+		return "0.5.0"
 	}
 	return ""
 }
