@@ -84,6 +84,10 @@ func newKnobs(cfg Config) knobs {
 	k.raises = newStream(cfg.Seed, "raises").chance(75)
 	k.trustRules = newStream(cfg.Seed, "trust rules").chance(50)
 	k.level = pick(newStream(cfg.Seed, "first level"), []api.Level{api.Level2, api.Level3, api.NewestLevel})
+	// A longer list above would change the level of most seeds. With this stream, the regression seeds keep theirs.
+	if k.level == api.NewestLevel && newStream(cfg.Seed, "from older version").chance(35) {
+		k.level = api.Level4
+	}
 	if s := newStream(cfg.Seed, "relocation knobs"); k.sets > 1 && k.raises {
 		k.relocates, k.skewed = true, s.chance(50)
 		k.relocationInterval = pick(s, []time.Duration{40 * time.Millisecond, 100 * time.Millisecond, 300 * time.Millisecond})

@@ -150,6 +150,6 @@ func TestGroupsKeepTheirOrderInOtherQueues(t *testing.T) {
 		w.when(func() bool {
 			return w.stats.hits["messages picked"]+w.stats.hits["sources of dead letters compared"] > 0
 		}, happened)
-		return w.knobs.raises && w.knobs.level == api.NewestLevel
+		return w.knobs.raises && w.knobs.level >= api.FeatureOrderedDeadLetters
 	})
 }

@@ -121,7 +121,7 @@ var (
 		Summary: "Creates, enables, disables or deletes an access key; deleting a key that was used within the last day needs force.",
 	})
 	ListTrustRules = get[TrustRules](Route{
-		Path: "/v1/trust", Access: AccountAdmin, Since: Unreleased,
+		Path: "/v1/trust", Access: AccountAdmin, Since: "0.4.0",
 		Summary: "Lists the trust rules, which say who may get temporary credentials.",
 		Params: []Param{
 			{"account", TextParam, "Only the rules of the account with this name or number."},
@@ -129,23 +129,23 @@ var (
 		},
 	})
 	AddTrustRule = post[NewTrustRule, TrustRule](Route{
-		Path: "/v1/trust/add", Access: AccountAdmin, Since: Unreleased, Strict: true,
+		Path: "/v1/trust/add", Access: AccountAdmin, Since: "0.4.0", Strict: true,
 		Summary: "Adds a trust rule, or returns the equal rule that exists.",
 	})
 	EnableTrustRule = post[TrustRuleID, TrustRule](Route{
-		Path: "/v1/trust/enable", Access: AccountAdmin, Since: Unreleased, Strict: true,
+		Path: "/v1/trust/enable", Access: AccountAdmin, Since: "0.4.0", Strict: true,
 		Summary: "Enables a trust rule, and with it its unexpired credentials.",
 	})
 	DisableTrustRule = post[TrustRuleID, TrustRule](Route{
-		Path: "/v1/trust/disable", Access: AccountAdmin, Since: Unreleased, Strict: true,
+		Path: "/v1/trust/disable", Access: AccountAdmin, Since: "0.4.0", Strict: true,
 		Summary: "Disables a trust rule and its credentials.",
 	})
 	ResetTrustRule = post[TrustRuleID, TrustRule](Route{
-		Path: "/v1/trust/reset", Access: AccountAdmin, Since: Unreleased, Strict: true,
+		Path: "/v1/trust/reset", Access: AccountAdmin, Since: "0.4.0", Strict: true,
 		Summary: "Replaces a trust rule by an equal rule with another id, which ends its credentials for good.",
 	})
 	DeleteTrustRule = post[TrustRuleID, TrustRule](Route{
-		Path: "/v1/trust/delete", Access: AccountAdmin, Since: Unreleased, Strict: true,
+		Path: "/v1/trust/delete", Access: AccountAdmin, Since: "0.4.0", Strict: true,
 		Summary: "Deletes a trust rule, which ends its credentials.",
 	})
 	ListAccounts = get[Accounts](Route{
@@ -191,7 +191,7 @@ var (
 		Summary: "Returns the account and the user of the key that signed the request, and whether the user administers the account.",
 	})
 	ResolveAddress = post[Address, ResolvedAddress](Route{
-		Path: "/v1/addresses/resolve", Access: AnyKey, Since: Unreleased, Strict: true,
+		Path: "/v1/addresses/resolve", Access: AnyKey, Since: "0.4.0", Strict: true,
 		Summary: "Returns the account and the names of the queue, topic or subscription that a queue URL or an ARN stands for.",
 	})
 	// "sealing" is the released name of the encryption of secrets.
@@ -217,7 +217,7 @@ var (
 		Summary: "Reserves the id of a new node, starts or cancels the drain of a node, or removes a node.",
 	})
 	GetNodeConfig = get[NodeConfig](Route{
-		Path: "/v1/nodes/config", Access: Operator, Since: Unreleased,
+		Path: "/v1/nodes/config", Access: Operator, Since: "0.4.0",
 		Summary: "Returns the configuration file for a new node, with the responding node's values of the settings that must agree.",
 		Params: []Param{
 			{"node", NumberParam, "The id that is reserved for the new node. Required."},

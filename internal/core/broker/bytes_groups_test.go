@@ -33,7 +33,7 @@ func TestBytesOfGroups(t *testing.T) {
 // TestBytesOfDelaysInGroups pins held lanes, the exact delays of a FIFO group, and the flag for dead letters in order.
 func TestBytesOfDelaysInGroups(t *testing.T) {
 	for kind, change := range map[string]func(*api.ShardAttributes){"FIFO": fifo, "fair": fair} {
-		r := newGroupRig(t, change)
+		r := newGroupRigAt(t, api.Level4, change)
 		keys := []api.PackedAttributes{api.PackedAttributes{}.WithKeys(api.MessageKeys{GroupID: "g"})}
 		for _, delay := range []time.Duration{0, time.Minute, time.Second} {
 			require.Nil(t, r.do(&api.Send{Bodies: bodies(1), Attributes: keys, Delay: delay, GroupedDelay: true}).Err)
@@ -45,7 +45,7 @@ func TestBytesOfDelaysInGroups(t *testing.T) {
 
 // TestBytesOfChangedMessages pins a pause, the mark of a failed push, and a message that is moved by its id.
 func TestBytesOfChangedMessages(t *testing.T) {
-	r := newGroupRig(t, fifo)
+	r := newGroupRigAt(t, api.Level4, fifo)
 	r.send("g", "failed", "moved")
 	r.receive(&api.Receive{Max: 1})
 	require.Nil(t, r.do(&api.ChangeVisibility{Handles: []api.Handle{r.handles["failed"]}, Lock: time.Hour, UntilRetry: true}).Errors[0])

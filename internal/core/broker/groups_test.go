@@ -20,10 +20,14 @@ type groupRig struct {
 }
 
 func newGroupRig(t testing.TB, change func(*api.ShardAttributes)) *groupRig {
+	return newGroupRigAt(t, api.NewestLevel, change)
+}
+
+func newGroupRigAt(t testing.TB, level api.Level, change func(*api.ShardAttributes)) *groupRig {
 	r := &groupRig{rig: newRig(t), now: 1_000_000, names: map[command.LaneSeq]string{}, handles: map[string]api.Handle{}}
 	a := api.ShardAttributes{VisibilityTimeout: 30 * time.Second, MsgRetention: time.Hour}
 	change(&a)
-	r.do(&api.RaiseLevel{Level: api.NewestLevel})
+	r.do(&api.RaiseLevel{Level: level})
 	r.do(&api.OpenShard{Version: 1, Attributes: a})
 	return r
 }

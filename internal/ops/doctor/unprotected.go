@@ -40,8 +40,10 @@ var featuresOfLevel = map[api.Level]string{
 	api.Level3: "FIFO queues and topics, message groups, priorities, deduplication, retry backoff, default delays of queues, " +
 		"Amazon SNS, some features of Amazon SQS, filter policies, grouping and resending of dead letters, account administrators, the alarm for " +
 		"failing endpoints, encryption of subscription URLs that contain credentials, detection of a site that starts from an older copy, " +
-		"revocation of keys at both sites while the link is down, and the other features that docs/operate/upgrade.md lists",
-	api.Level4: "the changes of level 4 that docs/operate/upgrade.md lists",
+		"revocation of keys at both sites while the link is down, and the other features that docs/upgrade/0.3.md lists",
+	api.Level4: "roles and single sign-on, pausing a queue, changing a message by its id, delays together with groups or " +
+		"priorities, subscriptions of other accounts, alarms for lost messages, and the other features that docs/upgrade/0.4.md lists",
+	api.Level5: "the changes of level 5 that docs/upgrade/0.5.md lists",
 }
 
 // judgeUpgrade reports an upgrade that is not finalized.
