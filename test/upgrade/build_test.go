@@ -30,6 +30,7 @@ var (
 	release01 = newRelease(api.FirstLevel)
 	release02 = newRelease(api.Level2)
 	release03 = newRelease(api.Level3)
+	release04 = newRelease(api.Level4)
 )
 
 // scratch is a directory that lasts for the run.

@@ -9,6 +9,7 @@
 //	git archive -9 -o test/upgrade/testdata/cmq-0.1.0.tar.gz e615b73 -- go.mod go.sum cmd client internal ':!*_test.go' ':!*/testdata/*'
 //	git archive -9 -o test/upgrade/testdata/cmq-0.2.0.tar.gz ebde168 -- go.mod go.sum cmd client internal ':!*_test.go' ':!*/testdata/*'
 //	git archive -9 -o test/upgrade/testdata/cmq-0.3.0.tar.gz 574909b9 -- go.mod go.sum cmd client internal ':!*_test.go' ':!*/testdata/*'
+//	git archive -9 -o test/upgrade/testdata/cmq-0.4.0.tar.gz c1bec94d -- go.mod go.sum cmd client internal ':!*_test.go' ':!*/testdata/*'
 //
 // The tests unpack and build them below .build/releases, where later runs find them.
 package upgrade

@@ -33,7 +33,7 @@ func TestSingleNodeFinalizesByItself(t *testing.T) {
 		start(c, n, this)
 		awaitNewestLevel(t, n)
 		require.Equal(t, "from the older release", receive(t, q, id).Body)
-	}, release01, release02, release03)
+	}, release01, release02, release03, release04)
 }
 
 // TestUpgradeFrom01 goes from level 1 to the newest level in one step. The rules of level 2 must apply from then on, and not before.
