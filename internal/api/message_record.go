@@ -14,11 +14,13 @@ type MessageRecord struct {
 	MessageFields
 	// PublishedID is the id that the publisher got, if a topic has delivered the message to its queue. The copy has a UUID of its own.
 	PublishedID string `json:"publishedMsgId,omitempty"`
+	// Released versions of cmq send refuse unknown members. They ignore _state, because they take it for the member state.
+	Written RecordState `json:"_state,omitempty"`
 }
 
 // NewMessageRecord returns the record of a message.
 func NewMessageRecord(id, body string, fields MessageFields) MessageRecord {
-	r := MessageRecord{ID: id, Body: body, MessageFields: fields}
+	r := MessageRecord{ID: id, Body: body, MessageFields: fields, Written: recordStateOf(&fields)}
 	if !utf8.ValidString(body) {
 		r.Exact = []byte(body)
 	}

@@ -14,10 +14,10 @@ import (
 // sent after the window of the first, or to another group.
 type copySource struct {
 	messageSource
-	renew  bool                   // --new-dedup-ids
-	policy func() api.DedupPolicy // of the destination
-	warn   func(string)
-	seen   map[api.DedupHash]string // the msgId of the first copy with each deduplication id
+	renew bool // --new-dedup-ids
+	to    func() destination
+	warn  func(string)
+	seen  map[api.DedupHash]string // the msgId of the first copy with each deduplication id
 }
 
 func (c *copySource) next() (inputMessage, error) {
@@ -25,7 +25,7 @@ func (c *copySource) next() (inputMessage, error) {
 	if err != nil || m.id == "" {
 		return m, err
 	}
-	policy, id := c.policy(), m.fields.DedupID
+	policy, id := c.to().dedup, m.fields.DedupID
 	if id == "" && policy.ByContent {
 		id = api.ContentDedupID([]byte(m.body))
 	}

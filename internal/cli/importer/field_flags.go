@@ -32,8 +32,10 @@ func (v *FieldFlags) Add(f *pflag.FlagSet) {
 }
 
 // Fields validates the flags. bodies are the messages on the command line; if there are none, in has the messages.
+// It also tells the input which flags were given.
 func (v *FieldFlags) Fields(bodies []string, in *Input) (fields api.MessageFields, err error) {
 	fields = v.keys
+	in.hasGroupFlag, in.hasPriorityFlag = fields.GroupID != "", fields.Priority != ""
 	if fields.DedupID != "" && (len(bodies) > 1 || in.formatFlag() != "") {
 		return fields, exit.Usagef("--dedup-id is for one message, because further messages with the same id would not be stored; " +
 			"for many messages, use the field dedupId with --jsonl or --csv")

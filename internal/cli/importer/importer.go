@@ -42,12 +42,13 @@ func SendToQueue(ctx context.Context, config Config, q *client.Queue, bodies []s
 		}
 		return at.MaxMsgSize, nil
 	}
-	in.dedupPolicy = sync.OnceValue(func() api.DedupPolicy {
+	in.destination = sync.OnceValue(func() destination {
 		at, err := q.Attributes(ctx)
 		if err != nil {
-			return assumedDedupPolicy
+			return assumedDestination
 		}
-		return api.DedupPolicy{Window: at.DedupWindow, ByContent: at.DedupByContent, PerGroup: at.DedupPerGroup}
+		dedup := api.DedupPolicy{Window: at.DedupWindow, ByContent: at.DedupByContent, PerGroup: at.DedupPerGroup}
+		return destination{dedup: dedup, mayBeFIFO: at.FIFO, refusesPriority: at.FIFO || at.MaxInFlight == 1}
 	})
 	s := &sender{config: config, kind: "queue", name: q.Name(), maxSize: in.maxSize}
 	s.send = func(ctx context.Context, some []inputMessage) (client.SendResult, error) {
@@ -69,14 +70,15 @@ func PublishToTopic(ctx context.Context, config Config, t *client.Topic, bodies 
 		}
 		return at.MaxMsgSize, nil
 	}
-	in.dedupPolicy = sync.OnceValue(func() api.DedupPolicy {
+	in.destination = sync.OnceValue(func() destination {
 		switch at, err := t.Attributes(ctx); {
 		case err != nil:
-			return assumedDedupPolicy
+			return assumedDestination
 		case at.FIFO:
-			return api.DedupPolicy{Window: api.TopicDedupWindow, ByContent: at.DedupByContent, PerGroup: at.DedupPerGroup}
+			dedup := api.DedupPolicy{Window: api.TopicDedupWindow, ByContent: at.DedupByContent, PerGroup: at.DedupPerGroup}
+			return destination{dedup: dedup, mayBeFIFO: true, refusesPriority: true}
 		}
-		return api.DedupPolicy{}
+		return destination{}
 	})
 	s := &sender{config: config, kind: "topic", name: t.Name(), maxSize: in.maxSize}
 	s.send = func(ctx context.Context, some []inputMessage) (client.SendResult, error) {
@@ -85,5 +87,13 @@ func PublishToTopic(ctx context.Context, config Config, t *client.Topic, bodies 
 	return s.run(ctx, bodies, in, defaults.message())
 }
 
-// assumedDedupPolicy applies if the key may not read the destination's attributes. With it, no copy loses its deduplication id needlessly.
-var assumedDedupPolicy = api.DedupPolicy{Window: api.TopicDedupWindow}
+// destination has the settings of the queue or topic that decide how the input is read.
+type destination struct {
+	dedup           api.DedupPolicy
+	mayBeFIFO       bool
+	refusesPriority bool
+}
+
+// assumedDestination applies if the key may not read the destination's attributes. With it, no message loses its group
+// or its deduplication id needlessly.
+var assumedDestination = destination{dedup: api.DedupPolicy{Window: api.TopicDedupWindow}, mayBeFIFO: true}

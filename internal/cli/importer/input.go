@@ -35,8 +35,10 @@ type Input struct {
 	Resume            bool
 	topic             bool // the messages are for a topic
 
+	hasGroupFlag, hasPriorityFlag bool // set by FieldFlags.Fields
+
 	maxSize     func(context.Context) (int, error) // fetches the maximum message size of the queue or topic; 0 means unknown
-	dedupPolicy func() api.DedupPolicy             // fetches how the queue or topic deduplicates
+	destination func() destination                 // fetches the settings of the queue or topic, once
 }
 
 // AddFlags adds the flags that select the input and its format, except --resume, which only queues support.
@@ -263,8 +265,8 @@ func (in *Input) source(r io.Reader, defaults inputMessage, warn func(string)) (
 	var all messageSource
 	switch {
 	case in.csv:
-		t := &csvSource{csvReader: csvReader{lineReader: lines}, defaults: defaults, encoding: in.encoding, unwanted: in.ignoreColumns}
-		if err := t.readHeader(in.bodyColumn, in.topic); errors.Is(err, context.Canceled) {
+		t := &csvSource{csvReader: csvReader{lineReader: lines}, defaults: defaults, in: in}
+		if err := t.readHeader(); errors.Is(err, context.Canceled) {
 			return nil, err
 		} else if err != nil {
 			return nil, exit.Usagef("line %d: %v", t.number, err)
@@ -286,7 +288,7 @@ func (in *Input) source(r io.Reader, defaults inputMessage, warn func(string)) (
 			}
 		}}
 	}
-	all = &copySource{all, in.newDedupIDs, in.dedupPolicy, warn, make(map[api.DedupHash]string)}
+	all = &copySource{all, in.newDedupIDs, in.destination, warn, make(map[api.DedupHash]string)}
 	return &fromLineSource{all, in.fromLine, defaults.tags, warn}, nil
 }
 
@@ -341,6 +343,9 @@ func (f *fromLineSource) next() (inputMessage, error) {
 }
 
 func (f *fromLineSource) warnAbout(r *inputMessage) {
+	if r.warning != "" {
+		f.warn(fmt.Sprintf("line %d: %s", r.line, r.warning))
+	}
 	if whole := flagvalue.RoundUpToSecond(r.delay); whole != r.delay {
 		f.warn(fmt.Sprintf("line %d: the delay %s is rounded up to %s, because the service accepts only whole seconds", r.line, r.delay, whole))
 		r.delay = whole

@@ -20,14 +20,14 @@ type csvSource struct {
 	fields   []inputField
 	defaults inputMessage
 
-	encoding       string
-	unwanted       []string // the values of --ignore-column
+	in             *Input
 	ignoredColumns []string // columns that are not part of the message
 }
 
 // readHeader reads the header line. Depending on the locale, spreadsheets separate columns by commas, semicolons or tabs. It chooses
 // the first separator with which the header has a body column.
-func (t *csvSource) readHeader(body string, topic bool) error {
+func (t *csvSource) readHeader() error {
+	body := t.in.bodyColumn
 	first, err := t.headerLine()
 	if err != nil {
 		return err
@@ -36,7 +36,7 @@ func (t *csvSource) readHeader(body string, topic bool) error {
 		t.comma = string(comma)
 		head := splitCSVLine(first, t.comma)
 		if at := slices.IndexFunc(head, func(name string) bool { return isBodyColumn(name, body) }); at >= 0 {
-			return t.mapColumns(head, head[at], body != "", topic)
+			return t.mapColumns(head, head[at])
 		}
 	}
 	if strings.Contains(textfile.TrimLineEnd(first), "\r") {
@@ -75,7 +75,7 @@ func (t *csvSource) headerLine() (string, error) {
 		case strings.Trim(line, " ,;\t\r\n\"") == "" || textfile.IsPreambleLine(line):
 			continue
 		}
-		return line, cmp.Or(textfile.CheckNoNULs(line, t.utf16Encoding), textfile.CheckEncoding(line, t.encoding))
+		return line, cmp.Or(textfile.CheckNoNULs(line, t.utf16Encoding), textfile.CheckEncoding(line, t.in.encoding))
 	}
 }
 
@@ -87,31 +87,31 @@ func isBodyColumn(name, body string) bool {
 	return f == bodyField || f == base64BodyField
 }
 
-// mapColumns assigns a field to each column. It rejects unknown columns, because they may be misspelled. If chosen is set, the user
-// has named the body column with --body-column, and unknown columns are ignored. A file that was not made for cmq may have a column named
-// group or priority with another meaning, so these are then ignored too, unless the file also has a column such as groupId.
-func (t *csvSource) mapColumns(head []string, body string, chosen, topic bool) error {
-	sent := make(fieldNames)
-	isAmbiguous := func(name string) bool { return slices.Contains([]string{"group", "priority"}, normalName(name)) }
-	madeForCMQ := slices.ContainsFunc(head, func(name string) bool {
-		f, _ := fieldOf(name, topic)
-		return (f == groupField || f == dedupField || f == attributesField) && !isAmbiguous(name) && !slices.Contains(t.unwanted, name)
-	})
-	for _, name := range t.unwanted {
+// mapColumns assigns a field to each column. It rejects unknown columns, because they may be misspelled. With --body-column,
+// it ignores them instead, and also the ambiguous columns that columnsToRead leaves out.
+func (t *csvSource) mapColumns(head []string, body string) error {
+	sent, chosen := make(fieldNames), t.in.bodyColumn != ""
+	for _, name := range t.in.ignoreColumns {
 		if !slices.Contains(head, name) || name == body {
 			return fmt.Errorf("--ignore-column %s must name a column other than that of the bodies; the columns are %s", name, strings.Join(head, ", "))
 		}
 	}
-	for _, name := range head {
-		f, err := fieldOf(name, topic)
+	var toRead map[inputField]int
+	if chosen {
+		toRead = t.in.columnsToRead(head)
+	}
+	for i, name := range head {
+		f, err := fieldOf(name, t.in.topic)
+		column, isRead := toRead[f]
+		isForeign := slices.Contains(ambiguousFields, f) && (!isRead || column != i)
 		switch {
 		case chosen && name == body:
 			f = bodyField
-		case chosen && name == "", slices.Contains(t.unwanted, name):
+		case chosen && name == "", slices.Contains(t.in.ignoreColumns, name):
 			f = ignoredField
 		case name == "":
 			f = unnamedField
-		case chosen && (err != nil || f == bodyField || f == base64BodyField || isAmbiguous(name) && !madeForCMQ):
+		case chosen && (err != nil || f == bodyField || f == base64BodyField || isForeign):
 			t.ignoredColumns = append(t.ignoredColumns, strconv.Quote(name))
 			f = ignoredField
 		case err != nil:
@@ -149,7 +149,7 @@ func (t *csvSource) next() (inputMessage, error) {
 func (t *csvSource) fill(r *inputMessage, row []csvCell) error {
 	var values []fieldValue
 	for i, c := range row {
-		if err := textfile.CheckEncoding(c.text, t.encoding); err != nil {
+		if err := textfile.CheckEncoding(c.text, t.in.encoding); err != nil {
 			return err
 		}
 		text := strings.TrimSpace(c.text)
@@ -158,6 +158,11 @@ func (t *csvSource) fill(r *inputMessage, row []csvCell) error {
 			return fmt.Errorf("column %d has no name in the header line, but contains %q", i+1, output.OneLine(text, 20))
 		case t.fields[i] == bodyField:
 			text = c.text
+		case t.in.bodyColumn != "":
+			if refusal := t.in.checkForeignCell(fieldValue{t.fields[i], text}); refusal != nil {
+				r.warning = fmt.Sprintf("%q and other such values are ignored: %s", output.OneLine(text, 20), refusal.Text)
+				continue
+			}
 		}
 		values = append(values, fieldValue{t.fields[i], text})
 	}

@@ -29,6 +29,9 @@ type inputMessage struct {
 	id      string // the msgId of the message that this one copies, if any
 	fields  api.MessageFields
 	dedupID *string // if not nil, it is sent in place of fields.DedupID; see copySource
+
+	state   api.RecordState
+	warning string // about a value of the input that is not sent
 }
 
 // sameOptions reports whether two messages can share a request. A request has one set of options for all its messages, and
@@ -130,6 +133,7 @@ const (
 	attributesField inputField = "msgAttributes"
 	systemField     inputField = "msgSystemAttributes"
 	idField         inputField = "msgId"
+	stateField      inputField = "_state"
 	ignoredField    inputField = "" // printed by cmq receive or cmq queue peek, but irrelevant for sending
 )
 
@@ -166,6 +170,9 @@ var messageFieldsByName = func() map[string]inputField {
 
 // fieldOf returns the field for a member or column name. The error lists the valid names.
 func fieldOf(name string, topic bool) (inputField, error) {
+	if name == string(stateField) {
+		return stateField, nil
+	}
 	f, known := messageFieldsByName[normalName(name)]
 	if !known {
 		f, known = inputFieldsByName[normalName(name)]
@@ -237,6 +244,9 @@ func (m *inputMessage) fill(values []fieldValue) error {
 	case len(m.body) > maxBody:
 		return errLongLine
 	}
+	if has[attributesField] {
+		m.mergeEdits(has[headersField])
+	}
 	if name, refusal := normalize(&m.fields); refusal != nil {
 		return fmt.Errorf("%s: %s", name, refusal.Text)
 	}
@@ -271,6 +281,8 @@ func (m *inputMessage) setField(v fieldValue, has map[inputField]bool) (err erro
 		m.tags = append(m.tags, v.text)
 	case keyField:
 		m.key = v.text
+	case stateField:
+		m.state = api.RecordState(v.text)
 	case idField:
 		if _, ok := api.ParseMsgID(v.text); ok { // a column of a foreign file may have this name
 			m.id = v.text

@@ -1,0 +1,126 @@
+package importer
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/opencmq/cmq/internal/api"
+)
+
+// editedRecord is a message of the input that has msgAttributes. Commands write its text attributes into msgHeaders
+// too, and a script may have edited either form. Scripts of release 0.3.0 know only the headers.
+type editedRecord struct {
+	headers    map[string]string
+	attributes []api.TypedAttribute
+	state      api.RecordState // empty if the record is from release 0.4.0 or earlier, or from another program
+	warning    string
+}
+
+// mergeEdits applies the edits in each of msgHeaders and msgAttributes to the other. It leaves invalid fields and real
+// conflicts as they are, and normalize reports them. hasHeaders is false if the headers are those of --header.
+func (m *inputMessage) mergeEdits(hasHeaders bool) {
+	r := editedRecord{state: m.state}
+	if json.Unmarshal([]byte(m.fields.Attributes), &r.attributes) != nil {
+		return
+	}
+	if m.fields.Headers != "" && json.Unmarshal([]byte(m.fields.Headers), &r.headers) != nil {
+		return
+	}
+	before := len(r.attributes)
+	switch {
+	case r.state != "":
+		r.applyRemovals(hasHeaders && len(r.headers) > 0)
+	case m.id != "" && hasHeaders:
+		r.inferRemovals()
+	}
+	changed := r.applyValues()
+	if r.warning != "" {
+		m.warning = r.warning
+	}
+	if changed {
+		m.fields.Headers = api.JSONText(api.Payload(r.headers))
+	}
+	switch {
+	case len(r.attributes) == 0 && before > 0:
+		m.fields.Attributes = ""
+	case changed || len(r.attributes) < before: // otherwise the text must stay, because --resume stores its hash
+		m.fields.Attributes = api.JSONText(api.Payload(r.attributes))
+	}
+}
+
+func (r *editedRecord) hasHeader(a api.TypedAttribute) bool {
+	_, found := r.headers[a.Name]
+	return found
+}
+
+// applyRemovals removes the unchanged attributes whose headers were removed.
+func (r *editedRecord) applyRemovals(anyHeaderIsLeft bool) {
+	if !anyHeaderIsLeft {
+		if !r.state.HadAttributes(r.attributes) {
+			return // release 0.4.0 accepted a changed attribute only if the script dropped or changed the headers too
+		}
+		r.warning = "all headers were removed, so their attributes are not sent; to keep them, leave msgHeaders unchanged"
+	}
+	r.attributes = slices.DeleteFunc(r.attributes, func(a api.TypedAttribute) bool {
+		return !r.hasHeader(a) && r.state.HadHeader(a.Name, string(a.Value))
+	})
+}
+
+// inferRemovals is applyRemovals for a record without a state. It acts only on a list that a command could have
+// written: sorted, with a type other than String, and repeating a header. A missing header of the type String counts as
+// removed, because a script needs msgAttributes only to add other types.
+func (r *editedRecord) inferRemovals() {
+	byName := func(a, b api.TypedAttribute) int { return strings.Compare(a.Name, b.Name) }
+	isTyped := func(a api.TypedAttribute) bool { return a.Type != "String" }
+	if !slices.IsSortedFunc(r.attributes, byName) || !slices.ContainsFunc(r.attributes, isTyped) ||
+		!slices.ContainsFunc(r.attributes, r.hasHeader) {
+		return
+	}
+	shown := (&api.MessageAttributes{Typed: r.attributes}).Pack().HeaderMap()
+	r.attributes = slices.DeleteFunc(r.attributes, func(a api.TypedAttribute) bool {
+		_, wasShown := shown[a.Name]
+		switch {
+		case !wasShown || r.hasHeader(a):
+			return false
+		case isTyped(a):
+			r.warning = fmt.Sprintf("%q is not in msgHeaders, but is sent because msgAttributes has it", a.Name)
+			return false
+		}
+		r.warning = fmt.Sprintf("%q is not sent, because it is missing from msgHeaders", a.Name)
+		return true
+	})
+}
+
+// applyValues gives an attribute and its header the value that was edited, and reports whether it changed any.
+func (r *editedRecord) applyValues() (changed bool) {
+	sameList := r.state != "" && r.state.HadAttributes(r.attributes)
+	for i := range r.attributes {
+		a := &r.attributes[i]
+		header, found := r.headers[a.Name]
+		switch {
+		case !found || header == string(a.Value):
+			continue
+		case r.state == "":
+			r.warning = fmt.Sprintf("%q differs in msgHeaders and msgAttributes; the header's value is sent", a.Name)
+			setText(a, header)
+		case r.state.HadHeader(a.Name, header):
+			delete(r.headers, a.Name)
+		case sameList || r.state.HadHeader(a.Name, string(a.Value)):
+			setText(a, header)
+		default:
+			continue // both were edited
+		}
+		changed = true
+	}
+	return changed
+}
+
+// setText changes the value of an attribute. The attribute keeps its type if the text is valid for it.
+func setText(a *api.TypedAttribute, text string) {
+	a.Value = []byte(text)
+	if a.IsBinary() || a.Check() != nil {
+		a.Type = "String"
+	}
+}
