@@ -12,32 +12,34 @@ import (
 
 // bufferedPipe is like net.Pipe, but a write returns as soon as its bytes fit into a buffer of the given size, as on a socket. Protocols
 // in which both ends write before they read (TLS alerts, pipelined requests) need that.
-func bufferedPipe(size int) (net.Conn, net.Conn) {
-	there, back := newStream(size), newStream(size)
-	return &bufferedConn{in: back, out: there}, &bufferedConn{in: there, out: back}
+// A host is nil for an end outside all hosts.
+func bufferedPipe(size int, dialer, acceptor *Host) (dialing, accepting *bufferedConn) {
+	mu := new(sync.Mutex)
+	there := &stream{size: size, route: route{dialer, acceptor}, mu: mu, changed: sync.NewCond(mu)}
+	back := &stream{size: size, route: route{acceptor, dialer}, mu: mu, changed: sync.NewCond(mu), reverse: there}
+	there.reverse = back
+	return &bufferedConn{in: back, out: there, dialed: true}, &bufferedConn{in: there, out: back}
 }
 
-// stream is one direction of a connection.
+// stream is one direction of a connection. Bytes move from unsent through inFlight to data; see transmit.go.
 type stream struct {
-	size int
+	size    int // limit on the bytes that have been written and not read, apart from the queues of links
+	route   route
+	reverse *stream
 
-	mu             sync.Mutex
-	changed        *sync.Cond // any field below has changed, or a deadline has passed
+	mu             *sync.Mutex // shared with reverse
+	changed        *sync.Cond  // any field below has changed, or a deadline has passed
 	data           bytes.Buffer
 	reader, writer streamEnd
 	writing        bool // a Write is under way; others wait, so that their bytes are not interleaved
+	ended          bool // the reader's machine knows that the writer has closed the connection
+	transmission
 }
 
 type streamEnd struct {
 	closed   bool
 	deadline time.Time
 	timer    *time.Timer // wakes the waiting goroutines at the deadline
-}
-
-func newStream(size int) *stream {
-	s := &stream{size: size}
-	s.changed = sync.NewCond(&s.mu)
-	return s
 }
 
 // err is the reason why this end cannot be used now, or nil.
@@ -71,12 +73,10 @@ func (s *stream) setDeadline(e *streamEnd, t time.Time) {
 	})
 }
 
-func (s *stream) close(e *streamEnd) {
-	s.change(func() { e.closed = true })
-	s.setDeadline(e, time.Time{})
+type bufferedConn struct {
+	in, out *stream
+	dialed  bool // this end opened the connection
 }
-
-type bufferedConn struct{ in, out *stream }
 
 // Read implements net.Conn. Bytes that were written before the other end closed are still delivered.
 func (c *bufferedConn) Read(p []byte) (int, error) {
@@ -91,7 +91,7 @@ func (c *bufferedConn) Read(p []byte) (int, error) {
 			s.changed.Broadcast()
 			return s.data.Read(p)
 		}
-		if s.writer.closed {
+		if s.ended {
 			return 0, io.EOF
 		}
 		s.changed.Wait()
@@ -111,14 +111,13 @@ func (c *bufferedConn) Write(p []byte) (written int, err error) {
 	defer func() { s.writing = false }()
 	for {
 		err = s.writer.err()
-		if err == nil && s.reader.closed {
+		if err == nil && s.reverse.ended {
 			err = syscall.EPIPE
 		}
 		if err != nil {
 			return written, &net.OpError{Op: "write", Net: "memory", Err: err}
 		}
-		n := min(len(p)-written, s.size-s.data.Len())
-		s.data.Write(p[written : written+n])
+		n := s.acceptLocked(p[written:])
 		written += n
 		if written == len(p) {
 			return written, nil
@@ -132,9 +131,17 @@ func (c *bufferedConn) Write(p []byte) (written int, err error) {
 
 // Close implements net.Conn.
 func (c *bufferedConn) Close() error {
-	c.in.close(&c.in.reader)
-	c.out.close(&c.out.writer)
-	return nil
+	finished := false
+	c.in.change(func() {
+		c.in.reader.closed, c.out.writer.closed = true, true
+		c.out.transmitLocked()
+		finished = c.in.writer.closed
+	})
+	if finished {
+		c.in.route.from.forget(c.in)
+		c.out.route.from.forget(c.out)
+	}
+	return c.SetDeadline(time.Time{})
 }
 
 // SetDeadline implements net.Conn.

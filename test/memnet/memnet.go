@@ -1,5 +1,6 @@
 // Package memnet is a network in memory for tests. Several nodes run in one process without using a port of the machine, and a goroutine
 // that waits for a connection counts as blocked for testing/synctest, so virtual time can advance.
+// The links between its hosts can be slow or broken: see Host and Impair.
 package memnet
 
 import (
@@ -25,11 +26,14 @@ type Network struct {
 
 	mu        sync.Mutex
 	listeners map[string]*listener
-	assigned  int // number of ports given out so far
+	owners    map[string]*Host // the host that last listened at each address; nil if it was no host
+	assigned  int              // number of ports given out so far
 }
 
 // Listen listens at an address that is not in use.
-func (n *Network) Listen(addr string) (net.Listener, error) {
+func (n *Network) Listen(addr string) (net.Listener, error) { return n.listen(nil, addr) }
+
+func (n *Network) listen(owner *Host, addr string) (net.Listener, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	var at net.Addr = address(addr)
@@ -43,10 +47,10 @@ func (n *Network) Listen(addr string) (net.Listener, error) {
 		return nil, fmt.Errorf("listen %s: the address is in use", addr)
 	}
 	if n.listeners == nil {
-		n.listeners = map[string]*listener{}
+		n.listeners, n.owners = map[string]*listener{}, map[string]*Host{}
 	}
 	l := &listener{net: n, addr: at, dialled: make(chan net.Conn), closed: make(chan struct{})}
-	n.listeners[at.String()] = l
+	n.listeners[at.String()], n.owners[at.String()] = l, owner
 	return l, nil
 }
 
@@ -63,29 +67,48 @@ func (n *Network) freePortLocked(ip netip.Addr) netip.AddrPort {
 
 // Dial connects to the listener at the address, and returns when the listener has accepted. Its signature is that of [net.Dialer.DialContext].
 func (n *Network) Dial(ctx context.Context, network, addr string) (net.Conn, error) {
+	return n.dial(ctx, nil, network, addr)
+}
+
+func (n *Network) dial(ctx context.Context, from *Host, network, addr string) (net.Conn, error) {
+	failed := func(err error) error { return &net.OpError{Op: "dial", Net: network, Addr: address(addr), Err: err} }
+	n.mu.Lock()
+	r := route{from, n.owners[addr]}
+	n.mu.Unlock()
+	if err := r.handshake(ctx); err != nil {
+		return nil, failed(err)
+	}
 	n.mu.Lock()
 	l := n.listeners[addr]
 	n.mu.Unlock()
-	refused := &net.OpError{Op: "dial", Net: network, Addr: address(addr), Err: syscall.ECONNREFUSED}
 	if l == nil {
-		return nil, refused
+		return nil, failed(syscall.ECONNREFUSED)
 	}
-	local, far := n.connect(l.addr)
-	select {
-	case l.dialled <- far:
-		return local, nil
-	case <-l.closed:
-		return nil, refused
-	case <-ctx.Done():
-		return nil, ctx.Err()
+	local, far := n.connect(r, l.addr)
+	err := failed(syscall.ECONNREFUSED)
+	if !r.refuses() { // a fault that begins after this check finds the connection
+		select {
+		case l.dialled <- far:
+			return local, nil
+		case <-l.closed:
+		case <-ctx.Done():
+			err = ctx.Err()
+		}
 	}
+	local.Close()
+	far.Close()
+	return nil, err
 }
 
 // connect makes both ends of a connection to a listener.
-func (n *Network) connect(to net.Addr) (dialing, accepting net.Conn) {
-	dialing, accepting = net.Pipe()
+func (n *Network) connect(r route, to net.Addr) (dialing, accepting net.Conn) {
 	if n.Buffer > 0 {
-		dialing, accepting = bufferedPipe(n.Buffer)
+		near, far := bufferedPipe(n.Buffer, r.from, r.to)
+		r.from.remember(near)
+		r.to.remember(far)
+		dialing, accepting = near, far
+	} else {
+		dialing, accepting = net.Pipe()
 	}
 	tcp, ok := to.(*net.TCPAddr)
 	if !ok {
