@@ -264,6 +264,7 @@ var mayImport = map[string][]string{
 
 	"test/loopback":   {},
 	"test/memnet":     {},
+	"test/nodetest":   {"client", "internal/...", "test/awsclient", "test/memnet"},
 	"test/fakes3":     {},
 	"test/subprocess": {},
 	"test/awsclient":  {"internal/iam/auth"},
@@ -520,6 +521,9 @@ func badCalls(all []source) (findings []string) {
 	virtual := map[string]bool{} // packages whose tests run on virtual time, where a wait costs nothing and cannot be too short by chance
 	for _, s := range all {
 		if !strings.HasPrefix(s.name, "test/") && slices.ContainsFunc(s.file.Imports, func(i *ast.ImportSpec) bool { return i.Path.Value == `"testing/synctest"` }) {
+			virtual[s.dir()] = true
+		}
+		if s.dir() == "test/nodetest" || covers("test/scenarios/...", s.dir()) {
 			virtual[s.dir()] = true
 		}
 	}

@@ -41,7 +41,7 @@ func (n *Node) newSiteService() *site.Service {
 		CollectSettings:    func(ctx context.Context) drift.Site { return n.settings.Collect(ctx) },
 		Link: link.Config{
 			Listener: n.opt.Link.Listener, Dial: n.opt.Link.Dial, Rate: n.opt.Link.Rate, Clock: n.clock, Logger: n.log,
-			Healthy: func() bool { return !n.contact.RejectsClients() },
+			Healthy: func() bool { return !n.contact.RejectsClients() }, Intercept: n.opt.TestServer.InterceptLink,
 		},
 		Advertise: n.opt.Link.Advertise,
 		Lease: lease.Config{

@@ -10,11 +10,12 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/engine"
 	"github.com/opencmq/cmq/internal/frontend"
+	"github.com/opencmq/cmq/internal/site/link"
 )
 
 // This file has what package testserver needs from a node.
 
-// TestServer has the options of a node of cmq dev or of package cmqtest. They are all zero for other nodes.
+// TestServer has the options of a node of cmq dev, cmqtest or nodetest. They are all zero for other nodes.
 type TestServer struct {
 	// SharesProcess keeps the node from tuning the garbage collector and from forcing collections.
 	SharesProcess bool
@@ -24,6 +25,8 @@ type TestServer struct {
 	TCPNeedsKey bool
 	// Intercept wraps the execution of all requests of clients about messages.
 	Intercept func(frontend.Unguarded) frontend.Messages
+	// InterceptLink is link.Config.Intercept.
+	InterceptLink func(link.Service, link.Handler) link.Handler
 	// Admin serves the admin endpoints that only a test server has.
 	Admin adminserver.Dev
 }

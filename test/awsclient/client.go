@@ -3,6 +3,7 @@
 package awsclient
 
 import (
+	"cmp"
 	"context"
 	"encoding/xml"
 	"fmt"
@@ -37,6 +38,7 @@ type Client struct {
 	Addr          string // host:port
 	KeyID, Secret string
 	Now           func() time.Time // for signatures
+	HTTP          *http.Client     // nil means http.DefaultClient
 }
 
 // Response has the texts of a response by their paths below its result, such as "Message.Body" or "Error.Code". The second element with the same
@@ -59,7 +61,7 @@ func (c Client) Call(ctx context.Context, service, action string, params ...stri
 	}
 	request.Host = host
 	auth.SignSigV4(request, []byte(body), c.KeyID, c.Secret, auth.Scope{Region: region, Service: service}, c.Now())
-	return send(request)
+	return c.send(request)
 }
 
 // Open fetches a link of an SNS message from the client's node, without a signature. The content of a file has the path "File".
@@ -73,11 +75,11 @@ func (c Client) Open(ctx context.Context, link string) (Response, error) {
 		return nil, err
 	}
 	request.Host = host
-	return send(request)
+	return c.send(request)
 }
 
-func send(request *http.Request) (Response, error) {
-	reply, err := http.DefaultClient.Do(request)
+func (c Client) send(request *http.Request) (Response, error) {
+	reply, err := cmp.Or(c.HTTP, http.DefaultClient).Do(request)
 	if err != nil {
 		return nil, err
 	}

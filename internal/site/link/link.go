@@ -80,6 +80,8 @@ type Config struct {
 	// session is not used, and the error becomes State.Failure. If Open is nil, every session is used.
 	Open   func(ctx context.Context, call func(payload []byte) ([]byte, error)) error
 	Logger *slog.Logger
+	// Intercept, if not nil, wraps each handler. Fault tests delay single services with it.
+	Intercept func(Service, Handler) Handler
 }
 
 // Pair identifies the two linked clusters.
@@ -148,7 +150,12 @@ func (l *Link) now() int64 { return int64(time.Since(l.started)) + 1 }
 func (l *Link) since(then *atomic.Int64) time.Duration { return time.Duration(l.now() - then.Load()) }
 
 // Handle registers the handler of a service. Calls of a service without a handler fail as not delivered.
-func (l *Link) Handle(s Service, h Handler) { l.handlers[s].Store(&h) }
+func (l *Link) Handle(s Service, h Handler) {
+	if l.cfg.Intercept != nil {
+		h = l.cfg.Intercept(s, h)
+	}
+	l.handlers[s].Store(&h)
+}
 
 // SetPair replaces the pair. An empty Secret means that there is none. If anything but the addresses has changed, all connections
 // are closed.

@@ -1,0 +1,67 @@
+package nodetest
+
+import (
+	"math/rand/v2"
+	"net"
+	"sync/atomic"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/vfs"
+	"github.com/opencmq/cmq/test/memnet"
+)
+
+// DataDir is the data directory on a simulated disk.
+const DataDir = "data"
+
+// Machine is what outlives a node or a witness: a disk, addresses, and faults.
+type Machine struct {
+	// Disk has more faults, such as FailSyncs and SetBudget. A test may replace it while nothing runs on the machine.
+	Disk     *vfs.Disk
+	Addr     api.Node // the ID and the addresses of the node
+	SiteAddr string   // the address for the other site, or that of the witness
+
+	t          *testing.T
+	host       *memnet.Host
+	lags       serviceLags
+	heals      []func() // end the faults that involve this machine
+	resumeDisk func()   // ends HangDisk
+
+	node    atomic.Pointer[Node] // nil while no node runs
+	seeds   []api.NodeID         // of the last start
+	changes []Option             // of the last start
+}
+
+func newMachine(t *testing.T, id api.NodeID) *Machine {
+	m := &Machine{t: t, host: network.NewHost(), Addr: api.Node{ID: id}, resumeDisk: func() {}}
+	for _, addr := range []*string{&m.Addr.Peer, &m.Addr.HTTP, &m.Addr.TCP, &m.Addr.Admin, &m.SiteAddr} {
+		l := m.listen(anyPort)
+		*addr = l.Addr().String()
+		l.Close()
+	}
+	m.EmptyDisk()
+	return m
+}
+
+func (m *Machine) listen(addr string) net.Listener {
+	l, err := m.host.Listen(addr)
+	require.NoError(m.t, err)
+	return l
+}
+
+// EmptyDisk gives the machine a new disk. Its node must not be running.
+func (m *Machine) EmptyDisk() {
+	require.True(m.t, m.node.Load() == nil, "stop node %d before you empty its disk", m.Addr.ID)
+	m.Disk = vfs.NewDisk(rand.New(rand.NewPCG(uint64(m.Addr.ID), 1)))
+}
+
+// crash takes the network and the disk away from the machine's program, and then ends its goroutines with stop.
+func (m *Machine) crash(mode vfs.CrashMode, stop func()) {
+	revive := m.host.Kill()
+	defer revive()
+	m.Disk.Crash(mode)
+	m.resumeDisk()
+	stop()
+}

@@ -1,0 +1,41 @@
+package nodetest
+
+import (
+	"log/slog"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/internal/node"
+)
+
+// The first access key of every cluster, and its account.
+const (
+	KeyID   = "AKIDtest"
+	Secret  = "secret"
+	Account = "1"
+)
+
+// Option changes the options of a node. It is called at each start, when the listeners are open. Only a node whose
+// Site is set keeps the listener for another site.
+type Option = func(*node.Options)
+
+func (m *Machine) defaultOptions(seeds []*Machine) node.Options {
+	opt := node.Options{
+		ID: m.Addr.ID, Cluster: "test", Key: api.AccessKey{ID: KeyID, Secret: Secret, Owner: Account, Enabled: true},
+		FS: m.Disk.Mount(), DataDir: DataDir, Storage: node.Storage{SegmentSize: 1 << 20},
+		HTTP: m.listen(m.Addr.HTTP), TCP: m.listen(m.Addr.TCP), Admin: m.listen(m.Addr.Admin),
+		Peer: m.listen(m.Addr.Peer), Dial: m.host.Dial, DialEndpoint: m.host.Dial,
+		Link: node.Link{Listener: m.listen(m.SiteAddr), Dial: m.host.Dial}, LeaseClock: clock.Real().Mono,
+		Logger: slog.New(slog.NewTextHandler(m.t.Output(), nil)), TestServer: node.TestServer{SharesProcess: true},
+	}
+	for _, seed := range seeds {
+		opt.Nodes = append(opt.Nodes, seed.Addr)
+	}
+	return opt
+}
+
+// Quiet discards the node's log.
+func Quiet(o *node.Options) { o.Logger = slog.New(slog.DiscardHandler) }
+
+// AllowLoopback lets the node push to the servers of NewHTTPServer.
+func AllowLoopback(o *node.Options) { o.PushAllow = []string{"127.0.0.0/8"} }
