@@ -386,7 +386,7 @@ var mayImport = map[string][]string{
 		"client", "internal/cli/awscredentials", "internal/cli/exit", "internal/cli/interrupt", "internal/cli/output", "internal/frontend/awswire",
 		"internal/iam/auth",
 	},
-	"internal/cli/sqsimport": {"internal/cli/exit", "internal/cli/interrupt", "internal/cli/sqsclient"},
+	"internal/cli/sqsimport": {"internal/cli/exit", "internal/cli/interrupt", "internal/cli/sqsclient", "internal/frontend/sns"},
 	"internal/cli/textfile":  {"internal/cli/output"},
 	"internal/cli/worker": {
 		"client", "internal/api", "internal/base/shell", "internal/cli/exit", "internal/cli/interrupt", "internal/cli/output", "internal/cli/sqsclient",

@@ -87,12 +87,6 @@ func TestSNSAttributesAsAtAWS(t *testing.T) {
 		r.ok("CreateTopic", named("t", "MaximumMessageSize", "1024")...)
 		r.fails(badParameter, "CreateTopic", named("t", "MaximumMessageSize", "262144")...)
 
-		const given = `{"http":{"defaultHealthyRetryPolicy":{"numRetries":5}}}`
-		r.ok("SetTopicAttributes", setting(topicT, "DeliveryPolicy", given)...)
-		require.JSONEq(t, `{"http":{"disableSubscriptionOverrides":false,"defaultHealthyRetryPolicy":{"minDelayTarget":20,"maxDelayTarget":20,"numRetries":5,`+
-			`"numMaxDelayRetries":0,"numNoDelayRetries":0,"numMinDelayRetries":0,"backoffFunction":"linear"}}}`, r.topic(topicT)["DeliveryPolicy"])
-		r.ok("CreateTopic", named("t", "DeliveryPolicy", given)...)
-
 		arn := r.subscribe(topicT, "sms", "+1-202.555/0101")
 		require.Equal(t, "+1-202.555/0101", r.subscription(arn)["Endpoint"])
 		require.Equal(t, arn, r.subscribe(topicT, "sms", "+12025550101"))

@@ -86,6 +86,25 @@ func TestSNSMailHasNoRawDelivery(t *testing.T) {
 	})
 }
 
+// Terraform compares the attribute with its configuration. A program may also repeat a policy as 0.4.0 returned it.
+func TestSNSDeliveryPoliciesAreReturnedAsTheyWereSet(t *testing.T) {
+	withSNS(t, func(t *testing.T, r *snsRig) {
+		const partial, same = `{"numRetries": 5}`, `{"numRetries":5,"minDelayTarget":20,"backoffFunction":"linear"}`
+		ofTopic := func(retry string) string { return `{"http":{"defaultHealthyRetryPolicy":` + retry + `}}` }
+		ofSubscription := func(retry string) string { return `{"healthyRetryPolicy":` + retry + `}` }
+		r.ok("SetTopicAttributes", setting(topicT, "DeliveryPolicy", ofTopic(partial))...)
+		arn := r.subscribe(topicT, "http", r.hook, "DeliveryPolicy", ofSubscription(partial))
+		for _, retry := range []string{partial, same} {
+			r.ok("CreateTopic", named("t", "DeliveryPolicy", ofTopic(retry))...)
+			require.Equal(t, arn, r.subscribe(topicT, "http", r.hook, "DeliveryPolicy", ofSubscription(retry)))
+		}
+		r.fails(badParameter, "CreateTopic", named("t", "DeliveryPolicy", ofTopic(`{}`))...)
+		require.Equal(t, ofTopic(partial), r.topic(topicT)["DeliveryPolicy"])
+		require.Equal(t, ofSubscription(partial), r.subscription(arn)["DeliveryPolicy"])
+		require.Contains(t, r.topic(topicT)["EffectiveDeliveryPolicy"], `"minDelayTarget":20`)
+	})
+}
+
 func TestSNSDeliveryPolicyOfASubscription(t *testing.T) {
 	withSNS(t, func(t *testing.T, r *snsRig) {
 		const policy = `{"healthyRetryPolicy":{"minDelayTarget":1,"maxDelayTarget":60,"numRetries":50,"numNoDelayRetries":3,"numMinDelayRetries":2,

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/opencmq/cmq/internal/cli/sqsclient"
+	"github.com/opencmq/cmq/internal/frontend/sns"
 )
 
 const (
@@ -230,7 +231,7 @@ func (p *Plan) compare(d *definition, attributes, tags map[string]string) error 
 	var conflicts []string
 	for _, name := range names {
 		switch want, have := d.attributes[name], attributes[name]; {
-		case equalValues(name, want, have):
+		case d.kind.equalValues(name, want, have):
 		case !d.hasEffect(name) || name == policyAttribute && hasTLS:
 			d.notef("cmq keeps its own %s; the difference has no effect", name)
 		default:
@@ -250,15 +251,21 @@ func (p *Plan) compare(d *definition, attributes, tags map[string]string) error 
 }
 
 // equalValues compares two values of an attribute. In a policy, white space and the order of members do not matter.
-func equalValues(name, want, have string) bool {
+func (k *kind) equalValues(name, want, have string) bool {
 	want, have = cmp.Or(want, defaults[name]), cmp.Or(have, defaults[name])
+	if want == have {
+		return true
+	}
+	if name == "DeliveryPolicy" && k == &topicKind {
+		have = sns.WithTopicDefaults(have)
+	} else if name == "DeliveryPolicy" {
+		have = sns.WithSubscriptionDefaults(have)
+	}
 	var x, y any
 	switch {
-	case want == have:
-		return true
 	case json.Unmarshal([]byte(want), &x) != nil || json.Unmarshal([]byte(have), &y) != nil:
 		return false
-	case name == "DeliveryPolicy": // cmq returns it with the defaults of the missing members
+	case name == "DeliveryPolicy": // the source may return it with or without the defaults of the missing members
 		return isPartOf(x, y)
 	}
 	return reflect.DeepEqual(x, y)

@@ -189,7 +189,12 @@ func TestSubscriptionWithAnotherARNOfItsTopicIsOfTheSameAccount(t *testing.T) {
 
 func TestDeliveryPolicyEqualsItsFormWithDefaults(t *testing.T) {
 	const have = `{"http":{"numRetries":3,"minDelayTarget":20}}`
-	require.True(t, equalValues("DeliveryPolicy", `{"http":{"numRetries":3,"throttle":null}}`, have))
-	require.False(t, equalValues("DeliveryPolicy", `{"http":{"numRetries":4}}`, have))
-	require.False(t, equalValues("FilterPolicy", `{"http":{"numRetries":3}}`, have))
+	require.True(t, topicKind.equalValues("DeliveryPolicy", `{"http":{"numRetries":3,"throttle":null}}`, have))
+	require.False(t, topicKind.equalValues("DeliveryPolicy", `{"http":{"numRetries":4}}`, have))
+	require.False(t, topicKind.equalValues("FilterPolicy", `{"http":{"numRetries":3}}`, have))
+
+	require.True(t, topicKind.equalValues("DeliveryPolicy", `{"http":{"disableSubscriptionOverrides":false}}`, `{"http":{}}`))
+	const partial = `{"healthyRetryPolicy":{}}`
+	require.True(t, subscriptionKind.equalValues("DeliveryPolicy", `{"healthyRetryPolicy":{"numRetries":3}}`, partial))
+	require.False(t, subscriptionKind.equalValues("DeliveryPolicy", `{"healthyRetryPolicy":{"numRetries":4}}`, partial))
 }

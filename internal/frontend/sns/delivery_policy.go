@@ -164,8 +164,9 @@ func (r *retryJSON) addDefaults() {
 	}
 }
 
-// withSubscriptionDefaults returns the valid DeliveryPolicy of a subscription as SNS shows it: each part that it has is complete.
-func withSubscriptionDefaults(text string) string {
+// WithSubscriptionDefaults completes each part that the DeliveryPolicy of a subscription has, so that two policies can
+// be compared. Clients get the text that they set, because Terraform treats an added member as a change.
+func WithSubscriptionDefaults(text string) string {
 	var policy subscriptionDeliveryJSON
 	if !awscall.DecodeStrictly(text, &policy) {
 		return text
@@ -175,8 +176,8 @@ func withSubscriptionDefaults(text string) string {
 	return string(api.Payload(policy))
 }
 
-// withTopicDefaults is withSubscriptionDefaults for a topic.
-func withTopicDefaults(text string) string {
+// WithTopicDefaults is WithSubscriptionDefaults for a topic.
+func WithTopicDefaults(text string) string {
 	var policy topicDeliveryJSON
 	if !awscall.DecodeStrictly(text, &policy) {
 		return text

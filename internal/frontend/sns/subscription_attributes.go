@@ -57,7 +57,7 @@ func (c call) readSubscriptionAttributes(given map[string]string, s *api.Subscri
 			change.stored[name] = value
 			change.SNS.Delivery, err = readSubscriptionDeliveryPolicy(value, s)
 			if err == nil {
-				value = withSubscriptionDefaults(value)
+				value = WithSubscriptionDefaults(value)
 			}
 		case "SubscriptionRoleArn", "ReplayPolicy":
 			err = invalid(name, "cmq does not support Amazon Data Firehose, or replaying the messages of a topic.")
@@ -156,7 +156,7 @@ func (c call) subscriptionAttributes(t *topic, s *api.Subscription) map[string]s
 	owner, confirmation := c.AWSNumber(s.Account()), s.SNS.Confirmation
 	all := map[string]string{
 		filterAttribute: s.Policy.Text, redriveAttribute: c.showRedrivePolicy(s),
-		deliveryAttribute: withSubscriptionDefaults(s.SNS.Stored.Map()[deliveryAttribute]),
+		deliveryAttribute: s.SNS.Stored.Map()[deliveryAttribute],
 	}
 	maps.DeleteFunc(all, func(_, value string) bool { return value == "" })
 	maps.Copy(all, map[string]string{

@@ -66,7 +66,7 @@ func readTopicAttributes(given map[string]string, fifo bool) (*topicChange, erro
 			stored[name] = value
 		}
 		if name == deliveryAttribute {
-			change.values[name] = withTopicDefaults(value)
+			change.values[name] = WithTopicDefaults(value)
 		}
 	}
 	change.SNS.Stored = awscall.ChangeOfAttributes(stored)
@@ -178,9 +178,6 @@ func (c call) topicAttributes(t *topic) map[string]string {
 		"EffectiveDeliveryPolicy": showTopicDeliveryPolicy(t.SNS.Delivery),
 	}
 	maps.Copy(all, t.SNS.Stored.Map())
-	if text := all[deliveryAttribute]; text != "" {
-		all[deliveryAttribute] = withTopicDefaults(text)
-	}
 	if all[sizeAttribute] != "" || t.MaxMsgSize != maxMessageSize { // a CMQ client may have changed the size
 		all[sizeAttribute] = strconv.Itoa(t.MaxMsgSize)
 	}

@@ -85,6 +85,7 @@ func (c call) compareTopic(t *topic, in *createTopicInput, change *topicChange) 
 		}
 	}
 	current := c.topicAttributes(t)
+	current[deliveryAttribute] = WithTopicDefaults(current[deliveryAttribute])
 	for _, name := range slices.Sorted(maps.Keys(change.values)) {
 		if value := change.values[name]; !awscall.SameValue(value, current[name]) && (current[name] != "" || value != topicDefaults[name]) {
 			return invalid("Attributes", "Topic already exists with different attributes: %s differs.", name)
