@@ -29,7 +29,7 @@ The label ` + "`direction`" + ` is ` + "`in`" + ` or ` + "`out`" + `. The label 
 // aboutQueues is the text above the metrics of queues.
 const aboutQueues = `
 A node reports these metrics for the queues that it leads. It names the 50 busiest queues and the 50 with the largest backlog.
-Clusters with at most 2,048 queues and subscriptions also name idle queues, up to 50. With at most 2,048 topics, idle topics are named too.
+Idle queues fill up to 50 names. Above 2,048 queues and subscriptions, or topics, only recently used or already named ones do.
 All other queues are summed under ` + "`queue=\"(others)\"`" + `, whose age is that of their oldest message.
 ` + "`GET /metrics/queues?search=TEXT`" + ` reports each queue whose name contains TEXT, up to 1000 queues.
 

@@ -127,9 +127,32 @@ type ledLoads struct {
 	oldestDead            map[api.QueueID]int64 // Load.Oldest of those queues; it is 0 in queues, because it says nothing about consumers
 }
 
+// selection says which shards a scrape lists. The zero value selects all.
+type selection struct {
+	omitIdle bool
+	named    map[api.SetID][]api.ShardID // sorted; they are listed even if they are idle
+}
+
+// list returns the loads of the selected shards of a set. If this node does not lead the set, its leader reports them.
+func (s selection) list(ctx context.Context, h Replica) map[api.ShardID]*api.Load {
+	loads := make(map[api.ShardID]*api.Load)
+	add := func(id api.ShardID, l *api.Load) { loads[id] = l }
+	answer, leads := h.Loads(ctx, &api.ListLoads{NonEmpty: s.omitIdle})
+	if !leads {
+		return nil
+	}
+	api.ReadLoads(answer, add)
+	idle := slices.DeleteFunc(slices.Clone(s.named[h.Set()]), func(id api.ShardID) bool { return loads[id] != nil })
+	for shards := range slices.Chunk(idle, api.MaxSelectedShards) {
+		answer, _ = h.Loads(ctx, &api.ListLoads{Shards: shards})
+		api.ReadLoads(answer, add)
+	}
+	return loads
+}
+
 // loads queries the sets that this node leads.
-func (e *Exporter) loads(table *meta.Table, call *api.ListLoads) *ledLoads {
-	all := &ledLoads{queues: e.fetchLoads(table, call), subscriptions: map[api.QueueID]*api.Load{}, oldestDead: map[api.QueueID]int64{}}
+func (e *Exporter) loads(table *meta.Table, selected selection) *ledLoads {
+	all := &ledLoads{queues: e.fetchLoads(table, selected), subscriptions: map[api.QueueID]*api.Load{}, oldestDead: map[api.QueueID]int64{}}
 	for id, l := range all.queues {
 		if table.SubscriptionByShard(id.Shard(0)) != nil {
 			all.subscriptions[id] = l
@@ -143,7 +166,7 @@ func (e *Exporter) loads(table *meta.Table, call *api.ListLoads) *ledLoads {
 }
 
 // fetchLoads queries the sets that this node leads, and sums their shards by queue.
-func (e *Exporter) fetchLoads(table *meta.Table, call *api.ListLoads) map[api.QueueID]*api.Load {
+func (e *Exporter) fetchLoads(table *meta.Table, selected selection) map[api.QueueID]*api.Load {
 	ctx, cancel := clock.WithTimeout(context.Background(), e.cfg.Clock, loadsTimeout)
 	defer cancel()
 	e.queueCounters.mu.Lock() // serializes scrapes: an older response after a newer one would look like a new leader's counter reset
@@ -153,22 +176,26 @@ func (e *Exporter) fetchLoads(table *meta.Table, call *api.ListLoads) map[api.Qu
 	var wg sync.WaitGroup
 	for _, h := range e.cfg.Replicas.All() {
 		wg.Go(func() {
-			answer, _ := h.Loads(ctx, call) // if this node does not lead the set, its current leader reports it
+			term := h.Stats().Term
+			loads := selected.list(ctx, h)
+			if len(loads) == 0 || h.Stats().Term != term { // the loads could belong to either term
+				return
+			}
 			mu.Lock()
 			defer mu.Unlock()
-			api.ReadLoads(answer, func(id api.ShardID, l *api.Load) {
-				e.queueCounters.count(h.Set(), id, countsOf(l))
+			for id, l := range loads {
+				e.queueCounters.count(shardCounts{h.Set(), id, term, countsOf(l)})
 				if sum := all[id.Queue()]; sum != nil {
 					sum.Add(l)
 				} else {
 					all[id.Queue()] = l
 				}
-			})
+			}
 		})
 	}
 	wg.Wait()
-	e.queueCounters.applyTotals(all, call.NonEmpty)
-	e.queueCounters.forgetDeleted(table)
+	e.queueCounters.applyTotals(all)
+	forgetDeparted(e.queueCounters.queues, all, table)
 	return all
 }
 
@@ -194,14 +221,46 @@ func newQueueCollector(e *Exporter) *queueCollector {
 // Describe implements prometheus.Collector. It describes nothing, so that registering the collector queries no set.
 func (c *queueCollector) Describe(chan<- *prometheus.Desc) {}
 
+// selection returns the shards for the next scrape. A queue or subscription keeps its series while it is idle, until
+// another needs its place, because Prometheus finds no increase in the first sample after a long gap.
+func (c *queueCollector) selection(table *meta.Table) selection {
+	if !omitsIdle(table) {
+		return selection{}
+	}
+	named := make(map[api.SetID][]api.ShardID)
+	for id := range c.ranking.named {
+		if q := table.QueueByID(id); q != nil {
+			for _, shard := range q.Shards {
+				named[shard.Set] = append(named[shard.Set], shard.ID)
+			}
+		}
+	}
+	for id := range c.topics.subscriptions.named {
+		s := table.SubscriptionByShard(id.Shard(0))
+		if s == nil {
+			continue
+		}
+		if t := table.TopicByID(s.Topic); t != nil {
+			named[t.Set] = append(named[t.Set], id.Shard(0))
+		}
+	}
+	for _, shards := range named {
+		slices.Sort(shards)
+	}
+	return selection{omitIdle: true, named: named}
+}
+
 // Collect implements prometheus.Collector.
 func (c *queueCollector) Collect(ch chan<- prometheus.Metric) {
 	table := c.exporter.cfg.Metadata.Table()
-	many := table.QueueCount()+table.SubscriptionCount() > api.MaxSelectedShards // then idle queues get no series of their own
-	loads := c.exporter.loads(table, &api.ListLoads{NonEmpty: many})
+	c.mu.Lock()
+	selected := c.selection(table)
+	c.mu.Unlock() // a scrape that waits for an unresponsive set must not add that time to the next scrape
+	loads := c.exporter.loads(table, selected)
 	ch <- prometheus.MustNewConstMetric(c.dead, prometheus.GaugeValue, float64(loads.dead))
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	forgetDeparted(c.ranking.seen, loads.queues, table)
 	others := c.ranking.rank(loads.queues, func(id api.QueueID) bool { return table.QueueByID(id) != nil })
 	samples := samplesByOwner(c.exporter, table, newQueueSamples)
 	for id := range c.ranking.named {
@@ -236,7 +295,7 @@ func (c *searchCollector) Describe(chan<- *prometheus.Desc) {}
 // Collect implements prometheus.Collector.
 func (c *searchCollector) Collect(ch chan<- prometheus.Metric) {
 	table := c.exporter.cfg.Metadata.Table()
-	loads := c.exporter.loads(table, new(api.ListLoads))
+	loads := c.exporter.loads(table, selection{})
 	var list []*api.QueueLoad
 	for _, q := range table.AllQueues() {
 		if l := loads.queues[q.ID]; l != nil && strings.Contains(api.FoldName(q.Name), api.FoldName(c.search)) {

@@ -40,6 +40,13 @@ func TestCountersOfOtherQueues(t *testing.T) {
 
 	*loads[busy] = api.Load{All: api.Flow{Arrived: 2}} // this node leads the queue again
 	require.EqualValues(t, before+7, r.rank(loads, hasName).All.Arrived)
+
+	idle := loads[busy]
+	delete(loads, busy)
+	r.rank(loads, hasName)
+	idle.All.Arrived++
+	loads[busy] = idle
+	require.EqualValues(t, before+8, r.rank(loads, hasName).All.Arrived, "its traffic before the idle time is not new")
 }
 
 func deepestOf(loads map[api.QueueID]*api.Load) (n int64) {
@@ -52,21 +59,21 @@ func deepestOf(loads map[api.QueueID]*api.Load) (n int64) {
 func TestCountersOfAQueueStayWhenAShardLeaves(t *testing.T) {
 	var f queueCounters
 	const q = api.QueueID(1)
+	term := uint64(1)
 	arrived := func(bySet map[api.SetID]int64) int64 {
 		for set, n := range bySet {
-			f.count(set, q.Shard(uint8(set)), counts{flow: api.Flow{Arrived: n}})
+			f.count(shardCounts{set, q.Shard(uint8(set)), term, counts{flow: api.Flow{Arrived: n}}})
 		}
 		loads := map[api.QueueID]*api.Load{q: {}}
-		f.applyTotals(loads, false)
+		f.applyTotals(loads)
 		return loads[q].All.Arrived
 	}
 	require.EqualValues(t, 150, arrived(map[api.SetID]int64{1: 100, 2: 50}))
 	require.EqualValues(t, 151, arrived(map[api.SetID]int64{2: 51}))
 	require.EqualValues(t, 152, arrived(map[api.SetID]int64{1: 101, 2: 51}), "the set had only not answered")
 	require.EqualValues(t, 155, arrived(map[api.SetID]int64{1: 3, 2: 51}), "it counts from zero")
-	f.applyTotals(nil, true)
-	require.EqualValues(t, 2, arrived(map[api.SetID]int64{1: 5, 2: 51}), "it was omitted while it was empty, and its old traffic is not new")
-	f.applyTotals(nil, false)
-	require.Empty(t, f.queues)
-	require.Empty(t, f.omitted)
+	f.applyTotals(nil)
+	require.EqualValues(t, 157, arrived(map[api.SetID]int64{1: 5, 2: 51}), "it was omitted while it was idle")
+	term++
+	require.EqualValues(t, 162, arrived(map[api.SetID]int64{1: 5}), "it has reached the same count in a new term")
 }

@@ -26,56 +26,79 @@ func (c *counts) addSince(now, before counts) {
 
 // queueCounters keeps the counters of a queue from decreasing when one of its shards leaves this node and another stays. Prometheus
 // would treat the decrease as a restart, and count the remaining shard's total as new.
+//
+// In a large cluster the sets omit idle queues. Their counters stay here, and a scrape does not visit them.
 type queueCounters struct {
 	mu     sync.Mutex
-	queues map[api.QueueID]*queueCounter
-	// omitted has the last counters of the queues that their sets no longer list, so that only the increase counts when one returns.
-	omitted map[api.QueueID]map[api.Shard]counts
+	queues map[api.QueueID]*queueCounter // without the queues that have had no traffic
 }
 
 type queueCounter struct {
 	total counts
-	seen  map[api.Shard]counts
+	seen  []shardCounts
+}
+
+// shardCounts has the counters that a set last reported for a shard. They begin at zero in each Raft term.
+type shardCounts struct {
+	set   api.SetID
+	shard api.ShardID
+	term  uint64
+	counts
 }
 
 // count adds the increase of a shard's counters since they were last seen.
-func (f *queueCounters) count(set api.SetID, id api.ShardID, now counts) {
-	if now == (counts{}) && f.queues[id.Queue()] == nil {
+func (f *queueCounters) count(now shardCounts) {
+	q := f.queues[now.shard.Queue()]
+	if q == nil && now.counts == (counts{}) {
 		return // most queues are idle
 	}
 	if f.queues == nil {
-		f.queues, f.omitted = make(map[api.QueueID]*queueCounter), make(map[api.QueueID]map[api.Shard]counts)
+		f.queues = make(map[api.QueueID]*queueCounter)
 	}
-	q, shard := f.queues[id.Queue()], api.Shard{ID: id, Set: set}
 	if q == nil {
-		q = &queueCounter{seen: make(map[api.Shard]counts)}
-		maps.Copy(q.seen, f.omitted[id.Queue()])
-		delete(f.omitted, id.Queue())
-		f.queues[id.Queue()] = q
+		q = new(queueCounter)
+		f.queues[now.shard.Queue()] = q
 	}
-	q.total.addSince(now, q.seen[shard])
-	q.seen[shard] = now
+	i := slices.IndexFunc(q.seen, func(s shardCounts) bool { return s.set == now.set && s.shard == now.shard })
+	if i < 0 {
+		i, q.seen = len(q.seen), append(q.seen, shardCounts{})
+	}
+	var before counts
+	if q.seen[i].term == now.term {
+		before = q.seen[i].counts
+	}
+	q.total.addSince(now.counts, before)
+	q.seen[i] = now
 }
 
-// applyTotals writes the accumulated counters into loads, and ends the totals of the queues that are not in loads. omitsEmpty says
-// that these queues may only be empty.
-func (f *queueCounters) applyTotals(loads map[api.QueueID]*api.Load, omitsEmpty bool) {
-	for id, q := range f.queues {
-		if l := loads[id]; l != nil {
+// applyTotals writes the accumulated counters into loads.
+func (f *queueCounters) applyTotals(loads map[api.QueueID]*api.Load) {
+	for id, l := range loads {
+		if q := f.queues[id]; q != nil {
 			l.All, l.Tally = q.total.flow, q.total.tally
-			continue
-		}
-		delete(f.queues, id)
-		if omitsEmpty {
-			f.omitted[id] = q.seen
 		}
 	}
 }
 
-// forgetDeleted removes the omitted queues that no longer exist, once they are the majority.
-func (f *queueCounters) forgetDeleted(table *meta.Table) {
-	if len(f.omitted) > 2*(table.QueueCount()+table.SubscriptionCount()) {
-		maps.DeleteFunc(f.omitted, func(id api.QueueID, _ map[api.Shard]counts) bool { return table.Deleted(id.Shard(0)) })
+// omitsIdle reports whether the cluster has so many queues and subscriptions that a scrape does not list the idle ones.
+func omitsIdle(table *meta.Table) bool {
+	return table.QueueCount()+table.SubscriptionCount() > api.MaxSelectedShards
+}
+
+// forgetDeparted removes the counters of the queues or subscriptions that are known to have left this node. In a large
+// cluster, a queue that is not listed may only be idle.
+func forgetDeparted[V any](counters map[api.QueueID]V, listed map[api.QueueID]*api.Load, table *meta.Table) {
+	if omitsIdle(table) {
+		forgetDeleted(counters, table)
+		return
+	}
+	maps.DeleteFunc(counters, func(id api.QueueID, _ V) bool { return listed[id] == nil })
+}
+
+// forgetDeleted removes the counters of deleted queues, subscriptions or topics, once they are the majority.
+func forgetDeleted[V any](counters map[api.QueueID]V, table *meta.Table) {
+	if len(counters) > 2*(table.QueueCount()+table.SubscriptionCount()+table.TopicCount()) {
+		maps.DeleteFunc(counters, func(id api.QueueID, _ V) bool { return table.Deleted(id.Shard(0)) })
 	}
 }
 
@@ -84,7 +107,7 @@ type ranking struct {
 	named map[api.QueueID]bool
 	// The counters of the other queues must not decrease when a queue gets its own metrics, nor jump when it loses them. So they
 	// grow only by the traffic that each queue had while it was among the others.
-	seen   map[api.QueueID]counts // without the queues that have had no traffic
+	seen   map[api.QueueID]counts // of the queues that have had traffic, also while they are not listed
 	others counts
 }
 
@@ -99,17 +122,21 @@ func (r *ranking) rank(loads map[api.QueueID]*api.Load, hasName func(api.QueueID
 	if free := maxNamedQueues - len(named); free > 0 {
 		r.choose(named, free, loads, func(id api.QueueID) bool { return !named[id] && hasName(id) }, func(*api.Load) int64 { return 1 })
 	}
-	others, seen := new(api.Load), make(map[api.QueueID]counts)
+	if r.seen == nil {
+		r.seen = make(map[api.QueueID]counts)
+	}
+	others := new(api.Load)
 	for id, l := range loads {
-		if now := countsOf(l); now != (counts{}) {
-			seen[id] = now
+		now, before := countsOf(l), r.seen[id]
+		if now != before {
+			r.seen[id] = now
 		}
 		if !named[id] {
-			r.others.addSince(seen[id], r.seen[id])
+			r.others.addSince(now, before)
 			others.Add(l)
 		}
 	}
-	r.named, r.seen, others.All, others.Tally = named, seen, r.others.flow, r.others.tally
+	r.named, others.All, others.Tally = named, r.others.flow, r.others.tally
 	return others
 }
 

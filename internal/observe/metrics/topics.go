@@ -69,6 +69,7 @@ type topicCollector struct {
 func (c *topicCollector) collect(ch chan<- prometheus.Metric, e *Exporter, table *meta.Table, subscriptions map[api.QueueID]*api.Load) {
 	samples := samplesByOwner(e, table, newTopicSamples)
 	ofOthers := samples(e.cfg.FirstAccount)
+	forgetDeparted(c.subscriptions.seen, subscriptions, table)
 	others := c.subscriptions.rank(subscriptions, func(id api.QueueID) bool {
 		return table.TopicByID(table.SubscriptionByShard(id.Shard(0)).Topic) != nil
 	})
@@ -78,6 +79,7 @@ func (c *topicCollector) collect(ch chan<- prometheus.Metric, e *Exporter, table
 	}
 	ofOthers.collect(ch, others, otherQueues, otherQueues, "")
 
+	forgetDeleted(c.topics.seen, table)
 	c.countPublished(e, table)
 	others = c.topics.rank(c.published, func(id api.QueueID) bool { return table.TopicByID(api.TopicID(id)) != nil })
 	for id := range c.topics.named {
@@ -98,15 +100,11 @@ func destinationLabel(s *api.Subscription) string {
 
 // countPublished updates c.published. It has the candidates that this node leads, and the topics with messages since the previous call.
 func (c *topicCollector) countPublished(e *Exporter, table *meta.Table) {
-	before := c.published
 	c.published = make(map[api.QueueID]*api.Load)
 	loadOf := func(topic api.TopicID) *api.Load {
 		id := api.QueueID(topic)
 		if c.published[id] == nil {
-			c.published[id] = new(api.Load)
-			if old := before[id]; old != nil {
-				c.published[id].All = old.All
-			}
+			c.published[id] = &api.Load{All: c.topics.seen[id].flow}
 		}
 		return c.published[id]
 	}
