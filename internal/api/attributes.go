@@ -57,6 +57,9 @@ type QueueAttributes struct {
 	SQS         SQSAttributes
 
 	DedupIDOptional bool // a FIFO queue with a window accepts messages without a deduplication id in every protocol
+
+	// ShortNumbers exempts a FIFO queue from Sites.LongNumbers, because it was created after level 4. It never changes.
+	ShortNumbers bool
 }
 
 // ShardAttributes are the attributes of a queue that the replicated state of its shards needs.
@@ -85,6 +88,7 @@ func (a *ShardAttributes) Tagged(t *Tags) {
 func (a *QueueAttributes) Tagged(t *Tags) {
 	a.ShardAttributes.Tagged(t)
 	t.Flag(64, FeatureOptionalDedupID, &a.DedupIDOptional)
+	t.Flag(65, FeatureShortNumbers, &a.ShortNumbers)
 	if Tag(t, 80, FeatureAwaitedDeadLetter, &a.SQS.Awaited) {
 		t.Form.Text(&a.SQS.Awaited.Queue)
 		codec.Int(t.Form, &a.SQS.Awaited.MaxReceiveCount)

@@ -179,6 +179,10 @@ const (
 	FeatureReceiveAt          = Level4 // Receive.At
 	FeatureSequenceNumbers    = Level4 // clients see sequence numbers that are made of Message.Order
 
+	// FeatureShortNumbers stands for Sites.LongNumbers and QueueAttributes.ShortNumbers. Both sites must show the same
+	// sequence numbers, so code that chooses their form must compare this constant with Sites.SharedLevel.
+	FeatureShortNumbers = Level5
+
 	FeatureImportedDeadLetters = Level4 // Send.Imported
 
 	FeatureWallOffset = Level4 // the log records the offset of the wall clocks from cluster time, so a restart ends no lock early

@@ -88,6 +88,9 @@ type Sites struct {
 	History SiteHistory `json:"history,omitzero"`
 	// PeerLevel is the highest feature level that the other site has reported, or 0. Release 0.2.0 reports none.
 	PeerLevel Level `json:"peerLevel,omitempty"`
+	// LongNumbers says that the shared level has been exactly 4, here or at a linked site. FIFO queues may then have
+	// issued sequence numbers of 39 digits. It is stored from FeatureShortNumbers on, also without a link.
+	LongNumbers bool `json:"longNumbers,omitempty"`
 
 	Other        Site   `json:"other,omitzero"`   // zero: there is no link
 	Secret       string `json:"secret,omitempty"` // the pair's secret, encrypted; set before the other site joins

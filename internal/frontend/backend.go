@@ -179,6 +179,9 @@ func (b *Backend) ForceDeleteQueue(ctx context.Context, t Target) error {
 // SharedLevel needs no permission.
 func (b *Backend) SharedLevel() api.Level { return b.unguarded.SharedLevel() }
 
+// LongSequenceNumbers reports whether FIFO queues without ShortNumbers keep the sequence numbers of release 0.4.0.
+func (b *Backend) LongSequenceNumbers() bool { return b.unguarded.LongSequenceNumbers() }
+
 func (b *Backend) DeadLetterSources(ctx context.Context, t Target, search string, offset, limit int) (total int, queues []*api.Queue, err error) {
 	if t.isForeign() {
 		return 0, nil, nil

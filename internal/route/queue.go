@@ -249,6 +249,9 @@ func (r *Router) notifySources(ctx context.Context, owner string, sources []*api
 // SharedLevel returns the feature level that this cluster and its linked site both have, according to this node's table.
 func (r *Router) SharedLevel() api.Level { return r.cfg.Meta.Table().SharedLevel() }
 
+// LongSequenceNumbers reports whether FIFO queues without ShortNumbers keep the sequence numbers of release 0.4.0.
+func (r *Router) LongSequenceNumbers() bool { return r.cfg.Meta.Table().LongSequenceNumbers() }
+
 func (r *Router) dropShards(ctx context.Context, q *api.Queue) error {
 	err := r.notifyShards(ctx, api.KindDropShard, q)
 	if errors.Is(err, api.ErrQueueNotExist) {

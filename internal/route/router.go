@@ -55,6 +55,7 @@ type Table interface {
 	Nodes() []*api.Node        // by id
 	Level() api.Level          // the cluster's current feature level
 	SharedLevel() api.Level    // see api.Sites.SharedLevel
+	LongSequenceNumbers() bool // see api.Sites.LongNumbers
 	Sites() *api.Sites
 	IsMetadataFollower() bool // the other site owns the metadata
 }

@@ -67,7 +67,11 @@ func (m *metadata) now() int64 { return epoch + m.w.now.Milliseconds() }
 // do applies a command to the metadata.
 func (m *metadata) do(command meta.Command) meta.Result {
 	m.number++
+	hadLongNumbers := m.state.LongSequenceNumbers() && m.table().QueueCount() > 0
 	result := m.state.ApplyBatch(&meta.Batch{Level: m.state.Level(), Proposer: 1, Number: m.number, Time: m.now(), Commands: []meta.Command{command}})[0]
+	if hadLongNumbers && m.state.Level() >= api.FeatureShortNumbers && !m.state.LongSequenceNumbers() {
+		m.w.violation("G5", "site %d shortens the sequence numbers of its queues after %T", m.site.id, command)
+	}
 	if m.site.relocator != nil && !slices.Contains(m.recent, m.table()) {
 		m.publish()
 	}

@@ -59,7 +59,7 @@ func (r *sqsRig) hide(m receivedMessage, seconds int) {
 func requireRising(t *testing.T, numbers ...string) {
 	t.Helper()
 	for _, number := range numbers {
-		require.Regexp(t, `^[1-9][0-9]{38}$`, number)
+		require.Regexp(t, `^[1-9][0-9]{27}$`, number)
 	}
 	require.IsIncreasing(t, numbers)
 }

@@ -96,6 +96,25 @@ func TestSQSSequenceNumbersDifferBetweenGroups(t *testing.T) {
 	})
 }
 
+func TestSQSSendAndReceiveAgreeOnSequenceNumbersOfSeveralShards(t *testing.T) {
+	withSQS(t, func(t *testing.T, r *sqsRig) {
+		r.cmq().ok("CreateQueue", "queueName="+fifo, "fifo=1", "shards=3",
+			"dedupWindowSeconds=300", "dedupByContent=1", "dedupPerGroup=1")
+		sent, received := map[string]string{}, map[string]string{}
+		for _, group := range strings.Fields("a b c d e f a b") { // the last two are duplicates
+			result := r.sendTo(fifo, group, "body")
+			sent[result.SequenceNumber] = result.MessageID
+		}
+		require.Len(t, sent, 6)
+		for range sent {
+			for _, m := range r.take(10) {
+				received[m.Attributes["SequenceNumber"]] = m.MessageID
+			}
+		}
+		require.Equal(t, sent, received)
+	})
+}
+
 func TestSQSSequenceNumbersRiseWithinAGroup(t *testing.T) {
 	withFIFO(t, func(t *testing.T, r *sqsRig) {
 		var sent, received []string
@@ -159,10 +178,10 @@ func TestSQSFIFOInTheQueryProtocol(t *testing.T) {
 		_, body := r.query("POST", "/", "Action=CreateQueue&Attribute.1.Name=FifoQueue&Attribute.1.Value=true&QueueName="+fifo)
 		require.Contains(t, body, path+"</QueueUrl>")
 		_, body = r.query("POST", path, "Action=SendMessage&MessageBody=a&MessageGroupId=g&MessageDeduplicationId=1")
-		require.Regexp(t, `<SequenceNumber>\d{39}</SequenceNumber></SendMessageResult>`, body)
+		require.Regexp(t, `<SequenceNumber>\d{28}</SequenceNumber></SendMessageResult>`, body)
 		const entry = "&SendMessageBatchRequestEntry.1."
 		_, body = r.query("POST", path, "Action=SendMessageBatch"+entry+"Id=x"+entry+"MessageBody=b"+entry+"MessageGroupId=g"+entry+"MessageDeduplicationId=2")
-		require.Regexp(t, `<SequenceNumber>\d{39}</SequenceNumber></SendMessageBatchResultEntry>`, body)
+		require.Regexp(t, `<SequenceNumber>\d{28}</SequenceNumber></SendMessageBatchResultEntry>`, body)
 
 		const receive = "Action=ReceiveMessage&AttributeName.1=MessageDeduplicationId&ReceiveRequestAttemptId=x"
 		_, first := r.query("POST", path, receive)

@@ -147,6 +147,7 @@ func (s *State) planQueue(c *CreateQueue) (*api.Queue, *api.Error) {
 		return nil, err
 	}
 	attributes.Site.Home = s.home()
+	attributes.ShortNumbers = s.needsShortNumbersFlag(&attributes)
 	q := &api.Queue{
 		ID: s.nextID(c.Owner), Name: c.Name, Owner: c.Owner, Creator: s.creator(c.Owner), Attributes: attributes,
 		Version: 1, Created: s.nowTime(), Modified: s.nowTime(),

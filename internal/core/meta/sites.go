@@ -46,8 +46,11 @@ func (c *PutSites) execute(s *State) Result {
 	if forced, before := c.Sites.Failover, s.sites.Failover; forced != nil && forced.Ended != 0 && (before == nil || before.SwitchID != forced.SwitchID || before.Ended == 0) {
 		s.reopenShards(forced)
 	}
+	wereLong := s.LongSequenceNumbers()
 	s.sites = c.Sites
 	s.sites.Revision++
+	joins := !was && s.IsMetadataFollower() // this cluster never had a queue, so its own earlier levels do not matter
+	s.keepLongNumbers(wereLong && !joins)
 	if was != s.sites.Linked() {
 		s.onLinkChange()
 	}
@@ -275,21 +278,6 @@ func (t *Table) Sites() *api.Sites { return &t.sites }
 
 // SharedLevel returns the feature level that this cluster and its linked site both have; see api.Sites.SharedLevel.
 func (t *tables) SharedLevel() api.Level { return t.sites.SharedLevel(t.level) }
-
-// SequenceNumbersFrom returns the time, in Unix milliseconds, from which new messages have the sequence numbers of
-// api.FeatureSequenceNumbers. Older messages keep the numbers that their senders and consumers know.
-func (t *tables) SequenceNumbersFrom() int64 { return t.numbersFrom }
-
-// noteSequenceNumbers records when api.FeatureSequenceNumbers first became active. Without a queue, no message is older.
-func (s *State) noteSequenceNumbers() {
-	if s.numbersFrom != 0 || s.SharedLevel() < api.FeatureSequenceNumbers {
-		return
-	}
-	s.numbersFrom = 1
-	if sortedmap.Len(s.queues) > 0 {
-		s.numbersFrom = s.wallTime().UnixMilli()
-	}
-}
 
 // CanMoveLinks reports whether api.SNSIdentity.BaseURL can be changed. Like every SNS setting, it is refused while the other site is not
 // known to support SNS, as after a new link.

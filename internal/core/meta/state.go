@@ -345,7 +345,9 @@ func (c *RaiseLevel) execute(s *State) Result {
 		return Result{Err: api.ErrParameters}
 	}
 	if c.Level > s.level {
+		wereLong := s.LongSequenceNumbers()
 		s.level = c.Level
+		s.keepLongNumbers(wereLong)
 		s.changed()
 	}
 	return Result{}

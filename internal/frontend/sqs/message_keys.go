@@ -2,9 +2,6 @@ package sqs
 
 import (
 	"cmp"
-	"encoding/binary"
-	"fmt"
-	"math/big"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/frontend/awscall"
@@ -63,33 +60,16 @@ func (in *messageInput) keys(a *api.QueueAttributes) (keys api.MessageKeys, _ er
 	return keys, cmp.Or(checkKey("MessageGroupId", in.GroupID), checkKey("MessageDeduplicationId", in.DeduplicationID))
 }
 
-// sequenceNumber returns the SequenceNumber of a message. As in SQS it has 128 bits: api.Message.Order makes it rise within a group, and
-// the id makes it unique. All numbers have 39 digits, so a program may compare them as text.
-//
-// For a message that was stored before every node could tell the order, the number is 10^20 plus the position in the group.
-// That is lower, also as text.
-func (c call) sequenceNumber(id api.MsgID, position, order uint64) string {
-	if order == 0 || c.Backend().SharedLevel() < api.FeatureSequenceNumbers {
-		return fmt.Sprintf("1%020d", position)
-	}
-	bytes := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, order), uint64(id))
-	number := new(big.Int).SetBytes(bytes)
-	return number.Add(number, lowestSequenceNumber).String()
-}
-
-// lowestSequenceNumber is 10^38. It gives the numbers 39 digits even if a test has set the clock far back.
-var lowestSequenceNumber = new(big.Int).Exp(big.NewInt(10), big.NewInt(38), nil)
-
 // defaultGroup is shown as the group of the messages in a FIFO queue that have no group id. Only CMQ clients can send them.
 const defaultGroup = "cmq.default"
 
 // addFIFOAttributes adds the system attributes that each message of a FIFO queue has. As in SQS, the deduplication id of a queue's dead
 // letter is its message id. The same applies to a message that was sent without an id.
-func (c call) addFIFOAttributes(all map[string]string, m *api.Message, keys api.MessageKeys) {
+func (c call) addFIFOAttributes(all map[string]string, n numbering, m *api.Message, keys api.MessageKeys) {
 	if keys.DedupID == "" || m.Source != nil && m.Source.Queue != 0 && !c.Backend().IsFromSubscription(m) {
 		keys.DedupID = m.UUID()
 	}
 	all["MessageGroupId"] = cmp.Or(keys.GroupID, defaultGroup)
 	all["MessageDeduplicationId"] = keys.DedupID
-	all["SequenceNumber"] = c.sequenceNumber(m.ID, m.Receipt.Seq, m.Order)
+	all["SequenceNumber"] = c.sequenceNumber(n, arrival{m.ID, m.Handle.Ordinal(), m.Receipt.Seq, m.Order})
 }

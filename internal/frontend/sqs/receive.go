@@ -32,6 +32,7 @@ type source struct {
 	id     api.QueueID
 	target frontend.Target
 	fifo   bool
+	numbering
 }
 
 type receiveResult struct {
@@ -56,7 +57,7 @@ func (c call) receiveMessage(in *receiveInput) error {
 	if err != nil {
 		return err
 	}
-	from := source{q.ID, q.target, q.Attributes.Groups.FIFO}
+	from := source{q.ID, q.target, q.Attributes.Groups.FIFO, numberingOf(q.Queue)}
 	if !from.fifo {
 		in.AttemptID = nil // SQS ignores it
 	}
@@ -188,7 +189,7 @@ func (in *receiveInput) asksFor(systemAttribute string) bool {
 func (c call) systemAttributes(from source, m *api.Message, stored *api.MessageAttributes) map[string]string {
 	all := map[string]string{"MessageGroupId": stored.GroupID, traceAttribute: stored.TraceHeader}
 	if from.fifo {
-		c.addFIFOAttributes(all, m, stored.MessageKeys)
+		c.addFIFOAttributes(all, from.numbering, m, stored.MessageKeys)
 	}
 	if stored.Sender != "" {
 		all["SenderId"] = c.AWSNumber(stored.Sender)

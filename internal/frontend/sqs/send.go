@@ -37,16 +37,17 @@ type message struct {
 
 // acknowledge completes the result of the i-th message of a send. A duplicate gets the id and the number of its original, but keeps its
 // own digests, because SDKs compare them with the request.
-func (m *message) acknowledge(c call, reply *api.Reply, i int, fifo bool) {
+func (m *message) acknowledge(c call, reply *api.Reply, i int, q *api.Queue) {
 	m.result.MessageID = reply.IDs[i].UUID()
-	if !fifo {
+	if !q.Attributes.Groups.FIFO {
 		return
 	}
-	order := uint64(0)
+	shard := q.ShardForGroup(api.NewGroupKey(m.GroupID, 0))
+	stored := arrival{id: reply.IDs[i], shard: shard.ID.Ordinal(), position: reply.Numbers[i]}
 	if i < len(reply.Orders) {
-		order = reply.Orders[i]
+		stored.order = reply.Orders[i]
 	}
-	m.result.SequenceNumber = c.sequenceNumber(reply.IDs[i], reply.Numbers[i], order)
+	m.result.SequenceNumber = c.sequenceNumber(numberingOf(q), stored)
 }
 
 func (in *messageInput) size() int {
@@ -137,9 +138,8 @@ func (c call) sendMessage(in *sendInput) error {
 	if err != nil {
 		return err
 	}
-	fifo := q.Attributes.Groups.FIFO
 	return c.Start(c.Backend(), q.target, sendCall(m), func(reply *api.Reply) error {
-		m.acknowledge(c, reply, 0, fifo)
+		m.acknowledge(c, reply, 0, q.Queue)
 		c.Result = &m.result
 		return nil
 	})
@@ -199,7 +199,7 @@ func (c call) sendMessageBatch(in *sendBatchInput) error {
 			return err
 		}
 		for k, i := range group {
-			messages[i].acknowledge(c, reply, k, q.Attributes.Groups.FIFO)
+			messages[i].acknowledge(c, reply, k, q.Queue)
 		}
 		duplicates += reply.Duplicates
 		return nil

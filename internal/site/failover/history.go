@@ -39,6 +39,9 @@ type History struct {
 	Seen     HistoryPosition `json:"seen,omitzero"`      // what the sender has seen of the receiver
 	WentBack bool            `json:"wentBack,omitempty"` // the sender knows that it went back in time
 	Level    api.Level       `json:"level,omitempty"`    // the sender's feature level; see api.Sites.PeerLevel
+
+	// LongNumbers is the sender's api.Sites.LongNumbers. The receiver may have missed the sender's time at level 4.
+	LongNumbers bool `json:"longNumbers,omitempty"`
 }
 
 // HistoryOf returns what the site with this table sends to the peer. For a response, and for the first call of a session, the table
@@ -46,7 +49,8 @@ type History struct {
 // could pass the check and then increment its counter.
 func HistoryOf(t Table) History {
 	s := t.Sites()
-	return History{s.History.Count, HistoryPosition{s.History.Seen, max(s.PeerFailover.ID(), s.FailoverAcked), t.GlobalSync().Version}, s.WentBack(), t.Level()}
+	seen := HistoryPosition{s.History.Seen, max(s.PeerFailover.ID(), s.FailoverAcked), t.GlobalSync().Version}
+	return History{s.History.Count, seen, s.WentBack(), t.Level(), s.LongNumbers}
 }
 
 func positionOf(t Table) HistoryPosition {
@@ -112,9 +116,12 @@ func CheckHistory(ctx context.Context, c Store, known Table, other History) erro
 	return err
 }
 
-// RecordHistory stores the peer's counter and feature level. Call it only after CheckHistory has passed.
+// RecordHistory stores the peer's counter, feature level and LongNumbers. Call it only after CheckHistory has passed.
 func RecordHistory(ctx context.Context, c Store, known Table, other History) error {
-	isNew := func(s *api.Sites) bool { return other.Count > s.History.Seen || other.Level > s.PeerLevel }
+	long := other.LongNumbers && known.Level() >= api.FeatureShortNumbers
+	isNew := func(s *api.Sites) bool {
+		return other.Count > s.History.Seen || other.Level > s.PeerLevel || (long && !s.LongNumbers)
+	}
 	if known.Level() < max(api.FeatureSiteHistory, api.FeaturePeerLevel) || !isNew(known.Sites()) {
 		return nil
 	}
@@ -122,7 +129,13 @@ func RecordHistory(ctx context.Context, c Store, known Table, other History) err
 		if s.Other.Cluster != known.Sites().Other.Cluster || !isNew(s) {
 			return errNoChange
 		}
-		s.History.Seen, s.PeerLevel = max(s.History.Seen, other.Count), max(s.PeerLevel, other.Level)
+		level := other.Level
+		if other.LongNumbers && !long && s.PeerLevel < api.FeatureSequenceNumbers {
+			// This site may be finalizing right now. Level 4 implies long numbers, and the next exchange corrects it.
+			level = api.FeatureSequenceNumbers
+		}
+		s.History.Seen, s.PeerLevel = max(s.History.Seen, other.Count), max(s.PeerLevel, level)
+		s.LongNumbers = s.LongNumbers || long
 		return nil
 	})
 }

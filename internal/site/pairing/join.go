@@ -53,6 +53,8 @@ type joinResponse struct {
 
 	Reached map[api.SiteID]api.IndexBlock `json:"reached,omitempty"` // see reachedForGuest
 	Level   api.Level                     `json:"level,omitempty"`
+
+	LongNumbers bool `json:"longNumbers,omitempty"` // see api.Sites.LongNumbers
 }
 
 // mayLink returns an error if this cluster cannot be linked with any other.
@@ -120,7 +122,11 @@ func (l *Linker) HandleJoin(ctx context.Context, payload []byte) ([]byte, error)
 		})
 	}
 	table := l.meta.Table()
-	return api.Payload(joinResponse{l.pair.localSite(table), table.Sites().Former, table.Sites().OwnerSince, l.reachedForGuest(*table.Sites()), table.Level()}), err
+	sites := table.Sites()
+	return api.Payload(joinResponse{
+		Site: l.pair.localSite(table), Former: sites.Former, OwnerSince: sites.OwnerSince,
+		Reached: l.reachedForGuest(*sites), Level: table.Level(), LongNumbers: sites.LongNumbers,
+	}), err
 }
 
 // recordPeerLevel stores the other site's feature level, if this cluster's level has a place for it.
@@ -272,6 +278,7 @@ func (l *Linker) recordHost(ctx context.Context, host *joinResponse) (secret str
 		s.Other, s.Secret, s.InvitedUntil = host.Site, l.secrets.EncryptPairSecret(secret), 0
 		s.MetadataOwner, s.OwnerSince, s.Former = host.Site.Number, host.OwnerSince, union(s.Former, host.Former)
 		l.recordPeerLevel(s, host.Level)
+		s.LongNumbers = host.LongNumbers
 		if l.meta.RecordsIndexBlocks() {
 			s.ReachedBlocks = host.Reached
 		}
