@@ -15,10 +15,12 @@
 //	features-killed  three nodes with accounts, encrypted secrets, headers, jobs, relocated queues, traces, history, alarms, usage, audit and a backup
 //	sites-killed     two linked sites and their witness, after switchovers and a forced failover
 //	level3-killed    one server with SQS queues, SNS topics, groups, priorities, account administrators and three generations of a backup
+//	level4-killed    one server with trust rules, pauses, changed messages, delays in groups, sequence numbers, shared envelopes and topics, and discards
+//	encrypted-killed the same with an encrypted directory and an encrypted backup, whose keys were replaced
 //
-// features-killed and sites-killed exist from release 0.2.0 on, and level3-killed from 0.3.0 on. From 0.3.0 on, the last two also have uses:
-// requests that change the data, such as a receive or a repeated send. The release answered them after it had opened the same directory, and
-// the present program must give the same answers.
+// features-killed and sites-killed exist from release 0.2.0 on, level3-killed from 0.3.0 on, and the last two from 0.4.0 on.
+// From 0.3.0 on, sites-killed and the scenes after it also have uses: requests that change the data, such as a receive or a repeated send.
+// The release answered them after it had opened the same directory, and the present program must give the same answers.
 //
 // The keys and secrets in the archives were generated for them and protect nothing.
 //
@@ -26,7 +28,7 @@
 // upgrade from any release. This command builds the release from its commit, writes testdata/RELEASE in about two minutes, and then
 // opens all directories:
 //
-//	go test ./test/golden -run TestStoredDataOpens -count 1 -release 0.3.0 -commit 574909b9
+//	go test ./test/golden -run TestStoredDataOpens -count 1 -release 0.4.0 -commit c1bec94d
 //
 // Add the subtests that have the release's new formats to shortTier. With -binary FILE the command uses a cmq that is already built from that commit.
 // With -run TestStoredDataOpens/make/NAME it writes only one directory.

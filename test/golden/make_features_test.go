@@ -20,6 +20,7 @@ import (
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/iam/oidc/oidctest"
 	"github.com/opencmq/cmq/test/cluster"
 )
 
@@ -30,6 +31,7 @@ type features struct {
 	hook    string // URL of a server that accepts notifications of alarms
 
 	subscriber *subscriber
+	issuer     *oidctest.Issuer
 }
 
 func (f *features) at() addresses {
@@ -43,7 +45,7 @@ func (f *features) at() addresses {
 func (m *maker) features() {
 	m.r.Program, m.r.Ended, m.r.Cluster, m.r.Nodes, m.r.Backup = "server", "killed", "e2e", 3, true
 	began := time.Now()
-	c := m.startSite(m.dir, 3, 1)
+	c := m.startSite(m.dir, 3, 1, "")
 	hook := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	m.t.Cleanup(hook.Close)
 	f := &features{scene: newScene(m.t, m.ctx, c.SDK(false), nil, m.r), servers: c, hook: hook.URL}
@@ -70,9 +72,9 @@ func (m *maker) features() {
 }
 
 // startSite starts a cluster that has a secret and can be linked. Its data directories and a copy of the secret are in dir.
-func (m *maker) startSite(dir string, nodes, site int) *cluster.Cluster {
+func (m *maker) startSite(dir string, nodes, site int, config string) *cluster.Cluster {
 	c := cluster.Start(m.t, cluster.Options{
-		Binary: m.binary, Nodes: nodes, Site: site, Config: settings + "monitor: {interval: 2s}\n",
+		Binary: m.binary, Nodes: nodes, Site: site, Config: settings + "monitor: {interval: 2s}\n" + config,
 		Dir: func(id int) string { return filepath.Join(dir, fmt.Sprint("node", id)) },
 	})
 	secret, err := os.ReadFile(setting(c, `cluster.secret_file: "(.*)"`))
@@ -178,19 +180,18 @@ func (f *features) accounts() {
 	f.run("key disable %s", disabled.ID)
 	f.run("user disable carl --account %s", shop)
 
-	const refused = `"module"`
 	orders, private := params("queueName", "orders"), params("queueName", "private")
 	f.add(query{Key: root, Action: "PeekMessage", Params: private}, "private of "+shop)
-	f.add(query{Key: root, Action: "CreateQueue", Params: params("queueName", "beyond-the-quota")}, refused)
+	f.add(query{Key: root, Action: "CreateQueue", Params: params("queueName", "beyond-the-quota")}, fails)
 	f.add(query{Key: anna, Action: "GetQueueAttributes", Params: orders}, `"activeMsgNum":3`)
-	f.add(query{Key: anna, Action: "GetQueueAttributes", Params: private}, refused)
-	f.add(query{Key: anna, Action: "PeekMessage", Params: orders}, refused)
+	f.add(query{Key: anna, Action: "GetQueueAttributes", Params: private}, fails)
+	f.add(query{Key: anna, Action: "PeekMessage", Params: orders}, fails)
 	f.add(query{Key: ben, Action: "PeekMessage", Params: orders}, "orders of "+shop)
-	f.add(query{Key: ben, Action: "PeekMessage", Params: private}, refused)
-	f.add(query{Key: disabled, Action: "PeekMessage", Params: orders}, refused)
-	f.add(query{Key: ofDisabledUser, Action: "PeekMessage", Params: orders}, refused)
+	f.add(query{Key: ben, Action: "PeekMessage", Params: private}, fails)
+	f.add(query{Key: disabled, Action: "PeekMessage", Params: orders}, fails)
+	f.add(query{Key: ofDisabledUser, Action: "PeekMessage", Params: orders}, fails)
 	f.add(query{Action: "PeekMessage", Params: params("queueName", f.name("shared"))}, "orders of "+shop)
-	f.add(query{Action: "SendMessage", Params: params("queueName", f.name("shared"), "msgBody", "from a consumer")}, refused)
+	f.add(query{Action: "SendMessage", Params: params("queueName", f.name("shared"), "msgBody", "from a consumer")}, fails)
 	f.add(query{Key: operator, Path: adminapi.ListUsers.Path + "?account=" + shop}, "anna", "ord*", "not-private", "guest")
 	f.add(query{Path: adminapi.ListPolicies.Path + "?account=" + shop, Ignore: []string{"about"}, Grows: true}, "ip_equal")
 }

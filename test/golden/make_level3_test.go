@@ -15,20 +15,14 @@ import (
 	"github.com/opencmq/cmq/test/cluster"
 )
 
-// level3 runs one server with everything that level 3 stores, and kills it. Like maker.features, it has three parts with snapshots between them.
-// A generation of the backup follows each part.
+// level3 runs one server with everything that level 3 stores, and kills it.
 func (m *maker) level3() {
-	m.r.Program, m.r.Ended, m.r.Cluster, m.r.Nodes, m.r.Backup = "server", "killed", "e2e", 1, true
-	c := m.startSite(m.dir, 1, 1)
-	f := &features{scene: newScene(m.t, m.ctx, c.SDK(false), nil, m.r), servers: c, subscriber: new(subscriber)}
+	f := m.singleServer("")
+	f.subscriber = new(subscriber)
 	endpoint := httptest.NewServer(f.subscriber)
 	m.t.Cleanup(endpoint.Close)
 	m.r.Subscriber = endpoint.Listener.Addr().String()
-	for _, part := range []string{"first", "second", "third"} {
-		if part != "first" {
-			m.awaitSnapshots([]string{c.Nodes[0].Admin})
-		}
-		f.part = part
+	m.playParts(f, func() {
 		f.standardQueue()
 		f.deadLetters()
 		f.fifoQueue()
@@ -37,20 +31,43 @@ func (m *maker) level3() {
 		f.fifoTopic()
 		f.priorities()
 		f.administrators()
-		f.run("backup create %s --keep 3", filepath.Join(m.dir, backupDir))
+	})
+	f.add(query{Action: "ListJob"}, `"notDeadMsgNum":1`)
+	m.killSingleServer(f)
+}
+
+// singleServer starts one server with additional settings.
+func (m *maker) singleServer(config string) *features {
+	m.r.Program, m.r.Ended, m.r.Cluster, m.r.Nodes, m.r.Backup = "server", "killed", "e2e", 1, true
+	c := m.startSite(m.dir, 1, 1, config)
+	return &features{scene: newScene(m.t, m.ctx, c.SDK(false), nil, m.r), servers: c, issuer: m.issuer}
+}
+
+// playParts plays three parts with snapshots between them, like maker.features. A generation of the backup follows each.
+func (m *maker) playParts(f *features, play func(), backupFlags ...string) {
+	for _, part := range []string{"first", "second", "third"} {
+		if part != "first" {
+			m.awaitSnapshots([]string{f.at().admin})
+		}
+		f.part = part
+		play()
+		f.servers.Run(append([]string{"backup", "create", filepath.Join(m.dir, backupDir), "--keep", "3"}, backupFlags...)...)
 		queues, err := f.c.ListQueues(m.ctx, client.ListOptions{})
 		f.ok(err)
 		m.r.Generations = append(m.r.Generations, generation{Queues: queues.Total, Queries: len(m.r.Queries), Uses: len(m.r.Uses)})
 	}
-	f.add(query{Action: "ListJob"}, `"notDeadMsgNum":1`)
+}
+
+// killSingleServer records the responses to the queries, and kills the server.
+func (m *maker) killSingleServer(f *features) {
 	f.add(query{Path: adminapi.GetEncryption.Path, Ignore: []string{"without"}}, `"clear":0`)
 	for i := range m.r.Queries {
 		recordResponse(m.ctx, m.t, &m.r.Queries[i], f.at())
 	}
 	m.r.Time = time.Now().UnixMilli()
-	c.KillAll()
+	f.servers.KillAll()
 	m.restart = func() [2]addresses {
-		restart(c)
+		restart(f.servers)
 		return [2]addresses{f.at()}
 	}
 }

@@ -22,10 +22,17 @@ import (
 //   - a forced failover has left one unresolved entry in the reconciliation report;
 //   - the link is paused, and site 2 is missing the last messages of logs.
 //
-// From level 3 on, site 2 also has FIFO queues and SNS topics, and is missing a revocation.
+// From level 3 on, site 2 also has FIFO queues and SNS topics, and is missing a revocation. From level 4 on, both sites
+// are encrypted, and have trust rules, pauses, delays in groups and shared envelopes.
 func (m *maker) sites() {
 	m.r.Program, m.r.Ended, m.r.Cluster, m.r.Nodes = "server", "killed", "e2e", 1
-	a, b := m.startSite(filepath.Join(m.dir, "site1"), 1, 1), m.startSite(filepath.Join(m.dir, "site2"), 1, 2)
+	dirA, dirB := filepath.Join(m.dir, "site1"), filepath.Join(m.dir, "site2")
+	var configA, configB string
+	if levelOf(m.r.Release) >= api.Level4 {
+		configA = m.configureIssuer(dirA) + m.configureStorageKey(dirA)
+		configB = m.configureIssuer(dirB) + m.configureStorageKey(dirB)
+	}
+	a, b := m.startSite(dirA, 1, 1, configA), m.startSite(dirB, 1, 2, configB)
 	admins := []string{a.Nodes[0].Admin, b.Nodes[0].Admin}
 	const linkAddr = `site: .* addr: "(.*)"`
 	m.r.Pair = &pair{Links: [2]string{setting(a, linkAddr), setting(b, linkAddr)}}
@@ -70,7 +77,7 @@ func (m *maker) sites() {
 	a.Run("site", "switch", "--to", "site-1", "--queue", "logs")
 	stopWitness := m.startWitness(a)
 	level3 := levelOf(m.r.Release) >= api.Level3
-	atSite2 := &features{scene: s, servers: b}
+	atSite2 := &features{scene: s, servers: b, issuer: m.issuer}
 	var key *accessKey
 	if level3 {
 		key = atSite2.createKey(adminapi.KeyChange{})
@@ -121,11 +128,20 @@ func (m *maker) sites() {
 	}
 }
 
-// mirrored creates queues and topics with state of level 3, which the visitor uses after it has switched them to their mirrors.
+// mirrored creates queues and topics with state of the levels from 3 on, which the visitor uses after it has switched them to their mirrors.
 func (f *features) mirrored() {
 	fifo := f.fifoQueue()
 	topic, envelopes := f.signedEnvelope()
 	f.r.Pair.Mirrored = append(f.r.Pair.Mirrored, adminapi.Subject{Name: fifo}, adminapi.Subject{Name: topic, Topic: true}, adminapi.Subject{Name: envelopes})
+	if levelOf(f.r.Release) < api.Level4 {
+		return
+	}
+	f.trustRules()
+	numbered, numbering := f.sequenceNumbers()
+	f.r.Pair.Mirrored = append(f.r.Pair.Mirrored, adminapi.Subject{Name: numbering, Topic: true})
+	for _, queue := range append(f.sharedEnvelope(), numbered, f.pausedQueue(), f.delaysInGroups()) {
+		f.r.Pair.Mirrored = append(f.r.Pair.Mirrored, adminapi.Subject{Name: queue})
+	}
 }
 
 // runWitness starts the process of the witness.

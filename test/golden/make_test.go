@@ -21,6 +21,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/iam/oidc/oidctest"
 	"github.com/opencmq/cmq/test/cluster"
 	"github.com/opencmq/cmq/test/loopback"
 )
@@ -36,12 +37,14 @@ var scenes = map[string]struct {
 	play  func(*maker)
 	level api.Level
 }{
-	"dev-stopped":     {(*maker).dev, api.FirstLevel},
-	"server-killed":   {(*maker).server, api.FirstLevel},
-	"cluster-killed":  {(*maker).cluster, api.FirstLevel},
-	"features-killed": {(*maker).features, api.Level2},
-	"sites-killed":    {(*maker).sites, api.Level2},
-	"level3-killed":   {(*maker).level3, api.Level3},
+	"dev-stopped":      {(*maker).dev, api.FirstLevel},
+	"server-killed":    {(*maker).server, api.FirstLevel},
+	"cluster-killed":   {(*maker).cluster, api.FirstLevel},
+	"features-killed":  {(*maker).features, api.Level2},
+	"sites-killed":     {(*maker).sites, api.Level2},
+	"level3-killed":    {(*maker).level3, api.Level3},
+	"level4-killed":    {(*maker).level4, api.Level4},
+	"encrypted-killed": {(*maker).encrypted, api.Level4},
 }
 
 // levelOf returns the highest feature level of a release.
@@ -62,6 +65,7 @@ type maker struct {
 	dir    string // with the directories of all nodes
 	r      *record
 	scene  *scene
+	issuer *oidctest.Issuer // of tokens; see configureIssuer
 
 	// restart starts the release again, after its directory is packed, and returns the addresses of its sites. A scene that has uses must set it.
 	restart func() [2]addresses
@@ -348,7 +352,7 @@ func (s *scene) cancelDeadLetters() {
 // hasUnfinishedWork reads the files of the frozen process, records the operations that it has begun, and reports whether some are
 // unfinished.
 func (m *maker) hasUnfinishedWork(dir string, tries int) bool {
-	table := read(m.t, dir, api.ControllerSet, false).table
+	table := read(m.t, nil, dir, api.ControllerSet, false).table
 	m.r.Tasks = tasks{Open: len(table.Tasks())}
 	note := func(list *[]string, name string, begun func(*api.Queue) bool) {
 		if begun(table.Queue(owner, name)) {
@@ -365,7 +369,7 @@ func (m *maker) hasUnfinishedWork(dir string, tries int) bool {
 	for _, t := range table.Tasks() {
 		kinds[t.Kind] = true
 	}
-	data := read(m.t, dir, 1, false).data
+	data := read(m.t, nil, dir, 1, false).data
 	arrived, _ := data.Status(table.Queue(owner, "grave").Shards[0].ID, data.Time())
 	m.t.Logf("tasks open: %d of %d kinds; of %d dead messages %d have arrived", m.r.Tasks.Open, len(kinds), deadLetterCount, arrived.Active)
 	return len(kinds) == 3 && arrived.Active < deadLetterCount

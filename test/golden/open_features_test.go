@@ -15,7 +15,7 @@ import (
 	"github.com/opencmq/cmq/test/cluster"
 )
 
-// visitFeatures checks the data directories of maker.features and maker.level3.
+// visitFeatures checks the data directories of the scenes that have a backup.
 func (v *visitor) visitFeatures() {
 	v.checkReplay()
 	v.checkFeatures()
@@ -66,11 +66,16 @@ func (v *visitor) restore(generation int) {
 		require.NoError(v.t, os.RemoveAll(v.dirOf(id+1)))
 	}
 	v.r.Nodes = 1
-	place := backup.Dir(filepath.Join(v.dir, backupDir))
+	var place backup.Destination = backup.Dir(filepath.Join(v.dir, backupDir))
+	if keys := v.keys(backupKeyFile); keys != nil {
+		place = backup.Encrypted(place, keys)
+	}
 	verified, err := backup.Verify(v.ctx, place, generation)
 	require.NoError(v.t, err)
 	require.Empty(v.t, verified.Damage)
-	restored, err := backup.Restore(v.ctx, place, backup.Target{FS: vfs.OS(), Dir: v.dirOf(1), Node: 1, Generation: generation})
+	restored, err := backup.Restore(v.ctx, place, backup.Target{
+		FS: vfs.OS(), Dir: v.dirOf(1), Node: 1, Generation: generation, StorageKeys: v.keys(storageKeyFile),
+	})
 	require.NoError(v.t, err)
 	require.Zero(v.t, restored.Missing)
 	v.r.Queries = slices.DeleteFunc(v.r.Queries, func(q query) bool { return q.NotInBackup })

@@ -27,6 +27,7 @@ var shortTier = []string{
 	"0.1.0/dev-stopped",
 	"0.2.0/dev-stopped", "0.2.0/features-killed", "0.2.0/features-killed-restored", "0.2.0/sites-killed",
 	"0.3.0/level3-killed", "0.3.0/level3-killed-generation-1", "0.3.0/sites-killed",
+	"0.4.0/encrypted-killed", "0.4.0/encrypted-killed-generation-1", "0.4.0/sites-killed",
 }
 
 // TestStoredDataOpens opens the data directories of each release and reads everything back: first the available messages, and then
@@ -75,6 +76,7 @@ func TestStoredDataOpens(t *testing.T) {
 // checkReplay checks, for each replica, that its older snapshot and the following log give the state of its newer snapshot. So this
 // program applies each entry as the release did.
 func (v *visitor) checkReplay() {
+	keys := v.keys(storageKeyFile)
 	for id := range v.r.Nodes {
 		files, err := os.ReadDir(v.dirOf(id + 1))
 		require.NoError(v.t, err)
@@ -86,7 +88,7 @@ func (v *visitor) checkReplay() {
 		}
 		require.Len(v.t, sets, v.r.Nodes+1)
 		for _, set := range sets {
-			older, newer := read(v.t, v.dirOf(id+1), set, true), read(v.t, v.dirOf(id+1), set, false)
+			older, newer := read(v.t, keys, v.dirOf(id+1), set, true), read(v.t, keys, v.dirOf(id+1), set, false)
 			require.Less(v.t, older.from, newer.from, "nothing happened between the snapshots of set %d", set)
 			require.Equal(v.t, newer.digest(), older.digest(), "node %d, set %d: entries %d to %d give another state", id+1, set, older.from+1, newer.from)
 		}

@@ -3,6 +3,7 @@ package golden
 import (
 	"context"
 	"encoding/json"
+	"math/big"
 
 	"github.com/opencmq/cmq/test/awsclient"
 	"github.com/opencmq/cmq/test/cluster"
@@ -26,11 +27,7 @@ func (q *query) callAWS(ctx context.Context, at addresses) (_ any, err error) {
 	case q.Delivery != "":
 		texts, err = at.subscriber.first(q.Delivery)
 	default:
-		var list []string
-		for _, p := range q.Params {
-			list = append(list, p.Name, p.Value)
-		}
-		texts, err = at.aws().Call(ctx, q.Service, q.Action, list...)
+		texts, err = q.callService(ctx, at)
 	}
 	if len(texts) == 0 {
 		return map[string]any{emptyResponse: true}, err
@@ -44,7 +41,34 @@ func (q *query) callAWS(ctx context.Context, at addresses) (_ any, err error) {
 		}
 	}
 	delete(response, "Error.Message")
+	if isHigher(texts["SequenceNumber"], q.SequenceAbove) {
+		response["SequenceNumber"] = higherSequence
+	}
 	return response, err
+}
+
+func (q *query) callService(ctx context.Context, at addresses) (awsclient.Response, error) {
+	var list []string
+	for _, p := range q.Params {
+		list = append(list, p.Name, p.Value)
+	}
+	return at.aws().Call(ctx, q.Service, q.Action, list...)
+}
+
+// credentialsIn returns the temporary credentials in a response of STS.
+func credentialsIn(r awsclient.Response) *accessKey {
+	return &accessKey{
+		ID: r["Credentials.AccessKeyId"], Secret: r["Credentials.SecretAccessKey"], Token: r["Credentials.SessionToken"],
+	}
+}
+
+const higherSequence = "higher than before"
+
+// isHigher reports whether a and b are decimal numbers, and a is the higher one.
+func isHigher(a, b string) bool {
+	x, okX := new(big.Int).SetString(a, 10)
+	y, okY := new(big.Int).SetString(b, 10)
+	return okX && okY && x.Cmp(y) > 0
 }
 
 func isEmpty(response any) bool { return memberOf(response, emptyResponse) == true }

@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/test/cluster"
 )
@@ -28,6 +29,7 @@ type query struct {
 	Action string         `json:"action,omitempty"`
 	Params []client.Param `json:"params,omitempty"`
 	Key    *accessKey     `json:"key,omitempty"`
+	Assume *query         `json:"assume,omitempty"` // a request to STS, whose credentials take the place of Key
 
 	// A request to the admin API has a path. It is a POST if it has a body. It is signed with Key unless that is nil.
 	Path string          `json:"path,omitempty"`
@@ -43,6 +45,9 @@ type query struct {
 	Grows       bool     `json:"grows,omitempty"`       // lists in the response may gain elements
 	NotInBackup bool     `json:"notInBackup,omitempty"` // a backup does not contain the data
 
+	// SequenceAbove is an earlier SequenceNumber. If the response has a higher one, higherSequence replaces it.
+	SequenceAbove string `json:"sequenceAbove,omitempty"`
+
 	Response any `json:"response"`
 
 	wanted []string // texts that the response of the release must contain
@@ -52,6 +57,7 @@ type query struct {
 type accessKey struct {
 	ID     string `json:"id"`
 	Secret string `json:"secret"`
+	Token  string `json:"token,omitempty"` // of temporary credentials
 }
 
 // addresses holds the host:port addresses of one node, and the clock with which its callers sign requests.
@@ -70,6 +76,11 @@ func params(namesAndValues ...string) (all []client.Param) {
 
 func (q *query) String() string {
 	return fmt.Sprintf("%s%s%s%s %v %s", q.Action, q.Path, q.Link, q.Delivery, q.Params, q.Body)
+}
+
+func (q query) signedBy(key *accessKey) query {
+	q.Key = key
+	return q
 }
 
 func (q *query) siteOf(sites [2]addresses) addresses {
@@ -94,23 +105,45 @@ func (q *query) run(ctx context.Context, at addresses) (response any, err error)
 }
 
 func (q *query) callClient(ctx context.Context, at addresses) (any, error) {
-	key := accessKey{cluster.SecretID, cluster.SecretKey}
+	key := accessKey{ID: cluster.SecretID, Secret: cluster.SecretKey}
 	if q.Key != nil {
 		key = *q.Key
 	}
-	c, err := client.New("http://"+at.http, key.ID, key.Secret, client.WithClock(at.now))
+	if q.Assume != nil {
+		issued, err := q.Assume.callService(ctx, at)
+		if err != nil || issued.Refused() {
+			return nil, errors.Join(fmt.Errorf("no credentials were issued: %v", issued), err)
+		}
+		key = *credentialsIn(issued)
+	}
+	credentials := client.WithCredentials(func(context.Context) (client.Credentials, error) {
+		return client.Credentials{SecretID: key.ID, SecretKey: key.Secret, Token: key.Token}, nil
+	})
+	c, err := client.New("http://"+at.http, "", "", credentials, client.WithClock(at.now))
 	if err != nil {
 		return nil, err
 	}
 	defer c.Close()
 	var response map[string]any
 	err = c.Call(ctx, q.Action, q.Params, &response)
+	if q.Key != nil && q.Key.Token != "" && isGenuine(err) {
+		return map[string]any{genuine: true}, nil
+	}
 	if refusal, ok := errors.AsType[*client.Error](err); ok && !client.Temporary(err) {
 		return map[string]any{"code": float64(refusal.Code), "module": float64(refusal.Module)}, nil
 	}
 	delete(response, "requestId")
 	delete(response, "message")
 	return response, err
+}
+
+// genuine is the only member of the response to recorded temporary credentials that the node recognizes.
+const genuine = "genuine"
+
+// isGenuine reports whether a request succeeded, or failed only because its temporary credentials have expired. They
+// expire in real time, whatever the node's clock says. A node checks their rule and the signature before that.
+func isGenuine(err error) bool {
+	return err == nil || strings.Contains(err.Error(), api.ErrTokenExpired.Text)
 }
 
 // callAdmin returns the response as one JSON value. The audit log, which has a value on each line, is returned as a list.
@@ -230,7 +263,7 @@ func (q *query) withoutAgentCredentials() *query {
 	return &corrected
 }
 
-// newPresetActions matches the actions that later releases have added, and that a preset therefore has in addition.
+// newPresetActions matches the actions that release 0.4.0 has added, and that a preset therefore has in addition.
 var newPresetActions = regexp.MustCompile(`,\\"(cmqqueue:SetMessage(State|Delay)|cmqtopic:SetSubscriptionMessageState)\\"`)
 
 func withoutNewPresetActions(policies any) (older any) {
@@ -262,7 +295,7 @@ func (q *query) check(ctx context.Context, t testing.TB, at addresses) {
 		}
 		return nil
 	}), "%v", q)
-	if strings.HasPrefix(q.Path, "/cluster/policies") {
+	if strings.HasPrefix(q.Path, "/cluster/policies") && !newPresetActions.Match(toJSON(q.Response)) {
 		now = withoutNewPresetActions(now)
 	}
 	assert.Equal(t, memberOf(q.Response, "Error.Code"), memberOf(now, "Error.Code"), "%v", q) // onlyKnown would drop a new error of SQS or SNS

@@ -38,6 +38,9 @@ type record struct {
 	Uses        []query      `json:"uses,omitempty"`
 	Subscriber  string       `json:"subscriber,omitempty"`  // host:port of the endpoint of SNS subscriptions
 	Generations []generation `json:"generations,omitempty"` // of the backup, oldest first
+
+	// From level 4 on:
+	Issuer string `json:"issuer,omitempty"` // URL of the issuer of tokens, whose key is in issuerKeyFile
 }
 
 // generation describes a generation of a backup.
@@ -52,7 +55,14 @@ const (
 	secretFile = "cluster.secret" // only if the cluster has a secret
 	backupDir  = "backup"
 	witnessDir = "witness"
+
+	storageKeyFile = "storage.key" // only if the data directories are encrypted
+	backupKeyFile  = "backup.key"  // only if the backup is encrypted
+	issuerKeyFile  = "issuer.json"
 )
+
+// issuerName is the name of record.Issuer in the configuration and in trust rules.
+const issuerName = "platform"
 
 // pair is the addresses that two linked sites have stored, as host:port.
 type pair struct {
@@ -125,13 +135,15 @@ type answer struct {
 	Answer map[string]any `json:"answer"`
 }
 
+// pushStatus are the attributes of a subscription that are in no snapshot.
+var pushStatus = []string{"lastSuccessTime", "lastErrorTime", "lastError", "consecutiveFailures", "failingSince", "circuitOpen"}
+
 // survey fetches all settings and counters of all queues, topics and subscriptions. It omits fields that depend on the running
 // process or on the time.
 func survey(ctx context.Context, t testing.TB, c *client.Client) (all []answer) {
 	ask := func(action string, params ...client.Param) map[string]any {
 		var out map[string]any
 		require.NoError(t, c.Call(ctx, action, params, &out), "%s %v", action, params)
-		pushStatus := []string{"lastSuccessTime", "lastErrorTime", "lastError", "consecutiveFailures", "failingSince", "circuitOpen"} // in no snapshot
 		for _, name := range append(pushStatus, "requestId", "code", "message", "agents") {
 			delete(out, name)
 		}

@@ -18,7 +18,7 @@ var releasedExamples = map[string]string{
 	"0.1.0": "0b9db440b37bde604662344007a17007e815de10668ca70ee28e9aec886be871",
 	"0.2.0": "3afe24e3127639daa5df9ccc5d6c673367e830de9cd4daa21a6ce654481d2cb3",
 	"0.3.0": "1c9479f1c87fb4fb5dc7222f75aee62109d02039a08f472361b236d616ca8dfe",
-	"0.4.0": "beaf377bb75505779d17a011bce89e661f15cd90c85c24783c678501354a8d0d",
+	"0.4.0": "e8bf3c7271b8204150f57d1524ebadb1aa7b0b804c2707b8fdbdf25f01e1be0a",
 }
 
 // TestEveryReleaseIsHere requires each release in the changelog to have data directories, and examples of formats that nobody has edited since.

@@ -15,8 +15,10 @@ import (
 	"github.com/opencmq/cmq/internal/core/broker"
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/engine"
+	"github.com/opencmq/cmq/internal/iam/secret"
 	"github.com/opencmq/cmq/internal/store"
 	"github.com/opencmq/cmq/internal/store/datadir"
+	"github.com/opencmq/cmq/internal/store/encryption"
 	"github.com/opencmq/cmq/internal/store/msgindex"
 	"github.com/opencmq/cmq/internal/store/segment"
 )
@@ -37,9 +39,11 @@ func (s *state) digest() string {
 }
 
 // read reads the state of a set from a node's directory. If older is set, it starts from the older of the two snapshots.
-func read(t testing.TB, node string, set api.SetID, older bool) *state {
-	shadow := vfs.NewOverlay(vfs.OS())
-	defer shadow.Close()
+func read(t testing.TB, storageKeys *secret.Ring, node string, set api.SetID, older bool) *state {
+	overlay := vfs.NewOverlay(vfs.OS())
+	defer overlay.Close()
+	shadow, err := encryption.Unlock(overlay, storageKeys, node)
+	require.NoError(t, err)
 	dir := datadir.SetDir(node, set)
 	owner, err := store.Owner(shadow, dir)
 	require.NoError(t, err)

@@ -23,6 +23,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/internal/iam/oidc"
 	"github.com/opencmq/cmq/internal/iam/secret"
 	"github.com/opencmq/cmq/internal/node"
 	"github.com/opencmq/cmq/test/cluster"
@@ -134,8 +135,9 @@ func (v *visitor) startNodes(at int64) {
 		n, err := node.Start(node.Options{
 			ID: api.NodeID(i + 1), DataDir: v.dirOf(i + 1), Cluster: v.r.Cluster, Nodes: all, HTTP: l, Peer: peer, Dial: v.net.Dial,
 			Key:     api.AccessKey{ID: cluster.SecretID, Secret: cluster.SecretKey, Owner: owner, Enabled: true},
-			Storage: node.Storage{SegmentSize: 1 << 20}, Logger: slog.New(slog.NewTextHandler(v.t.Output(), nil)), Clock: v.clock,
-			Admin: admin, Secret: v.secret(), Site: v.site, Link: v.link, LeaseTerm: leaseTerm, KeepUsage: retention, KeepAudit: retention,
+			Storage: node.Storage{SegmentSize: 1 << 20, Keys: v.keys(storageKeyFile)}, Issuers: v.issuers(),
+			Logger: slog.New(slog.NewTextHandler(v.t.Output(), nil)), Clock: v.clock,
+			Admin: admin, Secret: v.keys(secretFile), Site: v.site, Link: v.link, LeaseTerm: leaseTerm, KeepUsage: retention, KeepAudit: retention,
 			PushAllow: []string{"127.0.0.0/8"}, DialEndpoint: v.net.Dial,
 		})
 		admin = nil // only the first node has an admin address
@@ -144,9 +146,16 @@ func (v *visitor) startNodes(at int64) {
 	}
 }
 
-// secret returns the secret of the cluster, or nil if the archive has none.
-func (v *visitor) secret() *secret.Ring {
-	file := filepath.Join(v.dir, secretFile)
+func (v *visitor) issuers() []oidc.Config {
+	if v.r.Issuer == "" {
+		return nil
+	}
+	return []oidc.Config{{Name: issuerName, URL: v.r.Issuer, KeysFile: filepath.Join(v.dir, issuerKeyFile)}}
+}
+
+// keys returns the secrets in a file of the archive, or nil if the archive has no such file.
+func (v *visitor) keys(name string) *secret.Ring {
+	file := filepath.Join(v.dir, name)
 	if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}

@@ -12,4 +12,5 @@ func TestBytes(t *testing.T) {
 	handle := receiptHandle{queue: 1, handle: 2, receipt: api.Receipt{Lane: 3, Seq: 4, First: 5, Count: 6}, received: 7}
 	golden.Bytes(t, "receipt handle of SQS", receiptVersion, []byte(handle.String()))
 	golden.Bytes(t, "handle of a move task", api.FeatureSQS, []byte(formatTaskHandle(api.FeatureSQS, 8, "arn")))
+	golden.Bytes(t, "handle of a move task", api.FeatureTaskUUIDs, []byte(formatTaskHandle(api.FeatureTaskUUIDs, 8, "arn")))
 }
