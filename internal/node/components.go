@@ -16,17 +16,17 @@ import (
 	"github.com/opencmq/cmq/internal/cluster/settings"
 	"github.com/opencmq/cmq/internal/cluster/upgrade"
 	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/delivery/alarmpush"
 	"github.com/opencmq/cmq/internal/delivery/destination"
 	"github.com/opencmq/cmq/internal/delivery/dispatch"
 	"github.com/opencmq/cmq/internal/delivery/notification"
 	"github.com/opencmq/cmq/internal/delivery/push/mail"
 	"github.com/opencmq/cmq/internal/delivery/push/service"
 	"github.com/opencmq/cmq/internal/engine"
-	"github.com/opencmq/cmq/internal/iam/certs"
 	"github.com/opencmq/cmq/internal/iam/keystore"
 	"github.com/opencmq/cmq/internal/iam/quota"
 	"github.com/opencmq/cmq/internal/iam/vault"
-	"github.com/opencmq/cmq/internal/observe/alarm/notify"
+	"github.com/opencmq/cmq/internal/node/certs"
 	"github.com/opencmq/cmq/internal/observe/audit"
 	"github.com/opencmq/cmq/internal/observe/history"
 	"github.com/opencmq/cmq/internal/observe/monitor"
@@ -256,7 +256,7 @@ func (n *Node) buildObservability() (err error) {
 			Cluster: o.Cluster, Node: o.ID, Version: o.Version, Place: n.router.Place, Logger: n.log,
 		})
 	}
-	n.sender = &notify.Sender{Web: n.push.NewOperatorClient()}
+	n.sender = &alarmpush.Sender{Web: n.push.NewOperatorClient()}
 	n.sender.AccountWeb, err = n.push.NewAccountClient()
 	if err != nil {
 		return err

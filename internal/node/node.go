@@ -15,6 +15,7 @@ import (
 	"github.com/opencmq/cmq/internal/base/process"
 	"github.com/opencmq/cmq/internal/cluster/contact"
 	"github.com/opencmq/cmq/internal/cluster/controller"
+	"github.com/opencmq/cmq/internal/cluster/diskspace"
 	"github.com/opencmq/cmq/internal/cluster/hosting"
 	"github.com/opencmq/cmq/internal/cluster/membership"
 	"github.com/opencmq/cmq/internal/cluster/peers"
@@ -22,6 +23,7 @@ import (
 	"github.com/opencmq/cmq/internal/cluster/relocate"
 	"github.com/opencmq/cmq/internal/cluster/settings"
 	"github.com/opencmq/cmq/internal/cluster/upgrade"
+	"github.com/opencmq/cmq/internal/delivery/alarmpush"
 	"github.com/opencmq/cmq/internal/delivery/dispatch"
 	"github.com/opencmq/cmq/internal/delivery/push/service"
 	"github.com/opencmq/cmq/internal/frontend"
@@ -29,14 +31,12 @@ import (
 	"github.com/opencmq/cmq/internal/frontend/cmqhttp"
 	"github.com/opencmq/cmq/internal/frontend/cmqtcp"
 	"github.com/opencmq/cmq/internal/frontend/proxy"
-	"github.com/opencmq/cmq/internal/iam/certs"
 	"github.com/opencmq/cmq/internal/iam/keystore"
 	"github.com/opencmq/cmq/internal/iam/quota"
 	"github.com/opencmq/cmq/internal/iam/roles"
 	"github.com/opencmq/cmq/internal/iam/vault"
-	"github.com/opencmq/cmq/internal/observe/alarm/notify"
+	"github.com/opencmq/cmq/internal/node/certs"
 	"github.com/opencmq/cmq/internal/observe/audit"
-	"github.com/opencmq/cmq/internal/observe/diskspace"
 	"github.com/opencmq/cmq/internal/observe/health"
 	"github.com/opencmq/cmq/internal/observe/metrics"
 	"github.com/opencmq/cmq/internal/observe/monitor"
@@ -103,7 +103,7 @@ type Node struct {
 	slow       *slow.Recorder
 	spans      *otlp.Exporter // nil if span export is disabled
 	monitoring *monitor.Service
-	sender     *notify.Sender // sends alarm notifications
+	sender     *alarmpush.Sender // sends alarm notifications
 	notes      frontend.AuditBuffer
 	requests   frontend.RequestCounts
 	audit      *audit.Reporter

@@ -12,6 +12,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/delivery/alarmpush"
 	"github.com/opencmq/cmq/internal/observe/alarm"
 	"github.com/opencmq/cmq/internal/observe/alarm/notify"
 	"github.com/opencmq/cmq/internal/observe/monitor"
@@ -20,7 +21,7 @@ import (
 // Monitoring has what the handlers for alarms and history need.
 type Monitoring struct {
 	Monitor *monitor.Monitor
-	Sender  *notify.Sender
+	Sender  *alarmpush.Sender
 
 	// EncryptChannel returns the address and signing secret of a channel in the form in which the metadata stores them.
 	EncryptChannel func(name, secret string) string

@@ -5,7 +5,7 @@
 // comparing the clocks of nodes. Mono never goes back, and measures every wait and every lock.
 //
 // A node passes its Clock to all its parts, so that a test can advance the time of one node without affecting the process. Real time
-// is used only where the other side does not follow that clock, such as sockets and clients; clock_test.go in the root of the module
+// is used only where the other side does not follow that clock, such as sockets and clients; test/lint/clock_test.go
 // lists those places.
 package clock
 

@@ -1,5 +1,5 @@
 // Package alarm decides which alarms fire and clear. Its Evaluator is pure: rules, measurements and the time go in, and Changes come
-// out. Package monitor drives the evaluation, core/meta replicates the alarms, and package notify sends the notifications.
+// out. Package monitor drives the evaluation, core/meta replicates the alarms, and package alarmpush sends the notifications.
 package alarm
 
 import (

@@ -31,7 +31,7 @@ type ServiceConfig struct {
 	Cluster string // name of the cluster, for notifications
 	Network Network
 	// Sender sends the notifications. The Service closes its web client when the evaluation of alarms stops.
-	Sender *notify.Sender
+	Sender notify.Sender
 	// DecryptChannel returns the stored secret of an alarm channel in plaintext.
 	DecryptChannel func(*api.AlarmChannel) (string, error)
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/delivery/alarmpush"
 	"github.com/opencmq/cmq/internal/delivery/push/guard"
 	"github.com/opencmq/cmq/internal/delivery/push/web"
 	"github.com/opencmq/cmq/internal/observe/alarm/notify"
@@ -45,7 +46,7 @@ func newWebhookReceiver(t *testing.T, channel api.AlarmChannel) *webhookReceiver
 		r.statuses = append(r.statuses, body.Status)
 	}))
 	t.Cleanup(server.Close)
-	sender := notify.Sender{Web: web.NewClient(guard.New(guard.Config{Allow: guard.Allowed{netip.MustParsePrefix("127.0.0.0/8")}}), time.Minute)}
+	sender := alarmpush.Sender{Web: web.NewClient(guard.New(guard.Config{Allow: guard.Allowed{netip.MustParsePrefix("127.0.0.0/8")}}), time.Minute)}
 	t.Cleanup(sender.Web.Close)
 	r.must(&meta.PutAlarmChannel{Channel: channel})
 	r.notifier = &Notifier{Meta: r.setZero, Cluster: "prod", Logger: quiet}

@@ -1,4 +1,4 @@
-package notify
+package alarmpush
 
 import (
 	"io"
@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/observe/alarm/notify"
 )
 
 // The notifier gives up a notification only after refusals, so a rate limit must be a failure that is not a refusal.
@@ -42,8 +43,8 @@ func TestChatRateLimitIsNotARefusal(t *testing.T) {
 			w.WriteHeader(row.status)
 			io.WriteString(w, row.answer)
 		})
-		var f *Failure
-		if assert.ErrorAs(t, s.Send(t.Context(), &Destination{Kind: row.kind, Address: address}, notification(1)), &f, row.answer) {
+		var f *notify.Failure
+		if assert.ErrorAs(t, s.Send(t.Context(), &notify.Destination{Kind: row.kind, Address: address}, notification(1)), &f, row.answer) {
 			assert.Equal(t, row.refused, f.Refused, row.answer)
 		}
 	}
@@ -51,7 +52,7 @@ func TestChatRateLimitIsNotARefusal(t *testing.T) {
 
 func TestChatSuccessInEachForm(t *testing.T) {
 	for _, answer := range []string{`{"errcode":0,"errmsg":"ok"}`, `{"errcode":"0"}`, `{"code":0,"data":{}}`, `{"StatusCode":0,"StatusMessage":"success"}`} {
-		_, err := send(t, Destination{Kind: api.ChannelLark}, notification(1), answer)
+		_, err := send(t, notify.Destination{Kind: api.ChannelLark}, notification(1), answer)
 		require.NoError(t, err, answer)
 	}
 }

@@ -1,4 +1,4 @@
-package notify
+package alarmpush
 
 import (
 	"fmt"
@@ -9,6 +9,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/observe/alarm/notify"
 	"github.com/opencmq/cmq/internal/observe/alarm/runbook"
 )
 
@@ -39,9 +40,9 @@ type alert struct {
 	Fingerprint  string    `json:"fingerprint"`
 }
 
-// webhook returns the body of one request. All alarms of a cluster form one group, and receivers close the group's incident at the status
+// webhookOf returns the body of one request. All alarms of a cluster form one group, and receivers close the group's incident at the status
 // "resolved". So the status describes all alarms of the channel, not only the events of this request.
-func (n *Notification) webhook(p part) *webhook {
+func webhookOf(n *notify.Notification, p part) *webhook {
 	w := &webhook{
 		ID: p.id, Version: "4", GroupKey: fmt.Sprintf("{}:{cluster=%q}", n.Cluster), Status: "resolved", Receiver: n.Channel,
 		GroupLabels: labels{"cluster": n.Cluster}, CommonLabels: labels{}, CommonAnnotations: labels{}, Alerts: []alert{}, TruncatedAlerts: p.lost,
@@ -53,7 +54,7 @@ func (n *Notification) webhook(p part) *webhook {
 		w.GroupKey, w.GroupLabels["alertname"] = fmt.Sprintf(`{}:{alertname="test", cluster=%q}`, n.Cluster), "test"
 	}
 	for _, e := range p.events {
-		w.add(n.alert(e))
+		w.add(alertOf(n, e))
 	}
 	return w
 }
@@ -67,7 +68,7 @@ func (w *webhook) add(a alert) {
 	w.Alerts = append(w.Alerts, a)
 }
 
-func (n *Notification) alert(e *api.AlarmEvent) alert {
+func alertOf(n *notify.Notification, e *api.AlarmEvent) alert {
 	a := &e.Alarm
 	out := alert{
 		Status: "firing", StartsAt: a.Since,
@@ -95,7 +96,7 @@ func (n *Notification) alert(e *api.AlarmEvent) alert {
 		out.Status, out.EndsAt, out.Annotations["reason"] = "resolved", e.Time, string(e.Reason)
 	}
 	if n.Test {
-		out.Annotations = labels{"summary": n.title()}
+		out.Annotations = labels{"summary": titleOf(n)}
 	}
 	return out
 }

@@ -1,4 +1,4 @@
-package notify
+package alarmpush
 
 import (
 	"encoding/json"
@@ -18,12 +18,13 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/delivery/push/guard"
 	"github.com/opencmq/cmq/internal/delivery/push/web"
+	"github.com/opencmq/cmq/internal/observe/alarm/notify"
 )
 
 var noon = time.Unix(1_800_000_000, 0).UTC()
 
-func notification(alarms int) *Notification {
-	n := &Notification{ID: "id", Cluster: "prod", Channel: "ops", Firing: true, Advice: map[string]string{"dead": "Tell <!channel>."}}
+func notification(alarms int) *notify.Notification {
+	n := &notify.Notification{ID: "id", Cluster: "prod", Channel: "ops", Firing: true, Advice: map[string]string{"dead": "Tell <!channel>."}}
 	for i := range alarms {
 		n.Events = append(n.Events, &api.AlarmEvent{Time: noon.Add(time.Minute), Change: api.AlarmFired, Alarm: api.Alarm{
 			ID: uint64(i + 1), Rule: "dead", Subject: api.Subject{Scope: api.ScopeQueue, Account: "1", Name: fmt.Sprint("q", i)},
@@ -36,12 +37,12 @@ func notification(alarms int) *Notification {
 func TestBuiltInAlarmsLinkToTheirRunbook(t *testing.T) {
 	const url = "https://github.com/opencmq/cmq/blob/main/docs/runbooks/dead-letters.md"
 	n := notification(1)
-	require.NotContains(t, n.text(5, 4000), "Runbook")
-	require.NotContains(t, n.alert(n.Events[0]).Annotations, "runbook_url")
+	require.NotContains(t, textOf(n, 5, 4000), "Runbook")
+	require.NotContains(t, alertOf(n, n.Events[0]).Annotations, "runbook_url")
 
 	n.Events[0].Alarm.Rule = "dead-letters"
-	require.Contains(t, n.text(5, 4000), "\nRunbook: "+url)
-	require.Equal(t, url, n.alert(n.Events[0]).Annotations["runbook_url"])
+	require.Contains(t, textOf(n, 5, 4000), "\nRunbook: "+url)
+	require.Equal(t, url, alertOf(n, n.Events[0]).Annotations["runbook_url"])
 }
 
 type request struct {
@@ -50,7 +51,7 @@ type request struct {
 }
 
 // send sends to a server that gives this answer.
-func send(t *testing.T, to Destination, n *Notification, answer string) (chan request, error) {
+func send(t *testing.T, to notify.Destination, n *notify.Notification, answer string) (chan request, error) {
 	got := make(chan request, 10)
 	s, address := serve(t, func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
@@ -83,9 +84,9 @@ func TestWebhookIsSplitAndResumed(t *testing.T) {
 			alerts.Add(int64(strings.Count(string(body), "fingerprint")))
 		}
 	})
-	n, f := notification(301), new(Failure)
+	n, f := notification(301), new(notify.Failure)
 	for i := 0; i < 100 && !f.Refused; i++ {
-		require.ErrorAs(t, s.Send(t.Context(), &Destination{Kind: api.ChannelWebhook, Address: address}, n), &f)
+		require.ErrorAs(t, s.Send(t.Context(), &notify.Destination{Kind: api.ChannelWebhook, Address: address}, n), &f)
 		require.NotEqual(t, f.Refused, f.RetryAfter == 90*time.Second)
 	}
 	require.True(t, f.Refused)
@@ -94,7 +95,7 @@ func TestWebhookIsSplitAndResumed(t *testing.T) {
 }
 
 func TestEchoedTokensAreHidden(t *testing.T) {
-	to := Destination{Kind: api.ChannelLark, Address: "/hook/t0ken?key=an%2Bother", Secret: "s3cret"}
+	to := notify.Destination{Kind: api.ChannelLark, Address: "/hook/t0ken?key=an%2Bother", Secret: "s3cret"}
 	_, err := send(t, to, notification(1), `{"code":1,"msg":"bad t0ken an+other an%2Bother s3cret"}`)
 	require.ErrorContains(t, err, `"bad *** *** *** ***"`)
 }
@@ -102,7 +103,7 @@ func TestEchoedTokensAreHidden(t *testing.T) {
 func TestWebhookGetsEveryAlarmSigned(t *testing.T) {
 	n := notification(maxAlerts + 1)
 	n.Events[maxAlerts].Change = api.AlarmCleared
-	got, err := send(t, Destination{Kind: api.ChannelWebhook, Secret: "s3cret"}, n, "")
+	got, err := send(t, notify.Destination{Kind: api.ChannelWebhook, Secret: "s3cret"}, n, "")
 	require.NoError(t, err)
 	require.Len(t, got, 2)
 	var parts [2]webhook
@@ -121,9 +122,9 @@ func TestWebhookGetsEveryAlarmSigned(t *testing.T) {
 
 func TestWebhookTestHasItsOwnGroup(t *testing.T) {
 	n := notification(1)
-	alarm := n.webhook(n.parts()[0])
+	alarm := webhookOf(n, partsOf(n)[0])
 	n.Firing, n.Test = false, true
-	test := n.webhook(n.parts()[0])
+	test := webhookOf(n, partsOf(n)[0])
 	require.Equal(t, "firing", test.Status)
 	require.NotEqual(t, alarm.GroupKey, test.GroupKey)
 }
@@ -131,7 +132,7 @@ func TestWebhookTestHasItsOwnGroup(t *testing.T) {
 func TestThousandsAreOneShortText(t *testing.T) {
 	n := notification(3000)
 	n.Events[0].Change, n.Events[0].Reason = api.AlarmCleared, api.ClearRuleDisabled
-	require.Equal(t, "[cmq prod] WARNING dead (2999) and 1 more", n.title())
+	require.Equal(t, "[cmq prod] WARNING dead (2999) and 1 more", titleOf(n))
 	require.Equal(t, `cmq cluster prod
 
 WARNING dead (2999)
@@ -140,15 +141,15 @@ WARNING dead (2999)
 Tell <!channel>.
 
 CLEARED dead
-- queue q0; rule disabled after 1m (alarm 1)`, n.text(1, chatBytes))
-	long := n.text(100, chatBytes)
+- queue q0; rule disabled after 1m (alarm 1)`, textOf(n, 1, chatBytes))
+	long := textOf(n, 100, chatBytes)
 	require.LessOrEqual(t, len(long), chatBytes)
 	require.True(t, strings.HasSuffix(long, "see cmq alarm history."))
 
 	n.Events = append(n.Events[:1], notification(1).Events...)
-	require.Equal(t, "[cmq prod] WARNING dead: queue q0", n.title(), "it cleared and fires again")
+	require.Equal(t, "[cmq prod] WARNING dead: queue q0", titleOf(n), "it cleared and fires again")
 	n.Events = append(notification(1).Events, n.Events...)
-	require.Contains(t, n.text(1, chatBytes), "fired 2 times")
+	require.Contains(t, textOf(n, 1, chatBytes), "fired 2 times")
 }
 
 // The signatures were computed with Python's hmac.
@@ -162,7 +163,7 @@ func TestChatFormats(t *testing.T) {
 		{api.ChannelDingTalk, "s", "k=1&sign=5XCc6OPsq8kzahf1d5I1%2FF06Yn2fO6xHHNQzjuhRDwU%3D&timestamp=1800000000000", `{"msgtype":"text","text":{"content":"＜a>"}}`},
 		{api.ChannelLark, "s", "k=1", `{"msg_type":"text","content":{"text":"＜a>"},"timestamp":"1800000000","sign":"Th8Wvyymm+fKSQVaBwS4wZascZ3Qm8Gaw6jYotQMyVA="}`},
 	} {
-		address, body := chatRequest(&Destination{Kind: c.kind, Address: "/hook?k=1", Secret: c.secret}, "<a>", noon)
+		address, body := chatRequest(&notify.Destination{Kind: c.kind, Address: "/hook?k=1", Secret: c.secret}, "<a>", noon)
 		require.Equal(t, "/hook?"+c.query, address)
 		require.JSONEq(t, c.body, string(api.Payload(body)))
 	}
@@ -172,9 +173,9 @@ func TestChatRefusesWithStatus200(t *testing.T) {
 	for answer, want := range map[string]string{
 		`{"errcode":0,"errmsg":"ok"}`: "<nil>", `{"errcode":310000,"errmsg":"sign"}`: `310000: "sign"`, `{"code":19021,"msg":"no"}`: `19021: "no"`, "<html>": "does not look like one from this chat",
 	} {
-		_, err := send(t, Destination{Kind: api.ChannelLark}, notification(1), answer)
+		_, err := send(t, notify.Destination{Kind: api.ChannelLark}, notification(1), answer)
 		require.Contains(t, fmt.Sprint(err), want)
 	}
-	_, err := send(t, Destination{Kind: api.ChannelSlack}, notification(1), "ok")
+	_, err := send(t, notify.Destination{Kind: api.ChannelSlack}, notification(1), "ok")
 	require.NoError(t, err)
 }

@@ -1,6 +1,4 @@
-// Package notify formats a Notification for webhooks, mail and chat services, and sends it with a Sender. Its caller, package
-// monitor, decides what to send, when to send it, and how to retry.
-package notify
+package alarmpush
 
 import (
 	"cmp"
@@ -9,22 +7,9 @@ import (
 	"strings"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/observe/alarm/notify"
 	"github.com/opencmq/cmq/internal/observe/alarm/runbook"
 )
-
-// Notification is one message to one channel.
-type Notification struct {
-	ID      string // stays the same across retries
-	Cluster string
-	Channel string
-	Events  []*api.AlarmEvent // oldest first
-	Advice  map[string]string // by rule
-	Lost    int               // events that the channel refused, or that expired before it was reachable
-	Firing  bool              // the channel has an active alarm, in this notification or not, or a later notification is due
-	Test    bool
-
-	Progress Progress // maintained by Send
-}
 
 // group holds either the firing or the cleared alarms of one rule.
 type group struct {
@@ -35,9 +20,9 @@ type group struct {
 	fired    []int // for each event, how often its rule fired for its subject in this notification
 }
 
-// groups returns the groups in the order critical, warning, cleared. Only the latest event per rule and subject is included, so that
+// groupsOf returns the groups in the order critical, warning, cleared. Only the latest event per rule and subject is included, so that
 // the reader never sees an outdated state.
-func (n *Notification) groups() (all []*group) {
+func groupsOf(n *notify.Notification) (all []*group) {
 	type instance struct {
 		rule string
 		api.Subject
@@ -98,9 +83,9 @@ func (g *group) line(i int) string {
 	return fmt.Sprintf("%s (alarm %d)", text, e.Alarm.ID)
 }
 
-// title is the notification in one line.
-func (n *Notification) title() string {
-	prefix, groups := "[cmq "+n.Cluster+"] ", n.groups()
+// titleOf is the notification in one line.
+func titleOf(n *notify.Notification) string {
+	prefix, groups := "[cmq "+n.Cluster+"] ", groupsOf(n)
 	switch {
 	case n.Test:
 		return prefix + "Test of channel " + n.Channel
@@ -114,8 +99,8 @@ func (n *Notification) title() string {
 	return prefix + groups[0].heading()
 }
 
-// text renders the notification for people. It lists at most perRule subjects per rule, in at most size bytes.
-func (n *Notification) text(perRule, size int) string {
+// textOf renders the notification for people. It lists at most perRule subjects per rule, in at most size bytes.
+func textOf(n *notify.Notification, perRule, size int) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "cmq cluster %s\n", n.Cluster)
 	if n.Test {
@@ -124,7 +109,7 @@ func (n *Notification) text(perRule, size int) string {
 	if n.Lost > 0 {
 		fmt.Fprintf(&b, "\n%d older events could not be delivered. See cmq alarm list.\n", n.Lost)
 	}
-	for _, g := range n.groups() {
+	for _, g := range groupsOf(n) {
 		fmt.Fprintf(&b, "\n%s\n", g.heading())
 		for i := range min(perRule, len(g.events)) {
 			fmt.Fprintln(&b, "-", g.line(i))

@@ -1,4 +1,4 @@
-package notify
+package alarmpush
 
 import (
 	"cmp"
@@ -9,10 +9,10 @@ import (
 	"net/url"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/delivery/push"
+	"github.com/opencmq/cmq/internal/observe/alarm/notify"
 )
 
 // minToken is the minimum length at which a part of a URL is treated as a secret. Hiding shorter parts would garble the message.
@@ -20,17 +20,8 @@ const minToken = 5
 
 var errChatRefuses = errors.New("the chat service rejected the message")
 
-// Failure describes why a notification was not delivered.
-type Failure struct {
-	Text       string        // without the channel's secrets
-	Refused    bool          // the receiver rejects this notification but may accept others
-	RetryAfter time.Duration // the delay that the receiver asked for
-}
-
-func (f *Failure) Error() string { return f.Text }
-
-func failureOf(err error, to *Destination) *Failure {
-	f := &Failure{Text: fmt.Sprintf("%.300s", to.redact(err.Error())), Refused: refused(err)}
+func failureOf(err error, to *notify.Destination) *notify.Failure {
+	f := &notify.Failure{Text: fmt.Sprintf("%.300s", redact(to, err.Error())), Refused: refused(err)}
 	if to.OfAccount && !errors.Is(err, errChatRefuses) { // the details would describe the server's network and its mail server
 		f.Text = "the notification could not be sent"
 	}
@@ -62,7 +53,7 @@ func hasStatus(err error, statuses ...int) bool {
 }
 
 // redact hides the secret and the parts of the URL, which services echo in their errors.
-func (to *Destination) redact(text string) string {
+func redact(to *notify.Destination, text string) string {
 	u, err := url.Parse(to.Address)
 	if err != nil || to.Kind == api.ChannelMail {
 		return text

@@ -1,4 +1,4 @@
-package notify
+package alarmpush
 
 import (
 	"cmp"
@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/observe/alarm/notify"
 )
 
 const (
@@ -26,7 +27,7 @@ const (
 type object = map[string]any
 
 // chatRequest returns the URL and body for a chat service. Every service gets plain text, which cannot mention users or hide a link.
-func chatRequest(to *Destination, text string, now time.Time) (address string, body object) {
+func chatRequest(to *notify.Destination, text string, now time.Time) (address string, body object) {
 	switch to.Kind {
 	case api.ChannelSlack:
 		return to.Address, object{"text": strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;").Replace(text), "mrkdwn": false}

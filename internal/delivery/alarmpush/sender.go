@@ -1,4 +1,6 @@
-package notify
+// Package alarmpush formats the notifications about alarms for webhooks, mail and chat services, and sends them with
+// the clients that also push messages. Package node passes its Sender to package monitor, which decides what to send.
+package alarmpush
 
 import (
 	"bytes"
@@ -14,6 +16,7 @@ import (
 	"github.com/opencmq/cmq/internal/delivery/push/guard"
 	"github.com/opencmq/cmq/internal/delivery/push/mail"
 	"github.com/opencmq/cmq/internal/delivery/push/web"
+	"github.com/opencmq/cmq/internal/observe/alarm/notify"
 )
 
 const (
@@ -25,13 +28,6 @@ const (
 
 var errNoMailServer = errors.New("this node has no SMTP server; set push.smtp_addr and push.smtp_from on every node")
 
-// Destination is a channel with its secrets decrypted.
-type Destination struct {
-	Kind            api.ChannelKind
-	Address, Secret string
-	OfAccount       bool // an account has chosen the address, not an operator
-}
-
 // Sender sends notifications. Its errors reveal only the host of a URL.
 type Sender struct {
 	Web  *web.Client
@@ -40,7 +36,7 @@ type Sender struct {
 	AccountWeb *web.Client
 }
 
-func (s *Sender) client(to *Destination) *web.Client {
+func (s *Sender) client(to *notify.Destination) *web.Client {
 	if to.OfAccount {
 		return s.AccountWeb
 	}
@@ -56,7 +52,7 @@ func (s *Sender) Close() {
 }
 
 // Check validates a destination and returns the part of its address that is safe to display.
-func (s *Sender) Check(to *Destination) (target string, err error) {
+func (s *Sender) Check(to *notify.Destination) (target string, err error) {
 	switch {
 	case !slices.Contains(api.ChannelKinds, to.Kind):
 		return "", fmt.Errorf("unknown channel kind %.64q; use one of %v", to.Kind, api.ChannelKinds)
@@ -78,8 +74,8 @@ func (s *Sender) Check(to *Destination) (target string, err error) {
 	return u.Host, s.client(to).Check(to.Address)
 }
 
-// Send makes one attempt. It returns nil when the other side has accepted the whole notification, and otherwise a *Failure.
-func (s *Sender) Send(ctx context.Context, to *Destination, n *Notification) error {
+// Send makes one attempt. It returns nil when the other side has accepted the whole notification, and otherwise a *notify.Failure.
+func (s *Sender) Send(ctx context.Context, to *notify.Destination, n *notify.Notification) error {
 	if err := s.send(ctx, to, n); err != nil {
 		return failureOf(err, to)
 	}
@@ -90,7 +86,7 @@ func jsonHeader() http.Header {
 	return http.Header{"Content-Type": {"application/json"}, "User-Agent": {"cmq"}}
 }
 
-func (s *Sender) send(ctx context.Context, to *Destination, n *Notification) error {
+func (s *Sender) send(ctx context.Context, to *notify.Destination, n *notify.Notification) error {
 	switch to.Kind {
 	case api.ChannelHeartbeat:
 		return s.client(to).Do(ctx, &web.Request{Method: http.MethodGet, Endpoint: to.Address, Header: http.Header{"User-Agent": {"cmq"}}})
@@ -98,11 +94,11 @@ func (s *Sender) send(ctx context.Context, to *Destination, n *Notification) err
 		if s.Mail == nil {
 			return errNoMailServer
 		}
-		return s.Mail.Send(ctx, to.Address, n.ID, n.title(), n.text(mailPerRule, mailBytes))
+		return s.Mail.Send(ctx, to.Address, n.ID, titleOf(n), textOf(n, mailPerRule, mailBytes))
 	case api.ChannelWebhook:
-		return s.postAll(ctx, to, n, n.parts()...)
+		return s.postAll(ctx, to, n, partsOf(n)...)
 	}
-	address, body := chatRequest(to, n.text(chatPerRule, chatBytes), time.Now())
+	address, body := chatRequest(to, textOf(n, chatPerRule, chatBytes), time.Now())
 	var answer bytes.Buffer
 	err := s.client(to).Do(ctx, &web.Request{Endpoint: address, Header: jsonHeader(), Body: api.Payload(body), Response: &answer})
 	if to.Kind == api.ChannelSlack {
@@ -112,7 +108,7 @@ func (s *Sender) send(ctx context.Context, to *Destination, n *Notification) err
 }
 
 // postAll sends webhook parts in order. A refused part does not block the later ones.
-func (s *Sender) postAll(ctx context.Context, to *Destination, n *Notification, parts ...part) (refusal error) {
+func (s *Sender) postAll(ctx context.Context, to *notify.Destination, n *notify.Notification, parts ...part) (refusal error) {
 	for _, p := range parts {
 		err := s.post(ctx, to, n, p)
 		if err != nil && !refused(err) {
@@ -124,14 +120,14 @@ func (s *Sender) postAll(ctx context.Context, to *Destination, n *Notification, 
 }
 
 // post sends a part unless it was accepted before. A part that is too large is split in halves.
-func (s *Sender) post(ctx context.Context, to *Destination, n *Notification, p part) error {
-	switch n.Progress.parts[p.id] {
-	case accepted:
+func (s *Sender) post(ctx context.Context, to *notify.Destination, n *notify.Notification, p part) error {
+	switch n.Progress.Outcome(p.id) {
+	case notify.Accepted:
 		return nil
-	case halved:
+	case notify.Halved:
 		return s.postAll(ctx, to, n, p.halves()...)
 	}
-	header, body := jsonHeader(), api.Payload(n.webhook(p))
+	header, body := jsonHeader(), api.Payload(webhookOf(n, p))
 	header.Set("X-Cmq-Notification-Id", p.id)
 	if to.Secret != "" {
 		web.Sign(header, to.Secret, time.Now(), body)
@@ -139,9 +135,9 @@ func (s *Sender) post(ctx context.Context, to *Destination, n *Notification, p p
 	err := s.client(to).Do(ctx, &web.Request{Endpoint: to.Address, Header: header, Body: body})
 	switch {
 	case err == nil:
-		n.Progress.record(p, accepted)
+		n.Progress.Record(p.id, p.reported(), notify.Accepted)
 	case hasStatus(err, http.StatusRequestEntityTooLarge) && len(p.events) > 1:
-		n.Progress.record(p, halved)
+		n.Progress.Record(p.id, p.reported(), notify.Halved)
 		return s.postAll(ctx, to, n, p.halves()...)
 	}
 	return err
