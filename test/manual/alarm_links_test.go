@@ -18,7 +18,7 @@ import (
 )
 
 // TestAlarmsLinkToRunbooks: each built-in alarm and each Prometheus rule has the link that the index of the runbooks gives for it.
-// TestLinksLeadSomewhere, in the root package, checks that the links of the index work.
+// TestLinksLeadSomewhere, in test/lint, checks that the links of the index work.
 func TestAlarmsLinkToRunbooks(t *testing.T) {
 	t.Parallel()
 	index := runbookLinks(t, "../../docs/runbooks/README.md")

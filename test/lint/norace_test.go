@@ -1,6 +1,6 @@
 //go:build !race
 
-package cmq_test
+package lint
 
 // The tests of this package run in a single goroutine, where the race detector finds nothing.
 // Because this file exists, make race leaves the package out: see tools/packages.sh.

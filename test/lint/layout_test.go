@@ -1,10 +1,10 @@
-package cmq_test
+package lint
 
 import (
 	"bytes"
 	"go/ast"
 	"go/types"
-	"os"
+	"io/fs"
 	"strings"
 	"testing"
 
@@ -20,7 +20,7 @@ const (
 
 func TestNodeOnlyWires(t *testing.T) {
 	var methods []string
-	for _, s := range sources(t, ".") {
+	for _, s := range sources(t) {
 		if s.test || s.dir() != "internal/node" {
 			continue
 		}
@@ -36,7 +36,7 @@ func TestNodeOnlyWires(t *testing.T) {
 }
 
 func TestInternalHasFewFolders(t *testing.T) {
-	entries, err := os.ReadDir("internal")
+	entries, err := fs.ReadDir(repository, "internal")
 	require.NoError(t, err)
 	var folders []string
 	for _, entry := range entries {
@@ -49,11 +49,11 @@ func TestInternalHasFewFolders(t *testing.T) {
 
 func TestMainPackageIsSmall(t *testing.T) {
 	lines := 0
-	for _, s := range sources(t, ".") {
+	for _, s := range sources(t) {
 		if s.test || !covers("cmd/cmq/...", s.dir()) {
 			continue
 		}
-		code, err := os.ReadFile(s.name)
+		code, err := fs.ReadFile(repository, s.name)
 		require.NoError(t, err)
 		lines += bytes.Count(code, []byte("\n"))
 	}

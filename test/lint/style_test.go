@@ -1,4 +1,4 @@
-package cmq_test
+package lint
 
 import (
 	"fmt"
@@ -56,7 +56,7 @@ func fitsInHeader(s ast.Stmt) bool {
 }
 
 func TestHeadersChangeNoState(t *testing.T) {
-	require.Empty(t, strings.Join(findChangesInHeaders(sources(t, ".")), "\n"))
+	require.Empty(t, strings.Join(findChangesInHeaders(sources(t)), "\n"))
 }
 
 func TestStyleChecksFindViolations(t *testing.T) {

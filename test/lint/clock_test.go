@@ -1,4 +1,4 @@
-package cmq_test
+package lint
 
 import (
 	"go/ast"
@@ -39,7 +39,7 @@ var mayUseRealTime = map[string][]string{
 		"route/agent.go", "route/load.go", "route/shared.go", "route/trace.go",
 	},
 	"time in signatures, which the other side compares with real time": {
-		"iam/auth/verify.go", "api/adminapi/client.go", "observe/alarm/notify/sender.go", "delivery/push/web/function.go", "delivery/push/web/message.go",
+		"iam/auth/verify.go", "api/adminapi/client.go", "delivery/alarmpush/sender.go", "delivery/push/web/function.go", "delivery/push/web/message.go",
 	},
 	"validity of tokens and temporary keys":                               {"node/roles.go", "iam/oidc/oidctest"},
 	"validity of TLS certificates":                                        {"raft/transport/peerauth"},
@@ -87,7 +87,7 @@ func checkRealTime(all []source, allowed map[string][]string) (findings []string
 }
 
 func TestNodeUsesRealTimeOnlyWhereListed(t *testing.T) {
-	require.Empty(t, checkRealTime(sources(t, "."), mayUseRealTime))
+	require.Empty(t, checkRealTime(sources(t), mayUseRealTime))
 }
 
 func TestRealTimeCheckFindsViolations(t *testing.T) {

@@ -1,8 +1,8 @@
-package cmq_test
+package lint
 
 import (
 	"go/ast"
-	"os"
+	"io/fs"
 	"strings"
 	"testing"
 
@@ -13,14 +13,14 @@ import (
 // A name that two packages use would remove both tests from make test.
 func TestEachLongTestExistsOnce(t *testing.T) {
 	declared := map[string]int{}
-	for _, s := range sources(t, ".") {
+	for _, s := range sources(t) {
 		for _, decl := range s.file.Decls {
 			if f, ok := decl.(*ast.FuncDecl); ok && s.test {
 				declared[f.Name.Name]++
 			}
 		}
 	}
-	list, err := os.ReadFile("test/tier/long.txt")
+	list, err := fs.ReadFile(repository, "test/tier/long.txt")
 	require.NoError(t, err)
 	for name := range strings.SplitSeq(string(list), "\n") {
 		if name != "" && !strings.HasPrefix(name, "#") {

@@ -1,11 +1,9 @@
-package cmq_test
+package lint
 
 import (
 	"bytes"
 	"io/fs"
-	"os"
 	"path"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -27,9 +25,9 @@ func TestPagesNameWhatTheCodeHas(t *testing.T) {
 		{"internal/frontend/sqs/errors.go", troubleshooting, awsError},
 		{"internal/frontend/sns/errors.go", troubleshooting, awsError},
 	} {
-		code, err := os.ReadFile(row.code)
+		code, err := fs.ReadFile(repository, row.code)
 		require.NoError(t, err)
-		page, err := os.ReadFile(row.page)
+		page, err := fs.ReadFile(repository, row.page)
 		require.NoError(t, err)
 		names := regexp.MustCompile(row.pattern).FindAllSubmatch(code, -1)
 		require.NotEmpty(t, names, row.code)
@@ -62,9 +60,9 @@ func anchors(page []byte) (names []string) {
 
 // pages lists all Markdown files of the repository.
 func pages(t *testing.T) (all []string) {
-	require.NoError(t, filepath.WalkDir(".", func(path string, d fs.DirEntry, err error) error {
-		if n := d.Name(); d.IsDir() && path != "." && (n == "testdata" || n == "node_modules" || strings.HasPrefix(n, ".") || strings.HasPrefix(n, "cmq-data")) {
-			return filepath.SkipDir
+	require.NoError(t, fs.WalkDir(repository, ".", func(path string, d fs.DirEntry, err error) error {
+		if d.IsDir() && path != "." && isIgnored(d.Name()) {
+			return fs.SkipDir
 		}
 		if strings.HasSuffix(path, ".md") {
 			all = append(all, path)
@@ -77,7 +75,7 @@ func pages(t *testing.T) (all []string) {
 // Every link from a page to a file or heading in the repository has an existing target.
 func TestLinksLeadSomewhere(t *testing.T) {
 	for _, page := range pages(t) {
-		text, err := os.ReadFile(page)
+		text, err := fs.ReadFile(repository, page)
 		require.NoError(t, err)
 		for _, l := range links.FindAllSubmatch(text, -1) {
 			target := string(l[1])
@@ -85,14 +83,14 @@ func TestLinksLeadSomewhere(t *testing.T) {
 				continue // an external link
 			}
 			file, anchor, _ := strings.Cut(target, "#")
-			place := filepath.Join(filepath.Dir(page), file)
+			place := path.Join(path.Dir(page), file)
 			if file == "" {
 				place = page
 			}
-			info, err := os.Stat(place)
+			info, err := fs.Stat(repository, place)
 			assert.NoError(t, err, "%s links to %s", page, target)
 			if err == nil && anchor != "" && !info.IsDir() {
-				there, err := os.ReadFile(place)
+				there, err := fs.ReadFile(repository, place)
 				require.NoError(t, err)
 				assert.Contains(t, anchors(there), anchor, "%s links to %s", page, target)
 			}
@@ -105,7 +103,7 @@ var ofTheRepository = regexp.MustCompile(`[\w./-]*[a-zA-Z0-9]\.(?:md|go|txt|txta
 
 // Each file that a comment names exists, relative to the root, to the comment's directory, or to a directory above it.
 func TestCommentsNameFilesThatExist(t *testing.T) {
-	for _, s := range sources(t, ".") {
+	for _, s := range sources(t) {
 		for _, group := range s.file.Comments {
 			for _, name := range ofTheRepository.FindAllString(group.Text(), -1) {
 				assert.True(t, name == "_test.go" || isAt(s.dir(), name), "%s names %s", s.name, name)
@@ -115,10 +113,10 @@ func TestCommentsNameFilesThatExist(t *testing.T) {
 }
 
 func isAt(dir, name string) bool {
-	if _, err := os.Stat(filepath.Join(dir, name)); err == nil || dir == "." {
+	if _, err := fs.Stat(repository, path.Join(dir, name)); err == nil || dir == "." {
 		return err == nil
 	}
-	return isAt(filepath.Dir(dir), name)
+	return isAt(path.Dir(dir), name)
 }
 
 // Limits for the pages under docs. Sections and pages have no limit, so that no explanation is cut short to pass this test.
@@ -135,10 +133,10 @@ var (
 // Lines fit a screen, and long text is divided into paragraphs.
 func TestLinesAndParagraphsAreShort(t *testing.T) {
 	for _, page := range pages(t) {
-		if !strings.HasPrefix(page, "docs"+string(filepath.Separator)) {
+		if !strings.HasPrefix(page, "docs/") {
 			continue
 		}
-		data, err := os.ReadFile(page)
+		data, err := fs.ReadFile(repository, page)
 		require.NoError(t, err)
 		text := string(data)
 		for line := range strings.Lines(text) {
@@ -162,7 +160,7 @@ func TestLinesAndParagraphsAreShort(t *testing.T) {
 // designPages are ARCHITECTURE.md and the design pages of packages.
 func designPages(t *testing.T) []string {
 	return slices.DeleteFunc(pages(t), func(page string) bool {
-		return page != "ARCHITECTURE.md" && filepath.Base(page) != "DESIGN.md"
+		return page != "ARCHITECTURE.md" && path.Base(page) != "DESIGN.md"
 	})
 }
 
@@ -171,7 +169,7 @@ func TestDesignPagesAreNarrow(t *testing.T) {
 	all := designPages(t)
 	require.Greater(t, len(all), 1)
 	for _, page := range all {
-		text, err := os.ReadFile(page)
+		text, err := fs.ReadFile(repository, page)
 		require.NoError(t, err)
 		for i, line := range strings.Split(string(text), "\n") {
 			assert.Less(t, utf8.RuneCountInString(line), 100, "%s:%d is too wide", page, i+1)
@@ -184,12 +182,11 @@ func TestContentsNameThePages(t *testing.T) {
 	const contents = "docs/README.md"
 	require.Contains(t, linkedFiles(t, "README.md"), contents)
 	for _, page := range pages(t) {
-		page = filepath.ToSlash(page)
 		if !strings.HasPrefix(page, "docs/") || page == contents {
 			continue
 		}
 		index := path.Join(path.Dir(page), "README.md")
-		if _, err := os.Stat(index); err != nil || index == page {
+		if _, err := fs.Stat(repository, index); err != nil || index == page {
 			index = contents
 		}
 		assert.True(t, slices.Contains(linkedFiles(t, index), page), "%s has no link to %s", index, page)
@@ -198,7 +195,7 @@ func TestContentsNameThePages(t *testing.T) {
 
 // linkedFiles returns the targets of a page's links, as paths from the root of the repository.
 func linkedFiles(t *testing.T, page string) (files []string) {
-	text, err := os.ReadFile(page)
+	text, err := fs.ReadFile(repository, page)
 	require.NoError(t, err)
 	for _, link := range links.FindAllStringSubmatch(string(text), -1) {
 		file, _, _ := strings.Cut(link[1], "#")
@@ -215,7 +212,7 @@ func TestTablesHaveHeaders(t *testing.T) {
 	emptyCell := regexp.MustCompile(`\| *\|`)
 	tables := 0
 	for _, page := range pages(t) {
-		text, err := os.ReadFile(page)
+		text, err := fs.ReadFile(repository, page)
 		require.NoError(t, err)
 		for _, header := range tableHeaders.FindAllStringSubmatch(fence.ReplaceAllString(string(text), ""), -1) {
 			assert.False(t, emptyCell.MatchString(header[1]), "%s: a table has an empty header cell: %s", page, header[1])
