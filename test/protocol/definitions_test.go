@@ -217,7 +217,7 @@ var withoutRow = map[string]string{
 		"Subscription.ID Subscription.Topic Subscription.Owner Subscription.Version Subscription.Created Subscription.Modified " +
 		"Subscription.SNS.SNSIdentity.UUID Subscription.SNS.SNSIdentity.BaseURL Subscription.SNS.SNSIdentity.Principal " +
 		"Subscription.SNS.Confirmation.Token Subscription.SNS.Confirmation.Since Subscription.Push.Agents Subscription.Push.Status " +
-		"Queue.ShardAttributes.Site.Home Topic.Site.Home",
+		"Queue.ShardAttributes.Site.Home Topic.Site.Home Queue.ShortNumbers",
 	"it identifies the resource": "Topic.Name Subscription.Name Subscription.Protocol Subscription.Endpoint",
 	"a compound setting has it": "Queue.ShardAttributes.DeadLetter.Queue Queue.ShardAttributes.DeadLetter.Policy " +
 		"Queue.ShardAttributes.DeadLetter.MaxReceiveCount Queue.ShardAttributes.DeadLetter.MaxTimeToLive Queue.ShardAttributes.Site.Mode Topic.Site.Mode " +
