@@ -33,7 +33,9 @@ func (n *node) mount() vfs.FS {
 	}
 	keys.AllowPlaintext = n.id == 1 && n.w.cfg.Nodes > 1 && newStream(n.w.cfg.Seed, "plaintext").chance(50)
 	keys.Off = keys.AllowPlaintext && n.incarnation <= 1
-	fsys := cryptfs.New(n.disk.Mount(), cryptfs.Config{Exempt: encryption.Exempt, Rand: e.rng, Audit: &e.audit}, keys)
+	cfg := cryptfs.Config{Exempt: encryption.Exempt, Rand: e.rng, Audit: &e.audit}
+	cfg.OnDamage = func(string, error) { n.w.stats.hit("damaged encryption headers") }
+	fsys := cryptfs.New(n.disk.Mount(), cfg, keys)
 	n.after(e.rng.between(0, time.Second), func() { n.convertFiles(fsys) })
 	return fsys
 }

@@ -25,6 +25,9 @@ type Config struct {
 	Exempt func(name string) bool
 	Rand   io.Reader // for salts; crypto/rand if nil
 	Audit  *Audit    // may be nil
+	// OnDamage, if not nil, makes the FS repair a damaged header whenever it opens a file, even for reading. It is then
+	// called with the result of the repair, and must not use the FS.
+	OnDamage func(name string, err error)
 }
 
 // Keys says how files are encrypted.
@@ -59,7 +62,7 @@ type file struct {
 	name    string     // empty if the file was removed or replaced; a change also needs FS.mu
 	handles []*handle
 	changed int64 // the lowest offset that has changed since Rewrite began its copy
-	failed  error // not nil: the file's name may not be durable, so writes and syncs fail
+	failed  error // not nil: the file's name or contents may not be durable, so writes and syncs fail
 }
 
 // New wraps fsys.
@@ -148,6 +151,8 @@ func (e *FS) openLocked(f *file, flag int, perm os.FileMode) (*handle, error) {
 	if err != nil {
 		return nil, errors.Join(err, raw.Close())
 	}
+	head = f.withMemory(head)
+	e.maybeRepair(f, head)
 	h := &handle{fs: e, file: f, access: flag & os.O_RDWR}
 	h.view.Store(&view{raw, head})
 	f.handles = append(f.handles, h)

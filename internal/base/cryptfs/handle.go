@@ -41,6 +41,8 @@ type handle struct {
 	// Invariant: own has encrypted nothing at or above the offset next. Both are guarded by file.mu.
 	own  *extent
 	next int64
+
+	addedKeys atomic.Int64 // see vfs.Encryption
 }
 
 // publish gives all handles of the file a new header.
@@ -157,6 +159,12 @@ func (v *view) size() (int64, error) {
 	return max(size-v.offset(), 0), err
 }
 
+// Encryption implements vfs.File.
+func (h *handle) Encryption() vfs.Encryption {
+	v := h.view.Load()
+	return vfs.Encryption{On: v.format == encrypted, Header: v.state, AddedKeys: int(h.addedKeys.Load())}
+}
+
 // WriteAt implements vfs.File.
 func (h *handle) WriteAt(p []byte, off int64) (int, error) {
 	if err := h.WritevAt([][]byte{p}, off); err != nil {
@@ -212,6 +220,11 @@ func (h *handle) write(bufs [][]byte, off int64, write func(vfs.File, [][]byte, 
 		if err := write(v.raw, [][]byte{chunk}, HeaderSize+off); err != nil {
 			return err
 		}
+		if off < sampleSize {
+			head := *h.view.Load().header
+			copy(head.sample[off:], chunk)
+			h.file.publish(&head)
+		}
 		off, size = h.next, size-len(chunk)
 	}
 	return nil
@@ -252,12 +265,16 @@ func (h *handle) beginExtent(v *view, start int64, k Key) error {
 	if _, err := io.ReadFull(h.fs.cfg.Rand, salt); err != nil {
 		return fmt.Errorf("random salt: %w", err)
 	}
-	head := &header{format: encrypted, extents: slices.Clip(v.extents), used: v.used + 1}
-	err := v.writeSlot(encodeSlot(start, k, salt))
+	head := &header{format: encrypted, extents: slices.Clip(v.extents), used: v.used + 1, state: v.state, sample: v.sample}
+	slot := encodeSlot(start, k, salt)
+	err := v.writeSlot(slot)
 	switch {
 	case err == nil:
-		h.own, h.next = newExtent(start, k, salt), start
+		h.own, h.next = newExtent(v.used, slot, k), start
 		head.extents = append(head.extents, h.own)
+		if v.used > 0 {
+			h.addedKeys.Add(1)
+		}
 	case v.format == empty: // the next attempt writes the whole header again
 		_ = v.raw.Truncate(0)
 		return err

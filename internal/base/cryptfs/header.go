@@ -47,6 +47,7 @@ const (
 	saltSize        = 20
 	keySize         = 32
 	sectorSize      = 512
+	sampleSize      = 16
 )
 
 // Key is a key of the operator.
@@ -83,14 +84,20 @@ func (e *KeyError) Error() string {
 
 // extent is a decoded slot. It is immutable.
 type extent struct {
+	index       int // of the slot
+	slot        [slotSize]byte
 	start       int64
 	fingerprint [fingerprintSize]byte
 	key         [keySize]byte
 	block       cipher.Block
 }
 
-func newExtent(start int64, k Key, salt []byte) *extent {
-	x := &extent{start: start, fingerprint: k.fingerprint, key: [keySize]byte(derive(k.secret, salt, "cmq file extent"))}
+func newExtent(index int, slot []byte, k Key) *extent {
+	salt := slot[8+fingerprintSize:][:saltSize]
+	x := &extent{
+		index: index, slot: [slotSize]byte(slot), start: int64(binary.LittleEndian.Uint64(slot)),
+		fingerprint: k.fingerprint, key: [keySize]byte(derive(k.secret, salt, "cmq file extent")),
+	}
 	var err error
 	x.block, err = aes.NewCipher(x.key[:])
 	if err != nil {
@@ -116,6 +123,8 @@ func encodeSlot(start int64, k Key, salt []byte) []byte {
 	return p
 }
 
+func fingerprintOf(slot []byte) []byte { return slot[8:][:fingerprintSize] }
+
 func slotOffset(i int) int { return len(magic) + i*slotSize }
 
 // format says how a file's contents are stored.
@@ -133,6 +142,9 @@ type header struct {
 	extents []*extent // in the order of their slots
 	used    int       // slots from this index on are free
 	err     error     // not nil: the disk cannot read either copy of a part of the header, so reads and writes fail
+	state   vfs.HeaderState
+	// sample is the beginning of the ciphertext. It identifies the file even if the stored header is destroyed.
+	sample [sampleSize]byte
 }
 
 // offset returns where the contents begin in the underlying file.
@@ -164,51 +176,60 @@ func readHeader(raw vfs.File, name string, keys []Key) (*header, error) {
 	if err != nil || size == 0 {
 		return &header{}, err
 	}
-	p := make([]byte, HeaderSize)
-	_, err = raw.ReadAt(p[:min(size, HeaderSize)], 0)
+	p := make([]byte, HeaderSize+sampleSize)
+	_, err = raw.ReadAt(p[:min(size, int64(len(p)))], 0)
+	badSectors := false
 	if errors.Is(err, syscall.EIO) {
-		err = readSectors(raw, p)
+		badSectors, err = readSectors(raw, p)
+		_, _ = raw.ReadAt(p[HeaderSize:], HeaderSize) // the sample is optional
 	}
+	sample := [sampleSize]byte(p[HeaderSize:])
 	switch {
 	case errors.Is(err, syscall.EIO):
-		return &header{format: encrypted, err: err}, nil
+		return &header{format: encrypted, err: err, state: vfs.HeaderLost, sample: sample}, nil
 	case err != nil && !errors.Is(err, io.EOF):
 		return nil, fmt.Errorf("read the header of %s: %w", name, err)
 	}
-	h := &header{format: encrypted}
-	var missing error
-	for i := range maxSlots {
-		slot := validSlot(p, i)
-		if slot == nil {
-			continue
-		}
-		fingerprint, salt := slot[8:][:fingerprintSize], slot[8+fingerprintSize:][:saltSize]
-		k := slices.IndexFunc(keys, func(k Key) bool { return bytes.Equal(k.fingerprint[:], fingerprint) })
-		if k < 0 {
-			missing = &KeyError{name, hex.EncodeToString(fingerprint)}
-			continue
-		}
-		h.extents = append(h.extents, newExtent(int64(binary.LittleEndian.Uint64(slot)), keys[k], salt))
-		h.used = i + 1
-	}
+	h := &header{format: encrypted, sample: sample}
+	missing := h.decodeSlots(p, name, keys)
 	if len(h.extents) == 0 && !bytes.HasPrefix(p, []byte(magic)) {
-		return &header{format: plaintext}, nil
+		h.format = plaintext
+		if isZero(p[:sampleSize]) && !isZero(sample[:]) { // no unencrypted file begins with so many zeros
+			h.state = vfs.HeaderLost
+		}
+		return h, nil
+	}
+	if size > HeaderSize { // otherwise the header protects nothing, and may be an interrupted first write
+		h.state = h.stateOf(p)
+	}
+	if badSectors && h.state == vfs.HeaderIntact {
+		h.state = vfs.HeaderRepairable
 	}
 	return h, missing
 }
 
-// validSlot returns an intact copy of slot i of the header p, or nil.
-func validSlot(p []byte, i int) []byte {
-	for at := slotOffset(i); at < HeaderSize; at += copySize {
-		if slot := p[at:][:slotSize]; [slotSize]byte(slot) != [slotSize]byte{} && codec.HasChecksum(slot) {
-			return slot
+// decodeSlots adds the extents of the stored header p. It returns a *KeyError if a slot needs another key.
+func (h *header) decodeSlots(p []byte, name string, keys []Key) (missing error) {
+	for i := range maxSlots {
+		first, second := copiesOf(p, i)
+		slot := recoverSlot(first, second, keys)
+		isMisplacedCopy := func(x *extent) bool { return bytes.Equal(x.slot[:], slot) }
+		if slot == nil || slices.ContainsFunc(h.extents, isMisplacedCopy) {
+			continue
 		}
+		k := slices.IndexFunc(keys, func(k Key) bool { return bytes.Equal(k.fingerprint[:], fingerprintOf(slot)) })
+		if k < 0 {
+			missing = &KeyError{name, hex.EncodeToString(fingerprintOf(slot))}
+			continue
+		}
+		h.extents = append(h.extents, newExtent(i, slot, keys[k]))
+		h.used = i + 1
 	}
-	return nil
+	return missing
 }
 
 // readSectors reads a header that has bad sectors, and leaves zeros in their place. It fails if both copies of a sector are bad.
-func readSectors(raw vfs.File, p []byte) error {
+func readSectors(raw vfs.File, p []byte) (found bool, err error) {
 	for at := 0; at < copySize; at += sectorSize {
 		bad := 0
 		for _, off := range []int{at, at + copySize} {
@@ -219,10 +240,11 @@ func readSectors(raw vfs.File, p []byte) error {
 			}
 			clear(sector)
 			bad++
+			found = true
 			if bad == 2 || !errors.Is(err, syscall.EIO) {
-				return err
+				return true, err
 			}
 		}
 	}
-	return nil
+	return found, nil
 }

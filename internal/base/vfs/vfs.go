@@ -81,6 +81,7 @@ type File interface {
 	// makes a file shorter.
 	Preallocate(size int64) error
 	Size() (int64, error)
+	Encryption() Encryption
 	Close() error
 }
 

@@ -55,6 +55,7 @@ func (c *directoryCheck) run() {
 		sets = append(sets, fmt.Sprint(d.ID))
 	}
 	c.expectedReplicas()
+	c.otherHeaders()
 	if names, _ := n.Names(); names.Nodes() > 1 {
 		c.r.add(judgeOnlyCopies(n.Dir, c.onlyCopies)...)
 	}
@@ -131,10 +132,23 @@ func (c *directoryCheck) set(d inspect.SetDir) {
 	c.unknownFiles(s)
 }
 
+// otherHeaders checks the encryption headers of the files that belong to no replica.
+func (c *directoryCheck) otherHeaders() {
+	for _, name := range []string{datadir.TracesName, datadir.HistoryName} {
+		for _, p := range inspect.HeaderProblems(c.fs, filepath.Join(c.node.Dir, name)) {
+			if !p.SelfHeals {
+				p.SelfHeals, p.Fix = true, "it continues without the traces or metrics that it cannot read"
+			}
+			c.r.add(new(replica).judge(p))
+		}
+	}
+}
+
 // state checks that the log can be applied, and that every message that the queues need is in some file.
 func (c *directoryCheck) state(s *inspect.Set, set *replica) {
 	err := s.Load()
-	if err != nil && len(s.Problems) == 0 {
+	explained := slices.ContainsFunc(s.Problems, func(p inspect.Problem) bool { return !p.InHeader })
+	if err != nil && !explained {
 		c.r.add(Finding{Error, s.Dir, err.Error(), "The replica's Raft log cannot be replayed: a node that starts with this directory stops at this log entry.",
 			"Use the newest version of cmq that has run with this directory. If that version fails too: " + segment.FixFill + "."})
 	}

@@ -22,6 +22,8 @@ type Problem struct {
 	Kind   Kind   `json:"kind"`
 	// SelfHeals is set if the node repairs the problem without the other replicas of the set.
 	SelfHeals bool `json:"healsAlone,omitempty"`
+	// InHeader is set if the problem is in the encryption header. Damage that it causes is reported separately.
+	InHeader bool `json:"-"`
 	// WholeFile is set if the whole file is missing, has the wrong length or is a different file. The only replica of a set then
 	// waits until the file is restored.
 	WholeFile bool `json:"whole,omitempty"`

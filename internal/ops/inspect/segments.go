@@ -225,7 +225,8 @@ func (seg *Segment) stateOf(v *segment.View) string {
 // from a crash, or a write in progress.
 func (s *Set) badRecord(seg *Segment, r segment.Record) Problem {
 	p := Problem{File: s.path(seg.File), Offset: r.Offset, What: r.Bad, Kind: Damaged}
-	if r.Torn && seg.end == 0 {
+	endLost := s.store != nil && s.store.Log().EndInDoubt()
+	if r.Torn && seg.end == 0 && !endLost {
 		p.Kind, p.What = Torn, "an unfinished write: "+r.Bad
 		p.Fix = "no action is needed: the write was never acknowledged, and the node discards it when it starts"
 		if s.Running {

@@ -48,6 +48,7 @@ func (n *Node) Open(d SetDir) *Set {
 	for i := 1; ; i++ {
 		s := &Set{SetDir: d, fs: n.fs, Running: n.PID != 0, shadow: vfs.NewOverlay(n.fs)}
 		s.open(n)
+		s.checkHeaders()
 		if len(s.Problems) == 0 || !s.Running || i == maxOpenAttempts {
 			return s
 		}

@@ -119,7 +119,7 @@ func (l *Log) flush(sync bool) error {
 		return fmt.Errorf("sync %s: %w", s.path, err)
 	}
 	l.setSynced(s.end)
-	return nil
+	return l.markAddedKeys(s)
 }
 
 // write writes one batch to the active segment, which has room for it.

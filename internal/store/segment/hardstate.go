@@ -16,6 +16,7 @@ import (
 // from a dropped one. The file has two slots that are written alternately, so one of them is always intact.
 //
 //	0     slot, 64 bytes: even sequence numbers
+//	64    sync mark of an encrypted log, 24 bytes: see syncmark.go
 //	4096  slot, 64 bytes: odd sequence numbers
 //
 // A slot:
@@ -78,7 +79,8 @@ type slots struct {
 	file vfs.File   // nil: there is none yet
 	id   identity
 	last slot
-	torn int // the slot that was unreadable at Open, or -1
+	torn int      // the slot that was unreadable at Open, or -1
+	mark syncMark // only the appending goroutine uses it
 }
 
 func createSlots(fs vfs.FS, dir string, id identity, first slot) error {
@@ -135,7 +137,7 @@ func (s *slots) read(name string) error {
 	if s.torn >= 0 && int(s.last.sequence+1)%2 != s.torn {
 		return &DamageError{File: name, Offset: int64(s.torn) * slotStride, Why: "one of the two copies of the Raft term and vote in this file is unreadable, and the other is at the wrong position for its sequence number", Fix: fixRejoin}
 	}
-	return nil
+	return s.readMark(name)
 }
 
 // write applies change to the newest slot and writes the result durably over the older slot.
@@ -144,16 +146,27 @@ func (s *slots) write(change func(*slot)) error {
 	defer s.mu.Unlock()
 	next := s.last
 	change(&next)
+	return s.writeLocked(next)
+}
+
+func (s *slots) writeLocked(next slot) error {
 	next.sequence++
 	p := make([]byte, blockSize)
 	next.encode(p, s.id)
-	if _, err := s.file.WriteAt(p, int64(next.sequence%2)*slotStride); err != nil {
+	if err := s.writeSynced(p, int64(next.sequence%2)*slotStride); err != nil {
+		return err
+	}
+	s.last = next
+	return nil
+}
+
+func (s *slots) writeSynced(p []byte, off int64) error {
+	if _, err := s.file.WriteAt(p, off); err != nil {
 		return fmt.Errorf("write %s: %w", slotsName, err)
 	}
 	if err := s.file.Sync(); err != nil {
 		return fmt.Errorf("sync %s: %w", slotsName, err)
 	}
-	s.last = next
 	return nil
 }
 

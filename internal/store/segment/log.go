@@ -317,6 +317,9 @@ func (l *Log) Close() error {
 	err := l.closeSpare()
 	if l.err == nil && l.lost.Load() == 0 {
 		err = errors.Join(err, l.writeClean(l.active(), l.hs))
+		if err == nil {
+			err = l.markAddedKeys(l.active())
+		}
 	}
 	l.err = fmt.Errorf("log in %s: %w", l.dir, ErrClosed)
 	l.mu.Lock()

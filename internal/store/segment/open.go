@@ -138,7 +138,7 @@ type opening struct {
 
 	salvaged     bool         // the segment is damaged and must be rewritten
 	lastLost     bool         // the segment is lost, so the end of the log is unknown
-	truncated    bool         // the file was truncated, and the content of the removed part is unknown
+	truncated    bool         // the file's end was removed or cannot be decrypted, and its content is unknown
 	doubts       uint32       // flags to record in the hard state file
 	withoutSlots *DamageError // not nil: the hard state file is lost
 }
@@ -311,7 +311,7 @@ func (s *segment) scanner(end int64) *scanner {
 
 // separateSpare takes the last segment out of the list if it has no begin block, because it is then the spare. A spare whose first
 // batch was torn is not reused. A segment without a begin block is treated as lost if it is not the last one, is the only one, or
-// contains a sync watermark.
+// is known to have been synced.
 func (o *opening) separateSpare() error {
 	for i, s := range o.segs {
 		if s.begun || s.file == nil {
@@ -321,7 +321,8 @@ func (o *opening) separateSpare() error {
 		if err != nil {
 			return err
 		}
-		if i != len(o.segs)-1 || i == 0 || watermark > headerSize {
+		undecryptable := !zero && o.isUndecryptable(s)
+		if i != len(o.segs)-1 || i == 0 || watermark > headerSize || undecryptable {
 			if err := s.file.Close(); err != nil {
 				return err
 			}

@@ -59,7 +59,8 @@ func (o *opening) salvageLast(damage *DamageError) error {
 		o.hs = last.hs
 	}
 	s.bad, s.end = damage, max(s.end, s.readableEnd) // readable records after the damage still belong to the segment
-	if s.size < s.head.size && !o.sealed {           // the removed part may have been synced, and no watermark is left to show it
+	shortened := s.size < s.head.size && !o.sealed
+	if shortened || o.isTailUndecryptable(s) { // the lost part may have been synced, and no watermark is left to show it
 		o.truncated, o.doubts = true, o.doubts|doubtEnd
 	}
 	o.salvaged, o.clean, o.torn = true, false, false
@@ -153,6 +154,9 @@ func (o *opening) checkTail(sc *scanner, why string, bad int64) error {
 	}
 	if s.size < s.head.size && !o.sealed {
 		return damage(s.path, s.size, "the file is shorter than the %d bytes that it was created with", s.head.size)
+	}
+	if !zero && !o.sealed && o.isTailUndecryptable(s) {
+		return damage(s.path, s.end, whyUndecryptable)
 	}
 	if o.sealed && o.spare == nil {
 		return o.lostNext()

@@ -270,6 +270,9 @@ func (l *Log) restoreOne(i int, get func(s *segment, index uint64) (Entry, error
 		}
 		entries = append(entries, e)
 	}
+	if err := l.unmark(old); err != nil {
+		return false, err
+	}
 	isLast := i == len(l.segs)-1
 	fresh, err := l.rewriteFile(old, l.rewriteTemplate(i), entries, isLast)
 	if err != nil {
