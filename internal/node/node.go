@@ -164,6 +164,9 @@ func (n *Node) start() error {
 		}
 	}
 	n.startTransport()
+	if err := n.encryption.Admit(func() []string { return n.member.StorageKeysOfSeeds(n.ctx) }); err != nil {
+		return err
+	}
 	if err := n.member.BootstrapAlone(n.ctx); err != nil {
 		return err
 	}
@@ -175,6 +178,9 @@ func (n *Node) start() error {
 	n.hosting.RemoveLeftovers()
 	if n.encryption != nil {
 		n.run(n.encryption.Run)
+		if n.opt.Storage.ScrubRate > 0 {
+			n.wg.Go(func() { n.encryption.Scrub(n.ctx, n.opt.Storage.ScrubPause) })
+		}
 	}
 	if !n.opt.TestServer.SharesProcess {
 		n.wg.Go(func() { process.ReleaseIdleMemory(n.ctx, n.clock, n.sets.DropCaches) })

@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -174,7 +175,7 @@ func (c *Cluster) add(a, enter, seeds []string) *Node {
 	}
 	if o.Encrypt {
 		n.KeyFile = name + ".key"
-		require.NoError(c.t, os.WriteFile(n.KeyFile, []byte(rand.Text()+rand.Text()), 0o600))
+		require.NoError(c.t, os.WriteFile(n.KeyFile, fmt.Appendf(nil, "%x", sha256.Sum256([]byte(rand.Text()))), 0o600))
 		text += fmt.Sprintf("storage.key_file: %q\n", n.KeyFile)
 	}
 	require.NoError(c.t, os.WriteFile(n.config, []byte(text), 0o600))

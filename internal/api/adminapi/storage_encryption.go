@@ -13,6 +13,8 @@ type StorageEncryption struct {
 	Problem    string `json:"problem,omitempty"` // why the conversion cannot finish
 
 	RefusedReload string `json:"refusedReload,omitempty"` // why the node refused the keys that it read at the last SIGHUP
+
+	DamagedHeaders int `json:"damagedHeaders,omitempty"` // found since the node started, whether or not they were repaired
 }
 
 // Enabled reports whether the node encrypts new files. s may be nil.

@@ -30,6 +30,8 @@ type Node struct {
 	Release     string `json:"release,omitzero"` // the first release that supports ActiveLevel
 
 	FirstBlock api.IndexBlock `json:"firstBlock,omitzero"` // from site.number, like Site
+
+	StorageKeys []string `json:"storageKeys,omitempty"` // the fingerprints of the keys that its files may need
 }
 
 // site returns the node's site.number setting.

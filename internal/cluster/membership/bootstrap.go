@@ -34,8 +34,8 @@ func (m *Member) bootstrapInfo() bootstrap.Node {
 	id := m.cfg.Identity.Load()
 	r := bootstrap.Node{
 		ID: m.cfg.Self, Name: m.cfg.Cluster, JoinOnly: m.cfg.Join, Level: uint16(api.NewestLevel), Version: m.cfg.Version, Site: m.cfg.Site,
-		FirstBlock: m.cfg.FirstBlock,
-		Cluster:    id.ID, Stamp: id.Stamp, Promise: id.Promised, Former: id.Former, HasVotingData: m.cfg.Replicas.HasVotingReplica(),
+		FirstBlock: m.cfg.FirstBlock, StorageKeys: id.StorageKeys,
+		Cluster: id.ID, Stamp: id.Stamp, Promise: id.Promised, Former: id.Former, HasVotingData: m.cfg.Replicas.HasVotingReplica(),
 	}
 	if id.Level > api.FirstLevel {
 		r.ActiveLevel, r.Release = uint16(id.Level), id.Level.Release()
@@ -195,6 +195,15 @@ func (m *Member) promiseBootstrap(q *bootstrap.Request) (why string) {
 		return err.Error()
 	}
 	return why
+}
+
+// StorageKeysOfSeeds returns the fingerprints of the storage keys that the reachable seeds use. Release 0.4.0 reports none.
+func (m *Member) StorageKeysOfSeeds(ctx context.Context) (keys []string) {
+	nodes, _ := m.askSeeds(ctx, nil)
+	for i := range nodes {
+		keys = append(keys, nodes[i].StorageKeys...)
+	}
+	return keys
 }
 
 // askSeeds asks all seeds to describe themselves and, if plan is not nil, to promise the plan. It returns the descriptions from the

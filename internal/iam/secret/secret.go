@@ -47,8 +47,8 @@ type Ring struct {
 
 // Guard lets the code that uses a ring refuse a reload, because only that code knows which lines are still needed.
 type Guard struct {
-	Check    func(next *Ring) error // an error refuses the new content
-	Reloaded func()                 // is called when the new content is in use
+	Check    func(ctx context.Context, next *Ring) error // an error refuses the new content
+	Reloaded func()                                      // is called when the new content is in use
 }
 
 // SetGuard makes Reload ask g from now on; nil removes the guard.
@@ -120,9 +120,9 @@ func (r *Ring) ReloadContext(ctx context.Context) error {
 		r.lines.Store(&lines)
 		return nil
 	}
-	next := &Ring{path: r.path}
+	next := &Ring{path: r.path, command: r.command, dataDirs: r.dataDirs}
 	next.lines.Store(&lines)
-	if err := guard.Check(next); err != nil {
+	if err := guard.Check(ctx, next); err != nil {
 		return fmt.Errorf("%s is refused: %w", r.path, err)
 	}
 	r.lines.Store(&lines)
@@ -214,7 +214,7 @@ func parse(text string) ([]string, error) {
 	}
 	var secrets []string
 	for i, line := range strings.Split(text, "\n") {
-		line = strings.TrimSpace(line)
+		line = strings.TrimSpace(strings.TrimPrefix(line, "\ufeff")) // joining two files leaves a byte order mark inside
 		if line == "" || line[0] == '#' {
 			continue
 		}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"time"
 
@@ -14,6 +15,9 @@ import (
 
 // commandTimeout limits one run of a key command. It allows for a slow key service, and for retries of the service's client.
 const commandTimeout = 30 * time.Second
+
+// repeatPause separates two runs of a key command, so that output which depends on the time in seconds differs.
+const repeatPause = time.Second
 
 // ErrUnavailable means that a key command has failed, and may succeed later.
 var ErrUnavailable = errors.New("the key command failed")
@@ -39,6 +43,26 @@ func (s Source) Read(ctx context.Context, dataDirs ...string) (*Ring, error) {
 		return nil, fmt.Errorf("the key file %s does not exist; if it has encrypted any data, put it back, because a new key cannot decrypt that data", s.File)
 	}
 	return Read(s.File, dataDirs...)
+}
+
+// CheckRepeatable reads the source again, and returns an error unless it still has the first key.
+func (r *Ring) CheckRepeatable(ctx context.Context) error {
+	if r.command != "" {
+		select {
+		case <-time.After(repeatPause):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	again, err := r.readLines(ctx)
+	if err != nil {
+		return fmt.Errorf("a new key is read twice, and the second attempt failed: %w", err)
+	}
+	if !slices.Contains(again, (*r.lines.Load())[0]) {
+		return fmt.Errorf("%s changed when it was read again, so data encrypted with it could never be decrypted. "+
+			"It must be the same stored key every time, and not a new key or the whole response of a key service", r.path)
+	}
+	return nil
 }
 
 // runCommand returns the output of a key command. Its errors quote neither the command nor its standard output, which may have secrets.

@@ -36,7 +36,7 @@ func (v *Vault) guardSecret(ctx context.Context, reloaded chan<- struct{}) (rele
 		return func() {}
 	}
 	ring.SetGuard(&secret.Guard{
-		Check: func(next *secret.Ring) error {
+		Check: func(_ context.Context, next *secret.Ring) error {
 			err := v.checkReload(ctx, fingerprints(next.Keys(encrypt.KeyPurpose)))
 			if err != nil {
 				v.refusedReload.Store(new(err.Error()))

@@ -66,6 +66,9 @@ func Create(ctx context.Context, from Source, to Destination, opt Options) (*Res
 	if err := refuseForeignFiles(ctx, to); err != nil {
 		return nil, err
 	}
+	if err := checkNewKey(ctx, to); err != nil {
+		return nil, err
+	}
 	held, err := lock(ctx, to, opt.Progress)
 	if err != nil {
 		return nil, err

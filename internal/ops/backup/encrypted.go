@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/opencmq/cmq/internal/iam/encrypt"
+	"github.com/opencmq/cmq/internal/store/encryption"
 )
 
 // In an encrypted backup, every object and manifest is encrypted and authenticated with AES-256-GCM and a random nonce, in the format of
@@ -44,15 +45,18 @@ type envelope struct {
 // Secrets derives keys from the operator's secrets. The first key encrypts, and all keys decrypt.
 type Secrets interface {
 	Keys(purpose string) [][]byte
+	// CheckNewKey returns an error if the first key must not begin to encrypt data.
+	CheckNewKey(ctx context.Context) error
 }
 
 // Encrypted returns a destination that keeps encrypted backups in d.
 func Encrypted(d Destination, secrets Secrets) Destination {
-	return &encrypted{Destination: d, keys: secrets.Keys(contentPurpose), nameKey: secrets.Keys(namePurpose)[0]}
+	return &encrypted{Destination: d, secrets: secrets, keys: secrets.Keys(contentPurpose), nameKey: secrets.Keys(namePurpose)[0]}
 }
 
 type encrypted struct {
 	Destination
+	secrets Secrets
 	keys    [][]byte
 	nameKey []byte
 }
@@ -63,6 +67,30 @@ func KeyOf(d Destination) string {
 		return encrypt.Fingerprint(e.keys[0])
 	}
 	return ""
+}
+
+// checkNewKey checks the key with which a destination encrypts, unless that key already protects a generation there.
+func checkNewKey(ctx context.Context, d Destination) error {
+	e, ok := d.(*encrypted)
+	if !ok {
+		return nil
+	}
+	c, err := readCatalog(ctx, d)
+	if err != nil || slices.ContainsFunc(c.generations, func(m *Manifest) bool { return m.Key == KeyOf(d) }) {
+		return err
+	}
+	if m, err := read(ctx, d, unfinishedName); err == nil && m.Key == KeyOf(d) {
+		return nil
+	}
+	return e.secrets.CheckNewKey(ctx)
+}
+
+// checkStorageKey checks the key that will encrypt a restored directory, unless that key already protects the backup.
+func checkStorageKey(ctx context.Context, m *Manifest, to Target) error {
+	if !encryption.HasNewKey(to.FS, to.Dir, to.StorageKeys) || encrypt.Fingerprint(to.StorageKeys.Key(contentPurpose)) == m.Key {
+		return nil
+	}
+	return to.StorageKeys.CheckNewKey(ctx)
 }
 
 // nameSuffix returns the end of the name of an object with the given content and checksum.

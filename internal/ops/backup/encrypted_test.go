@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/base/vfs"
+	"github.com/opencmq/cmq/internal/iam/secret"
 )
 
 // secrets is the lines of a key file.
@@ -25,6 +26,8 @@ func (s secrets) Keys(purpose string) (keys [][]byte) {
 	}
 	return keys
 }
+
+func (secrets) CheckNewKey(context.Context) error { return nil }
 
 func withKeys(p Destination, lines ...string) Destination { return Encrypted(p, secrets(lines)) }
 
@@ -189,4 +192,35 @@ func TestStoredEncryptedManifestIsReadable(t *testing.T) {
 	m, err := read(t.Context(), withKeys(Dir("testdata/encrypted"), "one"), manifestName)
 	require.NoError(t, err)
 	require.Equal(t, "test", m.Cluster)
+}
+
+// unchecked accepts every key, as release 0.4.0 did.
+type unchecked struct{ *secret.Ring }
+
+func (unchecked) CheckNewKey(context.Context) error { return nil }
+
+func TestMalformedKeyWorksOnlyWhereItProtectsData(t *testing.T) {
+	malformed := func() *secret.Ring {
+		file := filepath.Join(t.TempDir(), "key")
+		require.NoError(t, os.WriteFile(file, []byte("KEY="+secret.New()), 0o600))
+		ring, err := secret.Read(file)
+		require.NoError(t, err)
+		return ring
+	}
+	key, other := malformed(), malformed()
+	inEachDestination(t, func(t *testing.T, p Destination) {
+		e := Encrypted(p, key)
+		_, err := Create(t.Context(), fakeCluster{index: 10}, e, Options{})
+		require.ErrorContains(t, err, "cannot be used as a new key")
+		require.Empty(t, objectNames(t, p, ""))
+
+		create(t, Encrypted(p, unchecked{key}), 10, 0)
+		create(t, e, 20, 0)
+		to := Target{FS: newDisk().Mount(), Dir: "data", Node: 1, StorageKeys: other}
+		_, err = Restore(t.Context(), e, to)
+		require.ErrorContains(t, err, "cannot be used as a new key")
+		to.StorageKeys = key
+		_, err = Restore(t.Context(), e, to)
+		require.NoError(t, err)
+	})
 }

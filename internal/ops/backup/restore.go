@@ -73,6 +73,9 @@ func Restore(ctx context.Context, from Destination, to Target) (*Restored, error
 	if err := refuseUnknownFiles(to); err != nil {
 		return nil, err
 	}
+	if err := checkStorageKey(ctx, m, to); err != nil {
+		return nil, err
+	}
 	dir, err := datadir.Claim(to.FS, to.Dir, datadir.Identity{Cluster: to.Cluster, Node: to.Node})
 	if err != nil {
 		return nil, err

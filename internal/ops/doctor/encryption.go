@@ -7,7 +7,7 @@ import (
 	"github.com/opencmq/cmq/internal/api/adminapi"
 )
 
-// judgeStorageEncryption reports a conversion of the node's files that has not finished, and keys that the node has refused.
+// judgeStorageEncryption reports a conversion of the node's files that has not finished, refused keys and damaged headers.
 func judgeStorageEncryption(node string, e *adminapi.StorageEncryption) (list []Finding) {
 	if e == nil {
 		return nil
@@ -16,6 +16,12 @@ func judgeStorageEncryption(node string, e *adminapi.StorageEncryption) (list []
 		list = append(list, Finding{Warning, node, "the node rejected its changed storage keys at the last SIGHUP: " + e.RefusedReload,
 			"The node still uses the keys that it read before. It would not start with the changed keys.",
 			"Correct the key file or the key command, and send the node a SIGHUP. Remove a line only when cmq cluster status no longer lists its key."})
+	}
+	if e.DamagedHeaders > 0 {
+		what := fmt.Sprintf("damaged encryption headers found since the node started: %d", e.DamagedHeaders)
+		list = append(list, Finding{Warning, node, what,
+			"The disk may be failing, unless the power has failed. The node repairs a header from its other copy.",
+			"Check the disk (dmesg, smartctl). The node's log names the files, and says whether they were repaired."})
 	}
 	if !e.Converting && e.Problem == "" {
 		return list

@@ -86,6 +86,18 @@ func Check(disk vfs.FS, dir string, ring *secret.Ring) error {
 		"The data is not damaged, and nothing was changed", missing, strings.Join(fingerprints(keys), ", "))
 }
 
+// HasNewKey reports whether ring, which may be nil, can read the data directory dir, and has a first key that has
+// encrypted nothing there. Such a key must pass secret.Ring.CheckNewKey before it is used.
+func HasNewKey(disk vfs.FS, dir string, ring *secret.Ring) bool {
+	keys := keysOf(ring)
+	if len(keys) == 0 {
+		return false
+	}
+	first := keys[0].Fingerprint()
+	others := slices.DeleteFunc(keys, func(k cryptfs.Key) bool { return k.Fingerprint() == first })
+	return missingKey(disk, dir, others) == nil
+}
+
 func missingKey(disk vfs.FS, dir string, keys []cryptfs.Key) *cryptfs.KeyError {
 	id, _ := datadir.Read(disk, dir)
 	if needed := firstMissing(id.StorageKeys, keys); needed != "" {

@@ -265,3 +265,30 @@ func TestCommandKeepsTheKeyOfEachDirectory(t *testing.T) {
 		require.Equal(t, body, string(p))
 	}
 }
+
+func TestMalformedKeyIsRefusedAtStartAndAtReload(t *testing.T) {
+	s := newScene(t)
+	malformed, before := `"`+s.b+`"`, s.contents()
+	require.ErrorContains(t, s.start(malformed), "cannot be used as a new key")
+	require.Equal(t, before, s.contents())
+	s.disk.Crash(vfs.KillProcess)
+
+	require.NoError(t, s.start(s.a, malformed), "only the first key encrypts")
+	s.writeKeys(malformed, s.a)
+	require.ErrorContains(t, s.ring.Reload(), "cannot be used as a new key")
+	require.NoError(t, s.m.convert(t.Context()))
+	require.Contains(t, s.m.Status().RefusedReload, "malformed")
+	require.Equal(t, []string{s.fingerprint(s.a)}, s.m.Status().Needed)
+}
+
+func TestMalformedKeyThatProtectsDataKeepsWorking(t *testing.T) {
+	s := newScene(t)
+	malformed := `"` + s.a + `"`
+	fsys := cryptfs.New(s.disk.Mount(), cryptfs.Config{}, cryptfs.Keys{All: keysOf(s.keys(malformed))})
+	require.NoError(t, vfs.WriteFile(fsys, filepath.Join(dir, dataFiles[0]), []byte(body)))
+	s.convert(malformed) // although the identity does not list it
+	require.NoError(t, s.start(malformed))
+	require.NoError(t, s.ring.Reload())
+	s.disk.Crash(vfs.KillProcess)
+	s.convert(s.b, malformed)
+}

@@ -41,41 +41,80 @@ type Config struct {
 // Invariant: a key is in the identity before it encrypts a file, and leaves the identity only after a survey has found no file that
 // needs it. The progress is not stored: after a restart, the headers of the files show what is left.
 type Manager struct {
-	cfg      Config
-	fs       *cryptfs.FS
-	reloaded chan struct{}
+	cfg       Config
+	fs        *cryptfs.FS
+	reloaded  chan struct{}
+	damage    headerDamage
+	malformed error // not nil: the first key is new and fails secret.Ring.CheckForm, see Admit
 
-	mu       sync.Mutex    // guards the fields below; held while a key is added to the identity
-	keys     []cryptfs.Key // the accepted content of cfg.Keys; it has all keys of the identity
-	encrypts string        // the fingerprint of the key for new files; empty if they are not encrypted
-	outdated []cryptfs.Outdated
-	problem  string
-	offered  []cryptfs.Key // what cfg.Keys read last, whether or not it was accepted
+	mu        sync.Mutex    // guards the fields below; held while a key is added to the identity
+	keys      []cryptfs.Key // the accepted content of cfg.Keys; it has all keys of the identity
+	encrypts  string        // the fingerprint of the key for new files; empty if they are not encrypted
+	outdated  []cryptfs.Outdated
+	problem   string
+	offered   []cryptfs.Key // what cfg.Keys read last, whether or not it was accepted
+	badNewKey bool          // the first of offered is new, and has failed its checks
 }
 
-// New returns the Manager of a claimed directory, and makes cfg.Keys refuse a reload that drops a key in use.
+// New returns the Manager of a claimed directory, and makes cfg.Keys refuse a reload that drops a key in use or brings a bad new key.
+// The caller has checked that the source of a new key repeats it, and must call Admit before the node joins a cluster.
 //
 // If the disk is too full to record a new key, a node with data starts as it ran before, and Run tries again.
 func New(cfg Config) (*Manager, error) {
 	m := &Manager{cfg: cfg, keys: keysOf(cfg.Keys), offered: keysOf(cfg.Keys), reloaded: make(chan struct{}, 1)}
-	m.fs = cryptfs.New(cfg.Disk, cryptfs.Config{Exempt: Exempt}, cryptfs.Keys{Off: true})
+	m.damage.unrepaired = map[string]bool{}
+	m.fs = cryptfs.New(cfg.Disk, cryptfs.Config{Exempt: Exempt, OnDamage: m.reportDamage}, cryptfs.Keys{Off: true})
+	cfg.Keys.SetGuard(&secret.Guard{Check: m.accept, Reloaded: func() { wake.Signal(m.reloaded) }})
+	switch malformed := cfg.Keys.CheckForm(); {
+	case malformed == nil || cfg.Off:
+	case !HasNewKey(cfg.Disk, cfg.Dir, cfg.Keys):
+		cfg.Logger.Warn("the storage key stays in use because it protects data, but should be replaced", "why", malformed)
+	case cfg.Identity.Load().Member():
+		return nil, malformed
+	default:
+		m.malformed = malformed
+		return m, nil
+	}
 	err := m.activate()
 	if err != nil && !cfg.Identity.Load().Member() {
 		return nil, err
 	}
 	m.report(err)
-	cfg.Keys.SetGuard(&secret.Guard{Check: m.accept, Reloaded: func() { wake.Signal(m.reloaded) }})
 	return m, nil
+}
+
+// Admit decides about a malformed key on a node that is not a member yet. The key is accepted if it protects the data
+// of another node, so that a node with a new disk can keep its configuration. usedByPeers returns the fingerprints of
+// those keys, and is called only for a malformed key. m may be nil.
+func (m *Manager) Admit(usedByPeers func() []string) error {
+	if m == nil || m.malformed == nil {
+		return nil
+	}
+	if !slices.Contains(usedByPeers(), keysOf(m.cfg.Keys)[0].Fingerprint()) {
+		return fmt.Errorf("%w. This node has no data, and no reachable node reports that it uses this key", m.malformed)
+	}
+	m.cfg.Logger.Warn("the storage key is accepted because other nodes use it, but should be replaced", "why", m.malformed)
+	return m.activate()
 }
 
 // FS returns the file system through which the node must use its directory.
 func (m *Manager) FS() vfs.FS { return m.fs }
 
-// accept adopts the keys of next, unless a file may need a key that is missing.
-func (m *Manager) accept(next *secret.Ring) error {
+// accept adopts the keys of next, unless a file may need a key that is missing, or a new first key fails its checks.
+func (m *Manager) accept(ctx context.Context, next *secret.Ring) (err error) {
+	offered := keysOf(next)
+	m.mu.Lock()
+	inUse := slices.Contains(m.neededLocked(), offered[0].Fingerprint())
+	m.mu.Unlock()
+	if !inUse && !m.cfg.Off {
+		err = next.CheckNewKey(ctx) // without the lock, because a key command may be slow
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.offered = keysOf(next)
+	m.offered, m.badNewKey = offered, err != nil
+	if err != nil {
+		return err
+	}
 	if why := m.refusalLocked(); why != "" {
 		return fmt.Errorf("%s; keep its line until cmq cluster status no longer lists that key", why)
 	}
@@ -85,6 +124,9 @@ func (m *Manager) accept(next *secret.Ring) error {
 
 // refusalLocked says why the node could not start with the keys that it read last, or returns "".
 func (m *Manager) refusalLocked() string {
+	if m.badNewKey { // the cause may quote a command's standard error, and a node's state needs no permission
+		return "the new key is malformed, or its source does not repeat it; the node's log has the cause"
+	}
 	missing := firstMissing(m.neededLocked(), m.offered)
 	if missing == "" {
 		return ""
@@ -239,6 +281,7 @@ func (m *Manager) Status() *adminapi.StorageEncryption {
 	defer m.mu.Unlock()
 	s := &adminapi.StorageEncryption{Key: m.encrypts, Needed: m.neededLocked(), Problem: m.problem}
 	s.RefusedReload = cmp.Or(m.cfg.Keys.ReadFailure(), m.refusalLocked())
+	s.DamagedHeaders = m.damage.total()
 	var wanted []string
 	if !m.cfg.Off {
 		wanted = []string{m.keys[0].Fingerprint()}

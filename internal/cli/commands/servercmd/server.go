@@ -55,6 +55,11 @@ func Server(a *app.App, start NodeStarter) *cobra.Command {
 		case *show:
 			return c.Print(a.Stdout)
 		case *check:
+			if c.Storage.KeyFile != "" { // a check runs no key command
+				if _, err := readStorageKeys(cmd.Context(), &c); err != nil {
+					return err
+				}
+			}
 			_, err := fmt.Fprintln(a.Stdout, "configuration is valid")
 			return err
 		}

@@ -15,10 +15,13 @@ import (
 
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/internal/base/vfs"
 	"github.com/opencmq/cmq/internal/base/wake"
 	"github.com/opencmq/cmq/internal/iam/secret"
 	"github.com/opencmq/cmq/internal/node/config"
 	"github.com/opencmq/cmq/internal/observe/health"
+	"github.com/opencmq/cmq/internal/store/datadir"
+	"github.com/opencmq/cmq/internal/store/encryption"
 )
 
 // maxKeyPause is the longest pause between two runs of a key command that fails.
@@ -27,16 +30,15 @@ const maxKeyPause = 8 * time.Second
 // storageKeys reads the keys of the data directory, and returns nil if none are configured. While the key command fails, it tries
 // again until a signal arrives. The node has not touched its directory then, and has no listeners besides that of serveWaiting.
 func (r *nodeRunner) storageKeys(ctx context.Context, c *config.Config, log *slog.Logger) (*secret.Ring, error) {
-	source := c.Storage.KeySource()
-	if source.Command == "" {
-		return source.Read(ctx, c.DataDir)
+	if c.Storage.KeyCommand == "" {
+		return readStorageKeys(ctx, c)
 	}
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM) // SIGHUP must not stop a server
 	defer stop()
 	closeAdmin := serveWaiting(c.Admin.Addr)
 	defer closeAdmin()
 	for pause := time.Second / 4; ; pause = min(2*pause, maxKeyPause) {
-		ring, err := source.Read(ctx, c.DataDir)
+		ring, err := readStorageKeys(ctx, c)
 		if !errors.Is(err, secret.ErrUnavailable) {
 			return ring, err
 		}
@@ -46,6 +48,19 @@ func (r *nodeRunner) storageKeys(ctx context.Context, c *config.Config, log *slo
 			return nil, fmt.Errorf("stopped while waiting for the storage key: %w", err)
 		}
 	}
+}
+
+// readStorageKeys reads the configured keys, and checks a first key that has encrypted nothing in the data directory.
+func readStorageKeys(ctx context.Context, c *config.Config) (*secret.Ring, error) {
+	ring, err := c.Storage.KeySource().Read(ctx, c.DataDir)
+	if err != nil || c.Storage.Encryption == "off" || !encryption.HasNewKey(vfs.OS(), c.DataDir, ring) {
+		return ring, err
+	}
+	id, _ := datadir.Read(vfs.OS(), c.DataDir) // the node reports an unreadable identity
+	if !id.Member() && len(c.Cluster.Nodes) > 0 {
+		return ring, ring.CheckRepeatable(ctx) // the other nodes may use the key, see encryption.Manager.Admit
+	}
+	return ring, ring.CheckNewKey(ctx)
 }
 
 // keyReloader reads the storage keys again after each call of reload, until stop is called. It works in the background, because a key

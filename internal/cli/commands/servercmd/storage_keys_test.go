@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/iam/secret"
+	"github.com/opencmq/cmq/internal/node/config"
 )
 
 func TestHangingKeyCommandDoesNotDelayAShutdown(t *testing.T) {
@@ -28,4 +29,15 @@ func TestHangingKeyCommandDoesNotDelayAShutdown(t *testing.T) {
 	defer pipe.Close()
 	stop()
 	require.ErrorContains(t, err, "signal", "the command was stopped before its timeout")
+}
+
+func TestKeyCommandMustRepeatANewKey(t *testing.T) {
+	t.Parallel()
+	c := config.Config{DataDir: t.TempDir()}
+	c.Storage.KeyCommand = "printf " + secret.New() + "%08x $$"
+	_, err := readStorageKeys(t.Context(), &c)
+	require.ErrorContains(t, err, "changed when it was read again")
+	c.Storage.KeyCommand = "echo '#' $$; echo " + secret.New()
+	_, err = readStorageKeys(t.Context(), &c)
+	require.NoError(t, err)
 }
