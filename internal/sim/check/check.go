@@ -26,6 +26,8 @@ type Report struct {
 	OK, Fail, Info int
 	Messages       int // distinct messages that were delivered or acknowledged
 	Deliveries     int
+
+	Exemptions map[string]int // how often a rule was not applied, by reason
 }
 
 // maxPerRule limits the violations reported per rule, so that the report of a badly broken history stays readable.
@@ -41,7 +43,7 @@ func Eps(d time.Duration) time.Duration { return time.Millisecond + d/1000 }
 
 // Check verifies a history against all rules.
 func Check(h *History) *Report {
-	c := &checker{h: h, report: &Report{}, perRule: map[string]int{}}
+	c := &checker{h: h, report: &Report{Exemptions: map[string]int{}}, perRule: map[string]int{}}
 	c.index()
 	c.checkIDsIncrease()
 	c.checkHandlesIncrease()
@@ -52,7 +54,7 @@ func Check(h *History) *Report {
 	c.checkSequences()
 	for _, m := range c.order {
 		c.checkIdentity(m)
-		if h.Uncertain[m.id] {
+		if c.exempt(h.Uncertain[m.id], "a forced failover has left a message uncertain") {
 			continue
 		}
 		c.checkTransaction(m)
@@ -163,6 +165,14 @@ func (c *checker) violation(rule, format string, args ...any) {
 		return
 	}
 	c.report.Violations = append(c.report.Violations, Violation{rule, fmt.Sprintf(format, args...)})
+}
+
+// exempt returns applies, and counts the exemption if it is true.
+func (c *checker) exempt(applies bool, reason string) bool {
+	if applies {
+		c.report.Exemptions[reason]++
+	}
+	return applies
 }
 
 func (c *checker) queue(name string) *queue {

@@ -60,11 +60,13 @@ func (c *checker) skipJumps(moment time.Duration) time.Duration {
 // deleted it since, the drain did not find it, and it cannot have been cleared or have expired.
 func (c *checker) lost(m *message, s residence, after time.Duration) bool {
 	for _, d := range m.deliveries {
-		if d.maybeDeleted != nil || d.op.Phase == PhaseDrain || d.deleted != nil && d.deleted.Return > after {
+		if d.op.Phase == PhaseDrain || (d.deleted != nil && d.deleted.Return > after) {
 			return false
 		}
 	}
-	if m.mayBeCancelled() || m.mayBeChangedTo(api.ChangeDelete) {
+	maybeDeleted := slices.ContainsFunc(m.deliveries, func(d *delivery) bool { return d.maybeDeleted != nil })
+	if c.exempt(maybeDeleted, "a missing message had a delete with an unknown outcome") ||
+		c.exempt(m.mayBeCancelled() || m.mayBeChangedTo(api.ChangeDelete), "a missing message may have been removed by id") {
 		return false
 	}
 	last := m.lastDelivery(after)
@@ -126,13 +128,15 @@ func (d *delivery) age() time.Duration {
 // a drain that is unknown, and it returns true.
 func (c *checker) mayHaveEnded(s residence) bool {
 	for _, op := range s.q.clears {
-		if op.Outcome == Info || c.clusterTime(op.Return) >= s.seen {
+		if c.exempt(op.Outcome == Info, "a missing message's queue had a purge with an unknown outcome") ||
+			c.exempt(c.clusterTime(op.Return) >= s.seen, "a missing message may have been purged") {
 			return true
 		}
 	}
 	shortest, _ := s.q.retention()
 	long := min(c.clusterTime(s.q.drainEnd)-s.arrived, c.countedForRetention(s.q.drainEnd))
-	return s.q.drainEnd == 0 || shortest > 0 && long >= shortest-Eps(shortest)
+	return c.exempt(s.q.drainEnd == 0, "a missing message's queue was not drained") ||
+		c.exempt(shortest > 0 && long >= shortest-Eps(shortest), "a missing message may have expired")
 }
 
 // mayHaveDied returns the earliest time at which the message may have been dead-lettered under these settings. Each receive with an

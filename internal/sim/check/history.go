@@ -139,7 +139,7 @@ type Delivery struct {
 	Body     string     `json:"body"`
 	Count    int        `json:"count"`           // dequeue count
 	Enqueued int64      `json:"enqueued"`        // ms
-	Until    int64      `json:"until"`           // ms: end of the lock
+	Until    int64      `json:"until"`           // ms: end of the lock; 0 if the protocol does not show it
 	From     string     `json:"from,omitempty"`  // of a dead letter: its source queue
 	Order    uint64     `json:"order,omitempty"` // see api.Message; 0 means unknown
 

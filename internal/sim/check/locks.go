@@ -17,7 +17,8 @@ func (c *checker) checkLocks(m *message) {
 		q := c.queue(d.op.Queue)
 		revived := (d.deleted != nil || d.maybeDeleted != nil) && q.rewoundSince(d.op.Call, d.Enqueued)
 		undone := next.released != nil && d.mayHaveRelocked() // d can be locked again after the next delivery was undone
-		if d.released == nil && !revived && !undone && !q.mayHaveEndedRetry(d) {
+		ended := d.released != nil || revived || undone || q.mayHaveEndedRetry(d)
+		if !c.exempt(ended, "a release, rewind or change may have ended a lock") {
 			c.checkExclusive(d, next)
 			c.checkPause(d, next, q)
 		}
@@ -30,7 +31,7 @@ func (c *checker) checkLocks(m *message) {
 // checkExclusive checks that the next delivery did not come before the lock of d ended (I5): with a tolerance in true time, and
 // exactly in cluster time.
 func (c *checker) checkExclusive(d, next *delivery) {
-	if d.op.Lock == 0 {
+	if c.exempt(d.op.Lock == 0, "the duration of a lock is unknown") {
 		return
 	}
 	earliest := d.heldUntil() - c.jumpedAhead(d.op.Call, next.op.Return)
@@ -39,7 +40,7 @@ func (c *checker) checkExclusive(d, next *delivery) {
 			d.op.Queue, d.ID, next.op.Client, next.op.Return, next.op.ID, d.op.Client, d.op.Lock, d.op.Call, d.op.ID, len(d.lockChanges), earliest)
 		return
 	}
-	if len(d.lockChanges) == 0 && next.op.Lock > 0 && next.Until-next.op.Lock.Milliseconds() < d.Until {
+	if len(d.lockChanges) == 0 && next.op.Lock > 0 && next.Until != 0 && next.Until-next.op.Lock.Milliseconds() < d.Until {
 		c.violation("I5", "%s: message %d was delivered again at cluster time %d (receive %d), before the lock of receive %d ended at %d",
 			d.op.Queue, d.ID, next.Until-next.op.Lock.Milliseconds(), next.op.ID, d.op.ID, d.Until)
 	}
@@ -71,7 +72,7 @@ func (d *delivery) heldUntil() time.Duration {
 // returned before the delete was called, the handle was stale and should have been rejected (I6). Otherwise the delete was not final
 // (I7).
 func (c *checker) checkDeleteIsFinal(d, next *delivery, q *queue) {
-	if q.rewoundSince(d.deleted.Call, d.Enqueued) {
+	if c.exempt(q.rewoundSince(d.deleted.Call, d.Enqueued), "a rewind may have restored a deleted message") {
 		return
 	}
 	if next.op.Return < d.deleted.Call {
@@ -167,7 +168,7 @@ func (c *checker) checkRejectedHandle(del *Op, d *delivery) {
 		return
 	}
 	inTime := del.Return < d.heldUntil()-c.jumpedAhead(d.op.Call, del.Return)
-	if !inTime || c.mayBeGone(d, del.Return) {
+	if !inTime || c.exempt(c.mayBeGone(d, del.Return), "the message of a refused handle may have been purged or expired") {
 		return
 	}
 	c.violation("I6", "%s: %s %d with the handle of receive %d was refused %v after the receive began; the lock lasts %v",

@@ -69,7 +69,7 @@ func (c *checker) checkNotEarly(d *delivery, send *Op, wait time.Duration) {
 	if d.op.Return < c.earliestEnd(send, wait, d.op) {
 		c.violation("I10", "%s: message %d, sent at %v with a delay of %v, was received at %v (receive %d)", d.op.Queue, d.ID, send.Call, wait, d.op.Return, d.op.ID)
 	}
-	if d.op.Lock > 0 && d.age() < wait.Truncate(time.Millisecond) {
+	if d.op.Lock > 0 && d.Until != 0 && d.age() < wait.Truncate(time.Millisecond) {
 		c.violation("I10", "%s: message %d, stored at cluster time %d with a delay of %v, was delivered %v later (receive %d)", d.op.Queue, d.ID, d.Enqueued, wait, d.age(), d.op.ID)
 	}
 }
