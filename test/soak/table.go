@@ -38,6 +38,12 @@ var table = []group{
 			defaults: []string{"GOGC=400"}, steps: goRun("./cmd/cmq sim --seeds 5000 --sites --nodes 1 --mode safety"),
 		},
 		{
+			name: "random", shows: "whole nodes with random faults, clients and an operator keep all guarantees, with new seeds",
+			limit:    2 * time.Hour,
+			defaults: []string{"CMQ_RANDOM_RUNS=1000", "GOGC=400"},
+			steps:    []step{goTest{packages: []string{"./test/scenarios/random"}, tests: []string{"TestSeeds"}}},
+		},
+		{
 			name: "exhaustive", shows: "the store survives a crash at every write, in 64 ways each, and a flip of every byte of a small node's files",
 			takes: "60 min", limit: 3 * time.Hour,
 			defaults: []string{"CMQ_EXHAUSTIVE=1", "CMQ_CRASH_SEEDS=64"},

@@ -1,0 +1,221 @@
+package random
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/sim/check"
+)
+
+// convergenceLimit is how long each condition may take to become true when no fault is left.
+const convergenceLimit = 45 * time.Second
+
+// The ways in which a queue or topic can differ from its listed settings.
+const (
+	settingIgnored     = "setting not in effect"
+	ghostSubscription  = "unlisted subscription takes messages"
+	silentSubscription = "listed subscription delivers nothing"
+)
+
+// mismatch is an error that names the rule that it violates.
+type mismatch struct {
+	rule string
+	error
+}
+
+func (r *run) mustConverge(rule string, condition func() error) {
+	r.reportError(rule, within(convergenceLimit, condition))
+}
+
+func (r *run) reportError(rule string, err error) {
+	if specific, ok := errors.AsType[mismatch](err); ok {
+		rule = specific.rule
+	}
+	if err != nil {
+		r.report(finding{rule, err.Error(), circumstances{forced: r.forced(), unlinked: r.unlinked}})
+	}
+}
+
+// checkConvergence runs when all faults are healed. It leaves every queue empty.
+func (r *run) checkConvergence() {
+	for _, s := range r.sites {
+		r.mustConverge("replicas incomplete", func() error { return r.allCopiesCounted(s) })
+	}
+	if len(r.sites) > 1 {
+		r.awaitHealthySites()
+		r.mustConverge("reconciliation", r.reconcile)
+	}
+	concurrently(r.nodes(), func(m *machine) {
+		r.mustConverge("node not settled", func() error { return r.settled(m) })
+		// A follower or a mirror may be a moment behind.
+		r.reportError(missingCopy, within(5*time.Second, func() error { return r.checkFiles(m, check.Never) }))
+	})
+	concurrently(r.resources, func(res *resource) {
+		c := caller{r, res, r.nodes()[slices.Index(r.resources, res)%len(r.nodes())], "http"}
+		switch {
+		case res.kind == accessKey:
+			r.mustConverge("deleted key returned", c.probeKey)
+			return
+		case res.isTopic():
+			r.mustConverge("topic does not serve", c.probeTopic)
+		default:
+			r.mustConverge("queue does not serve", c.probeQueue)
+		}
+		r.mustConverge("queue cannot be emptied", c.drain)
+	})
+}
+
+func (r *run) settled(m *machine) error {
+	if text, err := adminapi.GetReadiness.Call(r.context(), m.admin(), nil); err != nil {
+		return fmt.Errorf("%v: %w: %s", m, err, text)
+	}
+	if tasks := m.node().Meta.Table().Tasks(); len(tasks) > 0 {
+		return mismatch{"task never ends", fmt.Errorf("%v has %+v", m, tasks)}
+	}
+	return nil
+}
+
+// agreed returns the settings that all nodes list.
+func agreed[T any](c caller, list func(caller) (T, error)) (first T, _ error) {
+	for i, m := range c.nodes() {
+		c.at = m
+		listed, err := list(c)
+		switch {
+		case err != nil:
+			return first, fmt.Errorf("%s at %v: %w", c.res.name, m, err)
+		case i == 0:
+			first = listed
+		case fmt.Sprint(listed) != fmt.Sprint(first):
+			return first, mismatch{"lists differ", fmt.Errorf("%s has %+v, but %+v at %v", c.res.name, first, listed, m)}
+		}
+	}
+	return first, nil
+}
+
+// behavior is the effect of a queue's settings.
+type behavior struct{ paused, delays, refusesLarge, locksLong bool }
+
+func (c caller) listedBehavior() (behavior, error) {
+	a, err := c.sdk().Queue(c.res.queue).Attributes(c.context())
+	if err != nil {
+		return behavior{}, err
+	}
+	return behavior{a.Paused, a.Delay > 0, a.MaxMsgSize == lowMaxSize, a.VisibilityTimeout > lock}, nil
+}
+
+// probeQueue compares what a queue does with two new messages with its listed settings.
+func (c caller) probeQueue() error {
+	listed, err := agreed(c, caller.listedBehavior)
+	if err != nil {
+		return err
+	}
+	seen, label := listed, c.res.newLabel(1)
+	err = c.send(c.res.newLabel(2 * lowMaxSize))
+	seen.refusesLarge = errors.Is(err, client.ErrMsgSize)
+	if err != nil && !seen.refusesLarge {
+		return err
+	}
+	if err := c.send(label); err != nil {
+		return err
+	}
+	seen.paused = true
+	for _, wait := range []time.Duration{0, 2 * highDelay} {
+		<-time.After(wait)
+		found, err := c.takeAll()
+		if err != nil {
+			return err
+		}
+		if copies := found[label]; len(copies) > 0 {
+			seen.paused, seen.delays = false, wait > 0
+			seen.locksLong = copies[0].NextVisible.Sub(copies[0].FirstDequeue) > 2*lock
+			break
+		}
+	}
+	if seen != listed {
+		return mismatch{settingIgnored, fmt.Errorf("%s lists %+v, and does %+v", c.res.name, listed, seen)}
+	}
+	return nil
+}
+
+// probeTopic checks that each listed subscription, and no other, delivers a new message of its color.
+func (c caller) probeTopic() error {
+	listed, err := agreed(c, caller.listedColors)
+	if err != nil {
+		return err
+	}
+	var labels, accepted, delivered []string
+	for i, color := range colors {
+		labels = append(labels, c.res.newLabel(1))
+		switch err := c.publish(labels[i], color); {
+		case err != nil && !unmatched(err):
+			return err
+		case err == nil && c.res.kind == cmqTopic: // SNS also accepts a message that matches nothing
+			accepted = append(accepted, color)
+		}
+	}
+	<-time.After(time.Second)
+	found, err := c.takeAll()
+	for i, color := range colors {
+		delivered = append(delivered, slices.Repeat([]string{color}, len(found[labels[i]]))...)
+	}
+	difference := fmt.Errorf("%s lists %v, accepts %v, and delivers %v", c.res.name, listed, accepted, delivered)
+	switch {
+	case err != nil:
+		return err
+	case len(delivered) < len(listed):
+		return mismatch{silentSubscription, difference}
+	case len(delivered) > len(listed), len(accepted) > len(slices.Compact(slices.Clone(delivered))):
+		return mismatch{ghostSubscription, difference}
+	case !slices.Equal(delivered, listed):
+		return mismatch{settingIgnored, difference}
+	}
+	return nil
+}
+
+// takeAll receives and deletes messages until a receive is empty, and returns them by label.
+func (c caller) takeAll() (map[string][]client.Message, error) {
+	found := map[string][]client.Message{}
+	for {
+		messages, err := c.receive(check.Op{Phase: check.PhaseDrain})
+		for _, m := range messages {
+			found[labelOf(m.Body)] = append(found[labelOf(m.Body)], m)
+			err = cmp.Or(err, c.delete(m.Handle, m.NextVisible))
+		}
+		if err != nil || len(messages) == 0 {
+			return found, err
+		}
+	}
+}
+
+// drain takes all messages, and succeeds if the queue then counts none.
+func (c caller) drain() error {
+	if c.res.isQueue() && c.res.changes {
+		// The pause makes the resumption a change, even for a shard that differs from the listed settings.
+		if err := cmp.Or(c.pause(nil), c.resume(nil)); err != nil {
+			return err
+		}
+	}
+	if _, err := c.takeAll(); err != nil {
+		return err
+	}
+	a, err := c.sdk().Queue(c.res.queue).Attributes(c.context())
+	if err != nil {
+		return err
+	}
+	if left := a.ActiveMsgNum + a.InactiveMsgNum + a.DelayMsgNum; left > 0 {
+		return fmt.Errorf("%s still counts %d messages", c.res.queue, left)
+	}
+	if c.res.deadLetters == nil {
+		return nil
+	}
+	page, err := c.sdk().Queue(c.res.queue).Peek(c.context(), client.PeekOptions{State: client.StateDead})
+	if err != nil || len(page.Messages) > 0 {
+		return cmp.Or(err, fmt.Errorf("%s has dead letters that it does not pass on", c.res.queue))
+	}
+	return c.with(c.res.deadLetters).drain()
+}

@@ -1,0 +1,66 @@
+package random
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/vfs"
+	"github.com/opencmq/cmq/internal/sim/check"
+)
+
+const missingCopy = "counted replica lacks messages"
+
+// checkFiles searches a machine's disk for the waiting messages of its replicas that were acknowledged before a time.
+// It does not ask the node, whose belief is what the rule tests.
+func (r *run) checkFiles(m *machine, before time.Duration) error {
+	stored := labelsOn(m.Disk)
+	for _, res := range r.resources {
+		// A message is in one of these sets. The nodes that have a replica of each must have it.
+		sets := m.site.setsOf(res.name)
+		if res.isTopic() {
+			sets = append(sets, m.site.setsOf(res.queue)...)
+		}
+		if len(sets) == 0 || slices.ContainsFunc(sets, func(s *api.Set) bool { return !m.holds(s) }) {
+			continue
+		}
+		wanted := r.waitingMessages(res, before)
+		r.count("checked: messages in the files of a replica", len(wanted))
+		if missing := slices.DeleteFunc(wanted, func(label string) bool { return stored[label] }); len(missing) > 0 {
+			return fmt.Errorf("%v lacks %d messages, such as %s", m, len(missing), missing[0])
+		}
+	}
+	return nil
+}
+
+func labelsOn(disk *vfs.Disk) map[string]bool {
+	labels, files := map[string]bool{}, disk.Fork(nil) // a copy, because the node moves messages between its files
+	for _, name := range files.Files() {
+		content, _ := vfs.ReadFile(files.Mount(), name) // an unreadable file has no messages
+		for part := range bytes.SplitSeq(content, []byte(labelPrefix)) {
+			const maxLabel = 32
+			end := bytes.IndexByte(part[:min(len(part), maxLabel)], '.')
+			labels[labelPrefix+string(part[:end+1])] = true
+		}
+	}
+	return labels
+}
+
+// waitingMessages lists the messages that were acknowledged before a time, and that nothing may have removed.
+func (r *run) waitingMessages(res *resource, before time.Duration) (labels []string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delivered := r.deliveredLabels()
+	for _, op := range r.history.Ops {
+		if res.deadLetters != nil && op.Queue == res.queue && op.Kind == check.Receive && op.Outcome == check.Info {
+			return nil // any of them may be a dead letter
+		}
+		stored := op.Queue == listedName(res.name) && res.stored(op) && op.Return < before
+		if stored && !delivered[op.Bodies[0]] && !r.mayBeDiscarded(op) && !r.mayBeUndone(op) {
+			labels = append(labels, op.Bodies[0])
+		}
+	}
+	return labels
+}

@@ -1,0 +1,37 @@
+// Package random tests whole nodes with random faults, clients and an operator, on the harness of package nodetest.
+//
+// A seed generates a script. A run executes it, heals all faults, and checks the rules below. A script that fails is
+// shrunk and printed. Save it in testdata to make it a regression test. The seed does not decide the order of
+// goroutines, so a script may need several runs to fail again.
+//
+//	CMQ_RANDOM_RUNS=100 go test -v -run TestSeeds ./test/scenarios/random     # new seeds, or from CMQ_RANDOM_SEED
+//	CMQ_RANDOM_LOG=steps go test -v -run TestScripts/late ./test/scenarios/random    # "nodes" adds the nodes' logs
+//
+// # Scripts
+//
+//	cluster 3        # or "sites 3", or "sites-with-witness 3": the number of nodes at each site
+//	focus q0         # from here on, a1 is the node that now leads q0, and a2 and a3 are its followers
+//	cut a1 a2
+//	purge q0 a2 aws
+//	send q0 a2 tcp 5 100
+//
+// The machines are a1, a2 and so on at the first site, b1 and so on at the second, and the witness w. The names a and b
+// stand for all machines of a site. The queues, topics and keys that a script names exist from its start, and their
+// first letter gives their kind (resources_test.go). verbs_test.go lists the steps.
+//
+// Client steps on one resource run in order, and different resources run concurrently. Any other step first waits for
+// them, except for those that end with "&". A step that the cluster refuses is not a failure, so every part of a script
+// is a valid script. A step that ends with "!" must succeed, which keeps a regression script from going stale.
+//
+// # Rules
+//
+//   - History: the requests and responses pass internal/sim/check. After a forced failover, reconciliation restores
+//     every acknowledged message.
+//   - Convergence: after healing, every queue and subscription behaves as its listed settings say, and the files of
+//     every counted replica have every message.
+//   - Availability: a queue whose majority is connected serves within availabilityLimit.
+//   - Revocation: no node accepts a deleted key.
+//
+// known_test.go has the only list of tolerated faults of the product. TestSeeds prints how often each of them, and each
+// exemption from a rule, has applied.
+package random

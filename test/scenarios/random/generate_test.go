@@ -1,0 +1,272 @@
+package random
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+)
+
+// generator writes a script as a few episodes. Independent random steps would rarely combine a fault with the requests
+// that it endangers, so an episode gives the outline of an incident, and chance fills in the rest.
+type generator struct {
+	*rand.Rand
+	script
+	queues, topics []string
+	keys           int
+}
+
+func generate(seed uint64) script {
+	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0))}
+	g.queues, g.topics = []string{"q0", "f0", g.pick("q1 d0")}, []string{"t0", "n0"}
+	switch n := g.IntN(20); {
+	case n < 11:
+		g.layout, g.nodes = oneCluster, []int{1, 2, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 5, 5, 7}[g.IntN(16)]
+		g.traffic()
+		for range 1 + g.IntN(3) {
+			g.clusterEpisode()
+		}
+	case n < 19: // small sites are cheap, and many resources try many orders of changes in one run
+		g.layout, g.nodes = g.pick(twoSites+strings.Repeat(" "+sitesWithWitness, 4)), 1
+		g.queues = append(g.queues, "s0", "q2", "q3")
+		g.topics = append(g.topics, "t1", "t2", "t3", "t4", "t5", "t6", "t7", "n1")
+		g.siteIncident()
+	default:
+		g.layout, g.nodes = g.pick(twoSites+" "+sitesWithWitness), 3
+		g.queues = append(g.queues, "s0")
+		g.clusterEpisode()
+		g.siteIncident()
+	}
+	return g.script
+}
+
+func (g *generator) oneOf(list []string) string { return list[g.IntN(len(list))] }
+func (g *generator) pick(words string) string   { return g.oneOf(strings.Fields(words)) }
+func (g *generator) chance(percent int) bool    { return g.IntN(100) < percent }
+func (g *generator) protocol() string           { return g.pick("aws aws http tcp") }
+func (g *generator) node(site string) string    { return fmt.Sprint(site, 1+g.IntN(g.nodes)) }
+func (g *generator) unit() string               { return g.oneOf(slices.Concat(g.queues, g.topics)) }
+
+func (g *generator) site() string {
+	if g.layout == oneCluster {
+		return "a"
+	}
+	return g.pick("a b")
+}
+
+func (g *generator) add(words ...any) {
+	s, err := g.parseStep(strings.Fields(fmt.Sprintln(words...)))
+	if err != nil {
+		panic(fmt.Sprint("BUG: ", words, err))
+	}
+	g.steps = append(g.steps, s)
+}
+
+func (g *generator) maybe(percent int, words ...any) {
+	if g.chance(percent) {
+		g.add(words...)
+	}
+}
+
+func (g *generator) newKey() string {
+	g.keys++
+	return fmt.Sprint("k", g.keys)
+}
+
+// traffic adds requests about messages, some of which overlap the next steps.
+func (g *generator) traffic() {
+	for range 3 + g.IntN(6) {
+		at, mark, count, size := g.node(g.site()), g.oneOf([]string{"", inBackground}), 1+g.IntN(5), g.pick("50 50 3000")
+		if g.chance(5) {
+			count, size = 1, g.pick("60000 250000 250000 1000000")
+		}
+		switch g.IntN(5) {
+		case 0, 1:
+			g.add("send", g.oneOf(g.queues), at, g.protocol(), count, size, mark)
+		case 2:
+			g.add("publish", g.oneOf(g.topics), at, g.pick("red red red blue"), size, mark)
+		default:
+			g.add("receive", g.unit(), at, g.protocol(), g.pick("delete delete keep"), mark)
+		}
+	}
+}
+
+// changes gives each queue and topic a chance of a change, which mostly goes to the given site.
+func (g *generator) changes(percent int, site string) {
+	at := func() string { return g.node(g.oneOf([]string{site, site, g.site()})) }
+	for _, queue := range g.queues {
+		if g.chance(60) {
+			g.maybe(percent, g.pick("pause resume"), queue, at())
+		} else {
+			g.maybe(percent, "set", queue, at(), g.pick("visibility delay max-size"), g.pick("low high"))
+		}
+	}
+	for _, topic := range g.topics[g.IntN(2):] {
+		g.maybe(percent/3, "publish", topic, at(), "red 50")
+		g.maybe(percent, g.pick("subscribe unsubscribe"), topic, at())
+		g.maybe(percent/4, "filter", topic, at(), g.oneOf(colors))
+	}
+}
+
+func (g *generator) linkFault(x, y string) {
+	switch verb := g.pick("cut cut cut cut-one-way reject stall narrow latency"); verb {
+	case "narrow":
+		g.add(verb, x, y, g.pick("2000 8000 20000"))
+	case "latency":
+		g.add(verb, x, y, g.pick("5ms 25ms 75ms"))
+	default:
+		g.add(verb, x, y)
+	}
+}
+
+func (g *generator) fault(site string) {
+	victim := g.oneOf([]string{site + "1", g.node(site)})
+	switch g.IntN(8) {
+	case 0, 1:
+		g.add(g.pick("crash silence hang-disk"), victim)
+	case 2: // a power failure
+		g.add(g.pick("silence hang-disk"), victim)
+		g.add("wait 50ms")
+		g.add("crash", victim)
+	case 3:
+		g.add("crash", site)
+		g.add("start", g.oneOf([]string{site, site, victim}))
+	case 4, 5:
+		g.linkFault(victim, site)
+	default:
+		g.linkFault(g.node(site), victim)
+	}
+}
+
+func (g *generator) clusterEpisode() {
+	switch site, n := g.site(), g.IntN(10); {
+	case n < 5 || g.nodes < 3:
+		g.faultsUnderLoad(site)
+	case n < 8:
+		g.requestsBesideBrokenLink(site)
+	default:
+		g.maintenance(site)
+	}
+	g.add("heal")
+	g.maybe(70, "wait", g.pick("100ms 1s 2s"))
+}
+
+func (g *generator) faultsUnderLoad(site string) {
+	g.add("focus", g.oneOf([]string{"metadata", g.unit(), g.unit()}))
+	for range 1 + g.IntN(2) {
+		g.traffic()
+		g.maybe(40, "relocate", g.unit(), site, g.pick("move move split merge"))
+		g.maybe(50, "wait", g.pick("1ms 30ms 500ms"))
+		g.fault(site)
+	}
+	g.changes(15, site)
+	g.traffic()
+	g.maybe(15, g.pick("restart replace-disk"), g.node(site))
+	g.maybe(80, "check-available", g.oneOf(g.queues))
+}
+
+// requestsBesideBrokenLink breaks one link of a leader, so that requests are repeated on another route.
+func (g *generator) requestsBesideBrokenLink(site string) {
+	queue, leader, other := g.oneOf(g.queues), site+"1", fmt.Sprint(site, 2+g.IntN(g.nodes-1))
+	subject := g.oneOf([]string{queue, queue, "metadata"})
+	g.add("focus", subject)
+	g.linkFault(other, leader)
+	if subject == "metadata" {
+		key := g.newKey()
+		g.add("revoke", key, g.node(site))
+		g.changes(20, site)
+		g.add("wait", g.pick("1ms 4s 4s"))
+		g.add("check-revoked", key)
+	}
+	g.maybe(60, "purge", queue, other, g.pick("aws http"))
+	g.maybe(40, "receive", queue, other, g.protocol(), "delete")
+	g.add("send", queue, g.node(site), g.protocol(), "3 50")
+	g.maybe(40, "check-available", queue)
+}
+
+// maintenance replaces or restarts nodes that have a backlog.
+func (g *generator) maintenance(site string) {
+	g.add("send", g.oneOf(g.queues), g.node(site), "tcp", g.pick("4 12 20"), 100_000)
+	g.maybe(50, "wait 32s") // until the replicas have a snapshot
+	for range 1 + g.IntN(2) {
+		node := g.node(site)
+		g.maybe(60, "narrow", node, site, g.pick("2000 3000 20000"))
+		g.add(g.pick("replace-disk replace-disk replace-disk replace-node restart"), node)
+		if g.chance(25) {
+			g.traffic()
+			g.fault(site)
+		} else {
+			g.maybe(80, "await-copies", site)
+		}
+	}
+}
+
+// siteIncident separates the sites while their streams are at different points, and lets the operator react.
+func (g *generator) siteIncident() {
+	active, standby := "a", "b"
+	clients := func(percent int, site string) {
+		g.changes(percent, site)
+		g.traffic()
+	}
+	clients(50, active)
+	if g.chance(25) {
+		active, standby = standby, active
+		g.add("switch", active, g.pick("all units"))
+	}
+	g.add("wait 300ms")
+	g.maybe(65, "lag", active, "metadata 1h")
+	g.maybe(25, "lag", g.site(), g.oneOf(slices.Sorted(maps.Keys(linkServices))), g.pick("200ms 2s 1h"))
+	if g.chance(20) {
+		g.linkFault(active, standby)
+	}
+	clients(70, active)
+	g.maybe(70, "wait 300ms")
+	g.separateSites(active, standby)
+	g.maybe(20, "revoke", g.newKey(), g.node(g.site()))
+	clients(50, active)
+	g.maybe(30, "check-available", g.oneOf(g.queues))
+	if g.chance(80) {
+		g.add("failover", standby, g.pick("all all units"))
+		clients(25, standby)
+	} else {
+		g.maybe(60, "go-on", active)
+	}
+	g.maybe(30, "check-available", g.oneOf(g.queues))
+	if g.chance(15) {
+		g.fault(g.site())
+	}
+	g.maybe(10, "failover", active, "all")
+	g.endSiteIncident(active, standby)
+	g.traffic()
+}
+
+func (g *generator) separateSites(active, standby string) {
+	switch g.IntN(10) {
+	case 0:
+		g.add(g.pick("crash silence"), g.site())
+	case 1:
+		g.add("link", g.site(), "pause")
+	default:
+		g.add(g.pick("cut cut-one-way reject reject"), active, standby)
+	}
+	if g.layout == sitesWithWitness {
+		g.maybe(10, g.oneOf([]string{"crash", "cut " + g.site()}), "w")
+	}
+}
+
+func (g *generator) endSiteIncident(old, promoted string) {
+	if g.chance(25) {
+		g.add("unlink", g.oneOf([]string{old, promoted, promoted}))
+		return
+	}
+	if g.chance(35) { // the old site learns of the failover, but the new site is lost before it has sent its data
+		g.add("heal")
+		g.add("lag", old, "replication 1h")
+		g.add("wait", g.pick("1s 4s"))
+		g.add("reject a b")
+		g.add(g.oneOf([]string{"unlink " + old, "failover " + old + " all"}))
+	}
+	g.add("heal")
+	g.maybe(40, "switch", g.site(), g.pick("all units"))
+}

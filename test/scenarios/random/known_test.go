@@ -1,0 +1,37 @@
+package random
+
+import (
+	"time"
+
+	"github.com/opencmq/cmq/internal/cluster/contact"
+)
+
+// circumstances are the facts about a finding by which a known fault is recognized.
+type circumstances struct {
+	forced          bool          // there was a forced failover or an unlink
+	unlinked        bool          // there was an unlink
+	slowLink        bool          // a link has a limited bandwidth or a latency
+	withoutMetadata bool          // the node is not connected to a majority of set 0
+	timeToLearn     time.Duration // how long the node has run since a key was deleted
+}
+
+// knownFaults lists the faults of the product that are not fixed yet. Their findings are counted, and fail no run,
+// unless CMQ_RANDOM_FIND has the fault's name. The script testdata/known/NAME.txt shows each of them. With the fix,
+// delete the row and move the script to testdata.
+var knownFaults = []struct {
+	name     string
+	explains func(finding) bool
+}{
+	// Expired requests and repeated entries fill a slow link, and metadata polls wait behind them.
+	{"slow-link-stops-service", func(f finding) bool { return f.rule == unavailable && f.slowLink }},
+	// A node stops serving healthy queues when it cannot reach a majority of set 0.
+	{"queues-need-set-0", func(f finding) bool { return f.rule == unavailable && f.withoutMetadata }},
+	// A node serves with old metadata for some seconds, and for longer if the replicas of set 0 refuse connections.
+	{"revocation-is-late", func(f finding) bool {
+		return f.rule == keyAccepted && (f.withoutMetadata || f.timeToLearn < contact.StaleAfter+time.Second/2)
+	}},
+	// A site compares an adopted record with its old record, and not with the shard.
+	{"shard-keeps-old-settings", func(f finding) bool { return f.rule == settingIgnored && f.forced }},
+	// Nothing drops a shard that arrived with the mirror, if the site never had its record and stays linked.
+	{"deleted-subscription-stays", func(f finding) bool { return f.rule == ghostSubscription && f.forced && !f.unlinked }},
+}

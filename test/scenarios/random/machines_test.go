@@ -1,0 +1,148 @@
+package random
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/node"
+	"github.com/opencmq/cmq/test/nodetest"
+)
+
+type site struct {
+	*nodetest.Cluster
+	number      int        // 1 for the site a, and 2 for b
+	machines    []*machine // in the order of their names in the script
+	keptStopped bool       // the operator has confirmed that it is stopped, so it starts only when all is healed
+}
+
+type machine struct {
+	*nodetest.Machine
+	site      *site // nil for the witness
+	down      bool
+	startedAt time.Duration
+	emptiedAt time.Duration // when it got an empty disk; 0 once the cluster counts its replicas again
+}
+
+func (m *machine) String() string          { return fmt.Sprintf("node %d of site %d", m.Addr.ID, m.site.number) }
+func (m *machine) node() *nodetest.Node    { return m.site.Node(m.Addr.ID) }
+func (m *machine) admin() *adminapi.Client { return m.site.Admin(m.Addr.ID) }
+
+func (r *run) startMachines(s script) {
+	if s.layout == sitesWithWitness {
+		r.arbiter = nodetest.StartWitness(r.t)
+		r.witness = &machine{Machine: r.arbiter.Machine}
+	}
+	if s.layout == oneCluster {
+		r.addSite(nodetest.Start(r.t, s.nodes, r.configure))
+	} else {
+		first, second := nodetest.StartSites(r.t, s.nodes, r.configure)
+		r.addSite(first)
+		r.addSite(second)
+	}
+	r.active = r.sites[0]
+	if r.witness != nil {
+		require.NoError(r.t, within(nodetest.StepTimeout, func() error {
+			_, err := adminapi.ChangeWitness.Call(r.context(), r.active.Admin(1), r.arbiter.Change())
+			return err
+		}))
+	}
+}
+
+func (r *run) configure(o *node.Options) {
+	if os.Getenv("CMQ_RANDOM_LOG") != "nodes" {
+		nodetest.Quiet(o)
+	}
+	o.Failed = func(err error) {
+		if !r.crashing.Load() {
+			r.report(finding{rule: "node failed", text: fmt.Sprintf("node %d: %v", o.ID, err)})
+		}
+	}
+}
+
+func (r *run) addSite(c *nodetest.Cluster) {
+	c.AwaitNewestLevel()
+	s := &site{Cluster: c, number: len(r.sites) + 1}
+	for _, m := range c.Machines() {
+		s.machines = append(s.machines, &machine{Machine: m, site: s})
+	}
+	r.sites = append(r.sites, s)
+}
+
+// site returns the site of a name such as b or b2. After an unlink, both letters stand for the remaining site.
+func (r *run) site(name string) *site { return r.sites[int(name[0]-'a')%len(r.sites)] }
+
+func (r *run) machine(name string) *machine { return r.site(name).machines[name[1]-'1'] }
+
+func (r *run) machines(name string) []*machine {
+	switch name {
+	case "w":
+		return []*machine{r.witness}
+	case "a", "b":
+		return slices.Clone(r.site(name).machines)
+	}
+	return []*machine{r.machine(name)}
+}
+
+// nodes returns all machines except the witness.
+func (r *run) nodes() (all []*machine) {
+	for _, s := range r.sites {
+		all = append(all, s.machines...)
+	}
+	return all
+}
+
+// table returns the newest metadata that a node of the site has, or nil if none runs.
+func (s *site) table() (newest *meta.Table) {
+	for _, n := range s.Nodes() {
+		if table := n.Meta.Table(); table.Set(0) != nil && (newest == nil || table.Version() > newest.Version()) {
+			newest = table
+		}
+	}
+	return newest
+}
+
+// setsOf returns the sets of a queue or topic, or set 0 for the name "metadata". It returns none if no node knows them.
+func (s *site) setsOf(name string) (sets []*api.Set) {
+	table := s.table()
+	if table == nil {
+		return nil
+	}
+	if name == "metadata" {
+		return []*api.Set{table.Set(0)}
+	}
+	if topic := table.Topic(nodetest.Account, name); topic != nil {
+		return []*api.Set{table.Set(topic.Set)}
+	}
+	if queue := table.Queue(nodetest.Account, listedName(name)); queue != nil {
+		for _, shard := range queue.Shards {
+			sets = append(sets, table.Set(shard.Set))
+		}
+	}
+	return sets
+}
+
+func (m *machine) holds(set *api.Set) bool { return slices.Contains(set.Replicas, m.Addr.ID) }
+
+// focus renames the machines of each site: first the leader of a set, then its followers, then the others. So a script
+// does not depend on the results of elections.
+func (r *run) focus(a arguments) error {
+	for _, s := range r.sites {
+		sets := s.setsOf(a[0])
+		if len(sets) == 0 {
+			return errors.New("no running node knows the set")
+		}
+		rank := func(m *machine) int {
+			return slices.Index([]bool{!m.down && m.node().Sets.Leads(sets[0].ID), m.holds(sets[0]), true}, true)
+		}
+		slices.SortStableFunc(s.machines, func(x, y *machine) int { return rank(x) - rank(y) })
+	}
+	return nil
+}

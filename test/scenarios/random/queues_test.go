@@ -1,0 +1,175 @@
+package random
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"strconv"
+	"time"
+
+	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/frontend/sqs"
+	"github.com/opencmq/cmq/internal/sim/check"
+)
+
+const (
+	lock         = 2 * time.Second // the visibility timeout of a script's receives
+	sendInterval = 20 * time.Millisecond
+	maxBatch     = 10
+	lowMaxSize   = 1024
+	highDelay    = time.Second
+)
+
+// sendSeveral sends messages one after the other, until a send fails.
+func (c caller) sendSeveral(a arguments) error {
+	c.protocol = a[0]
+	for range a.number(1) {
+		if err := c.send(c.res.newLabel(a.number(2))); err != nil {
+			return err
+		}
+		<-time.After(sendInterval)
+	}
+	return nil
+}
+
+func (c caller) send(label string) error {
+	op, body := check.Op{Kind: check.Send, Bodies: []string{label}}, bodyOf(label)
+	params, keys := []string{"MessageBody", body}, api.MessageKeys{}
+	if c.res.kind == fifoQueue {
+		keys = api.MessageKeys{GroupID: fmt.Sprint("group", c.res.sent.Load()%3), DedupID: label}
+		op.Keys = []api.MessageKeys{keys}
+		params = append(params, "MessageGroupId", keys.GroupID, "MessageDeduplicationId", keys.DedupID)
+	}
+	return c.record(op, func(op *check.Op, sdk *client.Client) error {
+		if c.protocol == "aws" {
+			response, err := c.sqs("SendMessage", params...)
+			op.IDs = idsOf(response["MessageId"])
+			return err
+		}
+		options := client.SendOptions{GroupID: keys.GroupID, DedupID: keys.DedupID}
+		id, err := sdk.Queue(op.Queue).SendWith(c.context(), body, options)
+		op.IDs = idsOf(id)
+		return err
+	})
+}
+
+// consume receives one batch, and deletes it or lets its locks expire.
+func (c caller) consume(a arguments) error {
+	c.protocol = a[0]
+	began := time.Now()
+	messages, err := c.receive(check.Op{Lock: lock})
+	for i := 0; i < len(messages) && err == nil && a[1] == "delete"; i++ {
+		err = c.delete(messages[i].Handle, began.Add(lock))
+	}
+	return err
+}
+
+// receive uses the Lock and the Phase of the operation. Without a Lock, the queue's visibility timeout applies.
+func (c caller) receive(op check.Op) (messages []client.Message, err error) {
+	op.Kind, op.Max, op.SQSRules = check.Receive, maxBatch, c.protocol == "aws"
+	called, began, events := c.now(), time.Now(), c.events.Load()
+	err = c.record(op, func(op *check.Op, sdk *client.Client) (err error) {
+		if op.SQSRules {
+			messages, err = c.receiveFromSQS(op.Lock)
+		} else {
+			options := client.ReceiveOptions{Max: op.Max, Visibility: op.Lock}
+			messages, err = sdk.Queue(op.Queue).ReceiveWith(c.context(), options)
+		}
+		for _, m := range messages {
+			id, _ := api.ParseMsgID(m.ID)
+			op.Messages = append(op.Messages, check.Delivery{
+				ID: id, Handle: handleOf(m.Handle), Body: labelOf(m.Body), Count: m.DequeueCount, From: c.res.source,
+			})
+		}
+		if errors.Is(err, client.ErrNoMessage) {
+			return nil
+		}
+		return err
+	})
+	if err != nil || time.Since(began) > 0 || c.events.Load() != events {
+		c.recordLostReceive(called)
+	}
+	return messages, err
+}
+
+// recordLostReceive allows for an attempt whose response did not reach the client's node. The router repeats or refuses
+// such a receive without saying so, because it only leaves locks that expire.
+func (c caller) recordLostReceive(called time.Duration) {
+	c.exempt("a receive that met a fault may have raised dequeue counts")
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.history.Invoke(&check.Op{Kind: check.Receive, Queue: c.res.queue, Call: called})
+}
+
+func (c caller) receiveFromSQS(lock time.Duration) (messages []client.Message, err error) {
+	response, err := c.sqs("ReceiveMessage", "MaxNumberOfMessages", fmt.Sprint(maxBatch), "WaitTimeSeconds", "0",
+		"VisibilityTimeout", fmt.Sprint(lock.Seconds()), "AttributeName.1", "ApproximateReceiveCount")
+	for at := "Message."; response[at+"MessageId"] != ""; at = fmt.Sprintf("Message#%d.", len(messages)+1) {
+		m := client.Message{ID: response[at+"MessageId"], Handle: response[at+"ReceiptHandle"], Body: response[at+"Body"]}
+		m.DequeueCount, _ = strconv.Atoi(response[at+"Attribute.ApproximateReceiveCount"])
+		messages = append(messages, m)
+	}
+	return messages, err
+}
+
+func handleOf(text string) api.Handle {
+	if handle, _, ok := sqs.DeliveryOf(text); ok {
+		return handle
+	}
+	number, _ := strconv.ParseUint(text, 10, 64)
+	return api.Handle(number)
+}
+
+func (c caller) delete(handle string, lockedUntil time.Time) error {
+	op := check.Op{Kind: check.Delete, Handles: []api.Handle{handleOf(handle)}, ByReceipt: c.protocol == "aws"}
+	return c.record(op, func(op *check.Op, sdk *client.Client) (err error) {
+		if op.ByReceipt {
+			_, err = c.sqs("DeleteMessage", "ReceiptHandle", handle)
+		} else {
+			err = sdk.Queue(op.Queue).Delete(c.context(), handle)
+		}
+		op.Done = []bool{err == nil}
+		switch {
+		case errors.Is(err, client.ErrHandleInvalid):
+			return nil
+		case err == nil && op.ByReceipt && time.Until(lockedUntil) < check.Eps(lock):
+			return errors.New("the outcome is unknown, because SQS also acknowledges an outdated receipt")
+		}
+		return err
+	})
+}
+
+// purge records the response "outcome unknown" as a success. For the checker, that only limits when messages may
+// disappear, and a request that its node has given up must not take effect later.
+func (c caller) purge(a arguments) error {
+	return c.record(check.Op{Kind: check.Clear}, func(op *check.Op, sdk *client.Client) (err error) {
+		if a[0] == "aws" {
+			_, err = c.sqs("PurgeQueue")
+		} else {
+			err = sdk.Queue(op.Queue).Clear(c.context())
+		}
+		if hadNoEffect(err) || errors.As(err, new(net.Error)) || errors.As(err, new(*client.TransportError)) {
+			return err
+		}
+		return nil
+	})
+}
+
+func (c caller) pause(arguments) error  { return c.setPaused(check.PauseQueue) }
+func (c caller) resume(arguments) error { return c.setPaused(check.ResumeQueue) }
+
+func (c caller) setPaused(kind check.Kind) error {
+	return c.record(check.Op{Kind: kind}, func(op *check.Op, sdk *client.Client) error {
+		return sdk.Queue(op.Queue).SetAttributes(c.context(), client.Settings{Paused: new(kind == check.PauseQueue)})
+	})
+}
+
+// set changes a setting that probeQueue can observe.
+func (c caller) set(a arguments) error {
+	return c.sdk().Queue(c.res.queue).SetAttributes(c.context(), map[string]client.Settings{
+		"visibility low": {VisibilityTimeout: new(lock)}, "visibility high": {VisibilityTimeout: new(time.Minute)},
+		"delay low": {Delay: new(time.Duration)}, "delay high": {Delay: new(highDelay)},
+		"max-size low": {MaxMsgSize: new(lowMaxSize)}, "max-size high": {MaxMsgSize: new(1 << 20)},
+	}[a[0]+" "+a[1]])
+}

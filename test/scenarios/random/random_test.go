@@ -1,0 +1,129 @@
+package random
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// defaultRuns is the number of seeds, from 1 on, that run without CMQ_RANDOM_RUNS.
+const defaultRuns = 8
+
+// TestSeeds runs generated scripts until one fails. CMQ_RANDOM_SHRINK is how often each shorter script is tried.
+func TestSeeds(t *testing.T) {
+	first, runs := uint64(1), numberFromEnv(t, "CMQ_RANDOM_RUNS", defaultRuns)
+	if os.Getenv("CMQ_RANDOM_RUNS") != "" {
+		first = uint64(rand.Uint32())
+	}
+	first = numberFromEnv(t, "CMQ_RANDOM_SEED", first)
+	total := map[string]int{}
+	for _, known := range knownFaults {
+		total["known fault: "+known.name] = 0
+	}
+	for seed := first; seed < first+runs && (!t.Failed() || os.Getenv("CMQ_RANDOM_CONTINUE") != ""); seed++ {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			s := generate(seed)
+			result := execute(t, s)
+			total["runs"]++
+			for what, n := range result.counts {
+				total[what] += n
+			}
+			if len(result.findings) > 0 {
+				t.Logf("run %d found %v", total["runs"], result.findings)
+				t.Fatalf("save this script in testdata:\n%v", shrinkFinding(t, s, result.findings[0]))
+			}
+		})
+	}
+	for _, what := range slices.Sorted(maps.Keys(total)) {
+		fmt.Fprintf(t.Output(), "%8d  %s\n", total[what], what)
+	}
+}
+
+func shrinkFinding(t *testing.T, s script, found finding) script {
+	return shrink(s, func(shorter script) bool {
+		for range numberFromEnv(t, "CMQ_RANDOM_SHRINK", 2) {
+			if slices.ContainsFunc(execute(t, shorter).findings, func(f finding) bool { return f.rule == found.rule }) {
+				return true
+			}
+		}
+		return false
+	})
+}
+
+func numberFromEnv(t *testing.T, name string, otherwise uint64) uint64 {
+	if os.Getenv(name) == "" {
+		return otherwise
+	}
+	n, err := strconv.ParseUint(os.Getenv(name), 0, 64)
+	require.NoError(t, err, "%s must be a number", name)
+	return n
+}
+
+func readScript(t *testing.T, file string) script {
+	text, err := os.ReadFile(file)
+	require.NoError(t, err)
+	s, err := parseScript(string(text))
+	require.NoError(t, err, file)
+	return s
+}
+
+func TestScripts(t *testing.T) {
+	files, _ := filepath.Glob("testdata/*.txt")
+	require.NotEmpty(t, files)
+	for _, file := range files {
+		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
+			for _, f := range execute(t, readScript(t, file)).findings {
+				t.Error(f)
+			}
+		})
+	}
+}
+
+func TestKnownFaultsStillExist(t *testing.T) {
+	for _, known := range knownFaults {
+		t.Run(known.name, func(t *testing.T) {
+			result := execute(t, readScript(t, "testdata/known/"+known.name+".txt"))
+			require.Empty(t, result.findings)
+			require.NotZero(t, result.counts["known fault: "+known.name], "if it is fixed, delete it from knownFaults")
+		})
+	}
+}
+
+func TestGeneratedScriptsUseEveryStepAndCanBeReadBack(t *testing.T) {
+	unused := maps.Clone(verbs)
+	for seed := range uint64(200) {
+		s, err := parseScript(generate(seed).String())
+		require.NoError(t, err)
+		require.Equal(t, generate(seed), s)
+		for _, step := range s.steps {
+			delete(unused, step.verb)
+		}
+	}
+	require.Empty(t, unused)
+}
+
+func TestInvalidScriptsAreRefused(t *testing.T) {
+	for text, want := range map[string]string{
+		"# nothing":                 "the script is empty",
+		"cluster 8":                 "line 1: the first line must match",
+		"cluster 3\nexplode":        `line 2: unknown step "explode"`,
+		"cluster 3\ncut a1":         "usage: cut MACHINES MACHINES",
+		"cluster 3\ncrash a1 &":     "usage: crash MACHINES",
+		"cluster 3\nrestart a4":     `"a4" is no valid NODE in cluster 3`,
+		"cluster 3\nfailover a all": `"a" is no valid LINKED`,
+		"sites 1\ncrash w":          `"w" is no valid MACHINES`,
+		"sites 1\npause t0 a1":      `"t0" is no valid QUEUE`,
+		"sites 1\nwait 5":           `"5" is no valid DURATION`,
+	} {
+		_, err := parseScript(text)
+		require.ErrorContains(t, err, want)
+	}
+}

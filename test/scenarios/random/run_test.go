@@ -1,0 +1,180 @@
+package random
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/opencmq/cmq/internal/sim/check"
+	"github.com/opencmq/cmq/test/nodetest"
+)
+
+// requestTimeout is how long clients and the operator wait for a response. A node gives up earlier.
+const requestTimeout = 8 * time.Second
+
+// run is one execution of a script. Its fields belong to the goroutine that executes the steps, unless noted.
+type run struct {
+	t         *testing.T
+	began     time.Time
+	sites     []*site // without a site that was unlinked
+	witness   *machine
+	arbiter   *nodetest.Witness
+	resources []*resource
+	faults    []fault      // since the last "heal"
+	crashing  atomic.Bool  // a node is losing its disk, so it may report a failure
+	events    atomic.Int64 // changes before and after each step that is not a client's
+	sitesState
+
+	foreground, background sync.WaitGroup // client steps
+
+	mu       sync.Mutex // for the fields below
+	lastTime time.Duration
+	history  check.History
+	result
+}
+
+type result struct {
+	findings []finding      // without those that a known fault explains
+	counts   map[string]int // of steps, checks, exemptions and known faults
+}
+
+// finding is a violation of a rule.
+type finding struct {
+	rule string
+	text string
+	circumstances
+}
+
+func (f finding) String() string { return f.rule + ": " + f.text }
+
+// execute runs a script on new nodes.
+func execute(t *testing.T, s script) result {
+	r := &run{result: result{counts: map[string]int{}}}
+	synctest.Test(t, func(t *testing.T) {
+		r.t, r.began = t, time.Now()
+		r.startMachines(s)
+		r.createResources(s)
+		for _, step := range s.steps {
+			r.execute(step)
+		}
+		r.foreground.Wait()
+		r.healAll()
+		r.background.Wait()
+		r.checkConvergence()
+		r.checkHistory()
+		r.count("virtual seconds", int(r.now().Seconds()))
+	})
+	return r.result
+}
+
+func (r *run) execute(s step) {
+	v := verbs[s.verb]
+	if v.client == nil {
+		r.foreground.Wait()
+		r.events.Add(1)
+		r.ended(s, v.run(r, s.args))
+		r.events.Add(1)
+		return
+	}
+	c := caller{r, r.resource(s.args[0]), r.machine(s.args[1]), "http"}
+	if s.mark == inBackground {
+		r.background.Go(func() { r.ended(s, v.client(c, s.args[2:])) })
+		return
+	}
+	previous, done := c.res.lastStep, make(chan struct{})
+	c.res.lastStep = done
+	r.foreground.Go(func() {
+		defer close(done)
+		if previous != nil {
+			<-previous
+		}
+		r.ended(s, v.client(c, s.args[2:]))
+	})
+}
+
+func (r *run) ended(s step, err error) {
+	r.log("%v: %v", s, err)
+	if err == nil {
+		r.count("step "+s.verb, 1)
+		return
+	}
+	r.count("step "+s.verb+", refused", 1)
+	if s.mark == mustSucceed {
+		r.report(finding{rule: "script", text: fmt.Sprintf("%v: %v", s, err)})
+	}
+}
+
+func (r *run) log(format string, args ...any) {
+	if os.Getenv("CMQ_RANDOM_LOG") != "" {
+		fmt.Fprintf(r.t.Output(), "%8.3f %s\n", r.now().Seconds(), fmt.Sprintf(format, args...))
+	}
+}
+
+// now returns the time since the start. Many events share an instant of virtual time, so it adds nanoseconds to keep
+// their order.
+func (r *run) now() time.Duration {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.lastTime = max(r.lastTime+1, time.Since(r.began))
+	return r.lastTime
+}
+
+func (r *run) count(what string, n int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.counts[what] += n
+}
+
+// exempt counts a case to which a rule does not apply.
+func (r *run) exempt(reason string) { r.count("exemption: "+reason, 1) }
+
+func (r *run) report(f finding) {
+	r.log("%v", f)
+	for _, known := range knownFaults {
+		if known.explains(f) && os.Getenv("CMQ_RANDOM_FIND") != known.name {
+			r.count("known fault: "+known.name, 1)
+			return
+		}
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.findings = append(r.findings, f)
+}
+
+// context returns the context for one request.
+func (r *run) context() context.Context {
+	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
+	r.t.Cleanup(cancel)
+	return ctx
+}
+
+func (r *run) wait(a arguments) error {
+	<-time.After(a.duration(0))
+	return nil
+}
+
+// within repeats an attempt until it succeeds or the time is over, and returns its last error.
+func within(limit time.Duration, attempt func() error) error {
+	began := time.Now()
+	for {
+		err := attempt()
+		if err == nil || time.Since(began) >= limit {
+			return err
+		}
+		<-time.After(200*time.Millisecond + time.Since(began)/10)
+	}
+}
+
+// concurrently calls f for all items at once, so that their waits overlap.
+func concurrently[T any](items []T, f func(T)) {
+	var group sync.WaitGroup
+	for _, item := range items {
+		group.Go(func() { f(item) })
+	}
+	group.Wait()
+}

@@ -1,0 +1,56 @@
+package random
+
+// verb is a kind of step. It has one of the two functions, whose error says that the step was refused or timed out.
+type verb struct {
+	params string // see script.accepts
+	run    func(*run, arguments) error
+	client func(caller, arguments) error // gets the arguments after the resource and the node
+}
+
+var verbs = map[string]verb{
+	"wait":  {params: "DURATION", run: (*run).wait},
+	"focus": {params: "QUEUE|TOPIC|metadata", run: (*run).focus},
+
+	// Faults, which last until "heal".
+	"crash":       {params: "MACHINES", run: (*run).crash},
+	"silence":     {params: "MACHINES", run: (*run).silence},
+	"hang-disk":   {params: "NODE", run: (*run).hangDisk},
+	"cut":         {params: "MACHINES MACHINES", run: (*run).cut},
+	"cut-one-way": {params: "MACHINES MACHINES", run: (*run).cutOneWay},
+	"reject":      {params: "MACHINES MACHINES", run: (*run).reject},
+	"stall":       {params: "MACHINES MACHINES", run: (*run).stall},
+	"narrow":      {params: "MACHINES MACHINES KBIT/S", run: (*run).narrow},
+	"latency":     {params: "MACHINES MACHINES DURATION", run: (*run).latency},
+	"lag":         {params: "LINKED SERVICE DURATION", run: (*run).lag},
+	"start":       {params: "MACHINES", run: (*run).start},
+	"heal":        {run: (*run).heal},
+
+	// The operator.
+	"restart":      {params: "NODE", run: (*run).restart},
+	"replace-disk": {params: "NODE", run: (*run).replaceDisk},
+	"replace-node": {params: "NODE", run: (*run).replaceNode},
+	"await-copies": {params: "SITE", run: (*run).awaitCopies},
+	"relocate":     {params: "QUEUE|TOPIC SITE move|split|merge", run: (*run).relocate},
+	"revoke":       {params: "KEY NODE", run: (*run).revoke},
+	"switch":       {params: "LINKED all|units", run: (*run).switchOver},
+	"failover":     {params: "LINKED all|units", run: (*run).failOver},
+	"go-on":        {params: "LINKED", run: (*run).goOn},
+	"link":         {params: "LINKED pause|resume", run: (*run).changeLink},
+	"unlink":       {params: "LINKED", run: (*run).unlink},
+
+	// Rules that apply during faults.
+	"check-available": {params: "QUEUE", run: (*run).checkAvailable},
+	"check-revoked":   {params: "KEY", run: (*run).checkRevoked},
+
+	// Clients.
+	"send":        {params: "QUEUE NODE PROTOCOL COUNT BYTES", client: caller.sendSeveral},
+	"publish":     {params: "TOPIC NODE red|blue BYTES", client: caller.publishOne},
+	"receive":     {params: "QUEUE|TOPIC NODE PROTOCOL delete|keep", client: caller.consume},
+	"purge":       {params: "QUEUE NODE aws|http", client: caller.purge},
+	"pause":       {params: "QUEUE NODE", client: caller.pause},
+	"resume":      {params: "QUEUE NODE", client: caller.resume},
+	"set":         {params: "QUEUE NODE visibility|delay|max-size low|high", client: caller.set},
+	"subscribe":   {params: "TOPIC NODE", client: caller.subscribe},
+	"unsubscribe": {params: "TOPIC NODE", client: caller.unsubscribe},
+	"filter":      {params: "TOPIC NODE red|blue", client: caller.filter},
+}
