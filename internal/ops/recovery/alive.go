@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -19,6 +20,9 @@ import (
 
 // probeTimeout is how long the other nodes have to answer. It is short because the operator is waiting.
 const probeTimeout = 2 * time.Second
+
+// errSilent means that a probe has timed out, so the state of the node is unknown.
+var errSilent = errors.New("the node does not answer")
 
 // checkOthersAreDown probes all other nodes at their addresses in the metadata, and fails if one of them runs and has data. In that
 // case either nothing is lost yet or the cluster was already recovered, and a second cluster would accept messages for the same
@@ -38,10 +42,15 @@ func (p *Plan) checkOthersAreDown(r *Request, table *meta.Table) error {
 			err := p.probe(ctx, cfg, n)
 			mu.Lock()
 			defer mu.Unlock()
-			found = append(found, err)
+			if !errors.Is(err, errSilent) {
+				found = append(found, err)
+			} else if slices.Contains(p.Lost, n.ID) {
+				p.Silent = append(p.Silent, n.ID)
+			}
 		})
 	}
 	wg.Wait()
+	slices.Sort(p.Silent)
 	return errors.Join(found...)
 }
 
@@ -61,6 +70,9 @@ func (p *Plan) probe(ctx context.Context, cfg transport.Config, n *api.Node) err
 		return fmt.Errorf("cannot check whether node %d is lost: %w", n.ID, err)
 	case cfg.Auth == nil && peerauth.Closed(err):
 		return fmt.Errorf("cannot check whether node %d is lost: a program at %s closes the connection without an answer, and may be a running node that requires authentication. Pass the cluster secret (--cluster-secret-file) or the node's configuration file (--config)", n.ID, n.Peer)
+	case ctx.Err() != nil, errors.Is(err, os.ErrDeadlineExceeded), errors.Is(err, context.DeadlineExceeded),
+		errors.Is(err, peerauth.ErrSilent):
+		return errSilent
 	default:
 		return nil
 	}

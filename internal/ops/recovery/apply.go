@@ -116,11 +116,13 @@ func (p *Plan) Refusal() error {
 }
 
 func (p *Plan) inherit(id api.SetID, node api.NodeID) error {
-	n := p.nodes[slices.IndexFunc(p.nodes, func(n *inspect.Node) bool { return n.Identity.Node == node })]
-	d := n.Sets[slices.IndexFunc(n.Sets, func(d inspect.SetDir) bool { return d.ID == id })]
+	n, d := p.replica(id, node)
 	st, err := store.Open(p.fs, d.Dir, options(n, id))
 	if err != nil {
 		return err
+	}
+	if err := p.complete(p.set(id), st); err != nil {
+		return errors.Join(err, st.Close())
 	}
 	m, _ := machine(p.fs, n, d)
 	var settle func()

@@ -9,6 +9,7 @@ import (
 	"github.com/opencmq/cmq/internal/core/broker"
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/ops/inspect"
+	"github.com/opencmq/cmq/internal/store"
 	"github.com/opencmq/cmq/internal/store/datadir"
 )
 
@@ -24,6 +25,8 @@ type Plan struct {
 	// Unchecked is set if an inherited set has taken part in relocations, and the given directories have no metadata to compare it
 	// with.
 	Unchecked bool `json:"relocationsUnchecked,omitempty"`
+	// Silent lists the lost nodes whose probe has timed out. They may be running behind a slow or broken link.
+	Silent []api.NodeID `json:"silent,omitempty"`
 
 	fs          vfs.FS
 	nodes       []*inspect.Node
@@ -54,6 +57,7 @@ type Set struct {
 	MissingIDs *IDRange `json:"missingIds,omitempty"`
 
 	newest           *Copy             // the newest copy in the given directories, even if it is not the successor
+	copies           []Copy            // all copies in the given directories, if a data set has a successor
 	ownershipChanges []ownershipChange // to apply to the successor
 }
 
@@ -85,7 +89,12 @@ type Copy struct {
 	// Problems lists the damage that was found in the copy. Refused is set if the copy cannot be used, and gives the reason.
 	Problems []string `json:"problems,omitempty"`
 	Refused  string   `json:"refused,omitempty"`
+	// Supplied counts the messages that the copy lacks and gets from other copies. Missing counts those that no copy in
+	// the given directories has.
+	Supplied int `json:"suppliedMessages,omitempty"`
+	Missing  int `json:"missingMessages,omitempty"`
 
+	lacking    []store.Ref // the messages that its queues need after its last entry, and that are in none of its files
 	voters     []api.NodeID
 	ownerships []broker.Ownership // only for a data set
 	table      *meta.Table        // only for the controller's set
@@ -159,7 +168,8 @@ func (s *Set) recoversUnaided() bool {
 }
 
 // newestOf returns the copy whose log Raft would prefer: the later term wins, and then the longer log. Among equal logs it prefers a
-// usable copy, and then a copy that is not in doubt. It returns nil if all copies are empty.
+// usable copy, then a copy that is not in doubt, and then the copy that lacks the fewest messages.
+// It returns nil if all copies are empty.
 func newestOf(copies []Copy) *Copy {
 	var best *Copy
 	for i := range copies {
@@ -174,7 +184,8 @@ func newestOf(copies []Copy) *Copy {
 func (c *Copy) empty() bool { return c.Index == 0 && c.Refused == "" }
 
 func (c *Copy) compare(o *Copy) int {
-	return cmp.Or(cmp.Compare(c.Term, o.Term), cmp.Compare(c.Index, o.Index), cmp.Compare(oneIfFalse(c.Refused != ""), oneIfFalse(o.Refused != "")), cmp.Compare(oneIfFalse(c.InDoubt), oneIfFalse(o.InDoubt)))
+	return cmp.Or(cmp.Compare(c.Term, o.Term), cmp.Compare(c.Index, o.Index), cmp.Compare(oneIfFalse(c.Refused != ""), oneIfFalse(o.Refused != "")), cmp.Compare(oneIfFalse(c.InDoubt), oneIfFalse(o.InDoubt)),
+		cmp.Compare(len(o.lacking), len(c.lacking)))
 }
 
 // oneIfFalse returns 1 for false and 0 for true.

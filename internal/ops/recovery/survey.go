@@ -69,7 +69,10 @@ func Survey(fsys vfs.FS, r Request) (*Plan, error) {
 	}
 	all := map[api.NodeID]bool{}
 	for _, s := range known {
-		judged := s.judge(here, r.Elsewhere)
+		judged, err := p.judgeWithMessages(s, r.Elsewhere)
+		if err != nil {
+			return nil, err
+		}
 		if judged.Outcome == Outdated && r.OldCopies {
 			judged.Outcome = Inherited
 		}

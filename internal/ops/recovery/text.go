@@ -12,6 +12,10 @@ import (
 func (p *Plan) Text() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "Cluster %q. Surviving nodes: %s. Lost nodes: %s.\n", p.Cluster, list(p.Survivors), list(p.Lost))
+	if len(p.Silent) > 0 {
+		fmt.Fprintf(&b, "No answer came from %s within %v. That does not prove that the data is lost: check the machines.\n",
+			nodes(p.Silent), probeTimeout)
+	}
 	p.writeAffected(&b)
 	p.writeRelocated(&b)
 	b.WriteString("\nDetails by replica set:\n")
@@ -48,6 +52,10 @@ func (p *Plan) writeAffected(b *strings.Builder) {
 		case !p.hasMetadata:
 			fmt.Fprintf(b, "\n%s\n  all queues and topics of replica set %d; to see their names, also pass a data directory that contains set-000\n",
 				s.effectOnMessages(), s.ID)
+		}
+		if c := p.Sets[i].Successor; c != nil && c.Missing > 0 {
+			fmt.Fprintf(b, "Replica set %d also loses %d older messages, which are in none of these directories.\n"+
+				"If you have another data directory with this set, pass it too. A backup may have them.\n", p.Sets[i].ID, c.Missing)
 		}
 	}
 }
@@ -155,6 +163,10 @@ func (s *Set) successorDetails() []string {
 	}
 	if c.InDoubt {
 		lines = append(lines, fmt.Sprintf("The replica on node %d may be incomplete, because it was damaged or copied from another node. If you have another data directory with this set, pass it too.", c.Node))
+	}
+	if len(c.lacking) > 0 {
+		lines = append(lines, fmt.Sprintf("The replica on node %d lacks %d messages, and gets %d of them from the other directories.",
+			c.Node, len(c.lacking), c.Supplied))
 	}
 	if !c.Old {
 		return append(lines, fmt.Sprintf("Node %d has the log up to entry %d, and becomes the only voting member.", c.Node, c.Index))

@@ -48,6 +48,7 @@ type World struct {
 	Work, Other api.ShardID
 
 	t        testing.TB
+	node     api.NodeID
 	store    *store.Store
 	machine  *engine.Machine
 	index    uint64
@@ -59,18 +60,24 @@ type World struct {
 // New creates a data directory. replicas are the nodes that have a replica of each set; the default is Node only.
 func New(t testing.TB, replicas ...api.NodeID) *World {
 	t.Helper()
+	return NewOn(t, Node, replicas...)
+}
+
+// NewOn is New for the directory of another node.
+func NewOn(t testing.TB, node api.NodeID, replicas ...api.NodeID) *World {
+	t.Helper()
 	if len(replicas) == 0 {
-		replicas = []api.NodeID{Node}
+		replicas = []api.NodeID{node}
 	}
-	w := &World{t: t, Dir: t.TempDir(), now: Start, index: 1, counters: map[api.ShardID]uint64{}}
+	w := &World{t: t, node: node, Dir: t.TempDir(), now: Start, index: 1, counters: map[api.ShardID]uint64{}}
 	w.Work, w.Other = api.QueueID(1).Shard(0), api.QueueID(2).Shard(0)
-	lock, err := datadir.Claim(vfs.OS(), w.Dir, datadir.Identity{Cluster: Cluster, Node: Node})
+	lock, err := datadir.Claim(vfs.OS(), w.Dir, datadir.Identity{Cluster: Cluster, Node: node})
 	require.NoError(t, err)
 	require.NoError(t, lock.Close())
 	w.controller(replicas)
 	w.store = w.create(1, replicas)
 	w.machine = engine.New(engine.Config{
-		Set: 1, Node: Node, FS: vfs.OS(), Dir: w.SetDir(1), Refs: msgindex.Options{Cluster: datadir.ClusterID(Cluster), Set: 1, TailBytes: 1},
+		Set: 1, Node: node, FS: vfs.OS(), Dir: w.SetDir(1), Refs: msgindex.Options{Cluster: datadir.ClusterID(Cluster), Set: 1, TailBytes: 1},
 	})
 	require.NoError(t, w.machine.Restore(1, nil, nil))
 	for _, shard := range []api.ShardID{w.Work, w.Other} {
@@ -93,7 +100,7 @@ func (w *World) Path(name string) string { return filepath.Join(w.SetDir(1), nam
 
 func (w *World) options(id api.SetID) store.Options {
 	opt := store.Options{Options: segment.Options{
-		Cluster: datadir.ClusterID(Cluster), Set: uint16(id), Replica: uint64(Node), SegmentSize: SegmentSize, CacheBytes: 1 << 20,
+		Cluster: datadir.ClusterID(Cluster), Set: uint16(id), Replica: uint64(w.node), SegmentSize: SegmentSize, CacheBytes: 1 << 20,
 		Rand: rand.NewChaCha8([32]byte{byte(id)}),
 	}}
 	if id != api.ControllerSet {
@@ -193,6 +200,12 @@ func (w *World) Delete(shard api.ShardID, n int) {
 // live messages are compacted.
 func (w *World) Snapshot() {
 	w.t.Helper()
+	w.SnapshotKeeping(func(live store.Live) store.Live { return live })
+}
+
+// SnapshotKeeping is Snapshot, but the maintenance keeps only the messages that keep returns.
+func (w *World) SnapshotKeeping(keep func(store.Live) store.Live) {
+	w.t.Helper()
 	w.machine.StartSnapshot()
 	for !w.machine.StepSnapshot(1 << 20) {
 	}
@@ -206,7 +219,7 @@ func (w *World) Snapshot() {
 		Snapshot: snapshotfile.Snapshot{Index: w.index, Term: 1, ConfState: conf.ConfState, Time: w.now, Parts: parts}, Refs: files,
 	})
 	require.NoError(w.t, err)
-	_, err = w.store.Maintain(live, w.index, free)
+	_, err = w.store.Maintain(keep(live), w.index, free)
 	require.NoError(w.t, err)
 	job.Done(nil)
 }
