@@ -34,6 +34,7 @@ var (
 	_ set.ClockOffsetKeeper = (*Machine)(nil)
 	_ set.WallOffsetKeeper  = (*Machine)(nil)
 	_ set.BufferReporter    = (*Machine)(nil)
+	_ set.LevelReporter     = (*Machine)(nil)
 	_ set.ReleaseCounter    = (*Machine)(nil)
 )
 
@@ -43,6 +44,9 @@ const maxPendingRefs = 24 << 20
 
 // BuffersFull implements set.BufferReporter.
 func (m *Machine) BuffersFull() bool { return m.refs.Load().Pending() >= maxPendingRefs }
+
+// Level implements set.LevelReporter.
+func (m *Machine) Level() api.Level { return m.b.Level() }
 
 // Released implements set.ReleaseCounter.
 func (m *Machine) Released() uint64 { return m.released }

@@ -153,6 +153,9 @@ type backupWorker struct {
 // Cluster implements backup.Source.
 func (c *backupWorker) Cluster(context.Context) (*backup.Cluster, error) {
 	out := &backup.Cluster{Name: clusterName, ID: 1, Stamp: cluster, Level: c.w.home().level(), Sets: []api.SetID{api.ControllerSet}}
+	if c.w.cfg.Seed%2 == 0 { // the backup then parses snapshots as release 0.4.0 does, and gets stand-ins
+		out.Level = min(out.Level, api.Level4)
+	}
 	out.Sets = append(out.Sets, c.w.setIDs()...)
 	return out, nil
 }
@@ -179,6 +182,9 @@ func (c *backupWorker) answerAsController(question *api.AskReplica) ([]byte, err
 	state.ApplyBatch(&meta.Batch{Level: api.FirstLevel, Commands: []meta.Command{plan}})
 	snapshot := state.Table().Encode()
 	a := &fetch.Response{ID: m.Request.ID, Kind: m.Request.Kind, Verdict: fetch.Found, Index: 2, Term: 1, Commit: 2, Size: uint64(len(snapshot)), Sum: codec.Checksum(snapshot)}
+	if m.Request.Kind == fetch.File { // the list of messages, which is empty
+		a.Size = 0
+	}
 	if m.Request.Kind == fetch.Snapshot {
 		a.Data = snapshot[m.Request.Offset:]
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/raft/serve/copylist"
 )
 
 // levelOfClient returns the feature level of the command line that may have sent a request. Release 0.2.0 sends the default User-Agent of
@@ -23,16 +24,17 @@ func levelOfClient(r *http.Request) api.Level {
 	return level
 }
 
-// checkBackupProgram refuses the first request of a backup that the command line of an earlier level could not complete. To find the messages
-// to copy, that program must read the snapshots of the data sets, and it would fail only there. Release 0.2.0 is not refused, because it cannot
-// be told from other programs in Go.
+// checkBackupProgram refuses the first request of a backup that the command line of an earlier level could not
+// complete. That program parses the snapshots of the data sets, and gets stand-ins for them only from copylist.Since
+// on. Release 0.2.0 is not refused, because it cannot be told from other programs in Go.
 func checkBackupProgram(info adminapi.BackupInfo, level api.Level) error {
 	switch {
 	case level <= api.Level2:
 		return nil
-	case level < info.Level:
+	case level < info.Level && info.Level < copylist.Since:
 		return adminapi.Errorf(adminapi.CodeConflict, "the cluster has feature level %d, and this program can back up only levels up to %d: "+
-			"use cmq %s or later for the backup", info.Level, level, info.Level.Release())
+			"use cmq %s or later for the backup, or finalize the upgrade to %s",
+			info.Level, level, info.Level.Release(), copylist.Since.Release())
 	case level < api.FeatureStorageEncryption && info.Encrypted:
 		return errPlaintextBackup
 	}

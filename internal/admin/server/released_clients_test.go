@@ -39,6 +39,10 @@ func TestBackupIsRefusedToAProgramThatCannotCompleteIt(t *testing.T) {
 		{"cmq (feature level 3)", adminapi.BackupInfo{Level: api.Level3}, ""},
 		{"cmq (feature level 3)", adminapi.BackupInfo{Level: api.Level4}, "has feature level 4"},
 		{"cmq (feature level 3)", adminapi.BackupInfo{Level: api.Level3, Encrypted: true}, "encrypts its files"},
+		{"cmq (feature level 3)", adminapi.BackupInfo{Level: api.Level5}, ""},
+		{"cmq (feature level 3)", adminapi.BackupInfo{Level: api.Level5, Encrypted: true}, "encrypts its files"},
+		{"cmq (feature level 4)", adminapi.BackupInfo{Level: api.Level5, Encrypted: true}, ""},
+		{adminapi.UserAgent, adminapi.BackupInfo{Level: api.NewestLevel + 1}, ""},
 		{adminapi.UserAgent, adminapi.BackupInfo{Level: api.NewestLevel, Encrypted: true}, ""},
 		{"Go-http-client/1.1", adminapi.BackupInfo{Level: api.NewestLevel}, ""},
 	} {

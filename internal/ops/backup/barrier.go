@@ -16,7 +16,7 @@ import (
 // controller's set is read last, so that the copied metadata knows every queue.
 func (c *backupRun) chooseLogEnds(ctx context.Context, sets []api.SetID) (snapshots []*fetch.Response, err error) {
 	for _, id := range sets {
-		snapshot, err := c.pinSnapshot(ctx, id)
+		snapshot, err := c.pinSnapshot(ctx, id, c.absentAt[id], c.m.Level)
 		if err != nil {
 			return nil, err
 		}
@@ -41,6 +41,9 @@ func (c *backupRun) chooseLogEnds(ctx context.Context, sets []api.SetID) (snapsh
 	now, err := c.cluster(ctx)
 	if err == nil && !slices.Equal(now.Sets, sets) {
 		err = fmt.Errorf("a replica set was added or removed during the backup: %w", set.ErrNotPinned)
+	}
+	if err == nil && now.Level > c.m.Level {
+		err = fmt.Errorf("an upgrade was finalized during the backup: %w", set.ErrNotPinned)
 	}
 	return snapshots, err
 }

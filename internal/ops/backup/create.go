@@ -48,6 +48,8 @@ const (
 // Create adds a generation to a destination, or continues an interrupted generation, and then deletes the generations that are no
 // longer kept. It does not copy messages again that are intact at the destination. Whatever the outcome, the earlier generations
 // stay unchanged until the new one is complete.
+//
+// If the cluster has lost messages, the generation has all other data, and Result.Incomplete returns an error.
 func Create(ctx context.Context, from Source, to Destination, opt Options) (*Result, error) {
 	if opt.Progress == nil {
 		opt.Progress = func(string) {}
@@ -57,7 +59,8 @@ func Create(ctx context.Context, from Source, to Destination, opt Options) (*Res
 	}
 	c := &backupRun{
 		replicaClient: newReplicaClient(from, opt.Rate, opt.Runtime), to: to, opt: opt,
-		verified: map[Object]bool{}, damage: []string{}, absent: map[api.SetID]store.RefSet{},
+		complete: map[Object]bool{}, damage: []string{},
+		absent: map[api.SetID]store.RefSet{}, absentAt: map[api.SetID]uint64{},
 	}
 	// Taking the lock leaves a file behind, so check the cluster's address and the destination first.
 	if _, err := c.admittedCluster(ctx); err != nil {
@@ -116,9 +119,10 @@ type backupRun struct {
 
 	// These fields are kept across all attempts.
 	copied   int64                      // bytes
-	verified map[Object]bool            // objects that this run has written, or read without damage
+	complete map[Object]bool            // the last objects of the message ranges that this run has found complete
 	damage   []string                   // see Result
 	absent   map[api.SetID]store.RefSet // messages that a snapshot refers to and that no replica has
+	absentAt map[api.SetID]uint64       // the end of the log after the latest addition to absent
 
 	m              *Manifest // the new generation
 	catalog        *catalog  // the earlier generations
@@ -128,9 +132,9 @@ type backupRun struct {
 }
 
 // errMessagesAbsent ends an attempt that could not copy some messages. Only the leader keeps deleted messages for a backup, so a
-// message that the leader cannot read may have been deleted on the other replicas after the end of the copied log. The log of the
-// next attempt includes that deletion. If the restored state still needs the message then, the cluster itself has lost the message.
-var errMessagesAbsent = errors.New("no replica has some of the messages, which were deleted during the backup or are damaged on all replicas")
+// message that the leader cannot read may have been deleted on the other replicas after the end of the copied log. The next attempt
+// asks for a snapshot that includes that deletion. If that snapshot still needs the message, the cluster has lost it.
+var errMessagesAbsent = errors.New("no replica has some of the messages, which were deleted during the backup or are lost on all replicas")
 
 // copyAll stores all objects of the new generation. When a set's leader changes or messages are absent, it starts over and reuses
 // the messages that it has already copied.
@@ -274,26 +278,14 @@ func (c *backupRun) loadEarlierBackups(ctx context.Context) (err error) {
 	return c.reusable.write(ctx, c.to, unfinishedName)
 }
 
-// verify reads and checks objects of an earlier run before the new generation reuses them.
-func (c *backupRun) verify(ctx context.Context, b Blob) error {
-	for _, o := range b {
-		if c.verified[o] {
-			continue
-		}
-		if _, err := get(ctx, c.to, o); err != nil {
-			return err
-		}
-		c.verified[o] = true
-	}
-	return nil
-}
-
-// noteDamage reports why an object of an earlier run cannot be reused. Every error is treated as damage, including an I/O error from
-// a bad sector, because the data can be copied from the cluster again. noteDamage fails only if ctx has ended, which is then the
-// real cause of the error.
+// noteDamage reports why an object of an earlier run cannot be reused. An I/O error, as from a bad sector, counts as
+// damage. noteDamage fails if ctx has ended or the storage service does not answer: that says nothing about the object.
 func (c *backupRun) noteDamage(ctx context.Context, why error) error {
 	if err := context.Cause(ctx); err != nil {
 		return err
+	}
+	if errors.Is(why, errUnavailable) {
+		return why
 	}
 	if !slices.Contains(c.damage, why.Error()) {
 		c.damage = append(c.damage, why.Error())
@@ -325,7 +317,6 @@ func (c *backupRun) put(ctx context.Context, id api.SetID, prefix string, data [
 		return o, fmt.Errorf("write %s to %s: %w", o.Name, c.to, err)
 	}
 	c.copied += o.Size
-	c.verified[o] = true
 	return o, nil
 }
 

@@ -9,6 +9,9 @@
 // the last backup, and the files on the nodes may change during the run. Messages never change, so those in an earlier backup can
 // always be reused.
 //
+// The leader lists the messages to copy (package copylist). Create stores snapshots, files, entries and messages without
+// parsing them, so it also works at later feature levels. New data for a restore must therefore be in one of these.
+//
 //	generations/000007.json       the manifest of a generation (a complete backup), which lists its objects
 //	backup.json                   a copy of the newest manifest; the only one that release 0.2.0 reads and writes
 //	backup.lock, locks/…          the writer's lock, in a directory (lock.go) and in a bucket (lease.go)

@@ -238,12 +238,19 @@ func (c *catalog) add(ctx context.Context, m *Manifest) error {
 
 // prune deletes all but the newest keep generations, and then the objects that no remaining generation needs. In this order an interruption never
 // leaves a manifest without its objects. The caller holds the lock.
+//
+// The newest generation without missing messages always stays, because it may have the last copy of those messages.
 func (c *catalog) prune(ctx context.Context, keep int) error {
-	first := max(0, len(c.generations)-keep)
-	kept := c.generations[first:]
+	var kept []*Manifest
 	obsolete := []string{unfinishedName}
-	for _, m := range c.generations[:first] {
-		obsolete = append(obsolete, generationName(m.Generation))
+	complete := func(m *Manifest) bool { return m.Missing == 0 }
+	for i, m := range c.generations {
+		newer := c.generations[i+1:]
+		if len(newer) < keep || (complete(m) && !slices.ContainsFunc(newer, complete)) {
+			kept = append(kept, m)
+		} else {
+			obsolete = append(obsolete, generationName(m.Generation))
+		}
 	}
 	for number := range c.damaged { // their objects are not known, and are deleted below
 		obsolete = append(obsolete, generationName(number))

@@ -11,6 +11,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/codec"
+	"github.com/opencmq/cmq/internal/raft/serve/copylist"
 	"github.com/opencmq/cmq/internal/store/datadir"
 	"github.com/opencmq/cmq/internal/store/msgindex"
 )
@@ -42,6 +43,9 @@ type Manifest struct {
 	FirstBlock api.IndexBlock `json:"firstBlock,omitzero"` // see Cluster
 
 	Key string `json:"key,omitempty"` // the fingerprint of the key of an encrypted generation
+
+	// Missing counts the messages that queues had and that no replica could supply. Releases up to 0.4.0 do not count them.
+	Missing int `json:"missing,omitzero"`
 }
 
 // Set describes the copy of one replica set. "image" is the released JSON name of its snapshot.
@@ -56,6 +60,20 @@ type Set struct {
 	Messages []MessageRange `json:"messages,omitempty"` // in ascending order; the ranges do not overlap
 }
 
+// realSnapshot returns the set's snapshot and its reference files. In a backup by the command of an earlier release,
+// s.Snapshot may be a stand-in; see package copylist.
+func (s *Set) realSnapshot() (snapshot Blob, refs []Refs) {
+	snapshot = s.Snapshot
+	for _, f := range s.Refs {
+		if copylist.IsSnapshotFile(f.Name) {
+			snapshot = f.Blob
+		} else {
+			refs = append(refs, f)
+		}
+	}
+	return snapshot, refs
+}
+
 // Refs is the copy of a reference file, which maps queue positions to messages (see package msgindex).
 type Refs struct {
 	msgindex.File
@@ -63,7 +81,7 @@ type Refs struct {
 }
 
 // MessageRange holds the messages of the log entries [Lo, Hi) that were still needed when the range was copied. A message never
-// becomes needed again, so the range also serves all later backups.
+// becomes needed again, so the range also serves all later backups. It lacks the messages that no replica could supply.
 type MessageRange struct {
 	Lo   uint64 `json:"lo"`
 	Hi   uint64 `json:"hi"`
@@ -121,6 +139,16 @@ func (m *Manifest) set(id api.SetID) *Set {
 		}
 	}
 	return nil
+}
+
+// Incomplete returns an error if the generation lacks messages.
+func (m *Manifest) Incomplete() error {
+	if m.Missing == 0 {
+		return nil
+	}
+	return fmt.Errorf("generation %d lacks %d messages, which were missing or damaged on every replica. Its other data "+
+		"can be restored, and an older generation may have the messages: see cmq backup list and cmq doctor",
+		m.Generation, m.Missing)
 }
 
 // restorable returns an error if the manifest shows that this program cannot restore the generation.

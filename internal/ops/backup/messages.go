@@ -14,6 +14,7 @@ import (
 	"github.com/opencmq/cmq/internal/base/vfs"
 	"github.com/opencmq/cmq/internal/engine"
 	"github.com/opencmq/cmq/internal/raft/fetch"
+	"github.com/opencmq/cmq/internal/raft/serve/copylist"
 	"github.com/opencmq/cmq/internal/store"
 	"github.com/opencmq/cmq/internal/store/msgindex"
 )
@@ -35,22 +36,31 @@ const (
 // messageCopier copies the messages that the snapshot of a set refers to.
 type messageCopier struct {
 	*backupRun
-	set   *Set
-	state []byte
-	fs    vfs.FS
-	dir   string // temporary directory with the reference files
-	files []msgindex.File
-	close func()
+	set *Set
+
+	// Below the feature level copylist.Since, the leader may not serve lists, so the snapshot is parsed here.
+	parses bool
+	state  []byte
+	fs     vfs.FS
+	dir    string // temporary directory with the reference files
+	files  []msgindex.File
+	close  func()
 }
 
 func newMessageCopier(c *backupRun, s *Set, state []byte) (*messageCopier, error) {
-	m := &messageCopier{backupRun: c, set: s, state: state}
+	m := &messageCopier{backupRun: c, set: s, state: state, parses: c.m.Level < copylist.Since, close: func() {}}
+	if !m.parses {
+		return m, nil
+	}
 	var err error
 	m.fs, m.dir, m.close, err = c.Scratch()
 	return m, err
 }
 
 func (m *messageCopier) addRefFile(f msgindex.File, data []byte) error {
+	if !m.parses {
+		return nil
+	}
 	m.files = append(m.files, f)
 	file, err := m.fs.OpenFile(filepath.Join(m.dir, f.Name), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
@@ -60,8 +70,11 @@ func (m *messageCopier) addRefFile(f msgindex.File, data []byte) error {
 	return errors.Join(err, file.Close())
 }
 
-// live returns the messages that the snapshot needs. It returns nil for the controller's set, which has no messages.
-func (m *messageCopier) live() (store.Live, error) {
+// live returns the messages that the snapshot needs. It may return nil for a set without messages.
+func (m *messageCopier) live(ctx context.Context) (store.Live, error) {
+	if !m.parses {
+		return copylist.Remote(func(name string) ([]byte, error) { return m.list(ctx, m.set, name) }), nil
+	}
 	if m.set.ID == api.ControllerSet {
 		return nil, nil
 	}
@@ -76,32 +89,39 @@ type span struct {
 
 // copy copies the needed messages that earlier backups do not have, and lists all ranges in the manifest.
 func (m *messageCopier) copy(ctx context.Context) error {
-	live, err := m.live()
+	live, err := m.live(ctx)
 	if err != nil || live == nil {
 		return err
 	}
 	var spans []span
-	if err := live.Weigh(func(lo, hi, bytes uint64) { spans = append(spans, span{lo, hi, int64(bytes)}) }); err != nil {
+	err = live.Weigh(func(lo, hi, bytes uint64) {
+		// A range must not claim later entries: releases up to 0.4.0 would reuse it without adding their messages.
+		spans = append(spans, span{lo, min(hi, m.set.Index+1), int64(bytes)})
+	})
+	if err != nil {
 		return err
 	}
-	have, err := m.intactRanges(ctx, m.reusableRanges(spans))
+	absentBefore := m.newlyAbsent
+	have, err := m.reuse(ctx, live, m.reusableRanges(spans))
 	if err != nil {
 		return err
 	}
 	for _, w := range windows(spans, have) {
-		copied, err := m.copyWindow(ctx, live, w)
+		copied, err := m.fill(ctx, live, MessageRange{Lo: w.lo, Hi: w.hi}, store.RefSet{})
 		if err != nil {
 			return err
 		}
 		have = append(have, copied)
-		m.addReusable(m.set.ID, copied)
 		if err := m.checkpoint(ctx); err != nil {
 			return err
 		}
 	}
 	slices.SortFunc(have, func(a, b MessageRange) int { return cmp.Compare(a.Lo, b.Lo) })
 	m.set.Messages = have
-	return nil
+	if m.newlyAbsent > absentBefore {
+		m.absentAt[m.set.ID], _, err = m.logEnd(ctx, m.set.ID, 0)
+	}
+	return err
 }
 
 // checkpoint writes the stored message ranges to unfinished.json, at most once per checkpointInterval, so that the next run can
@@ -129,12 +149,20 @@ func (m *messageCopier) reusableRanges(spans []span) []MessageRange {
 	})
 }
 
-// intactRanges reads message ranges of earlier backups, and returns those without damage. The messages of the damaged ranges are
-// then copied from the cluster again.
-func (m *messageCopier) intactRanges(ctx context.Context, ranges []MessageRange) (good []MessageRange, err error) {
+// reuse reads message ranges of earlier backups, and returns those without damage, after adding the messages that they
+// lack. The messages of the damaged ranges are then copied from the cluster again.
+func (m *messageCopier) reuse(ctx context.Context, live store.Live, ranges []MessageRange) (good []MessageRange, err error) {
 	for _, p := range ranges {
-		err := m.verify(ctx, p.Blob)
+		if m.complete[p.Blob[len(p.Blob)-1]] {
+			good = append(good, p)
+			continue
+		}
+		stored, err := m.storedIn(ctx, p.Blob)
 		if err == nil {
+			p, err = m.fill(ctx, live, p, stored)
+			if err != nil {
+				return nil, err
+			}
 			good = append(good, p)
 			continue
 		}
@@ -145,6 +173,27 @@ func (m *messageCopier) intactRanges(ctx context.Context, ranges []MessageRange)
 		s.Messages = slices.DeleteFunc(s.Messages, func(o MessageRange) bool { return o.Lo == p.Lo })
 	}
 	return good, nil
+}
+
+// storedIn reads and checks the objects of a message range, and returns their messages.
+func (m *messageCopier) storedIn(ctx context.Context, b Blob) (store.RefSet, error) {
+	stored := store.RefSet{}
+	for _, o := range b {
+		data, err := get(ctx, m.to, o)
+		if err != nil {
+			return nil, err
+		}
+		err = eachResponse(data, func(a *fetch.Response) error {
+			for i := range a.Messages {
+				stored.Add(a.Messages[i].Ref)
+			}
+			return nil
+		})
+		if err != nil {
+			return nil, &DamageError{o.Name, err.Error()}
+		}
+	}
+	return stored, nil
 }
 
 // within returns the part of the span that lies in [lo, hi), with a proportional share of its bytes.
@@ -188,9 +237,9 @@ func windows(spans []span, have []MessageRange) (list []span) {
 	return list
 }
 
-// copyWindow copies the needed messages of the entries in w, and returns them as a new range.
-func (m *messageCopier) copyWindow(ctx context.Context, live store.Live, w span) (MessageRange, error) {
-	copied, seen := MessageRange{Lo: w.lo, Hi: w.hi}, store.RefSet{}
+// fill adds the needed messages to a range, except those in seen, and records the range as reusable.
+func (m *messageCopier) fill(ctx context.Context, live store.Live, copied MessageRange, seen store.RefSet) (MessageRange, error) {
+	missingBefore := m.m.Missing
 	var refs []store.Ref
 	var data []byte
 	bytes := 0
@@ -211,11 +260,11 @@ func (m *messageCopier) copyWindow(ctx context.Context, live store.Live, w span)
 		if len(data) == 0 || !last && len(data) < objectBytes {
 			return nil
 		}
-		o, err := m.put(ctx, m.set.ID, fmt.Sprintf("messages-%d-%d", w.lo, len(copied.Blob)), data)
-		copied.Blob, data = append(copied.Blob, o), nil
+		o, err := m.put(ctx, m.set.ID, fmt.Sprintf("messages-%d-%d", copied.Lo, len(copied.Blob)), data)
+		copied.Blob, data = append(slices.Clip(copied.Blob), o), nil
 		return err
 	}
-	err := live.Each(w.lo, w.hi, func(r store.Run) error {
+	err := live.Each(copied.Lo, copied.Hi, func(r store.Run) error {
 		for i := range r.N {
 			if ref := (store.Ref{Index: r.Index, Slot: r.Slot + i}); seen.Add(ref) {
 				refs = append(refs, ref)
@@ -230,7 +279,14 @@ func (m *messageCopier) copyWindow(ctx context.Context, live store.Live, w span)
 	if err == nil {
 		err = flush(true)
 	}
-	return copied, err
+	if err != nil {
+		return copied, err
+	}
+	if len(copied.Blob) > 0 && m.m.Missing == missingBefore && copied.Hi <= m.set.Index+1 {
+		m.complete[copied.Blob[len(copied.Blob)-1]] = true
+	}
+	m.addReusable(m.set.ID, copied)
+	return copied, nil
 }
 
 // noteAbsent records the requested messages that the response does not contain, because no replica has them.
@@ -246,7 +302,12 @@ func (m *messageCopier) noteAbsent(requested []store.Ref, received []store.Messa
 		m.absent[m.set.ID] = store.RefSet{}
 	}
 	for _, ref := range requested {
-		if have.Add(ref) && m.absent[m.set.ID].Add(ref) {
+		if have.Has(ref) {
+			continue
+		}
+		m.m.Missing++
+		if !m.absent[m.set.ID].Has(ref) {
+			m.absent[m.set.ID].Add(ref)
 			m.newlyAbsent++
 		}
 	}

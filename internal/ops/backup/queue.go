@@ -30,6 +30,7 @@ const pageMessages = 200
 
 // Messages calls f for each message that a queue had at the time of the backup. That includes messages that were locked, delayed or
 // on their way to a dead-letter queue. It excludes deleted messages and prepared messages that were not committed.
+// If the backup lacks some of the messages, Messages calls f for all others and then fails.
 func Messages(ctx context.Context, from Destination, q Queue, f func(*api.Message, api.State) error) error {
 	m, err := Read(ctx, from, q.Generation)
 	if err != nil {
@@ -55,13 +56,19 @@ func (q *Queue) read(ctx context.Context, from Destination, m *Manifest, f func(
 	if err != nil {
 		return err
 	}
-	return eachShard(queue, table.Relocation(queue.ID), func(shard api.Shard, handedOver bool) error {
+	lost := store.RefSet{}
+	err = eachShard(queue, table.Relocation(queue.ID), func(shard api.Shard, handedOver bool) error {
 		s := m.set(shard.Set)
 		if s == nil {
 			return fmt.Errorf("the backup does not contain replica set %d, which stored the queue", shard.Set)
 		}
-		return q.withSet(ctx, from, m, s, func(r *setRestore) error { return r.messages(ctx, shard.ID, handedOver, f) })
+		return q.withSet(ctx, from, m, s, func(r *setRestore) error { return r.messages(ctx, shard.ID, handedOver, lost, f) })
 	})
+	if err == nil && len(lost) > 0 {
+		return fmt.Errorf("generation %d lacks some messages of the queue %s, because no node could read them when the "+
+			"backup was created; an older generation may have them: see cmq backup list", m.Generation, q.Name)
+	}
+	return err
 }
 
 // maxSetInMemory is the size of the largest set that is unpacked in memory when there is no directory for temporary files.
@@ -131,13 +138,20 @@ func find(table *meta.Table, q *Queue) (*api.Queue, error) {
 }
 
 // messages reads the messages of a shard with Peek requests. It runs the set's state machine as a leader, without Raft and without
-// other replicas.
-func (r *setRestore) messages(ctx context.Context, shard api.ShardID, handedOver bool, f func(*api.Message, api.State) error) error {
+// other replicas. It adds the messages that the backup lacks to lost.
+func (r *setRestore) messages(
+	ctx context.Context, shard api.ShardID, handedOver bool, lost store.RefSet, f func(*api.Message, api.State) error,
+) error {
 	l := loop{make(chan func(now int64)), make(chan struct{})}
 	defer close(l.stopped)
 	cfg := r.cfg
 	cfg.Messages = func(refs []store.Ref, got func(int, store.Message, error)) { r.store.Messages(refs, got) }
-	cfg.Fetch = func(_ []store.Ref, done func([]store.Message, error)) { done(nil, set.ErrLost) }
+	cfg.Fetch = func(refs []store.Ref, done func([]store.Message, error)) {
+		for _, ref := range refs {
+			lost.Add(ref)
+		}
+		done(nil, set.ErrLost)
+	}
 	cfg.Read = func(done func(error)) { done(nil) }
 	cfg.Go = func(work, then func()) {
 		go func() {

@@ -240,7 +240,8 @@ func unpack(ctx context.Context, from Destination, to Target, m *Manifest, s *Se
 
 // restoreSnapshot installs the snapshot in the store, with its reference files and messages.
 func (r *setRestore) restoreSnapshot(ctx context.Context) error {
-	data, err := getAll(ctx, r.from, r.set.Snapshot)
+	blob, refFiles := r.set.realSnapshot()
+	data, err := getAll(ctx, r.from, blob)
 	if err != nil {
 		return err
 	}
@@ -252,7 +253,7 @@ func (r *setRestore) restoreSnapshot(ctx context.Context) error {
 		return err
 	}
 	var files []msgindex.File
-	for _, f := range r.set.Refs {
+	for _, f := range refFiles {
 		refs, err := getAll(ctx, r.from, f.Blob)
 		if err != nil {
 			return err

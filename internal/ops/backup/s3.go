@@ -39,8 +39,15 @@ const (
 	// s3MaxAttempts is how often a request is sent after network errors, 5xx or 429. The backoff doubles after each attempt.
 	s3MaxAttempts    = 5
 	s3InitialBackoff = 200 * time.Millisecond
-	// s3Timeout limits one attempt. It allows for a full object at 300 KB per second.
-	s3Timeout = 2 * time.Minute
+	// s3IdleLimit ends an attempt without progress. It allows a slow link to empty the socket's buffer after an upload.
+	s3IdleLimit = 2 * time.Minute
+)
+
+var (
+	// errUnavailable means that the service has not said whether an object exists or is intact.
+	errUnavailable = errors.New("the storage service is unavailable")
+	// errBareNotFound may come from a proxy that cannot reach the service, so it does not prove that an object is absent.
+	errBareNotFound = errors.New("the response is 404 Not Found without an S3 error code; check the endpoint and any proxy")
 )
 
 // s3Client does not follow redirects, because a signature is valid for one address only.
@@ -59,13 +66,26 @@ func (s *S3) Put(ctx context.Context, name string, data []byte) error {
 
 // Get implements Destination.
 func (s *S3) Get(ctx context.Context, name string) ([]byte, error) {
-	return s.do(ctx, http.MethodGet, s.name(name), nil, nil)
+	data, err := s.do(ctx, http.MethodGet, s.name(name), nil, nil)
+	return data, s.confirmAbsence(ctx, name, err)
 }
 
 // Remove implements Destination.
 func (s *S3) Remove(ctx context.Context, name string) error {
 	_, err := s.do(ctx, http.MethodDelete, s.name(name), nil, nil)
-	return err
+	return s.confirmAbsence(ctx, name, err)
+}
+
+// confirmAbsence replaces errBareNotFound with fs.ErrNotExist if the service does not list the object.
+func (s *S3) confirmAbsence(ctx context.Context, name string, err error) error {
+	if !errors.Is(err, errBareNotFound) {
+		return err
+	}
+	names, listErr := s.List(ctx, name)
+	if listErr != nil || slices.Contains(names, name) {
+		return fmt.Errorf("%w: %w", errUnavailable, cmp.Or(listErr, err))
+	}
+	return fs.ErrNotExist
 }
 
 // List implements Destination.
@@ -77,6 +97,7 @@ func (s *S3) List(ctx context.Context, prefix string) (names []string, err error
 			return nil, err
 		}
 		var page struct {
+			XMLName               xml.Name
 			Contents              []struct{ Key string }
 			IsTruncated           bool
 			NextContinuationToken string
@@ -84,10 +105,13 @@ func (s *S3) List(ctx context.Context, prefix string) (names []string, err error
 		if err := xml.Unmarshal(answer, &page); err != nil {
 			return nil, fmt.Errorf("%s: the list of objects cannot be read: %w", s, err)
 		}
+		if !strings.HasPrefix(page.XMLName.Local, "List") || (page.IsTruncated && page.NextContinuationToken == "") {
+			return nil, fmt.Errorf("%s: the response is not a complete list of objects; the service must support ListObjectsV2", s)
+		}
 		for _, o := range page.Contents {
 			names = append(names, strings.TrimPrefix(o.Key, s.name("")))
 		}
-		if !page.IsTruncated || page.NextContinuationToken == "" {
+		if !page.IsTruncated {
 			return names, nil
 		}
 		query.Set("continuation-token", page.NextContinuationToken)
@@ -133,8 +157,11 @@ func (s *S3) do(ctx context.Context, method, object string, query url.Values, da
 	}
 	for try, wait := 1, s3InitialBackoff; ; try, wait = try+1, 2*wait {
 		answer, retryable, err := s.doOnce(ctx, method, u, data)
-		if err == nil || !retryable || try == s3MaxAttempts {
+		if err == nil || !retryable {
 			return answer, err
+		}
+		if try == s3MaxAttempts {
+			return nil, fmt.Errorf("%w: %w", errUnavailable, err)
 		}
 		if ended := systemRuntime("").Sleep(ctx, wait); ended != nil {
 			return nil, fmt.Errorf("%s: %w", s, ended)
@@ -144,8 +171,6 @@ func (s *S3) do(ctx context.Context, method, object string, query url.Values, da
 
 // doOnce sends a request once. retryable reports whether another attempt may succeed.
 func (s *S3) doOnce(ctx context.Context, method string, u *url.URL, data []byte) (answer []byte, retryable bool, err error) {
-	ctx, cancel := context.WithTimeout(ctx, s3Timeout)
-	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, method, u.String(), bytes.NewReader(data))
 	if err != nil {
 		return nil, false, err
@@ -155,6 +180,7 @@ func (s *S3) doOnce(ctx context.Context, method string, u *url.URL, data []byte)
 	if s.transport != nil {
 		client.Transport = s.transport
 	}
+	client.Transport = IdleTransport{Next: client.Transport, Limit: s3IdleLimit}
 	resp, err := client.Do(req)
 	if err != nil {
 		return nil, true, fmt.Errorf("%s: %w", s, err)
@@ -187,7 +213,7 @@ func (s *S3) responseError(resp *http.Response, answer []byte) error {
 		return fmt.Errorf("the bucket %s is in the region %s, not %s: set AWS_REGION", s.Bucket, region, s.region())
 	}
 	if resp.StatusCode == http.StatusNotFound && body.Code == "" {
-		return fs.ErrNotExist
+		return fmt.Errorf("%s: %w", s, errBareNotFound)
 	}
 	return errors.New(strings.TrimSpace(fmt.Sprintf("%s answers %s for %s: %s %s", resp.Request.URL.Host, resp.Status, s, body.Code, body.Message)))
 }

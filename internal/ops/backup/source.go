@@ -12,6 +12,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/raft/fetch"
+	"github.com/opencmq/cmq/internal/raft/serve/copylist"
 	"github.com/opencmq/cmq/internal/raft/set"
 	"github.com/opencmq/cmq/internal/raft/transport"
 	"github.com/opencmq/cmq/internal/store/datadir"
@@ -56,6 +57,12 @@ const (
 	retryBackoff = 50 * time.Millisecond
 	// pinRenewalInterval is how often the pins of the snapshots are renewed: several times within serve.PinExpiry.
 	pinRenewalInterval = 5 * time.Second
+
+	// A node waits only a fixed time for the leader's response, so over a slow link between them the responses must be
+	// smaller. Their size is halved after a request that took slowRequest, and doubled after one within fastRequest.
+	slowRequest = 4 * time.Second
+	fastRequest = time.Second
+	maxHalvings = 6 // 16 KiB
 )
 
 // replicaClient sends requests to the leaders of sets, with retries and a rate limit.
@@ -65,6 +72,7 @@ type replicaClient struct {
 	requesterID   uint64 // identifies this backup to the leaders, which pin a snapshot per requester
 	rate          int64  // bytes per second; 0: unlimited
 	lastRequestID uint64 // ids are unique, because a repeated request would be rejected as a replay
+	halvings      int    // how often the size of responses is halved; guarded by mu
 	mu            sync.Mutex
 	pinned        map[api.SetID]uint64 // index of the snapshot that each set has pinned for requesterID
 }
@@ -97,7 +105,8 @@ func (a *replicaClient) ask(ctx context.Context, id api.SetID, q fetch.Request, 
 	if q.Kind == fetch.Messages {
 		busy = errors.New("the set's leader cannot read some messages, and a replica that may have them does not answer; start that replica's node, or run the backup again")
 	}
-	for began := a.Now(); ; {
+	var failingSince time.Time // the end of the first attempt, which may have made progress for a long time
+	for {
 		answer, raw, err := a.askOnce(ctx, id, q, hold...)
 		switch {
 		case ctx.Err() != nil:
@@ -111,7 +120,10 @@ func (a *replicaClient) ask(ctx context.Context, id api.SetID, q fetch.Request, 
 		case answer.Verdict == fetch.Absent && q.Kind == fetch.Entries: // the log was truncated before the pin took effect
 			return nil, nil, fmt.Errorf("the leader of replica set %d no longer has log entry %d: %w", id, q.Lo, set.ErrNotPinned)
 		}
-		if a.Now().Sub(began) > responseTimeout {
+		if failingSince.IsZero() {
+			failingSince = a.Now()
+		}
+		if a.Now().Sub(failingSince) > responseTimeout {
 			return nil, nil, fmt.Errorf("replica set %d has not sent its data to the backup for %v: %w", id, responseTimeout, busy)
 		}
 		if err := a.Sleep(ctx, retryBackoff); err != nil {
@@ -124,6 +136,10 @@ func (a *replicaClient) askOnce(ctx context.Context, id api.SetID, q fetch.Reque
 	a.mu.Lock()
 	a.lastRequestID++
 	q.ID = a.lastRequestID
+	if a.halvings > 0 {
+		q.Anchor = fetch.PartBytes >> a.halvings // see serve.Shorten
+		q.Refs = q.Refs[:min(len(q.Refs), len(q.Refs)>>a.halvings+1)]
+	}
 	a.mu.Unlock()
 	began := a.Now()
 	question := &api.AskReplica{RequesterID: a.requesterID, Message: transport.Encode(&set.Message{Request: &q})}
@@ -131,6 +147,9 @@ func (a *replicaClient) askOnce(ctx context.Context, id api.SetID, q fetch.Reque
 		question.HoldTransfers = d
 	}
 	raw, err := a.source.Ask(ctx, id, question)
+	if q.Kind != fetch.Status {
+		a.adaptSize(a.Now().Sub(began), err)
+	}
 	if err != nil {
 		return nil, nil, err
 	}
@@ -144,6 +163,18 @@ func (a *replicaClient) askOnce(ctx context.Context, id api.SetID, q fetch.Reque
 		}
 	}
 	return m.Response, raw, nil
+}
+
+// adaptSize chooses the size of the next responses, given the duration and the result of a request.
+func (a *replicaClient) adaptSize(took time.Duration, err error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	switch {
+	case took >= slowRequest:
+		a.halvings = min(a.halvings+1, maxHalvings)
+	case took < fastRequest && err == nil:
+		a.halvings = max(a.halvings-1, 0)
+	}
 }
 
 // renewPins periodically tells all sets that their pinned snapshots are still needed, until ctx ends.
@@ -162,14 +193,37 @@ func (a *replicaClient) renewPins(ctx context.Context) {
 }
 
 // pinSnapshot asks a set to keep its newest snapshot, with its reference files and messages, and returns the snapshot's description.
-func (a *replicaClient) pinSnapshot(ctx context.Context, id api.SetID) (*fetch.Response, error) {
-	snapshot, _, err := a.ask(ctx, id, fetch.Request{Kind: fetch.Manifest})
+// The snapshot has at least the index minIndex. level is the cluster's feature level.
+func (a *replicaClient) pinSnapshot(ctx context.Context, id api.SetID, minIndex uint64, level api.Level) (*fetch.Response, error) {
+	q := fetch.Request{Kind: fetch.Manifest, Lo: minIndex}
+	if level >= copylist.Since {
+		q.Name = copylist.Wanted
+	}
+	snapshot, _, err := a.ask(ctx, id, q)
 	if err == nil {
 		a.mu.Lock()
 		a.pinned[id] = snapshot.Index
 		a.mu.Unlock()
 	}
 	return snapshot, err
+}
+
+// list downloads a list of package copylist for the pinned snapshot of a set.
+func (a *replicaClient) list(ctx context.Context, s *Set, name string) (list []byte, err error) {
+	for {
+		q := fetch.Request{Kind: fetch.File, Index: s.Index, Name: name, Offset: uint64(len(list))}
+		part, _, err := a.ask(ctx, s.ID, q)
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, part.Data...)
+		if uint64(len(list)) == part.Size {
+			return list, nil
+		}
+		if len(part.Data) == 0 || uint64(len(list)) > part.Size {
+			return nil, fmt.Errorf("%s of replica set %d does not have the size that the leader reported", name, s.ID)
+		}
+	}
 }
 
 // logEnd returns the index of the set's last entry, at this moment or a later one, and the leader's term. For hold, see

@@ -54,10 +54,10 @@ func Verify(ctx context.Context, from Destination, generation int) (*Verified, e
 	return v, err
 }
 
-// Err returns an error if the generation is damaged or this program cannot restore it.
+// Err returns an error if the generation is damaged or incomplete, or this program cannot restore it.
 func (v *Verified) Err() error {
 	if len(v.Damage) == 0 {
-		return v.restorable()
+		return errors.Join(v.restorable(), v.Incomplete())
 	}
 	return fmt.Errorf("%d objects are damaged in generation %d. If the cluster still runs, cmq backup create adds an intact generation; "+
 		"otherwise verify an older one (cmq backup list, --generation):\n%s", len(v.Damage), v.Generation, strings.Join(v.Damage, "\n"))

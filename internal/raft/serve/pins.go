@@ -6,6 +6,7 @@ import (
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/raft/fetch"
 	"github.com/opencmq/cmq/internal/store"
+	"github.com/opencmq/cmq/internal/store/msgindex"
 )
 
 // Pins keeps snapshots and their files from being deleted while they are downloaded. Each requester pins the snapshot that it asked
@@ -26,6 +27,13 @@ type Pin struct {
 	pinned   store.Pinned
 	data     []byte // the snapshot's bytes
 	Release  func()
+
+	// The remaining fields are for backups. Only the replica's loop uses StandIn and Awaited.
+	StandIn bool // the backup gets a stand-in snapshot
+	Awaited bool // the backup has not begun to read, so a Manifest request is a retry and keeps this pin
+	term    uint64
+	files   []msgindex.File
+	derived derived
 }
 
 // Put stores the requester's pin and releases its previous pin.
@@ -59,6 +67,16 @@ func (p Pins) Get(requester RequesterID, index uint64) *Pin {
 func (p Pins) Expire(now clock.Reading) {
 	for requester, x := range p {
 		if now.Mono-x.LastUsed > PinExpiry {
+			delete(p, requester)
+			x.Release()
+		}
+	}
+}
+
+// Drop releases a pin, unless that has happened already.
+func (p Pins) Drop(x *Pin) {
+	for requester, held := range p {
+		if held == x {
 			delete(p, requester)
 			x.Release()
 		}
@@ -105,7 +123,7 @@ func NewPin(st *store.Store, index uint64, a *fetch.Response) *Pin {
 		release()
 		return nil
 	}
-	x := &Pin{Index: index, pinned: pinned, data: snapshot.Data(), Release: release}
+	x := &Pin{Index: index, pinned: pinned, data: snapshot.Data(), Release: release, term: snapshot.Term, files: snapshot.Refs}
 	a.Verdict, a.Index, a.Term, a.Conf, a.Size, a.Sum, a.Files = fetch.Found, snapshot.Index, snapshot.Term, snapshot.ConfState, uint64(len(x.data)), store.SnapshotSum(x.data), snapshot.Refs
 	return x
 }

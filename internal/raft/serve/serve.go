@@ -131,8 +131,7 @@ func readPart(x *Pin, q *fetch.Request, a *fetch.Response) {
 		return
 	}
 	if q.Kind == fetch.Snapshot {
-		lo := min(q.Offset, uint64(len(x.data)))
-		a.Verdict, a.Data, a.Size = fetch.Found, x.data[lo:min(lo+fetch.PartBytes, uint64(len(x.data)))], uint64(len(x.data))
+		readBytes(x.data, q, a)
 		return
 	}
 	data := make([]byte, fetch.PartBytes)

@@ -51,33 +51,42 @@ var ErrNotPinned = errors.New("the leader no longer keeps the snapshot that the 
 // with its files and messages, for as long as requests keep arriving and the disk has space.
 func (r *Replica) Ask(now Now, requester serve.RequesterID, q *fetch.Request, done func(*fetch.Response, error)) {
 	a := r.newResponse(q)
-	reply := func(Now) { done(a, nil) }
+	reply := func(Now) {
+		serve.Shorten(q, a)
+		done(a, nil)
+	}
 	if !r.leading {
 		done(nil, &api.NotLeaderError{Set: r.set, Leader: r.leader})
 		return
 	}
 	r.pins.Touch(requester, now)
-	switch kept := r.pins.Get(requester, q.Index) != nil; {
+	x := r.pins.Get(requester, q.Index)
+	if x != nil && q.Kind != fetch.Status {
+		x.Awaited = false
+	}
+	switch {
 	case q.Kind == fetch.LogEnd:
 		r.Read(func(_ Now, err error) {
 			a.Verdict, a.Index, a.Term, a.Commit = fetch.Found, r.last, r.term, r.committed()
 			done(a, err)
 		})
 	case q.Kind == fetch.Manifest && r.hasSnapshot(q.Lo):
-		r.read(requester, q, a, reply)
+		r.pinForBackup(requester, q, a, reply)
 	case q.Kind == fetch.Manifest: // the snapshot is being taken
 		reply(now)
-	case !kept:
+	case x == nil:
 		done(nil, ErrNotPinned)
 	case q.Kind == fetch.Status || r.answering >= maxAnswering:
 		reply(now)
+	case x.Derives(q):
+		r.readDerived(x, q, a, reply)
 	default:
-		r.read(requester, q, a, func(Now) {
+		r.read(requester, q, a, func(now Now) {
 			if r.pins.Get(requester, q.Index) == nil { // messages may have been removed during the read
 				done(nil, ErrNotPinned)
 				return
 			}
-			r.fetchUnreadable(q, a, func() { done(a, nil) })
+			r.fetchUnreadable(q, a, func() { reply(now) })
 		})
 	}
 }

@@ -50,6 +50,10 @@ func clusterVersionCommand(a *app.App) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		if before < api.Level4 && l.Level == api.Level4 {
+			fmt.Fprintln(a.Stderr, "cmq: warning: cmq 0.3.0 cannot back up a cluster at feature level 4; "+
+				"if the last backup came from it, give the backup job a newer cmq")
+		}
 		if a.Output == "json" {
 			err = a.Show(l, nil, nil)
 		} else {

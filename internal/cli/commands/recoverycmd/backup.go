@@ -76,11 +76,12 @@ func backupCreate(a *app.App) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return a.Show(done, nil, withKeyRow(done.Key, [][]string{
+		err = a.Show(done, nil, withKeyRow(done.Key, [][]string{
 			{"cluster", done.Cluster}, {"generation", fmt.Sprint(done.Generation)}, {"complete up to", done.Began.Local().Format(time.DateTime)},
 			{"replica sets", fmt.Sprint(len(done.Sets))}, {"generations to keep", fmt.Sprint(done.Keep)}, {"size", output.Size(done.Size())},
 			{"copied in this run", output.Size(done.Copied)},
 		}))
+		return errors.Join(err, done.Incomplete())
 	}
 	return cmd
 }
@@ -121,6 +122,11 @@ func backupList(a *app.App) *cobra.Command {
 		generations, damage, err := backup.List(ctx, from)
 		if err != nil {
 			return err
+		}
+		for _, m := range generations {
+			if m.Missing > 0 {
+				a.PrintProgress(fmt.Sprintf("generation %d lacks %d messages", m.Generation, m.Missing))
+			}
 		}
 		views := output.Map(generations, func(m *backup.Manifest) generationView {
 			return generationView{Generation: m.Generation, Cluster: m.Cluster, Began: m.Began, Ended: m.Ended, Level: m.Level, Size: m.Size(), Key: m.Key}

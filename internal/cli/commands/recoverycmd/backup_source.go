@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"net/url"
 	"strings"
 	"sync"
@@ -184,6 +185,7 @@ func (s *backupSource) Ask(ctx context.Context, id api.SetID, q *api.AskReplica)
 	s.mu.Unlock()
 	var answer []byte
 	err := node.Call(func(c *adminapi.Client) (err error) {
+		limitIdleTime(c)
 		answer, err = adminapi.ReadReplica.CallWithQuery(ctx, c, query, &q.Message)
 		return err
 	})
@@ -199,6 +201,14 @@ func (s *backupSource) Ask(ctx context.Context, id api.SetID, q *api.AskReplica)
 		return nil, err
 	}
 	return nil, s.failOver(ctx, node, err) // the node may be down, stopping or partitioned from the leader, or a proxy responds in its place
+}
+
+// limitIdleTime makes the client's timeout apply to the time without progress, and not to the whole request.
+func limitIdleTime(c *adminapi.Client) {
+	if c.Transport == nil {
+		c.Transport = &http.Transport{DisableKeepAlives: true}
+	}
+	c.Transport, c.Timeout = backup.IdleTransport{Next: c.Transport, Limit: c.Timeout}, 0
 }
 
 func (s *backupSource) inUse() (node *adminNode, verified bool) {

@@ -1,13 +1,19 @@
 package recoverycmd
 
 import (
+	"bufio"
+	"context"
 	"encoding/json"
 	"fmt"
+	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -89,4 +95,34 @@ func TestBackupThroughAnOlderNodeLearnsThatTheClusterIsEncrypted(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, encrypted, cluster.Encrypted)
 	}
+}
+
+func TestBackupRequestIsTimedByProgress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		read := func(pause time.Duration) ([]byte, error) {
+			near, far := net.Pipe()
+			go func() {
+				_, _ = http.ReadRequest(bufio.NewReader(far))
+				_, _ = io.WriteString(far, "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\n")
+				for range 5 {
+					select {
+					case <-time.After(pause):
+						_, _ = io.WriteString(far, "x")
+					case <-t.Context().Done():
+					}
+				}
+				_ = far.Close()
+			}()
+			c, err := adminapi.NewClient("127.0.0.1:1")
+			require.NoError(t, err)
+			c.Transport = &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) { return near, nil }}
+			limitIdleTime(c)
+			return adminapi.ReadReplica.Call(t.Context(), c, new([]byte))
+		}
+		response, err := read(adminapi.DefaultTimeout / 2)
+		require.NoError(t, err)
+		require.Equal(t, "xxxxx", string(response))
+		_, err = read(2 * adminapi.DefaultTimeout)
+		require.ErrorContains(t, err, "no data was sent or received for 15s")
+	})
 }

@@ -1,0 +1,200 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"pgregory.net/rapid"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/codec"
+	"github.com/opencmq/cmq/internal/engine"
+	"github.com/opencmq/cmq/internal/raft/fetch"
+	"github.com/opencmq/cmq/internal/raft/serve"
+	"github.com/opencmq/cmq/internal/raft/serve/copylist"
+	"github.com/opencmq/cmq/internal/raft/set"
+	"github.com/opencmq/cmq/internal/raft/transport"
+	"github.com/opencmq/cmq/internal/store"
+	"github.com/opencmq/cmq/internal/store/msgindex"
+	"github.com/opencmq/cmq/internal/store/segment"
+)
+
+// runList is a store.Live.
+type runList []store.Run
+
+func (l runList) Weigh(f func(lo, hi, bytes uint64)) error {
+	for _, r := range l {
+		f(r.Index, r.Index+1, uint64(r.Bytes))
+	}
+	return nil
+}
+
+func (l runList) Each(lo, hi uint64, f func(store.Run) error) (err error) {
+	for _, r := range l {
+		if lo <= r.Index && r.Index < hi && err == nil {
+			err = f(r)
+		}
+	}
+	return err
+}
+
+const futureMessages, futureBytes = 80, 64 << 10 // together above minReusableBytes
+
+// futureCluster has a feature level and snapshots that this program does not know. Each of the first entries of set 1
+// has one message.
+type futureCluster struct {
+	lost    uint64 // the entry whose message the leader cannot supply
+	unsure  bool   // because a replica does not answer
+	deleted bool   // because it was deleted after the leader's snapshot
+	rate    int    // between the node and the leader, in bytes per second; 0: unlimited
+}
+
+func (futureCluster) Cluster(context.Context) (*Cluster, error) {
+	return &Cluster{Name: "test", ID: 1, Stamp: 1, Level: api.NewestLevel + 1, Sets: []api.SetID{0, 1}}, nil
+}
+
+func (c futureCluster) Ask(ctx context.Context, id api.SetID, question *api.AskReplica) ([]byte, error) {
+	m, err := transport.Decode(question.Message)
+	if err != nil {
+		return nil, err
+	}
+	a, err := c.respond(id, m.Request)
+	if err != nil {
+		return nil, err
+	}
+	serve.Shorten(m.Request, a)
+	raw := transport.Encode(&set.Message{Response: a})
+	if c.rate == 0 {
+		return raw, nil
+	}
+	ctx, cancel := context.WithTimeoutCause(ctx, 10*time.Second, ErrBusy) // as in the admin server
+	defer cancel()
+	return raw, systemRuntime("").Sleep(ctx, time.Duration(len(raw))*time.Second/time.Duration(c.rate))
+}
+
+func (c futureCluster) respond(id api.SetID, q *fetch.Request) (a *fetch.Response, err error) {
+	const snapshotIndex, snapshotBytes, logEnd = 100, 500_000, 101
+	a = &fetch.Response{ID: q.ID, Kind: q.Kind, Verdict: fetch.Found, Term: 1, Commit: logEnd}
+	switch q.Kind {
+	case fetch.Manifest:
+		a.Index, a.Size, a.Sum = max(snapshotIndex, q.Lo), snapshotBytes, codec.Checksum(make([]byte, snapshotBytes))
+	case fetch.Snapshot:
+		a.Data = make([]byte, snapshotBytes-q.Offset)
+	case fetch.Entries:
+		a.Entries = fetch.ToRaft([]segment.Entry{{Index: logEnd, Term: 1, Data: []byte("of a later release")}})
+	case fetch.File:
+		var live runList
+		for index := uint64(1); index <= futureMessages && id == 1; index++ {
+			if index != c.lost || !c.deleted || q.Index == snapshotIndex {
+				live = append(live, store.Run{Index: index, N: 1, Bytes: futureBytes})
+			}
+		}
+		a.Data, err = copylist.Encode(live, q.Name)
+		a.Size, a.Data = uint64(len(a.Data)), a.Data[q.Offset:min(int(q.Offset)+100, len(a.Data))]
+	case fetch.Messages:
+		a.Checked = uint32(len(q.Refs))
+		for _, ref := range q.Refs {
+			if ref.Index != c.lost {
+				a.Messages = append(a.Messages, store.Message{Ref: ref, Body: make([]byte, futureBytes)})
+			} else if c.unsure {
+				return &fetch.Response{ID: q.ID, Kind: q.Kind, Verdict: fetch.Retry}, nil
+			}
+		}
+	}
+	return a, err
+}
+
+// backUp adds a generation, and returns it with its number of messages.
+func (c futureCluster) backUp(t *testing.T, p Destination) (*Result, int) {
+	t.Helper()
+	r, err := Create(t.Context(), c, p, Options{Keep: 1})
+	require.NoError(t, err)
+	v, err := Verify(t.Context(), p, Newest)
+	require.NoError(t, err)
+	require.Empty(t, v.Damage)
+	require.Equal(t, r.Missing, v.Missing)
+	return r, v.Messages
+}
+
+func TestClusterOfALaterReleaseIsBackedUp(t *testing.T) {
+	for name, c := range map[string]futureCluster{"fast link": {}, "slow link to the leader": {rate: 16_000}} {
+		synctest.Test(t, func(t *testing.T) {
+			r, messages := c.backUp(t, Dir(t.TempDir()))
+			require.NoError(t, r.Incomplete(), name)
+			require.Equal(t, futureMessages, messages, name)
+		})
+	}
+}
+
+func TestLostMessageIsReportedUntilItIsAdded(t *testing.T) {
+	p := Dir(t.TempDir())
+	for range 2 { // the second run reuses the range
+		r, _ := futureCluster{lost: 7}.backUp(t, p)
+		require.ErrorContains(t, r.Incomplete(), "lacks 1 messages")
+	}
+	for _, c := range []futureCluster{{}, {lost: 8}} {
+		r, messages := c.backUp(t, p)
+		require.NoError(t, r.Incomplete())
+		require.Equal(t, futureMessages, messages)
+		require.Less(t, r.Copied, int64(minReusableBytes))
+	}
+}
+
+func TestMessageThatWasDeletedMeanwhileIsNotLost(t *testing.T) {
+	r, _ := futureCluster{lost: 7, deleted: true}.backUp(t, Dir(t.TempDir()))
+	require.NoError(t, r.Incomplete())
+}
+
+func TestBackupFailsWhileAReplicaThatMayHaveAMessageIsSilent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, err := Create(t.Context(), futureCluster{lost: 1, unsure: true}, Dir(t.TempDir()), Options{})
+		require.ErrorContains(t, err, "a replica that may have them does not answer")
+	})
+}
+
+func TestLastCompleteGenerationOutlivesIncompleteOnes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := Dir(t.TempDir())
+		create(t, p, 11, 1)
+		futureCluster{lost: 7}.backUp(t, p)
+		futureCluster{lost: 7}.backUp(t, p)
+		require.Equal(t, []string{generationName(1), generationName(3)}, objectNames(t, p, "generations/"))
+		create(t, p, 12, 1)
+		require.Equal(t, map[int]uint64{4: 12}, restorableIndexes(t, p))
+	})
+}
+
+func TestStandInHasTheMessagesOfTheRealSnapshot(t *testing.T) {
+	sorted := func(l runList) runList {
+		slices.SortFunc(l, func(a, b store.Run) int { return cmp.Or(cmp.Compare(a.Index, b.Index), cmp.Compare(a.Slot, b.Slot)) })
+		return l
+	}
+	rapid.Check(t, func(t *rapid.T) {
+		var want, got runList
+		for slot := range rapid.Uint16Range(0, 5).Draw(t, "queues") {
+			r := store.Run{Index: rapid.Uint64Range(1, 1<<39).Draw(t, "index"), Slot: 1000 * slot}
+			r.N, r.Bytes = rapid.Uint16Range(1, 1000).Draw(t, "n"), rapid.Uint32Range(0, 8<<20).Draw(t, "bytes")
+			for range rapid.IntRange(1, 1500).Draw(t, "runs") {
+				want = append(want, r)
+				r.Index += uint64(slot) + 1
+			}
+		}
+		files := []msgindex.File{copylist.SnapshotFile(9, []byte("x")), {Name: "refs-0000000007-0a0b0c0d.chunk", Size: 50, CRC: 3}}
+		standIn, err := copylist.StandIn(3, want, files)
+		require.NoError(t, err)
+		live, err := engine.New(machineConfig(newDisk().Mount(), "/", 1, 3)).Live(standIn, files)
+		require.NoError(t, err)
+		var all span
+		require.NoError(t, live.Weigh(func(lo, hi, _ uint64) { all = span{lo: min(cmp.Or(all.lo, lo), lo), hi: max(all.hi, hi)} }))
+		require.NoError(t, live.Each(all.lo, all.hi, func(r store.Run) error {
+			got = append(got, r)
+			return nil
+		}))
+		require.Equal(t, sorted(want), sorted(got))
+	})
+}
