@@ -72,7 +72,7 @@ func (n *Node) readyChecks() []health.Check {
 			continue
 		}
 		s := h.Host.Status()
-		checks = append(checks, health.Check{Name: fmt.Sprintf("set-%d-replica", h.ID), Err: hosting.CheckComplete(n.opt.ID, &s)},
+		checks = append(checks, health.Check{Name: fmt.Sprintf("set-%d-replica", h.ID), Err: hosting.CheckCaughtUp(n.opt.ID, &s)},
 			health.Check{Name: fmt.Sprintf("set-%d-leader", h.ID), Err: n.contact.CheckLeader(h)})
 	}
 	return checks

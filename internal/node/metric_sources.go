@@ -92,7 +92,7 @@ func (r measuredReplica) Set() api.SetID { return r.ID }
 func (r measuredReplica) Health(ctx context.Context) (term uint64, sync time.Duration, complete bool) {
 	status := r.Host.Status()
 	report, _, responsive := r.Report(ctx, 0)
-	return status.Term, report.Sync, responsive && hosting.CheckComplete(r.self, &status) == nil
+	return status.Term, report.Sync, responsive && hosting.CheckCaughtUp(r.self, &status) == nil && status.Messages.Missing == 0
 }
 
 func (r measuredReplica) TakePublished() map[api.TopicID]int64 {
@@ -106,7 +106,7 @@ func (r measuredReplica) Stats() metrics.ReplicaStats {
 	status := r.Host.Status()
 	s := metrics.ReplicaStats{
 		Leader: status.Leader, Term: status.Term, Applied: status.Applied, First: status.First, Last: status.Last, SnapshotIndex: status.SnapshotIndex,
-		Space: int(status.Space), Fetching: status.Fetching, Repairing: status.Repairing,
+		Space: int(status.Space), Fetching: status.Fetching || status.Messages.Missing > 0, Repairing: status.Repairing,
 		Damaged: status.Scrub.Damaged, Scrubs: status.Scrub.Passes, WrongStates: status.WrongStates,
 		InboxDropped: r.Host.Dropped(), WrittenBytes: r.WrittenBytes(),
 	}

@@ -43,7 +43,13 @@ func (n Namespace) Enter(command ...string) []string {
 // IP runs commands of ip(8) in the namespace.
 func (n Namespace) IP(t testing.TB, commands ...string) {
 	t.Helper()
-	command := n.Enter("ip", "-batch", "-")
+	n.batch(t, "ip", commands...)
+}
+
+// batch runs commands of ip(8) or tc(8) in the namespace.
+func (n Namespace) batch(t testing.TB, program string, commands ...string) {
+	t.Helper()
+	command := n.Enter(program, "-batch", "-")
 	cmd := exec.Command(command[0], command[1:]...)
 	cmd.Stdin = strings.NewReader(strings.Join(commands, "\n") + "\n")
 	output, err := cmd.CombinedOutput()

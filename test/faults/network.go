@@ -73,6 +73,18 @@ const nowhere = 255
 // Lose silently drops all packets from one host to the given others, including those of open connections.
 func (n *Network) Lose(from int, to ...int) { n.redirect(from, nowhere, to) }
 
+// Limit limits what each node sends, and what it receives, to a rate such as "2mbit". A link queues packets for up to
+// 100 ms, and drops further ones.
+func (n *Network) Limit(rate string) {
+	const command = "qdisc replace dev %s root tbf rate %s burst 16kb latency 100ms"
+	for id, home := range n.homes {
+		if id != Outside {
+			home.batch(n.t, "tc", fmt.Sprintf(command, "cmq", rate))
+			Here.batch(n.t, "tc", fmt.Sprintf(command, fmt.Sprint("port", id), rate))
+		}
+	}
+}
+
 // Heal stops dropping packets.
 func (n *Network) Heal() {
 	for from := range n.homes {

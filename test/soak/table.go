@@ -248,7 +248,7 @@ var table = []group{
 	{"Disk and network faults", []soakTest{
 		{
 			name: "test-faults", shows: "all tests with faults of real disks, system calls and networks pass at their small sizes",
-			needs: faultNeeds, takes: "7 min", limit: 10 * time.Minute, steps: faults(),
+			needs: faultNeeds, limit: 15 * time.Minute, steps: faults(),
 		},
 		{
 			name: "powercuts", shows: "300 power cuts of one node and 100 of all nodes lose no acknowledged message, with and without torn sectors",
@@ -302,6 +302,11 @@ var table = []group{
 			},
 			limit:    30 * time.Minute,
 			defaults: []string{"CMQ_LINK_SECONDS=25"}, steps: faults("TestHalfBroken"),
+		},
+		{
+			name: "narrow-links", shows: "no message is lost when all three disks are replaced, and a queue is moved, over links of 2 Mbit/s",
+			needs: faultNeeds, limit: 20 * time.Minute,
+			defaults: []string{"CMQ_NARROW_MESSAGES=200"}, steps: faults("TestCopiesOverNarrowLinks"),
 		},
 		{
 			name: "zones", shows: "no message is lost when each of three zones is cut off for 30 s, or a node is away until other nodes hold its replicas",

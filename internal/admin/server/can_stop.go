@@ -83,13 +83,15 @@ func (h *membershipHandlers) isReady(ctx context.Context, id api.NodeID) bool {
 	return err == nil
 }
 
-// statesWithLeaders fetches the states of all nodes. While a set has no leader, it retries until retryCtx ends.
+// statesWithLeaders fetches the states of all nodes. While a set has no leader or a replica is settling, it
+// retries until retryCtx ends.
 func (h *membershipHandlers) statesWithLeaders(ctx, retryCtx context.Context, table *meta.Table) *nodeStates {
 	for {
 		attemptCtx, cancel := withTimeout(ctx, stateTimeout)
 		states := h.fetchStates(attemptCtx, table)
 		cancel()
-		if retryCtx.Err() != nil || !slices.ContainsFunc(table.Sets(), func(s *api.Set) bool { return states.leader(s.ID) == nil }) {
+		leaderless := slices.ContainsFunc(table.Sets(), func(s *api.Set) bool { return states.leader(s.ID) == nil })
+		if retryCtx.Err() != nil || (!leaderless && !states.settling()) {
 			return states
 		}
 		pause(retryCtx, 200*time.Millisecond)

@@ -55,7 +55,7 @@ func (h *membershipHandlers) changeNode(ctx context.Context, query url.Values, c
 	if c.Do == "add" {
 		list.Next = c.Node
 	}
-	list.Copies = h.requestedCopies(ctx, query)
+	h.addCompleteness(ctx, query, &list)
 	return list, nil
 }
 

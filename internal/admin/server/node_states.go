@@ -108,6 +108,10 @@ func (s *nodeStates) whyIncomplete(node api.NodeID, leader *adminapi.Set) string
 	switch {
 	case s.missing[node] != nil:
 		return s.missing[node].Error()
+	case r != nil && r.Missing > 0:
+		return fmt.Sprintf("the replica on node %d lacks messages (at least %d), and is fetching them from the other replicas", node, r.Missing)
+	case r != nil && isChecking(r):
+		return fmt.Sprintf("the replica on node %d is still checking that it has all messages", node)
 	case r == leader:
 		return ""
 	case r != nil && r.Hangs:
@@ -119,8 +123,58 @@ func (s *nodeStates) whyIncomplete(node api.NodeID, leader *adminapi.Set) string
 		return fmt.Sprintf("the replica on node %d has not caught up yet", node)
 	case r.Leader == 0:
 		return fmt.Sprintf("node %d has no contact with the leader", node)
+	case r.Lagging:
+		return fmt.Sprintf("the replica on node %d has not caught up yet", node)
 	}
 	return ""
+}
+
+// isChecking reports whether a replica that is otherwise in order checks its files for missing messages.
+func isChecking(r *adminapi.Set) bool {
+	return r.Checking && r.Repair == nil && !r.Fetching && !r.Hangs
+}
+
+// settling reports whether a replica is in a state that usually lasts only a moment after a start or an election.
+func (s *nodeStates) settling() bool {
+	for _, state := range s.byNode {
+		for i := range state.Sets {
+			r := &state.Sets[i]
+			if !r.Moving && (isChecking(r) || (r.Lagging && r.Leader != 0 && !r.Fetching)) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// whyMoveWaits explains that a set keeps a leaving replica because a target member lacks messages, or returns "".
+func (s *nodeStates) whyMoveWaits(table *meta.Table, m *adminapi.Move) string {
+	leaves := func(id api.NodeID) bool { return !slices.Contains(m.To, id) }
+	i := slices.IndexFunc(m.To, func(id api.NodeID) bool {
+		r := s.replica(id, m.Set)
+		return r != nil && r.Missing > 0
+	})
+	if i < 0 || !slices.ContainsFunc(m.From, leaves) {
+		return ""
+	}
+	why := fmt.Sprintf("the replica of set %d on node %d lacks messages, so the set keeps its old replicas", m.Set, m.To[i])
+	for _, id := range m.From {
+		if s.missing[id] == nil {
+			continue
+		}
+		why += fmt.Sprintf("; node %d may have the only copy, and does not answer: start it", id)
+		if leaves(id) {
+			why += ", or give up those messages with: " + forcedDrainCommand(id, table.StateOf(id).Target)
+		}
+	}
+	return why
+}
+
+func forcedDrainCommand(id, target api.NodeID) string {
+	if target == 0 {
+		return fmt.Sprintf("cmq node drain %d --force", id)
+	}
+	return fmt.Sprintf("cmq node drain %d --to %d --force", id, target)
 }
 
 // completeReplicas counts the complete replicas of a set. Without a leader, no replica is known to be complete.

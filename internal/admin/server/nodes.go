@@ -59,7 +59,7 @@ func (h *membershipHandlers) listNodes(ctx context.Context, query url.Values) (a
 		return adminapi.Nodes{}, err
 	}
 	list := h.nodesToAdmin(h.requestedView(query))
-	list.Copies = h.requestedCopies(ctx, query)
+	h.addCompleteness(ctx, query, &list)
 	return list, nil
 }
 
@@ -79,16 +79,26 @@ func (h *membershipHandlers) requestedView(query url.Values) *controller.Cluster
 	return view
 }
 
-// requestedCopies returns Nodes.Copies, or nil if the request does not ask for it.
-func (h *membershipHandlers) requestedCopies(ctx context.Context, query url.Values) map[api.SetID]int {
-	if !query.Has(adminapi.Copies) {
-		return nil
+// addCompleteness adds what only the replicas know: why a move waits, and Nodes.Copies if the request asks for it.
+func (h *membershipHandlers) addCompleteness(ctx context.Context, query url.Values, list *adminapi.Nodes) {
+	if !query.Has(adminapi.Copies) && len(list.Changing) == 0 {
+		return
 	}
-	copies, states := map[api.SetID]int{}, h.fetchStates(ctx, h.Meta.Table())
-	for _, s := range h.Meta.Table().Sets() {
-		copies[s.ID] = states.completeReplicas(s.ID)
+	table := h.Meta.Table()
+	states := h.fetchStates(ctx, table)
+	for i := range list.Changing {
+		m := &list.Changing[i]
+		m.Blocked = states.whyMoveWaits(table, m)
+		if m.Blocked != "" {
+			list.Waits = append(list.Waits, m.Blocked)
+		}
 	}
-	return copies
+	if query.Has(adminapi.Copies) {
+		list.Copies = map[api.SetID]int{}
+		for _, s := range table.Sets() {
+			list.Copies[s.ID] = states.completeReplicas(s.ID)
+		}
+	}
 }
 
 func (h *membershipHandlers) nodesToAdmin(s *controller.ClusterView) adminapi.Nodes {

@@ -47,6 +47,8 @@ type Move struct {
 	Bytes  uint64 `json:"bytes"`            // bytes that the new replicas must fetch
 	Copied uint64 `json:"copied,omitempty"` // bytes fetched so far, while the move is in progress
 	Risk   string `json:"risk,omitempty"`   // a failure that the set would not tolerate during the move; empty: one node may fail
+
+	Blocked string `json:"blocked,omitempty"` // why a move in progress cannot end now; also in Nodes.Waits
 }
 
 // NodeChange is a request to change a node's membership.

@@ -178,6 +178,11 @@ type Set struct {
 	Repair   *Repair      `json:"repair,omitempty"`
 	Damage   []Damage     `json:"damage,omitempty"` // found and not repaired yet
 
+	// A replica does not count as a copy of the data while one of these is set.
+	Missing  int  `json:"missingMessages,omitempty"` // it lacks at least so many messages that another replica may have
+	Checking bool `json:"checking,omitempty"`        // it does not know yet whether it lacks messages
+	Lagging  bool `json:"lagging,omitempty"`         // it has not caught up, or is seconds behind the leader
+
 	// RemoteLeader is the leader that answers this node's requests, possibly through a third node, while the replica itself knows none.
 	RemoteLeader api.NodeID `json:"remoteLeader,omitempty"`
 

@@ -58,6 +58,10 @@ func (m *Manager) changeMembers(h *Replica) error {
 	if s == nil || s.Wanted == nil {
 		return nil
 	}
+	forced := slices.DeleteFunc(slices.Clone(s.Replicas), func(id api.NodeID) bool {
+		state := m.cfg.Meta.Table().StateOf(id)
+		return !state.Draining || !state.Force
+	})
 	type answer struct {
 		set.Members
 		err error
@@ -65,6 +69,7 @@ func (m *Manager) changeMembers(h *Replica) error {
 	answers := make(chan answer, 1)
 	if !h.Host.Exec(func(set.Now) {
 		h.Raft.SetTargetMembers(s.Wanted)
+		h.Raft.SetExpendable(forced)
 		h.Raft.Members(func(members set.Members, err error) { answers <- answer{members, err} })
 	}) {
 		return api.ErrStopping

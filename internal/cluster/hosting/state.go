@@ -26,9 +26,9 @@ func (h *Replica) Ping(ctx context.Context) error {
 	}
 }
 
-// CheckComplete returns an error unless the replica on the node self has all data of its set. Operators wait for this before they replace the
-// disk of the next node.
-func CheckComplete(self api.NodeID, s *set.Status) error {
+// CheckCaughtUp returns an error unless the replica on the node self has the state and the log of its set. It ignores
+// Status.Messages: a node that lacks messages serves them from its peers, and all nodes may lack some at the same time.
+func CheckCaughtUp(self api.NodeID, s *set.Status) error {
 	switch {
 	case s.Repairing && s.Fetching:
 		return fmt.Errorf("in repair: it is copying a snapshot from another replica, and does not vote")
@@ -76,7 +76,8 @@ func (h *Replica) State(ctx context.Context, table *meta.Table, remoteLeader api
 	s := h.Host.Status()
 	logBytes, archiveBytes := h.Store.Size()
 	out := adminapi.Set{
-		Set: h.ID, Moving: IsMoving(table, h.ID, h.node), Voters: h.replicas, Leader: leaderOf(&s, remoteLeader), Leading: s.Leading, Fetching: s.Fetching,
+		Set: h.ID, Moving: IsMoving(table, h.ID, h.node), Voters: h.replicas, Leader: leaderOf(&s, remoteLeader), Leading: s.Leading,
+		Fetching: s.Fetching || s.Messages.Missing > 0, Missing: s.Messages.Missing, Checking: s.Messages.Checking, Lagging: s.Lagging,
 		Term: s.Term, First: s.First, Last: s.Last, Committed: s.Committed, Applied: s.Applied, Snapshot: s.SnapshotIndex,
 		LogBytes: logBytes, ArchiveBytes: archiveBytes, Full: int(s.Space), Replicas: []adminapi.Replica{},
 		Scrub: adminapi.Scrub{Passes: s.Scrub.Passes, Damaged: s.Scrub.Damaged}, WrongStates: s.WrongStates,

@@ -21,7 +21,7 @@ func TestNodeIsReadyOnlyWithCompleteReplicas(t *testing.T) {
 		"far behind":  {set.Status{Leader: 2, Fetching: true, CaughtUp: true}, "it is copying a snapshot"},
 		"just behind": {set.Status{Leader: 2, Applied: 5}, "it has applied log entries up to 5"},
 	} {
-		if err := CheckComplete(1, &c.Status); c.missing == "" {
+		if err := CheckCaughtUp(1, &c.Status); c.missing == "" {
 			require.NoError(t, err, name)
 		} else {
 			require.ErrorContains(t, err, c.missing, name)

@@ -194,6 +194,14 @@ func (n *Network) Sender(id api.SetID) func(set.Envelope) {
 	}
 }
 
+// ReceiveTime implements fetch.ReceiveTime.
+func (n *Network) ReceiveTime(from api.NodeID) time.Duration {
+	if t := n.transport.Load(); t != nil {
+		return t.ReceiveTime(from)
+	}
+	return 0
+}
+
 // Advertised returns this node's entry in the seed list, with the addresses that it currently advertises.
 func (n *Network) Advertised() api.Node {
 	return n.cfg.Seeds[slices.IndexFunc(n.cfg.Seeds, func(o api.Node) bool { return o.ID == n.cfg.Self })]

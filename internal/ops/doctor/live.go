@@ -264,6 +264,10 @@ func judgeSet(subject string, s *adminapi.State, t *adminapi.Set, authFails bool
 			fmt.Sprintf("Start the nodes that have its replicas (%s): more than half of them must be running and reach each other at their peer addresses. %s", idList(t.Voters), adviceLastCopies))
 	case t.Leader == s.Node && !t.Leading:
 		add(Warning, "the replica was elected leader, but does not serve requests yet", "Requests for the queues and topics of this replica set wait.", "Wait a few seconds. If the warning stays, check this node's disk, and that a majority of the replicas can be reached.")
+	case t.Missing > 0:
+		add(Warning, fmt.Sprintf("the replica lacks at least %s", countNoun(t.Missing, "message", "messages")),
+			"Another replica may have the only copy. This replica fetches what it lacks, and does not count as a copy until then.",
+			"Start every node of this replica set that is down, with its disk. Do not replace a disk while this warning stays.")
 	case t.Fetching:
 		add(Warning, "the replica is copying its data from another replica", "The replica set has one replica fewer until the copy is complete.", "Wait until the replica has caught up. Until then, do not stop another node of this replica set.")
 	case t.Committed > t.Applied+maxLagEntries:

@@ -18,6 +18,7 @@ const (
 	// PartBytes is the approximate maximum size of one response.
 	PartBytes = 1 << 20
 	// ResponseTimeout is how long to wait for a response before asking the next peer. It allows for a peer with a busy disk.
+	// On a slow link the wait is longer; see attempt.go.
 	ResponseTimeout = time.Second
 	// RetryDelay is the wait after a round in which no peer could supply the data.
 	RetryDelay = 500 * time.Millisecond
@@ -36,6 +37,7 @@ type Task struct {
 	Candidates []api.NodeID // peers that may have the data; nil means all peers
 	Preferred  api.NodeID   // peer to ask first unless it is silent; 0 means none
 	MaxRounds  int          // how often each peer is asked; 0 means until the data arrives
+	MaxBytes   int          // Messages: end early once so much has arrived; 0 means no limit
 
 	// OnData consumes a response with data and tells the Fetcher how to continue.
 	OnData func(now clock.Reading, from api.NodeID, a *Response) Outcome
@@ -44,17 +46,17 @@ type Task struct {
 	// OnGiveUp is called when the Fetcher stops asking. definitive is true if every candidate is intact and does not have the data.
 	OnGiveUp func(now clock.Reading, definitive bool)
 
-	open         bool
-	round        int          // current round; 0 before the first
-	backingOff   bool         // waiting for RetryDelay after an unsuccessful round
-	peers        []api.NodeID // peers still to be asked in this round
-	absent       []api.NodeID // intact peers that do not have the data
-	peer         api.NodeID   // the peer that was asked last
-	inFlight     bool         // that peer has not responded yet
-	peerAlive    bool         // that peer has sent some other message since the request
-	skip         int          // number of leading Refs that the peer does not have
-	inconclusive bool         // the peer could not answer for some of the data
-	nextAt       time.Duration
+	open       bool
+	number     int          // consecutive tasks begin with different peers
+	round      int          // current round; 0 before the first
+	backingOff bool         // waiting for RetryDelay after an unsuccessful round
+	peers      []api.NodeID // peers still to be asked in this round
+	absent     []api.NodeID // intact peers that do not have the data
+	absentUpTo uint64       // the highest commit index of those peers
+	attempt                 // the latest request
+	inFlight   bool         // that request has neither been answered nor timed out
+	late       []attempt    // requests for the same data that have timed out
+	nextAt     time.Duration
 }
 
 // Outcome tells the Fetcher how to continue a Task after a response.
@@ -70,37 +72,40 @@ const (
 // Open reports whether the task is still being fetched. The task may be nil.
 func (w *Task) Open() bool { return w != nil && w.open }
 
+// AbsentAt reports whether an intact peer that has the committed entries up to index has answered that it does not
+// have the missing data.
+func (w *Task) AbsentAt(index uint64) bool { return w.absentUpTo >= index }
+
 // Fetcher asks the other replicas for data that this replica is missing. Only one large request is in flight at a time. Seeding a
 // replica therefore needs memory for only one response on any node, and the rate limit is easy to enforce. Urgent requests do not
 // wait behind the large one.
 type Fetcher struct {
-	rate   int    // limit for large responses, in bytes per second
-	lastID uint64 // the latest request id
+	rate        int    // limit for large responses, in bytes per second
+	lastID      uint64 // the latest request id
+	receiveTime ReceiveTime
 
 	tasks       []*Task             // in the order in which they were added
+	added       int                 // tasks so far
 	silent      map[api.NodeID]bool // peers that have sent nothing since a request to them timed out
 	nextLargeAt time.Duration       // earliest time for the next large request
 }
 
 // New returns a Fetcher that is limited to rate bytes per second. incarnation must differ, with high probability, from that of
 // earlier processes. It is the upper half of every request id, so a response to a request from before a restart matches no new
-// request.
-func New(rate int, incarnation uint32) *Fetcher {
-	return &Fetcher{rate: rate, lastID: uint64(incarnation) << 32, silent: make(map[api.NodeID]bool)}
+// request. receiveTime may be nil if the network delivers each message at one instant.
+func New(rate int, incarnation uint32, receiveTime ReceiveTime) *Fetcher {
+	if receiveTime == nil {
+		receiveTime = func(api.NodeID) time.Duration { return 0 }
+	}
+	return &Fetcher{rate: rate, lastID: uint64(incarnation) << 32, receiveTime: receiveTime, silent: make(map[api.NodeID]bool)}
 }
 
 // Add registers a task. The next Run sends its first request.
 func (f *Fetcher) Add(w *Task) *Task {
-	w.open = true
-	f.newRequestID(w)
+	f.added++
+	w.open, w.number = true, f.added
 	f.tasks = append(f.tasks, w)
 	return w
-}
-
-// newRequestID gives the task a new request id, so that responses to its earlier requests are ignored.
-func (f *Fetcher) newRequestID(w *Task) {
-	f.lastID++
-	w.ID, w.inFlight, w.nextAt = f.lastID, false, 0
 }
 
 // Cancel stops fetching for a task. The task may be nil.
@@ -136,18 +141,24 @@ func (f *Fetcher) sendNext(now clock.Reading, w *Task, peers func() []api.NodeID
 	if now.Mono < w.nextAt {
 		return
 	}
-	if w.inFlight { // the request timed out
+	if w.inFlight { // the response is overdue
+		if f.maybeExtend(now, w, send) {
+			return
+		}
 		if !w.peerAlive {
 			f.silent[w.peer] = true
 		}
-		w.inFlight, w.skip, w.inconclusive = false, 0, false
+		w.stopWaiting()
 	}
 	if len(w.peers) == 0 && !f.nextRound(now, w, peers()) {
 		return
 	}
 	w.peer, w.peers = w.peers[0], w.peers[1:]
-	w.inFlight, w.peerAlive, w.nextAt = true, false, now.Mono+ResponseTimeout
+	f.lastID++
+	w.id, w.sentAt, w.receiveTime, w.peerAlive = f.lastID, now.Mono, f.receiveTime(w.peer), false
+	w.inFlight, w.nextAt = true, now.Mono+ResponseTimeout
 	r := w.Request
+	r.ID = w.id
 	r.Refs = r.Refs[w.skip:min(w.skip+MaxRefs, len(r.Refs))]
 	send(w.peer, r)
 }
@@ -182,7 +193,7 @@ func (f *Fetcher) peerOrder(w *Task, all []api.NodeID) []api.NodeID {
 	if len(all) == 0 {
 		return nil
 	}
-	n := (uint32(w.ID) + uint32(w.round)) % uint32(len(all))
+	n := (w.number + w.round) % len(all)
 	out := slices.Concat(all[n:], all[:n])
 	out = slices.DeleteFunc(out, func(id api.NodeID) bool { return slices.Contains(w.absent, id) })
 	rank := func(id api.NodeID) int {
@@ -206,14 +217,23 @@ func (f *Fetcher) MarkAlive(from api.NodeID) {
 	}
 }
 
-// HandleResponse processes a peer's response. A response to a request that was superseded or cancelled is ignored.
+// HandleResponse processes a peer's response, even if its request has timed out. It ignores the response if the task has
+// ended, or has received other data since the request.
 func (f *Fetcher) HandleResponse(now clock.Reading, from api.NodeID, a *Response) {
-	i := slices.IndexFunc(f.tasks, func(w *Task) bool { return w.ID == a.ID && w.peer == from && w.Kind == a.Kind })
-	if i < 0 {
-		return
+	for _, w := range f.tasks {
+		if w.claim(from, a) {
+			f.consume(now, w, from, a)
+			return
+		}
 	}
-	w := f.tasks[i]
-	f.newRequestID(w)
+}
+
+// consume passes the response to the task's current request to the task's owner.
+func (f *Fetcher) consume(now clock.Reading, w *Task, from api.NodeID, a *Response) {
+	w.inFlight, w.overtaken, w.nextAt = false, false, 0
+	if len(a.Messages) > 0 {
+		w.late = nil // they refer to positions in Refs, which now change
+	}
 	if !w.Urgent { // delay the next large request by this response's transfer time at the rate limit
 		f.nextLargeAt = max(f.nextLargeAt, now.Mono) + time.Duration(a.bytes())*time.Second/time.Duration(f.rate)
 	}
@@ -231,7 +251,7 @@ func (f *Fetcher) HandleResponse(now clock.Reading, from api.NodeID, a *Response
 		w.peers = slices.Insert(w.peers, 0, from)
 	case NextPeer:
 		if !w.inconclusive {
-			w.absent = append(w.absent, from)
+			w.absent, w.absentUpTo = append(w.absent, from), max(w.absentUpTo, a.Commit)
 		}
 		w.skip, w.inconclusive = 0, false
 	}

@@ -23,7 +23,7 @@ type peers struct {
 }
 
 func newPeers(answers map[api.NodeID]func(Request) *Response) *peers {
-	return &peers{f: New(1<<30, 1), answers: answers, chatty: map[api.NodeID]bool{}}
+	return &peers{f: New(1<<30, 1, nil), answers: answers, chatty: map[api.NodeID]bool{}}
 }
 
 // run advances time until no task is open, for at most 30 s.

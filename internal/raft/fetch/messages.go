@@ -12,16 +12,22 @@ import (
 const MaxRefs = 16 << 10
 
 // NewMessagesTask returns a task that fetches messages. Each peer supplies those of the missing messages that it has. done is called
-// once at the end. Its parameter definitive is true if no other replica has the messages that are still missing.
+// once at the end. Its parameter definitive is true if no other replica has the messages that are still missing. Otherwise
+// nothing is known about those messages.
 func NewMessagesTask(refs []store.Ref, done func(now clock.Reading, found []store.Message, missing []store.Ref, definitive bool)) *Task {
 	w := &Task{Request: Request{Kind: Messages, Refs: slices.Clone(refs)}, MaxRounds: 2}
 	var found []store.Message
+	bytes := 0
 	w.OnData = func(now clock.Reading, _ api.NodeID, a *Response) Outcome {
 		found = append(found, a.Messages...)
+		bytes += a.bytes()
 		seen := w.removeReceived(a)
 		switch {
 		case len(w.Refs) == 0:
 			done(now, found, nil, true)
+			return Complete
+		case w.MaxBytes > 0 && bytes >= w.MaxBytes:
+			done(now, found, w.Refs, false)
 			return Complete
 		case seen == 0: // the peer cannot answer now
 			w.inconclusive = true

@@ -34,7 +34,7 @@ const (
 	Snapshot
 	// File requests the bytes of the reference file Name, starting at Offset.
 	File
-	// Status requests only the fields that every response has.
+	// Status requests the fields that every response has, and Response.Incomplete.
 	Status
 	// Successor is sent only by release 0.1.0. The sender has lost its log, but the receiver, as leader, still remembers what the
 	// sender acknowledged. The receiver should transfer leadership, because a new leader probes the sender's log again. There is no
@@ -74,14 +74,14 @@ type Response struct {
 	Kind    Kind
 	Verdict Verdict
 
-	// The state of the responder. Intact is true if it has all the data that it should have. First, Last and Commit describe its
+	// The state of the responder. Intact is true unless it is in repair or downloads a snapshot. First, Last and Commit describe its
 	// log. CurrentTerm is its Raft term, or 0 if it has lost its term and vote.
 	Intact                           bool
 	First, Last, Commit, CurrentTerm uint64
 
 	Index, Term uint64 // Manifest: of the snapshot; LogEnd: of the last log entry
 	Conf        []byte // Manifest, LogEnd: encoded Raft membership; absent from LogEnd in release 0.1.0
-	Size        uint64 // Manifest, Snapshot: total size in bytes
+	Size        uint64 // Manifest, Snapshot: total size in bytes; Status: see Incomplete
 	Sum         uint32 // Manifest: store.SnapshotSum of the snapshot
 	Files       []msgindex.File
 	Entries     []*raftpb.Entry
@@ -90,6 +90,13 @@ type Response struct {
 	Runs        []msgindex.Run
 	Data        []byte // Snapshot, File: the bytes; References: damaged bytes, beside the readable Runs
 }
+
+// Incomplete reports whether the sender of a Status response may lack messages. The flag travels in Size, which releases
+// up to 0.4.0 ignore in such a response and leave 0, so it needs no feature level.
+func (a *Response) Incomplete() bool { return a.Size != 0 }
+
+// SetIncomplete sets that flag.
+func (a *Response) SetIncomplete() { a.Size = 1 }
 
 // bytes returns the approximate size of the response.
 func (a *Response) bytes() int {

@@ -19,9 +19,7 @@ const (
 	// a responsive owner of a snapshot is asked for one part. After that the download fails, and the replica waits for another
 	// snapshot.
 	manifestRounds, partRounds = 30, 10
-	// messageRounds is how often the peers are asked for missing messages, until the first message has been given up. Usually the
-	// snapshot's owner is missing a message because it has been deleted since. If the message is still live, a later check for
-	// missing messages requests it again.
+	// messageRounds is how often the peers are asked for missing messages; see fetchMessages.
 	messageRounds = 4
 	// windowBytes is the approximate amount of message data that is checked for missing messages in one step.
 	windowBytes = 32 << 20
@@ -50,10 +48,10 @@ type Download struct {
 	Files       []msgindex.File // with their local names; nil until all have arrived
 	Staging     *store.Staging
 	Committed   uint64 // messages in the local log up to this index were not fetched
-	Lost        int    // number of messages that no peer supplied
+	Omitted     int    // number of messages that were left out; see fetchMessages
 
 	Done    bool // everything has arrived
-	Failed  bool // the snapshot is no longer available, or its parts are inconsistent
+	Failed  bool // the snapshot or its messages are not available now, or its parts are inconsistent
 	Discard bool // Close deletes the downloaded parts
 
 	committed     uint64          // from the latest call of Next
@@ -67,6 +65,7 @@ type Download struct {
 	spaceReserved bool        // there is enough disk space for the missing messages
 	missing       []store.Run // messages still to fetch from the window before spans[0]
 	found         []store.Message
+	unanswered    bool // no peer has answered for some messages, so the download must fail
 	flushed       bool
 }
 
@@ -114,6 +113,8 @@ func (d *Download) Next(committed uint64, full bool) *Step {
 		d.reserve()
 	case len(d.found) > 0:
 		d.storeMessages()
+	case d.unanswered: // the next download continues after the stored messages
+		d.scheduleWrite(d.Store.Flush, func() { d.Failed = true })
 	case len(d.missing) > 0:
 		d.fetchMessages()
 	case len(d.spans) > 0:
@@ -308,8 +309,12 @@ func missingRuns(st *store.Store, run store.Run, committed uint64, seen store.Re
 	return out
 }
 
-// fetchMessages requests about one response's worth of missing messages. A message that no replica has is either lost or deleted by
-// now. It is skipped, and a loss is detected when the message is read for delivery.
+// fetchMessages requests about one response's worth of missing messages.
+//
+// It leaves a message out only if an intact peer that has reached the snapshot's index answers that it does not have
+// the message. Usually the message has been deleted since the snapshot. The download cannot wait for all other peers
+// too, because the set may need this replica in place of a dead one. If the message is still live, the replica counts
+// as incomplete afterwards, and keeps asking for it.
 func (d *Download) fetchMessages() {
 	var refs []store.Ref
 	bytes, n := 0, 0
@@ -321,12 +326,16 @@ func (d *Download) fetchMessages() {
 		bytes += int(run.Bytes)
 	}
 	d.missing = d.missing[n:]
-	w := fetch.NewMessagesTask(refs, func(_ clock.Reading, found []store.Message, missing []store.Ref, _ bool) {
+	w := fetch.NewMessagesTask(refs, func(_ clock.Reading, found []store.Message, missing []store.Ref, definitive bool) {
 		d.found = found
-		d.Lost += len(missing)
+		if definitive || d.task.AbsentAt(d.Index) {
+			d.Omitted += len(missing)
+		} else {
+			d.unanswered = true
+		}
 	})
 	w.Preferred = d.From
-	if d.Lost == 0 {
+	if d.Omitted == 0 { // a backlog that was deleted meanwhile must not cost so many rounds for each part
 		w.MaxRounds = messageRounds
 	}
 	d.task = d.Fetcher.Add(w)

@@ -33,6 +33,15 @@ func (c *recency) advance(applied uint64) {
 	}
 }
 
+// maxLag is how old a follower's state may be while it counts as a copy. A number of entries would not do: on a slow
+// link, a hundred large entries take minutes.
+const maxLag = 5 * time.Second
+
+// lagging returns Status.Lagging.
+func (r *Replica) lagging(now Now) bool {
+	return !r.leading && (!r.catchUp.done || now.Mono-r.currentAt(now) > maxLag)
+}
+
 // currentAt returns Status.CurrentAt. A leader is current as of the time at which a majority last answered it.
 func (r *Replica) currentAt(now Now) time.Duration {
 	r.recency.advance(r.applied)

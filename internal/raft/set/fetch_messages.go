@@ -24,7 +24,7 @@ func (r *Replica) FetchMessages(refs []store.Ref, done func(found []store.Messag
 	}
 	w := fetch.NewMessagesTask(refs, func(now Now, found []store.Message, missing []store.Ref, definitive bool) {
 		if r.storeJobs < maxStoreJobs {
-			r.storeMessages(now, found, func(Now) {})
+			r.storeMessages(now, found, func(Now, bool) {})
 		}
 		switch {
 		case len(missing) == 0:
@@ -43,10 +43,11 @@ func (r *Replica) FetchMessages(refs []store.Ref, done func(found []store.Messag
 // not stored.
 const maxStoreJobs = 4
 
-// storeMessages stores those of the fetched messages that no local file has. then is called when they are durable.
-func (r *Replica) storeMessages(now Now, msgs []store.Message, then func(now Now)) {
+// storeMessages stores those of the fetched messages that no local file has. then is called when they are durable, or
+// could not be stored.
+func (r *Replica) storeMessages(now Now, msgs []store.Message, then func(now Now, stored bool)) {
 	if len(msgs) == 0 {
-		then(now)
+		then(now, true)
 		return
 	}
 	r.storeJobs++
@@ -62,7 +63,8 @@ func (r *Replica) storeMessages(now Now, msgs []store.Message, then func(now Now
 		done: func(now Now, err error) {
 			r.storeJobs--
 			r.eraser.noteDeletion() // the messages may have been deleted while they were fetched
-			r.afterJob(now, err, then)
+			r.afterJob(now, err, func(Now) {})
+			then(now, err == nil)
 		},
 	})
 }

@@ -50,8 +50,8 @@ type Machine interface {
 	// Restore replaces the state with a snapshot taken after the entry at index, and discards any snapshot in progress. Empty data
 	// is the snapshot of an empty set.
 	Restore(index uint64, snapshot []byte, files []msgindex.File) error
-	// Live returns the messages that another replica's snapshot needs, before that snapshot is restored. It returns nil for a
-	// machine without messages. files are the snapshot's reference files in the store's staging area. Any goroutine may call Live.
+	// Live returns the messages that a snapshot needs, without restoring it, or nil for a machine without messages. files are the
+	// snapshot's reference files with their local names. Any goroutine may call Live.
 	Live(snapshot []byte, files []msgindex.File) (store.Live, error)
 }
 

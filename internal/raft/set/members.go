@@ -20,8 +20,8 @@ func Voters(membership []byte) []uint64 {
 	return repair.Voters(conf)
 }
 
-// others returns the other replicas of the set. The local membership of a replica in repair may be outdated, so the result then
-// includes every node that may be a member.
+// others returns the other replicas of the set. The local membership may be outdated during a repair or a download, so the
+// result then includes every node that may be a member.
 func (r *Replica) others() []api.NodeID {
 	var out []api.NodeID
 	add := func(ids ...uint64) {
@@ -34,6 +34,10 @@ func (r *Replica) others() []api.NodeID {
 	confs := []*raftpb.ConfState{r.conf}
 	if r.repair != nil { // add the membership that peers reported
 		confs = append(confs, r.repair.Members)
+	}
+	if r.download != nil && r.download.Conf != nil {
+		confs = append(confs, r.download.Conf)
+		add(uint64(r.download.From))
 	}
 	for _, conf := range confs {
 		add(conf.GetVoters()...)

@@ -29,6 +29,11 @@ type membership struct {
 	wanted []api.NodeID  // target members; nil means no change
 	tried  time.Duration // time of the latest step
 	since  time.Duration // since when all new members have been caught up; 0 if they are not
+
+	term       uint64        // the latest term in which this replica has led the change
+	began      time.Duration // since when it has done so
+	copies     map[api.NodeID]*peerCopy
+	expendable []api.NodeID
 }
 
 // Members is the membership of a set as one replica has applied it.
@@ -41,7 +46,7 @@ type Members struct {
 // SetTargetMembers sets the nodes that should hold the set's replicas. Only a leader acts on it.
 func (r *Replica) SetTargetMembers(nodes []api.NodeID) {
 	if !slices.Equal(nodes, r.members.wanted) {
-		r.members = membership{wanted: slices.Clone(nodes)}
+		r.members = membership{wanted: slices.Clone(nodes), copies: map[api.NodeID]*peerCopy{}}
 		r.inactiveTicks = 0
 	}
 }
@@ -76,7 +81,12 @@ func (r *Replica) reconfigure(now Now) {
 	if !r.leading || now.Mono-m.tried < stepInterval || r.rn.BasicStatus().LeadTransferee != raft.None {
 		return
 	}
-	step := m.next(r.conf, r.id, func(newcomers []uint64) bool { return r.newcomersCaughtUp(now, newcomers) })
+	if m.term != r.term {
+		m.term, m.began = r.term, now.Mono
+	}
+	step := m.next(r.conf, r.id, func(newcomers, leavers []uint64) bool {
+		return r.newcomersCaughtUp(now, newcomers) && r.canSpare(now, leavers, newcomers)
+	})
 	switch {
 	case step == nil:
 		return
@@ -96,9 +106,9 @@ type step struct {
 	successors  []uint64
 }
 
-// next returns the next step from the membership conf, or nil if no step is needed or possible yet. keepUp reports whether the given
-// nodes have all been caught up for long enough.
-func (m *membership) next(conf *raftpb.ConfState, self api.NodeID, keepUp func([]uint64) bool) *step {
+// next returns the next step from the membership conf, or nil if no step is needed or possible yet. ready reports whether the new
+// members can take the place of the leaving ones.
+func (m *membership) next(conf *raftpb.ConfState, self api.NodeID, ready func(newcomers, leavers []uint64) bool) *step {
 	var wanted []uint64
 	for _, id := range m.wanted {
 		wanted = append(wanted, uint64(id))
@@ -116,7 +126,7 @@ func (m *membership) next(conf *raftpb.ConfState, self api.NodeID, keepUp func([
 	if unadded := without(newcomers, conf.GetLearners()); len(unadded) > 0 {
 		return &step{"adding a non-voting replica, which copies the data", change(raftpb.ConfChangeTransitionAuto, raftpb.ConfChangeAddLearnerNode, unadded[:1]), nil}
 	}
-	if len(newcomers)+len(leavers) == 0 || !keepUp(newcomers) {
+	if len(newcomers)+len(leavers) == 0 || !ready(newcomers, leavers) {
 		return nil
 	}
 	joint := change(raftpb.ConfChangeTransitionJointExplicit, raftpb.ConfChangeAddNode, newcomers)

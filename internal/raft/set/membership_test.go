@@ -34,7 +34,7 @@ func TestStepsToTheWantedMembers(t *testing.T) {
 			conf, m, steps := &raftpb.ConfState{Voters: c.have}, &membership{wanted: c.wanted}, 0
 			var asked []uint64
 			for {
-				s := m.next(conf, c.leader, func([]uint64) bool { return true })
+				s := m.next(conf, c.leader, func(_, _ []uint64) bool { return true })
 				if s == nil {
 					break
 				}
@@ -82,7 +82,7 @@ func applyChange(t *testing.T, conf *raftpb.ConfState, cc *raftpb.ConfChangeV2) 
 func TestNoLearnerIsPromotedUntilAllCaughtUp(t *testing.T) {
 	m := &membership{wanted: []api.NodeID{1, 2, 3}}
 	conf := &raftpb.ConfState{Voters: []uint64{1}, Learners: []uint64{2, 3}}
-	require.Nil(t, m.next(conf, 1, func(newcomers []uint64) bool {
+	require.Nil(t, m.next(conf, 1, func(newcomers, _ []uint64) bool {
 		require.Equal(t, []uint64{2, 3}, newcomers)
 		return false
 	}))

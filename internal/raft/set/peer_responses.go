@@ -17,7 +17,7 @@ const maxAnswering = 8
 // checksums and is identified by index and term, so it is served intact or not at all. The exception is a diverged replica, which
 // serves no snapshot and no references, because they derive from its state.
 func (r *Replica) answer(now Now, from api.NodeID, q *fetch.Request) {
-	if q.Kind != fetch.LogEnd { // a replica that sends LogEnd may not know that it needs a snapshot
+	if q.Kind != fetch.LogEnd && q.Kind != fetch.Status { // a replica that sends these may not know that it needs a snapshot
 		r.seeding.touch(from, now)
 	}
 	r.pins.Touch(serve.RequesterID(from), now)
@@ -31,6 +31,9 @@ func (r *Replica) answer(now Now, from api.NodeID, q *fetch.Request) {
 		r.handOver(now, func(id uint64) bool { return id != uint64(from) })
 	case q.Kind == fetch.Status:
 		a.Verdict = fetch.Found
+		if !r.intact() || !r.completeness().Complete() {
+			a.SetIncomplete()
+		}
 		reply(now)
 	case q.Kind == fetch.LogEnd:
 		r.answerLogEnd(now, a, reply)
@@ -130,7 +133,7 @@ func (r *Replica) read(from serve.RequesterID, q *fetch.Request, a *fetch.Respon
 	})
 }
 
-// intact reports whether the replica has all the data that it should have.
+// intact reports whether the replica has its state and its log. It may still lack older messages; see completeness.go.
 func (r *Replica) intact() bool { return r.rn != nil && r.download == nil && r.failed == nil }
 
 func (r *Replica) newResponse(q *fetch.Request) *fetch.Response {

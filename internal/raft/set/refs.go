@@ -4,12 +4,16 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/raft/fetch"
 	"github.com/opencmq/cmq/internal/raft/serve"
 	"github.com/opencmq/cmq/internal/store/msgindex"
 )
+
+// refsRetryDelay is the longest pause of the scrubber while damaged references wait for a peer.
+const refsRetryDelay = time.Minute
 
 // laneDamage is a range of positions in a lane whose references are unreadable.
 type laneDamage struct {
@@ -18,7 +22,8 @@ type laneDamage struct {
 }
 
 // handleDamagedRefs requests unreadable references from the peers.
-func (s *scrubber) handleDamagedRefs(r *Replica, lanes []laneDamage) {
+func (s *scrubber) handleDamagedRefs(r *Replica, now Now, lanes []laneDamage) {
+	s.refsUnsure = false
 	for _, d := range lanes {
 		s.stats.Damaged++
 		if d.lo == d.hi {
@@ -26,7 +31,13 @@ func (s *scrubber) handleDamagedRefs(r *Replica, lanes []laneDamage) {
 			continue
 		}
 		r.log.Error("the message index is damaged", "shard", d.key.Shard, "lane", d.key.Lane, "from", d.lo, "to", d.hi)
-		r.FetchRefs(d.key, d.lo, d.hi, func(error) {}) // after a failure, the next scrub finds the damage again
+		s.refsFetches++
+		r.FetchRefs(d.key, d.lo, d.hi, func(err error) {
+			s.refsFetches--
+			if errors.Is(err, ErrUnsure) && len(r.others()) > 0 { // the next pass finds the damage again
+				s.refsUnsure, s.next = true, min(s.next, now.Mono+refsRetryDelay)
+			}
+		})
 	}
 }
 

@@ -176,7 +176,8 @@ func (r *Replica) finishRepair(now Now) {
 	r.log.Info("this replica is repaired and back in service", "after", now.Mono-r.repair.since)
 	r.scrub.retired = max(r.scrub.retired, r.repair.Retired)
 	r.repair = nil
-	r.snapshotter.request(1) // its job scans for missing messages: lost entries that a snapshot covers were not fetched
+	r.completer.reset() // lost entries that a snapshot covers were not fetched
+	r.snapshotter.request(1)
 	if term, err := r.storage.Term(r.storage.log().LastIndex()); err == nil {
 		r.clock.invalidate(term)
 	}

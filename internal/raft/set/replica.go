@@ -64,6 +64,8 @@ type Config struct {
 	// FetchRate, MaintainRate and ScrubRate limit, in bytes per second, fetching from other replicas, file maintenance and
 	// scrubbing. 0 means 64 MiB, 64 MiB and 8 MiB. A negative ScrubRate disables scrubbing.
 	FetchRate, MaintainRate, ScrubRate int
+	// ReceiveTime lets the replica wait for responses that a slow link delays. It may be nil.
+	ReceiveTime fetch.ReceiveTime
 	// ScrubPause is how long to wait after all files have been checked; 0 means 10 minutes.
 	ScrubPause time.Duration
 	// EraseDeadline is the longest time for which deleted data may stay in the files, if Machine is Erasable; 0 means no limit.
@@ -139,6 +141,7 @@ type Replica struct {
 	pendingRepair *pendingRepair
 	generation    int // incremented whenever rn is discarded
 	scrub         scrubber
+	completer     completer
 	eraser        eraser
 	digests       digests
 	disks         disks
@@ -174,6 +177,8 @@ type Status struct {
 	Repairing        bool  // lost data is being restored; the replica neither votes nor acknowledges
 	Outside          bool  // the replica has the set's state but is not a member
 	CaughtUp         bool  // since it joined Raft, the replica has once had all committed entries
+	Lagging          bool  // a follower that has not caught up, or has fallen seconds behind the leader
+	Messages         Completeness
 	Space            Space // of a majority of the set, as far as this replica knows
 	Scrub            ScrubStats
 	Erasure          Overdue
@@ -202,7 +207,7 @@ func NewReplica(cfg Config) (*Replica, error) {
 	cfg = withDefaults(cfg)
 	r := &Replica{
 		set: cfg.Set, id: cfg.Node, cfg: cfg, log: cfg.Logger.With("set", cfg.Set), storage: st, machine: cfg.Machine,
-		fetcher: fetch.New(cfg.FetchRate, cfg.Incarnation), eraser: newEraser(&cfg),
+		fetcher: fetch.New(cfg.FetchRate, cfg.Incarnation, cfg.ReceiveTime), eraser: newEraser(&cfg),
 	}
 	if !lost {
 		r.conf, r.applied, r.appTerm = st.conf, snapshot.Index, snapshot.Term
@@ -296,7 +301,7 @@ func (r *Replica) Status(now Now) Status {
 		First: r.storage.log().FirstIndex(), Last: r.lastIndex(), Time: r.clock.at(now),
 		Fetching: r.download != nil, Repairing: r.repair != nil, Outside: r.outside(), CaughtUp: r.catchUp.done, Space: r.disks.known(r), Scrub: r.scrub.stats, WrongStates: r.digests.fenced,
 		SnapshotIndex: r.storage.snapshot.Index, UnappliedEntries: commit - r.applied, Members: r.membersNow(),
-		CurrentAt: r.currentAt(now), Erasure: r.eraser.overdue,
+		CurrentAt: r.currentAt(now), Erasure: r.eraser.overdue, Lagging: r.lagging(now), Messages: r.completeness(),
 	}
 }
 
@@ -410,6 +415,7 @@ func (r *Replica) turn(now Now) {
 	r.snapshotter.step(r, now)
 	r.stepRepair(now)
 	r.catchUp.step(r)
+	r.completer.step(r, now)
 	r.fetcher.Run(now, r.others, func(to api.NodeID, q fetch.Request) {
 		r.envelopes = append(r.envelopes, r.envelope(now, to, Message{Request: &q}))
 	})

@@ -31,6 +31,9 @@ type scrubber struct {
 	checking bool
 	retired  uint64 // last index of the segments that must leave the log; 0 if none
 	stats    ScrubStats
+
+	refsFetches int  // damaged ranges of references that are being fetched
+	refsUnsure  bool // such a fetch has ended without a result since the latest pass
 }
 
 // ScrubStats counts what the scrubber has done.
@@ -46,10 +49,21 @@ type damagedFile struct {
 	scanned     bool
 	missing     []store.Ref // live messages that are unreadable
 	found       map[store.Ref]store.Message
+	unreadable  int // len(missing) at the latest fetch; unlike missing, the loop may read it during a job
+	retryAt     time.Duration
 	fetching    bool
 	ready       bool // fetching has ended
 	repaired    bool
 	refsDamaged bool // references that may point to the file are damaged, so its live messages are unknown
+}
+
+// completeness describes the damage that is known and not repaired yet.
+func (s *scrubber) completeness() Completeness {
+	c := Completeness{Checking: len(s.damaged) > 0 || s.refsFetches > 0 || s.refsUnsure}
+	for _, f := range s.damaged {
+		c.Missing += f.unreadable
+	}
+	return c
 }
 
 // startSoon makes the next pass start at the next tick.
@@ -84,7 +98,7 @@ func (s *scrubber) tick(r *Replica, now Now) {
 			s.running, s.next = false, now.Mono+r.cfg.ScrubPause
 			s.stats.Passes++
 			s.handleDamage(r, now, found)
-			s.handleDamagedRefs(r, lanes)
+			s.handleDamagedRefs(r, now, lanes)
 			if err != nil && !errors.Is(err, errStop) {
 				r.log.Warn("the background check for damaged files could not read all files; retrying later", "error", err)
 			}
@@ -159,38 +173,40 @@ func (s *scrubber) repairArchive(r *Replica, now Now) {
 	s.damaged = slices.DeleteFunc(s.damaged, func(f *damagedFile) bool { return f.repaired || f.refsDamaged })
 	f := s.first()
 	switch {
-	case f == nil:
+	case f == nil || now.Mono < f.retryAt:
 	case !f.scanned || f.ready:
 		r.snapshotter.request(1)
 	case !f.fetching:
-		f.fetching, f.found = true, make(map[store.Ref]store.Message)
-		s.fetch(r, now, f.missing, func(now Now, got []store.Message, then func(Now)) {
-			for i := range got {
-				f.found[got[i].Ref] = got[i]
-			}
-			then(now)
-		}, func() { f.ready = true })
+		s.fetchUnreadable(r, now, f)
 	}
 }
 
-// fetch requests messages from the peers in batches. It passes each batch to take, which calls then to continue. done is called at
-// the end.
-func (s *scrubber) fetch(r *Replica, now Now, refs []store.Ref, take func(now Now, got []store.Message, then func(Now)), done func()) {
-	if len(refs) == 0 {
-		done()
-		return
-	}
-	n := min(len(refs), 1024)
-	r.fetcher.Add(fetch.NewMessagesTask(refs[:n:n], func(now Now, found []store.Message, missing []store.Ref, definitive bool) {
-		if len(missing) > 0 {
-			r.log.Error("some messages cannot be fetched from any replica", "count", len(missing), "first_index", missing[0].Index, "sure", definitive)
+// fetchUnreadable fetches the unreadable messages of the first damaged file. If that brings nothing because a peer does
+// not answer, the file stays as it is, and its repair starts again later.
+func (s *scrubber) fetchUnreadable(r *Replica, now Now, f *damagedFile) {
+	f.fetching, f.found, f.unreadable = true, make(map[store.Ref]store.Message), len(f.missing)
+	take := func(now Now, got []store.Message, then func(Now, bool)) {
+		for i := range got {
+			f.found[got[i].Ref] = got[i]
 		}
-		take(now, found, func(now Now) { s.fetch(r, now, refs[n:], take, done) })
-	}))
+		then(now, true)
+	}
+	done := func(now Now, result *bulkFetch) {
+		if result.unsure && result.found == 0 {
+			again := &damagedFile{Damage: f.Damage, unreadable: f.unreadable, retryAt: now.Mono + refetchDelay}
+			s.damaged = append(s.damaged[1:], again)
+			return
+		}
+		if len(result.absent) > 0 {
+			r.log.Error("some messages cannot be fetched from any replica", "count", len(result.absent), "first_index", result.absent[0].Index)
+		}
+		f.fetching, f.ready = false, true
+	}
+	(&bulkFetch{r: r, refs: f.missing, take: take, done: done}).next(now)
 }
 
-// repair runs in a snapshot job, and either scans the damaged file or rewrites it. An unreadable message that no peer has is left
-// out, and its loss is detected when it is read for delivery.
+// repair runs in a snapshot job, and either scans the damaged file or rewrites it. An unreadable message that no peer has
+// supplied is left out. The same job then finds it missing, and the completer keeps asking for it.
 func (f *damagedFile) repair(st *store.Store, live store.Live, throttle func(int) error) error {
 	err := f.advance(st, live, throttle)
 	f.refsDamaged = errors.As(err, new(*msgindex.PartialError))
@@ -227,13 +243,6 @@ func (f *damagedFile) advance(st *store.Store, live store.Live, throttle func(in
 	}, throttle)
 	f.repaired = err == nil
 	return err
-}
-
-// maintenanceDone fetches and stores the messages that a snapshot job found missing.
-func (r *Replica) maintenanceDone(now Now, w *maintenance) {
-	r.scrub.fetch(r, now, w.missing, func(now Now, got []store.Message, then func(Now)) {
-		r.storeMessages(now, got, then)
-	}, func() {})
 }
 
 // suspect schedules a check of the log segment that holds an unreadable entry, or a scrub if the entry is not in the log.

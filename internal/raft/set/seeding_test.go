@@ -115,7 +115,7 @@ func TestReplicaIsNotCaughtUpBeforeItsMessagesAreHere(t *testing.T) {
 	c.tick(60)
 	require.NotNil(t, c.members[3].r.download)
 	require.Less(t, l.r.rn.Status().Progress[3].Match, uint64(30))
-	require.Empty(t, c.members[3].r.download.Lost)
+	require.Empty(t, c.members[3].r.download.Omitted)
 	c.lose = nil
 	c.tick(200)
 	c.requireIntact()

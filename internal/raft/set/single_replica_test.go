@@ -78,12 +78,12 @@ func TestOnlyReplicaLosesExactlyWhatIsDamaged(t *testing.T) {
 // The messages in a missing file are not given up, because the file may be restored.
 func TestOnlyReplicaWaitsForAFileThatMayComeBack(t *testing.T) {
 	c, m := solo(t)
-	c.restart(1) // no file is open
-	c.tick(100)
+	c.restart(1) // no file is open until the first tick
 	name := m.archived()[0]
 	kept, err := m.disk.Save(name)
 	require.NoError(t, err)
 	require.NoError(t, m.disk.RemoveExternally(name))
+	c.tick(100)
 	lost := m.lost()
 	require.NotEmpty(t, lost)
 	require.ErrorIs(t, c.fetched(m, lost...), ErrUnsure)

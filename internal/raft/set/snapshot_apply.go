@@ -75,8 +75,9 @@ func (r *Replica) installed(now Now, g *writeGroup, snapshot store.Snapshot, err
 	r.applied, r.appTerm = snapshot.Index, snapshot.Term
 	r.digests.resetLocal(r.id)
 	r.snapshotter.replaced(now, snapshot.Index, len(p.Snapshot))
+	r.completer.reset()
 	r.noSpaceUntil = 0
-	r.log.Info("snapshot installed", "index", snapshot.Index)
+	r.log.Info("snapshot installed", "index", snapshot.Index, "messages_omitted", p.Omitted)
 	r.respond(now, g.responses)
 }
 

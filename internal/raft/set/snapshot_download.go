@@ -132,7 +132,7 @@ func (r *Replica) stepDownload(now Now) {
 		r.downloaded(now)
 	case p.Failed:
 		if p.Conf != nil || p.msg != nil {
-			r.log.Info("the snapshot that this replica was fetching is no longer available, or its parts are inconsistent; waiting for another snapshot", "from", p.From, "index", p.Index)
+			r.log.Info("the snapshot that this replica was fetching is not available now, or its parts are inconsistent; waiting for another snapshot", "from", p.From, "index", p.Index)
 		}
 		r.abandonDownload()
 		if r.repair != nil && p.Conf == nil {
@@ -183,9 +183,6 @@ func (r *Replica) downloadStepDone(now Now, p *download, err error) {
 // downloaded decides how to install a finished download.
 func (r *Replica) downloaded(now Now) {
 	p := r.download
-	if p.Lost > 0 {
-		r.log.Error("some messages of the fetched snapshot are lost: no replica has them", "count", p.Lost)
-	}
 	ahead := p.Index > r.applied // otherwise the log has overtaken the snapshot, and may not even continue it
 	switch {
 	case r.repair != nil: // stepRepair installs it

@@ -15,8 +15,6 @@ import (
 const (
 	// sliceBytes is how much of a snapshot is encoded per loop iteration: about one millisecond of work.
 	sliceBytes = 256 << 10
-	// maxMissing limits the missing messages that one scan reports. The next scan finds the others.
-	maxMissing = 16 << 10
 	// lowSpaceSnapshotInterval is the time between snapshots while the local disk is low on space, so that deleted data is freed
 	// soon.
 	lowSpaceSnapshotInterval = 2 * time.Second
@@ -198,7 +196,7 @@ type maintenance struct {
 	keepFrom    uint64
 	keepDeleted bool // a backup is running, so deleted data must stay
 	damaged     *damagedFile
-	missing     []store.Ref
+	scan        *missingScan
 	hasSpace    bool // the disk has space for the ballast
 
 	erasure  *store.Erasure // nil: compact only to free space
@@ -213,8 +211,9 @@ func (c *snapshotter) start(r *Replica, now Now, job SnapshotJob) {
 		r.pins.ReleaseBackups()
 	}
 	work := &maintenance{keepDeleted: r.pins.HasBackup(), keepFrom: r.keepFrom(), hasSpace: r.disks.local == SpaceOK}
-	if !work.keepDeleted {
-		work.damaged = r.scrub.first()
+	work.scan = r.completer.newScan()
+	if f := r.scrub.first(); f != nil && !f.fetching && !work.keepDeleted {
+		work.damaged = f
 	}
 	work.erasure = r.eraser.joinSnapshot(r, now)
 	if work.erasure != nil { // a lagging follower must not keep deleted messages on this disk
@@ -258,7 +257,10 @@ func (c *snapshotter) start(r *Replica, now Now, job SnapshotJob) {
 			if snapshot.Index >= r.storage.snapshot.Index {
 				r.storage.snapshot, r.storage.conf = snapshot, conf
 			}
-			r.maintenanceDone(now, work)
+			r.completer.record(r, work.scan)
+			if work.damaged != nil && !work.scan.finished { // the rewritten file may lack messages
+				r.completer.reset()
+			}
 			c.handleError(r, err)
 		},
 	})
@@ -313,21 +315,13 @@ func (w *maintenance) run(st *store.Store, live store.Live, throttle func(int) e
 			return err
 		}
 	}
-	if live == nil {
-		return nil
-	}
-	err := st.Missing(live, throttle, func(ref store.Ref) error {
-		w.missing = append(w.missing, ref)
-		if len(w.missing) >= maxMissing {
-			return errEnough
-		}
-		return nil
-	})
-	if err == nil && len(w.missing) == 0 {
-		err = st.MarkComplete()
-	}
-	if err != nil && !errors.Is(err, errEnough) {
+	if err := w.scan.run(st, live, throttle); err != nil {
 		return err
+	}
+	if live != nil && len(w.scan.missing)+len(w.scan.recheck) == 0 {
+		if err := st.MarkComplete(); err != nil {
+			return err
+		}
 	}
 	if partial != nil {
 		return partial
@@ -345,8 +339,6 @@ func (w *maintenance) compact(st *store.Store, live store.Live, throttle func(in
 	}
 	return err
 }
-
-var errEnough = errors.New("enough was found")
 
 // keepFrom returns the first index that the log must retain, for slightly lagging followers and for replicas that are being seeded.
 // A lagging follower can also be seeded, so a disk that is low on space retains nothing for it.

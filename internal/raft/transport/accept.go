@@ -182,8 +182,12 @@ func (t *Transport) serve(w *wire, h hello) error {
 }
 
 func (t *Transport) readFrom(w *wire, hello hello, s *server) error {
+	read := w.read
+	if p := (*t.links.Load())[hello.from]; p != nil && hello.kind == bulk {
+		read = func() (header, []byte, error) { return w.readTimed(&p.receiving) }
+	}
 	for {
-		h, payload, err := w.read()
+		h, payload, err := read()
 		switch {
 		case err != nil:
 			return err

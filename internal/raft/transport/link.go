@@ -219,6 +219,11 @@ func (l *link) connected(ctx context.Context, w *wire) error {
 		if err := w.send(typeEcho, padding[:]); err != nil { // the probe that stall.Detector requires
 			end(err)
 		}
+		// This peer reports its progress, so the read deadline detects its silence. A write deadline would also end a
+		// slow connection in the middle of every large frame.
+		if err := w.conn.(*deadlineConn).disableWriteDeadline(); err != nil {
+			end(err)
+		}
 	}
 	ping := l.t.cfg.IdleTimeout / 4
 	if l.kind == control {

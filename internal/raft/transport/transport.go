@@ -140,6 +140,7 @@ type peer struct {
 	wg     sync.WaitGroup
 
 	stalledSince atomic.Int64 // in nanoseconds since Transport.started; 0 if the peer is not stalled, see stalls.go
+	receiving    stopwatch    // see ReceiveTime
 }
 
 // New starts to listen and to dial. The listener belongs to the Transport from now on.

@@ -207,13 +207,14 @@ func (e *encoder) messageFrame(it *item) error {
 // as much as a small write, so a deadline is kept while three quarters of it remain.
 type deadlineConn struct {
 	net.Conn
-	idleTimeout time.Duration
-	counters    *Counters
-	lastRead    atomic.Int64 // when data last arrived, in Unix nanoseconds
-	readSet     time.Time    // when the read deadline was last set; used by the reader only
-	writeSet    time.Time    // the same for writes
-	readTimeout time.Duration
-	first       []byte // bytes that were already read to detect TLS
+	idleTimeout     time.Duration
+	counters        *Counters
+	lastRead        atomic.Int64 // when data last arrived, in Unix nanoseconds
+	readSet         time.Time    // when the read deadline was last set; used by the reader only
+	writeSet        time.Time    // the same for writes
+	noWriteDeadline bool
+	readTimeout     time.Duration
+	first           []byte // bytes that were already read to detect TLS
 
 	onRead func(now time.Time) // called by the reader when bytes have arrived; may be nil
 }
@@ -244,11 +245,16 @@ func (p *deadlineConn) Read(b []byte) (int, error) {
 
 func (p *deadlineConn) beforeWrite() error {
 	now := time.Now()
-	if now.Sub(p.writeSet) <= p.idleTimeout/4 {
+	if p.noWriteDeadline || now.Sub(p.writeSet) <= p.idleTimeout/4 {
 		return nil
 	}
 	p.writeSet = now
 	return p.Conn.SetWriteDeadline(now.Add(p.idleTimeout))
+}
+
+func (p *deadlineConn) disableWriteDeadline() error {
+	p.noWriteDeadline = true
+	return p.Conn.SetWriteDeadline(time.Time{})
 }
 
 // kind is what a connection is for.

@@ -98,6 +98,9 @@ func nodeStatusCommand(a *app.App) *cobra.Command {
 			case stuck:
 				return cmp.Or(showMoves(a, nodes), error(exit.Silent(exit.Failure)))
 			}
+			if missing == "" {
+				missing = blockedMoveText(nodes)
+			}
 			if missing != reported && missing != "" {
 				reported = missing
 				fmt.Fprintln(a.Stderr, "cmq: "+missing)
@@ -125,10 +128,23 @@ func missingCopiesText(nodes *adminapi.Nodes, copies int) string {
 		return ""
 	}
 	text := fmt.Sprintf("waiting: replica set %d has %d of %d complete replicas", least, n, copies)
+	if blocked := blockedMoveText(nodes); blocked != "" {
+		return blocked
+	}
 	if len(nodes.Changing)+len(nodes.Planned) == 0 && len(nodes.Waits) > 0 {
 		text += "; " + strings.Join(nodes.Waits, "; ")
 	}
 	return text
+}
+
+// blockedMoveText says why the move in progress cannot end, or returns "" if nothing keeps it from ending.
+func blockedMoveText(nodes *adminapi.Nodes) string {
+	for _, m := range nodes.Changing {
+		if m.Blocked != "" {
+			return "waiting: " + m.Blocked
+		}
+	}
+	return ""
 }
 
 // movePollInterval is the interval at which the progress of replica moves is polled.
@@ -208,7 +224,8 @@ func nodeDrain(a *app.App) *cobra.Command {
 	o := a.OperatorFlags(cmd)
 	change := adminapi.NodeChange{Do: "drain"}
 	to := cmd.Flags().Uint16("to", 0, "node that receives the replicas; by default, the nodes with the fewest replicas")
-	cmd.Flags().BoolVar(&change.Force, "force", false, "drain even if there are too few other nodes, so that replica sets end up with fewer replicas")
+	cmd.Flags().BoolVar(&change.Force, "force", false, "drain even if there are too few other nodes, so that replica sets end up with fewer replicas; "+
+		"if the node is down, also give up messages that only it has")
 	ignoreSettingsFlag(cmd, &change.IgnoreSettings)
 	cmd.Flags().BoolVar(&change.DryRun, "dry-run", false, "only show the planned moves, their sizes, and which failures the cluster could not "+
 		"tolerate during them")

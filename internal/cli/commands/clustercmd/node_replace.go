@@ -133,6 +133,9 @@ func (r *nodeReplacement) readyToRemove(nodes *adminapi.Nodes) (bool, error) {
 		return false, nil
 	case len(nodes.Changing) > 0 || len(old.Sets) > 0 && len(nodes.Planned) > 0:
 		r.stuckPolls = 0
+		if blocked := blockedMoveText(nodes); blocked != "" {
+			r.printStatus(blocked)
+		}
 		return false, nil
 	case len(old.Sets) > 0:
 		r.stuckPolls++

@@ -1,0 +1,217 @@
+package set
+
+import (
+	"errors"
+	"maps"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/opencmq/cmq/internal/store"
+	"github.com/opencmq/cmq/internal/store/msgindex"
+)
+
+// A replica with an intact log can still lack messages that are older than its log: a file was damaged, the only peer
+// that has them was down during a download, or a release up to 0.4.0 skipped them on a slow link. Such a replica takes
+// part in Raft, but does not count as a copy of the data. See "Complete replicas" in DESIGN.md.
+
+const (
+	// maxMissing limits the missing messages that one scan reports. The next scan finds the others.
+	maxMissing = 16 << 10
+	// refetchDelay is the pause after a scan or a fetch that did not reach a result. It exceeds seedingTimeout, because
+	// the leader takes any request for messages as a sign that its MsgSnap has arrived.
+	refetchDelay = 2 * seedingTimeout
+)
+
+// Completeness says whether a replica has the messages that its state needs.
+type Completeness struct {
+	// Checking is true while that is unknown: the files have not been scanned yet, or damage is being examined.
+	Checking bool
+	// Missing counts the messages that the replica lacks and another replica may have. There may be more.
+	Missing int
+}
+
+// Complete reports whether the replica is known to have every message that any replica can supply.
+func (c Completeness) Complete() bool { return !c.Checking && c.Missing == 0 }
+
+func (r *Replica) completeness() Completeness {
+	c := r.scrub.completeness()
+	c.Checking = c.Checking || !r.completer.scanned
+	c.Missing = max(c.Missing, len(r.completer.missing)) // both count the messages of a file that is gone
+	return c
+}
+
+// completer finds the messages that the replica lacks, and fetches them. Nothing is stored, so the zero value, with
+// which a replica starts, means that the files must be scanned.
+type completer struct {
+	scanned bool         // a scan has ended since the replica got its state
+	missing []store.Ref  // from the latest scan, without those in absent
+	absent  store.RefSet // every other replica has reported that it lacks these too; replaced, never modified
+	recheck []store.Ref  // some of absent, to request again in case an operator has restored a peer's file
+
+	rescan  bool // a fetch has outdated the latest scan
+	fetch   *bulkFetch
+	retryAt time.Duration
+}
+
+// reset forgets all results, because the replica's files have been replaced or repaired.
+func (c *completer) reset() {
+	c.fetch.cancel()
+	*c = completer{}
+}
+
+// step starts the next scan or fetch, if one is due.
+func (c *completer) step(r *Replica, now Now) {
+	switch {
+	case !r.intact() || c.fetch != nil || now.Mono < c.retryAt:
+	case !c.scanned || c.rescan:
+		c.maybeScanNewestSnapshot(r)
+	case len(c.missing)+len(c.recheck) > 0:
+		c.startFetch(r, now)
+	}
+}
+
+// maybeScanNewestSnapshot scans without taking a snapshot, so it also works on a full disk. It runs as the
+// snapshotter's job, so that no compaction replaces files meanwhile.
+func (c *completer) maybeScanNewestSnapshot(r *Replica) {
+	s := &r.snapshotter
+	if s.running || s.encoding {
+		return
+	}
+	s.running, s.stop = true, new(atomic.Bool)
+	scan, throttle := c.newScan(), r.throttle(r.cfg.MaintainRate, s.stop)
+	st, machine, index := r.storage.store, r.machine, r.storage.snapshot.Index
+	r.jobs = append(r.jobs, &Job{
+		Class: Maintenance,
+		run:   func() error { return scan.runOnSnapshot(st, machine, index, throttle) },
+		done: func(now Now, err error) {
+			s.running = false
+			c.record(r, scan)
+			if !scan.finished && !errors.Is(err, errStop) {
+				r.log.Warn("the check for missing messages could not read this replica's files; retrying", "error", err)
+				c.retryAt = now.Mono + refetchDelay
+				s.request(1)
+			}
+		},
+	})
+}
+
+// record stores the result of a scan.
+func (c *completer) record(r *Replica, scan *missingScan) {
+	if !scan.finished {
+		return
+	}
+	switch {
+	case len(scan.missing) > 0 && len(c.missing) == 0:
+		r.log.Warn("this replica lacks messages; it does not count as a copy until it has fetched them from the other replicas",
+			"count", len(scan.missing))
+	case len(scan.missing) == 0 && len(c.missing) > 0:
+		r.log.Info("this replica is complete again")
+		c.fetch.cancel()
+		c.fetch = nil
+	}
+	if !c.rescan { // otherwise the peers have just been asked
+		c.recheck = scan.recheck
+	}
+	if len(scan.missing)+len(scan.recheck) == 0 {
+		c.absent = nil
+	}
+	c.scanned, c.rescan, c.missing = true, false, scan.missing
+}
+
+func (c *completer) startFetch(r *Replica, now Now) {
+	knowsPeers := r.catchUp.done // a lagging replica may not know of a new member that has the messages
+	refs := slices.Concat(c.missing, c.recheck)
+	c.recheck = nil
+	c.fetch = &bulkFetch{r: r, refs: refs, take: r.storeMessages, done: func(now Now, f *bulkFetch) {
+		c.fetch, c.rescan = nil, f.found > 0
+		if knowsPeers {
+			c.addAbsent(r, f.absent)
+		}
+		if f.unsure || (len(f.absent) > 0 && !knowsPeers) {
+			c.retryLater(r, now)
+		}
+	}}
+	c.fetch.next(now)
+}
+
+// addAbsent records messages that no replica has. They cannot keep this replica incomplete, because nothing could end that.
+func (c *completer) addAbsent(r *Replica, refs []store.Ref) {
+	refs = slices.DeleteFunc(refs, c.absent.Has)
+	if len(refs) == 0 {
+		return
+	}
+	r.log.Warn("no replica has some messages of this replica's snapshot: they were deleted since, or they are lost; "+
+		"a lost message is reported when a consumer would receive it", "count", len(refs), "first_index", refs[0].Index)
+	absent := store.RefSet{}
+	maps.Copy(absent, c.absent)
+	for _, ref := range refs {
+		absent.Add(ref)
+	}
+	c.absent, c.rescan = absent, true
+}
+
+// retryLater follows a fetch without a result. The messages may have been deleted since the newest snapshot, and the
+// scan of a new snapshot shows that without any peer.
+func (c *completer) retryLater(r *Replica, now Now) {
+	c.retryAt = now.Mono + refetchDelay
+	if r.applied > r.snapshotter.last {
+		r.snapshotter.request(1)
+	}
+}
+
+// missingScan compares the live messages of a snapshot with the indexes of the local files, in a background job.
+type missingScan struct {
+	absent           store.RefSet // see completer, also for the next two fields
+	missing, recheck []store.Ref
+	finished         bool
+}
+
+func (c *completer) newScan() *missingScan { return &missingScan{absent: c.absent} }
+
+var errEnough = errors.New("enough was found")
+
+// run scans the live messages. live is nil for a machine without messages. Damaged references are an error, but the
+// scan still finishes, because the scrubber accounts for them.
+func (s *missingScan) run(st *store.Store, live store.Live, throttle func(int) error) error {
+	if live == nil {
+		s.finished = true
+		return nil
+	}
+	err := st.Missing(live, throttle, s.add)
+	if errors.Is(err, errEnough) {
+		err = nil
+	}
+	s.finished = err == nil || errors.As(err, new(*msgindex.PartialError))
+	return err
+}
+
+func (s *missingScan) add(ref store.Ref) error {
+	switch {
+	case len(s.missing) == maxMissing:
+		return errEnough
+	case !s.absent.Has(ref):
+		s.missing = append(s.missing, ref)
+	case len(s.recheck) < maxMissing:
+		s.recheck = append(s.recheck, ref)
+	}
+	return nil
+}
+
+// runOnSnapshot is run for the stored snapshot with this index.
+func (s *missingScan) runOnSnapshot(st *store.Store, machine Machine, index uint64, throttle func(int) error) error {
+	pinned, release, ok := st.Pin(index)
+	if !ok {
+		return store.ErrNoSnapshot
+	}
+	defer release()
+	snapshot, err := pinned.Load()
+	if err != nil {
+		return err
+	}
+	live, err := machine.Live(snapshot.Data(), snapshot.Refs)
+	if err != nil {
+		return err
+	}
+	return s.run(st, live, throttle)
+}
