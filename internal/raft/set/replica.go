@@ -450,6 +450,9 @@ func (r *Replica) send(now Now, m *raftpb.Message) {
 			m.LogTerm = &term
 		}
 	}
+	if m.GetType() == raftpb.MsgApp {
+		r.trimProbe(m)
+	}
 	if m.GetType() == raftpb.MsgApp && len(m.GetEntries()) > 0 {
 		r.envelopes = slices.DeleteFunc(r.envelopes, func(e Envelope) bool { return supersedes(m, e.Raft) })
 	}

@@ -1,0 +1,30 @@
+package set
+
+import (
+	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/raftpb"
+	"go.etcd.io/raft/v3/tracker"
+)
+
+// maxProbeBytes is how much entry data a probe may carry. A new leader's first entry fits, which saves a round trip.
+const maxProbeBytes = 1 << 10
+
+// trimProbe removes large entries from an append request to a follower whose log end the leader does not know yet.
+//
+// Raft repeats such a probe after every heartbeat response, and those overtake it. On a slow link, dozens of copies of
+// the entries would be queued before the first has arrived. The follower accepts or rejects an empty probe just the
+// same, and Raft then sends the entries once.
+func (r *Replica) trimProbe(m *raftpb.Message) {
+	size := 0
+	for _, e := range m.GetEntries() {
+		size += len(e.GetData())
+	}
+	if size <= maxProbeBytes {
+		return
+	}
+	r.rn.WithProgress(func(id uint64, _ raft.ProgressType, p tracker.Progress) {
+		if id == m.GetTo() && p.State == tracker.StateProbe {
+			m.Entries = nil
+		}
+	})
+}
