@@ -12,8 +12,12 @@ import (
 
 // Limits of a feed.
 const (
-	// exportBytes is the approximate size of the reply to one Export. The copy's set stores the reply as one entry.
+	// exportBytes is the approximate size of the reply to one Export on a fast network. The copy's set stores the reply as one entry.
 	exportBytes = 1 << 20
+	// minExportBytes is the size with which a feed begins, and slowPartMillis is how long a part may take to be copied
+	// before the next one is made smaller. See adaptPartSize.
+	minExportBytes = 64 << 10
+	slowPartMillis = 2000
 	// maxFeedBacklog limits a feed's backlog, in multiples of exportBytes. Beyond the limit the feed drops the backlog and seeds the
 	// copy again, which needs no buffer.
 	maxFeedBacklog = 64
@@ -51,6 +55,9 @@ type feed struct {
 	copy  uint64 // identifies the copy for which the feed was started
 	next  uint64 // number of the next change
 	call  *Call  // the Export for which messages are being read; the reading goroutine owns seed and holdings meanwhile
+
+	partBytes  int   // approximate size of the latest reply; 0 before the first
+	exportedAt int64 // when that reply was requested
 
 	holdings      seed.Holdings
 	seed          *seed.Seed // nil: no seed is in progress
@@ -92,7 +99,8 @@ func (ex *exporter) export(c *Call, ask *api.Export) {
 	if f.seed == nil && f.needsSeed {
 		f.seed, f.backlog, f.bytes, f.needsSeed = seed.Freeze(ex.b, unit, ex.now), nil, 0, false
 	}
-	l := &seed.Buffer{Limit: ex.cfg.exportBytes()}
+	f.adaptPartSize(ex.now, ex.cfg.exportBytes())
+	l := &seed.Buffer{Limit: f.partBytes}
 	if f.seed == nil {
 		ex.finishExport(c, f, l)
 		return
@@ -100,6 +108,19 @@ func (ex *exporter) export(c *Call, ask *api.Export) {
 	f.call = c
 	s, broken := f.seed, f.needsSeed
 	ex.cfg.Go(func() { ex.seeds.ReadPart(s, &f.holdings, broken, l) }, func() { ex.onSeedRead(f, l) })
+}
+
+// adaptPartSize chooses the size of the next reply by how long the previous one took to be copied. Each part must be
+// forwarded and committed within the timeout of one call. A part that is too large for a slow link would time out, and
+// be sent again and again.
+func (f *feed) adaptPartSize(now int64, limit int) {
+	switch took := now - f.exportedAt; {
+	case took > slowPartMillis:
+		f.partBytes /= 2
+	case took < slowPartMillis/2:
+		f.partBytes *= 2
+	}
+	f.partBytes, f.exportedAt = min(max(f.partBytes, minExportBytes), limit), now
 }
 
 // onSeedRead continues on the loop after a part of the seed has been read.

@@ -92,6 +92,10 @@ func (m *Manager) scrubTraces(h *Replica) {
 	}
 }
 
+// traceFetchTimeout only ends the wait for a peer whose disk hangs, so it allows for a whole file on a slow link. The
+// transport ends the call much sooner if the peer is silent or the connection makes no progress.
+const traceFetchTimeout = 5 * time.Minute
+
 // fillGap fetches one file from the first replica that has any part of the gap, and reports whether it succeeded.
 func (m *Manager) fillGap(h *Replica, gap trace.Span) bool {
 	s := m.cfg.Meta.Table().Set(h.ID)
@@ -106,7 +110,7 @@ func (m *Manager) fillGap(h *Replica, gap trace.Span) bool {
 		for _, number := range []uint64{uint64(h.ID), gap.From, gap.To} {
 			question = binary.AppendUvarint(question, number)
 		}
-		ctx, cancel := clock.WithTimeout(h.ctx, m.cfg.Clock, controller.CallTimeout)
+		ctx, cancel := clock.WithTimeout(h.ctx, m.cfg.Clock, traceFetchTimeout)
 		answer, err := api.Await(ctx, func(done func([]byte, error)) api.Pending { return m.cfg.Network.Start(peer, question, done, nil) })
 		cancel()
 		if err != nil {

@@ -96,8 +96,15 @@ func (w *wire) flush(e *encoder) error {
 	e.flush()
 	defer e.reset()
 	for buffers := e.buffers; len(buffers) > 0; {
+		if large := buffers[0]; len(large) > 2*flushBytes {
+			if err := w.writeBuffers([][]byte{large[:flushBytes]}); err != nil {
+				return err
+			}
+			buffers[0] = large[flushBytes:]
+			continue
+		}
 		n, size := 0, 0
-		for n < len(buffers) && (n == 0 || size+len(buffers[n]) <= 2*flushBytes) {
+		for n < len(buffers) && size+len(buffers[n]) <= 2*flushBytes {
 			size += len(buffers[n])
 			n++
 		}
