@@ -7,10 +7,11 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/sim/check"
 )
 
-// availabilityLimit is the time after which a connected majority must serve new requests. It covers the detection of a
-// stalled link or a hung disk, an election, and a lease from the witness.
+// availabilityLimit is the time in which a connected majority must serve a send and a receive. It covers the
+// detection of a stalled link or a hung disk, an election, and a lease from the witness.
 const availabilityLimit = 10 * time.Second
 
 const unavailable = "queue unavailable"
@@ -25,13 +26,15 @@ func (r *run) checkAvailable(a arguments) error {
 	}
 	concurrently(serving, func(m *machine) {
 		c, began := caller{r, res, m, "aws"}, time.Now()
-		var err error
-		for last := false; !last; <-time.After(availabilityLimit / 50) {
-			last = time.Since(began) >= availabilityLimit
-			if err = c.send(res.newLabel(1)); err == nil {
-				err = c.consume(arguments{"aws", "keep"})
+		err := within(availabilityLimit, func() error {
+			if err := c.send(res.newLabel(1)); err != nil {
+				return err
 			}
-			last = last || err == nil
+			_, err := c.receive(check.Op{Lock: lock})
+			return err
+		})
+		if took := time.Since(began); err == nil && took > availabilityLimit {
+			err = fmt.Errorf("it served only after %v", took)
 		}
 		r.count("checked: availability at a node", 1)
 		if err != nil {

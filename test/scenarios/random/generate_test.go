@@ -140,11 +140,13 @@ func (g *generator) fault(site string) {
 }
 
 func (g *generator) clusterEpisode() {
-	switch site, n := g.site(), g.IntN(10); {
-	case n < 5 || g.nodes < 3:
+	switch site, n := g.site(), g.IntN(20); {
+	case n < 8 || g.nodes < 3:
 		g.faultsUnderLoad(site)
-	case n < 8:
+	case n < 14:
 		g.requestsBesideBrokenLink(site)
+	case n < 15:
+		g.burstOnNarrowLink(site)
 	default:
 		g.maintenance(site)
 	}
@@ -183,6 +185,15 @@ func (g *generator) requestsBesideBrokenLink(site string) {
 	g.maybe(40, "receive", queue, other, g.protocol(), "delete")
 	g.add("send", queue, g.node(site), g.protocol(), "3 50")
 	g.maybe(40, "check-available", queue)
+}
+
+func (g *generator) burstOnNarrowLink(site string) {
+	queue, node := g.oneOf(g.queues), g.node(site)
+	g.add("narrow", node, site, 1000)
+	g.add("load", queue, node, g.pick("200 600"), "15s", inBackground)
+	g.add("load", queue, node, 2000, "2s", inBackground)
+	g.add("wait 3s")
+	g.add("check-available", g.oneOf(g.queues))
 }
 
 // maintenance replaces or restarts nodes that have a backlog.

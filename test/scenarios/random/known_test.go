@@ -22,7 +22,7 @@ var knownFaults = []struct {
 	name     string
 	explains func(finding) bool
 }{
-	// Expired requests and repeated entries fill a slow link, and metadata polls wait behind them.
+	// Expired requests fill a slow link, and metadata polls wait behind them.
 	{"slow-link-stops-service", func(f finding) bool { return f.rule == unavailable && f.slowLink }},
 	// A node stops serving healthy queues when it cannot reach a majority of set 0.
 	{"queues-need-set-0", func(f finding) bool { return f.rule == unavailable && f.withoutMetadata }},

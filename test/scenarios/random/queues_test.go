@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/opencmq/cmq/client"
@@ -30,6 +31,18 @@ func (c caller) sendSeveral(a arguments) error {
 		}
 		<-time.After(sendInterval)
 	}
+	return nil
+}
+
+// load sends ten messages a second, without waiting for the responses, as many independent producers do.
+func (c caller) load(a arguments) error {
+	const perSecond = 10
+	var sends sync.WaitGroup
+	for began := time.Now(); time.Since(began) < a.duration(1); <-time.After(time.Second / perSecond) {
+		label := c.res.newLabel(a.number(0) * 1000 / 8 / perSecond)
+		sends.Go(func() { _ = c.send(label) }) // the history has the outcome
+	}
+	sends.Wait()
 	return nil
 }
 

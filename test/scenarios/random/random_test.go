@@ -37,7 +37,7 @@ func TestSeeds(t *testing.T) {
 				total[what] += n
 			}
 			if len(result.findings) > 0 {
-				t.Logf("run %d found %v", total["runs"], result.findings)
+				t.Logf("run %d, seed %d found %v", total["runs"], seed, result.findings)
 				t.Fatalf("save this script in testdata:\n%v", shrinkFinding(t, s, result.findings[0]))
 			}
 		})

@@ -57,6 +57,7 @@ func execute(t *testing.T, s script) result {
 	r := &run{result: result{counts: map[string]int{}}}
 	synctest.Test(t, func(t *testing.T) {
 		r.t, r.began = t, time.Now()
+		t.Cleanup(func() { <-time.After(time.Minute) }) // a request at a crashed node ends only with its timeout
 		r.startMachines(s)
 		r.createResources(s)
 		for _, step := range s.steps {

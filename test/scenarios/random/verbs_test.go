@@ -44,6 +44,7 @@ var verbs = map[string]verb{
 
 	// Clients.
 	"send":        {params: "QUEUE NODE PROTOCOL COUNT BYTES", client: caller.sendSeveral},
+	"load":        {params: "QUEUE NODE KBIT/S DURATION", client: caller.load},
 	"publish":     {params: "TOPIC NODE red|blue BYTES", client: caller.publishOne},
 	"receive":     {params: "QUEUE|TOPIC NODE PROTOCOL delete|keep", client: caller.consume},
 	"purge":       {params: "QUEUE NODE aws|http", client: caller.purge},
