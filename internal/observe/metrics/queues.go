@@ -125,6 +125,7 @@ type ledLoads struct {
 	queues, subscriptions map[api.QueueID]*api.Load
 	dead                  int64                 // messages in dead-letter queues
 	oldestDead            map[api.QueueID]int64 // Load.Oldest of those queues; it is 0 in queues, because it says nothing about consumers
+	partial               bool                  // queues of this node may be missing: idle ones, or those of a silent set
 }
 
 // selection says which shards a scrape lists. The zero value selects all.
@@ -133,7 +134,7 @@ type selection struct {
 	named    map[api.SetID][]api.ShardID // sorted; they are listed even if they are idle
 }
 
-// list returns the loads of the selected shards of a set. If this node does not lead the set, its leader reports them.
+// list returns the loads of the selected shards of a set, or nil if the set is silent or has another leader.
 func (s selection) list(ctx context.Context, h Replica) map[api.ShardID]*api.Load {
 	loads := make(map[api.ShardID]*api.Load)
 	add := func(id api.ShardID, l *api.Load) { loads[id] = l }
@@ -152,7 +153,8 @@ func (s selection) list(ctx context.Context, h Replica) map[api.ShardID]*api.Loa
 
 // loads queries the sets that this node leads.
 func (e *Exporter) loads(table *meta.Table, selected selection) *ledLoads {
-	all := &ledLoads{queues: e.fetchLoads(table, selected), subscriptions: map[api.QueueID]*api.Load{}, oldestDead: map[api.QueueID]int64{}}
+	all := &ledLoads{subscriptions: map[api.QueueID]*api.Load{}, oldestDead: map[api.QueueID]int64{}}
+	all.queues, all.partial = e.fetchLoads(table, selected)
 	for id, l := range all.queues {
 		if table.SubscriptionByShard(id.Shard(0)) != nil {
 			all.subscriptions[id] = l
@@ -166,23 +168,24 @@ func (e *Exporter) loads(table *meta.Table, selected selection) *ledLoads {
 }
 
 // fetchLoads queries the sets that this node leads, and sums their shards by queue.
-func (e *Exporter) fetchLoads(table *meta.Table, selected selection) map[api.QueueID]*api.Load {
+func (e *Exporter) fetchLoads(table *meta.Table, selected selection) (all map[api.QueueID]*api.Load, partial bool) {
 	ctx, cancel := clock.WithTimeout(context.Background(), e.cfg.Clock, loadsTimeout)
 	defer cancel()
 	e.queueCounters.mu.Lock() // serializes scrapes: an older response after a newer one would look like a new leader's counter reset
 	defer e.queueCounters.mu.Unlock()
-	all := make(map[api.QueueID]*api.Load)
+	all, partial = make(map[api.QueueID]*api.Load), omitsIdle(table)
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	for _, h := range e.cfg.Replicas.All() {
 		wg.Go(func() {
 			term := h.Stats().Term
 			loads := selected.list(ctx, h)
-			if len(loads) == 0 || h.Stats().Term != term { // the loads could belong to either term
-				return
-			}
 			mu.Lock()
 			defer mu.Unlock()
+			if loads == nil || h.Stats().Term != term { // the loads could belong to either term
+				partial = partial || e.cfg.Replicas.Leader(h.Set()) == e.cfg.Self
+				return
+			}
 			for id, l := range loads {
 				e.queueCounters.count(shardCounts{h.Set(), id, term, countsOf(l)})
 				if sum := all[id.Queue()]; sum != nil {
@@ -195,8 +198,8 @@ func (e *Exporter) fetchLoads(table *meta.Table, selected selection) map[api.Que
 	}
 	wg.Wait()
 	e.queueCounters.applyTotals(all)
-	forgetDeparted(e.queueCounters.queues, all, table)
-	return all
+	forgetDeparted(e.queueCounters.queues, all, partial, table)
+	return all, partial
 }
 
 // queueCollector exports separate metrics for the busiest and deepest queues, and one sum for all other queues. It does the same
@@ -260,7 +263,8 @@ func (c *queueCollector) Collect(ch chan<- prometheus.Metric) {
 	ch <- prometheus.MustNewConstMetric(c.dead, prometheus.GaugeValue, float64(loads.dead))
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	forgetDeparted(c.ranking.seen, loads.queues, table)
+	forgetDeparted(c.ranking.seen, loads.queues, loads.partial, table)
+	forgetDeparted(c.topics.subscriptions.seen, loads.subscriptions, loads.partial, table)
 	others := c.ranking.rank(loads.queues, func(id api.QueueID) bool { return table.QueueByID(id) != nil })
 	samples := samplesByOwner(c.exporter, table, newQueueSamples)
 	for id := range c.ranking.named {

@@ -85,10 +85,10 @@ func omitsIdle(table *meta.Table) bool {
 	return table.QueueCount()+table.SubscriptionCount() > api.MaxSelectedShards
 }
 
-// forgetDeparted removes the counters of the queues or subscriptions that are known to have left this node. In a large
-// cluster, a queue that is not listed may only be idle.
-func forgetDeparted[V any](counters map[api.QueueID]V, listed map[api.QueueID]*api.Load, table *meta.Table) {
-	if omitsIdle(table) {
+// forgetDeparted removes the counters of the queues or subscriptions that are known to have left this node. A partial
+// list does not show which have left.
+func forgetDeparted[V any](counters map[api.QueueID]V, listed map[api.QueueID]*api.Load, partial bool, table *meta.Table) {
+	if partial {
 		forgetDeleted(counters, table)
 		return
 	}

@@ -69,7 +69,6 @@ type topicCollector struct {
 func (c *topicCollector) collect(ch chan<- prometheus.Metric, e *Exporter, table *meta.Table, subscriptions map[api.QueueID]*api.Load) {
 	samples := samplesByOwner(e, table, newTopicSamples)
 	ofOthers := samples(e.cfg.FirstAccount)
-	forgetDeparted(c.subscriptions.seen, subscriptions, table)
 	others := c.subscriptions.rank(subscriptions, func(id api.QueueID) bool {
 		return table.TopicByID(table.SubscriptionByShard(id.Shard(0)).Topic) != nil
 	})
