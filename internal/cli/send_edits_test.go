@@ -42,6 +42,8 @@ func TestSendAppliesEditsOfHeadersAndAttributes(t *testing.T) {
 		"hide-binary": {`{"n":`, `{"b":"text","n":`}, "drop-headers": {headers, ""}, "clear-headers": {headers, `"msgHeaders":{},`},
 		"set-attribute": {`"value":"old"`, `"value":"other"`}, "add-attribute": {`}]`, `},{"name":"z","type":"Number","value":"1"}]`},
 		"drop-state": {`"_state"`, `"position"`}, "drop-id": {`"msgId"`, `"position"`},
+		"own-state":        {`"_state"`, `"_state":"done","position"`},
+		"remove-attribute": {`{"name":"n","type":"Number","value":"5"},`, ""},
 	}
 	edited := func(names string) string {
 		line := received
@@ -69,6 +71,9 @@ func TestSendAppliesEditsOfHeadersAndAttributes(t *testing.T) {
 		{"drop-state set-header", "", "b:Binary=x n:Number=5 s:String=new"},
 		{"drop-state remove-header add-attribute", "", "b:Binary=x n:Number=5 z:Number=1"},
 		{"drop-state drop-headers", "", "b:Binary=x n:Number=5 s:String=old"},
+		{"own-state set-header", "", "b:Binary=x n:Number=5 s:String=new"},
+		{"drop-state remove-attribute clear-headers", "", "b:Binary=x"},
+		{"drop-state clear-headers", "", "b:Binary=x n:Number=5 s:String=old"},
 		{"drop-state drop-id remove-header", "", "b:Binary=x n:Number=5 s:String=old"},
 	} {
 		for format, input := range map[string]string{"jsonl": edited(c.edits), "csv": asCSV(t, edited(c.edits))} {
@@ -81,6 +86,13 @@ func TestSendAppliesEditsOfHeadersAndAttributes(t *testing.T) {
 	code, _, errs := n.try(edited("set-header set-attribute"), "send", "source", "--jsonl")
 	require.NotEqual(t, exit.OK, code)
 	require.Contains(t, errs, `"s" has two values`)
+
+	input := edited("remove-attribute") + edited("drop-state clear-headers") + strings.Repeat(edited("drop-headers"), 2)
+	errs = n.pipe(input, "send", "source", "--jsonl")
+	assert.Contains(t, errs, `line 1: "n" is not in msgAttributes, but is sent`)
+	assert.Contains(t, errs, `line 2: "s" is not in msgHeaders, but is sent`)
+	assert.Contains(t, errs, "line 3: all headers were removed")
+	assert.NotContains(t, errs, "line 4", "each kind of warning is printed once")
 }
 
 func TestBodyColumnReadsOnlyColumnsThatAreMeantForCMQ(t *testing.T) {
@@ -97,6 +109,8 @@ func TestBodyColumnReadsOnlyColumnsThatAreMeantForCMQ(t *testing.T) {
 		{"--fifo", "group_id", "4", "--group all", "all", `"group_id"`},
 		{"--fifo", "group_id,msg_id", "4,17", "", "4", `"msg_id"`},
 		{"--fifo", "groupId,priority", "g,high", "", "g", `"priority"`},
+		{"--fifo", "group_id", "Sales team", "", "", `line 2: "Sales team"`},
+		{"--max-in-flight-per-group 1", "group_id", "4", "", "4", ""},
 		{"--dedup-window 5m", "group,dedup_id,priority", "g,d,low", "", "g d low", ""},
 	} {
 		queue := fmt.Sprint("q", i)
@@ -105,4 +119,16 @@ func TestBodyColumnReadsOnlyColumnsThatAreMeantForCMQ(t *testing.T) {
 		assert.Contains(t, errs, c.warning, c)
 		assert.Equal(t, c.want, n.peekFields(queue), c)
 	}
+}
+
+func TestBodyColumnKeepsGroupsThatTellDuplicatesApart(t *testing.T) {
+	n := memoryNode{cmqtest.Start(t), t}
+	n.run(strings.Fields("queue create q --dedup-window 5m --dedup-by-content --dedup-per-group")...)
+	send := strings.Fields("send q --csv --body-column text")
+	n.pipe("text,group_id\npaid,4\npaid,9\n", send...)
+	require.Equal(t, 2, strings.Count(n.run("queue", "peek", "q", "-o", "json"), "paid"))
+
+	code, _, errs := n.try("text,groupId\npaid,Sales team\n", send...)
+	require.NotEqual(t, exit.OK, code)
+	require.Contains(t, errs, "a group id must be")
 }

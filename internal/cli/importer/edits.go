@@ -3,11 +3,16 @@ package importer
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/opencmq/cmq/internal/api"
 )
+
+// stateFormat matches an api.RecordState.
+var stateFormat = regexp.MustCompile(`^[0-9a-f]{8}( [0-9a-f]{8})+$`)
 
 // editedRecord is a message of the input that has msgAttributes. Commands write its text attributes into msgHeaders
 // too, and a script may have edited either form. Scripts of release 0.3.0 know only the headers.
@@ -31,6 +36,7 @@ func (m *inputMessage) mergeEdits(hasHeaders bool) {
 	before := len(r.attributes)
 	switch {
 	case r.state != "":
+		r.warnOfRemovedAttributes()
 		r.applyRemovals(hasHeaders && len(r.headers) > 0)
 	case m.id != "" && hasHeaders:
 		r.inferRemovals()
@@ -55,6 +61,17 @@ func (r *editedRecord) hasHeader(a api.TypedAttribute) bool {
 	return found
 }
 
+// warnOfRemovedAttributes warns of a header whose attribute was removed. The header is still sent, because scripts of
+// release 0.4.0 may replace msgAttributes and expect the headers to stay.
+func (r *editedRecord) warnOfRemovedAttributes() {
+	for _, name := range slices.Sorted(maps.Keys(r.headers)) {
+		listed := slices.ContainsFunc(r.attributes, func(a api.TypedAttribute) bool { return a.Name == name })
+		if !listed && r.state.HadHeader(name, r.headers[name]) {
+			r.warning = fmt.Sprintf("%q is not in msgAttributes, but is sent because msgHeaders has it", name)
+		}
+	}
+}
+
 // applyRemovals removes the unchanged attributes whose headers were removed.
 func (r *editedRecord) applyRemovals(anyHeaderIsLeft bool) {
 	if !anyHeaderIsLeft {
@@ -69,22 +86,24 @@ func (r *editedRecord) applyRemovals(anyHeaderIsLeft bool) {
 }
 
 // inferRemovals is applyRemovals for a record without a state. It acts only on a list that a command could have
-// written: sorted, with a type other than String, and repeating a header. A missing header of the type String counts as
-// removed, because a script needs msgAttributes only to add other types.
+// written: sorted, with a type other than String, and repeating a header if any is left. A missing header of the type
+// String counts as removed, because a script needs msgAttributes only to add other types.
 func (r *editedRecord) inferRemovals() {
 	byName := func(a, b api.TypedAttribute) int { return strings.Compare(a.Name, b.Name) }
 	isTyped := func(a api.TypedAttribute) bool { return a.Type != "String" }
 	if !slices.IsSortedFunc(r.attributes, byName) || !slices.ContainsFunc(r.attributes, isTyped) ||
-		!slices.ContainsFunc(r.attributes, r.hasHeader) {
+		(len(r.headers) > 0 && !slices.ContainsFunc(r.attributes, r.hasHeader)) {
 		return
 	}
 	shown := (&api.MessageAttributes{Typed: r.attributes}).Pack().HeaderMap()
+	// A script of release 0.4.0 may clear the headers in order to edit the list, so only a single removal counts then.
+	cleared := len(r.headers) == 0 && len(shown) > 1
 	r.attributes = slices.DeleteFunc(r.attributes, func(a api.TypedAttribute) bool {
 		_, wasShown := shown[a.Name]
 		switch {
 		case !wasShown || r.hasHeader(a):
 			return false
-		case isTyped(a):
+		case isTyped(a) || cleared:
 			r.warning = fmt.Sprintf("%q is not in msgHeaders, but is sent because msgAttributes has it", a.Name)
 			return false
 		}

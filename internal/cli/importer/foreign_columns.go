@@ -44,8 +44,8 @@ func (in *Input) columnsToRead(head []string) map[inputField]int {
 		read := own[f]
 		switch f {
 		case groupField:
-			keepsOrder := normalName(head[i]) != "group" && in.destination().mayBeFIFO
-			read = !in.hasGroupFlag && (madeForCMQ || keepsOrder)
+			isNeeded := normalName(head[i]) != "group" && in.destination().usesGroups
+			read = !in.hasGroupFlag && (madeForCMQ || isNeeded)
 		case priorityField:
 			read = !in.hasPriorityFlag && madeForCMQ && !in.destination().refusesPriority
 		case idField:
@@ -59,13 +59,13 @@ func (in *Input) columnsToRead(head []string) map[inputField]int {
 }
 
 // checkForeignCell returns the reason to ignore a cell of a file that is sent with --body-column, or nil. It never
-// ignores a group of a FIFO destination or a deduplication id, because order and uniqueness depend on them.
+// ignores a value that tells duplicates apart. Rows with an invalid group share the default group, and so stay in order.
 func (in *Input) checkForeignCell(v fieldValue) *api.Error {
 	var fields api.MessageFields
 	switch {
 	case v.field == priorityField:
 		fields.Priority = v.text
-	case v.field == groupField && !in.destination().mayBeFIFO:
+	case v.field == groupField && !in.destination().dedup.PerGroup:
 		fields.GroupID = v.text
 	}
 	_, refusal := fields.Pack()

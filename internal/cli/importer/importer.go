@@ -48,7 +48,8 @@ func SendToQueue(ctx context.Context, config Config, q *client.Queue, bodies []s
 			return assumedDestination
 		}
 		dedup := api.DedupPolicy{Window: at.DedupWindow, ByContent: at.DedupByContent, PerGroup: at.DedupPerGroup}
-		return destination{dedup: dedup, mayBeFIFO: at.FIFO, refusesPriority: at.FIFO || at.MaxInFlight == 1}
+		usesGroups := at.FIFO || at.MaxInFlightPerGroup > 0 || at.DedupPerGroup
+		return destination{dedup: dedup, usesGroups: usesGroups, refusesPriority: at.FIFO || at.MaxInFlight == 1}
 	})
 	s := &sender{config: config, kind: "queue", name: q.Name(), maxSize: in.maxSize}
 	s.send = func(ctx context.Context, some []inputMessage) (client.SendResult, error) {
@@ -76,7 +77,7 @@ func PublishToTopic(ctx context.Context, config Config, t *client.Topic, bodies 
 			return assumedDestination
 		case at.FIFO:
 			dedup := api.DedupPolicy{Window: api.TopicDedupWindow, ByContent: at.DedupByContent, PerGroup: at.DedupPerGroup}
-			return destination{dedup: dedup, mayBeFIFO: true, refusesPriority: true}
+			return destination{dedup: dedup, usesGroups: true, refusesPriority: true}
 		}
 		return destination{}
 	})
@@ -90,10 +91,10 @@ func PublishToTopic(ctx context.Context, config Config, t *client.Topic, bodies 
 // destination has the settings of the queue or topic that decide how the input is read.
 type destination struct {
 	dedup           api.DedupPolicy
-	mayBeFIFO       bool
+	usesGroups      bool // groups decide the order, a limit, or which messages are duplicates
 	refusesPriority bool
 }
 
 // assumedDestination applies if the key may not read the destination's attributes. With it, no message loses its group
 // or its deduplication id needlessly.
-var assumedDestination = destination{dedup: api.DedupPolicy{Window: api.TopicDedupWindow}, mayBeFIFO: true}
+var assumedDestination = destination{dedup: api.DedupPolicy{Window: api.TopicDedupWindow}, usesGroups: true}

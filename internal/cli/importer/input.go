@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -188,17 +189,20 @@ func isSecondLine(f *os.File, offset int64) bool {
 	return err == nil && int64(len(first)) == offset
 }
 
-// warnOnce returns a function that prints the first warning about a line and the first about the whole input, and drops all others.
+// warnOnce returns a function that prints the first warning of each kind, and drops all others.
 func (c *Config) warnOnce() func(string) {
-	warned := make(map[bool]bool)
+	warned := make(map[string]bool)
 	return func(text string) {
-		ofLine := strings.HasPrefix(text, "line ")
-		if !warned[ofLine] {
+		kind := valuesInWarning.ReplaceAllString(text, "")
+		if !warned[kind] && len(warned) < maxReportedErrors {
+			warned[kind] = true
 			fmt.Fprintln(c.Stderr, "cmq: "+text)
 		}
-		warned[ofLine] = true
 	}
 }
+
+// valuesInWarning matches what differs between warnings of one kind: quoted text, and words that begin with a digit.
+var valuesInWarning = regexp.MustCompile(`"(\\.|[^"])*"|\d\S*`)
 
 // maxReportedErrors is the maximum number of invalid messages of a file that are reported.
 const maxReportedErrors = 10

@@ -282,7 +282,9 @@ func (m *inputMessage) setField(v fieldValue, has map[inputField]bool) (err erro
 	case keyField:
 		m.key = v.text
 	case stateField:
-		m.state = api.RecordState(v.text)
+		if stateFormat.MatchString(v.text) { // a script may keep its own data under this name
+			m.state = api.RecordState(v.text)
+		}
 	case idField:
 		if _, ok := api.ParseMsgID(v.text); ok { // a column of a foreign file may have this name
 			m.id = v.text
