@@ -92,9 +92,14 @@ func (l *awsLoad) create() {
 	}
 }
 
-// call sends one request to the next node. A refusal is an error.
+// call sends one request to the next node.
 func (l *awsLoad) call(ctx context.Context, service, action string, params ...string) (awsclient.Response, error) {
 	node := l.nodes[l.requests.Add(1)%uint64(len(l.nodes))]
+	return callAWS(ctx, node, service, action, params...)
+}
+
+// callAWS sends one request to a node. A refusal is an error.
+func callAWS(ctx context.Context, node *cluster.Node, service, action string, params ...string) (awsclient.Response, error) {
 	client := awsclient.Client{Addr: node.HTTP, KeyID: cluster.SecretID, Secret: cluster.SecretKey, Now: time.Now}
 	response, err := client.Call(ctx, service, action, params...)
 	if response.Refused() {

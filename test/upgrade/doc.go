@@ -2,7 +2,7 @@
 // to this program, back, and forward again, until the new level is in force. It does the same with two linked sites, one at a time.
 //
 // The tests have the build tag integration. CMQ_UPGRADE_ROUNDS=N selects the soak test: all nodes go back and forward N times, and
-// the load is not throttled, except in the tests of linked sites.
+// the load is not throttled, except in the tests of linked sites. Only the soak test upgrades linked sites from every release.
 //
 // The sources of the releases are in testdata, because a clone or an archive may come without history. They are made by
 //

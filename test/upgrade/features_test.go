@@ -21,6 +21,8 @@ type features struct {
 	c      *cluster.Cluster
 	config string // of the nodes; it names the secret that encrypts the access keys
 	phases []phase
+
+	keyFile string // encrypts the backups and the restored directories; empty: they are not encrypted
 }
 
 // phase records the objects created in one phase. Its account, alarm rule and queue are named after the phase.
@@ -132,19 +134,31 @@ func (f *features) receiveFrom(c *cluster.Cluster) {
 	}
 }
 
+// backupCommand returns the arguments for a subcommand of cmq backup, with the keys that it needs.
+func (f *features) backupCommand(subcommand string, args ...string) []string {
+	args = append([]string{"backup", subcommand}, args...)
+	if f.keyFile == "" {
+		return args
+	}
+	if subcommand == "restore" {
+		args = append(args, "--storage-key-file", f.keyFile)
+	}
+	return append(args, "--key-file", f.keyFile)
+}
+
 // backup copies the running cluster with the program of a node, and returns the directory of the copy.
 func (f *features) backup(n *cluster.Node) string {
 	place := filepath.Join(f.t.TempDir(), "backup")
-	operate(f.t, n, "backup", "create", place)
+	operate(f.t, n, f.backupCommand("create", place)...)
 	return place
 }
 
 // restore uses a program to verify and restore a backup and to run the restored cluster, which must have the keys and messages of all phases so far.
 func (f *features) restore(place, binary string) {
 	t, dir := f.t, filepath.Join(f.t.TempDir(), "data")
-	_, err := command(binary, "backup", "verify", place)
+	_, err := command(binary, f.backupCommand("verify", place)...)
 	require.NoError(t, err)
-	_, err = command(binary, "backup", "restore", place, dir)
+	_, err = command(binary, f.backupCommand("restore", place, dir)...)
 	require.NoError(t, err)
 	c := cluster.Start(t, cluster.Options{Binary: binary, Nodes: 1, Config: f.config, Dir: func(int) string { return dir }})
 	for _, p := range f.phases {

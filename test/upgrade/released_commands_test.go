@@ -20,7 +20,7 @@ import (
 // TestReleasedCommandsWorkAtTheNewestLevel runs the command line of each release against a node that uses newer features. A response that
 // the released program cannot decode fails the test.
 func TestReleasedCommandsWorkAtTheNewestLevel(t *testing.T) {
-	forEach(t, runReleasedCommands, release02, release03)
+	forEach(t, runReleasedCommands, release02, release03, release04)
 }
 
 func runReleasedCommands(t *testing.T, r *release) {
@@ -60,6 +60,10 @@ func runReleasedCommands(t *testing.T, r *release) {
 		run(released, releasedClientCommands, slices.Concat(asClient, []string{"-o", format})...)
 		operator := slices.Concat(asOperator, []string{"-o", format})
 		run(released, releasedOperatorCommands, operator...)
+		if r.level >= api.Level4 {
+			run(released, clientCommandsOfLevel4, slices.Concat(asClient, []string{"-o", format})...)
+			run(released, operatorCommandsOfLevel4, operator...)
+		}
 		for _, line := range []string{"alarm list", "alarm history", "alarm rule list"} {
 			require.Contains(t, run(released, line, operator...), "hook-down", "%s must not hide the alarm", line)
 		}
@@ -84,6 +88,18 @@ user create lead --account shop
 user grant lead account-admin --account shop
 key create lead --account shop
 alarm rule set hook-down --scope subscription --metric failing --above 0 --for 0s
+`
+
+const clientCommandsOfLevel4 = `
+queue pause orders
+queue resume orders
+subscription peek news hook
+`
+
+const operatorCommandsOfLevel4 = `
+trust add lead --account shop --from-account 1
+trust list --account shop
+alarm rule set losses --metric lost --above 5
 `
 
 const releasedClientCommands = `
