@@ -159,6 +159,12 @@ var table = []group{
 			defaults: []string{"CMQ_UPGRADE_ROUNDS=5"}, steps: []step{goTest{packages: []string{"./test/upgrade"}, tag: "integration"}},
 		},
 		{
+			name: "compare", shows: "requests and command scripts get the same results from the last release and the present build",
+			needs: needs{programs: []program{{name: "jq", debian: "jq"}}}, takes: "2 min", limit: 20 * time.Minute,
+			defaults: []string{"CMQ_COMPARE_OLD=last", "CMQ_COMPARE_NEW=present"},
+			steps:    []step{goTest{packages: []string{"./test/upgrade"}, tag: "soak", tests: []string{"TestProgramsGetTheSameResults"}}},
+		},
+		{
 			name: "browser", shows: "the web console works in Chromium; leaves screenshots of all pages in .build/console",
 			needs: needs{programs: browserPrograms}, takes: "3 min", limit: 10 * time.Minute,
 			defaults: []string{"CMQ_SHOTS=$PWD/.build/console"},

@@ -4,6 +4,9 @@
 // The tests have the build tag integration. CMQ_UPGRADE_ROUNDS=N selects the soak test: all nodes go back and forward N times, and
 // the load is not throttled, except in the tests of linked sites. Only the soak test upgrades linked sites from every release.
 //
+// TestProgramsGetTheSameResults has the build tag soak. It compares the results of the scripts in testdata/compare between two programs.
+// CMQ_COMPARE_OLD and CMQ_COMPARE_NEW each select "last", "present", a release such as 0.3.0, or the absolute path of a program.
+//
 // The sources of the releases are in testdata, because a clone or an archive may come without history. They are made by
 //
 //	git archive -9 -o test/upgrade/testdata/cmq-0.1.0.tar.gz e615b73 -- go.mod go.sum cmd client internal ':!*_test.go' ':!*/testdata/*'

@@ -1,0 +1,76 @@
+//go:build soak
+
+package upgrade
+
+import "github.com/opencmq/cmq/internal/api"
+
+// varyingValues selects, by step and path, the values that differ between two runs of one program, or between any two
+// releases. The first matching row applies. All other values must be equal.
+var varyingValues = []struct {
+	precision precision
+	rule
+}{
+	{sameType, because("a request id is a random number", ``, `(?i)request-?id$`)},
+	{sameLength, because("ids contain a position in the log, or random bytes", ``,
+		`(?i)(msgId|message-?Id|msgUuid|Handle|SequenceNumber|topicSequence|Signature|Token|secretId|secretKey)$`)},
+	{sameLength, because("the time of the run", ``, `(Time|Timestamp|[tT]imeMs|untilMs)$`)},
+	{sameLength, because("SNS has random subscription ids and a random signing key", `^(sns|sqs|pushed) `,
+		`(Subscription-?Arn|SigningCertURL|[sS]ubscribeURL)$`)},
+	{sameLength, because("the digest of an envelope covers its ids", `^sqs ReceiveMessage`, `MD5OfBody$`)},
+	{sameLength, because("accounts, users and keys have random ids", `shop|cmq (account|key) |/cluster/accounts|CreateUser`,
+		`\.(account|userId|id|number|on|owner|previous)$`)},
+	{sameType, because("a job has a random id", `queue redrive|job list`, `\.id$`)},
+	{sameType, because("each release has its own version and level", `version|cluster|node|backup|/debug/state`,
+		`\.(version|release|level|next|go|commit)$`)},
+	{sameType, because("a position is opaque, and may contain a time", ``, `\.position$`)},
+	{sameType, because("a test push has random ids", `^api TestSubscription`, `^\.sent$`)},
+	{sameType, because("measurements of the machine", ``, `(tookMilliseconds|writingNanoseconds|freeBytes|roomBytes|\.(process|disk)\.\w+)$`)},
+	{sameType, because("timers add log entries and snapshots", `cluster status|/debug/state|inspect`,
+		`\.(applied|committed|first|last|image|logBytes|archiveBytes|dead|live)$`)},
+	{sameType, because("a backup has a random id, and its files depend on the log", `backup`,
+		`\.(id|stamp|copied|size|end|crc32c|log\[\d+\]\.name)$`)},
+	{unpredictable, because("these depend on when the node has sampled or scrubbed, and zero may be omitted", ``,
+		`\.(load\b|scrub\b|values\[|syncNanoseconds|clockOffsetMilliseconds)`)},
+	{exact, because("the script determines these metrics", `^GET /metrics`, `^cmq_(queue_)?messages\w*`)},
+	{sameType, because("other metrics measure the machine", `^GET /metrics`, `^\w`)},
+}
+
+// permittedDifferences has, for the level of the old release, the differences of later programs that are no break. A row
+// selects them by the step and by the text that the test reports. That the changelog announces a change is no reason.
+var permittedDifferences = map[api.Level][]rule{
+	api.Level3: {
+		newerBackup, snapshotInBackup,
+		because("programs must ignore new metrics", `api Get\w+History`, `^\.seriesList: "\d+ elements"`),
+		because("the new preset subscriber moves the later presets; cmq policy list compares them by name",
+			`GET /cluster/policies`, `^\.policies(: "11 elements"|\[([2-9]|10)\])`),
+		because("the presets that allow everything also allow new actions", `cmq policy list`,
+			`^\.(manager|account-admin)\..*action: "49 elements" became "5\d elements"`),
+		because("the order of the settings of one subscription has no meaning", `cmq (diff|apply)`,
+			`setting: "(agent|ca)" became "(agent|ca)"`),
+		because("the text is for people, and the error code is the same", `AttributeName=FilterPolicy`, `^\.Error\.Message: "`),
+		because("a task handle is opaque, and SQS sets no limit for it", `MessageMoveTask`, `TaskHandle: length 116 became 140`),
+		because("corrected: SQS omits an empty Failed, and programs test for its presence", `SendMessageBatch`,
+			`^\.Failed: is missing`),
+		because("corrected: numbers of 21 digits were not unique; decimal types hold 28", ``,
+			`SequenceNumber: length 21 became 28`),
+		because("corrected: the command reported success although the only copy was dropped",
+			`^new: .*receive once --delete`, `^(status: "0" became "1"|: is missing)`),
+	},
+	api.Level4: {
+		newerBackup, snapshotInBackup,
+		because("corrected: decimal types cannot hold 39 digits", ``, `SequenceNumber: length 39 became 28`),
+		because("corrected: a delivery policy is returned as it was set", `sns Get\w+Attributes`,
+			`\.DeliveryPolicy\|.*: is missing`),
+		because("corrected: the command refused input that 0.3.0 sent", `^new: .*try (foreign-priority|changed-header)`,
+			`^(status: "1" became "0"|: "0 elements" became "1 elements")`),
+		because("corrected: a column overrode --group", `^new: .*try foreign-group`, `groupId: "4" became "all"`),
+		because("corrected: a removed header was sent", `^new: .*try removed-header`, `"region total" became "total"`),
+	},
+}
+
+var (
+	newerBackup = because("a released program cannot decode stored data of a later level; the server's program reads this backup",
+		`^old program, new server: \$ cmq backup (verify|messages) nightly`, `^(status: "0" became "1"|(\.\w+)?: is missing)$`)
+	snapshotInBackup = because("image is a list in every release if the set has a snapshot, and a released command now always gets one",
+		`^old program, new server: .* backup (create|verify)`, `\.image: type null became list$`)
+)
