@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -18,19 +20,23 @@ import (
 	"github.com/opencmq/cmq/internal/store/datadir"
 )
 
-// probeTimeout is how long the other nodes have to answer. It is short because the operator is waiting.
-const probeTimeout = 2 * time.Second
+// probeTimeout is how long the other nodes have to answer. It allows for two lost SYN packets.
+const probeTimeout = 5 * time.Second
 
-// errSilent means that a probe has timed out, so the state of the node is unknown.
+// errSilent means that a probe has not reached the node, so its state is unknown.
 var errSilent = errors.New("the node does not answer")
 
 // checkOthersAreDown probes all other nodes at their addresses in the metadata, and fails if one of them runs and has data. In that
 // case either nothing is lost yet or the cluster was already recovered, and a second cluster would accept messages for the same
-// queues. No answer is the expected result, although it does not prove that a node is lost.
+// queues. An unreachable machine is only reported, because a destroyed machine cannot be told from one that is cut off.
 func (p *Plan) checkOthersAreDown(r *Request, table *meta.Table) error {
 	ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
 	cfg := transport.Config{Node: p.nodes[0].Identity.Node, Dial: r.Dial, Auth: r.Proof}
 	defer cancel()
+	cfg.HandshakeTimeout = 2 * probeTimeout // only ctx may end a probe, so that probe recognizes the timeout
+	if cfg.Dial == nil {
+		cfg.Dial = new(net.Dialer).DialContext
+	}
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	var found []error
@@ -58,6 +64,12 @@ func (p *Plan) probe(ctx context.Context, cfg transport.Config, n *api.Node) err
 	id := &p.nodes[0].Identity
 	old := datadir.ClusterID(id.Cluster)
 	question := bootstrap.Encode(&bootstrap.Request{From: bootstrap.Node{ID: id.Node, Name: id.Cluster}})
+	dial, connected := cfg.Dial, false
+	cfg.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		conn, err := dial(ctx, network, addr)
+		connected = connected || err == nil
+		return conn, err
+	}
 	text, err := transport.Ask(ctx, cfg, n.ID, n.Peer, old, question)
 	var refused *transport.RefusedError
 	if errors.As(err, &refused) && strings.Contains(refused.Why, "unknown kind of connection") && uint64(id.Stamp) == old {
@@ -68,10 +80,17 @@ func (p *Plan) probe(ctx context.Context, cfg transport.Config, n *api.Node) err
 	case err == nil:
 	case errors.As(err, &unproven) && !errors.Is(err, peerauth.ErrSilent), errors.Is(err, peerauth.ErrInterrupted):
 		return fmt.Errorf("cannot check whether node %d is lost: %w", n.ID, err)
-	case cfg.Auth == nil && peerauth.Closed(err):
+	case cfg.Auth == nil && ctx.Err() == nil && peerauth.Closed(err):
 		return fmt.Errorf("cannot check whether node %d is lost: a program at %s closes the connection without an answer, and may be a running node that requires authentication. Pass the cluster secret (--cluster-secret-file) or the node's configuration file (--config)", n.ID, n.Peer)
-	case ctx.Err() != nil, errors.Is(err, os.ErrDeadlineExceeded), errors.Is(err, context.DeadlineExceeded),
-		errors.Is(err, peerauth.ErrSilent):
+	case !connected && errors.Is(err, syscall.ECONNREFUSED):
+		return nil
+	case !connected:
+		return errSilent
+	case ctx.Err() != nil, errors.Is(err, os.ErrDeadlineExceeded), errors.Is(err, context.DeadlineExceeded):
+		return fmt.Errorf("cannot check whether node %d is lost: a program at %s accepts the connection but does not "+
+			"answer, and may be a frozen or overloaded node that has its data. Restart that node. If its data is lost, "+
+			"stop the program or block the address, and repeat the command", n.ID, n.Peer)
+	case errors.Is(err, peerauth.ErrSilent): // the connection was closed, as by a proxy whose node is gone
 		return errSilent
 	default:
 		return nil

@@ -69,7 +69,7 @@ func TestNewestReplicaGetsItsMissingMessagesFromAnOlderOne(t *testing.T) {
 	require.EqualValues(t, 165, queues(t, newest)["work"].Active) // queues requires every message to be in a file
 }
 
-func TestPlanNamesTheNodesWhoseProbeTimedOut(t *testing.T) {
+func TestSilenceDoesNotProveThatANodeIsLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		state := meta.New()
 		members := []api.Node{{ID: 1}, {ID: 2, Peer: "127.0.0.1:2"}, {ID: 3, Peer: "127.0.0.1:3"}}
@@ -85,5 +85,16 @@ func TestPlanNamesTheNodesWhoseProbeTimedOut(t *testing.T) {
 		p := &Plan{Lost: ids{2, 3}, nodes: []*inspect.Node{{}}}
 		require.NoError(t, p.checkOthersAreDown(&Request{Dial: dial}, state.Table()))
 		require.Contains(t, p.Text(), "No answer came from node 3 within")
+
+		p.Silent = nil
+		noRoute := func(context.Context, string, string) (net.Conn, error) { return nil, syscall.EHOSTUNREACH }
+		require.NoError(t, p.checkOthersAreDown(&Request{Dial: noRoute}, state.Table()))
+		require.EqualValues(t, ids{2, 3}, p.Silent)
+
+		frozen := func(context.Context, string, string) (net.Conn, error) {
+			near, _ := net.Pipe()
+			return near, nil
+		}
+		require.ErrorContains(t, p.checkOthersAreDown(&Request{Dial: frozen}, state.Table()), "frozen or overloaded")
 	})
 }

@@ -44,7 +44,7 @@ func Recover(a *app.App) *cobra.Command {
 			"With --apply, the newest surviving replica of each affected set becomes the set's only voting member. The cluster gets a new id, so\n" +
 			"that a lost node cannot rejoin with its old disk. If the command is interrupted, run it again.\n\n" +
 			"Never use --apply if the lost nodes can be started with their data: start them instead, and no message is lost. The command refuses\n" +
-			"to run if one of those nodes answers and has data.",
+			"to run if one of those nodes answers and has data, or accepts a connection and then does not answer.",
 	}
 	f := cmd.Flags()
 	f.UintSliceVar(&r.survivors, "survivors", nil, "ids of surviving nodes on other machines whose data is intact, such as 3,4")
