@@ -5,8 +5,10 @@ import (
 	"context"
 	"fmt"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -46,6 +48,9 @@ type maintenanceHandlers struct {
 
 	collectSettings func(context.Context) drift.Site
 	encrypted       atomic.Pointer[bool] // the latest result of anyNodeEncrypts; nil before the first call
+
+	mu         sync.Mutex
+	encrypting []api.NodeID // the nodes that encrypted their files when they last answered; guarded by mu
 }
 
 // requireMetadata returns an error until the node has joined its cluster and loaded the metadata.
@@ -120,10 +125,19 @@ func (h *maintenanceHandlers) getBackupInfo(ctx context.Context, _ url.Values) (
 	return info, nil
 }
 
-// anyNodeEncrypts reports whether this node, or another node that answers, encrypts its files.
+// anyNodeEncrypts reports whether a node encrypts its files. For a silent node, its last answer counts.
 func (h *maintenanceHandlers) anyNodeEncrypts(ctx context.Context) bool {
 	site := h.collectSettings(ctx)
-	encrypted := len(site.Unencrypted()) < len(site.Nodes)
+	unencrypted := site.Unencrypted()
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.encrypting = slices.DeleteFunc(h.encrypting, func(id api.NodeID) bool { return !slices.Contains(site.Unchecked, id) })
+	for _, n := range site.Nodes {
+		if !slices.Contains(unencrypted, n.ID) {
+			h.encrypting = append(h.encrypting, n.ID)
+		}
+	}
+	encrypted := len(h.encrypting) > 0
 	h.encrypted.Store(&encrypted)
 	return encrypted
 }
