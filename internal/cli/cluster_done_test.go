@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -49,6 +50,24 @@ func TestFinalizeFailsWhileAllNodesRunAnOlderRelease(t *testing.T) {
 	require.Contains(t, errs, "nothing was finalized")
 	require.Contains(t, errs, "install cmq "+api.NewestLevel.Release())
 	mustRun(t, "", "cluster", "version", "--finalize", "--admin", fixedAdminServer(t, adminapi.Levels{Level: api.NewestLevel, Next: api.NewestLevel}))
+}
+
+func TestFinalizeWarnsOnlyIfAReleasedBackupCommandStops(t *testing.T) {
+	for _, c := range []struct {
+		from, to api.Level
+		warns    bool
+	}{{3, 4, true}, {3, 5, false}, {4, 5, false}, {4, 4, false}} {
+		srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			levels := adminapi.Levels{Level: c.from, Next: c.to}
+			if r.Method == http.MethodPost {
+				levels.Level = c.to
+			}
+			json.NewEncoder(w).Encode(levels)
+		}))
+		_, _, errs := call(t, "", "", "cluster", "version", "--finalize", "--admin", srv.URL)
+		srv.Close()
+		require.Equal(t, c.warns, strings.Contains(errs, "0.3.0 cannot back up"), "%+v: %s", c, errs)
+	}
 }
 
 func TestHelpOfTheSecretNamesAllSteps(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/vfs"
 	"github.com/opencmq/cmq/internal/ops/backup"
 	"github.com/opencmq/cmq/internal/raft/set"
 	"github.com/opencmq/cmq/internal/raft/transport"
@@ -51,6 +52,9 @@ func TestBackupThatLacksAMessageSaysSo(t *testing.T) {
 		verified, err := backup.Verify(ctx, place, backup.Newest)
 		require.NoError(t, err)
 		require.ErrorContains(t, verified.Err(), "lacks 1 messages")
+		restored, err := backup.Restore(ctx, place, backup.Target{FS: vfs.OS(), Dir: t.TempDir(), Node: 1})
+		require.NoError(t, err)
+		require.ErrorContains(t, restored.Incomplete(), "1 messages are missing")
 		var bodies []string
 		err = backup.Messages(ctx, place, backup.Queue{Name: "orders"}, func(m *api.Message, _ api.State) error {
 			bodies = append(bodies, string(m.Body))

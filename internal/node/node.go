@@ -164,7 +164,7 @@ func (n *Node) start() error {
 		}
 	}
 	n.startTransport()
-	if err := n.encryption.Admit(func() []string { return n.member.StorageKeysOfSeeds(n.ctx) }); err != nil {
+	if err := n.encryption.Admit(func(key string) bool { return n.member.SeedsMayUseStorageKey(n.ctx, key) }); err != nil {
 		return err
 	}
 	if err := n.member.BootstrapAlone(n.ctx); err != nil {

@@ -264,3 +264,10 @@ func TestBootstrapWithLosses(t *testing.T) {
 	t.Logf("%d of 3000 ended with one cluster of all nodes", bootstrapped)
 	require.Greater(t, bootstrapped, 2900, "nodes come together when all are there")
 }
+
+func TestMemberThatCannotReportItsStorageKeysMayUseAny(t *testing.T) {
+	require.True(t, (&Node{Cluster: 1, Level: 4}).MayUseStorageKey("a"))
+	require.False(t, (&Node{Level: 4}).MayUseStorageKey("a"), "it has no data")
+	require.False(t, (&Node{Cluster: 1, Level: 3}).MayUseStorageKey("a"), "it cannot encrypt")
+	require.False(t, (&Node{Cluster: 1, Level: 5, StorageKeys: []string{"b"}}).MayUseStorageKey("a"))
+}

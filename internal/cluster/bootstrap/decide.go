@@ -34,6 +34,13 @@ type Node struct {
 	StorageKeys []string `json:"storageKeys,omitempty"` // the fingerprints of the keys that its files may need
 }
 
+// MayUseStorageKey reports whether the node's files may need a key. Release 0.4.0 encrypts but does not report its
+// keys, so a member that runs it may use any key.
+func (n *Node) MayUseStorageKey(fingerprint string) bool {
+	unreported := n.Cluster != 0 && n.Level == uint16(api.Level4)
+	return unreported || slices.Contains(n.StorageKeys, fingerprint)
+}
+
 // site returns the node's site.number setting.
 func (n *Node) site() int { return max(n.Site, api.FirstSite).Number(n.FirstBlock) }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -197,13 +198,10 @@ func (m *Member) promiseBootstrap(q *bootstrap.Request) (why string) {
 	return why
 }
 
-// StorageKeysOfSeeds returns the fingerprints of the storage keys that the reachable seeds use. Release 0.4.0 reports none.
-func (m *Member) StorageKeysOfSeeds(ctx context.Context) (keys []string) {
+// SeedsMayUseStorageKey reports whether the files of a reachable seed may need the key with the given fingerprint.
+func (m *Member) SeedsMayUseStorageKey(ctx context.Context, fingerprint string) bool {
 	nodes, _ := m.askSeeds(ctx, nil)
-	for i := range nodes {
-		keys = append(keys, nodes[i].StorageKeys...)
-	}
-	return keys
+	return slices.ContainsFunc(nodes, func(n bootstrap.Node) bool { return n.MayUseStorageKey(fingerprint) })
 }
 
 // askSeeds asks all seeds to describe themselves and, if plan is not nil, to promise the plan. It returns the descriptions from the

@@ -63,13 +63,14 @@ func Create(ctx context.Context, from Source, to Destination, opt Options) (*Res
 		absent: map[api.SetID]store.RefSet{}, absentAt: map[api.SetID]uint64{},
 	}
 	// Taking the lock leaves a file behind, so check the cluster's address and the destination first.
-	if _, err := c.admittedCluster(ctx); err != nil {
+	cluster, err := c.admittedCluster(ctx)
+	if err != nil {
 		return nil, err
 	}
 	if err := refuseForeignFiles(ctx, to); err != nil {
 		return nil, err
 	}
-	if err := checkNewKey(ctx, to); err != nil {
+	if err := checkNewKey(ctx, to, cluster); err != nil {
 		return nil, err
 	}
 	held, err := lock(ctx, to, opt.Progress)
@@ -161,7 +162,7 @@ func (c *backupRun) attempt(ctx context.Context) error {
 	c.newlyAbsent = 0
 	c.m = &Manifest{
 		Format: format, Cluster: cluster.Name, ID: cluster.ID, Stamp: cluster.Stamp, Level: cluster.Level, Began: c.Now().UTC(), Protections: cluster.Protections,
-		FirstBlock: cluster.FirstBlock, Key: KeyOf(c.to),
+		FirstBlock: cluster.FirstBlock, Key: KeyOf(c.to), StorageKeys: cluster.StorageKeys,
 	}
 	if err := c.loadEarlierBackups(ctx); err != nil {
 		return err

@@ -13,7 +13,6 @@ import (
 	"strings"
 
 	"github.com/opencmq/cmq/internal/iam/encrypt"
-	"github.com/opencmq/cmq/internal/store/encryption"
 )
 
 // In an encrypted backup, every object and manifest is encrypted and authenticated with AES-256-GCM and a random nonce, in the format of
@@ -47,6 +46,8 @@ type Secrets interface {
 	Keys(purpose string) [][]byte
 	// CheckNewKey returns an error if the first key must not begin to encrypt data.
 	CheckNewKey(ctx context.Context) error
+	// CheckRepeatable is the part of CheckNewKey that also applies to a key which protects other data.
+	CheckRepeatable(ctx context.Context) error
 }
 
 // Encrypted returns a destination that keeps encrypted backups in d.
@@ -67,30 +68,6 @@ func KeyOf(d Destination) string {
 		return encrypt.Fingerprint(e.keys[0])
 	}
 	return ""
-}
-
-// checkNewKey checks the key with which a destination encrypts, unless that key already protects a generation there.
-func checkNewKey(ctx context.Context, d Destination) error {
-	e, ok := d.(*encrypted)
-	if !ok {
-		return nil
-	}
-	c, err := readCatalog(ctx, d)
-	if err != nil || slices.ContainsFunc(c.generations, func(m *Manifest) bool { return m.Key == KeyOf(d) }) {
-		return err
-	}
-	if m, err := read(ctx, d, unfinishedName); err == nil && m.Key == KeyOf(d) {
-		return nil
-	}
-	return e.secrets.CheckNewKey(ctx)
-}
-
-// checkStorageKey checks the key that will encrypt a restored directory, unless that key already protects the backup.
-func checkStorageKey(ctx context.Context, m *Manifest, to Target) error {
-	if !encryption.HasNewKey(to.FS, to.Dir, to.StorageKeys) || encrypt.Fingerprint(to.StorageKeys.Key(contentPurpose)) == m.Key {
-		return nil
-	}
-	return to.StorageKeys.CheckNewKey(ctx)
 }
 
 // nameSuffix returns the end of the name of an object with the given content and checksum.

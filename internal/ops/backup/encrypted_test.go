@@ -29,6 +29,8 @@ func (s secrets) Keys(purpose string) (keys [][]byte) {
 
 func (secrets) CheckNewKey(context.Context) error { return nil }
 
+func (secrets) CheckRepeatable(context.Context) error { return nil }
+
 func withKeys(p Destination, lines ...string) Destination { return Encrypted(p, secrets(lines)) }
 
 // contents returns the objects and manifests of a destination as they are stored.
@@ -200,14 +202,7 @@ type unchecked struct{ *secret.Ring }
 func (unchecked) CheckNewKey(context.Context) error { return nil }
 
 func TestMalformedKeyWorksOnlyWhereItProtectsData(t *testing.T) {
-	malformed := func() *secret.Ring {
-		file := filepath.Join(t.TempDir(), "key")
-		require.NoError(t, os.WriteFile(file, []byte("KEY="+secret.New()), 0o600))
-		ring, err := secret.Read(file)
-		require.NoError(t, err)
-		return ring
-	}
-	key, other := malformed(), malformed()
+	key, other := malformedKey(t), malformedKey(t)
 	inEachDestination(t, func(t *testing.T, p Destination) {
 		e := Encrypted(p, key)
 		_, err := Create(t.Context(), fakeCluster{index: 10}, e, Options{})

@@ -46,6 +46,8 @@ type Manifest struct {
 
 	// Missing counts the messages that queues had and that no replica could supply. Releases up to 0.4.0 do not count them.
 	Missing int `json:"missing,omitzero"`
+
+	StorageKeys []string `json:"storageKeys,omitempty"` // see Cluster
 }
 
 // Set describes the copy of one replica set. "image" is the released JSON name of its snapshot.

@@ -55,6 +55,16 @@ type Restored struct {
 	Protections []string `json:"protections"`
 }
 
+// Incomplete returns an error if the restored queues lack messages.
+func (r *Restored) Incomplete() error {
+	if r.Missing == 0 {
+		return nil
+	}
+	return fmt.Errorf("%d messages are missing, because no node could read them when the backup was created. "+
+		"All other data is restored, and the node can start. Another generation may have them: see cmq backup list",
+		r.Missing)
+}
+
 // Restore creates the data directory of a node from a backup. The node is the only member of a cluster with a new id, and other
 // nodes can join it. Restore refuses a directory that has data. After an error, or a crash at any moment, it can be called again.
 func Restore(ctx context.Context, from Destination, to Target) (*Restored, error) {

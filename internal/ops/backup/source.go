@@ -32,6 +32,8 @@ type Cluster struct {
 	// Encrypted is set if some node encrypts its files, and EncryptsResponses if the answering node can encrypt the data for the transfer.
 	Encrypted         bool `json:"encrypted"`
 	EncryptsResponses bool `json:"encryptsResponses"`
+	// StorageKeys has the fingerprints of the keys that encrypt the files of the nodes, as far as those are known.
+	StorageKeys []string `json:"-"`
 }
 
 // Source is a running cluster.

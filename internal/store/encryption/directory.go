@@ -36,6 +36,11 @@ func keysOf(ring *secret.Ring) (keys []cryptfs.Key) {
 	return keys
 }
 
+// Fingerprint returns the fingerprint that the first line of a ring has as a storage key.
+func Fingerprint(ring interface{ Keys(purpose string) [][]byte }) string {
+	return cryptfs.NewKey(ring.Keys(keyPurpose)[0]).Fingerprint()
+}
+
 func fingerprints(keys []cryptfs.Key) (list []string) {
 	for _, k := range keys {
 		list = append(list, k.Fingerprint())
@@ -87,7 +92,7 @@ func Check(disk vfs.FS, dir string, ring *secret.Ring) error {
 }
 
 // HasNewKey reports whether ring, which may be nil, can read the data directory dir, and has a first key that has
-// encrypted nothing there. Such a key must pass secret.Ring.CheckNewKey before it is used.
+// encrypted nothing there, or in a directory that was moved aside. Such a key must pass secret.Ring.CheckNewKey.
 func HasNewKey(disk vfs.FS, dir string, ring *secret.Ring) bool {
 	keys := keysOf(ring)
 	if len(keys) == 0 {
@@ -95,7 +100,21 @@ func HasNewKey(disk vfs.FS, dir string, ring *secret.Ring) bool {
 	}
 	first := keys[0].Fingerprint()
 	others := slices.DeleteFunc(keys, func(k cryptfs.Key) bool { return k.Fingerprint() == first })
-	return missingKey(disk, dir, others) == nil
+	return missingKey(disk, dir, others) == nil && !protectsFormerDirectory(disk, dir, first)
+}
+
+// protectsFormerDirectory reports whether a directory such as DIR.old needs a key. The runbooks leave one behind when a
+// node is restored or starts empty.
+func protectsFormerDirectory(disk vfs.FS, dir, fingerprint string) bool {
+	parent := filepath.Dir(filepath.Clean(dir))
+	names, _ := disk.ReadDir(parent)
+	return slices.ContainsFunc(names, func(name string) bool {
+		if !strings.HasPrefix(name, filepath.Base(dir)+".") {
+			return false
+		}
+		id, _ := datadir.Read(disk, filepath.Join(parent, name))
+		return slices.Contains(id.StorageKeys, fingerprint)
+	})
 }
 
 func missingKey(disk vfs.FS, dir string, keys []cryptfs.Key) *cryptfs.KeyError {

@@ -84,16 +84,16 @@ func New(cfg Config) (*Manager, error) {
 }
 
 // Admit decides about a malformed key on a node that is not a member yet. The key is accepted if it protects the data
-// of another node, so that a node with a new disk can keep its configuration. usedByPeers returns the fingerprints of
-// those keys, and is called only for a malformed key. m may be nil.
-func (m *Manager) Admit(usedByPeers func() []string) error {
+// of another node, so that a node with a new disk can keep its configuration. peersMayUse gets the key's fingerprint,
+// and is called only for a malformed key. m may be nil.
+func (m *Manager) Admit(peersMayUse func(fingerprint string) bool) error {
 	if m == nil || m.malformed == nil {
 		return nil
 	}
-	if !slices.Contains(usedByPeers(), keysOf(m.cfg.Keys)[0].Fingerprint()) {
+	if !peersMayUse(Fingerprint(m.cfg.Keys)) {
 		return fmt.Errorf("%w. This node has no data, and no reachable node reports that it uses this key", m.malformed)
 	}
-	m.cfg.Logger.Warn("the storage key is accepted because other nodes use it, but should be replaced", "why", m.malformed)
+	m.cfg.Logger.Warn("the storage key is accepted because other nodes may use it, but should be replaced", "why", m.malformed)
 	return m.activate()
 }
 

@@ -76,6 +76,9 @@ func backupCreate(a *app.App) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		if done.Key == "" && !*plaintext {
+			from.warnAboutSilentNodes(ctx)
+		}
 		err = a.Show(done, nil, withKeyRow(done.Key, [][]string{
 			{"cluster", done.Cluster}, {"generation", fmt.Sprint(done.Generation)}, {"complete up to", done.Began.Local().Format(time.DateTime)},
 			{"replica sets", fmt.Sprint(len(done.Sets))}, {"generations to keep", fmt.Sprint(done.Keep)}, {"size", output.Size(done.Size())},
@@ -216,15 +219,13 @@ func backupRestore(a *app.App) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if done.Missing > 0 {
-			fmt.Fprintf(a.Stderr, "cmq: %d messages are missing, because no node could read them when the backup was created\n", done.Missing)
-		}
 		if len(done.Protections) > 0 {
 			a.PrintProgress("the old cluster had these security settings; give them to every new node: " + strings.Join(done.Protections, ", "))
 		}
-		return a.Show(done, nil, [][]string{
+		err = a.Show(done, nil, [][]string{
 			{"cluster", done.Cluster}, {"generation", fmt.Sprint(done.Generation)}, {"id", done.ID.String()}, {"node", fmt.Sprint(done.Node)}, {"data_dir", to.Dir},
 		})
+		return errors.Join(err, done.Incomplete())
 	}
 	return cmd
 }

@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -32,6 +33,8 @@ type backupSource struct {
 	recipient    adminapi.Recipient
 	confidential bool // the data must not cross a network unencrypted
 	encrypted    bool // another node has said that the cluster encrypts its files
+
+	storageKeys []string // see backup.Cluster
 
 	mu      sync.Mutex
 	nodes   []*adminNode // the first is the node that --admin names
@@ -71,6 +74,9 @@ func openBackupSource(ctx context.Context, o *app.Operator, confidential bool, s
 	if !confidential && !cluster.EncryptsResponses {
 		s.encrypted = s.anotherNodeReportsEncryption(ctx)
 	}
+	if cluster.Encrypted {
+		s.storageKeys = s.collectStorageKeys(ctx)
+	}
 	return s, nil
 }
 
@@ -92,6 +98,42 @@ func (s *backupSource) anotherNodeReportsEncryption(ctx context.Context) bool {
 	}
 	wg.Wait()
 	return encrypted.Load()
+}
+
+// collectStorageKeys returns the fingerprints of the storage keys of the nodes that answer.
+func (s *backupSource) collectStorageKeys(ctx context.Context) []string {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	byNode := make([][]string, len(s.nodes))
+	var wg sync.WaitGroup
+	for i, node := range s.nodes {
+		wg.Go(func() {
+			state, err := app.Get(ctx, node.Operator, adminapi.GetState, nil)
+			if err == nil && state.StorageEncryption != nil {
+				byNode[i] = state.StorageEncryption.Needed
+			}
+		})
+	}
+	wg.Wait()
+	keys := slices.Concat(byNode...)
+	slices.Sort(keys)
+	return slices.Compact(keys)
+}
+
+// warnAboutSilentNodes names the nodes that could not say whether they encrypt their files. A refusal would leave every
+// unencrypted cluster without backups while a node is down.
+func (s *backupSource) warnAboutSilentNodes(ctx context.Context) {
+	node, _ := s.inUse()
+	state, err := app.Get(ctx, node.Operator, adminapi.GetState, nil)
+	if err != nil {
+		return
+	}
+	for _, n := range state.Nodes {
+		if n.ID != state.Node && (n.Quiet == nil || *n.Quiet > probeTimeout.Milliseconds()) {
+			s.notify(fmt.Sprintf("node %d does not answer, so it is unknown whether it encrypts its files; "+
+				"this backup is not encrypted", n.ID))
+		}
+	}
 }
 
 // admit returns an error unless the backup may read from the node at an admin address, given the node's description of its cluster.
@@ -166,6 +208,7 @@ func (s *backupSource) describe(ctx context.Context, node *adminNode) (*backup.C
 	}
 	node.verified, node.encrypts = true, cluster.EncryptsResponses
 	cluster.Encrypted = cluster.Encrypted || s.encrypted
+	cluster.StorageKeys = s.storageKeys
 	return cluster, nil
 }
 

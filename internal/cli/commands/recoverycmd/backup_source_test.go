@@ -126,3 +126,27 @@ func TestBackupRequestIsTimedByProgress(t *testing.T) {
 		require.ErrorContains(t, err, "no data was sent or received for 15s")
 	})
 }
+
+func TestBackupLearnsStorageKeysAndNamesSilentNodes(t *testing.T) {
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		var response any = adminapi.BackupInfo{ID: "1", Stamp: "1", Sets: []api.SetID{0}, Encrypted: true}
+		if r.URL.Path == adminapi.GetState.Path {
+			response = adminapi.State{
+				Node: 1, Nodes: []adminapi.Node{{ID: 1}, {ID: 2, Quiet: new(int64(5))}, {ID: 3}},
+				StorageEncryption: &adminapi.StorageEncryption{Needed: []string{"a"}},
+			}
+		}
+		_ = json.NewEncoder(w).Encode(response)
+	}))
+	defer s.Close()
+	var said []string
+	o := &app.Operator{App: new(app.App), Admin: s.URL, ResponderAnnounced: true}
+	source, err := openBackupSource(t.Context(), o, false, func(text string) { said = append(said, text) })
+	require.NoError(t, err)
+	cluster, err := source.Cluster(t.Context())
+	require.NoError(t, err)
+	require.Equal(t, []string{"a"}, cluster.StorageKeys)
+	source.warnAboutSilentNodes(t.Context())
+	require.Len(t, said, 1)
+	require.Contains(t, said[0], "node 3 does not answer")
+}

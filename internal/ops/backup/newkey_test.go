@@ -1,0 +1,68 @@
+package backup
+
+import (
+	"context"
+	"os"
+	"path"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/iam/secret"
+	"github.com/opencmq/cmq/internal/store/encryption"
+)
+
+func malformedKey(t *testing.T) *secret.Ring {
+	file := filepath.Join(t.TempDir(), "key")
+	require.NoError(t, os.WriteFile(file, []byte("KEY="+secret.New()), 0o600))
+	ring, err := secret.Read(file)
+	require.NoError(t, err)
+	return ring
+}
+
+func below(d Destination, name string) Destination {
+	if s, ok := d.(*S3); ok {
+		child := *s
+		child.Prefix = path.Join(s.Prefix, name)
+		return &child
+	}
+	return Dir(filepath.Join(d.String(), name))
+}
+
+func TestJobWithANewDestinationEachNightKeepsItsKey(t *testing.T) {
+	for yesterday, today := range map[string]string{
+		"mon": "tue", "2026/12/31": "2027/01/01", "2026-12-30/cmq": "2026-12-31/cmq",
+	} {
+		inEachDestination(t, func(t *testing.T, p Destination) {
+			key, job := malformedKey(t), below(p, "nightly")
+			create(t, Encrypted(below(job, yesterday), unchecked{key}), 10, 0)
+			_, err := Create(t.Context(), fakeCluster{index: 20}, Encrypted(below(job, today), malformedKey(t)), Options{})
+			require.ErrorContains(t, err, "cannot be used as a new key")
+			create(t, Encrypted(below(job, today), key), 20, 0)
+		})
+	}
+}
+
+type clusterWithKey struct {
+	fakeCluster
+	key *secret.Ring
+}
+
+func (c clusterWithKey) Cluster(ctx context.Context) (*Cluster, error) {
+	cluster, err := c.fakeCluster.Cluster(ctx)
+	cluster.StorageKeys = []string{encryption.Fingerprint(c.key)}
+	return cluster, err
+}
+
+func TestStorageKeyOfTheClusterServesItsBackupAndRestore(t *testing.T) {
+	inEachDestination(t, func(t *testing.T, p Destination) {
+		from := clusterWithKey{fakeCluster{index: 10}, malformedKey(t)}
+		for _, d := range []Destination{Encrypted(below(p, "same"), from.key), withKeys(below(p, "own"), "a")} {
+			_, err := Create(t.Context(), from, d, Options{})
+			require.NoError(t, err)
+			_, err = Restore(t.Context(), d, Target{FS: newDisk().Mount(), Dir: "data", Node: 1, StorageKeys: from.key})
+			require.NoError(t, err)
+		}
+	})
+}
