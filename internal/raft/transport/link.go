@@ -211,7 +211,7 @@ func (l *link) connected(ctx context.Context, w *wire) error {
 	}
 	defer context.AfterFunc(ctx, func() { end(net.ErrClosed) })()
 	var wg sync.WaitGroup
-	w.sent = &l.activity.sent
+	w.sent, w.terms = &l.activity.sent, &l.t.terms
 	w.conn.(*deadlineConn).onRead = func(time.Time) { l.activity.received.Store(true) }
 	l.activity.received.Store(true) // the handshake
 	wg.Go(func() { end(l.read(w)) })

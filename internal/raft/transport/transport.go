@@ -112,6 +112,7 @@ type Transport struct {
 	stamps   stampClock
 	counters Counters
 	refusals refusals
+	terms    terms
 
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc
@@ -153,6 +154,7 @@ func New(cfg Config) *Transport {
 		log:      cfg.Logger,
 		started:  time.Now(),
 		refusals: refusals{last: make(map[string]time.Time)},
+		terms:    terms{bySet: make(map[api.SetID]uint64)},
 		peers:    make(map[api.NodeID]*peer),
 		accepted: make(map[incomingKey]*incoming),
 		peerInfo: make(map[api.NodeID]NodeInfo),
@@ -175,6 +177,7 @@ func New(cfg Config) *Transport {
 // Send queues a message for the replica of set on node to. It never blocks. The message is silently dropped, and counted in
 // Counters, if the queue is full or the node is unreachable. The caller must not modify the message or its data afterwards.
 func (t *Transport) Send(to api.NodeID, set api.SetID, m set.Message) {
+	t.terms.observe(set, m.Raft)
 	p := (*t.links.Load())[to]
 	if p == nil || p.stalled() {
 		t.counters.Dropped.Add(1)

@@ -26,6 +26,7 @@ type wire struct {
 	reading   []byte           // of the acceptor's clock, for the welcome; see expiry.go
 	peerClock expiry.PeerClock // the acceptor's clock, at the dialler
 	sent      *atomic.Bool     // set when a message or a call is written; may be nil
+	terms     *terms           // only at the dialler
 }
 
 const (
@@ -77,6 +78,10 @@ func (w *wire) writeItems(e *encoder, items []item) (n int, err error) {
 		w.sent.Store(true)
 	}
 	for i := range items {
+		if w.terms != nil && w.terms.isStaleAppend(&items[i]) {
+			w.counters.Dropped.Add(1)
+			continue
+		}
 		if err := e.item(&items[i]); err != nil {
 			return i + 1, err
 		}
