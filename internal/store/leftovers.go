@@ -53,6 +53,7 @@ func (s *Store) removeLeftovers() error {
 func (s *Store) knownNames() map[string]bool {
 	known := s.man.names()
 	known[lockName], known[manifestName], known[badManifest], known[incompleteName] = true, true, true, true
+	known[damageMarkerName] = true
 	return known
 }
 

@@ -19,6 +19,7 @@
 //	MANIFEST              the manifest                                    (manifest.go)
 //	MANIFEST.bad          an unusable manifest, kept for diagnosis
 //	MANIFEST.incomplete   empty; the manifest was rebuilt, and the check for missing messages is pending
+//	DAMAGED               empty; damage in the archive awaits its repair  (damage_marker.go)
 //	hardstate             term and vote                                   (package segment)
 //	0000000007.seg        a segment of the log or the archive             (package segment)
 //	0000000009.arc        messages                                        (package archive)

@@ -86,6 +86,9 @@ func (c *completer) maybeScanNewestSnapshot(r *Replica) {
 		run:   func() error { return scan.runOnSnapshot(st, machine, index, throttle) },
 		done: func(now Now, err error) {
 			s.running = false
+			if !c.scanned && errors.As(err, new(*msgindex.PartialError)) {
+				r.scrub.distrust(r)
+			}
 			c.record(r, scan)
 			if !scan.finished && !errors.Is(err, errStop) {
 				r.log.Warn("the check for missing messages could not read this replica's files; retrying", "error", err)
@@ -116,7 +119,8 @@ func (c *completer) record(r *Replica, scan *missingScan) {
 	if len(scan.missing)+len(scan.recheck) == 0 {
 		c.absent = nil
 	}
-	c.scanned, c.rescan, c.missing = true, false, scan.missing
+	c.scanned, c.missing = true, scan.missing
+	c.rescan = slices.ContainsFunc(scan.missing, c.absent.Has) // a fetch has ended during the scan
 }
 
 func (c *completer) startFetch(r *Replica, now Now) {
@@ -124,7 +128,7 @@ func (c *completer) startFetch(r *Replica, now Now) {
 	refs := slices.Concat(c.missing, c.recheck)
 	c.recheck = nil
 	c.fetch = &bulkFetch{r: r, refs: refs, take: r.storeMessages, done: func(now Now, f *bulkFetch) {
-		c.fetch, c.rescan = nil, f.found > 0
+		c.fetch, c.rescan = nil, c.rescan || f.found > 0
 		if knowsPeers {
 			c.addAbsent(r, f.absent)
 		}

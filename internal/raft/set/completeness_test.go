@@ -142,6 +142,38 @@ func TestDamagedFileIsKeptWhilePeersDoNotAnswer(t *testing.T) {
 	c.requireIntact()
 }
 
+func TestRestartDoesNotForgetDamagedMessages(t *testing.T) {
+	c, _ := withArchive(t)
+	m := c.members[2]
+	c.elapse(2 * time.Minute) // until compaction has ended
+	m.corruptFile(t, m.archived()[0], 30)
+	c.lose = carriesMessages
+	c.elapse(time.Minute)
+	c.restart(2)
+	for range scrubFirst / TickInterval {
+		c.tick(1)
+		require.False(t, m.r.Status(c.clock()).Messages.Complete())
+	}
+	c.lose = nil
+	c.elapse(2 * refetchDelay)
+	require.True(t, m.r.Status(c.clock()).Messages.Complete())
+	require.False(t, m.st.MarkedDamaged())
+}
+
+func TestScanIsRepeatedIfAFetchHasOutdatedIt(t *testing.T) {
+	c := withIncompleteNode3(t)
+	m := c.members[3]
+	c.tick(1)
+	m.r.completer.fetch.cancel()
+	m.r.completer.fetch = nil
+	scan := m.r.completer.newScan()
+	require.NoError(t, scan.run(m.st, m.m.living(), func(int) error { return nil }))
+	m.r.completer.addAbsent(m.r, m.lost())
+	m.r.completer.record(m.r, scan)
+	c.tick(1)
+	require.True(t, m.r.Status(c.clock()).Messages.Complete())
+}
+
 func TestFollowerLagsByTimeAndNotByEntries(t *testing.T) {
 	c := newThreeNodeSet(t)
 	l := c.elect(1)

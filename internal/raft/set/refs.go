@@ -4,16 +4,12 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/raft/fetch"
 	"github.com/opencmq/cmq/internal/raft/serve"
 	"github.com/opencmq/cmq/internal/store/msgindex"
 )
-
-// refsRetryDelay is the longest pause of the scrubber while damaged references wait for a peer.
-const refsRetryDelay = time.Minute
 
 // laneDamage is a range of positions in a lane whose references are unreadable.
 type laneDamage struct {
@@ -23,7 +19,6 @@ type laneDamage struct {
 
 // handleDamagedRefs requests unreadable references from the peers.
 func (s *scrubber) handleDamagedRefs(r *Replica, now Now, lanes []laneDamage) {
-	s.refsUnsure = false
 	for _, d := range lanes {
 		s.stats.Damaged++
 		if d.lo == d.hi {
@@ -35,7 +30,7 @@ func (s *scrubber) handleDamagedRefs(r *Replica, now Now, lanes []laneDamage) {
 		r.FetchRefs(d.key, d.lo, d.hi, func(err error) {
 			s.refsFetches--
 			if errors.Is(err, ErrUnsure) && len(r.others()) > 0 { // the next pass finds the damage again
-				s.refsUnsure, s.next = true, min(s.next, now.Mono+refsRetryDelay)
+				s.unlisted, s.next = true, min(s.next, now.Mono+unlistedPause)
 			}
 		})
 	}

@@ -224,6 +224,10 @@ func NewReplica(cfg Config) (*Replica, error) {
 		return nil, err
 	}
 	r.scrub.handleDamage(r, Now{}, cfg.Store.Damage()) // a new snapshot replaces the damaged file, after the repair if there is one
+	r.scrub.marked = cfg.Store.MarkedDamaged()
+	if r.scrub.marked {
+		r.scrub.distrust(r)
+	}
 	if r.repair != nil {
 		return r, r.checkRepairable()
 	}

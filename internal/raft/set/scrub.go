@@ -18,6 +18,8 @@ const (
 	scrubFirst = 10 * time.Second
 	// maxDamaged is the maximum number of archive files queued for repair.
 	maxDamaged = 16
+	// unlistedPause is the longest pause between passes while there is damage that only another pass can list.
+	unlistedPause = time.Minute
 )
 
 // scrubber periodically reads all files at a limited rate, and repairs corrupted log entries, archived messages, references and
@@ -33,7 +35,8 @@ type scrubber struct {
 	stats    ScrubStats
 
 	refsFetches int  // damaged ranges of references that are being fetched
-	refsUnsure  bool // such a fetch has ended without a result since the latest pass
+	unlisted    bool // there may be damage that no repair is working on; the next pass finds it
+	marked      bool // the store has, or is getting, the marker that makes a restart remember damage
 }
 
 // ScrubStats counts what the scrubber has done.
@@ -59,11 +62,28 @@ type damagedFile struct {
 
 // completeness describes the damage that is known and not repaired yet.
 func (s *scrubber) completeness() Completeness {
-	c := Completeness{Checking: len(s.damaged) > 0 || s.refsFetches > 0 || s.refsUnsure}
+	c := Completeness{Checking: len(s.damaged) > 0 || s.refsFetches > 0 || s.unlisted}
 	for _, f := range s.damaged {
 		c.Missing += f.unreadable
 	}
 	return c
+}
+
+// distrust makes the replica count as incomplete until a pass, which starts soon, has listed its damage.
+func (s *scrubber) distrust(r *Replica) {
+	if r.cfg.ScrubRate > 0 && len(r.others()) > 0 {
+		s.unlisted = true
+		s.startSoon()
+	}
+}
+
+// updateMarker records on disk whether damage awaits its repair.
+func (s *scrubber) updateMarker(r *Replica) {
+	damaged := s.completeness().Checking && len(r.others()) > 0
+	if damaged != s.marked {
+		s.marked = damaged
+		r.onDisk(func() error { return r.storage.store.MarkDamaged(damaged) }, func(Now) {})
+	}
 }
 
 // startSoon makes the next pass start at the next tick.
@@ -78,6 +98,7 @@ func (s *scrubber) tick(r *Replica, now Now) {
 	}
 	s.awaitRetired(r, now)
 	s.repairArchive(r, now)
+	s.updateMarker(r)
 	if s.running || r.cfg.ScrubRate < 0 || r.download != nil || now.Mono < s.next && !s.early {
 		return
 	}
@@ -97,8 +118,12 @@ func (s *scrubber) tick(r *Replica, now Now) {
 		done: func(now Now, err error) {
 			s.running, s.next = false, now.Mono+r.cfg.ScrubPause
 			s.stats.Passes++
+			s.unlisted = s.unlisted && err != nil
 			s.handleDamage(r, now, found)
 			s.handleDamagedRefs(r, now, lanes)
+			if s.unlisted {
+				s.next = min(s.next, now.Mono+unlistedPause)
+			}
 			if err != nil && !errors.Is(err, errStop) {
 				r.log.Warn("the background check for damaged files could not read all files; retrying later", "error", err)
 			}
@@ -122,7 +147,7 @@ func (s *scrubber) handleDamage(r *Replica, now Now, found []store.Damage) {
 				r.log.Error("a whole file is lost and this is the only replica: the file's messages cannot be received until you put the file back; when the node next starts, it prints how to continue without the file", "file", d.File)
 				continue
 			}
-			s.enqueue(d)
+			s.enqueue(r, d)
 		case store.KindSnapshot, store.KindManifest:
 			r.snapshotter.request(1)
 		case store.KindSpare:
@@ -135,10 +160,14 @@ func (s *scrubber) handleDamage(r *Replica, now Now, found []store.Damage) {
 }
 
 // enqueue queues an archive file for repair.
-func (s *scrubber) enqueue(d store.Damage) {
+func (s *scrubber) enqueue(r *Replica, d store.Damage) {
 	known := slices.ContainsFunc(s.damaged, func(f *damagedFile) bool { return f.Number == d.Number })
-	if !known && len(s.damaged) < maxDamaged {
+	switch {
+	case known:
+	case len(s.damaged) < maxDamaged:
 		s.damaged = append(s.damaged, &damagedFile{Damage: d})
+	case r.cfg.ScrubRate > 0:
+		s.unlisted = true
 	}
 }
 
