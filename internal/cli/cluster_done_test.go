@@ -67,6 +67,7 @@ func TestFinalizeWarnsOnlyIfAReleasedBackupCommandStops(t *testing.T) {
 		_, _, errs := call(t, "", "", "cluster", "version", "--finalize", "--admin", srv.URL)
 		srv.Close()
 		require.Equal(t, c.warns, strings.Contains(errs, "0.3.0 cannot back up"), "%+v: %s", c, errs)
+		require.Equal(t, c.to == 5, strings.Contains(errs, "cannot verify or restore"), "%+v: %s", c, errs)
 	}
 }
 

@@ -50,14 +50,13 @@ func clusterVersionCommand(a *app.App) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if before < api.Level4 && l.Level == api.Level4 {
-			fmt.Fprintln(a.Stderr, "cmq: warning: cmq 0.3.0 cannot back up a cluster at feature level 4; "+
-				"if the last backup came from it, give the backup job a newer cmq")
-		}
 		if a.Output == "json" {
 			err = a.Show(l, nil, nil)
 		} else {
 			err = printLevels(a, l, o.Admin)
+		}
+		if warning := backupJobWarning(before, l.Level); warning != "" {
+			fmt.Fprintln(a.Stderr, "cmq: warning: "+warning)
 		}
 		switch {
 		case err != nil || !*finalize:
@@ -141,4 +140,16 @@ func printLevels(a *app.App, l adminapi.Levels, admin string) error {
 	}
 	_, err := io.WriteString(a.Stdout, b.String())
 	return err
+}
+
+// backupJobWarning says which backup commands of earlier releases stop working when the level rises, or returns "".
+func backupJobWarning(before, after api.Level) string {
+	switch {
+	case after == before || after < api.Level4:
+		return ""
+	case after == api.Level4:
+		return "cmq 0.3.0 cannot back up a cluster at feature level 4; if the last backup came from it, give the backup job a newer cmq"
+	}
+	return "earlier releases can still create backups, but cannot verify or restore the new ones; " +
+		"if your backup job does that, give it the new cmq"
 }
