@@ -24,6 +24,8 @@ type SetUsage struct {
 	Leads bool
 	Rate  uint64   // messages stored, delivered and deleted per second, while it leads
 	Load  *SetLoad `json:",omitempty"` // nil if it does not lead, or has not led for long enough
+
+	LacksMessages bool `json:",omitempty"` // the replica waits for messages that a peer may have
 }
 
 // SetLoad is what the leader of a data set has measured over some seconds.

@@ -40,7 +40,7 @@ func (h *membershipHandlers) whyCannotStop(ctx context.Context, id api.NodeID) (
 	if table.Node(id) == nil {
 		return "", adminapi.Errorf(adminapi.CodeNotFound, "the cluster has no node %d", id)
 	}
-	states := h.statesWithLeaders(ctx, retryCtx, table)
+	states := h.statesWithLeaders(ctx, retryCtx, table, id)
 	for _, s := range table.Sets() {
 		if !s.MayVote(id) {
 			continue
@@ -85,13 +85,13 @@ func (h *membershipHandlers) isReady(ctx context.Context, id api.NodeID) bool {
 
 // statesWithLeaders fetches the states of all nodes. While a set has no leader or a replica is settling, it
 // retries until retryCtx ends.
-func (h *membershipHandlers) statesWithLeaders(ctx, retryCtx context.Context, table *meta.Table) *nodeStates {
+func (h *membershipHandlers) statesWithLeaders(ctx, retryCtx context.Context, table *meta.Table, stopping api.NodeID) *nodeStates {
 	for {
 		attemptCtx, cancel := withTimeout(ctx, stateTimeout)
 		states := h.fetchStates(attemptCtx, table)
 		cancel()
 		leaderless := slices.ContainsFunc(table.Sets(), func(s *api.Set) bool { return states.leader(s.ID) == nil })
-		if retryCtx.Err() != nil || (!leaderless && !states.settling()) {
+		if retryCtx.Err() != nil || (!leaderless && !states.settling(stopping)) {
 			return states
 		}
 		pause(retryCtx, 200*time.Millisecond)

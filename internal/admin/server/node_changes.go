@@ -24,6 +24,9 @@ func (h *membershipHandlers) changeNode(ctx context.Context, query url.Values, c
 	if err := h.refreshView(ctx); err != nil {
 		return list, err
 	}
+	if state := h.Meta.Table().StateOf(c.Node); c.Do == "drain" && state.Draining && c.Successor != 0 && state.Target == c.Successor {
+		c.Force = c.Force || state.Force // cmq node replace repeats the drain, and has no flag --force
+	}
 	if err := h.checkNodeChange(ctx, c); err != nil {
 		return list, err
 	}

@@ -135,8 +135,11 @@ func isChecking(r *adminapi.Set) bool {
 }
 
 // settling reports whether a replica is in a state that usually lasts only a moment after a start or an election.
-func (s *nodeStates) settling() bool {
-	for _, state := range s.byNode {
+func (s *nodeStates) settling(except api.NodeID) bool {
+	for id, state := range s.byNode {
+		if id == except {
+			continue
+		}
 		for i := range state.Sets {
 			r := &state.Sets[i]
 			if !r.Moving && (isChecking(r) || (r.Lagging && r.Leader != 0 && !r.Fetching)) {
@@ -163,8 +166,12 @@ func (s *nodeStates) whyMoveWaits(table *meta.Table, m *adminapi.Move) string {
 			continue
 		}
 		why += fmt.Sprintf("; node %d may have the only copy, and does not answer: start it", id)
-		if leaves(id) {
-			why += ", or give up those messages with: " + forcedDrainCommand(id, table.StateOf(id).Target)
+		switch state := table.StateOf(id); {
+		case !leaves(id):
+		case state.Draining && state.Force:
+			why += ", or its forced drain gives up those messages within a minute"
+		default:
+			why += ", or give up those messages with: " + forcedDrainCommand(id, state.Target)
 		}
 	}
 	return why

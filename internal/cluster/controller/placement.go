@@ -38,6 +38,8 @@ type NodeView struct {
 	FreeBytes uint64               // bytes that can be written before its disk is full
 	Stored    map[api.SetID]uint64 // size in bytes of each of its replicas
 	Leads     map[api.SetID]uint64 // for each set that it leads, the messages per second that it stores, delivers and deletes
+
+	Incomplete []api.SetID // sets whose replica on this node lacks messages
 }
 
 // Move changes the replicas of a set from Current to Wanted. If Current is nil, the move creates the set.
@@ -49,19 +51,26 @@ type Move struct {
 
 // NextMove returns the next move to start, or nil if there is nothing to do or a change is in progress. It may also return a move
 // that cancels the change in progress. Only one change runs at a time in the cluster, because filling a new replica takes disk and
-// network bandwidth from the others.
+// network bandwidth from the others. But a change that waits for missing messages does not delay the repair of other sets.
 func (s *ClusterView) NextMove() *Move {
+	changing, copying := false, false
 	for i := range s.Sets {
 		if set := &s.Sets[i]; set.Wanted != nil {
-			return s.cancelMove(set)
+			if m := s.cancelMove(set); m != nil {
+				return m
+			}
+			changing, copying = true, copying || !s.awaitsMessages(set)
 		}
 	}
+	if copying {
+		return nil
+	}
 	for i := range s.Sets {
-		if m := s.repairMove(&s.Sets[i]); m != nil {
+		if m := s.repairMove(&s.Sets[i]); m != nil && s.Sets[i].Wanted == nil {
 			return m
 		}
 	}
-	if !s.Balance || s.CreatingSet || slices.ContainsFunc(s.Nodes, func(p NodeView) bool { return !p.Up }) {
+	if changing || !s.Balance || s.CreatingSet || slices.ContainsFunc(s.Nodes, func(p NodeView) bool { return !p.Up }) {
 		return nil
 	}
 	if m := s.newSetMove(); m != nil {
@@ -76,6 +85,13 @@ func (s *ClusterView) NextMove() *Move {
 		return m
 	}
 	return s.balanceMove()
+}
+
+// awaitsMessages reports whether a wanted replica lacks messages while a node that may have them is down. The set's
+// change can then last until an operator acts.
+func (s *ClusterView) awaitsMessages(set *api.Set) bool {
+	incomplete := func(id api.NodeID) bool { return slices.Contains(s.node(id).Incomplete, set.ID) }
+	return s.up(set.Replicas) < len(set.Replicas) && slices.ContainsFunc(set.Wanted, incomplete)
 }
 
 // Plan returns the sequence of moves that the controller would make if nothing else changed, and the view after those moves.

@@ -132,6 +132,9 @@ func (p *Placer) ClusterView(table *meta.Table) *controller.ClusterView {
 		}
 		for _, set := range usage.Sets {
 			view.Stored[set.Set] = set.Bytes
+			if set.LacksMessages {
+				view.Incomplete = append(view.Incomplete, set.Set)
+			}
 			if set.Leads {
 				view.Leads[set.Set] = set.Rate
 			}

@@ -152,8 +152,11 @@ func (x *Usage) usage() api.Usage {
 	rates := x.messageRates()
 	for _, h := range x.cfg.Replicas.All() {
 		log, archive := h.Store.Size()
-		u.Sets = append(u.Sets,
-			api.SetUsage{Set: h.ID, Bytes: uint64(log + archive), Leads: h.Host.Status().Leading, Rate: rates[h.ID], Load: h.NewestLoad(x.cfg.Clock.Mono())})
+		status := h.Host.Status()
+		u.Sets = append(u.Sets, api.SetUsage{
+			Set: h.ID, Bytes: uint64(log + archive), Leads: status.Leading, Rate: rates[h.ID], Load: h.NewestLoad(x.cfg.Clock.Mono()),
+			LacksMessages: status.Messages.Missing > 0,
+		})
 	}
 	return u
 }

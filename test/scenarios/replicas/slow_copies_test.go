@@ -15,6 +15,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/node"
+	"github.com/opencmq/cmq/internal/raft/set"
 	"github.com/opencmq/cmq/test/nodetest"
 )
 
@@ -136,6 +137,22 @@ func TestReturningNodeIsNoCopyWhileItsLogIsBehind(t *testing.T) {
 	})
 }
 
+func TestElectionsDoNotRepeatTheCatchUp(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		b := newBacklog(nodetest.Start(t, 3))
+		b.Stop(3)
+		b.fill()
+		nodetest.Impair(b.Machines(1, 2), b.Machines(3), narrowLink)
+		b.Restart(3)
+		for range 3 {
+			<-time.After(3 * time.Second)
+			leader := b.Node(b.Node(1).Sets.Get(b.set()).Host.Leader()).Sets.Get(b.set())
+			leader.Host.Exec(func(now set.Now) { leader.Raft.Transfer(now) })
+		}
+		b.within(oneCrossing*7/4, func() bool { return b.canStop(1) == nil })
+	})
+}
+
 func TestDrainWaitsForTheOnlyCopyOfAMessage(t *testing.T) {
 	blocked := func(t *testing.T) *backlog {
 		manual := func(o *node.Options) { o.Balance = false }
@@ -154,6 +171,7 @@ func TestDrainWaitsForTheOnlyCopyOfAMessage(t *testing.T) {
 		<-time.After(90 * time.Second)
 		require.Contains(t, strings.Join(b.list().Waits, "\n"), "cmq node drain 3 --to 4 --force")
 		require.Zero(t, b.list().Copies[b.set()])
+		require.Equal(t, []api.SetID{b.set()}, b.list().Nodes[2].Sets, "the other sets do not wait")
 		return b
 	}
 	drained := func(b *backlog) bool {
@@ -172,8 +190,11 @@ func TestDrainWaitsForTheOnlyCopyOfAMessage(t *testing.T) {
 	t.Run("the operator gives it up", func(t *testing.T) {
 		nodetest.Run(t, func(t *testing.T) {
 			b := blocked(t)
-			_, err := adminapi.ChangeNode.Call(b.Context(), b.Admin(1), &adminapi.NodeChange{Do: "drain", Node: 3, Successor: 4, Force: true})
-			require.NoError(t, err)
+			for _, force := range []bool{true, false} { // cmq node drain --force, then cmq node replace
+				drain := &adminapi.NodeChange{Do: "drain", Node: 3, Successor: 4, Force: force}
+				_, err := adminapi.ChangeNode.Call(b.Context(), b.Admin(1), drain)
+				require.NoError(t, err)
+			}
 			b.within(2*time.Minute, func() bool { return drained(b) && b.list().Copies[b.set()] == 3 })
 		})
 	})
