@@ -169,7 +169,7 @@ func (s *nodeStates) whyMoveWaits(table *meta.Table, m *adminapi.Move) string {
 		switch state := table.StateOf(id); {
 		case !leaves(id):
 		case state.Draining && state.Force:
-			why += ", or its forced drain gives up those messages within a minute"
+			why += " now; otherwise its forced drain gives up those messages within a minute"
 		default:
 			why += ", or give up those messages with: " + forcedDrainCommand(id, state.Target)
 		}

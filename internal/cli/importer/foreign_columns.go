@@ -37,7 +37,7 @@ func (in *Input) columnsToRead(head []string) map[inputField]int {
 			columns[f], own[f] = i, isOwn
 		}
 	}
-	// Any other destination refuses a deduplication id, so that column is not meant for it.
+	// A destination that does not deduplicate refuses a deduplication id, so that column is not meant for it.
 	own[dedupField] = own[dedupField] && in.destination().dedup.Window > 0
 	madeForCMQ := own[groupField] || own[dedupField] || own[attributesField]
 	for f, i := range columns {

@@ -61,7 +61,7 @@ func (r *Restored) Incomplete() error {
 		return nil
 	}
 	return fmt.Errorf("%d messages are missing, because no node could read them when the backup was created. "+
-		"All other data is restored, and the node can start. Another generation may have them: see cmq backup list",
+		"All other data is restored, and the node can start. Another generation may have the messages: see cmq backup list",
 		r.Missing)
 }
 

@@ -20,7 +20,7 @@ func judgeStorageEncryption(node string, e *adminapi.StorageEncryption) (list []
 	if e.DamagedHeaders > 0 {
 		what := fmt.Sprintf("damaged encryption headers found since the node started: %d", e.DamagedHeaders)
 		list = append(list, Finding{Warning, node, what,
-			"The disk may be failing, unless the power has failed. The node repairs a header from its other copy.",
+			"The disk may be failing, unless a power cut caused the damage. The node repairs a header from its other copy.",
 			"Check the disk (dmesg, smartctl). The node's log names the files, and says whether they were repaired."})
 	}
 	if !e.Converting && e.Problem == "" {

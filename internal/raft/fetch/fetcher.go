@@ -37,7 +37,7 @@ type Task struct {
 	Candidates []api.NodeID // peers that may have the data; nil means all peers
 	Preferred  api.NodeID   // peer to ask first unless it is silent; 0 means none
 	MaxRounds  int          // how often each peer is asked; 0 means until the data arrives
-	MaxBytes   int          // Messages: end early once so much has arrived; 0 means no limit
+	MaxBytes   int          // Messages: end early after this many bytes; 0 means no limit
 
 	// OnData consumes a response with data and tells the Fetcher how to continue.
 	OnData func(now clock.Reading, from api.NodeID, a *Response) Outcome

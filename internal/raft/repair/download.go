@@ -335,7 +335,7 @@ func (d *Download) fetchMessages() {
 		}
 	})
 	w.Preferred = d.From
-	if d.Omitted == 0 { // a backlog that was deleted meanwhile must not cost so many rounds for each part
+	if d.Omitted == 0 { // after an omission, retries would slow down each part of a deleted backlog
 		w.MaxRounds = messageRounds
 	}
 	d.task = d.Fetcher.Add(w)

@@ -139,7 +139,8 @@ func (c *completer) startFetch(r *Replica, now Now) {
 	c.fetch.next(now)
 }
 
-// addAbsent records messages that no replica has. They cannot keep this replica incomplete, because nothing could end that.
+// addAbsent records messages that no replica has. They do not count as missing, or the replica would stay
+// incomplete forever.
 func (c *completer) addAbsent(r *Replica, refs []store.Ref) {
 	refs = slices.DeleteFunc(refs, c.absent.Has)
 	if len(refs) == 0 {

@@ -37,7 +37,7 @@ func (c *recency) advance(applied uint64) {
 // link, a hundred large entries take minutes.
 const maxLag = 5 * time.Second
 
-// lagging returns Status.Lagging.
+// lagging reports whether this follower has not caught up, or is more than maxLag behind the leader.
 func (r *Replica) lagging(now Now) bool {
 	return !r.leading && (!r.catchUp.done || now.Mono-r.currentAt(now) > maxLag)
 }

@@ -48,7 +48,7 @@ func (r *Replica) canSpare(now Now, leavers, newcomers []uint64) bool {
 	return !slices.ContainsFunc(leavers, func(id uint64) bool { return !r.abandoned(now, api.NodeID(id)) })
 }
 
-// abandoned reports whether a replica is expendable, and has been silent for long while the change waited.
+// abandoned reports whether a replica is expendable, and has been silent for abandonAfter while the change waited.
 func (r *Replica) abandoned(now Now, id api.NodeID) bool {
 	silence := now.Mono - max(r.disks.peers[id].at, r.members.began)
 	return id != r.id && slices.Contains(r.members.expendable, id) && silence >= abandonAfter

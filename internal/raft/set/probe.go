@@ -11,9 +11,9 @@ const maxProbeBytes = 1 << 10
 
 // trimProbe removes large entries from an append request to a follower whose log end the leader does not know yet.
 //
-// Raft repeats such a probe after every heartbeat response, and those overtake it. On a slow link, dozens of copies of
-// the entries would be queued before the first has arrived. The follower accepts or rejects an empty probe just the
-// same, and Raft then sends the entries once.
+// Raft repeats such a probe after every heartbeat response, and heartbeats overtake the probe. On a slow link, dozens
+// of copies of the entries would be queued before the first has arrived. The follower accepts or rejects an empty probe
+// just the same, and Raft then sends the entries once.
 func (r *Replica) trimProbe(m *raftpb.Message) {
 	size := 0
 	for _, e := range m.GetEntries() {

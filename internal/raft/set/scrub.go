@@ -36,7 +36,7 @@ type scrubber struct {
 
 	refsFetches int  // damaged ranges of references that are being fetched
 	unlisted    bool // there may be damage that no repair is working on; the next pass finds it
-	marked      bool // the store has, or is getting, the marker that makes a restart remember damage
+	marked      bool // the store has, or is getting, the damage marker; see store.MarkDamaged
 }
 
 // ScrubStats counts what the scrubber has done.

@@ -7,8 +7,8 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 )
 
-// ReceiveTime returns the total time during which a frame on a peer's bulk connection had begun to arrive and had not
-// ended. It implements fetch.ReceiveTime.
+// ReceiveTime returns the total time spent between the first and the last byte of the frames on a peer's bulk
+// connection. It implements fetch.ReceiveTime.
 func (t *Transport) ReceiveTime(from api.NodeID) time.Duration {
 	if p := (*t.links.Load())[from]; p != nil {
 		return p.receiving.elapsed()

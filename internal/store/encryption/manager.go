@@ -57,7 +57,8 @@ type Manager struct {
 }
 
 // New returns the Manager of a claimed directory, and makes cfg.Keys refuse a reload that drops a key in use or brings a bad new key.
-// The caller has checked that the source of a new key repeats it, and must call Admit before the node joins a cluster.
+// The caller has checked that a new key passes secret.Ring.CheckRepeatable, and must
+// call Admit before the node joins a cluster.
 //
 // If the disk is too full to record a new key, a node with data starts as it ran before, and Run tries again.
 func New(cfg Config) (*Manager, error) {
@@ -125,7 +126,7 @@ func (m *Manager) accept(ctx context.Context, next *secret.Ring) (err error) {
 // refusalLocked says why the node could not start with the keys that it read last, or returns "".
 func (m *Manager) refusalLocked() string {
 	if m.badNewKey { // the cause may quote a command's standard error, and a node's state needs no permission
-		return "the new key is malformed, or its source does not repeat it; the node's log has the cause"
+		return "the new key is malformed, or differs each time it is read; the node's log has the cause"
 	}
 	missing := firstMissing(m.neededLocked(), m.offered)
 	if missing == "" {

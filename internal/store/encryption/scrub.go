@@ -22,7 +22,7 @@ type headerDamage struct {
 	unrepaired map[string]bool // by file; these are found again whenever the file is opened
 }
 
-// add records an attempt to repair a header, and reports whether its result is news.
+// add records an attempt to repair a header, and reports whether its result has not been logged yet.
 func (d *headerDamage) add(name string, repaired bool) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()

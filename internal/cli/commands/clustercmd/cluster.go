@@ -151,5 +151,5 @@ func backupJobWarning(before, after api.Level) string {
 		return "cmq 0.3.0 cannot back up a cluster at feature level 4; if the last backup came from it, give the backup job a newer cmq"
 	}
 	return "earlier releases can still create backups, but cannot verify or restore the new ones; " +
-		"if your backup job does that, give it the new cmq"
+		"if your backup job verifies or restores, upgrade its cmq"
 }

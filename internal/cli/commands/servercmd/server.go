@@ -55,7 +55,7 @@ func Server(a *app.App, start NodeStarter) *cobra.Command {
 		case *show:
 			return c.Print(a.Stdout)
 		case *check:
-			if c.Storage.KeyFile != "" { // a check runs no key command
+			if c.Storage.KeyFile != "" { // checking the configuration must not run the key command
 				if _, err := readStorageKeys(cmd.Context(), &c); err != nil {
 					return err
 				}
