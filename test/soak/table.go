@@ -44,6 +44,11 @@ var table = []group{
 			steps:    []step{goTest{packages: []string{"./test/scenarios/random"}, tests: []string{"TestSeeds"}}},
 		},
 		{
+			name: "random-reverts", shows: "the random test finds each of several real bugs within 300 runs, with its fix reverted",
+			limit:    time.Hour,
+			defaults: []string{"GOGC=400"}, steps: goRun("./test/scenarios/random/reverts"),
+		},
+		{
 			name: "exhaustive", shows: "the store survives a crash at every write, in 64 ways each, and a flip of every byte of a small node's files",
 			takes: "60 min", limit: 3 * time.Hour,
 			defaults: []string{"CMQ_EXHAUSTIVE=1", "CMQ_CRASH_SEEDS=64"},

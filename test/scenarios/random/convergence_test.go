@@ -62,7 +62,8 @@ func (r *run) checkConvergence() {
 			r.mustConverge("deleted key returned", c.probeKey)
 			return
 		case res.isTopic():
-			r.mustConverge("topic does not serve", c.probeTopic)
+			owed := map[string]bool{}
+			r.mustConverge("topic does not serve", func() error { return c.probeTopic(owed) })
 		default:
 			r.mustConverge("queue does not serve", c.probeQueue)
 		}
@@ -143,7 +144,8 @@ func (c caller) probeQueue() error {
 }
 
 // probeTopic checks that each listed subscription, and no other, delivers a new message of its color.
-func (c caller) probeTopic() error {
+// owed has the messages of earlier attempts that have not arrived: a subscription may be late, but must not skip them.
+func (c caller) probeTopic(owed map[string]bool) error {
 	listed, err := agreed(c, caller.listedColors)
 	if err != nil {
 		return err
@@ -151,15 +153,22 @@ func (c caller) probeTopic() error {
 	var labels, accepted, delivered []string
 	for i, color := range colors {
 		labels = append(labels, c.res.newLabel(1))
-		switch err := c.publish(labels[i], color); {
-		case err != nil && !unmatched(err):
+		err := c.publish(labels[i], color)
+		if err != nil && !unmatched(err) {
 			return err
-		case err == nil && c.res.kind == cmqTopic: // SNS also accepts a message that matches nothing
+		}
+		if err == nil && slices.Contains(listed, color) {
+			owed[labels[i]] = true
+		}
+		if err == nil && c.res.kind == cmqTopic { // SNS also accepts a message that matches nothing
 			accepted = append(accepted, color)
 		}
 	}
 	<-time.After(time.Second)
 	found, err := c.takeAll()
+	for label := range found {
+		delete(owed, label)
+	}
 	for i, color := range colors {
 		delivered = append(delivered, slices.Repeat([]string{color}, len(found[labels[i]]))...)
 	}
@@ -173,6 +182,8 @@ func (c caller) probeTopic() error {
 		return mismatch{ghostSubscription, difference}
 	case !slices.Equal(delivered, listed):
 		return mismatch{settingIgnored, difference}
+	case len(owed) > 0:
+		return mismatch{silentSubscription, fmt.Errorf("%s has skipped %v", c.res.name, owed)}
 	}
 	return nil
 }

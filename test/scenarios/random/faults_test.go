@@ -9,6 +9,9 @@ import (
 	"github.com/opencmq/cmq/test/nodetest"
 )
 
+// maxLatency is the longest delay with which a link still counts as working. Nodes take a slower peer for silent.
+const maxLatency = 200 * time.Millisecond
+
 // fault describes a fault for the rules. It affects the links between two groups, or whole machines if others is nil.
 type fault struct {
 	machines, others []*machine
@@ -38,7 +41,7 @@ func hardware(machines []*machine) (list []*nodetest.Machine) {
 }
 
 func (r *run) impair(a arguments, l nodetest.Link) error {
-	f := fault{r.machines(a[0]), r.machines(a[1]), l.Rate > 0 || l.Latency > 0}
+	f := fault{r.machines(a[0]), r.machines(a[1]), l.Latency > 0 && l.Latency <= maxLatency}
 	nodetest.Impair(hardware(f.machines), hardware(f.others), l)
 	r.faults = append(r.faults, f)
 	return nil

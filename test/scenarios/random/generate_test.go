@@ -15,10 +15,11 @@ type generator struct {
 	script
 	queues, topics []string
 	keys           int
+	changed        map[string]bool
 }
 
 func generate(seed uint64) script {
-	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0))}
+	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0)), changed: map[string]bool{}}
 	g.queues, g.topics = []string{"q0", "f0", g.pick("q1 d0")}, []string{"t0", "n0"}
 	switch n := g.IntN(20); {
 	case n < 11:
@@ -31,7 +32,11 @@ func generate(seed uint64) script {
 		g.layout, g.nodes = g.pick(twoSites+strings.Repeat(" "+sitesWithWitness, 4)), 1
 		g.queues = append(g.queues, "s0", "q2", "q3")
 		g.topics = append(g.topics, "t1", "t2", "t3", "t4", "t5", "t6", "t7", "n1")
-		g.siteIncident()
+		if g.layout == sitesWithWitness && g.chance(25) {
+			g.failoverWhileConnected()
+		} else {
+			g.siteIncident()
+		}
 	default:
 		g.layout, g.nodes = g.pick(twoSites+" "+sitesWithWitness), 3
 		g.queues = append(g.queues, "s0")
@@ -94,19 +99,32 @@ func (g *generator) traffic() {
 
 // changes gives each queue and topic a chance of a change, which mostly goes to the given site.
 func (g *generator) changes(percent int, site string) {
-	at := func() string { return g.node(g.oneOf([]string{site, site, g.site()})) }
-	for _, queue := range g.queues {
-		if g.chance(60) {
-			g.maybe(percent, g.pick("pause resume"), queue, at())
-		} else {
-			g.maybe(percent, "set", queue, at(), g.pick("visibility delay max-size"), g.pick("low high"))
+	at := func() string { return g.node(g.oneOf([]string{site, site, site, g.site()})) }
+	for i, queue := range g.queues {
+		switch setting := []string{"visibility", "delay", "max-size"}[i/2%3]; {
+		case !g.chance(percent):
+		case i%2 == 0:
+			g.add(g.alternate(queue, "pause", "resume"), queue, at())
+		default:
+			g.add("set", queue, at(), setting, g.alternate(queue, "high", "low"))
 		}
 	}
-	for _, topic := range g.topics[g.IntN(2):] {
-		g.maybe(percent/3, "publish", topic, at(), "red 50")
-		g.maybe(percent, g.pick("subscribe unsubscribe"), topic, at())
-		g.maybe(percent/4, "filter", topic, at(), g.oneOf(colors))
+	for _, topic := range g.topics {
+		g.maybe(percent/2, "publish", topic, at(), "red 50")
+		g.maybe(percent/5, "filter", topic, at(), g.oneOf(colors))
+		if g.chance(percent) {
+			g.add(g.alternate(topic, "unsubscribe", "subscribe"), topic, at())
+		}
 	}
+}
+
+// alternate returns the two words in turn for each resource, so that most changes undo the one before.
+func (g *generator) alternate(resource, first, second string) string {
+	g.changed[resource] = !g.changed[resource]
+	if g.changed[resource] {
+		return first
+	}
+	return second
 }
 
 func (g *generator) linkFault(x, y string) {
@@ -171,9 +189,16 @@ func (g *generator) faultsUnderLoad(site string) {
 // requestsBesideBrokenLink breaks one link of a leader, so that requests are repeated on another route.
 func (g *generator) requestsBesideBrokenLink(site string) {
 	queue, leader, other := g.oneOf(g.queues), site+"1", fmt.Sprint(site, 2+g.IntN(g.nodes-1))
-	subject := g.oneOf([]string{queue, queue, "metadata"})
+	subject := g.oneOf([]string{queue, "metadata"})
 	g.add("focus", subject)
-	g.linkFault(other, leader)
+	switch g.IntN(3) {
+	case 0:
+		g.add("cut", other, leader)
+	case 1: // requests arrive after they were given up, but before their cancellations
+		g.add("latency", other, leader, g.pick("1500ms 2s"))
+	default:
+		g.linkFault(other, leader)
+	}
 	if subject == "metadata" {
 		key := g.newKey()
 		g.add("revoke", key, g.node(site))
@@ -181,10 +206,11 @@ func (g *generator) requestsBesideBrokenLink(site string) {
 		g.add("wait", g.pick("1ms 4s 4s"))
 		g.add("check-revoked", key)
 	}
-	g.maybe(60, "purge", queue, other, g.pick("aws http"))
+	g.maybe(80, "purge", queue, other, g.pick("aws http"))
 	g.maybe(40, "receive", queue, other, g.protocol(), "delete")
 	g.add("send", queue, g.node(site), g.protocol(), "3 50")
 	g.maybe(40, "check-available", queue)
+	g.maybe(50, "wait 1s")
 }
 
 func (g *generator) burstOnNarrowLink(site string) {
@@ -198,19 +224,31 @@ func (g *generator) burstOnNarrowLink(site string) {
 
 // maintenance replaces or restarts nodes that have a backlog.
 func (g *generator) maintenance(site string) {
-	g.add("send", g.oneOf(g.queues), g.node(site), "tcp", g.pick("4 12 20"), 100_000)
-	g.maybe(50, "wait 32s") // until the replicas have a snapshot
+	g.add("send", g.oneOf(g.queues), g.node(site), "tcp", g.pick("12 20"), 100_000)
+	g.maybe(70, "wait 32s") // until the replicas have a snapshot
 	for range 1 + g.IntN(2) {
 		node := g.node(site)
-		g.maybe(60, "narrow", node, site, g.pick("2000 3000 20000"))
+		g.maybe(80, "narrow", node, site, g.pick("2000 2000 3000 20000"))
 		g.add(g.pick("replace-disk replace-disk replace-disk replace-node restart"), node)
-		if g.chance(25) {
+		if g.chance(20) {
 			g.traffic()
 			g.fault(site)
 		} else {
-			g.maybe(80, "await-copies", site)
+			g.add("await-copies", site)
 		}
 	}
+}
+
+// failoverWhileConnected forces a failover although only the copy of the metadata is stuck.
+func (g *generator) failoverWhileConnected() {
+	g.add("lag a metadata 1h")
+	g.changes(80, "a")
+	g.changes(60, "a")
+	g.traffic()
+	g.add("failover b", g.pick("all units units"))
+	g.add("wait 1s")
+	g.changes(60, "a")
+	g.traffic()
 }
 
 // siteIncident separates the sites while their streams are at different points, and lets the operator react.
@@ -226,7 +264,7 @@ func (g *generator) siteIncident() {
 		g.add("switch", active, g.pick("all units"))
 	}
 	g.add("wait 300ms")
-	g.maybe(65, "lag", active, "metadata 1h")
+	g.maybe(75, "lag", active, "metadata 1h")
 	g.maybe(25, "lag", g.site(), g.oneOf(slices.Sorted(maps.Keys(linkServices))), g.pick("200ms 2s 1h"))
 	if g.chance(20) {
 		g.linkFault(active, standby)
@@ -238,7 +276,7 @@ func (g *generator) siteIncident() {
 	clients(50, active)
 	g.maybe(30, "check-available", g.oneOf(g.queues))
 	if g.chance(80) {
-		g.add("failover", standby, g.pick("all all units"))
+		g.add("failover", standby, g.pick("all units"))
 		clients(25, standby)
 	} else {
 		g.maybe(60, "go-on", active)
@@ -267,11 +305,11 @@ func (g *generator) separateSites(active, standby string) {
 }
 
 func (g *generator) endSiteIncident(old, promoted string) {
-	if g.chance(25) {
+	if g.chance(20) {
 		g.add("unlink", g.oneOf([]string{old, promoted, promoted}))
 		return
 	}
-	if g.chance(35) { // the old site learns of the failover, but the new site is lost before it has sent its data
+	if g.chance(45) { // the old site learns of the failover, but the new site is lost before it has sent its data
 		g.add("heal")
 		g.add("lag", old, "replication 1h")
 		g.add("wait", g.pick("1s 4s"))

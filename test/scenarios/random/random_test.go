@@ -17,7 +17,8 @@ import (
 // defaultRuns is the number of seeds, from 1 on, that run without CMQ_RANDOM_RUNS.
 const defaultRuns = 8
 
-// TestSeeds runs generated scripts until one fails. CMQ_RANDOM_SHRINK is how often each shorter script is tried.
+// TestSeeds runs generated scripts until one fails, or all of them with CMQ_RANDOM_CONTINUE=1. CMQ_RANDOM_SHRINK is how
+// often each shorter script is tried; 0 turns shrinking off.
 func TestSeeds(t *testing.T) {
 	first, runs := uint64(1), numberFromEnv(t, "CMQ_RANDOM_RUNS", defaultRuns)
 	if os.Getenv("CMQ_RANDOM_RUNS") != "" {

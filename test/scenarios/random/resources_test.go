@@ -78,8 +78,8 @@ func (r *run) createResources(s script) {
 		r.resources = append(r.resources, res)
 		require.NoError(r.t, caller{r, res, r.machine("a1"), "http"}.create(), name)
 	}
+	<-time.After(time.Second) // until all nodes know them
 	if len(r.sites) > 1 {
-		<-time.After(time.Second) // until the other site lists them
 		r.awaitHealthySites()
 	}
 }

@@ -66,6 +66,7 @@ func execute(t *testing.T, s script) result {
 		r.foreground.Wait()
 		r.healAll()
 		r.background.Wait()
+		<-time.After(time.Second) // requests that the faults have held arrive before the queues are emptied
 		r.checkConvergence()
 		r.checkHistory()
 		r.count("virtual seconds", int(r.now().Seconds()))

@@ -1,0 +1,45 @@
+package main
+
+// bug is a fault that the random test must find. Its name is that of its script.
+type bug struct {
+	name  string
+	rule  string // a pattern for the finding
+	edits []edit // revert its fix; a known fault has none
+}
+
+// edit replaces a text that occurs once in a file. In the replacement, OLD is that text, and REVERTED is true in the
+// runs for this bug. So one binary serves all bugs.
+type edit struct{ file, old, replacement string }
+
+const (
+	never  = "!REVERTED && OLD"
+	always = "REVERTED || OLD"
+)
+
+var bugs = []bug{
+	{"slow-copy", "counted replica lacks messages", []edit{
+		{"internal/raft/fetch/fetcher.go", "f.maybeExtend(now, w, send)", never},
+		{"internal/raft/fetch/attempt.go", "late.id != a.ID", always},
+		{"internal/raft/repair/download.go", "d.task.AbsentAt(d.Index)", always},
+		{"internal/raft/set/completeness.go", "live == nil", always},
+	}},
+	{"late-purge", "I1", []edit{
+		{"internal/raft/transport/wire.go", "it.call.expires.IsZero()", always},
+		{"internal/engine/abandoned.go", "c.req.Call.Kind().Waits()", always},
+	}},
+	{"deleted-key-behind-cut-link", "deleted key accepted", []edit{
+		{"internal/cluster/contact/freshness.go", "f.Confirm(currentAt)", "if REVERTED { currentAt = now }; OLD"},
+		{"internal/cluster/contact/leaders.go", "w.inDoubt(s)", "(!REVERTED || s.ID != 0) && OLD"},
+	}},
+	{"subscription-is-reopened", "task never ends|listed subscription delivers nothing", []edit{
+		{"internal/cluster/controller/reconciler.go", "errors.Is(refusal, api.ErrQueueNotExist)", never},
+	}},
+	{"subscription-is-dropped-after-unlink", "unlisted subscription takes messages", []edit{
+		{"internal/site/switching/sweep.go", "table.Abandoned(shard)", never},
+	}},
+	{"subscription-without-task-is-dropped", "task never ends", []edit{
+		{"internal/route/other_site.go", "table.Deleted(req.Shard) || absentAtOwner", "!REVERTED && (OLD)"},
+	}},
+	{"shard-keeps-old-settings", "setting not in effect", nil},
+	{"deleted-subscription-stays", "unlisted subscription takes messages", nil},
+}
