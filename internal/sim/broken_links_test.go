@@ -8,9 +8,9 @@ import (
 	"github.com/opencmq/cmq/test/tier"
 )
 
-// Each fault runs alone, so that the checks that other faults would disturb apply too.
+// Each fault runs alone, so that only it can have lost the messages.
 func TestBrokenLinks(t *testing.T) {
-	for fault, hit := range map[string]string{"mtu": "connections blocked by a large packet", "onelink": "metadata polls"} {
+	for fault, hit := range map[string]string{"mtu": "messages lost by size", "onelink": "cut messages"} {
 		wanted := tier.Size(1, 10)
 		for seed := uint64(1); wanted > 0; seed++ {
 			require.Less(t, seed, uint64(100), "too few runs with the fault %s have %s", fault, hit)

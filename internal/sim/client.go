@@ -72,8 +72,7 @@ type attempt struct {
 	call        *call
 	req         api.Request
 	node        *node
-	via         *node // relays the request; nil if the client reaches the node directly
-	inc         int   // the node's incarnation when the request arrived
+	inc         int // the node's incarnation when the request arrived
 	engine      *engine.Call
 	machine     *machine
 	cancelled   bool          // the client has stopped waiting
@@ -129,9 +128,6 @@ func (c *client) view(id api.SetID) search.View {
 	if n := c.w.node(c.id); n != nil && n.serves() && n.replica(id) != nil {
 		v.Leader = n.replica(id).r.Leader()
 	}
-	if n := c.w.node(c.id); n != nil {
-		v.Relay = n.relayTo
-	}
 	return v
 }
 
@@ -155,27 +151,17 @@ func (k *call) runStep(step search.Step) {
 	}
 }
 
-// try sends the request to a node, through a relay node if the search asks for that.
+// try sends the request to a node. Simulated nodes refuse to relay, as a real node does without contact to the leader.
 func (k *call) try(step search.Step) {
 	w := k.c.w
 	a := &attempt{call: k, req: k.search.Request(k.c.time()), node: w.node(step.Node)}
 	k.current, k.latest, a.sentTo = a, a, a.node.incarnation
 	if step.Via != 0 {
-		a.via = w.node(step.Via)
-	}
-	a.watchForStall()
-	if step.Via == 0 {
-		k.deliver(k.c.id, step.Node, a.arrive)
+		w.after(2*w.net.latency(), func() { a.failed(api.ErrDropped) })
 		return
 	}
-	w.stats.hit("requests passed on")
-	w.net.send(k.c.id, step.Via, false, func() {
-		if !a.via.up || w.net.silence(step.Via, step.Node) >= search.MaxRelaySilence {
-			w.net.send(step.Via, k.c.id, false, func() { a.failed(api.ErrDropped) })
-			return
-		}
-		w.net.send(step.Via, step.Node, false, a.arrive)
-	})
+	a.watchForStall()
+	k.deliver(k.c.id, step.Node, a.arrive)
 }
 
 // failed handles an error from the node that was asked.
@@ -373,17 +359,11 @@ func (a *attempt) reset() {
 
 func (a *attempt) refuse(err error) { a.respond(func() { a.failed(err) }) }
 
-// respond sends a response to the client, over the route that the request took. The response may be lost.
+// respond sends a response to the client. The response may be lost.
 func (a *attempt) respond(f func()) {
-	w := a.call.c.w
-	if w.loseReply() {
-		return
-	}
-	if a.via == nil {
+	if !a.call.c.w.loseReply() {
 		a.call.deliver(a.node.id, a.call.c.id, f)
-		return
 	}
-	w.net.send(a.node.id, a.via.id, false, func() { w.net.send(a.via.id, a.call.c.id, false, f) })
 }
 
 // result handles the state machine's result, on the node's event loop.

@@ -45,9 +45,6 @@ func (s *stall) affects(a, b api.NodeID, now time.Duration) bool {
 func (a *attempt) watchForStall() {
 	k, w := a.call, a.call.c.w
 	stuck := w.net.stall.affects(k.c.id, a.node.id, w.now)
-	if a.via != nil {
-		stuck = w.net.stall.affects(k.c.id, a.via.id, w.now) || w.net.stall.affects(a.via.id, a.node.id, w.now)
-	}
 	if k.remote {
 		stuck = w.pair.wan.stalled > w.now
 	}

@@ -9,8 +9,6 @@ type Mutant struct {
 	Sentence string // describes the bug
 	Sites    bool   // only a run with two sites can find it
 	Erase    bool   // only a run with a deadline for deleted data can find it
-	// Faults are the only faults to inject, or nil for all. Some checks need a fault to last for seconds, and other faults interrupt it.
-	Faults []string
 }
 
 // MutantVariable is the environment variable that names the mutant of a process.
@@ -23,19 +21,8 @@ func Mutants() []Mutant {
 		id := mutant.Parse(name)
 		if _, test := id.Test(); test == "" {
 			erase := id == mutant.ErasureSkipsActiveSegment || id == mutant.ErasureSkipsDenseFiles
-			list = append(list, Mutant{Name: name, Sentence: id.Description(), Sites: id.NeedsSites(), Erase: erase, Faults: faultsFor(id)})
+			list = append(list, Mutant{Name: name, Sentence: id.Description(), Sites: id.NeedsSites(), Erase: erase})
 		}
 	}
 	return list
-}
-
-// faultsFor returns Mutant.Faults.
-func faultsFor(id mutant.ID) []string {
-	switch id {
-	case mutant.StaleMetadataServed: // a node must run in isolation for maxStaleServing, while the others commit
-		return []string{"onelink"}
-	case mutant.StallIgnored: // all nodes must answer the leader's pings for maxLeadWithWrongMTU
-		return []string{"mtu"}
-	}
-	return nil
 }

@@ -23,6 +23,7 @@ type network struct {
 	loss, duplicate int // percent
 	reorder         bool
 	stall           stall
+	sizeLimit       sizeLimit
 	extra           time.Duration // maximum additional latency
 
 	sent, dropped uint64
@@ -34,8 +35,6 @@ type link struct {
 	cuts     int // number of active faults that cut the link
 	cutSince time.Duration
 	last     time.Duration // arrival time of the newest message
-
-	bulk *bulkConnection // nil unless the fault "mtu" affects the link
 }
 
 func newNetwork(w *world) *network {
@@ -76,9 +75,6 @@ func (n *network) silence(from, to api.NodeID) (longest time.Duration) {
 			longest = max(longest, n.w.now-l.cutSince)
 		}
 	}
-	if c := n.link(from, to).bulk; c.stalled() {
-		longest = max(longest, n.w.now-c.stalledAt)
-	}
 	return longest
 }
 
@@ -87,11 +83,13 @@ func (n *network) healAll() {
 	for _, l := range n.links {
 		l.cuts = 0
 	}
-	n.loss, n.duplicate, n.reorder, n.extra = 0, 0, false, 0
+	n.endGlobalFaults()
 }
 
-// endGlobalFaults ends the faults that affect all links. Cut links stay cut.
-func (n *network) endGlobalFaults() { n.loss, n.duplicate, n.reorder, n.extra = 0, 0, false, 0 }
+// endGlobalFaults ends the faults that lose, repeat or delay some of the messages. Cut links stay cut.
+func (n *network) endGlobalFaults() {
+	n.loss, n.duplicate, n.reorder, n.extra, n.sizeLimit = 0, 0, false, 0, sizeLimit{}
+}
 
 func (n *network) latency() time.Duration {
 	d := n.base + n.rng.skewedLow(0, n.jitter)
@@ -155,7 +153,7 @@ func (n *network) sendEnvelope(from *replica, e set.Envelope) {
 		return
 	}
 	id, source := from.set, from.node.id
-	if n.link(source, e.To).bulk.loses(&e.Message) {
+	if n.sizeLimit.loses(source, e.To, &e.Message) {
 		n.w.stats.hit("messages lost by size")
 		return
 	}
@@ -208,14 +206,4 @@ func describe(m *set.Message) string {
 		s += " rejected"
 	}
 	return s
-}
-
-// relayTo returns a node that has contact with both this node and the given one, or 0, as contact.Watcher learns from its peers.
-func (n *node) relayTo(to api.NodeID) api.NodeID {
-	for _, via := range n.site.nodes {
-		if via != n && via.id != to && via.running() && n.w.net.silence(n.id, via.id) == 0 && n.w.net.silence(via.id, to) == 0 {
-			return via.id
-		}
-	}
-	return 0
 }

@@ -247,7 +247,9 @@ func (id ID) Test() (pkg, name string) {
 		return "internal/route", "TestAttemptTakesMessagesFromOneShard"
 	case LinkDropsExpiry:
 		return "internal/site/link", "TestLateCallIsNotServed"
-	case ReconnectEndsStall:
+	case ReplicaAlwaysCurrent, StaleMetadataServed:
+		return "internal/node", "TestNodesWithoutPathToTheMetadataStopServing"
+	case StallIgnored, ReconnectEndsStall:
 		return "internal/node", "TestLeaderThatLosesLargePacketsIsReplaced"
 	case RelaysOnlyByHint:
 		return "internal/node", "TestEveryNodeServesInRingAndBridge"

@@ -26,7 +26,7 @@ const (
 //   - A poll that began at that time has succeeded.
 //   - A majority of the replicas of set 0 had no newer version at that time. This needs no leader, so an election stops no node.
 //
-// All times are on one monotonic clock. Freshness is not safe for concurrent use. The simulator runs it too.
+// All times are on one monotonic clock. Freshness is not safe for concurrent use.
 type Freshness struct {
 	confirmedAt time.Duration
 }

@@ -90,9 +90,6 @@ func catchMutants(a *app.App, o simOptions, mutants []sim.Mutant) []mutantResult
 // catchMutant searches for the first seed that fails with the mutant and passes without it.
 func catchMutant(a *app.App, o simOptions, m sim.Mutant) mutantResult {
 	o.failFast, o.erase = true, o.erase || m.Erase
-	if o.faults == nil {
-		o.faults = m.Faults
-	}
 	if m.Sites { // with one node per site, a run has many more site switches
 		o.sites, o.nodes = true, 1
 	}

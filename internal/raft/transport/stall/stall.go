@@ -1,7 +1,7 @@
 // Package stall decides whether a connection has stopped delivering data although its peer answers on another connection. The usual
 // cause is a wrong MTU: small packets arrive, and the first large packet blocks its TCP connection for ever.
 //
-// The package has no goroutines, clocks or connections. The transport and the simulator each run a Detector for a connection.
+// The package has no goroutines, clocks or connections. The transport runs a Detector for a connection.
 package stall
 
 import "github.com/opencmq/cmq/internal/base/mutant"
