@@ -51,7 +51,9 @@ func newMessageLedger(o *operations) *messageLedger {
 // add records an acknowledged send. It ignores sends that a restored site acknowledged, because that site is replaced together with
 // all its messages, and sends whose stamp predates the last replacement of a site.
 func (l *messageLedger) add(m *ackedMessage) {
-	if st := m.stamps[0]; st.site.restored != nil || st.unit != l.o.p.histories[st.unit.q.id] {
+	st := m.stamps[0]
+	if l.w.exempt(st.site.restored != nil, "a restored site acknowledged a message") ||
+		l.w.exempt(st.unit != l.o.p.histories[st.unit.q.id], "a send overlapped with the replacement of a site") {
 		return
 	}
 	if other := l.byID[m.id]; other != nil {
@@ -73,6 +75,7 @@ func (l *messageLedger) recordExport(entry *api.ReportEntryWithMessage) {
 func (l *messageLedger) recordUnansweredRestore(to *unitHistory, ids []api.MsgID) {
 	for _, id := range ids {
 		if m := l.byID[id]; m != nil && to != nil && to.q.attrs.MsgRetention == shortRetention {
+			l.w.exempt(!l.accounted[m.body], "a message that was restored with an unknown outcome may have expired")
 			l.accounted[m.body] = true
 		}
 	}
@@ -100,7 +103,10 @@ func (l *messageLedger) update() {
 	}
 	p.stamps = nil
 	l.pending = slices.DeleteFunc(l.pending, func(m *ackedMessage) bool {
-		return l.accounted[m.body] || slices.ContainsFunc(m.stamps, func(st *replyStamp) bool { return l.deletedWithQueue(st) || l.expired(m, st) })
+		return l.accounted[m.body] || slices.ContainsFunc(m.stamps, func(st *replyStamp) bool {
+			return l.w.exempt(l.deletedWithQueue(st), "an undelivered message was deleted with its queue") ||
+				l.w.exempt(l.expired(m, st), "an undelivered message may expire")
+		})
 	})
 }
 
@@ -140,7 +146,9 @@ func (l *messageLedger) expired(m *ackedMessage, st *replyStamp) bool {
 func (l *messageLedger) forgetLostWithPeer(s *site) {
 	l.update()
 	l.pending = slices.DeleteFunc(l.pending, func(m *ackedMessage) bool {
-		return s.restored != nil || slices.ContainsFunc(m.stamps, func(st *replyStamp) bool { return !l.survives(st, s) })
+		lost := func(st *replyStamp) bool { return !l.survives(st, s) }
+		return l.w.exempt(s.restored != nil, "an undelivered message was given up for an older copy of a site") ||
+			l.w.exempt(slices.ContainsFunc(m.stamps, lost), "an undelivered message was lost with its site")
 	})
 	l.w.stats.hits["messages kept over a rebuild"] += len(l.pending)
 	if s.restored != nil { // a restored site assigns the lost ids again

@@ -314,6 +314,7 @@ func (w *world) checkBackup() {
 	r.endOfFaults()
 	r.loop()
 	r.nodes[0].endCoroutines()
+	sum(w.stats.exemptions, r.stats.exemptions)
 	w.stats.hits["relocations restored"] += len(c.table.Relocations())
 	for _, v := range r.violations {
 		w.violation("restored cluster", "%s", v)
@@ -354,7 +355,9 @@ func (c *backupRun) expectedBodies() map[string]bool {
 		if q == nil || !q.hasProducers || q.attrs.Transaction.On || op.Kind != check.Send && op.Kind != check.Resend {
 			continue
 		}
-		must := op.Outcome == check.OK && op.Return < c.began && !unsure && !w.knobs.clears && q.attrs.MsgRetention == time.Hour
+		must := op.Outcome == check.OK && op.Return < c.began &&
+			!w.exempt(unsure || q.attrs.MsgRetention != time.Hour, "a send may have expired before the backup") &&
+			!w.exempt(w.knobs.clears, "a send may have been purged before the backup")
 		for i, b := range op.Bodies {
 			if !mayBeDuplicate(op, i) {
 				known[b] = known[b] || must

@@ -99,7 +99,7 @@ func (q *queue) compareSource(m *api.Message) {
 		if q.sendTimes == nil {
 			q.sendTimes = map[api.MsgID]int64{}
 		}
-		if sent, seen := q.sendTimes[m.ID]; seen && sent != m.Enqueued.UnixMilli() && !q.w.pair.failedOver(q) {
+		if sent, seen := q.sendTimes[m.ID]; seen && sent != m.Enqueued.UnixMilli() && !q.w.pair.excusedByFailover(q, "a send time") {
 			q.w.violation("send time", "%s: message %d was sent at %d, and now at %d", q.name, m.ID, sent, m.Enqueued.UnixMilli())
 		}
 		q.sendTimes[m.ID] = m.Enqueued.UnixMilli()
@@ -121,7 +121,7 @@ func (q *queue) compareSource(m *api.Message) {
 		}
 	}
 	unread := m.Source.DequeueCount < 1 && m.Source.Cause != api.CauseConsumer && from.attrs.DeadLetter.Policy == api.PolicyReceives
-	if unread || seen && sent != m.Source.Enqueued.UnixMilli() && !q.w.pair.failedOver(from) {
+	if unread || seen && sent != m.Source.Enqueued.UnixMilli() && !q.w.pair.excusedByFailover(from, "a send time") {
 		q.w.violation("source of a dead letter", "%s: message %d came from %+v, and was sent there at %d", q.name, m.ID, m.Source, sent)
 	}
 	q.w.stats.hit("sources of dead letters compared")

@@ -50,7 +50,9 @@ func (w *world) checkErasure(then func()) {
 					return
 				}
 				needsOperator := p.m.ErasureHold() != "" || p.node.diskSize >= 0 || strings.Contains(overdue.Why, "is not part of the replica")
-				late = late || !needsOperator
+				if !w.exempt(needsOperator, "an overdue erasure needs an operator") {
+					late = true
+				}
 			}
 		})
 		if late {

@@ -108,7 +108,8 @@ func (q *queue) checkMoved(m *api.Message) bool {
 			continue
 		}
 		imported := q.checkImported(m)
-		if sent, seen := from.sendTimes[m.ID]; m.Source != nil && !imported || seen && sent != m.Enqueued.UnixMilli() && !q.w.pair.failedOver(from) {
+		if sent, seen := from.sendTimes[m.ID]; m.Source != nil && !imported || seen && sent != m.Enqueued.UnixMilli() &&
+			!q.w.pair.excusedByFailover(from, "a send time") {
 			q.w.violation("moved message", "%s: message %d came with %+v, sent at %d, and was sent at %d", q.name, m.ID, m.Source, m.Enqueued.UnixMilli(), sent)
 		}
 		return true

@@ -96,6 +96,7 @@ func (l *keyLedger) check(s *site) {
 	for _, r := range l.revoked {
 		switch known := slices.Contains(r.sites, s); {
 		case s.restored != nil:
+			l.w.exempt(known && s.accepts(r.key), "a revoked key works at a restored site")
 		case known && s.accepts(r.key):
 			l.w.violation("revoked key returns", "%s was revoked at site %d, and works there again", r.key, s.id)
 		case !known && s.metadata.table().Key(r.key) != nil && !s.accepts(r.key) && s.metadata.table().SharesRevocations():
@@ -116,14 +117,17 @@ func (l *keyLedger) recordPropagated(key string, other *site) {
 // forgetLostWithPeer forgets the revocations that the surviving site s does not have. They are lost with the other site, and the
 // operator was warned about each.
 func (l *keyLedger) forgetLostWithPeer(s *site) {
-	l.revoked = slices.DeleteFunc(l.revoked, func(r *revocation) bool { return s.restored != nil || !slices.Contains(r.sites, s) })
+	l.revoked = slices.DeleteFunc(l.revoked, func(r *revocation) bool {
+		return l.w.exempt(s.restored != nil || !slices.Contains(r.sites, s), "a revocation was lost with its site")
+	})
 }
 
 // checkFinal checks at the end of the run that every revocation has reached both sites.
 func (l *keyLedger) checkFinal() {
 	for _, r := range l.revoked {
 		for _, s := range l.w.sites {
-			if s.accepts(r.key) && min(s.level(), s.other.level()) >= api.FeatureRevocationRecords {
+			oldLevel := min(s.level(), s.other.level()) < api.FeatureRevocationRecords
+			if s.accepts(r.key) && !l.w.exempt(oldLevel, "a revoked key works below feature level 3") {
 				l.w.violation("revoked key returns", "%s was revoked at site %d, and works at site %d in the end", r.key, r.sites[0].id, s.id)
 			}
 		}

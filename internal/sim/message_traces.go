@@ -90,7 +90,8 @@ func (w *world) checkTraces() {
 		if w.home().relocator == nil && q.secondSet == 0 {
 			sets = []api.SetID{q.set}
 		}
-		if q.push != nil || slices.ContainsFunc(sets, func(id api.SetID) bool { return len(indexes[id]) == 0 }) {
+		gaps := slices.ContainsFunc(sets, func(id api.SetID) bool { return len(indexes[id]) == 0 })
+		if q.push != nil || w.exempt(gaps, "the traces of all replicas have gaps") {
 			continue
 		}
 		var found []trace.Findings

@@ -167,8 +167,11 @@ func (l *unitHistory) undone(st *replyStamp, failoverEpoch api.SwitchID) bool {
 	return false
 }
 
-// failedOver reports whether the queue has had a forced failover.
-func (p *sitePair) failedOver(q *queue) bool { return p != nil && len(p.unitOf(q.shard).forks) > 0 }
+// excusedByFailover reports whether the queue has had a forced failover, and counts that as an exemption for what has
+// changed. p may be nil.
+func (p *sitePair) excusedByFailover(q *queue, what string) bool {
+	return p != nil && p.w.exempt(len(p.unitOf(q.shard).forks) > 0, "a forced failover may have changed "+what)
+}
 
 // promotedByPeer returns the newest forced failover after the given epoch in which a site other than s promoted the unit, or 0.
 func (l *unitHistory) promotedByPeer(s *site, failoverEpoch api.SwitchID) (order api.SwitchID) {

@@ -24,7 +24,7 @@ func (p *replica) unreadable() (problem string) {
 func (p *replica) eachStored(visit func(store.Ref) error) error {
 	return broker.WalkSnapshot(p.set, [][]byte{p.m.Broker().Encode()}, func(id api.ShardID, s *corequeue.Shard) (err error) {
 		// A copy has its state before its messages. A replica whose disk is full can stay at that point after the move has ended.
-		if p.m.Broker().Role(id) == broker.Seeding {
+		if p.node.w.exempt(p.m.Broker().Role(id) == broker.Seeding, "a copy is still being seeded") {
 			return nil
 		}
 		s.StoredPrepared(func(h corequeue.PreparedMessage) bool {

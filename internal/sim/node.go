@@ -291,7 +291,7 @@ func (n *node) startFailed(id api.SetID, err error) {
 	case !n.up: // the end of the process has been handled already
 	case n.crashed:
 		n.terminate("crashed while it recovered")
-	case n.wipeIfStartRefused(id, err) || n.mayExit():
+	case n.wipeIfStartRefused(id, err) || n.w.exempt(n.mayExit(), "a node did not start on a full or faulty disk"):
 		n.kill(vfs.KillProcess, "cannot start: "+err.Error())
 	default:
 		n.w.violation("recovery", "node %d cannot open set %d: %v", n.id, id, err)
@@ -345,7 +345,7 @@ func (n *node) diskLatency(bytes int) time.Duration {
 // replicaFailed handles a replica that had to stop, which is a violation unless the disk is faulty. The process ends, and its
 // supervisor restarts it.
 func (n *node) replicaFailed(p *replica, err error) {
-	if !n.diskFaulty() {
+	if !n.w.exempt(n.diskFaulty(), "a replica stopped on a faulty disk") {
 		n.w.violation("replica stopped", "node %d set %d: %v", n.id, p.set, err)
 	}
 	n.kill(vfs.KillProcess, "stops: "+err.Error())

@@ -163,7 +163,7 @@ func (o *oracle) checkApplied(p *replica, index, term uint64, data []byte) {
 
 // checkState compares the replica's state after an index with the state of the other replicas.
 func (o *oracle) checkState(p *replica, index uint64) {
-	if p.diverged() {
+	if o.w.exempt(p.diverged(), "a fault has made a replica's state differ") {
 		return
 	}
 	t := o.sets[p.set]
@@ -198,7 +198,7 @@ func (o *oracle) checkOpened(p *replica) {
 	for i := log.FirstIndex(); i <= log.LastIndex(); i++ {
 		e, err := log.Entry(i)
 		var damage *segment.DamageError
-		if p.node.damage != nil && errors.As(err, &damage) {
+		if errors.As(err, &damage) && o.w.exempt(p.node.damage != nil, "a fault has damaged a log entry") {
 			continue
 		}
 		if err != nil {
@@ -243,6 +243,7 @@ func (o *oracle) checkTime(t *setHistory, p *replica, term uint64, committed boo
 	case t.hasWallOffset && !o.w.wallClocksWrong && o.w.offTime == 0 && at > allowed+wallOffsetError:
 		o.w.violation("time rule", "set %d: cluster time jumps ahead by %v at a restart, although all wall clocks are right", p.set, at-allowed)
 	default:
+		o.w.exempt(true, "cluster time jumped at a leader with no memory of it")
 		o.w.stats.hit("jumps of cluster time")
 		o.w.trace.logf(o.w.now, "cluster time of set %d jumps ahead by %v", p.set, at-t.ahead)
 		o.w.history.Jumps = append(o.w.history.Jumps, check.Jump{At: o.w.now, Ahead: at - t.ahead})
@@ -260,19 +261,21 @@ func (o *oracle) checkTime(t *setHistory, p *replica, term uint64, committed boo
 //   - This replica cannot read the body, and the replicas that may have it are unreachable. That no longer counts once the faults
 //     have been over for a while and every node is repaired.
 func (o *oracle) checkReadFailure(p *replica, err error) {
-	if errors.Is(err, segment.ErrCompacted) || errors.Is(err, segment.ErrUnavailable) {
+	dropped := errors.Is(err, segment.ErrCompacted) || errors.Is(err, segment.ErrUnavailable)
+	if o.w.exempt(dropped, "a body was read after its log entry was dropped") {
 		o.w.stats.hit("bodies gone")
 		return
 	}
-	if errors.Is(err, set.ErrLost) && !p.r.Leading() {
+	if errors.Is(err, set.ErrLost) && o.w.exempt(!p.r.Leading(), "a former leader did not find a body") {
 		o.w.stats.hit("bodies gone") // the message was deleted, and this replica has not applied that yet
 		return
 	}
-	if refused := errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE); refused && p.node.mayExit() {
+	refused := errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
+	if refused && o.w.exempt(p.node.mayExit(), "the file of a body could not be opened") {
 		o.w.stats.hit("bodies behind files that could not be opened")
 		return
 	}
-	if errors.Is(err, set.ErrUnsure) && !o.w.healthy() {
+	if errors.Is(err, set.ErrUnsure) && o.w.exempt(!o.w.healthy(), "the replicas with a body were unreachable") {
 		o.w.stats.hit("bodies out of reach")
 		return
 	}
@@ -290,7 +293,8 @@ func (w *world) healthy() bool {
 func (o *oracle) checkMessagesReadable() {
 	for _, n := range o.w.nodes {
 		for _, p := range n.replicas {
-			if st := p.r.Status(n.now()); st.Fetching || st.Repairing && o.w.placement != nil {
+			st := p.r.Status(n.now())
+			if o.w.exempt(st.Fetching || (st.Repairing && o.w.placement != nil), "a replica is being refilled") {
 				continue
 			}
 			if problem := p.unreadable(); problem != "" {

@@ -139,7 +139,8 @@ func (o *oracle) checkLayoutAt(at *site) {
 	for _, q := range table.AllQueues() {
 		for _, s := range q.Shards {
 			wanted[shardOnSet{s.ID, s.Set}] = q.Version
-			if _, active := o.w.broker(s.Set).HashRange(s.ID); active == s.Sealed && at.other == nil {
+			_, active := o.w.broker(s.Set).HashRange(s.ID)
+			if active == s.Sealed && !o.w.exempt(at.other != nil, "an inactive shard may be a mirror") {
 				o.w.violation("layout", "shard %d of %d is %+v by the metadata, and active on its set: %t", s.ID.Ordinal(), q.ID, s, active)
 			}
 		}
@@ -161,15 +162,18 @@ func (o *oracle) checkShards(table *meta.Table, id api.SetID, wanted map[shardOn
 	err := broker.WalkSnapshot(id, [][]byte{b.Encode()}, func(shard api.ShardID, _ *corequeue.Shard) error {
 		want, known := wanted[shardOnSet{shard, id}]
 		delete(wanted, shardOnSet{shard, id})
+		extraSubscription := !known && b.Subscriber(shard) != nil
 		switch _, version, _ := b.Attributes(shard); {
 		case shard == divergenceShard(id) || shard.Internal() || o.w.isDedupShardOn(table, id, shard):
 		// A forced failover has undone the unsubscribe on the set, or has lost the subscribe in the metadata.
-		case !known && o.w.pair != nil && b.Subscriber(shard) != nil && o.w.pair.topicFailedOver(b, b.Subscriber(shard).Topic):
+		case extraSubscription && o.w.pair != nil && o.w.exempt(o.w.pair.topicFailedOver(b, b.Subscriber(shard).Topic),
+			"a subscription's shard has no record after a forced failover"):
 		// Restore drops the subscriptions that were deleted during the backup, but the simulator gives it only a stub of the metadata.
-		case !known && o.w.restored && b.Role(shard) == broker.Active && b.Subscriber(shard) != nil:
+		case extraSubscription && b.Role(shard) == broker.Active &&
+			o.w.exempt(o.w.restored, "a subscription's shard has no record after a restore"):
 		case !known || b.Role(shard) != broker.Active && b.Role(shard) != broker.Standby:
 			o.w.violation("left behind", "set %d has shard %d of %d as %s; the metadata has it there: %t", id, shard.Ordinal(), shard.Queue(), b.Role(shard), known)
-		case version != want && o.w.pair == nil:
+		case version != want && !o.w.exempt(o.w.pair != nil, "a shard and its record differ in version with two sites"):
 			o.w.violation("layout", "shard %d of %d has version %d on set %d, not %d", shard.Ordinal(), shard.Queue(), version, id, want)
 		}
 		return nil

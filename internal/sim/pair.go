@@ -311,7 +311,8 @@ func (p *sitePair) observeSitesChange(s *site, was, now *api.Sites) {
 // failover epoch. It may after a wrong confirmation by the operator. It also may if the failover relied only on the old site waiting
 // for its mirror, as long as the unit is not degraded.
 func (p *sitePair) mayOverlap(now *api.MirrorStatus, failoverEpoch api.SwitchID) bool {
-	return p.wrongConfirmation || !p.stopped[failoverEpoch] && !now.Degraded
+	return p.w.exempt(p.wrongConfirmation, "two sites are active after a wrong confirmation") ||
+		p.w.exempt(!p.stopped[failoverEpoch] && !now.Degraded, "the old site replies while it waits for its mirror")
 }
 
 // standalone reports whether the site has declared the other site gone, according to its metadata or the table of any of its nodes.

@@ -154,7 +154,11 @@ func (o *operations) recordUnlink(s *site, was *api.Sites) {
 // placement unit from then on, unless an operator has confirmed that the other site is stopped.
 func (o *operations) checkOneActive(st *replyStamp) {
 	u, s := o.unlinked, st.site
-	if u == nil || !u.witnessed || s.failoverConfirmed || s.other.failoverConfirmed || s.unlinkConfirmed || s.other.unlinkConfirmed {
+	if u == nil || !u.witnessed {
+		return
+	}
+	confirmed := s.failoverConfirmed || s.other.failoverConfirmed || s.unlinkConfirmed || s.other.unlinkConfirmed
+	if o.w.exempt(confirmed, "an unlinked site serves after an operator's confirmation") {
 		return
 	}
 	if first := u.servers[st.unit]; first != nil && first != s {

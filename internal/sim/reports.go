@@ -195,7 +195,8 @@ func (p *sitePair) checkReports() {
 			p.checkReportEntry(t, l)
 		}
 	}
-	if slices.ContainsFunc(p.w.sites, func(s *site) bool { return s.lost }) {
+	lost := slices.ContainsFunc(p.w.sites, func(s *site) bool { return s.lost })
+	if p.w.exempt(lost, "a lost site has written no report") {
 		return
 	}
 	want := func(ops map[messageRef]*check.Op, excused func(messageRef) bool, right ...api.DiscrepancyKind) {
@@ -203,8 +204,13 @@ func (p *sitePair) checkReports() {
 		var of messageRef
 		for m, op := range ops {
 			listed := slices.ContainsFunc(kinds[m], func(k api.DiscrepancyKind) bool { return slices.Contains(right, k) })
-			listed = listed || counted[m.shard] || counted[p.unitOf(m.shard).q.shard]
-			if !listed && !excused(m) && !t.early[op] && (first == nil || op.ID < first.ID || op == first && m.id < of.id) {
+			inTotal := counted[m.shard] || counted[p.unitOf(m.shard).q.shard]
+			switch {
+			case listed:
+			case p.w.exempt(inTotal, "a report has a total instead of an undone operation"):
+			case p.w.exempt(excused(m), "a transaction, rewind or release may hide an undone operation from a report"):
+			case p.w.exempt(t.early[op], "an unreported operation preceded the link or its failover epoch"):
+			case first == nil || op.ID < first.ID || (op == first && m.id < of.id):
 				first, of = op, m
 			}
 		}
@@ -231,19 +237,23 @@ func (p *sitePair) checkReports() {
 // checkReportEntry checks that the clients' history does not contradict a report entry.
 func (p *sitePair) checkReportEntry(t *clientView, l *reconcile.Entry) {
 	m, why := messageRef{l.Shard, l.ID}, ""
-	once := len(p.unitOf(l.Shard).forks) == 1 // otherwise a message may be in several tails
+	once := func() bool {
+		return !p.w.exempt(len(p.unitOf(l.Shard).forks) != 1, "a contradicted report entry may be of another failover")
+	}
 	switch {
-	case l.ID == 0 || t.rewound[l.Shard] || p.unitOf(l.Shard).revived:
+	case l.ID == 0:
 	case l.Kind.StoredAfterFork() && len(l.Targets) == 0 && t.kept[m] && !p.w.queueByID(l.Shard.Queue()).attrs.Transaction.On:
 		why = "it was stored before the fork point"
-	case (l.Kind == api.OnlyAtOldSite || l.Kind == api.DeliveredAtOldSite) && t.deleted[m] != nil && once && !p.w.history.Uncertain[l.ID]:
+	case (l.Kind == api.OnlyAtOldSite || l.Kind == api.DeliveredAtOldSite) && t.deleted[m] != nil && once() &&
+		!p.w.exempt(p.w.history.Uncertain[l.ID], "a contradicted report entry is of an uncertain message"):
 		why = "it was deleted there"
 	case l.Kind == api.DeletedAtOldSite && !t.mayDelete[m] && p.w.outbox(l.Shard) == nil:
 		why = "nobody has deleted it"
-	case !l.Confirmed && (t.sent[m] != nil || t.deleted[m] != nil) && once:
+	case !l.Confirmed && (t.sent[m] != nil || t.deleted[m] != nil) && once():
 		why = "that was confirmed"
 	}
-	if why != "" {
+	if why != "" && !p.w.exempt(t.rewound[l.Shard], "a contradicted report entry is of a rewound queue") &&
+		!p.w.exempt(p.unitOf(l.Shard).revived, "a contradicted report entry is of a unit that both sites promoted") {
 		p.w.violation("list", "shard %d: message %d is listed as %s, confirmed %t, and %s", l.Shard, l.ID, l.Kind, l.Confirmed, why)
 	}
 }

@@ -143,7 +143,7 @@ func (p *sitePair) checkRestoredServes(st *replyStamp) {
 	}
 	switch {
 	case !sites.Linked(): // an operator has chosen to continue with the older data
-	case unwarned:
+	case p.w.exempt(unwarned, "a restored site serves because nothing can warn it"):
 		p.w.stats.hit("replies of a restored site that cannot know")
 	default:
 		p.w.violation("restored site serves", "site %d has started from an older copy, and confirms a %s for %s with the record %s",

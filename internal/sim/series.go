@@ -26,6 +26,7 @@ type Summary struct {
 	Deliveries int            `json:"deliveries"`
 	Faults     map[string]int `json:"faults"`
 	Hits       map[string]int `json:"hits"`
+	Exemptions map[string]int `json:"exemptions"` // how often a rule was not applied, by reason
 }
 
 // Failure describes a seed that violated an invariant.
@@ -37,7 +38,10 @@ type Failure struct {
 
 // NewSummary returns an empty Summary.
 func NewSummary() *Summary {
-	return &Summary{Failed: []Failure{}, Vacuous: map[string]int{}, Faults: map[string]int{}, Hits: map[string]int{}}
+	return &Summary{
+		Failed: []Failure{}, Vacuous: map[string]int{}, Faults: map[string]int{}, Hits: map[string]int{},
+		Exemptions: map[string]int{},
+	}
 }
 
 // Run simulates one seed and adds its result. Every 50th seed runs twice. A difference between the runs means that something does
@@ -66,7 +70,7 @@ func (s *Summary) add(c Config, r *Result) {
 	}
 	s.Merge(&Summary{
 		Seeds: 1, Events: r.Events, Simulated: r.Simulated.Seconds(), OK: r.OK, Fail: r.Fail, Info: r.Info,
-		Messages: r.Messages, Deliveries: r.Deliveries, Faults: r.Faults, Hits: r.Hits,
+		Messages: r.Messages, Deliveries: r.Deliveries, Faults: r.Faults, Hits: r.Hits, Exemptions: r.Exemptions,
 	})
 }
 
@@ -89,6 +93,7 @@ func (s *Summary) Merge(o *Summary) {
 	sum(s.Vacuous, o.Vacuous)
 	sum(s.Faults, o.Faults)
 	sum(s.Hits, o.Hits)
+	sum(s.Exemptions, o.Exemptions)
 }
 
 func sum(into, from map[string]int) {
@@ -110,6 +115,9 @@ func (s *Summary) Rows() [][]string {
 	}
 	if len(s.Vacuous) > 0 {
 		rows = append(rows, []string{"vacuous", counts(s.Vacuous)})
+	}
+	for _, reason := range slices.Sorted(maps.Keys(s.Exemptions)) {
+		rows = append(rows, []string{"exemption", fmt.Sprintf("%s: %d", reason, s.Exemptions[reason])})
 	}
 	return rows
 }

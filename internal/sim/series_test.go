@@ -1,6 +1,10 @@
 package sim
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
 
 func TestSummaryAddsUp(t *testing.T) {
 	one, other := NewSummary(), NewSummary()
@@ -21,6 +25,21 @@ func TestSummaryAddsUp(t *testing.T) {
 			t.Errorf("row %q", row)
 		}
 	}
+}
+
+func TestSummaryCountsExemptionsOfCheckerAndOracle(t *testing.T) {
+	const (
+		ofChecker = "a missing message had a delete with an unknown outcome"
+		ofOracle  = "a replica stopped on a faulty disk"
+	)
+	total, want := NewSummary(), map[string]int{}
+	for seed := uint64(1); want[ofChecker] == 0 || want[ofOracle] == 0; seed++ {
+		require.Less(t, seed, uint64(50), "only these exemptions have applied: %v", want)
+		sum(want, total.Run(Config{Seed: seed, Steps: 4000, Faults: []string{"lostreply", "syncerror"}}).Exemptions)
+	}
+	require.Equal(t, want, total.Exemptions)
+	require.Contains(t, total.Rows(), []string{"exemption", sprint(ofOracle, ": ", want[ofOracle])})
+	require.NotContains(t, Run(Config{Seed: 1, Steps: 4000, Faults: []string{}}).Exemptions, ofOracle)
 }
 
 func TestMutantsHaveNames(t *testing.T) {

@@ -33,7 +33,8 @@ func (a *actor) openSession() {
 			a.afterThinkTime(a.openSession)
 			return
 		}
-		if ans.reply.SessionEpoch == a.session.epoch || ans.reply.SessionEpoch < a.session.epoch && !a.w.pair.failedOver(a.q) {
+		if ans.reply.SessionEpoch == a.session.epoch || ans.reply.SessionEpoch < a.session.epoch &&
+			!a.w.pair.excusedByFailover(a.q, "a producer session") {
 			a.w.violation("session", "%s: session %d got epoch %d after epoch %d", a.q.name, a.session.id, ans.reply.SessionEpoch, a.session.epoch)
 		}
 		a.session.epoch, a.session.number = ans.reply.SessionEpoch, 0
@@ -108,7 +109,9 @@ func (a *actor) attemptSend(op *check.Op, send *api.Send, then func(again, lost 
 		case ans.reply != nil && ans.reply.Err != nil:
 			lost = errors.Is(ans.reply.Err, api.ErrSession) || errors.Is(ans.reply.Err, api.ErrRequestOld)
 		}
-		if s := a.session; lost && errors.Is(ans.reply.Err, api.ErrSession) && send.Session.Epoch > s.fenced && !s.openUnknown && !a.w.pair.failedOver(a.q) {
+		if s := a.session; lost && errors.Is(ans.reply.Err, api.ErrSession) && send.Session.Epoch > s.fenced &&
+			!a.w.exempt(s.openUnknown, "a lost producer session was opened with an unknown outcome") &&
+			!a.w.pair.excusedByFailover(a.q, "a producer session") {
 			a.w.violation("session", "%s: session %d is not known any more in epoch %d", a.q.name, s.id, send.Session.Epoch)
 		}
 		if lost {

@@ -63,6 +63,7 @@ type Result struct {
 	Hits       map[string]int `json:"hits"`   // how often other notable events happened, by name
 	Messages   int            `json:"messages"`
 	Deliveries int            `json:"deliveries"`
+	Exemptions map[string]int `json:"exemptions"` // how often a rule was not applied, by reason
 }
 
 // phase is the stage that a run has reached.
@@ -127,12 +128,21 @@ type world struct {
 	repairDeadline   time.Duration // all damage must be repaired by this time
 }
 
-// stats counts injected faults and other notable events. The names appear in the output of "cmq sim", and some of them keep older
+// stats counts faults, exemptions and other notable events. The names appear in the output of "cmq sim", and some of them keep older
 // terms: "image" for snapshot, "family" for placement unit, "twin" for mirror, "shipment" for replication request and "line" for
 // report entry.
-type stats struct{ faults, hits map[string]int }
+type stats struct{ faults, hits, exemptions map[string]int }
 
 func (s *stats) hit(name string) { s.hits[name]++ }
+
+// exempt returns applies, and counts the exemption if it is true. Where a rule can be evaluated, call it only after the
+// rule has failed, so that the count says how many violations the exemption has hidden.
+func (w *world) exempt(applies bool, reason string) bool {
+	if applies {
+		w.stats.exemptions[reason]++
+	}
+	return applies
+}
 
 // Run simulates one seed. Only one simulation may run in a process at a time.
 func Run(cfg Config) *Result {
@@ -154,8 +164,8 @@ func newWorld(cfg Config) *world {
 	w := &world{
 		cfg: cfg, trace: newTracer(cfg.Trace), headers: make(map[string]string), imported: make(map[string]time.Time),
 		replies: newStream(cfg.Seed, "replies"), clusterIDs: newStream(cfg.Seed, "founders"),
-		stats: stats{faults: map[string]int{}, hits: map[string]int{}}, lost: map[store.Ref]bool{},
-		memberships: map[api.SetID]*membership{}, topicOf: map[api.ShardID]*topic{},
+		stats: stats{faults: map[string]int{}, hits: map[string]int{}, exemptions: map[string]int{}},
+		lost:  map[store.Ref]bool{}, memberships: map[api.SetID]*membership{}, topicOf: map[api.ShardID]*topic{},
 	}
 	w.logger = w.newLogger()
 	if cfg.Encrypt {
@@ -264,7 +274,9 @@ func (w *world) checkHistory() {
 		w.pair.removeTails()
 	}
 	if w.cfg.Mode == Safety {
-		for _, v := range check.Check(&w.history).Violations {
+		report := check.Check(&w.history)
+		sum(w.stats.exemptions, report.Exemptions)
+		for _, v := range report.Violations {
 			w.violation(v.Rule, "%s", v.Text)
 		}
 		w.checkBackup()
@@ -295,7 +307,7 @@ func (w *world) result() *Result {
 	w.checkEncryption()
 	r := &Result{
 		Seed: w.cfg.Seed, Violations: w.violations, Hash: w.trace.hash, Events: w.events, Simulated: w.now,
-		Faults: w.stats.faults, Hits: w.stats.hits,
+		Faults: w.stats.faults, Hits: w.stats.hits, Exemptions: w.stats.exemptions,
 	}
 	for _, op := range w.history.Ops {
 		if op.Kind == check.Deliver { // an endpoint's record is not an operation on the cluster

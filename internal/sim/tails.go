@@ -95,12 +95,14 @@ func (p *sitePair) stampArrival(a *attempt, shard, from api.ShardID, ids []api.M
 // checkAtBothSites checks that the mirror has an acknowledged change, if that was guaranteed or if the mirror believes that the
 // active site waits for it.
 func (p *sitePair) checkAtBothSites(st *replyStamp) {
-	if o := p.operations; o != nil && (st.site.other.restored != nil || len(o.ledger.deletions[st.unit.q]) > 0) {
-		return
-	}
 	mirror := st.unit.sides[st.site.other]
 	believes := mirror.Role == api.MirrorStandby && mirror.Mode == api.SiteWait && !mirror.Degraded && mirror.Position.FailoverEpoch == st.position.FailoverEpoch && !p.standaloneDeclared && !st.promotedSince
 	if (st.synchronous || believes) && mirror.Position.Before(st.position) {
+		o := p.operations
+		if o != nil && (p.w.exempt(st.site.other.restored != nil, "a synchronous mirror is behind at a restored site") ||
+			p.w.exempt(len(o.ledger.deletions[st.unit.q]) > 0, "the synchronous mirror of a deleted queue is behind")) {
+			return
+		}
 		p.w.violation("synchronous", "site %d confirms a %s for %s at %+v, and the mirror is %s", st.site.id, st.kind, st.unit.q.name, st.position, api.Payload(mirror))
 	}
 }
@@ -146,7 +148,8 @@ func (p *sitePair) stampReply(a *attempt, shard api.ShardID, acked bool) *replyS
 	if acked {
 		p.checkAtBothSites(st)
 	}
-	if order := l.rivalPromotion(s, st.position.FailoverEpoch); acked && order != 0 && now.Role != api.MirrorNone && !p.mayOverlap(&now, order) && !(s.other.lost && p.standalone(s)) {
+	if order := l.rivalPromotion(s, st.position.FailoverEpoch); acked && order != 0 && now.Role != api.MirrorNone && !p.mayOverlap(&now, order) &&
+		!w.exempt(s.other.lost && p.standalone(s), "a standalone site serves a unit that a lost site had promoted") {
 		w.violation("two active sites", "node %d answers a %s for %s at %+v, which site %d has promoted in failover epoch %#x", a.node.id, st.kind, l.q.name, st.position, s.other.id, order)
 	}
 	return st
@@ -210,7 +213,8 @@ func (p *sitePair) removeTails() {
 	for _, st := range tails {
 		l := st.unit
 		p.w.stats.hit("replies undone")
-		if st.synchronous && p.changedState(st) && !l.lostEntirely() {
+		if st.synchronous && p.changedState(st) &&
+			!p.w.exempt(l.lostEntirely(), "a synchronous change was undone after both sites had lost the unit") {
 			p.w.violation("synchronous", "site %d confirmed a %s for %s at %+v, %v, and the other site has taken over without it", st.site.id, st.kind, l.q.name, st.position, st.at)
 		}
 		if st.op != nil {
@@ -320,6 +324,7 @@ func (p *sitePair) markSubscriptionsUnknown(t *topic) {
 	for _, f := range p.historyOf(t.asQueue).forks {
 		for _, op := range p.w.history.Ops {
 			if op.Queue == t.asQueue.name && (op.Kind == check.Unsubscribe || op.Kind == check.Publish && f.uninitialized) {
+				p.w.exempt(op.Outcome != check.Info, "a forced failover has left a publish or unsubscribe uncertain")
 				op.Outcome, op.Return = check.Info, check.Never
 			}
 		}
