@@ -417,6 +417,13 @@ func (a *attempt) bodiesRead(p *replica, r *engine.Result, err error) {
 		a.refuse(err)
 		return
 	}
+	// engine.Service repeats a receive of which no message could be read. If the shard has moved, the messages stay
+	// locked on its new set, as after a lost reply.
+	unread := a.req.Call.Kind() == api.KindReceive && len(r.Reply.Messages) == 0
+	if unread && p.node.w.exempt(!a.machine.Broker().Has(a.req.Shard), "a shard left before its deliveries were read") {
+		a.refuse(api.ErrUnknownOutcome)
+		return
+	}
 	reply := r.Reply
 	a.stamp.recordTransferred(&reply)
 	a.respond(func() { a.answered(&reply) })
