@@ -65,7 +65,7 @@ func editedFiles(root string) (map[string]string, error) {
 				files[e.file] = packageClause.ReplaceAllString(string(text), `$0; import revertos "os"`)
 			}
 			if n := strings.Count(files[e.file], e.old); n != 1 {
-				return nil, fmt.Errorf("%s: %s has %q %d times; update the edit so that it applies once", b.name, e.file, e.old, n)
+				return nil, fmt.Errorf("%s: %s has %q %d times, not once; update the edit", b.name, e.file, e.old, n)
 			}
 			reverted := fmt.Sprintf(`(revertos.Getenv("CMQ_RANDOM_FIND") == %q)`, b.name)
 			replacement := strings.NewReplacer("OLD", e.old, "REVERTED", reverted).Replace(e.replacement)
