@@ -178,8 +178,7 @@ type Set struct {
 	Repair   *Repair      `json:"repair,omitempty"`
 	Damage   []Damage     `json:"damage,omitempty"` // found and not repaired yet
 
-	// A replica does not count as a copy of the data while one of these is set.
-	Missing  int  `json:"missingMessages,omitempty"` // it lacks at least so many messages that another replica may have
+	Missing  int  `json:"missingMessages,omitempty"` // it lacks at least this many messages, so it does not count as a copy
 	Checking bool `json:"checking,omitempty"`        // it does not know yet whether it lacks messages
 	Lagging  bool `json:"lagging,omitempty"`         // it has not caught up, or is seconds behind the leader
 
