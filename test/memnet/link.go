@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -22,6 +23,8 @@ type Link struct {
 	MaxPacket int
 	// Reject resets and refuses the connections that are opened in this direction, as a firewall does.
 	Reject bool
+	// Carried, unless it is nil, counts the bytes that enter the link.
+	Carried *atomic.Int64
 }
 
 // Impair sends all packets from the first hosts to the second hosts through one link, until heal is called. A packet
@@ -148,6 +151,9 @@ func (p path) send(now time.Time, size int) (queued, due time.Time) {
 	var latency time.Duration
 	for _, f := range p {
 		latency += f.Latency
+		if f.Carried != nil {
+			f.Carried.Add(int64(size))
+		}
 		if f.Rate > 0 {
 			f.mu.Lock()
 			f.busyUntil = later(f.busyUntil, now).Add(f.timeFor(size))

@@ -44,6 +44,11 @@ var table = []group{
 			steps:    []step{goTest{packages: []string{"./test/scenarios/random"}, tests: []string{"TestSeeds"}}},
 		},
 		{
+			name: "overload", shows: "throughput, recovery and failover behind full links of 2 to 200 Mbit/s, in a cluster and between sites",
+			limit: time.Hour,
+			steps: []step{goTest{packages: []string{"./test/scenarios/overload"}, tag: "soak"}},
+		},
+		{
 			name: "random-reverts", shows: "the random test finds each of several real bugs within 300 runs, with its fix reverted",
 			limit:    time.Hour,
 			defaults: []string{"GOGC=400"}, steps: goRun("./test/scenarios/random/reverts"),
