@@ -24,7 +24,7 @@ import (
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/cmqtest"
 	"github.com/opencmq/cmq/internal/api/adminapi"
-	"github.com/opencmq/cmq/internal/iam/auth"
+	"github.com/opencmq/cmq/test/awsclient"
 	"github.com/opencmq/cmq/test/tier"
 )
 
@@ -135,16 +135,14 @@ func callSQS(t *testing.T, srv *cmqtest.Server, id, secret string, header http.H
 // callAWS signs a request with a key, and returns the status and the body of the response.
 func callAWS(t *testing.T, srv *cmqtest.Server, service, id, secret string, header http.Header, form string) string {
 	t.Helper()
-	request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, srv.Endpoint(), strings.NewReader(form))
+	addr := strings.TrimPrefix(srv.Endpoint(), "http://")
+	aws := awsclient.Client{
+		Addr: addr, Host: addr, Region: "us-east-1", KeyID: id, Secret: secret, Now: time.Now, Header: header,
+		HTTP: &http.Client{Transport: &http.Transport{DisableKeepAlives: true}},
+	}
+	status, body, err := aws.Post(t.Context(), service, form)
 	require.NoError(t, err)
-	request.Header, request.Close = header, true
-	auth.SignSigV4(request, []byte(form), id, secret, auth.Scope{Region: "us-east-1", Service: service}, time.Now())
-	response, err := http.DefaultClient.Do(request)
-	require.NoError(t, err)
-	defer response.Body.Close()
-	body, err := io.ReadAll(response.Body)
-	require.NoError(t, err)
-	return fmt.Sprint(response.StatusCode, " ", string(body))
+	return fmt.Sprint(status, " ", body)
 }
 
 func TestAWSKeys(t *testing.T) {

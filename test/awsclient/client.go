@@ -35,10 +35,14 @@ func ARN(service, name string) string {
 
 // Client sends requests to one node.
 type Client struct {
-	Addr          string // host:port
-	KeyID, Secret string
+	Addr          string           // host:port
+	KeyID, Secret string           // without a KeyID, requests are unsigned
 	Now           func() time.Time // for signatures
 	HTTP          *http.Client     // nil means http.DefaultClient
+
+	Host   string      // the Host header; empty means the host of BaseURL
+	Region string      // of the signature; empty means the region of ARN
+	Header http.Header // further headers, which are signed too
 }
 
 // Response has the texts of a response by their paths below its result, such as "Message.Body" or "Error.Code". The second element with the same
@@ -50,18 +54,48 @@ func (r Response) Refused() bool { return r["Error.Code"] != "" }
 
 // Call sends a signed request. params are names and values in turn. A refusal is a Response; a failure of the server is an error.
 func (c Client) Call(ctx context.Context, service, action string, params ...string) (Response, error) {
+	request, err := c.NewRequest(ctx, service, Form(action, params...))
+	if err != nil {
+		return nil, err
+	}
+	return c.send(request)
+}
+
+// Form encodes an action. params are names and values in turn.
+func Form(action string, params ...string) string {
 	form := url.Values{"Action": {action}}
 	for pair := range slices.Chunk(params, 2) {
 		form.Set(pair[0], pair[1])
 	}
-	body := form.Encode()
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+c.Addr+"/", strings.NewReader(body))
+	return form.Encode()
+}
+
+// NewRequest returns a signed request with an encoded form.
+func (c Client) NewRequest(ctx context.Context, service, form string) (*http.Request, error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+c.Addr+"/", strings.NewReader(form))
 	if err != nil {
 		return nil, err
 	}
-	request.Host = host
-	auth.SignSigV4(request, []byte(body), c.KeyID, c.Secret, auth.Scope{Region: region, Service: service}, c.Now())
-	return c.send(request)
+	request.Host = cmp.Or(c.Host, host)
+	maps.Copy(request.Header, c.Header)
+	if c.KeyID != "" {
+		scope := auth.Scope{Region: cmp.Or(c.Region, region), Service: service}
+		auth.SignSigV4(request, []byte(form), c.KeyID, c.Secret, scope, c.Now())
+	}
+	return request, nil
+}
+
+// Post is like Call, for tests that examine the status and the text of the response.
+func (c Client) Post(ctx context.Context, service, form string) (status int, text string, err error) {
+	request, err := c.NewRequest(ctx, service, form)
+	if err != nil {
+		return 0, "", err
+	}
+	reply, body, err := c.do(request)
+	if err != nil {
+		return 0, "", err
+	}
+	return reply.StatusCode, string(body), nil
 }
 
 // Open fetches a link of an SNS message from the client's node, without a signature. The content of a file has the path "File".
@@ -78,13 +112,18 @@ func (c Client) Open(ctx context.Context, link string) (Response, error) {
 	return c.send(request)
 }
 
-func (c Client) send(request *http.Request) (Response, error) {
+func (c Client) do(request *http.Request) (*http.Response, []byte, error) {
 	reply, err := cmp.Or(c.HTTP, http.DefaultClient).Do(request)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	defer reply.Body.Close()
 	body, err := io.ReadAll(reply.Body)
+	return reply, body, err
+}
+
+func (c Client) send(request *http.Request) (Response, error) {
+	reply, body, err := c.do(request)
 	if err != nil {
 		return nil, err
 	}

@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 	"strings"
@@ -20,7 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/client"
-	"github.com/opencmq/cmq/internal/iam/auth"
+	"github.com/opencmq/cmq/test/awsclient"
 	"github.com/opencmq/cmq/test/cluster"
 )
 
@@ -168,26 +167,18 @@ func (f *filteredTopic) call(ctx context.Context, node int, parameters ...string
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	body := form.Encode()
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+f.c.Nodes[node%len(f.c.Nodes)].HTTP+"/", strings.NewReader(body))
-	if err != nil {
-		return "", err
+	addr := f.c.Nodes[node%len(f.c.Nodes)].HTTP
+	aws := awsclient.Client{
+		Addr: addr, Host: addr, Region: "us-east-1", KeyID: cluster.SecretID, Secret: cluster.SecretKey, Now: time.Now,
 	}
-	request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-	auth.SignSigV4(request, []byte(body), cluster.SecretID, cluster.SecretKey, auth.Scope{Region: "us-east-1", Service: "sns"}, time.Now())
-	response, err := http.DefaultClient.Do(request)
-	if err != nil {
-		return "", err
-	}
-	defer response.Body.Close()
-	text, err := io.ReadAll(response.Body)
+	status, text, err := aws.Post(ctx, "sns", form.Encode())
 	switch {
-	case err != nil || response.StatusCode == http.StatusOK:
-		return string(text), err
-	case response.StatusCode < http.StatusInternalServerError:
+	case err != nil || status == http.StatusOK:
+		return text, err
+	case status < http.StatusInternalServerError:
 		return "", fmt.Errorf("%w: %s", errRefused, text)
 	}
-	return "", fmt.Errorf("%s: %s", response.Status, text)
+	return "", fmt.Errorf("status %d: %s", status, text)
 }
 
 // retry sends an idempotent request to one node after the other, until it succeeds or is refused.

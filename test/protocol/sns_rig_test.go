@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/url"
 	"strings"
 	"testing"
 	"time"
@@ -15,7 +14,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
-	"github.com/opencmq/cmq/internal/iam/auth"
+	"github.com/opencmq/cmq/test/awsclient"
 )
 
 // snsRig is an SNS client of a server whose account 1 has the topic "t" and the queue "q".
@@ -109,19 +108,15 @@ type batchOutcome struct {
 // post sends a request to a service. parameters are names and values in turn.
 func (r *snsRig) post(service, action string, parameters ...string) *snsResponse {
 	r.t.Helper()
-	form := url.Values{"Action": {action}, "Version": {"2010-03-31"}}
-	for i := 0; i < len(parameters); i += 2 {
-		form.Set(parameters[i], parameters[i+1])
+	aws := awsclient.Client{
+		Addr: r.host, Host: r.host, Region: r.region, KeyID: r.key.ID, Secret: r.key.Secret, Now: time.Now,
 	}
-	body := form.Encode()
-	request, err := http.NewRequest(http.MethodPost, "http://"+r.host+"/", strings.NewReader(body))
-	require.NoError(r.t, err)
 	if r.traceHeader != "" {
-		request.Header.Set("X-Amzn-Trace-Id", r.traceHeader)
+		aws.Header = http.Header{"X-Amzn-Trace-Id": {r.traceHeader}}
 	}
-	if r.key.ID != "" {
-		auth.SignSigV4(request, []byte(body), r.key.ID, r.key.Secret, auth.Scope{Region: r.region, Service: service}, time.Now())
-	}
+	form := awsclient.Form(action, append([]string{"Version", "2010-03-31"}, parameters...)...)
+	request, err := aws.NewRequest(r.t.Context(), service, form)
+	require.NoError(r.t, err)
 	return r.send(request)
 }
 

@@ -11,7 +11,6 @@ import (
 	"math"
 	"net"
 	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -27,8 +26,8 @@ import (
 	"github.com/opencmq/cmq/internal/frontend/cmqhttp"
 	"github.com/opencmq/cmq/internal/frontend/frontendtest"
 	"github.com/opencmq/cmq/internal/frontend/sqs"
-	"github.com/opencmq/cmq/internal/iam/auth"
 	"github.com/opencmq/cmq/internal/iam/quota"
+	"github.com/opencmq/cmq/test/awsclient"
 )
 
 // rig is the client port of a node, with an in-memory backend and a manual clock. Its account 1 has the topic "t" and the queue "q".
@@ -134,14 +133,11 @@ type response struct {
 // post sends a request to a service. parameters are names and values in turn.
 func (r *rig) post(service, action string, parameters ...string) *response {
 	r.t.Helper()
-	form := url.Values{"Action": {action}, "Version": {"2010-03-31"}}
-	for i := 0; i < len(parameters); i += 2 {
-		form.Set(parameters[i], parameters[i+1])
-	}
-	body := form.Encode()
-	request, err := http.NewRequest(http.MethodPost, r.base+"/", strings.NewReader(body))
+	addr := strings.TrimPrefix(r.base, "http://")
+	aws := awsclient.Client{Addr: addr, Host: addr, KeyID: "1", Secret: frontendtest.Secret, Now: r.clock.Now}
+	form := awsclient.Form(action, append([]string{"Version", "2010-03-31"}, parameters...)...)
+	request, err := aws.NewRequest(r.t.Context(), service, form)
 	require.NoError(r.t, err)
-	auth.SignSigV4(request, []byte(body), "1", frontendtest.Secret, auth.Scope{Region: "eu-west-1", Service: service}, r.clock.Now())
 	return r.send(request)
 }
 
