@@ -59,7 +59,7 @@ func TestErrorsMaskPasswordsOfMalformedAddresses(t *testing.T) {
 	}
 }
 
-// TestExportHasNoCredentialsOrHiddenNames complements the tests in internal/node that search all output for marker strings.
+// TestExportHasNoCredentialsOrHiddenNames complements the tests in test/scenarios that search all output for marker strings.
 func TestExportHasNoCredentialsOrHiddenNames(t *testing.T) {
 	t.Parallel()
 	withDev(t, filepath.Join(t.TempDir(), "d"), func(p servercmd.NodeAddrs, _ *devRun) {

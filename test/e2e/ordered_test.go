@@ -28,7 +28,7 @@ import (
 // may.
 //
 // The soak test does 50 moves on a quiet machine, and accepts no error at all. Neither does TestClientsNoticeNoRelocation of
-// internal/node, which runs on virtual time, where no node stalls.
+// test/scenarios, which runs on virtual time, where no node stalls.
 func TestOrderedQueueMoves(t *testing.T) {
 	t.Parallel()
 	moves := cluster.Size(t, "CMQ_E2E_ORDERED_MOVES", 3)

@@ -1,8 +1,6 @@
 package nodetest
 
 import (
-	"context"
-	"net"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -28,9 +26,13 @@ func (c *Cluster) AWS(id api.NodeID) awsclient.Client {
 
 // CMQ returns the SDK's client with the first key. It uses HTTP, unless the options include client.WithTCP.
 func (c *Cluster) CMQ(id api.NodeID, options ...client.Option) *client.Client {
-	dial := func(ctx context.Context, addr string) (net.Conn, error) { return Dial(ctx, "tcp", addr) }
-	options = append([]client.Option{client.WithHTTPClient(HTTPClient()), client.WithDialer(dial)}, options...)
-	sdk, err := client.New("http://"+c.Machine(id).Addr.HTTP, KeyID, Secret, options...)
+	return c.CMQWithKey(id, adminapi.Key{ID: KeyID, Secret: Secret}, options...)
+}
+
+// CMQWithKey is CMQ with another key.
+func (c *Cluster) CMQWithKey(id api.NodeID, key adminapi.Key, options ...client.Option) *client.Client {
+	options = append([]client.Option{OverNetwork()}, options...)
+	sdk, err := client.New("http://"+c.Machine(id).Addr.HTTP, key.ID, key.Secret, options...)
 	require.NoError(c.T, err)
 	c.T.Cleanup(func() { sdk.Close() })
 	return sdk

@@ -15,12 +15,13 @@ import (
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/base/vfs"
 	"github.com/opencmq/cmq/internal/node"
+	"github.com/opencmq/cmq/internal/raft/set"
 	"github.com/opencmq/cmq/internal/site/link"
 )
 
 // Cluster is the machines of one site. At the end of the test, its faults are healed and its nodes are stopped.
 type Cluster struct {
-	T *testing.T
+	T testing.TB
 
 	changes []Option // for all nodes
 
@@ -29,17 +30,17 @@ type Cluster struct {
 }
 
 // New returns a cluster in which no node runs yet. The changes apply to every node that it starts.
-func New(t *testing.T, changes ...Option) *Cluster {
+func New(t testing.TB, changes ...Option) *Cluster {
 	c := &Cluster{T: t, changes: changes, machines: map[api.NodeID]*Machine{}}
 	t.Cleanup(func() {
 		Heal(c.Machines()...)
-		c.Stop(c.IDs()...)
+		c.StopTogether(c.IDs()...)
 	})
 	return c
 }
 
 // Launch starts a new cluster with the nodes 1 to size, and does not wait for them.
-func Launch(t *testing.T, size int, changes ...Option) *Cluster {
+func Launch(t testing.TB, size int, changes ...Option) *Cluster {
 	c := New(t, changes...)
 	var ids []api.NodeID
 	for id := range api.NodeID(size) {
@@ -52,7 +53,7 @@ func Launch(t *testing.T, size int, changes ...Option) *Cluster {
 }
 
 // Start starts a new cluster with the nodes 1 to size, and waits until they are ready.
-func Start(t *testing.T, size int, changes ...Option) *Cluster {
+func Start(t testing.TB, size int, changes ...Option) *Cluster {
 	t.Helper()
 	c := Launch(t, size, changes...)
 	c.AwaitReady()
@@ -112,7 +113,8 @@ func (c *Cluster) StartNode(id api.NodeID, seeds []api.NodeID, changes ...Option
 
 // TryStartNode is StartNode for a start that may fail.
 func (c *Cluster) TryStartNode(id api.NodeID, seeds []api.NodeID, changes ...Option) (*Node, error) {
-	m, n := c.Machine(id), &Node{ID: id}
+	m := c.Machine(id)
+	n := &Node{ID: id, Machine: m}
 	m.resumeDisk()
 	opt := m.defaultOptions(c.Machines(seeds...))
 	opt.Failed = func(err error) {
@@ -146,9 +148,16 @@ func (c *Cluster) TryStartNode(id api.NodeID, seeds []api.NodeID, changes ...Opt
 // it is running.
 func (c *Cluster) Restart(id api.NodeID, changes ...Option) *Node {
 	c.T.Helper()
+	n, err := c.TryRestart(id, changes...)
+	require.NoError(c.T, err)
+	return n
+}
+
+// TryRestart is Restart for a start that may fail. Later starts do not inherit the changes of a failed start.
+func (c *Cluster) TryRestart(id api.NodeID, changes ...Option) (*Node, error) {
 	c.Stop(id)
 	m := c.Machine(id)
-	return c.StartNode(id, m.seeds, slices.Concat(m.changes, changes)...)
+	return c.TryStartNode(id, m.seeds, slices.Concat(m.changes, changes)...)
 }
 
 // Stop stops the nodes one after the other, as SIGTERM does. It ignores nodes that are not running.
@@ -161,6 +170,15 @@ func (c *Cluster) Stop(ids ...api.NodeID) {
 			closeExcept(listenersOf(&n.Options), nil)
 		}
 	}
+}
+
+// StopTogether stops the nodes at the same time, so that none waits to transfer its leaderships.
+func (c *Cluster) StopTogether(ids ...api.NodeID) {
+	var wg sync.WaitGroup
+	for _, id := range ids {
+		wg.Go(func() { c.Stop(id) })
+	}
+	wg.Wait()
 }
 
 // Crash ends a node without warning. The mode says which unsynced data its disk keeps.
@@ -206,4 +224,25 @@ func closeExcept(listeners, kept []net.Listener) {
 			l.Close()
 		}
 	}
+}
+
+// AwaitReplicated waits until every replica has all entries of its set. After that, a node can be lost even if it acknowledged
+// entries ahead of a slower node. A replica's last entry may be only in its memory, but an applied entry is on its disk.
+func (c *Cluster) AwaitReplicated() {
+	c.T.Helper()
+	require.Eventually(c.T, func() bool {
+		last := map[api.SetID]uint64{}
+		for _, n := range c.Nodes() {
+			for _, h := range n.Sets.All() {
+				status := make(chan set.Status, 1)
+				h.Host.Exec(func(now set.Now) { status <- h.Raft.Status(now) })
+				s := <-status
+				if had, ok := last[h.ID]; (ok && had != s.Last) || s.Applied != s.Last {
+					return false
+				}
+				last[h.ID] = s.Last
+			}
+		}
+		return true
+	}, StepTimeout, time.Millisecond, "a replica lags")
 }

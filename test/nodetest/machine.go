@@ -23,7 +23,7 @@ type Machine struct {
 	Addr     api.Node // the ID and the addresses of the node
 	SiteAddr string   // the address for the other site, or that of the witness
 
-	t          *testing.T
+	t          testing.TB
 	host       *memnet.Host
 	lags       serviceLags
 	heals      []func() // end the faults that involve this machine
@@ -34,7 +34,7 @@ type Machine struct {
 	changes []Option             // of the last start
 }
 
-func newMachine(t *testing.T, id api.NodeID) *Machine {
+func newMachine(t testing.TB, id api.NodeID) *Machine {
 	m := &Machine{t: t, host: network.NewHost(), Addr: api.Node{ID: id}, resumeDisk: func() {}}
 	for _, addr := range []*string{&m.Addr.Peer, &m.Addr.HTTP, &m.Addr.TCP, &m.Addr.Admin, &m.SiteAddr} {
 		l := m.listen(anyPort)

@@ -2,6 +2,7 @@ package nodetest
 
 import (
 	"context"
+	"errors"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/test/memnet"
 )
 
@@ -28,9 +30,20 @@ func HTTPClient() *http.Client {
 	return &http.Client{Transport: &http.Transport{DialContext: Dial, DisableKeepAlives: true}}
 }
 
+// OverNetwork makes the SDK use the network in memory, for HTTP and TCP.
+func OverNetwork() client.Option {
+	dial := func(ctx context.Context, addr string) (net.Conn, error) { return Dial(ctx, "tcp", addr) }
+	return func(c *client.Client) error {
+		return errors.Join(client.WithHTTPClient(HTTPClient())(c), client.WithDialer(dial)(c))
+	}
+}
+
+// Listen listens on the network in memory, outside all machines. Port 0 stands for a free port.
+func Listen(addr string) (net.Listener, error) { return network.Listen(addr) }
+
 // NewHTTPServer is httptest.NewServer on the network in memory. It is closed at the end of the test.
-func NewHTTPServer(t *testing.T, handler http.Handler) *httptest.Server {
-	l, err := network.Listen(anyPort)
+func NewHTTPServer(t testing.TB, handler http.Handler) *httptest.Server {
+	l, err := Listen(anyPort)
 	require.NoError(t, err)
 	s := &httptest.Server{Listener: l, Config: &http.Server{Handler: handler}}
 	s.Start()

@@ -13,7 +13,8 @@ import (
 type Node struct {
 	*node.Node
 	node.Parts
-	ID api.NodeID
+	ID      api.NodeID
+	Machine *Machine
 
 	crashed atomic.Bool
 }

@@ -2,6 +2,10 @@ package nodetest
 
 import (
 	"log/slog"
+	"net"
+	"testing"
+
+	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
@@ -15,13 +19,18 @@ const (
 	Account = "1"
 )
 
+// Key returns the first access key.
+func Key() api.AccessKey {
+	return api.AccessKey{ID: KeyID, Secret: Secret, Owner: Account, Enabled: true}
+}
+
 // Option changes the options of a node. It is called at each start, when the listeners are open. Only a node whose
 // Site is set keeps the listener for another site.
 type Option = func(*node.Options)
 
 func (m *Machine) defaultOptions(seeds []*Machine) node.Options {
 	opt := node.Options{
-		ID: m.Addr.ID, Cluster: "test", Key: api.AccessKey{ID: KeyID, Secret: Secret, Owner: Account, Enabled: true},
+		ID: m.Addr.ID, Cluster: "test", Key: Key(),
 		FS: m.Disk.Mount(), DataDir: DataDir, Storage: node.Storage{SegmentSize: 1 << 20},
 		HTTP: m.listen(m.Addr.HTTP), TCP: m.listen(m.Addr.TCP), Admin: m.listen(m.Addr.Admin),
 		Peer: m.listen(m.Addr.Peer), Dial: m.host.Dial, DialEndpoint: m.host.Dial,
@@ -39,3 +48,25 @@ func Quiet(o *node.Options) { o.Logger = slog.New(slog.DiscardHandler) }
 
 // AllowLoopback lets the node push to the servers of NewHTTPServer.
 func AllowLoopback(o *node.Options) { o.PushAllow = []string{"127.0.0.0/8"} }
+
+// WithoutPeers starts a single node that does not listen for other nodes.
+func WithoutPeers(o *node.Options) { o.Peer = nil }
+
+// OnSockets makes a node use real loopback sockets for clients, operators and endpoints. The test must run in real
+// time, and take the addresses from Node.Options: Machine.Addr and the clients of Cluster do not reach such a node.
+func OnSockets(t testing.TB) Option {
+	socket := func() net.Listener {
+		l, err := net.Listen("tcp", anyPort)
+		require.NoError(t, err)
+		return l
+	}
+	return func(o *node.Options) {
+		o.HTTP, o.TCP, o.Admin, o.DialEndpoint = socket(), socket(), socket(), nil
+		for i, seed := range o.Nodes {
+			o.Nodes[i] = api.Node{ID: seed.ID, Peer: seed.Peer}
+			if seed.ID == o.ID {
+				o.Nodes[i].HTTP, o.Nodes[i].TCP = o.HTTP.Addr().String(), o.TCP.Addr().String()
+			}
+		}
+	}
+}

@@ -1,8 +1,11 @@
 package nodetest
 
 import (
+	"context"
 	"testing"
+	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -47,4 +50,32 @@ func (n *Node) MustChangeLink(t *testing.T, change adminapi.LinkChange) *adminap
 	done, err := n.Site.Linker.ChangeLink(Context(t), &change)
 	require.NoError(t, err)
 	return done
+}
+
+// MirrorOf returns the status of a queue's first placement unit at the node's site.
+func (n *Node) MirrorOf(ctx context.Context, queue string) (s api.MirrorStatus) {
+	if q := n.Meta.Table().Queue("1", queue); q != nil {
+		if reply, err := n.Router.Here(ctx, api.Request{Shard: q.Shards[0].ID, Call: &api.MirrorControl{Step: api.MirrorGetStatus}}); err == nil {
+			s, _ = api.ReadPayload[api.MirrorStatus](reply.Payload)
+		}
+	}
+	return s
+}
+
+// MustSwitch begins a switch as soon as the checks allow it, and waits for its end.
+func (n *Node) MustSwitch(t *testing.T, c adminapi.SwitchChange, at *Node) *adminapi.SwitchPlan {
+	t.Helper()
+	var p *adminapi.SwitchPlan
+	require.EventuallyWithT(t, func(eventually *assert.CollectT) {
+		var err error
+		p, err = n.Site.Switches.Switch(Context(t), &c)
+		require.NoError(eventually, err)
+		require.Nil(eventually, p.FirstBlocker())
+	}, TestTimeout, 10*time.Millisecond)
+	Await(t, func() bool {
+		s := at.Meta.Table().Sites().Switch
+		return s.ID() == p.Switch.SwitchID && !s.InProgress()
+	})
+	require.Empty(t, at.Meta.Table().Sites().Switch.AbortReason)
+	return p
 }

@@ -27,19 +27,19 @@ func Run(t *testing.T, test func(*testing.T)) {
 }
 
 // Context returns a context that ends after TestTimeout.
-func Context(t *testing.T) context.Context { return contextFor(t, TestTimeout) }
+func Context(t testing.TB) context.Context { return contextFor(t, TestTimeout) }
 
 // Context returns a context that ends after StepTimeout.
 func (c *Cluster) Context() context.Context { return contextFor(c.T, StepTimeout) }
 
-func contextFor(t *testing.T, d time.Duration) context.Context {
+func contextFor(t testing.TB, d time.Duration) context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), d)
 	t.Cleanup(cancel)
 	return ctx
 }
 
 // Await waits until the condition is true, and fails the test after TestTimeout.
-func Await(t *testing.T, condition func() bool) {
+func Await(t testing.TB, condition func() bool) {
 	t.Helper()
 	require.Eventually(t, condition, TestTimeout, 5*time.Millisecond)
 }

@@ -192,9 +192,9 @@ func (id ID) Test() (pkg, name string) {
 	case PreferredPriorityIgnored:
 		return "internal/core/broker", "TestPreferredPriorityIsServedFirst"
 	case PlacementFromNodeList:
-		return "internal/node", "TestLongerListMovesNoQueue"
+		return "test/scenarios/replicas", "TestLongerListMovesNoQueue"
 	case ClusterIDFromName:
-		return "internal/node", "TestNodeOfAnotherClusterWithTheSameNameIsRejected"
+		return "test/scenarios/replicas", "TestNodeOfAnotherClusterWithTheSameNameIsRejected"
 	case TemporaryKeyIgnoresRule: // few seeds have two sites, trust rules and a revocation
 		return "internal/sim", "TestRevocationsEndTemporaryKeys"
 	case FullestDiskCounts:
@@ -204,7 +204,7 @@ func (id ID) Test() (pkg, name string) {
 	case SetNumberUsedAgain:
 		return "internal/sim", "TestNewSetGivenUp"
 	case BackupWithoutBarrier:
-		return "internal/node", "TestBackupWhileMessagesChangeSets"
+		return "test/scenarios/replicas", "TestBackupWhileMessagesChangeSets"
 	case GapAccepted, ChangeAppliedTwice:
 		return "internal/engine", "TestChangesAreAppliedOnceAndInOrder"
 	case DeadLetterNumbersRestart:
@@ -222,11 +222,11 @@ func (id ID) Test() (pkg, name string) {
 	case RetriesOutlastRetention:
 		return "internal/delivery/push/scheduler", "TestBlockingMessageIsGivenUpBeforeTheRetentionEnds"
 	case DeadLetterQueueSealed:
-		return "internal/node", "TestMovedDeadLetterQueueKeepsAGroupInOrder"
+		return "test/scenarios/messages", "TestMovedDeadLetterQueueKeepsAGroupInOrder"
 	case DeadLetterPassesLock:
 		return "internal/core/broker", "TestDeadLettersOfAGroupKeepTheirOrder"
 	case SequenceNumberByPosition:
-		return "internal/node", "TestSequenceNumbersRiseThroughAMoveAndARestore"
+		return "test/scenarios/messages", "TestSequenceNumbersRiseThroughAMoveAndARestore"
 	case ResendWithoutLock:
 		return "internal/cli", "TestResendExcludesAnotherNode"
 	case SequenceNumberRepeated:
@@ -248,15 +248,15 @@ func (id ID) Test() (pkg, name string) {
 	case LinkDropsExpiry:
 		return "internal/site/link", "TestLateCallIsNotServed"
 	case ReplicaAlwaysCurrent, StaleMetadataServed:
-		return "internal/node", "TestNodesWithoutPathToTheMetadataStopServing"
+		return "test/scenarios/replicas", "TestNodesWithoutPathToTheMetadataStopServing"
 	case StallIgnored, ReconnectEndsStall:
-		return "internal/node", "TestLeaderThatLosesLargePacketsIsReplaced"
+		return "test/scenarios/replicas", "TestLeaderThatLosesLargePacketsIsReplaced"
 	case RelaysOnlyByHint:
-		return "internal/node", "TestEveryNodeServesInRingAndBridge"
+		return "test/scenarios/replicas", "TestEveryNodeServesInRingAndBridge"
 	case UnreadyDuringElection:
-		return "internal/node", "TestHealthyNodesStayReadyWhileOneIsCutOff"
+		return "test/scenarios/replicas", "TestHealthyNodesStayReadyWhileOneIsCutOff"
 	case ReadyWithoutRoute:
-		return "internal/node", "TestNodeWithoutRouteToALeaderIsNotReady"
+		return "test/scenarios/replicas", "TestNodeWithoutRouteToALeaderIsNotReady"
 	case AnswersTwice:
 		return "internal/route", "TestOneAnswer"
 	case BackoffNotDoubled: // 200 seeds do not find it reliably

@@ -1,0 +1,39 @@
+package replicas
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/node"
+	"github.com/opencmq/cmq/test/nodetest"
+	"github.com/opencmq/cmq/test/scenarios/fixture"
+)
+
+// TestRestoredNodeNeedsItsCredentials: a backup of release 0.2.0 shows whether the cluster had a secret, but not whether it had certificates.
+func TestRestoredNodeNeedsItsCredentials(t *testing.T) {
+	t.Parallel()
+	for _, row := range []struct {
+		setting     string
+		asRelease02 bool
+	}{{"cluster.secret_file", false}, {"cluster.secret_file", true}, {"peer.cert_file", false}} {
+		t.Run(fmt.Sprint(row), func(t *testing.T) {
+			nodetest.Run(t, func(t *testing.T) {
+				m := nodetest.New(t)
+				place, bodies := backupOfOneNode(m, peerCredentials[row.setting](t), row.asRelease02)
+				restored := restoreOn(m, 1, place)
+				_, err := m.TryStartNode(1, []api.NodeID{1}, nodetest.WithoutPeers)
+				require.ErrorContains(t, err, "was restored from a cluster whose nodes had a secret or certificates")
+				require.Equal(t, []string{row.setting}, restored.Protections)
+
+				if row.setting == "peer.cert_file" { // without the secret, the access keys would be lost as well
+					n := m.StartNode(1, []api.NodeID{1}, nodetest.WithoutPeers, func(o *node.Options) { o.PeerTLS = "off" })
+					m.AwaitReady()
+					require.Equal(t, bodies, fixture.ReceiveBodies(m, n, "orders", len(bodies)))
+				}
+			})
+		})
+	}
+}

@@ -1,0 +1,151 @@
+package replicas
+
+import (
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/base/vfs"
+	"github.com/opencmq/cmq/internal/cluster/peers"
+	"github.com/opencmq/cmq/internal/cluster/placement"
+	"github.com/opencmq/cmq/internal/node"
+	"github.com/opencmq/cmq/test/nodetest"
+	"github.com/opencmq/cmq/test/scenarios/fixture"
+)
+
+// awaitCanStop asks node 1 whether a node can stop, until the response has this status and contains this text.
+func awaitCanStop(m *nodetest.Cluster, id api.NodeID, status int, text string) {
+	m.T.Helper()
+	got, body := 0, ""
+	for end := time.Now().Add(nodetest.StepTimeout); time.Now().Before(end); <-time.After(100 * time.Millisecond) {
+		got, body = fixture.StatusAndBody(adminapi.CanStop.Call(m.T.Context(), m.Node(1).AdminClient(), url.Values{"node": {fmt.Sprint(id)}}))
+		if got == status && strings.Contains(body, text) {
+			return
+		}
+	}
+	m.T.Fatalf("can node %d stop? The answer is %d %s; want %d %s", id, got, body, status, text)
+}
+
+// noReplicaDirs is a disk on which the creation of a replica's directory waits until release is closed.
+type noReplicaDirs struct {
+	vfs.FS
+	release <-chan struct{}
+}
+
+func (d noReplicaDirs) Stat(name string) (vfs.Info, error) {
+	if strings.Contains(name, "set-") {
+		<-d.release
+	}
+	return d.FS.Stat(name)
+}
+
+func TestCanStop(t *testing.T) {
+	three := []api.NodeID{1, 2, 3}
+	for name, test := range map[string]func(*nodetest.Cluster){
+		"another node is stopped": func(m *nodetest.Cluster) {
+			m.Stop(3)
+			awaitCanStop(m, 2, http.StatusConflict, "node 3 does not answer")
+			awaitCanStop(m, 3, http.StatusOK, "node 3 can stop")
+		},
+		"another node is stopping": func(m *nodetest.Cluster) {
+			m.Node(3).Health.Drain()
+			awaitCanStop(m, 2, http.StatusConflict, "node 3 is stopping")
+		},
+		"the disk of another node is full": func(m *nodetest.Cluster) {
+			m.Stop(3)
+			m.StartNode(3, three, func(o *node.Options) { o.Storage.SoftFree, o.Storage.HardFree = 1<<62, 1 })
+			m.AwaitReady()
+			awaitCanStop(m, 2, http.StatusConflict, "the disk of node 3 is full")
+			awaitCanStop(m, 3, http.StatusOK, "node 3 can stop")
+		},
+		"another node has a new disk": func(m *nodetest.Cluster) {
+			m.Stop(3)
+			m.EmptyDisks(3)
+			release := make(chan struct{})
+			func() {
+				defer close(release)
+				m.StartNode(3, three, func(o *node.Options) { o.FS = noReplicaDirs{o.FS, release} })
+				awaitCanStop(m, 2, http.StatusConflict, "the replica on node 3 has not caught up yet")
+			}()
+			awaitCanStop(m, 2, http.StatusOK, "node 2 can stop")
+		},
+		"the other nodes cannot reach each other": func(m *nodetest.Cluster) {
+			m.Stop(2, 3)
+			nodetest.Cut(m.Machines(2), m.Machines(3))
+			m.StartNode(2, three)
+			m.StartNode(3, three)
+			awaitCanStop(m, 1, http.StatusConflict, "cannot reach each other")
+			awaitCanStop(m, 2, http.StatusOK, "node 2 can stop")
+		},
+		"no other node is ready": func(m *nodetest.Cluster) {
+			m.Node(1).Health.SetExcluded("it serves no clients")
+			m.Node(3).Health.SetExcluded("it serves no clients")
+			awaitCanStop(m, 2, http.StatusConflict, "no other node is ready")
+		},
+		"the node does not exist": func(m *nodetest.Cluster) { awaitCanStop(m, 9, http.StatusNotFound, "the cluster has no node 9") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			nodetest.Run(t, func(t *testing.T) {
+				m := nodetest.New(t)
+				for _, id := range three {
+					m.StartNode(id, three, func(o *node.Options) { o.Finalize = true })
+				}
+				m.AwaitReady()
+				awaitCanStop(m, 2, http.StatusOK, "node 2 can stop")
+				test(m)
+			})
+		})
+	}
+}
+
+func TestDrainRefusesATargetPartitionedFromAnotherReplica(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		m, three := nodetest.New(t), []api.NodeID{1, 2, 3}
+		for _, id := range three {
+			m.StartNode(id, three, func(o *node.Options) { o.Finalize = true })
+		}
+		m.AwaitReady()
+		heal := nodetest.Cut(m.Machines(4), m.Machines(2))
+		joinCluster(m, 4, 1)
+		<-time.After(2 * peers.ResponsiveWithin)
+		status, answer := postNodeChange(m.Node(1), &adminapi.NodeChange{Do: "drain", Node: 3, Successor: 4})
+		require.Equal(t, http.StatusConflict, status)
+		require.Contains(t, answer, "it and node 2, which has a replica of set 0 too, cannot reach each other")
+
+		m.Stop(4)
+		<-time.After(2 * placement.ReportMaxAge) // the node's report of free space is outdated when it returns
+		heal()
+		joinCluster(m, 4, 1)
+		require.Eventually(t, func() bool { return m.Node(1).Network.IsResponsive(4) && m.Node(2).Network.IsResponsive(4) }, nodetest.StepTimeout, time.Millisecond)
+		awaitSettings(m, 1) // they come on the connection for calls, which node 1 may dial again later than the one for heartbeats
+		status, answer = postNodeChange(m.Node(1), &adminapi.NodeChange{Do: "drain", Node: 3, Successor: 4})
+		require.Equal(t, http.StatusOK, status, answer)
+	})
+}
+
+// Nodes of release 0.2.0 ask the leader of each set for its replicas to answer can-stop.
+func TestLeaderListsReplicasForRelease02(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		m, three := nodetest.New(t), []api.NodeID{1, 2, 3}
+		for _, id := range three {
+			m.StartNode(id, three, func(o *node.Options) { o.Finalize = true })
+		}
+		m.AwaitReady()
+		m.Stop(3)
+		require.Eventually(t, func() bool {
+			reply, err := m.Node(2).Router.Do(m.Context(), 1, api.Request{Call: &api.ListReplicas{}})
+			if err != nil {
+				return false
+			}
+			list := api.ReadReplicas(reply.Numbers)
+			return len(list) == 3 && list[0].Present && list[1].Present && !list[2].Present && list[2].Votes
+		}, nodetest.StepTimeout, nodetest.StepTimeout/100)
+	})
+}
