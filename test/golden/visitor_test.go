@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"log/slog"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -23,12 +21,13 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/internal/base/vfs"
 	"github.com/opencmq/cmq/internal/iam/oidc"
 	"github.com/opencmq/cmq/internal/iam/secret"
 	"github.com/opencmq/cmq/internal/node"
 	"github.com/opencmq/cmq/test/cluster"
-	"github.com/opencmq/cmq/test/loopback"
 	"github.com/opencmq/cmq/test/memnet"
+	"github.com/opencmq/cmq/test/nodetest"
 )
 
 // visitor runs the present program on a release's data, and checks the data against the record. It removes each verified message
@@ -41,8 +40,8 @@ type visitor struct {
 	r     *record
 	dir   string
 	clock *shiftedClock
-	net   memnet.Network // between nodes, and from nodes to endpoints
-	nodes []*node.Node   // of this program, in this process
+	net   memnet.Network    // from nodes to endpoints
+	nodes *nodetest.Cluster // of this program, in this process; nil while they are stopped
 	c     *client.Client
 	names map[string]string // of queues, by their ids
 	at    addresses         // of the first node
@@ -117,32 +116,16 @@ func (v *visitor) start(at int64) {
 // startNodes starts all nodes and does not wait for them.
 func (v *visitor) startNodes(at int64) {
 	v.clock.goTo(at)
-	admin, err := loopback.Listen()
-	require.NoError(v.t, err)
-	var all []api.Node
-	listeners := make([]net.Listener, v.r.Nodes)
-	for i := range listeners {
-		l, err := loopback.Listen()
-		require.NoError(v.t, err)
-		listeners[i] = l
-		all = append(all, api.Node{ID: api.NodeID(i + 1), HTTP: l.Addr().String(), Peer: fmt.Sprintf("node%d:7672", i+1)})
-	}
-	all[0].Admin = admin.Addr().String()
-	v.at = addresses{http: all[0].HTTP, admin: all[0].Admin, now: v.clock.Now, subscriber: &v.subscriber}
-	for i, l := range listeners {
-		peer, err := v.net.Listen(all[i].Peer)
-		require.NoError(v.t, err)
-		n, err := node.Start(node.Options{
-			ID: api.NodeID(i + 1), DataDir: v.dirOf(i + 1), Cluster: v.r.Cluster, Nodes: all, HTTP: l, Peer: peer, Dial: v.net.Dial,
-			Key:     api.AccessKey{ID: cluster.SecretID, Secret: cluster.SecretKey, Owner: owner, Enabled: true},
-			Storage: node.Storage{SegmentSize: 1 << 20, Keys: v.keys(storageKeyFile)}, Issuers: v.issuers(),
-			Logger: slog.New(slog.NewTextHandler(v.t.Output(), nil)), Clock: v.clock,
-			Admin: admin, Secret: v.keys(secretFile), Site: v.site, Link: v.link, LeaseTerm: leaseTerm, KeepUsage: retention, KeepAudit: retention,
-			PushAllow: []string{"127.0.0.0/8"}, DialEndpoint: v.net.Dial,
-		})
-		admin = nil // only the first node has an admin address
-		require.NoError(v.t, err)
-		v.nodes = append(v.nodes, n)
+	v.nodes = nodetest.Launch(v.t, v.r.Nodes, nodetest.OnSockets(v.t), nodetest.AllowLoopback, func(o *node.Options) {
+		o.FS, o.DataDir, o.Cluster, o.Clock = vfs.OS(), v.dirOf(int(o.ID)), v.r.Cluster, v.clock
+		o.Key.ID, o.Key.Secret, o.Issuers = cluster.SecretID, cluster.SecretKey, v.issuers()
+		o.Secret, o.Storage.Keys = v.keys(secretFile), v.keys(storageKeyFile)
+		o.Site, o.Link, o.LeaseTerm = v.site, v.link, leaseTerm
+		o.KeepUsage, o.KeepAudit, o.DialEndpoint = retention, retention, v.net.Dial
+	})
+	first := v.nodes.Node(1).Options
+	v.at = addresses{
+		http: first.HTTP.Addr().String(), admin: first.Admin.Addr().String(), now: v.clock.Now, subscriber: &v.subscriber,
 	}
 }
 
@@ -168,7 +151,7 @@ func (v *visitor) keys(name string) *secret.Ring {
 func (v *visitor) connect() {
 	ctx, cancel := context.WithTimeout(v.ctx, waitTimeout)
 	defer cancel()
-	for _, n := range v.nodes {
+	for _, n := range v.nodes.Nodes() {
 		require.NoError(v.t, n.Ready(ctx))
 	}
 	var err error
@@ -193,10 +176,8 @@ func (v *visitor) sumOfTerms() (sum uint64) {
 }
 
 func (v *visitor) stop() {
-	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
-	defer cancel()
-	for _, n := range v.nodes {
-		require.NoError(v.t, n.Stop(ctx))
+	if v.nodes != nil {
+		v.nodes.Stop(v.nodes.IDs()...)
 	}
 	if v.c != nil {
 		v.c.Close()

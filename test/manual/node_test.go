@@ -1,11 +1,7 @@
 package manual
 
 import (
-	"context"
 	"io"
-	"log/slog"
-	"math/rand/v2"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"strconv"
@@ -15,10 +11,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/vfs"
 	"github.com/opencmq/cmq/internal/node"
-	"github.com/opencmq/cmq/test/cluster"
+	"github.com/opencmq/cmq/test/nodetest"
 )
 
 // The key of the worked example.
@@ -40,12 +34,6 @@ type service struct {
 }
 
 func startService(t *testing.T) *service {
-	listen := func() net.Listener {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		require.NoError(t, err)
-		return l
-	}
-	web, tcp, admin := listen(), listen(), listen()
 	taken := make(chan string, 100)
 	endpoint := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		body, err := io.ReadAll(r.Body)
@@ -54,24 +42,11 @@ func startService(t *testing.T) *service {
 		}
 	}))
 	t.Cleanup(endpoint.Close)
-	n, err := node.Start(node.Options{
-		ID: 1, DataDir: "data", Cluster: "manual", HTTP: web, TCP: tcp, Admin: admin, FS: vfs.NewDisk(rand.New(rand.NewPCG(1, 1))).Mount(),
-		Nodes:     []api.Node{{ID: 1, HTTP: web.Addr().String(), TCP: tcp.Addr().String(), Peer: "node1:7672"}},
-		Key:       api.AccessKey{ID: secretID, Secret: secretKey, Owner: "1", Enabled: true},
-		Storage:   node.Storage{SegmentSize: 1 << 20},
-		PushAllow: []string{"127.0.0.1"},
-		Logger:    slog.New(slog.NewTextHandler(t.Output(), nil)),
+	c := nodetest.Start(t, 1, nodetest.OnSockets(t), nodetest.WithoutPeers, func(o *node.Options) {
+		o.Cluster, o.Key.ID, o.Key.Secret, o.PushAllow = "manual", secretID, secretKey, []string{"127.0.0.1"}
 	})
-	require.NoError(t, err)
-	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), waitLimit)
-		defer cancel()
-		require.NoError(t, n.Stop(ctx))
-	})
-	ctx, cancel := context.WithTimeout(t.Context(), waitLimit)
-	defer cancel()
-	require.NoError(t, n.Ready(ctx))
-	require.NoError(t, cluster.AwaitNewestLevel("http://"+admin.Addr().String(), waitLimit))
+	c.AwaitNewestLevel()
+	web, tcp := c.Node(1).Options.HTTP, c.Node(1).Options.TCP
 	return &service{t: t, http: web.Addr().String(), tcp: tcp.Addr().String(), endpoint: endpoint.URL, taken: taken}
 }
 

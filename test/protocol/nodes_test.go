@@ -3,9 +3,6 @@
 package protocol
 
 import (
-	"context"
-	"log/slog"
-	"net"
 	"net/http"
 	"testing"
 	"testing/synctest"
@@ -18,7 +15,7 @@ import (
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/node"
 	"github.com/opencmq/cmq/internal/testserver"
-	"github.com/opencmq/cmq/test/memnet"
+	"github.com/opencmq/cmq/test/nodetest"
 )
 
 func init() {
@@ -34,49 +31,19 @@ func onNodes(count int) func(*testing.T, func(*server)) {
 
 // startNodes starts a cluster whose nodes share a clock. The test's requests go to the last node.
 func startNodes(t *testing.T, count int) *server {
-	network, offset := &memnet.Network{Buffer: 256 << 10}, clock.NewOffset()
-	key := api.AccessKey{ID: "AKIDtest", Secret: "secret", Enabled: true}
-	listen := func(addr *string) net.Listener {
-		l, err := network.Listen(anyPort)
-		require.NoError(t, err)
-		*addr = l.Addr().String()
-		return l
-	}
-	addrs, options := make([]api.Node, count), make([]node.Options, count)
-	for i := range count {
-		a := &addrs[i]
-		a.ID = api.NodeID(i + 1)
-		options[i] = node.Options{
-			ID: a.ID, Cluster: "test", Nodes: addrs, Key: key, DataDir: t.TempDir(), Storage: node.Storage{SegmentSize: 1 << 20, CacheBytes: 1 << 20},
-			HTTP: listen(&a.HTTP), TCP: listen(&a.TCP), Peer: listen(&a.Peer), Admin: listen(&a.Admin), Dial: network.Dial, DialEndpoint: network.Dial,
-			Clock: offset, LeaseClock: clock.Real().Mono, ClockSkew: 2 * time.Hour, PushAllow: []string{"127.0.0.0/8"}, UnsignedAdmin: "loopback",
-			Logger:     slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})),
-			TestServer: node.TestServer{SharesProcess: true},
-		}
-	}
+	offset := clock.NewOffset()
+	c := nodetest.Start(t, count, nodetest.OnRealDisk(t), nodetest.AllowLoopback, func(o *node.Options) {
+		o.Clock, o.ClockSkew, o.UnsignedAdmin, o.Storage.CacheBytes = offset, 2*time.Hour, "loopback", 1<<20
+	})
+	c.AwaitNewestLevel()
 	var nodes []*node.Node
-	for _, opt := range options {
-		n, err := node.Start(opt)
-		require.NoError(t, err)
-		t.Cleanup(func() {
-			stopped, stop := context.WithCancel(context.Background())
-			stop() // so that the node does not wait for requests or hand over its sets
-			require.NoError(t, n.Stop(stopped))
-		})
-		nodes = append(nodes, n)
+	for _, n := range c.Nodes() {
+		nodes = append(nodes, n.Node)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	for _, n := range nodes {
-		require.NoError(t, n.Ready(ctx))
-	}
-	for _, n := range nodes {
-		require.NoError(t, n.AwaitNewestLevel(ctx))
-	}
-	last := addrs[count-1]
+	key, last := nodetest.Key(), c.Machine(api.NodeID(count)).Addr
 	s := &server{
 		t: t, host: last.HTTP, tcp: last.TCP, adminURL: "http://" + last.Admin, root: adminapi.Key{ID: key.ID, Secret: key.Secret},
-		dial: network.Dial, listen: network.Listen, now: offset.Now,
+		dial: nodetest.Dial, listen: nodetest.Listen, now: offset.Now,
 		jump: func(d time.Duration) { require.NoError(t, testserver.Advance(t.Context(), offset, d, nodes...)) },
 	}
 	// Timestamps in seconds are exact if a test starts just after a whole second. The time of a replica set may be milliseconds behind.

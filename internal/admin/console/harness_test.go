@@ -1,13 +1,9 @@
 package console_test
 
 import (
-	"context"
 	"encoding/json"
 	"html"
 	"io"
-	"log/slog"
-	"math/rand/v2"
-	"net"
 	"net/http"
 	"net/http/cookiejar"
 	"net/url"
@@ -21,18 +17,19 @@ import (
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
-	"github.com/opencmq/cmq/internal/base/vfs"
 	"github.com/opencmq/cmq/internal/node"
+	"github.com/opencmq/cmq/test/nodetest"
 )
 
 var (
-	key         = api.AccessKey{ID: "AKIDtest", Secret: "secret", Owner: "1", Enabled: true}
+	key         = nodetest.Key()
 	waitTimeout = time.Minute
 )
 
 // testConsole is a node with an in-memory disk, and a browser for its console.
 type testConsole struct {
 	t       testing.TB
+	cluster *nodetest.Cluster
 	address string // http://host:port
 	client  *client.Client
 	admin   string // the admin address, in the same form
@@ -40,30 +37,20 @@ type testConsole struct {
 }
 
 func open(t testing.TB, change ...func(*node.Options)) *testConsole {
-	web, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	address := web.Addr().String()
-	admin, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	opt := node.Options{
-		ID: 1, DataDir: "data", Cluster: "test", Key: key, HTTP: web, Admin: admin, Console: "/console/", Version: "test",
-		Nodes: []api.Node{{ID: 1, HTTP: address}}, FS: vfs.NewDisk(rand.New(rand.NewPCG(1, 1))).Mount(),
-		Storage: node.Storage{SegmentSize: 1 << 20}, Logger: slog.New(slog.NewTextHandler(t.Output(), nil)), KeepAudit: 24 * time.Hour, KeepUsage: 24 * time.Hour,
+	return openCluster(t, 1, change...)
+}
+
+// openCluster starts a cluster, and opens the console of its first node.
+func openCluster(t testing.TB, size int, change ...func(*node.Options)) *testConsole {
+	withConsole := func(o *node.Options) {
+		o.Console, o.Version, o.KeepAudit, o.KeepUsage = "/console/", "test", 24*time.Hour, 24*time.Hour
 	}
-	for _, f := range change {
-		f(&opt)
+	c := nodetest.Start(t, size, append([]nodetest.Option{nodetest.OnSockets(t), withConsole}, change...)...)
+	first := c.Node(1).Options
+	s := &testConsole{
+		t: t, cluster: c, address: "http://" + first.HTTP.Addr().String(), admin: "http://" + first.Admin.Addr().String(),
 	}
-	n, err := node.Start(opt)
-	require.NoError(t, err)
-	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
-		defer cancel()
-		require.NoError(t, n.Stop(ctx))
-	})
-	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
-	defer cancel()
-	require.NoError(t, n.Ready(ctx))
-	s := &testConsole{t: t, address: "http://" + address, admin: "http://" + admin.Addr().String()}
+	var err error
 	s.client, err = client.New(s.address, key.ID, key.Secret)
 	require.NoError(t, err)
 	t.Cleanup(func() { s.client.Close() })

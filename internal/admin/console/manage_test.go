@@ -3,7 +3,6 @@ package console_test
 import (
 	"encoding/json"
 	"html"
-	"net"
 	"net/url"
 	"regexp"
 	"strings"
@@ -15,7 +14,6 @@ import (
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
-	"github.com/opencmq/cmq/internal/node"
 )
 
 // TestQueueLifecycle creates, uses and deletes a queue, with typical input mistakes along the way.
@@ -266,9 +264,8 @@ func TestSettingsFormKeepsConcurrentChanges(t *testing.T) {
 
 // TestTransactionToTrace follows a message that is committed, received and deleted in the console.
 func TestTransactionToTrace(t *testing.T) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0") // only the TCP protocol can prepare messages
-	require.NoError(t, err)
-	s := open(t, func(o *node.Options) { o.TCP, o.Nodes[0].TCP = listener, listener.Addr().String() })
+	s := open(t)
+	listener := s.cluster.Node(1).Options.TCP // only the TCP protocol can prepare messages
 	producer, err := client.New("tcp://"+listener.Addr().String(), key.ID, key.Secret)
 	require.NoError(t, err)
 	defer producer.Close()

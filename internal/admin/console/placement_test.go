@@ -1,48 +1,18 @@
 package console_test
 
 import (
-	"context"
-	"math/rand/v2"
-	"net"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/client"
-	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/vfs"
 	"github.com/opencmq/cmq/internal/node"
 )
-
-// withThreeNodes starts two more nodes, so that there are three sets.
-func withThreeNodes(t *testing.T) func(*node.Options) {
-	return func(first *node.Options) {
-		first.Finalize, first.Nodes = true, append(first.Nodes, api.Node{ID: 2}, api.Node{ID: 3})
-		var peers []net.Listener
-		for i := range first.Nodes {
-			peer, err := net.Listen("tcp", "127.0.0.1:0")
-			require.NoError(t, err)
-			peers, first.Nodes[i].Peer = append(peers, peer), peer.Addr().String()
-		}
-		first.Peer = peers[0]
-		for i := 1; i < len(peers); i++ {
-			opt := *first
-			opt.ID, opt.Peer, opt.HTTP, opt.Admin, opt.FS = api.NodeID(i+1), peers[i], nil, nil, vfs.NewDisk(rand.New(rand.NewPCG(1, 1))).Mount()
-			n, err := node.Start(opt)
-			require.NoError(t, err)
-			t.Cleanup(func() {
-				ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
-				defer cancel()
-				require.NoError(t, n.Stop(ctx))
-			})
-		}
-	}
-}
 
 // TestSplitAndMove checks that each change is previewed, and then executed as previewed.
 func TestSplitAndMove(t *testing.T) {
 	t.Parallel()
-	s := open(t, withThreeNodes(t))
+	s := openCluster(t, 3, func(o *node.Options) { o.Finalize = true })
 	_, err := s.client.CreateQueue(t.Context(), "orders", client.Settings{})
 	require.NoError(t, err)
 	_, err = s.client.Queue("orders").Send(t.Context(), "one")

@@ -1,9 +1,6 @@
 package console_test
 
 import (
-	"log/slog"
-	"math/rand/v2"
-	"net"
 	"strings"
 	"testing"
 
@@ -11,7 +8,6 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
-	"github.com/opencmq/cmq/internal/base/vfs"
 	"github.com/opencmq/cmq/internal/cluster/drift"
 	"github.com/opencmq/cmq/internal/node"
 )
@@ -28,27 +24,13 @@ func TestPageForANewNodeHasTheSettingsAndFiles(t *testing.T) {
 }
 
 func TestClusterPageShowsSettingsThatDiffer(t *testing.T) {
-	var seeds []api.Node
-	var peers []net.Listener
-	for id := range api.NodeID(2) {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		require.NoError(t, err)
-		seeds, peers = append(seeds, api.Node{ID: id + 1, Peer: l.Addr().String()}), append(peers, l)
-	}
 	allow := func(value string) func(string) []drift.Setting {
 		return func(string) []drift.Setting {
 			return []drift.Setting{{Name: "push.allow", Value: value, Digest: "of " + value, Impact: adminapi.ImpactMessages}}
 		}
 	}
-	s := open(t, func(o *node.Options) {
-		o.Peer, o.Nodes[0].Peer, o.SharedSettings = peers[0], seeds[0].Peer, allow("10.0.0.0/8")
-	}).signInWithBothKeys()
-	second, err := node.Start(node.Options{
-		ID: 2, DataDir: "data", Cluster: "test", Join: true, Nodes: seeds, Peer: peers[1], SharedSettings: allow(""),
-		FS: vfs.NewDisk(rand.New(rand.NewPCG(2, 2))).Mount(), Storage: node.Storage{SegmentSize: 1 << 20}, Logger: slog.New(slog.DiscardHandler),
-	})
-	require.NoError(t, err)
-	defer func() { require.NoError(t, second.Stop(t.Context())) }()
+	s := open(t, func(o *node.Options) { o.SharedSettings = allow("10.0.0.0/8") }).signInWithBothKeys()
+	s.cluster.StartNode(2, []api.NodeID{1, 2}, func(o *node.Options) { o.Join, o.SharedSettings = true, allow("") })
 	s.awaitText("cluster", `10.0.0.0/8&#34; on node 1; not set on node 2`)
 }
 

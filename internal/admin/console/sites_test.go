@@ -3,7 +3,6 @@ package console_test
 import (
 	"encoding/json"
 	"io"
-	"net"
 	"net/http"
 	"strings"
 	"testing"
@@ -18,9 +17,7 @@ import (
 )
 
 func openSite(t *testing.T, number api.SiteID, name string) *testConsole {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	return open(t, func(o *node.Options) { o.Site, o.SiteName, o.Link.Listener = number, name, l })
+	return open(t, func(o *node.Options) { o.Site, o.SiteName = number, name })
 }
 
 // callAction calls a site action of the admin API, and returns the status and the response body.
