@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -42,11 +43,11 @@ func lifeOfAMessage(t *testing.T, srv *cmqtest.Server, c *client.Client) {
 
 func TestDelayLockDeadLetterAndExpiry(t *testing.T) { overBothProtocols(t, lifeOfAMessage) }
 
-// The test takes the best of several runs, because other tests may keep the machine busy.
+// The limits apply to the best of several runs, and only in make soak NAME=cmqtest-bench.
 func TestStartAndAdvanceAreQuick(t *testing.T) {
 	const startLimit, testLimit = 100 * time.Millisecond, time.Second
 	start, whole := time.Hour, time.Hour
-	for i := range 20 {
+	for i := range tier.Size(2, 20) {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
 			began := time.Now()
 			srv := cmqtest.Start(t)
@@ -57,8 +58,10 @@ func TestStartAndAdvanceAreQuick(t *testing.T) {
 			t.Logf("whole test %v", time.Since(began))
 		})
 	}
-	require.Less(t, start, startLimit)
-	require.Less(t, whole, testLimit)
+	if os.Getenv("CMQ_QUIET_MACHINE") != "" {
+		require.Less(t, start, startLimit)
+		require.Less(t, whole, testLimit)
+	}
 }
 
 func TestOneAdvanceKeepsTheOrderOfEvents(t *testing.T) {
@@ -120,15 +123,18 @@ func TestAdvanceWakesALongPoll(t *testing.T) {
 		q := createQueue(t, c, "orders", client.Settings{})
 		_, err := q.SendDelayed(t.Context(), "later", 20*time.Second)
 		require.NoError(t, err)
-		received := make(chan error)
+		received := make(chan error, 1)
 		go func() {
 			_, err := q.Receive(t.Context(), 30*time.Second)
 			received <- err
 		}()
-		began := time.Now()
 		srv.Advance(20 * time.Second)
-		require.NoError(t, <-received)
-		require.Less(t, time.Since(began), 15*time.Second)
+		select {
+		case err := <-received:
+			require.NoError(t, err)
+		case <-time.After(15 * time.Second): // real time alone would deliver the message after 20 seconds
+			t.Fatal("the long poll is still waiting")
+		}
 	})
 }
 

@@ -8,8 +8,7 @@ tags=integration,faults,kubernetes,prometheus,soak,vault # tests of all tiers ar
 fail() { echo "lint: $*" >&2; exit 1; }
 step() { echo "lint: $1 (after $SECONDS s)"; }
 
-# Running the analyzers takes longer than compiling them, so this script compiles them with inlining, which the Makefile turns off.
-build_tool() { $GO -C tools build -gcflags="all=${FAST_COMPILE:-}" -ldflags='-s -w' -o ../.build/ "$1"; }
+build_tool() { $GO -C tools build -ldflags='-s -w' -o ../.build/ "$1"; }
 
 step gofmt
 unformatted=$(git ls-files -z -co --exclude-standard '*.go' | xargs -0 gofmt -l)

@@ -1,5 +1,5 @@
 // Package cli is the command line of cmq. Package main of cmd/cmq calls Main. This package assembles the tree of commands, runs it, reports
-// errors, completes words for shells, and starts the nodes of cmq server and cmq dev. Its tests run whole command lines.
+// errors, completes words for shells, and starts the nodes of cmq server and cmq dev. The tests in test/cli run whole command lines.
 //
 // The packages below it form three layers, and each layer imports only later layers:
 //
@@ -23,5 +23,5 @@ import (
 func Main(version, commit string) int {
 	a := &app.App{Stdin: os.Stdin, Stdout: output.EscapeIfTerminal(os.Stdout), Stderr: output.EscapeIfTerminal(os.Stderr), Environ: os.Environ(), Exit: os.Exit,
 		Interactive: term.IsTerminal(int(os.Stdin.Fd())), Version: newVersionInfo(version, commit)}
-	return run(context.Background(), a, startNode, os.Args[1:])
+	return Run(context.Background(), a, StartNode, os.Args[1:])
 }

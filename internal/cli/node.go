@@ -59,8 +59,8 @@ func (p *failure) fail(err error) {
 // numbers in the API.
 const firstAccount = "1"
 
-// startNode is the servercmd.NodeStarter for real nodes.
-func startNode(_ context.Context, o servercmd.NodeOptions) (servercmd.Process, error) {
+// StartNode is the servercmd.NodeStarter for real nodes.
+func StartNode(_ context.Context, o servercmd.NodeOptions) (servercmd.Process, error) {
 	p := &failure{failed: make(chan struct{})}
 	c := &o.Config
 	idAt, secretAt := c.KeyFrom()

@@ -53,7 +53,7 @@ const referenceOutcome = "\n## Output and exit codes\n\n" +
 // TestReferenceIsCurrent checks that the reference page has every command and flag.
 func TestReferenceIsCurrent(t *testing.T) {
 	a := &app.App{Stdin: strings.NewReader(""), Stdout: io.Discard, Stderr: io.Discard, Environ: []string{"HOME=/"}}
-	root := newRootCommand(a, startNode)
+	root := newRootCommand(a, StartNode)
 	r := reference{shared: sharedFlags(root)}
 	r.WriteString(referenceIntro)
 	r.overview(root)
@@ -232,7 +232,7 @@ func TestPagesNameCommands(t *testing.T) {
 			}
 			tried[strings.Join(args, " ")] = true
 			a := &app.App{Stdin: strings.NewReader(""), Stdout: io.Discard, Stderr: io.Discard, Environ: []string{"HOME=/"}}
-			cmd, rest, err := newRootCommand(a, startNode).Find(args)
+			cmd, rest, err := newRootCommand(a, StartNode).Find(args)
 			require.NoError(t, err, "%s: cmq %s", path, line)
 			isGroup := cmd.HasParent() && cmd.HasAvailableSubCommands() && !strings.Contains(cmd.Use, " ")
 			takesFlags := cmd.LocalNonPersistentFlags().HasFlags() && len(rest) > 0 && strings.HasPrefix(rest[0], "-") // as cmq dev does

@@ -27,8 +27,8 @@ import (
 	"github.com/opencmq/cmq/internal/cli/flagvalue"
 )
 
-// run executes one command line and returns the exit code. cmq dev and cmq server start their nodes with start.
-func run(ctx context.Context, a *app.App, start servercmd.NodeStarter, args []string) int {
+// Run executes one command line and returns the exit code. cmq dev and cmq server start their nodes with start.
+func Run(ctx context.Context, a *app.App, start servercmd.NodeStarter, args []string) int {
 	root := newRootCommand(a, start)
 	if slices.Contains(args, cobra.ShellCompRequestCmd) || slices.Contains(args, cobra.ShellCompNoDescRequestCmd) {
 		completions{a}.addCompletions(root) // only for a shell's request: it takes longer than building all commands

@@ -20,7 +20,7 @@ const surfaceLists = "../../test/surface/"
 // allCommands returns cmq and the commands below it, without those that cobra adds.
 func allCommands() []*cobra.Command {
 	a := &app.App{Stdin: strings.NewReader(""), Stdout: io.Discard, Stderr: io.Discard, Environ: []string{"HOME=/"}}
-	all := []*cobra.Command{newRootCommand(a, startNode)}
+	all := []*cobra.Command{newRootCommand(a, StartNode)}
 	all[0].InitDefaultVersionFlag()
 	for i := 0; i < len(all); i++ {
 		for _, sub := range all[i].Commands() {

@@ -81,7 +81,7 @@ func TestCoreIsPure(t *testing.T) {
 // from source takes many times as long.
 func exportData(t *testing.T) importer.Lookup {
 	list := exec.Command("go", "list", "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}", "./...")
-	list.Env, list.Stderr = append(os.Environ(), "CGO_ENABLED=0"), os.Stderr
+	list.Stderr = os.Stderr
 	out, err := list.Output()
 	if err != nil {
 		t.Fatal(err)

@@ -25,7 +25,7 @@ func simulate(t *testing.T, c Config) *Result {
 // seeds of "cmq sim".
 func TestClusterKeepsItsGuarantees(t *testing.T) {
 	sum := NewSummary()
-	// A code change moves rare events to other seeds, so the full form continues until it has seen all of them. The short form stops
+	// A code change moves rare events to other seeds, so the large size continues until it has seen all of them. The small size stops
 	// earlier.
 	minSeeds, maxSeeds := tier.Size[uint64](10, 50), tier.Size[uint64](10, 200)
 	for seed := uint64(0); seed < minSeeds || seed < maxSeeds && len(neverHappened(sum)) > 0; seed++ {
@@ -43,7 +43,7 @@ func TestClusterKeepsItsGuarantees(t *testing.T) {
 		}
 		sum.add(c, simulate(t, c))
 	}
-	if never := neverHappened(sum); len(never) > 0 && !testing.Short() {
+	if never := neverHappened(sum); len(never) > 0 && tier.Large() {
 		t.Errorf("never came about: %s", strings.Join(never, "; "))
 	}
 	if sum.OK*100 < 60*(sum.OK+sum.Fail+sum.Info) {
@@ -105,7 +105,7 @@ func TestSitesKeepTheirGuarantees(t *testing.T) {
 	}
 }
 
-// Each operator action on two sites must really take effect, and not only be attempted. The short form does not wait for the rare
+// Each operator action on two sites must really take effect, and not only be attempted. The small size does not wait for the rare
 // actions.
 func TestSitesStaySafeUnderOperations(t *testing.T) {
 	wanted := []string{
@@ -115,7 +115,7 @@ func TestSitesStaySafeUnderOperations(t *testing.T) {
 		"console sessions ended", "alarm rules of accounts set", "shares offered", "offers accepted", "accounts deleted",
 		"dead-letter policies set", "bodies exported from a report", "lines dismissed",
 	}
-	if !testing.Short() {
+	if tier.Large() {
 		wanted = append(wanted, "shared topics subscribed to", "dead-letter queues created again")
 		wanted = append(wanted, "restored sites kept", "deletions of queues refused", "queues offered to the leading site", "lines brought", "lines dropped")
 	}

@@ -202,7 +202,7 @@ func TestSegmentsStaySmallWithoutData(t *testing.T) {
 }
 
 // At every stage of the growth, a replica that crashes after the largest allowed write starts on a disk without a free byte, and
-// then has space for more entries. The short form tries only some stages.
+// then has space for more entries. The small size tries only some stages.
 func TestGrowingReplicaStartsOnAFullDisk(t *testing.T) {
 	withAndWithoutEncryption(t, func(t *testing.T, mount mounter) {
 		const entryBytes = slots*bodySize + 32 // with the header of its record

@@ -402,10 +402,10 @@ func exhaustive(small, full int) int {
 	return small
 }
 
-// TestRaceCrashAtEveryWrite runs a workload of all store operations, and simulates power failures before every disk write. In each
+// TestCrashAtEveryWrite runs a workload of all store operations, and simulates power failures before every disk write. In each
 // failure a random subset of the unsynced sectors survives. Afterwards no acknowledged data may be missing or reported as damaged,
 // and no operation may be half done.
-func TestRaceCrashAtEveryWrite(t *testing.T) { crashAtEveryWrite(t, (*vfs.Disk).Mount) }
+func TestCrashAtEveryWrite(t *testing.T) { crashAtEveryWrite(t, (*vfs.Disk).Mount) }
 
 func TestCrashAtEveryWriteWithEncryption(t *testing.T) { crashAtEveryWrite(t, encrypted(t)) }
 

@@ -138,7 +138,7 @@ func TestSingleReplicaDropsOnlyFilesMarkedLost(t *testing.T) {
 	}
 }
 
-// TestCrashWhileSingleReplicaRestartsItsLog crashes at every disk operation, or in the short form at every fifth.
+// TestCrashWhileSingleReplicaRestartsItsLog crashes at every disk operation, or at the small size at every fifth.
 func TestCrashWhileSingleReplicaRestartsItsLog(t *testing.T) {
 	d := newBadDir(t)
 	corruptMessage(t, d.whole, at(203, 0))

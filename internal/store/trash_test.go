@@ -241,9 +241,9 @@ func (f *pausedFile) ReadAt(p []byte, off int64) (int, error) {
 	return kernel.ReadAt(p, off)
 }
 
-// TestRaceDeadFileIsNotTruncatedWhileRead checks that a read in progress returns the right data even if the file is closed and
+// TestDeadFileIsNotTruncatedWhileRead checks that a read in progress returns the right data even if the file is closed and
 // removed in the meantime.
-func TestRaceDeadFileIsNotTruncatedWhileRead(t *testing.T) {
+func TestDeadFileIsNotTruncatedWhileRead(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "set")
 	b := &pausedReads{FS: vfs.OS(), begun: make(chan struct{}), goOn: make(chan struct{})}
 	s := withDeadFiles(t, b, dir)

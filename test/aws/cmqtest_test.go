@@ -102,7 +102,7 @@ func fetchEnv(t *testing.T, repository string) []string {
 		"GIT_ALLOW_PROTOCOL=file",
 		"GOPROXY=file://" + proxy, "GONOPROXY=" + cmqModule, "GOSUMDB=off", "GOMODCACHE=" + t.TempDir(), "GOWORK=off", "CGO_ENABLED=0",
 		// -trimpath keeps the temporary paths out of the keys of the build cache. -modcacherw lets the test delete the module cache.
-		// The inherited flags let the build reuse the packages that make test has compiled.
+		// The inherited flags let the build reuse the packages that make ci has compiled.
 		"GOFLAGS=-trimpath -modcacherw " + os.Getenv("GOFLAGS"),
 	})
 }

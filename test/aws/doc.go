@@ -1,7 +1,7 @@
 // Package aws tests cmq with clients of Amazon SQS and SNS, and with Lambda's runtime clients, against three real nodes.
 // It is a module of its own, so that Amazon's SDK for Go is no dependency of cmq. The tests also run the examples for AWS clients in docs/guides.
 //
-// make integration runs the tests of the SDK for Go. The tests of other clients download about 500 MB, so they run only in
+// make aws runs the tests of the SDK for Go. The tests of other clients download about 500 MB, so they run only in
 // make soak NAME=sqs-clients and make soak NAME=sqs-celery. These set CMQ_SQS_CLIENTS to the directory in which the clients are installed and
 // kept for later runs. The programs that use the clients are in testdata.
 package aws

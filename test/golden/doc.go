@@ -28,7 +28,7 @@
 // upgrade from any release. This command builds the release from its commit, writes testdata/RELEASE in about two minutes, and then
 // opens all directories:
 //
-//	go test ./test/golden -run TestStoredDataOpens -count 1 -release 0.4.0 -commit c1bec94d
+//	go test -tags integration ./test/golden -run TestStoredDataOpens -count 1 -release 0.4.0 -commit c1bec94d
 //
 // Add the subtests that have the release's new formats to shortTier. With -binary FILE the command uses a cmq that is already built from that commit.
 // With -run TestStoredDataOpens/make/NAME it writes only one directory.

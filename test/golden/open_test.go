@@ -1,3 +1,5 @@
+//go:build integration
+
 package golden
 
 import (
@@ -21,15 +23,6 @@ import (
 	"github.com/opencmq/cmq/test/cluster"
 )
 
-// shortTier has the subtests that make test runs: for each release, those with the formats that it has added. The others are larger variants, or
-// repeat a scene of an earlier release.
-var shortTier = []string{
-	"0.1.0/dev-stopped",
-	"0.2.0/dev-stopped", "0.2.0/features-killed", "0.2.0/features-killed-restored", "0.2.0/sites-killed",
-	"0.3.0/level3-killed", "0.3.0/level3-killed-generation-1", "0.3.0/sites-killed",
-	"0.4.0/encrypted-killed", "0.4.0/encrypted-killed-generation-1", "0.4.0/sites-killed",
-}
-
 // TestStoredDataOpens opens the data directories of each release and reads everything back: first the available messages, and then
 // the delayed and locked ones when they are due. In between the nodes are restarted, so they also read data that they wrote
 // themselves.
@@ -47,9 +40,6 @@ func TestStoredDataOpens(t *testing.T) {
 		name = strings.TrimSuffix(name, ".json")
 		run := func(suffix string, visit func(*visitor)) {
 			subtest := strings.TrimPrefix(name, "testdata/") + suffix
-			if testing.Short() && !slices.Contains(shortTier, subtest) {
-				return
-			}
 			all.Go(func() {
 				running <- struct{}{}
 				defer func() { <-running }()

@@ -153,7 +153,7 @@ var rules = []rule{
 	},
 	{
 		reason: "only the commands, and the two packages that they all share, know how a command line is parsed",
-		from:   "all", except: "cli cli/commands/... cli/app cli/cmdline", alsoTests: true,
+		from:   "all", except: "cli cli/commands/... cli/app cli/cmdline test/cli", alsoTests: true,
 		never: "github.com/spf13/cobra cli/app cli/cmdline",
 	},
 }

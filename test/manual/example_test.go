@@ -1,3 +1,5 @@
+//go:build integration
+
 package manual
 
 import (
@@ -87,7 +89,7 @@ func (r *run) example(page string, request *block, want string) string {
 	if *update {
 		return readable(r.t, got)
 	}
-	require.Equal(r.t, readable(r.t, got), want, "%s:\n%s\nIf the answer is right, write it down with: go test ./test/manual -update", page, request.text)
+	require.Equal(r.t, readable(r.t, got), want, "%s:\n%s\nIf the answer is right, write it down with: go test -tags integration ./test/manual -update", page, request.text)
 	return want
 }
 

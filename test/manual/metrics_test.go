@@ -1,3 +1,5 @@
+//go:build integration
+
 package manual
 
 import (
@@ -15,7 +17,7 @@ const metricsPage = "../../docs/reference/metrics.md"
 // metricsHead is the text above the tables, which are generated from the metrics' descriptions in the code.
 const metricsHead = `# Metrics
 
-This page is generated with ` + "`go test ./test/manual -update`" + `.
+This page is generated with ` + "`go test -tags integration ./test/manual -update`" + `.
 
 This page lists the metrics that each node serves at ` + "`GET /metrics`" + ` on its admin address, in the Prometheus format.
 [Monitoring](../operate/monitoring.md) has alert rules, and says which metrics to watch first.
@@ -115,5 +117,5 @@ func TestMetrics(t *testing.T) {
 	}
 	page, err := os.ReadFile(metricsPage)
 	require.NoError(t, err)
-	require.Equal(t, want, string(page), "run: go test ./test/manual -update")
+	require.Equal(t, want, string(page), "run: go test -tags integration ./test/manual -update")
 }

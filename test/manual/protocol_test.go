@@ -1,3 +1,5 @@
+//go:build integration
+
 package manual
 
 import (
@@ -31,7 +33,7 @@ func TestMessages(t *testing.T) {
 			require.NoError(t, os.WriteFile(name, []byte(string(page[:b.at])+want+string(page[b.end:])), 0o644))
 			return
 		}
-		require.Equal(t, want, b.text, "run: go test ./test/manual -update")
+		require.Equal(t, want, b.text, "run: go test -tags integration ./test/manual -update")
 		return
 	}
 	require.Fail(t, "the page has no messages")

@@ -1,10 +1,10 @@
 // Package protocol tests the CMQ, SQS and SNS protocols against the real server. It has no code outside its tests, which only send requests
 // and advance the clock.
 //
-// Each test runs on the in-memory server of package cmqtest. With the build tag integration, it also runs on one node and on three nodes
+// Each test runs on the in-memory server of package cmqtest. At the large size, it also runs on one node and on three nodes
 // with real disks:
 //
-//	go test -tags integration ./test/protocol
+//	CMQ_TEST_SIZE=large go test ./test/protocol
 //
 // The tests that need access to the internals of a front end are in the package of that front end.
 package protocol

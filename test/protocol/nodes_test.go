@@ -1,5 +1,3 @@
-//go:build integration
-
 package protocol
 
 import (
@@ -17,10 +15,6 @@ import (
 	"github.com/opencmq/cmq/internal/testserver"
 	"github.com/opencmq/cmq/test/nodetest"
 )
-
-func init() {
-	deployments = append(deployments, deployment{"one node", onNodes(1)}, deployment{"three nodes", onNodes(3)})
-}
 
 // onNodes runs a test on nodes with real disks. They use virtual time and a network in memory, so a busy machine causes no election.
 func onNodes(count int) func(*testing.T, func(*server)) {

@@ -15,6 +15,7 @@ import (
 	"github.com/opencmq/cmq/cmqtest"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/frontend/frontendtest"
+	"github.com/opencmq/cmq/test/tier"
 )
 
 // deployment is one way to run the server.
@@ -23,12 +24,11 @@ type deployment struct {
 	run  func(t *testing.T, test func(*server))
 }
 
-// deployments gets two more entries with the build tag integration; see nodes_test.go.
-var deployments = []deployment{{"memory", inMemory}}
+var deployments = []deployment{{"memory", inMemory}, {"one node", onNodes(1)}, {"three nodes", onNodes(3)}}
 
-// onEachDeployment runs a test on a new server of each deployment.
+// onEachDeployment runs a test on a new server of each deployment. The small size has only the first.
 func onEachDeployment(t *testing.T, test func(*server)) {
-	for _, d := range deployments {
+	for _, d := range tier.Size(deployments[:1], deployments) {
 		t.Run(d.name, func(t *testing.T) {
 			t.Parallel()
 			d.run(t, func(s *server) {

@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -23,11 +22,11 @@ type suite struct {
 	needs needs
 }
 
-// suites correspond to the targets of the Makefile: short is make test, race is make race, and integration is make integration.
+// suites correspond to the targets of the Makefile, and to the soak test "large".
 var suites = map[string]suite{
-	"short":       {test: goTest{flags: []string{"-short", "-p", strconv.Itoa(runtime.NumCPU() + 1), "-parallel", "4"}}},
-	"full":        {},
-	"race":        {goTest{race: true, flags: []string{"-short"}}, needs{programs: compiler}},
+	"test":        {test: goTest{small: true}},
+	"large":       {},
+	"race":        {goTest{tag: "integration", race: true, small: true}, needs{programs: slices.Concat(compiler, integrationTools)}},
 	"integration": {goTest{tag: "integration", flags: []string{"-p", "4", "-parallel", "6"}}, needs{programs: integrationTools}},
 }
 

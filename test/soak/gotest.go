@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/opencmq/cmq/test/tier"
 )
 
 // compileTime is added to the time limit of a go test command. A test that hangs is then usually ended by -timeout, which prints its stacks.
@@ -23,6 +25,7 @@ type goTest struct {
 	benchmarks []string // patterns for -bench; no tests run then
 	fuzz       string   // the name of a target for -fuzz; no tests run then
 	race       bool
+	small      bool // run the tests at their small size
 	flags      []string
 	brief      bool // print only the output of failures
 }
@@ -57,6 +60,9 @@ func (g goTest) collect(ctx context.Context, r *runner, echo io.Writer) (*result
 	var extraEnv []string
 	if g.race {
 		extraEnv = []string{"CGO_ENABLED=1"}
+	}
+	if g.small {
+		extraEnv = append(extraEnv, tier.Variable+"=small")
 	}
 	limit := r.limit
 	if limit > 0 {

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/opencmq/cmq/test/tier"
 )
 
 // runner runs the commands of one soak test.
@@ -30,6 +32,7 @@ func newRunner(p soakTest, environ []string, out io.Writer) (*runner, error) {
 	r := &runner{soakTest: p, defaults: map[string]string{}, env: map[string]string{}, limit: p.limit, cleanup: 30 * time.Second, uid: os.Geteuid(), out: out}
 	// Releases are built without cgo, and so is everything that does not use the race detector.
 	r.env["CGO_ENABLED"] = "0"
+	r.env[tier.Variable] = "large"
 	for _, v := range environ {
 		name, value, _ := strings.Cut(v, "=")
 		r.env[name] = value

@@ -56,7 +56,7 @@ func TestFlakyRefusesBadVariables(t *testing.T) {
 	for variable, want := range map[string]string{
 		"RUNS=0":     `RUNS is "0"; it must be an integer of at least 1`,
 		"BUSY=all":   `BUSY is "all"; it must be an integer of at least 0`,
-		"SUITE=long": `SUITE is "long"; it must be one of full, integration, race, short`,
+		"SUITE=long": `SUITE is "long"; it must be one of integration, large, race, test`,
 	} {
 		assert.EqualError(t, flaky{}.run(t.Context(), runnerOf(t, "flaky", variable)), want)
 	}

@@ -12,14 +12,21 @@ var table = []group{
 		{
 			name: "flaky", shows: "repeats a test suite under processor load, and reports the failure rate of each test",
 			takes: "RUNS times as long as the suite", limit: time.Hour,
-			defaults: []string{"RUNS=20", "SUITE=short", "BUSY=1", "PACKAGES=./...", "GOGC=400"}, steps: []step{flaky{}},
+			defaults: []string{"RUNS=20", "SUITE=test", "BUSY=1", "PACKAGES=./...", "GOGC=400"}, steps: []step{flaky{}},
 		},
 		{
-			name: "race-all", shows: "the race detector finds nothing in the full form of any package's tests",
+			name: "large", shows: "the tests of go test ./... pass at their large sizes",
+			limit: 30 * time.Minute, steps: []step{goTest{packages: []string{"./..."}, brief: true}},
+		},
+		{
+			name: "race-all", shows: "the race detector finds nothing in any package's tests at their large sizes",
 			needs: needs{programs: compiler}, limit: 2 * time.Hour,
 			steps: []step{
 				goTest{packages: []string{"./..."}, race: true, brief: true},
-				goTest{packages: []string{"./test/manual"}, tag: "integration", race: true, brief: true},
+				goTest{
+					packages: []string{"./test/scenarios/...", "./test/cli", "./test/console", "./test/golden", "./test/manual", "./test/surface"},
+					tag:      "integration", race: true, brief: true,
+				},
 			},
 		},
 		{
@@ -41,7 +48,7 @@ var table = []group{
 			name: "random", shows: "whole nodes with random faults, clients and an operator keep all guarantees, with new seeds",
 			limit:    2 * time.Hour,
 			defaults: []string{"CMQ_RANDOM_RUNS=1000", "GOGC=400"},
-			steps:    []step{goTest{packages: []string{"./test/scenarios/random"}, tests: []string{"TestSeeds"}}},
+			steps:    []step{goTest{packages: []string{"./test/scenarios/random"}, tag: "integration", tests: []string{"TestSeeds"}}},
 		},
 		{
 			name: "overload", shows: "throughput, recovery and failover behind full links of 2 to 200 Mbit/s, in a cluster and between sites",
@@ -59,7 +66,7 @@ var table = []group{
 			defaults: []string{"CMQ_EXHAUSTIVE=1", "CMQ_CRASH_SEEDS=64"},
 			steps: []step{goTest{
 				packages: []string{"./internal/store", "./internal/store/segment", "./internal/store/msgindex", "./internal/sim"},
-				tests:    []string{"TestCrashAtEvery", "TestRaceCrashAtEvery", "TestEveryFlippedByte"},
+				tests:    []string{"TestCrashAtEvery", "TestEveryFlippedByte"},
 			}},
 		},
 	}},
@@ -426,12 +433,17 @@ var table = []group{
 		{
 			name: "dead-letters-bench", shows: "the API and the console group 100,000 dead letters by their errors within 2 s",
 			needs: quiet, limit: 10 * time.Minute, defaults: []string{"CMQ_QUIET_MACHINE=1"},
-			steps: []step{goTest{packages: []string{"./internal/admin/console"}, tests: []string{"TestGroupManyDeadLetters"}}},
+			steps: []step{goTest{packages: []string{"./test/console"}, tag: "integration", tests: []string{"TestGroupManyDeadLetters"}}},
+		},
+		{
+			name: "cmqtest-bench", shows: "a cmqtest server starts within 100 ms, and a message's whole life takes under 1 s",
+			needs: quiet, limit: 10 * time.Minute, defaults: []string{"CMQ_QUIET_MACHINE=1"},
+			steps: []step{goTest{packages: []string{"./cmqtest"}, tests: []string{"TestStartAndAdvanceAreQuick"}}},
 		},
 		{
 			name: "console-bench", shows: "the response times of the console's pages with 10,000 queues",
 			limit: 30 * time.Minute,
-			steps: []step{goTest{packages: []string{"./internal/admin/console"}, benchmarks: []string{"Pages"}, flags: []string{"-benchtime", "20x"}}},
+			steps: []step{goTest{packages: []string{"./test/console"}, tag: "integration", benchmarks: []string{"Pages"}, flags: []string{"-benchtime", "20x"}}},
 		},
 	}},
 
@@ -459,7 +471,7 @@ var table = []group{
 			needs: needs{programs: []program{helm}}, limit: 30 * time.Minute, defaults: []string{"CMQ_HELM=helm"},
 			steps: []step{
 				command{"packaging/helm/check.sh"},
-				goTest{packages: []string{"./packaging"}, tag: "integration", tests: []string{"^TestChart"}},
+				goTest{packages: []string{"./test/packaging"}, tag: "integration", tests: []string{"^TestChart"}},
 			},
 		},
 		{

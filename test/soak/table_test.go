@@ -66,7 +66,7 @@ func staleNames(t *testing.T, p soakTest) (stale []string) {
 		case goTest:
 			var functions []string
 			for _, dir := range s.packages {
-				if dir == "./..." {
+				if strings.HasSuffix(dir, "/...") {
 					continue
 				}
 				src := parse(t, filepath.Join(s.module, dir), s.tag)

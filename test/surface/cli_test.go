@@ -183,7 +183,7 @@ func TestSurfaceOfRuns(t *testing.T) {
 	listed, err := Lines("cli-runs.txt")
 	require.NoError(t, err)
 	// cmq bench prints a latency only if such a request succeeded in the measured period, which a busy machine does not guarantee. So the
-	// types in the code stand for these fields, and the tests of internal/cli show that the command fills them.
+	// types in the code stand for these fields, and the tests of test/cli show that the command fills them.
 	for _, line := range inCode {
 		if strings.HasPrefix(line, "cmq bench gives ") && strings.Contains(line, "Micros.") {
 			p.lines = append(p.lines, line)

@@ -1,3 +1,5 @@
+//go:build integration
+
 package surface
 
 import (
@@ -180,7 +182,7 @@ func TestPermissions(t *testing.T) {
 		require.NoError(t, os.WriteFile(page, []byte(want), 0o644))
 		return
 	}
-	require.Equal(t, want, string(text), "run: go test ./test/surface -run TestPermissions -update")
+	require.Equal(t, want, string(text), "run: go test -tags integration ./test/surface -run TestPermissions -update")
 }
 
 // permissionTable has a row for each combination of presets, with the actions that exactly these presets allow.
@@ -327,14 +329,18 @@ func TestRightTakenAwayEndsPolls(t *testing.T) {
 	for range polls {
 		<-backend.Waiting
 	}
-	began := time.Now()
+	timeout := time.After(20 * time.Second) // before the polls would end by themselves
 	team.Grant("1", "anna", viewer)
 	http.Recheck()
 	tcp.Recheck()
 	for range polls {
-		require.ErrorIs(t, <-ended, client.ErrNoRights)
+		select {
+		case err := <-ended:
+			require.ErrorIs(t, err, client.ErrNoRights)
+		case <-timeout:
+			t.Fatal("a poll is still waiting")
+		}
 	}
-	require.Less(t, time.Since(began), 10*time.Second, "they would wait for 30 s")
 	_, err = backend.Send(t.Context(), "1", "q", [][]byte{[]byte("x")}, 0)
 	require.NoError(t, err)
 	list, err := backend.Receive(t.Context(), "1", "q", 1, new(time.Duration), 0)

@@ -1,13 +1,31 @@
-// Package tier gives a test its size in each tier of tests. docs/develop/testing.md describes the tiers.
+// Package tier gives a test its size. docs/develop/testing.md describes the tiers.
 package tier
 
-import "testing"
+import (
+	"fmt"
+	"os"
+)
 
-// Size returns short under go test -short, which make test uses, and full otherwise. Use it for the number of seeds, repetitions or items,
-// and never to leave out an assertion. Call it only in _test.go files, because tools/packages.sh searches only those for shortened tests.
-func Size[T any](short, full T) T {
-	if testing.Short() {
-		return short
+// Variable names the environment variable that selects the size: "small", which is the default, or "large".
+const Variable = "CMQ_TEST_SIZE"
+
+// Large reports whether tests run at their large size. Call it inside a test, because only then does go test notice
+// that a cached result depends on the variable.
+func Large() bool {
+	switch size := os.Getenv(Variable); size {
+	case "", "small":
+		return false
+	case "large":
+		return true
+	default:
+		panic(fmt.Sprintf("%s is %q; it must be small or large", Variable, size))
 	}
-	return full
+}
+
+// Size returns the value for the selected size. Use it for the number of seeds, repetitions or items.
+func Size[T any](small, large T) T {
+	if Large() {
+		return large
+	}
+	return small
 }

@@ -347,7 +347,7 @@ func TestSurveyFindsAFileThatIsRenamedMeanwhile(t *testing.T) {
 	require.Equal(t, []Outdated{{"/new", 100, []string{keyA.Fingerprint()}}}, outdated)
 }
 
-func TestRaceReadsAndWritesDuringRewrites(t *testing.T) {
+func TestReadsAndWritesDuringRewrites(t *testing.T) {
 	e := mount(newDisk(1), with(keyA, keyB))
 	f := mustOpen(t, e, "f")
 	mustWrite(t, f, text(64), 0)

@@ -228,7 +228,7 @@ func (id ID) Test() (pkg, name string) {
 	case SequenceNumberByPosition:
 		return "test/scenarios/messages", "TestSequenceNumbersRiseThroughAMoveAndARestore"
 	case ResendWithoutLock:
-		return "internal/cli", "TestResendExcludesAnotherNode"
+		return "test/cli", "TestResendExcludesAnotherNode"
 	case SequenceNumberRepeated:
 		return "internal/engine", "TestSequenceNumbersOfAFIFOTopic"
 	case RelayDropsExpiry:

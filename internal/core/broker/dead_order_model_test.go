@@ -17,7 +17,7 @@ import (
 // TestGroupsAgainstModel, a second broker is restored from snapshots along the way. The model does not predict when a message leaves. It
 // checks that each message leaves once and in the order of its group, that no message is delivered beyond a limit, and that none is stuck.
 func TestDeadLettersOfAGroupKeepTheirOrder(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	checkHistories(t, 100, func(t *rapid.T) {
 		m := &deadOrderModel{groupModel: &groupModel{T: t, a: New(3, Options{}), restored: New(3, Options{}), now: 1_000_000}, ages: map[int64]uint64{}}
 		m.attrs = api.ShardAttributes{
 			VisibilityTimeout: time.Second, MsgRetention: time.Hour, Groups: api.GroupPolicy{FIFO: true, MaxGroups: rapid.SampledFrom([]int{0, 1}).Draw(t, "groups")},
@@ -143,7 +143,7 @@ func (m *deadOrderModel) transferDead() {
 }
 
 func TestMessagesWithoutALockCanBeDeletedAfterTheirLastReceive(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	checkHistories(t, 100, func(t *rapid.T) {
 		m := &deadOrderModel{groupModel: &groupModel{T: t, a: New(3, Options{}), restored: New(3, Options{}), now: 1_000_000}}
 		m.attrs = api.ShardAttributes{MsgRetention: time.Hour, Groups: api.GroupPolicy{FIFO: true}, DeadLetter: api.DeadLetterPolicy{Queue: 9, MaxReceiveCount: 1}}
 		m.apply(&api.RaiseLevel{Level: api.NewestLevel})

@@ -30,7 +30,7 @@ func TestFIFOTopicAgainstModel(t *testing.T) {
 	drawKeys := rapid.SliceOfN(rapid.Custom(func(t *rapid.T) api.MessageKeys {
 		return api.MessageKeys{GroupID: fmt.Sprint(rapid.IntRange(0, 1).Draw(t, "group")), DedupID: fmt.Sprint(rapid.IntRange(0, 3).Draw(t, "id"))}
 	}), 1, 4)
-	rapid.Check(t, func(rt *rapid.T) {
+	checkHistories(t, 100, func(rt *rapid.T) {
 		r, now, known := newTopicRig(t), int64(start), make(map[api.MessageKeys]first)
 		r.one(now, command.Op{Call: &api.RaiseLevel{Level: api.FeatureSNS}})
 		queue, perGroup := r.subscribe(1, forward), rapid.Bool().Draw(rt, "per group")

@@ -2,7 +2,6 @@ package broker
 
 import (
 	"bytes"
-	"flag"
 	"strconv"
 	"testing"
 
@@ -17,11 +16,8 @@ import (
 // TestCopiesFollow applies random histories to a set that copies two placement units to a set with a different time. After every
 // entry, each copy must have its owner's state. This shows that the result of an operation depends only on its own unit.
 func TestCopiesFollow(t *testing.T) {
-	if err := flag.Set("rapid.checks", "150"); err != nil {
-		t.Fatal(err)
-	}
 	kinds := list(attributes(transactions, rewind), attributes(either, rewind), attributes(receives), attributes(age, transactions))
-	rapid.Check(t, func(t *rapid.T) {
+	checkHistories(t, 150, func(t *rapid.T) {
 		h := newHistory(t, rapid.OneOf(kinds...))
 		keyed := rapid.Bool().Draw(t, "keyed")
 		if keyed {

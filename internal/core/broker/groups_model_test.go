@@ -22,7 +22,7 @@ import (
 // batches and is restored from its snapshot again and again.
 
 func TestGroupsAgainstModel(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	checkHistories(t, 150, func(t *rapid.T) {
 		m := newGroupModel(t)
 		for range rapid.IntRange(20, 150).Draw(t, "steps") {
 			m.now += rapid.SampledFrom([]int64{0, 0, 0, 1, 400, 1000, 2500}).Draw(t, "later")

@@ -19,13 +19,20 @@ import (
 	"github.com/opencmq/cmq/test/tier"
 )
 
+// checkHistories checks a property with count random histories. The small size has fewer and shorter ones.
+func checkHistories(t *testing.T, count int, property func(*rapid.T)) {
+	t.Helper()
+	for name, value := range map[string]int{"rapid.checks": tier.Size(15, count), "rapid.steps": tier.Size(15, 30)} {
+		if err := flag.Set(name, fmt.Sprint(value)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	rapid.Check(t, property)
+}
+
 // TestHistoriesAgreeWithModel applies random histories to the reference model and to two replicas, and compares every result. One
 // replica is repeatedly restored from snapshots.
 func TestHistoriesAgreeWithModel(t *testing.T) {
-	historiesPerKind := tier.Size(75, 250) // in the short form, rapid runs a fifth of this number
-	if err := flag.Set("rapid.checks", fmt.Sprint(historiesPerKind)); err != nil {
-		t.Fatal(err)
-	}
 	for _, kind := range []struct {
 		name       string
 		attributes []*rapid.Generator[api.ShardAttributes]
@@ -42,7 +49,7 @@ func TestHistoriesAgreeWithModel(t *testing.T) {
 		{"changing", list(attributes(none), attributes(rewind), attributes(receives), attributes(age, rewind), attributes(older, rewind), attributes(either), attributes(transactions, rewind))},
 	} {
 		t.Run(kind.name, func(t *testing.T) {
-			rapid.Check(t, func(t *rapid.T) { newHistory(t, rapid.OneOf(kind.attributes...)).play() })
+			checkHistories(t, 250, func(t *rapid.T) { newHistory(t, rapid.OneOf(kind.attributes...)).play() })
 		})
 	}
 }

@@ -50,7 +50,7 @@ func churn(r *rig, rounds int64) {
 	r.one(r.b.Time(), command.Op{Shard: heavyShards[1], Call: &api.Clear{}})
 }
 
-func TestRaceSnapshotIsWrittenBesideApply(t *testing.T) {
+func TestSnapshotIsWrittenBesideApply(t *testing.T) {
 	r := busy(t)
 	for _, before := range []bool{false, true} { // Parts runs while shards change that were frozen by Step, or before Step reached them
 		want := r.b.Encode()

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/test/tier"
 )
 
 // The reference implementation shares no code with the package, and takes exponential time. It tries every way to choose one object
@@ -215,10 +216,7 @@ func TestMatchAgreesWithTheReference(t *testing.T) {
 		require.NoError(t, err)
 		return text
 	}
-	seeds := uint64(10_000)
-	if testing.Short() {
-		seeds = 500
-	}
+	seeds := tier.Size[uint64](500, 10_000)
 	for _, onBody := range []bool{false, true} {
 		results := map[bool]int{}
 		for seed := range seeds {

@@ -19,7 +19,7 @@ import (
 	"github.com/opencmq/cmq/internal/store/segment"
 )
 
-func TestRaceHostMakesSnapshotsAndChecksFilesInTheBackground(t *testing.T) {
+func TestHostMakesSnapshotsAndChecksFilesInTheBackground(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var h *Host
 		opt := store.Options{
@@ -54,7 +54,7 @@ func TestRaceHostMakesSnapshotsAndChecksFilesInTheBackground(t *testing.T) {
 
 // The follower that the stopping leader asks first has just crashed unnoticed. That transfer times out after an election timeout,
 // and the leader then asks the other follower.
-func TestRaceStoppingLeaderAsksAnother(t *testing.T) {
+func TestStoppingLeaderAsksAnother(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hosts, crashed := map[api.NodeID]*Host{}, api.NodeID(0)
 		var mu sync.Mutex // guards crashed

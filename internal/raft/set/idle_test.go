@@ -68,7 +68,7 @@ func TestSkippedTicksAreNoPauseOfTheProcess(t *testing.T) {
 
 // The hosts of idle followers sleep through ticks. They must still campaign one election timeout after the leader's last message, and
 // not earlier, however the ticks of the nodes are shifted against each other.
-func TestRaceIdleFollowersReplaceSilentLeaderOnTime(t *testing.T) {
+func TestIdleFollowersReplaceSilentLeaderOnTime(t *testing.T) {
 	for shift := 7 * time.Millisecond; shift < clock.WakeInterval; shift += 20 * time.Millisecond {
 		t.Run(fmt.Sprint(shift), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 
 // Every input that an inbox accepts is processed once and in order, even while the inbox closes. A call may be put again while it
 // runs.
-func TestRaceInbox(t *testing.T) {
+func TestInbox(t *testing.T) {
 	const producers = 4
 	var b inbox
 	var put [producers]int

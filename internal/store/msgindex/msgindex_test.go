@@ -257,7 +257,7 @@ func TestFewFiles(t *testing.T) {
 }
 
 // Readers do lookups while another goroutine adds runs and takes snapshots.
-func TestRaceReadersBesideTheLoop(t *testing.T) {
+func TestReadersBesideTheLoop(t *testing.T) {
 	w, _ := filled(t)
 	type at struct {
 		k    Key

@@ -166,8 +166,8 @@ func TestDiskCalls(t *testing.T) {
 	}
 }
 
-// TestRaceReadersBesideTheWriter runs reads of all kinds while entries are appended, replaced and dropped.
-func TestRaceReadersBesideTheWriter(t *testing.T) {
+// TestReadersBesideTheWriter runs reads of all kinds while entries are appended, replaced and dropped.
+func TestReadersBesideTheWriter(t *testing.T) {
 	opt := testOptions()
 	opt.Background = true
 	opt.CacheBytes, opt.ReadCacheBytes = 4096, 8192

@@ -89,7 +89,7 @@ func (r *readers) read(rng *rand.Rand, index uint64) error {
 	return nil
 }
 
-func TestRaceReadersDuringSegmentRewrite(t *testing.T) {
+func TestReadersDuringSegmentRewrite(t *testing.T) {
 	rig := newHealRig(t, true)
 	l, err := rig.open(t, rig.disk)
 	must(t, err)
@@ -109,7 +109,7 @@ func TestRaceReadersDuringSegmentRewrite(t *testing.T) {
 	must(t, l.Close())
 }
 
-func TestRaceReadersWhileHolesAreFilled(t *testing.T) {
+func TestReadersWhileHolesAreFilled(t *testing.T) {
 	rig := newHealRig(t, true)
 	for round := range 10 {
 		disk := rig.disk.Clone(rand.New(rand.NewPCG(uint64(round), 1)))

@@ -1,4 +1,4 @@
-//go:build !race
+//go:build integration && !race
 
 // The race detector would need minutes for the thousands of queues in these tests.
 

@@ -1,3 +1,5 @@
+//go:build integration
+
 package replicas
 
 import (
@@ -21,6 +23,7 @@ import (
 	"github.com/opencmq/cmq/internal/ops/doctor"
 	"github.com/opencmq/cmq/internal/raft/transport/peerauth"
 	"github.com/opencmq/cmq/test/nodetest"
+	"github.com/opencmq/cmq/test/tier"
 )
 
 // configured makes a node report the default configuration, changed by environment variables.
@@ -106,7 +109,7 @@ func TestEverySettingThatMustAgreeIsReported(t *testing.T) {
 				continue
 			}
 			configure(environ...)
-			if !testing.Short() { // the restarts take seconds
+			if tier.Large() { // the restarts take seconds
 				m.Stop(3)
 				m.StartNode(3, three, asThird)
 			}

@@ -1,0 +1,115 @@
+//go:build integration
+
+package cli_test
+
+import (
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/cli/exit"
+	"github.com/opencmq/cmq/internal/cli/localfile"
+)
+
+// fixedAdminServer returns the address of an admin API that always gives the same response.
+func fixedAdminServer(t *testing.T, answer any) string {
+	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { json.NewEncoder(w).Encode(answer) }))
+	t.Cleanup(srv.Close)
+	return srv.URL
+}
+
+func TestResealFailsWhileSecretsAreLeft(t *testing.T) {
+	admin := fixedAdminServer(t, adminapi.EncryptionStatus{Key: "new", Encrypted: []adminapi.EncryptedWith{{Key: "old", Secrets: 2}}})
+	code, _, errs := call(t, "", "", "cluster", "reseal", "--admin", admin)
+	require.Equal(t, exit.Failure, code)
+	require.Contains(t, errs, "still not encrypted with the key new: 2")
+	require.Contains(t, errs, "keep the old line")
+	mustRun(t, "", "cluster", "reseal", "--show", "--admin", admin)
+}
+
+func TestFinalizeFailsWhileASetIsBelowTheLevel(t *testing.T) {
+	admin := fixedAdminServer(t, adminapi.Levels{Level: 3, Next: 3, Behind: []api.SetID{2}})
+	code, out, errs := call(t, "", "", "cluster", "version", "--finalize", "--admin", admin, "-o", "json")
+	require.Equal(t, exit.Failure, code)
+	require.Contains(t, errs, "level 3 has not been confirmed by set 2")
+	require.True(t, json.Valid([]byte(out)), out)
+	mustRun(t, "", "cluster", "version", "--admin", admin)
+}
+
+func TestFinalizeFailsWhileAllNodesRunAnOlderRelease(t *testing.T) {
+	admin := fixedAdminServer(t, adminapi.Levels{Level: api.NewestLevel - 1, Next: api.NewestLevel - 1})
+	code, _, errs := call(t, "", "", "cluster", "version", "--finalize", "--admin", admin)
+	require.Equal(t, exit.Failure, code)
+	require.Contains(t, errs, "nothing was finalized")
+	require.Contains(t, errs, "install cmq "+api.NewestLevel.Release())
+	mustRun(t, "", "cluster", "version", "--finalize", "--admin", fixedAdminServer(t, adminapi.Levels{Level: api.NewestLevel, Next: api.NewestLevel}))
+}
+
+func TestFinalizeWarnsOnlyIfAReleasedBackupCommandStops(t *testing.T) {
+	for _, c := range []struct {
+		from, to api.Level
+		warns    bool
+	}{{3, 4, true}, {3, 5, false}, {4, 5, false}, {4, 4, false}} {
+		srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			levels := adminapi.Levels{Level: c.from, Next: c.to}
+			if r.Method == http.MethodPost {
+				levels.Level = c.to
+			}
+			json.NewEncoder(w).Encode(levels)
+		}))
+		_, _, errs := call(t, "", "", "cluster", "version", "--finalize", "--admin", srv.URL)
+		srv.Close()
+		require.Equal(t, c.warns, strings.Contains(errs, "0.3.0 cannot back up"), "%+v: %s", c, errs)
+		require.Equal(t, c.to == 5, strings.Contains(errs, "cannot verify or restore"), "%+v: %s", c, errs)
+	}
+}
+
+func TestHelpOfTheSecretNamesAllSteps(t *testing.T) {
+	for _, command := range []string{"secret", "reseal"} {
+		_, out, _ := call(t, "", "", "cluster", command, "--help")
+		require.Regexp(t, `(?s)1\. .*at the end.*2\. .*to the top.*3\. Run cmq cluster reseal.*4\. Remove the old line`, out)
+	}
+}
+
+func TestUnfinalizedUpgradeIsDistinguishedFromUnknownAction(t *testing.T) {
+	for refusal, says := range map[*api.Error]string{
+		api.ErrUpgradePending:        "not available until the upgrade of the cluster is finalized",
+		api.ErrAction("SendMessage"): "does not support this request",
+	} {
+		f, endpoint := newFakeService(t)
+		f.intercept = func(url.Values) object { return refuse(refusal.Code, refusal.Module, refusal.Text) }
+		code, _, errs := call(t, endpoint, "", "send", "q", "x", "--header", "a=b")
+		require.Equal(t, exit.Failure, code)
+		require.Contains(t, errs, says)
+		require.Contains(t, errs, "cmq cluster version --finalize")
+	}
+}
+
+func TestCertCAFinishesAKilledRunAndKeepsEveryOtherKey(t *testing.T) {
+	dir := t.TempDir()
+	mustRun(t, "", "cert", "ca", "--dir", dir)
+	cert := filepath.Join(dir, "ca.pem")
+	made, err := os.ReadFile(cert)
+	require.NoError(t, err)
+
+	require.NoError(t, os.Remove(cert))
+	code, _, errs := call(t, "", "", "cert", "ca", "--dir", dir)
+	require.Equal(t, exit.Failure, code)
+	require.Contains(t, errs, "ca-key.pem already exists")
+
+	require.NoError(t, os.WriteFile(localfile.StagedPath(cert), made, 0o644)) // simulates a crash between the two renames
+	mustRun(t, "", "cert", "ca", "--dir", dir)
+	finished, err := os.ReadFile(cert)
+	require.NoError(t, err)
+	require.Equal(t, made, finished)
+	mustRun(t, "", "cert", "node", "1", "--dir", dir)
+}

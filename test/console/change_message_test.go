@@ -1,0 +1,52 @@
+//go:build integration
+
+package console_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/client"
+)
+
+func TestMessageIsChangedOnItsPage(t *testing.T) {
+	t.Parallel()
+	s, ctx := open(t).withDeadLetterQueue("orders"), t.Context()
+	q := s.client.Queue("orders")
+	id, err := q.SendDelayed(ctx, "coupon", time.Hour)
+	require.NoError(t, err)
+	path := "queue/orders/message/" + id
+	require.Contains(t, s.page(path), `value="reschedule"`)
+	require.Contains(t, s.postRefused(path, "change", "reschedule", "delay", "soon"), "Enter the new delay")
+	s.postAccepted(path, "change", "reschedule", "delay", "0s")
+	m, err := q.Receive(ctx, 10*time.Second)
+	require.NoError(t, err)
+	require.Contains(t, s.page(path), `name="force"`)
+	require.Contains(t, s.postRefused(path, "change", "dead-letter", "confirm", ""), "consumer has the message")
+	s.confirm("", path, "change", "dead-letter", "force", "1")
+	s.awaitReady("failed", 1)
+	require.Error(t, q.Delete(ctx, m.Handle))
+
+	require.NoError(t, q.Pause(ctx))
+	require.Contains(t, s.page("queues"), ">paused<")
+	require.Contains(t, s.page("queue/orders"), ">paused<")
+}
+
+func TestUndeliveredMessageIsDeletedOnTheSubscriptionsPage(t *testing.T) {
+	t.Parallel()
+	s, ctx := open(t).signInWithBothKeys(), t.Context()
+	s.postAccepted("topics", "name", "news")
+	_, err := s.client.Topic("news").Subscribe(ctx, "shop", client.Subscription{
+		Protocol: "http", Endpoint: "http://127.0.0.1/", Push: client.PushSettings{Agent: new("absent")},
+	})
+	require.NoError(t, err)
+	id, err := s.client.Topic("news").Publish(ctx, "poison", client.PublishOptions{})
+	require.NoError(t, err)
+	const path = "topic/news/subscription/shop/messages"
+	require.Contains(t, s.page("topic/news/subscription/shop"), path)
+	require.Contains(t, s.page(path), "poison")
+	s.confirm("", path, "change", "delete", "id", id)
+	require.NotContains(t, s.page(path), "poison")
+}

@@ -1,0 +1,44 @@
+//go:build integration
+
+package console_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/client"
+)
+
+func TestFormsEditTagsAndAWSAttributes(t *testing.T) {
+	s := open(t).signInWithBothKeys()
+	s.postAccepted("new-queue", "name", "q", "tags", "a=1\nb=2", "awsAttributes", "KmsMasterKeyId=alias/a")
+	s.confirm("", "queue/q/settings", "tags", "b=3")
+	queue, err := s.client.Queue("q").Attributes(t.Context())
+	require.NoError(t, err)
+	require.Equal(t, map[string]string{"b": "3"}, queue.Tags.Values)
+	require.Equal(t, map[string]string{"KmsMasterKeyId": "alias/a"}, queue.AWSAttributes.Values)
+	require.Contains(t, s.postRefused("queue/q/settings", "awsAttributes", "Policy=x"), "Policy must be a JSON object")
+
+	s.postAccepted("topics", "name", "t")
+	s.confirm("", "topic/t/settings", "awsAttributes", "DisplayName=Shop")
+	require.Contains(t, s.page("topic/t/settings"), "DisplayName=Shop")
+}
+
+func TestAwaitedDeadLetterPolicyIsShownAndEdited(t *testing.T) {
+	s := open(t).signInWithBothKeys()
+	_, err := s.client.CreateQueue(t.Context(), "q", client.Settings{AwaitedDeadLetter: &client.DeadLetterPolicy{Queue: "failed", MaxReceiveCount: 4}})
+	require.NoError(t, err)
+	for _, path := range []string{"queue/q", "queue/q/dead-letters", "queue/q/settings"} {
+		require.Contains(t, s.page(path), "no effect until the queue failed is created", path)
+	}
+	awaited := func() *client.DeadLetterPolicy {
+		queue, err := s.client.Queue("q").Attributes(t.Context())
+		require.NoError(t, err)
+		return queue.AwaitedDeadLetter
+	}
+	s.confirm("", "queue/q/settings", "receives", "5")
+	require.Equal(t, &client.DeadLetterPolicy{Queue: "failed", MaxReceiveCount: 5}, awaited())
+	s.confirm("", "queue/q/settings", "deadLetter", "")
+	require.Nil(t, awaited())
+}

@@ -1,0 +1,2 @@
+// Package mutants checks that the named tests catch the deliberate bugs of internal/base/mutant. Run: make mutants
+package mutants
