@@ -110,7 +110,7 @@ func (w *Watcher) Run(ctx context.Context, setUnavailable func(bool)) {
 		now, pause := w.realTime.Mono(), time.Duration(0)
 		if now-began > wait+pausedAfter {
 			pause = now - began - wait
-			w.cfg.Network.NoteResumed()
+			w.cfg.Network.NoteResumed(pause)
 		}
 		w.cfg.Network.CancelCallsToSilentPeers()
 		w.askPeers(now)

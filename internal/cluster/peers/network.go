@@ -54,14 +54,15 @@ type Network struct {
 	peerTLS         atomic.Pointer[string] // the current value of the setting peer.tls
 	tlsPeersChanged chan struct{}          // capacity 1; signals that the list of peers known to use TLS has changed
 
-	started   time.Time    // in real time, in which the transport measures the silence of peers
-	resumedAt atomic.Int64 // when this process last resumed after a pause, in nanoseconds since started
+	started time.Time              // in real time, in which the transport measures the silence of peers
+	pauses  atomic.Pointer[pauses] // never nil
 }
 
 // New returns a Network that has no transport yet.
 func New(cfg Config) *Network {
 	n := &Network{cfg: cfg, incarnation: rand.Uint64(), tlsPeersChanged: make(chan struct{}, 1), started: time.Now()}
 	n.peerTLS.Store(&cfg.TLS)
+	n.pauses.Store(&pauses{})
 	return n
 }
 
@@ -130,11 +131,19 @@ func (n *Network) Exited(id api.NodeID) bool {
 	return t != nil && t.Exited(id)
 }
 
-// NoteResumed records that this process has just resumed after a pause; see Silence.
-func (n *Network) NoteResumed() { n.resumedAt.Store(int64(time.Since(n.started))) }
+// NoteResumed records that this process has just resumed after a pause of the given length; see Silence. Only one
+// goroutine may call it.
+func (n *Network) NoteResumed(length time.Duration) {
+	now := time.Since(n.started)
+	responded := map[api.NodeID]time.Duration{}
+	for _, id := range n.Peers() {
+		responded[id] = now - n.Transport().SilentFor(id)
+	}
+	n.pauses.Store(n.pauses.Load().with(pause{from: now - length, to: now}, responded))
+}
 
-// Silence returns how long another node has not responded. Time before this process resumed from a pause does not count, because
-// it could receive nothing then.
+// Silence returns how long another node has not responded. It leaves out the pauses of this process that could explain
+// the silence; see pauses.
 //
 // The result is 0 while the metadata does not list this node. Peers do not talk to such a node, and it can only get listed by
 // continuing to call them.
@@ -143,7 +152,8 @@ func (n *Network) Silence(id api.NodeID) time.Duration {
 	if t == nil || n.cfg.Metadata.Table().Node(n.cfg.Self) == nil {
 		return 0
 	}
-	return min(t.SilentFor(id), time.Since(n.started)-time.Duration(n.resumedAt.Load()))
+	silent := t.SilentFor(id)
+	return max(silent-n.pauses.Load().excused(id, time.Since(n.started)-silent), 0)
 }
 
 // IsResponsive reports whether a node currently responds to this node.

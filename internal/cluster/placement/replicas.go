@@ -48,8 +48,7 @@ type Placer struct {
 	cfg      Config
 	outcomes relocationOutcomes
 
-	// outages tracks the nodes that do not respond to this node. Unlike peers.Network.Silence, its durations are not reset by a short
-	// pause of this process.
+	// outages tracks the nodes that do not respond to this node.
 	outagesMu sync.Mutex
 	outages   controller.OutageTracker
 }
