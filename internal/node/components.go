@@ -6,6 +6,7 @@ import (
 	"net"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/cluster/clockcheck"
 	"github.com/opencmq/cmq/internal/cluster/contact"
 	"github.com/opencmq/cmq/internal/cluster/controller"
 	"github.com/opencmq/cmq/internal/cluster/hosting"
@@ -202,6 +203,10 @@ func (n *Node) buildMembership() {
 	n.contact = contact.New(contact.Config{
 		Self: o.ID, Network: n.network, Replicas: n.sets, Meta: n.meta, Router: n.router, Clock: n.clock, Logger: n.log,
 		SecondCluster: func() bool { return n.member.SecondCluster() != "" },
+	})
+	n.clockCheck = clockcheck.New(clockcheck.Config{
+		Self: o.ID, Network: n.network, Nodes: func() []*api.Node { return n.meta.Table().Nodes() },
+		Ready: n.isReadyForClients, AllowedSkew: o.ClockSkew, Now: o.TestServer.SignatureClock, Clock: n.clock, Logger: n.log,
 	})
 	n.reconciler = controller.NewReconciler(controller.ReconcilerConfig{
 		MetadataCache: n.metadataCache, Meta: n.meta, Do: n.router.Do, Clock: n.clock, Logger: n.log,

@@ -30,6 +30,7 @@
 //	cluster   membership.Member      bootstraps, joins or rejoins the cluster; registers the node's addresses
 //	          hosting.Manager        opens and removes replicas; changes the members of the sets that this node leads
 //	          contact.Watcher        notices silent peers; polls for metadata; makes an isolated node reject clients
+//	          clockcheck.Checker     makes a node with a wrong clock unready
 //	          placement.Usage        exchanges the nodes' reports of disk space and load
 //	          placement.Placer       moves replicas and queues, on the leader of set 0
 //	          controller.Reconciler  executes the metadata's tasks in the data sets, on the leader of set 0

@@ -25,6 +25,16 @@ func (n *Node) liveChecks(ctx context.Context) []health.Check {
 
 // readyChecks check whether clients should be sent to this node.
 func (n *Node) readyChecks() []health.Check {
+	checks := n.startupChecks()
+	if err := n.clockCheck.Problem(); err != nil {
+		checks = append(checks, health.Check{Name: "clock", Err: err})
+	}
+	return checks
+}
+
+// startupChecks are the readyChecks for which a starting node waits. It does not wait for its clock to be corrected,
+// because a service manager could then stop a node whose replicas work.
+func (n *Node) startupChecks() []health.Check {
 	draining, failed := n.health.Status()
 	checks := []health.Check{{Name: "disk", Err: failed}, {Name: "draining"}, {Name: "metadata"}, {Name: "contact"}}
 	if draining {
@@ -100,7 +110,7 @@ func (n *Node) Ready(ctx context.Context) error {
 		for _, h := range n.sets.All() {
 			changes = append(changes, h.Host.Changed())
 		}
-		missing := health.FirstFailure(append(n.readyChecks(), n.leaderChecks()...))
+		missing := health.FirstFailure(append(n.startupChecks(), n.leaderChecks()...))
 		if missing == nil {
 			return nil
 		}

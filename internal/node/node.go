@@ -13,6 +13,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/base/process"
+	"github.com/opencmq/cmq/internal/cluster/clockcheck"
 	"github.com/opencmq/cmq/internal/cluster/contact"
 	"github.com/opencmq/cmq/internal/cluster/controller"
 	"github.com/opencmq/cmq/internal/cluster/diskspace"
@@ -76,6 +77,7 @@ type Node struct {
 	// The cluster.
 	network    *peers.Network
 	contact    *contact.Watcher
+	clockCheck *clockcheck.Checker
 	member     *membership.Member
 	reconciler *controller.Reconciler
 	upgrade    *upgrade.Manager
@@ -190,6 +192,7 @@ func (n *Node) start() error {
 
 	n.startFrontends()
 	n.wg.Go(func() { n.contact.Run(n.ctx, n.tcpServer.SetUnavailable) })
+	n.run(n.clockCheck.Run)
 	n.wg.Go(n.watchKeys)
 	n.run(n.quotas.Run)
 	n.run(n.quotas.CountBacklogs)

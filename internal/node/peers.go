@@ -5,6 +5,7 @@ import (
 
 	adminserver "github.com/opencmq/cmq/internal/admin/server"
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/cluster/clockcheck"
 	"github.com/opencmq/cmq/internal/cluster/contact"
 	"github.com/opencmq/cmq/internal/cluster/hosting"
 	"github.com/opencmq/cmq/internal/cluster/settings"
@@ -59,6 +60,8 @@ func (p peerHandler) Call(from api.NodeID, payload []byte, expires time.Time, re
 		return p.n.site.Lease.HandleViewRequest(payload[1:], reply)
 	case payload[0] == contact.ReportRequestTag:
 		return p.n.contact.ServeReport(reply)
+	case payload[0] == clockcheck.RequestTag:
+		return p.n.clockCheck.Serve(reply)
 	case payload[0] == settings.RequestTag:
 		return p.n.settings.HandleRequest(reply)
 	case payload[0] == quota.ReportTag:

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"slices"
+	"time"
 
 	adminserver "github.com/opencmq/cmq/internal/admin/server"
 	"github.com/opencmq/cmq/internal/api"
@@ -27,6 +28,8 @@ type TestServer struct {
 	Intercept func(frontend.Unguarded) frontend.Messages
 	// InterceptLink is link.Config.Intercept.
 	InterceptLink func(link.Service, link.Handler) link.Handler
+	// SignatureClock replaces the machine's clock, with which the node compares the timestamps of clients.
+	SignatureClock func() time.Time
 	// Admin serves the admin endpoints that only a test server has.
 	Admin adminserver.Dev
 }

@@ -29,6 +29,8 @@ type Config struct {
 	Clock   func() time.Time // checks request timestamps only; default: time.Now
 	Logger  *slog.Logger     // default: slog.Default
 
+	ClockCheck auth.ClockCheck // may be nil
+
 	NodeClock clock.Clock // for quotas and the expiry of access keys; default: the real clock
 
 	Protocols []api.Protocol // allowed for subscriptions; default: queue, http and function
@@ -140,7 +142,7 @@ func New(config Config) *Server {
 	config.MaxConnsPerIP = cmp.Or(config.MaxConnsPerIP, config.MaxConns)
 	verifier := auth.NewVerifier(auth.Config{
 		Keys: config.Keys, Window: config.Window, Clock: config.Clock, NodeClock: config.NodeClock, Aliases: config.Hosts, AppIDOwner: config.AppIDOwner,
-		AnyKey: config.AnyKey,
+		AnyKey: config.AnyKey, ClockCheck: config.ClockCheck,
 	})
 	return &Server{config: config, port: httpcall.NewPort(httpcall.Config{
 		Verifier: verifier, Quotas: config.Quotas, Polls: config.Polls, Audit: config.Audit, Requests: config.Requests,

@@ -113,12 +113,13 @@ func malformed(format string, args ...any) error {
 // X-Amz-Security-Token is verified like any signed header and has no other effect, because the id of a temporary key has all that is needed.
 func (v *Verifier) VerifySigV4(r *SigV4Request) (*Principal, Scope, error) {
 	s, err := parseSigV4(r)
+	var timeErr error
 	if v.config.AnyKey != "" {
 		if principal := v.substitute([]byte(s.keyID), FromForeignPage(r.Host, r.Headers.get)); principal != nil {
 			return principal, s.Scope, nil
 		}
 	} else if err == nil {
-		err = v.checkSigV4Time(&s)
+		timeErr = v.checkSigV4Time(&s)
 	}
 	if err != nil {
 		return nil, s.Scope, err
@@ -126,7 +127,14 @@ func (v *Verifier) VerifySigV4(r *SigV4Request) (*Principal, Scope, error) {
 	cached, known := v.lookup([]byte(s.keyID))
 	key := cached.signingKeys.find(cached.key.Secret, &s)
 	valid := v.sigV4Matches(r, &s, key)
+	if known && valid && !s.presigned { // a presigned URL does not show its user's clock
+		v.observeTimestamp(timeErr == nil)
+	}
 	switch {
+	case timeErr != nil && v.clockIsWrong():
+		return nil, s.Scope, api.ErrTryAnotherNode
+	case timeErr != nil:
+		return nil, s.Scope, timeErr
 	case !known:
 		return nil, s.Scope, v.unknownKeyError()
 	case !valid:

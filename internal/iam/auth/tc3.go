@@ -37,7 +37,7 @@ func (v *Verifier) VerifyHeaders(r *HeaderRequest) (*Principal, *api.Error) {
 		return principal, nil
 	}
 	timestamp, err := strconv.ParseUint(r.Header("X-TC-Timestamp"), 10, 40)
-	if !ok || err != nil || !v.inWindow(timestamp) || credential[1] != time.Unix(int64(timestamp), 0).UTC().Format(time.DateOnly) {
+	if !ok || err != nil || credential[1] != time.Unix(int64(timestamp), 0).UTC().Format(time.DateOnly) {
 		return nil, api.ErrSignature
 	}
 	cached, known := v.lookup([]byte(credential[0]))
@@ -48,13 +48,7 @@ func (v *Verifier) VerifyHeaders(r *HeaderRequest) (*Principal, *api.Error) {
 		text := tc3Algorithm + "\n" + strconv.FormatUint(timestamp, 10) + "\n" + credential[1] + "/" + credential[2] + "/tc3_request\n" + hex.EncodeToString(sum[:])
 		valid = valid || subtle.ConstantTimeCompare([]byte(hex.EncodeToString(hmacSHA256(key, text))), []byte(signature)) == 1
 	}
-	switch {
-	case !known:
-		return nil, v.unknownKeyError()
-	case !valid:
-		return nil, api.ErrSignature
-	}
-	return v.principal(cached)
+	return v.conclude(cached, known, valid, timestamp)
 }
 
 func hmacSHA256(key []byte, text string) []byte {

@@ -54,6 +54,8 @@ type Config struct {
 	// NodeClock decides when access keys expire; Clock does if it is nil. They differ when a test advances a node, while clients sign with real time.
 	NodeClock clock.Clock
 
+	ClockCheck ClockCheck // may be nil
+
 	// Aliases are additional hosts ("name" or "name:port") that clients may have been configured with, for servers behind a proxy
 	// that changes the Host header.
 	Aliases []string
@@ -123,7 +125,7 @@ func NewVerifier(config Config) *Verifier {
 //	ErrParameterMissing  Timestamp, Nonce, SecretId or Signature is missing (an empty SecretId counts as missing)
 //	ErrParameterType     Timestamp or Nonce is not an unsigned decimal number
 //	ErrParameterRange    Timestamp does not fit in 64 bits
-//	ErrSignature         Timestamp is outside the window
+//	ErrSignature         Timestamp is outside the window; ErrTryAnotherNode if the node's clock is wrong
 //	ErrKeyUnknown        no such SecretId; ErrTryAnotherNode if the keys are not loaded yet
 //	ErrSignature         the signature does not match the key
 //	ErrKeyDisabled       the key is disabled
@@ -142,12 +144,21 @@ func (v *Verifier) Verify(r *Request) (*Principal, *api.Error) {
 	if c.unsigned {
 		return v.unsigned, nil
 	}
-	if !v.inWindow(c.timestamp) {
-		return nil, api.ErrSignature
-	}
 	cached, known := v.lookup(c.secretID)
-	valid := v.matches(r, cached, &c)
+	return v.conclude(cached, known, v.matches(r, cached, &c), c.timestamp)
+}
+
+// conclude returns the result for a CMQ request, given whether its key is known and its signature is valid.
+func (v *Verifier) conclude(cached *cachedKey, known, valid bool, timestamp uint64) (*Principal, *api.Error) {
+	inWindow := v.inWindow(timestamp)
+	if known && valid {
+		v.observeTimestamp(inWindow)
+	}
 	switch {
+	case !inWindow && v.clockIsWrong():
+		return nil, api.ErrTryAnotherNode
+	case !inWindow:
+		return nil, api.ErrSignature
 	case !known:
 		return nil, v.unknownKeyError()
 	case !valid:

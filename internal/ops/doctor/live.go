@@ -172,6 +172,10 @@ func judgeReady(node string, ready Health, s *adminapi.State) (list []Finding) {
 		case name == "contact":
 			list = append(list, Finding{Error, node, "/readyz: " + f, "The node cannot serve requests, and sends its clients to other nodes.",
 				"Check that a majority of the nodes are running and can reach each other at their peer addresses."})
+		case name == "clock":
+			list = append(list, Finding{Error, node, "/readyz: " + f,
+				"The node keeps its replicas, but sends its clients to other nodes.",
+				"Correct the node's clock, and check its time synchronization (chronyc tracking, timedatectl). It needs no restart."})
 		case strings.HasSuffix(name, "-route"):
 			list = append(list, Finding{Error, node, "/readyz: " + f, "Requests for the queues and topics of this replica set fail at this node.",
 				"Repair the links between this node and the nodes that do not answer it."})
