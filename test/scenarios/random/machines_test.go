@@ -59,6 +59,7 @@ func (r *run) startMachines(s script) {
 }
 
 func (r *run) configure(o *node.Options) {
+	o.ClockSkew = 2 * time.Hour // the default, with which the nodes compare their clocks
 	if os.Getenv("CMQ_RANDOM_LOG") != "nodes" {
 		nodetest.Quiet(o)
 	}
