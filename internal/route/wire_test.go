@@ -49,6 +49,7 @@ func needsTags(of reflect.Type, i int) bool {
 // notFilled are fields that travel in Reply.Payload or in the sign of a lock, or that only the router reads.
 // SetShard shares its struct with OpenShard, but does not encode Reopen.
 var notFilled = []string{
+	"SetUsage.LacksMessages", // an optional JSON member, which releases up to 0.4.0 ignore; TestJSONFormats has it
 	"ShardStatus.Discards", "Receive.NoLock", "ChangeVisibility.DeadLetter", "Receive.DefaultWait", "Send.IgnoreQueueDelay", "Send.Oversized",
 	"SetShard.Reopen",
 }
