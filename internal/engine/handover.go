@@ -32,6 +32,8 @@ func (m *Machine) handover(c *Call, call *api.Handover) {
 		c.refuse(api.ErrUpgradePending)
 	case call.Step == 0 || call.Step >= api.StepEnd:
 		c.refuse(api.ErrParameters)
+	case call.Step == api.StepCleanUp && m.mirrors.StillReplies(c.req.Shard):
+		c.finish(nil, api.ErrBusy)
 	case arrives && m.space >= set.SpaceSoft && !m.b.Begun(c.req.Shard, call.Epoch) && !m.b.Serves(c.req.Shard):
 		m.refuseFull(c)
 	default:
@@ -80,6 +82,7 @@ func (m *Machine) redirectError(id api.ShardID) *api.Error {
 // that have arrived.
 func (m *Machine) afterRelocation() {
 	for _, id := range m.out.Departed {
+		m.polls.release(func(h heldReply) bool { return h.call.req.Shard == id }) // while their messages can be read
 		m.dropView(id, m.redirectError(id))
 	}
 	for _, id := range m.out.Arrived {

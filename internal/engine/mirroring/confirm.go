@@ -10,6 +10,9 @@ import (
 // time, and shorter than the front ends' timeout.
 const maxReplyHold = 6000
 
+// readTime is how many milliseconds are allowed for reading the messages of a reply after its release.
+const readTime = 200
+
 // Reply is the answer to a committed operation. The Sender calls exactly one of its methods, once.
 type Reply interface {
 	// Release sends the answer to the client.
@@ -132,9 +135,17 @@ func (sd *Sender) releaseReplies(s *stream) {
 		if h.required[0].number > s.acked && !s.Degraded && sd.cfg.Now() < h.until {
 			s.heldReplies = append(s.heldReplies, h)
 		} else {
+			s.readUntil = sd.cfg.Now() + readTime
 			sd.confirmOrHold(h)
 		}
 	}
+}
+
+// StillReplies reports whether a unit that has moved to another set must stay here for replies that wait for its
+// mirror, or have just been released. Such a unit gets no new replies, so this ends after maxReplyHold and readTime.
+func (sd *Sender) StillReplies(unit api.ShardID) bool {
+	s := sd.streamOf(unit)
+	return s != nil && s.Role == broker.HandedOver && (len(s.heldReplies) > 0 || sd.cfg.Now() < s.readUntil)
 }
 
 // failHeldReplies fails all replies that wait at a stream.

@@ -70,6 +70,7 @@ type stream struct {
 	superseded   api.SwitchID // a later failover epoch that the mirror has reported; fences the unit until its demotion is applied
 	stepInFlight bool         // a step from nextStep is on its way into the log
 	heldReplies  []*heldReply // replies that wait for the mirror's ack
+	readUntil    int64        // cluster time until which the messages of released replies may still be being read
 }
 
 // change is a buffered change: the operations of one log entry on one placement unit.
