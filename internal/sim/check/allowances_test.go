@@ -72,6 +72,8 @@ func TestDrainFindsFewerMessagesOnlyAfterAReceiveWithoutALock(t *testing.T) {
 		st.drain(1100*ms, s, 2, 1)
 		st.endAll(2 * time.Second)
 		require.Equal(t, row.violation, violates(st, "I14"), row.name)
+		exemptions := Check(&st.History).Exemptions["a count differs from the drain, which may have dead-lettered"]
+		require.Equal(t, row.violation, exemptions == 0, row.name)
 	}
 }
 
@@ -101,5 +103,7 @@ func TestForceExcusesOnlyLaterAttemptsOutOfOrder(t *testing.T) {
 		st.attempt(50*ms, first, Fail)
 		st.add(&Op{Kind: ChangeMessage, Queue: "shop", Call: at, Target: first.Messages[0].ID, Change: api.ChangeDelete, Force: true}, OK)
 		require.Equal(t, violation, violates(st, "D5"), "force at %v", at)
+		exemptions := Check(&st.History).Exemptions["an ordered push's message may have been removed"]
+		require.Equal(t, violation, exemptions == 0, "force at %v", at)
 	}
 }

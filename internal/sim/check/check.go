@@ -43,8 +43,7 @@ func Eps(d time.Duration) time.Duration { return time.Millisecond + d/1000 }
 
 // Check verifies a history against all rules.
 func Check(h *History) *Report {
-	c := &checker{h: h, report: &Report{Exemptions: map[string]int{}}, perRule: map[string]int{}}
-	c.index()
+	c := newChecker(h)
 	c.checkIDsIncrease()
 	c.checkHandlesIncrease()
 	c.checkOrder()
@@ -54,7 +53,7 @@ func Check(h *History) *Report {
 	c.checkSequences()
 	for _, m := range c.order {
 		c.checkIdentity(m)
-		if c.exempt(h.Uncertain[m.id], "a forced failover has left a message uncertain") {
+		if c.uncertain(m.id) {
 			continue
 		}
 		c.checkTransaction(m)
@@ -95,6 +94,13 @@ type checker struct {
 	fed           map[string]bool            // queues to which a subscription delivers
 	subscriptions map[string][]*subscription // by topic
 	raises        []*Op
+}
+
+// newChecker returns a checker that has indexed the history.
+func newChecker(h *History) *checker {
+	c := &checker{h: h, report: &Report{Exemptions: map[string]int{}}, perRule: map[string]int{}}
+	c.index()
+	return c
 }
 
 // sentBody is one body of a Send.
@@ -173,6 +179,11 @@ func (c *checker) exempt(applies bool, reason string) bool {
 		c.report.Exemptions[reason]++
 	}
 	return applies
+}
+
+// uncertain reports whether a message is in History.Uncertain, and counts that as an exemption.
+func (c *checker) uncertain(id api.MsgID) bool {
+	return c.exempt(c.h.Uncertain[id], "a forced failover has left a message uncertain")
 }
 
 func (c *checker) queue(name string) *queue {

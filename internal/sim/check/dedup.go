@@ -104,7 +104,7 @@ func (c *checker) checkDeduplication() {
 	for _, of := range c.dedupOrder {
 		q := c.queue(of.queue)
 		shortest, longest := q.dedupWindow()
-		messages := slices.DeleteFunc(of.messages, func(m *dedupMessage) bool { return c.h.Uncertain[m.id] })
+		messages := slices.DeleteFunc(of.messages, func(m *dedupMessage) bool { return c.uncertain(m.id) })
 		for i, m := range messages {
 			for _, other := range messages[:i] {
 				from, to := min(m.sent.op.Call, other.sent.op.Call), max(m.storedBy, other.storedBy)

@@ -11,7 +11,7 @@ import (
 // messages whose sends do not tell their order in q.
 func (c *checker) orderedPaths(q *queue, list []groupDelivery) (paths [][]groupDelivery) {
 	for _, d := range list {
-		if !c.arrivesInOrder(q, d) {
+		if c.exempt(!c.arrivesInOrder(q, d), "a message of a group may have reached another queue out of order") {
 			continue
 		}
 		i := slices.IndexFunc(paths, func(path []groupDelivery) bool { return path[0].sent.op.Queue == d.sent.op.Queue })
@@ -69,8 +69,7 @@ func (c *checker) checkSequenceNumbers(q *queue, list []groupDelivery) {
 
 // RestoredGroups checks G2 and G5 for the deliveries of a cluster that was restored from a backup of the cluster with the history original.
 func RestoredGroups(original, restored *History) []Violation {
-	c := &checker{h: original, report: &Report{}, perRule: map[string]int{}}
-	c.index()
+	c := newChecker(original)
 	var ids []groupID
 	byGroup := map[groupID][]groupDelivery{}
 	for _, op := range restored.Ops {

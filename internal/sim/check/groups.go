@@ -54,7 +54,7 @@ func (c *checker) checkGroups() {
 		}
 		for _, path := range c.orderedPaths(q, list) {
 			c.checkSequenceNumbers(q, path)
-			if !q.moves() { // a job may take a message out of its group and return it later
+			if !c.exempt(q.moves(), "a job may have taken a message out of its group and returned it") {
 				c.checkGroupOrder(q, path)
 			}
 		}
@@ -67,7 +67,7 @@ func (c *checker) deliveriesByGroup() (ids []groupID, byGroup map[groupID][]grou
 	for _, m := range c.order {
 		for _, d := range m.deliveries {
 			s, policy := c.bodyOf(d), c.queue(d.op.Queue).groups
-			if s == nil || c.h.Uncertain[m.id] || !policy.fifo && (policy.maxInFlight == 0 || s.keys.GroupID == "") {
+			if s == nil || (!policy.fifo && (policy.maxInFlight == 0 || s.keys.GroupID == "")) || c.uncertain(m.id) {
 				continue
 			}
 			id := groupID{queue: d.op.Queue, group: s.keys.GroupID}
@@ -104,10 +104,13 @@ func (c *checker) lockedAt(d *delivery, receive *Op) bool {
 	if d.op == receive {
 		return true
 	}
-	if d.op.Lock == 0 || d.released != nil || d.mayBeDeletedBy(receive.Return) || c.queue(d.op.Queue).mayHaveEndedRetry(d) {
+	if d.released != nil || d.mayBeDeletedBy(receive.Return) {
 		return false
 	}
-	return receive.Return < d.heldAtLeastUntil()-c.jumpedAhead(d.op.Call, receive.Return) && !c.mayBeGone(d, receive.Return)
+	return !c.exempt(d.op.Lock == 0, "the duration of a lock is unknown") &&
+		receive.Return < d.heldAtLeastUntil()-c.jumpedAhead(d.op.Call, receive.Return) &&
+		!c.exempt(c.queue(d.op.Queue).mayHaveEndedRetry(d), "a release, rewind or change may have ended a lock") &&
+		!c.exempt(c.mayBeGone(d, receive.Return), "a locked message of a group may have been purged or expired")
 }
 
 // heldAtLeastUntil returns the earliest end of the lock that the receive or any lock change requested. Until then the lock had no gap.
@@ -134,7 +137,8 @@ func (c *checker) checkOneConsumer(q *queue, d groupDelivery, locked []groupDeli
 		case other.op == d.op && !d.op.SQSRules:
 			c.violation("G1", "%s: receive %d, which does not follow the rules of SQS, got the messages %d and %d of group %q",
 				q.name, d.op.ID, other.ID, d.ID, d.sent.keys.GroupID)
-		case other.op == d.op, other.followsInReply(d.ID), q.moves() && !other.precedes(d):
+		case other.op == d.op, other.followsInReply(d.ID):
+		case c.exempt(q.moves() && !other.precedes(d), "a job may have returned a message to a locked group"):
 		default:
 			c.violation("G1", "%s: receive %d got message %d of group %q while receive %d held the lock of message %d",
 				q.name, d.op.ID, d.ID, d.sent.keys.GroupID, other.op.ID, other.ID)
@@ -176,7 +180,10 @@ func (c *checker) checkGroupOrder(q *queue, list []groupDelivery) {
 				break
 			}
 			later := earlier.usedAfter(d.delivery)
-			if later != nil && earlier.precedes(d) && !d.followsInReply(earlier.ID) && !q.mayHaveRestored(earlier.message, d.op, later) {
+			if later == nil || !earlier.precedes(d) || d.followsInReply(earlier.ID) {
+				continue
+			}
+			if !c.exempt(q.mayHaveRestored(earlier.message, d.op, later), "a rewind may have restored a message of a group") {
 				c.violation("G2", "%s: receive %d got message %d of group %q, although the earlier message %d was still there for %s %d",
 					q.name, d.op.ID, d.ID, d.sent.keys.GroupID, earlier.ID, later.Kind, later.ID)
 				break

@@ -102,7 +102,8 @@ func (c *checker) checkDequeueCounts(m *message) {
 				lowest = 1
 			}
 		}
-		if d.Count < lowest || d.Count > highest {
+		tooHigh := d.Count > highest-lost && !c.exempt(d.Count <= highest, "a lost reply may have raised a dequeue count")
+		if d.Count < lowest || tooHigh {
 			c.violation("I8", "%s: message %d has dequeue count %d at receive %d; expected %d to %d", d.op.Queue, d.ID, d.Count, d.op.ID, lowest, highest)
 		}
 		n := q.maxReceives()

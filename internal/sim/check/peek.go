@@ -26,7 +26,7 @@ func (c *checker) checkPeeks() {
 			}
 			seen.deliveries = []*delivery{d}
 			c.checkIdentity(&seen)
-			if c.h.Uncertain[d.ID] {
+			if c.uncertain(d.ID) {
 				continue
 			}
 			state := cmp.Or(d.State, op.State)

@@ -114,7 +114,7 @@ func (c *checker) checkAttempt(p *push, op *Op) {
 	if op.Attempt != r.d.Count || len(op.IDs) != 1 || op.IDs[0] != r.d.ID || len(op.Bodies) != 1 || op.Bodies[0] != r.d.Body {
 		c.violation("D2", "%s: the endpoint was told of messages %v as try %d (%d), but receive %d gave out message %d with count %d", p.queue, op.IDs, op.Attempt, op.ID, r.op.ID, r.d.ID, r.d.Count)
 	}
-	if op.AnswerReceived == 0 {
+	if c.exempt(op.AnswerReceived == 0, "the response to a push did not reach its node") {
 		return
 	}
 	want := "delete or lock change"
@@ -136,7 +136,7 @@ func (c *checker) checkRecordedOutcome(p *push, op *Op) {
 		return // rule I6 covers unknown handles
 	}
 	last := r.d.Count >= p.schedule.MaxAttempts || p.schedule.expired(r, op)
-	if p.schedule.nearRetention(r, op) && p.schedule.givesUp(op) {
+	if c.exempt(p.schedule.nearRetention(r, op) && p.schedule.givesUp(op), "a push ended near the end of the retention") {
 		return // the message is given up in favor of those behind it
 	}
 	if op.Kind == ChangeVisibility {
@@ -214,11 +214,15 @@ func (c *checker) checkPushOrder(p *push) {
 	var tried orderTracker
 	for _, op := range p.delivers {
 		d := c.byHandle[handleKey{p.queue, op.Handles[0]}]
-		if d == nil || d.mayBeTakenBy(op.Call) || c.mayBeGone(d, op.Call) || op.Call >= d.heldUntil()-c.jumpedAhead(d.op.Call, op.Call) {
+		if d == nil ||
+			c.exempt(d.mayBeTakenBy(op.Call) || c.mayBeGone(d, op.Call), "an ordered push's message may have been removed") ||
+			c.exempt(op.Call >= d.heldUntil()-c.jumpedAhead(d.op.Call, op.Call), "an ordered push may have outlasted its lock") {
 			continue
 		}
 		givenUp := func(w *Op) bool { return w.Kind == Delete && w.Outcome != Fail && w.Call < op.Call }
-		if h := op.Handles[0]; op == p.attempts[h][0] && slices.ContainsFunc(p.written[h], givenUp) {
+		h := op.Handles[0]
+		delayed := op == p.attempts[h][0] && slices.ContainsFunc(p.written[h], givenUp)
+		if c.exempt(delayed, "an ordered push arrived after its node had given it up") {
 			continue
 		}
 		if later := tried.add(d.ID, c.bodyOf(d)); later != 0 {

@@ -14,7 +14,7 @@ import (
 func (c *checker) checkDelayAndRetention(m *message) {
 	for _, d := range m.deliveries {
 		s := c.bodyOf(d)
-		if s == nil || m.mayBeRescheduled() {
+		if s == nil || c.exempt(m.mayBeRescheduled(), "the delay of a message may have been changed") {
 			continue
 		}
 		if s.op.Queue == d.op.Queue {
@@ -22,7 +22,7 @@ func (c *checker) checkDelayAndRetention(m *message) {
 		}
 		_, longest := c.queue(d.op.Queue).retention()
 		moved := s.op.Queue != d.op.Queue && c.queue(s.op.Queue).moves()
-		if longest == 0 || d.op.Lock == 0 || moved {
+		if longest == 0 || d.op.Lock == 0 || c.exempt(moved, "the age of a moved message is unknown") {
 			continue
 		}
 		if c.raised(api.FeatureRetentionFromDueTime, d.op.Return) {
@@ -126,7 +126,7 @@ func (c *checker) checkCounters() {
 			if n.Inactive != 0 || n.Delayed != 0 {
 				c.violation("I11", "%s: all locks and delays are over, but status %d shows %d locked and %d delayed", q.name, op.ID, n.Inactive, n.Delayed)
 			}
-			if q.drainEnd > 0 && c.steady(q) && !q.drainUncertain && !c.explainsDrain(q, n.Active) {
+			if q.drainEnd > 0 && !c.explainsDrain(q, n.Active) {
 				c.violation("I14", "%s: status %d shows %d active messages, the drain found %d", q.name, op.ID, n.Active, q.drained)
 			}
 		}
@@ -155,13 +155,15 @@ func (c *checker) steady(q *queue) bool {
 	return true
 }
 
-// explainsDrain reports whether a steady queue with this many active messages can yield the number that the drain found. The numbers are
+// explainsDrain reports whether a queue with this many active messages can yield the number that the drain found. In a steady queue they are
 // equal, with one exception: in a FIFO queue, a message that has reached the receive count through a receive without a lock, or through a
 // change of that limit, is dead-lettered by the next receive. The drain can then find fewer messages in that queue, and more in its
 // dead-letter queue.
 func (c *checker) explainsDrain(q *queue, active int64) bool {
 	drained := int64(q.drained)
-	if drained == active {
+	if drained == active ||
+		c.exempt(!c.steady(q), "a count differs from the drain, and messages may have expired or arrived") ||
+		c.exempt(q.drainUncertain, "a count differs from the drain, which found an uncertain message") {
 		return true
 	}
 	for _, source := range c.queues {
@@ -171,7 +173,8 @@ func (c *checker) explainsDrain(q *queue, active int64) bool {
 		}
 		for _, op := range source.settings {
 			s := op.Settings
-			if s.FIFO && s.MaxReceives > 0 && (source == q && drained < active || s.DeadLetter == q.name && drained > active) {
+			fits := (source == q && drained < active) || (s.DeadLetter == q.name && drained > active)
+			if c.exempt(s.FIFO && s.MaxReceives > 0 && fits, "a count differs from the drain, which may have dead-lettered") {
 				return true
 			}
 		}
