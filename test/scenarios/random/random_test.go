@@ -27,6 +27,7 @@ func TestSeeds(t *testing.T) {
 		first = uint64(rand.Uint32())
 	}
 	first = numberFromEnv(t, "CMQ_RANDOM_SEED", first)
+	require.Less(t, first, first+runs, "CMQ_RANDOM_RUNS must be at least 1, and the last seed must fit into 64 bits")
 	total := map[string]int{}
 	for _, known := range knownFaults {
 		total["known fault: "+known.name] = 0
