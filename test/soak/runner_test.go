@@ -6,7 +6,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -46,10 +45,10 @@ func TestEnvironmentOverridesDefaults(t *testing.T) {
 	var out strings.Builder
 	r := runnerOf(t, "bench-quick", "OLD=HEAD~5")
 	r.out = &out
-	require.NoError(t, command{"sh", "-c", `echo "argument $OLD"; env`}.run(t.Context(), r))
+	require.NoError(t, command{os.Args[0], "child", "print", "argument $OLD"}.run(t.Context(), r))
 	assert.Contains(t, out.String(), "\nargument HEAD~5\n")
 	assert.Contains(t, out.String(), "\nOLD=HEAD~5\n")
-	assert.EqualError(t, command{"sh", "-c", "exit 3"}.run(t.Context(), r), "exit status 3")
+	assert.EqualError(t, command{os.Args[0], "child", "fail"}.run(t.Context(), r), "exit status 3")
 }
 
 func TestFlakyRefusesBadVariables(t *testing.T) {
@@ -68,7 +67,7 @@ func TestAllUnmetNeedsAreReported(t *testing.T) {
 	r.uid = 1000
 	err := needs{
 		root:     true,
-		programs: []program{{name: "sh"}, {name: dir + "/a", debian: "p"}, {name: dir + "/b", debian: "p"}, {name: dir + "/c", source: "its makers"}},
+		programs: []program{{name: "go"}, {name: dir + "/a", debian: "p"}, {name: dir + "/b", debian: "p"}, {name: dir + "/c", source: "its makers"}},
 		files:    []file{{pattern: dir}, {pattern: dir + "/*.deb", remedy: "Build it"}},
 		disk:     testDisk(1e9, "CMQ_E2E_STORED_MB"),
 	}.check(r)
@@ -81,27 +80,23 @@ func TestAllUnmetNeedsAreReported(t *testing.T) {
 		strings.ReplaceAll(err.Error(), dir, "DIR"))
 
 	r.uid = 0
-	require.NoError(t, needs{root: true, programs: []program{{name: "sh"}}, files: []file{{pattern: dir}}, disk: testDisk(1e-9, "")}.check(r))
-	require.NoError(t, needs{programs: []program{{name: "not-in-the-path", otherPath: "/bin/sh"}}}.check(r))
+	require.NoError(t, needs{root: true, programs: []program{{name: "go"}}, files: []file{{pattern: dir}}, disk: testDisk(1e-9, "")}.check(r))
+	require.NoError(t, needs{programs: []program{{name: "not-in-the-path", otherPath: os.Args[0]}}}.check(r))
 }
 
-// The background process of the script ignores SIGINT. On Linux it also has a process group of its own, like the nodes of test/cluster.
+// The child of the command ignores SIGINT. On Linux it also has a process group of its own, like the nodes of test/cluster.
 func TestInterruptEndsAllProcesses(t *testing.T) {
-	script := `(trap "" INT; echo started; exec tail -f /dev/null) & wait`
-	if runtime.GOOS == "linux" {
-		script = "set -m; " + script
-	}
 	read, write, err := os.Pipe()
 	require.NoError(t, err)
 	defer read.Close()
 	r := runnerOf(t, "flaky", os.Environ()...)
-	r.cleanup = 100 * time.Millisecond // bash may not react to the signal if it arrives just before the wait
+	r.cleanup = 100 * time.Millisecond
 	ctx, interrupt := context.WithCancel(t.Context())
 	defer interrupt()
 	ended := make(chan error, 1)
 	go func() {
 		defer write.Close()
-		ended <- r.execute(ctx, 0, []string{"bash", "-c", script}, nil, write)
+		ended <- r.execute(ctx, 0, []string{os.Args[0], "child", "spawn"}, nil, write)
 	}()
 	output := bufio.NewReader(read)
 	line, err := output.ReadString('\n')
@@ -116,5 +111,5 @@ func TestInterruptEndsAllProcesses(t *testing.T) {
 func TestTimeLimitStopsACommand(t *testing.T) {
 	r := runnerOf(t, "chart", "TIME_LIMIT=1ms")
 	r.cleanup = 100 * time.Millisecond
-	require.EqualError(t, command{"tail", "-f", "/dev/null"}.run(t.Context(), r), "stopped after 1ms; set TIME_LIMIT to allow more time")
+	require.EqualError(t, command{os.Args[0], "child", "hang"}.run(t.Context(), r), "stopped after 1ms; set TIME_LIMIT to allow more time")
 }

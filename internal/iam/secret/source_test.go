@@ -11,6 +11,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -20,11 +21,12 @@ func TestCommandGivesTheSameKeysAsAFile(t *testing.T) {
 	require.NoError(t, os.WriteFile(file, []byte(New()), 0o600))
 	fromFile, err := Source{File: file}.Read(t.Context())
 	require.NoError(t, err)
-	fromCommand, err := Source{Command: "cat " + file}.Read(t.Context())
+	printKey := "read -r key <" + file + `; echo "$key"`
+	fromCommand, err := Source{Command: printKey}.Read(t.Context())
 	require.NoError(t, err)
 	require.Equal(t, fromFile.Keys("p"), fromCommand.Keys("p"))
 
-	withMark, err := Source{Command: `printf '\357\273\277'; cat ` + file}.Read(t.Context())
+	withMark, err := Source{Command: `printf '\357\273\277'; ` + printKey}.Read(t.Context())
 	require.NoError(t, err)
 	require.Equal(t, fromFile.Keys("p"), withMark.Keys("p"))
 
@@ -36,10 +38,15 @@ func TestCommandGivesTheSameKeysAsAFile(t *testing.T) {
 func TestCanceledCommandLeavesNoProcess(t *testing.T) {
 	pipe := filepath.Join(t.TempDir(), "pipe")
 	require.NoError(t, syscall.Mkfifo(pipe, 0o600))
+	require.NoError(t, syscall.Mkfifo(pipe+".input", 0o600))
+	input, err := os.OpenFile(pipe+".input", os.O_RDWR, 0)
+	require.NoError(t, err)
+	defer input.Close()
+	defer time.AfterFunc(20*time.Second, func() { input.Close() }).Stop() // ends a child that has survived
 	ctx, cancel := context.WithCancel(t.Context())
 	var reader sync.WaitGroup
 	defer reader.Wait()
-	reader.Go(func() { _, _ = runCommand(ctx, "(sleep 20; echo alive) >"+pipe+" | cat", false) })
+	reader.Go(func() { _, _ = runCommand(ctx, "(read line; echo alive) <"+pipe+".input >"+pipe+" | :", false) })
 	f, err := os.Open(pipe) // waits for the child of the shell
 	cancel()
 	require.NoError(t, err)
@@ -59,10 +66,10 @@ func TestBadSources(t *testing.T) {
 		{Source{File: filepath.Join(t.TempDir(), "none")}, "put it back", false},
 		{Source{Command: filepath.Join(t.TempDir(), "none")}, "cannot be run", false},
 		{Source{Command: "echo hunter2"}, "invalid secret in line 1", false},
-		{Source{Command: "head -c 100000 /dev/zero"}, "more than 65536 bytes", false},
+		{Source{Command: "printf %0100000d 0"}, "more than 65536 bytes", false},
 		{Source{Command: "echo hunter2; echo sealed >&2; exit 2"}, "(exit status 2): sealed", true},
 		{Source{Command: "exit 1"}, "(exit status 1)", true},
-		{Source{Command: "false | cat"}, "printed no key", true},
+		{Source{Command: "false | :"}, "printed no key", true},
 	} {
 		_, err := c.source.Read(t.Context())
 		require.ErrorContains(t, err, c.says)

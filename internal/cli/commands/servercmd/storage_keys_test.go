@@ -17,7 +17,7 @@ import (
 func TestHangingKeyCommandDoesNotDelayAShutdown(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "key")
 	require.NoError(t, os.WriteFile(file, []byte(secret.New()), 0o600))
-	keys, err := secret.Source{Command: "exec cat " + file}.Read(t.Context())
+	keys, err := secret.Source{Command: "read -r key <" + file + `; echo "$key"`}.Read(t.Context())
 	require.NoError(t, err)
 	require.NoError(t, os.Remove(file))
 	require.NoError(t, syscall.Mkfifo(file, 0o600))
