@@ -20,8 +20,9 @@
 // first letter gives their kind (resources_test.go). verbs_test.go lists the steps.
 //
 // Client steps on one resource run in order, and different resources run concurrently. Any other step first waits for
-// them, except for those that end with "&". A step that the cluster refuses is not a failure, so every part of a script
-// is a valid script. A step that ends with "!" must succeed, which keeps a regression script from going stale.
+// the earlier client steps that do not end with "&". A step that the cluster refuses is not a failure, so a script stays
+// valid when steps are removed. A step that ends with "!" must succeed, so that a regression script fails when it no
+// longer reaches its situation.
 //
 // # Rules
 //
