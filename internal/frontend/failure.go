@@ -4,8 +4,12 @@ import (
 	"errors"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/flow"
 	"github.com/opencmq/cmq/internal/iam/quota"
 )
+
+// errSaturated has the numbers of api.ErrThrottled, because all clients retry after that error.
+var errSaturated = &api.Error{Code: api.ErrThrottled.Code, Module: api.ErrThrottled.Module, Text: flow.ErrSaturated.Error()}
 
 // Refusal converts err, which the Backend returned for the action, to the API error for the client. internal is true if the failure
 // was not the client's fault and should be logged.
@@ -19,6 +23,8 @@ func Refusal(action Action, err error) (refusal *api.Error, internal bool) {
 	switch {
 	case errors.Is(err, api.ErrNoContact):
 		return api.ErrTryAnotherNode, false
+	case errors.Is(err, flow.ErrSaturated):
+		return errSaturated, false
 	case errors.Is(err, api.ErrBusy):
 		return api.ErrThrottled, false
 	}

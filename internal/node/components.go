@@ -135,7 +135,7 @@ func (n *Node) buildRouter() {
 	}
 	n.router = route.New(route.Config{
 		Node: n.opt.ID, Meta: routerMeta{n.meta, n.vault}, Local: n, Remote: n.network, Site: n.opt.Site, OtherSite: n.site.Forwarder(),
-		Exited: n.network.Exited, ChangedResources: changedResources,
+		StartControl: n.network.StartControl, Exited: n.network.Exited, ChangedResources: changedResources,
 		Leader: n.sets.Leader, Quiet: n.network.Silence, Controllers: controllers, Clock: n.clock, Logger: n.log, Slow: n.slow,
 		DecryptSigningKey: n.vault.SigningKey, Relay: func(to api.NodeID) api.NodeID { return n.contact.Relay(to) },
 	})

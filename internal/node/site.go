@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"time"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/cluster/drift"
@@ -49,7 +50,7 @@ func (n *Node) newSiteService() *site.Service {
 			DiskFull: func() bool { return !n.disk.HasRoom() },
 			CallNode: func(to api.NodeID, request []byte, done func([]byte, error)) api.Pending {
 				if t := n.network.Transport(); t != nil {
-					return t.Start(to, request, done, nil)
+					return t.StartControl(to, request, time.Time{}, done, nil)
 				}
 				return nil
 			},

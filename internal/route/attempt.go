@@ -2,7 +2,6 @@ package route
 
 import (
 	"context"
-	"time"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/route/layout"
@@ -30,15 +29,11 @@ func (a *attempt) start(req api.Request) api.Pending {
 	if a.waits {
 		r.polls.enter(a)
 	}
-	return r.send(a.node, a.via, encodeRequest(r.cfg.Meta.Table().Level(), a.q.set, req), req.Expires, a.replied, a.onLateReply)
-}
-
-// send sends an encoded request to another node, through a third node if via is not 0.
-func (r *Router) send(node, via api.NodeID, request []byte, expires time.Time, done func([]byte, error), late func([]byte)) api.Pending {
-	if via != 0 {
-		return r.cfg.Remote.StartExpiring(via, encodeRelayed(node, request), expires, done, late)
+	to, payload := a.node, encodeRequest(r.cfg.Meta.Table().Level(), a.q.set, req)
+	if a.via != 0 {
+		to, payload = a.via, encodeRelayed(a.node, payload)
 	}
-	return r.cfg.Remote.StartExpiring(node, request, expires, done, late)
+	return r.send(to, a.q.set, req, outgoing{payload, &a.q.search, a.replied, a.onLateReply})
 }
 
 func (a *attempt) replied(payload []byte, err error) {

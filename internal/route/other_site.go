@@ -116,12 +116,17 @@ func (r *Router) locate(ctx context.Context, req api.Request) (api.Shard, *api.Q
 
 // There executes req at the other site, through that site's Here.
 func (r *Router) There(ctx context.Context, req api.Request) (*api.Reply, error) {
+	return r.there(ctx, req, keepExpiry(req.Expires))
+}
+
+func (r *Router) there(ctx context.Context, req api.Request, depart departure) (*api.Reply, error) {
 	answer, err := api.Await(ctx, func(done func([]byte, error)) api.Pending {
-		return r.cfg.OtherSite.Start(encodeRequest(max(api.FeatureSites, r.SharedLevel()), 0, req), req.Expires, done, func(late []byte) {
+		payload := encodeRequest(max(api.FeatureSites, r.SharedLevel()), 0, req)
+		return r.sitePath.send(req, outgoing{payload, depart, done, func(late []byte) {
 			if reply, err := decodeAnswer(nil, late); err == nil {
 				r.releaseUnclaimedHere(req.Shard, reply.Deliveries())
 			}
-		})
+		}})
 	})
 	if err != nil {
 		return nil, err
@@ -195,7 +200,7 @@ func (q *leaderRequest) finishInBackground(find func(context.Context) (*api.Repl
 func (r *Router) cross(ctx context.Context, set api.SetID, c *search.Crossing) (reply *api.Reply, err error) {
 	for turn := (search.Turn{There: true}); !turn.Done; turn = c.Answered(reply, err, r.cfg.OtherSite.Down(), clock.Instant(r.cfg.Clock)) {
 		if turn.There {
-			reply, err = r.There(ctx, c.Request(clock.Instant(r.cfg.Clock)))
+			reply, err = r.there(ctx, c.Request(clock.Instant(r.cfg.Clock)), c)
 		} else if err = clock.Sleep(ctx, r.cfg.Clock, turn.Backoff); err == nil {
 			reply, err = r.DoHere(ctx, set, c.Request(clock.Instant(r.cfg.Clock)))
 		}

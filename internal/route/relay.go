@@ -55,14 +55,14 @@ func (r *Router) relay(payload []byte, expires time.Time, reply func([]byte, err
 	}
 	a := &attempt{q: &leaderRequest{r: r, set: set}}
 	a.shard = req.Shard
-	return r.cfg.Remote.StartExpiring(node, request, expires, func(answer []byte, err error) {
+	return r.send(node, set, req, outgoing{request, keepExpiry(expires), func(answer []byte, err error) {
 		if err != nil {
 			answer = encodeAnswer(request[0], nil, nil, err)
 		}
 		if !reply(answer, nil) && err == nil {
 			a.onLateReply(answer)
 		}
-	}, a.onLateReply)
+	}, a.onLateReply})
 }
 
 // notRelayed converts the error of a relayed attempt. Any error other than an unknown outcome or busy means that the relay did not

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -113,6 +114,8 @@ type Config struct {
 	Meta   Meta
 	Local  Local
 	Remote Remote
+	// StartControl replaces Remote for requests to set 0, which must not wait behind messages. It may be nil.
+	StartControl func(api.NodeID, []byte, time.Time, func([]byte, error), func([]byte)) api.Pending
 
 	Site      api.SiteID // of this cluster
 	OtherSite OtherSite  // nil: the cluster is not linked
@@ -148,6 +151,8 @@ type Router struct {
 	answers    [api.MaxSetID + 1]atomic.Uint32   // by set: counts the answers of its leaders, so that polls can detect a stall
 	validities [api.MaxSetID + 1]expiry.Validity // by set
 	crossings  expiry.Validity                   // of requests to the other site
+	paths      sync.Map                          // api.NodeID to *path
+	sitePath   *path
 	turns      turns
 	empty      emptyShards
 	priorities shardPriorities
@@ -197,10 +202,15 @@ func New(cfg Config) *Router {
 		cfg.Logger = slog.Default()
 	}
 	cfg.Clock = clock.OrReal(cfg.Clock)
-	return &Router{
+	r := &Router{
 		cfg: cfg, log: cfg.Logger, creatingKey: make(chan struct{}, 1),
 		empty: emptyShards{clock: cfg.Clock, began: cfg.Clock.Mono()}, pollGroups: pollGroups{of: make(map[api.QueueID]*pollGroup)},
 	}
+	toSite := func(payload []byte, expires time.Time, done func([]byte, error), late func([]byte)) api.Pending {
+		return r.cfg.OtherSite.Start(payload, expires, done, late)
+	}
+	r.sitePath = newPath(toSite, api.ErrSiteDown, r.now)
+	return r
 }
 
 func (r *Router) now() time.Time { return clock.Instant(r.cfg.Clock) }

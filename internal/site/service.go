@@ -79,6 +79,7 @@ func New(cfg Config) *Service {
 	cfg.Link.Open = func(ctx context.Context, call func([]byte) ([]byte, error)) error {
 		return s.Pair.OpenSession(ctx, call)
 	}
+	cfg.Link.Saturated = func() bool { return sets.SiteSaturated() }
 	s.Link = link.New(cfg.Link)
 	witness := lease.NewWitness(node, meta, cfg.Secrets, cfg.Link.Dial)
 	s.Lease = lease.NewKeeper(cfg.Lease, node, meta, sets, s.Link, witness)

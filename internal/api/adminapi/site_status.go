@@ -47,6 +47,8 @@ type LinkHealth struct {
 	SentBytes        uint64    `json:"sentBytes"` // on the wire, since the node started
 	ReceivedBytes    uint64    `json:"receivedBytes"`
 
+	Saturated bool `json:"saturated,omitempty"` // it has recently been too slow for this node's requests or their replies
+
 	// While the link is down:
 	NeverUp        bool   `json:"neverUp,omitempty"`  // it has not been up since the node started or was linked
 	Error          string `json:"error,omitempty"`    // the error of the last connection attempt, with its address

@@ -45,6 +45,9 @@ func (h *SiteHealth) Troubles() (list []SiteTrouble) {
 	const which = "List the affected queues and topics with: cmq site status --queues"
 	l, lag := &h.Link, h.Behind()
 	add(!l.Up, "link-down", false, l.whyDown(), l.downMeans(), l.downAdvice())
+	add(l.Up && l.Saturated, "saturated", false, "the link to "+l.To+" is saturated",
+		"Requests for queues and topics that are active at "+l.To+" are slow, and some may be refused.",
+		"Point the clients of those queues and topics at "+l.To+", or add bandwidth between the sites.")
 	add(l.Paused, "paused", false, "the link is paused",
 		"No messages are replicated. Queues and topics with the policy \"sync, wait\" refuse sends and receives, unless they are degraded.",
 		"To resume replication, run: cmq site resume")

@@ -138,6 +138,8 @@ type Node struct {
 	Via api.NodeID `json:"via,omitempty"`
 	// Stalled is set if it answers pings, but larger packets between it and this node are lost. It then counts as not responding.
 	Stalled bool `json:"stalled,omitempty"`
+	// Saturated is set if the link to it has recently been too slow for this node's requests or their replies.
+	Saturated bool `json:"saturated,omitempty"`
 }
 
 // Peers describes the security of the node's connections to other nodes.

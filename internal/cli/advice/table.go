@@ -5,6 +5,7 @@ import (
 	"regexp"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/flow"
 )
 
 // errorAdvice explains one error of the service to a user of the command line, in terms of flags instead of API parameters.
@@ -47,6 +48,9 @@ var adviceTable = []errorAdvice{
 	{err: api.ErrTLSRequired, problem: "the server accepts only requests over TLS", advice: "use https:// instead of http://, " +
 		"and tcps:// instead of tcp://; if this machine does not trust the server's certificate authority, add --server-ca FILE"},
 	{err: api.ErrThrottled, anyText: true, problem: "the server is throttling requests", advice: retryAdvice},
+	{err: &api.Error{Code: api.ErrThrottled.Code, Module: api.ErrThrottled.Module, Text: flow.ErrSaturated.Error()},
+		problem: "a network link between the servers is saturated",
+		advice:  "nothing was done; retry later, and find the link with: cmq cluster status"},
 	{err: api.ErrBodyTimeout(""), problem: "the request reached the server too slowly",
 		advice: "nothing was done; retry over a faster connection, or send less data at once"},
 	{err: api.ErrTryAnotherNode, problem: "this node has no contact with the other nodes",

@@ -101,7 +101,7 @@ func (w *Watcher) askPeers(now time.Duration) {
 		if !w.answers(id) {
 			continue
 		}
-		w.cfg.Network.Start(id, []byte{ReportRequestTag}, func(response []byte, err error) {
+		w.cfg.Network.StartControl(id, []byte{ReportRequestTag}, time.Time{}, func(response []byte, err error) {
 			if r, ok := decodeReport(response); ok && err == nil {
 				r.askedAt = now
 				w.mu.Lock()

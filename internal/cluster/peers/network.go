@@ -125,6 +125,18 @@ func (n *Network) StartExpiring(node api.NodeID, payload []byte, expires time.Ti
 	return t.StartExpiring(node, payload, expires, done, late)
 }
 
+// StartControl is StartExpiring for a call that must not wait behind messages.
+func (n *Network) StartControl(
+	node api.NodeID, payload []byte, expires time.Time, done func([]byte, error), late func([]byte),
+) api.Pending {
+	t := n.transport.Load()
+	if t == nil {
+		done(nil, api.ErrDropped)
+		return api.Answered{}
+	}
+	return t.StartControl(node, payload, expires, done, late)
+}
+
 // Exited reports whether the process of another node is known to have ended.
 func (n *Network) Exited(id api.NodeID) bool {
 	t := n.transport.Load()

@@ -26,6 +26,13 @@ func judgeLink(node string, s *adminapi.State, other *adminapi.Node) (f Finding,
 	return Finding{}, false
 }
 
+// saturatedLink reports a link that is too slow for the requests that are forwarded over it.
+func saturatedLink(node string, a, b api.NodeID) Finding {
+	return Finding{Warning, node, fmt.Sprintf("the link between nodes %d and %d is saturated", min(a, b), max(a, b)),
+		"Forwarded requests are slow. Those that the link cannot carry in time are refused, and clients retry them.",
+		"Check the bandwidth between the two nodes, and what else uses it."}
+}
+
 // leadsRemotely reports whether a node answers the reporting node's requests as a leader, although it has no contact with its replica.
 func leadsRemotely(s *adminapi.State, id api.NodeID) bool {
 	return slices.ContainsFunc(s.Sets, func(t adminapi.Set) bool { return t.RemoteLeader == id })

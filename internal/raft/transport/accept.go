@@ -132,7 +132,7 @@ func (t *Transport) register(h hello, conn *deadlineConn) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	switch { // the peers or the TLS mode may have changed since the hello was checked
-	case t.peers[h.from] == nil && h.kind != call:
+	case t.peers[h.from] == nil && !h.kind.carriesCalls():
 		return errRemoved
 	case t.refusesPlain() && !conn.encrypted():
 		return errPlain
@@ -194,13 +194,13 @@ func (t *Transport) readFrom(w *wire, hello hello, s *server) error {
 		case h.typ == typePing:
 			// The pong is dropped if the queue is full because the peer does not read.
 			s.queue.push(item{typ: typePong, payload: t.stamps.reading(hello.kind)}, 0)
-		case h.typ == typeMessage && hello.kind != call:
+		case h.typ == typeMessage && !hello.kind.carriesCalls():
 			err = t.received(hello.from, h.set, payload)
-		case h.typ == typeRequest && hello.kind == call:
+		case h.typ == typeRequest && hello.kind.carriesCalls():
 			err = s.request(h.flags, payload)
 		case h.typ == typeEcho && hello.kind != control:
 			s.echo(payload)
-		case h.typ == typeCancel && hello.kind == call:
+		case h.typ == typeCancel && hello.kind.carriesCalls():
 			err = s.cancel(payload)
 		default:
 			err = errFrameType

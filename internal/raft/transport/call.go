@@ -13,6 +13,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/expiry"
+	"github.com/opencmq/cmq/internal/base/flow"
 )
 
 // UnreachableError means that a call was not sent, because there is no connection to its node. The call had no effect, and
@@ -59,7 +60,7 @@ func (l *link) start(payload []byte, expires time.Time, done func([]byte, error)
 	switch l.queue.push(item{typ: typeRequest, id: p.id, payload: payload, call: p}, len(payload)) {
 	case pushFull:
 		l.t.counters.Dropped.Add(1)
-		return nil, fmt.Errorf("calls to %s: %w", peerID(l.to), api.ErrBusy)
+		return nil, fmt.Errorf("calls to %s: %w: %w", peerID(l.to), api.ErrBusy, flow.ErrSaturated)
 	case pushShut:
 		l.t.counters.Dropped.Add(1)
 		return nil, &UnreachableError{l.to}

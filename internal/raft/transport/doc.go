@@ -10,6 +10,8 @@
 //	          one with entries, the follower would reject it and the leader would start probing.
 //	call      requests of package route; replies return on the same connection
 //
+// A fourth connection is opened on demand for control calls (control_calls.go). DESIGN.md has the rules for full links.
+//
 // The flow of data:
 //
 //	Send ──► queue ─► writer ═══ control, bulk ═══► reader ──► Handler.Receive

@@ -26,7 +26,7 @@ func newStampClock(c clock.Clock) stampClock {
 
 // reading returns the encoded reading for a connection of the given kind, or nil if that kind carries none.
 func (s stampClock) reading(k kind) []byte {
-	if k != call {
+	if !k.carriesCalls() {
 		return nil
 	}
 	return expiry.StampOf(clock.Instant(s.clock), s.origin).Append(nil)
@@ -55,10 +55,10 @@ func (l *link) prepareForCalls(w *wire) {
 	}
 }
 
-// dropIfGivenUp forgets a call with an expiry time that was given up before the writer took it, and reports whether it did. Such a
-// call stays in the queue when the connection is reset, and an older release would execute it.
+// dropIfGivenUp forgets a call that was given up before the writer took it, and reports whether it did. Such a call
+// would waste the link. It also stays in the queue when the connection is reset, and an older release would execute it.
 func (p *pendingCall) dropIfGivenUp() bool {
-	if p.expires.IsZero() || !p.cancelled.Load() {
+	if !p.cancelled.Load() {
 		return false
 	}
 	p.l.calls.remove(p.id)

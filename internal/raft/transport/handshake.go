@@ -152,7 +152,7 @@ func (w *wire) acceptHello(node api.NodeID, own *membership, admits func(hello) 
 	if own != nil && h.self != (NodeInfo{}) {
 		self = own.self.append(nil)
 	}
-	if self != nil && h.kind == call && w.reading != nil {
+	if self != nil && h.kind.carriesCalls() && w.reading != nil {
 		self = append(append(self, tagClock, byte(len(w.reading))), w.reading...)
 	}
 	return h, w.send(typeWelcome, self)

@@ -89,7 +89,7 @@ func TestInvalidHellosAreRefused(t *testing.T) {
 		"unknown peer":       {rawHello(1, 0, cluster, 9, 1), "node 9 is not a peer"},
 		"ourselves":          {rawHello(1, 0, cluster, 1, 1), "node 1 is not a peer"},
 		"newer protocol":     {rawHello(2, 0, cluster, 2, 1), "version 2"},
-		"unknown kind":       {rawHello(1, 4, cluster, 2, 1), "unknown kind"},
+		"unknown kind":       {rawHello(1, 9, cluster, 2, 1), "unknown kind"},
 		"damaged hello":      {damaged, ""},
 		"http":               {[]byte("GET / HTTP/1.1\r\nHost: x\r\n\r\n"), ""},
 		"huge length":        {[]byte{0xff, 0xff, 0xff, 0x7f, 1, 0, 0, 0, 0, 0, 0, 0}, ""},

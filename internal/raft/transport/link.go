@@ -70,7 +70,7 @@ func newLink(t *Transport, to api.NodeID, addrs *atomic.Pointer[[]string], k kin
 		l.queue = newQueue(4096, 8<<20)
 	case bulk:
 		l.queue = newQueue(1<<14, 64<<20)
-	case call:
+	case call, controlCall:
 		l.queue = newQueue(1<<16, 64<<20)
 	}
 	l.calls.pending = make(map[uint64]*pendingCall)
@@ -118,6 +118,9 @@ func pause(ctx context.Context, d time.Duration) { clock.Wait(ctx, clock.Real(),
 
 // connect dials and performs the handshake. It uses the address that worked last, or the next address after a failure.
 func (l *link) connect(ctx context.Context) (w *wire, err error) {
+	if l.kind == controlCall && !l.t.acceptsControlCalls(l.to) {
+		return nil, errors.New("the peer's release has no connection for control calls")
+	}
 	list := *l.addrs.Load()
 	if len(list) == 0 {
 		return nil, errors.New("the peer's address is not known")
@@ -178,7 +181,7 @@ func (l *link) handshake(w *wire) error {
 	case self.TLS && l.t.cfg.Auth != nil && Mode(l.t.mode.Load()) != Off:
 		return errCanTLS
 	}
-	if l.kind == call {
+	if l.kind.carriesCalls() {
 		l.prepareForCalls(w)
 	}
 	l.t.setPeerInfo(l.to, self)
@@ -187,17 +190,17 @@ func (l *link) handshake(w *wire) error {
 
 // connected serves the connection until it fails or ctx ends.
 func (l *link) connected(ctx context.Context, w *wire) error {
-	l.t.counters.Connects.Add(1)
 	l.markAlive()
+	l.queue.open() // first, because StartControl uses a link as soon as it has a connection
 	l.setConn(w.conn)
 	defer l.setConn(nil)
+	l.t.counters.Connects.Add(1)
 	if l.t.cfg.Auth == nil && !l.t.connectedWithoutAuth.Swap(true) && l.t.cfg.OnTLSChange != nil {
 		l.t.cfg.OnTLSChange()
 	}
 	if l.t.refusesPlain() { // the mode may have changed since the dial
 		l.dropPlain()
 	}
-	l.queue.open()
 	l.t.log.Log(ctx, l.level(slog.LevelInfo), "peer connected", "peer", uint64(l.to), "kind", l.kind.String(), "addr", l.addr)
 	if l.kind == control && !l.up {
 		l.up = true
@@ -279,7 +282,7 @@ func (l *link) read(w *wire) error {
 		case h.typ == typeEcho:
 			l.markAlive()
 			l.activity.echoed.Store(true)
-		case h.typ == typeReply && l.kind == call:
+		case h.typ == typeReply && l.kind.carriesCalls():
 			l.markAlive()
 			err = l.handleReply(h, payload)
 		default:
@@ -308,7 +311,7 @@ func (l *link) lost(err error) {
 // connect before that.
 const logAfterAttempts = 6
 
-// level returns the log level for a message about this link. The three links to a peer usually change together, so only the control
+// level returns the log level for a message about this link. The links to a peer usually change together, so only the control
 // link logs above debug level.
 func (l *link) level(normal slog.Level) slog.Level {
 	if l.kind == control {

@@ -49,6 +49,7 @@ func (t *Transport) watchStalls(ctx context.Context, id api.NodeID, p *peer) {
 	ticks := clock.NewAlignedTicker(t.cfg.Clock, clock.WakeInterval)
 	defer ticks.Stop()
 	bulkData, calls := stall.Detector{Periodic: true}, stall.Detector{}
+	var controlCalls stall.Detector
 	for {
 		select {
 		case <-ticks.C:
@@ -61,9 +62,11 @@ func (t *Transport) watchStalls(ctx context.Context, id api.NodeID, p *peer) {
 		case t.controlSilence(p) < 2*t.cfg.PingInterval:
 			p.link[bulk].checkStall(&bulkData)
 			p.link[call].checkStall(&calls)
+			p.link[controlCall].dropIfStalled(&controlCalls)
 		default:
 			bulkData.Interrupt()
 			calls.Interrupt()
+			controlCalls.Interrupt()
 		}
 		t.setStalled(id, p, bulkData.Stalled() || calls.Stalled())
 	}

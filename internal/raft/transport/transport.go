@@ -133,12 +133,14 @@ type Transport struct {
 	usedTLS  map[api.NodeID]bool     // peers that have ever used TLS
 }
 
-// peer is the three links to one node.
+// peer is the links to one node.
 type peer struct {
 	addrs  atomic.Pointer[[]string] // the peer's possible addresses
-	link   [kinds]*link
+	link   map[kind]*link           // never changes
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
+
+	wantControlCalls func() // see runOnDemand
 
 	stalledSince atomic.Int64 // in nanoseconds since Transport.started; 0 if the peer is not stalled, see stalls.go
 	receiving    stopwatch    // see ReceiveTime
@@ -229,6 +231,12 @@ func (t *Transport) Start(to api.NodeID, payload []byte, done func([]byte, error
 // StartExpiring is Start for a call that has an expiry time, which is an instant of Config.Clock. Zero means none. A peer that runs
 // a release without request expiry gets the call without that time.
 func (t *Transport) StartExpiring(to api.NodeID, payload []byte, expires time.Time, done func([]byte, error), late func([]byte)) api.Pending {
+	return t.startOn(call, to, payload, expires, done, late)
+}
+
+func (t *Transport) startOn(
+	k kind, to api.NodeID, payload []byte, expires time.Time, done func([]byte, error), late func([]byte),
+) api.Pending {
 	t.counters.Calls.Add(1)
 	p := (*t.links.Load())[to]
 	if p == nil {
@@ -239,7 +247,7 @@ func (t *Transport) StartExpiring(to api.NodeID, payload []byte, expires time.Ti
 		done(nil, fmt.Errorf("call of %s: %w", peerID(to), errFrameSize))
 		return api.Answered{}
 	}
-	pending, err := p.link[call].start(payload, expires, done, late)
+	pending, err := p.link[k].start(payload, expires, done, late)
 	if err != nil {
 		done(nil, err)
 		return api.Answered{}
@@ -317,6 +325,7 @@ func (t *Transport) AbortCalls(id api.NodeID) {
 			l.suspect.Store(!p.stalled()) // otherwise every pong of a stalled peer would end the attempts to reconnect
 		}
 		p.link[call].abortCalls()
+		p.link[controlCall].abortCalls()
 	}
 }
 
@@ -369,15 +378,17 @@ func (t *Transport) removeLocked(addrs map[api.NodeID][]string) []*peer {
 }
 
 func (t *Transport) newPeer(id api.NodeID, addrs []string) *peer {
-	p := &peer{}
+	p := &peer{link: map[kind]*link{}}
 	p.addrs.Store(&addrs)
 	ctx, cancel := context.WithCancel(t.ctx)
 	p.cancel = cancel
-	for k := range p.link {
-		l := newLink(t, id, &p.addrs, kind(k))
+	for _, k := range []kind{control, bulk, call} {
+		l := newLink(t, id, &p.addrs, k)
 		p.link[k] = l
 		p.wg.Go(func() { l.run(ctx) })
 	}
+	p.link[controlCall] = newLink(t, id, &p.addrs, controlCall)
+	p.runOnDemand(ctx, p.link[controlCall])
 	p.wg.Go(func() { t.watchStalls(ctx, id, p) })
 	return p
 }
@@ -401,7 +412,9 @@ func (t *Transport) publishLocked() {
 
 // admits reports whether a node may connect. Peers may open any kind of connection. Any node of the cluster may open a call
 // connection, because a joining node becomes a peer only after its first call.
-func (t *Transport) admits(h hello) bool { return h.kind == call || (*t.links.Load())[h.from] != nil }
+func (t *Transport) admits(h hello) bool {
+	return h.kind.carriesCalls() || (*t.links.Load())[h.from] != nil
+}
 
 // dropOtherLinks closes the bulk and call connections to a peer whose control connection has timed out.
 func (t *Transport) dropOtherLinks(id api.NodeID) {
@@ -411,6 +424,7 @@ func (t *Transport) dropOtherLinks(id api.NodeID) {
 	}
 	p.link[bulk].drop()
 	p.link[call].drop()
+	p.link[controlCall].drop()
 }
 
 // Close ends all connections and calls, and returns when every goroutine of the Transport has ended.

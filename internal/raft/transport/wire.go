@@ -269,17 +269,19 @@ func (p *deadlineConn) disableWriteDeadline() error {
 	return p.Conn.SetWriteDeadline(time.Time{})
 }
 
-// kind is what a connection is for.
+// kind is what a connection is for. The numbers are part of the protocol.
 type kind uint8
 
 const (
 	control kind = iota
 	bulk
 	call
+	discovery // one question from a node that belongs to no cluster yet (discovery.go)
+	controlCall
 	kinds
-
-	discovery = kinds // one question from a node that belongs to no cluster yet (discovery.go)
 )
+
+func (k kind) carriesCalls() bool { return k == call || k == controlCall }
 
 func (k kind) String() string {
 	switch k {
@@ -289,6 +291,8 @@ func (k kind) String() string {
 		return "bulk"
 	case call:
 		return "call"
+	case controlCall:
+		return "control-call"
 	case discovery:
 		return "introduce"
 	}

@@ -16,15 +16,43 @@ import (
 // setExpiry sets the expiry time of the attempt that is sent now. An attempt never outlives the expiry time with which the request
 // has arrived at this node.
 func (s *Search) setExpiry(validity *expiry.Validity, normal time.Duration, now time.Time) {
+	s.queued = 0
 	if !s.req.CanExpire() {
 		return
 	}
 	// A raised validity must not hold the request far beyond the search's time limit.
-	s.expires = now.Add(min(validity.At(now, normal), max(normal, s.limit-s.spent)))
+	s.expireAt(now.Add(min(validity.At(now, normal), max(normal, s.limit-s.spent))))
+}
+
+func (s *Search) expireAt(expires time.Time) {
+	s.expires = expires
 	if inherited := s.req.Expires; !inherited.IsZero() && inherited.Before(s.expires) {
 		s.expires = inherited
 	}
 }
+
+// Depart returns the final expiry time of the current attempt, which leaves the node now and needs about transit to be
+// transmitted. Neither that time nor its wait for the link counts against its validity. It must not have been sent yet.
+func (s *Search) Depart(transit time.Duration, now time.Time) time.Time {
+	if s.expires.IsZero() {
+		return s.req.Expires
+	}
+	validity := s.expires.Sub(s.since)
+	s.queued = now.Sub(s.since)
+	s.expireAt(now.Add(max(validity, min(validity+2*transit, s.limit-s.spent-s.queued))))
+	return s.expires
+}
+
+// Depart is Search.Depart for a turn that asks the other site.
+func (c *Crossing) Depart(transit time.Duration, now time.Time) time.Time {
+	return c.s.Depart(transit, now)
+}
+
+// InheritedExpiry returns the expiry time with which the request has arrived at this node, or the zero time.
+func (s *Search) InheritedExpiry() time.Time { return s.req.Expires }
+
+// InheritedExpiry is that of the Search.
+func (c *Crossing) InheritedExpiry() time.Time { return c.s.InheritedExpiry() }
 
 // withExpiry returns req with the expiry time of the current attempt.
 func (s *Search) withExpiry(req api.Request) api.Request {
@@ -76,7 +104,7 @@ func (s *Search) NoteAnswered(validity *expiry.Validity, now func() time.Time) {
 
 func (s *Search) noteAnswered(validity *expiry.Validity, normal time.Duration, now func() time.Time) {
 	if !s.expires.IsZero() && s.req.Wait() == 0 {
-		validity.Answered(s.since, normal, now)
+		validity.Answered(s.since.Add(s.queued), normal, now)
 	}
 }
 
@@ -87,7 +115,7 @@ func (s *Search) noteExpired(validity *expiry.Validity, now time.Time) {
 	case s.req.Wait() > 0: // the time that a poll has waited for messages is no sign of a slow network
 		validity.Expired(s.since, s.expires, s.since)
 	default:
-		validity.Expired(s.since, s.expires, now)
+		validity.Expired(s.since.Add(s.queued), s.expires, now)
 	}
 	s.spent += minBackoff // so that the search for a poll ends too, whose attempts do not count
 }

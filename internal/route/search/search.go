@@ -100,11 +100,12 @@ type Search struct {
 
 	node           api.NodeID // the node that was asked last
 	via            api.NodeID
-	since          time.Time    // when it was asked
-	expires        time.Time    // of that attempt; zero: it does not leave this node, or cannot expire
-	hint           api.NodeID   // a node that was named as leader and not asked yet; 0: none
-	hintVia        api.NodeID   // the node that gave the hint, if it must relay because this node cannot reach hint; otherwise 0
-	asked          []api.NodeID // in this round; initially backed by askedBuf
+	since          time.Time     // when it was asked
+	queued         time.Duration // how long that attempt waited for its link
+	expires        time.Time     // of that attempt; zero: it does not leave this node, or cannot expire
+	hint           api.NodeID    // a node that was named as leader and not asked yet; 0: none
+	hintVia        api.NodeID    // the node that gave the hint, if it must relay because this node cannot reach hint; otherwise 0
+	asked          []api.NodeID  // in this round; initially backed by askedBuf
 	askedBuf       [4]api.NodeID
 	rounds         int
 	spent          time.Duration // time spent looking for the leader

@@ -46,6 +46,7 @@ func (m *Monitor) Link() adminapi.LinkHealth {
 		From: m.node.SiteName, To: sites.Other.Name, Up: state.Up, Paused: sites.Paused, LastContact: state.LastReceived, RoundTripSeconds: state.RoundTrip.Seconds(),
 		Connections: state.Connections, SentBytes: state.SentWire, ReceivedBytes: state.ReceivedWire, Witness: sites.Witness,
 	}
+	l.Saturated = state.Saturated
 	fence := m.lease.Status()
 	l.Fenced = fence.Why
 	if l.Witness != "" {

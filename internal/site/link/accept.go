@@ -176,7 +176,7 @@ func (c *caller) receive(w channelID, m message) {
 }
 
 func (c *caller) serve(w channelID, m message) {
-	id := m.id
+	id, single := m.id, m.single
 	var expires time.Time
 	if m.expiring {
 		expires = m.expires.Instant(c.l.origin)
@@ -194,7 +194,9 @@ func (c *caller) serve(w channelID, m message) {
 		c.mu.Lock()
 		delete(c.pending, id)
 		c.mu.Unlock()
-		return c.channels[w].send(answerOf(id, answer, err))
+		response := answerOf(id, answer, err)
+		response.single = single
+		return c.channels[w].send(response)
 	})
 	c.mu.Lock()
 	defer c.mu.Unlock()

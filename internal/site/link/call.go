@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/flow"
 	"github.com/opencmq/cmq/internal/base/mutant"
 )
 
@@ -43,6 +44,7 @@ func (l *Link) Replicate(mode api.LinkMode, batches []byte, done func([]byte, er
 
 func (l *Link) start(c *call) api.Pending {
 	c.l, c.kind = l, kindCall
+	c.single = l.sendsOnce(c.channelID)
 	if err := l.submit(c); err != nil {
 		c.done(nil, err)
 		return api.Answered{}
@@ -79,7 +81,7 @@ func (l *Link) submit(c *call) error {
 	case !l.Up():
 		return api.ErrSiteDown
 	case l.current != nil && l.current.channels[c.channelID].full():
-		return api.ErrBusy
+		return fmt.Errorf("%w: %w", api.ErrBusy, flow.ErrSaturated)
 	}
 	l.lastID++
 	c.id = l.lastID

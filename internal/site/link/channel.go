@@ -137,7 +137,7 @@ func (b *channel) sendFrames(m message) bool {
 func (b *channel) assignLocked(f frame, whole bool) {
 	b.out.last++
 	f.number = b.out.last
-	if whole && b.duplicate {
+	if whole && b.duplicate && !f.single {
 		for _, st := range b.queues {
 			st.put(f)
 		}

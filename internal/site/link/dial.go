@@ -278,6 +278,7 @@ func (s *session) receive(m message) {
 
 // recordRoundTrip updates the moving average of the round-trip time.
 func (l *Link) recordRoundTrip(took int64) {
+	l.queueing.observe(took, l.now())
 	if before := l.roundTrip.Load(); before != 0 {
 		took = before + (took-before)/4
 	}

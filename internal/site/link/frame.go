@@ -39,6 +39,7 @@ type message struct {
 	service Service
 	id      uint64 // of the call
 	body    []byte
+	single  bool // neither the message nor its response is duplicated
 
 	expiring bool         // the message is a call with an expiry time
 	expires  expiry.Stamp // on the clock of the called node
@@ -51,7 +52,8 @@ type message struct {
 //	     8     8  id
 //	    16     1  kind
 //	    17     1  service
-//	    18     1  1: more of the message follows; 2: the message is compressed with zstd; 4: the call has an expiry time
+//	    18     1  1: more of the message follows; 2: the message is compressed with zstd; 4: the call has an expiry time;
+//	              8: do not duplicate the response, which releases before 0.5.0 ignore
 //	    19     2  size of the body
 //	    21     8  the expiry time, only with flag 4
 //	              body
@@ -67,6 +69,7 @@ const (
 	flagMore       = 1
 	flagCompressed = 2
 	flagExpires    = 4
+	flagSingle     = 8
 )
 
 func (f *frame) size() int {
@@ -83,6 +86,9 @@ func (f *frame) appendTo(b []byte) []byte {
 	if f.expiring {
 		flags |= flagExpires
 	}
+	if f.single {
+		flags |= flagSingle
+	}
 	b = append(b, byte(f.kind), byte(f.service), flags)
 	b = binary.LittleEndian.AppendUint16(b, uint16(len(f.body)))
 	if f.expiring {
@@ -98,6 +104,7 @@ func readFrame(r io.Reader) (f frame, err error) {
 	}
 	f.number, f.id = binary.LittleEndian.Uint64(h[0:]), binary.LittleEndian.Uint64(h[8:])
 	f.kind, f.service, f.flags = kind(h[16]), Service(h[17]), h[18]
+	f.single = f.flags&flagSingle != 0
 	f.body = make([]byte, binary.LittleEndian.Uint16(h[19:]))
 	if f.flags&flagExpires != 0 {
 		stamp := h[:expiry.StampSize]

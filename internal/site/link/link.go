@@ -49,6 +49,7 @@ type State struct {
 	Up           bool      // the other site has responded recently
 	LastReceived time.Time // when the last frame arrived; zero: none since this node started
 	RoundTrip    time.Duration
+	Saturated    bool // see Config.Saturated
 
 	// About outgoing calls, which may fail although incoming calls arrive:
 	Answered bool          // there has been a response since this node started or was linked
@@ -76,6 +77,8 @@ type Config struct {
 	Clock    clock.Clock  // the clock of expiry times; nil: the real clock
 	// Healthy reports whether this node is able to serve calls of the other site.
 	Healthy func() bool
+	// Saturated reports whether the link is too slow for the calls of Requests. Nil means never.
+	Saturated func() bool
 	// Open runs before a new session carries any other call. It may call the Pairs service through the session. If it fails, the
 	// session is not used, and the error becomes State.Failure. If Open is nil, every session is used.
 	Open   func(ctx context.Context, call func(payload []byte) ([]byte, error)) error
@@ -98,6 +101,7 @@ type Link struct {
 	started  time.Time       // the times below are nanoseconds since started; 0 means never
 	origin   time.Time       // of this node's stamps, as an instant of Config.Clock
 	validity expiry.Validity // of the calls that Call makes
+	queueing queueing
 	limiter  *rate.Limiter
 	handlers [numServices]atomic.Pointer[Handler]
 	wg       sync.WaitGroup // all goroutines
@@ -136,6 +140,9 @@ type pairing struct {
 func New(cfg Config) *Link {
 	if cfg.Dial == nil {
 		cfg.Dial = new(net.Dialer).DialContext
+	}
+	if cfg.Saturated == nil {
+		cfg.Saturated = func() bool { return false }
 	}
 	cfg.Clock = clock.OrReal(cfg.Clock)
 	l := &Link{cfg: cfg, started: time.Now(), origin: clock.Instant(cfg.Clock), calls: map[uint64]*call{}, callers: map[uint64]*caller{}}
@@ -207,7 +214,8 @@ func (l *Link) State() State {
 	t := &l.traffic
 	s := State{
 		Up: l.Up(), RoundTrip: time.Duration(l.roundTrip.Load()), Connections: int(l.conns.Load()),
-		Sent: t.sent.Load(), Received: t.received.Load(), SentWire: t.sentWire.Load(), ReceivedWire: t.receivedWire.Load(),
+		Saturated: l.cfg.Saturated(),
+		Sent:      t.sent.Load(), Received: t.received.Load(), SentWire: t.sentWire.Load(), ReceivedWire: t.receivedWire.Load(),
 	}
 	if lastReceived := l.lastReceived.Load(); lastReceived != 0 {
 		s.LastReceived = l.started.Add(time.Duration(lastReceived))

@@ -35,7 +35,7 @@ const (
 
 // channelConfigs gives the number of connections of each channel. With duplicate, a message of a single frame is sent on all of
 // them, so that a lost packet causes no delay. Otherwise each frame uses one connection, which carries about 0.7 MB/s at a round
-// trip of 20 ms and 1 % loss.
+// trip of 20 ms and 1 % loss. A full link carries no duplicates of data (duplicates.go).
 var channelConfigs = [numChannels]struct {
 	queues    int
 	duplicate bool

@@ -22,6 +22,7 @@ type Router interface {
 	StartHere(id api.SetID, req api.Request, done func(*api.Reply, error)) api.Pending
 	// ServeSite serves a request that the other site has forwarded.
 	ServeSite(payload []byte, expires time.Time, reply func([]byte, error) bool) api.Pending
+	SiteSaturated() bool
 }
 
 // Replica is this node's replica of a data set.

@@ -41,7 +41,6 @@ func (r *run) checkAvailable(a arguments) error {
 		r.count("checked: availability at a node", 1)
 		if err != nil {
 			r.report(finding{unavailable, fmt.Sprintf("%s at %v: %v", res.name, m, err), circumstances{
-				slowLink:        slices.ContainsFunc(r.faults, func(f fault) bool { return f.slow }),
 				withoutMetadata: !r.reachesMajorities(m, "metadata"),
 			}})
 		}

@@ -12,7 +12,6 @@ import (
 type circumstances struct {
 	forced          bool          // there was a forced failover or an unlink
 	unlinked        bool          // there was an unlink
-	slowLink        bool          // a link has a limited bandwidth or a latency
 	withoutMetadata bool          // the node is not connected to a majority of set 0
 	timeToLearn     time.Duration // how long the node has run since a key was deleted
 }
@@ -24,8 +23,6 @@ var knownFaults = []struct {
 	name     string
 	explains func(finding) bool
 }{
-	// Expired requests fill a slow link, and metadata polls wait behind them.
-	{"slow-link-stops-service", func(f finding) bool { return f.rule == unavailable && f.slowLink }},
 	// A node stops serving healthy queues when it cannot reach a majority of set 0.
 	{"queues-need-set-0", func(f finding) bool { return f.rule == unavailable && f.withoutMetadata }},
 	// A node serves with old metadata for some seconds, and for longer if the replicas of set 0 refuse connections.
