@@ -15,7 +15,6 @@ import (
 	"github.com/opencmq/cmq/internal/base/codec"
 	"github.com/opencmq/cmq/internal/engine"
 	"github.com/opencmq/cmq/internal/raft/fetch"
-	"github.com/opencmq/cmq/internal/raft/serve"
 	"github.com/opencmq/cmq/internal/raft/serve/copylist"
 	"github.com/opencmq/cmq/internal/raft/set"
 	"github.com/opencmq/cmq/internal/raft/transport"
@@ -67,7 +66,7 @@ func (c futureCluster) Ask(ctx context.Context, id api.SetID, question *api.AskR
 	if err != nil {
 		return nil, err
 	}
-	serve.Shorten(m.Request, a)
+	a.Data = a.Data[:min(len(a.Data), m.Request.Limit())]
 	raw := transport.Encode(&set.Message{Response: a})
 	if c.rate == 0 {
 		return raw, nil

@@ -139,7 +139,7 @@ func (a *replicaClient) askOnce(ctx context.Context, id api.SetID, q fetch.Reque
 	a.lastRequestID++
 	q.ID = a.lastRequestID
 	if a.halvings > 0 {
-		q.Anchor = fetch.PartBytes >> a.halvings // see serve.Shorten
+		q.SetLimit(fetch.PartBytes >> a.halvings)
 		q.Refs = q.Refs[:min(len(q.Refs), len(q.Refs)>>a.halvings+1)]
 	}
 	a.mu.Unlock()

@@ -23,6 +23,14 @@ const (
 	maxLateAttempts = 16
 )
 
+// probeIndex is the Index of a probe. The response repeats it.
+const probeIndex = 1
+
+// MayOvertake reports whether the response is small, and need not stay behind the peer's earlier responses.
+func (a *Response) MayOvertake() bool {
+	return a.Kind == LogEnd || (a.Kind == Status && a.Index != probeIndex)
+}
+
 // ReceiveTime returns the total time that this node has spent in the middle of receiving a peer's entries and
 // responses, for all sets. It grows as fast as the clock while the link is full, and hardly at all otherwise.
 type ReceiveTime func(from api.NodeID) time.Duration
@@ -36,6 +44,7 @@ type attempt struct {
 
 	sentAt      time.Duration
 	receiveTime time.Duration // the peer's ReceiveTime when the timeout was last set
+	busyBefore  time.Duration // the same at sentAt
 	peerAlive   bool          // the peer has sent some other message since the request
 	overtaken   bool          // the peer has answered a probe
 }
@@ -48,7 +57,7 @@ func (f *Fetcher) maybeExtend(now clock.Reading, w *Task, send func(api.NodeID, 
 		return false
 	}
 	w.receiveTime, w.nextAt = receiveTime, now.Mono+ResponseTimeout
-	send(w.peer, Request{ID: w.id, Kind: Status})
+	send(w.peer, Request{ID: w.id, Kind: Status, Index: probeIndex})
 	return true
 }
 

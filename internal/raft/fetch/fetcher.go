@@ -88,6 +88,7 @@ type Fetcher struct {
 	added       int                 // tasks so far
 	silent      map[api.NodeID]bool // peers that have sent nothing since a request to them timed out
 	nextLargeAt time.Duration       // earliest time for the next large request
+	partBytes   int                 // see adaptPartSize
 }
 
 // New returns a Fetcher that is limited to rate bytes per second. incarnation must differ, with high probability, from that of
@@ -158,7 +159,10 @@ func (f *Fetcher) sendNext(now clock.Reading, w *Task, peers func() []api.NodeID
 	w.id, w.sentAt, w.receiveTime, w.peerAlive = f.lastID, now.Mono, f.receiveTime(w.peer), false
 	w.inFlight, w.nextAt = true, now.Mono+ResponseTimeout
 	r := w.Request
-	r.ID = w.id
+	r.ID, w.busyBefore = w.id, w.receiveTime
+	if !w.Urgent {
+		r.SetLimit(max(f.partBytes, minPartBytes))
+	}
 	r.Refs = r.Refs[w.skip:min(w.skip+MaxRefs, len(r.Refs))]
 	send(w.peer, r)
 }
@@ -236,6 +240,7 @@ func (f *Fetcher) consume(now clock.Reading, w *Task, from api.NodeID, a *Respon
 	}
 	if !w.Urgent { // delay the next large request by this response's transfer time at the rate limit
 		f.nextLargeAt = max(f.nextLargeAt, now.Mono) + time.Duration(a.bytes())*time.Second/time.Duration(f.rate)
+		f.adaptPartSize(a.bytes(), f.receiveTime(from)-w.busyBefore)
 	}
 	w.inconclusive = w.inconclusive || a.Verdict == Retry || a.Verdict == Found && !a.Intact
 	left := NextPeer

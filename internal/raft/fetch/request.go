@@ -79,7 +79,7 @@ type Response struct {
 	Intact                           bool
 	First, Last, Commit, CurrentTerm uint64
 
-	Index, Term uint64 // Manifest: of the snapshot; LogEnd: of the last log entry
+	Index, Term uint64 // Manifest: of the snapshot; LogEnd: of the last log entry; Status: see probeIndex
 	Conf        []byte // Manifest, LogEnd: encoded Raft membership; absent from LogEnd in release 0.1.0
 	Size        uint64 // Manifest, Snapshot: total size in bytes; Status: see Incomplete
 	Sum         uint32 // Manifest: store.SnapshotSum of the snapshot

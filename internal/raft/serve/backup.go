@@ -93,20 +93,5 @@ func (d *derived) readList(q *fetch.Request, a *fetch.Response) error {
 // readBytes responds with the requested part of data.
 func readBytes(data []byte, q *fetch.Request, a *fetch.Response) {
 	rest := data[min(q.Offset, uint64(len(data))):]
-	a.Verdict, a.Data, a.Size = fetch.Found, rest[:min(len(rest), fetch.PartBytes)], uint64(len(data))
-}
-
-// Shorten limits the bytes or the entries in a response to a backup. The backup passes the limit as an Anchor without
-// an AnchorTerm, which releases up to 0.4.0 ignore.
-func Shorten(q *fetch.Request, a *fetch.Response) {
-	if q.Anchor == 0 || q.AnchorTerm != 0 {
-		return
-	}
-	room := int(min(q.Anchor, fetch.PartBytes))
-	a.Data = a.Data[:min(len(a.Data), room)]
-	n := 0
-	for ; n < len(a.Entries) && room > 0; n++ {
-		room -= len(a.Entries[n].Data) + entryOverhead
-	}
-	a.Entries = a.Entries[:n]
+	a.Verdict, a.Data, a.Size = fetch.Found, rest[:min(len(rest), q.Limit())], uint64(len(data))
 }

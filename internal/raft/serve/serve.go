@@ -67,7 +67,7 @@ func readEntries(log *segment.Log, q *fetch.Request, a *fetch.Response) {
 		return
 	}
 	bytes := 0
-	for i := lo; i < hi && bytes < fetch.PartBytes; i++ {
+	for i := lo; i < hi && bytes < q.Limit(); i++ {
 		e, err := log.Entry(i)
 		switch {
 		case err == nil:
@@ -87,7 +87,7 @@ func readMessages(st *store.Store, q *fetch.Request, a *fetch.Response) {
 	a.Verdict = fetch.Found
 	bytes := 0
 	for _, ref := range q.Refs {
-		if bytes >= fetch.PartBytes {
+		if bytes >= q.Limit() {
 			break
 		}
 		if ref.Index > a.Commit && ref.Index >= a.First && ref.Index <= a.Last {
@@ -134,7 +134,7 @@ func readPart(x *Pin, q *fetch.Request, a *fetch.Response) {
 		readBytes(x.data, q, a)
 		return
 	}
-	data := make([]byte, fetch.PartBytes)
+	data := make([]byte, q.Limit())
 	n, err := x.pinned.ReadRef(q.Name, int64(q.Offset), data)
 	if err == nil || n > 0 {
 		a.Verdict, a.Data = fetch.Found, data[:n]

@@ -78,6 +78,11 @@ func (c *clusterTime) adoptLeaderTime(ms int64, term uint64, now Now) {
 	}
 }
 
+// hasNewerThan reports whether the leader of the term has already sent a later time.
+func (c *clusterTime) hasNewerThan(ms int64, term uint64) bool {
+	return c.warm && c.term == term && c.base > millis(ms)
+}
+
 // invalidate makes the replica cold if it has entries of a term whose leader's time it never received. Its estimate may be ahead of
 // that leader's time.
 func (c *clusterTime) invalidate(term uint64) {

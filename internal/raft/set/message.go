@@ -30,6 +30,12 @@ type Message struct {
 	Digest   *Digest
 }
 
+// IsBulk reports whether the message travels with bulk data. On a full link, its clock readings are seconds old.
+func (m *Message) IsBulk() bool {
+	kind := m.Raft.GetType()
+	return kind == raftpb.MsgApp || kind == raftpb.MsgSnap || (m.Response != nil && !m.Response.MayOvertake())
+}
+
 // Space is how full a disk is.
 type Space uint8
 

@@ -30,7 +30,7 @@ func (r *Replica) answer(now Now, from api.NodeID, q *fetch.Request) {
 	case q.Kind == fetch.Successor:
 		r.handOver(now, func(id uint64) bool { return id != uint64(from) })
 	case q.Kind == fetch.Status:
-		a.Verdict = fetch.Found
+		a.Verdict, a.Index = fetch.Found, q.Index
 		if !r.intact() || !r.completeness().Complete() {
 			a.SetIncomplete()
 		}
@@ -54,10 +54,7 @@ var ErrNotPinned = errors.New("the leader no longer keeps the snapshot that the 
 // with its files and messages, for as long as requests keep arriving and the disk has space.
 func (r *Replica) Ask(now Now, requester serve.RequesterID, q *fetch.Request, done func(*fetch.Response, error)) {
 	a := r.newResponse(q)
-	reply := func(Now) {
-		serve.Shorten(q, a)
-		done(a, nil)
-	}
+	reply := func(Now) { done(a, nil) }
 	if !r.leading {
 		done(nil, &api.NotLeaderError{Set: r.set, Leader: r.leader})
 		return

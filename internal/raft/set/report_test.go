@@ -36,6 +36,25 @@ func TestReport(t *testing.T) {
 	}
 }
 
+func TestDelayedDataIsNoClockOffset(t *testing.T) {
+	c := newThreeNodeSet(t)
+	l := c.elect(1)
+	var delayed Message
+	c.lose = func(_ api.NodeID, e Envelope) bool {
+		if e.To == 2 && len(e.Raft.GetEntries()) > 0 {
+			delayed = e.Message
+		}
+		return false
+	}
+	c.fillUp(l, 10)
+	c.tick(50)
+	follower := c.members[2].r
+	follower.Step(c.clock(), 1, delayed)
+	r := follower.Report(c.clock())
+	require.InDelta(t, 0, r.ClockOffset, 200)
+	require.InDelta(t, 0, r.Peers[0].ClockOffset, 200)
+}
+
 func TestReportOfAWrongState(t *testing.T) {
 	c := newThreeNodeSet(t)
 	l := c.elect(1)

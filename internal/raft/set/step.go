@@ -13,7 +13,9 @@ import (
 // Step processes a message from another replica.
 func (r *Replica) Step(now Now, from api.NodeID, m Message) {
 	defer r.recoverDamage()
-	r.clock.recordPeer(from, &m, now)
+	if !m.IsBulk() {
+		r.clock.recordPeer(from, &m, now)
+	}
 	r.receiveTime(now, from, &m)
 	r.disks.recordPeer(from, &m, now)
 	r.fetcher.MarkAlive(from)
@@ -57,7 +59,9 @@ func (r *Replica) receiveTime(now Now, from api.NodeID, m *Message) {
 		return
 	}
 	if m.Warm && m.Time != 0 {
-		r.clock.adoptLeaderTime(m.Time, m.Raft.GetTerm(), now)
+		if !m.IsBulk() || !r.clock.hasNewerThan(m.Time, m.Raft.GetTerm()) {
+			r.clock.adoptLeaderTime(m.Time, m.Raft.GetTerm(), now)
+		}
 		return
 	}
 	for _, e := range m.Raft.GetEntries() { // entries of earlier leaders, sent by a leader that is still cold

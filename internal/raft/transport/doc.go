@@ -5,8 +5,8 @@
 // A node dials every peer and sends on the connections that it dialled. It receives on the connections that the peer dialled. There
 // are three connections in each direction, so that a heartbeat or a small call never waits behind megabytes of data:
 //
-//	control   Raft's heartbeats, votes and acknowledgements; fetch requests; digests
-//	bulk      MsgApp, MsgSnap and fetch responses. An empty MsgApp goes here too: if it overtook
+//	control   Raft's heartbeats, votes and acknowledgements; fetch requests and status responses; digests
+//	bulk      MsgApp, MsgSnap and fetched data. An empty MsgApp goes here too: if it overtook
 //	          one with entries, the follower would reject it and the leader would start probing.
 //	call      requests of package route; replies return on the same connection
 //

@@ -69,7 +69,7 @@ func newLink(t *Transport, to api.NodeID, addrs *atomic.Pointer[[]string], k kin
 	case control:
 		l.queue = newQueue(4096, 8<<20)
 	case bulk:
-		l.queue = newQueue(1<<14, 64<<20)
+		l.queue = newQueue(1<<14, maxBulkBytes)
 	case call, controlCall:
 		l.queue = newQueue(1<<16, 64<<20)
 	}
@@ -217,6 +217,10 @@ func (l *link) connected(ctx context.Context, w *wire) error {
 	w.sent, w.terms = &l.activity.sent, &l.t.terms
 	w.conn.(*deadlineConn).onRead = func(time.Time) { l.activity.received.Store(true) }
 	l.activity.received.Store(true) // the handshake
+	if l.kind == bulk && l.t.echoes(l.to) {
+		w.bulk = &bulkOrder{window: bulkWindow{size: initialWindow}, terms: w.terms, turns: map[bulkFlow]int64{}}
+		l.queue.wakeWriter() // for the items that the previous connection's window has held back
+	}
 	wg.Go(func() { end(l.read(w)) })
 	if l.kind != control && l.t.echoes(l.to) {
 		if err := w.send(typeEcho, padding[:]); err != nil { // the probe that stall.Detector requires
@@ -279,6 +283,9 @@ func (l *link) read(w *wire) error {
 		case h.typ == typePong:
 			l.markAlive()
 			l.t.stamps.observe(&w.peerClock, payload)
+		case h.typ == typeEcho && w.bulk != nil && len(payload) == markSize:
+			w.bulk.window.markReturned()
+			l.queue.wakeWriter()
 		case h.typ == typeEcho:
 			l.markAlive()
 			l.activity.echoed.Store(true)

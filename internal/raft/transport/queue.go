@@ -102,10 +102,14 @@ func (q *queue) addLocked(it item, size int) {
 	q.items = append(q.items, it)
 	q.bytes += size + itemCost
 	if len(q.items) == 1 {
-		select {
-		case q.wake <- struct{}{}:
-		default:
-		}
+		q.wakeWriter()
+	}
+}
+
+func (q *queue) wakeWriter() {
+	select {
+	case q.wake <- struct{}{}:
+	default:
 	}
 }
 
@@ -130,7 +134,8 @@ func (q *queue) putBack(items []item) {
 	since := q.items
 	q.items = nil
 	for i := range items {
-		q.addLocked(items[i], len(items[i].payload))
+		_, messageSize := classify(&items[i].msg)
+		q.addLocked(items[i], len(items[i].payload)+messageSize)
 	}
 	q.items = append(q.items, since...)
 }

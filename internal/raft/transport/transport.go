@@ -196,12 +196,11 @@ func classify(m *set.Message) (kind, int) {
 	k, size := control, 0
 	if r := m.Raft; r != nil {
 		size += entriesSize(r.Entries) + len(r.Context) + len(r.GetSnapshot().GetData())
-		if t := r.GetType(); t == raftpb.MsgApp || t == raftpb.MsgSnap {
-			k = bulk
-		}
 	}
 	if m.Response != nil {
 		size += responseSize(m.Response)
+	}
+	if m.IsBulk() {
 		k = bulk
 	}
 	return k, size

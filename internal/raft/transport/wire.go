@@ -26,6 +26,7 @@ type wire struct {
 	reading   []byte           // of the acceptor's clock, for the welcome; see expiry.go
 	peerClock expiry.PeerClock // the acceptor's clock, at the dialler
 	sent      *atomic.Bool     // set when a message or a call is written; may be nil
+	bulk      *bulkOrder       // only at the dialler of a bulk connection
 	terms     *terms           // only at the dialler
 }
 
@@ -63,6 +64,14 @@ func (w *wire) write(q *queue, tick <-chan time.Time, stop <-chan struct{}) erro
 			e.plain(typePing, 0, nil)
 		case <-stop:
 			return net.ErrClosed
+		}
+		if w.bulk != nil {
+			var err error
+			items, err = w.writeBulk(&e, q, items)
+			if err != nil {
+				return err
+			}
+			continue
 		}
 		items = q.take(items)
 		if n, err := w.writeItems(&e, items); err != nil {
