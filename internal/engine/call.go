@@ -214,6 +214,8 @@ type proposal struct {
 	number uint64
 	term   uint64
 	calls  []*Call
+
+	queuedAt int64 // of the oldest call
 }
 
 // unlessFailed returns the callback for a linearizable read. It ends the call if the read fails, and otherwise runs answer.

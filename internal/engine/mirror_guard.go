@@ -17,6 +17,7 @@ type mirrorGuard struct {
 
 // reject refuses a call that a mirrored unit cannot serve now, and reports whether it did. A fenced unit refuses with
 // api.ErrOtherSite, and a stalled unit refuses new work with api.ErrSiteDown. Nothing was logged, so the caller can retry safely.
+// A congested unit refuses new messages with api.ErrBusy.
 // Calls for replication, failover, relocation, reconciliation and traces always pass, and so does the watch of a subscription.
 func (g *mirrorGuard) reject(c *Call) bool {
 	if watchesSubscription(g.b, c.req) {
@@ -41,6 +42,8 @@ func (g *mirrorGuard) reject(c *Call) bool {
 		c.refuse(api.ErrOtherSite)
 	case startsNewWork(kind) && g.mirrors.Stalled(t.Unit):
 		c.refuse(api.ErrSiteDown)
+	case len(api.BodiesIn(c.req.Call)) > 0 && g.mirrors.Congested(t.Unit):
+		c.finish(nil, api.ErrBusy)
 	default:
 		return false
 	}

@@ -35,7 +35,7 @@ func (m *Machine) submit(now int64, c *Call, req api.Request, done resultHandler
 		c.finish(nil, api.ErrExpired)
 		return
 	}
-	if m.queue.isFullFor(c, m.now) {
+	if m.queue.isFullFor(c, m.now) || m.congestedFor(c) {
 		m.stats.Busy.Add(1)
 		c.finish(nil, api.ErrBusy)
 		return

@@ -69,6 +69,22 @@ func (sd *Sender) stalled(s *stream) bool {
 	return s != nil && !s.Degraded && s.mustWait() && (!sd.cfg.Link.Up() || s.lagMillis(sd.cfg.Now()) >= degradeAfter) && !sd.cfg.Link.Standalone()
 }
 
+// maxAckBacklog is how many milliseconds of changes may wait for a full link. It is well below maxReplyHold.
+const maxAckBacklog = 1500
+
+// Congested reports whether a unit that must wait for its mirror has too many unacknowledged changes. A new message would
+// be stored and sent, but its reply would fail, and the client would send it again. Or it would overflow the buffer, and
+// all replies would wait for a seed.
+func (sd *Sender) Congested(unit api.ShardID) bool {
+	s := sd.streamOf(unit)
+	if s == nil || s.Degraded || !s.mustWait() || len(s.unacked) == 0 {
+		return false
+	}
+	nearlyFull := sd.leadership.queues[s.linkMode].bufferedBytes > MaxBufferedRequests*sd.cfg.RequestBytes*3/4
+	slow := s.acks.Exceeds(sd.cfg.Now(), s.unacked[0].at, s.bytes, maxAckBacklog)
+	return slow || (nearlyFull && s.bytes > sd.cfg.RequestBytes)
+}
+
 // Required returns the latest change of a shard's unit, or nothing if the unit is not mirrored. That covers the caller's own
 // change and every earlier change that the caller could observe. For source, see RequiredChange.
 func (sd *Sender) Required(shard, source api.ShardID) []RequiredChange {

@@ -8,6 +8,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/broker"
 	"github.com/opencmq/cmq/internal/core/command"
+	"github.com/opencmq/cmq/internal/engine/backlog"
 	"github.com/opencmq/cmq/internal/engine/seed"
 )
 
@@ -57,6 +58,8 @@ type stream struct {
 	unacked   []change // changes that the mirror has not acknowledged, without gaps, oldest first
 	bytes     int      // memory used by unacked
 	needsSeed bool     // changes were dropped, and none are buffered until the next seed begins
+
+	acks backlog.Meter // how fast unacked drains
 
 	sent           uint64           // number of the last change sent; moves back when the stream restarts
 	generation     int              // counts restarts; an ack from an earlier generation can report progress, but does not decide what is sent next
@@ -230,6 +233,7 @@ func (sd *Sender) dropChanges(s *stream) {
 // trim discards the changes that the mirror has acknowledged.
 func (sd *Sender) trim(s *stream) {
 	for len(s.unacked) > 0 && s.unacked[0].Position.Number <= s.acked {
+		s.acks.Done(sd.cfg.Now(), s.unacked[0].at, s.unacked[0].size())
 		s.bytes -= s.unacked[0].size()
 		sd.leadership.queues[s.linkMode].bufferedBytes -= s.unacked[0].size()
 		s.unacked[0], s.unacked = change{}, s.unacked[1:]
