@@ -76,14 +76,20 @@ func (n *Network) Lose(from int, to ...int) { n.redirect(from, nowhere, to) }
 // Limit limits what each node sends, and what it receives, to a rate such as "2mbit". A link queues packets for up to
 // 100 ms, and drops further ones.
 func (n *Network) Limit(rate string) {
-	const command = "qdisc replace dev %s root tbf rate %s burst 16kb latency 100ms"
-	for id, home := range n.homes {
+	for id := range n.homes {
 		if id != Outside {
-			home.batch(n.t, "tc", fmt.Sprintf(command, "cmq", rate))
-			Here.batch(n.t, "tc", fmt.Sprintf(command, fmt.Sprint("port", id), rate))
+			n.LimitSending(id, rate)
+			Here.batch(n.t, "tc", fmt.Sprintf(limitCommand, fmt.Sprint("port", id), rate))
 		}
 	}
 }
+
+// LimitSending is Limit for the packets that one node sends.
+func (n *Network) LimitSending(id int, rate string) {
+	n.homes[id].batch(n.t, "tc", fmt.Sprintf(limitCommand, "cmq", rate))
+}
+
+const limitCommand = "qdisc replace dev %s root tbf rate %s burst 16kb latency 100ms"
 
 // Heal stops dropping packets.
 func (n *Network) Heal() {

@@ -332,6 +332,10 @@ var table = []group{
 			defaults: []string{"CMQ_NARROW_MESSAGES=200"}, steps: faults("TestCopiesOverNarrowLinks"),
 		},
 		{
+			name: "overload-processes", shows: "real processes keep their throughput at three times the capacity of a 2 Mbit/s link",
+			needs: faultNeeds, limit: 10 * time.Minute, steps: faults("TestOverloadOfNarrowLinks"),
+		},
+		{
 			name: "zones", shows: "no message is lost when each of three zones is cut off for 30 s, or a node is away until other nodes hold its replicas",
 			needs: faultNeeds, limit: 30 * time.Minute,
 			defaults: []string{"CMQ_ZONE_SECONDS=30"}, steps: faults("TestZoneIsCutOff"),

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -87,7 +88,10 @@ func (r *row) measureOverload() {
 	l := &load{row: r, size: min(r.rate/20, 250_000)}
 	fullUntil := l.offer(1, 4*time.Second)
 	overloadUntil := l.offer(3, 15*time.Second)
-	l.offer(0.5, 10*time.Second)
+	synctest.Wait()
+	useful := l.throughput(overloadUntil, 10*time.Second)
+	peak := max(l.throughput(fullUntil, 3*time.Second), useful)
+	l.offer(peak/2, 10*time.Second)
 	l.running.Wait()
 
 	necessary, failures := 0, map[string]int{}
@@ -98,7 +102,6 @@ func (r *row) measureOverload() {
 			failures[q.err.Error()]++
 		}
 	}
-	peak, useful := l.throughput(fullUntil, 3*time.Second), l.throughput(overloadUntil, 10*time.Second)
 	recovery, bytes := l.recovery(overloadUntil), float64(r.carried.Load())/float64(necessary)
 	r.t.Logf("%-40s | peak %3.0f %% of the link | overloaded %3.0f %% of the peak | normal after %4.1f s | bytes x %.2f",
 		r.t.Name(), 100*peak, 100*useful/peak, recovery.Seconds(), bytes)
