@@ -1,11 +1,15 @@
 package engine
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/flow"
 	"github.com/opencmq/cmq/internal/engine/mirroring"
 )
+
+var errMirrorCongested = fmt.Errorf("%w: %w", api.ErrBusy, flow.ErrSaturated)
 
 // mirrorGuard applies the rules of mirrored units to calls. It decides which calls a fenced or stalled unit refuses, and which replies
 // must wait for a mirror. mirroring.Sender knows the state of the units and holds the replies.
@@ -43,7 +47,7 @@ func (g *mirrorGuard) reject(c *Call) bool {
 	case startsNewWork(kind) && g.mirrors.Stalled(t.Unit):
 		c.refuse(api.ErrSiteDown)
 	case len(api.BodiesIn(c.req.Call)) > 0 && g.mirrors.Congested(t.Unit):
-		c.finish(nil, api.ErrBusy)
+		c.finish(nil, errMirrorCongested)
 	default:
 		return false
 	}

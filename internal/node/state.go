@@ -36,7 +36,7 @@ func (n *Node) state(ctx context.Context) adminapi.State {
 		other := adminapi.Node{ID: o.ID, HTTP: o.HTTP, Peer: o.Peer, Admin: o.Admin, Zone: table.StateOf(o.ID).Zone}
 		if o.ID != n.opt.ID && n.network.Transport() != nil {
 			other.Quiet = new(n.network.Silence(o.ID).Milliseconds())
-			other.Saturated = n.router.Saturated(o.ID)
+			other.Saturated = n.router.Saturated(o.ID) || n.network.Transport().Saturated(o.ID)
 			other.Stalled = n.network.Transport().Stalled(o.ID)
 			if !n.network.IsResponsive(o.ID) {
 				other.Via = n.contact.Relay(o.ID)

@@ -26,10 +26,10 @@ func judgeLink(node string, s *adminapi.State, other *adminapi.Node) (f Finding,
 	return Finding{}, false
 }
 
-// saturatedLink reports a link that is too slow for the requests that are forwarded over it.
+// saturatedLink reports a link that is too slow for its forwarded requests or its replication.
 func saturatedLink(node string, a, b api.NodeID) Finding {
 	return Finding{Warning, node, fmt.Sprintf("the link between nodes %d and %d is saturated", min(a, b), max(a, b)),
-		"Forwarded requests are slow. Those that the link cannot carry in time are refused, and clients retry them.",
+		"Requests and copies that cross it are slow. Requests that it cannot carry in time are refused, and clients retry them.",
 		"Check the bandwidth between the two nodes, and what else uses it."}
 }
 

@@ -74,7 +74,7 @@ func TestBulkWindowFillsTheLinkAndLittleMore(t *testing.T) {
 					}
 				}
 				<-time.After(time.Until(returns[0]))
-				w.markReturned()
+				w.markReturned(new(saturation))
 			}
 			require.InEpsilon(t, link.rate*(2*link.roundTrip+maxSocketWait).Seconds(), w.size, 0.3, "%v", link)
 		}

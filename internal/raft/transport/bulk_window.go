@@ -74,7 +74,7 @@ func (w *bulkWindow) add(bytes int) (before, after bool) {
 //
 // If the latency has risen, every mark is late. The window then shrinks to its minimum, where it runs empty so that
 // add can measure the round trip again.
-func (w *bulkWindow) markReturned() {
+func (w *bulkWindow) markReturned(s *saturation) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if len(w.marks) == 0 {
@@ -86,6 +86,9 @@ func (w *bulkWindow) markReturned() {
 	w.roundTrip = min(w.roundTrip, took)
 	target := 2*w.roundTrip + maxSocketWait
 	fits := int(float64(m.inFlight) * min(float64(target)/float64(took), maxWindowGrowth))
+	if m.bytes > 0 {
+		s.observe(m.sentAt, w.roundTrip)
+	}
 	switch {
 	case m.bytes == 0:
 		w.roundTrip = took

@@ -46,6 +46,8 @@ type link struct {
 	suspect   atomic.Bool  // AbortCalls was called, and the peer has not answered on this link since; see reconnect.go
 	activity  activity
 
+	saturation saturation // bulk link only
+
 	refused     atomic.Bool               // nothing listens at the peer's last address, or at any of its addresses
 	peerExpires atomic.Bool               // the peer enforces expiry times
 	authErr     atomic.Pointer[AuthError] // set if the latest attempt failed authentication
@@ -284,7 +286,7 @@ func (l *link) read(w *wire) error {
 			l.markAlive()
 			l.t.stamps.observe(&w.peerClock, payload)
 		case h.typ == typeEcho && w.bulk != nil && len(payload) == markSize:
-			w.bulk.window.markReturned()
+			w.bulk.window.markReturned(&l.saturation)
 			l.queue.wakeWriter()
 		case h.typ == typeEcho:
 			l.markAlive()

@@ -119,7 +119,10 @@ func TestBacklogBehindAFullLinkStaysShort(t *testing.T) {
 			b := newBacklog(nodetest.Start(t, 3, withoutBalancing))
 			leader, near, far := b.roles()
 			nodetest.Impair(b.Machines(leader), b.Machines(near, far), narrowLink)
+			saturated := func() bool { return b.Node(leader).Network.Transport().Saturated(far) }
 			requireShortBacklog(t, b.Node(leader), "backlog")
+			require.True(t, saturated())
+			b.within(10*time.Second, func() bool { return !saturated() })
 		})
 	})
 	t.Run("to a synchronous mirror", func(t *testing.T) {

@@ -1,0 +1,46 @@
+package transport
+
+import (
+	"sync"
+	"time"
+
+	"github.com/opencmq/cmq/internal/api"
+)
+
+// A bulk connection is saturated once its data has been delayed for saturatedAfter without a break. That is reported for
+// saturatedFor, which covers the time between the marks of large frames.
+const saturatedAfter, saturatedFor = 2 * time.Second, 5 * time.Second
+
+// saturation watches the marks of a bulkWindow. One pause of the peer does not count, because only the marks that were
+// sent before its end are delayed.
+type saturation struct {
+	mu          sync.Mutex
+	first, last time.Time // when the first and the latest of consecutive delayed marks returned
+	until       time.Time
+}
+
+// observe records a mark that has just returned, and would have needed roundTrip on an idle link.
+func (s *saturation) observe(sentAt time.Time, roundTrip time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now := time.Now()
+	switch {
+	case now.Sub(sentAt) < roundTrip+maxSocketWait/2, sentAt.Sub(s.last) > maxSocketWait:
+		s.first = now
+	case sentAt.Sub(s.first) >= saturatedAfter:
+		s.until = now.Add(saturatedFor)
+	}
+	s.last = now
+}
+
+// Saturated reports whether entries and copies have recently filled the link to a peer.
+func (t *Transport) Saturated(id api.NodeID) bool {
+	p := (*t.links.Load())[id]
+	if p == nil {
+		return false
+	}
+	s := &p.link[bulk].saturation
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return time.Now().Before(s.until)
+}
