@@ -184,7 +184,7 @@ func (t *Transport) serve(w *wire, h hello) error {
 func (t *Transport) readFrom(w *wire, hello hello, s *server) error {
 	read := w.read
 	if p := (*t.links.Load())[hello.from]; p != nil && hello.kind == bulk {
-		read = func() (header, []byte, error) { return w.readTimed(&p.receiving) }
+		read = func() (header, []byte, error) { return w.readTimed(p) }
 	}
 	for {
 		h, payload, err := read()

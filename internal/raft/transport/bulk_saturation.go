@@ -11,8 +11,8 @@ import (
 // saturatedFor, which covers the time between the marks of large frames.
 const saturatedAfter, saturatedFor = 2 * time.Second, 5 * time.Second
 
-// saturation watches the marks of a bulkWindow. One pause of the peer does not count, because only the marks that were
-// sent before its end are delayed.
+// saturation watches the marks of a bulkWindow, or the large frames that arrive. One pause of the peer does not count,
+// because only those that were sent before its end are delayed.
 type saturation struct {
 	mu          sync.Mutex
 	first, last time.Time // when the first and the latest of consecutive delayed marks returned
@@ -36,10 +36,10 @@ func (s *saturation) observe(sentAt time.Time, roundTrip time.Duration) {
 // Saturated reports whether entries and copies have recently filled the link to a peer.
 func (t *Transport) Saturated(id api.NodeID) bool {
 	p := (*t.links.Load())[id]
-	if p == nil {
-		return false
-	}
-	s := &p.link[bulk].saturation
+	return p != nil && p.link[bulk].saturation.active()
+}
+
+func (s *saturation) active() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return time.Now().Before(s.until)

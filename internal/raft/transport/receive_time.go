@@ -17,13 +17,17 @@ func (t *Transport) ReceiveTime(from api.NodeID) time.Duration {
 }
 
 // readTimed is read, and runs the stopwatch from the first byte of the frame to the last.
-func (w *wire) readTimed(s *stopwatch) (header, []byte, error) {
+func (w *wire) readTimed(p *peer) (header, []byte, error) {
 	if _, err := w.r.Peek(1); err != nil {
 		return header{}, nil, err
 	}
-	s.add(1)
-	defer s.add(-1)
-	return w.read()
+	before := p.receiving.add(1)
+	h, payload, err := w.read()
+	took := p.receiving.add(-1) - before
+	if len(payload) >= minWindow {
+		p.inbound.observe(time.Now().Add(-took), 0)
+	}
+	return h, payload, err
 }
 
 // stopwatch measures the time during which it has at least one user. A connection and its successor may overlap.

@@ -44,13 +44,17 @@ func (t *Transport) echoes(id api.NodeID) bool {
 	return info.level() >= api.FeatureStallDetection
 }
 
+// saturatedSlowdown stretches the checks of a saturated link. It drops packets, so a connection can be silent for several
+// of TCP's retransmission timeouts. It also has little room for probes.
+const saturatedSlowdown = 4
+
 // watchStalls checks the bulk and call connections to a peer until ctx ends.
 func (t *Transport) watchStalls(ctx context.Context, id api.NodeID, p *peer) {
 	ticks := clock.NewAlignedTicker(t.cfg.Clock, clock.WakeInterval)
 	defer ticks.Stop()
 	bulkData, calls := stall.Detector{Periodic: true}, stall.Detector{}
 	var controlCalls stall.Detector
-	for {
+	for tick := 0; ; tick++ {
 		select {
 		case <-ticks.C:
 		case <-ctx.Done():
@@ -60,6 +64,9 @@ func (t *Transport) watchStalls(ctx context.Context, id api.NodeID, p *peer) {
 		case !t.echoes(id):
 			bulkData, calls = stall.Detector{Periodic: true}, stall.Detector{}
 		case t.controlSilence(p) < 2*t.cfg.PingInterval:
+			if tick%saturatedSlowdown != 0 && (p.inbound.active() || p.link[bulk].saturation.active()) {
+				continue
+			}
 			p.link[bulk].checkStall(&bulkData)
 			p.link[call].checkStall(&calls)
 			p.link[controlCall].dropIfStalled(&controlCalls)

@@ -144,6 +144,7 @@ type peer struct {
 
 	stalledSince atomic.Int64 // in nanoseconds since Transport.started; 0 if the peer is not stalled, see stalls.go
 	receiving    stopwatch    // see ReceiveTime
+	inbound      saturation   // of the bulk connection from the peer
 }
 
 // New starts to listen and to dial. The listener belongs to the Transport from now on.
