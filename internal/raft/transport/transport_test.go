@@ -572,7 +572,7 @@ func BenchmarkCallSequential(b *testing.B) {
 }
 
 func BenchmarkAppend(b *testing.B) {
-	a, _, _, hb := pair(b, nil)
+	a, _, _, hb := pair(b, func(c *transport.Config) { c.Self.Level = uint16(api.NewestLevel) })
 	data := make([]byte, 512<<10)
 	b.SetBytes(int64(len(data)))
 	b.ResetTimer()
