@@ -12,6 +12,7 @@ import (
 type circumstances struct {
 	forced          bool          // there was a forced failover or an unlink
 	unlinked        bool          // there was an unlink
+	slowLeader      bool          // the leader of the queue replicates over a slow link
 	withoutMetadata bool          // the node is not connected to a majority of set 0
 	timeToLearn     time.Duration // how long the node has run since a key was deleted
 }
@@ -23,6 +24,8 @@ var knownFaults = []struct {
 	name     string
 	explains func(finding) bool
 }{
+	// A leader with a narrow link needs more than availabilityLimit to recover from a burst.
+	{"narrow-leader-recovers-late", func(f finding) bool { return f.rule == unavailable && f.slowLeader }},
 	// A node stops serving healthy queues when it cannot reach a majority of set 0.
 	{"queues-need-set-0", func(f finding) bool { return f.rule == unavailable && f.withoutMetadata }},
 	// A node serves with old metadata for some seconds, and for longer if the replicas of set 0 refuse connections.
