@@ -24,7 +24,7 @@ var table = []group{
 			steps: []step{
 				goTest{packages: []string{"./..."}, race: true, brief: true},
 				goTest{
-					packages: []string{"./test/scenarios/...", "./test/cli", "./test/console", "./test/golden", "./test/manual", "./test/surface"},
+					packages: []string{"./test/scenarios/cost", "./test/cli", "./test/console", "./test/golden", "./test/manual", "./test/surface"},
 					tag:      "integration", race: true, brief: true,
 				},
 			},
@@ -48,7 +48,7 @@ var table = []group{
 			name: "random", shows: "whole nodes with random faults, clients and an operator keep all guarantees, with new seeds",
 			limit:    2 * time.Hour,
 			defaults: []string{"CMQ_RANDOM_RUNS=1000", "GOGC=400"},
-			steps:    []step{goTest{packages: []string{"./test/scenarios/random"}, tag: "integration", tests: []string{"TestSeeds"}}},
+			steps:    []step{goTest{packages: []string{"./test/scenarios/random"}, tests: []string{"TestSeeds"}}},
 		},
 		{
 			name: "overload", shows: "throughput, recovery and failover behind full links of 2 to 200 Mbit/s, in a cluster and between sites",

@@ -4,8 +4,8 @@
 // shrunk and printed. Save it in testdata to make it a regression test. The seed does not decide the order of
 // goroutines, so a script may need several runs to fail again.
 //
-//	CMQ_RANDOM_RUNS=100 go test -tags integration -v -run TestSeeds ./test/scenarios/random     # new seeds, or from CMQ_RANDOM_SEED
-//	CMQ_RANDOM_LOG=steps go test -tags integration -v -run TestScripts/late ./test/scenarios/random    # "nodes" adds the nodes' logs
+//	CMQ_RANDOM_RUNS=100 go test -v -run TestSeeds ./test/scenarios/random     # new seeds, or from CMQ_RANDOM_SEED
+//	CMQ_RANDOM_LOG=steps go test -v -run TestScripts/late ./test/scenarios/random    # "nodes" adds the nodes' logs
 //
 // # Scripts
 //

@@ -1,5 +1,3 @@
-//go:build integration
-
 package random
 
 // verb is a kind of step. It has one of the two functions, whose error says that the step was refused or timed out.

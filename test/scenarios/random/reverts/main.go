@@ -88,7 +88,7 @@ func build(dir string) (binary string, _ error) {
 	if err := errors.Join(err, os.WriteFile(overlay, encoded, 0o600)); err != nil {
 		return "", err
 	}
-	cmd := exec.Command("go", "test", "-c", "-vet=off", "-tags=integration", "-overlay", overlay, "-o", binary, testPackage)
+	cmd := exec.Command("go", "test", "-c", "-vet=off", "-overlay", overlay, "-o", binary, testPackage)
 	cmd.Stderr = os.Stderr
 	return binary, cmd.Run()
 }
