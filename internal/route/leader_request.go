@@ -54,7 +54,7 @@ func (r *Router) DoHere(ctx context.Context, set api.SetID, req api.Request) (*a
 }
 
 // StartHere is the asynchronous form of DoHere; see api.Pending for done. While the leader is known, requests reach it in the order
-// in which they were started.
+// in which they were started, except that requests may overtake queued sends (path.go), and those to set 0 each other.
 func (r *Router) StartHere(set api.SetID, req api.Request, done func(*api.Reply, error)) api.Pending {
 	q := &leaderRequest{r: r, set: set, done: done, localOnly: true}
 	q.start(req)

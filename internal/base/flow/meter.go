@@ -7,9 +7,9 @@ const (
 	minWindow = 128 << 10
 	// targetDelay is how long bytes should wait in the network, in addition to two round trips.
 	targetDelay = 250 * time.Millisecond
-	// lateAfter is the delay, beyond the round trip, from which a probe has waited in a queue.
+	// A probe has waited in a queue if it takes lateAfter longer than the round trip.
 	lateAfter = 100 * time.Millisecond
-	// minSample is the number of bytes from which their transmission time can be measured.
+	// minSample is the smallest number of bytes whose transmission time can be measured.
 	minSample = 16 << 10
 	// assumedRate is the speed of a link that was never measured, in bytes per second.
 	assumedRate = 250_000

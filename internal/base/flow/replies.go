@@ -12,7 +12,7 @@ const (
 	// pause of either process counts as only one step, however long it is.
 	replyStep   = 400 * time.Millisecond
 	queuedSteps = 2
-	// maxReplyWait is the waiting time of replies above which their queue is made shorter.
+	// If replies wait longer than maxReplyWait, only one call is admitted for every two replies.
 	maxReplyWait = 3 * time.Second
 )
 

@@ -18,7 +18,7 @@ const (
 	overloadWait = time.Second
 	// maxWaitingBytes bounds the memory. Above 26 MiB/s it is reached before maxWait is.
 	maxWaitingBytes = 128 << 20
-	// maxInFlight stops the window early if single requests take seconds.
+	// maxInFlight closes the window when the bytes in flight need this long to be transmitted.
 	maxInFlight = 2 * time.Second
 	// saturatedWait is the waiting time from which a link counts as saturated.
 	saturatedWait = time.Second

@@ -12,8 +12,8 @@ type pause struct{ from, to time.Duration }
 // after returns the length of the part of the pause that follows t.
 func (p pause) after(t time.Duration) time.Duration { return max(p.to-max(p.from, t), 0) }
 
-// pauses has the pauses of this process that do not count as the silence of a peer. Of the pauses since the peer's last
-// response, these are two:
+// pauses records the pauses of this process. Of those since a peer's last response, two do not count as the peer's
+// silence:
 //
 //   - The first, because this process may not have sent a ping before it.
 //   - The latest, because this process may not have read a response that arrived during it.

@@ -10,7 +10,7 @@ const (
 	slowAfter, congestedAfter = 500, 500
 	// halfLife is about how long a measurement keeps its full weight.
 	halfLife = 1000
-	// minBytes may always wait. The rate of smaller batches shows the latency, and not the bandwidth.
+	// A backlog up to minBytes causes no refusal. The rate of such small batches reflects latency, not bandwidth.
 	minBytes = 64 << 10
 )
 

@@ -40,7 +40,7 @@ type bulkOrder struct {
 	turns  map[bulkFlow]int64 // how far each flow is ahead of its share; used only by the writer
 }
 
-// take is queue.take for as many items as the window allows. Their last one may exceed it.
+// take is queue.take for as many items as the window allows. The last item may exceed the window.
 func (b *bulkOrder) take(q *queue, spare []item) (items []item) {
 	clear(spare)
 	room := b.window.room()

@@ -8,7 +8,7 @@ import (
 const (
 	// markSize is the size of a mark's payload. It tells marks from the echo frames of stalls.go.
 	markSize = 1
-	// minWindow is also the distance between the marks of a small window.
+	// minWindow is the smallest window in bytes, and the distance between the marks of a small window.
 	minWindow     = 16 << 10
 	initialWindow = 64 << 10
 	// maxSocketWait is how long data should wait in the socket, beyond two round trips.

@@ -44,11 +44,11 @@ func (t *Transport) echoes(id api.NodeID) bool {
 	return info.level() >= api.FeatureStallDetection
 }
 
-// saturatedSlowdown stretches the checks of a saturated link. It drops packets, so a connection can be silent for several
-// of TCP's retransmission timeouts. It also has little room for probes.
+// saturatedSlowdown multiplies the time between checks of a saturated link. Such a link drops packets, so a connection
+// can be silent for several of TCP's retransmission timeouts. It also has little room for probes.
 const saturatedSlowdown = 4
 
-// watchStalls checks the bulk and call connections to a peer until ctx ends.
+// watchStalls checks the bulk, call and control-call connections to a peer until ctx ends.
 func (t *Transport) watchStalls(ctx context.Context, id api.NodeID, p *peer) {
 	ticks := clock.NewAlignedTicker(t.cfg.Clock, clock.WakeInterval)
 	defer ticks.Stop()

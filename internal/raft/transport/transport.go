@@ -416,7 +416,7 @@ func (t *Transport) admits(h hello) bool {
 	return h.kind.carriesCalls() || (*t.links.Load())[h.from] != nil
 }
 
-// dropOtherLinks closes the bulk and call connections to a peer whose control connection has timed out.
+// dropOtherLinks closes the other connections to a peer whose control connection has timed out.
 func (t *Transport) dropOtherLinks(id api.NodeID) {
 	p := (*t.links.Load())[id]
 	if p == nil {
