@@ -109,6 +109,25 @@ func TestAbandonedPurgeIsNotExecuted(t *testing.T) {
 	}
 }
 
+func TestAbandonedRequestForTheOtherSiteOnlyIsNotExecuted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		here, there := twoSites(t, 1)
+		s := new(stall)
+		r := here.reconfigure(1, func(cfg *route.Config) { cfg.OtherSite = stalledLink{siteLink{here}, s} })
+		req := api.Request{Shard: there.q.Shards[0].ID, Call: &api.Send{Bodies: bodies("x")}}
+		_, err := r.There(t.Context(), req)
+		require.ErrorIs(t, err, api.ErrUnknownOutcome)
+		s.deliver()
+		require.NoError(t, idle(t.Context(), time.Second))
+		require.Equal(t, [2]int{0, 0}, there.has())
+
+		r = here.reconfigure(1, func(cfg *route.Config) { cfg.OtherSite = &slowLink{siteLink: siteLink{here}} })
+		_, err = r.There(t.Context(), req)
+		require.NoError(t, err, "an expired attempt is repeated")
+		require.Equal(t, [2]int{1, 0}, there.has())
+	})
+}
+
 // The router repeats a change of visibility by itself. The first attempt must not undo the consumer's next change.
 func TestAbandonedAttemptOfARepeatedCallIsNotExecuted(t *testing.T) {
 	for name, path := range stalledPaths {

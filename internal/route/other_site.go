@@ -114,8 +114,12 @@ func (r *Router) locate(ctx context.Context, req api.Request) (api.Shard, *api.Q
 	return shard, q
 }
 
-// There executes req at the other site, through that site's Here.
+// There executes req at the other site, through that site's Here. A client's change cannot take effect after
+// There has returned.
 func (r *Router) There(ctx context.Context, req api.Request) (*api.Reply, error) {
+	if req.CanExpire() {
+		return r.cross(ctx, 0, search.CrossDirectly(req, r.cfg.LeaderWait, &r.crossings, r.now()))
+	}
 	return r.there(ctx, req, keepExpiry(req.Expires))
 }
 

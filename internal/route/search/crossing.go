@@ -52,6 +52,7 @@ type Crossing struct {
 	s        Search           // the search at this site, as it ended
 	noLeader error            // the error with which that search ended; nil: it ended with a refusal
 	validity *expiry.Validity // of requests to the other site
+	direct   bool             // only the other site is asked
 	there    bool             // the last attempt went to the other site
 	backoff  time.Duration
 	gone     bool // the shard to be dropped no longer exists at the other site
@@ -72,6 +73,14 @@ func (s *Search) Cross(noLeader error, validity *expiry.Validity, now time.Time)
 	c := &Crossing{s: *s, noLeader: noLeader, validity: validity}
 	c.s.spent, c.s.since = 0, now
 	c.turnThere()
+	return c
+}
+
+// CrossDirectly returns a Crossing that asks only the other site, and repeats only attempts that have expired.
+func CrossDirectly(req api.Request, limit time.Duration, validity *expiry.Validity, now time.Time) *Crossing {
+	s := Search{req: req, limit: limit, began: now}
+	c := s.Cross(nil, validity, now)
+	c.direct = true
 	return c
 }
 
@@ -102,6 +111,9 @@ func (c *Crossing) Answered(reply *api.Reply, err error, down time.Duration, now
 	}
 	s.spent, s.since = s.spent+took, now
 	switch {
+	case c.direct && !errors.Is(err, api.ErrExpired):
+		c.reply, c.err = reply, err
+		return Turn{Done: true}
 	case err == nil && c.there && s.req.Call.Kind() == api.KindDropShard:
 		// A site that never had the shard also reports it as dropped. So the drop is complete only when this site confirms it too.
 		c.gone = !Elsewhere(reply)
@@ -149,7 +161,7 @@ func (c *Crossing) fail(err error) Turn {
 	return Turn{Done: true}
 }
 
-// Outcome returns the final answer, which is never api.ErrOtherSite.
+// Outcome returns the final answer. Only after CrossDirectly can that be api.ErrOtherSite.
 func (c *Crossing) Outcome() (*api.Reply, error) { return c.reply, c.err }
 
 // Elsewhere reports whether a set has refused a request because its site does not serve the placement unit.
