@@ -1,9 +1,11 @@
 package engine
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/flow"
 )
 
 const (
@@ -13,6 +15,8 @@ const (
 	// smallCallBytes is the size up to which a call adds little to the backlog.
 	smallCallBytes = 4 << 10
 )
+
+var errBacklog = fmt.Errorf("%w: %w", api.ErrBusy, flow.ErrBacklog)
 
 func (p *proposal) bytes() (sum int) {
 	for _, c := range p.calls {

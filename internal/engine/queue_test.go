@@ -14,7 +14,7 @@ type outcomes struct{ done, busy, other int }
 
 func (o *outcomes) take(r *Result, err error) {
 	switch {
-	case err == api.ErrBusy:
+	case err == errBacklog:
 		o.busy++
 	case err == nil && r.Reply.Err == nil:
 		o.done++

@@ -37,7 +37,7 @@ func (m *Machine) submit(now int64, c *Call, req api.Request, done resultHandler
 	}
 	if m.queue.isFullFor(c, m.now) || m.congestedFor(c) {
 		m.stats.Busy.Add(1)
-		c.finish(nil, api.ErrBusy)
+		c.finish(nil, errBacklog)
 		return
 	}
 	if m.transferHold != nil && isTransferStep(req.Call.Kind()) {

@@ -8,13 +8,16 @@ import (
 	"github.com/opencmq/cmq/internal/iam/quota"
 )
 
-// errSaturated has the numbers of api.ErrThrottled, because all clients retry after that error.
-var errSaturated = &api.Error{Code: api.ErrThrottled.Code, Module: api.ErrThrottled.Module, Text: flow.ErrSaturated.Error()}
+// These errors have the numbers of api.ErrThrottled, because all clients retry after that error.
+var (
+	errSaturated = &api.Error{Code: api.ErrThrottled.Code, Module: api.ErrThrottled.Module, Text: flow.ErrSaturated.Error()}
+	errBacklog   = &api.Error{Code: api.ErrThrottled.Code, Module: api.ErrThrottled.Module, Text: flow.ErrBacklog.Error()}
+)
 
 // Refusal converts err, which the Backend returned for the action, to the API error for the client. internal is true if the failure
 // was not the client's fault and should be logged.
 //
-// An overloaded server answers 4420 "qps throttling", which makes clients retry. A server that cannot reach the responsible node
+// An overloaded server answers 4420, with the cause if it is known, which makes clients retry. A server that cannot reach the responsible node
 // answers ErrTryAnotherNode, which a front end may also signal in its own protocol, for example with HTTP status 503.
 func Refusal(action Action, err error) (refusal *api.Error, internal bool) {
 	if errors.As(err, &refusal) {
@@ -25,6 +28,8 @@ func Refusal(action Action, err error) (refusal *api.Error, internal bool) {
 		return api.ErrTryAnotherNode, false
 	case errors.Is(err, flow.ErrSaturated):
 		return errSaturated, false
+	case errors.Is(err, flow.ErrBacklog):
+		return errBacklog, false
 	case errors.Is(err, api.ErrBusy):
 		return api.ErrThrottled, false
 	}

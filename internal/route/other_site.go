@@ -176,7 +176,7 @@ func (r *Router) ServeSite(payload []byte, expires time.Time, reply func([]byte,
 		if errors.Is(err, api.ErrNoContact) && !errors.Is(err, api.ErrUnknownOutcome) {
 			err = api.ErrDropped
 		}
-		if !reply(encodeAnswer(payload[0], req.Call, answer, err), nil) {
+		if !reply(encodeAnswer(payload[0], req.Call, answer, errorForPeer(err, r.SharedLevel)), nil) {
 			r.releaseUnclaimedHere(req.Shard, answer.Deliveries())
 		}
 	})

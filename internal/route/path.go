@@ -10,11 +10,11 @@ import (
 	"github.com/opencmq/cmq/internal/base/flow"
 )
 
-// saturatedError is the api.ErrBusy of a request that was not sent, because its link cannot carry it in time.
-type saturatedError struct{}
+// busyError is api.ErrBusy with the text of its cause.
+type busyError struct{ cause error }
 
-func (saturatedError) Error() string   { return flow.ErrSaturated.Error() }
-func (saturatedError) Unwrap() []error { return []error{api.ErrBusy, flow.ErrSaturated} }
+func (e busyError) Error() string   { return e.cause.Error() }
+func (e busyError) Unwrap() []error { return []error{api.ErrBusy, e.cause} }
 
 // startCall starts a call to a fixed destination; see Remote.
 type startCall func(payload []byte, expires time.Time, done func([]byte, error), late func([]byte)) api.Pending
@@ -102,7 +102,7 @@ func (p *path) send(req api.Request, out outgoing) api.Pending {
 		return c
 	case *api.Receive, *api.Peek:
 		if !p.replies.Admit() {
-			out.done(nil, saturatedError{})
+			out.done(nil, busyError{flow.ErrSaturated})
 			return api.Answered{}
 		}
 		out = p.countReply(out)
@@ -151,7 +151,7 @@ func (c *queuedCall) send(transit time.Duration) {
 func (c *queuedCall) fail(err error) {
 	switch {
 	case errors.Is(err, flow.ErrSaturated):
-		err = saturatedError{}
+		err = busyError{flow.ErrSaturated}
 	case errors.Is(err, context.DeadlineExceeded):
 		err = api.ErrExpired
 	}

@@ -57,7 +57,7 @@ func (r *Router) relay(payload []byte, expires time.Time, reply func([]byte, err
 	a.shard = req.Shard
 	return r.send(node, set, req, outgoing{request, keepExpiry(expires), func(answer []byte, err error) {
 		if err != nil {
-			answer = encodeAnswer(request[0], nil, nil, err)
+			answer = encodeAnswer(request[0], nil, nil, errorForPeer(err, r.SharedLevel))
 		}
 		if !reply(answer, nil) && err == nil {
 			a.onLateReply(answer)

@@ -23,7 +23,7 @@ func (r *Router) Serve(_ api.NodeID, payload []byte, expires time.Time, reply fu
 	}
 	req.Expires = expires
 	return r.cfg.Local.Start(set, req, func(answer *api.Reply, err error) {
-		if !reply(encodeAnswer(payload[0], req.Call, answer, err), nil) {
+		if !reply(encodeAnswer(payload[0], req.Call, answer, errorForPeer(err, r.SharedLevel)), nil) {
 			r.releaseUnclaimed(set, req.Shard, answer.Deliveries())
 		}
 	})

@@ -8,6 +8,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/codec"
+	"github.com/opencmq/cmq/internal/base/flow"
 	"github.com/opencmq/cmq/internal/core/command"
 )
 
@@ -47,12 +48,27 @@ const (
 	outcomeStopping
 	outcomeFailed
 	outcomeExpired // only for a request with an expiry time, so releases without request expiry never get it
+	// These are outcomeBusy with a cause, from busyCauseLevel on.
+	outcomeSaturated
+	outcomeBacklog
 )
 
-// outcomes maps outcome codes to the errors that keep their identity across the wire.
+// busyCauseLevel is the level of the first release that can decode the cause of api.ErrBusy.
+const busyCauseLevel = api.Level5
+
+// errorForPeer removes the cause from api.ErrBusy while a node of either site may be unable to decode it.
+func errorForPeer(err error, sharedLevel func() api.Level) error {
+	hasCause := errors.Is(err, flow.ErrSaturated) || errors.Is(err, flow.ErrBacklog)
+	if hasCause && sharedLevel() < busyCauseLevel {
+		return api.ErrBusy
+	}
+	return err
+}
+
+// outcomes maps outcome codes to the errors that keep their identity across the wire. The last match counts.
 var outcomes = [...]error{
 	outcomeDropped: api.ErrDropped, outcomeUnknown: api.ErrUnknownOutcome, outcomeBusy: api.ErrBusy, outcomeStopping: api.ErrStopping,
-	outcomeExpired: api.ErrExpired,
+	outcomeExpired: api.ErrExpired, outcomeSaturated: flow.ErrSaturated, outcomeBacklog: flow.ErrBacklog,
 }
 
 var errCodec = errors.New("a request or reply from another node cannot be parsed")
@@ -238,6 +254,8 @@ func decodeAnswer(call api.Call, b []byte) (*api.Reply, error) {
 		return nil, &a.not
 	case outcomeFailed:
 		return nil, &RemoteError{a.text}
+	case outcomeSaturated, outcomeBacklog:
+		return nil, busyError{outcomes[a.outcome]}
 	}
 	return nil, outcomes[a.outcome]
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/codec"
+	"github.com/opencmq/cmq/internal/base/flow"
 	"github.com/opencmq/cmq/test/golden"
 )
 
@@ -240,6 +241,19 @@ func TestErrorsArrive(t *testing.T) {
 		}
 		_, err = decodeAnswer(send, encodeAnswer(version, send, nil, errors.New("set 7: something broke")))
 		require.EqualError(t, err, "set 7: something broke")
+	}
+}
+
+func TestCauseOfBusyArrivesOnceAllNodesCanDecodeIt(t *testing.T) {
+	for _, cause := range []error{flow.ErrSaturated, flow.ErrBacklog} {
+		encodeAt := func(level api.Level) []byte {
+			err := errorForPeer(errors.Join(api.ErrBusy, cause), func() api.Level { return level })
+			return encodeAnswer(versionTagged, send, nil, err)
+		}
+		require.Equal(t, []byte{versionTagged, outcomeBusy}, encodeAt(api.Level4))
+		_, err := decodeAnswer(send, encodeAt(api.Level5))
+		require.ErrorIs(t, err, api.ErrBusy)
+		require.ErrorIs(t, err, cause)
 	}
 }
 

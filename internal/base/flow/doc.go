@@ -17,5 +17,9 @@ type Probe func(done func(error))
 // ErrSaturated refuses a request that the link cannot carry in time.
 var ErrSaturated = errors.New("a network link between the servers is saturated; nothing was done, please retry later")
 
+// ErrBacklog refuses a request that a leader cannot commit in time. The leader does not know whether the network, the
+// disks or the processors are the limit.
+var ErrBacklog = errors.New("the servers cannot store messages fast enough; nothing was done, please retry later")
+
 // saturatedFor is how long a link counts as saturated after the last sign of it, so that a status check sees it.
 const saturatedFor = 10 * time.Second
