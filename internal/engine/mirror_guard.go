@@ -65,11 +65,12 @@ func startsNewWork(kind api.Kind) bool {
 	return false
 }
 
-// rejectSpread refuses all shares of a Spread if any share is for a fenced unit, or if all are for stalled units. It reports whether it
-// did.
+// rejectSpread refuses all shares of a Spread if any share is for a fenced unit, or if all are for stalled or congested
+// units. It reports whether it did.
 func (g *mirrorGuard) rejectSpread(c *Call, call *api.Spread) bool {
 	fenced := func(share api.Share) bool { return g.b.Serves(share.Shard) && g.mirrors.ShardFenced(share.Shard) }
 	accepts := func(share api.Share) bool { return !g.mirrors.Stalled(share.Shard) }
+	hasRoom := func(share api.Share) bool { return accepts(share) && !g.mirrors.Congested(share.Shard) }
 	n := len(call.Shares)
 	var refusal *api.Error
 	switch {
@@ -77,6 +78,9 @@ func (g *mirrorGuard) rejectSpread(c *Call, call *api.Spread) bool {
 		refusal = api.ErrOtherSite
 	case n > 0 && !slices.ContainsFunc(call.Shares, accepts):
 		refusal = api.ErrSiteDown
+	case n > 0 && !slices.ContainsFunc(call.Shares, hasRoom):
+		c.finish(nil, errMirrorCongested)
+		return true
 	default:
 		return false
 	}

@@ -110,3 +110,16 @@ func TestWaitingShareDoesNotHoldTheOthers(t *testing.T) {
 	require.EqualValues(t, 3, p.a.status().Active, "the retry stores nothing twice")
 	require.Equal(t, 1, both.n)
 }
+
+func TestCongestedMirrorRefusesSpread(t *testing.T) {
+	p := twoSites(t, api.SiteWait, nil)
+	bodies := [][]byte{make([]byte, 100)}
+	for sends := 0; !p.a.m.mirrors.Congested(testShard); sends++ {
+		require.Less(t, sends, 1000)
+		p.a.submit(api.Request{Call: &api.Send{Bodies: bodies}})
+		p.a.settle()
+	}
+	shares := []api.Share{{Shard: testShard, From: api.QueueID(20).Shard(0), Indexes: []uint16{0}}}
+	a, _ := p.a.submit(api.Request{Call: &api.Spread{IDs: []api.MsgID{1}, Bodies: bodies, Shares: shares}})
+	require.ErrorIs(t, a.err, errMirrorCongested)
+}
