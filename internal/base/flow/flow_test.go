@@ -125,6 +125,16 @@ func TestFastLinkRefusesNothing(t *testing.T) {
 	}
 }
 
+func TestIdleLinkForgetsThatItWasSlow(t *testing.T) {
+	l := newLink(50_000, time.Millisecond)
+	l.burst(20, 100_000)
+	l.advance(time.Minute)
+	l.rate = 1e9
+	l.burst(1, 100_000)
+	l.advance(time.Second)
+	require.Less(t, l.Transit(1e6), 10*time.Millisecond)
+}
+
 func TestSmallRequestOvertakesOnlyOtherKeys(t *testing.T) {
 	l := newLink(1e6, time.Millisecond)
 	l.burst(2, 500_000)

@@ -15,6 +15,8 @@ const (
 	assumedRate = 250_000
 	// ratePeriod is how long a link must stay full before its rate is known.
 	ratePeriod = time.Second
+	// sampleAge is the time after which a measured transmission time is out of date.
+	sampleAge = 10 * time.Second
 	// jitterFor is how long a delay that was not due to the bandwidth is remembered, and maxJitter limits that delay.
 	jitterFor = 3 * time.Second
 	maxJitter = time.Second
@@ -28,8 +30,9 @@ type mark struct {
 
 // meter estimates the properties of a link from the answers to probes.
 type meter struct {
-	delivered int64
-	recent    []mark // for each recent answer, the bytes delivered before it
+	delivered  int64
+	answeredAt time.Time // of the latest probe
+	recent     []mark    // for each recent answer, the bytes delivered before it
 
 	roundTrip time.Duration // of an empty connection
 	jitter    time.Duration // the latest delay that came from a busy processor or a pause
@@ -80,6 +83,7 @@ func seconds(s float64) time.Duration { return time.Duration(s * float64(time.Se
 
 // observe records the answer to a probe that had some bytes ahead of it. backlog says that requests wait for the link.
 func (m *meter) observe(probe mark, ahead int64, backlog bool, now time.Time) {
+	m.answeredAt = now
 	m.recent = append(m.recent, mark{now, m.delivered})
 	m.delivered = max(m.delivered, probe.bytes)
 	m.roundTrip = min(m.roundTrip, now.Sub(probe.at))
@@ -101,6 +105,19 @@ func (m *meter) observe(probe mark, ahead int64, backlog bool, now time.Time) {
 	case now.Sub(since.at) >= ratePeriod && !probe.at.Before(since.at):
 		m.rate = float64(m.delivered-since.bytes) / now.Sub(since.at).Seconds()
 		m.fullSince = mark{now, m.delivered}
+	}
+}
+
+// age discards what is out of date on a link that has no probe in flight.
+func (m *meter) age(now time.Time) {
+	idle := now.Sub(m.answeredAt)
+	if idle > ratePeriod {
+		m.fullSince, m.rate = mark{}, 0
+	}
+	// An old sample gets almost no weight. A fast one stays the estimate until the next probe, because assumedRate would
+	// prolong the validity of large requests, and so their wait in a failover.
+	if idle > sampleAge && m.sampleBytes > 0 {
+		m.sampleBytes, m.sampleSeconds = 1, min(m.sampleSeconds/m.sampleBytes, 1.0/assumedRate)
 	}
 }
 

@@ -73,6 +73,9 @@ func (w *Window) Submit(r *Request) {
 	defer w.mu.Unlock()
 	now := w.now()
 	r.since = now
+	if w.probes == 0 {
+		w.meter.age(now)
+	}
 	switch {
 	case !w.releasing && len(w.waiting) == 0 && w.hasRoomLocked(now):
 		w.sendLocked(r, now)
