@@ -101,9 +101,15 @@ func (p *path) send(req api.Request, out outgoing) api.Pending {
 		p.window.Submit(&c.request)
 		return c
 	case *api.Receive, *api.Peek:
-		if !p.replies.Admit() {
+		ticket, admitted := p.replies.Admit()
+		if !admitted {
 			out.done(nil, busyError{flow.ErrSaturated})
 			return api.Answered{}
+		}
+		done := out.done
+		out.done = func(reply []byte, err error) {
+			p.replies.Ended(ticket)
+			done(reply, err)
 		}
 		out = p.countReply(out)
 	}

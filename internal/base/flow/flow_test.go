@@ -169,10 +169,12 @@ func TestQueueOfRepliesStopsGrowing(t *testing.T) {
 		l := newLink(1e6, time.Millisecond)
 		replies, arrived := NewReplies(l.sendProbe, l.now), 0
 		for range 90e6 / size {
-			if replies.Admit() {
+			ticket, admitted := replies.Admit()
+			if admitted {
 				l.transmit(int64(size), func() {
 					arrived += size
 					replies.Arrived(size)
+					replies.Ended(ticket)
 				})
 			}
 			l.advance(seconds(float64(size) / 3e6))
@@ -190,9 +192,11 @@ func TestConsumersThatWaitForTheirRepliesAreAdmitted(t *testing.T) {
 	replies := NewReplies(l.sendProbe, l.now)
 	var receive func()
 	receive = func() {
-		require.True(t, replies.Admit())
+		ticket, admitted := replies.Admit()
+		require.True(t, admitted)
 		l.transmit(100_000, func() {
 			replies.Arrived(100_000)
+			replies.Ended(ticket)
 			receive()
 		})
 	}
@@ -200,4 +204,37 @@ func TestConsumersThatWaitForTheirRepliesAreAdmitted(t *testing.T) {
 		receive()
 	}
 	l.advance(time.Minute)
+}
+
+func TestCallsWithoutAReplyReturnTheirCreditOnce(t *testing.T) {
+	l := newLink(1e6, time.Millisecond)
+	replies := NewReplies(l.sendProbe, l.now)
+	var keepFull func()
+	keepFull = func() {
+		l.transmit(100_000, func() {
+			replies.Arrived(100_000)
+			keepFull()
+		})
+	}
+	for range 20 {
+		keepFull()
+	}
+	admit := func(want bool) Ticket {
+		t.Helper()
+		ticket, admitted := replies.Admit()
+		require.Equal(t, want, admitted)
+		return ticket
+	}
+	early := admit(true)
+	l.advance(maxWait)
+	admit(false)
+	replies.Ended(early)
+	failed := admit(true)
+	replies.Ended(failed)
+	poll := admit(true)
+	admit(false)
+	l.advance(maxWait)
+	admit(true)
+	replies.Ended(poll)
+	admit(false)
 }

@@ -33,26 +33,35 @@ type Replies struct {
 	limited        bool
 	credit         float64 // calls that may still be admitted while limited
 	saturatedUntil time.Time
+
+	round      Ticket // the number of the latest probe
+	endedRound Ticket // the latest probe that found no queue
+	// The calls that hold credit, by whether they were admitted before or after the latest probe was sent.
+	heldBefore, heldAfter int
 }
+
+// Ticket is the number of the probe during which a call has taken credit, or 0 if the call needed none.
+type Ticket uint64
 
 // NewReplies returns the limiter of an idle link. now must be monotonic.
 func NewReplies(probe Probe, now func() time.Time) *Replies { return &Replies{probe: probe, now: now} }
 
-// Admit reports whether a call may be sent.
-func (r *Replies) Admit() bool {
+// Admit reports whether a call may be sent. If so, Ended must follow once.
+func (r *Replies) Admit() (Ticket, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch {
 	case !r.limited:
+		return 0, true
 	case r.credit < 1:
-		return false
-	default:
-		r.credit--
+		return 0, false
 	}
-	return true
+	r.credit--
+	r.heldAfter++
+	return r.round, true
 }
 
-// Arrived records the reply to an admitted call, also if its caller has gone.
+// Arrived records the size of a reply, also if its caller has gone.
 func (r *Replies) Arrived(size int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -70,9 +79,24 @@ func (r *Replies) Arrived(size int) {
 	if r.queuedLocked() {
 		r.limited, r.saturatedUntil = true, now.Add(saturatedFor)
 	}
+}
+
+// Ended returns the credit of a call that has failed, or whose reply was passed to Arrived.
+func (r *Replies) Ended(t Ticket) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	switch {
+	case t <= r.endedRound: // admitted before the current limit
+	case t == r.round:
+		r.heldAfter--
+	case t == r.round-1:
+		r.heldBefore--
+	default:
+		return // answered has returned its credit
+	}
 	switch {
 	case !r.limited:
-	case max(r.lastWait, now.Sub(r.probedAt)) > maxReplyWait:
+	case max(r.lastWait, r.now().Sub(r.probedAt)) > maxReplyWait:
 		r.credit += 0.5
 	default:
 		r.credit++
@@ -91,6 +115,7 @@ func (r *Replies) queuedLocked() bool { return r.steps >= queuedSteps && r.bytes
 // probeLocked sends a probe. It releases the lock meanwhile.
 func (r *Replies) probeLocked() {
 	r.probedAt = r.now()
+	r.round++
 	r.bytes, r.steps, r.stepAt = 0, 0, r.probedAt
 	r.mu.Unlock()
 	defer r.mu.Lock()
@@ -102,8 +127,12 @@ func (r *Replies) answered(err error) {
 	defer r.mu.Unlock()
 	r.lastWait = r.now().Sub(r.probedAt)
 	if err == nil && r.queuedLocked() {
+		// The calls that the probe has overtaken have no reply in the queue. They are long polls that wait for messages.
+		r.credit += float64(r.heldBefore)
+		r.heldBefore, r.heldAfter = r.heldAfter, 0
 		r.probeLocked() // only a probe ends the limit
 		return
 	}
 	r.probedAt, r.limited, r.credit = time.Time{}, false, 0
+	r.endedRound, r.heldBefore, r.heldAfter = r.round, 0, 0
 }
