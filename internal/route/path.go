@@ -89,18 +89,21 @@ func (r *Router) send(node api.NodeID, set api.SetID, req api.Request, out outgo
 	return r.pathTo(node).send(req, out)
 }
 
-// send sends a request. Only requests with new messages wait for room, so that consumers go first.
+// send sends a request. Only requests with messages wait for room, so that consumers go first.
 func (p *path) send(req api.Request, out outgoing) api.Pending {
-	switch req.Call.(type) {
-	case *api.Send, *api.Publish, *api.Prepare, *api.Spread, *api.Transfer:
+	switch kind := req.Call.Kind(); {
+	case len(api.BodiesIn(req.Call)) > 0 || kind == api.KindReplicate:
 		c := &queuedCall{path: p, outgoing: out}
 		c.request = flow.Request{
 			Size: int64(len(out.payload)), Key: uint64(req.Shard), Deadline: out.InheritedExpiry(),
 			Send: c.send, Fail: c.fail,
+			SelfLimited: kind == api.KindReplicate, // after a refusal, it would cross the site link again
 		}
 		p.window.Submit(&c.request)
 		return c
-	case *api.Receive, *api.Peek:
+	case kind == api.KindExport: // not refused, because a move has only one in flight
+		out = p.countReply(out)
+	case kind == api.KindReceive || kind == api.KindPeek:
 		ticket, admitted := p.replies.Admit()
 		if !admitted {
 			out.done(nil, busyError{flow.ErrSaturated})

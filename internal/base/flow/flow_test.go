@@ -144,6 +144,17 @@ func TestSmallRequestOvertakesOnlyOtherKeys(t *testing.T) {
 	require.Equal(t, []int{0, 3, 1, 2}, l.order)
 }
 
+func TestSelfLimitedRequestWaitsAndIsNotRefused(t *testing.T) {
+	l := newLink(1e6, time.Millisecond)
+	l.burst(100, 100_000)
+	l.advance(2 * time.Second)
+	require.Contains(t, l.failures, ErrSaturated)
+	l.submit(Request{Size: 100_000, SelfLimited: true})
+	require.NotContains(t, l.order, 100)
+	l.advance(maxWait)
+	require.Contains(t, l.order, 100)
+}
+
 func TestUselessRequestsAreNotSent(t *testing.T) {
 	l := newLink(1e6, time.Millisecond)
 	require.False(t, l.Withdraw(l.submit(Request{Size: 500_000})))

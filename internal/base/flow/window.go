@@ -32,6 +32,8 @@ const (
 type Request struct {
 	Size int64
 	Key  uint64 // requests with the same key keep their order
+	// SelfLimited says that the caller limits its own bytes in flight. The request waits its turn, but is not refused.
+	SelfLimited bool
 	// Deadline, unless it is zero, is when a waiting request becomes useless. It then fails with context.DeadlineExceeded.
 	Deadline time.Time
 	// Send starts the call. transit estimates the time until its last byte is transmitted.
@@ -82,7 +84,7 @@ func (w *Window) Submit(r *Request) {
 	case !w.releasing && r.Size <= smallRequest && w.overtaken < minSample && w.waitingKeys[r.Key] == 0:
 		w.overtaken += r.Size
 		w.sendLocked(r, now)
-	case w.fullLocked(now) || w.tooLateLocked(r, w.waitingBytes, now):
+	case !r.SelfLimited && (w.fullLocked(now) || w.tooLateLocked(r, w.waitingBytes, now)):
 		w.noteRefusalLocked(now)
 		w.failLocked([]*Request{r}, ErrSaturated)
 	default:
@@ -204,7 +206,7 @@ func (w *Window) answered(probe mark, ahead int64, err error) {
 func (w *Window) refuseLateLocked(now time.Time) {
 	var ahead int64
 	late := w.removeLocked(func(r *Request) bool {
-		if w.tooLateLocked(r, ahead, now) {
+		if !r.SelfLimited && w.tooLateLocked(r, ahead, now) {
 			w.noteRefusalLocked(now)
 			return true
 		}
