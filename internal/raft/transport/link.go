@@ -286,6 +286,7 @@ func (l *link) read(w *wire) error {
 			l.markAlive()
 			l.t.stamps.observe(&w.peerClock, payload)
 		case h.typ == typeEcho && w.bulk != nil && len(payload) == markSize:
+			l.markAlive()
 			w.bulk.window.markReturned(&l.saturation)
 			l.queue.wakeWriter()
 		case h.typ == typeEcho:
