@@ -48,7 +48,7 @@ const (
 // Network is the part of peers.Network that a Checker uses.
 type Network interface {
 	IsResponsive(api.NodeID) bool
-	Start(node api.NodeID, payload []byte, done func([]byte, error), late func([]byte)) api.Pending
+	StartControl(node api.NodeID, payload []byte, expires time.Time, done func([]byte, error), late func([]byte)) api.Pending
 }
 
 // Config is what a Checker needs.
@@ -162,7 +162,7 @@ func (c *Checker) maybeAsk(id api.NodeID) {
 	c.asking[id] = true
 	c.mu.Unlock()
 	sent := c.wall()
-	c.cfg.Network.Start(id, []byte{RequestTag}, func(response []byte, err error) {
+	c.cfg.Network.StartControl(id, []byte{RequestTag}, time.Time{}, func(response []byte, err error) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		delete(c.asking, id)

@@ -27,7 +27,9 @@ type cluster []machine
 
 func (c cluster) IsResponsive(id api.NodeID) bool { return !c[id-1].down }
 
-func (c cluster) Start(id api.NodeID, _ []byte, done func([]byte, error), _ func([]byte)) api.Pending {
+func (c cluster) StartControl(
+	id api.NodeID, _ []byte, _ time.Time, done func([]byte, error), _ func([]byte),
+) api.Pending {
 	m := &c[id-1]
 	if m.released {
 		done(nil, errors.New("unknown version"))
