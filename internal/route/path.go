@@ -32,9 +32,12 @@ func newPath(start startCall, unsent error, now func() time.Time) *path {
 	// The probe is an empty call. Every release answers it at once, with the error for a request that it cannot parse.
 	probe := func(done func(error)) {
 		start(nil, time.Time{}, func(_ []byte, err error) {
-			if errors.Is(err, unsent) || errors.Is(err, api.ErrUnknownOutcome) || errors.Is(err, api.ErrBusy) {
+			switch {
+			case errors.Is(err, flow.ErrSaturated): // this node's queue had no room for the probe
+				done(err)
+			case errors.Is(err, unsent) || errors.Is(err, api.ErrUnknownOutcome):
 				done(unsent)
-			} else {
+			default: // api.ErrBusy from the destination is an answer too
 				done(nil)
 			}
 		}, func([]byte) {})
