@@ -15,7 +15,7 @@ const (
 	// For overloadFor after a refusal, a new request may wait only overloadWait. A long queue absorbs a burst, but in
 	// a lasting overload it only delays every request, and the return to normal.
 	overloadFor  = 2 * time.Second
-	overloadWait = time.Second
+	overloadWait = 700 * time.Millisecond
 	// maxWaitingBytes bounds the memory. Above 26 MiB/s it is reached before maxWait is.
 	maxWaitingBytes = 128 << 20
 	// maxInFlight closes the window when the bytes in flight need this long to be transmitted.
