@@ -37,7 +37,9 @@ SEQUENTIAL := api/adminapi cluster/bootstrap core/command core/delay core/filter
   ops/inspect raft/fetch route/layout route/search sim sim/check site/failover site/globalmeta site/reconcile store/archive
 # The tests of these packages only read source code, templates and help texts.
 SEQUENTIAL += admin/console cli core
-CONCURRENT = ./test/scenarios/... $(filter-out $(addprefix %/internal/,$(SEQUENTIAL)),$(shell $(GO) list ./internal/...)) \
+# The scenarios without a build tag. Those that measure memory have one.
+SCENARIOS := $(addprefix test/scenarios/,access messages random replicas sites)
+CONCURRENT = $(addprefix ./,$(SCENARIOS)) $(filter-out $(addprefix %/internal/,$(SEQUENTIAL)),$(shell $(GO) list ./internal/...)) \
   ./client/... ./cmqtest ./test/nodetest ./test/memnet
 # The race detector needs a build of its own. Disabling inlining (-l) halves its time; the busiest packages keep inlining.
 FAST_COMPILE := -dwarf=false -c=1
@@ -52,12 +54,13 @@ race: export GOFLAGS := $(shell $(GO) env GOFLAGS) $(RACE_FLAGS)
 # With more than one processor, the race detector sometimes crashes when timers fire in tests that use testing/synctest
 # (golang/go#78156). It finds races with one processor too, because it checks synchronization, not simultaneous execution.
 race: ## the concurrent packages and the scenarios of whole nodes, with the race detector
-	@CGO_ENABLED=1 RAPID_CHECKS=20 RAPID_STEPS=15 $(GO) $(GOTEST) -race -tags integration -p 3 -cpu 1 -parallel 4 $(CONCURRENT)
+	@CGO_ENABLED=1 RAPID_CHECKS=20 RAPID_STEPS=15 $(GO) $(GOTEST) -race -p 3 -cpu 1 -parallel 4 $(CONCURRENT)
 
 # go test must not reuse results here: it does not know that these tests depend on the cmq program that they build.
-# The two longest packages are named so that they start first. Each package runs once.
-integration: ## the tests below test/ at the large size: whole nodes, commands, real processes, upgrades and CMQ's SDKs
-	CMQ_TEST_SIZE=large $(GO) $(GOTEST) -tags integration -count 1 -p 4 -parallel 6 ./test/upgrade ./test/e2e ./test/...
+# The two longest packages are named so that they start first. Each package runs once. make test has run SCENARIOS.
+integration: ## the tests below test/ at the large size: commands, real processes, upgrades and CMQ's SDKs
+	CMQ_TEST_SIZE=large $(GO) $(GOTEST) -tags integration -count 1 -p 4 -parallel 6 ./test/upgrade ./test/e2e \
+	  $(filter-out $(addprefix %/,$(SCENARIOS)),$(shell $(GO) list -tags integration ./test/...))
 
 aws: ## the tests with the AWS SDK for Go
 	$(GO) -C test/aws $(GOTEST) -tags integration -count 1 ./...
