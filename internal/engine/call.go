@@ -216,7 +216,6 @@ type proposal struct {
 	calls  []*Call
 
 	queuedAt int64 // of the oldest call
-	full     bool  // calls were left for the next entry
 }
 
 // unlessFailed returns the callback for a linearizable read. It ends the call if the read fails, and otherwise runs answer.

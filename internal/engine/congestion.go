@@ -6,7 +6,6 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/flow"
-	"github.com/opencmq/cmq/internal/engine/backlog"
 )
 
 const (
@@ -15,8 +14,6 @@ const (
 	maxCommitBacklog = 2000
 	// smallCallBytes is the size up to which a call adds little to the backlog.
 	smallCallBytes = 4 << 10
-	// The commit time of an entry below minMeasuredEntry bytes reflects latency, not capacity.
-	minMeasuredEntry = 16 << 10
 )
 
 var errBacklog = fmt.Errorf("%w: %w", api.ErrBusy, flow.ErrBacklog)
@@ -28,24 +25,10 @@ func (p *proposal) bytes() (sum int) {
 	return sum
 }
 
-// commitMeter measures how fast a leader's entries are committed.
-type commitMeter struct {
-	backlog.Meter
-	// atCapacity says that one of the current slow entries was full. Until then, the measured rate may be only the rate
-	// that clients have offered.
-	atCapacity bool
-}
-
-func (cm *commitMeter) committed(p *proposal, now int64) {
-	bytes := p.bytes()
-	cm.Done(now, p.queuedAt, bytes)
-	cm.atCapacity = cm.Slow() && (p.full || (cm.atCapacity && bytes >= minMeasuredEntry))
-}
-
 // congestedFor reports whether a call with bodies would wait too long at the rate at which entries are being committed.
 // The backlog of one shard does not close the queue for shards that ask for little.
 func (m *Machine) congestedFor(c *Call) bool {
-	if len(m.pending) == 0 || (!m.commits.atCapacity && m.queue.bytes() <= fifoCost) {
+	if len(m.pending) == 0 {
 		return false
 	}
 	oldest, bytes := m.pending[0].queuedAt, m.queue.bytes()

@@ -10,6 +10,7 @@ import (
 	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/core/broker"
 	"github.com/opencmq/cmq/internal/core/command"
+	"github.com/opencmq/cmq/internal/engine/backlog"
 	"github.com/opencmq/cmq/internal/engine/mirroring"
 	"github.com/opencmq/cmq/internal/engine/seed"
 	"github.com/opencmq/cmq/internal/raft/set"
@@ -43,7 +44,7 @@ type Machine struct {
 	entry        []byte        // the buffer that NextEntry returned last
 	number       uint64        // of the newest proposal
 	pending      []proposal    // proposed and not yet applied, oldest first
-	commits      commitMeter   // see congestion.go
+	commits      backlog.Meter // see congestion.go
 	transferHold *transferHold // see HoldTransfers; nil: transfers are not paused
 	throttle     throttle
 	turns        turns
@@ -318,10 +319,7 @@ func (m *Machine) NextEntry(now int64, limit int) []byte {
 		return nil
 	}
 	m.addWallOffset()
-	m.pending = append(m.pending, proposal{
-		number: m.number, term: m.term, calls: calls,
-		queuedAt: earliestQueued(calls, m.now), full: m.queue.bytes() > 0,
-	})
+	m.pending = append(m.pending, proposal{number: m.number, term: m.term, calls: calls, queuedAt: earliestQueued(calls, m.now)})
 	if cap(m.entry) > maxReusedEntry {
 		m.entry = nil
 	}
@@ -482,7 +480,7 @@ func (m *Machine) completeProposal(index, term uint64, batch command.Header) {
 		m.pending[0].number != batch.Number || m.pending[0].term != term {
 		return
 	}
-	m.commits.committed(&m.pending[0], m.now)
+	m.commits.Done(m.now, m.pending[0].queuedAt, m.pending[0].bytes())
 	calls := m.pending[0].calls
 	m.pending = m.pending[1:]
 	next := 0

@@ -37,12 +37,9 @@ func (m *Meter) Done(now, queuedAt int64, bytes int) {
 	m.lastDone = now
 }
 
-// Slow reports whether the latest batch was slow.
-func (m *Meter) Slow() bool { return m.slowSince != 0 }
-
 // slowAt reports whether the latest batch was slow, and the queue did not run idle before its next item was added.
 func (m *Meter) slowAt(queuedAt int64) bool {
-	return m.Slow() && queuedAt <= m.lastDone+slowAfter
+	return m.slowSince != 0 && queuedAt <= m.lastDone+slowAfter
 }
 
 // Exceeds reports whether the queue is congested, and needs longer than limit for the bytes. queuedAt is when its oldest
