@@ -213,6 +213,7 @@ const (
 	policyMemory = filterpolicy.MaxMemory // parsing a filter policy; the request reserves it
 	fanOutMemory = 16 * mib               // the references and events of 8,000 deliveries
 	bodyMemory   = 8 * mib                // reading the largest message by its id, and writing it again
+	moveMemory   = bodyMemory + mib       // the transfer to another queue, which may end before the response, reads it once more
 	listMemory   = 8 * mib                // reading the status of all queues or subscriptions
 )
 
@@ -288,7 +289,7 @@ func (f *costRig) cmqRows() map[string]costRow {
 		"ListDeadLetterGroups": built(parameterOf("queueName=", func() string { queue, _ := f.deadLetters(); return queue })),
 		"ResendMessage":        built(deadLetter, "msgBody="+f.largestBody(), "msgHeaders="+largestHeaders),
 		"TraceMessage":         built(deadLetter),
-		"SetMessageState":      built(delayed, "state=moved", "targetQueueName=q", "force=true").using(bodyMemory),
+		"SetMessageState":      built(delayed, "state=moved", "targetQueueName=q", "force=true").using(moveMemory),
 		"SetMessageDelay":      built(delayed, "delaySeconds=60").using(bodyMemory),
 		"StartJob":             built(filled(16, "{}"), "jobType=delete", largestSearch, "msgIds=1,2,3"),
 		"SetJobState":          built(job, "state=cancelled"),
