@@ -320,7 +320,7 @@ func (f *costRig) cmqRows() map[string]costRow {
 			`msgBody={"a":[`+strings.Repeat("0,", f.maxBytes/8)+"0]}").using(policyMemory),
 		"GetSubscriptionHistory":              fixed("topicName=wide", "subscriptionName=s1", history).using(listMemory),
 		"PeekSubscriptionMessage":             built(undelivered, "state=all").using(listMemory),
-		"SetSubscriptionMessageState":         built(undelivered, "state=moved", "targetQueueName=q", "force=true").using(bodyMemory),
+		"SetSubscriptionMessageState":         built(undelivered, "state=moved", "targetQueueName=q", "force=true").using(moveMemory),
 		"ListSubscriptionByAgent":             fixed("agent=a", "instance=1", "version=x").using(listMemory),
 		"ReceiveSubscriptionMessage":          built(func() []string { return forAgent(16, f.batchBody()) }, "numOfMsg=16"),
 		"DeleteSubscriptionMessage":           built(lockedByAgent),
