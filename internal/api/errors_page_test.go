@@ -247,29 +247,16 @@ func TestAllErrorsAreExplained(t *testing.T) {
 	require.NoError(t, err)
 	made := 0
 	ast.Inspect(catalogue, func(n ast.Node) bool {
-		c, is := n.(*ast.CompositeLit)
-		if !is {
+		c, is := n.(*ast.CallExpr)
+		if !is || fmt.Sprint(c.Fun) != "entry" {
 			return true
 		}
 		made++
-		code, module, text := c.Elts[0].(*ast.BasicLit).Value, c.Elts[1].(*ast.BasicLit).Value, longestLiteral(c.Elts[2])
+		reason := c.Args[2].(*ast.BasicLit).Value
 		assert.True(t, slices.ContainsFunc(explanations, func(e explained) bool {
-			return fmt.Sprint(e.err.Code) == code && fmt.Sprint(e.err.Module) == module && strings.Contains(e.err.Text, text)
-		}), "%s (%s)%s has no explanation", code, module, text)
+			return strconv.Quote(e.err.Reason) == reason
+		}), "%s has no explanation", reason)
 		return true
 	})
 	require.Len(t, explanations, made)
-}
-
-// longestLiteral returns the longest string literal in an expression.
-func longestLiteral(e ast.Expr) (literal string) {
-	ast.Inspect(e, func(n ast.Node) bool {
-		if l, is := n.(*ast.BasicLit); is && l.Kind == token.STRING {
-			if s, err := strconv.Unquote(l.Value); err == nil && len(s) > len(literal) {
-				literal = s
-			}
-		}
-		return true
-	})
-	return literal
 }

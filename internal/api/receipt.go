@@ -15,23 +15,16 @@ type Receipt struct {
 // Receipt gets in all these cases, as does any handle from a leader of release 0.3.0. Compare them with Error.Equal.
 var (
 	// ErrLockExpired means that the lock has ended and the message waits for its next delivery.
-	ErrLockExpired = handleInvalidBecause("the visibility timeout has ended")
+	ErrLockExpired = ErrHandleInvalid.Variant("lock_expired", Fixed("the visibility timeout has ended"))
 	// ErrRedelivered means that the lock has ended and the message was delivered again.
-	ErrRedelivered = handleInvalidBecause("the message was received again")
+	ErrRedelivered = ErrHandleInvalid.Variant("redelivered", Fixed("the message was received again"))
 	// ErrMessageGone means that the message was deleted, dead-lettered or discarded. A Delete also gets it while a later delivery holds
 	// the lock, because finding that lock is costly and there is nothing to delete either way.
-	ErrMessageGone = handleInvalidBecause("the message is already gone")
+	ErrMessageGone = ErrHandleInvalid.Variant("message_gone", Fixed("the message is already gone"))
 	// ErrHandleUndone means that a forced failover may have undone the delivery. Its message may never have reached this site, and can
 	// still be delivered or restored.
-	ErrHandleUndone = handleInvalidBecause("receipt handle is from before a forced failover")
+	ErrHandleUndone = ErrHandleInvalid.Variant("handle_undone", Fixed("receipt handle is from before a forced failover"))
 )
-
-func handleInvalidBecause(text string) *Error {
-	return &Error{ErrHandleInvalid.Code, ErrHandleInvalid.Module, text}
-}
-
-// Equal reports whether a refusal, which may be nil or have come from another node, is this very form of an error.
-func (e *Error) Equal(form *Error) bool { return e != nil && *e == *form }
 
 // RequireLockIn returns a pointer to the call's RequireLock, or nil if its kind has none.
 func RequireLockIn(call Call) *bool {

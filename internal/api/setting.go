@@ -301,9 +301,7 @@ func (s *Setting) parseMapChange(text string) *Error {
 
 // Refusal returns ErrParameterRange for the setting, with a reason.
 func (s *Setting) Refusal(why string) *Error {
-	refusal := ErrParameterRange(s.Name)
-	refusal.Text += ": " + why
-	return refusal
+	return ErrParameterRange(s.Name).Because("%s", Fixed(why))
 }
 
 // appendSharedSettings appends the last rows of a queue and of a topic.

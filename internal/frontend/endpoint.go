@@ -47,8 +47,8 @@ func CheckEndpoint(l *api.Limits, protocol api.Protocol, endpoint string) *api.E
 }
 
 // errMaskedEndpoint refuses a URL that was copied from a response or an export.
-var errMaskedEndpoint = &api.Error{Code: api.ErrEndpointFormat.Code, Module: api.ErrEndpointFormat.Module,
-	Text: api.ErrEndpointFormat.Text + ": the URL has " + api.Mask + " in the place of a credential; write the real credential there"}
+var errMaskedEndpoint = api.ErrEndpointFormat.Because(
+	"the URL has %s in the place of a credential; write the real credential there", api.Mask)
 
 // checkURL requires the scheme http or https, a host, and a valid port if one is given. It refuses a fragment, because a fragment is
 // never sent.

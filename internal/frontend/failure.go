@@ -10,8 +10,8 @@ import (
 
 // These errors have the numbers of api.ErrThrottled, because all clients retry after that error.
 var (
-	errSaturated = &api.Error{Code: api.ErrThrottled.Code, Module: api.ErrThrottled.Module, Text: flow.ErrSaturated.Error()}
-	errBacklog   = &api.Error{Code: api.ErrThrottled.Code, Module: api.ErrThrottled.Module, Text: flow.ErrBacklog.Error()}
+	errSaturated = api.ErrThrottled.Variant("saturated", api.PhraseOf(flow.ErrSaturated))
+	errBacklog   = api.ErrThrottled.Variant("backlog", api.PhraseOf(flow.ErrBacklog))
 )
 
 // Refusal converts err, which the Backend returned for the action, to the API error for the client. internal is true if the failure
@@ -53,5 +53,5 @@ func RefusalForName(name string, refusal *api.Error) *api.Error {
 
 // OverQuota returns the API error for a request that exceeds a quota.
 func OverQuota(e *quota.Excess) *api.Error {
-	return &api.Error{Code: api.ErrThrottled.Code, Module: api.ErrThrottled.Module, Text: api.ErrThrottled.Text + ": " + e.Error()}
+	return api.ErrThrottled.Because("%v", e)
 }

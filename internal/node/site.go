@@ -43,6 +43,7 @@ func (n *Node) newSiteService() *site.Service {
 		Link: link.Config{
 			Listener: n.opt.Link.Listener, Dial: n.opt.Link.Dial, Rate: n.opt.Link.Rate, Clock: n.clock, Logger: n.log,
 			Healthy: func() bool { return !n.contact.RejectsClients() }, Intercept: n.opt.TestServer.InterceptLink,
+			SendsReasons: func() bool { return n.router.SharedLevel() >= api.FeatureErrorReasons },
 		},
 		Advertise: n.opt.Link.Advertise,
 		Lease: lease.Config{

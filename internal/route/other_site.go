@@ -176,7 +176,8 @@ func (r *Router) ServeSite(payload []byte, expires time.Time, reply func([]byte,
 		if errors.Is(err, api.ErrNoContact) && !errors.Is(err, api.ErrUnknownOutcome) {
 			err = api.ErrDropped
 		}
-		if !reply(encodeAnswer(payload[0], req.Call, answer, errorForPeer(err, r.SharedLevel)), nil) {
+		version := answerVersion(payload[0], answer, r.SharedLevel)
+		if !reply(encodeAnswer(version, req.Call, answer, errorForPeer(err, r.SharedLevel)), nil) {
 			r.releaseUnclaimedHere(req.Shard, answer.Deliveries())
 		}
 	})

@@ -1,6 +1,7 @@
 package route_test
 
 import (
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -97,7 +98,7 @@ func TestRequireLockHasTheSameOutcomesAtLevel3(t *testing.T) {
 			call := &api.Delete{Handles: handles(got), Receipts: []api.Receipt{got[0].Receipt, got[1].Receipt, got[2].Receipt}, RequireLock: true}
 			reply, err := frontend.Ask(t.Context(), r, "me", "q", call)
 			require.NoError(t, err)
-			require.Equal(t, []*api.Error{nil, api.ErrLockExpired, api.ErrMessageGone}, reply.Errors)
+			require.Equal(t, fmt.Sprint([]*api.Error{nil, api.ErrLockExpired, api.ErrMessageGone}), fmt.Sprint(reply.Errors))
 			left, err := r.Receive(t.Context(), "me", "q", 3, nil, time.Minute)
 			require.NoError(t, err)
 			require.Len(t, left, 1)

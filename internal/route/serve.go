@@ -23,7 +23,8 @@ func (r *Router) Serve(_ api.NodeID, payload []byte, expires time.Time, reply fu
 	}
 	req.Expires = expires
 	return r.cfg.Local.Start(set, req, func(answer *api.Reply, err error) {
-		if !reply(encodeAnswer(payload[0], req.Call, answer, errorForPeer(err, r.SharedLevel)), nil) {
+		version := answerVersion(payload[0], answer, r.SharedLevel)
+		if !reply(encodeAnswer(version, req.Call, answer, errorForPeer(err, r.SharedLevel)), nil) {
 			r.releaseUnclaimed(set, req.Shard, answer.Deliveries())
 		}
 	})

@@ -1,6 +1,7 @@
 package route
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -28,14 +29,18 @@ import (
 // From api.FeatureTaggedFields on, nodes write version 9, which needs no successor for a new field. A request has api.TaggedFields before
 // the call's fields, in place of the bit in the kind and the additions of version 8. A reply of version 8 is followed by taggedReplyFields.
 //
+// From api.FeatureErrorReasons on, a reply that has errors is written in version 10: version 9, followed by the
+// ReasonFields of each error. Requests do not have this version.
+//
 // While the cluster may contain nodes of release 0.1.0, nodes write version 6, see wire_0_1.go. Newer nodes read both versions.
 // Version 6 cannot carry message headers, so anything with headers is written in version 7. That is safe because headers exist only
 // once all nodes read version 7, even nodes that have not learned of the new feature level yet.
 const (
-	versionTagged = 9
-	versionSQS    = 8
-	wireVersion   = 7
-	version01     = 6
+	versionReasons = 10
+	versionTagged  = 9
+	versionSQS     = 8
+	wireVersion    = 7
+	version01      = 6
 )
 
 // Outcomes of a request.
@@ -63,6 +68,15 @@ func errorForPeer(err error, sharedLevel func() api.Level) error {
 		return api.ErrBusy
 	}
 	return err
+}
+
+// answerVersion returns the version in which to answer a request of the given version. reply may be nil.
+func answerVersion(request byte, reply *api.Reply, sharedLevel func() api.Level) byte {
+	hasErrors := reply != nil && (reply.Err != nil || cmp.Or(reply.Errors...) != nil)
+	if hasErrors && request == versionTagged && sharedLevel() >= api.FeatureErrorReasons {
+		return versionReasons
+	}
+	return request
 }
 
 // outcomes maps outcome codes to the errors that keep their identity across the wire. The last match counts.
@@ -186,10 +200,13 @@ func (a *answer) fields(f *codec.Form) {
 		for i := 0; i < len(a.reply.Messages) && a.version >= versionSQS; i++ {
 			a.reply.Messages[i].Receipt.Fields(f)
 		}
-		if a.version == versionTagged {
+		if a.version >= versionTagged {
 			t := api.BeginTags(f)
 			taggedReplyFields(&t, &a.reply)
 			t.End()
+		}
+		if a.version >= versionReasons {
+			reasonFields(f, &a.reply)
 		}
 	case outcomeNotLeader:
 		codec.Uint(f, &a.not.Set)
@@ -240,7 +257,7 @@ func encodeAnswer(version byte, call api.Call, reply *api.Reply, err error) []by
 func decodeAnswer(call api.Call, b []byte) (*api.Reply, error) {
 	f := codec.FormOf(b)
 	a := &answer{version: f.Byte(), outcome: f.Byte(), call: call}
-	if len(b) > 0 && (a.version < version01 || a.version > versionTagged) {
+	if len(b) > 0 && (a.version < version01 || a.version > versionReasons) {
 		return nil, unknown(a.version)
 	}
 	a.fields(&f)
@@ -358,6 +375,17 @@ func refusal(f *codec.Form, e **api.Error) {
 		codec.Int(f, &(*e).Code)
 		codec.Int(f, &(*e).Module)
 		f.Text(&(*e).Text)
+	}
+}
+
+func reasonFields(f *codec.Form, p *api.Reply) {
+	if p.Err != nil {
+		p.Err.ReasonFields(f)
+	}
+	for _, e := range p.Errors {
+		if e != nil {
+			e.ReasonFields(f)
+		}
 	}
 }
 

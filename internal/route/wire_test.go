@@ -81,6 +81,13 @@ func (next *values) fill(v reflect.Value) {
 		*packed = api.PackedFrom(stored)
 		return
 	}
+	if e, ok := v.Addr().Interface().(*api.Error); ok { // TestReasonsCrossTheWire has the other fields
+		next.n++
+		for _, field := range []any{&e.Code, &e.Module, &e.Text} {
+			next.fill(reflect.ValueOf(field).Elem())
+		}
+		return
+	}
 	next.n++
 	switch v.Kind() {
 	case reflect.Struct:
@@ -195,7 +202,7 @@ func TestRepliesArrive(t *testing.T) {
 	for _, version := range versions {
 		want := full[api.Reply](2000, 1, version)
 		want.Errors[1] = nil
-		for _, want := range []*api.Reply{want, {}, {Err: api.ErrHeapFull}} {
+		for _, want := range []*api.Reply{want, {}, {Err: full[api.Error](1, 1, version)}} {
 			got, err := decodeAnswer(send, encodeAnswer(version, send, want, nil))
 			require.NoError(t, err)
 			require.Equal(t, want, got)
@@ -375,4 +382,25 @@ func BenchmarkForwardedSend(b *testing.B) {
 			b.Fatal(err)
 		}
 	}
+}
+
+func TestReasonsCrossTheWire(t *testing.T) {
+	e := api.ErrThrottled.Because("queue %s waits %v: %v", "orders", time.Minute, api.ErrParameterRange("limit"))
+	e.RetryAfter, e.Effect = time.Second, api.EffectPartial
+	sent := &api.Reply{Err: e, Errors: []*api.Error{nil, api.ErrLockExpired}}
+	encode := func(level api.Level) []byte {
+		return encodeAnswer(answerVersion(versionTagged, sent, func() api.Level { return level }), send, sent, nil)
+	}
+	got, err := decodeAnswer(send, encode(api.Level5))
+	require.NoError(t, err)
+	require.Equal(t, sent.Err, got.Err)
+	require.Equal(t, sent.Errors, got.Errors)
+
+	require.EqualValues(t, versionTagged, encode(api.Level4)[0])
+	got, err = decodeAnswer(send, encode(api.Level4))
+	require.NoError(t, err)
+	require.EqualError(t, got.Err, e.Error())
+	require.True(t, got.Err.Equal(api.ErrThrottled))
+	require.True(t, got.Errors[1].Equal(api.ErrLockExpired))
+	require.False(t, got.Errors[1].Equal(api.ErrHandleInvalid))
 }

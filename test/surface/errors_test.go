@@ -7,6 +7,7 @@ import (
 	"go/parser"
 	"go/token"
 	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -20,9 +21,8 @@ func TestSurfaceOfErrors(t *testing.T) {
 	require.NoError(t, err)
 	var lines []string
 	ast.Inspect(catalogue, func(n ast.Node) bool {
-		if made, is := n.(*ast.CompositeLit); is && text(made.Type) == "Error" {
-			require.Len(t, made.Elts, 3)
-			lines = append(lines, text(made.Elts[0])+" "+text(made.Elts[1])+" "+joined(made.Elts[2]))
+		if made, is := n.(*ast.CallExpr); is && text(made.Fun) == "entry" {
+			lines = append(lines, text(made.Args[0])+" "+text(made.Args[1])+" "+joined(made.Args[3]))
 		}
 		return true
 	})
@@ -36,7 +36,7 @@ func joined(e ast.Expr) string {
 		return joined(e.X) + joined(e.Y)
 	case *ast.BasicLit:
 		if s, err := strconv.Unquote(e.Value); err == nil {
-			return s
+			return strings.ReplaceAll(s, "%s", "…")
 		}
 	}
 	return "…"

@@ -82,12 +82,12 @@ func TestErrorCatalogueIsTranslated(t *testing.T) {
 	require.NoError(t, err)
 	zh, checked := languages()[1], 0
 	for node := range ast.Preorder(file) {
-		entry, ok := node.(*ast.CompositeLit)
-		if !ok || len(entry.Elts) != 3 {
+		entry, ok := node.(*ast.CallExpr)
+		if !ok || len(entry.Args) != 4 {
 			continue
 		}
-		if _, fixed := entry.Elts[2].(*ast.BasicLit); fixed { // the other texts name a parameter of the API and are for programs
-			text := sourceText(entry.Elts[2])
+		if _, fixed := entry.Args[3].(*ast.BasicLit); fixed { // the other texts name a parameter of the API and are for programs
+			text := sourceText(entry.Args[3])
 			assert.NotEqual(t, text, zh.translate(text), "words/server-zh.json lacks this error")
 			checked++
 		}

@@ -48,10 +48,10 @@ var adviceTable = []errorAdvice{
 	{err: api.ErrTLSRequired, problem: "the server accepts only requests over TLS", advice: "use https:// instead of http://, " +
 		"and tcps:// instead of tcp://; if this machine does not trust the server's certificate authority, add --server-ca FILE"},
 	{err: api.ErrThrottled, anyText: true, problem: "the server is throttling requests", advice: retryAdvice},
-	{err: &api.Error{Code: api.ErrThrottled.Code, Module: api.ErrThrottled.Module, Text: flow.ErrSaturated.Error()},
+	{err: api.ErrThrottled.Variant("saturated", api.PhraseOf(flow.ErrSaturated)),
 		problem: "a network link between the servers is saturated",
 		advice:  "nothing was done; retry later, and find the link with: cmq cluster status"},
-	{err: &api.Error{Code: api.ErrThrottled.Code, Module: api.ErrThrottled.Module, Text: flow.ErrBacklog.Error()},
+	{err: api.ErrThrottled.Variant("backlog", api.PhraseOf(flow.ErrBacklog)),
 		problem: "the servers cannot store messages fast enough",
 		advice:  "nothing was done; retry later, and look for a slow disk or link with: cmq cluster status"},
 	{err: api.ErrBodyTimeout(""), problem: "the request reached the server too slowly",

@@ -35,7 +35,5 @@ func SampleMessage(attributes, body []byte) (*Message, *api.Error) {
 }
 
 func sampleError(why string) *api.Error {
-	refusal := *api.ErrParameterType("msgAttributes")
-	refusal.Text += ": " + why
-	return &refusal
+	return api.ErrParameterType("msgAttributes").Because("%s", api.Fixed(why))
 }

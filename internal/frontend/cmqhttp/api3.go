@@ -250,37 +250,35 @@ type api3Error struct {
 func (e *api3Error) Error() string { return e.Code + ": " + e.Message }
 
 // api3Codes maps the errors whose API 3.0 code cannot be derived from their API 2.0 code.
-var api3Codes = map[api.Error]string{
-	*api.ErrKeyUnknown:   "AuthFailure.SecretIdNotFound",
-	*api.ErrKeyDisabled:  "AuthFailure.SecretIdNotFound",
-	*api.ErrKeyExpired:   "AuthFailure.SecretIdNotFound",
-	*api.ErrTokenExpired: "AuthFailure.TokenFailure",
-	*api.ErrSignature:    "AuthFailure.SignatureFailure",
-	*api.ErrPermission:   "UnauthorizedOperation",
+var api3Codes = map[*api.Error]string{
+	api.ErrKeyUnknown:   "AuthFailure.SecretIdNotFound",
+	api.ErrKeyDisabled:  "AuthFailure.SecretIdNotFound",
+	api.ErrKeyExpired:   "AuthFailure.SecretIdNotFound",
+	api.ErrTokenExpired: "AuthFailure.TokenFailure",
+	api.ErrSignature:    "AuthFailure.SignatureFailure",
+	api.ErrPermission:   "UnauthorizedOperation",
 
-	*api.ErrThrottled:      "RequestLimitExceeded",
-	*api.ErrFrequency:      "RequestLimitExceeded",
-	*api.ErrTryAnotherNode: "ResourceUnavailable", // SDKs retry requests that fail with this code
-	*api.ErrSiteDown:       "ResourceUnavailable",
-	*api.ErrQueueNameBusy:  "ResourceUnavailable",
-	*api.ErrDiskFull:       "ResourceUnavailable",
-	*api.ErrUpgradePending: "ResourceUnavailable",
+	api.ErrThrottled:      "RequestLimitExceeded",
+	api.ErrFrequency:      "RequestLimitExceeded",
+	api.ErrTryAnotherNode: "ResourceUnavailable", // SDKs retry requests that fail with this code
+	api.ErrSiteDown:       "ResourceUnavailable",
+	api.ErrQueueNameBusy:  "ResourceUnavailable",
+	api.ErrDiskFull:       "ResourceUnavailable",
+	api.ErrUpgradePending: "ResourceUnavailable",
 
-	*api.ErrSubscriptionNotExist: "ResourceNotFound",
-	*api.ErrDeadLetterNotExist:   "ResourceNotFound",
-	*api.ErrSubscriptionExists:   "ResourceInUse",
-	*api.ErrTopicInUse:           "ResourceInUse",
-	*api.ErrDeadLetterInUse:      "ResourceInUse",
+	api.ErrSubscriptionNotExist: "ResourceNotFound",
+	api.ErrDeadLetterNotExist:   "ResourceNotFound",
+	api.ErrSubscriptionExists:   "ResourceInUse",
+	api.ErrTopicInUse:           "ResourceInUse",
+	api.ErrDeadLetterInUse:      "ResourceInUse",
 }
 
 // api3Code returns the API 3.0 code of an API 2.0 error.
 func api3Code(e *api.Error) string {
-	if code, known := api3Codes[*e]; known {
-		return code
-	}
-	published, _, _ := strings.Cut(e.Text, ": ") // details may follow the standard text
-	if code, known := api3Codes[api.Error{Code: e.Code, Module: e.Module, Text: published}]; known {
-		return code
+	for form, code := range api3Codes {
+		if e.Equal(form) {
+			return code
+		}
 	}
 	switch e.Code {
 	case 4440:

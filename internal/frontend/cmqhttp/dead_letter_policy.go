@@ -3,7 +3,6 @@ package cmqhttp
 import (
 	"bytes"
 	"encoding/json"
-	"fmt"
 	"io"
 	"strconv"
 	"time"
@@ -30,9 +29,7 @@ const maxDeadLetterPolicy = 8 << 10
 //	10720  the policy's limit is missing, not an integer or out of range
 func parseDeadLetterPolicy(text []byte, limits *api.Limits) (*api.DeadLetterSettings, error) {
 	if len(text) > maxDeadLetterPolicy {
-		refusal := *api.ErrDeadLetterJSON
-		refusal.Text += fmt.Sprintf(": it has %d bytes, and the limit is %d", len(text), maxDeadLetterPolicy)
-		return nil, &refusal
+		return nil, api.ErrDeadLetterJSON.Because("it has %d bytes, and the limit is %d", len(text), maxDeadLetterPolicy)
 	}
 	members, err := objectMembers(text)
 	if err != nil {

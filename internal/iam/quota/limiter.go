@@ -206,9 +206,7 @@ func (k *Limiter) CheckBacklog(number string) *api.Error {
 	if limit <= 0 || a.backlog.Load() < limit {
 		return nil
 	}
-	e := *api.ErrHeapFull
-	e.Text += fmt.Sprintf(": the account's quota is %d messages in all queues and subscriptions", limit)
-	return &e
+	return api.ErrHeapFull.Because("the account's quota is %d messages in all queues and subscriptions", limit)
 }
 
 // queue returns the bucket of a queue, ignoring the case of its name. Beyond maxQueues, further queues share one bucket.

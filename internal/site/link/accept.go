@@ -181,7 +181,7 @@ func (c *caller) serve(w channelID, m message) {
 	if m.expiring {
 		expires = m.expires.Instant(c.l.origin)
 		if !c.l.instant().Before(expires) {
-			c.channels[w].send(answerOf(id, nil, api.ErrExpired))
+			c.channels[w].send(answerOf(id, nil, api.ErrExpired, false))
 			return
 		}
 	}
@@ -194,7 +194,9 @@ func (c *caller) serve(w channelID, m message) {
 		c.mu.Lock()
 		delete(c.pending, id)
 		c.mu.Unlock()
-		response := answerOf(id, answer, err)
+		// A site that pairs may have been restored to an older level than the one that this site remembers.
+		withReason := err != nil && m.service != Pairs && c.l.cfg.SendsReasons != nil && c.l.cfg.SendsReasons()
+		response := answerOf(id, answer, err, withReason)
 		response.single = single
 		return c.channels[w].send(response)
 	})

@@ -8,7 +8,7 @@ import (
 )
 
 func TestBytes(t *testing.T) {
-	f := frame{message{kind: kindFailure, service: Reports, id: 1, body: encodeFailure(&api.Error{Code: 2, Module: 3, Text: "t"})}, 4, flagMore}
+	f := frame{message{kind: kindFailure, service: Reports, id: 1, body: encodeFailure(&api.Error{Code: 2, Module: 3, Phrase: api.Fixed("t")}, false)}, 4, flagMore}
 	golden.Bytes(t, "frame to the other site", 1, f.appendTo(nil))
 	f = frame{message{kind: kindCall, service: Requests, id: 1, body: []byte("b"), expiring: true, expires: 5}, 4, 0}
 	golden.Bytes(t, "call to the other site with an expiry time", 1, f.appendTo(nil))

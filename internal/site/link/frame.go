@@ -118,12 +118,12 @@ func readFrame(r io.Reader) (f frame, err error) {
 }
 
 // answerOf builds the response message for the outcome of a call.
-func answerOf(id uint64, payload []byte, err error) message {
+func answerOf(id uint64, payload []byte, err error, withReason bool) message {
 	if err == nil && len(payload) > maxMessage {
 		err = fmt.Errorf("a response of %d bytes exceeds the maximum message size of the site link", len(payload))
 	}
 	if err != nil {
-		return message{kind: kindFailure, id: id, body: encodeFailure(err)}
+		return message{kind: kindFailure, id: id, body: encodeFailure(err, withReason)}
 	}
 	return message{kind: kindAnswer, id: id, body: payload}
 }
@@ -162,8 +162,8 @@ func (e *failure) Unwrap() error {
 	return deliveryErrors[e.outcome-1]
 }
 
-func encodeFailure(err error) []byte {
-	e := failure{refusal: api.Error{Text: err.Error()}}
+func encodeFailure(err error, withReason bool) []byte {
+	e := failure{refusal: api.Error{Phrase: api.Phrase{Text: err.Error()}}}
 	for i := 0; i < len(deliveryErrors) && e.outcome == 0; i++ {
 		if errors.Is(err, deliveryErrors[i]) {
 			e.outcome = i + 1
@@ -174,12 +174,18 @@ func encodeFailure(err error) []byte {
 	}
 	f := codec.Writer(nil)
 	e.fields(&f)
+	if withReason {
+		e.refusal.ReasonFields(&f)
+	}
 	return f.Out
 }
 
 func decodeFailure(b []byte) error {
 	e, f := new(failure), codec.FormOf(b)
 	e.fields(&f)
+	if f.Len() > 0 { // from api.FeatureErrorReasons on
+		e.refusal.ReasonFields(&f)
+	}
 	switch {
 	case f.End() != nil:
 		return fmt.Errorf("cannot parse a response of the other site: %w", api.ErrUnknownOutcome)

@@ -117,7 +117,7 @@ func (l *Link) serveJoin(conn *tls.Conn) {
 		})
 	})
 	if ctx.Err() == nil { // otherwise send nothing, so that the caller sees an unknown outcome
-		f = frame{message: answerOf(0, answer, err)}
+		f = frame{message: answerOf(0, answer, err, false)}
 		_, _ = conn.Write(f.appendTo(nil)) // if this fails, the caller also sees an unknown outcome
 	}
 }

@@ -53,7 +53,7 @@ func TestErrorsKeepTheirMeaning(t *testing.T) {
 			_, err := a.call(t.Context(), link.Status, nil)
 			return err
 		}
-		require.Equal(t, api.ErrSite("no"), fails(fmt.Errorf("because: %w", api.ErrSite("no"))))
+		require.EqualError(t, fails(fmt.Errorf("because: %w", api.ErrSite("no"))), api.ErrSite("no").Error())
 		require.ErrorIs(t, fails(api.ErrNoContact), api.ErrNoContact)
 		require.EqualError(t, fails(errors.New("disk")), "at the other site: disk")
 		err := fails(errors.Join(api.ErrSiteDown, api.ErrUnknownOutcome))

@@ -30,9 +30,7 @@ const (
 // unavailablef returns api.ErrSiteDown with a reason. It means that nothing was done, and that the request may be retried at either
 // site.
 func unavailablef(format string, args ...any) error {
-	refusal := *api.ErrSiteDown
-	refusal.Text = fmt.Sprintf(format, args...)
-	return &refusal
+	return api.ErrSiteDown.Variant("site_unavailable", api.Phrasef(format, args...))
 }
 
 // Admit implements controller.OtherSite. Revocations pass even at a fenced site, because the sites merge them and no switch undoes
