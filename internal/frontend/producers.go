@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/backoff"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/iam/auth"
 )
@@ -212,7 +213,7 @@ func (p *Producers) forwardQueries(ctx context.Context, task *clock.Task, q *pro
 			p.log.Debug("could not fetch the prepared messages whose producers are due for a status query; the queries are delayed", "queue", q.key.queue, "error", err)
 		}
 		task.Wait(ctx, retry, nil)
-		retry = min(2*retry, maxQueryBackoff)
+		retry = backoff.Next(retry, minQueryBackoff, maxQueryBackoff)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/backoff"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/iam/auth"
 )
@@ -86,10 +87,10 @@ func (p *Producers) probeLoop(owner string, r *candidateSet) {
 		overdue, err := p.overdue(owner, conns)
 		if err != nil {
 			p.log.Debug("could not list the account's queues whose prepared messages need a status query; retrying", "owner", owner, "error", err)
-			wait, retry = retry, min(2*retry, maxQueryBackoff)
+			wait, retry = retry, backoff.Next(retry, minQueryBackoff, maxQueryBackoff)
 		} else {
 			p.probeCandidates(owner, conns, overdue, turn)
-			wait, pause, retry = pause, min(2*pause, maxProbeInterval), minQueryBackoff
+			wait, pause, retry = pause, backoff.Next(pause, minProbeInterval, maxProbeInterval), minQueryBackoff
 		}
 		another := clock.Wait(p.ctx, p.clock, wait, r.added)
 		if another {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/backoff"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/route/layout"
 )
@@ -147,7 +148,7 @@ func (v *pollGroup) ensureWatchers(q *api.Queue, asker place) (current *api.Queu
 
 // watch runs the watcher of one shard until the shard leaves its set or the group ends.
 func (v *pollGroup) watch(t *retrier, at place) {
-	for backoff := time.Duration(0); v.awaitWaiter(); {
+	for pause := time.Duration(0); v.awaitWaiter(); {
 		q, shard, there := v.ensureWatchers(layout.Current(v.r.cfg.Meta.Table(), t.q), at)
 		if !there {
 			return
@@ -164,10 +165,10 @@ func (v *pollGroup) watch(t *retrier, at place) {
 		case err != nil:
 			v.fail(at, err)
 		case reply.Ready == 0 || v.wake(t.q, shard, reply.Ready):
-			backoff = 0
+			pause = 0
 		default:
-			backoff = min(max(2*backoff, minEmptyBackoff), maxEmptyBackoff)
-			v.sleep(backoff)
+			pause = backoff.Next(pause, minEmptyBackoff, maxEmptyBackoff)
+			v.sleep(pause)
 		}
 	}
 }

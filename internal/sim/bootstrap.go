@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/opencmq/cmq/internal/base/backoff"
 	"github.com/opencmq/cmq/internal/cluster/bootstrap"
 	"github.com/opencmq/cmq/internal/store/datadir"
 )
@@ -104,7 +105,7 @@ func (s *site) sets() (list []datadir.HeldReplica) {
 // made.
 func (n *node) applyDecision(d bootstrap.Decision, promised datadir.Number, pause time.Duration) {
 	if d.Step == bootstrap.Wait {
-		n.after(pause, func() { n.discoverCluster(min(2*pause, maxAskBackoff)) })
+		n.after(pause, func() { n.discoverCluster(backoff.Next(pause, 0, maxAskBackoff)) })
 		return
 	}
 	id, ok := d.Enter(n.dir.Identity(), promised)

@@ -3,13 +3,13 @@ package server
 import (
 	"context"
 	"fmt"
-	"net/http"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/base/httpclient"
 	"github.com/opencmq/cmq/internal/core/meta"
 )
 
@@ -63,7 +63,8 @@ func (h *membershipHandlers) fetchState(ctx context.Context, o *api.Node) (*admi
 
 // fetchStateOverHTTP queries a node of release 0.1.0, which reports its state only at its admin address.
 func (h *membershipHandlers) fetchStateOverHTTP(ctx context.Context, o *api.Node) (*adminapi.State, error) {
-	client := &adminapi.Client{URL: "http://" + o.Admin, IgnoreRedirects: true, Transport: &http.Transport{DialContext: h.Dial, DisableKeepAlives: true}}
+	transport := httpclient.Transport(httpclient.Options{Dial: h.Dial})
+	client := &adminapi.Client{URL: "http://" + o.Admin, IgnoreRedirects: true, Transport: transport}
 	state, err := adminapi.GetState.Call(ctx, client, nil)
 	if err != nil || state.Node != o.ID || state.Cluster != h.Cluster { // a loopback address may lead to a different node
 		return nil, fmt.Errorf("node %d runs cmq 0.1.0, and its admin address (%q) cannot be reached from node %d; check /readyz on that node instead",

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/httpclient"
 )
 
 const (
@@ -164,9 +165,10 @@ func (c *Client) send(ctx context.Context, route *Route, query url.Values, body 
 	}
 	transport := c.Transport
 	if transport == nil {
-		transport = &http.Transport{DisableKeepAlives: true}
+		transport = httpclient.Direct()
 	}
-	client := &http.Client{Transport: transport, CheckRedirect: c.checkRedirect}
+	client := httpclient.New(transport, 0)
+	client.CheckRedirect = c.checkRedirect
 	response, err := client.Do(request)
 	if failure, ok := errors.AsType[*net.OpError](err); ok {
 		return &UnreachableError{URL: c.URL, Err: failure}

@@ -3,13 +3,13 @@ package app
 import (
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/base/httpclient"
 	"github.com/opencmq/cmq/internal/cli/exit"
 	"github.com/opencmq/cmq/internal/cli/interrupt"
 )
@@ -115,7 +115,7 @@ func (x *accountAccess) call(a *App, request func(*adminapi.Client) error) error
 		}
 		err = request(&adminapi.Client{
 			URL: base + adminapi.ClientPrefix, Credentials: adminapi.Credentials{ID: key.SecretID, Key: []byte(key.SecretKey)}, Timeout: adminapi.DefaultTimeout,
-			Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: private}, IgnoreRedirects: true,
+			Transport: httpclient.Transport(httpclient.Options{TLS: private}), IgnoreRedirects: true,
 			OnResponse: func(_ string, warnings []string) {
 				for _, warning := range warnings {
 					fmt.Fprintf(a.Stderr, "cmq: warning: %s\n", warning)

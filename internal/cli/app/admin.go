@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/base/httpclient"
 	"github.com/opencmq/cmq/internal/cli/exit"
 	"github.com/opencmq/cmq/internal/cli/interrupt"
 	"github.com/opencmq/cmq/internal/iam/secret"
@@ -70,7 +71,7 @@ func (a *App) OperatorFlags(cmd *cobra.Command) *Operator {
 
 // KeepConnections makes requests reuse their connections, for commands that send many. The returned function closes the connections.
 func (o *Operator) KeepConnections() (closeAll func()) {
-	transport := &http.Transport{} // without a proxy
+	transport := httpclient.Transport(httpclient.Options{IdleConnections: 2})
 	o.transport = transport
 	return transport.CloseIdleConnections
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/base/httpclient"
 	"github.com/opencmq/cmq/internal/cli/connection"
 )
 
@@ -49,7 +50,7 @@ func (a *App) readDevHeaders(address, prefix string, private *tls.Config) devSer
 		if err != nil {
 			return devServer{}
 		}
-		response, err := (&http.Transport{DisableKeepAlives: true, TLSClientConfig: private}).RoundTrip(request)
+		response, err := httpclient.Transport(httpclient.Options{TLS: private}).RoundTrip(request)
 		if err != nil {
 			return devServer{}
 		}

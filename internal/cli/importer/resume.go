@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/base/backoff"
 	"github.com/opencmq/cmq/internal/cli/exit"
 	"github.com/opencmq/cmq/internal/cli/interrupt"
 	"github.com/opencmq/cmq/internal/cli/localfile"
@@ -312,8 +313,8 @@ func (b *bookmark) send(ctx context.Context, some []inputMessage) (result client
 // waitBackoff waits after a failed attempt. The wait grows with each attempt, and is at least as long as err demands. It returns
 // false if ctx has ended.
 func waitBackoff(ctx context.Context, attempt int, err error) bool {
-	backoff := min(time.Duration(attempt)*100*time.Millisecond, 2*time.Second)
-	return interrupt.SleepUntil(ctx, time.Now().Add(max(backoff, client.RetryAfter(err))))
+	pause := backoff.After(attempt, 100*time.Millisecond, 2*time.Second)
+	return interrupt.SleepUntil(ctx, time.Now().Add(max(pause, client.RetryAfter(err))))
 }
 
 // sessionLostError means that the queue no longer knows the producer session, and so cannot deduplicate the file's requests.

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"net/http"
 	"net/url"
 	"strings"
@@ -16,6 +15,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/base/backoff"
 	"github.com/opencmq/cmq/internal/cli/awscredentials"
 	"github.com/opencmq/cmq/internal/cli/exit"
 	"github.com/opencmq/cmq/internal/cli/interrupt"
@@ -119,7 +119,7 @@ func (c *Client) endpoint() string {
 // each only once, so that a wrong address is reported at once.
 func (c *Client) retry(ctx context.Context, action string, attempt func(endpoint string) error) error {
 	endpoints := c.config.Endpoints
-	deadline, pause := time.Now().Add(retryPeriod), firstRetryPause
+	deadline := time.Now().Add(retryPeriod)
 	for attempts := 1; ; attempts++ {
 		failures := c.failures.Load()
 		err := attempt(c.endpoint())
@@ -131,10 +131,9 @@ func (c *Client) retry(ctx context.Context, action string, attempt func(endpoint
 			return fmt.Errorf("%s at %s: %w", action, c.config.Name, err)
 		}
 		c.failures.CompareAndSwap(failures, failures+1) // concurrent failures at one endpoint count once
-		if err := interrupt.Sleep(ctx, pause/2+rand.N(pause/2)); err != nil {
+		if err := interrupt.Sleep(ctx, backoff.Jitter(backoff.After(attempts, firstRetryPause, maxRetryPause))); err != nil {
 			return fmt.Errorf("%s at %s: %w", action, c.config.Name, err)
 		}
-		pause = min(2*pause, maxRetryPause)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/opencmq/cmq/internal/base/backoff"
 	"github.com/opencmq/cmq/internal/cli/interrupt"
 )
 
@@ -83,7 +84,7 @@ func (b *breaker) recordFailure(probe bool, firstID string) time.Duration {
 	if b.pause > 0 && !probe { // the call began before the breaker opened
 		return 0
 	}
-	b.pause = min(max(2*b.pause, minBreakerPause), maxBreakerPause)
+	b.pause = backoff.Next(b.pause, minBreakerPause, maxBreakerPause)
 	b.probeAt = time.Now().Add(b.pause)
 	return b.pause
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/base/backoff"
 	"github.com/opencmq/cmq/internal/cli/interrupt"
 	"github.com/opencmq/cmq/internal/cli/sqsclient"
 	"github.com/opencmq/cmq/internal/cli/worker/lambda"
@@ -125,7 +126,7 @@ func (d *dispatcher) repeat(ctx context.Context, step func() (done bool, err err
 		case isTemporary(err):
 			d.noteOutage(err)
 			interrupt.SleepUntil(ctx, time.Now().Add(max(pause, client.RetryAfter(err))))
-			pause = min(2*pause, maxOutagePause)
+			pause = backoff.Next(pause, minOutagePause, maxOutagePause)
 		default:
 			d.fail(err)
 		}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/backoff"
 	"github.com/opencmq/cmq/internal/cli/interrupt"
 	"github.com/opencmq/cmq/internal/delivery/push"
 	"github.com/opencmq/cmq/internal/delivery/push/guard"
@@ -68,7 +69,7 @@ func (p *poster) delete(ctx context.Context, messages []message) (left int, err 
 // postRetryDelay doubles from one second, unless the queue adds a delay of its own. As in a push delivery, Retry-After can only lengthen it.
 func (d *dispatcher) postRetryDelay(m message, err error) (delay time.Duration) {
 	if d.settings.RetryDelay == 0 {
-		delay = min(time.Second<<min(max(m.receives-1, 0), 20), maxRetryDelay)
+		delay = backoff.After(m.receives, time.Second, maxRetryDelay)
 	}
 	if failure, ok := errors.AsType[*push.Failure](err); ok {
 		delay = max(delay, min(failure.After, maxLock))

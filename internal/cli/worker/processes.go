@@ -12,6 +12,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/opencmq/cmq/internal/base/backoff"
 	"github.com/opencmq/cmq/internal/base/shell"
 	"github.com/opencmq/cmq/internal/cli/interrupt"
 	"github.com/opencmq/cmq/internal/cli/worker/lambda"
@@ -53,7 +54,7 @@ func (f *function) supervise(receiving, running context.Context) {
 			return
 		}
 		f.d.status.restarts.Add(1)
-		pause = min(2*pause, maxRestartPause)
+		pause = backoff.Next(pause, minRestartPause, maxRestartPause)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/backoff"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/base/codec"
 	"github.com/opencmq/cmq/internal/cluster/controller"
@@ -80,7 +81,7 @@ func (m *Manager) fillTraces(h *Replica) {
 		case len(gaps) == 0:
 			wait = traceGapInterval
 		default:
-			wait = min(2*wait, maxTraceGapBackoff)
+			wait = backoff.Next(wait, controller.MinBackoff, maxTraceGapBackoff)
 		}
 	}
 }

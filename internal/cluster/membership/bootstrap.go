@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/backoff"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/cluster/bootstrap"
@@ -66,7 +67,7 @@ func (m *Member) BootstrapAlone(ctx context.Context) error {
 func (m *Member) JoinOrBootstrap(ctx context.Context) error {
 	var logged string
 	var last time.Duration
-	for wait := minBootstrapBackoff; ; wait = min(max(2*wait, minBootstrapBackoff), maxBootstrapBackoff) {
+	for wait := minBootstrapBackoff; ; wait = backoff.Next(wait, minBootstrapBackoff, maxBootstrapBackoff) {
 		promised, d := m.decideBootstrap(ctx)
 		if d.Step != bootstrap.Wait {
 			entered, err := m.enterCluster(promised, d)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/backoff"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/cluster/controller"
 	"github.com/opencmq/cmq/internal/cluster/hosting"
@@ -83,7 +84,7 @@ func (m *Member) Register(ctx context.Context) {
 			"http.addr and tcp.addr to an address that clients can reach",
 			"http", self.HTTP, "tcp", self.TCP, "peer", self.Peer)
 	}
-	for wait := controller.MinBackoff; ctx.Err() == nil; wait = min(2*wait, controller.MaxBackoff) {
+	for wait := controller.MinBackoff; ctx.Err() == nil; wait = backoff.Next(wait, controller.MinBackoff, controller.MaxBackoff) {
 		changed := m.cfg.Metadata.Changed()
 		table := m.cfg.Meta.Table()
 		known := table.Node(m.cfg.Self)

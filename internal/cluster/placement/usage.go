@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/backoff"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/base/process"
 	"github.com/opencmq/cmq/internal/cluster/controller"
@@ -109,7 +110,7 @@ func (x *Usage) Run(ctx context.Context) {
 		call, cancel := clock.WithTimeout(ctx, x.cfg.Clock, controller.CallTimeout)
 		if err := x.Exchange(call); err != nil {
 			x.cfg.Logger.Debug("this node's disk usage and load could not be reported to the controller", "err", err)
-			delay, wait = wait, min(2*wait, ReportInterval)
+			delay, wait = wait, backoff.Next(wait, controller.MinBackoff, ReportInterval)
 		} else {
 			wait = controller.MinBackoff
 		}

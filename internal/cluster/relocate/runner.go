@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/backoff"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/cluster/controller"
 	"github.com/opencmq/cmq/internal/core/meta"
@@ -75,7 +76,13 @@ func (x *Runner) executesRelocation(r *api.Relocation) bool { return x.cfg.IsLea
 func (x *Runner) runRelocation(ctx context.Context, r *api.Relocation) {
 	log := x.cfg.Logger.With("name", r.Name, "account", r.Owner, "what", r.Verb(), "by", r.Method.String(), "epoch", r.Epoch)
 	warnedAt, epoch := x.cfg.Clock.Mono(), r.Epoch
-	for wait := time.Millisecond; ctx.Err() == nil && r != nil && r.Epoch == epoch && x.executesRelocation(r); wait = min(2*wait, maxBackoff) {
+	for attempt := range backoff.Attempts(ctx, x.cfg.Clock, time.Millisecond, maxBackoff) {
+		if attempt > 1 {
+			r = x.cfg.Meta.Table().Relocation(r.QueueID)
+		}
+		if r == nil || r.Epoch != epoch || !x.executesRelocation(r) {
+			return
+		}
 		err := Run(ctx, nodeCluster{&x.cfg, &x.Copied}, r)
 		if err == nil {
 			x.logRelocated(r)
@@ -87,8 +94,6 @@ func (x *Runner) runRelocation(ctx context.Context, r *api.Relocation) {
 		} else {
 			log.Debug("retrying a relocation", "err", err)
 		}
-		clock.Wait(ctx, x.cfg.Clock, wait, nil)
-		r = x.cfg.Meta.Table().Relocation(r.QueueID)
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/base/backoff"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/cluster/controller"
 	"github.com/opencmq/cmq/internal/cluster/drift"
@@ -71,7 +72,7 @@ func (c *Checker) Checked() bool {
 // Run registers the limits of this node's configuration with the controller, and logs the settings that are not in effect.
 func (c *Checker) Run(ctx context.Context) {
 	var logged []adminapi.UnappliedSetting
-	for wait := controller.MinBackoff; ctx.Err() == nil; wait = min(2*wait, controller.MaxBackoff) {
+	for wait := controller.MinBackoff; ctx.Err() == nil; wait = backoff.Next(wait, controller.MinBackoff, controller.MaxBackoff) {
 		changed := c.cfg.Metadata.Changed()
 		table := c.cfg.Meta.Table()
 		if table.Version() == 0 || len(table.Nodes()) == 1 && table.Level() < api.FeatureConfiguredLimits { // upgrade.Manager is about to raise the level

@@ -12,6 +12,7 @@ import (
 
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/backoff"
 	"github.com/opencmq/cmq/internal/delivery/push"
 	"github.com/opencmq/cmq/internal/delivery/push/guard"
 	"github.com/opencmq/cmq/internal/delivery/push/web"
@@ -101,7 +102,7 @@ func (a *Agent) Run(ctx context.Context, connected func(subscriptions int)) erro
 			a.log.Warn("the agent cannot get its subscriptions from the cluster; retrying", "error", err)
 		}
 		failures++
-		pause := min(minBackoff<<min(failures, 10), maxBackoff)
+		pause := backoff.After(failures+1, minBackoff, maxBackoff)
 		if err == nil {
 			failures, pause = 0, pollInterval
 		}

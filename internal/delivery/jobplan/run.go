@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/backoff"
 	"github.com/opencmq/cmq/internal/delivery/transfer"
 )
 
@@ -341,7 +342,7 @@ func (r *Run) pastGroups(at api.Position) bool {
 
 // fail returns a wait with exponential backoff.
 func (r *Run) fail(err error) Step {
-	r.backoff = min(max(2*r.backoff, minBackoff), maxBackoff)
+	r.backoff = backoff.Next(r.backoff, minBackoff, maxBackoff)
 	if errors.Is(err, api.ErrOtherSite) || errors.Is(err, api.ErrSiteDown) { // no notification signals the end of these, so poll often
 		r.backoff = min(r.backoff, maxBackoff/10)
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/backoff"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/delivery/push/retry"
 )
@@ -90,11 +91,13 @@ func (d *Dispatcher) sendConfirmation(ctx context.Context, task *clock.Task, o O
 // awaitShard waits until the subscription's shard is open and active at this site, and reports whether that happened before the deadline.
 // Both sites have the subscription in their metadata, but only the site at which the topic is active may send.
 func (d *Dispatcher) awaitShard(ctx context.Context, o Outlet, deadline time.Time) bool {
-	for pause := minShardCheck; ctx.Err() == nil && d.cfg.Clock.Now().Before(deadline); pause = min(2*pause, maxShardCheck) {
+	for range backoff.Attempts(ctx, d.cfg.Clock, minShardCheck, maxShardCheck) {
+		if !d.cfg.Clock.Now().Before(deadline) {
+			break
+		}
 		if _, err := d.call(ctx, o.Set, api.Request{Shard: o.Subscription.ID.Shard(), Call: &api.Status{}}); err == nil {
 			return true
 		}
-		clock.Wait(ctx, d.cfg.Clock, pause, nil)
 	}
 	return false
 }

@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/backoff"
 	"github.com/opencmq/cmq/internal/base/mutant"
 )
 
@@ -390,7 +391,7 @@ func (s *Source) fail(err error) Step {
 	if relocated {
 		least = RelocationBackoff
 	}
-	s.backoff = min(max(2*s.backoff, least), MaxBackoff)
+	s.backoff = backoff.Next(s.backoff, least, MaxBackoff)
 	if errors.Is(err, api.ErrOtherSite) || errors.Is(err, api.ErrSiteDown) {
 		s.backoff = min(s.backoff, StandbyBackoff)
 	}

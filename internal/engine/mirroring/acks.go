@@ -40,7 +40,7 @@ func (sd *Sender) onResponse(l *modeQueue, sentBatches []sentBatch, answer []byt
 	switch {
 	case l.backoff.until > sd.cfg.Now(): // the request was sent before the failure that started this backoff, so it says nothing about the link now
 	case err == nil:
-		l.backoff = backoff{}
+		l.backoff = retryPause{}
 	default:
 		sd.cfg.Logger.Debug("a replication request to the other site has failed", "set", sd.cfg.Set, "err", err)
 		l.backoff.begin(sd.cfg.Now(), maxLinkBackoff)
@@ -101,7 +101,7 @@ func (sd *Sender) handleAck(p *sentBatch, r *command.Ack) {
 	case useful && sd.advanceStream(p, r):
 		// In the other cases the mirror has not accepted any data yet.
 		if p.purpose == command.PurposeSeed || s.seedRequest == command.PurposeProbe && s.seeding == nil {
-			s.backoff = backoff{}
+			s.backoff = retryPause{}
 		}
 	default:
 		if s.lagMillis(sd.cfg.Now()) >= maxRefusalTime {

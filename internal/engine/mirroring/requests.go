@@ -25,7 +25,7 @@ type modeQueue struct {
 	bufferedBytes int       // total of its streams' buffered changes
 	smallInFlight int       // requests in flight that are less than half full
 	bytesInFlight int       // total of all requests in flight
-	backoff       backoff
+	backoff       retryPause
 
 	seedReads    []seedRead // seeds whose next part must be read
 	readingSeeds bool       // a goroutine is reading seeds

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/backoff"
 	"github.com/opencmq/cmq/internal/core/broker"
 	"github.com/opencmq/cmq/internal/core/command"
 	"github.com/opencmq/cmq/internal/engine/backlog"
@@ -68,7 +69,7 @@ type stream struct {
 	awaitsHoldings bool             // the seed request has been sent and is not answered yet
 	seeding        *seeding         // the seed in progress; nil: none
 	failed         *seed.Unreadable // the message that the last seed could not read
-	backoff        backoff          // after the mirror has refused a change batch
+	backoff        retryPause       // after the mirror has refused a change batch
 
 	superseded   api.SwitchID // a later failover epoch that the mirror has reported; fences the unit until its demotion is applied
 	stepInFlight bool         // a step from nextStep is on its way into the log
@@ -83,11 +84,11 @@ type change struct {
 	at    int64 // the set's time when it was buffered
 }
 
-// backoff is a pause that doubles with each consecutive failure. Both fields are in milliseconds.
-type backoff struct{ until, last int64 }
+// retryPause is a pause that doubles with each consecutive failure. Both fields are in milliseconds.
+type retryPause struct{ until, last int64 }
 
-func (b *backoff) begin(now, longest int64) {
-	b.last = min(max(2*b.last, 10), longest)
+func (b *retryPause) begin(now, longest int64) {
+	b.last = backoff.Next(b.last, 10, longest)
 	b.until = now + b.last
 }
 

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/backoff"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/frontend"
 	"github.com/opencmq/cmq/internal/iam/auth"
@@ -113,7 +114,7 @@ func (s *Server) Serve(l net.Listener) error {
 		case errors.Is(err, net.ErrClosed):
 			return ErrClosed
 		case err != nil: // out of file descriptors, most likely
-			pause = min(max(2*pause, 5*time.Millisecond), time.Second)
+			pause = backoff.Next(pause, 5*time.Millisecond, time.Second)
 			s.config.Logger.Warn("a TCP client's connection cannot be accepted; trying again", "addr", l.Addr(), "error", err)
 			time.Sleep(pause)
 			continue

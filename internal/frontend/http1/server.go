@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/opencmq/cmq/internal/base/backoff"
 	"github.com/opencmq/cmq/internal/base/clock"
 )
 
@@ -153,7 +154,7 @@ func (s *Server) Serve(l net.Listener) error {
 		if !errors.As(err, &temporary) || !temporary.Temporary() {
 			return err
 		}
-		pause = min(max(2*pause, 5*time.Millisecond), time.Second)
+		pause = backoff.Next(pause, 5*time.Millisecond, time.Second)
 		s.config.Logger.Warn("an HTTP connection could not be accepted", "error", err, "retry_in", pause)
 		select {
 		case <-time.After(pause):

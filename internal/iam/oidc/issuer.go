@@ -17,6 +17,7 @@ import (
 	"github.com/go-jose/go-jose/v4/jwt"
 
 	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/internal/base/httpclient"
 )
 
 // Limits on what a node fetches from an issuer.
@@ -178,11 +179,7 @@ func (i *Issuer) httpClient() (*http.Client, error) {
 			return nil, fmt.Errorf("%s contains no certificate in PEM format", i.CAFile)
 		}
 	}
-	return &http.Client{
-		Transport:     &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: config, DisableKeepAlives: true},
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-		Timeout:       fetchTimeout,
-	}, nil
+	return httpclient.New(httpclient.Transport(httpclient.Options{Proxy: true, TLS: config}), fetchTimeout), nil
 }
 
 // ClientSecret returns the content of Config.ClientSecretFile, or "" if there is none.

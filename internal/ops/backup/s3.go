@@ -19,6 +19,10 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/opencmq/cmq/internal/base/backoff"
+	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/internal/base/httpclient"
 )
 
 // S3 is a Destination in a bucket, or in the part of a bucket whose names begin with Prefix. Credentials come only from its fields:
@@ -50,11 +54,7 @@ var (
 	errBareNotFound = errors.New("the response is 404 Not Found without an S3 error code; check the endpoint and any proxy")
 )
 
-// s3Client does not follow redirects, because a signature is valid for one address only.
-var s3Client = &http.Client{
-	Transport:     &http.Transport{Proxy: http.ProxyFromEnvironment, MaxIdleConnsPerHost: 4, IdleConnTimeout: time.Minute},
-	CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-}
+var s3Transport http.RoundTripper = httpclient.Transport(httpclient.Options{Proxy: true, IdleConnections: 4})
 
 func (s *S3) String() string { return "s3://" + s.Bucket + "/" + s.Prefix }
 
@@ -155,7 +155,7 @@ func (s *S3) do(ctx context.Context, method, object string, query url.Values, da
 	if err != nil {
 		return nil, err
 	}
-	for try, wait := 1, s3InitialBackoff; ; try, wait = try+1, 2*wait {
+	for try := range backoff.Attempts(ctx, clock.Real(), s3InitialBackoff, time.Minute) {
 		answer, retryable, err := s.doOnce(ctx, method, u, data)
 		if err == nil || !retryable {
 			return answer, err
@@ -163,10 +163,8 @@ func (s *S3) do(ctx context.Context, method, object string, query url.Values, da
 		if try == s3MaxAttempts {
 			return nil, fmt.Errorf("%w: %w", errUnavailable, err)
 		}
-		if ended := systemRuntime("").Sleep(ctx, wait); ended != nil {
-			return nil, fmt.Errorf("%s: %w", s, ended)
-		}
 	}
+	return nil, fmt.Errorf("%s: %w", s, ctx.Err())
 }
 
 // doOnce sends a request once. retryable reports whether another attempt may succeed.
@@ -176,11 +174,7 @@ func (s *S3) doOnce(ctx context.Context, method string, u *url.URL, data []byte)
 		return nil, false, err
 	}
 	s.sign(req, data, time.Now())
-	client := *s3Client
-	if s.transport != nil {
-		client.Transport = s.transport
-	}
-	client.Transport = IdleTransport{Next: client.Transport, Limit: s3IdleLimit}
+	client := httpclient.New(IdleTransport{Next: cmp.Or(s.transport, s3Transport), Limit: s3IdleLimit}, 0)
 	resp, err := client.Do(req)
 	if err != nil {
 		return nil, true, fmt.Errorf("%s: %w", s, err)

@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/base/httpclient"
 )
 
 // ServiceAccountDir is where Kubernetes mounts the credentials of a pod.
@@ -58,7 +59,7 @@ func InCluster(env func(string) string, dir string) (*Client, error) {
 	}
 	return &Client{
 		server: "https://" + net.JoinHostPort(host, port), namespace: strings.TrimSpace(string(namespace)), tokenFile: filepath.Join(dir, "token"),
-		http: &http.Client{Timeout: requestTimeout, Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}, DisableKeepAlives: true}},
+		http: httpclient.New(httpclient.Transport(httpclient.Options{TLS: &tls.Config{RootCAs: roots}}), requestTimeout),
 	}, nil
 }
 

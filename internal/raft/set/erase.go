@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/backoff"
 	"github.com/opencmq/cmq/internal/store"
 )
 
@@ -232,7 +233,7 @@ func (e *eraser) end(now Now, failure string) {
 	if failure == "" {
 		e.backoff = 0
 	}
-	e.backoff = min(max(2*e.backoff, e.deadline/16), e.deadline/2)
+	e.backoff = backoff.Next(e.backoff, e.deadline/16, e.deadline/2)
 	e.running, e.failure, e.notBefore = nil, failure, now.Mono+e.backoff
 	switch {
 	case failure != "":

@@ -48,7 +48,7 @@ func (t *Transport) accept() {
 		if err != nil { // out of file descriptors, most likely
 			failures++
 			t.refuse(t.cfg.Listener.Addr(), fmt.Errorf("accept: %w", err))
-			pause(t.ctx, backoff(failures))
+			pause(t.ctx, retryPause(failures))
 			continue
 		}
 		failures = 0

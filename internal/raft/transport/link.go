@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"log/slog"
-	"math/rand/v2"
 	"net"
 	"os"
 	"slices"
@@ -16,6 +15,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/backoff"
 	"github.com/opencmq/cmq/internal/base/clock"
 )
 
@@ -103,17 +103,13 @@ func (l *link) run(ctx context.Context) {
 		l.shut()
 		failures++
 		l.failed(err, failures)
-		pause(attempt, backoff(failures))
+		pause(attempt, retryPause(failures))
 	}
 }
 
-// backoff doubles from backoffMin to backoffMax. It subtracts up to half as jitter, so that peers do not retry in lockstep.
-func backoff(failures int) time.Duration {
-	d := backoffMax
-	if failures < 8 {
-		d = min(backoffMax, backoffMin<<(failures-1))
-	}
-	return d/2 + rand.N(d/2)
+// retryPause is the pause after consecutive failures to connect or accept.
+func retryPause(failures int) time.Duration {
+	return backoff.Jitter(backoff.After(failures, backoffMin, backoffMax))
 }
 
 func pause(ctx context.Context, d time.Duration) { clock.Wait(ctx, clock.Real(), d, nil) }

@@ -111,7 +111,7 @@ func TestHost(t *testing.T) {
 
 func TestBackoffGrowsAndIsBounded(t *testing.T) {
 	for failures := 1; failures < 100; failures++ {
-		d := backoff(failures)
+		d := retryPause(failures)
 		require.GreaterOrEqual(t, d, min(backoffMin<<min(failures-1, 10), backoffMax)/2)
 		require.Less(t, d, min(backoffMin<<min(failures-1, 10), backoffMax))
 	}

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/backoff"
 )
 
 const (
@@ -161,7 +162,7 @@ func (t *Retry) Refused(table Table, q *api.Queue, now time.Time) Step {
 	if t.spent >= t.Limit {
 		return Step{Err: fmt.Errorf("%s is being moved, and no replica set has taken it over within %s: %w", q.Name, t.Limit, api.ErrNoContact)}
 	}
-	t.backoff = min(max(2*t.backoff, minBackoff), maxBackoff)
+	t.backoff = backoff.Next(t.backoff, minBackoff, maxBackoff)
 	return Step{Backoff: t.backoff}
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/backoff"
 	"github.com/opencmq/cmq/internal/base/expiry"
 )
 
@@ -149,7 +150,7 @@ func (c *Crossing) next(down time.Duration) Turn {
 		return c.fail(fmt.Errorf("neither site has served the request for shard %d within %s: %w", s.req.Shard, s.limit, api.ErrNoContact))
 	}
 	c.s.expires = time.Time{}
-	c.there, c.backoff = false, min(max(2*c.backoff, minBackoff), maxCrossingBackoff)
+	c.there, c.backoff = false, backoff.Next(c.backoff, minBackoff, maxCrossingBackoff)
 	return Turn{Backoff: c.backoff}
 }
 

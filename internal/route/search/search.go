@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/backoff"
 	"github.com/opencmq/cmq/internal/base/expiry"
 	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/route/layout"
@@ -242,15 +243,12 @@ func (s *Search) nextOrBackOff(err error, v *View, now time.Time) Step {
 	case s.hint != 0 || others || slices.ContainsFunc(v.Replicas, func(n api.NodeID) bool { return s.mayAsk(v, n) }):
 		return s.next(v, now)
 	}
-	backoff := maxBackoff
-	if s.rounds < 6 {
-		backoff = minBackoff << s.rounds
-	}
-	backoff = backoff/2 + time.Duration(v.Random(int64(backoff/2)))
 	s.rounds++
+	pause := backoff.After(s.rounds, minBackoff, maxBackoff)
+	pause = pause/2 + time.Duration(v.Random(int64(pause/2)))
 	s.asked = s.asked[:0]
-	s.spent += backoff
-	return Step{Backoff: backoff}
+	s.spent += pause
+	return Step{Backoff: pause}
 }
 
 // AfterBackoff returns the next step after a backoff. If a change of leader ended the backoff, the next backoffs are short again,

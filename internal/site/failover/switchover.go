@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/backoff"
 )
 
 const (
@@ -110,7 +111,7 @@ func relocationProblem(all mirrors) string {
 // it applies the handover, and its mirror starts when it replicates that change. Each unit changes sites independently, so its
 // clients wait for only one trip over the link. The global metadata is handed over last.
 func runSwitchover(ctx context.Context, c Cluster, s *api.Switch) error {
-	for backoff := minBackoff; ctx.Err() == nil; backoff = min(2*backoff, maxBackoff) {
+	for pause := minBackoff; ctx.Err() == nil; pause = backoff.Next(pause, minBackoff, maxBackoff) {
 		t, err := linkedTable(ctx, c)
 		switch {
 		case err != nil:
@@ -132,7 +133,7 @@ func runSwitchover(ctx context.Context, c Cluster, s *api.Switch) error {
 		if pending == "" || c.Now()-s.Began > switchoverTimeout.Milliseconds() {
 			return endSwitch(ctx, c, s.SwitchID, pending)
 		}
-		c.Sleep(ctx, backoff)
+		c.Sleep(ctx, pause)
 	}
 	return ctx.Err()
 }

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/opencmq/cmq/internal/base/backoff"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/base/expiry"
 )
@@ -55,7 +56,7 @@ func (l *Link) maintainSession(p *pairing) {
 			l.cfg.Logger.Warn("the other site cannot be reached", "error", err)
 		}
 		sleep(p.ctx, retry)
-		retry = min(2*retry, maxBackoff)
+		retry = backoff.Next(retry, minBackoff, maxBackoff)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/base/httpclient"
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/cmdline"
 	"github.com/opencmq/cmq/internal/cli/definitions"
@@ -58,7 +59,7 @@ func complete(ctx context.Context, a *app.App, all *definitions.Set) error {
 		return err
 	}
 	defer dry.Close()
-	transport := &http.Transport{Proxy: http.ProxyFromEnvironment}
+	transport := httpclient.Transport(httpclient.Options{Proxy: true, IdleConnections: 2})
 	defer transport.CloseIdleConnections()
 	return all.CompleteAtLevel3(ctx, dry, func(region string) (*sqsclient.Client, error) {
 		return a.AWSClient(region, func(private *tls.Config) *http.Transport {

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/base/httpclient"
 	"github.com/opencmq/cmq/internal/cli/awscredentials"
 	"github.com/opencmq/cmq/internal/cli/exit"
 	"github.com/opencmq/cmq/internal/cli/sqsclient"
@@ -73,7 +74,7 @@ func (s *sqsImport) connectSource(ctx context.Context) error {
 	transport := s.newTransport(nil)
 	resolver, err := awscredentials.NewResolver(awscredentials.Config{
 		Env: s.app.Env, Environ: s.app.Environ, Stderr: s.app.Stderr, Profile: s.profile,
-		Transport: transport, Direct: &http.Transport{DisableKeepAlives: true},
+		Transport: transport, Direct: httpclient.Direct(),
 	})
 	if err != nil {
 		return exit.Usagef("no credentials for the source: %v", err)
@@ -126,7 +127,7 @@ func (s *sqsImport) readLimits(ctx context.Context, c *client.Client) error {
 func origin(u *url.URL) string { return u.Scheme + "://" + strings.ToLower(u.Host) }
 
 func (s *sqsImport) newTransport(private *tls.Config) *http.Transport {
-	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: private, MaxIdleConnsPerHost: maxIdleConnections}
+	transport := httpclient.Transport(httpclient.Options{Proxy: true, TLS: private, IdleConnections: maxIdleConnections})
 	s.transports = append(s.transports, transport)
 	return transport
 }

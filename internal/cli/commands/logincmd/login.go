@@ -17,6 +17,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/internal/base/httpclient"
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/cmdline"
 	"github.com/opencmq/cmq/internal/cli/connection"
@@ -175,7 +176,7 @@ func connect(s *app.SavedContext) (*sqsclient.Client, error) {
 		}
 	}
 	return app.NewAWSClient(&t, sqsclient.Config{}, func(private *tls.Config) *http.Transport {
-		return &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: private, DisableKeepAlives: true}
+		return httpclient.Transport(httpclient.Options{Proxy: true, TLS: private})
 	})
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/base/httpclient"
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/exit"
 	"github.com/opencmq/cmq/internal/cli/flagvalue"
@@ -166,7 +167,7 @@ func (h *handlerOptions) run(cmd *cobra.Command, a *app.App, queue string, confi
 	c.Region = cmp.Or(a.Env("AWS_REGION"), a.Env("AWS_DEFAULT_REGION"), "us-east-1")
 	c.Name = cmp.Or(a.Env("AWS_LAMBDA_FUNCTION_NAME"), queue)
 	connections := 2 * config.Consumer.Concurrency // a delete overlaps the next receive
-	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, MaxIdleConnsPerHost: connections, IdleConnTimeout: 30 * time.Second}
+	transport := httpclient.Transport(httpclient.Options{Proxy: true, IdleConnections: connections})
 	defer transport.CloseIdleConnections()
 	c.Client, err = a.AWSClient(c.Region, func(private *tls.Config) *http.Transport {
 		transport.TLSClientConfig = private

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/http"
 	"net/url"
 	"slices"
 	"strings"
@@ -17,6 +16,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/base/httpclient"
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/ops/backup"
 	"github.com/opencmq/cmq/internal/store/datadir"
@@ -249,7 +249,7 @@ func (s *backupSource) Ask(ctx context.Context, id api.SetID, q *api.AskReplica)
 // limitIdleTime makes the client's timeout apply to the time without progress, and not to the whole request.
 func limitIdleTime(c *adminapi.Client) {
 	if c.Transport == nil {
-		c.Transport = &http.Transport{DisableKeepAlives: true}
+		c.Transport = httpclient.Direct()
 	}
 	c.Transport, c.Timeout = backup.IdleTransport{Next: c.Transport, Limit: c.Timeout}, 0
 }

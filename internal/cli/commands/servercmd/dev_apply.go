@@ -4,9 +4,9 @@ import (
 	"context"
 	"io"
 	"net"
-	"net/http"
 
 	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/base/httpclient"
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/definitions"
 )
@@ -18,7 +18,7 @@ type devTarget struct {
 }
 
 func (t devTarget) client(opts ...client.Option) (*client.Client, error) {
-	direct := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 16}} // ignores HTTP_PROXY
+	direct := httpclient.New(httpclient.Transport(httpclient.Options{IdleConnections: 16}), 0)
 	return client.New(t.endpoint, t.secretID, t.secretKey, append(opts, client.WithHTTPClient(direct))...)
 }
 

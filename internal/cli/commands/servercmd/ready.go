@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/base/httpclient"
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/cmdline"
 	"github.com/opencmq/cmq/internal/cli/exit"
@@ -56,7 +57,7 @@ func askReady(ctx context.Context, base string) error {
 	if err != nil {
 		return err
 	}
-	resp, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req) // without a proxy
+	resp, err := httpclient.Direct().RoundTrip(req)
 	if err != nil {
 		return fmt.Errorf("%s cannot be reached: %v", base, err)
 	}

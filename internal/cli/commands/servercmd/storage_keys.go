@@ -1,6 +1,7 @@
 package servercmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/base/backoff"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/base/vfs"
 	"github.com/opencmq/cmq/internal/base/wake"
@@ -37,17 +39,17 @@ func (r *nodeRunner) storageKeys(ctx context.Context, c *config.Config, log *slo
 	defer stop()
 	closeAdmin := serveWaiting(c.Admin.Addr)
 	defer closeAdmin()
-	for pause := time.Second / 4; ; pause = min(2*pause, maxKeyPause) {
-		ring, err := readStorageKeys(ctx, c)
+	var err error
+	for range backoff.Attempts(ctx, clock.Real(), time.Second/4, maxKeyPause) {
+		var ring *secret.Ring
+		ring, err = readStorageKeys(ctx, c)
 		if !errors.Is(err, secret.ErrUnavailable) {
 			return ring, err
 		}
 		log.Warn("waiting for the storage key", "error", err)
 		r.notify.send("STATUS=waiting for the storage key: " + err.Error())
-		if clock.Sleep(ctx, clock.Real(), pause) != nil {
-			return nil, fmt.Errorf("stopped while waiting for the storage key: %w", err)
-		}
 	}
+	return nil, fmt.Errorf("stopped while waiting for the storage key: %w", cmp.Or(err, ctx.Err()))
 }
 
 // readStorageKeys reads the configured keys, and checks a first key that has encrypted nothing in the data directory.

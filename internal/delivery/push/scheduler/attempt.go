@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/backoff"
 	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/delivery/push/retry"
 )
@@ -182,7 +183,7 @@ func (t *Attempt) OnWriteReply(now time.Time, reply *api.Reply, err error) (paus
 	}
 	t.maybeWritten = t.maybeWritten || errors.Is(err, api.ErrUnknownOutcome)
 	pause = t.pause
-	t.pause = min(2*t.pause, maxBackoff)
+	t.pause = backoff.Next(t.pause, minBackoff, maxBackoff)
 	return pause, End{}
 }
 

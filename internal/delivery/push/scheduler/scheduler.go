@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/backoff"
 )
 
 // Timing of a delivery.
@@ -144,7 +145,7 @@ func (c *Scheduler) Next(now time.Time) Step {
 // block postpones the next receive after a blocked attempt, and returns the pause. Concurrent attempts lengthen it only once.
 func (c *Scheduler) block(now time.Time) time.Duration {
 	if c.blockedPause == 0 || !now.Before(c.notBefore) {
-		c.blockedPause = min(max(2*c.blockedPause, minBlockedPause), maxBlockedPause)
+		c.blockedPause = backoff.Next(c.blockedPause, minBlockedPause, maxBlockedPause)
 		c.notBefore = now.Add(c.blockedPause)
 	}
 	return c.blockedPause
@@ -169,7 +170,7 @@ func (c *Scheduler) Answered(now time.Time, reply *api.Reply, err error) []*Atte
 		c.notBefore = now.Add(blockedBackoff)
 	case err != nil:
 		c.notBefore = now.Add(c.backoff)
-		c.backoff = min(2*c.backoff, maxBackoff)
+		c.backoff = backoff.Next(c.backoff, minBackoff, maxBackoff)
 	case c.watching:
 		c.backoff = minBackoff
 	default:

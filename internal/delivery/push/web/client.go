@@ -20,6 +20,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/opencmq/cmq/internal/base/httpclient"
 	"github.com/opencmq/cmq/internal/delivery/push"
 	"github.com/opencmq/cmq/internal/delivery/push/guard"
 )
@@ -54,7 +55,7 @@ type Client struct {
 
 // pool holds the connections to endpoints with the same trusted certificates.
 type pool struct {
-	http.Transport
+	*http.Transport
 	used uint64 // tick of the last use
 }
 
@@ -106,10 +107,10 @@ func (c *Client) pool(ca string) (*pool, error) {
 			}
 		}
 		c.forgetOldest()
-		p = &pool{Transport: http.Transport{
-			DialContext: c.guard.Dial, TLSClientConfig: conf, DisableCompression: true,
-			MaxResponseHeaderBytes: maxResponseBytes, IdleConnTimeout: idleTime, MaxIdleConns: maxIdle, MaxIdleConnsPerHost: c.hosts.maxIdlePerHost(),
-		}}
+		options := httpclient.Options{Dial: c.guard.Dial, TLS: conf, IdleConnections: c.hosts.maxIdlePerHost()}
+		p = &pool{Transport: httpclient.Transport(options)}
+		p.DisableCompression, p.MaxResponseHeaderBytes = true, maxResponseBytes
+		p.IdleConnTimeout, p.MaxIdleConns = idleTime, maxIdle
 		c.pools[ca] = p
 	}
 	p.used = c.tick

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/httpclient"
 )
 
 // Config says what an Exporter needs.
@@ -60,10 +61,8 @@ func New(cfg Config) *Exporter {
 		u.Path = "/v1/traces"
 		cfg.Endpoint = u.String()
 	}
-	return &Exporter{cfg: cfg, queue: make(chan span, queuedSpans), client: &http.Client{
-		Transport: http.DefaultTransport.(*http.Transport).Clone(), Timeout: postTimeout,
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-	}}
+	transport := httpclient.Transport(httpclient.Options{Proxy: true, IdleConnections: 2})
+	return &Exporter{cfg: cfg, queue: make(chan span, queuedSpans), client: httpclient.New(transport, postTimeout)}
 }
 
 func (e *Exporter) enqueue(s span) {

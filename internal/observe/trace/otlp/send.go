@@ -8,10 +8,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"net/http"
 	"strconv"
 	"time"
+
+	"github.com/opencmq/cmq/internal/base/backoff"
 )
 
 const (
@@ -60,13 +61,13 @@ func (e *Exporter) send(ctx context.Context, batch []span) {
 // postWithRetries repeats a request as OTLP/HTTP prescribes: with exponential backoff and jitter, and not before Retry-After.
 func (e *Exporter) postWithRetries(ctx context.Context, body []byte) result {
 	start := time.Now()
-	for backoff := firstBackoff; ; backoff = min(2*backoff, maxBackoff) {
+	for pause := firstBackoff; ; pause = backoff.Next(pause, firstBackoff, maxBackoff) {
 		r := e.post(ctx, body)
 		if !r.retryable || time.Since(start) >= retryTime {
 			return r
 		}
 		select {
-		case <-time.After(max(backoff/2+rand.N(backoff/2), min(r.retryAfter, maxRetryAfter))):
+		case <-time.After(max(backoff.Jitter(pause), min(r.retryAfter, maxRetryAfter))):
 		case <-ctx.Done():
 			return r
 		}

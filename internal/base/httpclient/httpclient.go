@@ -1,0 +1,51 @@
+// Package httpclient creates all HTTP clients of the server and the commands. By default a client connects directly,
+// closes its connection after each request, and follows no redirect.
+package httpclient
+
+import (
+	"context"
+	"crypto/tls"
+	"net"
+	"net/http"
+	"time"
+)
+
+// idleTimeout is shorter than the minute after which many load balancers close an idle connection.
+const idleTimeout = 30 * time.Second
+
+// Options says how a transport connects.
+type Options struct {
+	Proxy           bool        // follow HTTP_PROXY, HTTPS_PROXY and NO_PROXY
+	TLS             *tls.Config // nil: trust the system's certificate authorities
+	IdleConnections int         // how many connections to each host stay open between requests
+
+	Dial func(ctx context.Context, network, address string) (net.Conn, error) // nil: the machine's network
+}
+
+// Transport returns a new transport. Callers limit the time of their requests with a context or Client.Timeout.
+func Transport(o Options) *http.Transport {
+	t := &http.Transport{
+		DialContext:         o.Dial,
+		TLSClientConfig:     o.TLS,
+		DisableKeepAlives:   o.IdleConnections == 0,
+		MaxIdleConnsPerHost: o.IdleConnections,
+		IdleConnTimeout:     idleTimeout,
+	}
+	if o.Proxy {
+		t.Proxy = http.ProxyFromEnvironment
+	}
+	return t
+}
+
+// Direct returns a transport with the default options.
+func Direct() *http.Transport { return Transport(Options{}) }
+
+// New returns a client that follows no redirect, because a signature or token is meant for one address.
+// A timeout of 0 means none.
+func New(transport http.RoundTripper, timeout time.Duration) *http.Client {
+	return &http.Client{
+		Transport:     transport,
+		Timeout:       timeout,
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}
+}
