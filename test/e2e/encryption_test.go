@@ -88,8 +88,13 @@ func (s *markedScene) send() {
 func (s *markedScene) compact() {
 	for _, n := range s.a.Nodes {
 		require.NoError(s, cluster.Eventually(3*time.Minute, func() error {
-			if len(archiveFiles(n)) == 0 {
+			files := archiveFiles(n)
+			if len(files) == 0 {
 				return fmt.Errorf("node %d has no archive file", n.ID)
+			}
+			// The node removes the source of a rewrite only after its manifest lists the new file.
+			if _, err := os.Stat(filepath.Join(filepath.Dir(files[0]), "0000000001.seg")); err == nil {
+				return fmt.Errorf("node %d does not use its archive file yet", n.ID)
 			}
 			return nil
 		}))
