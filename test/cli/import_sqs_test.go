@@ -14,7 +14,6 @@ import (
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/cli"
 	"github.com/opencmq/cmq/internal/cli/app"
-	"github.com/opencmq/cmq/internal/cli/awscredentials"
 	"github.com/opencmq/cmq/internal/cli/exit"
 	"github.com/opencmq/cmq/internal/cli/sqsclient"
 	"github.com/opencmq/cmq/internal/frontend"
@@ -22,6 +21,7 @@ import (
 	"github.com/opencmq/cmq/internal/frontend/cmqhttp"
 	"github.com/opencmq/cmq/internal/frontend/frontendtest"
 	"github.com/opencmq/cmq/internal/frontend/sqs"
+	"github.com/opencmq/cmq/internal/iam/awscredentials"
 )
 
 // newSQSServer starts a cmq with the SQS front end, and returns two addresses of it.

@@ -32,6 +32,7 @@ func TestScripts(t *testing.T) {
 		Setup: func(e *testscript.Env) error {
 			e.Setenv("PATH", filepath.Dir(binary)+string(os.PathListSeparator)+e.Getenv("PATH"))
 			e.Setenv("HOME", filepath.Join(e.WorkDir, "home"))
+			e.Setenv("AWS_EC2_METADATA_DISABLED", "true")
 			e.Setenv("FREE", "--http-addr=127.0.0.1:0 --tcp-addr=127.0.0.1:0 --peer-addr=127.0.0.1:0 --admin-addr=127.0.0.1:0")
 			return nil
 		},

@@ -23,7 +23,7 @@ var realTimeCalls = []string{
 // other side does not follow that clock.
 var mayUseRealTime = map[string][]string{
 	"implements the real clock": {"base/clock"},
-	"does not run in a node":    {"cli/...", "delivery/agent", "ops/backup/progress.go", "ops/backup/runtime.go", "ops/backup/s3.go", "ops/kube", "ops/recovery", "site/witness", "base/stdio", "frontend/frontendtest"},
+	"does not run in a node":    {"cli/...", "iam/awscredentials", "delivery/agent", "ops/backup/progress.go", "ops/backup/runtime.go", "ops/backup/s3.go", "ops/kube", "ops/recovery", "site/witness", "base/stdio", "frontend/frontendtest"},
 	"advances the node's clock": {"testserver"},
 	"waits for a key command":   {"iam/secret/source.go"},
 	"locks a backup's bucket":   {"ops/backup/lease.go"},

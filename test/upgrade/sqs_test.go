@@ -12,8 +12,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/opencmq/cmq/internal/cli/awscredentials"
 	"github.com/opencmq/cmq/internal/cli/sqsclient"
+	"github.com/opencmq/cmq/internal/iam/awscredentials"
 	"github.com/opencmq/cmq/test/cluster"
 )
 

@@ -7,10 +7,10 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/opencmq/cmq/internal/cli/awscredentials"
 	"github.com/opencmq/cmq/internal/cli/connection"
 	"github.com/opencmq/cmq/internal/cli/exit"
 	"github.com/opencmq/cmq/internal/cli/sqsclient"
+	"github.com/opencmq/cmq/internal/iam/awscredentials"
 )
 
 // AWSClient returns a client for the SQS and SNS front ends of the command's cluster. It makes no request.

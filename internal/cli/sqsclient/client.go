@@ -16,11 +16,11 @@ import (
 
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/base/backoff"
-	"github.com/opencmq/cmq/internal/cli/awscredentials"
 	"github.com/opencmq/cmq/internal/cli/exit"
 	"github.com/opencmq/cmq/internal/cli/interrupt"
 	"github.com/opencmq/cmq/internal/frontend/awswire"
 	"github.com/opencmq/cmq/internal/iam/auth"
+	"github.com/opencmq/cmq/internal/iam/awscredentials"
 )
 
 const (

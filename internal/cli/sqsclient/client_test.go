@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/opencmq/cmq/internal/cli/awscredentials"
+	"github.com/opencmq/cmq/internal/iam/awscredentials"
 )
 
 type response struct {

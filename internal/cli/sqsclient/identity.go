@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/opencmq/cmq/internal/cli/awscredentials"
+	"github.com/opencmq/cmq/internal/iam/awscredentials"
 )
 
 // IdentityProvider is an issuer at which cmq login can sign in.

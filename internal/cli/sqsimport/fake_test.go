@@ -15,8 +15,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/opencmq/cmq/internal/cli/awscredentials"
 	"github.com/opencmq/cmq/internal/cli/sqsclient"
+	"github.com/opencmq/cmq/internal/iam/awscredentials"
 )
 
 type object = map[string]any

@@ -293,7 +293,11 @@ func (v *Verifier) sigV4Matches(r *SigV4Request, s *sigV4, key *signingKey) bool
 // appendCanonicalRequest appends method, path, query, headers, the names of the headers and the hash of the body, each on its own line.
 func appendCanonicalRequest(to []byte, r *SigV4Request, s *sigV4, host string, bodyHash []byte) []byte {
 	to = append(append(to, r.Method...), '\n')
-	to = append(appendEscaped(to, []byte(canonicalPath(r.Path)), "/"), '\n')
+	if s.Service == ServiceS3 {
+		to = append(append(to, r.Path...), '\n')
+	} else {
+		to = append(appendEscaped(to, []byte(canonicalPath(r.Path)), "/"), '\n')
+	}
 	to = append(appendCanonicalQuery(to, r.Query, s.presigned), '\n')
 	for name := range strings.SplitSeq(s.signedHeaders, ";") {
 		to = append(append(to, name...), ':')

@@ -9,11 +9,20 @@ import (
 	"time"
 )
 
-// SignSigV4 adds X-Amz-Date and Authorization to a request that has no query. The signature covers the host, the body and all headers
+// ServiceS3 has its own rules for signatures: the path is neither normalized nor escaped a second time, and a header
+// repeats the hash of the body.
+const ServiceS3 = "s3"
+
+// SignSigV4 adds X-Amz-Date and Authorization to a request. The signature covers the URL, the body and all headers
 // that the request has at this time.
 func SignSigV4(r *http.Request, body []byte, keyID, secret string, scope Scope, now time.Time) {
 	timestamp := now.UTC().Format(sigV4Time)
 	r.Header.Set("X-Amz-Date", timestamp)
+	bodyHash := sha256.Sum256(body)
+	if scope.Service == ServiceS3 {
+		r.Header.Set("X-Amz-Content-Sha256", fmt.Sprintf("%x", bodyHash))
+		r.URL.RawPath = string(appendEscaped(nil, []byte(r.URL.Path), "/"))
+	}
 	names := []string{"host"}
 	for name := range r.Header {
 		names = append(names, strings.ToLower(name))
@@ -22,8 +31,12 @@ func SignSigV4(r *http.Request, body []byte, keyID, secret string, scope Scope, 
 	s := &sigV4{Scope: scope, date: timestamp[:8], signedHeaders: strings.Join(names, ";")}
 	s.scope = s.date + "/" + scope.Region + "/" + scope.Service + "/aws4_request"
 
-	bodyHash := sha256.Sum256(body)
 	covered := &SigV4Request{Method: r.Method, Path: r.URL.EscapedPath(), Headers: outgoingHeaders(r.Header)}
+	for name, values := range r.URL.Query() {
+		for _, value := range values {
+			covered.Query = append(covered.Query, Param{[]byte(name), []byte(value)})
+		}
+	}
 	canonical := appendCanonicalRequest(nil, covered, s, r.Host, bodyHash[:])
 	key := new(signingKeys).find(secret, s).key
 	signature := hmacSHA256(key, fmt.Sprintf("%s\n%s\n%s\n%x", SigV4Algorithm, timestamp, s.scope, sha256.Sum256(canonical)))

@@ -22,6 +22,7 @@ import (
 	"github.com/opencmq/cmq/internal/base/vfs"
 	"github.com/opencmq/cmq/internal/cluster/controller"
 	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/iam/awscredentials"
 	"github.com/opencmq/cmq/internal/raft/fetch"
 	"github.com/opencmq/cmq/internal/raft/set"
 	"github.com/opencmq/cmq/internal/raft/transport"
@@ -87,7 +88,7 @@ func (d direct) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 func inBucket(b *fakes3.Bucket, before func(*http.Request) error) *S3 {
-	return &S3{Endpoint: "http://127.0.0.1", Bucket: "b", Prefix: "p", ID: "id", Key: "key", transport: direct{b, before}}
+	return &S3{Endpoint: "http://127.0.0.1", Bucket: "b", Prefix: "p", Credentials: awscredentials.Static("id", "key", ""), transport: direct{b, before}}
 }
 
 // inEachDestination runs a test in virtual time, with an empty directory and with an empty bucket.

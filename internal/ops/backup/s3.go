@@ -4,11 +4,8 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/hmac"
 	"crypto/md5"
-	"crypto/sha256"
 	"encoding/base64"
-	"encoding/hex"
 	"encoding/xml"
 	"errors"
 	"fmt"
@@ -23,18 +20,18 @@ import (
 	"github.com/opencmq/cmq/internal/base/backoff"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/base/httpclient"
+	"github.com/opencmq/cmq/internal/iam/auth"
+	"github.com/opencmq/cmq/internal/iam/awscredentials"
 )
 
-// S3 is a Destination in a bucket, or in the part of a bucket whose names begin with Prefix. Credentials come only from its fields:
-// it reads no credentials file and asks no instance metadata service.
+// S3 is a Destination in a bucket, or in the part of a bucket whose names begin with Prefix.
 type S3 struct {
 	// Endpoint is the URL of the service. The bucket's name replaces {bucket} in it; without that placeholder the name becomes the
 	// first element of the object's path. Empty means Amazon S3.
 	Endpoint       string
 	Region         string // empty: us-east-1
 	Bucket, Prefix string
-	ID, Key        string // access key
-	Token          string // session token of temporary credentials; empty: none
+	Credentials    awscredentials.Provider
 
 	transport http.RoundTripper // nil: the network
 }
@@ -143,7 +140,7 @@ func (s *S3) url(object string, query url.Values) (*url.URL, error) {
 	}
 	u.Path = strings.TrimSuffix(path+object, "/")
 	u.Path = cmp.Or(u.Path, "/")
-	u.RawPath, u.RawQuery = escape(u.Path), strings.ReplaceAll(query.Encode(), "+", "%20")
+	u.RawQuery = strings.ReplaceAll(query.Encode(), "+", "%20")
 	return u, nil
 }
 
@@ -173,7 +170,15 @@ func (s *S3) doOnce(ctx context.Context, method string, u *url.URL, data []byte)
 	if err != nil {
 		return nil, false, err
 	}
-	s.sign(req, data, time.Now())
+	if method == http.MethodPut { // a bucket with Object Lock refuses an object without this checksum
+		sum := md5.Sum(data)
+		req.Header.Set("Content-Md5", base64.StdEncoding.EncodeToString(sum[:]))
+	}
+	key, err := s.Credentials(ctx)
+	if err != nil {
+		return nil, true, fmt.Errorf("%s: %w", s, err)
+	}
+	key.Sign(req, data, auth.Scope{Region: s.region(), Service: auth.ServiceS3})
 	client := httpclient.New(IdleTransport{Next: cmp.Or(s.transport, s3Transport), Limit: s3IdleLimit}, 0)
 	resp, err := client.Do(req)
 	if err != nil {
@@ -186,11 +191,11 @@ func (s *S3) doOnce(ctx context.Context, method string, u *url.URL, data []byte)
 	if resp.StatusCode/100 == 2 {
 		return answer, false, nil
 	}
-	return nil, resp.StatusCode >= 500 || resp.StatusCode == http.StatusTooManyRequests, s.responseError(resp, answer)
+	return nil, resp.StatusCode >= 500 || resp.StatusCode == http.StatusTooManyRequests, s.responseError(resp, answer, key.KeyID)
 }
 
 // responseError converts an error response of the service to an error that says what to do.
-func (s *S3) responseError(resp *http.Response, answer []byte) error {
+func (s *S3) responseError(resp *http.Response, answer []byte, keyID string) error {
 	var body struct{ Code, Message, Region string }
 	_ = xml.Unmarshal(answer, &body) // the body may not be XML if a proxy has answered
 	switch body.Code {
@@ -199,9 +204,10 @@ func (s *S3) responseError(resp *http.Response, answer []byte) error {
 	case "NoSuchBucket":
 		return fmt.Errorf("there is no bucket %s at %s: create it first, or use another bucket", s.Bucket, resp.Request.URL.Host)
 	case "InvalidAccessKeyId", "SignatureDoesNotMatch":
-		return fmt.Errorf("%s rejects the access key %s: check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY (%s)", resp.Request.URL.Host, s.ID, body.Code)
+		return fmt.Errorf("%s rejects the access key %s: check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or the profile (%s)",
+			resp.Request.URL.Host, keyID, body.Code)
 	case "AccessDenied":
-		return fmt.Errorf("the access key %s was denied access to the bucket %s; it needs permission to list, read, write and delete objects", s.ID, s.Bucket)
+		return fmt.Errorf("the access key %s was denied access to the bucket %s; it needs permission to list, read, write and delete objects", keyID, s.Bucket)
 	}
 	if region := cmp.Or(resp.Header.Get("X-Amz-Bucket-Region"), body.Region); region != "" && region != s.region() {
 		return fmt.Errorf("the bucket %s is in the region %s, not %s: set AWS_REGION", s.Bucket, region, s.region())
@@ -210,60 +216,4 @@ func (s *S3) responseError(resp *http.Response, answer []byte) error {
 		return fmt.Errorf("%s: %w", s, errBareNotFound)
 	}
 	return errors.New(strings.TrimSpace(fmt.Sprintf("%s answers %s for %s: %s %s", resp.Request.URL.Host, resp.Status, s, body.Code, body.Message)))
-}
-
-// sign signs a request with AWS Signature Version 4.
-func (s *S3) sign(req *http.Request, data []byte, now time.Time) {
-	hash := sha256.Sum256(data)
-	date := now.UTC().Format("20060102T150405Z")
-	headers := map[string]string{"host": req.URL.Host, "x-amz-content-sha256": hex.EncodeToString(hash[:]), "x-amz-date": date}
-	if req.Method == http.MethodPut { // a bucket with Object Lock refuses an object without this checksum
-		sum := md5.Sum(data)
-		headers["content-md5"] = base64.StdEncoding.EncodeToString(sum[:])
-	}
-	if s.Token != "" {
-		headers["x-amz-security-token"] = s.Token
-	}
-	var names []string
-	for name, value := range headers {
-		names = append(names, name)
-		if name != "host" {
-			req.Header.Set(name, value)
-		}
-	}
-	slices.Sort(names)
-	canonical := req.Method + "\n" + escape(req.URL.Path) + "\n" + req.URL.RawQuery + "\n"
-	for _, name := range names {
-		canonical += name + ":" + headers[name] + "\n"
-	}
-	signed := strings.Join(names, ";")
-	canonical += "\n" + signed + "\n" + headers["x-amz-content-sha256"]
-	scope := date[:8] + "/" + s.region() + "/s3/aws4_request"
-	sum := sha256.Sum256([]byte(canonical))
-	key := []byte("AWS4" + s.Key)
-	for part := range strings.SplitSeq(scope, "/") {
-		key = mac(key, part)
-	}
-	signature := hex.EncodeToString(mac(key, "AWS4-HMAC-SHA256\n"+date+"\n"+scope+"\n"+hex.EncodeToString(sum[:])))
-	req.Header.Set("Authorization", fmt.Sprintf("AWS4-HMAC-SHA256 Credential=%s/%s,SignedHeaders=%s,Signature=%s", s.ID, scope, signed, signature))
-}
-
-func mac(key []byte, text string) []byte {
-	h := hmac.New(sha256.New, key)
-	h.Write([]byte(text))
-	return h.Sum(nil)
-}
-
-// escape encodes a path as the signature requires: every byte except letters, digits and -._~/ becomes %XX.
-func escape(text string) string {
-	var b strings.Builder
-	for _, c := range []byte(text) {
-		switch {
-		case 'a' <= c && c <= 'z', 'A' <= c && c <= 'Z', '0' <= c && c <= '9', strings.IndexByte("-._~/", c) >= 0:
-			b.WriteByte(c)
-		default:
-			fmt.Fprintf(&b, "%%%02X", c)
-		}
-	}
-	return b.String()
 }

@@ -12,12 +12,16 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/opencmq/cmq/internal/iam/auth"
+	"github.com/opencmq/cmq/internal/iam/awscredentials"
 	"github.com/opencmq/cmq/test/fakes3"
 )
 
+var s3Scope = auth.Scope{Region: "us-east-1", Service: auth.ServiceS3}
+
 // TestSignaturesMatchAmazonExamples uses the examples from Amazon's documentation of Signature Version 4 for S3.
 func TestSignaturesMatchAmazonExamples(t *testing.T) {
-	s := &S3{ID: "AKIAIOSFODNN7EXAMPLE", Key: "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY"}
+	const id, key = "AKIAIOSFODNN7EXAMPLE", "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY"
 	at := time.Date(2013, 5, 24, 0, 0, 0, 0, time.UTC)
 	for query, want := range map[string]string{
 		"lifecycle=":          "fea454ca298b7da1c68078a5d1bdbfbbe0d65c699e0f91ac7a200a0136783543",
@@ -25,9 +29,14 @@ func TestSignaturesMatchAmazonExamples(t *testing.T) {
 	} {
 		req, err := http.NewRequest(http.MethodGet, "https://examplebucket.s3.amazonaws.com/?"+query, nil)
 		require.NoError(t, err)
-		s.sign(req, nil, at)
+		auth.SignSigV4(req, nil, id, key, s3Scope, at)
 		require.Contains(t, req.Header.Get("Authorization"), "Signature="+want)
 	}
+	put, err := http.NewRequest(http.MethodPut, "https://examplebucket.s3.amazonaws.com/test$file.text", nil)
+	require.NoError(t, err)
+	put.Header = http.Header{"Date": {at.Format(http.TimeFormat)}, "X-Amz-Storage-Class": {"REDUCED_REDUNDANCY"}}
+	auth.SignSigV4(put, []byte("Welcome to Amazon S3."), id, key, s3Scope, at)
+	require.Contains(t, put.Header.Get("Authorization"), "98ad721746da40c64f1a55b78f14c238d841ea1380cd77a1b5971af0ece108bd")
 }
 
 // signedBy rejects requests that are not signed with the given access key.
@@ -37,8 +46,10 @@ func signedBy(id, key string, next http.Handler) http.Handler {
 		r.Body = io.NopCloser(bytes.NewReader(data))
 		at, err := time.Parse("20060102T150405Z", r.Header.Get("x-amz-date"))
 		again := r.Clone(r.Context())
-		again.URL.Host = r.Host
-		(&S3{ID: id, Key: key}).sign(again, data, at)
+		for _, unsigned := range []string{"Authorization", "User-Agent", "Accept-Encoding", "Content-Length"} {
+			again.Header.Del(unsigned)
+		}
+		auth.SignSigV4(again, data, id, key, s3Scope, at)
 		if err != nil || again.Header.Get("Authorization") != r.Header.Get("Authorization") {
 			fakes3.Refuse(w, http.StatusForbidden, "SignatureDoesNotMatch")
 			return
@@ -54,7 +65,7 @@ func TestBucketAsDestination(t *testing.T) {
 	server := httptest.NewServer(signedBy("AKID", "secret", b))
 	defer server.Close()
 	ctx := t.Context()
-	s := S3{Endpoint: server.URL, Bucket: "backups", Prefix: "cmq/a b", ID: "AKID", Key: "secret"}
+	s := S3{Endpoint: server.URL, Bucket: "backups", Prefix: "cmq/a b", Credentials: awscredentials.Static("AKID", "secret", "")}
 	for i := range 5 {
 		require.NoError(t, s.Put(ctx, fmt.Sprint("set-001/", i), []byte{byte(i)}))
 	}
@@ -76,7 +87,7 @@ func TestBucketAsDestination(t *testing.T) {
 	require.NoError(t, err)
 
 	for what, change := range map[string]func(*S3){
-		"rejects the access key AKID":             func(s *S3) { s.Key = "wrong" },
+		"rejects the access key AKID":             func(s *S3) { s.Credentials = awscredentials.Static("AKID", "wrong", "") },
 		"there is no bucket nowhere at 127.0.0.1": func(s *S3) { s.Bucket = "nowhere" },
 		"is not a valid S3 endpoint":              func(s *S3) { s.Endpoint = "backups.example.com" },
 	} {

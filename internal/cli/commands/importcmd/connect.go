@@ -12,9 +12,9 @@ import (
 
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/base/httpclient"
-	"github.com/opencmq/cmq/internal/cli/awscredentials"
 	"github.com/opencmq/cmq/internal/cli/exit"
 	"github.com/opencmq/cmq/internal/cli/sqsclient"
+	"github.com/opencmq/cmq/internal/iam/awscredentials"
 )
 
 // maxIdleConnections keeps a connection for the poll of each queue.

@@ -1,7 +1,6 @@
 package recoverycmd
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -18,7 +17,6 @@ import (
 	"github.com/opencmq/cmq/internal/cli/flagvalue"
 	"github.com/opencmq/cmq/internal/cli/interrupt"
 	"github.com/opencmq/cmq/internal/cli/output"
-	"github.com/opencmq/cmq/internal/iam/secret"
 	"github.com/opencmq/cmq/internal/ops/backup"
 )
 
@@ -29,8 +27,9 @@ func Backup(a *app.App) *cobra.Command {
 		Long: "A backup contains everything that the cluster acknowledged before the backup began: messages, queues, topics, subscriptions and\n" +
 			"access keys. Clients keep working during a backup, and the nodes need no extra disk space.\n\n" +
 			"PLACE is the backup location: a directory, or s3://BUCKET/PREFIX. Each backup run adds one generation to that location.\n\n" +
-			"For S3, the credentials are read only from AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and the optional AWS_SESSION_TOKEN, and the\n" +
-			"region from AWS_REGION. To use an S3-compatible service other than Amazon's, set AWS_ENDPOINT_URL or --s3-endpoint.\n\n" +
+			"For S3, the credentials and the region are found as by AWS's tools: in variables such as AWS_ACCESS_KEY_ID and AWS_REGION, in\n" +
+			"the profile AWS_PROFILE, or from the role of the pod, container or instance. To use an S3-compatible service other than\n" +
+			"Amazon's, set AWS_ENDPOINT_URL or --s3-endpoint.\n\n" +
 			"With --key-file or --key-command the backup is encrypted. Each line is a key: the first one encrypts, and any one may decrypt.",
 	}
 	cmd.AddCommand(backupCreate(a), backupList(a), backupVerify(a), backupRestore(a), backupMessages(a))
@@ -269,62 +268,4 @@ type backupMessageView struct {
 	api.MessageRecord
 	Enqueued time.Time `json:"enqueued"`
 	Delay    int64     `json:"delaySeconds,omitempty"` // the delay that remains now
-}
-
-// backupLocationFlags adds the flags that openBackupLocation reads.
-func backupLocationFlags(cmd *cobra.Command) {
-	app.KeyFlags(cmd, "", "an encrypted backup")
-	cmd.Flags().String("s3-endpoint", "",
-		"URL of an S3-compatible service, such as https://s3.example.com, or https://{bucket}.s3.example.com to put the bucket in the host name (or AWS_ENDPOINT_URL)")
-}
-
-// openBackupLocation returns the destination that the argument PLACE names, which encrypts if the command has a key.
-func openBackupLocation(a *app.App, cmd *cobra.Command, text string) (backup.Destination, error) {
-	place, err := directoryOrBucket(a, cmd, text)
-	if err != nil {
-		return nil, err
-	}
-	file, command := cmd.Flags().Lookup("key-file"), cmd.Flags().Lookup("key-command")
-	source := secret.Source{File: file.Value.String(), Command: command.Value.String()}
-	if !source.Given() {
-		if file.Changed || command.Changed { // probably an unset variable of a script
-			return nil, exit.Usagef("--key-file or --key-command is empty; name the key, or omit the flag for a backup that is not encrypted")
-		}
-		return place, nil
-	}
-	if _, inDirectory := place.(backup.Dir); inDirectory && source.File != "" && secret.Within(source.File, text) {
-		return nil, exit.Usagef("the key file %s is inside the backup %s, so every copy of the backup would contain its key; move it elsewhere", source.File, text)
-	}
-	keys, err := source.Read(cmd.Context())
-	if err != nil {
-		return nil, err
-	}
-	return backup.Encrypted(place, keys), nil
-}
-
-func directoryOrBucket(a *app.App, cmd *cobra.Command, text string) (backup.Destination, error) {
-	endpoint, err := cmd.Flags().GetString("s3-endpoint")
-	if err != nil {
-		return nil, err
-	}
-	rest, bucket := strings.CutPrefix(text, "s3://")
-	if !bucket && strings.Contains(text, "://") {
-		return nil, exit.Usagef("%q is not a valid backup location: use a directory, or s3://BUCKET/PREFIX", text)
-	}
-	if !bucket {
-		return backup.Dir(text), nil
-	}
-	s := &backup.S3{
-		Endpoint: cmp.Or(endpoint, a.Env("AWS_ENDPOINT_URL")), Region: a.Env("AWS_REGION"),
-		ID: a.Env("AWS_ACCESS_KEY_ID"), Key: a.Env("AWS_SECRET_ACCESS_KEY"), Token: a.Env("AWS_SESSION_TOKEN"),
-	}
-	s.Bucket, s.Prefix, _ = strings.Cut(rest, "/")
-	s.Prefix = strings.Trim(s.Prefix, "/")
-	switch {
-	case s.Bucket == "" || strings.Trim(s.Bucket, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_") != "":
-		return nil, exit.Usagef("%q has no valid bucket name: use s3://BUCKET/PREFIX", text)
-	case s.ID == "" || s.Key == "":
-		return nil, exit.Usagef("set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY to access %s; cmq reads S3 credentials only from these variables", text)
-	}
-	return s, nil
 }

@@ -16,7 +16,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/opencmq/cmq/internal/cli/output"
 	"github.com/opencmq/cmq/internal/iam/auth"
 )
 
@@ -47,7 +46,7 @@ func fetch(transport http.RoundTripper, request *http.Request, timeout time.Dura
 		Error struct{ Code, Message string }
 	}
 	if xml.Unmarshal(body, &refusal) == nil && refusal.Error.Code != "" {
-		return nil, errors.New(output.OneLine(refusal.Error.Code+": "+refusal.Error.Message, maxQuotedChars))
+		return nil, fmt.Errorf("%.*q", maxQuotedChars, refusal.Error.Code+": "+refusal.Error.Message)
 	}
 	return nil, fmt.Errorf("%s responded with the status %d", request.URL.Host, response.StatusCode)
 }
@@ -105,14 +104,18 @@ func (r *Resolver) callSTS(ctx context.Context, p profile, signer Provider) ([]b
 // Sign adds a signature of version 4 to a request with this body.
 func (p Provider) Sign(request *http.Request, body []byte, scope auth.Scope) error {
 	c, err := p(request.Context())
-	if err != nil {
-		return err
+	if err == nil {
+		c.Sign(request, body, scope)
 	}
+	return err
+}
+
+// Sign is like Provider.Sign.
+func (c Credentials) Sign(request *http.Request, body []byte, scope auth.Scope) {
 	if c.SessionToken != "" {
 		request.Header.Set("X-Amz-Security-Token", c.SessionToken)
 	}
 	auth.SignSigV4(request, body, c.KeyID, c.Secret, scope, time.Now())
-	return nil
 }
 
 func (r *Resolver) inContainer() bool {

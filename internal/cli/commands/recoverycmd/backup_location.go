@@ -1,0 +1,103 @@
+package recoverycmd
+
+import (
+	"cmp"
+	"context"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/opencmq/cmq/internal/base/httpclient"
+	"github.com/opencmq/cmq/internal/cli/app"
+	"github.com/opencmq/cmq/internal/cli/exit"
+	"github.com/opencmq/cmq/internal/iam/awscredentials"
+	"github.com/opencmq/cmq/internal/iam/secret"
+	"github.com/opencmq/cmq/internal/ops/backup"
+)
+
+// backupLocationFlags adds the flags that openBackupLocation reads.
+func backupLocationFlags(cmd *cobra.Command) {
+	app.KeyFlags(cmd, "", "an encrypted backup")
+	cmd.Flags().String("s3-endpoint", "",
+		"URL of an S3-compatible service, such as https://s3.example.com, or https://{bucket}.s3.example.com to put the bucket in the host name (or AWS_ENDPOINT_URL)")
+}
+
+// openBackupLocation returns the destination that the argument PLACE names, which encrypts if the command has a key.
+func openBackupLocation(a *app.App, cmd *cobra.Command, text string) (backup.Destination, error) {
+	place, err := directoryOrBucket(a, cmd, text)
+	if err != nil {
+		return nil, err
+	}
+	file, command := cmd.Flags().Lookup("key-file"), cmd.Flags().Lookup("key-command")
+	source := secret.Source{File: file.Value.String(), Command: command.Value.String()}
+	if !source.Given() {
+		if file.Changed || command.Changed { // probably an unset variable of a script
+			return nil, exit.Usagef("--key-file or --key-command is empty; name the key, or omit the flag for a backup that is not encrypted")
+		}
+		return place, nil
+	}
+	if _, inDirectory := place.(backup.Dir); inDirectory && source.File != "" && secret.Within(source.File, text) {
+		return nil, exit.Usagef("the key file %s is inside the backup %s, so every copy of the backup would contain its key; move it elsewhere", source.File, text)
+	}
+	keys, err := source.Read(cmd.Context())
+	if err != nil {
+		return nil, err
+	}
+	return backup.Encrypted(place, keys), nil
+}
+
+func directoryOrBucket(a *app.App, cmd *cobra.Command, text string) (backup.Destination, error) {
+	endpoint, err := cmd.Flags().GetString("s3-endpoint")
+	if err != nil {
+		return nil, err
+	}
+	rest, bucket := strings.CutPrefix(text, "s3://")
+	if !bucket && strings.Contains(text, "://") {
+		return nil, exit.Usagef("%q is not a valid backup location: use a directory, or s3://BUCKET/PREFIX", text)
+	}
+	if !bucket {
+		return backup.Dir(text), nil
+	}
+	s := &backup.S3{Endpoint: cmp.Or(endpoint, a.Env("AWS_ENDPOINT_URL"))}
+	s.Bucket, s.Prefix, _ = strings.Cut(rest, "/")
+	s.Prefix = strings.Trim(s.Prefix, "/")
+	if s.Bucket == "" || strings.Trim(s.Bucket, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_") != "" {
+		return nil, exit.Usagef("%q has no valid bucket name: use s3://BUCKET/PREFIX", text)
+	}
+	if err := findCredentials(cmd.Context(), a, s); err != nil {
+		return nil, exit.Usagef("no credentials for %s: %v", text, err)
+	}
+	return s, nil
+}
+
+// findCredentials sets the region and the credentials of s, and checks that the credentials can be fetched.
+func findCredentials(ctx context.Context, a *app.App, s *backup.S3) error {
+	resolver, err := awscredentials.NewResolver(awscredentials.Config{
+		Env: a.Env, Environ: a.Environ, Stderr: a.Stderr,
+		Transport: httpclient.Transport(httpclient.Options{Proxy: true}), Direct: httpclient.Direct(),
+	})
+	if err != nil {
+		return err
+	}
+	s.Region = resolver.Region()
+	if a.Env("AWS_ACCESS_KEY_ID") != "" { // jobs of earlier releases may run beside a profile with another region
+		s.Region = a.Env("AWS_REGION")
+	}
+	region := cmp.Or(s.Region, "us-east-1")
+	s.Credentials, err = resolver.Provider(stsEndpoint(s.Endpoint, region), region)
+	if err == nil {
+		_, err = s.Credentials(ctx)
+	}
+	return err
+}
+
+// stsEndpoint returns where roles are assumed. Services other than Amazon's are expected to serve STS beside S3.
+func stsEndpoint(s3Endpoint, region string) string {
+	switch {
+	case strings.Contains(s3Endpoint, ".amazonaws.com.cn"):
+		return "https://sts." + region + ".amazonaws.com.cn"
+	case s3Endpoint == "" || strings.Contains(s3Endpoint, ".amazonaws.com"):
+		return "https://sts." + region + ".amazonaws.com"
+	}
+	return strings.NewReplacer("{bucket}.", "", "{bucket}", "").Replace(s3Endpoint)
+}
