@@ -36,6 +36,12 @@ func TestClusterPageShowsSettingsThatDiffer(t *testing.T) {
 	s.awaitText("cluster", `10.0.0.0/8&#34; on node 1; not set on node 2`)
 }
 
+func TestClusterPageShowsWhatDoctorFindsByComparingNodes(t *testing.T) {
+	s := open(t).signInWithBothKeys()
+	s.cluster.StartNode(2, []api.NodeID{1, 2}, func(o *node.Options) { o.Join, o.Version = true, "other" })
+	s.awaitText("cluster", "nodes run different versions: other on node 2; test on node 1")
+}
+
 func TestPagesWarnOfEncryptionThatANodeLacks(t *testing.T) {
 	t.Parallel()
 	for value, warns := range map[string]bool{"off": true, "on": false} {

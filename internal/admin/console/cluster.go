@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
-	"sync"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
@@ -49,46 +48,18 @@ func (m *nodeList) byNumber(text string) *adminapi.Member {
 	return nil
 }
 
-// nodeReport holds the state that a node reports, and the findings of cmq doctor about that state.
-type nodeReport struct {
-	*adminapi.State // nil if the node does not respond
-	Findings        []doctor.Finding
-}
-
-func (v *pageRequest) fetchNodeReport(n *adminapi.Member) nodeReport {
-	if !n.Answers {
-		return nodeReport{}
-	}
-	relayed := v.admin().Via(n.Node)
-	state, err := adminapi.GetState.Call(v.r.Context(), relayed, nil)
-	if err != nil {
-		return nodeReport{} // the pages show the node's state as unknown
-	}
-	health := func(checks adminapi.Get[[]byte]) doctor.Health {
-		text, _ := checks.Call(v.r.Context(), relayed, url.Values{"verbose": {""}}) // the body of an error response lists the failed checks
-		return doctor.ParseHealth(string(text))
-	}
-	return nodeReport{&state, doctor.Judge(health(adminapi.GetLiveness), health(adminapi.GetReadiness), &state)}
-}
-
-// fetchNodeReports queries all nodes in parallel.
-func (v *pageRequest) fetchNodeReports(m *nodeList) []nodeReport {
-	list := make([]nodeReport, len(m.Nodes.Nodes))
-	var asked sync.WaitGroup
-	for i := range list {
-		asked.Go(func() { list[i] = v.fetchNodeReport(&m.Nodes.Nodes[i]) })
-	}
-	asked.Wait()
-	return list
+// responds reports whether the node is in the list, and responds.
+func (m *nodeList) responds(id api.NodeID) bool {
+	return slices.ContainsFunc(m.Nodes.Nodes, func(n adminapi.Member) bool { return n.Node == id && n.Answers })
 }
 
 // clusterPage holds the nodes and their replica sets.
 type clusterPage struct {
 	*nodeList
-	StaleReason string       // why the list of nodes is only the last known one; empty if it is current
-	Reports     []nodeReport // in the order of the nodes
+	StaleReason string              // why the list of nodes is only the last known one; empty if it is current
+	Reports     []doctor.NodeAnswer // in the order of the nodes
 	Sets        map[api.SetID]*setRow
-	Findings    []doctor.Finding // the settings that differ between nodes
+	Findings    []doctor.Finding // all that cmq doctor --all finds
 }
 
 // setRow describes a replica set as its leader reports it, or as another replica does if no leader has responded.
@@ -131,21 +102,21 @@ func (v *pageRequest) cluster() (err error) {
 			return err
 		}
 	}
-	own, err := adminapi.GetState.Call(v.r.Context(), v.admin(), url.Values{adminapi.CompareSettings: {""}})
+	health, err := doctor.Responding(v.r.Context(), v.admin(), data.responds)
 	if err != nil {
 		return err
 	}
-	warnings, notices := doctor.JudgeSettings(own.Settings)
-	data.Findings = slices.Concat(warnings, notices)
-	data.Reports = v.fetchNodeReports(data.nodeList)
-	for i, report := range data.Reports {
+	data.Findings = slices.Concat(health.Findings, health.Unprotected)
+	for i := range data.Nodes.Nodes {
 		member := &data.Nodes.Nodes[i]
+		report := health.Node(member.Node)
+		data.Reports = append(data.Reports, report)
 		if report.State == nil {
 			member.Answers = member.Answers && data.StaleReason == ""
 			continue
 		}
-		member.Version = report.Version
-		for _, s := range report.Sets {
+		member.Version = report.State.Version
+		for _, s := range report.State.Sets {
 			if known := data.Sets[s.Set]; known != nil && !s.Leading && known.Leader != 0 {
 				continue
 			}

@@ -9,13 +9,14 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/ops/doctor"
 )
 
 // nodePage shows one node, and the steps to add or remove it.
 type nodePage struct {
 	*nodeList
 	Member   *adminapi.Member // nil if the node has not joined yet
-	Report   nodeReport
+	Report   doctor.NodeAnswer
 	NoStop   string // why the node cannot be stopped now; empty if it can
 	Charts   *charts
 	Config   string   // the configuration file for the joining node
@@ -38,7 +39,11 @@ func (v *pageRequest) node() error {
 	if v.exporting() {
 		return v.exportHistory(data.Charts)
 	}
-	data.Report, data.NoStop = v.fetchNodeReport(data.Member), v.whyCannotStop(data.Member.Node)
+	health, err := doctor.Responding(v.r.Context(), v.admin(), m.responds)
+	if err != nil {
+		return err
+	}
+	data.Report, data.NoStop = health.Node(data.Member.Node), v.whyCannotStop(data.Member.Node)
 	return v.renderPage("node", v.t("node.title", id), data)
 }
 

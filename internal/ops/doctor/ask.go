@@ -26,36 +26,58 @@ type nodeStatus struct {
 	state       adminapi.State
 }
 
-// Running checks the node at an admin address, http://HOST:PORT. If all is set, it also checks every other node that this node
-// knows. The first report is about the node at the address; Running fails if that node does not answer.
-func Running(ctx context.Context, admin string, all bool) ([]Report, error) {
-	first, err := askAddress(ctx, admin)
+// survey holds the answers of the nodes, and all findings about them. Doctor, cmq cluster status and the console show
+// the same survey in different forms.
+type survey struct {
+	first  *nodeStatus // the node that was asked directly
+	others []otherNode
+
+	clusterWide []Finding // what only a comparison of the nodes shows
+	notices     []Finding
+}
+
+// gather asks the node of client, and through it the other nodes for which include returns true. unmetEncryption is the
+// level at which it reports queues that ask for encryption in vain.
+func gather(ctx context.Context, client *adminapi.Client, include func(api.NodeID) bool, unmetEncryption Level) (*survey, error) {
+	first, err := ask(ctx, client, url.Values{adminapi.CompareSettings: {""}})
 	if err != nil {
 		return nil, err
 	}
-	var others []otherNode
-	if all {
-		others = first.others(ctx)
+	others, answered := first.others(ctx, include)
+	warnings, notices := JudgeSettings(first.state.Settings, unmetEncryption)
+	return &survey{first, others, append(compare(answered), warnings...), append(unprotected(answered), notices...)}, nil
+}
+
+// gatherAt calls gather for an admin address that a user has given.
+func gatherAt(ctx context.Context, admin string, all bool, unmetEncryption Level) (*survey, error) {
+	base, err := adminapi.ParseURL(admin)
+	if err != nil {
+		return nil, err
 	}
-	nodes := []*nodeStatus{first}
-	reports := []Report{first.report()}
-	for _, o := range others {
+	client := &adminapi.Client{URL: base, Timeout: requestTimeout}
+	return gather(ctx, client, func(api.NodeID) bool { return all }, unmetEncryption)
+}
+
+// Running checks the node at an admin address, http://HOST:PORT. If all is set, it also checks every other node that this node
+// knows. The first report is about the node at the address; Running fails if that node does not answer.
+func Running(ctx context.Context, admin string, all bool) ([]Report, error) {
+	found, err := gatherAt(ctx, admin, all, Warning)
+	if err != nil {
+		return nil, err
+	}
+	reports := []Report{found.first.report()}
+	for _, o := range found.others {
 		reports = append(reports, o.report)
-		if o.status != nil {
-			nodes = append(nodes, o.status)
-		}
 	}
-	reports[0].add(compare(nodes)...)
-	warnings, notices := JudgeSettings(first.state.Settings)
-	reports[0].add(warnings...)
-	if s := first.state.Settings; s != nil && first.state.Waits == "" {
+	reports[0].add(found.clusterWide...)
+	if s := found.first.state.Settings; s != nil && found.first.state.Waits == "" {
 		checked := "the settings that must agree between nodes and sites"
 		if len(s.Unchecked) > 0 {
 			checked += ", except those of " + strings.Join(s.Unchecked, ", ")
 		}
 		reports[0].Checked = append(reports[0].Checked, checked)
 	}
-	reports[0].Unprotected = append(unprotected(nodes), notices...)
+	reports[0].Unprotected = found.notices
 	for i := range reports {
 		reports[i].finish()
 	}
@@ -78,40 +100,57 @@ type NodeAnswer struct {
 	Ready *Health         // nil if the node did not answer
 	State *adminapi.State // nil if the node did not answer
 	Error string
+
+	Findings []Finding // about this node alone
 }
 
 // Cluster collects the state of the node at an admin address and, through that node, of all other nodes. It fails if the node does
 // not belong to a cluster yet.
 func Cluster(ctx context.Context, admin string) (*ClusterView, error) {
-	first, err := askAddress(ctx, admin)
+	// Scripts wait for cmq cluster status to succeed, and a client must not be able to prevent that by setting an attribute.
+	found, err := gatherAt(ctx, admin, true, Notice)
 	if err != nil {
 		return nil, err
 	}
-	if first.state.Waits != "" {
-		return nil, fmt.Errorf("node %d has not joined a cluster yet: %s", first.state.Node, first.state.Waits)
+	if s := &found.first.state; s.Waits != "" {
+		return nil, fmt.Errorf("node %d has not joined a cluster yet: %s", s.Node, s.Waits)
 	}
-	nodes := []*nodeStatus{first}
-	l := &ClusterView{AskedNode: first.describe(), Cluster: first.state.Cluster, Nodes: []NodeAnswer{{Node: first.state.Node, Ready: &first.ready, State: &first.state}}}
-	others := first.others(ctx)
-	sum := first.report()
-	for _, o := range others {
-		a := NodeAnswer{Node: o.id, Error: strings.Join(o.report.Unchecked, "; ")}
+	return found.view(), nil
+}
+
+// Responding returns what cmq doctor --all finds, but does not wait for the nodes for which responds returns false.
+func Responding(ctx context.Context, client *adminapi.Client, responds func(api.NodeID) bool) (*ClusterView, error) {
+	found, err := gather(ctx, client, responds, Warning)
+	if err != nil {
+		return nil, err
+	}
+	return found.view(), nil
+}
+
+// Node returns the answer of a node. It has no state if the node was not asked.
+func (l *ClusterView) Node(id api.NodeID) NodeAnswer {
+	if i := slices.IndexFunc(l.Nodes, func(a NodeAnswer) bool { return a.Node == id }); i >= 0 {
+		return l.Nodes[i]
+	}
+	return NodeAnswer{Node: id}
+}
+
+func (s *survey) view() *ClusterView {
+	l := &ClusterView{AskedNode: s.first.describe(), Cluster: s.first.state.Cluster, Unprotected: s.notices}
+	var sum Report
+	for _, o := range append([]otherNode{{s.first.state.Node, s.first.report(), s.first}}, s.others...) {
+		a := NodeAnswer{Node: o.id, Error: strings.Join(o.report.Unchecked, "; "), Findings: o.report.Findings}
 		if o.status != nil {
 			a.Ready, a.State = &o.status.ready, &o.status.state
-			nodes = append(nodes, o.status)
 		}
 		l.Nodes = append(l.Nodes, a)
-		sum.add(o.report.Findings...)
+		sum.add(a.Findings...)
 	}
-	sum.add(compare(nodes)...)
-	warnings, notices := judgeDifferences(first.state.Settings)
-	// Scripts wait for cmq cluster status to succeed, and a client must not be able to prevent that by setting an attribute.
-	notices = append(notices, judgeUnmetEncryption(first.state.Settings, Notice)...)
-	sum.add(warnings...)
+	sum.add(s.clusterWide...)
 	sum.finish()
-	l.Findings, l.Unprotected = mergeFindings(sum.Findings), append(unprotected(nodes), notices...)
+	l.Findings = mergeFindings(sum.Findings)
 	slices.SortFunc(l.Nodes, func(a, b NodeAnswer) int { return cmp.Compare(a.Node, b.Node) })
-	return l, nil
+	return l
 }
 
 // otherNode is another node of the cluster. If it cannot be asked, it is listed as unchecked, which is not a finding.
@@ -121,11 +160,11 @@ type otherNode struct {
 	status *nodeStatus // nil if the node did not answer
 }
 
-// others concurrently asks all other nodes that this node knows. Their answers also complete the state of this node.
-func (a *nodeStatus) others(ctx context.Context) []otherNode {
-	list := make([]otherNode, 0, len(a.state.Nodes))
+// others concurrently asks the included nodes. Their answers also complete the state of this node, which is the first
+// of answered.
+func (a *nodeStatus) others(ctx context.Context, include func(api.NodeID) bool) (list []otherNode, answered []*nodeStatus) {
 	for _, o := range a.state.Nodes {
-		if o.ID != a.state.Node {
+		if o.ID != a.state.Node && include(o.ID) {
 			list = append(list, otherNode{id: o.ID, report: Report{Subject: fmt.Sprintf("node %d", o.ID)}})
 		}
 	}
@@ -142,7 +181,7 @@ func (a *nodeStatus) others(ctx context.Context) []otherNode {
 		})
 	}
 	wg.Wait()
-	answered := []*nodeStatus{a}
+	answered = []*nodeStatus{a}
 	for _, o := range list {
 		if o.status != nil {
 			answered = append(answered, o.status)
@@ -154,7 +193,7 @@ func (a *nodeStatus) others(ctx context.Context) []otherNode {
 			list[i].report = o.status.report()
 		}
 	}
-	return list
+	return list, answered
 }
 
 // askOther asks another node through this node's relay. Release 0.1.0 has no relay, so askOther falls back to the other node's admin
@@ -237,15 +276,6 @@ func compare(nodes []*nodeStatus) (list []Finding) {
 		}
 	}
 	return list
-}
-
-// askAddress calls ask for an admin address that a user has given. That node also compares the settings of all nodes.
-func askAddress(ctx context.Context, address string) (*nodeStatus, error) {
-	base, err := adminapi.ParseURL(address)
-	if err != nil {
-		return nil, err
-	}
-	return ask(ctx, &adminapi.Client{URL: base, Timeout: requestTimeout}, url.Values{adminapi.CompareSettings: {""}})
 }
 
 // ask fetches a node's health checks, and its state with the given parameters.

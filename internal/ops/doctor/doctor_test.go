@@ -562,7 +562,8 @@ func TestNodeThatIsStarting(t *testing.T) {
 	old := httptest.NewServer(http.NotFoundHandler()) // release 0.1.0 does not relay requests to other nodes
 	defer old.Close()
 	a := &nodeStatus{client: &adminapi.Client{URL: old.URL}, state: adminapi.State{Node: 1, Nodes: []adminapi.Node{{ID: 1}, {ID: 2, Peer: "10.0.0.2:7672"}}}}
-	others := a.others(t.Context())
+	all := func(api.NodeID) bool { return true }
+	others, _ := a.others(t.Context(), all)
 	require.Len(t, others, 1)
 	require.Nil(t, others[0].status)
 	require.Contains(t, others[0].report.Unchecked[0], "it is starting")
@@ -575,5 +576,6 @@ func TestNodeOfRelease01IsNotAskedWithoutTLS(t *testing.T) {
 	defer other.Close()
 	nodes := []adminapi.Node{{ID: 1}, {ID: 2, Admin: other.Listener.Addr().String()}}
 	a := &nodeStatus{client: &adminapi.Client{URL: proxy.URL, Transport: proxy.Client().Transport}, state: adminapi.State{Node: 1, Nodes: nodes}}
-	require.Contains(t, a.others(t.Context())[0].report.Unchecked[0], "has no TLS")
+	others, _ := a.others(t.Context(), func(api.NodeID) bool { return true })
+	require.Contains(t, others[0].report.Unchecked[0], "has no TLS")
 }

@@ -3,10 +3,14 @@ package doctor
 import "github.com/opencmq/cmq/internal/api/adminapi"
 
 // JudgeSettings reports the settings that differ between nodes or sites. Differences that only change the behavior are notices.
-// settings may be nil.
-func JudgeSettings(settings *adminapi.Settings) (warnings, notices []Finding) {
+// Queues that ask for encryption in vain are reported at the level unmetEncryption. settings may be nil.
+func JudgeSettings(settings *adminapi.Settings, unmetEncryption Level) (warnings, notices []Finding) {
 	warnings, notices = judgeDifferences(settings)
-	return append(warnings, judgeUnmetEncryption(settings, Warning)...), notices
+	unmet := judgeUnmetEncryption(settings, unmetEncryption)
+	if unmetEncryption == Notice {
+		return warnings, append(notices, unmet...)
+	}
+	return append(warnings, unmet...), notices
 }
 
 func judgeDifferences(settings *adminapi.Settings) (warnings, notices []Finding) {

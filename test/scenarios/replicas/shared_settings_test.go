@@ -112,7 +112,7 @@ func TestEverySettingThatMustAgreeIsReported(t *testing.T) {
 				m.StartNode(3, three, asThird)
 			}
 			awaitSettings(m, 1)
-			warnings, notices := doctor.JudgeSettings(compareSettings(t, m.Node(1)))
+			warnings, notices := doctor.JudgeSettings(compareSettings(t, m.Node(1)), doctor.Warning)
 			found := append(warnings, notices...)
 			require.Len(t, found, 1, k.Name)
 			require.Regexp(t, "^the setting "+name+" differs: .* on node 1, 2; .* on node 3$", found[0].What)
@@ -269,7 +269,7 @@ func TestSwitchoverToASiteWithHarmfulSettingsIsRefused(t *testing.T) {
 		status := a.Site.Health.Status(nodetest.Context(t), false)
 		require.True(t, status.Degraded())
 		require.Equal(t, difference, status.Troubles[len(status.Troubles)-1].What)
-		warnings, notices := doctor.JudgeSettings(compareSettings(t, a))
+		warnings, notices := doctor.JudgeSettings(compareSettings(t, a), doctor.Warning)
 		require.Empty(t, notices)
 		require.Len(t, warnings, 1, "each site may have its own mail server, URL and number")
 
