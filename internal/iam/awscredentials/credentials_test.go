@@ -144,7 +144,7 @@ func TestSourcesOfCredentials(t *testing.T) {
 		{profile: "failing", err: `"failing" failed: exit status 3`},
 		{profile: "expired", err: "expired at 2001-01-01"},
 		{profile: "cycle", err: "forms a cycle: cycle, cycle"},
-		{profile: "forbidden", err: "cannot assume the role forbidden: AccessDenied: no"},
+		{profile: "forbidden", err: `cannot assume the role forbidden: "AccessDenied: no"`},
 		{profile: "sourceless", err: "needs a source_profile"},
 	} {
 		env := map[string]string{"HOME": home, "AWS_EC2_METADATA_DISABLED": "true"}
