@@ -47,7 +47,7 @@ func TestCoreIsPure(t *testing.T) {
 			return err
 		}
 		f, err := parser.ParseFile(fset, path, nil, parser.ParseComments)
-		if err == nil && !tagged(f) {
+		if err == nil {
 			dir := filepath.Dir(path)
 			packages[dir] = append(packages[dir], f)
 		}
@@ -129,16 +129,6 @@ func TestImpureCodeIsFound(t *testing.T) {
 			t.Errorf("%s: pure %v", c.code, pure)
 		}
 	}
-}
-
-// tagged reports whether the file is built only with the tag mutants, which adds deliberate bugs.
-func tagged(f *ast.File) bool {
-	for _, c := range f.Comments {
-		if c.Pos() < f.Package && strings.HasPrefix(c.List[0].Text, "//go:build mutants") {
-			return true
-		}
-	}
-	return false
 }
 
 func checkImports(t *testing.T, fset *token.FileSet, f *ast.File) {

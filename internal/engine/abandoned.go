@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 )
 
 // A call that its caller has given up must not enter the log after the calls that the caller makes next. A caller on this node
@@ -14,9 +13,6 @@ import (
 // expiredOnArrival reports whether a call has reached the leader too late. A call that leaves the throttle has passed this check
 // already, and has kept its place among the sends.
 func (m *Machine) expiredOnArrival(c *Call) bool {
-	if mutant.On(mutant.ExpiredRequestExecuted) {
-		return false
-	}
 	return c != m.throttle.admitting && c.req.Expired(m.cfg.Instant)
 }
 
@@ -26,9 +22,6 @@ func (m *Machine) expiredOnArrival(c *Call) bool {
 // them. A call that stores messages is never overtaken by another such call for its shard or by a Clear, and a busy leader would
 // only get it again.
 func (m *Machine) dropIfAbandoned(c *Call, s *shard) bool {
-	if mutant.On(mutant.AbandonedCallProposed) {
-		return false
-	}
 	if c.req.Call.Kind().Waits() {
 		return false
 	}
@@ -37,9 +30,6 @@ func (m *Machine) dropIfAbandoned(c *Call, s *shard) bool {
 		s.sends -= int64(c.expected)
 		c.finish(nil, context.Canceled)
 	case len(api.BodiesIn(c.req.Call)) == 0 && c.req.Expired(m.cfg.Instant):
-		if mutant.On(mutant.ExpiredRequestExecuted) {
-			return false
-		}
 		c.finish(nil, api.ErrExpired)
 	default:
 		return false

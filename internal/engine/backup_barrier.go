@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 )
 
 // MaxTransferHold is the longest time for which one call can pause a set's transfers. Dead letters, deliveries from topics and
@@ -22,9 +21,6 @@ type transferHold struct{ holder uint64 }
 // It returns false if transfer steps accepted earlier are still in flight, or if another holder has paused the set. The caller
 // should then ask again. after must call f on the loop when d has passed. The pause also ends when this replica stops leading.
 func (m *Machine) HoldTransfers(holder uint64, d time.Duration, after func(d time.Duration, f func())) bool {
-	if mutant.On(mutant.BackupWithoutBarrier) {
-		return true
-	}
 	switch {
 	case d == 0 || !m.leading: // a follower accepts no transfers anyway
 		return true

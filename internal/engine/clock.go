@@ -2,7 +2,6 @@ package engine
 
 import (
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/core/command"
 )
 
@@ -30,9 +29,6 @@ func (m *Machine) ObserveWallOffset(ms int64) { m.wallOffset = ms }
 // valid when it began, and the offset needs no entry of its own.
 func (m *Machine) addWallOffset() {
 	change := m.wallOffset - m.b.WallOffset()
-	if mutant.On(mutant.RestartSkipsLag) {
-		return
-	}
 	if m.b.Level() >= api.FeatureWallOffset && max(change, -change) > wallOffsetTolerance {
 		m.builder.Add(command.Op{Call: &command.SetWallOffset{Offset: m.wallOffset}})
 	}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/vfs"
-	"github.com/opencmq/cmq/internal/core/broker"
 	"github.com/opencmq/cmq/internal/observe/trace"
 	"github.com/opencmq/cmq/internal/store"
 	"github.com/opencmq/cmq/internal/store/msgindex"
@@ -86,8 +85,6 @@ type Config struct {
 	NoDowntime bool
 	// ClusterTime makes replies show cluster time instead of wall-clock time. It is for test checkers that know only cluster time.
 	ClusterTime bool
-	// Wall returns the local wall clock in milliseconds. Only the mutant RetentionByWallClock uses it.
-	Wall func() int64
 }
 
 // queueName returns the name of a queue, or else its id, in the form that CLI commands accept.
@@ -107,5 +104,3 @@ func (c *Config) minFoldLanes() int { return cmp.Or(c.MinFoldLanes, minFoldLanes
 func (c *Config) turnThreshold() int64 { return cmp.Or(c.TurnThreshold, turnThreshold) }
 
 func (c *Config) exportBytes() int { return cmp.Or(c.ExportBytes, exportBytes) }
-
-func (c *Config) options() broker.Options { return broker.Options{Replica: uint64(c.Node)} }

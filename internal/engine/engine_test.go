@@ -42,7 +42,6 @@ type rig struct {
 	fetched    int
 	loads      int
 	reads      []int // number of messages in each read
-	wall       int64
 	wire       fakeLink
 
 	dir           string // of the message index
@@ -85,7 +84,6 @@ func (r *rig) config() Config {
 		Exec:             func(call func()) bool { call(); return true },
 		Read:             func(done func(error)) { done(nil) },
 		TransfersPending: func(s, _ api.ShardID) { r.dead = append(r.dead, s) },
-		Wall:             func() int64 { return r.wall },
 	}
 }
 
@@ -644,18 +642,14 @@ func TestRetention(t *testing.T) {
 	require.Empty(t, r.live())
 }
 
-// Retention follows cluster time, not the wall clock of the node that happens to lead.
 func TestRetentionIsJudgedByClusterTime(t *testing.T) {
-	for _, off := range []time.Duration{-10 * 24 * time.Hour, 10 * 24 * time.Hour} {
-		r := newRig(t)
-		r.wall = r.now + off.Milliseconds()
-		r.open(func(a *api.ShardAttributes) { a.MsgRetention = time.Minute })
-		r.send("m")
-		r.pass(59 * time.Second)
-		require.EqualValues(t, 1, r.status().Active)
-		r.pass(time.Second)
-		require.EqualValues(t, 0, r.status().Active)
-	}
+	r := newRig(t)
+	r.open(func(a *api.ShardAttributes) { a.MsgRetention = time.Minute })
+	r.send("m")
+	r.pass(59 * time.Second)
+	require.EqualValues(t, 1, r.status().Active)
+	r.pass(time.Second)
+	require.EqualValues(t, 0, r.status().Active)
 }
 
 func TestRewindByTime(t *testing.T) {

@@ -4,7 +4,6 @@ import (
 	"math"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/core/broker"
 	"github.com/opencmq/cmq/internal/core/command"
 	"github.com/opencmq/cmq/internal/store/msgindex"
@@ -71,7 +70,7 @@ func (e *expiry) computeMarks(s *shard) (marks []command.LaneWatermarks, next in
 		return nil, math.MaxInt64, true
 	}
 	now := e.timeOf(s.id)
-	p := ageScan{lookup: e.refs.lookup(), shard: s.id, level: e.b.Level(), now: e.b.TimeOf(s.id, e.retentionTime())}
+	p := ageScan{lookup: e.refs.lookup(), shard: s.id, level: e.b.Level(), now: e.b.TimeOf(s.id, e.now)}
 	// Downtime, in which no consumer could receive, does not count for retention. It does count for the time to live, which moves a
 	// message instead of deleting it, and for the rewind window, because a rewind names a point in time.
 	var downtimes broker.Downtimes
@@ -124,11 +123,7 @@ func (e *expiry) computeMarks(s *shard) (marks []command.LaneWatermarks, next in
 			b.repeats = 0
 		}
 	}
-	withheld := len(marks) > 0 && e.shardFenced(s.id)
-	if mutant.On(mutant.ExpiresWhileFenced) {
-		withheld = false
-	}
-	if withheld {
+	if len(marks) > 0 && e.shardFenced(s.id) {
 		return nil, e.now, true
 	}
 	return marks, max(e.b.ToSetTime(s.id, p.next), e.now+lanes/16), p.exact
@@ -218,12 +213,4 @@ func (p *ageScan) firstYounger(lane, age int64, from, to uint64, next *int64) ui
 		}
 	}
 	return seq
-}
-
-// retentionTime returns the time by which retention is judged. That is cluster time, because a wall clock may be wrong by days.
-func (e *expiry) retentionTime() int64 {
-	if mutant.On(mutant.RetentionByWallClock) && e.cfg.Wall != nil {
-		return e.cfg.Wall()
-	}
-	return e.now
 }

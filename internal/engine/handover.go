@@ -2,7 +2,6 @@ package engine
 
 import (
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/core/broker"
 	"github.com/opencmq/cmq/internal/engine/incoming"
 	"github.com/opencmq/cmq/internal/raft/set"
@@ -92,9 +91,6 @@ func (m *Machine) afterRelocation() {
 		}
 	}
 	for _, id := range m.out.Sealed {
-		if mutant.On(mutant.PollLeftBehind) {
-			continue
-		}
 		if s := m.views.byID[id]; s != nil {
 			m.polls.endOutdated(s)
 		}

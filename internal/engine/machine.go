@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/core/broker"
 	"github.com/opencmq/cmq/internal/core/command"
 	"github.com/opencmq/cmq/internal/engine/backlog"
@@ -138,7 +137,7 @@ func (m *Machine) connectParts() {
 
 // reset replaces the state with that of an empty set.
 func (m *Machine) reset() {
-	m.b = broker.New(m.cfg.Set, m.cfg.options())
+	m.b = broker.New(m.cfg.Set)
 	m.refs.Store(msgindex.New(m.cfg.FS, m.cfg.Dir, m.cfg.Refs))
 }
 
@@ -156,8 +155,6 @@ func (m *Machine) Lead(term uint64) {
 	m.now = m.b.Time()
 	m.forks = make(map[api.ShardID]forkHandles)
 	m.regroupings = make(map[api.ShardID]*regrouping)
-	m.forgetLocks()
-	m.revealPrepared()
 	m.b.Shards(func(id api.ShardID) bool {
 		if m.b.Serves(id) {
 			m.serviceShard(id)
@@ -309,7 +306,7 @@ func (m *Machine) NextEntry(now int64, limit int) []byte {
 		clear(m.policyChanges)
 	}
 	m.entrySteps, m.entryExcess = 0, 0
-	m.builder.Reset(command.Header{Level: m.writeLevel(), Proposer: uint64(m.cfg.Node), Number: m.number})
+	m.builder.Reset(command.Header{Level: m.b.Level(), Proposer: uint64(m.cfg.Node), Number: m.number})
 	calls := m.fill(limit)
 	m.chargeCostlyShards()
 	if m.builder.Ops() == 0 {
@@ -325,14 +322,6 @@ func (m *Machine) NextEntry(now int64, limit int) []byte {
 	}
 	m.entry = m.builder.Append(m.entry[:0], m.now)
 	return m.entry
-}
-
-// writeLevel returns the feature level at which entries are written, which is the set's current level.
-func (m *Machine) writeLevel() api.Level {
-	if mutant.On(mutant.WritesAboveLevel) {
-		return api.NewestLevel
-	}
-	return m.b.Level()
 }
 
 // add adds the call's operation to the entry, after any housekeeping that its shard needs first. full means that the call does not

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 )
 
 // polls handles receives and watches. It queues a receive only if a message is ready for it, and otherwise parks the call at its
@@ -120,9 +119,6 @@ func (p *polls) withdraw(s *shard, c *Call) {
 
 // scheduleWakeup sets the alarm for the next time at which a lock expires or a delay ends, if polls or watches are waiting.
 func (p *polls) scheduleWakeup(s *shard) {
-	if mutant.On(mutant.LockEndWakesNoGroup) && p.b.GroupPolicy(s.id).FIFO {
-		return
-	}
 	if !s.hasWaiters() {
 		return
 	}
@@ -165,10 +161,6 @@ func (p *polls) park(s *shard, c *Call) {
 // endUnlessRepeat ends a receive for which no message is ready, unless it has an attempt id. Only the log can tell that such a
 // receive repeats no other: the other receive may not be applied yet, or this replica may have been deposed.
 func (p *polls) endUnlessRepeat(s *shard, c *Call) {
-	if mutant.On(mutant.AttemptMissedInLog) {
-		p.endEmpty(s, c)
-		return
-	}
 	if c.req.Call.(*api.Receive).Attempt == (api.DedupHash{}) {
 		p.endEmpty(s, c)
 		return
@@ -178,9 +170,6 @@ func (p *polls) endUnlessRepeat(s *shard, c *Call) {
 
 // wakeRepeats queues the parked polls that have the attempt id of a receive that has just got messages.
 func (p *polls) wakeRepeats(s *shard, attempt api.DedupHash) {
-	if mutant.On(mutant.AttemptMissedInLog) {
-		return
-	}
 	if attempt == (api.DedupHash{}) || s == nil || s.parkedCount() == 0 {
 		return
 	}

@@ -7,7 +7,6 @@ import (
 	"syscall"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/raft/set"
 	"github.com/opencmq/cmq/internal/store"
 	"github.com/opencmq/cmq/internal/store/msgindex"
@@ -88,9 +87,6 @@ func (w *repair) dropRemoved() {
 	if w.r.peek != nil {
 		stored := w.owner.b.Stores(w.r.shard, w.r.positions)
 		exists = func(i int) bool { return stored[i] }
-		if mutant.On(mutant.RemovedMessageSearched) {
-			exists = func(int) bool { return true }
-		}
 	}
 	w.r.failures = slices.DeleteFunc(w.r.failures, func(t readFailure) bool { return !exists(t.i) && w.drop(&t) })
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/core/command"
 	"github.com/opencmq/cmq/internal/store/msgindex"
 )
@@ -107,9 +106,6 @@ func (m *Machine) endRegroup(id api.ShardID, r *regrouping, err error) {
 // name them. If the entry has raised the level to that of the id entries, it marks the shards whose delayed messages have none.
 func (m *Machine) addIDEntries(batch *command.Batch, index uint64, before api.Level) {
 	if m.b.Level() < api.FeatureIDIndex {
-		return
-	}
-	if mutant.On(mutant.IDEntryMissing) {
 		return
 	}
 	refs := m.refs.Load()

@@ -2,7 +2,6 @@ package engine
 
 import (
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/core/broker"
 )
 
@@ -17,12 +16,8 @@ const sequencesPerMillisecond = 1 << 13
 // topic does not repeat the numbers that it gave out after the backup.
 func (m *Machine) withSequenceNumbers(topic api.ShardID, publish *api.Publish) *api.Publish {
 	last := m.b.LastSequence(topic)
-	if !mutant.On(mutant.SequenceNumberRepeated) {
-		last = max(last, m.sequences[topic])
-	}
-	if !mutant.On(mutant.SequenceNumberByPosition) {
-		last = max(last, uint64(m.timeOf(topic))*sequencesPerMillisecond)
-	}
+	last = max(last, m.sequences[topic])
+	last = max(last, uint64(m.timeOf(topic))*sequencesPerMillisecond)
 	numbered := *publish
 	numbered.Attributes = make([]api.PackedAttributes, len(publish.Attributes))
 	for i, stored := range publish.Attributes {
@@ -37,9 +32,6 @@ func (m *Machine) withSequenceNumbers(topic api.ShardID, publish *api.Publish) *
 func (cfg *Config) orderOf(shown broker.DisplayClock, arrived int64, seq uint64) uint64 {
 	if cfg.SequenceNumbersFrom != nil && shown.At(arrived) < cfg.SequenceNumbersFrom() {
 		return 0
-	}
-	if mutant.On(mutant.SequenceNumberByPosition) {
-		return 1 + seq
 	}
 	return api.OrderOf(arrived, seq)
 }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/codec"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/core/broker"
 	"github.com/opencmq/cmq/internal/core/queue"
 	"github.com/opencmq/cmq/internal/raft/set"
@@ -92,7 +91,7 @@ func (m *Machine) Restore(_ uint64, snapshot []byte, files []msgindex.File) erro
 	if err != nil {
 		return err
 	}
-	b, err := broker.Decode(m.cfg.Set, state, m.cfg.options())
+	b, err := broker.Decode(m.cfg.Set, state)
 	if err != nil {
 		return err
 	}
@@ -213,18 +212,8 @@ type neededRefs struct{ *snapshotState }
 // Shards implements msgindex.Needed.
 func (n neededRefs) Shards(f func(shard uint64, lanes iter.Seq2[int64, uint64]) error) error {
 	return n.walkAndRemember(func(id api.ShardID, s *queue.Shard) error {
-		return f(uint64(id), neededLanes(s))
+		return f(uint64(id), s.Needed)
 	})
-}
-
-func neededLanes(s *queue.Shard) iter.Seq2[int64, uint64] {
-	if mutant.On(mutant.ChunkLost) {
-		// Half of each lane, so that small runs lose something too.
-		return func(yield func(int64, uint64) bool) {
-			s.Lanes(func(l queue.LaneInfo) bool { return yield(l.Lane, l.Needed+(l.Tail-l.Needed+1)/2) })
-		}
-	}
-	return s.Needed
 }
 
 // snapshotLive lists the positions of the messages that a snapshot still needs. Prepared messages have no position and are passed to
@@ -270,9 +259,7 @@ type frozenLive struct {
 // Weigh implements store.Live.
 func (l *frozenLive) Weigh(f func(lo, hi, bytes uint64)) error {
 	live := snapshotLive{l.snapshotState, func(_ api.ShardID, h broker.PreparedMessage) error {
-		if !mutant.On(mutant.PreparedNotLive) {
-			f(h.Index, h.Index+1, max(uint64(h.Bytes), 1))
-		}
+		f(h.Index, h.Index+1, max(uint64(h.Bytes), 1))
 		return nil
 	}}
 	return l.frozen.Weigh(live, l.throttle, f)
@@ -281,9 +268,6 @@ func (l *frozenLive) Weigh(f func(lo, hi, bytes uint64)) error {
 // Each implements store.Live.
 func (l *frozenLive) Each(lo, hi uint64, f func(store.Run) error) error {
 	live := snapshotLive{l.snapshotState, func(_ api.ShardID, h broker.PreparedMessage) error {
-		if mutant.On(mutant.PreparedNotLive) {
-			return nil
-		}
 		if h.Index < lo || h.Index >= hi {
 			return nil
 		}

@@ -89,9 +89,7 @@ func (m *Machine) submit(now int64, c *Call, req api.Request, done resultHandler
 	case *api.Send:
 		m.send(c, call)
 	case *api.Delete:
-		if !m.deleteUnreplicated(c) {
-			m.enqueue(c)
-		}
+		m.enqueue(c)
 	case *api.Decide:
 		m.decide(c, call)
 	case *api.Queries:

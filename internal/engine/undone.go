@@ -2,7 +2,6 @@ package engine
 
 import (
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/core/broker"
 	"github.com/opencmq/cmq/internal/core/queue"
 )
@@ -36,9 +35,6 @@ func (m *Machine) handledByReceipt(c *Call, r *broker.Result) *Result {
 // mayBeUndone reports whether a forced failover may have undone a delivery. Only the fork snapshot shows which deliveries this site
 // had. Once it is gone, every delivery from before the failover may be undone.
 func (m *Machine) mayBeUndone(id api.ShardID, h api.Handle) bool {
-	if mutant.On(mutant.UndoneDeleteSucceeds) {
-		return false
-	}
 	if !m.b.PredatesFailover(id, h) {
 		return false
 	}

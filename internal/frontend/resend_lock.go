@@ -8,7 +8,6 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
-	"github.com/opencmq/cmq/internal/base/mutant"
 )
 
 // resendLock is how long a resend locks its dead letter. That is longer than a send can take.
@@ -25,9 +24,6 @@ type deadLetter struct {
 
 // lock locks the dead letter, if the feature level allows that. It fails if the dead letter is no longer ready.
 func (d *deadLetter) lock(ctx context.Context) error {
-	if mutant.On(mutant.ResendWithoutLock) {
-		return nil
-	}
 	if d.to.SharedLevel() < api.FeatureReceiveAt {
 		return nil
 	}

@@ -12,7 +12,6 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/observe/slow"
 	"github.com/opencmq/cmq/internal/route/search"
 )
@@ -310,9 +309,6 @@ func (r *backoffs) leave(q *leaderRequest) bool {
 	timer := r.timers[q]
 	if timer == nil {
 		return false
-	}
-	if mutant.On(mutant.AnswersTwice) {
-		return true
 	}
 	timer.Stop()
 	delete(r.timers, q)

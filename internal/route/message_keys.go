@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 )
 
 // prepareKeys checks that the queue supports the keys and the delay of each message. If the queue deduplicates by content, it gives
@@ -56,9 +55,6 @@ func checkPreparedKeys(prepare *api.Prepare) error {
 // prepareForTopic checks that the topic supports the keys of each message, and returns the call to send to the topic's set. It does not
 // modify publish, because a later attempt may find a topic with other settings.
 func prepareForTopic(t *api.Topic, publish *api.Publish) (*api.Publish, error) {
-	if mutant.On(mutant.EmptyTopicFromStaleTable) && publish.AllowUnmatched {
-		publish.AllowNoSubscription = true
-	}
 	if !t.Groups.FIFO {
 		if slices.ContainsFunc(publish.Attributes, func(stored api.PackedAttributes) bool { return stored.Keys().DedupID != "" }) {
 			return nil, api.ErrUnsupported("only a FIFO topic accepts a message with a deduplication id")

@@ -9,7 +9,6 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/route/layout"
 )
 
@@ -87,9 +86,6 @@ func (c *call) pollShards(ctx context.Context, q *api.Queue, until time.Time) (*
 // receive that can be repeated: a shard whose answer is missing may have locked messages for the attempt id, and a repeat could not
 // tell that shard from the one whose messages the client has got.
 func (p *poll) oneShardAtATime() bool {
-	if mutant.On(mutant.AttemptAtSeveralShards) {
-		return false
-	}
 	return p.request.Attempt != api.DedupHash{}
 }
 

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/route/search"
 )
 
@@ -44,9 +43,6 @@ func (r *Router) relay(payload []byte, expires time.Time, reply func([]byte, err
 	if node == r.cfg.Node || r.cfg.Quiet(node) >= search.MaxRelaySilence {
 		reply(encodeAnswer(request[0], nil, nil, api.ErrDropped), nil)
 		return api.Answered{}
-	}
-	if mutant.On(mutant.RelayDropsExpiry) {
-		expires = time.Time{}
 	}
 	req.Expires = expires
 	if req.Expired(r.now) { // the leader checks this too, unless it runs a release without request expiry

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/site/failover"
 )
@@ -78,7 +77,7 @@ func (c *siteTask) runStartupCheck(ctx context.Context) {
 func (c *siteTask) renewPeerLease(ctx context.Context) {
 	until := c.leaseEnd()
 	if a, err := c.AskPeer(ctx, failover.PeerRequest{}); err == nil {
-		c.node.fence.ApplyPeerLease(a, until())
+		c.node.fence.ApplyPeerLease(a, until)
 	} else if ctx.Err() == nil && !errors.Is(err, errLocalMetadata) {
 		c.node.fence.MarkPeerUnreachable()
 	}
@@ -94,22 +93,14 @@ func (c *siteTask) renewWitnessLease(ctx context.Context) {
 		err = failover.CheckWitnessHistory(ctx, c, asked, a)
 	}
 	if err == nil {
-		f.ApplyWitnessLease(asked.WitnessState.ID, a, until())
+		f.ApplyWitnessLease(asked.WitnessState.ID, a, until)
 	}
 	c.recordPeerFailover(ctx)
 }
 
-// leaseEnd is called when the node requests a lease, and returns a function that gives the end of that lease. The lease counts from
-// the request and not from the response, because the response may be delayed.
-func (c *siteTask) leaseEnd() func() time.Duration {
-	asked := c.node.now().Mono
-	return func() time.Duration {
-		if mutant.On(mutant.LeaseFromAnswer) {
-			return c.node.now().Mono + c.LeaseDuration()
-		}
-		return asked + c.LeaseDuration()
-	}
-}
+// leaseEnd returns the end of a lease that the node requests now. The lease counts from the request and not from the response, because
+// the response may be delayed.
+func (c *siteTask) leaseEnd() time.Duration { return c.node.now().Mono + c.LeaseDuration() }
 
 // recordPeerFailover writes to the metadata a forced failover that only the node's fence knows about. As in package lease, it runs
 // after every attempt to renew a lease, also after a failed attempt: the other site may have been lost since it reported the failover.

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/base/vfs"
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/engine"
@@ -33,7 +32,7 @@ type node struct {
 
 	up          bool
 	incarnation int  // incremented when the process starts and when it ends
-	oldRelease  bool // it runs the previous release, which knows only feature level 1
+	oldRelease  bool // it runs the previous release, which matters only to the patches in test/mutants
 	booted      time.Duration
 	ticks       int64 // the number of the latest Raft tick
 	replicas    []*replica
@@ -111,15 +110,8 @@ func (n *node) exec(f func()) {
 	case n.paused:
 		n.deferred = append(n.deferred, f)
 	default:
-		n.run(f)
+		f()
 	}
-}
-
-// run runs f with the mutants of the node's release.
-func (n *node) run(f func()) {
-	before := mutant.SetOlderRelease(n.oldRelease)
-	defer mutant.SetOlderRelease(before)
-	f()
 }
 
 // after schedules f in the node's process. f is dropped if the process ends first.
@@ -193,7 +185,7 @@ func (n *node) start() {
 		n.after(0, n.maintainFence)
 		n.markChanged()
 	}
-	n.run(n.boot)
+	n.boot()
 }
 
 // boot claims the data directory. It opens the replicas if the directory belongs to a cluster, and otherwise looks for a cluster.

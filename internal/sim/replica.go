@@ -202,7 +202,6 @@ func (w *world) engineConfig(p *replica) engine.Config {
 		MinFoldLanes:  w.knobs.minFoldLanes,
 		Exec:          func(call func()) bool { call(); return true },
 		Instant:       func() time.Time { return n.instant(w.now) },
-		Wall:          func() int64 { return n.now().Wall },
 		Read: func(done func(error)) {
 			p.r.Read(func(_ set.Now, err error) { done(err) })
 		},

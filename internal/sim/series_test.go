@@ -41,14 +41,3 @@ func TestSummaryCountsExemptionsOfCheckerAndOracle(t *testing.T) {
 	require.Contains(t, total.Rows(), []string{"exemption", sprint(ofOracle, ": ", want[ofOracle])})
 	require.NotContains(t, Run(Config{Seed: 1, Steps: 4000, Faults: []string{}}).Exemptions, ofOracle)
 }
-
-func TestMutantsHaveNames(t *testing.T) {
-	for _, m := range Mutants() {
-		if m.Name == "" || m.Sentence == "" {
-			t.Errorf("%+v", m)
-		}
-	}
-	if len(Mutants()) < 8 {
-		t.Errorf("%d mutants", len(Mutants()))
-	}
-}

@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"slices"
 
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/base/vfs"
 	"github.com/opencmq/cmq/internal/store/msgindex"
 	"github.com/opencmq/cmq/internal/store/segment"
@@ -259,9 +258,6 @@ const missingBatch = 1 << 16
 func (s *Store) Missing(live Live, throttle func(bytes int) error, f func(Ref) error) error {
 	count, seen := 0, RefSet{}
 	return live.Each(0, s.NewestIndex()+1, func(run Run) error {
-		if mutant.On(mutant.EmptyLiveSet) {
-			return nil
-		}
 		for i := range run.N {
 			if ref := (Ref{Index: run.Index, Slot: run.Slot + i}); !s.Has(ref, ref.Index) && seen.Add(ref) {
 				if err := f(ref); err != nil {

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/store/archive"
 	"github.com/opencmq/cmq/internal/store/msgindex"
 	"github.com/opencmq/cmq/internal/store/snapshotfile"
@@ -39,9 +38,6 @@ func (s *Store) BeginErasure() (Erasure, error) {
 	unsealed := s.log.FirstIndex()
 	if sealed := s.log.Sealed(); len(sealed) > 0 {
 		unsealed = sealed[len(sealed)-1].Last + 1
-	}
-	if mutant.On(mutant.ErasureSkipsActiveSegment) {
-		unsealed = s.log.LastIndex() + 1
 	}
 	if unsealed <= s.log.LastIndex() {
 		if err := s.log.Roll(); err != nil {
@@ -119,9 +115,6 @@ var errDeadMessage = errors.New("the file has a dead message")
 // hasOnly reports whether the file certainly has nothing but messages of the set. That is never true of a segment, because log entries
 // also have the reasons of dead letters, and the bodies of refused sends.
 func (p *archivedFile) hasOnly(messages RefSet) bool {
-	if mutant.On(mutant.ErasureSkipsDenseFiles) {
-		return true
-	}
 	return p.file != nil && p.file.Each(func(ref Ref) error {
 		if !messages.Has(ref) {
 			return errDeadMessage

@@ -8,7 +8,6 @@ import (
 	"sort"
 	"syscall"
 
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/store/archive"
 	"github.com/opencmq/cmq/internal/store/msgindex"
 	"github.com/opencmq/cmq/internal/store/segment"
@@ -406,7 +405,6 @@ type rewriter struct {
 	seen     RefSet    // messages that were already copied, or found to be lost
 	lost     func(Ref) // called for messages that no replica has; nil: such a message fails the rewrite
 	pending  int       // bytes copied since the last call of throttle
-	skipped  bool      // used only by mutant.CompactionDropsLive
 }
 
 func (c *rewriter) run(group []*archivedFile, run Run) error {
@@ -416,10 +414,6 @@ func (c *rewriter) run(group []*archivedFile, run Run) error {
 	for i := range run.N {
 		ref := Ref{Index: run.Index, Slot: run.Slot + i}
 		if !c.seen.Add(ref) {
-			continue
-		}
-		if mutant.On(mutant.CompactionDropsLive) && !c.skipped {
-			c.skipped = true
 			continue
 		}
 		m, err := c.read(ref)

@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"slices"
 
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/store/segment"
 	"github.com/opencmq/cmq/internal/store/snapshotfile"
 )
@@ -68,9 +67,6 @@ func (s *Store) applyVoters(img *Snapshot) []uint64 {
 func (s *Store) SaveSnapshot(img Snapshot) error {
 	if durable := s.log.DurableIndex(); img.Index > durable {
 		return fmt.Errorf("%w: the snapshot ends at entry %d, but the log is on disk only up to entry %d", ErrNotDurable, img.Index, durable)
-	}
-	if mutant.On(mutant.SnapshotNotAtomic) && img.Index < s.log.DurableIndex() {
-		img.Index++
 	}
 	info, err := s.save(&img)
 	if err != nil {

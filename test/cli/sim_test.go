@@ -46,9 +46,7 @@ func TestSimUsage(t *testing.T) {
 		require.Equal(t, exit.Usage, code)
 		require.Contains(t, errs, row.says)
 	}
-	if !sim.MutantsBuilt {
-		code, _, errs := call(t, "", "", "sim", "--mutants")
-		require.Equal(t, exit.Usage, code)
-		require.Contains(t, errs, "-tags mutants")
-	}
+	code, _, errs := call(t, "", "", "sim", "--mutants")
+	require.Equal(t, exit.Usage, code)
+	require.Contains(t, errs, "make mutants")
 }

@@ -84,7 +84,7 @@ var rules = []rule{
 	{
 		reason: "the core and the shared types must not reach a clock, a disk or the network through another package",
 		from:   "core/... api",
-		only:   "std core/... api base/codec base/mutant github.com/tidwall/btree github.com/cespare/xxhash/v2",
+		only:   "std core/... api base/codec github.com/tidwall/btree github.com/cespare/xxhash/v2",
 	},
 	{
 		reason: "the simulator runs these decisions without the services that execute them",

@@ -11,8 +11,6 @@ import (
 	"strings"
 	"sync"
 	"syscall"
-
-	"github.com/opencmq/cmq/internal/base/mutant"
 )
 
 // Disk is a simulated disk. It keeps two states: the live state that programs see, and the durable state that would survive a power
@@ -403,9 +401,6 @@ func (m *mount) Stat(name string) (Info, error) {
 
 func (m *mount) SyncDir(dir string) error {
 	dir = clean(dir)
-	if mutant.On(mutant.NoDirectorySync) {
-		return nil
-	}
 	if err := m.begin(Op{Kind: OpSyncDir, Name: dir}); err != nil {
 		return fail("syncdir", dir, err)
 	}

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"os"
 	"syscall"
-
-	"github.com/opencmq/cmq/internal/base/mutant"
 )
 
 // OS is the real file system.
@@ -47,9 +45,6 @@ func (osFS) Stat(name string) (Info, error) {
 }
 
 func (osFS) SyncDir(dir string) error {
-	if mutant.On(mutant.NoDirectorySync) {
-		return nil
-	}
 	d, err := os.Open(dir)
 	if err != nil {
 		return err

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/store/datadir"
 )
 
@@ -96,9 +95,6 @@ func Decide(self *Node, responses []Node) Decision {
 // waits until the result is empty.
 func Missing(list, present []api.NodeID) []api.NodeID {
 	missing := slices.DeleteFunc(slices.Clone(list), func(id api.NodeID) bool { return slices.Contains(present, id) })
-	if mutant.On(mutant.BootstrapByMajority) && 2*len(missing) < len(list) {
-		return nil
-	}
 	return missing
 }
 

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 )
 
 const (
@@ -42,9 +41,6 @@ func (f *Freshness) Confirm(at time.Duration) { f.confirmedAt = max(f.confirmedA
 
 // ObserveReplica records set.Status.CurrentAt of the local replica of set 0, and reports whether the node must poll.
 func (f *Freshness) ObserveReplica(now, currentAt time.Duration) (mustPoll bool) {
-	if mutant.On(mutant.ReplicaAlwaysCurrent) {
-		currentAt = now
-	}
 	f.Confirm(currentAt)
 	return now-currentAt >= maxReplicaAge
 }
@@ -73,8 +69,5 @@ func (f *Freshness) NeedsVersions(now time.Duration) bool { return now-f.confirm
 
 // Stale reports whether the node must not serve clients, because it may have missed a change such as the deletion of a key.
 func (f *Freshness) Stale(now time.Duration) bool {
-	if mutant.On(mutant.StaleMetadataServed) {
-		return false
-	}
 	return now-f.confirmedAt >= StaleAfter
 }

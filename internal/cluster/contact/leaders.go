@@ -10,7 +10,6 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/cluster/controller"
 	"github.com/opencmq/cmq/internal/cluster/hosting"
 )
@@ -128,9 +127,6 @@ func (w *Watcher) unreachable(id api.SetID) bool {
 // caught up needs a leader of its own, because operators wait for readiness before they restart the next node.
 func (w *Watcher) CheckLeader(h *hosting.Replica) error {
 	s := h.Host.Status()
-	if mutant.On(mutant.UnreadyDuringElection) {
-		return h.CheckLeader(&s, w.RemoteLeader(h.ID))
-	}
 	if !s.CaughtUp || s.Outside || w.majorityExited(h.ID) {
 		return h.CheckLeader(&s, w.RemoteLeader(h.ID))
 	}
@@ -149,9 +145,6 @@ func (w *Watcher) majorityExited(id api.SetID) bool {
 // CheckRoute returns an error if the clients of a set are better served by another node. If no node reaches the set's leader, it returns
 // nil, so that the loss of one set does not take the nodes without a replica of it out of service.
 func (w *Watcher) CheckRoute(id api.SetID) error {
-	if mutant.On(mutant.ReadyWithoutRoute) {
-		return nil
-	}
 	if !w.unreachable(id) {
 		return nil
 	}

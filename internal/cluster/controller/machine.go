@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/raft/set"
 	"github.com/opencmq/cmq/internal/store"
@@ -228,9 +227,6 @@ func (m *Machine) Waiting() int { return m.bytes }
 
 // dropAbandoned ends the waiting requests whose callers may have given them up, so that they do not take effect afterwards.
 func (m *Machine) dropAbandoned() {
-	if mutant.On(mutant.AbandonedCommandProposed) {
-		return
-	}
 	waiting := m.waiting
 	m.waiting, m.bytes = nil, 0
 	for _, w := range waiting {

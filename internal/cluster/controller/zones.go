@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 )
 
 // A zone is a failure domain, such as a rack, a room or a data center. A set with replicas in three zones survives the loss of any
@@ -40,9 +39,6 @@ func (s *ClusterView) holds(id api.NodeID) bool {
 // sameZone returns how many of others are in the same zone as the node.
 func (s *ClusterView) sameZone(id api.NodeID, others []api.NodeID) (n int) {
 	zone := s.node(id).Zone
-	if mutant.On(mutant.ZonesForgotten) {
-		return 0
-	}
 	for _, o := range others {
 		if zone != "" && s.node(o).Zone == zone {
 			n++

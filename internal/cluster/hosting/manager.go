@@ -130,7 +130,6 @@ func (m *Manager) newMachine(h *Replica) set.Machine {
 		YieldCPU:         func() { clock.Wait(m.cfg.Context, m.cfg.Clock, time.Millisecond, nil) },
 		TransfersPending: func(shard, topic api.ShardID) { m.cfg.Events.TransfersPending(h.ID, shard, topic) },
 		OnJob:            func(shard api.ShardID) { m.cfg.Events.JobStarted(h.ID, shard) },
-		Wall:             func() int64 { return m.cfg.Clock.Now().UnixMilli() },
 
 		NoDowntime: m.clockJumps(),
 

@@ -13,7 +13,6 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/base/vfs"
 	"github.com/opencmq/cmq/internal/base/wake"
 	"github.com/opencmq/cmq/internal/cluster/controller"
@@ -141,9 +140,6 @@ func (m *Manager) localSets() ([]datadir.HeldReplica, error) {
 		}
 	}
 	hasAll := len(id.Sets) == 0 && len(m.cfg.Seeds) == 1 // release 0.1.0 recorded no list, and a single node has all sets
-	if mutant.On(mutant.PlacementFromNodeList) {
-		hasAll = true
-	}
 	if hasAll {
 		for _, s := range m.bootstrapCommand().Sets {
 			add(datadir.HeldReplica{Set: s.ID, Replicas: s.Replicas})
@@ -180,9 +176,6 @@ func (m *Manager) recordSets(open []*Replica) error {
 func (m *Manager) bootstrapCommand() *meta.Bootstrap {
 	id := m.cfg.Identity.Load()
 	b := controller.Plan(uint64(id.ID), m.cfg.Seeds, m.cfg.InitialKey(), &m.cfg.Limits).AtSite(m.cfg.Site)
-	if mutant.On(mutant.PlacementFromNodeList) {
-		return b
-	}
 	if len(id.Sets) > 0 {
 		b.Sets = nil
 		for _, h := range id.Sets {
@@ -200,9 +193,6 @@ func (m *Manager) prepareSets(held []datadir.HeldReplica) (list []*pendingReplic
 		o := &pendingReplica{
 			h:           &Replica{ID: s.Set, node: m.cfg.Self, clock: m.cfg.Clock, replicas: s.Replicas},
 			startsEmpty: id.Promised == id.ID,
-		}
-		if mutant.On(mutant.PlacementFromNodeList) {
-			o.startsEmpty = true
 		}
 		o.h.fs = vfs.Counted(m.cfg.FS, &o.h.written)
 		o.opt = m.storeOptions(o.h)

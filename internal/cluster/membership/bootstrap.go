@@ -14,7 +14,6 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/backoff"
 	"github.com/opencmq/cmq/internal/base/clock"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/cluster/bootstrap"
 	"github.com/opencmq/cmq/internal/cluster/controller"
 	"github.com/opencmq/cmq/internal/raft/transport"
@@ -126,9 +125,6 @@ func (m *Member) proposeBootstrap() (*bootstrap.Plan, error) {
 		isNew := id.Promised == 0 || len(id.Sets) == 0 || m.cfg.Hosting.CheckSetsMatchSite(id.Sets) != nil
 		if isNew {
 			id.Promised, id.Sets = datadir.RandomNumber(), nil
-			if mutant.On(mutant.ClusterIDFromName) {
-				id.Promised = datadir.Number(datadir.ClusterID(m.cfg.Cluster))
-			}
 			for _, s := range controller.Plan(uint64(id.Promised), m.cfg.Seeds, m.cfg.Key, &m.cfg.Limits).AtSite(m.cfg.Site).Sets {
 				id.Sets = append(id.Sets, datadir.HeldReplica{Set: s.ID, Replicas: s.Replicas})
 			}

@@ -2,28 +2,20 @@ package broker
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/core/command"
 )
-
-// Options holds the settings of one replica. They must not influence the state, which is the same on all replicas.
-type Options struct {
-	Replica uint64 // number of the replica; only the mutant ApplyOrder uses it
-}
 
 // Broker is the replicated state of one data set.
 //
 // Invariants: index and time never decrease; a shard id is in at most one of shards and dropped.
 type Broker struct {
-	set     api.SetID
-	options Options
-	index   uint64 // of the last batch
-	time    int64  // cluster time of the last batch, Unix milliseconds
-	sum     uint64 // running hash of everything applied; see mix
-	level   api.Level
+	set   api.SetID
+	index uint64 // of the last batch
+	time  int64  // cluster time of the last batch, Unix milliseconds
+	sum   uint64 // running hash of everything applied; see mix
+	level api.Level
 
 	downtimes  Downtimes
 	display    DisplayClock
@@ -60,8 +52,8 @@ type Broker struct {
 }
 
 // New returns the empty state of a set.
-func New(set api.SetID, o Options) *Broker {
-	return &Broker{set: set, options: o, level: api.FirstLevel, shards: make(map[api.ShardID]*shard), topics: make(map[api.ShardID]subscriptions)}
+func New(set api.SetID) *Broker {
+	return &Broker{set: set, level: api.FirstLevel, shards: make(map[api.ShardID]*shard), topics: make(map[api.ShardID]subscriptions)}
 }
 
 // Index is the raft index of the last batch applied.
@@ -74,14 +66,6 @@ func (b *Broker) Time() int64 { return b.time }
 // applied.
 func (b *Broker) Level() api.Level { return b.level }
 
-// ruleLevel returns the feature level whose rules apply to the current entry, which is the level in force.
-func (b *Broker) ruleLevel() api.Level {
-	if mutant.On(mutant.AppliesRulesAboveLevel) {
-		return api.NewestLevel
-	}
-	return b.level
-}
-
 // Apply applies the operations of the batch at this Raft index. An error means that this program cannot apply the log. The replica
 // must then stop, because skipping the batch would make it diverge from the others.
 func (b *Broker) Apply(index uint64, batch command.Batch, out *Output) error {
@@ -92,41 +76,19 @@ func (b *Broker) Apply(index uint64, batch command.Batch, out *Output) error {
 	out.reset()
 	b.downtimes = b.Downtimes(batch.Time)
 	b.index, b.time = index, max(b.time, batch.Time)
-	if b.ruleLevel() >= api.FeatureTombstoneCleanup {
+	if b.level >= api.FeatureTombstoneCleanup {
 		if b.dropped.rotate(b.time) {
 			b.forgetGone()
 		}
 	}
 	b.batch, b.current = &batch, currentChange{}
 	b.rollHour()
-	if mutant.On(mutant.ServesAgainAfterTimeout) {
-		b.resumeByTimer()
-	}
-	if mutant.On(mutant.ApplyOrder) && b.options.Replica%2 == 1 {
-		return b.applyBackwards(batch, out)
-	}
 	op, it := command.Op{}, batch.Ops()
 	for it.Next(&op) {
 		if err := b.apply(&batch, &op, out); err != nil {
 			return err
 		}
 	}
-	b.updateSum(out)
-	return nil
-}
-
-// applyBackwards implements the mutant ApplyOrder: it applies the operations in reverse order.
-func (b *Broker) applyBackwards(batch command.Batch, out *Output) error {
-	for i := range batch.Count {
-		op, it := command.Op{}, batch.Ops()
-		for range batch.Count - i {
-			it.Next(&op)
-		}
-		if err := b.apply(&batch, &op, out); err != nil {
-			return err
-		}
-	}
-	slices.Reverse(out.Results)
 	b.updateSum(out)
 	return nil
 }

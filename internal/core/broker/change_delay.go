@@ -2,7 +2,6 @@ package broker
 
 import (
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/core/command"
 	"github.com/opencmq/cmq/internal/core/event"
 )
@@ -12,9 +11,6 @@ func (b *Broker) changeDelay(s *shard, op *command.Op, c *api.ChangeDelay, out *
 	if len(c.Positions) == 0 {
 		return api.ErrParameters
 	}
-	if mutant.On(mutant.NewDelayHalved) {
-		c.Delay /= 2
-	}
 	first := command.LaneSeq(c.Positions[0])
 	switch {
 	case c.Due && op.N == 0:
@@ -22,9 +18,6 @@ func (b *Broker) changeDelay(s *shard, op *command.Op, c *api.ChangeDelay, out *
 	case !c.Due && !s.IsDelayed(first):
 		return api.ErrNotDelayed
 	case c.Cancel && !c.Due:
-		if mutant.On(mutant.CancelIgnored) {
-			break
-		}
 		s.Cancel(first)
 	case op.N == 0:
 		return s.RescheduleInGroup(first, c.Delay.Milliseconds())

@@ -18,7 +18,7 @@ import (
 // checks that each message leaves once and in the order of its group, that no message is delivered beyond a limit, and that none is stuck.
 func TestDeadLettersOfAGroupKeepTheirOrder(t *testing.T) {
 	checkHistories(t, 100, func(t *rapid.T) {
-		m := &deadOrderModel{groupModel: &groupModel{T: t, a: New(3, Options{}), restored: New(3, Options{}), now: 1_000_000}, ages: map[int64]uint64{}}
+		m := &deadOrderModel{groupModel: &groupModel{T: t, a: New(3), restored: New(3), now: 1_000_000}, ages: map[int64]uint64{}}
 		m.attrs = api.ShardAttributes{
 			VisibilityTimeout: time.Second, MsgRetention: time.Hour, Groups: api.GroupPolicy{FIFO: true, MaxGroups: rapid.SampledFrom([]int{0, 1}).Draw(t, "groups")},
 			DeadLetter: api.DeadLetterPolicy{Queue: 9, Policy: api.PolicyEither, MaxReceiveCount: rapid.IntRange(1, 2).Draw(t, "receives"), MaxTimeToLive: time.Minute},
@@ -144,7 +144,7 @@ func (m *deadOrderModel) transferDead() {
 
 func TestMessagesWithoutALockCanBeDeletedAfterTheirLastReceive(t *testing.T) {
 	checkHistories(t, 100, func(t *rapid.T) {
-		m := &deadOrderModel{groupModel: &groupModel{T: t, a: New(3, Options{}), restored: New(3, Options{}), now: 1_000_000}}
+		m := &deadOrderModel{groupModel: &groupModel{T: t, a: New(3), restored: New(3), now: 1_000_000}}
 		m.attrs = api.ShardAttributes{MsgRetention: time.Hour, Groups: api.GroupPolicy{FIFO: true}, DeadLetter: api.DeadLetterPolicy{Queue: 9, MaxReceiveCount: 1}}
 		m.apply(&api.RaiseLevel{Level: api.NewestLevel})
 		m.apply(&api.OpenShard{Version: 1, Attributes: m.attrs})

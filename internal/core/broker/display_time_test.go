@@ -54,7 +54,7 @@ func TestClockIsPartOfTheState(t *testing.T) {
 	r.one(start+2, command.Op{Call: &command.SetClock{Ahead: 7}})
 	r.one(start+2, command.Op{Call: &command.SetClock{Ahead: -5}})
 	r.one(start+9, command.Op{Call: &command.SetClock{Ahead: -5}})
-	b, err := Decode(r.b.set, r.b.Encode(), Options{})
+	b, err := Decode(r.b.set, r.b.Encode())
 	if err != nil || len(b.DisplayClock()) != 1 || b.DisplayClock().At(start+1) != start+1 || b.DisplayClock().At(start+2) != start-3 || b.Digest() != r.b.Digest() {
 		t.Fatalf("%+v, %v from the snapshot", b.DisplayClock(), err)
 	}

@@ -71,7 +71,7 @@ func (a Downtimes) Since(now, long int64) (since, changes int64) {
 
 // Downtimes returns the set's downtimes as they will be if the next batch has the time now.
 func (b *Broker) Downtimes(now int64) Downtimes {
-	if b.ruleLevel() < api.FeatureDowntimeExclusion {
+	if b.level < api.FeatureDowntimeExclusion {
 		return nil
 	}
 	return b.downtimes.with(b.time, now)

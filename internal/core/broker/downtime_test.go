@@ -63,7 +63,7 @@ func TestGapInTheLogIsDowntime(t *testing.T) {
 	touch(now + day)
 	touch(now + day + minute)
 	want := Downtimes{{now, now + day}, {now + day, now + day + minute}}
-	b, err := Decode(r.b.set, r.b.Encode(), Options{})
+	b, err := Decode(r.b.set, r.b.Encode())
 	if err != nil || len(b.downtimes) != 2 || b.downtimes[0] != want[0] || b.downtimes[1] != want[1] || b.Digest() != r.b.Digest() {
 		t.Fatalf("%v, %v from the snapshot", b.downtimes, err)
 	}

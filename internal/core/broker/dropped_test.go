@@ -33,7 +33,7 @@ func TestDroppedShardsAreForgotten(t *testing.T) {
 		if forgets := months < 2*weeks; forgets != (level >= api.FeatureTombstoneCleanup) {
 			t.Errorf("level %d: the snapshot has %d bytes after two weeks, %d after two months", level, weeks, months)
 		}
-		restored, err := Decode(7, r.b.Encode(), Options{})
+		restored, err := Decode(7, r.b.Encode())
 		if err != nil || restored.Digest() != r.b.Digest() {
 			t.Fatalf("level %d: %v", level, err)
 		}

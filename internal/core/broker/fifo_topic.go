@@ -2,7 +2,6 @@ package broker
 
 import (
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/core/command"
 	"github.com/opencmq/cmq/internal/core/queue"
 )
@@ -48,9 +47,6 @@ func (b *Broker) matchWithoutDuplicates(op *command.Op, c *api.Publish, r *Resul
 			s.Adjust(dedupAttributes(c.DedupPerGroup))
 		}
 		duplicate := s.Duplicates(op.Keys)
-		if mutant.On(mutant.TopicDeliversDuplicate) {
-			duplicate = nil
-		}
 		err = b.match(op, c, duplicate)
 		if err == nil {
 			err = s.AdmitSend(op.Keys, op.N, false)

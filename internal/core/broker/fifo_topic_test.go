@@ -58,7 +58,7 @@ func TestFIFOTopicAgainstModel(t *testing.T) {
 			require.Equal(rt, len(keys)-len(delivered), result.Duplicates)
 			require.Equal(rt, delivered, r.placedSlots()[queue])
 			if rapid.Bool().Draw(rt, "restore") {
-				restored, err := Decode(7, r.b.Encode(), Options{})
+				restored, err := Decode(7, r.b.Encode())
 				require.NoError(rt, err)
 				r.b = restored
 			}

@@ -2,7 +2,6 @@ package broker
 
 import (
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/core/command"
 	"github.com/opencmq/cmq/internal/core/event"
 	"github.com/opencmq/cmq/internal/core/meter"
@@ -35,12 +34,6 @@ func (b *Broker) beginFeedChange(unit api.ShardID, c *command.FeedHeader) {
 		t.role, t.feed, t.next = Seeding, c.Feed, 1
 	}
 	wanted := c.Number == t.next
-	if mutant.On(mutant.GapAccepted) {
-		wanted = c.Number >= t.next
-	}
-	if mutant.On(mutant.ChangeAppliedTwice) {
-		wanted = c.Number <= t.next
-	}
 	if t.feed == c.Feed && wanted {
 		t.next = max(t.next, c.Number+1)
 		b.current.ownership = t
@@ -70,9 +63,6 @@ func (b *Broker) follow(batch *command.Batch, op *command.Op, r *Result, out *Ou
 		fits = t.role == Following && b.belongsToUnit(t, op)
 		if fits {
 			t.time, b.following = b.current.time, t
-			if mutant.On(mutant.CopyUsesLocalTime) {
-				t.time = b.time
-			}
 			defer func() { b.following = nil }()
 			return b.execute(batch, op, r, out)
 		}
@@ -197,9 +187,6 @@ func (b *Broker) stage(t *ownership, op *command.Op, c *command.Stage, out *Outp
 func (b *Broker) placeStaged(op *command.Op, c *command.Stage, note func(lane int64, seq, n uint64) (had uint64), notePrepared func(queue.PreparedMessage) bool, out *Output) {
 	slot := op.First
 	for _, run := range c.Runs {
-		if mutant.On(mutant.ImportedNow) {
-			run.Sent = b.time
-		}
 		if run.Lane == PreparedLane {
 			h := queue.PreparedMessage{ID: api.MsgID(run.Seq), Index: b.index, Slot: slot, Bytes: b.batch.BodyBytes(slot, 1), Sent: run.Sent}
 			if notePrepared(h) {

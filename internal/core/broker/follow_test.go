@@ -23,7 +23,7 @@ func TestCopiesFollow(t *testing.T) {
 		if keyed {
 			h.attributes = withGroupPolicies(h.attributes)
 		}
-		c := &copies{history: h, keyed: keyed, to: New(9, Options{}), skew: rapid.SampledFrom([]int64{0, -900_000, 1 << 33}).Draw(t, "skew")}
+		c := &copies{history: h, keyed: keyed, to: New(9), skew: rapid.SampledFrom([]int64{0, -900_000, 1 << 33}).Draw(t, "skew")}
 		c.play(shardIDs[0], topicID.Shard())
 	})
 }
@@ -110,7 +110,7 @@ func (c *copies) run() {
 		}
 		c.here(ops...)
 		if c.below("restore", 8) == 0 {
-			restored, err := Decode(9, c.to.Encode(), Options{})
+			restored, err := Decode(9, c.to.Encode())
 			if err != nil || restored.Digest() != c.to.Digest() {
 				c.Fatalf("the snapshot of the copies' set: %v", err)
 			}

@@ -172,13 +172,13 @@ func FuzzApply(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
-		b := New(1, Options{})
+		b := New(1)
 		d := &byteSource{data}
 		for len(d.data) > 0 {
 			play(t, b, d, 5)
 			ask(t, b)
 			snapshot := b.Encode()
-			restored, err := Decode(1, snapshot, Options{})
+			restored, err := Decode(1, snapshot)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -197,17 +197,17 @@ func FuzzDecode(f *testing.F) {
 		for k := range seed {
 			seed[k] = byte((k*k*5 + i*77 + k*(i+1)) >> (i % 3))
 		}
-		b := New(1, Options{})
+		b := New(1)
 		play(&testing.T{}, b, &byteSource{seed}, 30)
 		f.Add(b.Encode(), seed)
 	}
 	f.Fuzz(func(t *testing.T, snapshot, ops []byte) {
-		b, err := Decode(1, snapshot, Options{})
+		b, err := Decode(1, snapshot)
 		if err != nil {
 			return
 		}
 		ask(t, b)
-		again, err := Decode(1, b.Encode(), Options{})
+		again, err := Decode(1, b.Encode())
 		if err != nil || again.Digest() != b.Digest() {
 			t.Fatalf("not the same after a second round: %v", err)
 		}

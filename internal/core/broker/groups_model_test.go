@@ -134,7 +134,7 @@ func addKeys(t *rapid.T, call api.Call) {
 }
 
 func newGroupModel(t *rapid.T) *groupModel {
-	m := &groupModel{T: t, a: New(3, Options{}), restored: New(3, Options{}), now: 1_000_000, version: 1, ids: map[api.MessageKeys]rememberedID{}}
+	m := &groupModel{T: t, a: New(3), restored: New(3), now: 1_000_000, version: 1, ids: map[api.MessageKeys]rememberedID{}}
 	m.attrs = withGroupPolicies(rapid.Just(api.ShardAttributes{VisibilityTimeout: time.Second, MsgRetention: time.Hour})).Draw(t, "attributes")
 	m.groupedDelay, m.held = rapid.IntRange(0, 3).Draw(t, "grouped delay") > 0, map[int64]bool{}
 	m.attrs.Rewind = rapid.SampledFrom([]time.Duration{0, time.Hour}).Draw(t, "rewind")
@@ -162,7 +162,7 @@ func (m *groupModel) try(call api.Call) *Result {
 	require.NoError(m, m.a.Apply(m.a.Index()+1, batch, &m.out))
 	require.Equal(m, m.a.Encode(), m.restored.Encode(), "the state of a replica that was restored")
 	if m.a.Index()%3 == 0 {
-		m.restored, err = Decode(3, m.restored.Encode(), Options{})
+		m.restored, err = Decode(3, m.restored.Encode())
 		require.NoError(m, err)
 	}
 	return &m.out.Results[0]

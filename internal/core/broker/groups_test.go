@@ -76,7 +76,7 @@ func (r *groupRig) relock(name string, lock time.Duration) {
 }
 
 func (r *groupRig) restore() {
-	b, err := Decode(7, r.b.Encode(), Options{})
+	b, err := Decode(7, r.b.Encode())
 	require.NoError(r.t, err)
 	r.b = b
 }

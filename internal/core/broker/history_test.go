@@ -115,7 +115,7 @@ type history struct {
 func newHistory(t *rapid.T, a *rapid.Generator[api.ShardAttributes]) *history {
 	return &history{
 		T: t, attributes: a, m: newModel(), builder: command.NewBuilder(), now: 1_000_000,
-		a: New(3, Options{Replica: 2}), b: New(3, Options{Replica: 5}), lanes: []int64{0},
+		a: New(3), b: New(3), lanes: []int64{0},
 	}
 }
 
@@ -670,7 +670,7 @@ func (h *history) compareSnapshot() {
 	if !bytes.Equal(bytes.Join(parts, nil), h.snapshot) {
 		h.Fatal("the writer is not the snapshot of the moment it was begun")
 	}
-	want, err := Decode(3, h.snapshot, Options{})
+	want, err := Decode(3, h.snapshot)
 	if err != nil {
 		h.Fatal(err)
 	}
@@ -733,7 +733,7 @@ func (h *history) compareLanes(asked *Broker, id api.ShardID, s *modelShard) {
 // restore replaces one replica with the state decoded from its snapshot.
 func (h *history) restore() {
 	snapshot := h.b.Encode()
-	b, err := Decode(3, snapshot, Options{Replica: 7})
+	b, err := Decode(3, snapshot)
 	if err != nil {
 		h.Fatal(err)
 	}

@@ -10,7 +10,7 @@ import (
 func (b *Broker) job(s *shard, op *command.Op, r *Result) {
 	_, reclaims := op.Call.(*command.Reclaim)
 	switch {
-	case b.ruleLevel() < api.FeatureJobs:
+	case b.level < api.FeatureJobs:
 		r.Err = api.ErrUpgradePending
 		return
 	case s.sub != nil && !(reclaims && s.MovesByID()):

@@ -23,7 +23,7 @@ func TestLevelIsPartOfTheState(t *testing.T) {
 	if got := r.one(start, command.Op{Call: &api.RaiseLevel{Level: api.FirstLevel}}); got.Number != uint64(api.Level2) || r.b.Level() != api.Level2 {
 		t.Fatalf("%+v, level %d after a lower one", got, r.b.Level())
 	}
-	restored, err := Decode(7, r.b.Encode(), Options{})
+	restored, err := Decode(7, r.b.Encode())
 	if err != nil || restored.Level() != api.Level2 || restored.Digest() != r.b.Digest() || first == r.b.Digest() {
 		t.Fatalf("level %d from the snapshot, %v", restored.Level(), err)
 	}
@@ -36,7 +36,7 @@ func TestUnknownLevelIsRefusedAndNamed(t *testing.T) {
 		t.Error(err)
 	}
 	r.b.level = api.NewestLevel + 1
-	if _, err := Decode(7, r.b.Encode(), Options{}); err == nil || !strings.Contains(err.Error(), "this program supports levels up to") {
+	if _, err := Decode(7, r.b.Encode()); err == nil || !strings.Contains(err.Error(), "this program supports levels up to") {
 		t.Error(err)
 	}
 }

@@ -5,7 +5,6 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/codec"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/core/command"
 	"github.com/opencmq/cmq/internal/core/sorted"
 )
@@ -265,9 +264,6 @@ func (b *Broker) applySitePolicy(id api.ShardID, s *shard, created bool, out *Ou
 	// The mirror relies on api.SiteWait until it has received this change; see mirrorState.waitEndedAt.
 	case w.mode == api.SiteWait && mode != api.SiteWait:
 		w.mode = mode
-		if mutant.On(mutant.StopsWaitingUnannounced) {
-			break
-		}
 		w.waitEndedAt = w.position.Number
 	case w.mode == api.SiteAsync && mode != api.SiteAsync:
 		w.mode = mode

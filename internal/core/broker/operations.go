@@ -15,7 +15,7 @@ func (b *Broker) change(s *shard, batch *command.Batch, op *command.Op, r *Resul
 		b.send(s, op, c, r, out)
 	case *api.Receive:
 		at := len(out.deliveries)
-		out.deliveries, r.Err = s.Receive(b.ruleLevel(), b.now(s, 0), c, out.deliveries)
+		out.deliveries, r.Err = s.Receive(b.level, b.now(s, 0), c, out.deliveries)
 		r.Deliveries = out.deliveries[at:len(out.deliveries):len(out.deliveries)]
 		s.ownership.hashDeliveries(r.Deliveries)
 	case *api.Delete, *api.Release, *api.ChangeVisibility, *api.DeadLetterNow:
@@ -29,7 +29,7 @@ func (b *Broker) change(s *shard, batch *command.Batch, op *command.Op, r *Resul
 		s.Clear()
 		out.Cleared = append(out.Cleared, op.Shard)
 	case *command.Expire:
-		s.Expire(b.ruleLevel(), c.Watermarks)
+		s.Expire(b.level, c.Watermarks)
 	case *api.SetShard:
 		if c.Version > s.version {
 			s.version = c.Version
@@ -74,7 +74,7 @@ func (b *Broker) change(s *shard, batch *command.Batch, op *command.Op, r *Resul
 
 // applyToHandles applies Delete, Release, ChangeVisibility and GiveUp. Each handle gets its own result.
 func (b *Broker) applyToHandles(s *shard, call api.Call, r *Result, out *Output) {
-	if _, gives := call.(*api.DeadLetterNow); gives && b.ruleLevel() < api.FeatureDeadLetterReason {
+	if _, gives := call.(*api.DeadLetterNow); gives && b.level < api.FeatureDeadLetterReason {
 		r.Err = api.ErrUpgradePending
 		return
 	}
@@ -93,7 +93,7 @@ func (b *Broker) applyToHandles(s *shard, call api.Call, r *Result, out *Output)
 			if c.DeadLetter { // the leader saw a dead-letter queue; if that is gone, the lock ends now
 				lock = 0
 			}
-			deadLetter := c.DeadLetter && len(c.Receipts) == 0 && b.ruleLevel() >= api.FeatureImmediateDeadLetter
+			deadLetter := c.DeadLetter && len(c.Receipts) == 0 && b.level >= api.FeatureImmediateDeadLetter
 			err = s.ChangeVisibility(claim(h, c.Receipts, i, c.RequireLock), b.now(s, 0), lock, deadLetter)
 			if c.UntilRetry && err == nil {
 				s.MarkRetry(h, lock)

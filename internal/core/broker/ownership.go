@@ -3,7 +3,6 @@ package broker
 import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/codec"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/core/command"
 	"github.com/opencmq/cmq/internal/core/sorted"
 )
@@ -84,12 +83,6 @@ type ownershipState struct {
 
 // serves reports whether the unit accepts requests on this set. t may be nil.
 func (t *ownership) serves() bool {
-	if mutant.On(mutant.AnswersAfterHandOver) && t != nil && t.role == HandedOver {
-		return true
-	}
-	if mutant.On(mutant.ServesAfterSwitch) && t != nil && t.local.handOverUnacked {
-		return true
-	}
 	return t == nil || t.role == Active || t.role == Shipping
 }
 
@@ -238,15 +231,6 @@ func (b *Broker) forgetGone() {
 	for _, t := range sorted.AsMap(&b.ownerships).Values() {
 		if t.role == Gone && t.time <= since {
 			sorted.AsMap(&b.ownerships).Delete(t.id)
-		}
-	}
-}
-
-// resumeByTimer implements the mutant ServesAgainAfterTimeout: a unit that has handed over serves again after a second.
-func (b *Broker) resumeByTimer() {
-	for _, t := range sorted.AsMap(&b.ownerships).Values() {
-		if t.role == HandedOver && t.at(b.time)-t.time > 1000 {
-			t.role = Active
 		}
 	}
 }

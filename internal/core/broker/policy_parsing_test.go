@@ -27,7 +27,7 @@ func TestFirstPublishAfterARestartParsesNoPolicy(t *testing.T) {
 	for i := range 6 {
 		r.subscribe(api.SubscriptionID(1+i), withPolicy(halfAnEntryOfPolicy, true))
 	}
-	restarted, err := Decode(r.b.set, r.b.Encode(), Options{})
+	restarted, err := Decode(r.b.set, r.b.Encode())
 	require.NoError(t, err)
 	require.Zero(t, unparsedBytes(restarted))
 }

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/core/command"
 	"github.com/opencmq/cmq/internal/core/event"
 	"github.com/opencmq/cmq/internal/core/filterpolicy"
@@ -76,11 +75,7 @@ func (b *Broker) applyFilters(op *command.Op, c *api.Publish, duplicate []bool, 
 	b.candidates, b.filtered = b.candidates[:0], b.filtered[:0]
 	for _, s := range b.topics[op.Shard] {
 		inputs |= s.shard.sub.filter.Inputs()
-		accepted := s.shard.sub.filter.AcceptsPublication(&c.Publication)
-		if mutant.On(mutant.FilterAfterStore) {
-			accepted = true
-		}
-		if accepted {
+		if s.shard.sub.filter.AcceptsPublication(&c.Publication) {
 			b.candidates = append(b.candidates, s)
 		} else if !s.shard.sub.Inactive {
 			b.filtered = append(b.filtered, Counted{s.id, distinct})
@@ -100,11 +95,7 @@ func (b *Broker) applyFilters(op *command.Op, c *api.Publish, duplicate []bool, 
 		}
 		message, before := messageForFilters(c, i, inputs, budget, bodies), len(b.shares)
 		for _, s := range b.candidates {
-			accepted := s.shard.sub.filter.AcceptsContent(&message)
-			if mutant.On(mutant.FilterAfterStore) {
-				accepted = true
-			}
-			if accepted {
+			if s.shard.sub.filter.AcceptsContent(&message) {
 				b.shares = append(b.shares, share{s, op.First + uint16(i), n})
 			} else if !s.shard.sub.Inactive {
 				b.filtered = append(b.filtered, Counted{s.id, int64(n)})
@@ -119,9 +110,6 @@ func (b *Broker) applyFilters(op *command.Op, c *api.Publish, duplicate []bool, 
 
 // messageForFilters returns the parts of the i-th message that the topic's filters read.
 func messageForFilters(c *api.Publish, i int, inputs topic.Inputs, budget *filterpolicy.Budget, bodies bodySource) (m topic.Message) {
-	if mutant.On(mutant.PolicyOfFirstMessage) && inputs&(topic.Attributes|topic.Body) != 0 {
-		i = 0
-	}
 	var attributes api.PackedAttributes
 	var body []byte
 	if len(c.Attributes) > 0 {

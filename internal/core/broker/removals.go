@@ -5,7 +5,6 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/codec"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/core/command"
 	"github.com/opencmq/cmq/internal/core/event"
 )
@@ -98,11 +97,8 @@ func removalBy(call api.Call, by api.Caller, s *shard) api.Removal {
 
 func (b *Broker) recordRemoval(s *shard, r Removed, out *Output) {
 	how, n := r.How, r.N
-	if mutant.On(mutant.ExpiryNotCounted) && how == api.DiscardExpired {
-		return
-	}
 	out.Removed = append(out.Removed, r)
-	if !how.IsDiscard() || b.ruleLevel() < api.FeatureDiscardCounts {
+	if !how.IsDiscard() || b.level < api.FeatureDiscardCounts {
 		return
 	}
 	d := new(discards)
@@ -124,7 +120,7 @@ func (b *Broker) discardAll(id api.ShardID, s *shard, out *Output) {
 	}
 	out.Removed = append(out.Removed, Removed{id, api.DiscardOwnerDeleted, n, s.PreparedCount()})
 	events := b.eventsOf(id, b.caller.WithRemoval(api.DiscardOwnerDeleted), out)
-	if events != nil && b.ruleLevel() >= api.FeatureDiscardCounts {
+	if events != nil && b.level >= api.FeatureDiscardCounts {
 		events.Epoch = s.ownership.eventEpoch() // the broker may have forgotten the ownership already
 		events.Add(event.Event{Kind: event.Cleared})
 	}
@@ -152,7 +148,7 @@ func (b *Broker) setDiscards(t *ownership, id api.ShardID, c *command.SetDiscard
 	if t.role != Following || s == nil || s.ownership != t {
 		return false
 	}
-	if b.ruleLevel() < api.FeatureDiscardCounts {
+	if b.level < api.FeatureDiscardCounts {
 		return true
 	}
 	b.saveForSnapshot(id, s)

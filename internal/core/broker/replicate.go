@@ -2,7 +2,6 @@ package broker
 
 import (
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/core/command"
 	"github.com/opencmq/cmq/internal/core/queue"
 )
@@ -41,12 +40,6 @@ func (b *Broker) beginMirrorChange(unit api.ShardID, c *command.MirrorHeader, r 
 // expects reports whether number is that of the mirror's next change. Duplicates and gaps are both refused.
 func (t *ownership) expects(number uint64) bool {
 	has := t.mirror.position.Number
-	if mutant.On(mutant.MirrorAcceptsGap) {
-		return number > has
-	}
-	if mutant.On(mutant.MirrorAppliesTwice) && number == has {
-		return true
-	}
 	return number == has+1
 }
 
@@ -78,9 +71,6 @@ func (b *Broker) beginSeed(unit api.ShardID, c *command.MirrorHeader, out *Outpu
 		return 0
 	}
 	if c.Purpose == command.PurposeReplace && t.role == Demoted {
-		b.wipe(t, out)
-	}
-	if mutant.On(mutant.SeedDropsMirror) {
 		b.wipe(t, out)
 	}
 	t.local.promised, t.local.seed, t.next, t.state = c.Position, b.index<<20+uint64(len(out.Results)), 1, nil
@@ -118,9 +108,6 @@ func (b *Broker) replicate(batch *command.Batch, op *command.Op, r *Result, out 
 		fits = !seeds && b.belongsToUnit(t, op)
 		if fits {
 			t.time, b.following = b.current.time, t
-			if mutant.On(mutant.MirrorUsesLocalTime) {
-				t.time = b.time
-			}
 			err = b.execute(batch, op, r, out)
 			b.following = nil
 		}

@@ -16,7 +16,7 @@ type rig struct {
 }
 
 func newRig(t testing.TB) *rig {
-	return &rig{t: t, b: New(7, Options{}), builder: command.NewBuilder()}
+	return &rig{t: t, b: New(7), builder: command.NewBuilder()}
 }
 
 // build makes one batch of the operations.

@@ -153,7 +153,7 @@ func (s *script) stored(want api.MsgID, id, epoch, number, acked uint64) api.Msg
 // reopened continues with the state restored from a snapshot.
 func (s *script) reopened() {
 	s.t.Helper()
-	b, err := Decode(7, s.b.Encode(), Options{})
+	b, err := Decode(7, s.b.Encode())
 	if err != nil {
 		s.t.Fatal(err)
 	}

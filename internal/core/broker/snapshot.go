@@ -164,8 +164,8 @@ func appendArrivals(buf []byte, list []arrival) []byte {
 }
 
 // Decode restores the state of the set from a snapshot. The error says what is wrong with the snapshot.
-func Decode(set api.SetID, snapshot []byte, o Options) (*Broker, error) {
-	b := New(set, o)
+func Decode(set api.SetID, snapshot []byte) (*Broker, error) {
+	b := New(set)
 	var all subscriptions
 	h, err := walk(set, [][]byte{snapshot}, false, func(id api.ShardID, s *shard) error {
 		all = append(all, subscription{id, s})

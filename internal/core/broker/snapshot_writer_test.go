@@ -116,7 +116,7 @@ func TestSumDistinguishesHistories(t *testing.T) {
 		r.one(1000, command.Op{Shard: id, Call: &api.OpenShard{}})
 		r.one(1000, command.Op{Shard: id, Call: &api.Send{Bodies: bodies(2)}})
 		r.one(1000, op)
-		restored, err := Decode(7, r.b.Encode(), Options{})
+		restored, err := Decode(7, r.b.Encode())
 		if err != nil || restored.Sum() != r.b.Sum() {
 			t.Fatalf("%s: the sum is not restored: %v", name, err)
 		}

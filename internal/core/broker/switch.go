@@ -2,7 +2,6 @@ package broker
 
 import (
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 )
 
 // mirrorStep applies one step of a switchover or failover, or the leader's decision to wait or not to wait for the mirror. A
@@ -56,7 +55,7 @@ func (b *Broker) ownershipForMirrorStep(unit api.ShardID, c *api.MirrorControl) 
 	t := b.ownershipOf(unit)
 	switches := c.Step == api.MirrorHandOver || c.Step == api.MirrorPromote || c.Step == api.MirrorDemote
 	switch absent := b.vacant(unit); {
-	case b.ruleLevel() < api.FeatureSites:
+	case b.level < api.FeatureSites:
 		return nil, api.ErrUpgradePending
 	case !c.Step.Logged() || t != nil && t.id != unit:
 		return nil, api.ErrParameters
@@ -177,10 +176,7 @@ func (b *Broker) promote(t *ownership, c *api.MirrorControl, out *Output) {
 	forks := t.role != Active
 	// In mode api.SiteWait, the old site transfers nothing before an in-sync mirror has all earlier changes, so dead letters keep their
 	// numbers and arrive once. Outboxes also keep theirs, because the removal of a dead-letter policy does not change an outbox.
-	renumbers := t.promotionUnsafe() && b.ruleLevel() >= api.FeatureRenumberOnFailover
-	if mutant.On(mutant.DeadLettersNotRenumbered) {
-		renumbers = false
-	}
+	renumbers := t.promotionUnsafe() && b.level >= api.FeatureRenumberOnFailover
 	if forks {
 		b.recordForkPoint(t, out)
 	}
@@ -196,9 +192,7 @@ func (b *Broker) promote(t *ownership, c *api.MirrorControl, out *Output) {
 		return
 	}
 	for _, m := range b.members(t.id) {
-		if !mutant.On(mutant.PromotedWithoutAdvance) {
-			m.shard.AdvanceToEpochBase(max(t.epochBase(), m.shard.HighestCounter()+minAdvance))
-		}
+		m.shard.AdvanceToEpochBase(max(t.epochBase(), m.shard.HighestCounter()+minAdvance))
 		if renumbers && !m.shard.forwards() {
 			m.shard.RenumberDeadLetters()
 		}

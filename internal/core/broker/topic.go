@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/core/topic"
 )
 
@@ -97,9 +96,6 @@ func (b *Broker) subscribe(id api.ShardID, s *shard) {
 }
 
 func (b *Broker) unsubscribe(id api.ShardID, s *shard) {
-	if mutant.On(mutant.UnsubscribeLeavesReferences) {
-		return
-	}
 	if s.sub == nil {
 		return
 	}

@@ -214,7 +214,7 @@ func TestSubscriptionsSurviveASnapshot(t *testing.T) {
 	a, b := r.subscribe(2, tagged("x")), r.subscribe(3, forward)
 	unsubscribed := r.subscribe(4, nil)
 	r.one(start, command.Op{Shard: unsubscribed, Call: &api.DropShard{}})
-	restored, err := Decode(7, r.b.Encode(), Options{})
+	restored, err := Decode(7, r.b.Encode())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,7 +6,6 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/codec"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/core/queue"
 )
 
@@ -36,9 +35,6 @@ func (b *Broker) Freeze(unit api.ShardID, now int64) *UnitSnapshot {
 	for i := range f.members {
 		f.members[i].shard = f.members[i].shard.freeze()
 		f.members[i].shard.ReleaseKept()
-		if mutant.On(mutant.DedupIDsLostInMove) {
-			f.members[i].shard.ForgetDedupIDs()
-		}
 	}
 	return f
 }

@@ -48,7 +48,7 @@ func TestManyExpiredLocksAreProcessedOverSeveralBatches(t *testing.T) {
 	s.invalid(s.release(handles[locks-1]))
 
 	// A replica that is restored midway reaches the same state.
-	other, err := Decode(7, s.b.Encode(), Options{})
+	other, err := Decode(7, s.b.Encode())
 	if err != nil {
 		t.Fatal(err)
 	}

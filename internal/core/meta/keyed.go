@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/core/meta/sortedmap"
 )
 
@@ -57,9 +56,6 @@ func checkShardedChange(q *api.Queue, a *api.QueueAttributes) *api.Error {
 // GetsOrderedDeadLetters reports whether a queue is the dead-letter queue of a FIFO queue or subscription. Sealing would spread a group
 // over two shards, which a redrive returns in parallel. So the callers that plan relocations move such a queue only by copying.
 func (t *Table) GetsOrderedDeadLetters(id api.QueueID) bool {
-	if mutant.On(mutant.DeadLetterQueueSealed) {
-		return false
-	}
 	if !t.isDeadLetter(id) {
 		return false
 	}

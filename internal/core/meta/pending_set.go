@@ -5,7 +5,6 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/codec"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/core/meta/sortedmap"
 )
 
@@ -130,9 +129,6 @@ func (t *tables) NextSet() api.SetID {
 	last := sortedmap.MaxKey(t.sets)
 	if len(t.abortedSets) > 0 {
 		last = max(last, t.abortedSets[len(t.abortedSets)-1])
-	}
-	if mutant.On(mutant.SetNumberUsedAgain) {
-		last = sortedmap.MaxKey(t.sets)
 	}
 	if _, highest := t.Site().SetRange(); last >= highest {
 		return 0

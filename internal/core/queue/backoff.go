@@ -4,7 +4,6 @@ import (
 	"math"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 )
 
 // After a lock ends without a delete, a message of a queue with an api.Backoff stays in the in-flight table for a pause. Its handle
@@ -46,9 +45,6 @@ func (s *Shard) pauseAfter(f *flight) uint32 {
 	}
 	limit := min(uint64(b.Limit().Milliseconds()), math.MaxUint32)
 	pause := min(min(uint64(b.Delay.Milliseconds()), limit)<<min(f.count-1, 31), limit)
-	if mutant.On(mutant.BackoffNotDoubled) {
-		pause = uint64(b.Delay.Milliseconds())
-	}
 	jitter := (uint64(f.lane) + f.seq*phi + uint64(f.count)) * phi >> 56
 	return uint32(min(pause+pause*jitter/(5<<8), limit))
 }

@@ -3,7 +3,6 @@ package queue
 import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/codec"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/core/command"
 	"github.com/opencmq/cmq/internal/core/delay"
 	"github.com/opencmq/cmq/internal/core/event"
@@ -15,9 +14,6 @@ import (
 
 // holdForGroup holds the lane of a delayed message if the message belongs into a group.
 func (s *Shard) holdForGroup(due int64, key api.GroupKey) {
-	if mutant.On(mutant.DueMessageLeavesGroup) {
-		return
-	}
 	if s.hasGroupLane(key, 0) {
 		s.delayed.Hold(due)
 	}

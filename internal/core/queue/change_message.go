@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/core/command"
 	"github.com/opencmq/cmq/internal/core/event"
 )
@@ -52,9 +51,6 @@ func (s *Shard) findChangeable(at command.LaneSeq, force bool) (f *flight, refus
 	if len(found) == 0 {
 		return nil, api.ErrNoSuchMessage
 	}
-	if mutant.On(mutant.TakenWithoutForce) {
-		force = true
-	}
 	if !force && found[0].isHeld(s.now) {
 		return nil, api.ErrInFlight
 	}
@@ -79,9 +75,6 @@ func (s *Shard) release(f *flight) {
 	removed := s.removeFlight(f.counter)
 	if removed.isHeld(s.now) {
 		removed.first++
-	}
-	if mutant.On(mutant.TakenReceiptStaysValid) {
-		removed.first = f.first
 	}
 	s.reportLock(event.LockEnded, &removed, s.now)
 	s.unlock(removed)

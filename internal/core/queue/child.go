@@ -5,20 +5,13 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/codec"
-	"github.com/opencmq/cmq/internal/base/mutant"
 )
 
 // NewAtFloor returns an empty shard whose delivery counter, transfer numbers and positions all begin at floor.
 func NewAtFloor(ordinal uint8, a api.ShardAttributes, floor uint64) Shard {
 	s := New(ordinal, a)
 	s.counter, s.sent = min(floor, maxHandleFloor), floor
-	if mutant.On(mutant.HandlesRestart) {
-		s.counter = 0
-	}
 	s.main = lane{low: floor, floor: floor, age: floor, cursor: floor, tail: floor}
-	if mutant.On(mutant.DeadLetterNumbersRestart) {
-		return s
-	}
 	if floor > 0 {
 		s.dead = &deadList{next: floor}
 	}
@@ -56,9 +49,6 @@ func (s *Shard) limit() uint64 {
 
 // AppendSessions appends the producer sessions, for child shards to inherit.
 func (s *Shard) AppendSessions(b []byte) []byte {
-	if mutant.On(mutant.SealLeavesSessions) {
-		s = new(Shard)
-	}
 	return s.appendSessions(b)
 }
 

@@ -43,7 +43,6 @@ func (s *Shard) resolve(c Claim) (f *flight, redelivered bool, refusal *api.Erro
 
 // Delete deletes the message of a claim; see api.Delete.
 func (s *Shard) Delete(c Claim) *api.Error {
-	c.Handle = s.currentHandle(c.Handle)
 	f, _, refusal := s.resolve(c)
 	switch {
 	case refusal != nil:
@@ -73,7 +72,6 @@ func (s *Shard) ChangeVisibility(c Claim, now, lock int64, deadLetter bool) *api
 	case deadLetter && s.hasDeadLetterQueue():
 		removed := s.removeFlight(f.counter)
 		s.reportLock(event.LockEnded, &removed, now)
-		s.recordEndedDelivery(removed)
 		s.deadLetter(removed.run())
 	case c.Receipt == nil || lock > 0 || f.lockEnd() > now: // ending a lock again would restart the pause
 		s.changeLock(f.counter, now, lock)

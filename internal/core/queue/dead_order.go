@@ -2,7 +2,6 @@ package queue
 
 import (
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 )
 
 // With groups.orderedDeadLetters, a message of a FIFO group enters the dead list only when no earlier message of the group is left.
@@ -16,9 +15,6 @@ import (
 // orderDeadLetters switches that rule on for as long as the shard has groups. An operation does this, and not the feature level, because
 // a mirror must change its rules together with the active shard. The order can break only after a receive, so each receive asks for it.
 func (s *Shard) orderDeadLetters() {
-	if mutant.On(mutant.DeadLetterPassesLock) {
-		return
-	}
 	if s.groups != nil && s.FIFO() {
 		s.groups.orderedDeadLetters = true
 	}

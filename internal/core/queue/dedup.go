@@ -4,7 +4,6 @@ import (
 	"cmp"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 )
 
 // Stored identifies a message that a send or a publish has stored.
@@ -26,9 +25,6 @@ func (s *Shard) dedupID(keys api.KeyHashes) (id api.DedupHash, remembered bool) 
 // dedupHorizon returns the newest send time that is outside the deduplication window.
 func (s *Shard) dedupHorizon() int64 {
 	window := s.attributes.Value().Dedup.Window.Milliseconds()
-	if mutant.On(mutant.DedupIDOutlivesWindow) {
-		window *= 3
-	}
 	return s.now - window
 }
 
@@ -60,10 +56,6 @@ func (s *Shard) AdmitSend(keys []api.KeyHashes, n int, delayed bool) *api.Error 
 	case s.exceedsLimit(n):
 		return api.ErrHeapFull
 	case ids > 0 && s.dedupIDs.len()+ids > limit:
-		if mutant.On(mutant.FullDedupTableEvicts) {
-			s.dedupIDs = s.dedupIDs.without(s.now, ids)
-			return nil
-		}
 		return api.ErrDedupFull
 	case delayed && s.groups != nil && s.groups.timers.delays >= maxGroupDelays:
 		return api.ErrTooManyDelayed

@@ -4,7 +4,6 @@ import (
 	"math"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/core/sorted"
 )
 
@@ -167,9 +166,6 @@ func (s *Shard) available(g *group) uint64 {
 	}
 	n := g.pending() + s.firstReturned(g).n
 	if limit := s.attributes.Value().Groups.MaxInFlight; limit > 0 && g.key.Hash() != 0 {
-		if mutant.On(mutant.GroupLimitExceeded) {
-			limit++
-		}
 		return min(n, uint64(max(limit-g.inFlight, 0)))
 	}
 	return n
@@ -203,9 +199,6 @@ func (s *Shard) nextInOrder(g *group, locked uint64) (r run, ok bool) {
 	if r := s.firstReturned(g); r.n > 0 && r.seq < g.cursor {
 		return r, r.seq < locked
 	}
-	if mutant.On(mutant.GroupFreedByFirstDelete) && locked > g.floor {
-		locked = noLock
-	}
 	return run{}, locked == noLock && g.cursor < g.dueEnd()
 }
 
@@ -233,12 +226,6 @@ func (s *Shard) deliverByTurns(rules receiveRules, turns bool, now, lockEnd int6
 
 // chooseGroup opens the group that is served next. It returns nil and true if it is the turn of the messages outside groups.
 func (s *Shard) chooseGroup(options api.Schedule) (g *group, found bool) {
-	if mutant.On(mutant.PreferredPriorityIgnored) {
-		options.Prefer = 0
-	}
-	if mutant.On(mutant.RetryWaitsForAllGroups) {
-		options.RetriesFirst = false
-	}
 	for p := range api.Priority(api.Priorities) {
 		if !options.Prefer.Has(p) {
 			continue
@@ -281,9 +268,6 @@ func (s *Shard) chooseGroupOf(p api.Priority, options api.Schedule) (g *group, f
 
 // deliverInOrder delivers the first message of a ready FIFO group or, with BatchGroups, up to n messages.
 func (s *Shard) deliverInOrder(g *group, rules receiveRules, now, lockEnd int64, n int, out []Delivery) []Delivery {
-	if mutant.On(mutant.SeveralMessagesOfGroup) {
-		rules.BatchGroups = true
-	}
 	if !rules.BatchGroups {
 		n = 1
 	}

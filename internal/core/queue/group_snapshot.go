@@ -7,7 +7,6 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/codec"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/core/sorted"
 )
 
@@ -119,9 +118,6 @@ func readGroup(r *codec.Reader, g *group) {
 	readAboveLow(r, &g.lane)
 	g.key, g.since, g.turn = api.GroupKey(r.Uint64()), since+r.Varint(), r.Uvarint()
 	g.delays = readGroupDelays(r, g.tail)
-	if mutant.On(mutant.ReadyOrderNotInSnapshot) {
-		g.turn = 0
-	}
 }
 
 // pageDecoder returns a groupPage.decode for the n groups that follow the group previous in r.

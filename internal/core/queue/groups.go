@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/core/sorted"
 )
 
@@ -102,9 +101,6 @@ func (s *Shard) FIFO() bool { return s.attributes.Value().Groups.FIFO }
 // A limit of one message in flight asks for
 // the order of the whole queue.
 func (s *Shard) hasGroupLane(key api.GroupKey, wait int64) bool {
-	if mutant.On(mutant.DelayedMessageOvertaken) && wait > 0 {
-		return false
-	}
 	return s.FIFO() || key != 0 && wait <= 0 && s.attributes.Value().MaxInFlight != 1
 }
 
@@ -116,9 +112,6 @@ func (s *Shard) placeInGroup(key api.GroupKey, now, wait int64, exact bool, n ui
 	g := s.groupFor(key, now)
 	if s.epochBase != 0 {
 		s.skipToEpochBase(g.id)
-	}
-	if mutant.On(mutant.GroupDelayIgnored) {
-		wait = 0
 	}
 	due := int64(elapsed)
 	if wait > 0 {
@@ -146,9 +139,6 @@ func (s *Shard) groupFor(key api.GroupKey, now int64) *group {
 	}
 	shared := key.SharedKey(gs.sharedBits)
 	lane, found := index.lanes[shared]
-	if mutant.On(mutant.KeyLeavesSharedLane) && gs.table.n-index.shared < limit {
-		found = false
-	}
 	if found {
 		return s.openGroup(lane)
 	}

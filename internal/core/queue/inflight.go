@@ -3,8 +3,6 @@ package queue
 import (
 	"math/bits"
 	"slices"
-
-	"github.com/opencmq/cmq/internal/base/mutant"
 )
 
 // flight is one message in flight: delivered, locked, not yet deleted.
@@ -105,9 +103,6 @@ func (t *flights) move(counter uint64, deadline int64) bool {
 	f := t.get(counter)
 	if f == nil {
 		return false
-	}
-	if mutant.On(mutant.ExtendedLockEndsEarly) && deadline > f.deadline {
-		return true
 	}
 	if f.deadline == deadline {
 		return true

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 )
 
 // Live visits the positions whose messages may still be needed: those that can be delivered, moved to the dead-letter queue or
@@ -16,9 +15,6 @@ import (
 func (s *Shard) Live(yield func(lane int64, lo, hi uint64) bool) {
 	listed := s.liveRuns()
 	s.allLanes(func(l *lane) bool {
-		if mutant.On(mutant.GroupLanesNotLive) && api.IsGroupLane(l.id) {
-			return false
-		}
 		n := 0
 		for n < len(listed) && listed[n].lane <= l.id {
 			n++
@@ -72,9 +68,6 @@ func (s *Shard) Needed(yield func(lane int64, from uint64) bool) {
 // Holds reports whether the delivery with this handle is still the message's newest and its lock has not ended.
 func (s *Shard) Holds(h api.Handle) bool {
 	f := s.flights.get(s.counterOf(h))
-	if mutant.On(mutant.HandleValidDuringBackoff) {
-		return f != nil && f.deadline > s.now
-	}
 	return f != nil && f.lockEnd() > s.now
 }
 

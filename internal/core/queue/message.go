@@ -351,7 +351,6 @@ func (s *Shard) GiveUp(h api.Handle, why string) *api.Error {
 	if !ok {
 		return api.ErrHandleInvalid
 	}
-	s.recordEndedDelivery(f)
 	s.addToDeadList(deadRun{run: f.run(), givenUp: true, why: why})
 	return nil
 }

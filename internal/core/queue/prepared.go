@@ -6,7 +6,6 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/codec"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/core/event"
 	"github.com/opencmq/cmq/internal/core/sorted"
 )
@@ -41,9 +40,6 @@ type PreparedMessage struct {
 }
 
 func (h *preparedEntry) public() PreparedMessage {
-	if mutant.On(mutant.IDUsedAsLocation) {
-		return PreparedMessage{ID: h.id, Index: h.id.Index(), Slot: h.id.Slot(), Bytes: h.bytes}
-	}
 	if c := h.copied; c != nil {
 		return PreparedMessage{h.id, c.index, c.slot, h.bytes, c.sent}
 	}

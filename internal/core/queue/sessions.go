@@ -6,7 +6,6 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/codec"
-	"github.com/opencmq/cmq/internal/base/mutant"
 )
 
 // Limits of producer sessions.
@@ -186,9 +185,6 @@ const indexBits = 40
 // appendSessions appends the snapshot section for sessions.
 func (s *Shard) appendSessions(b []byte) []byte {
 	t := s.sessions
-	if mutant.On(mutant.SessionsNotInSnapshot) {
-		t = nil
-	}
 	if t == nil {
 		return appendNumbers(b, 0)
 	}

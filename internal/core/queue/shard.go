@@ -4,7 +4,6 @@ import (
 	"unique"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/core/delay"
 	"github.com/opencmq/cmq/internal/core/event"
 	"github.com/opencmq/cmq/internal/core/sorted"
@@ -38,8 +37,7 @@ type Shard struct {
 	epochBase    uint64      // see AdvanceToEpochBase; 0: never advanced
 	events       *event.List // see ReportTo
 	ordinal      uint8
-	activeShards uint8          // see DivideLimit
-	past         map[uint64]run // ended deliveries by counter; only kept by a mutant
+	activeShards uint8 // see DivideLimit
 }
 
 // Delivery is one delivery of a message.
@@ -71,9 +69,6 @@ func (s *Shard) Attributes() api.ShardAttributes { return s.attributes.Value() }
 
 // Paused reports whether the shard's deliveries are paused.
 func (s *Shard) Paused() bool {
-	if mutant.On(mutant.PauseIgnored) {
-		return false
-	}
 	return s.attributes.Value().Paused
 }
 
@@ -163,7 +158,6 @@ func (s *Shard) ReleaseMemory() {
 
 // unlock makes a message whose lock has ended receivable again, or puts it on the dead list.
 func (s *Shard) unlock(f flight) {
-	s.recordEndedDelivery(f)
 	r := f.run()
 	if s.exceedsReceives(f.count) || s.exceedsAge(s.lane(f.lane), f.seq) {
 		s.deadLetterInOrder(r)

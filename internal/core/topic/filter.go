@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/core/filterpolicy"
 )
 
@@ -69,9 +68,6 @@ func (f *Filter) Accepts(p *api.Publication, m *Message) bool {
 
 // AcceptsPublication is the part of Accepts that is the same for all messages of a publish.
 func (f *Filter) AcceptsPublication(p *api.Publication) bool {
-	if mutant.On(mutant.InactiveSubscriptionMatches) {
-		return f.Match(p)
-	}
 	return !f.inactive && f.Match(p)
 }
 

@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/delivery/transfer"
 )
 
@@ -187,9 +186,6 @@ func (c *batcher) send(l *transfer.Batch, of map[*transfer.Offer]*offer) {
 	})
 	held := c.m.clock.NewTimer(heldAfter)
 	defer held.Stop()
-	if mutant.On(mutant.HeldRequestBlocksTopic) {
-		held.Stop()
-	}
 	select {
 	case <-answered:
 	case <-held.C():

@@ -4,7 +4,6 @@ import (
 	"cmp"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 )
 
 // A job keeps the order of a group if its own queue or the destination is FIFO; see api.JobBlocks. The shard stores nothing for that
@@ -18,9 +17,6 @@ import (
 func (r *Run) keepsOrder(i int) bool {
 	to, chosen := r.destination(i)
 	t := r.targets[to]
-	if mutant.On(mutant.JobPassesSkippedMessage) {
-		return false
-	}
 	return chosen && t.id != 0 && (t.fifo || r.status.FIFO)
 }
 

@@ -22,7 +22,6 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/backoff"
-	"github.com/opencmq/cmq/internal/base/mutant"
 )
 
 const (
@@ -184,9 +183,6 @@ func (s *Source) Answered(reply *api.Reply, err error) Step {
 	case listing:
 		return s.listed(reply)
 	case copying:
-		if mutant.On(mutant.MovedTwice) && s.deaths.Moved {
-			return s.reclaim()
-		}
 		return s.forget(reply.NextTransfer)
 	case spreading:
 		if refusal := reply.Errors[0]; refusal != nil {

@@ -4,7 +4,6 @@ import (
 	"errors"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/core/command"
 )
 
@@ -114,9 +113,6 @@ func (sd *Sender) handleAck(p *sentBatch, r *command.Ack) {
 
 // mirrorIsAhead reports whether a mirror at this position has changes that this leader never had. See stream.maxSent.
 func (s *stream) mirrorIsAhead(mirror api.ReplicationPosition) bool {
-	if mutant.On(mutant.OlderCopyAccepted) {
-		return false
-	}
 	return s.serves() && mirror.FailoverEpoch == s.Position.FailoverEpoch && mirror.Number > s.maxSent
 }
 

@@ -2,7 +2,6 @@ package mirroring
 
 import (
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/core/broker"
 )
 
@@ -136,9 +135,6 @@ func (sd *Sender) judge(n *RequiredChange) (met, fenced bool) {
 	s := sd.streamOf(n.unit)
 	acked := s != nil && s.acked >= n.number
 	// An asynchronous unit always counts as degraded.
-	if mutant.On(mutant.ConfirmedWithoutMirror) {
-		return true, false
-	}
 	return acked || t.Degraded && !sd.sourceWaits(n), false
 }
 

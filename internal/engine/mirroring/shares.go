@@ -1,7 +1,5 @@
 package mirroring
 
-import "github.com/opencmq/cmq/internal/base/mutant"
-
 // maxShareSkew is how many milliseconds a share that needs no more waiting stays held for the other shares of its reply. It is enough
 // for the round trip to a mirror that keeps up.
 const maxShareSkew = maxNearLag
@@ -47,9 +45,6 @@ func (r *sharedReply) advance() {
 	case r.held == 0:
 		r.finish()
 	case r.held < len(r.shares) && !r.alarmSet && r.sd.leadership != nil:
-		if mutant.On(mutant.ShareHoldsOthers) {
-			break
-		}
 		r.alarmSet = true
 		r.sd.cfg.SetAlarm(r.sd.cfg.Now()+maxShareSkew, func(int64) { r.finish() })
 	}

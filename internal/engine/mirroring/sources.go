@@ -2,7 +2,6 @@ package mirroring
 
 import (
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 )
 
 // The source of a transfer forgets its messages when the target has answered. If the source is in sync, its mirror forgets them too.
@@ -14,17 +13,11 @@ import (
 // sourceWaits reports whether transferred messages must be at both sites before their source may forget them. The source's mode may
 // change while a reply is held, so it is read each time.
 func (sd *Sender) sourceWaits(n *RequiredChange) bool {
-	if mutant.On(mutant.SourceForgetsEarly) {
-		return false
-	}
 	if n.source == 0 || sd.cfg.Link.Standalone() {
 		return false
 	}
 	if mode := sd.cfg.Link.ModeOf(n.source); mode != api.SiteDegrade {
 		return mode == api.SiteWait
-	}
-	if mutant.On(mutant.InSyncSourceForgetsEarly) {
-		return sd.cfg.Link.Up()
 	}
 	return sd.cfg.Link.Up() || !unprotected(n.sourceStatus)
 }

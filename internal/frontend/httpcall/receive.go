@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/frontend"
 	"github.com/opencmq/cmq/internal/frontend/http1"
 )
@@ -40,9 +39,6 @@ func (c *Call) StartReceive(b *frontend.Backend, from frontend.Target, req *api.
 // receive with an attempt id may repeat one that has locked messages, and a client that is told "no messages" does not use the id
 // again. It gets an error that makes it retry.
 func (c *Call) interruption() error {
-	if mutant.On(mutant.InterruptedAttemptIsEmpty) {
-		return api.ErrNoMessage
-	}
 	if c.attempt {
 		return api.ErrTryAnotherNode
 	}

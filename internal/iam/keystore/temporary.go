@@ -10,7 +10,6 @@ import (
 	"sync"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/core/meta"
 )
 
@@ -93,9 +92,6 @@ func (k *Store) temporary(table *meta.Table, id string) (*api.AccessKey, bool) {
 		k.derived.put(d)
 	}
 	usable := table.Usable(d.rule)
-	if mutant.On(mutant.TemporaryKeyIgnoresRule) {
-		usable = true
-	}
 	for _, id := range d.sources {
 		source := table.Key(id)
 		usable = usable && source != nil && table.Usable(source)

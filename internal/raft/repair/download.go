@@ -8,7 +8,6 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/raft/fetch"
 	"github.com/opencmq/cmq/internal/store"
 	"github.com/opencmq/cmq/internal/store/msgindex"
@@ -105,8 +104,6 @@ func (d *Download) Next(committed uint64, full bool) *Step {
 		d.request(q, partRounds, d.onPart)
 	case d.Files == nil:
 		d.verifyFiles()
-	case mutant.On(mutant.SnapshotCountedEarly):
-		d.Done = true
 	case !d.spansKnown:
 		d.findSpans()
 	case full && !d.spaceReserved:

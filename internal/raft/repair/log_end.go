@@ -8,7 +8,6 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/raft/fetch"
 	"github.com/opencmq/cmq/internal/store/segment"
 )
@@ -124,9 +123,7 @@ func endOf(a *fetch.Response) logEnd {
 func (p *Repair) finishExtend(end logEnd) {
 	log := p.replica.Log
 	hs := log.HardState()
-	if !mutant.On(mutant.PastMembership) {
-		hs.Commit = max(hs.Commit, end.committed)
-	}
+	hs.Commit = max(hs.Commit, end.committed)
 	if hs.Term < end.term { // as if a message from that term's leader had arrived
 		hs.Term, hs.Vote = end.term, 0
 	}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/raft/fetch"
 	"github.com/opencmq/cmq/internal/store/segment"
 )
@@ -79,9 +78,6 @@ func (w *gap) next() uint64 { return w.Lo + uint64(len(w.entries)) }
 func Diagnose(log *segment.Log, snapshot bool) *Repair {
 	p := &Repair{VoteUnknown: log.VoteInDoubt(), TailUnknown: log.EndInDoubt(), Diverged: log.WrongState()}
 	p.UncertaintySaved, p.DivergenceSaved = p.VoteUnknown || p.TailUnknown, p.Diverged
-	if mutant.On(mutant.EmptyReplicaVotes) && !snapshot {
-		p.VoteUnknown, p.TailUnknown = false, false
-	}
 	if !snapshot || p.Diverged {
 		p.NeedSnapshot = max(log.FirstIndex()-1, 1) // any snapshot that the log continues, from a replica not known to have diverged
 	}

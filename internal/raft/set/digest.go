@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 )
 
 const (
@@ -145,9 +144,6 @@ func (d *digests) receive(r *Replica, now Now, from api.NodeID, m Digest) {
 func (d *digests) compare(r *Replica, now Now, index uint64, late bool) (inMajority bool) {
 	at := d.sums[index]
 	local, ok := at[r.id]
-	if mutant.On(mutant.StatesNotCompared) {
-		return false
-	}
 	if !ok || r.rn == nil {
 		return false
 	}

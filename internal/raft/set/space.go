@@ -7,7 +7,6 @@ import (
 	"go.etcd.io/raft/v3"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 )
 
 const (
@@ -107,9 +106,6 @@ func (d *disks) level(r *Replica, now Now) Space {
 		return SpaceOK
 	}
 	slices.Sort(levels)
-	if mutant.On(mutant.FullestDiskCounts) {
-		return levels[len(levels)-1]
-	}
 	return levels[min(len(voters)/2, len(levels)-1)]
 }
 

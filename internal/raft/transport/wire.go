@@ -11,7 +11,6 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/expiry"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/raft/transport/peerauth"
 )
 
@@ -191,9 +190,6 @@ func (e *encoder) item(it *item) error {
 
 // expiringRequest lays out a request with its expiry time. It returns false if the request has none, or if the peer's clock is unknown.
 func (e *encoder) expiringRequest(it *item) bool {
-	if mutant.On(mutant.TransportDropsExpiry) {
-		return false
-	}
 	if it.call.expires.IsZero() {
 		return false
 	}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/expiry"
-	"github.com/opencmq/cmq/internal/base/mutant"
 )
 
 // An attempt that got no answer may still be on its way. So each attempt that leaves the node has an expiry time, after which no
@@ -66,9 +65,6 @@ func (s *Search) withExpiry(req api.Request) api.Request {
 // is reported to the caller; err is then context.Canceled. The result may drop to 0 early, when View.Exited changes.
 func (s *Search) Hold(err error, v *View, now time.Time) time.Duration {
 	left := s.validFor(err, now)
-	if mutant.On(mutant.AnswersBeforeExpiry) {
-		return 0
-	}
 	if left == 0 {
 		return 0
 	}
@@ -81,9 +77,6 @@ func (s *Search) Hold(err error, v *View, now time.Time) time.Duration {
 // Hold returns how long the request must wait before the error of the last turn is passed to Answered, or before a cancellation is
 // reported to the caller; err is then context.Canceled.
 func (c *Crossing) Hold(err error, now time.Time) time.Duration {
-	if mutant.On(mutant.CrossingAnswersBeforeExpiry) {
-		return 0
-	}
 	return c.s.validFor(err, now)
 }
 

@@ -19,7 +19,6 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/backoff"
 	"github.com/opencmq/cmq/internal/base/expiry"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/route/layout"
 )
 
@@ -64,9 +63,6 @@ func (v *View) responsive(node api.NodeID) bool {
 
 // relay returns the node that must relay requests to a node, or 0 if that node is responsive or no relay is known.
 func (v *View) relay(node api.NodeID) api.NodeID {
-	if mutant.On(mutant.RelaysOnlyByHint) {
-		return 0
-	}
 	if v.Relay == nil || v.responsive(node) {
 		return 0
 	}
@@ -202,9 +198,6 @@ func (s *Search) Failed(err error, v *View, now time.Time) Step {
 		s.recordHint(not.Leader, v)
 	case errors.Is(err, api.ErrUnknownOutcome):
 		s.outcomeUnknown = true
-		if mutant.On(mutant.RepeatsWhatMayBeStored) {
-			break
-		}
 		if !s.req.Repeatable() {
 			return Step{Err: err}
 		}
@@ -222,7 +215,6 @@ func (s *Search) Failed(err error, v *View, now time.Time) Step {
 // the request.
 func (s *Search) recordHint(leader api.NodeID, v *View) {
 	switch {
-	case mutant.On(mutant.ForgetsTheHint):
 	case leader == 0 || leader == s.node || slices.Contains(s.asked, leader):
 	case v.responsive(leader):
 		s.hint = leader

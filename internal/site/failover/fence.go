@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/site/witness"
 )
 
@@ -106,9 +105,6 @@ func (f *Fence) siteWideReason(now func() time.Duration) FenceReason {
 		// Step A2. This applies in every stage of the witness, so all nodes need leases before a failover may rely on them.
 		return NoLease
 	case !f.startupChecked:
-		if mutant.On(mutant.AnswersBeforeAsking) {
-			break
-		}
 		// Without a witness this is the only thing that stops a site that restarts after the peer has failed over.
 		return AwaitingPeer
 	}

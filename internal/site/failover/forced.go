@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/site/witness"
 )
 
@@ -264,9 +263,6 @@ func fenceOldSite(ctx context.Context, c Cluster, t Table) (abortReason string, 
 		if err == nil {
 			return "", RecordPeerFailover(ctx, c, a.Failover) // every node of the peer has observed the failover
 		}
-	}
-	if mutant.On(mutant.LeasesNotAwaited) {
-		return "", ctx.Err()
 	}
 	if sites.Witness != "" || reachable {
 		c.Sleep(ctx, c.LeaseDuration()+c.LeaseDuration()/10) // the extra 10 % allows for a slower clock at the peer

@@ -5,7 +5,6 @@ import (
 	"errors"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/core/meta"
 )
 
@@ -26,9 +25,6 @@ type HistoryPosition struct {
 // includes reports whether a history at position p can contain everything that the peer or the witness has seen of it.
 func (p HistoryPosition) includes(seen HistoryPosition) bool {
 	missesMetadata := p.Metadata.Number != 0 && p.Metadata.OwnerSince == seen.Metadata.OwnerSince && p.Metadata.Number < seen.Metadata.Number
-	if mutant.On(mutant.OlderCopyAccepted) {
-		return true
-	}
 	return p.Count >= seen.Count && p.Failover >= seen.Failover && !missesMetadata
 }
 

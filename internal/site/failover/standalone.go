@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 )
 
 // DeclareStandalone implements "cmq site go-on". It records that the peer is gone, so that synchronous queues degrade and starting
@@ -95,7 +94,6 @@ func servesCheck(fence *Fence, units int, active mirrors) api.SwitchCheck {
 	case failedOver && fence.peerFailover.EndsLink():
 		return blockingCheck(name, peer+" has ended the link and serves all queues, so this site would serve none; see: cmq site status")
 	case len(served) > 0:
-	case mutant.On(mutant.StandaloneServesNothing):
 	case failedOver && (units > 0 || len(fence.peerFailover.Only) == 0):
 		return blockingCheck(name, peer+" has taken over all queues and topics in a forced failover, "+advice)
 	case units > 0:

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 )
 
 // A site that has unlinked needs no lease, so it can no longer be fenced. The peer must therefore lose the ability to fail over
@@ -200,9 +199,6 @@ func (u *unlinking) refusal(peerFailedOver bool, witnessErr error) error {
 
 // run ends the link, and reports whether the peer is fenced permanently.
 func (u *unlinking) run(ctx context.Context, c Cluster, switchID api.SwitchID) (fenced bool, err error) {
-	if mutant.On(mutant.UnlinksUnannounced) {
-		return false, u.removeLink(ctx, c, u.before.Failover)
-	}
 	if !u.reachable && !u.witnessAnswers {
 		return false, u.removeLink(ctx, c, u.before.Failover)
 	}

@@ -2,7 +2,6 @@ package globalmeta
 
 import (
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/core/meta"
 )
 
@@ -46,8 +45,6 @@ func MayDelete(t *meta.Table, f meta.Unit, here *api.MirrorStatus) Verdict {
 	// If both sites have failed over, the other site may have messages to report although this site has no fork point.
 	mayHaveDemoted := s.PeerFailover != nil && here.Position.FailoverEpoch > 0 && !here.MirrorResponded
 	switch {
-	case mutant.On(mutant.DeletesUnreported):
-		return DeleteLocally
 	case here.Role == api.MirrorDemoted && !here.Reported,
 		s.PeerFailover.ID() > s.FailoverAcked && s.PeerFailover.Covers(id),
 		s.Failover.ID() > s.FailoverAckedByPeer && s.Failover.Covers(id) && !createdSince:

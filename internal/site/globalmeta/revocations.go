@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/core/meta"
 )
 
@@ -23,9 +22,6 @@ func RevocationSum(t *meta.Table) *uint64 {
 func MustMerge(t *meta.Table, other *uint64) bool {
 	if other == nil {
 		return t.SharesRevocations() // the response came from a node with an old table
-	}
-	if mutant.On(mutant.RevocationsNotMerged) {
-		other = new(t.RevocationSum())
 	}
 	return t.Level() >= api.FeatureRevocationRecords && (!t.SharesRevocations() || *other != t.RevocationSum())
 }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/flow"
-	"github.com/opencmq/cmq/internal/base/mutant"
 )
 
 // call is an outgoing call. The goroutine that removes it from Link.calls or Link.waiting must complete it.
@@ -92,9 +91,6 @@ func (l *Link) submit(c *call) error {
 func (l *Link) sendLocked(c *call) {
 	if l.current != nil {
 		c.expires, c.expiring = l.current.peerClock.Translate(c.expiresAt)
-	}
-	if mutant.On(mutant.LinkDropsExpiry) {
-		c.expiring = false
 	}
 	if l.current == nil || !l.current.channels[c.channelID].send(c.message) {
 		l.waiting = append(l.waiting, c)

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/core/event"
 	"github.com/opencmq/cmq/internal/core/queue"
 )
@@ -28,9 +27,6 @@ func (l *unitReporter) shard(ctx context.Context, id api.ShardID, fork, last *qu
 	s := &shardReporter{unitReporter: l, id: id, place: l.Describe(id), fork: fork, last: last, Difference: last.Since(fork)}
 	if len(s.Overtaken) > 0 {
 		l.overtaken = append(l.overtaken, s)
-	}
-	if mutant.On(mutant.SkippedDeadLetterNotReported) {
-		l.overtaken = nil
 	}
 	s.Placed %= 1 << failoverEpochShift
 	if id == l.base.PlacementUnit { // the positions of a new subscription begin at the base of its failover epoch
@@ -91,9 +87,6 @@ func (s *shardReporter) reportOnlyAtOldSite(ctx context.Context) error {
 			return false
 		}
 		l.Kind = api.OnlyAtOldSite
-		if mutant.On(mutant.TailNotReported) {
-			return false
-		}
 		return !s.followToOldSite(l)
 	})
 }

@@ -12,7 +12,6 @@ import (
 	"syscall"
 
 	"github.com/opencmq/cmq/internal/base/codec"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/base/vfs"
 	"github.com/opencmq/cmq/internal/store/segment"
 )
@@ -205,9 +204,6 @@ func (f *File) Verify(throttle func(bytes int) error, report func(error)) error 
 		return err
 	}
 	for i := range fresh.blocks {
-		if mutant.On(mutant.ScrubSkipsBlock) && i == 0 {
-			continue
-		}
 		if err := fresh.verifyBlock(i, throttle, report); err != nil {
 			return err
 		}

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"syscall"
-
-	"github.com/opencmq/cmq/internal/base/mutant"
 )
 
 // Append writes entries and a hard state (zero: unchanged) as one batch, with one write and, if sync is true, one fdatasync. When it
@@ -35,9 +33,6 @@ func (l *Log) Append(entries []Entry, hs HardState, sync bool) error {
 	need := batchSize(entries)
 	if !l.active().fits(need, len(entries)) {
 		if err := l.roll(need, len(entries)); err != nil {
-			if mutant.On(mutant.NoSpaceHole) && errors.Is(err, ErrNoSpace) {
-				return nil
-			}
 			return err
 		}
 	}
@@ -109,9 +104,6 @@ func (l *Log) nextHardState(entries []Entry, hs HardState) (next HardState, vote
 // flush makes earlier unsynced writes durable if sync is true.
 func (l *Log) flush(sync bool) error {
 	s := l.active()
-	if mutant.On(mutant.ConfirmBeforeFsync) {
-		return nil
-	}
 	if !sync || l.synced == s.end {
 		return nil
 	}
@@ -165,11 +157,7 @@ func (l *Log) encode(s *segment, entries []Entry, hs HardState) (bufs [][]byte, 
 		l.places = append(l.places, e.add(record{typ: typeEntry, flags: en.Type, index: en.Index, term: en.Term, payload: en.Data}))
 		last, term = en.Index, en.Term
 	}
-	written := hs
-	if mutant.On(mutant.VoteNotPersisted) {
-		written.Term, written.Vote = s.begin.hs.Term, s.begin.hs.Vote
-	}
-	return e.commit(last, term, written, l.synced, 0), off
+	return e.commit(last, term, hs, l.synced, 0), off
 }
 
 // publish makes the written entries and hard state visible to readers.

@@ -7,7 +7,6 @@ import (
 	"sync"
 
 	"github.com/opencmq/cmq/internal/base/codec"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/base/vfs"
 )
 
@@ -185,9 +184,6 @@ func (s *slots) renew(fs vfs.FS, dir string, change func(*slot)) error {
 
 // writeHardState records term and vote.
 func (s *slots) writeHardState(hs HardState) error {
-	if mutant.On(mutant.VoteNotPersisted) {
-		return nil
-	}
 	return s.write(func(next *slot) { next.term, next.vote = hs.Term, hs.Vote })
 }
 

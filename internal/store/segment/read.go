@@ -4,8 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-
-	"github.com/opencmq/cmq/internal/base/mutant"
 )
 
 // Entry returns one entry. The newest and recently read entries come from memory. The error is ErrCompacted, ErrUnavailable,
@@ -130,9 +128,6 @@ func (s *segment) read(off int64, index, term uint64) (Entry, error) {
 	r.payload = make([]byte, r.length)
 	if n, err := s.file.ReadAt(r.payload, off+recordSize); n < r.length {
 		return Entry{}, s.readError(off, err)
-	}
-	if mutant.On(mutant.TornTailKept) {
-		return Entry{Index: index, Term: term, Type: r.flags, Data: r.payload}, nil
 	}
 	if !r.intact(head[:]) {
 		return Entry{}, damage(s.path, off, "the checksum of entry %d is wrong", index)

@@ -7,7 +7,6 @@ import (
 	"io"
 
 	"github.com/opencmq/cmq/internal/base/codec"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/base/vfs"
 )
 
@@ -71,9 +70,6 @@ func (s *scanner) record(off int64) (r record, head [recordSize]byte, why string
 		return r, head, "the file is truncated within a record", err
 	}
 	r.payload = p[recordSize:][:r.length]
-	if mutant.On(mutant.TornTailKept) {
-		return r, head, "", nil
-	}
 	if !r.intact(head[:]) {
 		return r, head, whyChecksum, nil
 	}
@@ -100,10 +96,6 @@ func (s *scanner) next(off int64) (b batch, why string, bad int64, err error) {
 			return b, "", 0, err
 		}
 		if why != "" {
-			if mutant.On(mutant.TornTailKept) && len(b.records) > 0 {
-				b.end = off
-				return b, "", 0, nil
-			}
 			return b, why, off, nil
 		}
 		off += r.size()
@@ -124,9 +116,6 @@ func (b *batch) checkCommit(r record, sum uint32) (why string) {
 	}
 	b.commit = decodeCommit(r.payload)
 	b.last.payload = nil
-	if mutant.On(mutant.TornTailKept) {
-		return ""
-	}
 	if b.commit.crc != sum || int(b.commit.records) != len(b.records) {
 		return "the COMMIT record that ends a batch of log writes does not match that batch"
 	}

@@ -6,8 +6,6 @@ import (
 	"io/fs"
 	"os"
 	"sort"
-
-	"github.com/opencmq/cmq/internal/base/mutant"
 )
 
 // Hole is a part of a log or segment that was durable and is now unreadable.
@@ -184,9 +182,6 @@ func (v *verification) head() error {
 // records verifies all records in order. After a bad record it continues at the next entry in the table.
 func (v *verification) records() error {
 	off := int64(headerSize)
-	if mutant.On(mutant.ScrubSkipsBlock) {
-		off = v.s.nextEntryOffset(off + 1)
-	}
 	for off < v.s.end {
 		r, _, why, err := v.sc.record(off)
 		if err != nil {

@@ -28,14 +28,14 @@ type mutantResult struct {
 // tryMutants tries every mutant, or only the one that the environment selects. A mutant counts as caught only if the failing seed passes
 // without it.
 func tryMutants(a *app.App, o simOptions) error {
-	if !sim.MutantsBuilt {
-		return exit.Usagef("this binary was built without mutants (deliberate bugs); build one with: go build -tags mutants -o cmq-mutants ./cmd/cmq")
+	mutants := sim.Mutants()
+	if len(mutants) == 0 {
+		return exit.Usagef("this binary was built without mutants (deliberate bugs); to build and run one that has them, run in the source tree: make mutants")
 	}
 	if o.mode == "" {
 		o.mode = string(sim.Safety)
 	}
 	o.nodes = cmp.Or(o.nodes, 3)
-	mutants := sim.Mutants()
 	selected := func(m sim.Mutant) bool { return slices.Contains(a.Environ, sim.MutantVariable+"="+m.Name) }
 	if i := slices.IndexFunc(mutants, selected); i >= 0 {
 		mutants = mutants[i : i+1]
@@ -87,14 +87,24 @@ func catchMutants(a *app.App, o simOptions, mutants []sim.Mutant) []mutantResult
 	return results
 }
 
-// catchMutant searches for the first seed that fails with the mutant and passes without it.
+// catchMutant searches for a seed that fails with the mutant and passes without it. It begins with the mutant's own seed.
 func catchMutant(a *app.App, o simOptions, m sim.Mutant) mutantResult {
 	o.failFast, o.erase = true, o.erase || m.Erase
 	if m.Sites { // with one node per site, a run has many more site switches
 		o.sites, o.nodes = true, 1
 	}
 	end := o.start + uint64(o.seeds)
-	for first := o.start; first < end; {
+	if m.Seed > o.start && m.Seed < end {
+		if result := searchSeeds(a, o, m, m.Seed, m.Seed+1); result.Caught {
+			return result
+		}
+	}
+	return searchSeeds(a, o, m, o.start, end)
+}
+
+// searchSeeds finds the first seed in [first, end) that catches the mutant.
+func searchSeeds(a *app.App, o simOptions, m sim.Mutant, first, end uint64) mutantResult {
+	for first < end {
 		seed, what := firstFailure(a, o, m.Name, first, int(end-first))
 		if what == "" {
 			break

@@ -64,7 +64,7 @@ func Sim(a *app.App) *cobra.Command {
 	f.StringSliceVar(&o.faults, "faults", nil, "faults to inject, or all, or none (default all: "+strings.Join(sim.FaultNames(), ", ")+")")
 	f.IntVar(&o.parallel, "parallel", runtime.NumCPU(), "number of processes that run simulations in parallel")
 	f.BoolVar(&o.mutants, "mutants", false,
-		"try each deliberate bug, or only the one in CMQ_MUTANT, and fail unless all are caught (needs a binary built with -tags mutants)")
+		"try each deliberate bug, or only the one in CMQ_MUTANT, and fail unless all are caught (needs the binary that make mutants builds)")
 	f.BoolVar(&o.json, "json", false, "the same as -o json")
 	f.BoolVar(&o.trace, "trace", false, "print what happens, and what the nodes log, to stderr")
 	f.BoolVarP(&o.verbose, "verbose", "v", false, "with --trace: also print every message between nodes")

@@ -7,7 +7,6 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/backoff"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/delivery/push/retry"
 )
 
@@ -21,7 +20,6 @@ type Attempt struct {
 	retries      api.RetryPolicy
 	received     time.Time
 	locked       time.Time // the lock holds until this time, unless clocks disagree
-	known        bool      // the attempt is a retry that this Scheduler has scheduled
 	rejected     bool      // an SNS endpoint has refused the message for good, which shows that the endpoint works
 	ofGroup      bool      // the attempt has failed, and the cause may be limited to the message's group
 	firstBlocked bool      // the attempt was blocked, and the previous one was not
@@ -32,9 +30,6 @@ type Attempt struct {
 
 // Extend returns the request that extends the lock. The caller sends it every ExtendEvery.
 func (t *Attempt) Extend() api.Request {
-	if mutant.On(mutant.DeliveredBeforeDone) {
-		return t.remove()
-	}
 	return t.setVisibility(LockTime)
 }
 
@@ -105,9 +100,6 @@ func (t *Attempt) OnOutcome(now time.Time, o Outcome) Verdict {
 	}
 	t.scheduler.blockedPause = 0
 	t.ofGroup = t.scheduler.flow.limitsGroupOf(t.Message) && !o.NoConnection
-	if mutant.On(mutant.FailingGroupsHoldOthers) {
-		t.ofGroup = false
-	}
 	t.verdict, t.rejected = t.decide(now, o), o.Final && t.Subscription.Format.OfSNS()
 	open := !o.Accepted && !t.rejected && t.scheduler.flow.opensAfter(t.Message)
 	t.verdict.Write.By = t.verdict.Write.By.WithPushResult(api.PushResult{Accepted: o.Accepted, Answer: o.Answer, CircuitOpen: open})
@@ -145,9 +137,6 @@ const maxReserve = 5 * time.Minute
 // as it is, and would expire with it. So its retries end before the last tenth of the retention.
 func (t *Attempt) margin(took time.Duration) time.Duration {
 	flow, retention := t.scheduler.flow, t.scheduler.retention
-	if mutant.On(mutant.RetriesOutlastRetention) {
-		return 0
-	}
 	if retention == 0 || !flow.ordered && !flow.limitsGroupOf(t.Message) {
 		return 0
 	}
@@ -156,9 +145,6 @@ func (t *Attempt) margin(took time.Duration) time.Duration {
 
 // number returns the attempt's number. The shard counts the attempts, so those of earlier leaders are included.
 func (t *Attempt) number() int {
-	if mutant.On(mutant.RetryForgetsCount) && !t.known {
-		return 1
-	}
 	return t.Message.DequeueCount
 }
 

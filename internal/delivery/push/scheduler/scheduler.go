@@ -203,7 +203,7 @@ func (c *Scheduler) received(now time.Time, messages []api.Message) (tries []*At
 		fresh = fresh || !known
 		tries = append(tries, &Attempt{
 			Message: &messages[i], Subscription: c.subscription, scheduler: c, retries: c.retries,
-			received: now, locked: now.Add(LockTime), pause: minBackoff, known: known,
+			received: now, locked: now.Add(LockTime), pause: minBackoff,
 		})
 	}
 	if len(messages) == 0 || fresh {

@@ -35,8 +35,6 @@ import (
 	"slices"
 	"syscall"
 	"time"
-
-	"github.com/opencmq/cmq/internal/base/mutant"
 )
 
 // KeyRing provides the keys derived from the cluster's secret. Key is used to create proofs, and a proof made with any of Keys is
@@ -133,9 +131,6 @@ var ErrInterrupted = errors.New("did not complete the TLS handshake: it hangs or
 
 // explainInterruption replaces the error of a handshake that ended for a reason other than the peer's answer.
 func explainInterruption(ctx context.Context, err error) error {
-	if mutant.On(mutant.TimeoutBlamedOnSecret) {
-		return err
-	}
 	if err == nil {
 		return err
 	}

@@ -4,8 +4,6 @@
 // The package has no goroutines, clocks or connections. The transport runs a Detector for a connection.
 package stall
 
-import "github.com/opencmq/cmq/internal/base/mutant"
-
 // Time is counted in checks. The caller checks every 200 ms, but only while the peer answers on its control connection. So a pause of
 // either process, or a link that is cut altogether, never counts as a stall.
 const (
@@ -77,14 +75,8 @@ func (d *Detector) Check(a Activity) Action {
 }
 
 func (d *Detector) checkSilence(received bool) Action {
-	if mutant.On(mutant.StallIgnored) {
-		received = true
-	}
 	if received {
 		d.silent = 0
-		if mutant.On(mutant.ReconnectEndsStall) {
-			d.stalled = false
-		}
 		return Wait
 	}
 	d.silent++
