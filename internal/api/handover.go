@@ -36,9 +36,9 @@ const (
 	StepSeal
 	// StepInherit gives a child shard the deduplication state of one sealed shard. The child becomes active when it has all of them.
 	StepInherit
-	// StepRetire drops a sealed shard if it is empty. Reply: Base is above all of the shard's counters.
+	// StepRetire drops a sealed shard if it is empty. Reply: Floor.
 	StepRetire
-	// StepPrepareCopy prepares the destination set to receive a copy. Reply: Base identifies the copy; Numbers describes what the
+	// StepPrepareCopy prepares the destination set to receive a copy. Reply: Copy; LaneEnds describes what the
 	// copy already has, as shard, lane and end of each lane.
 	StepPrepareCopy
 	// StepAllowExport allows Export calls at the set that owns the unit.
@@ -69,13 +69,13 @@ const (
 // Export asks the leader of a placement unit for the next changes of a feed, after StepAllowExport. A feed has the unit's messages,
 // then its state, and then its operations as they are applied. It returns each change once, and ends when the leader changes.
 //
-// Reply: Payload has the changes, to be passed on in a Follow; Numbers is the Feed; CaughtUp.
+// Reply: Payload has the changes, to be passed on in a Follow; Feed; CaughtUp.
 // If the unit cannot be copied, ErrRelocation gives the reason.
 type Export struct {
 	Epoch uint64
 	Feed  Feed // zero: start a new feed
 
-	// For a new feed: the Base and the Numbers that StepPrepareCopy returned.
+	// For a new feed: the Copy and the LaneEnds that StepPrepareCopy returned.
 	Copy     uint64
 	LaneEnds []uint64
 }

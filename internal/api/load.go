@@ -8,7 +8,7 @@ import (
 )
 
 // ListLoads asks a set for the Load of its queues and subscriptions (a linearizable read). Request.Shard is not used. Reply:
-// Numbers; see ReadLoads. The zero value lists every shard that the set serves. At most one field may be set. A node of release
+// Loads; see ReadLoads. The zero value lists every shard that the set serves. At most one field may be set. A node of release
 // 0.3.0 or earlier ignores the fields.
 type ListLoads struct {
 	// Shards limits the list to these shards. It is sorted, and has at most MaxSelectedShards.

@@ -64,7 +64,7 @@ func ReadMetered(list []uint64, visit func(*Metered)) {
 // ReadMeters asks a set for the counts that it has not yet transferred to UsageLedger (a linearizable read). Request.Shard is not
 // used.
 //
-// Reply: Numbers has the counts; see ReadMetered. FirstTransfer is the first record number that Numbers covers. A reader must skip the
+// Reply: Meters has the counts; see ReadMetered. FirstTransfer is the first record number that Meters covers. A reader must skip the
 // set's ledger records from that number on, or it would count them twice.
 type ReadMeters struct{}
 

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// ListReplicas asks the leader of a set for the state of its replicas. Request.Shard is not used. Reply: Numbers; see ReadReplicas.
+// ListReplicas asks the leader of a set for the state of its replicas. Request.Shard is not used. Reply: Replicas; see ReadReplicas.
 type ListReplicas struct{}
 
 // Kind implements Call.

@@ -13,7 +13,7 @@ type ReadForReport struct {
 	// position on. Reply: Messages has as many of the first messages as fit; Payload is a PeekResult.
 	Spans         []Span    `json:"spans,omitempty"`
 	From          *Position `json:"from,omitempty"`
-	WithoutBodies bool      `json:"brief,omitempty"` // omit bodies and headers; Reply: Numbers has the size of each body
+	WithoutBodies bool      `json:"brief,omitempty"` // omit bodies and headers; Reply: BodySizes
 
 	// States requests the states of the messages at these positions. Reply: Payload has a State for each, which is empty if the
 	// message is deleted or gone.
@@ -39,7 +39,7 @@ type RememberedIDs struct {
 // Discard removes the messages at the given positions from a shard if they are ready or delayed. Messages in other states are
 // unchanged.
 //
-// Reply: Numbers has the number of removed messages for each span.
+// Reply: Removed.
 type Discard struct {
 	Spans []Span
 	To    QueueID // only for a ledger: put the messages on its dead list with this destination, instead of deleting them

@@ -26,7 +26,7 @@ type Request struct {
 type Call interface{ Kind() Kind }
 
 // Send stores messages. Reply: IDs. A duplicate (see DedupPolicy) gets the id of the first message. If the queue is FIFO or a message
-// has MessageKeys, Numbers has the position of each message, which rises within a group. Reply.Duplicates counts the duplicates.
+// has MessageKeys, Positions has the position of each message, which rises within a group. Reply.Duplicates counts the duplicates.
 // If only some messages are duplicates, Payload is the JSON list of their indexes; see Reply.DuplicateIndexes.
 type Send struct {
 	Bodies     [][]byte
@@ -220,7 +220,7 @@ func (o *OpenShard) As(kind Kind) Call {
 // DeadList reads a shard's dead list: the messages that wait to be transferred to the dead-letter queue, to the destination of a
 // job, or from an outbox.
 //
-// Reply: Messages and FirstTransfer; Queue is the destination; Base, Upto and Overdue; Payload is a DeadListInfo.
+// Reply: Messages and FirstTransfer; Destination, CompleteBelow, Upto and Overdue; Payload is a DeadListInfo.
 type DeadList struct{ Max int }
 
 // Transfer stores messages from the dead list of the shard From. They are numbered, so each is stored once. Reply: NextTransfer.
@@ -255,7 +255,7 @@ type Move struct {
 }
 
 // Spread delivers messages from the outboxes of another set to several shards of this set, and stores each body only once.
-// Request.Shard is not used. Reply: Numbers and Errors have one item for each Share.
+// Request.Shard is not used. Reply: NextTransfers and Errors have one item for each Share.
 type Spread struct {
 	IDs        []MsgID
 	Bodies     [][]byte
@@ -300,7 +300,7 @@ type ListPrepared struct {
 type OpenSession struct{ ID uint64 }
 
 // Publish stores messages once for all matching subscriptions of a topic. Request.Shard is the topic's shard. Reply: IDs, and for
-// a FIFO topic Numbers, which has each message's sequence number. A duplicate gets the id and the sequence number of the first
+// a FIFO topic Sequences, which has each message's sequence number. A duplicate gets the id and the sequence number of the first
 // message. Reply.Duplicates counts the duplicates.
 type Publish struct {
 	Bodies      [][]byte
@@ -318,8 +318,7 @@ type Publish struct {
 	DedupPerGroup       bool `json:",omitempty"` // TopicGroups.DedupPerGroup
 }
 
-// AgentHeartbeat tells set 0 that a member of a group (see AgentGroup) is connected. Reply: Members;
-// Base is 1, or 0 while the leader is too new to know that number.
+// AgentHeartbeat tells set 0 that a member of a group (see AgentGroup) is connected. Reply: Members and MembersComplete.
 type AgentHeartbeat struct {
 	Group  string
 	Member uint64        // 0: only read the number of members
@@ -480,44 +479,6 @@ type Query struct {
 	ID     MsgID
 	Count  int // queries including this one
 	Origin Origin
-}
-
-// Reply is the response to a Request. Err has a rejection that the API's user caused. All other failures are returned as an error
-// value beside the reply.
-type Reply struct {
-	Err      *Error
-	IDs      []MsgID
-	Messages []Message
-	Errors   []*Error
-	Status   ShardStatus
-	Queue    QueueID
-	Base     uint64 // DeadList: all transfers with lower numbers are complete
-
-	// Each kind of call has at most one of the following fields.
-	Duplicates      uint64   // Send, Publish: how many messages were dropped as duplicates
-	FirstTransfer   uint64   // DeadList: the transfer number of the first message; ReadMeters: that of the first record in Numbers
-	NextTransfer    uint64   // Transfer, Move: the first transfer number that has not arrived
-	SessionEpoch    uint64   // OpenSession
-	MetadataVersion uint64   // Meta: the version after the command, or at the query
-	Progress        Progress // Handover, Follow
-	NextUnit        ShardID  // MirrorList: the unit at which to continue; 0: the list is complete
-	StateSize       uint64   // other steps of MirrorControl: the size of the state that Payload is a part of
-	NextIndex       uint64   // ReadForReport: the log index at which to continue; 0: the list is complete
-	Ready           uint64   // Watch: messages that no receive is waiting for; 0 after a timeout
-	Members         uint32   // AgentHeartbeat: connected members of the group
-	MissingSets     uint32   // ListLoads for another site: sets that did not answer
-	Level           Level    // RaiseLevel: the level in force
-	CaughtUp        bool     // Export: these changes bring the copy close enough for StepHandOver
-
-	Numbers  []uint64 // Spread: the next expected transfer number for each Share; Send: see there
-	Orders   []uint64 // Send to a FIFO queue: the Message.Order of each message
-	Upto     MsgID    // DeadList: the list has no other message with an id up to this one; 0 if it continues after Messages
-	Overdue  int      // DeadList of an outbox: this many of the first messages are too old for delivery, and go to Queue
-	Payload  []byte
-	Queries  []Query
-	Prepared []Prepared
-
-	ReadyPriorities PrioritySet // Receive: the priorities of which the shard has more messages; empty if it is not known
 }
 
 // Message is one delivery.

@@ -732,7 +732,7 @@ func TestDeadLettersAreAnnouncedWithoutTraffic(t *testing.T) {
 	reply := r.do(api.Request{Call: &api.DeadList{Max: 10}})
 	require.Equal(t, []string{"poison"}, bodies(reply.Messages))
 	require.Equal(t, ids[0], reply.Messages[0].ID)
-	require.EqualValues(t, 9, reply.Queue)
+	require.EqualValues(t, 9, reply.Destination)
 	source := api.Source{Queue: testShard.Queue(), Enqueued: reply.Messages[0].Enqueued, DequeueCount: reply.Messages[0].DequeueCount}
 	require.Equal(t, api.Source{Queue: testShard.Queue(), Enqueued: sent, DequeueCount: 1}, source)
 
@@ -740,7 +740,7 @@ func TestDeadLettersAreAnnouncedWithoutTraffic(t *testing.T) {
 	q := api.DefaultQueueAttributes()
 	require.Nil(t, r.do(api.Request{Shard: other, Call: &api.OpenShard{Attributes: q.ShardAttributes, Version: 1}}).Err)
 	for range 2 { // a repeated transfer changes nothing
-		tr := r.do(api.Request{Shard: other, Call: &api.Transfer{From: testShard, Base: reply.Base, Number: reply.FirstTransfer,
+		tr := r.do(api.Request{Shard: other, Call: &api.Transfer{From: testShard, Base: reply.CompleteBelow, Number: reply.FirstTransfer,
 			IDs: []api.MsgID{reply.Messages[0].ID}, Sources: []api.Source{source}, Bodies: [][]byte{reply.Messages[0].Body}}})
 		require.Nil(t, tr.Err)
 		require.Equal(t, reply.FirstTransfer+1, tr.NextTransfer)

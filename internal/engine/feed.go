@@ -168,7 +168,7 @@ func (ex *exporter) finishExport(c *Call, f *feed, l *seed.Buffer) {
 	}
 	changes := command.FeedBatch{Epoch: f.epoch, Copy: f.copy, Feed: f.id, First: f.next, Final: handedOver, Batches: l.Batches}
 	f.next += uint64(len(l.Batches))
-	r := &Result{Reply: api.Reply{Payload: codec.Append(make([]byte, 0, l.Bytes+256), fieldsOfChanges, &changes), Numbers: []uint64{f.id.Term, f.id.Number}}}
+	r := &Result{Reply: api.Reply{Payload: codec.Append(make([]byte, 0, l.Bytes+256), fieldsOfChanges, &changes), Feed: f.id}}
 	r.Reply.CaughtUp = follows && f.bytes <= l.Limit || f.catchUpRounds > maxCatchUpRounds
 	c.finish(r, nil)
 }

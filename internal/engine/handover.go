@@ -49,11 +49,11 @@ func (m *Machine) completeHandover(c *Call, call *api.Handover, r *broker.Result
 		case api.StepSeal:
 			reply.Payload = m.b.DedupState(id)
 		case api.StepRetire:
-			reply.Base = m.b.Floor(id)
+			reply.Floor = m.b.Floor(id)
 		case api.StepPrepareCopy:
-			reply.Base = m.b.Since(id)
+			reply.Copy = m.b.Since(id)
 			if !m.b.Serves(id) {
-				reply.Numbers = m.b.LaneEnds(id)
+				reply.LaneEnds = m.b.LaneEnds(id)
 			}
 		}
 	}

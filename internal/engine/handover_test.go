@@ -44,13 +44,13 @@ type copying struct {
 func beginCopy(from, to *rig, epoch uint64) *copying {
 	host := to.step(testShard, api.Handover{Step: api.StepPrepareCopy, Epoch: epoch})
 	from.progress(api.StepAllowExport, epoch)
-	return &copying{from: from, to: to, next: &api.Export{Epoch: epoch, Copy: host.Base, LaneEnds: host.Numbers}}
+	return &copying{from: from, to: to, next: &api.Export{Epoch: epoch, Copy: host.Copy, LaneEnds: host.LaneEnds}}
 }
 
 func (c *copying) export() *api.Follow {
 	reply := c.from.do(api.Request{Call: c.next})
 	require.Nil(c.from.t, reply.Err)
-	c.next, c.nearlyCaughtUp = &api.Export{Epoch: c.next.Epoch, Feed: api.Feed{Term: reply.Numbers[0], Number: reply.Numbers[1]}}, reply.CaughtUp
+	c.next, c.nearlyCaughtUp = &api.Export{Epoch: c.next.Epoch, Feed: reply.Feed}, reply.CaughtUp
 	return &api.Follow{Changes: reply.Payload}
 }
 
@@ -255,7 +255,7 @@ func TestCopyOfMessagesThatCannotBeRead(t *testing.T) {
 			require.ErrorContains(t, reply.Err, "damaged on every replica")
 			break
 		}
-		c.next = &api.Export{Epoch: 2, Feed: api.Feed{Term: reply.Numbers[0], Number: reply.Numbers[1]}}
+		c.next = &api.Export{Epoch: 2, Feed: reply.Feed}
 	}
 	delete(a.lost, ref(10))
 	beginCopy(a, b, 2).finish()
@@ -381,7 +381,7 @@ func TestRetiredOrdinalRepeatsNoNumber(t *testing.T) {
 	require.Equal(t, api.ProgressObsolete, a.progress(api.StepRetire, 3))
 	a.delete(old)
 	require.Equal(t, api.ProgressObsolete, a.progress(api.StepRetire, 3), "the metadata has heard that it stays")
-	floor := a.step(testShard, api.Handover{Step: api.StepRetire, Epoch: 4}).Base
+	floor := a.step(testShard, api.Handover{Step: api.StepRetire, Epoch: 4}).Floor
 
 	splitOrMerge(5, floor, there, here)
 	a.send("new")

@@ -196,7 +196,7 @@ func (ll *loadLister) continueLoads(l *loadListing) {
 		return
 	}
 	ll.active = slices.DeleteFunc(ll.active, func(other *loadListing) bool { return other == l })
-	l.c.finish(&Result{Reply: api.Reply{Numbers: l.list}}, nil)
+	l.c.finish(&Result{Reply: api.Reply{Loads: l.list}}, nil)
 }
 
 // hasLoad reports whether a shard belongs to a queue or subscription, and is served here.

@@ -36,7 +36,7 @@ func TestFailingSubscriptionIsListedAsChangedAfterTheLevelIsRaised(t *testing.T)
 	require.Nil(t, r.do(api.Request{Shard: pushed.Shard(), Call: retry, By: failure}).Err)
 	failing := func() (ms int64) {
 		changed := r.do(api.Request{Call: &api.ListLoads{Changed: true}})
-		api.ReadLoads(changed.Numbers, func(_ api.ShardID, l *api.Load) { ms += l.Failing })
+		api.ReadLoads(changed.Loads, func(_ api.ShardID, l *api.Load) { ms += l.Failing })
 		return ms
 	}
 	idle := 2*api.LoadSpan + time.Second

@@ -12,7 +12,7 @@ import (
 // loadsNow returns the message counts and traffic of all queues on the set.
 func (r *rig) loadsNow() map[api.ShardID]api.Load {
 	all := map[api.ShardID]api.Load{}
-	api.ReadLoads(r.do(api.Request{Call: &api.ListLoads{}}).Numbers, func(id api.ShardID, l *api.Load) { all[id] = *l })
+	api.ReadLoads(r.do(api.Request{Call: &api.ListLoads{}}).Loads, func(id api.ShardID, l *api.Load) { all[id] = *l })
 	return all
 }
 
@@ -59,7 +59,7 @@ func TestLoadsOfChangedAndOfNonEmptyShards(t *testing.T) {
 	r.open(nil)
 	list := func(call api.ListLoads) map[api.ShardID]int64 {
 		active := map[api.ShardID]int64{}
-		api.ReadLoads(r.do(api.Request{Call: &call}).Numbers, func(id api.ShardID, l *api.Load) { active[id] = l.Active })
+		api.ReadLoads(r.do(api.Request{Call: &call}).Loads, func(id api.ShardID, l *api.Load) { active[id] = l.Active })
 		return active
 	}
 	changed, nonEmpty := api.ListLoads{Changed: true}, api.ListLoads{NonEmpty: true}
@@ -103,7 +103,7 @@ func TestRecentLoadsListAChangeForTheirWholeSpan(t *testing.T) {
 			for range d / time.Second {
 				r.do(api.Request{Call: &api.ListLoads{Changed: true}})
 				r.pass(time.Second)
-				api.ReadLoads(r.do(api.Request{Call: &api.ListLoads{Recent: true}}).Numbers, func(api.ShardID, *api.Load) { seconds++ })
+				api.ReadLoads(r.do(api.Request{Call: &api.ListLoads{Recent: true}}).Loads, func(api.ShardID, *api.Load) { seconds++ })
 			}
 			return seconds
 		}
@@ -117,7 +117,7 @@ func TestRecentLoadsListAChangeForTheirWholeSpan(t *testing.T) {
 		}
 		r.do(api.Request{Call: &api.DropShard{}})
 		require.EqualValues(t, api.RecentLoadsSpan/time.Second, listedFor(api.RecentLoadsSpan), "it has left the set")
-		api.ReadLoads(r.do(api.Request{Call: &api.ListLoads{Recent: true}}).Numbers, func(_ api.ShardID, l *api.Load) { require.Equal(t, api.DepartedLoad, *l) })
+		api.ReadLoads(r.do(api.Request{Call: &api.ListLoads{Recent: true}}).Loads, func(_ api.ShardID, l *api.Load) { require.Equal(t, api.DepartedLoad, *l) })
 	}
 }
 
@@ -136,6 +136,6 @@ func TestChangedShardIsListedWithItsCurrentOldestMessage(t *testing.T) {
 
 	r.delete(old.Handle)
 	var oldest int64
-	api.ReadLoads(r.do(api.Request{Call: &api.ListLoads{Changed: true}}).Numbers, func(_ api.ShardID, l *api.Load) { oldest = l.Oldest })
+	api.ReadLoads(r.do(api.Request{Call: &api.ListLoads{Changed: true}}).Loads, func(_ api.ShardID, l *api.Load) { oldest = l.Oldest })
 	require.EqualValues(t, 60_000, oldest, "the sampler keeps this age until the next change")
 }

@@ -47,7 +47,7 @@ func (mt *metering) announceRecords() {
 // listRecords answers a DeadList call for the ledger's outbox. Usage records are transferred like dead letters.
 func (mt *metering) listRecords(c *Call, limit int) {
 	number, list := mt.b.Records(limit)
-	r := &Result{Reply: api.Reply{Queue: api.UsageLedger, FirstTransfer: number, Base: number}}
+	r := &Result{Reply: api.Reply{Destination: api.UsageLedger, FirstTransfer: number, CompleteBelow: number}}
 	for i := range list {
 		r.Reply.Messages = append(r.Reply.Messages, api.Message{Body: list[i].Body, Enqueued: at(mt.displayClock().At(list[i].Time))})
 	}
@@ -58,7 +58,7 @@ func (mt *metering) listRecords(c *Call, limit int) {
 func (mt *metering) readMeters(c *Call) {
 	mt.cfg.Read(c.unlessFailed(func() {
 		number, list := mt.b.Meters(mt.now)
-		c.finish(&Result{Reply: api.Reply{FirstTransfer: number, Numbers: list}}, nil)
+		c.finish(&Result{Reply: api.Reply{FirstTransfer: number, Meters: list}}, nil)
 	}))
 }
 

@@ -29,7 +29,7 @@ func TestHourGoesToTheLedger(t *testing.T) {
 	}
 	want := api.Counts{Requests: 3, In: 2, InBytes: 4, Out: 1, OutBytes: 1, Deleted: 1} // with the delete, the leader corrects the estimate of 2 bytes, which was the average
 	now := r.do(api.Request{Call: &api.ReadMeters{}})
-	require.Equal(t, want, sums(now.Numbers))
+	require.Equal(t, want, sums(now.Meters))
 
 	outbox := api.UsageLedger.Outbox(r.m.cfg.Set)
 	ledger, set := outbox.Outbox()
@@ -40,18 +40,18 @@ func TestHourGoesToTheLedger(t *testing.T) {
 	r.pass(time.Hour)
 	dead := head()
 	require.Len(t, dead.Messages, 1)
-	require.Equal(t, api.UsageLedger, dead.Queue)
+	require.Equal(t, api.UsageLedger, dead.Destination)
 	number, list, ok := broker.DecodeMetered(dead.Messages[0].Body)
 	require.True(t, ok)
 	require.Equal(t, now.FirstTransfer, number)
 	require.Equal(t, want, sums(list))
-	require.Equal(t, want, sums(r.do(api.Request{Call: &api.ReadMeters{}}).Numbers), "as long as it may not have arrived")
+	require.Equal(t, want, sums(r.do(api.Request{Call: &api.ReadMeters{}}).Meters), "as long as it may not have arrived")
 
 	require.Nil(t, r.do(api.Request{Shard: outbox, Call: &api.Forget{Number: number + 1}}).Err)
 	require.Empty(t, head().Messages)
 	after := r.do(api.Request{Call: &api.ReadMeters{}})
 	require.Equal(t, number+1, after.FirstTransfer)
-	require.Zero(t, sums(after.Numbers))
+	require.Zero(t, sums(after.Meters))
 }
 
 // Joined requests are counted individually only from their feature level on. Below it, a replica of release 0.1.0 may have to read
@@ -75,6 +75,6 @@ func TestJoinedRequestsCountEachFromTheirLevelOn(t *testing.T) {
 	r.raise(api.FeatureJoinedRequests)
 	exchange()
 	requests := uint64(0)
-	api.ReadMetered(r.do(api.Request{Call: &api.ReadMeters{}}).Numbers, func(one *api.Metered) { requests += one.Counts.Requests })
+	api.ReadMetered(r.do(api.Request{Call: &api.ReadMeters{}}).Meters, func(one *api.Metered) { requests += one.Counts.Requests })
 	require.EqualValues(t, 9, requests)
 }

@@ -84,7 +84,7 @@ func (g *mirrorGuard) rejectSpread(c *Call, call *api.Spread) bool {
 	default:
 		return false
 	}
-	c.finish(&Result{Reply: api.Reply{Errors: slices.Repeat([]*api.Error{refusal}, n), Numbers: make([]uint64, n)}}, nil)
+	c.finish(&Result{Reply: api.Reply{Errors: slices.Repeat([]*api.Error{refusal}, n), NextTransfers: make([]uint64, n)}}, nil)
 	return true
 }
 
@@ -158,7 +158,7 @@ func (h *guardedReply) confirmShares(shares []api.Share) {
 	h.guard.mirrors.ConfirmShares(required, func(confirmed []bool) {
 		for k, i := range stored {
 			if !confirmed[k] {
-				reply.Errors[i], reply.Numbers[i] = api.ErrSiteDown, 0
+				reply.Errors[i], reply.NextTransfers[i] = api.ErrSiteDown, 0
 			}
 		}
 		h.Release()

@@ -93,7 +93,7 @@ func TestWaitingShareDoesNotHoldTheOthers(t *testing.T) {
 	p.pass(600 * time.Millisecond)
 	require.Equal(t, 1, both.n)
 	require.Equal(t, []*api.Error{api.ErrSiteDown, nil}, both.got.Reply.Errors)
-	require.Equal(t, []uint64{0, 2}, both.got.Reply.Numbers)
+	require.Equal(t, []uint64{0, 2}, both.got.Reply.NextTransfers)
 	require.Equal(t, []*api.Error{api.ErrSiteDown}, spread(1, testShard).got.Reply.Errors, "a stalled queue refuses at once")
 
 	fenced := spread(2, testShard, async)
@@ -106,7 +106,7 @@ func TestWaitingShareDoesNotHoldTheOthers(t *testing.T) {
 	p.pass(time.Second)
 	retry := spread(1, testShard)
 	p.flow()
-	require.Equal(t, []uint64{3}, retry.got.Reply.Numbers)
+	require.Equal(t, []uint64{3}, retry.got.Reply.NextTransfers)
 	require.EqualValues(t, 3, p.a.status().Active, "the retry stores nothing twice")
 	require.Equal(t, 1, both.n)
 }

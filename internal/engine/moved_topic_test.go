@@ -16,12 +16,12 @@ func TestMovedTopicWithoutSubscriptionsCanBecomeAMirror(t *testing.T) {
 	topic := api.TopicID(99).Shard()
 	host := to.step(topic, api.Handover{Step: api.StepPrepareCopy, Epoch: 2})
 	from.step(topic, api.Handover{Step: api.StepAllowExport, Epoch: 2, Topic: true})
-	next := &api.Export{Epoch: 2, Copy: host.Base, LaneEnds: host.Numbers}
+	next := &api.Export{Epoch: 2, Copy: host.Copy, LaneEnds: host.LaneEnds}
 	carry := func() (caughtUp bool) {
 		reply := from.do(api.Request{Shard: topic, Call: next})
 		require.Nil(t, reply.Err)
 		require.Nil(t, to.do(api.Request{Shard: topic, Call: &api.Follow{Changes: reply.Payload}}).Err)
-		next = &api.Export{Epoch: 2, Feed: api.Feed{Term: reply.Numbers[0], Number: reply.Numbers[1]}}
+		next = &api.Export{Epoch: 2, Feed: reply.Feed}
 		return reply.CaughtUp
 	}
 	for !carry() {

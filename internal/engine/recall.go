@@ -108,11 +108,11 @@ func (m *Machine) runsOf(id api.ShardID, spans []api.Span) (runs []broker.ViewRu
 	return runs
 }
 
-// stripBodies replaces the bodies in a reply with their lengths, in Reply.Numbers, and removes the headers.
+// stripBodies replaces the bodies in a reply with their lengths, in Reply.BodySizes, and removes the headers.
 func stripBodies(reply *api.Reply) {
 	for i := range reply.Messages {
 		msg := &reply.Messages[i]
-		reply.Numbers = append(reply.Numbers, uint64(len(msg.Body)))
+		reply.BodySizes = append(reply.BodySizes, uint64(len(msg.Body)))
 		msg.Body, msg.Attributes = nil, api.PackedAttributes{}
 	}
 }

@@ -66,7 +66,7 @@ func (m *Machine) complete(c *Call, index uint64, r *broker.Result) {
 		c.finish(handled(r), nil)
 	case *api.Spread:
 		delete(m.views.byID, c.req.Shard) // a Spread has no shard of its own, so drop the view that add created
-		c.finish(&Result{Reply: api.Reply{Errors: slices.Clone(r.Errors), Numbers: slices.Clone(r.Numbers)}}, nil)
+		c.finish(&Result{Reply: api.Reply{Errors: slices.Clone(r.Errors), NextTransfers: slices.Clone(r.Numbers)}}, nil)
 	case *api.RaiseLevel:
 		delete(m.views.byID, c.req.Shard) // a RaiseLevel changes the set and has no shard
 		c.finish(&Result{Reply: api.Reply{Level: api.Level(r.Number)}}, nil)
@@ -106,7 +106,7 @@ func (m *Machine) complete(c *Call, index uint64, r *broker.Result) {
 		if ledger, _ := c.req.Shard.Outbox(); ledger != 0 {
 			delete(m.views.byID, c.req.Shard) // a ledger's outbox has no shard
 		}
-		c.finish(&Result{Reply: api.Reply{Err: r.Err, NextTransfer: r.Number, Numbers: slices.Clone(r.Numbers)}}, nil)
+		c.finish(&Result{Reply: api.Reply{Err: r.Err, NextTransfer: r.Number, Removed: slices.Clone(r.Numbers)}}, nil)
 	}
 }
 
@@ -164,12 +164,16 @@ func (m *Machine) stored(c *Call, index uint64, r *broker.Result) {
 	for i := range ids {
 		ids[i] = api.NewMsgID(cmp.Or(r.Set, m.cfg.Set), index, r.FirstSlot+uint16(i))
 	}
+	numbers := &res.Reply.Positions
+	if c.req.Call.Kind() == api.KindPublish {
+		numbers = &res.Reply.Sequences
+	}
 	var duplicates []int
 	for i, stored := range r.Stored {
 		if r.Duplicates > 0 && r.Duplicates < r.N && stored.ID != ids[i] { // a duplicate has the id of its original
 			duplicates = append(duplicates, i)
 		}
-		ids[i], res.Reply.Numbers = stored.ID, append(res.Reply.Numbers, stored.Seq)
+		ids[i], *numbers = stored.ID, append(*numbers, stored.Seq)
 	}
 	if duplicates != nil {
 		res.Reply.Payload = api.Payload(duplicates)

@@ -22,8 +22,8 @@ func TestSequenceNumbersOfAFIFOTopic(t *testing.T) {
 	r := newRig(t)
 	r.subscribe()
 	first := r.do(fifoPublish("a", "b"))
-	n := first.Numbers[0] - 1
-	require.Equal(t, []uint64{n + 1, n + 2}, first.Numbers)
+	n := first.Sequences[0] - 1
+	require.Equal(t, []uint64{n + 1, n + 2}, first.Sequences)
 
 	// Three publishes are proposed in two entries before any of them is applied.
 	var replies []api.Reply
@@ -40,11 +40,11 @@ func TestSequenceNumbersOfAFIFOTopic(t *testing.T) {
 	r.propose()
 	r.applyHeld()
 	require.Len(t, replies, 3)
-	require.Equal(t, []uint64{n + 1, n + 5}, replies[1].Numbers, "the duplicate has the number of the first message")
+	require.Equal(t, []uint64{n + 1, n + 5}, replies[1].Sequences, "the duplicate has the number of the first message")
 	require.Equal(t, first.IDs[0], replies[1].IDs[0])
 	require.EqualValues(t, 1, replies[1].Duplicates)
 	require.EqualValues(t, 5, r.m.Stats().Published.Load())
-	require.Equal(t, []uint64{n + 7}, r.do(fifoPublish("f")).Numbers)
+	require.Equal(t, []uint64{n + 7}, r.do(fifoPublish("f")).Sequences)
 
 	list := r.do(api.Request{Shard: outbox.Shard(), Call: &api.DeadList{Max: 16}}).Messages
 	require.Equal(t, []string{"a", "b", "c", "d", "e", "f"}, bodies(list))
@@ -54,7 +54,7 @@ func TestSequenceNumbersOfAFIFOTopic(t *testing.T) {
 	}
 	require.Equal(t, []uint64{1, 2, 3, 5, 6, 7}, numbers)
 
-	api.ReadLoads(r.do(api.Request{Call: &api.ListLoads{}}).Numbers, func(id api.ShardID, _ *api.Load) {
+	api.ReadLoads(r.do(api.Request{Call: &api.ListLoads{}}).Loads, func(id api.ShardID, _ *api.Load) {
 		require.NotEqual(t, topic.DedupShard(), id)
 	})
 }

@@ -355,7 +355,7 @@ func (m *Machine) deadList(c *Call, limit int) {
 	}
 	number, dead := m.b.DeadHead(c.req.Shard, limit)
 	to, moved := m.b.DeadQueue(c.req.Shard)
-	r := &Result{Reply: api.Reply{Queue: to, FirstTransfer: number, Base: number}, shard: c.req.Shard, deadList: true, displayClock: m.displayClockOf(c.req.Shard)}
+	r := &Result{Reply: api.Reply{Destination: to, FirstTransfer: number, CompleteBelow: number}, shard: c.req.Shard, deadList: true, displayClock: m.displayClockOf(c.req.Shard)}
 	if m.b.Dead(r.shard) == int64(len(dead)) {
 		r.Reply.Upto = api.NewMsgID(m.cfg.Set, m.b.Index(), api.MaxSlots-1)
 	}

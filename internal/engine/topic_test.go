@@ -67,7 +67,7 @@ func TestPublish(t *testing.T) {
 	list := r.do(api.Request{Shard: outbox.Shard(), Call: &api.DeadList{Max: 16}})
 	require.Equal(t, []string{"one", ""}, bodies(list.Messages))
 	require.Equal(t, reply.IDs[1], list.Messages[1].ID)
-	require.Zero(t, list.Queue, "its endpoint is looked up elsewhere")
+	require.Zero(t, list.Destination, "its endpoint is looked up elsewhere")
 	require.NotContains(t, r.m.views.byID, topic.Shard(), "a topic has no view")
 }
 
@@ -156,9 +156,9 @@ func TestDeadLetterOfASubscriptionIsABody(t *testing.T) {
 	require.Len(t, r.receiveFrom(pushed, 1), 1)
 	r.pass(2 * time.Second)
 	list := r.do(api.Request{Shard: pushed.Shard(), Call: &api.DeadList{Max: 1}})
-	require.Equal(t, testShard.Queue(), list.Queue)
+	require.Equal(t, testShard.Queue(), list.Destination)
 	require.Nil(t, r.do(api.Request{Call: &api.Transfer{
-		From: pushed.Shard(), Base: list.Base, Number: list.FirstTransfer,
+		From: pushed.Shard(), Base: list.CompleteBelow, Number: list.FirstTransfer,
 		IDs: []api.MsgID{list.Messages[0].ID}, Bodies: [][]byte{list.Messages[0].Body},
 	}}).Err)
 	got := r.receive(1)
@@ -214,7 +214,7 @@ func TestMessageInOutboxForADayIsOverdue(t *testing.T) {
 	announced := len(r.dead)
 	r.pass(retains - time.Hour + 2*time.Second)
 	require.Greater(t, len(r.dead), announced, "the dispatcher is notified")
-	require.Equal(t, api.QueueID(77), list(16).Queue)
+	require.Equal(t, api.QueueID(77), list(16).Destination)
 	require.Len(t, list(16).Messages, 3)
 	require.Equal(t, 2, list(16).Overdue)
 	require.Equal(t, 1, list(1).Overdue)
@@ -289,7 +289,7 @@ func TestSpread(t *testing.T) {
 	reply := r.do(spread)
 	require.Nil(t, reply.Err)
 	require.Equal(t, []*api.Error{nil, api.ErrQueueNotExist, nil}, reply.Errors)
-	require.Equal(t, []uint64{9, 0, 2}, reply.Numbers, "the first queue has room for two")
+	require.Equal(t, []uint64{9, 0, 2}, reply.NextTransfers, "the first queue has room for two")
 	require.Equal(t, before+1, r.index)
 	require.Less(t, len(r.log[r.index]), 1400, "each body is written once")
 	require.Equal(t, []*api.Error{api.ErrHeapFull, api.ErrQueueNotExist, nil}, r.do(spread).Errors, "what is there is not stored again")

@@ -55,7 +55,7 @@ func (d *deadLetter) remove(ctx context.Context, copyID api.MsgID) (bool, error)
 	if err != nil {
 		return false, err
 	}
-	return slices.Contains(reply.Numbers, 1) || slices.Contains(reply.Errors, nil), nil
+	return slices.Contains(reply.Removed, 1) || slices.Contains(reply.Errors, nil), nil
 }
 
 // queueLocks has a mutex for each queue. It serializes the resends and the starts of jobs that this node handles, so that two of them do

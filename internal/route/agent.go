@@ -47,7 +47,7 @@ func (r *Router) reportPresence(ctx context.Context, owner, agent string, p api.
 	case err != nil:
 		r.log.Debug("the connected agents could not be listed", "agent", agent, "err", err)
 		return -1
-	case reply.Base == 0:
+	case !reply.MembersComplete:
 		return -1
 	}
 	return int(reply.Members)

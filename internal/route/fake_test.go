@@ -236,7 +236,7 @@ func (n *node) end(set api.SetID, req api.Request, reply *api.Reply, err error) 
 	case kind == api.KindRelease:
 		reply.Errors = nil // as from a leader of release 0.1.0
 	case kind == api.KindAgentHeartbeat && c.newLeader:
-		reply.Base = 0
+		reply.MembersComplete = false
 	}
 	return reply, nil
 }

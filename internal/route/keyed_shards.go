@@ -45,8 +45,8 @@ func (c *call) storeByKey(ctx context.Context, q *api.Queue, send *api.Send) (*a
 		for _, k := range replies[i].DuplicateIndexes() {
 			duplicates = append(duplicates, part.Indexes[k])
 		}
-		if all.Numbers == nil && len(replies[i].Numbers) > 0 {
-			all.Numbers = make([]uint64, len(send.Bodies))
+		if all.Positions == nil && len(replies[i].Positions) > 0 {
+			all.Positions = make([]uint64, len(send.Bodies))
 		}
 		if all.Orders == nil && len(replies[i].Orders) > 0 {
 			all.Orders = make([]uint64, len(send.Bodies))
@@ -57,8 +57,8 @@ func (c *call) storeByKey(ctx context.Context, q *api.Queue, send *api.Send) (*a
 		for k, id := range replies[i].IDs {
 			all.IDs[part.Indexes[k]] = id
 		}
-		for k, number := range replies[i].Numbers {
-			all.Numbers[part.Indexes[k]] = number
+		for k, number := range replies[i].Positions {
+			all.Positions[part.Indexes[k]] = number
 		}
 	}
 	if duplicates != nil {

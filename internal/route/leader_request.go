@@ -228,7 +228,7 @@ func (q *leaderRequest) hold(a *attempt, err error) bool {
 // replied handles the leader's reply, and forwards to the other site the request, or the shares of a Spread, that this site does not
 // serve.
 func (q *leaderRequest) replied(reply *api.Reply) {
-	if q.localOnly || reply.Err == nil && len(reply.Numbers) == 0 {
+	if q.localOnly || reply.Err == nil && len(reply.NextTransfers) == 0 {
 		q.done(q.search.Settle(reply))
 		return
 	}

@@ -293,7 +293,7 @@ func (r *Router) addOtherSite(ctx context.Context, table Table, l *setLoads, cal
 	reply, err := refusalToError(r.There(ctx, api.Request{Call: call}))
 	l.otherSiteUnknown = err != nil || reply.MissingSets > 0
 	if err == nil {
-		api.ReadLoads(reply.Numbers, func(id api.ShardID, load *api.Load) {
+		api.ReadLoads(reply.Loads, func(id api.ShardID, load *api.Load) {
 			if shard, _ := layout.Find(table, id); shard.ID != 0 { // for a subscription, it is the shard of the topic
 				l.shards[place{id, shard.Set}] = load
 			}
@@ -306,7 +306,7 @@ func (r *Router) loadsHere(ctx context.Context, call *api.ListLoads) *api.Reply 
 	sets := r.cfg.Meta.Table().DataSets()
 	l, reply := r.loads(ctx, sets, call), new(api.Reply)
 	for at, load := range l.shards {
-		reply.Numbers = api.AppendLoad(reply.Numbers, at.shard, load)
+		reply.Loads = api.AppendLoad(reply.Loads, at.shard, load)
 	}
 	reply.MissingSets = uint32(len(sets) - len(l.known))
 	return reply
@@ -329,7 +329,7 @@ func (r *Router) loads(ctx context.Context, sets []api.SetID, call *api.ListLoad
 			mu.Lock()
 			defer mu.Unlock()
 			l.known[set] = true
-			api.ReadLoads(reply.Numbers, func(id api.ShardID, load *api.Load) { l.shards[place{id, set}] = load })
+			api.ReadLoads(reply.Loads, func(id api.ShardID, load *api.Load) { l.shards[place{id, set}] = load })
 		})
 	}
 	wg.Wait()

@@ -10,7 +10,7 @@ import (
 
 // sharesElsewhere lists the shares of a Spread that its set has refused because their queues are active at the other site.
 func sharesElsewhere(reply *api.Reply) (shares []int) {
-	if len(reply.Numbers) != len(reply.Errors) {
+	if len(reply.NextTransfers) != len(reply.Errors) {
 		return nil
 	}
 	for i, refusal := range reply.Errors {
@@ -32,7 +32,7 @@ func (r *Router) spreadThere(ctx context.Context, req api.Request, shares []int,
 
 // spreadHere executes a Spread that the other site has forwarded. Its queues may be on different sets at this site.
 func (r *Router) spreadHere(ctx context.Context, by api.Caller, all *api.Spread) *api.Reply {
-	reply := &api.Reply{Numbers: make([]uint64, len(all.Shares)), Errors: make([]*api.Error, len(all.Shares))}
+	reply := &api.Reply{NextTransfers: make([]uint64, len(all.Shares)), Errors: make([]*api.Error, len(all.Shares))}
 	bySet := make(map[api.SetID][]int)
 	for i := range all.Shares {
 		if shard, q := layout.Find(r.cfg.Meta.Table(), all.Shares[i].Shard); q != nil {
@@ -92,10 +92,10 @@ func notePart(whole *api.Reply, shares []int, part *api.Reply, err error) {
 		switch {
 		case err == nil && part.Err != nil:
 			whole.Errors[i] = part.Err
-		case err != nil || len(part.Numbers) != len(shares) || len(part.Errors) != len(shares):
+		case err != nil || len(part.NextTransfers) != len(shares) || len(part.Errors) != len(shares):
 			whole.Errors[i] = api.ErrSiteDown
 		default:
-			whole.Numbers[i], whole.Errors[i] = part.Numbers[k], part.Errors[k]
+			whole.NextTransfers[i], whole.Errors[i] = part.NextTransfers[k], part.Errors[k]
 		}
 	}
 }

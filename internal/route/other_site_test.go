@@ -223,19 +223,19 @@ func TestSharesGoToTheSetsOfTheOtherSite(t *testing.T) {
 		here, there := twoSites(t, 2)
 		first, second := there.q.Shards[0], there.q.Shards[1]
 		here.intrude = func(api.SetID, api.Request) *api.Reply {
-			return &api.Reply{Numbers: []uint64{0, 5, 0, 0}, Errors: []*api.Error{api.ErrOtherSite, nil, api.ErrOtherSite, api.ErrOtherSite}}
+			return &api.Reply{NextTransfers: []uint64{0, 5, 0, 0}, Errors: []*api.Error{api.ErrOtherSite, nil, api.ErrOtherSite, api.ErrOtherSite}}
 		}
 		var got sync.Map
 		there.intrude = func(set api.SetID, req api.Request) *api.Reply {
 			got.Store(set, req.Call)
-			return &api.Reply{Numbers: []uint64{100 + uint64(set)}, Errors: []*api.Error{nil}}
+			return &api.Reply{NextTransfers: []uint64{100 + uint64(set)}, Errors: []*api.Error{nil}}
 		}
 		spread := &api.Spread{IDs: []api.MsgID{1, 2, 3}, Bodies: bodies("a", "b", "c"), Shares: []api.Share{
 			{Shard: first.ID, Indexes: []uint16{0, 2}}, {Shard: 7 << 7, Indexes: []uint16{1}}, {Shard: second.ID, Number: 9, Indexes: []uint16{2}}, {Shard: 8 << 7, Indexes: []uint16{0}},
 		}}
 		reply, err := here.router.Do(t.Context(), 1, api.Request{Call: spread})
 		require.NoError(t, err)
-		require.Equal(t, []uint64{100 + uint64(first.Set), 5, 100 + uint64(second.Set), 0}, reply.Numbers)
+		require.Equal(t, []uint64{100 + uint64(first.Set), 5, 100 + uint64(second.Set), 0}, reply.NextTransfers)
 		require.Equal(t, []*api.Error{nil, nil, nil, api.ErrQueueNotExist}, reply.Errors)
 		part, _ := got.Load(first.Set)
 		require.Equal(t, &api.Spread{IDs: []api.MsgID{1, 3}, Bodies: bodies("a", "c"), Shares: []api.Share{{Shard: first.ID, Indexes: []uint16{0, 1}}}}, part)

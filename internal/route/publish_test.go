@@ -207,7 +207,7 @@ func TestPublishToAFIFOTopic(t *testing.T) {
 		again, err := publish("orders.fifo", "y", keys)
 		require.NoError(t, err)
 		require.Equal(t, first.IDs, again.IDs)
-		require.Equal(t, first.Numbers, again.Numbers)
+		require.Equal(t, first.Sequences, again.Sequences)
 
 		for want, keys := range map[string]api.MessageKeys{
 			"needs a group id": {DedupID: "d"}, "needs a deduplication id": {GroupID: "g"}, "priority": {GroupID: "g", DedupID: "d", Priority: api.PriorityHigh},
@@ -222,7 +222,7 @@ func TestPublishToAFIFOTopic(t *testing.T) {
 		require.NoError(t, c.router(1).SetTopicAttributes(ctx, "me", "orders.fifo", api.TopicSettings{Groups: api.TopicGroupSettings{DedupByContent: new(true)}}))
 		byContent, err := publish("orders.fifo", "x", api.MessageKeys{GroupID: "g"})
 		require.NoError(t, err, "the node synchronizes its table before it refuses the keys")
-		require.Greater(t, byContent.Numbers[0], first.Numbers[0])
+		require.Greater(t, byContent.Sequences[0], first.Sequences[0])
 		again, err = publish("orders.fifo", "x", api.MessageKeys{GroupID: "h"})
 		require.NoError(t, err)
 		require.Equal(t, byContent.IDs, again.IDs)
@@ -235,6 +235,6 @@ func TestPublishToAFIFOTopic(t *testing.T) {
 		waiting := c.ask(s.Shard(), &api.DeadList{Max: 16}).Messages
 		require.Len(t, waiting, 1)
 		require.Equal(t, retried.IDs[0], waiting[0].ID)
-		require.Equal(t, retried.Numbers[0], waiting[0].TopicSequence())
+		require.Equal(t, retried.Sequences[0], waiting[0].TopicSequence())
 	})
 }

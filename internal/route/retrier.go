@@ -234,5 +234,5 @@ func (r *Router) syncBriefly(ctx context.Context) bool {
 // outdated reports whether a reply shows that this node's table is stale.
 func outdated(reply *api.Reply) bool {
 	is := func(e *api.Error) bool { return e != nil && layout.Outdated(e) }
-	return is(reply.Err) || len(reply.Numbers) > 0 && slices.ContainsFunc(reply.Errors, is) // the shares of a Spread
+	return is(reply.Err) || len(reply.NextTransfers) > 0 && slices.ContainsFunc(reply.Errors, is) // the shares of a Spread
 }

@@ -289,11 +289,11 @@ func replyFields(f *codec.Form, call api.Call, p *api.Reply) {
 	}
 	f.Bytes(&p.Payload)
 	replyNumber(f, call, p)
-	codec.Uint(f, &p.Base)
-	codec.Uint(f, &p.Queue)
+	replyBase(f, call, p)
+	codec.Uint(f, replyQueue(call, p))
 	codec.Uint(f, &p.Upto)
 	codec.Int(f, &p.Overdue)
-	codec.Uints(f, &p.Numbers)
+	replyNumbers(f, wireVersion, call, p)
 	if counted := p.Status != (api.ShardStatus{}); flag(f, &counted) {
 		status(f, &p.Status)
 	}
@@ -310,45 +310,6 @@ func replyFields(f *codec.Form, call api.Call, p *api.Reply) {
 		f.Time(&one.Sent)
 		f.Time(&one.Next)
 		command.Origin(f, &one.Origin)
-	}
-}
-
-// replyNumber encodes or decodes the one number that every reply has. The call decides which field it is. If call is nil or has no such
-// field, the number is written as 0 and ignored.
-func replyNumber(f *codec.Form, call api.Call, p *api.Reply) {
-	switch c := call.(type) {
-	case *api.Send, *api.Publish:
-		codec.Uint(f, &p.Duplicates)
-	case *api.DeadList, *api.ReadMeters:
-		codec.Uint(f, &p.FirstTransfer)
-	case *api.Transfer, *api.Move:
-		codec.Uint(f, &p.NextTransfer)
-	case *api.OpenSession:
-		codec.Uint(f, &p.SessionEpoch)
-	case *api.Meta:
-		codec.Uint(f, &p.MetadataVersion)
-	case *api.Handover, *api.Follow:
-		codec.Uint(f, &p.Progress)
-	case *api.MirrorControl:
-		if c.Step == api.MirrorList {
-			codec.Uint(f, &p.NextUnit)
-		} else {
-			codec.Uint(f, &p.StateSize)
-		}
-	case *api.ReadForReport:
-		codec.Uint(f, &p.NextIndex)
-	case *api.Watch:
-		codec.Uint(f, &p.Ready)
-	case *api.AgentHeartbeat:
-		codec.Uint(f, &p.Members)
-	case *api.ListLoads:
-		codec.Uint(f, &p.MissingSets)
-	case *api.RaiseLevel:
-		codec.Uint(f, &p.Level)
-	case *api.Export:
-		f.Bool(&p.CaughtUp)
-	default:
-		codec.Uint(f, new(uint64))
 	}
 }
 

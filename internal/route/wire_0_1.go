@@ -214,10 +214,10 @@ func (q *request01) fields(f *codec.Form, set *api.SetID) {
 
 func reply01(f *codec.Form, call api.Call, p *api.Reply) {
 	error01(f, &p.Err)
-	codec.Uint(f, &p.Queue)
-	codec.Uint(f, &p.Base)
+	codec.Uint(f, replyQueue(call, p))
+	replyBase(f, call, p)
 	replyNumber(f, call, p)
-	numbers(f, &p.Numbers, 8)
+	replyNumbers(f, version01, call, p)
 	fixed(f, &p.Upto, 8)
 	codec.Varint(f, &p.Overdue)
 	s := &p.Status

@@ -104,7 +104,7 @@ func (next *values) fill(v reflect.Value) {
 			qualified := v.Type().Name() + "." + name
 			switch needsSQS := slices.Contains(sqsFields, name) || slices.Contains(sqsFields, qualified); {
 			case needsSQS && next.version < versionSQS, needsTags(v.Type(), i) && next.version < versionTagged:
-			case slices.Contains(notFilled, qualified), otherNumbers[qualified] != nil:
+			case slices.Contains(notFilled, qualified), otherNumbers[qualified] != nil, otherSlots[qualified].call != nil:
 			case slices.Contains(addedJSON, qualified), needsSQS, needsTags(v.Type(), i):
 				new(*next).fill(v.Field(i))
 			case next.version == version01 && strings.HasSuffix(v.Field(i).Type().String(), "PackedAttributes"):

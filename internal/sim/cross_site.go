@@ -170,7 +170,7 @@ func (c *client) spreadRemote(here *site, spread *api.Spread, reply *api.Reply, 
 	c.callRemote(here, single.Shares[0].Shard, api.Request{Call: &single}, moveTimeout, func(a answer) {
 		reply.Errors[i] = api.ErrSiteDown
 		if a.outcome == check.OK {
-			reply.Errors[i], reply.Numbers[i] = a.reply.Errors[0], a.reply.Numbers[0]
+			reply.Errors[i], reply.NextTransfers[i] = a.reply.Errors[0], a.reply.NextTransfers[0]
 		}
 		c.spreadRemote(here, spread, reply, i+1, done)
 	})

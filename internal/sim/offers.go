@@ -70,7 +70,7 @@ func (v *movers) spread(key offerBatchKey) {
 				m.runStep(m.source.Offered(0, reply.Errors[i]))
 			default:
 				v.w.stats.hit("forwarded by copy")
-				m.runStep(m.source.Offered(reply.Numbers[i], nil))
+				m.runStep(m.source.Offered(reply.NextTransfers[i], nil))
 			}
 		}
 	})

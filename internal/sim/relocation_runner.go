@@ -101,7 +101,7 @@ func (a answer) summary() string {
 	case a.reply.Err != nil:
 		return a.reply.Err.Error()
 	}
-	return fmt.Sprintf("%d %v, %d bytes", a.reply.Progress, a.reply.Numbers, len(a.reply.Payload))
+	return fmt.Sprintf("%d %v %v, %d bytes", a.reply.Progress, a.reply.LaneEnds, a.reply.Feed, len(a.reply.Payload))
 }
 
 // Table implements relocate.Cluster.

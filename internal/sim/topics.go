@@ -190,7 +190,7 @@ func (a *actor) publish(t *topic) {
 	a.ask(publish, time.Second, func(ans answer) {
 		switch {
 		case ans.outcome == check.OK:
-			op.IDs, op.Sequences = ans.reply.IDs, ans.reply.Numbers
+			op.IDs, op.Sequences = ans.reply.IDs, ans.reply.Sequences
 			a.w.stats.hit("publishes")
 		case ans.reply != nil && ans.reply.Err == api.ErrNoSubscription:
 			op.Refused = check.NoSubscription

@@ -63,7 +63,7 @@ func (h *placementHandlers) fetchSetInventory(ctx context.Context, set api.SetID
 		return nil
 	}
 	s := &setInventory{leader: h.Leader(set), shards: map[api.ShardID]*api.Load{}}
-	api.ReadLoads(reply.Numbers, func(id api.ShardID, l *api.Load) {
+	api.ReadLoads(reply.Loads, func(id api.ShardID, l *api.Load) {
 		s.shards[id] = l
 		s.work += l.Recent.Arrived + l.Recent.Received + l.Recent.Deleted
 	})

@@ -64,7 +64,7 @@ func (h *ledgerHandlers) readUsage(ctx context.Context, b *usageQuery) error {
 				return fmt.Errorf("could not read the usage counters of replica set %d: %w", s.ID, err)
 			}
 			begins[s.ID] = reply.FirstTransfer
-			b.add(reply.Numbers)
+			b.add(reply.Meters)
 			return nil
 		})
 	}

@@ -383,7 +383,7 @@ func (m *Machine) applyAll(b *meta.Batch) []*api.Reply {
 	for i, result := range results {
 		r := &api.Reply{Err: result.Err, MetadataVersion: m.state.Version()}
 		if q := result.Queue; q != nil {
-			r.Queue, r.Payload = q.ID, meta.EncodeQueue(q)
+			r.ChangedQueue, r.Payload = q.ID, meta.EncodeQueue(q)
 		}
 		if result.Topic != nil {
 			r.Payload = meta.EncodeTopic(result.Topic, result.Subscription)

@@ -143,7 +143,7 @@ func TestWaitingRequestsShareOneEntry(t *testing.T) {
 	}
 	q, err := meta.DecodeQueue(first.reply.Payload)
 	require.NoError(t, err)
-	require.Equal(t, q.ID, first.reply.Queue)
+	require.Equal(t, q.ID, first.reply.ChangedQueue)
 	require.Equal(t, q, g.machines[2].cfg.MetadataCache.Table().Queue(owner, "a"))
 	require.Equal(t, g.now, q.Created.UnixMilli(), "the batch's time")
 	require.Equal(t, first.reply.MetadataVersion, second.reply.MetadataVersion, "both are shown by one table")

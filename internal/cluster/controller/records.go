@@ -24,7 +24,7 @@ func (m *Machine) announceRecords() {
 // listRecords returns outbox records in the form of a dead-letter list, so that the mover can transfer them like dead letters.
 func (m *Machine) listRecords(q query) *api.Reply {
 	number, list := m.state.Records(q.ledger, q.limit)
-	r := &api.Reply{Queue: q.ledger, FirstTransfer: number, Base: number}
+	r := &api.Reply{Destination: q.ledger, FirstTransfer: number, CompleteBelow: number}
 	for i := range list {
 		r.Messages = append(r.Messages, api.Message{Body: list[i].Body, Enqueued: time.UnixMilli(list[i].Time + m.state.Ahead())})
 	}

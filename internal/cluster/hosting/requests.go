@@ -66,7 +66,7 @@ func (h *Replica) ListReplicas(done func(*api.Reply, error)) {
 		}
 		reply := new(api.Reply)
 		for _, r := range h.Raft.Followers(now) {
-			reply.Numbers = api.AppendReplica(reply.Numbers, &r)
+			reply.Replicas = api.AppendReplica(reply.Replicas, &r)
 		}
 		done(reply, nil)
 	}) {
@@ -114,5 +114,5 @@ func (h *Replica) Loads(ctx context.Context, call *api.ListLoads) (answer []uint
 	if err != nil || reply.Err != nil {
 		return nil, false
 	}
-	return reply.Numbers, true
+	return reply.Replicas, true
 }

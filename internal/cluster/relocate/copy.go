@@ -24,15 +24,15 @@ func (c *driver) copy(ctx context.Context) error {
 		return err
 	}
 	c.committed = ship.Progress == api.ProgressCommitted
-	for export := (&api.Export{Epoch: c.Epoch, Copy: host.Base, LaneEnds: host.Numbers}); ; {
+	for export := (&api.Export{Epoch: c.Epoch, Copy: host.Copy, LaneEnds: host.LaneEnds}); ; {
 		changes, err := c.call(ctx, from, export)
 		if err != nil {
 			return fmt.Errorf("export: %w", err)
 		}
-		if len(changes.Numbers) != 2 {
+		if changes.Feed == (api.Feed{}) {
 			return fmt.Errorf("export: the response of replica set %d does not identify the stream of changes to copy", from.Set)
 		}
-		export = &api.Export{Epoch: c.Epoch, Feed: api.Feed{Term: changes.Numbers[0], Number: changes.Numbers[1]}}
+		export = &api.Export{Epoch: c.Epoch, Feed: changes.Feed}
 		if done, err := c.deliver(ctx, changes); done || err != nil {
 			return err
 		}

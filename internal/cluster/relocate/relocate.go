@@ -90,7 +90,7 @@ func (c *driver) advance(ctx context.Context) error {
 	}
 	reply, err := c.step(ctx, c.From[0], api.Handover{Step: api.StepRetire})
 	if err == nil {
-		c.floor = reply.Base
+		c.floor = reply.Floor
 	}
 	return err
 }

@@ -97,7 +97,7 @@ func (n *fakeCluster) do(ctx context.Context, _ api.SetID, req api.Request) (*ap
 	b := n.outboxes[req.Shard]
 	switch call := req.Call.(type) {
 	case *api.DeadList:
-		r := &api.Reply{Base: b.base, FirstTransfer: b.base}
+		r := &api.Reply{CompleteBelow: b.base, FirstTransfer: b.base}
 		for _, id := range b.list[:min(len(b.list), call.Max)] {
 			r.Messages = append(r.Messages, api.Message{ID: id, Body: fmt.Append(nil, id)})
 		}
@@ -137,7 +137,7 @@ func (n *fakeCluster) spread(call *api.Spread) *api.Reply {
 	for _, s := range call.Shares {
 		b, err := n.outboxes[s.From], (*api.Error)(nil)
 		if b.none {
-			r.Errors, r.Numbers = append(r.Errors, received(api.ErrQueueNotExist)), append(r.Numbers, 0)
+			r.Errors, r.NextTransfers = append(r.Errors, received(api.ErrQueueNotExist)), append(r.NextTransfers, 0)
 			continue
 		}
 		if s.Shard != s.From+1 || s.Number > max(b.next, s.Base) {
@@ -156,7 +156,7 @@ func (n *fakeCluster) spread(call *api.Spread) *api.Reply {
 		if b.held {
 			err = api.ErrSiteDown
 		}
-		r.Errors, r.Numbers = append(r.Errors, received(err)), append(r.Numbers, b.next)
+		r.Errors, r.NextTransfers = append(r.Errors, received(err)), append(r.NextTransfers, b.next)
 	}
 	return r
 }

@@ -67,9 +67,9 @@ func (s *sets) do(_ context.Context, set api.SetID, req api.Request) (*api.Reply
 func (s *sets) carryOut(set api.SetID, req api.Request) *api.Reply {
 	switch call := req.Call.(type) {
 	case *api.DeadList:
-		r := &api.Reply{Queue: 22, FirstTransfer: s.base, Base: s.base}
+		r := &api.Reply{Destination: 22, FirstTransfer: s.base, CompleteBelow: s.base}
 		if s.none {
-			r.Queue = 0
+			r.Destination = 0
 		}
 		r.Overdue = min(s.overdue, len(s.dead))
 		for i := range min(len(s.dead), call.Max) {
@@ -98,7 +98,7 @@ func (s *sets) carryOut(set api.SetID, req api.Request) *api.Reply {
 		return &api.Reply{NextTransfer: s.next}
 	case *api.Spread:
 		next, err := s.share(&call.Shares[0], call.Bodies)
-		return &api.Reply{Numbers: []uint64{next}, Errors: []*api.Error{err}}
+		return &api.Reply{NextTransfers: []uint64{next}, Errors: []*api.Error{err}}
 	case *api.Forget:
 		for s.base < call.Number && len(s.dead) > 0 {
 			s.dead, s.base, s.overdue = s.dead[1:], s.base+1, max(s.overdue-1, 0)

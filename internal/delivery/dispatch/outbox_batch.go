@@ -256,7 +256,7 @@ func (c *batcher) answer(l *transfer.Batch, of map[*transfer.Offer]*offer, reply
 		case err != nil:
 			v.err = err
 		case reply.Errors[i] == nil:
-			v.next = reply.Numbers[i]
+			v.next = reply.NextTransfers[i]
 			c.m.markListing(c.key, l.Parts[i].Offer.From)
 		case reply.Errors[i].Is(api.ErrQueueNotExist):
 			v.err = transfer.ErrNoTarget // the target is missing, which must not be mistaken for a deleted source

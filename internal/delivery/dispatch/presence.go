@@ -40,8 +40,7 @@ func (a *Presence) Reset() {
 	a.completeAt, a.groups = a.clock.Mono()+MaxTTL, make(map[string]map[uint64]time.Duration)
 }
 
-// Heartbeat adds, refreshes or removes a member. Member 0 changes nothing. In the reply, Members is the size of the group, and Base
-// is 1 if that count is complete.
+// Heartbeat adds, refreshes or removes a member. Member 0 changes nothing.
 func (a *Presence) Heartbeat(call *api.AgentHeartbeat) *api.Reply {
 	now := a.clock.Mono()
 	a.mu.Lock()
@@ -53,17 +52,13 @@ func (a *Presence) Heartbeat(call *api.AgentHeartbeat) *api.Reply {
 	default:
 		a.enterLocked(call.Group, call.Member, now, min(call.TTL, MaxTTL))
 	}
-	reply := &api.Reply{Members: uint32(a.countLocked(call.Group, now))}
-	if now >= a.completeAt {
-		reply.Base = 1
-	}
-	return reply
+	return &api.Reply{Members: uint32(a.countLocked(call.Group, now)), MembersComplete: now >= a.completeAt}
 }
 
 // Count returns the number of members in the group, and whether that count is complete.
 func (a *Presence) Count(group string) (n int, known bool) {
 	reply := a.Heartbeat(&api.AgentHeartbeat{Group: group})
-	return int(reply.Members), reply.Base == 1
+	return int(reply.Members), reply.MembersComplete
 }
 
 // Members returns the number of members in all groups.

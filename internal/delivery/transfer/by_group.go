@@ -107,8 +107,8 @@ func (r *round) noteShares(shares []api.Share, reply *api.Reply) {
 		switch {
 		case reply.Errors[i] != nil && share.Number < r.arrived:
 			r.arrived, r.refusal = share.Number, reply.Errors[i]
-		case reply.Errors[i] == nil && reply.Numbers[i] < share.Number+uint64(len(share.Indexes)):
-			r.arrived = min(r.arrived, reply.Numbers[i])
+		case reply.Errors[i] == nil && reply.NextTransfers[i] < share.Number+uint64(len(share.Indexes)):
+			r.arrived = min(r.arrived, reply.NextTransfers[i])
 		}
 	}
 }

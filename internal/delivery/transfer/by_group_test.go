@@ -66,11 +66,11 @@ func TestOutboxForgetsOnlyBeforeTheFirstMessageThatHasNotArrived(t *testing.T) {
 		set2, set3 api.Reply
 		then       string
 	}{
-		{"all stored", api.Reply{Numbers: []uint64{9, 11}, Errors: []*api.Error{nil, nil}}, api.Reply{Numbers: []uint64{10}, Errors: []*api.Error{nil}}, "forget 11 at 1"},
-		{"all known", api.Reply{Numbers: []uint64{15, 15}, Errors: []*api.Error{nil, nil}}, api.Reply{Numbers: []uint64{14}, Errors: []*api.Error{nil}}, "forget 11 at 1"},
-		{"room for one", api.Reply{Numbers: []uint64{8, 10}, Errors: []*api.Error{nil, full}}, api.Reply{Numbers: []uint64{10}, Errors: []*api.Error{nil}}, "forget 8 at 1"},
-		{"second shard full", api.Reply{Numbers: []uint64{9, 11}, Errors: []*api.Error{nil, nil}}, api.Reply{Numbers: []uint64{9}, Errors: []*api.Error{full}}, "forget 9 at 1"},
-		{"first shard full", api.Reply{Numbers: []uint64{7, 10}, Errors: []*api.Error{full, full}}, api.Reply{Numbers: []uint64{10}, Errors: []*api.Error{nil}}, "rest 50ms news false"},
+		{"all stored", api.Reply{NextTransfers: []uint64{9, 11}, Errors: []*api.Error{nil, nil}}, api.Reply{NextTransfers: []uint64{10}, Errors: []*api.Error{nil}}, "forget 11 at 1"},
+		{"all known", api.Reply{NextTransfers: []uint64{15, 15}, Errors: []*api.Error{nil, nil}}, api.Reply{NextTransfers: []uint64{14}, Errors: []*api.Error{nil}}, "forget 11 at 1"},
+		{"room for one", api.Reply{NextTransfers: []uint64{8, 10}, Errors: []*api.Error{nil, full}}, api.Reply{NextTransfers: []uint64{10}, Errors: []*api.Error{nil}}, "forget 8 at 1"},
+		{"second shard full", api.Reply{NextTransfers: []uint64{9, 11}, Errors: []*api.Error{nil, nil}}, api.Reply{NextTransfers: []uint64{9}, Errors: []*api.Error{full}}, "forget 9 at 1"},
+		{"first shard full", api.Reply{NextTransfers: []uint64{7, 10}, Errors: []*api.Error{full, full}}, api.Reply{NextTransfers: []uint64{10}, Errors: []*api.Error{nil}}, "rest 50ms news false"},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			s := &Source{Set: 1, Shard: 5, Outbox: true}

@@ -189,7 +189,7 @@ func (s *Source) Answered(reply *api.Reply, err error) Step {
 			return s.fail(refusal)
 		}
 		s.alone = false
-		return s.forget(reply.Numbers[0])
+		return s.forget(reply.NextTransfers[0])
 	case dividing:
 		return s.continueRound(reply)
 	}
@@ -211,10 +211,10 @@ func (s *Source) listed(reply *api.Reply) Step {
 	}
 	switch {
 	case !s.Outbox:
-		return Step{Find: &Target{reply.Queue}}
+		return Step{Find: &Target{reply.Destination}}
 	case reply.Overdue > 0:
 		reply.Messages = reply.Messages[:reply.Overdue]
-		return Step{Find: &Target{reply.Queue}}
+		return Step{Find: &Target{reply.Destination}}
 	}
 	return Step{Find: &Target{}}
 }
@@ -328,8 +328,8 @@ func (s *Source) tooLong(now time.Time) Step {
 // giveUp moves the outbox's first n messages to the subscription's dead-letter queue, or drops them if there is none.
 func (s *Source) giveUp(n int, reason error) Step {
 	s.list.Messages = s.list.Messages[:n]
-	s.givenUp = &GivenUp{Messages: s.list.Messages, Reason: reason, DeadLettered: s.list.Queue != 0}
-	if s.list.Queue == 0 {
+	s.givenUp = &GivenUp{Messages: s.list.Messages, Reason: reason, DeadLettered: s.list.Destination != 0}
+	if s.list.Destination == 0 {
 		return s.forget(s.list.FirstTransfer + uint64(n))
 	}
 	s.list.Overdue = n // dead-letter them like overdue messages
@@ -337,7 +337,7 @@ func (s *Source) giveUp(n int, reason error) Step {
 	for i := range n {
 		s.deaths.ConsumerReasons[i] = reason.Error()
 	}
-	return Step{Find: &Target{s.list.Queue}}
+	return Step{Find: &Target{s.list.Destination}}
 }
 
 // Offered takes the result of an offer. next is the next transfer number that the queue expects.
@@ -404,7 +404,7 @@ func (s *Source) AfterBackoff(changed bool) Step {
 
 // transfer returns the request that copies the listed dead letters or job's messages with the indexes [lo, hi), up to moveBytes.
 func transfer(from, to api.ShardID, dead *api.Reply, listed *api.DeadListInfo, lo, hi int) api.Request {
-	call := &api.Transfer{From: from, Base: dead.Base + uint64(lo), Number: dead.FirstTransfer + uint64(lo)}
+	call := &api.Transfer{From: from, Base: dead.CompleteBelow + uint64(lo), Number: dead.FirstTransfer + uint64(lo)}
 	headers := api.ListAttributes(dead.Messages[lo:hi])
 	size := 0
 	for i := lo; i < hi; i++ {

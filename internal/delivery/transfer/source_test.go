@@ -14,7 +14,7 @@ import (
 var start = time.Unix(1_000_000, 0)
 
 func deadList(queue api.QueueID, sizes ...int) *api.Reply {
-	r := &api.Reply{Queue: queue, FirstTransfer: 7, Base: 7}
+	r := &api.Reply{Destination: queue, FirstTransfer: 7, CompleteBelow: 7}
 	for i, n := range sizes {
 		r.Messages = append(r.Messages, api.Message{ID: api.NewMsgID(1, uint64(i+1), 0), Body: make([]byte, n)})
 	}
@@ -109,7 +109,7 @@ func TestOutboxes(t *testing.T) {
 		{"another set", deadList(9, 1, 1), Destination{Set: 2, MaxMsgSize: 9}, "find 0", "offer 2 to set 2"},
 		{"the second is too long", deadList(9, 1, 10, 1), Destination{Set: 2, MaxMsgSize: 9}, "find 0", "offer 1 to set 2"},
 		{"the first is", deadList(9, 10, 1), Destination{Set: 2, MaxMsgSize: 9}, "find 0", "rest 50ms news true"},
-		{"overdue", &api.Reply{Queue: 9, FirstTransfer: 7, Overdue: 1, Messages: deadList(9, 1, 1).Messages}, Destination{Set: 2}, "find 9", "transfer 7 at 2"},
+		{"overdue", &api.Reply{Destination: 9, FirstTransfer: 7, Overdue: 1, Messages: deadList(9, 1, 1).Messages}, Destination{Set: 2}, "find 9", "transfer 7 at 2"},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			s := Source{Set: 1, Shard: 5, Outbox: true, OversizeTimeout: time.Minute}
@@ -189,7 +189,7 @@ func TestFitting(t *testing.T) {
 
 func TestTransferStaysSmall(t *testing.T) {
 	big := make([]byte, 700<<10)
-	call := transfer(1, 2, &api.Reply{Messages: []api.Message{{Body: big}, {Body: big}, {Body: big}}, FirstTransfer: 7, Base: 7}, new(api.DeadListInfo), 0, 3).Call.(*api.Transfer)
+	call := transfer(1, 2, &api.Reply{Messages: []api.Message{{Body: big}, {Body: big}, {Body: big}}, FirstTransfer: 7, CompleteBelow: 7}, new(api.DeadListInfo), 0, 3).Call.(*api.Transfer)
 	require.Len(t, call.Bodies, 1)
 	require.EqualValues(t, 7, call.Number)
 }
@@ -201,7 +201,7 @@ func TestOlderThanTheShard(t *testing.T) {
 	s.Answered(deadList(0, 1, 1), nil)
 	require.Equal(t, "move 7 at 1", describe(s.Found(Destination{Set: 1, Shard: 6, MaxMsgSize: 1}, true, start)))
 	require.Equal(t, "spread [0 1] of 7 at 1", describe(s.Answered(nil, api.ErrMustCopy)))
-	require.Equal(t, "forget 9 at 1", describe(s.Answered(&api.Reply{Numbers: []uint64{9}, Errors: []*api.Error{nil}}, nil)))
+	require.Equal(t, "forget 9 at 1", describe(s.Answered(&api.Reply{NextTransfers: []uint64{9}, Errors: []*api.Error{nil}}, nil)))
 }
 
 // TestIDsOfAnotherSet checks that messages with unordered ids from another set are sent in the order of the list.
@@ -215,7 +215,7 @@ func TestIDsOfAnotherSet(t *testing.T) {
 		step := s.Found(Destination{Set: to, Shard: 6, MaxMsgSize: 1}, true, start)
 		require.Equal(t, fmt.Sprint("spread [0 1 2] of 7 at ", to), describe(step))
 		require.Equal(t, []api.MsgID{api.NewMsgID(3, 1, 0), api.NewMsgID(1, 2, 0), api.NewMsgID(1, 3, 0)}, step.Request.Call.(*api.Spread).IDs)
-		require.Equal(t, "rest 50ms news false", describe(s.Answered(&api.Reply{Numbers: []uint64{7}, Errors: []*api.Error{api.ErrHeapFull}}, nil)))
+		require.Equal(t, "rest 50ms news false", describe(s.Answered(&api.Reply{NextTransfers: []uint64{7}, Errors: []*api.Error{api.ErrHeapFull}}, nil)))
 	}
 }
 

@@ -199,7 +199,7 @@ func (l *Batch) Request() api.Request {
 	}
 	for _, p := range l.Parts {
 		list := p.Offer.List
-		call.Shares = append(call.Shares, api.Share{Shard: p.Offer.To, From: p.Offer.From, Base: list.Base, Number: list.FirstTransfer, Indexes: p.Indexes})
+		call.Shares = append(call.Shares, api.Share{Shard: p.Offer.To, From: p.Offer.From, Base: list.CompleteBelow, Number: list.FirstTransfer, Indexes: p.Indexes})
 	}
 	return api.Request{Call: call}
 }

@@ -40,7 +40,7 @@ func (b *Backend) Sample() error {
 		if m.meters[set.ID] == nil {
 			m.meters[set.ID] = new(monitor.Meter)
 		}
-		report.Sets = append(report.Sets, m.meters[set.ID].Measure(set.ID, 1, reply.Numbers, m.clock.Mono(), history.Step, monitor.Summaries{}))
+		report.Sets = append(report.Sets, m.meters[set.ID].Measure(set.ID, 1, reply.Loads, m.clock.Mono(), history.Step, monitor.Summaries{}))
 	}
 	m.monitor.Receive(Node, report)
 	sample := m.monitor.Sample(m.clock.Now().Truncate(history.Step))

@@ -69,7 +69,7 @@ func (s *Sets) Start(id api.SetID, req api.Request, done func(*api.Reply, error)
 	}
 	if attend, ok := req.Call.(*api.AgentHeartbeat); ok {
 		reply := s.attendance.Heartbeat(attend)
-		reply.Base = 1 // the list of present agents is complete, as if the replica had been leader for a while
+		reply.MembersComplete = true // the list of present agents is complete, as if the replica had been leader for a while
 		done(reply, nil)
 	} else {
 		s.control.Exec(set.TimedFunc(func(int64) { s.controller.Submit(req, done) }))

@@ -133,8 +133,8 @@ type publishResult struct {
 // resultOf returns the result for the i-th message of a publish. Only a FIFO topic returns numbers.
 func resultOf(reply *api.Reply, i int) publishResult {
 	result := publishResult{MessageID: reply.IDs[i].TopicUUID()}
-	if i < len(reply.Numbers) {
-		result.SequenceNumber = notification.SequenceNumber(reply.Numbers[i])
+	if i < len(reply.Sequences) {
+		result.SequenceNumber = notification.SequenceNumber(reply.Sequences[i])
 	}
 	return result
 }

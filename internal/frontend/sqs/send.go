@@ -43,7 +43,7 @@ func (m *message) acknowledge(c call, reply *api.Reply, i int, q *api.Queue) {
 		return
 	}
 	shard := q.ShardForGroup(api.NewGroupKey(m.GroupID, 0))
-	stored := arrival{id: reply.IDs[i], shard: shard.ID.Ordinal(), position: reply.Numbers[i]}
+	stored := arrival{id: reply.IDs[i], shard: shard.ID.Ordinal(), position: reply.Positions[i]}
 	if i < len(reply.Orders) {
 		stored.order = reply.Orders[i]
 	}

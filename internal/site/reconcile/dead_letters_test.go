@@ -32,7 +32,7 @@ func (r *testSite) transfer(from, to api.ShardID) {
 // copyDeadLetters is the first half of a transfer. It returns the next transfer number that the target expects.
 func (r *testSite) copyDeadLetters(from, to api.ShardID) uint64 {
 	dead := r.do(from, &api.DeadList{Max: 16})
-	call := &api.Transfer{From: from, Base: dead.Base, Number: dead.FirstTransfer}
+	call := &api.Transfer{From: from, Base: dead.CompleteBelow, Number: dead.FirstTransfer}
 	for _, m := range dead.Messages {
 		call.IDs, call.Bodies = append(call.IDs, m.ID), append(call.Bodies, m.Body)
 	}

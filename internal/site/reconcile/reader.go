@@ -85,7 +85,7 @@ func (r reader) recall(ctx context.Context, spans []api.Span) ([]Entry, error) {
 		l := Entry{At: seen.Messages[i].At, Publication: msg.Publication, body: msg.Body, attributes: msg.Attributes}
 		l.ID, l.Sent, l.Due = msg.ID, msg.Enqueued.UTC(), msg.NextVisible.UTC()
 		if r.brief {
-			l.Bytes = int(reply.Numbers[i])
+			l.Bytes = int(reply.BodySizes[i])
 		} else {
 			l.Bytes, l.Source = len(msg.Body), msg.Source
 		}

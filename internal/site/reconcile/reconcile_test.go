@@ -191,7 +191,7 @@ func (r *testSite) publish(texts ...string) { r.do(topic, &api.Publish{Bodies: b
 // forward moves the messages of the subscription that feeds the queue, as the mover does.
 func (r *testSite) forward() {
 	dead := r.do(feeds, &api.DeadList{Max: 16})
-	call := &api.Transfer{From: feeds, Base: dead.Base, Number: dead.FirstTransfer}
+	call := &api.Transfer{From: feeds, Base: dead.CompleteBelow, Number: dead.FirstTransfer}
 	for _, m := range dead.Messages {
 		call.IDs, call.Bodies = append(call.IDs, m.ID), append(call.Bodies, m.Body)
 	}

@@ -210,7 +210,7 @@ func discard(ctx context.Context, at site, shard api.ShardID, to api.QueueID, en
 	if err != nil {
 		return nil, err
 	}
-	for i, n := range reply.Numbers {
+	for i, n := range reply.Removed {
 		if n > 0 {
 			removed = append(removed, entries[i])
 		}
@@ -234,7 +234,7 @@ func (s Settler) CompletePending(ctx context.Context) error {
 			}
 			entries[i] = &l
 		}
-		if err := s.complete(ctx, head.Queue, head.FirstTransfer, entries); err != nil {
+		if err := s.complete(ctx, head.Destination, head.FirstTransfer, entries); err != nil {
 			return err
 		}
 	}

@@ -59,7 +59,7 @@ func (d *Driver) dropLeftovers(table *meta.Table) (done bool) {
 			done = false
 			continue
 		}
-		api.ReadLoads(list.Reply.Numbers, func(shard api.ShardID, load *api.Load) {
+		api.ReadLoads(list.Reply.Loads, func(shard api.ShardID, load *api.Load) {
 			if table.Deleted(shard) || table.Abandoned(shard) {
 				d.node.Log.Warn("dropping a subscription that a forced failover has left without a record", "set", list.Set, "shard", shard, "messages", load.Messages())
 				reply, err := d.sets.Do(ctx, list.Set, api.Request{Shard: shard, Call: new(api.DropShard)})

@@ -265,7 +265,7 @@ func TestMessageBehindAWaitingOneLeavesAfterItsRewindWindow(t *testing.T) {
 		shard := a.Meta.Table().Queue("1", "orders").ID.Shard(0)
 		reply, err := a.Router.Here(nodetest.Context(t), api.Request{Shard: shard, Call: &api.Discard{Spans: []api.Span{{Seq: 1, N: 1}}}})
 		require.NoError(t, err)
-		require.Equal(t, []uint64{1}, reply.Numbers)
+		require.Equal(t, []uint64{1}, reply.Removed)
 		<-time.After(window - time.Second)
 		require.NotEmpty(t, filesWith(t, a, deleted))
 		<-time.After(eraseDeadline)

@@ -369,7 +369,7 @@ func TestSequenceNumbersRiseThroughAMoveAndARestore(t *testing.T) {
 			keys := api.PackedAttributes{}.WithKeys(api.MessageKeys{GroupID: "g", DedupID: fmt.Sprint(len(sent))})
 			reply, err = frontend.Ask(m.Context(), m.Node(1).Router, "1", "news", &api.Publish{Bodies: [][]byte{[]byte("x")}, Attributes: []api.PackedAttributes{keys}, AllowUnmatched: true})
 			require.NoError(t, err)
-			published = append(published, reply.Numbers...)
+			published = append(published, reply.Sequences...)
 		}
 		send()
 		m.relocate(queue, api.Copying, 1)

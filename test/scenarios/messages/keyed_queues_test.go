@@ -122,7 +122,7 @@ func TestOrderAndDeduplicationSurviveLeaderChangesAndMoves(t *testing.T) {
 		require.Len(t, m.layout(q).Shards, shards)
 		first := mustAsk(t, m.Node(1), "q", keyedSend(groupBodies(0, 2)...))
 		for group := range testGroups {
-			require.Less(t, first.Numbers[group], first.Numbers[testGroups+group])
+			require.Less(t, first.Positions[group], first.Positions[testGroups+group])
 		}
 		locked := m.take("q")
 		restartAll := func() { m.stopAll(); m.startAll() }
@@ -130,7 +130,7 @@ func TestOrderAndDeduplicationSurviveLeaderChangesAndMoves(t *testing.T) {
 			disturb()
 			again := mustAsk(t, m.Node(2), "q", keyedSend(groupBodies(0, 3+i)...))
 			require.Equal(t, first.IDs, again.IDs[:len(first.IDs)])
-			require.Equal(t, first.Numbers, again.Numbers[:len(first.Numbers)])
+			require.Equal(t, first.Positions, again.Positions[:len(first.Positions)])
 		}
 		m.requireGroupsInTheirShards("q")
 		mustAsk(t, m.Node(1), "q", &api.Release{Handles: locked})

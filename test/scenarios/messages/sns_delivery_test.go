@@ -149,7 +149,7 @@ func TestSNSDeliveryFromAFIFOTopic(t *testing.T) {
 		c.subscribe("ordered", api.FormatSNS, toQueue("ordered"))
 		c.subscribeQueue("standard", api.FormatSNSRaw)
 		keys := api.MessageKeys{GroupID: "g", DedupID: "d"}
-		number := c.publish("m", api.MessageAttributes{MessageKeys: keys}).Numbers[0]
+		number := c.publish("m", api.MessageAttributes{MessageKeys: keys}).Sequences[0]
 		m := c.next("ordered")
 		e := envelopeOf(t, m.Body)
 		require.Equal(t, keys, m.Attributes.Keys())

@@ -137,7 +137,7 @@ func TestFIFOTopicDeduplicatesAfterASwitchover(t *testing.T) {
 		require.Equal(t, "first", string(a.next("raw").Body))
 		b.Node(1).MustSwitch(t, adminapi.SwitchChange{To: "site-2"}, a.Node(1))
 		require.Equal(t, first.IDs, b.publish("duplicate", withDedupID("1")).IDs)
-		require.Greater(t, b.publish("second", withDedupID("2")).Numbers[0], first.Numbers[0])
+		require.Greater(t, b.publish("second", withDedupID("2")).Sequences[0], first.Sequences[0])
 		require.Equal(t, "second", string(b.next("raw").Body))
 	})
 }
@@ -166,7 +166,7 @@ func TestFIFOTopicDeduplicatesAfterAMoveAndARestore(t *testing.T) {
 
 		m.restore(place)
 		require.Equal(t, first.IDs, news.publish("duplicate", withDedupID("1")).IDs)
-		require.Greater(t, news.publish("second", withDedupID("2")).Numbers[0], first.Numbers[0])
+		require.Greater(t, news.publish("second", withDedupID("2")).Sequences[0], first.Sequences[0])
 		require.Equal(t, "second", string(news.next("raw").Body))
 		restored, err := m.Node(1).Router.SigningKey(m.Context())
 		require.NoError(t, err)

@@ -144,7 +144,7 @@ func TestLeaderListsReplicasForRelease02(t *testing.T) {
 			if err != nil {
 				return false
 			}
-			list := api.ReadReplicas(reply.Numbers)
+			list := api.ReadReplicas(reply.Replicas)
 			return len(list) == 3 && list[0].Present && list[1].Present && !list[2].Present && list[2].Votes
 		}, nodetest.StepTimeout, nodetest.StepTimeout/100)
 	})
