@@ -96,7 +96,7 @@ func (a *QueueAttributes) Tagged(t *Tags) {
 }
 
 // TaggedLevel returns the level that the tagged attributes need, or 0 if all of them are zero.
-func (a *ShardAttributes) TaggedLevel() Level {
+func (a *ShardAttributes) TaggedLevel() SharedLevel {
 	var t Tags
 	a.Tagged(&t)
 	return t.Level
@@ -321,10 +321,10 @@ func (s *QueueSettings) Table() SettingTable { return QueueTable(s, new(QueueAtt
 func (a *QueueAttributes) Table() SettingTable { return QueueTable(new(QueueSettings), a, new(Limits)) }
 
 // RequiredLevel returns the lowest feature level at which every replica can decode and apply the given settings.
-func (s *QueueSettings) RequiredLevel() Level {
+func (s *QueueSettings) RequiredLevel() SharedLevel {
 	level := s.Table().RequiredLevel()
 	if s.SiteMode != nil {
-		level = max(level, FeatureSites)
+		level = max(level, SharedLevel(FeatureSites))
 	}
 	if s.SQS != (SQSSettings{}) || s.VisibilityTimeout != nil && *s.VisibilityTimeout == 0 {
 		level = max(level, FeatureSQS)

@@ -65,12 +65,12 @@ func (c *ChangeDelay) wellFormed() bool {
 }
 
 // UseGroupedDelay sets GroupedDelay if the level of both sites has it, and it makes a difference for one of the messages.
-func (s *Send) UseGroupedDelay(shared Level, fifo bool) {
+func (s *Send) UseGroupedDelay(shared SharedLevel, fifo bool) {
 	s.GroupedDelay = shared >= FeatureGroupedDelays && s.Undelayed() < len(s.Bodies) && (fifo || len(s.Attributes) > 0)
 }
 
 // CheckDelayAt refuses a delayed message that needs FeatureGroupedDelays, if the level of both sites is lower.
-func (a *QueueAttributes) CheckDelayAt(shared Level, keys MessageKeys, delay time.Duration) *Error {
+func (a *QueueAttributes) CheckDelayAt(shared SharedLevel, keys MessageKeys, delay time.Duration) *Error {
 	switch {
 	case shared >= FeatureGroupedDelays || delay <= 0:
 	case keys.Priority != PriorityNormal:
@@ -82,7 +82,7 @@ func (a *QueueAttributes) CheckDelayAt(shared Level, keys MessageKeys, delay tim
 }
 
 // CheckDefaultDelayAt is CheckDelayAt for the queue's own delay.
-func (a *QueueAttributes) CheckDefaultDelayAt(shared Level) *Error {
+func (a *QueueAttributes) CheckDefaultDelayAt(shared SharedLevel) *Error {
 	if shared < FeatureGroupedDelays && a.Groups.MaxInFlight > 0 && a.Delay > 0 {
 		return ErrUnsupported("a queue cannot have both delaySeconds and maxInFlightPerGroup" + untilLevel4)
 	}

@@ -48,7 +48,7 @@ const FIFONameDedupWindow = 5 * time.Minute
 
 // KeepDeduplication gives a queue whose name ends with FIFOSuffix its default window, if the settings would leave it without one.
 // Its owner has not asked for a window, so its producers need not send ids.
-func (s *QueueSettings) KeepDeduplication(name string, isNew bool, level Level) {
+func (s *QueueSettings) KeepDeduplication(name string, isNew bool, level SharedLevel) {
 	window := s.DedupWindowSeconds
 	if !HasFIFOSuffix(name) || window == nil && !isNew || window != nil && *window > 0 || !isNew && level < FeatureOptionalDedupID {
 		return

@@ -75,7 +75,7 @@ type traits struct {
 	failsIfRepeated bool
 	// since is the first level at which every node supports the kind, or 0 if all levels do. Callers must check it, because a node
 	// of release 0.1.0 replies only that it cannot decode the request.
-	since Level
+	since ClusterLevel
 }
 
 var kinds = [KindEnd]traits{
@@ -91,7 +91,7 @@ var kinds = [KindEnd]traits{
 	KindWatch:         {name: "Watch", new: empty[Watch], waits: true, repeatable: true, since: FeatureRelocation},
 	KindReadTrace:     {name: "ReadTrace", new: empty[ReadTrace], repeatable: true, since: FeatureTracing},
 	KindReadForReport: {name: "Recall", new: empty[ReadForReport], repeatable: true, since: FeatureSites},
-	KindListGroups:    {name: "ListGroups", new: empty[ListGroups], clients: true, repeatable: true, since: FeatureGroups},
+	KindListGroups:    {name: "ListGroups", new: empty[ListGroups], clients: true, repeatable: true, since: ClusterLevel(FeatureGroups)},
 	// These carry versions, ids or numbers that are never reused, so the leader recognizes a duplicate.
 	KindOpenShard:     {name: "OpenShard", new: empty[OpenShard], logged: true, repeatable: true},
 	KindSetShard:      {name: "SetShard", new: empty[SetShard], logged: true, repeatable: true},
@@ -112,7 +112,7 @@ var kinds = [KindEnd]traits{
 	KindDelete:           {name: "Delete", new: empty[Delete], clients: true, logged: true, repeatable: true, failsIfRepeated: true},
 	KindRelease:          {name: "Release", new: empty[Release], clients: true, logged: true, repeatable: true, failsIfRepeated: true},
 	KindChangeVisibility: {name: "ChangeVisibility", new: empty[ChangeVisibility], clients: true, logged: true, repeatable: true, failsIfRepeated: true},
-	KindDeadLetterNow:    {name: "GiveUp", new: empty[DeadLetterNow], clients: true, logged: true, repeatable: true, failsIfRepeated: true, since: FeatureDeadLetterReason},
+	KindDeadLetterNow:    {name: "GiveUp", new: empty[DeadLetterNow], clients: true, logged: true, repeatable: true, failsIfRepeated: true, since: ClusterLevel(FeatureDeadLetterReason)},
 	KindDecide:           {name: "Decide", new: empty[Decide], clients: true, logged: true, repeatable: true, failsIfRepeated: true},
 	// Messages of a lost reply stay hidden until their locks expire, as if the client had missed the reply. Queries of a lost reply
 	// are counted, and are asked again after their interval.
@@ -130,8 +130,8 @@ var kinds = [KindEnd]traits{
 	KindOpenSession:   {name: "OpenSession", new: empty[OpenSession], clients: true, logged: true},
 	KindClear:         {name: "Clear", new: empty[Clear], clients: true, logged: true},
 	KindRewind:        {name: "Rewind", new: empty[Rewind], clients: true, logged: true},
-	KindChangeDelay:   {name: "ChangeDelay", new: empty[ChangeDelay], clients: true, logged: true, since: FeatureGroupedDelays},
-	KindChangeMessage: {name: "ChangeMessage", new: empty[ChangeMessage], logged: true, since: FeatureMessageChanges},
+	KindChangeDelay:   {name: "ChangeDelay", new: empty[ChangeDelay], clients: true, logged: true, since: ClusterLevel(FeatureGroupedDelays)},
+	KindChangeMessage: {name: "ChangeMessage", new: empty[ChangeMessage], logged: true, since: ClusterLevel(FeatureMessageChanges)},
 	KindExport:        {name: "Export", new: empty[Export], since: FeatureRelocation},
 	KindMeta:          {name: "Meta", new: empty[Meta]},
 	KindTestDelivery:  {name: "TestDelivery", new: empty[TestDelivery]},
@@ -190,7 +190,7 @@ func (r Request) FailsIfRepeated() bool {
 }
 
 // Since returns the level that must be in force before the call is sent, so that any leader understands it.
-func (k Kind) Since() Level { return kinds[k].since }
+func (k Kind) Since() ClusterLevel { return kinds[k].since }
 
 // Kind implements Call.
 func (*Send) Kind() Kind             { return KindSend }

@@ -200,7 +200,7 @@ func (m Metric) Info() *MetricInfo { return &metrics[m] }
 func (m Metric) NeedsSites() bool { return m >= MetricSiteSilent && m <= MetricWitnessDown }
 
 // Since returns the first level at which all nodes of a cluster know the metric.
-func (m Metric) Since() Level {
+func (m Metric) Since() ClusterLevel {
 	switch {
 	case m == MetricErasureOverdue:
 		return FeatureErasureAlarm
@@ -213,7 +213,7 @@ func (m Metric) Since() Level {
 }
 
 // AvailableAt reports whether all nodes of a cluster at this level know the metric.
-func (m Metric) AvailableAt(l Level) bool { return l >= m.Since() }
+func (m Metric) AvailableAt(l ClusterLevel) bool { return l >= m.Since() }
 
 func (m Metric) String() string { return metrics[m].Name }
 

@@ -24,7 +24,7 @@ type Error struct {
 
 // FeatureErrorReasons stands for Error.ReasonFields between nodes. Errors also go to the other site, so code must
 // compare this constant with Sites.SharedLevel.
-const FeatureErrorReasons = Level5
+const FeatureErrorReasons = SharedLevel(Level5)
 
 func entry(code, module int, reason, format string, args ...any) *Error {
 	return &Error{Code: code, Module: module, Reason: reason, Phrase: Phrasef(format, args...)}

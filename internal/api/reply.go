@@ -32,7 +32,7 @@ type Reply struct {
 	Ready           uint64   // Watch: messages that no receive is waiting for; 0 after a timeout
 	Members         uint32   // AgentHeartbeat: connected members of the group
 	MissingSets     uint32   // ListLoads for another site: sets that did not answer
-	Level           Level    // RaiseLevel: the level in force
+	Level           SetLevel // RaiseLevel: the level in force
 	CaughtUp        bool     // Export: these changes bring the copy close enough for StepHandOver
 
 	Positions     []uint64 // Send: the position of each message in its lane

@@ -330,7 +330,7 @@ type AgentHeartbeat struct {
 type TestDelivery struct{ Body []byte }
 
 // RaiseLevel puts a feature level in force in a data set. Every replica must support that level. Reply: Level.
-type RaiseLevel struct{ Level Level } // 0: only read the level
+type RaiseLevel struct{ Level SetLevel } // 0: only read the level
 
 // HandlesIn returns a pointer to the receipt handles of a call, or nil if its kind has none.
 func HandlesIn(call Call) *[]Handle {

@@ -29,7 +29,7 @@ type Setting struct {
 	Check   func(string) *Error // validates a text that is not empty
 
 	// AddedIn is the feature level that introduced the setting, or 0. Below that level, only the zero value is accepted.
-	AddedIn Level
+	AddedIn SharedLevel
 	Section Section
 
 	Published bool // Tencent's API has it: API 3.0 accepts it with a capital letter, and responses have a number even if it is 0
@@ -98,8 +98,8 @@ func (t SettingTable) Changeable() SettingTable {
 }
 
 // RequiredLevel returns the lowest feature level that has all given settings.
-func (t SettingTable) RequiredLevel() Level {
-	level := FirstLevel
+func (t SettingTable) RequiredLevel() SharedLevel {
+	level := SharedLevel(FirstLevel)
 	for i := range t {
 		if t[i].IsGiven() {
 			level = max(level, t[i].AddedIn)
@@ -110,7 +110,7 @@ func (t SettingTable) RequiredLevel() Level {
 
 // DropZerosAbove removes the settings that a cluster at this level lacks and that are given as 0, false or "". All its queues, topics and
 // subscriptions have that value already, so a client that sends every setting is not refused for them.
-func (t SettingTable) DropZerosAbove(level Level) {
+func (t SettingTable) DropZerosAbove(level SharedLevel) {
 	for i := range t {
 		if s := &t[i]; s.AddedIn > level && s.IsGiven() && s.given().Elem().IsZero() {
 			s.given().SetZero()

@@ -87,7 +87,7 @@ type Sites struct {
 
 	History SiteHistory `json:"history,omitzero"`
 	// PeerLevel is the highest feature level that the other site has reported, or 0. Release 0.2.0 reports none.
-	PeerLevel Level `json:"peerLevel,omitempty"`
+	PeerLevel ClusterLevel `json:"peerLevel,omitempty"`
 	// LongNumbers says that the shared level has been exactly 4, here or at a linked site. FIFO queues may then have
 	// issued sequence numbers of 39 digits. It is stored from FeatureShortNumbers on, also without a link.
 	LongNumbers bool `json:"longNumbers,omitempty"`
@@ -138,11 +138,11 @@ func (s *Sites) Linked() bool { return s.Other.Number != 0 }
 // SharedLevel returns the highest feature level that both this cluster, whose level is own, and the other site are known to have.
 // A feature whose data reaches the other site must not be used below its level. The result never decreases for a cluster that has
 // queues, because such a cluster accepts no new partner that lacks a feature of this kind.
-func (s *Sites) SharedLevel(own Level) Level {
+func (s *Sites) SharedLevel(own ClusterLevel) SharedLevel {
 	if !s.Linked() {
-		return own
+		return SharedLevel(own)
 	}
-	return min(own, max(s.PeerLevel, FeatureSites))
+	return SharedLevel(min(own, max(s.PeerLevel, FeatureSites)))
 }
 
 // SiteHistory lets two sites notice that one of them has started from an older copy of its data. Package failover describes the

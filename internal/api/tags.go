@@ -18,7 +18,7 @@ import (
 // The zero Tags neither encodes nor decodes; it only finds the level.
 type Tags struct {
 	Form  *codec.Form
-	Level Level // the highest level among the visited fields that are not zero; 0: there is none
+	Level SharedLevel // the highest level among the visited fields that are not zero; 0: there is none
 
 	last uint64 // the tag visited last
 	next uint64 // when decoding: the tag of the next value in the input
@@ -55,7 +55,7 @@ func (t *Tags) peek() uint64 {
 }
 
 // visit encodes or decodes the tag of a field, and reports whether the caller must now do the same with its value.
-func (t *Tags) visit(tag uint64, since Level, isSet bool) bool {
+func (t *Tags) visit(tag uint64, since SharedLevel, isSet bool) bool {
 	if tag <= t.last {
 		panic("BUG: the tags of optional fields do not ascend")
 	}
@@ -74,7 +74,7 @@ func (t *Tags) visit(tag uint64, since Level, isSet bool) bool {
 }
 
 // Tag visits a field of any type. If the result is true, the caller must encode or decode its value with t.Form.
-func Tag[T comparable](t *Tags, tag uint64, since Level, v *T) bool {
+func Tag[T comparable](t *Tags, tag uint64, since SharedLevel, v *T) bool {
 	var zero T
 	if t.decodes() {
 		*v = zero
@@ -83,7 +83,7 @@ func Tag[T comparable](t *Tags, tag uint64, since Level, v *T) bool {
 }
 
 // TagList is Tag for a list, which is omitted if it is empty.
-func TagList[T any](t *Tags, tag uint64, since Level, list *[]T) bool {
+func TagList[T any](t *Tags, tag uint64, since SharedLevel, list *[]T) bool {
 	if t.decodes() {
 		*list = (*list)[:0]
 	}
@@ -91,7 +91,7 @@ func TagList[T any](t *Tags, tag uint64, since Level, list *[]T) bool {
 }
 
 // Flag visits a boolean field. Its tag alone means true.
-func (t *Tags) Flag(tag uint64, since Level, v *bool) {
+func (t *Tags) Flag(tag uint64, since SharedLevel, v *bool) {
 	if Tag(t, tag, since, v) && t.decodes() {
 		*v = true
 	}
@@ -171,21 +171,21 @@ func DelayFields(f *codec.Form, list *[]time.Duration) {
 }
 
 // Duration visits a duration, which is stored in whole milliseconds.
-func (t *Tags) Duration(tag uint64, since Level, v *time.Duration) {
+func (t *Tags) Duration(tag uint64, since SharedLevel, v *time.Duration) {
 	if Tag(t, tag, since, v) {
 		t.Form.Duration(v)
 	}
 }
 
 // TagUint visits a number without a sign.
-func TagUint[T ~uint8 | ~uint64](t *Tags, tag uint64, since Level, v *T) {
+func TagUint[T ~uint8 | ~uint64](t *Tags, tag uint64, since SharedLevel, v *T) {
 	if Tag(t, tag, since, v) {
 		codec.Uint(t.Form, v)
 	}
 }
 
 // TagInt visits a number that is rarely negative.
-func TagInt[T ~int | ~int64](t *Tags, tag uint64, since Level, v *T) {
+func TagInt[T ~int | ~int64](t *Tags, tag uint64, since SharedLevel, v *T) {
 	if Tag(t, tag, since, v) {
 		codec.Int(t.Form, v)
 	}

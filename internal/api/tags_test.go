@@ -40,7 +40,7 @@ func TestTagsEncodeOnlyFieldsThatAreSetAndFindTheirLevel(t *testing.T) {
 	} {
 		var used Tags
 		c.value.tagged(&used)
-		require.Equal(t, c.level, used.Level)
+		require.Equal(t, SharedLevel(c.level), used.Level)
 		w := codec.Writer(nil)
 		c.value.fields(&w)
 		require.Equal(t, c.bytes, w.Out)

@@ -13,7 +13,7 @@ import (
 // incompleteOutput lists the operator commands that succeed below a feature level, but then show or do less than usual. The node
 // refuses other commands that need a higher level, and names the missing step itself.
 var incompleteOutput = map[string]struct {
-	level   api.Level
+	level   api.ClusterLevel
 	missing string
 }{
 	"cmq audit list":     {api.FeatureAuditLog, "changes are not recorded in the audit log"},

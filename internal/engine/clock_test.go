@@ -19,7 +19,7 @@ func (r *rig) jump(by time.Duration) {
 // times.
 func TestDisplayedTimesFollowWallClockJumps(t *testing.T) {
 	r := newRig(t)
-	r.raise(api.FeatureWallClockTimes)
+	r.raise(api.FeatureWallClockTimesInSet)
 	r.open(func(a *api.ShardAttributes) { a.Rewind = 24 * time.Hour; a.VisibilityTimeout = time.Minute })
 	clock := func() time.Time { return time.UnixMilli(r.now + r.m.Ahead()) }
 	sent := map[string]time.Time{}
@@ -67,7 +67,7 @@ func TestDisplayedTimesFollowWallClockJumps(t *testing.T) {
 // How long a delivery is retried depends on the message's real age, not on corrections of the wall clock.
 func TestClockCorrectionDoesNotAgeMessages(t *testing.T) {
 	r := newRig(t)
-	r.raise(api.FeatureWallClockTimes)
+	r.raise(api.FeatureWallClockTimesInSet)
 	r.subscribe()
 	r.publish(api.Publication{Tags: []string{"a"}}, "m")
 	published := r.now

@@ -65,7 +65,7 @@ type Config struct {
 	// QueueName returns the name of a queue or subscription for log lines. If it is nil or returns "", the id is logged instead.
 	QueueName func(api.QueueID) string
 	// SharedLevel returns the feature level that this cluster and its linked site both have. Nil: there is no other site.
-	SharedLevel func() api.Level
+	SharedLevel func() api.SharedLevel
 	// SequenceNumbersFrom returns the time, in Unix milliseconds, before which messages have no api.Message.Order. Nil: all have one.
 	SequenceNumbersFrom func() int64
 	// Link connects to the other site. Nil: there is none, and mirrored units behave as if the other site never answered.

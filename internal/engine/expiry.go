@@ -165,7 +165,7 @@ func (e *expiry) eachLane(s *shard, visit func(broker.LaneInfo)) (all bool) {
 type ageScan struct {
 	lookup
 	shard api.ShardID
-	level api.Level
+	level api.SetLevel
 	now   int64
 	next  int64
 	soon  bool  // the lane will be scanned again soon anyway, so it need not lower next

@@ -27,7 +27,7 @@ func (m *Machine) misdirected(req api.Request) *api.Error {
 func (m *Machine) handover(c *Call, call *api.Handover) {
 	arrives := call.Step == api.StepOpen || call.Step == api.StepPrepareCopy
 	switch {
-	case m.b.Level() < api.FeatureRelocation:
+	case m.b.Level() < api.FeatureRelocationInSet:
 		c.refuse(api.ErrUpgradePending)
 	case call.Step == 0 || call.Step >= api.StepEnd:
 		c.refuse(api.ErrParameters)
@@ -111,7 +111,7 @@ func (m *Machine) follow(c *Call, call *api.Follow) {
 		m.refuseFull(c)
 	case f.Empty():
 		c.finish(&Result{Reply: api.Reply{Progress: api.ProgressReversible}}, nil)
-	case m.b.Level() < api.FeatureRelocation:
+	case m.b.Level() < api.FeatureRelocationInSet:
 		c.refuse(api.ErrUpgradePending)
 	default:
 		c.follow = f

@@ -9,7 +9,7 @@ import (
 
 // job handles a call about the job of a shard. A call that only asks for the progress needs no log entry.
 func (m *Machine) job(c *Call, call *api.Job) {
-	if m.b.Level() < api.FeatureJobs {
+	if m.b.Level() < api.FeatureJobsInSet {
 		c.refuse(api.ErrUpgradePending)
 		return
 	}

@@ -11,43 +11,43 @@ import (
 )
 
 // levelOf returns the feature level at which the entry at index was written.
-func (r *rig) levelOf(index uint64) api.Level {
+func (r *rig) levelOf(index uint64) api.SetLevel {
 	batch, err := command.Parse(r.log[index])
 	require.NoError(r.t, err)
 	return batch.Level
 }
 
-func (r *rig) raise(level api.Level) *api.Reply {
+func (r *rig) raise(level api.SetLevel) *api.Reply {
 	return r.do(api.Request{Call: &api.RaiseLevel{Level: level}})
 }
 
 func TestNothingIsWrittenAboveTheLevelInForce(t *testing.T) {
 	r := newRig(t)
 	r.open(nil)
-	require.Equal(t, api.FirstLevel, r.levelOf(r.index))
+	require.Equal(t, api.SetLevel(api.FirstLevel), r.levelOf(r.index))
 
 	raised, _ := r.submit(api.Request{Call: &api.RaiseLevel{Level: api.Level2}})
 	r.propose()
 	sent, _ := r.submit(api.Request{Call: &api.Send{Bodies: [][]byte{[]byte("on its way")}}})
 	r.propose()
 	r.applyHeld()
-	require.Equal(t, api.Level2, raised.got.Reply.Level)
+	require.Equal(t, api.SetLevel(api.Level2), raised.got.Reply.Level)
 	require.Len(t, sent.got.Reply.IDs, 1)
-	require.Equal(t, api.FirstLevel, r.levelOf(r.index-1), "the entry that raises the level")
-	require.Equal(t, api.FirstLevel, r.levelOf(r.index), "an entry proposed before the level was in force")
+	require.Equal(t, api.SetLevel(api.FirstLevel), r.levelOf(r.index-1), "the entry that raises the level")
+	require.Equal(t, api.SetLevel(api.FirstLevel), r.levelOf(r.index), "an entry proposed before the level was in force")
 
 	r.send("behind it")
-	require.Equal(t, api.Level2, r.levelOf(r.index))
+	require.Equal(t, api.SetLevel(api.Level2), r.levelOf(r.index))
 	require.Equal(t, []string{"on its way", "behind it"}, bodies(r.receive(9)))
 }
 
 func TestLevelIsReportedAndNeverDecreases(t *testing.T) {
 	r := newRig(t)
-	require.Equal(t, api.FirstLevel, r.raise(0).Level)
-	require.Equal(t, api.Level2, r.raise(api.Level2).Level)
+	require.Equal(t, api.SetLevel(api.FirstLevel), r.raise(0).Level)
+	require.Equal(t, api.SetLevel(api.Level2), r.raise(api.Level2).Level)
 	index := r.index
-	require.Equal(t, api.Level2, r.raise(api.Level2).Level)
-	require.Equal(t, api.Level2, r.raise(api.FirstLevel).Level)
+	require.Equal(t, api.SetLevel(api.Level2), r.raise(api.Level2).Level)
+	require.Equal(t, api.SetLevel(api.Level2), r.raise(api.FirstLevel).Level)
 	require.Equal(t, index, r.index, "nothing is written for what is so already")
 	require.Equal(t, api.ErrParameters, r.raise(api.NewestLevel+1).Err)
 	require.Empty(t, r.m.views.byID, "no view is left of a shard that there is not")
@@ -100,7 +100,7 @@ func TestAgeOfDelayedMessagesCountsFromWhenTheyAreDue(t *testing.T) {
 func TestDeadLetterNow(t *testing.T) {
 	for _, c := range []struct {
 		name  string
-		level api.Level
+		level api.SetLevel
 		queue api.QueueID
 		dead  int64
 	}{{"level 1", api.FirstLevel, 7, 0}, {"no dead-letter queue", api.FeatureImmediateDeadLetter, 0, 0}, {"dead", api.FeatureImmediateDeadLetter, 7, 1}} {

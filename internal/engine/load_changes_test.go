@@ -28,7 +28,7 @@ func TestFormerLeaderCompletesAnEmptyReceive(t *testing.T) {
 func TestFailingSubscriptionIsListedAsChangedAfterTheLevelIsRaised(t *testing.T) {
 	r := newRig(t)
 	r.m.cfg.NoDowntime = true // a keepalive entry would touch the shard
-	r.do(api.Request{Call: &api.RaiseLevel{Level: api.FeatureFailingMetric - 1}})
+	r.do(api.Request{Call: &api.RaiseLevel{Level: api.SetLevel(api.FeatureFailingMetric - 1)}})
 	r.subscribe()
 	r.publish(api.Publication{}, "a")
 	retry := &api.ChangeVisibility{Handles: api.HandlesOf(r.receiveFrom(pushed, 1))}
@@ -43,6 +43,6 @@ func TestFailingSubscriptionIsListedAsChangedAfterTheLevelIsRaised(t *testing.T)
 	r.pass(idle)
 	require.Zero(t, failing())
 
-	r.do(api.Request{Call: &api.RaiseLevel{Level: api.FeatureFailingMetric}})
+	r.do(api.Request{Call: &api.RaiseLevel{Level: api.FeatureFailingMetricInSet}})
 	require.Equal(t, idle.Milliseconds(), failing())
 }

@@ -14,7 +14,7 @@ import (
 // An hour's usage reaches the ledger even if there is no traffic when the hour ends, and across a change of leader.
 func TestHourGoesToTheLedger(t *testing.T) {
 	r := newRig(t)
-	r.raise(api.FeatureUsageMetering)
+	r.raise(api.FeatureUsageMeteringInSet)
 	r.open(nil)
 	r.send("a", "bcd")
 	r.restart()

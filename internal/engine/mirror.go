@@ -43,7 +43,7 @@ func (m *Machine) proposeMirrorStep(unit api.ShardID, step *api.MirrorControl, d
 // mirror handles a step of a switchover or failover, or a query about mirrors.
 func (m *Machine) mirror(c *Call, call *api.MirrorControl) {
 	switch {
-	case m.b.Level() < api.FeatureSites:
+	case m.b.Level() < api.FeatureSitesInSet:
 		c.refuse(api.ErrUpgradePending)
 	case call.Step == 0 || call.Step >= api.MirrorStepEnd:
 		c.refuse(api.ErrParameters)
@@ -114,7 +114,7 @@ func (m *Machine) replicate(c *Call, call *api.Replicate) {
 	switch {
 	case !ok:
 		c.refuse(api.ErrParameters)
-	case m.b.Level() < api.FeatureSites:
+	case m.b.Level() < api.FeatureSitesInSet:
 		c.refuse(api.ErrUpgradePending)
 	case m.space >= set.SpaceHard && req.HasMessages(): // not at the soft limit: the deletes that free space arrive after these messages
 		m.refuseFull(c)

@@ -98,11 +98,11 @@ func (rs *replicaState) statusPayload(id api.ShardID) []byte {
 // alarm with a metric that older nodes cannot read enters the metadata.
 func (rs *replicaState) failing(id api.ShardID, backlog int64) (failing, blocked int64) {
 	status := rs.pushes[id]
-	if status == nil || rs.b.Level() < api.FeatureFailingMetric {
+	if status == nil || rs.b.Level() < api.FeatureFailingMetricInSet {
 		return 0, 0
 	}
 	failing = status.Failing(at(rs.displayClock().At(rs.now)), backlog).Milliseconds()
-	if status.Blocked && rs.b.Level() >= api.FeatureDiscardCounts {
+	if status.Blocked && rs.b.Level() >= api.FeatureDiscardCountsInSet {
 		blocked = failing
 	}
 	return failing, blocked

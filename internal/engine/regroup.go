@@ -104,7 +104,7 @@ func (m *Machine) endRegroup(id api.ShardID, r *regrouping, err error) {
 
 // addIDEntries lets the message index find the messages that the entry at index has placed by their ids, as far as a ChangeDelay may
 // name them. If the entry has raised the level to that of the id entries, it marks the shards whose delayed messages have none.
-func (m *Machine) addIDEntries(batch *command.Batch, index uint64, before api.Level) {
+func (m *Machine) addIDEntries(batch *command.Batch, index uint64, before api.SetLevel) {
 	if m.b.Level() < api.FeatureIDIndex {
 		return
 	}

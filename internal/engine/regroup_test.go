@@ -17,7 +17,7 @@ func newestRig(t *testing.T, change func(*api.ShardAttributes)) *rig {
 }
 
 func (r *rig) sendKeyedLater(delay time.Duration, keys api.MessageKeys, bodies ...string) []api.MsgID {
-	send := &api.Send{Delay: delay, GroupedDelay: r.m.b.Level() >= api.FeatureGroupedDelays}
+	send := &api.Send{Delay: delay, GroupedDelay: r.m.b.Level() >= api.SetLevel(api.FeatureGroupedDelays)}
 	for _, b := range bodies {
 		send.Bodies, send.Attributes = append(send.Bodies, []byte(b)), append(send.Attributes, api.PackedAttributes{}.WithKeys(keys))
 	}

@@ -16,7 +16,7 @@ import (
 func countingRig(t *testing.T) (*rig, *bytes.Buffer) {
 	r, log := newRig(t), new(bytes.Buffer)
 	r.m.cfg.Logger = slog.New(slog.NewTextHandler(log, nil))
-	r.do(api.Request{Call: &api.RaiseLevel{Level: api.FeatureDiscardCounts}})
+	r.do(api.Request{Call: &api.RaiseLevel{Level: api.FeatureDiscardCountsInSet}})
 	r.subscribe()
 	return r, log
 }

@@ -69,7 +69,7 @@ func (m *Machine) complete(c *Call, index uint64, r *broker.Result) {
 		c.finish(&Result{Reply: api.Reply{Errors: slices.Clone(r.Errors), NextTransfers: slices.Clone(r.Numbers)}}, nil)
 	case *api.RaiseLevel:
 		delete(m.views.byID, c.req.Shard) // a RaiseLevel changes the set and has no shard
-		c.finish(&Result{Reply: api.Reply{Level: api.Level(r.Number)}}, nil)
+		c.finish(&Result{Reply: api.Reply{Level: api.SetLevel(r.Number)}}, nil)
 	case *api.OpenSession:
 		c.finish(&Result{Reply: api.Reply{Err: r.Err, SessionEpoch: r.Number}}, nil)
 	case *api.Handover:

@@ -45,7 +45,7 @@ const maxPendingRefs = 24 << 20
 func (m *Machine) BuffersFull() bool { return m.refs.Load().Pending() >= maxPendingRefs }
 
 // Level implements set.LevelReporter.
-func (m *Machine) Level() api.Level { return m.b.Level() }
+func (m *Machine) Level() api.SetLevel { return m.b.Level() }
 
 // Released implements set.ReleaseCounter.
 func (m *Machine) Released() uint64 { return m.released }

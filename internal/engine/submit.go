@@ -63,7 +63,7 @@ func (m *Machine) submit(now int64, c *Call, req api.Request, done resultHandler
 		c.refuse(api.ErrParameters)
 		return
 	}
-	if level := api.RequiredLevel(req.Call); level > m.b.Level() {
+	if level := api.RequiredLevel(req.Call); m.b.Level() < api.SetLevel(level) {
 		m.raiseFor(c, level)
 		return
 	}
@@ -147,7 +147,7 @@ func (m *Machine) Cancel(c *Call) {
 }
 
 // raise raises the set's feature level to level, unless it is already that high.
-func (m *Machine) raise(c *Call, level api.Level) {
+func (m *Machine) raise(c *Call, level api.SetLevel) {
 	switch force := m.b.Level(); {
 	case level > api.NewestLevel:
 		c.refuse(api.ErrParameters)
@@ -161,12 +161,12 @@ func (m *Machine) raise(c *Call, level api.Level) {
 // raiseFor handles a call that needs a higher feature level than the set has. A router sends a call that needs api.FeatureSQS only when
 // the metadata has that level, so the controller is about to raise the set. The leader does so at once and then executes the call,
 // because SQS clients do not retry a refusal.
-func (m *Machine) raiseFor(c *Call, level api.Level) {
+func (m *Machine) raiseFor(c *Call, level api.SharedLevel) {
 	if level < api.FeatureSQS {
 		c.refuse(api.ErrUpgradePending)
 		return
 	}
-	m.enqueue(newCall(api.Request{Call: &api.RaiseLevel{Level: level}}, resultHandlerFunc(func(_ *Result, err error) {
+	m.enqueue(newCall(api.Request{Call: &api.RaiseLevel{Level: api.SetLevel(level)}}, resultHandlerFunc(func(_ *Result, err error) {
 		switch {
 		case err != nil:
 			c.finish(nil, api.ErrDropped) // the call itself was not proposed
@@ -255,7 +255,7 @@ func (m *Machine) toLogCommand(c *Call, s *shard) (logged api.Call, refusal *api
 		s.marksAt = 0
 		return call, nil, false
 	case *api.Transfer:
-		if call.Returned > 0 && m.b.Level() < api.FeatureJobs {
+		if call.Returned > 0 && m.b.Level() < api.FeatureJobsInSet {
 			one := *call
 			one.Returned, call = 0, &one
 		}
@@ -292,11 +292,11 @@ func (m *Machine) toLogCommand(c *Call, s *shard) (logged api.Call, refusal *api
 }
 
 // sharedLevel returns the highest level whose operations this set and the mirrors of its shards can apply.
-func (rs *replicaState) sharedLevel() api.Level {
+func (rs *replicaState) sharedLevel() api.SharedLevel {
 	if rs.cfg.SharedLevel == nil {
-		return rs.b.Level()
+		return api.SharedLevel(rs.b.Level())
 	}
-	return min(rs.b.Level(), rs.cfg.SharedLevel())
+	return min(api.SharedLevel(rs.b.Level()), rs.cfg.SharedLevel())
 }
 
 // movable reports whether a Move is well formed: all its messages are stored on this set, and each has a size.

@@ -177,7 +177,7 @@ func (b *Backend) ForceDeleteQueue(ctx context.Context, t Target) error {
 }
 
 // SharedLevel needs no permission.
-func (b *Backend) SharedLevel() api.Level { return b.unguarded.SharedLevel() }
+func (b *Backend) SharedLevel() api.SharedLevel { return b.unguarded.SharedLevel() }
 
 // LongSequenceNumbers reports whether FIFO queues without ShortNumbers keep the sequence numbers of release 0.4.0.
 func (b *Backend) LongSequenceNumbers() bool { return b.unguarded.LongSequenceNumbers() }

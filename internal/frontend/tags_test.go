@@ -18,7 +18,7 @@ type taggedQueue struct {
 	beforeChange   func() // runs once
 }
 
-func (*taggedQueue) SharedLevel() api.Level { return api.NewestLevel }
+func (*taggedQueue) SharedLevel() api.SharedLevel { return api.NewestLevel }
 
 func queueWithTags(keys ...string) *api.Queue {
 	q, tags := new(api.Queue), map[string]string{}

@@ -68,7 +68,7 @@ type Unguarded interface {
 	ForceDeleteQueue(ctx context.Context, owner, name string) error
 
 	// SharedLevel returns the feature level that decides whether api.FeatureSQS is available; see api.Sites.SharedLevel.
-	SharedLevel() api.Level
+	SharedLevel() api.SharedLevel
 	LongSequenceNumbers() bool
 
 	// DeadLetterSources lists the queues that use the named queue as their dead-letter queue. Search, order and paging are as in

@@ -59,7 +59,7 @@ func TestValidMessageIsCheckedWithoutAllocation(t *testing.T) {
 
 type atLevel2 struct{ Unguarded }
 
-func (atLevel2) SharedLevel() api.Level { return api.Level2 }
+func (atLevel2) SharedLevel() api.SharedLevel { return api.Level2 }
 
 func TestBelowLevel3OnlyHeadersAreAccepted(t *testing.T) {
 	read := func(dataType string) *api.Error {

@@ -61,7 +61,7 @@ func TestSendWithDeduplicationIDsIsRepeated(t *testing.T) {
 // beforeGroups is the table of a cluster that has not finalized the upgrade to api.FeatureGroups.
 type beforeGroups struct{ route.Table }
 
-func (beforeGroups) SharedLevel() api.Level { return api.FeatureGroups - 1 }
+func (beforeGroups) SharedLevel() api.SharedLevel { return api.FeatureGroups - 1 }
 
 func TestKeysAreRefusedDuringAnUpgrade(t *testing.T) {
 	c, _ := withQueue(t, 1)

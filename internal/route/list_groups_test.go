@@ -203,7 +203,7 @@ func TestPeekPagesThroughManyGroups(t *testing.T) {
 // belowFeatureGroups is the table of a cluster in which a leader may not know message groups.
 type belowFeatureGroups struct{ route.Table }
 
-func (belowFeatureGroups) SharedLevel() api.Level { return api.FeatureGroups - 1 }
+func (belowFeatureGroups) SharedLevel() api.SharedLevel { return api.FeatureGroups - 1 }
 
 func TestGroupsCannotBeViewedDuringAnUpgrade(t *testing.T) {
 	c, _ := withQueue(t, 1)

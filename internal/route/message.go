@@ -32,7 +32,7 @@ func (r *Router) prepare(q *api.Queue, call api.Call) error {
 				c.Delays[i] = cmp.Or(delay, q.Attributes.Delay)
 			}
 		}
-		if r.cfg.Meta.Table().Level().ExpiresBeforeDue(c.Delay, q.Attributes.MsgRetention) {
+		if api.SetLevel(r.cfg.Meta.Table().Level()).ExpiresBeforeDue(c.Delay, q.Attributes.MsgRetention) {
 			return api.ErrDelayExpires // a leader of release 0.1.0 would store the message and let it expire undelivered
 		}
 		return r.prepareKeys(q, c)

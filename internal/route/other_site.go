@@ -125,7 +125,7 @@ func (r *Router) There(ctx context.Context, req api.Request) (*api.Reply, error)
 
 func (r *Router) there(ctx context.Context, req api.Request, depart departure) (*api.Reply, error) {
 	answer, err := api.Await(ctx, func(done func([]byte, error)) api.Pending {
-		payload := encodeRequest(max(api.FeatureSites, r.SharedLevel()), 0, req)
+		payload := encodeRequest(max(api.Level(api.FeatureSites), api.Level(r.SharedLevel())), 0, req)
 		return r.sitePath.send(req, outgoing{payload, depart, done, func(late []byte) {
 			if reply, err := decodeAnswer(nil, late); err == nil {
 				r.releaseUnclaimedHere(req.Shard, reply.Deliveries())

@@ -64,7 +64,7 @@ func TestPeekGoesThroughAllShards(t *testing.T) {
 // ofFirstLevel is the table of a cluster in which there are nodes of release 0.1.0.
 type ofFirstLevel struct{ route.Table }
 
-func (ofFirstLevel) Level() api.Level { return api.FirstLevel }
+func (ofFirstLevel) Level() api.ClusterLevel { return api.FirstLevel }
 
 // A new kind of request is refused during an upgrade, because a leader of release 0.1.0 could not parse it.
 func TestNewActionDuringAnUpgrade(t *testing.T) {

@@ -45,7 +45,7 @@ func TestPrioritiesKeepTheirRatioAcrossShards(t *testing.T) {
 // atLevel3 is the table of a cluster that has not finalized the upgrade to level 4.
 type atLevel3 struct{ route.Table }
 
-func (atLevel3) SharedLevel() api.Level { return api.Level3 }
+func (atLevel3) SharedLevel() api.SharedLevel { return api.Level3 }
 
 func TestDelayedMessageIsChangedInAnyShard(t *testing.T) {
 	c, _ := withQueue(t, 3)

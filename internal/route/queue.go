@@ -109,7 +109,7 @@ func shardChange(shard api.ShardID, call api.Call, owner string) api.Request {
 // and would have no traces.
 func (r *Router) notifySet(ctx context.Context, set api.SetID, req api.Request) error {
 	if level := r.cfg.Meta.Table().Level(); level > api.FirstLevel && req.Call.Kind() == api.KindOpenShard {
-		if _, err := refusalToError(r.Do(ctx, set, api.Request{Call: &api.RaiseLevel{Level: level}})); err != nil {
+		if _, err := refusalToError(r.Do(ctx, set, api.Request{Call: &api.RaiseLevel{Level: api.SetLevel(level)}})); err != nil {
 			return err
 		}
 	}
@@ -247,7 +247,7 @@ func (r *Router) notifySources(ctx context.Context, owner string, sources []*api
 }
 
 // SharedLevel returns the feature level that this cluster and its linked site both have, according to this node's table.
-func (r *Router) SharedLevel() api.Level { return r.cfg.Meta.Table().SharedLevel() }
+func (r *Router) SharedLevel() api.SharedLevel { return r.cfg.Meta.Table().SharedLevel() }
 
 // LongSequenceNumbers reports whether FIFO queues without ShortNumbers keep the sequence numbers of release 0.4.0.
 func (r *Router) LongSequenceNumbers() bool { return r.cfg.Meta.Table().LongSequenceNumbers() }

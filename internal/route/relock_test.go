@@ -76,7 +76,7 @@ func TestChangeVisibilityRepeatedAfterALostAnswer(t *testing.T) {
 
 type level3Table struct{ route.Table }
 
-func (level3Table) SharedLevel() api.Level { return api.Level3 }
+func (level3Table) SharedLevel() api.SharedLevel { return api.Level3 }
 
 func TestRequireLockHasTheSameOutcomesAtLevel3(t *testing.T) {
 	for _, level3 := range []bool{false, true} {

@@ -49,14 +49,14 @@ type Table interface {
 	SigningKey() *api.SigningKey // as stored; nil: not created yet
 	SigningCertificates() []string
 
-	Set(api.SetID) *api.Set    // nil: not found
-	Sets() []*api.Set          // by id
-	DataSets() []api.SetID     // all except set 0
-	Node(api.NodeID) *api.Node // nil: not found
-	Nodes() []*api.Node        // by id
-	Level() api.Level          // the cluster's current feature level
-	SharedLevel() api.Level    // see api.Sites.SharedLevel
-	LongSequenceNumbers() bool // see api.Sites.LongNumbers
+	Set(api.SetID) *api.Set       // nil: not found
+	Sets() []*api.Set             // by id
+	DataSets() []api.SetID        // all except set 0
+	Node(api.NodeID) *api.Node    // nil: not found
+	Nodes() []*api.Node           // by id
+	Level() api.ClusterLevel      // the cluster's current feature level
+	SharedLevel() api.SharedLevel // see api.Sites.SharedLevel
+	LongSequenceNumbers() bool    // see api.Sites.LongNumbers
 	Sites() *api.Sites
 	IsMetadataFollower() bool // the other site owns the metadata
 }

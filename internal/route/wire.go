@@ -59,10 +59,10 @@ const (
 )
 
 // busyCauseLevel is the level of the first release that can decode the cause of api.ErrBusy.
-const busyCauseLevel = api.Level5
+const busyCauseLevel = api.SharedLevel(api.Level5)
 
 // errorForPeer removes the cause from api.ErrBusy while a node of either site may be unable to decode it.
-func errorForPeer(err error, sharedLevel func() api.Level) error {
+func errorForPeer(err error, sharedLevel func() api.SharedLevel) error {
 	hasCause := errors.Is(err, flow.ErrSaturated) || errors.Is(err, flow.ErrBacklog)
 	if hasCause && sharedLevel() < busyCauseLevel {
 		return api.ErrBusy
@@ -71,7 +71,7 @@ func errorForPeer(err error, sharedLevel func() api.Level) error {
 }
 
 // answerVersion returns the version in which to answer a request of the given version. reply may be nil.
-func answerVersion(request byte, reply *api.Reply, sharedLevel func() api.Level) byte {
+func answerVersion(request byte, reply *api.Reply, sharedLevel func() api.SharedLevel) byte {
 	hasErrors := reply != nil && (reply.Err != nil || cmp.Or(reply.Errors...) != nil)
 	if hasErrors && request == versionTagged && sharedLevel() >= api.FeatureErrorReasons {
 		return versionReasons
@@ -99,12 +99,12 @@ func encodeRequest(level api.Level, set api.SetID, req api.Request) []byte {
 		size += 8 + len(b)
 	}
 	version := byte(wireVersion)
-	switch level := max(level, api.RequiredLevel(req.Call)); {
+	switch level := max(level, api.Level(api.RequiredLevel(req.Call))); {
 	case level < api.FeatureCompactRequests:
 		return encodeRequest01(make([]byte, 0, 2*size), set, req)
 	case level >= api.FeatureTaggedFields:
 		version = versionTagged
-	case level >= api.FeatureSQS:
+	case level >= api.Level(api.FeatureSQS):
 		version = versionSQS
 	}
 	f := codec.Writer(append(make([]byte, 0, size), version))

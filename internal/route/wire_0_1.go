@@ -132,7 +132,7 @@ func (q *request01) copyFields(call api.Call, read bool) {
 		}
 	case *api.RaiseLevel:
 		if read {
-			c.Level = api.Level(min(q.Number, math.MaxUint16))
+			c.Level = api.SetLevel(min(q.Number, math.MaxUint16))
 		} else {
 			q.Number = uint64(c.Level)
 		}

@@ -155,7 +155,7 @@ func full[T any](n, scale int64, version byte) *T {
 func everyRequest(level api.Level) (list []api.Request) {
 	next := &values{1, 1, versionAt(level)}
 	for kind := range api.KindEnd {
-		if call := kind.New(); call != nil && kind.Since() <= level {
+		if call := kind.New(); call != nil && kind.Since() <= api.ClusterLevel(level) {
 			next.fill(reflect.ValueOf(call).Elem())
 			other := kind.New()
 			if h, ok := call.(*api.Handover); ok { // each step has its own fields
@@ -173,7 +173,7 @@ func everyRequest(level api.Level) (list []api.Request) {
 
 // Every request survives encoding and decoding at every feature level at which it exists.
 func TestEveryRequestArrives(t *testing.T) {
-	for level := api.FirstLevel; level <= api.NewestLevel; level++ {
+	for level := api.Level(api.FirstLevel); level <= api.NewestLevel; level++ {
 		for _, want := range everyRequest(level) {
 			set, got, err := decodeRequest(encodeRequest(level, 77, want))
 			require.NoError(t, err, "level %d: %#v", level, want.Call)
@@ -253,8 +253,8 @@ func TestErrorsArrive(t *testing.T) {
 
 func TestCauseOfBusyArrivesOnceAllNodesCanDecodeIt(t *testing.T) {
 	for _, cause := range []error{flow.ErrSaturated, flow.ErrBacklog} {
-		encodeAt := func(level api.Level) []byte {
-			err := errorForPeer(errors.Join(api.ErrBusy, cause), func() api.Level { return level })
+		encodeAt := func(level api.SharedLevel) []byte {
+			err := errorForPeer(errors.Join(api.ErrBusy, cause), func() api.SharedLevel { return level })
 			return encodeAnswer(versionTagged, send, nil, err)
 		}
 		require.Equal(t, []byte{versionTagged, outcomeBusy}, encodeAt(api.Level4))
@@ -265,7 +265,7 @@ func TestCauseOfBusyArrivesOnceAllNodesCanDecodeIt(t *testing.T) {
 }
 
 func TestTruncatedAndForeignPayloads(t *testing.T) {
-	for level := api.FirstLevel; level <= api.NewestLevel; level++ {
+	for level := api.Level(api.FirstLevel); level <= api.NewestLevel; level++ {
 		for _, req := range everyRequest(level) {
 			whole := encodeRequest(level, 1, req)
 			for i := range whole {
@@ -321,21 +321,21 @@ func TestBytesOfFieldsForGroups(t *testing.T) {
 		ID: 3, Due: true, Delay: 4 * time.Second, Positions: []api.ShardPosition{{Lane: 5, Seq: 6}},
 		IDs: []api.MsgID{7}, Bodies: [][]byte{{8}}, Sources: []api.Source{{Enqueued: time.UnixMilli(9), Cause: api.CauseRequeued}},
 	}
-	golden.Bytes(t, "request to change a delay", versionTagged, encodeRequest(api.FeatureGroupedDelays, 1, api.Request{Shard: 2, Call: change}))
+	golden.Bytes(t, "request to change a delay", versionTagged, encodeRequest(api.Level(api.FeatureGroupedDelays), 1, api.Request{Shard: 2, Call: change}))
 	reply := &api.Reply{ReadyPriorities: 9, Orders: []uint64{2}, Messages: []api.Message{{ID: 3, Order: 4}}}
 	golden.Bytes(t, "reply with priorities and sequence numbers", versionTagged, encodeAnswer(versionTagged, send, reply, nil))
 }
 
 func TestBytesOfMessageChanges(t *testing.T) {
 	change := &api.ChangeMessage{At: api.ShardPosition{Lane: 3, Seq: 4}, Change: api.ChangeMove, Force: true, To: 5, Reason: "why"}
-	golden.Bytes(t, "request to change a message", versionTagged, encodeRequest(api.FeatureMessageChanges, 1, api.Request{Shard: 2, Call: change}))
+	golden.Bytes(t, "request to change a message", versionTagged, encodeRequest(api.Level(api.FeatureMessageChanges), 1, api.Request{Shard: 2, Call: change}))
 	pause := &api.SetShard{Version: 3, Attributes: api.ShardAttributes{Paused: true}}
-	golden.Bytes(t, "request to pause a shard", versionTagged, encodeRequest(api.FeaturePause, 1, api.Request{Shard: 2, Call: pause}))
+	golden.Bytes(t, "request to pause a shard", versionTagged, encodeRequest(api.Level(api.FeaturePause), 1, api.Request{Shard: 2, Call: pause}))
 }
 
 func TestBytesOfAReopening(t *testing.T) {
 	open := &api.OpenShard{Version: 3, Subscriber: &api.Subscriber{Topic: 4}, Reopen: true}
-	golden.Bytes(t, "request to reopen a subscription", versionTagged, encodeRequest(api.FeatureReopenedSubscriptions, 1, api.Request{Shard: 2, Call: open}))
+	golden.Bytes(t, "request to reopen a subscription", versionTagged, encodeRequest(api.Level(api.FeatureReopenedSubscriptions), 1, api.Request{Shard: 2, Call: open}))
 }
 
 func FuzzDecodeRequest(f *testing.F) {
@@ -388,8 +388,8 @@ func TestReasonsCrossTheWire(t *testing.T) {
 	e := api.ErrThrottled.Because("queue %s waits %v: %v", "orders", time.Minute, api.ErrParameterRange("limit"))
 	e.RetryAfter, e.Effect = time.Second, api.EffectPartial
 	sent := &api.Reply{Err: e, Errors: []*api.Error{nil, api.ErrLockExpired}}
-	encode := func(level api.Level) []byte {
-		return encodeAnswer(answerVersion(versionTagged, sent, func() api.Level { return level }), send, sent, nil)
+	encode := func(level api.SharedLevel) []byte {
+		return encodeAnswer(answerVersion(versionTagged, sent, func() api.SharedLevel { return level }), send, sent, nil)
 	}
 	got, err := decodeAnswer(send, encode(api.Level5))
 	require.NoError(t, err)

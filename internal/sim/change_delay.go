@@ -8,9 +8,11 @@ import (
 )
 
 // sharedLevel returns the level by which a router would choose the options of a send or a receive.
-func (w *world) sharedLevel() api.Level {
-	if w.sharesLevel(api.FeatureGroupedDelays) {
-		return api.FeatureGroupedDelays
+func (w *world) sharedLevel() api.SharedLevel {
+	for level := api.SharedLevel(api.NewestLevel); level > api.FeatureGroups; level-- {
+		if w.sharesLevel(level) {
+			return level
+		}
 	}
 	return api.FeatureGroups
 }

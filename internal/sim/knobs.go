@@ -37,13 +37,13 @@ type knobs struct {
 	backupPercent         int        // percentage of the seeds that make a backup
 	extraSets             int        // number of sets that are added later, if there are nodes for them
 
-	raises             bool          // the sets leave feature level 1
-	level              api.Level     // the level to which they are raised, and at which the metadata starts
-	relocates          bool          // queues and topics are moved, split and merged
-	skewed             bool          // the sets start with cluster times that are hours apart
-	exportBytes        int           // bytes of a placement unit sent to its copy at a time; 0 means the default, which no run reaches
-	relocationInterval time.Duration // average pause between two relocations
-	metadataLag        time.Duration // longest delay until a node learns of a metadata change
+	raises             bool            // the sets leave feature level 1
+	level              api.SharedLevel // the level to which they are raised, and at which the metadata starts
+	relocates          bool            // queues and topics are moved, split and merged
+	skewed             bool            // the sets start with cluster times that are hours apart
+	exportBytes        int             // bytes of a placement unit sent to its copy at a time; 0 means the default, which no run reaches
+	relocationInterval time.Duration   // average pause between two relocations
+	metadataLag        time.Duration   // longest delay until a node learns of a metadata change
 
 	operations bool // the two sites run the operations workload
 	secondSite int  // the site.number setting of the second site in that workload
@@ -83,7 +83,7 @@ func newKnobs(cfg Config) knobs {
 	}
 	k.raises = newStream(cfg.Seed, "raises").chance(75)
 	k.trustRules = newStream(cfg.Seed, "trust rules").chance(50)
-	k.level = pick(newStream(cfg.Seed, "first level"), []api.Level{api.Level2, api.Level3, api.NewestLevel})
+	k.level = pick(newStream(cfg.Seed, "first level"), []api.SharedLevel{api.Level2, api.Level3, api.NewestLevel})
 	// A longer list above would change the level of most seeds. With this stream, the regression seeds keep theirs.
 	if k.level == api.NewestLevel && newStream(cfg.Seed, "from older version").chance(35) {
 		k.level = api.Level4

@@ -57,7 +57,7 @@ const levelClientID = 99
 // raise raises all sets from feature level 1 to knobs.level.
 func (w *world) raise(s stream) {
 	w.levelClient = &client{w: w, id: levelClientID, rng: s, leaders: map[api.SetID]api.NodeID{}}
-	w.raiseSets(w.setIDs(), w.knobs.level, func() {
+	w.raiseSets(w.setIDs(), api.ClusterLevel(w.knobs.level), func() {
 		w.stats.hit(sprint("raised from level 1 to ", w.knobs.level))
 		w.raised = true
 		for _, site := range w.sites {
@@ -90,7 +90,7 @@ func (s *site) finalize() {
 
 // raiseSets does what the leader of set 0 does when the metadata has a new feature level: it sends the level to each set until the
 // set has it.
-func (w *world) raiseSets(ids []api.SetID, level api.Level, then func()) {
+func (w *world) raiseSets(ids []api.SetID, level api.ClusterLevel, then func()) {
 	op := w.history.Invoke(&check.Op{Kind: check.Raise, Call: w.now, Level: int(level)})
 	waiting := len(ids)
 	for _, id := range ids {
@@ -112,7 +112,7 @@ func (w *world) sendLevel(id api.SetID, then func()) {
 		return
 	}
 	site := w.siteOf(id)
-	w.levelClient.call(id, api.Request{Call: &api.RaiseLevel{Level: site.level()}}, time.Second, func(a answer) {
+	w.levelClient.call(id, api.Request{Call: &api.RaiseLevel{Level: api.SetLevel(site.level())}}, time.Second, func(a answer) {
 		switch {
 		case a.outcome == check.OK:
 			then()
@@ -123,10 +123,10 @@ func (w *world) sendLevel(id api.SetID, then func()) {
 }
 
 // level returns the feature level of the site's metadata.
-func (s *site) level() api.Level { return s.metadata.table().Level() }
+func (s *site) level() api.ClusterLevel { return s.metadata.table().Level() }
 
 // sharesLevel reports whether a node would accept requests that need a feature level at both sites.
-func (w *world) sharesLevel(level api.Level) bool {
+func (w *world) sharesLevel(level api.SharedLevel) bool {
 	if !w.raised || w.pair != nil && !w.pair.linked {
 		return false
 	}
@@ -137,7 +137,7 @@ func (w *world) sharesLevel(level api.Level) bool {
 // release may not know a higher level.
 func (o *oracle) checkReplicationLevel(from *replica, data []byte) {
 	to := from.node.site.other
-	if from.m.Broker().Level() <= to.level() {
+	if from.m.Broker().Level() <= api.SetLevel(to.level()) {
 		return
 	}
 	o.w.stats.hit("shipments to a site of a lower level")
@@ -145,7 +145,7 @@ func (o *oracle) checkReplicationLevel(from *replica, data []byte) {
 	for _, changeBatch := range batches {
 		for _, change := range changeBatch.Changes {
 			batch, err := command.Parse(change.Batch)
-			if err == nil && levelOf(&batch) > to.level() {
+			if err == nil && levelOf(&batch) > api.SetLevel(to.level()) {
 				o.w.violation("written ahead", "set %d ships a batch of level %d, and level %d is in force at site %d", from.set, levelOf(&batch), to.level(), to.id)
 			}
 		}
@@ -153,10 +153,10 @@ func (o *oracle) checkReplicationLevel(from *replica, data []byte) {
 }
 
 // levelOf returns the feature level that a program must support to apply the batch.
-func levelOf(batch *command.Batch) api.Level {
+func levelOf(batch *command.Batch) api.SetLevel {
 	level, ops := batch.Level, batch.Ops()
 	for op := (command.Op{}); ops.Next(&op); {
-		level = max(level, api.RequiredLevel(op.Call))
+		level = max(level, api.SetLevel(api.RequiredLevel(op.Call)))
 	}
 	return level
 }

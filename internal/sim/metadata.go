@@ -55,7 +55,7 @@ func newMetadata(s *site) *metadata {
 		plan.Sets[1+i].ID = id
 	}
 	m.must(plan)
-	m.must(&meta.RaiseLevel{Level: s.w.knobs.level})
+	m.must(&meta.RaiseLevel{Level: api.ClusterLevel(s.w.knobs.level)})
 	return m
 }
 
@@ -69,7 +69,7 @@ func (m *metadata) do(command meta.Command) meta.Result {
 	m.number++
 	hadLongNumbers := m.state.LongSequenceNumbers() && m.table().QueueCount() > 0
 	result := m.state.ApplyBatch(&meta.Batch{Level: m.state.Level(), Proposer: 1, Number: m.number, Time: m.now(), Commands: []meta.Command{command}})[0]
-	if hadLongNumbers && m.state.Level() >= api.FeatureShortNumbers && !m.state.LongSequenceNumbers() {
+	if hadLongNumbers && m.state.Level() >= api.FeatureShortNumbersInMetadata && !m.state.LongSequenceNumbers() {
 		m.w.violation("G5", "site %d shortens the sequence numbers of its queues after %T", m.site.id, command)
 	}
 	if m.site.relocator != nil && !slices.Contains(m.recent, m.table()) {

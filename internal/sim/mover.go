@@ -130,7 +130,7 @@ func (m *mover) find(id api.QueueID) (to transfer.Destination, ok bool) {
 // message and a reference to it.
 func (m *mover) setHasSNS() bool {
 	p := m.v.w.node(m.key.node).replica(m.source.Set)
-	return p != nil && p.m.Broker().Level() >= api.FeatureSNS
+	return p != nil && p.m.Broker().Level() >= api.SetLevel(api.FeatureSNS)
 }
 
 // convert makes the outbox send its own copy, as it does for an envelope. The copy has the same bytes, by which the checkers know the

@@ -35,7 +35,7 @@ type setHistory struct {
 	log     map[uint64]applied             // index → the entry that the first replica applied there
 	digests map[uint64]stateDigest         // index → digest of the state after it
 	commit  uint64                         // highest index that any replica has applied
-	level   api.Level                      // feature level in force after that index
+	level   api.SetLevel                   // feature level in force after that index
 
 	// ahead is how far cluster time was ahead of true time when a leader last applied an entry. aheadAt is when that was, and term
 	// is that leader's term.

@@ -321,7 +321,7 @@ func (o *operations) unusedNumber(s *site) int {
 // link writes into the metadata of both sites what "cmq site link" would write.
 func (o *operations) link(host, guest *site) {
 	p := o.p
-	if guest.level() < api.FeatureTrustRules && len(host.metadata.table().TrustRules()) > 0 {
+	if guest.level() < api.FeatureTrustRulesInMetadata && len(host.metadata.table().TrustRules()) > 0 {
 		guest.finalize() // a real host refuses a guest of a lower level, which could not store its rules
 	}
 	here, peer := *host.metadata.table().Sites(), *guest.metadata.table().Sites()

@@ -21,7 +21,7 @@ func backupWithLevels(t *testing.T, levels ...api.Level) string {
 	dir := t.TempDir()
 	require.NoError(t, os.Mkdir(filepath.Join(dir, "generations"), 0o700))
 	for i, level := range levels {
-		data, err := json.Marshal(backup.Manifest{Format: 1, Cluster: "shop", Level: level, Sets: []backup.Set{{ID: api.ControllerSet}}})
+		data, err := json.Marshal(backup.Manifest{Format: 1, Cluster: "shop", Level: api.ClusterLevel(level), Sets: []backup.Set{{ID: api.ControllerSet}}})
 		require.NoError(t, err)
 		require.NoError(t, os.WriteFile(filepath.Join(dir, "generations", fmt.Sprintf("%06d.json", i+1)), data, 0o600))
 	}

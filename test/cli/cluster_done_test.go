@@ -50,7 +50,7 @@ func TestFinalizeFailsWhileAllNodesRunAnOlderRelease(t *testing.T) {
 	code, _, errs := call(t, "", "", "cluster", "version", "--finalize", "--admin", admin)
 	require.Equal(t, exit.Failure, code)
 	require.Contains(t, errs, "nothing was finalized")
-	require.Contains(t, errs, "install cmq "+api.NewestLevel.Release())
+	require.Contains(t, errs, "install cmq "+api.Level(api.NewestLevel).Release())
 	mustRun(t, "", "cluster", "version", "--finalize", "--admin", fixedAdminServer(t, adminapi.Levels{Level: api.NewestLevel, Next: api.NewestLevel}))
 }
 
@@ -60,9 +60,9 @@ func TestFinalizeWarnsOnlyIfAReleasedBackupCommandStops(t *testing.T) {
 		warns    bool
 	}{{3, 4, true}, {3, 5, false}, {4, 5, false}, {4, 4, false}} {
 		srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			levels := adminapi.Levels{Level: c.from, Next: c.to}
+			levels := adminapi.Levels{Level: api.ClusterLevel(c.from), Next: api.ClusterLevel(c.to)}
 			if r.Method == http.MethodPost {
-				levels.Level = c.to
+				levels.Level = api.ClusterLevel(c.to)
 			}
 			json.NewEncoder(w).Encode(levels)
 		}))

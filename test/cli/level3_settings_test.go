@@ -43,7 +43,7 @@ func TestSettingsThatAnOlderServerWouldIgnoreAreNotSent(t *testing.T) {
 // unfinalized reports the feature level of release 0.2.0, and executes every request.
 type unfinalized struct{ frontend.Unguarded }
 
-func (unfinalized) SharedLevel() api.Level { return api.Level2 }
+func (unfinalized) SharedLevel() api.SharedLevel { return api.Level2 }
 
 // During an upgrade, the check may reach a new node and the request itself an old node. So the check must fail too.
 func TestSettingsAreNotSentBeforeTheUpgradeIsFinalized(t *testing.T) {

@@ -51,7 +51,7 @@ var scenes = map[string]struct {
 
 // levelOf returns the highest feature level of a release.
 func levelOf(release string) api.Level {
-	for level := api.FirstLevel; level < api.NewestLevel; level++ {
+	for level := api.Level(api.FirstLevel); level < api.NewestLevel; level++ {
 		if level.Release() == release {
 			return level
 		}

@@ -41,7 +41,7 @@ func chooseProgram(t *testing.T, name string) (binary string) {
 	case name == "present":
 		binary, err = buildThis()
 	case name == "last":
-		binary, err = buildRelease((api.NewestLevel - 1).Release())
+		binary, err = buildRelease(api.Level(api.NewestLevel - 1).Release())
 	default:
 		binary, err = buildRelease(name)
 	}

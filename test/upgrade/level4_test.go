@@ -48,7 +48,7 @@ func TestUpgradeFrom04(t *testing.T) {
 	l.use(two, "rolled-back")
 	aws.requireProgress()
 	u.goForward(two)
-	require.Equal(t, api.Level4, levelAt(t, one))
+	require.Equal(t, api.Level(api.Level4), levelAt(t, one))
 
 	finalize(t, u.c)
 	f.use(one, "finalized")

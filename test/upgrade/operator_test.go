@@ -89,7 +89,7 @@ func start(c *cluster.Cluster, n *cluster.Node, binary string) {
 // levelAt is the level in force, as a node that runs 0.2.0 or a newer program knows it.
 func levelAt(t *testing.T, n *cluster.Node) api.Level {
 	t.Helper()
-	return ask[adminapi.Levels](t, n, "cluster", "version").Level
+	return api.Level(ask[adminapi.Levels](t, n, "cluster", "version").Level)
 }
 
 // finalize puts the newest level in force, and waits until all sets and nodes have it.

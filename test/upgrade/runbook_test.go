@@ -34,7 +34,7 @@ func TestRunbookUpgrade(t *testing.T) {
 	r.AddMachines(c, "node1", "node2", "node3")
 
 	r.Run("1", "2", "3", "7")
-	require.Equal(t, api.Level4, levelAt(t, c.Nodes[0]))
+	require.Equal(t, api.Level(api.Level4), levelAt(t, c.Nodes[0]))
 	r.Run("3", "4", "5", "6")
 	for _, n := range c.Nodes {
 		awaitNewestLevel(t, n)

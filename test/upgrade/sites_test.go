@@ -40,7 +40,7 @@ func upgradeLinkedSites(t *testing.T, from *release) {
 		}
 	}
 	var aws *awsLoad
-	if from.level >= api.FeatureSNS {
+	if from.level >= api.Level(api.FeatureSNS) {
 		aws = startAWSLoad(t, slices.Concat(first.Nodes, second.Nodes)...)
 	}
 	restart := func(c *cluster.Cluster, binary string, nodes ...*cluster.Node) {
@@ -81,7 +81,7 @@ func upgradeLinkedSites(t *testing.T, from *release) {
 		restart(first, this, first.Nodes...)
 	}
 	finalize(t, first)
-	if from.level < api.FeatureSQS {
+	if from.level < api.Level(api.FeatureSQS) {
 		requireSQSIsRestricted(t, first.Nodes[0])
 	}
 	bothWays("the first site is finalized, and the second runs the release", api.NewestLevel, from.level)

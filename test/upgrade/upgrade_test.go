@@ -90,7 +90,7 @@ func TestUpgradeFrom02(t *testing.T) {
 	awaitLossWarning(t, one, true)
 	u.goForward(two)
 	awaitLossWarning(t, one, false)
-	require.Equal(t, api.Level2, levelAt(t, one))
+	require.Equal(t, api.Level(api.Level2), levelAt(t, one))
 
 	finalize(t, u.c)
 	storeSQS(t, two)
@@ -127,7 +127,7 @@ func TestUpgradeFrom03(t *testing.T) {
 	f.check(two)
 	aws.requireProgress()
 	u.goForward(two)
-	require.Equal(t, api.Level3, levelAt(t, one))
+	require.Equal(t, api.Level(api.Level3), levelAt(t, one))
 
 	finalize(t, u.c)
 	f.use(one, "finalized")

@@ -29,7 +29,7 @@ func alarmOwnerOf(ctx context.Context, table *meta.Table, nameOrNumber string) (
 		return o, err
 	}
 	o.number = a.Number
-	return o, requireLevel(table, api.FeatureAccountAdmin, "alarm settings of accounts need feature level %d")
+	return o, requireLevel(table, api.FeatureAccountAdminInMetadata, "alarm settings of accounts need feature level %d")
 }
 
 func (o alarmOwner) stored(name string) string { return api.OwnedName(o.number, name) }

@@ -9,7 +9,7 @@ import (
 )
 
 // requireLevel returns an error if the cluster's feature level is below needed. feature starts the message, and has a %d for that level.
-func requireLevel(table *meta.Table, needed api.Level, feature string) error {
+func requireLevel(table *meta.Table, needed api.ClusterLevel, feature string) error {
 	if table.Level() >= needed {
 		return nil
 	}

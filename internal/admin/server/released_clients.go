@@ -13,11 +13,11 @@ import (
 
 // levelOfClient returns the feature level of the command line that may have sent a request. Release 0.2.0 sends the default User-Agent of
 // Go's HTTP client, and later releases send adminapi.UserAgent. Other programs get the newest level.
-func levelOfClient(r *http.Request) api.Level {
+func levelOfClient(r *http.Request) api.ProgramLevel {
 	if strings.HasPrefix(r.UserAgent(), "Go-http-client/") {
 		return api.Level2
 	}
-	var level api.Level
+	var level api.ProgramLevel
 	if _, err := fmt.Sscanf(r.UserAgent(), adminapi.UserAgentFormat, &level); err != nil {
 		return api.NewestLevel
 	}
@@ -27,14 +27,14 @@ func levelOfClient(r *http.Request) api.Level {
 // checkBackupProgram refuses the first request of a backup that the command line of an earlier level could not
 // complete. That program parses the snapshots of the data sets, and gets stand-ins for them only from copylist.Since
 // on. Release 0.2.0 is not refused, because it cannot be told from other programs in Go.
-func checkBackupProgram(info adminapi.BackupInfo, level api.Level) error {
+func checkBackupProgram(info adminapi.BackupInfo, level api.ProgramLevel) error {
 	switch {
 	case level <= api.Level2:
 		return nil
-	case level < info.Level && info.Level < copylist.Since:
+	case level < api.ProgramLevel(info.Level) && info.Level < api.ClusterLevel(copylist.Since):
 		return adminapi.Errorf(adminapi.CodeConflict, "the cluster has feature level %d, and this program can back up only levels up to %d: "+
 			"use cmq %s or later for the backup, or finalize the upgrade to %s",
-			info.Level, level, info.Level.Release(), copylist.Since.Release())
+			info.Level, level, info.Level.Release(), api.Level(copylist.Since).Release())
 	case level < api.FeatureStorageEncryption && info.Encrypted:
 		return errPlaintextBackup
 	}
@@ -43,8 +43,8 @@ func checkBackupProgram(info adminapi.BackupInfo, level api.Level) error {
 
 // hideNewMetrics changes a response so that the command line of an earlier level can decode it. That program rejects a whole response if it has
 // the name of an unknown metric, but accepts an empty name. Alarms and rules stay in the response, so that an operator misses no alarm.
-func hideNewMetrics(response any, level api.Level) any {
-	isNew := func(m api.Metric) bool { return !m.AvailableAt(level) }
+func hideNewMetrics(response any, level api.ProgramLevel) any {
+	isNew := func(m api.Metric) bool { return !m.AvailableAt(api.ClusterLevel(level)) }
 	hide := func(m *api.Metric) {
 		if isNew(*m) {
 			*m = 0

@@ -4,11 +4,11 @@ import "github.com/opencmq/cmq/internal/api"
 
 // BackupInfo is the cluster-wide information in a backup.
 type BackupInfo struct {
-	Name  string      `json:"name"`
-	ID    string      `json:"id"`
-	Stamp string      `json:"stamp"` // the stamp in the cluster's files
-	Level api.Level   `json:"level"`
-	Sets  []api.SetID `json:"sets"` // ascending
+	Name  string           `json:"name"`
+	ID    string           `json:"id"`
+	Stamp string           `json:"stamp"` // the stamp in the cluster's files
+	Level api.ClusterLevel `json:"level"`
+	Sets  []api.SetID      `json:"sets"` // ascending
 	// FirstBlock is where the logs of the data sets begin, if site.number is above 9.
 	FirstBlock api.IndexBlock `json:"firstBlock,omitzero"`
 	// Protections names the security settings that the answering node has in its configuration, which is not part of a backup:

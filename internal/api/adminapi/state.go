@@ -75,9 +75,9 @@ type OverdueErasure struct {
 
 // Upgrade is an upgrade that waits for the operator to finalize it.
 type Upgrade struct {
-	Level  api.Level `json:"level"`           // in force
-	Newest api.Level `json:"newest"`          // the newest level that the node supports
-	Waits  []string  `json:"waits,omitempty"` // why it cannot be finalized yet
+	Level  api.ClusterLevel `json:"level"`           // in force
+	Newest api.ClusterLevel `json:"newest"`          // the newest level that the node supports
+	Waits  []string         `json:"waits,omitempty"` // why it cannot be finalized yet
 }
 
 // UnappliedSetting is a cluster-wide setting in the node's configuration that has no effect, because the cluster has stored another

@@ -105,7 +105,7 @@ func TestFirstLeaderBootstraps(t *testing.T) {
 		require.Equal(t, []api.NodeID{1, 2, 3}, table.Set(0).Replicas)
 		require.Equal(t, []api.NodeID{2, 3, 1}, table.Set(2).Replicas)
 		require.Equal(t, "s", table.Key("AKID").Secret)
-		require.Equal(t, api.NewestLevel, table.Level())
+		require.Equal(t, api.ClusterLevel(api.NewestLevel), table.Level())
 	}
 	g.elect(1)
 	require.Zero(t, g.machines[1].Waiting(), "the cluster is there")

@@ -50,7 +50,7 @@ type Reconciler struct {
 	cfg      ReconcilerConfig
 	seen     map[api.ShardID]firstSeen
 	sets     map[api.SetID]*workerState
-	level    api.Level // the feature level of set 0 at the last scan
+	level    api.ClusterLevel // the feature level of set 0 at the last scan
 	finished chan workerResult
 	workers  sync.WaitGroup
 	raised   atomic.Pointer[chan struct{}] // see Raised
@@ -66,7 +66,7 @@ type firstSeen struct {
 // workerState is the state of one set's worker.
 type workerState struct {
 	busy     bool
-	level    api.Level     // the feature level that the set is known to have
+	level    api.SetLevel  // the feature level that the set is known to have
 	failures int           // consecutive failures
 	retryAt  time.Duration // no worker starts before this time
 }
@@ -74,7 +74,7 @@ type workerState struct {
 // workerResult is what a worker reports when it ends.
 type workerResult struct {
 	set   api.SetID
-	level api.Level // the feature level that the set reported; 0 if the worker did not ask
+	level api.SetLevel // the feature level that the set reported; 0 if the worker did not ask
 	err   error
 }
 
@@ -159,11 +159,11 @@ func (r *Reconciler) scan(ctx context.Context, now time.Duration) time.Duration 
 	for set, tasks := range ready {
 		l := r.worker(set)
 		l.busy = true
-		lags := l.level < table.Level()
+		lags := l.level < api.SetLevel(table.Level())
 		r.workers.Go(func() {
 			o := workerResult{set: set}
 			if lags {
-				o.level, o.err = r.raise(ctx, set, table.Level())
+				o.level, o.err = r.raise(ctx, set, api.SetLevel(table.Level()))
 			}
 			r.work(ctx, o, tasks)
 		})
@@ -177,7 +177,7 @@ func (r *Reconciler) lagging(table *meta.Table, now time.Duration) (ready map[ap
 	ready, next = map[api.SetID][]meta.Task{}, never
 	for _, s := range table.Sets() {
 		switch l := r.worker(s.ID); {
-		case s.ID == api.ControllerSet || l.busy || l.level >= table.Level():
+		case s.ID == api.ControllerSet || l.busy || l.level >= api.SetLevel(table.Level()):
 		case l.retryAt > now:
 			next = min(next, l.retryAt)
 		default:
@@ -236,7 +236,7 @@ func refused(err error) bool {
 }
 
 // raise activates a feature level in the set and returns the set's resulting level. The set may have that level already.
-func (r *Reconciler) raise(ctx context.Context, set api.SetID, level api.Level) (api.Level, error) {
+func (r *Reconciler) raise(ctx context.Context, set api.SetID, level api.SetLevel) (api.SetLevel, error) {
 	ctx, cancel := r.withTimeout(ctx)
 	defer cancel()
 	reply, err := r.cfg.Do(ctx, set, api.Request{Call: &api.RaiseLevel{Level: level}})

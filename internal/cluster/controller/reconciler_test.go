@@ -32,7 +32,7 @@ func (s *shards) do(ctx context.Context, set api.SetID, req api.Request) (*api.R
 	defer s.mu.Unlock()
 	if raise, ok := req.Call.(*api.RaiseLevel); ok && !s.hang[set] && s.fail[set] == nil {
 		s.levels[set] = max(s.levels[set], uint64(raise.Level))
-		return &api.Reply{Level: api.Level(s.levels[set])}, nil
+		return &api.Reply{Level: api.SetLevel(s.levels[set])}, nil
 	}
 	line, subscriber := "", (*api.Subscriber)(nil)
 	switch call := req.Call.(type) {

@@ -348,7 +348,7 @@ func (m *Meta) PutNode(ctx context.Context, node api.Node) error {
 }
 
 // Raise activates a feature level. Every node of the cluster must support that level.
-func (m *Meta) Raise(ctx context.Context, level api.Level) error {
+func (m *Meta) Raise(ctx context.Context, level api.ClusterLevel) error {
 	_, err := m.command(ctx, &meta.RaiseLevel{Level: level})
 	return err
 }

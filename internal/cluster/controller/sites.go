@@ -126,7 +126,7 @@ func localizeTopic(payload []byte, now, before *meta.Table) ([]byte, error) {
 }
 
 // levelOfSettings returns the lowest feature level at which every replica can decode the queue or topic settings in a command.
-func levelOfSettings(c meta.Command) api.Level {
+func levelOfSettings(c meta.Command) api.SharedLevel {
 	switch c := c.(type) {
 	case *meta.CreateQueue:
 		return c.Settings.RequiredLevel()
@@ -150,7 +150,7 @@ func levelOfSettings(c meta.Command) api.Level {
 			return api.FeatureSNS
 		}
 		if c.Settings.SiteMode != nil {
-			return api.FeatureSites
+			return api.SharedLevel(api.FeatureSites)
 		}
 	case *meta.SetTopic:
 		return levelOfSettings((*meta.CreateTopic)(c))

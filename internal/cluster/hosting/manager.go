@@ -136,7 +136,7 @@ func (m *Manager) newMachine(h *Replica) set.Machine {
 		Link:                m.cfg.Link(h),
 		MaxRate:             m.cfg.SetRate,
 		QueueName:           m.cfg.QueueName,
-		SharedLevel:         func() api.Level { return m.cfg.Metadata.Table().SharedLevel() },
+		SharedLevel:         func() api.SharedLevel { return m.cfg.Metadata.Table().SharedLevel() },
 		SequenceNumbersFrom: func() int64 { return m.cfg.Metadata.Table().SequenceNumbersFrom() },
 		Traces:              h.Traces,
 		Holders:             func() func(uint64) []api.NodeID { return h.Raft.Holders() },

@@ -75,7 +75,7 @@ func (n *Network) Listen(cfg transport.Config) {
 	cfg.Auth, cfg.Mode, cfg.TLSPeers, cfg.OnTLSChange = n.prover, n.Mode(), id.SpokeTLS, n.notifyTLSPeersChanged
 	cfg.IsRemoved = func(peer api.NodeID) bool { return n.cfg.Metadata.Table().StateOf(peer).Removed }
 	if id.Member() {
-		cfg.Cluster, cfg.Self, cfg.Former, cfg.ClusterLevel = n.cfg.Identity.Stamp(), n.selfDescription(), n.formerClusterIDs(), id.Level
+		cfg.Cluster, cfg.Self, cfg.Former, cfg.ClusterLevel = n.cfg.Identity.Stamp(), n.selfDescription(), n.formerClusterIDs(), api.ClusterLevel(id.Level)
 	}
 	n.listeningSince = n.cfg.Clock.Mono()
 	n.transport.Store(transport.New(cfg))
@@ -200,9 +200,9 @@ func (n *Network) NodeLevel(id api.NodeID) adminapi.NodeLevel {
 	}
 	k.Reachable = t.Connected(id)
 	if self, received := t.PeerInfo(id); received && self.Level == 0 {
-		k.Version, k.Level = api.FirstLevel.Release(), api.FirstLevel
+		k.Version, k.Level = api.Level(api.FirstLevel).Release(), api.FirstLevel
 	} else if received {
-		k.Version, k.Level = self.Version, api.Level(self.Level)
+		k.Version, k.Level = self.Version, api.ProgramLevel(self.Level)
 	}
 	return k
 }

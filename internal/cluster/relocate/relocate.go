@@ -194,6 +194,6 @@ func (c *driver) call(ctx context.Context, at api.Shard, call api.Call) (*api.Re
 
 // ensureLevel raises a set to the active feature level before the set receives any step. A new set may not have been raised yet.
 func (c *driver) ensureLevel(ctx context.Context, set api.SetID) error {
-	_, err := c.call(ctx, api.Shard{Set: set}, &api.RaiseLevel{Level: c.Table().Level()})
+	_, err := c.call(ctx, api.Shard{Set: set}, &api.RaiseLevel{Level: api.SetLevel(c.Table().Level())})
 	return err
 }

@@ -88,15 +88,15 @@ func (m *Manager) FinalizesAutomatically(table *meta.Table) bool {
 
 // enforceLevel makes the transport reject nodes that do not support the level. It also records the level in the data directory, so
 // that an older release cannot open the data.
-func (m *Manager) enforceLevel(level api.Level) error {
-	if level <= max(m.cfg.Identity.Load().Level, api.FirstLevel) {
+func (m *Manager) enforceLevel(level api.ClusterLevel) error {
+	if level <= api.ClusterLevel(max(m.cfg.Identity.Load().Level, api.FirstLevel)) {
 		return nil
 	}
 	if t := m.cfg.Network.Transport(); t != nil {
 		t.RequireLevel(level)
 	}
 	err := m.cfg.Identity.Update(func(id *datadir.Identity) bool {
-		id.Level = level
+		id.Level = api.Level(level)
 		return true
 	})
 	if err != nil {
@@ -106,7 +106,7 @@ func (m *Manager) enforceLevel(level api.Level) error {
 	return nil
 }
 
-func (m *Manager) raiseLevel(ctx context.Context, level api.Level) error {
+func (m *Manager) raiseLevel(ctx context.Context, level api.ClusterLevel) error {
 	ctx, cancel := clock.WithTimeout(ctx, m.cfg.Clock, controller.CallTimeout)
 	defer cancel()
 	return m.cfg.Meta.Raise(ctx, level)
@@ -136,7 +136,7 @@ func (m *Manager) Pending(table *meta.Table) *adminapi.Upgrade {
 }
 
 // NodesBelow lists the nodes whose release did not support the level when they last connected.
-func (m *Manager) NodesBelow(table *meta.Table, level api.Level) (list []api.NodeID) {
+func (m *Manager) NodesBelow(table *meta.Table, level api.ProgramLevel) (list []api.NodeID) {
 	for _, o := range table.Nodes() {
 		if supported := m.cfg.Network.NodeLevel(o.ID).Level; supported != 0 && supported < level {
 			list = append(list, o.ID)
@@ -148,12 +148,12 @@ func (m *Manager) NodesBelow(table *meta.Table, level api.Level) (list []api.Nod
 // evaluateLevels computes the highest level to which the cluster can be raised, and which nodes prevent a higher one. An unreachable
 // node with replicas blocks the upgrade, because it may return with an older release. An unreachable node without replicas does not:
 // it can be rejected later without losing data.
-func evaluateLevels(current api.Level, nodes []adminapi.NodeLevel) adminapi.Levels {
+func evaluateLevels(current api.ClusterLevel, nodes []adminapi.NodeLevel) adminapi.Levels {
 	l := adminapi.Levels{Level: current, Release: current.Release(), Nodes: nodes, Waits: []string{}, Behind: []api.SetID{}}
-	all, newest, release := api.NewestLevel, current, current.Release()
+	all, newest, release := api.ProgramLevel(api.NewestLevel), api.ProgramLevel(current), current.Release()
 	for _, k := range nodes {
 		if k.Level > newest {
-			newest, release = k.Level, cmp.Or(k.Level.Release(), k.Version)
+			newest, release = k.Level, cmp.Or(api.Level(k.Level).Release(), k.Version)
 		}
 		if k.Reachable {
 			all = min(all, k.Level)
@@ -161,8 +161,8 @@ func evaluateLevels(current api.Level, nodes []adminapi.NodeLevel) adminapi.Leve
 			all = 0
 		}
 	}
-	l.Next = max(all, current)
-	if l.Next == newest {
+	l.Next = max(api.ClusterLevel(all), current)
+	if l.Next == api.ClusterLevel(newest) {
 		return l
 	}
 	for _, k := range nodes {
@@ -193,7 +193,7 @@ func (m *Manager) SetsBelowLevel(ctx context.Context, table *meta.Table) []api.S
 		}
 		wg.Go(func() {
 			reply, err := m.cfg.Do(ctx, s.ID, api.Request{Call: &api.RaiseLevel{}})
-			if err != nil || reply.Err != nil || reply.Level < table.Level() {
+			if err != nil || reply.Err != nil || reply.Level < api.SetLevel(table.Level()) {
 				mu.Lock()
 				list = append(list, s.ID)
 				mu.Unlock()

@@ -11,7 +11,7 @@ import (
 
 func TestNextFeatureLevel(t *testing.T) {
 	node := func(id api.NodeID, level api.Level) adminapi.NodeLevel {
-		return adminapi.NodeLevel{Node: id, Replicas: 3, Reachable: true, Version: "x", Level: level}
+		return adminapi.NodeLevel{Node: id, Replicas: 3, Reachable: true, Version: "x", Level: api.ProgramLevel(level)}
 	}
 	for name, row := range map[string]struct {
 		force api.Level
@@ -34,8 +34,8 @@ func TestNextFeatureLevel(t *testing.T) {
 		"one without data has gone":            {2, []adminapi.NodeLevel{node(1, 3), {Node: 2, Version: "x", Level: 2}}, 3, []string{}},
 		"another knows more than this program": {5, []adminapi.NodeLevel{node(1, 5), node(2, 6)}, 5, []string{"node 1 runs cmq x, which supports feature levels up to 5: install x or newer"}},
 	} {
-		l := evaluateLevels(row.force, row.nodes)
-		require.Equal(t, row.next, l.Next, name)
+		l := evaluateLevels(api.ClusterLevel(row.force), row.nodes)
+		require.Equal(t, api.ClusterLevel(row.next), l.Next, name)
 		require.Equal(t, row.waits, l.Waits, name)
 	}
 }

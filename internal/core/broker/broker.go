@@ -15,7 +15,7 @@ type Broker struct {
 	index uint64 // of the last batch
 	time  int64  // cluster time of the last batch, Unix milliseconds
 	sum   uint64 // running hash of everything applied; see mix
-	level api.Level
+	level api.SetLevel
 
 	downtimes  Downtimes
 	display    DisplayClock
@@ -64,7 +64,7 @@ func (b *Broker) Time() int64 { return b.time }
 
 // Level returns the feature level in force. It determines how batches and snapshots are encoded, and by which rules operations are
 // applied.
-func (b *Broker) Level() api.Level { return b.level }
+func (b *Broker) Level() api.SetLevel { return b.level }
 
 // Apply applies the operations of the batch at this Raft index. An error means that this program cannot apply the log. The replica
 // must then stop, because skipping the batch would make it diverge from the others.
@@ -192,7 +192,7 @@ func (b *Broker) refusal(id api.ShardID, s *shard, call api.Call) *api.Error {
 
 // raise puts a higher feature level in force for all later operations. A lower level is ignored, because data of the current level
 // is already written.
-func (b *Broker) raise(level api.Level, r *Result) error {
+func (b *Broker) raise(level api.SetLevel, r *Result) error {
 	if level > api.NewestLevel {
 		return fmt.Errorf("it activates feature level %d, and this program supports levels up to %d: install a newer version of cmq", level, api.NewestLevel)
 	}

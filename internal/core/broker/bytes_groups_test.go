@@ -16,7 +16,7 @@ import (
 func TestBytesOfGroups(t *testing.T) {
 	for kind, groups := range map[string]api.GroupPolicy{"FIFO": {FIFO: true}, "fair": {MaxInFlight: 2, MaxGroups: 8}} {
 		r := &groupRig{rig: newRig(t), now: 1_000_000}
-		r.do(&api.RaiseLevel{Level: api.FeatureGroups})
+		r.do(&api.RaiseLevel{Level: api.SetLevel(api.FeatureGroups)})
 		require.Nil(t, r.do(&api.OpenShard{Version: 1, Attributes: api.ShardAttributes{
 			VisibilityTimeout: 30 * time.Second, MsgRetention: time.Hour, Groups: groups,
 			Dedup:   api.DedupPolicy{Window: time.Minute, PerGroup: groups.FIFO},

@@ -13,7 +13,7 @@ import (
 // TestBytes pins the snapshot encoding, and the state that a long workload produces. That state is part of the format too: replicas
 // with different rules would diverge, so a changed rule may apply only from a new feature level on.
 func TestBytes(t *testing.T) {
-	for level := api.FirstLevel; level <= api.NewestLevel; level++ {
+	for level := api.SetLevel(api.FirstLevel); level <= api.NewestLevel; level++ {
 		l := workload{rig: newRig(t), Rand: rand.New(rand.NewPCG(1, 2)), epochs: []uint64{0}, now: 1_000_000}
 		if level > api.FirstLevel {
 			l.one(l.now, command.Op{Call: &api.RaiseLevel{Level: level}})
@@ -22,7 +22,7 @@ func TestBytes(t *testing.T) {
 		for range 3000 {
 			l.step()
 		}
-		if level >= api.FeatureJobs {
+		if level >= api.FeatureJobsInSet {
 			l.work(shardIDs[0])
 		}
 		if level >= api.FeatureWallOffset {
@@ -36,7 +36,7 @@ func TestBytes(t *testing.T) {
 // several roles.
 func TestBytesOfRelocations(t *testing.T) {
 	l := workload{rig: newRig(t), Rand: rand.New(rand.NewPCG(3, 4)), epochs: []uint64{0}, now: 1_000_000}
-	l.one(l.now, command.Op{Call: &api.RaiseLevel{Level: api.FeatureRelocation}})
+	l.one(l.now, command.Op{Call: &api.RaiseLevel{Level: api.FeatureRelocationInSet}})
 	l.open()
 	for range 1000 {
 		l.step()

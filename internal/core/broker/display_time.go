@@ -75,7 +75,7 @@ func (b *Broker) DisplayClock() DisplayClock { return b.display }
 
 // setClock records how far the machines' clocks are ahead of cluster time.
 func (b *Broker) setClock(ahead int64) {
-	if b.level >= api.FeatureWallClockTimes {
+	if b.level >= api.FeatureWallClockTimesInSet {
 		b.display = b.display.with(b.time, ahead)
 	}
 }

@@ -50,7 +50,7 @@ func TestClockIsPartOfTheState(t *testing.T) {
 	if r.b.DisplayClock().Ahead() != 0 {
 		t.Fatal("at level 1")
 	}
-	r.one(start+1, command.Op{Call: &api.RaiseLevel{Level: api.FeatureWallClockTimes}})
+	r.one(start+1, command.Op{Call: &api.RaiseLevel{Level: api.FeatureWallClockTimesInSet}})
 	r.one(start+2, command.Op{Call: &command.SetClock{Ahead: 7}})
 	r.one(start+2, command.Op{Call: &command.SetClock{Ahead: -5}})
 	r.one(start+9, command.Op{Call: &command.SetClock{Ahead: -5}})

@@ -45,7 +45,7 @@ func (d *dropped) has(id api.ShardID) bool { return d.recent.Contains(id) || d.e
 func (d *dropped) copy() *dropped { return &dropped{*d.recent.Copy(), *d.earlier.Copy(), d.since} }
 
 // append encodes the tombstones. Feature levels that keep them forever have no periods.
-func (d *dropped) append(buf []byte, level api.Level) []byte {
+func (d *dropped) append(buf []byte, level api.SetLevel) []byte {
 	buf = appendIDs(buf, &d.recent)
 	if level < api.FeatureTombstoneCleanup {
 		return buf
@@ -53,7 +53,7 @@ func (d *dropped) append(buf []byte, level api.Level) []byte {
 	return appendIDs(codec.AppendInt(buf, d.since), &d.earlier)
 }
 
-func readDropped(r *codec.Reader, level api.Level) *dropped {
+func readDropped(r *codec.Reader, level api.SetLevel) *dropped {
 	d := &dropped{}
 	readIDs(r, &d.recent)
 	if level >= api.FeatureTombstoneCleanup {

@@ -12,7 +12,7 @@ import (
 // TestDroppedShardsAreForgotten checks that a tombstone is removed, but not while a late OpenShard can arrive, and never at feature
 // level 1.
 func TestDroppedShardsAreForgotten(t *testing.T) {
-	for _, level := range []api.Level{api.FirstLevel, api.FeatureTombstoneCleanup} {
+	for _, level := range []api.SetLevel{api.FirstLevel, api.FeatureTombstoneCleanup} {
 		r, now := newRig(t), start
 		r.one(now, command.Op{Call: &api.RaiseLevel{Level: level}})
 		queues := api.ShardID(0)
@@ -51,7 +51,7 @@ func TestRetirementOutlastsDowntime(t *testing.T) {
 		r.one(now, command.Op{Shard: id, Call: &api.Handover{Step: step, Epoch: epoch}})
 		return r.out.Results[0]
 	}
-	r.one(start, command.Op{Call: &api.RaiseLevel{Level: api.FeatureRelocation}})
+	r.one(start, command.Op{Call: &api.RaiseLevel{Level: api.FeatureRelocationInSet}})
 	r.one(start, command.Op{Shard: id, Call: &api.OpenShard{}})
 	step(start, api.StepSeal, 2)
 	step(start, api.StepRetire, 3)
@@ -69,7 +69,7 @@ func TestRetirementOutlastsDowntime(t *testing.T) {
 
 func TestReopenedSubscription(t *testing.T) {
 	r := newTopicRig(t)
-	r.one(start, command.Op{Call: &api.RaiseLevel{Level: api.FeatureReopenedSubscriptions}})
+	r.one(start, command.Op{Call: &api.RaiseLevel{Level: api.FeatureReopenedSubscriptionsInSet}})
 	id := r.subscribe(51, forward)
 	r.one(start, command.Op{Shard: id, Call: &api.DropShard{}})
 	const lastEpoch = 18

@@ -23,7 +23,7 @@ func newGroupRig(t testing.TB, change func(*api.ShardAttributes)) *groupRig {
 	return newGroupRigAt(t, api.NewestLevel, change)
 }
 
-func newGroupRigAt(t testing.TB, level api.Level, change func(*api.ShardAttributes)) *groupRig {
+func newGroupRigAt(t testing.TB, level api.SetLevel, change func(*api.ShardAttributes)) *groupRig {
 	r := &groupRig{rig: newRig(t), now: 1_000_000, names: map[command.LaneSeq]string{}, handles: map[string]api.Handle{}}
 	a := api.ShardAttributes{VisibilityTimeout: 30 * time.Second, MsgRetention: time.Hour}
 	change(&a)

@@ -313,7 +313,7 @@ func (h *history) spread(op *command.Op) api.Call {
 	op.Shard = 0
 	c := &api.Spread{Bodies: h.bodies(1, 4), Delay: h.period("delay", 0, 0, 0, 2000)}
 	c.IDs = make([]api.MsgID, len(c.Bodies))
-	if h.a.Level() >= api.FeatureSubstitutions && rapid.Bool().Draw(h.T, "substitutions") {
+	if h.a.Level() >= api.SetLevel(api.FeatureSubstitutions) && rapid.Bool().Draw(h.T, "substitutions") {
 		own := api.PackedAttributes{}.WithSubstitutions(0, []api.Substitution{{Queue: shardIDs[0].Queue(), Text: "a"}, {Queue: shardIDs[1].Queue(), Text: "b"}})
 		c.Attributes = slices.Repeat([]api.PackedAttributes{own}, len(c.Bodies))
 	}
@@ -337,7 +337,7 @@ func (h *history) forget(*command.Op) api.Call { return &api.Forget{Number: h.nu
 
 func (h *history) raise(op *command.Op) api.Call {
 	op.Shard = 0
-	return &api.RaiseLevel{Level: api.Level(rapid.IntRange(0, int(api.NewestLevel)).Draw(h.T, "level"))}
+	return &api.RaiseLevel{Level: api.SetLevel(rapid.IntRange(0, int(api.NewestLevel)).Draw(h.T, "level"))}
 }
 
 func (h *history) setClock(op *command.Op) api.Call {
@@ -411,7 +411,7 @@ func (h *history) step(ops []command.Op) {
 	h.builder.Reset(command.Header{Level: h.a.Level(), Proposer: 1, Number: h.a.Index() + 1})
 	var want []Result
 	var placed []Placed
-	before, traced := h.m.conditions(), h.a.Level() >= api.FeatureTracing
+	before, traced := h.m.conditions(), h.a.Level() >= api.FeatureTracingInSet
 	h.m.begin(h.a.Index()+1, h.now)
 	for _, op := range ops {
 		first := h.builder.Add(op)

@@ -10,7 +10,7 @@ import (
 func (b *Broker) job(s *shard, op *command.Op, r *Result) {
 	_, reclaims := op.Call.(*command.Reclaim)
 	switch {
-	case b.level < api.FeatureJobs:
+	case b.level < api.FeatureJobsInSet:
 		r.Err = api.ErrUpgradePending
 		return
 	case s.sub != nil && !(reclaims && s.MovesByID()):

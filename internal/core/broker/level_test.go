@@ -43,10 +43,10 @@ func TestUnknownLevelIsRefusedAndNamed(t *testing.T) {
 
 // Linked sites do not know each other's feature level. So the data that a set sends to a mirror must be readable by release 0.2.0,
 // and a mirror at level 2 that applies the same operations must reach the same state. If this test fails for a new format or rule,
-// see api.Level.ForReplication.
+// see api.SetLevel.ForReplication.
 func TestCopiesAreTheSameAtEveryLevelWithSites(t *testing.T) {
 	var want [][]byte
-	for level := api.FeatureSites; level <= api.NewestLevel; level++ {
+	for level := api.FeatureSitesInSet; level <= api.NewestLevel; level++ {
 		l := workload{rig: newRig(t), Rand: rand.New(rand.NewPCG(5, 6)), epochs: []uint64{0}, now: 1_000_000}
 		l.one(l.now, command.Op{Call: &api.RaiseLevel{Level: level}})
 		l.open()
@@ -60,7 +60,7 @@ func TestCopiesAreTheSameAtEveryLevelWithSites(t *testing.T) {
 		unit := shardIDs[0]
 		l.one(l.now, command.Op{Shard: unit, Call: &api.Handover{Step: api.StepAllowExport, Epoch: 2}})
 		got = append(got, l.b.Freeze(unit, l.now).Encode())
-		if level == api.FeatureSites {
+		if level == api.FeatureSitesInSet {
 			want = got
 		}
 		if !slices.EqualFunc(got, want, bytes.Equal) {
@@ -72,7 +72,7 @@ func TestCopiesAreTheSameAtEveryLevelWithSites(t *testing.T) {
 func TestReturnedAndNewMessagesAlternate(t *testing.T) {
 	for _, c := range []struct {
 		name     string
-		level    api.Level
+		level    api.SetLevel
 		inFlight int
 		want     []uint64
 	}{

@@ -43,7 +43,7 @@ type modelLane struct{ low, floor, age, tail uint64 }
 type modelShard struct {
 	id       api.ShardID
 	index    uint64
-	level    api.Level // in force now
+	level    api.SetLevel // in force now
 	a        api.ShardAttributes
 	version  uint64
 	sub      *api.Subscriber // nil for a queue's shard
@@ -73,7 +73,7 @@ type modelPrepared struct {
 type model struct {
 	index   uint64 // of the batch being applied
 	time    int64
-	level   api.Level
+	level   api.SetLevel
 	shards  map[api.ShardID]*modelShard
 	dropped map[api.ShardID]int // number of periods for which each tombstone remains
 	term    int64               // start of the current tombstone period
@@ -526,7 +526,7 @@ func (s *modelShard) expire(mark command.LaneWatermarks) {
 	if s.a.Rewind > 0 {
 		l.floor = max(l.floor, min(mark.Floor, s.cursor(mark.Lane)))
 		s.removeForGood(mark.Lane, func(m *message) bool { return m.state == deleted && m.seq < l.floor })
-		if s.level >= api.FeatureRewindWindowBeyondCursor {
+		if s.level >= api.FeatureRewindWindowBeyondCursorInSet {
 			s.removeForGood(mark.Lane, func(m *message) bool { return m.state == deleted && m.seq < mark.Floor })
 		}
 	}

@@ -103,7 +103,7 @@ func (m *model) move(s *modelShard, c *api.Move, r Result) (Result, []Placed) {
 				moved = msg
 			}
 		})
-		if m.level >= api.FeatureRelocation && r.Number < s.arrived[c.From] {
+		if m.level >= api.FeatureRelocationInSet && r.Number < s.arrived[c.From] {
 			moved = nil
 		}
 		if moved != nil && from.old(moved) {
@@ -124,7 +124,7 @@ func (m *model) move(s *modelShard, c *api.Move, r Result) (Result, []Placed) {
 		}
 	}
 	if r.Number > c.Number {
-		if m.level >= api.FeatureRelocation {
+		if m.level >= api.FeatureRelocationInSet {
 			s.arrived[c.From] = max(s.arrived[c.From], r.Number)
 		}
 		from.each(func(msg *message) {

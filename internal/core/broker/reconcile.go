@@ -11,7 +11,7 @@ import (
 // shard, the mover would transfer them to another queue.
 func (b *Broker) discard(s *shard, id api.ShardID, c *api.Discard, r *Result, out *Output) {
 	switch {
-	case b.level < api.FeatureSites:
+	case b.level < api.FeatureSitesInSet:
 		r.Err = api.ErrUpgradePending
 		return
 	case c.To != 0 && !id.Internal():

@@ -98,7 +98,7 @@ func removalBy(call api.Call, by api.Caller, s *shard) api.Removal {
 func (b *Broker) recordRemoval(s *shard, r Removed, out *Output) {
 	how, n := r.How, r.N
 	out.Removed = append(out.Removed, r)
-	if !how.IsDiscard() || b.level < api.FeatureDiscardCounts {
+	if !how.IsDiscard() || b.level < api.FeatureDiscardCountsInSet {
 		return
 	}
 	d := new(discards)
@@ -120,7 +120,7 @@ func (b *Broker) discardAll(id api.ShardID, s *shard, out *Output) {
 	}
 	out.Removed = append(out.Removed, Removed{id, api.DiscardOwnerDeleted, n, s.PreparedCount()})
 	events := b.eventsOf(id, b.caller.WithRemoval(api.DiscardOwnerDeleted), out)
-	if events != nil && b.level >= api.FeatureDiscardCounts {
+	if events != nil && b.level >= api.FeatureDiscardCountsInSet {
 		events.Epoch = s.ownership.eventEpoch() // the broker may have forgotten the ownership already
 		events.Add(event.Event{Kind: event.Cleared})
 	}
@@ -148,7 +148,7 @@ func (b *Broker) setDiscards(t *ownership, id api.ShardID, c *command.SetDiscard
 	if t.role != Following || s == nil || s.ownership != t {
 		return false
 	}
-	if b.level < api.FeatureDiscardCounts {
+	if b.level < api.FeatureDiscardCountsInSet {
 		return true
 	}
 	b.saveForSnapshot(id, s)

@@ -696,7 +696,7 @@ func TestRules(t *testing.T) {
 			}
 		}},
 	} {
-		for level := api.FirstLevel; level <= api.NewestLevel; level++ {
+		for level := api.SetLevel(api.FirstLevel); level <= api.NewestLevel; level++ {
 			t.Run(fmt.Sprintf("%s, level %d", c.name, level), func(t *testing.T) {
 				s := newScript(t, c.change)
 				s.one(s.now, command.Op{Call: &api.RaiseLevel{Level: level}})

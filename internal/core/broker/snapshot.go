@@ -74,7 +74,7 @@ func (b *Broker) write(emit func([]byte)) {
 
 // head is the part of a snapshot that precedes the shards.
 type head struct {
-	level      api.Level
+	level      api.SetLevel
 	set        api.SetID
 	index      uint64
 	time       int64
@@ -108,10 +108,10 @@ func (h *head) append(buf []byte) []byte {
 	buf = codec.AppendInt(buf, h.time)
 	buf = binary.LittleEndian.AppendUint64(buf, h.sum)
 	buf = h.dropped.append(buf, h.level)
-	if h.level >= api.FeatureUsageMetering {
+	if h.level >= api.FeatureUsageMeteringInSet {
 		buf = codec.Append(buf, fieldsOfMeters, h.meters)
 	}
-	if h.level >= api.FeatureRelocation {
+	if h.level >= api.FeatureRelocationInSet {
 		buf = codec.Append(buf, fieldsOfOwnerships, h.ownerships)
 	}
 	return binary.AppendUvarint(buf, uint64(h.shards))
@@ -120,21 +120,21 @@ func (h *head) append(buf []byte) []byte {
 func fieldsOfMeters(f *codec.Form, m *meters) { m.fields(f) }
 
 // appendSnapshot appends the shard's snapshot, without its id.
-func (s *shard) appendSnapshot(buf []byte, level api.Level) []byte {
+func (s *shard) appendSnapshot(buf []byte, level api.SetLevel) []byte {
 	buf = s.AppendSnapshot(s.appendBrokerState(buf))
-	if level >= api.FeatureJobs {
+	if level >= api.FeatureJobsInSet {
 		buf = s.AppendDeaths(s.AppendJob(buf))
 	}
-	if level >= api.FeatureUsageMetering {
+	if level >= api.FeatureUsageMeteringInSet {
 		buf = codec.Append(buf, fieldsOfMeter, &s.meter)
 	}
-	if level >= api.FeatureRelocation {
+	if level >= api.FeatureRelocationInSet {
 		buf = s.AppendCopied(codec.Append(buf, (*codec.Form).Bool, &s.adopts))
 	}
-	if level >= api.FeatureSites {
+	if level >= api.FeatureSitesInSet {
 		buf = s.AppendKept(buf)
 	}
-	if level >= api.FeatureDiscardCounts {
+	if level >= api.FeatureDiscardCountsInSet {
 		buf = codec.Append(buf, fieldsOfDiscards, &s.discards)
 	}
 	return buf
@@ -244,7 +244,7 @@ func readHead(r *codec.Reader, set api.SetID) (head, error) {
 		if level <= uint64(api.FirstLevel) || level > uint64(api.NewestLevel) {
 			return h, fmt.Errorf("%w: it has feature level %d, and this program supports levels up to %d", errSnapshot, level, api.NewestLevel)
 		}
-		h.level, h.downtimes, h.display = api.Level(level), readDowntimes(r), readDisplayClock(r)
+		h.level, h.downtimes, h.display = api.SetLevel(level), readDowntimes(r), readDisplayClock(r)
 	default:
 		return h, fmt.Errorf("%w: version %d is not known", errSnapshot, v)
 	}
@@ -256,11 +256,11 @@ func readHead(r *codec.Reader, set api.SetID) (head, error) {
 	}
 	h.index, h.time, h.sum = r.Uvarint(), r.Int(), r.Uint64()
 	h.dropped, h.meters = readDropped(r, h.level), new(meters)
-	if h.level >= api.FeatureUsageMetering {
+	if h.level >= api.FeatureUsageMeteringInSet {
 		*h.meters = codec.Read(r, fieldsOfMeters)
 	}
 	h.ownerships = new(ownerships)
-	if h.level >= api.FeatureRelocation {
+	if h.level >= api.FeatureRelocationInSet {
 		*h.ownerships = codec.Read(r, fieldsOfOwnerships)
 	}
 	// The shards may be in other parts, so their number cannot be checked against the bytes that remain in this part.
@@ -298,7 +298,7 @@ func readArrivals(r *codec.Reader) (list []arrival) {
 }
 
 // read replaces s with what appendSnapshot wrote. It avoids codec.Read, which allocates on every call.
-func (s *shard) read(r *codec.Reader, id api.ShardID, level api.Level, inPlace bool, timeOf func(unit api.ShardID) int64) error {
+func (s *shard) read(r *codec.Reader, id api.ShardID, level api.SetLevel, inPlace bool, timeOf func(unit api.ShardID) int64) error {
 	*s = shard{version: r.Uvarint()}
 	var subscriber *api.Subscriber
 	f := codec.Form{Reader: *r}
@@ -310,23 +310,23 @@ func (s *shard) read(r *codec.Reader, id api.ShardID, level api.Level, inPlace b
 	if err := s.ReadSnapshot(r, id.Ordinal(), timeOf(s.unit(id)), inPlace); err != nil {
 		return fmt.Errorf("%w: shard %d: %w", errSnapshot, id, err)
 	}
-	if level >= api.FeatureJobs {
+	if level >= api.FeatureJobsInSet {
 		s.ReadJob(r)
 		s.ReadDeaths(r)
 	}
-	if level >= api.FeatureUsageMetering {
+	if level >= api.FeatureUsageMeteringInSet {
 		f.Reader = *r
 		fieldsOfMeter(&f, &s.meter)
 		*r = f.Reader
 	}
-	if level >= api.FeatureRelocation {
+	if level >= api.FeatureRelocationInSet {
 		s.adopts = r.Bool()
 		s.ReadCopied(r)
 	}
-	if level >= api.FeatureSites {
+	if level >= api.FeatureSitesInSet {
 		s.ReadKept(r)
 	}
-	if level >= api.FeatureDiscardCounts {
+	if level >= api.FeatureDiscardCountsInSet {
 		f.Reader = *r
 		fieldsOfDiscards(&f, &s.discards)
 		*r = f.Reader

@@ -55,7 +55,7 @@ func (b *Broker) ownershipForMirrorStep(unit api.ShardID, c *api.MirrorControl) 
 	t := b.ownershipOf(unit)
 	switches := c.Step == api.MirrorHandOver || c.Step == api.MirrorPromote || c.Step == api.MirrorDemote
 	switch absent := b.vacant(unit); {
-	case b.level < api.FeatureSites:
+	case b.level < api.FeatureSitesInSet:
 		return nil, api.ErrUpgradePending
 	case !c.Step.Logged() || t != nil && t.id != unit:
 		return nil, api.ErrParameters

@@ -14,7 +14,7 @@ import (
 //
 //	level, set, the unit's time, ownership state, clock, n, n × (id, shard as in a set's snapshot)
 type UnitSnapshot struct {
-	level   api.Level
+	level   api.SetLevel
 	set     api.SetID
 	time    int64
 	clock   unitClock // only its display clock and downtimes are set
@@ -89,7 +89,7 @@ func ReadUnit(data []byte) (*UnitSnapshot, error) {
 func readUnit(data []byte, id api.ShardID) (f UnitSnapshot, ok bool) {
 	r := codec.FormOf(data)
 	f.fields(&r)
-	if f.level < api.FeatureRelocation || f.level > api.NewestLevel {
+	if f.level < api.FeatureRelocationInSet || f.level > api.NewestLevel {
 		return f, false
 	}
 	for n, last := r.Count(2), api.ShardID(0); n > 0; n-- {

@@ -49,10 +49,10 @@ var (
 
 // Header identifies the node that built a batch, and carries the batch's time.
 type Header struct {
-	Level    api.Level // feature level of the encoding; the broker's state decides which level's rules apply
-	Proposer uint64    // node that built the batch
-	Number   uint64    // the proposer's counter, by which it recognizes its own batches
-	Time     int64     // cluster time, Unix milliseconds
+	Level    api.SetLevel // feature level of the encoding; the broker's state decides which level's rules apply
+	Proposer uint64       // node that built the batch
+	Number   uint64       // the proposer's counter, by which it recognizes its own batches
+	Time     int64        // cluster time, Unix milliseconds
 }
 
 // Batch is a parsed batch. It refers to the bytes it was parsed from.
@@ -114,7 +114,7 @@ func readHeader(h []byte, size int64) (b Batch, l layout, err error) {
 	if string(h[:4]) != magic {
 		return b, l, fmt.Errorf("%w: begins with %q", ErrDamaged, h[:4])
 	}
-	level := api.Level(binary.LittleEndian.Uint16(h[4:]) - version)
+	level := api.SetLevel(binary.LittleEndian.Uint16(h[4:]) - version)
 	if level < api.FirstLevel || level > api.NewestLevel {
 		return b, l, fmt.Errorf("%w: level %d", ErrVersion, level)
 	}

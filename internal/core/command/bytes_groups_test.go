@@ -26,7 +26,7 @@ func TestBytesOfGroups(t *testing.T) {
 		}},
 	} {
 		b := NewBuilder()
-		b.Reset(Header{Level: api.FeatureGroups, Proposer: 31, Number: 32})
+		b.Reset(Header{Level: api.SetLevel(api.FeatureGroups), Proposer: 31, Number: 32})
 		b.Add(Op{Shard: 47, Call: call})
 		golden.Bytes(t, "batch with "+name, version+api.FeatureGroups, b.Finish(33))
 	}
@@ -34,12 +34,12 @@ func TestBytesOfGroups(t *testing.T) {
 
 func TestBytesOfDelayChanges(t *testing.T) {
 	const level = api.FeatureGroupedDelays
-	golden.Bytes(t, "batch with an operation of kind 50", version+level, encodeAt(level, changeDelayOp()))
+	golden.Bytes(t, "batch with an operation of kind 50", version+level, encodeAt(api.SetLevel(level), changeDelayOp()))
 
 	found := []api.PeekedMessage{{At: api.Position{Lane: 2, Seq: 3}}}
 	messages := []api.Message{{ID: 4, Body: []byte("b"), Enqueued: time.UnixMilli(5), Attributes: api.PackedAttributes{}.WithKeys(api.MessageKeys{GroupID: "g"})}}
 	requeue := (&api.ChangeDelay{Delay: 6 * time.Second}).At(found, messages)
-	golden.Bytes(t, "batch with a requeued message", version+level, encodeAt(level, Op{Shard: 1, Call: requeue}))
+	golden.Bytes(t, "batch with a requeued message", version+level, encodeAt(api.SetLevel(level), Op{Shard: 1, Call: requeue}))
 }
 
 func TestBytesOfTagsForGroups(t *testing.T) {

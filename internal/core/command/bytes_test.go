@@ -13,7 +13,7 @@ import (
 
 func TestBytes(t *testing.T) {
 	for _, op := range everyOp() {
-		for level := api.FirstLevel; level <= api.NewestLevel; level++ {
+		for level := api.SetLevel(api.FirstLevel); level <= api.NewestLevel; level++ {
 			b := NewBuilder()
 			b.Reset(Header{Level: level, Proposer: 31, Number: 32})
 			b.Add(op)
@@ -40,7 +40,7 @@ func TestBytesOfWallOffset(t *testing.T) {
 
 func TestBytesOfDiscards(t *testing.T) {
 	b, op := NewBuilder(), discardsOp()
-	b.Reset(Header{Level: api.FeatureDiscardCounts, Proposer: 31, Number: 32})
+	b.Reset(Header{Level: api.FeatureDiscardCountsInSet, Proposer: 31, Number: 32})
 	b.Add(op)
 	golden.Bytes(t, fmt.Sprintf("batch with an operation of kind %d", op.Number()), version+api.FeatureDiscardCounts, b.Finish(33))
 }
@@ -48,7 +48,7 @@ func TestBytesOfDiscards(t *testing.T) {
 func TestBytesOfSQSCalls(t *testing.T) {
 	for _, op := range sqsOps() {
 		b := NewBuilder()
-		b.Reset(Header{Level: api.FeatureSQS, Proposer: 31, Number: 32})
+		b.Reset(Header{Level: api.SetLevel(api.FeatureSQS), Proposer: 31, Number: 32})
 		b.Add(op)
 		golden.Bytes(t, fmt.Sprintf("batch with an operation of kind %d", op.Number()), version+api.FeatureSQS, b.Finish(33))
 	}
@@ -77,7 +77,7 @@ func TestBytesBetweenMirrors(t *testing.T) {
 
 func TestCallersAreLoggedFromTheirLevelOn(t *testing.T) {
 	var r Reader
-	for _, level := range []api.Level{api.FeatureTracing, api.FirstLevel} {
+	for _, level := range []api.SetLevel{api.FeatureTracingInSet, api.FirstLevel} {
 		for _, callers := range []int{3, 2 * recentCallers, 1} {
 			b := NewBuilder()
 			b.Reset(Header{Level: level})
@@ -86,7 +86,7 @@ func TestCallersAreLoggedFromTheirLevelOn(t *testing.T) {
 				by := api.CallerInfo{Account: "1", User: "2", Key: fmt.Sprint(callers + i%callers), Address: "::1", Node: 3}.Caller().WithPushResult(api.PushResult{Answer: "no"})
 				b.Add(Op{Call: &api.Clear{}, By: by})
 				b.Add(Op{Call: &api.Clear{}})
-				if level < api.FeatureTracing {
+				if level < api.FeatureTracingInSet {
 					by = ""
 				}
 				want = append(want, by, "")
@@ -106,7 +106,7 @@ func TestCallersAreLoggedFromTheirLevelOn(t *testing.T) {
 
 func TestBytesOfChangeMessage(t *testing.T) {
 	b, op := NewBuilder(), changeMessageOp()
-	b.Reset(Header{Level: api.FeatureMessageChanges, Proposer: 31, Number: 32})
+	b.Reset(Header{Level: api.SetLevel(api.FeatureMessageChanges), Proposer: 31, Number: 32})
 	b.Add(op)
 	golden.Bytes(t, fmt.Sprintf("batch with an operation of kind %d", op.Number()), version+api.FeatureMessageChanges, b.Finish(33))
 }

@@ -16,7 +16,7 @@ const recentCallers = 32
 
 // writeKind writes the beginning of an operation: its kind and, if there is one, its caller.
 func (b *Builder) writeKind(f *codec.Form, number byte, by api.Caller) {
-	if by == "" || b.header.Level < api.FeatureTracing {
+	if by == "" || b.header.Level < api.FeatureTracingInSet {
 		f.Out = append(f.Out, number)
 		return
 	}

@@ -384,7 +384,7 @@ func anyDamaged(data []byte) bool {
 }
 
 func TestUnknownVersionAndKind(t *testing.T) {
-	for _, unknown := range []api.Level{0, api.NewestLevel + 1, 1<<16 - version - 1} {
+	for _, unknown := range []api.SetLevel{0, api.NewestLevel + 1, 1<<16 - version - 1} {
 		b := NewBuilder()
 		b.Reset(Header{Level: unknown})
 		if _, err := Parse(b.Finish(1)); !errors.Is(err, ErrVersion) {

@@ -65,7 +65,7 @@ const (
 const fixedBytes = 1 + 8 + (8 + 8 + 4) + 8
 
 // encode returns the slot's origin for a message with these properties, and the bytes that precede its body.
-func (p *Properties) encode(level api.Level) (origin uint64, head []byte) {
+func (p *Properties) encode(level api.SetLevel) (origin uint64, head []byte) {
 	if p.Source == nil && p.Publication == nil && p.Attributes.IsZero() {
 		return uint64(p.ID), nil
 	}

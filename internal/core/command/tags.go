@@ -12,13 +12,13 @@ const hasTags = 0x40
 func (op *Op) taggedFields(t *api.Tags) {
 	switch c := op.Call.(type) {
 	case *api.Publish:
-		if api.TagList(t, 1, api.FeatureHeaders, &c.Attributes) {
+		if api.TagList(t, 1, api.SharedLevel(api.FeatureHeaders), &c.Attributes) {
 			attributeList(t.Form, &c.Attributes)
 		}
 	case *Pick:
 		t.Flag(1, api.FeatureMessageChanges, &c.Retries)
 	case *api.Transfer:
-		if api.Tag(t, 1, api.FeatureJobs, &c.Returned) {
+		if api.Tag(t, 1, api.SharedLevel(api.FeatureJobs), &c.Returned) {
 			maxCount(t.Form, &c.Returned)
 		}
 	}
@@ -26,11 +26,11 @@ func (op *Op) taggedFields(t *api.Tags) {
 }
 
 // kindAt returns the kind byte of the operation in a batch of this level, without hasCaller. A batch for a copy or mirror has a low
-// level (see api.Level.ForReplication), so it has tags only for the fields that no variant can express.
-func (op *Op) kindAt(level api.Level) byte {
+// level (see api.SetLevel.ForReplication), so it has tags only for the fields that no variant can express.
+func (op *Op) kindAt(level api.SetLevel) byte {
 	var t api.Tags
 	op.taggedFields(&t)
-	if t.Level != 0 && max(level, t.Level) >= api.FeatureTaggedFields {
+	if t.Level != 0 && max(api.Level(level), api.Level(t.Level)) >= api.FeatureTaggedFields {
 		return numbers[op.Call.Kind()] | hasTags
 	}
 	return op.Number()

@@ -12,7 +12,7 @@ import (
 	"github.com/opencmq/cmq/test/golden"
 )
 
-func encodeAt(level api.Level, ops ...Op) []byte {
+func encodeAt(level api.SetLevel, ops ...Op) []byte {
 	b := NewBuilder()
 	b.Reset(Header{Level: level})
 	for _, op := range ops {
@@ -25,7 +25,7 @@ func TestTaggedOperationsDecodeLikeTheirVariants(t *testing.T) {
 	ops := slices.Concat(joinedOps(), sqsOps(), everyOp(), joinedOps()) // a reused call must not keep the fields of an earlier one
 	old, err := Parse(encodeAt(api.Level3, ops...))
 	require.NoError(t, err)
-	tagged, err := Parse(encodeAt(api.FeatureTaggedFields, ops...))
+	tagged, err := Parse(encodeAt(api.SetLevel(api.FeatureTaggedFields), ops...))
 	require.NoError(t, err)
 	variants, all := old.Ops(), tagged.Ops()
 	for range ops {
@@ -34,13 +34,13 @@ func TestTaggedOperationsDecodeLikeTheirVariants(t *testing.T) {
 		require.Equal(t, numbers[got.Call.Kind()], all.kind, "level 4 has no variants")
 		require.Equal(t, encodeStored(want), encodeStored(got))
 	}
-	golden.Bytes(t, "batch with tagged fields", version+api.FeatureTaggedFields, encodeAt(api.FeatureTaggedFields, slices.Concat(joinedOps(), sqsOps())...))
+	golden.Bytes(t, "batch with tagged fields", version+api.FeatureTaggedFields, encodeAt(api.SetLevel(api.FeatureTaggedFields), slices.Concat(joinedOps(), sqsOps())...))
 }
 
 // encodeStored encodes a decoded operation again, as for a mirror.
 func encodeStored(op Op) []byte {
 	b := NewBuilder()
-	b.Reset(Header{Level: api.NewestLevel.ForReplication()})
+	b.Reset(Header{Level: api.SetLevel(api.NewestLevel).ForReplication()})
 	b.AddStored(op, make([]Stored, op.N))
 	return b.Finish(33)
 }

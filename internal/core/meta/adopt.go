@@ -125,7 +125,7 @@ func (s *State) putRecord(x GlobalRecord) bool {
 	case *api.Policy:
 		sortedmap.Set(s.policies, nameKey(v.Account, v.Name), v)
 	case *api.AccessKey:
-		if v.IsRule() && s.level < api.FeatureTrustRules { // a snapshot would turn it into a key
+		if v.IsRule() && s.level < api.FeatureTrustRulesInMetadata { // a snapshot would turn it into a key
 			return false
 		}
 		if known := sortedmap.Set(s.keys, v.ID, v); !known {

@@ -271,7 +271,7 @@ func (s *State) wallTime() time.Time { return time.UnixMilli(s.now + s.clockOffs
 
 // actorName returns the value for api.Alarm.AcknowledgedBy and api.Silence.By.
 func (s *State) actorName() string {
-	if s.level >= api.FeatureAccountAdmin && s.actor.User != "" {
+	if s.level >= api.FeatureAccountAdminInMetadata && s.actor.User != "" {
 		return s.AccountName(s.actor.Account) + "/" + s.UserName(s.actor.User)
 	}
 	return cmp.Or(s.actor.Key, s.actor.Address)

@@ -56,7 +56,7 @@ func (s *State) ownerOfRequested(r *api.AuditCount) string {
 	if s.level < api.FeatureAuditDetails {
 		return ""
 	}
-	id := choose(s.level >= api.FeatureTrustRules, api.StoredKeyID(r.Key), r.Key)
+	id := choose(s.level >= api.FeatureTrustRulesInMetadata, api.StoredKeyID(r.Key), r.Key)
 	if key, known := sortedmap.Get(s.keys, id); known && r.Account == "" {
 		return accountOfKey(key)
 	}

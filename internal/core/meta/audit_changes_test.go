@@ -13,7 +13,7 @@ import (
 )
 
 // audited returns a state with an audit ledger and the account of addSecondAccount.
-func audited(t *testing.T, level api.Level) *State {
+func audited(t *testing.T, level api.ClusterLevel) *State {
 	s := cluster(t)
 	require.Nil(t, s.Apply(&RaiseLevel{level}, start).Err)
 	require.Nil(t, s.Apply(&SetQuotas{1, Quotas{Queues: 9, Topics: 9, Subscriptions: 9, Audit: time.Hour}}, start).Err)

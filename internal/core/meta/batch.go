@@ -24,7 +24,7 @@ import (
 //
 // All numbers are little endian. A batch may have no commands: the leader uses such a batch to order queries in the log.
 type Batch struct {
-	Level    api.Level
+	Level    api.ClusterLevel
 	Proposer uint64
 	Number   uint64
 	Time     int64
@@ -37,7 +37,7 @@ const (
 )
 
 // EncodeBatch builds the data of an entry from commands that are already encoded. level is the active feature level.
-func EncodeBatch(level api.Level, proposer, number uint64, time int64, commands [][]byte) []byte {
+func EncodeBatch(level api.ClusterLevel, proposer, number uint64, time int64, commands [][]byte) []byte {
 	size := batchHeader
 	for _, c := range commands {
 		size += len(c) + binary.MaxVarintLen32
@@ -67,7 +67,7 @@ func ParseBatch(data []byte) (*Batch, error) {
 	if len(data) < batchHeader || binary.LittleEndian.Uint32(data) != batchMagic {
 		return nil, fmt.Errorf("%w: a log entry of %d bytes is not a batch of metadata commands", ErrFormat, len(data))
 	}
-	level := api.Level(data[4])
+	level := api.ClusterLevel(data[4])
 	if level < api.FirstLevel || level > api.NewestLevel || data[5]|data[6]|data[7] != 0 {
 		return nil, fmt.Errorf("%w: a batch of metadata commands has feature level %d, but this program supports levels up to %d", ErrFormat, level, api.NewestLevel)
 	}

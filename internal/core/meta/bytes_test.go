@@ -24,7 +24,7 @@ func TestBytes(t *testing.T) {
 		examples[label]++
 		golden.Bytes(t, fmt.Sprintf("command %s of the controller, example %d", label, examples[label]), commandVersion, Encode(c))
 	}
-	for level := api.FirstLevel; level <= api.NewestLevel; level++ {
+	for level := api.ClusterLevel(api.FirstLevel); level <= api.NewestLevel; level++ {
 		golden.Bytes(t, "batch of the controller", level, EncodeBatch(level, 11, 12, 13, [][]byte{{1, 2}, {3}}))
 	}
 	s := populatedState(t)

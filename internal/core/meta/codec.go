@@ -26,7 +26,7 @@ const (
 type form struct {
 	codec.Form
 	reason string
-	level  api.Level // of the snapshot that is being written; 0 for data that an older node or the other site may read
+	level  api.ClusterLevel // of the snapshot that is being written; 0 for data that an older node or the other site may read
 }
 
 func newReadForm(data []byte) *form { return &form{Form: codec.FormOf(data)} }
@@ -129,7 +129,7 @@ func setID(f *form, v *api.SetID) {
 }
 
 // level encodes or decodes a feature level. Decoding rejects a level that this program does not know.
-func level(f *form, v *api.Level) {
+func level(f *form, v *api.ClusterLevel) {
 	unsigned(f, v)
 	if !f.Writes && (*v < api.FirstLevel || *v > api.NewestLevel) {
 		f.fail(fmt.Sprintf("the cluster is at feature level %d, and this program supports levels up to %d: install a newer version of cmq", *v, api.NewestLevel))

@@ -113,7 +113,7 @@ type CompleteTask struct {
 
 // RaiseLevel activates a feature level in set 0 for all later commands. It has no effect if that level or a higher one is already active.
 // The reconciler in package controller then raises the level of the data sets.
-type RaiseLevel struct{ Level api.Level }
+type RaiseLevel struct{ Level api.ClusterLevel }
 
 // commandVersion is the version of the command encoding. A replica that reads a newer version must stop.
 const commandVersion = 4
@@ -123,8 +123,8 @@ const MaxCommand = 1 << 20
 
 // MaxCommandAt returns the size of the largest command that every replica can decode at a feature level. The limit of the earlier
 // releases is large enough for the Bootstrap of a large cluster.
-func MaxCommandAt(level api.Level) int {
-	if level < api.FeatureSNS {
+func MaxCommandAt(level api.ClusterLevel) int {
+	if level < api.FeatureSNSInMetadata {
 		return 256 << 10
 	}
 	return MaxCommand

@@ -65,7 +65,7 @@ var commandTable = []*commandType{
 		summary: func(c *DeleteQueue) string { return "delete queue " + c.Name },
 	}),
 	define(commandRow[DeleteQueue]{
-		tag: 73, level: api.FeatureSQS, belowLevel: api.ErrUpgradePending, global: true,
+		tag: 73, level: api.FeatureSQSInMetadata, belowLevel: api.ErrUpgradePending, global: true,
 		initial: DeleteQueue{Force: true},
 		matches: func(c *DeleteQueue) bool { return c.Force },
 		audit:   func(c *DeleteQueue) (string, string) { return "DeleteQueue", "queue " + c.Owner + "/" + c.Name },
@@ -95,7 +95,7 @@ var commandTable = []*commandType{
 		summary: func(c *DeleteTopic) string { return "delete topic " + c.Name },
 	}),
 	define(commandRow[DeleteTopic]{
-		tag: 74, level: api.FeatureSNS, belowLevel: api.ErrUpgradePending, global: true,
+		tag: 74, level: api.FeatureSNSInMetadata, belowLevel: api.ErrUpgradePending, global: true,
 		initial: DeleteTopic{Force: true},
 		matches: func(c *DeleteTopic) bool { return c.Force },
 		audit:   func(c *DeleteTopic) (string, string) { return "DeleteTopic", "topic " + c.Owner + "/" + c.Name },
@@ -124,7 +124,7 @@ var commandTable = []*commandType{
 		summary: func(c *Unsubscribe) string { return "unsubscribe " + c.Topic + "/" + c.Name },
 	}),
 	define(commandRow[Unsubscribe]{
-		tag: 75, level: api.FeatureSNS, belowLevel: api.ErrUpgradePending, global: true,
+		tag: 75, level: api.FeatureSNSInMetadata, belowLevel: api.ErrUpgradePending, global: true,
 		initial: Unsubscribe{IfExpired: true},
 		matches: func(c *Unsubscribe) bool { return c.IfExpired },
 		audit: func(c *Unsubscribe) (string, string) {
@@ -135,7 +135,7 @@ var commandTable = []*commandType{
 		},
 	}),
 	define(commandRow[Unsubscribe]{
-		tag: 78, level: api.FeatureSNS, belowLevel: api.ErrUpgradePending, global: true,
+		tag: 78, level: api.FeatureSNSInMetadata, belowLevel: api.ErrUpgradePending, global: true,
 		initial: Unsubscribe{If: new(api.SubscriptionCondition)},
 		matches: func(c *Unsubscribe) bool { return c.If != nil },
 		audit: func(c *Unsubscribe) (string, string) {
@@ -148,11 +148,11 @@ var commandTable = []*commandType{
 
 	// The key that signs SNS envelopes.
 	define(commandRow[CreateSigningKey]{
-		tag: 76, level: api.FeatureSNS, belowLevel: api.ErrUpgradePending, global: true,
+		tag: 76, level: api.FeatureSNSInMetadata, belowLevel: api.ErrUpgradePending, global: true,
 		audit: func(*CreateSigningKey) (string, string) { return "CreateSigningKey", "the cluster" },
 	}),
 	define(commandRow[DiscardSigningKey]{
-		tag: 77, level: api.FeatureSNS, belowLevel: api.ErrUpgradePending,
+		tag: 77, level: api.FeatureSNSInMetadata, belowLevel: api.ErrUpgradePending,
 		audit: func(*DiscardSigningKey) (string, string) { return "DiscardSigningKey", "the cluster" },
 	}),
 
@@ -169,7 +169,7 @@ var commandTable = []*commandType{
 		},
 	}),
 	define(commandRow[AddTrustRule]{
-		tag: 79, level: api.FeatureTrustRules, belowLevel: api.ErrUpgradePending, global: true,
+		tag: 79, level: api.FeatureTrustRulesInMetadata, belowLevel: api.ErrUpgradePending, global: true,
 		audit: func(c *AddTrustRule) (string, string) {
 			return "AddTrustRule", "key " + c.Rule.ID + " of " + choose(c.Rule.User == "", c.Rule.Owner, "user "+c.Rule.User)
 		},

@@ -15,7 +15,7 @@ type commandRow[C any] struct {
 
 	// level is the lowest feature level at which replicas execute the command. It is 0 for the commands of the first level, and for commands
 	// that can only continue what another command has started, such as a relocation or a link between sites.
-	level api.Level
+	level api.ClusterLevel
 	// belowLevel is the refusal at a lower level. The default is api.ErrParameters.
 	belowLevel *api.Error
 
@@ -40,7 +40,7 @@ type commandRow[C any] struct {
 // commandType is a commandRow whose functions take any Command, so that the rows of all types fit into one table.
 type commandType struct {
 	tag        byte
-	level      api.Level
+	level      api.ClusterLevel
 	belowLevel *api.Error
 	global     bool
 	create     func() Command // returns a command to decode into

@@ -22,7 +22,7 @@ type model struct {
 	dropping []api.Shard // Epoch holds the version of the task
 	limit    int
 	newest   bool // level 3 or a later level is active
-	level    api.Level
+	level    api.ClusterLevel
 	by       string // the user of account 1 who issues all commands; empty if there is no actor
 
 	accounts       bool // the second account exists, so topics can be shared
@@ -97,7 +97,7 @@ func (m *model) apply(q modelQueue, self *modelQueue, s *api.QueueSettings) (mod
 	}
 	if d := s.DeadLetter; s.SQS.AwaitDeadLetter {
 		switch {
-		case m.level < api.FeatureAwaitedDeadLetter:
+		case m.level < api.ClusterLevel(api.FeatureAwaitedDeadLetter):
 			return q, api.ErrUpgradePending
 		case strings.EqualFold(d.Queue, q.name):
 			return q, api.ErrDeadLetterNest
@@ -278,7 +278,7 @@ func (m *model) forceDelete(owner, name string, now int64) *api.Error {
 		for _, source := range m.sources(q) {
 			policy, count := source.policy, source.count
 			m.unbind(source.owner, source.name)
-			if policy == api.PolicyReceives && m.level >= api.FeatureAwaitedDeadLetter {
+			if policy == api.PolicyReceives && m.level >= api.ClusterLevel(api.FeatureAwaitedDeadLetter) {
 				source.awaited = api.AwaitedDeadLetter{Queue: q.name, MaxReceiveCount: int(count)}
 			}
 		}
@@ -489,7 +489,7 @@ func TestStateAgainstModel(t *testing.T) {
 				step(t, &CompleteTask{task.Shard, version}, nil)
 			},
 			"finish the upgrade": func(t *rapid.T) {
-				m.level = max(m.level, rapid.SampledFrom([]api.Level{api.Level3, api.NewestLevel}).Draw(t, "level"))
+				m.level = max(m.level, rapid.SampledFrom([]api.ClusterLevel{api.Level3, api.NewestLevel}).Draw(t, "level"))
 				step(t, &RaiseLevel{m.level}, nil)
 				m.newest = true
 			},

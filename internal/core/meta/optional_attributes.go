@@ -17,7 +17,7 @@ func optionalAttributes(f *form, a *api.QueueAttributes) {
 	var flags uint8
 	switch {
 	case used.Level == 0:
-	case max(f.level, used.Level) >= api.FeatureTaggedFields:
+	case max(api.Level(f.level), api.Level(used.Level)) >= api.FeatureTaggedFields:
 		flags = taggedAttributesFollow
 	default:
 		flags = level3AttributesFollow

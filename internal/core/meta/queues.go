@@ -250,7 +250,7 @@ func (s *State) resolveDeadLetter(q *api.Queue, settings *api.QueueSettings) (ap
 // limited number of queues.
 func (s *State) checkDeadLetterBinding(q, target *api.Queue, unrestricted bool) *api.Error {
 	switch sources, _ := sortedmap.Get(s.sources, target.ID); {
-	case q.Attributes.DeadLetter.Queue == target.ID && s.level >= api.FeatureSQS: // the existing binding may be unrestricted
+	case q.Attributes.DeadLetter.Queue == target.ID && s.level >= api.FeatureSQSInMetadata: // the existing binding may be unrestricted
 		return nil
 	case !target.Attributes.SQS.Sources.Allows(q.Name):
 		return api.ErrSourceNotAllowed

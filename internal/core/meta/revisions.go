@@ -14,7 +14,7 @@ import (
 // the use of an access key is recorded, which in a cluster with many keys is every second. The revision of the record
 // of the sites is no better, because idle linked sites keep advancing their history in it.
 type Revision struct {
-	level      api.Level
+	level      api.ClusterLevel
 	otherSite  uint64 // its cluster id; 0: not linked
 	witness    string
 	follower   bool

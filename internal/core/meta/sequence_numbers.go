@@ -29,7 +29,7 @@ func (t *tables) LongSequenceNumbers() bool {
 // keepLongNumbers stores that LongSequenceNumbers is true, or was true before the current command, as soon as the
 // level allows it.
 func (s *State) keepLongNumbers(wereLong bool) {
-	if s.level >= api.FeatureShortNumbers {
+	if s.level >= api.FeatureShortNumbersInMetadata {
 		s.sites.LongNumbers = wereLong || s.LongSequenceNumbers()
 	}
 }

@@ -9,12 +9,12 @@ import (
 )
 
 func TestSequenceNumbersStayLongOnlyAfterLevel4(t *testing.T) {
-	link := func(owner api.SiteID, level api.Level, long bool) Command {
+	link := func(owner api.SiteID, level api.ClusterLevel, long bool) Command {
 		other := api.Site{Number: 2}
 		return &PutSites{Sites: api.Sites{Other: other, MetadataOwner: owner, PeerLevel: level, LongNumbers: long}}
 	}
-	peer := func(level api.Level) Command { return link(1, level, false) }
-	own := func(level api.Level) Command { return &RaiseLevel{level} }
+	peer := func(level api.ClusterLevel) Command { return link(1, level, false) }
+	own := func(level api.ClusterLevel) Command { return &RaiseLevel{level} }
 	for name, row := range map[string]struct {
 		steps []Command
 		long  bool
@@ -35,7 +35,7 @@ func TestSequenceNumbersStayLongOnlyAfterLevel4(t *testing.T) {
 				put.Sites.Revision = s.sites.Revision
 			}
 			require.Nil(t, s.Apply(step, start).Err, name)
-			require.False(t, s.level < api.FeatureShortNumbers && s.sites.LongNumbers, "0.4.0 would drop the field")
+			require.False(t, s.level < api.FeatureShortNumbersInMetadata && s.sites.LongNumbers, "0.4.0 would drop the field")
 			var err error
 			s, err = DecodeState(s.Encode())
 			require.NoError(t, err, name)

@@ -101,7 +101,7 @@ func TestEndpointEncryptionRequiresFeatureLevel(t *testing.T) {
 	settings := fullSubscriptionSettings()
 	settings.DeadLetter, settings.Secret = nil, settings.Endpoint
 	sub := subscribe(t, s, "news", "reader", settings)
-	reseal := func(level api.Level, to string) []string {
+	reseal := func(level api.ClusterLevel, to string) []string {
 		s.Apply(&RaiseLevel{level}, start)
 		require.Nil(t, s.Apply(&ReencryptSecret{Subscription: sub.ID, Old: sub.Endpoint, New: to}, start).Err)
 		now := s.Table().Subscription(sub.Topic, "reader")

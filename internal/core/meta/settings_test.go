@@ -13,7 +13,7 @@ func TestAddedSettingsKeepTheReleasedFormats(t *testing.T) {
 	added := api.AddedQueueSettings(new(api.QueueSettings), new(api.DefaultQueueAttributes()), new(api.Limits))
 	require.LessOrEqual(t, len(added), maxAddedSettings)
 	for _, n := range added {
-		require.Greater(t, n.AddedIn, api.Level2, n.Name)
+		require.Greater(t, n.AddedIn, api.SharedLevel(api.Level2), n.Name)
 		require.Zero(t, n.Number(), "the default of %s", n.Name)
 	}
 }
@@ -33,9 +33,9 @@ func TestEverySettingIsStored(t *testing.T) {
 		command := roundTrip(t, &CreateQueue{Owner: owner, Name: "q", Shards: 1, Settings: settings})
 		s := cluster(t)
 		if n.AddedIn != 0 {
-			require.Nil(t, s.Apply(&RaiseLevel{n.AddedIn - 1}, start).Err)
+			require.Nil(t, s.Apply(&RaiseLevel{api.ClusterLevel(n.AddedIn - 1)}, start).Err)
 			require.Equal(t, api.ErrUpgradePending, s.Apply(command, start).Err, n.Name)
-			require.Nil(t, s.Apply(&RaiseLevel{n.AddedIn}, start).Err)
+			require.Nil(t, s.Apply(&RaiseLevel{api.ClusterLevel(n.AddedIn)}, start).Err)
 		}
 		require.Nil(t, s.Apply(command, start).Err, n.Name)
 

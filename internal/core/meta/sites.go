@@ -277,7 +277,7 @@ func (t *tables) IsMetadataFollower() bool {
 func (t *Table) Sites() *api.Sites { return &t.sites }
 
 // SharedLevel returns the feature level that this cluster and its linked site both have; see api.Sites.SharedLevel.
-func (t *tables) SharedLevel() api.Level { return t.sites.SharedLevel(t.level) }
+func (t *tables) SharedLevel() api.SharedLevel { return t.sites.SharedLevel(t.level) }
 
 // CanMoveLinks reports whether api.SNSIdentity.BaseURL can be changed. Like every SNS setting, it is refused while the other site is not
 // known to support SNS, as after a new link.

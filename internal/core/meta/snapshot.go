@@ -108,7 +108,7 @@ func (t *tables) fields(f *form) {
 			text(f, &(*k).User)
 			signed(f, &(*k).Expires)
 		}
-		if t.level >= api.FeatureTrustRules {
+		if t.level >= api.FeatureTrustRulesInMetadata {
 			optionalTrust(f, *k)
 		}
 		*id = (*k).ID
@@ -197,13 +197,13 @@ func (t *tables) fields(f *form) {
 		sites(f, &t.sites)
 		t.globalSyncFields(f)
 	}
-	if t.level >= api.FeatureSNS {
+	if t.level >= api.FeatureSNSInMetadata {
 		t.signingKeyFields(f)
 	}
 	if t.level >= api.FeatureAuditDetails {
 		t.formerNameFields(f)
 	}
-	if t.level >= api.FeatureSequenceNumbers {
+	if t.level >= api.FeatureSequenceNumbersInMetadata {
 		signed(f, &t.numbersFrom)
 	}
 	if f.readingOK() {

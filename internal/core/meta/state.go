@@ -29,13 +29,13 @@ type tables struct {
 
 	maxSubscriptions int // per topic
 
-	level       api.Level   // active in set 0; the data sets follow shortly
-	version     uint64      // increases with every change
-	nextQueue   api.QueueID // the next id of the first account, see ids.go
-	now         int64       // latest batch time, Unix milliseconds
-	clockOffset int64       // wall-clock time minus cluster time, in milliseconds; see SetClock
-	numbersFrom int64       // see SequenceNumbersFrom; 0 until the feature is active
-	sum         uint64      // running hash of all command results, see State.Sum
+	level       api.ClusterLevel // active in set 0; the data sets follow shortly
+	version     uint64           // increases with every change
+	nextQueue   api.QueueID      // the next id of the first account, see ids.go
+	now         int64            // latest batch time, Unix milliseconds
+	clockOffset int64            // wall-clock time minus cluster time, in milliseconds; see SetClock
+	numbersFrom int64            // see SequenceNumbersFrom; 0 until the feature is active
+	sum         uint64           // running hash of all command results, see State.Sum
 
 	nodes      *sortedmap.Map[api.NodeID, *api.Node]
 	sets       *sortedmap.Map[api.SetID, *api.Set]
@@ -296,7 +296,7 @@ func (s *State) Time() int64 { return s.now }
 
 // Level returns the active feature level. It determines the format of batches and snapshots, and the rules by which commands are
 // applied.
-func (s *State) Level() api.Level { return s.level }
+func (s *State) Level() api.ClusterLevel { return s.level }
 
 // Bootstrapped reports whether a Bootstrap command has created the cluster.
 func (s *State) Bootstrapped() bool { return s.cluster != 0 }

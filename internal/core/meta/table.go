@@ -20,7 +20,7 @@ func (t *Table) Version() uint64 { return t.version }
 func (t *Table) Cluster() uint64 { return t.cluster }
 
 // Level returns the feature level that is active in set 0. The data sets have the same level or are about to be raised to it.
-func (t *Table) Level() api.Level { return t.level }
+func (t *Table) Level() api.ClusterLevel { return t.level }
 
 // Queue returns a queue by its owner and case-insensitive name, or nil if there is none.
 func (t *Table) Queue(owner, name string) *api.Queue { return t.find(owner, name) }

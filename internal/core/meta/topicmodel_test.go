@@ -198,7 +198,7 @@ func (m *model) subscribe(c *Subscribe, now int64) *api.Error {
 	sub.foreign = strings.Contains(sub.endpoint, "/")
 	switch {
 	case !sub.foreign:
-	case m.level < api.FeatureSharedSubscribers:
+	case m.level < api.ClusterLevel(api.FeatureSharedSubscribers):
 		return api.ErrUpgradePending
 	case topic.shared != api.SubscriberPreset:
 		return api.ErrTopicNotExist

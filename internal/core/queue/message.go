@@ -76,7 +76,7 @@ func (s *Shard) appendToLane(due int64, n uint64) (seq uint64) {
 // If the shard has groups, see schedule.
 //
 // If messages are ready but the shard already has MaxInFlight locked, the error is ErrTooMany.
-func (s *Shard) Receive(level api.Level, now int64, call *api.Receive, out []Delivery) ([]Delivery, *api.Error) {
+func (s *Shard) Receive(level api.SetLevel, now int64, call *api.Receive, out []Delivery) ([]Delivery, *api.Error) {
 	var err *api.Error
 	before, lock := len(out), call.Lock.Milliseconds()
 	if call.NoLock {

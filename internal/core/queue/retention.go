@@ -59,7 +59,7 @@ func (s *Shard) livePositions(l *lane, from uint64, flightsOf flightFinder) span
 }
 
 // Expire raises the watermarks of lanes. It ignores lanes that do not exist, and never lowers a watermark.
-func (s *Shard) Expire(level api.Level, marks []command.LaneWatermarks) {
+func (s *Shard) Expire(level api.SetLevel, marks []command.LaneWatermarks) {
 	for _, m := range marks {
 		l := s.writableLane(m.Lane)
 		if l == nil {
@@ -72,7 +72,7 @@ func (s *Shard) Expire(level api.Level, marks []command.LaneWatermarks) {
 		s.raiseLow(l, min(m.Low, l.tail))
 		if s.rewindEnabled() {
 			s.raiseFloor(l, min(m.Floor, l.cursor))
-			if level >= api.FeatureRewindWindowBeyondCursor {
+			if level >= api.FeatureRewindWindowBeyondCursorInSet {
 				s.purgeSkipped(l, m.Floor)
 			}
 		}

@@ -23,7 +23,7 @@ func (buf *Buffer) TryAdd(p broker.Change) bool {
 }
 
 // NewChangeBuilder returns a builder for one change that another set will apply.
-func NewChangeBuilder(level api.Level) *command.Builder {
+func NewChangeBuilder(level api.SetLevel) *command.Builder {
 	b := command.NewBuilder()
 	b.Reset(command.Header{Level: level.ForReplication()})
 	return b

@@ -21,7 +21,7 @@ import (
 // refers to a message it does not have. A seed is read off the loop.
 type Seed struct {
 	state *broker.UnitSnapshot
-	level api.Level
+	level api.SetLevel
 
 	planned bool       // missing has been computed
 	missing []posRange // messages still to send, in order

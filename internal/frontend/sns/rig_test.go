@@ -99,8 +99,8 @@ type forcedLevel struct {
 	level *atomic.Uint32
 }
 
-func (s forcedLevel) SharedLevel() api.Level {
-	return cmp.Or(api.Level(s.level.Load()), s.Unguarded.SharedLevel())
+func (s forcedLevel) SharedLevel() api.SharedLevel {
+	return cmp.Or(api.SharedLevel(s.level.Load()), s.Unguarded.SharedLevel())
 }
 
 // SigningKey is needed only for the names of subscriptions. Generating a real key would take most of the time of a test.

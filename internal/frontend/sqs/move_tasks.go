@@ -23,7 +23,7 @@ type taskHandle struct {
 	Source string `json:"sourceArn"`
 }
 
-func formatTaskHandle(level api.Level, job uint64, sourceARN string) string {
+func formatTaskHandle(level api.SharedLevel, job uint64, sourceARN string) string {
 	handle := taskHandle{api.MsgID(job).String(), sourceARN}
 	if level >= api.FeatureTaskUUIDs {
 		handle.Task = api.MsgID(job).UUID()

@@ -107,8 +107,8 @@ type forcedLevel struct {
 	level *atomic.Uint32
 }
 
-func (s forcedLevel) SharedLevel() api.Level {
-	return cmp.Or(api.Level(s.level.Load()), s.Unguarded.SharedLevel())
+func (s forcedLevel) SharedLevel() api.SharedLevel {
+	return cmp.Or(api.SharedLevel(s.level.Load()), s.Unguarded.SharedLevel())
 }
 
 // request returns a signed request. target is the path with a canonical query, and jsonAction is empty for the Query protocol.

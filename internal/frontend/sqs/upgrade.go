@@ -15,7 +15,7 @@ func (c call) finalized() bool { return c.Backend().SharedLevel() >= api.Feature
 // needsUpgrade refuses a feature below api.FeatureSQS.
 func needsUpgrade(format string, args ...any) *awscall.Error {
 	return unsupported.With("This cluster cannot use %s until its upgrade is finalized. When all nodes run release %s or later, run "+
-		"cmq cluster version --finalize, also at a linked site.", fmt.Sprintf(format, args...), api.FeatureSQS.Release())
+		"cmq cluster version --finalize, also at a linked site.", fmt.Sprintf(format, args...), api.Level(api.FeatureSQS).Release())
 }
 
 // explainRestriction replaces the errors for CMQ's restrictions on dead-letter queues, which apply to SQS clients only below

@@ -11,7 +11,7 @@ import (
 // copies of the built-in rules, which it can change or silence while the operators are still notified.
 
 // AccountRules returns, sorted by name, the stored rules of an account and its copies of the built-in rules that they do not override.
-func AccountRules(account string, stored []*api.AlarmRule, level api.Level) []*api.AlarmRule {
+func AccountRules(account string, stored []*api.AlarmRule, level api.ClusterLevel) []*api.AlarmRule {
 	all := slices.Clone(stored)
 	for _, r := range builtInAt(level) {
 		r.Name, r.Account = api.OwnedName(account, r.Name), account

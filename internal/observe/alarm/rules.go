@@ -62,7 +62,7 @@ func builtIn() []*api.AlarmRule {
 }
 
 // builtInAt returns the built-in rules whose metrics are available at the level.
-func builtInAt(level api.Level) []*api.AlarmRule {
+func builtInAt(level api.ClusterLevel) []*api.AlarmRule {
 	return slices.DeleteFunc(builtIn(), func(r *api.AlarmRule) bool { return !r.Metric.AvailableAt(level) })
 }
 
@@ -73,7 +73,7 @@ func IsBuiltIn(name string) bool {
 
 // Rules returns, sorted by name, the stored rules and the built-in rules that they do not override. The two-site rules are included
 // only if the cluster is linked, and a built-in rule only if its metric is available at the level.
-func Rules(stored []*api.AlarmRule, sites *api.Sites, level api.Level) []*api.AlarmRule {
+func Rules(stored []*api.AlarmRule, sites *api.Sites, level api.ClusterLevel) []*api.AlarmRule {
 	all := builtInAt(level)
 	if sites.Linked() {
 		all = append(all, siteRules()...)

@@ -25,14 +25,14 @@ const (
 
 // Manifest describes one complete backup: a generation.
 type Manifest struct {
-	Format  int            `json:"format"`
-	Cluster string         `json:"cluster"`
-	ID      datadir.Number `json:"id"`    // of the cluster
-	Stamp   datadir.Number `json:"stamp"` // the cluster identifier in the headers of the cluster's files
-	Level   api.Level      `json:"level"` // the cluster's feature level
-	Began   time.Time      `json:"began"` // the backup has every write that was acknowledged before this time
-	Ended   time.Time      `json:"ended"`
-	Sets    []Set          `json:"sets"` // in ascending order of id
+	Format  int              `json:"format"`
+	Cluster string           `json:"cluster"`
+	ID      datadir.Number   `json:"id"`    // of the cluster
+	Stamp   datadir.Number   `json:"stamp"` // the cluster identifier in the headers of the cluster's files
+	Level   api.ClusterLevel `json:"level"` // the cluster's feature level
+	Began   time.Time        `json:"began"` // the backup has every write that was acknowledged before this time
+	Ended   time.Time        `json:"ended"`
+	Sets    []Set            `json:"sets"` // in ascending order of id
 
 	// Release 0.2.0 does not write the following fields, and ignores them.
 

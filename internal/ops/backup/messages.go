@@ -48,7 +48,7 @@ type messageCopier struct {
 }
 
 func newMessageCopier(c *backupRun, s *Set, state []byte) (*messageCopier, error) {
-	m := &messageCopier{backupRun: c, set: s, state: state, parses: c.m.Level < copylist.Since, close: func() {}}
+	m := &messageCopier{backupRun: c, set: s, state: state, parses: c.m.Level < api.ClusterLevel(copylist.Since), close: func() {}}
 	if !m.parses {
 		return m, nil
 	}

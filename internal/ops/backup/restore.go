@@ -99,7 +99,7 @@ func Restore(ctx context.Context, from Destination, to Target) (*Restored, error
 	if err != nil {
 		return nil, err
 	}
-	id.ID, id.Stamp, id.Level, id.FirstBlock, id.Recovering = datadir.RandomNumber(), m.Stamp, m.Level, m.FirstBlock, true
+	id.ID, id.Stamp, id.Level, id.FirstBlock, id.Recovering = datadir.RandomNumber(), m.Stamp, api.Level(m.Level), m.FirstBlock, true
 	if err := dir.Write(id); err != nil {
 		return nil, err
 	}

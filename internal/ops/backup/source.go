@@ -20,11 +20,11 @@ import (
 
 // Cluster is a running cluster's description of itself.
 type Cluster struct {
-	Name  string         `json:"name"`
-	ID    datadir.Number `json:"id"`
-	Stamp datadir.Number `json:"stamp"`
-	Level api.Level      `json:"level"`
-	Sets  []api.SetID    `json:"sets"` // ascending
+	Name  string           `json:"name"`
+	ID    datadir.Number   `json:"id"`
+	Stamp datadir.Number   `json:"stamp"`
+	Level api.ClusterLevel `json:"level"`
+	Sets  []api.SetID      `json:"sets"` // ascending
 	// FirstBlock is the FirstBlock of the answering node's datadir.Identity.
 	FirstBlock api.IndexBlock `json:"firstBlock"`
 	// Protections names the security settings that the answering node has in its configuration, which is not part of a backup.
@@ -196,9 +196,9 @@ func (a *replicaClient) renewPins(ctx context.Context) {
 
 // pinSnapshot asks a set to keep its newest snapshot, with its reference files and messages, and returns the snapshot's description.
 // The snapshot has at least the index minIndex. level is the cluster's feature level.
-func (a *replicaClient) pinSnapshot(ctx context.Context, id api.SetID, minIndex uint64, level api.Level) (*fetch.Response, error) {
+func (a *replicaClient) pinSnapshot(ctx context.Context, id api.SetID, minIndex uint64, level api.ClusterLevel) (*fetch.Response, error) {
 	q := fetch.Request{Kind: fetch.Manifest, Lo: minIndex}
-	if level >= copylist.Since {
+	if level >= api.ClusterLevel(copylist.Since) {
 		q.Name = copylist.Wanted
 	}
 	snapshot, _, err := a.ask(ctx, id, q)

@@ -34,7 +34,7 @@ func newestMetadata(states []*adminapi.State, match func(*adminapi.State) bool) 
 }
 
 // featuresOfLevel lists the features that each feature level enables.
-var featuresOfLevel = map[api.Level]string{
+var featuresOfLevel = map[api.ClusterLevel]string{
 	api.Level2: "backups of the running cluster, alarms, history, audit, usage, traces, encryption of stored secrets, changes of access keys, accounts " +
 		"and users, adding and replacing nodes, placement by zone, moves of queues, a second site, message headers, redrive and other jobs",
 	api.Level3: "FIFO queues and topics, message groups, priorities, deduplication, retry backoff, default delays of queues, " +

@@ -25,7 +25,9 @@ func TestMissingProtectionsAreListed(t *testing.T) {
 		}
 	}
 	upgrade := func(level api.Level, waits ...string) func(*adminapi.State) {
-		return func(s *adminapi.State) { s.Upgrade = &adminapi.Upgrade{Level: level, Newest: api.Level3, Waits: waits} }
+		return func(s *adminapi.State) {
+			s.Upgrade = &adminapi.Upgrade{Level: api.ClusterLevel(level), Newest: api.Level3, Waits: waits}
+		}
 	}
 	for name, row := range map[string]struct {
 		change          func(*adminapi.State)
@@ -85,7 +87,7 @@ func TestRefusedSecretFileIsAFinding(t *testing.T) {
 }
 
 func TestEveryLevelListsItsFeatures(t *testing.T) {
-	for level := api.Level2; level <= api.NewestLevel; level++ {
+	for level := api.ClusterLevel(api.Level2); level <= api.NewestLevel; level++ {
 		require.NotEmpty(t, featuresOfLevel[level], "level %d", level)
 	}
 }

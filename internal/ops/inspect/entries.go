@@ -36,18 +36,18 @@ type Entry struct {
 
 // Operation is one operation of a data set's entry.
 type Operation struct {
-	Kind       string      `json:"kind"`
-	Shard      api.ShardID `json:"shard"`
-	Queue      string      `json:"queue"` // the queue's name, or its id if the name is unknown
-	Count      int         `json:"count"` // messages, handles or positions
-	Delay      int64       `json:"delayMilliseconds,omitempty"`
-	Level      api.Level   `json:"level,omitempty"`                  // the feature level from this operation on
-	WallOffset *int64      `json:"wallOffsetMilliseconds,omitempty"` // the leader's wall clock minus cluster time
-	Ahead      int64       `json:"aheadMilliseconds,omitempty"`      // offset of displayed times from cluster time, from this operation on
-	Step       string      `json:"step,omitempty"`                   // of a relocation
-	Epoch      uint64      `json:"epoch,omitempty"`                  // of that relocation
-	Followed   bool        `json:"followed,omitempty"`               // the shard's owner has sent the operation to this copy of the shard
-	Bodies     []Body      `json:"bodies,omitempty"`
+	Kind       string       `json:"kind"`
+	Shard      api.ShardID  `json:"shard"`
+	Queue      string       `json:"queue"` // the queue's name, or its id if the name is unknown
+	Count      int          `json:"count"` // messages, handles or positions
+	Delay      int64        `json:"delayMilliseconds,omitempty"`
+	Level      api.SetLevel `json:"level,omitempty"`                  // the feature level from this operation on
+	WallOffset *int64       `json:"wallOffsetMilliseconds,omitempty"` // the leader's wall clock minus cluster time
+	Ahead      int64        `json:"aheadMilliseconds,omitempty"`      // offset of displayed times from cluster time, from this operation on
+	Step       string       `json:"step,omitempty"`                   // of a relocation
+	Epoch      uint64       `json:"epoch,omitempty"`                  // of that relocation
+	Followed   bool         `json:"followed,omitempty"`               // the shard's owner has sent the operation to this copy of the shard
+	Bodies     []Body       `json:"bodies,omitempty"`
 }
 
 // Body is one message of an entry.

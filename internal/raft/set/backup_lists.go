@@ -10,7 +10,7 @@ import (
 // LevelReporter is implemented by a Machine whose snapshots the backup commands up to release 0.4.0 parse.
 type LevelReporter interface {
 	// Level returns the feature level in force.
-	Level() api.Level
+	Level() api.SetLevel
 }
 
 // pinForBackup answers the Manifest request of a backup. A backup that reads no lists gets a stand-in snapshot, but not

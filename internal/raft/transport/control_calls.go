@@ -13,7 +13,7 @@ import (
 // control call to a peer opens the connection. While it is not open, they use the call connection.
 
 // controlCallLevel is the level of the first release that accepts a connection for control calls.
-const controlCallLevel = api.Level5
+const controlCallLevel = api.ProgramLevel(api.Level5)
 
 // StartControl is StartExpiring for a control call. Such calls may overtake each other.
 func (t *Transport) StartControl(

@@ -32,7 +32,7 @@ const (
 )
 
 // level returns the highest feature level that the node supports.
-func (s *NodeInfo) level() api.Level { return max(api.Level(s.Level), api.FirstLevel) }
+func (s *NodeInfo) level() api.ProgramLevel { return max(api.ProgramLevel(s.Level), api.FirstLevel) }
 
 // id returns the cluster's id, given the stamp in the cluster's file headers.
 func (s *NodeInfo) id(stamp uint64) uint64 {
@@ -107,8 +107,8 @@ func taggedValue(b []byte, want byte) []byte {
 type membership struct {
 	stamp        uint64 // the cluster number in file headers
 	self         NodeInfo
-	former       []uint64  // the cluster's ids before recoveries that gave up nodes as lost
-	clusterLevel api.Level // the cluster's feature level; nodes that do not support it are refused
+	former       []uint64         // the cluster's ids before recoveries that gave up nodes as lost
+	clusterLevel api.ClusterLevel // the cluster's feature level; nodes that do not support it are refused
 
 	removed func(api.NodeID) bool // may be nil
 }
@@ -124,7 +124,7 @@ const tooOld = "this program is too old: "
 
 // checkLevel returns an error if the described node does not support the cluster's feature level.
 func (m *membership) checkLevel(id api.NodeID, s *NodeInfo) error {
-	if s.level() >= m.clusterLevel {
+	if s.level() >= api.ProgramLevel(m.clusterLevel) {
 		return nil
 	}
 	return fmt.Errorf("%snode %d supports feature levels up to %d, but the cluster uses level %d; install cmq %s or newer on that node", tooOld, id, s.level(), m.clusterLevel, m.clusterLevel.Release())

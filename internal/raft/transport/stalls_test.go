@@ -28,7 +28,7 @@ func (c slowConn) Write(b []byte) (written int, err error) {
 }
 
 func TestSlowConnectionIsNotStalled(t *testing.T) {
-	for _, peerLevel := range []api.Level{api.FeatureStallDetection, api.Level3} {
+	for _, peerLevel := range []api.Level{api.Level(api.FeatureStallDetection), api.Level3} {
 		synctest.Test(t, func(t *testing.T) {
 			var n memnet.Network
 			la, err := n.Listen("a")

@@ -43,8 +43,8 @@ type Config struct {
 	Node         api.NodeID
 	Cluster      uint64 // the stamp in the cluster's file headers; 0 if the node has no cluster yet, see JoinCluster
 	Self         NodeInfo
-	Former       []uint64  // see JoinCluster
-	ClusterLevel api.Level // the cluster's feature level, as far as known; see RequireLevel
+	Former       []uint64         // see JoinCluster
+	ClusterLevel api.ClusterLevel // the cluster's feature level, as far as known; see RequireLevel
 	Listener     net.Listener
 	// TooOld is called whenever a peer refuses this node because it does not support the cluster's feature level. It may be nil.
 	TooOld func(error)
@@ -270,7 +270,7 @@ func (t *Transport) JoinCluster(cluster uint64, self NodeInfo, former ...uint64)
 
 // RequireLevel sets the cluster's feature level. Later handshakes refuse nodes that do not support it. The node must have joined a
 // cluster.
-func (t *Transport) RequireLevel(level api.Level) {
+func (t *Transport) RequireLevel(level api.ClusterLevel) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	own := *t.own.Load()

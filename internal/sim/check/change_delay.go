@@ -19,7 +19,7 @@ func (c *checker) indexDelayChange(op *Op) {
 func (c *checker) indexRequeued(m *message) {
 	for _, d := range m.deliveries {
 		s, q := c.bodyOf(d), c.queue(d.op.Queue)
-		joins := s != nil && s.delay > 0 && c.raised(api.FeatureGroupedDelays, d.op.Return)
+		joins := s != nil && s.delay > 0 && c.raised(api.SetLevel(api.FeatureGroupedDelays), d.op.Return)
 		if !q.groups.fifo && (joins || m.mayBeRescheduled()) {
 			q.requeued[d.Enqueued] = true
 		}

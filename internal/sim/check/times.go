@@ -61,7 +61,7 @@ func (c *checker) idleBeforeJumps(queue string, to time.Duration) (sum time.Dura
 }
 
 // raised reports whether the feature level may have been in force at that time.
-func (c *checker) raised(level api.Level, at time.Duration) bool {
+func (c *checker) raised(level api.SetLevel, at time.Duration) bool {
 	return slices.ContainsFunc(c.raises, func(op *Op) bool { return op.Level >= int(level) && op.Call < at })
 }
 
@@ -168,7 +168,7 @@ func (c *checker) explainsDrain(q *queue, active int64) bool {
 	}
 	for _, source := range c.queues {
 		mayWait := source.unlocks || source.changesMaxReceives()
-		if !mayWait || source.foundEmpty() || !c.raised(api.FeatureOrderedDeadLetters, q.drainEnd) {
+		if !mayWait || source.foundEmpty() || !c.raised(api.SetLevel(api.FeatureOrderedDeadLetters), q.drainEnd) {
 			continue
 		}
 		for _, op := range source.settings {

@@ -89,7 +89,7 @@ type Cluster interface {
 type Table interface {
 	Site() api.SiteID
 	Sites() *api.Sites
-	Level() api.Level
+	Level() api.ClusterLevel
 	GlobalSync() meta.GlobalSyncState
 	Sets() []*api.Set
 	Units() []meta.Unit

@@ -31,10 +31,10 @@ func (p HistoryPosition) includes(seen HistoryPosition) bool {
 // History is what the sites exchange before they use a connection, and again every few seconds. It is sent as JSON. Release 0.2.0
 // does not send it, and the zero value passes every check.
 type History struct {
-	Count    uint64          `json:"count,omitempty"`    // the sender's counter
-	Seen     HistoryPosition `json:"seen,omitzero"`      // what the sender has seen of the receiver
-	WentBack bool            `json:"wentBack,omitempty"` // the sender knows that it went back in time
-	Level    api.Level       `json:"level,omitempty"`    // the sender's feature level; see api.Sites.PeerLevel
+	Count    uint64           `json:"count,omitempty"`    // the sender's counter
+	Seen     HistoryPosition  `json:"seen,omitzero"`      // what the sender has seen of the receiver
+	WentBack bool             `json:"wentBack,omitempty"` // the sender knows that it went back in time
+	Level    api.ClusterLevel `json:"level,omitempty"`    // the sender's feature level; see api.Sites.PeerLevel
 
 	// LongNumbers is the sender's api.Sites.LongNumbers. The receiver may have missed the sender's time at level 4.
 	LongNumbers bool `json:"longNumbers,omitempty"`
@@ -114,7 +114,7 @@ func CheckHistory(ctx context.Context, c Store, known Table, other History) erro
 
 // RecordHistory stores the peer's counter, feature level and LongNumbers. Call it only after CheckHistory has passed.
 func RecordHistory(ctx context.Context, c Store, known Table, other History) error {
-	long := other.LongNumbers && known.Level() >= api.FeatureShortNumbers
+	long := other.LongNumbers && known.Level() >= api.FeatureShortNumbersInMetadata
 	isNew := func(s *api.Sites) bool {
 		return other.Count > s.History.Seen || other.Level > s.PeerLevel || (long && !s.LongNumbers)
 	}
@@ -126,9 +126,9 @@ func RecordHistory(ctx context.Context, c Store, known Table, other History) err
 			return errNoChange
 		}
 		level := other.Level
-		if other.LongNumbers && !long && s.PeerLevel < api.FeatureSequenceNumbers {
+		if other.LongNumbers && !long && s.PeerLevel < api.FeatureSequenceNumbersInMetadata {
 			// This site may be finalizing right now. Level 4 implies long numbers, and the next exchange corrects it.
-			level = api.FeatureSequenceNumbers
+			level = api.FeatureSequenceNumbersInMetadata
 		}
 		s.History.Seen, s.PeerLevel = max(s.History.Seen, other.Count), max(s.PeerLevel, level)
 		s.LongNumbers = s.LongNumbers || long

@@ -145,16 +145,16 @@ func TestOlderCopyNeedsConfirmationIfOnlyTheOtherSiteKnowsAWitness(t *testing.T)
 // tableAtLevel is a table with another feature level.
 type tableAtLevel struct {
 	Table
-	level api.Level
+	level api.ClusterLevel
 }
 
-func (t tableAtLevel) Level() api.Level { return t.level }
+func (t tableAtLevel) Level() api.ClusterLevel { return t.level }
 
 func TestSiteLearnsOfLongNumbersThatItMissed(t *testing.T) {
 	w := newWorld(t)
 	w.north.record.LongNumbers, w.south.record.PeerLevel = true, api.Level3
 	report := roundTripJSON(HistoryOf(tableAtLevel{w.north.table(), api.Level5}))
-	for _, level := range []api.Level{api.Level4, api.Level5} {
+	for _, level := range []api.ClusterLevel{api.Level4, api.Level5} {
 		require.NoError(t, RecordHistory(t.Context(), w.south, tableAtLevel{w.south.table(), level}, report))
 		require.Equal(t, level, w.south.record.PeerLevel, "level 5 without LongNumbers would shorten the numbers")
 		require.Equal(t, level == api.Level5, w.south.record.LongNumbers)

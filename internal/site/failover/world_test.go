@@ -214,7 +214,7 @@ type snapshot struct {
 }
 
 func (s *site) Site() api.SiteID                        { return s.number }
-func (s *site) Level() api.Level                        { return api.NewestLevel }
+func (s *site) Level() api.ClusterLevel                 { return api.NewestLevel }
 func (s *site) GlobalSync() meta.GlobalSyncState        { return meta.GlobalSyncState{Version: s.metadata} }
 func (s *site) Sets() []*api.Set                        { return []*api.Set{{ID: 0}, {ID: 1}, {ID: 2}} }
 func (t *snapshot) Sites() *api.Sites                   { return &t.sites }

@@ -385,7 +385,7 @@ func TestDisconnectedSitesMergeFIFOTopicsAndSigningKeys(t *testing.T) {
 	a, b := newPair(t)
 	for _, s := range []*site{a, b} {
 		sites := *s.Table().Sites()
-		sites.PeerLevel = api.FeatureSNS
+		sites.PeerLevel = api.FeatureSNSInMetadata
 		s.must(&meta.PutSites{Sites: sites})
 	}
 	b.follow(a, -1)

@@ -40,9 +40,9 @@ type joinRequest struct {
 	Secret     string       `json:"secret,omitempty"` // the pair's secret; empty: the guest only asks whether it may join
 
 	// Release 0.2.0 sends none of these fields.
-	Level      api.Level      `json:"level,omitempty"`
-	FirstBlock api.IndexBlock `json:"firstBlock,omitempty"`
-	Index      uint64         `json:"index,omitempty"` // see local.Sets.HighestIndex
+	Level      api.ClusterLevel `json:"level,omitempty"`
+	FirstBlock api.IndexBlock   `json:"firstBlock,omitempty"`
+	Index      uint64           `json:"index,omitempty"` // see local.Sets.HighestIndex
 }
 
 // joinResponse is the host's response.
@@ -52,7 +52,7 @@ type joinResponse struct {
 	OwnerSince api.SwitchID `json:"reign"`
 
 	Reached map[api.SiteID]api.IndexBlock `json:"reached,omitempty"` // see reachedForGuest
-	Level   api.Level                     `json:"level,omitempty"`
+	Level   api.ClusterLevel              `json:"level,omitempty"`
 
 	LongNumbers bool `json:"longNumbers,omitempty"` // see api.Sites.LongNumbers
 }
@@ -130,7 +130,7 @@ func (l *Linker) HandleJoin(ctx context.Context, payload []byte) ([]byte, error)
 }
 
 // recordPeerLevel stores the other site's feature level, if this cluster's level has a place for it.
-func (l *Linker) recordPeerLevel(s *api.Sites, level api.Level) {
+func (l *Linker) recordPeerLevel(s *api.Sites, level api.ClusterLevel) {
 	if l.meta.Table().Level() >= api.FeaturePeerLevel {
 		s.PeerLevel = level
 	}
@@ -154,7 +154,7 @@ func (l *Linker) checkJoin(guest *joinRequest, s *api.Sites) error {
 			"create it again in empty data directories", l.node.Site)
 	case guest.Site.Name == name:
 		return refuse("both clusters are called %s: give this cluster another site.name, and restart its nodes", name)
-	case level >= api.FeatureSQS && guest.Level < level: // the guest may be unable to read this cluster's queues
+	case level >= api.FeatureSQSInMetadata && guest.Level < level: // the guest may be unable to read this cluster's queues
 		return refuse("%s is at feature level %d, so the cluster that joins it needs that level too: install release %s or later on its nodes, "+
 			"then run there: cmq cluster version --finalize", name, level, level.Release())
 	case guest.Index == 0: // a guest of a later release checks this itself

@@ -44,7 +44,7 @@ func (r *testSite) copyDeadLetters(from, to api.ShardID) uint64 {
 // policySetAgain forces a failover of a queue or subscription that has the dead letter "first" in transit. After the fork point, the
 // old site has removed the policy, which returned "first" to the source, has set the policy again, and has the dead letter "second"
 // in transit. The dead-letter queue is active at the new site throughout.
-func policySetAgain(t *testing.T, source api.ShardID, level api.Level) (old, dest *testSite) {
+func policySetAgain(t *testing.T, source api.ShardID, level api.ClusterLevel) (old, dest *testSite) {
 	old, dest = twoSitesAtLevel(t, level)
 	old.open(source, withDeadLetters())
 	old.open(letters, attributes())
@@ -69,7 +69,7 @@ var onlyAtOldSite = []api.DiscrepancyKind{api.OnlyAtOldSite}
 // The old site never returns in this test, so there is no report from which the message could be restored.
 func TestDeadLetterArrivesAlthoughTheOldSiteSkippedItsNumber(t *testing.T) {
 	for _, source := range []api.ShardID{pay, pushed} {
-		old, dest := policySetAgain(t, source, api.FeatureRenumberOnFailover)
+		old, dest := policySetAgain(t, source, api.ClusterLevel(api.FeatureRenumberOnFailover))
 		old.transfer(source, letters)
 		dest.transfer(source, letters)
 		require.Equal(t, []string{"second", "first"}, dest.consume(letters, 16))

@@ -34,11 +34,11 @@ func (r *testSite) drain() string {
 }
 
 // loseKeyed forces a failover after the old site has stored the messages alone.
-func loseKeyed(t *testing.T, level api.Level, fifo bool, texts string) (dest *testSite, lost []api.MsgID, comeBack func()) {
+func loseKeyed(t *testing.T, level api.ClusterLevel, fifo bool, texts string) (dest *testSite, lost []api.MsgID, comeBack func()) {
 	old, dest := twoSitesAtLevel(t, level)
 	a := attributes()
 	a.Transaction, a.Groups.FIFO, a.Dedup.Window = api.TransactionPolicy{}, fifo, testWindow
-	dest.keyed = Resource{FIFO: fifo, Dedup: a.Dedup, RemembersRestored: level >= api.FeatureRestoredDedupIDs}
+	dest.keyed = Resource{FIFO: fifo, Dedup: a.Dedup, RemembersRestored: level >= api.ClusterLevel(api.FeatureRestoredDedupIDs)}
 	old.open(pay, a)
 	old.partition(true)
 	lost = old.sendKeyed(texts)
@@ -69,7 +69,7 @@ func TestRestoreRespectsDeduplicationAndOrder(t *testing.T) {
 		"a standard queue has no ordering": {false, false, steps{send("a3")}, "a3 a1 a2 b1", nil},
 	} {
 		t.Run(name, func(t *testing.T) {
-			for _, level := range []api.Level{api.FeatureGroups, api.NewestLevel} {
+			for _, level := range []api.ClusterLevel{api.ClusterLevel(api.FeatureGroups), api.NewestLevel} {
 				dest, _, comeBack := loseKeyed(t, level, c.fifo, "a1 a2 b1")
 				for _, step := range c.atNewSite {
 					step(dest)

@@ -61,13 +61,13 @@ type testSite struct {
 
 func twoSites(t *testing.T) (old, dest *testSite) { return twoSitesAtLevel(t, api.NewestLevel) }
 
-func twoSitesAtLevel(t *testing.T, level api.Level) (old, dest *testSite) {
+func twoSitesAtLevel(t *testing.T, level api.ClusterLevel) (old, dest *testSite) {
 	old, dest = newTestSite(t, 1, level), newTestSite(t, 1024, level)
 	old.other, dest.other = dest, old
 	return old, dest
 }
 
-func newTestSite(t *testing.T, id api.SetID, level api.Level) *testSite {
+func newTestSite(t *testing.T, id api.SetID, level api.ClusterLevel) *testSite {
 	r := &testSite{t: t, id: id, now: 1_800_000_000_000, fault: func() bool { return false }}
 	r.other = r
 	r.traces = trace.Open(trace.Config{FS: vfs.NewDisk(rand.New(rand.NewPCG(1, 1))).Mount(), Dir: "traces"})
@@ -81,7 +81,7 @@ func newTestSite(t *testing.T, id api.SetID, level api.Level) *testSite {
 		r.commit(nil)
 		r.service.Machine.Lead(1)
 	}))
-	r.do(0, &api.RaiseLevel{Level: level})
+	r.do(0, &api.RaiseLevel{Level: api.SetLevel(level)})
 	for _, ledger := range []api.QueueID{api.ReportLedger, api.SettledLedger} {
 		r.do(ledger.Shard(0), &api.OpenShard{Version: 1, Attributes: api.ShardAttributes{MsgRetention: api.UntilSettled}})
 	}

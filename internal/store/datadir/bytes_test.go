@@ -11,7 +11,7 @@ import (
 )
 
 func TestBytes(t *testing.T) {
-	for level := api.FirstLevel; level <= api.NewestLevel; level++ {
+	for level := api.Level(api.FirstLevel); level <= api.NewestLevel; level++ {
 		fsys := memory()
 		c := claim(t, fsys)
 		require.NoError(t, c.Write(Identity{

@@ -231,10 +231,10 @@ func TestEncryptedDirectoryStopsOlderReleases(t *testing.T) {
 		return id
 	}
 	s.convert(s.a)
-	require.Equal(t, api.FeatureStorageEncryption, stored().Level)
+	require.Equal(t, api.Level(api.FeatureStorageEncryption), stored().Level)
 	s.decrypting = true
 	s.convert(s.a)
-	require.Equal(t, api.Level3, stored().Level)
+	require.Equal(t, api.Level(api.Level3), stored().Level)
 }
 
 func TestCommandKeepsTheKeyOfEachDirectory(t *testing.T) {

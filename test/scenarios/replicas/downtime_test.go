@@ -38,7 +38,7 @@ func TestClusterThatWasOffForLongerThanTheRetention(t *testing.T) {
 			n, ctx := start(), m.Context()
 			levels, _, err := n.Upgrade.Finalize(ctx) // waits until all sets have the level
 			require.NoError(t, err)
-			require.Equal(t, api.NewestLevel, levels.Level)
+			require.Equal(t, api.ClusterLevel(api.NewestLevel), levels.Level)
 			orders := fillQueue(m, n, "orders")
 			_, err = n.Router.CreateQueue(ctx, "1", "late", api.QueueSettings{})
 			require.NoError(t, err)

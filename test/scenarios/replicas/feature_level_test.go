@@ -31,7 +31,7 @@ func TestNewClusterHasTheNewestLevel(t *testing.T) {
 			var l adminapi.Levels
 			require.NoError(t, json.NewDecoder(resp.Body).Decode(&l))
 			require.NoError(t, resp.Body.Close())
-			require.Equal(t, api.NewestLevel, l.Level)
+			require.Equal(t, api.ClusterLevel(api.NewestLevel), l.Level)
 			require.Empty(t, l.Behind)
 			require.Len(t, l.Nodes, 3)
 		}

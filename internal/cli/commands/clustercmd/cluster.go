@@ -66,7 +66,7 @@ func clusterVersionCommand(a *app.App) *cobra.Command {
 				"and repeat the command\n", l.Level, namesOfSets(l.Behind))
 		case l.Level == before && l.Level < api.NewestLevel:
 			fmt.Fprintf(a.Stderr, "cmq: nothing was finalized: no node supports a feature level above %d, and this program has level %d; "+
-				"install cmq %s on every node, restart the nodes one at a time, and repeat the command\n", l.Level, api.NewestLevel, api.NewestLevel.Release())
+				"install cmq %s on every node, restart the nodes one at a time, and repeat the command\n", l.Level, api.NewestLevel, api.Level(api.NewestLevel).Release())
 		default:
 			return nil
 		}
@@ -87,7 +87,7 @@ func fetchLevels(ctx context.Context, o *app.Operator, finalize bool) (l adminap
 		return l, fmt.Errorf("%w\nif the node received the request, the feature level may have been raised; check with: cmq cluster version", err)
 	case code == adminapi.CodeUnknownEndpoint || code == adminapi.CodeNotFound:
 		return l, fmt.Errorf("%s does not support feature levels: it is not an admin address, or its node runs cmq %s; upgrade that node first",
-			o.Admin, api.FirstLevel.Release())
+			o.Admin, api.Level(api.FirstLevel).Release())
 	case err != nil && code != adminapi.CodeUpgradeBlocked:
 		return l, err
 	case l.Level == 0:
@@ -143,7 +143,7 @@ func printLevels(a *app.App, l adminapi.Levels, admin string) error {
 }
 
 // backupJobWarning says which backup commands of earlier releases stop working when the level rises, or returns "".
-func backupJobWarning(before, after api.Level) string {
+func backupJobWarning(before, after api.ClusterLevel) string {
 	switch {
 	case after == before || after < api.Level4:
 		return ""

@@ -98,13 +98,13 @@ func withKeyRow(key string, rows [][]string) [][]string {
 
 // generationView is the JSON form of a row of cmq backup list.
 type generationView struct {
-	Generation int       `json:"generation"`
-	Cluster    string    `json:"cluster"`
-	Began      time.Time `json:"began"`
-	Ended      time.Time `json:"ended"`
-	Level      api.Level `json:"level"`
-	Size       int64     `json:"size"`          // bytes, including those shared with other generations
-	Key        string    `json:"key,omitempty"` // the fingerprint; empty if the generation is not encrypted
+	Generation int              `json:"generation"`
+	Cluster    string           `json:"cluster"`
+	Began      time.Time        `json:"began"`
+	Ended      time.Time        `json:"ended"`
+	Level      api.ClusterLevel `json:"level"`
+	Size       int64            `json:"size"`          // bytes, including those shared with other generations
+	Key        string           `json:"key,omitempty"` // the fingerprint; empty if the generation is not encrypted
 }
 
 func backupList(a *app.App) *cobra.Command {

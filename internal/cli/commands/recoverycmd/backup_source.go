@@ -27,7 +27,7 @@ import (
 // that would give up TLS.
 type backupSource struct {
 	clusterID datadir.Number
-	level     api.Level // the feature level when the backup began
+	level     api.ClusterLevel // the feature level when the backup began
 	notify    func(text string)
 
 	recipient    adminapi.Recipient

@@ -17,7 +17,7 @@ import (
 )
 
 // Since is the feature level from which every leader serves lists and stand-in snapshots.
-const Since = api.Level5
+const Since = api.SetLevel(api.Level5)
 
 // Wanted is the Name in the fetch.Manifest request of a backup that reads lists. Other backups get a stand-in snapshot.
 const Wanted = "lists"

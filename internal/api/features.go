@@ -1,0 +1,154 @@
+package api
+
+// A feature gate is the first level that has a feature. Its type is that of the level with which code must compare it, so that a
+// comparison with another level does not compile.
+
+// Gates for the rules and the snapshots of a data set.
+const (
+	FeatureFairRedelivery       = SetLevel(Level2) // in unordered queues, redelivered and new messages are received alternately
+	FeatureRetentionFromDueTime = SetLevel(Level2) // a delayed message's retention and age count from its due time
+	FeatureDowntimeExclusion    = SetLevel(Level2) // time in which a set was down does not count toward retention
+	FeatureImmediateDeadLetter  = SetLevel(Level2) // a consumer can dead-letter a message at once; see ChangeVisibility.DeadLetter
+	FeatureTombstoneCleanup     = SetLevel(Level2) // the ids of deleted queues are eventually forgotten
+	FeatureLaneFolding          = SetLevel(Level2) // deleted, rewindable messages of many delay lanes are merged into one lane
+	FeatureDeadLetterReason     = SetLevel(Level2) // DeadLetterNow carries a reason, and dead letters record their cause
+	FeatureJoinedRequests       = SetLevel(Level2) // one operation may represent several requests; see Joined
+
+	FeatureRenumberOnFailover = SetLevel(Level3) // a forced failover gives new transfer numbers to the dead letters that are in transit
+
+	FeatureIDIndex    = SetLevel(Level4) // the message index maps the ids of delayed messages to their positions
+	FeatureWallOffset = SetLevel(Level4) // the log records the offset of the wall clocks from cluster time, so a restart ends no lock early
+)
+
+// Gates for the metadata, and for requests that stay within the cluster or that every linked site understands.
+const (
+	FeatureMetadataDeltas    = ClusterLevel(Level2) // a node without a metadata replica receives only the changes of the metadata
+	FeatureWallClockTimes    = ClusterLevel(Level2) // message times follow the machines' wall clocks, even after these jump
+	FeatureConfiguredLimits  = ClusterLevel(Level2) // configured limits apply at every start, not only at bootstrap
+	FeatureKeyManagement     = ClusterLevel(Level2) // access keys can be created, disabled and deleted at run time
+	FeatureMembershipChanges = ClusterLevel(Level2) // replicas can be moved, and nodes added and removed, at run time
+	FeatureJobs              = ClusterLevel(Level2) // jobs move messages to other queues, or delete them
+	FeatureQueueMetrics      = ClusterLevel(Level2) // a set reports the load of all its queues; see ListLoads
+	FeatureHeaders           = ClusterLevel(Level2) // messages may have headers
+	FeatureUsers             = ClusterLevel(Level2) // there can be several accounts, and users with policies and keys
+	FeatureMonitoring        = ClusterLevel(Level2) // nodes exchange their metrics, and the metadata has alarms
+	FeatureSecretEncryption  = ClusterLevel(Level2) // secrets in the metadata may be encrypted; see package encrypt
+	FeatureUsageMetering     = ClusterLevel(Level2) // traffic and storage are counted by the hour; see package meter
+	FeatureTracing           = ClusterLevel(Level2) // operations name their caller, and their effects are traced; see package trace
+	FeatureRelocation        = ClusterLevel(Level2) // queues and topics move between sets, and queues are split over several
+	FeatureSites             = ClusterLevel(Level2) // a cluster may be linked with another, which mirrors each queue and topic
+	FeatureAuditLog          = ClusterLevel(Level2) // metadata changes name their actor, and are recorded in AuditLedger
+
+	FeatureSiteHistory        = ClusterLevel(Level3) // Sites has History
+	FeatureIndexBlocks        = ClusterLevel(Level3) // Sites has ReachedBlocks, so site numbers above 9 can be checked
+	FeatureRevocationRecords  = ClusterLevel(Level3) // revocations are recorded and merged between sites; a deleted queue that the other site still serves is kept
+	FeatureEndpointEncryption = ClusterLevel(Level3) // the URL of a subscription is stored encrypted if it contains credentials
+	FeatureSessionRevocation  = ClusterLevel(Level3) // the metadata records console sessions that ended before they expired
+	FeaturePeerLevel          = ClusterLevel(Level3) // Sites has PeerLevel
+	FeatureFailingMetric      = ClusterLevel(Level3) // alarms and their rules may have MetricFailing
+	FeatureAuditDetails       = ClusterLevel(Level3) // names, owner and changed values in audit records; names of deleted accounts and users
+
+	FeatureTagRevision   = ClusterLevel(Level4) // a change of tags raises the revision of the permissions
+	FeatureDiscardCounts = ClusterLevel(Level4) // alarms and rules with MetricLost or MetricBlocked
+	FeatureErasureAlarm  = ClusterLevel(Level4) // alarms and rules with MetricErasureOverdue; the erasure itself needs no level
+	FeatureLoadSummaries = ClusterLevel(Level4) // reports and history frames may omit queues that hold messages; see monitor.Summaries
+	FeatureMovableLinks  = ClusterLevel(Level4) // SNSIdentity.BaseURL can be changed
+)
+
+// Gates for data and requests that can reach the other site.
+const (
+	FeatureAccountAdmin = SharedLevel(Level3) // account administrators, offered shares, and alarm settings that belong to an account
+	FeatureGroups       = SharedLevel(Level3) // MessageKeys, GroupPolicy, DedupPolicy, Backoff, Receive.Attempt and ListGroups
+
+	// FeatureSQS stands for all that Amazon SQS needs beyond level 2: Receipt, AllReceiveOptions, Send.Delays, MessageAttributes,
+	// SQSAttributes, a queue's delay, a visibility timeout of 0, the names of ValidQueueName, and deleting a dead-letter queue that
+	// is in use.
+	FeatureSQS = SharedLevel(Level3)
+
+	// FeatureSNS stands for SNSTopic, SNSSubscription, FilterPolicy, TopicGroups, SigningKey, Publish.AllowUnmatched and the names of
+	// ValidTopicName.
+	FeatureSNS = SharedLevel(Level3)
+
+	// FeatureDeadLetterTools stands for Peek.IDs, Peek.Dead, Peek.Summarize, JobSpec.ToSubscriptions and resending a dead letter.
+	// A leader of an older release would ignore these fields.
+	FeatureDeadLetterTools = SharedLevel(Level3)
+
+	FeatureSettleOutcomes        = SharedLevel(Level4) // RequireLock in a Delete or ChangeVisibility, and single ReceiveOptions
+	FeatureTrustRules            = SharedLevel(Level4) // AccessKey.Trust
+	FeatureGroupedDelays         = SharedLevel(Level4) // Send.GroupedDelay and ChangeDelay
+	FeatureScheduleOptions       = SharedLevel(Level4) // Receive.Schedule
+	FeatureCopyIDs               = SharedLevel(Level4) // MessageAttributes.Copy
+	FeatureDelayedDeliveries     = SharedLevel(Level4) // Spread.Delay
+	FeatureAwaitedDeadLetter     = SharedLevel(Level4) // SQSAttributes.Awaited
+	FeatureTaskUUIDs             = SharedLevel(Level4) // the handle of a message move task has a UUID
+	FeatureSharedSubscribers     = SharedLevel(Level4) // the preset subscriber, and subscriptions of another account; see Subscription.Queue
+	FeatureSubstitutions         = SharedLevel(Level4) // messages with substitutions, and the origin of their slots
+	FeatureMessageChanges        = SharedLevel(Level4) // ChangeMessage, JobSpec.TakesRetries and ChangeVisibility.UntilRetry
+	FeaturePause                 = SharedLevel(Level4) // ShardAttributes.Paused
+	FeatureRestoredDedupIDs      = SharedLevel(Level4) // Transfer.Remember
+	FeatureOptionalDedupID       = SharedLevel(Level4) // QueueAttributes.DedupIDOptional
+	FeatureOrderedDeadLetters    = SharedLevel(Level4) // Receive.OrderedDeadLetters; a FIFO queue's delay must be below the age limit for dead letters
+	FeatureReceiveAt             = SharedLevel(Level4) // Receive.At
+	FeatureSequenceNumbers       = SharedLevel(Level4) // clients see sequence numbers that are made of Message.Order
+	FeatureImportedDeadLetters   = SharedLevel(Level4) // Send.Imported
+	FeatureReopenedSubscriptions = SharedLevel(Level4) // OpenShard.Reopen
+
+	// FeatureRewindWindowBeyondCursor means that a deleted message leaves the rewind window even while an older message waits for its
+	// first receive.
+	FeatureRewindWindowBeyondCursor = SharedLevel(Level4)
+
+	// FeatureFairRevocations keeps an account's revocation records from displacing those of accounts that have fewer. Both sites must
+	// discard the same records.
+	FeatureFairRevocations = SharedLevel(Level4)
+
+	// FeatureKeyedNames names new SNS subscriptions by a keyed hash of their endpoint. A node of an older release would not find such a
+	// subscription, and would create a second one.
+	FeatureKeyedNames = SharedLevel(Level4)
+
+	// FeatureFilterBudget means that every leader refuses a publish that is too costly for the topic's filter policies, so that routers
+	// need not check it.
+	FeatureFilterBudget = SharedLevel(Level4)
+
+	FeatureShortNumbers = SharedLevel(Level5) // QueueAttributes.ShortNumbers; both sites must show the same sequence numbers
+)
+
+// Gates for what a program can do, whichever level is in force.
+const (
+	FeatureStallDetection     = ProgramLevel(Level4) // echo frames between nodes, and pongs that report progress
+	FeatureSettingsComparison = ProgramLevel(Level4) // a node reports its settings
+	FeatureStorageEncryption  = ProgramLevel(Level4) // encrypted data directories and backups
+)
+
+// Gates for encodings. They are compared with the level at which a value is written.
+const (
+	FeatureCompactRequests = Level(Level2) // a request between nodes encodes only the fields of its kind
+
+	// FeatureTaggedFields stands for the encoding of Tags in the log, the metadata and the requests between nodes. Data for the other
+	// site has it only if a field needs this level.
+	FeatureTaggedFields = Level(Level4)
+)
+
+// The parts of wider features that a data set applies and stores. Its replicas can agree only on the level in their own log.
+const (
+	FeatureWallClockTimesInSet           = SetLevel(FeatureWallClockTimes)
+	FeatureJobsInSet                     = SetLevel(FeatureJobs)
+	FeatureUsageMeteringInSet            = SetLevel(FeatureUsageMetering)
+	FeatureTracingInSet                  = SetLevel(FeatureTracing)
+	FeatureRelocationInSet               = SetLevel(FeatureRelocation)
+	FeatureRewindWindowBeyondCursorInSet = SetLevel(FeatureRewindWindowBeyondCursor)
+	FeatureSitesInSet                    = SetLevel(FeatureSites)
+	FeatureFailingMetricInSet            = SetLevel(FeatureFailingMetric)
+	FeatureDiscardCountsInSet            = SetLevel(FeatureDiscardCounts)         // Discards in the snapshot, but not in a copy or mirror
+	FeatureReopenedSubscriptionsInSet    = SetLevel(FeatureReopenedSubscriptions) // a mirror keeps no tombstone of a subscription
+)
+
+// The parts of shared features that the metadata stores. These gates decide its formats and local rules, but never whether a client may
+// use the feature.
+const (
+	FeatureAccountAdminInMetadata    = ClusterLevel(FeatureAccountAdmin)
+	FeatureSQSInMetadata             = ClusterLevel(FeatureSQS)
+	FeatureSNSInMetadata             = ClusterLevel(FeatureSNS)
+	FeatureTrustRulesInMetadata      = ClusterLevel(FeatureTrustRules)
+	FeatureSequenceNumbersInMetadata = ClusterLevel(FeatureSequenceNumbers)
+	FeatureShortNumbersInMetadata    = ClusterLevel(FeatureShortNumbers) // Sites.LongNumbers
+)
