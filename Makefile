@@ -73,7 +73,7 @@ sim: ## simulated clusters with faults, seeds 1 to SIM_SEEDS, then a fifth as ma
 	$(GO) run ./cmd/cmq sim --seeds $$(( $(SIM_SEEDS) / 5 )) --nodes 1
 
 mutants: ## deliberate bugs, one at a time; the simulation must catch each within 200 seeds, or a named test must
-	$(GO) $(GOTEST) -timeout 2h -tags mutants -count 1 -v ./test/mutants
+	$(GO) $(GOTEST) -timeout 2h -tags mutants -count 1 -v ./test/mutants/caught
 
 soak: ## one soak test, for example make soak NAME=failover; without NAME, lists all soak tests
 	@$(GO) run ./test/soak $(NAME)
