@@ -477,6 +477,7 @@ func (m *Machine) completeProposal(index, term uint64, batch command.Header) {
 		if next < len(calls) && calls[next].op == i {
 			m.noteAnswer(calls[next])
 			m.guard.guardReply(calls[next])
+			failIfDropped(calls[next], m.out.DroppedMirrored)
 			m.complete(calls[next], index, &m.out.Results[i])
 			next++
 		}

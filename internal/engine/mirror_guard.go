@@ -91,19 +91,48 @@ func (g *mirrorGuard) rejectSpread(c *Call, call *api.Spread) bool {
 // guardReply makes the reply to a call pass through Sender.Confirm if the call concerns a mirrored unit. Control and status calls are
 // exempt. A Spread is always guarded, because its shares name their own shards.
 func (g *mirrorGuard) guardReply(c *Call) {
-	if c.done == nil || c.guarded || !g.b.HasOwnerships() || watchesSubscription(g.b, c.req) {
+	if c.done == nil || c.guarded || !g.b.HasOwnerships() || isControlCall(c.req.Call) || watchesSubscription(g.b, c.req) {
 		return
 	}
-	switch c.req.Call.(type) {
-	case *api.MirrorControl, *api.Replicate, *api.Handover, *api.Follow, *api.OpenShard, *api.SetShard, *api.DropShard, *api.Status, *api.ReadForReport:
-		return
-	case *api.Spread:
-	default:
+	if c.req.Call.Kind() != api.KindSpread {
 		if _, mirrored := g.b.Mirror(c.req.Shard); !mirrored {
 			return
 		}
 	}
 	c.guarded, c.done = true, &guardedReply{guard: g, req: c.req, done: c.done}
+}
+
+// isControlCall reports whether a call only manages or describes a shard, so that its reply never waits for a mirror.
+func isControlCall(call api.Call) bool {
+	switch call.(type) {
+	case *api.MirrorControl, *api.Replicate, *api.Handover, *api.Follow, *api.OpenShard, *api.SetShard, *api.DropShard, *api.Status, *api.ReadForReport:
+		return true
+	}
+	return false
+}
+
+// failIfDropped withholds the acknowledgement of a call if a later operation of the same entry has deleted its mirrored shard.
+// guardReply sees only the state after the entry, in which no mirror is left to wait for. But a forced failover can undo the deletion,
+// and the queue would then continue without the call's change. So the call fails, like a reply that is held when its queue is deleted.
+func failIfDropped(c *Call, dropped []api.ShardID) {
+	if len(dropped) == 0 || c.done == nil || isControlCall(c.req.Call) {
+		return
+	}
+	req, done, gone := c.req, c.done, slices.Clone(dropped)
+	c.done = resultHandlerFunc(func(r *Result, err error) {
+		switch spread, isSpread := req.Call.(*api.Spread); {
+		case err != nil || needsNoAck(req.Call, r):
+		case isSpread: // as in confirmShares
+			for i, share := range spread.Shares {
+				if r.Reply.Errors[i] == nil && slices.Contains(gone, share.Shard) {
+					r.Reply.Errors[i], r.Reply.NextTransfers[i] = api.ErrSiteDown, 0
+				}
+			}
+		case slices.Contains(gone, req.Shard):
+			r, err = nil, api.ErrUnknownOutcome
+		}
+		done.onResult(r, err)
+	})
 }
 
 // needsNoAck reports whether a result promises nothing that must still be true after a forced failover.

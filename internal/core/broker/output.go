@@ -65,6 +65,8 @@ type Output struct {
 	Cleared []api.ShardID
 	// Dropped lists the shards that were removed.
 	Dropped []api.ShardID
+	// DroppedMirrored lists the shards and topics that were deleted while they had a mirror. It may contain duplicates.
+	DroppedMirrored []api.ShardID
 	// Departed lists the shards that this set stopped serving because of a relocation, switchover or failover, and Arrived those
 	// that it began to serve. Sealed lists the shards that learned of a new layout of their queue.
 	Departed, Arrived, Sealed []api.ShardID
@@ -96,7 +98,7 @@ type Push struct {
 }
 
 func (o *Output) reset() {
-	o.Shrunk = false
+	o.Shrunk, o.DroppedMirrored = false, o.DroppedMirrored[:0]
 	o.Results, o.Placed, o.events.Events = o.Results[:0], o.Placed[:0], o.events.Events[:0]
 	o.Touched, o.Cleared, o.Dropped = o.Touched[:0], o.Cleared[:0], o.Dropped[:0]
 	o.Departed, o.Arrived, o.Sealed, o.Diverged = o.Departed[:0], o.Arrived[:0], o.Sealed[:0], o.Diverged[:0]

@@ -102,6 +102,12 @@ func (b *Broker) drop(id api.ShardID, r *Result, out *Output) {
 	if !mayReopen {
 		b.dropped.add(id)
 	}
+	if b.ownershipOf(id).mirrored() {
+		out.DroppedMirrored = append(out.DroppedMirrored, id)
+		for _, m := range b.members(id) {
+			out.DroppedMirrored = append(out.DroppedMirrored, m.id)
+		}
+	}
 	t, hasOwnership := sorted.AsMap(&b.ownerships).Delete(id)
 	if t.mirrored() {
 		out.Mirrors = append(out.Mirrors, id)
