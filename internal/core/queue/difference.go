@@ -13,6 +13,8 @@ type Difference struct {
 	Placed uint64     // messages placed since the base, or since the last advance to an epoch base if that was later
 	New    []api.Span // messages that the base does not have, and that are not deleted
 
+	Advanced bool // the shard has advanced to an epoch base since the base, so Placed may omit messages
+
 	// The next three lists hold messages that were not deleted in the base.
 	Left      []api.Span // now deleted or gone
 	Dying     []api.Span // now on the dead list
@@ -32,6 +34,7 @@ type Difference struct {
 // messages of both.
 func (s *Shard) Since(base *Shard) Difference {
 	d := Difference{Placed: s.sent - min(max(base.sent, s.epochBase), s.sent), Prepared: s.preparedNotIn(base), Decided: base.preparedNotIn(s)}
+	d.Advanced = s.epochBase > base.sent
 	was, is := base.undeleted(), s.undeleted()
 	for _, l := range is {
 		info, _ := base.Lane(l.id)

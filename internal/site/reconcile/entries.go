@@ -17,7 +17,8 @@ type shardReporter struct {
 	place        Resource
 	fork         *queue.Shard
 	last         *queue.Shard
-	predatesLink bool // the fork snapshot is empty, and traces cannot tell messages removed before the link from those to report
+	predatesLink bool   // the fork snapshot is empty, and traces cannot tell messages removed before the link from those to report
+	hidden       uint64 // see hiddenByRewind
 	queue.Difference
 	traceSummary
 }
@@ -30,6 +31,7 @@ func (l *unitReporter) shard(ctx context.Context, id api.ShardID, fork, last *qu
 	}
 	s.Placed %= 1 << failoverEpochShift
 	if id == l.base.PlacementUnit { // the positions of a new subscription begin at the base of its failover epoch
+		s.hidden = s.hiddenByRewind(l.placed)
 		s.Placed, s.predatesLink = l.placed, s.Placed > l.placed
 	}
 	s.Placed = max(s.Placed, count(s.New))
@@ -160,14 +162,37 @@ func (s *shardReporter) reportDecided(ctx context.Context) error {
 func (s *shardReporter) reportDone(ctx context.Context) (err error) {
 	n := s.Placed - count(s.New)
 	defer func() { s.number += n + 1 }()
+	var unlisted uint64
 	if s.done == n && !s.predatesLink {
-		return s.reportDoneByID(ctx, n)
+		err = s.reportDoneByID(ctx, n)
+	} else {
+		stored := min(max(s.ledger.next, s.number)-s.number, n)
+		unlisted = n - stored
 	}
-	stored := min(max(s.ledger.next, s.number)-s.number, n)
-	if stored == n {
-		return nil
+	if s.rewound || s.last.Attributes().Rewind > 0 { // traces can have gaps, and rewinding can have been disabled since
+		unlisted += s.hidden
 	}
-	return s.write(ctx, n, &Entry{ReportEntry: api.ReportEntry{Kind: api.DoneAtOldSite, Count: n - stored}})
+	if err != nil || unlisted == 0 {
+		return err
+	}
+	return s.write(ctx, n, &Entry{ReportEntry: api.ReportEntry{Kind: api.DoneAtOldSite, Count: unlisted}})
+}
+
+// hiddenByRewind returns how many removed messages reportDone can miss if the queue was rewound. sinceLink is the number of messages
+// that the queue had when the sites were linked, or has stored since.
+//
+// reportDone subtracts New from that number. But if the mirror was never seeded, New also has the messages that were deleted before the
+// link and rewound after it. Each of them hides one removed message. The state does not show which they are, so this is an upper bound.
+func (s *shardReporter) hiddenByRewind(sinceLink uint64) uint64 {
+	if s.base.ForkPoint.Number > 0 {
+		return 0
+	}
+	remaining, removed := count(s.New), sinceLink
+	if !s.Advanced { // Placed has all messages that the queue has ever stored
+		removed = min(removed, s.Placed-min(remaining, s.Placed))
+	}
+	counted := sinceLink - min(remaining, sinceLink)
+	return removed - min(counted, removed)
 }
 
 // reportDoneByID writes one entry for each of these n messages, in the order in which they were stored.

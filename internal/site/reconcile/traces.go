@@ -16,7 +16,7 @@ var errTracesChanged = errors.New("the message traces changed while they were be
 // order.
 type traceSummary struct {
 	deleted, expired, moved positions
-	cleared                 bool
+	cleared, rewound        bool
 	decided                 map[api.MsgID]api.OldSiteState // for messages that were prepared at the fork point
 	requeued                map[api.MsgID]requeued
 	done                    uint64 // messages that were stored after the fork point and removed since
@@ -38,7 +38,7 @@ func (s *traceSummary) oldSiteState(lane int64, seq uint64) api.OldSiteState {
 
 func (s *shardReporter) readTraces(ctx context.Context) error {
 	s.decided, s.requeued = make(map[api.MsgID]api.OldSiteState), make(map[api.MsgID]requeued)
-	if s.Placed == count(s.New) && len(s.Left)+len(s.Decided) == 0 {
+	if s.Placed == count(s.New) && len(s.Left)+len(s.Decided) == 0 && s.hidden == 0 {
 		return nil
 	}
 	return s.events(ctx, func(e *event.Timed) error {
@@ -61,6 +61,7 @@ func (s *shardReporter) applyEvent(e *event.Timed) {
 		}
 	case event.Rewound:
 		s.deleted.remove(span)
+		s.rewound = true
 	case event.Expired:
 		s.expired.add(span)
 	case event.Cleared:
