@@ -94,8 +94,7 @@ func Decide(self *Node, responses []Node) Decision {
 // Missing returns the nodes of list that are not in present. A bootstrap needs both a response and a promise from every node, so it
 // waits until the result is empty.
 func Missing(list, present []api.NodeID) []api.NodeID {
-	missing := slices.DeleteFunc(slices.Clone(list), func(id api.NodeID) bool { return slices.Contains(present, id) })
-	return missing
+	return slices.DeleteFunc(slices.Clone(list), func(id api.NodeID) bool { return slices.Contains(present, id) })
 }
 
 // excludedByRecovery reports whether n has returned with its old disk after its cluster was recovered without it.

@@ -33,9 +33,8 @@ func (b *Broker) beginFeedChange(unit api.ShardID, c *command.FeedHeader) {
 	if t.feed.Before(c.Feed) && c.Number == 1 {
 		t.role, t.feed, t.next = Seeding, c.Feed, 1
 	}
-	wanted := c.Number == t.next
-	if t.feed == c.Feed && wanted {
-		t.next = max(t.next, c.Number+1)
+	if t.feed == c.Feed && c.Number == t.next {
+		t.next++
 		b.current.ownership = t
 		b.changesApplied++
 	}
