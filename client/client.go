@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	requestClient = "SDK_GO_CMQ_1.0"
+	requestClient = "SDK_GO_CMQ_1.0" // servers send the reasons of errors to clients with this prefix
 	formType      = "application/x-www-form-urlencoded"
 	defaultPath   = "/v2/index.php"
 
@@ -409,7 +409,7 @@ func (c *Client) roundTrip(ctx context.Context, to *endpoint, action string, par
 	case err != nil:
 		return &TransportError{Endpoint: to.URL, Action: action, Sent: true, Err: err}
 	case code != 0:
-		refused := newError(action, code, message, requestID)
+		refused := newError(action, code, message, requestID).withCause(causeIn(answer))
 		c.keys.noteRefusal(signer.SecretID, refused)
 		return refused
 	}

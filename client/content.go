@@ -243,5 +243,5 @@ func foundNoBody(err error) bool {
 	const emptyBody, batchSize = 10120, 10370
 	var refused *Error
 	return errors.As(err, &refused) && (refused.Module == emptyBody ||
-		(refused.Module == batchSize || refused.Module == missingParameter) && strings.Contains(refused.Message, "msgBody"))
+		(refused.Module == batchSize || refused.Module == missingParameter) && slices.Contains(refused.Args(), "msgBody"))
 }

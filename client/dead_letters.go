@@ -188,7 +188,7 @@ func (q *Queue) Resend(ctx context.Context, id string, o ResendOptions) (*Resent
 	}
 	err := q.c.call(ctx, "ResendMessage", params, onlyUnsent, &out)
 	var refused *Error
-	if len(o.Attributes) > 0 && errors.As(err, &refused) && refused.Module == missingParameter && strings.Contains(refused.Message, "queueName") {
+	if len(o.Attributes) > 0 && errors.As(err, &refused) && refused.Module == missingParameter && slices.Contains(refused.Args(), "queueName") {
 		return nil, ErrAttributesUnsupported
 	}
 	if err != nil {

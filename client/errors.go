@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // Error is the error for a request that the service has rejected.
@@ -14,6 +15,13 @@ type Error struct {
 	Message   string // "message" without that number
 	RequestID string // empty in the Err values below
 	Action    string // the rejected action; empty in the Err values below
+
+	// Reason names the error, such as "rate_quota", and tells errors with the same numbers apart. It is empty for
+	// ErrNoMessage and in the Err values below, and may be empty until the servers have finalized release 0.5.0.
+	Reason string
+
+	args       string // a JSON array; with a slice, Error would not be comparable
+	retryAfter time.Duration
 }
 
 // Error returns the action, the message, both codes and the request id.

@@ -20,14 +20,17 @@ import (
 	"github.com/opencmq/cmq/internal/frontend/cmqhttp"
 	"github.com/opencmq/cmq/internal/frontend/cmqtcp"
 	"github.com/opencmq/cmq/internal/frontend/frontendtest"
+	"github.com/opencmq/cmq/internal/iam/quota"
 	"github.com/opencmq/cmq/test/memnet"
 )
 
 // startFrontends runs the server's HTTP and TCP front ends on loopback addresses, with an in-memory backend, and returns the HTTP
 // endpoint.
 func startFrontends(t *testing.T) string {
-	return startFrontendsOn(t, func(addr string) (net.Listener, error) { return net.Listen("tcp", addr) })
+	return startFrontendsOn(t, listenTCP, nil)
 }
+
+func listenTCP(addr string) (net.Listener, error) { return net.Listen("tcp", addr) }
 
 // newClientInMemory starts the front ends on an in-memory network, and returns a client for them. A test on virtual time needs that, because
 // the clock of testing/synctest stands still while a goroutine waits for a real socket.
@@ -35,11 +38,11 @@ func newClientInMemory(t *testing.T, opts ...client.Option) *client.Client {
 	network := &memnet.Network{Buffer: 256 << 10}
 	overHTTP := client.WithHTTPClient(&http.Client{Transport: &http.Transport{DialContext: network.Dial}})
 	overTCP := client.WithDialer(func(ctx context.Context, addr string) (net.Conn, error) { return network.Dial(ctx, "tcp", addr) })
-	return newClient(t, startFrontendsOn(t, network.Listen), append([]client.Option{overHTTP, overTCP}, opts...)...)
+	return newClient(t, startFrontendsOn(t, network.Listen, nil), append([]client.Option{overHTTP, overTCP}, opts...)...)
 }
 
-// startFrontendsOn is startFrontends with another function for opening the listeners.
-func startFrontendsOn(t *testing.T, listen func(addr string) (net.Listener, error)) string {
+// startFrontendsOn is startFrontends with another function for opening the listeners. quotas may be nil.
+func startFrontendsOn(t *testing.T, listen func(addr string) (net.Listener, error), quotas *quota.Limiter) string {
 	backend := frontendtest.New(t, clock.Real())
 	listener, err := listen("127.0.0.1:0")
 	require.NoError(t, err)
@@ -48,10 +51,10 @@ func startFrontendsOn(t *testing.T, listen func(addr string) (net.Listener, erro
 	require.NoError(t, backend.Meta.PutNode(t.Context(), api.Node{ID: frontendtest.Node, TCP: listener.Addr().String()}))
 	log, keys := slog.New(slog.DiscardHandler), frontendtest.OneKey(testID, testKey, "me")
 	producers := frontend.NewProducers(frontendtest.Node, backend, log)
-	tcp := cmqtcp.New(cmqtcp.Config{Backend: frontend.NewBackend(backend), Keys: keys, Producers: producers, Logger: log})
+	tcp := cmqtcp.New(cmqtcp.Config{Backend: frontend.NewBackend(backend), Keys: keys, Quotas: quotas, Producers: producers, Logger: log})
 	served := make(chan error, 1)
 	go func() { served <- tcp.Serve(listener) }()
-	handler := cmqhttp.New(cmqhttp.Config{Backend: frontend.NewBackend(backend), Keys: keys, Logger: log})
+	handler := cmqhttp.New(cmqhttp.Config{Backend: frontend.NewBackend(backend), Keys: keys, Quotas: quotas, Logger: log})
 	srv := &httptest.Server{Listener: httpListener, Config: &http.Server{Handler: handler}}
 	srv.Start()
 	t.Cleanup(func() {

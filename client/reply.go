@@ -184,9 +184,10 @@ func (m *Message) origin() *Origin {
 
 func decodeHandleError(action string, s *scanner) HandleError {
 	var (
-		h    HandleError
-		code int
-		text string
+		h     HandleError
+		code  int
+		text  string
+		cause wire.Cause
 	)
 	s.members(func(key []byte) {
 		switch string(key) {
@@ -197,9 +198,9 @@ func decodeHandleError(action string, s *scanner) HandleError {
 		case "receiptHandle", "msgId":
 			h.Handle = s.str()
 		default:
-			s.skip()
+			decodeCause(&cause, s, key)
 		}
 	})
-	h.Err = newError(action, code, text, "")
+	h.Err = newError(action, code, text, "").withCause(cause)
 	return h
 }

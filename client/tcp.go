@@ -222,7 +222,7 @@ func (t *tcpCarrier) outcome(action string, conn *link.Conn, call *link.Call, er
 		return t.failure(action, err)
 	}
 	if r := call.Answer.Result; r != 0 {
-		refused := refusal(action, r, call.Answer.Error)
+		refused := refusal(action, r, call.Answer.Error).withCause(call.Answer.Cause)
 		t.c.keys.noteRefusal(conn.SecretID, refused)
 		if otherSiteMayServe(refused) {
 			t.routes.detours.Refused(call.Request.Name, t.pool.Target(conn.Addr()))
@@ -245,7 +245,7 @@ func (t *tcpCarrier) failure(action string, err error) error {
 	case errors.As(err, &missing):
 		return missing
 	case errors.As(err, &refused):
-		err = refusal(action, refused.Code, refused.Text)
+		err = refusal(action, refused.Code, refused.Text).withCause(refused.Cause)
 		t.c.keys.noteRefusal(refused.SecretID, err)
 	case errors.As(err, &broken):
 		cause := broken.Err
@@ -546,7 +546,8 @@ func (t *tcpCarrier) withHandles(ctx context.Context, action string, call *link.
 	}
 	batch := &BatchError{Refusal: refused}
 	for _, f := range call.Answer.Failed {
-		batch.Failed = append(batch.Failed, HandleError{Handle: strconv.FormatUint(f.Handle, 10), Err: refusal(action, f.Code, f.Text)})
+		failure := refusal(action, f.Code, f.Text).withCause(f.Cause)
+		batch.Failed = append(batch.Failed, HandleError{Handle: strconv.FormatUint(f.Handle, 10), Err: failure})
 	}
 	return batch
 }

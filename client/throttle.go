@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
-	"strconv"
-	"strings"
 	"time"
 )
 
@@ -27,19 +25,13 @@ func RetryAfter(err error) time.Duration {
 	if !errors.As(err, &refused) || !refused.Is(ErrThrottled) {
 		return 0
 	}
-	_, rest, _ := strings.Cut(refused.Message, "; try again in ")
-	digits, _, _ := strings.Cut(rest, " ms")
-	ms, notNumber := strconv.ParseUint(digits, 10, 32)
-	if notNumber != nil {
-		return 0
-	}
-	return time.Duration(ms) * time.Millisecond
+	return refused.explained().retryAfter
 }
 
 // exceedsRate reports whether a request was rejected by a rate quota, which recovers with time, unlike the quota of connections.
 func exceedsRate(err error) bool {
 	var refused *Error
-	return RetryAfter(err) > 0 && errors.As(err, &refused) && strings.Contains(refused.Message, " a second; ")
+	return RetryAfter(err) > 0 && errors.As(err, &refused) && refused.explained().Reason == reasonRateQuota
 }
 
 // callerWaits is the key of a context value that makes a call return at once when it exceeds a rate quota, because its caller has a retry loop.

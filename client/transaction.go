@@ -148,7 +148,8 @@ func (t *tcpCarrier) confirm(ctx context.Context, queue string, decisions []Deci
 	failed := &ConfirmError{}
 	for _, d := range call.Answer.Decisions {
 		if d.Code != 0 {
-			failed.Failed = append(failed.Failed, UnconfirmedMessage{strconv.FormatUint(d.ID, 10), refusal("Confirm", d.Code, d.Text)})
+			failure := refusal("Confirm", d.Code, d.Text).withCause(d.Cause)
+			failed.Failed = append(failed.Failed, UnconfirmedMessage{strconv.FormatUint(d.ID, 10), failure})
 		}
 	}
 	if len(failed.Failed) > 0 {

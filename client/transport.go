@@ -111,7 +111,7 @@ func statusError(status int, answer []byte) error {
 		RequestID string
 	}
 	if json.Unmarshal(answer, &refusal) == nil && refusal.Code != 0 {
-		e := newError("", refusal.Code, refusal.Message, refusal.RequestID)
+		e := newError("", refusal.Code, refusal.Message, refusal.RequestID).withCause(causeIn(answer))
 		switch {
 		case status == http.StatusServiceUnavailable:
 			return NotSent(e)

@@ -49,7 +49,7 @@ var explanations = []explained{
 	{ErrKeyExpired, "", ""},
 	{ErrKeyUnknown, "", "Check `SecretId`, and that the client connects to the intended cluster."},
 	{ErrTLSRequired, "`tls.required` is set. The HTTP status is 400.", ""},
-	{ErrThrottled, "The server is overloaded, or the account has exceeded a quota.", ""},
+	{ErrThrottled, "The server is overloaded, or the account has exceeded a quota (reasons `rate_quota` and `connection_quota`).", ""},
 	{ErrTryAnotherNode, "The node may also have just started.", ""},
 	{ErrBodyTimeout("HOW MUCH"), "The request body arrived too slowly: at less than 1 KB per second, with a pause of 30 s, or not completely within 5 minutes.", ""},
 	{ErrUpgradePending, "", ""},
@@ -196,6 +196,9 @@ programs compare them. The command line explains an error in its own words, and 
 
 The TCP protocol returns only the number in parentheses, and has [two more results](tcp-protocol.md#log-in).
 
+Over TCP, in the Go SDK and in the JSON output of commands, an error also has a reason that names it, the values in its text, and for
+a quota the time to wait. Code 7000 has none.
+
 To identify an error, compare both numbers, because some numbers are used for several errors. Later releases may add errors.
 A program should handle an unknown error by its ` + "`code`" + `:
 
@@ -213,8 +216,8 @@ A program should handle an unknown error by its ` + "`code`" + `:
 
 A word in capitals in a text, such as NAME, is a placeholder.
 
-| Code | Number and text | Explanation |
-|---|---|---|
+| Code | Number and text | Reason | Explanation |
+|---|---|---|---|
 `
 
 func TestErrorsPageIsCurrent(t *testing.T) {
@@ -225,7 +228,7 @@ func TestErrorsPageIsCurrent(t *testing.T) {
 	page := bytes.NewBufferString(errorsHead)
 	for _, r := range rows {
 		explanation := strings.TrimSpace(r.meaning + " " + r.remedy)
-		fmt.Fprintf(page, "| %d | `(%d)` %s | %s |\n", r.err.Code, r.err.Module, r.err.Text, explanation)
+		fmt.Fprintf(page, "| %d | `(%d)` %s | `%s` | %s |\n", r.err.Code, r.err.Module, r.err.Text, r.err.Reason, explanation)
 	}
 	checkPage(t, "cmq/errors.md", page.Bytes())
 }

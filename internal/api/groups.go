@@ -2,7 +2,6 @@ package api
 
 import (
 	"cmp"
-	"fmt"
 	"time"
 )
 
@@ -121,8 +120,8 @@ func (a *QueueAttributes) CheckMessage(keys MessageKeys, delay time.Duration) *E
 // from its send; elsewhere it counts from the end of the delay.
 func (a *QueueAttributes) CheckDelayAgainstAge(delay time.Duration) *Error {
 	if limit := a.DeadLetter.MaxTimeToLive; a.Groups.FIFO && a.DeadLetter.LimitsAge() && delay >= limit {
-		return ErrUnsupported(fmt.Sprintf("a delay of %v is not less than maxTimeToLive (%v), so the FIFO queue would dead-letter the message "+
-			"before its delivery; shorten the delay, or raise maxTimeToLive", delay, limit))
+		return ErrUnsupported("a delay of %v is not less than maxTimeToLive (%v), so the FIFO queue would dead-letter the message "+
+			"before its delivery; shorten the delay, or raise maxTimeToLive", delay, limit)
 	}
 	return nil
 }

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"slices"
 	"strconv"
 )
@@ -110,10 +109,10 @@ func (m *MessageAttributes) addTyped(text JSONText) *Error {
 	}
 	var list []TypedAttribute
 	if err := unmarshalStrictly([]byte(text), &list); err != nil {
-		return ErrAttributes(fmt.Sprintf("msgAttributes must be a JSON list of objects with name, type, and value or valueBase64: %.200v", err))
+		return ErrAttributes("msgAttributes must be a JSON list of objects with name, type, and value or valueBase64: %.200v", err)
 	}
 	if len(list) > MaxAttributes {
-		return ErrAttributes(fmt.Sprintf("msgAttributes has %d attributes; a message can have %d", len(list), MaxAttributes))
+		return ErrAttributes("msgAttributes has %d attributes; a message can have %d", len(list), MaxAttributes)
 	}
 	sortByName(list)
 	for i, a := range list {
@@ -122,7 +121,7 @@ func (m *MessageAttributes) addTyped(text JSONText) *Error {
 		}
 		conflicts := func(header TypedAttribute) bool { return header.Name == a.Name && !bytes.Equal(header.Value, a.Value) }
 		if i > 0 && list[i-1].Name == a.Name || slices.ContainsFunc(m.Typed, conflicts) {
-			return ErrAttributes(fmt.Sprintf("the attribute %.64q has two values in msgAttributes and msgHeaders; remove one", a.Name))
+			return ErrAttributes("the attribute %.64q has two values in msgAttributes and msgHeaders; remove one", a.Name)
 		}
 	}
 	headers := m.Typed
@@ -137,7 +136,7 @@ func (m *MessageAttributes) setSystem(text JSONText) *Error {
 	}
 	var system SystemAttributes
 	if err := unmarshalStrictly([]byte(text), &system); err != nil {
-		return ErrAttributes(fmt.Sprintf("msgSystemAttributes must be a JSON object with AWSTraceHeader, Subject or MessageStructure: %.200v", err))
+		return ErrAttributes("msgSystemAttributes must be a JSON object with AWSTraceHeader, Subject or MessageStructure: %.200v", err)
 	}
 	m.SystemAttributes = system
 	return system.check()

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"fmt"
 	"math"
 	"slices"
 	"strconv"
@@ -224,7 +223,7 @@ func (m Metric) MarshalText() ([]byte, error) { return []byte(m.String()), nil }
 func (m *Metric) UnmarshalText(name []byte) error {
 	i := slices.IndexFunc(metrics[:], func(info MetricInfo) bool { return info.Name == string(name) })
 	if i < 0 {
-		return fmt.Errorf("there is no metric %.64q; cmq history --help lists them", name)
+		return Errorf("there is no metric %.64q; cmq history --help lists them", name)
 	}
 	*m = Metric(i)
 	return nil
@@ -244,9 +243,9 @@ func (s Scope) Metrics() (list []Metric) {
 func (s Scope) Check(m Metric) error {
 	switch {
 	case !slices.Contains(Scopes, s):
-		return fmt.Errorf("there is no scope %.64q; use one of %v", s, Scopes)
+		return Errorf("there is no scope %.64q; use one of %v", s, Scopes)
 	case !slices.Contains(metrics[m].Scopes, s):
-		return fmt.Errorf("scope %s has no metric %q; it has %v", s, m, s.Metrics())
+		return Errorf("scope %s has no metric %q; it has %v", s, m, s.Metrics())
 	}
 	return nil
 }

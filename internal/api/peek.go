@@ -64,10 +64,10 @@ func (p *Peek) CheckSize() *Error {
 		}
 	}
 	if size > MaxSearchBytes {
-		return ErrUnsupported(fmt.Sprintf("the texts to search for have %d bytes together, and the limit is %d; search for a part of the text", size, MaxSearchBytes))
+		return ErrUnsupported("the texts to search for have %d bytes together, and the limit is %d; search for a part of the text", size, MaxSearchBytes)
 	}
 	if steps, _ := p.JSON.steps(); len(steps) > MaxJSONPathSteps {
-		return ErrUnsupported(fmt.Sprintf("the JSON path has %d steps, and the limit is %d; search for a word instead", len(steps), MaxJSONPathSteps))
+		return ErrUnsupported("the JSON path has %d steps, and the limit is %d; search for a word instead", len(steps), MaxJSONPathSteps)
 	}
 	return nil
 }

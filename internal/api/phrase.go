@@ -1,8 +1,10 @@
 package api
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 	"time"
 
@@ -12,9 +14,9 @@ import (
 // Phrase is an English text together with the format and the arguments that it was made of. The console translates it
 // by its format, as gettext does, and programs read its arguments. A Phrase is never modified.
 type Phrase struct {
-	Text   string   `json:"text"`
-	Format string   `json:"format,omitempty"` // empty: Text is a value, such as a name, or comes from an older release
-	Args   []Phrase `json:"args,omitempty"`   // one for each verb of Format
+	Text   string
+	Format string   // empty: Text is a value, such as a name, or comes from an older release
+	Args   []Phrase // one for each verb of Format
 }
 
 // DurationFormat is the Format of an argument whose Text is a time.Duration.
@@ -25,7 +27,26 @@ func Phrasef(format string, args ...any) Phrase {
 	if len(args) == 0 {
 		return Fixed(format)
 	}
-	return Phrase{fmt.Sprintf(format, args...), format, phraseArgs(format, args)}
+	return newPhrase(fmt.Sprintf(format, args...), format, args)
+}
+
+// Errorf is fmt.Errorf for an error that keeps its Phrase.
+func Errorf(format string, args ...any) error {
+	err := fmt.Errorf(format, args...)
+	return &wordedError{err, newPhrase(err.Error(), format, args)}
+}
+
+type wordedError struct {
+	error
+	Phrase
+}
+
+func (e *wordedError) Unwrap() error { return e.error }
+
+// Worded is an error that has a Phrase.
+type Worded interface {
+	error
+	Wording() Phrase
 }
 
 // Fixed returns a Phrase without arguments.
@@ -33,7 +54,7 @@ func Fixed(text string) Phrase { return Phrase{Text: text, Format: text} }
 
 func (p Phrase) String() string { return p.Text }
 
-// Wording returns p. Errors that embed a Phrase get this method, through which PhraseOf finds it.
+// Wording returns p. It makes an error that embeds a Phrase a Worded.
 func (p Phrase) Wording() Phrase { return p }
 
 // Then returns p, followed by a colon and the details.
@@ -41,9 +62,29 @@ func (p Phrase) Then(details Phrase) Phrase {
 	return Phrase{p.Text + ": " + details.Text, "%s: %s", []Phrase{p, details}}
 }
 
+// JoinPhrases is strings.Join for phrases.
+func JoinPhrases(list []Phrase, separator string) Phrase {
+	texts, verbs := make([]string, len(list)), make([]string, len(list))
+	for i, p := range list {
+		texts[i], verbs[i] = p.Text, "%s"
+	}
+	return Phrase{strings.Join(texts, separator), strings.Join(verbs, separator), list}
+}
+
+// AppendValues appends the names and numbers in p, in the order of its text.
+func (p Phrase) AppendValues(values []string) []string {
+	for _, arg := range p.Args {
+		if arg.Format == "" || arg.Format == DurationFormat {
+			values = append(values, arg.Text)
+		}
+		values = arg.AppendValues(values)
+	}
+	return values
+}
+
 // PhraseOf returns the message of an error, without the number that an *Error puts before it.
 func PhraseOf(err error) Phrase {
-	if worded, ok := err.(interface{ Wording() Phrase }); ok {
+	if worded, ok := err.(Worded); ok {
 		return worded.Wording()
 	}
 	if cause := errors.Unwrap(err); cause != nil {
@@ -54,7 +95,7 @@ func PhraseOf(err error) Phrase {
 	return Fixed(err.Error())
 }
 
-func phraseArgs(format string, args []any) []Phrase {
+func newPhrase(text, format string, args []any) Phrase {
 	list, next := make([]Phrase, 0, len(args)), 0
 	for _, verb, rest := CutVerb(format); verb != ""; _, verb, rest = CutVerb(rest) {
 		if flags, index, explicit := strings.Cut(verb, "["); explicit { // as in %[1]s
@@ -65,7 +106,10 @@ func phraseArgs(format string, args []any) []Phrase {
 		}
 		next++
 	}
-	return list
+	if len(list) == 1 && (format == "%s" || format == "%v") { // the argument is the whole message
+		return Phrase{text, cmp.Or(list[0].Format, text), list[0].Args}
+	}
+	return Phrase{text, format, list}
 }
 
 func phraseArg(verb string, arg any) Phrase {
@@ -76,6 +120,10 @@ func phraseArg(verb string, arg any) Phrase {
 		return PhraseOf(arg)
 	case time.Duration:
 		return Phrase{Text: fmt.Sprintf(verb, arg), Format: DurationFormat}
+	case int64:
+		if verb == "%d" {
+			return Phrase{Text: strconv.FormatInt(arg, 10)}
+		}
 	case string:
 		if verb == "%s" {
 			return Phrase{Text: arg}

@@ -45,11 +45,15 @@ func (e *Error) Equal(form *Error) bool {
 		return false
 	}
 	if e.Reason == "" { // below level 5, only the text tells
-		details, same := strings.CutPrefix(e.Text, form.Text)
+		details, same := strings.CutPrefix(e.Text, strings.TrimSuffix(form.Text, ": "))
 		return same && (details == "" || strings.HasPrefix(details, ": "))
 	}
 	return e.Reason == form.Reason
 }
+
+// ShowsReason reports whether clients get the reason of e, which may be nil. The reply to an empty poll is the most
+// frequent of all, and its number says everything.
+func (e *Error) ShowsReason() bool { return e != nil && e.Reason != "" && !e.Is(ErrNoMessage) }
 
 // Because returns e with details after its text. The reason stays the same.
 func (e *Error) Because(format string, args ...any) *Error {

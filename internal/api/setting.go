@@ -301,7 +301,8 @@ func (s *Setting) parseMapChange(text string) *Error {
 
 // Refusal returns ErrParameterRange for the setting, with a reason.
 func (s *Setting) Refusal(why string) *Error {
-	return ErrParameterRange(s.Name).Because("%s", Fixed(why))
+	refusal := ErrParameterRange(s.Name)
+	return refusal.Variant("setting_value", refusal.Then(Fixed(why)))
 }
 
 // appendSharedSettings appends the last rows of a queue and of a topic.

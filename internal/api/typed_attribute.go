@@ -44,7 +44,7 @@ func (a *TypedAttribute) Check() *Error {
 	default:
 		return nil
 	}
-	return ErrAttributes(fmt.Sprintf("the attribute %.64q must have %s", a.Name, rule))
+	return ErrAttributes("the attribute %.64q must have %s", a.Name, rule)
 }
 
 // attributeJSON is the JSON form of a TypedAttribute.

@@ -1,12 +1,14 @@
 package cli
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
 
 	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/cli/advice"
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/exit"
@@ -20,6 +22,10 @@ type jsonError struct {
 		Code      int    `json:"code,omitempty"`
 		Module    int    `json:"module,omitempty"`
 		RequestID string `json:"requestId,omitempty"`
+
+		Reason     string   `json:"reason,omitempty"`
+		Args       []string `json:"reasonArgs,omitempty"`
+		RetryAfter int64    `json:"retryAfterMs,omitempty"`
 	} `json:"error"`
 }
 
@@ -38,6 +44,11 @@ func reportError(a *app.App, err error) {
 	if refused, ok := errors.AsType[*client.Error](err); ok {
 		problem = err.Error() // the text of release 0.1.0, because programs may match the service's wording
 		j.Error.Code, j.Error.Module, j.Error.RequestID = refused.Code, refused.Module, refused.RequestID
+		j.Error.Reason, j.Error.Args = refused.Reason, refused.Args()
+		j.Error.RetryAfter = client.RetryAfter(err).Milliseconds()
+	} else if refused, ok := errors.AsType[*adminapi.Error](err); ok && refused.Details != nil {
+		j.Error.Reason, j.Error.Args = cmp.Or(refused.Details.Reason, string(refused.Code)), refused.Details.AppendValues(nil)
+		j.Error.RetryAfter = refused.Details.RetryAfter.Milliseconds()
 	}
 	j.Error.Message = advice.MaskPasswords(advice.Join(problem, do))
 	json.NewEncoder(a.Stdout).Encode(j) // stdout may be closed; stderr has the text already

@@ -2,7 +2,6 @@ package frontend
 
 import (
 	"context"
-	"fmt"
 	"net"
 	"net/netip"
 	"strconv"
@@ -80,11 +79,14 @@ type Denied struct {
 }
 
 // Error names the user, key, action and resource.
-func (d *Denied) Error() string {
+func (d *Denied) Error() string { return d.Wording().Text }
+
+// Wording implements api.Worded.
+func (d *Denied) Wording() api.Phrase {
 	if d.Sharing != nil {
-		return fmt.Sprintf("%s belongs to account %s, which shares it with the preset %s; that preset lacks the permission %s", d.resourceName(), d.Sharing.Owner, d.Sharing.Preset, permissions[d.Action].Qualified())
+		return api.Phrasef("%s belongs to account %s, which shares it with the preset %s; that preset lacks the permission %s", d.resourceName(), d.Sharing.Owner, d.Sharing.Preset, permissions[d.Action].Qualified())
 	}
-	return fmt.Sprintf("user %s with key %s lacks the permission %s on %s; to see why: cmq access explain --key %s %s %s",
+	return api.Phrasef("user %s with key %s lacks the permission %s on %s; to see why: cmq access explain --key %s %s %s",
 		d.Principal.User(), d.Principal.KeyID(), permissions[d.Action].Qualified(), d.resourceName(), d.Principal.KeyID(), permissions[d.Action], d.Name)
 }
 
@@ -92,15 +94,15 @@ func (d *Denied) Error() string {
 func (d *Denied) Permission() string { return permissions[d.Action].String() }
 
 // resourceName returns the kind and name of the resource.
-func (d *Denied) resourceName() string {
+func (d *Denied) resourceName() api.Phrase {
 	if d.Kind != policy.Queue {
-		return "topic " + d.Name
+		return api.Phrasef("topic %s", d.Name)
 	}
-	return "queue " + d.Name
+	return api.Phrasef("queue %s", d.Name)
 }
 
 // Refusal converts d to an API error.
-func (d *Denied) Refusal() *api.Error { return api.ErrDenied(d.Error()) }
+func (d *Denied) Refusal() *api.Error { return api.ErrDenied("%s", d.Wording()) }
 
 // Unwrap returns the result of Refusal.
 func (d *Denied) Unwrap() error { return d.Refusal() }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -56,7 +55,7 @@ func (b *Backend) ChangeMessage(ctx context.Context, t Target, c MessageChange) 
 	case api.ChangeMove:
 		target, err := b.unguarded.FindQueue(ctx, t.owner, c.Target)
 		if errors.Is(err, api.ErrQueueNotExist) {
-			return was, api.ErrUnsupported("the target queue " + c.Target + " does not exist; create it first")
+			return was, api.ErrUnsupported("the target queue %s does not exist; create it first", c.Target)
 		}
 		if err != nil {
 			return was, err
@@ -185,7 +184,7 @@ func (b *Backend) findMessage(ctx context.Context, shards []api.ShardID, c *Mess
 		text, _ := m.At.MarshalText()
 		positions = append(positions, string(text))
 	}
-	return none, api.ErrUnsupported(fmt.Sprintf("several messages have this id; choose one with --position (position in the API): %s", strings.Join(positions, ", ")))
+	return none, api.ErrUnsupported("several messages have this id; choose one with --position (position in the API): %s", strings.Join(positions, ", "))
 }
 
 // search peeks at one shard after another until it has at least look.Max messages.

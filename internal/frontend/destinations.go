@@ -3,7 +3,6 @@ package frontend
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"math"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -22,7 +21,7 @@ func (g *Guard) checkDestination(t *Target, queue string) error {
 		return denied
 	}
 	if g.unguarded.Shared(t.caller.Principal.Account(), false, queue) != nil {
-		return api.ErrDenied("queue " + queue + " is shared by another account; subscriptions, dead letters and jobs can send messages only to the account's own queues")
+		return api.ErrDenied("queue %s is shared by another account; subscriptions, dead letters and jobs can send messages only to the account's own queues", queue)
 	}
 	return nil
 }
@@ -40,10 +39,10 @@ func (g *Guard) checkIndirect(t *Target, action Action, on api.TraceLocation, ro
 		return nil
 	}
 	if g.canSeeSource(t, on) {
-		role = denied.resourceName() + ", " + role
+		role = denied.resourceName().Text + ", " + role
 	}
 	principal := t.caller.Principal
-	return api.ErrDenied(fmt.Sprintf("user %s with key %s lacks the permission %s on %s", principal.User(), principal.KeyID(), permissions[action].Qualified(), role))
+	return api.ErrDenied("user %s with key %s lacks the permission %s on %s", principal.User(), principal.KeyID(), permissions[action].Qualified(), role)
 }
 
 // checkQueueDestinations checks the dead-letter queue in the settings of a queue.
@@ -205,7 +204,7 @@ func (g *Guard) checkReturn(t *Target, source api.TraceLocation) error {
 	case g.canSeeSource(t, source):
 		return denied
 	default:
-		return api.ErrDenied(fmt.Sprintf("user %s with key %s lacks the permission %s on the source of the dead letters", principal.User(), principal.KeyID(), permissions[action].Qualified()))
+		return api.ErrDenied("user %s with key %s lacks the permission %s on the source of the dead letters", principal.User(), principal.KeyID(), permissions[action].Qualified())
 	}
 }
 

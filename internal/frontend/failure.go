@@ -5,7 +5,6 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/flow"
-	"github.com/opencmq/cmq/internal/iam/quota"
 )
 
 // These errors have the numbers of api.ErrThrottled, because all clients retry after that error.
@@ -49,9 +48,4 @@ func RefusalForName(name string, refusal *api.Error) *api.Error {
 		return api.ErrTopicName
 	}
 	return refusal
-}
-
-// OverQuota returns the API error for a request that exceeds a quota.
-func OverQuota(e *quota.Excess) *api.Error {
-	return api.ErrThrottled.Because("%v", e)
 }

@@ -167,7 +167,7 @@ func refuse(caller *Caller, action Action, name, subscription string) *Denied {
 	if subscription != "" {
 		d.Name += "/" + subscription
 	}
-	caller.Audit.RecordRefusal(api.AuditCount{Actor: caller.actor(), Action: action.String(), On: d.resourceName(), Refusal: "no right"})
+	caller.Audit.RecordRefusal(api.AuditCount{Actor: caller.actor(), Action: action.String(), On: d.resourceName().Text, Refusal: "no right"})
 	return d
 }
 

@@ -44,7 +44,7 @@ func (b *Backend) checkAllQueuesVisible(ctx context.Context, t *Target) error {
 	}
 	_, queues, err := b.unguardedFor(t).ListQueues(ctx, t.owner, "", 0, math.MaxInt)
 	if len(queues) == 0 && !b.canSee(t, "*", "") || slices.ContainsFunc(queues, func(q *api.Queue) bool { return !b.canSee(t, q.Name, "") }) {
-		return api.ErrDenied("the totals of an account need the permission " + permissions[t.action].Qualified() + " on all its queues; name one queue")
+		return api.ErrDenied("the totals of an account need the permission %s on all its queues; name one queue", permissions[t.action].Qualified())
 	}
 	return err
 }

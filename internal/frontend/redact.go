@@ -2,7 +2,6 @@ package frontend
 
 import (
 	"encoding/json"
-	"fmt"
 	"regexp"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -177,8 +176,8 @@ func (g *Guard) redactAgentSubscriptions(t *Target, all []api.AgentSubscription)
 		case s.Push.Secret != "" || api.HasCredentials(s.Endpoint):
 			denied := g.denied(t.caller, ListSubscriptionByAgent, topic, s.Name)
 			if denied != nil {
-				return nil, api.ErrDenied(fmt.Sprintf("subscription %s has credentials, and user %s may not read them; if this is an agent's user, allow it with: "+
-					"cmq user grant %[2]s consumer --topic %s --account %s", denied.Name, t.caller.Principal.User(), topic, t.owner))
+				return nil, api.ErrDenied("subscription %s has credentials, and user %s may not read them; if this is an agent's user, allow it with: "+
+					"cmq user grant %[2]s consumer --topic %s --account %s", denied.Name, t.caller.Principal.User(), topic, t.owner)
 			}
 		}
 		s.Push.DeadLetterName = g.nameOrID(t, s.Push.DeadLetterName, s.Push.DeadLetter)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -52,7 +51,7 @@ var (
 // errDestinationDeleted explains what to do with a dead letter of the target that cannot be resent.
 func errDestinationDeleted(t *Target, m *api.Message) error {
 	command := "cmq queue move-messages " + t.name + " TARGET --id " + m.ID.String() + " --from " + m.Source.Queue.String()
-	return api.ErrUnsupported("the queue or subscription that would get the copy has been deleted; move the dead letter to another queue with: " + command)
+	return api.ErrUnsupported("the queue or subscription that would get the copy has been deleted; move the dead letter to another queue with: %s", command)
 }
 
 // Resend sends the copy, and then deletes the dead letter. So a failure between the two steps loses no message. The traces of both messages
@@ -151,7 +150,7 @@ func (r *Resend) edit(m *api.Message) error {
 		all.Typed = slices.Clone(r.Set)
 		all.AddMissing(others)
 		if len(all.Typed) > api.MaxAttributes {
-			return api.ErrAttributes(fmt.Sprintf("the copy would have %d attributes; a message can have %d", len(all.Typed), api.MaxAttributes))
+			return api.ErrAttributes("the copy would have %d attributes; a message can have %d", len(all.Typed), api.MaxAttributes)
 		}
 		m.Attributes = all.Pack()
 	}
@@ -216,8 +215,8 @@ func (b *Backend) findDeadLetter(ctx context.Context, t Target, r *Resend) (*api
 	case found == nil:
 		return nil, details.At, missing
 	case len(sources) > 1:
-		return nil, details.At, api.ErrUnsupported("dead letters of several sources have this id: " + strings.Join(sources, ", ") +
-			"; choose one source with --from (originalQueueId in the API)")
+		return nil, details.At, api.ErrUnsupported("dead letters of several sources have this id: %s"+
+			"; choose one source with --from (originalQueueId in the API)", strings.Join(sources, ", "))
 	case details.State == api.StateLocked && !r.Keep:
 		return nil, details.At, errNotReady
 	}
@@ -259,7 +258,7 @@ func (b *Backend) sendCopy(ctx context.Context, t Target, source api.TraceLocati
 		return b.unguarded.Start(by, t.owner, q.Name, send, done)
 	})
 	if tooLarge, is := errors.AsType[*api.SizeError](err); is && !b.canSeeQueueName(&t, q.Name) {
-		tooLarge.Destination = "the subscription's queue"
+		tooLarge.Destination = api.Fixed("the subscription's queue")
 	}
 	return reply, err
 }
@@ -274,7 +273,7 @@ func (b *Backend) sendToEndpoint(ctx context.Context, t Target, by api.Caller, s
 	case len(body) == 0:
 		return nil, api.ErrBodyEmpty
 	case len(body) > s.Topic.MaxMsgSize && !fits:
-		return nil, &api.SizeError{Size: len(body), Limit: s.Topic.MaxMsgSize, Destination: "topic " + s.Topic.Name}
+		return nil, &api.SizeError{Size: len(body), Limit: s.Topic.MaxMsgSize, Destination: api.Phrasef("topic %s", s.Topic.Name)}
 	case t.caller.Plaintext && s.Topic.SNS.RequireTLS:
 		return nil, errTopicNeedsTLS
 	}

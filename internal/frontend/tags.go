@@ -3,7 +3,6 @@ package frontend
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -124,10 +123,10 @@ func (g *Guard) checkTagChange(ctx context.Context, t *Target, change *api.MapCh
 		expected[key] = before[key]
 	}
 	if gained := principal.Permissions().GainedByTags(on, policy.Tags(before), policy.Tags(after)); gained != 0 {
-		resource := (&Denied{Kind: on.Kind, Name: t.name}).resourceName()
+		resource := (&Denied{Kind: on.Kind, Name: t.name}).resourceName().Text
 		t.caller.Audit.RecordRefusal(api.AuditCount{Actor: t.caller.actor(), Action: t.action.String(), On: resource, Refusal: "no right"})
-		return nil, api.ErrDenied(fmt.Sprintf("the policies of user %s depend on the tags of %s, and this change could give the user the "+
-			"permission %s; ask a user whose policies do not depend on these tags", principal.User(), resource, gained.Qualified()))
+		return nil, api.ErrDenied("the policies of user %s depend on the tags of %s, and this change could give the user the "+
+			"permission %s; ask a user whose policies do not depend on these tags", principal.User(), resource, gained.Qualified())
 	}
 	// All remaining tags are set again, because Expect cannot tell an empty value from a tag that was removed meanwhile.
 	return &api.MapChange{Expect: api.NewTextMap(expected), Remove: change.Remove, Set: api.NewTextMap(after)}, nil

@@ -17,7 +17,7 @@ import (
 func (r *Router) prepare(q *api.Queue, call api.Call) error {
 	send, isSend := call.(*api.Send)
 	if size := api.LargestMessage(call); size > q.Attributes.MaxMsgSize && !(isSend && send.Oversized) {
-		return &api.SizeError{Size: size, Limit: q.Attributes.MaxMsgSize, Destination: "queue " + q.Name}
+		return &api.SizeError{Size: size, Limit: q.Attributes.MaxMsgSize, Destination: api.Phrasef("queue %s", q.Name)}
 	}
 	switch c := call.(type) {
 	case *api.OpenSession:

@@ -92,7 +92,7 @@ func unpublishable(t *api.Topic, publish *api.Publish) error {
 		return api.ErrRoutingKey
 	}
 	if size := api.LargestMessage(publish); size > t.MaxMsgSize {
-		return &api.SizeError{Size: size, Limit: t.MaxMsgSize, Destination: "topic " + t.Name}
+		return &api.SizeError{Size: size, Limit: t.MaxMsgSize, Destination: api.Phrasef("topic %s", t.Name)}
 	}
 	return nil
 }

@@ -147,6 +147,7 @@ func publishTo(seqno int64, topic string, bodies ...string) *pb.CMQProto {
 func frameText(m *pb.CMQProto) string {
 	m = proto.Clone(m).(*pb.CMQProto)
 	m.Seqno, m.Cmd = nil, nil
+	pb.RemoveReasons(m)
 	line, _ := prototext.MarshalOptions{AllowPartial: true}.Marshal(m)
 	return strings.Join(strings.Fields(string(line)), " ")
 }

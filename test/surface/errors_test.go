@@ -23,6 +23,7 @@ func TestSurfaceOfErrors(t *testing.T) {
 	ast.Inspect(catalogue, func(n ast.Node) bool {
 		if made, is := n.(*ast.CallExpr); is && text(made.Fun) == "entry" {
 			lines = append(lines, text(made.Args[0])+" "+text(made.Args[1])+" "+joined(made.Args[3]))
+			lines = append(lines, text(made.Args[0])+" "+text(made.Args[1])+" has the reason "+joined(made.Args[2]))
 		}
 		return true
 	})

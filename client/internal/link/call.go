@@ -54,9 +54,10 @@ func (e *Error) Unwrap() error { return e.Err }
 
 // Refused means that a server has rejected the credentials.
 type Refused struct {
-	Addr string
-	Code int32 // module code
-	Text string
+	Addr  string
+	Code  int32 // module code
+	Text  string
+	Cause wire.Cause
 
 	SecretID string // of the rejected login
 }

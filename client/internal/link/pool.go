@@ -352,7 +352,7 @@ func (p *Pool) authorize(ctx context.Context, c *Conn, nc net.Conn) error {
 		return &Error{Addr: c.addr, Err: fmt.Errorf("authentication: %w", err)} // the caller's request was not sent
 	}
 	if r := call.Answer.Result; r != 0 && r != wire.AlreadyAuthorized {
-		return &Refused{Addr: c.addr, Code: r, Text: call.Answer.Error, SecretID: c.SecretID}
+		return &Refused{Addr: c.addr, Code: r, Text: call.Answer.Error, Cause: call.Answer.Cause, SecretID: c.SecretID}
 	}
 	return nil
 }

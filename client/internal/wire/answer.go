@@ -10,6 +10,7 @@ type Answer struct {
 	Cmd       Cmd
 	Result    int32  // 3: 0 or the module code of an error
 	Error     string // 4
+	Cause     Cause
 	IDs       []uint64
 	Messages  []Message
 	Failed    []Failure  // handles of BatchDelete that were refused
@@ -20,6 +21,25 @@ type Answer struct {
 	KeysAccepted     bool     // 10006: the server knows the keys of a send or publish
 	Duplicates       int      // 10007: the number of messages that were not stored, because they were duplicates
 	DuplicateIndexes []uint64 // 10008
+}
+
+// Cause is what servers from release 0.5.0 on add to the number and the text of an error.
+type Cause struct {
+	Reason       string   // 10009
+	Args         []string // 10010
+	RetryAfterMs uint32   // 10011
+}
+
+// read takes the current field, if it belongs to c.
+func (c *Cause) read(f *fields) {
+	switch {
+	case f.is(10009, kindBytes):
+		c.Reason = string(f.data)
+	case f.is(10010, kindBytes):
+		c.Args = append(c.Args, string(f.data))
+	case f.is(10011, kindVarint):
+		c.RetryAfterMs = uint32(f.value)
+	}
 }
 
 // Message is one delivery. Times are Unix seconds.
@@ -44,6 +64,7 @@ type Failure struct {
 	Handle uint64
 	Code   int32
 	Text   string
+	Cause  Cause
 }
 
 // QueryBody identifies the prepared message that a server asks about.
@@ -113,6 +134,8 @@ func (a *Answer) Decode(body []byte) error {
 			a.DuplicateIndexes = append(a.DuplicateIndexes, f.value)
 		case f.is(223, kindBytes):
 			f.err = a.Query.decode(f.data)
+		default:
+			a.Cause.read(&f)
 		}
 	}
 	if f.err != nil {
@@ -192,6 +215,8 @@ func (a *Answer) failure(data []byte) error {
 			r.Code = int32(f.value)
 		case f.is(3, kindBytes):
 			r.Text = string(f.data)
+		default:
+			r.Cause.read(&f)
 		}
 	}
 	a.Failed = append(a.Failed, r)
@@ -212,6 +237,8 @@ func (a *Answer) decision(data []byte) error {
 			d.Code = int32(f.value)
 		case f.is(4, kindBytes):
 			d.Text = string(f.data)
+		default:
+			d.Cause.read(&f)
 		}
 	}
 	a.Decisions = append(a.Decisions, d)

@@ -60,6 +60,7 @@ type Decision struct {
 	State State
 	Code  int32
 	Text  string
+	Cause Cause
 }
 
 // bodyField returns the field number of a command's body in CMQProto, or 0 if the command has no body.

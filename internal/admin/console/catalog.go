@@ -16,16 +16,17 @@ type catalog struct {
 	Code  string // the language code that browsers use
 	texts map[string]string
 
-	terms       map[string]string   // empty for English
-	serverTexts func() []serverText // compiled on first use; empty for English
+	terms       map[string]string // empty for English
+	serverTexts map[string]string // by format; empty for English
+	formats     []string          // see matchableFormats
 }
 
 // languages returns all catalogs. The first is the default.
 var languages = sync.OnceValue(func() []*catalog { return []*catalog{readCatalog("en"), readCatalog("zh")} })
 
 func readCatalog(code string) *catalog {
-	w := &catalog{Code: code, terms: readTranslations("terms", code)}
-	w.serverTexts = sync.OnceValue(func() []serverText { return compileServerTexts(readTranslations("server", code)) })
+	w := &catalog{Code: code, terms: readTranslations("terms", code), serverTexts: readTranslations("server", code)}
+	w.formats = matchableFormats(w.serverTexts)
 	text, err := catalogFiles.ReadFile("words/" + code + ".json")
 	if err == nil {
 		err = json.Unmarshal(text, &w.texts)

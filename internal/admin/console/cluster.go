@@ -96,7 +96,7 @@ func (v *pageRequest) cluster() (err error) {
 	data := &clusterPage{Sets: map[api.SetID]*setRow{}}
 	data.nodeList, err = v.fetchNodes(nil)
 	if err != nil {
-		data.StaleReason = err.Error()
+		data.StaleReason = v.errorText(err)
 		data.nodeList, err = v.lastKnownNodes()
 		if err != nil {
 			return err

@@ -144,7 +144,7 @@ func (v *pageRequest) heldDeadLetters(q *queueHead) (*heldDeadLetters, error) {
 	look, badFilter := v.filter()
 	from, badPosition := v.position()
 	if err := cmp.Or(badFilter, badPosition); err != nil {
-		v.Bad = cmp.Or(v.Bad, err.Error())
+		v.Bad = cmp.Or(v.Bad, v.errorText(err))
 		return held, nil
 	}
 	found, err := v.summarize(q.Name, look)

@@ -51,15 +51,8 @@ type charts struct {
 	Ticks   []time.Time
 	Days    bool // the period is so long that the ticks need a date
 	LeftOut bool
+	Why     string // why there is no history; empty if there is one
 	err     error
-}
-
-// Why returns the reason why there is no history, or "".
-func (c *charts) Why() string {
-	if c.err == nil {
-		return ""
-	}
-	return errorText(c.err)
 }
 
 // historySource answers history queries about one subject.
@@ -104,6 +97,7 @@ func (v *pageRequest) charts(panels []chartPanel, subject string, ask historySou
 	from, to, ok := parsePeriod(c.Range, now)
 	if !ok {
 		c.err = v.localizedError("bad.range")
+		c.Why = c.err.Error()
 		return c
 	}
 	q := api.HistoryQuery{From: from, To: to, Points: chartPoints}
@@ -116,6 +110,7 @@ func (v *pageRequest) charts(panels []chartPanel, subject string, ask historySou
 		c.History, c.err = ask(q)
 	}
 	if c.err != nil {
+		c.Why = v.errorText(c.err)
 		return c
 	}
 	when := formatFlags("from", c.Range)

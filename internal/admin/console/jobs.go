@@ -74,7 +74,7 @@ func (v *pageRequest) jobs() error {
 func (v *pageRequest) queueJobs(q *queueHead) error {
 	data, err := v.listJobs(q.Name)
 	if err != nil { // show the page anyway: a rewind needs neither other sets nor feature level 2
-		v.Bad = cmp.Or(v.Bad, errorText(err))
+		v.Bad = cmp.Or(v.Bad, v.errorText(err))
 	}
 	data.Sources = v.deadLetterSources(q)
 	v.Commands = []string{"cmq queue move-messages " + q.Name + " TARGET" + v.jobFilterFlags() + " --dry-run"}
@@ -144,7 +144,7 @@ func (v *pageRequest) parseJobOrder(q *queueHead) (order *api.JobSpec, command s
 	}
 	for _, name := range []string{order.Source, order.Target} {
 		if _, err := v.queueNamed(name); name != "" && err != nil {
-			return nil, "", fmt.Errorf("%s: %s", oneLine(name, 64), errorText(err))
+			return nil, "", fmt.Errorf("%s: %s", oneLine(name, 64), v.errorText(err))
 		}
 	}
 	if order.Delete && which == "" && !selects { // all dead letters; the command needs a filter
@@ -224,7 +224,7 @@ func (v *pageRequest) dryRun(q *queueHead, order *api.JobSpec, filters []api.Pee
 	}
 	count := v.t("dry.count", formatNumber(f.Count))
 	if err = cmp.Or(err, unlisted); err != nil {
-		count = v.t("dry.unknown", errorText(err))
+		count = v.t("dry.unknown", v.errorText(err))
 	} else if f.Next != "" {
 		count = v.t("dry.partial", formatNumber(f.Count), formatNumber(f.Searched), q.count())
 	}

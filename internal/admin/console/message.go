@@ -82,7 +82,7 @@ func (v *pageRequest) message(q *queueHead) error {
 	}
 	data := &messagePage{peekedMessage: *m, Trace: trace}
 	if err != nil {
-		data.NoTrace = errorText(err)
+		data.NoTrace = v.errorText(err)
 	}
 	if m.State == api.StateLocked && !m.Retrying {
 		data.Holder, _ = v.lastReceiver(m)

@@ -32,7 +32,7 @@ func (v *pageRequest) messageGroups(q *queueHead) (section groupsSection) {
 		return section
 	}
 	if err != nil {
-		return groupsSection{Error: errorText(err)}
+		return groupsSection{Error: v.errorText(err)}
 	}
 	others := slices.DeleteFunc(largest.Groups, func(g api.GroupStatus) bool {
 		return slices.ContainsFunc(blocked.Groups, func(b api.GroupStatus) bool { return b.GroupID == g.GroupID && b.Priority == g.Priority })

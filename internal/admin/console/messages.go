@@ -207,7 +207,7 @@ func (v *pageRequest) messages(q *queueHead) error {
 		data.Escaped = escapeNonASCII(text)
 	}
 	if err = cmp.Or(badFilter, badGroup, err); err != nil {
-		v.Bad = err.Error()
+		v.Bad = v.errorText(err)
 	} else {
 		data.scanResult, err = v.scan(q.Name, look, pageSize, nil)
 		if err != nil {

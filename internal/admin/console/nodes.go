@@ -50,7 +50,7 @@ func (v *pageRequest) node() error {
 // whyCannotStop returns the reason why a node cannot be stopped now, such as a set that would lose its majority, or "" if it can.
 func (v *pageRequest) whyCannotStop(id api.NodeID) string {
 	if _, err := adminapi.CanStop.Call(v.r.Context(), v.admin(), queryOf("node", id)); err != nil {
-		return err.Error()
+		return v.errorText(err)
 	}
 	return ""
 }

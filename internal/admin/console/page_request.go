@@ -124,7 +124,7 @@ func requireAccountKey(do func(*pageRequest)) func(*pageRequest) {
 			v.askToSignIn("")
 		default:
 			if e := v.config.Quotas.Take(v.Account, int(max(0, v.r.ContentLength))+len(v.r.URL.RawQuery)); e != nil {
-				v.showError(frontend.OverQuota(e))
+				v.showError(e.Refusal())
 				return
 			}
 			do(v)
@@ -146,7 +146,7 @@ func (v *pageRequest) Denied(action, on string) string {
 	caller.Audit = nil
 	name, subscription, _ := strings.Cut(on, "/")
 	if _, denied := v.config.Backend.Authorize(&caller, do, name, subscription); denied != nil {
-		return denied.Error()
+		return v.errorText(denied)
 	}
 	return ""
 }
@@ -261,28 +261,12 @@ func (v *pageRequest) showFailure(status int, key string, err error) {
 		t.Do = v.t(key + ".do")
 	}
 	if err != nil {
-		t.Details = errorText(err)
+		t.Details = v.errorText(err)
 	}
 	if denied, ok := errors.AsType[*frontend.Denied](err); ok {
 		t.Explain = link(v.Up+"why", "action", denied.Permission(), "resource", denied.Name)
 	}
 	v.render(status, "trouble", t.What, t)
-}
-
-// errorText returns the message of an error without the API's numeric codes.
-func errorText(err error) string {
-	var denied *frontend.Denied
-	var tooLarge *api.SizeError
-	var refusal *api.Error
-	switch {
-	case errors.As(err, &denied):
-		return denied.Error()
-	case errors.As(err, &tooLarge):
-		return api.ErrMsgSize.Text + strings.TrimPrefix(tooLarge.Error(), api.ErrMsgSize.Error())
-	case errors.As(err, &refusal):
-		return refusal.Text
-	}
-	return err.Error()
 }
 
 // render writes a page with the given HTTP status.

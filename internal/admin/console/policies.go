@@ -140,7 +140,7 @@ func (v *pageRequest) explainOwn() error {
 func (v *pageRequest) askWhy(q *adminapi.ExplainRequest) *adminapi.ExplainResult {
 	result, err := adminapi.ExplainAccess.Call(v.r.Context(), v.admin(), q)
 	if err != nil {
-		v.Bad = err.Error()
+		v.Bad = v.errorText(err)
 		return nil
 	}
 	return &result

@@ -110,7 +110,7 @@ func (v *pageRequest) deleteQueues() error {
 	for _, name := range names {
 		q, err := v.queueNamed(name)
 		if err != nil {
-			return fmt.Errorf("%s: %s", name, errorText(err))
+			return fmt.Errorf("%s: %s", name, v.errorText(err))
 		}
 		c.Says = append(c.Says, v.t("queues.holds", name, q.count()))
 	}
@@ -120,7 +120,7 @@ func (v *pageRequest) deleteQueues() error {
 	var failed []string
 	for _, name := range names {
 		if err := v.authorizedCall(frontend.DeleteQueue, name, v.config.Backend.DeleteQueue); err != nil {
-			failed = append(failed, name+": "+errorText(err))
+			failed = append(failed, name+": "+v.errorText(err))
 		}
 	}
 	if len(failed) > 0 {

@@ -131,16 +131,16 @@ func (r *route) serve(v *pageRequest) {
 		return
 	}
 	if err := v.resolveAddresses(); err != nil {
-		v.Bad = errorText(err)
+		v.Bad = v.errorText(err)
 	} else if v.r.Method == http.MethodPost {
 		err := r.change(v)
 		if err == nil {
 			return
 		}
-		v.Bad = errorText(err)
+		v.Bad = v.errorText(err)
 	}
 	if err := r.show(v); err != nil {
-		if v.Bad == errorText(err) {
+		if v.Bad == v.errorText(err) {
 			v.Bad = "" // do not show the same error twice
 		}
 		v.showError(err)

@@ -65,7 +65,7 @@ func (v *pageRequest) startJobs(queue string, order api.JobSpec, filters []api.P
 		job := &api.Job{ID: 1 + rand.Uint64N(math.MaxInt64), Spec: &spec}
 		if _, err := v.callAndWait(frontend.StartJob, queue, job); err != nil {
 			if i > 0 {
-				return v.localizedError("dead.partlyRefused", i, len(filters), errorText(err))
+				return v.localizedError("dead.partlyRefused", i, len(filters), v.errorText(err))
 			}
 			return err
 		}

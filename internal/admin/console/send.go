@@ -108,12 +108,12 @@ func (v *pageRequest) store(q *queueHead, m outgoing) error {
 		}
 		if copies > 1 {
 			if excess := v.config.Quotas.Take(v.Account, n*len(body)); excess != nil {
-				return v.localizedError("send.partly", stored, copies, errorText(frontend.OverQuota(excess)))
+				return v.localizedError("send.partly", stored, copies, v.errorText(excess.Refusal()))
 			}
 		}
 		reply, err := v.callAndWait(frontend.SendMessage, q.Name, call)
 		if err != nil && stored > 0 {
-			return v.localizedError("send.partly", stored, copies, errorText(err))
+			return v.localizedError("send.partly", stored, copies, v.errorText(err))
 		} else if err != nil {
 			return err
 		}

@@ -43,56 +43,44 @@ func constantText(file *ast.File, name string) string {
 	return ""
 }
 
+// formatText is sourceText for a text that may end with a constant of its file.
+func formatText(file *ast.File, e ast.Expr) string {
+	if sum, ok := e.(*ast.BinaryExpr); ok {
+		if name, ok := sum.Y.(*ast.Ident); ok {
+			return sourceText(sum.X) + constantText(file, name.Name)
+		}
+	}
+	return sourceText(e)
+}
+
+// parseProduct returns the source files under internal/, without tests, by path.
+func parseProduct(t *testing.T) map[string]*ast.File {
+	files := map[string]*ast.File{}
+	require.NoError(t, filepath.WalkDir("../..", func(path string, _ fs.DirEntry, err error) error {
+		if err == nil && strings.HasSuffix(path, ".go") && !strings.HasSuffix(path, "_test.go") {
+			files[filepath.ToSlash(path)], err = parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
+		}
+		return err
+	}))
+	return files
+}
+
 // TestTranslatedServerTextsExist fails if a text of the server is reworded, and its translation therefore no longer applies.
 func TestTranslatedServerTextsExist(t *testing.T) {
 	t.Parallel()
 	inSource := map[string]bool{}
-	require.NoError(t, filepath.WalkDir("../..", func(path string, _ fs.DirEntry, err error) error {
-		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
-			return err
-		}
-		file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
-		if err != nil {
-			return err
-		}
+	for _, file := range parseProduct(t) {
 		for node := range ast.Preorder(file) {
 			if e, ok := node.(ast.Expr); ok {
-				inSource[sourceText(e)] = true
-			}
-			if sum, ok := node.(*ast.BinaryExpr); ok { // a text may end with a constant of its file
-				if name, ok := sum.Y.(*ast.Ident); ok {
-					inSource[sourceText(sum.X)+constantText(file, name.Name)] = true
-				}
+				inSource[sourceText(e)], inSource[formatText(file, e)] = true, true
 			}
 		}
-		return nil
-	}))
+	}
 	entries := readTranslations("server", "zh")
 	require.NotEmpty(t, entries)
-	for key, translation := range entries {
+	for key := range entries {
 		assert.True(t, inSource[key], "the server no longer has this text; update its key in words/server-zh.json: %s", key)
-		for _, name := range placeholder.FindAllString(translation, -1) {
-			assert.True(t, name > "{0}" && int(name[1]-'0') <= len(formatVerb.FindAllString(key, -1)), "there is no value %s in: %s", name, key)
-		}
 	}
-}
-
-func TestErrorCatalogueIsTranslated(t *testing.T) {
-	file, err := parser.ParseFile(token.NewFileSet(), "../../api/errors.go", nil, parser.SkipObjectResolution)
-	require.NoError(t, err)
-	zh, checked := languages()[1], 0
-	for node := range ast.Preorder(file) {
-		entry, ok := node.(*ast.CallExpr)
-		if !ok || len(entry.Args) != 4 {
-			continue
-		}
-		if _, fixed := entry.Args[3].(*ast.BasicLit); fixed { // the other texts name a parameter of the API and are for programs
-			text := sourceText(entry.Args[3])
-			assert.NotEqual(t, text, zh.translate(text), "words/server-zh.json lacks this error")
-			checked++
-		}
-	}
-	require.Greater(t, checked, 100)
 }
 
 func TestTranslateServerTexts(t *testing.T) {

@@ -53,7 +53,7 @@ func (v *pageRequest) switchConfirmation(c *adminapi.SwitchChange, p *adminapi.S
 	}
 	q.Button = q.Title
 	if p.FirstBlocker() != nil {
-		q.Why = v.t("switch.prevented", p.FirstBlocker().Name, p.FirstBlocker().Problem)
+		q.Why = v.t("switch.prevented", v.catalog.translate(p.FirstBlocker().Name), v.catalog.translate(p.FirstBlocker().Problem))
 	}
 	return q
 }

@@ -26,7 +26,7 @@ func (v *pageRequest) support() error {
 	plan, noPlan := v.fetchNodes(url.Values{adminapi.Balanced: {""}})
 	encryption, err := adminapi.GetEncryption.Call(v.r.Context(), v.admin(), nil)
 	if err = cmp.Or(noPlan, err); err != nil { // show the page anyway: the support bundle matters most during failures
-		v.Bad = cmp.Or(v.Bad, err.Error())
+		v.Bad = cmp.Or(v.Bad, v.errorText(err))
 	}
 	v.Commands = []string{"cmq doctor --all --admin URL", "cmq cluster plan", "cmq cluster reseal --show", "cmq backup create PLACE"}
 	return v.renderPage("support", v.t("tab.support"), &supportPage{plan, encryption})

@@ -3,7 +3,6 @@ package server
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"net/http"
 	"net/netip"
@@ -89,14 +88,14 @@ func (a *authenticator) authorizeAccount(r *http.Request, route *adminapi.Route,
 	actor := api.Actor{Account: key.Owner, User: cmp.Or(key.User, key.Owner), Key: key.ID, Address: proxy.Format(client)}
 	if !key.Enabled || a.expired(key) {
 		why := a.whyUnusable(key)
-		a.refuse(actor, route.Pattern(), why)
-		return api.Actor{}, adminapi.Errorf(adminapi.CodeForbidden, "%s", why)
+		a.refuse(actor, route.Pattern(), why.Error())
+		return api.Actor{}, adminapi.Wrap(adminapi.CodeForbidden, why)
 	}
 	// The console calls in the same process. It counts its pages toward the quotas itself, and its signatures cannot be overheard.
 	fromNetwork := atClientAddress(r) || adminConnOf(r) != nil
 	if fromNetwork {
 		if err := a.TakeQuota(key.Owner, len(body)+len(r.URL.RawQuery)); err != nil {
-			return api.Actor{}, adminapi.Errorf(adminapi.CodeThrottled, "%v", err)
+			return api.Actor{}, adminapi.Wrap(adminapi.CodeThrottled, err)
 		}
 	}
 	if route.Access == adminapi.AccountAdmin {
@@ -137,16 +136,16 @@ func (a *authenticator) auditForbidden(ctx context.Context, route *adminapi.Rout
 }
 
 // whyUnusable returns the reason why a key that is disabled or has expired cannot be used.
-func (a *authenticator) whyUnusable(key *api.AccessKey) string {
+func (a *authenticator) whyUnusable(key *api.AccessKey) error {
 	if key.IsTemporary() && a.expired(key) {
-		return "the temporary credentials have expired"
+		return api.Errorf("the temporary credentials have expired")
 	}
 	table, s := a.Meta.Table(), scope(key.Owner)
 	u, stored, err := userOfKey(s, table, key.ID)
 	if err != nil || u == nil { // it has just been deleted
-		return fmt.Sprintf("key %s is disabled", key.ID)
+		return api.Errorf("key %s is disabled", key.ID)
 	}
-	return cmp.Or(whyDisabled(s, table, u, stored, a.Clock.Now()), fmt.Sprintf("key %s is disabled", key.ID))
+	return cmp.Or(whyDisabled(s, table, u, stored, a.Clock.Now()), api.Errorf("key %s is disabled", key.ID))
 }
 
 func errNotAdministrator(table *meta.Table, key *api.AccessKey) error {

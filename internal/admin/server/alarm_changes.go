@@ -119,7 +119,7 @@ func putRule(o alarmOwner, r api.AlarmRule) (meta.AlarmCommand, error) {
 		}
 		r.Channels[i] = o.stored(name)
 		if o.table.AlarmChannel(r.Channels[i]).Kind == api.ChannelHeartbeat {
-			return nil, badRequest(fmt.Errorf("channel %s is a heartbeat channel, which receives no alarms", name))
+			return nil, badRequest(api.Errorf("channel %s is a heartbeat channel, which receives no alarms", name))
 		}
 	}
 	r.Name = o.stored(r.Name)

@@ -37,7 +37,7 @@ func (h *monitoringHandlers) putChannel(o alarmOwner, c *adminapi.NewChannel) (m
 		return nil, o.errTooMany(limit, "channels")
 	}
 	if r := o.table.RuleWithChannel(name); r != nil && c.Kind == api.ChannelHeartbeat {
-		return nil, badRequest(fmt.Errorf("rule %s sends to channel %s, and a heartbeat channel receives no alarms; "+
+		return nil, badRequest(api.Errorf("rule %s sends to channel %s, and a heartbeat channel receives no alarms; "+
 			"choose another name for the heartbeat channel", r.Name, c.Name))
 	}
 	return &meta.PutAlarmChannel{Channel: api.AlarmChannel{

@@ -66,7 +66,7 @@ const maxAdminBodyBytes = 64 << 10
 // body, which it must read to verify the signature.
 func (a *authenticator) authorize(w http.ResponseWriter, r *http.Request, route *adminapi.Route) (actor api.Actor, body []byte, err error) {
 	if err := new(http.CrossOriginProtection).Check(r); err != nil {
-		return actor, nil, adminapi.Errorf(adminapi.CodeForbidden, "%v", err)
+		return actor, nil, adminapi.Wrap(adminapi.CodeForbidden, err)
 	}
 	body, err = io.ReadAll(http.MaxBytesReader(w, r.Body, maxAdminBodyBytes))
 	if err != nil {
@@ -82,7 +82,7 @@ func (a *authenticator) authorize(w http.ResponseWriter, r *http.Request, route 
 	}
 	if err := a.authorizeOperator(r, body); err != nil {
 		a.Log.Warn("a request that needs operator permissions was refused", "remote", proxy.Format(client), "path", r.URL.Path, "err", err)
-		return actor, nil, adminapi.Errorf(adminapi.CodeForbidden, "%v", err)
+		return actor, nil, adminapi.Wrap(adminapi.CodeForbidden, err)
 	}
 	actor = api.Actor{Account: api.Operators, Address: proxy.Format(client)}
 	if s, signed := adminapi.SignatureOf(r); signed {

@@ -113,7 +113,9 @@ func syncedRead[Request, Response any](n *Node, handler func(context.Context, Re
 // withoutSiteNumber removes the number of the error catalogue from an error about sites, because it adds nothing to the text.
 func withoutSiteNumber(err error) error {
 	if errors.Is(err, api.ErrSite("")) || errors.Is(err, api.ErrSiteDown) {
-		return adminapi.Errorf(adminapi.ResponseCode(err), "%s", api.ErrorText(err))
+		failure := adminapi.Wrap(adminapi.ResponseCode(err), err)
+		failure.Message = api.ErrorText(err)
+		return failure
 	}
 	return err
 }
@@ -161,7 +163,7 @@ func writeResponse(w http.ResponseWriter, r *http.Request, route *adminapi.Route
 
 func writeError(w http.ResponseWriter, err error) {
 	code := adminapi.ResponseCode(err)
-	w.Header().Set(adminapi.CodeHeader, string(code))
+	adminapi.Wrap(code, err).SetHeaders(w.Header())
 	http.Error(w, err.Error(), code.Status())
 }
 

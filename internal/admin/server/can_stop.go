@@ -24,7 +24,7 @@ func (h *membershipHandlers) canStop(ctx context.Context, query url.Values) ([]b
 	case err != nil:
 		return nil, err
 	case why != "":
-		return nil, adminapi.Errorf(adminapi.CodeConflict, "node %d cannot stop now: %s", id, why)
+		return nil, adminapi.Errorf(adminapi.CodeConflict, "node %d cannot stop now: %s", id, api.Fixed(why))
 	}
 	return fmt.Appendf(nil, "node %d can stop\n", id), nil
 }

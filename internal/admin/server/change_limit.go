@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 )
 
@@ -28,9 +29,11 @@ func (l *changeLimiter) take(account string, bytes int, now time.Time) error {
 	defer l.mu.Unlock()
 	used := max(0, l.fullAt[account].Sub(now)) + time.Duration(1+bytes/bytesPerChange)*changeInterval
 	if wait := used - maxChangeBurst*changeInterval; wait > 0 {
-		return adminapi.Errorf(adminapi.CodeThrottled, "the account's administrators have made too many changes: the limit is %d at once and then %d a minute, "+
+		refusal := adminapi.Wrap(adminapi.CodeThrottled, api.Errorf("the account's administrators have made too many changes: the limit is %d at once and then %d a minute, "+
 			"and each KiB of a request counts as one more change; retry in %d seconds, or ask an operator to make the change",
-			maxChangeBurst, int(time.Minute/changeInterval), int(math.Ceil(wait.Seconds())))
+			maxChangeBurst, int(time.Minute/changeInterval), int(math.Ceil(wait.Seconds()))))
+		refusal.Details.RetryAfter = wait
+		return refusal
 	}
 	if l.fullAt == nil {
 		l.fullAt = map[string]time.Time{}

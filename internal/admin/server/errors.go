@@ -27,5 +27,5 @@ func badRequest(err error) error {
 	if err == nil {
 		return nil
 	}
-	return adminapi.Errorf(adminapi.CodeInvalidRequest, "%v", err)
+	return adminapi.Wrap(adminapi.CodeInvalidRequest, err)
 }

@@ -60,8 +60,8 @@ func (h *accessHandlers) explainAccess(ctx context.Context, q *adminapi.ExplainR
 	if on.Kind == policy.Subscription && on.Subscription == "" && !answer.Allowed {
 		answer.Reason += fmt.Sprintf("; this result is for all subscriptions of the topic; to check a single subscription, give %s/NAME", on.Name)
 	}
-	if off := whyDisabled(scopeOf(ctx), table, u, key, h.Clock.Now()); off != "" {
-		answer.Allowed, answer.Reason = false, off
+	if off := whyDisabled(scopeOf(ctx), table, u, key, h.Clock.Now()); off != nil {
+		answer.Allowed, answer.Reason = false, off.Error()
 	}
 	return answer, nil
 }
@@ -118,25 +118,25 @@ func sharePreset(x *api.Sharing) string {
 	return x.Preset
 }
 
-// whyDisabled returns the reason why the user, or the key if it is not nil, cannot authenticate, or "".
-func whyDisabled(s scope, table *meta.Table, u *api.User, key *api.AccessKey, now time.Time) string {
+// whyDisabled returns the reason why the user, or the key if it is not nil, cannot authenticate, or nil.
+func whyDisabled(s scope, table *meta.Table, u *api.User, key *api.AccessKey, now time.Time) error {
 	for _, number := range []string{u.Account, u.HomeAccount} {
 		if a := table.Account(number); a != nil && !a.Enabled {
 			if !s.includes(number) {
-				return fmt.Sprintf("user %s is a guest from an account that is disabled", u.Name)
+				return api.Errorf("user %s is a guest from an account that is disabled", u.Name)
 			}
-			return fmt.Sprintf("account %s (%s) is disabled", a.Number, a.Name)
+			return api.Errorf("account %s (%s) is disabled", a.Number, a.Name)
 		}
 	}
 	switch {
 	case !u.Enabled:
-		return fmt.Sprintf("user %s is disabled", u.Name)
+		return api.Errorf("user %s is disabled", u.Name)
 	case key != nil && !key.Enabled:
-		return fmt.Sprintf("key %s is disabled", key.ID)
+		return api.Errorf("key %s is disabled", key.ID)
 	case key != nil && key.Expired(now):
-		return fmt.Sprintf("key %s has expired", key.ID)
+		return api.Errorf("key %s has expired", key.ID)
 	}
-	return ""
+	return nil
 }
 
 // parseAccessQuestion returns the action and the resource that a question is about, and a description of the resource for messages.

@@ -80,7 +80,7 @@ func (h *maintenanceHandlers) finalizeUpgrade(ctx context.Context, _ *adminapi.N
 	levels, ok, err := h.Finalize(ctx)
 	switch {
 	case err != nil: // never status 409, for which clients expect the levels in the body
-		return levels, adminapi.Errorf(adminapi.CodeUnavailable, "%v", err)
+		return levels, adminapi.Wrap(adminapi.CodeUnavailable, err)
 	case !ok:
 		return levels, adminapi.Errorf(adminapi.CodeUpgradeBlocked, "%s", strings.Join(levels.Waits, "; "))
 	}

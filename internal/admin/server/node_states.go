@@ -58,7 +58,7 @@ func (h *membershipHandlers) fetchState(ctx context.Context, o *api.Node) (*admi
 			return &state, nil
 		}
 	}
-	return nil, fmt.Errorf("node %d does not answer", o.ID)
+	return nil, api.Errorf("node %d does not answer", o.ID)
 }
 
 // fetchStateOverHTTP queries a node of release 0.1.0, which reports its state only at its admin address.

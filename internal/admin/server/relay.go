@@ -48,9 +48,9 @@ func (s *Server) serveRelay(w http.ResponseWriter, r *http.Request) {
 	status, body, err := s.node.callPeer(ctx, api.NodeID(id), path+"?"+r.URL.RawQuery)
 	switch {
 	case errors.As(err, new(*transport.HandlerError)):
-		writeError(w, adminapi.Errorf(adminapi.CodeRelayUnsupported, "%v", err))
+		writeError(w, adminapi.Wrap(adminapi.CodeRelayUnsupported, err))
 	case err != nil:
-		writeError(w, adminapi.Errorf(adminapi.CodeUpstreamFailed, "%v", err))
+		writeError(w, adminapi.Wrap(adminapi.CodeUpstreamFailed, err))
 	default:
 		w.WriteHeader(status)
 		_, _ = w.Write(body) // the client may have disconnected
@@ -62,7 +62,7 @@ func (n *Node) peerClient(id api.NodeID) *adminapi.Client {
 	return &adminapi.Client{URL: "http://peer", Transport: adminapi.HandlerTransport(func(w http.ResponseWriter, r *http.Request) {
 		status, body, err := n.callPeer(r.Context(), id, r.URL.RequestURI())
 		if err != nil {
-			writeError(w, adminapi.Errorf(adminapi.CodeUpstreamFailed, "%v", err))
+			writeError(w, adminapi.Wrap(adminapi.CodeUpstreamFailed, err))
 			return
 		}
 		w.WriteHeader(status)
@@ -93,7 +93,7 @@ func (n *Node) callPeer(ctx context.Context, to api.NodeID, target string) (stat
 		return int(binary.LittleEndian.Uint16(r.response)), r.response[2:], nil
 	case <-ctx.Done():
 		pending.Cancel()
-		return 0, nil, fmt.Errorf("node %d did not answer in time", to)
+		return 0, nil, api.Errorf("node %d did not answer in time", to)
 	}
 }
 

@@ -111,7 +111,7 @@ func (h *accessHandlers) addTrustRule(ctx context.Context, c *adminapi.NewTrustR
 		return r, err
 	}
 	if err := roles.Check(&rule.Trust); err != nil {
-		return r, adminapi.Errorf(adminapi.CodeInvalidRequest, "%v", err)
+		return r, adminapi.Wrap(adminapi.CodeInvalidRequest, err)
 	}
 	if old := table.EqualTrustRule(&rule, ""); old != nil {
 		return h.ruleToAdmin(table, old), nil

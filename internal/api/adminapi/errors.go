@@ -2,6 +2,7 @@ package adminapi
 
 import (
 	"cmp"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"net"
@@ -9,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/codec"
 )
 
 // CodeHeader carries the Code of an error response. It is a header because the status and the body, a line of text, are released.
@@ -87,13 +89,57 @@ type Error struct {
 	Code    Code
 	Status  int
 	Message string // the body of the response
+
+	// Details has the phrase of Message, and the reason and retry time of its cause, but no numbers. It is nil in a
+	// response without DetailsHeader.
+	Details *api.Error
 }
 
 func (e *Error) Error() string { return e.Message }
 
+// Wording implements api.Worded.
+func (e *Error) Wording() api.Phrase {
+	if e.Details == nil {
+		return api.Phrase{Text: e.Message}
+	}
+	return e.Details.Phrase
+}
+
 // Errorf returns an *Error with a formatted message.
 func Errorf(code Code, format string, args ...any) error {
-	return &Error{Code: code, Status: code.Status(), Message: fmt.Sprintf(format, args...)}
+	return Wrap(code, api.Errorf(format, args...))
+}
+
+// Wrap returns an *Error with the message and the details of err.
+func Wrap(code Code, err error) *Error {
+	details := &api.Error{Phrase: api.PhraseOf(err)}
+	cause, _ := errors.AsType[*api.Error](err)
+	if inner, ok := errors.AsType[*Error](err); ok {
+		cause = inner.Details
+	}
+	if cause != nil {
+		details.Reason, details.RetryAfter, details.Effect = cause.Reason, cause.RetryAfter, cause.Effect
+	}
+	return &Error{Code: code, Status: code.Status(), Message: err.Error(), Details: details}
+}
+
+// DetailsHeader carries Error.Details, in Base64 of: text | api.Error.ReasonFields. Only cmq's own programs read it.
+const DetailsHeader = "Cmq-Error-Details"
+
+// maxDetailsBytes keeps the headers of a response within the 4 KiB that proxies commonly allow.
+const maxDetailsBytes = 2048
+
+func detailsFields(f *codec.Form, e *api.Error) {
+	f.Text(&e.Text)
+	e.ReasonFields(f)
+}
+
+// SetHeaders sets the headers from which ParseError restores a result of Wrap.
+func (e *Error) SetHeaders(header http.Header) {
+	header.Set(CodeHeader, string(e.Code))
+	if details := codec.Append(nil, detailsFields, e.Details); len(details) <= maxDetailsBytes {
+		header.Set(DetailsHeader, base64.StdEncoding.EncodeToString(details))
+	}
 }
 
 // CodeOf returns the code of the *Error in err's chain. It returns "" if there is none: after a call, that means success or no response.
@@ -123,6 +169,11 @@ func ParseError(status int, header http.Header, body []byte) *Error {
 	e := &Error{Code: Code(header.Get(CodeHeader)), Status: status, Message: cmp.Or(strings.TrimSpace(string(body)), http.StatusText(status))}
 	if e.Code == "" {
 		e.Code = inferCode(status, e.Message)
+	}
+	encoded, _ := base64.StdEncoding.DecodeString(header.Get(DetailsHeader)) // if it is damaged, the reader fails
+	r := codec.NewReader(encoded)
+	if details := codec.Read(&r, detailsFields); !r.Bad() {
+		e.Details = &details
 	}
 	return e
 }

@@ -72,6 +72,7 @@ and rules for these metrics have an empty 'metric', and the history omits their 
 | 'Cmq-Node' | The responding node and its cluster, for people. |
 | 'Cmq-Warning' | A warning about a successful change, for example that the other site does not have it yet. It may be repeated. |
 | 'Cmq-Error-Code' | The code of an error. |
+| 'Cmq-Error-Details' | The arguments of an error, in an internal format. |
 
 ## Errors
 

@@ -148,7 +148,7 @@ func (c *Command) advise(e *client.Error) (problem, do string) {
 		do = details
 	case more && problem != "" && e.Message != r.err.Text: // the server has added details to the catalogue's text, such as a quota
 		problem += ": " + details
-	case r.err.Text == api.ErrDeadLetterParams.Text: // compared by text, because ErrMsgTags has the same numbers
+	case r.err.Equal(api.ErrDeadLetterParams):
 		do = c.deadLetterAdvice()
 	case r.advice == NameRule && c.lacksFIFOFlag():
 		do = "a name that ends with " + api.FIFOSuffix + " needs --fifo"
@@ -238,7 +238,7 @@ func (c *Command) adviceReplacer() *strings.Replacer {
 }
 
 // findAdvice returns the entry of adviceTable for an error, or nil. If several entries have the same code and module, the error's
-// text selects one.
+// reason selects one.
 func findAdvice(e *client.Error) *errorAdvice {
 	var same []*errorAdvice
 	for i := range adviceTable {
@@ -249,13 +249,15 @@ func findAdvice(e *client.Error) *errorAdvice {
 	if len(same) == 1 {
 		return same[0]
 	}
+	// The text of an older server may also begin like that of a shorter entry.
+	slices.SortStableFunc(same, func(a, b *errorAdvice) int { return len(b.err.Text) - len(a.err.Text) })
 	for _, r := range same {
-		if r.err.Text == e.Message || strings.HasSuffix(r.err.Text, ": ") && strings.HasPrefix(e.Message, r.err.Text) { // details follow the colon
+		if HasReason(e, r.err) {
 			return r
 		}
 	}
 	for _, r := range same {
-		if r.anyText {
+		if r.anyReason {
 			return r
 		}
 	}
@@ -268,12 +270,16 @@ func IsServiceError(err error, reason *api.Error) bool {
 	return e != nil && reason.Is(&api.Error{Code: e.Code, Module: e.Module})
 }
 
+// HasReason is IsServiceError for errors that share their numbers with others.
+func HasReason(err error, form *api.Error) bool {
+	e, _ := ServiceErrorOf(err)
+	return e != nil && (&api.Error{Code: e.Code, Module: e.Module, Reason: e.Reason, Phrase: api.Fixed(e.Message)}).Equal(form)
+}
+
 // outOfRange returns the name of the parameter if e is an out-of-range error.
 func outOfRange(e *client.Error) (parameter string, is bool) {
-	before, after, _ := strings.Cut(api.ErrParameterRange("\x00").Text, "\x00")
-	rest, begins := strings.CutPrefix(e.Message, before)
-	parameter, ends := strings.CutSuffix(rest, after)
-	return parameter, begins && ends
+	parameter = cmp.Or(e.Args()...)
+	return parameter, HasReason(e, api.ErrParameterRange(parameter))
 }
 
 // GivenFlag returns the value and the help text of a flag. Both are empty if the flag was not given.

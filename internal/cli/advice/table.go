@@ -15,7 +15,7 @@ type errorAdvice struct {
 	advice  string // what to do next
 	flags   string // flags that may be the cause; those that were given are shown with their values and limits
 
-	anyText bool // this entry matches every error with the same code and module whose text matches no other entry
+	anyReason bool // this entry matches every error with the same code and module whose reason matches no other entry
 }
 
 const (
@@ -47,7 +47,7 @@ var adviceTable = []errorAdvice{
 		"the secret from {secret}"},
 	{err: api.ErrTLSRequired, problem: "the server accepts only requests over TLS", advice: "use https:// instead of http://, " +
 		"and tcps:// instead of tcp://; if this machine does not trust the server's certificate authority, add --server-ca FILE"},
-	{err: api.ErrThrottled, anyText: true, problem: "the server is throttling requests", advice: retryAdvice},
+	{err: api.ErrThrottled, anyReason: true, problem: "the server is throttling requests", advice: retryAdvice},
 	{err: api.ErrThrottled.Variant("saturated", api.PhraseOf(flow.ErrSaturated)),
 		problem: "a network link between the servers is saturated",
 		advice:  "nothing was done; retry later, and find the link with: cmq cluster status"},
@@ -180,7 +180,7 @@ var adviceTable = []errorAdvice{
 		advice: "use another kind of endpoint, or ask an operator whether the server can be set up for it", flags: "http function queue"},
 
 	{err: api.ErrUpgradePending, problem: "this feature is not available until the upgrade of the cluster is finalized", advice: Finalize},
-	{err: api.ErrAction(""), anyText: true, problem: "the server does not support this request",
+	{err: api.ErrAction(""), anyReason: true, problem: "the server does not support this request",
 		advice: "the server runs an older release, or is not cmq; if its cluster is being upgraded: " + Finalize},
 }
 

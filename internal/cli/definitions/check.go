@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/cli/advice"
 )
 
 // checkAtServer runs the steps as dry runs, and sets the blocker of each step that the server would refuse: because of an invalid
@@ -36,7 +36,7 @@ func (p *Plan) checkAtServer(ctx context.Context, current *Set) error {
 	for some := range slices.Chunk(steps, maxConcurrentRequests) {
 		for i, err := range runSteps(ctx, dry, some) {
 			switch {
-			case err == nil, client.Unsupported(err) && !strings.Contains(err.Error(), api.ErrUpgradePending.Text): // another node may run an older release
+			case err == nil, client.Unsupported(err) && !advice.HasReason(err, api.ErrUpgradePending): // another node may run an older release
 			case errors.As(err, new(*client.Error)) && !client.Temporary(err):
 				some[i].blocker = p.refusalText(some[i], err)
 			default:

@@ -238,7 +238,7 @@ func (m *Member) askSeed(ctx context.Context, other *api.Node, question []byte) 
 	defer cancel()
 	old := datadir.Number(datadir.ClusterID(m.cfg.Cluster))
 	answer, err := m.cfg.Network.Transport().Ask(ctx, other.ID, other.Peer, uint64(old), question)
-	if no, ok := errors.AsType[*transport.RefusedError](err); ok && strings.Contains(no.Why, "unknown kind of connection") {
+	if no, ok := errors.AsType[*transport.RefusedError](err); ok && no.Reason() == transport.RefusedUnknownKind {
 		// The seed runs release 0.1.0. Such a node is a member as soon as it starts, and its cluster ID is the hash of the cluster
 		// name.
 		return &bootstrap.Response{Node: bootstrap.Node{ID: other.ID, Name: m.cfg.Cluster, Cluster: old, Stamp: old}}, nil

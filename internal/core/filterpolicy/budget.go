@@ -76,10 +76,10 @@ var errExhausted = fmt.Errorf("it needs more than %d steps", MaxSteps)
 func (b *Budget) Err() *api.Error {
 	switch {
 	case b.exhausted():
-		return api.ErrUnsupported(fmt.Sprintf("applying the filter policies to the messages of this request needs more than the limit of %d steps; "+
-			"publish fewer or smaller messages at once, or filter by attributes instead of long texts and arrays", MaxSteps))
+		return api.ErrUnsupported("applying the filter policies to the messages of this request needs more than the limit of %d steps; "+
+			"publish fewer or smaller messages at once, or filter by attributes instead of long texts and arrays", MaxSteps)
 	case b.body != nil:
-		return api.ErrUnsupported(fmt.Sprintf("a filter policy of the topic cannot be applied to the body of a message: %v", b.body))
+		return api.ErrUnsupported("a filter policy of the topic cannot be applied to the body of a message: %v", b.body)
 	}
 	return nil
 }

@@ -70,7 +70,7 @@ func (b *Budget) parse(p api.FilterPolicy) (*Policy, *api.Error) {
 		err = fmt.Errorf("reading the policy needs more than the limit of %d steps; use fewer keys and values, or shorter numbers", MaxSteps)
 	}
 	if err != nil {
-		return nil, api.ErrFilterPolicy(err.Error())
+		return nil, api.ErrFilterPolicy("%v", err)
 	}
 	return policy, nil
 }

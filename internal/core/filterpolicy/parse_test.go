@@ -28,7 +28,7 @@ func nested(depth int, inner string) string {
 func requireRefused(t *testing.T, p api.FilterPolicy, reason string) {
 	t.Helper()
 	_, err := Parse(p)
-	require.Equal(t, api.ErrFilterPolicy(reason), err, shorten(p.Text))
+	require.EqualError(t, err, api.ErrFilterPolicy("%s", reason).Error(), shorten(p.Text))
 }
 
 func TestMalformedConditionsAreRefused(t *testing.T) {

@@ -35,5 +35,5 @@ func SampleMessage(attributes, body []byte) (*Message, *api.Error) {
 }
 
 func sampleError(why string) *api.Error {
-	return api.ErrParameterType("msgAttributes").Because("%s", api.Fixed(why))
+	return api.ErrParameterType("msgAttributes").Because("%s", why)
 }

@@ -1,8 +1,6 @@
 package meta
 
 import (
-	"fmt"
-
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/filterpolicy"
 	"github.com/opencmq/cmq/internal/core/meta/sortedmap"
@@ -63,9 +61,9 @@ func (s *State) checkFilterPolicy(topic *api.Topic, old, p api.FilterPolicy) *ap
 func (u filterPolicyUsage) check(scope string, maxCount, maxBytes int) *api.Error {
 	switch {
 	case u.count > maxCount:
-		return api.ErrFilterPolicyLimit(fmt.Sprintf("%s can have at most %d filter policies", scope, maxCount))
+		return api.ErrFilterPolicyLimit("%s can have at most %d filter policies", api.Fixed(scope), maxCount)
 	case u.bytes > maxBytes:
-		return api.ErrFilterPolicyLimit(fmt.Sprintf("the filter policies of %s can have at most %d bytes together, and would have %d", scope, maxBytes, u.bytes))
+		return api.ErrFilterPolicyLimit("the filter policies of %s can have at most %d bytes together, and would have %d", api.Fixed(scope), maxBytes, u.bytes)
 	}
 	return nil
 }

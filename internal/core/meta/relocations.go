@@ -2,7 +2,6 @@ package meta
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -116,15 +115,15 @@ func (t *tables) planRelocation(c *Relocate) (*api.Relocation, *api.Error) {
 	}
 	why := t.relocationBlocker(q, c.Sets)
 	switch {
-	case why != "":
+	case why != nil:
 	case c.Way == api.Copying:
 		why = planCopy(r, q, c)
 	case c.Topic:
-		why = "a topic is stored on a single set, and can be moved only by copying"
+		why = api.ErrRelocation("a topic is stored on a single set, and can be moved only by copying")
 	case q.Linked():
-		why = "it is mirrored to the other site, so it cannot be split or merged, and can be moved only by copying"
+		why = api.ErrRelocation("it is mirrored to the other site, so it cannot be split or merged, and can be moved only by copying")
 	case q.Attributes.Keyed():
-		why = "it is FIFO, deduplicates or has maxInFlightPerGroup, so it cannot be split or merged, and can be moved only by copying"
+		why = api.ErrRelocation("it is FIFO, deduplicates or has maxInFlightPerGroup, so it cannot be split or merged, and can be moved only by copying")
 	case c.Way == api.Sealing:
 		why = planSealing(r, q, c.Sets)
 	case c.Way == api.Retiring:
@@ -132,56 +131,56 @@ func (t *tables) planRelocation(c *Relocate) (*api.Relocation, *api.Error) {
 	default:
 		return nil, api.ErrParameters
 	}
-	if why != "" {
-		return nil, api.ErrRelocation(why)
+	if why != nil {
+		return nil, why
 	}
 	return r, nil
 }
 
-// relocationBlocker returns the reason why the queue cannot be relocated to these sets by any method, or "" if there is none.
-func (t *tables) relocationBlocker(q *api.Queue, sets []api.SetID) string {
+// relocationBlocker returns the reason why the queue cannot be relocated to these sets by any method, or nil if there is none.
+func (t *tables) relocationBlocker(q *api.Queue, sets []api.SetID) *api.Error {
 	for i, set := range sets {
 		if _, ok := sortedmap.Get(t.sets, set); !ok || set == api.ControllerSet {
-			return fmt.Sprintf("there is no set %d for messages", set)
+			return api.ErrRelocation("there is no set %d for messages", set)
 		}
 		if slices.Contains(sets[:i], set) {
-			return fmt.Sprintf("set %d is named twice", set)
+			return api.ErrRelocation("set %d is named twice", set)
 		}
 	}
 	for _, shard := range q.Shards {
 		if pending, ok := sortedmap.Get(t.tasks, shard.ID); ok && pending.Kind == OpenShard {
-			return fmt.Sprintf("set %d has not opened it yet; try again in a moment", shard.Set)
+			return api.ErrRelocation("set %d has not opened it yet; try again in a moment", shard.Set)
 		}
 	}
 	if sortedmap.Len(t.relocations) >= MaxRelocations {
-		return fmt.Sprintf("%d relocations are in progress, which is the limit; wait until one ends", MaxRelocations)
+		return api.ErrRelocation("%d relocations are in progress, which is the limit; wait until one ends", MaxRelocations)
 	}
-	return ""
+	return nil
 }
 
-func planCopy(r *api.Relocation, q *api.Queue, c *Relocate) (why string) {
+func planCopy(r *api.Relocation, q *api.Queue, c *Relocate) *api.Error {
 	from, ok := q.FindShard(c.Ordinal)
 	switch {
 	case !ok:
-		return fmt.Sprintf("it has no shard %d", c.Ordinal)
+		return api.ErrRelocation("it has no shard %d", c.Ordinal)
 	case len(c.Sets) != 1:
-		return "a move by copying needs exactly one destination set"
+		return api.ErrRelocation("a move by copying needs exactly one destination set")
 	case from.Set == c.Sets[0]:
-		return fmt.Sprintf("it is on set %d already", from.Set)
+		return api.ErrRelocation("it is on set %d already", from.Set)
 	}
 	r.From, r.To = []api.Shard{from}, []api.Shard{{ID: from.ID, Set: c.Sets[0], Epoch: r.Epoch, Sealed: from.Sealed}}
-	return ""
+	return nil
 }
 
 // planSealing chooses a child shard on each target set. It reuses a shard that the queue already has on that set, even a sealed one.
 // A queue that is split and merged repeatedly therefore never has more shards than there are sets.
-func planSealing(r *api.Relocation, q *api.Queue, sets []api.SetID) (why string) {
+func planSealing(r *api.Relocation, q *api.Queue, sets []api.SetID) *api.Error {
 	r.From = q.ActiveShards()
 	switch {
 	case len(sets) == 0 || len(sets) > api.MaxActiveShards:
-		return fmt.Sprintf("a queue can have 1 to %d active shards, each on its own set", api.MaxActiveShards)
+		return api.ErrRelocation("a queue can have 1 to %d active shards, each on its own set", api.MaxActiveShards)
 	case q.Ordered() && len(sets) >= len(r.From):
-		return "it keeps the order of its messages (maxInFlight is 1), so it must have a single shard, and can be moved only by copying"
+		return api.ErrRelocation("it keeps the order of its messages (maxInFlight is 1), so it must have a single shard, and can be moved only by copying")
 	}
 	there, free := slices.Concat(r.From, q.Shards), 0
 	for _, set := range sets {
@@ -191,7 +190,7 @@ func planSealing(r *api.Relocation, q *api.Queue, sets []api.SetID) (why string)
 		} else {
 			free = unusedOrdinal(q, free)
 			if free == api.MaxShards {
-				return fmt.Sprintf("it has %d shards, which is the limit; wait until its sealed shards are empty", api.MaxShards)
+				return api.ErrRelocation("it has %d shards, which is the limit; wait until its sealed shards are empty", api.MaxShards)
 			} else {
 				child.ID = q.ID.Shard(uint8(free))
 				free++
@@ -201,9 +200,9 @@ func planSealing(r *api.Relocation, q *api.Queue, sets []api.SetID) (why string)
 	}
 	slices.SortFunc(r.To, func(a, b api.Shard) int { return cmp.Compare(a.ID, b.ID) })
 	if slices.Equal(r.From, r.To) {
-		return "it is already on these sets"
+		return api.ErrRelocation("it is already on these sets")
 	}
-	return ""
+	return nil
 }
 
 // unusedOrdinal returns the lowest ordinal, starting at from, that no shard of the queue has. It returns api.MaxShards if there is
@@ -217,13 +216,13 @@ func unusedOrdinal(q *api.Queue, from int) int {
 	return from
 }
 
-func planRetirement(r *api.Relocation, q *api.Queue, ordinal uint8) (why string) {
+func planRetirement(r *api.Relocation, q *api.Queue, ordinal uint8) *api.Error {
 	shard, ok := q.FindShard(ordinal)
 	if !ok || !shard.Sealed {
-		return fmt.Sprintf("it has no sealed shard %d", ordinal)
+		return api.ErrRelocation("it has no sealed shard %d", ordinal)
 	}
 	r.From = []api.Shard{shard}
-	return ""
+	return nil
 }
 
 func (c *CancelRelocation) execute(s *State) Result {

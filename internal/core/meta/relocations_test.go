@@ -191,8 +191,8 @@ func TestRelocationRefusals(t *testing.T) {
 	for _, row := range rows {
 		t.Run(row.name, func(t *testing.T) {
 			_, previewed := m.Table().Preview(row.command)
-			require.Equal(t, row.err, previewed)
-			require.Equal(t, row.err, relocationFixture{m.State, t}.ignores(row.command))
+			require.EqualError(t, previewed, row.err.Error())
+			require.EqualError(t, relocationFixture{m.State, t}.ignores(row.command), row.err.Error())
 		})
 	}
 }

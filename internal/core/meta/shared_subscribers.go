@@ -1,7 +1,6 @@
 package meta
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -43,7 +42,7 @@ func (s *State) checkSubscriber(topic *api.Topic, sub *api.Subscription) *api.Er
 	case !s.maySubscribe(account, topic):
 		return api.ErrTopicNotExist
 	case len(s.subscriptionsOf(account, topic)) >= limit:
-		return api.ErrUnsupported(fmt.Sprintf("an account can have at most %d subscriptions of a topic that is shared with it; delete one first", limit))
+		return api.ErrUnsupported("an account can have at most %d subscriptions of a topic that is shared with it; delete one first", limit)
 	}
 	return nil
 }

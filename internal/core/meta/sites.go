@@ -40,7 +40,7 @@ func (c *PutSites) execute(s *State) Result {
 	was := s.sites.Linked()
 	if !was && c.Sites.Linked() {
 		if why := s.whyNotLink(&c.Sites); why != "" {
-			return Result{Err: api.ErrSite(why)}
+			return Result{Err: api.ErrSite("%s", why)}
 		}
 	}
 	if forced, before := c.Sites.Failover, s.sites.Failover; forced != nil && forced.Ended != 0 && (before == nil || before.SwitchID != forced.SwitchID || before.Ended == 0) {

@@ -40,7 +40,7 @@ func (c *Call) begin() {
 	defer c.recoverPanic()
 	c.Err = c.serve()
 	if excess, over := c.Err.(*quota.Excess); over {
-		c.Err = c.DelayRefusal(excess.Hold, frontend.OverQuota(excess))
+		c.Err = c.DelayRefusal(excess.Hold, excess.Refusal())
 	}
 }
 

@@ -101,9 +101,9 @@ func (c *Call) Translate(err error) *Error {
 // translateRefusal converts the error that a CMQ client would get.
 func (c *Call) translateRefusal(refusal *api.Error) *Error {
 	switch {
-	case refusal.Text == api.ErrTryAnotherNode.Text: // Is cannot tell it from ErrThrottled, which has the same numbers
+	case refusal.Equal(api.ErrTryAnotherNode):
 		return &Error{Unavailable, refusal.Text}
-	case refusal.Text == api.ErrTokenExpired.Text: // it has the numbers of ErrKeyDisabled
+	case refusal.Equal(api.ErrTokenExpired):
 		return expiredToken.With("The security token included in the request is expired")
 	case refusal.Is(api.ErrThrottled):
 		return &Error{c.service.Throttled, refusal.Text}

@@ -178,5 +178,5 @@ func (c *call) delayIfOverQuota(err error) error {
 		return c.DelayRefusal(e.Hold, &api3Error{"RequestLimitExceeded", fmt.Sprintf("Your current request times equals to `%d` in a second, "+
 			"which exceeds the frequency limit `%d` for a second. Please reduce the frequency of calls. (%s)", e.Rate+1, e.Rate, e)})
 	}
-	return c.DelayRefusal(e.Hold, frontend.OverQuota(e))
+	return c.DelayRefusal(e.Hold, e.Refusal())
 }

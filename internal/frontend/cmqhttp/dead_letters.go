@@ -3,7 +3,6 @@ package cmqhttp
 import (
 	"bytes"
 	"context"
-	"fmt"
 	"strings"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -164,7 +163,7 @@ func (c *call) readResend() (r frontend.Resend, err error) {
 		return r, err
 	}
 	if bytes.Count(remove, []byte(",")) >= maxRemovedAttributes {
-		return r, api.ErrUnsupported(fmt.Sprintf("removeAttributes may have at most %d names", maxRemovedAttributes))
+		return r, api.ErrUnsupported("removeAttributes may have at most %d names", maxRemovedAttributes)
 	}
 	if remove != nil {
 		r.Remove = strings.Split(string(remove), ",")

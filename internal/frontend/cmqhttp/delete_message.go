@@ -113,6 +113,7 @@ func (c *call) partialReply(name string, texts [][]byte, refusals []*api.Error, 
 		c.out = appendString(append(c.out, `,"message":`...), refusal.Error())
 		c.key(name)
 		c.out = appendBytes(c.out, texts[i])
+		c.reason(refusal)
 		c.out = append(c.out, '}')
 	}
 	c.out = append(c.out, ']')

@@ -1,6 +1,7 @@
 package cmqhttp
 
 import (
+	"bytes"
 	"encoding/base64"
 	"iter"
 	"net/http"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/frontend"
+	"github.com/opencmq/cmq/internal/iam/auth"
 )
 
 // A response is one JSON object, written from left to right:
@@ -42,6 +44,28 @@ func (c *call) envelope(refusal *api.Error) {
 		out = strconv.AppendUint(out, c.clientID, 10)
 	}
 	c.out = out
+	c.reason(refusal)
+}
+
+// sdkPrefix begins the parameter RequestClient of cmq's Go SDK. All of its releases ignore unknown members. Other
+// clients may not, so they get errors in exactly the published form.
+const sdkPrefix = "SDK_GO_CMQ_"
+
+// reason writes the members that cmq adds to the published form of an error.
+func (c *call) reason(refusal *api.Error) {
+	if !refusal.ShowsReason() {
+		return
+	}
+	if program, _ := auth.Find(c.params, "RequestClient"); !bytes.HasPrefix(program, []byte(sdkPrefix)) {
+		return
+	}
+	c.text("reason", refusal.Reason)
+	if values := refusal.AppendValues(nil); len(values) > 0 {
+		c.texts("reasonArgs", values)
+	}
+	if refusal.RetryAfter > 0 {
+		c.number("retryAfterMs", refusal.RetryAfter.Milliseconds())
+	}
 }
 
 func (c *call) key(name string) {

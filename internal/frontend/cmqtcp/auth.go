@@ -32,7 +32,7 @@ func (c *conn) auth() error {
 		return c.loginFailed()
 	}
 	if c.refreshCaller() && string(v.secretID) == c.caller.Principal.KeyID() {
-		c.respond(head{e.seqno, e.cmd, resultAuthorized, textAuthorized})
+		c.respond(head{e.seqno, e.cmd, resultAuthorized, textAuthorized, nil})
 		return nil
 	}
 	principal, refused := c.server.verifier.Connect(v.secretID, v.clientID, v.signature, v.method)
@@ -43,7 +43,7 @@ func (c *conn) auth() error {
 	}
 	if excess := c.countForAccount(principal.Account()); excess != nil {
 		c.wait(excess.Hold)
-		c.respond(refusal(e.seqno, e.cmd, frontend.OverQuota(excess)))
+		c.respond(refusal(e.seqno, e.cmd, excess.Refusal()))
 		return c.loginFailed()
 	}
 	c.caller, c.failedLogins = &frontend.Caller{Principal: principal, RemoteAddr: proxy.RemoteAddr(c.net), Plaintext: frontend.IsPlaintext(c.net), Audit: c.server.config.Audit}, 0

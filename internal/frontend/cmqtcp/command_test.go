@@ -22,6 +22,7 @@ import (
 func text(m *pb.CMQProto) string {
 	m = proto.Clone(m).(*pb.CMQProto)
 	m.Seqno, m.Cmd = nil, nil
+	pb.RemoveReasons(m)
 	line, _ := prototext.MarshalOptions{AllowPartial: true}.Marshal(m)
 	return strings.Join(strings.Fields(string(line)), " ")
 }

@@ -305,7 +305,7 @@ func (c *conn) handle(frame []byte, owned bool) error {
 		return c.auth()
 	case !c.refreshCaller():
 		c.forgetProducer()
-		c.respond(c.counted(0, head{e.seqno, e.cmd, resultNotAuthorized, textNotAuthorized}))
+		c.respond(c.counted(0, head{e.seqno, e.cmd, resultNotAuthorized, textNotAuthorized, nil}))
 		return nil
 	case e.cmd == cmdHeartbeat:
 		c.respond(head{seqno: e.seqno, cmd: e.cmd})
@@ -313,7 +313,7 @@ func (c *conn) handle(frame []byte, owned bool) error {
 	}
 	if excess := c.takeQuota(len(frame)); excess != nil {
 		if e.oneWay == 0 {
-			c.respondLater(c.counted(0, refusal(e.seqno, e.cmd, frontend.OverQuota(excess))), excess.Hold)
+			c.respondLater(c.counted(0, refusal(e.seqno, e.cmd, excess.Refusal())), excess.Hold)
 			return nil
 		}
 		c.wait(excess.Hold) // a one-way client would not see a refusal, so it is slowed down instead
@@ -408,7 +408,7 @@ func (r *request) authorize(name string) *api.Error {
 	if excess := r.c.server.config.Quotas.TakeForQueue(r.caller.Principal.Account(), name); excess != nil {
 		if !r.oneWay {
 			r.refusalDelay = excess.Hold
-			return frontend.OverQuota(excess)
+			return excess.Refusal()
 		}
 		r.c.wait(excess.Hold)
 	}

@@ -57,6 +57,9 @@ const (
 	fieldKeysAccepted     = 10006
 	fieldDuplicateCount   = 10007
 	fieldDuplicateIndexes = 10008
+	fieldReason           = 10009 // this and the next two are also in the result for one handle or message
+	fieldReasonArgs       = 10010
+	fieldRetryAfter       = 10011
 
 	fieldSession = 10000 // within the body of a send
 	// Within the body of a send or publish: the first of frontend.FieldLists, which have consecutive numbers, and the second number of msgBody.

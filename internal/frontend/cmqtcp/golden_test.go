@@ -115,7 +115,7 @@ func TestGoldenAnswers(t *testing.T) {
 		},
 		goldenQuery: func(b *batch) { b.query(7001, "jtx", 1000000016) },
 		goldenPartly: func(b *batch) {
-			b.failures(head{10, cmdBatchDelete, api.ErrDeletePart.Module, "partial"}, []deleteFailure{{123, &api.Error{Module: api.ErrHandleInvalid.Module, Phrase: api.Fixed("invalid")}}})
+			b.failures(head{10, cmdBatchDelete, api.ErrDeletePart.Module, "partial", nil}, []deleteFailure{{123, &api.Error{Module: api.ErrHandleInvalid.Module, Phrase: api.Fixed("invalid")}}})
 		},
 	} {
 		b := new(batch)

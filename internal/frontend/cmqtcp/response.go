@@ -21,9 +21,27 @@ type head struct {
 	cmd    int32
 	result int
 	text   string
+	reason []byte // see encodeReason
 }
 
-func refusal(seqno int64, cmd int32, e *api.Error) head { return head{seqno, cmd, e.Module, e.Text} }
+func refusal(seqno int64, cmd int32, e *api.Error) head {
+	return head{seqno, cmd, e.Module, e.Text, encodeReason(e)}
+}
+
+// encodeReason encodes the fields that cmq adds to the published form of an error.
+func encodeReason(e *api.Error) []byte {
+	if !e.ShowsReason() {
+		return nil
+	}
+	b := appendText(make([]byte, 0, 48), fieldReason, e.Reason)
+	for _, value := range e.AppendValues(nil) {
+		b = appendText(b, fieldReasonArgs, value)
+	}
+	if e.RetryAfter > 0 {
+		b = appendVarint(b, fieldRetryAfter, uint64(e.RetryAfter.Milliseconds()))
+	}
+	return b
+}
 
 func sizeVarint(num protowire.Number, v uint64) int {
 	return protowire.SizeTag(num) + protowire.SizeVarint(v)
@@ -50,7 +68,7 @@ func signed[T int32 | int64 | int](v T) uint64 { return uint64(int64(v)) }
 
 func (h *head) size() int {
 	return sizeVarint(fieldSeqno, signed(h.seqno)) + sizeVarint(fieldCmd, signed(h.cmd)) +
-		sizeVarint(fieldResult, signed(h.result)) + sizeBytes(fieldError, len(h.text))
+		sizeVarint(fieldResult, signed(h.result)) + sizeBytes(fieldError, len(h.text)) + len(h.reason)
 }
 
 // appendTo appends the frame header and the head of a response whose body has the given size.
@@ -60,7 +78,7 @@ func (h *head) appendTo(b []byte, body int) []byte {
 	b = appendVarint(b, fieldSeqno, signed(h.seqno))
 	b = appendVarint(b, fieldCmd, signed(h.cmd))
 	b = appendVarint(b, fieldResult, signed(h.result))
-	return appendText(b, fieldError, h.text)
+	return append(appendText(b, fieldError, h.text), h.reason...)
 }
 
 // empty encodes a response without a body.
@@ -217,12 +235,13 @@ func (b *batch) failures(h head, list []deleteFailure) {
 		b.buf = appendLength(b.buf, fieldDeleted, f.size())
 		b.buf = appendVarint(b.buf, 1, uint64(f.handle))
 		b.buf = appendVarint(b.buf, 2, signed(f.err.Module))
-		b.buf = appendText(b.buf, 3, f.err.Text)
+		b.buf = append(appendText(b.buf, 3, f.err.Text), encodeReason(f.err)...)
 	}
 }
 
 func (f *deleteFailure) size() int {
-	return sizeVarint(1, uint64(f.handle)) + sizeVarint(2, signed(f.err.Module)) + sizeBytes(3, len(f.err.Text))
+	return sizeVarint(1, uint64(f.handle)) + sizeVarint(2, signed(f.err.Module)) + sizeBytes(3, len(f.err.Text)) +
+		len(encodeReason(f.err))
 }
 
 // confirmed is the result for one message of a transaction confirmation. err is set if state is stateUnknown.
@@ -235,7 +254,7 @@ type confirmed struct {
 func (c *confirmed) size() int {
 	n := sizeVarint(1, c.id) + sizeVarint(2, signed(c.state))
 	if c.err != nil {
-		n += sizeVarint(3, signed(c.err.Module)) + sizeBytes(4, len(c.err.Text))
+		n += sizeVarint(3, signed(c.err.Module)) + sizeBytes(4, len(c.err.Text)) + len(encodeReason(c.err))
 	}
 	return n
 }
@@ -256,7 +275,7 @@ func (b *batch) confirmation(h head, queue string, list []confirmed) {
 		b.buf = appendVarint(b.buf, 2, signed(c.state))
 		if c.err != nil {
 			b.buf = appendVarint(b.buf, 3, signed(c.err.Module))
-			b.buf = appendText(b.buf, 4, c.err.Text)
+			b.buf = append(appendText(b.buf, 4, c.err.Text), encodeReason(c.err)...)
 		}
 	}
 }

@@ -29,7 +29,7 @@ func (c *Call) Admit(size int) error {
 func (c *Call) AdmitUnsigned() error {
 	c.Caller.RequestID, c.Caller.Audit = c.ID, c.port.Audit
 	if excess := c.port.Quotas.TakeUnsigned(c.Caller.RemoteAddr.Addr()); excess != nil {
-		return frontend.OverQuota(excess)
+		return excess.Refusal()
 	}
 	return nil
 }

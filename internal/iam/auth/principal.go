@@ -82,7 +82,7 @@ func (p *Principal) Ended() bool {
 // if only the permissions have changed. In the last case the client polls again, and that request is checked against the new
 // permissions. The expiry of a temporary key is no error either, because its client has normally renewed the key in the meantime.
 func (p *Principal) Refusal() *api.Error {
-	if p.refusal != nil && p.refusal.Text == api.ErrTokenExpired.Text { // Is cannot tell it from ErrKeyDisabled
+	if p.refusal.Equal(api.ErrTokenExpired) {
 		return api.ErrNoMessage
 	}
 	return p.refusal

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/nearest"
 )
 
@@ -81,7 +82,7 @@ func Parse(text string, o Options) (*Document, error) {
 }
 
 func (p *parser) refuse(at int, code, format string, a ...any) {
-	p.refusal.add(Problem{Code: code, Position: positionOf(p.text, at), Part: p.part, Text: fmt.Sprintf(format, a...)})
+	p.refusal.add(Problem{Code: code, Position: positionOf(p.text, at), Part: p.part, Text: api.Phrasef(format, a...)})
 }
 
 func (p *parser) note(format string, a ...any) {

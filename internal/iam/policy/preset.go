@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/opencmq/cmq/internal/api"
 )
 
 // Preset is a built-in policy that every account has. It is defined in code and not stored, so that a later release can fix it.
@@ -82,7 +84,7 @@ func (p *Preset) Text(in Scope) (string, error) {
 	}
 	switch {
 	case in != (Scope{}) && !p.CanBeScoped():
-		return "", fmt.Errorf("%s cannot be limited to some queues or topics; use consumer, producer, manager or viewer for that", p.Name)
+		return "", api.Errorf("%s cannot be limited to some queues or topics; use consumer, producer, manager or viewer for that", p.Name)
 	case in == (Scope{}):
 		resource := "*"
 		if p.fixed != nil {

@@ -5,14 +5,16 @@ import (
 	"fmt"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/opencmq/cmq/internal/api"
 )
 
 // Problem is one error in a document.
 type Problem struct {
-	Code     string // as the published service names it
-	Position string // "line 5, column 12"
-	Part     string // such as "statement 2"; "" if the error is not within a statement
-	Text     string
+	Code     string     // as the published service names it
+	Position api.Phrase // "line 5, column 12"
+	Part     string     // such as "statement 2"; "" if the error is not within a statement
+	Text     api.Phrase
 }
 
 // Codes of problems.
@@ -31,11 +33,11 @@ const (
 	badOperator  = "ConditionTypeError"
 )
 
-func (p *Problem) String() string {
+func (p *Problem) phrase() api.Phrase {
 	if p.Part != "" {
-		return fmt.Sprintf("%s (%s): %s", p.Position, p.Part, p.Text)
+		return api.Phrasef("%s (%s): %s", p.Position, p.Part, p.Text)
 	}
-	return p.Position + ": " + p.Text
+	return p.Position.Then(p.Text)
 }
 
 // maxProblems is the number of problems that are listed. The author sees the rest after fixing these.
@@ -47,15 +49,18 @@ type Refusal struct {
 	More     int // the number of further problems that are not listed
 }
 
-func (r *Refusal) Error() string {
-	lines := make([]string, 0, len(r.Problems)+1)
+func (r *Refusal) Error() string { return r.Wording().Text }
+
+// Wording implements api.Worded.
+func (r *Refusal) Wording() api.Phrase {
+	lines := make([]api.Phrase, 0, len(r.Problems)+1)
 	for i := range r.Problems {
-		lines = append(lines, r.Problems[i].String())
+		lines = append(lines, r.Problems[i].phrase())
 	}
 	if r.More > 0 {
-		lines = append(lines, fmt.Sprintf("and %d more", r.More))
+		lines = append(lines, api.Phrasef("and %d more", r.More))
 	}
-	return strings.Join(lines, "\n")
+	return api.JoinPhrases(lines, "\n")
 }
 
 func (r *Refusal) add(p Problem) {
@@ -67,10 +72,10 @@ func (r *Refusal) add(p Problem) {
 }
 
 // positionOf formats a byte offset as line and column. Both count from 1, and columns count characters.
-func positionOf(text []byte, at int) string {
+func positionOf(text []byte, at int) api.Phrase {
 	before := text[:min(at, len(text))]
 	line := bytes.LastIndexByte(before, '\n') + 1
-	return fmt.Sprintf("line %d, column %d", bytes.Count(before, []byte("\n"))+1, utf8.RuneCount(before[line:])+1)
+	return api.Phrasef("line %d, column %d", bytes.Count(before, []byte("\n"))+1, utf8.RuneCount(before[line:])+1)
 }
 
 // quote quotes a text from the document for a message, and truncates it if it is long.

@@ -2,7 +2,6 @@ package quota
 
 import (
 	"cmp"
-	"fmt"
 	"hash/crc32"
 	"math"
 	"net/netip"
@@ -81,14 +80,32 @@ func (k *Limiter) account(number string) *account {
 
 // Excess is the error for a request that exceeds a quota.
 type Excess struct {
-	Quota      string        // describes the quota and its value
+	Quota      api.Phrase    // describes the quota and its value
 	Rate       int64         // the value of the quota, if it limits requests per second
 	RetryAfter time.Duration // how long the client should wait after the response
 	Hold       time.Duration // how long the server should delay the response
+
+	connections bool // the quota is that of connections, which does not recover with time
 }
 
-func (e *Excess) Error() string {
-	return fmt.Sprintf("%s; try again in %d ms", e.Quota, max(1, e.RetryAfter.Milliseconds()))
+func (e *Excess) Error() string { return e.Wording().Text }
+
+// Wording implements api.Worded.
+func (e *Excess) Wording() api.Phrase {
+	return api.Phrasef("%s; try again in %d ms", e.Quota, max(1, e.RetryAfter.Milliseconds()))
+}
+
+// Unwrap returns the result of Refusal.
+func (e *Excess) Unwrap() error { return e.Refusal() }
+
+// Refusal returns the API error for the request.
+func (e *Excess) Refusal() *api.Error {
+	refusal := api.ErrThrottled.Variant("rate_quota", api.ErrThrottled.Then(e.Wording()))
+	if e.connections {
+		refusal.Reason = "connection_quota"
+	}
+	refusal.RetryAfter = max(time.Millisecond, e.RetryAfter)
+	return refusal
 }
 
 // Set replaces the quotas of all accounts. Accounts that are not in the map are unlimited.
@@ -122,14 +139,14 @@ func (k *Limiter) Take(number string, bytes int) *Excess {
 	now := k.clock.Mono()
 	if q.Requests > 0 {
 		if wait := a.requests.take(now, 1, q.Requests); wait > 0 {
-			e := a.excess(now, wait, q.Requests, "the account's quota is %d requests a second", q.Requests)
+			e := a.excess(now, wait, q.Requests, api.Phrasef("the account's quota is %d requests a second", q.Requests))
 			e.Rate = q.Requests
 			return e
 		}
 	}
 	if q.Bytes > 0 {
 		if wait := a.bytes.take(now, int64(bytes), q.Bytes); wait > 0 {
-			return a.excess(now, wait, cmp.Or(max(q.Requests, 0), refusalsWithoutRate), "the account's quota is %d bytes a second", q.Bytes)
+			return a.excess(now, wait, cmp.Or(max(q.Requests, 0), refusalsWithoutRate), api.Phrasef("the account's quota is %d bytes a second", q.Bytes))
 		}
 	}
 	return nil
@@ -151,7 +168,7 @@ func (k *Limiter) TakeSettlement(number string) *Excess {
 	if wait == 0 {
 		return nil
 	}
-	return &Excess{Quota: fmt.Sprintf("the account's quota is %d deletes and lock changes a second", rate), Rate: rate, RetryAfter: wait, Hold: min(wait, maxHold)}
+	return &Excess{Quota: api.Phrasef("the account's quota is %d deletes and lock changes a second", rate), Rate: rate, RetryAfter: wait, Hold: min(wait, maxHold)}
 }
 
 // TakeUnsigned counts a request that needs no signature, such as a link in an SNS message. The limit applies even if no account has quotas.
@@ -159,7 +176,7 @@ func (k *Limiter) TakeUnsigned(from netip.Addr) *Excess {
 	address := from.As16()
 	g := &k.unsigned[crc32.ChecksumIEEE(address[:])%uint32(len(k.unsigned))]
 	if wait := g.take(k.clock.Mono(), 1, UnsignedRate); wait > 0 {
-		return &Excess{Quota: fmt.Sprintf("the limit for one address is %d unsigned requests a second", UnsignedRate), RetryAfter: wait}
+		return &Excess{Quota: api.Phrasef("the limit for one address is %d unsigned requests a second", UnsignedRate), RetryAfter: wait}
 	}
 	return nil
 }
@@ -176,16 +193,16 @@ func (k *Limiter) TakeForQueue(number, queue string) *Excess {
 	}
 	now := k.clock.Mono()
 	if wait := a.queue(queue).take(now, 1, q.QueueRequests); wait > 0 {
-		e := a.excess(now, wait, q.QueueRequests, "the quota of a queue is %d requests a second", q.QueueRequests)
+		e := a.excess(now, wait, q.QueueRequests, api.Phrasef("the quota of a queue is %d requests a second", q.QueueRequests))
 		e.Rate = q.QueueRequests
 		return e
 	}
 	return nil
 }
 
-func (a *account) excess(now, wait time.Duration, refusals int64, quota string, number int64) *Excess {
+func (a *account) excess(now, wait time.Duration, refusals int64, quota api.Phrase) *Excess {
 	hold := a.refusals.reserve(now, cost(1, refusals), maxHold)
-	return &Excess{Quota: fmt.Sprintf(quota, number), RetryAfter: max(wait-hold, cost(1, refusals)), Hold: hold}
+	return &Excess{Quota: quota, RetryAfter: max(wait-hold, cost(1, refusals)), Hold: hold}
 }
 
 // SetBacklog records the number of messages in all queues and subscriptions of an account.
@@ -233,7 +250,8 @@ func (k *Limiter) Connect(number string) *Excess {
 	q := a.quotas.Load()
 	if n := a.open.Add(1); q.Connections > 0 && n+a.remoteOpen.Load() > int64(q.Connections) {
 		a.open.Add(-1)
-		return &Excess{Quota: fmt.Sprintf("the account's quota is %d connections", q.Connections), RetryAfter: maxHold, Hold: maxHold}
+		quota := api.Phrasef("the account's quota is %d connections", q.Connections)
+		return &Excess{Quota: quota, RetryAfter: maxHold, Hold: maxHold, connections: true}
 	}
 	return nil
 }

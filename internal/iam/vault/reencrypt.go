@@ -208,7 +208,7 @@ func (v *Vault) ReencryptAll(ctx context.Context) error {
 				"to the file there, and send that node a SIGHUP, or start it if it is down", joinNodeIDs(s.Without), s.Key)
 	}
 	if err := v.MissingSecret(table); err != nil {
-		return adminapi.Errorf(adminapi.CodeConflict, "%v", err)
+		return adminapi.Wrap(adminapi.CodeConflict, err)
 	}
 	count, err := v.reencryptSecrets(ctx, table, func(fingerprint string) bool { return fingerprint != s.Key })
 	if count > 0 && ctx.Err() != nil {

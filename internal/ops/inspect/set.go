@@ -230,7 +230,7 @@ func (s *Set) Load() (err error) {
 	}
 	defer func() {
 		if p := recover(); p != nil { // a state machine panics on an entry that it cannot apply
-			err = fmt.Errorf("set %d: %v", s.ID, p)
+			err = api.Errorf("set %d: %v", s.ID, p)
 		}
 	}()
 	if s.ID == api.ControllerSet {

@@ -7,7 +7,6 @@ import (
 	"net"
 	"os"
 	"slices"
-	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -72,7 +71,7 @@ func (p *Plan) probe(ctx context.Context, cfg transport.Config, n *api.Node) err
 	}
 	text, err := transport.Ask(ctx, cfg, n.ID, n.Peer, old, question)
 	var refused *transport.RefusedError
-	if errors.As(err, &refused) && strings.Contains(refused.Why, "unknown kind of connection") && uint64(id.Stamp) == old {
+	if errors.As(err, &refused) && refused.Reason() == transport.RefusedUnknownKind && uint64(id.Stamp) == old {
 		return stillRunningError(n) // release 0.1.0
 	}
 	var unproven *transport.AuthError

@@ -8,7 +8,6 @@ import (
 	"net"
 	"os"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -147,11 +146,11 @@ func (l *link) connect(ctx context.Context) (w *wire, err error) {
 // handleRefusal calls the Config callback for refusals that the node can act on.
 func (t *Transport) handleRefusal(no *RefusedError) {
 	switch {
-	case t.cfg.TooOld != nil && strings.HasPrefix(no.Why, tooOld):
+	case t.cfg.TooOld != nil && no.Reason() == refusedTooOld:
 		t.cfg.TooOld(no)
-	case t.cfg.Removed != nil && strings.HasPrefix(no.Why, removed):
+	case t.cfg.Removed != nil && no.Reason() == refusedRemoved:
 		t.cfg.Removed()
-	case t.cfg.LeftBehind != nil && strings.HasPrefix(no.Why, leftBehind):
+	case t.cfg.LeftBehind != nil && no.Reason() == refusedLeftBehind:
 		t.cfg.LeftBehind()
 	}
 }
@@ -335,7 +334,7 @@ func (l *link) failed(err error, n int) {
 	}
 	if n == logAfterAttempts {
 		logLevel := slog.LevelWarn
-		if no := new(RefusedError); errors.As(err, &no) && strings.HasSuffix(no.Why, errNoCluster.Error()) {
+		if no := new(RefusedError); errors.As(err, &no) && no.Reason() == refusedNoCluster {
 			logLevel = slog.LevelInfo // the peer will join in a moment
 		}
 		l.t.log.Log(context.Background(), l.level(logLevel), "cannot connect to peer; retrying", "peer", uint64(l.to), "kind", l.kind.String(), "addr", l.addr, "err", err)

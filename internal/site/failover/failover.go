@@ -144,7 +144,7 @@ func toAllSets(t Table, call api.MirrorControl) (steps []Step) {
 	return steps
 }
 
-func refuse(format string, args ...any) error { return api.ErrSite(fmt.Sprintf(format, args...)) }
+func refuse(format string, args ...any) error { return api.ErrSite(format, args...) }
 
 // linkedTable reads the current metadata. It fails if the cluster has no link or went back in time.
 func linkedTable(ctx context.Context, c Store) (Table, error) {

@@ -95,7 +95,7 @@ func (k *Keeper) RenewWitnessLease(ctx context.Context) {
 			now.ApplyWitnessLease(f.Sites().WitnessState.ID, a, until)
 		}
 		if a.Refusal != "" {
-			k.witnessErr = api.ErrSite(a.Refusal)
+			k.witnessErr = api.ErrSite("%s", a.Refusal)
 		}
 	})
 }

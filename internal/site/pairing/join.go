@@ -167,7 +167,7 @@ func (l *Linker) checkJoin(guest *joinRequest, s *api.Sites) error {
 // join have the same error number, so the guest can recognize this one only by its text, and release 0.2.0 sends nothing else.
 const notInvitedText = " does not know this code: it was used, or a newer one was made; get one there with: cmq site link"
 
-func notInvited(host string) error { return api.ErrSite(host + notInvitedText) }
+func notInvited(host string) error { return api.ErrSite("%s"+notInvitedText, host) }
 
 // isNotInvited reports whether err is the result of notInvited, at this site or at the host.
 func isNotInvited(err error) bool {
@@ -183,7 +183,7 @@ func union(a, b []api.SiteID) []api.SiteID {
 func (l *Linker) joinSite(ctx context.Context, c *adminapi.LinkChange, result *adminapi.Link) error {
 	invitation, err := link.ReadCode(c.Code)
 	if err != nil {
-		return api.ErrSite(err.Error())
+		return api.ErrSite("%v", err)
 	}
 	if result.Other != nil && result.Other.Cluster == invitation.Site.Cluster && l.link.Up() { // an earlier attempt has succeeded
 		result.Reached = true

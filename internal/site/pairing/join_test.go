@@ -10,7 +10,7 @@ import (
 
 func TestRefusedCodeIsToldFromOtherRefusals(t *testing.T) {
 	const ofRelease020 = "north does not know this code: it was used, or a newer one was made; get one there with: cmq site link"
-	require.Equal(t, api.ErrSite(ofRelease020), notInvited("north"), "the text is part of the protocol")
+	require.EqualError(t, notInvited("north"), api.ErrSite(ofRelease020).Error(), "the text is part of the protocol")
 	require.True(t, isNotInvited(api.ErrSite(ofRelease020)))
 
 	require.False(t, isNotInvited(nil))

@@ -106,7 +106,7 @@ func (l *Linker) changeLink(ctx context.Context, c *adminapi.LinkChange) (*admin
 		err = l.pauseLink(ctx, c, result)
 	}
 	if refusal, ok := err.(*api.Error); ok && refusal.Is(api.ErrSite("")) {
-		return nil, adminapi.Errorf(adminapi.CodeConflict, "%s", refusal.Text)
+		return nil, adminapi.Errorf(adminapi.CodeConflict, "%s", refusal.Phrase)
 	}
 	if err != nil {
 		return nil, err
@@ -197,4 +197,4 @@ func (l *Linker) awaitShardTasks(ctx context.Context) {
 }
 
 // refuse returns the error for a command that the state of the link does not allow.
-func refuse(format string, args ...any) error { return api.ErrSite(fmt.Sprintf(format, args...)) }
+func refuse(format string, args ...any) error { return api.ErrSite(format, args...) }

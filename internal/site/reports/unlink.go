@@ -3,7 +3,6 @@ package reports
 import (
 	"context"
 	"errors"
-	"fmt"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
@@ -29,13 +28,13 @@ func (r *Reporter) CheckPeerReport(ctx context.Context, s *api.Sites) (abandoned
 	switch {
 	case err != nil:
 	case there.Remaining.Entries > 0:
-		return nil, api.ErrSite(fmt.Sprintf("%s has unsettled entries in its reconciliation report (%d), and may have the only copies of these messages; "+
-			"first restore them with cmq site reconcile --bring, or save them with --export and remove them with --dismiss", other, there.Remaining.Entries))
+		return nil, api.ErrSite("%s has unsettled entries in its reconciliation report (%d), and may have the only copies of these messages; "+
+			"first restore them with cmq site reconcile --bring, or save them with --export and remove them with --dismiss", other, there.Remaining.Entries)
 	case there.Remaining.Unreported > 0:
-		return nil, api.ErrSite(fmt.Sprintf("%s has not completed the reconciliation report of the forced failover (queues and topics missing: %d); "+
+		return nil, api.ErrSite("%s has not completed the reconciliation report of the forced failover (queues and topics missing: %d); "+
 			"resume the link if it is paused. When cmq site reconcile shows the entries, restore them with --bring, "+
 			"or save them with --export and remove them with --dismiss",
-			other, there.Remaining.Unreported))
+			other, there.Remaining.Unreported)
 	default:
 		return nil, nil
 	}

@@ -64,7 +64,7 @@ func (c *Cluster) SyncFences(ctx context.Context) error {
 	}
 	for _, v := range c.lease.Views(ctx, true) {
 		if v.Err != nil {
-			return api.ErrSite(fmt.Sprintf("node %d of %s does not answer, and this change needs every node: %s", v.Node, c.node.SiteName, api.ErrorText(v.Err)))
+			return api.ErrSite("node %d of %s does not answer, and this change needs every node: %s", v.Node, c.node.SiteName, api.ErrorText(v.Err))
 		}
 	}
 	return nil

@@ -135,7 +135,7 @@ func allLoads(ctx context.Context, a *app.App, c *client.Client, o client.LoadOp
 		}
 		page, err := c.QueueLoads(ctx, o)
 		if client.Unsupported(err) && o.SortBy == "" {
-			if reason, _ := advice.ServiceErrorOf(err); reason.Message == api.ErrUpgradePending.Text {
+			if advice.HasReason(err, api.ErrUpgradePending) {
 				a.NoteUnfinalized("message counts and rates are not available")
 			}
 			return namesOnly(ctx, c, o.Search, limit)

@@ -59,6 +59,9 @@ type CMQProto struct {
 	KeysAccepted            *bool                    `protobuf:"varint,10006,opt,name=keys_accepted,json=keysAccepted" json:"keys_accepted,omitempty"`
 	DuplicateCount          *uint32                  `protobuf:"varint,10007,opt,name=duplicate_count,json=duplicateCount" json:"duplicate_count,omitempty"`
 	DuplicateIndexes        []uint32                 `protobuf:"varint,10008,rep,name=duplicate_indexes,json=duplicateIndexes" json:"duplicate_indexes,omitempty"`
+	Reason                  *string                  `protobuf:"bytes,10009,opt,name=reason" json:"reason,omitempty"`
+	ReasonArgs              []string                 `protobuf:"bytes,10010,rep,name=reason_args,json=reasonArgs" json:"reason_args,omitempty"`
+	RetryAfterMs            *uint32                  `protobuf:"varint,10011,opt,name=retry_after_ms,json=retryAfterMs" json:"retry_after_ms,omitempty"`
 	unknownFields           protoimpl.UnknownFields
 	sizeCache               protoimpl.SizeCache
 }
@@ -308,6 +311,27 @@ func (x *CMQProto) GetDuplicateIndexes() []uint32 {
 		return x.DuplicateIndexes
 	}
 	return nil
+}
+
+func (x *CMQProto) GetReason() string {
+	if x != nil && x.Reason != nil {
+		return *x.Reason
+	}
+	return ""
+}
+
+func (x *CMQProto) GetReasonArgs() []string {
+	if x != nil {
+		return x.ReasonArgs
+	}
+	return nil
+}
+
+func (x *CMQProto) GetRetryAfterMs() uint32 {
+	if x != nil && x.RetryAfterMs != nil {
+		return *x.RetryAfterMs
+	}
+	return 0
 }
 
 // Envelope is CMQProto without its bodies, for the comparison with a reader that only looks for them.
@@ -1204,6 +1228,9 @@ type DeleteResult struct {
 	ReceiptHandle *uint64                `protobuf:"varint,1,req,name=receipt_handle,json=receiptHandle" json:"receipt_handle,omitempty"`
 	ErrCode       *int32                 `protobuf:"varint,2,req,name=err_code,json=errCode" json:"err_code,omitempty"`
 	ErrMsg        *string                `protobuf:"bytes,3,req,name=err_msg,json=errMsg" json:"err_msg,omitempty"`
+	Reason        *string                `protobuf:"bytes,10009,opt,name=reason" json:"reason,omitempty"`
+	ReasonArgs    []string               `protobuf:"bytes,10010,rep,name=reason_args,json=reasonArgs" json:"reason_args,omitempty"`
+	RetryAfterMs  *uint32                `protobuf:"varint,10011,opt,name=retry_after_ms,json=retryAfterMs" json:"retry_after_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1257,6 +1284,27 @@ func (x *DeleteResult) GetErrMsg() string {
 		return *x.ErrMsg
 	}
 	return ""
+}
+
+func (x *DeleteResult) GetReason() string {
+	if x != nil && x.Reason != nil {
+		return *x.Reason
+	}
+	return ""
+}
+
+func (x *DeleteResult) GetReasonArgs() []string {
+	if x != nil {
+		return x.ReasonArgs
+	}
+	return nil
+}
+
+func (x *DeleteResult) GetRetryAfterMs() uint32 {
+	if x != nil && x.RetryAfterMs != nil {
+		return *x.RetryAfterMs
+	}
+	return 0
 }
 
 type PublishMsg struct {
@@ -1669,6 +1717,9 @@ type TransactionConfirmReplyItem struct {
 	State         *int32                 `protobuf:"varint,2,req,name=state" json:"state,omitempty"` // 1 commit, 2 rollback, 3 unknown
 	ErrCode       *int32                 `protobuf:"varint,3,opt,name=err_code,json=errCode" json:"err_code,omitempty"`
 	ErrMsg        *string                `protobuf:"bytes,4,opt,name=err_msg,json=errMsg" json:"err_msg,omitempty"`
+	Reason        *string                `protobuf:"bytes,10009,opt,name=reason" json:"reason,omitempty"`
+	ReasonArgs    []string               `protobuf:"bytes,10010,rep,name=reason_args,json=reasonArgs" json:"reason_args,omitempty"`
+	RetryAfterMs  *uint32                `protobuf:"varint,10011,opt,name=retry_after_ms,json=retryAfterMs" json:"retry_after_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1729,6 +1780,27 @@ func (x *TransactionConfirmReplyItem) GetErrMsg() string {
 		return *x.ErrMsg
 	}
 	return ""
+}
+
+func (x *TransactionConfirmReplyItem) GetReason() string {
+	if x != nil && x.Reason != nil {
+		return *x.Reason
+	}
+	return ""
+}
+
+func (x *TransactionConfirmReplyItem) GetReasonArgs() []string {
+	if x != nil {
+		return x.ReasonArgs
+	}
+	return nil
+}
+
+func (x *TransactionConfirmReplyItem) GetRetryAfterMs() uint32 {
+	if x != nil && x.RetryAfterMs != nil {
+		return *x.RetryAfterMs
+	}
+	return 0
 }
 
 type TransactionQuery struct {
@@ -2079,7 +2151,7 @@ var File_cmq_proto protoreflect.FileDescriptor
 
 const file_cmq_proto_rawDesc = "" +
 	"\n" +
-	"\tcmq.proto\x12\acmq.tcp\"\xbc\f\n" +
+	"\tcmq.proto\x12\acmq.tcp\"\x9e\r\n" +
 	"\bCMQProto\x12\x14\n" +
 	"\x05seqno\x18\x01 \x02(\x03R\x05seqno\x12\x10\n" +
 	"\x03cmd\x18\x02 \x02(\x05R\x03cmd\x12\x16\n" +
@@ -2117,7 +2189,11 @@ const file_cmq_proto_rawDesc = "" +
 	"deadLetter\x12$\n" +
 	"\rkeys_accepted\x18\x96N \x01(\bR\fkeysAccepted\x12(\n" +
 	"\x0fduplicate_count\x18\x97N \x01(\rR\x0eduplicateCount\x12,\n" +
-	"\x11duplicate_indexes\x18\x98N \x03(\rR\x10duplicateIndexes\"O\n" +
+	"\x11duplicate_indexes\x18\x98N \x03(\rR\x10duplicateIndexes\x12\x17\n" +
+	"\x06reason\x18\x99N \x01(\tR\x06reason\x12 \n" +
+	"\vreason_args\x18\x9aN \x03(\tR\n" +
+	"reasonArgs\x12%\n" +
+	"\x0eretry_after_ms\x18\x9bN \x01(\rR\fretryAfterMs\"O\n" +
 	"\bEnvelope\x12\x14\n" +
 	"\x05seqno\x18\x01 \x02(\x03R\x05seqno\x12\x10\n" +
 	"\x03cmd\x18\x02 \x02(\x05R\x03cmd\x12\x1b\n" +
@@ -2203,11 +2279,15 @@ const file_cmq_proto_rawDesc = "" +
 	"\x0eBatchDeleteMsg\x12\x1d\n" +
 	"\n" +
 	"queue_name\x18\x01 \x02(\tR\tqueueName\x12.\n" +
-	"\x13receipt_handle_list\x18\x02 \x03(\x04R\x11receiptHandleList\"i\n" +
+	"\x13receipt_handle_list\x18\x02 \x03(\x04R\x11receiptHandleList\"\xcb\x01\n" +
 	"\fDeleteResult\x12%\n" +
 	"\x0ereceipt_handle\x18\x01 \x02(\x04R\rreceiptHandle\x12\x19\n" +
 	"\berr_code\x18\x02 \x02(\x05R\aerrCode\x12\x17\n" +
-	"\aerr_msg\x18\x03 \x02(\tR\x06errMsg\"\x8e\x03\n" +
+	"\aerr_msg\x18\x03 \x02(\tR\x06errMsg\x12\x17\n" +
+	"\x06reason\x18\x99N \x01(\tR\x06reason\x12 \n" +
+	"\vreason_args\x18\x9aN \x03(\tR\n" +
+	"reasonArgs\x12%\n" +
+	"\x0eretry_after_ms\x18\x9bN \x01(\rR\fretryAfterMs\"\x8e\x03\n" +
 	"\n" +
 	"PublishMsg\x12\x1d\n" +
 	"\n" +
@@ -2249,12 +2329,16 @@ const file_cmq_proto_rawDesc = "" +
 	"\x17TransactionConfirmReply\x12\x1d\n" +
 	"\n" +
 	"queue_name\x18\x01 \x02(\tR\tqueueName\x128\n" +
-	"\x04item\x18\x02 \x03(\v2$.cmq.tcp.TransactionConfirmReplyItemR\x04item\"~\n" +
+	"\x04item\x18\x02 \x03(\v2$.cmq.tcp.TransactionConfirmReplyItemR\x04item\"\xe0\x01\n" +
 	"\x1bTransactionConfirmReplyItem\x12\x15\n" +
 	"\x06msg_id\x18\x01 \x02(\x04R\x05msgId\x12\x14\n" +
 	"\x05state\x18\x02 \x02(\x05R\x05state\x12\x19\n" +
 	"\berr_code\x18\x03 \x01(\x05R\aerrCode\x12\x17\n" +
-	"\aerr_msg\x18\x04 \x01(\tR\x06errMsg\"H\n" +
+	"\aerr_msg\x18\x04 \x01(\tR\x06errMsg\x12\x17\n" +
+	"\x06reason\x18\x99N \x01(\tR\x06reason\x12 \n" +
+	"\vreason_args\x18\x9aN \x03(\tR\n" +
+	"reasonArgs\x12%\n" +
+	"\x0eretry_after_ms\x18\x9bN \x01(\rR\fretryAfterMs\"H\n" +
 	"\x10TransactionQuery\x12\x1d\n" +
 	"\n" +
 	"queue_name\x18\x01 \x02(\tR\tqueueName\x12\x15\n" +

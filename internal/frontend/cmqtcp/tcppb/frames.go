@@ -30,3 +30,14 @@ func Read(r io.Reader) (frame []byte, m *CMQProto, err error) {
 	m = new(CMQProto)
 	return frame, m, proto.Unmarshal(frame[headSize:], m)
 }
+
+// RemoveReasons leaves of a response's errors what a client of the published protocol decodes.
+func RemoveReasons(m *CMQProto) {
+	m.Reason, m.ReasonArgs, m.RetryAfterMs = nil, nil, nil
+	for _, r := range m.DelResult {
+		r.Reason, r.ReasonArgs, r.RetryAfterMs = nil, nil, nil
+	}
+	for _, r := range m.TransactionConfirmReply.GetItem() {
+		r.Reason, r.ReasonArgs, r.RetryAfterMs = nil, nil, nil
+	}
+}

@@ -1,0 +1,111 @@
+package console
+
+import (
+	"fmt"
+	"go/ast"
+	"go/types"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/api/adminapi"
+)
+
+// formatPosition returns the index of the format among the arguments of a function that makes an api.Phrase, or -1.
+func formatPosition(pkg, function string) int {
+	if !strings.Contains(function, ".") {
+		function = pkg + "." + function
+	}
+	switch function {
+	case "api.entry":
+		return 3
+	case "adminapi.Errorf":
+		return 1
+	case "api.Phrasef", "api.Fixed", "api.Errorf", "api.ErrSite", "api.ErrDenied", "api.ErrUnsupported",
+		"api.ErrAttributes", "api.ErrFilterPolicy", "api.ErrFilterPolicyLimit", "api.ErrRelocation",
+		"failover.refuse", "pairing.refuse", "metasync.unavailablef":
+		return 0
+	}
+	if strings.HasSuffix(function, ".Because") {
+		return 0
+	}
+	return -1
+}
+
+func TestEveryErrorHasATranslation(t *testing.T) {
+	t.Parallel()
+	entries, checked := readTranslations("server", "zh"), 0
+	word, notShown := regexp.MustCompile(`[a-zA-Z]{2}`), regexp.MustCompile(`^\.\./\.\./(cli|sim|testserver)/`)
+	for path, file := range parseProduct(t) {
+		for node := range ast.Preorder(file) {
+			call, ok := node.(*ast.CallExpr)
+			if !ok || notShown.MatchString(path) {
+				continue
+			}
+			at := formatPosition(file.Name.Name, types.ExprString(call.Fun))
+			if at < 0 {
+				continue
+			}
+			if format := formatText(file, call.Args[at]); word.MatchString(format) {
+				checked++
+				if entries[format] == "" {
+					t.Errorf("%s: add to words/server-zh.json: %q", path, format)
+				}
+			} else if strings.HasPrefix(types.ExprString(call.Args[at]), "fmt.Sprint") {
+				t.Errorf("%s: pass the format and its arguments to %s, without fmt", path, types.ExprString(call.Fun))
+			}
+		}
+	}
+	assert.Greater(t, checked, 400)
+}
+
+func TestTranslationsHaveTheArgumentsOfTheirFormat(t *testing.T) {
+	placeholder := regexp.MustCompile(`\{-?(\d+)\}`)
+	for format, translation := range readTranslations("server", "zh") {
+		var want, got []string
+		for _, verb, rest := api.CutVerb(format); verb != ""; _, verb, rest = api.CutVerb(rest) {
+			want = append(want, fmt.Sprint(len(want)+1))
+		}
+		for _, match := range placeholder.FindAllStringSubmatch(translation, -1) {
+			got = append(got, match[1])
+		}
+		slices.Sort(got)
+		assert.ElementsMatch(t, want, slices.Compact(got), "write {1} for an argument, or {-1} to omit it: %s", format)
+	}
+}
+
+func TestErrorsAreTranslatedWithoutParsing(t *testing.T) {
+	zh := readCatalog("zh")
+	zh.formats = nil
+	throughAdminAPI := func(err error) error {
+		header := http.Header{}
+		adminapi.Wrap(adminapi.CodeConflict, err).SetHeaders(header)
+		return adminapi.ParseError(http.StatusConflict, header, []byte(err.Error()))
+	}
+	const slowDisk = "a disk write has been running for %s and has not finished"
+	for want, err := range map[string]error{
+		"同名队列已存在":                  api.ErrQueueExists,
+		"缺少参数 no message":          api.ErrParameterMissing("no message"),
+		"用户 5m 已停用":                api.Errorf("user %s is disabled", "5m"),
+		"用户 {1}; %s 已停用":           api.Errorf("user %s is disabled", "{1}; %s"),
+		"无法迁移：它没有分片 3":             api.ErrRelocation("it has no shard %d", 3),
+		"orders：集群中没有节点 7":         fmt.Errorf("orders: %w", api.Errorf("the cluster has no node %d", 7)),
+		"new text at 5%":           api.Errorf("new text at %d%%", 5),
+		"一次磁盘写入已持续 1 分钟 30 秒，仍未完成": api.Errorf(slowDisk, 90*time.Second),
+	} {
+		for _, err := range []error{err, throughAdminAPI(err)} {
+			assert.Equal(t, want, (&pageRequest{catalog: zh}).errorText(err))
+		}
+	}
+}
+
+func TestErrorOfOlderNodeIsTranslated(t *testing.T) {
+	old := &api.Error{Phrase: api.Phrase{Text: "it cannot be relocated: it has no shard 3"}}
+	assert.Equal(t, "无法迁移：它没有分片 3", (&pageRequest{catalog: languages()[1]}).errorText(old))
+}
