@@ -3,7 +3,7 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 GO=${GO:-go}
-tags=integration,faults,kubernetes,prometheus,soak,vault # tests of all tiers are checked
+tags=integration,faults,kubernetes,mutants,prometheus,soak,vault # tests of all tiers are checked
 
 fail() { echo "lint: $*" >&2; exit 1; }
 step() { echo "lint: $1 (after $SECONDS s)"; }

@@ -26,7 +26,7 @@ var allowed = map[string]bool{
 	"hash/crc32": true, "iter": true, "math": true, "math/bits": true, "net/netip": true, "slices": true, "sort": true,
 	"strconv": true, "strings": true, "time": true, "unicode": true, "unique": true, "unicode/utf8": true,
 	"encoding/json": true, "github.com/tidwall/btree": true, "github.com/cespare/xxhash/v2": true,
-	module + "internal/api": true, module + "internal/base/codec": true, module + "internal/base/mutant": true,
+	module + "internal/api": true, module + "internal/base/codec": true,
 }
 
 // clock lists the names of package time that read the clock or wait.
