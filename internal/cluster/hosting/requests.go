@@ -114,5 +114,5 @@ func (h *Replica) Loads(ctx context.Context, call *api.ListLoads) (answer []uint
 	if err != nil || reply.Err != nil {
 		return nil, false
 	}
-	return reply.Replicas, true
+	return reply.Loads, true
 }
