@@ -105,6 +105,9 @@ const (
 	// subscription, and would create a second one.
 	FeatureKeyedNames = SharedLevel(Level4)
 
+	FeatureSkippedTransfers   = SharedLevel(Level5) // OpenShard.SkipTransfers
+	FeatureCurrentPeerVersion = SharedLevel(Level5) // the other site synchronizes its table before it reports its version
+
 	// FeatureFilterBudget means that every leader refuses a publish that is too costly for the topic's filter policies, so that routers
 	// need not check it.
 	FeatureFilterBudget = SharedLevel(Level4)
@@ -151,4 +154,6 @@ const (
 	FeatureTrustRulesInMetadata      = ClusterLevel(FeatureTrustRules)
 	FeatureSequenceNumbersInMetadata = ClusterLevel(FeatureSequenceNumbers)
 	FeatureShortNumbersInMetadata    = ClusterLevel(FeatureShortNumbers) // Sites.LongNumbers
+
+	FeatureAdvanceVersion = ClusterLevel(Level5) // meta.AdvanceVersion
 )

@@ -22,6 +22,9 @@ type ListLoads struct {
 	// Recent lets the set omit the shards whose numbers of messages have not changed in the last RecentLoadsSpan. A shard that the
 	// set has stopped serving has DepartedLoad. Any number of callers may set it.
 	Recent bool `json:",omitempty"`
+	// Specs asks for a SpecList in Reply.Payload instead of the loads, and overrides the other fields. It is not a call
+	// of its own, so that it can be sent before an upgrade is finalized.
+	Specs *SpecQuery `json:",omitempty"`
 }
 
 // DepartedLoad stands for a shard that another set or the other site may now serve; see ListLoads.Recent.

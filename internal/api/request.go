@@ -195,6 +195,9 @@ type OpenShard struct {
 	// Reopen creates a subscription's shard even if the set has a tombstone for it. The call is never forwarded, because the other
 	// site may have a deletion that this site has not received.
 	Reopen bool
+	// SkipTransfers is how many transfer numbers an earlier shard of the same subscription may have used in this failover
+	// epoch. The leader sets it when it logs the call.
+	SkipTransfers uint64
 }
 
 // SetShard changes a shard. Nothing happens if Version is not newer.
@@ -205,17 +208,6 @@ type DropShard struct{}
 
 // DeletedBy returns the caller for a DropShard. It names the owner, because the trace of a message outlives the metadata of its queue.
 func DeletedBy(owner string) Caller { return CallerInfo{Account: owner}.Caller() }
-
-// As returns the call of the given kind (KindOpenShard, KindSetShard or KindDropShard) for the shard that o describes.
-func (o *OpenShard) As(kind Kind) Call {
-	switch kind {
-	case KindSetShard:
-		return (*SetShard)(o)
-	case KindDropShard:
-		return &DropShard{}
-	}
-	return o
-}
 
 // DeadList reads a shard's dead list: the messages that wait to be transferred to the dead-letter queue, to the destination of a
 // job, or from an outbox.

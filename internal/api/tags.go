@@ -151,6 +151,7 @@ func TaggedFields(t *Tags, call Call) {
 		t.Flag(5, FeatureSNS, &c.DedupPerGroup)
 	case *OpenShard:
 		t.Flag(1, FeatureReopenedSubscriptions, &c.Reopen)
+		TagUint(t, 2, FeatureSkippedTransfers, &c.SkipTransfers)
 	case *Spread:
 		t.Duration(1, FeatureDelayedDeliveries, &c.Delay)
 	case *Transfer: // the log has Returned under tag 1

@@ -123,6 +123,10 @@ type loadListing struct {
 // listLoads answers with the message counts and traffic of the queues on the set.
 func (ll *loadLister) listLoads(c *Call, call *api.ListLoads) {
 	ll.cfg.Read(c.unlessFailed(func() {
+		if call.Specs != nil {
+			c.finish(&Result{Reply: api.Reply{Payload: api.Payload(ll.b.Specs(*call.Specs))}}, nil)
+			return
+		}
 		l := &loadListing{c: c, call: call}
 		ll.active = append(ll.active, l)
 		ll.views.changes.advance(ll.now)

@@ -232,7 +232,14 @@ func (m *Machine) toLogCommand(c *Call, s *shard) (logged api.Call, refusal *api
 			call = m.withSequenceNumbers(s.id, call)
 		}
 		return call, nil, false
-	case *api.Send, *api.Prepare, *api.Decide, *api.OpenSession, *api.Clear, *api.OpenShard, *api.DropShard, *api.Forget,
+	case *api.OpenShard:
+		if call.Subscriber != nil && m.sharedLevel() >= api.FeatureSkippedTransfers {
+			topic, _ := m.b.Mirror(call.Subscriber.Topic)
+			call = new(*call)
+			call.SkipTransfers = topic.Position.Messages
+		}
+		return call, nil, false
+	case *api.Send, *api.Prepare, *api.Decide, *api.OpenSession, *api.Clear, *api.DropShard, *api.Forget,
 		*api.Discard, *api.ChangeDelay, *api.ChangeMessage, *api.RaiseLevel, *api.Handover, *command.SetClock:
 		return call, nil, false
 	case *api.Delete, *api.Release:

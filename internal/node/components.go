@@ -209,7 +209,7 @@ func (n *Node) buildMembership() {
 		Ready: n.isReadyForClients, AllowedSkew: o.ClockSkew, Now: o.TestServer.SignatureClock, Clock: n.clock, Logger: n.log,
 	})
 	n.reconciler = controller.NewReconciler(controller.ReconcilerConfig{
-		MetadataCache: n.metadataCache, Meta: n.meta, Do: n.router.Do, Clock: n.clock, Logger: n.log,
+		MetadataCache: n.metadataCache, Meta: n.meta, Do: n.router.Do, DoHere: n.router.DoHere, Clock: n.clock, Logger: n.log,
 	})
 	n.upgrade = upgrade.New(upgrade.Config{
 		Finalize: o.Finalize, Seeds: o.Nodes, Identity: n.identity, Network: n.network, Meta: n.meta, Metadata: n.metadataCache,

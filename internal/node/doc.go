@@ -33,7 +33,7 @@
 //	          clockcheck.Checker     makes a node with a wrong clock unready
 //	          placement.Usage        exchanges the nodes' reports of disk space and load
 //	          placement.Placer       moves replicas and queues, on the leader of set 0
-//	          controller.Reconciler  executes the metadata's tasks in the data sets, on the leader of set 0
+//	          controller.Reconciler  makes the data sets agree with the metadata, on the leader of set 0
 //	          relocate.Runner        executes the relocations of queues that leave the sets that this node leads
 //	          upgrade.Manager        raises and enforces the feature level
 //	          settings.Checker       applies the cluster-wide settings of the configuration

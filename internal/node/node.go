@@ -174,6 +174,7 @@ func (n *Node) start() error {
 	}
 
 	n.run(n.reconciler.Run)
+	n.run(n.reconciler.RunComparisons)
 	n.wg.Go(n.runAsMember)
 	n.wg.Go(n.hosting.RestorePreferredLeaders)
 	n.wg.Go(func() { n.disk.Run(n.ctx, n.sets.SetSpace) })

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
-	"sync"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -16,10 +14,6 @@ import (
 
 // metadataSyncTimeout is how long to wait for this site to learn of a queue or subscription that the other site has created.
 const metadataSyncTimeout = 2 * time.Second
-
-// findSetTimeout is how long the sets have to say whether they serve a shard. It keeps an unrelated set without a leader from holding up
-// the deletion of a subscription.
-const findSetTimeout = time.Second
 
 // OtherSite calls ServeSite on any node of the linked site.
 type OtherSite interface {
@@ -56,9 +50,9 @@ func (r *Router) Here(ctx context.Context, req api.Request) (*api.Reply, error) 
 }
 
 // dropHere drops a shard only if this site's metadata has deleted it too. The requesting site may have been superseded by a forced
-// failover without knowing it.
+// failover without knowing it. A shard without a task is left to this site's controller.
 func (r *Router) dropHere(ctx context.Context, req api.Request) (*api.Reply, error) {
-	synced := r.syncBriefly(ctx)
+	r.syncBriefly(ctx)
 	table := r.cfg.Meta.Table()
 	if _, q := layout.Find(table, req.Shard); q != nil {
 		return &api.Reply{Err: api.ErrOtherSite}, nil
@@ -66,38 +60,7 @@ func (r *Router) dropHere(ctx context.Context, req api.Request) (*api.Reply, err
 	if set, owed := table.TaskSet(req.Shard); owed { // after the deletion, only the controller's pending task records the shard's set
 		return r.DoHere(ctx, set, req)
 	}
-	// A subscription that was created and deleted between two copies of the metadata never gets a task here. Its shard may still have
-	// arrived with the topic's mirror, and if the topic has become active here since, no other site can drop it.
-	//
-	// After a forced failover, this site may never learn the id either: the old site offers only the subscriptions that it still has.
-	// So the metadata owner also drops a shard that its current table lacks. A follower does not, because a copy may be on its way.
-	absentAtOwner := synced && !table.IsMetadataFollower() && table.QueueByID(req.Shard.Queue()) == nil
-	if table.Deleted(req.Shard) || absentAtOwner {
-		if set, found := r.findServingSet(ctx, table.DataSets(), req.Shard); found {
-			return r.DoHere(ctx, set, req)
-		}
-	}
 	return &api.Reply{Err: api.ErrQueueNotExist}, nil
-}
-
-// findServingSet asks the sets in parallel which of them serves the shard. It skips a set that does not answer in time. That is safe for
-// a drop, which the other site repeats until its own mirror has lost the shard.
-func (r *Router) findServingSet(ctx context.Context, sets []api.SetID, shard api.ShardID) (api.SetID, bool) {
-	ctx, cancel := clock.WithTimeout(ctx, r.cfg.Clock, findSetTimeout)
-	defer cancel()
-	serves := make([]bool, len(sets))
-	var wg sync.WaitGroup
-	for i, set := range sets {
-		wg.Go(func() {
-			reply, err := r.DoHere(ctx, set, api.Request{Shard: shard, Call: &api.Status{}})
-			serves[i] = err == nil && reply.Err == nil
-		})
-	}
-	wg.Wait()
-	if i := slices.Index(serves, true); i >= 0 {
-		return sets[i], true
-	}
-	return 0, false
 }
 
 // locate is layout.Find, retried with a synchronized table. For an OpenShard it waits up to metadataSyncTimeout, because the site

@@ -3,7 +3,6 @@ package route_test
 import (
 	"context"
 	"log/slog"
-	"math"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -324,50 +323,6 @@ func TestUnsubscribeDoesNotWaitForAMirrorThatIsBehind(t *testing.T) {
 		_, owed := here.nodes[1].Table().TaskSet(shard)
 		require.True(t, owed, "the controller finishes the deletion")
 	})
-}
-
-// A site has no task for a subscription that was created and deleted between two copies of the metadata, but its mirror may have the shard.
-func TestActiveSiteDropsADeletedSubscriptionWithoutATask(t *testing.T) {
-	for _, otherSetHasLeader := range []bool{true, false} {
-		synctest.Test(t, func(t *testing.T) {
-			here, there, shard := withSubscription(t)
-			_, _, err := there.nodes[1].Unsubscribe(t.Context(), "me", "t", "s")
-			require.NoError(t, err)
-			set, _ := there.nodes[1].Table().TaskSet(shard)
-			require.NoError(t, there.nodes[1].Done(t.Context(), shard, math.MaxUint64)) // removes the task and leaves the shard
-			require.NotNil(t, there.ask(shard, &api.Status{}))
-			if !otherSetHasLeader {
-				there.lead(3-set, 0)
-			}
-			began := time.Now()
-			require.NoError(t, here.router.Unsubscribe(t.Context(), "me", "t", "s"))
-			require.Less(t, time.Since(began), 3*time.Second)
-			require.Nil(t, there.ask(shard, &api.Status{}))
-		})
-	}
-}
-
-// skippedIDs is a table whose ids were all skipped by a forced failover.
-type skippedIDs struct {
-	route.Table
-	follower bool
-}
-
-func (skippedIDs) Deleted(api.ShardID) bool   { return false }
-func (t skippedIDs) IsMetadataFollower() bool { return t.follower }
-
-func TestOnlyTheMetadataOwnerDropsASubscriptionWithAnUnknownID(t *testing.T) {
-	for _, follower := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
-			here, there, shard := withSubscription(t)
-			_, _, err := there.nodes[1].Unsubscribe(t.Context(), "me", "t", "s")
-			require.NoError(t, err)
-			require.NoError(t, there.nodes[1].Done(t.Context(), shard, math.MaxUint64)) // removes the task and leaves the shard
-			there.table = func(table route.Table) route.Table { return skippedIDs{table, follower} }
-			require.NoError(t, here.router.Unsubscribe(t.Context(), "me", "t", "s"))
-			require.Equal(t, follower, there.ask(shard, &api.Status{}) != nil)
-		})
-	}
 }
 
 // homeAtSite1 is a table whose topics have their home at site 1.

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/converge"
 	"github.com/opencmq/cmq/internal/route/layout"
 )
 
@@ -72,15 +73,6 @@ func (r *Router) onQueue(ctx context.Context, owner, name string, do func(q *api
 	return err
 }
 
-// reopen opens a shard that its set does not have. That is safe only for a shard that was created with its queue. Any later shard
-// got its messages or its deduplication state from a relocation, and opening an empty one would create a second owner.
-func (r *Router) reopen(ctx context.Context, q *api.Queue, shard api.Shard) error {
-	if shard.Epoch > 1 {
-		return api.ErrMoved
-	}
-	return r.notifyShard(ctx, api.KindOpenShard, q, shard)
-}
-
 // refusalToError turns the refusal in a reply into an error.
 func refusalToError(reply *api.Reply, err error) (*api.Reply, error) {
 	if err == nil && reply.Err != nil {
@@ -91,17 +83,22 @@ func refusalToError(reply *api.Reply, err error) (*api.Reply, error) {
 
 // notifyShard sends a change of the queue's metadata to a shard's set.
 func (r *Router) notifyShard(ctx context.Context, kind api.Kind, q *api.Queue, shard api.Shard) error {
-	wanted := &api.OpenShard{Version: q.Version, Attributes: q.Attributes.ShardAttributes}
-	return r.notifySet(ctx, shard.Set, shardChange(shard.ID, wanted.As(kind), q.Owner))
+	record := converge.Record{Shard: shard.ID, Spec: q.ShardSpec(), Owner: q.Owner, Relocated: shard.Epoch > 1}
+	return r.reconcile(ctx, kind, shard.Set, record)
 }
 
-// shardChange returns the request that opens, changes or drops a shard of an account.
-func shardChange(shard api.ShardID, call api.Call, owner string) api.Request {
-	req := api.Request{Shard: shard, Call: call}
-	if call.Kind() == api.KindDropShard {
-		req.By = api.DeletedBy(owner)
+// reconcile makes a shard agree with a record that a request has created, changed or deleted.
+func (r *Router) reconcile(ctx context.Context, kind api.Kind, set api.SetID, record converge.Record) error {
+	var actual converge.Actual
+	switch kind {
+	case api.KindOpenShard:
+		actual.Presence = converge.Missing
+	case api.KindDropShard:
+		record.Spec, record.DropRequested = nil, true
 	}
-	return req
+	read := func(bool) (converge.Record, error) { return record, nil } // without MayReopen, it need not be current
+	_, err := converge.Run(actual, read, func(req api.Request) error { return r.notifySet(ctx, set, req) })
+	return err
 }
 
 // notifySet sends a change of the metadata to a set. Before it opens a shard, it raises the set's feature level to the cluster's.
@@ -124,9 +121,6 @@ func (r *Router) notifyShards(ctx context.Context, kind api.Kind, q *api.Queue) 
 	var first error
 	err := r.metadataRetrier(q).each(ctx, func(shard api.Shard) error {
 		err := r.notifyShard(ctx, kind, q, shard)
-		if kind == api.KindSetShard && errors.Is(err, api.ErrQueueNotExist) {
-			err = r.reopen(ctx, q, shard)
-		}
 		switch {
 		case err == nil:
 			r.report(ctx, shard, q)
@@ -150,11 +144,7 @@ func (r *Router) notifyShards(ctx context.Context, kind api.Kind, q *api.Queue) 
 func (r *Router) notifyAddedShards(ctx context.Context, q *api.Queue) error {
 	return r.metadataRetrier(q).repeat(ctx, func() error {
 		for _, shard := range layout.Added(r.cfg.Meta.Table(), q) {
-			err := r.notifyShard(ctx, api.KindSetShard, q, shard)
-			if errors.Is(err, api.ErrQueueNotExist) {
-				return api.ErrMoved
-			}
-			if err != nil {
+			if err := r.notifyShard(ctx, api.KindSetShard, q, shard); err != nil {
 				return err
 			}
 		}
@@ -208,7 +198,7 @@ func (r *Router) DeleteQueue(ctx context.Context, owner, name string) error {
 	if err != nil {
 		return err
 	}
-	return r.dropShards(ctx, q)
+	return r.notifyShards(ctx, api.KindDropShard, q)
 }
 
 // ForceDeleteQueue is like DeleteQueue, but also deletes the dead-letter queue of other queues and of subscriptions. It tells their
@@ -230,7 +220,7 @@ func (r *Router) ForceDeleteQueue(ctx context.Context, owner, name string) error
 			r.log.Info("a dead-letter queue is deleted, but the shard of a subscription that used it could not be told yet", "subscription", old.Name, "err", err)
 		}
 	}
-	return r.dropShards(ctx, q)
+	return r.notifyShards(ctx, api.KindDropShard, q)
 }
 
 // notifySources tells the shards of queues that their dead-letter queue was deleted or created.
@@ -251,14 +241,6 @@ func (r *Router) SharedLevel() api.SharedLevel { return r.cfg.Meta.Table().Share
 
 // LongSequenceNumbers reports whether FIFO queues without ShortNumbers keep the sequence numbers of release 0.4.0.
 func (r *Router) LongSequenceNumbers() bool { return r.cfg.Meta.Table().LongSequenceNumbers() }
-
-func (r *Router) dropShards(ctx context.Context, q *api.Queue) error {
-	err := r.notifyShards(ctx, api.KindDropShard, q)
-	if errors.Is(err, api.ErrQueueNotExist) {
-		return nil
-	}
-	return err
-}
 
 // withDeadLetterName returns a copy of the queue with DeadLetterName filled in.
 func (r *Router) withDeadLetterName(q *api.Queue) *api.Queue {

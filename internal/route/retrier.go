@@ -132,7 +132,7 @@ func (t *retrier) ask(ctx context.Context, shard api.Shard, req api.Request) (*a
 	}
 	q, err := t.verifyLayout(ctx)
 	if err == nil {
-		err = t.r.reopen(ctx, q, shard)
+		err = t.r.notifyShard(ctx, api.KindOpenShard, q, shard)
 	}
 	if err != nil {
 		return nil, err
@@ -220,15 +220,13 @@ func (r *Router) refresh() {
 	}
 }
 
-// syncBriefly synchronizes the table, but gives up after refreshTimeout. It reports whether it succeeded.
-func (r *Router) syncBriefly(ctx context.Context) bool {
+// syncBriefly synchronizes the table, but gives up after refreshTimeout.
+func (r *Router) syncBriefly(ctx context.Context) {
 	ctx, cancel := clock.WithTimeout(ctx, r.cfg.Clock, refreshTimeout)
 	defer cancel()
 	if err := r.cfg.Meta.Sync(ctx); err != nil {
 		r.log.Debug("the metadata could not be refreshed; requests for moved queues use the cached metadata", "err", err)
-		return false
 	}
-	return true
 }
 
 // outdated reports whether a reply shows that this node's table is stale.

@@ -39,7 +39,6 @@ type Table interface {
 	SubscriptionsUsing(dlq api.QueueID) []*api.Subscription
 
 	TaskSet(api.ShardID) (api.SetID, bool)     // the set that still has to apply a metadata change to the shard
-	Deleted(api.ShardID) bool                  // the shard's id is known to be allocated, and nothing has it now
 	Relocation(of api.QueueID) *api.Relocation // of a queue or topic; nil: none is in progress
 
 	Share(with string, topic bool, as string) *api.Sharing // nil: not found
@@ -58,7 +57,6 @@ type Table interface {
 	SharedLevel() api.SharedLevel // see api.Sites.SharedLevel
 	LongSequenceNumbers() bool    // see api.Sites.LongNumbers
 	Sites() *api.Sites
-	IsMetadataFollower() bool // the other site owns the metadata
 }
 
 // Meta is the metadata of the cluster. Refusals are *api.Error.

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/converge"
 	"github.com/opencmq/cmq/internal/route/layout"
 )
 
@@ -25,7 +26,7 @@ func (r *Router) findSubscription(ctx context.Context, owner, topic, name string
 // retries unreported changes. A set that has dropped the shard knows that the subscription is deleted, even if this node's table
 // does not. If a shard to be changed is not open, it is opened with the new attributes.
 func (r *Router) notifySubscription(ctx context.Context, kind api.Kind, t *api.Topic, s *api.Subscription) error {
-	wanted := &api.OpenShard{Version: s.Version, Attributes: s.ShardAttributes(t), Subscriber: s.Subscriber(t)}
+	record := converge.Record{Shard: s.ID.Shard(), Spec: s.ShardSpec(t), Owner: t.Owner}
 	retry, again := r.metadataRetrier(layout.OfTopic(t)), false
 	err := retry.repeat(ctx, func() error {
 		// The subscription may have been deleted since the first attempt, and dropped at the old set. The new set would then open a
@@ -34,12 +35,7 @@ func (r *Router) notifySubscription(ctx context.Context, kind api.Kind, t *api.T
 			return api.ErrQueueNotExist
 		}
 		again = true
-		set := retry.q.Shards[0].Set
-		err := r.notifySet(ctx, set, shardChange(s.ID.Shard(), wanted.As(kind), t.Owner))
-		if kind == api.KindSetShard && errors.Is(err, api.ErrQueueNotExist) {
-			err = r.notifySet(ctx, set, api.Request{Shard: s.ID.Shard(), Call: wanted})
-		}
-		return err
+		return r.reconcile(ctx, kind, retry.q.Shards[0].Set, record)
 	})
 	switch {
 	case errors.Is(err, api.ErrQueueNotExist):

@@ -53,6 +53,8 @@ var notFilled = []string{
 	"SetUsage.LacksMessages", // an optional JSON member, which releases up to 0.4.0 ignore; TestJSONFormats has it
 	"ShardStatus.Discards", "Receive.NoLock", "ChangeVisibility.DeadLetter", "Receive.DefaultWait", "Send.IgnoreQueueDelay", "Send.Oversized",
 	"SetShard.Reopen",
+	"OpenShard.SkipTransfers", "SetShard.SkipTransfers", // only in the log
+	"ListLoads.Specs", // an optional JSON member
 }
 
 // send is the call of the replies in these tests. otherNumbers are the fields that the replies to other calls have in place of Duplicates.

@@ -311,6 +311,7 @@ func (w *world) checkBackup() {
 	}
 	r.nodes[0].start()
 	r.metadata.runTasks()
+	r.keepComparing()
 	r.endOfFaults()
 	r.loop()
 	r.nodes[0].endCoroutines()

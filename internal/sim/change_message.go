@@ -125,11 +125,6 @@ func (a *actor) setPaused(paused bool) {
 	a.q.attrs.Paused = paused
 	a.w.metadata.change(a.q)
 	a.w.metadata.runTasks()
-	// A lost site runs no tasks. The surviving site would commit this change itself, so it must not skip it: if it adopted a pause and
-	// its end together, it would see no difference, and a shard that the router has paused would stay paused.
-	if a.w.home().lost {
-		a.w.pair.adopt()
-	}
 }
 
 // resumeQueues ends all pauses, so that the queues can be drained.

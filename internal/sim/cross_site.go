@@ -50,11 +50,8 @@ func (c *client) callAt(to, from *site, shard api.ShardID, req api.Request, time
 func (c *client) dropAt(to, from *site, req api.Request, timeout time.Duration, done func(answer)) *call {
 	table, refusal := to.metadata.table(), api.ErrQueueNotExist
 	set, owed := table.TaskSet(req.Shard)
-	absentAtOwner := !table.IsMetadataFollower() && table.QueueByID(req.Shard.Queue()) == nil
 	if _, q := layout.Find(table, req.Shard); q != nil {
 		owed, refusal = false, api.ErrOtherSite
-	} else if !owed && (table.Deleted(req.Shard) || absentAtOwner) {
-		set, owed = to.findServingSet(req.Shard)
 	}
 	if !owed {
 		c.w.after(c.w.pair.wan.base, func() { done(answer{reply: &api.Reply{Err: refusal}, outcome: check.Fail}) })
@@ -63,18 +60,6 @@ func (c *client) dropAt(to, from *site, req api.Request, timeout time.Duration, 
 	k := c.newCall(set, req, timeout, done)
 	k.localOnly, k.remote = true, to != from
 	return k.begin()
-}
-
-// findServingSet returns the set whose leader serves the shard at the site.
-func (s *site) findServingSet(shard api.ShardID) (api.SetID, bool) {
-	for _, set := range s.setIDs() {
-		for _, n := range s.nodes {
-			if r := n.replica(set); n.serves() && r != nil && r.r.Leading() && r.m.Broker().Serves(shard) {
-				return set, true
-			}
-		}
-	}
-	return 0, false
 }
 
 // deliver sends a message from the client to a node or back, over the local network or over the link between the sites.

@@ -234,7 +234,7 @@ func (w *world) maybeFinish() {
 			return
 		}
 	}
-	if !w.oracle.caughtUp() || w.pair.pendingWork() != "" || !w.pair.readReports() || !w.repaired() || slices.ContainsFunc(w.sites, func(s *site) bool { return s.divergence() != "" }) || w.placement != nil && !w.placement.settled() {
+	if !w.oracle.caughtUp() || w.differences()+w.pair.pendingWork() != "" || !w.pair.readReports() || !w.repaired() || slices.ContainsFunc(w.sites, func(s *site) bool { return s.divergence() != "" }) || w.placement != nil && !w.placement.settled() {
 		w.after(50*time.Millisecond, w.maybeFinish)
 		return
 	}

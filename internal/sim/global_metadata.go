@@ -1,8 +1,6 @@
 package sim
 
 import (
-	"time"
-
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/site/globalmeta"
 )
@@ -35,25 +33,4 @@ func (p *sitePair) adopt() {
 func viewOf(table *meta.Table) globalmeta.View {
 	view, _ := new(globalmeta.Viewer).View(table, func(x meta.GlobalRecord) (meta.GlobalRecord, error) { return x, nil })
 	return view
-}
-
-// reapplySettings gives all queues and subscriptions new versions, as a site does after it has taken ownership of the metadata by
-// force. A change of their settings may have been lost in a forced failover.
-func (p *sitePair) reapplySettings() {
-	if p.operations != nil { // in that workload the sites really take over the metadata
-		return
-	}
-	m := p.w.metadata
-	for _, q := range p.units {
-		if !q.subject.Topic {
-			q.attrs.VisibilityTimeout += time.Millisecond
-			m.change(q)
-		}
-	}
-	for _, t := range p.w.topics {
-		for _, s := range m.table().Subscriptions(t.id) {
-			m.resubscribe(t, s.ID)
-		}
-	}
-	m.runTasks()
 }

@@ -8,7 +8,6 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/cluster/controller"
 	"github.com/opencmq/cmq/internal/core/meta"
-	"github.com/opencmq/cmq/internal/route/layout"
 	"github.com/opencmq/cmq/internal/site/failover"
 )
 
@@ -239,84 +238,6 @@ func (m *metadata) unsubscribe(t *topic, id api.SubscriptionID) {
 	m.must(&meta.Unsubscribe{Owner: owner, Topic: t.asQueue.subject.Name, Name: m.table().SubscriptionByShard(id.Shard()).Name})
 }
 
-// runTasks does what the controller does with the metadata's tasks: it sends each task to its set until the set has completed it.
-func (m *metadata) runTasks() {
-	for _, task := range m.table().Tasks() {
-		if !m.inFlight[task.Shard] && !m.site.lost && m.site.metadata == m {
-			m.inFlight[task.Shard] = true
-			m.runTask(task)
-		}
-	}
-}
-
-func (m *metadata) runTask(task meta.Task) {
-	wanted := &api.OpenShard{Version: task.Version, Attributes: task.Attributes, Subscriber: task.Subscriber}
-	if t, s := m.w.subscription(task.Shard); s != nil {
-		wanted = s.shard(t, task.Version)
-		wanted.Attributes.Site = task.Attributes.Site
-	}
-	kind := map[meta.TaskKind]api.Kind{meta.OpenShard: api.KindOpenShard, meta.SetShard: api.KindSetShard, meta.DropShard: api.KindDropShard}[task.Kind]
-	c := &client{w: m.w, id: controllerClientID, rng: m.rng, leaders: map[api.SetID]api.NodeID{}}
-	c.alive = func() bool { return m.site.metadata == m } // a restore replaces the site's metadata
-	before := m.table().Sites()
-	m.callForTask(c, task, wanted, kind, func(ok bool) {
-		if ok && !controller.MustRepeat(&task, before, m.table().Sites()) {
-			m.do(&meta.CompleteTask{Shard: task.Shard, Version: task.Version})
-		}
-		if m.pending(task.Shard) {
-			m.w.after(controllerPoll, func() { delete(m.inFlight, task.Shard); m.runTasks() })
-			return
-		}
-		delete(m.inFlight, task.Shard)
-		if then := m.onDone[task.Shard]; then != nil {
-			delete(m.onDone, task.Shard)
-			then()
-		}
-	})
-}
-
-// callForTask sends one call of a task to its set. Opening a mirror is complete when the mirror answers that the other site is
-// active. A placement unit that was promoted while uninitialized must be opened at the site where it is active.
-func (m *metadata) callForTask(c *client, task meta.Task, wanted *api.OpenShard, kind api.Kind, done func(ok bool)) {
-	k := c.call(task.Set, api.Request{Shard: task.Shard, Call: wanted.As(kind)}, time.Second, func(a answer) {
-		_, err := a.result()
-		switch {
-		case wanted.Reopen: // the task is repeated
-		case m.w.restored && kind == api.KindOpenShard && err == nil: // the shard may exist, with older attributes
-			m.callForTask(c, task, wanted, api.KindSetShard, done)
-			return
-		case m.w.pair == nil:
-		case kind == api.KindOpenShard && task.Kind == meta.OpenShard && controller.MustReopen(&task, err, m.table()):
-			m.w.stats.hit("subscriptions reopened")
-			again := *wanted
-			again.Reopen = true
-			m.callForTask(c, task, &again, api.KindOpenShard, func(bool) { done(false) })
-			return
-		case kind == api.KindOpenShard && task.Kind == meta.OpenShard && (err == nil || err == api.ErrOtherSite):
-			if _, q := layout.Find(m.table(), task.Shard); q != nil {
-				m.site.opened[q.ID] = true
-			}
-			task.Kind = meta.SetShard
-			if !task.Shard.Internal() {
-				m.callForTask(c, task, wanted, api.KindSetShard, done)
-				return
-			}
-		case kind == api.KindSetShard && err == api.ErrQueueNotExist:
-			m.callForTask(c, task, wanted, api.KindOpenShard, func(bool) { done(false) })
-			return
-		case kind == api.KindDropShard && err == api.ErrQueueNotExist && m.w.knobs.operations:
-			err = nil
-		}
-		done(err == nil)
-	})
-	k.localOnly = kind == api.KindOpenShard && task.Kind == meta.OpenShard
-}
-
-// pending reports whether the shard has a task that its set has not completed.
-func (m *metadata) pending(shard api.ShardID) bool {
-	return slices.ContainsFunc(m.table().Tasks(), func(t meta.Task) bool { return t.Shard == shard })
-}
-
 // unfinished describes the relocations, tasks and two-site work that are not complete. It returns "" if there are none.
 func (w *world) unfinished() (pending string) {
 	for _, s := range w.sites {
@@ -324,7 +245,7 @@ func (w *world) unfinished() (pending string) {
 			pending += s.metadata.unfinished()
 		}
 	}
-	return pending + w.pair.pendingWork()
+	return pending + w.differences() + w.pair.pendingWork()
 }
 
 func (m *metadata) unfinished() (s string) {

@@ -162,18 +162,11 @@ func (o *oracle) checkShards(table *meta.Table, id api.SetID, wanted map[shardOn
 	err := broker.WalkSnapshot(id, [][]byte{b.Encode()}, func(shard api.ShardID, _ *corequeue.Shard) error {
 		want, known := wanted[shardOnSet{shard, id}]
 		delete(wanted, shardOnSet{shard, id})
-		extraSubscription := !known && b.Subscriber(shard) != nil
 		switch _, version, _ := b.Attributes(shard); {
 		case shard == divergenceShard(id) || shard.Internal() || o.w.isDedupShardOn(table, id, shard):
-		// A forced failover has undone the unsubscribe on the set, or has lost the subscribe in the metadata.
-		case extraSubscription && o.w.pair != nil && o.w.exempt(o.w.pair.topicFailedOver(b, b.Subscriber(shard).Topic),
-			"a subscription's shard has no record after a forced failover"):
-		// Restore drops the subscriptions that were deleted during the backup, but the simulator gives it only a stub of the metadata.
-		case extraSubscription && b.Role(shard) == broker.Active &&
-			o.w.exempt(o.w.restored, "a subscription's shard has no record after a restore"):
 		case !known || b.Role(shard) != broker.Active && b.Role(shard) != broker.Standby:
 			o.w.violation("left behind", "set %d has shard %d of %d as %s; the metadata has it there: %t", id, shard.Ordinal(), shard.Queue(), b.Role(shard), known)
-		case version != want && !o.w.exempt(o.w.pair != nil, "a shard and its record differ in version with two sites"):
+		case version != want:
 			o.w.violation("layout", "shard %d of %d has version %d on set %d, not %d", shard.Ordinal(), shard.Queue(), version, id, want)
 		}
 		return nil
@@ -181,15 +174,6 @@ func (o *oracle) checkShards(table *meta.Table, id api.SetID, wanted map[shardOn
 	if err != nil {
 		o.w.violation("snapshot", "set %d: %v", id, err)
 	}
-}
-
-// topicFailedOver reports whether a forced failover has promoted a topic of the set b. The oracle has no history of the shared topic,
-// so its failover epoch decides.
-func (p *sitePair) topicFailedOver(b *broker.Broker, topic api.ShardID) bool {
-	if history := p.unitOf(topic); history != nil {
-		return len(history.forks) > 0
-	}
-	return b.MirrorStatus(topic).Position.FailoverEpoch != 0
 }
 
 // broker returns the state of a set's first replica. It stands for the set when all replicas are equal.

@@ -121,6 +121,7 @@ func (p *sitePair) prepare() {
 func (p *sitePair) begin() {
 	if p != nil {
 		p.wan.heartbeat()
+		p.w.after(compareInterval, p.w.keepComparing)
 		p.w.after(p.rng.skewedLow(0, time.Second), p.link)
 	}
 }
@@ -288,16 +289,10 @@ func (p *sitePair) observeSitesChange(s *site, was, now *api.Sites) {
 		s.failoverConfirmed = now.Failover.ID() > now.FailoverAckedByPeer && now.Failover.OperatorConfirmed
 	}
 	p.standaloneDeclared = p.standaloneDeclared || now.Standalone
-	if now.FailoverAcked != was.FailoverAcked || now.Standalone != was.Standalone {
-		p.w.after(0, p.reapplySettings)
-	}
 	order := now.Switch
 	switch peer := s.other.metadata.table().Sites(); {
 	case order == was.Switch:
 	case order.Ended != 0:
-		if order.Committed {
-			p.w.after(0, p.reapplySettings)
-		}
 		p.w.stats.hit(map[bool]string{false: "planned", true: "forced"}[order.Forced] + " switches " + map[bool]string{true: "ended", false: "given up"}[order.AbortReason == ""])
 	case order.Committed:
 		p.stopped[order.SwitchID] = now.HasActiveWitness() || order.OperatorConfirmed

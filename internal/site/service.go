@@ -127,7 +127,6 @@ func (s *Service) StartMember() {
 	s.node.Go(s.Reports.ReportDemotedUnits)
 	s.node.Go(s.Reports.WatchUncertain)
 	s.node.Go(s.Syncer.Run)
-	s.node.Go(s.Switches.Sweep)
 }
 
 // Drain lets the other site change to another node, if this site has one, and ends the incoming calls.

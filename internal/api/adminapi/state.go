@@ -123,6 +123,9 @@ type Metadata struct {
 	Topics        int    `json:"topics"`
 	Subscriptions int    `json:"subscriptions"`
 	Tasks         int    `json:"tasks"` // changes that the data sets have not received yet
+
+	// Differences describes the data sets whose shards have differed from the metadata for a minute or more.
+	Differences []string `json:"differences,omitempty"`
 }
 
 // Node is a node of the cluster and its addresses.

@@ -1,7 +1,6 @@
 package controller
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/internal/core/converge"
 	"github.com/opencmq/cmq/internal/core/meta"
 )
 
@@ -37,13 +37,15 @@ type ReconcilerConfig struct {
 	MetadataCache *MetadataCache
 	Meta          *Meta
 	Do            Do           // sends requests to the data sets
+	DoHere        Do           // like Do, but never forwards a request to the other site
 	Clock         clock.Clock  // clock.Real if nil
 	Logger        *slog.Logger // none if nil
 }
 
-// Reconciler executes the table's pending tasks while this node leads set 0: it sends each task to the shard's set and then reports
-// Done. Tasks are idempotent, because a shard knows its version. It is therefore harmless if two nodes briefly both believe that
-// they lead. The Reconciler also raises the data sets to the feature level of set 0.
+// Reconciler makes the shards agree with the metadata while this node leads set 0. Run reconciles the shards that have
+// tasks, and RunComparisons finds all other differences. The calls are idempotent, because a shard knows its version. It
+// is therefore harmless if two nodes briefly both believe that they lead. The Reconciler also raises the data sets to the
+// feature level of set 0.
 //
 // One goroutine scans for tasks and starts at most one worker per set, so a set without a leader does not delay the other sets.
 type Reconciler struct {
@@ -54,6 +56,23 @@ type Reconciler struct {
 	finished chan workerResult
 	workers  sync.WaitGroup
 	raised   atomic.Pointer[chan struct{}] // see Raised
+	roles    siteRoles                     // at the last scan
+	compared comparisons
+}
+
+// siteRoles changes with the events after which shards are likely to differ, and failed calls are likely to succeed.
+type siteRoles struct {
+	linked     bool
+	failover   api.SwitchID // the last forced failover to this site, if it has ended
+	ownerSince api.SwitchID // of the metadata that this site has completely
+}
+
+func rolesOf(t *meta.Table) siteRoles {
+	roles := siteRoles{linked: t.Sites().Linked(), ownerSince: t.GlobalSync().Version.OwnerSince}
+	if failover := t.Sites().Failover; !failover.InProgress() {
+		roles.failover = failover.ID()
+	}
+	return roles
 }
 
 // firstSeen records when the Reconciler first saw a task, by the monotonic clock.
@@ -93,6 +112,7 @@ func NewReconciler(cfg ReconcilerConfig) *Reconciler {
 		sets:     map[api.SetID]*workerState{},
 		level:    api.FirstLevel,
 		finished: make(chan workerResult),
+		compared: comparisons{lasting: map[api.SetID]string{}},
 	}
 	r.raised.Store(new(make(chan struct{})))
 	return r
@@ -138,7 +158,12 @@ func (r *Reconciler) scan(ctx context.Context, now time.Duration) time.Duration 
 		return never
 	}
 	table := r.cfg.MetadataCache.Table()
-	r.level = table.Level()
+	if rolesOf(table) != r.roles {
+		for _, l := range r.sets {
+			l.failures, l.retryAt = 0, 0
+		}
+	}
+	r.level, r.roles = table.Level(), rolesOf(table)
 	ready, next := r.lagging(table, now)
 	seen := make(map[api.ShardID]firstSeen, len(r.seen))
 	for _, t := range table.Tasks() {
@@ -216,8 +241,9 @@ func (r *Reconciler) recordResult(o workerResult) {
 // work executes tasks of one set until one fails. If the set refuses a task, work continues with the next.
 func (r *Reconciler) work(ctx context.Context, o workerResult, tasks []meta.Task) {
 	for i := 0; i < len(tasks) && (o.err == nil || refused(o.err)); i++ {
-		if err := r.attempt(ctx, &tasks[i]); err != nil {
-			o.err = err
+		t := &tasks[i]
+		if err := r.execute(ctx, t); err != nil {
+			o.err = fmt.Errorf("%v shard %d, version %d: %w", t.Kind, t.Shard, t.Version, err)
 		}
 	}
 	if ctx.Err() != nil { // the reconciler is stopping, so an error is no failure of the set
@@ -237,13 +263,8 @@ func refused(err error) bool {
 
 // raise activates a feature level in the set and returns the set's resulting level. The set may have that level already.
 func (r *Reconciler) raise(ctx context.Context, set api.SetID, level api.SetLevel) (api.SetLevel, error) {
-	ctx, cancel := r.withTimeout(ctx)
-	defer cancel()
-	reply, err := r.cfg.Do(ctx, set, api.Request{Call: &api.RaiseLevel{Level: level}})
-	switch {
-	case err == nil && reply.Err != nil:
-		err = reply.Err
-	case err == nil && reply.Level < level:
+	reply, err := r.call(ctx, r.cfg.Do, set, api.Request{Call: &api.RaiseLevel{Level: level}})
+	if err == nil && reply.Level < level {
 		err = fmt.Errorf("the replica set did not activate the new feature level, and stays at feature level %d", reply.Level)
 	}
 	if err != nil {
@@ -252,112 +273,47 @@ func (r *Reconciler) raise(ctx context.Context, set api.SetID, level api.SetLeve
 	return reply.Level, nil
 }
 
-// withTimeout returns a context that is cancelled after attemptTimeout on the Reconciler's clock.
-func (r *Reconciler) withTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithCancel(ctx)
-	stop := r.cfg.Clock.AfterFunc(attemptTimeout, cancel)
-	return ctx, func() {
-		stop.Stop()
-		cancel()
-	}
-}
-
-func (r *Reconciler) attempt(ctx context.Context, t *meta.Task) error {
-	ctx, cancel := r.withTimeout(ctx)
-	defer cancel()
-	if err := r.execute(ctx, t); err != nil {
-		return fmt.Errorf("%v shard %d, version %d: %w", t.Kind, t.Shard, t.Version, err)
-	}
-	return nil
-}
-
-// execute sends a task to the shard's set and then reports Done to set 0. The shard may already have been opened with an older
-// version, so an OpenShard task above version 1 also sends SetShard. Both calls have no effect if they are outdated.
+// execute reconciles the task's shard and then reports Done to set 0.
 func (r *Reconciler) execute(ctx context.Context, t *meta.Task) error {
-	before := r.cfg.MetadataCache.Table().Sites()
-	wanted := &api.OpenShard{Version: t.Version, Attributes: t.Attributes, Subscriber: t.Subscriber}
-	switch t.Kind {
-	case meta.OpenShard:
-		if err := r.open(ctx, t, *wanted); err != nil {
-			return err
-		}
-		if t.Version > 1 {
-			if err := r.send(ctx, t, (*api.SetShard)(wanted)); err != nil {
-				return err
-			}
-		}
-	case meta.SetShard:
-		if err := r.send(ctx, t, (*api.SetShard)(wanted)); err != nil {
-			return err
-		}
-	case meta.DropShard:
-		if err := r.send(ctx, t, new(api.DropShard)); err != nil {
-			return err
-		}
-	}
-	if MustRepeat(t, before, r.cfg.MetadataCache.Table().Sites()) {
-		return api.ErrSite("a forced failover to this site happened while the controller was applying a metadata change to a replica set")
+	ctx, cancel := clock.WithTimeout(ctx, r.cfg.Clock, attemptTimeout)
+	defer cancel()
+	before, actual := rolesOf(r.cfg.MetadataCache.Table()), converge.Assumed(t.Kind)
+	actual.Shard = t.Shard
+	err := r.reconcile(ctx, r.cfg.Do, t.Set, actual, meta.MetadataVersion{})
+	if err != nil || rolesOf(r.cfg.MetadataCache.Table()) != before { // the site that answered may no longer be active
+		return err
 	}
 	return r.cfg.Meta.Done(ctx, t.Shard, t.Version)
 }
 
-// open sends an OpenShard task to its set, and reopens a subscription whose deletion was undone.
-func (r *Reconciler) open(ctx context.Context, t *meta.Task, call api.OpenShard) error {
-	refusal := r.send(ctx, t, new(call))
-	if !MustReopen(t, refusal, r.cfg.Meta.Table()) {
-		return refusal
+// reconcile makes one shard agree with its record. For peer, see converge.KnowledgeOf.
+func (r *Reconciler) reconcile(ctx context.Context, do Do, set api.SetID, actual converge.Actual, peer meta.MetadataVersion) error {
+	read := func(current bool) (_ converge.Record, err error) {
+		if current {
+			err = r.cfg.Meta.Sync(ctx)
+		}
+		return converge.Lookup(r.cfg.Meta.Table(), set, actual.Shard, peer), err
 	}
-	if err := r.cfg.Meta.Sync(ctx); err != nil { // the subscription may have been deleted during the attempt
+	above, err := converge.Run(actual, read, func(req api.Request) error {
+		_, err := r.call(ctx, do, set, req)
+		if err == nil && req.Call.Kind() == api.KindDropShard && req.By == "" {
+			r.cfg.Logger.Info("dropped a leftover shard of a deleted queue or subscription", "set", set, "shard", req.Shard)
+		}
 		return err
+	})
+	if err == nil && above != 0 {
+		_, err = r.cfg.Meta.Commit(ctx, &meta.AdvanceVersion{Shard: actual.Shard, Above: above})
 	}
-	if !MustReopen(t, refusal, r.cfg.Meta.Table()) {
-		return refusal
-	}
-	call.Reopen = true
-	err := r.send(ctx, t, &call)
-	return cmp.Or(r.dropIfDeleted(ctx, t), err)
+	return err
 }
 
-// dropIfDeleted follows a call with Reopen, which may have overridden the tombstone of a new deletion. That call has been executed or
-// has expired by now. If this check fails, the shard stays until the next sweep of leftover subscriptions.
-func (r *Reconciler) dropIfDeleted(ctx context.Context, t *meta.Task) error {
-	ctx, cancel := r.withTimeout(context.WithoutCancel(ctx))
+// call sends a request to a data set, and returns a refusal as an error.
+func (r *Reconciler) call(ctx context.Context, do Do, set api.SetID, req api.Request) (*api.Reply, error) {
+	ctx, cancel := clock.WithTimeout(ctx, r.cfg.Clock, attemptTimeout)
 	defer cancel()
-	if err := r.cfg.Meta.Sync(ctx); err != nil || r.cfg.Meta.Table().SubscriptionByShard(t.Shard) != nil {
-		return err
+	reply, err := do(ctx, set, req)
+	if err == nil && reply.Err != nil {
+		return nil, reply.Err
 	}
-	return r.send(ctx, t, new(api.DropShard))
-}
-
-// MustReopen reports whether an OpenShard task must be sent again with Reopen. A true result is reliable only if the table
-// was synchronized after the refusal.
-//
-// A set drops a shard only after the deletion is in the metadata. If the metadata has the subscription nevertheless, a forced failover
-// to the other site has undone its deletion, and the topic has returned to this site without being seeded.
-func MustReopen(t *meta.Task, refusal error, table *meta.Table) bool {
-	return errors.Is(refusal, api.ErrQueueNotExist) && table.SharedLevel() >= api.FeatureReopenedSubscriptions && table.SubscriptionByShard(t.Shard) != nil
-}
-
-// MustRepeat reports whether a task must be executed again although it has succeeded. before and now are the records of the link at
-// the start and at the end of the attempt.
-//
-// The end of a forced failover creates tasks to open the promoted shards, with their existing versions. An attempt that the old site
-// answered must not complete such a task. Otherwise a queue that was promoted with an uninitialized mirror would never be opened at
-// this site.
-func MustRepeat(t *meta.Task, before, now *api.Sites) bool {
-	overlaps := before.Failover.InProgress() || before.Failover.ID() != now.Failover.ID()
-	return t.Kind != meta.DropShard && overlaps && now.Failover != nil && !now.Failover.EndsLink()
-}
-
-// send sends a call to the task's shard and returns a refusal as an error. The exception is DropShard, which succeeds if the shard
-// no longer exists.
-func (r *Reconciler) send(ctx context.Context, t *meta.Task, call api.Call) error {
-	reply, err := r.cfg.Do(ctx, t.Set, api.Request{Shard: t.Shard, By: t.By, Call: call})
-	switch {
-	case err != nil:
-		return err
-	case reply.Err == nil, call.Kind() == api.KindDropShard && reply.Err.Is(api.ErrQueueNotExist):
-		return nil
-	}
-	return reply.Err
+	return reply, err
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -331,23 +330,44 @@ func TestReconcilerStopsInTheMiddleOfAnAttempt(t *testing.T) {
 	})
 }
 
-func TestTaskThatOverlapsForcedFailoverIsRepeated(t *testing.T) {
-	withReconciler(t, func(t *testing.T, w *reconcilerFixture) {
-		force := func(s api.Switch) {
-			sites := *w.m.Table().Sites()
-			sites.Other, sites.MetadataOwner, sites.Failover = api.Site{Number: 2}, api.FirstSite, &s
-			_, err := w.m.Commit(t.Context(), &meta.PutSites{Sites: sites})
-			require.NoError(t, err)
-		}
-		shard := w.create(t, "q").Shards[0].ID
-		open := func(task meta.Task) bool { return task.Shard == shard }
-		force(api.Switch{SwitchID: 17, Forced: true})
-		pass(2 * gracePeriod)
-		require.NotEmpty(t, w.take())
-		require.True(t, slices.ContainsFunc(w.m.Table().Tasks(), open), "the old site may have answered")
+// force records a forced failover to this site.
+func (w *reconcilerFixture) force(t *testing.T, s api.Switch) {
+	sites := *w.m.Table().Sites()
+	sites.Other, sites.MetadataOwner, sites.Failover = api.Site{Number: 2}, api.FirstSite, &s
+	_, err := w.m.Commit(t.Context(), &meta.PutSites{Sites: sites})
+	require.NoError(t, err)
+}
 
-		force(api.Switch{SwitchID: 17, Forced: true, Ended: 1})
-		pass(2 * maxBackoff)
+func TestForcedFailoverEndsTheBackoff(t *testing.T) {
+	withReconciler(t, func(t *testing.T, w *reconcilerFixture) {
+		q := w.create(t, "q")
+		shard, set := q.Shards[0].ID, q.Shards[0].Set
+		w.force(t, api.Switch{SwitchID: 17, Forced: true})
+		w.setBehavior(set, false, api.ErrSiteDown)
+		pass(time.Minute)
+		require.NotZero(t, w.m.Table().Task(shard).Kind)
+
+		w.setBehavior(set, false, nil)
+		w.force(t, api.Switch{SwitchID: 17, Forced: true, Ended: 1})
+		pass(minScanInterval)
+		require.Zero(t, w.m.Table().Task(shard).Kind)
+	})
+}
+
+func TestTaskThatOverlapsForcedFailoverIsRepeated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newReconcilerFixture()
+		shard, opens := w.create(t, "q").Shards[0].ID, 0
+		w.world.sets = func(ctx context.Context, set api.SetID, req api.Request) (*api.Reply, error) {
+			if req.Shard == shard && req.Call.Kind() == api.KindOpenShard {
+				opens++
+				w.force(t, api.Switch{SwitchID: 17, Forced: true, Ended: 1})
+			}
+			return w.shards.do(ctx, set, req)
+		}
+		w.force(t, api.Switch{SwitchID: 17, Forced: true})
+		w.reconcile(t, func() { pass(maxBackoff) })
+		require.Equal(t, 2, opens, "the old site may have answered the first")
 		require.Empty(t, w.m.Table().Tasks())
 	})
 }

@@ -24,6 +24,8 @@ type OtherSite interface {
 	Await(ctx context.Context, mark meta.MetadataVersion, needsOther bool) error
 	// ShareRevocation sends this site's revocations to the other site, and issues a warning if that fails.
 	ShareRevocation(ctx context.Context)
+	// PeerVersion returns the current version of the other site's global metadata, or zero if that site does not answer.
+	PeerVersion(ctx context.Context) meta.MetadataVersion
 }
 
 // maxOwnerAttempts is how often a change is tried before it is refused. An attempt fails if the site that receives the change does

@@ -29,6 +29,7 @@ type Broker struct {
 	jobs           ShardSet                      // shards that have a job, finished or not; derived from shards
 	demoted        ShardSet                      // includes the units that are demoted and not reported; derived from ownerships
 	preparedCount  int64                         // prepared messages in all shards; derived from shards
+	specDigest     uint64                        // see api.SpecList; derived from shards
 	ownerships     ownerships
 	meters         meters
 	batch          *command.Batch // being applied

@@ -97,10 +97,7 @@ func (b *Broker) ForceOwnership(want Ownership, members []Member, out *Output) {
 // ensureMember creates a shard of a unit, or updates its attributes if they are older than m's.
 func (b *Broker) ensureMember(t *ownership, m *Member) {
 	if s := b.shards[m.ID]; s != nil {
-		if s.version < m.Version {
-			s.version = m.Version
-			s.adjust(m.As(api.KindSetShard).(*api.SetShard))
-		}
+		b.adjust(m.ID, s, (*api.SetShard)(&m.OpenShard))
 		return
 	}
 	if m.ID != t.id {

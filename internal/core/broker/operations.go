@@ -31,11 +31,7 @@ func (b *Broker) change(s *shard, batch *command.Batch, op *command.Op, r *Resul
 	case *command.Expire:
 		s.Expire(b.level, c.Watermarks)
 	case *api.SetShard:
-		if c.Version > s.version {
-			s.version = c.Version
-			s.adjust(c)
-			s.parsePolicy()
-		}
+		b.adjust(op.Shard, s, c)
 	case *api.Transfer:
 		b.transfer(s, op, c, r, out)
 	case *api.Move:

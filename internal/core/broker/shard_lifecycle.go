@@ -46,12 +46,16 @@ func (b *Broker) newShard(id api.ShardID, c *api.OpenShard, t *ownership) *shard
 	if floor != 0 {
 		s.AdvanceToEpochBase(floor)
 	}
+	if c.SkipTransfers != 0 {
+		s.AdvanceTransferNumbers(floor + c.SkipTransfers)
+	}
 	return s
 }
 
 // insert adds a shard to the broker's maps and derived lists.
 func (b *Broker) insert(id api.ShardID, s *shard) {
 	b.shards[id] = s
+	b.specDigest += s.specSum(id)
 	b.order.Insert(id)
 	b.subscribe(id, s)
 	b.preparedCount += s.PreparedCount()
@@ -75,14 +79,21 @@ func (b *Broker) registerWork(id api.ShardID, s *shard) {
 	}
 }
 
-// adjust changes the shard's attributes and, for a subscription, its filter.
-func (s *shard) adjust(to *api.SetShard) {
+// adjust changes the shard's attributes and, for a subscription, its filter, if the version is newer.
+func (b *Broker) adjust(id api.ShardID, s *shard, to *api.SetShard) {
+	if to.Version <= s.version {
+		return
+	}
+	before := s.specSum(id)
+	s.version = to.Version
 	s.change(to.Subscriber)
 	if s.forwards() {
 		s.Adjust(to.Attributes)
 	} else {
 		s.Set(to.Attributes)
 	}
+	s.parsePolicy()
+	b.specDigest += s.specSum(id) - before
 }
 
 // drop deletes a shard or a topic and leaves a tombstone for its id, even if it never existed. A placement unit is dropped in any
@@ -134,6 +145,7 @@ func (b *Broker) remove(id api.ShardID, s *shard, out *Output) {
 // unregister undoes insert.
 func (b *Broker) unregister(id api.ShardID, s *shard) {
 	b.preparedCount -= s.PreparedCount()
+	b.specDigest -= s.specSum(id)
 	delete(b.shards, id)
 	b.unsubscribe(id, s)
 	b.order.Delete(id)

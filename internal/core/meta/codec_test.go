@@ -84,6 +84,7 @@ func commands() []Command {
 		&PutShare{api.Sharing{With: "12", As: "a", Topic: true, Owner: "1", Name: "b", Preset: "consumer"}},
 		&DropShare{With: "12", As: "a", Topic: true},
 		&TrimOutbox{api.UsageLedger, 5},
+		&AdvanceVersion{128, 7},
 		&SetMessageAudit{"12", true},
 		&RecordRequests{[]api.AuditCount{
 			{Actor: api.Actor{Account: "12", User: "13", Key: "k", Address: "a", Request: "r"}, Action: "b", On: "o", Refusal: "w", Times: 3},

@@ -30,6 +30,10 @@ var commandTable = []*commandType{
 		tag: 7, unaudited: true,
 		summary: func(c *CompleteTask) string { return fmt.Sprintf("shard %d is done", c.Shard) },
 	}),
+	define(commandRow[AdvanceVersion]{
+		tag: 97, level: api.FeatureAdvanceVersion, global: true,
+		audit: func(c *AdvanceVersion) (string, string) { return "RepairShard", fmt.Sprintf("shard %d", c.Shard) },
+	}),
 	define(commandRow[RaiseLevel]{
 		tag:     16,
 		audit:   func(c *RaiseLevel) (string, string) { return "Finalize", fmt.Sprintf("level %d", c.Level) },

@@ -130,11 +130,3 @@ func (t *tables) advanceIDCounters() {
 	}
 	t.globalSync.IDFloor = min(t.nextSiteBlock(t.globalSync.IDFloor), 1<<countBits-idBlockSize)
 }
-
-// Abandoned reports whether the shard has an id that only a former other site can have allocated, and whose record never arrived. That
-// is final: records arrive only over a link, and no site allocates ids from a gap that it has adopted or made.
-func (t *Table) Abandoned(shard api.ShardID) bool {
-	id := shard.Queue()
-	counter := t.counter(id >> countBits)
-	return !t.sites.Linked() && counter.gapOf(id) >= 0 && t.nameOf(id) == "" && !shard.Internal()
-}

@@ -46,7 +46,7 @@ func TestLedgerHasNoName(t *testing.T) {
 	require.Nil(t, s.Apply(&SetQuotas{Node: 1, Quotas: Quotas{Queues: 1, Topics: 1, Subscriptions: 1, Usage: time.Hour}}, 5).Err)
 	l := s.Table().QueueByID(api.UsageLedger)
 	require.Equal(t, time.Hour, l.Attributes.MsgRetention)
-	require.Equal(t, []Task{{Kind: OpenShard, Shard: l.Shards[0].ID, Set: l.Shards[0].Set, Version: 1, Attributes: l.Attributes.ShardAttributes}}, s.Table().Tasks())
+	require.Equal(t, []Task{{Kind: OpenShard, Shard: l.Shards[0].ID, Set: l.Shards[0].Set, Version: 1}}, s.Table().Tasks())
 	require.Empty(t, s.Table().AllQueues())
 	require.Empty(t, s.Table().Queues(api.Operators))
 
@@ -55,7 +55,7 @@ func TestLedgerHasNoName(t *testing.T) {
 	tasks := s.Table().Tasks()
 	require.Len(t, tasks, 1)
 	require.Equal(t, SetShard, tasks[0].Kind)
-	require.Equal(t, 2*time.Hour, tasks[0].Attributes.MsgRetention)
+	require.Equal(t, 2*time.Hour, specOf(s.Table(), tasks[0]).Attributes.MsgRetention)
 
 	again, err := DecodeState(s.Encode())
 	require.NoError(t, err)

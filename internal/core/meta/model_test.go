@@ -388,8 +388,8 @@ func describeTable(t *Table, owner string) (list []string) {
 func describeTasks(t *Table) (list []string) {
 	for _, task := range t.Tasks() {
 		line := fmt.Sprintf("%v %d of set %d, version %d", task.Kind, task.Shard, task.Set, task.Version)
-		if s := task.Subscriber; s != nil {
-			line += fmt.Sprintf(", retention %d, %v", int64(task.Attributes.MsgRetention/time.Second), []any{s.Tags, s.Keys, s.Forward, s.Policy.Text})
+		if s := specOf(t, task).Subscriber; s != nil {
+			line += fmt.Sprintf(", retention %d, %v", int64(specOf(t, task).Attributes.MsgRetention/time.Second), []any{s.Tags, s.Keys, s.Forward, s.Policy.Text})
 		}
 		list = append(list, line)
 	}

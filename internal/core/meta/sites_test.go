@@ -47,7 +47,7 @@ func TestLinkSetsHomeSiteAndUnlinkClearsIt(t *testing.T) {
 		read, err := DecodeState(s.Encode())
 		require.NoError(t, err)
 		for _, task := range read.Table().Tasks() {
-			list = append(list, task.Attributes.Site)
+			list = append(list, specOf(read.Table(), task).Attributes.Site)
 		}
 		return list
 	}
@@ -111,7 +111,7 @@ func TestForcedFailoverReopensShards(t *testing.T) {
 	require.Empty(t, note(0), "they would be passed on to the other site")
 	tasks := note(5)
 	require.Len(t, tasks, 1)
-	require.Equal(t, Task{OpenShard, 384, 2, 2, tasks[0].Attributes, tasks[0].Subscriber, ""}, tasks[0])
+	require.Equal(t, Task{OpenShard, 384, 2, 2, ""}, tasks[0])
 	s.Apply(&CompleteTask{384, 2}, 2)
 	require.Empty(t, note(5))
 }

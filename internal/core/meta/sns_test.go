@@ -183,10 +183,12 @@ func TestChangesOfSNSSettingsReachTheShard(t *testing.T) {
 	}
 	delivery := api.SNSTopicSettings{Delivery: &api.TopicDeliveryPolicy{Default: exampleDeliveryPolicy()}}
 	task := taskAfter(&SetTopic{owner, "news", api.TopicSettings{SNS: delivery}})
-	require.Equal(t, 10, task.Attributes.DeadLetter.MaxReceiveCount)
-	require.True(t, task.Subscriber.Inactive)
-	require.False(t, taskAfter(&SetSubscription{owner, "news", "s", withState(api.SubscriptionSettings{}, api.Confirmed)}).Subscriber.Inactive)
-	require.Zero(t, taskAfter(&DeleteQueue{Owner: owner, Name: "dead", Force: true}).Attributes.DeadLetter)
+	require.Equal(t, 10, specOf(s.Table(), task).Attributes.DeadLetter.MaxReceiveCount)
+	require.True(t, specOf(s.Table(), task).Subscriber.Inactive)
+	task = taskAfter(&SetSubscription{owner, "news", "s", withState(api.SubscriptionSettings{}, api.Confirmed)})
+	require.False(t, specOf(s.Table(), task).Subscriber.Inactive)
+	task = taskAfter(&DeleteQueue{Owner: owner, Name: "dead", Force: true})
+	require.Zero(t, specOf(s.Table(), task).Attributes.DeadLetter)
 	require.Equal(t, DropShard, taskAfter(&DeleteTopic{Owner: owner, Name: "news", Force: true}).Kind)
 }
 

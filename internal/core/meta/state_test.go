@@ -268,7 +268,7 @@ func TestTasksSurviveUntilDone(t *testing.T) {
 	task(OpenShard, 1)
 	lock(40)
 	task(OpenShard, 2)
-	require.Equal(t, 40*time.Second, s.Table().Tasks()[0].Attributes.VisibilityTimeout)
+	require.Equal(t, 40*time.Second, specOf(s.Table(), s.Table().Tasks()[0]).Attributes.VisibilityTimeout)
 	done(1) // opened with version 1, which is outdated by now
 	task(SetShard, 2)
 	done(1)
@@ -371,4 +371,12 @@ func TestUnknownCommandPanics(t *testing.T) {
 func TestTaskKindNames(t *testing.T) {
 	names := []string{OpenShard.String(), SetShard.String(), DropShard.String(), TaskKind(9).String()}
 	require.Equal(t, "open set drop unknown", strings.Join(names, " "))
+}
+
+// specOf returns what a task must give its shard. It is zero for a deleted shard.
+func specOf(t *Table, task Task) api.OpenShard {
+	if spec, _ := t.WantedShards(task.Shard.Queue()); spec != nil {
+		return *spec
+	}
+	return api.OpenShard{}
 }

@@ -188,23 +188,34 @@ func (t *Table) TaskSet(shard api.ShardID) (api.SetID, bool) {
 	return pending.Set, there
 }
 
+// Task returns the shard's pending task. Its Kind is 0 if there is none.
+func (t *Table) Task(shard api.ShardID) Task {
+	pending, _ := sortedmap.Get(t.tasks, shard)
+	task := Task{Kind: pending.Kind, Shard: shard, Set: pending.Set, Version: pending.Version}
+	if deleted, ok := sortedmap.Get(t.tombstones, shard.Queue()); ok {
+		task.Owner = deleted.Owner
+	}
+	return task
+}
+
 // Tasks lists the pending tasks by shard id.
 func (t *Table) Tasks() []Task {
 	list := make([]Task, 0, sortedmap.Len(t.tasks))
-	sortedmap.Scan(t.tasks, func(shard api.ShardID, pending task) bool {
-		task := Task{Kind: pending.Kind, Shard: shard, Set: pending.Set, Version: pending.Version}
-		if q := t.byID(shard.Queue()); q != nil {
-			task.Attributes = q.Attributes.ShardAttributes
-		}
-		if sub := t.SubscriptionByShard(shard); sub != nil {
-			topic := t.TopicByID(sub.Topic)
-			task.Attributes, task.Subscriber = sub.ShardAttributes(topic), sub.Subscriber(topic)
-		}
-		if deleted, ok := sortedmap.Get(t.tombstones, shard.Queue()); ok {
-			task.By = api.DeletedBy(deleted.Owner)
-		}
-		list = append(list, task)
-		return true
-	})
+	for _, shard := range sortedmap.Keys(t.tasks) {
+		list = append(list, t.Task(shard))
+	}
 	return list
+}
+
+// WantedShards returns the shards of a queue, ledger or subscription, and what they must have. Both are nil for any
+// other id.
+func (t *Table) WantedShards(id api.QueueID) (*api.OpenShard, []api.Shard) {
+	if q := t.byID(id); q != nil {
+		return q.ShardSpec(), q.Shards
+	}
+	if sub, ok := sortedmap.Get(t.subscriptions, api.SubscriptionID(id)); ok {
+		topic := t.TopicByID(sub.Topic)
+		return sub.ShardSpec(topic), []api.Shard{{ID: sub.ID.Shard(), Set: topic.Set}}
+	}
+	return nil, nil
 }

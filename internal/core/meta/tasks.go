@@ -42,15 +42,13 @@ type task struct {
 	Version uint64 // the version of the queue or subscription that the shard's set must reach
 }
 
-// Task is an operation to execute on the shard's set. It stays pending until Done{Shard, Version} is applied.
+// Task announces that a shard may differ from its record. It stays pending until CompleteTask{Shard, Version} is applied.
 type Task struct {
-	Kind       TaskKind
-	Shard      api.ShardID
-	Set        api.SetID
-	Version    uint64
-	Attributes api.ShardAttributes // for OpenShard and SetShard; from Version or newer
-	Subscriber *api.Subscriber     // for OpenShard and SetShard on a subscription's shard; nil for a queue's shard
-	By         api.Caller          // for DropShard
+	Kind    TaskKind
+	Shard   api.ShardID
+	Set     api.SetID
+	Version uint64
+	Owner   string // the account, for DropShard
 }
 
 // Tombstone records a deleted queue, topic or subscription until all its shards are dropped.

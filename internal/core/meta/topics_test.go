@@ -201,35 +201,36 @@ func TestTasksOfASubscription(t *testing.T) {
 	}
 
 	open := only()
-	require.Equal(t, Task{
-		Kind: OpenShard, Shard: shard, Set: topic.Set, Version: 1,
+	require.Equal(t, Task{Kind: OpenShard, Shard: shard, Set: topic.Set, Version: 1}, open)
+	require.Equal(t, api.OpenShard{
+		Version: 1,
 		Attributes: api.ShardAttributes{
 			MaxMsgHeapNum: 1_000_000_000, VisibilityTimeout: 30 * time.Second, MsgRetention: 48 * time.Hour, MaxInFlight: api.DefaultMaxInFlight,
 			DeadLetter: api.DeadLetterPolicy{Queue: dead.ID, Policy: api.PolicyEither, MaxReceiveCount: 177, MaxTimeToLive: 24 * time.Hour},
 		},
 		Subscriber: &api.Subscriber{Topic: topic.ID.Shard(), Filter: api.FilterTags, Tags: []string{"a"}},
-	}, open)
+	}, specOf(s.Table(), open))
 	done(1)
 	require.Equal(t, uint64(2), set(api.SubscriptionSettings{Endpoint: ptr("http://other"), Paused: ptr(true)}).Version)
 	require.Empty(t, s.Table().Tasks(), "the shard does not care where its messages go")
 
 	require.Empty(t, set(api.SubscriptionSettings{Tags: ptr([]string{})}).Tags)
 	require.Equal(t, SetShard, only().Kind)
-	require.Empty(t, only().Subscriber.Tags)
+	require.Empty(t, specOf(s.Table(), only()).Subscriber.Tags)
 	done(2)
 	require.Equal(t, uint64(3), only().Version)
 	done(3)
 	set(api.SubscriptionSettings{Strategy: ptr(api.BackoffRetry)})
-	require.Equal(t, 1, only().Attributes.MaxInFlight, "one at a time")
-	require.Equal(t, 4, only().Attributes.DeadLetter.MaxReceiveCount)
+	require.Equal(t, 1, specOf(s.Table(), only()).Attributes.MaxInFlight, "one at a time")
+	require.Equal(t, 4, specOf(s.Table(), only()).Attributes.DeadLetter.MaxReceiveCount)
 	done(4)
 
 	require.Nil(t, s.Apply(&SetTopic{owner, "news", api.TopicSettings{MaxMsgSize: ptr(int64(2048))}}, start+2).Err)
 	require.Empty(t, s.Table().Tasks())
 	r := s.Apply(&SetTopic{owner, "news", api.TopicSettings{MsgRetentionSeconds: ptr(int64(60))}}, start+3)
 	require.Equal(t, uint64(3), r.Topic.Version)
-	require.Equal(t, time.Minute, only().Attributes.DeadLetter.MaxTimeToLive, "retention is that of the topic")
-	require.Equal(t, time.Minute+24*time.Hour, only().Attributes.MsgRetention, "and a day more to reach the dead-letter queue")
+	require.Equal(t, time.Minute, specOf(s.Table(), only()).Attributes.DeadLetter.MaxTimeToLive, "retention is that of the topic")
+	require.Equal(t, time.Minute+24*time.Hour, specOf(s.Table(), only()).Attributes.MsgRetention, "and a day more to reach the dead-letter queue")
 	require.Equal(t, uint64(5), only().Version)
 	require.Equal(t, time.UnixMilli(start+1).UTC(), s.Table().SubscriptionByShard(shard).Modified)
 	done(5)
@@ -239,14 +240,14 @@ func TestTasksOfASubscription(t *testing.T) {
 	require.Nil(t, s.Apply(&RaiseLevel{api.FeatureHeaders}, start+4).Err)
 	require.Equal(t, api.ErrHeaderFilter, s.Apply(&SetSubscription{owner, "news", "reader", api.SubscriptionSettings{Headers: ptr([]string{"="})}}, start+4).Err)
 	set(byHeader)
-	require.Equal(t, *byHeader.Headers, only().Subscriber.Headers)
+	require.Equal(t, *byHeader.Headers, specOf(s.Table(), only()).Subscriber.Headers)
 	snapshot, err := DecodeState(s.Encode())
 	require.NoError(t, err)
 	require.Equal(t, *byHeader.Headers, snapshot.Table().SubscriptionByShard(shard).Headers)
 	done(6)
 
 	deleted := s.Apply(&Unsubscribe{Owner: owner, Topic: "news", Name: "reader"}, start+4).Subscription
-	require.Equal(t, Task{Kind: DropShard, Shard: shard, Set: topic.Set, Version: deleted.Version, By: api.DeletedBy(topic.Owner)}, only())
+	require.Equal(t, Task{Kind: DropShard, Shard: shard, Set: topic.Set, Version: deleted.Version, Owner: owner}, only())
 	require.Nil(t, s.Table().SubscriptionByShard(shard))
 	require.Nil(t, s.Table().SubscriptionByShard(dead.Shards[0].ID))
 	require.Equal(t, []*Tombstone{{Queue: api.QueueID(sub.ID), Topic: topic.ID, Owner: owner, Name: "reader", Deleted: time.UnixMilli(start + 4).UTC(), Shards: 1}}, s.Table().Tombstones())

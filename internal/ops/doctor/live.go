@@ -83,6 +83,11 @@ func Judge(live, ready Health, s *adminapi.State) (list []Finding) {
 			"The node still uses the secrets that it read before. After a restart with this file, it might not serve clients.",
 			"Correct the file and send the node a SIGHUP. Do not restart the node until it has accepted the file. See: cmq cluster secret --help."})
 	}
+	for _, difference := range s.Metadata.Differences {
+		list = append(list, Finding{Warning, node, difference,
+			"A queue or subscription may not behave as its settings say. The cluster keeps its messages, and retries the repair.",
+			"Finalize a pending upgrade. With two sites, restore the link, or unlink a site that is lost; see: cmq site status."})
+	}
 	for _, u := range s.UnappliedSettings {
 		list = append(list, Finding{Warning, node + ", " + u.Setting, u.What, "The cluster keeps its current value and ignores the value in the configuration.", u.Do})
 	}

@@ -254,11 +254,10 @@ func (h *placementCheck) makeOwner(shard api.Shard, c claim, aborted bool) {
 func (h *placementCheck) members(shard api.Shard) (list []broker.Member) {
 	floor, topic := h.queue.Placement.CounterFloor+set.IndexIncrement, h.table.TopicByID(api.TopicID(h.queue.ID))
 	if topic == nil {
-		return []broker.Member{{ID: shard.ID, OpenShard: api.OpenShard{Version: h.queue.Version, Attributes: h.queue.Attributes.ShardAttributes}, Floor: floor}}
+		return []broker.Member{{ID: shard.ID, OpenShard: *h.queue.ShardSpec(), Floor: floor}}
 	}
 	for _, s := range h.table.Subscriptions(topic.ID) {
-		open := api.OpenShard{Version: s.Version, Attributes: s.ShardAttributes(topic), Subscriber: s.Subscriber(topic)}
-		list = append(list, broker.Member{ID: s.ID.Shard(), OpenShard: open, Floor: floor})
+		list = append(list, broker.Member{ID: s.ID.Shard(), OpenShard: *s.ShardSpec(topic), Floor: floor})
 	}
 	return list
 }

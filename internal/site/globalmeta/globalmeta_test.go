@@ -246,7 +246,11 @@ func TestFollowerPlacesOnItsOwnSetsAndLeavesTasks(t *testing.T) {
 	tasks := func() (list []string) {
 		b.follow(a, -1)
 		for _, task := range b.Table().Tasks() {
-			list = append(list, fmt.Sprintf("%v %d on %d, %v", task.Kind, task.Shard, task.Set, task.Attributes.Site))
+			var policy api.SitePolicy
+			if spec, _ := b.Table().WantedShards(task.Shard.Queue()); spec != nil {
+				policy = spec.Attributes.Site
+			}
+			list = append(list, fmt.Sprintf("%v %d on %d, %v", task.Kind, task.Shard, task.Set, policy))
 		}
 		b.finishTasks()
 		return list

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/site/link"
 )
@@ -52,4 +53,15 @@ func (s *Syncer) Lags(ctx context.Context) (bool, error) {
 	}
 	_, has := s.meta.AwaitTable(ctx, PollTimeout, func(t *meta.Table) bool { return !t.GlobalSync().Version.Before(a.Sync.Version) })
 	return !has, nil
+}
+
+// PeerVersion implements controller.OtherSite.
+func (s *Syncer) PeerVersion(ctx context.Context) meta.MetadataVersion {
+	ctx, cancel := clock.WithTimeout(ctx, s.node.Clock, PollTimeout)
+	defer cancel()
+	a, err := link.CallJSON[Response](ctx, s.link, link.Metadata, &Request{Await: true, NoWait: true})
+	if err != nil || s.meta.WentBack(s.meta.Table().Sites()) {
+		return meta.MetadataVersion{}
+	}
+	return a.Sync.Version
 }

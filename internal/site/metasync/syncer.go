@@ -105,6 +105,11 @@ func (s *Syncer) HandleRequest(ctx context.Context, q *Request) (*Response, erro
 	if q.Merge != nil {
 		return s.handleRevocationsRequest(ctx, q.Merge)
 	}
+	if q.Await && q.NoWait { // see PeerVersion
+		if err := s.meta.Sync(ctx); err != nil {
+			return nil, err
+		}
+	}
 	hasNews := func(t *meta.Table) bool {
 		ownerSince, version := t.Sites().OwnerSince, t.GlobalSync().Version
 		if q.Await {

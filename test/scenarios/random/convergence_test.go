@@ -37,7 +37,7 @@ func (r *run) reportError(rule string, err error) {
 		rule = specific.rule
 	}
 	if err != nil {
-		r.report(finding{rule, err.Error(), circumstances{forced: r.forced(), unlinked: r.unlinked}})
+		r.report(finding{rule, err.Error(), circumstances{}})
 	}
 }
 
@@ -206,8 +206,7 @@ func (c caller) takeAll() (map[string][]client.Message, error) {
 // drain takes all messages, and succeeds if the queue then counts none.
 func (c caller) drain() error {
 	if c.res.isQueue() && c.res.changes {
-		// The pause makes the resumption a change, even for a shard that differs from the listed settings.
-		if err := cmp.Or(c.pause(nil), c.resume(nil)); err != nil {
+		if err := c.resume(nil); err != nil {
 			return err
 		}
 	}

@@ -8,8 +8,6 @@ import (
 
 // circumstances are the facts about a finding by which a known fault is recognized.
 type circumstances struct {
-	forced          bool          // there was a forced failover or an unlink
-	unlinked        bool          // there was an unlink
 	slowLeader      bool          // the leader of the queue replicates over a slow link
 	withoutMetadata bool          // the node is not connected to a majority of set 0
 	timeToLearn     time.Duration // how long the node has run since a key was deleted
@@ -30,8 +28,4 @@ var knownFaults = []struct {
 	{"revocation-is-late", func(f finding) bool {
 		return f.rule == keyAccepted && (f.withoutMetadata || f.timeToLearn < contact.StaleAfter+time.Second/2)
 	}},
-	// A site compares an adopted record with its old record, and not with the shard.
-	{"shard-keeps-old-settings", func(f finding) bool { return f.rule == settingIgnored && f.forced }},
-	// Nothing drops a shard that arrived with the mirror, if the site never had its record and stays linked.
-	{"deleted-subscription-stays", func(f finding) bool { return f.rule == ghostSubscription && f.forced && !f.unlinked }},
 }

@@ -18,7 +18,7 @@ import (
 const defaultRuns = 8
 
 // TestSeeds runs generated scripts until one fails, or all of them with CMQ_RANDOM_CONTINUE=1. CMQ_RANDOM_SHRINK is how
-// often each shorter script is tried; 0 turns shrinking off.
+// often each shorter script is tried; 0 turns shrinking off. CMQ_RANDOM_SITES=1 runs only the seeds that have two sites.
 func TestSeeds(t *testing.T) {
 	first, runs := uint64(1), numberFromEnv(t, "CMQ_RANDOM_RUNS", defaultRuns)
 	if os.Getenv("CMQ_RANDOM_RUNS") != "" {
@@ -30,9 +30,14 @@ func TestSeeds(t *testing.T) {
 	for _, known := range knownFaults {
 		total["known fault: "+known.name] = 0
 	}
-	for seed := first; seed < first+runs && (!t.Failed() || os.Getenv("CMQ_RANDOM_CONTINUE") != ""); seed++ {
+	started := 0
+	for seed := first; uint64(started) < runs && (!t.Failed() || os.Getenv("CMQ_RANDOM_CONTINUE") != ""); seed++ {
+		s := generate(seed)
+		if s.layout == oneCluster && os.Getenv("CMQ_RANDOM_SITES") != "" {
+			continue
+		}
+		started++
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			s := generate(seed)
 			result := execute(t, s)
 			total["runs"]++
 			for what, n := range result.counts {

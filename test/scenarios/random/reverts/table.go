@@ -32,14 +32,19 @@ var bugs = []bug{
 		{"internal/cluster/contact/leaders.go", "w.inDoubt(s)", "(!REVERTED || s.ID != 0) && OLD"},
 	}},
 	{"subscription-is-reopened", "task never ends|listed subscription delivers nothing", []edit{
-		{"internal/cluster/controller/reconciler.go", "errors.Is(refusal, api.ErrQueueNotExist)", never},
+		{"internal/core/converge/next.go", "r.MayReopen", never},
 	}},
 	{"subscription-is-dropped-after-unlink", "unlisted subscription takes messages", []edit{
-		{"internal/site/switching/sweep.go", "table.Abandoned(shard)", never},
+		{"internal/core/converge/record.go", "len(sites.Former) > 0", never},
 	}},
 	{"subscription-without-task-is-dropped", "task never ends", []edit{
-		{"internal/route/other_site.go", "table.Deleted(req.Shard) || absentAtOwner", "!REVERTED && (OLD)"},
+		{"internal/core/converge/next.go", "r.Deleted", never},
+		{"internal/core/converge/next.go", "r.Complete", never},
 	}},
-	{"shard-keeps-old-settings", "setting not in effect", nil},
-	{"deleted-subscription-stays", "unlisted subscription takes messages", nil},
+	{"shard-keeps-old-settings", "setting not in effect", []edit{
+		{"internal/core/converge/digest.go", "sum == command.SpecSum(shard.ID, *spec)", always},
+	}},
+	{"deleted-subscription-stays", "unlisted subscription takes messages", []edit{
+		{"internal/core/converge/record.go", "peer.Number != 0", never},
+	}},
 }

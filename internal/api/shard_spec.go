@@ -1,0 +1,31 @@
+package api
+
+// ShardSpec returns the version and the settings that the queue's shards must have.
+func (q *Queue) ShardSpec() *OpenShard {
+	return &OpenShard{Version: q.Version, Attributes: q.Attributes.ShardAttributes}
+}
+
+// ShardSpec returns the version and the settings that the subscription's shard must have.
+func (s *Subscription) ShardSpec(t *Topic) *OpenShard {
+	return &OpenShard{Version: s.Version, Attributes: s.ShardAttributes(t), Subscriber: s.Subscriber(t)}
+}
+
+// SpecQuery asks a set for a SpecList with up to Max shards, whose ids are at least From.
+type SpecQuery struct {
+	From ShardID
+	Max  int
+}
+
+// SpecList describes the shards of queues and subscriptions that a set has, including mirrors.
+type SpecList struct {
+	Digest uint64 // the sum of SpecSummary.Sum over all those shards, not only the listed ones
+	Shards []SpecSummary
+}
+
+// SpecSummary describes the version and the settings that a shard has.
+type SpecSummary struct {
+	Shard        ShardID
+	Version      uint64
+	Sum          uint64 // see command.SpecSum
+	Subscription bool
+}
