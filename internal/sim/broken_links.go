@@ -35,6 +35,19 @@ func (f *fault) oneLink() {
 	f.cutLinks(pairs, d)
 }
 
+// healRelayedLinks stands in for relaying. It heals the links between nodes that are both connected to a majority, and
+// so to a common third node. A leader behind such a link keeps its role, and would never get the other node's requests.
+func (w *world) healRelayedLinks() {
+	for _, s := range w.sites {
+		connected := slices.DeleteFunc(slices.Clone(s.nodes), func(n *node) bool { return !s.metadata.reachableFrom(n) })
+		for _, from := range connected {
+			for _, to := range connected {
+				w.net.link(from.id, to.id).cuts = 0
+			}
+		}
+	}
+}
+
 // sizeLimit is the state of the fault "mtu". The zero value affects no link.
 type sizeLimit struct {
 	node  api.NodeID

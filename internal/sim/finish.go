@@ -328,6 +328,7 @@ func (w *world) probeAllSets() {
 // awaitRelocations waits until relocations and switches have ended and the mirrors have caught up. The majority must complete these
 // too.
 func (w *world) awaitRelocations() {
+	w.healRelayedLinks()
 	if slices.ContainsFunc(w.sites, (*site).relocates) || w.pair.pendingWork() != "" {
 		w.after(repairPoll, w.awaitRelocations)
 		return
