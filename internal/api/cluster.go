@@ -37,6 +37,15 @@ type Shard struct {
 	Sealed bool // it accepts no new messages, and still serves its stored messages
 }
 
+// The replication factors of a cluster. Three replicas tolerate one failure, and five tolerate two.
+const (
+	DefaultReplicas = 3
+	MaxReplicas     = 5
+)
+
+// ValidReplicas reports whether a cluster can have this replication factor.
+func ValidReplicas(n int) bool { return n == DefaultReplicas || n == MaxReplicas }
+
 // Set says which nodes hold the replicas of a replica set (one raft group).
 type Set struct {
 	ID       SetID

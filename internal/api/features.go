@@ -52,6 +52,8 @@ const (
 	FeatureDiscardCounts = ClusterLevel(Level4) // alarms and rules with MetricLost or MetricBlocked
 	FeatureErasureAlarm  = ClusterLevel(Level4) // alarms and rules with MetricErasureOverdue; the erasure itself needs no level
 	FeatureLoadSummaries = ClusterLevel(Level4) // reports and history frames may omit queues that hold messages; see monitor.Summaries
+
+	FeatureFiveReplicas = ClusterLevel(Level5) // the metadata has a replication factor, and set 0 grows to five replicas
 	FeatureMovableLinks  = ClusterLevel(Level4) // SNSIdentity.BaseURL can be changed
 )
 

@@ -126,6 +126,7 @@ func StartNode(_ context.Context, o servercmd.NodeOptions) (servercmd.Process, e
 		Profiles:     adminserver.Profiles{Index: pprof.Index, CPU: pprof.Profile, Symbol: pprof.Symbol, Trace: pprof.Trace},
 		Finalize:     o.Finalize,
 		Balance:      c.Cluster.Balance == "on",
+		Replicas:     c.Cluster.Replicas,
 		ReplaceAfter: c.Cluster.ReplaceAfter,
 		Spread:       c.Cluster.Balance == "on" && c.Cluster.Spread == "on",
 		MergeAfter:   c.Cluster.MergeAfter,

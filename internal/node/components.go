@@ -196,8 +196,9 @@ func (n *Node) buildMembership() {
 	o := &n.opt
 	n.member = membership.New(membership.Config{
 		Self: o.ID, Cluster: o.Cluster, Version: o.Version, Seeds: o.Nodes, Join: o.Join, AvoidSecondCluster: o.AvoidSecondCluster && o.Peer != nil,
-		Zone: o.Zone, Site: o.Site, FirstBlock: o.FirstBlock, Limits: o.Limits, Key: o.Key, KeyIDAt: o.KeyIDAt,
-		Identity: n.identity, Network: n.network, Replicas: n.sets, Hosting: n.hosting, Meta: n.meta, Metadata: n.metadataCache,
+		Zone: o.Zone, Site: o.Site, FirstBlock: o.FirstBlock, Key: o.Key, KeyIDAt: o.KeyIDAt,
+		ReplicationFactor: max(o.Replicas, api.DefaultReplicas),
+		Identity:          n.identity, Network: n.network, Replicas: n.sets, Hosting: n.hosting, Meta: n.meta, Metadata: n.metadataCache,
 		Health: &n.health, Fail: n.fail, Clock: n.clock, Logger: n.log,
 	})
 	n.contact = contact.New(contact.Config{
@@ -216,7 +217,7 @@ func (n *Node) buildMembership() {
 		Do: n.router.Do, Raised: n.reconciler.Raised, Clock: n.clock, Logger: n.log,
 	})
 	n.settings = settings.New(settings.Config{
-		Self: o.ID, Join: o.Join, Key: o.Key, KeyIDAt: o.KeyIDAt, KeySecretAt: o.KeySecretAt,
+		Self: o.ID, Join: o.Join, Key: o.Key, KeyIDAt: o.KeyIDAt, KeySecretAt: o.KeySecretAt, Replicas: o.Replicas,
 		Quotas: meta.Quotas{
 			Queues: o.Limits.QueuesPerOwner, Topics: o.Limits.TopicsPerOwner, Subscriptions: o.Limits.SubscriptionsPerTopic,
 			Usage: o.KeepUsage, Audit: o.KeepAudit,

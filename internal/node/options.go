@@ -38,6 +38,8 @@ type Options struct {
 	AvoidSecondCluster bool
 	// Finalize raises the feature level automatically when all nodes support a newer one. A single-node cluster always does that.
 	Finalize bool
+	// Replicas is the replication factor of a new cluster; 0 means api.DefaultReplicas.
+	Replicas int
 	// Balance spreads replicas over all nodes, and replaces the replicas of a node that has been unreachable for ReplaceAfter (never
 	// if that is 0). The options of the node that leads set 0 apply.
 	Balance      bool

@@ -51,7 +51,11 @@ func (h *membershipHandlers) whyCannotStop(ctx context.Context, id api.NodeID) (
 				"or its leader does not respond", s.ID)}, states.missingReasons(s.Replicas)...), "; "), nil
 		}
 		// During a membership change, a set needs a majority of the new voters and a majority of the old voters.
-		for _, voters := range [][]api.NodeID{leader.Voters, s.Replicas} {
+		memberships := [][]api.NodeID{leader.Voters, s.Replicas}
+		if s.Wanted != nil && len(s.Wanted) < len(s.Replicas) { // a set may shrink at any moment, since it copies nothing
+			memberships = append(memberships, s.Wanted)
+		}
+		for _, voters := range memberships {
 			if why := states.whyNoMajority(leader, voters, id); why != "" {
 				return why, nil
 			}

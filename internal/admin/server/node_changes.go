@@ -127,6 +127,8 @@ func (h *membershipHandlers) validateNodeChange(c *adminapi.NodeChange) error {
 		return adminapi.Errorf(adminapi.CodeNotFound, "the cluster has no node %d: it was removed already", c.Node)
 	case table.Node(c.Node) == nil:
 		return adminapi.Errorf(adminapi.CodeNotFound, "the cluster has no node %d", c.Node)
+	case c.Do == "remove" && h.isLostMetadataReplica(table, c.Node):
+		return nil
 	case c.Do == "remove":
 		for _, set := range table.Sets() {
 			if slices.Contains(set.Holders(), c.Node) && table.StateOf(c.Node).Draining {
@@ -201,21 +203,26 @@ func drainTargetName(id api.NodeID) string {
 
 // checkEnoughNodes rejects a drain that would leave too few nodes for the replicas.
 func (h *membershipHandlers) checkEnoughNodes(table *meta.Table, c *adminapi.NodeChange) error {
-	others, fewer, silent := 0, 0, api.NodeID(0)
+	var able []api.NodeID
 	for _, o := range table.Nodes() {
 		if o.ID != c.Node && !table.StateOf(o.ID).Draining && h.IsResponsive(o.ID) {
-			others++
+			able = append(able, o.ID)
 		}
 	}
+	others, fewer, silent := len(able), 0, api.NodeID(0)
 	for _, set := range table.Sets() {
-		if !slices.Contains(set.Replicas, c.Node) || len(set.Replicas) <= others {
+		if !slices.Contains(set.Replicas, c.Node) || min(len(set.Replicas), table.ReplicationFactor()) <= others {
 			continue
 		}
-		fewer++
-		for _, id := range set.Replicas {
-			if !h.IsResponsive(id) {
-				silent = id
-			}
+		down := slices.DeleteFunc(slices.Clone(set.Replicas), h.IsResponsive)
+		// A set of five can give up a lost replica while a second one is lost, because that costs no working replica.
+		expendable := slices.Contains(down, c.Node) && 2*len(down) < len(set.Replicas)
+		hasSpare := slices.ContainsFunc(able, func(id api.NodeID) bool { return !slices.Contains(set.Replicas, id) })
+		if !expendable || !hasSpare || len(down) == 1 {
+			fewer++
+		}
+		if !expendable && len(down) > 0 {
+			silent = down[len(down)-1]
 		}
 	}
 	switch {
@@ -224,6 +231,9 @@ func (h *membershipHandlers) checkEnoughNodes(table *meta.Table, c *adminapi.Nod
 	case silent != 0 && silent != c.Node:
 		return adminapi.Errorf(adminapi.CodeConflict, "node %d does not answer, so node %d cannot be drained safely; start the missing node, "+
 			"or another node with cluster.join: true", silent, c.Node)
+	case fewer > 0 && !c.Force && table.ReplicationFactor() == api.MaxReplicas && others >= api.DefaultReplicas:
+		return adminapi.Errorf(adminapi.CodeForceRequired, "without node %d only %d nodes remain for five replicas; "+
+			"start another node first, with cluster.join: true, or run cmq cluster replicas 3", c.Node, others)
 	case fewer > 0 && !c.Force:
 		return adminapi.Errorf(adminapi.CodeForceRequired, "without node %d only %d nodes remain, so %d sets would have one replica fewer than now; "+
 			"start another node first, with cluster.join: true", c.Node, others, fewer)
@@ -237,7 +247,7 @@ func (h *membershipHandlers) applyNodeChange(ctx context.Context, c *adminapi.No
 	case "add":
 		return h.reserveNodeID(ctx, c)
 	case "remove":
-		return h.Meta.RemoveNode(ctx, c.Node)
+		return h.removeNode(ctx, c.Node)
 	}
 	err := h.Meta.DrainNode(ctx, &meta.DrainNode{Node: c.Node, Draining: c.Do == "drain", Target: c.Successor, Force: c.Force})
 	if err != nil || c.Do == "drain" {
@@ -252,6 +262,32 @@ func (h *membershipHandlers) applyNodeChange(ctx context.Context, c *adminapi.No
 		}
 	}
 	return err
+}
+
+// isLostMetadataReplica reports whether a node does not respond, and has only one of five replicas of set 0. In a
+// cluster of five, that remains after cluster.replace_after, because no other node can take this replica.
+func (h *membershipHandlers) isLostMetadataReplica(table *meta.Table, id api.NodeID) bool {
+	holdsData := func(s *api.Set) bool { return s.ID != api.ControllerSet && s.MayVote(id) }
+	voters := table.Set(api.ControllerSet).Replicas
+	return !h.IsResponsive(id) && slices.Contains(voters, id) && len(voters) > table.ReplicationFactor() &&
+		!slices.ContainsFunc(table.Sets(), holdsData)
+}
+
+// removeNode removes a node from the cluster. A lost node whose data has been replaced needs no drain by the operator.
+func (h *membershipHandlers) removeNode(ctx context.Context, id api.NodeID) error {
+	if h.isLostMetadataReplica(h.Meta.Table(), id) {
+		if err := h.Meta.DrainNode(ctx, &meta.DrainNode{Node: id, Draining: true}); err != nil {
+			return err
+		}
+		for h.Meta.Table().Set(api.ControllerSet).MayVote(id) {
+			if ctx.Err() != nil {
+				return adminapi.Errorf(adminapi.CodeConflict,
+					"node %d is still moving its replicas to other nodes; wait for that with: cmq node status --wait", id)
+			}
+			clock.Wait(ctx, h.Clock, 100*time.Millisecond, nil)
+		}
+	}
+	return h.Meta.RemoveNode(ctx, id)
 }
 
 // reserveNodeID picks and reserves a number for a joining node, and stores it in c.Node. A repeated request to this node for the

@@ -105,7 +105,7 @@ func (h *membershipHandlers) nodesToAdmin(s *controller.ClusterView) adminapi.No
 	table := h.Meta.Table()
 	out := adminapi.Nodes{Cluster: h.Cluster, Secret: h.HasSecret, Next: table.NextNode(), Nodes: []adminapi.Member{}, Changing: []adminapi.Move{},
 		Planned: []adminapi.Move{},
-		Balance: h.Balance, Waits: s.Blockers()}
+		Balance: h.Balance, Waits: s.Blockers(), Replicas: s.ReplicationFactor}
 	for _, p := range s.Nodes {
 		k := h.NodeLevel(p.Node)
 		m := adminapi.Member{Node: p.Node, Peer: table.Node(p.Node).Peer, Zone: p.Zone, Version: k.Version, Answers: p.Up, Draining: p.Draining,

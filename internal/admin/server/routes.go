@@ -61,6 +61,7 @@ func (s *Server) bindEndpoints(cfg *Config) {
 	}
 	bindGet(s, adminapi.ListNodes, membership.listNodes)
 	bindPostWithQuery(s, adminapi.ChangeNode, membership.changeNode)
+	bindPost(s, adminapi.SetReplicas, membership.setReplicas)
 	bindGet(s, adminapi.GetNodeConfig, membership.nodeConfig)
 	bindGet(s, adminapi.CanStop, membership.canStop)
 

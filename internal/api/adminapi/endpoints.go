@@ -17,7 +17,7 @@ func Routes() []Route {
 		ListKeys.Route, ChangeKey.Route, ListAccounts.Route, ChangeAccount.Route, ListUsers.Route, ChangeUser.Route, ListPolicies.Route, ChangePolicy.Route,
 		ListTrustRules.Route, AddTrustRule.Route, EnableTrustRule.Route, DisableTrustRule.Route, ResetTrustRule.Route, DeleteTrustRule.Route,
 		ListShares.Route, ChangeShare.Route, ExplainAccess.Route, GetCaller.Route, ResolveAddress.Route, GetEncryption.Route, Reencrypt.Route,
-		ListNodes.Route, ChangeNode.Route, GetNodeConfig.Route, CanStop.Route,
+		ListNodes.Route, ChangeNode.Route, SetReplicas.Route, GetNodeConfig.Route, CanStop.Route,
 		GetLevels.Route, FinalizeUpgrade.Route, GetBackupInfo.Route, ReadReplica.Route,
 		GetPlacement.Route, ChangePlacement.Route, ListRelocations.Route, AwaitRelocation.Route, PlanEvacuation.Route, GetPlan.Route,
 		ListAlarms.Route, ChangeAlarms.Route, ListAlarmEvents.Route, QueryHistory.Route, GetUsage.Route, GetAuditLog.Route, ListAuditRecords.Route,
@@ -215,6 +215,10 @@ var (
 	ChangeNode = post[NodeChange, Nodes](Route{
 		Path: "/cluster/nodes", Access: Operator, Since: "0.2.0", Params: nodesParams,
 		Summary: "Reserves the id of a new node, starts or cancels the drain of a node, or removes a node.",
+	})
+	SetReplicas = post[ReplicasChange, Nodes](Route{
+		Path: "/v1/replicas/set", Access: Operator, Since: Unreleased, Strict: true,
+		Summary: "Sets the number of replicas of each set. The moves in the response continue in the background.",
 	})
 	GetNodeConfig = get[NodeConfig](Route{
 		Path: "/v1/nodes/config", Access: Operator, Since: "0.4.0",

@@ -1,6 +1,10 @@
 package adminapi
 
-import "github.com/opencmq/cmq/internal/api"
+import (
+	"slices"
+
+	"github.com/opencmq/cmq/internal/api"
+)
 
 // Balanced is a parameter of ListNodes and ChangeNode. With it, Nodes.Planned shows the moves that cluster.balance: on would cause.
 const Balanced = "balanced"
@@ -18,6 +22,8 @@ type Nodes struct {
 	Planned  []Move     `json:"planned"`  // the moves that will follow, in order, if nothing else changes
 	Balance  bool       `json:"balance"`  // the value of cluster.balance
 	Waits    []string   `json:"waits"`    // why a change has not been made yet
+
+	Replicas int `json:"replicas,omitempty"` // how many replicas each data set should have; missing below feature level 5
 
 	Copies map[api.SetID]int `json:"copies,omitempty"` // for each set, the number of replicas that are up and complete
 
@@ -61,4 +67,37 @@ type NodeChange struct {
 	DryRun    bool       `json:"try,omitempty"`   // change nothing, and show the resulting moves in Nodes.Planned
 
 	IgnoreSettings bool `json:"ignoreSettings,omitempty"` // drain even if the successor's settings may lose messages or lower security
+}
+
+// ReplicasChange is a request to change the number of replicas of each set.
+type ReplicasChange struct {
+	Replicas int  `json:"replicas"`         // 3 or 5
+	Force    bool `json:"force,omitempty"`  // even if the cluster would no longer survive the loss of a zone
+	DryRun   bool `json:"dryRun,omitempty"` // change nothing, and show the resulting moves in Nodes.Planned
+}
+
+// ReplicationFactor returns how many replicas each data set should have, at any feature level.
+func (n *Nodes) ReplicationFactor() int { return max(n.Replicas, api.DefaultReplicas) }
+
+// Holders returns the nodes that have a replica of each set.
+func (n *Nodes) Holders() map[api.SetID][]*Member {
+	holders := map[api.SetID][]*Member{}
+	for i := range n.Nodes {
+		for _, set := range n.Nodes[i].Sets {
+			holders[set] = append(holders[set], &n.Nodes[i])
+		}
+	}
+	return holders
+}
+
+// SetsToResize lists the sets whose number of replicas is not the replication factor. Set 0 may have more.
+func (n *Nodes) SetsToResize() []api.SetID {
+	sets := []api.SetID{}
+	for set, nodes := range n.Holders() {
+		if len(nodes) < n.ReplicationFactor() || (len(nodes) > n.ReplicationFactor() && set != api.ControllerSet) {
+			sets = append(sets, set)
+		}
+	}
+	slices.Sort(sets)
+	return sets
 }

@@ -35,10 +35,11 @@ type State struct {
 	// KeyExpires is when the next access key expires, or nil if none will.
 	KeyExpires *time.Time `json:"keyExpires,omitempty"`
 	Metadata   Metadata   `json:"metadata"`
-	Nodes      []Node     `json:"nodes"`            // the cluster's nodes in this node's metadata; ascending
-	Shrunk     bool       `json:"shrunk,omitempty"` // nodes were removed from the cluster
-	Sets       []Set      `json:"sets"`             // the sets with a replica on this node; ascending
-	Firing     []Firing   `json:"firing,omitempty"` // by rule
+	Nodes      []Node     `json:"nodes"`              // the cluster's nodes in this node's metadata; ascending
+	Shrunk     bool       `json:"shrunk,omitempty"`   // nodes were removed from the cluster
+	Replicas   int        `json:"replicas,omitempty"` // how many replicas each data set should have
+	Sets       []Set      `json:"sets"`               // the sets with a replica on this node; ascending
+	Firing     []Firing   `json:"firing,omitempty"`   // by rule
 
 	FailingChannels []string `json:"failingChannels,omitempty"` // names of alarm channels that cannot be reached
 

@@ -30,6 +30,8 @@ type Node struct {
 
 	FirstBlock api.IndexBlock `json:"firstBlock,omitzero"` // from site.number, like Site
 
+	Replicas int `json:"replicas,omitzero"` // cluster.replicas in its configuration
+
 	StorageKeys []string `json:"storageKeys,omitempty"` // the fingerprints of the keys that its files may need
 }
 
@@ -165,6 +167,8 @@ func configMismatch(self, other *Node) string {
 		return fmt.Sprintf("cluster.nodes names nodes %v here and %v on node %d; set the same list on all nodes", self.Nodes, other.Nodes, other.ID)
 	case other.Level != self.Level:
 		return fmt.Sprintf("node %d runs another release (%s, while this node runs %s); install the same release on all nodes", other.ID, other.Version, self.Version)
+	case other.Replicas != self.Replicas:
+		return fmt.Sprintf("cluster.replicas is %d here and %d on node %d; set the same number on all nodes", self.Replicas, other.Replicas, other.ID)
 	}
 	return ""
 }

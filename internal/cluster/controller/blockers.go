@@ -19,6 +19,9 @@ func (s *ClusterView) Blockers() []string {
 			if why := then.drainBlocker(p); why != "" {
 				list = append(list, why)
 			}
+		case s.shouldReplace(p) && then.holds(p.Node) && then.usableNodes() < s.wantedReplicas(api.ControllerSet):
+			list = append(list, fmt.Sprintf("node %d does not answer, and no other node can take all of its replicas; "+
+				"start it, or use cmq node add and cmq node replace", p.Node))
 		case p.Up || s.shouldReplace(p) || !s.holds(p.Node) || !s.Balance:
 		case len(s.Nodes) < minNodesToReplace:
 			list = append(list, fmt.Sprintf("node %d does not answer, and a cluster of fewer than %d nodes does not replace it automatically; "+
@@ -30,6 +33,9 @@ func (s *ClusterView) Blockers() []string {
 		}
 	}
 	if why := then.underReplicated(); why != "" {
+		list = append(list, why)
+	}
+	if why := then.belowFiveReplicas(); why != "" {
 		list = append(list, why)
 	}
 	return list
@@ -55,6 +61,7 @@ func (s *ClusterView) drainBlocker(p *NodeView) string {
 		return ""
 	}
 	why := ""
+	spare := slices.IndexFunc(s.Nodes, func(o NodeView) bool { return !o.Up && !o.Draining })
 	switch full := s.Stuck(p.Node); {
 	case unreachable != 0:
 		why = fmt.Sprintf("node %d, which has replicas of the same sets, does not answer; start that node", unreachable)
@@ -62,6 +69,8 @@ func (s *ClusterView) drainBlocker(p *NodeView) string {
 		why = fmt.Sprintf("node %d, the target of the drain, does not answer; start that node", p.DrainTarget)
 	case full != nil:
 		why = fmt.Sprintf("the replica of set %d fits on no other disk; free disk space on the other nodes", full.ID)
+	case spare >= 0:
+		why = fmt.Sprintf("node %d, which could take them, does not answer; start or drain that node", s.Nodes[spare].Node)
 	case copies > 1 && !p.Force:
 		why = fmt.Sprintf("every other node already has these replicas; accept one replica fewer with cmq node drain %d --force", p.Node)
 	default:
@@ -70,12 +79,12 @@ func (s *ClusterView) drainBlocker(p *NodeView) string {
 	return fmt.Sprintf("node %d cannot move its replicas of %s: %s, or start another node with cluster.join: true; cmq node keep %d cancels the drain", p.Node, formatSets(sets), why, p.Node)
 }
 
-// underReplicated describes the sets that have fewer than maxReplicas replicas, or returns "" if there are none.
+// underReplicated describes the sets that have fewer than three replicas, or returns "" if there are none.
 func (s *ClusterView) underReplicated() string {
 	var sets []api.SetID
-	least := maxReplicas
+	least := api.DefaultReplicas
 	for i := range s.Sets {
-		if n := len(s.Sets[i].Replicas); n < maxReplicas {
+		if n := len(s.Sets[i].Replicas); n < api.DefaultReplicas {
 			sets, least = append(sets, s.Sets[i].ID), min(least, n)
 		}
 	}
@@ -86,7 +95,7 @@ func (s *ClusterView) underReplicated() string {
 	do := "start more nodes; with three or more nodes, each set gets three replicas"
 	if !s.Balance {
 		do = "cluster.balance is off, so no replicas are added"
-	} else if s.usableNodes() >= maxReplicas {
+	} else if s.usableNodes() >= api.DefaultReplicas {
 		do = "the other nodes have no disk space for more replicas, or have not reported their disk space yet"
 	}
 	return fmt.Sprintf("%s: %s; %s", formatSets(sets), copies, do)

@@ -69,13 +69,15 @@ func (s *ClusterView) Risk(m *Move) string {
 	switch {
 	case m.Current == nil:
 		return ""
-	case len(m.Wanted) < maxReplicas && len(m.Wanted) < len(m.Current):
+	case len(m.Wanted) < api.DefaultReplicas && len(m.Wanted) < len(m.Current):
 		if len(m.Wanted) == 1 {
 			return "afterwards there is only one copy, and the set is unavailable if its node fails"
 		}
 		return fmt.Sprintf("afterwards there are %d copies, and the set is unavailable if either node fails", len(m.Wanted))
 	case s.majorityZone(m.Wanted) != "" && s.majorityZone(m.Current) == "":
 		return fmt.Sprintf("afterwards most replicas are in zone %s, and the set is unavailable if that zone fails", s.majorityZone(m.Wanted))
+	case len(m.Wanted) < len(m.Current) && len(m.Wanted) < s.wantedReplicas(m.Set):
+		return fmt.Sprintf("afterwards there are %d copies, and the set is unavailable if two of its nodes fail", len(m.Wanted))
 	case (len(m.Current)-1)/2 <= down:
 		return "until the move ends, the set is unavailable if another of its nodes fails"
 	}

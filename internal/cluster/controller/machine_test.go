@@ -120,7 +120,8 @@ func TestPlanBySize(t *testing.T) {
 		}
 		b := Plan(1, list, api.AccessKey{}, &limits)
 		require.Len(t, b.Sets, data+1)
-		for _, s := range b.Sets {
+		require.Len(t, b.Sets[0].Replicas, nodes)
+		for _, s := range b.Sets[1:] {
 			require.Len(t, s.Replicas, min(3, nodes))
 		}
 		require.Nil(t, meta.New().Apply(b, 1).Err)

@@ -18,17 +18,16 @@ const setCreationTimeout = 10 * time.Minute
 
 // newSetMove returns a move that creates a data set if there are fewer data sets than nodes, and otherwise nil.
 func (s *ClusterView) newSetMove() *Move {
-	sets, nodes := len(s.Sets)-1, 0
-	for i := range s.Nodes {
-		if !s.Nodes[i].Draining {
-			nodes++
-		}
-	}
-	if s.Next == 0 || sets >= nodes || nodes < maxReplicas {
+	sets, nodes := len(s.Sets)-1, s.NodesInUse()
+	if s.Next == 0 || sets >= nodes || nodes < api.DefaultReplicas {
 		return nil
 	}
 	m := &Move{Set: s.Next, Why: fmt.Sprintf("the cluster has %d nodes that are not being drained, but only %d replica sets for queues", nodes, sets)}
-	for range maxReplicas {
+	replicas := s.factor()
+	if nodes < replicas {
+		replicas = api.DefaultReplicas
+	}
+	for range replicas {
 		id, ok := s.bestNode(&api.Set{}, m.Wanted, 0)
 		if !ok {
 			return nil
@@ -48,11 +47,16 @@ func (s *ClusterView) newSetMove() *Move {
 	return m
 }
 
-// sharesZoneAvoidably reports whether two of the nodes share a zone while another zone is unused, because its nodes have no room at
-// the moment. Creating the set can wait for room. A set with two replicas in one zone would not survive the loss of that zone.
+// sharesZoneAvoidably reports whether one zone has at least two of the nodes more than another zone, whose other nodes
+// cannot take a replica at the moment. New replicas can wait for those nodes, so that the set survives the loss of a zone.
 func (s *ClusterView) sharesZoneAvoidably(nodes []api.NodeID) bool {
-	return slices.ContainsFunc(nodes, func(id api.NodeID) bool { return s.sameZone(id, nodes) > 1 }) && // the count includes the node itself
-		slices.ContainsFunc(s.Nodes, func(p NodeView) bool { return !p.Draining && p.Zone != "" && s.sameZone(p.Node, nodes) == 0 })
+	most := 0
+	for _, id := range nodes {
+		most = max(most, s.sameZone(id, nodes))
+	}
+	return slices.ContainsFunc(s.Nodes, func(p NodeView) bool {
+		return !p.Draining && p.Zone != "" && !slices.Contains(nodes, p.Node) && s.sameZone(p.Node, nodes)+1 < most
+	})
 }
 
 // Incarnations returns the nodes together with their current data directories.

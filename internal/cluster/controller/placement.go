@@ -19,6 +19,9 @@ type ClusterView struct {
 	Now         int64     // Unix milliseconds
 	Next        api.SetID // number for the next new set; 0 if no numbers are left
 	CreatingSet bool      // a new set is being created
+	// ReplicationFactor is how many replicas a data set should have. It is 0 below api.FeatureFiveReplicas, where all
+	// sets have three.
+	ReplicationFactor int
 }
 
 // NodeView is the state of one node, as far as placement needs it.
@@ -140,6 +143,9 @@ func (s *ClusterView) cancelMove(set *api.Set) *Move {
 			return &Move{set.ID, set.Replicas, set.Replicas, fmt.Sprintf("node %d, the destination of the replica, does not answer or is being drained", id)}
 		}
 	}
+	if s.shrinksOntoLostNode(set) {
+		return &Move{set.ID, set.Replicas, set.Replicas, "a node that was to keep its replica does not answer"}
+	}
 	if s.reversedByDrain(set) {
 		return &Move{set.ID, set.Replicas, set.Replicas, "the move is cancelled, because a node drain in progress would move the replica straight back"}
 	}
@@ -167,17 +173,16 @@ func (s *ClusterView) awaitsDrainTarget(p *NodeView) bool {
 	return p.DrainTarget != 0 && !target.Up && !target.Draining
 }
 
-// repairMove returns a move that replaces the set's replicas on draining or lost nodes, and adds replicas if the set has too few. It
+// repairMove returns a move that replaces the set's replicas on draining or lost nodes, and gives the set the wanted number. It
 // returns nil if no such move is needed or possible.
 func (s *ClusterView) repairMove(set *api.Set) *Move {
-	want := min(maxReplicas, s.usableNodes())
-	if len(set.Replicas) == 1 && want == 2 { // two replicas are less available than one, because neither may fail
-		want = 1
+	wanted, why := s.withoutSurplusReplicas(set), ""
+	if len(wanted) < len(set.Replicas) {
+		why = fmt.Sprintf("the set needs only %d replicas", len(wanted))
 	}
-	wanted, why := slices.Clone(set.Replicas), ""
 	for i := 0; i < len(wanted); i++ {
 		p := s.node(wanted[i])
-		if !p.Draining && !s.shouldReplace(&p) {
+		if lost := s.shouldReplace(&p) && s.hasMajority(set.Replicas); !p.Draining && !lost {
 			continue
 		}
 		why = fmt.Sprintf("node %d is being drained", p.Node)
@@ -190,19 +195,15 @@ func (s *ClusterView) repairMove(set *api.Set) *Move {
 			if p.DrainTarget != 0 && p.DrainTarget != next {
 				why += fmt.Sprintf("; node %d cannot take this replica, or already has one of this set", p.DrainTarget)
 			}
-		} else if p.Draining && p.Force && !s.awaitsDrainTarget(&p) && len(others) > 0 && s.up(others) == len(others) && !s.blockedByDiskSpace(set, others) {
+		} else if p.Draining && p.Force && !s.awaitsDrainTarget(&p) && len(others) > 0 && (!p.Up || s.up(others) == len(others)) && !s.blockedByDiskSpace(set, others) {
 			wanted = others
 			i--
 		}
 	}
-	for s.Balance && len(wanted) < want {
-		next, ok := s.bestNode(set, wanted, 0)
-		if !ok {
-			break
-		}
-		wanted, why = append(wanted, next), cmp.Or(why, fmt.Sprintf("the cluster now has enough nodes to give this set %d replicas", want))
+	if grown := s.withMissingReplicas(set, wanted); len(grown) > len(wanted) {
+		wanted, why = grown, cmp.Or(why, fmt.Sprintf("the cluster now has enough nodes to give this set %d replicas", len(grown)))
 	}
-	if slices.Equal(wanted, set.Replicas) || 2*s.up(wanted) <= len(wanted) { // without a live majority, the set could neither make progress nor undo the change
+	if slices.Equal(wanted, set.Replicas) || !s.hasMajority(wanted) { // without a live majority, the set could neither make progress nor undo the change
 		return nil
 	}
 	return &Move{set.ID, set.Replicas, wanted, why}

@@ -76,7 +76,7 @@ func TestReplicaPlacement(t *testing.T) {
 			}},
 		{what: "the disks of two nodes are much fuller than those of others", initialNodes: 5, now: 5,
 			change: func(s *ClusterView) {
-				for i, sets := range map[int][]api.SetID{0: {0, 1, 4, 5}, 1: {0, 1, 2, 5}, 2: {0, 1, 2, 3}, 3: {2, 3, 4}, 4: {3, 4, 5}} {
+				for i, sets := range map[int][]api.SetID{0: {0, 1, 4, 5}, 1: {0, 1, 2, 5}, 2: {0, 1, 2, 3}, 3: {0, 2, 3, 4}, 4: {0, 3, 4, 5}} {
 					s.Nodes[i].Stored = map[api.SetID]uint64{}
 					for _, set := range sets {
 						s.Nodes[i].Stored[set] = map[api.SetID]uint64{1: 300, 5: 300}[set]
@@ -200,10 +200,11 @@ func TestPlansTerminate(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		nodes := rapid.IntRange(1, 9).Draw(t, "nodes")
 		s := newClusterView(rapid.IntRange(1, nodes).Draw(t, "founders"), nodes)
+		s.ReplicationFactor = rapid.SampledFrom([]int{0, 3, 5}).Draw(t, "factor")
 		useful, there := 0, map[string]bool{} // nodes that can have replicas, and their zones
 		for i := range s.Nodes {
 			p := &s.Nodes[i]
-			p.FreeBytes, p.Stored = rapid.Uint64Range(300, 1000).Draw(t, "room"), map[api.SetID]uint64{}
+			p.FreeBytes, p.Stored = rapid.Uint64Range(500, 1000).Draw(t, "room"), map[api.SetID]uint64{}
 			p.Zone = rapid.SampledFrom([]string{"a", "b", "c", "d"}).Draw(t, "zone")
 			p.Draining = i > 0 && rapid.IntRange(0, 4).Draw(t, "draining") == 0
 			there[p.Zone] = there[p.Zone] || !p.Draining
@@ -233,7 +234,7 @@ func TestPlansTerminate(t *testing.T) {
 			}
 			s.applyMove(m)
 		}
-		if useful >= maxReplicas {
+		if useful >= api.DefaultReplicas {
 			require.GreaterOrEqual(t, len(s.Sets)-1, useful, "each node can lead one")
 		}
 		for _, set := range s.Sets {

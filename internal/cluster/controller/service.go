@@ -390,6 +390,12 @@ func (m *Meta) ReportVoters(ctx context.Context, c *meta.ReportVoters) error {
 	return err
 }
 
+// SetReplicationFactor sets how many replicas each data set should have.
+func (m *Meta) SetReplicationFactor(ctx context.Context, replicas int) error {
+	_, err := m.command(ctx, &meta.SetReplicationFactor{Replicas: replicas})
+	return err
+}
+
 // SetZone records the zone of a node.
 func (m *Meta) SetZone(ctx context.Context, node api.NodeID, zone string) error {
 	_, err := m.command(ctx, &meta.SetZone{Node: node, Zone: zone})

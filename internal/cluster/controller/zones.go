@@ -8,28 +8,29 @@ import (
 )
 
 // A zone is a failure domain, such as a rack, a room or a data center. A set with replicas in three zones survives the loss of any
-// one zone.
+// one zone, if five replicas are spread as 2, 2 and 1.
 
 // minNodesToReplace is the minimum cluster size for replacing an unreachable node. With three nodes, no other node could take its
 // replicas.
 const minNodesToReplace = 4
 
 // shouldReplace reports whether a node has been unreachable for so long that its replicas should move to other nodes. It is false
-// while another node with replicas is unreachable too, or while the node's whole zone is unreachable. Such nodes tend to return
+// while more nodes are unreachable than a set tolerates, or while the node's whole zone is unreachable. Such nodes tend to return
 // together, and the remaining nodes have no room for all their replicas.
 func (s *ClusterView) shouldReplace(p *NodeView) bool {
 	if !s.Balance || !p.ReplaceDue || len(s.Nodes) < minNodesToReplace {
 		return false
 	}
-	zoneAway := p.Zone != ""
+	zoneAway, down := p.Zone != "", 1
 	for i := range s.Nodes {
 		o := &s.Nodes[i]
-		if !o.Up && o.Node != p.Node && s.holds(o.Node) {
-			return false
+		replaced := o.ReplaceDue && s.replicaCount(o.Node) == 0 // it may keep one of five replicas of set 0
+		if !o.Up && o.Node != p.Node && s.holds(o.Node) && !replaced {
+			down++
 		}
 		zoneAway = zoneAway && !(o.Up && o.Zone == p.Zone)
 	}
-	return !zoneAway
+	return !zoneAway && 2*down < s.factor()
 }
 
 func (s *ClusterView) holds(id api.NodeID) bool {

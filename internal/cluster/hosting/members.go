@@ -1,6 +1,7 @@
 package hosting
 
 import (
+	"context"
 	"slices"
 	"strings"
 	"time"
@@ -21,6 +22,7 @@ const membershipPollInterval = 100 * time.Millisecond
 // reconcileMembers runs for each local replica. While the replica leads, it changes the set's members to those that the controller
 // wants. When the set no longer includes this node, it removes the replica.
 func (m *Manager) reconcileMembers(h *Replica) {
+	recoveryChecked := false
 	for h.ctx.Err() == nil {
 		news, led, wait := m.cfg.Metadata.Changed(), h.Host.Changed(), time.Hour
 		switch s := m.cfg.Meta.Table().Set(h.ID); {
@@ -29,6 +31,10 @@ func (m *Manager) reconcileMembers(h *Replica) {
 			if err := m.changeMembers(h); err != nil {
 				m.cfg.Logger.Debug("the members of a set could not be changed yet", "set", h.ID, "err", err)
 			}
+		case s != nil && len(s.Replicas) > 1 && len(h.replicas) == 1 && h.Host.Status().Leading && !recoveryChecked &&
+			m.cfg.Meta.Table().Level() >= api.FeatureMembershipChanges:
+			err := m.reportRecovery(h)
+			wait, recoveryChecked = controller.MaxBackoff, err == nil
 		case m.cfg.Meta.Table().ReplicaRemoved(h.ID, m.cfg.Self):
 			wait = controller.MaxBackoff
 			if m.dropReplica(h) {
@@ -62,31 +68,53 @@ func (m *Manager) changeMembers(h *Replica) error {
 		state := m.cfg.Meta.Table().StateOf(id)
 		return !state.Draining || !state.Force
 	})
+	members, err := h.readMembers(ctx, func() {
+		h.Raft.SetTargetMembers(s.Wanted)
+		h.Raft.SetExpendable(forced)
+	})
+	if err != nil || members.Changing || !sameNodes(members.Voters, s.Wanted) {
+		return err
+	}
+	m.cfg.Logger.Info("the membership change of a set is complete", "set", h.ID, "nodes", members.Voters)
+	err = m.cfg.Meta.ReportVoters(ctx, &meta.ReportVoters{Set: h.ID, Index: members.Index, Voters: members.Voters})
+	if err == nil {
+		m.maybeTransferLeadership(h)
+	}
+	return err
+}
+
+// reportRecovery tells the controller if cmq recover has made this replica the only voter, so that the set gets new
+// replicas. The command cannot write that into a set 0 that has kept its majority.
+func (m *Manager) reportRecovery(h *Replica) error {
+	ctx, cancel := clock.WithTimeout(h.ctx, m.cfg.Clock, controller.CallTimeout)
+	defer cancel()
+	listed := m.cfg.Meta.Table().Set(h.ID).Replicas // read first, so that the voters are at least as new
+	members, err := h.readMembers(ctx, func() {})
+	if err != nil || len(members.Voters) > 1 || len(listed) == 1 {
+		return err
+	}
+	return m.cfg.Meta.SetReplicas(ctx, &meta.SetReplicas{Set: h.ID, Expected: listed, Wanted: members.Voters})
+}
+
+// readMembers calls first on the loop of a leading replica, and then reads the membership linearizably.
+func (h *Replica) readMembers(ctx context.Context, first func()) (set.Members, error) {
 	type answer struct {
 		set.Members
 		err error
 	}
 	answers := make(chan answer, 1)
-	if !h.Host.Exec(func(set.Now) {
-		h.Raft.SetTargetMembers(s.Wanted)
-		h.Raft.SetExpendable(forced)
+	running := h.Host.Exec(func(set.Now) {
+		first()
 		h.Raft.Members(func(members set.Members, err error) { answers <- answer{members, err} })
-	}) {
-		return api.ErrStopping
+	})
+	if !running {
+		return set.Members{}, api.ErrStopping
 	}
 	select {
 	case a := <-answers:
-		if a.err != nil || a.Changing || !sameNodes(a.Voters, s.Wanted) {
-			return a.err
-		}
-		m.cfg.Logger.Info("the membership change of a set is complete", "set", h.ID, "nodes", a.Voters)
-		err := m.cfg.Meta.ReportVoters(ctx, &meta.ReportVoters{Set: h.ID, Index: a.Index, Voters: a.Voters})
-		if err == nil {
-			m.maybeTransferLeadership(h)
-		}
-		return err
+		return a.Members, a.err
 	case <-ctx.Done():
-		return ctx.Err()
+		return set.Members{}, ctx.Err()
 	}
 }
 

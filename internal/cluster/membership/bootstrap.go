@@ -16,6 +16,7 @@ import (
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/cluster/bootstrap"
 	"github.com/opencmq/cmq/internal/cluster/controller"
+	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/raft/transport"
 	"github.com/opencmq/cmq/internal/store/datadir"
 )
@@ -35,7 +36,7 @@ func (m *Member) bootstrapInfo() bootstrap.Node {
 	id := m.cfg.Identity.Load()
 	r := bootstrap.Node{
 		ID: m.cfg.Self, Name: m.cfg.Cluster, JoinOnly: m.cfg.Join, Level: uint16(api.NewestLevel), Version: m.cfg.Version, Site: m.cfg.Site,
-		FirstBlock: m.cfg.FirstBlock, StorageKeys: id.StorageKeys,
+		FirstBlock: m.cfg.FirstBlock, StorageKeys: id.StorageKeys, Replicas: m.cfg.ReplicationFactor,
 		Cluster: id.ID, Stamp: id.Stamp, Promise: id.Promised, Former: id.Former, HasVotingData: m.cfg.Replicas.HasVotingReplica(),
 	}
 	if id.Level > api.FirstLevel {
@@ -122,10 +123,12 @@ func (m *Member) decideBootstrap(ctx context.Context) (promised datadir.Number, 
 func (m *Member) proposeBootstrap() (*bootstrap.Plan, error) {
 	var plan bootstrap.Plan
 	err := m.cfg.Identity.Update(func(id *datadir.Identity) bool {
-		isNew := id.Promised == 0 || len(id.Sets) == 0 || m.cfg.Hosting.CheckSetsMatchSite(id.Sets) != nil
+		sets := (&meta.Bootstrap{Sets: controller.FirstSets(m.cfg.Seeds, m.cfg.ReplicationFactor)}).AtSite(m.cfg.Site).Sets
+		sameSize := func(h datadir.HeldReplica, s api.Set) bool { return len(h.Replicas) == len(s.Replicas) }
+		isNew := id.Promised == 0 || !slices.EqualFunc(id.Sets, sets, sameSize) || m.cfg.Hosting.CheckSetsMatchSite(id.Sets) != nil
 		if isNew {
 			id.Promised, id.Sets = datadir.RandomNumber(), nil
-			for _, s := range controller.Plan(uint64(id.Promised), m.cfg.Seeds, m.cfg.Key, &m.cfg.Limits).AtSite(m.cfg.Site).Sets {
+			for _, s := range sets {
 				id.Sets = append(id.Sets, datadir.HeldReplica{Set: s.ID, Replicas: s.Replicas})
 			}
 		}

@@ -28,11 +28,11 @@ type Config struct {
 	Zone               string // the node's failure domain; empty if it shares none
 
 	// These fields are used only if this node bootstraps a cluster.
-	Site       api.SiteID
-	FirstBlock api.IndexBlock
-	Limits     api.Limits
-	Key        api.AccessKey
-	KeyIDAt    string // the source of the key's ID, for the log
+	Site              api.SiteID
+	FirstBlock        api.IndexBlock
+	ReplicationFactor int
+	Key               api.AccessKey
+	KeyIDAt           string // the source of the key's ID, for the log
 
 	Identity *datadir.IdentityStore
 	Network  *peers.Network

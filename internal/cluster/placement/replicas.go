@@ -118,6 +118,9 @@ func (p *Placer) ClusterView(table *meta.Table) *controller.ClusterView {
 		s.Sets = append(s.Sets, *set)
 	}
 	s.CreatingSet, s.Next = table.PendingSet().Set != 0, table.NextSet()
+	if table.Level() >= api.FeatureFiveReplicas {
+		s.ReplicationFactor = table.ReplicationFactor()
+	}
 	now := p.cfg.Clock.Mono()
 	p.updateOutages() // so that all parts of the view are consistent
 	for _, o := range table.Nodes() {

@@ -29,6 +29,8 @@ type Config struct {
 	Join   bool        // the node has joined an existing cluster, and uses that cluster's limits
 	Quotas meta.Quotas // the cluster-wide limits in this node's configuration
 	Key    api.AccessKey
+	// Replicas is the setting cluster.replicas.
+	Replicas int
 	// KeyIDAt and KeySecretAt name the sources of Key's ID and secret, for messages. Empty means "the configuration".
 	KeyIDAt, KeySecretAt string
 	// DecryptKey returns a stored key with its secret in plaintext, or false if this node cannot decrypt it.
@@ -112,6 +114,11 @@ func (c *Checker) Unapplied(table *meta.Table) []adminapi.UnappliedSetting {
 		return nil
 	}
 	list := c.unappliedQuotas(table)
+	if c.cfg.Replicas > table.ReplicationFactor() && !table.ReplicationFactorChosen() {
+		list = append(list, adminapi.UnappliedSetting{Setting: "cluster.replicas",
+			What: "cluster.replicas is 5 in this node's configuration, but the cluster was created with 3",
+			Do:   "The setting applies only to a new cluster. To change this cluster, run: cmq cluster replicas 5."})
+	}
 	if setting, what := c.KeyProblem(table); what != "" {
 		list = append(list, adminapi.UnappliedSetting{Setting: setting, What: what,
 			Do: "Put one of the cluster's access keys into the configuration, and into the clients that use the configured key: cmq key list shows the keys, and cmq key create creates one."})

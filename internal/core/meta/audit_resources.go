@@ -386,6 +386,10 @@ func (s *State) auditedClusterSetting(c Command) *auditedResource {
 			r.seconds("auditRetention", q.Audit)
 			return r
 		}
+	case *SetReplicationFactor:
+		r := new(auditedResource)
+		r.count("replicas", s.ReplicationFactor())
+		return r
 	case *SetReplicas:
 		if set, found := sortedmap.Get(s.sets, c.Set); found {
 			r := new(auditedResource)

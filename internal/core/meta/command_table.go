@@ -222,6 +222,10 @@ var commandTable = []*commandType{
 			return choose(c.Draining, "DrainNode", "KeepNode"), fmt.Sprintf("node %d", c.Node)
 		},
 	}),
+	define(commandRow[SetReplicationFactor]{
+		tag: 85, level: api.FeatureFiveReplicas, belowLevel: api.ErrUpgradePending,
+		audit: func(*SetReplicationFactor) (string, string) { return "SetReplicas", "cluster" },
+	}),
 	define(commandRow[RemoveNode]{
 		tag: 26, level: api.FeatureMembershipChanges,
 		audit: func(c *RemoveNode) (string, string) { return "RemoveNode", fmt.Sprintf("node %d", c.Node) },

@@ -182,17 +182,11 @@ func (c *DrainNode) execute(s *State) Result {
 }
 
 // isNodeNeeded reports whether some set would have fewer replicas if this node were drained in addition to the nodes that are
-// already draining.
+// already draining. Replicas beyond the replication factor are not needed.
 func (s *State) isNodeNeeded(node api.NodeID) (needed bool) {
-	others := 0
-	sortedmap.Scan(s.nodes, func(id api.NodeID, _ *api.Node) bool {
-		if id != node && !s.StateOf(id).Draining {
-			others++
-		}
-		return true
-	})
+	others := s.nodesInUse(node)
 	sortedmap.Scan(s.sets, func(_ api.SetID, set *api.Set) bool {
-		needed = slices.Contains(set.Replicas, node) && len(set.Replicas) > others
+		needed = slices.Contains(set.Replicas, node) && min(len(set.Replicas), s.ReplicationFactor()) > others
 		return !needed
 	})
 	return needed

@@ -29,6 +29,8 @@ type tables struct {
 
 	maxSubscriptions int // per topic
 
+	replicationFactor int // 0 until it is chosen; from api.FeatureFiveReplicas on
+
 	level       api.ClusterLevel // active in set 0; the data sets follow shortly
 	version     uint64           // increases with every change
 	nextQueue   api.QueueID      // the next id of the first account, see ids.go
@@ -348,6 +350,7 @@ func (c *RaiseLevel) execute(s *State) Result {
 		wereLong := s.LongSequenceNumbers()
 		s.level = c.Level
 		s.keepLongNumbers(wereLong)
+		s.adoptBootstrapFactor()
 		s.changed()
 	}
 	return Result{}

@@ -54,6 +54,7 @@ var classes = map[string]class{
 	"cluster.name":          {scope: InCluster, impact: clients},
 	"cluster.nodes":         {scope: Local},
 	"cluster.join":          {scope: Local},
+	"cluster.replicas":      {scope: Local}, // the bootstrap compares it
 	"cluster.balance":       {scope: InCluster, impact: behavior},
 	"cluster.replace_after": {scope: InCluster, impact: behavior},
 	"cluster.spread":        {scope: InCluster, impact: behavior},

@@ -65,8 +65,10 @@ type Cluster struct {
 	Nodes []Peer `koanf:"nodes" doc:"Nodes to contact at startup, including this node: a list of {id, peer}, or \"1=host:port,2=host:port\" in a flag or variable. To bootstrap a cluster, list all its nodes, identically on each node. Afterwards the cluster stores its own membership, so extending the list adds no node and moves no replica. Empty: a single-node cluster."`
 	Join  bool   `koanf:"join" doc:"Join a running cluster, and never bootstrap a new one. cluster.nodes must list some nodes of that cluster, whose access keys and limits then apply. The node accepts and forwards requests, and gets replicas from nodes that have more replicas than it has."`
 
+	Replicas int `koanf:"replicas" doc:"Replicas of each replica set in a new cluster: 3, or 5 to survive the loss of any two nodes. Give all nodes the same number. Afterwards the cluster stores the number, and cmq cluster replicas changes it."`
+
 	Balance      string        `koanf:"balance" doc:"on: the cluster spreads replicas over all nodes, moves leaders to the least busy nodes, and replaces the replicas of a node that has been unreachable for cluster.replace_after. off: replicas move only with cmq node drain." oneof:"on off"`
-	ReplaceAfter time.Duration `koanf:"replace_after" doc:"How long a node may be unreachable before its replicas are rebuilt on other nodes. This needs four or more nodes, and never happens while another node or a whole zone is unreachable. 0s: never replace a node."`
+	ReplaceAfter time.Duration `koanf:"replace_after" doc:"How long a node may be unreachable before its replicas are rebuilt on other nodes. This needs four or more nodes, and never happens while a whole zone is unreachable, or more nodes than a replica set tolerates. 0s: never replace a node."`
 
 	Spread     string        `koanf:"spread" doc:"on: the cluster splits a queue that overloads its replica set over several sets, moves queues off a busy set, and merges split queues when their load is low. off, or with cluster.balance off: only cmq queue move, split and merge relocate queues." oneof:"on off"`
 	MergeAfter time.Duration `koanf:"merge_after" doc:"How long the load of a split queue must stay low before its shards are merged. The minimum is 10s."`
@@ -274,7 +276,7 @@ func Default() Config {
 	return Config{
 		DataDir:  "cmq-data",
 		Node:     Node{ID: 1},
-		Cluster:  Cluster{Name: "cmq", Balance: "on", ReplaceAfter: 15 * time.Minute, Spread: "on", MergeAfter: 10 * time.Minute},
+		Cluster:  Cluster{Name: "cmq", Replicas: 3, Balance: "on", ReplaceAfter: 15 * time.Minute, Spread: "on", MergeAfter: 10 * time.Minute},
 		Site:     Site{Number: 1, Listener: Listener{Addr: Off}},
 		HTTP:     Listener{Addr: "127.0.0.1:7670"},
 		TCP:      Listener{Addr: "127.0.0.1:7671"},

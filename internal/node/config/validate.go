@@ -71,6 +71,13 @@ func (v *validator) node() {
 	if c.Cluster.Join && len(c.Cluster.Nodes) < 2 {
 		v.report("cluster.join", "is true, so cluster.nodes must list this node and at least one node of the cluster to join")
 	}
+	switch n := c.Cluster.Replicas; {
+	case !api.ValidReplicas(n):
+		v.report("cluster.replicas", "is %d; give 3 or 5", n)
+	case n == api.MaxReplicas && !c.Cluster.Join && len(c.Cluster.Nodes) < n:
+		v.report("cluster.replicas", "is 5, which needs five nodes, but cluster.nodes lists %d; list at least five, "+
+			"or remove the setting and run cmq cluster replicas 5 when the cluster has grown", len(c.Cluster.Nodes))
+	}
 	if c.Cluster.SecretFile != "" {
 		if _, err := secret.Read(c.Cluster.SecretFile, c.DataDir); err != nil {
 			v.report("cluster.secret_file", "%v", err)

@@ -20,7 +20,7 @@ func unprotected(nodes []*nodeStatus) []Finding {
 			states = append(states, &a.state)
 		}
 	}
-	return slices.Concat(noticeOldNodes(states), judgeUpgrade(states), judgeZones(states), judgeAdmission(states))
+	return slices.Concat(noticeOldNodes(states), judgeUpgrade(states), judgeReplicationFactor(states), judgeZones(states), judgeAdmission(states))
 }
 
 // newestMetadata returns the state of the node with the newest metadata among those that match, or nil if none matches.
@@ -70,7 +70,22 @@ func judgeUpgrade(states []*adminapi.State) []Finding {
 	return []Finding{{Notice, "cluster", what, means, do}}
 }
 
-// judgeZones reports the sets that have most of their replicas in one zone. A node without a zone shares it with no other node.
+// judgeReplicationFactor reports the sets that lack the five replicas that the operator has chosen.
+func judgeReplicationFactor(states []*adminapi.State) []Finding {
+	s := newestMetadata(states, func(*adminapi.State) bool { return true })
+	if s == nil || s.Replicas != api.MaxReplicas {
+		return nil
+	}
+	voters := votersOfSets(states)
+	maps.DeleteFunc(voters, func(_ api.SetID, nodes []api.NodeID) bool { return len(nodes) == 0 || len(nodes) >= s.Replicas })
+	if len(voters) == 0 {
+		return nil
+	}
+	return []Finding{{Notice, nameSets(slices.Sorted(maps.Keys(voters))), "fewer than the five replicas that the cluster is set to",
+		"These replica sets do not survive the loss of two nodes.", "To see what the new replicas wait for, run: cmq node status."}}
+}
+
+// judgeZones reports the sets that have at least half of their replicas in one zone. A node without a zone shares it with no other node.
 func judgeZones(states []*adminapi.State) (list []Finding) {
 	s := newestMetadata(states, func(s *adminapi.State) bool {
 		return slices.ContainsFunc(s.Nodes, func(o adminapi.Node) bool { return o.Zone != "" }) // release 0.2.0 does not report zones
@@ -89,6 +104,9 @@ func judgeZones(states []*adminapi.State) (list []Finding) {
 	if zones < 3 {
 		do = "Run nodes in at least three zones (node.zone); cmq node add prints the configuration of a new node."
 	}
+	if zones == 3 && s.Replicas == api.MaxReplicas {
+		do = "Five replicas need two nodes in each of two zones, and one in the third. See: cmq cluster plan."
+	}
 	voters := votersOfSets(states)
 	setsByText := map[string][]api.SetID{}
 	for _, id := range slices.Sorted(maps.Keys(voters)) {
@@ -97,7 +115,7 @@ func judgeZones(states []*adminapi.State) (list []Finding) {
 			inZone[zoneOf[node]]++
 		}
 		for zone, replicas := range inZone {
-			if zone != "" && replicas > 1 && 2*replicas > len(voters[id]) {
+			if zone != "" && replicas > 1 && 2*replicas >= len(voters[id]) {
 				text := fmt.Sprintf("%d of %d replicas are in zone %s", replicas, len(voters[id]), zone)
 				setsByText[text] = append(setsByText[text], id)
 			}

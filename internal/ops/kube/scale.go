@@ -36,6 +36,29 @@ func (c *Client) CheckScale(ctx context.Context, name string, ids []api.NodeID) 
 	return checkDrained(nodes, ids)
 }
 
+// CheckReplicas returns an error unless every set has this many replicas. The chart's disruption budget relies on them.
+func (c *Client) CheckReplicas(ctx context.Context, name string, replicas int) error {
+	if replicas <= api.DefaultReplicas {
+		return nil
+	}
+	set, err := c.statefulSet(ctx, name)
+	if hasStatus(err, http.StatusNotFound) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	nodes, err := c.clusterNodes(ctx, set)
+	if err != nil {
+		return fmt.Errorf("cannot check that the cluster has %d replicas: %w; to upgrade anyway, add: --set replicas=3", replicas, err)
+	}
+	if nodes.Replicas != replicas || len(nodes.SetsToResize()) > 0 {
+		return fmt.Errorf("replicas: %d lets Kubernetes stop two pods at once, but some replica sets have fewer replicas; "+
+			"with at least five nodes running, first run: cmq cluster replicas %[1]d", replicas)
+	}
+	return nil
+}
+
 // clusterNodes asks the first pod that answers for the nodes of the cluster.
 func (c *Client) clusterNodes(ctx context.Context, set *statefulSet) (*adminapi.Nodes, error) {
 	pods, err := c.pods(ctx, set)

@@ -2,6 +2,10 @@
 # of the pods with the highest numbers: see "Scaling" in docs/operate/packages.md.
 nodes: 3
 
+# Replicas of each message in a new cluster: 3, or 5 with at least five nodes. With 5, the disruption budget lets two pods be down.
+# To change a running cluster, see "Scaling" in docs/operate/packages.md.
+replicas: 3
+
 # By default a node's id is the number of its pod. The id of a removed node cannot be used again, so map its pod to a new id: {4: 6} gives pod 4 the id 6.
 nodeIds: {}
 

@@ -22,7 +22,7 @@ import (
 func Cluster(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{Use: "cluster", Short: "inspect and manage the whole cluster: status, upgrades, secret and data placement"}
 	cmd.AddCommand(clusterEmptyCommand(a), clusterMovesCommand(a), clusterSlowCommand(a), clusterPlanCommand(a), clusterResealCommand(a),
-		clusterSecretCommand(a), clusterStatusCommand(a), clusterVersionCommand(a))
+		clusterReplicasCommand(a), clusterSecretCommand(a), clusterStatusCommand(a), clusterVersionCommand(a))
 	return cmdline.Group(cmd)
 }
 

@@ -31,6 +31,8 @@ type clusterView struct {
 	Findings []doctor.Finding  `json:"findings"` // what is wrong, and what to do
 	Alarms   []adminapi.Firing `json:"alarms,omitempty"`
 
+	Replicas int `json:"replicas,omitempty"` // how many replicas each data set should have
+
 	FailingChannels []string         `json:"failingChannels,omitempty"` // alarm channels that cannot be reached
 	Unprotected     []doctor.Finding `json:"unprotected,omitempty"`     // protections that the cluster does not have
 }
@@ -130,6 +132,7 @@ func buildClusterView(l *doctor.ClusterView) *clusterView {
 		}
 		if n.State.Metadata.Version > newest {
 			v.Alarms, v.FailingChannels, newest = n.State.Firing, n.State.FailingChannels, n.State.Metadata.Version
+			v.Replicas = n.State.Replicas
 		}
 		for j := range n.State.Sets {
 			t := &n.State.Sets[j]
@@ -257,6 +260,9 @@ func (v *clusterView) print(a *app.App, sets bool) error {
 		}
 	}
 	var b strings.Builder
+	if v.Replicas > api.DefaultReplicas {
+		fmt.Fprintf(&b, "\nthe cluster is set to %d replicas of each replica set\n", v.Replicas)
+	}
 	for _, n := range v.Nodes {
 		if why := n.Unknown + n.Waits; why != "" {
 			fmt.Fprintf(&b, "\nnode %d: %s\n", n.Node, strings.ReplaceAll(why, "\n", " "))

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"net"
 	"net/url"
 	"slices"
@@ -27,7 +28,7 @@ import (
 func Node(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "node", Short: "add, drain, replace and remove nodes",
-		Long: "A cluster stores its data in replica sets, each with a replica on up to three nodes. A node that joins receives replicas, and a\n" +
+		Long: "A cluster stores its data in replica sets, each with a replica on three or five nodes. A node that joins receives replicas, and a\n" +
 			"node that is drained hands its replicas to other nodes. Clients keep working meanwhile: the cluster makes one change at a time,\n" +
 			"and keeps each message on as many nodes as before.\n\n" +
 			"These commands connect to the admin address of any node. Changes need operator permissions: see cmq key.",
@@ -77,10 +78,11 @@ func nodeStatusCommand(a *app.App) *cobra.Command {
 	}
 	o := a.OperatorFlags(cmd)
 	wait := cmd.Flags().Bool("wait", false, "wait until no move is in progress or planned; the exit code is 1 if a drain is stuck")
-	copies := cmd.Flags().Int("copies", 0, "also wait until each replica set has this many complete replicas (at most 3) on reachable nodes")
+	copies := cmd.Flags().Int("copies", 0, "also wait until each replica set has this many complete replicas (at most 5) on reachable nodes; "+
+		"from 3 on, also until no reachable replica is incomplete")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if *copies < 0 || *copies > maxCopies {
-			return exit.Usagef("--copies %d is out of range: a replica set has at most %d replicas", *copies, maxCopies)
+		if *copies < 0 || *copies > api.MaxReplicas {
+			return exit.Usagef("--copies %d is out of range: a replica set has at most %d replicas", *copies, api.MaxReplicas)
 		}
 		query := url.Values{}
 		if *copies > 0 {
@@ -90,6 +92,10 @@ func nodeStatusCommand(a *app.App) *cobra.Command {
 			nodes, err := listNodes(cmd, o, query)
 			if err != nil {
 				return err
+			}
+			if factor := nodes.ReplicationFactor(); *copies > factor {
+				return exit.Usagef("--copies %d is out of range: a replica set has at most %d replicas in this cluster; "+
+					"see: cmq cluster replicas", *copies, factor)
 			}
 			moving, missing := len(nodes.Changing)+len(nodes.Planned) > 0, missingCopiesText(nodes, *copies)
 			switch stuck := !moving && slices.ContainsFunc(nodes.Nodes, func(n adminapi.Member) bool { return n.Draining && len(n.Sets) > 0 }); {
@@ -113,8 +119,17 @@ func nodeStatusCommand(a *app.App) *cobra.Command {
 	return cmd
 }
 
-// maxCopies is the maximum number of replicas of a replica set.
-const maxCopies = 3
+// incompleteReplicasText names a set with an incomplete replica on a reachable node, or returns "" if there is none.
+func incompleteReplicasText(nodes *adminapi.Nodes) string {
+	holders := nodes.Holders()
+	for _, set := range slices.Sorted(maps.Keys(nodes.Copies)) {
+		reachable := slices.DeleteFunc(holders[set], func(n *adminapi.Member) bool { return !n.Answers })
+		if nodes.Copies[set] < len(reachable) {
+			return fmt.Sprintf("waiting: replica set %d has %d of %d complete replicas", set, nodes.Copies[set], len(reachable))
+		}
+	}
+	return ""
+}
 
 // missingCopiesText names the replica set with the fewest complete replicas, or returns "" if every set has at least copies.
 func missingCopiesText(nodes *adminapi.Nodes, copies int) string {
@@ -123,6 +138,10 @@ func missingCopiesText(nodes *adminapi.Nodes, copies int) string {
 		if have < n || have == n && n < copies && set < least {
 			least, n = set, have
 		}
+	}
+	// A script that waits for three copies before it replaces the next disk must stay safe with five replicas.
+	if n == copies && copies >= api.DefaultReplicas {
+		return incompleteReplicasText(nodes)
 	}
 	if n == copies {
 		return ""
@@ -183,7 +202,7 @@ func showMoves(a *app.App, nodes *adminapi.Nodes) error {
 				state = fmt.Sprintf("%s, %d%%", when, min(99, 100*m.Copied/m.Bytes)) // the last percent stands for the promotion of the new replica
 			}
 			rows = append(rows, []string{fmt.Sprint(m.Set), state, cmp.Or(joinIDs(m.From), "a new set"), joinIDs(m.To), adminapi.Size(m.Bytes), m.Why,
-				cmp.Or(m.Risk, "tolerates the failure of one node")})
+				cmp.Or(m.Risk, toleranceText(nodes, &m))})
 		}
 	}
 	add("moves", nodes.Changing)
@@ -194,6 +213,15 @@ func showMoves(a *app.App, nodes *adminapi.Nodes) error {
 		return err
 	}
 	return showWaits(a, nodes)
+}
+
+// toleranceText says how many nodes of a set may fail during a move that has no risk.
+func toleranceText(nodes *adminapi.Nodes, m *adminapi.Move) string {
+	down := func(n adminapi.Member) bool { return !n.Answers && slices.Contains(m.From, n.Node) }
+	if min(len(m.From), len(m.To)) == api.MaxReplicas && !slices.ContainsFunc(nodes.Nodes, down) {
+		return "tolerates the failure of two nodes"
+	}
+	return "tolerates the failure of one node"
 }
 
 // showWaits prints why planned moves are blocked, and what the operator can do.

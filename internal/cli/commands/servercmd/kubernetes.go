@@ -90,13 +90,20 @@ func kubernetesPrepare(a *app.App) *cobra.Command {
 			"update strategy of the StatefulSet to OnDelete, which the chart of release 0.2.0 did not have.",
 	}
 	s := chartStepFlags(a, cmd, true)
+	replicas := cmd.Flags().Int("replicas", api.DefaultReplicas, "number of replicas on which the disruption budget relies: 3 or 5")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if !api.ValidReplicas(*replicas) {
+			return exit.Usagef("--replicas is %d; give 3 or 5", *replicas)
+		}
 		ids, err := s.ids()
 		if err != nil {
 			return err
 		}
 		c, err := s.client()
 		if err != nil {
+			return err
+		}
+		if err := c.CheckReplicas(cmd.Context(), args[0], *replicas); err != nil {
 			return err
 		}
 		if err := c.CheckScale(cmd.Context(), args[0], ids); err != nil {

@@ -35,6 +35,17 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- join "," $ids }}
 {{- end }}
 
+{{/* The number of replicas of each replica set. The values of an earlier chart do not have it. */}}
+{{- define "cmq.replicas" -}}
+{{- $replicas := ternary "3" (toString .Values.replicas) (kindIs "invalid" .Values.replicas) }}
+{{- if not (has $replicas (list "3" "5")) }}
+{{- fail (printf "replicas is %s; give 3 or 5. The number of pods is the value nodes" $replicas) }}
+{{- else if and (eq $replicas "5") (lt (int .Values.nodes) 5) }}
+{{- fail (printf "replicas is 5, but nodes is %v; five replicas need at least five nodes" .Values.nodes) }}
+{{- end }}
+{{- $replicas }}
+{{- end }}
+
 {{/* The value of cluster.nodes: the id and the peer address of each node. */}}
 {{- define "cmq.nodes" -}}
 {{- $name := include "cmq.name" . }}

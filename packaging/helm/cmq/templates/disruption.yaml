@@ -4,6 +4,6 @@ metadata:
   name: {{ include "cmq.name" . }}
   labels: {{- include "cmq.labels" . | nindent 4 }}
 spec:
-  maxUnavailable: 1
+  maxUnavailable: {{ div (include "cmq.replicas" .) 2 }}
   selector:
     matchLabels: {{- include "cmq.selector" . | nindent 6 }}

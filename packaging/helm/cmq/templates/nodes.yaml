@@ -62,7 +62,7 @@ spec:
           labelSelector:
             matchLabels: {{- include "cmq.selector" . | nindent 14 }}
       {{- else }}
-      # A replica set has three replicas, so any two pods may be a majority of one.
+      # Any two pods may have replicas of the same set.
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
@@ -120,6 +120,9 @@ spec:
             {{- end }}
             {{- if gt (int .Values.nodes) 1 }}
             {{- $_ = set $env "CMQ_CLUSTER_NODES" (include "cmq.nodes" .) }}
+            {{- end }}
+            {{- if eq (include "cmq.replicas" .) "5" }}
+            {{- $_ = set $env "CMQ_CLUSTER_REPLICAS" "5" }}
             {{- end }}
             {{- range $listener, $port := dict "HTTP" 7670 "TCP" 7671 "PEER" 7672 "ADMIN" 7673 }}
             {{- $_ = set $env (printf "CMQ_%s_ADDR" $listener) (printf ":%d" $port) }}

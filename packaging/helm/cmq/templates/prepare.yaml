@@ -7,6 +7,7 @@ annotations:
 {{- end }}
 {{- $name := include "cmq.name" . }}
 {{- $args := list "kubernetes" "prepare" $name (printf "--node-ids=%s" (include "cmq.nodeIds" .)) }}
+{{- if eq (include "cmq.replicas" .) "5" }}{{ $args = append $args "--replicas=5" }}{{ end }}
 # Before an upgrade or a rollback, this job checks a changed number of nodes. If it fails, helm changes nothing, and the job's log says why.
 # It also switches a StatefulSet of the 0.2.0 chart to the update strategy OnDelete, which a server-side apply cannot do.
 # Its permissions are hooks too, because they must exist before helm applies the release.
