@@ -224,6 +224,9 @@ func (w *world) remainingDamage(n *node) string {
 	if !n.up || len(n.replicas) < len(n.site.firstSets()) {
 		return "it is down"
 	}
+	if c := w.placement; c != nil && len(n.replicas) < len(c.table().DataSets()) {
+		return "it lacks the replica of a new set"
+	}
 	for _, p := range n.replicas {
 		if s := p.remainingDamage(); s != "" {
 			return fmt.Sprintf("set %d: %s", p.set, s)
@@ -242,7 +245,7 @@ func (p *replica) remainingDamage() (problem string) {
 		return "it is in repair"
 	case st.Fetching:
 		return "it fetches a snapshot"
-	case !p.node.w.memberships[p.set].isVoter(p.node.id):
+	case p.node.w.placement == nil && !p.node.w.memberships[p.set].isVoter(p.node.id):
 		return "it is no member yet"
 	case st.Applied < p.node.w.oracle.sets[p.set].commit:
 		return fmt.Sprintf("it has applied %d", st.Applied)

@@ -44,6 +44,8 @@ func faultKinds() []fault {
 		{name: "cut", lo: 1 * s, hi: 8 * s, inject: (*fault).partition},
 		{name: "away", lo: 8 * s, hi: 20 * s, inject: (*fault).away},
 		{name: "zone", lo: 5 * s, hi: 15 * s, inject: (*fault).zone},
+		{name: "two", lo: 4 * s, hi: 12 * s, inject: (*fault).two},
+		{name: "replicas", lo: 2 * s, hi: 12 * s, inject: (*fault).replicas},
 		{name: "oneway", lo: 1 * s, hi: 8 * s, inject: (*fault).oneWay},
 		{name: "onelink", lo: 9 * s, hi: 25 * s, inject: (*fault).oneLink}, // one injection ends before the next
 		{name: "mtu", lo: 12 * s, hi: 25 * s, inject: (*fault).wrongMTU},   // likewise
@@ -81,6 +83,9 @@ func (k *fault) allowed(cfg *Config) bool {
 	}
 	if (k.group == storageGroup || k.group == membersGroup) && cfg.Nodes != replicationFactor || k.name == "zone" && cfg.Nodes <= replicationFactor {
 		return false // smaller clusters may have no other copy of lost data; in larger ones the controller already moves replicas
+	}
+	if (k.name == "two" || k.name == "replicas") && cfg.Nodes < api.MaxReplicas {
+		return false
 	}
 	if cfg.Faults == nil {
 		return true

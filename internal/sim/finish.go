@@ -339,6 +339,13 @@ func (w *world) awaitRelocations() {
 // majority chooses the nodes that must serve. It leaves out damaged nodes.
 func (w *world) majority() map[api.NodeID]bool {
 	inside := map[api.NodeID]bool{}
+	if w.placement != nil && w.placement.allHaveFive() {
+		w.stats.hit("pairs of nodes lost")
+		for _, i := range newStream(w.cfg.Seed, "core").Perm(len(w.nodes))[2:] {
+			inside[w.nodes[i].id] = true
+		}
+		return inside
+	}
 	if w.placement != nil {
 		lost := w.placement.expendableZone(newStream(w.cfg.Seed, "core"))
 		for _, n := range w.nodes {

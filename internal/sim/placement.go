@@ -16,12 +16,12 @@ import (
 	"github.com/opencmq/cmq/internal/store/snapshotfile"
 )
 
-// A cluster of more than three nodes is laid out like a real one. Each set has replicas on three nodes, the nodes are in zones, and
+// A cluster of more than three nodes is laid out like a real one. Each set has replicas on three or five nodes, the nodes are in zones, and
 // the controller places the replicas and creates new sets. Package controller makes the decisions from the metadata. The nodes carry
 // them out as in package placement, a moment after they learn of them.
 
 const (
-	// replicationFactor is the number of replicas per set in such a cluster.
+	// replicationFactor is the default number of replicas per set, and the number of zones.
 	replicationFactor = 3
 	// replaceAfter is the setting cluster.replace_after, and absentAfter is the time after which an unreachable node gets no new
 	// replicas. Both are scaled to runs of 20 seconds.
@@ -47,6 +47,7 @@ type placement struct {
 	rng           stream
 	unreachable   controller.OutageTracker
 	firstReplicas map[api.SetID][]api.NodeID // of each set, at bootstrap
+	fewestVoters  int                        // the lowest replication factor of the run so far
 }
 
 // newPlacement assigns the nodes to zones and places the initial sets. In liveness mode a zone is lost permanently at the end, so
@@ -57,7 +58,11 @@ func newPlacement(w *world) *placement {
 		w.nodes[i].zone = string(rune('a' + at%replicationFactor))
 		c.do(&meta.SetZone{Node: w.nodes[i].id, Zone: w.nodes[i].zone})
 	}
-	for m := c.pendingMove(); m != nil && w.cfg.Mode == Liveness; m = c.pendingMove() {
+	if newStream(w.cfg.Seed, "five replicas").chance(60) {
+		c.do(&meta.SetReplicationFactor{Replicas: api.MaxReplicas}) // refused with four nodes, or at an older level
+	}
+	c.fewestVoters = c.table().ReplicationFactor()
+	for m := c.pendingMove(); m != nil && (w.cfg.Mode == Liveness || c.fewestVoters == api.MaxReplicas); m = c.pendingMove() {
 		c.do(&meta.SetReplicas{Set: m.Set, Expected: m.Current, Wanted: m.Wanted})
 		c.do(&meta.ReportVoters{Set: m.Set, Index: 1, Voters: m.Wanted})
 	}
@@ -83,6 +88,9 @@ func (c *placement) situation() *controller.ClusterView {
 	s := &controller.ClusterView{Balance: true, Now: c.now(), CreatingSet: table.PendingSet().Set != 0}
 	for _, set := range table.Sets() {
 		s.Sets = append(s.Sets, *set)
+	}
+	if table.Level() >= api.FeatureFiveReplicas {
+		s.ReplicationFactor = table.ReplicationFactor()
 	}
 	if len(s.Sets)-1 < c.w.knobs.sets+c.w.knobs.extraSets {
 		s.Next = table.NextSet()
@@ -179,12 +187,12 @@ func (w *world) holders(id api.SetID) (nodes []api.NodeID) {
 	return nodes
 }
 
-// voterCount returns the number of voters in a set.
+// voterCount returns the lowest number of voters that a set can have.
 func (w *world) voterCount(api.SetID) int {
 	if w.placement == nil {
 		return w.cfg.Nodes
 	}
-	return replicationFactor
+	return w.placement.fewestVoters
 }
 
 // localSets returns the sets for which a starting node has a replica, or must create one because it is bootstrapping the cluster.
@@ -333,7 +341,9 @@ func (c *placement) expendableZone(rng stream) string {
 			}
 			return n
 		}
-		if !slices.ContainsFunc(c.table().Sets(), func(s *api.Set) bool { return inside(s.Replicas) > 1 || inside(s.Wanted) > 1 }) {
+		if !slices.ContainsFunc(c.table().Sets(), func(s *api.Set) bool {
+			return 2*inside(s.Replicas) > len(s.Replicas) || 2*inside(s.Wanted) > len(s.Wanted)
+		}) {
 			return zone
 		}
 	}

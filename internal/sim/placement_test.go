@@ -46,3 +46,18 @@ func TestNewSetGivenUp(t *testing.T) {
 		}
 	}
 }
+
+func TestFiveReplicasWithChangesAndDoubleFailures(t *testing.T) {
+	for fault, hit := range map[string]string{"replicas": "replication factors changed", "two": "pairs of disks destroyed"} {
+		hits := 0
+		for seed := uint64(0); seed < 100 && hits == 0; seed++ {
+			cfg := Config{Seed: seed, Nodes: 5, Steps: 5000, Faults: []string{fault}}
+			if newWorld(cfg).placement.allHaveFive() {
+				hits += simulate(t, cfg).Hits[hit]
+			}
+		}
+		if hits == 0 {
+			t.Errorf("no seed has %s", hit)
+		}
+	}
+}

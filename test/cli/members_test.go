@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -18,6 +19,7 @@ import (
 // TestNodeStatusReportsBlockedMoves: the absence of moves does not mean that the cluster is healthy.
 func TestNodeStatusReportsBlockedMoves(t *testing.T) {
 	one := []adminapi.Member{{Node: 1, Sets: []api.SetID{0, 1}}}
+	five := slices.Repeat([]adminapi.Member{{Answers: true, Sets: []api.SetID{1}}}, 5)
 	draining := []adminapi.Member{{Node: 1, Sets: []api.SetID{0, 1}, Draining: true}}
 	moves := []adminapi.Move{{Set: 1, From: []api.NodeID{1}, To: []api.NodeID{1, 2, 3}}}
 	copies := func(n int) map[api.SetID]int { return map[api.SetID]int{0: 3, 1: n} }
@@ -38,7 +40,11 @@ func TestNodeStatusReportsBlockedMoves(t *testing.T) {
 			{Nodes: one, Copies: copies(3)}}, exit.OK, "in progress or planned", "set 1 has 1 of 3 complete replicas; start the others\n"},
 		"one still moves": {[]string{"--copies", "3"}, []adminapi.Nodes{{Nodes: one, Copies: copies(3), Changing: moves}, {Nodes: one, Copies: copies(3)}},
 			exit.OK, "in progress or planned", ""},
-		"too many copies": {[]string{"--copies", "4"}, nil, exit.Usage, "", "a replica set has at most 3 replicas"},
+		"too many copies": {[]string{"--copies", "6"}, nil, exit.Usage, "", "a replica set has at most 5 replicas"},
+		"more than the cluster has": {[]string{"--copies", "4"}, []adminapi.Nodes{{Nodes: one, Copies: copies(3)}}, exit.Usage, "",
+			"a replica set has at most 3 replicas"},
+		"three of five copies": {[]string{"--copies", "3"}, []adminapi.Nodes{{Nodes: five, Copies: copies(3)}, {Nodes: five, Copies: copies(5)}},
+			exit.OK, "in progress or planned", "set 1 has 3 of 5 complete replicas"},
 	} {
 		t.Run(what, func(t *testing.T) {
 			t.Parallel()

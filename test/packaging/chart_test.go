@@ -241,10 +241,25 @@ func TestChartRefusesWrongValues(t *testing.T) {
 		"nodes: three":                "nodes is three",
 		"nodeIds: {3: 1}":             "pod 3 would have the node id 1",
 		"{nodes: 5, nodeIds: {4: 5}}": "set nodeIds.5",
+		"replicas: 4":                 "give 3 or 5",
+		"replicas: 5":                 "need at least five nodes",
 		"zoneSource: rack":            "zoneSource is rack",
 		"env: {CMQ_LOG: {level: x}}":  "env.CMQ_LOG is a map",
 	} {
 		_, err := template(t, "1.35.0", values)
 		assert.ErrorContains(t, err, want, values)
+	}
+}
+
+func TestDisruptionBudgetFollowsTheReplicas(t *testing.T) {
+	for values, parts := range map[string][]string{
+		"{nodes: 5, replicas: null}": {"maxUnavailable: 1"},
+		"{nodes: 5, replicas: 5}":    {"maxUnavailable: 2", `{name: CMQ_CLUSTER_REPLICAS, value: "5"}`, "--replicas=5"},
+	} {
+		out, err := template(t, "1.35.0", values)
+		require.NoError(t, err)
+		for _, part := range parts {
+			assert.Contains(t, string(out), part)
+		}
 	}
 }

@@ -176,6 +176,12 @@ var table = []group{
 			defaults: []string{"CMQ_UPGRADE_ROUNDS=5"}, steps: []step{goTest{packages: []string{"./test/upgrade"}, tag: "integration"}},
 		},
 		{
+			name:  "five-replicas",
+			shows: "a cluster of 0.4.0 goes to five replicas and back under load and kills, and loses nothing with two disks destroyed at once",
+			limit: 20 * time.Minute,
+			steps: []step{goTest{packages: []string{"./test/upgrade"}, tag: "soak", tests: []string{"TestFiveReplicasAfterUpgrade"}}},
+		},
+		{
 			name: "compare", shows: "requests and command scripts get the same results from the last release and the present build",
 			needs: needs{programs: []program{{name: "jq", debian: "jq"}}}, takes: "2 min", limit: 20 * time.Minute,
 			defaults: []string{"CMQ_COMPARE_OLD=last", "CMQ_COMPARE_NEW=present"},
@@ -334,6 +340,18 @@ var table = []group{
 		{
 			name: "overload-processes", shows: "real processes keep their throughput at three times the capacity of a 2 Mbit/s link",
 			needs: faultNeeds, limit: 10 * time.Minute, steps: faults("TestOverloadOfNarrowLinks"),
+		},
+		{
+			name: "two-of-five", shows: "with five replicas, all queues serve within 3 s after any two of five machines are unplugged",
+			needs: faultNeeds, limit: 20 * time.Minute, steps: faults("TestEveryPairUnpluggedWithFiveReplicas"),
+		},
+		{
+			name: "two-of-three", shows: "with three replicas, standard queues serve within 10 s after any two of five machines are unplugged",
+			needs: faultNeeds, limit: 20 * time.Minute, steps: faults("TestEveryPairUnpluggedWithThreeReplicas"),
+		},
+		{
+			name: "replica-cost", shows: "the processor time and network traffic of a message, with three and with five replicas",
+			needs: faultNeeds, limit: 10 * time.Minute, steps: faults("TestCostOfThreeReplicas", "TestCostOfFiveReplicas"),
 		},
 		{
 			name: "zones", shows: "no message is lost when each of three zones is cut off for 30 s, or a node is away until other nodes hold its replicas",

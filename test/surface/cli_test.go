@@ -80,6 +80,7 @@ const commands = `
 0 cluster plan --admin {admin}
 0 site status --admin {admin}
 0 queue delete q --yes
+0 cluster replicas --admin {admin}
 0 cluster reseal --admin {admin}
 0 key list --admin {admin}
 0 key create --admin {admin}

@@ -211,3 +211,14 @@ func TestDisableRollingUpdate(t *testing.T) {
 	require.JSONEq(t, `[{"op":"replace","path":"/spec/updateStrategy","value":{"type":"OnDelete"}}]`, f.actions[0])
 	require.Contains(t, f.actions[1], `{"op":"remove","path":"/metadata/managedFields/1"}`)
 }
+
+func TestBudgetOfTwoPodsNeedsFiveReplicas(t *testing.T) {
+	for _, row := range []struct{ factor, holders int }{{3, 3}, {5, 3}, {3, 5}, {5, 5}} {
+		c := fakeCluster{pods: []string{"new"}, nodes: adminapi.Nodes{Replicas: row.factor}}
+		for range row.holders {
+			c.nodes.Nodes = append(c.nodes.Nodes, adminapi.Member{Sets: []api.SetID{0, 1}})
+		}
+		err := c.client(t).CheckReplicas(t.Context(), "shop", 5)
+		require.Equal(t, row.factor == 5 && row.holders == 5, err == nil, "%v: %v", row, err)
+	}
+}

@@ -25,6 +25,9 @@ func generate(seed uint64) script {
 	case n < 11:
 		g.layout, g.nodes = oneCluster, []int{1, 2, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 5, 5, 7}[g.IntN(16)]
 		g.traffic()
+		if g.nodes >= 5 && g.chance(50) {
+			g.twoFailuresOfFive()
+		}
 		for range 1 + g.IntN(3) {
 			g.clusterEpisode()
 		}

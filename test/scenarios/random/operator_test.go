@@ -115,9 +115,9 @@ func (r *run) allCopiesCounted(s *site) error {
 	if err != nil {
 		return err
 	}
-	complete := len(nodes.Copies) > 0 && len(nodes.Changing) == 0
-	for _, copies := range nodes.Copies {
-		complete = complete && copies >= min(3, len(s.machines))
+	complete := len(nodes.Copies) > 0 && len(nodes.Changing)+len(nodes.Planned) == 0
+	for set, copies := range nodes.Copies {
+		complete = complete && copies >= max(min(nodes.ReplicationFactor(), len(s.machines)), len(nodes.Holders()[set]))
 	}
 	if !complete {
 		return fmt.Errorf("site %d has the copies %v and the moves %v", s.number, nodes.Copies, nodes.Changing)

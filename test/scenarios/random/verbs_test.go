@@ -30,6 +30,7 @@ var verbs = map[string]verb{
 	"replace-disk": {params: "NODE", run: (*run).replaceDisk},
 	"replace-node": {params: "NODE", run: (*run).replaceNode},
 	"await-copies": {params: "SITE", run: (*run).awaitCopies},
+	"replicas":     {params: "SITE 3|5", run: (*run).setReplicas},
 	"relocate":     {params: "QUEUE|TOPIC SITE move|split|merge", run: (*run).relocate},
 	"revoke":       {params: "KEY NODE", run: (*run).revoke},
 	"switch":       {params: "LINKED all|units", run: (*run).switchOver},

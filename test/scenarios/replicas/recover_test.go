@@ -154,11 +154,8 @@ func TestOnlySurvivorServes(t *testing.T) {
 // set. Both recoveries must give the cluster the same ID, and serve the remaining data.
 func TestTwoOfFiveAreLeftOnTwoMachines(t *testing.T) {
 	nodetest.Run(t, func(t *testing.T) {
-		m, five := nodetest.New(t), []api.NodeID{1, 2, 3, 4, 5}
-		for _, id := range five {
-			m.StartNode(id, five)
-		}
-		m.AwaitReady()
+		m, five := nodetest.Start(t, 5, inZones("bcaaa")), []api.NodeID{1, 2, 3, 4, 5}
+		(&filledCluster{Cluster: m}).awaitCopies(3, 3) // with these zones, set 0 keeps only nodes 1, 2 and 3
 		queues, lost := map[string][]string{}, 0
 		for i := range 10 { // in all sets
 			name := fmt.Sprint("q", i)

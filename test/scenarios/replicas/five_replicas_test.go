@@ -1,0 +1,271 @@
+package replicas
+
+import (
+	"context"
+	"fmt"
+	"net/url"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/base/vfs"
+	"github.com/opencmq/cmq/internal/node"
+	"github.com/opencmq/cmq/internal/ops/recovery"
+	"github.com/opencmq/cmq/test/nodetest"
+	"github.com/opencmq/cmq/test/scenarios/fixture"
+)
+
+func fiveReplicas(o *node.Options) { o.Replicas = 5 }
+func balancing(o *node.Options)    { o.Balance = true }
+
+func inZones(zones string) nodetest.Option {
+	return func(o *node.Options) { o.Zone = zones[o.ID-1 : o.ID] }
+}
+
+// filledCluster has a queue with messages in each data set. Its operator uses node 1.
+type filledCluster struct {
+	*nodetest.Cluster
+	queues map[string][]string
+}
+
+func fillCluster(m *nodetest.Cluster) *filledCluster {
+	c := &filledCluster{m, map[string][]string{}}
+	for _, id := range m.IDs() {
+		name := fmt.Sprint("q", id)
+		c.queues[name] = fillQueue(m, m.Node(1), name)
+	}
+	return c
+}
+
+func (c *filledCluster) requireMessages() {
+	c.T.Helper()
+	for name, bodies := range c.queues {
+		require.Equal(c.T, bodies, fixture.ReceiveBodies(c.Cluster, c.Node(1), name, len(bodies)), name)
+	}
+}
+
+func (c *filledCluster) setReplicas(n int) error {
+	_, err := adminapi.SetReplicas.Call(c.Context(), c.Admin(1), &adminapi.ReplicasChange{Replicas: n})
+	return err
+}
+
+func (c *filledCluster) change(do string, id, successor api.NodeID) error {
+	_, err := adminapi.ChangeNode.Call(c.Context(), c.Admin(1), &adminapi.NodeChange{Do: do, Node: id, Successor: successor})
+	return err
+}
+
+func (c *filledCluster) canStop(id api.NodeID) error {
+	_, err := adminapi.CanStop.Call(c.Context(), c.Admin(1), url.Values{"node": {fmt.Sprint(id)}})
+	return err
+}
+
+// awaitCopies waits until nothing moves, and set 0 and the data sets have exactly these numbers of complete replicas.
+func (c *filledCluster) awaitCopies(controller, data int) {
+	c.T.Helper()
+	require.EventuallyWithT(c.T, func(t *assert.CollectT) {
+		nodes, err := adminapi.ListNodes.Call(c.Context(), c.Admin(1), url.Values{adminapi.Copies: {""}})
+		require.NoError(t, err)
+		require.Empty(t, slices.Concat(nodes.Changing, nodes.Planned))
+		require.Equal(t, controller, nodes.Copies[api.ControllerSet])
+		delete(nodes.Copies, api.ControllerSet)
+		for set, copies := range nodes.Copies {
+			require.Equal(t, data, copies, "set %d", set)
+		}
+	}, time.Minute, 500*time.Millisecond)
+}
+
+func (c *filledCluster) destroy(ids ...api.NodeID) {
+	for _, id := range ids {
+		c.Crash(id, vfs.KillProcess)
+	}
+	c.EmptyDisks(ids...)
+}
+
+func (c *filledCluster) restart(ids ...api.NodeID) {
+	for _, id := range ids {
+		c.Restart(id)
+	}
+}
+
+func TestFiveReplicasSurviveTwoDestroyedDisks(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		c := fillCluster(nodetest.Start(t, 5, fiveReplicas))
+		for _, pair := range [][]api.NodeID{{2, 3}, {4, 5}} {
+			c.destroy(pair...)
+			c.awaitCopies(3, 3)
+			name := fmt.Sprint("without-", pair[0])
+			c.queues[name] = fillQueue(c.Cluster, c.Node(1), name)
+			require.ErrorContains(t, c.canStop(1), "needs 3 of its 5 replicas")
+			c.restart(pair...)
+			c.awaitCopies(5, 5)
+		}
+		c.destroy(1, 2) // the last of the first disks
+		c.restart(1)
+		c.awaitCopies(4, 4)
+		require.NoError(t, c.canStop(3))
+		c.requireMessages()
+	})
+}
+
+func TestTwoLostNodesAreReplacedOneAtATime(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		c := fillCluster(nodetest.Start(t, 5, fiveReplicas))
+		require.ErrorContains(t, c.change("drain", 5, 0), "or run cmq cluster replicas 3")
+		c.destroy(4, 5)
+		nodetest.Await(t, func() bool {
+			nodes, err := adminapi.ListNodes.Call(c.Context(), c.Admin(1), nil)
+			return err == nil && !nodes.Nodes[3].Answers && !nodes.Nodes[4].Answers
+		})
+		for _, lost := range []api.NodeID{4, 5} {
+			joinCluster(c.Cluster, lost+2, 1)
+			c.AwaitReady()
+			nodetest.Await(t, func() bool { return c.change("drain", lost, lost+2) == nil })
+			c.awaitCopies(int(lost), int(lost))
+			require.NoError(t, c.change("remove", lost, 0))
+		}
+		c.requireMessages()
+	})
+}
+
+func TestFiveNodesShrinkToThreeWithoutForce(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		c := fillCluster(nodetest.Start(t, 3, balancing))
+		require.ErrorContains(t, c.setReplicas(4), "give 3 or 5")
+		require.ErrorContains(t, c.setReplicas(5), "and the cluster has 3")
+		joinCluster(c.Cluster, 4, 1)
+		joinCluster(c.Cluster, 5, 1, fiveReplicas)
+		c.awaitCopies(5, 3)
+		require.Contains(t, fmt.Sprint(c.Node(5).State(c.Context())), "run: cmq cluster replicas 5")
+		for _, id := range []api.NodeID{2, 5} {
+			require.NoError(t, c.change("drain", id, 0))
+			c.awaitCopies(3, 3)
+			require.NoError(t, c.change("remove", id, 0))
+			c.Stop(id)
+		}
+		c.requireMessages()
+	})
+}
+
+func TestSetZeroKeepsALostReplicaUntilItsNodeIsRemoved(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		c := fillCluster(nodetest.Start(t, 5, balancing, func(o *node.Options) { o.ReplaceAfter = time.Second }))
+		c.destroy(5)
+		c.awaitCopies(4, 3)
+		require.Len(t, c.Node(1).Meta.Table().Set(api.ControllerSet).Replicas, 5)
+		require.ErrorContains(t, c.setReplicas(5), "while node 5 does not answer")
+		require.NoError(t, c.change("remove", 5, 0))
+		c.awaitCopies(3, 3)
+		c.requireMessages()
+	})
+}
+
+func TestNoSendFailsWhileTheNumberOfReplicasChanges(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		c := fillCluster(nodetest.Start(t, 5))
+		ctx, stop := context.WithCancel(t.Context())
+		stopped := make(chan struct{})
+		go func() {
+			defer close(stopped)
+			for i := 0; ctx.Err() == nil; i++ {
+				name, body, began := fmt.Sprint("q", 1+i%5), fmt.Sprintf("x%05d", i), time.Now()
+				_, err := c.Node(api.NodeID(2+i%4)).Calls().Send(c.Context(), "1", name, [][]byte{[]byte(body)}, 0)
+				assert.NoError(t, err)
+				assert.Less(t, time.Since(began), time.Second)
+				c.queues[name] = append(c.queues[name], body)
+				<-time.After(30 * time.Millisecond)
+			}
+		}()
+		for _, n := range []int{5, 3, 5} {
+			require.NoError(t, c.setReplicas(n))
+			c.awaitCopies(5, n)
+		}
+		stop()
+		<-stopped
+		c.requireMessages()
+	})
+}
+
+func TestFiveReplicasSurviveTheLargestZone(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		c := fillCluster(nodetest.Start(t, 5, balancing, inZones("abcccb")))
+		c.awaitCopies(3, 3)
+		require.ErrorContains(t, c.setReplicas(5), "three of five replicas would be in zone c")
+		joinCluster(c.Cluster, 6, 1)
+		c.awaitCopies(5, 3)
+		require.NoError(t, c.setReplicas(5))
+		c.awaitCopies(5, 5)
+		c.destroy(3, 4, 5)
+		c.awaitCopies(3, 3)
+		c.requireMessages()
+	})
+}
+
+func TestBootstrapNeedsTheSameNumberOfReplicas(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		m := nodetest.Launch(t, 5, func(o *node.Options) { o.Replicas = min(int(o.ID)*3, 5) })
+		awaitReadyzReason(m, 2, "cluster.replicas is 5 here and 3 on node 1")
+		m.Restart(1, fiveReplicas)
+		m.AwaitReady()
+		fillCluster(m).awaitCopies(5, 5)
+	})
+}
+
+func TestSitesHaveTheirOwnNumberOfReplicas(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		small, large := fillCluster(nodetest.StartSite(t, 1, 3)), &filledCluster{}
+		large.Cluster, large.queues = nodetest.StartSite(t, 2, 5), small.queues
+		nodetest.LinkSites(t, small.Node(1), large.Node(1))
+		require.NoError(t, large.setReplicas(5), "at the site that does not own the metadata")
+		large.awaitCopies(5, 5)
+		large.Node(1).MustSwitch(t, adminapi.SwitchChange{To: "site-2"}, large.Node(1))
+		large.destroy(4, 5)
+		large.requireMessages()
+		require.Equal(t, 3, small.Node(1).Meta.Table().ReplicationFactor())
+		require.Equal(t, 5, large.Node(1).Meta.Table().ReplicationFactor())
+	})
+}
+
+// recoverTogether copies the directories of stopped nodes to one machine, recovers them there, and copies them back.
+func recoverTogether(t *testing.T, m *nodetest.Cluster, ids ...api.NodeID) {
+	shared, request := m.Machine(ids[0]).Disk.Mount(), recovery.Request{Dial: nodetest.Dial}
+	for _, id := range ids {
+		request.Dirs = append(request.Dirs, fmt.Sprint("copy", id))
+		copyDisk(t, m.Machine(id).Disk.Mount(), nodetest.DataDir, shared, fmt.Sprint("copy", id))
+	}
+	plan, err := recovery.Survey(shared, request)
+	require.NoError(t, err)
+	require.NoError(t, plan.Apply())
+	m.EmptyDisks(ids...)
+	for i, id := range ids {
+		copyDisk(t, shared, request.Dirs[i], m.Machine(id).Disk.Mount(), nodetest.DataDir)
+	}
+}
+
+func TestRecoveredSetsOfFiveNodesGetAllReplicasBack(t *testing.T) {
+	for name, row := range map[string]struct{ replicas, survivors int }{
+		"set 0 keeps its majority":      {3, 3},
+		"two of five replicas are left": {5, 2},
+		"one is left":                   {5, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			nodetest.Run(t, func(t *testing.T) {
+				c := fillCluster(nodetest.Start(t, 5, balancing, func(o *node.Options) { o.Replicas = row.replicas }))
+				left, lost := c.IDs()[:row.survivors], c.IDs()[row.survivors:]
+				c.AwaitReplicated()
+				c.destroy(lost...)
+				c.StopTogether(left...)
+				recoverTogether(t, c.Cluster, left...)
+				c.restart(left...)
+				c.AwaitReady()
+				c.restart(lost...)
+				c.awaitCopies(5, row.replicas)
+				c.requireMessages()
+			})
+		})
+	}
+}
