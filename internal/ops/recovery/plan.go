@@ -96,6 +96,7 @@ type Copy struct {
 
 	lacking    []store.Ref // the messages that its queues need after its last entry, and that are in none of its files
 	voters     []api.NodeID
+	members    membership         // empty if the log cannot be read
 	ownerships []broker.Ownership // only for a data set
 	table      *meta.Table        // only for the controller's set
 }
@@ -112,8 +113,12 @@ type setSurvey struct {
 func (s *setSurvey) judge(here, elsewhere []api.NodeID) Set {
 	newest := newestOf(s.copies)
 	out := Set{ID: s.id, Voters: s.replicas, newest: newest}
+	members := membership{incoming: s.replicas}
 	if newest != nil && s.hasCurrentMembership(newest) {
-		out.Voters = newest.voters
+		out.Voters, members.incoming = newest.voters, newest.voters
+		if len(newest.members.outgoing) > 0 {
+			members = newest.members
+		}
 	}
 	outsider := func(c Copy) bool { return !slices.Contains(out.Voters, c.Node) }
 	successor := newestOf(slices.DeleteFunc(slices.Clone(s.copies), outsider))
@@ -137,7 +142,7 @@ func (s *setSurvey) judge(here, elsewhere []api.NodeID) Set {
 	}
 	leftRemote := slices.ContainsFunc(out.Left, remote)
 	switch {
-	case out.recoversUnaided():
+	case out.recoversUnaided(&members):
 		out.Outcome, out.Others = Kept, nil
 	case leftHere && !leftRemote, successor != nil && len(out.Others) == 0:
 		out.Outcome, out.Successor, out.Others = Inherited, successor, nil
@@ -163,8 +168,8 @@ func (s *setSurvey) hasCurrentMembership(c *Copy) bool {
 
 // recoversUnaided reports whether the set continues without a recovery: a majority of its voters is left, or all voters are left and
 // just one of them needs repair by the others.
-func (s *Set) recoversUnaided() bool {
-	return 2*len(s.Left) > len(s.Voters) || len(s.Left) > 0 && len(s.Repairing) == 1 && len(s.Left)+1 == len(s.Voters)
+func (s *Set) recoversUnaided(members *membership) bool {
+	return members.hasMajority(s.Left) || len(s.Left) > 0 && len(s.Repairing) == 1 && len(s.Left)+1 == len(s.Voters)
 }
 
 // newestOf returns the copy whose log Raft would prefer: the later term wins, and then the longer log. Among equal logs it prefers a

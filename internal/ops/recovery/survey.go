@@ -231,11 +231,14 @@ func copyOf(fsys vfs.FS, n *inspect.Node, d inspect.SetDir) (*Copy, *meta.Table,
 	defer st.Close()
 	m, metadataCache := machine(shadow, n, d)
 	c.Index, c.Term, err = set.ReplayLog(st, m)
+	if err == nil {
+		c.members, err = latestMembership(st)
+	}
 	if err != nil {
 		c.Refused = err.Error()
 		return c, nil, nil
 	}
-	c.Time = m.Time()
+	c.Time, c.voters = m.Time(), c.members.voters()
 	if data, ok := m.(*engine.Machine); ok {
 		c.ownerships = data.Broker().Ownerships()
 	} else {
