@@ -31,9 +31,9 @@ func TestNewSetGivenUp(t *testing.T) {
 				return
 			}
 			n := w.node(m.Members[missing].Node)
-			n.keptDown = true
+			n.keptDown, n.abandoned = true, true // not even the end of the faults starts it
 			n.kill(vfs.KillProcess, "it is to make a replica")
-			w.after(3*absentAfter, func() { n.keptDown = false; n.start() })
+			w.after(3*absentAfter, func() { n.keptDown, n.abandoned = false, false; n.start() })
 		}
 		w.after(0, watch)
 		w.run()

@@ -168,10 +168,12 @@ func (r *release) checkPlacement(ids ...int) {
 				return fmt.Errorf("node %d has zone %q and the sets %v; its machine is in zone %q", m.Node, m.Zone, m.Sets, zoneOfNode[int(m.Node)])
 			}
 			for _, set := range m.Sets {
-				if slices.Contains(zonesOfSet[int(set)], m.Zone) {
-					return fmt.Errorf("set %d has two replicas in zone %s", set, m.Zone)
-				}
 				zonesOfSet[int(set)] = append(zonesOfSet[int(set)], m.Zone)
+			}
+		}
+		for set, zones := range zonesOfSet {
+			if len(slices.Compact(slices.Sorted(slices.Values(zones)))) < min(3, len(zones)) {
+				return fmt.Errorf("set %d has its replicas in the zones %v", set, zones)
 			}
 		}
 		return nil

@@ -71,6 +71,10 @@ func (c *filledCluster) awaitCopies(controller, data int) {
 		nodes, err := adminapi.ListNodes.Call(c.Context(), c.Admin(1), url.Values{adminapi.Copies: {""}})
 		require.NoError(t, err)
 		require.Empty(t, slices.Concat(nodes.Changing, nodes.Planned))
+		for set, holders := range nodes.Holders() {
+			running := slices.DeleteFunc(holders, func(m *adminapi.Member) bool { return c.Node(m.Node) == nil })
+			require.Len(t, running, nodes.Copies[set], "set %d has an incomplete replica", set)
+		}
 		require.Equal(t, controller, nodes.Copies[api.ControllerSet])
 		delete(nodes.Copies, api.ControllerSet)
 		for set, copies := range nodes.Copies {
@@ -222,7 +226,7 @@ func TestSitesHaveTheirOwnNumberOfReplicas(t *testing.T) {
 		nodetest.LinkSites(t, small.Node(1), large.Node(1))
 		require.NoError(t, large.setReplicas(5), "at the site that does not own the metadata")
 		large.awaitCopies(5, 5)
-		large.Node(1).MustSwitch(t, adminapi.SwitchChange{To: "site-2"}, large.Node(1))
+		large.Node(1).MustSwitch(t, adminapi.SwitchChange{To: "site-2"}, small.Node(1))
 		large.destroy(4, 5)
 		large.requireMessages()
 		require.Equal(t, 3, small.Node(1).Meta.Table().ReplicationFactor())
@@ -254,7 +258,9 @@ func TestRecoveredSetsOfFiveNodesGetAllReplicasBack(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			nodetest.Run(t, func(t *testing.T) {
-				c := fillCluster(nodetest.Start(t, 5, balancing, func(o *node.Options) { o.Replicas = row.replicas }))
+				c := fillCluster(nodetest.Start(t, 5, balancing))
+				require.NoError(t, c.setReplicas(row.replicas)) // so that the snapshots have outdated voters
+				c.awaitCopies(5, row.replicas)
 				left, lost := c.IDs()[:row.survivors], c.IDs()[row.survivors:]
 				c.AwaitReplicated()
 				c.destroy(lost...)
