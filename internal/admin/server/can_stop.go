@@ -6,7 +6,6 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -23,22 +22,22 @@ func (h *membershipHandlers) canStop(ctx context.Context, query url.Values) ([]b
 	switch {
 	case err != nil:
 		return nil, err
-	case why != "":
-		return nil, adminapi.Errorf(adminapi.CodeConflict, "node %d cannot stop now: %s", id, api.Fixed(why))
+	case why.Text != "":
+		return nil, adminapi.Errorf(adminapi.CodeConflict, "node %d cannot stop now: %s", id, why)
 	}
 	return fmt.Appendf(nil, "node %d can stop\n", id), nil
 }
 
 // whyCannotStop returns the reason why sends or receives would fail if a node stopped now, or "" if they would continue.
-func (h *membershipHandlers) whyCannotStop(ctx context.Context, id api.NodeID) (why string, err error) {
+func (h *membershipHandlers) whyCannotStop(ctx context.Context, id api.NodeID) (why api.Phrase, err error) {
 	retryCtx, cancel := withTimeout(ctx, setCallTimeout)
 	defer cancel()
 	if err := h.refreshMetadata(retryCtx); err != nil {
-		return "", err
+		return api.Phrase{}, err
 	}
 	table := h.Meta.Table()
 	if table.Node(id) == nil {
-		return "", adminapi.Errorf(adminapi.CodeNotFound, "the cluster has no node %d", id)
+		return api.Phrase{}, adminapi.Errorf(adminapi.CodeNotFound, "the cluster has no node %d", id)
 	}
 	states := h.statesWithLeaders(ctx, retryCtx, table, id)
 	for _, s := range table.Sets() {
@@ -47,7 +46,7 @@ func (h *membershipHandlers) whyCannotStop(ctx context.Context, id api.NodeID) (
 		}
 		leader := states.leader(s.ID)
 		if leader == nil {
-			return strings.Join(append([]string{fmt.Sprintf("replica set %d has no leader, "+
+			return api.JoinPhrases(append([]api.Phrase{api.Phrasef("replica set %d has no leader, "+
 				"or its leader does not respond", s.ID)}, states.missingReasons(s.Replicas)...), "; "), nil
 		}
 		// During a membership change, a set needs a majority of the new voters and a majority of the old voters.
@@ -56,21 +55,21 @@ func (h *membershipHandlers) whyCannotStop(ctx context.Context, id api.NodeID) (
 			memberships = append(memberships, s.Wanted)
 		}
 		for _, voters := range memberships {
-			if why := states.whyNoMajority(leader, voters, id); why != "" {
+			if why := states.whyNoMajority(leader, voters, id); why.Text != "" {
 				return why, nil
 			}
 		}
 	}
 	if state := states.byNode[id]; state != nil && state.Encryption != nil && state.Encryption.RefusedReload != "" {
-		return "it has rejected its cluster.secret_file, and would not serve clients after a restart: " + state.Encryption.RefusedReload, nil
+		return api.Phrasef("it has rejected its cluster.secret_file, and would not serve clients after a restart: %s", api.Fixed(state.Encryption.RefusedReload)), nil
 	}
 	if state := states.byNode[id]; state != nil && state.StorageEncryption != nil && state.StorageEncryption.RefusedReload != "" {
-		return "it has rejected its storage keys, and would not start with them: " + state.StorageEncryption.RefusedReload, nil
+		return api.Phrasef("it has rejected its storage keys, and would not start with them: %s", api.Fixed(state.StorageEncryption.RefusedReload)), nil
 	}
 	if !slices.ContainsFunc(table.Nodes(), func(o *api.Node) bool { return o.ID != id && states.byNode[o.ID] != nil && h.isReady(ctx, o.ID) }) {
-		return "no other node is ready for clients; cmq cluster status says why", nil
+		return api.Fixed("no other node is ready for clients; cmq cluster status says why"), nil
 	}
-	return "", nil
+	return api.Phrase{}, nil
 }
 
 // isReady asks a node for /readyz. A node of release 0.1.0 cannot be asked, so it counts as ready.
@@ -103,14 +102,14 @@ func (h *membershipHandlers) statesWithLeaders(ctx, retryCtx context.Context, ta
 }
 
 // whyNoMajority returns the reason why the voters of a set could not store new messages without one node, or "" if they could.
-func (s *nodeStates) whyNoMajority(leader *adminapi.Set, voters []api.NodeID, without api.NodeID) string {
+func (s *nodeStates) whyNoMajority(leader *adminapi.Set, voters []api.NodeID, without api.NodeID) api.Phrase {
 	var able []api.NodeID
-	var problems []string
+	var problems []api.Phrase
 	for _, id := range voters {
 		if id == without {
 			continue
 		}
-		if problem := s.whyCannotStore(id, leader); problem != "" {
+		if problem := s.whyCannotStore(id, leader); problem.Text != "" {
 			problems = append(problems, problem)
 		} else {
 			able = append(able, id)
@@ -118,32 +117,32 @@ func (s *nodeStates) whyNoMajority(leader *adminapi.Set, voters []api.NodeID, wi
 	}
 	majority := len(voters)/2 + 1
 	if len(able) < majority {
-		why := fmt.Sprintf("set %d needs %d of its %d replicas to stay available, "+
+		why := api.Phrasef("set %d needs %d of its %d replicas to stay available, "+
 			"and only %d would be left if the node stopped", leader.Set, majority, len(voters), len(able))
-		return strings.Join(append([]string{why}, problems...), "; ")
+		return api.JoinPhrases(append([]api.Phrase{why}, problems...), "; ")
 	}
 	for _, candidate := range able {
 		reached := slices.DeleteFunc(slices.Clone(able), func(id api.NodeID) bool { return !s.reaches(candidate, id) })
 		if len(reached) >= majority {
-			return ""
+			return api.Phrase{}
 		}
 	}
-	return fmt.Sprintf("the other nodes of set %d cannot reach each other; cmq cluster status shows which connections are missing", leader.Set)
+	return api.Phrasef("the other nodes of set %d cannot reach each other; cmq cluster status shows which connections are missing", leader.Set)
 }
 
 // whyCannotStore returns the reason why the replica on a node would not acknowledge a new message, or "" if it would.
-func (s *nodeStates) whyCannotStore(id api.NodeID, leader *adminapi.Set) string {
-	if why := s.whyIncomplete(id, leader); why != "" {
+func (s *nodeStates) whyCannotStore(id api.NodeID, leader *adminapi.Set) api.Phrase {
+	if why := s.whyIncomplete(id, leader); why.Text != "" {
 		return why
 	}
 	state := s.byNode[id]
 	disk := &state.Disk
 	switch {
 	case state.Stopping:
-		return fmt.Sprintf("node %d is stopping", id)
+		return api.Phrasef("node %d is stopping", id)
 	case disk.Free < disk.Soft, disk.Inodes > 0 && disk.FreeInodes < disk.SoftInodes,
 		slices.ContainsFunc(leader.Replicas, func(r adminapi.Replica) bool { return r.Node == id && r.Full > 0 }):
-		return fmt.Sprintf("the disk of node %d is full", id)
+		return api.Phrasef("the disk of node %d is full", id)
 	}
-	return ""
+	return api.Phrase{}
 }

@@ -74,10 +74,10 @@ func (h *membershipHandlers) fetchStateOverHTTP(ctx context.Context, o *api.Node
 }
 
 // missingReasons returns the error text for each of the nodes that has reported no state.
-func (s *nodeStates) missingReasons(nodes []api.NodeID) (reasons []string) {
+func (s *nodeStates) missingReasons(nodes []api.NodeID) (reasons []api.Phrase) {
 	for _, id := range nodes {
 		if err := s.missing[id]; err != nil {
-			reasons = append(reasons, err.Error())
+			reasons = append(reasons, api.PhraseOf(err))
 		}
 	}
 	return reasons
@@ -104,30 +104,30 @@ func (s *nodeStates) leader(set api.SetID) (leader *adminapi.Set) {
 }
 
 // whyIncomplete returns the reason why a node does not count as having all data of the leader's set, or "" if it has them.
-func (s *nodeStates) whyIncomplete(node api.NodeID, leader *adminapi.Set) string {
+func (s *nodeStates) whyIncomplete(node api.NodeID, leader *adminapi.Set) api.Phrase {
 	r := s.replica(node, leader.Set)
 	switch {
 	case s.missing[node] != nil:
-		return s.missing[node].Error()
+		return api.PhraseOf(s.missing[node])
 	case r != nil && r.Missing > 0:
-		return fmt.Sprintf("the replica on node %d lacks messages (at least %d), and is fetching them from the other replicas", node, r.Missing)
+		return api.Phrasef("the replica on node %d lacks messages (at least %d), and is fetching them from the other replicas", node, r.Missing)
 	case r != nil && isChecking(r):
-		return fmt.Sprintf("the replica on node %d is still checking that it has all messages", node)
+		return api.Phrasef("the replica on node %d is still checking that it has all messages", node)
 	case r == leader:
-		return ""
+		return api.Phrase{}
 	case r != nil && r.Hangs:
-		return fmt.Sprintf("the replica on node %d does not respond", node)
+		return api.Phrasef("the replica on node %d does not respond", node)
 	case r == nil, r.Repair != nil, r.Fetching,
 		!slices.ContainsFunc(leader.Replicas, func(o adminapi.Replica) bool {
 			return o.Node == node && o.Match > 0 && o.Match+maxReplicaLag >= leader.Last
 		}):
-		return fmt.Sprintf("the replica on node %d has not caught up yet", node)
+		return api.Phrasef("the replica on node %d has not caught up yet", node)
 	case r.Leader == 0:
-		return fmt.Sprintf("node %d has no contact with the leader", node)
+		return api.Phrasef("node %d has no contact with the leader", node)
 	case r.Lagging:
-		return fmt.Sprintf("the replica on node %d has not caught up yet", node)
+		return api.Phrasef("the replica on node %d has not caught up yet", node)
 	}
-	return ""
+	return api.Phrase{}
 }
 
 // isChecking reports whether a replica that is otherwise in order checks its files for missing messages.
@@ -192,7 +192,7 @@ func (s *nodeStates) completeReplicas(set api.SetID) (count int) {
 		return 0
 	}
 	for _, node := range leader.Voters {
-		if s.whyIncomplete(node, leader) == "" {
+		if s.whyIncomplete(node, leader).Text == "" {
 			count++
 		}
 	}
