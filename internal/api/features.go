@@ -119,6 +119,8 @@ const (
 
 // Gates for what a program can do, whichever level is in force.
 const (
+	FeatureContactReports     = ProgramLevel(Level4) // a node reports what it reaches, and its metadata version
+	FeatureKeyLeases          = ProgramLevel(Level5) // a node grants leases on keys, and its revocations wait for them
 	FeatureStallDetection     = ProgramLevel(Level4) // echo frames between nodes, and pongs that report progress
 	FeatureSettingsComparison = ProgramLevel(Level4) // a node reports its settings
 	FeatureStorageEncryption  = ProgramLevel(Level4) // encrypted data directories and backups

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/cluster/contact"
 	"github.com/opencmq/cmq/internal/cluster/controller"
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/iam/vault"
@@ -55,6 +56,7 @@ type frontendRouter struct {
 	*route.Router
 	vault   *vault.Vault
 	monitor *monitor.Monitor
+	contact *contact.Watcher
 }
 
 // ListSubscriptions implements frontend.Topics.

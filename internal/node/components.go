@@ -110,8 +110,13 @@ func (n *Node) buildNetwork() (err error) {
 
 // buildMetadata creates the metadata service, and the vault for the secrets in the metadata.
 func (n *Node) buildMetadata() {
+	n.metadataCopy = contact.NewDiskCopy(contact.DiskCopyConfig{
+		FS: n.opt.FS, DataDir: n.opt.DataDir, Identity: n.identity, Metadata: n.metadataCache, Clock: n.clock, Logger: n.log,
+	})
+	n.metadataCopy.Load()
 	n.meta = controller.NewMeta(controller.MetaConfig{
 		MetadataCache: n.metadataCache, Replica: n.sets.HasLiveMetadataReplica, Other: n.site.Syncer, Clock: n.clock,
+		Enforce: func(ctx context.Context, version uint64) error { return n.contact.Enforce(ctx, version) },
 		Do: func(ctx context.Context, id api.SetID, req api.Request) (*api.Reply, error) {
 			return n.router.Do(ctx, id, req)
 		},
@@ -137,6 +142,8 @@ func (n *Node) buildRouter() {
 		Node: n.opt.ID, Meta: routerMeta{n.meta, n.vault}, Local: n, Remote: n.network, Site: n.opt.Site, OtherSite: n.site.Forwarder(),
 		StartControl: n.network.StartControl, Exited: n.network.Exited, ChangedResources: changedResources,
 		Leader: n.sets.Leader, Quiet: n.network.Silence, Controllers: controllers, Clock: n.clock, Logger: n.log, Slow: n.slow,
+		MetadataLost:      func() bool { return n.contact.MetadataLost() },
+		KeyRevoked:        func(id string) bool { return n.meta.Table().KeyRevoked(id) },
 		DecryptSigningKey: n.vault.SigningKey, Relay: func(to api.NodeID) api.NodeID { return n.contact.Relay(to) },
 	})
 	n.site.Attach(n.meta, n.router)
@@ -203,6 +210,7 @@ func (n *Node) buildMembership() {
 	})
 	n.contact = contact.New(contact.Config{
 		Self: o.ID, Network: n.network, Replicas: n.sets, Meta: n.meta, Router: n.router, Clock: n.clock, Logger: n.log,
+		Metadata: n.metadataCache, Copy: n.metadataCopy,
 		SecondCluster: func() bool { return n.member.SecondCluster() != "" },
 	})
 	n.clockCheck = clockcheck.New(clockcheck.Config{

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/opencmq/cmq/internal/base/wake"
-	"github.com/opencmq/cmq/internal/cluster/contact"
 	"github.com/opencmq/cmq/internal/cluster/hosting"
 	"github.com/opencmq/cmq/internal/observe/health"
 )
@@ -42,9 +41,9 @@ func (n *Node) startupChecks() []health.Check {
 	}
 	if why := n.member.SecondCluster(); why != "" {
 		checks = append(checks, health.Check{Name: "second-cluster", Err: errors.New(why)})
-	} else if n.contact.MetadataStale() {
-		checks[3].Err = fmt.Errorf("this node may have missed metadata changes: it has had no contact with set 0 for %v or more", contact.StaleAfter)
-	} else if n.contact.RejectsClients() {
+	} else if n.contact.MetadataStale() && n.contact.ReachesAnySet() && n.network.AuthProblems() == "" {
+		checks[3].Err = errors.New("this node may have missed a revocation: no majority of any replica set has confirmed its keys")
+	} else if n.contact.RejectsClients() || (n.contact.MetadataStale() && n.meta.Table().Version() > 0) {
 		checks[3].Err = errors.New("too few other nodes answer this node")
 		if why := n.network.AuthProblems(); why != "" {
 			checks[3].Err = fmt.Errorf("too few other nodes are connected to this node: %s", why)
@@ -55,7 +54,7 @@ func (n *Node) startupChecks() []health.Check {
 	} else if len(n.meta.Table().Nodes()) == 0 {
 		checks[2].Err = fmt.Errorf("the cluster is not bootstrapped, or this node has not received its metadata yet")
 	}
-	if !n.settings.Checked() {
+	if !n.settings.Checked() && !n.contact.MetadataLost() {
 		checks = append(checks, health.Check{Name: "settings", Err: errors.New("the configured limits have not been applied to the cluster yet")})
 	}
 	if err := n.vault.MissingSecret(n.meta.Table()); err != nil {
@@ -89,9 +88,12 @@ func (n *Node) startupChecks() []health.Check {
 }
 
 // leaderChecks check that each replica knows its leader now. Unlike readyChecks, they fail during every election.
+// They leave out a set that has been lost since the node started.
 func (n *Node) leaderChecks() (checks []health.Check) {
 	for _, h := range n.sets.All() {
-		if s := h.Host.Status(); !hosting.IsMoving(n.meta.Table(), h.ID, n.opt.ID) {
+		s := h.Host.Status()
+		lost := !s.CaughtUp && n.contact.ServesWithout(h.ID)
+		if !lost && !hosting.IsMoving(n.meta.Table(), h.ID, n.opt.ID) {
 			checks = append(checks, health.Check{Name: fmt.Sprintf("set-%d-leader", h.ID), Err: h.CheckLeader(&s, n.contact.RemoteLeader(h.ID))})
 		}
 	}

@@ -29,8 +29,9 @@ const maxPolls = 100_000
 // startFrontends starts to serve clients and operators.
 func (n *Node) startFrontends() {
 	n.polls = frontend.NewPolls(maxPolls)
-	n.producers = frontend.NewProducersWithClock(n.opt.Site.GlobalNodeID(n.opt.ID), n.router, n.clock, n.log)
-	backend := frontend.NewBackendWithClock(n.opt.TestServer.wrap(frontendRouter{n.router, n.vault, n.monitoring.Monitor}), n.clock)
+	router := frontendRouter{n.router, n.vault, n.monitoring.Monitor, n.contact}
+	n.producers = frontend.NewProducersWithClock(n.opt.Site.GlobalNodeID(n.opt.ID), router, n.clock, n.log)
+	backend := frontend.NewBackendWithClock(n.opt.TestServer.wrap(router), n.clock)
 	pages := n.newConsole(backend)
 	n.httpServer = cmqhttp.New(cmqhttp.Config{
 		Pages: pages, PagesPath: n.opt.Console, Admin: http.HandlerFunc(n.serveAdminForAccounts), AdminPath: adminapi.ClientPrefix + "/",
@@ -151,24 +152,39 @@ func (n *Node) countLimits(account string) cmqhttp.CountLimits {
 	return limits
 }
 
-// watchKeys makes the front ends recheck their long polls and connections, so that revoked keys stop working. It also reports which
-// keys are in use, and updates the list of audited accounts.
+// watchKeys makes the front ends recheck their long polls and connections, so that revoked keys stop working. It also
+// updates the list of audited accounts. It must not wait for set 0, because revocations and the lease wait for it.
 func (n *Node) watchKeys() {
 	tick := clock.NewAlignedTicker(n.clock, keystore.UseCheckInterval)
 	defer tick.Stop()
-	unreported := map[string]bool{}
 	permissions := uint64(0)
 	for {
 		changed, contactChanged := n.metadataCache.Changed(), n.contact.Changed()
-		if table := n.meta.Table(); table.Permissions() != permissions {
+		table := n.meta.Table()
+		if table.Permissions() != permissions {
 			permissions = table.Permissions()
 			n.notes.Watch(audit.AuditedAccounts(table))
 		}
 		n.httpServer.Recheck()
 		n.tcpServer.Recheck()
+		n.contact.Enforced(table.Version())
 		select {
 		case <-changed:
 		case <-contactChanged:
+		case <-tick.C: // keys expire
+		case <-n.ctx.Done():
+			return
+		}
+	}
+}
+
+// reportKeyUses records in the metadata which keys are in use.
+func (n *Node) reportKeyUses() {
+	tick := clock.NewAlignedTicker(n.clock, keystore.UseCheckInterval)
+	defer tick.Stop()
+	unreported := map[string]bool{}
+	for {
+		select {
 		case <-tick.C:
 			for _, id := range slices.Concat(n.httpServer.Used(), n.tcpServer.Used(), n.console.Used(), n.admin.Load().Used()) {
 				unreported[id] = true

@@ -71,6 +71,7 @@ type Node struct {
 	sets          *hosting.Registry
 	hosting       *hosting.Manager
 	metadataCache *controller.MetadataCache
+	metadataCopy  *contact.DiskCopy
 	meta          *controller.Meta
 	router        *route.Router
 
@@ -195,6 +196,7 @@ func (n *Node) start() error {
 	n.wg.Go(func() { n.contact.Run(n.ctx, n.tcpServer.SetUnavailable) })
 	n.run(n.clockCheck.Run)
 	n.wg.Go(n.watchKeys)
+	n.wg.Go(n.reportKeyUses)
 	n.run(n.quotas.Run)
 	n.run(n.quotas.CountBacklogs)
 	// The sampler comes after the front ends, which it measures.
@@ -220,6 +222,8 @@ func (n *Node) runAsMember() {
 	n.run(n.member.Register)
 	n.run(n.member.MaintainConnections)
 	n.run(n.contact.PollMetadata)
+	n.run(n.contact.FollowPeers)
+	n.run(n.metadataCopy.Run)
 	n.wg.Go(n.hosting.OpenAssigned)
 	n.run(n.placer.PlaceReplicas)
 	n.run(n.placer.PlaceQueues)

@@ -59,7 +59,9 @@ func (p peerHandler) Call(from api.NodeID, payload []byte, expires time.Time, re
 	case payload[0] == lease.ViewRequestTag:
 		return p.n.site.Lease.HandleViewRequest(payload[1:], reply)
 	case payload[0] == contact.ReportRequestTag:
-		return p.n.contact.ServeReport(reply)
+		return p.n.contact.ServeReport(from, payload, reply)
+	case payload[0] == contact.MetadataRequestTag:
+		return p.n.contact.ServeMetadata(reply)
 	case payload[0] == clockcheck.RequestTag:
 		return p.n.clockCheck.Serve(reply)
 	case payload[0] == settings.RequestTag:

@@ -24,7 +24,7 @@ func (n *Node) state(ctx context.Context) adminapi.State {
 		Disk: n.disk.State(), StorageEncryption: n.encryption.Status(),
 		Metadata: adminapi.Metadata{
 			Version: table.Version(), Queues: table.QueueCount(), Topics: table.TopicCount(), Subscriptions: table.SubscriptionCount(),
-			Tasks: len(table.Tasks()), Differences: n.reconciler.Differences(),
+			Tasks: len(table.Tasks()), Differences: n.reconciler.Differences(), Lost: n.contact.MetadataLost(),
 		},
 		Nodes: []adminapi.Node{}, Sets: []adminapi.Set{}, Firing: firingByRule(table), FailingChannels: monitor.FailingChannels(table),
 		UnappliedSettings: append(n.settings.Unapplied(table), n.member.IncompleteNodeList(table)...),

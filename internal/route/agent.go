@@ -16,7 +16,7 @@ const presenceTimeout = 2 * time.Second
 // processes is connected, and returns the number of such processes, or -1 if that is unknown. A failure to record is not an error,
 // because the agent's next call repeats it.
 func (r *Router) AgentSubscriptions(ctx context.Context, owner, agent string, p api.Presence) ([]api.AgentSubscription, int, error) {
-	if err := r.sync(ctx); err != nil {
+	if err := r.syncForList(ctx); err != nil {
 		return nil, 0, err
 	}
 	var list []api.AgentSubscription

@@ -22,7 +22,7 @@ func (r *Router) QueueLoads(ctx context.Context, owner string, o api.LoadQuery) 
 	if r.cfg.Meta.Table().Level() < api.FeatureQueueMetrics {
 		return nil, api.ErrUpgradePending
 	}
-	if err := r.sync(ctx); err != nil {
+	if err := r.syncForList(ctx); err != nil {
 		return nil, err
 	}
 	table := r.cfg.Meta.Table()

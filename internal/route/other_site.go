@@ -125,6 +125,8 @@ func (r *Router) ServeSite(payload []byte, expires time.Time, reply func([]byte,
 	req.Expires = expires
 	return api.Background(func(ctx context.Context) (*api.Reply, error) {
 		switch call := req.Call.(type) {
+		case *api.Send, *api.Publish, *api.Prepare, *api.Receive, *api.Peek:
+			return r.hereUnlessRevoked(ctx, req)
 		case *api.Spread:
 			return r.spreadHere(ctx, req.By, call), nil
 		case *api.ListLoads:
@@ -144,6 +146,20 @@ func (r *Router) ServeSite(payload []byte, expires time.Time, reply func([]byte,
 			r.releaseUnclaimedHere(req.Shard, answer.Deliveries())
 		}
 	})
+}
+
+// hereUnlessRevoked is Here for a client of the other site, which may not know of this site's revocations yet.
+func (r *Router) hereUnlessRevoked(ctx context.Context, req api.Request) (*api.Reply, error) {
+	revoked := func() bool { return r.cfg.KeyRevoked != nil && r.cfg.KeyRevoked(api.StoredKeyID(req.By.Info().Key)) }
+	if revoked() {
+		return &api.Reply{Err: api.ErrKeyDisabled}, nil
+	}
+	reply, err := r.Here(ctx, req)
+	if err == nil && len(reply.Deliveries()) > 0 && revoked() { // during a long poll
+		r.releaseUnclaimedHere(req.Shard, reply.Deliveries())
+		return &api.Reply{Err: api.ErrKeyDisabled}, nil
+	}
+	return reply, err
 }
 
 // forwardToOtherSite continues a request that this site's set has refused, or for which no leader was found.

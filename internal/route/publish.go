@@ -22,6 +22,9 @@ func (c *call) publish(ctx context.Context, publish *api.Publish) (*api.Reply, e
 		}
 	}
 	t, err := c.r.FindTopic(ctx, c.owner, c.name)
+	if err == nil && missing(c.refusal) && c.r.metadataLost() && len(c.r.cfg.Meta.Table().Subscriptions(t.ID)) > 0 {
+		err = errMetadataLost // the set contradicts the table, so the topic may have been replaced
+	}
 	if err == nil {
 		err = unpublishable(t, publish)
 	}

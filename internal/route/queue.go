@@ -33,13 +33,7 @@ func (r *Router) find(ctx context.Context, owner, name string) (*api.Queue, erro
 
 // findFresh synchronizes the table and looks up a queue.
 func (r *Router) findFresh(ctx context.Context, owner, name string) (*api.Queue, error) {
-	if err := r.sync(ctx); err != nil {
-		return nil, err
-	}
-	if q := r.cfg.Meta.Table().Queue(owner, name); q != nil {
-		return q, nil
-	}
-	return nil, api.ErrQueueNotExist
+	return lookUp(ctx, r, func(t Table) (*api.Queue, error) { return orMissing(t.Queue(owner, name), api.ErrQueueNotExist) })
 }
 
 // FindQueue returns the queue from a synchronized table.
@@ -161,6 +155,9 @@ func (r *Router) report(ctx context.Context, shard api.Shard, q *api.Queue) {
 // CreateQueue creates a queue and opens its shards. The queue exists as soon as the metadata has it. A shard that could not be
 // opened is opened by its first request or by the controller.
 func (r *Router) CreateQueue(ctx context.Context, owner, name string, settings api.QueueSettings) (api.QueueID, error) {
+	if r.existsWithoutSetZero(ctx, r.KnownQueue(owner, name) != nil) {
+		return 0, api.ErrQueueExists
+	}
 	q, err := r.cfg.Meta.CreateQueue(ctx, owner, name, settings)
 	if err != nil {
 		return 0, err
@@ -262,7 +259,7 @@ func (r *Router) QueueName(id api.QueueID) string {
 // ListQueues finds the owner's queues whose name contains search, ignoring case. It returns their number and the range [offset,
 // offset+limit) of the list, which is sorted by creation time and then by name.
 func (r *Router) ListQueues(ctx context.Context, owner, search string, offset, limit int) (int, []*api.Queue, error) {
-	if err := r.sync(ctx); err != nil {
+	if err := r.syncForList(ctx); err != nil {
 		return 0, nil, err
 	}
 	total, list := r.cfg.Meta.Table().QueuePage(owner, search, offset, limit)
@@ -271,7 +268,7 @@ func (r *Router) ListQueues(ctx context.Context, owner, search string, offset, l
 
 // QueueNames returns the names of the owner's queues in byte order, beginning at from.
 func (r *Router) QueueNames(ctx context.Context, owner, from string) (iter.Seq[string], error) {
-	if err := r.sync(ctx); err != nil {
+	if err := r.syncForList(ctx); err != nil {
 		return nil, err
 	}
 	return func(yield func(string) bool) { r.cfg.Meta.Table().QueueNames(owner, from, yield) }, nil

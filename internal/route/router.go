@@ -126,6 +126,10 @@ type Config struct {
 	Quiet func(api.NodeID) time.Duration
 	// Exited reports whether the process of another node is known to have ended. Nil means that this is never known.
 	Exited func(api.NodeID) bool
+	// MetadataLost reports whether reads may use the table as it is, because set 0 is lost. Nil means never.
+	MetadataLost func() bool
+	// KeyRevoked is meta.Table.KeyRevoked. It may be nil.
+	KeyRevoked func(id string) bool
 	// Relay is search.View.Relay. It may be nil.
 	Relay func(api.NodeID) api.NodeID
 	// DecryptSigningKey returns a stored signing key with its private key in plaintext. Nil means that Meta does not encrypt it.

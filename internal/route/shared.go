@@ -67,7 +67,7 @@ func (r *Router) sharedQueues(table Table, account string) (list []*api.Queue) {
 
 // ListQueuesWithShared is like ListQueues, but continues with the queues that other accounts share with the account.
 func (r *Router) ListQueuesWithShared(ctx context.Context, account, search string, offset, limit int) (int, []*api.Queue, error) {
-	if err := r.sync(ctx); err != nil {
+	if err := r.syncForList(ctx); err != nil {
 		return 0, nil, err
 	}
 	table := r.cfg.Meta.Table()
@@ -78,7 +78,7 @@ func (r *Router) ListQueuesWithShared(ctx context.Context, account, search strin
 
 // ListTopicsWithShared is like ListTopics, but continues with the topics that other accounts share with the account.
 func (r *Router) ListTopicsWithShared(ctx context.Context, account, search string, offset, limit int) (int, []*api.Topic, error) {
-	if err := r.sync(ctx); err != nil {
+	if err := r.syncForList(ctx); err != nil {
 		return 0, nil, err
 	}
 	table := r.cfg.Meta.Table()
@@ -101,7 +101,7 @@ func (r *Router) sharedTopics(table Table, account string) (list []*api.Topic) {
 
 // TopicNames is like QueueNames. If withShared is set, it includes the topics that other accounts share with the account.
 func (r *Router) TopicNames(ctx context.Context, account, from string, withShared bool) (iter.Seq[string], error) {
-	if err := r.sync(ctx); err != nil {
+	if err := r.syncForList(ctx); err != nil {
 		return nil, err
 	}
 	table := r.cfg.Meta.Table()

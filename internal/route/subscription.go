@@ -11,13 +11,16 @@ import (
 
 // findSubscription synchronizes the table and looks up a subscription.
 func (r *Router) findSubscription(ctx context.Context, owner, topic, name string) (*api.Topic, *api.Subscription, error) {
-	t, err := r.FindTopic(ctx, owner, topic)
+	var t *api.Topic
+	s, err := lookUp(ctx, r, func(table Table) (*api.Subscription, error) {
+		t = table.Topic(owner, topic)
+		if t == nil {
+			return nil, api.ErrTopicNotExist
+		}
+		return orMissing(table.Subscription(t.ID, name), api.ErrSubscriptionNotExist)
+	})
 	if err != nil {
 		return nil, nil, err
-	}
-	s := r.cfg.Meta.Table().Subscription(t.ID, name)
-	if s == nil {
-		return nil, nil, api.ErrSubscriptionNotExist
 	}
 	return t, s, nil
 }
@@ -66,6 +69,10 @@ func (r *Router) mayFilter(settings *api.SubscriptionSettings) error {
 // the subscription first, whereas a queue's shard can be opened by its first message. An error from that set means that the
 // subscription is created and that the set will learn of it later.
 func (r *Router) Subscribe(ctx context.Context, owner, topic, name string, settings api.SubscriptionSettings) (api.SubscriptionID, error) {
+	known := r.KnownTopic(owner, topic)
+	if r.existsWithoutSetZero(ctx, known != nil && r.cfg.Meta.Table().Subscription(known.ID, name) != nil) {
+		return 0, api.ErrSubscriptionExists
+	}
 	if err := r.mayFilter(&settings); err != nil {
 		return 0, err
 	}

@@ -22,13 +22,7 @@ func (r *Router) findTopic(ctx context.Context, owner, name string) (*api.Topic,
 
 // FindTopic synchronizes the table and looks up a topic. The result must not be modified.
 func (r *Router) FindTopic(ctx context.Context, owner, name string) (*api.Topic, error) {
-	if err := r.sync(ctx); err != nil {
-		return nil, err
-	}
-	if t := r.cfg.Meta.Table().Topic(owner, name); t != nil {
-		return t, nil
-	}
-	return nil, api.ErrTopicNotExist
+	return lookUp(ctx, r, func(t Table) (*api.Topic, error) { return orMissing(t.Topic(owner, name), api.ErrTopicNotExist) })
 }
 
 // KnownTopic returns the topic from the table as it is, or nil.
@@ -38,6 +32,9 @@ func (r *Router) KnownTopic(owner, name string) *api.Topic {
 
 // CreateTopic creates a topic. A topic has no shard of its own, so no set has to be notified.
 func (r *Router) CreateTopic(ctx context.Context, owner, name string, settings api.TopicSettings) (api.TopicID, error) {
+	if r.existsWithoutSetZero(ctx, r.KnownTopic(owner, name) != nil) {
+		return 0, api.ErrTopicExists
+	}
 	t, err := r.cfg.Meta.CreateTopic(ctx, owner, name, settings)
 	if err != nil {
 		return 0, err
@@ -106,7 +103,7 @@ func (r *Router) ForceDeleteTopic(ctx context.Context, owner, name string) error
 
 // ListTopics lists the owner's topics whose name contains search, in the same way as ListQueues.
 func (r *Router) ListTopics(ctx context.Context, owner, search string, offset, limit int) (int, []*api.Topic, error) {
-	if err := r.sync(ctx); err != nil {
+	if err := r.syncForList(ctx); err != nil {
 		return 0, nil, err
 	}
 	total, list := r.cfg.Meta.Table().TopicPage(owner, search, offset, limit)

@@ -65,7 +65,7 @@ func (c *call) decideAt(ctx context.Context, t *retrier, shard api.Shard, decisi
 
 // Transactional lists, from up-to-date metadata, the owner's queues that accept prepared messages.
 func (r *Router) Transactional(ctx context.Context, owner string) (names []string, err error) {
-	if err := r.sync(ctx); err != nil {
+	if err := r.syncForList(ctx); err != nil {
 		return nil, err
 	}
 	for _, q := range r.cfg.Meta.Table().Queues(owner) {

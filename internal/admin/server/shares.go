@@ -10,6 +10,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/base/nearest"
+	"github.com/opencmq/cmq/internal/cluster/controller"
 	"github.com/opencmq/cmq/internal/core/meta"
 )
 
@@ -142,7 +143,8 @@ func sharesLike(table *meta.Table, like *api.Sharing) []*api.Sharing {
 // unshare revokes all shares and offers of a queue or topic with one account, under any alias, and returns the last of them.
 func (h *accessHandlers) unshare(ctx context.Context, table *meta.Table, like *api.Sharing) (last *api.Sharing, err error) {
 	for _, x := range sharesLike(table, like) {
-		if err := h.Meta.ChangeIAM(ctx, &meta.DropShare{With: x.With, As: x.As, Topic: x.Topic}); err != nil {
+		err = h.Meta.ChangeIAM(ctx, &meta.DropShare{With: x.With, As: x.As, Topic: x.Topic})
+		if err != nil && !errors.Is(err, controller.ErrNotEnforced) { // the last alias decides whether all are enforced
 			return nil, err
 		}
 		last = x
@@ -151,5 +153,5 @@ func (h *accessHandlers) unshare(ctx context.Context, table *meta.Table, like *a
 		return nil, adminapi.Errorf(adminapi.CodeNotFound, "%s of account %s is not shared with account %s; see: cmq share list",
 			like.Name, like.Owner, like.With)
 	}
-	return last, nil
+	return last, err
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/cluster/controller"
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/iam/roles"
 )
@@ -86,6 +87,9 @@ func (h *accessHandlers) resetTrustRule(ctx context.Context, old *api.AccessKey)
 	r, err := h.storeTrustRule(ctx, *old)
 	if err == nil {
 		err = h.Meta.DeleteKey(ctx, old.ID)
+	}
+	if errors.Is(err, controller.ErrNotEnforced) {
+		return r, fmt.Errorf("the rule is now %s: %w", r.ID, err)
 	}
 	if err != nil {
 		return r, fmt.Errorf("%w; the credentials of the rule may still work. To end them now, run: cmq trust disable %s", err, old.ID)

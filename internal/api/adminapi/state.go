@@ -123,7 +123,8 @@ type Metadata struct {
 	Queues        int    `json:"queues"`
 	Topics        int    `json:"topics"`
 	Subscriptions int    `json:"subscriptions"`
-	Tasks         int    `json:"tasks"` // changes that the data sets have not received yet
+	Tasks         int    `json:"tasks"`          // changes that the data sets have not received yet
+	Lost          bool   `json:"lost,omitempty"` // set 0 is unavailable, and the node serves clients from its own copy
 
 	// Differences describes the data sets whose shards have differed from the metadata for a minute or more.
 	Differences []string `json:"differences,omitempty"`

@@ -72,7 +72,7 @@ func (w *Watcher) searchLeaders(ctx context.Context, now time.Duration) {
 func (w *Watcher) recordLeader(s *leaderSearch, leader api.NodeID) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if leader != s.leader {
+	if leader != s.leader || leader == 0 { // after another failure, the set may count as lost
 		w.notify()
 	}
 	s.leader, s.running = leader, false
@@ -127,13 +127,40 @@ func (w *Watcher) unreachable(id api.SetID) bool {
 // caught up needs a leader of its own, because operators wait for readiness before they restart the next node.
 func (w *Watcher) CheckLeader(h *hosting.Replica) error {
 	s := h.Host.Status()
-	if !s.CaughtUp || s.Outside || w.majorityExited(h.ID) {
+	if !s.Outside && w.ServesWithout(h.ID) {
+		return nil
+	}
+	if !s.CaughtUp || s.Outside || (w.majorityExited(h.ID) && !w.servesOtherSet(h.ID)) {
 		return h.CheckLeader(&s, w.RemoteLeader(h.ID))
 	}
 	if w.unreachable(h.ID) {
 		return errors.New("no leader is known")
 	}
 	return nil
+}
+
+// ServesWithout reports whether a set is lost for all nodes that this node reaches, while this node serves another set.
+// Its clients would then gain nothing at another node.
+func (w *Watcher) ServesWithout(id api.SetID) bool {
+	return w.unreachable(id) && w.peerServing(id) == 0 && w.servesOtherSet(id)
+}
+
+// servesOtherSet reports whether a set other than the given one has a leader for this node, or may be electing one.
+func (w *Watcher) servesOtherSet(id api.SetID) bool {
+	return slices.ContainsFunc(w.cfg.Meta.Table().Sets(), func(s *api.Set) bool {
+		return s.ID != id && w.cfg.Router.Reaches(s.ID) && !w.majorityExited(s.ID) && !w.unreachable(s.ID)
+	})
+}
+
+// peerServing returns a peer that accepts clients and reaches the leader of a set, or 0. A peer notices that a set whose
+// nodes answer has no leader only if it has a replica, so for such a set only those peers count.
+func (w *Watcher) peerServing(id api.SetID) api.NodeID {
+	s := w.cfg.Meta.Table().Set(id)
+	allAnswer := s != nil && !slices.ContainsFunc(s.Replicas, func(n api.NodeID) bool { return n != w.cfg.Self && !w.answers(n) })
+	return w.findPeer(func(r *report) bool {
+		knows := !allAnswer || r.node == 0 || slices.Contains(s.Replicas, r.node)
+		return knows && r.serves && !slices.Contains(r.unreached, id)
+	})
 }
 
 // majorityExited reports whether so many replicas of a set are known to be stopped that no election can succeed.
@@ -148,7 +175,7 @@ func (w *Watcher) CheckRoute(id api.SetID) error {
 	if !w.unreachable(id) {
 		return nil
 	}
-	other := w.findPeer(func(r *report) bool { return r.serves && !slices.Contains(r.unreached, id) })
+	other := w.peerServing(id)
 	if other == 0 {
 		return nil
 	}

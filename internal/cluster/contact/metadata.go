@@ -9,6 +9,15 @@ import (
 	"github.com/opencmq/cmq/internal/cluster/controller"
 )
 
+const (
+	// maxReplicaAge is how long ago the local replica of set 0 may have been current before the node polls instead. An
+	// idle replica gets a heartbeat every 200 ms, and publishes its status up to 200 ms later.
+	maxReplicaAge = 500 * time.Millisecond
+	// lostAfter is how long set 0 may have no leader before it counts as lost, although its nodes answer. It is long
+	// enough to detect and replace a leader that loses large packets.
+	lostAfter = 3 * time.Second
+)
+
 // PollMetadata polls for metadata changes while no local replica of set 0 delivers them, until ctx ends. The polls take any route to the
 // leader that a client's request would take.
 func (w *Watcher) PollMetadata(ctx context.Context) {
@@ -25,9 +34,7 @@ func (w *Watcher) PollMetadata(ctx context.Context) {
 		if err != nil {
 			w.cfg.Logger.Debug("this node could not refresh its copy of the cluster's metadata", "error", err)
 		} else {
-			w.mu.Lock()
-			w.freshness.Confirm(began)
-			w.mu.Unlock()
+			w.noteCurrent(began)
 		}
 		// The interval counts from the start, so a poll that was stuck on a broken link is repeated at once.
 		clock.Wait(ctx, w.realTime, began+controller.PollInterval-w.realTime.Mono(), nil)
@@ -45,28 +52,25 @@ func (w *Watcher) observeReplica(now time.Duration) (mustPoll bool) {
 		return true
 	}
 	age := w.cfg.Clock.Mono() - s.CurrentAt
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.freshness.ObserveReplica(now, now-age)
+	w.noteCurrent(now - age)
+	return age >= maxReplicaAge
 }
 
-// checkMetadata reports whether the metadata is stale. pause is how long this process has just been paused.
-func (w *Watcher) checkMetadata(now, pause time.Duration) (stale bool) {
-	table := w.cfg.Meta.Table()
+// noteCurrent records that the table had all changes of set 0 at the given time.
+func (w *Watcher) noteCurrent(at time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.freshness.ExcusePause(now, pause)
-	controllers := table.Set(api.ControllerSet)
-	if controllers == nil { // a node without metadata knows no key
-		w.freshness.Confirm(now)
-		return false
-	}
-	w.freshness.ObserveVersions(table.Version(), controllers.Replicas, func(id api.NodeID) (Version, bool) {
-		if id == w.cfg.Self || w.cfg.Network.Exited(id) { // a stopped process takes part in no change
-			return Version{At: now}, true
-		}
-		r, ok := w.reports[id]
-		return Version{Number: r.version, At: r.askedAt}, ok
-	})
-	return w.freshness.Stale(now)
+	w.currentAt = max(w.currentAt, at)
+}
+
+// sinceCurrent returns how long this process has run without news from a leader of set 0.
+func (w *Watcher) sinceCurrent() time.Duration {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.realTime.Mono() - max(w.currentAt, w.runningSince)
+}
+
+// MetadataLost reports whether the node serves clients although set 0 is unavailable, and not just electing a leader.
+func (w *Watcher) MetadataLost() bool {
+	return w.HasLease() && !w.RejectsClients() && (!w.cfg.Router.Reaches(api.ControllerSet) || w.sinceCurrent() >= lostAfter)
 }

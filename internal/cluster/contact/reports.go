@@ -8,16 +8,22 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/base/codec"
+	"github.com/opencmq/cmq/internal/base/wake"
+	"github.com/opencmq/cmq/internal/cluster/contact/keylease"
 	"github.com/opencmq/cmq/internal/route/search"
 )
 
-// ReportRequestTag marks a peer call in which a node asks what the called node can reach. A node asks only while something is wrong, so a
-// healthy cluster exchanges no reports. Release 0.3.0 answers with an error, and then counts as having no report.
+// ReportRequestTag marks a peer call in which a node asks what the called node can reach, and for a grant of its lease.
+// With a target, it also announces a revocation, and the called node forwards it unless it is the target.
 //
-//	request:  u8 = 248, in place of the version byte of package route
-//	response: serves u8 | metadata version | count | nodes that answer it | count | sets whose leader it does not reach
+//	request:  u8 = 248, in place of the version byte of package route | optional: target node | metadata version
+//	response: serves u8 | metadata version | count | nodes that answer it | count | sets whose leader it does not reach |
+//	          node | grant | acknowledgement
+//	grant:           required version | age | count | each: set, count, voters
+//	acknowledgement: version | uptime | count | each: node, age
 //
-// All numbers are uvarints. Further bytes are ignored.
+// All numbers are uvarints, and durations are nanoseconds. Further bytes are ignored. Release 0.4.0 ignores the target,
+// and its response ends before the node. Release 0.3.0 answers with an error, and then counts as having no report.
 const ReportRequestTag = 0xf8
 
 // reportTTL is how long after its request a report is used.
@@ -30,6 +36,10 @@ type report struct {
 	version   uint64
 	reached   []api.NodeID
 	unreached []api.SetID
+
+	node  api.NodeID     // 0 for release 0.4.0, which sends none of these fields
+	grant keylease.Grant // zero in the answer to an announcement
+	ack   keylease.Ack   // zero in other answers
 }
 
 func (r *report) encode() []byte {
@@ -37,7 +47,27 @@ func (r *report) encode() []byte {
 	if r.serves {
 		b[0] = 1
 	}
-	return appendIDs(appendIDs(binary.AppendUvarint(b, r.version), r.reached), r.unreached)
+	b = appendIDs(appendIDs(binary.AppendUvarint(b, r.version), r.reached), r.unreached)
+	b = appendNumbers(b, uint64(r.node), r.grant.Required, uint64(r.grant.Age), uint64(len(r.grant.Sets)))
+	for _, m := range r.grant.Sets {
+		b = appendIDs(appendNumbers(b, uint64(m.Set)), m.Voters)
+	}
+	b = appendNumbers(b, r.ack.Version, uint64(r.ack.Uptime), uint64(len(r.ack.Holders)))
+	for _, h := range r.ack.Holders {
+		b = appendNumbers(b, uint64(h.Node), uint64(h.Age))
+	}
+	return b
+}
+
+func encodeAnnouncement(target api.NodeID, version uint64) []byte {
+	return appendNumbers([]byte{ReportRequestTag}, uint64(target), version)
+}
+
+func appendNumbers(b []byte, numbers ...uint64) []byte {
+	for _, n := range numbers {
+		b = binary.AppendUvarint(b, n)
+	}
+	return b
 }
 
 func appendIDs[T api.NodeID | api.SetID](b []byte, ids []T) []byte {
@@ -54,6 +84,18 @@ func decodeReport(b []byte) (r report, ok bool) {
 	r.version = in.Uvarint()
 	r.reached = readIDs[api.NodeID](&in)
 	r.unreached = readIDs[api.SetID](&in)
+	if in.Len() == 0 {
+		return r, !in.Bad()
+	}
+	r.node = api.NodeID(in.Uvarint())
+	r.grant = keylease.Grant{Required: in.Uvarint(), Age: time.Duration(in.Int())}
+	for range in.Count(2) {
+		r.grant.Sets = append(r.grant.Sets, keylease.Membership{Set: api.SetID(in.Uvarint()), Voters: readIDs[api.NodeID](&in)})
+	}
+	r.ack = keylease.Ack{Version: in.Uvarint(), Uptime: time.Duration(in.Int())}
+	for range in.Count(2) {
+		r.ack.Holders = append(r.ack.Holders, keylease.Holder{Node: api.NodeID(in.Uvarint()), Age: time.Duration(in.Int())})
+	}
 	return r, !in.Bad()
 }
 
@@ -65,8 +107,32 @@ func readIDs[T api.NodeID | api.SetID](in *codec.Reader) (ids []T) {
 }
 
 // ServeReport answers a call with ReportRequestTag.
-func (w *Watcher) ServeReport(reply func([]byte, error) bool) api.Pending {
-	r := report{serves: !w.RejectsClients(), version: w.cfg.Meta.Table().Version()}
+func (w *Watcher) ServeReport(from api.NodeID, request []byte, reply func([]byte, error) bool) api.Pending {
+	if w.cfg.Copy.FromFormerCluster() {
+		reply(nil, api.ErrDropped)
+		return api.Answered{}
+	}
+	in := codec.NewReader(request[1:])
+	target, revocation := api.NodeID(in.Uvarint()), in.Uvarint()
+	r := w.ownReport()
+	switch {
+	case in.Bad():
+		w.mu.Lock()
+		r.grant = w.lease.Grant(from, w.cfg.Meta.Table().Version(), w.memberships(), w.realTime.Mono())
+		w.mu.Unlock()
+	case target == w.cfg.Self:
+		r.ack = w.acknowledge(revocation)
+	default:
+		forward := func(response []byte, err error) { reply(response, err) }
+		return w.cfg.Network.StartControl(target, encodeAnnouncement(target, revocation), time.Time{}, forward, nil)
+	}
+	reply(r.encode(), nil)
+	return api.Answered{}
+}
+
+// ownReport returns what this node reaches.
+func (w *Watcher) ownReport() report {
+	r := report{node: w.cfg.Self, serves: !w.RejectsClients() && !w.MetadataStale(), version: w.cfg.Meta.Table().Version()}
 	for _, id := range w.cfg.Network.Peers() {
 		if w.cfg.Network.IsResponsive(id) && w.answers(id) {
 			r.reached = append(r.reached, id)
@@ -79,8 +145,7 @@ func (w *Watcher) ServeReport(reply func([]byte, error) bool) api.Pending {
 		}
 	}
 	w.mu.Unlock()
-	reply(r.encode(), nil)
-	return api.Answered{}
+	return r
 }
 
 // answers reports whether requests are sent directly to a node.
@@ -91,7 +156,7 @@ func (w *Watcher) askPeers(now time.Duration) {
 	peers := w.cfg.Network.Peers()
 	overdue := slices.ContainsFunc(peers, func(id api.NodeID) bool { return w.cfg.Network.Silence(id) >= overdueAfter })
 	w.mu.Lock()
-	needed := overdue || w.freshness.NeedsVersions(now)
+	needed := overdue || len(w.searches) > 0 || w.lease.NeedsGrants(now)
 	w.mu.Unlock()
 	if !needed || now-w.askedAt < clock.WakeInterval*3/4 {
 		return
@@ -104,11 +169,22 @@ func (w *Watcher) askPeers(now time.Duration) {
 		w.cfg.Network.StartControl(id, []byte{ReportRequestTag}, time.Time{}, func(response []byte, err error) {
 			if r, ok := decodeReport(response); ok && err == nil {
 				r.askedAt = now
-				w.mu.Lock()
-				defer w.mu.Unlock()
-				w.reports[id] = r
+				w.recordReport(id, r)
 			}
 		}, nil)
+	}
+}
+
+func (w *Watcher) recordReport(from api.NodeID, r report) {
+	w.mu.Lock()
+	w.reports[from] = r
+	if r.node != 0 {
+		w.lease.Receive(from, r.grant, r.askedAt)
+	}
+	w.mu.Unlock()
+	w.renewLease()
+	if r.version > w.cfg.Meta.Table().Version() || w.cfg.Copy.FromFormerCluster() {
+		wake.Signal(w.behind)
 	}
 }
 

@@ -3,7 +3,7 @@
 // A Watcher cancels the node's calls to a silent peer, so that the waiting requests can be retried elsewhere. It tells the local
 // replicas when their leader is silent or their quorum is lost. While a peer is silent, it asks the other peers which nodes they reach
 // (reports.go), so that requests and metadata can go through them. It finds out which leaders still answer (leaders.go), which decides
-// readiness. If too few peers respond for the node to serve anything, or its metadata may be outdated (freshness.go), the front ends send
+// readiness. If too few peers respond for the node to serve anything, or it may have missed a revocation (lease.go), the front ends send
 // their clients to other nodes. Package node runs one Watcher.
 package contact
 
@@ -17,6 +17,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/internal/cluster/contact/keylease"
 	"github.com/opencmq/cmq/internal/cluster/controller"
 	"github.com/opencmq/cmq/internal/cluster/hosting"
 	"github.com/opencmq/cmq/internal/cluster/peers"
@@ -50,6 +51,8 @@ type Config struct {
 	Network  *peers.Network
 	Replicas *hosting.Registry
 	Meta     *controller.Meta
+	Metadata *controller.MetadataCache
+	Copy     *DiskCopy // already loaded
 	Router   Router
 	Clock    clock.Clock // the node's clock; the Watcher runs in real time, see clock.RealOf
 	Logger   *slog.Logger
@@ -64,19 +67,31 @@ type Watcher struct {
 	rejectsClients atomic.Bool
 	stale          atomic.Bool
 	changed        atomic.Pointer[chan struct{}] // closed and replaced by notify
+	enforced       atomic.Uint64                 // see Enforced
+	leaseExpiry    atomic.Int64                  // a time.Duration; written under mu
+	behind         chan struct{}                 // capacity 1; wakes FollowPeers
 
 	askedAt  time.Duration  // when askPeers last sent requests; belongs to Run
 	requests sync.WaitGroup // the running searches
 
-	mu        sync.Mutex
-	freshness Freshness
-	reports   map[api.NodeID]report // the latest of each peer
-	searches  map[api.SetID]*leaderSearch
+	mu            sync.Mutex
+	lease         *keylease.Lease
+	leasedVersion uint64                // the enforced version when the lease was last seen to be valid
+	graceUntil    time.Duration         // until then, a starting or resumed node without a lease keeps its clients
+	checkedAt     time.Duration         // when Run last checked the lease
+	currentAt     time.Duration         // see noteCurrent
+	runningSince  time.Duration         // when this process started, or resumed after a long pause
+	reports       map[api.NodeID]report // the latest of each peer
+	searches      map[api.SetID]*leaderSearch
 }
 
 // New returns a Watcher. A node that was a second cluster before its restart rejects clients from the start.
 func New(cfg Config) *Watcher {
 	w := &Watcher{cfg: cfg, realTime: clock.RealOf(cfg.Clock), reports: map[api.NodeID]report{}, searches: map[api.SetID]*leaderSearch{}}
+	now := w.realTime.Mono()
+	w.lease, w.behind = keylease.New(cfg.Self, cfg.Metadata.Table().Version(), now), make(chan struct{}, 1)
+	w.currentAt, w.runningSince = now-keylease.Duration, now
+	w.stale.Store(true)
 	w.rejectsClients.Store(cfg.SecondCluster())
 	w.changed.Store(new(make(chan struct{})))
 	return w
@@ -85,7 +100,7 @@ func New(cfg Config) *Watcher {
 // RejectsClients reports whether this node currently cannot serve clients.
 func (w *Watcher) RejectsClients() bool { return w.rejectsClients.Load() }
 
-// MetadataStale reports whether the node rejects clients because it may have missed metadata changes, although it could reach some queues.
+// MetadataStale reports whether the node accepts no key, because it has no lease yet or has lost it.
 func (w *Watcher) MetadataStale() bool { return w.stale.Load() }
 
 // Changed returns a channel that is closed when RejectsClients, MetadataStale or a RemoteLeader changes.
@@ -100,7 +115,7 @@ func (w *Watcher) Run(ctx context.Context, setUnavailable func(bool)) {
 		setUnavailable(true)
 	}
 	w.mu.Lock()
-	w.freshness.Confirm(w.realTime.Mono()) // a starting node has StaleAfter to make contact
+	w.graceUntil = w.realTime.Mono() + keylease.Duration
 	w.mu.Unlock()
 	for {
 		began, wait := w.realTime.Mono(), w.untilNextCheck(w.realTime)
@@ -112,12 +127,20 @@ func (w *Watcher) Run(ctx context.Context, setUnavailable func(bool)) {
 			pause = now - began - wait
 			w.cfg.Network.NoteResumed(pause)
 		}
+		if pause >= resumeGrace {
+			w.mu.Lock()
+			w.runningSince = now
+			w.mu.Unlock()
+		}
 		w.cfg.Network.CancelCallsToSilentPeers()
 		w.askPeers(now)
 		w.searchLeaders(ctx, now)
 		isolated := w.reportLostQuorum()
-		w.setStale(w.checkMetadata(now, pause) && w.reachesAnySet())
-		rejects := isolated || w.stale.Load() || w.cfg.SecondCluster()
+		expired := w.checkLease(now, pause > 0)
+		if expired && !isolated && !w.RejectsClients() {
+			w.cfg.Logger.Warn("this node rejects clients, because no majority of any replica set confirms its keys and permissions")
+		}
+		rejects := isolated || expired || w.cfg.SecondCluster()
 		if rejects != w.rejectsClients.Load() {
 			w.rejectsClients.Store(rejects)
 			setUnavailable(rejects)
@@ -126,19 +149,9 @@ func (w *Watcher) Run(ctx context.Context, setUnavailable func(bool)) {
 	}
 }
 
-func (w *Watcher) reachesAnySet() bool {
+// ReachesAnySet reports whether the node has contact with a majority of some set.
+func (w *Watcher) ReachesAnySet() bool {
 	return slices.ContainsFunc(w.cfg.Meta.Table().Sets(), func(s *api.Set) bool { return w.cfg.Router.Reaches(s.ID) })
-}
-
-func (w *Watcher) setStale(stale bool) {
-	if stale == w.stale.Load() {
-		return
-	}
-	w.stale.Store(stale)
-	w.notify()
-	if stale && !w.RejectsClients() {
-		w.cfg.Logger.Warn("this node rejects clients, because it reaches neither the leader nor a majority of set 0, and may miss metadata changes")
-	}
 }
 
 // untilNextCheck returns the time until the next check. The timeouts for silence are multiples of checkInterval, so an overdue peer is
@@ -155,9 +168,9 @@ func (w *Watcher) untilNextCheck(realTime clock.Clock) time.Duration {
 }
 
 // reportLostQuorum tells each local replica if its leader is silent, or if too few of its peers respond to form a quorum. It reports
-// whether set 0 and all local sets are out of reach even through other nodes, so that this node can serve nothing.
+// whether all sets are out of reach even through other nodes, so that this node can serve nothing.
 func (w *Watcher) reportLostQuorum() (all bool) {
-	all = !w.cfg.Router.Reaches(api.ControllerSet)
+	all = !w.cfg.Router.Reaches(api.ControllerSet) && !w.ReachesAnySet()
 	for _, h := range w.cfg.Replicas.All() {
 		if t := w.cfg.Meta.Table(); t.Version() > 0 && t.Set(h.ID) == nil { // the set is still being created
 			continue

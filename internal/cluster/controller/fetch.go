@@ -103,6 +103,27 @@ func (m *Meta) fetch(ctx context.Context) error {
 	return m.fetchChanges(ctx)
 }
 
+// Refetch replaces the table with that of set 0, even if that has a lower version, as it may after a recovery.
+func (m *Meta) Refetch(ctx context.Context) error {
+	select {
+	case m.fetched.lock <- struct{}{}:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	defer m.fetched.unlock()
+	m.fetched.state = meta.New()
+	for range 2 { // the first answer may come from a follower
+		if err := m.fetchAll(ctx); err != nil {
+			return err
+		}
+	}
+	m.cfg.MetadataCache.replace(func(n *cacheEntry) bool {
+		n.table = m.fetched.state.Table()
+		return true
+	})
+	return nil
+}
+
 // fetchAll fetches the leader's full snapshot, unless this node already has that version.
 func (m *Meta) fetchAll(ctx context.Context) error {
 	reply, err := m.do(ctx, query{kind: queryTable, have: m.fetched.state.Version()}.encode())

@@ -54,6 +54,15 @@ func (b *MetadataCache) Wait(ctx context.Context, version uint64) (*meta.Table, 
 	}
 }
 
+// PutSnapshot publishes an encoded table of this cluster, unless the cache already has the same or a newer version.
+func (b *MetadataCache) PutSnapshot(snapshot []byte) error {
+	state, err := meta.DecodeState(snapshot)
+	if err == nil {
+		b.put(state.Table())
+	}
+	return err
+}
+
 // put publishes the table, unless the cache already has the same or a newer version.
 func (b *MetadataCache) put(table *meta.Table) {
 	b.replace(func(n *cacheEntry) bool {

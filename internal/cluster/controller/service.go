@@ -24,7 +24,10 @@ type MetaConfig struct {
 	// Other connects to the other site. It is used only while the table says that the cluster is linked, and may be nil if it never
 	// is.
 	Other OtherSite
-	Clock clock.Clock // clock.Real if nil
+	// Enforce returns nil when no node of this site serves clients by older metadata than the given version. If it is
+	// nil, revocations do not wait.
+	Enforce func(ctx context.Context, version uint64) error
+	Clock   clock.Clock // clock.Real if nil
 }
 
 // Meta is the metadata service that the rest of the node uses, on any node. It is safe for concurrent use. A refusal is an
@@ -182,8 +185,8 @@ func (m *Meta) do(ctx context.Context, payload []byte) (*api.Reply, error) {
 	return reply, nil
 }
 
-// command executes a change at the appropriate site and waits until the metadata cache includes it.
-func (m *Meta) command(ctx context.Context, c meta.Command) (*api.Reply, error) {
+// execute executes a change at the appropriate site and waits until the metadata cache includes it.
+func (m *Meta) execute(ctx context.Context, c meta.Command) (*api.Reply, error) {
 	if m.Table().SharedLevel() < levelOfSettings(c) { // a replica that runs an older release could not decode the command
 		return nil, api.ErrUpgradePending
 	}

@@ -26,6 +26,8 @@ type OtherSite interface {
 	ShareRevocation(ctx context.Context)
 	// PeerVersion returns the current version of the other site's global metadata, or zero if that site does not answer.
 	PeerVersion(ctx context.Context) meta.MetadataVersion
+	// Enforce calls Meta.Enforce at the other site. If that site does not answer, it issues a warning and returns nil.
+	Enforce(ctx context.Context) error
 }
 
 // maxOwnerAttempts is how often a change is tried before it is refused. An attempt fails if the site that receives the change does

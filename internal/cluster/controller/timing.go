@@ -9,7 +9,6 @@ const (
 	// The pause after a failed call doubles from MinBackoff to MaxBackoff.
 	MinBackoff = 100 * time.Millisecond
 	MaxBackoff = 10 * time.Second
-	// PollInterval is how often a node without a current replica of set 0 polls for changes. A revoked key must stop working within
-	// a second.
+	// PollInterval is how often a node without a current replica of set 0 polls for changes.
 	PollInterval = 500 * time.Millisecond
 )

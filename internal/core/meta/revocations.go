@@ -147,6 +147,15 @@ func (t *tables) RevocationSum() uint64 { return t.revocations.sum }
 // both sites. Otherwise a revocation is an ordinary change: only the metadata owner makes it, and a forced failover can undo it.
 func (t *tables) SharesRevocations() bool { return t.revocations.shared }
 
+// KeyRevoked reports whether a key or trust rule is known to be disabled or deleted. An unknown id is not, because the
+// other site may just have created it.
+func (t *Table) KeyRevoked(id string) bool {
+	if key := t.Key(id); key != nil {
+		return !t.Usable(key)
+	}
+	return slices.ContainsFunc(t.Revocations().of(Credential{recordKey, id}), func(r Revocation) bool { return r.InForce() })
+}
+
 // Revokes reports whether a command disables or deletes an access key, a user or an account.
 func Revokes(c Command) bool {
 	_, e := effectOf(c)

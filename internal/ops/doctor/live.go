@@ -69,6 +69,7 @@ func Judge(live, ready Health, s *adminapi.State) (list []Finding) {
 			"Restart the node. If it happens again, save the node's log and a goroutine dump (/debug/pprof/goroutine?debug=2), and report a bug."})
 	}
 	list = append(list, judgeReady(node, ready, s)...)
+	list = append(list, judgeLostMetadata(s)...)
 	list = append(list, judgeProcess(node, &s.Process)...)
 	list = append(list, judgeDisk(node, &s.Disk)...)
 	list = append(list, judgeStorageEncryption(node, s.StorageEncryption)...)
@@ -264,6 +265,7 @@ func judgeSet(subject string, s *adminapi.State, t *adminapi.Set, authFails bool
 	case outside:
 		add(Warning, fmt.Sprintf("this replica is no longer a member of the replica set, which now runs on node %s", idList(t.Voters)), "This node forwards the requests to the set's current members. Its own copy of the data is outdated and is no longer updated.",
 			"No action is needed on this node. The replica set has fewer replicas than it should, so back up the nodes that have them.")
+	case t.Leader == 0 && t.Set == api.ControllerSet && s.Metadata.Lost: // see judgeLostMetadata
 	case t.Leader == 0 && (authFails || linksExplainNoLeader(s, t)):
 	case t.Leader == 0 && t.RemoteLeader != 0:
 		add(Warning, fmt.Sprintf("the replica has no contact with its leader, node %d", t.RemoteLeader), "The replica set works, but has one replica fewer.",

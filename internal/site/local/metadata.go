@@ -35,6 +35,8 @@ type Client interface {
 	Sync(ctx context.Context) error
 	// Commit executes a command at this site. It never forwards the command to the other site.
 	Commit(ctx context.Context, c meta.Command) (*api.Reply, error)
+	// Enforce returns nil when all acknowledged changes are in force at all nodes of this site.
+	Enforce(ctx context.Context) error
 	ChangeIAM(ctx context.Context, c meta.Command) error
 	RecordRequests(ctx context.Context, list []api.AuditCount) error
 }

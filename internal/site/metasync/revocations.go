@@ -3,6 +3,7 @@ package metasync
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
@@ -83,4 +84,40 @@ func (s *Syncer) ShareRevocation(ctx context.Context) {
 			"and no failover undoes it. If %[2]s is running, or the link may never return, "+
 			"run the same command at %[2]s", s.node.SiteName, s.meta.Table().Sites().Other.Name))
 	}
+}
+
+// enforceTimeout is how long the other site may take to enforce a revocation. It is enough for the lease of a node that
+// has just been cut off, and for finding that a set is out of reach.
+const enforceTimeout = 5 * time.Second
+
+// Enforce implements controller.OtherSite. A site that runs release 0.4.0 answers at once, because of NoWait.
+func (s *Syncer) Enforce(ctx context.Context) error {
+	sites := s.meta.Table().Sites()
+	if !s.link.Up() || sites.Paused || s.meta.WentBack(sites) {
+		return nil // ShareRevocation or Await has issued the warning
+	}
+	ask := func(q *Request, limit time.Duration) (*Response, error) {
+		call, cancel := clock.WithTimeout(ctx, s.node.Clock, limit)
+		defer cancel()
+		return link.CallJSON[Response](call, s.link, link.Metadata, q)
+	}
+	a, err := ask(&Request{NoWait: true}, propagateTimeout) // a link that has just failed must not cost the long wait
+	if err == nil {
+		a, err = ask(&Request{NoWait: true, Enforce: true}, enforceTimeout+propagateTimeout)
+	}
+	if err != nil {
+		adminapi.Warn(ctx, fmt.Sprintf("%s has not confirmed that all its nodes enforce the change; see: cmq site status", sites.Other.Name))
+	} else if a.NotEnforced != "" {
+		return fmt.Errorf("at %s, %s", sites.Other.Name, a.NotEnforced)
+	}
+	return nil
+}
+
+func (s *Syncer) handleEnforceRequest(ctx context.Context) *Response {
+	ctx, cancel := clock.WithTimeout(ctx, s.node.Clock, enforceTimeout)
+	defer cancel()
+	if err := s.meta.Enforce(ctx); err != nil {
+		return &Response{NotEnforced: err.Error()}
+	}
+	return &Response{}
 }

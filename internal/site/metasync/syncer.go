@@ -56,6 +56,7 @@ type Request struct {
 	NoWait        bool                `json:"AtOnce,omitempty"` // respond without waiting for a change
 	RevocationSum *uint64             `json:",omitempty"`       // see globalmeta.RevocationSum
 	Merge         *revocationsRequest `json:",omitempty"`       // if set, the other fields are ignored
+	Enforce       bool                `json:",omitempty"`       // likewise; see Syncer.Enforce
 }
 
 // Response describes the responder's global metadata.
@@ -67,6 +68,7 @@ type Response struct {
 
 	RevocationSum *uint64          `json:",omitempty"`
 	Revocations   meta.Revocations `json:",omitempty"` // only in the response to Merge
+	NotEnforced   string           `json:",omitempty"` // only in the response to Enforce: why it has failed
 }
 
 // viewCache holds the most recently built view of this site's global metadata.
@@ -104,6 +106,9 @@ func (s *Syncer) viewOf(table *meta.Table) (globalmeta.View, error) {
 func (s *Syncer) HandleRequest(ctx context.Context, q *Request) (*Response, error) {
 	if q.Merge != nil {
 		return s.handleRevocationsRequest(ctx, q.Merge)
+	}
+	if q.Enforce {
+		return s.handleEnforceRequest(ctx), nil
 	}
 	if q.Await && q.NoWait { // see PeerVersion
 		if err := s.meta.Sync(ctx); err != nil {

@@ -4,6 +4,7 @@
 //	LOCK            locked while a process uses the directory
 //	set-000         the replica of the controller's set     (package store)
 //	set-001 …       the replicas of data sets
+//	metadata        a copy of the cluster's metadata        (package contact)
 //
 // Package node claims a directory. Packages inspect and doctor only read directories, which may belong to any node.
 package datadir
@@ -169,8 +170,9 @@ func SetDir(dir string, id api.SetID) string {
 
 // Names of a node's other subdirectories.
 const (
-	TracesName  = "traces"
-	HistoryName = "history"
+	TracesName   = "traces"
+	HistoryName  = "history"
+	MetadataName = "metadata"
 )
 
 // TraceDir returns the directory of a replica's message traces.

@@ -185,6 +185,12 @@ func (g *generator) faultsUnderLoad(site string) {
 	}
 	g.changes(15, site)
 	g.traffic()
+	if g.chance(30) {
+		key := g.newKey()
+		g.add("revoke", key, g.node(site))
+		g.maybe(30, "restart", g.node(site))
+		g.add("check-revoked", key)
+	}
 	g.maybe(15, g.pick("restart replace-disk"), g.node(site))
 	g.maybe(80, "check-available", g.oneOf(g.queues))
 }
@@ -205,6 +211,7 @@ func (g *generator) requestsBesideBrokenLink(site string) {
 	if subject == "metadata" {
 		key := g.newKey()
 		g.add("revoke", key, g.node(site))
+		g.add("check-revoked", key)
 		g.changes(20, site)
 		g.add("wait", g.pick("1ms 4s 4s"))
 		g.add("check-revoked", key)

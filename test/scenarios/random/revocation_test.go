@@ -3,6 +3,7 @@ package random
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/opencmq/cmq/internal/api/adminapi"
 )
@@ -19,19 +20,22 @@ func (r *run) revoke(a arguments) error {
 	return err
 }
 
-// checkRevoked tries a deleted key at each node of the site that has deleted it.
+// checkRevoked tries a deleted key at each node of the site that has deleted it. If that site serves the queues,
+// it also tries the other site, which forwards the requests.
 func (r *run) checkRevoked(a arguments) error {
 	res := r.resource(a[0])
 	if res.revokedBy == nil {
 		return errors.New("the key has not been deleted")
 	}
-	concurrently(res.revokedBy.machines, func(m *machine) {
+	machines := res.revokedBy.machines
+	if len(r.sites) > 1 && r.active == res.revokedBy && !r.forced() {
+		machines = slices.Concat(machines, r.otherSite(r.active).machines)
+	}
+	concurrently(machines, func(m *machine) {
 		now := r.now()
 		r.count("checked: a deleted key at a node", 1)
 		if r.accepts(m, res) {
-			r.report(finding{keyAccepted, fmt.Sprintf("%s at %v after %v", res.name, m, now-res.revokedAt), circumstances{
-				timeToLearn: now - max(res.revokedAt, m.startedAt), withoutMetadata: !r.reachesMajorities(m, "metadata"),
-			}})
+			r.report(finding{keyAccepted, fmt.Sprintf("%s at %v after %v", res.name, m, now-res.revokedAt), circumstances{}})
 		}
 	})
 	return nil

@@ -83,7 +83,7 @@ func TestNodeOfAnotherClusterWithTheSameNameIsRejected(t *testing.T) {
 		other.AwaitReady()
 		bodies := fillQueue(m, m.Node(1), "orders")
 		m.Stop(3)
-		other.Stop(3)
+		other.Stop(three...) // or else its node 3 would find them at the addresses in its metadata
 		ours := m.Machine(3).Disk
 		m.Machine(3).Disk = other.Machine(3).Disk // start the other cluster's node at the address of our node 3
 		refused := m.Node(1).Network.Transport().Counters().Refused.Load()

@@ -12,7 +12,6 @@ import (
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
-	"github.com/opencmq/cmq/internal/cluster/contact"
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/ops/doctor"
 	"github.com/opencmq/cmq/test/nodetest"
@@ -25,8 +24,8 @@ type linkedCluster struct {
 	ids []api.NodeID
 }
 
-func startLinkedCluster(t *testing.T, size int) *linkedCluster {
-	c := &linkedCluster{Cluster: nodetest.New(t)}
+func startLinkedCluster(t *testing.T, size int, options ...nodetest.Option) *linkedCluster {
+	c := &linkedCluster{Cluster: nodetest.New(t, options...)}
 	for id := range api.NodeID(size) {
 		c.ids = append(c.ids, id+1)
 	}
@@ -135,10 +134,9 @@ func TestDeletedKeyIsRefusedBehindACutLink(t *testing.T) {
 				c.cut(func(a, b api.NodeID) bool { return a == leader && b == row.behind })
 				c.stayReady(row.wait, c.ids...)
 				require.NoError(t, c.Node(leader).Meta.DeleteKey(c.Context(), key.ID))
-				c.stayReady(time.Second, c.ids...)
 				require.ErrorContains(t, c.sendAt(row.behind, key, "q1"), "secret id is not existed")
 
-				c.stayReady(2*time.Second, c.ids...)
+				c.stayReady(3*time.Second, c.ids...)
 				c.requireServing(c.ids...)
 				for _, id := range []api.NodeID{leader, row.behind} {
 					require.Contains(t, c.findings(id), fmt.Sprintf("the link between nodes %d and %d is broken", leader, row.behind))
@@ -149,44 +147,12 @@ func TestDeletedKeyIsRefusedBehindACutLink(t *testing.T) {
 	}
 }
 
-// Nodes 3, 4 and 5 are a complete replica set, but nodes 1 and 2 can change the metadata without them.
-func TestNodesWithoutPathToTheMetadataStopServing(t *testing.T) {
+func TestNewKeyWorksBehindACutLink(t *testing.T) {
 	nodetest.Run(t, func(t *testing.T) {
-		c := startLinkedCluster(t, 5)
-		queue, polled := c.queueLedBy(3), make(chan error)
-		go func() {
-			polled <- c.withClient(4, nodetest.Key(), func(cl *client.Client) error {
-				_, err := cl.Queue(queue).Receive(c.Context(), 20*time.Second)
-				return err
-			})
-		}()
-		c.cut(func(a, b api.NodeID) bool { return a <= 2 && b > 2 })
-		began := time.Now()
-		require.Error(t, <-polled)
-		require.LessOrEqual(t, time.Since(began), contact.StaleAfter+200*time.Millisecond, "a waiting poll ends too")
-		<-time.After(time.Second)
-		for _, id := range c.except(1, 2) {
-			require.Contains(t, c.Node(id).Waits(), "may have missed metadata changes")
-			require.Error(t, c.sendAt(id, nodetest.Key(), queue))
-		}
-		c.heal()
-		c.AwaitReady()
-		require.NoError(t, c.sendAt(4, nodetest.Key(), queue))
-	})
-}
-
-// Stopped processes cannot change the metadata, so the other nodes have missed nothing.
-func TestQueuesAreServedWhileSetZeroIsStopped(t *testing.T) {
-	nodetest.Run(t, func(t *testing.T) {
-		c := startLinkedCluster(t, 5)
-		queue := c.queueLedBy(3)
-		c.Stop(1, 2)
-		<-time.After(1500 * time.Millisecond) // a leader without a majority has stepped down by then
-		require.Contains(t, c.Node(5).Waits(), "set-5-leader: no leader is known", "no election can succeed on nodes 5, 1 and 2")
-		<-time.After(2 * contact.StaleAfter)
-		for _, id := range c.except(1, 2) {
-			require.NoError(t, c.sendAt(id, nodetest.Key(), queue))
-		}
+		c := startLinkedCluster(t, 3)
+		c.cut(func(a, b api.NodeID) bool { return a == 1 && b == 3 })
+		c.stayReady(2*time.Second, c.ids...)
+		require.NoError(t, c.sendAt(3, c.newKey(""), "q1"))
 	})
 }
 

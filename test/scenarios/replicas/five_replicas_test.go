@@ -267,7 +267,9 @@ func TestRecoveredSetsOfFiveNodesGetAllReplicasBack(t *testing.T) {
 				c.StopTogether(left...)
 				recoverTogether(t, c.Cluster, left...)
 				c.restart(left...)
-				c.AwaitReady()
+				for _, id := range left { // a second survivor rejoins one set after the other, which takes about StepTimeout
+					require.NoError(t, c.Node(id).Ready(nodetest.Context(t)))
+				}
 				c.restart(lost...)
 				c.awaitCopies(5, row.replicas)
 				c.requireMessages()

@@ -28,8 +28,7 @@ var bugs = []bug{
 		{"internal/engine/abandoned.go", "c.req.Call.Kind().Waits()", always},
 	}},
 	{"deleted-key-behind-cut-link", "deleted key accepted", []edit{
-		{"internal/cluster/contact/freshness.go", "f.Confirm(currentAt)", "if REVERTED { currentAt = now }; OLD"},
-		{"internal/cluster/contact/leaders.go", "w.inDoubt(s)", "(!REVERTED || s.ID != 0) && OLD"},
+		{"internal/cluster/controller/revocation.go", "m.cfg.Enforce == nil", always},
 	}},
 	{"subscription-is-reopened", "task never ends|listed subscription delivers nothing", []edit{
 		{"internal/core/converge/next.go", "r.MayReopen", never},

@@ -1,0 +1,157 @@
+package contact
+
+import (
+	"context"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/internal/cluster/contact/keylease"
+)
+
+const (
+	// resumeGrace is how long a process that was paused may take to renew its lease before it sends its clients away.
+	resumeGrace = time.Second
+	// never is the expiry of a lease that needs no peer.
+	never = math.MaxInt64
+)
+
+// Enforced records that the front ends have checked their connections and long polls against a metadata version.
+func (w *Watcher) Enforced(version uint64) {
+	if w.enforced.Swap(version) != version {
+		w.renewLease()
+	}
+}
+
+// enforcedVersion returns the version of Enforced. Only a recovery of the cluster makes the table's version fall.
+func (w *Watcher) enforcedVersion() uint64 {
+	return min(w.enforced.Load(), w.cfg.Meta.Table().Version())
+}
+
+// HasLease reports whether the node can rule out, at this moment, that it has missed a completed revocation.
+func (w *Watcher) HasLease() bool {
+	expiry := w.leaseExpiry.Load()
+	return expiry == never || int64(w.realTime.Mono()) < expiry
+}
+
+// Admits reports whether a request that has just been authorized may be executed. If the lease has expired because this
+// process was paused, it waits briefly for the renewal, and admits the request if nothing was revoked meanwhile.
+func (w *Watcher) Admits() bool {
+	if w.HasLease() {
+		return true
+	}
+	w.mu.Lock()
+	authorizedBy, now := w.leasedVersion, w.realTime.Mono()
+	resumed := now < w.graceUntil || now-w.checkedAt > clock.WakeInterval+pausedAfter
+	w.mu.Unlock()
+	if !resumed || w.stale.Load() {
+		return false
+	}
+	ctx, cancel := clock.WithTimeout(context.Background(), w.realTime, resumeGrace)
+	defer cancel()
+	for changed := w.Changed(); !w.HasLease(); changed = w.Changed() {
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return false
+		}
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.lease.Announced() <= authorizedBy
+}
+
+// memberships lists the sets in which this node votes. A replica in repair is left out, because its disk may have lost
+// a revocation too.
+func (w *Watcher) memberships() (sets []keylease.Membership) {
+	table := w.cfg.Meta.Table()
+	for _, h := range w.cfg.Replicas.All() {
+		s, listed := h.Host.Status(), table.Set(h.ID)
+		if listed == nil || s.Repairing || !slices.Contains(s.Members.Voters, w.cfg.Self) {
+			continue
+		}
+		if len(s.Members.Voters) == 1 && len(listed.Replicas) > 1 && !s.Leading {
+			continue // it is replaying its log from the time when the cluster had one node
+		}
+		sets = append(sets, keylease.Membership{Set: h.ID, Voters: s.Members.Voters})
+	}
+	return sets
+}
+
+// renewLease extends the lease as far as the reports allow, and publishes it.
+func (w *Watcher) renewLease() {
+	needsSetZero := w.hasOlderPeer() && !w.majorityExited(api.ControllerSet)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	enforced, sets, now := w.enforcedVersion(), w.memberships(), w.realTime.Mono()
+	if enforced == 0 || w.cfg.Copy.FromFormerCluster() {
+		return
+	}
+	if needsSetZero {
+		w.renewBySetZeroLocked(enforced, now)
+	} else {
+		w.lease.Renew(enforced, sets, now)
+	}
+	expiry := w.lease.Expiry()
+	if slices.ContainsFunc(sets, func(m keylease.Membership) bool { return len(m.Voters) == 1 }) {
+		expiry = never // no revocation completes without this node
+	}
+	before := time.Duration(w.leaseExpiry.Swap(int64(expiry)))
+	if now >= expiry {
+		return
+	}
+	w.leasedVersion = enforced
+	w.stale.Store(false)
+	if now >= before {
+		w.notify()
+	}
+}
+
+// checkLease reports whether the node must send its clients away for lack of a lease. paused says that this process has
+// just resumed.
+func (w *Watcher) checkLease(now time.Duration, paused bool) (expired bool) {
+	w.renewLease()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.checkedAt = now
+	if w.enforcedVersion() == 0 { // a node without metadata is still starting, and knows no key
+		w.graceUntil = now + keylease.Duration
+	} else if paused && !w.stale.Load() {
+		w.graceUntil = max(w.graceUntil, now+resumeGrace)
+	}
+	if w.HasLease() || now < w.graceUntil {
+		return false
+	}
+	if !w.stale.Load() {
+		w.stale.Store(true)
+		w.notify()
+	}
+	return true
+}
+
+// hasOlderPeer reports whether a peer runs a release that neither grants leases nor waits for them when it revokes.
+func (w *Watcher) hasOlderPeer() bool {
+	return slices.ContainsFunc(w.cfg.Network.Peers(), func(id api.NodeID) bool {
+		return w.runsBelow(id, api.FeatureKeyLeases)
+	})
+}
+
+// runsBelow reports whether a peer's program is known not to support a feature.
+func (w *Watcher) runsBelow(id api.NodeID, level api.ProgramLevel) bool {
+	supported := w.cfg.Network.NodeLevel(id).Level
+	return supported != 0 && supported < level
+}
+
+// renewBySetZeroLocked applies the rule on which older peers rely: only the leader or a majority of set 0 confirms.
+func (w *Watcher) renewBySetZeroLocked(enforced uint64, now time.Duration) {
+	w.lease.Confirm(w.currentAt)
+	w.lease.ConfirmByMajority(w.cfg.Meta.Table().Set(api.ControllerSet).Replicas, func(id api.NodeID) (time.Duration, bool) {
+		if id == w.cfg.Self {
+			return now, true
+		}
+		r, ok := w.reports[id]
+		return r.askedAt, ok && r.version <= enforced
+	})
+}

@@ -1,0 +1,118 @@
+package contact
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/internal/base/wake"
+	"github.com/opencmq/cmq/internal/cluster/contact/keylease"
+)
+
+const (
+	// reachTimeout is how long a revocation tries to reach a majority of every set. Together with keylease.Duration, it
+	// is shorter than the timeout of a client's request.
+	reachTimeout = 4 * time.Second
+	// firstAckWait is the pause before a revocation is announced again. It doubles up to checkInterval.
+	firstAckWait = 2 * time.Millisecond
+	// unreportedDelay is how long a node that sends no reports (before release 0.4.0) needs to learn of a change.
+	unreportedDelay = time.Second
+)
+
+// Enforce returns nil when no node of this cluster serves clients by metadata that is older than version. Otherwise the
+// error names the sets and nodes that may still do so.
+func (w *Watcher) Enforce(ctx context.Context, version uint64) error {
+	var nodes []api.NodeID
+	for _, n := range w.cfg.Meta.Table().Nodes() {
+		nodes = append(nodes, n.ID)
+	}
+	var mu sync.Mutex // guards revocation
+	revocation, began := keylease.NewRevocation(version, nodes), w.realTime.Mono()
+	acked := make(chan struct{}, 1)
+	for wait := firstAckWait; ; wait = min(2*wait, checkInterval) {
+		sets, now := w.cfg.Meta.Table().Sets(), w.realTime.Mono()
+		mu.Lock()
+		complete, missing, unreached := revocation.Complete(sets, now), revocation.Missing(), revocation.Unreached(sets)
+		mu.Unlock()
+		if complete {
+			return nil
+		}
+		if ctx.Err() != nil || (len(unreached) > 0 && now-began >= reachTimeout) {
+			return notEnforced(missing, unreached)
+		}
+		for _, id := range missing {
+			w.announce(id, version, now-began, func(a keylease.Ack) {
+				if w.hasOlderPeer() {
+					a.Uptime = 0 // nodes renew through set 0, of which no node keeps a record
+				}
+				mu.Lock()
+				defer mu.Unlock()
+				revocation.Receive(id, a, w.realTime.Mono())
+				if len(revocation.Missing()) == 0 {
+					wake.Signal(acked)
+				}
+			})
+		}
+		clock.Wait(ctx, w.realTime, wait, acked)
+	}
+}
+
+// announce tells a node of a revocation of the given age, and calls done if the node answers.
+func (w *Watcher) announce(id api.NodeID, version uint64, age time.Duration, done func(keylease.Ack)) {
+	if id == w.cfg.Self {
+		done(w.acknowledge(version))
+		return
+	}
+	via := id
+	if !w.answers(id) {
+		via = w.Relay(id)
+	}
+	switch {
+	case via == 0:
+	case w.runsBelow(id, api.FeatureContactReports):
+		if age >= unreportedDelay && via == id {
+			done(keylease.Ack{Version: version})
+		}
+	default:
+		w.cfg.Network.StartControl(via, encodeAnnouncement(id, version), time.Time{}, func(response []byte, err error) {
+			r, ok := decodeReport(response)
+			switch {
+			case !ok || err != nil:
+			case r.node == id:
+				done(r.ack)
+			case r.node == 0 && via == id: // release 0.4.0
+				done(keylease.Ack{Version: r.version})
+			}
+		}, nil)
+	}
+}
+
+// acknowledge answers an announcement with this node's progress, and makes the node fetch and store the version.
+func (w *Watcher) acknowledge(version uint64) keylease.Ack {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.cfg.Copy.Expedite(version)
+	wake.Signal(w.behind)
+	return w.lease.Acknowledge(version, min(w.enforcedVersion(), w.cfg.Copy.Version()), w.realTime.Mono())
+}
+
+func notEnforced(missing []api.NodeID, unreached []api.SetID) error {
+	if len(unreached) == 0 {
+		return api.Errorf("the request ended before node %s had confirmed it", listIDs(missing))
+	}
+	return api.Errorf("it has not reached a majority of replica set %s, because node %s did not confirm it. Nodes that are "+
+		"cut off allow the old access until they are reconnected or stopped; see: cmq cluster status",
+		listIDs(unreached), listIDs(missing))
+}
+
+func listIDs[T api.NodeID | api.SetID](ids []T) string {
+	var numbers []string
+	for _, id := range ids {
+		numbers = append(numbers, fmt.Sprint(uint64(id)))
+	}
+	return strings.Join(numbers, ", ")
+}
