@@ -31,6 +31,7 @@ func (o Outcome) String() string {
 //	nil, ErrKeysIgnored                              Stored
 //	ErrSiteDown                                      NotStored
 //	*Error with Code 6000 (the server failed)        Unknown
+//	*Error 6040 (10750) of Confirm                   Unknown
 //	any other *Error                                 NotStored
 //	*TransportError with Sent                        Unknown
 //	*TransportError without Sent                     NotStored
@@ -57,7 +58,7 @@ func OutcomeOf(err error) Outcome {
 		return several.Outcome
 	case errors.As(err, &batch), errors.As(err, &confirm) && confirm.partial:
 		return Unknown
-	case errors.As(err, new(*CredentialsError)):
+	case confirm != nil, errors.As(err, new(*CredentialsError)):
 		return NotStored
 	case errors.As(err, &broken):
 		if broken.Sent {
@@ -65,7 +66,7 @@ func OutcomeOf(err error) Outcome {
 		}
 		return NotStored
 	case errors.As(err, &refused):
-		if refused.Code == codeServerFailed && !otherSiteMayServe(refused) {
+		if refused.Is(errConfirmFailed) || (refused.Code == codeServerFailed && !otherSiteMayServe(refused)) {
 			return Unknown
 		}
 		return NotStored
@@ -78,6 +79,9 @@ func OutcomeOf(err error) Outcome {
 // codeServerFailed is the code of errors that are not the caller's fault. If the service knows that it has executed nothing, it uses
 // another code, except when it needs the other site.
 const codeServerFailed = 6000
+
+// errConfirmFailed replaces codeServerFailed for ConfirmTransaction, if the response lists no messages.
+var errConfirmFailed = &Error{Code: 6040, Module: 10750}
 
 // Temporary reports whether the same request may succeed later: the service was unreachable, failed, was overloaded or was full. The
 // errors of a lost producer session are not temporary.

@@ -2,13 +2,12 @@ package api
 
 import (
 	"context"
-	"errors"
 	"time"
 )
 
 // ErrExpired answers a request that was not carried out because Request.Expires had passed. It may be sent again with a later expiry
 // time.
-var ErrExpired = errors.New("the request took too long to reach the leader, and was not carried out")
+var ErrExpired = newOutcome(EffectNone, "the request took too long to reach the leader, and was not carried out")
 
 // CanExpire reports whether the request gets an expiry time when it is sent to another node. That holds for every change that a
 // client or an operator can ask for. The other changes carry versions or numbers with which the leader recognizes a late duplicate.

@@ -179,6 +179,10 @@ func (r Request) Repeatable() bool {
 		return c.Session.ID != 0 || allHaveDedupIDs(c.Attributes)
 	case *Publish:
 		return c.FIFO
+	case *Receive: // a repetition would find the message locked by the first attempt
+		if c.At != (Span{}) {
+			return false
+		}
 	}
 	return kinds[r.Call.Kind()].repeatable
 }

@@ -27,7 +27,8 @@ type Error struct {
 const FeatureErrorReasons = SharedLevel(Level5)
 
 func entry(code, module int, reason, format string, args ...any) *Error {
-	return &Error{Code: code, Module: module, Reason: reason, Phrase: Phrasef(format, args...)}
+	effect := EffectOfNumbers(code, module)
+	return &Error{Code: code, Module: module, Reason: reason, Phrase: Phrasef(format, args...), Effect: effect}
 }
 
 // Error is the JSON field "message": "(module)text".

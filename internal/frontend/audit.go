@@ -130,7 +130,7 @@ func (n *AuditBuffer) recordJoined(record api.AuditCount, call api.Call, done fu
 func (n *AuditBuffer) recordOutcome(record api.AuditCount, done func(*api.Reply, error)) func(*api.Reply, error) {
 	return func(reply *api.Reply, err error) {
 		var refusal *api.Error
-		if errors.As(err, &refusal) {
+		if errors.As(err, &refusal) && api.EffectOf(err) == api.EffectNone {
 			record.Refusal = refusal.Text
 			n.RecordRefusal(record)
 		} else {

@@ -16,9 +16,15 @@ var (
 // Refusal converts err, which the Backend returned for the action, to the API error for the client. internal is true if the failure
 // was not the client's fault and should be logged.
 //
+// A request that had or may have had an effect gets the action's failure, or the error of its producer session. Both tell
+// the client that the request may have been applied.
+//
 // An overloaded server answers 4420, with the cause if it is known, which makes clients retry. A server that cannot reach the responsible node
 // answers ErrTryAnotherNode, which a front end may also signal in its own protocol, for example with HTTP status 503.
 func Refusal(action Action, err error) (refusal *api.Error, internal bool) {
+	if api.EffectOf(err) != api.EffectNone && !errors.Is(err, api.ErrSession) && !errors.Is(err, api.ErrRequestOld) {
+		return actions[action].failure, true
+	}
 	if errors.As(err, &refusal) {
 		return refusal, false
 	}

@@ -109,7 +109,9 @@ func (b *Backend) Resend(ctx context.Context, t Target, r Resend) (Resent, error
 	ctx, cancel := clock.WithTimeout(context.WithoutCancel(ctx), b.clock, lookupTimeout) // the lock must end even if the client has left
 	defer cancel()
 	if err != nil {
-		original.unlock(ctx)
+		if original.unlock(ctx) != nil {
+			err = api.AfterChange(err)
+		}
 		return Resent{}, err
 	}
 	result := Resent{ID: reply.IDs[0], Source: m.Source.Queue, To: b.SourceName(t, m.Source.Queue)}

@@ -39,10 +39,11 @@ func (d *deadLetter) lock(ctx context.Context) error {
 }
 
 // unlock undoes lock. If that fails, the lock expires.
-func (d *deadLetter) unlock(ctx context.Context) {
+func (d *deadLetter) unlock(ctx context.Context) (err error) {
 	if d.handles != nil {
-		_, _ = d.to.Follow(ctx, api.Request{Shard: d.shard, Call: &api.Release{Handles: d.handles}, By: d.by})
+		_, err = d.to.Follow(ctx, api.Request{Shard: d.shard, Call: &api.Release{Handles: d.handles}, By: d.by})
 	}
+	return err
 }
 
 // remove deletes the dead letter, whose copy has this id. It reports whether the dead letter was still there.

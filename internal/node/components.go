@@ -139,11 +139,12 @@ func (n *Node) buildRouter() {
 		controllers = append(controllers, n.opt.Nodes[i].ID)
 	}
 	n.router = route.New(route.Config{
-		Node: n.opt.ID, Meta: routerMeta{n.meta, n.vault}, Local: n, Remote: n.network, Site: n.opt.Site, OtherSite: n.site.Forwarder(),
+		Node: n.opt.ID, Meta: routerMeta{n.meta, n.vault}, Remote: n.network, Site: n.opt.Site, OtherSite: n.site.Forwarder(),
 		StartControl: n.network.StartControl, Exited: n.network.Exited, ChangedResources: changedResources,
 		Leader: n.sets.Leader, Quiet: n.network.Silence, Controllers: controllers, Clock: n.clock, Logger: n.log, Slow: n.slow,
 		MetadataLost:      func() bool { return n.contact.MetadataLost() },
 		KeyRevoked:        func(id string) bool { return n.meta.Table().KeyRevoked(id) },
+		Local:             n.opt.TestServer.wrapSets(n),
 		DecryptSigningKey: n.vault.SigningKey, Relay: func(to api.NodeID) api.NodeID { return n.contact.Relay(to) },
 	})
 	n.site.Attach(n.meta, n.router)

@@ -11,6 +11,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/engine"
 	"github.com/opencmq/cmq/internal/frontend"
+	"github.com/opencmq/cmq/internal/route"
 	"github.com/opencmq/cmq/internal/site/link"
 )
 
@@ -28,6 +29,8 @@ type TestServer struct {
 	Intercept func(frontend.Unguarded) frontend.Messages
 	// InterceptLink is link.Config.Intercept.
 	InterceptLink func(link.Service, link.Handler) link.Handler
+	// InterceptSets wraps the execution of all requests at the node's replicas.
+	InterceptSets func(route.Local) route.Local
 	// SignatureClock replaces the machine's clock, with which the node compares the timestamps of clients.
 	SignatureClock func() time.Time
 	// Admin serves the admin endpoints that only a test server has.
@@ -50,6 +53,13 @@ func (t *TestServer) wrap(u frontend.Unguarded) frontend.Unguarded {
 		return u
 	}
 	return intercepted{u, t.Intercept(u)}
+}
+
+func (t *TestServer) wrapSets(sets route.Local) route.Local {
+	if t.InterceptSets == nil {
+		return sets
+	}
+	return t.InterceptSets(sets)
 }
 
 // substituteKey returns auth.Config.AnyKey.

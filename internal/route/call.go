@@ -168,13 +168,11 @@ func (c *call) run(ctx context.Context) (reply *api.Reply, err error) {
 		reply, err = c.runWithRetrier(ctx, c.r.newRetrier(q), c.dispatch)
 		return err
 	})
-	switch {
-	case err == nil:
-		return reply, nil
-	case errors.Is(c.refusal, api.ErrUnknownOutcome): // the first attempt may have been executed, and no retrier has recorded that
-		return search.Repeated(c.req, nil, err)
+	var first api.Steps
+	if c.refusal != nil { // no retrier has recorded the first attempt
+		first.Record(c.refusal)
 	}
-	return nil, err
+	return search.Conclude(first, c.req, reply, err)
 }
 
 // runWithRetrier runs the call with a retrier. If the first attempt was refused for an outdated layout, the retrier starts from that
@@ -182,7 +180,8 @@ func (c *call) run(ctx context.Context) (reply *api.Reply, err error) {
 func (c *call) runWithRetrier(ctx context.Context, t *retrier, do func(context.Context, *retrier) (*api.Reply, error)) (reply *api.Reply, err error) {
 	if layout.Outdated(c.refusal) {
 		t.q = c.queue
-		err, c.refusal = t.nextLayout(ctx, c.refusal), nil
+		t.steps.Record(c.refusal)
+		err, c.refusal = t.nextLayout(ctx), nil
 	}
 	if err == nil {
 		reply, err = do(ctx, t)

@@ -106,7 +106,7 @@ func TestRequestOutcomesUnderFaults(t *testing.T) {
 		}, deletes(0),
 			"[] <nil> [] <nil> after 0 s; 0 active, 0 locked"},
 		"delete, lost answer": {1, func(c *cluster, _ *api.Queue) { c.after = onceOf(api.KindDelete, api.ErrUnknownOutcome) }, deletes(0),
-			"[<nil> <nil>] <nil> [] set 1: the request was retried, and an earlier attempt may have succeeded: the connection or the leader was lost; the request may or may not have been carried out after 0 s; 0 active, 0 locked"},
+			"[<nil> <nil>] <nil> [] the request was retried, and an earlier attempt may have succeeded: the connection or the leader was lost; the request may or may not have been carried out after 0 s; 0 active, 0 locked"},
 		"delete, lost on its way": {1, func(c *cluster, _ *api.Queue) { c.before = onceOf(api.KindDelete, api.ErrUnknownOutcome) }, deletes(0),
 			"[<nil> <nil>] <nil> [<nil> <nil>] <nil> after 0 s; 0 active, 0 locked"},
 		"delete, unknown queue": {1, func(c *cluster, _ *api.Queue) { c.queues(none) }, deletes(7),

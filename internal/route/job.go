@@ -3,8 +3,10 @@ package route
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/route/layout"
 )
 
@@ -23,11 +25,9 @@ func (c *call) job(ctx context.Context, t *retrier, ask *api.Job) (*api.Reply, e
 	}
 	parts, err := jobParts(ctx, t, &one)
 	if err != nil {
-		if one.Spec != nil && len(parts) > 0 { // the job could not be started on every shard, so cancel it on all
+		mayHaveStarted := one.Spec != nil && api.EffectOf(t.steps.Failure(err)) != api.EffectNone
+		if mayHaveStarted && len(t.q.Shards) > 1 { // the job must not run on only some shards
 			c.r.cancelJob(ctx, t.q, ask.ID)
-		}
-		if len(parts) > 0 && (one.Spec != nil || one.State != 0) {
-			err = afterPartialSuccess(err)
 		}
 		return nil, err
 	}
@@ -90,8 +90,13 @@ func newestJob(parts []api.JobStatus) (all api.JobStatus) {
 	return all
 }
 
-// cancelJob cancels a job on all shards, and logs a warning if that fails.
+// cancelJobTimeout limits how long cancelJob delays the answer to a request that has already failed.
+const cancelJobTimeout = time.Second
+
+// cancelJob cancels a job on all shards, even if ctx has ended. It logs a warning if that fails.
 func (r *Router) cancelJob(ctx context.Context, q *api.Queue, id uint64) {
+	ctx, cancel := clock.WithTimeout(context.WithoutCancel(ctx), r.cfg.Clock, cancelJobTimeout)
+	defer cancel()
 	t := r.newRetrier(q)
 	var failed error
 	err := t.each(ctx, func(shard api.Shard) error {

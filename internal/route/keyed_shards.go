@@ -2,8 +2,6 @@ package route
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"slices"
 	"sync"
 
@@ -21,7 +19,7 @@ func checkSessions(q *api.Queue) error {
 }
 
 // storeByKey sends each message to the shard of its keys, to all shards at the same time. Each shard stores all of its messages or
-// none. If only some shards have stored theirs, the outcome of the send is unknown.
+// none.
 func (c *call) storeByKey(ctx context.Context, q *api.Queue, send *api.Send) (*api.Reply, error) {
 	parts := layout.DivideSend(q, send, c.r.turns.send(q))
 	replies, errs := make([]*api.Reply, len(parts)), make([]error, len(parts))
@@ -68,28 +66,19 @@ func (c *call) storeByKey(ctx context.Context, q *api.Queue, send *api.Send) (*a
 	return all, nil
 }
 
-// failureOfParts returns the error of a divided send, or nil if all its messages are stored. It returns a shard's own error only if
-// no shard has stored anything. If several shards fail, it prefers an error after which messages may be stored.
+// failureOfParts returns the error of a divided send, or nil if all its messages are stored.
 func failureOfParts(parts []layout.SendPart, replies []*api.Reply, errs []error) (failure error) {
-	stored := false
+	var steps api.Steps
 	for i, err := range errs {
-		switch {
-		case errors.Is(err, api.ErrUnknownOutcome):
-			return err
-		case err != nil:
-			if failure == nil || neverArrived(failure) || errors.As(failure, new(*api.Error)) {
-				failure = err
-			}
-		case len(replies[i].IDs) < len(parts[i].Indexes): // a joined send stores as many messages as fit
-			stored, failure = true, api.ErrHeapFull
-		default:
-			stored = true
+		steps.Record(err)
+		if err == nil && len(replies[i].IDs) < len(parts[i].Indexes) { // a joined send stores as many messages as fit
+			err = api.ErrHeapFull
+		}
+		if failure == nil || (err != nil && api.EffectOf(err) != api.EffectNone) { // such an error explains the most
+			failure = err
 		}
 	}
-	if stored && failure != nil {
-		return fmt.Errorf("only some shards have stored their messages: %w: %v", api.ErrUnknownOutcome, failure)
-	}
-	return failure
+	return steps.Failure(failure)
 }
 
 // repeatAttempt looks for the shard that has answered an earlier receive with the same api.Receive.Attempt, and returns that answer

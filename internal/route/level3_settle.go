@@ -38,7 +38,7 @@ func (r *Router) settleAtLevel3(ctx context.Context, by api.Caller, owner, name 
 	unlock := api.Request{Call: &api.ChangeVisibility{Handles: handles, Receipts: receipts}}
 	outcomes, err := ask(unlock.SelectHandles(refused).Call)
 	if err != nil {
-		return nil, afterPartialSuccess(err)
+		return nil, api.AfterChange(err)
 	}
 	for k, i := range refused {
 		reply.Errors[i] = cmp.Or(outcomes.Errors[k], api.ErrLockExpired)

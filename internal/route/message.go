@@ -108,7 +108,6 @@ func (c *call) onHandles(ctx context.Context, t *retrier, handles []api.Handle) 
 	if err := t.coverHandles(ctx, handles); err != nil {
 		return nil, err
 	}
-	begun := false
 	err := t.each(ctx, func(shard api.Shard) error {
 		places := handlesOfShard(shard, handles)
 		if len(places) == 0 {
@@ -122,15 +121,11 @@ func (c *call) onHandles(ctx context.Context, t *retrier, handles []api.Handle) 
 		if err != nil {
 			return err
 		}
-		begun = true
 		for i, refusal := range reply.Errors {
 			all.Errors[places[i]] = refusal
 		}
 		return nil
 	})
-	if begun {
-		err = afterPartialSuccess(err)
-	}
 	return all, err
 }
 
@@ -200,18 +195,4 @@ func checkAnswerCount(set api.SetID, req api.Request, reply *api.Reply) error {
 		return nil
 	}
 	return fmt.Errorf("set %d returned %d results for %d receipt handles", set, len(reply.Errors), len(*handles))
-}
-
-// afterPartialSuccess converts the error of a step that follows successful steps. An error that means "nothing was done" would be
-// false for the whole request, so it becomes api.ErrUnknownOutcome.
-func afterPartialSuccess(err error) error {
-	if neverArrived(err) {
-		return fmt.Errorf("only a part of the request was carried out: %w: %v", api.ErrUnknownOutcome, err)
-	}
-	return err
-}
-
-// neverArrived reports whether the error says that no leader has accepted the request.
-func neverArrived(err error) bool {
-	return errors.Is(err, api.ErrNoContact) || errors.Is(err, api.ErrBusy) || errors.Is(err, api.ErrSiteDown) || errors.Is(err, api.ErrExpired)
 }

@@ -156,7 +156,7 @@ func (v *pollGroup) watch(t *retrier, at place) {
 		t.q = q
 		reply, err := t.ask(v.ctx, shard, api.Request{Call: &api.Watch{Wait: watchWait}})
 		if layout.Outdated(err) {
-			if err = t.nextLayout(v.ctx, err); err == nil {
+			if err = t.nextLayout(v.ctx); err == nil {
 				continue
 			}
 		}

@@ -129,7 +129,10 @@ func (r *Router) notifyShards(ctx context.Context, kind api.Kind, q *api.Queue) 
 	if err == nil && kind == api.KindSetShard {
 		err = r.notifyAddedShards(ctx, q)
 	}
-	return afterPartialSuccess(err)
+	if errors.Is(err, api.ErrQueueNotExist) { // nothing remains of the change to a deleted queue
+		return err
+	}
+	return api.AfterChange(err)
 }
 
 // notifyAddedShards sends the attributes of q to the shards that a relocation adds to it. The relocation may have read the attributes

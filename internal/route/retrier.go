@@ -19,10 +19,10 @@ const refreshTimeout = time.Second
 // functions that it repeats return api.ErrMoved or api.ErrSealed to ask for another layout; the retrier never passes these errors
 // on.
 type retrier struct {
-	r              *Router
-	q              *api.Queue // the current layout
-	retry          layout.Retry
-	outcomeUnknown bool // an attempt under an earlier layout may have been executed
+	r     *Router
+	q     *api.Queue // the current layout
+	retry layout.Retry
+	steps api.Steps // of all calls to shards; calls that make changes must not be concurrent
 }
 
 func (r *Router) newRetrier(q *api.Queue) *retrier {
@@ -44,7 +44,7 @@ func (t *retrier) repeat(ctx context.Context, step func() error) error {
 		if !layout.Outdated(err) {
 			return err
 		}
-		if err := t.nextLayout(ctx, err); err != nil {
+		if err := t.nextLayout(ctx); err != nil {
 			return err
 		}
 	}
@@ -88,8 +88,7 @@ func (t *retrier) eachBy(ctx context.Context, order func(a, b api.Shard) int, vi
 
 // nextLayout handles a refusal for an outdated layout. It backs off if necessary, and returns when the request should be tried again
 // with t.q.
-func (t *retrier) nextLayout(ctx context.Context, refusal error) error {
-	t.outcomeUnknown = t.outcomeUnknown || errors.Is(refusal, api.ErrUnknownOutcome)
+func (t *retrier) nextLayout(ctx context.Context) error {
 	step := t.retry.Refused(t.r.cfg.Meta.Table(), t.q, clock.Instant(t.r.cfg.Clock))
 	switch {
 	case step.Err != nil:
@@ -110,15 +109,16 @@ func (t *retrier) nextLayout(ctx context.Context, refusal error) error {
 	return nil
 }
 
-// settle returns the final answer to the request. It accounts for an earlier attempt whose outcome is unknown.
+// settle returns the final answer to the request. It accounts for all earlier attempts and shards.
 func (t *retrier) settle(req api.Request, reply *api.Reply, err error) (*api.Reply, error) {
-	if t.outcomeUnknown {
-		return search.Repeated(req, reply, err)
-	}
-	if err != nil {
-		return nil, err
-	}
-	return reply, nil
+	return search.Conclude(t.steps, req, reply, err)
+}
+
+// do executes one step of the request, and returns a refusal as an error.
+func (t *retrier) do(ctx context.Context, set api.SetID, req api.Request) (*api.Reply, error) {
+	reply, err := t.r.Do(ctx, set, req)
+	t.steps.RecordCall(req, reply, err)
+	return refusalToError(reply, err)
 }
 
 // ask executes a request at one shard of the queue and returns a refusal as an error. It fills in req.Shard and req.Epoch. If the
@@ -126,7 +126,7 @@ func (t *retrier) settle(req api.Request, reply *api.Reply, err error) (*api.Rep
 func (t *retrier) ask(ctx context.Context, shard api.Shard, req api.Request) (*api.Reply, error) {
 	req.Shard, req.Epoch = shard.ID, layout.EpochFor(t.q, req.Call)
 	began := clock.Instant(t.r.cfg.Clock)
-	reply, err := refusalToError(t.r.Do(ctx, shard.Set, req))
+	reply, err := t.do(ctx, shard.Set, req)
 	if !errors.Is(err, api.ErrQueueNotExist) {
 		return reply, err
 	}
@@ -137,7 +137,7 @@ func (t *retrier) ask(ctx context.Context, shard api.Shard, req api.Request) (*a
 	if err != nil {
 		return nil, err
 	}
-	return refusalToError(t.r.Do(ctx, shard.Set, req.WithWait(req.Wait()-clock.Since(t.r.cfg.Clock, began))))
+	return t.do(ctx, shard.Set, req.WithWait(req.Wait()-clock.Since(t.r.cfg.Clock, began)))
 }
 
 // verifyLayout synchronizes the table, and returns the queue if the table has the retrier's layout. Only then is it significant that
@@ -162,7 +162,7 @@ func (t *retrier) atTopic(ctx context.Context, req api.Request) (reply *api.Repl
 	wait, began := req.Wait(), clock.Instant(t.r.cfg.Clock)
 	err = t.repeat(ctx, func() error {
 		set := t.q.Shards[0].Set
-		reply, err = refusalToError(t.r.Do(ctx, set, req))
+		reply, err = t.do(ctx, set, req)
 		if err == nil {
 			return checkAnswerCount(set, req, reply)
 		}

@@ -3,7 +3,6 @@ package route
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -15,20 +14,15 @@ const rewindTries = 3
 
 // clear drops the messages of every shard.
 func (c *call) clear(ctx context.Context, t *retrier) (*api.Reply, error) {
-	begun := false
 	err := t.each(ctx, func(shard api.Shard) error {
 		_, err := t.ask(ctx, shard, c.req)
-		begun = begun || err == nil
 		return err
 	})
-	if begun {
-		err = afterPartialSuccess(err)
-	}
 	return &api.Reply{}, err
 }
 
 // rewind rewinds all shards, or none if the time is invalid. A shard refuses a time after its oldest message, so the shard with the
-// oldest message of the queue goes first and decides. If a further shard fails, the outcome is reported as unknown.
+// oldest message of the queue goes first and decides.
 func (c *call) rewind(ctx context.Context, t *retrier, to time.Time) (*api.Reply, error) {
 	var first api.Shard
 	err := t.repeat(ctx, func() (err error) {
@@ -46,10 +40,7 @@ func (c *call) rewind(ctx context.Context, t *retrier, to time.Time) (*api.Reply
 		}
 		return c.rewindToo(ctx, t, shard, to)
 	})
-	if errors.As(err, new(*api.Error)) && !errors.Is(err, api.ErrQueueNotExist) {
-		err = fmt.Errorf("only some shards of the queue were rewound: %w: %v", api.ErrUnknownOutcome, err)
-	}
-	return &api.Reply{}, afterPartialSuccess(err)
+	return &api.Reply{}, err
 }
 
 // oldestShard returns the shard with the oldest undeleted message.

@@ -43,8 +43,10 @@ func (r *Router) notifySubscription(ctx context.Context, kind api.Kind, t *api.T
 	switch {
 	case errors.Is(err, api.ErrQueueNotExist):
 		return api.ErrSubscriptionNotExist
+	case kind == api.KindDropShard && errors.Is(err, api.ErrSiteBehind):
+		return nil // only a mirror is left, which the controller drops later
 	case err != nil:
-		return afterPartialSuccess(err)
+		return api.AfterChange(err)
 	}
 	if err := r.cfg.Meta.Done(ctx, s.ID.Shard(), s.Version); err != nil {
 		r.log.Info("the subscription's shard is ready, but the controller (the leader of replica set 0) could not be notified of that", "subscription", s.Name, "set", uint64(retry.q.Shards[0].Set), "err", err)
@@ -147,7 +149,7 @@ func (r *Router) UnsubscribeIf(ctx context.Context, owner, topic, name string, c
 // dropSubscriptionShard drops the shard of a deleted subscription.
 func (r *Router) dropSubscriptionShard(ctx context.Context, t *api.Topic, s *api.Subscription) error {
 	err := r.notifySubscription(ctx, api.KindDropShard, t, s)
-	if errors.Is(err, api.ErrSubscriptionNotExist) || errors.Is(err, api.ErrSiteBehind) { // only a mirror is left, which the controller drops later
+	if errors.Is(err, api.ErrSubscriptionNotExist) {
 		return nil
 	}
 	return err

@@ -30,9 +30,6 @@ func (c *call) decide(ctx context.Context, t *retrier, decisions []api.Decision)
 	}
 	order := func(a, b api.Shard) int { return cmp.Compare(likely[b.Set], likely[a.Set]) }
 	err := t.eachBy(ctx, order, func(shard api.Shard) error { return c.decideAt(ctx, t, shard, decisions, all.Errors) })
-	if slices.Contains(all.Errors, nil) {
-		err = afterPartialSuccess(err)
-	}
 	return all, err
 }
 

@@ -56,16 +56,21 @@ const (
 	// These are outcomeBusy with a cause, from busyCauseLevel on.
 	outcomeSaturated
 	outcomeBacklog
+	outcomePartial // from the same level on
 )
 
 // busyCauseLevel is the level of the first release that can decode the cause of api.ErrBusy.
 const busyCauseLevel = api.SharedLevel(api.Level5)
 
-// errorForPeer removes the cause from api.ErrBusy while a node of either site may be unable to decode it.
+// errorForPeer removes the cause from api.ErrBusy, and reports a partial effect as unknown, while a node of either
+// site may be unable to decode these.
 func errorForPeer(err error, sharedLevel func() api.SharedLevel) error {
 	hasCause := errors.Is(err, flow.ErrSaturated) || errors.Is(err, flow.ErrBacklog)
 	if hasCause && sharedLevel() < busyCauseLevel {
 		return api.ErrBusy
+	}
+	if errors.Is(err, api.ErrPartial) && sharedLevel() < busyCauseLevel {
+		return api.ErrUnknownOutcome
 	}
 	return err
 }
@@ -83,6 +88,7 @@ func answerVersion(request byte, reply *api.Reply, sharedLevel func() api.Shared
 var outcomes = [...]error{
 	outcomeDropped: api.ErrDropped, outcomeUnknown: api.ErrUnknownOutcome, outcomeBusy: api.ErrBusy, outcomeStopping: api.ErrStopping,
 	outcomeExpired: api.ErrExpired, outcomeSaturated: flow.ErrSaturated, outcomeBacklog: flow.ErrBacklog,
+	outcomePartial: api.ErrPartial,
 }
 
 var errCodec = errors.New("a request or reply from another node cannot be parsed")
@@ -336,6 +342,14 @@ func refusal(f *codec.Form, e **api.Error) {
 		codec.Int(f, &(*e).Code)
 		codec.Int(f, &(*e).Module)
 		f.Text(&(*e).Text)
+		inferEffect(f, *e)
+	}
+}
+
+// inferEffect gives a decoded error the effect of its numbers. In versionReasons, the sender's value replaces it.
+func inferEffect(f *codec.Form, e *api.Error) {
+	if !f.Writes {
+		e.Effect = api.EffectOfNumbers(e.Code, e.Module)
 	}
 }
 

@@ -268,6 +268,7 @@ func error01(f *codec.Form, e **api.Error) {
 	if codec.Optional(f, e) {
 		codec.Varint(f, &(*e).Code)
 		codec.Varint(f, &(*e).Module)
+		inferEffect(f, *e)
 		text32(f, &(*e).Text)
 	}
 }

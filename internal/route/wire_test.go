@@ -88,6 +88,7 @@ func (next *values) fill(v reflect.Value) {
 		for _, field := range []any{&e.Code, &e.Module, &e.Text} {
 			next.fill(reflect.ValueOf(field).Elem())
 		}
+		e.Effect = api.EffectOfNumbers(e.Code, e.Module)
 		return
 	}
 	next.n++

@@ -225,13 +225,12 @@ func (k *call) settle(settled *api.Reply, err error, st *replyStamp) {
 // failedAnswer classifies an error: Fail if the request was certainly not applied, and Info if the outcome is unknown.
 func failedAnswer(err error) answer {
 	switch {
-	case errors.Is(err, api.ErrUnknownOutcome): // also if it is the final error of a search that found no leader
-	case errors.Is(err, api.ErrNoContact) || errors.Is(err, api.ErrBusy) || errors.Is(err, api.ErrExpired):
-		return answer{outcome: check.Fail}
+	case api.EffectOf(err) != api.EffectNone, errors.Is(err, api.ErrUnknownOutcome): // the latter is a lost receive
+		return answer{outcome: check.Info}
 	case errors.Is(err, api.ErrSiteDown):
 		return answer{reply: &api.Reply{Err: api.ErrSiteDown}, outcome: check.Fail}
 	}
-	return answer{outcome: check.Info}
+	return answer{outcome: check.Fail}
 }
 
 func (k *call) end(a answer) {

@@ -23,14 +23,13 @@ type queueRequest struct {
 	done     func(answer)
 	onRetry  func() // see call.onRetry
 
-	layout         *api.Queue
-	retry          layout.Retry
-	calls          []*call // in flight
-	round          int     // answers to calls of an earlier round are ignored
-	outcomeUnknown bool    // an attempt whose reply was lost may have been applied
-	partlyApplied  bool    // one of several shards has applied the call
-	decided        []bool  // for a Decide: the decisions that some shard has applied
-	ended          bool
+	layout  *api.Queue
+	retry   layout.Retry
+	calls   []*call // in flight
+	round   int     // answers to calls of an earlier round are ignored
+	steps   api.Steps
+	decided []bool // for a Decide: the decisions that some shard has applied
+	ended   bool
 }
 
 // ask sends a call to the actor's queue and passes the result to done, at the latest after the timeout.
@@ -109,7 +108,9 @@ func (e *queueRequest) callShard(s api.Shard, req api.Request, then func(answer)
 			then(ans)
 			return
 		}
-		e.outcomeUnknown = e.outcomeUnknown || k.outcomeUnknown()
+		if k.outcomeUnknown() && e.apiCall.Kind() != api.KindReceive { // see end
+			e.steps.Record(api.ErrUnknownOutcome)
+		}
 		e.reroute()
 	})
 	k.onRetry = func() {
@@ -179,12 +180,12 @@ func (e *queueRequest) end(ans answer) {
 	}
 	e.ended = true
 	e.cancelCalls()
-	if e.outcomeUnknown && ans.outcome == check.OK {
-		if _, err := search.Repeated(api.Request{Call: e.apiCall}, ans.reply, nil); err != nil {
+	if ans.outcome == check.OK {
+		if _, err := search.Conclude(e.steps, api.Request{Call: e.apiCall}, ans.reply, nil); err != nil {
 			ans = failedAnswer(err)
 		}
 	}
-	if ans.outcome == check.Fail && (e.partlyApplied || e.outcomeUnknown && e.apiCall.Kind() != api.KindReceive) {
+	if ans.outcome == check.Fail && api.EffectOf(e.steps.Failure(api.ErrDropped)) != api.EffectNone {
 		ans = answer{outcome: check.Info}
 	}
 	e.failed = ans.outcome != check.OK
@@ -273,7 +274,7 @@ func (e *queueRequest) callAllShards(shards []api.Shard, sum *api.Reply) {
 			e.end(ans)
 			return
 		}
-		e.partlyApplied = e.partlyApplied || e.apiCall.Kind().Logged()
+		e.steps.RecordCall(api.Request{Call: e.apiCall}, ans.reply, nil)
 		sum = e.mergeReply(sum, ans.reply)
 		if len(shards) > 1 {
 			e.callAllShards(shards[1:], sum)

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/xml"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -51,6 +52,9 @@ type Response map[string]string
 
 // Refused reports whether the response is an error that the request has caused.
 func (r Response) Refused() bool { return r["Error.Code"] != "" }
+
+// ErrUnavailable is the failure with which the server says that the request had no effect.
+var ErrUnavailable = errors.New("503 Service Unavailable")
 
 // Call sends a signed request. params are names and values in turn. A refusal is a Response; a failure of the server is an error.
 func (c Client) Call(ctx context.Context, service, action string, params ...string) (Response, error) {
@@ -126,6 +130,9 @@ func (c Client) send(request *http.Request) (Response, error) {
 	reply, body, err := c.do(request)
 	if err != nil {
 		return nil, err
+	}
+	if reply.StatusCode == http.StatusServiceUnavailable {
+		return nil, fmt.Errorf("%w: %s", ErrUnavailable, body)
 	}
 	if reply.StatusCode >= http.StatusInternalServerError {
 		return nil, fmt.Errorf("%s: %s", reply.Status, body)

@@ -131,13 +131,15 @@ func (v *pageRequest) setQueue(q *queueHead) error {
 	}
 	return f.review(q.Name, command, func() error {
 		return v.authorizedCall(frontend.SetQueueAttributes, q.Name, func(ctx context.Context, to frontend.Target) error {
+			var steps api.Steps
 			if unbinds {
 				if err := v.authorizedCall(frontend.UnbindDeadLetterQueue, q.Name, v.config.Backend.UnbindDeadLetter); err != nil {
 					return err
 				}
+				steps.Record(nil)
 			}
 			if _, err := v.config.Backend.SetQueueAttributes(ctx, to, settings); err != nil {
-				return err
+				return steps.Failure(err)
 			}
 			return v.redirectDone("changed", "queue/"+q.Name+"/settings")
 		})

@@ -76,10 +76,14 @@ func bindPostWithQuery[Request, Response any](
 			writeError(w, err)
 			return
 		}
-		response, err := handler(adminapi.WithWarnings(r.Context(), w.Header()), declaredParams(&e.Route, r), request)
+		ctx, failure := api.Track(adminapi.WithWarnings(r.Context(), w.Header()))
+		response, err := handler(ctx, declaredParams(&e.Route, r), request)
 		s.auth.auditForbidden(r.Context(), &e.Route, err)
 		for _, text := range w.Header().Values(adminapi.WarningHeader) {
 			s.node.Log.Warn("an operator was warned", "warning", text)
+		}
+		if err != nil { // the code of the last step tells programs how to continue; the text and the effect cover all steps
+			err = adminapi.Wrap(adminapi.ResponseCode(err), failure(err))
 		}
 		writeResponse(w, r, &e.Route, response, err)
 	}})

@@ -16,6 +16,9 @@ import (
 // CodeHeader carries the Code of an error response. It is a header because the status and the body, a line of text, are released.
 const CodeHeader = "Cmq-Error-Code"
 
+// EffectHeader carries the api.Effect of an error response.
+const EffectHeader = "Cmq-Effect"
+
 // Code identifies the kind of an error for programs. The text of an error is for people, and may change.
 type Code string
 
@@ -89,6 +92,7 @@ type Error struct {
 	Code    Code
 	Status  int
 	Message string // the body of the response
+	Effect  api.Effect
 
 	// Details has the phrase of Message, and the reason and retry time of its cause, but no numbers. It is nil in a
 	// response without DetailsHeader.
@@ -96,6 +100,9 @@ type Error struct {
 }
 
 func (e *Error) Error() string { return e.Message }
+
+// RequestEffect implements api.EffectReporter.
+func (e *Error) RequestEffect() api.Effect { return e.Effect }
 
 // Wording implements api.Worded.
 func (e *Error) Wording() api.Phrase {
@@ -110,7 +117,8 @@ func Errorf(code Code, format string, args ...any) error {
 	return Wrap(code, api.Errorf(format, args...))
 }
 
-// Wrap returns an *Error with the message and the details of err.
+// Wrap returns an *Error with the message and the details of err. If err states no effect, a status below 500 makes
+// it a refusal, which has none.
 func Wrap(code Code, err error) *Error {
 	details := &api.Error{Phrase: api.PhraseOf(err)}
 	cause, _ := errors.AsType[*api.Error](err)
@@ -118,9 +126,13 @@ func Wrap(code Code, err error) *Error {
 		cause = inner.Details
 	}
 	if cause != nil {
-		details.Reason, details.RetryAfter, details.Effect = cause.Reason, cause.RetryAfter, cause.Effect
+		details.Reason, details.RetryAfter = cause.Reason, cause.RetryAfter
 	}
-	return &Error{Code: code, Status: code.Status(), Message: err.Error(), Details: details}
+	effect, stated := api.StatedEffect(err)
+	if !stated && code.Status() < http.StatusInternalServerError {
+		effect = api.EffectNone
+	}
+	return &Error{Code: code, Status: code.Status(), Message: err.Error(), Effect: effect, Details: details}
 }
 
 // DetailsHeader carries Error.Details, in Base64 of: text | api.Error.ReasonFields. Only cmq's own programs read it.
@@ -137,6 +149,7 @@ func detailsFields(f *codec.Form, e *api.Error) {
 // SetHeaders sets the headers from which ParseError restores a result of Wrap.
 func (e *Error) SetHeaders(header http.Header) {
 	header.Set(CodeHeader, string(e.Code))
+	header.Set(EffectHeader, e.Effect.String())
 	if details := codec.Append(nil, detailsFields, e.Details); len(details) <= maxDetailsBytes {
 		header.Set(DetailsHeader, base64.StdEncoding.EncodeToString(details))
 	}
@@ -167,6 +180,11 @@ func ResponseCode(err error) Code {
 // ParseError returns the error that a response stands for.
 func ParseError(status int, header http.Header, body []byte) *Error {
 	e := &Error{Code: Code(header.Get(CodeHeader)), Status: status, Message: cmp.Or(strings.TrimSpace(string(body)), http.StatusText(status))}
+	for _, effect := range []api.Effect{api.EffectNone, api.EffectPartial} {
+		if header.Get(EffectHeader) == effect.String() {
+			e.Effect = effect
+		}
+	}
 	if e.Code == "" {
 		e.Code = inferCode(status, e.Message)
 	}

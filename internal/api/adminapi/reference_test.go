@@ -73,6 +73,7 @@ and rules for these metrics have an empty 'metric', and the history omits their 
 | 'Cmq-Warning' | A warning about a successful change, for example that the other site does not have it yet. It may be repeated. |
 | 'Cmq-Error-Code' | The code of an error. |
 | 'Cmq-Error-Details' | The arguments of an error, in an internal format. |
+| 'Cmq-Effect' | Whether a failed request has changed anything: 'none', 'partial' or 'unknown'. If it is missing, assume 'unknown'. |
 
 ## Errors
 

@@ -208,6 +208,7 @@ func (m *Meta) Commit(ctx context.Context, c meta.Command) (*api.Reply, error) {
 		c = &meta.WithActor{Actor: by, Command: c}
 	}
 	reply, err := m.do(ctx, meta.Encode(c))
+	recordCommand(ctx, c, err)
 	if err != nil {
 		return nil, err
 	}
@@ -218,6 +219,17 @@ func (m *Meta) Commit(ctx context.Context, c meta.Command) (*api.Reply, error) {
 		_ = m.fetch(ctx)
 	}
 	return reply, nil
+}
+
+// recordCommand calls api.RecordStep, except for the commands that a node adds to a request on its own.
+func recordCommand(ctx context.Context, c meta.Command, err error) {
+	switch c := c.(type) {
+	case *meta.WithActor:
+		recordCommand(ctx, c.Command, err)
+	case *meta.RecordRequests, *meta.CreateSigningKey:
+	default:
+		api.RecordStep(ctx, err)
+	}
 }
 
 // changeQueue executes a queue command and returns the resulting queue.

@@ -45,6 +45,7 @@ func (m *Meta) revoke(ctx context.Context, c meta.Command) (*api.Reply, error) {
 
 // runAtOwner executes a change of the global metadata at the site that owns it.
 func (m *Meta) runAtOwner(ctx context.Context, c meta.Command) (*api.Reply, error) {
+	var steps api.Steps
 	for range maxOwnerAttempts {
 		deleted, run := m.Table().DeletedBy(c), m.runAsOwner
 		if m.Table().IsMetadataFollower() {
@@ -55,13 +56,14 @@ func (m *Meta) runAtOwner(ctx context.Context, c meta.Command) (*api.Reply, erro
 		// again now, so repeat the deletion.
 		restored := err == nil && deleted != 0 && m.Table().DeletedBy(c) == deleted
 		if !restored && !errors.Is(err, api.ErrOtherSite) {
-			return reply, err
+			return reply, steps.Failure(err)
 		}
+		steps.Record(err)
 		if err := m.Sync(ctx); err != nil {
-			return nil, api.ErrSiteDown // whatever the error is, the change was not made
+			break
 		}
 	}
-	return nil, api.ErrSiteDown
+	return nil, steps.Failure(api.ErrSiteDown)
 }
 
 func (m *Meta) runAsOwner(ctx context.Context, c meta.Command) (*api.Reply, error) {
@@ -70,13 +72,14 @@ func (m *Meta) runAsOwner(ctx context.Context, c meta.Command) (*api.Reply, erro
 		return nil, err
 	}
 	reply, err := m.Commit(ctx, c)
-	if err == nil {
-		err = m.cfg.Other.Await(ctx, m.Table().GlobalSync().Version, needsOther)
+	if err != nil {
+		return nil, err
 	}
+	err = m.cfg.Other.Await(ctx, m.Table().GlobalSync().Version, needsOther)
 	if err == nil && needsOther {
 		err = m.Sync(ctx) // to see whether the other site has had the deleted resource restored
 	}
-	return reply, err
+	return reply, api.AfterChange(err)
 }
 
 // forwardToOwner has the other site execute a change. It rewrites the reply to name this site's sets. For a deleted queue or topic,
@@ -87,6 +90,7 @@ func (m *Meta) forwardToOwner(ctx context.Context, c meta.Command) (*api.Reply, 
 	}
 	before := m.Table()
 	payload, err := m.cfg.Other.Change(ctx, c)
+	recordCommand(ctx, c, err)
 	if err != nil {
 		return nil, err
 	}

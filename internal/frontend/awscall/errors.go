@@ -59,6 +59,14 @@ type Error struct {
 
 func (e *Error) Error() string { return e.Code + ": " + e.Message }
 
+// RequestEffect implements api.EffectReporter.
+func (e *Error) RequestEffect() api.Effect {
+	if e.ErrorType == internalError {
+		return api.EffectUnknown
+	}
+	return api.EffectNone
+}
+
 // Translation maps an error of CMQ's API to an error of AWS. An empty Message keeps CMQ's text.
 type Translation struct {
 	From    *api.Error

@@ -100,7 +100,8 @@ func blocking[In any](config *Config, permission frontend.Action, handle func(ca
 	return withInput(config, permission, func(c call, in *In) error {
 		ctx, cancel := c.Context()
 		defer cancel()
-		return handle(c, ctx, in)
+		ctx, failure := api.Track(ctx)
+		return failure(handle(c, ctx, in))
 	})
 }
 

@@ -3,6 +3,7 @@ package sqs
 import (
 	"context"
 
+	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/frontend"
 	"github.com/opencmq/cmq/internal/frontend/awscall"
 )
@@ -63,6 +64,7 @@ func blocking[In any](handle func(call, context.Context, *In) error) func(*awsca
 	return withInput(func(c call, in *In) error {
 		ctx, cancel := c.Context()
 		defer cancel()
-		return handle(c, ctx, in)
+		ctx, failure := api.Track(ctx)
+		return failure(handle(c, ctx, in))
 	})
 }

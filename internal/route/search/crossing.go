@@ -122,7 +122,7 @@ func (c *Crossing) Answered(reply *api.Reply, err error, down time.Duration, now
 		c.reply, c.err = s.Settle(reply)
 		return Turn{Done: true}
 	case errors.Is(err, api.ErrUnknownOutcome):
-		s.outcomeUnknown = true
+		s.steps.Record(err)
 		if !s.req.Repeatable() {
 			return c.fail(err)
 		}
@@ -156,9 +156,6 @@ func (c *Crossing) next(down time.Duration) Turn {
 
 func (c *Crossing) fail(err error) Turn {
 	c.err = c.s.finalError(err)
-	if errors.Is(err, api.ErrUnknownOutcome) {
-		c.err = err
-	}
 	return Turn{Done: true}
 }
 

@@ -95,18 +95,18 @@ type Search struct {
 	limit time.Duration
 	began time.Time
 
-	node           api.NodeID // the node that was asked last
-	via            api.NodeID
-	since          time.Time     // when it was asked
-	queued         time.Duration // how long that attempt waited for its link
-	expires        time.Time     // of that attempt; zero: it does not leave this node, or cannot expire
-	hint           api.NodeID    // a node that was named as leader and not asked yet; 0: none
-	hintVia        api.NodeID    // the node that gave the hint, if it must relay because this node cannot reach hint; otherwise 0
-	asked          []api.NodeID  // in this round; initially backed by askedBuf
-	askedBuf       [4]api.NodeID
-	rounds         int
-	spent          time.Duration // time spent looking for the leader
-	outcomeUnknown bool          // an earlier attempt may have been executed
+	node     api.NodeID // the node that was asked last
+	via      api.NodeID
+	since    time.Time     // when it was asked
+	queued   time.Duration // how long that attempt waited for its link
+	expires  time.Time     // of that attempt; zero: it does not leave this node, or cannot expire
+	hint     api.NodeID    // a node that was named as leader and not asked yet; 0: none
+	hintVia  api.NodeID    // the node that gave the hint, if it must relay because this node cannot reach hint; otherwise 0
+	asked    []api.NodeID  // in this round; initially backed by askedBuf
+	askedBuf [4]api.NodeID
+	rounds   int
+	spent    time.Duration // time spent looking for the leader
+	steps    api.Steps     // of the attempts
 }
 
 // Begin starts the search and returns its first step. The request must not change during the search. The search takes no longer than
@@ -197,7 +197,7 @@ func (s *Search) Failed(err error, v *View, now time.Time) Step {
 	case errors.As(err, &not):
 		s.recordHint(not.Leader, v)
 	case errors.Is(err, api.ErrUnknownOutcome):
-		s.outcomeUnknown = true
+		s.steps.Record(err)
 		if !s.req.Repeatable() {
 			return Step{Err: err}
 		}
@@ -254,41 +254,38 @@ func (s *Search) AfterBackoff(leaderChanged bool, v *View, now time.Time) Step {
 
 // OutcomeUnknown reports whether an attempt whose answer was lost may have been executed. It is valid both during the search and
 // after its end.
-func (s *Search) OutcomeUnknown() bool { return s.outcomeUnknown }
+func (s *Search) OutcomeUnknown() bool { return s.steps.Uncertain() }
 
-// finalError returns the error with which the search ends. If an earlier attempt may have been executed, an error that means
-// "nothing was done" would be false, so the result is api.ErrUnknownOutcome. Receives and watches are exempt, because a lost
-// delivery only leaves a lock that expires.
+// finalError returns the error with which the search ends. Receives and watches ignore their earlier attempts, because a
+// lost delivery only leaves a lock that expires.
 func (s *Search) finalError(err error) error {
-	if kind := s.req.Call.Kind(); s.outcomeUnknown && kind != api.KindReceive && kind != api.KindWatch {
-		return fmt.Errorf("set %d: an earlier attempt got no response: %w; the last attempt: %v", s.set, api.ErrUnknownOutcome, err)
+	if kind := s.req.Call.Kind(); kind == api.KindReceive || kind == api.KindWatch {
+		return err
 	}
-	return err
+	return s.steps.Failure(err)
 }
 
 // Settle turns the leader's reply into the final answer. If an earlier attempt may have been executed, a refusal does not tell what
 // became of that attempt, so the outcome is unknown. If the shard has been relocated since, the error matches both the refusal and
-// api.ErrUnknownOutcome. The caller may then retry at the new location, and must pass the result through Repeated.
+// api.ErrUnknownOutcome. The caller may then retry at the new location, and must pass the result through Conclude.
 func (s *Search) Settle(reply *api.Reply) (*api.Reply, error) {
 	switch {
-	case !s.outcomeUnknown:
+	case !s.steps.Uncertain():
 	case reply.Err != nil && layout.Outdated(reply.Err) && isClientWrite(s.req):
 		return nil, fmt.Errorf("set %d: an earlier attempt got no response: %w; the last attempt: %w", s.set, api.ErrUnknownOutcome, reply.Err)
 	case reply.Err != nil && (reply.Err.Is(api.ErrSiteDown) || refusesRepetition(s.req, reply)):
 		return nil, s.finalError(reply.Err)
-	case refusesRepetition(s.req, reply):
-		return nil, fmt.Errorf("set %d: the request was retried, and an earlier attempt may have succeeded: %w", s.set, api.ErrUnknownOutcome)
 	}
-	return reply, nil
+	return Conclude(s.steps, s.req, reply, nil)
 }
 
-// Repeated returns the final answer to a request that was retried at a new location after an attempt that may have been executed.
-func Repeated(req api.Request, reply *api.Reply, err error) (*api.Reply, error) {
+// Conclude returns the final answer to a request, given its steps and the outcome of its last step.
+func Conclude(steps api.Steps, req api.Request, reply *api.Reply, err error) (*api.Reply, error) {
 	switch {
 	case err != nil:
-		return nil, fmt.Errorf("an attempt before the shard moved got no response: %w; the last attempt: %v", api.ErrUnknownOutcome, err)
-	case refusesRepetition(req, reply):
-		return nil, fmt.Errorf("the request was retried after the shard moved, and an earlier attempt may have succeeded: %w", api.ErrUnknownOutcome)
+		return nil, steps.Failure(err)
+	case steps.Uncertain() && refusesRepetition(req, reply):
+		return nil, fmt.Errorf("the request was retried, and an earlier attempt may have succeeded: %w", api.ErrUnknownOutcome)
 	}
 	return reply, nil
 }
@@ -326,6 +323,9 @@ func (e *NoLeaderError) Error() string {
 	return fmt.Sprintf("set %d: no leader found: %v", e.Set, e.Last)
 }
 func (e *NoLeaderError) Unwrap() error { return e.Last }
+
+// RequestEffect implements api.EffectReporter.
+func (*NoLeaderError) RequestEffect() api.Effect { return api.EffectNone }
 
 // Is makes the error match api.ErrNoContact.
 func (e *NoLeaderError) Is(target error) bool { return target == api.ErrNoContact }

@@ -205,7 +205,8 @@ func TestNoChangeIsReportedAsRefusedAfterALostAnswer(t *testing.T) {
 		api.KindSend, api.KindPublish, api.KindDelete, api.KindRelease, api.KindChangeVisibility, api.KindDeadLetterNow, api.KindDecide, api.KindJob,
 	} {
 		for _, refusal := range []*api.Error{api.ErrDiskFull, api.ErrHeapFull, api.ErrQueueNotExist, api.ErrNoSubscription, api.ErrOtherSite} {
-			s := Search{req: api.Request{Call: kind.New()}, outcomeUnknown: true}
+			s := Search{req: api.Request{Call: kind.New()}}
+			s.steps.Record(api.ErrUnknownOutcome)
 			_, err := s.Settle(&api.Reply{Err: refusal})
 			require.ErrorIs(t, err, api.ErrUnknownOutcome, "%s refused with %v", kind, refusal)
 			require.NotErrorIs(t, err, refusal, "%s", kind)
@@ -222,11 +223,13 @@ func TestShardLeavesAfterALostAnswer(t *testing.T) {
 	require.ErrorIs(t, err, api.ErrMoved)
 	require.ErrorIs(t, err, api.ErrUnknownOutcome)
 
-	_, err = Repeated(req, &api.Reply{Errors: []*api.Error{nil}}, nil)
+	var lost api.Steps
+	lost.Record(api.ErrUnknownOutcome)
+	_, err = Conclude(lost, req, &api.Reply{Errors: []*api.Error{nil}}, nil)
 	require.NoError(t, err)
-	_, err = Repeated(req, &api.Reply{Errors: []*api.Error{api.ErrHandleInvalid}}, nil)
+	_, err = Conclude(lost, req, &api.Reply{Errors: []*api.Error{api.ErrHandleInvalid}}, nil)
 	require.ErrorIs(t, err, api.ErrUnknownOutcome)
-	_, err = Repeated(req, nil, api.ErrNoContact)
+	_, err = Conclude(lost, req, nil, api.ErrNoContact)
 	require.ErrorIs(t, err, api.ErrUnknownOutcome)
 	require.NotErrorIs(t, err, api.ErrNoContact)
 }

@@ -16,6 +16,11 @@ type PeerRequest struct {
 	Witness     *WitnessChange `json:"witness,omitempty"` // move the witness to the given stage
 }
 
+// Changes reports whether the request may change the peer's site record.
+func (q PeerRequest) Changes() bool {
+	return q.Witness != nil || q.Failover != nil || (q.Switchover != nil && !q.Switchover.DryRun)
+}
+
 // PeerResponse shows the responder's site record as of a time after the request was sent. Every response is therefore a valid lease:
 // it carries each failover that the responder had recorded before the request.
 type PeerResponse struct {

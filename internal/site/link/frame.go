@@ -143,7 +143,9 @@ var deliveryErrors = [...]error{api.ErrUnknownOutcome, api.ErrNoContact, api.Err
 // failure is an error returned by a handler at the other site.
 type failure struct {
 	outcome int       // index in deliveryErrors plus 1; 0: none of them
-	refusal api.Error // if Code is 0, only Text is set
+	refusal api.Error // if Code is 0, only Text and Effect are set
+
+	effectInferred bool // the sender has not stated the effect
 }
 
 func (e *failure) fields(f *codec.Form) {
@@ -154,6 +156,9 @@ func (e *failure) fields(f *codec.Form) {
 }
 
 func (e *failure) Error() string { return "at the other site: " + e.refusal.Text }
+
+// RequestEffect implements api.EffectReporter.
+func (e *failure) RequestEffect() api.Effect { return e.refusal.Effect }
 
 func (e *failure) Unwrap() error {
 	if e.outcome < 1 || e.outcome > len(deliveryErrors) {
@@ -172,6 +177,7 @@ func encodeFailure(err error, withReason bool) []byte {
 	if refusal := (*api.Error)(nil); errors.As(err, &refusal) && e.outcome != 1 {
 		e.refusal = *refusal
 	}
+	e.refusal.Effect = api.EffectOf(err)
 	f := codec.Writer(nil)
 	e.fields(&f)
 	if withReason {
@@ -183,8 +189,13 @@ func encodeFailure(err error, withReason bool) []byte {
 func decodeFailure(b []byte) error {
 	e, f := new(failure), codec.FormOf(b)
 	e.fields(&f)
-	if f.Len() > 0 { // from api.FeatureErrorReasons on
+	switch {
+	case f.Len() > 0: // from api.FeatureErrorReasons on
 		e.refusal.ReasonFields(&f)
+	case e.refusal.Code != 0:
+		e.refusal.Effect = api.EffectOfNumbers(e.refusal.Code, e.refusal.Module)
+	default:
+		e.refusal.Effect, e.effectInferred = api.EffectOf(e.Unwrap()), true
 	}
 	switch {
 	case f.End() != nil:

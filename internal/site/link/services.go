@@ -3,6 +3,7 @@ package link
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -28,6 +29,18 @@ func CallJSON[Response any](ctx context.Context, l *Link, s Service, request any
 	}
 	response := new(Response)
 	return response, json.Unmarshal(payload, response)
+}
+
+// RecordChange is api.RecordStep for a call that takes several steps at the other site. An error without a reason may
+// come from an older release, which reports only its last step.
+func RecordChange(ctx context.Context, err error) {
+	if refusal, ok := errors.AsType[*api.Error](err); ok && refusal.Reason == "" {
+		err = api.ErrUnknownOutcome
+	}
+	if f, ok := errors.AsType[*failure](err); ok && f.effectInferred {
+		err = api.ErrUnknownOutcome
+	}
+	api.RecordStep(ctx, err)
 }
 
 // Blocking returns a Handler that runs each call in its own goroutine, so that serve may block. The context ends when the caller

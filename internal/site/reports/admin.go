@@ -42,6 +42,9 @@ func (r *Reporter) Reconcile(ctx context.Context, ask *adminapi.Reconcile) (answ
 		return r.withAccountNames(answer), err
 	}
 	there, err := link.CallJSON[adminapi.Reconciled](ctx, r.link, link.Reports, forwardedReconcile{by, *ask})
+	if ask.Entries != nil && ask.Entries.Settle != "" && !ask.Entries.DryRun {
+		link.RecordChange(ctx, err)
+	}
 	if err != nil {
 		return answer, err
 	}
@@ -81,8 +84,9 @@ func (r *Reporter) HandleForwarded(ctx context.Context, forwarded *forwardedReco
 	if err := r.meta.Sync(ctx); err != nil {
 		return nil, err
 	}
+	ctx, failure := api.Track(ctx)
 	answer, err := r.reconcileHere(api.WithActor(ctx, forwarded.By), &forwarded.Ask)
-	return &answer, err
+	return &answer, failure(err)
 }
 
 // reconcileHere answers a request from this site's data.

@@ -20,25 +20,28 @@ type sites struct {
 
 // Here implements reconcile.Sites.
 func (s sites) Here(ctx context.Context, req api.Request) (*api.Reply, error) {
-	ctx, cancel := clock.WithTimeout(ctx, s.node.Clock, local.CallTimeout)
-	defer cancel()
-	return s.sets.Here(ctx, req)
+	return s.call(ctx, req, s.sets.Here)
 }
 
 // There implements reconcile.Sites.
 func (s sites) There(ctx context.Context, req api.Request) (*api.Reply, error) {
-	ctx, cancel := clock.WithTimeout(ctx, s.node.Clock, local.CallTimeout)
-	defer cancel()
-	return s.sets.There(ctx, req)
+	return s.call(ctx, req, s.sets.There)
 }
 
+type sender = func(context.Context, api.Request) (*api.Reply, error)
+
 // at returns a function that sends requests to the leader of a set of this site.
-func (s sites) at(set api.SetID) func(context.Context, api.Request) (*api.Reply, error) {
-	return func(ctx context.Context, req api.Request) (*api.Reply, error) {
-		ctx, cancel := clock.WithTimeout(ctx, s.node.Clock, local.CallTimeout)
-		defer cancel()
-		return s.sets.Do(ctx, set, req)
-	}
+func (s sites) at(set api.SetID) sender {
+	send := func(ctx context.Context, req api.Request) (*api.Reply, error) { return s.sets.Do(ctx, set, req) }
+	return func(ctx context.Context, req api.Request) (*api.Reply, error) { return s.call(ctx, req, send) }
+}
+
+func (s sites) call(ctx context.Context, req api.Request, send sender) (*api.Reply, error) {
+	ctx, cancel := clock.WithTimeout(ctx, s.node.Clock, local.CallTimeout)
+	defer cancel()
+	reply, err := send(ctx, req)
+	api.RecordCall(ctx, req, reply, err)
+	return reply, err
 }
 
 // Describe implements reconcile.Sites.

@@ -50,6 +50,7 @@ func (c *Cluster) DoAll(ctx context.Context, steps []failover.Step) {
 	for i := range steps {
 		g.Go(func() error {
 			steps[i].Reply, steps[i].Err = c.sets.Do(ctx, steps[i].Set, steps[i].Request)
+			api.RecordCall(ctx, steps[i].Request, steps[i].Reply, steps[i].Err)
 			return nil
 		})
 	}
@@ -119,6 +120,9 @@ func (c *Cluster) AskPeer(ctx context.Context, q failover.PeerRequest) (a failov
 	ctx, cancel := clock.WithTimeout(ctx, c.node.Clock, limit)
 	defer cancel()
 	there, err := link.CallJSON[failover.PeerResponse](ctx, c.link, link.Switches, q)
+	if q.Changes() {
+		link.RecordChange(ctx, err)
+	}
 	if err != nil {
 		return a, err
 	}

@@ -33,8 +33,9 @@ func NewDriver(node *local.Node, metadata *local.Metadata, sets *local.Sets, clu
 
 // HandleRequest serves link.Switches.
 func (d *Driver) HandleRequest(ctx context.Context, q *failover.PeerRequest) (*failover.PeerResponse, error) {
+	ctx, failure := api.Track(ctx)
 	a, err := failover.Serve(ctx, d.cluster, *q)
-	return &a, err
+	return &a, failure(err)
 }
 
 // Run calls failover.Drive while this node leads set 0, until the node stops.

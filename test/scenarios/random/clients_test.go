@@ -36,7 +36,7 @@ func (c caller) sdk() *client.Client {
 	return c.at.site.CMQ(c.at.Addr.ID, options...)
 }
 
-// errRefused is a response of SQS or SNS with a status below 500, which promises that the request had no effect.
+// errRefused is a response of SQS or SNS other than InternalError, which promises that the request had no effect.
 var errRefused = errors.New("refused")
 
 func hadNoEffect(err error) bool {
@@ -47,6 +47,9 @@ func (c caller) aws(service, action string, params ...string) (awsclient.Respons
 	response, err := c.at.site.AWS(c.at.Addr.ID).Call(c.context(), service, action, params...)
 	if response.Refused() {
 		return nil, fmt.Errorf("%w: %v", errRefused, response)
+	}
+	if errors.Is(err, awsclient.ErrUnavailable) {
+		return nil, fmt.Errorf("%w: %v", errRefused, err)
 	}
 	return response, err
 }
