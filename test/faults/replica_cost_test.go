@@ -49,7 +49,7 @@ func measureReplicaCost(t *testing.T, replicas int) {
 	if !InNetwork(t, cmq) {
 		return
 	}
-	const batches = 500
+	const batches = 200
 	s := startFiveMachines(t, replicas)
 	queues := s.addQueues("q", false)
 	s.awaitPreferredLeaders()

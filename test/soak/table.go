@@ -343,15 +343,18 @@ var table = []group{
 		},
 		{
 			name: "two-of-five", shows: "with five replicas, all queues serve within 3 s after any two of five machines are unplugged",
-			needs: faultNeeds, limit: 20 * time.Minute, steps: faults("TestEveryPairUnpluggedWithFiveReplicas"),
+			needs: needs{root: true, quiet: true, files: faultNeeds.files, programs: faultNeeds.programs},
+			limit: 20 * time.Minute, steps: faults("TestEveryPairUnpluggedWithFiveReplicas"),
 		},
 		{
 			name: "two-of-three", shows: "with three replicas, standard queues serve within 10 s after any two of five machines are unplugged",
-			needs: faultNeeds, limit: 20 * time.Minute, steps: faults("TestEveryPairUnpluggedWithThreeReplicas"),
+			needs: needs{root: true, quiet: true, files: faultNeeds.files, programs: faultNeeds.programs},
+			limit: 20 * time.Minute, steps: faults("TestEveryPairUnpluggedWithThreeReplicas"),
 		},
 		{
 			name: "replica-cost", shows: "the processor time and network traffic of a message, with three and with five replicas",
-			needs: faultNeeds, limit: 10 * time.Minute, steps: faults("TestCostOfThreeReplicas", "TestCostOfFiveReplicas"),
+			needs: needs{root: true, quiet: true, files: faultNeeds.files, programs: faultNeeds.programs},
+			limit: 10 * time.Minute, steps: faults("TestCostOfThreeReplicas", "TestCostOfFiveReplicas"),
 		},
 		{
 			name: "zones", shows: "no message is lost when each of three zones is cut off for 30 s, or a node is away until other nodes hold its replicas",

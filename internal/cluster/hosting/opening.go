@@ -191,7 +191,7 @@ func (m *Manager) prepareSets(held []datadir.HeldReplica) (list []*pendingReplic
 	id := m.cfg.Identity.Load()
 	for _, s := range held {
 		o := &pendingReplica{
-			h:           &Replica{ID: s.Set, node: m.cfg.Self, clock: m.cfg.Clock, replicas: s.Replicas},
+			h:           &Replica{ID: s.Set, node: m.cfg.Self, metadata: m.cfg.Metadata, clock: m.cfg.Clock, replicas: s.Replicas},
 			startsEmpty: id.Promised == id.ID,
 		}
 		o.h.fs = vfs.Counted(m.cfg.FS, &o.h.written)

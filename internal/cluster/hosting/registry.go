@@ -93,7 +93,7 @@ func (s *Registry) HasLiveMetadataReplica() bool {
 		return false
 	}
 	status := h.Host.Status()
-	return !status.Repairing && !status.Outside
+	return !status.Repairing && !h.isOutside(&status)
 }
 
 // Leads reports whether this node leads a set and serves its requests.

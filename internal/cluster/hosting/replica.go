@@ -29,6 +29,7 @@ type Replica struct {
 	// replicas are the nodes that had a replica when this replica was created. The current voters are in the set's Raft state, and
 	// the wanted replicas are in the metadata.
 	replicas []api.NodeID
+	metadata *controller.MetadataCache
 	clock    clock.Clock
 	fs       vfs.FS        // counts the bytes written in the field written
 	written  atomic.Uint64 // bytes since the process started

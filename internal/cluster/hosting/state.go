@@ -45,7 +45,7 @@ func CheckCaughtUp(self api.NodeID, s *set.Status) error {
 // CheckLeader returns an error unless the set has a leader that serves requests. s is the status of this replica. remoteLeader
 // is the leader that answers this node's requests, which counts only if the replica is not a member and so gets no Raft messages.
 func (h *Replica) CheckLeader(s *set.Status, remoteLeader api.NodeID) error {
-	switch leader := leaderOf(s, remoteLeader); {
+	switch leader := h.leaderOf(s, remoteLeader); {
 	case leader == 0 && s.Outside:
 		return fmt.Errorf("no leader is known; this node has only an outdated replica, which does not vote")
 	case leader == 0:
@@ -56,8 +56,18 @@ func (h *Replica) CheckLeader(s *set.Status, remoteLeader api.NodeID) error {
 	return nil
 }
 
-func leaderOf(s *set.Status, remoteLeader api.NodeID) api.NodeID {
-	if s.Outside {
+// isOutside reports whether the set continues without this replica. After cmq recover has chosen another survivor, this
+// replica still counts itself as a voter, and only the metadata says otherwise.
+func (h *Replica) isOutside(s *set.Status) bool {
+	if s.Outside || s.Leader != 0 {
+		return s.Outside
+	}
+	listed := h.metadata.Table().Set(h.ID)
+	return listed != nil && !listed.MayVote(h.node)
+}
+
+func (h *Replica) leaderOf(s *set.Status, remoteLeader api.NodeID) api.NodeID {
+	if h.isOutside(s) {
 		return remoteLeader
 	}
 	return s.Leader
@@ -76,7 +86,7 @@ func (h *Replica) State(ctx context.Context, table *meta.Table, remoteLeader api
 	s := h.Host.Status()
 	logBytes, archiveBytes := h.Store.Size()
 	out := adminapi.Set{
-		Set: h.ID, Moving: IsMoving(table, h.ID, h.node), Voters: h.replicas, Leader: leaderOf(&s, remoteLeader), Leading: s.Leading,
+		Set: h.ID, Moving: IsMoving(table, h.ID, h.node), Voters: h.replicas, Leader: h.leaderOf(&s, remoteLeader), Leading: s.Leading,
 		Fetching: s.Fetching || s.Messages.Missing > 0, Missing: s.Messages.Missing, Checking: s.Messages.Checking, Lagging: s.Lagging,
 		Term: s.Term, First: s.First, Last: s.Last, Committed: s.Committed, Applied: s.Applied, Snapshot: s.SnapshotIndex,
 		LogBytes: logBytes, ArchiveBytes: archiveBytes, Full: int(s.Space), Replicas: []adminapi.Replica{},

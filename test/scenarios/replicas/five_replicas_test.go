@@ -116,6 +116,22 @@ func TestFiveReplicasSurviveTwoDestroyedDisks(t *testing.T) {
 	})
 }
 
+func TestFiveReplicasServeSoonAfterTwoNodesFallSilent(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		c := fillCluster(nodetest.Start(t, 5, fiveReplicas))
+		c.Machine(1).Silence()
+		c.Machine(2).Silence()
+		began := time.Now()
+		for name := range c.queues {
+			nodetest.Await(t, func() bool {
+				_, err := c.Node(5).Calls().Send(c.Context(), "1", name, [][]byte{[]byte("x")}, 0)
+				return err == nil
+			})
+		}
+		require.Less(t, time.Since(began), 3*time.Second)
+	})
+}
+
 func TestTwoLostNodesAreReplacedOneAtATime(t *testing.T) {
 	nodetest.Run(t, func(t *testing.T) {
 		c := fillCluster(nodetest.Start(t, 5, fiveReplicas))
@@ -248,6 +264,22 @@ func recoverTogether(t *testing.T, m *nodetest.Cluster, ids ...api.NodeID) {
 	for i, id := range ids {
 		copyDisk(t, shared, request.Dirs[i], m.Machine(id).Disk.Mount(), nodetest.DataDir)
 	}
+}
+
+func TestBothSurvivorsOfFiveServeBeforeAnyCopy(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		c := fillCluster(nodetest.Start(t, 5, fiveReplicas))
+		c.AwaitReplicated()
+		c.destroy(3, 4, 5)
+		c.StopTogether(1, 2)
+		recoverTogether(t, c.Cluster, 1, 2)
+		began := time.Now()
+		c.restart(1, 2)
+		c.AwaitReady()
+		c.queues["new"] = fillQueue(c.Cluster, c.Node(2), "new")
+		require.Less(t, time.Since(began), 5*time.Second)
+		c.requireMessages()
+	})
 }
 
 func TestRecoveredSetsOfFiveNodesGetAllReplicasBack(t *testing.T) {
