@@ -240,7 +240,7 @@ func (r *Reconciler) recordResult(o workerResult) {
 
 // work executes tasks of one set until one fails. If the set refuses a task, work continues with the next.
 func (r *Reconciler) work(ctx context.Context, o workerResult, tasks []meta.Task) {
-	for i := 0; i < len(tasks) && (o.err == nil || refused(o.err)); i++ {
+	for i := 0; i < len(tasks) && (o.err == nil || refused(o.err) || errors.Is(o.err, converge.ErrNoRecord)); i++ {
 		t := &tasks[i]
 		if err := r.execute(ctx, t); err != nil {
 			o.err = fmt.Errorf("%v shard %d, version %d: %w", t.Kind, t.Shard, t.Version, err)
@@ -280,6 +280,9 @@ func (r *Reconciler) execute(ctx context.Context, t *meta.Task) error {
 	before, actual := rolesOf(r.cfg.MetadataCache.Table()), converge.Assumed(t.Kind)
 	actual.Shard = t.Shard
 	err := r.reconcile(ctx, r.cfg.Do, t.Set, actual, meta.MetadataVersion{})
+	if errors.Is(err, converge.ErrNoRecord) && before.linked {
+		err = r.reconcile(ctx, r.cfg.Do, t.Set, actual, r.cfg.Meta.cfg.Other.PeerVersion(ctx))
+	}
 	if err != nil || rolesOf(r.cfg.MetadataCache.Table()) != before { // the site that answered may no longer be active
 		return err
 	}
@@ -289,7 +292,7 @@ func (r *Reconciler) execute(ctx context.Context, t *meta.Task) error {
 // reconcile makes one shard agree with its record. For peer, see converge.KnowledgeOf.
 func (r *Reconciler) reconcile(ctx context.Context, do Do, set api.SetID, actual converge.Actual, peer meta.MetadataVersion) error {
 	read := func(current bool) (_ converge.Record, err error) {
-		if current {
+		if current || peer.Number != 0 {
 			err = r.cfg.Meta.Sync(ctx)
 		}
 		return converge.Lookup(r.cfg.Meta.Table(), set, actual.Shard, peer), err

@@ -371,3 +371,34 @@ func TestTaskThatOverlapsForcedFailoverIsRepeated(t *testing.T) {
 		require.Empty(t, w.m.Table().Tasks())
 	})
 }
+
+// peerAt is another site that only reports the version of its metadata.
+type peerAt struct {
+	OtherSite
+	version meta.MetadataVersion
+}
+
+func (p peerAt) PeerVersion(context.Context) meta.MetadataVersion { return p.version }
+
+func TestDropWaitsWhileAFailoverMayHaveUndoneTheDeletion(t *testing.T) {
+	silent, newOwner, follower := meta.MetadataVersion{}, meta.MetadataVersion{OwnerSince: 18, Number: 1}, meta.MetadataVersion{Number: 1}
+	for peer, drops := range map[meta.MetadataVersion]int{silent: 0, newOwner: 0, follower: 1} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newReconcilerFixture()
+			w.m.cfg.Other = peerAt{version: peer}
+			settings := api.SubscriptionSettings{Protocol: ptr(api.ProtocolHTTP), Endpoint: ptr("http://e")}
+			sites := api.Sites{Other: api.Site{Number: 2}, MetadataOwner: api.FirstSite, PeerFailover: &api.Switch{SwitchID: 18}}
+			for _, c := range []meta.Command{
+				&meta.CreateTopic{Owner: owner, Name: "news"},
+				&meta.Subscribe{Owner: owner, Topic: "news", Name: "reader", Settings: settings},
+				&meta.PutSites{Sites: sites},
+				&meta.Unsubscribe{Owner: owner, Topic: "news", Name: "reader"},
+			} {
+				_, err := w.m.Commit(t.Context(), c)
+				require.NoError(t, err)
+			}
+			w.reconcile(t, func() { pass(maxBackoff) })
+			require.Len(t, w.take(), drops, "the other site has %+v", peer)
+		})
+	}
+}

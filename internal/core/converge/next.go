@@ -35,8 +35,10 @@ type Step struct {
 	Blocked error    // why nothing can be done safely now
 }
 
+// ErrNoRecord blocks the drop of a shard. The other site's version may remove the doubt; see KnowledgeOf.
+var ErrNoRecord = errors.New("the metadata has no record of the shard, but its deletion is not certain")
+
 var (
-	errNoRecord  = errors.New("the metadata has no record of the shard, and cannot tell whether it was deleted")
 	errElsewhere = errors.New("the metadata does not list the shard on this replica set")
 	errAhead     = errors.New("the shard has settings that this site's metadata does not have")
 )
@@ -77,7 +79,7 @@ func withoutRecord(r Record, a Actual) Step {
 	case r.DropRequested, r.Deleted && !r.MayBeUndone, a.Subscription && r.Complete:
 		return Step{Call: new(api.DropShard)}
 	}
-	return Step{Blocked: errNoRecord}
+	return Step{Blocked: ErrNoRecord}
 }
 
 // After returns what the outcome of a call says about the shard. It returns err if the outcome says nothing.

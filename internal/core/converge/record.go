@@ -48,10 +48,12 @@ func KnowledgeOf(t Site, peer meta.MetadataVersion) Knowledge {
 	// A node of release 0.4.0 may report an outdated version, which could hide the lag of a follower.
 	reliable := !t.IsMetadataFollower() || t.SharedLevel() >= api.FeatureCurrentPeerVersion
 	upToDate := !sites.Linked() || (sameOwner && reliable && !own.Before(peer))
+	// The peer's last failover may hide an earlier one, so an owner is in doubt even if it covered only some queues.
+	superseded := sites.OwnerSince > own.OwnerSince || (!t.IsMetadataFollower() && sites.PeerFailover.ID() > own.OwnerSince)
 	return Knowledge{
 		// Without a second site, only cmq recover leaves shards with unknown ids. They stay for the operator.
 		Complete:    upToDate && (sites.Linked() || len(sites.Former) > 0),
-		MayBeUndone: !upToDate && max(sites.PeerFailover.ID(), sites.OwnerSince) > own.OwnerSince,
+		MayBeUndone: !upToDate && superseded,
 		MayAdvance:  upToDate && !t.IsMetadataFollower() && t.Level() >= api.FeatureAdvanceVersion,
 		MayReopen:   t.SharedLevel() >= api.FeatureReopenedSubscriptions,
 	}
@@ -62,7 +64,8 @@ func Lookup(t *meta.Table, set api.SetID, id api.ShardID, peer meta.MetadataVers
 	r := Record{Shard: id, Deleted: t.Deleted(id), Knowledge: KnowledgeOf(t, peer)}
 	task := t.Task(id)
 	if task.Kind == meta.DropShard && task.Set == set {
-		r.DropRequested, r.Owner = true, task.Owner
+		// A subscription's shard can return with its topic before its record does, and with the other site's messages.
+		r.DropRequested, r.Owner = !r.MayBeUndone || t.TopicOfDeleted(id) == nil, task.Owner
 		return r
 	}
 	spec, shards := t.WantedShards(id.Queue())

@@ -182,6 +182,14 @@ func (t *Table) Keys() []*api.AccessKey { return sortedmap.Values(t.keys) }
 // Tombstones lists, by id, the deleted queues, topics and subscriptions that still have shards to drop.
 func (t *Table) Tombstones() []*Tombstone { return sortedmap.Values(t.tombstones) }
 
+// TopicOfDeleted returns the topic of a deleted subscription whose shard is not dropped yet, or nil.
+func (t *Table) TopicOfDeleted(shard api.ShardID) *api.Topic {
+	if deleted, ok := sortedmap.Get(t.tombstones, shard.Queue()); ok {
+		return t.TopicByID(deleted.Topic)
+	}
+	return nil
+}
+
 // TaskSet returns the set that must execute the shard's pending task. The second result is false if the shard has no task.
 func (t *Table) TaskSet(shard api.ShardID) (api.SetID, bool) {
 	pending, there := sortedmap.Get(t.tasks, shard)

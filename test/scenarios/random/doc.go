@@ -5,6 +5,7 @@
 // goroutines, so a script may need several runs to fail again.
 //
 //	CMQ_RANDOM_RUNS=100 go test -v -run TestSeeds ./test/scenarios/random     # new seeds, or from CMQ_RANDOM_SEED
+//	CMQ_RANDOM_SITES=1 CMQ_RANDOM_RUNS=100 go test -v -run TestSeeds ./test/scenarios/random    # only two sites
 //	CMQ_RANDOM_LOG=steps go test -v -run TestScripts/late ./test/scenarios/random    # "nodes" adds the nodes' logs
 //
 // # Scripts
