@@ -20,7 +20,7 @@ func (m *Machine) expiredOnArrival(c *Call) bool {
 //
 // Two kinds of calls do not expire once they have arrived. A poll is meant to wait, and its messages are released if nobody takes
 // them. A call that stores messages is never overtaken by another such call for its shard or by a Clear, and a busy leader would
-// only get it again.
+// only get it again. Behind a narrow link, the leader refuses it as busy instead.
 func (m *Machine) dropIfAbandoned(c *Call, s *shard) bool {
 	if c.req.Call.Kind().Waits() {
 		return false
@@ -29,6 +29,9 @@ func (m *Machine) dropIfAbandoned(c *Call, s *shard) bool {
 	case (c.cancelled || c.settled != nil && c.settled.Load()) && c.req.CanExpire():
 		s.sends -= int64(c.expected)
 		c.finish(nil, context.Canceled)
+	case m.commits.overdue(c, m.now) && !m.queue.regular.addsLittle(c):
+		s.sends -= int64(c.expected)
+		m.refuseForBacklog(c)
 	case len(api.BodiesIn(c.req.Call)) == 0 && c.req.Expired(m.cfg.Instant):
 		c.finish(nil, api.ErrExpired)
 	default:

@@ -216,6 +216,8 @@ type proposal struct {
 	calls  []*Call
 
 	queuedAt int64 // of the oldest call
+	limit    int   // on the size of the entry
+	full     bool  // at least limit bytes were waiting
 }
 
 // unlessFailed returns the callback for a linearizable read. It ends the call if the read fails, and otherwise runs answer.

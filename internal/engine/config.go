@@ -62,6 +62,8 @@ type Config struct {
 	// OnJob is called on the leader for a shard with a running job: when the replica becomes leader, and after each entry that
 	// touches the shard. It must not block. Nil: jobs are not run.
 	OnJob func(shard api.ShardID)
+	// OnBacklogRefusal is called when the leader refuses a request that it cannot commit in time. It may be nil.
+	OnBacklogRefusal func()
 	// QueueName returns the name of a queue or subscription for log lines. If it is nil or returns "", the id is logged instead.
 	QueueName func(api.QueueID) string
 	// SharedLevel returns the feature level that this cluster and its linked site both have. Nil: there is no other site.

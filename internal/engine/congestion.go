@@ -6,12 +6,17 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/flow"
+	"github.com/opencmq/cmq/internal/engine/backlog"
 )
 
 const (
-	// maxCommitBacklog is how many milliseconds of work a congested leader accepts, including its proposed entries. Half
-	// of that may always wait for the next entry, so that the link to the followers does not run idle.
-	maxCommitBacklog = 2000
+	// A congested leader accepts maxQueuedFor milliseconds of work, including its proposed entries. That absorbs a burst,
+	// but in a lasting overload it only delays every request. So for overloadFor after a refusal, it accepts overloadBacklog.
+	overloadFor, overloadBacklog = 2000, 1500
+	// If the limit on the size of entries grows by limitJump times, the smaller entries did not fill the link.
+	limitJump = 4
+	// Once queued sends have waited maxWaitForSends milliseconds, a receive takes a smaller batch instead of following them.
+	maxWaitForSends = 500
 	// smallCallBytes is the size up to which a call adds little to the backlog.
 	smallCallBytes = 4 << 10
 )
@@ -25,27 +30,88 @@ func (p *proposal) bytes() (sum int) {
 	return sum
 }
 
+// commitMeter measures a leader's capacity. Only consecutive full entries show it. The rate of other entries is the rate
+// that clients have offered, however long a slow disk or a busy processor delays them.
+type commitMeter struct {
+	backlog.Meter
+	entryLimit      int // of the latest entry; package set lowers it behind a narrow link
+	overloadedUntil int64
+}
+
+func (cm *commitMeter) setEntryLimit(limit int, now int64) {
+	if limit >= limitJump*cm.entryLimit {
+		cm.Reset(now)
+	}
+	cm.entryLimit = limit
+}
+
+func (cm *commitMeter) committed(p *proposal, now int64) {
+	if !p.full || cm.entryLimit >= limitJump*p.limit {
+		cm.Reset(now)
+		return
+	}
+	cm.Done(now, p.queuedAt, p.bytes())
+}
+
+// maxWait returns how many milliseconds a send may wait at a congested leader.
+func (cm *commitMeter) maxWait(now int64) int64 {
+	if now < cm.overloadedUntil {
+		return overloadBacklog
+	}
+	return maxQueuedFor
+}
+
+// overdue reports whether a client's messages have waited too long for a narrow link. That happens to a burst that was
+// accepted before the capacity was known.
+func (cm *commitMeter) overdue(c *Call, now int64) bool {
+	switch c.req.Call.(type) {
+	case *api.Send, *api.Publish, *api.Prepare:
+		return now-c.queued > cm.maxWait(now) && cm.entryLimit < fifoCost && cm.Congested(now, c.queued)
+	}
+	return false
+}
+
+// refuseForBacklog ends a call that the leader cannot commit in time.
+func (m *Machine) refuseForBacklog(c *Call) {
+	m.commits.overloadedUntil = m.now + overloadFor
+	m.batchLimits.noteRefusal(c, m.commits.entryLimit, m.now)
+	m.stats.Busy.Add(1)
+	if m.cfg.OnBacklogRefusal != nil {
+		m.cfg.OnBacklogRefusal()
+	}
+	c.finish(nil, errBacklog)
+}
+
 // congestedFor reports whether a call with bodies would wait too long at the rate at which entries are being committed.
-// The backlog of one shard does not close the queue for shards that ask for little.
+// The backlog of one shard does not close the queue for shards that ask for little, nor do large messages for small ones.
 func (m *Machine) congestedFor(c *Call) bool {
-	if len(m.pending) == 0 {
+	bytes := m.queue.bytes()
+	if len(m.pending) == 0 || bytes <= m.commits.entryLimit || len(api.BodiesIn(c.req.Call)) == 0 {
 		return false
 	}
-	oldest, bytes := m.pending[0].queuedAt, m.queue.bytes()
-	if !m.commits.Exceeds(m.now, oldest, bytes, maxCommitBacklog/2) || len(api.BodiesIn(c.req.Call)) == 0 {
+	oldest, limit := m.pending[0].queuedAt, m.commits.maxWait(m.now)
+	// Half of the limit may always wait for the next entry, so that the link to the followers does not run idle.
+	if !m.commits.Exceeds(m.now, oldest, bytes, limit/2) {
 		return false
 	}
 	for i := range m.pending {
 		bytes += m.pending[i].bytes()
 	}
-	if !m.commits.Exceeds(m.now, oldest, bytes, maxCommitBacklog) {
-		return false
-	}
 	l := &m.queue.regular
-	if l.isShared() {
+	switch {
+	case !m.commits.Exceeds(m.now, oldest, bytes, limit):
+		return false
+	case l.addsLittle(c):
+		return false
+	case l.isShared():
 		return !l.wouldOvertake(c)
 	}
 	return c.size > smallCallBytes || slices.ContainsFunc(l.calls, func(o *Call) bool { return flowOf(o) == flowOf(c) })
+}
+
+// addsLittle reports whether a call is small, and has under a quarter of the average size of the waiting calls.
+func (l *callList) addsLittle(c *Call) bool {
+	return c.size <= smallCallBytes && 4*c.size*len(l.calls) < l.bytes
 }
 
 // earliestQueued returns when the oldest of the calls was queued, or now if there is none.

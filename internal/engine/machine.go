@@ -9,7 +9,6 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/broker"
 	"github.com/opencmq/cmq/internal/core/command"
-	"github.com/opencmq/cmq/internal/engine/backlog"
 	"github.com/opencmq/cmq/internal/engine/mirroring"
 	"github.com/opencmq/cmq/internal/engine/seed"
 	"github.com/opencmq/cmq/internal/raft/set"
@@ -38,12 +37,13 @@ type Machine struct {
 	// Building entries, on the leader.
 	queue        callQueue
 	builder      *command.Builder
-	handles      []api.Handle  // reused
-	deletes      api.Delete    // reused
-	entry        []byte        // the buffer that NextEntry returned last
-	number       uint64        // of the newest proposal
-	pending      []proposal    // proposed and not yet applied, oldest first
-	commits      backlog.Meter // see congestion.go
+	handles      []api.Handle // reused
+	deletes      api.Delete   // reused
+	entry        []byte       // the buffer that NextEntry returned last
+	number       uint64       // of the newest proposal
+	pending      []proposal   // proposed and not yet applied, oldest first
+	commits      commitMeter  // see congestion.go
+	batchLimits  batchLimits
 	transferHold *transferHold // see HoldTransfers; nil: transfers are not paused
 	throttle     throttle
 	turns        turns
@@ -118,6 +118,7 @@ func (m *Machine) connectParts() {
 
 	m.views = shardViews{replicaState: state, byID: make(map[api.ShardID]*shard)}
 	m.throttle = throttle{replicaState: state, alarms: alarms, submit: m.submit}
+	m.batchLimits = batchLimits{}
 	m.turns = turns{replicaState: state, views: views}
 	m.polls = polls{replicaState: state, views: views, alarms: alarms, queue: &m.queue}
 	m.queries = queryScheduler{replicaState: state, views: views, alarms: alarms, enqueue: enqueue}
@@ -307,6 +308,8 @@ func (m *Machine) NextEntry(now int64, limit int) []byte {
 	}
 	m.entrySteps, m.entryExcess = 0, 0
 	m.builder.Reset(command.Header{Level: m.b.Level(), Proposer: uint64(m.cfg.Node), Number: m.number})
+	m.commits.setEntryLimit(limit, m.now)
+	full := m.queue.bytes() >= limit
 	calls := m.fill(limit)
 	m.chargeCostlyShards()
 	if m.builder.Ops() == 0 {
@@ -316,7 +319,9 @@ func (m *Machine) NextEntry(now int64, limit int) []byte {
 		return nil
 	}
 	m.addWallOffset()
-	m.pending = append(m.pending, proposal{number: m.number, term: m.term, calls: calls, queuedAt: earliestQueued(calls, m.now)})
+	m.pending = append(m.pending, proposal{
+		number: m.number, term: m.term, calls: calls, queuedAt: earliestQueued(calls, m.now), limit: limit, full: full,
+	})
 	if cap(m.entry) > maxReusedEntry {
 		m.entry = nil
 	}
@@ -469,7 +474,7 @@ func (m *Machine) completeProposal(index, term uint64, batch command.Header) {
 		m.pending[0].number != batch.Number || m.pending[0].term != term {
 		return
 	}
-	m.commits.Done(m.now, m.pending[0].queuedAt, m.pending[0].bytes())
+	m.commits.committed(&m.pending[0], m.now)
 	calls := m.pending[0].calls
 	m.pending = m.pending[1:]
 	next := 0

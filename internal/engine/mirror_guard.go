@@ -47,6 +47,7 @@ func (g *mirrorGuard) reject(c *Call) bool {
 	case startsNewWork(kind) && g.mirrors.Stalled(t.Unit):
 		c.refuse(api.ErrSiteDown)
 	case len(api.BodiesIn(c.req.Call)) > 0 && g.mirrors.Congested(t.Unit):
+		g.mirrors.ReportRefusal()
 		c.finish(nil, errMirrorCongested)
 	default:
 		return false
@@ -79,6 +80,7 @@ func (g *mirrorGuard) rejectSpread(c *Call, call *api.Spread) bool {
 	case n > 0 && !slices.ContainsFunc(call.Shares, accepts):
 		refusal = api.ErrSiteDown
 	case n > 0 && !slices.ContainsFunc(call.Shares, hasRoom):
+		g.mirrors.ReportRefusal()
 		c.finish(nil, errMirrorCongested)
 		return true
 	default:

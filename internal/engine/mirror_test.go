@@ -32,6 +32,8 @@ type fakeLink struct {
 }
 
 func (w *fakeLink) Up() bool                        { return !w.down }
+func (w *fakeLink) Backlogged(api.LinkMode) bool    { return false }
+func (w *fakeLink) ReportRefusal()                  {}
 func (w *fakeLink) Standalone() bool                { return w.standalone }
 func (w *fakeLink) Fenced(api.ShardID) bool         { return w.fenced }
 func (w *fakeLink) ModeOf(api.ShardID) api.SiteMode { return w.source }

@@ -96,6 +96,9 @@ func (p *polls) reserve(s *shard, c *Call, ready int64) {
 	if c.req.Call.(*api.Receive).BatchGroups && p.b.GroupPolicy(s.id).FIFO {
 		c.reserved = 1 // ready counts groups, and one group may fill this receive
 	}
+	if stored := ready - s.sends; stored > 0 && p.queue.regular.waited(p.now) > maxWaitForSends {
+		c.reserved = min(c.reserved, int(stored))
+	}
 	s.reserved += int64(c.reserved)
 	if ready-s.sends >= int64(c.reserved) {
 		p.queue.priority.add(c, p.now)

@@ -36,8 +36,7 @@ func (m *Machine) submit(now int64, c *Call, req api.Request, done resultHandler
 		return
 	}
 	if m.queue.isFullFor(c, m.now) || m.congestedFor(c) {
-		m.stats.Busy.Add(1)
-		c.finish(nil, errBacklog)
+		m.refuseForBacklog(c)
 		return
 	}
 	if m.transferHold != nil && isTransferStep(req.Call.Kind()) {
@@ -73,6 +72,8 @@ func (m *Machine) submit(now int64, c *Call, req api.Request, done resultHandler
 	m.work.count(c)
 	switch call := req.Call.(type) {
 	case *api.Receive:
+		call = m.batchLimits.apply(req.Shard, call, m.now)
+		c.req.Call = call
 		m.polls.receive(c, call)
 	case *api.Watch:
 		m.polls.watch(c, call)

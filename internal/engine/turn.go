@@ -84,6 +84,7 @@ func (m *Machine) fillPriority(calls []*Call, limit int) []*Call {
 func (m *Machine) fillRegular(calls []*Call, limit int) []*Call {
 	l, n, held := &m.queue.regular, 0, m.turns.deferred
 	m.turns.deferredBytes = 0
+	costBefore := m.entryCost()
 	for ; n < len(l.calls); n++ { // the list may grow meanwhile
 		c := l.take(n)
 		t := m.turns.of[c.req.Shard]
@@ -92,7 +93,8 @@ func (m *Machine) fillRegular(calls []*Call, limit int) []*Call {
 			held, m.turns.deferredBytes = append(held, c), m.turns.deferredBytes+c.size
 			continue
 		}
-		if len(held) > 0 && !t.mayPass(c) || n > len(held) && m.entryCost()+c.cost() > limit {
+		begun := m.entryCost() > costBefore // calls that were dropped or refused may have cost nothing
+		if (len(held) > 0 && !t.mayPass(c)) || (begun && m.entryCost()+c.cost() > limit) {
 			break
 		}
 		if n > len(held) && c.isUnmeasured() && c.turn-l.calls[0].turn > int64(limit) {

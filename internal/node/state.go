@@ -37,6 +37,7 @@ func (n *Node) state(ctx context.Context) adminapi.State {
 		if o.ID != n.opt.ID && n.network.Transport() != nil {
 			other.Quiet = new(n.network.Silence(o.ID).Milliseconds())
 			other.Saturated = n.router.Saturated(o.ID) || n.network.Transport().Saturated(o.ID)
+			other.Refusing = n.router.Refusing(o.ID) || (other.Saturated && n.hosting.Refusing())
 			other.Stalled = n.network.Transport().Stalled(o.ID)
 			if !n.network.IsResponsive(o.ID) {
 				other.Via = n.contact.Relay(o.ID)

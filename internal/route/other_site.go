@@ -123,7 +123,7 @@ func (r *Router) ServeSite(payload []byte, expires time.Time, reply func([]byte,
 		return api.Answered{}
 	}
 	req.Expires = expires
-	return api.Background(func(ctx context.Context) (*api.Reply, error) {
+	pending := api.Background(func(ctx context.Context) (*api.Reply, error) {
 		switch call := req.Call.(type) {
 		case *api.Send, *api.Publish, *api.Prepare, *api.Receive, *api.Peek:
 			return r.hereUnlessRevoked(ctx, req)
@@ -146,6 +146,7 @@ func (r *Router) ServeSite(payload []byte, expires time.Time, reply func([]byte,
 			r.releaseUnclaimedHere(req.Shard, answer.Deliveries())
 		}
 	})
+	return r.releasingIfDropped(0, req, pending)
 }
 
 // hereUnlessRevoked is Here for a client of the other site, which may not know of this site's revocations yet.

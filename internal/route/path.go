@@ -25,6 +25,7 @@ type path struct {
 	now     func() time.Time
 	window  *flow.Window
 	replies *flow.Replies
+	refused flow.Recent
 }
 
 // newPath returns an idle path. unsent is the error of the requests that still wait when the connection is lost.
@@ -42,7 +43,7 @@ func newPath(start startCall, unsent error, now func() time.Time) *path {
 			}
 		}, func([]byte) {})
 	}
-	return &path{start, now, flow.NewWindow(probe, now), flow.NewReplies(probe, now)}
+	return &path{start: start, now: now, window: flow.NewWindow(probe, now), replies: flow.NewReplies(probe, now)}
 }
 
 func (r *Router) pathTo(node api.NodeID) *path {
@@ -61,6 +62,12 @@ func (r *Router) Saturated(node api.NodeID) bool { return r.pathTo(node).saturat
 
 // SiteSaturated is Saturated for the link to the other site.
 func (r *Router) SiteSaturated() bool { return r.sitePath.saturated() }
+
+// Refusing reports whether this node has recently refused a request because the link to a node is saturated.
+func (r *Router) Refusing(node api.NodeID) bool { return r.pathTo(node).refused.Active(r.now()) }
+
+// SiteRefusing is Refusing for the link to the other site.
+func (r *Router) SiteRefusing() bool { return r.sitePath.refused.Active(r.now()) }
 
 func (p *path) saturated() bool { return p.window.Saturated() || p.replies.Saturated() }
 
@@ -94,21 +101,24 @@ func (r *Router) send(node api.NodeID, set api.SetID, req api.Request, out outgo
 
 // send sends a request. Only requests with messages wait for room, so that consumers go first.
 func (p *path) send(req api.Request, out outgoing) api.Pending {
-	switch kind := req.Call.Kind(); {
-	case len(api.BodiesIn(req.Call)) > 0 || kind == api.KindReplicate:
+	kind := req.Call.Kind()
+	copies := kind == api.KindReplicate || kind == api.KindFollow
+	switch {
+	case len(api.BodiesIn(req.Call)) > 0 || copies:
 		c := &queuedCall{path: p, outgoing: out}
 		c.request = flow.Request{
 			Size: int64(len(out.payload)), Key: uint64(req.Shard), Deadline: out.InheritedExpiry(),
 			Send: c.send, Fail: c.fail,
-			SelfLimited: kind == api.KindReplicate, // after a refusal, it would cross the site link again
+			SelfLimited: copies, // after a refusal, the data would be sent to this node again
 		}
 		p.window.Submit(&c.request)
 		return c
-	case kind == api.KindExport: // not refused, because a move has only one in flight
+	case kind == api.KindExport || kind == api.KindAskReplica: // not refused, because moves and backups have few in flight
 		out = p.countReply(out)
 	case kind == api.KindReceive || kind == api.KindPeek:
 		ticket, admitted := p.replies.Admit()
 		if !admitted {
+			p.refused.Note(p.now())
 			out.done(nil, busyError{flow.ErrSaturated})
 			return api.Answered{}
 		}
@@ -163,6 +173,7 @@ func (c *queuedCall) send(transit time.Duration) {
 func (c *queuedCall) fail(err error) {
 	switch {
 	case errors.Is(err, flow.ErrSaturated):
+		c.path.refused.Note(c.path.now())
 		err = busyError{flow.ErrSaturated}
 	case errors.Is(err, context.DeadlineExceeded):
 		err = api.ErrExpired

@@ -51,7 +51,7 @@ func (r *Router) relay(payload []byte, expires time.Time, reply func([]byte, err
 	}
 	a := &attempt{q: &leaderRequest{r: r, set: set}}
 	a.shard = req.Shard
-	return r.send(node, set, req, outgoing{request, keepExpiry(expires), func(answer []byte, err error) {
+	pending := r.send(node, set, req, outgoing{request, keepExpiry(expires), func(answer []byte, err error) {
 		if err != nil {
 			answer = encodeAnswer(request[0], nil, nil, errorForPeer(err, r.SharedLevel))
 		}
@@ -59,6 +59,7 @@ func (r *Router) relay(payload []byte, expires time.Time, reply func([]byte, err
 			a.onLateReply(answer)
 		}
 	}, a.onLateReply})
+	return r.releasingIfDropped(set, req, pending)
 }
 
 // notRelayed converts the error of a relayed attempt. Any error other than an unknown outcome or busy means that the relay did not

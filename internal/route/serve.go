@@ -22,10 +22,11 @@ func (r *Router) Serve(_ api.NodeID, payload []byte, expires time.Time, reply fu
 		return api.Answered{}
 	}
 	req.Expires = expires
-	return r.cfg.Local.Start(set, req, func(answer *api.Reply, err error) {
+	pending := r.cfg.Local.Start(set, req, func(answer *api.Reply, err error) {
 		version := answerVersion(payload[0], answer, r.SharedLevel)
 		if !reply(encodeAnswer(version, req.Call, answer, errorForPeer(err, r.SharedLevel)), nil) {
 			r.releaseUnclaimed(set, req.Shard, answer.Deliveries())
 		}
 	})
+	return r.releasingIfDropped(set, req, pending)
 }

@@ -304,3 +304,9 @@ func (o engineLink) ReportRollback(unit api.ShardID) {
 func (n *node) modeOf(shard api.ShardID) api.SiteMode {
 	return n.knownTable().UnitOf(shard).Policy.Mode
 }
+
+// Backlogged implements engine.Link. The simulated link does not measure its queue.
+func (engineLink) Backlogged(api.LinkMode) bool { return false }
+
+// ReportRefusal implements engine.Link. Only the status of a real node shows refusals.
+func (engineLink) ReportRefusal() {}

@@ -80,6 +80,7 @@ func New(cfg Config) *Service {
 		return s.Pair.OpenSession(ctx, call)
 	}
 	cfg.Link.Saturated = func() bool { return sets.SiteSaturated() }
+	cfg.Link.Refusing = func() bool { return sets.SiteRefusing() }
 	s.Link = link.New(cfg.Link)
 	witness := lease.NewWitness(node, meta, cfg.Secrets, cfg.Link.Dial)
 	s.Lease = lease.NewKeeper(cfg.Lease, node, meta, sets, s.Link, witness)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/internal/base/flow"
 	"github.com/opencmq/cmq/internal/site/link"
 )
 
@@ -53,13 +54,24 @@ func (l *serviceLag) wrap(handle link.Handler, nodeClock clock.Clock) link.Handl
 		if delayed {
 			return pending(cancel)
 		}
-		call := handle(payload, expires, respond)
-		return pending(func() {
-			cancel()
-			call.Cancel()
-		})
+		return undelayedCall{handle(payload, expires, respond), cancel}
 	}
 }
+
+// undelayedCall is a call that has reached its handler at once. Its response may still be delayed.
+type undelayedCall struct {
+	call     api.Pending
+	endDelay func()
+}
+
+// Cancel implements api.Pending.
+func (c undelayedCall) Cancel() {
+	c.endDelay()
+	c.call.Cancel()
+}
+
+// ReplyDropped implements flow.DropObserver.
+func (c undelayedCall) ReplyDropped(reply []byte) { flow.ReportDropped(c.call, reply) }
 
 type pending func()
 

@@ -47,7 +47,8 @@ type LinkHealth struct {
 	SentBytes        uint64    `json:"sentBytes"` // on the wire, since the node started
 	ReceivedBytes    uint64    `json:"receivedBytes"`
 
-	Saturated bool `json:"saturated,omitempty"` // it has recently been too slow for this node's requests or their replies
+	Saturated bool `json:"saturated,omitempty"` // it has recently been too slow for requests, replies or replication
+	Refusing  bool `json:"refusing,omitempty"`  // requests were refused because it is saturated
 
 	// While the link is down:
 	NeverUp        bool   `json:"neverUp,omitempty"`  // it has not been up since the node started or was linked

@@ -17,6 +17,9 @@ type SiteTrouble struct {
 	Do     string `json:"do"`
 }
 
+// TroubleSaturated is the kind of a full link that causes no refusals. It does not change the exit code of a command.
+const TroubleSaturated = "saturated"
+
 // lagWarningMillis is the lag above which Troubles reports it.
 const lagWarningMillis = 10_000
 
@@ -45,9 +48,11 @@ func (h *SiteHealth) Troubles() (list []SiteTrouble) {
 	const which = "List the affected queues and topics with: cmq site status --queues"
 	l, lag := &h.Link, h.Behind()
 	add(!l.Up, "link-down", false, l.whyDown(), l.downMeans(), l.downAdvice())
-	add(l.Up && l.Saturated, "saturated", false, "the link to "+l.To+" is saturated",
-		"Requests for queues and topics that are active at "+l.To+" are slow, and some may be refused.",
-		"Point the clients of those queues and topics at "+l.To+", or add bandwidth between the sites.")
+	const relieve = "Add bandwidth between the sites, and point clients at the site where their queues and topics are active."
+	add(l.Up && l.Saturated && !l.Refusing, TroubleSaturated, false, "the link to "+l.To+" is saturated",
+		"Replication and requests that cross it are slow. No request is being refused.", relieve)
+	add(l.Up && l.Refusing, "overloaded", true, "the link to "+l.To+" is saturated, and requests are being refused",
+		"Some sends to synchronous queues, or requests for queues that are active at "+l.To+", fail. Clients retry them.", relieve)
 	add(l.Paused, "paused", false, "the link is paused",
 		"No messages are replicated. Queues and topics with the policy \"sync, wait\" refuse sends and receives, unless they are degraded.",
 		"To resume replication, run: cmq site resume")
@@ -86,9 +91,11 @@ func (h *SiteHealth) Troubles() (list []SiteTrouble) {
 
 // Degraded reports whether a site rejects requests, or messages have less protection than their policies promise. Open entries of
 // the reconciliation report do not count: they result from a failover that is over. Neither do settings that only make nodes behave
-// differently.
+// differently, nor a link that is only slow.
 func (s *SitesStatus) Degraded() bool {
-	return slices.ContainsFunc(s.Troubles, func(t SiteTrouble) bool { return t.Kind != "uncertain" && t.Kind != "settings-notice" })
+	return slices.ContainsFunc(s.Troubles, func(t SiteTrouble) bool {
+		return t.Kind != "uncertain" && t.Kind != "settings-notice" && t.Kind != TroubleSaturated
+	})
 }
 
 func (l *LinkHealth) witnessAdvice() string {

@@ -145,6 +145,8 @@ type Node struct {
 	Stalled bool `json:"stalled,omitempty"`
 	// Saturated is set if the link to it has recently been too slow for this node's requests or their replies.
 	Saturated bool `json:"saturated,omitempty"`
+	// Refusing is set if this node has recently refused requests because that link is saturated.
+	Refusing bool `json:"refusing,omitempty"`
 }
 
 // Peers describes the security of the node's connections to other nodes.

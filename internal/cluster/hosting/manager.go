@@ -7,6 +7,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/internal/base/flow"
 	"github.com/opencmq/cmq/internal/base/vfs"
 	"github.com/opencmq/cmq/internal/cluster/controller"
 	"github.com/opencmq/cmq/internal/cluster/peers"
@@ -92,6 +93,7 @@ type Manager struct {
 	// hostingMu is held while a replica is opened or removed, so that a new replica never finds the directory of the old one. It is
 	// a channel, because it is held while the old replica stops.
 	hostingMu chan struct{}
+	refused   flow.Recent
 }
 
 // NewManager returns a Manager. It opens no replica until Open is called.
@@ -130,6 +132,7 @@ func (m *Manager) newMachine(h *Replica) set.Machine {
 		YieldCPU:         func() { clock.Wait(m.cfg.Context, m.cfg.Clock, time.Millisecond, nil) },
 		TransfersPending: func(shard, topic api.ShardID) { m.cfg.Events.TransfersPending(h.ID, shard, topic) },
 		OnJob:            func(shard api.ShardID) { m.cfg.Events.JobStarted(h.ID, shard) },
+		OnBacklogRefusal: func() { m.refused.Note(instant()) },
 
 		NoDowntime: m.clockJumps(),
 
@@ -144,6 +147,9 @@ func (m *Manager) newMachine(h *Replica) set.Machine {
 	h.Service = &engine.Service{Machine: machine, Loop: h, Go: h.work.Go, Reading: m.timeReading(h.ID)}
 	return machine
 }
+
+// Refusing reports whether a leader on this node has recently refused a request that it could not commit in time.
+func (m *Manager) Refusing() bool { return m.refused.Active(clock.Instant(m.cfg.Clock)) }
 
 // clockJumps reports whether the node is a test server, whose clock can be advanced.
 func (m *Manager) clockJumps() bool {

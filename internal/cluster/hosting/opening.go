@@ -254,6 +254,7 @@ func (m *Manager) openReplica(o *pendingReplica) error {
 		Newcomer: o.newcomer, SavedVote: m.previousVote(h.ID),
 		FetchRate: int(m.cfg.Storage.FetchRate), ScrubRate: m.scrubRate(), ScrubPause: m.cfg.Storage.ScrubPause, DirectWrites: m.cfg.Storage.DirectWrites,
 		EraseDeadline: m.cfg.Storage.EraseDeadline, ClockJumps: m.clockJumps(), ReceiveTime: m.cfg.Network.ReceiveTime,
+		SendWindow: m.cfg.Network.SendWindow,
 	})
 	if err != nil {
 		return errors.Join(fmt.Errorf("set %d: %w", h.ID, err), st.Close())

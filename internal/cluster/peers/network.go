@@ -224,6 +224,14 @@ func (n *Network) ReceiveTime(from api.NodeID) time.Duration {
 	return 0
 }
 
+// SendWindow is transport.Transport.SendWindow.
+func (n *Network) SendWindow(to api.NodeID) int {
+	if t := n.transport.Load(); t != nil {
+		return t.SendWindow(to)
+	}
+	return 0
+}
+
 // Advertised returns this node's entry in the seed list, with the addresses that it currently advertises.
 func (n *Network) Advertised() api.Node {
 	return n.cfg.Seeds[slices.IndexFunc(n.cfg.Seeds, func(o api.Node) bool { return o.ID == n.cfg.Self })]

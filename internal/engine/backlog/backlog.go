@@ -25,7 +25,7 @@ type Meter struct {
 func (m *Meter) Done(now, queuedAt int64, bytes int) {
 	switch {
 	case now-queuedAt <= slowAfter:
-		*m = Meter{lastDone: now}
+		m.Reset(now)
 		return
 	case !m.slowAt(queuedAt):
 		*m = Meter{lastDone: m.lastDone, slowSince: now}
@@ -37,6 +37,14 @@ func (m *Meter) Done(now, queuedAt int64, bytes int) {
 	m.lastDone = now
 }
 
+// Reset discards the measurements.
+func (m *Meter) Reset(now int64) { *m = Meter{lastDone: now} }
+
+// Congested reports whether the queue has been slow for some time. queuedAt is when its oldest item was added.
+func (m *Meter) Congested(now, queuedAt int64) bool {
+	return m.slowAt(queuedAt) && now-m.slowSince >= congestedAfter
+}
+
 // slowAt reports whether the latest batch was slow, and the queue did not run idle before its next item was added.
 func (m *Meter) slowAt(queuedAt int64) bool {
 	return m.slowSince != 0 && queuedAt <= m.lastDone+slowAfter
@@ -45,6 +53,5 @@ func (m *Meter) slowAt(queuedAt int64) bool {
 // Exceeds reports whether the queue is congested, and needs longer than limit for the bytes. queuedAt is when its oldest
 // item was added.
 func (m *Meter) Exceeds(now, queuedAt int64, bytes int, limit int64) bool {
-	congested := m.slowAt(queuedAt) && now-m.slowSince >= congestedAfter
-	return congested && bytes > minBytes && int64(bytes)*m.millis > limit*m.bytes
+	return m.Congested(now, queuedAt) && bytes > minBytes && int64(bytes)*m.millis > limit*m.bytes
 }

@@ -80,9 +80,18 @@ func (sd *Sender) Congested(unit api.ShardID) bool {
 		return false
 	}
 	nearlyFull := sd.leadership.queues[s.linkMode].bufferedBytes > MaxBufferedRequests*sd.cfg.RequestBytes*3/4
-	slow := s.acks.Exceeds(sd.cfg.Now(), s.unacked[0].at, s.bytes, maxAckBacklog)
+	slow := s.acks.Exceeds(sd.cfg.Now(), s.unacked[0].at, s.bytes, maxAckBacklog) && sd.atCapacity(s.linkMode)
 	return slow || (nearlyFull && s.bytes > sd.cfg.RequestBytes)
 }
+
+// atCapacity reports whether changes wait for the link, or for the limits on requests in flight. Otherwise the rate of
+// the acks is only the rate that clients have offered, however late the acks are.
+func (sd *Sender) atCapacity(mode api.LinkMode) bool {
+	return len(sd.leadership.queues[mode].due) > 0 || sd.cfg.Link.Backlogged(mode)
+}
+
+// ReportRefusal reports that a send was refused because of Congested.
+func (sd *Sender) ReportRefusal() { sd.cfg.Link.ReportRefusal() }
 
 // Required returns the latest change of a shard's unit, or nothing if the unit is not mirrored. That covers the caller's own
 // change and every earlier change that the caller could observe. For source, see RequiredChange.

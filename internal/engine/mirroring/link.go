@@ -10,6 +10,10 @@ type Link interface {
 	Send(mode api.LinkMode, changeBatches []byte, done func(acks []byte, err error))
 	// Up reports whether the other site has responded recently and the link is not paused.
 	Up() bool
+	// Backlogged reports whether the requests of a link mode are waiting for bandwidth.
+	Backlogged(mode api.LinkMode) bool
+	// ReportRefusal reports that a send was refused because its unit is congested.
+	ReportRefusal()
 	// Standalone reports whether an operator has told this site to continue without the other site.
 	Standalone() bool
 	// Fenced reports whether the other site may have promoted its mirror of the unit, in which case this site must not answer for
@@ -35,6 +39,8 @@ func (l noLink) ControlSource(_ api.ShardID, _ api.MirrorStep, done func(*api.Mi
 	l.later(func() {}, func() { done(nil) })
 }
 func (noLink) Up() bool                        { return false }
+func (noLink) Backlogged(api.LinkMode) bool    { return false }
+func (noLink) ReportRefusal()                  {}
 func (noLink) Standalone() bool                { return false }
 func (noLink) Fenced(api.ShardID) bool         { return false }
 func (noLink) ModeOf(api.ShardID) api.SiteMode { return api.SiteAsync }

@@ -29,6 +29,7 @@ type modeQueue struct {
 
 	seedReads    []seedRead // seeds whose next part must be read
 	readingSeeds bool       // a goroutine is reading seeds
+	seedPart     int        // see adaptSeedPart
 }
 
 // replicationRequest holds change batches that are sent together. At the other site they become one log entry in each set that they
@@ -170,6 +171,9 @@ func (sd *Sender) dispatch(id api.LinkMode, h *replicationRequest) {
 			return
 		}
 		l.smallInFlight, l.bytesInFlight = l.smallInFlight-small, l.bytesInFlight-h.bytes
+		if err == nil {
+			sd.adaptSeedPart(id, h.bytes)
+		}
 		sd.onResponse(l, h.sentBatches, answer, err)
 		sd.sendAllDue()
 	})

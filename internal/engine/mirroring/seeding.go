@@ -11,6 +11,9 @@ import (
 // maxSeedsPerRead is how many units' seeds one background read may cover.
 const maxSeedsPerRead = 256
 
+// minSeedPart is the size in bytes with which the parts of seeds begin.
+const minSeedPart = 64 << 10
+
 // repairDelay is how many milliseconds the next seed waits for the repair of a damaged message.
 const repairDelay = 1000
 
@@ -64,6 +67,19 @@ func (sd *Sender) isCurrentSeed(w seedRead) bool {
 	return sd.streamOf(w.stream.Unit) == w.stream && w.stream.seeding == w.seeding
 }
 
+// adaptSeedPart chooses the size of the next parts of seeds, after a request of the given size was answered. Only a few
+// small asynchronous requests may be in flight, so the changes of other units do not wait behind megabytes of a seed.
+func (sd *Sender) adaptSeedPart(mode api.LinkMode, answered int) {
+	l := &sd.leadership.queues[mode]
+	switch {
+	case answered < minSeedPart/4: // says nothing about the bandwidth
+	case sd.cfg.Link.Backlogged(mode):
+		l.seedPart = min(l.seedPart, answered/2)
+	default:
+		l.seedPart = max(l.seedPart, 2*answered, minSeedPart+answered)
+	}
+}
+
 // readSeeds reads the next parts of the queued seeds off the loop, about one replication request in total.
 func (sd *Sender) readSeeds(l *modeQueue) {
 	if l.readingSeeds || l.bytesInFlight >= maxFullInFlight*sd.cfg.RequestBytes {
@@ -80,7 +96,7 @@ func (sd *Sender) readSeeds(l *modeQueue) {
 		return
 	}
 	l.readingSeeds = true
-	leadership, limit := sd.leadership, sd.cfg.RequestBytes
+	leadership, limit := sd.leadership, min(max(l.seedPart, minSeedPart), sd.cfg.RequestBytes)
 	var loads []*seed.Buffer
 	sd.cfg.Go(func() {
 		for bytes := 0; len(loads) < len(list) && bytes < limit; {

@@ -60,28 +60,34 @@ const (
 	// pinRenewalInterval is how often the pins of the snapshots are renewed: several times within serve.PinExpiry.
 	pinRenewalInterval = 5 * time.Second
 
-	// A node waits only a fixed time for the leader's response, so over a slow link between them the responses must be
-	// smaller. Their size is halved after a request that took slowRequest, and doubled after one within fastRequest.
-	slowRequest = 4 * time.Second
-	fastRequest = time.Second
-	maxHalvings = 6 // 16 KiB
+	// Replies to clients wait behind a response on the link from the leader, so over a slow link the responses must be
+	// small. Their size is halved after a request that took slowRequest, and doubled after one within fastRequest. Both
+	// times are in addition to the fastest request, because latency is no reason for small responses.
+	slowRequest     = time.Second
+	fastRequest     = 400 * time.Millisecond
+	initialHalvings = 3 // 128 KiB
+	maxHalvings     = 6 // 16 KiB
 )
 
 // replicaClient sends requests to the leaders of sets, with retries and a rate limit.
 type replicaClient struct {
 	Runtime
 	source        Source
-	requesterID   uint64 // identifies this backup to the leaders, which pin a snapshot per requester
-	rate          int64  // bytes per second; 0: unlimited
-	lastRequestID uint64 // ids are unique, because a repeated request would be rejected as a replay
-	halvings      int    // how often the size of responses is halved; guarded by mu
+	requesterID   uint64        // identifies this backup to the leaders, which pin a snapshot per requester
+	rate          int64         // bytes per second; 0: unlimited
+	lastRequestID uint64        // ids are unique, because a repeated request would be rejected as a replay
+	halvings      int           // how often the size of responses is halved; guarded by mu
+	fastest       time.Duration // of the successful requests; guarded by mu
 	mu            sync.Mutex
 	pinned        map[api.SetID]uint64 // index of the snapshot that each set has pinned for requesterID
 }
 
 func newReplicaClient(source Source, rate int64, runtime Runtime) *replicaClient {
 	// The high bit keeps the id distinct from node ids, and the random bits keep it distinct from those of concurrent backups.
-	return &replicaClient{Runtime: runtime, source: source, rate: rate, requesterID: 1<<63 | rand.Uint64(), pinned: map[api.SetID]uint64{}}
+	return &replicaClient{
+		Runtime: runtime, source: source, rate: rate, requesterID: 1<<63 | rand.Uint64(), pinned: map[api.SetID]uint64{},
+		halvings: initialHalvings, fastest: responseTimeout,
+	}
 }
 
 // cluster returns the cluster's description. It retries while the cluster is busy, for up to responseTimeout.
@@ -149,9 +155,7 @@ func (a *replicaClient) askOnce(ctx context.Context, id api.SetID, q fetch.Reque
 		question.HoldTransfers = d
 	}
 	raw, err := a.source.Ask(ctx, id, question)
-	if q.Kind != fetch.Status {
-		a.adaptSize(a.Now().Sub(began), err)
-	}
+	a.adaptSize(&q, len(raw), a.Now().Sub(began), err)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -168,13 +172,19 @@ func (a *replicaClient) askOnce(ctx context.Context, id api.SetID, q fetch.Reque
 }
 
 // adaptSize chooses the size of the next responses, given the duration and the result of a request.
-func (a *replicaClient) adaptSize(took time.Duration, err error) {
+func (a *replicaClient) adaptSize(q *fetch.Request, size int, took time.Duration, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	if err == nil {
+		a.fastest = min(a.fastest, took)
+		took -= a.fastest
+	}
+	limited := size >= q.Limit()/2 || len(q.Refs) > 0 // other responses say nothing about the bandwidth
 	switch {
+	case q.Kind == fetch.Status:
 	case took >= slowRequest:
 		a.halvings = min(a.halvings+1, maxHalvings)
-	case took < fastRequest && err == nil:
+	case took < fastRequest && err == nil && limited:
 		a.halvings = max(a.halvings-1, 0)
 	}
 }

@@ -21,7 +21,7 @@ type Level string
 const (
 	Error   Level = "error"   // something does not work, or data is at risk
 	Warning Level = "warning" // it works, but is degraded or will soon fail
-	Notice  Level = "notice"  // it works, but without a protection; only in the lists named Unprotected
+	Notice  Level = "notice"  // it works, but without a protection or spare capacity; only in the lists named Unprotected
 )
 
 // Report is the result of checking one directory or node.

@@ -26,13 +26,6 @@ func judgeLink(node string, s *adminapi.State, other *adminapi.Node) (f Finding,
 	return Finding{}, false
 }
 
-// saturatedLink reports a link that is too slow for its forwarded requests or its replication.
-func saturatedLink(node string, a, b api.NodeID) Finding {
-	return Finding{Warning, node, fmt.Sprintf("the link between nodes %d and %d is saturated", min(a, b), max(a, b)),
-		"Requests and copies that cross it are slow. Requests that it cannot carry in time are refused, and clients retry them.",
-		"Check the bandwidth between the two nodes, and what else uses it."}
-}
-
 // leadsRemotely reports whether a node answers the reporting node's requests as a leader, although it has no contact with its replica.
 func leadsRemotely(s *adminapi.State, id api.NodeID) bool {
 	return slices.ContainsFunc(s.Sets, func(t adminapi.Set) bool { return t.RemoteLeader == id })

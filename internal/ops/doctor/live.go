@@ -416,8 +416,8 @@ func judgeNodes(node string, s *adminapi.State) (list []Finding) {
 		} else if isSilent(s, o.ID) {
 			list = append(list, Finding{Error, node, fmt.Sprintf("node %d does not answer", o.ID),
 				"Replica sets with a replica on that node continue on the other nodes. If another node fails, they may lose their majority and stop.", adviceForLost(s, o.ID)})
-		} else if o.Saturated {
-			list = append(list, saturatedLink(node, s.Node, o.ID))
+		} else if o.Refusing {
+			list = append(list, overloadedLink(node, s.Node, o.ID))
 		}
 	}
 	return list

@@ -8,6 +8,9 @@ func judgeSite(node string, health *adminapi.SiteHealth) (list []Finding) {
 		return nil
 	}
 	for _, t := range health.Troubles() {
+		if t.Kind == adminapi.TroubleSaturated {
+			continue // see noticeSaturatedLinks
+		}
 		level := Warning
 		if t.Severe {
 			level = Error

@@ -20,7 +20,8 @@ func unprotected(nodes []*nodeStatus) []Finding {
 			states = append(states, &a.state)
 		}
 	}
-	return slices.Concat(noticeOldNodes(states), judgeUpgrade(states), judgeReplicationFactor(states), judgeZones(states), judgeAdmission(states))
+	return slices.Concat(noticeOldNodes(states), judgeUpgrade(states), judgeReplicationFactor(states), judgeZones(states), judgeAdmission(states),
+		noticeSaturatedLinks(states))
 }
 
 // newestMetadata returns the state of the node with the newest metadata among those that match, or nil if none matches.

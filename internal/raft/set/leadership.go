@@ -235,13 +235,13 @@ func (r *Replica) startClock(now Now) bool {
 }
 
 // nextEntry returns the machine's next entry, or nil.
-func (r *Replica) nextEntry(now Now) []byte {
+func (r *Replica) nextEntry(now Now, limit int) []byte {
 	at := r.clock.at(now)
 	if m, ok := r.machine.(WallOffsetKeeper); ok && !r.cfg.ClockJumps {
 		// The median is too low if the peers' messages were delayed, and the local clock if it is slow. Too high is safe.
 		m.ObserveWallOffset(max(now.Wall, r.clock.medianWall(now)) - at)
 	}
-	return r.machine.NextEntry(at, maxEntryBytes)
+	return r.machine.NextEntry(at, limit)
 }
 
 // ahead returns how far the wall clocks are ahead of cluster time, according to the replicated state.
@@ -278,10 +278,11 @@ func (r *Replica) propose(now Now) {
 		if r.refused == nil {
 			waiting := r.machine.Waiting()
 			busy := lingers || r.pendingProposals > 0 || r.disk != nil || r.full != nil || len(r.appendQueue) > 0
-			if waiting == 0 || busy && waiting < maxEntryBytes {
+			limit := r.entryLimit(waiting)
+			if waiting == 0 || (busy && waiting < limit) {
 				return
 			}
-			r.refused = r.nextEntry(now)
+			r.refused = r.nextEntry(now, limit)
 			if r.refused == nil {
 				return
 			}

@@ -161,7 +161,7 @@ func (t *Transport) unregister(key incomingKey, w *wire) {
 // serve reads from the connection until it ends, and writes pongs and replies.
 func (t *Transport) serve(w *wire, h hello) error {
 	q := newQueue(1<<16, 64<<20)
-	s := &server{t: t, from: h.from, queue: q, running: make(map[uint64]api.Pending)}
+	s := &server{t: t, from: h.from, queue: q, running: make(map[uint64]api.Pending), unsent: map[uint64]*unsentReply{}}
 	if h.kind != control && h.self.level() >= api.FeatureStallDetection {
 		w.conn.(*deadlineConn).onRead = progressReporter(q, clock.WakeInterval)
 	}

@@ -1,8 +1,11 @@
 package transport
 
 import (
+	"slices"
 	"sync"
 	"time"
+
+	"github.com/opencmq/cmq/internal/api"
 )
 
 const (
@@ -15,6 +18,11 @@ const (
 	maxSocketWait = 200 * time.Millisecond
 	// maxWindowGrowth is the factor per round trip. It exceeds that of TCP's slow start, which thus stays the limit.
 	maxWindowGrowth = 8
+	// After markInterval, a large window needs only minWindow bytes for the next mark. Otherwise a light load would
+	// enlarge it without bounds, and a link that has become narrow would be noticed late.
+	markInterval = 50 * time.Millisecond
+	// sampleAge is the time after which the size of an unused window is out of date.
+	sampleAge = 10 * time.Second
 )
 
 // bulkWindow limits the bytes in flight on a bulk connection to what the link delivers in a short time. A socket would
@@ -28,6 +36,8 @@ type bulkWindow struct {
 	inFlight  int // bytes written since the latest mark that has returned
 	unmarked  int // bytes written since the latest mark
 	marks     []mark
+	markedAt  time.Time     // of the latest mark that followed data
+	sampledAt time.Time     // when the latest such mark returned
 	roundTrip time.Duration // of the latest mark with no data before it, or of a faster one since
 	measured  bool          // no mark has been late since that measurement began
 }
@@ -39,6 +49,43 @@ type mark struct {
 }
 
 var markItem = item{typ: typeEcho, payload: padding[:markSize]}
+
+// SendWindow returns how many bytes the bulk connection to a peer is known to deliver in maxSocketWait plus two round
+// trips, or 0 if there is no connection.
+func (t *Transport) SendWindow(to api.NodeID) int {
+	p := (*t.links.Load())[to]
+	if p == nil || !p.link[bulk].connectedNow() {
+		return 0
+	}
+	if w := p.link[bulk].window.Load(); w != nil {
+		return w.estimate()
+	}
+	return maxBulkBytes
+}
+
+// estimate returns the size, unless that is out of date. A mark that is overdue is the first sign of a narrow link.
+func (w *bulkWindow) estimate() int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	size := w.size
+	if time.Since(w.sampledAt) > sampleAge {
+		size = min(size, initialWindow)
+	}
+	if i := slices.IndexFunc(w.marks, func(m mark) bool { return m.bytes > 0 }); i >= 0 {
+		if age := time.Since(w.marks[i].sentAt); age > w.target() {
+			size = min(size, w.fits(w.marks[i], age))
+		}
+	}
+	return size
+}
+
+// target returns how long a mark should take when the window is full.
+func (w *bulkWindow) target() time.Duration { return 2*w.roundTrip + maxSocketWait }
+
+// fits returns the bytes that the link delivers within the target, given the time that a mark took.
+func (w *bulkWindow) fits(m mark, took time.Duration) int {
+	return int(float64(m.inFlight) * min(float64(w.target())/float64(took), maxWindowGrowth))
+}
 
 // room returns how many more bytes may be written. It is not positive only while a mark is in flight.
 func (w *bulkWindow) room() int {
@@ -63,9 +110,11 @@ func (w *bulkWindow) add(bytes int) (before, after bool) {
 	}
 	w.inFlight += bytes
 	w.unmarked += bytes
-	after = !w.measured || w.unmarked >= max(minWindow, w.size/4)
+	due := w.unmarked >= minWindow && (w.unmarked >= w.size/4 || time.Since(w.markedAt) >= markInterval)
+	after = !w.measured || due
 	if after {
-		w.marks, w.unmarked = append(w.marks, mark{time.Now(), w.unmarked, w.inFlight}), 0
+		w.markedAt = time.Now()
+		w.marks, w.unmarked = append(w.marks, mark{w.markedAt, w.unmarked, w.inFlight}), 0
 	}
 	return before, after
 }
@@ -84,15 +133,15 @@ func (w *bulkWindow) markReturned(s *saturation) {
 	w.marks, w.inFlight = w.marks[1:], w.inFlight-m.bytes
 	took := max(time.Since(m.sentAt), 1)
 	w.roundTrip = min(w.roundTrip, took)
-	target := 2*w.roundTrip + maxSocketWait
-	fits := int(float64(m.inFlight) * min(float64(target)/float64(took), maxWindowGrowth))
+	fits := w.fits(m, took)
 	if m.bytes > 0 {
+		w.sampledAt = time.Now()
 		s.observe(m.sentAt, w.roundTrip)
 	}
 	switch {
 	case m.bytes == 0:
 		w.roundTrip = took
-	case took > target:
+	case took > w.target():
 		w.size, w.measured = max(fits, minWindow, w.unmarked+1), false
 	default:
 		w.size = max(w.size, min(fits, maxBulkBytes))

@@ -189,6 +189,13 @@ type server struct {
 
 	mu      sync.Mutex
 	running map[uint64]api.Pending // a nil value is a call that is being started; only the reader can see that state
+	unsent  map[uint64]*unsentReply
+}
+
+// unsentReply is a large reply that the writer has not reached yet. It is dropped if its caller cancels.
+type unsentReply struct {
+	payload []byte
+	call    api.Pending // nil while the call is being started
 }
 
 // errDuplicate means that a call id is already in use, which a correct peer never causes.
@@ -233,28 +240,58 @@ func (s *server) register(id uint64) error {
 	return nil
 }
 
-// started stores the call's cancellation handle, unless the call has been answered already.
+// started stores the call's cancellation handle, unless the call's reply has left already.
 func (s *server) started(id uint64, p api.Pending) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if _, runs := s.running[id]; runs {
 		s.running[id] = p
 	}
+	if r := s.unsent[id]; r != nil {
+		r.call = p
+	}
 }
 
 // reply queues the reply. It returns false if the caller no longer waits for it.
 func (s *server) reply(id uint64, reply []byte, err error) bool {
-	if _, wanted := s.finish(id); !wanted {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	call, wanted := s.running[id]
+	if !wanted {
 		return false
 	}
+	delete(s.running, id)
 	it := item{typ: typeReply, flags: replyOK, id: id, payload: reply}
 	switch {
 	case err != nil:
 		it.flags, it.payload = replyFailed, []byte(err.Error())
 	case len(reply) > maxFrame-8:
 		it.flags, it.payload = replyFailed, []byte(errFrameSize.Error())
+	case len(reply) >= flow.MinDroppedReply:
+		it.server = s
 	}
-	return s.queue.pushUnbounded(it, len(it.payload))
+	queued := s.queue.pushUnbounded(it, len(it.payload))
+	if queued && it.server != nil {
+		s.unsent[id] = &unsentReply{reply, call}
+	}
+	return queued
+}
+
+// takeUnsent removes and returns an unsent reply, or nil. Either the writer or a cancellation gets it.
+func (s *server) takeUnsent(id uint64) *unsentReply {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r := s.unsent[id]
+	delete(s.unsent, id)
+	return r
+}
+
+// claim is called before a large reply is written. A dropped reply becomes the acknowledgement of the cancellation.
+func (s *server) claim(it *item) {
+	r := s.takeUnsent(it.id)
+	if r == nil {
+		it.flags, it.payload = replyFailed, nil
+	}
 }
 
 // finish removes a running call and reports whether it was still running.
@@ -274,6 +311,10 @@ func (s *server) cancel(payload []byte) error {
 	if p, runs := s.finish(id); runs {
 		p.Cancel()
 		s.queue.pushAlways(item{typ: typeReply, flags: replyFailed, id: id})
+	}
+	r := s.takeUnsent(id)
+	if r != nil {
+		flow.ReportDropped(r.call, r.payload)
 	}
 	return nil
 }

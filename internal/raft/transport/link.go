@@ -45,7 +45,8 @@ type link struct {
 	suspect   atomic.Bool  // AbortCalls was called, and the peer has not answered on this link since; see reconnect.go
 	activity  activity
 
-	saturation saturation // bulk link only
+	saturation saturation                 // bulk link only
+	window     atomic.Pointer[bulkWindow] // of the current connection, if it has one
 
 	refused     atomic.Bool               // nothing listens at the peer's last address, or at any of its addresses
 	peerExpires atomic.Bool               // the peer enforces expiry times
@@ -216,6 +217,8 @@ func (l *link) connected(ctx context.Context, w *wire) error {
 	l.activity.received.Store(true) // the handshake
 	if l.kind == bulk && l.t.echoes(l.to) {
 		w.bulk = &bulkOrder{window: bulkWindow{size: initialWindow}, terms: w.terms, turns: map[bulkFlow]int64{}}
+		l.window.Store(&w.bulk.window)
+		defer l.window.Store(nil)
 		l.queue.wakeWriter() // for the items that the previous connection's window has held back
 	}
 	wg.Go(func() { end(l.read(w)) })

@@ -17,6 +17,7 @@ type item struct {
 	payload []byte      // request, reply, pong
 	msg     set.Message // message
 	call    *pendingCall
+	server  *server // of a reply that is in server.unsent
 }
 
 // itemCost is the size that an item counts for in addition to its bytes.

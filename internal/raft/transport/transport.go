@@ -29,7 +29,8 @@ type Handler interface {
 	// Call starts answering a peer's call and must return quickly. reply must be called once, from any goroutine. It does not block,
 	// and returns false if the caller no longer waits. The returned Pending is cancelled when the caller gives up, its connection is
 	// lost, or the Transport closes. The handler owns payload, and the Transport owns the reply's bytes. expires is the
-	// caller's expiry time on this node's clock, or zero; the handler must enforce it.
+	// caller's expiry time on this node's clock, or zero; the handler must enforce it. A queued reply may still be dropped; see
+	// flow.DropObserver.
 	Call(from api.NodeID, payload []byte, expires time.Time, reply func([]byte, error) bool) api.Pending
 	// PeerUp reports that the peer is reachable. PeerDown reports that its process is gone: a connection was lost and redialling is
 	// refused. A network partition does not cause PeerDown. The two calls alternate, starting with PeerUp, as long as the peer's

@@ -177,6 +177,10 @@ func (e *encoder) item(it *item) error {
 		if e.expiringRequest(it) {
 			return nil
 		}
+	case typeReply:
+		if it.server != nil {
+			it.server.claim(it)
+		}
 	case typePing, typePong, typeEcho:
 		e.plain(it.typ, 0, it.payload)
 		return nil

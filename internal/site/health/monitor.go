@@ -46,7 +46,7 @@ func (m *Monitor) Link() adminapi.LinkHealth {
 		From: m.node.SiteName, To: sites.Other.Name, Up: state.Up, Paused: sites.Paused, LastContact: state.LastReceived, RoundTripSeconds: state.RoundTrip.Seconds(),
 		Connections: state.Connections, SentBytes: state.SentWire, ReceivedBytes: state.ReceivedWire, Witness: sites.Witness,
 	}
-	l.Saturated = state.Saturated
+	l.Saturated, l.Refusing = state.Saturated, state.Refusing
 	fence := m.lease.Status()
 	l.Fenced = fence.Why
 	if l.Witness != "" {

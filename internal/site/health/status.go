@@ -122,6 +122,7 @@ func (m *Monitor) siteReport(ctx context.Context) *status.Report {
 	report.Site.Undone = m.meta.Table().UndoneChanges()
 	var mu sync.Mutex
 	var asked sync.WaitGroup
+	asked.Go(func() { m.addSaturation(ctx, &report.Site.Link) })
 	asked.Go(func() { report.Settings = m.settings(ctx) })
 	for _, s := range table.Sets() {
 		if s.ID == api.ControllerSet {
@@ -140,4 +141,16 @@ func (m *Monitor) siteReport(ctx context.Context) *status.Report {
 	asked.Wait()
 	slices.Sort(report.Site.SilentSets)
 	return report
+}
+
+// saturationTimeout is short, so that a silent node hardly delays the status.
+const saturationTimeout = 300 * time.Millisecond
+
+// addSaturation asks the nodes of this site whether the link is saturated. Only those that send data over it can tell.
+func (m *Monitor) addSaturation(ctx context.Context, l *adminapi.LinkHealth) {
+	ctx, cancel := clock.WithTimeout(ctx, m.node.Clock, saturationTimeout)
+	defer cancel()
+	for _, v := range m.lease.Views(ctx, false) {
+		l.Saturated, l.Refusing = l.Saturated || v.Saturated, l.Refusing || v.Refusing
+	}
 }

@@ -26,6 +26,8 @@ type View struct {
 	Full         bool                   `json:"full,omitempty"`   // its disk is full
 	LastContact  int64                  `json:"heard,omitempty"`  // with the other site, in Unix milliseconds
 	Lags         []lagReport            `json:"lags,omitempty"`
+	Saturated    bool                   `json:"saturated,omitempty"` // see link.State
+	Refusing     bool                   `json:"refusing,omitempty"`
 
 	Node api.NodeID `json:"-"`
 	Err  error      `json:"-"` // set if the node has not responded
@@ -40,7 +42,9 @@ func (k *Keeper) localView(ctx context.Context, fresh bool) (v View, err error) 
 		v.StartupState = &state
 	}
 	v.Fenced, v.Full = string(f.Reason(k.cfg.Clock)), k.cfg.DiskFull()
-	if lastContact := k.link.State().LastReceived; !lastContact.IsZero() {
+	state := k.link.State()
+	v.Saturated, v.Refusing = state.Saturated, state.Refusing
+	if lastContact := state.LastReceived; !lastContact.IsZero() {
 		v.LastContact = lastContact.UnixMilli()
 	}
 	k.mu.Lock()

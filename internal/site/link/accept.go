@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/flow"
 )
 
 const (
@@ -115,7 +116,13 @@ type caller struct {
 	isolated bool          // see Pair
 
 	mu      sync.Mutex
-	pending map[uint64]api.Pending // by call id; a nil value means that the call is being started
+	pending map[uint64]*servedCall // by call id
+}
+
+// servedCall is a call of the other site.
+type servedCall struct {
+	api.Pending      // set before its channel delivers the next message
+	cancelled   bool // guarded by caller.mu
 }
 
 // callerOf finds the session to which a connection belongs, or creates it for a first connection. It returns nil if the session has
@@ -130,7 +137,7 @@ func (l *Link) callerOf(p *pairing, h hello, addr string) *caller {
 	case !h.first():
 		return c
 	}
-	c = &caller{pending: map[uint64]api.Pending{}, done: make(chan struct{}), isolated: p.Isolated}
+	c = &caller{pending: map[uint64]*servedCall{}, done: make(chan struct{}), isolated: p.Isolated}
 	c.session = l.newSession(p, h.session, addr, c.receive)
 	c.channels[channelControl].send(message{kind: kindClock, body: l.reading()}) // it arrives before the answer to Config.Open's call
 	l.callers[h.session] = c
@@ -166,12 +173,26 @@ func (c *caller) receive(w channelID, m message) {
 	case kindCall:
 		c.serve(w, m)
 	case kindCancel:
-		c.mu.Lock()
-		p := c.pending[m.id]
-		c.mu.Unlock()
-		if p != nil {
-			p.Cancel()
-		}
+		c.cancel(w, m.id)
+	}
+}
+
+// cancel cancels a running call, or drops its queued response.
+func (c *caller) cancel(w channelID, id uint64) {
+	c.mu.Lock()
+	p := c.pending[id]
+	if p != nil {
+		p.cancelled = true
+	}
+	c.mu.Unlock()
+	if p != nil {
+		p.Cancel()
+		return
+	}
+	response, withdrawn := c.channels[w].withdraw(kindAnswer, id)
+	if withdrawn {
+		c.channels[w].send(answerOf(id, nil, context.Canceled, false))
+		flow.ReportDropped(response.served.Pending, response.body)
 	}
 }
 
@@ -186,25 +207,25 @@ func (c *caller) serve(w channelID, m message) {
 		}
 	}
 	c.l.serving.Add(1)
+	p := new(servedCall)
 	c.mu.Lock()
-	c.pending[id] = nil
+	c.pending[id] = p
 	c.mu.Unlock()
-	p := c.l.handler(m.service, m.service == Pairs || m.service != Joins && !c.isolated)(m.body, expires, func(answer []byte, err error) bool {
+	p.Pending = c.l.handler(m.service, m.service == Pairs || m.service != Joins && !c.isolated)(m.body, expires, func(answer []byte, err error) bool {
 		defer c.l.serving.Done()
 		c.mu.Lock()
 		delete(c.pending, id)
+		dropped := p.cancelled && len(answer) >= flow.MinDroppedReply
 		c.mu.Unlock()
+		if dropped {
+			answer, err = nil, context.Canceled
+		}
 		// A site that pairs may have been restored to an older level than the one that this site remembers.
 		withReason := err != nil && m.service != Pairs && c.l.cfg.SendsReasons != nil && c.l.cfg.SendsReasons()
 		response := answerOf(id, answer, err, withReason)
-		response.single = single
-		return c.channels[w].send(response)
+		response.single, response.served = single, p
+		return c.channels[w].send(response) && !dropped
 	})
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if _, open := c.pending[id]; open {
-		c.pending[id] = p
-	}
 }
 
 // handler returns the handler of a service. If there is none, or the caller is not allowed to use it, the returned handler fails

@@ -34,11 +34,7 @@ func (l *Link) Start(s Service, payload []byte, expires time.Time, done func([]b
 
 // Replicate is Start for the Replication service. Requests of the same mode arrive in order, unless one fails.
 func (l *Link) Replicate(mode api.LinkMode, batches []byte, done func([]byte, error)) {
-	c := &call{message: message{service: Replication, body: batches}, channelID: channelAsync, done: done}
-	if mode == api.SyncMode {
-		c.channelID = channelSync
-	}
-	l.start(c)
+	l.start(&call{message: message{service: Replication, body: batches}, channelID: replicationChannels[mode], done: done})
 }
 
 func (l *Link) start(c *call) api.Pending {
@@ -96,6 +92,7 @@ func (l *Link) sendLocked(c *call) {
 		l.waiting = append(l.waiting, c)
 		return
 	}
+	l.current.backlogs[c.channelID].unmarked += len(c.body)
 	c.session, c.body, l.calls[c.id] = l.current, nil, c
 }
 
@@ -106,7 +103,13 @@ func (c *call) Cancel() {
 	open := !c.cancelled && l.calls[c.id] == c
 	if open {
 		c.cancelled = true
-		c.session.channels[c.channelID].send(message{kind: kindCancel, id: c.id})
+		b := c.session.channels[c.channelID]
+		_, withdrawn := b.withdraw(kindCall, c.id)
+		if withdrawn {
+			delete(l.calls, c.id)
+		} else {
+			b.send(message{kind: kindCancel, id: c.id})
+		}
 	} else if i := slices.Index(l.waiting, c); i >= 0 {
 		l.waiting, open = slices.Delete(l.waiting, i, i+1), true
 	}

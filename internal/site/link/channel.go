@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,11 +19,16 @@ const (
 	maxOutOfOrder = 16 << 20
 	// maxWrite is how many bytes are collected for one write.
 	maxWrite = 64 << 10
+	// maxAssigned is how many bytes may wait for each connection before further messages are held back. A message can be
+	// withdrawn only until its frames have numbers.
+	maxAssigned = 128 << 10
 )
 
 // channel carries messages in both directions over several connections, and delivers each message once and in order.
 type channel struct {
 	s         *session
+	id        channelID
+	written   chan struct{} // has a token after a connection has written frames
 	duplicate bool
 	queues    []*sendQueue
 	limiter   *rate.Limiter // nil: no rate limit
@@ -30,7 +36,8 @@ type channel struct {
 	out struct {
 		sync.Mutex
 		last     uint64    // number of the last frame
-		messages []message // queued for pack, which is working on the first
+		messages []message // queued for pack
+		packing  bool      // pack is running
 		bytes    int       // total size of messages
 		compressor
 	}
@@ -47,9 +54,9 @@ type channel struct {
 }
 
 func newChannel(s *session, w channelID, deliver func(message)) *channel {
-	b := &channel{s: s, duplicate: channelConfigs[w].duplicate}
+	b := &channel{s: s, id: w, written: make(chan struct{}, 1), duplicate: channelConfigs[w].duplicate}
 	for range channelConfigs[w].queues {
-		b.queues = append(b.queues, &sendQueue{wake: make(chan struct{}, 1)})
+		b.queues = append(b.queues, &sendQueue{wake: make(chan struct{}, 1), written: b.written})
 	}
 	b.in.room.L, b.in.outOfOrder, b.in.deliver = &b.in, map[uint64]frame{}, deliver
 	context.AfterFunc(s.ctx, b.stopDelivery)
@@ -84,29 +91,58 @@ func (b *channel) send(m message) bool {
 	b.s.l.traffic.sent.Add(uint64(len(m.body)))
 	b.out.Lock()
 	defer b.out.Unlock()
-	if len(b.out.messages) == 0 && len(m.body) < compressThreshold && b.limiter == nil {
+	if !b.out.packing && len(m.body) < compressThreshold && b.limiter == nil && b.hasRoom() {
 		b.assignLocked(frame{message: m}, true)
 		return true
 	}
 	b.out.messages, b.out.bytes = append(b.out.messages, m), b.out.bytes+len(m.body)
-	if len(b.out.messages) == 1 {
-		b.s.l.wg.Go(func() { b.pack(m) })
+	if !b.out.packing {
+		b.out.packing = true
+		b.s.l.wg.Go(b.pack)
 	}
 	return true
 }
 
-// pack turns the queued messages into frames, starting with m, until the queue is empty.
-func (b *channel) pack(m message) {
-	for b.sendFrames(m) {
+// hasRoom reports whether the next message may be turned into frames. Replication requests are never withdrawn.
+func (b *channel) hasRoom() bool {
+	short := func(st *sendQueue) bool { return st.unsent.Load() < maxAssigned }
+	return b.id == channelSync || b.id == channelAsync || slices.ContainsFunc(b.queues, short)
+}
+
+// withdraw removes a message that has no frames yet, and reports whether there was one.
+func (b *channel) withdraw(k kind, id uint64) (message, bool) {
+	b.out.Lock()
+	defer b.out.Unlock()
+	i := slices.IndexFunc(b.out.messages, func(m message) bool { return m.kind == k && m.id == id })
+	if i < 0 {
+		return message{}, false
+	}
+	m := b.out.messages[i]
+	b.out.messages, b.out.bytes = slices.Delete(b.out.messages, i, i+1), b.out.bytes-len(m.body)
+	return m, true
+}
+
+// pack turns the queued messages into frames, until the queue is empty or the session ends.
+func (b *channel) pack() {
+	for alive := true; alive; {
+		for !b.hasRoom() {
+			select {
+			case <-b.written:
+			case <-b.s.ctx.Done():
+				return
+			}
+		}
 		b.out.Lock()
-		b.out.messages[0] = message{}
-		b.out.messages, b.out.bytes = b.out.messages[1:], b.out.bytes-len(m.body)
 		if len(b.out.messages) == 0 {
+			b.out.packing = false
 			b.out.Unlock()
 			return
 		}
-		m = b.out.messages[0]
+		m := b.out.messages[0]
+		b.out.messages[0] = message{}
+		b.out.messages, b.out.bytes = b.out.messages[1:], b.out.bytes-len(m.body)
 		b.out.Unlock()
+		alive = b.sendFrames(m)
 	}
 }
 
@@ -141,6 +177,11 @@ func (b *channel) assignLocked(f frame, whole bool) {
 		for _, st := range b.queues {
 			st.put(f)
 		}
+		return
+	}
+	// TCP divides a full link by connections, so asynchronous replication yields to clients by using only one.
+	if b.id == channelAsync && b.s.l.queueing.seenWithin(yieldFor, b.s.l.now()) {
+		b.queues[0].put(f)
 		return
 	}
 	best := b.queues[f.number%uint64(len(b.queues))]
@@ -215,6 +256,7 @@ type sendQueue struct {
 	connected atomic.Bool  // a connection has claimed this queue
 	unsent    atomic.Int64 // bytes
 	wake      chan struct{}
+	written   chan<- struct{} // see channel
 
 	mu     sync.Mutex
 	frames []frame
@@ -258,6 +300,10 @@ func (st *sendQueue) write(ctx context.Context, conn io.Writer) error {
 			}
 			st.unsent.Add(-int64(len(buffer)))
 			buffer = buffer[:0]
+			select {
+			case st.written <- struct{}{}:
+			default:
+			}
 		}
 		clear(frames)
 	}

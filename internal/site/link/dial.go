@@ -168,7 +168,7 @@ func (l *Link) connect(ctx context.Context, keys *tls.Config, addr string, limit
 // open starts a session on its first connection, and runs Config.Open.
 func (l *Link) open(p *pairing, g *candidate) (*session, error) {
 	var s *session
-	s = l.newSession(p, g.number, g.addr, func(_ channelID, m message) { s.receive(m) })
+	s = l.newSession(p, g.number, g.addr, func(w channelID, m message) { s.receive(w, m) })
 	s.channels[channelAsync].limiter = l.limiter
 	s.unhealthy.Store(!g.healthy)
 	l.wg.Go(func() { s.run(g.conn, hello{}) })
@@ -255,9 +255,13 @@ func (s *session) addConn(p *pairing, h hello) {
 }
 
 // receive handles a message from the called node.
-func (s *session) receive(m message) {
+func (s *session) receive(w channelID, m message) {
 	if m.kind != kindHealthy && m.kind != kindUnhealthy && m.kind != kindClock {
 		s.l.complete(m)
+		return
+	}
+	if w != channelControl {
+		s.markAnswered(w)
 		return
 	}
 	if stamp, ok := expiry.ParseStamp(m.body); ok {
@@ -274,6 +278,7 @@ func (s *session) receive(m message) {
 	if s.l.current == s {
 		s.l.lastHeartbeat.Store(now)
 		s.l.recordRoundTrip(now - int64(m.id))
+		s.findBacklogsLocked(int64(m.id))
 	}
 }
 
@@ -291,6 +296,7 @@ func (l *Link) sendHeartbeats(p *pairing) {
 	for ; p.ctx.Err() == nil; sleep(p.ctx, heartbeatInterval) {
 		l.mu.Lock()
 		if l.current != nil {
+			l.current.sendMarksLocked()
 			l.current.channels[channelControl].send(message{kind: kindHeartbeat, id: uint64(l.now())})
 		}
 		l.mu.Unlock()

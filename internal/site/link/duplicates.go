@@ -15,13 +15,15 @@ const (
 	queueingHeartbeats = 3
 	// singleFor is how long nothing is duplicated after the last sign of a queue.
 	singleFor = 30 * time.Second
+	// yieldFor is how long asynchronous replication uses one connection after that sign.
+	yieldFor = 2 * time.Second
 	// shortestFor is how long the shortest round trip is remembered, because the route may change.
 	shortestFor = 5 * time.Minute
 )
 
 // queueing detects a queue on the link from the round trips of heartbeats. Times are those of Link.now.
 type queueing struct {
-	until atomic.Int64
+	seenAt atomic.Int64
 
 	// Guarded by Link.mu:
 	shortest, shortestAt int64
@@ -37,11 +39,16 @@ func (q *queueing) observe(roundTrip, now int64) {
 		q.delayed = 0
 	}
 	if q.delayed >= queueingHeartbeats {
-		q.until.Store(now + int64(singleFor))
+		q.seenAt.Store(now)
 	}
+}
+
+func (q *queueing) seenWithin(d time.Duration, now int64) bool {
+	at := q.seenAt.Load()
+	return at != 0 && now-at < int64(d)
 }
 
 // sendsOnce reports whether calls on the channel, and their responses, must not be duplicated now.
 func (l *Link) sendsOnce(w channelID) bool {
-	return w != channelControl && (l.now() < l.queueing.until.Load() || l.cfg.Saturated())
+	return w != channelControl && (l.queueing.seenWithin(singleFor, l.now()) || l.cfg.Saturated())
 }

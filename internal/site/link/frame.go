@@ -24,7 +24,7 @@ type kind uint8
 
 const (
 	kindCall      kind = iota + 1
-	kindCancel         // the caller no longer waits; the response is still sent
+	kindCancel         // the caller no longer waits; a response is still sent, but perhaps only a failure
 	kindAnswer         // the handler's result
 	kindFailure        // the handler's error, see encodeFailure
 	kindHeartbeat      // the id is the sender's time
@@ -39,7 +39,8 @@ type message struct {
 	service Service
 	id      uint64 // of the call
 	body    []byte
-	single  bool // neither the message nor its response is duplicated
+	single  bool        // neither the message nor its response is duplicated
+	served  *servedCall // of a response, at the called node
 
 	expiring bool         // the message is a call with an expiry time
 	expires  expiry.Stamp // on the clock of the called node

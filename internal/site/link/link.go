@@ -14,6 +14,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/base/expiry"
+	"github.com/opencmq/cmq/internal/base/flow"
 )
 
 const (
@@ -49,7 +50,8 @@ type State struct {
 	Up           bool      // the other site has responded recently
 	LastReceived time.Time // when the last frame arrived; zero: none since this node started
 	RoundTrip    time.Duration
-	Saturated    bool // see Config.Saturated
+	Saturated    bool // the link has recently been too slow for requests or for replication
+	Refusing     bool // requests were refused because of that
 
 	// About outgoing calls, which may fail although incoming calls arrive:
 	Answered bool          // there has been a response since this node started or was linked
@@ -63,7 +65,7 @@ type State struct {
 
 // Handler serves a call; see api.Pending. It receives the calls of one channel in the order in which they were started, and must not
 // block. reply returns false if the response can no longer reach the caller. expires is the caller's expiry time on this node's
-// clock, or zero. It had not passed when the call arrived.
+// clock, or zero. It had not passed when the call arrived. A queued response may still be dropped; see flow.DropObserver.
 type Handler func(payload []byte, expires time.Time, reply func([]byte, error) bool) api.Pending
 
 // Dial connects to a node of the other site.
@@ -81,6 +83,8 @@ type Config struct {
 	SendsReasons func() bool
 	// Saturated reports whether the link is too slow for the calls of Requests. Nil means never.
 	Saturated func() bool
+	// Refusing reports whether such calls are being refused for that reason. Nil means never.
+	Refusing func() bool
 	// Open runs before a new session carries any other call. It may call the Pairs service through the session. If it fails, the
 	// session is not used, and the error becomes State.Failure. If Open is nil, every session is used.
 	Open   func(ctx context.Context, call func(payload []byte) ([]byte, error)) error
@@ -109,6 +113,8 @@ type Link struct {
 	wg       sync.WaitGroup // all goroutines
 	serving  sync.WaitGroup // incoming calls that have no response yet
 	draining atomic.Bool
+
+	saturated, refused flow.Recent // by replication; see backlog.go
 
 	paired        atomic.Int64 // when the current pair was set
 	lastHeartbeat atomic.Int64 // when a heartbeat was last answered
@@ -145,6 +151,9 @@ func New(cfg Config) *Link {
 	}
 	if cfg.Saturated == nil {
 		cfg.Saturated = func() bool { return false }
+	}
+	if cfg.Refusing == nil {
+		cfg.Refusing = func() bool { return false }
 	}
 	cfg.Clock = clock.OrReal(cfg.Clock)
 	l := &Link{cfg: cfg, started: time.Now(), origin: clock.Instant(cfg.Clock), calls: map[uint64]*call{}, callers: map[uint64]*caller{}}
@@ -216,9 +225,10 @@ func (l *Link) State() State {
 	t := &l.traffic
 	s := State{
 		Up: l.Up(), RoundTrip: time.Duration(l.roundTrip.Load()), Connections: int(l.conns.Load()),
-		Saturated: l.cfg.Saturated(),
+		Saturated: l.cfg.Saturated() || l.saturated.Active(l.instant()),
 		Sent:      t.sent.Load(), Received: t.received.Load(), SentWire: t.sentWire.Load(), ReceivedWire: t.receivedWire.Load(),
 	}
+	s.Refusing = s.Saturated && (l.cfg.Refusing() || l.refused.Active(l.instant()))
 	if lastReceived := l.lastReceived.Load(); lastReceived != 0 {
 		s.LastReceived = l.started.Add(time.Duration(lastReceived))
 	}

@@ -65,6 +65,7 @@ type session struct {
 	lastHeartbeat atomic.Int64
 	unhealthy     atomic.Bool
 	peerClock     expiry.PeerClock
+	backlogs      [numChannels]backlog
 }
 
 var errRetired = errors.New("this node has stopped using these connections to the other site")

@@ -23,6 +23,7 @@ type Router interface {
 	// ServeSite serves a request that the other site has forwarded.
 	ServeSite(payload []byte, expires time.Time, reply func([]byte, error) bool) api.Pending
 	SiteSaturated() bool
+	SiteRefusing() bool
 }
 
 // Replica is this node's replica of a data set.

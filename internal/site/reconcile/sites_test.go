@@ -124,6 +124,8 @@ func (r *testSite) Up() bool                      { return !r.down }
 func (*testSite) Standalone() bool                { return false }
 func (r *testSite) Fenced(api.ShardID) bool       { return r.fenced }
 func (*testSite) ModeOf(api.ShardID) api.SiteMode { return api.SiteAsync }
+func (*testSite) Backlogged(api.LinkMode) bool    { return false }
+func (*testSite) ReportRefusal()                  {}
 func (*testSite) ReportRollback(api.ShardID)      { panic("no site goes back in time in these tests") }
 
 func (*testSite) ControlSource(api.ShardID, api.MirrorStep, func(*api.MirrorStatus)) {

@@ -36,6 +36,12 @@ func (s *setLink) sites() *api.Sites { return s.meta.Table().Sites() }
 // Up implements engine.Link.
 func (s *setLink) Up() bool { return s.link.Up() && !s.sites().Paused }
 
+// Backlogged implements engine.Link.
+func (s *setLink) Backlogged(mode api.LinkMode) bool { return s.link.Backlogged(mode) }
+
+// ReportRefusal implements engine.Link.
+func (s *setLink) ReportRefusal() { s.link.NoteRefusal() }
+
 // Standalone implements engine.Link.
 func (s *setLink) Standalone() bool { return s.sites().Standalone }
 

@@ -24,7 +24,6 @@ func (r *run) checkAvailable(a arguments) error {
 		r.exempt("availability: " + err.Error())
 		return err
 	}
-	slowLeader := r.hasSlowLeader(res)
 	concurrently(serving, func(m *machine) {
 		c, began := caller{r, res, m, "aws"}, time.Now()
 		err := within(availabilityLimit, func() error {
@@ -39,25 +38,10 @@ func (r *run) checkAvailable(a arguments) error {
 		}
 		r.count("checked: availability at a node", 1)
 		if err != nil {
-			r.report(finding{unavailable, fmt.Sprintf("%s at %v: %v", res.name, m, err), circumstances{slowLeader: slowLeader}})
+			r.report(finding{unavailable, fmt.Sprintf("%s at %v: %v", res.name, m, err), circumstances{}})
 		}
 	})
 	return nil
-}
-
-// hasSlowLeader reports whether one slow link separates a leader of the resource from all other nodes of its site.
-func (r *run) hasSlowLeader(res *resource) bool {
-	for _, f := range r.faults {
-		if !f.slow || len(f.machines) != 1 || len(f.others) < len(r.active.machines) {
-			continue
-		}
-		m := f.machines[0]
-		leads := func(set *api.Set) bool { return m.node().Sets.Leads(set.ID) }
-		if m.site == r.active && !m.down && slices.ContainsFunc(r.active.setsOf(res.name), leads) {
-			return true
-		}
-	}
-	return false
 }
 
 // obligedToServe returns the nodes that must serve a queue during the present faults, or the reason why none must.

@@ -1,0 +1,31 @@
+package route
+
+import "github.com/opencmq/cmq/internal/api"
+
+// servedCall is a request of another node or site. It releases the messages of a reply that the transport drops.
+type servedCall struct {
+	api.Pending
+	r     *Router
+	set   api.SetID // 0: the set that has the shard at this site
+	shard api.ShardID
+}
+
+// ReplyDropped implements flow.DropObserver.
+func (c *servedCall) ReplyDropped(payload []byte) {
+	reply, err := decodeAnswer(nil, payload)
+	switch {
+	case err != nil:
+	case c.set == 0:
+		c.r.releaseUnclaimedHere(c.shard, reply.Deliveries())
+	default:
+		c.r.releaseUnclaimed(c.set, c.shard, reply.Deliveries())
+	}
+}
+
+// releasingIfDropped wraps the Pending of a served request. The replies to sends lock no messages.
+func (r *Router) releasingIfDropped(set api.SetID, req api.Request, p api.Pending) api.Pending {
+	if len(api.BodiesIn(req.Call)) > 0 {
+		return p
+	}
+	return &servedCall{p, r, set, req.Shard}
+}
