@@ -89,6 +89,14 @@ func (n *Network) LimitSending(id int, rate string) {
 	n.homes[id].batch(n.t, "tc", fmt.Sprintf(limitCommand, "cmq", rate))
 }
 
+// ConnectDirectly gives one node a separate interface to this process. Limits then apply only to the traffic between nodes.
+func (n *Network) ConnectDirectly(id int) {
+	const route = "route add %s/32 dev direct src %s"
+	n.ip(Outside, fmt.Sprintf("link add direct type veth peer name direct netns %d", n.homes[id]), "link set direct up")
+	n.ip(id, "link set direct up", fmt.Sprintf(route, address(Outside), address(id)))
+	n.ip(Outside, fmt.Sprintf(route, address(id), address(Outside)))
+}
+
 const limitCommand = "qdisc replace dev %s root tbf rate %s burst 16kb latency 100ms"
 
 // Heal stops dropping packets.

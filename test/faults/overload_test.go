@@ -3,6 +3,8 @@
 package faults
 
 import (
+	"fmt"
+	"os"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -29,6 +31,7 @@ func TestOverloadOfNarrowLinks(t *testing.T) {
 	require.NoError(t, err)
 	cluster.Elapse(11 * time.Second) // the leaders settle
 	leader := c.Leader(cluster.SetOf(t, id))
+	net.ConnectDirectly(leader.ID)
 	net.LimitSending(leader.ID, "2mbit")
 
 	const capacity = rate / (2 * size) // messages per second, to two followers
@@ -55,15 +58,72 @@ func TestOverloadOfNarrowLinks(t *testing.T) {
 		}
 		return float64(acknowledged.Load()-before) / time.Since(start).Seconds(), slow
 	}
+	sentBefore := sentBytes(t, leader)
 	peak, _ := offer(capacity, 10)
 	overloaded, _ := offer(3*capacity, 20)
 	offer(capacity/2, 5)
 	_, slow := offer(capacity/2, 5)
 	sends.Wait()
+	bytes := (sentBytes(t, leader) - sentBefore) / float64(2*size*acknowledged.Load())
 
 	t.Logf("the link has room for %d messages/s: peak %.1f, overloaded %.1f; %d slow sends from 5 s after the overload",
 		capacity, peak, overloaded, slow.Load())
+	t.Logf("bytes x %.2f", bytes)
+	assert.InDelta(t, 1.1, bytes, 0.1)
 	assert.Greater(t, overloaded, 0.8*peak)
 	assert.Zero(t, slow.Load())
 	noPanics(t, c)
+}
+
+// TestFailoverOverNarrowLinks is the failover of that row. The new leader must send a follower the messages that it lacks.
+func TestFailoverOverNarrowLinks(t *testing.T) {
+	if !InNetwork(t, cmq) {
+		return
+	}
+	const queue, missing, rate = "orders", 900_000, 250_000
+	net := NewNetwork(t, 3)
+	c := cluster.Start(t, cluster.Options{Binary: cmq, Home: net.Home, Secret: true})
+	c.CreateQueue(t.Context(), queue)
+	id, err := c.SDK(false).Queue(queue).Send(t.Context(), "first")
+	require.NoError(t, err)
+	cluster.Elapse(11 * time.Second) // the leaders settle
+	leader := c.Leader(cluster.SetOf(t, id))
+	near, far := c.Nodes[leader.ID%3], c.Nodes[(leader.ID+1)%3]
+	net.LimitSending(near.ID, "2mbit")
+	net.Lose(leader.ID, far.ID)
+	orders := c.Client(leader.ID-1, false).Queue(queue)
+	for range 15 {
+		_, err = orders.Send(t.Context(), strings.Repeat("x", missing/15))
+		require.NoError(t, err)
+	}
+
+	sentBefore, began := sentBytes(t, near), time.Now()
+	net.Lose(leader.ID, near.ID) // as in a power failure, the peers see no closed connections
+	c.Kill(leader)
+	orders = c.Client(near.ID-1, false).Queue(queue)
+	require.NoError(t, cluster.Eventually(time.Minute, func() error {
+		_, err := orders.Send(t.Context(), "next")
+		return err
+	}))
+	took, goal := time.Since(began), 3*time.Second+missing*time.Second/rate
+	cluster.Elapse(3 * time.Second) // further copies would cross now
+	bytes := (sentBytes(t, near) - sentBefore) / missing
+	t.Logf("sends resume after %.1f s; goal %.1f s; bytes x %.2f", took.Seconds(), goal.Seconds(), bytes)
+	assert.LessOrEqual(t, took, goal)
+	assert.InDelta(t, 1.1, bytes, 0.1)
+	noPanics(t, c)
+}
+
+// sentBytes returns the kernel's count for the node's network interface, with TLS and retransmissions. Like the table,
+// it leaves out the headers of packets.
+func sentBytes(t *testing.T, n *cluster.Node) float64 {
+	const sentColumn, headerBytes = 8, 66 // Ethernet, IP and TCP with timestamps
+	table, err := os.ReadFile(fmt.Sprintf("/proc/%d/net/dev", n.Pid()))
+	require.NoError(t, err)
+	_, row, found := strings.Cut(string(table), "cmq:")
+	require.True(t, found)
+	var bytes, packets float64
+	_, err = fmt.Sscan(strings.Join(strings.Fields(row)[sentColumn:], " "), &bytes, &packets)
+	require.NoError(t, err)
+	return bytes - packets*headerBytes
 }

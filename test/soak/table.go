@@ -338,8 +338,8 @@ var table = []group{
 			defaults: []string{"CMQ_NARROW_MESSAGES=200"}, steps: faults("TestCopiesOverNarrowLinks"),
 		},
 		{
-			name: "overload-processes", shows: "real processes keep their throughput at three times the capacity of a 2 Mbit/s link",
-			needs: faultNeeds, limit: 10 * time.Minute, steps: faults("TestOverloadOfNarrowLinks"),
+			name: "overload-processes", shows: "real processes meet the goals for overload and failover behind a 2 Mbit/s link",
+			needs: faultNeeds, limit: 10 * time.Minute, steps: faults("TestOverloadOfNarrowLinks", "TestFailoverOverNarrowLinks"),
 		},
 		{
 			name: "two-of-five", shows: "with five replicas, all queues serve within 3 s after any two of five machines are unplugged",
