@@ -71,7 +71,7 @@ func flipBytes(t *testing.T, dir string, n int, running bool) (flips []Flip) {
 				return nil // the node has removed it just now
 			}
 			base := filepath.Base(name)
-			if name == filepath.Join(dir, "history") || name == filepath.Join(dir, "traces") || name == filepath.Join(dir, "metadata") {
+			if name == filepath.Join(dir, "history") || name == filepath.Join(dir, "traces") {
 				return filepath.SkipDir // these are no part of a replica's state, and have tests of their own
 			}
 			if err == nil && e.Type().IsRegular() && filepath.Dir(name) != dir && !slices.Contains([]string{"LOCK", "MANIFEST.bad"}, base) &&

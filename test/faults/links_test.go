@@ -172,6 +172,40 @@ func TestHalfBrokenLinkToTheMetadata(t *testing.T) {
 	s.requireNothingLost()
 }
 
+// Virtual time cannot pause a process, so only this test lets a lease expire between two checks of its node.
+func TestHalfBrokenNodeResumesAfterItsLease(t *testing.T) {
+	c := cluster.Start(t, cluster.Options{Binary: cmq, Nodes: 3})
+	c.CreateQueue(t.Context(), "q")
+	key, paused := cluster.Ask[struct{ SecretID, SecretKey string }](c, "key", "create")[0], c.Nodes[2]
+	cl, err := client.New("http://"+paused.HTTP, key.SecretID, key.SecretKey, client.WithRetries(0))
+	require.NoError(t, err)
+	defer cl.Close()
+	send := func() error {
+		_, err := cl.Queue("q").Send(t.Context(), "x")
+		return err
+	}
+	sendAndResume := func(nodes ...*cluster.Node) error {
+		sent := make(chan error)
+		go func() { sent <- send() }()
+		cluster.Elapse(300 * time.Millisecond) // the request waits in the socket
+		for _, n := range nodes {
+			c.Signal(n, syscall.SIGCONT)
+		}
+		return <-sent
+	}
+	require.NoError(t, cluster.Eventually(time.Minute, send))
+
+	for _, n := range c.Nodes {
+		c.Freeze(n)
+	}
+	cluster.Elapse(4 * time.Second)
+	require.NoError(t, sendAndResume(c.Nodes...), "nothing was revoked")
+
+	c.Freeze(paused)
+	c.Run("key", "disable", key.SecretID)
+	require.Error(t, sendAndResume(paused))
+}
+
 func TestHalfBrokenLinksLoseLargePackets(t *testing.T) {
 	if !InNetwork(t, cmq) {
 		return

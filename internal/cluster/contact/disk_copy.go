@@ -52,7 +52,7 @@ type DiskCopy struct {
 
 // NewDiskCopy returns a DiskCopy that has read nothing yet.
 func NewDiskCopy(cfg DiskCopyConfig) *DiskCopy {
-	name := filepath.Join(cfg.DataDir, datadir.MetadataName, "snapshot")
+	name := datadir.MetadataCopy(cfg.DataDir)
 	return &DiskCopy{cfg: cfg, name: name, urgent: make(chan struct{}, 1), cluster: cfg.Identity.Load().ID}
 }
 

@@ -136,7 +136,7 @@ func refuseUnknownFiles(to Target) error {
 	}
 	hasIdentity := slices.Contains(names, datadir.IdentityName)
 	for _, name := range names {
-		if hasIdentity && (name == datadir.HistoryName || name == datadir.TracesName || name == datadir.MetadataName) {
+		if hasIdentity && (name == datadir.HistoryName || name == datadir.TracesName) {
 			continue
 		}
 		if _, set := datadir.SetOf(strings.TrimSuffix(name, store.LeftSuffix)); !set && name != datadir.LockName && name != "lost+found" && !strings.HasPrefix(name, datadir.IdentityName) {

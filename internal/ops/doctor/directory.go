@@ -134,10 +134,10 @@ func (c *directoryCheck) set(d inspect.SetDir) {
 
 // otherHeaders checks the encryption headers of the files that belong to no replica.
 func (c *directoryCheck) otherHeaders() {
-	for _, name := range []string{datadir.TracesName, datadir.HistoryName, datadir.MetadataName} {
+	for _, name := range []string{datadir.TracesName, datadir.HistoryName} {
 		for _, p := range inspect.HeaderProblems(c.fs, filepath.Join(c.node.Dir, name)) {
 			if !p.SelfHeals {
-				p.SelfHeals, p.Fix = true, "it continues without the traces, metrics or copy of the metadata that it cannot read"
+				p.SelfHeals, p.Fix = true, "it continues without the traces or metrics that it cannot read"
 			}
 			c.r.add(new(replica).judge(p))
 		}

@@ -91,7 +91,7 @@ func nodeIn(fsys vfs.FS, dir string) (*Node, error) {
 		switch {
 		case ok:
 			n.Sets = append(n.Sets, SetDir{ID: id, Dir: filepath.Join(dir, name)})
-		case !slices.Contains([]string{datadir.IdentityName, datadir.LockName, datadir.TracesName, datadir.HistoryName, datadir.MetadataName}, name):
+		case !slices.Contains([]string{datadir.IdentityName, datadir.LockName, datadir.TracesName, datadir.HistoryName}, name):
 			n.UnknownFiles = append(n.UnknownFiles, name)
 		}
 	}

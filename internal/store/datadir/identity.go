@@ -4,7 +4,6 @@
 //	LOCK            locked while a process uses the directory
 //	set-000         the replica of the controller's set     (package store)
 //	set-001 …       the replicas of data sets
-//	metadata        a copy of the cluster's metadata        (package contact)
 //
 // Package node claims a directory. Packages inspect and doctor only read directories, which may belong to any node.
 package datadir
@@ -170,9 +169,8 @@ func SetDir(dir string, id api.SetID) string {
 
 // Names of a node's other subdirectories.
 const (
-	TracesName   = "traces"
-	HistoryName  = "history"
-	MetadataName = "metadata"
+	TracesName  = "traces"
+	HistoryName = "history"
 )
 
 // TraceDir returns the directory of a replica's message traces.
@@ -215,6 +213,10 @@ func Read(fsys vfs.FS, dir string) (Identity, error) {
 
 // HistoryDir returns the directory of a node's metrics history.
 func HistoryDir(dir string) string { return filepath.Join(dir, HistoryName) }
+
+// MetadataCopy returns the file with a node's copy of the cluster's metadata. It is in the directory of the history,
+// because release 0.4.0 accepts and encrypts any file there, which matters if the node goes back to that release.
+func MetadataCopy(dir string) string { return filepath.Join(HistoryDir(dir), "metadata") }
 
 // anySet returns the name of some set's directory in dir, or "" if there is none.
 func anySet(fsys vfs.FS, dir string) (string, error) {

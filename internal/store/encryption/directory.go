@@ -68,7 +68,7 @@ func Exempt(name string) bool {
 func holdsData(disk vfs.FS, dir string) func(name string) bool {
 	return func(name string) bool {
 		if _, isSet := datadir.SetOf(name[:min(len(name), len("set-000"))]); !isSet {
-			return name == datadir.TracesName || name == datadir.HistoryName || name == datadir.MetadataName
+			return name == datadir.TracesName || name == datadir.HistoryName
 		}
 		info, err := disk.Stat(filepath.Join(dir, name))
 		return err != nil || info.Dir

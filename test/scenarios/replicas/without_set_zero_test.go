@@ -16,6 +16,7 @@ import (
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/iam/secret"
 	"github.com/opencmq/cmq/internal/node"
+	"github.com/opencmq/cmq/internal/store/datadir"
 	"github.com/opencmq/cmq/test/nodetest"
 	"github.com/opencmq/cmq/test/scenarios/fixture"
 )
@@ -87,7 +88,7 @@ func TestQueuesWorkWithoutSetZero(t *testing.T) {
 
 				c.Crash(4, vfs.LoseAll)
 				c.Crash(5, vfs.LoseAll)
-				copyOf5 := "data/metadata/snapshot"
+				copyOf5 := datadir.MetadataCopy(nodetest.DataDir)
 				stored, err := vfs.ReadFile(c.Machine(5).Disk.Mount(), copyOf5)
 				require.NoError(t, err)
 				require.NotContains(t, string(stored), "news", "the copy is encrypted")
