@@ -98,6 +98,9 @@ type Attributes struct {
 	PreparedMsgNum  int64         `param:"preparedMsgNum"`  // neither committed nor rolled back
 	UndecidedMsgNum int64         `param:"undecidedMsgNum"` // prepared messages with MaxQueryCount unanswered queries; they wait for Confirm
 
+	// PartialCounts says that the counts lack the messages on a replica set that has lost its majority.
+	PartialCounts bool `param:"partialCounts"`
+
 	Discards *Discards // nil if the queue has discarded no message
 
 	// See Settings for these fields.

@@ -430,10 +430,14 @@ func (p *Producer) attempts(bodies []string, o *sendOptions) ([]string, error) {
 		if err == nil {
 			return ids, nil
 		}
-		if last := OutcomeOf(err); last != NotStored {
+		renews := outcome == NotStored && o.session != nil && needsOtherShard(o.session, err)
+		if renews {
+			p.session.done(o.session, ErrSession)
+			o.session = nil
+		} else if last := OutcomeOf(err); last != NotStored {
 			outcome = last
 		}
-		may := Temporary(err) && (outcome == NotStored || p.o.RepeatUnknown || o.idempotent())
+		may := (renews || Temporary(err)) && (outcome == NotStored || p.o.RepeatUnknown || o.idempotent())
 		if !may || time.Since(begun)+RetryAfter(err) >= p.o.RetryFor || !pause(p.ctx, attempt, err) {
 			if attempt > 0 {
 				err = &DeliveryError{Attempts: attempt + 1, Outcome: outcome, Err: err}

@@ -98,3 +98,16 @@ func (s *session) done(of *wire.Session, err error) {
 func sessionLost(err error) bool {
 	return errors.Is(err, ErrSession) || errors.Is(err, ErrRequestOld)
 }
+
+// temporaryEpoch is set in the epoch of a session that the service has opened while a replica set of the queue was lost.
+const temporaryEpoch = 1 << 62
+
+// needsOtherShard reports whether an attempt has stored nothing, and may succeed in a new session. Either the session's
+// replica set is lost, or the session has ended because that set has returned.
+func needsOtherShard(of *wire.Session, err error) bool {
+	refused, ok := errors.AsType[*Error](err)
+	if !ok || errors.As(err, new(*DeliveryError)) {
+		return false
+	}
+	return refused.Reason == "set_lost" || (refused.Is(ErrSession) && of.Epoch&temporaryEpoch != 0)
+}

@@ -76,12 +76,24 @@ type ShardAttributes struct {
 	Dedup             DedupPolicy
 	Backoff           Backoff
 	Paused            bool // no receive gets a message
+
+	// PurgedBefore records the last purge that a shard on a lost set has missed, in Unix milliseconds. A shard that gets
+	// a higher value drops the messages that it has stored before that time.
+	PurgedBefore int64
+	// SpareFloor is Placement.CounterFloor for spare shards. Each retirement of one raises it.
+	SpareFloor uint64
 }
 
 // Tagged lists the attributes from level 4 on, with tags below 64. A line here puts an attribute into the log, the snapshots, the
 // requests between nodes and sites, and the metadata.
 func (a *ShardAttributes) Tagged(t *Tags) {
 	t.Flag(1, FeaturePause, &a.Paused)
+	if Tag(t, 10, FeatureSpareShards, &a.PurgedBefore) {
+		codec.Int(t.Form, &a.PurgedBefore)
+	}
+	if Tag(t, 11, FeatureSpareShards, &a.SpareFloor) {
+		codec.Uint(t.Form, &a.SpareFloor)
+	}
 }
 
 // Tagged lists the attributes from level 4 on. Those that shards do not need have tags from 64.

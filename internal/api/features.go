@@ -161,3 +161,10 @@ const (
 
 	FeatureAdvanceVersion = ClusterLevel(Level5) // meta.AdvanceVersion
 )
+
+// Gates for lost sets.
+const (
+	FeatureLostSets        = ClusterLevel(Level5) // the metadata lists the lost sets
+	FeatureSpareShards     = SharedLevel(Level5)  // spare shards and deferred purges
+	FeatureSpareRetirement = SetLevel(Level5)     // a set retires a spare shard that is not sealed
+)

@@ -28,6 +28,9 @@ func Refusal(action Action, err error) (refusal *api.Error, internal bool) {
 	if errors.As(err, &refusal) {
 		return refusal, false
 	}
+	if lost, ok := errors.AsType[*api.LostSetError](err); ok {
+		return lost.Refusal, false
+	}
 	switch {
 	case errors.Is(err, api.ErrNoContact):
 		return api.ErrTryAnotherNode, false

@@ -138,15 +138,18 @@ func (n *Node) buildRouter() {
 	for i := range n.opt.Nodes {
 		controllers = append(controllers, n.opt.Nodes[i].ID)
 	}
+	n.returns = &placement.ReturnGuard{Meta: n.meta, Local: n.Start, Clock: n.clock}
 	n.router = route.New(route.Config{
 		Node: n.opt.ID, Meta: routerMeta{n.meta, n.vault}, Remote: n.network, Site: n.opt.Site, OtherSite: n.site.Forwarder(),
 		StartControl: n.network.StartControl, Exited: n.network.Exited, ChangedResources: changedResources,
 		Leader: n.sets.Leader, Quiet: n.network.Silence, Controllers: controllers, Clock: n.clock, Logger: n.log, Slow: n.slow,
 		MetadataLost:      func() bool { return n.contact.MetadataLost() },
 		KeyRevoked:        func(id string) bool { return n.meta.Table().KeyRevoked(id) },
-		Local:             n.opt.TestServer.wrapSets(n),
+		Local:             n.opt.TestServer.wrapSets(n.returns),
+		WasAway:           n.returns.WasAway,
 		DecryptSigningKey: n.vault.SigningKey, Relay: func(to api.NodeID) api.NodeID { return n.contact.Relay(to) },
 	})
+	n.returns.Reaches = n.router.Reaches
 	n.site.Attach(n.meta, n.router)
 }
 
@@ -245,6 +248,7 @@ func (n *Node) buildPlacement() {
 	})
 	n.placer = placement.NewPlacer(placement.Config{
 		Balance: o.Balance, ReplaceAfter: o.ReplaceAfter, Spread: o.Spread, MergeAfter: o.MergeAfter,
+		Reaches: n.router.Reaches, Do: n.router.DoHere,
 		Usage: n.usage, Replicas: n.sets, Meta: n.meta, Metadata: n.metadataCache, IsResponsive: n.network.IsResponsive, Clock: n.clock, Logger: n.log,
 	})
 	n.relocator = relocate.NewRunner(relocate.RunnerConfig{

@@ -84,6 +84,7 @@ type Node struct {
 	upgrade    *upgrade.Manager
 	settings   *settings.Checker
 	usage      *placement.Usage
+	returns    *placement.ReturnGuard
 	placer     *placement.Placer
 	relocator  *relocate.Runner
 	site       *site.Service
@@ -227,6 +228,8 @@ func (n *Node) runAsMember() {
 	n.wg.Go(n.hosting.OpenAssigned)
 	n.run(n.placer.PlaceReplicas)
 	n.run(n.placer.PlaceQueues)
+	n.run(n.placer.WatchSets)
+	n.run(n.returns.Run)
 	n.run(n.relocator.Run)
 	n.site.StartMember()
 	n.run(n.usage.Run)

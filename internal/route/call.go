@@ -2,7 +2,6 @@ package route
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -98,12 +97,12 @@ func (c *call) firstShard() (shard api.Shard, refusal error) {
 		if err := c.r.prepare(q, op); err != nil {
 			return shard, err
 		}
-		if shards := layout.ShardsForSend(q, op, c.r.turns.send(q)); len(shards) > 0 {
+		if shards := c.r.shardsForSend(table, q, op); len(shards) > 0 && !table.OnLostSet(shards[0]) {
 			c.hasOtherShards = len(shards) > 1
 			return shards[0], nil
 		}
 	case *api.Receive:
-		if len(q.Shards) == 1 {
+		if len(q.Shards) == 1 && !table.OnLostSet(q.Shards[0]) {
 			op.Wait, c.req.Epoch = c.waitAt(q), q.Placement.Epoch()
 			return q.Shards[0], nil
 		}
@@ -127,9 +126,10 @@ func (c *call) answered(reply *api.Reply, err error) {
 	c.done(reply, checkAnswerCount(c.set, c.req, reply))
 }
 
-// shouldRetry reports whether a refusal may be due to a stale table, or whether other shards may have room.
+// shouldRetry reports whether a refusal may be due to a stale table, or whether other shards may store the messages.
 func (c *call) shouldRetry(err error) bool {
-	return missing(err) || layout.Outdated(err) || c.hasOtherShards && (errors.Is(err, api.ErrHeapFull) || errors.Is(err, api.ErrDiskFull))
+	return missing(err) || layout.Outdated(err) || (c.queue != nil && isLost(err)) ||
+		(c.hasOtherShards && otherShardMayStore(err))
 }
 
 // continueInBackground runs the slow path of the call on a goroutine.
@@ -193,9 +193,9 @@ func (c *call) runWithRetrier(ctx context.Context, t *retrier, do func(context.C
 func (c *call) dispatch(ctx context.Context, t *retrier) (*api.Reply, error) {
 	switch op := c.req.Call.(type) {
 	case *api.Send, *api.Prepare, *api.OpenSession:
-		return t.repeatForReply(ctx, c.store)
+		return t.orAtSpare(ctx, c.store)
 	case *api.Receive:
-		return t.repeatForReply(ctx, c.receive)
+		return t.orAtSpare(ctx, c.receive)
 	case *api.Queries:
 		return t.repeatForReply(ctx, c.queries)
 	case *api.Peek:

@@ -123,10 +123,10 @@ func (r *Router) LastLeader(set api.SetID) api.NodeID {
 func (q *leaderRequest) doStep(step search.Step, now time.Time) {
 	switch {
 	case errors.Is(step.Err, api.ErrNoContact) && !q.localOnly && search.CrossesWithoutLeader(q.search.Request(now)) && q.r.cfg.OtherSite.Down() == 0:
-		q.forwardToOtherSite(step.Err)
+		q.forwardToOtherSite(q.r.explainLoss(q.set, step.Err))
 	case step.Err != nil:
 		q.noteSearch(now, errors.Is(step.Err, api.ErrBusy))
-		q.done(nil, step.Err)
+		q.done(nil, q.r.explainLoss(q.set, step.Err))
 	case step.Node == 0:
 		q.backOff(step.Backoff)
 	default:

@@ -42,7 +42,7 @@ func (r *Router) prepare(q *api.Queue, call api.Call) error {
 	return nil
 }
 
-// store sends new messages to one shard, and tries the next shard if that one is full. In a queue that is sharded by key, each
+// store sends new messages to one shard, and tries the next shard if that one is full or lost. In a queue that is sharded by key, each
 // message has only one possible shard.
 func (c *call) store(ctx context.Context, t *retrier) (*api.Reply, error) {
 	if err := c.r.prepare(t.q, c.req.Call); err != nil {
@@ -51,15 +51,34 @@ func (c *call) store(ctx context.Context, t *retrier) (*api.Reply, error) {
 	if send, ok := c.req.Call.(*api.Send); ok && t.q.ShardedByKey() {
 		return c.storeByKey(ctx, t.q, send)
 	}
-	err := noShards(t.q)
-	for _, shard := range layout.ShardsForSend(t.q, c.req.Call, c.r.turns.send(t.q)) {
-		var reply *api.Reply
-		reply, err = t.ask(ctx, shard, c.req)
-		if !errors.Is(err, api.ErrHeapFull) && !errors.Is(err, api.ErrDiskFull) {
+	if len(t.q.Shards) == 0 {
+		return nil, noShards(t.q)
+	}
+	shards := c.r.shardsForSend(c.r.cfg.Meta.Table(), t.q, c.req.Call)
+	if len(shards) == 0 {
+		return nil, api.ErrSession
+	}
+	var full, lost error
+	for _, shard := range shards {
+		if shard.ID.IsSpare() && full != nil && lost == nil { // a spare shard does not raise the queue's limit
+			break
+		}
+		reply, err := t.ask(ctx, shard, c.req)
+		switch {
+		case !otherShardMayStore(err):
 			return reply, err
+		case unreached(err):
+			lost = err
+		default:
+			full = err
 		}
 	}
-	return nil, err
+	return nil, cmp.Or(full, lost)
+}
+
+// otherShardMayStore reports whether a shard has stored nothing, for a reason that need not apply to the other shards.
+func otherShardMayStore(err error) bool {
+	return errors.Is(err, api.ErrHeapFull) || errors.Is(err, api.ErrDiskFull) || unreached(err)
 }
 
 func noShards(q *api.Queue) error { return fmt.Errorf("queue %s has no shards", q.Name) }
@@ -108,7 +127,7 @@ func (c *call) onHandles(ctx context.Context, t *retrier, handles []api.Handle) 
 	if err := t.coverHandles(ctx, handles); err != nil {
 		return nil, err
 	}
-	err := t.each(ctx, func(shard api.Shard) error {
+	err := t.eachBy(ctx, c.r.lostLast, func(shard api.Shard) error {
 		places := handlesOfShard(shard, handles)
 		if len(places) == 0 {
 			return nil

@@ -102,6 +102,9 @@ func (r *Router) there(ctx context.Context, req api.Request, depart departure) (
 	if errors.Is(err, api.ErrDropped) || errors.Is(err, api.ErrStopping) {
 		return nil, fmt.Errorf("at the other site: %w", api.ErrNoContact)
 	}
+	if err == nil && reply.Err != nil && reply.Err.Reason == api.ReasonSetLost {
+		return nil, &api.LostSetError{Refusal: reply.Err}
+	}
 	return reply, err
 }
 
@@ -124,9 +127,10 @@ func (r *Router) ServeSite(payload []byte, expires time.Time, reply func([]byte,
 	}
 	req.Expires = expires
 	pending := api.Background(func(ctx context.Context) (*api.Reply, error) {
+		execute := r.Here
 		switch call := req.Call.(type) {
 		case *api.Send, *api.Publish, *api.Prepare, *api.Receive, *api.Peek:
-			return r.hereUnlessRevoked(ctx, req)
+			execute = r.hereUnlessRevoked
 		case *api.Spread:
 			return r.spreadHere(ctx, req.By, call), nil
 		case *api.ListLoads:
@@ -136,7 +140,11 @@ func (r *Router) ServeSite(payload []byte, expires time.Time, reply func([]byte,
 				return r.jobsHere(ctx)
 			}
 		}
-		return r.Here(ctx, req)
+		answer, err := execute(ctx, req)
+		if err != nil {
+			return r.lossForOtherSite(ctx, req, err)
+		}
+		return answer, nil
 	}, func(answer *api.Reply, err error) {
 		if errors.Is(err, api.ErrNoContact) && !errors.Is(err, api.ErrUnknownOutcome) {
 			err = api.ErrDropped

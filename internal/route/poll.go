@@ -37,9 +37,11 @@ type poll struct {
 
 	answers  chan *probe
 	inFlight int // probes without an answer
+	onLost   int // those of them whose set was lost when they started
 	got      []api.Message
 	sawEmpty bool  // a shard has answered that it has no message
 	failed   error // why a shard could not give that answer
+	skipped  error // replaces failed for a shard on a lost set
 	ended    error // an error that all shards would return
 }
 
@@ -48,6 +50,7 @@ type probe struct {
 	retrier    *retrier
 	shard      api.Shard
 	relocating atomic.Bool // the shard is being relocated
+	onLost     bool        // its set was lost when it started
 	got        []api.Message
 	err        error
 }
@@ -62,10 +65,13 @@ func (c *call) pollShards(ctx context.Context, q *api.Queue, until time.Time) (*
 		p.wait(asking, until)
 	}
 	p.sweep(asking)
-	for p.inFlight > 0 && !p.finished(ctx) && !(waits && p.sawEmpty) {
+	for p.inFlight > 0 && !p.finished(ctx) && !(p.sawEmpty && (waits || p.onLost == p.inFlight)) {
 		p.handleProbe(<-p.answers)
 	}
 	failed := p.failed
+	if failed == nil && !p.sawEmpty {
+		failed = p.skipped
+	}
 	for cancel(); p.inFlight > 0; {
 		p.handleProbe(<-p.answers)
 	}
@@ -168,6 +174,10 @@ func (p *poll) start(ctx context.Context, q *api.Queue, shard api.Shard, counts 
 	receive.Wait, receive.Probe = 0, !counts || receive.Probe
 	req := api.Request{Call: &receive, By: p.by}
 	p.inFlight++
+	if q.Standard() && p.r.cfg.Meta.Table().OnLostSet(shard) {
+		b.onLost = true
+		p.onLost++
+	}
 	go func() {
 		b.err = b.retrier.repeat(ctx, func() error { return b.receive(ctx, req) })
 		if done != nil {
@@ -226,6 +236,9 @@ func (p *poll) await(ctx context.Context, b *probe) bool {
 // the answer, so each FIFO group keeps its order.
 func (p *poll) handleProbe(b *probe) {
 	p.inFlight--
+	if b.onLost {
+		p.onLost--
+	}
 	if b.retrier.q.Placement.Epoch() >= p.q.Placement.Epoch() {
 		p.q = b.retrier.q
 	}
@@ -239,6 +252,9 @@ func (p *poll) handleProbe(b *probe) {
 	case b.err == nil:
 		p.r.empty.note(b.shard.ID, emptyFor)
 		p.sawEmpty = true
+	case p.r.canSkip(p.q, b.err):
+		p.r.empty.note(b.shard.ID, stalledFor)
+		p.skipped = b.err
 	case errors.Is(b.err, api.ErrTooMany), errors.Is(b.err, api.ErrDiskFull):
 		p.failed = b.err
 	case errors.As(b.err, new(*api.Error)), p.oneShardAtATime():

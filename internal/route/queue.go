@@ -118,6 +118,7 @@ func (r *Router) notifyShards(ctx context.Context, kind api.Kind, q *api.Queue) 
 		switch {
 		case err == nil:
 			r.report(ctx, shard, q)
+		case r.canDefer(ctx, kind, q, shard, err):
 		case !layout.Outdated(err):
 			first = cmp.Or(first, err)
 		case kind != api.KindDropShard: // the table does not say where a deleted queue has moved; its relocation drops it there
@@ -311,7 +312,7 @@ func page[T any](all []T, search string, offset, limit int, name func(T) string)
 	return total, list
 }
 
-// QueueRoute returns the TCP addresses of the nodes that hold the queue's first active shard, starting with the last known leader.
+// QueueRoute returns the TCP addresses of the nodes that hold the queue's first healthy shard, starting with the last known leader.
 func (r *Router) QueueRoute(ctx context.Context, owner, name string) ([]string, error) {
 	q, err := r.find(ctx, owner, name)
 	if err != nil {
@@ -320,7 +321,7 @@ func (r *Router) QueueRoute(ctx context.Context, owner, name string) ([]string, 
 	if len(q.Shards) == 0 {
 		return nil, nil
 	}
-	return r.addresses(q.ActiveShards()[0].Set), nil
+	return r.addresses(slices.MinFunc(slices.Concat(q.ActiveShards(), q.Spares()), r.lostLast).Set), nil
 }
 
 // addresses returns the TCP addresses of the nodes with a replica of the set, starting with the last known leader.
@@ -372,9 +373,13 @@ func (r *Router) QueueAttributes(ctx context.Context, owner, name string) (*api.
 		return nil, api.ShardStatus{}, err
 	}
 	var sum api.ShardStatus
-	t, first := r.newRetrier(q), true
+	t, first, partial := r.newRetrier(q), true, false
 	err = t.each(ctx, func(shard api.Shard) error {
 		reply, err := t.ask(ctx, shard, api.Request{Call: &api.Status{}})
+		if r.canSkip(t.q, err) {
+			partial = true
+			return nil
+		}
 		if err != nil {
 			return err
 		}
@@ -390,6 +395,11 @@ func (r *Router) QueueAttributes(ctx context.Context, owner, name string) (*api.
 	if err != nil {
 		return nil, api.ShardStatus{}, err
 	}
+	if first { // no shard has answered
+		sum.Now = r.cfg.Clock.Now()
+		sum.MinMsgTime = sum.Now
+	}
+	sum.Partial = partial
 	return r.withDeadLetterName(q), sum, nil
 }
 

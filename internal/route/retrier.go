@@ -127,7 +127,7 @@ func (t *retrier) ask(ctx context.Context, shard api.Shard, req api.Request) (*a
 	req.Shard, req.Epoch = shard.ID, layout.EpochFor(t.q, req.Call)
 	began := clock.Instant(t.r.cfg.Clock)
 	reply, err := t.do(ctx, shard.Set, req)
-	if !errors.Is(err, api.ErrQueueNotExist) {
+	if !errors.Is(err, api.ErrQueueNotExist) && !t.r.isUnopenedSpare(shard, err) {
 		return reply, err
 	}
 	q, err := t.verifyLayout(ctx)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/route/layout"
 )
 
 // rewindTries limits the attempts to rewind a further shard after the first shard has rewound. A shard's range of valid times moves,
@@ -14,8 +15,16 @@ const rewindTries = 3
 
 // clear drops the messages of every shard.
 func (c *call) clear(ctx context.Context, t *retrier) (*api.Reply, error) {
+	if c.r.mayLackSpare(t.q) {
+		c.r.syncBriefly(ctx)
+		t.q = layout.Current(c.r.cfg.Meta.Table(), t.q)
+	}
 	err := t.each(ctx, func(shard api.Shard) error {
 		_, err := t.ask(ctx, shard, c.req)
+		if c.r.canSkip(t.q, err) {
+			err = c.r.deferPurge(ctx, t.q)
+			t.steps.Record(err)
+		}
 		return err
 	})
 	return &api.Reply{}, err

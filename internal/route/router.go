@@ -48,6 +48,9 @@ type Table interface {
 	SigningKey() *api.SigningKey // as stored; nil: not created yet
 	SigningCertificates() []string
 
+	LostSet(api.SetID) *api.LostSet // nil: it is not lost
+	OnLostSet(api.Shard) bool
+
 	Set(api.SetID) *api.Set       // nil: not found
 	Sets() []*api.Set             // by id
 	DataSets() []api.SetID        // all except set 0
@@ -87,6 +90,11 @@ type Meta interface {
 	UnsubscribeIf(ctx context.Context, owner, topic, name string, condition api.SubscriptionCondition) (*api.Topic, *api.Subscription, error)
 
 	Done(ctx context.Context, shard api.ShardID, version uint64) error
+
+	// EnsureSpare gives a queue a spare shard, if it needs one and may have one.
+	EnsureSpare(ctx context.Context, id api.QueueID) error
+	// DeferPurge records a purge for the queue's shards on lost sets. The caller must then notify the other shards.
+	DeferPurge(ctx context.Context, q *api.Queue) error
 
 	// CreateSigningKey stores the key, unless the cluster has a signing key already.
 	CreateSigningKey(ctx context.Context, key api.SigningKey) error
@@ -130,6 +138,8 @@ type Config struct {
 	MetadataLost func() bool
 	// KeyRevoked is meta.Table.KeyRevoked. It may be nil.
 	KeyRevoked func(id string) bool
+	// WasAway reports whether this node has been out of contact with set 0, and has not caught up yet. It may be nil.
+	WasAway func() bool
 	// Relay is search.View.Relay. It may be nil.
 	Relay func(api.NodeID) api.NodeID
 	// DecryptSigningKey returns a stored signing key with its private key in plaintext. Nil means that Meta does not encrypt it.

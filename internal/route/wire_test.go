@@ -52,7 +52,7 @@ func needsTags(of reflect.Type, i int) bool {
 var notFilled = []string{
 	"SetUsage.LacksMessages", // an optional JSON member, which releases up to 0.4.0 ignore; TestJSONFormats has it
 	"ShardStatus.Discards", "Receive.NoLock", "ChangeVisibility.DeadLetter", "Receive.DefaultWait", "Send.IgnoreQueueDelay", "Send.Oversized",
-	"SetShard.Reopen",
+	"SetShard.Reopen", "ShardStatus.Partial",
 	"OpenShard.SkipTransfers", "SetShard.SkipTransfers", // only in the log
 	"ListLoads.Specs", // an optional JSON member
 }

@@ -176,6 +176,7 @@ func (m *metadata) createQueue(name string) *queue {
 // than a second.
 func (m *metadata) patchRecord(q *queue) {
 	record := m.table().QueueByID(q.id)
+	q.attrs.SpareFloor = record.Attributes.SpareFloor
 	record.Attributes.ShardAttributes = q.attrs
 	if !q.open {
 		record.Shards[0].Set = q.set

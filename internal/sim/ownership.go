@@ -29,7 +29,7 @@ type ownership struct {
 func (o *oracle) trackRelocation(r *api.Relocation) {
 	for _, s := range slices.Concat(r.From, r.To) {
 		if at := (shardOnSet{s.ID, s.Set}); !slices.ContainsFunc(o.ownerships, func(t ownership) bool { return t.shardOnSet == at }) {
-			o.ownerships = append(o.ownerships, ownership{shardOnSet: at, serves: s.Epoch == 1, active: s.Epoch == 1})
+			o.ownerships = append(o.ownerships, ownership{shardOnSet: at, serves: s.Epoch == 1, active: s.Epoch == 1 && !s.ID.IsSpare()})
 		}
 	}
 }

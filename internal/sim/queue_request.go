@@ -43,7 +43,7 @@ func (a *actor) askAs(by api.Caller, apiCall api.Call, timeout time.Duration, do
 		a.table = nil
 	}
 	e := &queueRequest{actor: a, by: by, site: a.chooseSite(), apiCall: apiCall, began: a.w.now, deadline: a.w.now + timeout, done: done, retry: layout.Retry{Limit: leaderWait}}
-	e.route(layout.Of(e.knownTable(), a.q.unit))
+	e.route(e.withSpares(layout.Of(e.knownTable(), a.q.unit)))
 	return e
 }
 
@@ -68,7 +68,7 @@ func (e *queueRequest) route(q *api.Queue) {
 	e.turn++
 	switch c := e.apiCall.(type) {
 	case *api.Send, *api.Prepare, *api.Publish, *api.OpenSession:
-		e.callShard(layout.ShardsForSend(q, c, e.turn)[0], api.Request{Call: c}, e.end)
+		e.callShard(e.shardForSend(c), api.Request{Call: c}, e.end)
 	case *api.Delete, *api.Release, *api.ChangeVisibility, *api.DeadLetterNow:
 		e.onHandles(*api.HandlesIn(c))
 	case *api.Receive:
@@ -128,7 +128,7 @@ func (e *queueRequest) layoutOutdated(k *call, ans answer) bool {
 	case ans.reply == nil || ans.reply.Err == nil:
 		return layout.Outdated(k.ambiguous)
 	case ans.reply.Err.Is(api.ErrQueueNotExist) || ans.reply.Err.Is(api.ErrNoSubscription):
-		return !layout.Committed(e.site.metadata.table(), e.layout)
+		return !layout.Committed(e.site.metadata.table(), e.layout) || k.req.Shard.IsSpare() // a router would open it
 	}
 	return layout.Outdated(ans.reply.Err)
 }

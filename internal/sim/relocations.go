@@ -92,6 +92,9 @@ func (r *relocator) startOne() {
 	if layout == nil || len(r.site.setIDs()) == 1 || !r.w.pair.mayMove(q, r.site) {
 		return
 	}
+	if r.w.pair == nil && m.table().Level() >= api.FeatureLostSets && r.rng.chance(40) {
+		r.loseSet(q, layout)
+	}
 	command := r.choose(q, layout)
 	if q == r.favorite && r.awaitsRetirement && len(layout.ActiveShards()) < len(layout.Shards) && command.Way != api.Retiring {
 		return

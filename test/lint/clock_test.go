@@ -25,6 +25,7 @@ var mayUseRealTime = map[string][]string{
 	"implements the real clock": {"base/clock"},
 	"does not run in a node":    {"cli/...", "iam/awscredentials", "delivery/agent", "ops/backup/progress.go", "ops/backup/runtime.go", "ops/backup/s3.go", "ops/kube", "ops/recovery", "site/witness", "base/stdio", "frontend/frontendtest"},
 	"advances the node's clock": {"testserver"},
+	"absence of nodes":          {"cluster/placement/lost_sets.go", "cluster/placement/returning.go"},
 	"waits for a key command":   {"iam/secret/source.go"},
 	"locks a backup's bucket":   {"ops/backup/lease.go"},
 	"socket deadlines and timeouts of network I/O": {

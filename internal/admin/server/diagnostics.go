@@ -22,7 +22,7 @@ type Diagnostics struct {
 	Slow         *slow.Recorder
 	Profiles     Profiles
 
-	// State collects the node's state, except State.SlowRelocations. A loop that does not respond before the context ends is reported as hung.
+	// State collects the node's state, except SlowRelocations and LostSets. A loop that does not respond before the context ends is reported as hung.
 	State func(context.Context) adminapi.State
 }
 
@@ -49,6 +49,9 @@ func (h *diagnosticsHandlers) serveState(w http.ResponseWriter, r *http.Request)
 	ctx, cancel := withTimeout(r.Context(), stateTimeout)
 	defer cancel()
 	state := h.State(ctx)
+	for _, lost := range h.Meta.Table().LostSets() {
+		state.LostSets = append(state.LostSets, adminapi.LostSet(lost))
+	}
 	state.SlowRelocations = h.slowRelocations(ctx, state.Now)
 	w.Header().Set("Content-Type", "application/json")
 	if r.URL.Query().Has(adminapi.CompareSettings) {

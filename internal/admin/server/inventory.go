@@ -119,7 +119,7 @@ func (v *inventory) load(shard api.Shard) (sum api.Load) {
 func (v *inventory) shards(shards []api.Shard) []adminapi.Shard {
 	list := []adminapi.Shard{}
 	for _, shard := range shards {
-		shown := adminapi.Shard{Ordinal: shard.ID.Ordinal(), Set: shard.Set, Sealed: shard.Sealed}
+		shown := adminapi.Shard{Ordinal: shard.ID.Ordinal(), Set: shard.Set, Sealed: shard.Sealed, Spare: shard.ID.IsSpare()}
 		if s := v.sets[shard.Set]; s != nil {
 			l := v.load(shard)
 			shown.Leader, shown.Load = s.leader, &adminapi.ShardLoad{Messages: l.Messages(), In: api.PerSecond(l.Recent.Arrived),

@@ -67,6 +67,9 @@ func (h *placementHandlers) relocateManually(ctx context.Context, table *meta.Ta
 	if c.Method == "" && table.GetsOrderedDeadLetters(q.ID) {
 		c.Method = api.Copying.String()
 	}
+	if command, ok := spareFor(table, q, c); ok {
+		return h.moveToSpare(ctx, s, command, c)
+	}
 	v := &inventory{table: table}
 	if c.DryRun || len(c.To) == 0 {
 		v = h.fetchFullInventory(ctx, table, table.DataSets())

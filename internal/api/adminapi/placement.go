@@ -41,6 +41,9 @@ type Layout struct {
 	Subscriptions   int     `json:"subscriptions,omitempty"`   // of a topic
 	SeveralAccounts bool    `json:"severalAccounts,omitempty"` // the cluster has several accounts, so the name may be ambiguous
 
+	// SpareOn is the set of the spare shard that a move adds in place of a relocation, because the queue's set is lost.
+	SpareOn api.SetID `json:"spareOn,omitempty"`
+
 	Admins []string `json:"admins,omitempty"` // admin addresses for following the relocation if this node fails
 }
 
@@ -58,6 +61,7 @@ type Shard struct {
 	Ordinal uint8      `json:"ordinal"`
 	Set     api.SetID  `json:"set"`
 	Sealed  bool       `json:"sealed"`           // it accepts no new messages, and still serves its stored messages
+	Spare   bool       `json:"spare,omitempty"`  // although sealed, it accepts new messages while another shard's set is lost
 	Leader  api.NodeID `json:"leader,omitempty"` // the set's leader; 0 if it did not respond or was not asked
 	Load    *ShardLoad `json:"load,omitempty"`   // nil if the leader did not respond or was not asked
 }

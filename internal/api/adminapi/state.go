@@ -43,6 +43,8 @@ type State struct {
 
 	FailingChannels []string `json:"failingChannels,omitempty"` // names of alarm channels that cannot be reached
 
+	LostSets []LostSet `json:"lostSets,omitempty"` // ascending
+
 	SlowRelocations []Relocation `json:"slowRelocations,omitempty"` // in progress for more than a minute
 
 	Site *SiteHealth `json:"site,omitempty"` // covers the sets that the node leads; nil if the cluster is not linked
@@ -265,4 +267,11 @@ type Replica struct {
 type Scrub struct {
 	Passes  uint64 `json:"passes"`  // complete reads of all files
 	Damaged uint64 `json:"damaged"` // corrupted places found
+}
+
+// LostSet is a data set that has had no leader for longer than an election takes.
+type LostSet struct {
+	Set        api.SetID    `json:"set"`
+	Nodes      []api.NodeID `json:"nodes,omitempty"` // the replicas that do not answer
+	AddsSpares bool         `json:"addsSpares"`      // its standard queues continue on other sets without an operator
 }

@@ -242,6 +242,9 @@ func (p *planner) merge(q *subject) {
 // relocation other than retirements of its other shards. So retirements can follow each other immediately, but an aborted retirement
 // is not retried on the basis of the same report.
 func (p *planner) retire(q *subject) {
+	if slices.ContainsFunc(q.Shards, p.Table.OnLostSet) { // its spare shards are in use, or cannot be reached
+		return
+	}
 	for _, shard := range q.Shards {
 		if load := p.load(shard); shard.Sealed && load.Drained && !q.Linked() && !p.relocating[q.ID] && load.Epoch+p.retiredSince(q, load.Epoch) == q.Placement.Epoch() {
 			why := fmt.Sprintf("shard %d is sealed (it accepts no new messages) and is now empty", shard.ID.Ordinal())

@@ -35,6 +35,8 @@ type MetaConfig struct {
 //
 // A change is visible in Table when the call that made it returns, unless the context ended first.
 type Meta struct {
+	addingSpares sync.Map // by api.QueueID, a channel that is closed when the command has ended; see EnsureSpare
+
 	cfg     MetaConfig
 	fetched fetchedState
 

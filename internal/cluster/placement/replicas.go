@@ -39,8 +39,12 @@ type Config struct {
 	Metadata *controller.MetadataCache
 	// IsResponsive reports whether a node currently responds to this node.
 	IsResponsive func(api.NodeID) bool
-	Clock        clock.Clock
-	Logger       *slog.Logger
+	// Reaches reports whether this node has contact with a majority of a set.
+	Reaches func(api.SetID) bool
+	// Do executes a request at the leader of a set of this site.
+	Do     controller.Do
+	Clock  clock.Clock
+	Logger *slog.Logger
 }
 
 // Placer executes the controller's placement decisions. It is safe for concurrent use.

@@ -177,6 +177,9 @@ func (b *Broker) leave(t *ownership, epoch uint64, out *Output) api.Progress {
 
 // vacate drops the shards of a unit and leaves a record with the role Gone. Unlike a dropped shard, the unit may return later.
 func (b *Broker) vacate(t *ownership, out *Output) {
+	if s := b.shards[t.id]; s != nil && t.id.IsSpare() { // see succeedsRetired
+		t.floor = max(t.floor, s.Attributes().SpareFloor)
+	}
 	for _, m := range b.members(t.id) {
 		b.remove(m.id, m.shard, out)
 		if m.id != t.id {

@@ -192,7 +192,7 @@ func (b *Broker) WhyNotServed(id api.ShardID) *api.Error {
 // belongs to the other site, or nil.
 func (b *Broker) Refuses(id api.ShardID, call api.Call) *api.Error {
 	t := b.ownershipOf(id)
-	if !t.serves() {
+	if !t.serves() && !t.succeedsRetired(call) {
 		return t.notServedError()
 	}
 	return t.refuses(call)
@@ -206,18 +206,24 @@ func (b *Broker) Outdated(id api.ShardID, epoch uint64) bool {
 }
 
 // HashRange returns the deduplication keys that a shard accepts. active is false if it accepts none, because it is sealed or not
-// served here.
+// served here, and for a spare shard, which owns none.
 func (b *Broker) HashRange(id api.ShardID) (p api.HashRange, active bool) {
 	s := b.shards[id]
+	if b.isSpare(id) {
+		return p, false
+	}
 	if s == nil || s.ownership == nil {
 		return p, s != nil
 	}
 	return s.ownership.hashRange, s.ownership.serves() && !s.ownership.sealed
 }
 
-// Drained reports whether the shard is sealed and empty.
+// Drained reports whether the shard is empty, and sealed or a spare shard.
 func (b *Broker) Drained(id api.ShardID) bool {
 	s := b.shards[id]
+	if s != nil && b.isSpare(id) {
+		return b.Role(id) == Active && s.Empty(b.now(s, 0))
+	}
 	return s != nil && s.ownership != nil && s.ownership.role == Active && s.ownership.sealed && s.Empty(b.now(s, 0))
 }
 

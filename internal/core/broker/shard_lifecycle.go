@@ -18,6 +18,8 @@ func (b *Broker) open(id api.ShardID, c *api.OpenShard) *api.Error {
 		return nil
 	case b.createdAtOtherSite(unit, &c.Attributes):
 		return b.createUninitialized(unit).notServedError()
+	case t.succeedsRetired(c): // aborted makes it ignore late steps of the retirement
+		*t = ownership{id: id, role: Active, epoch: t.epoch, aborted: true, since: b.index}
 	case !b.admits(t):
 		return t.notServedError()
 	case b.following != nil && id != unit:
@@ -42,7 +44,11 @@ func (b *Broker) newShard(id api.ShardID, c *api.OpenShard, t *ownership) *shard
 	if nextEpoch := c.Version >> 32; (c.Reopen || unlinked) && nextEpoch > 0 {
 		floor = max(floor, nextEpoch<<failoverEpochBits-minAdvance)
 	}
-	s := &shard{Shard: queue.NewAtFloor(id.Ordinal(), c.Attributes, floor), version: c.Version, sub: newSubscriber(c.Subscriber), saved: b.writers}
+	first := floor
+	if id.IsSpare() {
+		first = max(floor, c.Attributes.SpareFloor)
+	}
+	s := &shard{Shard: queue.NewAtFloor(id.Ordinal(), c.Attributes, first), version: c.Version, sub: newSubscriber(c.Subscriber), saved: b.writers}
 	if floor != 0 {
 		s.AdvanceToEpochBase(floor)
 	}

@@ -71,6 +71,7 @@ func (c *ImportRecords) execute(s *State) Result {
 		return Result{Err: api.ErrUpgradePending}
 	}
 	for _, x := range c.Records {
+		s.adoptSpares(x)
 		a, account := x.Value.(*api.Account)
 		sub, _ := x.Value.(*api.Subscription)
 		switch id := x.ID(); {
@@ -101,6 +102,7 @@ func (s *State) recordForeignID(id api.QueueID, account string) {
 func (s *State) putRecord(x GlobalRecord) bool {
 	switch v := x.Value.(type) {
 	case *api.Queue:
+		s.adoptSpares(x)
 		return s.adoptQueue(*v)
 	case *api.Topic:
 		return s.adoptTopic(*v)

@@ -419,6 +419,20 @@ var commandTable = []*commandType{
 		summary: func(c *Pin) string { return choose(c.Pinned, "pin ", "unpin ") + c.Name },
 	}),
 
+	// Lost sets.
+	define(commandRow[SetLostSets]{
+		tag: 90, level: api.FeatureLostSets, unaudited: true,
+		summary: func(c *SetLostSets) string { return fmt.Sprintf("%d sets are lost", len(c.Sets)) },
+	}),
+	define(commandRow[AddSpare]{
+		tag: 91, level: api.FeatureLostSets, global: true,
+		audit: func(c *AddSpare) (string, string) { return "AddSpareShard", "queue " + c.Owner + "/" + c.Name },
+	}),
+	define(commandRow[DeferPurge]{
+		tag: 92, level: api.FeatureLostSets, global: true,
+		audit: func(c *DeferPurge) (string, string) { return "DeferPurge", "queue " + c.Owner + "/" + c.Name },
+	}),
+
 	// Two sites.
 	define(commandRow[PutSites]{
 		tag: 66, level: api.FeatureSites, belowLevel: api.ErrUpgradePending,

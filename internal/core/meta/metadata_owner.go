@@ -147,6 +147,9 @@ const maxOwnerChanges = 1000
 // recordOwnerChange increments the version of the global metadata and remembers the command that changed it.
 func (s *State) recordOwnerChange(c Command, r *Result) {
 	s.globalSync.Version = MetadataVersion{s.sites.OwnerSince, s.globalSync.Version.Number + 1}
+	if _, kept := c.(*AddSpare); kept { // a forced failover does not undo it; see adoptSpares
+		return
+	}
 	d := ownerChange{version: s.globalSync.Version}
 	d.action, d.resource = describeForAudit(c)
 	switch {

@@ -169,7 +169,7 @@ func (s *State) creator(owner string) string {
 }
 
 // place chooses a data set for each shard: the set with the lowest load, and among equals the set with the lowest number. It returns
-// nil if there is no data set.
+// nil if there is no data set. It takes a lost set only if all sets are lost.
 func (s *State) place(id api.QueueID, shards int) []api.Shard {
 	type candidate struct {
 		set  api.SetID
@@ -177,7 +177,7 @@ func (s *State) place(id api.QueueID, shards int) []api.Shard {
 	}
 	var sets []candidate
 	sortedmap.Scan(s.sets, func(set api.SetID, _ *api.Set) bool {
-		if set != api.ControllerSet {
+		if set != api.ControllerSet && (s.LostSet(set) == nil || !s.HasHealthySet()) {
 			load, _ := sortedmap.Get(s.load, set)
 			sets = append(sets, candidate{set, load})
 		}

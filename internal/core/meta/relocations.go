@@ -124,8 +124,10 @@ func (t *tables) planRelocation(c *Relocate) (*api.Relocation, *api.Error) {
 		why = api.ErrRelocation("it is mirrored to the other site, so it cannot be split or merged, and can be moved only by copying")
 	case q.Attributes.Keyed():
 		why = api.ErrRelocation("it is FIFO, deduplicates or has maxInFlightPerGroup, so it cannot be split or merged, and can be moved only by copying")
+	case c.Way == api.Sealing && t.level >= api.FeatureLostSets:
+		why = planSealing(r, q, c.Sets, api.FirstSpare)
 	case c.Way == api.Sealing:
-		why = planSealing(r, q, c.Sets)
+		why = planSealing(r, q, c.Sets, api.MaxShards)
 	case c.Way == api.Retiring:
 		why = planRetirement(r, q, c.Ordinal)
 	default:
@@ -173,8 +175,8 @@ func planCopy(r *api.Relocation, q *api.Queue, c *Relocate) *api.Error {
 }
 
 // planSealing chooses a child shard on each target set. It reuses a shard that the queue already has on that set, even a sealed one.
-// A queue that is split and merged repeatedly therefore never has more shards than there are sets.
-func planSealing(r *api.Relocation, q *api.Queue, sets []api.SetID) *api.Error {
+// A queue that is split and merged repeatedly therefore never has more shards than there are sets. Children have ordinals below limit.
+func planSealing(r *api.Relocation, q *api.Queue, sets []api.SetID, limit int) *api.Error {
 	r.From = q.ActiveShards()
 	switch {
 	case len(sets) == 0 || len(sets) > api.MaxActiveShards:
@@ -185,12 +187,12 @@ func planSealing(r *api.Relocation, q *api.Queue, sets []api.SetID) *api.Error {
 	there, free := slices.Concat(r.From, q.Shards), 0
 	for _, set := range sets {
 		child := api.Shard{Set: set, Epoch: r.Epoch}
-		if i := slices.IndexFunc(there, func(s api.Shard) bool { return s.Set == set }); i >= 0 {
+		if i := slices.IndexFunc(there, func(s api.Shard) bool { return s.Set == set && int(s.ID.Ordinal()) < limit }); i >= 0 {
 			child.ID, child.Epoch = there[i].ID, there[i].Epoch
 		} else {
 			free = unusedOrdinal(q, free)
-			if free == api.MaxShards {
-				return api.ErrRelocation("it has %d shards, which is the limit; wait until its sealed shards are empty", api.MaxShards)
+			if free >= limit {
+				return api.ErrRelocation("it has %d shards, which is the limit; wait until its sealed shards are empty", limit)
 			} else {
 				child.ID = q.ID.Shard(uint8(free))
 				free++
@@ -344,6 +346,9 @@ func (s *State) endRelocation(r *api.Relocation, c *ReportRelocation) {
 			p.Since = r.Ended
 		}
 	})
+	if r.Method == api.Retiring && r.Stage == api.Finished && r.From[0].ID.IsSpare() && s.level >= api.FeatureLostSets {
+		s.raiseSpareFloor(r.QueueID, c.Floor)
+	}
 	if c.Why != "" {
 		r.Reason = c.Why
 	}

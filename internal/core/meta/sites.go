@@ -259,7 +259,7 @@ func (t *Table) UnitsOf(id api.QueueID) []Unit {
 
 func appendQueueUnits(list []Unit, q *api.Queue) []Unit {
 	for _, shard := range q.Shards {
-		list = append(list, Unit{shard.ID, shard.Set, false, false, q.Owner, q.Name, q.Attributes.Site})
+		list = append(list, Unit{shard.ID, shard.Set, false, false, q.Owner, q.Name, q.Attributes.Site.ForShard(shard.ID)})
 	}
 	return list
 }

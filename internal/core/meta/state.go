@@ -52,6 +52,7 @@ type tables struct {
 	states          *sortedmap.Map[api.NodeID, *NodeState] // from api.FeatureMembershipChanges on
 	pendingSet      PendingSet                             // from api.FeatureMembershipChanges on
 	abortedSets     []api.SetID                            // see AbortSetCreation, ascending
+	lostSets        []api.LostSet                          // ascending; from api.FeatureLostSets on
 	ledgers         []*api.Queue                           // from api.FeatureUsageMetering on
 	deletionRecords outbox.Outbox                          // records for api.UsageLedger, see recordDeletion
 	auditRecords    outbox.Outbox                          // records for api.AuditLedger

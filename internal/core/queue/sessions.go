@@ -64,7 +64,7 @@ func (s *Shard) OpenSession(id uint64) (epoch uint64) {
 		}
 		t.list = slices.Insert(t.list, i, session{id: id})
 	}
-	t.opened = max(t.opened, s.epochBase) + 1
+	t.opened = max(t.opened, api.FirstSessionEpoch(s.ordinal)+s.epochBase) + 1
 	t.uses++
 	t.list[i] = session{id: id, epoch: t.opened, used: t.uses, low: 1}
 	return t.opened

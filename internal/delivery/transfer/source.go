@@ -66,6 +66,10 @@ type Destination struct {
 	Shards     []api.Shard // all shards of the queue
 	FIFO       bool
 
+	// Spare is the queue's spare shard if Set is lost, and otherwise zero. It cannot know whether the lost set has stored the
+	// last transfer, whose messages may therefore arrive twice. The messages of a job wait instead.
+	Spare api.Shard
+
 	// Convert is set if the source is the shard of a subscription. It also applies to the subscription's dead letters.
 	Convert Converter
 	// Shared is set if the subscription may share the converted messages with others.
@@ -221,6 +225,9 @@ func (s *Source) listed(reply *api.Reply) Step {
 
 // Found takes the result of a Find step. ok is false if the destination is unknown or must not get messages now.
 func (s *Source) Found(to Destination, ok bool, now time.Time) Step {
+	if to.Spare.ID != 0 && !s.deaths.Moved {
+		to.Set, to.Shard = to.Spare.Set, to.Spare.ID
+	}
 	switch {
 	case s.deaths.Moved && to.Deleted:
 		return s.reclaim()
@@ -391,7 +398,8 @@ func (s *Source) fail(err error) Step {
 	if errors.Is(err, api.ErrOtherSite) || errors.Is(err, api.ErrSiteDown) {
 		s.backoff = min(s.backoff, StandbyBackoff)
 	}
-	return Step{Backoff: s.backoff, MinBackoff: least, WakeOnChange: relocated || errors.Is(err, ErrNoTarget) || errors.Is(err, errTooLarge), Err: err}
+	wake := relocated || errors.Is(err, ErrNoTarget) || errors.Is(err, errTooLarge) || errors.Is(err, api.ErrNoContact)
+	return Step{Backoff: s.backoff, MinBackoff: least, WakeOnChange: wake, Err: err}
 }
 
 // AfterBackoff continues after a backoff. changed means that a metadata change ended the wait, which resets the backoff.

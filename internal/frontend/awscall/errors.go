@@ -109,7 +109,7 @@ func (c *Call) Translate(err error) *Error {
 // translateRefusal converts the error that a CMQ client would get.
 func (c *Call) translateRefusal(refusal *api.Error) *Error {
 	switch {
-	case refusal.Equal(api.ErrTryAnotherNode):
+	case refusal.Unavailable():
 		return &Error{Unavailable, refusal.Text}
 	case refusal.Equal(api.ErrTokenExpired):
 		return expiredToken.With("The security token included in the request is expired")

@@ -275,6 +275,9 @@ var api3Codes = map[*api.Error]string{
 
 // api3Code returns the API 3.0 code of an API 2.0 error.
 func api3Code(e *api.Error) string {
+	if e.Unavailable() {
+		e = api.ErrTryAnotherNode
+	}
 	for form, code := range api3Codes {
 		if e.Equal(form) {
 			return code

@@ -31,6 +31,7 @@ func (c *call) getQueueAttributes(ctx context.Context) error {
 		c.number("preparedMsgNum", status.Prepared)
 		c.number("undecidedMsgNum", status.Undecided)
 	}
+	c.flagIfSet("partialCounts", status.Partial)
 	c.discards(status.Discards)
 	c.deadLetterPolicy(queue)
 	c.sitePolicy(queue.Attributes.Site)

@@ -352,5 +352,5 @@ func (c *call) refuse(err error) {
 		c.LogFailure(err)
 	}
 	c.envelope(refusal)
-	c.unavailable = refusal == api.ErrTryAnotherNode
+	c.unavailable = refusal.Unavailable()
 }

@@ -179,6 +179,9 @@ func (c call) getQueueAttributes(ctx context.Context, in *getAttributesInput) er
 			return unknownAttribute(name)
 		}
 	}
+	if status.Partial && len(result.Attributes) > 0 { // an extension of cmq
+		result.Attributes["CmqPartialCounts"] = "true"
+	}
 	maps.DeleteFunc(result.Attributes, func(_, value string) bool { return value == "" })
 	return nil
 }

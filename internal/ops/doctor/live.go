@@ -113,6 +113,7 @@ func Judge(live, ready Health, s *adminapi.State) (list []Finding) {
 	}
 	if judgeAuthFailures(node, &ready, s) == nil {
 		list = append(list, judgeNodes(node, s)...)
+		list = append(list, judgeLostSets(s)...)
 	}
 	for _, o := range s.Nodes {
 		if self := (api.Node{Peer: o.Peer}); o.ID == s.Node && self.IsUnreachableLoopback(o.HTTP) {

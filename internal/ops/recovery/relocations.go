@@ -113,7 +113,7 @@ func (h *placementCheck) decide() {
 	if h.moving != nil {
 		known = h.moving.Epoch
 	}
-	ahead := h.claims.epoch() > known
+	ahead := h.claims.epoch() > known || slices.ContainsFunc(h.claims, func(c claim) bool { return c.isUnlistedSpare(h.queue) })
 	allHere := !slices.ContainsFunc(h.Sets, func(s Set) bool { return h.usesRemoteCopy(s.ID) })
 	switch {
 	case known == 1 && !ahead:
@@ -219,7 +219,7 @@ func (h *placementCheck) ensureServed(shard api.Shard) {
 	case h.ownedByRelocation(c) || h.usesRemoteCopy(c.set) || h.lost(c.set) || c.belongsToOtherSite():
 	case h.inherited(c.set):
 		h.makeOwner(shard, c, c.Aborted)
-	case !c.serves() || c.Sealed != shard.Sealed:
+	case !c.serves() || (c.Sealed != shard.Sealed && !shard.ID.IsSpare()):
 		h.noteUnresolved("Replica set %d and the metadata disagree on whether the set serves shard %d, or on whether that shard is sealed. This stays unresolved, because cmq recover does not change a set that still has a majority of its replicas.", c.set, shard.ID.Ordinal())
 	}
 }
@@ -230,6 +230,7 @@ func (h *placementCheck) makeOwner(shard api.Shard, c claim, aborted bool) {
 		return
 	}
 	want := broker.Ownership{Unit: shard.ID, Role: broker.Active, Epoch: max(c.Epoch, shard.Epoch), Aborted: aborted, Sealed: shard.Sealed, HashRange: c.HashRange}
+	want.Sealed = want.Sealed && !shard.ID.IsSpare() // only the metadata has a spare shard as sealed
 	if active := h.queue.ActiveShards(); !shard.Sealed {
 		nth := slices.IndexFunc(active, func(s api.Shard) bool { return s.ID == shard.ID })
 		want.HashRange = api.HashRange{Index: uint8(nth), Count: uint8(len(active))}

@@ -130,6 +130,8 @@ func (c *Crossing) Answered(reply *api.Reply, err error, down time.Duration, now
 		if s.spent < s.limit {
 			return c.turnThere()
 		}
+	case c.there && errors.As(err, new(*api.LostSetError)):
+		return c.fail(err)
 	case err != nil && !errors.Is(err, api.ErrSiteDown) && !errors.Is(err, api.ErrNoContact):
 		return c.fail(err)
 	}

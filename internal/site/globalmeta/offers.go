@@ -2,6 +2,7 @@ package globalmeta
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -14,7 +15,24 @@ import (
 // Each record is adjusted to fit the owner's metadata. If its name is in use there, the site number is appended. A subscription
 // follows its queue to the new name. A reference to a dead-letter queue that is gone is removed.
 func Offers(local, owner View, site api.SiteID) []meta.GlobalRecord {
-	return offer(local, owner, site, owner.neverSaw)
+	list := offer(local, owner, site, owner.neverSaw)
+	for _, e := range local.differing(owner, owner.lacksSpare) {
+		list = append(list, e.GlobalRecord)
+	}
+	return list
+}
+
+// lacksSpare reports whether an entry of another view is a queue that v has too, but without one of its spare shards. The
+// owner takes only those shards from such a record.
+func (v View) lacksSpare(e *entry) bool {
+	q, ok := e.Value.(*api.Queue)
+	if !ok || v.get(e.key) == nil {
+		return false
+	}
+	return slices.ContainsFunc(q.Spares(), func(spare api.Shard) bool {
+		_, has := v.get(e.key).Value.(*api.Queue).FindShard(spare.ID.Ordinal())
+		return !has
+	})
 }
 
 // offer returns the wanted entries of the local view, adjusted to fit the owner's metadata.

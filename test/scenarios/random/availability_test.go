@@ -59,12 +59,28 @@ func (r *run) obligedToServe(res *resource) ([]*machine, error) {
 		}
 	}
 	serving := slices.DeleteFunc(slices.Clone(r.active.machines), func(m *machine) bool {
-		return !r.reachesMajorities(m, res.name)
+		return !r.reachesMajorities(m, res.name) && !r.mustAvoidLostSets(m, res)
 	})
 	if len(serving) == 0 {
 		return nil, errors.New("no majority is connected")
 	}
 	return serving, nil
+}
+
+// mustAvoidLostSets reports whether a node must serve a queue whatever sets it is on: the queue is a standard queue, the
+// other machines are lost for all nodes alike, and set 0 and some data set have their majorities.
+func (r *run) mustAvoidLostSets(m *machine, res *resource) bool {
+	survivors := slices.DeleteFunc(slices.Clone(m.site.machines), func(x *machine) bool { return !r.connected(x, x) })
+	// A set whose nodes answer counts as lost only after about 20 s.
+	impaired := slices.ContainsFunc(m.site.machines, func(x *machine) bool { return x.emptiedAt != 0 }) ||
+		slices.ContainsFunc(r.faults, func(f fault) bool { return f.disk && !f.machines[0].down })
+	if res.kind == fifoQueue || impaired || !r.reachesAll(survivors...) || !r.reachesMajorities(m, "metadata") {
+		return false
+	}
+	return slices.ContainsFunc(m.site.table().Sets()[1:], func(set *api.Set) bool {
+		replicas := slices.DeleteFunc(slices.Clone(survivors), func(x *machine) bool { return !x.holds(set) })
+		return 2*len(replicas) > len(set.Replicas)
+	})
 }
 
 // reachesAll reports whether the machines reach each other, and the working machines of the active site.

@@ -23,6 +23,7 @@ func (r *run) checkFiles(m *machine, before time.Duration) error {
 		if res.isTopic() {
 			sets = append(sets, m.site.setsOf(res.queue)...)
 		}
+		sets = append(sets, m.site.spareSetsOf(res.queue)...)
 		if len(sets) == 0 || slices.ContainsFunc(sets, func(s *api.Set) bool { return !m.holds(s) }) {
 			continue
 		}

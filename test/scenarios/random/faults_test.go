@@ -16,6 +16,7 @@ const maxLatency = 200 * time.Millisecond
 type fault struct {
 	machines, others []*machine
 	slow             bool // the link still carries everything
+	disk             bool // the machine still answers
 }
 
 func (f fault) affects(x, y *machine) bool {
@@ -41,7 +42,7 @@ func hardware(machines []*machine) (list []*nodetest.Machine) {
 }
 
 func (r *run) impair(a arguments, l nodetest.Link) error {
-	f := fault{r.machines(a[0]), r.machines(a[1]), l.Latency > 0 && l.Latency <= maxLatency}
+	f := fault{machines: r.machines(a[0]), others: r.machines(a[1]), slow: l.Latency > 0 && l.Latency <= maxLatency}
 	nodetest.Impair(hardware(f.machines), hardware(f.others), l)
 	r.faults = append(r.faults, f)
 	return nil
@@ -90,7 +91,7 @@ func (r *run) silence(a arguments) error {
 
 func (r *run) hangDisk(a arguments) error {
 	r.machine(a[0]).HangDisk()
-	r.faults = append(r.faults, fault{machines: r.machines(a[0])})
+	r.faults = append(r.faults, fault{machines: r.machines(a[0]), disk: true})
 	return nil
 }
 

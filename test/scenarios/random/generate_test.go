@@ -162,6 +162,8 @@ func (g *generator) fault(site string) {
 
 func (g *generator) clusterEpisode() {
 	switch site, n := g.site(), g.IntN(20); {
+	case g.nodes >= 5 && g.chance(50):
+		g.lostSet(site)
 	case n < 8 || g.nodes < 3:
 		g.faultsUnderLoad(site)
 	case n < 14:
@@ -193,6 +195,25 @@ func (g *generator) faultsUnderLoad(site string) {
 	}
 	g.maybe(15, g.pick("restart replace-disk"), g.node(site))
 	g.maybe(80, "check-available", g.oneOf(g.queues))
+}
+
+// lostSet takes two replicas from the set of a queue, which must then continue elsewhere.
+func (g *generator) lostSet(site string) {
+	queue, survivor, first := g.oneOf(g.queues), site+"4", 1+g.IntN(2)
+	g.add("focus", queue)
+	g.traffic()
+	g.maybe(30, "relocate", queue, site, g.pick("move split"))
+	g.maybe(50, "wait", g.pick("1ms 30ms 500ms"))
+	g.add(g.pick("crash silence"), fmt.Sprint(site, first))
+	g.add(g.pick("crash silence"), fmt.Sprint(site, first+1))
+	g.add("check-available", queue)
+	g.traffic()
+	g.maybe(50, "purge", queue, survivor, g.pick("aws http"))
+	g.changes(30, site)
+	g.add("send", queue, survivor, g.protocol(), "3 50")
+	g.add("heal")
+	g.add("receive", queue, site+"2", g.protocol(), "delete")
+	g.traffic()
 }
 
 // requestsBesideBrokenLink breaks one link of a leader, so that requests are repeated on another route.

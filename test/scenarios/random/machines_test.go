@@ -57,6 +57,7 @@ func (r *run) startMachines(s script) {
 }
 
 func (r *run) configure(o *node.Options) {
+	o.Spread = true
 	o.ClockSkew = 2 * time.Hour // the default, with which the nodes compare their clocks
 	if os.Getenv("CMQ_RANDOM_LOG") != "nodes" {
 		nodetest.Quiet(o)
@@ -124,7 +125,19 @@ func (s *site) setsOf(name string) (sets []*api.Set) {
 	}
 	if queue := table.Queue(nodetest.Account, listedName(name)); queue != nil {
 		for _, shard := range queue.Shards {
-			sets = append(sets, table.Set(shard.Set))
+			if !shard.ID.IsSpare() {
+				sets = append(sets, table.Set(shard.Set))
+			}
+		}
+	}
+	return sets
+}
+
+// spareSetsOf returns the sets of a queue's spare shards, which setsOf leaves out.
+func (s *site) spareSetsOf(listed string) (sets []*api.Set) {
+	if table := s.table(); table != nil && table.Queue(nodetest.Account, listed) != nil {
+		for _, spare := range table.Queue(nodetest.Account, listed).Spares() {
+			sets = append(sets, table.Set(spare.Set))
 		}
 	}
 	return sets

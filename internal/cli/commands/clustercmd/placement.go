@@ -259,6 +259,9 @@ func placementQuery(s adminapi.Subject) url.Values {
 
 func shardRow(s adminapi.Shard) []string {
 	row := []string{fmt.Sprint(s.Ordinal), fmt.Sprint(s.Set), "-", map[bool]string{false: "active", true: "sealed"}[s.Sealed], "-", "-", "-", "-", "-", "-"}
+	if s.Spare {
+		row[3] = "spare"
+	}
 	if s.Load != nil {
 		row[2], row[4], row[5], row[6] = fmt.Sprint("node ", s.Leader), fmt.Sprint(s.Load.Messages), fmt.Sprint(s.Load.Prepared), fmt.Sprint(s.Load.Rewindable)
 		row[7], row[8] = fmt.Sprintf("%.1f", s.Load.In), fmt.Sprintf("%.1f", s.Load.Out)

@@ -198,6 +198,16 @@ func placementSummary(l *adminapi.Layout) string {
 	return text
 }
 
+// spareText describes a move that adds a spare shard.
+func spareText(l *adminapi.Layout, dry bool) string {
+	goes := "go"
+	if dry {
+		goes = "would go"
+	}
+	return fmt.Sprintf("the replica set of %s is lost; until it returns, new messages %s to a spare shard on set %d",
+		subjectName(l.Subject, l.AccountName, l.SeveralAccounts), goes, l.SpareOn)
+}
+
 // sealedBySet groups the sealed shards by replica set.
 func sealedBySet(l *adminapi.Layout) (groups [][]adminapi.Shard) {
 	for _, set := range l.OnSets() {
@@ -210,6 +220,9 @@ func sealedBySet(l *adminapi.Layout) (groups [][]adminapi.Shard) {
 
 // sealedShardsText says why the sealed shards of one replica set are not retired yet.
 func sealedShardsText(shards []adminapi.Shard) string {
+	if len(shards) == 1 && shards[0].Spare {
+		return "a spare shard on " + setNames(shards) + " takes the new messages while a replica set of the queue is lost"
+	}
 	who, has, is := "a sealed shard on "+setNames(shards), "has", "is"
 	if len(shards) > 1 {
 		who, has, is = fmt.Sprintf("%d sealed shards on %s", len(shards), setNames(shards)), "have", "are"

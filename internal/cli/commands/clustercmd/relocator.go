@@ -49,6 +49,8 @@ func (r *relocator) run(ctx context.Context, c adminapi.PlacementChange, dry, wa
 		}
 	}
 	switch {
+	case l.SpareOn != 0:
+		return r.App.PrintResult(l, spareText(l, dry))
 	case l.Relocation == nil:
 		return r.App.PrintResult(l, "nothing to do: "+placementSummary(l))
 	case dry || !wait:

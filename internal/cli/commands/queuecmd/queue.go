@@ -124,6 +124,7 @@ type attributesView struct {
 	Transactional bool      `json:"transactional"`
 	Prepared      int64     `json:"prepared"`
 	Undecided     int64     `json:"undecided"`
+	PartialCounts bool      `json:"partialCounts,omitempty"`
 	Oldest        time.Time `json:"oldest"`
 	discardsView
 	releasedSettingsView
@@ -180,7 +181,7 @@ func showAttributes(ctx context.Context, a *app.App, q *client.Queue) error {
 	list := settings.List(table, settings.FromAttributes[client.Settings](table, at))
 	v := attributesView{
 		Name: q.Name(), Active: at.ActiveMsgNum, Inactive: at.InactiveMsgNum, Delayed: at.DelayMsgNum, Rewindable: at.RewindMsgNum,
-		Transactional: at.Transactional, Prepared: at.PreparedMsgNum, Undecided: at.UndecidedMsgNum,
+		Transactional: at.Transactional, Prepared: at.PreparedMsgNum, Undecided: at.UndecidedMsgNum, PartialCounts: at.PartialCounts,
 		Oldest: at.MinMsgTime.UTC(), releasedSettingsView: viewOfReleasedSettings(at), Settings: settings.Values(list),
 		discardsView: viewOfDiscards(at.Discards),
 		Created:      at.Created.UTC(), Modified: at.Modified.UTC(), SitePolicy: settings.SitePolicies[at.Site],
@@ -205,6 +206,9 @@ func showAttributes(ctx context.Context, a *app.App, q *client.Queue) error {
 		{"name", v.Name},
 		{"ready", count(v.Active)}, {"in flight", count(v.Inactive)}, {"delayed", count(v.Delayed)}, {"rewindable", count(v.Rewindable)},
 		{"oldest message", oldest},
+	}
+	if v.PartialCounts {
+		rows = append(rows, []string{"counts", "partial: a replica set of the queue is lost; see: cmq cluster status"})
 	}
 	first := []string{"max-messages", "max-size", "polling-wait", "visibility-timeout", "retention", "rewind", "max-in-flight", "delay"}
 	rows = slices.Concat(rows, v.discardRows(), settings.Rows(list, first, "transactional", "first-query", "max-queries"), [][]string{

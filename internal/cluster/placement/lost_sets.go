@@ -1,0 +1,134 @@
+package placement
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/internal/cluster/controller"
+	"github.com/opencmq/cmq/internal/core/meta"
+)
+
+const (
+	// lostAfter is how long a majority of a set must be out of reach before the set counts as lost. The router needs
+	// another second to notice the silence. An election or the restart of one node leaves a majority in reach.
+	lostAfter = 4 * time.Second
+	// leaderlessAfter applies instead to a set whose nodes answer, for example with hung disks. It starts when the
+	// reports of the set's leader are overdue.
+	leaderlessAfter = 10 * time.Second
+	// probeTimeout limits the search for the leader of a set that seems lost.
+	probeTimeout = 500 * time.Millisecond
+)
+
+// doubts holds since when each set has had some symptom without interruption, by the monotonic clock.
+type doubts map[api.SetID]time.Duration
+
+// note records whether the set has the symptom now, and returns for how long it has had it.
+func (d doubts) note(set api.SetID, present bool, now time.Duration) time.Duration {
+	if !present {
+		delete(d, set)
+		return 0
+	}
+	if _, known := d[set]; !known {
+		d[set] = now
+	}
+	return now - d[set]
+}
+
+// WatchSets keeps the metadata's list of lost sets up to date while this node leads set 0. Every node tracks the
+// symptoms, because the leader of set 0 may be among the lost nodes.
+func (p *Placer) WatchSets(ctx context.Context) {
+	realTime := clock.RealOf(p.cfg.Clock)
+	unreached, unreported := doubts{}, doubts{}
+	for clock.Sleep(ctx, realTime, clock.Align(realTime, CheckInterval)) == nil {
+		table, now := p.cfg.Metadata.Table(), realTime.Mono()
+		if table.Level() < api.FeatureLostSets || (!hasSeparateSets(table) && len(table.LostSets()) == 0) {
+			continue
+		}
+		connected, led := p.cfg.Reaches(api.ControllerSet), p.reportedAsLed(table) // a node that is cut off cannot judge
+		var suspects []api.SetID
+		for _, set := range table.DataSets() {
+			silent := unreached.note(set, connected && !p.cfg.Reaches(set), now).Round(CheckInterval)
+			leaderless := unreported.note(set, connected && !led[set], now)
+			if silent >= lostAfter || leaderless >= leaderlessAfter || table.LostSet(set) != nil {
+				suspects = append(suspects, set)
+			}
+		}
+		if len(suspects) == 0 || !p.cfg.Replicas.Leads(api.ControllerSet) {
+			continue
+		}
+		if err := p.recordLostSets(ctx, table, p.probeSets(ctx, table, suspects)); err != nil {
+			p.cfg.Logger.Debug("the lost replica sets could not be recorded yet", "err", err)
+		}
+	}
+}
+
+// reportedAsLed returns the sets that some node leads according to its recent report.
+func (p *Placer) reportedAsLed(table *meta.Table) map[api.SetID]bool {
+	led := map[api.SetID]bool{}
+	for _, node := range table.Nodes() {
+		report := p.cfg.Usage.Of(node.ID)
+		for _, set := range report.Sets {
+			if set.Leads && report.Age < 2*ReportInterval {
+				led[set.Set] = true
+			}
+		}
+	}
+	return led
+}
+
+// probeSets returns a record for each of the sets whose leader does not answer.
+func (p *Placer) probeSets(ctx context.Context, table *meta.Table, sets []api.SetID) (lost []api.LostSet) {
+	ctx, cancel := clock.WithTimeout(ctx, clock.RealOf(p.cfg.Clock), probeTimeout)
+	defer cancel()
+	failures := make([]error, len(sets))
+	var probes sync.WaitGroup
+	for i, set := range sets {
+		// Every leader refuses this request at once, and only a leader answers it.
+		probes.Go(func() { _, failures[i] = p.cfg.Do(ctx, set, api.Request{Call: &api.DeadList{}}) })
+	}
+	probes.Wait()
+	for i, set := range sets {
+		if failures[i] != nil {
+			silent := slices.DeleteFunc(slices.Sorted(slices.Values(table.Set(set).Replicas)), p.cfg.IsResponsive)
+			lost = append(lost, api.LostSet{Set: set, Nodes: silent, AddsSpares: p.cfg.Spread})
+		}
+	}
+	return lost
+}
+
+// recordLostSets stores the list if it has changed, and creates a set if none is left.
+func (p *Placer) recordLostSets(ctx context.Context, table *meta.Table, lost []api.LostSet) error {
+	ctx, cancel := clock.WithTimeout(ctx, p.cfg.Clock, controller.CallTimeout)
+	defer cancel()
+	unchanged := slices.EqualFunc(lost, table.LostSets(), func(a, b api.LostSet) bool {
+		return a.Set == b.Set && a.AddsSpares == b.AddsSpares && slices.Equal(a.Nodes, b.Nodes)
+	})
+	if !unchanged {
+		if _, err := p.cfg.Meta.Commit(ctx, &meta.SetLostSets{Sets: lost}); err != nil {
+			return err
+		}
+		p.logLostSets(table, lost)
+	}
+	if !p.cfg.Spread || slices.ContainsFunc(table.DataSets(), p.cfg.Reaches) || len(lost) < len(table.DataSets()) {
+		return nil
+	}
+	view := p.ClusterView(table)
+	return p.applyPlacement(ctx, table, view, view.RescueSet())
+}
+
+func (p *Placer) logLostSets(before *meta.Table, lost []api.LostSet) {
+	for _, l := range lost {
+		if before.LostSet(l.Set) == nil {
+			p.cfg.Logger.Warn("a replica set is lost; new work goes to other sets", "set", l.Set, "silent_nodes", l.Nodes)
+		}
+	}
+	for _, old := range before.LostSets() {
+		if !slices.ContainsFunc(lost, func(l api.LostSet) bool { return l.Set == old.Set }) {
+			p.cfg.Logger.Info("a lost replica set has returned", "set", old.Set)
+		}
+	}
+}

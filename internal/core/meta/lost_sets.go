@@ -1,0 +1,216 @@
+package meta
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/codec"
+	"github.com/opencmq/cmq/internal/core/meta/sortedmap"
+)
+
+// SetLostSets replaces the list of lost data sets. The list only directs work to other sets, so a wrong entry loses
+// nothing.
+type SetLostSets struct{ Sets []api.LostSet }
+
+// AddSpare gives a standard queue a spare shard. Nothing happens if the queue has that shard.
+type AddSpare struct {
+	Subject
+	Shard api.ShardID
+	Set   api.SetID // 0, or a set of the other site: the healthy set with the fewest shards
+}
+
+// DeferPurge records a purge that a shard on a lost set cannot execute now; see api.ShardAttributes.PurgedBefore.
+type DeferPurge struct {
+	Subject
+	Queue api.QueueID
+}
+
+// purgeMargin, in milliseconds, keeps a deferred purge from deleting later messages on a set whose clock is behind.
+// A lost set has stored nothing for longer than that.
+const purgeMargin = 2000
+
+func (c *SetLostSets) fields(f *form) { lostSets(f, &c.Sets) }
+
+func (c *AddSpare) fields(f *form) {
+	c.Subject.fields(f)
+	unsigned(f, &c.Shard)
+	setID(f, &c.Set)
+}
+
+func (c *DeferPurge) fields(f *form) {
+	c.Subject.fields(f)
+	unsigned(f, &c.Queue)
+}
+
+func lostSets(f *form, list *[]api.LostSet) {
+	for i := range codec.List(&f.Form, list, 3) {
+		l := &(*list)[i]
+		setID(f, &l.Set)
+		codec.Uints(&f.Form, &l.Nodes)
+		f.Bool(&l.AddsSpares)
+	}
+}
+
+// LostSets lists the lost data sets. The caller must not modify the list.
+func (t *tables) LostSets() []api.LostSet { return t.lostSets }
+
+// LostSet returns the record of a set, or nil if the set is not lost.
+func (t *tables) LostSet(id api.SetID) *api.LostSet {
+	for i := range t.lostSets {
+		if t.lostSets[i].Set == id {
+			return &t.lostSets[i]
+		}
+	}
+	return nil
+}
+
+// HasHealthySet reports whether some data set is not lost.
+func (t *tables) HasHealthySet() bool { return len(t.lostSets) < sortedmap.Len(t.sets)-1 }
+
+// OnLostSet reports whether a shard depends on a lost set; see lossOf.
+func (t *tables) OnLostSet(s api.Shard) bool { return t.lossOf(s) != nil }
+
+// lossOf returns the record of the shard's set if that is lost. A shard also depends on the other sets of its
+// relocation, which may have stopped at a point where none of its shards accepts messages.
+func (t *tables) lossOf(s api.Shard) *api.LostSet {
+	if lost := t.LostSet(s.Set); lost != nil || len(t.lostSets) == 0 {
+		return lost
+	}
+	r, relocating := sortedmap.Get(t.relocations, s.ID.Queue())
+	if !relocating || r.Stage == api.Switched {
+		return nil
+	}
+	involved := slices.Concat(r.From, r.To)
+	for _, other := range involved {
+		if lost := t.LostSet(other.Set); lost != nil && slices.Contains(api.ShardIDs(involved), s.ID) {
+			return lost
+		}
+	}
+	return nil
+}
+
+func (c *SetLostSets) execute(s *State) Result {
+	previous := api.ControllerSet
+	for _, l := range c.Sets {
+		if _, exists := sortedmap.Get(s.sets, l.Set); !exists || l.Set <= previous {
+			return Result{Err: api.ErrParameters}
+		}
+		previous = l.Set
+	}
+	s.lostSets = c.Sets
+	s.changed()
+	return Result{}
+}
+
+// PlanSpare returns the command that gives a queue a spare shard. It returns nil if no active shard is on a lost set,
+// if the queue has a healthy spare shard, or if it must wait for its set.
+func (t *Table) PlanSpare(q *api.Queue, byOperator bool) *AddSpare {
+	needs := slices.ContainsFunc(q.ActiveShards(), func(s api.Shard) bool {
+		lost := t.lossOf(s)
+		return lost != nil && (byOperator || (lost.AddsSpares && !q.Placement.Pinned))
+	})
+	has := slices.ContainsFunc(q.Spares(), func(s api.Shard) bool { return !t.OnLostSet(s) })
+	if !needs || has || !t.HasHealthySet() || !t.maySpare(q) || t.GetsOrderedDeadLetters(q.ID) {
+		return nil
+	}
+	for nth := range api.SparesPerSite {
+		ordinal := api.SpareOrdinal(t.Site(), nth)
+		if _, used := q.FindShard(ordinal); !used {
+			return &AddSpare{Subject: Subject{Owner: q.Owner, Name: q.Name}, Shard: q.ID.Shard(ordinal)}
+		}
+	}
+	return nil
+}
+
+func (t *tables) maySpare(q *api.Queue) bool {
+	return q.Standard() && !q.ID.Shard(0).Internal() && t.SharedLevel() >= api.FeatureSpareShards
+}
+
+func (c *AddSpare) execute(s *State) Result {
+	q, exists := sortedmap.Get(s.queues, c.Shard.Queue())
+	switch {
+	case !exists:
+		return Result{Err: api.ErrQueueNotExist}
+	case !c.Shard.IsSpare() || !s.maySpare(q):
+		return Result{Err: api.ErrParameters}
+	}
+	s.addSpare(q.ID, c.Shard, c.Set)
+	return Result{}
+}
+
+// addSpare adds a shard to an existing queue. The queue keeps its epoch, so a relocation that waits for the lost set
+// can continue later.
+func (s *State) addSpare(to api.QueueID, id api.ShardID, set api.SetID) {
+	q, _ := sortedmap.Get(s.queues, to)
+	if _, has := q.FindShard(id.Ordinal()); has || id.Queue() != to {
+		return
+	}
+	if _, exists := sortedmap.Get(s.sets, set); !exists || set == api.ControllerSet {
+		set = s.place(to, 1)[0].Set
+	}
+	q = new(*q)
+	q.Shards = append(slices.Clone(q.Shards), api.Shard{ID: id, Set: set, Epoch: 1, Sealed: true})
+	slices.SortFunc(q.Shards, func(a, b api.Shard) int { return cmp.Compare(a.ID, b.ID) })
+	s.storeLayout(q)
+	s.addLoad(set, 1)
+	sortedmap.Set(s.tasks, id, task{Kind: OpenShard, Set: set, Version: q.Version})
+	s.changed()
+}
+
+// adoptSpares adds the spare shards that the other site's record of a queue has. A linked queue never loses a shard,
+// so both sites end with the same list.
+func (s *State) adoptSpares(x GlobalRecord) {
+	theirs, isQueue := x.Value.(*api.Queue)
+	if _, exists := sortedmap.Get(s.queues, x.ID()); !isQueue || !exists {
+		return
+	}
+	for _, spare := range theirs.Spares() {
+		s.addSpare(theirs.ID, spare.ID, 0)
+	}
+}
+
+// raiseSpareFloor records the counters of a retired spare shard, so that its ordinal can be used again.
+func (s *State) raiseSpareFloor(of api.QueueID, retired uint64) {
+	if q, exists := sortedmap.Get(s.queues, of); exists {
+		a := q.Attributes
+		a.SpareFloor = max(a.SpareFloor, retired+1)
+		s.updateUnseen(q, a)
+	}
+}
+
+// updateUnseen is update for attributes that clients do not see. It keeps the time of the last modification.
+func (s *State) updateUnseen(q *api.Queue, a api.QueueAttributes) {
+	s.update(q, a).Modified = q.Modified
+}
+
+func (c *DeferPurge) execute(s *State) Result {
+	q, exists := sortedmap.Get(s.queues, c.Queue)
+	switch {
+	case !exists:
+		return Result{Err: api.ErrQueueNotExist}
+	case s.SharedLevel() < api.FeatureSpareShards:
+		return Result{Err: api.ErrUpgradePending}
+	}
+	a := q.Attributes
+	a.PurgedBefore = max(a.PurgedBefore+1, s.nowTime().UnixMilli()-purgeMargin)
+	s.updateUnseen(q, a)
+	return Result{}
+}
+
+// MissedChange returns the request that a queue's shard must execute before it delivers a message, or nil. There is one
+// while the shard has not confirmed a change that may be a pause, a purge or the deletion of the queue.
+func (t *Table) MissedChange(set api.SetID, shard api.ShardID) *api.Request {
+	pending, ok := sortedmap.Get(t.tasks, shard)
+	if !ok || pending.Set != set || t.level < api.FeatureLostSets {
+		return nil
+	}
+	if g, deleted := sortedmap.Get(t.tombstones, shard.Queue()); deleted && g.Topic == 0 {
+		return &api.Request{Shard: shard, Call: new(api.DropShard), By: api.DeletedBy(g.Owner)}
+	}
+	q := t.QueueByID(shard.Queue())
+	if q == nil || (!q.Attributes.Paused && q.Attributes.PurgedBefore == 0) {
+		return nil
+	}
+	return &api.Request{Shard: shard, Call: &api.SetShard{Version: q.Version, Attributes: q.Attributes.ShardAttributes}}
+}

@@ -1,0 +1,141 @@
+package lostsets
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/test/nodetest"
+)
+
+// survive checks that the queues work without two machines, and that they lose nothing.
+func (c cluster) survive(queues []string, x, y api.NodeID) {
+	c = c.at(slices.DeleteFunc(c.IDs(), func(id api.NodeID) bool { return id == x || id == y })[0])
+	each(queues, func(_ int, q string) { assert.NoError(c.T, c.send(q, "old")) })
+	deadline, delivered := c.unplug(x, y), make([][]string, len(queues))
+	each(queues, func(i int, q string) { delivered[i] = c.roundTrip(deadline, q, "new") })
+	c.T.Logf("without the nodes %d and %d, %d queues have delivered after %v", x, y, len(queues), resumeLimit-time.Until(deadline))
+	c.heal()
+	each(queues, func(i int, q string) { assert.Contains(c.T, append(delivered[i], c.drain(q)...), "old", q) })
+	c.awaitMerged()
+}
+
+func (c cluster) createMany(n int) (queues []string) {
+	for range n {
+		queues = append(queues, c.create(api.QueueSettings{}))
+	}
+	return queues
+}
+
+func TestStandardQueuesSurviveEveryPairOfMachines(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		c := start(t, spreading)
+		queues := c.createMany(5)
+		for _, x := range c.IDs() {
+			for _, y := range c.IDs()[x:] {
+				c.survive(queues, x, y)
+			}
+		}
+	})
+}
+
+func TestManyQueuesResumeTogether(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		c := start(t, spreading)
+		c.survive(c.createMany(200), 4, 5)
+	})
+}
+
+func TestSetIsCreatedIfAllAreLost(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		c := start(t, spreading)
+		for _, id := range []api.SetID{1, 2, 5} {
+			wanted := &meta.SetReplicas{Set: id, Expected: c.table().Set(id).Replicas, Wanted: []api.NodeID{3, 4, 5}}
+			require.NoError(t, c.Node(1).Meta.SetReplicas(c.Context(), wanted))
+			c.await(func() bool { return c.table().Set(id).Wanted == nil })
+		}
+		c.survive(c.createMany(5), 4, 5)
+		require.Len(t, c.table().DataSets(), 6)
+	})
+}
+
+func TestOneLostMachineOrAShortOutageLosesNoSet(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		c := start(t, spreading)
+		lost := func() bool { return len(c.table().LostSets()) > 0 }
+		c.unplug(4)
+		require.Never(t, lost, 25*time.Second, 200*time.Millisecond)
+		c.Stop(5)
+		require.Never(t, lost, 2*time.Second, 200*time.Millisecond)
+		c.Restart(5)
+		require.Never(t, lost, 10*time.Second, 200*time.Millisecond)
+	})
+}
+
+func TestNewAndSplitQueuesAvoidALostSet(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		c := start(t)
+		split := c.createOn(doomed, api.QueueSettings{})
+		c.place(split, "split", safe, doomed)
+		c.await(func() bool { return len(c.queue(split).ActiveShards()) == 2 })
+		c.unplug(4, 5)
+		c.awaitLoss()
+		for range 4 {
+			require.NoError(t, c.send(split, "new"))
+		}
+		require.Len(t, c.drain(split), 4)
+		_, err := c.take(split, 0)
+		require.NoError(t, err)
+		for _, name := range c.createMany(5) {
+			require.NoError(t, c.send(name, "new"))
+			_, err := c.calls().CreateTopic(c.Context(), account, name, api.TopicSettings{})
+			require.NoError(t, err)
+			require.Nil(t, c.table().LostSet(c.table().Topic(account, name).Set))
+		}
+	})
+}
+
+func (c cluster) place(queue, do string, to ...api.SetID) adminapi.Layout {
+	change := &adminapi.PlacementChange{Subject: adminapi.Subject{Name: queue}, Do: do, To: to}
+	l, err := adminapi.ChangePlacement.Call(c.Context(), c.Admin(c.via), change)
+	require.NoError(c.T, err)
+	return l
+}
+
+func TestDeadLettersAndSubscriptionsReachAQueueOnALostSet(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		c := start(t, spreading)
+		_, err := c.calls().CreateTopic(c.Context(), account, "events", api.TopicSettings{})
+		require.NoError(t, err)
+		inbox, dead := c.createOn(doomed, api.QueueSettings{}), c.createOn(doomed, api.QueueSettings{})
+		to := api.SubscriptionSettings{Protocol: new(api.ProtocolQueue), Endpoint: &inbox}
+		_, err = c.calls().Subscribe(c.Context(), account, "events", "sub", to)
+		require.NoError(t, err)
+		source := c.createOn(doomed, api.QueueSettings{DeadLetter: &api.DeadLetterSettings{Queue: dead, MaxReceiveCount: 1}})
+
+		for range 2 { // the second spare shard of the source must not repeat the transfer numbers of the first
+			deadline := c.unplug(4, 5)
+			_, err = c.calls().Publish(c.Context(), account, "events", [][]byte{[]byte("published")}, api.Publication{})
+			require.NoError(t, err)
+			<-time.After(time.Second) // so that no send has an unknown outcome
+			c.retry(deadline, func() error { return c.send(source, "poison") })
+			_, err = c.calls().Receive(c.Context(), account, source, 1, nil, time.Second)
+			require.NoError(t, err)
+			c.expect(deadline, inbox, "published")
+			c.expect(deadline, dead, "poison")
+
+			require.NoError(t, c.send(source, "later"))
+			c.heal()
+			_, err = c.calls().Receive(c.Context(), account, source, 1, nil, time.Second)
+			require.NoError(t, err)
+			require.Equal(t, []string{"later"}, c.drain(dead))
+			c.awaitMerged()
+		}
+	})
+}

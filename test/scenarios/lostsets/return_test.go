@@ -1,0 +1,90 @@
+package lostsets
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/test/nodetest"
+)
+
+// The two nodes find each other before they find the others, so the set has a leader with outdated metadata.
+func TestReturningShardDeliversNothingThatWasPurgedPausedOrDeleted(t *testing.T) {
+	for _, fault := range []string{"unplugged", "stopped"} {
+		t.Run(fault, func(t *testing.T) {
+			nodetest.Run(t, func(t *testing.T) { returnAfterChanges(t, fault == "stopped") })
+		})
+	}
+}
+
+func returnAfterChanges(t *testing.T, stopped bool) {
+	c := start(t, spreading)
+	var queues []string
+	for range 3 {
+		q := c.createOn(doomed, api.QueueSettings{})
+		require.NoError(t, c.at(4).send(q, "old"))
+		queues = append(queues, q)
+	}
+	purged, paused, deleted := queues[0], queues[1], queues[2]
+	_, err := c.calls().Send(c.Context(), account, purged, [][]byte{[]byte("delayed")}, time.Hour)
+	require.NoError(t, err)
+	setPaused := func(on bool) {
+		_, err := c.calls().SetQueueAttributes(c.Context(), account, paused, api.QueueSettings{Paused: &on})
+		require.NoError(t, err)
+	}
+
+	nodetest.Cut(c.Machines(4, 5), c.Machines(1, 2, 3))
+	reconnect := nodetest.Cut(c.Machines(4), c.Machines(5))
+	if stopped {
+		c.Stop(4, 5)
+	}
+	c.awaitLoss()
+	require.NoError(t, c.send(purged, "new"))
+	counts, err := c.CMQ(1).Queue(purged).Attributes(c.Context())
+	require.NoError(t, err)
+	require.True(t, counts.PartialCounts)
+	require.EqualValues(t, 1, counts.ActiveMsgNum)
+	require.NoError(t, c.calls().ClearQueue(c.Context(), account, purged))
+	require.NoError(t, c.calls().DeleteQueue(c.Context(), account, deleted))
+	setPaused(true)
+
+	reconnect()
+	if stopped {
+		c.Restart(4)
+		c.Restart(5)
+	}
+	c.await(func() bool { return c.Node(4).Sets.Leader(doomed) != 0 })
+	time.AfterFunc(200*time.Millisecond, func() { nodetest.Heal(c.Machines()...) })
+	each(queues, func(_ int, q string) {
+		for range 100 {
+			bodies, _ := c.at(4).take(q, 0)
+			assert.Empty(t, bodies, q)
+			<-time.After(50 * time.Millisecond)
+		}
+	})
+	c.heal()
+	_, status, err := c.calls().QueueAttributes(c.Context(), account, purged)
+	require.NoError(t, err)
+	require.False(t, status.Partial)
+	require.Zero(t, status.Active+status.Delayed+status.Discards.Lost())
+	setPaused(false)
+	require.Equal(t, []string{"old"}, c.drain(paused))
+}
+
+func TestDeferredPurgeKeepsWhatACutOffSetHasAcknowledgedSince(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		c := start(t, spreading)
+		q := c.createOn(doomed, api.QueueSettings{})
+		require.NoError(t, c.at(4).send(q, "old"))
+		nodetest.Cut(c.Machines(4, 5), c.Machines(1, 2, 3))
+		c.awaitLoss()
+		require.NoError(t, c.calls().ClearQueue(c.Context(), account, q))
+		require.NoError(t, c.send(q, "at the spare"))
+		require.NoError(t, c.at(4).send(q, "at the old shard"))
+		c.heal()
+		require.ElementsMatch(t, []string{"at the spare", "at the old shard"}, c.drain(q))
+	})
+}
