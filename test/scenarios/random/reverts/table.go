@@ -36,7 +36,7 @@ var bugs = []bug{
 	{"subscription-is-dropped-after-unlink", "unlisted subscription takes messages", []edit{
 		{"internal/core/converge/record.go", "len(sites.Former) > 0", never},
 	}},
-	{"subscription-without-task-is-dropped", "task never ends", []edit{
+	{"subscription-without-task-is-dropped", "task never ends|unlisted subscription takes messages", []edit{
 		{"internal/core/converge/next.go", "r.Deleted", never},
 		{"internal/core/converge/next.go", "r.Complete", never},
 	}},
