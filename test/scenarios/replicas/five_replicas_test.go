@@ -18,6 +18,7 @@ import (
 	"github.com/opencmq/cmq/internal/ops/recovery"
 	"github.com/opencmq/cmq/test/nodetest"
 	"github.com/opencmq/cmq/test/scenarios/fixture"
+	"github.com/opencmq/cmq/test/tier"
 )
 
 func fiveReplicas(o *node.Options) { o.Replicas = 5 }
@@ -117,19 +118,30 @@ func TestFiveReplicasSurviveTwoDestroyedDisks(t *testing.T) {
 }
 
 func TestFiveReplicasServeSoonAfterTwoNodesFallSilent(t *testing.T) {
-	nodetest.Run(t, func(t *testing.T) {
-		c := fillCluster(nodetest.Start(t, 5, fiveReplicas))
-		c.Machine(1).Silence()
-		c.Machine(2).Silence()
-		began := time.Now()
-		for name := range c.queues {
-			nodetest.Await(t, func() bool {
-				_, err := c.Node(5).Calls().Send(c.Context(), "1", name, [][]byte{[]byte("x")}, 0)
-				return err == nil
+	pairs := [][]api.NodeID{{1, 2}, {1, 3}, {1, 4}, {1, 5}, {2, 3}, {2, 4}, {2, 5}, {3, 4}, {3, 5}, {4, 5}}
+	for _, pair := range pairs[:tier.Size(1, len(pairs))] {
+		t.Run(fmt.Sprint(pair), func(t *testing.T) {
+			nodetest.Run(t, func(t *testing.T) {
+				c := fillCluster(nodetest.Start(t, 5, fiveReplicas))
+				for _, m := range c.Machines(pair...) {
+					m.Silence()
+				}
+				began := time.Now()
+				for _, n := range slices.DeleteFunc(c.Nodes(), func(n *nodetest.Node) bool { return slices.Contains(pair, n.ID) }) {
+					sdk := c.CMQ(n.ID)
+					for name := range c.queues {
+						nodetest.Await(t, func() bool {
+							_, sendErr := sdk.Queue(name).Send(c.Context(), "x")
+							_, receiveErr := sdk.Queue(name).Receive(c.Context(), 0)
+							return sendErr == nil && receiveErr == nil
+						})
+					}
+				}
+				t.Logf("all queues served after %v", time.Since(began))
+				require.Less(t, time.Since(began), 3*time.Second)
 			})
-		}
-		require.Less(t, time.Since(began), 3*time.Second)
-	})
+		})
+	}
 }
 
 func TestTwoLostNodesAreReplacedOneAtATime(t *testing.T) {
