@@ -13,6 +13,10 @@ type downloadedMessage struct {
 	api.MessageRecord
 	Enqueued time.Time `json:"enqueued"`
 
+	// Only a delayed message has these. With them, cmq send keeps its due time.
+	State api.State `json:"state,omitempty"`
+	Due   time.Time `json:"nextVisible,omitzero"`
+
 	SourceID     string    `json:"originalQueueId,omitempty"`
 	Queue        string    `json:"originalQueueName,omitempty"`
 	Topic        string    `json:"originalTopicName,omitempty"`
@@ -25,6 +29,9 @@ type downloadedMessage struct {
 
 func newDownloadedMessage(m *peekedMessage) downloadedMessage {
 	line := downloadedMessage{MessageRecord: m.Record(), Enqueued: m.Enqueued.UTC()}
+	if m.State == api.StateDelayed {
+		line.State, line.Due = m.State, m.NextVisible.UTC()
+	}
 	if s := m.Source; s != nil {
 		line.SourceID, line.Queue, line.Topic, line.Subscription = s.Queue.String(), m.From.Queue, m.From.Topic, m.From.Subscription
 		line.Sent, line.Receives, line.Reason, line.Error = s.Enqueued.UTC(), &s.DequeueCount, s.Cause, s.Why

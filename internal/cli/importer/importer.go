@@ -18,7 +18,8 @@ type Config struct {
 	Stdout, Stderr io.Writer
 	JSON           bool // print each message id as a line of JSON
 
-	RetryTimeout time.Duration // how long a request is retried with --resume
+	RetryTimeout time.Duration    // how long a request is retried with --resume
+	Now          func() time.Time // the time of the cluster
 }
 
 // Defaults are the settings of the messages for which the input specifies none.
@@ -27,10 +28,12 @@ type Defaults struct {
 	Tags   []string      // only for a topic
 	Key    string        // the routing key; only for a topic
 	Fields api.MessageFields
+
+	HasDelay bool // Delay was given, and replaces the due times of copies even if it is 0
 }
 
 func (d Defaults) message() inputMessage {
-	return inputMessage{delay: d.Delay, tags: d.Tags, key: d.Key, fields: d.Fields}
+	return inputMessage{delay: d.Delay, hasDelay: d.HasDelay, tags: d.Tags, key: d.Key, fields: d.Fields}
 }
 
 // SendToQueue sends the bodies or, if there are none, the messages of the input. It prints the id of each message that is stored.
@@ -53,7 +56,7 @@ func SendToQueue(ctx context.Context, config Config, q *client.Queue, bodies []s
 	})
 	s := &sender{config: config, kind: "queue", name: q.Name(), maxSize: in.maxSize}
 	s.send = func(ctx context.Context, some []inputMessage) (client.SendResult, error) {
-		return q.SendMessages(ctx, contentsOf(some), client.SendOptions{Delay: some[0].delay})
+		return q.SendMessages(ctx, contentsOf(some), some[0].sendOptions(config.Now))
 	}
 	if in.Resume {
 		return s.resume(ctx, q, in, defaults.message())
@@ -63,7 +66,7 @@ func SendToQueue(ctx context.Context, config Config, q *client.Queue, bodies []s
 
 // PublishToTopic publishes the bodies or, if there are none, the messages of the input. It prints the id of each message that is stored.
 func PublishToTopic(ctx context.Context, config Config, t *client.Topic, bodies []string, in *Input, defaults Defaults) error {
-	in.topic = true
+	in.topic, in.now = true, config.Now
 	in.maxSize = func(ctx context.Context) (int, error) {
 		at, err := t.Attributes(ctx)
 		if err != nil {

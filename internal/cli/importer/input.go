@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/spf13/pflag"
@@ -40,6 +41,7 @@ type Input struct {
 
 	maxSize     func(context.Context) (int, error) // fetches the maximum message size of the queue or topic; 0 means unknown
 	destination func() destination                 // fetches the settings of the queue or topic, once
+	now         func() time.Time                   // set for a topic
 }
 
 // AddFlags adds the flags that select the input and its format, except --resume, which only queues support.
@@ -293,6 +295,9 @@ func (in *Input) source(r io.Reader, defaults inputMessage, warn func(string)) (
 		}}
 	}
 	all = &copySource{all, in.newDedupIDs, in.destination, warn, make(map[api.DedupHash]string)}
+	if in.topic {
+		all = &undelayedSource{all, in.now}
+	}
 	return &fromLineSource{all, in.fromLine, defaults.tags, warn}, nil
 }
 

@@ -13,6 +13,7 @@ import (
 	"unicode/utf16"
 	"unicode/utf8"
 
+	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/cli/textfile"
 )
 
@@ -56,6 +57,9 @@ func (o *jsonLinesSource) parse(r *inputMessage, text []byte) error {
 	isReportEntry := bytes.HasPrefix(text, []byte(`{"kind":`))
 	for name, raw := range jsonMembers(text) {
 		if isReportEntry && slices.Contains(reportMembers, name) {
+			if due := jsonTexts(raw, true); name == "due" && due != nil {
+				values = append(values, fieldValue{peekStateField, string(api.StateDelayed)}, fieldValue{nextVisibleField, due[0]})
+			}
 			continue
 		}
 		f, err := fieldOf(name, o.topic)

@@ -26,6 +26,9 @@ type inputMessage struct {
 	tags   []string      // only for a topic
 	key    string        // the routing key; only for a topic
 
+	hasDelay bool      // the input or a flag has given delay
+	due      time.Time // of the delayed message that this one copies; zero if hasDelay is set
+
 	id      string // the msgId of the message that this one copies, if any
 	fields  api.MessageFields
 	dedupID *string // if not nil, it is sent in place of fields.DedupID; see copySource
@@ -37,7 +40,7 @@ type inputMessage struct {
 // sameOptions reports whether two messages can share a request. A request has one set of options for all its messages, and
 // separate fields for each.
 func (m *inputMessage) sameOptions(o *inputMessage) bool {
-	return m.delay == o.delay && m.key == o.key && slices.Equal(m.tags, o.tags)
+	return m.delay == o.delay && m.due.Equal(o.due) && m.key == o.key && slices.Equal(m.tags, o.tags)
 }
 
 // check rejects a message that the service would reject. Otherwise the service could stop a file in the middle, after a part has
@@ -135,6 +138,9 @@ const (
 	idField         inputField = "msgId"
 	stateField      inputField = "_state"
 	ignoredField    inputField = "" // printed by cmq receive or cmq queue peek, but irrelevant for sending
+
+	peekStateField   inputField = "state"
+	nextVisibleField inputField = "nextVisible"
 )
 
 // inputFieldsByName maps the accepted member and column names to fields, together with the names of api.MessageFields: the names that
@@ -144,8 +150,8 @@ var inputFieldsByName = map[string]inputField{
 	"delay": delayField, "delayseconds": secondsField,
 	"headers": headersField, "group": groupField, "messagegroupid": groupField, "messagededuplicationid": dedupField,
 	"tag": tagField, "tags": tagField, "msgtag": tagField, "routingkey": keyField, "key": keyField,
-	"msgid": idField, "receipthandle": ignoredField, "enqueued": ignoredField, "firstdequeue": ignoredField, "nextvisible": ignoredField,
-	"dequeuecount": ignoredField, "state": ignoredField, "deadletterreason": ignoredField, "deadlettererror": ignoredField, "position": ignoredField,
+	"msgid": idField, "receipthandle": ignoredField, "enqueued": ignoredField, "firstdequeue": ignoredField, "nextvisible": nextVisibleField,
+	"dequeuecount": ignoredField, "state": peekStateField, "deadletterreason": ignoredField, "deadlettererror": ignoredField, "position": ignoredField,
 	"waitsforretry":   ignoredField,
 	"publishedmsgid":  ignoredField,
 	"originalqueueid": ignoredField, "originalqueuename": ignoredField, "originalenqueued": ignoredField, "originaldequeuecount": ignoredField,
@@ -212,7 +218,7 @@ func (n fieldNames) add(name string, f inputField) error {
 	}
 	before, twice := n[what]
 	n[what] = name
-	if twice && what != tagField && what != ignoredField && what != idField {
+	if twice && !slices.Contains([]inputField{tagField, ignoredField, idField, peekStateField, nextVisibleField}, what) {
 		return fmt.Errorf("%q and %q both set %s; keep only one of them", before, name, what)
 	}
 	return nil
@@ -244,6 +250,7 @@ func (m *inputMessage) fill(values []fieldValue) error {
 	case len(m.body) > maxBody:
 		return errLongLine
 	}
+	m.readDueTime(values)
 	if has[attributesField] {
 		m.mergeEdits(has[headersField])
 	}
@@ -270,6 +277,7 @@ func (m *inputMessage) setField(v fieldValue, has map[inputField]bool) (err erro
 		if v.field == secondsField {
 			v.text += "s"
 		}
+		m.hasDelay = true
 		m.delay, err = flagvalue.ParseDuration(v.text)
 		if err != nil || m.delay < 0 {
 			return fmt.Errorf("%s: %w", v.field, cmp.Or(err, errors.New("it cannot be negative")))

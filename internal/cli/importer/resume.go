@@ -37,6 +37,7 @@ type bookmark struct {
 	input string // the file that is sent
 	q     *client.Queue
 	file  *os.File
+	now   func() time.Time
 
 	retryTimeout time.Duration // how long a request is retried; the session makes retries safe
 	onRetry      func(error)   // called with the error before the first retry of a request
@@ -280,7 +281,7 @@ func syncDir(dir string) {
 func (b *bookmark) send(ctx context.Context, some []inputMessage) (result client.SendResult, err error) {
 	outcome := client.NotStored
 	for begun, attempt := time.Now(), 1; ; attempt++ {
-		result, err = b.q.SendNumberedMessages(ctx, b.current.Session, b.current.Number, contentsOf(some), client.SendOptions{Delay: some[0].delay})
+		result, err = b.q.SendNumberedMessages(ctx, b.current.Session, b.current.Number, contentsOf(some), some[0].sendOptions(b.now))
 		if err == nil {
 			break
 		}

@@ -99,7 +99,7 @@ func (s *sender) resume(ctx context.Context, q *client.Queue, in *Input, default
 		return err
 	}
 	defer s.bookmark.file.Close()
-	s.bookmark.retryTimeout = s.config.RetryTimeout
+	s.bookmark.retryTimeout, s.bookmark.now = s.config.RetryTimeout, s.config.Now
 	s.bookmark.onRetry = func(err error) {
 		fmt.Fprintf(s.config.Stderr, "cmq: %v\n     retrying for up to %s\n", err, s.bookmark.retryTimeout)
 	}

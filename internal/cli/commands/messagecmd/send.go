@@ -36,7 +36,7 @@ func Send(a *app.App) *cobra.Command {
 			"  cmq receive failed -o json --max 100 > saved.jsonl\n" +
 			"  cmq send orders --jsonl --file saved.jsonl --resume",
 	}
-	flagvalue.DurationVar(cmd.Flags(), &delay, "delay", 0, "how long the messages are delayed before they can be received")
+	flagvalue.DurationVar(cmd.Flags(), &delay, "delay", 0, "how long the messages are delayed before they can be received; by default, copies of delayed messages keep their due times")
 	flags.Add(cmd.Flags())
 	in.AddFlags(cmd.Flags())
 	cmd.Flags().BoolVar(&in.Resume, "resume", false,
@@ -50,7 +50,7 @@ func Send(a *app.App) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		defaults := importer.Defaults{Delay: delay, Fields: fields}
+		defaults := importer.Defaults{Delay: delay, HasDelay: cmd.Flags().Changed("delay"), Fields: fields}
 		if err := in.CheckNotPartlySent(args[0]); err != nil {
 			return err
 		}
@@ -65,7 +65,7 @@ func Send(a *app.App) *cobra.Command {
 func importConfig(a *app.App) importer.Config {
 	return importer.Config{
 		Stdin: a.Stdin, PromptStdin: a.PromptStdin, Stdout: a.Stdout, Stderr: a.Stderr, JSON: a.Output == "json",
-		RetryTimeout: cmp.Or(a.WaitTimeout, resumeRetryTimeout),
+		RetryTimeout: cmp.Or(a.WaitTimeout, resumeRetryTimeout), Now: a.Now,
 	}
 }
 
