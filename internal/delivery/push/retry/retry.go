@@ -10,7 +10,7 @@ import (
 
 // The values of the original CMQ service, see docs/guides/push.md.
 const (
-	// Day is the latest time after publishing at which a message is still delivered.
+	// Day is how long a message is retried at most.
 	Day = 86400 * time.Second
 
 	minBackoff = 19 * time.Second
@@ -33,7 +33,7 @@ type Failure struct {
 	Strategy api.Strategy
 	Policy   api.RetryPolicy // replaces the strategy, unless it is zero
 	Attempt  int             // the attempt's number, from 1
-	Age      time.Duration   // time from publishing until the failure
+	Age      time.Duration   // time from the start of the Day, usually the publishing, until the failure
 	Margin   time.Duration   // the last retry starts at least this long before the end of the Day
 	Took     time.Duration   // duration of the attempt
 	After    time.Duration   // the delay that the endpoint requested before a retry; 0: none

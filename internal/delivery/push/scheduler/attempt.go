@@ -111,7 +111,7 @@ func (t *Attempt) decide(now time.Time, o Outcome) Verdict {
 		return Verdict{Disposition: Delivered, Write: t.remove()}
 	}
 	s, took := t.Subscription, now.Sub(t.received)
-	f := retry.Failure{Strategy: s.Strategy, Policy: t.retries, Attempt: t.number(), Age: t.age() + took, Took: took, After: o.After, Random: o.Random}
+	f := retry.Failure{Strategy: s.Strategy, Policy: t.retries, Attempt: t.number(), Age: t.age() - t.dayStart() + took, Took: took, After: o.After, Random: o.Random}
 	f.Margin = t.margin(took)
 	wait, again := f.Next()
 	switch {
@@ -119,7 +119,7 @@ func (t *Attempt) decide(now time.Time, o Outcome) Verdict {
 		return Verdict{Disposition: Retry, Wait: wait, Write: t.setVisibility(wait)}
 	case again && s.Push.DeadLetter != 0:
 		return Verdict{Disposition: Dead, Write: t.deadLetter(max(wait, time.Second))}
-	case s.Push.DeadLetter != 0 && f.HasAttemptsLeft() && f.Age < retry.Day: // too late for a retry, but the shard would still deliver it again
+	case s.Push.DeadLetter != 0 && f.HasAttemptsLeft() && !t.isOverdue(took): // too late for a retry, but the shard would still deliver it again
 		maxAge := min(cmp.Or(t.scheduler.retention, retry.Day), retry.Day) // a lock beyond it would block an ordered subscription
 		return Verdict{Disposition: Dead, Write: t.deadLetter(max(maxAge-f.Age, time.Second))}
 	case s.Push.DeadLetter != 0: // release the lock; the shard then dead-letters the message because of its receive count or age
@@ -130,13 +130,24 @@ func (t *Attempt) decide(now time.Time, o Outcome) Verdict {
 	return Verdict{Disposition: Dropped, Write: t.remove()}
 }
 
+// dayStart returns the age of the message at which its day of retries begins. The time before the first attempt, such as
+// a pause, does not count as far as the topic retains the message for more than a day.
+func (t *Attempt) dayStart() time.Duration {
+	return max(min(t.Message.FirstDequeue.Sub(t.Message.Enqueued), t.scheduler.retention-retry.Day), 0)
+}
+
+// isOverdue reports whether the shard certainly dead-letters the message for its age, after an attempt that took this long.
+func (t *Attempt) isOverdue(took time.Duration) bool {
+	return t.scheduler.retention > 0 && t.age()+took >= max(t.scheduler.retention, retry.Day)
+}
+
 // maxReserve limits the part of the retention that margin reserves. The 177 attempts of exponential backoff leave 385 s of a day.
 const maxReserve = 5 * time.Minute
 
 // margin returns retry.Failure.Margin for an attempt that took this long. The messages that wait behind a failing message may be as old
 // as it is, and would expire with it. So its retries end before the last tenth of the retention.
 func (t *Attempt) margin(took time.Duration) time.Duration {
-	flow, retention := t.scheduler.flow, t.scheduler.retention
+	flow, retention := t.scheduler.flow, t.scheduler.retention-t.dayStart()
 	if retention == 0 || !flow.ordered && !flow.limitsGroupOf(t.Message) {
 		return 0
 	}

@@ -85,3 +85,17 @@ func TestLockOfAMessageGivenUpEndsWithTheRetention(t *testing.T) {
 	require.Equal(t, Dead, v.Disposition)
 	require.Equal(t, 5*time.Second, v.Write.Call.(*api.ChangeVisibility).Lock)
 }
+
+func TestDayOfRetriesBeginsAfterAPause(t *testing.T) {
+	const pause, day = 63 * time.Hour, 24 * time.Hour
+	s := subscription(func(s *api.Subscription) { s.Push.DeadLetter = 9 })
+	failAt := func(age time.Duration) Verdict {
+		now := start.Add(age)
+		m := &api.Message{Enqueued: start, FirstDequeue: start.Add(pause), NextVisible: now.Add(LockTime), DequeueCount: 1}
+		attempt := Attempt{scheduler: New(&api.Topic{MsgRetention: 4 * day}, s), Subscription: s, Message: m, received: now}
+		return attempt.decide(now, Outcome{})
+	}
+	require.Equal(t, Retry, failAt(pause).Disposition)
+	late := failAt(pause + day).Write.Call.(*api.ChangeVisibility)
+	require.True(t, late.DeadLetter, "the shard would deliver the message again at once")
+}
