@@ -22,6 +22,10 @@ type ChangeDelay struct {
 	// Due is set by a leader for its own call, whose messages have become due and join their groups. Without bodies, the call lets receives
 	// take the messages of the position's lane from there, outside their groups.
 	Due bool
+
+	// FreeGroup also ends the delay of a cancelled FIFO message that was sent without Send.GroupedDelay. The shard has not
+	// recorded shorter or equal delays of the messages behind it, so those end too. It needs FeatureFreedGroups.
+	FreeGroup bool
 }
 
 // ShardPosition is a Position within a known shard.

@@ -9,6 +9,8 @@ type ChangeMessage struct {
 	Force  bool    // also take the message from a consumer; all its receipt handles become invalid
 	To     QueueID // for ChangeMove
 	Reason string  // for ChangeDeadLetter
+
+	FreeGroup bool // as in ChangeDelay
 }
 
 // Change is what a ChangeMessage does. Its value is the parameter state of the API, and is stored in the log.

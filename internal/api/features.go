@@ -54,7 +54,7 @@ const (
 	FeatureLoadSummaries = ClusterLevel(Level4) // reports and history frames may omit queues that hold messages; see monitor.Summaries
 
 	FeatureFiveReplicas = ClusterLevel(Level5) // the metadata has a replication factor, and set 0 grows to five replicas
-	FeatureMovableLinks  = ClusterLevel(Level4) // SNSIdentity.BaseURL can be changed
+	FeatureMovableLinks = ClusterLevel(Level4) // SNSIdentity.BaseURL can be changed
 )
 
 // Gates for data and requests that can reach the other site.
@@ -109,6 +109,11 @@ const (
 
 	FeatureSkippedTransfers   = SharedLevel(Level5) // OpenShard.SkipTransfers
 	FeatureCurrentPeerVersion = SharedLevel(Level5) // the other site synchronizes its table before it reports its version
+
+	// FeatureLongTopicRetention lets a topic retain messages for more than a day. An older leader would repeat the failed
+	// push of such a message without a pause.
+	FeatureLongTopicRetention = SharedLevel(Level5)
+	FeatureFreedGroups        = SharedLevel(Level5) // FreeGroup in a ChangeDelay or ChangeMessage
 
 	// FeatureFilterBudget means that every leader refuses a publish that is too costly for the topic's filter policies, so that routers
 	// need not check it.

@@ -88,9 +88,11 @@ func RequiredLevel(call Call) SharedLevel {
 	case *SetShard:
 		return RequiredLevel((*OpenShard)(c))
 	case *ChangeDelay:
-		return FeatureGroupedDelays
+		TaggedFields(&t, call)
+		return max(t.Level, FeatureGroupedDelays)
 	case *ChangeMessage:
-		return FeatureMessageChanges
+		TaggedFields(&t, call)
+		return max(t.Level, FeatureMessageChanges)
 	case *Handover:
 		c.Attributes.Tagged(&t)
 	case *Spread:

@@ -149,6 +149,10 @@ func TaggedFields(t *Tags, call Call) {
 		t.Flag(3, FeatureSNS, &c.AllowNoSubscription)
 		t.Flag(4, FeatureSNS, &c.FIFO)
 		t.Flag(5, FeatureSNS, &c.DedupPerGroup)
+	case *ChangeDelay:
+		t.Flag(1, FeatureFreedGroups, &c.FreeGroup)
+	case *ChangeMessage:
+		t.Flag(1, FeatureFreedGroups, &c.FreeGroup)
 	case *OpenShard:
 		t.Flag(1, FeatureReopenedSubscriptions, &c.Reopen)
 		TagUint(t, 2, FeatureSkippedTransfers, &c.SkipTransfers)

@@ -20,6 +20,7 @@ type AuditBuffer struct {
 
 	mu               sync.Mutex
 	refused, allowed recordCounts
+	byID             recordCounts // separate, so that changes of many messages displace no other record
 }
 
 // Limits on the number of distinct records. A client that tries many names cannot use more memory than this, and its refusals cannot
@@ -27,6 +28,7 @@ type AuditBuffer struct {
 const (
 	maxRefusedRecords = 500
 	maxAllowedRecords = 2000
+	maxRecordsByID    = 2000 // further changes are recorded without their ids
 )
 
 // recordCounts counts identical requests.
@@ -86,8 +88,8 @@ func (n *AuditBuffer) RecordRefusal(record api.AuditCount) {
 
 // recordCall records a call to the backend if the call must be audited, and returns the callback to use instead of done. Calls that
 // manage a queue (rewind, clear, jobs) are always recorded here, because they change no metadata and so leave no other audit record.
-// recordCall runs for every message and must be cheap.
-func (n *AuditBuffer) recordCall(t *Target, call api.Call, done func(*api.Reply, error)) func(*api.Reply, error) {
+// recordCall runs for every message and must be cheap. ids are the messages that the request names, if the call lacks them.
+func (n *AuditBuffer) recordCall(t *Target, call api.Call, done func(*api.Reply, error), ids ...api.MsgID) func(*api.Reply, error) {
 	if n == nil {
 		return done
 	}
@@ -101,7 +103,7 @@ func (n *AuditBuffer) recordCall(t *Target, call api.Call, done func(*api.Reply,
 	}
 	record := api.AuditCount{Actor: t.caller.actor(), Action: t.action.String(), On: t.resourceName()}
 	if manages {
-		return n.recordOutcome(record, done)
+		return n.recordOutcome(record, t.messageNames(slices.Concat(ids, idsNamedBy(call))), done)
 	}
 	if api.IsJoined(call) {
 		return n.recordJoined(record, call, done)
@@ -126,18 +128,78 @@ func (n *AuditBuffer) recordJoined(record api.AuditCount, call api.Call, done fu
 }
 
 // recordOutcome records a call when it completes. A call with an unknown outcome may have taken effect, so it does not count as
-// refused.
-func (n *AuditBuffer) recordOutcome(record api.AuditCount, done func(*api.Reply, error)) func(*api.Reply, error) {
+// refused. A call that names messages gets a record for each.
+func (n *AuditBuffer) recordOutcome(record api.AuditCount, messages []string, done func(*api.Reply, error)) func(*api.Reply, error) {
 	return func(reply *api.Reply, err error) {
 		var refusal *api.Error
 		if errors.As(err, &refusal) && api.EffectOf(err) == api.EffectNone {
 			record.Refusal = refusal.Text
+		}
+		switch recorded := n.recordByID(record, messages); {
+		case recorded:
+		case refusal != nil:
 			n.RecordRefusal(record)
-		} else {
+		default:
 			n.RecordAllowed(record)
 		}
 		done(reply, err)
 	}
+}
+
+// recordResend records the outcome of resending a dead letter, which has no permission of its own.
+func (n *AuditBuffer) recordResend(t *Target, id api.MsgID, outcome error) {
+	if n == nil {
+		return
+	}
+	record := api.AuditCount{Actor: t.caller.actor(), Action: ResendMessage.String(), On: t.resourceName()}
+	n.recordOutcome(record, t.messageNames([]api.MsgID{id}), func(*api.Reply, error) {})(nil, outcome)
+}
+
+// recordByID adds a record for each message. It returns false if there is no message, or no room for all.
+func (n *AuditBuffer) recordByID(record api.AuditCount, messages []string) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	limit := maxRecordsByID
+	if record.Refusal != "" {
+		limit = maxRefusedRecords
+	}
+	if len(messages) == 0 || len(n.byID.counts)+len(messages) > limit {
+		return false
+	}
+	for _, name := range messages {
+		record.On = name
+		n.byID.add(record, limit)
+	}
+	return true
+}
+
+// idsNamedBy returns the ids by which a call selects the messages that it changes. The list may have zeros.
+func idsNamedBy(call api.Call) []api.MsgID {
+	switch c := call.(type) {
+	case *api.ChangeDelay:
+		return []api.MsgID{c.ID}
+	case *api.Job:
+		if c.Spec != nil {
+			return idsInFilter(&c.Spec.Filter)
+		}
+	}
+	return nil
+}
+
+func idsInFilter(filter *api.Peek) []api.MsgID { return append([]api.MsgID{filter.ID}, filter.IDs...) }
+
+// messageNames names messages of the target for audit records. It skips the id 0.
+func (t *Target) messageNames(ids []api.MsgID) (names []string) {
+	in := t.resourceName()
+	if t.subscription != "" {
+		in += " subscription " + t.subscription
+	}
+	for _, id := range ids {
+		if id != 0 {
+			names = append(names, in+" message "+id.String())
+		}
+	}
+	return names
 }
 
 // RecordAllowed records a request that was allowed.
@@ -161,10 +223,11 @@ func (t *Target) resourceName() string {
 // Drain returns all records and empties the buffer.
 func (n *AuditBuffer) Drain() []api.AuditCount {
 	n.mu.Lock()
-	refused, passed := n.refused, n.allowed
-	n.refused, n.allowed = recordCounts{}, recordCounts{}
+	refused, passed, byID := n.refused, n.allowed, n.byID
+	n.refused, n.allowed, n.byID = recordCounts{}, recordCounts{}, recordCounts{}
 	n.mu.Unlock()
-	return append(refused.list(api.AuditCount{Refusal: "too many different refusals: these are missing"}), passed.list(api.AuditCount{On: "too many different requests: these are missing"})...)
+	return slices.Concat(refused.list(api.AuditCount{Refusal: "too many different refusals: these are missing"}),
+		passed.list(api.AuditCount{On: "too many different requests: these are missing"}), byID.list(api.AuditCount{}))
 }
 
 // host returns a client's address without the port, which changes with each connection.

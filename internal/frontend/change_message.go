@@ -43,7 +43,7 @@ func (b *Backend) ChangeMessage(ctx context.Context, t Target, c MessageChange) 
 		return was, err
 	}
 	call := &api.ChangeMessage{Change: c.Change, Force: c.Force}
-	audit := t.caller.Audit.recordCall(&t, call, func(*api.Reply, error) {})
+	audit := t.caller.Audit.recordCall(&t, call, func(*api.Reply, error) {}, c.ID)
 	defer func() { audit(nil, err) }()
 	shards, err := b.shardsOf(ctx, &t)
 	if err != nil {
@@ -140,6 +140,7 @@ func (b *Backend) applyChange(ctx context.Context, t *Target, shard api.ShardID,
 		return err
 	case was.State != api.StatePrepared:
 		call.At = api.ShardPosition{Lane: was.At.Lane, Seq: was.At.Seq}
+		call.FreeGroup = was.State == api.StateDelayed && b.SharedLevel() >= api.FeatureFreedGroups
 		_, err := b.unguarded.Follow(ctx, api.Request{Shard: shard, Call: &call, By: by})
 		return err
 	case call.Change != api.ChangeDelete || !call.Force:

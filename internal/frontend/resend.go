@@ -59,7 +59,7 @@ func errDestinationDeleted(t *Target, m *api.Message) error {
 //
 // Resend locks the dead letter first, so that no other resend, job or consumer gets it meanwhile. Below api.FeatureReceiveAt, it can exclude
 // only this node's other resends and the jobs that are already running, and detects any other conflict afterwards; see Resent.AlreadyRemoved.
-func (b *Backend) Resend(ctx context.Context, t Target, r Resend) (Resent, error) {
+func (b *Backend) Resend(ctx context.Context, t Target, r Resend) (_ Resent, err error) {
 	to := b.unguardedFor(&t)
 	switch {
 	case t.isForeign():
@@ -91,6 +91,7 @@ func (b *Backend) Resend(ctx context.Context, t Target, r Resend) (Resent, error
 	if !r.Keep && takenByJob(m) {
 		return Resent{}, errJobRunning
 	}
+	defer func(id api.MsgID) { t.caller.Audit.recordResend(&t, id, err) }(m.ID)
 	source := b.sourceOf(&t, m.Source.Queue)
 	if err := b.checkReturn(&t, source); err != nil {
 		return Resent{}, err

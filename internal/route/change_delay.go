@@ -24,7 +24,9 @@ func (c *call) changeDelay(ctx context.Context, t *retrier) (*api.Reply, error) 
 		if refusal := c.checkNewDelay(&t.q.Attributes, change, &messages[0]); refusal != nil {
 			return nil, refusal
 		}
-		reply, err := t.ask(ctx, shard, api.Request{Call: change.At(found, messages), By: c.req.By})
+		located := change.At(found, messages)
+		located.FreeGroup = change.Cancel && c.r.cfg.Meta.Table().SharedLevel() >= api.FeatureFreedGroups
+		reply, err := t.ask(ctx, shard, api.Request{Call: located, By: c.req.By})
 		if !errors.Is(err, api.ErrNotDelayed) || api.IsGroupLane(found[0].At.Lane) {
 			return reply, err
 		}

@@ -18,7 +18,7 @@ func (b *Broker) changeDelay(s *shard, op *command.Op, c *api.ChangeDelay, out *
 	case !c.Due && !s.IsDelayed(first):
 		return api.ErrNotDelayed
 	case c.Cancel && !c.Due:
-		s.Cancel(first)
+		s.Cancel(first, c.FreeGroup)
 	case op.N == 0:
 		return s.RescheduleInGroup(first, c.Delay.Milliseconds())
 	default:

@@ -1,6 +1,8 @@
 package queue
 
 import (
+	"slices"
+
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/codec"
 	"github.com/opencmq/cmq/internal/core/command"
@@ -83,16 +85,25 @@ func (s *Shard) LastDelayedLane() (lane int64) {
 	return lane
 }
 
-// Cancel deletes a message for which IsDelayed is true. No rewind restores it.
-func (s *Shard) Cancel(at command.LaneSeq) {
-	s.endDelayInGroup(at)
+// Cancel deletes a message for which IsDelayed is true. No rewind restores it. For freeGroup, see api.ChangeDelay.
+func (s *Shard) Cancel(at command.LaneSeq, freeGroup bool) {
+	s.endDelayInGroup(at, freeGroup)
 	s.removePending(at, event.Deleted)
 }
 
 // endDelayInGroup keeps a delayed message that is about to leave a FIFO group from holding back the messages behind it.
-func (s *Shard) endDelayInGroup(at command.LaneSeq) {
-	if g := s.openGroup(at.Lane); g != nil && g.delays[g.delayOf(at.Seq)].exact {
+func (s *Shard) endDelayInGroup(at command.LaneSeq, freeGroup bool) {
+	g := s.openGroup(at.Lane)
+	if g == nil {
+		return
+	}
+	switch i := g.delayOf(at.Seq); {
+	case g.delays[i].exact:
 		s.setDelay(g, at.Seq, elapsed)
+	case freeGroup && g.delays[i].from == at.Seq: // a delay that is not exact is that of its first message
+		g.delays = slices.Concat(g.delays[:i], g.delays[i+1:])
+		s.groups.timers.delays--
+		s.dropDelays(g, len(g.delays)-len(g.delaysAfter(s.now)))
 	}
 }
 

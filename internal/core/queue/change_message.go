@@ -26,10 +26,10 @@ func (s *Shard) ChangeMessage(c *api.ChangeMessage) *api.Error {
 		removed := s.removeFlight(f.counter)
 		s.returned.add(removed.run())
 	case s.IsDelayed(at) && c.Change == api.ChangeDelete:
-		s.Cancel(at)
+		s.Cancel(at, c.FreeGroup)
 		return nil
 	case s.IsDelayed(at):
-		s.endDelayInGroup(at)
+		s.endDelayInGroup(at, c.FreeGroup)
 	}
 	if c.Change == api.ChangeDelete {
 		s.takeOut(at, 1, event.Deleted, deadRun{})
