@@ -1,16 +1,18 @@
 package frontend
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/opencmq/cmq/internal/api"
 )
 
 // HasDryRun reports whether the Backend returned by DryRun supports the action, that is, checks it without changing anything.
+// The dry run of StartJob is CheckJob.
 func (a Action) HasDryRun() bool {
 	switch a {
 	case CreateQueue, SetQueueAttributes, UnbindDeadLetterQueue, DeleteQueue, CreateTopic, SetTopicAttributes, DeleteTopic,
-		Subscribe, SetSubscriptionAttributes, ClearSubscriptionFilterTags, Unsubscribe:
+		Subscribe, SetSubscriptionAttributes, ClearSubscriptionFilterTags, Unsubscribe, StartJob:
 		return true
 	}
 	return false
@@ -23,6 +25,15 @@ func (b *Backend) DryRun() *Backend {
 	dry := *b
 	dry.unguarded = dryRun{b.unguarded}
 	return &dry
+}
+
+// CheckJob checks the permissions and the filters of a new job as Start does, and starts nothing.
+func (b *Backend) CheckJob(t Target, order api.JobSpec) error {
+	job := &api.Job{Spec: &order}
+	if refusal := cmp.Or(b.checkTLS(&t), checkSearch(job)); refusal != nil {
+		return refusal
+	}
+	return b.checkJob(&t, job)
 }
 
 // dryRun replaces the methods behind the actions of HasDryRun.

@@ -104,6 +104,7 @@ func TestDryRunCountsMovableMessages(t *testing.T) {
 		return m
 	}
 	f.lists = map[string]object{
+		"CheckStartJob": {}, "GetQueueAttributes": {},
 		"PeekMessage": {"msgInfoList": []any{message("11", "queue-1"), message("12", "queue-2"), message("13", "queue-3"), message("14", "")}},
 		"ListQueue":   {"totalCount": 2, "queueList": []any{object{"queueId": "queue-1", "queueName": "orders"}, object{"queueId": "queue-3", "queueName": "bills"}}},
 	}
@@ -196,8 +197,11 @@ func TestDryRunCountsLockedAndDelayedMessages(t *testing.T) {
 	for i, state := range []string{"ready", "locked", "locked", "delayed", "delayed", "delayed"} {
 		messages = append(messages, object{"msgId": fmt.Sprint(i + 1), "state": state})
 	}
-	f.lists = map[string]object{"PeekMessage": {"msgInfoList": messages}}
+	f.lists = map[string]object{
+		"PeekMessage": {"msgInfoList": messages}, "GetQueueAttributes": {}, "CheckStartJob": refuse(4000, 10430, "no such action"),
+	}
 	_, _, errs := call(t, url, "", "queue", "move-messages", "a", "b", "--dry-run")
+	require.Contains(t, errs, "this server cannot check the permissions")
 	require.Regexp(t, "would be moved: 1\n.*in flight: 2\n.*delayed: 3\n", errs)
 	require.JSONEq(t, `{"queue":"a","messages":1,"skipped":5}`, mustRun(t, url, "queue", "move-messages", "a", "b", "--dry-run", "-o", "json"))
 }

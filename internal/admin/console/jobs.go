@@ -181,6 +181,9 @@ func (v *pageRequest) startJob(q *queueHead) error {
 	}
 	if !v.confirming() || v.formValue("confirm") != c.Type {
 		v.dryRun(q, order, filters, c)
+		if c.Why == "" {
+			c.Why = v.jobRefusal(q, *order, filters)
+		}
 	}
 	if !v.confirmed(c) {
 		return nil
@@ -189,6 +192,20 @@ func (v *pageRequest) startJob(q *queueHead) error {
 		return err
 	}
 	return v.redirectDone("started", "queue/"+q.Name+"/jobs")
+}
+
+// jobRefusal returns why the user may not start the jobs for these filters, or "".
+func (v *pageRequest) jobRefusal(q *queueHead, order api.JobSpec, filters []api.Peek) string {
+	for _, filter := range filters {
+		order.Filter = filter
+		err := v.authorizedCall(frontend.StartJob, q.Name, func(_ context.Context, to frontend.Target) error {
+			return v.config.Backend.CheckJob(to, order)
+		})
+		if err != nil {
+			return v.errorText(err)
+		}
+	}
+	return ""
 }
 
 // dryRunSamples is the number of messages that a dry run shows.

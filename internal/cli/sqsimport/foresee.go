@@ -49,6 +49,16 @@ func (n *namespace) reserve(name string) error {
 	return nil
 }
 
+// foreseeCreate returns why cmq would refuse to create a queue or a topic, or reserves its name.
+func (p *Plan) foreseeCreate(ctx context.Context, names *namespace, name string, tags map[string]string) error {
+	if p.config.CheckCreate != nil {
+		if err := p.config.CheckCreate(ctx, names.kind, name, tags); err != nil {
+			return err
+		}
+	}
+	return names.reserve(name)
+}
+
 // foreseeQueues skips the queues that cmq would refuse to create, and prevents the drain of those whose messages it would refuse.
 func (p *Plan) foreseeQueues(ctx context.Context) error {
 	listed, err := p.config.Destination.ListQueues(ctx, "")
@@ -65,7 +75,7 @@ func (p *Plan) foreseeQueues(ctx context.Context) error {
 			err = p.checkTLS(q)
 		}
 		if err == nil && q.Definition == Missing {
-			err = names.reserve(q.Name)
+			err = p.foreseeCreate(ctx, names, q.Name, q.tags)
 		}
 		if err := skip(&q.Definition, &q.Error, err); err != nil {
 			return err
@@ -186,7 +196,7 @@ func (p *Plan) foreseeTopics(ctx context.Context) error {
 			existing, err = p.compareTopic(ctx, t)
 		}
 		if err == nil && t.Definition == Missing {
-			err = names.reserve(t.Name)
+			err = p.foreseeCreate(ctx, names, t.Name, t.tags)
 		}
 		if err := skip(&t.Definition, &t.Error, err); err != nil {
 			return err

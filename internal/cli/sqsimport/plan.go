@@ -36,6 +36,8 @@ type Config struct {
 	Limits                             Limits
 	Room                               func(ctx context.Context, queue string) (messages int64, known bool)
 	CheckQueuePolicy, CheckTopicPolicy func(policy string) (requiresTLS bool, err error)
+	// CheckCreate fails if the key may not create a "queue" or a "topic". It is nil unless the plan is for a dry run.
+	CheckCreate func(ctx context.Context, kind, name string, tags map[string]string) error
 
 	Progress func(text string) // is not called concurrently
 }

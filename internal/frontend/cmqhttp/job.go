@@ -38,6 +38,13 @@ func (c *call) startJob() error {
 	if err != nil {
 		return err
 	}
+	if c.dryRun {
+		if err := c.backend().CheckJob(queue, *order); err != nil {
+			return err
+		}
+		c.envelope(nil)
+		return nil
+	}
 	return c.onJob(queue, &api.Job{ID: uint64(id), Spec: order})
 }
 

@@ -151,6 +151,14 @@ func (s *sqsImport) run(ctx context.Context, c *client.Client) error {
 	if err := s.readLimits(ctx, c); err != nil {
 		return err
 	}
+	if s.dryRun {
+		dry, err := s.app.Client(client.WithDryRun())
+		if err != nil {
+			return err
+		}
+		defer dry.Close()
+		s.config.CheckCreate = createChecker{dry}.check
+	}
 	plan, err := sqsimport.NewPlan(ctx, s.config)
 	if err != nil {
 		return err

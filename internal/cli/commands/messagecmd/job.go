@@ -41,7 +41,7 @@ const jobsHelp = "\n\n" +
 	"failure; each message leaves the queue exactly once. The command shows the progress. Ctrl-C ends\n" +
 	"the command but not the job; see: cmq job. If the job skips messages, the command says how many and why, and its exit code is 1.\n" +
 	"\nIf the queue or the destination is FIFO, a job that moves messages also skips those behind a skipped message of their group.\n" +
-	"--dry-run counts the messages, shows some of them, and changes nothing.\n" +
+	"--dry-run checks the permissions, counts the messages, shows some of them, and changes nothing.\n" +
 	"TIME is a time such as 2026-01-31T12:00:00Z, Unix seconds, or a duration before now, such as 2h."
 
 func queueRedrive(a *app.App) *cobra.Command {
@@ -127,6 +127,11 @@ func (m *jobRunner) run(ctx context.Context, a *app.App, c *client.Client, args 
 	missing := m.missingIDs(found)
 	m.noteSharedIDs(a.Stderr, found)
 	asks := m.verb == "deleted" && !m.yes
+	if m.dryRun {
+		if err := m.checkStart(ctx, a, c, args); err != nil {
+			return err
+		}
+	}
 	if m.dryRun || asks {
 		if len(missing) > 0 {
 			fmt.Fprintf(a.Stderr, "ids without a matching message: %s\n", strings.Join(missing, ", "))

@@ -57,6 +57,22 @@ func (m *jobRunner) eachMatchIn(ctx context.Context, c *client.Client, q *client
 	return nil
 }
 
+// checkStart fails if the key may not start the job, or if its target does not exist.
+func (m *jobRunner) checkStart(ctx context.Context, a *app.App, c *client.Client, args []string) error {
+	dry, err := a.Client(client.WithDryRun())
+	if err != nil {
+		return err
+	}
+	defer dry.Close()
+	switch _, err := m.begin(ctx, dry.Queue(args[0]), args, m.JobOptions); {
+	case client.Unsupported(err):
+		fmt.Fprintln(a.Stderr, "cmq: this server cannot check the permissions of a job in advance, so it may still refuse the job")
+	case err != nil:
+		return err
+	}
+	return checkQueueExists(ctx, c, m.target)
+}
+
 // preview counts the messages that the job would move or delete and those that it would skip, and shows some examples.
 func (m *jobRunner) preview(ctx context.Context, a *app.App, c *client.Client, q *client.Queue) error {
 	var shown []client.PeekedMessage
