@@ -32,7 +32,7 @@ const (
 // SetAttributes, they change nothing.
 type TopicSettings struct {
 	MaxMsgSize   int           `param:"maxMsgSize"`          // bytes, 1024 to 1 MiB; default 64 KiB
-	MsgRetention time.Duration `param:"msgRetentionSeconds"` // 1 minute to 1 day, rounded up to whole seconds; default 1 day. An extension of cmq
+	MsgRetention time.Duration `param:"msgRetentionSeconds"` // 1 minute to 15 days, rounded up to whole seconds; default 1 day. An extension of cmq
 	Filter       Filter        `param:"filterType"`          // default ByTags; cannot be changed later
 	Site         SiteMode      `param:"sitePolicy"`          // default SiteAsync
 

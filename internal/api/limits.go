@@ -94,7 +94,7 @@ func DefaultLimits() Limits {
 		DedupWindowSeconds:        Range{0, 86400},
 		MaxDedupIDs:               Range{0, 1 << 24},
 		RetryDelaySeconds:         Range{0, 43200},
-		TopicRetention:            Range{60, 86400},
+		TopicRetention:            Range{60, 1_296_000},
 		ListLimit:                 Range{0, 50},
 		SubscriptionList:          Range{0, 100},
 		SubscriptionOffset:        Range{0, 1000},

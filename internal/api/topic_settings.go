@@ -28,7 +28,7 @@ func TopicTable(s *TopicSettings, t *Topic, l *Limits) SettingTable {
 		{
 			Name: "msgRetentionSeconds", Flag: "retention", Type: SecondsSetting, Given: &s.MsgRetentionSeconds, Value: &t.MsgRetention,
 			Range: l.TopicRetention, Published: true,
-			Usage: "how long a message is kept for subscriptions that have not yet delivered it, 1m to 24h",
+			Usage: "how long a message is kept for subscriptions that have not yet delivered it, 1m to 15d; at most 24h below feature level 5",
 		},
 		{
 			Name: "fifo", Flag: "fifo", Type: SwitchSetting, Given: &s.Groups.FIFO, Value: &t.Groups.FIFO,

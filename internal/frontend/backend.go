@@ -247,6 +247,9 @@ func (b *Backend) QueueRoute(ctx context.Context, t Target) ([]string, error) {
 func (b *Backend) Endpoints() (http, tcp []string) { return b.unguarded.Endpoints() }
 
 func (b *Backend) CreateTopic(ctx context.Context, t Target, settings api.TopicSettings) (api.TopicID, error) {
+	if refusal := settings.CheckRetentionAt(b.SharedLevel()); refusal != nil {
+		return 0, refusal
+	}
 	return b.unguardedFor(&t).CreateTopic(t.caller.withActor(ctx), t.owner, t.name, settings)
 }
 
@@ -284,6 +287,9 @@ func (b *Backend) TopicAttributes(ctx context.Context, t Target) (topic *api.Top
 }
 
 func (b *Backend) SetTopicAttributes(ctx context.Context, t Target, settings api.TopicSettings) error {
+	if refusal := settings.CheckRetentionAt(b.SharedLevel()); refusal != nil {
+		return refusal
+	}
 	return b.changeTags(ctx, &t, settings.SNS.Tags, func(tags *api.MapChange) error {
 		settings.SNS.Tags = tags
 		return b.unguardedFor(&t).SetTopicAttributes(t.caller.withActor(ctx), t.owner, t.name, settings)

@@ -41,7 +41,7 @@ func TestErrorsUseCommandLineTerms(t *testing.T) {
 		{"topic delete nope --yes", "there is no such topic … list the existing topics with: cmq topic list"},
 		{"queue rewind q --to 10m", "the queue cannot be rewound … cmq queue set q --rewind 24h"},
 		{"queue rewind kept --to 10h", "cannot be rewound to that time … --to must be between 20 … ago) and now, because"},
-		{"queue create 1abc", `"1abc" is not a valid name: a name has up to 64 letters`},
+		{"queue create a.b", `"a.b" is not a valid name: a queue's name has up to 80 letters`},
 		{"subscription create tags x --http http://example.com/ --dead-letter a.b", `"a.b" is not a valid name`},
 		{"delete q 4503599627390976", "this is a message id, not a receipt handle"},
 		{"extend q 4503599627390976 --for 1m", "this is a message id, not a receipt handle"},

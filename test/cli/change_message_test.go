@@ -80,7 +80,7 @@ func TestPauseIsShownWithTheQueue(t *testing.T) {
 	require.Regexp(t, `left .*\(paused\)`, r.run("queue list"))
 	require.Contains(t, r.run("queue list -o json"), `"paused"`)
 	require.Regexp(t, `paused +(true|yes|on)`, r.run("queue show left"))
-	require.Contains(t, r.run("export"), "paused: true")
+	require.NotContains(t, r.run("export"), "paused")
 	r.run("queue resume left")
 	require.NotContains(t, r.run("queue list"), "paused")
 }

@@ -34,8 +34,7 @@ func TestFormatOfAQueueSubscriptionIsNoDifference(t *testing.T) {
 }
 
 // An export has such a name if an SQS client has created the queue.
-func TestApplyReportsANameThatBeginsWithAHyphen(t *testing.T) {
+func TestApplyAcceptsANameThatBeginsWithAHyphen(t *testing.T) {
 	code, _, stderr := call(t, newHTTPServer(t), "", "apply", "-f", fileWith(t, "queues: {-x: {retention: 30s}}"))
-	require.Equal(t, exit.Usage, code, "only SQS clients can create the queue")
-	require.Contains(t, stderr, "-x")
+	require.Equal(t, exit.OK, code, stderr)
 }

@@ -76,7 +76,7 @@ func TestTopicLifecycle(t *testing.T) {
 	require.Contains(t, collapseSpaces(mustRun(t, url, "topic", "set", "routes", "--retention", "2m")), "max size 2048 bytes retention 2m0s")
 	var v printedTopic
 	require.NoError(t, json.Unmarshal([]byte(mustRun(t, url, "topic", "set", "news", "--max-size", "1024", "-o", "json")), &v))
-	require.Equal(t, []any{"news", "tags", 1024, int64(86400)}, []any{v.Name, v.Filter, v.MaxSize, v.RetentionSeconds})
+	require.Equal(t, []any{"news", "tags", 1024, int64(345600)}, []any{v.Name, v.Filter, v.MaxSize, v.RetentionSeconds})
 
 	require.Equal(t, "created all subsc-00000004", collapseSpaces(mustRun(t, url, "subscription", "create", "news", "all", "--queue", "orders")))
 	mustRun(t, url, "subscription", "create", "news", "red", "--queue", "orders", "--tag", "red", "--tag", "a, b")
@@ -166,7 +166,7 @@ func TestTopicHints(t *testing.T) {
 	large := filepath.Join(t.TempDir(), "large")
 	require.NoError(t, os.WriteFile(large, make([]byte, 1<<20+1), 0o600))
 	for line, want := range map[string]string{
-		"queue create a.b":                                         "up to 64 letters, digits, '-' and '_', and must begin with a letter",
+		"queue create a.b":                                         "up to 80 letters, digits, '-' and '_'",
 		"topic create 1st":                                         "and must begin with a letter",
 		"topic show none":                                          "cmq topic create none",
 		"topic create NEWS":                                        "cmq topic set NEWS",

@@ -213,7 +213,7 @@ func topicErrors(c *client) {
 		c.refused(4000, "(10590)topic name format error", "CreateTopic", "topicName="+name)
 	}
 	c.refused(4460, "(10550)topic is already existed", "CreateTopic", "topicName=TAGS")
-	for name, values := range map[string][]string{"maxMsgSize": {"1023", "1048577"}, "filterType": {"0", "3"}, "msgRetentionSeconds": {"59", "86401"}} {
+	for name, values := range map[string][]string{"maxMsgSize": {"1023", "1048577"}, "filterType": {"0", "3"}, "msgRetentionSeconds": {"59", "1296001"}} {
 		for _, value := range values {
 			c.refused(4000, fmt.Sprintf(rangeText, name), "CreateTopic", "topicName=n", name+"="+value)
 		}

@@ -27,7 +27,7 @@ func TestNewFIFOQueuesAndTopicsCanHaveTheSuffix(t *testing.T) {
 	require.NotContains(t, s.page("new-queue"), `<select name="fifo"`)
 	for _, path := range []string{"new-queue", "topics"} {
 		require.Contains(t, s.postRefused(path, "name", "a.fifo", "fifo", "false"), "needs the type FIFO")
-		require.Contains(t, s.postRefused(path, "name", "a.b.fifo", "fifo", "true"), "must begin with a letter")
+		require.Contains(t, s.postRefused(path, "name", "a.b.fifo", "fifo", "true"), "letters, digits, hyphens and underscores. With the type FIFO")
 		require.Contains(t, s.postAccepted(path, "name", "a.fifo", "fifo", "true"), ">FIFO</span>")
 	}
 	s.postAccepted("topic/a.fifo/subscribe", "subscription", "s", "protocol", "queue", "endpoint", "a.fifo")

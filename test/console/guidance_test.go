@@ -44,7 +44,7 @@ func TestNewQueueFoldsTheSettings(t *testing.T) {
 	s.signIn(key)
 	form := s.page("new-queue")
 	require.Contains(t, form, `<details class="plain more">`)
-	_, page := s.submit(form, "new-queue", "name", "1")
+	_, page := s.submit(form, "new-queue", "name", "a.b")
 	require.Contains(t, page, `<details class="plain more">`)
 	_, page = s.submit(form, "new-queue", "name", "q", "visibilityTimeout", "soon")
 	require.Contains(t, page, `<details class="plain more" open>`, "the user must see the rejected setting")

@@ -26,7 +26,7 @@ func TestQueueLifecycle(t *testing.T) {
 		fields []string
 		want   string
 	}{
-		"name":           {[]string{"name", "1<b>"}, "A name must begin with a letter"},
+		"name":           {[]string{"name", "1<b>"}, "name can have up to 80 letters"},
 		"range":          {[]string{"name", "q", "visibilityTimeout", "13h"}, "“Visibility timeout” cannot be “13h”. From 1s to 12h."},
 		"no number":      {[]string{"name", "q", "maxMsgSize", "<i>"}, "cannot be “&lt;i&gt;”"},
 		"rewind":         {[]string{"name", "q", "msgRetentionSeconds", "1h", "rewindSeconds", "2h"}, api.ErrRewindRetention.Text},

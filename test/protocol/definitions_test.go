@@ -96,7 +96,7 @@ func (s *server) tryApply(file string) (string, error) {
 
 // ofTheCluster matches the members of responses that say when and where a resource was created, and what has happened to it since.
 var ofTheCluster = regexp.MustCompile(`(?i)^(requestId|(queue|topic|subscription)Id|.*Time|.*Timestamp|SubscriptionArn|DeadLetterSource|` +
-	`agents|lastError|consecutiveFailures|failingSince|circuitOpen|blocked)$`)
+	`agents|lastError|consecutiveFailures|failingSince|circuitOpen|blocked|paused)$`)
 
 func withoutClusterState(value any) any {
 	switch v := value.(type) {
@@ -170,7 +170,7 @@ func unusedSettings(responses map[string]any) (unused []string) {
 	}
 	for kind, table := range settingTables() {
 		for _, row := range table {
-			if !used[kind+" "+row.Name] && !row.Secret && row.Name != "awsRules" {
+			if !used[kind+" "+row.Name] && !row.Secret && row.Name != "awsRules" && row.Name != "paused" {
 				unused = append(unused, kind+" "+row.Name)
 			}
 		}

@@ -55,7 +55,7 @@ func topicRows() []errorRow {
 		{"create: filter 3", "CreateTopic", []string{"topicName=n", "filterType=3"}, "4000", "(10350)parameter filterType" + outOfRange},
 		{"create: filter text", "CreateTopic", []string{"topicName=n", "filterType=tags"}, "4000", "(10360)parameter filterType error type"},
 		{"create: retention too short", "CreateTopic", []string{"topicName=n", "msgRetentionSeconds=59"}, "4000", "(10350)parameter msgRetentionSeconds" + outOfRange},
-		{"create: retention too long", "CreateTopic", []string{"topicName=n", "msgRetentionSeconds=86401"}, "4000", "(10350)parameter msgRetentionSeconds" + outOfRange},
+		{"create: retention too long", "CreateTopic", []string{"topicName=n", "msgRetentionSeconds=1296001"}, "4000", "(10350)parameter msgRetentionSeconds" + outOfRange},
 		{"create: trace not a switch", "CreateTopic", []string{"topicName=n", "trace=yes"}, "4000", "(10360)parameter trace error type"},
 		{"list: limit 51", "ListTopic", []string{"limit=51"}, "4000", "(10350)parameter limit" + outOfRange},
 		{"list: offset negative", "ListTopic", []string{"offset=-1"}, "4000", "(10350)parameter offset" + outOfRange},

@@ -69,6 +69,8 @@ type form struct {
 	all    []*field
 	v      *pageRequest
 	err    error // the error for the first invalid value that was read
+
+	notices func() []string // says which messages the changes endanger; may be nil
 }
 
 // form merges the submitted values into the current settings.
@@ -210,6 +212,10 @@ func (f *form) review(of, command string, save func() error) error {
 	}
 	if len(c.Changes) == 0 {
 		return v.localizedError("form.unchanged")
+	}
+	if f.notices != nil && !v.confirming() {
+		c.Says = f.notices()
+		c.Harmless = len(c.Says) == 0
 	}
 	if !v.confirmed(c) {
 		return nil

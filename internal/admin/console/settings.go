@@ -69,16 +69,16 @@ func (v *pageRequest) queueChanges(f *form, q *api.Queue) (s api.QueueSettings, 
 
 func (v *pageRequest) newQueue() error {
 	v.Commands = []string{"cmq queue create " + shellQuote(cmp.Or(v.formValue("name"), "NAME"))}
-	f := v.queueForm(&api.Queue{Attributes: api.DefaultQueueAttributes()})
+	f := v.queueForm(&api.Queue{Attributes: api.SafeQueueAttributes()})
 	if f.detach("fifo").changed() { // the page asks for it first
 		v.Commands[0] += " --fifo"
 	}
 	return v.renderPage("new-queue", v.t("queues.new"), f)
 }
 
-// checkNewName validates the name of a new queue or topic. validForAWS reports whether AWS allows the name.
-func (v *pageRequest) checkNewName(name string, validForAWS bool) error {
-	switch {
+// checkTopicName validates the name of a new topic.
+func (v *pageRequest) checkTopicName(name string) error {
+	switch validForAWS := api.ValidTopicName(name); {
 	case api.HasFIFOSuffix(name) && validForAWS && v.formValue("fifo") != "true":
 		return v.localizedError("bad.fifoName")
 	case api.HasFIFOSuffix(name) && validForAWS, api.ValidName(name):
@@ -88,14 +88,18 @@ func (v *pageRequest) checkNewName(name string, validForAWS bool) error {
 }
 
 func (v *pageRequest) createQueue() error {
-	q := &api.Queue{Name: v.formValue("name"), Attributes: api.DefaultQueueAttributes()}
-	if err := v.checkNewName(q.Name, api.ValidQueueName(q.Name)); err != nil {
-		return err
+	q := &api.Queue{Name: v.formValue("name"), Attributes: api.SafeQueueAttributes()}
+	switch {
+	case !api.ValidQueueName(q.Name):
+		return v.localizedError("bad.queueName")
+	case api.HasFIFOSuffix(q.Name) && v.formValue("fifo") != "true":
+		return v.localizedError("bad.fifoName")
 	}
 	settings, err := v.queueChanges(v.queueForm(q), q)
 	if err != nil {
 		return err
 	}
+	settings.MaxMsgSize = cmp.Or(settings.MaxMsgSize, new(int64(q.Attributes.MaxMsgSize)))
 	return v.authorizedCall(frontend.CreateQueue, q.Name, func(ctx context.Context, to frontend.Target) error {
 		if _, err := v.config.Backend.CreateQueue(ctx, to, settings); err != nil {
 			return err
@@ -129,6 +133,7 @@ func (v *pageRequest) setQueue(q *queueHead) error {
 	} else if d != nil {
 		command += formatFlags("dead-letter", d.Queue, "max-receives", f.value("receives"), "max-ttl", f.value("age"))
 	}
+	f.notices = func() []string { return v.queueNotices(q, &settings) }
 	return f.review(q.Name, command, func() error {
 		return v.authorizedCall(frontend.SetQueueAttributes, q.Name, func(ctx context.Context, to frontend.Target) error {
 			var steps api.Steps

@@ -170,7 +170,7 @@ func (v *pageRequest) subscribe(t *topicHead) error {
 		if _, err := v.config.Backend.Subscribe(ctx, to, s); err != nil {
 			return err
 		}
-		return v.redirectDone("subscribed", "topic/"+t.Name)
+		return v.redirectDone("subscribed", "topic/"+t.Name, "changed", v.formValue("subscription"))
 	})
 }
 
@@ -258,5 +258,5 @@ func (v *pageRequest) changeSubscription(t *topicHead) error {
 	if err != nil {
 		return err
 	}
-	return v.redirectDone("access", "topic/"+t.Name)
+	return v.redirectDone("access", "topic/"+t.Name, "changed", s.Name)
 }

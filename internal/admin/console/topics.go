@@ -44,10 +44,11 @@ func (v *pageRequest) createTopic() error {
 	if v.formValue("filter") == "keys" {
 		filter = api.FilterKeys
 	}
-	if err := v.checkNewName(name, api.ValidTopicName(name)); err != nil {
+	if err := v.checkTopicName(name); err != nil {
 		return err
 	}
 	settings := api.TopicSettings{Filter: &filter}
+	settings.UseSafeRetention(v.config.Backend.SharedLevel())
 	if v.formValue("fifo") == "true" {
 		settings.Groups.FIFO = new(true)
 	}
@@ -91,9 +92,12 @@ type topicPage struct {
 	Subscriptions []subscriptionRow
 	Trial         *api.DeliveryTestResult // the result of the test delivery that was just made, if any
 	Unencrypted   []string                // see unencryptedNodes
+	Notices       []string                // see subscriptionNotices
 }
 
-func (v *pageRequest) topic(t *topicHead) error { return v.showTopic(t, &topicPage{}) }
+func (v *pageRequest) topic(t *topicHead) error {
+	return v.showTopic(t, &topicPage{Notices: v.subscriptionNotices(t, v.formValue("changed"))})
+}
 
 func (v *pageRequest) showTopic(t *topicHead, data *topicPage) error {
 	list, err := v.subscriptions(t)
@@ -143,6 +147,7 @@ func (v *pageRequest) setTopic(t *topicHead) error {
 	if err := v.caller.SetRequestTags(table.Find("tags")); err != nil {
 		return err
 	}
+	f.notices = func() []string { return v.topicNotices(t, &settings) }
 	return f.review(t.Name, "cmq topic set "+t.Name+siteFlags(settings.SiteMode), func() error {
 		return v.authorizedCall(frontend.SetTopicAttributes, t.Name, func(ctx context.Context, to frontend.Target) error {
 			if err := v.config.Backend.CompleteTopic(to, &settings); err != nil {

@@ -152,6 +152,8 @@ func (c *Command) advise(e *client.Error) (problem, do string) {
 		do = c.deadLetterAdvice()
 	case r.advice == NameRule && c.lacksFIFOFlag():
 		do = "a name that ends with " + api.FIFOSuffix + " needs --fifo"
+	case r.advice == NameRule && r.err.Is(api.ErrQueueName) && c.Parent == "queue" && c.Flags != nil && !api.ValidQueueName(c.Flags.Arg(0)):
+		do = c.invalidNameText(true) + QueueNameRule
 	case r.advice == NameRule:
 		do = c.invalidNameText(!r.err.Is(api.ErrSubscriptionName)) + NameRule
 	case errors.Is(e, client.ErrHandleInvalid) && c.isMessageID():

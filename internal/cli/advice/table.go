@@ -20,6 +20,7 @@ type errorAdvice struct {
 
 const (
 	NameRule             = "a name has up to 64 letters, digits, '-' and '_', and must begin with a letter"
+	QueueNameRule        = "a queue's name has up to 80 letters, digits, '-' and '_'; that of a FIFO queue may end with .fifo"
 	caseInsensitiveNote  = "; names are case-insensitive"
 	unknownOutcomeAdvice = "the request may or may not have taken effect; check before you retry"
 	retryAdvice          = "nothing was done; retry in a moment"

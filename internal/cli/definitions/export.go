@@ -55,22 +55,19 @@ func definitionsNode(all *Set) *yaml.Node {
 	return doc
 }
 
-// exported returns the settings for a file, with aws-rules if the queue cannot be created without that.
+// exported returns the settings for a file, with aws-rules if CMQ's API cannot create the queue without that.
 func (q *queueDefinition) exported(model *deadLetterModel) []settings.Item {
 	complete := *q
-	complete.settings.AWSRules = new(hasAWSName(q.name) || settings.DerefOrZero(q.settings.VisibilityTimeout) == 0 || model.breaksPublishedRules(q.name))
+	complete.settings.AWSRules = new(settings.HasAWSName(q.name) || settings.DerefOrZero(q.settings.VisibilityTimeout) == 0 || model.breaksPublishedRules(q.name))
 	return slices.DeleteFunc(complete.list(), func(s settings.Item) bool { return s.Key == "dedup-id-optional" && s.Empty })
 }
 
 // exported is like queueDefinition.exported. It omits the settings of FIFO topics for a standard topic.
 func (t *topicDefinition) exported() []settings.Item {
 	complete := *t
-	complete.settings.AWSRules = new(hasAWSName(t.name))
+	complete.settings.AWSRules = new(settings.HasAWSName(t.name))
 	return slices.DeleteFunc(complete.list(), func(s settings.Item) bool { return s.Row.Section == api.GroupSection && !*t.settings.FIFO })
 }
-
-// hasAWSName reports whether a queue or a topic has a name that CMQ's API refuses.
-func hasAWSName(name string) bool { return !api.ValidName(name) && !api.HasFIFOSuffix(name) }
 
 // exported returns the settings for a file. It omits those that are not in use and would have no effect, given the topic's filter type and
 // the subscription's protocol.
@@ -104,6 +101,9 @@ func addMapping(to *yaml.Node, name string, value *yaml.Node) {
 func settingsNode(all []settings.Item) *yaml.Node {
 	n := newMapping()
 	for _, s := range all {
+		if s.Key == "paused" { // operating state, which a later apply of the file must not change
+			continue
+		}
 		if !s.Empty || s.Row.Section != api.MetadataSection {
 			addMapping(n, s.Key, valueNode(s.Value))
 		}

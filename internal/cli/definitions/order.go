@@ -175,6 +175,9 @@ func (m *deadLetterModel) apply(s *planStep) {
 
 // refusal returns why the cluster would refuse the step in the model's current state, or "" if the cluster would accept it.
 func (m *deadLetterModel) refusal(s *planStep) string {
+	if s.verb == "create" && s.kind == "queue" && !api.ValidQueueName(s.def.name) {
+		return "it cannot be created with this name: " + advice.QueueNameRule
+	}
 	validName := api.ValidName(s.def.name) || s.kind != "subscription" && (api.HasFIFOSuffix(s.def.name) || s.awsRules) // the cluster checks the rest
 	if s.verb == "create" && !validName {                                                                               // the file may name an existing queue or topic that an AWS client has created
 		return "it cannot be created with this name: " + advice.NameRule

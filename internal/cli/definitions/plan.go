@@ -30,6 +30,11 @@ type planStep struct {
 	deadLetter    *string
 	transactional *bool
 	awsRules      bool // the published rules for names and dead-letter queues do not apply
+
+	// The changes that can make messages expire.
+	paused     *bool
+	retention  time.Duration
+	storedName string // of a subscription, which the file may name differently
 }
 
 // subject names the step's object as commands do, for example "subscription TOPIC NAME".
@@ -69,6 +74,8 @@ type Config struct {
 	Complete func(*Set) error
 	// Trust is nil if the command cannot change trust rules.
 	Trust TrustRules
+	// Now returns the time of the cluster. If it is nil, that is the time of this machine.
+	Now func() time.Time
 
 	Stdout, Stderr io.Writer
 	JSON           bool // print each step as a line of JSON
@@ -117,6 +124,8 @@ func NewPlan(ctx context.Context, want *Set, config Config) (*Plan, error) {
 	if err := p.planTrust(ctx, want.trust); err != nil {
 		return nil, err
 	}
+	p.warnOfSmallQueues(ctx, want, current)
+	p.warnOfExpiry(ctx, want)
 	for _, warning := range p.warnings {
 		fmt.Fprintln(config.Stderr, "cmq: "+warning)
 	}
@@ -198,6 +207,7 @@ func (p *Plan) queue(q *queueDefinition, want, current *Set) *planStep {
 		p.setDeadLetter(s, &d.Queue, want, current)
 	}
 	if old == nil {
+		s.awsRules = s.awsRules || settings.HasAWSName(q.name)
 		s.changes = differences(change.list(), nil)
 		s.run = func(ctx context.Context, c *client.Client) error {
 			made := change.settings
@@ -205,7 +215,7 @@ func (p *Plan) queue(q *queueDefinition, want, current *Set) *planStep {
 			if d := made.DeadLetter; d != nil && d.Queue == "" {
 				made.DeadLetter = nil
 			}
-			_, err := c.CreateQueue(ctx, q.name, made)
+			_, err := settings.CreateQueue(ctx, c, q.name, made)
 			return err
 		}
 		return s
@@ -214,6 +224,7 @@ func (p *Plan) queue(q *queueDefinition, want, current *Set) *planStep {
 		return nil
 	}
 	s.verb, s.changes = "change", differences(change.list(), old.list())
+	s.paused, s.retention = change.settings.Paused, settings.DerefOrZero(change.settings.MsgRetention)
 	change.settings.AWSRules = rules
 	s.run = func(ctx context.Context, c *client.Client) error {
 		return setQueue(ctx, c.Queue(old.name), change.settings)
@@ -325,7 +336,7 @@ func (p *Plan) topic(t, old *topicDefinition) *planStep {
 	s.blocker = checkTopicGroups(t, old)
 	if old == nil {
 		s.run = func(ctx context.Context, c *client.Client) error {
-			_, err := c.CreateTopic(ctx, t.name, t.settings)
+			_, err := settings.CreateTopic(ctx, c, t.name, t.settings)
 			return err
 		}
 		return s
@@ -340,6 +351,7 @@ func (p *Plan) topic(t, old *topicDefinition) *planStep {
 		s.blocker = "the filter type of a topic cannot be changed; give the new topic another name"
 	}
 	s.verb, s.changes = "change", differences(change.list(), old.list())
+	s.retention = change.settings.MsgRetention
 	s.run = func(ctx context.Context, c *client.Client) error {
 		return c.Topic(old.name).SetAttributes(ctx, change.settings)
 	}
@@ -424,7 +436,7 @@ func (p *Plan) subscription(t *topicDefinition, d *subscriptionDefinition, topic
 	if len(s.changes) == 0 {
 		return nil
 	}
-	s.verb = "change"
+	s.verb, s.paused, s.storedName = "change", change.settings.Push.Paused, old.name
 	s.run = func(ctx context.Context, c *client.Client) error {
 		return setSubscription(ctx, c.Topic(t.name), old.name, change.settings)
 	}

@@ -99,7 +99,7 @@ func (r *definitionReader) queues(path string, section *yaml.Node) {
 		case err != nil:
 			r.AddProblem(at, "%s: %s", name, strings.ReplaceAll(err.Error(), "--", ""))
 		case dead != "" && !api.ValidQueueName(dead) && !api.LooksLikeAddress(dead):
-			r.AddProblem(at, "%s: dead-letter %q is not a valid name: %s", name, dead, advice.NameRule)
+			r.AddProblem(at, "%s: dead-letter %q is not a valid name: %s", name, dead, advice.QueueNameRule)
 		case !given("transactional") && (given("first-query") || given("max-queries")):
 			r.AddProblem(at, "%s: first-query and max-queries need transactional: true", name)
 		case visibility != nil && *visibility == 0 && !settings.DerefOrZero(q.settings.AWSRules):

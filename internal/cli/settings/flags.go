@@ -16,7 +16,7 @@ import (
 	"github.com/opencmq/cmq/internal/cli/output"
 )
 
-// tableFlags holds the flags of a table's rows. A flag that is not given changes nothing; the server applies the default in its help.
+// tableFlags holds the flags of a table's rows. A flag that is not given changes nothing; a new resource gets the default in its help.
 type tableFlags struct {
 	table  api.SettingTable
 	values map[string]any // by the name of the row; each points to the variable of a flag

@@ -13,12 +13,14 @@ import (
 func QueueTable() api.SettingTable {
 	l := api.DefaultLimits()
 	l.MsgRetentionSeconds.Min, l.VisibilityTimeout.Min = api.MinShortRetention, 0
-	return api.QueueTable(new(api.QueueSettings), new(api.DefaultQueueAttributes()), &l)
+	return api.QueueTable(new(api.QueueSettings), new(api.SafeQueueAttributes()), &l)
 }
 
 // TopicTable is like QueueTable for a topic.
 func TopicTable() api.SettingTable {
-	return api.TopicTable(new(api.TopicSettings), new(api.DefaultTopic()), new(api.DefaultLimits()))
+	defaults := api.DefaultTopic()
+	defaults.MsgRetention = api.SafeTopicRetention
+	return api.TopicTable(new(api.TopicSettings), &defaults, new(api.DefaultLimits()))
 }
 
 // SubscriptionTable is like QueueTable for a subscription.

@@ -97,7 +97,7 @@ func runWithPlan(a *app.App, cmd *cobra.Command, f *definitionFlags, do func(con
 				return err
 			}
 			p, err := definitions.NewPlan(ctx, want, definitions.Config{
-				Prune: f.prune, OverwriteSecrets: f.secrets, Trust: trust,
+				Prune: f.prune, OverwriteSecrets: f.secrets, Trust: trust, Now: a.Now,
 				Client: c, NewDryRunClient: func() (*client.Client, error) { return a.Client(client.WithDryRun()) },
 				Command: a.CommandLine(), Stdout: a.Stdout, Stderr: a.Stderr, JSON: a.Output == "json",
 				Complete: func(some *definitions.Set) error { return complete(ctx, a, some) },

@@ -16,6 +16,7 @@ import (
 	"github.com/opencmq/cmq/internal/cli/cmdline"
 	"github.com/opencmq/cmq/internal/cli/exit"
 	"github.com/opencmq/cmq/internal/cli/flagvalue"
+	"github.com/opencmq/cmq/internal/cli/notice"
 	"github.com/opencmq/cmq/internal/cli/output"
 	"github.com/opencmq/cmq/internal/cli/settings"
 )
@@ -35,12 +36,12 @@ func queueCreate(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{Use: "create NAME", Short: "create a queue", Args: cmdline.ExactArgs("NAME")}
 	s.AddFlags(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		settings, err := s.Values(cmd.Flags())
+		values, err := s.Values(cmd.Flags())
 		if err != nil {
 			return err
 		}
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-			id, err := c.CreateQueue(ctx, args[0], settings)
+			id, err := settings.CreateQueue(ctx, c, args[0], values)
 			if err != nil {
 				return err
 			}
@@ -81,14 +82,26 @@ func queueSet(a *app.App) *cobra.Command {
 				}
 			}
 			if settings != (client.Settings{}) {
+				notices := queueChange(a, &settings).OfQueue(ctx, q)
 				if err := q.SetAttributes(ctx, settings); err != nil {
 					return err
 				}
+				printNotices(a, notices)
 			}
 			return showAttributes(ctx, a, q)
 		})
 	}
 	return cmd
+}
+
+func queueChange(a *app.App, s *client.Settings) notice.Change {
+	return notice.Change{Pause: settings.DerefOrZero(s.Paused), Retention: settings.DerefOrZero(s.MsgRetention), Now: a.Now}
+}
+
+func printNotices(a *app.App, notices []string) {
+	for _, text := range notices {
+		fmt.Fprintln(a.Stderr, "cmq: "+text)
+	}
 }
 
 func queuePause(a *app.App, verb, short, done string, do func(*client.Queue, context.Context) error) *cobra.Command {
@@ -99,6 +112,7 @@ func queuePause(a *app.App, verb, short, done string, do func(*client.Queue, con
 				if err := do(c.Queue(args[0]), ctx); err != nil {
 					return err
 				}
+				printNotices(a, notice.Change{Pause: verb == "pause", Now: a.Now}.OfQueue(ctx, c.Queue(args[0])))
 				return a.PrintDone(done, args[0])
 			})
 		},

@@ -17,6 +17,7 @@ import (
 	"github.com/opencmq/cmq/internal/cli/cmdline"
 	"github.com/opencmq/cmq/internal/cli/connection"
 	"github.com/opencmq/cmq/internal/cli/exit"
+	"github.com/opencmq/cmq/internal/cli/notice"
 	"github.com/opencmq/cmq/internal/cli/output"
 	"github.com/opencmq/cmq/internal/cli/settings"
 )
@@ -94,6 +95,8 @@ func subscriptionSet(a *app.App) *cobra.Command {
 			if err := t.SetSubscription(ctx, args[1], s); err != nil {
 				return err
 			}
+			change := notice.Change{Pause: settings.DerefOrZero(s.Push.Paused), Now: a.Now}
+			printNotices(a, change.OfSubscriptions(ctx, t, args[1]))
 			if len(s.FilterTags)+len(s.BindingKeys)+len(s.FilterHeaders) > 0 || s.NotifyContentFormat != "" {
 				warnAboutSubscription(ctx, a, c, args[0], args[1], s.NotifyContentFormat)
 			}
@@ -296,7 +299,11 @@ func subscriptionDelete(a *app.App) *cobra.Command {
 
 func subscriptionPause(a *app.App, verb, short, done string, paused bool) *cobra.Command {
 	return onSubscription(a, verb, short, done, func(ctx context.Context, t *client.Topic, name string) error {
-		return t.SetSubscription(ctx, name, client.Subscription{Push: client.PushSettings{Paused: &paused}})
+		err := t.SetSubscription(ctx, name, client.Subscription{Push: client.PushSettings{Paused: &paused}})
+		if err == nil {
+			printNotices(a, notice.Change{Pause: paused, Now: a.Now}.OfSubscriptions(ctx, t, name))
+		}
+		return err
 	})
 }
 

@@ -8,6 +8,8 @@ import (
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/cli/app"
+	"github.com/opencmq/cmq/internal/cli/connection"
+	"github.com/opencmq/cmq/internal/cli/notice"
 	"github.com/opencmq/cmq/internal/cli/settings"
 )
 
@@ -20,6 +22,9 @@ func warnAboutSubscription(ctx context.Context, a *app.App, c *client.Client, to
 		return // the change has succeeded, and the warnings are optional
 	}
 	if at, err := t.Attributes(ctx); err == nil {
+		if s.Protocol == client.ToQueue {
+			warnAboutSmallQueue(ctx, a, c.Queue(s.Endpoint), at.MaxMsgSize)
+		}
 		if text := settings.IgnoredFilterWarning(at.Filter, &s.Subscription, "--"); text != "" {
 			fmt.Fprintf(a.Stderr, "cmq: the topic %s filters by %s: %s\n", topic, settings.FilterName(at.Filter), text)
 		}
@@ -40,5 +45,25 @@ func warnAboutSubscription(ctx context.Context, a *app.App, c *client.Client, to
 			create += " --fifo"
 		}
 		fmt.Fprintf(a.Stderr, "cmq: there is no queue %s yet; %s. Create it with: %s\n", s.Endpoint, settings.MissingQueueEffect(s.NotifyContentFormat), create)
+	}
+}
+
+// warnAboutSmallQueues warns about the subscribed queues that do not accept the largest messages of a topic.
+func warnAboutSmallQueues(ctx context.Context, a *app.App, c *client.Client, t *client.Topic, topicLimit int) {
+	all, _ := connection.AllSubscriptions(ctx, t, "") // the warnings are optional
+	for _, s := range all {
+		if s.Protocol == client.ToQueue && api.ValidQueueName(s.Endpoint) {
+			warnAboutSmallQueue(ctx, a, c.Queue(s.Endpoint), topicLimit)
+		}
+	}
+}
+
+func warnAboutSmallQueue(ctx context.Context, a *app.App, q *client.Queue, topicLimit int) {
+	at, err := q.Attributes(ctx)
+	if err != nil {
+		return
+	}
+	if text := notice.SmallQueue(q.Name(), at.MaxMsgSize, topicLimit); text != "" {
+		fmt.Fprintln(a.Stderr, "cmq: warning: "+text)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/opencmq/cmq/internal/cli/cmdline"
 	"github.com/opencmq/cmq/internal/cli/connection"
 	"github.com/opencmq/cmq/internal/cli/exit"
+	"github.com/opencmq/cmq/internal/cli/notice"
 	"github.com/opencmq/cmq/internal/cli/output"
 	"github.com/opencmq/cmq/internal/cli/settings"
 )
@@ -39,7 +40,7 @@ func topicCreate(a *app.App) *cobra.Command {
 			return err
 		}
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-			id, err := c.CreateTopic(ctx, args[0], values)
+			id, err := settings.CreateTopic(ctx, c, args[0], values)
 			if err != nil {
 				return err
 			}
@@ -91,8 +92,13 @@ func topicSet(a *app.App) *cobra.Command {
 		}
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 			t := c.Topic(args[0])
+			notices := notice.Change{Retention: settings.MsgRetention, Now: a.Now}.OfSubscriptions(ctx, t)
 			if err := t.SetAttributes(ctx, settings); err != nil {
 				return err
+			}
+			printNotices(a, notices)
+			if settings.MaxMsgSize > 0 {
+				warnAboutSmallQueues(ctx, a, c, t, settings.MaxMsgSize)
 			}
 			return showTopic(ctx, a, t)
 		})

@@ -1,0 +1,141 @@
+package console
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/internal/frontend"
+	"github.com/opencmq/cmq/internal/ops/expiry"
+)
+
+// retentionAfter returns the retention after a change, and whether the change shortens it.
+func retentionAfter(current time.Duration, seconds *int64) (retention time.Duration, shorter bool) {
+	if seconds == nil {
+		return current, false
+	}
+	retention = time.Duration(*seconds) * time.Second
+	return retention, retention < current
+}
+
+// queueNotices says how many messages expire because of a pause or a shorter retention, and when.
+func (v *pageRequest) queueNotices(q *queueHead, s *api.QueueSettings) []string {
+	retention, shorter := retentionAfter(q.Attributes.MsgRetention, s.MsgRetentionSeconds)
+	messages := q.Status.Active + q.Status.Inactive + q.Status.Delayed + q.Status.Prepared
+	if !s.Table().Find("paused").IsOn() && (!shorter || messages == 0) {
+		return nil
+	}
+	b := &expiry.Backlog{Messages: messages, Oldest: q.Status.MinMsgTime}
+	b.Peek = func(_ context.Context, look api.Peek) ([]expiry.Message, *api.Position, error) {
+		look.Max = v.config.Limits.BatchEntries
+		return expiryPage(v.callAndWait(frontend.PeekMessage, q.Name, &look))
+	}
+	search, cancel := clock.WithTimeout(v.r.Context(), v.config.Clock, expiry.SearchTime)
+	defer cancel()
+	return []string{v.expiryText(search, q.Name, b, retention, shorter)}
+}
+
+// topicNotices is queueNotices for the subscriptions of a topic. It also names the queues that become too small.
+func (v *pageRequest) topicNotices(t *topicHead, s *api.TopicSettings) (notices []string) {
+	retention, shorter := retentionAfter(t.MsgRetention, s.MsgRetentionSeconds)
+	if !shorter && s.MaxMsgSize == nil {
+		return nil
+	}
+	list, err := v.subscriptions(t)
+	if err != nil && shorter {
+		return []string{v.t("expiry.unknown", t.Name)}
+	}
+	search, cancel := clock.WithTimeout(v.r.Context(), v.config.Clock, expiry.SearchTime)
+	defer cancel()
+	for _, one := range list {
+		if s.MaxMsgSize != nil {
+			notices = append(notices, v.smallQueueNotices(one, int(*s.MaxMsgSize))...)
+		}
+		if !shorter {
+			continue
+		}
+		switch row, err := v.subscriptionNamed(t, one.Name); {
+		case err != nil:
+			notices = append(notices, v.t("expiry.unknown", one.Name))
+		case row.stored() > 0:
+			notices = append(notices, v.subscriptionExpiry(search, t, row, retention))
+		}
+	}
+	return notices
+}
+
+// subscriptionNotices returns the notices about a subscription that was just created or paused.
+func (v *pageRequest) subscriptionNotices(t *topicHead, name string) []string {
+	row, err := v.subscriptionNamed(t, name)
+	switch {
+	case err != nil:
+		return nil
+	case !row.Push.Paused:
+		return v.smallQueueNotices(row.Subscription, t.MaxMsgSize)
+	}
+	search, cancel := clock.WithTimeout(v.r.Context(), v.config.Clock, expiry.SearchTime)
+	defer cancel()
+	return []string{v.subscriptionExpiry(search, t, row, t.MsgRetention)}
+}
+
+// stored returns the number of messages to which the retention applies.
+func (r subscriptionRow) stored() int64 { return r.Waiting }
+
+func (v *pageRequest) smallQueueNotices(s *api.Subscription, topicLimit int) []string {
+	if s.Protocol != api.ProtocolQueue || strings.Contains(s.Endpoint, "/") { // the queue of another account
+		return nil
+	}
+	q, err := v.queueNamed(s.Endpoint)
+	if err != nil || q.Hidden || q.Attributes.MaxMsgSize >= topicLimit {
+		return nil
+	}
+	return []string{v.t("subscription.smallQueue", formatNumber(topicLimit), q.Name, formatNumber(q.Attributes.MaxMsgSize))}
+}
+
+func (v *pageRequest) subscriptionExpiry(ctx context.Context, t *topicHead, s subscriptionRow, retention time.Duration) string {
+	name, b := t.Name+"/"+s.Name, &expiry.Backlog{Messages: s.stored(), OfSubscription: true}
+	b.Peek = func(ctx context.Context, look api.Peek) ([]expiry.Message, *api.Position, error) {
+		var reply *api.Reply
+		look.Max = v.config.Limits.BatchEntries
+		err := v.authorizedCall(frontend.PeekSubscriptionMessage, name, func(_ context.Context, to frontend.Target) (err error) {
+			reply, err = v.config.Backend.PeekSubscription(ctx, to, &look)
+			return err
+		})
+		return expiryPage(reply, err)
+	}
+	text := v.expiryText(ctx, name, b, retention, retention < t.MsgRetention)
+	if s.Push.DeadLetter != 0 {
+		text += " " + v.t("expiry.deadLetters")
+	}
+	return text
+}
+
+func (v *pageRequest) expiryText(ctx context.Context, name string, b *expiry.Backlog, retention time.Duration, shorter bool) string {
+	f := b.Forecast(ctx, v.config.Clock.Now(), retention)
+	kept := v.catalog.localDuration(formatShortDuration(int64(retention / time.Second)))
+	text := v.t("expiry.backlog", name, formatNumber(f.Messages), kept)
+	if shorter && f.Partial {
+		return text + " " + v.t("expiry.between", formatNumber(f.AtOnce), formatNumber(f.Messages))
+	}
+	if shorter || f.AtOnce > 0 {
+		text += " " + v.t("expiry.atOnce", formatNumber(f.AtOnce))
+	}
+	if !f.Next.IsZero() {
+		text += " " + v.t("expiry.next", formatTimestamp(f.Next))
+	}
+	return text
+}
+
+// expiryPage converts the result of a peek for expiry.Backlog.
+func expiryPage(reply *api.Reply, failure error) (messages []expiry.Message, next *api.Position, err error) {
+	if failure != nil {
+		return nil, nil, failure
+	}
+	page, err := api.ReadPayload[api.PeekResult](reply.Payload)
+	for i, m := range page.Messages {
+		messages = append(messages, expiry.Message{Sent: reply.Messages[i].Enqueued, At: m.At})
+	}
+	return messages, page.Next, err
+}

@@ -1,0 +1,33 @@
+package api
+
+import "time"
+
+// CMQ's API has the published defaults, which can lose messages: a queue is too small for a notification of SNS, and a
+// topic's retention is shorter than a weekend. The commands, the console and SNS create resources with these values.
+const (
+	SafeQueueMsgSize   = 1 << 20            // as in SQS
+	SafeTopicRetention = 4 * 24 * time.Hour // as for a queue; it needs FeatureLongTopicRetention
+)
+
+// SafeQueueAttributes returns the attributes of a queue that a command or the console creates.
+func SafeQueueAttributes() QueueAttributes {
+	a := DefaultQueueAttributes()
+	a.MaxMsgSize = SafeQueueMsgSize
+	return a
+}
+
+// UseSafeRetention gives a new topic SafeTopicRetention, if the level of both sites allows that.
+func (s *TopicSettings) UseSafeRetention(shared SharedLevel) {
+	if shared >= FeatureLongTopicRetention {
+		s.MsgRetentionSeconds = new(int64(SafeTopicRetention / time.Second))
+	}
+}
+
+// CheckRetentionAt refuses a retention that needs FeatureLongTopicRetention, if the level of both sites is lower.
+func (s *TopicSettings) CheckRetentionAt(shared SharedLevel) *Error {
+	isLong := s.MsgRetentionSeconds != nil && *s.MsgRetentionSeconds > int64(DefaultTopicRetention/time.Second)
+	if isLong && shared < FeatureLongTopicRetention {
+		return ErrUpgradePending
+	}
+	return nil
+}

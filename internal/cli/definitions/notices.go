@@ -1,0 +1,77 @@
+package definitions
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/cli/notice"
+	"github.com/opencmq/cmq/internal/cli/settings"
+)
+
+// warnOfExpiry warns about the steps that make messages expire, and about those that end a pause.
+func (p *Plan) warnOfExpiry(ctx context.Context, want *Set) {
+	c, now := p.config.Client, p.config.Now
+	if now == nil {
+		now = time.Now
+	}
+	for _, s := range p.steps() {
+		if s.verb != "change" || s.blocker != "" {
+			continue
+		}
+		change := notice.Change{Pause: settings.DerefOrZero(s.paused), Retention: s.retention, Now: now}
+		switch {
+		case s.paused != nil && !change.Pause:
+			p.warnings = append(p.warnings, positionPrefix(s.def)+s.subject()+": paused: false ends its pause; "+
+				"remove that line, which earlier releases exported, to leave pauses to operators")
+		case s.kind == "subscription" && change.Pause:
+			change.Retention = want.topics[api.FoldName(s.topic)].settings.MsgRetention
+			p.warnings = append(p.warnings, change.OfSubscriptions(ctx, c.Topic(s.topic), s.storedName)...)
+		}
+		switch s.kind {
+		case "queue":
+			p.warnings = append(p.warnings, change.OfQueue(ctx, c.Queue(s.def.name))...)
+		case "topic":
+			p.warnings = append(p.warnings, change.OfSubscriptions(ctx, c.Topic(s.def.name))...)
+		}
+	}
+}
+
+// warnOfSmallQueues warns about the subscriptions in the file whose queues do not accept the largest messages of their
+// topics, if the plan creates the subscription or changes one of the two limits.
+func (p *Plan) warnOfSmallQueues(ctx context.Context, want, current *Set) {
+	for _, t := range sortedByName(want.topics) {
+		old := cmp.Or(current.topics[api.FoldName(t.name)], new(topicDefinition))
+		topicLimit := cmp.Or(t.settings.MaxMsgSize, old.settings.MaxMsgSize, api.DefaultTopic().MaxMsgSize)
+		for _, d := range sortedByName(t.subscriptions) {
+			if d.settings.Protocol != client.ToQueue {
+				continue
+			}
+			queue := d.settings.Endpoint
+			exists := old.subscriptions[api.FoldName(d.name)] != nil || old.subscribedBySNS(d) != nil
+			limit, stored := want.sizeLimitOf(queue), current.sizeLimitOf(queue)
+			if exists && topicLimit == old.settings.MaxMsgSize && cmp.Or(limit, stored) == stored {
+				continue
+			}
+			limit = cmp.Or(limit, stored)
+			if limit == 0 && current.queues[api.FoldName(queue)] != nil { // the file does not have the queue
+				if at, err := p.config.Client.Queue(queue).Attributes(ctx); err == nil {
+					limit = at.MaxMsgSize
+				}
+			}
+			if text := notice.SmallQueue(queue, cmp.Or(limit, api.SafeQueueMsgSize), topicLimit); text != "" {
+				p.warnings = append(p.warnings, positionPrefix(&d.definition)+"subscription "+t.name+" "+d.name+": "+text)
+			}
+		}
+	}
+}
+
+// sizeLimitOf returns the maximum message size of a queue, or 0 if the set does not have it.
+func (all *Set) sizeLimitOf(queue string) int {
+	if q := all.queues[api.FoldName(queue)]; q != nil {
+		return settings.DerefOrZero(q.settings.MaxMsgSize)
+	}
+	return 0
+}

@@ -1,0 +1,37 @@
+package settings
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/cli/advice"
+)
+
+// HasAWSName reports whether a queue or a topic has a name that CMQ's API refuses without awsRules.
+func HasAWSName(name string) bool { return !api.ValidName(name) && !api.HasFIFOSuffix(name) }
+
+// CreateQueue creates a queue with the defaults of QueueTable, and with any name that SQS allows.
+func CreateQueue(ctx context.Context, c *client.Client, name string, s client.Settings) (id string, err error) {
+	s.MaxMsgSize = cmp.Or(s.MaxMsgSize, new(api.SafeQueueMsgSize))
+	if HasAWSName(name) {
+		s.AWSRules = new(true)
+	}
+	return c.CreateQueue(ctx, name, s)
+}
+
+// CreateTopic creates a topic with the defaults of TopicTable. If the cluster does not allow that retention yet, the
+// topic gets the server's default, which is the longest there.
+func CreateTopic(ctx context.Context, c *client.Client, name string, s client.TopicSettings) (id string, err error) {
+	if s.MsgRetention == 0 {
+		safe := s
+		safe.MsgRetention = api.SafeTopicRetention
+		id, err = c.CreateTopic(ctx, name, safe)
+		outOfRange := advice.IsServiceError(err, api.ErrParameterRange("msgRetentionSeconds"))
+		if !outOfRange && !advice.HasReason(err, api.ErrUpgradePending) {
+			return id, err
+		}
+	}
+	return c.CreateTopic(ctx, name, s)
+}

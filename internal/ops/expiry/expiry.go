@@ -1,0 +1,100 @@
+// Package expiry forecasts how many messages of a queue or subscription expire under a retention, and when. The commands
+// and the console show that for a pause and for a shorter retention.
+//
+// A forecast goes by the times that a peek shows. It can be too early, for example for a message that a job has moved.
+package expiry
+
+import (
+	"context"
+	"time"
+
+	"github.com/opencmq/cmq/internal/api"
+)
+
+const (
+	// SearchTime is how long a caller should let the forecasts for one change search, because a user waits for them.
+	SearchTime = 5 * time.Second
+	// headPages limits the search for the next message to expire. The oldest messages come first, except among groups.
+	headPages = 16
+)
+
+// Message is what a forecast needs to know about a stored message.
+type Message struct {
+	Sent time.Time
+	At   api.Position
+}
+
+// retainedFrom returns when the message's retention begins. That of a delayed message begins when it is due.
+func (m Message) retainedFrom() time.Time {
+	return time.UnixMilli(max(m.Sent.UnixMilli(), api.DueTimeOf(m.At.Lane)))
+}
+
+// Backlog is the messages of a queue or a subscription.
+type Backlog struct {
+	Messages       int64
+	Oldest         time.Time // the earliest send time; zero if it is unknown
+	OfSubscription bool
+	// Peek returns a page of the messages that State, Since, Until and From select, and where the next page begins.
+	Peek func(context.Context, api.Peek) ([]Message, *api.Position, error)
+}
+
+// Forecast says when the messages of a backlog expire, unless they are consumed before.
+type Forecast struct {
+	Messages int64
+	AtOnce   int64     // those that are older than the retention
+	Partial  bool      // the search has failed or timed out, so AtOnce is a lower bound
+	Next     time.Time // when the first of the others expires; zero if there is none, or if that is unknown
+}
+
+// Forecast searches the backlog until ctx ends.
+func (b *Backlog) Forecast(ctx context.Context, now time.Time, retention time.Duration) Forecast {
+	f := Forecast{Messages: b.Messages}
+	if b.Messages == 0 {
+		return f
+	}
+	add := func(m Message) {
+		switch end := m.retainedFrom().Add(retention); {
+		case !end.After(now):
+			f.AtOnce++
+		case f.Next.IsZero() || end.Before(f.Next):
+			f.Next = end
+		}
+	}
+	cutoff := now.Add(-retention).Truncate(time.Second).Add(time.Second) // clients peek by whole seconds
+	noneIsOlder := !b.Oldest.Before(cutoff)
+	if !b.search(ctx, api.Peek{Since: cutoff.UnixMilli()}, headPages, add) && noneIsOlder {
+		add(Message{Sent: b.Oldest})
+	}
+	if !noneIsOlder {
+		f.Partial = !b.search(ctx, api.Peek{Until: cutoff.UnixMilli()}, 0, add)
+	}
+	f.Messages = max(f.Messages, f.AtOnce)
+	return f
+}
+
+// search visits up to maxPages pages for each state, or all if that is 0. It reports whether it has seen every match.
+func (b *Backlog) search(ctx context.Context, look api.Peek, maxPages int, visit func(Message)) (complete bool) {
+	states := []api.State{api.StateReady, api.StateLocked, api.StateDelayed, api.StatePrepared}
+	if b.OfSubscription { // it keeps no deleted messages
+		states = []api.State{api.StateAll}
+	}
+	complete = true
+	for _, state := range states {
+		look.State, look.From = state, nil
+		for pages := 1; ; pages++ {
+			messages, next, err := b.Peek(ctx, look)
+			if err != nil || ctx.Err() != nil {
+				return false
+			}
+			for _, m := range messages {
+				visit(m)
+			}
+			look.From = next
+			if next == nil || pages == maxPages {
+				break
+			}
+		}
+		complete = complete && look.From == nil
+	}
+	return complete
+}

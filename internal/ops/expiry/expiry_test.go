@@ -1,0 +1,32 @@
+package expiry
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/api"
+)
+
+func TestForecastCountsFromSendOrDueTime(t *testing.T) {
+	now := time.Unix(1_800_000_000, 0)
+	ago := func(hours time.Duration) time.Time { return now.Add(-hours * time.Hour) }
+	stored := []Message{{Sent: ago(9)}, {Sent: ago(6)}, {Sent: ago(1)}, {ago(9), api.Position{Lane: ago(2).UnixMilli()}}}
+	b := Backlog{Messages: 4, OfSubscription: true}
+	b.Peek = func(_ context.Context, look api.Peek) ([]Message, *api.Position, error) {
+		for i, m := range stored {
+			if look.InTimeRange(m.Sent.UnixMilli()) && (look.From == nil || uint64(i) >= look.From.Seq) {
+				return []Message{m}, &api.Position{Seq: uint64(i + 1)}, nil
+			}
+		}
+		return nil, nil, nil
+	}
+	require.Equal(t, Forecast{Messages: 4, AtOnce: 2, Next: ago(-3)}, b.Forecast(t.Context(), now, 5*time.Hour))
+
+	b.Oldest = ago(9)
+	b.Peek = func(context.Context, api.Peek) ([]Message, *api.Position, error) { return nil, nil, api.ErrBusy }
+	require.Equal(t, Forecast{Messages: 4, Partial: true}, b.Forecast(t.Context(), now, 5*time.Hour))
+	require.Equal(t, Forecast{Messages: 4, Next: ago(-1)}, b.Forecast(t.Context(), now, 10*time.Hour))
+}

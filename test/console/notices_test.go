@@ -1,0 +1,39 @@
+//go:build integration
+
+package console_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/client"
+)
+
+func TestNewResourcesHaveSafeDefaultsAndRiskyChangesAreExplained(t *testing.T) {
+	t.Parallel()
+	s, ctx := open(t).signInWithBothKeys(), t.Context()
+	s.postAccepted("new-queue", "name", "1st")
+	at, err := s.client.Queue("1st").Attributes(ctx)
+	require.NoError(t, err)
+	require.Equal(t, 1<<20, at.MaxMsgSize)
+	s.postAccepted("topics", "name", "news")
+	require.Contains(t, s.page("topic/news/settings"), `name="msgRetentionSeconds" value="4d"`)
+
+	s.postAccepted("new-queue", "name", "small", "maxMsgSize", "1024")
+	page := s.postAccepted("topic/news/subscribe", "subscription", "s", "protocol", "queue", "endpoint", "small")
+	require.Contains(t, page, "queue small accepts only")
+
+	s.postAccepted("topic/news", "do", "pause", "subscription", "s")
+	_, err = s.client.Topic("news").Publish(ctx, "waits", client.PublishOptions{})
+	require.NoError(t, err)
+	_, err = s.client.Queue("1st").Send(ctx, "waits")
+	require.NoError(t, err)
+	for _, form := range [][]string{
+		{"topic/news", "do", "pause", "subscription", "s"}, {"topic/news/settings", "msgRetentionSeconds", "1h"},
+		{"queue/1st/settings", "paused", "true"}, {"queue/1st/settings", "msgRetentionSeconds", "1h"},
+	} {
+		_, page := s.post(form[0], form[1:]...)
+		require.Regexp(t, `Messages in \S+: 1\..* next message expires at`, page, form)
+	}
+}
