@@ -14,6 +14,7 @@ const (
 	StateDead     = "dead"     // it is on its way to the dead-letter queue
 	StateDeleted  = "deleted"  // a rewind can bring it back
 	StatePrepared = "prepared" // it is a prepared message that is neither committed nor rolled back
+	StateFailed   = "failed"   // its subscription has given it up, and keeps it until the retention ends; see Topic.RedriveFailed
 	StateAll      = "all"      // only in PeekOptions: messages in any state
 )
 
@@ -62,6 +63,8 @@ type PeekedMessage struct {
 
 	// Attributes equals Message.Attributes.
 	Attributes MessageAttributes
+
+	FailureReason string // set if State is StateFailed: "undeliverable", "rejected" or "queue-missing"
 }
 
 // PeekPage is one page of a queue's messages. A page may have few or no messages even if it is not the last.
@@ -147,6 +150,7 @@ func (w *wirePeeked) UnmarshalJSON(data []byte) error {
 		Position string `json:"position"`
 		Size     int    `json:"msgSize"`
 		Retry    bool   `json:"waitsForRetry"`
+		Failure  string `json:"failureReason"`
 		wireSource
 	}
 	m, err := decodeMessage(data, &rest)
@@ -156,6 +160,6 @@ func (w *wirePeeked) UnmarshalJSON(data []byte) error {
 	if m.Origin != nil {
 		m.Origin.Source = rest.place()
 	}
-	*w = wirePeeked{m, rest.State, rest.Reason, rest.Error, rest.Position, rest.Size, rest.Retry, m.Attributes}
+	*w = wirePeeked{m, rest.State, rest.Reason, rest.Error, rest.Position, rest.Size, rest.Retry, m.Attributes, rest.Failure}
 	return err
 }

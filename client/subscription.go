@@ -72,7 +72,7 @@ type PushSettings struct {
 	Concurrency *int    `param:"concurrency"`         // maximum concurrent deliveries, up to 1000; 0: the service's default
 	Ordered     *bool   `param:"ordered"`             // one delivery at a time, in order of publishing; a failing delivery blocks the later ones
 	Paused      *bool   `param:"paused"`              // nothing is delivered, messages wait until their retention ends
-	DeadLetter  *string `param:"deadLetterQueueName"` // queue of the same account for messages that exhaust their retries; "": they are dropped
+	DeadLetter  *string `param:"deadLetterQueueName"` // queue of the same account for messages that exhaust their retries; "": see StateFailed
 	CA          *string `param:"ca"`                  // PEM certificates, the only ones trusted for an https endpoint; "": the service's default
 	Agent       *string `param:"agent"`               // name of the agent that delivers the messages, see Agent; "": the service delivers them
 
@@ -97,6 +97,10 @@ type SubscriptionAttributes struct {
 
 	Status   PushStatus
 	Discards *Discards // nil if the subscription has discarded no message
+
+	FailedMessages int64 `param:"failedMsgNum"` // messages in StateFailed; MsgCount does not include them
+	// AwaitedDeadLetter is the name of a deleted dead-letter queue. The subscription uses it again when it is created.
+	AwaitedDeadLetter string `param:"awaitedDeadLetterQueueName"`
 }
 
 // PushStatus describes the latest attempts to deliver to a subscription's endpoint. A time is zero if no such attempt is known.
@@ -122,6 +126,7 @@ type SubscriptionInfo struct {
 	ArrivedPerSecond float64 `json:"arrivedPerSecond,omitempty"`
 	Failing          bool    `json:"failing,omitempty"`        // the last attempt to deliver to the endpoint has failed
 	Discarded        int64   `json:"discardedTotal,omitempty"` // the sum of Discards.ByReason
+	FailedMessages   int64   `json:"failedMsgNum,omitempty"`   // messages in StateFailed
 }
 
 // SubscriptionList is one page of a list.

@@ -120,6 +120,10 @@ const (
 	FeatureFilterBudget = SharedLevel(Level4)
 
 	FeatureShortNumbers = SharedLevel(Level5) // QueueAttributes.ShortNumbers; both sites must show the same sequence numbers
+
+	FeatureFailedMessages        = SharedLevel(Level5) // StateFailed, ChangeFailed, Forget.Cause and MetricFailed
+	FeatureAwaitingSubscriptions = SharedLevel(Level5) // PushAttributes.AwaitedDeadLetter
+	FeatureDeadLetterTags        = SharedLevel(Level5) // Transfer.Publications
 )
 
 // Gates for what a program can do, whichever level is in force.

@@ -52,6 +52,7 @@ const (
 	KindListGroups
 	KindChangeDelay
 	KindChangeMessage
+	KindChangeFailed
 	KindEnd // one more than the last kind
 )
 
@@ -132,6 +133,7 @@ var kinds = [KindEnd]traits{
 	KindRewind:        {name: "Rewind", new: empty[Rewind], clients: true, logged: true},
 	KindChangeDelay:   {name: "ChangeDelay", new: empty[ChangeDelay], clients: true, logged: true, since: ClusterLevel(FeatureGroupedDelays)},
 	KindChangeMessage: {name: "ChangeMessage", new: empty[ChangeMessage], logged: true, since: ClusterLevel(FeatureMessageChanges)},
+	KindChangeFailed:  {name: "ChangeFailed", new: empty[ChangeFailed], logged: true, since: ClusterLevel(FeatureFailedMessages)},
 	KindExport:        {name: "Export", new: empty[Export], since: FeatureRelocation},
 	KindMeta:          {name: "Meta", new: empty[Meta]},
 	KindTestDelivery:  {name: "TestDelivery", new: empty[TestDelivery]},

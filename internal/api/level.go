@@ -93,6 +93,8 @@ func RequiredLevel(call Call) SharedLevel {
 	case *ChangeMessage:
 		TaggedFields(&t, call)
 		return max(t.Level, FeatureMessageChanges)
+	case *ChangeFailed:
+		return FeatureFailedMessages
 	case *Handover:
 		c.Attributes.Tagged(&t)
 	case *Spread:

@@ -60,6 +60,8 @@ type Load struct {
 	BlockedGroups int64
 	// Tally covers the same period as All.
 	Tally Tally
+	// FailedMessages counts the messages in StateFailed. Messages does not include them.
+	FailedMessages int64
 }
 
 // Flow counts the traffic of a queue.
@@ -77,7 +79,7 @@ const LoadSpan = 10 * time.Second
 
 // numbers returns the fields of a load in wire order. New fields must be added at the end. The result is an array to avoid an
 // allocation, because one reply can have thousands of loads.
-func (l *Load) numbers() (all [26 + RemovalEnd]*int64) {
+func (l *Load) numbers() (all [27 + RemovalEnd]*int64) {
 	f, a := &l.Recent, &l.All
 	first := [...]*int64{
 		&l.Active, &l.Inactive, &l.Delayed, &l.Oldest,
@@ -90,6 +92,7 @@ func (l *Load) numbers() (all [26 + RemovalEnd]*int64) {
 	for r := range l.Tally.Removed {
 		all[len(first)+r] = &l.Tally.Removed[r]
 	}
+	all[len(all)-1] = &l.FailedMessages
 	return all
 }
 
@@ -104,6 +107,7 @@ func (l *Load) Add(other *Load) {
 	l.Failing = max(l.Failing, other.Failing)
 	l.Blocked = max(l.Blocked, other.Blocked)
 	l.Discarded += other.Discarded
+	l.FailedMessages += other.FailedMessages
 	l.RecentlyLost += other.RecentlyLost
 	l.BlockedGroups += other.BlockedGroups
 	l.Tally.Add(&other.Tally)

@@ -121,6 +121,7 @@ const (
 	MetricLost
 	MetricBlocked
 	MetricErasureOverdue
+	MetricFailed
 
 	MetricEnd // one more than the last metric
 )
@@ -190,6 +191,7 @@ var metrics = [MetricEnd]MetricInfo{
 	MetricLost:                 {"lost", UnitCount, RollupMax, messageScopes, "messages lost since the last hour without a loss"},
 	MetricBlocked:              {"blocked", UnitSeconds, RollupMax, []Scope{ScopeSubscription}, "time for which the cluster's configuration has prevented deliveries"},
 	MetricErasureOverdue:       {"erasure-overdue", UnitSeconds, RollupMax, nodeScopes, "time by which deleted messages may have outlasted storage.erase_deadline"},
+	MetricFailed:               {"failed", UnitCount, RollupMax, []Scope{ScopeSubscription}, "messages that the subscription has given up, and keeps for a redrive"},
 }
 
 // Info describes the metric. The caller must not modify the result.
@@ -201,6 +203,8 @@ func (m Metric) NeedsSites() bool { return m >= MetricSiteSilent && m <= MetricW
 // Since returns the first level at which all nodes of a cluster know the metric.
 func (m Metric) Since() ClusterLevel {
 	switch {
+	case m == MetricFailed:
+		return ClusterLevel(FeatureFailedMessages)
 	case m == MetricErasureOverdue:
 		return FeatureErasureAlarm
 	case m >= MetricLost:

@@ -43,6 +43,7 @@ type Peek struct {
 
 	// Remaining asks, with StateAll, only for messages whose state Remains. They come without bodies and headers, so Max may be as
 	// high as MaxRemaining. A leader of release 0.3.0 always uses that maximum, and a leader of release 0.2.0 ignores the field.
+	// With StateFailed, it asks for the failed messages in that form.
 	Remaining bool `json:"remaining,omitempty"`
 }
 
@@ -133,6 +134,7 @@ const (
 	StateDead     State = "dead"     // it is in transit to the dead-letter queue, or to the destination of a job
 	StateDeleted  State = "deleted"  // a rewind can bring it back
 	StatePrepared State = "prepared" // it cannot be received until it is committed
+	StateFailed   State = "failed"   // its subscription has given it up, and keeps it for a redrive
 
 	StateAll State = "all" // only in a Peek: any state
 )
@@ -140,7 +142,7 @@ const (
 // Valid reports whether a Peek may request this state.
 func (s State) Valid() bool {
 	switch s {
-	case StateReady, StateLocked, StateDelayed, StateDead, StateDeleted, StatePrepared, StateAll:
+	case StateReady, StateLocked, StateDelayed, StateDead, StateDeleted, StatePrepared, StateFailed, StateAll:
 		return true
 	}
 	return false
@@ -164,6 +166,8 @@ type PeekedMessage struct {
 	State State    `json:"state"`
 	Cause Cause    `json:"cause,omitempty"` // for StateDead; with Peek.Remaining, CauseRequeued for a message that was delayed elsewhere
 	Why   string   `json:"why,omitempty"`   // the reason given by the consumer that dead-lettered it
+
+	Failure Removal `json:"failure,omitempty"` // the reason for StateFailed
 
 	// Retrying is set, from FeatureMessageChanges on, if a message in StateLocked only waits for its retry: no consumer has it.
 	Retrying bool `json:"retrying,omitempty"`

@@ -16,6 +16,8 @@ type PushStatus struct {
 	// Discards is not derived like the other fields: the leader adds it from the replicated state. It is the only field that the
 	// reply for a queue's shard has.
 	Discards Discards `json:"discards,omitzero"`
+	// FailedMessages counts the messages in StateFailed. The leader adds it too.
+	FailedMessages int64 `json:"failedMessages,omitempty"`
 }
 
 // Record adds the result of an attempt.

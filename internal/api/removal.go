@@ -84,7 +84,7 @@ func (c *RemovalCounts) Sum(is func(Removal) bool) (sum int64) {
 
 // Tally counts what happened to the messages of a queue or subscription, beyond Flow. Over any period,
 //
-//	Flow.Arrived + Rewound = sum of Removed + growth of Load.Messages
+//	Flow.Arrived + Rewound = sum of Removed + growth of Load.Messages and Load.FailedMessages
 //
 // A prepared message counts as arrived when it is committed or discarded.
 type Tally struct {

@@ -36,7 +36,7 @@ type RememberedIDs struct {
 	Ages []*time.Duration `json:"ages"` // for each id, how long ago its message was stored; nil if the id is not remembered
 }
 
-// Discard removes the messages at the given positions from a shard if they are ready or delayed. Messages in other states are
+// Discard removes the messages at the given positions from a shard if they are ready, delayed or failed. Messages in other states are
 // unchanged.
 //
 // Reply: Removed.

@@ -230,6 +230,10 @@ type Transfer struct {
 	// Remember lists the messages whose deduplication ids the shard remembers as if they had just been sent. They are stored in any case.
 	// It needs FeatureRestoredDedupIDs.
 	Remember []RememberedMessage
+
+	// Publications is empty, or has one item for each message. A dead letter stores its tags and routing key, so that it
+	// has them when a redrive returns it to its subscription. It needs FeatureDeadLetterTags.
+	Publications []Publication `json:",omitempty"`
 }
 
 // RememberedMessage is a message of a Transfer. It has the message's id, which a replica cannot read when it applies the operation.
@@ -257,7 +261,10 @@ type Spread struct {
 }
 
 // Forget tells the source shard that all transfers below Number have arrived, so it can drop them.
-type Forget struct{ Number uint64 }
+type Forget struct {
+	Number uint64
+	Cause  string `json:",omitempty"` // why an outbox gives the messages up, for their traces; it needs FeatureFailedMessages
+}
 
 // Meta is a command or a query for the controller. Reply: Payload and MetadataVersion.
 type Meta struct{ Payload []byte }
@@ -346,6 +353,8 @@ func WellFormed(call Call) bool {
 		return len(c.Delays) == 0 || len(c.Delays) == len(c.Bodies) && !c.Joined
 	case *ChangeDelay:
 		return c.wellFormed()
+	case *ChangeFailed:
+		return c.Action >= RedriveFailed && c.Action <= EvictFailed
 	case *ChangeMessage:
 		return c.wellFormed()
 	case *Publish:

@@ -156,6 +156,10 @@ func TaggedFields(t *Tags, call Call) {
 	case *OpenShard:
 		t.Flag(1, FeatureReopenedSubscriptions, &c.Reopen)
 		TagUint(t, 2, FeatureSkippedTransfers, &c.SkipTransfers)
+	case *Forget:
+		if Tag(t, 1, FeatureFailedMessages, &c.Cause) {
+			t.Form.Text(&c.Cause)
+		}
 	case *Spread:
 		t.Duration(1, FeatureDelayedDeliveries, &c.Delay)
 	case *Transfer: // the log has Returned under tag 1
@@ -163,6 +167,12 @@ func TaggedFields(t *Tags, call Call) {
 			for i := range codec.List(t.Form, &c.Remember, 2) {
 				codec.Uint(t.Form, &c.Remember[i].Index)
 				codec.Uint(t.Form, &c.Remember[i].ID)
+			}
+		}
+		if TagList(t, 3, FeatureDeadLetterTags, &c.Publications) {
+			for i := range codec.List(t.Form, &c.Publications, 2) {
+				t.Form.Texts(&c.Publications[i].Tags)
+				t.Form.Text(&c.Publications[i].RoutingKey)
 			}
 		}
 	}

@@ -154,7 +154,7 @@ type PushAttributes struct {
 	Concurrency int     // maximum concurrent deliveries; 0: the server's default
 	Ordered     bool    // deliver one at a time, in publish order; a failing delivery blocks later ones
 	Paused      bool    // nothing is delivered; messages wait until their retention ends
-	DeadLetter  QueueID // the queue for messages that have exhausted their retries; 0: they are dropped
+	DeadLetter  QueueID // the queue for messages that have exhausted their retries; 0: they get StateFailed
 	CA          string  // the only PEM certificates that are trusted for this https endpoint; empty: the system's
 	Agent       string  // name of the agent that delivers from within its own network; empty: the server does
 
@@ -164,6 +164,10 @@ type PushAttributes struct {
 	// MaxInFlightPerGroup limits the messages of each group that are being delivered or await a retry; 0: no limit. It needs
 	// FeatureGroups.
 	MaxInFlightPerGroup int
+
+	// AwaitedDeadLetter is the name of a dead-letter queue that an SQS client has deleted. A queue that is created with
+	// this name becomes DeadLetter. It is empty if DeadLetter is set, and needs FeatureAwaitingSubscriptions.
+	AwaitedDeadLetter string `json:",omitempty"`
 
 	// DeadLetterName is the name of DeadLetter. The code that reads a subscription for a front end sets it in a copy.
 	DeadLetterName string
@@ -267,3 +271,6 @@ type Publication struct {
 	Tags       []string // at most 5
 	RoutingKey string
 }
+
+// IsEmpty reports whether there is no tag and no routing key. p may be nil.
+func (p *Publication) IsEmpty() bool { return p == nil || len(p.Tags)+len(p.RoutingKey) == 0 }

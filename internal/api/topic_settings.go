@@ -76,7 +76,7 @@ func (s *SubscriptionSettings) Apply(p *Subscription, deadLetter QueueID) {
 	set(&p.Endpoint, s.Endpoint)
 	SubscriptionTable(s, p, new(Limits)).Apply()
 	if s.DeadLetter != nil {
-		p.Push.DeadLetter = deadLetter
+		p.Push.DeadLetter, p.Push.AwaitedDeadLetter = deadLetter, ""
 	}
 	if p.Protocol == ProtocolQueue && !p.Format.OfSNS() {
 		p.Format = FormatSimplified
@@ -170,7 +170,7 @@ func deliverySettings(s *SubscriptionSettings, a *PushAttributes, l *Limits) Set
 		{
 			Name: "deadLetterQueueName", Flag: "dead-letter", Type: TextSetting, Given: &s.DeadLetter, Check: check(ErrQueueName, ValidQueueName[string]),
 			Value: new(a.DeadLetterName), // a copy, because the subscription stores the queue's id
-			Usage: "dead-letter queue for messages whose retries are exhausted; if empty, these messages are dropped",
+			Usage: "dead-letter queue for messages whose retries are exhausted; if empty, the subscription keeps them as failed messages",
 		},
 		{
 			Name: "ca", Flag: "ca", Type: TextSetting, Given: &s.CA, Value: &a.CA,

@@ -82,6 +82,8 @@ const (
 	StepRewound     StepKind = "rewound"     // By
 	StepExpired     StepKind = "expired"     // its retention is over
 	StepCleared     StepKind = "cleared"     // By
+	StepFailed      StepKind = "failed"      // Text: its subscription gave it up and keeps it; Text is "REASON" or "REASON: CAUSE"
+	StepRedriven    StepKind = "redriven"    // By: a failed message is delivered again
 )
 
 // TraceCopy is the state of a message in one queue or subscription.

@@ -78,7 +78,7 @@ func newRootCommand(a *app.App, start servercmd.NodeStarter) *cobra.Command {
 	root.SetHelpCommandGroupID("tools")
 	root.SetCompletionCommandGroupID("tools")
 	queue, topic, subscription := queuecmd.Queue(a), queuecmd.Topic(a), queuecmd.Subscription(a)
-	subscription.AddCommand(messagecmd.SubscriptionPeek(a))
+	subscription.AddCommand(messagecmd.SubscriptionSubcommands(a)...)
 	queue.AddCommand(slices.Concat(messagecmd.QueueSubcommands(a), clustercmd.QueueSubcommands(a))...)
 	topic.AddCommand(append(clustercmd.TopicSubcommands(a), messagecmd.Publish(a))...)
 	addToGroup(root, "server",

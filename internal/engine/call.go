@@ -175,6 +175,8 @@ func sizeOf(req api.Request) int {
 		n += policyBytes(call.Subscriber)
 	case *api.SetShard:
 		n += policyBytes(call.Subscriber)
+	case *api.ChangeFailed:
+		n += 24 * len(call.Spans)
 	case *api.Handover:
 		n += len(call.DedupState)
 	case *api.Follow:

@@ -253,7 +253,7 @@ func (ll *loadLister) countersOf(id api.ShardID) api.Load {
 	s := ll.views.shard(id)
 	load := api.Load{
 		Active: st.Active, Inactive: st.Inactive, Delayed: st.Delayed, Prepared: st.Prepared,
-		Undecided: s.undecided(), BlockedGroups: ll.b.BlockedGroups(id, ll.now),
+		Undecided: s.undecided(), BlockedGroups: ll.b.BlockedGroups(id, ll.now), FailedMessages: ll.b.Failed(id),
 	}
 	load.Failing, load.Blocked = ll.failing(id, st.Active+st.Inactive)
 	discards, recentlyLost := ll.b.Discards(id, ll.now)

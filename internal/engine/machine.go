@@ -178,6 +178,7 @@ func (m *Machine) serviceShard(id api.ShardID) {
 	m.announceDead(s)
 	m.polls.releaseArrived(s.id)
 	m.announceJob(id)
+	m.maybeEvictFailed(s)
 	m.queries.watchUndecided(s)
 	m.folds.fold(id)
 	m.regroup(id)

@@ -21,6 +21,7 @@ type peekState struct {
 	policy             api.DeadLetterPolicy
 	brief              bool // return body lengths instead of bodies, see api.ReadForReport
 	showsRetries       bool // set api.PeekedMessage.Retrying
+	outbox             bool // see outboxState
 
 	details []api.PeekedMessage // one per message of the reply
 	unread  []int               // reply indexes of the messages that could not be read at first
@@ -76,6 +77,10 @@ func (m *Machine) peek(c *Call, ask api.Peek) {
 			a, _, _ := m.b.Attributes(c.req.Shard)
 			l.policy, l.hasForeignMessages, l.now = a.DeadLetter, m.b.Adopts(c.req.Shard), m.timeOf(c.req.Shard)
 			shard := c.req.Shard
+			l.outbox = m.isOutbox(shard)
+			if l.outbox {
+				l.request.State = outboxState(l.request.State)
+			}
 			l.view = m.viewOfPeek(shard, &l.request, l.from())
 			l.viewFrom = func(from *command.LaneSeq) (view *broker.View) {
 				m.cfg.Exec(func() { view = m.viewOfPeek(shard, &l.request, from) })
@@ -84,6 +89,18 @@ func (m *Machine) peek(c *Call, ask api.Peek) {
 			c.finish(&Result{shard: c.req.Shard, peek: l, displayClock: m.displayClockOf(c.req.Shard)}, nil)
 		}
 	})
+}
+
+// outboxState converts between the state of a message in an outbox and the state that users see, in either direction.
+// The messages that wait for their queue are on the dead list, but they are no dead letters.
+func outboxState(s api.State) api.State {
+	switch s {
+	case api.StateDead:
+		return api.StateReady
+	case api.StateReady:
+		return api.StateDead
+	}
+	return s
 }
 
 // viewOfPeek returns the view that a peek scans, or nil if the shard is gone.

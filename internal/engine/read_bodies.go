@@ -195,9 +195,10 @@ func (br *bodyReader) setMessage(r *Result, i int, ref store.Ref, sent int64, ms
 		out.Enqueued = s.Since
 	}
 	out.Attributes = properties.Attributes
-	if r.published {
+	if r.published || (r.deadList && properties.Source != nil) {
 		out.Publication = properties.Publication
-	} else if !r.shard.Internal() {
+	}
+	if !r.published && !r.shard.Internal() {
 		out.Substitute(r.shard.Queue())
 		out.Attributes = out.Attributes.InQueue(r.shard.Queue())
 	}

@@ -55,7 +55,7 @@ func (br *bodyReader) readPeek(r *Result) {
 // runsOf returns the first runs of a view, and the position after them.
 func (l *peekState) runsOf(view *broker.View) (runs []broker.ViewRun, next *command.LaneSeq) {
 	runs, next = view.Messages(searchRuns)
-	if l.request.Remaining {
+	if l.request.Remaining && l.request.State != api.StateFailed {
 		runs = slices.DeleteFunc(runs, func(run broker.ViewRun) bool { return !run.State.Remains() })
 	}
 	return runs, next
@@ -273,7 +273,10 @@ func (l *peekState) take(r, some *Result, run *broker.ViewRun, arrived []int64) 
 		place := some.positions[i]
 		r.positions, r.Reply.Messages = append(r.positions, place), append(r.Reply.Messages, *msg)
 		sight := api.PeekedMessage{At: api.Position{Ordinal: r.shard.Ordinal(), Lane: place.Lane, Seq: place.Seq}, State: run.State}
-		sight.Retrying = run.Retrying && l.showsRetries
+		sight.Retrying, sight.Failure = run.Retrying && l.showsRetries, run.Failure
+		if l.outbox {
+			sight.State = outboxState(run.State)
+		}
 		if api.IsGroupLane(place.Lane) {
 			sight.Arrived = arrived[i]
 		}

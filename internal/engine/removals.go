@@ -25,10 +25,13 @@ func (m *Machine) countRemovals() {
 			m.stats.Deleted.Add(uint64(r.N))
 			t.all.Deleted += r.N
 		case api.DiscardQueueMissing, api.DiscardRejected, api.RemovalDeadLettered:
-			if sub := m.b.Subscriber(r.Shard); sub != nil && sub.Forward { // an outbox has no attempts, and gives a message up once
+			if m.isOutbox(r.Shard) && !r.Evicted { // an outbox has no attempts, and gives a message up once
 				t.tally().Failed += r.N
 			}
 		}
+	}
+	for _, c := range m.out.FailedTransfers {
+		m.trafficOf(c.Shard).tally().Failed += c.N
 	}
 	for _, c := range m.out.Rewound {
 		m.trafficOf(c.Shard).tally().Rewound += c.N

@@ -84,6 +84,8 @@ func (m *Machine) complete(c *Call, index uint64, r *broker.Result) {
 		m.completeRewind(c, r.Err)
 	case *api.SetShard:
 		m.completeSetShard(c, r)
+	case *api.ChangeFailed:
+		c.finish(failedChanged(r), nil)
 	case *api.ChangeMessage:
 		m.expiry.recheckRewindWindow(s)
 		c.finish(handled(r), nil)

@@ -19,6 +19,8 @@ type shard struct {
 	swept   int64 // when the newest sweep was queued, or found the shard fenced
 	sweep   bool  // a sweep is queued or proposed
 
+	evicting bool // an eviction of failed messages is scheduled or in progress
+
 	changed     bool  // it is in loadChanges.changed
 	changesAt   int64 // time of its earliest timer in loadChanges, unless that is past
 	omittedFrom int64 // when it leaves loadChanges.nonEmpty; 0: not planned

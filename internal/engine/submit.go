@@ -240,10 +240,14 @@ func (m *Machine) toLogCommand(c *Call, s *shard) (logged api.Call, refusal *api
 			call.SkipTransfers = topic.Position.Messages
 		}
 		return call, nil, false
-	case *api.Send, *api.Prepare, *api.Decide, *api.OpenSession, *api.Clear, *api.DropShard, *api.Forget,
+	case *api.Send, *api.Prepare, *api.Decide, *api.OpenSession, *api.Clear, *api.DropShard, *api.ChangeFailed,
 		*api.Discard, *api.ChangeDelay, *api.ChangeMessage, *api.RaiseLevel, *api.Handover, *command.SetClock:
 		return call, nil, false
-	case *api.Delete, *api.Release:
+	case *api.Forget:
+		return m.keepingFailed(&c.req, call), nil, false
+	case *api.Delete:
+		return m.keepingFailed(&c.req, m.inward(c.req)), nil, false
+	case *api.Release:
 		return m.inward(c.req), nil, false
 	case *api.ChangeVisibility:
 		change := m.inward(c.req).(*api.ChangeVisibility)
@@ -366,6 +370,10 @@ func (m *Machine) deadList(c *Call, limit int) {
 		return
 	}
 	number, dead := m.b.DeadHead(c.req.Shard, limit)
+	outbox := m.isOutbox(c.req.Shard)
+	if outbox {
+		dead = inPublishOrder(dead)
+	}
 	to, moved := m.b.DeadQueue(c.req.Shard)
 	r := &Result{Reply: api.Reply{Destination: to, FirstTransfer: number, CompleteBelow: number}, shard: c.req.Shard, deadList: true, displayClock: m.displayClockOf(c.req.Shard)}
 	if m.b.Dead(r.shard) == int64(len(dead)) {
@@ -376,13 +384,13 @@ func (m *Machine) deadList(c *Call, limit int) {
 	for i := range dead {
 		r.positions[i], r.Reply.Messages[i].DequeueCount = dead[i].LaneSeq, dead[i].Count
 	}
-	if sub := m.b.Subscriber(r.shard); sub != nil && sub.Forward && a.DeadLetter.LimitsAge() {
+	if outbox && a.DeadLetter.LimitsAge() {
 		main, _ := m.b.Lane(r.shard, 0)
 		for r.Reply.Overdue < len(dead) && dead[r.Reply.Overdue].Seq < main.Age {
 			r.Reply.Overdue++
 		}
 	}
-	if sub := m.b.Subscriber(r.shard); moved || sub == nil || !sub.Forward || r.Reply.Overdue > 0 { // the other messages of an outbox are ordinary deliveries, not dead letters
+	if moved || !outbox || r.Reply.Overdue > 0 { // the other messages of an outbox are ordinary deliveries, not dead letters
 		r.Reply.Payload = api.Payload(m.deadLetterReasons(r.shard, moved, a.DeadLetter, dead))
 	}
 	c.finish(r, nil)

@@ -222,6 +222,9 @@ func (b *Backend) PeekSubscription(ctx context.Context, t Target, look *api.Peek
 	if refusal := checkSearch(look); refusal != nil {
 		return nil, refusal
 	}
+	if look.State == api.StateFailed && b.SharedLevel() < api.FeatureFailedMessages {
+		return nil, api.ErrUpgradePending
+	}
 	audit := t.caller.Audit.recordCall(&t, look, func(*api.Reply, error) {})
 	defer func() { audit(nil, err) }()
 	shards, err := b.shardsOf(ctx, &t)

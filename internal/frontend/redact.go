@@ -110,6 +110,7 @@ func (g *Guard) redactSubscription(t *Target, s *api.Subscription) *api.Subscrip
 		return nil
 	}
 	s = new(*s)
+	own := s.Account() == t.caller.Principal.Account()
 	switch account := t.caller.Principal.Account(); {
 	case s.Account() == account && t.isForeign():
 		s.Owner, s.Endpoint = account, s.QueueName() // as the subscriber has given it
@@ -134,6 +135,9 @@ func (g *Guard) redactSubscription(t *Target, s *api.Subscription) *api.Subscrip
 	}
 	if s.SNS.UUID != "" && !g.isAllowed(t.caller, Unsubscribe, t.localName, s.Name) {
 		s.SNS.UUID = ""
+	}
+	if name := s.Push.AwaitedDeadLetter; name != "" && (!own || !g.canSeeQueueName(t, name)) {
+		s.Push.AwaitedDeadLetter = ""
 	}
 	s.Push.DeadLetterName = g.nameOrID(t, s.Push.DeadLetterName, s.Push.DeadLetter)
 	return s

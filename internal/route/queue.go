@@ -170,6 +170,7 @@ func (r *Router) CreateQueue(ctx context.Context, owner, name string, settings a
 		r.log.Warn("the queue is created, but its shard could not be opened yet on its replica set", "queue", q.Name, "err", err)
 	}
 	r.notifySources(ctx, owner, r.cfg.Meta.Table().Sources(q.ID)) // see api.AwaitedDeadLetter
+	r.notifySubscriptionsUsing(ctx, r.cfg.Meta.Table(), q.ID)
 	return q.ID, nil
 }
 
@@ -212,16 +213,21 @@ func (r *Router) ForceDeleteQueue(ctx context.Context, owner, name string) error
 		return err
 	}
 	r.notifySources(ctx, owner, sources)
-	for _, old := range before.SubscriptionsUsing(q.ID) {
-		t, s, err := r.findSubscription(ctx, old.Owner, before.TopicByID(old.Topic).Name, old.Name)
+	r.notifySubscriptionsUsing(ctx, before, q.ID)
+	return r.notifyShards(ctx, api.KindDropShard, q)
+}
+
+// notifySubscriptionsUsing is notifySources for the subscriptions that have this dead-letter queue in the table.
+func (r *Router) notifySubscriptionsUsing(ctx context.Context, table Table, dlq api.QueueID) {
+	for _, old := range table.SubscriptionsUsing(dlq) {
+		t, s, err := r.findSubscription(ctx, old.Owner, table.TopicByID(old.Topic).Name, old.Name)
 		if err == nil {
 			err = r.notifySubscription(ctx, api.KindSetShard, t, s)
 		}
 		if err != nil {
-			r.log.Info("a dead-letter queue is deleted, but the shard of a subscription that used it could not be told yet", "subscription", old.Name, "err", err)
+			r.log.Info("a dead-letter queue was deleted or created, but the shard of its subscription could not be told yet", "subscription", old.Name, "err", err)
 		}
 	}
-	return r.notifyShards(ctx, api.KindDropShard, q)
 }
 
 // notifySources tells the shards of queues that their dead-letter queue was deleted or created.

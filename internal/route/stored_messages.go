@@ -22,6 +22,7 @@ type messageCount struct {
 	backlogs map[api.QueueID]backlogCount // without those that are known to be empty
 	messages map[string]int64             // by owner
 	unknown  map[string]int               // by owner: the backlogs on sets that have not answered
+	failed   map[api.QueueID]failedCount  // only the subscriptions that have failed messages
 
 	table         Table
 	made, updated time.Duration // monotonic times at which the first and the latest listing began
@@ -36,8 +37,9 @@ type backlogCount struct {
 
 // keptCount lets StoredMessages update its last count, if the owners have too many queues and subscriptions to ask for all of them.
 type keptCount struct {
-	mu   sync.Mutex
-	last *messageCount
+	mu     sync.Mutex
+	last   *messageCount
+	failed map[string][]failedCount // by owner, as of the last call
 }
 
 // StoredMessages counts the messages in the queues and subscriptions of each owner, including prepared messages. An owner is in
@@ -53,6 +55,7 @@ func (r *Router) StoredMessages(ctx context.Context, owners []string) (messages 
 		current = r.sync(ctx) == nil
 		count = r.countMessages(ctx, r.cfg.Meta.Table(), owners)
 	}
+	r.count.failed = count.failedByOwner()
 	messages, incomplete = make(map[string]int64, len(owners)), make(map[string]bool)
 	for _, owner := range owners {
 		messages[owner], incomplete[owner] = count.messages[owner], !current || count.unknown[owner] > 0
@@ -69,7 +72,7 @@ func (r *Router) countMessages(ctx context.Context, table Table, owners []string
 	now := r.cfg.Clock.Mono()
 	count := &messageCount{
 		owners: owners, backlogs: map[api.QueueID]backlogCount{}, messages: map[string]int64{}, unknown: map[string]int{},
-		table: table, made: now, updated: now,
+		table: table, made: now, updated: now, failed: map[api.QueueID]failedCount{},
 	}
 	room := api.MaxSelectedShards
 	for i := 0; i < len(owners) && room >= 0; i++ {
@@ -167,10 +170,14 @@ func (c *messageCount) record(loads *setLoads, backlogs ...*api.Queue) {
 			one.unknown, c.missedChanges = 1, true
 		}
 		c.set(q.ID, one)
+		if load.FailedMessages > 0 {
+			c.failed[q.ID] = failedCount{q.ID, q.Owner, load.FailedMessages}
+		}
 	}
 }
 
 func (c *messageCount) set(id api.QueueID, one backlogCount) {
+	delete(c.failed, id)
 	if old, ok := c.backlogs[id]; ok {
 		c.messages[old.owner] -= old.messages
 		c.unknown[old.owner] -= old.unknown

@@ -41,7 +41,7 @@ func (r *Router) queueTrial(s *api.Subscription) *api.DeliveryTestResult {
 	}
 	until := "Until then, published messages wait in the subscription."
 	if s.Format.OfSNS() && !s.Push.Paused && !r.cfg.Meta.Table().Sites().Linked() { // see destination.Finder
-		until = "Until then, published messages are dead-lettered, or dropped if the subscription has no dead-letter queue."
+		until = "Until then, published messages are dead-lettered or fail; cmq subscription redrive delivers failed messages."
 	}
 	return &api.DeliveryTestResult{Reason: "no queue", Advice: "The subscription's queue does not exist. Create the queue. " + until}
 }

@@ -53,6 +53,7 @@ var notFilled = []string{
 	"SetUsage.LacksMessages", // an optional JSON member, which releases up to 0.4.0 ignore; TestJSONFormats has it
 	"ShardStatus.Discards", "Receive.NoLock", "ChangeVisibility.DeadLetter", "Receive.DefaultWait", "Send.IgnoreQueueDelay", "Send.Oversized",
 	"SetShard.Reopen", "ShardStatus.Partial",
+	"Forget.Cause", "Transfer.Publications", // TestBytesOfFailedMessages has them
 	"OpenShard.SkipTransfers", "SetShard.SkipTransfers", // only in the log
 	"ListLoads.Specs", // an optional JSON member
 }
@@ -334,6 +335,16 @@ func TestBytesOfMessageChanges(t *testing.T) {
 	golden.Bytes(t, "request to change a message", versionTagged, encodeRequest(api.Level(api.FeatureMessageChanges), 1, api.Request{Shard: 2, Call: change}))
 	pause := &api.SetShard{Version: 3, Attributes: api.ShardAttributes{Paused: true}}
 	golden.Bytes(t, "request to pause a shard", versionTagged, encodeRequest(api.Level(api.FeaturePause), 1, api.Request{Shard: 2, Call: pause}))
+}
+
+func TestBytesOfFailedMessages(t *testing.T) {
+	for name, call := range map[string]api.Call{
+		"request to change failed messages": &api.ChangeFailed{Action: api.DeleteFailed, Spans: []api.Span{{Lane: 3, Seq: 4, N: 5}}, Leave: 6},
+		"request to forget with a cause":    &api.Forget{Number: 3, Cause: "why"},
+		"request to transfer with tags":     &api.Transfer{Bodies: [][]byte{{3}}, Publications: []api.Publication{{Tags: []string{"a"}, RoutingKey: "b"}}},
+	} {
+		golden.Bytes(t, name, versionTagged, encodeRequest(api.Level5, 1, api.Request{Shard: 2, Call: call}))
+	}
 }
 
 func TestBytesOfAReopening(t *testing.T) {

@@ -25,7 +25,7 @@ func (m *machine) checkConservation(index uint64) {
 		case !known || index%conservationEvery == 0:
 			l := m.Counters(id)
 			left := l.Tally.Removed.Sum(func(api.Removal) bool { return true })
-			m.imbalance[id] = l.All.Arrived + l.Tally.Rewound - left - l.Messages()
+			m.imbalance[id] = l.All.Arrived + l.Tally.Rewound - left - l.Messages() - l.FailedMessages
 			if known && m.imbalance[id] != before || l.Tally.Removed[api.DiscardUnexplained] > 0 {
 				w.violation("messages not conserved", "set %d, index %d: shard %d had %d messages at first, then %d arrived, %d were rewound and %v left, and it has %d",
 					m.p.set, index, id, -before, l.All.Arrived, l.Tally.Rewound, l.Tally.Removed, l.Messages())

@@ -243,7 +243,7 @@ func (w *world) maybeFinish() {
 	if w.pair == nil {
 		w.checkTraces()
 	}
-	w.checkErasure(func() { w.phase = finished })
+	w.checkFailedMessages(w.pushes(), func() { w.checkErasure(func() { w.phase = finished }) })
 }
 
 // describeBlockers describes the state that keeps the run from ending, for the text of a violation.

@@ -31,7 +31,8 @@ type pushSubscription struct {
 	topic    *api.Topic
 	sub      *api.Subscription
 	endpoint *endpoint
-	timeout  time.Duration // of one attempt, in the scheduler's time
+	timeout  time.Duration         // of one attempt, in the scheduler's time
+	givenUp  map[api.MsgID]givenUp // see failed.go
 }
 
 // makePushes adds, in some seeds, a topic with two push subscriptions, one of which delivers in order.
@@ -54,6 +55,10 @@ func (w *world) makePushes(add func(name string) *queue) {
 			Retries: 5, NoDelayRetries: 1, MaxDelayRetries: 1, MinDelay: 4 * time.Second, MaxDelay: 20 * time.Second,
 		}
 	}
+	if givesUpEarly(w.cfg.Seed) {
+		shop.Format = api.FormatSNSRaw
+		shop.SNS.Delivery.Retry = api.RetryPolicy{Retries: 1, NoDelayRetries: 1, MinDelay: time.Second, MaxDelay: time.Second}
+	}
 	for _, sub := range []*api.Subscription{shop, bank} {
 		t.push(s, sub, add)
 	}
@@ -64,7 +69,7 @@ func (w *world) deliversLikeSNS() bool {
 	return w.knobs.groups && newStream(w.cfg.Seed, "SNS delivery").chance(40)
 }
 
-// push adds a push subscription. Messages that fail their last attempt go to a dead-letter queue or are dropped.
+// push adds a push subscription. Messages that fail their last attempt go to a dead-letter queue or become failed messages.
 func (t *topic) push(s stream, sub *api.Subscription, add func(name string) *queue) {
 	w := t.w
 	sub.ID, sub.Topic, sub.Protocol = w.metadata.subscribe(t), t.id, api.ProtocolHTTP
@@ -79,6 +84,7 @@ func (t *topic) push(s stream, sub *api.Subscription, add func(name string) *que
 		topic:    &api.Topic{ID: t.id, Name: t.asQueue.name, Set: t.asQueue.set, Filter: api.FilterTags, MsgRetention: pick(s, []time.Duration{time.Hour, time.Hour, 5 * time.Second})},
 		sub:      sub,
 		endpoint: newEndpoint(w, q),
+		givenUp:  make(map[api.MsgID]givenUp),
 		timeout:  pick(s, []time.Duration{15 * time.Second, 15 * time.Second, time.Minute}),
 	}
 	q.attrs = sub.ShardAttributes(q.push.topic)
@@ -97,7 +103,7 @@ func (o *pushSubscription) schedule() *check.Schedule {
 		s.GiveUpAge = o.topic.MsgRetention - min(o.topic.MsgRetention/10, toClusterTime(5*time.Minute))
 	}
 	if o.sub.Format.OfSNS() { // see makePushes for the policy
-		s.MaxAttempts, s.FromAttemptStart, s.MinPause = 6, false, 0
+		s.MaxAttempts, s.FromAttemptStart, s.MinPause = 1+o.sub.SNS.Delivery.Retry.Retries, false, 0
 		for _, seconds := range []time.Duration{0, 4, 12, 20} {
 			s.Pauses = append(s.Pauses, check.Pause{Min: seconds * time.Second / timeScale, Max: seconds * time.Second / timeScale})
 		}
@@ -440,15 +446,20 @@ func (t *pushAttempt) end(o scheduler.Outcome) {
 		scheduler.Delivered: "pushed", scheduler.Retry: "push retries", scheduler.Dead: "pushes given up to a dead-letter queue",
 		scheduler.Dropped: "pushes given up", scheduler.Blocked: "pushes blocked by the configuration",
 	}[v.Disposition])
-	t.write(v.Write)
+	answered := func(*api.Reply, error) {}
+	if v.Disposition == scheduler.Dropped {
+		answered = t.c.noteGivingUp(t.Message)
+	}
+	t.write(v.Write, answered)
 }
 
-func (t *pushAttempt) write(req api.Request) {
+func (t *pushAttempt) write(req api.Request, answered func(*api.Reply, error)) {
 	t.c.ask(req, func(reply *api.Reply, err error) {
+		answered(reply, err)
 		pause, end := t.OnWriteReply(t.c.now(), reply, err)
 		switch {
 		case pause > 0:
-			t.c.pause(pause, func() { t.write(req) })
+			t.c.pause(pause, func() { t.write(req, answered) })
 			return
 		case end.Lost:
 			t.c.w.stats.hit("pushes not written down")

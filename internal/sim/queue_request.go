@@ -288,7 +288,7 @@ func (e *queueRequest) callAllShards(shards []api.Shard, sum *api.Reply) {
 // afterwards.
 func (e *queueRequest) mergeReply(sum, r *api.Reply) *api.Reply {
 	if sum == nil {
-		sum = &api.Reply{Errors: slices.Clone(r.Errors)}
+		sum = &api.Reply{Errors: slices.Clone(r.Errors), Payload: r.Payload}
 	}
 	if e.decided == nil {
 		e.decided = make([]bool, len(r.Errors))

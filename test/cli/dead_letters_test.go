@@ -79,6 +79,34 @@ func failAllAttempts(t *testing.T, c *client.Client) {
 	}
 }
 
+func TestFailedMessagesOfAnAgentsSubscription(t *testing.T) {
+	t.Parallel()
+	server := newHTTPServer(t)
+	c, err := client.New(server, "AKIDa", "b")
+	require.NoError(t, err)
+	defer c.Close()
+	run := func(line string) string { return collapseSpaces(mustRun(t, server, strings.Fields(line)...)) }
+	run("topic create news")
+	run("subscription create news erp --http https://example.com/ --agent plant")
+	agent, ids := c.Agent("plant"), map[string]string{}
+	list, err := agent.Subscriptions(t.Context(), "")
+	require.NoError(t, err)
+	for _, body := range []string{"one", "two", "three", "poison"} {
+		ids[body] = run("topic publish news " + body)
+		got, err := agent.Receive(t.Context(), list.List[0].ID, client.ReceiveOptions{Max: 1, Wait: 10 * time.Second})
+		require.NoError(t, err)
+		require.NoError(t, agent.Finish(t.Context(), list.List[0].ID, got[0].Handle, &client.PushResult{Answer: "status 500"}))
+	}
+	require.Contains(t, run("subscription show news erp"), "failed 4 (to deliver them again")
+	require.Contains(t, run("subscription peek news erp --search poison"), ids["poison"]+" failed: undeliverable")
+	require.Equal(t, "failed messages that would be deleted 4", run("subscription delete-messages news erp --dry-run"))
+	require.Equal(t, "failed messages deleted 1", run("subscription delete-messages news erp --search poison --yes"))
+	requireFailure(t, server, "only 0 of the 1 ids", "subscription", "redrive", "news", "erp", "--id", ids["poison"])
+	run("message release news/erp " + ids["two"])
+	require.Equal(t, "failed messages redriven 2", run("subscription redrive news erp"))
+	require.Equal(t, "one two three", run("subscription peek news erp --state ready --body"))
+}
+
 func TestFailingSubscriptionAndItsDeadLetters(t *testing.T) {
 	t.Parallel()
 	server := newHTTPServer(t)
@@ -95,7 +123,7 @@ func TestFailingSubscriptionAndItsDeadLetters(t *testing.T) {
 
 	mustRun(t, server, "queue", "redrive", "failed", "--from", "news/erp")
 	require.Regexp(t, `news topic-\S+ 1 [0-9.]+ 1$`, collapseSpaces(mustRun(t, server, "topic", "list")))
-	require.Regexp(t, ` 1 [0-9.]+ yes 0$`, collapseSpaces(mustRun(t, server, "subscription", "list", "news")))
+	require.Regexp(t, ` 1 [0-9.]+ yes 0 0$`, collapseSpaces(mustRun(t, server, "subscription", "list", "news")))
 	failAllAttempts(t, c)
 	awaitOutput(t, server, id+" ready", "queue", "peek", "failed")
 	require.Equal(t, 8, strings.Count(mustRun(t, server, "trace", id), " pushing "))

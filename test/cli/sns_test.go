@@ -99,7 +99,7 @@ func TestWarningsAboutTheMissingQueueOfAnSNSSubscription(t *testing.T) {
 	}
 	mustRun(t, server, "queue", "create", "q")
 	for _, text := range append(texts, stderrOf(t, server, "apply", "--prune", "--yes", "-f", fileWith(t, "queues: {}"))) {
-		require.Contains(t, text, "dropped")
+		require.Contains(t, text, "dead-lettered or fail")
 		require.NotContains(t, text, "messages wait")
 	}
 }

@@ -50,3 +50,30 @@ func TestUndeliveredMessageIsDeletedOnTheSubscriptionsPage(t *testing.T) {
 	s.confirm("", path, "change", "delete", "id", id)
 	require.NotContains(t, s.page(path), "poison")
 }
+
+func TestFailedMessagesAreSearchedRedrivenAndDeleted(t *testing.T) {
+	t.Parallel()
+	s, ctx := open(t).signInWithBothKeys(), t.Context()
+	s.postAccepted("topics", "name", "news")
+	topic, agent := s.client.Topic("news"), s.client.Agent("plant")
+	id, err := topic.Subscribe(ctx, "shop", client.Subscription{
+		Protocol: "http", Endpoint: "http://127.0.0.1/", Push: client.PushSettings{Agent: new("plant")},
+	})
+	require.NoError(t, err)
+	for _, body := range []string{"poison", "coupon"} {
+		_, err := topic.Publish(ctx, body, client.PublishOptions{})
+		require.NoError(t, err)
+		got, err := agent.Receive(ctx, id, client.ReceiveOptions{Max: 1, Wait: 10 * time.Second})
+		require.NoError(t, err)
+		require.NoError(t, agent.Finish(ctx, id, got[0].Handle, &client.PushResult{Answer: "status 500"}))
+	}
+	const path = "topic/news/subscription/shop/messages"
+	require.Contains(t, s.page("topic/news/subscription/shop"), path+"?state=failed")
+	require.Contains(t, s.page(path+"?state=failed"), "undeliverable")
+	require.NotContains(t, s.page(path+"?state=failed&search=poison"), "coupon")
+	s.confirm("", path, "failed", "delete", "search", "poison")
+	s.confirm("", path, "failed", "redrive")
+	at, err := s.client.Topic("news").Subscription(ctx, "shop")
+	require.NoError(t, err)
+	require.Equal(t, []int64{0, 1}, []int64{at.FailedMessages, at.MsgCount})
+}

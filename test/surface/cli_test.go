@@ -72,6 +72,8 @@ const commands = `
 0 subscription pause t s
 0 subscription resume t s
 0 subscription clear-tags t s
+0 subscription redrive t s --dry-run
+0 subscription delete-messages t s --yes
 0 subscription delete t s --yes
 0 topic delete t --yes
 0 queue merge q --admin {admin}

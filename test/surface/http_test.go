@@ -130,6 +130,7 @@ GetSubscriptionHistory topicName=tags subscriptionName=full points=1
 TestSubscription topicName=tags subscriptionName=full
 PeekSubscriptionMessage topicName=tags subscriptionName=full
 SetSubscriptionMessageState topicName=tags subscriptionName=full msgId=U state=deadLettered
+SetSubscriptionMessageState topicName=tags subscriptionName=full failedMessages=count state=ready
 TestFilterPolicy filterPolicy={"a":[1]} msgAttributes={"a":2}
 TestFilterPolicy filterPolicy={"a":[1]} filterPolicyScope=MessageBody msgBody={"a":1}
 ListSubscriptionByAgent agent=plant instance=7

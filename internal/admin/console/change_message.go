@@ -17,7 +17,7 @@ var messageChanges = map[string]api.Change{
 
 // CanChange reports whether the cluster can change a message in this state by its id.
 func (v *pageRequest) CanChange(state api.State) bool {
-	return state.Remains() && v.config.Backend.SharedLevel() >= api.FeatureMessageChanges
+	return (state.Remains() || state == api.StateFailed) && v.config.Backend.SharedLevel() >= api.FeatureMessageChanges
 }
 
 // changeQueueMessage handles the forms of a message's page.
@@ -88,6 +88,8 @@ func (v *pageRequest) reschedule(q *queueHead) error {
 type undeliveredPage struct {
 	Name, Subscription string // Name is TOPIC/SUBSCRIPTION
 	Messages           []peekedMessage
+	State              api.State
+	Search             string
 	Next               string // the position of the next page; empty on the last page
 }
 
@@ -95,9 +97,11 @@ func (v *pageRequest) undelivered(t *topicHead) error {
 	data := &undeliveredPage{Subscription: v.r.PathValue("subscription")}
 	data.Name = t.Name + "/" + data.Subscription
 	look := &api.Peek{State: api.StateAll, Max: v.config.Limits.BatchEntries}
-	if v.formValue("state") == string(api.StateLocked) {
-		look.State = api.StateLocked
+	if state := api.State(v.formValue("state")); state == api.StateLocked || state == api.StateFailed {
+		look.State = state
 	}
+	data.State, data.Search = look.State, v.formValue("search")
+	look.Word = []byte(data.Search)
 	if v.r.Method == http.MethodGet { // the position of a form is that of its message
 		look.From, _ = v.position()
 	}
@@ -121,5 +125,8 @@ func (v *pageRequest) undelivered(t *topicHead) error {
 }
 
 func (v *pageRequest) changeUndelivered(t *topicHead) error {
+	if all := v.formValue("failed"); all == "redrive" || all == "delete" {
+		return v.changeFailed(t.Name, v.r.PathValue("subscription"), all == "delete")
+	}
 	return v.changeMessage(frontend.SetSubscriptionMessageState, t.Name+"/"+v.r.PathValue("subscription"), v.formValue("id"))
 }

@@ -160,7 +160,7 @@ func IgnoredFilterWarning(by client.Filter, s *client.Subscription, dashes strin
 // MissingQueueEffect says what happens to the messages of a subscription with this format while its queue does not exist.
 func MissingQueueEffect(format string) string {
 	if api.Format(format).OfSNS() {
-		return "the subscription has a format of SNS, so its messages are dead-lettered or dropped, unless it is paused or the cluster has two sites"
+		return "the subscription has a format of SNS, so its messages are dead-lettered or fail, unless it is paused or the cluster has two sites"
 	}
 	return "messages wait until that queue exists, or until the topic's retention ends"
 }

@@ -50,6 +50,8 @@ type Broker struct {
 	candidates []subscription // scratch buffer
 	filtered   []Counted      // scratch buffer
 	unparsed   []api.ShardID  // added subscriptions whose filter policies may not be parsed yet; not replicated
+
+	changedFailed api.RemovalCounts // the messages of the last ChangeFailed, by their reasons; not replicated
 }
 
 // New returns the empty state of a set.

@@ -44,6 +44,8 @@ func (m *groupModel) changeMessage() {
 		return
 	}
 	switch {
+	case call.Change == api.ChangeRelease && x.state == api.StateFailed:
+		x.state = api.StateReady
 	case call.Change == api.ChangeRelease:
 		x.pauseAt = m.now
 		m.passTime()

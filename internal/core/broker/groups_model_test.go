@@ -50,6 +50,7 @@ var groupSteps = []groupStep{
 	{"forget", (*groupModel).forget}, {"expire", (*groupModel).expire}, {"rewind", (*groupModel).rewind},
 	{"discard", (*groupModel).discard}, {"set", (*groupModel).set}, {"receive at", (*groupModel).receiveAt},
 	{"regroup", (*groupModel).regroup}, {"change delay", (*groupModel).changeDelay},
+	{"fail", (*groupModel).fail}, {"fail", (*groupModel).fail}, {"change failed", (*groupModel).changeFailed},
 	{"change message", (*groupModel).changeMessage}, {"change message", (*groupModel).changeMessage}, {"pause", (*groupModel).pause},
 }
 
@@ -407,7 +408,7 @@ func (m *groupModel) deleted(x *groupMessage) {
 
 // receiveAt locks a message by its position, and releases it. Only a ready message is delivered.
 func (m *groupModel) receiveAt() {
-	x := m.pickDue(api.StateReady, api.StateLocked, api.StateDead, api.StateDeleted)
+	x := m.pickDue(api.StateReady, api.StateLocked, api.StateDead, api.StateDeleted, api.StateFailed)
 	if x == nil {
 		return
 	}
@@ -446,7 +447,7 @@ func (m *groupModel) pickDue(states ...api.State) *groupMessage {
 }
 
 func (m *groupModel) expire() {
-	last := m.pickDue(api.StateReady, api.StateLocked, api.StateDead, api.StateDeleted)
+	last := m.pickDue(api.StateReady, api.StateLocked, api.StateDead, api.StateDeleted, api.StateFailed)
 	if last == nil {
 		return
 	}
@@ -528,7 +529,7 @@ func (m *groupModel) checkQueries() {
 // checkStored checks that the shard keeps exactly the messages on disk that are not gone, and that a frozen copy has its state.
 func (m *groupModel) checkStored() {
 	var want, got []command.LaneSeq
-	for _, x := range m.in(api.StateReady, api.StateLocked, api.StateDead, api.StateDeleted) {
+	for _, x := range m.in(api.StateReady, api.StateLocked, api.StateDead, api.StateDeleted, api.StateFailed) {
 		want = append(want, x.at)
 	}
 	slices.SortFunc(want, func(a, b command.LaneSeq) int { return cmp.Or(cmp.Compare(a.Lane, b.Lane), cmp.Compare(a.Seq, b.Seq)) })

@@ -186,7 +186,7 @@ func (h *history) op() command.Op {
 		h.send, h.send, h.send, h.receive, h.receive, h.receive, h.receive, h.delete, h.delete, h.delete, h.release, h.rewind, h.clear, h.expire, h.expire,
 		h.open, h.set, h.drop, h.transfer, h.transfer, h.forget, h.change, h.giveUp, h.prepare, h.prepare, h.decide, h.ask, h.openSession,
 		h.publish, h.publish, h.publish, h.move, h.move, h.spread, h.spread, h.raise, h.setClock, h.weigh, h.fold, h.fold,
-		h.startJob, h.steerJob, h.pick, h.pick, h.pick, h.takeBack,
+		h.startJob, h.steerJob, h.pick, h.pick, h.pick, h.takeBack, h.fail, h.fail, h.fail, h.changeFailed, h.changeFailed,
 		h.sendWithDelays, h.receiveWithOptions, h.receiveWithOptions, h.deleteByReceipt, h.deleteByReceipt, h.changeByReceipt,
 	}).Draw(h.T, "kind")
 	op.Call = draw(&op)
@@ -605,7 +605,7 @@ func (h *history) comparePrepared(asked *Broker, id api.ShardID, s *modelShard, 
 
 // comparePeek pages through the messages in a random state from a random position, a few runs at a time.
 func (h *history) comparePeek(asked *Broker, id api.ShardID, s *modelShard, now int64) {
-	state := rapid.SampledFrom([]api.State{api.StateReady, api.StateLocked, api.StateDelayed, api.StateDead, api.StateDeleted, api.StatePrepared, api.StateAll}).Draw(h.T, "state")
+	state := rapid.SampledFrom([]api.State{api.StateReady, api.StateLocked, api.StateDelayed, api.StateDead, api.StateDeleted, api.StatePrepared, api.StateFailed, api.StateAll}).Draw(h.T, "state")
 	back := rapid.Bool().Draw(h.T, "back")
 	want := s.look(now, state, back)
 	var from *command.LaneSeq

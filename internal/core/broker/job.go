@@ -37,5 +37,8 @@ func changeMessage(s *shard, c *api.ChangeMessage) *api.Error {
 	if !api.WellFormed(c) {
 		return api.ErrParameters
 	}
+	if s.IsFailed(command.LaneSeq(c.At)) {
+		return changeFailedMessage(s, c)
+	}
 	return s.ChangeMessage(c)
 }

@@ -178,7 +178,7 @@ func (b *Broker) countRequest(s *shard, call api.Call, r *Result) {
 		if done > 0 {
 			r.Estimate = m.LastDelivered
 		}
-	case *api.Delete, *api.ChangeVisibility, *api.DeadLetterNow, *api.Decide:
+	case *api.Delete, *api.ChangeVisibility, *api.DeadLetterNow, *api.Decide, *command.Fail:
 		for _, err := range r.Errors {
 			if err == nil {
 				done++

@@ -30,8 +30,8 @@ func (m *model) conditions() map[location]condition {
 				all[at] = condition{state: fresh}
 			case locked:
 				all[at] = condition{locked, msg.deadline}
-			case dead:
-				all[at] = condition{state: dead}
+			case dead, failed:
+				all[at] = condition{state: msg.state}
 			}
 		}
 		for _, half := range s.prepared {
@@ -57,6 +57,8 @@ func (h *history) compareEvents(all map[location]condition) {
 				all[at] = condition{locked, e.Until}
 			case event.Forwarded, event.Exhausted, event.Outdated, event.GivenUp, event.Picked:
 				all[at] = condition{state: dead}
+			case event.Failed:
+				all[at] = condition{state: failed}
 			case event.Deleted, event.Discarded, event.Folded, event.RolledBack, event.Left, event.Expired:
 				delete(all, at)
 			default:

@@ -6,6 +6,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/command"
 )
 
 // meter adds an operation's messages and requests to the totals, which include shards that no longer exist.
@@ -43,7 +44,7 @@ func (m *model) meter(call api.Call, r *Result, placed []Placed) {
 		add(r.Shard, api.Counts{Requests: 1, In: uint64(r.N)})
 	case *api.Receive:
 		add(r.Shard, api.Counts{Requests: min(maxCount, uint64(len(r.Deliveries))), Out: uint64(len(r.Deliveries))})
-	case *api.ChangeVisibility, *api.DeadLetterNow, *api.Decide:
+	case *api.ChangeVisibility, *api.DeadLetterNow, *api.Decide, *command.Fail:
 		add(r.Shard, api.Counts{Requests: min(1, done)})
 	case *api.Delete:
 		add(r.Shard, api.Counts{Requests: min(maxCount, done), Deleted: done})

@@ -20,6 +20,7 @@ const (
 	returned              // received, lock ended
 	dead                  // on the way to the dead-letter queue
 	deleted               // can be rewound
+	failed                // given up by its subscription, and kept
 	purged
 )
 
@@ -35,6 +36,7 @@ type message struct {
 	to       api.QueueID // of a dead one: a job moves it there
 	given    bool        // the consumer gave it up, with a reason
 	why      string
+	reason   api.Removal // of a failed one
 }
 
 // modelLane holds the watermarks and the tail of a lane.
@@ -270,6 +272,10 @@ func (s *modelShard) apply(now int64, call api.Call, first uint16, r Result) (Re
 		if c.Version > s.version {
 			s.set(c)
 		}
+	case *command.Fail:
+		s.fail(c, &r)
+	case *api.ChangeFailed:
+		s.changeFailed(c, &r)
 	case *api.Forget:
 		s.each(func(m *message) {
 			if m.state == dead && m.number < c.Number {
@@ -625,6 +631,8 @@ func (s *modelShard) look(now int64, of api.State, back bool) (list []ViewRun) {
 		case dead:
 			p.State, p.Count, p.First, p.To = api.StateDead, m.count, m.first, m.to
 			p.GivenUp, p.Why = m.given, m.why
+		case failed:
+			p.State, p.Failure = api.StateFailed, m.reason
 		case deleted:
 			p.State = api.StateDeleted
 		case fresh:
@@ -702,8 +710,14 @@ func (s *modelShard) extent(lane int64) (oldest, needed uint64) {
 			oldest = min(oldest, m.seq)
 		}
 	})
+	needed = oldest
+	s.each(func(m *message) {
+		if m.lane == lane && m.state == failed {
+			needed = min(needed, m.seq)
+		}
+	})
 	if s.a.Rewind > 0 {
-		return oldest, min(oldest, s.lanes[lane].floor)
+		return oldest, min(needed, s.lanes[lane].floor)
 	}
-	return oldest, oldest
+	return oldest, needed
 }

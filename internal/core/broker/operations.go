@@ -46,6 +46,10 @@ func (b *Broker) change(s *shard, batch *command.Batch, op *command.Op, r *Resul
 		r.Err = b.changeDelay(s, op, c, out)
 	case *api.ChangeMessage:
 		r.Err = changeMessage(s, c)
+	case *command.Fail:
+		b.fail(s, op, c, r, out)
+	case *api.ChangeFailed:
+		b.changeFailed(s, c, r)
 	case *api.Discard:
 		b.discard(s, op.Shard, c, r, out)
 	case *api.OpenSession:

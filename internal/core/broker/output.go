@@ -2,6 +2,7 @@ package broker
 
 import (
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/command"
 	"github.com/opencmq/cmq/internal/core/event"
 	"github.com/opencmq/cmq/internal/core/meter"
 	"github.com/opencmq/cmq/internal/core/queue"
@@ -30,6 +31,8 @@ type Result struct {
 	Queries    []api.Query    // RecordQueries: the queries that were due
 	Number     uint64         // Transfer: next expected number; Move: first number not moved; OpenSession: the epoch; Raise: the level in force
 	Numbers    []uint64       // Spread: the next expected number for each share
+
+	Next *command.LaneSeq // ChangeFailed: where to continue after its N messages; nil at the end
 
 	Shipped       api.ShardID // the placement unit whose copy or mirror must also apply the operation; 0: none
 	ShippedShares []int       // Spread: indexes of the shares that copies or mirrors must also apply
@@ -80,6 +83,8 @@ type Output struct {
 	// messages that a subscription's filter did not accept.
 	Removed           []Removed
 	Rewound, Filtered []Counted
+	// FailedTransfers lists the messages of outboxes that became failed messages.
+	FailedTransfers []Counted
 	// Shrunk is set if messages left a queue or subscription. Unlike Removed, it includes copies and mirrors.
 	Shrunk bool
 
@@ -103,6 +108,7 @@ func (o *Output) reset() {
 	o.Touched, o.Cleared, o.Dropped = o.Touched[:0], o.Cleared[:0], o.Dropped[:0]
 	o.Departed, o.Arrived, o.Sealed, o.Diverged = o.Departed[:0], o.Arrived[:0], o.Sealed[:0], o.Diverged[:0]
 	o.Removed, o.Rewound, o.Filtered = o.Removed[:0], o.Rewound[:0], o.Filtered[:0]
+	o.FailedTransfers = o.FailedTransfers[:0]
 	o.Mirrors, o.Pushes, o.stored = o.Mirrors[:0], o.Pushes[:0], o.stored[:0]
 	o.deliveries, o.errors, o.queries, o.numbers = o.deliveries[:0], o.errors[:0], o.queries[:0], o.numbers[:0]
 }

@@ -20,6 +20,7 @@ type Removed struct {
 	N     int64
 
 	Prepared int64 // how many of the N messages were not committed yet
+	Evicted  bool  // they were failed messages, and How is their reason
 }
 
 // Counted says that something happened to N messages of a shard that this set serves.
@@ -45,8 +46,10 @@ func (b *Broker) account(id api.ShardID, s *shard, expected, held int64, out *Ou
 	case left == 0 || !b.isCounted(id):
 	case left < 0:
 		out.Rewound = append(out.Rewound, Counted{id, -left})
+	case b.evicts():
+		b.recordEviction(id, s, out)
 	default:
-		b.recordRemoval(s, Removed{id, removalBy(b.call, b.caller, s), left, prepared}, out)
+		b.recordRemoval(s, Removed{Shard: id, How: removalBy(b.call, b.caller, s), N: left, Prepared: prepared}, out)
 	}
 }
 
@@ -65,7 +68,9 @@ func removalBy(call api.Call, by api.Caller, s *shard) api.Removal {
 	if given, ok := by.Removal(); ok {
 		return given
 	}
-	switch call.(type) {
+	switch c := call.(type) {
+	case *command.Fail:
+		return c.Reason
 	case *api.Delete:
 		if by.Related() != 0 { // a resend
 			return api.RemovalMoved
@@ -86,7 +91,7 @@ func removalBy(call api.Call, by api.Caller, s *shard) api.Removal {
 		return api.DiscardExpired
 	case *api.Clear:
 		return api.DiscardPurged
-	case *command.Pick, *api.Discard, *api.ChangeDelay, *api.ChangeMessage:
+	case *command.Pick, *api.Discard, *api.ChangeDelay, *api.ChangeMessage, *api.ChangeFailed:
 		if by.Related() != 0 {
 			return api.RemovalMoved
 		}
@@ -118,7 +123,7 @@ func (b *Broker) discardAll(id api.ShardID, s *shard, out *Output) {
 	if n == 0 || !s.ownership.serves() || !b.isCounted(id) {
 		return
 	}
-	out.Removed = append(out.Removed, Removed{id, api.DiscardOwnerDeleted, n, s.PreparedCount()})
+	out.Removed = append(out.Removed, Removed{Shard: id, How: api.DiscardOwnerDeleted, N: n, Prepared: s.PreparedCount()})
 	events := b.eventsOf(id, b.caller.WithRemoval(api.DiscardOwnerDeleted), out)
 	if events != nil && b.level >= api.FeatureDiscardCountsInSet {
 		events.Epoch = s.ownership.eventEpoch() // the broker may have forgotten the ownership already

@@ -111,6 +111,11 @@ func TestBytesOfChangeMessage(t *testing.T) {
 	golden.Bytes(t, fmt.Sprintf("batch with an operation of kind %d", op.Number()), version+api.FeatureMessageChanges, b.Finish(33))
 }
 
+func TestBytesOfFailedMessages(t *testing.T) {
+	batch := encodeAt(api.Level5, append(failedOps(), Op{Shard: 1, Call: &api.Forget{Number: 2, Cause: "why"}})...)
+	golden.Bytes(t, "batch with operations on failed messages", version+api.FeatureFailedMessages, batch)
+}
+
 func TestBytesOfTagsForMessageChanges(t *testing.T) {
 	batch := encodeAt(api.Level4,
 		Op{Shard: 1, Call: &api.ChangeVisibility{Handles: []api.Handle{2}, UntilRetry: true}},

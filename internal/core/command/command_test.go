@@ -95,6 +95,13 @@ func sqsOps() []Op {
 
 func wallOffsetOp() Op { return Op{Call: &SetWallOffset{Offset: -4001}} }
 
+func failedOps() []Op {
+	return []Op{
+		{Shard: 47, Call: &Fail{Handles: []api.Handle{62}, Number: 63, Reason: api.DiscardRejected, Cause: "why"}},
+		{Shard: 47, Call: &api.ChangeFailed{Action: api.EvictFailed, Spans: []api.Span{{Lane: 64, Seq: 65, N: 66}}, From: api.ShardPosition{Lane: 67, Seq: 68}, Leave: 69}},
+	}
+}
+
 func changeMessageOp() Op {
 	return Op{Shard: 47, Call: &api.ChangeMessage{At: api.ShardPosition{Lane: 59, Seq: 60}, Change: api.ChangeMove, Force: true, To: 61, Reason: "why"}}
 }
@@ -137,7 +144,7 @@ func TestSubscriberRoundTripsItsOptionalFields(t *testing.T) {
 }
 
 func TestBatchRoundTripsEveryOperation(t *testing.T) {
-	ops := slices.Concat(everyOp(), joinedOps(), sqsOps(), []Op{wallOffsetOp(), discardsOp(), changeDelayOp(), changeMessageOp()})
+	ops := slices.Concat(everyOp(), joinedOps(), sqsOps(), []Op{wallOffsetOp(), discardsOp(), changeDelayOp(), changeMessageOp()}, failedOps())
 	if len(ops) != len(kinds)-1 {
 		t.Fatalf("%d operations for %d kinds", len(ops), len(kinds)-1)
 	}

@@ -82,6 +82,8 @@ func (op *Op) fields(f *codec.Form) {
 		c.fields(f)
 	case *SetDiscards:
 		c.fields(f)
+	case *Fail:
+		c.fields(f)
 	case *TakeOver:
 		codec.Uint(f, &c.Sum)
 	case *api.RaiseLevel:
@@ -188,11 +190,9 @@ func callFields(f *codec.Form, call api.Call, op *Op) {
 		f.Bytes(&c.Batches)
 	case *api.Discard:
 		codec.Uint(f, &c.To)
-		for i := range codec.List(f, &c.Spans, 3) {
-			codec.Int(f, &c.Spans[i].Lane)
-			codec.Uint(f, &c.Spans[i].Seq)
-			codec.Uint(f, &c.Spans[i].N)
-		}
+		spans(f, &c.Spans)
+	case *api.ChangeFailed:
+		changeFailed(f, c)
 	case *api.ChangeDelay:
 		changeDelay(f, c, op)
 	case *api.ChangeMessage:

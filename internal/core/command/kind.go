@@ -66,6 +66,8 @@ var kinds = [...]kind{
 	49: {"set discards", func() api.Call { return new(SetDiscards) }},
 	50: {"change delay", api.KindChangeDelay.New},
 	51: {"change message", api.KindChangeMessage.New},
+	52: {"fail", func() api.Call { return new(Fail) }},
+	53: {"change failed", api.KindChangeFailed.New},
 }
 
 // numbers maps an api.Kind to its number in the log, ignoring the variants.
@@ -99,6 +101,7 @@ const (
 	kindMirrorHeader
 	kindSetWallOffset
 	kindSetDiscards
+	kindFail
 )
 
 // Kind implements api.Call.

@@ -195,6 +195,9 @@ func propertiesOf(call api.Call, i int) (p Properties) {
 		if len(c.Sources) > 0 {
 			p.Source = &c.Sources[i]
 		}
+		if i < len(c.Publications) && !c.Publications[i].IsEmpty() {
+			p.Publication = &c.Publications[i]
+		}
 	}
 	return p
 }

@@ -28,7 +28,7 @@ const (
 	LockEnded   // Until: when the lock ended
 	Released
 	Deleted
-	Discarded // deleted by a job
+	Discarded // deleted by a job; with Count as for Failed, a failed message was evicted
 	Exhausted // Other: dead, because it was received too often
 	Outdated  // Other: dead, because it is too old
 	GivenUp   // Other, Text: dead, because its consumer gave it up
@@ -43,6 +43,9 @@ const (
 
 	Requeued    // ID; Until if delayed: a delayed message got a new position, because it joined its group or got another delay
 	Rescheduled // Until: a delayed message got another delay, and kept its position
+
+	Failed   // Count, Text: its subscription gave it up, and keeps it; Count is the reason, an api.Removal
+	Redriven // a failed message is delivered again
 
 	KindEnd // one more than the last kind
 )

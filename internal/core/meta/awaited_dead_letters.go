@@ -9,7 +9,7 @@ import (
 	"github.com/opencmq/cmq/internal/core/meta/sortedmap"
 )
 
-// This file has the rules of api.AwaitedDeadLetter.
+// This file has the rules of api.AwaitedDeadLetter and api.PushAttributes.AwaitedDeadLetter.
 
 // sourcesKey returns the key under which tables.sources lists q, or 0 if it does not.
 func sourcesKey(q *api.Queue) api.QueueID {
@@ -17,6 +17,14 @@ func sourcesKey(q *api.Queue) api.QueueID {
 		return awaitedKey(q.Owner, name)
 	}
 	return q.Attributes.DeadLetter.Queue
+}
+
+// usersKey is sourcesKey for a subscription and tables.deadLetterUsers.
+func usersKey(sub *api.Subscription) api.QueueID {
+	if name := sub.Push.AwaitedDeadLetter; name != "" {
+		return awaitedKey(sub.Account(), name)
+	}
+	return sub.Push.DeadLetter
 }
 
 // awaitedKey returns the key in tables.sources for a dead-letter queue that does not exist. No queue has an id with the highest bit.
@@ -53,7 +61,7 @@ func (s *State) resolveAwaited(q *api.Queue, settings *api.QueueSettings) (api.Q
 	return target.ID, nil
 }
 
-// bindAwaiting makes a new queue the dead-letter queue of the queues that await it, if a client could do so.
+// bindAwaiting makes a new queue the dead-letter queue of the queues and subscriptions that await it, if a client could do so.
 func (s *State) bindAwaiting(created *api.Queue) {
 	ids, _ := sortedmap.Get(s.sources, awaitedKey(created.Owner, created.Name))
 	for _, id := range ids {
@@ -68,6 +76,13 @@ func (s *State) bindAwaiting(created *api.Queue) {
 		})
 		if err == nil {
 			s.update(source, a)
+		}
+	}
+	for _, old := range valuesByKey(s.deadLetterUsers, awaitedKey(created.Owner, created.Name), s.subscriptions) {
+		topic, _ := sortedmap.Get(s.topics, old.Topic)
+		sub, err := s.changeSubscription(topic, old, &api.SubscriptionSettings{DeadLetter: &old.Push.AwaitedDeadLetter})
+		if err == nil {
+			s.replaceSubscription(topic, old, sub)
 		}
 	}
 }

@@ -362,6 +362,9 @@ func (c *DeleteQueue) execute(s *State) Result {
 	for _, old := range valuesByKey(s.deadLetterUsers, q.ID, s.subscriptions) {
 		sub := new(*old)
 		sub.Push.DeadLetter = 0
+		if s.SharedLevel() >= api.FeatureAwaitingSubscriptions {
+			sub.Push.AwaitedDeadLetter = q.Name
+		}
 		topic, _ := sortedmap.Get(s.topics, sub.Topic)
 		s.replaceSubscription(topic, old, sub)
 	}

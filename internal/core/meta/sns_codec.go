@@ -21,7 +21,11 @@ func snsTopic(f *form, t *api.Topic) {
 
 func snsSubscription(f *form, s *api.Subscription) {
 	filterPolicyText(f, &s.Policy.Text)
-	f.Bool(&s.Policy.OnBody)
+	awaits := s.Push.AwaitedDeadLetter != ""
+	f.BoolWithFlag(&s.Policy.OnBody, &awaits)
+	if awaits {
+		text(f, &s.Push.AwaitedDeadLetter)
+	}
 	snsIdentity(f, &s.SNS.SNSIdentity)
 	confirmation(f, &s.SNS.Confirmation)
 	deliveryPolicy(f, &s.SNS.Delivery)

@@ -45,16 +45,16 @@ func (t *tables) removeSubscription(sub *api.Subscription) {
 	t.countFilterPolicy(sub, -1)
 }
 
-// addDeadLetterUser indexes the subscription under its dead-letter queue, if it has one.
+// addDeadLetterUser indexes the subscription under its dead-letter queue, if it has or awaits one.
 func (t *tables) addDeadLetterUser(sub *api.Subscription) {
-	if dlq := sub.Push.DeadLetter; dlq != 0 {
+	if dlq := usersKey(sub); dlq != 0 {
 		addID(t, t.deadLetterUsers, dlq, sub.ID)
 	}
 }
 
 // dropDeadLetterUser undoes addDeadLetterUser.
 func (t *tables) dropDeadLetterUser(sub *api.Subscription) {
-	removeID(t.deadLetterUsers, sub.Push.DeadLetter, sub.ID)
+	removeID(t.deadLetterUsers, usersKey(sub), sub.ID)
 }
 
 func (t *tables) findSubscription(topic api.TopicID, name string) *api.Subscription {
@@ -205,7 +205,7 @@ func (s *State) replaceSubscription(topic *api.Topic, old, sub *api.Subscription
 	sub.Modified = s.nowTime()
 	sortedmap.Set(s.subscriptions, sub.ID, sub)
 	s.classifySubscription(sub)
-	if old.Push.DeadLetter != sub.Push.DeadLetter {
+	if usersKey(old) != usersKey(sub) {
 		s.dropDeadLetterUser(old)
 		s.addDeadLetterUser(sub)
 	}

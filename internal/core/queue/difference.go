@@ -75,6 +75,7 @@ type laneState struct {
 	id      int64
 	all     spans
 	dead    spans
+	failed  spans
 	handled []handled // by position
 }
 
@@ -95,7 +96,7 @@ func (s *Shard) undeleted() (lanes []laneState) {
 		for n < len(list) && list[n].lane <= l.id {
 			n++
 		}
-		state := laneState{id: l.id, handled: list[:n]}
+		state := laneState{id: l.id, handled: list[:n], failed: newSpans(s.failed.spansOf(l.id, nil))}
 		var all, dead []span
 		for _, h := range state.handled {
 			all = append(all, span{h.seq, h.seq + h.n})
@@ -103,7 +104,7 @@ func (s *Shard) undeleted() (lanes []laneState) {
 				dead = append(dead, span{h.seq, h.seq + h.n})
 			}
 		}
-		state.all, state.dead = union(newSpans(all), newSpans([]span{{l.cursor, l.tail}}).minus(l.skip())), newSpans(dead)
+		state.all, state.dead = union(newSpans(all), state.failed, newSpans([]span{{l.cursor, l.tail}}).minus(l.skip())), newSpans(dead)
 		list = list[n:]
 		if state.all.n > 0 {
 			lanes = append(lanes, state)
@@ -154,7 +155,8 @@ func (l *laneState) deliveredSince(base *laneState, counter uint64) spans {
 			}
 		}
 	}
-	return newSpans(delivered).minus(newSpans(alike))
+	givenUp := l.failed.minus(base.failed).minus(base.dead) // an outbox gives messages up without a delivery
+	return union(newSpans(delivered).minus(newSpans(alike)), givenUp)
 }
 
 // preparedNotIn lists the prepared messages that the other shard does not have.

@@ -18,7 +18,7 @@ func (s *Shard) Weight() int {
 	if s.returned.tree != nil {
 		n += sorted.AsTree(s.returned.tree).Len()
 	}
-	return n
+	return n + s.failed.weight()
 }
 
 // Freeze returns a read-only copy of the shard for a snapshot: another goroutine may call AppendSnapshot on it while the shard keeps
@@ -29,7 +29,7 @@ func (s *Shard) Freeze() Shard {
 		ordinal: s.ordinal, attributes: s.attributes, counter: s.counter, sent: s.sent, now: s.now, main: s.main,
 		delayed: s.delayed.copy(), flights: s.flights.copy(), returned: s.returned, prepared: s.prepared.freeze(),
 		sessions: s.sessions.freeze(), kept: s.kept.copy(), epochBase: s.epochBase,
-		groups: s.groups.copy(), dedupIDs: s.dedupIDs.copy(), attempts: s.attempts.copy(),
+		groups: s.groups.copy(), dedupIDs: s.dedupIDs.copy(), attempts: s.attempts.copy(), failed: s.failed.copy(),
 	}
 	if s.job != nil {
 		job := *s.job

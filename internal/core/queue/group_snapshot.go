@@ -154,7 +154,9 @@ func readGroupDelays(r *codec.Reader, tail uint64) (list []groupDelay) {
 func (s *Shard) adoptGroup(g group) {
 	_, complete := g.pack()
 	counts := s.countGroup(&g)
-	if complete && (s.rewindEnabled() || g.floor == g.cursor) && counts.pending+counts.deleted > 0 && (counts.available > 0) == (g.turn != 0) {
+	firstFailed := s.failed.first(g.id)
+	hasMessages := counts.pending+counts.deleted > 0 || firstFailed != noFailed
+	if complete && (s.rewindEnabled() || g.floor == min(g.cursor, firstFailed)) && hasMessages && (counts.available > 0) == (g.turn != 0) {
 		s.groups.total.replace(groupCounts{}, counts)
 		return
 	}

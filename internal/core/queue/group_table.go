@@ -8,7 +8,7 @@ import (
 	"github.com/opencmq/cmq/internal/core/sorted"
 )
 
-// groupRecord is the compact form of a group that has only pending and rewindable messages. Its lane's low and age watermarks
+// groupRecord is the compact form of a group that has only pending, failed and rewindable messages. Its lane's low and age watermarks
 // equal floor.
 type groupRecord struct {
 	lane                int64

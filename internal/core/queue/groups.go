@@ -244,11 +244,12 @@ func (s *Shard) settleMarked() {
 func (s *Shard) settleGroup(g *group) {
 	gs := s.groups
 	g.marked, g.spared = false, s.FIFO() && s.beginsExhausted(g)
+	firstFailed := s.failed.first(g.id)
 	if g.live == 0 { // no message below floor is left, so the other watermarks can follow it
 		if !s.rewindEnabled() {
-			s.raiseFloor(&g.lane, g.cursor)
+			s.raiseFloor(&g.lane, min(g.cursor, firstFailed))
 		}
-		g.low, g.age = g.floor, max(g.age, g.floor)
+		g.low, g.age = min(g.floor, firstFailed), max(g.age, g.floor)
 	}
 	counts := s.countGroup(g)
 	gs.total.replace(g.counted, counts)
@@ -256,7 +257,7 @@ func (s *Shard) settleGroup(g *group) {
 	s.updateTimer(g)
 	s.updateRank(g)
 	switch r, complete := g.pack(); {
-	case g.live == 0 && counts.pending+counts.deleted == 0:
+	case g.live == 0 && counts.pending+counts.deleted == 0 && firstFailed == noFailed:
 		sorted.AsMap(&gs.open).Delete(g.id)
 		gs.table.delete(g.id)
 		gs.index.remove(&r)

@@ -7,7 +7,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 )
 
-// Live visits the positions whose messages may still be needed: those that can be delivered, moved to the dead-letter queue or
+// Live visits the positions whose messages may still be needed: those that can be delivered, redriven, moved to the dead-letter queue or
 // restored by a rewind. It visits maximal spans [lo, hi), by lane and ascending within a lane, until yield returns
 // false. Any other position is gone for good. Prepared messages have no positions; EachPrepared visits them.
 //
@@ -36,7 +36,7 @@ func (s *Shard) liveOf(l *lane, listed []run) spans {
 	for _, r := range listed {
 		list = append(list, span{r.seq, r.seq + r.n})
 	}
-	used := newSpans(list)
+	used := newSpans(s.failed.spansOf(l.id, list))
 	if s.rewindEnabled() {
 		return union(used, newSpans([]span{{l.floor, l.tail}}).minus(l.purged()))
 	}
@@ -77,7 +77,7 @@ func (s *Shard) Numbers() [16]uint64 {
 	opened, uses := s.sessions.numbers()
 	return [...]uint64{
 		l.low, l.floor, l.age, l.cursor, l.tail, l.skip().n + l.purged().n<<32, s.sent, s.counter,
-		uint64(s.flights.len()), s.returned.n, s.dead.len() + s.dead.number()<<32, s.pending() - l.pending(),
+		uint64(s.flights.len()), s.returned.n + s.failed.len()<<32, s.dead.len() + s.dead.number()<<32, s.pending() - l.pending(),
 		uint64(s.PreparedCount()), uint64(s.NextQuery()), opened + uint64(s.groups.len())<<32, uses + uint64(s.dedupIDs.len())<<32,
 	}
 }

@@ -386,7 +386,7 @@ func (s *Shard) Clear() {
 	t := s.main.tail
 	s.main = lane{low: t, floor: t, age: t, cursor: t, tail: t}
 	s.delayed, s.flights, s.returned, s.prepared = nil, nil, returned{}, nil
-	s.groups, s.dedupIDs, s.attempts = nil, nil, nil
+	s.groups, s.dedupIDs, s.attempts, s.failed = nil, nil, nil, nil
 	s.clearDead()
 }
 

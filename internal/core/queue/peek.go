@@ -30,6 +30,7 @@ type View struct {
 	dying    map[uint64]bool // counters of the flights whose lock has expired and that will become dead letters
 	returned returned
 	dead     []deadRun
+	failed   *failedSet
 	prepared *prepared
 }
 
@@ -46,6 +47,7 @@ type ViewRun struct {
 	Until           int64           // when the lock expires or the delay ends; 0: receivable now, or unknown
 	Prepared        PreparedMessage // set for a prepared message
 	Retrying        bool            // a locked message only waits for its retry
+	Failure         api.Removal     // the reason of failed messages
 }
 
 // PreparedLane is the lane of prepared messages. They have no positions, so their ids are used instead.
@@ -63,6 +65,9 @@ func (s *Shard) View(now int64, state api.State, from *command.LaneSeq, back boo
 		v.from = *from
 	case back:
 		v.from.Seq = math.MaxUint64
+	}
+	if v.has(api.StateFailed) {
+		v.failed = s.failed.copy()
 	}
 	if v.has(api.StatePrepared) {
 		v.prepared = s.prepared.freeze()
@@ -251,6 +256,7 @@ func (v *View) Messages(maxCount int) (list []ViewRun, next *command.LaneSeq) {
 	w := viewPage{v: v, maxCount: maxCount}
 	w.lanes()
 	v.listed(w.add)
+	w.addFailed()
 	w.shorten()
 	listed := slices.Clone(w.list)
 	for i := range v.lanes {

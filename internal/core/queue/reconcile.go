@@ -3,6 +3,7 @@ package queue
 import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/command"
+	"github.com/opencmq/cmq/internal/core/event"
 )
 
 // States returns the states of the messages at the given positions at now. The state is empty for a message that is deleted or gone.
@@ -45,6 +46,8 @@ func (s *Shard) state(now int64, at command.LaneSeq) api.State {
 		}
 	}
 	switch {
+	case s.failed.has(at):
+		return api.StateFailed
 	case !s.IsPending(at):
 		return ""
 	case api.DueTimeOf(at.Lane) > now:
@@ -71,7 +74,8 @@ func (s *Shard) PreparedMessage(id api.MsgID) (PreparedMessage, bool) {
 	return h.public(), ok
 }
 
-// Discard is like Pick for one span, but needs no job.
+// Discard is like Pick for one span, but needs no job. It also deletes failed messages.
 func (s *Shard) Discard(p api.Span, to api.QueueID) uint64 {
-	return s.pick(command.Picked{To: to, LaneSeq: command.LaneSeq{Lane: p.Lane, Seq: p.Seq}, N: p.N})
+	failed := s.removeFailed(p, event.Discarded)
+	return failed + s.pick(command.Picked{To: to, LaneSeq: command.LaneSeq{Lane: p.Lane, Seq: p.Seq}, N: p.N})
 }

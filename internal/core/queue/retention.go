@@ -91,6 +91,7 @@ func (s *Shard) raiseLow(l *lane, low uint64) {
 		return
 	}
 	l.low = low
+	s.removeFailed(api.Span{Lane: l.id, N: low}, event.Expired)
 	if l.live > 0 && l.oldest < low {
 		s.expireLive(l, low)
 	}

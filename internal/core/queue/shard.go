@@ -25,10 +25,11 @@ type Shard struct {
 	groups   *groups  // nil: there are no groups
 	flights  *flights // nil: nothing is in flight
 	returned returned
-	dead     *deadList // nil: nothing ever died
-	prepared *prepared // nil: nothing is prepared
-	sessions *sessions // nil: no session was ever opened
-	job      *Job      // the newest; nil: there was none
+	dead     *deadList  // nil: nothing ever died
+	failed   *failedSet // nil: there are no failed messages
+	prepared *prepared  // nil: nothing is prepared
+	sessions *sessions  // nil: no session was ever opened
+	job      *Job       // the newest; nil: there was none
 
 	dedupIDs *recentIDs // nil: none; the value of an entry is a Stored
 	attempts *recentIDs // nil: none; see attempts.go
@@ -80,7 +81,7 @@ func (s *Shard) pending() uint64 {
 	return s.main.pending() + s.delayed.total() + s.groups.totals().pending
 }
 
-// messageCount counts the messages that are not deleted.
+// messageCount counts the messages that are neither deleted nor failed.
 func (s *Shard) messageCount() uint64 {
 	return s.pending() + s.returned.n + uint64(s.flights.len()) + s.dead.len() + uint64(s.prepared.len())
 }

@@ -17,6 +17,7 @@ import (
 // The snapshot format of a shard. All numbers are varints of encoding/binary:
 //
 //	attributes, counter, sent
+//	failed messages               only if the counter has the flag hasFailed; see failed_set.go
 //	extension                     only if the counter has the flag hasExtension; see group_snapshot.go
 //	main lane
 //	n, n × lane                   delayed lanes, by due time
@@ -50,9 +51,15 @@ func (s *Shard) AppendSnapshot(b []byte) []byte {
 		counter |= hasHeldLanes
 	}
 	if s.needsExtension() {
-		b = s.appendExtension(appendNumbers(b, counter|hasExtension, s.sent))
+		counter |= hasExtension
+	}
+	if s.failed != nil {
+		b = s.failed.append(appendNumbers(b, counter|hasFailed, s.sent))
 	} else {
 		b = appendNumbers(b, counter, s.sent)
+	}
+	if s.needsExtension() {
+		b = s.appendExtension(b)
 	}
 	b = appendLane(b, &s.main)
 	b = s.appendLanes(b)
@@ -147,6 +154,10 @@ func (s *Shard) ReadSnapshot(r *codec.Reader, ordinal uint8, now int64, inPlace 
 	s.counter, s.sent = r.Uvarint(), r.Uvarint()
 	held := s.counter&hasHeldLanes != 0
 	s.counter &^= hasHeldLanes
+	if s.counter&hasFailed != 0 {
+		s.counter -= hasFailed
+		s.failed = readFailedSet(r)
+	}
 	if s.counter&hasExtension != 0 {
 		s.counter -= hasExtension
 		s.readExtension(r, inPlace)
@@ -174,7 +185,7 @@ func (s *Shard) ReadSnapshot(r *codec.Reader, ordinal uint8, now int64, inPlace 
 	s.readPrepared(r)
 	s.readSessions(r)
 	s.now = 0 // the time of the last operation is unknown
-	if r.Bad() || !s.consistent() {
+	if r.Bad() || !s.consistent() || !s.failedAreConsistent() {
 		return errSnapshot
 	}
 	s.settleMarked()

@@ -336,7 +336,7 @@ func (s *Shard) info(l *lane) LaneInfo {
 	if l.live > 0 {
 		i.Oldest = min(i.Oldest, l.oldest)
 	}
-	i.Needed, i.Passed = i.Oldest, l.live
+	i.Needed, i.Passed = min(i.Oldest, s.failed.first(l.id)), l.live
 	if s.rewindEnabled() {
 		i.Needed = min(i.Needed, l.floor)
 		i.Passed += l.deleted()
@@ -351,10 +351,12 @@ func (s *Shard) groupInfo(g *group) LaneInfo {
 }
 
 // Backlog counts the messages that have a position and are not deleted.
-func (s *Shard) Backlog() int64 { return int64(s.messageCount()) - int64(s.prepared.len()) }
+func (s *Shard) Backlog() int64 {
+	return int64(s.messageCount()) - int64(s.prepared.len()) + s.Failed()
+}
 
 // Stock counts the messages that were never received or were rewound, and all other undeleted messages.
 func (s *Shard) Stock() meter.Stock {
 	waiting := s.pending()
-	return meter.Stock{Waiting: waiting, Taken: s.messageCount() - waiting}
+	return meter.Stock{Waiting: waiting, Taken: s.messageCount() - waiting + s.failed.len()}
 }

@@ -33,6 +33,12 @@ type Finder struct {
 
 // Find is a dispatch.Target.
 func (f *Finder) Find(ctx context.Context, queue api.QueueID, source api.ShardID) (transfer.Destination, bool) {
+	to, ok := f.find(ctx, queue, source)
+	to.Level = f.Meta.Table().SharedLevel()
+	return to, ok
+}
+
+func (f *Finder) find(ctx context.Context, queue api.QueueID, source api.ShardID) (transfer.Destination, bool) {
 	q := f.Meta.TargetQueue(ctx, queue, source)
 	switch {
 	case q == nil && queue == 0:

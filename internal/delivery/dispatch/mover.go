@@ -190,7 +190,7 @@ func (m *Mover) reportGivenUp(j *job, g *transfer.GivenUp) {
 	}
 }
 
-// GivenUp returns the number of messages that were dropped or dead-lettered because a subscription's queue could not get them.
+// GivenUp returns the number of messages that were given up because a subscription's queue could not get them.
 func (m *Mover) GivenUp() uint64 { return m.givenUp.Load() }
 
 // backOff waits before the next attempt, and reports whether a metadata change ended the wait early. It always waits for

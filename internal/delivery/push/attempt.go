@@ -117,7 +117,7 @@ func (c *worker) report(topic *api.Topic, t *scheduler.Attempt, v scheduler.Verd
 	case v.Disposition == scheduler.Dead:
 		log.Warn("a delivery failed permanently; the message goes to the dead-letter queue")
 	default:
-		log.Warn("a delivery failed permanently; the message is dropped for this subscription")
+		log.Warn("a delivery failed permanently; the subscription gives the message up")
 	}
 	c.d.stats.GivenUp.Add(1)
 }

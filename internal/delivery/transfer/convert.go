@@ -1,6 +1,8 @@
 package transfer
 
 import (
+	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -65,12 +67,27 @@ func (to *Destination) convertPrefix(messages []api.Message) (fit []Converted, r
 		case all[i].Refusal != nil:
 			return all[:i], all[i].Refusal, nil
 		case all[i].Size > to.MaxMsgSize:
-			return all[:i], errTooLarge, nil
+			return all[:i], sizeError{all[i].Size, to.MaxMsgSize}, nil
 		case i > 0 && size > moveBytes:
 			return all[:i], nil, nil
 		}
 	}
 	return all, nil, nil
+}
+
+// sizeError is errTooLarge with its values. Its text leaves them out, because users select dead letters by that text.
+type sizeError struct{ size, limit int }
+
+func (sizeError) Error() string { return errTooLarge.Error() }
+func (sizeError) Unwrap() error { return errTooLarge }
+
+// causeOf says for a trace why the queue cannot get a message. The reader of a trace may not be allowed to see the
+// queue's name, so the text has none.
+func causeOf(reason error) string {
+	if e, ok := errors.AsType[sizeError](reason); ok {
+		return fmt.Sprintf("the message has %d bytes; the destination queue accepts %d", e.size, e.limit)
+	}
+	return reason.Error()
 }
 
 // forEach calls do for the numbers below n.

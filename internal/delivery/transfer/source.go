@@ -59,7 +59,7 @@ var (
 
 // Destination is the shard of a queue that receives transferred messages.
 type Destination struct {
-	Deleted    bool // the queue no longer exists; of the other fields, only FailFast may be set
+	Deleted    bool // the queue no longer exists; of the other fields, only FailFast and Level may be set
 	Set        api.SetID
 	Shard      api.ShardID
 	MaxMsgSize int         // of the queue, in bytes
@@ -78,6 +78,8 @@ type Destination struct {
 	Parallel func(n int, do func(i int))
 	// FailFast makes an outbox give up a message at once if the queue is Deleted or the message is too large, as SNS does.
 	FailFast bool
+	// Level decides which optional fields the requests may have.
+	Level api.SharedLevel
 	// Delay delays the messages of an outbox, but not its dead letters.
 	Delay time.Duration
 
@@ -115,6 +117,7 @@ type Source struct {
 	refused  uint64      // transfer number of the message that is too large for the queue
 	since    time.Time   // when that message was first found to be too large; zero: there was none
 	givenUp  *GivenUp    // the messages that are being given up
+	cause    string      // api.Forget.Cause for them
 	backoff  time.Duration
 	alone    bool  // the queue is waiting for its mirror, so a request that it shared would delay other queues
 	unshared bool  // the last offer has ended with ErrUnshared
@@ -153,7 +156,7 @@ type Step struct {
 type GivenUp struct {
 	Messages     []api.Message
 	Reason       error
-	DeadLettered bool // they are in the subscription's dead-letter queue; otherwise they were dropped
+	DeadLettered bool // they are in the subscription's dead-letter queue; otherwise see api.StateFailed
 }
 
 // Target identifies the queue that receives the messages. Queue 0 means the endpoint of the subscription that owns the outbox.
@@ -235,7 +238,7 @@ func (s *Source) Found(to Destination, ok bool, now time.Time) Step {
 		s.givenUp.DeadLettered = false
 		return s.forget(s.list.FirstTransfer + uint64(len(s.list.Messages)))
 	case to.Deleted && to.FailFast && s.Outbox && s.list.Overdue == 0:
-		return s.giveUp(len(s.list.Messages), errDeleted)
+		return s.giveUp(len(s.list.Messages), &to, errDeleted)
 	case !ok:
 		return s.fail(ErrNoTarget)
 	case !s.Outbox || s.list.Overdue > 0:
@@ -249,9 +252,9 @@ func (s *Source) Found(to Destination, ok bool, now time.Time) Step {
 	case err != nil:
 		return s.fail(err)
 	case len(fit) == 0 && to.FailFast:
-		return s.giveUp(1, refusal)
+		return s.giveUp(1, &to, refusal)
 	case len(fit) == 0:
-		return s.tooLong(now)
+		return s.tooLong(&to, refusal, now)
 	case len(fit) < len(s.list.Messages):
 		s.list.Upto = 0
 	}
@@ -300,6 +303,9 @@ func (s *Source) copy(to Destination) Step {
 		return s.fail(err)
 	}
 	for i := range s.list.Messages {
+		if to.Level < api.FeatureDeadLetterTags || s.Outbox { // a redrive of an outbox's dead letter goes to a queue
+			s.list.Messages[i].Publication = nil
+		}
 		// A subscription's dead letter that a job moves to the subscription's queue is no longer a dead letter; see sourceAfterMove.
 		if m := &s.list.Messages[i]; s.deaths.Moved && m.Source != nil && to.IsSubscribed != nil && to.IsSubscribed(m.Source.Queue) {
 			m.Source = &api.Source{Enqueued: m.Source.Enqueued}
@@ -322,20 +328,25 @@ func (s *Source) reclaim() Step {
 
 // tooLong handles an outbox whose first message is too large for its queue. It waits until OversizeTimeout has passed, and then
 // gives the message up.
-func (s *Source) tooLong(now time.Time) Step {
+func (s *Source) tooLong(to *Destination, refusal error, now time.Time) Step {
 	if s.since.IsZero() || s.refused != s.list.FirstTransfer {
 		s.refused, s.since = s.list.FirstTransfer, now
 	}
 	if now.Sub(s.since) < s.OversizeTimeout {
 		return s.fail(errTooLarge)
 	}
-	return s.giveUp(1, errTooLarge)
+	return s.giveUp(1, to, refusal)
 }
 
-// giveUp moves the outbox's first n messages to the subscription's dead-letter queue, or drops them if there is none.
-func (s *Source) giveUp(n int, reason error) Step {
+// giveUp moves the outbox's first n messages to the subscription's dead-letter queue. If there is none, it forgets
+// them with their reason, and the leader keeps them as failed messages.
+func (s *Source) giveUp(n int, to *Destination, reason error) Step {
 	s.list.Messages = s.list.Messages[:n]
 	s.givenUp = &GivenUp{Messages: s.list.Messages, Reason: reason, DeadLettered: s.list.Destination != 0}
+	s.cause = ""
+	if to.Level >= api.FeatureFailedMessages {
+		s.cause = causeOf(reason)
+	}
 	if s.list.Destination == 0 {
 		return s.forget(s.list.FirstTransfer + uint64(n))
 	}
@@ -361,11 +372,13 @@ func (s *Source) Offered(next uint64, err error) Step {
 
 // forget lets the source forget the messages numbered below number.
 func (s *Source) forget(number uint64) Step {
+	call := &api.Forget{Number: number}
 	if g := s.givenUp; g != nil { // one transfer may not have had room for all of them
+		call.Cause = s.cause
 		g.Messages = g.Messages[:min(uint64(len(g.Messages)), number-s.list.FirstTransfer)]
 	}
 	s.phase = forgetting
-	return Step{Set: s.Set, Request: api.Request{Shard: s.Shard, Call: &api.Forget{Number: number}, By: api.Caller("").WithRemoval(s.removal())}}
+	return Step{Set: s.Set, Request: api.Request{Shard: s.Shard, Call: call, By: api.Caller("").WithRemoval(s.removal())}}
 }
 
 // removal returns the way in which the listed messages leave the source.
@@ -434,10 +447,24 @@ func transfer(from, to api.ShardID, dead *api.Reply, listed *api.DeadListInfo, l
 		}
 		call.Sources = append(call.Sources, source)
 	}
+	call.Publications = publicationsOf(dead.Messages[lo : lo+len(call.Bodies)])
 	if headers != nil {
 		call.Attributes = headers[:len(call.Bodies)]
 	}
 	return api.Request{Shard: to, Call: call}
+}
+
+// publicationsOf returns api.Transfer.Publications.
+func publicationsOf(messages []api.Message) (list []api.Publication) {
+	for i := range messages {
+		if p := messages[i].Publication; !p.IsEmpty() {
+			if list == nil {
+				list = make([]api.Publication, len(messages))
+			}
+			list[i] = *p
+		}
+	}
+	return list
 }
 
 // sourceAfterMove returns the metadata that a message keeps when a job moves it to a queue. It keeps its send time and, unless it

@@ -23,6 +23,13 @@ func (c *call) setSubscriptionMessageState(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	mode, err := c.find("failedMessages")
+	if err != nil {
+		return err
+	}
+	if mode != nil {
+		return c.changeFailed(ctx, subscription, string(mode))
+	}
 	return c.changeMessage(ctx, subscription)
 }
 

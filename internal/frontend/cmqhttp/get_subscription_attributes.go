@@ -38,6 +38,9 @@ func (c *call) getSubscriptionAttributes(ctx context.Context) error {
 	}
 	c.writeSettings(table.In(api.MetadataSection))
 	c.pushWriter()(s.Push)
+	if name := s.Push.AwaitedDeadLetter; name != "" {
+		c.text("awaitedDeadLetterQueueName", name)
+	}
 	c.pushStatus(&s.Push.Status)
 	return nil
 }
@@ -57,6 +60,9 @@ func (c *call) pushStatus(s *api.PushStatus) {
 	}
 	c.flagIfSet("circuitOpen", s.CircuitOpen)
 	c.flagIfSet("blocked", s.Blocked)
+	if s.FailedMessages > 0 {
+		c.number("failedMsgNum", s.FailedMessages)
+	}
 	c.discards(s.Discards)
 }
 

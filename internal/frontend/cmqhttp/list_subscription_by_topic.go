@@ -40,6 +40,9 @@ func (c *call) listSubscriptionByTopic(ctx context.Context) error {
 			load := loads[0].Subscriptions[s.ID]
 			c.backlog(load)
 			c.flagIfSet("failing", load.Failing > 0)
+			if load.FailedMessages > 0 {
+				c.number("failedMsgNum", load.FailedMessages)
+			}
 			if load.Discarded > 0 {
 				c.number("discardedTotal", load.Discarded)
 			}

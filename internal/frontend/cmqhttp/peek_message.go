@@ -173,6 +173,9 @@ func (c *call) appendPeeked(queue frontend.Target, m *api.Message, details *api.
 	c.out = append(c.out, `{"state":`...)
 	c.out = appendString(c.out, string(details.State))
 	c.flagIfSet("waitsForRetry", details.Retrying)
+	if details.Failure.IsFailure() {
+		c.text("failureReason", details.Failure.String())
+	}
 	if details.Cause != "" {
 		c.text("deadLetterReason", string(details.Cause))
 	}

@@ -133,7 +133,7 @@ func (c call) readRedrivePolicy(text string) (*string, error) {
 
 // showRedrivePolicy returns the text that the client has given, unless a CMQ client has chosen another dead-letter queue since then.
 func (c call) showRedrivePolicy(s *api.Subscription) string {
-	name := s.Push.DeadLetterName
+	name := cmp.Or(s.Push.DeadLetterName, s.Push.AwaitedDeadLetter)
 	if name == "" {
 		return ""
 	}

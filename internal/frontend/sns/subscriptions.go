@@ -134,7 +134,8 @@ func (c call) subscribeAgain(ctx context.Context, t *topic, s *api.Subscription,
 	current := c.subscriptionAttributes(t, s)
 	current[scopeAttribute] = scopeOf(s)
 	current[deliveryAttribute] = WithSubscriptionDefaults(current[deliveryAttribute])
-	// A subscription loses its dead-letter queue when that is deleted, but keeps the text. The same Subscribe then restores the policy.
+	// Below api.FeatureAwaitingSubscriptions, a subscription loses its dead-letter queue when that is deleted, but keeps the text.
+	// The same Subscribe then restores the policy.
 	redrive := change.values[redriveAttribute]
 	restore := redrive != "" && s.Push.DeadLetter == 0 && awscall.SameValue(redrive, s.SNS.Stored.Map()[redriveAttribute])
 	if restore {

@@ -47,6 +47,9 @@ type Exchange struct {
 	// StoredMessages counts the messages in each account's queues and subscriptions. An incomplete count may be too low. It is also
 	// called without accounts, so that it can release what it remembers.
 	StoredMessages func(ctx context.Context, accounts []string) (messages map[string]int64, incomplete map[string]bool)
+	// EvictFailed reduces an account's failed messages to room. StoredMessages does not count them, so they never cause
+	// a refusal. They may only use the part of the quota that other messages leave.
+	EvictFailed func(ctx context.Context, account string, room int64)
 }
 
 // Run applies the accounts' quotas from the metadata, and reports the accounts' activity on this node to all peers.
@@ -78,20 +81,24 @@ func (e *Exchange) CountBacklogs(ctx context.Context) {
 	for ctx.Err() == nil {
 		clock.Wait(ctx, e.Clock, clock.Align(e.Clock, backlogInterval), nil)
 		var limited []string
+		quotas := make(map[string]int64)
 		for _, a := range e.Table().Accounts() {
 			if a.Quotas.Backlog > 0 {
-				limited = append(limited, a.Number)
+				limited, quotas[a.Number] = append(limited, a.Number), a.Quotas.Backlog
 			}
 		}
 		ctx, cancel := clock.WithTimeout(ctx, e.Clock, backlogTimeout)
 		counts, incomplete := e.StoredMessages(ctx, limited)
-		cancel()
 		for account, messages := range counts {
 			if incomplete[account] {
 				messages = max(messages, e.Limiter.Backlog(account))
 			}
 			e.Limiter.SetBacklog(account, messages)
 		}
+		for account, messages := range counts {
+			e.EvictFailed(ctx, account, max(quotas[account]-messages, 0))
+		}
+		cancel()
 	}
 }
 

@@ -29,6 +29,9 @@ func builtIn() []*api.AlarmRule {
 		Name: "delivery-blocked", Scopes: []api.Scope{api.ScopeSubscription}, Metric: api.MetricBlocked, ClearForSeconds: minute, Severity: api.Warning,
 		Advice: "Correct push.allow, the mail server or the SMS gateway on every node. The messages wait until their retention ends.",
 	}, {
+		Name: "failed-messages", Scopes: []api.Scope{api.ScopeSubscription}, Metric: api.MetricFailed, ClearForSeconds: minute, Severity: api.Critical,
+		Advice: "Remove the cause that cmq subscription peek shows, and run cmq subscription redrive before the topic's retention ends.",
+	}, {
 		Name: "messages-lost", Scopes: backlogs, Metric: api.MetricLost, Severity: api.Critical,
 		Advice: "See the reason with cmq queue show or cmq subscription show. A dead-letter queue keeps messages that cannot be delivered.",
 	}, {

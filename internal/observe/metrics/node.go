@@ -145,7 +145,7 @@ func newCollector(src *Sources) *collector {
 		pushed:      single("cmq_push_delivered_total", "Deliveries of subscription messages that the subscription's endpoint accepted."),
 		pushFailed:  single("cmq_push_failed_total", "Deliveries that failed."),
 		pushGivenUp: single("cmq_push_given_up_total",
-			"Messages of subscriptions that were dropped or dead-lettered because the last delivery attempt failed, or because their queue could not get them."),
+			"Messages of subscriptions that were given up because the last delivery attempt failed, or because their queue could not get them."),
 		agents: single("cmq_agents", "Delivery agents (cmq agent) that are connected to the cluster. Reported by the leader of set 0; 0 on other nodes."),
 		agentsMissed: single("cmq_agent_subscriptions_waiting",
 			"Subscriptions that deliver nothing because none of their delivery agents (cmq agent) is connected. Reported by the leader of set 0; 0 on other nodes."),

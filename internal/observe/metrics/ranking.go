@@ -118,7 +118,7 @@ type ranking struct {
 func (r *ranking) rank(loads map[api.QueueID]*api.Load, hasName func(api.QueueID) bool) *api.Load {
 	named := make(map[api.QueueID]bool)
 	r.choose(named, maxNamedQueues, loads, hasName, func(l *api.Load) int64 { return l.Recent.Arrived + l.Recent.Received })
-	r.choose(named, maxNamedQueues, loads, hasName, func(l *api.Load) int64 { return l.Messages() + l.RecentlyLost })
+	r.choose(named, maxNamedQueues, loads, hasName, func(l *api.Load) int64 { return l.Messages() + l.FailedMessages + l.RecentlyLost })
 	if free := maxNamedQueues - len(named); free > 0 {
 		r.choose(named, free, loads, func(id api.QueueID) bool { return !named[id] && hasName(id) }, func(*api.Load) int64 { return 1 })
 	}

@@ -15,6 +15,7 @@ type topicSamples struct {
 	messages, oldest, blockedGroups *prometheus.Desc
 	arrived, filtered, delivered    *prometheus.Desc
 	failed, deadLettered, discarded *prometheus.Desc
+	failedMessages                  *prometheus.Desc
 }
 
 func newTopicSamples(labels prometheus.Labels) *topicSamples {
@@ -26,7 +27,7 @@ func newTopicSamples(labels prometheus.Labels) *topicSamples {
 	}
 	return &topicSamples{
 		published:     perTopic("cmq_topic_published_total", "Messages that were published, without duplicates."),
-		messages:      perSubscription("cmq_subscription_messages", "Messages that are not delivered yet."),
+		messages:      perSubscription("cmq_subscription_messages", "Messages that are not delivered yet, without failed messages."),
 		oldest:        perSubscription("cmq_subscription_oldest_seconds", "Age of the oldest message that is not delivered yet."),
 		blockedGroups: perSubscription("cmq_subscription_blocked_groups", "Message groups whose waiting messages cannot be delivered now."),
 		arrived:       perSubscription("cmq_subscription_arrived_total", "Published messages that the filter accepted, and dead letters that returned."),
@@ -36,6 +37,8 @@ func newTopicSamples(labels prometheus.Labels) *topicSamples {
 			"Failed attempts to deliver to the endpoint, or messages that could not be delivered to the queue."),
 		deadLettered: perSubscription("cmq_subscription_dead_lettered_total", "Messages that moved to the subscription's dead-letter queue."),
 		discarded:    perSubscription("cmq_subscription_discarded_total", "Messages that were discarded.", "reason"),
+		failedMessages: perSubscription("cmq_subscription_failed_messages",
+			"Messages that the subscription has given up, and keeps for a redrive."),
 	}
 }
 
@@ -49,6 +52,7 @@ func (s *topicSamples) collect(ch chan<- prometheus.Metric, l *api.Load, labels 
 	}
 	t := &l.Tally
 	gauge(s.messages, float64(l.Messages()))
+	gauge(s.failedMessages, float64(l.FailedMessages))
 	gauge(s.oldest, float64(l.Oldest)/1000)
 	gauge(s.blockedGroups, float64(l.BlockedGroups))
 	counter(s.arrived, l.All.Arrived)

@@ -96,6 +96,6 @@ func rowOf(id api.ShardID, l *api.Load, flow api.Flow, seconds float64) history.
 		api.MetricUndecided: float64(l.Undecided), api.MetricOldest: float64(l.Oldest) / 1000, api.MetricWait: flow.Wait().Seconds(),
 		api.MetricIn: float64(flow.Arrived) / seconds, api.MetricReceived: float64(flow.Received) / seconds,
 		api.MetricOut: float64(flow.Deleted) / seconds, api.MetricEmpty: float64(flow.Empty) / seconds, api.MetricFailing: float64(l.Failing) / 1000,
-		api.MetricLost: float64(l.RecentlyLost), api.MetricBlocked: float64(l.Blocked) / 1000,
+		api.MetricLost: float64(l.RecentlyLost), api.MetricBlocked: float64(l.Blocked) / 1000, api.MetricFailed: float64(l.FailedMessages),
 	}}
 }

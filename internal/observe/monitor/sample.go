@@ -13,7 +13,8 @@ import (
 )
 
 // messageMetrics are the metrics that the sets' leaders report.
-const messageMetrics history.Mask = 1<<(api.MetricExpiresIn+1) - 2 | 1<<api.MetricFailing | 1<<api.MetricLost | 1<<api.MetricBlocked
+const messageMetrics history.Mask = 1<<(api.MetricExpiresIn+1) - 2 | 1<<api.MetricFailing | 1<<api.MetricLost | 1<<api.MetricBlocked |
+	1<<api.MetricFailed
 
 // sampler combines the reports of all nodes.
 type sampler struct {

@@ -1,6 +1,7 @@
 package trace
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -26,12 +27,15 @@ type placement struct {
 	until  int64          // when that state times out
 	now    int64          // current time on the clock that until refers to
 	holder api.CallerInfo // the lock's holder
+
+	attempts int // the number of the last delivery
 }
 
 // alive reports whether the shard still holds the message.
 func (p *placement) alive() bool {
 	switch p.state {
-	case api.StateReady, api.StateDelayed, api.StateLocked, api.StateRetrying, api.StatePrepared, api.StateDead, api.StateMoving:
+	case api.StateReady, api.StateDelayed, api.StateLocked, api.StateRetrying, api.StatePrepared, api.StateDead, api.StateMoving,
+		api.StateFailed:
 		return true
 	}
 	return false
@@ -69,6 +73,8 @@ var eventEffects = [event.KindEnd]struct {
 	event.Rewound:     {step: api.StepRewound, state: api.StateReady},
 	event.Expired:     {step: api.StepExpired, state: api.StateExpired},
 	event.Cleared:     {step: api.StepCleared, state: api.StateCleared},
+	event.Failed:      {step: api.StepFailed, state: api.StateFailed},
+	event.Redriven:    {step: api.StepRedriven, state: api.StateReady},
 }
 
 func newBuilder() *builder { return &builder{byShard: make(map[api.ShardID][]*placement)} }
@@ -124,7 +130,7 @@ func (s *builder) apply(p *placement, f *MessageEvent, now int64) {
 	case event.Sent, event.Published, event.Forwarded, event.Prepared, event.Arrived:
 		step.Nodes = f.Nodes
 	case event.Received:
-		p.holder = step.By
+		p.holder, p.attempts = step.By, step.Count
 		if p.pushes {
 			step.Kind, step.Until = api.StepPushing, 0
 		}
@@ -144,6 +150,10 @@ func (s *builder) apply(p *placement, f *MessageEvent, now int64) {
 	case removal == api.DiscardOwnerDeleted:
 		p.state, step.Kind, step.Text = api.StateDropped, api.StepDropped, removal.String()
 		s.addStep(step)
+	case f.Kind == event.Failed:
+		s.fail(p, step, f)
+	case f.Kind == event.Discarded && api.Removal(f.Count).IsFailure():
+		s.drop(p, step, api.Removal(f.Count))
 	case removal.IsDiscard() && (f.Kind == event.Deleted || f.Kind == event.Left):
 		s.drop(p, step, removal)
 	case reported && before == api.StateLocked:
@@ -172,6 +182,22 @@ func (s *builder) pushEnded(p *placement, step api.Step, result api.PushResult) 
 	case logged == api.StepDeleted:
 		s.drop(p, step, api.DiscardUndeliverable)
 	}
+}
+
+// fail adds the steps for a message that its subscription has given up and keeps.
+func (s *builder) fail(p *placement, at api.Step, f *MessageEvent) {
+	text, cause := api.Removal(f.Count).String(), f.Text
+	if result, reported := f.By.PushResult(); reported {
+		s.addStep(api.Step{Time: at.Time, Kind: api.StepPushFailed, At: at.At, By: at.By, Text: result.Answer})
+		cause = result.Answer
+		if p.attempts > 0 {
+			cause = fmt.Sprintf("%s at attempt %d", cause, p.attempts)
+		}
+	}
+	if cause != "" {
+		text += ": " + cause
+	}
+	s.addStep(api.Step{Time: at.Time, Kind: api.StepFailed, At: at.At, Text: text})
 }
 
 // drop adds the step for a message that could not be delivered or read. It happens at the time and place of the step at.

@@ -237,7 +237,7 @@ func (l *Entry) predatesFork(shard api.ShardID, at api.Position) bool {
 
 func newSiteState(s api.State) api.NewSiteState {
 	switch s {
-	case api.StateReady, api.StateDelayed:
+	case api.StateReady, api.StateDelayed, api.StateFailed:
 		return api.NewSiteWaiting
 	case api.StateLocked:
 		return api.NewSiteLocked

@@ -34,28 +34,6 @@ func (c snsTopic) awaitAlarm(rule string) (found api.Alarm) {
 
 func sampleEverySecond(o *node.Options) { o.Monitor.Interval = time.Second }
 
-func TestNotificationForADeletedQueueIsCountedTracedAndAlarmed(t *testing.T) {
-	nodetest.Run(t, func(t *testing.T) {
-		c := startSNSTopic(t, api.TopicSettings{}, sampleEverySecond)
-		router := c.Node(1).Router
-		c.createQueue("billing", api.QueueSettings{})
-		c.subscribe("s", api.FormatSNSRaw, toQueue("billing"))
-		require.NoError(t, router.DeleteQueue(nodetest.Context(t), "1", "billing"))
-		id := c.publish("a", api.MessageAttributes{}).IDs[0]
-
-		alarm := c.awaitAlarm("messages-lost")
-		require.Equal(t, "subscription news/s (to queue billing)", alarm.SubjectName())
-		require.EqualValues(t, 1, alarm.Value)
-		s, _, err := router.SubscriptionAttributes(nodetest.Context(t), "1", "news", "s")
-		require.NoError(t, err)
-		require.Equal(t, map[string]int64{"queue-missing": 1}, s.Push.Status.Discards.ByReason())
-		trace, err := router.Trace(nodetest.Context(t), "1", id)
-		require.NoError(t, err)
-		last := trace.Steps[len(trace.Steps)-1]
-		require.Equal(t, []any{api.StepDropped, "queue-missing", false}, []any{last.Kind, last.Text, trace.Incomplete})
-	})
-}
-
 func TestDeliveryOutsidePushAllowWaitsAndRaisesAnAlarm(t *testing.T) {
 	nodetest.Run(t, func(t *testing.T) {
 		c := startSNSTopic(t, api.TopicSettings{}, sampleEverySecond)

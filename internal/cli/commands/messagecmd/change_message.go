@@ -3,7 +3,6 @@ package messagecmd
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -19,7 +18,7 @@ import (
 )
 
 const changeHelp = "\n\n" +
-	"The messages may be ready, delayed, or waiting for a retry. A message that a consumer has is changed only with --force, which makes the\n" +
+	"The messages may be ready, delayed, failed, or waiting for a retry. A message that a consumer has is changed only with --force, which makes the\n" +
 	"consumer's receipt handle invalid. SOURCE is a queue, or TOPIC/SUBSCRIPTION for the messages that a subscription has not pushed yet.\n" +
 	"ID is the id that the send returned, in any protocol. The command stops at the first message that it cannot change."
 
@@ -142,45 +141,4 @@ func forEachID(a *app.App, cmd *cobra.Command, ids []string, done string, change
 		}
 		return nil
 	})
-}
-
-// SubscriptionPeek builds cmq subscription peek.
-func SubscriptionPeek(a *app.App) *cobra.Command {
-	var limit int
-	o := client.PeekOptions{}
-	cmd := &cobra.Command{
-		Use: "peek TOPIC NAME", Short: "show the messages that a subscription has not delivered yet", Args: cmdline.ExactArgs("TOPIC", "NAME"),
-		Long: "Shows the messages that wait for their first attempt or for a retry, or are being pushed. To release, delete, dead-letter or move one,\n" +
-			"see: cmq message",
-	}
-	cmd.Flags().IntVar(&limit, "limit", client.MaxBatch, "maximum number of messages to show")
-	cmd.Flags().StringVar(&o.State, "state", client.StateAll, "all; ready: waiting for an attempt; locked: being pushed, or waiting for a retry")
-	a.TargetFlags(cmd)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		o.State = output.ParseMessageState(o.State)
-		if limit < 1 || !slices.Contains([]string{client.StateAll, client.StateReady, client.StateLocked}, o.State) {
-			return exit.Usagef("--limit must be at least 1, and --state must be all, ready or locked")
-		}
-		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-			var list []client.PeekedMessage
-			for more := true; more && len(list) < limit; {
-				o.Max = min(limit-len(list), client.MaxBatch)
-				page, err := c.Topic(args[0]).Peek(ctx, args[1], o)
-				if err != nil {
-					return err
-				}
-				list, o.Position, more = append(list, page.Messages...), page.Next, page.Next != ""
-			}
-			if a.Output != "json" {
-				return writePeekedTable(a.Stdout, list, new(originResolver))
-			}
-			for i := range list {
-				if err := new(peekOptions).print(a, &list[i], new(originResolver)); err != nil {
-					return err
-				}
-			}
-			return nil
-		})
-	}
-	return cmd
 }

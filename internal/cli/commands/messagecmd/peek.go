@@ -82,13 +82,18 @@ func queuePeek(a *app.App) *cobra.Command {
 	return cmd
 }
 
-// addFilterFlags adds the flags that select messages by content and age, and dead letters by source and cause.
-func (p *peekOptions) addFilterFlags(f *pflag.FlagSet) {
+// addContentFlags adds the flags that select messages by content and age.
+func (p *peekOptions) addContentFlags(f *pflag.FlagSet) {
 	f.StringVar(&p.since, "since", "", "only messages sent at this `TIME` or later")
 	f.StringVar(&p.until, "until", "", "only messages sent before this `TIME`")
 	f.StringVar(&p.Word, "search", "", "only messages whose body contains this text, ignoring case")
 	f.StringVar(&p.header, "header", "", "only messages that have a header with this `NAME`; with NAME=TEXT, the header must have that value")
 	f.StringVar(&p.path, "json-path", "", "only JSON messages that have a value at this `PATH`; with order.id=17, the value must be 17")
+}
+
+// addFilterFlags is like addContentFlags, but also adds the flags that select dead letters by source and cause.
+func (p *peekOptions) addFilterFlags(f *pflag.FlagSet) {
+	p.addContentFlags(f)
 	f.StringVar(&p.from, "from", "", "only dead letters from this `QUEUE`, from TOPIC/SUBSCRIPTION, or from a source id that cmq queue dead-letters shows")
 	f.StringVar(&p.reason, "reason", "", "only dead letters with this reason: maxReceiveCount, maxTimeToLive or consumer")
 	f.StringVar(&p.errorText, "error", "", "only dead letters with this error `TEXT`, or with this pattern that cmq queue dead-letters shows")
@@ -395,6 +400,7 @@ func writePeekedTable(w io.Writer, list []client.PeekedMessage, from *originReso
 		if m.WaitsForRetry {
 			state = "waits for retry"
 		}
+		state += withLabel(": ", m.FailureReason)
 		if m.DeadLetterReason != "" {
 			state += ": " + m.DeadLetterReason
 			if m.DeadLetterError != "" {
@@ -402,7 +408,7 @@ func writePeekedTable(w io.Writer, list []client.PeekedMessage, from *originReso
 			}
 		}
 		receives := strconv.Itoa(m.DequeueCount)
-		if m.State == client.StateDeleted { // the count is not kept for deleted messages
+		if m.State == client.StateDeleted || m.State == client.StateFailed { // their counts are not kept
 			receives = "-"
 		}
 		row := []string{senderID(&m.Message), state, receives, m.Enqueued.Format(time.RFC3339), nextVisibleText(m), strconv.Itoa(m.Size), output.OneLine(m.Body, maxBodyChars)}
@@ -427,6 +433,7 @@ type peekedView struct {
 	Error        string    `json:"deadLetterError,omitempty"`  // the error text of the consumer that gave it up
 	Position     string    `json:"position"`
 	Retrying     bool      `json:"waitsForRetry,omitempty"`
+	Failure      string    `json:"failureReason,omitempty"`
 	originView
 }
 
@@ -437,6 +444,7 @@ func (p *peekOptions) print(a *app.App, m *client.PeekedMessage, from *originRes
 	}
 	v := peekedView{MessageRecord: recordOf(&m.Message), State: m.State, Enqueued: m.Enqueued.UTC(), DequeueCount: m.DequeueCount,
 		Reason: m.DeadLetterReason, Error: m.DeadLetterError, Position: m.Position, Retrying: m.WaitsForRetry, originView: viewOfOrigin(m.Origin)}
+	v.Failure = m.FailureReason
 	v.Queue = cmp.Or(v.Queue, from.names[v.QueueID])
 	if !m.FirstDequeue.IsZero() {
 		v.FirstDequeue = m.FirstDequeue.UTC()

@@ -95,6 +95,8 @@ func stateDetails(s *client.TraceState) string {
 	switch s.State {
 	case "paused":
 		return "the queue is paused; resume it with: cmq queue resume " + s.Queue
+	case client.StateFailed:
+		return "deliver it again with: cmq subscription redrive " + s.Topic + " " + s.Subscription
 	case "blocked":
 		return "its group is blocked; see why with: cmq queue groups " + s.Queue + " --blocked"
 	}

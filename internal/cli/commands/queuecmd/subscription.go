@@ -122,14 +122,14 @@ func subscriptionList(a *app.App) *cobra.Command {
 				if s.Failing {
 					failing = "yes"
 				}
-				discarded := strconv.FormatInt(s.Discarded, 10)
+				discarded, failed := strconv.FormatInt(s.Discarded, 10), strconv.FormatInt(s.FailedMessages, 10)
 				if s.MsgCount == nil {
-					discarded = "?"
+					discarded, failed = "?", "?"
 				}
 				load := loadCells(s.MsgCount, s.ArrivedPerSecond, failing)
-				rows = append(rows, slices.Concat([]string{s.Name, s.Protocol, s.Endpoint, s.ID}, load, []string{discarded}))
+				rows = append(rows, slices.Concat([]string{s.Name, s.Protocol, s.Endpoint, s.ID}, load, []string{discarded, failed}))
 			}
-			return a.Show(output.Map(all, viewOfSubscription), []string{"name", "protocol", "endpoint", "id", "undelivered", "in/s", "failing", "discarded"}, rows)
+			return a.Show(output.Map(all, viewOfSubscription), []string{"name", "protocol", "endpoint", "id", "undelivered", "in/s", "failing", "discarded", "failed"}, rows)
 		})
 	}
 	return cmd
@@ -176,6 +176,9 @@ type subscriptionView struct {
 	FilterPolicyScope string `json:"filterPolicyScope,omitempty"`
 	Confirmation      string `json:"confirmation,omitempty"` // only if an SNS client has created the subscription
 
+	Failed            int64  `json:"failed,omitempty"`
+	AwaitedDeadLetter string `json:"awaitedDeadLetter,omitempty"`
+
 	LastSuccess  time.Time `json:"lastSuccess,omitzero"`
 	LastFailure  time.Time `json:"lastErrorTime,omitzero"`
 	LastError    string    `json:"lastError,omitempty"`
@@ -200,7 +203,7 @@ func showSubscription(ctx context.Context, a *app.App, t *client.Topic, name str
 		Paused: settings.DerefOrZero(p.Paused), Signed: at.Signed, Rate: settings.DerefOrZero(p.Rate), Concurrency: settings.DerefOrZero(p.Concurrency),
 		Ordered: settings.DerefOrZero(p.Ordered), FIFO: settings.DerefOrZero(p.FIFO), PerGroup: settings.DerefOrZero(p.MaxInFlightPerGroup),
 		DeadLetter: settings.DerefOrZero(p.DeadLetter), CA: settings.DerefOrZero(p.CA), Agent: settings.DerefOrZero(p.Agent), Agents: at.Agents,
-		Created: at.Created.UTC(), Modified: at.Modified.UTC(),
+		Created: at.Created.UTC(), Modified: at.Modified.UTC(), Failed: at.FailedMessages, AwaitedDeadLetter: at.AwaitedDeadLetter,
 		FilterPolicy: settings.DerefOrZero(at.FilterPolicy), FilterPolicyScope: at.FilterPolicyScope, Confirmation: at.Confirmation,
 		LastSuccess: at.Status.LastSuccess.UTC(), LastFailure: at.Status.LastFailure.UTC(), LastError: at.Status.LastError, Failures: at.Status.Failures,
 		FailingSince: at.Status.FailingSince.UTC(), CircuitOpen: at.Status.CircuitOpen, Blocked: at.Status.Blocked, discardsView: viewOfDiscards(at.Discards)}
@@ -208,6 +211,9 @@ func showSubscription(ctx context.Context, a *app.App, t *client.Topic, name str
 		{"topic", v.Topic}, {"name", v.Name}, {"protocol", v.Protocol}, {"endpoint", v.Endpoint},
 		{"tags", strings.Join(v.Tags, ", ")}, {"keys", strings.Join(v.Keys, ", ")},
 		{"undelivered", v.waitingText()}, {"strategy", table.Find("notifyStrategy").Word(v.Strategy)}, {"format", settings.FormatName(v.Format)},
+	}
+	if v.Failed > 0 {
+		rows = append(rows, []string{"failed", fmt.Sprintf("%d (to deliver them again, run: cmq subscription redrive %s %s)", v.Failed, v.Topic, v.Name)})
 	}
 	rest := settings.Rows(list, nil, "tag", "key", "strategy", "format", "filter-header", "filter-policy", "confirmation",
 		"paused", "rate", "dead-letter", "ca", "agent")
@@ -255,6 +261,7 @@ func (v *subscriptionView) pushRows() (before, after [][]string) {
 	add(&before, v.Signed, "signed", "yes")
 	add(&before, v.Rate > 0, "rate", strconv.Itoa(v.Rate)+" per second")
 	add(&after, v.DeadLetter != "", "dead-letter queue", v.DeadLetter)
+	add(&after, v.AwaitedDeadLetter != "", "dead-letter queue", v.AwaitedDeadLetter+" (no effect until this queue is created)")
 	add(&after, v.CA != "", "CA certificates", "custom")
 	add(&after, v.Agent != "", "agent", v.agentText())
 	return before, after
@@ -290,7 +297,7 @@ func (v *subscriptionView) agentText() string {
 }
 
 func subscriptionDelete(a *app.App) *cobra.Command {
-	cmd := &cobra.Command{Use: "delete TOPIC NAME", Short: "delete a subscription with its undelivered messages", Args: cmdline.ExactArgs("TOPIC", "NAME")}
+	cmd := &cobra.Command{Use: "delete TOPIC NAME", Short: "delete a subscription with its undelivered and failed messages", Args: cmdline.ExactArgs("TOPIC", "NAME")}
 	runAfterConfirmation(a, cmd, "subscription", "delete", "deleted", func(ctx context.Context, c *client.Client, args []string) error {
 		return c.Topic(args[0]).Unsubscribe(ctx, args[1])
 	})

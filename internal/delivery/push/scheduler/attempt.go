@@ -78,7 +78,7 @@ const (
 	Delivered                    // the message is deleted
 	Retry                        // the message stays locked until its retry is due
 	Dead                         // out of attempts or time, or failed permanently: it goes to the subscription's dead-letter queue
-	Dropped                      // like Dead, but there is no dead-letter queue, so the message is deleted
+	Dropped                      // like Dead, but there is no dead-letter queue, so the leader keeps the message as failed, or deletes it
 	Blocked                      // the message is released, so the attempt does not count
 )
 

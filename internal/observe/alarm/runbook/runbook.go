@@ -12,6 +12,7 @@ var pages = map[string]string{
 	"dead-letters":           "dead-letters.md",
 	"endpoint-failing":       "README.md#push-deliveries-fail",
 	"delivery-blocked":       "README.md#deliveries-are-blocked",
+	"failed-messages":        "README.md#a-subscription-has-failed-messages",
 	"messages-lost":          "README.md#messages-were-lost",
 	"old-messages":           "backlog.md",
 	"messages-expiring":      "backlog.md",

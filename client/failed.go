@@ -1,0 +1,52 @@
+package client
+
+import (
+	"context"
+	"strings"
+)
+
+// FailedOptions selects the failed messages of a subscription; see StateFailed. The zero value selects all.
+type FailedOptions struct {
+	Which  PeekOptions // only its filters are used
+	DryRun bool        // check the permissions and count the messages, but change nothing
+}
+
+// RedriveFailed makes a subscription deliver its failed messages again, in the order of each group. It returns their
+// number. It may need many requests: after an error, at least that number were redriven, and another call takes the rest.
+//
+// It is an extension of cmq from release 0.5.0 on, and needs HTTP.
+func (t *Topic) RedriveFailed(ctx context.Context, subscription string, o FailedOptions) (int64, error) {
+	return t.changeFailed(ctx, subscription, ChangeRelease, o)
+}
+
+// DeleteFailed is like RedriveFailed, but deletes the messages.
+func (t *Topic) DeleteFailed(ctx context.Context, subscription string, o FailedOptions) (int64, error) {
+	return t.changeFailed(ctx, subscription, ChangeDelete, o)
+}
+
+func (t *Topic) changeFailed(ctx context.Context, subscription, state string, o FailedOptions) (n int64, err error) {
+	look, mode, retry := o.Which, "change", onlyUnsent
+	if o.DryRun {
+		mode, retry = "count", always
+	}
+	look.State, look.Position = state, ""
+	if look.ID != "" { // an earlier release would change the message of ID, in any state and in a dry run too
+		if look.IDs != "" && !strings.Contains(","+look.IDs+",", ","+look.ID+",") {
+			return 0, nil
+		}
+		look.ID, look.IDs = "", look.ID
+	}
+	for {
+		var out struct {
+			Count int64  `json:"msgCount"`
+			Next  string `json:"nextPosition"`
+		}
+		params := look.appendTo(t.params(Param{"subscriptionName", subscription}, Param{"failedMessages", mode}))
+		err = t.c.call(ctx, "SetSubscriptionMessageState", params, retry, &out)
+		n += out.Count
+		if err != nil || out.Next == "" {
+			return n, err
+		}
+		look.Position = out.Next
+	}
+}

@@ -1,0 +1,38 @@
+package api
+
+// A subscription without a dead-letter queue keeps the messages that it gives up, from FeatureFailedMessages on. Such a
+// failed message has StateFailed, and stays at its position until it is redriven, deleted or evicted, or expires.
+
+// IsFailure reports whether r is a reason for which a subscription gives a message up.
+func (r Removal) IsFailure() bool { return r >= DiscardUndeliverable && r <= DiscardRejected }
+
+// FailedAction is what a ChangeFailed does. The numbers are stored in the log.
+type FailedAction uint8
+
+// The actions.
+const (
+	RedriveFailed FailedAction = iota + 1 // the subscription delivers the messages again, and counts their attempts anew
+	DeleteFailed                          // a user deletes them
+	EvictFailed                           // they make room for new messages, and count as lost
+)
+
+// MaxFailedPerChange limits the messages of one ChangeFailed, so that it does not stall its set.
+const MaxFailedPerChange = 8192
+
+// ChangeFailed redrives or removes up to MaxFailedPerChange failed messages of a subscription. It ignores messages in
+// other states. Reply: Payload is a FailedChanged.
+type ChangeFailed struct {
+	Action FailedAction
+	Spans  []Span        // the positions; if there are none, the call takes the messages from From on
+	From   ShardPosition // see Spans
+	Leave  uint64        // the call stops when only this many are left, so a repeated eviction removes no more
+}
+
+// Kind implements Call.
+func (*ChangeFailed) Kind() Kind { return KindChangeFailed }
+
+// FailedChanged is the result of a ChangeFailed.
+type FailedChanged struct {
+	Messages int64     `json:"messages"`
+	Next     *Position `json:"next,omitempty"` // where to continue; nil at the end
+}

@@ -1,0 +1,192 @@
+package messagecmd
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/cli/advice"
+	"github.com/opencmq/cmq/internal/cli/app"
+	"github.com/opencmq/cmq/internal/cli/cmdline"
+	"github.com/opencmq/cmq/internal/cli/exit"
+	"github.com/opencmq/cmq/internal/cli/output"
+)
+
+// SubscriptionSubcommands returns the subcommands of cmq subscription that show, redrive or delete messages.
+func SubscriptionSubcommands(a *app.App) []*cobra.Command {
+	cmds := []*cobra.Command{subscriptionPeek(a), subscriptionRedrive(a), subscriptionDeleteMessages(a)}
+	a.TargetFlags(cmds...)
+	return cmds
+}
+
+// addSubscriptionFlags adds the flags that select messages of a subscription.
+func (p *peekOptions) addSubscriptionFlags(f *pflag.FlagSet) {
+	p.addContentFlags(f)
+	f.StringVar(&p.ID, "id", "", "only the messages with this id; several ids can be separated by commas")
+	f.String("group", "", "only the messages with this group `ID`")
+}
+
+func subscriptionPeek(a *app.App) *cobra.Command {
+	var p peekOptions
+	cmd := &cobra.Command{
+		Use: "peek TOPIC NAME", Short: "show the messages that a subscription has not delivered yet", Args: cmdline.ExactArgs("TOPIC", "NAME"),
+		Long: "Shows the messages that wait for their first attempt or for a retry, are being pushed, or have failed. To release, delete,\n" +
+			"dead-letter or move one, see: cmq message",
+	}
+	f := cmd.Flags()
+	f.IntVar(&p.max, "limit", client.MaxBatch, "maximum number of messages to show")
+	f.BoolVar(&p.all, "all", false, "show all selected messages, without --limit; with -o json, this downloads them")
+	f.BoolVar(&p.NewestFirst, "tail", false, "show the newest messages first")
+	f.BoolVar(&p.bodies, "body", false, "print only the bodies, each followed by a newline")
+	f.StringVar(&p.State, "state", client.StateAll, "all; ready: waiting for an attempt; locked: being pushed, or waiting for a retry; "+
+		"failed: given up, and kept for a redrive; dead: on its way to the dead-letter queue")
+	p.addSubscriptionFlags(f)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		states := []string{client.StateAll, client.StateReady, client.StateLocked, client.StateFailed, client.StateDead}
+		if p.max < 1 || !slices.Contains(states, output.ParseMessageState(p.State)) {
+			return exit.Usagef("--limit must be at least 1, and --state must be all, ready, locked, failed or dead")
+		}
+		if err := p.complete(f, a.Now); err != nil {
+			return err
+		}
+		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
+			return p.showSubscription(ctx, a, c.Topic(args[0]), args[1])
+		})
+	}
+	return cmd
+}
+
+func (p *peekOptions) showSubscription(ctx context.Context, a *app.App, t *client.Topic, name string) error {
+	var rows []client.PeekedMessage
+	table := a.Output != "json" && !p.bodies
+	for left, more := p.max, true; more && left > 0; {
+		p.Max = min(left, client.MaxBatch)
+		page, err := t.Peek(ctx, name, p.PeekOptions)
+		if err != nil {
+			return err
+		}
+		for i := range page.Messages {
+			if table {
+				rows = append(rows, page.Messages[i])
+			} else if err := p.print(a, &page.Messages[i], new(originResolver)); err != nil {
+				return err
+			}
+		}
+		left, p.Position, more = left-len(page.Messages), page.Next, page.Next != ""
+	}
+	if !table {
+		return nil
+	}
+	if p.Position != "" {
+		defer fmt.Fprintln(a.Stderr, "there may be more messages; see them with --all")
+	}
+	return writePeekedTable(a.Stdout, rows, new(originResolver))
+}
+
+// failedRunner runs cmq subscription redrive and delete-messages.
+type failedRunner struct {
+	jobRunner // for its flags that select messages
+	change    func(*client.Topic, context.Context, string, client.FailedOptions) (int64, error)
+}
+
+const failedHelp = "\n\n" +
+	"A subscription without a dead-letter queue keeps the messages that it gives up, until the topic's retention ends. See them with:\n" +
+	"cmq subscription peek --state failed. If the command is interrupted, run it again for the remaining messages.\n" +
+	"TIME is a time such as 2026-01-31T12:00:00Z, Unix seconds, or a duration before now, such as 2h."
+
+func subscriptionRedrive(a *app.App) *cobra.Command {
+	r := failedRunner{jobRunner{verb: "redriven", yes: true}, (*client.Topic).RedriveFailed}
+	return r.command(a, &cobra.Command{
+		Use: "redrive TOPIC NAME", Short: "deliver the failed messages of a subscription again",
+		Long: "Makes the subscription deliver its failed messages again, in the order of each group. They keep their ids and publish times,\n" +
+			"and their attempts are counted anew. The command does not wait for the deliveries." + failedHelp,
+	})
+}
+
+func subscriptionDeleteMessages(a *app.App) *cobra.Command {
+	r := failedRunner{jobRunner{verb: "deleted"}, (*client.Topic).DeleteFailed}
+	cmd := r.command(a, &cobra.Command{
+		Use: "delete-messages TOPIC NAME", Short: "delete failed messages of a subscription",
+		Long: "Deletes failed messages permanently. Messages that wait for an attempt stay; delete those with: cmq message delete" + failedHelp,
+	})
+	cmd.Flags().BoolVar(&r.yes, "yes", false, "do not ask for confirmation")
+	return cmd
+}
+
+func (r *failedRunner) command(a *app.App, cmd *cobra.Command) *cobra.Command {
+	f := cmd.Flags()
+	r.addSubscriptionFlags(f)
+	f.BoolVar(&r.ungrouped, "no-group", false, "only the messages without a group id")
+	f.BoolVar(&r.dryRun, "dry-run", false, "change nothing; only count the selected messages")
+	cmd.Args = cmdline.ExactArgs("TOPIC", "NAME")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if err := r.parseFilters(f, a.Now); err != nil {
+			return err
+		}
+		if err := r.parseGroup(f); err != nil {
+			return err
+		}
+		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
+			return r.changeAll(ctx, a, c.Topic(args[0]), args[1])
+		})
+	}
+	return cmd
+}
+
+// failedView is the JSON form of the result.
+type failedView struct {
+	Result   string `json:"result"`
+	Messages int64  `json:"messages"`
+	DryRun   bool   `json:"dryRun,omitempty"`
+}
+
+func (r *failedRunner) changeAll(ctx context.Context, a *app.App, t *client.Topic, name string) error {
+	if !r.yes && !r.dryRun {
+		if err := r.confirm(ctx, a, t, name); err != nil {
+			return err
+		}
+	}
+	n, err := r.change(t, ctx, name, client.FailedOptions{Which: r.PeekOptions, DryRun: r.dryRun})
+	if err != nil {
+		if n > 0 && !r.dryRun {
+			fmt.Fprintf(a.Stderr, "cmq: at least %d messages were %s; run the command again for the others\n", n, r.verb)
+		}
+		return err
+	}
+	label := "failed messages " + r.verb
+	if r.dryRun {
+		label = "failed messages that would be " + r.verb
+	}
+	if err := a.Show(failedView{r.verb, n, r.dryRun}, nil, [][]string{{label, fmt.Sprint(n)}}); err != nil {
+		return err
+	}
+	if named := int64(len(r.namedIDs())); n < named {
+		return fmt.Errorf("only %d of the %d ids select a failed message; see what has happened to a message with: cmq trace ID", n, named)
+	}
+	if at, err := t.Subscription(ctx, name); err == nil && at.Push.DeadLetter != nil && *at.Push.DeadLetter != "" { // an optional note
+		fmt.Fprintf(a.Stderr, "this does not include the subscription's dead letters; see: cmq queue dead-letters %s\n", *at.Push.DeadLetter)
+	}
+	return nil
+}
+
+// confirm asks whether to delete the messages. It fails if more messages have failed while the user was deciding.
+func (r *failedRunner) confirm(ctx context.Context, a *app.App, t *client.Topic, name string) error {
+	count := client.FailedOptions{Which: r.PeekOptions, DryRun: true}
+	shown, err := r.change(t, ctx, name, count)
+	if err != nil {
+		return err
+	}
+	if err := a.Confirm(ctx, "subscription", name, fmt.Sprintf("delete %d failed messages from", shown)); err != nil {
+		return err
+	}
+	now, err := r.change(t, ctx, name, count)
+	if err == nil && now > shown {
+		return advice.Error{Err: fmt.Errorf("the command now selects %d failed messages, not %d", now, shown),
+			Advice: "nothing was deleted; run it again, with --until to leave out new messages"}
+	}
+	return err
+}

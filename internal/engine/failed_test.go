@@ -1,0 +1,73 @@
+package engine
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/raft/set"
+)
+
+// rigWithFailed publishes "a" and "b". Both subscriptions give "a" up.
+func rigWithFailed(t *testing.T) *rig {
+	r, _ := countingRig(t)
+	r.do(api.Request{Call: &api.RaiseLevel{Level: api.Level5}})
+	r.publish(api.Publication{}, "a", "b")
+	r.failLastAttempt()
+	r.do(api.Request{Shard: outbox.Shard(), Call: &api.Forget{Number: 1}, By: api.Caller("").WithRemoval(api.DiscardRejected)})
+	for _, id := range []api.SubscriptionID{pushed, outbox} {
+		load := r.loadsNow()[id.Shard()]
+		require.Equal(t, []int64{1, 1, 1, 0}, []int64{load.FailedMessages, load.Messages(), load.Tally.Failed, load.Discarded})
+	}
+	return r
+}
+
+func TestOnlyFailedMessagesAreEvictedFromAFullDisk(t *testing.T) {
+	r := rigWithFailed(t)
+	r.m.SetSpace(set.SpaceSoft)
+	r.pass(time.Second)
+	for id, reason := range map[api.SubscriptionID]string{pushed: "undeliverable", outbox: "rejected"} {
+		require.Equal(t, map[string]int64{reason: 1}, r.discardsOf(id).ByReason())
+		load := r.loadsNow()[id.Shard()]
+		require.Equal(t, []int64{0, 1, 1, 1}, []int64{load.FailedMessages, load.Messages(), load.Tally.Failed, load.RecentlyLost})
+	}
+}
+
+func TestFailedMessagesExpireWithTheRetention(t *testing.T) {
+	r := rigWithFailed(t)
+	r.do(api.Request{Shard: pushed.Shard(), Call: &api.Delete{Handles: api.HandlesOf(r.receiveFrom(pushed, 1))}})
+	r.restart()
+	r.pass(retains - time.Second)
+	require.EqualValues(t, 1, r.m.b.Failed(pushed.Shard()))
+	r.pass(time.Minute)
+	require.Zero(t, r.m.b.Failed(pushed.Shard()))
+	require.Equal(t, map[string]int64{"expired": 1}, r.discardsOf(pushed).ByReason())
+}
+
+func TestPeekShowsTheSameStatesForAllSubscriptions(t *testing.T) {
+	r := rigWithFailed(t)
+	for _, id := range []api.SubscriptionID{pushed, outbox} {
+		for state, want := range map[api.State]string{api.StateAll: "failed ready ", api.StateReady: "ready ", api.StateFailed: "failed ", api.StateDead: ""} {
+			page, err := api.ReadPayload[api.PeekResult](r.do(api.Request{Shard: id.Shard(), Call: &api.Peek{State: state, Max: 9}}).Payload)
+			require.NoError(t, err)
+			got := ""
+			for _, m := range page.Messages {
+				got += string(m.State) + string(m.Cause) + " "
+			}
+			require.Equal(t, want, got)
+		}
+	}
+}
+
+func TestOutboxListsRedrivenMessagesApartFromNewerOnes(t *testing.T) {
+	r := rigWithFailed(t)
+	r.do(api.Request{Shard: outbox.Shard(), Call: &api.ChangeFailed{Action: api.RedriveFailed}})
+	for _, want := range []string{"b", "a"} {
+		list := r.do(api.Request{Shard: outbox.Shard(), Call: &api.DeadList{Max: 9}})
+		require.Len(t, list.Messages, 1)
+		require.Equal(t, want, string(list.Messages[0].Body))
+		r.do(api.Request{Shard: outbox.Shard(), Call: &api.Forget{Number: list.FirstTransfer + 1}})
+	}
+}

@@ -1,0 +1,39 @@
+package cmqhttp
+
+import (
+	"context"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/frontend"
+)
+
+// changeFailed is SetSubscriptionMessageState with the parameter failedMessages. It redrives or deletes the next failed
+// messages that match the filters of a peek.
+func (c *call) changeFailed(ctx context.Context, subscription frontend.Target, mode string) error {
+	if mode != "change" && mode != "count" {
+		return api.ErrParameterRange("failedMessages")
+	}
+	if _, err := c.required("state"); err != nil {
+		return err
+	}
+	look, err := c.readPeek()
+	switch {
+	case err != nil:
+		return err
+	case look.State != api.StateReady && look.State != api.StateDeleted:
+		return api.ErrParameterRange("state")
+	case look.ID != 0: // an earlier release would ignore failedMessages, and change that message
+		return api.ErrUnsupported("failedMessages and msgId cannot be used together; use msgIds")
+	}
+	change := frontend.FailedChange{Delete: look.State == api.StateDeleted, CountOnly: mode == "count", Filter: look}
+	done, err := c.backend().ChangeFailed(ctx, subscription, change)
+	if err != nil {
+		return err
+	}
+	c.envelope(nil)
+	c.number("msgCount", done.Messages)
+	if done.Next != nil {
+		c.position("nextPosition", *done.Next)
+	}
+	return nil
+}
