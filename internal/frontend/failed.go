@@ -43,7 +43,7 @@ func (b *Backend) ChangeFailed(ctx context.Context, t Target, c FailedChange) (d
 	case look.From != nil:
 		call.From = api.ShardPosition{Lane: look.From.Lane, Seq: look.From.Seq}
 	}
-	audit := t.caller.Audit.recordCall(&t, call, func(*api.Reply, error) {})
+	audit := t.caller.Audit.recordCall(&t, call, func(*api.Reply, error) {}, idsInFilter(&c.Filter)...)
 	changed, err := followForPayload[api.FailedChanged](ctx, b, api.Request{Shard: shards[0], Call: call, By: t.caller.traceCaller()})
 	audit(nil, err)
 	if len(call.Spans) > 0 {

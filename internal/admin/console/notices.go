@@ -81,7 +81,7 @@ func (v *pageRequest) subscriptionNotices(t *topicHead, name string) []string {
 }
 
 // stored returns the number of messages to which the retention applies.
-func (r subscriptionRow) stored() int64 { return r.Waiting }
+func (r subscriptionRow) stored() int64 { return r.Waiting + r.Push.Status.FailedMessages }
 
 func (v *pageRequest) smallQueueNotices(s *api.Subscription, topicLimit int) []string {
 	if s.Protocol != api.ProtocolQueue || strings.Contains(s.Endpoint, "/") { // the queue of another account

@@ -62,7 +62,7 @@ func (c Change) OfSubscriptions(ctx context.Context, t *client.Topic, names ...s
 			notices = append(notices, unknown(subject, err)...)
 			continue
 		}
-		b := &expiry.Backlog{Messages: at.MsgCount, OfSubscription: true}
+		b := &expiry.Backlog{Messages: at.MsgCount + at.FailedMessages, OfSubscription: true}
 		b.Peek = peekWith(func(ctx context.Context, o client.PeekOptions) (*client.PeekPage, error) {
 			return t.Peek(ctx, name, o)
 		})
