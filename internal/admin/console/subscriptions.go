@@ -245,7 +245,7 @@ func (v *pageRequest) changeSubscription(t *topicHead) error {
 			return v.showTopic(t, &topicPage{Trial: trial})
 		})
 	case "unsubscribe":
-		says := v.t("subscription.sure", s.Endpoint, formatNumber(s.Waiting+s.Push.Status.FailedMessages))
+		says := v.t("subscription.sure", s.Endpoint, formatNumber(s.stored()))
 		if !v.confirmed(v.deletion(name, says, "cmq subscription delete "+t.Name+" "+s.Name)) {
 			return nil
 		}

@@ -152,6 +152,7 @@ var inputFieldsByName = map[string]inputField{
 	"tag": tagField, "tags": tagField, "msgtag": tagField, "routingkey": keyField, "key": keyField,
 	"msgid": idField, "receipthandle": ignoredField, "enqueued": ignoredField, "firstdequeue": ignoredField, "nextvisible": nextVisibleField,
 	"dequeuecount": ignoredField, "state": peekStateField, "deadletterreason": ignoredField, "deadlettererror": ignoredField, "position": ignoredField,
+	"failurereason":   ignoredField,
 	"waitsforretry":   ignoredField,
 	"publishedmsgid":  ignoredField,
 	"originalqueueid": ignoredField, "originalqueuename": ignoredField, "originalenqueued": ignoredField, "originaldequeuecount": ignoredField,

@@ -1,0 +1,28 @@
+package sim
+
+import (
+	"testing"
+
+	"github.com/opencmq/cmq/test/tier"
+)
+
+// The test chooses the seeds with a push subscription that gives messages up early.
+func TestFailedMessagesSurviveFaults(t *testing.T) {
+	redriven := 0
+	faults := []string{"crash", "powercut", "transfer", "lostreply", "switch", "force"} // a full disk would evict them
+	for seed, runs := uint64(1), 0; runs < tier.Size(8, 24); seed++ {
+		if !givesUpEarly(seed) || !newStream(seed, "pushes").chance(35) {
+			continue
+		}
+		cfg := Config{Seed: seed, Sites: runs%3 == 2, Steps: 2 * DefaultSteps, Faults: faults}
+		r := Run(cfg)
+		for _, v := range r.Violations {
+			t.Errorf("seed %d, two sites %t: %s", seed, cfg.Sites, v)
+		}
+		t.Logf("seed %d: %d given up, %d redriven", seed, r.Hits["pushes given up"], r.Hits["failed messages redriven"])
+		runs, redriven = runs+1, redriven+r.Hits["failed messages redriven"]
+	}
+	if redriven == 0 {
+		t.Error("no failed message was redriven")
+	}
+}
