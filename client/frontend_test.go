@@ -50,7 +50,7 @@ func startFrontendsOn(t *testing.T, listen func(addr string) (net.Listener, erro
 	require.NoError(t, err)
 	require.NoError(t, backend.Meta.PutNode(t.Context(), api.Node{ID: frontendtest.Node, TCP: listener.Addr().String()}))
 	log, keys := slog.New(slog.DiscardHandler), frontendtest.OneKey(testID, testKey, "me")
-	producers := frontend.NewProducers(frontendtest.Node, backend, log)
+	producers := frontend.NewProducers(frontendtest.Node, backend, nil, log)
 	tcp := cmqtcp.New(cmqtcp.Config{Backend: frontend.NewBackend(backend), Keys: keys, Quotas: quotas, Producers: producers, Logger: log})
 	served := make(chan error, 1)
 	go func() { served <- tcp.Serve(listener) }()

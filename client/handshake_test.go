@@ -79,7 +79,7 @@ func startTLSFrontends(t *testing.T, a authority, host string, lasts time.Durati
 		}
 	}
 	at, log, keys := frontendtest.New(t, clock.Real()), slog.New(slog.DiscardHandler), frontendtest.OneKey(testID, testKey, "me")
-	backend, producers := frontend.NewBackend(at), frontend.NewProducers(frontendtest.Node, at, log)
+	backend, producers := frontend.NewBackend(at), frontend.NewProducers(frontendtest.Node, at, nil, log)
 	t.Cleanup(producers.Close)
 	web, frames := listen(cmqhttp.RefusePlaintext), listen(cmqtcp.RefusePlaintext)
 	go cmqhttp.New(cmqhttp.Config{Backend: backend, Keys: keys, Logger: log}).NewHTTPServer().Serve(web)

@@ -58,7 +58,7 @@ func newQueue(t interface{ Cleanup(func()) }, names ...string) *queue {
 		must(err)
 	}
 	log := slog.New(slog.DiscardHandler)
-	producers := frontend.NewProducers(frontendtest.Node, q.backend, log)
+	producers := frontend.NewProducers(frontendtest.Node, q.backend, nil, log)
 	server := cmqtcp.New(cmqtcp.Config{Backend: frontend.NewBackend(q.backend), Keys: frontendtest.OneKey(testID, testKey, "me"), Producers: producers, Polls: q.waiting, Logger: log})
 	listener, err := q.net.Listen("frontend")
 	must(err)

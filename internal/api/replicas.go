@@ -1,11 +1,8 @@
 package api
 
-import (
-	"slices"
-	"time"
-)
+import "time"
 
-// ListReplicas asks the leader of a set for the state of its replicas. Request.Shard is not used. Reply: Replicas; see ReadReplicas.
+// ListReplicas asks the leader of a set for the state of its replicas. Request.Shard is not used. Reply: Replicas; see AppendReplica.
 type ListReplicas struct{}
 
 // Kind implements Call.
@@ -33,21 +30,8 @@ type Replica struct {
 	Behind  uint64 // number of log entries that it is missing
 }
 
-// replicaNumbers is the number of values for each replica in a reply.
-const replicaNumbers = 4
-
 // AppendReplica appends a replica to the reply to a ListReplicas.
 func AppendReplica(answer []uint64, r *Replica) []uint64 {
 	truth := map[bool]uint64{true: 1}
 	return append(answer, uint64(r.Node), truth[r.Votes], truth[r.Present], r.Behind)
-}
-
-// ReadReplicas decodes the reply to a ListReplicas.
-func ReadReplicas(answer []uint64) (list []Replica) {
-	for n := range slices.Chunk(answer, replicaNumbers) {
-		if len(n) == replicaNumbers {
-			list = append(list, Replica{NodeID(n[0]), n[1] != 0, n[2] != 0, n[3]})
-		}
-	}
-	return list
 }

@@ -92,13 +92,8 @@ const (
 const QueryPollKey = 0
 
 // NewProducers creates the Producers of a node; Close stops it. Connection ids start at a random value, because prepared messages
-// store them beyond the life of the process.
-func NewProducers(node api.NodeID, backend Queries, log *slog.Logger) *Producers {
-	return NewProducersWithClock(node, backend, nil, log)
-}
-
-// NewProducersWithClock is NewProducers with the node's clock; nil means the real clock.
-func NewProducersWithClock(node api.NodeID, backend Queries, c clock.Clock, log *slog.Logger) *Producers {
+// store them beyond the life of the process. A nil clock is the real one.
+func NewProducers(node api.NodeID, backend Queries, c clock.Clock, log *slog.Logger) *Producers {
 	ctx, stop := context.WithCancel(context.Background())
 	return &Producers{
 		node: node, backend: backend, clock: clock.OrReal(c), log: log, ctx: ctx, stop: stop,

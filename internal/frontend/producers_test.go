@@ -149,7 +149,7 @@ func (s *fakeProducer) want(t *testing.T, asked ...string) {
 func TestProducersReceiveQueries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newFakeQueries()
-		p := NewProducers(3, q, slog.New(slog.DiscardHandler))
+		p := NewProducers(3, q, nil, slog.New(slog.DiscardHandler))
 		defer p.Close()
 		var a, b fakeProducer
 		record, two := p.NewConnID([]byte("a")), p.NewConnID([]byte("b"))
@@ -208,7 +208,7 @@ func TestProducersReceiveQueries(t *testing.T) {
 func TestReconnectedClientsReceiveQueries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newFakeQueries()
-		before := NewProducers(4, q, slog.New(slog.DiscardHandler))
+		before := NewProducers(4, q, nil, slog.New(slog.DiscardHandler))
 		defer before.Close()
 		var list []api.Prepared
 		for i := range 2 * preparedPageSize {
@@ -221,7 +221,7 @@ func TestReconnectedClientsReceiveQueries(t *testing.T) {
 			api.Prepared{ID: 5002, Origin: origin, Next: time.Now().Add(20 * time.Second)},
 		), "idle": nil}
 		q.broken = 3 // the node was stopped, and its sets have no leader yet
-		p := NewProducers(3, q, slog.New(slog.DiscardHandler))
+		p := NewProducers(3, q, nil, slog.New(slog.DiscardHandler))
 		defer p.Close()
 		var till, silent, consumer, disconnected fakeProducer
 		p.LoggedIn(testPrincipal, p.NewConnID([]byte("consumer")), &consumer)
@@ -267,7 +267,7 @@ func TestReconnectedClientsReceiveQueries(t *testing.T) {
 func TestProducersOutliveFailures(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newFakeQueries()
-		p := NewProducers(3, q, slog.New(slog.DiscardHandler))
+		p := NewProducers(3, q, nil, slog.New(slog.DiscardHandler))
 		var a fakeProducer
 		number := p.NewConnID(nil)
 		p.Register(Target{caller: &Caller{Principal: testPrincipal}, owner: "me", name: "q"}, number, &a)

@@ -30,7 +30,7 @@ const maxPolls = 100_000
 func (n *Node) startFrontends() {
 	n.polls = frontend.NewPolls(maxPolls)
 	router := frontendRouter{n.router, n.vault, n.monitoring.Monitor, n.contact}
-	n.producers = frontend.NewProducersWithClock(n.opt.Site.GlobalNodeID(n.opt.ID), router, n.clock, n.log)
+	n.producers = frontend.NewProducers(n.opt.Site.GlobalNodeID(n.opt.ID), router, n.clock, n.log)
 	backend := frontend.NewBackendWithClock(n.opt.TestServer.wrap(router), n.clock)
 	pages := n.newConsole(backend)
 	n.httpServer = cmqhttp.New(cmqhttp.Config{

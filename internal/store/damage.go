@@ -248,9 +248,6 @@ func (s *Store) clearDamage(name string) {
 	s.damage = slices.DeleteFunc(s.damage, func(d Damage) bool { return d.File == s.path(name) })
 }
 
-// RewriteManifest writes the manifest to disk again from memory.
-func (s *Store) RewriteManifest() error { return s.change(nil, nil, func(*manifest) {}) }
-
 // missingBatch is how many references Missing checks between two calls of throttle.
 const missingBatch = 1 << 16
 

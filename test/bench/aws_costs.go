@@ -13,6 +13,7 @@ import (
 
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/cli/bench/load"
+	"github.com/opencmq/cmq/test/bench/harness"
 	"github.com/opencmq/cmq/test/bench/rawhttp"
 	testcluster "github.com/opencmq/cmq/test/cluster"
 )
@@ -82,7 +83,7 @@ func awsCosts(o *options) error {
 		}
 		signatures = append(signatures, cost)
 	}
-	errs := []error{o.reportCosts(both[0], both[1], load.Median(signatures))}
+	errs := []error{o.reportCosts(both[0], both[1], harness.Median(signatures))}
 	for _, f := range both[1].queues {
 		errs = append(errs, f.checkCounts(o))
 	}
@@ -191,16 +192,16 @@ func (o *options) reportCosts(old, now *costCluster, signature float64) error {
 	o.report.figure("Processor time of three nodes in ms, medians of %d rounds. One signature takes %.2f ms.", len(now.costs["raw-3"]), signature)
 	o.report.figure("| one publish of %d B to | raw, old | envelope, old | raw | envelope | goal |", o.size)
 	for i, pair := range now.topics {
-		raw, envelope := load.Median(now.costs[pair[0].name]), load.Median(now.costs[pair[1].name])
+		raw, envelope := harness.Median(now.costs[pair[0].name]), harness.Median(now.costs[pair[1].name])
 		goal := maxEnvelopeFactor*raw + signature
 		errs = append(errs, o.report.bound(envelope <= goal, "| %d queues | %.2f | %.2f | %.2f | %.2f | %.2f |",
-			fanOuts[i].queues, load.Median(old.costs[pair[0].name]), load.Median(old.costs[pair[1].name]), raw, envelope, goal))
+			fanOuts[i].queues, harness.Median(old.costs[pair[0].name]), harness.Median(old.costs[pair[1].name]), raw, envelope, goal))
 	}
 	o.report.figure("| through SQS | old | new | goal |")
 	for _, body := range largeBodies {
 		for _, row := range []string{"send 1 MB of " + body.name, "receive 1 MB of " + body.name} {
-			cost := load.Median(now.costs[row])
-			errs = append(errs, o.report.bound(cost <= maxLargeCost, "| %s | %.1f | %.1f | %d |", row, load.Median(old.costs[row]), cost, maxLargeCost))
+			cost := harness.Median(now.costs[row])
+			errs = append(errs, o.report.bound(cost <= maxLargeCost, "| %s | %.1f | %.1f | %d |", row, harness.Median(old.costs[row]), cost, maxLargeCost))
 		}
 	}
 	return errors.Join(errs...)

@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/opencmq/cmq/internal/cli/bench/load"
 	"github.com/opencmq/cmq/internal/iam/secret"
+	"github.com/opencmq/cmq/test/bench/harness"
 )
 
 // encryptionCost compares clusters with and without a storage key in alternating pairs: their rates, and the time that a node needs to
@@ -40,10 +40,10 @@ func encryptionCost(o *options) error {
 		}
 	}
 	rate := func(what string, without, with []float64) error {
-		return o.report.bound(load.Median(pairRatios(without, with)) >= 0.9, "%s: %s; at least 0.9", what, describeRatios(without, with, true))
+		return o.report.bound(harness.Median(pairRatios(without, with)) >= 0.9, "%s: %s; at least 0.9", what, describeRatios(without, with, true))
 	}
 	restart := func(what string, without, with []float64) error {
-		a, b := load.Median(without), load.Median(with)
+		a, b := harness.Median(without), harness.Median(with)
 		return o.report.bound(b-a <= 1, "ready after %s: %.2f s plain, %.2f s encrypted; at most 1 s more", what, a, b)
 	}
 	return errors.Join(rate("sends", plain.sent, encrypted.sent), rate("receives and deletes", plain.consumed, encrypted.consumed),

@@ -16,6 +16,7 @@ import (
 
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/cli/bench/load"
+	"github.com/opencmq/cmq/test/bench/harness"
 )
 
 // grouping returns the group id of the i-th message of a load. The loads of this file accept nil, for messages without groups.
@@ -255,8 +256,8 @@ func groupRates(o *options) error {
 			rates [2][]float64
 		}{{"sends", sent}, {"receives with deletes", consumed}} {
 			plain, fifo := row.rates[0], row.rates[1]
-			missed = errors.Join(missed, o.report.bound(load.Median(pairRatios(plain, fifo)) >= minRatio, "%s, %d in a request: %.0f/s plain, %.0f/s in groups; %s (>= %.1f)",
-				row.what, shape.perRequest, load.Median(plain), load.Median(fifo), describeRatios(plain, fifo, true), minRatio))
+			missed = errors.Join(missed, o.report.bound(harness.Median(pairRatios(plain, fifo)) >= minRatio, "%s, %d in a request: %.0f/s plain, %.0f/s in groups; %s (>= %.1f)",
+				row.what, shape.perRequest, harness.Median(plain), harness.Median(fifo), describeRatios(plain, fifo, true), minRatio))
 		}
 	}
 	return missed

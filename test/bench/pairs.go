@@ -11,6 +11,7 @@ import (
 
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/cli/bench/load"
+	"github.com/opencmq/cmq/test/bench/harness"
 )
 
 // pairs shows whether a change made cmq slower. This program and an older one serve the same load alternately, and each figure is
@@ -42,7 +43,7 @@ func pairs(o *options) error {
 		more     bool // true if a higher value is better
 	}{{"sent a second", before.sent, now.sent, true}, {"received and deleted a second", before.consumed, now.consumed, true},
 		{"µs of processor a message, of all nodes", before.cpu, now.cpu, false}} {
-		o.report.figure("%s: %.1f old, %.1f new; %s", row.what, load.Median(row.old), load.Median(row.now), describeRatios(row.old, row.now, row.more))
+		o.report.figure("%s: %.1f old, %.1f new; %s", row.what, harness.Median(row.old), harness.Median(row.now), describeRatios(row.old, row.now, row.more))
 	}
 	return nil
 }
@@ -90,13 +91,13 @@ func (p *program) runOnce(o *options, messages int) error {
 func singles(q *client.Queue, n, size int) (sent, consumed float64, err error) {
 	const outstanding, consumers = 1000, 4
 	n = max(n, 1)
-	sent, err = send(load.Spec{Producers: []load.Producer{load.AsyncSender{Queue: q}}, Window: outstanding, Size: size, Sends: int64(n)})
+	sent, err = send(load.Spec{Producers: []load.Producer{harness.AsyncSender{Queue: q}}, Window: outstanding, Size: size, Sends: int64(n)})
 	if err != nil {
 		return 0, 0, err
 	}
 	var all []load.Consumer
 	for range consumers {
-		r := load.NewAsyncReceiver(q, outstanding/consumers)
+		r := harness.NewAsyncReceiver(q, outstanding/consumers)
 		defer r.Close()
 		all = append(all, r)
 	}
@@ -120,7 +121,7 @@ func describeRatios(old, now []float64, more bool) string {
 			worse++
 		}
 	}
-	return fmt.Sprintf("ratio %.3f (%.3f to %.3f), worse in %d of %d pairs", load.Median(ratios), slices.Min(ratios), slices.Max(ratios), worse, len(ratios))
+	return fmt.Sprintf("ratio %.3f (%.3f to %.3f), worse in %d of %d pairs", harness.Median(ratios), slices.Min(ratios), slices.Max(ratios), worse, len(ratios))
 }
 
 // baseRevision returns the commit at which the branch left main. On main with a clean work tree, it returns the previous commit.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/cli/bench/load"
+	"github.com/opencmq/cmq/test/bench/harness"
 	"github.com/opencmq/cmq/test/bench/rawhttp"
 	testcluster "github.com/opencmq/cmq/test/cluster"
 )
@@ -87,9 +88,9 @@ func (o *options) compareTopics(signing string, snsTopics ...*topicLoad) error {
 	for _, t := range snsTopics {
 		ratios := pairRatios(cmq.rates, t.rates)
 		line := fmt.Sprintf("  %s: %s; a median of %.3f of CMQ's rate (rounds from %.3f to %.3f)",
-			t.name, t.describe(), load.Median(ratios), slices.Min(ratios), slices.Max(ratios))
+			t.name, t.describe(), harness.Median(ratios), slices.Min(ratios), slices.Max(ratios))
 		if t.raw {
-			errs = append(errs, o.report.bound(load.Median(ratios) >= snsMinRatio, "%s (>= %.1f)", line, snsMinRatio))
+			errs = append(errs, o.report.bound(harness.Median(ratios) >= snsMinRatio, "%s (>= %.1f)", line, snsMinRatio))
 		} else {
 			o.report.figure("%s", line)
 		}
@@ -98,7 +99,7 @@ func (o *options) compareTopics(signing string, snsTopics ...*topicLoad) error {
 }
 
 func (t *topicLoad) describe() string {
-	return fmt.Sprintf("%.0f messages/s, %.0f µs of processor time on all nodes for one message", load.Median(t.rates), load.Median(t.cpu))
+	return fmt.Sprintf("%.0f messages/s, %.0f µs of processor time on all nodes for one message", harness.Median(t.rates), harness.Median(t.cpu))
 }
 
 // createSNS creates the topic through SNS, and subscribes the queues.

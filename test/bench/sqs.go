@@ -9,6 +9,7 @@ import (
 
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/cli/bench/load"
+	"github.com/opencmq/cmq/test/bench/harness"
 	"github.com/opencmq/cmq/test/bench/rawhttp"
 )
 
@@ -138,8 +139,8 @@ func (c *comparison) add(pair [2]throughput) string {
 }
 
 func (c *comparison) judge(r *report, what string) error {
-	ratio := load.Median(c.ratios)
+	ratio := harness.Median(c.ratios)
 	return r.bound(ratio >= sqsMinRatio, "%s: SQS reaches a median of %.3f of CMQ's rate (>= %.2f; pairs from %.3f to %.3f); "+
 		"processor time of all nodes for one request: %.1f µs CMQ, %.1f µs SQS",
-		what, ratio, sqsMinRatio, slices.Min(c.ratios), slices.Max(c.ratios), load.Median(c.cmqCPU), load.Median(c.sqsCPU))
+		what, ratio, sqsMinRatio, slices.Min(c.ratios), slices.Max(c.ratios), harness.Median(c.cmqCPU), harness.Median(c.sqsCPU))
 }

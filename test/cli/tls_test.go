@@ -48,7 +48,7 @@ func startTLSServers(t *testing.T, required, clientsToo bool) (http, tcp, ca str
 		return &tlsconn.Listener{Listener: l, Config: c.Config, Required: required, Refusal: refusal}
 	}
 	at, log, keys := frontendtest.New(t, clock.Real()), slog.New(slog.DiscardHandler), frontendtest.OneKey("AKIDa", "b", "me")
-	backend, producers := frontend.NewBackend(at), frontend.NewProducers(frontendtest.Node, at, log)
+	backend, producers := frontend.NewBackend(at), frontend.NewProducers(frontendtest.Node, at, nil, log)
 	t.Cleanup(producers.Close)
 	web, frames := listen(cmqhttp.RefusePlaintext), listen(cmqtcp.RefusePlaintext)
 	go cmqhttp.New(cmqhttp.Config{Backend: backend, Keys: keys, Logger: log}).NewHTTPServer().Serve(web)

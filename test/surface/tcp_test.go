@@ -62,7 +62,7 @@ type tcpFrontend struct {
 
 func listenTCP(t *testing.T, backend *frontendtest.Backend, keys auth.Keys) tcpFrontend {
 	log := slog.New(slog.DiscardHandler)
-	producers := frontend.NewProducers(frontendtest.Node, backend, log)
+	producers := frontend.NewProducers(frontendtest.Node, backend, nil, log)
 	front := cmqtcp.New(cmqtcp.Config{Backend: frontend.NewBackend(backend), Keys: keys, Producers: producers, Logger: log})
 	l, err := loopback.Listen()
 	require.NoError(t, err)

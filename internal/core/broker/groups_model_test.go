@@ -325,7 +325,7 @@ func (m *groupModel) deliverable(x *groupMessage, own []*groupMessage) bool {
 func (m *groupModel) isShared(x *groupMessage) bool {
 	scan := &GroupScan{Ask: api.ListGroups{Max: 4, GroupID: new("")}}
 	m.a.ScanGroups(groupShard, m.now, scan, 1)
-	return slices.ContainsFunc(scan.Groups(), func(g GroupInfo) bool { return g.FirstAt.Lane == x.at.Lane && g.Shared })
+	return slices.ContainsFunc(scan.Groups(), func(g queue.GroupInfo) bool { return g.FirstAt.Lane == x.at.Lane && g.Shared })
 }
 
 func (m *groupModel) anyDeliverable() bool {

@@ -105,14 +105,6 @@ func (b *Broker) HasUnlockBacklog(id api.ShardID) bool {
 	return s != nil && s.HasUnlockBacklog()
 }
 
-// Lanes visits the lanes of a shard, in ascending order, until yield returns false. A lane that it
-// does not visit has no messages left. The cost is linear in the number of lanes and in-flight messages.
-func (b *Broker) Lanes(id api.ShardID, yield func(LaneInfo) bool) {
-	if s := b.shards[id]; s != nil {
-		s.Lanes(yield)
-	}
-}
-
 // Undeleted is queue.Shard.Undeleted.
 func (b *Broker) Undeleted(id api.ShardID, yield func(LaneInfo) bool) {
 	if s := b.shards[id]; s != nil {
@@ -279,9 +271,6 @@ func (b *Broker) GroupView(id api.ShardID, now int64, state api.State, from *com
 	s := b.shards[id]
 	return s.GroupView(b.now(s, now), state, from, back, groupID)
 }
-
-// GroupInfo describes a message group.
-type GroupInfo = queue.GroupInfo
 
 // GroupScan is a listing of groups in progress.
 type GroupScan = queue.GroupScan

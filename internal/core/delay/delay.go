@@ -236,6 +236,3 @@ func (s *Set) Copy() Set {
 	c.lanes, c.held = sorted.CopyMap(&s.lanes), sorted.CopyMap(&s.held)
 	return c
 }
-
-// Clear removes all lanes; the time stays.
-func (s *Set) Clear() { *s = Set{clock: s.clock, now: s.clock} }

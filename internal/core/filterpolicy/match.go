@@ -19,9 +19,6 @@ type Policy struct {
 	tree
 }
 
-// ReadsBody reports whether Match needs the body of the message.
-func (p *Policy) ReadsBody() bool { return p.onBody && p.alternatives > 0 }
-
 // Match reports whether the policy accepts the message.
 func (p *Policy) Match(m *Message) bool {
 	if p.alternatives == 0 {

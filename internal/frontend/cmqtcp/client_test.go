@@ -43,7 +43,7 @@ func newRig(t testing.TB, change func(*Config)) *rig {
 		"AKIDyou": {ID: "AKIDyou", Secret: goldenSecret, Owner: "you", Enabled: true},
 	}}
 	log := slog.New(slog.DiscardHandler)
-	producers := frontend.NewProducers(frontendtest.Node, r.fake, log)
+	producers := frontend.NewProducers(frontendtest.Node, r.fake, nil, log)
 	config := Config{Backend: frontend.NewBackend(r.fake), Keys: r.keys, Producers: producers, Logger: log}
 	if change != nil {
 		change(&config)

@@ -38,6 +38,6 @@
 //
 // # Concurrency
 //
-// Only one goroutine, the appending goroutine, may call Append, DropBefore and Close. Any goroutine may call the reading methods at
+// Only one goroutine, the appending goroutine, may call Append and Close. Any goroutine may call the reading methods at
 // the same time.
 package segment

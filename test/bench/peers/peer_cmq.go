@@ -9,6 +9,7 @@ import (
 
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/cli/bench/load"
+	"github.com/opencmq/cmq/test/bench/harness"
 	"github.com/opencmq/cmq/test/bench/rawhttp"
 )
 
@@ -113,7 +114,7 @@ type cmqAsync struct {
 
 func (p cmqAsync) producer(c *clients, _ int) (load.Producer, error) {
 	q, err := p.connect(c, false)
-	return load.AsyncSender{Queue: q}, err
+	return harness.AsyncSender{Queue: q}, err
 }
 
 func (p cmqAsync) consumer(c *clients, prefetch int) (load.Consumer, error) {
@@ -126,7 +127,7 @@ func (p cmqAsync) consumer(c *clients, prefetch int) (load.Consumer, error) {
 		c.onClose(w.Close)
 		return w, nil
 	}
-	r := load.NewAsyncReceiver(q, prefetch)
+	r := harness.NewAsyncReceiver(q, prefetch)
 	c.onClose(r.Close)
 	return r, nil
 }

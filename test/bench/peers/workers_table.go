@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/opencmq/cmq/internal/cli/bench/load"
+	"github.com/opencmq/cmq/test/bench/harness"
 )
 
 // workersTableMain is "bench workers-table". It prints the results of "bench workers" as a Markdown table.
@@ -73,7 +73,7 @@ func (row workersRow) cell(runs []Result) string {
 		return "–"
 	}
 	v := figures(runs, row.figure)
-	cell := row.format(load.Median(v))
+	cell := row.format(harness.Median(v))
 	if len(v) > 1 {
 		cell += fmt.Sprintf(" (%s–%s)", row.format(slices.Min(v)), row.format(slices.Max(v)))
 	}
@@ -99,11 +99,11 @@ func (row workersRow) goal() string {
 
 // ratio compares cmq with another system, and says whether that ratio meets the row's goal. Both are dashes if a figure is missing.
 func (row workersRow) ratio(runs map[resultKey][]Result, other string) (ratio, result string) {
-	own, theirs := runs[row.key("cmq")], load.Median(figures(runs[row.key(other)], row.figure))
+	own, theirs := runs[row.key("cmq")], harness.Median(figures(runs[row.key(other)], row.figure))
 	if len(own) == 0 || theirs == 0 {
 		return "–", "–"
 	}
-	r := load.Median(figures(own, row.figure)) / theirs
+	r := harness.Median(figures(own, row.figure)) / theirs
 	met := r >= row.factor
 	if row.percent > 0 {
 		met = r <= row.factor

@@ -79,7 +79,7 @@ func TestTransactionsAcrossNodesAndLeaders(t *testing.T) {
 		require.Equal(t, "orders", c.Node(leader).QueueName(c.Node(leader).Meta.Table().Queue("1", "orders").ID), "for the log")
 		home := leader%3 + 1 // the node to which the producer is connected
 		n := c.Node(home)
-		producers := frontend.NewProducers(n.Options.ID, n.Router, n.Options.Logger)
+		producers := frontend.NewProducers(n.Options.ID, n.Router, nil, n.Options.Logger)
 		defer producers.Close()
 		conn := &producer{ctx, make(chan api.MsgID)}
 		number := producers.NewConnID([]byte("till"))

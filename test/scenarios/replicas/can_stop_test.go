@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -144,8 +145,16 @@ func TestLeaderListsReplicasForRelease02(t *testing.T) {
 			if err != nil {
 				return false
 			}
-			list := api.ReadReplicas(reply.Replicas)
+			list := readReplicas(reply.Replicas)
 			return len(list) == 3 && list[0].Present && list[1].Present && !list[2].Present && list[2].Votes
 		}, nodetest.StepTimeout, nodetest.StepTimeout/100)
 	})
+}
+
+// readReplicas decodes the reply to a ListReplicas as release 0.2.0 does.
+func readReplicas(answer []uint64) (list []api.Replica) {
+	for n := range slices.Chunk(answer, 4) {
+		list = append(list, api.Replica{Node: api.NodeID(n[0]), Votes: n[1] != 0, Present: n[2] != 0, Behind: n[3]})
+	}
+	return list
 }

@@ -3,7 +3,6 @@ package load
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
@@ -122,13 +121,4 @@ func (h *Histogram) Summary() Latency {
 
 func (l Latency) String() string {
 	return fmt.Sprintf("p50 %d  p90 %d  p99 %d  p99.9 %d  max %d µs", l.P50, l.P90, l.P99, l.P999, l.Max)
-}
-
-// Median returns the median of the results of several runs, or 0 if there are none.
-func Median(values []float64) float64 {
-	if len(values) == 0 {
-		return 0
-	}
-	sorted := slices.Sorted(slices.Values(values))
-	return (sorted[(len(sorted)-1)/2] + sorted[len(sorted)/2]) / 2
 }

@@ -1,0 +1,4 @@
+package delay
+
+// Clear removes all lanes; the time stays.
+func (s *Set) Clear() { *s = Set{clock: s.clock, now: s.clock} }
