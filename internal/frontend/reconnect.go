@@ -9,6 +9,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/backoff"
 	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/internal/base/wake"
 	"github.com/opencmq/cmq/internal/iam/auth"
 )
 
@@ -64,10 +65,7 @@ func (p *Producers) LoggedIn(principal *auth.Principal, number uint64, to Produc
 		p.wg.Go(func() { p.probeLoop(owner, r) })
 	}
 	r.conns = append(r.conns, producerConn{id: number, principal: principal, Producer: to})
-	select {
-	case r.added <- struct{}{}:
-	default:
-	}
+	wake.Signal(r.added)
 }
 
 // probeLoop probes the owner's candidates until none is left. A candidate is removed when it disconnects, or when it is a producer

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/cli/interrupt"
 )
 
 const (
@@ -89,7 +90,7 @@ func Run(ctx context.Context, c *client.Client) error {
 	}
 	consume(Orders, func(ctx context.Context, m *client.Message) error { return handleOrder(ctx, c.Topic(Payments), m) })
 	consume(Shipping, func(context.Context, *client.Message) error {
-		pause(ctx, packingTime) // ends early when the demo stops
+		interrupt.Sleep(ctx, packingTime) // ends early when the demo stops
 		return nil
 	})
 	work.Go(func() error { return sendOrders(ctx, c.Queue(Orders)) })
@@ -99,7 +100,7 @@ func Run(ctx context.Context, c *client.Client) error {
 }
 
 func keepTrimming(ctx context.Context, q *client.Queue) error {
-	for ; ctx.Err() == nil; pause(ctx, trimInterval) {
+	for ; ctx.Err() == nil; interrupt.Sleep(ctx, trimInterval) {
 		// Other errors are ignored, because the user may be receiving or redriving the same messages.
 		if err := trim(ctx, q); errors.Is(err, client.ErrQueueNotExist) {
 			return fmt.Errorf("receive from %s: %w", q.Name(), err)
@@ -138,7 +139,7 @@ func sendOrders(ctx context.Context, q *client.Queue) error {
 			return fmt.Errorf("send to %s: %w", q.Name(), err)
 		}
 		if i >= initialOrders {
-			pause(ctx, rand.N(2*orderInterval))
+			interrupt.Sleep(ctx, rand.N(2*orderInterval))
 		}
 	}
 	return nil
@@ -161,12 +162,4 @@ func handleOrder(ctx context.Context, payments *client.Topic, m *client.Message)
 		return nil // a cheap download matches neither subscription
 	}
 	return err
-}
-
-// pause waits for d, or until ctx ends.
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
 }

@@ -3,6 +3,8 @@ package interrupt
 import (
 	"context"
 	"time"
+
+	"github.com/opencmq/cmq/internal/base/clock"
 )
 
 // SleepUntil waits until a time. It returns false if ctx ends first.
@@ -11,21 +13,11 @@ func SleepUntil(ctx context.Context, at time.Time) bool {
 	if d <= 0 {
 		return ctx.Err() == nil
 	}
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	return Sleep(ctx, d) == nil
 }
 
 // Sleep waits for d, or until ctx ends. It returns the error of ctx.
 func Sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
+	clock.Wait(ctx, clock.Real(), d, nil)
 	return ctx.Err()
 }

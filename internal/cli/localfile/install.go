@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/base/vfs"
 	"github.com/opencmq/cmq/internal/cli/interrupt"
 )
@@ -51,10 +52,8 @@ func WithLock(path string, write func() error) error {
 			defer os.Remove(name) // removed while the lock is held; it stays on systems that cannot remove an open file
 			return write()
 		}
-		select {
-		case <-time.After(fileLockRetry):
-		case <-ctx.Done():
-			return ctx.Err()
+		if err := clock.Sleep(ctx, clock.Real(), fileLockRetry); err != nil {
+			return err
 		}
 	}
 	return fmt.Errorf("another command has been writing %s for %v; stop that command, and then run this command again", path, fileLockTimeout)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/backoff"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/base/wake"
 	"github.com/opencmq/cmq/internal/cluster/contact/keylease"
@@ -33,7 +34,7 @@ func (w *Watcher) Enforce(ctx context.Context, version uint64) error {
 	var mu sync.Mutex // guards revocation
 	revocation, began := keylease.NewRevocation(version, nodes), w.realTime.Mono()
 	acked := make(chan struct{}, 1)
-	for wait := firstAckWait; ; wait = min(2*wait, checkInterval) {
+	for wait := firstAckWait; ; wait = backoff.Next(wait, firstAckWait, checkInterval) {
 		sets, now := w.cfg.Meta.Table().Sets(), w.realTime.Mono()
 		mu.Lock()
 		complete, missing, unreached := revocation.Complete(sets, now), revocation.Missing(), revocation.Unreached(sets)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/backoff"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/core/converge"
 	"github.com/opencmq/cmq/internal/core/meta"
@@ -232,8 +233,8 @@ func (r *Reconciler) recordResult(o workerResult) {
 		l.failures, l.retryAt = 0, 0
 		return
 	}
-	pause := min(minBackoff<<min(l.failures, 10), maxBackoff)
 	l.failures++
+	pause := backoff.After(l.failures, minBackoff, maxBackoff)
 	l.retryAt = r.cfg.Clock.Mono() + pause
 	r.cfg.Logger.Warn("the controller could not apply a metadata change to a replica set; retrying", "set", o.set, "pause", pause, "err", o.err)
 }

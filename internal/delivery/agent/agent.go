@@ -13,6 +13,7 @@ import (
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/backoff"
+	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/delivery/push"
 	"github.com/opencmq/cmq/internal/delivery/push/guard"
 	"github.com/opencmq/cmq/internal/delivery/push/web"
@@ -106,18 +107,9 @@ func (a *Agent) Run(ctx context.Context, connected func(subscriptions int)) erro
 		if err == nil {
 			failures, pause = 0, pollInterval
 		}
-		wait(ctx, max(pause/2, client.RetryAfter(err))+rand.N(pause/2+1)) // jitter, so that agents that started together do not poll together
+		clock.Wait(ctx, clock.Real(), max(pause/2, client.RetryAfter(err))+rand.N(pause/2+1), nil) // jitter, so that agents that started together do not poll together
 	}
 	return nil
-}
-
-func wait(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
 }
 
 // Close stops receiving, waits for the deliveries in flight, and tells the cluster that the agent is leaving. When ctx ends, the

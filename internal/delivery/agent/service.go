@@ -8,6 +8,7 @@ import (
 
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/clock"
 )
 
 // do implements push.Do through a node's front end. It ignores the set, because the cluster routes the request.
@@ -37,7 +38,7 @@ func (a *Agent) receive(ctx context.Context, id string, call *api.Receive) (*api
 		return new(api.Reply), nil
 	}
 	if err != nil {
-		wait(ctx, client.RetryAfter(err)) // the dispatcher knows nothing about quotas and would retry too early
+		clock.Wait(ctx, clock.Real(), client.RetryAfter(err), nil) // the dispatcher knows nothing about quotas and would retry too early
 		return nil, translate(err)
 	}
 	reply := &api.Reply{Messages: make([]api.Message, len(list))}

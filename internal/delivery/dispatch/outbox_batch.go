@@ -1,9 +1,12 @@
 package dispatch
 
 import (
+	"context"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/internal/base/wake"
 	"github.com/opencmq/cmq/internal/delivery/transfer"
 )
 
@@ -105,10 +108,7 @@ func (m *Mover) dropIfIdle(key topicKey, t *topic) {
 func (t *topic) stopWaitingFor(shard api.ShardID) {
 	delete(t.listing, shard)
 	for _, c := range t.batchers {
-		select {
-		case c.wake <- struct{}{}:
-		default:
-		}
+		wake.Signal(c.wake)
 	}
 }
 
@@ -184,12 +184,7 @@ func (c *batcher) send(l *transfer.Batch, of map[*transfer.Offer]*offer) {
 		reply, err := c.m.call(c.to, l.Request())
 		c.answer(l, of, reply, err)
 	})
-	held := c.m.clock.NewTimer(heldAfter)
-	defer held.Stop()
-	select {
-	case <-answered:
-	case <-held.C():
-	}
+	clock.Wait(context.Background(), c.m.clock, heldAfter, answered)
 }
 
 // gather waits for the expected offers and then takes all offers. An empty result means that the batcher has ended.

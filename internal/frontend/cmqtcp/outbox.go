@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/wake"
 	"github.com/opencmq/cmq/internal/frontend"
 )
 
@@ -101,15 +102,8 @@ func (o *outbox) unlock() (waiting int) {
 		waiting = o.next.length()
 	}
 	o.mu.Unlock()
-	o.signal()
+	wake.Signal(o.wake)
 	return waiting
-}
-
-func (o *outbox) signal() {
-	select {
-	case o.wake <- struct{}{}:
-	default:
-	}
 }
 
 // take removes and returns the waiting batch, and reports whether more frames may follow.
@@ -135,7 +129,7 @@ func (o *outbox) end() {
 	o.mu.Lock()
 	o.ending = true
 	o.mu.Unlock()
-	o.signal()
+	wake.Signal(o.wake)
 }
 
 // discard makes the outbox refuse further frames, and returns the batch that will not be written.
@@ -144,7 +138,7 @@ func (o *outbox) discard() *batch {
 	b := o.next
 	o.next, o.discarded = nil, true
 	o.mu.Unlock()
-	o.signal()
+	wake.Signal(o.wake)
 	return b
 }
 
@@ -180,7 +174,7 @@ func (o *outbox) run(conn net.Conn, lost func([]delivered), written func()) erro
 			return nil
 		}
 		if o.isEnding() {
-			o.signal()
+			wake.Signal(o.wake)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/base/shell"
 )
 
@@ -48,10 +49,8 @@ func (s Source) Read(ctx context.Context, dataDirs ...string) (*Ring, error) {
 // CheckRepeatable reads the source again, and returns an error unless it still has the first key.
 func (r *Ring) CheckRepeatable(ctx context.Context) error {
 	if r.command != "" {
-		select {
-		case <-time.After(repeatPause):
-		case <-ctx.Done():
-			return ctx.Err()
+		if err := clock.Sleep(ctx, clock.Real(), repeatPause); err != nil {
+			return err
 		}
 	}
 	again, err := r.readLines(ctx)

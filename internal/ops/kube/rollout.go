@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/base/clock"
 )
 
 const pollInterval = 2 * time.Second
@@ -41,10 +42,8 @@ func (c *Client) Rollout(ctx context.Context, name string, log io.Writer) error 
 		if done {
 			return nil
 		}
-		select {
-		case <-time.After(pollInterval):
-		case <-ctx.Done():
-			return ctx.Err()
+		if err := clock.Sleep(ctx, clock.Real(), pollInterval); err != nil {
+			return err
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/internal/base/wake"
 	"github.com/opencmq/cmq/internal/observe/slow"
 )
 
@@ -151,10 +152,7 @@ func (h *Host) PeerDown(id api.NodeID) {
 }
 
 func (h *Host) signal() {
-	select {
-	case h.wake <- struct{}{}:
-	default:
-	}
+	wake.Signal(h.wake)
 }
 
 // Stop tries to transfer leadership until ctx ends, and then stops the goroutines. The store stays open.
@@ -307,14 +305,10 @@ func (h *Host) pauser(ctx context.Context) func(time.Duration) error {
 		if d <= 0 {
 			return ctx.Err()
 		}
-		timer := h.cfg.Clock.NewTimer(d)
-		defer timer.Stop()
-		select {
-		case <-timer.C():
-			return nil
-		case <-ctx.Done():
+		if clock.Sleep(ctx, h.cfg.Clock, d) != nil {
 			return errStop
 		}
+		return nil
 	}
 }
 

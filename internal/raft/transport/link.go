@@ -16,6 +16,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/backoff"
 	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/internal/base/wake"
 )
 
 // link maintains one outgoing connection to a peer. It dials, redials after a loss, and writes the queued frames. One goroutine
@@ -219,7 +220,7 @@ func (l *link) connected(ctx context.Context, w *wire) error {
 		w.bulk = &bulkOrder{window: bulkWindow{size: initialWindow}, terms: w.terms, turns: map[bulkFlow]int64{}}
 		l.window.Store(&w.bulk.window)
 		defer l.window.Store(nil)
-		l.queue.wakeWriter() // for the items that the previous connection's window has held back
+		wake.Signal(l.queue.wake) // for the items that the previous connection's window has held back
 	}
 	wg.Go(func() { end(l.read(w)) })
 	if l.kind != control && l.t.echoes(l.to) {
@@ -286,7 +287,7 @@ func (l *link) read(w *wire) error {
 		case h.typ == typeEcho && w.bulk != nil && len(payload) == markSize:
 			l.markAlive()
 			w.bulk.window.markReturned(&l.saturation)
-			l.queue.wakeWriter()
+			wake.Signal(l.queue.wake)
 		case h.typ == typeEcho:
 			l.markAlive()
 			l.activity.echoed.Store(true)

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/wake"
 	"github.com/opencmq/cmq/internal/raft/set"
 )
 
@@ -103,14 +104,7 @@ func (q *queue) addLocked(it item, size int) {
 	q.items = append(q.items, it)
 	q.bytes += size + itemCost
 	if len(q.items) == 1 {
-		q.wakeWriter()
-	}
-}
-
-func (q *queue) wakeWriter() {
-	select {
-	case q.wake <- struct{}{}:
-	default:
+		wake.Signal(q.wake)
 	}
 }
 

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/time/rate"
+
+	"github.com/opencmq/cmq/internal/base/wake"
 )
 
 const (
@@ -267,10 +269,7 @@ func (st *sendQueue) put(f frame) {
 	st.mu.Lock()
 	st.frames = append(st.frames, f)
 	st.mu.Unlock()
-	select {
-	case st.wake <- struct{}{}:
-	default:
-	}
+	wake.Signal(st.wake)
 }
 
 // write sends the queued frames, and a keep-alive frame at intervals, until a write fails or ctx ends.
@@ -300,10 +299,7 @@ func (st *sendQueue) write(ctx context.Context, conn io.Writer) error {
 			}
 			st.unsent.Add(-int64(len(buffer)))
 			buffer = buffer[:0]
-			select {
-			case st.written <- struct{}{}:
-			default:
-			}
+			wake.Signal(st.written)
 		}
 		clear(frames)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/internal/base/wake"
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/site/failover"
 )
@@ -118,10 +119,7 @@ func (m *Metadata) ChangeSites(ctx context.Context, action string, change func(*
 // RequestHistoryAdvance signals that this node has done something that the other site knows of, so that an earlier copy of this
 // site's data is now out of date. It never blocks.
 func (m *Metadata) RequestHistoryAdvance() {
-	select {
-	case m.historyDue <- struct{}{}:
-	default:
-	}
+	wake.Signal(m.historyDue)
 }
 
 // HistoryAdvanceRequests delivers the calls of RequestHistoryAdvance to a single receiver. Several calls may be merged into one.

@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"sync"
 	"time"
+
+	"github.com/opencmq/cmq/internal/base/clock"
 )
 
 // tick is the resolution of random send times. Waking up for each of fifty thousand messages a second would take half a core from the
@@ -69,12 +71,7 @@ func (s *schedule) advance(now time.Time) time.Duration {
 // sleepUntil returns false if ctx ends first.
 func sleepUntil(ctx context.Context, at time.Time) bool {
 	if d := time.Until(at); d > 0 {
-		t := time.NewTimer(d)
-		defer t.Stop()
-		select {
-		case <-t.C:
-		case <-ctx.Done():
-		}
+		clock.Wait(ctx, clock.Real(), d, nil)
 	}
 	return ctx.Err() == nil
 }

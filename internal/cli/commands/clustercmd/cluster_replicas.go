@@ -101,7 +101,7 @@ func (r *replicasChange) await(ctx context.Context) error {
 			return fmt.Errorf("%s cannot get %d replicas now; the cluster continues when it can:\n%s",
 				namesOfSets(pending), nodes.Replicas, strings.Join(nodes.Waits, "\n"))
 		}
-		if err := waitMovePollInterval(ctx); err != nil {
+		if err := interrupt.Sleep(ctx, movePollInterval); err != nil {
 			return err
 		}
 	}

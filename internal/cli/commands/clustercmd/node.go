@@ -111,7 +111,7 @@ func nodeStatusCommand(a *app.App) *cobra.Command {
 				reported = missing
 				fmt.Fprintln(a.Stderr, "cmq: "+missing)
 			}
-			if err := waitMovePollInterval(cmd.Context()); err != nil {
+			if err := interrupt.Sleep(cmd.Context(), movePollInterval); err != nil {
 				return err
 			}
 		}
@@ -168,15 +168,6 @@ func blockedMoveText(nodes *adminapi.Nodes) string {
 
 // movePollInterval is the interval at which the progress of replica moves is polled.
 const movePollInterval = time.Second
-
-func waitMovePollInterval(ctx context.Context) error {
-	select {
-	case <-time.After(movePollInterval):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
 
 // replicaMovesView is the JSON form of cmq node status.
 type replicaMovesView struct {

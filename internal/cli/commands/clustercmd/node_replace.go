@@ -106,7 +106,7 @@ func (r *nodeReplacement) run(ctx context.Context) error {
 				return err
 			}
 		}
-		if err := waitMovePollInterval(ctx); err != nil {
+		if err := interrupt.Sleep(ctx, movePollInterval); err != nil {
 			return err
 		}
 	}

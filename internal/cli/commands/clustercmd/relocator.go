@@ -13,6 +13,7 @@ import (
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/exit"
+	"github.com/opencmq/cmq/internal/cli/interrupt"
 	"github.com/opencmq/cmq/internal/cli/output"
 )
 
@@ -252,10 +253,7 @@ func (r *relocator) withRetry(ctx context.Context, request func(*app.Operator) e
 		case time.Until(end) < cmp.Or(r.App.WaitTimeout, app.OutageTimeout)-time.Second: // most waits end within a second, and are not worth a message
 			r.printStatus("waiting: " + err.Error())
 		}
-		select {
-		case <-time.After(retryInterval):
-		case <-ctx.Done():
-		}
+		interrupt.Sleep(ctx, retryInterval)
 	}
 }
 

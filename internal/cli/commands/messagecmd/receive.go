@@ -191,10 +191,7 @@ func (r *receiveOptions) runFollow(ctx context.Context, a *app.App, q *client.Qu
 				fmt.Fprintf(a.Stderr, "cmq: the receive failed, retrying: %v\n", err)
 				silent = true
 			}
-			select {
-			case <-ctx.Done():
-			case <-time.After(max(time.Second, client.RetryAfter(err))):
-			}
+			interrupt.Sleep(ctx, max(time.Second, client.RetryAfter(err)))
 		}
 	}
 	return nil

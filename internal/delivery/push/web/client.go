@@ -15,7 +15,6 @@ import (
 	"net/http/httptrace"
 	"net/netip"
 	"net/url"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -175,7 +174,7 @@ func (c *Client) Do(ctx context.Context, r *Request) error {
 	if resp.StatusCode >= 200 && resp.StatusCode < 300 {
 		return nil
 	}
-	return &push.Failure{Reason: push.Answered, Status: resp.StatusCode, After: retryAfter(resp.Header, time.Now())}
+	return &push.Failure{Reason: push.Answered, Status: resp.StatusCode, After: httpclient.RetryAfter(resp.Header, time.Now())}
 }
 
 // exchange sends the request and reads the response's headers. The returned function cancels the rest of the response.
@@ -250,16 +249,4 @@ func failure(u *url.URL, err error) *push.Failure {
 		f.Reason = push.Certificate
 	}
 	return f
-}
-
-// retryAfter parses the Retry-After header, which has seconds or a date. It returns 0 if the header is missing or invalid.
-func retryAfter(h http.Header, now time.Time) time.Duration {
-	v := h.Get("Retry-After")
-	if seconds, err := strconv.ParseUint(v, 10, 32); err == nil {
-		return time.Duration(seconds) * time.Second
-	}
-	if at, err := http.ParseTime(v); err == nil {
-		return max(at.Sub(now), 0)
-	}
-	return 0
 }

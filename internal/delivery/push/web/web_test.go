@@ -26,6 +26,7 @@ import (
 
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/httpclient"
 	"github.com/opencmq/cmq/internal/delivery/push"
 	"github.com/opencmq/cmq/internal/delivery/push/guard"
 	testloopback "github.com/opencmq/cmq/test/loopback"
@@ -513,7 +514,7 @@ func TestRetryAfter(t *testing.T) {
 		"Fri, 27 Nov 2026 03:00:30 GMT": 30 * time.Second,
 		"Fri, 27 Nov 2026 02:00:00 GMT": 0,
 	} {
-		require.Equal(t, want, retryAfter(http.Header{"Retry-After": {value}}, now), value)
+		require.Equal(t, want, httpclient.RetryAfter(http.Header{"Retry-After": {value}}, now), value)
 	}
 }
 

@@ -9,10 +9,10 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"strconv"
 	"time"
 
 	"github.com/opencmq/cmq/internal/base/backoff"
+	"github.com/opencmq/cmq/internal/base/httpclient"
 )
 
 const (
@@ -96,7 +96,7 @@ func (e *Exporter) post(ctx context.Context, body []byte) result {
 	r := result{err: fmt.Errorf("status %d", resp.StatusCode)}
 	switch resp.StatusCode {
 	case http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
-		r.retryable, r.retryAfter = true, retryAfter(resp.Header.Get("Retry-After"))
+		r.retryable, r.retryAfter = true, httpclient.RetryAfter(resp.Header, time.Now())
 	}
 	return r
 }
@@ -118,15 +118,4 @@ func partialSuccess(response []byte) result {
 	p := cmp.Or(r.Camel, r.Snake)
 	rejected, _ := cmp.Or(p.RejectedSpans, p.RejectedSpansSnake).Int64() // 0 if the field is absent
 	return result{rejected: rejected, message: fmt.Sprintf("%.300s", cmp.Or(p.ErrorMessage, p.ErrorMessageSnake))}
-}
-
-// retryAfter parses the header Retry-After, which has seconds or a date. It returns 0 for anything else.
-func retryAfter(header string) time.Duration {
-	if seconds, err := strconv.ParseUint(header, 10, 32); err == nil {
-		return time.Duration(seconds) * time.Second
-	}
-	if at, err := http.ParseTime(header); err == nil {
-		return time.Until(at)
-	}
-	return 0
 }
