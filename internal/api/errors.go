@@ -1,7 +1,5 @@
 package api
 
-import "strings"
-
 // ErrDenied returns ErrPermission with a description of the missing permission.
 func ErrDenied(format string, args ...any) *Error { return ErrPermission.Because(format, args...) }
 
@@ -253,12 +251,12 @@ func ErrSite(format string, args ...any) *Error { return entry(4000, 11390, "sit
 
 // ErrParameterKey is for a malformed parameter name.
 func ErrParameterKey(p string) *Error {
-	return entry(4000, 10310, "parameter_key", "error: parameter %s key format error", truncateName(p))
+	return entry(4000, 10310, "parameter_key", "error: parameter %s key format error", Shorten(p, maxEchoedName))
 }
 
 // ErrParameterRepeated is for a scalar given as a list or given twice.
 func ErrParameterRepeated(p string) *Error {
-	return entry(4000, 10330, "parameter_repeated", "parameter %s is NOT a repeatable parameter", truncateName(p))
+	return entry(4000, 10330, "parameter_repeated", "parameter %s is NOT a repeatable parameter", Shorten(p, maxEchoedName))
 }
 
 // ErrParameterRange is for a number or length outside its range.
@@ -288,7 +286,7 @@ func ErrParameterMissing(p string) *Error {
 
 // ErrMethod is for an HTTP method other than GET and POST.
 func ErrMethod(method string) *Error {
-	return entry(4000, 10410, "method", "unexpected http %s only GET or POST is supported", truncateName(method))
+	return entry(4000, 10410, "method", "unexpected http %s only GET or POST is supported", Shorten(method, maxEchoedName))
 }
 
 // ErrUnparsable is for a request that cannot be parsed or is larger than allowed.
@@ -304,16 +302,9 @@ func ErrBodyTimeout(how string) *Error {
 
 // ErrAction is for an unknown action.
 func ErrAction(name string) *Error {
-	return entry(4000, 10430, "action", "action name %s is not existed", truncateName(name))
+	return entry(4000, 10430, "action", "action name %s is not existed", Shorten(name, maxEchoedName))
 }
 
 // maxEchoedName is how many bytes of a client's name an error message repeats. Valid names of actions and parameters are shorter,
 // but an unauthenticated request may contain a name of several megabytes.
 const maxEchoedName = 128
-
-func truncateName(name string) string {
-	if len(name) <= maxEchoedName {
-		return name
-	}
-	return strings.ToValidUTF8(name[:maxEchoedName], "") + "…"
-}

@@ -70,10 +70,10 @@ func (m *Message) Fields() MessageFields {
 		f.Priority = a.Priority.String()
 	}
 	if !complete {
-		f.Attributes = JSONText(compactJSON(a.Typed))
+		f.Attributes = JSONText(CompactJSON(a.Typed))
 	}
 	if a.SystemAttributes != (SystemAttributes{}) {
-		f.System = JSONText(compactJSON(a.SystemAttributes))
+		f.System = JSONText(CompactJSON(a.SystemAttributes))
 	}
 	if a.Sequence != 0 {
 		f.TopicSequence = strconv.FormatUint(a.Sequence, 10)
@@ -142,8 +142,8 @@ func (m *MessageAttributes) setSystem(text JSONText) *Error {
 	return system.check()
 }
 
-// compactJSON is Payload without the escapes for HTML, which could make a large attribute six times as long.
-func compactJSON(v any) []byte {
+// CompactJSON is Payload without the escapes for HTML, which could make a large attribute six times as long.
+func CompactJSON(v any) []byte {
 	var b bytes.Buffer
 	encoder := json.NewEncoder(&b)
 	encoder.SetEscapeHTML(false)

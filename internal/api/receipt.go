@@ -65,20 +65,26 @@ func ReceiptsIn(call Call) []Receipt {
 
 // SelectHandles returns a copy of the request that has only the handles, and their receipts, with these indexes.
 func (r Request) SelectHandles(indexes []int) Request {
-	r = r.WithHandles(pick(*HandlesIn(r.Call), indexes))
+	r = r.WithHandles(Pick(*HandlesIn(r.Call), indexes))
 	switch c := r.Call.(type) {
 	case *Delete:
-		c.Receipts = pick(c.Receipts, indexes)
+		c.Receipts = Pick(c.Receipts, indexes)
 	case *ChangeVisibility:
-		c.Receipts = pick(c.Receipts, indexes)
+		c.Receipts = Pick(c.Receipts, indexes)
 	}
 	return r
 }
 
-// pick returns the items with these indexes, or nil if the list is empty.
-func pick[T any](all []T, indexes []int) (picked []T) {
-	for i := 0; i < len(indexes) && len(all) > 0; i++ {
-		picked = append(picked, all[indexes[i]])
+// Pick returns the items with these indexes, or nil if the list is empty.
+func Pick[T any](list []T, indexes []int) []T {
+	if len(list) == 0 {
+		return nil
+	}
+	picked := make([]T, len(indexes))
+	for k, i := range indexes {
+		if i < len(list) {
+			picked[k] = list[i]
+		}
 	}
 	return picked
 }

@@ -55,3 +55,11 @@ type Reply struct {
 
 	ReadyPriorities PrioritySet // Receive: the priorities of which the shard has more messages; empty if it is not known
 }
+
+// RefusalToError turns the refusal in a reply into an error.
+func RefusalToError(reply *Reply, err error) (*Reply, error) {
+	if err == nil && reply.Err != nil {
+		return nil, reply.Err
+	}
+	return reply, err
+}

@@ -60,10 +60,10 @@ type attributeJSON struct {
 func (a TypedAttribute) MarshalJSON() ([]byte, error) {
 	const short = 32
 	text := string(a.Value)
-	if a.IsBinary() || !utf8.ValidString(text) || len(text) > short && len(compactJSON(text)) > len(text)*7/4 {
-		return compactJSON(attributeJSON{Name: a.Name, Type: a.Type, Binary: a.Value}), nil
+	if a.IsBinary() || !utf8.ValidString(text) || len(text) > short && len(CompactJSON(text)) > len(text)*7/4 {
+		return CompactJSON(attributeJSON{Name: a.Name, Type: a.Type, Binary: a.Value}), nil
 	}
-	return compactJSON(attributeJSON{Name: a.Name, Type: a.Type, Text: text}), nil
+	return CompactJSON(attributeJSON{Name: a.Name, Type: a.Type, Text: text}), nil
 }
 
 // UnmarshalJSON implements json.Unmarshaler.

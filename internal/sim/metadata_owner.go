@@ -87,13 +87,13 @@ func (c *siteTask) mayDelete(ctx context.Context, command meta.Command) error {
 		return err
 	}
 	for _, f := range globalmeta.UnitsDeletedBy(table, command) {
-		here, err := mirrorStatusAt(ctx, c.Here, f)
+		here, err := globalmeta.MirrorStatusAt(ctx, c.Here, f)
 		if err != nil {
 			return err
 		}
 		verdict := globalmeta.MayDelete(table, f, &here)
 		if verdict == globalmeta.DeleteWithPeer {
-			peer, err := mirrorStatusAt(ctx, c.There, f)
+			peer, err := globalmeta.MirrorStatusAt(ctx, c.There, f)
 			if err != nil {
 				return err
 			}
@@ -106,20 +106,6 @@ func (c *siteTask) mayDelete(ctx context.Context, command meta.Command) error {
 		}
 	}
 	return nil
-}
-
-// mirrorStatusAt asks one site for the status of a placement unit. The role is api.MirrorNone if that site does not have the unit.
-func mirrorStatusAt(ctx context.Context, do func(context.Context, api.Request) (*api.Reply, error), f meta.Unit) (s api.MirrorStatus, err error) {
-	reply, err := do(ctx, api.Request{Shard: f.Shard, Call: &api.MirrorControl{Step: api.MirrorGetStatus}})
-	switch {
-	case err != nil:
-		return s, err
-	case reply.Err == nil:
-		return api.ReadPayload[api.MirrorStatus](reply.Payload)
-	case reply.Err.Is(api.ErrQueueNotExist):
-		return s, nil
-	}
-	return s, reply.Err
 }
 
 // handOverMetadata makes the other site the owner of the metadata, and returns when that site knows it.
@@ -250,7 +236,7 @@ func (c *siteTask) restoreServed(ctx context.Context, table *meta.Table, local, 
 		if !deleted[f.Shard.Queue()] || !table.SharesRevocations() {
 			continue
 		}
-		here, err := mirrorStatusAt(ctx, c.Here, f)
+		here, err := globalmeta.MirrorStatusAt(ctx, c.Here, f)
 		if err != nil {
 			return false, err
 		}
@@ -258,12 +244,10 @@ func (c *siteTask) restoreServed(ctx context.Context, table *meta.Table, local, 
 			continue
 		}
 		served[f.Shard.Queue()] = true
-		reply, err := c.Here(ctx, api.Request{Shard: f.Shard, Call: &api.MirrorControl{Step: api.MirrorPromote, SwitchID: globalmeta.RestoredFailoverEpoch}})
+		promote := &api.MirrorControl{Step: api.MirrorPromote, SwitchID: globalmeta.RestoredFailoverEpoch}
+		_, err = api.RefusalToError(c.Here(ctx, api.Request{Shard: f.Shard, Call: promote}))
 		if err != nil {
 			return false, err
-		}
-		if reply.Err != nil {
-			return false, reply.Err
 		}
 	}
 	if len(served) == 0 {

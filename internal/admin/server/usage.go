@@ -56,10 +56,7 @@ func (h *ledgerHandlers) readUsage(ctx context.Context, b *usageQuery) error {
 			continue
 		}
 		group.Go(func() error {
-			reply, err := h.Do(asking, s.ID, api.Request{Call: &api.ReadMeters{}})
-			if err == nil && reply.Err != nil {
-				err = reply.Err
-			}
+			reply, err := api.RefusalToError(h.Do(asking, s.ID, api.Request{Call: &api.ReadMeters{}}))
 			if err != nil {
 				return fmt.Errorf("could not read the usage counters of replica set %d: %w", s.ID, err)
 			}

@@ -185,12 +185,5 @@ func (h *accessHandlers) grant(ctx context.Context, table *meta.Table, u *api.Us
 }
 
 func describeGrant(g api.Grant) string {
-	text := g.Policy
-	if g.Queue != "" {
-		text += " --queue " + g.Queue
-	}
-	if g.Topic != "" {
-		text += " --topic " + g.Topic
-	}
-	return text
+	return adminapi.Grant{Policy: g.Policy, Queue: g.Queue, Topic: g.Topic}.Describe()
 }

@@ -62,6 +62,18 @@ type Grant struct {
 	Topic  string `json:"topic,omitempty"`
 }
 
+// Describe formats a policy grant in the syntax of the command line.
+func (g Grant) Describe() string {
+	text := g.Policy
+	if g.Queue != "" {
+		text += " --queue " + g.Queue
+	}
+	if g.Topic != "" {
+		text += " --topic " + g.Topic
+	}
+	return text
+}
+
 // UserChange is a request to change a user.
 type UserChange struct {
 	Do      string `json:"do"`                // create, enable, disable, delete, grant or revoke

@@ -8,17 +8,10 @@ import (
 
 // AllQueues lists the queues whose names contain search, across all pages.
 func AllQueues(ctx context.Context, c *client.Client, search string) ([]client.QueueInfo, error) {
-	queues := []client.QueueInfo{}
-	for {
-		page, err := c.ListQueues(ctx, client.ListOptions{Search: search, Offset: len(queues), Limit: 50})
-		if err != nil {
-			return nil, err
-		}
-		queues = append(queues, page.Queues...)
-		if len(page.Queues) == 0 || len(queues) >= page.Total {
-			return queues, nil
-		}
-	}
+	return allPages(func(offset int) ([]client.QueueInfo, int, error) {
+		page, err := c.ListQueues(ctx, client.ListOptions{Search: search, Offset: offset, Limit: 50})
+		return page.Queues, page.Total, err
+	})
 }
 
 // AllSubscriptions lists the subscriptions of a topic whose names contain search, across all pages.
@@ -28,32 +21,32 @@ func AllSubscriptions(ctx context.Context, t *client.Topic, search string) ([]cl
 
 // ListSubscriptions is like AllSubscriptions, with the options Search and WithLoad.
 func ListSubscriptions(ctx context.Context, t *client.Topic, o client.ListOptions) ([]client.SubscriptionInfo, error) {
-	all := []client.SubscriptionInfo{}
-	for {
-		o.Offset, o.Limit = len(all), 100
+	return allPages(func(offset int) ([]client.SubscriptionInfo, int, error) {
+		o.Offset, o.Limit = offset, 100
 		page, err := t.Subscriptions(ctx, o)
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, page.Subscriptions...)
-		if len(page.Subscriptions) == 0 || len(all) >= page.Total {
-			return all, nil
-		}
-	}
+		return page.Subscriptions, page.Total, err
+	})
 }
 
 // AllTopics lists the topics that o selects, across all pages.
 func AllTopics(ctx context.Context, c *client.Client, o client.ListOptions) ([]client.TopicInfo, error) {
-	topics := []client.TopicInfo{}
-	for {
-		o.Offset, o.Limit = len(topics), 50
+	return allPages(func(offset int) ([]client.TopicInfo, int, error) {
+		o.Offset, o.Limit = offset, 50
 		page, err := c.ListTopics(ctx, o)
+		return page.Topics, page.Total, err
+	})
+}
+
+func allPages[T any](fetch func(offset int) (page []T, total int, err error)) ([]T, error) {
+	all := []T{}
+	for {
+		page, total, err := fetch(len(all))
 		if err != nil {
 			return nil, err
 		}
-		topics = append(topics, page.Topics...)
-		if len(page.Topics) == 0 || len(topics) >= page.Total {
-			return topics, nil
+		all = append(all, page...)
+		if len(page) == 0 || len(all) >= total {
+			return all, nil
 		}
 	}
 }

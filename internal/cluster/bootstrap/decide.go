@@ -3,7 +3,6 @@ package bootstrap
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/store/datadir"
@@ -149,11 +148,7 @@ func nodesHave(ids []api.NodeID) string {
 	if len(ids) == 1 {
 		return fmt.Sprintf("node %d has", ids[0])
 	}
-	names := make([]string, len(ids))
-	for i, id := range ids {
-		names[i] = fmt.Sprint(id)
-	}
-	return fmt.Sprintf("nodes %s and %s have", strings.Join(names[:len(ids)-1], ", "), names[len(ids)-1])
+	return fmt.Sprintf("nodes %s and %d have", api.JoinIDs(ids[:len(ids)-1]), ids[len(ids)-1])
 }
 
 // configMismatch returns the reason why two nodes cannot bootstrap a cluster together, or "" if they can.

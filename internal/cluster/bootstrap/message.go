@@ -1,6 +1,10 @@
 package bootstrap
 
-import "encoding/json"
+import (
+	"encoding/json"
+
+	"github.com/opencmq/cmq/internal/api"
+)
 
 // Request is sent by a node that belongs to no cluster to another node.
 type Request struct {
@@ -16,11 +20,7 @@ type Response struct {
 
 // Encode returns the JSON encoding of a request or response.
 func Encode[T Request | Response](v *T) []byte {
-	b, err := json.Marshal(v)
-	if err != nil {
-		panic("BUG: " + err.Error())
-	}
-	return b
+	return api.Payload(v)
 }
 
 // Decode reads what Encode wrote, in this release or in another.

@@ -2,8 +2,6 @@ package contact
 
 import (
 	"context"
-	"fmt"
-	"strings"
 	"sync"
 	"time"
 
@@ -103,17 +101,9 @@ func (w *Watcher) acknowledge(version uint64) keylease.Ack {
 
 func notEnforced(missing []api.NodeID, unreached []api.SetID) error {
 	if len(unreached) == 0 {
-		return api.Errorf("the request ended before node %s had confirmed it", listIDs(missing))
+		return api.Errorf("the request ended before node %s had confirmed it", api.JoinIDs(missing))
 	}
 	return api.Errorf("it has not reached a majority of replica set %s, because node %s did not confirm it. Nodes that are "+
 		"cut off allow the old access until they are reconnected or stopped; see: cmq cluster status",
-		listIDs(unreached), listIDs(missing))
-}
-
-func listIDs[T api.NodeID | api.SetID](ids []T) string {
-	var numbers []string
-	for _, id := range ids {
-		numbers = append(numbers, fmt.Sprint(uint64(id)))
-	}
-	return strings.Join(numbers, ", ")
+		api.JoinIDs(unreached), api.JoinIDs(missing))
 }

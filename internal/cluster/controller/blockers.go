@@ -3,7 +3,6 @@ package controller
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/opencmq/cmq/internal/api"
 )
@@ -76,7 +75,7 @@ func (s *ClusterView) drainBlocker(p *NodeView) string {
 	default:
 		why = "no other node can take them"
 	}
-	return fmt.Sprintf("node %d cannot move its replicas of %s: %s, or start another node with cluster.join: true; cmq node keep %d cancels the drain", p.Node, formatSets(sets), why, p.Node)
+	return fmt.Sprintf("node %d cannot move its replicas of %s: %s, or start another node with cluster.join: true; cmq node keep %d cancels the drain", p.Node, api.NameSets(sets), why, p.Node)
 }
 
 // underReplicated describes the sets that have fewer than three replicas, or returns "" if there are none.
@@ -98,13 +97,5 @@ func (s *ClusterView) underReplicated() string {
 	} else if s.usableNodes() >= api.DefaultReplicas {
 		do = "the other nodes have no disk space for more replicas, or have not reported their disk space yet"
 	}
-	return fmt.Sprintf("%s: %s; %s", formatSets(sets), copies, do)
-}
-
-// formatSets formats set numbers as "set 1" or "sets 1, 2".
-func formatSets(sets []api.SetID) string {
-	if len(sets) == 1 {
-		return fmt.Sprintf("set %d", sets[0])
-	}
-	return "sets " + strings.Trim(strings.Join(strings.Fields(fmt.Sprint(sets)), ", "), "[]")
+	return fmt.Sprintf("%s: %s; %s", api.NameSets(sets), copies, do)
 }

@@ -315,9 +315,5 @@ func (r *Reconciler) reconcile(ctx context.Context, do Do, set api.SetID, actual
 func (r *Reconciler) call(ctx context.Context, do Do, set api.SetID, req api.Request) (*api.Reply, error) {
 	ctx, cancel := clock.WithTimeout(ctx, r.cfg.Clock, attemptTimeout)
 	defer cancel()
-	reply, err := do(ctx, set, req)
-	if err == nil && reply.Err != nil {
-		return nil, reply.Err
-	}
-	return reply, err
+	return api.RefusalToError(do(ctx, set, req))
 }

@@ -142,5 +142,5 @@ func (s *ClusterView) belowFiveReplicas() string {
 	case s.NodesInUse() < api.MaxReplicas:
 		why = "start more nodes, or run cmq cluster replicas 3"
 	}
-	return fmt.Sprintf("%s: fewer than five replicas; %s", formatSets(sets), why)
+	return fmt.Sprintf("%s: fewer than five replicas; %s", api.NameSets(sets), why)
 }

@@ -177,14 +177,7 @@ func (m *Meta) do(ctx context.Context, payload []byte) (*api.Reply, error) {
 	if req.CanExpire() {
 		req.Expires = api.ExpiryOf(ctx)
 	}
-	reply, err := m.cfg.Do(ctx, api.ControllerSet, req)
-	if err != nil {
-		return nil, err
-	}
-	if reply.Err != nil {
-		return nil, reply.Err
-	}
-	return reply, nil
+	return api.RefusalToError(m.cfg.Do(ctx, api.ControllerSet, req))
 }
 
 // execute executes a change at the appropriate site and waits until the metadata cache includes it.

@@ -110,14 +110,7 @@ func encodeAuditRecord(r *api.Audited) []byte {
 		}
 		for i := range r.Changes {
 			c := &r.Changes[i]
-			c.Old, c.New = shortened(c.Old, limit), shortened(c.New, limit)
+			c.Old, c.New = api.Shorten(c.Old, limit), api.Shorten(c.New, limit)
 		}
 	}
-}
-
-func shortened(text string, limit int) string {
-	if len(text) <= limit {
-		return text
-	}
-	return strings.ToValidUTF8(text[:limit], "") + "…"
 }

@@ -100,9 +100,6 @@ func (j *Jobs) runStep(task *clock.Task, r *jobplan.Run, step jobplan.Step) jobp
 	if step.Find != 0 {
 		return r.Found(j.target(ctx, step.Find, r.Shard))
 	}
-	reply, err := j.do(ctx, step.Set, step.Request)
-	if err == nil && reply.Err != nil {
-		err = reply.Err
-	}
+	reply, err := api.RefusalToError(j.do(ctx, step.Set, step.Request))
 	return r.Answered(reply, err)
 }

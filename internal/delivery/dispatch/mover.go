@@ -210,9 +210,5 @@ func (m *Mover) backOff(j *job, step transfer.Step) (changedEarly bool) {
 func (m *Mover) call(set api.SetID, req api.Request) (*api.Reply, error) {
 	ctx, cancel := clock.WithTimeout(m.ctx, m.clock, callTimeout)
 	defer cancel()
-	reply, err := m.do(ctx, set, req)
-	if err == nil && reply.Err != nil {
-		return nil, reply.Err
-	}
-	return reply, err
+	return api.RefusalToError(m.do(ctx, set, req))
 }

@@ -91,13 +91,7 @@ func Unwrap(id api.MsgID, body []byte, stored api.PackedAttributes) ([]byte, api
 
 // encode returns the envelope as JSON. It escapes all characters that SQS forbids in a body.
 func (e *envelope) encode() []byte {
-	var b bytes.Buffer
-	encoder := json.NewEncoder(&b)
-	encoder.SetEscapeHTML(false)
-	if err := encoder.Encode(e); err != nil {
-		panic("BUG: an envelope has no JSON form: " + err.Error())
-	}
-	text := bytes.TrimSuffix(b.Bytes(), []byte("\n"))
+	text := api.CompactJSON(e)
 	for _, forbidden := range [...]struct{ character, escape string }{{"\ufffe", `\ufffe`}, {"\uffff", `\uffff`}} {
 		if bytes.Contains(text, []byte(forbidden.character)) {
 			text = bytes.ReplaceAll(text, []byte(forbidden.character), []byte(forbidden.escape))

@@ -173,12 +173,5 @@ func (d *Dispatcher) Close(ctx context.Context) {
 func (d *Dispatcher) call(ctx context.Context, set api.SetID, req api.Request) (*api.Reply, error) {
 	ctx, cancel := clock.WithTimeout(ctx, d.cfg.Clock, req.Wait()+callTimeout)
 	defer cancel()
-	reply, err := d.cfg.Do(ctx, set, req)
-	if err != nil {
-		return nil, err
-	}
-	if reply.Err != nil {
-		return nil, reply.Err
-	}
-	return reply, nil
+	return api.RefusalToError(d.cfg.Do(ctx, set, req))
 }

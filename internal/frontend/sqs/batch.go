@@ -70,15 +70,6 @@ func (b *batch) runGroups(together func(i, k int) bool, run func(group []int) er
 	return nil
 }
 
-// pick returns the items with the given indexes.
-func pick[T any](all []T, indexes []int) []T {
-	picked := make([]T, len(indexes))
-	for k, i := range indexes {
-		picked[k] = all[i]
-	}
-	return picked
-}
-
 // failed lists the entries that have an error. A response omits the empty list, because programs take its presence for a failure.
 func (b *batch) failed(c call) (list []failedEntry) {
 	for i, err := range b.errors {

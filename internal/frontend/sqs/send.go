@@ -192,7 +192,7 @@ func (c call) sendMessageBatch(in *sendBatchInput) error {
 		return sources[i] == sources[k] && (messages[i].delay == messages[k].delay || c.finalized())
 	}
 	err = b.runGroups(together, func(group []int) error {
-		send := sendCall(pick(messages, group)...)
+		send := sendCall(api.Pick(messages, group)...)
 		send.Imported = sources[group[0]]
 		reply, err := c.StartAndWait(c.Backend(), q.target, send)
 		if err != nil {

@@ -127,7 +127,7 @@ func settleBatch[E interface {
 		list[i], b.errors[i] = e.validate(c, q)
 	}
 	return b, b.runGroups(func(i, k int) bool { return list[i].sharesCallWith(list[k]) }, func(group []int) error {
-		reply, err := c.StartAndWait(c.Backend(), q.target, settleCall(pick(list, group)...))
+		reply, err := c.StartAndWait(c.Backend(), q.target, settleCall(api.Pick(list, group)...))
 		if err != nil {
 			return err
 		}

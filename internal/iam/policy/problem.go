@@ -3,7 +3,6 @@ package policy
 import (
 	"bytes"
 	"fmt"
-	"strings"
 	"unicode/utf8"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -81,8 +80,6 @@ func positionOf(text []byte, at int) api.Phrase {
 // quote quotes a text from the document for a message, and truncates it if it is long.
 func quote(text string) string {
 	const maxLength = 100
-	if len(text) > maxLength {
-		text = strings.ToValidUTF8(text[:maxLength], "") + "…"
-	}
+	text = api.Shorten(text, maxLength)
 	return fmt.Sprintf("%q", text)
 }

@@ -205,7 +205,7 @@ func (v *Vault) ReencryptAll(ctx context.Context) error {
 		return adminapi.Errorf(adminapi.CodeConflict,
 			"node %s would be unable to decrypt secrets encrypted with the key %s: add the first line of "+
 				"this node's cluster.secret_file "+
-				"to the file there, and send that node a SIGHUP, or start it if it is down", joinNodeIDs(s.Without), s.Key)
+				"to the file there, and send that node a SIGHUP, or start it if it is down", api.JoinIDs(s.Without), s.Key)
 	}
 	if err := v.MissingSecret(table); err != nil {
 		return adminapi.Wrap(adminapi.CodeConflict, err)
@@ -215,14 +215,6 @@ func (v *Vault) ReencryptAll(ctx context.Context) error {
 		return nil // the response shows what is left, and the caller repeats the request
 	}
 	return err
-}
-
-func joinNodeIDs(ids []api.NodeID) string {
-	var parts []string
-	for _, id := range ids {
-		parts = append(parts, fmt.Sprint(id))
-	}
-	return strings.Join(parts, ", ")
 }
 
 // reencrypt replaces a stored secret by its newly encrypted form, unless the secret has changed meanwhile.

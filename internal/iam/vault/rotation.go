@@ -81,7 +81,7 @@ func (v *Vault) checkReload(ctx context.Context, next []string) error {
 		if others := v.nodesWithPrimaryKey(table, fingerprint); len(others) > 0 {
 			return fmt.Errorf("it drops the line with the key %s, which is still the first line on node %s. "+
 				"Move the new line to the top there and send a SIGHUP, run cmq cluster reseal, then send the SIGHUP here again", fingerprint,
-				joinNodeIDs(others))
+				api.JoinIDs(others))
 		}
 	}
 	return nil

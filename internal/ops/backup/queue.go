@@ -179,9 +179,7 @@ func (r *setRestore) messages(
 	for at := (*api.Position)(nil); ; {
 		req := api.Request{Shard: shard, Call: &api.Peek{Max: pageMessages, State: api.StateAll, From: at}}
 		reply, err := api.Await(ctx, func(done func(*api.Reply, error)) api.Pending { return s.Start(req, done) })
-		if err == nil && reply.Err != nil {
-			err = reply.Err
-		}
+		reply, err = api.RefusalToError(reply, err)
 		if err != nil {
 			return err
 		}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"math/rand/v2"
 	"sync"
 	"time"
@@ -193,10 +194,7 @@ func (a *replicaClient) adaptSize(q *fetch.Request, size int, took time.Duration
 func (a *replicaClient) renewPins(ctx context.Context) {
 	for a.Sleep(ctx, pinRenewalInterval) == nil {
 		a.mu.Lock()
-		pinned := make(map[api.SetID]uint64, len(a.pinned))
-		for id, index := range a.pinned {
-			pinned[id] = index
-		}
+		pinned := maps.Clone(a.pinned)
 		a.mu.Unlock()
 		for id, index := range pinned {
 			_, _, _ = a.askOnce(ctx, id, fetch.Request{Kind: fetch.Status, Index: index}) // a failure shows up when the set is copied

@@ -262,7 +262,7 @@ func compare(nodes []*nodeStatus) (list []Finding) {
 	if len(versions) > 1 {
 		var parts []string
 		for v, ids := range versions {
-			parts = append(parts, fmt.Sprintf("%s on node %s", v, idList(ids)))
+			parts = append(parts, fmt.Sprintf("%s on node %s", v, api.JoinIDs(ids)))
 		}
 		slices.Sort(parts)
 		list = append(list, Finding{Warning, "cluster", "nodes run different versions: " + strings.Join(parts, "; "),
@@ -270,7 +270,7 @@ func compare(nodes []*nodeStatus) (list []Finding) {
 	}
 	for id, ids := range leaders {
 		if len(ids) > 1 {
-			list = append(list, Finding{Warning, "cluster", fmt.Sprintf("nodes %s each report that they are the leader of replica set %d", idList(ids), id),
+			list = append(list, Finding{Warning, "cluster", fmt.Sprintf("nodes %s each report that they are the leader of replica set %d", api.JoinIDs(ids), id),
 				"The nodes were asked at slightly different times, so the leader may have changed in between. Only one of them can acknowledge writes.",
 				"Run this command again. If the warning stays, check that the nodes can reach each other at their peer addresses."})
 		}

@@ -76,7 +76,7 @@ func Judge(live, ready Health, s *adminapi.State) (list []Finding) {
 	list = append(list, judgeErasure(node, s.Erasure)...)
 	encrypts := s.Upgrade == nil || s.Upgrade.Level >= api.FeatureSecretEncryption // otherwise judgeUpgrade names the cause
 	if c := s.Encryption; encrypts && c != nil && c.Plaintext > 0 && len(c.Without) > 0 {
-		list = append(list, Finding{Warning, node, fmt.Sprintf("%s stored unencrypted in the metadata, because node %s would not be able to decrypt secrets", countNoun(c.Plaintext, "secret is", "secrets are"), idList(c.Without)),
+		list = append(list, Finding{Warning, node, fmt.Sprintf("%s stored unencrypted in the metadata, because node %s would not be able to decrypt secrets", countNoun(c.Plaintext, "secret is", "secrets are"), api.JoinIDs(c.Without)),
 			"Anyone who can read a data directory or a backup can read the access keys.", "Give that node the same cluster secret (cluster.secret_file) as the other nodes, and restart it."})
 	}
 	if c := s.Encryption; c != nil && c.RefusedReload != "" {
@@ -261,10 +261,10 @@ func judgeSet(subject string, s *adminapi.State, t *adminapi.Set, authFails bool
 		}
 		add(Error, "the replica is in repair: "+describeRepair(t.Repair), "The replica has lost some of its data. It does not vote or acknowledge writes until it has fetched that data from the other replicas.", do)
 	case outside && t.Leader == 0:
-		add(Error, fmt.Sprintf("the replica set has no leader: its members are now on node %s, and this replica is no longer a member", idList(t.Voters)), "The queues and topics of this replica set are unavailable.",
-			fmt.Sprintf("Start node %s with its previous disk, never with an empty disk. %s", idList(t.Voters), adviceOldCopies))
+		add(Error, fmt.Sprintf("the replica set has no leader: its members are now on node %s, and this replica is no longer a member", api.JoinIDs(t.Voters)), "The queues and topics of this replica set are unavailable.",
+			fmt.Sprintf("Start node %s with its previous disk, never with an empty disk. %s", api.JoinIDs(t.Voters), adviceOldCopies))
 	case outside:
-		add(Warning, fmt.Sprintf("this replica is no longer a member of the replica set, which now runs on node %s", idList(t.Voters)), "This node forwards the requests to the set's current members. Its own copy of the data is outdated and is no longer updated.",
+		add(Warning, fmt.Sprintf("this replica is no longer a member of the replica set, which now runs on node %s", api.JoinIDs(t.Voters)), "This node forwards the requests to the set's current members. Its own copy of the data is outdated and is no longer updated.",
 			"No action is needed on this node. The replica set has fewer replicas than it should, so back up the nodes that have them.")
 	case t.Leader == 0 && t.Set == api.ControllerSet && s.Metadata.Lost: // see judgeLostMetadata
 	case t.Leader == 0 && (authFails || linksExplainNoLeader(s, t)):
@@ -273,7 +273,7 @@ func judgeSet(subject string, s *adminapi.State, t *adminapi.Set, authFails bool
 			fmt.Sprintf("Run this command again. If the warning stays, check the network between this node and node %d.", t.RemoteLeader))
 	case t.Leader == 0:
 		add(Error, "the replica set has no leader", "The queues and topics of this replica set are unavailable.",
-			fmt.Sprintf("Start the nodes that have its replicas (%s): more than half of them must be running and reach each other at their peer addresses. %s", idList(t.Voters), adviceLastCopies))
+			fmt.Sprintf("Start the nodes that have its replicas (%s): more than half of them must be running and reach each other at their peer addresses. %s", api.JoinIDs(t.Voters), adviceLastCopies))
 	case t.Leader == s.Node && !t.Leading:
 		add(Warning, "the replica was elected leader, but does not serve requests yet", "Requests for the queues and topics of this replica set wait.", "Wait a few seconds. If the warning stays, check this node's disk, and that a majority of the replicas can be reached.")
 	case t.Missing > 0:
@@ -336,7 +336,7 @@ func adviceForFullDisk(t *adminapi.Set) string {
 	if len(ids) == 0 {
 		return "Free disk space on this node. If this node has enough space, run cmq doctor on each node to find the full disk."
 	}
-	return fmt.Sprintf("Free disk space on node %s.", idList(ids))
+	return fmt.Sprintf("Free disk space on node %s.", api.JoinIDs(ids))
 }
 
 // fileKindNames has the display names of the kinds of files whose released names differ from the manual's terms.
@@ -490,12 +490,4 @@ func offset(ms int64, of string) string {
 		return fmt.Sprintf("%s behind %s", -d, of)
 	}
 	return fmt.Sprintf("%s ahead of %s", d, of)
-}
-
-func idList(ids []api.NodeID) string {
-	var parts []string
-	for _, id := range ids {
-		parts = append(parts, fmt.Sprint(id))
-	}
-	return strings.Join(parts, ", ")
 }

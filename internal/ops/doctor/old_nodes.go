@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 )
 
@@ -25,7 +26,7 @@ func noticeOldNodes(states []*adminapi.State) []Finding {
 }
 
 func oldNodesFinding(level Level, s *adminapi.State) Finding {
-	nodes := idList(s.NodesWithoutAWS)
+	nodes := api.JoinIDs(s.NodesWithoutAWS)
 	return Finding{level, fmt.Sprintf("node %d", s.Node),
 		fmt.Sprintf("messages that SQS or SNS clients send to node %s are lost: releases before 0.3.0 do not speak these protocols", nodes),
 		"Such a node stores nothing and responds with HTTP status 200, which AWS SDKs can take for a successful send.",

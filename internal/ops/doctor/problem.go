@@ -43,16 +43,9 @@ func judgeOnlyCopies(subject string, sets []api.SetID) []Finding {
 	if len(sets) == 0 {
 		return nil
 	}
-	return []Finding{{Warning, subject, fmt.Sprintf("this node has the only copy of replica %s", nameSets(sets)), "Set 0 stores the list of all queues, and every other set stores the messages of some queues. If this disk is lost, that data is lost, and probably all queues of the cluster with it. No other node can restore it.",
+	return []Finding{{Warning, subject, fmt.Sprintf("this node has the only copy of replica %s", api.NameSets(sets)), "Set 0 stores the list of all queues, and every other set stores the messages of some queues. If this disk is lost, that data is lost, and probably all queues of the cluster with it. No other node can restore it.",
 		"Never empty or delete the data directory. To replace the disk, stop the node and copy the whole directory to the new disk. Create backups with cmq backup. " +
 			"Three replicas need three nodes; start the missing nodes with empty data directories: docs/operate/cluster.md."}}
-}
-
-func nameSets(sets []api.SetID) string {
-	if len(sets) == 1 {
-		return fmt.Sprintf("set %d", sets[0])
-	}
-	return "sets " + strings.Trim(strings.Join(strings.Fields(fmt.Sprint(sets)), ", "), "[]")
 }
 
 // judgeRefusal reports the damage that keeps the node from starting, if the set has no other replica. With other replicas, the

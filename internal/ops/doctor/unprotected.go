@@ -82,7 +82,7 @@ func judgeReplicationFactor(states []*adminapi.State) []Finding {
 	if len(voters) == 0 {
 		return nil
 	}
-	return []Finding{{Notice, nameSets(slices.Sorted(maps.Keys(voters))), "fewer than the five replicas that the cluster is set to",
+	return []Finding{{Notice, api.NameSets(slices.Sorted(maps.Keys(voters))), "fewer than the five replicas that the cluster is set to",
 		"These replica sets do not survive the loss of two nodes.", "To see what the new replicas wait for, run: cmq node status."}}
 }
 
@@ -123,7 +123,7 @@ func judgeZones(states []*adminapi.State) (list []Finding) {
 		}
 	}
 	for _, text := range slices.Sorted(maps.Keys(setsByText)) {
-		list = append(list, Finding{Notice, nameSets(setsByText[text]), text,
+		list = append(list, Finding{Notice, api.NameSets(setsByText[text]), text,
 			"If that zone fails, these replica sets lose their majority and stop. If the zone's disks are lost, acknowledged messages can be lost.", do})
 	}
 	return list
@@ -171,7 +171,7 @@ func openPeers(p *adminapi.Peers) (what, do string) {
 		for _, l := range p.Plain {
 			nodes = append(nodes, l.Node)
 		}
-		return accepts + fmt.Sprintf("connections with node %s are not encrypted", idList(nodes)),
+		return accepts + fmt.Sprintf("connections with node %s are not encrypted", api.JoinIDs(nodes)),
 			"Install this version and the cluster secret (cluster.secret_file) on each node, one node at a time. " +
 				"When all nodes report that their connections are encrypted, set peer.tls to require."
 	}

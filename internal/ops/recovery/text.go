@@ -129,11 +129,7 @@ func list[ID api.NodeID | api.SetID](ids []ID) string {
 	if len(ids) == 0 {
 		return "none"
 	}
-	var parts []string
-	for _, id := range ids {
-		parts = append(parts, fmt.Sprint(id))
-	}
-	return strings.Join(parts, ", ")
+	return api.JoinIDs(ids)
 }
 
 // details says what the recovery does with the set, or what the operator must do.

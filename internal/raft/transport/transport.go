@@ -404,10 +404,7 @@ func (p *peer) setAddrs(addrs []string) {
 
 // publishLocked publishes a copy of peers for Send and Start.
 func (t *Transport) publishLocked() {
-	links := make(map[api.NodeID]*peer, len(t.peers))
-	for id, p := range t.peers {
-		links[id] = p
-	}
+	links := maps.Clone(t.peers)
 	t.links.Store(&links)
 }
 

@@ -55,20 +55,6 @@ func onlyShard(parts []SendPart) []api.Shard {
 // Of returns a send with only the part's messages.
 func (p *SendPart) Of(send *api.Send) *api.Send {
 	part := *send
-	part.Bodies, part.Attributes, part.Delays = pick(send.Bodies, p.Indexes), pick(send.Attributes, p.Indexes), pick(send.Delays, p.Indexes)
+	part.Bodies, part.Attributes, part.Delays = api.Pick(send.Bodies, p.Indexes), api.Pick(send.Attributes, p.Indexes), api.Pick(send.Delays, p.Indexes)
 	return &part
-}
-
-// pick returns the items with these indexes, or nil if the list is empty.
-func pick[T any](list []T, indexes []int) []T {
-	if len(list) == 0 {
-		return nil
-	}
-	picked := make([]T, len(indexes))
-	for k, i := range indexes {
-		if i < len(list) {
-			picked[k] = list[i]
-		}
-	}
-	return picked
 }

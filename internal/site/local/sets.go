@@ -74,12 +74,9 @@ func (s *Sets) HighestIndex() uint64 {
 // Mirrors lists the mirrored placement units of a set.
 func (s *Sets) Mirrors(ctx context.Context, id api.SetID) (all []api.MirrorStatus, err error) {
 	for from := api.ShardID(0); ; {
-		reply, err := s.Do(ctx, id, api.Request{Shard: from, Call: &api.MirrorControl{Step: api.MirrorList}})
+		reply, err := api.RefusalToError(s.Do(ctx, id, api.Request{Shard: from, Call: &api.MirrorControl{Step: api.MirrorList}}))
 		if err != nil {
 			return nil, err
-		}
-		if reply.Err != nil {
-			return nil, reply.Err
 		}
 		page, err := api.ReadPayload[[]api.MirrorStatus](reply.Payload)
 		if err != nil {

@@ -82,14 +82,14 @@ func (s *Syncer) mayDelete(ctx context.Context, c meta.Command) (needsOther bool
 	table := s.meta.Table()
 	other := table.Sites().Other.Name
 	for _, unit := range globalmeta.UnitsDeletedBy(table, c) {
-		here, err := mirrorStatusAt(ctx, s.sets.Here, unit)
+		here, err := globalmeta.MirrorStatusAt(ctx, s.sets.Here, unit)
 		if err != nil {
 			return false, unavailablef("nothing was deleted: replica set %d, which stores %s, does not answer: %s", unit.Set, unit.Name, api.ErrorText(err))
 		}
 		verdict := globalmeta.MayDelete(table, unit, &here)
 		if verdict == globalmeta.DeleteWithPeer {
 			needsOther = true
-			there, err := mirrorStatusAt(ctx, s.sets.There, unit)
+			there, err := globalmeta.MirrorStatusAt(ctx, s.sets.There, unit)
 			if err != nil {
 				return false, unavailablef("nothing was deleted: %[1]s does not answer, and may still accept or hold messages for %[2]s. "+
 					"Delete it when %[1]s is back, or after: cmq site unlink", other, unit.Name)
@@ -104,20 +104,6 @@ func (s *Syncer) mayDelete(ctx context.Context, c meta.Command) (needsOther bool
 		}
 	}
 	return needsOther, nil
-}
-
-// mirrorStatusAt asks one site for the status of a placement unit. The role is api.MirrorNone if that site does not have the unit.
-func mirrorStatusAt(ctx context.Context, do func(context.Context, api.Request) (*api.Reply, error), unit meta.Unit) (s api.MirrorStatus, err error) {
-	reply, err := do(ctx, api.Request{Shard: unit.Shard, Call: &api.MirrorControl{Step: api.MirrorGetStatus, Topic: unit.Topic}})
-	switch {
-	case err != nil:
-		return s, err
-	case reply.Err == nil:
-		return api.ReadPayload[api.MirrorStatus](reply.Payload)
-	case reply.Err.Is(api.ErrQueueNotExist):
-		return s, nil
-	}
-	return s, reply.Err
 }
 
 // Await implements controller.OtherSite.
@@ -161,7 +147,7 @@ func (s *Syncer) restoreServed(ctx context.Context, table *meta.Table, own, owne
 		if !deleted[unit.Shard.Queue()] {
 			continue
 		}
-		here, err := mirrorStatusAt(ctx, s.sets.Here, unit)
+		here, err := globalmeta.MirrorStatusAt(ctx, s.sets.Here, unit)
 		if err != nil {
 			return false, err
 		}
@@ -177,12 +163,9 @@ func (s *Syncer) restoreServed(ctx context.Context, table *meta.Table, own, owne
 			continue // only a subscription was deleted
 		}
 		promote := &api.MirrorControl{Step: api.MirrorPromote, SwitchID: globalmeta.RestoredFailoverEpoch, Topic: unit.Topic}
-		reply, err := s.sets.Here(ctx, api.Request{Shard: unit.Shard, Call: promote})
+		_, err := api.RefusalToError(s.sets.Here(ctx, api.Request{Shard: unit.Shard, Call: promote}))
 		if err != nil {
 			return false, err
-		}
-		if reply.Err != nil {
-			return false, reply.Err
 		}
 	}
 	if len(list) == 0 {

@@ -66,10 +66,7 @@ type site func(context.Context, api.Request) (*api.Reply, error)
 
 // ask runs a call, and turns a refusal into an error.
 func (s site) ask(ctx context.Context, shard api.ShardID, call api.Call) (*api.Reply, error) {
-	reply, err := s(ctx, api.Request{Shard: shard, Call: call})
-	if err == nil && reply.Err != nil {
-		err = reply.Err
-	}
+	reply, err := api.RefusalToError(s(ctx, api.Request{Shard: shard, Call: call}))
 	if err != nil {
 		return nil, fmt.Errorf("%v of shard %d: %w", call.Kind(), shard, err)
 	}

@@ -149,10 +149,7 @@ const maxFilterBytes = 200
 // describeFilter describes which entries a request selects.
 func describeFilter(ask *api.Reconcile) string {
 	text := fmt.Sprintf("kinds %v account [%s] queues %v ids %v", ask.Kinds, ask.Account, ask.Resources, ask.IDs)
-	if len(text) > maxFilterBytes {
-		return strings.ToValidUTF8(text[:maxFilterBytes], "") + "…"
-	}
-	return text
+	return api.Shorten(text, maxFilterBytes)
 }
 
 // gaps returns one page of failover gaps. A page covers a single set.

@@ -37,9 +37,6 @@ func Create(fsys vfs.FS, dir string, id ID, number uint64) (*Writer, error) {
 	return w, nil
 }
 
-// Messages returns the number of added messages.
-func (w *Writer) Messages() int { return len(w.items) }
-
 // Bytes returns the total size of the added bodies.
 func (w *Writer) Bytes() int64 { return w.end() - headSize }
 

@@ -289,7 +289,7 @@ func (c *Claimed) Close() error { return c.lock.Close() }
 
 // Write replaces the directory's identity. The change is durable when Write returns nil.
 func (c *Claimed) Write(id Identity) error {
-	if err := vfs.WriteFile(c.fs, filepath.Join(c.dir, IdentityName), append(mustJSON(id.toStored()), '\n')); err != nil {
+	if err := vfs.WriteFile(c.fs, filepath.Join(c.dir, IdentityName), append(api.Payload(id.toStored()), '\n')); err != nil {
 		return err
 	}
 	c.id = id
@@ -333,12 +333,4 @@ func foreignDirError(name string, have, want Identity) error {
 		remedy += fmt.Sprintf(", or set cluster.name to %q if the node belongs to that cluster", have.Cluster)
 	}
 	return fmt.Errorf("%s says that this directory belongs to node %d of cluster %q, not to node %d of cluster %q; %s", name, have.Node, have.Cluster, want.Node, want.Cluster, remedy)
-}
-
-func mustJSON(v any) []byte {
-	b, err := json.Marshal(v)
-	if err != nil {
-		panic("BUG: " + err.Error())
-	}
-	return b
 }

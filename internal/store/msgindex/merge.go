@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"maps"
 	"os"
 	"slices"
 )
@@ -204,9 +205,7 @@ func (m *merge) list(v *view) {
 		used[lv.file] = true
 	}
 	delete(used, 0)
-	for number := range used {
-		m.numbers = append(m.numbers, number)
-	}
+	m.numbers = slices.AppendSeq(m.numbers, maps.Keys(used))
 	slices.Sort(m.numbers)
 	for _, number := range m.numbers {
 		f, ok := m.files[number]

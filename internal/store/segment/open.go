@@ -45,9 +45,6 @@ func Prepare(fsys vfs.FS, dir string, opt Options) (*Prepared, error) {
 	return &Prepared{o}, nil
 }
 
-// LastIndex returns the future value of Log.LastIndex, provided that the end of the log is not lost.
-func (p *Prepared) LastIndex() uint64 { return p.o.segs[len(p.o.segs)-1].table.last() }
-
 // Close closes the files that Prepare opened, without opening the log.
 func (p *Prepared) Close() error { return p.o.close() }
 

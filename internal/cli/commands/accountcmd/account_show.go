@@ -111,7 +111,7 @@ func userShow(a *app.App) *cobra.Command {
 			rows = append(rows, []string{"guest of", u.Guest, u.GuestName})
 		}
 		for _, g := range u.Policies {
-			rows = append(rows, []string{"policy", describeGrant(g)})
+			rows = append(rows, []string{"policy", g.Describe()})
 		}
 		return a.Show(userDetails{viewOfUser(u), output.Map(keys, viewOfKey)}, nil, append(rows, keyRows(o, keys)...))
 	}

@@ -80,19 +80,7 @@ func userList(a *app.App) *cobra.Command {
 }
 
 func describeGrants(list []adminapi.Grant) string {
-	return strings.Join(output.Map(list, describeGrant), ", ")
-}
-
-// describeGrant formats a policy grant in the syntax of the command line.
-func describeGrant(g adminapi.Grant) string {
-	text := g.Policy
-	if g.Queue != "" {
-		text += " --queue " + g.Queue
-	}
-	if g.Topic != "" {
-		text += " --topic " + g.Topic
-	}
-	return text
+	return strings.Join(output.Map(list, adminapi.Grant.Describe), ", ")
 }
 
 func userChange(a *app.App, do, short string) *cobra.Command {
@@ -197,7 +185,7 @@ func attach(a *app.App, o *app.Operator, cmd *cobra.Command, c *adminapi.UserCha
 func showGrants(a *app.App, u adminapi.User) error {
 	rows := [][]string{}
 	for _, g := range u.Policies {
-		rows = append(rows, []string{u.Name, describeGrant(g)})
+		rows = append(rows, []string{u.Name, g.Describe()})
 	}
 	if len(rows) == 0 {
 		rows = append(rows, []string{u.Name, "has no policy, and therefore no permissions"})

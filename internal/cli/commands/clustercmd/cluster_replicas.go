@@ -118,7 +118,7 @@ func showReplicas(a *app.App, nodes *adminapi.Nodes) error {
 	v := replicasView{nodes.ReplicationFactor(), len(nodes.Holders()[api.ControllerSet]), nodes.SetsToResize()}
 	rows := [][]string{{"replicas", fmt.Sprint(v.Replicas)}, {"replicas of the metadata", fmt.Sprint(v.Metadata)}}
 	if len(v.Pending) > 0 {
-		rows = append(rows, []string{"sets with another number", joinIDs(v.Pending) + "; see: cmq node status"})
+		rows = append(rows, []string{"sets with another number", api.JoinIDs(v.Pending) + "; see: cmq node status"})
 	}
 	return a.Show(v, nil, rows)
 }

@@ -252,7 +252,7 @@ func (v *clusterView) print(a *app.App, sets bool) error {
 	if sets {
 		rows = nil
 		for _, s := range v.Sets {
-			rows = append(rows, []string{fmt.Sprint(s.Set), s.leader(), joinIDs(s.Nodes), s.lagText(), output.Size(s.Bytes)})
+			rows = append(rows, []string{fmt.Sprint(s.Set), s.leader(), api.JoinIDs(s.Nodes), s.lagText(), output.Size(s.Bytes)})
 		}
 		fmt.Fprintln(a.Stdout)
 		if err := output.Table(a.Stdout, []string{"SET", "LEADER", "NODES", "BEHIND", "SIZE"}, rows); err != nil {
@@ -269,7 +269,7 @@ func (v *clusterView) print(a *app.App, sets bool) error {
 		}
 	}
 	for _, m := range v.Changing {
-		fmt.Fprintf(&b, "\nreplica set %d is moving from nodes %s to nodes %s\n", m.Set, joinIDs(m.From), joinIDs(m.To))
+		fmt.Fprintf(&b, "\nreplica set %d is moving from nodes %s to nodes %s\n", m.Set, api.JoinIDs(m.From), api.JoinIDs(m.To))
 	}
 	if n := len(v.Planned); n > 0 {
 		fmt.Fprintf(&b, "\nplanned moves of replica sets: %d; see: cmq node status\n", n)

@@ -192,7 +192,7 @@ func showMoves(a *app.App, nodes *adminapi.Nodes) error {
 			if m.Copied > 0 {
 				state = fmt.Sprintf("%s, %d%%", when, min(99, 100*m.Copied/m.Bytes)) // the last percent stands for the promotion of the new replica
 			}
-			rows = append(rows, []string{fmt.Sprint(m.Set), state, cmp.Or(joinIDs(m.From), "a new set"), joinIDs(m.To), adminapi.Size(m.Bytes), m.Why,
+			rows = append(rows, []string{fmt.Sprint(m.Set), state, cmp.Or(api.JoinIDs(m.From), "a new set"), api.JoinIDs(m.To), adminapi.Size(m.Bytes), m.Why,
 				cmp.Or(m.Risk, toleranceText(nodes, &m))})
 		}
 	}
@@ -223,14 +223,6 @@ func showWaits(a *app.App, nodes *adminapi.Nodes) error {
 		}
 	}
 	return nil
-}
-
-func joinIDs[ID api.NodeID | api.SetID](ids []ID) string {
-	var list []string
-	for _, id := range ids {
-		list = append(list, fmt.Sprint(id))
-	}
-	return strings.Join(list, ", ")
 }
 
 func nodeDrain(a *app.App) *cobra.Command {

@@ -125,7 +125,7 @@ func (r *nodeReplacement) readyToRemove(nodes *adminapi.Nodes) (bool, error) {
 		text := fmt.Sprintf("node %d has not answered for a minute; start it and run this command again. Meanwhile %s", r.new, undo)
 		if len(target.Sets) > 0 {
 			text += fmt.Sprintf("\nnode %d has replicas already (sets: %s). If that node is permanently lost, restore those replicas on other nodes with: cmq node keep %d; cmq node drain %[1]d",
-				r.new, joinIDs(target.Sets), r.old)
+				r.new, api.JoinIDs(target.Sets), r.old)
 		}
 		return false, errors.New(text)
 	case !target.Answers:

@@ -19,16 +19,13 @@ func setsOf(shards []adminapi.Shard) []api.SetID {
 }
 
 // setList formats the replica sets of the shards as "1, 2".
-func setList(shards []adminapi.Shard) string { return joinIDs(setsOf(shards)) }
+func setList(shards []adminapi.Shard) string { return api.JoinIDs(setsOf(shards)) }
 
 // setNames formats the replica sets of the shards as "set 1" or "sets 1, 2".
 func setNames(shards []adminapi.Shard) string { return namesOfSets(setsOf(shards)) }
 
 func namesOfSets(sets []api.SetID) string {
-	if len(sets) == 1 {
-		return "set " + joinIDs(sets)
-	}
-	return "sets " + joinIDs(slices.Sorted(slices.Values(sets)))
+	return api.NameSets(slices.Sorted(slices.Values(sets)))
 }
 
 // subjectName names a queue or topic, with its account if the cluster has several.

@@ -4,7 +4,6 @@ package sms
 
 import (
 	"context"
-	"encoding/json"
 	"encoding/xml"
 	"errors"
 	"fmt"
@@ -14,6 +13,7 @@ import (
 	"net/url"
 	"strings"
 
+	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/delivery/push"
 	"github.com/opencmq/cmq/internal/delivery/push/web"
 )
@@ -125,10 +125,7 @@ func inXML(s string) string {
 
 // inJSON escapes s for use between the quotes of a JSON string.
 func inJSON(s string) string {
-	quoted, err := json.Marshal(s)
-	if err != nil {
-		panic("BUG: a string has no JSON form: " + err.Error())
-	}
+	quoted := api.Payload(s)
 	return string(quoted[1 : len(quoted)-1])
 }
 

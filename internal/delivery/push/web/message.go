@@ -116,10 +116,7 @@ func object(d *push.Delivery) []byte {
 		exact = d.Message.Body
 	}
 	fields := d.Message.Fields()
-	var b bytes.Buffer
-	e := json.NewEncoder(&b)
-	e.SetEscapeHTML(false)
-	err := e.Encode(struct {
+	return api.CompactJSON(struct {
 		TopicOwner       json.RawMessage
 		TopicName        string       `json:"topicName"`
 		SubscriptionName string       `json:"subscriptionName"`
@@ -133,10 +130,6 @@ func object(d *push.Delivery) []byte {
 		System           api.JSONText `json:"msgSystemAttributes,omitempty"`
 	}{number(d.Topic.Owner), d.Topic.Name, d.Subscription.Name, d.Message.ID.String(), string(d.Message.Body), d.Message.Enqueued.Unix(), exact,
 		fields.Headers, fields.GroupID, fields.Attributes, fields.System})
-	if err != nil {
-		panic("BUG: a message has no JSON form: " + err.Error())
-	}
-	return bytes.TrimSuffix(b.Bytes(), []byte("\n"))
 }
 
 // number encodes an account as a JSON number if it is numeric, as accounts of the CMQ API are, and as a string otherwise.
@@ -144,11 +137,7 @@ func number(account string) json.RawMessage {
 	if n, err := strconv.ParseUint(account, 10, 64); err == nil {
 		return json.RawMessage(strconv.FormatUint(n, 10))
 	}
-	quoted, err := json.Marshal(account)
-	if err != nil {
-		panic("BUG: a string has no JSON form: " + err.Error())
-	}
-	return quoted
+	return api.Payload(account)
 }
 
 // cloudEvent adds the headers that make the request a CloudEvent 1.0 in the binary content mode of the HTTP binding. The body stays

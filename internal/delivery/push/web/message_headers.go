@@ -1,11 +1,6 @@
 package web
 
-import (
-	"bytes"
-	"encoding/json"
-
-	"github.com/opencmq/cmq/internal/api"
-)
+import "github.com/opencmq/cmq/internal/api"
 
 // maxHeaderValue keeps a header line below the default limits of nginx (8192 bytes) and Apache (8190 bytes).
 const maxHeaderValue = 8150
@@ -23,13 +18,7 @@ func messageHeaders(attributes api.PackedAttributes) (name, value string) {
 		return plain, string(stored)
 	}
 	all := attributes.HeaderMap()
-	var unescaped bytes.Buffer
-	e := json.NewEncoder(&unescaped)
-	e.SetEscapeHTML(false)
-	if err := e.Encode(all); err != nil {
-		panic("BUG: a map of strings has no JSON form: " + err.Error())
-	}
-	if text := api.ASCII(bytes.TrimSpace(unescaped.Bytes())); len(text) <= maxHeaderValue {
+	if text := api.ASCII(api.CompactJSON(all)); len(text) <= maxHeaderValue {
 		return plain, string(text)
 	}
 	raw := make(map[string][]byte, len(all)) // encoding/json writes bytes in base64
