@@ -23,12 +23,12 @@ import (
 
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/frontend"
 	"github.com/opencmq/cmq/internal/frontend/cmqhttp"
 	"github.com/opencmq/cmq/internal/frontend/frontendtest"
 	"github.com/opencmq/cmq/internal/iam/auth"
 	"github.com/opencmq/cmq/test/loopback"
+	"github.com/opencmq/cmq/test/manualclock"
 )
 
 // requests has a minimal request for every action. All succeed, except those with the value "wrong".
@@ -182,7 +182,7 @@ var keys = frontendtest.OneKey("i", "k", "1")
 func newService(t *testing.T) *service { return newServiceFor(t, keys) }
 
 func newServiceFor(t *testing.T, keys auth.Keys) *service {
-	now := clock.NewManual(time.Unix(1_700_000_000, 0))
+	now := manualclock.New(time.Unix(1_700_000_000, 0))
 	backend := frontendtest.New(t, now)
 	c, err := client.New("http://frontend", "i", "k", client.WithClock(now.Now))
 	require.NoError(t, err)

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/test/manualclock"
 )
 
 func TestAlignEndsWaitsAtMultiplesOfWakeInterval(t *testing.T) {
@@ -19,14 +20,14 @@ func TestAlignEndsWaitsAtMultiplesOfWakeInterval(t *testing.T) {
 		{430 * ms, time.Second, 970 * ms},
 		{30 * ms, 199 * ms, 199 * ms},
 	} {
-		m := clock.NewManual(start)
+		m := manualclock.New(start)
 		m.Advance(row.now)
 		require.Equal(t, row.want, clock.Align(m, row.wait), "a wait of %v at %v", row.wait, row.now)
 	}
 }
 
 func TestAlignedTickerTicksAtMultiplesOfWakeInterval(t *testing.T) {
-	m := clock.NewManual(start)
+	m := manualclock.New(start)
 	m.Advance(30 * time.Millisecond)
 	ticker := clock.NewAlignedTicker(m, time.Second)
 	defer ticker.Stop()
@@ -39,6 +40,6 @@ func TestAlignedTickerTicksAtMultiplesOfWakeInterval(t *testing.T) {
 func TestRealOfSharesOnlyTheRealClock(t *testing.T) {
 	machine := clock.Real()
 	require.Same(t, machine, clock.RealOf(machine))
-	require.IsType(t, machine, clock.RealOf(clock.NewManual(start)))
+	require.IsType(t, machine, clock.RealOf(manualclock.New(start)))
 	require.IsType(t, machine, clock.RealOf(nil))
 }

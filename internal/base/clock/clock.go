@@ -1,4 +1,4 @@
-// Package clock abstracts time: Real is the clock of a running node, Manual is a clock that tests and the simulator advance, and Offset
+// Package clock abstracts time: Real is the clock of a running node, and Offset
 // is the clock of an in-memory test server. Cluster time is separate; internal/raft/set derives it from these clocks.
 //
 // A Clock has two readings that must not be mixed. Now is the wall clock. It may jump, and is used only for display and for

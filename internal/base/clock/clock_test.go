@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/test/manualclock"
 )
 
 var start = time.Date(2026, 11, 1, 12, 0, 0, 0, time.UTC)
@@ -31,7 +32,7 @@ func TestRealClockRunsWithTheMachine(t *testing.T) {
 }
 
 func TestManualClockMovesOnlyOnAdvance(t *testing.T) {
-	m := clock.NewManual(start)
+	m := manualclock.New(start)
 	require.Equal(t, start, m.Now())
 	require.Zero(t, m.Mono())
 	m.Advance(90 * time.Second)
@@ -42,7 +43,7 @@ func TestManualClockMovesOnlyOnAdvance(t *testing.T) {
 }
 
 func TestWallJumpDoesNotFireTimers(t *testing.T) {
-	m := clock.NewManual(start)
+	m := manualclock.New(start)
 	timer := m.NewTimer(time.Second)
 	m.SetWall(start.Add(time.Hour))
 	m.Advance(999 * time.Millisecond)
@@ -52,7 +53,7 @@ func TestWallJumpDoesNotFireTimers(t *testing.T) {
 }
 
 func TestTimersFireInOrderOfDueTime(t *testing.T) {
-	m := clock.NewManual(start)
+	m := manualclock.New(start)
 	var fired []time.Duration
 	note := func() { fired = append(fired, m.Mono()) }
 	m.AfterFunc(3*time.Second, note)
@@ -70,7 +71,7 @@ func TestTimersFireInOrderOfDueTime(t *testing.T) {
 }
 
 func TestStopAndResetLeaveNothingBehind(t *testing.T) {
-	m := clock.NewManual(start)
+	m := manualclock.New(start)
 	timer := m.NewTimer(time.Second)
 	m.Advance(time.Second)
 	require.False(t, timer.Stop(), "it had fired")
@@ -88,7 +89,7 @@ func TestStopAndResetLeaveNothingBehind(t *testing.T) {
 }
 
 func TestAwaitTimers(t *testing.T) {
-	m := clock.NewManual(start)
+	m := manualclock.New(start)
 	done := make(chan time.Time)
 	go func() { done <- <-m.NewTimer(time.Minute).C() }()
 	m.AwaitTimers(1)

@@ -95,7 +95,7 @@ func (r *repeater) Stop() {
 
 // WithTimeout is context.WithTimeout on c: the context ends with context.DeadlineExceeded when d has passed on c.
 //
-// The jumps of an Offset clock do not count. With a Manual clock, Deadline returns only the deadline of the parent, because dialers and
+// The jumps of an Offset clock do not count. With a test's clock, Deadline returns only the deadline of the parent, because dialers and
 // sockets would compare it with real time.
 func WithTimeout(parent context.Context, c Clock, d time.Duration) (context.Context, context.CancelFunc) {
 	if _, jumps := c.(*Offset); jumps || isReal(c) {

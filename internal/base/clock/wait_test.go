@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/test/manualclock"
 )
 
 // onBothClocks runs a test on the real clock and on a manual clock. advance returns when all due timers have fired.
@@ -23,7 +24,7 @@ func onBothClocks(t *testing.T, test func(t *testing.T, c clock.Clock, advance f
 	})
 	t.Run("manual", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			m := clock.NewManual(start)
+			m := manualclock.New(start)
 			test(t, m, func(d time.Duration) {
 				synctest.Wait()
 				m.Advance(d)
@@ -44,7 +45,7 @@ func TestSinceAndUntil(t *testing.T) {
 }
 
 func TestInstantIgnoresTheWallClock(t *testing.T) {
-	m := clock.NewManual(start)
+	m := manualclock.New(start)
 	began := clock.Instant(m)
 	m.SetWall(start.Add(time.Hour))
 	require.Zero(t, clock.Since(m, began))
@@ -137,7 +138,7 @@ func TestWithTimeout(t *testing.T) {
 }
 
 func TestCanceledTimeoutLeavesNoTimer(t *testing.T) {
-	m := clock.NewManual(start)
+	m := manualclock.New(start)
 	ctx, cancel := clock.WithTimeout(context.Background(), m, time.Minute)
 	_, has := ctx.Deadline()
 	require.False(t, has, "a socket would compare the deadline with real time")
@@ -147,7 +148,7 @@ func TestCanceledTimeoutLeavesNoTimer(t *testing.T) {
 }
 
 func TestReadingAClockAllocatesNothing(t *testing.T) {
-	for _, c := range []clock.Clock{clock.Real(), clock.NewManual(start)} {
+	for _, c := range []clock.Clock{clock.Real(), manualclock.New(start)} {
 		require.Zero(t, testing.AllocsPerRun(100, func() { clock.Until(c, clock.Instant(c).Add(clock.Since(c, start))) }))
 	}
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/test/manualclock"
 )
 
 func TestLeaderDeletesAnUnconfirmedSubscription(t *testing.T) {
@@ -28,7 +28,7 @@ func TestLeaderDeletesAnUnconfirmedSubscription(t *testing.T) {
 		_, err = m.Commit(ctx, &meta.SetClock{Ahead: api.ConfirmationTimeout.Milliseconds()})
 		require.NoError(t, err)
 
-		c := clock.NewManual(time.UnixMilli(sub.SNS.Confirmation.Since))
+		c := manualclock.New(time.UnixMilli(sub.SNS.Confirmation.Since))
 		go m.ExpireSubscriptions(ctx, c, slog.New(slog.DiscardHandler))
 		synctest.Wait()
 		require.Equal(t, 1, m.Table().SubscriptionCount())

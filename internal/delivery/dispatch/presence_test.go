@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/test/manualclock"
 )
 
 func attend(a *Presence, group string, member uint64, stay time.Duration) *api.Reply {
@@ -15,7 +15,7 @@ func attend(a *Presence, group string, member uint64, stay time.Duration) *api.R
 }
 
 func TestPresence(t *testing.T) {
-	c := clock.NewManual(time.Unix(1_700_000_000, 0))
+	c := manualclock.New(time.Unix(1_700_000_000, 0))
 	a := NewPresence(c)
 	require.Equal(t, &api.Reply{Members: 1}, attend(a, "1/plant", 7, 10*time.Second), "a new leader knows of one, and not that there is no other")
 	require.Equal(t, &api.Reply{Members: 2}, attend(a, "1/plant", 8, time.Hour), "nobody stays longer than MaxStay without saying so again")
@@ -39,7 +39,7 @@ func TestPresence(t *testing.T) {
 }
 
 func TestPresenceIsBounded(t *testing.T) {
-	c := clock.NewManual(time.Unix(1_700_000_000, 0))
+	c := manualclock.New(time.Unix(1_700_000_000, 0))
 	a := NewPresence(c)
 	for i := range uint64(maxMembers) {
 		attend(a, "1/"+string(rune('a'+i%20)), i+1, MaxTTL)

@@ -14,8 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/delivery/push/scheduler"
+	"github.com/opencmq/cmq/test/manualclock"
 )
 
 // bubble runs a test in virtual time.
@@ -540,7 +540,7 @@ func TestTopicMovesWithinTheNode(t *testing.T) {
 // TestPausesFollowTheConfiguredClock: the dispatcher repeats a failed receive when its own clock has advanced, however much real time passes.
 func TestPausesFollowTheConfiguredClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, receives := clock.NewManual(time.Now()), make(chan struct{}, 100)
+		c, receives := manualclock.New(time.Now()), make(chan struct{}, 100)
 		d := New(Config{Clock: c, Logger: slog.New(slog.DiscardHandler), Do: func(_ context.Context, _ api.SetID, req api.Request) (*api.Reply, error) {
 			if req.Call.Kind() == api.KindReceive {
 				receives <- struct{}{}

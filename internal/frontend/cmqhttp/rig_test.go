@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/frontend"
 	"github.com/opencmq/cmq/internal/frontend/frontendtest"
 	"github.com/opencmq/cmq/internal/iam/auth"
+	"github.com/opencmq/cmq/test/manualclock"
 )
 
 const (
@@ -27,7 +27,7 @@ const (
 // rig is a Server with an in-memory backend and a manual clock that starts at Unix time 1700000000.
 type rig struct {
 	t      testing.TB
-	clock  *clock.Manual
+	clock  *manualclock.Clock
 	fake   *frontendtest.Backend
 	server *Server
 
@@ -35,7 +35,7 @@ type rig struct {
 }
 
 func newRig(t testing.TB, change ...func(*Config)) *rig {
-	c := clock.NewManual(time.Unix(1700000000, 0))
+	c := manualclock.New(time.Unix(1700000000, 0))
 	r := &rig{t: t, clock: c, fake: frontendtest.New(t, c)}
 	config := Config{
 		Backend: frontend.NewBackend(r.fake),

@@ -7,13 +7,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/iam/quota"
+	"github.com/opencmq/cmq/test/manualclock"
 )
 
 // Deletes and lock changes pass when other clients of the account have used up any of its quotas.
 func TestSettlementsPassExhaustedQuotas(t *testing.T) {
-	now := clock.NewManual(time.Unix(1, 0))
+	now := manualclock.New(time.Unix(1, 0))
 	now.Advance(time.Minute)
 	keeper := quota.NewLimiter(now)
 	r, address := serveRig(t, func(c *Config) { c.Quotas = keeper })

@@ -7,14 +7,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/iam/quota"
+	"github.com/opencmq/cmq/test/manualclock"
 )
 
 // A delete is neither refused for the quota that sends have used up, nor kept waiting behind their delayed refusals.
 func TestDeletePassesThrottledSends(t *testing.T) {
 	for _, q := range []api.AccountQuotas{{Requests: 1}, {Bytes: 1}, {QueueRequests: 1}} {
-		now := clock.NewManual(time.Unix(1, 0))
+		now := manualclock.New(time.Unix(1, 0))
 		now.Advance(time.Minute)
 		keeper := quota.NewLimiter(now)
 		r := newRig(t, func(c *Config) { c.Quotas, c.Clock = keeper, now })

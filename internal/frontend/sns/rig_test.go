@@ -20,7 +20,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/frontend"
 	"github.com/opencmq/cmq/internal/frontend/awscall"
 	"github.com/opencmq/cmq/internal/frontend/cmqhttp"
@@ -28,12 +27,13 @@ import (
 	"github.com/opencmq/cmq/internal/frontend/sqs"
 	"github.com/opencmq/cmq/internal/iam/quota"
 	"github.com/opencmq/cmq/test/awsclient"
+	"github.com/opencmq/cmq/test/manualclock"
 )
 
 // rig is the client port of a node, with an in-memory backend and a manual clock. Its account 1 has the topic "t" and the queue "q".
 type rig struct {
 	t      *testing.T
-	clock  *clock.Manual
+	clock  *manualclock.Clock
 	fake   *frontendtest.Backend
 	users  *frontendtest.Users
 	quotas *quota.Limiter
@@ -58,7 +58,7 @@ const (
 )
 
 func newRig(t *testing.T, limits ...func(*api.Limits)) *rig {
-	c := clock.NewManual(time.Unix(1700000000, 0))
+	c := manualclock.New(time.Unix(1700000000, 0))
 	r := &rig{
 		t: t, clock: c, fake: frontendtest.New(t, c, limits...), users: new(frontendtest.Users), quotas: quota.NewLimiter(c), audit: new(frontend.AuditBuffer),
 		client: &http.Client{Transport: new(http.Transport)},

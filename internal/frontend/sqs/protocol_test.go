@@ -18,12 +18,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/frontend/awscall"
 	"github.com/opencmq/cmq/internal/frontend/cmqhttp"
 	"github.com/opencmq/cmq/internal/frontend/http1"
 	"github.com/opencmq/cmq/internal/frontend/tlsconn"
 	"github.com/opencmq/cmq/internal/iam/quota"
+	"github.com/opencmq/cmq/test/manualclock"
 )
 
 func TestAccepts(t *testing.T) {
@@ -154,7 +154,7 @@ func TestPermissions(t *testing.T) {
 }
 
 func TestQuotas(t *testing.T) {
-	now := clock.NewManual(time.Unix(1, 0))
+	now := manualclock.New(time.Unix(1, 0))
 	now.Advance(time.Minute)
 	quotas := quota.NewLimiter(now)
 	r := newRig(t, func(port *cmqhttp.Config, _ *awscall.Config) { port.Quotas = quotas })

@@ -20,17 +20,17 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/frontend"
 	"github.com/opencmq/cmq/internal/frontend/awscall"
 	"github.com/opencmq/cmq/internal/frontend/cmqhttp"
 	"github.com/opencmq/cmq/internal/frontend/frontendtest"
+	"github.com/opencmq/cmq/test/manualclock"
 )
 
 // rig is the client port of a node, with an in-memory backend and a manual clock. Its account 1 has the queue "q".
 type rig struct {
 	t      *testing.T
-	clock  *clock.Manual
+	clock  *manualclock.Clock
 	fake   *frontendtest.Backend
 	users  *frontendtest.Users
 	port   *cmqhttp.Server
@@ -51,7 +51,7 @@ func newRig(t *testing.T, change ...func(*cmqhttp.Config, *awscall.Config)) *rig
 }
 
 func newRigWithLimits(t *testing.T, limits func(*api.Limits), change ...func(*cmqhttp.Config, *awscall.Config)) *rig {
-	c := clock.NewManual(time.Unix(1700000000, 0))
+	c := manualclock.New(time.Unix(1700000000, 0))
 	r := &rig{t: t, clock: c, fake: frontendtest.New(t, c, limits), users: new(frontendtest.Users), scheme: "http", user: "1", client: &http.Client{Transport: new(http.Transport)}}
 	r.users.Grant("1", "1")
 	r.users.Grant("2", "2")

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/iam/policy"
+	"github.com/opencmq/cmq/test/manualclock"
 )
 
 // testKeyStore is a key store that a test can modify.
@@ -208,7 +208,7 @@ func TestKeyExpires(t *testing.T) {
 
 // If NodeClock is set, the clock for timestamps does not decide when a key expires.
 func TestKeyExpiresByTheNodesClock(t *testing.T) {
-	node := clock.NewManual(time.UnixMilli(1999))
+	node := manualclock.New(time.UnixMilli(1999))
 	v := NewVerifier(Config{Keys: testKeyStore{"a": {ID: "a", Secret: "s", Owner: "1", Enabled: true, Expires: 2000}}, NodeClock: node})
 	for _, want := range []*api.Error{nil, api.ErrKeyExpired} {
 		_, refusal := v.Connect([]byte("a"), nil, []byte(SignConnect("", "a", "s", false)), nil)

@@ -19,6 +19,7 @@ import (
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/iam/oidc"
 	"github.com/opencmq/cmq/internal/iam/oidc/oidctest"
+	"github.com/opencmq/cmq/test/manualclock"
 )
 
 type claims = map[string]any
@@ -95,7 +96,7 @@ func TestIssuersWithTheSameURLDifferByTheirKeys(t *testing.T) {
 }
 
 func TestUnknownKeysCauseFewFetches(t *testing.T) {
-	issuer, stranger, now := oidctest.Start(t), oidctest.New(t), clock.NewManual(time.Now())
+	issuer, stranger, now := oidctest.Start(t), oidctest.New(t), manualclock.New(time.Now())
 	issuers := oidc.New([]oidc.Config{issuer.Config("k8s")}, now)
 	for round := range int64(3) {
 		var work sync.WaitGroup
@@ -114,7 +115,7 @@ func TestUnknownKeysCauseFewFetches(t *testing.T) {
 }
 
 func TestKeysFollowRotationAndSurviveAnOutage(t *testing.T) {
-	issuer, now := oidctest.Start(t), clock.NewManual(time.Now())
+	issuer, now := oidctest.Start(t), manualclock.New(time.Now())
 	issuers := oidc.New([]oidc.Config{issuer.Config("k8s")}, now)
 	after := func(d time.Duration, token string) error {
 		now.Advance(d)

@@ -8,12 +8,13 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/test/manualclock"
 )
 
 // clientLoad simulates clients that each send the next request as soon as they have a response.
 type clientLoad struct {
 	keepers []*Limiter
-	clock   *clock.Manual
+	clock   *manualclock.Clock
 }
 
 // run lets each client send to its entry of nodes for the duration d, and returns the numbers of admitted and refused requests.
@@ -54,7 +55,7 @@ func (c *clientLoad) run(t *testing.T, nodes []int, d time.Duration, takes time.
 }
 
 func newClientLoad(q api.AccountQuotas) *clientLoad {
-	c := &clientLoad{clock: clock.NewManual(time.Unix(1, 0))}
+	c := &clientLoad{clock: manualclock.New(time.Unix(1, 0))}
 	for range 3 {
 		k := NewLimiter(c.clock)
 		k.Set(map[string]*api.AccountQuotas{"1": &q})

@@ -14,11 +14,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/observe/alarm/notify"
 	"github.com/opencmq/cmq/internal/observe/history"
 	"github.com/opencmq/cmq/test/golden"
+	"github.com/opencmq/cmq/test/manualclock"
 )
 
 var (
@@ -113,7 +113,7 @@ func shown(s *Sample) map[string]string {
 
 func TestSample(t *testing.T) {
 	const day = 86_400_000
-	z, now := newSetZero(t), clock.NewManual(noon)
+	z, now := newSetZero(t), manualclock.New(noon)
 	m := New(Config{Meta: z, Interval: history.Step, Clock: now, Logger: quiet})
 	dead, dies := z.queue("dead", api.QueueSettings{}), api.QueueSettings{DeadLetter: &api.DeadLetterSettings{Queue: "dead", MaxReceiveCount: 1}}
 	busy, _, short := z.queue("busy", dies), z.queue("idle", dies), z.queue("short", api.QueueSettings{MsgRetentionSeconds: new(int64(600))})
@@ -144,7 +144,7 @@ func TestSampleOfAQueueThatIsRelocated(t *testing.T) {
 	z.state = meta.New()
 	z.must(&meta.Bootstrap{Cluster: 7, MaxQueues: 10, Nodes: []api.Node{{ID: 1}, {ID: 2}}, Sets: []api.Set{{Replicas: both}, {ID: 1, Replicas: both}, {ID: 2, Replicas: both}}})
 	z.must(&meta.RaiseLevel{Level: api.FeatureRelocation})
-	m := New(Config{Meta: z, Interval: history.Step, Clock: clock.NewManual(noon), Logger: quiet})
+	m := New(Config{Meta: z, Interval: history.Step, Clock: manualclock.New(noon), Logger: quiet})
 	first := z.queue("q", api.QueueSettings{})
 	second, q := first.Queue().Shard(1), meta.Subject{Owner: "1", Name: "q"}
 	z.must(&meta.CompleteTask{Shard: first, Version: z.Table().Tasks()[0].Version})
@@ -329,7 +329,7 @@ func TestRetryAfterIsHonored(t *testing.T) {
 
 // The leader keeps restarting and never acts. This node gets no reports from node 2, and must not report it as down.
 func TestFollowerFiresOverdueAlarms(t *testing.T) {
-	z, now := newSetZero(t), clock.NewManual(noon)
+	z, now := newSetZero(t), manualclock.New(noon)
 	m, loads := New(Config{Meta: z, Interval: history.Step, Clock: now, Logger: quiet}), manyQueues(z, 1, api.Load{Active: 1})
 	z.must(&meta.PutAlarmRule{Rule: api.AlarmRule{Name: "r", Scopes: []api.Scope{api.ScopeQueue}, Metric: api.MetricActive, ForSeconds: 40}})
 	for i := range 20 {
@@ -351,7 +351,7 @@ func manyQueues(z *setZero, n int, load api.Load) map[api.ShardID]api.Load {
 func TestThousandsFireInOneNotification(t *testing.T) {
 	z := newSetZero(t)
 	var log strings.Builder
-	m := New(Config{Meta: z, Interval: history.Step, Clock: clock.NewManual(noon), Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	m := New(Config{Meta: z, Interval: history.Step, Clock: manualclock.New(noon), Logger: slog.New(slog.NewTextHandler(&log, nil))})
 	in := newInbox(z, api.AlarmChannel{Name: "c"})
 	m.Receive(1, report(t, new(Meter), 1, 0, manyQueues(z, 3000, api.Load{Undecided: 1})))
 	require.NoError(t, m.Evaluate(t.Context(), m.Sample(noon), false))
@@ -371,7 +371,7 @@ func BenchmarkInterval(b *testing.B) {
 	for name, load := range map[string]api.Load{"idle": {}, "busy": {Active: 100, Inactive: 5, Oldest: 900, All: api.Flow{Arrived: 9}}} {
 		b.Run(name, func(b *testing.B) {
 			z, meter := newSetZero(b), new(Meter)
-			m, loads := New(Config{Meta: z, Interval: history.Step, Clock: clock.NewManual(noon), Logger: quiet}), manyQueues(z, 10_000, load)
+			m, loads := New(Config{Meta: z, Interval: history.Step, Clock: manualclock.New(noon), Logger: quiet}), manyQueues(z, 10_000, load)
 			for b.Loop() {
 				m.Receive(1, report(b, meter, 1, 0, loads))
 				require.NoError(b, m.Evaluate(b.Context(), m.Sample(noon), true))

@@ -10,9 +10,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/observe/history"
+	"github.com/opencmq/cmq/test/manualclock"
 )
 
 // restingSet is a leader's view of queues that rarely change, and a monitor with its own metadata that watches them.
@@ -26,7 +26,7 @@ type restingSet struct {
 // Two monitors watch the same queues. One gets every load in every interval, and the other only changes and summaries.
 func TestSummariesChangeNoTotalAndNoAlarm(t *testing.T) {
 	const queues, maxQueues = 60, 20
-	now, rng := clock.NewManual(noon), rand.New(rand.NewPCG(1, 2))
+	now, rng := manualclock.New(noon), rand.New(rand.NewPCG(1, 2))
 	var both [2]restingSet
 	for i := range both {
 		s := &both[i]
@@ -169,7 +169,7 @@ func TestSetsShareTheHistoryByTheirNeed(t *testing.T) {
 				answers[set] = api.AppendLoad(answers[set], s.queue(fmt.Sprint("q", set, "-", q), api.QueueSettings{}), &api.Load{Active: 1})
 			}
 		}
-		m := New(Config{Meta: s, Interval: history.Step, Clock: clock.NewManual(noon), Logger: quiet})
+		m := New(Config{Meta: s, Interval: history.Step, Clock: manualclock.New(noon), Logger: quiet})
 		var meters [3]Meter
 		for step := range 10 {
 			report, summaries := new(Report), Summaries{s.Table(), maxQueues, m.occupancy()}

@@ -9,6 +9,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/raft/transport"
+	"github.com/opencmq/cmq/test/manualclock"
 )
 
 // expiries is a Handler that echoes calls, and gives their expiry times to the test.
@@ -26,7 +27,7 @@ func (h expiries) Call(_ api.NodeID, p []byte, expires time.Time, reply func([]b
 // expiringPair starts two nodes whose clocks stand still at different times, and returns a function that calls node 2. The function
 // returns for how long the call was still valid there, or 0 if it had no expiry time.
 func expiringPair(t *testing.T, self transport.NodeInfo) (call func(validity time.Duration) time.Duration) {
-	clocks := map[api.NodeID]*clock.Manual{1: clock.NewManual(time.Unix(1, 0)), 2: clock.NewManual(time.Unix(2, 0))}
+	clocks := map[api.NodeID]*manualclock.Clock{1: manualclock.New(time.Unix(1, 0)), 2: manualclock.New(time.Unix(2, 0))}
 	clocks[2].Advance(time.Hour)
 	got := make(chan time.Time, 1)
 	a, _, _, _ := pair(t, func(c *transport.Config) {

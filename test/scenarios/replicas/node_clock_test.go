@@ -13,6 +13,7 @@ import (
 	"github.com/opencmq/cmq/internal/frontend"
 	"github.com/opencmq/cmq/internal/frontend/frontendtest"
 	"github.com/opencmq/cmq/internal/node"
+	"github.com/opencmq/cmq/test/manualclock"
 	"github.com/opencmq/cmq/test/nodetest"
 )
 
@@ -21,7 +22,7 @@ import (
 func TestNodeFollowsItsClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, realStart := t.Context(), time.Now()
-		c := clock.NewManual(time.Date(2031, 5, 1, 12, 0, 0, 0, time.UTC))
+		c := manualclock.New(time.Date(2031, 5, 1, 12, 0, 0, 0, time.UTC))
 		const step = 10 * time.Millisecond
 		// timeOf advances the node's clock in steps until f returns, and returns how far it advanced.
 		timeOf := func(f func() error) time.Duration {

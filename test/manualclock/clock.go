@@ -1,14 +1,17 @@
-package clock
+// Package manualclock has a clock.Clock that a test advances.
+package manualclock
 
 import (
 	"cmp"
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/opencmq/cmq/internal/base/clock"
 )
 
-// Manual is a clock that moves only when Advance or SetWall is called.
-type Manual struct {
+// Clock is a clock that moves only when Advance or SetWall is called.
+type Clock struct {
 	mu      sync.Mutex
 	changed *sync.Cond // signaled when a timer is started
 	wall    time.Time
@@ -17,29 +20,29 @@ type Manual struct {
 	running []*manualTimer // in order of (due, number)
 }
 
-// NewManual makes a clock whose wall clock shows wall and whose monotonic clock shows 0.
-func NewManual(wall time.Time) *Manual {
-	m := &Manual{wall: wall}
+// New makes a clock whose wall clock shows wall and whose monotonic clock shows 0.
+func New(wall time.Time) *Clock {
+	m := &Clock{wall: wall}
 	m.changed = sync.NewCond(&m.mu)
 	return m
 }
 
 // Now returns the wall clock: the initial value or that of the last SetWall, plus all later advances.
-func (m *Manual) Now() time.Time {
+func (m *Clock) Now() time.Time {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.wall
 }
 
 // Mono returns the sum of all advances so far.
-func (m *Manual) Mono() time.Duration {
+func (m *Clock) Mono() time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.mono
 }
 
 // SetWall makes the wall clock jump. Timers are not affected.
-func (m *Manual) SetWall(wall time.Time) {
+func (m *Clock) SetWall(wall time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.wall = wall
@@ -47,7 +50,7 @@ func (m *Manual) SetWall(wall time.Time) {
 
 // Advance moves both clocks forward by d and fires the timers that fall due, in order of their due times;
 // while one fires, the clocks show its due time. Functions of AfterFunc run inside Advance.
-func (m *Manual) Advance(d time.Duration) {
+func (m *Clock) Advance(d time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	end := m.mono + max(d, 0)
@@ -61,14 +64,14 @@ func (m *Manual) Advance(d time.Duration) {
 }
 
 // moveLocked sets both clocks to the monotonic time mono, if that is ahead.
-func (m *Manual) moveLocked(mono time.Duration) {
+func (m *Clock) moveLocked(mono time.Duration) {
 	if mono > m.mono {
 		m.wall = m.wall.Add(mono - m.mono)
 		m.mono = mono
 	}
 }
 
-func (m *Manual) fireLocked(t *manualTimer) {
+func (m *Clock) fireLocked(t *manualTimer) {
 	if t.f == nil {
 		t.c <- m.wall // does not block: Stop and Reset drain the channel
 		return
@@ -79,7 +82,7 @@ func (m *Manual) fireLocked(t *manualTimer) {
 }
 
 // Next is the time until the next timer fires; false if none is running.
-func (m *Manual) Next() (time.Duration, bool) {
+func (m *Clock) Next() (time.Duration, bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if len(m.running) == 0 {
@@ -89,7 +92,7 @@ func (m *Manual) Next() (time.Duration, bool) {
 }
 
 // AwaitTimers blocks until at least n timers are running. A test uses it to know that the goroutines under test are waiting.
-func (m *Manual) AwaitTimers(n int) {
+func (m *Clock) AwaitTimers(n int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for len(m.running) < n {
@@ -98,21 +101,21 @@ func (m *Manual) AwaitTimers(n int) {
 }
 
 // NewTimer makes a timer that fires in an Advance; with d <= 0 in the next one, even if that is Advance(0).
-func (m *Manual) NewTimer(d time.Duration) Timer {
+func (m *Clock) NewTimer(d time.Duration) clock.Timer {
 	t := &manualTimer{m: m, c: make(chan time.Time, 1)}
 	t.Reset(d)
 	return t
 }
 
 // AfterFunc makes a timer that calls f in an Advance.
-func (m *Manual) AfterFunc(d time.Duration, f func()) Timer {
+func (m *Clock) AfterFunc(d time.Duration, f func()) clock.Timer {
 	t := &manualTimer{m: m, f: f}
 	t.Reset(d)
 	return t
 }
 
 type manualTimer struct {
-	m      *Manual
+	m      *Clock
 	c      chan time.Time // capacity 1; nil with f
 	f      func()
 	due    time.Duration
