@@ -114,8 +114,8 @@ func having(shard api.ShardID, spec api.OpenShard) Actual {
 const maxCalls = 8
 
 // Run sends the calls of Next until there is none, and returns the Advance or the error of the last step. It reads
-// the record again after each call. If current is set, read must first synchronize its table: no tombstone protects
-// against an outdated record once it may be overridden.
+// the record again after each call. If current is set, read must first synchronize its table, because the next call may
+// override a tombstone. With an outdated record, that call would bring back a deleted subscription.
 func Run(a Actual, read func(current bool) (Record, error), send func(api.Request) error) (advance uint64, _ error) {
 	current := false
 	for range maxCalls {

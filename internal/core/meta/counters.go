@@ -130,3 +130,9 @@ func (t *tables) advanceIDCounters() {
 	}
 	t.globalSync.IDFloor = min(t.nextSiteBlock(t.globalSync.IDFloor), 1<<countBits-idBlockSize)
 }
+
+// BeyondCounter reports whether this site has neither allocated nor skipped the shard's id.
+func (t *Table) BeyondCounter(shard api.ShardID) bool {
+	id := shard.Queue()
+	return id >= t.counter(id>>countBits).Next
+}

@@ -78,3 +78,18 @@ func TestShardWithoutRecordIsKeptAndReportedUntilTheOldSiteReturns(t *testing.T)
 		nodetest.Await(t, func() bool { return !fixture.HasShard(t, p.B, topic.Set, unknown) && len(differences()) == 0 })
 	})
 }
+
+// cmq recover can leave set 0 older than a data set. The operator decides about the shards that lose their records.
+func TestFormerlyLinkedSiteKeepsAShardThatIsNewerThanItsMetadata(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		p := fixture.StartPartitionablePair(t)
+		createPayAndNews(t, p)
+		p.A.MustChangeLink(t, adminapi.LinkChange{Do: adminapi.Unlink})
+		topic := p.A.Meta.Table().Topic("1", "news")
+		hook := p.A.Meta.Table().Subscriptions(topic.ID)[0]
+		newer := (hook.ID + 1).Shard()
+		mustCallShard(t, p.A, topic.Set, newer, hook.ShardSpec(topic))
+		<-time.After(15 * time.Second)
+		require.True(t, fixture.HasShard(t, p.A, topic.Set, newer))
+	})
+}
