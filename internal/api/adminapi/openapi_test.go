@@ -268,10 +268,11 @@ func openAPI(t *testing.T) []byte {
 			"headers": object{
 				NodeHeader:    object{"description": "The responding node and its cluster, for people.", "schema": text},
 				WarningHeader: object{"description": "A warning about a successful change. It may be repeated.", "schema": text},
+				EffectHeader:  object{"description": "Whether the request has changed anything: none, partial or unknown.", "schema": text},
 				CodeHeader:    object{"description": "The kind of the error. Releases up to 0.2.0 do not send it.", "schema": object{"anyOf": codes}},
 			},
 			"responses": object{"Error": object{
-				"description": "An error. The body is a line of text for people.", "headers": headerRefs(NodeHeader, CodeHeader),
+				"description": "An error. The body is a line of text for people.", "headers": headerRefs(NodeHeader, CodeHeader, EffectHeader),
 				"content": object{"text/plain": object{"schema": text}},
 			}},
 			"securitySchemes": object{"signature": object{
