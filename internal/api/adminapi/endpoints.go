@@ -218,7 +218,7 @@ var (
 	})
 	SetReplicas = post[ReplicasChange, Nodes](Route{
 		Path: "/v1/replicas/set", Access: Operator, Since: Unreleased, Strict: true,
-		Summary: "Sets the number of replicas of each set. The moves in the response continue in the background.",
+		Summary: "Sets the number of replicas of each set; the moves in the response continue in the background.",
 	})
 	GetNodeConfig = get[NodeConfig](Route{
 		Path: "/v1/nodes/config", Access: Operator, Since: "0.4.0",
