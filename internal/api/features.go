@@ -107,6 +107,7 @@ const (
 	// subscription, and would create a second one.
 	FeatureKeyedNames = SharedLevel(Level4)
 
+	FeatureLateDeletes        = SharedLevel(Level5) // Delete.AnyDelivery
 	FeatureSkippedTransfers   = SharedLevel(Level5) // OpenShard.SkipTransfers
 	FeatureCurrentPeerVersion = SharedLevel(Level5) // the other site synchronizes its table before it reports its version
 

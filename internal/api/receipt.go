@@ -18,8 +18,8 @@ var (
 	ErrLockExpired = ErrHandleInvalid.Variant("lock_expired", Fixed("the visibility timeout has ended"))
 	// ErrRedelivered means that the lock has ended and the message was delivered again.
 	ErrRedelivered = ErrHandleInvalid.Variant("redelivered", Fixed("the message was received again"))
-	// ErrMessageGone means that the message was deleted, dead-lettered or discarded. A Delete also gets it while a later delivery holds
-	// the lock, because finding that lock is costly and there is nothing to delete either way.
+	// ErrMessageGone means that the message was deleted, dead-lettered or discarded. A Delete with neither AnyDelivery
+	// nor RequireLock also gets it while a later delivery holds the lock.
 	ErrMessageGone = ErrHandleInvalid.Variant("message_gone", Fixed("the message is already gone"))
 	// ErrHandleUndone means that a forced failover may have undone the delivery. Its message may never have reached this site, and can
 	// still be delivered or restored.

@@ -121,13 +121,14 @@ const MinLock = time.Second
 // Delete deletes messages by their receipt handles. Reply: Errors has one item for each handle, which is nil if the message was
 // deleted; see Receipt for the others.
 //
-// With its Receipt, a message is also deleted after its lock has ended, unless another delivery has locked it or it has become a dead
-// letter.
+// With its Receipt, a message is also deleted after its lock has ended, unless it has become a dead letter or,
+// without AnyDelivery, another delivery has locked it.
 type Delete struct {
 	Handles     []Handle
 	Joined      bool      // see Joined; excludes Receipts
 	Receipts    []Receipt // empty, or one item for each handle
 	RequireLock bool      // the Receipts only determine the outcome of a handle whose lock has ended
+	AnyDelivery bool      // the Receipts also delete messages that later deliveries have locked; ignored with RequireLock
 }
 
 // Release undoes deliveries that no consumer received or looked at: it unlocks the messages and restores their receive counts.
@@ -370,7 +371,7 @@ func WellFormed(call Call) bool {
 func (r Request) WithHandles(handles []Handle) Request {
 	switch c := r.Call.(type) {
 	case *Delete:
-		r.Call = &Delete{handles, c.Joined, c.Receipts, c.RequireLock}
+		r.Call = &Delete{handles, c.Joined, c.Receipts, c.RequireLock, c.AnyDelivery}
 	case *Release:
 		r.Call = &Release{handles}
 	case *ChangeVisibility:

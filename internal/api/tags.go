@@ -138,6 +138,7 @@ func TaggedFields(t *Tags, call Call) {
 			ReceiptFields(t.Form, &c.Receipts)
 		}
 		t.Flag(3, FeatureSettleOutcomes, &c.RequireLock)
+		t.Flag(4, FeatureLateDeletes, &c.AnyDelivery)
 	case *ChangeVisibility:
 		if TagList(t, 2, FeatureSQS, &c.Receipts) {
 			ReceiptFields(t.Form, &c.Receipts)

@@ -34,12 +34,6 @@ func (m *Machine) estimateSteps(req api.Request) (steps int) {
 		return m.b.CountSubscriptions(req.Shard) * broker.StepsPerShare
 	case *api.Receive:
 		return max(call.Max, 0) * stepsPerMessage
-	case *api.ChangeVisibility:
-		for i := range min(len(call.Receipts), len(call.Handles)) {
-			if !m.b.Holds(req.Shard, call.Handles[i].Inward(req.Shard.Queue())) { // see handledByReceipt
-				steps += m.b.InFlight(req.Shard) * stepsPerFlight
-			}
-		}
 	case *api.ChangeMessage:
 		return m.b.InFlight(req.Shard) * stepsPerFlight
 	case *api.Job:

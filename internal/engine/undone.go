@@ -15,8 +15,9 @@ type forkHandles struct {
 	handles queue.HandleRange
 }
 
-// handledByReceipt is like handled, but adds the outcomes that only the leader determines: api.ErrHandleUndone, and api.ErrRedelivered
-// for a change of visibility while a later delivery holds the lock.
+// handledByReceipt is like handled, but adds the outcomes that only the leader determines: api.ErrHandleUndone,
+// api.ErrRedelivered for a change of visibility while a later delivery holds the lock, and api.ErrLockExpired for a call
+// with RequireLock whose message is still in the shard.
 func (m *Machine) handledByReceipt(c *Call, r *broker.Result) *Result {
 	res, id := handled(r), c.req.Shard
 	handles, receipts := *api.HandlesIn(c.req.Call), api.ReceiptsIn(c.req.Call)
@@ -27,6 +28,8 @@ func (m *Machine) handledByReceipt(c *Call, r *broker.Result) *Result {
 			res.Reply.Errors[i] = api.ErrHandleUndone
 		case refusal.Equal(api.ErrMessageGone) && c.req.Call.Kind() == api.KindChangeVisibility && m.b.IsInFlight(id, receipts[i]):
 			res.Reply.Errors[i] = api.ErrRedelivered
+		case refusal.Equal(api.ErrMessageGone) && *api.RequireLockIn(c.req.Call) && m.b.OutlivesLock(id, receipts[i]):
+			res.Reply.Errors[i] = api.ErrLockExpired
 		}
 	}
 	return res

@@ -240,7 +240,11 @@ func (a *actor) remove(kind check.Kind, handles []api.Handle, then func(op *chec
 	var call api.Call = &api.Release{Handles: handles}
 	if kind == check.Delete {
 		receipts, requireLock := a.receiptsFor(op)
-		call = &api.Delete{Handles: handles, Receipts: receipts, RequireLock: requireLock, Joined: receipts == nil && len(handles)%2 == 0}
+		op.Late = op.ByReceipt && len(receipts) > 0 && a.w.sharesLevel(api.FeatureLateDeletes)
+		call = &api.Delete{
+			Handles: handles, Receipts: receipts, RequireLock: requireLock, AnyDelivery: op.Late,
+			Joined: receipts == nil && len(handles)%2 == 0,
+		}
 	}
 	k := a.ask(call, time.Second, func(ans answer) {
 		if kind == check.Delete {

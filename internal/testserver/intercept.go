@@ -107,7 +107,8 @@ func (x interceptor) delete(caller api.Caller, owner, name string, call *api.Del
 			done(answer, nil)
 			return
 		}
-		rest := &api.Delete{Handles: deleted.handles, Receipts: deleted.receipts, Joined: call.Joined, RequireLock: call.RequireLock}
+		rest := new(*call)
+		rest.Handles, rest.Receipts = deleted.handles, deleted.receipts
 		x.next.Start(caller, owner, name, rest, func(reply *api.Reply, err error) {
 			if err != nil {
 				done(nil, err)

@@ -154,8 +154,12 @@ func TestSQSFIFOReceiptHandles(t *testing.T) {
 		"locked":         {func(*sqsRig, receivedMessage) {}, false, false, "0 0 0"},
 		"lock ended":     {func(r *sqsRig, _ receivedMessage) { r.advance(31 * time.Second) }, true, true, "1 0 0"},
 		"given back":     {func(r *sqsRig, m receivedMessage) { r.hide(m, 0) }, true, true, "1 0 0"},
-		"received again": {func(r *sqsRig, _ receivedMessage) { r.advance(31 * time.Second); r.take(1) }, false, true, "0 1 0"},
-		"deleted":        {func(r *sqsRig, m receivedMessage) { r.remove(m); r.advance(31 * time.Second) }, false, true, "0 0 0"},
+		"received again": {func(r *sqsRig, _ receivedMessage) { r.advance(31 * time.Second); r.take(1) }, true, true, "0 1 0"},
+		"given back by a later receiver": {func(r *sqsRig, m receivedMessage) {
+			r.hide(m, 0)
+			r.hide(r.take(1)[0], 0)
+		}, true, true, "1 0 0"},
+		"deleted": {func(r *sqsRig, m receivedMessage) { r.remove(m); r.advance(31 * time.Second) }, false, true, "0 0 0"},
 		"past retention": {func(r *sqsRig, _ receivedMessage) {
 			r.set(fifo, "MessageRetentionPeriod", "60")
 			r.advance(120 * time.Second)

@@ -22,7 +22,7 @@ func TestSQSReceiptHandles(t *testing.T) {
 	}{
 		"locked":                   {func(*sqsRig, string) {}, "0 0 0", "0 1 0"},
 		"lock ended":               {func(r *sqsRig, _ string) { endLock(r) }, "0 0 0", "0 1 0"},
-		"locked by another":        {func(r *sqsRig, _ string) { endLock(r); r.receive("q") }, "0 1 0", unchanged},
+		"locked by another":        {func(r *sqsRig, _ string) { endLock(r); r.receive("q") }, "0 0 0", unchanged},
 		"the other lock has ended": {func(r *sqsRig, _ string) { endLock(r); r.receive("q"); endLock(r) }, "0 0 0", unchanged},
 		"deleted":                  {func(r *sqsRig, handle string) { r.ok("DeleteMessage", deleteOne, "q", handle) }, "0 0 0", ""},
 		"purged": {func(r *sqsRig, _ string) {
@@ -71,6 +71,29 @@ func TestSQSReceiptHandles(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestSQSLateBatchDeleteSparesRewoundMessages(t *testing.T) {
+	withSQS(t, func(t *testing.T, r *sqsRig) {
+		r.cmq().ok("SetQueueAttributes", "queueName=q", "rewindSeconds=600")
+		r.ok("SendMessageBatch", `{"QueueUrl":"q","Entries":[{"Id":"a","MessageBody":"a"},{"Id":"b","MessageBody":"b"}]}`)
+		first := r.receive("q")
+		deleteDuringNextDelivery := func() {
+			r.advance(31 * time.Second)
+			require.Len(t, r.receive("q"), 2)
+			const batch = `{"QueueUrl":"q","Entries":[{"Id":"a","ReceiptHandle":%q},{"Id":"b","ReceiptHandle":%q}]}`
+			require.NotContains(t, r.ok("DeleteMessageBatch", batch, first[0].ReceiptHandle, first[1].ReceiptHandle), "Code")
+		}
+		deleteDuringNextDelivery()
+		require.Equal(t, "0 0 0", r.counts("q"))
+
+		sent := first[0].Attributes["SentTimestamp"]
+		r.cmq().ok("RewindQueue", "queueName=q", "startConsumeTime="+sent[:len(sent)-3])
+		for range 2 {
+			deleteDuringNextDelivery()
+			require.Equal(t, "0 2 0", r.counts("q"))
+		}
+	})
 }
 
 func TestSQSDamagedReceiptHandleIsRefused(t *testing.T) {

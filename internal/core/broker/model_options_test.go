@@ -21,6 +21,9 @@ func (s *modelShard) applyWithOptions(now int64, call api.Call, r *Result) bool 
 		m, err := s.byReceipt(h, receipt), (*api.Error)(nil)
 		change, changes := call.(*api.ChangeVisibility)
 		requireLock := *api.RequireLockIn(call)
+		if del, ok := call.(*api.Delete); ok && del.AnyDelivery && !requireLock && m == nil {
+			m = s.lockedSince(h, receipt)
+		}
 		switch {
 		case m == nil:
 			err = api.ErrMessageGone
@@ -76,6 +79,17 @@ func (s *modelShard) byReceipt(h api.Handle, receipt api.Receipt) *message {
 	return nil
 }
 
+// lockedSince returns the message of a receipt if a later delivery has locked it.
+func (s *modelShard) lockedSince(h api.Handle, receipt api.Receipt) *message {
+	for _, m := range s.messages {
+		same := h.Ordinal() == s.id.Ordinal() && m.lane == receipt.Lane && m.seq == receipt.Seq && m.first == receipt.First
+		if same && m.state == locked && m.handle > h && m.count > receipt.Count {
+			return m
+		}
+	}
+	return nil
+}
+
 func (s *modelShard) changeByReceipt(now, lock int64, m *message, h api.Handle) *api.Error {
 	inUse := s.count(func(m *message) bool { return m.state == locked && m.handle == h }) > 0
 	switch {
@@ -118,7 +132,10 @@ func (h *history) receiveWithOptions(*command.Op) api.Call {
 
 func (h *history) deleteByReceipt(*command.Op) api.Call {
 	handles, receipts := h.someReceipts()
-	return &api.Delete{Handles: handles, Receipts: receipts, RequireLock: h.below("require lock", 3) == 0}
+	return &api.Delete{
+		Handles: handles, Receipts: receipts, RequireLock: h.below("require lock", 3) == 0,
+		AnyDelivery: h.below("later deliveries", 3) > 0,
+	}
 }
 
 func (h *history) changeByReceipt(*command.Op) api.Call {

@@ -83,7 +83,9 @@ func (b *Broker) applyToHandles(s *shard, call api.Call, r *Result, out *Output)
 		err := (*api.Error)(nil)
 		switch c := call.(type) {
 		case *api.Delete:
-			err = s.Delete(claim(h, c.Receipts, i, c.RequireLock))
+			delivery := claim(h, c.Receipts, i, c.RequireLock)
+			delivery.AnyDelivery = c.AnyDelivery
+			err = s.Delete(delivery)
 		case *api.Release:
 			err = s.Release(h)
 		case *api.DeadLetterNow:

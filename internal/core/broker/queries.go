@@ -171,6 +171,12 @@ func (b *Broker) IsInFlight(id api.ShardID, receipt api.Receipt) bool {
 	return s != nil && s.IsInFlight(receipt)
 }
 
+// OutlivesLock is queue.Shard.OutlivesLock.
+func (b *Broker) OutlivesLock(id api.ShardID, receipt api.Receipt) bool {
+	s := b.shards[id]
+	return s != nil && s.OutlivesLock(receipt)
+}
+
 // InFlight is queue.Shard.InFlight.
 func (b *Broker) InFlight(id api.ShardID) int {
 	if s := b.shards[id]; s != nil {

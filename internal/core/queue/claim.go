@@ -1,6 +1,8 @@
 package queue
 
 import (
+	"slices"
+
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/event"
 )
@@ -10,10 +12,11 @@ type Claim struct {
 	Handle      api.Handle
 	Receipt     *api.Receipt // nil: only a lock that is still held counts, and every refusal is ErrHandleInvalid
 	RequireLock bool         // the receipt only determines the refusal
+	AnyDelivery bool         // the receipt also counts while a later delivery holds the lock
 }
 
 // resolve finds the message of a claim. If the refusal is nil, the claim may change the message: f is its flight, or nil if it is a
-// returned message. redelivered says that the message was received again before it was returned.
+// returned message. redelivered says that the message was received again since the claim's delivery.
 func (s *Shard) resolve(c Claim) (f *flight, redelivered bool, refusal *api.Error) {
 	if c.Receipt == nil {
 		if !s.Holds(c.Handle) {
@@ -27,6 +30,12 @@ func (s *Shard) resolve(c Claim) (f *flight, redelivered bool, refusal *api.Erro
 			return nil, false, api.ErrLockExpired
 		}
 		return f, false, nil
+	}
+	if c.AnyDelivery && !c.RequireLock {
+		later, counter := s.laterFlight(*c.Receipt), s.counterOf(c.Handle)
+		if later != nil && counter != 0 && counter < later.counter {
+			return later, true, nil
+		}
 	}
 	count, found := s.returnedCount(c.Handle, *c.Receipt)
 	redelivered = int64(count) != int64(c.Receipt.Count)
@@ -98,13 +107,30 @@ func (s *Shard) lockAgain(c Claim, now, lock int64) *api.Error {
 	return nil
 }
 
-// InFlight returns the number of messages in flight, and so the cost of IsInFlight.
+// InFlight returns the number of messages in flight.
 func (s *Shard) InFlight() int { return s.flights.len() }
 
-// IsInFlight reports whether any delivery has the message of a receipt in flight. It visits all messages in flight.
-func (s *Shard) IsInFlight(receipt api.Receipt) (found bool) {
-	s.flights.each(func(f *flight) { found = found || f.has(receipt) })
-	return found
+// IsInFlight reports whether a later delivery has the message of a receipt in flight.
+func (s *Shard) IsInFlight(receipt api.Receipt) bool { return s.laterFlight(receipt) != nil }
+
+// laterFlight returns the flight of a later delivery of the receipt's message, or nil.
+func (s *Shard) laterFlight(receipt api.Receipt) *flight {
+	f := s.flights.redeliveryAt(receipt.Lane, receipt.Seq)
+	if f == nil || !f.has(receipt) || int64(f.count) <= int64(receipt.Count) {
+		return nil
+	}
+	return f
+}
+
+// OutlivesLock reports whether the position of a receipt has a message that was not deleted during one of its locks:
+// it is returned, in flight again, or on the dead list. That includes a message that an operator has released.
+func (s *Shard) OutlivesLock(receipt api.Receipt) bool {
+	has := func(r run) bool { return r.lane == receipt.Lane && receipt.Seq-r.seq < r.n }
+	if s.returned.n > 0 && has(s.returned.firstFrom(receipt.Lane, receipt.Seq)) {
+		return true
+	}
+	return s.flights.redeliveryAt(receipt.Lane, receipt.Seq) != nil ||
+		slices.ContainsFunc(s.dead.list(), func(r deadRun) bool { return has(r.run) })
 }
 
 func (f *flight) has(receipt api.Receipt) bool {

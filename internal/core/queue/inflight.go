@@ -3,6 +3,8 @@ package queue
 import (
 	"math/bits"
 	"slices"
+
+	"github.com/opencmq/cmq/internal/core/command"
 )
 
 // flight is one message in flight: delivered, locked, not yet deleted.
@@ -38,6 +40,10 @@ type flights struct {
 	copies    uint32 // how often the table was copied; pages created before the latest copy are shared
 	n         int
 	deadlines lockDeadlines
+
+	// redelivered has the counter of each flight that is not the first delivery of its message. Only those can be the
+	// target of an earlier delivery's receipt, so a queue whose consumers are on time pays nothing for this index.
+	redelivered map[command.LaneSeq]uint64
 }
 
 // page is a small hash table with open addressing and linear probing. Its slots contain no pointers.
@@ -96,6 +102,20 @@ func (t *flights) add(f flight) {
 	p.put(f)
 	t.n++
 	t.deadlines.add(f.deadline, f.counter)
+	if f.count > 1 {
+		if t.redelivered == nil {
+			t.redelivered = make(map[command.LaneSeq]uint64)
+		}
+		t.redelivered[command.LaneSeq{Lane: f.lane, Seq: f.seq}] = f.counter
+	}
+}
+
+// redeliveryAt returns the flight at a position, or nil if there is none or it is a first delivery.
+func (t *flights) redeliveryAt(lane int64, seq uint64) *flight {
+	if t == nil {
+		return nil
+	}
+	return t.get(t.redelivered[command.LaneSeq{Lane: lane, Seq: seq}])
 }
 
 // move changes the deadline of the flight with this counter.
@@ -134,6 +154,9 @@ func (t *flights) release(counter uint64) flight {
 	p.free(i)
 	t.n--
 	t.shrink(at)
+	if f.count > 1 {
+		delete(t.redelivered, command.LaneSeq{Lane: f.lane, Seq: f.seq})
+	}
 	return f
 }
 
@@ -308,6 +331,9 @@ func (t *flights) shrink(at int) {
 
 // fit shrinks the only page of a small table as far as possible.
 func (t *flights) fit() {
+	if len(t.redelivered) == 0 {
+		t.redelivered = nil
+	}
 	if t.depth == 0 && len(t.pages) > 0 && len(t.pages[0].slots) > slotsFor(t.n) {
 		t.writablePage(0).resize(slotsFor(t.n))
 	}

@@ -87,6 +87,7 @@ type Op struct {
 	Unlocked  bool            `json:"unlocked,omitempty"`   // of a Receive: its visibility timeout is 0
 	SQSRules  bool            `json:"sqs_rules,omitempty"`  // of a Receive: it has api.AllReceiveOptions
 	ByReceipt bool            `json:"by_receipt,omitempty"` // of a Delete or ChangeVisibility: it may succeed after the lock has ended
+	Late      bool            `json:"late,omitempty"`       // of a Delete ByReceipt: it may succeed while a later delivery holds the lock
 	GivesUp   bool            `json:"gives_up,omitempty"`   // of a ChangeVisibility: the consumer dead-letters the message
 	Max       int             `json:"max,omitempty"`
 	State     api.State       `json:"state,omitempty"`

@@ -2,7 +2,7 @@ package check
 
 import "slices"
 
-// A delete by receipt also succeeds after later deliveries of the message, if none of them holds its lock.
+// A delete by receipt also succeeds after later deliveries of the message. Only with Op.Late may one of them hold its lock.
 
 // laterDeliveries returns the deliveries of the message of d that follow d in the same queue.
 func (c *checker) laterDeliveries(d *delivery) (later []*delivery) {
@@ -40,7 +40,7 @@ func (c *checker) checkLateDeletes(m *message) {
 				locked := next.op.Lock > 0 && next.released == nil && len(next.lockChanges) == 0 && next.op.Return < op.Call &&
 					op.Return < next.heldUntil()-c.jumpedAhead(next.op.Call, op.Return)
 				switch {
-				case locked:
+				case locked && !op.Late:
 					c.violation("I6", "%s: delete %d with the receipt of receive %d was accepted while receive %d held the lock of message %d",
 						op.Queue, op.ID, d.op.ID, next.op.ID, d.ID)
 				case next.op.Call > op.Return && !c.queue(op.Queue).rewoundSince(op.Call, d.Enqueued):

@@ -136,6 +136,7 @@ func handleOf(text string) api.Handle {
 
 func (c caller) delete(handle string, lockedUntil time.Time) error {
 	op := check.Op{Kind: check.Delete, Handles: []api.Handle{handleOf(handle)}, ByReceipt: c.protocol == "aws"}
+	op.Late = op.ByReceipt
 	return c.record(op, func(op *check.Op, sdk *client.Client) (err error) {
 		if op.ByReceipt {
 			_, err = c.sqs("DeleteMessage", "ReceiptHandle", handle)
