@@ -3,6 +3,7 @@ package api
 import (
 	"crypto/sha256"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -14,7 +15,7 @@ type Sharing struct {
 
 	Owner  string // the account that owns it
 	Name   string // its name in the account Owner
-	Preset string // the preset policy that says what With may do; see package policy
+	Preset string // the presets that say what With may do, with commas between them; see package policy
 }
 
 // A share takes a name in the account With, so an account administrator can only offer it, and the other account must accept it. An
@@ -33,3 +34,11 @@ func (s *Sharing) IsOffer() bool { return strings.HasPrefix(s.Preset, offerPrefi
 
 // GrantedPreset returns the preset of a share, or the preset that an offer has once it is accepted.
 func (s *Sharing) GrantedPreset() string { return strings.TrimPrefix(s.Preset, offerPrefix) }
+
+// AllowsSubscribing reports whether the share is accepted, and has SubscriberPreset.
+func (s *Sharing) AllowsSubscribing() bool {
+	return s.Topic && !s.IsOffer() && slices.Contains(SplitPresets(s.Preset), SubscriberPreset)
+}
+
+// SplitPresets returns the presets in a Sharing.Preset.
+func SplitPresets(list string) []string { return strings.Split(list, ",") }

@@ -70,7 +70,8 @@ type Topic struct {
 	Created      time.Time
 	Modified     time.Time
 
-	SharedBy string // as for a Queue
+	SharedBy     string // as for a Queue
+	SharedPreset string `json:",omitempty"` // the Sharing.Preset, wherever SharedBy is set
 }
 
 // TopicSettings are the attributes that a client passes when it creates or changes a topic. A nil field was not given: it gets the

@@ -60,7 +60,7 @@ func (g *Guard) Authorize(caller *Caller, action Action, name, subscription stri
 		return t, nil // a conflict with a shared name is detected later, like any other name conflict
 	}
 	if shared := g.unguarded.Shared(t.owner, action.isOnTopic(), name); shared != nil {
-		if preset := policy.PresetNamed(shared.Preset); preset == nil || !preset.Allows(permissions[action]) {
+		if !policy.ShareAllows(shared, permissions[action]) {
 			return Target{}, &Denied{Principal: caller.Principal, Action: action, Kind: permissions[action].Kind(), Name: name, Sharing: shared}
 		}
 		t.owner, t.name = shared.Owner, shared.Name

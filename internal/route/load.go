@@ -185,8 +185,9 @@ func subscriptionsAsQueues(table Table, topics []*api.Topic) (queues []*api.Queu
 	return queues
 }
 
+// subscriptionAsQueue gives the queue the subscriber as its owner, so that its messages count toward that account's quota.
 func subscriptionAsQueue(t *api.Topic, s *api.Subscription) *api.Queue {
-	q := &api.Queue{ID: api.QueueID(s.ID), Owner: s.Owner, Shards: []api.Shard{{ID: s.ID.Shard(), Set: t.Set}}}
+	q := &api.Queue{ID: api.QueueID(s.ID), Owner: s.Account(), Shards: []api.Shard{{ID: s.ID.Shard(), Set: t.Set}}}
 	q.Attributes.Site = t.Site
 	return q
 }

@@ -93,6 +93,7 @@ func (r *Router) sharedTopics(table Table, account string) (list []*api.Topic) {
 		if t := table.Topic(x.Owner, x.Name); t != nil && x.Topic && r.Shared(account, true, x.As) != nil {
 			t = new(*t)
 			t.Name, t.SharedBy, t.SNS.Stored, t.SNS.Tags = x.As, table.Account(x.Owner).Name, "", ""
+			t.SharedPreset = x.Preset
 			list = append(list, t)
 		}
 	}
@@ -137,7 +138,7 @@ func knownTo(table Table, account string, subscriptions ...*api.Subscription) (l
 			list = append(list, api.AgentSubscription{Topic: t, Subscription: s})
 		}
 		for _, x := range shares {
-			if x.Topic && x.Preset == api.SubscriberPreset && s.Account() == account && table.Topic(x.Owner, x.Name) == t {
+			if x.AllowsSubscribing() && s.Account() == account && table.Topic(x.Owner, x.Name) == t {
 				shared := api.AgentSubscription{Topic: new(*t), Subscription: new(*s)}
 				shared.Topic.Name, shared.Subscription.Endpoint = x.As, s.QueueName()
 				list = append(list, shared)

@@ -1,6 +1,7 @@
 package route
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -96,10 +97,24 @@ func (r *Router) countMessages(ctx context.Context, table Table, owners []string
 	for _, owner := range owners {
 		backlogs = append(backlogs, table.Queues(owner)...)
 		backlogs = append(backlogs, subscriptionsAsQueues(table, table.Topics(owner))...)
+		backlogs = append(backlogs, subscribedElsewhere(table, owner)...)
 	}
+	slices.SortFunc(backlogs, func(a, b *api.Queue) int { return cmp.Compare(a.ID, b.ID) })
+	backlogs = slices.CompactFunc(backlogs, func(a, b *api.Queue) bool { return a.ID == b.ID }) // of shared topics
 	count.record(r.loadsOf(ctx, table, backlogs, nonEmpty), backlogs...)
 	count.missedChanges = true
 	return count
+}
+
+// subscribedElsewhere describes as queues the subscriptions that an account has made to the topics of other accounts.
+func subscribedElsewhere(table Table, account string) []*api.Queue {
+	var topics []*api.Topic
+	for _, x := range table.SharedWith(account) {
+		if t := table.Topic(x.Owner, x.Name); t != nil && x.AllowsSubscribing() {
+			topics = append(topics, t)
+		}
+	}
+	return slices.DeleteFunc(subscriptionsAsQueues(table, topics), func(q *api.Queue) bool { return q.Owner != account })
 }
 
 // updateCount counts again the backlogs whose messages or metadata have changed. It returns false if a new count is necessary.

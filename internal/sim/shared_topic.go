@@ -17,13 +17,17 @@ func (l *accountLedger) subscriberCommands(table *meta.Table, account string) []
 	if !l.w.sharesLevel(api.FeatureSharedSubscribers) {
 		return nil
 	}
+	preset := api.SubscriberPreset
+	if table.SharedLevel() >= api.FeatureSharePresets {
+		preset = "producer," + preset
+	}
 	if table.Share(account, true, sharedTopic) != nil && l.rng.chance(70) {
 		return []meta.Command{&meta.DropShare{With: account, Topic: true, As: sharedTopic}}
 	}
 	settings := api.SubscriptionSettings{Protocol: new(api.ProtocolQueue), Endpoint: new(api.EndpointInAccount(account, "inbox"))}
 	return []meta.Command{
 		&meta.CreateTopic{Owner: owner, Name: sharedTopic},
-		&meta.PutShare{Share: api.Sharing{With: account, Topic: true, As: sharedTopic, Owner: owner, Name: sharedTopic, Preset: api.SubscriberPreset}},
+		&meta.PutShare{Share: api.Sharing{With: account, Topic: true, As: sharedTopic, Owner: owner, Name: sharedTopic, Preset: preset}},
 		&meta.Subscribe{Owner: owner, Topic: sharedTopic, Name: "of" + account, Settings: settings},
 	}
 }

@@ -213,7 +213,7 @@ func TestExportAndApplyCopyEverything(t *testing.T) {
 
 // withoutRow are the fields of the model that no row of the table of settings points to, by the reason why an export need not have them.
 var withoutRow = map[string]string{
-	"the cluster assigns it": "Topic.ID Topic.Owner Topic.Creator Topic.Set Topic.Placed Topic.Version Topic.Created Topic.Modified Topic.SharedBy " +
+	"the cluster assigns it": "Topic.ID Topic.Owner Topic.Creator Topic.Set Topic.Placed Topic.Version Topic.Created Topic.Modified Topic.SharedBy Topic.SharedPreset " +
 		"Subscription.ID Subscription.Topic Subscription.Owner Subscription.Version Subscription.Created Subscription.Modified " +
 		"Subscription.SNS.SNSIdentity.UUID Subscription.SNS.SNSIdentity.BaseURL Subscription.SNS.SNSIdentity.Principal " +
 		"Subscription.SNS.Confirmation.Token Subscription.SNS.Confirmation.Since Subscription.Push.Agents Subscription.Push.Status " +

@@ -87,6 +87,18 @@ func TestSubscriberOfASharedTopicHasItsOwnDeadLetters(t *testing.T) {
 	})
 }
 
+func TestShareWithSeveralPresetsPublishesAndSubscribesByOneARN(t *testing.T) {
+	withSNS(t, func(t *testing.T, owner *snsRig) {
+		a, topicsA, queuesA := owner.subscriberAccount("a")
+		a.subscribe(topicsA+"bus", "sqs", queuesA+"q", "RawMessageDelivery", "true")
+		share := adminapi.Share{Owner: "1", Topic: "t", With: "a", As: "bus", Preset: "subscriber,producer"}
+		callAdmin(owner.server, adminapi.ChangeShare, &adminapi.ShareChange{Do: "share", Share: share})
+		a.ok("Publish", "TopicArn", topicsA+"bus", "Message", "m")
+		require.Equal(t, "m", bodies(a.receive("q", 1)))
+		a.fails(denied, "DeleteTopic", "TopicArn", topicsA+"bus")
+	})
+}
+
 func TestCMQClientSubscribesToASharedTopic(t *testing.T) {
 	withSNS(t, func(t *testing.T, owner *snsRig) {
 		a, _, _ := owner.subscriberAccount("a")

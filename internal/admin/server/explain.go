@@ -53,7 +53,7 @@ func (h *accessHandlers) explainAccess(ctx context.Context, q *adminapi.ExplainR
 		answer.Reason += "; give the client's IP address with --from"
 	}
 	shared := table.Share(u.Account, on.Kind&policy.Queue == 0, on.Name)
-	if preset := policy.PresetNamed(sharePreset(shared)); preset != nil && answer.Allowed && !preset.Allows(action) {
+	if shared != nil && !shared.IsOffer() && answer.Allowed && !policy.ShareAllows(shared, action) {
 		answer.Allowed = false
 		answer.Reason = fmt.Sprintf("%s belongs to account %s, which shares it with the preset %s; that preset does not allow the action", what, shared.Owner, shared.Preset)
 	}
@@ -109,13 +109,6 @@ func tagsOf(table *meta.Table, account string, on policy.Resource) api.TextMap {
 		return t.SNS.Tags
 	}
 	return ""
-}
-
-func sharePreset(x *api.Sharing) string {
-	if x == nil {
-		return ""
-	}
-	return x.Preset
 }
 
 // whyDisabled returns the reason why the user, or the key if it is not nil, cannot authenticate, or nil.

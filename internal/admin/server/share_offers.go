@@ -25,6 +25,9 @@ func (h *accessHandlers) offer(ctx context.Context, table *meta.Table, x *api.Sh
 	if err := checkShare(table, x); err != nil {
 		return nil, err
 	}
+	if err := checkKeepsSubscriptions(table, x); err != nil {
+		return nil, err
+	}
 	existing := sharesLike(table, x)
 	accepted := slices.DeleteFunc(slices.Clone(existing), (*api.Sharing).IsOffer)
 	if as != "" && !slices.ContainsFunc(accepted, func(old *api.Sharing) bool { return api.FoldName(old.As) == api.FoldName(as) }) {

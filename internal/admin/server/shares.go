@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net/url"
 	"slices"
+	"strings"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
@@ -65,11 +66,18 @@ func (h *accessHandlers) changeShare(ctx context.Context, c *adminapi.ShareChang
 	if (c.Queue == "") == (c.Topic == "") {
 		return shown, adminapi.Errorf(adminapi.CodeInvalidRequest, "give either a queue or a topic, not both")
 	}
-	x := &api.Sharing{With: with.Number, Topic: c.Topic != "", Owner: owner.Number, Name: c.Queue + c.Topic, Preset: c.Preset}
+	x := &api.Sharing{With: with.Number, Topic: c.Topic != "", Owner: owner.Number, Name: c.Queue + c.Topic}
+	x.Preset = strings.Join(slices.Compact(slices.Sorted(slices.Values(api.SplitPresets(c.Preset)))), ",")
 	x.As = cmp.Or(c.As, x.Name)
 	switch {
 	case c.Do == "share" && s.isOperator():
-		err = h.share(ctx, table, x)
+		err = checkShare(table, x)
+		if err == nil && !subscribesUnderOtherName(table, x) {
+			err = checkKeepsSubscriptions(table, x)
+		}
+		if err == nil {
+			err = h.share(ctx, table, x)
+		}
 	case c.Do == "share" && s.includes(x.Owner):
 		x, err = h.offer(ctx, table, x, c.As)
 	case c.Do == "accept" && s.includes(x.With):
@@ -86,7 +94,41 @@ func (h *accessHandlers) changeShare(ctx context.Context, c *adminapi.ShareChang
 		return shown, err
 	}
 	h.Log.Info("a share was changed", "do", c.Do, "owner", x.Owner, "name", x.Name, "with", x.With, "as", x.As)
-	return shareToAdmin(s, table, x), nil
+	shown = shareToAdmin(s, table, x)
+	if c.Do == "unshare" {
+		shown.DeletedSubscriptions = countSubscriptions(table, x)
+	}
+	return shown, nil
+}
+
+// countSubscriptions counts the subscriptions that the account x.With has made to the shared topic.
+func countSubscriptions(table *meta.Table, x *api.Sharing) (n int) {
+	if topic := table.Topic(x.Owner, x.Name); x.Topic && topic != nil {
+		for _, s := range table.Subscriptions(topic.ID) {
+			if s.Account() == x.With {
+				n++
+			}
+		}
+	}
+	return n
+}
+
+// subscribesUnderOtherName reports whether a share that x does not replace lets x.With subscribe to the same topic.
+func subscribesUnderOtherName(table *meta.Table, x *api.Sharing) bool {
+	return slices.ContainsFunc(sharesLike(table, x), func(other *api.Sharing) bool {
+		return other.AllowsSubscribing() && api.FoldName(other.As) != api.FoldName(x.As)
+	})
+}
+
+// checkKeepsSubscriptions refuses presets that would delete subscriptions. Only the removal of a share may do that.
+func checkKeepsSubscriptions(table *meta.Table, x *api.Sharing) error {
+	n := countSubscriptions(table, x)
+	if n == 0 || x.AllowsSubscribing() {
+		return nil
+	}
+	return adminapi.Errorf(adminapi.CodeConflict, "without the preset subscriber, account %s would lose %d subscription(s) "+
+		"and their waiting messages; to keep them, give the presets %s,subscriber; to delete them, first run: cmq share remove",
+		table.AccountName(x.With), n, x.Preset)
 }
 
 func errSubscriberNeedsUpgrade() error {
@@ -94,23 +136,38 @@ func errSubscriberNeedsUpgrade() error {
 		"cmq cluster version --finalize", api.FeatureSharedSubscribers)
 }
 
+func checkPresets(table *meta.Table, ofTopic bool, presets []string) error {
+	for _, p := range presets {
+		switch ofQueues := shareablePresets[:3]; {
+		case !ofTopic && !slices.Contains(ofQueues, p):
+			return adminapi.Errorf(adminapi.CodeInvalidRequest,
+				"a queue can be shared as consumer, producer or viewer, not as %q%s", p, nearest.Hint(p, ofQueues))
+		case !slices.Contains(shareablePresets, p):
+			return adminapi.Errorf(adminapi.CodeInvalidRequest,
+				"a topic can be shared as consumer, producer, subscriber or viewer, not as %q%s", p, nearest.Hint(p, shareablePresets))
+		case p == api.SubscriberPreset && table.SharedLevel() < api.FeatureSharedSubscribers:
+			return errSubscriberNeedsUpgrade()
+		}
+	}
+	return nil
+}
+
 func checkShare(table *meta.Table, x *api.Sharing) error {
 	what := "queue"
 	if x.Topic {
 		what = "topic"
 	}
-	switch known := nearest.Hint(x.Preset, shareablePresets); {
+	presets := api.SplitPresets(x.Preset)
+	switch invalid := checkPresets(table, x.Topic, presets); {
 	case x.With == x.Owner:
 		return adminapi.Errorf(adminapi.CodeInvalidRequest, "an account cannot share with itself; give its users permissions with: cmq user grant")
 	case !api.ValidName(x.As):
 		return adminapi.Errorf(adminapi.CodeInvalidRequest, "%q cannot be the name of a %s that is shared; give another name with --as", x.As, what)
-	case !x.Topic && (!slices.Contains(shareablePresets, x.Preset) || x.Preset == api.SubscriberPreset):
-		return adminapi.Errorf(adminapi.CodeInvalidRequest, "a queue can be shared as consumer, producer or viewer, not as %q%s", x.Preset,
-			nearest.Hint(x.Preset, shareablePresets[:3]))
-	case !slices.Contains(shareablePresets, x.Preset):
-		return adminapi.Errorf(adminapi.CodeInvalidRequest, "a topic can be shared as consumer, producer, subscriber or viewer, not as %q%s", x.Preset, known)
-	case x.Preset == api.SubscriberPreset && table.SharedLevel() < api.FeatureSharedSubscribers:
-		return errSubscriberNeedsUpgrade()
+	case invalid != nil:
+		return invalid
+	case len(presets) > 1 && table.SharedLevel() < api.FeatureSharePresets:
+		return adminapi.Errorf(adminapi.CodeConflict, "a share with several presets needs feature level %d, also at a "+
+			"linked site; upgrade all nodes, then run: cmq cluster version --finalize", api.FeatureSharePresets)
 	case x.Topic && table.Topic(x.Owner, x.Name) == nil, !x.Topic && table.Queue(x.Owner, x.Name) == nil:
 		return adminapi.Errorf(adminapi.CodeNotFound, "account %s has no %s %s", x.Owner, what, x.Name)
 	}

@@ -171,12 +171,14 @@ type Share struct {
 	Owner  string `json:"owner"`  // the number of the owning account
 	With   string `json:"with"`   // the number of the account that may use it
 	As     string `json:"as"`     // its name in the account With
-	Preset string `json:"preset"` // the permissions: consumer, producer or viewer
+	Preset string `json:"preset"` // consumer, producer, subscriber or viewer, or several with commas between them
 
 	// The following fields are ignored in requests.
 	OwnerName string `json:"ownerName,omitempty"`
 	WithName  string `json:"withName,omitempty"` // hidden from the owner's administrators until the share is accepted
 	Offered   bool   `json:"offered,omitempty"`  // the account With has not accepted the share yet, so As is empty
+
+	DeletedSubscriptions int `json:"deletedSubscriptions,omitempty"` // by the removal of the share
 }
 
 // ShareChange is a request to change a share. Operators give accounts by name or number; empty means the first account.

@@ -54,7 +54,7 @@ type countLimits struct{ MaxQueues, MaxTopics, MaxSubscriptions int }
 // check sets the blocker of the steps that would create more objects than the limits allow.
 func (l *countLimits) check(p *Plan, current *Set) {
 	type group struct{ kind, topic string }
-	counts := map[group]int{{kind: "queue"}: len(current.queues), {kind: "topic"}: len(current.topics)}
+	counts := map[group]int{{kind: "queue"}: len(current.queues), {kind: "topic"}: len(current.topics) - current.countShared()}
 	for name, t := range current.topics {
 		counts[group{"subscription", name}] = len(t.subscriptions)
 	}

@@ -37,6 +37,7 @@ type topicDefinition struct {
 	definition
 	settings      client.TopicSettings
 	subscriptions map[string]*subscriptionDefinition
+	shared        bool // another account owns the topic; see shared.go
 }
 
 type subscriptionDefinition struct {

@@ -64,6 +64,9 @@ func (q *queueDefinition) exported(model *deadLetterModel) []settings.Item {
 
 // exported is like queueDefinition.exported. It omits the settings of FIFO topics for a standard topic.
 func (t *topicDefinition) exported() []settings.Item {
+	if t.shared {
+		return []settings.Item{{Key: "shared", Value: true}}
+	}
 	complete := *t
 	complete.settings.AWSRules = new(settings.HasAWSName(t.name))
 	return slices.DeleteFunc(complete.list(), func(s settings.Item) bool { return s.Row.Section == api.GroupSection && !*t.settings.FIFO })

@@ -111,6 +111,9 @@ func NewPlan(ctx context.Context, want *Set, config Config) (*Plan, error) {
 				"SNS clients: "+err.Error())
 		}
 	}
+	if err := current.fetchSharedIn(ctx, config.Client, want); err != nil {
+		return nil, err
+	}
 	p.compare(want, current)
 	if p.dependsOnOthers() {
 		if err := current.fetchRemaining(ctx, config.Client); err != nil {
@@ -331,6 +334,9 @@ func checkTopicGroups(t, old *topicDefinition) string {
 }
 
 func (p *Plan) topic(t, old *topicDefinition) *planStep {
+	if t.shared {
+		return checkSharedTopic(t, old)
+	}
 	s := &planStep{verb: "create", kind: "topic", def: &t.definition, changes: differences(t.list(), nil)}
 	s.awsRules = settings.DerefOrZero(t.settings.AWSRules)
 	s.blocker = checkTopicGroups(t, old)

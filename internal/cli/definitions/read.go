@@ -124,6 +124,18 @@ func (r *definitionReader) topics(path string, section *yaml.Node) {
 		s.AddFlags(t.flags, settings.TopicTable())
 		r.setFlags(path, "topic", section, t.flags, settings.TopicTable(), map[string]func(*yaml.Node){
 			"subscriptions": func(all *yaml.Node) { r.subscriptions(path, t, all) },
+			"shared": func(value *yaml.Node) {
+				var err error
+				t.shared, err = strconv.ParseBool(yamlfile.ResolveAlias(value).Value)
+				if err != nil {
+					r.AddProblem(at, "%s: shared is neither true nor false", name)
+				}
+			},
+		})
+		t.flags.VisitAll(func(f *pflag.Flag) {
+			if t.shared && f.Changed {
+				r.AddProblem(at, "%s: only the owner of a shared topic can set %s; remove the line", name, f.Name)
+			}
 		})
 		var err error
 		t.settings, err = s.Values(t.flags)

@@ -13,9 +13,28 @@ const subscriberShare = 10
 
 // maySubscribe reports whether the account owns the topic, or has a share that allows subscribing.
 func (t *tables) maySubscribe(account string, topic *api.Topic) bool {
-	return account == topic.Owner || slices.ContainsFunc(t.SharedWith(account), func(x *api.Sharing) bool {
-		return x.Topic && x.Preset == api.SubscriberPreset && x.Owner == topic.Owner && api.FoldName(x.Name) == api.FoldName(topic.Name)
-	})
+	return account == topic.Owner || t.shareForSubscribing(account, topic) != nil
+}
+
+// shareForSubscribing returns the first share that lets the account subscribe to the topic, or nil.
+func (t *tables) shareForSubscribing(account string, topic *api.Topic) *api.Sharing {
+	for _, x := range t.SharedWith(account) {
+		if x.Owner == topic.Owner && api.FoldName(x.Name) == api.FoldName(topic.Name) && x.AllowsSubscribing() {
+			return x
+		}
+	}
+	return nil
+}
+
+// SubscriberOf returns the account to which a subscription's alarms and metrics belong, and its name for the topic.
+func (t *Table) SubscriberOf(sub *api.Subscription) (account, topicName string) {
+	topic := t.TopicByID(sub.Topic)
+	if sub.Account() != sub.Owner {
+		if x := t.shareForSubscribing(sub.Account(), topic); x != nil {
+			return x.With, x.As
+		}
+	}
+	return sub.Owner, topic.Name
 }
 
 // QueueOf returns the queue to which a subscription delivers. It is nil if the queue does not exist, or its account may not subscribe. The
@@ -49,7 +68,7 @@ func (s *State) checkSubscriber(topic *api.Topic, sub *api.Subscription) *api.Er
 
 // endSubscriptions deletes the subscriptions that have lost their permission, after the share x was removed or replaced.
 func (s *State) endSubscriptions(x *api.Sharing) {
-	if x == nil || !x.Topic || x.Preset != api.SubscriberPreset {
+	if x == nil || !x.AllowsSubscribing() {
 		return
 	}
 	topic := s.findTopic(x.Owner, x.Name)

@@ -40,6 +40,9 @@ func (c *call) listTopic(ctx context.Context) error {
 		c.out = appendString(append(c.out, `{"topicId":`...), t.ID.String())
 		c.text("topicName", t.Name)
 		c.sharedBy(t.SharedBy)
+		if t.SharedPreset != "" {
+			c.text("sharedPreset", t.SharedPreset)
+		}
 		if loads != nil && loads[i].Known {
 			c.backlog(&loads[i].Load)
 			c.number("subscriptionNum", int64(len(loads[i].Subscriptions)))

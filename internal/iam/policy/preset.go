@@ -64,6 +64,16 @@ func (p *Preset) Allows(a Action) bool {
 	return slices.Contains(p.classes, a.Class()) || slices.Contains(p.also, a.String())
 }
 
+// ShareAllows reports whether an accepted share has a preset that allows the action.
+func ShareAllows(x *api.Sharing, a Action) bool {
+	for name := range strings.SplitSeq(x.Preset, ",") {
+		if p := PresetNamed(name); p != nil && p.Allows(a) {
+			return !x.IsOffer()
+		}
+	}
+	return false
+}
+
 // CanBeScoped reports whether the preset can be limited to some queues and topics.
 func (p *Preset) CanBeScoped() bool { return p.fixed == nil && p.Name != AccountAdmin }
 

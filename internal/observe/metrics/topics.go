@@ -78,7 +78,8 @@ func (c *topicCollector) collect(ch chan<- prometheus.Metric, e *Exporter, table
 	})
 	for id := range c.subscriptions.named {
 		s := table.SubscriptionByShard(id.Shard(0))
-		samples(s.Owner).collect(ch, subscriptions[id], table.TopicByID(s.Topic).Name, s.Name, destinationLabel(s))
+		account, topic := table.SubscriberOf(s)
+		samples(account).collect(ch, subscriptions[id], topic, s.Name, destinationLabel(s))
 	}
 	ofOthers.collect(ch, others, otherQueues, otherQueues, "")
 

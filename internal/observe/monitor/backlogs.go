@@ -39,7 +39,8 @@ func backlogOf(table *meta.Table, id api.QueueID) (backlog, bool) {
 		return b, false
 	}
 	topic := table.TopicByID(sub.Topic)
-	b.subject = api.Subject{Scope: api.ScopeSubscription, Account: sub.Owner, Name: topic.Name + "/" + sub.Name}
+	account, topicName := table.SubscriberOf(sub)
+	b.subject = api.Subject{Scope: api.ScopeSubscription, Account: account, Name: topicName + "/" + sub.Name}
 	b.attributes, b.pushPaused = new(sub.ShardAttributes(topic)), sub.Push.Paused
 	b.owned = []api.Shard{{ID: sub.ID.Shard(), Set: topic.Set}}
 	b.shards = b.owned

@@ -92,11 +92,19 @@ func find(table *meta.Table, s api.Subject) history.QuerySubject {
 // subscriptionOf returns the subscription that a subject names, or nil.
 func subscriptionOf(table *meta.Table, s api.Subject) *api.Subscription {
 	topicName, name, _ := strings.Cut(s.Name, "/")
-	topic := table.Topic(s.Account, topicName)
+	owner := s.Account
+	if x := table.Share(s.Account, true, topicName); x != nil {
+		owner, topicName = x.Owner, x.Name
+	}
+	topic := table.Topic(owner, topicName)
 	if s.Scope != api.ScopeSubscription || topic == nil {
 		return nil
 	}
-	return table.Subscription(topic.ID, name)
+	sub := table.Subscription(topic.ID, name)
+	if sub == nil || (owner != s.Account && sub.Account() != s.Account) {
+		return nil
+	}
+	return sub
 }
 
 // Alarms implements frontend.Monitoring.

@@ -159,6 +159,7 @@ type delivery struct {
 	deletes      []*Op // that were applied or have an unknown outcome
 	deleted      *Op   // the first Delete that was applied
 	maybeDeleted *Op   // a Delete with an unknown outcome
+	overtakers   []*Op // the Late deletes of earlier deliveries, which may have ended this lock
 	released     *Op   // a Release, or a ChangeMessage with Force, that did not fail
 	changes      []*Op // the ChangeMessages that may have come after the delivery
 	lockChanges  []*Op // that neither failed nor rejected this handle

@@ -168,6 +168,10 @@ func (c *checker) checkRejectedHandle(del *Op, d *delivery) {
 	if d == nil || d.op.Lock == 0 || d.released != nil || d.mayHaveRelocked() || c.queue(d.op.Queue).mayHaveEndedRetry(d) { // a lock that was taken again may have had gaps
 		return
 	}
+	// One batch may have both handles of the message.
+	if contested(del, d.overtakers) || slices.Contains(d.overtakers, del) {
+		return
+	}
 	inTime := del.Return < d.heldUntil()-c.jumpedAhead(d.op.Call, del.Return)
 	if !inTime || c.exempt(c.mayBeGone(d, del.Return), "the message of a refused handle may have been purged or expired") {
 		return

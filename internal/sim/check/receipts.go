@@ -22,6 +22,9 @@ func (c *checker) indexLateDelete(op *Op, d *delivery) bool {
 		return false
 	}
 	for _, ended := range append(later, d) {
+		if op.Late && ended != d {
+			ended.overtakers = append(ended.overtakers, op)
+		}
 		if ended.maybeDeleted == nil || op.Call < ended.maybeDeleted.Call {
 			ended.maybeDeleted = op
 		}

@@ -27,7 +27,9 @@ func Share(a *app.App) *cobra.Command {
 	}
 	cmd.AddCommand(shareList(a), shareAccept(a),
 		shareChange(a, "add NAME --with ACCOUNT PRESET", "share", "share a queue or topic with another account",
-			"Shares a queue or topic with another account. The users of that account also need a policy for it: see cmq user grant."),
+			"Shares a queue or topic with another account. The users of that account also need a policy for it: see cmq user grant.\n\n"+
+				"PRESET may be a list, such as producer,subscriber. It replaces the presets of an existing share. The command refuses\n"+
+				"a change that would delete the other account's subscriptions."),
 		shareChange(a, "remove NAME --with ACCOUNT", "unshare", "stop sharing a queue or topic; the other account's waiting receives end within a second", ""))
 	return cmdline.Group(cmd)
 }
@@ -70,6 +72,10 @@ func shareChange(a *app.App, use, do, short, long string) *cobra.Command {
 			fmt.Fprintf(a.Stderr, "cmq: the share takes effect when an administrator of account %s runs: cmq share accept %s --from %s%s\n",
 				x.With, args[0], x.Owner, map[bool]string{true: " --topic"}[*topic])
 			return a.Show(shareView(x), nil, [][]string{{"offered", args[0], "to " + x.With, x.Preset}})
+		}
+		if n := x.DeletedSubscriptions; n > 0 {
+			fmt.Fprintf(a.Stderr, "cmq: deleted %d subscription(s) of account %s, with their waiting messages\n", n,
+				cmp.Or(x.WithName, x.With))
 		}
 		return showShareChange(a, do+"d", &x)
 	}

@@ -42,6 +42,9 @@ func Export(a *app.App) *cobra.Command {
 				fmt.Fprintf(a.Stderr, "# trust rules are not exported: %v\n", err)
 			}
 			incomplete := complete(ctx, a, all)
+			if err := all.FetchShared(ctx, c); err != nil {
+				return err
+			}
 			if err := write(a, all); err != nil || incomplete == nil {
 				return err
 			}

@@ -1,0 +1,66 @@
+package access
+
+import (
+	"bytes"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/cli/definitions"
+	"github.com/opencmq/cmq/test/nodetest"
+)
+
+func TestSubscriptionToASharedTopicFollowsItsSubscriber(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		c, operator := startTeamCluster(t)
+		ctx, shop, partner := t.Context(), newTeam(c, "shop"), newTeam(c, "partner")
+		shop.createQueue(t, "payments")
+		partner.createQueue(t, "inbox")
+		_, err := shop.sdk.CreateTopic(ctx, "events", client.TopicSettings{})
+		require.NoError(t, err)
+		share := adminapi.Share{Topic: "events", Owner: shop.Number, With: partner.Number, As: "bus", Preset: "subscriber"}
+		mustPost(t, operator, adminapi.ChangeShare, adminapi.ShareChange{Do: "share", Share: share})
+		feed := client.Subscription{Protocol: client.ToQueue, Endpoint: "inbox"}
+		feed.Push.Paused = new(true)
+		_, err = partner.sdk.Topic("bus").Subscribe(ctx, "feed", feed)
+		require.NoError(t, err)
+		_, err = shop.sdk.Topic("events").Publish(ctx, "waits", client.PublishOptions{})
+		require.NoError(t, err)
+
+		share.Preset = "producer"
+		for _, by := range []*adminapi.Client{operator, shop.admin} {
+			_, err = adminapi.ChangeShare.Call(ctx, by, &adminapi.ShareChange{Do: "share", Share: share})
+			require.ErrorContains(t, err, "give the presets producer,subscriber")
+		}
+		share.As = "another-name"
+		mustPost(t, operator, adminapi.ChangeShare, adminapi.ShareChange{Do: "share", Share: share})
+
+		for _, accounts := range [][]string{{partner.Number}, {partner.Number, shop.Number}} {
+			stored, _ := c.Node(1).Router.StoredMessages(ctx, accounts)
+			require.Equal(t, []int64{1, 0}, []int64{stored[partner.Number], stored[shop.Number]})
+		}
+		subject := api.Subject{Scope: api.ScopeSubscription, Account: partner.Number, Name: "bus/feed"}
+		rule := api.AlarmRule{Name: "waiting", Scopes: []api.Scope{api.ScopeSubscription}, Metric: api.MetricOldest}
+		mustPost(t, partner.admin, adminapi.ChangeAlarms, adminapi.AlarmChange{Do: adminapi.PutRule, Rule: rule})
+		require.Eventually(t, func() bool {
+			return slices.ContainsFunc(c.Node(1).Meta.Table().Alarms(), func(a *api.Alarm) bool { return a.Subject == subject })
+		}, 5*time.Minute, time.Second)
+
+		all, err := definitions.Fetch(ctx, partner.sdk, nil)
+		require.NoError(t, err)
+		require.NoError(t, all.FetchShared(ctx, partner.sdk))
+		var file bytes.Buffer
+		require.NoError(t, all.WriteYAML(&file))
+		require.Contains(t, file.String(), "topics:\n  bus:\n    shared: true\n    subscriptions:\n      feed:\n")
+		_, err = definitions.Read([]string{"-"}, true, func(string) ([]byte, error) { return file.Bytes(), nil })
+		require.NoError(t, err)
+
+		removed := mustPost(t, operator, adminapi.ChangeShare, adminapi.ShareChange{Do: "unshare", Share: share})
+		require.Equal(t, 1, removed.DeletedSubscriptions)
+	})
+}
