@@ -18,7 +18,7 @@ func TestBytesOfDerivedValues(t *testing.T) {
 	golden.Bytes(t, "final positions of a job", Level3, fmt.Appendf(nil, "%x %x %x %x", scanned.Lane, scanned.Seq, counted.Lane, counted.Seq))
 
 	const id MsgID = 0x0102030405060708
-	golden.Bytes(t, "message ids of SQS and SNS", FeatureSQS, []byte(id.UUID()+" "+id.TopicUUID()))
+	golden.Bytes(t, "message ids of SQS and SNS", FeatureSQS, []byte(id.UUID(0)+" "+id.TopicUUID(0)))
 
 	var sites []byte
 	for _, number := range []int{9, 10, 16, 17, MaxSiteNumber} {

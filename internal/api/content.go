@@ -80,14 +80,14 @@ func sortByName(list []TypedAttribute) {
 func (m *Message) Content() Content { return Content{m.Body, m.Attributes.Unpack()} }
 
 // UUID returns the id under which AWS clients know a stored message. All code that shows this id must call it.
-func (m *Message) UUID() string {
+func (m *Message) UUID(salt IDSalt) string {
 	if m.Publication != nil {
-		return m.ID.TopicUUID()
+		return m.ID.TopicUUID(salt)
 	}
-	if uuid := m.ID.copyUUID(string(m.Attributes.scan().copy)); uuid != "" {
+	if uuid := m.ID.copyUUID(salt, string(m.Attributes.scan().copy)); uuid != "" {
 		return uuid
 	}
-	return m.ID.UUID()
+	return m.ID.UUID(salt)
 }
 
 // TopicSequence returns the sequence number that a FIFO topic has given the message, or 0 for any other message.

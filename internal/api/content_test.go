@@ -32,7 +32,7 @@ func TestEveryFieldIsCarried(t *testing.T) {
 	require.Equal(t, all, all.Pack().Unpack())
 
 	m := Message{ID: 9, Attributes: all.Pack()}
-	fields := m.Fields()
+	fields := m.Fields(0)
 	requireNoEmptyField(t, fields)
 	listed := make(map[string]JSONText)
 	for _, field := range fields.List() {
@@ -69,7 +69,7 @@ func TestPlainAttributesKeepTheOlderForm(t *testing.T) {
 	packed, refusal := (&MessageFields{Headers: `{"b":"2"}`, Attributes: `[{"name":"a","type":"String","value":"1"}]`}).Pack()
 	require.Nil(t, refusal)
 	require.Equal(t, `{"a":"1","b":"2"}`, string(packed.Bytes()))
-	require.Equal(t, MessageFields{Headers: `{"a":"1","b":"2"}`}, (&Message{Attributes: packed}).Fields())
+	require.Equal(t, MessageFields{Headers: `{"a":"1","b":"2"}`}, (&Message{Attributes: packed}).Fields(0))
 }
 
 func TestInvalidFieldsAreRefused(t *testing.T) {
@@ -103,7 +103,7 @@ func TestEscapesDoNotDoubleAnAttribute(t *testing.T) {
 	for _, character := range []string{`"`, "\n", "<", "\u2028", "订"} {
 		a := MessageAttributes{Typed: []TypedAttribute{{"a", "String", []byte(strings.Repeat(character, 5000))}}}
 		m := Message{Attributes: a.Pack()}
-		require.Less(t, len(m.Fields().Attributes), m.Attributes.Len()*3/2, "%q", character)
+		require.Less(t, len(m.Fields(0).Attributes), m.Attributes.Len()*3/2, "%q", character)
 	}
 }
 

@@ -33,7 +33,7 @@ func (p PackedAttributes) InQueue(id QueueID) PackedAttributes {
 func (p PackedAttributes) IsCopy() bool { return len(p.scan().copy) > 0 }
 
 // copyUUID returns the UUID of the copy with this tag. It returns "" if the text is not a tag.
-func (m MsgID) copyUUID(tag string) string {
+func (m MsgID) copyUUID(salt IDSalt, tag string) string {
 	if len(tag) != 10 {
 		return ""
 	}
@@ -41,13 +41,17 @@ func (m MsgID) copyUUID(tag string) string {
 	if err != nil {
 		return ""
 	}
+	if salt != 0 { // the high bits of a tag are the well-distributed ones
+		return salt.copyUUID(m, prefix%(1<<40)>>(40-saltedTagBits))
+	}
 	return FormatUUID(prefix<<16, uint64(m))
 }
 
 // CopyUUIDs returns, in lower case, the UUIDs of copies in a list of message ids with commas between them.
 func CopyUUIDs(list string) (uuids []string) {
 	for text := range strings.SplitSeq(strings.ToLower(list), ",") {
-		if _, ok := ParseMsgID(text); ok && strings.HasPrefix(text, copyPrefix) {
+		kind, _, _ := splitUUID(text)
+		if _, ok := ParseMsgID(text); ok && (kind == saltedCopy || strings.HasPrefix(text, copyPrefix)) {
 			uuids = append(uuids, text)
 		}
 	}
@@ -60,7 +64,7 @@ func (m *Message) isOtherCopy(uuids []string) (other bool) {
 		if id, _ := ParseMsgID(uuid); id != m.ID {
 			continue
 		}
-		if uuid == m.UUID() {
+		if uuid == m.UUID(SaltIn(uuid)) {
 			return false
 		}
 		other = true

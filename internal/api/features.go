@@ -53,6 +53,7 @@ const (
 	FeatureErasureAlarm  = ClusterLevel(Level4) // alarms and rules with MetricErasureOverdue; the erasure itself needs no level
 	FeatureLoadSummaries = ClusterLevel(Level4) // reports and history frames may omit queues that hold messages; see monitor.Summaries
 
+	FeatureIDSalts      = ClusterLevel(Level5) // Sites.IDSalts
 	FeatureFiveReplicas = ClusterLevel(Level5) // the metadata has a replication factor, and set 0 grows to five replicas
 	FeatureMovableLinks = ClusterLevel(Level4) // SNSIdentity.BaseURL can be changed
 )

@@ -81,27 +81,42 @@ func (m MsgID) Slot() uint16 { return uint16(m & (MaxSlots - 1)) }
 // String is the decimal form used in JSON.
 func (m MsgID) String() string { return strconv.FormatUint(uint64(m), 10) }
 
-// uuidPrefix begins the UUID of every message. It is "cmqmsg" in ASCII.
+// uuidPrefix begins the UUID of a message without an IDSalt. It is "cmqmsg" in ASCII.
 const uuidPrefix = 0x636d716d7367 << 16
 
-// UUID returns the id in the form that SQS clients see; some of them require a UUID. It depends on nothing else, so it stays the same
-// in a dead-letter queue, after a restore and at the other site.
-func (m MsgID) UUID() string { return FormatUUID(uuidPrefix, uint64(m)) }
+// UUID returns the id in the form that SQS clients see; some of them require a UUID. The salt of an id never changes, so the UUID
+// stays the same in a dead-letter queue, after a restore and at the other site.
+func (m MsgID) UUID(salt IDSalt) string {
+	if salt == 0 {
+		return FormatUUID(uuidPrefix, uint64(m))
+	}
+	return FormatUUID(salt.prefix(saltedMessage), uint64(m))
+}
 
 // topicUUIDPrefix is "cmqpub" in ASCII.
 const topicUUIDPrefix = 0x636d71707562 << 16
 
 // TopicUUID returns the id in the form that SNS clients see. As at AWS, it differs from the id that the message has in a queue.
-func (m MsgID) TopicUUID() string { return FormatUUID(topicUUIDPrefix, uint64(m)) }
+func (m MsgID) TopicUUID(salt IDSalt) string {
+	if salt == 0 {
+		return FormatUUID(topicUUIDPrefix, uint64(m))
+	}
+	return FormatUUID(salt.prefix(saltedPublication), uint64(m))
+}
 
 // FormatUUID returns a UUID of version 4 that has the high 48 bits of prefix at its start, and all of id in its last 18 digits:
 //
 //	PPPPPPPP-PPPP-40II-80II-IIIIIIIIIIII
-func FormatUUID(prefix, id uint64) string {
-	var raw [16]byte
+func FormatUUID(prefix, id uint64) string { return uuidText(uuidBytes(prefix, id)) }
+
+func uuidBytes(prefix, id uint64) (raw [16]byte) {
 	binary.BigEndian.PutUint64(raw[:8], prefix)
 	binary.BigEndian.PutUint64(raw[8:], id)
 	raw[6], raw[7], raw[8] = 0x40, raw[8], 0x80
+	return raw
+}
+
+func uuidText(raw [16]byte) string {
 	text := make([]byte, 0, uuidLength)
 	for i, group := range [...][]byte{raw[:4], raw[4:6], raw[6:8], raw[8:10], raw[10:]} {
 		if i > 0 {
@@ -122,7 +137,11 @@ func ParseMsgID(text string) (id MsgID, ok bool) {
 	}
 	n, err := strconv.ParseUint(text[16:18]+text[21:23]+text[24:], 16, 64)
 	id, text = MsgID(n), strings.ToLower(text)
-	return id, err == nil && (text == id.UUID() || text == id.TopicUUID() || text == id.copyUUID(text[2:8]+text[9:13]))
+	kind, salt, tag := splitUUID(text)
+	if kind == saltedCopy {
+		return id, err == nil && text == salt.copyUUID(id, tag)
+	}
+	return id, err == nil && (text == id.UUID(salt) || text == id.TopicUUID(salt) || text == id.copyUUID(0, text[2:8]+text[9:13]))
 }
 
 // Handle is a receipt handle: proof of one delivery of one message.

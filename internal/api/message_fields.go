@@ -58,8 +58,8 @@ func (t *JSONText) UnmarshalJSON(text []byte) error {
 	return nil
 }
 
-// Fields returns the text form of the message's attributes.
-func (m *Message) Fields() MessageFields {
+// Fields returns the text form of the message's attributes. Only the UUID depends on the salt.
+func (m *Message) Fields(salt IDSalt) MessageFields {
 	if m.Attributes.OnlyHeaders() {
 		return MessageFields{Headers: JSONText(m.Attributes.HeaderJSON())}
 	}
@@ -79,7 +79,7 @@ func (m *Message) Fields() MessageFields {
 		f.TopicSequence = strconv.FormatUint(a.Sequence, 10)
 	}
 	if a.Sender != "" || a.Copy != "" {
-		f.UUID = m.UUID()
+		f.UUID = m.UUID(salt)
 	}
 	return f
 }

@@ -24,18 +24,19 @@ func NewMessageRecord(id, body string, fields MessageFields) MessageRecord {
 	if !utf8.ValidString(body) {
 		r.Exact = []byte(body)
 	}
-	if n, _ := ParseMsgID(id); fields.UUID != "" && fields.UUID != n.UUID() && fields.UUID != n.TopicUUID() {
+	salt := SaltIn(fields.UUID)
+	if n, _ := ParseMsgID(id); fields.UUID != "" && fields.UUID != n.UUID(salt) && fields.UUID != n.TopicUUID(salt) {
 		r.PublishedID = id
 		if fields.Sender != "" {
-			r.PublishedID = n.TopicUUID()
+			r.PublishedID = n.TopicUUID(salt)
 		}
 	}
 	return r
 }
 
 // Record returns the record of a stored message.
-func (m *Message) Record() MessageRecord {
-	return NewMessageRecord(m.ID.String(), string(m.Body), m.Fields())
+func (m *Message) Record(salt IDSalt) MessageRecord {
+	return NewMessageRecord(m.ID.String(), string(m.Body), m.Fields(salt))
 }
 
 // SenderID returns the id in the form in which the message's sender got it.

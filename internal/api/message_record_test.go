@@ -14,9 +14,9 @@ func TestRecordHasTheIDThatTheSenderGot(t *testing.T) {
 		want   string
 	}{
 		"sent by a CMQ client":       {MessageFields{}, id.String()},
-		"sent by an SQS client":      {MessageFields{Sender: "1", UUID: id.UUID()}, id.UUID()},
+		"sent by an SQS client":      {MessageFields{Sender: "1", UUID: id.UUID(0)}, id.UUID(0)},
 		"published by a CMQ client":  {MessageFields{UUID: ofCopy}, id.String()},
-		"published by an SNS client": {MessageFields{Sender: "1", UUID: ofCopy}, id.TopicUUID()},
+		"published by an SNS client": {MessageFields{Sender: "1", UUID: ofCopy}, id.TopicUUID(0)},
 	} {
 		record := NewMessageRecord(id.String(), "x", row.fields)
 		require.Equal(t, row.want, record.SenderID(), name)

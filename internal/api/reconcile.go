@@ -149,6 +149,7 @@ type ReportPage struct {
 type ReportEntryWithMessage struct {
 	ReportEntry
 	AccountName string `json:"accountName,omitempty"`
+	IDSalt      IDSalt `json:"idSalt,omitempty"` // for the UUID of the message
 
 	Body        []byte           `json:"body,omitempty"`
 	Attributes  PackedAttributes `json:"headers,omitzero"`

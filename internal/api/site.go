@@ -91,6 +91,9 @@ type Sites struct {
 	// LongNumbers says that the shared level has been exactly 4, here or at a linked site. FIFO queues may then have
 	// issued sequence numbers of 39 digits. It is stored from FeatureShortNumbers on, also without a link.
 	LongNumbers bool `json:"longNumbers,omitempty"`
+	// IDSalts is stored from FeatureIDSalts on, also without a link. Linked sites have the same list: they agree on it
+	// when they are linked, and a restored cluster must be unlinked before it serves.
+	IDSalts IDSalts `json:"idSalts,omitempty"`
 
 	Other        Site   `json:"other,omitzero"`   // zero: there is no link
 	Secret       string `json:"secret,omitempty"` // the pair's secret, encrypted; set before the other site joins
@@ -170,6 +173,7 @@ func (s *Sites) SetPauseToggles(n uint64) { s.PauseToggles, s.Paused = n, n%2 ==
 // a later link have higher ids than any id that a placement unit has stored.
 func (s *Sites) Unlinked() Sites {
 	left := Sites{Revision: s.Revision, Addrs: s.Addrs, Former: s.Former, ReachedBlocks: s.ReachedBlocks, OwnerSince: max(s.OwnerSince, s.FailoverAcked)}
+	left.IDSalts = s.IDSalts
 	if !slices.Contains(s.Former, s.Other.Number) {
 		left.Former = append(slices.Clone(s.Former), s.Other.Number)
 	}

@@ -71,7 +71,7 @@ func (br *bodyReader) readGroupIDs(r *Result) {
 		}
 		status := groups[i].GroupStatus
 		status.GroupID, status.First = msg.Attributes.Keys().GroupID, msg.ID
-		if record := api.NewMessageRecord(msg.ID.String(), "", msg.Fields()); record.SenderID() != record.ID {
+		if record := api.NewMessageRecord(msg.ID.String(), "", msg.Fields(0)); record.SenderID() != record.ID {
 			status.FirstUUID = record.SenderID()
 		}
 		if l.scan.Ask.GroupID != nil { // the first message of a shared lane may belong to another group

@@ -179,6 +179,9 @@ func (b *Backend) ForceDeleteQueue(ctx context.Context, t Target) error {
 // SharedLevel needs no permission.
 func (b *Backend) SharedLevel() api.SharedLevel { return b.unguarded.SharedLevel() }
 
+// IDSalts returns the salts for the UUIDs of messages.
+func (b *Backend) IDSalts() api.IDSalts { return b.unguarded.IDSalts() }
+
 // LongSequenceNumbers reports whether FIFO queues without ShortNumbers keep the sequence numbers of release 0.4.0.
 func (b *Backend) LongSequenceNumbers() bool { return b.unguarded.LongSequenceNumbers() }
 

@@ -70,6 +70,7 @@ type Unguarded interface {
 	// SharedLevel returns the feature level that decides whether api.FeatureSQS is available; see api.Sites.SharedLevel.
 	SharedLevel() api.SharedLevel
 	LongSequenceNumbers() bool
+	IDSalts() api.IDSalts
 
 	// DeadLetterSources lists the queues that use the named queue as their dead-letter queue. Search, order and paging are as in
 	// ListQueues.

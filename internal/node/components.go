@@ -155,7 +155,9 @@ func (n *Node) buildRouter() {
 
 func (n *Node) buildDelivery() (err error) {
 	o := &n.opt
-	notifications := notification.NewBuilder(notification.Config{SigningKey: n.router.SigningKey, PublicURL: o.PublicURL, UnsignedForQueues: o.UnsignedForQueues})
+	notifications := notification.NewBuilder(notification.Config{
+		SigningKey: n.router.SigningKey, IDSalts: n.router.IDSalts, PublicURL: o.PublicURL, UnsignedForQueues: o.UnsignedForQueues,
+	})
 	destinations := &destination.Finder{Meta: n.meta, Notifications: notifications, Decrypt: n.vault.Subscription, Logger: n.log}
 	n.site.Reports.SetConverter(destinations.Convert)
 	n.mover = dispatch.NewMover(n.doMove, destinations.Find, n.metadataCache.Changed, n.clock, n.log)

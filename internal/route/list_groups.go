@@ -33,6 +33,7 @@ func (c *call) listGroups(ctx context.Context, t *retrier, ask api.ListGroups) (
 		all.Total += part.Total
 		all.Blocked += part.Blocked
 		for _, group := range part.Groups {
+			group.FirstUUID = c.r.IDSalts().Of(group.First).AddTo(group.FirstUUID) // a set does not know the salts
 			mergeGroup(&all, group)
 		}
 		return nil

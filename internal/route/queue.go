@@ -246,6 +246,9 @@ func (r *Router) notifySources(ctx context.Context, owner string, sources []*api
 // SharedLevel returns the feature level that this cluster and its linked site both have, according to this node's table.
 func (r *Router) SharedLevel() api.SharedLevel { return r.cfg.Meta.Table().SharedLevel() }
 
+// IDSalts returns the salts for the UUIDs of messages.
+func (r *Router) IDSalts() api.IDSalts { return r.cfg.Meta.Table().Sites().IDSalts }
+
 // LongSequenceNumbers reports whether FIFO queues without ShortNumbers keep the sequence numbers of release 0.4.0.
 func (r *Router) LongSequenceNumbers() bool { return r.cfg.Meta.Table().LongSequenceNumbers() }
 

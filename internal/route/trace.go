@@ -93,7 +93,7 @@ func originOfCopy(id api.MsgID, uuid string) func(api.ShardID) bool {
 	shared := (&api.MessageAttributes{Copy: api.SharedCopy}).Pack()
 	return func(shard api.ShardID) bool {
 		m := api.Message{ID: id, Attributes: shared.InQueue(shard.Queue())}
-		return m.UUID() == uuid
+		return m.UUID(api.SaltIn(uuid)) == uuid
 	}
 }
 

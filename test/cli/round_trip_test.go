@@ -153,7 +153,7 @@ func (n memoryNode) pipe(stdin string, args ...string) (stderr string) {
 // stored returns a queue's messages as a backup has them, which involves none of the code that writes messages out.
 func stored(t *testing.T, dir, queue string) (messages []api.Message) {
 	from := backup.Queue{Name: queue, Generation: backup.Newest, Temp: t.TempDir()}
-	require.NoError(t, backup.Messages(t.Context(), backup.Dir(dir), from, func(m *api.Message, _ api.State) error {
+	require.NoError(t, backup.Messages(t.Context(), backup.Dir(dir), from, func(m *api.Message, _ api.State, _ api.IDSalt) error {
 		messages = append(messages, api.Message{ID: m.ID, Enqueued: m.Enqueued, Body: bytes.Clone(m.Body), Attributes: api.PackedFrom(bytes.Clone(m.Attributes.Bytes()))})
 		return nil
 	}))

@@ -62,8 +62,8 @@ func TestReconcileShowsTheReport(t *testing.T) {
 	ids := "queue;msg_id\norders;9007199254749184\norders;9007199254753280\n-pay;4503599627378688\nordres;9007199254753280\n"
 	for line, says := range map[string][]string{
 		"": {"done-there       7          0                    0", "news/mail  (up to 7)", "only-there  shop ", "\nshop     orders",
-			"msg_id >= 9007199254749185 AND msg_id < 13510798882111488", "msg_uuid >= '" + api.MsgID(9007199254749185).UUID()},
-		"-o csv":            {"only-there,1,'-pay,,,4503599627378688,2027-01-15T08:00:00.118Z,,true,2,,,never,,," + api.MsgID(4503599627378688).UUID() + "\n", "may be incomplete"},
+			"msg_id >= 9007199254749185 AND msg_id < 13510798882111488", "msg_uuid >= '" + api.MsgID(9007199254749185).UUID(0)},
+		"-o csv":            {"only-there,1,'-pay,,,4503599627378688,2027-01-15T08:00:00.118Z,,true,2,,,never,,," + api.MsgID(4503599627378688).UUID(0) + "\n", "may be incomplete"},
 		"-o json":           {`{"kind":"done-there","account":"1","topic":"news","subscription":"mail","confirmed":true,"count":7,"here":"never"}` + "\n"},
 		"--summary -o csv":  {"kind,open,waiting,settled\n", "the link is paused"},
 		"--id 7":            {"No entry has the id 7"},
@@ -84,7 +84,7 @@ func TestReconcileShowsTheReport(t *testing.T) {
 	_, out, _ = runReconcile(t, "9007199254753280\n", "--match - --queue orders")
 	require.Contains(t, out, "1 never reached the new site")
 
-	uuid := api.MsgID(9007199254753280).UUID()
+	uuid := api.MsgID(9007199254753280).UUID(0)
 	_, out, _ = runReconcile(t, "QueueUrl,MessageId\nhttps://h/000000000001/orders,"+uuid+"\n", "--match - -o csv")
 	require.Contains(t, out, uuid+",orders,2,never-came,\n")
 	_, out, _ = runReconcile(t, "", "--id "+uuid)

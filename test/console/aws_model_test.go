@@ -101,7 +101,7 @@ func TestFormsAndDownloadsCarryTheWholeMessage(t *testing.T) {
 	s.awaitReady("failed", 1)
 	number, err := strconv.ParseUint(id, 10, 64)
 	require.NoError(t, err)
-	path := "queue/failed/message/" + api.MsgID(number).UUID()
+	path := "queue/failed/message/" + api.MsgID(number).UUID(0)
 	require.Regexp(t, `(?s)Binary.gif.*AP8=.*Number.*17.*Root=1`, s.page(path))
 
 	var record api.MessageRecord

@@ -112,7 +112,7 @@ func (v *pageRequest) undelivered(t *topicHead) error {
 		}
 		page, err := api.ReadPayload[api.PeekResult](reply.Payload)
 		for i := range page.Messages {
-			data.Messages = append(data.Messages, peekedMessage{Message: reply.Messages[i], PeekedMessage: page.Messages[i]})
+			data.Messages = append(data.Messages, v.newPeekedMessage(reply.Messages[i], page.Messages[i], ""))
 		}
 		data.Next = positionText(page.Next)
 		return err

@@ -54,7 +54,7 @@ func (v *pageRequest) consumers(q *queueHead) error {
 
 // lastReceiver returns the client that received a message last, and the time of that receive.
 func (v *pageRequest) lastReceiver(m *peekedMessage) (api.CallerInfo, time.Time) {
-	if t, err := v.trace(m.UUID()); err == nil {
+	if t, err := v.trace(m.UUID(m.salt)); err == nil {
 		for _, s := range slices.Backward(t.Steps) {
 			if s.Kind == api.StepReceived && strings.EqualFold(s.At.Queue, m.Queue) {
 				return s.By, time.UnixMilli(s.Time)

@@ -28,7 +28,7 @@ type downloadedMessage struct {
 }
 
 func newDownloadedMessage(m *peekedMessage) downloadedMessage {
-	line := downloadedMessage{MessageRecord: m.Record(), Enqueued: m.Enqueued.UTC()}
+	line := downloadedMessage{MessageRecord: m.Record(m.salt), Enqueued: m.Enqueued.UTC()}
 	if m.State == api.StateDelayed {
 		line.State, line.Due = m.State, m.NextVisible.UTC()
 	}

@@ -66,7 +66,7 @@ func (v *pageRequest) message(q *queueHead) error {
 	}
 	id := v.r.PathValue("id")
 	if m != nil && m.Attributes.IsCopy() {
-		id = m.UUID()
+		id = m.UUID(m.salt)
 	}
 	if _, ok := parseID(id); !ok {
 		v.showFailure(http.StatusNotFound, "error.noMessage", nil)

@@ -25,6 +25,12 @@ type peekedMessage struct {
 	// SourceID is the value of the parameter "from" that distinguishes a dead letter from others with the same id. It is empty for other
 	// messages, and while the cluster's level does not have that filter.
 	SourceID string
+
+	salt api.IDSalt
+}
+
+func (v *pageRequest) newPeekedMessage(m api.Message, state api.PeekedMessage, queue string) peekedMessage {
+	return peekedMessage{Message: m, PeekedMessage: state, Queue: queue, salt: v.config.Backend.IDSalts().Of(m.ID)}
 }
 
 // Path returns the path of the message's page.
@@ -41,16 +47,16 @@ func (s peekedMessage) DeadLetter() bool {
 }
 
 // Details returns the text form of the message's attributes.
-func (s peekedMessage) Details() api.MessageFields { return s.Fields() }
+func (s peekedMessage) Details() api.MessageFields { return s.Fields(s.salt) }
 
 // SenderID returns the id in the form in which the message's sender got it.
 func (s peekedMessage) SenderID() string {
-	record := s.Record()
+	record := s.Record(s.salt)
 	return record.SenderID()
 }
 
 // OwnID is like SenderID, but for a copy of a published message it returns the id that selects only this copy.
-func (s peekedMessage) OwnID() string { return cmp.Or(s.Fields().UUID, s.ID.String()) }
+func (s peekedMessage) OwnID() string { return cmp.Or(s.Fields(s.salt).UUID, s.ID.String()) }
 
 // Keys returns the message's group id, deduplication id and priority.
 func (s peekedMessage) Keys() api.MessageKeys { return s.Attributes.Keys() }
@@ -96,7 +102,7 @@ func (v *pageRequest) scan(queue string, look api.Peek, limit int, keep func(*pe
 			return f, err
 		}
 		for i := range reply.Messages {
-			m := peekedMessage{Message: reply.Messages[i], PeekedMessage: then.Messages[i], Queue: queue}
+			m := v.newPeekedMessage(reply.Messages[i], then.Messages[i], queue)
 			if m.Source != nil {
 				m.From = v.sourceName(queue, m.Source.Queue)
 				if m.Source.Queue != 0 && v.config.Backend.SharedLevel() >= api.FeatureDeadLetterTools {

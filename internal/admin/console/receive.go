@@ -32,7 +32,7 @@ func (v *pageRequest) receive(q *queueHead) error {
 	for _, command := range []string{"delete", "release", "dead-letter"} {
 		v.Commands = append(v.Commands, fmt.Sprintf("cmq %s %s %s", command, q.Name, m.Handle))
 	}
-	return v.renderPage("receive", q.Name, &peekedMessage{Message: *m, Queue: q.Name})
+	return v.renderPage("receive", q.Name, new(v.newPeekedMessage(*m, api.PeekedMessage{}, q.Name)))
 }
 
 func (v *pageRequest) finishMessage(q *queueHead) error {

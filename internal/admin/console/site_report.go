@@ -29,14 +29,14 @@ type reportRow struct {
 	UUID string `json:"msg_uuid,omitempty"`
 }
 
-func newReportRow(entry api.ReportEntry) reportRow {
+func newReportRow(entry api.ReportEntry, salt api.IDSalt) reportRow {
 	switch {
 	case entry.ID == 0:
 		return reportRow{entry, ""}
 	case entry.Topic != "":
-		return reportRow{entry, entry.ID.TopicUUID()}
+		return reportRow{entry, entry.ID.TopicUUID(salt)}
 	}
-	return reportRow{entry, entry.ID.UUID()}
+	return reportRow{entry, entry.ID.UUID(salt)}
 }
 
 func (v *pageRequest) uncertain() error {
@@ -108,7 +108,7 @@ func (p *uncertainPage) add(page *api.ReportPage, only api.DiscrepancyKind) {
 	}
 	for _, entry := range page.Entries {
 		if only == "" || entry.Kind == only {
-			p.Entries = append(p.Entries, newReportRow(entry.ReportEntry))
+			p.Entries = append(p.Entries, newReportRow(entry.ReportEntry, entry.IDSalt))
 		}
 	}
 	p.Truncated = all > maxReportEntries && page.Next != nil

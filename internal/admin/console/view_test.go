@@ -70,7 +70,7 @@ func TestMessageOfAnAWSClientIsShownWithItsUUID(t *testing.T) {
 	m := peekedMessage{Message: api.Message{ID: 17}}
 	require.Equal(t, "17", m.SenderID())
 	m.Attributes = (&api.MessageAttributes{Sender: "1"}).Pack()
-	require.Equal(t, m.UUID(), m.SenderID())
+	require.Equal(t, m.UUID(0), m.SenderID())
 	m.Attributes = (&api.MessageAttributes{Sender: "1", Copy: api.SharedCopy}).Pack().InQueue(3)
-	require.Equal(t, m.ID.TopicUUID(), m.SenderID(), "a copy is shown with the id that its publisher got")
+	require.Equal(t, m.ID.TopicUUID(0), m.SenderID(), "a copy is shown with the id that its publisher got")
 }

@@ -53,4 +53,6 @@ type ReconcileSite struct {
 	Units       int        `json:"families"`         // placement units (shards of queues, and topics) of all accounts
 	Missing     []string   `json:"lacks,omitempty"`  // the Reconcile.Names that the site does not have
 	Notes       []string   `json:"notes,omitempty"`  // its changes of queues, keys and settings at the time of the other site's failover
+
+	IDSalts api.IDSalts `json:"idSalts,omitempty"` // for the UUIDs of messages
 }

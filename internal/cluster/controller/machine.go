@@ -301,6 +301,9 @@ func (m *Machine) RecoverPlacement(holders []api.Set, layouts ...*api.Queue) {
 // ResetToSingleNode makes node the only node of the cluster. It is called offline, on a machine that no set drives.
 func (m *Machine) ResetToSingleNode(node api.NodeID) { m.state.ResetToSingleNode(node) }
 
+// AddIDRange is meta.State.AddIDRange.
+func (m *Machine) AddIDRange(r api.IDRange) { m.state.AddIDRange(r) }
+
 // StartSnapshot freezes the current state, in O(1).
 func (m *Machine) StartSnapshot() { m.snapshot = m.state.Freeze() }
 

@@ -47,7 +47,11 @@ func (c *PutSites) execute(s *State) Result {
 		s.reopenShards(forced)
 	}
 	wereLong := s.LongSequenceNumbers()
+	salts := s.sites.IDSalts
 	s.sites = c.Sites
+	if !s.sites.Linked() && len(s.sites.IDSalts) == 0 { // the record was read before RaiseLevel added the salt
+		s.sites.IDSalts = salts
+	}
 	s.sites.Revision++
 	joins := !was && s.IsMetadataFollower() // this cluster never had a queue, so its own earlier levels do not matter
 	s.keepLongNumbers(wereLong && !joins)

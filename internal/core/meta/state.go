@@ -351,6 +351,7 @@ func (c *RaiseLevel) execute(s *State) Result {
 		wereLong := s.LongSequenceNumbers()
 		s.level = c.Level
 		s.keepLongNumbers(wereLong)
+		s.saltIDsOfNewCluster()
 		s.adoptBootstrapFactor()
 		s.changed()
 	}

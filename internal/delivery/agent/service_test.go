@@ -17,5 +17,5 @@ func TestAFetchedMessageKeepsItsAttributes(t *testing.T) {
 	})
 	require.NoError(t, err)
 	want := api.MessageFields{Headers: `{"n":"1"}`, Attributes: typed, System: `{"Subject":"s"}`, GroupID: "g", DedupID: "d", Priority: "low"}
-	require.Equal(t, want, m.Fields())
+	require.Equal(t, want, m.Fields(0))
 }

@@ -17,6 +17,8 @@ import (
 type Config struct {
 	// SigningKey returns the cluster's key, decrypted.
 	SigningKey func(ctx context.Context) (*api.SigningKey, error)
+	// IDSalts returns the current salts of message ids. If it is nil, ids have no salt.
+	IDSalts func() api.IDSalts
 	// PublicURL is the scheme and host with which links begin. If it is empty, they begin with the subscription's BaseURL.
 	PublicURL string
 	// UnsignedForQueues omits the signature from the envelopes of subscriptions that deliver to queues.
@@ -33,6 +35,9 @@ type Builder struct {
 // NewBuilder returns a Builder. It asks for the key only when an envelope needs a signature.
 func NewBuilder(cfg Config) *Builder {
 	cfg.PublicURL = strings.TrimSuffix(cfg.PublicURL, "/")
+	if cfg.IDSalts == nil {
+		cfg.IDSalts = func() api.IDSalts { return nil }
+	}
 	return &Builder{cfg: cfg}
 }
 
@@ -40,13 +45,14 @@ func NewBuilder(cfg Config) *Builder {
 type Formatter struct {
 	topic  *api.Topic
 	sub    *api.Subscription
+	salts  func() api.IDSalts
 	base   string  // begins the links
 	signer *signer // nil: the subscription gets no signatures
 }
 
 // For returns the Formatter for a subscription of the topic t. It fails if the subscription needs the key and the key is unavailable.
 func (b *Builder) For(ctx context.Context, t *api.Topic, s *api.Subscription) (*Formatter, error) {
-	f := &Formatter{topic: t, sub: s, base: cmp.Or(b.cfg.PublicURL, s.SNS.BaseURL)}
+	f := &Formatter{topic: t, sub: s, salts: b.cfg.IDSalts, base: cmp.Or(b.cfg.PublicURL, s.SNS.BaseURL)}
 	if !b.signs(t, s) {
 		return f, nil
 	}
@@ -103,7 +109,8 @@ func (f *Formatter) Notification(m *api.Message) (*Content, error) {
 	attributes := m.Attributes.Unpack()
 	text := Text(f.sub, m)
 	c := &Content{
-		Type: Notification, MessageID: m.ID.TopicUUID(), Subject: attributes.Subject, Body: text, TextSize: len(text), Link: unsubscribeURL(f.base, &f.sub.SNS),
+		Type: Notification, MessageID: m.ID.TopicUUID(f.salts().Of(m.ID)), Subject: attributes.Subject,
+		Body: text, TextSize: len(text), Link: unsubscribeURL(f.base, &f.sub.SNS),
 	}
 	if f.sub.Format == api.FormatSNSRaw {
 		return c, nil

@@ -68,7 +68,7 @@ func (e *envelope) setMessage(text []byte, attributes *api.MessageAttributes) {
 // that gets envelopes is the envelope, which must not be wrapped again. Unwrap returns any other body and its attributes unchanged.
 func Unwrap(id api.MsgID, body []byte, stored api.PackedAttributes) ([]byte, api.PackedAttributes) {
 	var e envelope
-	if !bytes.Contains(body, []byte(id.TopicUUID())) || json.Unmarshal(body, &e) != nil || e.Type != Notification || e.MessageID != id.TopicUUID() {
+	if json.Unmarshal(body, &e) != nil || e.Type != Notification || e.MessageID != id.TopicUUID(api.SaltIn(e.MessageID)) {
 		return body, stored
 	}
 	decoded := func(value string, isBase64 bool) []byte {

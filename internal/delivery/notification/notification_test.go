@@ -69,7 +69,7 @@ func notify(t *testing.T, b *Builder, topic *api.Topic, s *api.Subscription, m *
 }
 
 func TestNotification(t *testing.T) {
-	k, id := newKeys(t, "certificate"), api.MsgID(7).TopicUUID()
+	k, id := newKeys(t, "certificate"), api.MsgID(7).TopicUUID(0)
 	b := NewBuilder(Config{SigningKey: k.get, PublicURL: "https://public.example/"})
 	m := message("a <b>\n", api.MessageAttributes{SystemAttributes: api.SystemAttributes{Subject: "hello"}, Typed: []api.TypedAttribute{
 		{Name: "b", Type: "Binary", Value: []byte{2, 3, 4}}, {Name: "n", Type: "Number", Value: []byte("1.0")},
@@ -114,7 +114,7 @@ func TestEnvelopesWithoutSignatureNeedNoKey(t *testing.T) {
 	require.ErrorIs(t, err, k.err, "an HTTP endpoint always gets a signature")
 
 	fifo := &api.Topic{Groups: api.TopicGroups{FIFO: true}}
-	require.JSONEq(t, `{"Type":"Notification", "MessageId":"`+api.MsgID(7).TopicUUID()+`", "SequenceNumber":"100000000000000000012", "TopicArn":"`+topicARN+`",
+	require.JSONEq(t, `{"Type":"Notification", "MessageId":"`+api.MsgID(7).TopicUUID(0)+`", "SequenceNumber":"100000000000000000012", "TopicArn":"`+topicARN+`",
 		"Message":"m", "Timestamp":"2026-01-01T00:00:00.120Z", "UnsubscribeURL":"http://node.example/?Action=Unsubscribe&SubscriptionArn=`+topicARN+`:u1"}`,
 		string(notify(t, NewBuilder(Config{SigningKey: k.get}), fifo, queue, message("m", api.MessageAttributes{Sequence: 12})).Body))
 }
@@ -143,7 +143,7 @@ func TestMessageIsSignedOnceForEachKey(t *testing.T) {
 	require.LessOrEqual(t, len(first.recent)+len(first.older), 2*cacheGeneration)
 
 	*k = *newKeys(t, "second")
-	signed := "Message\nm\nMessageId\n" + m.ID.TopicUUID() + "\nTimestamp\n2026-01-01T00:00:00.120Z\nTopicArn\n" + topicARN + "\nType\nNotification\n"
+	signed := "Message\nm\nMessageId\n" + m.ID.TopicUUID(0) + "\nTimestamp\n2026-01-01T00:00:00.120Z\nTopicArn\n" + topicARN + "\nType\nNotification\n"
 	k.verified(t, notify(t, b, new(api.Topic), subscription(api.ProtocolQueue, api.FormatSNS), m), crypto.SHA1, signed)
 }
 

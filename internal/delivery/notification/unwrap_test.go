@@ -15,7 +15,7 @@ func TestUnwrapRestoresThePublishedMessage(t *testing.T) {
 	}}
 	kept := (&api.MessageAttributes{MessageKeys: published.MessageKeys}).Pack()
 	for _, text := range []string{"abcd", "\xff"} {
-		e := envelope{Type: Notification, MessageID: id.TopicUUID()}
+		e := envelope{Type: Notification, MessageID: id.TopicUUID(0)}
 		e.setMessage([]byte(text), &published)
 		body, headers := Unwrap(id, e.encode(), kept)
 		require.Equal(t, text, string(body))

@@ -105,7 +105,7 @@ func (c *call) appendFields(m *api.Message) {
 	if m.Attributes.IsZero() {
 		return
 	}
-	fields := m.Fields()
+	fields := m.Fields(c.backend().IDSalts().Of(m.ID))
 	for _, field := range fields.List() {
 		switch {
 		case *field.Value == "":

@@ -131,7 +131,7 @@ func TestGoldenReceived(t *testing.T) {
 	var want, got pb.CMQProto
 	require.NoError(t, proto.Unmarshal(frame[headerSize:], &want))
 	b := new(batch)
-	b.message(head{seqno: 6, cmd: cmdReceive}, &api.Message{ID: 1000000001, Handle: api.Handle(want.PullRsp.GetReceiptHandle()), Body: []byte("hello"),
+	b.message(head{seqno: 6, cmd: cmdReceive}, nil, &api.Message{ID: 1000000001, Handle: api.Handle(want.PullRsp.GetReceiptHandle()), Body: []byte("hello"),
 		Enqueued: time.Unix(1700000001, 0), NextVisible: time.Unix(1700000002, 0), FirstDequeue: time.Unix(1700000003, 999_000_000), DequeueCount: 4})
 	require.NoError(t, proto.Unmarshal(b.buf[headerSize:], &got))
 	want.Error = proto.String("")
@@ -145,13 +145,13 @@ func TestGoldenDeadLetter(t *testing.T) {
 	m := api.Message{ID: 1000000001, Handle: 2814749767109633, Body: []byte("hello"),
 		Enqueued: time.Unix(1700000001, 0), NextVisible: time.Unix(1700000002, 0), FirstDequeue: time.Unix(1700000003, 999_000_000), DequeueCount: 4,
 		Source: &api.Source{Queue: 10, Enqueued: time.UnixMilli(1600000000_999), DequeueCount: 3}}
-	b.message(head{seqno: 6, cmd: cmdReceive}, &m)
+	b.message(head{seqno: 6, cmd: cmdReceive}, nil, &m)
 	require.Equal(t, goldenDeadLetter, hex.EncodeToString(b.buf))
 
 	var one, several pb.CMQProto
 	require.NoError(t, proto.Unmarshal(b.buf[headerSize:], &one))
 	b = new(batch)
-	b.messages(head{seqno: 6, cmd: cmdReceive}, []api.Message{m, m})
+	b.messages(head{seqno: 6, cmd: cmdReceive}, nil, []api.Message{m, m})
 	require.NoError(t, proto.Unmarshal(b.buf[headerSize:], &several))
 	require.Len(t, several.BatchPullRsp.MsgList, 2)
 	require.True(t, proto.Equal(one.PullRsp, several.BatchPullRsp.MsgList[1]))

@@ -186,10 +186,11 @@ func (r *request) deliver(messages []api.Message) {
 		r.c.releaseMessages(r.target, api.HandlesOf(messages))
 		return
 	}
+	salts := r.c.server.config.Backend.IDSalts()
 	if r.poll.batch {
-		b.messages(r.conclude(nil), messages)
+		b.messages(r.conclude(nil), salts, messages)
 	} else {
-		b.message(r.conclude(nil), &messages[0])
+		b.message(r.conclude(nil), salts, &messages[0])
 	}
 	handles := r.handle[:]
 	handles[0] = messages[0].Handle

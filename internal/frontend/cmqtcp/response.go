@@ -114,8 +114,8 @@ func (b *batch) ids(h head, ids []api.MsgID, hasKeys bool, duplicates int, dupli
 }
 
 // message encodes the response to a single receive.
-func (b *batch) message(h head, m *api.Message) {
-	fields := encodeFields(m)
+func (b *batch) message(h head, salts api.IDSalts, m *api.Message) {
+	fields := encodeFields(salts, m)
 	size := sizeMessage(m) + len(fields)
 	b.buf = h.appendTo(b.buf, sizeBytes(fieldPulled, size))
 	b.buf = appendLength(b.buf, fieldPulled, size)
@@ -123,11 +123,11 @@ func (b *batch) message(h head, m *api.Message) {
 }
 
 // messages encodes the response to a batch receive.
-func (b *batch) messages(h head, messages []api.Message) {
+func (b *batch) messages(h head, salts api.IDSalts, messages []api.Message) {
 	var fields [][]byte // ends with the last message that has any
 	size := 0
 	for i := range messages {
-		encoded := encodeFields(&messages[i])
+		encoded := encodeFields(salts, &messages[i])
 		if encoded != nil {
 			fields = append(append(fields, make([][]byte, i-len(fields))...), encoded)
 		}
@@ -164,11 +164,11 @@ const (
 )
 
 // encodeFields encodes those api.MessageFields that a message has.
-func encodeFields(m *api.Message) []byte {
+func encodeFields(salts api.IDSalts, m *api.Message) []byte {
 	if m.Attributes.IsZero() {
 		return nil
 	}
-	fields, encoded := m.Fields(), make([]byte, 0, m.Attributes.Len()+64)
+	fields, encoded := m.Fields(salts.Of(m.ID)), make([]byte, 0, m.Attributes.Len()+64)
 	for i, field := range fields.List() {
 		if *field.Value != "" {
 			encoded = appendText(encoded, pulledFields+protowire.Number(i), *field.Value)

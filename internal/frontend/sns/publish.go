@@ -131,8 +131,8 @@ type publishResult struct {
 }
 
 // resultOf returns the result for the i-th message of a publish. Only a FIFO topic returns numbers.
-func resultOf(reply *api.Reply, i int) publishResult {
-	result := publishResult{MessageID: reply.IDs[i].TopicUUID()}
+func (c call) resultOf(reply *api.Reply, i int) publishResult {
+	result := publishResult{MessageID: reply.IDs[i].TopicUUID(c.Backend().IDSalts().Of(reply.IDs[i]))}
 	if i < len(reply.Sequences) {
 		result.SequenceNumber = notification.SequenceNumber(reply.Sequences[i])
 	}
@@ -166,7 +166,7 @@ func (c call) publish(in *publishInput) error {
 	publish := &api.Publish{AllowUnmatched: true}
 	in.addTo(publish, c)
 	return c.Start(c.Backend(), t.target, publish, func(reply *api.Reply) error {
-		c.Result = new(resultOf(reply, 0))
+		c.Result = new(c.resultOf(reply, 0))
 		return nil
 	})
 }

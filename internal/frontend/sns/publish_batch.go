@@ -85,7 +85,7 @@ func (c call) publishBatch(in *publishBatchInput) error {
 	}
 	return c.Start(c.Backend(), t.target, publish, func(reply *api.Reply) error {
 		for i := range result.Successful {
-			result.Successful[i].publishResult = resultOf(reply, i)
+			result.Successful[i].publishResult = c.resultOf(reply, i)
 		}
 		return nil
 	})

@@ -67,7 +67,7 @@ const defaultGroup = "cmq.default"
 // letter is its message id. The same applies to a message that was sent without an id.
 func (c call) addFIFOAttributes(all map[string]string, n numbering, m *api.Message, keys api.MessageKeys) {
 	if keys.DedupID == "" || m.Source != nil && m.Source.Queue != 0 && !c.Backend().IsFromSubscription(m) {
-		keys.DedupID = m.UUID()
+		keys.DedupID = m.UUID(c.Backend().IDSalts().Of(m.ID))
 	}
 	all["MessageGroupId"] = cmp.Or(keys.GroupID, defaultGroup)
 	all["MessageDeduplicationId"] = keys.DedupID

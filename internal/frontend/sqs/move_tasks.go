@@ -26,7 +26,7 @@ type taskHandle struct {
 func formatTaskHandle(level api.SharedLevel, job uint64, sourceARN string) string {
 	handle := taskHandle{api.MsgID(job).String(), sourceARN}
 	if level >= api.FeatureTaskUUIDs {
-		handle.Task = api.MsgID(job).UUID()
+		handle.Task = api.MsgID(job).UUID(0)
 	}
 	return base64.StdEncoding.EncodeToString(awswire.EncodeJSON(handle))
 }

@@ -170,7 +170,8 @@ func (c call) present(in *receiveInput, from source, m *api.Message) receivedMes
 		handle.received = c.Now().Unix()
 	}
 	out := receivedMessage{
-		MessageID: m.UUID(), ReceiptHandle: handle.String(), Body: awswire.StringOf(body), MD5OfBody: md5Hex(body),
+		MessageID: m.UUID(c.Backend().IDSalts().Of(m.ID)), ReceiptHandle: handle.String(),
+		Body: awswire.StringOf(body), MD5OfBody: md5Hex(body),
 		MessageAttributes: attributes, MD5OfMessageAttributes: attributes.digest(),
 	}
 	if wantsSystem {

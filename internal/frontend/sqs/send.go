@@ -38,7 +38,7 @@ type message struct {
 // acknowledge completes the result of the i-th message of a send. A duplicate gets the id and the number of its original, but keeps its
 // own digests, because SDKs compare them with the request.
 func (m *message) acknowledge(c call, reply *api.Reply, i int, q *api.Queue) {
-	m.result.MessageID = reply.IDs[i].UUID()
+	m.result.MessageID = reply.IDs[i].UUID(c.Backend().IDSalts().Of(reply.IDs[i]))
 	if !q.Attributes.Groups.FIFO {
 		return
 	}

@@ -31,7 +31,7 @@ const pageMessages = 200
 // Messages calls f for each message that a queue had at the time of the backup. That includes messages that were locked, delayed or
 // on their way to a dead-letter queue. It excludes deleted messages and prepared messages that were not committed.
 // If the backup lacks some of the messages, Messages calls f for all others and then fails.
-func Messages(ctx context.Context, from Destination, q Queue, f func(*api.Message, api.State) error) error {
+func Messages(ctx context.Context, from Destination, q Queue, f func(*api.Message, api.State, api.IDSalt) error) error {
 	m, err := Read(ctx, from, q.Generation)
 	if err != nil {
 		return err
@@ -42,7 +42,7 @@ func Messages(ctx context.Context, from Destination, q Queue, f func(*api.Messag
 	return explainDamage(ctx, from, m, q.read(ctx, from, m, f))
 }
 
-func (q *Queue) read(ctx context.Context, from Destination, m *Manifest, f func(*api.Message, api.State) error) error {
+func (q *Queue) read(ctx context.Context, from Destination, m *Manifest, f func(*api.Message, api.State, api.IDSalt) error) error {
 	var table *meta.Table
 	err := q.withSet(ctx, from, m, m.set(api.ControllerSet), func(r *setRestore) error {
 		_, _, err := set.ReplayLog(r.store, r.machine)
@@ -57,12 +57,13 @@ func (q *Queue) read(ctx context.Context, from Destination, m *Manifest, f func(
 		return err
 	}
 	lost := store.RefSet{}
+	visit := func(m *api.Message, state api.State) error { return f(m, state, table.Sites().IDSalts.Of(m.ID)) }
 	err = eachShard(queue, table.Relocation(queue.ID), func(shard api.Shard, handedOver bool) error {
 		s := m.set(shard.Set)
 		if s == nil {
 			return fmt.Errorf("the backup does not contain replica set %d, which stored the queue", shard.Set)
 		}
-		return q.withSet(ctx, from, m, s, func(r *setRestore) error { return r.messages(ctx, shard.ID, handedOver, lost, f) })
+		return q.withSet(ctx, from, m, s, func(r *setRestore) error { return r.messages(ctx, shard.ID, handedOver, lost, visit) })
 	})
 	if err == nil && len(lost) > 0 {
 		return fmt.Errorf("generation %d lacks some messages of the queue %s, because no node could read them when the "+

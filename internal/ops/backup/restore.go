@@ -224,6 +224,7 @@ func unpack(ctx context.Context, from Destination, to Target, m *Manifest, s *Se
 		r.machine = c
 		r.adjustState = func() {
 			r.oldTable = r.metadataCache.Table()
+			c.AddIDRange(m.newIDRange())
 			c.ResetToSingleNode(to.Node)
 		}
 	} else {
@@ -246,6 +247,18 @@ func unpack(ctx context.Context, from Destination, to Target, m *Manifest, s *Se
 		return nil, errors.Join(err, r.store.Close())
 	}
 	return r, nil
+}
+
+// newIDRange returns a new salt for the message ids that a restored cluster assigns. Other clusters may be restored from
+// the same backup, and assign the same ids.
+func (m *Manifest) newIDRange() api.IDRange {
+	r := api.IDRange{Salt: api.NewIDSalt(uint64(datadir.RandomNumber())), Block: m.FirstBlock, After: map[api.SetID]uint64{}}
+	for _, s := range m.Sets {
+		// A set that was copied later may have messages that this set assigned soon after End. New ids begin a whole
+		// increment later.
+		r.After[s.ID] = max(s.Index, s.End) + set.IndexIncrement/2
+	}
+	return r
 }
 
 // restoreSnapshot installs the snapshot in the store, with its reference files and messages.

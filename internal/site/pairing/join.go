@@ -43,6 +43,8 @@ type joinRequest struct {
 	Level      api.ClusterLevel `json:"level,omitempty"`
 	FirstBlock api.IndexBlock   `json:"firstBlock,omitempty"`
 	Index      uint64           `json:"index,omitempty"` // see local.Sets.HighestIndex
+
+	IDSalts api.IDSalts `json:"idSalts,omitempty"` // with Secret: the list that the guest has recorded for the pair
 }
 
 // joinResponse is the host's response.
@@ -54,7 +56,8 @@ type joinResponse struct {
 	Reached map[api.SiteID]api.IndexBlock `json:"reached,omitempty"` // see reachedForGuest
 	Level   api.ClusterLevel              `json:"level,omitempty"`
 
-	LongNumbers bool `json:"longNumbers,omitempty"` // see api.Sites.LongNumbers
+	LongNumbers bool        `json:"longNumbers,omitempty"` // see api.Sites.LongNumbers
+	IDSalts     api.IDSalts `json:"idSalts,omitempty"`
 }
 
 // mayLink returns an error if this cluster cannot be linked with any other.
@@ -115,6 +118,9 @@ func (l *Linker) HandleJoin(ctx context.Context, payload []byte) ([]byte, error)
 			s.Other, s.Secret, s.InvitedUntil = guest.Site, l.secrets.EncryptPairSecret(guest.Secret), 0
 			s.MetadataOwner, s.Former = l.node.Site, union(s.Former, guest.Former)
 			l.recordPeerLevel(s, guest.Level)
+			if len(guest.IDSalts) > 0 {
+				s.IDSalts = guest.IDSalts
+			}
 			if guest.Index != 0 && l.meta.RecordsIndexBlocks() {
 				s.RecordBlock(guest.Site.Number, api.BlockReached(guest.Index))
 			}
@@ -125,7 +131,7 @@ func (l *Linker) HandleJoin(ctx context.Context, payload []byte) ([]byte, error)
 	sites := table.Sites()
 	return api.Payload(joinResponse{
 		Site: l.pair.localSite(table), Former: sites.Former, OwnerSince: sites.OwnerSince,
-		Reached: l.reachedForGuest(*sites), Level: table.Level(), LongNumbers: sites.LongNumbers,
+		Reached: l.reachedForGuest(*sites), Level: table.Level(), LongNumbers: sites.LongNumbers, IDSalts: sites.IDSalts,
 	}), err
 }
 
@@ -210,11 +216,12 @@ func (l *Linker) joinSite(ctx context.Context, c *adminapi.LinkChange, result *a
 	if err != nil {
 		return err
 	}
+	guest.IDSalts = l.saltsOfPair(&host)
 	_, err = l.sendJoin(ctx, invitation, &guest)
 	if refusesEveryRun(err) && !before.Linked() {
 		return errors.Join(err, l.meta.ChangeSites(ctx, "UnlinkSite", func(s *api.Sites) error {
 			s.Other, s.Secret, s.MetadataOwner, s.PeerLevel = api.Site{}, "", 0, 0
-			s.Former, s.ReachedBlocks = before.Former, before.ReachedBlocks
+			s.Former, s.ReachedBlocks, s.IDSalts = before.Former, before.ReachedBlocks, before.IDSalts
 			return nil
 		}))
 	}
@@ -271,6 +278,7 @@ func (l *Linker) sendJoin(ctx context.Context, invitation *link.Invitation, gues
 func (l *Linker) recordHost(ctx context.Context, host *joinResponse) (secret string, err error) {
 	err = l.meta.ChangeSites(ctx, "LinkSite", func(s *api.Sites) (err error) {
 		if s.Other.Cluster == host.Site.Cluster {
+			s.IDSalts = l.saltsOfPair(host) // the host may have been upgraded since the earlier attempt
 			secret, err = l.secrets.PairSecret(s)
 			return err
 		}
@@ -278,13 +286,22 @@ func (l *Linker) recordHost(ctx context.Context, host *joinResponse) (secret str
 		s.Other, s.Secret, s.InvitedUntil = host.Site, l.secrets.EncryptPairSecret(secret), 0
 		s.MetadataOwner, s.OwnerSince, s.Former = host.Site.Number, host.OwnerSince, union(s.Former, host.Former)
 		l.recordPeerLevel(s, host.Level)
-		s.LongNumbers = host.LongNumbers
+		s.LongNumbers, s.IDSalts = host.LongNumbers, l.saltsOfPair(host)
 		if l.meta.RecordsIndexBlocks() {
 			s.ReachedBlocks = host.Reached
 		}
 		return err
 	})
 	return secret, err
+}
+
+// saltsOfPair returns the host's salts with one for this cluster, or nil if the host cannot store any.
+func (l *Linker) saltsOfPair(host *joinResponse) api.IDSalts {
+	if host.Level < api.FeatureIDSalts {
+		return nil
+	}
+	salt := api.NewIDSalt(l.meta.Table().Cluster())
+	return host.IDSalts.With(api.IDRange{Salt: salt, Site: l.node.Site, Block: l.node.FirstBlock})
 }
 
 // awaitLink reports whether the link comes up within linkUpTimeout.

@@ -39,7 +39,7 @@ func (r *Reporter) Reconcile(ctx context.Context, ask *adminapi.Reconcile) (answ
 	}
 	if !ask.OtherSite {
 		answer, err = r.reconcileHere(ctx, ask)
-		return r.withAccountNames(answer), err
+		return r.withLookups(answer), err
 	}
 	there, err := link.CallJSON[adminapi.Reconciled](ctx, r.link, link.Reports, forwardedReconcile{by, *ask})
 	if ask.Entries != nil && ask.Entries.Settle != "" && !ask.Entries.DryRun {
@@ -48,14 +48,18 @@ func (r *Reporter) Reconcile(ctx context.Context, ask *adminapi.Reconcile) (answ
 	if err != nil {
 		return answer, err
 	}
-	return r.withAccountNames(*there), nil
+	return r.withLookups(*there), nil
 }
 
-// withAccountNames looks up the names at this site, because the other site may run a release that does not send them.
-func (r *Reporter) withAccountNames(answer adminapi.Reconciled) adminapi.Reconciled {
+// withLookups adds account names and the salts of ids at this site, because the other site may run a release that does not send them.
+func (r *Reporter) withLookups(answer adminapi.Reconciled) adminapi.Reconciled {
 	table := r.meta.Table()
 	for i, entry := range answer.Page.Entries {
 		answer.Page.Entries[i].AccountName = table.AccountName(entry.Account)
+		answer.Page.Entries[i].IDSalt = table.Sites().IDSalts.Of(entry.ID)
+	}
+	if answer.Site != nil {
+		answer.Site.IDSalts = table.Sites().IDSalts
 	}
 	for i, gap := range answer.Gaps {
 		answer.Gaps[i].AccountName = table.AccountName(gap.Account)

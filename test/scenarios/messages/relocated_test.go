@@ -311,7 +311,7 @@ func (m threeSetCluster) handOver(shard api.Shard) {
 
 func backedUp(t testing.TB, place backup.Destination, queue string) map[api.MsgID]string {
 	all := map[api.MsgID]string{}
-	require.NoError(t, backup.Messages(t.Context(), place, backup.Queue{Name: queue, Temp: t.TempDir()}, func(msg *api.Message, _ api.State) error {
+	require.NoError(t, backup.Messages(t.Context(), place, backup.Queue{Name: queue, Temp: t.TempDir()}, func(msg *api.Message, _ api.State, _ api.IDSalt) error {
 		require.NotContains(t, all, msg.ID)
 		all[msg.ID] = string(msg.Body)
 		return nil

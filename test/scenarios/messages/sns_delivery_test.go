@@ -110,7 +110,7 @@ func TestSNSDeliveryToQueues(t *testing.T) {
 		for _, queue := range []string{"one", "two"} {
 			m := c.next(queue)
 			e := envelopeOf(t, m.Body)
-			require.Equal(t, []string{id.TopicUUID(), text}, []string{e.MessageID, e.Message})
+			require.Equal(t, []string{id.TopicUUID(c.Node(1).Router.IDSalts().Of(id)), text}, []string{e.MessageID, e.Message})
 			require.Equal(t, "https://public.example/?Action=Unsubscribe&SubscriptionArn="+newsARN+":secret-"+queue, e.UnsubscribeURL)
 			require.NotEmpty(t, e.Signature)
 			require.Len(t, e.MessageAttributes, 10)
@@ -187,7 +187,7 @@ func TestSNSConfirmation(t *testing.T) {
 		require.Equal(t, "hello", string(r.Body))
 		require.Equal(t, http.Header{
 			"Content-Length": {"5"}, "Content-Type": {"text/plain; charset=UTF-8"}, "User-Agent": {"Amazon Simple Notification Service Agent"},
-			"X-Amz-Sns-Message-Type": {"Notification"}, "X-Amz-Sns-Message-Id": {id.TopicUUID()}, "X-Amz-Sns-Rawdelivery": {"true"},
+			"X-Amz-Sns-Message-Type": {"Notification"}, "X-Amz-Sns-Message-Id": {id.TopicUUID(c.Node(1).Router.IDSalts().Of(id))}, "X-Amz-Sns-Rawdelivery": {"true"},
 			"X-Amz-Sns-Topic-Arn": {newsARN}, "X-Amz-Sns-Subscription-Arn": {newsARN + ":secret-web"},
 		}, r.Header)
 

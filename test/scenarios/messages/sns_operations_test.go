@@ -99,7 +99,7 @@ func TestRestoredSNSMessagesHaveTheFormOfTheirSubscription(t *testing.T) {
 		failOverAndRestore(t, a.Node(1), b.Node(1), 2)
 		require.Equal(t, "for queues", string(b.next("raw").Body))
 		e := envelopeOf(t, b.next("envelopes").Body)
-		require.Equal(t, []string{id.TopicUUID(), "for queues"}, []string{e.MessageID, e.Message})
+		require.Equal(t, []string{id.TopicUUID(a.Node(1).Router.IDSalts().Of(id)), "for queues"}, []string{e.MessageID, e.Message})
 		require.NotEmpty(t, e.Signature)
 	})
 }

@@ -58,7 +58,7 @@ func TestBackupThatLacksAMessageSaysSo(t *testing.T) {
 		require.NoError(t, err)
 		require.ErrorContains(t, restored.Incomplete(), "1 messages are missing")
 		var bodies []string
-		err = backup.Messages(ctx, place, backup.Queue{Name: "orders"}, func(m *api.Message, _ api.State) error {
+		err = backup.Messages(ctx, place, backup.Queue{Name: "orders"}, func(m *api.Message, _ api.State, _ api.IDSalt) error {
 			bodies = append(bodies, string(m.Body))
 			return nil
 		})

@@ -113,7 +113,7 @@ func TestRestoredSiteWaitsForAnOperator(t *testing.T) {
 		_, err = backup.Create(ctx, fixture.BackupSource(b, func() {}), place, backup.Options{Temp: t.TempDir()})
 		require.NoError(t, err)
 		var bodies []string
-		require.NoError(t, backup.Messages(ctx, place, backup.Queue{Name: "orders", Temp: t.TempDir()}, func(m *api.Message, _ api.State) error {
+		require.NoError(t, backup.Messages(ctx, place, backup.Queue{Name: "orders", Temp: t.TempDir()}, func(m *api.Message, _ api.State, _ api.IDSalt) error {
 			bodies = append(bodies, string(m.Body))
 			return nil
 		}))

@@ -252,8 +252,8 @@ func backupMessages(a *app.App) *cobra.Command {
 		}
 		q.Name = args[1]
 		now := time.Now()
-		return backup.Messages(ctx, from, q, func(m *api.Message, state api.State) error {
-			v := backupMessageView{MessageRecord: m.Record(), Enqueued: m.Enqueued.UTC()}
+		return backup.Messages(ctx, from, q, func(m *api.Message, state api.State, salt api.IDSalt) error {
+			v := backupMessageView{MessageRecord: m.Record(salt), Enqueued: m.Enqueued.UTC()}
 			if state == api.StateDelayed {
 				v.Delay = max(0, int64(math.Ceil(m.NextVisible.Sub(now).Seconds())))
 			}

@@ -34,7 +34,7 @@ func (r *reconciler) list() error {
 	err := r.eachPage(r.query, true, func(page *api.ReportPage) error {
 		for i := range page.Entries {
 			entry := &page.Entries[i]
-			w.write(exportOf(entry), entryCells(&entry.ReportEntry))
+			w.write(exportOf(entry), entryCells(entry))
 		}
 		return w.flush()
 	})
@@ -113,22 +113,22 @@ var entryColumns = []string{"kind", "account", "queue", "topic", "subscription",
 	"settled", "settled_at", "msg_uuid"}
 
 // uuidOf returns the id that an SQS or SNS client got if it sent the message. A report does not know the protocol of every message.
-func uuidOf(id api.MsgID, topic string) string {
+func uuidOf(id api.MsgID, salt api.IDSalt, topic string) string {
 	switch {
 	case id == 0:
 		return ""
 	case topic != "":
-		return id.TopicUUID()
+		return id.TopicUUID(salt)
 	}
-	return id.UUID()
+	return id.UUID(salt)
 }
 
-func entryCells(u *api.ReportEntry) []string {
+func entryCells(u *api.ReportEntryWithMessage) []string {
 	return []string{
 		string(u.Kind), u.Account, u.Queue, u.Topic, u.Subscription, formatNonZero(uint64(u.ID)), formatTimeMillis(u.Sent), formatTimeMillis(u.Due),
 		strconv.FormatBool(u.Confirmed),
 		formatNonZero(uint64(u.Bytes)), formatNonZero(u.Count), string(u.OldSite), string(u.NewSite), string(u.Settled), formatTimeMillis(u.SettledAt),
-		uuidOf(u.ID, u.Topic),
+		uuidOf(u.ID, u.IDSalt, u.Topic),
 	}
 }
 
@@ -154,7 +154,7 @@ func entryRow(u api.ReportEntryWithMessage) []string {
 	row := []string{
 		string(u.Kind), cmp.Or(u.AccountName, u.Account), api.WithDestination(u.Resource(), u.Destination), id, formatTimeMillis(u.Sent),
 		map[bool]string{true: "yes", false: "no"}[u.Confirmed],
-		formatNonZero(uint64(u.Bytes)), string(u.OldSite), string(u.NewSite), string(u.Settled), uuidOf(u.ID, u.Topic),
+		formatNonZero(uint64(u.Bytes)), string(u.OldSite), string(u.NewSite), string(u.Settled), uuidOf(u.ID, u.IDSalt, u.Topic),
 	}
 	return output.Map(row, func(cell string) string { return cmp.Or(cell, "-") })
 }
@@ -299,7 +299,8 @@ func viewOfGap(g siteGap) gapView {
 	for _, last := range g.LastIDs {
 		if set := last.Set(); set.Site() != g.site.Number {
 			from, below := last+1, api.NewMsgID(set+1, 0, 0)
-			v.NeverCame = append(v.NeverCame, idInterval{set, from, below, uuidOf(from, g.Topic), uuidOf(below, g.Topic)})
+			salt := g.site.IDSalts.Of(below - 1) // the newest; last may be from before a restore
+			v.NeverCame = append(v.NeverCame, idInterval{set, from, below, uuidOf(from, salt, g.Topic), uuidOf(below, salt, g.Topic)})
 		}
 	}
 	return v
@@ -399,10 +400,10 @@ type exportedEntry struct {
 }
 
 func exportOf(m *api.ReportEntryWithMessage) exportedEntry {
-	e := exportedEntry{ReportEntry: &m.ReportEntry, AccountName: m.AccountName, EntryUUID: uuidOf(m.ID, m.Topic)}
+	e := exportedEntry{ReportEntry: &m.ReportEntry, AccountName: m.AccountName, EntryUUID: uuidOf(m.ID, m.IDSalt, m.Topic)}
 	if len(m.Body) > 0 {
 		message := api.Message{ID: m.ID, Body: m.Body, Attributes: m.Attributes, Publication: m.Publication}
-		e.MessageRecord = new(message.Record())
+		e.MessageRecord = new(message.Record(m.IDSalt))
 	}
 	if p := m.Publication; p != nil {
 		e.Tags, e.RoutingKey = p.Tags, p.RoutingKey

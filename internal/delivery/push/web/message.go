@@ -115,7 +115,7 @@ func object(d *push.Delivery) []byte {
 	if !utf8.Valid(d.Message.Body) {
 		exact = d.Message.Body
 	}
-	fields := d.Message.Fields()
+	fields := d.Message.Fields(0) // the object has no UUID
 	return api.CompactJSON(struct {
 		TopicOwner       json.RawMessage
 		TopicName        string       `json:"topicName"`

@@ -1,0 +1,24 @@
+package meta
+
+import (
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/meta/sortedmap"
+)
+
+// saltIDsOfNewCluster gives a salt to a cluster that cannot have assigned a message id yet. An older cluster keeps its
+// UUIDs, which no cluster with a salt repeats.
+func (s *State) saltIDsOfNewCluster() {
+	hadQueues := s.nextQueue > 1 || sortedmap.Len(s.idRanges) > 0 || sortedmap.Len(s.queues)+sortedmap.Len(s.topics) > 0
+	if !hadQueues && !s.sites.Linked() && len(s.sites.IDSalts) == 0 {
+		s.AddIDRange(api.IDRange{Salt: api.NewIDSalt(s.cluster)})
+	}
+}
+
+// AddIDRange gives this site's future message ids a new salt, if the level allows it. Apart from a command, only a
+// restore may call it.
+func (s *State) AddIDRange(r api.IDRange) {
+	if s.level >= api.FeatureIDSalts {
+		r.Site = s.Site()
+		s.sites.IDSalts = s.sites.IDSalts.With(r)
+	}
+}
