@@ -15,7 +15,8 @@ const (
 	overloadFor, overloadBacklog = 2000, 1500
 	// If the limit on the size of entries grows by limitJump times, the smaller entries did not fill the link.
 	limitJump = 4
-	// Once queued sends have waited maxWaitForSends milliseconds, a receive takes a smaller batch instead of following them.
+	// Once queued sends have waited maxWaitForSends milliseconds, a receive takes only the stored messages, and does not
+	// wait for those sends to fill its batch.
 	maxWaitForSends = 500
 	// smallCallBytes is the size up to which a call adds little to the backlog.
 	smallCallBytes = 4 << 10
@@ -83,7 +84,7 @@ func (m *Machine) refuseForBacklog(c *Call) {
 }
 
 // congestedFor reports whether a call with bodies would wait too long at the rate at which entries are being committed.
-// The backlog of one shard does not close the queue for shards that ask for little, nor do large messages for small ones.
+// It admits a call of a shard that has little queued, and a small call if the backlog consists of large ones.
 func (m *Machine) congestedFor(c *Call) bool {
 	bytes := m.queue.bytes()
 	if len(m.pending) == 0 || bytes <= m.commits.entryLimit || len(api.BodiesIn(c.req.Call)) == 0 {

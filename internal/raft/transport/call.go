@@ -192,7 +192,8 @@ type server struct {
 	unsent  map[uint64]*unsentReply
 }
 
-// unsentReply is a large reply that the writer has not reached yet. It is dropped if its caller cancels.
+// unsentReply is a large reply that the writer has not reached yet. It is dropped if its caller cancels, or
+// the connection ends.
 type unsentReply struct {
 	payload []byte
 	call    api.Pending // nil while the call is being started
@@ -319,13 +320,16 @@ func (s *server) cancel(payload []byte) error {
 	return nil
 }
 
-// stop cancels all calls.
+// stop cancels all calls, and drops the unsent replies. The reader must have ended.
 func (s *server) stop() {
 	s.mu.Lock()
-	running := s.running
-	s.running = nil
+	running, unsent := s.running, s.unsent
+	s.running, s.unsent = nil, nil
 	s.mu.Unlock()
 	for _, p := range running {
 		p.Cancel()
+	}
+	for _, r := range unsent {
+		flow.ReportDropped(r.call, r.payload)
 	}
 }

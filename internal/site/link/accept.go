@@ -145,7 +145,7 @@ func (l *Link) callerOf(p *pairing, h hello, addr string) *caller {
 	return c
 }
 
-// cleanUp waits for the session to end, and then cancels the pending calls.
+// cleanUp waits for the session to end, and then cancels the pending calls and drops the queued responses.
 func (c *caller) cleanUp() {
 	defer close(c.done)
 	<-c.ctx.Done()
@@ -157,6 +157,13 @@ func (c *caller) cleanUp() {
 	c.mu.Unlock()
 	for _, p := range open {
 		p.Cancel()
+	}
+	for _, b := range c.channels {
+		for _, m := range b.withdrawAll() {
+			if m.kind == kindAnswer {
+				flow.ReportDropped(m.served.Pending, m.body)
+			}
+		}
 	}
 	c.l.mu.Lock()
 	defer c.l.mu.Unlock()

@@ -87,12 +87,12 @@ func (b *channel) full() bool {
 // send queues a message and does not block. It returns false if the session has ended, in which case the message was certainly not
 // sent.
 func (b *channel) send(m message) bool {
-	if b.s.ctx.Err() != nil {
+	b.out.Lock()
+	defer b.out.Unlock()
+	if b.s.ctx.Err() != nil { // checked under the lock, so that no message is queued after withdrawAll
 		return false
 	}
 	b.s.l.traffic.sent.Add(uint64(len(m.body)))
-	b.out.Lock()
-	defer b.out.Unlock()
 	if !b.out.packing && len(m.body) < compressThreshold && b.limiter == nil && b.hasRoom() {
 		b.assignLocked(frame{message: m}, true)
 		return true
@@ -122,6 +122,15 @@ func (b *channel) withdraw(k kind, id uint64) (message, bool) {
 	m := b.out.messages[i]
 	b.out.messages, b.out.bytes = slices.Delete(b.out.messages, i, i+1), b.out.bytes-len(m.body)
 	return m, true
+}
+
+// withdrawAll removes and returns the messages that have no frames yet.
+func (b *channel) withdrawAll() []message {
+	b.out.Lock()
+	defer b.out.Unlock()
+	messages := b.out.messages
+	b.out.messages, b.out.bytes = nil, 0
+	return messages
 }
 
 // pack turns the queued messages into frames, until the queue is empty or the session ends.
