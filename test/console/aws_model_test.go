@@ -81,7 +81,7 @@ func TestPagesOfACopyShowOnlyThatCopy(t *testing.T) {
 	s.awaitReady("second", 1)
 	page := s.page("queue/first/message/" + id)
 	require.Contains(t, page, ">"+id+"<")
-	uuid := regexp.MustCompile(`>(cc[-0-9a-f]{34})<`).FindStringSubmatch(page)[1]
+	uuid := regexp.MustCompile(`>(cd[-0-9a-f]{34})<`).FindStringSubmatch(page)[1]
 	require.Contains(t, s.page("trace?id="+id), "queue/second")
 	require.Contains(t, s.page("trace?id="+uuid), "queue/first/message/"+uuid)
 	require.NotContains(t, s.page("trace?id="+uuid), "queue/second")
