@@ -116,7 +116,12 @@ func (r *Replica) handleMsgSnap(now Now, from api.NodeID, m *raftpb.Message) {
 		return // the leader will send another MsgSnap
 	}
 	r.log.Info("fetching a snapshot", "from", from, "index", meta.GetIndex(), "log_ends", r.last)
-	r.download = r.newDownload(now, from, nil, max(meta.GetIndex(), 1))
+	lowest := max(meta.GetIndex(), 1)
+	if !isMember(meta.GetConfState(), r.id) {
+		// Raft would reject this snapshot, which is from before the replica was added. The leader is taking a newer one.
+		lowest = meta.GetIndex() + 1
+	}
+	r.download = r.newDownload(now, from, nil, lowest)
 	r.download.msg, r.download.WaitForSnapshot = m, true
 }
 

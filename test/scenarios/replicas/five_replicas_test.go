@@ -1,10 +1,13 @@
 package replicas
 
 import (
+	"bytes"
 	"context"
 	"fmt"
+	"log/slog"
 	"net/url"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -15,6 +18,7 @@ import (
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/base/vfs"
 	"github.com/opencmq/cmq/internal/node"
+	"github.com/opencmq/cmq/internal/ops/backup"
 	"github.com/opencmq/cmq/internal/ops/recovery"
 	"github.com/opencmq/cmq/test/nodetest"
 	"github.com/opencmq/cmq/test/scenarios/fixture"
@@ -311,13 +315,61 @@ func TestRecoveredSetsOfFiveNodesGetAllReplicasBack(t *testing.T) {
 				c.StopTogether(left...)
 				recoverTogether(t, c.Cluster, left...)
 				c.restart(left...)
-				for _, id := range left { // a second survivor rejoins one set after the other, which takes about StepTimeout
-					require.NoError(t, c.Node(id).Ready(nodetest.Context(t)))
-				}
+				c.AwaitReady()
 				c.restart(lost...)
 				c.awaitCopies(5, row.replicas)
 				c.requireMessages()
 			})
 		})
 	}
+}
+
+// A snapshot that Raft rejects costs a timeout of 5 s, in each of the six sets.
+func TestSecondSurvivorRejoinsWithItsFirstSnapshot(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		c := fillCluster(nodetest.Start(t, 5, fiveReplicas, balancing))
+		c.AwaitReplicated()
+		c.destroy(3, 4, 5)
+		c.StopTogether(1, 2)
+		recoverTogether(t, c.Cluster, 1, 2)
+		var log downloadCounter
+		for _, id := range []api.NodeID{1, 2} {
+			c.Restart(id, func(o *node.Options) { o.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
+		}
+		c.AwaitReady()
+		c.restart(3, 4, 5)
+		c.awaitCopies(5, 5)
+		require.EqualValues(t, len(c.Node(1).Meta.Table().Sets()), log.Load())
+	})
+}
+
+// downloadCounter is a log that counts the downloads of snapshots.
+type downloadCounter struct{ atomic.Int64 }
+
+func (c *downloadCounter) Write(line []byte) (int, error) {
+	c.Add(int64(bytes.Count(line, []byte(`msg="fetching a snapshot"`))))
+	return len(line), nil
+}
+
+func TestRestoredClusterGrowsBackToFiveReplicas(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		c, place := fillCluster(nodetest.Start(t, 5, fiveReplicas)), backup.Dir(t.TempDir())
+		_, err := backup.Create(c.Context(), fixture.BackupSource(c.Node(1), func() {}), place, backup.Options{Temp: t.TempDir()})
+		require.NoError(t, err)
+		c.destroy(c.IDs()...)
+		require.Zero(t, restoreOn(c.Cluster, 1, place).Missing)
+		unset := func(o *node.Options) { o.Replicas = 0 }
+		c.StartNode(1, []api.NodeID{1}, balancing, unset)
+		c.AwaitReady()
+		for id := api.NodeID(6); id <= 9; id++ {
+			joinCluster(c.Cluster, id, 1, balancing, unset)
+			if id == 7 {
+				c.awaitCopies(3, 3)
+			}
+		}
+		c.awaitCopies(5, 5)
+		c.destroy(6, 7)
+		c.awaitCopies(3, 3)
+		c.requireMessages()
+	})
 }
