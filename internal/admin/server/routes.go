@@ -36,22 +36,22 @@ func (s *Server) bindEndpoints(cfg *Config) {
 
 	access := &accessHandlers{n, cfg.Access, cfg.Auth.IsAdministrator}
 	bindGet(s, adminapi.ListKeys, syncedRead(n, access.listKeys))
-	bindPost(s, adminapi.ChangeKey, synced(n, access.changeKey))
+	bindPost(s, adminapi.ChangeKey, revoking(n, access.changeKey))
 	bindGet(s, adminapi.ListTrustRules, syncedRead(n, access.listTrustRules))
 	bindPost(s, adminapi.AddTrustRule, synced(n, access.addTrustRule))
 	for do, endpoint := range adminapi.TrustRuleActions {
-		bindPost(s, endpoint, synced(n, func(ctx context.Context, rule *adminapi.TrustRuleID) (adminapi.TrustRule, error) {
+		bindPost(s, endpoint, revoking(n, func(ctx context.Context, rule *adminapi.TrustRuleID) (adminapi.TrustRule, error) {
 			return access.changeTrustRule(ctx, do, rule.ID)
 		}))
 	}
 	bindGet(s, adminapi.ListAccounts, syncedRead(n, access.listAccounts))
-	bindPost(s, adminapi.ChangeAccount, synced(n, access.changeAccount))
+	bindPost(s, adminapi.ChangeAccount, revoking(n, access.changeAccount))
 	bindGet(s, adminapi.ListUsers, syncedRead(n, access.listUsers))
-	bindPost(s, adminapi.ChangeUser, synced(n, access.changeUser))
+	bindPost(s, adminapi.ChangeUser, revoking(n, access.changeUser))
 	bindGet(s, adminapi.ListPolicies, syncedRead(n, access.listPolicies))
 	bindPost(s, adminapi.ChangePolicy, synced(n, access.changePolicy))
 	bindGet(s, adminapi.ListShares, syncedRead(n, access.listShares))
-	bindPost(s, adminapi.ChangeShare, synced(n, access.changeShare))
+	bindPost(s, adminapi.ChangeShare, revoking(n, access.changeShare))
 	bindPost(s, adminapi.ExplainAccess, synced(n, access.explainAccess))
 	bindGet(s, adminapi.GetCaller, access.getCaller)
 	bindPost(s, adminapi.ResolveAddress, synced(n, access.resolveAddress))

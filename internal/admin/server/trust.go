@@ -32,6 +32,13 @@ func (h *accessHandlers) listTrustRules(ctx context.Context, query url.Values) (
 			user = u.Number
 		}
 	}
+	if query.Has("enforced") {
+		ctx, cancel := withTimeout(ctx, callTimeout)
+		defer cancel()
+		if err := h.Meta.ConfirmRevocations(ctx); err != nil {
+			return none, err
+		}
+	}
 	list := adminapi.TrustRules{Rules: []adminapi.TrustRule{}, Issuers: append([]string{}, h.Issuers...)}
 	for _, rule := range table.TrustRules() {
 		if s.includes(rule.Owner) && (user == "" || rule.User == user) {

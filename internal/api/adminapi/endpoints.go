@@ -126,6 +126,7 @@ var (
 		Params: []Param{
 			{"account", TextParam, "Only the rules of the account with this name or number."},
 			{"user", TextParam, "Only the rules of the user with this name or number."},
+			{"enforced", FlagParam, "Fail unless every node refuses the rules that were disabled or deleted."},
 		},
 	})
 	AddTrustRule = post[NewTrustRule, TrustRule](Route{

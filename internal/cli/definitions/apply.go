@@ -84,10 +84,6 @@ func (p *Plan) Empty() bool { return len(p.steps()) == 0 }
 // Apply runs the steps stage by stage, and reports the result of each step.
 func (p *Plan) Apply(ctx context.Context) error {
 	all := p.steps()
-	if len(all) == 0 && !p.config.JSON {
-		_, err := fmt.Fprintln(p.config.Stdout, "nothing to change")
-		return err
-	}
 	done, refused := 0, 0
 	for _, stage := range p.stages {
 		if refused > 0 && len(stage) > 0 && stage[0].verb == "delete" {
@@ -101,6 +97,15 @@ func (p *Plan) Apply(ctx context.Context) error {
 	}
 	if refused > 0 {
 		return fmt.Errorf("the server refused %d of %d changes; correct them and run the command again", refused, done+refused)
+	}
+	if p.revokes { // an earlier run may have stored a revocation, and failed to put it in force
+		if err := p.config.Trust.ConfirmRevocations(ctx); err != nil {
+			return err
+		}
+	}
+	if len(all) == 0 && !p.config.JSON {
+		_, err := fmt.Fprintln(p.config.Stdout, "nothing to change")
+		return err
 	}
 	return nil
 }

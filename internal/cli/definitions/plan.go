@@ -89,6 +89,7 @@ type Plan struct {
 	lateStages     [3][]*planStep // see postpone
 	skippedSecrets int            // the number of push secrets in the files that are not set, because the subscriptions already have secrets
 	warnings       []string
+	revokes        bool // the files disable or prune trust rules, even if no step is left to do
 }
 
 // NewPlan compares the wanted definitions with the cluster, has the server check the resulting steps, and prints warnings. It changes nothing.

@@ -21,6 +21,8 @@ type TrustRules interface {
 	List(context.Context) ([]adminapi.TrustRule, error)
 	Add(context.Context, adminapi.NewTrustRule) (adminapi.TrustRule, error)
 	Change(ctx context.Context, do, id string) error // do is one of adminapi.TrustRuleActions
+	// ConfirmRevocations returns nil when every node refuses the rules that were disabled or deleted.
+	ConfirmRevocations(context.Context) error
 }
 
 // trustDefinition is an entry of the section trust. A rule has no name: its role and its conditions identify it.
@@ -130,6 +132,7 @@ func (p *Plan) planTrust(ctx context.Context, want []*trustDefinition) error {
 	if err != nil {
 		return fmt.Errorf("the trust rules cannot be compared: %w", err)
 	}
+	p.revokes = p.config.Prune || slices.ContainsFunc(want, func(d *trustDefinition) bool { return d.add.Disabled })
 	current := slices.Clone(others)
 	var changes, deletions []*planStep
 	for _, d := range want {

@@ -48,6 +48,8 @@ type DiskCopy struct {
 	cluster   datadir.Number // from which the node's table comes; 0 until the node is a member
 	version   uint64         // the file has this version, or there is no file
 	expedited uint64
+	pending   bool // the file has been removed, and is still to be written
+	forgot    bool // see Forgot; there is no file meanwhile, so that the next start finds the same
 }
 
 // NewDiskCopy returns a DiskCopy that has read nothing yet.
@@ -63,6 +65,7 @@ func (d *DiskCopy) Load() {
 	if err == nil {
 		err = d.publish(data)
 	}
+	d.forgot = err != nil && d.cluster != 0
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		d.cfg.Logger.Warn("this node's copy of the metadata cannot be read, and is fetched again", "file", d.name, "error", err)
 	}
@@ -85,6 +88,22 @@ func (d *DiskCopy) Version() uint64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.version
+}
+
+// Forgot reports whether the node may have forgotten a revocation that it has acknowledged: it has restarted without a
+// readable file, and has not heard from a leader of set 0 since.
+func (d *DiskCopy) Forgot() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.forgot
+}
+
+// NoteCurrent records that the node's table has all changes from before the start of this process.
+func (d *DiskCopy) NoteCurrent() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.forgot = false
+	wake.Signal(d.urgent)
 }
 
 // Expedite has a version stored as soon as the node has it.
@@ -136,36 +155,52 @@ func (d *DiskCopy) Run(ctx context.Context) {
 
 // store writes the table if it has changed, and returns the pause before the next write.
 //
-// A full disk must not prevent a revocation. So if the write fails, the outdated file is removed, which counts as stored.
+// A full disk must not prevent a revocation. So if the write fails, the outdated file is removed. That counts as stored,
+// because of Forgot. If the file cannot be removed either, the node acknowledges nothing.
 func (d *DiskCopy) store() (pause time.Duration) {
 	cluster := d.cfg.Identity.Load().ID
 	if d.FromFormerCluster() {
 		return 0
 	}
+	d.mu.Lock()
+	stored, pending, forgot := d.version, d.pending, d.forgot
+	d.mu.Unlock()
 	table := d.cfg.Metadata.Table()
-	if table.Version() <= d.Version() {
+	if table.Version() <= stored && (!pending || forgot) {
 		return 0
 	}
-	var err error
-	needed := len(table.Nodes()) > 1 // a single node has all of set 0
-	if needed {
+	needed, written := len(table.Nodes()) > 1, false // a single node has all of set 0
+	if needed && !forgot {
+		var err error
 		pause, err = d.write(cluster, table)
+		written = err == nil
+		if err != nil {
+			d.cfg.Logger.Debug("this node's copy of the metadata cannot be written", "file", d.name, "error", err)
+		}
 	}
-	if err != nil {
-		d.cfg.Logger.Debug("this node's copy of the metadata cannot be written", "file", d.name, "error", err)
-	}
-	if err != nil || !needed {
+	if !needed {
 		_ = d.cfg.FS.Remove(d.name) // there may be none
+	} else if !written && !d.remove() {
+		return max(pause, minWritePause)
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.cluster == cluster {
-		d.version = table.Version()
+		d.version, d.pending = table.Version(), needed && !written
 	}
-	if d.expedited > d.version {
+	if d.expedited > d.version && table.Version() > stored {
 		return 0
 	}
 	return pause
+}
+
+// remove reports whether the file is gone, even after a power failure.
+func (d *DiskCopy) remove() bool {
+	err := d.cfg.FS.Remove(d.name)
+	if err == nil || errors.Is(err, fs.ErrNotExist) {
+		err = d.cfg.FS.SyncDir(filepath.Dir(d.name))
+	}
+	return err == nil || errors.Is(err, fs.ErrNotExist)
 }
 
 func (d *DiskCopy) write(cluster datadir.Number, table *meta.Table) (pause time.Duration, err error) {

@@ -64,9 +64,9 @@ func (w *Watcher) Admits() bool {
 }
 
 // memberships lists the sets in which this node votes. A replica in repair is left out, because its disk may have lost
-// a revocation too.
+// a revocation too. For the same reason, a node that has lost its copy of the metadata joins no majority.
 func (w *Watcher) memberships() (sets []keylease.Membership) {
-	table := w.cfg.Meta.Table()
+	table, forgot := w.cfg.Meta.Table(), w.cfg.Copy.Forgot()
 	for _, h := range w.cfg.Replicas.All() {
 		s, listed := h.Host.Status(), table.Set(h.ID)
 		if listed == nil || s.Repairing || !slices.Contains(s.Members.Voters, w.cfg.Self) {
@@ -74,6 +74,9 @@ func (w *Watcher) memberships() (sets []keylease.Membership) {
 		}
 		if len(s.Members.Voters) == 1 && len(listed.Replicas) > 1 && !s.Leading {
 			continue // it is replaying its log from the time when the cluster had one node
+		}
+		if forgot && len(s.Members.Voters) > 1 {
+			continue
 		}
 		sets = append(sets, keylease.Membership{Set: h.ID, Voters: s.Members.Voters})
 	}

@@ -61,6 +61,10 @@ func (w *Watcher) noteCurrent(at time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.currentAt = max(w.currentAt, at)
+	if w.cfg.Copy.Forgot() {
+		w.lease.Announce(w.cfg.Meta.Table().Version())
+		w.cfg.Copy.NoteCurrent()
+	}
 }
 
 // sinceCurrent returns how long this process has run without news from a leader of set 0.

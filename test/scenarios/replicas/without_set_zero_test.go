@@ -92,7 +92,6 @@ func TestQueuesWorkWithoutSetZero(t *testing.T) {
 				stored, err := vfs.ReadFile(c.Machine(5).Disk.Mount(), copyOf5)
 				require.NoError(t, err)
 				require.NotContains(t, string(stored), "news", "the copy is encrypted")
-				require.NoError(t, vfs.WriteFile(c.Machine(5).Disk.Mount(), copyOf5, stored[:len(stored)/2]))
 				c.Restart(4)
 				c.Restart(5)
 				for _, id := range []api.NodeID{4, 5} {

@@ -2,6 +2,7 @@ package applycmd
 
 import (
 	"context"
+	"net/url"
 	"slices"
 	"sync"
 
@@ -46,5 +47,11 @@ func (t *trustRules) Change(ctx context.Context, do, id string) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	_, err := app.Post(ctx, t.admin, adminapi.TrustRuleActions[do], &adminapi.TrustRuleID{ID: id})
+	return err
+}
+
+// ConfirmRevocations implements definitions.TrustRules. Release 0.4.0 ignores the parameter.
+func (t *trustRules) ConfirmRevocations(ctx context.Context) error {
+	_, err := app.Get(ctx, t.admin, adminapi.ListTrustRules, url.Values{"enforced": {""}})
 	return err
 }
