@@ -272,7 +272,7 @@ func judgeSet(subject string, s *adminapi.State, t *adminapi.Set, authFails bool
 		add(Warning, fmt.Sprintf("the replica has no contact with its leader, node %d", t.RemoteLeader), "The replica set works, but has one replica fewer.",
 			fmt.Sprintf("Run this command again. If the warning stays, check the network between this node and node %d.", t.RemoteLeader))
 	case t.Leader == 0:
-		add(Error, "the replica set has no leader", "The queues and topics of this replica set are unavailable.",
+		add(Error, "the replica set has no leader", effectOfNoLeader(s, t.Set),
 			fmt.Sprintf("Start the nodes that have its replicas (%s): more than half of them must be running and reach each other at their peer addresses. %s", api.JoinIDs(t.Voters), adviceLastCopies))
 	case t.Leader == s.Node && !t.Leading:
 		add(Warning, "the replica was elected leader, but does not serve requests yet", "Requests for the queues and topics of this replica set wait.", "Wait a few seconds. If the warning stays, check this node's disk, and that a majority of the replicas can be reached.")

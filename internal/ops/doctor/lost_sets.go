@@ -3,6 +3,7 @@ package doctor
 import (
 	"fmt"
 
+	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 )
 
@@ -24,4 +25,14 @@ func judgeLostSets(s *adminapi.State) (list []Finding) {
 		list = append(list, Finding{Error, fmt.Sprintf("set %d", l.Set), what, effect, do})
 	}
 	return list
+}
+
+// effectOfNoLeader says what a set without a leader means for clients, in agreement with judgeLostSets.
+func effectOfNoLeader(s *adminapi.State, set api.SetID) string {
+	for _, l := range s.LostSets {
+		if l.Set == set && l.AddsSpares {
+			return "The messages stored in this replica set are unavailable."
+		}
+	}
+	return "The queues and topics of this replica set are unavailable."
 }

@@ -19,3 +19,9 @@ func TestLostSetSaysWhatWorksAndWhatWaits(t *testing.T) {
 	require.Regexp(t, `set 3.*nodes \[4 5\] do not answer.*standard queues accept`, fmt.Sprint(found[0]))
 	require.Regexp(t, `set 4.*has no leader.*cmq queue move`, fmt.Sprint(found[1]))
 }
+
+func TestQueuesThatContinueElsewhereAreNotCalledUnavailable(t *testing.T) {
+	s := &adminapi.State{LostSets: []adminapi.LostSet{{Set: 3, AddsSpares: true}}}
+	require.Contains(t, fmt.Sprint(judgeSet("", s, &adminapi.Set{Set: 3}, false)), "The messages stored")
+	require.Contains(t, fmt.Sprint(judgeSet("", s, &adminapi.Set{Set: 4}, false)), "The queues and topics")
+}
