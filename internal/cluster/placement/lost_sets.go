@@ -21,6 +21,8 @@ const (
 	leaderlessAfter = 10 * time.Second
 	// probeTimeout limits the search for the leader of a set that seems lost.
 	probeTimeout = 500 * time.Millisecond
+	// writeProbeTimeout limits a probe that must be committed. It allows a leader whose own disk hangs to hand over.
+	writeProbeTimeout = 3 * time.Second
 )
 
 // doubts holds since when each set has had some symptom without interruption, by the monotonic clock.
@@ -60,7 +62,7 @@ func (p *Placer) WatchSets(ctx context.Context) {
 		if len(suspects) == 0 || !p.cfg.Replicas.Leads(api.ControllerSet) {
 			continue
 		}
-		if err := p.recordLostSets(ctx, table, p.probeSets(ctx, table, suspects)); err != nil {
+		if err := p.recordLostSets(ctx, table, p.findLostSets(ctx, table, suspects)); err != nil {
 			p.cfg.Logger.Debug("the lost replica sets could not be recorded yet", "err", err)
 		}
 	}
@@ -80,15 +82,34 @@ func (p *Placer) reportedAsLed(table *meta.Table) map[api.SetID]bool {
 	return led
 }
 
-// probeSets returns a record for each of the sets whose leader does not answer.
-func (p *Placer) probeSets(ctx context.Context, table *meta.Table, sets []api.SetID) (lost []api.LostSet) {
-	ctx, cancel := clock.WithTimeout(ctx, clock.RealOf(p.cfg.Clock), probeTimeout)
+// findLostSets returns the suspects whose leader does not answer. If the nodes of such a set do answer, their disks may
+// hang. An idle set on the same disks shows no symptom and would get the spare shards, so all sets must then commit.
+func (p *Placer) findLostSets(ctx context.Context, table *meta.Table, suspects []api.SetID) []api.LostSet {
+	lost := p.probeSets(ctx, table, suspects, leaderProbe, probeTimeout)
+	if slices.ContainsFunc(lost, func(l api.LostSet) bool { return p.cfg.Reaches(l.Set) }) {
+		return p.probeSets(ctx, table, table.DataSets(), writeProbe, writeProbeTimeout)
+	}
+	return lost
+}
+
+// leaderProbe returns a request that every leader refuses at once, and that only a leader answers.
+func leaderProbe(api.SetID) api.Request { return api.Request{Call: &api.DeadList{}} }
+
+// writeProbe returns a request that is logged and changes nothing: it forgets the usage records below number 0.
+func writeProbe(set api.SetID) api.Request {
+	return api.Request{Shard: api.UsageLedger.Outbox(set), Call: &api.Forget{}}
+}
+
+// probeSets returns a record for each of the sets that does not answer the probe in time.
+func (p *Placer) probeSets(
+	ctx context.Context, table *meta.Table, sets []api.SetID, probe func(api.SetID) api.Request, timeout time.Duration,
+) (lost []api.LostSet) {
+	ctx, cancel := clock.WithTimeout(ctx, clock.RealOf(p.cfg.Clock), timeout)
 	defer cancel()
 	failures := make([]error, len(sets))
 	var probes sync.WaitGroup
 	for i, set := range sets {
-		// Every leader refuses this request at once, and only a leader answers it.
-		probes.Go(func() { _, failures[i] = p.cfg.Do(ctx, set, api.Request{Call: &api.DeadList{}}) })
+		probes.Go(func() { _, failures[i] = p.cfg.Do(ctx, set, probe(set)) })
 	}
 	probes.Wait()
 	for i, set := range sets {

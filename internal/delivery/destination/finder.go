@@ -19,7 +19,6 @@ type Meta interface {
 	Sync(ctx context.Context) error
 	TargetQueue(ctx context.Context, queue api.QueueID, source api.ShardID) *api.Queue
 	IsDeleted(ctx context.Context, queue api.QueueID) bool
-	EnsureSpare(ctx context.Context, queue api.QueueID) error
 }
 
 // Finder finds destinations. It is safe for concurrent use.
@@ -57,9 +56,6 @@ func (f *Finder) find(ctx context.Context, queue api.QueueID, source api.ShardID
 		table = f.Meta.Table()
 	}
 	s := table.SubscriptionByShard(source)
-	if table.OnLostSet(api.Shard{ID: to.Shard, Set: to.Set}) && (s == nil || !table.TopicByID(s.Topic).Groups.FIFO) {
-		to.Spare = f.spareOf(ctx, q.ID)
-	}
 	if s == nil {
 		to.IsSubscribed = func(id api.QueueID) bool {
 			s := table.SubscriptionByShard(id.Shard(0))
@@ -83,24 +79,6 @@ func (f *Finder) find(ctx context.Context, queue api.QueueID, source api.ShardID
 		to.Shared = c.shared()
 	}
 	return to, true
-}
-
-// spareOf returns a healthy spare shard of a queue whose set is lost, or the zero Shard if the messages must wait.
-func (f *Finder) spareOf(ctx context.Context, id api.QueueID) (none api.Shard) {
-	if err := f.Meta.EnsureSpare(ctx, id); err != nil {
-		f.Logger.Debug("a queue on a lost replica set could not get a spare shard yet", "queue", id, "error", err)
-	}
-	table := f.Meta.Table()
-	q := table.QueueByID(id)
-	if q == nil || !q.Standard() || table.GetsOrderedDeadLetters(id) {
-		return none
-	}
-	for _, spare := range q.Spares() {
-		if !table.OnLostSet(spare) {
-			return spare
-		}
-	}
-	return none
 }
 
 // findSubscription returns the destination for the dead letters of a subscription that a redrive returns. A subscription that forwards

@@ -66,10 +66,6 @@ type Destination struct {
 	Shards     []api.Shard // all shards of the queue
 	FIFO       bool
 
-	// Spare is the queue's spare shard if Set is lost, and otherwise zero. It cannot know whether the lost set has stored the
-	// last transfer, whose messages may therefore arrive twice. The messages of a job wait instead.
-	Spare api.Shard
-
 	// Convert is set if the source is the shard of a subscription. It also applies to the subscription's dead letters.
 	Convert Converter
 	// Shared is set if the subscription may share the converted messages with others.
@@ -93,7 +89,7 @@ type Destination struct {
 }
 
 // DestinationOf returns the queue's shard that receives the messages from source. That shard has the deduplication state for the
-// source's transfer numbers.
+// source's transfer numbers. It is never a spare shard, which cannot know what a lost set has stored.
 func DestinationOf(q *api.Queue, source api.ShardID) Destination {
 	home := q.ShardForKey(source.DedupKey())
 	to := Destination{Set: home.Set, Shard: home.ID, MaxMsgSize: q.Attributes.MaxMsgSize, Shards: q.Shards, FIFO: q.Attributes.Groups.FIFO}
@@ -228,9 +224,6 @@ func (s *Source) listed(reply *api.Reply) Step {
 
 // Found takes the result of a Find step. ok is false if the destination is unknown or must not get messages now.
 func (s *Source) Found(to Destination, ok bool, now time.Time) Step {
-	if to.Spare.ID != 0 && !s.deaths.Moved {
-		to.Set, to.Shard = to.Spare.Set, to.Spare.ID
-	}
 	switch {
 	case s.deaths.Moved && to.Deleted:
 		return s.reclaim()

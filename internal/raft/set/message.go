@@ -23,6 +23,7 @@ type Message struct {
 	// Space is how full the sender's disk is.
 	Space Space
 	// Sync is the median duration of the sender's latest synced writes in microseconds, or 0 if unknown.
+	// While a write hangs, it is the duration of that write.
 	Sync uint32
 
 	Request  *fetch.Request

@@ -376,6 +376,7 @@ func (r *Replica) Tick(now Now) {
 		r.watchDisk(now)
 	}
 	r.disks.tick(r, now)
+	r.watchHungDisks(now)
 	r.seeding.expire(r, now)
 }
 
@@ -482,7 +483,7 @@ func (r *Replica) onlyCommits(e Envelope) bool {
 
 func (r *Replica) envelope(now Now, to api.NodeID, m Message) Envelope {
 	m.Wall = now.Wall
-	m.Space, m.Sync = r.space(), uint32(min(r.disks.latency.median.Microseconds(), 1<<32-1))
+	m.Space, m.Sync = r.space(), uint32(min(r.reportedSync(now).Microseconds(), 1<<32-1))
 	// A leader sends its time even before it serves. It may be replicating the previous leader's entries, and the follower must then
 	// stop counting from the time of a still earlier leader.
 	if r.clock.warm {

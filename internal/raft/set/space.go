@@ -27,6 +27,8 @@ type disks struct {
 	slow            slowWrites    // the local disk compared with the peers' disks, while leading
 	leaderSince     time.Duration // since when this replica has led; on a follower, the time of the latest tick
 	transferTriedAt time.Duration // latest attempt to transfer leadership to a replica with more space; 0 if none
+	applied         uint64        // the applied index at progressAt
+	progressAt      time.Duration // the latest tick that found a newly applied entry, or no pending proposal
 }
 
 // peerDisk is a peer's latest report about its disk.

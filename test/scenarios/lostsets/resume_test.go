@@ -108,34 +108,24 @@ func (c cluster) place(queue, do string, to ...api.SetID) adminapi.Layout {
 	return l
 }
 
-func TestDeadLettersAndSubscriptionsReachAQueueOnALostSet(t *testing.T) {
+// Set 3 loses the disks of both followers, and set 4 those of its leader and one follower.
+func TestStandardQueuesSurviveTwoHungDisks(t *testing.T) {
+	const limit = 45 * time.Second
 	nodetest.Run(t, func(t *testing.T) {
 		c := start(t, spreading)
-		_, err := c.calls().CreateTopic(c.Context(), account, "events", api.TopicSettings{})
-		require.NoError(t, err)
-		inbox, dead := c.createOn(doomed, api.QueueSettings{}), c.createOn(doomed, api.QueueSettings{})
-		to := api.SubscriptionSettings{Protocol: new(api.ProtocolQueue), Endpoint: &inbox}
-		_, err = c.calls().Subscribe(c.Context(), account, "events", "sub", to)
-		require.NoError(t, err)
-		source := c.createOn(doomed, api.QueueSettings{DeadLetter: &api.DeadLetterSettings{Queue: dead, MaxReceiveCount: 1}})
-
-		for range 2 { // the second spare shard of the source must not repeat the transfer numbers of the first
-			deadline := c.unplug(4, 5)
-			_, err = c.calls().Publish(c.Context(), account, "events", [][]byte{[]byte("published")}, api.Publication{})
-			require.NoError(t, err)
-			<-time.After(time.Second) // so that no send has an unknown outcome
-			c.retry(deadline, func() error { return c.send(source, "poison") })
-			_, err = c.calls().Receive(c.Context(), account, source, 1, nil, time.Second)
-			require.NoError(t, err)
-			c.expect(deadline, inbox, "published")
-			c.expect(deadline, dead, "poison")
-
-			require.NoError(t, c.send(source, "later"))
-			c.heal()
-			_, err = c.calls().Receive(c.Context(), account, source, 1, nil, time.Second)
-			require.NoError(t, err)
-			require.Equal(t, []string{"later"}, c.drain(dead))
-			c.awaitMerged()
-		}
+		queues := []string{c.createOn(3, api.QueueSettings{}), c.createOn(4, api.QueueSettings{})}
+		c.await(func() bool { return c.Node(4).Sets.Leader(3) == 3 && c.Node(4).Sets.Leader(4) == 4 })
+		each(queues, func(_ int, q string) { assert.NoError(t, c.send(q, "old")) })
+		c.Machine(4).HangDisk()
+		c.Machine(5).HangDisk()
+		began := time.Now()
+		each(queues, func(_ int, q string) {
+			c.roundTrip(began.Add(limit), q, "new")
+			t.Logf("%s has delivered after %v", q, time.Since(began))
+		})
+		require.Never(t, func() bool { return len(c.table().LostSets()) != 2 }, 15*time.Second, 200*time.Millisecond)
+		c.heal()
+		each(queues, func(_ int, q string) { assert.Contains(t, c.drain(q), "old") })
+		c.awaitMerged()
 	})
 }

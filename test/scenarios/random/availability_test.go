@@ -14,6 +14,9 @@ import (
 // detection of a stalled link or a hung disk, an election, and a lease from the witness.
 const availabilityLimit = 10 * time.Second
 
+// hungDisksLimit applies instead if hung disks have a part in the loss of the queue's set.
+const hungDisksLimit = 45 * time.Second
+
 const unavailable = "queue unavailable"
 
 // checkAvailable sends to a queue and receives from it, through every node that is connected to its majority.
@@ -24,16 +27,21 @@ func (r *run) checkAvailable(a arguments) error {
 		r.exempt("availability: " + err.Error())
 		return err
 	}
+	diskHangs := slices.ContainsFunc(r.faults, func(f fault) bool { return f.disk && !f.machines[0].down })
 	concurrently(serving, func(m *machine) {
 		c, began := caller{r, res, m, "aws"}, time.Now()
-		err := within(availabilityLimit, func() error {
+		limit := availabilityLimit
+		if diskHangs && !r.reachesMajorities(m, res.name) {
+			limit = hungDisksLimit
+		}
+		err := within(limit, func() error {
 			if err := c.send(res.newLabel(1)); err != nil {
 				return err
 			}
 			_, err := c.receive(check.Op{Lock: lock})
 			return err
 		})
-		if took := time.Since(began); err == nil && took > availabilityLimit {
+		if took := time.Since(began); err == nil && took > limit {
 			err = fmt.Errorf("it served only after %v", took)
 		}
 		r.count("checked: availability at a node", 1)
@@ -71,10 +79,8 @@ func (r *run) obligedToServe(res *resource) ([]*machine, error) {
 // other machines are lost for all nodes alike, and set 0 and some data set have their majorities.
 func (r *run) mustAvoidLostSets(m *machine, res *resource) bool {
 	survivors := slices.DeleteFunc(slices.Clone(m.site.machines), func(x *machine) bool { return !r.connected(x, x) })
-	// A set whose nodes answer counts as lost only after about 20 s.
-	impaired := slices.ContainsFunc(m.site.machines, func(x *machine) bool { return x.emptiedAt != 0 }) ||
-		slices.ContainsFunc(r.faults, func(f fault) bool { return f.disk && !f.machines[0].down })
-	if res.kind == fifoQueue || impaired || !r.reachesAll(survivors...) || !r.reachesMajorities(m, "metadata") {
+	emptied := slices.ContainsFunc(m.site.machines, func(x *machine) bool { return x.emptiedAt != 0 })
+	if res.kind == fifoQueue || emptied || !r.reachesAll(survivors...) || !r.reachesMajorities(m, "metadata") {
 		return false
 	}
 	return slices.ContainsFunc(m.site.table().Sets()[1:], func(set *api.Set) bool {

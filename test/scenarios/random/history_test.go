@@ -28,7 +28,6 @@ func (r *run) checkHistory() {
 		}
 	}
 	r.exemptUndone()
-	r.exemptRepeatedTransfers()
 	r.history.Invoke(&check.Op{Kind: check.Raise, Level: int(api.NewestLevel)}).Finish(0, check.OK)
 	report := check.Check(&r.history)
 	for _, v := range report.Violations {
@@ -94,26 +93,6 @@ func (r *run) exemptPublish(res *resource, op *check.Op) {
 	if op.Outcome == check.OK && (!res.stored(op) || r.mayBeDiscarded(op)) {
 		r.exempt("a message need not arrive, because its subscription was changed")
 		op.Outcome, op.Return = check.Info, check.Never
-	}
-}
-
-// exemptRepeatedTransfers marks the messages that a queue has delivered both from a spare shard and from another shard.
-// Only a transfer gives two shards the same id, and the last transfer to a lost set is repeated at the spare shard.
-func (r *run) exemptRepeatedTransfers() {
-	type delivery struct {
-		queue string
-		id    api.MsgID
-	}
-	shardOf := map[delivery]uint8{}
-	for _, op := range r.history.Ops {
-		for _, m := range op.Messages {
-			key, ordinal := delivery{op.Queue, m.ID}, m.Handle.Ordinal()
-			if other, seen := shardOf[key]; seen && other != ordinal && int(max(other, ordinal)) >= api.FirstSpare {
-				r.exempt("a transfer to a lost set was repeated at a spare shard")
-				r.history.Uncertain[m.ID] = true
-			}
-			shardOf[key] = ordinal
-		}
 	}
 }
 
