@@ -22,7 +22,7 @@ const (
 	// probeTimeout limits the search for the leader of a set that seems lost.
 	probeTimeout = 500 * time.Millisecond
 	// writeProbeTimeout limits a probe that must be committed. It allows a leader whose own disk hangs to hand over.
-	writeProbeTimeout = 3 * time.Second
+	writeProbeTimeout = 1500 * time.Millisecond
 )
 
 // doubts holds since when each set has had some symptom without interruption, by the monotonic clock.
@@ -86,10 +86,15 @@ func (p *Placer) reportedAsLed(table *meta.Table) map[api.SetID]bool {
 // hang. An idle set on the same disks shows no symptom and would get the spare shards, so all sets must then commit.
 func (p *Placer) findLostSets(ctx context.Context, table *meta.Table, suspects []api.SetID) []api.LostSet {
 	lost := p.probeSets(ctx, table, suspects, leaderProbe, probeTimeout)
-	if slices.ContainsFunc(lost, func(l api.LostSet) bool { return p.cfg.Reaches(l.Set) }) {
-		return p.probeSets(ctx, table, table.DataSets(), writeProbe, writeProbeTimeout)
+	if !slices.ContainsFunc(lost, func(l api.LostSet) bool { return p.cfg.Reaches(l.Set) }) {
+		return lost
 	}
-	return lost
+	var failed []api.SetID
+	for _, l := range p.probeSets(ctx, table, table.DataSets(), writeProbe, writeProbeTimeout) {
+		failed = append(failed, l.Set)
+	}
+	// If only the leader's disk hangs, the first write gets no answer, but makes that leader hand over.
+	return p.probeSets(ctx, table, failed, writeProbe, writeProbeTimeout)
 }
 
 // leaderProbe returns a request that every leader refuses at once, and that only a leader answers.
