@@ -28,6 +28,9 @@ func (r *Replica) watchHungDisks(now Now) {
 	switch {
 	case r.cfg.ClockJumps || len(r.conf.GetVoters()) < 2:
 	case !r.leading:
+		if r.writeDuration(now) >= hungAfter {
+			r.transferring(now) // a new leader whose first entry hangs never serves, so watchDisk does not see it
+		}
 		if r.writeDuration(now) >= hungAfter || r.hungDisksBlockQuorum(now) {
 			r.machine.Abandon()
 		}

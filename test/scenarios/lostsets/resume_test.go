@@ -108,13 +108,16 @@ func (c cluster) place(queue, do string, to ...api.SetID) adminapi.Layout {
 	return l
 }
 
-// Set 3 loses the disks of both followers, and set 4 those of its leader and one follower.
+// Set 3 loses the disks of both followers, and set 4 those of its leader and one follower. Set 5 loses only its
+// leader's disk, and must not count as lost.
 func TestStandardQueuesSurviveTwoHungDisks(t *testing.T) {
 	const limit = 45 * time.Second
 	nodetest.Run(t, func(t *testing.T) {
 		c := start(t, spreading)
 		queues := []string{c.createOn(3, api.QueueSettings{}), c.createOn(4, api.QueueSettings{})}
-		c.await(func() bool { return c.Node(4).Sets.Leader(3) == 3 && c.Node(4).Sets.Leader(4) == 4 })
+		for _, id := range c.IDs() { // so that the balancer moves no leadership to a hung disk
+			c.await(func() bool { return c.Node(id).Sets.Leader(api.SetID(id)) == id })
+		}
 		each(queues, func(_ int, q string) { assert.NoError(t, c.send(q, "old")) })
 		c.Machine(4).HangDisk()
 		c.Machine(5).HangDisk()
