@@ -73,6 +73,9 @@ func undocumented(t *testing.T, lines []string) (missing []string) {
 		if rest, common := strings.CutPrefix(line, "Every action "); common {
 			section, what = m["README.md#an-answer"], rest
 		}
+		if strings.HasPrefix(what, "gives ") { // an error has the same details in every action
+			section += m["README.md#an-answer"]
+		}
 		name := strings.Fields(what)[1]
 		for part := range strings.SplitSeq(strings.TrimSuffix(name, ".N"), ".") {
 			part = strings.TrimSuffix(part, "[]")
