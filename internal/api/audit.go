@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"slices"
 )
@@ -48,6 +49,14 @@ type Audited struct {
 	TargetUser  string `json:"targetUser,omitempty"` // name of the user that was changed, or whose key was changed
 
 	Changes []ValueChange `json:"changes,omitempty"`
+
+	AuditedMessage
+}
+
+// AuditedMessage is the message that a request has named by its id. It is recorded from FeatureAuditedMessages on.
+type AuditedMessage struct {
+	MsgID        string `json:"msgId,omitempty"`
+	Subscription string `json:"subscription,omitempty"` // the subscription that has the message, if On is a topic
 }
 
 // ValueChange has the old and the new value of one setting. A secret is shown as Mask, and a very long value ends with "…".
@@ -86,11 +95,13 @@ type AuditCount struct {
 	On      string
 	Refusal string // why the requests were refused; empty if they were allowed
 	Times   uint64
+	AuditedMessage
 }
 
 // Compare defines a sort order. It ignores Times.
 func (r AuditCount) Compare(other AuditCount) int {
 	a := [...]string{r.Account, r.User, r.Key, r.Address, r.Request, r.Action, r.On, r.Refusal}
 	b := [...]string{other.Account, other.User, other.Key, other.Address, other.Request, other.Action, other.On, other.Refusal}
-	return slices.Compare(a[:], b[:])
+	byMessage := cmp.Or(cmp.Compare(r.Subscription, other.Subscription), cmp.Compare(r.MsgID, other.MsgID))
+	return cmp.Or(slices.Compare(a[:], b[:]), byMessage)
 }

@@ -56,6 +56,8 @@ const (
 	FeatureIDSalts      = ClusterLevel(Level5) // Sites.IDSalts
 	FeatureFiveReplicas = ClusterLevel(Level5) // the metadata has a replication factor, and set 0 grows to five replicas
 	FeatureMovableLinks = ClusterLevel(Level4) // SNSIdentity.BaseURL can be changed
+
+	FeatureAuditedMessages = ClusterLevel(Level5) // audit records have an AuditedMessage
 )
 
 // Gates for data and requests that can reach the other site.

@@ -103,7 +103,7 @@ func (n *AuditBuffer) recordCall(t *Target, call api.Call, done func(*api.Reply,
 	}
 	record := api.AuditCount{Actor: t.caller.actor(), Action: t.action.String(), On: t.resourceName()}
 	if manages {
-		return n.recordOutcome(record, t.messageNames(slices.Concat(ids, idsNamedBy(call))), done)
+		return n.recordOutcome(record, t.auditedMessages(slices.Concat(ids, idsNamedBy(call))), done)
 	}
 	if api.IsJoined(call) {
 		return n.recordJoined(record, call, done)
@@ -129,7 +129,7 @@ func (n *AuditBuffer) recordJoined(record api.AuditCount, call api.Call, done fu
 
 // recordOutcome records a call when it completes. A call with an unknown outcome may have taken effect, so it does not count as
 // refused. A call that names messages gets a record for each.
-func (n *AuditBuffer) recordOutcome(record api.AuditCount, messages []string, done func(*api.Reply, error)) func(*api.Reply, error) {
+func (n *AuditBuffer) recordOutcome(record api.AuditCount, messages []api.AuditedMessage, done func(*api.Reply, error)) func(*api.Reply, error) {
 	return func(reply *api.Reply, err error) {
 		var refusal *api.Error
 		if errors.As(err, &refusal) && api.EffectOf(err) == api.EffectNone {
@@ -137,7 +137,7 @@ func (n *AuditBuffer) recordOutcome(record api.AuditCount, messages []string, do
 		}
 		switch recorded := n.recordByID(record, messages); {
 		case recorded:
-		case refusal != nil:
+		case record.Refusal != "":
 			n.RecordRefusal(record)
 		default:
 			n.RecordAllowed(record)
@@ -152,11 +152,11 @@ func (n *AuditBuffer) recordResend(t *Target, id api.MsgID, outcome error) {
 		return
 	}
 	record := api.AuditCount{Actor: t.caller.actor(), Action: ResendMessage.String(), On: t.resourceName()}
-	n.recordOutcome(record, t.messageNames([]api.MsgID{id}), func(*api.Reply, error) {})(nil, outcome)
+	n.recordOutcome(record, t.auditedMessages([]api.MsgID{id}), func(*api.Reply, error) {})(nil, outcome)
 }
 
 // recordByID adds a record for each message. It returns false if there is no message, or no room for all.
-func (n *AuditBuffer) recordByID(record api.AuditCount, messages []string) bool {
+func (n *AuditBuffer) recordByID(record api.AuditCount, messages []api.AuditedMessage) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	limit := maxRecordsByID
@@ -166,8 +166,8 @@ func (n *AuditBuffer) recordByID(record api.AuditCount, messages []string) bool 
 	if len(messages) == 0 || len(n.byID.counts)+len(messages) > limit {
 		return false
 	}
-	for _, name := range messages {
-		record.On = name
+	for _, m := range messages {
+		record.AuditedMessage = m
 		n.byID.add(record, limit)
 	}
 	return true
@@ -188,18 +188,14 @@ func idsNamedBy(call api.Call) []api.MsgID {
 
 func idsInFilter(filter *api.Peek) []api.MsgID { return append([]api.MsgID{filter.ID}, filter.IDs...) }
 
-// messageNames names messages of the target for audit records. It skips the id 0.
-func (t *Target) messageNames(ids []api.MsgID) (names []string) {
-	in := t.resourceName()
-	if t.subscription != "" {
-		in += " subscription " + t.subscription
-	}
+// auditedMessages names messages of the target for audit records. It skips the id 0.
+func (t *Target) auditedMessages(ids []api.MsgID) (list []api.AuditedMessage) {
 	for _, id := range ids {
 		if id != 0 {
-			names = append(names, in+" message "+id.String())
+			list = append(list, api.AuditedMessage{MsgID: id.String(), Subscription: t.subscription})
 		}
 	}
-	return names
+	return list
 }
 
 // RecordAllowed records a request that was allowed.

@@ -125,5 +125,9 @@ func TestJobDryRunChecksPermissionsAndChangesByIDAreAudited(t *testing.T) {
 				require.Contains(c, out, "shop/orders message "+id)
 			}
 		}, time.Minute, 200*time.Millisecond)
+		found := strings.Join(strings.Fields(operate("audit list -o json --search "+ids[0])), "")
+		require.Contains(t, found, `"msgId":"`+ids[0]+`"`)
+		require.Regexp(t, `"on":"queue\d+/orders"`, found, "programs compare this value")
+		require.NotContains(t, found, ids[1])
 	})
 }

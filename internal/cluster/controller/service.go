@@ -450,7 +450,8 @@ func (m *Meta) RemoveNode(ctx context.Context, node api.NodeID) error {
 
 // RecordRequests appends audit records for requests that this node has refused or allowed.
 func (m *Meta) RecordRequests(ctx context.Context, list []api.AuditCount) error {
-	_, err := m.command(ctx, &meta.RecordRequests{List: list})
+	withMessages := m.Table().Level() >= api.FeatureAuditedMessages
+	_, err := m.command(ctx, &meta.RecordRequests{List: list, WithMessages: withMessages})
 	return err
 }
 

@@ -33,20 +33,29 @@ func (c *WithActor) fields(f *form) {
 }
 
 // RecordRequests appends audit records for requests that a node has refused or allowed. It changes nothing else.
-type RecordRequests struct{ List []api.AuditCount }
+type RecordRequests struct {
+	List         []api.AuditCount
+	WithMessages bool // the encoding includes each api.AuditedMessage
+}
 
 func (c *RecordRequests) fields(f *form) {
 	for i := range codec.List(&f.Form, &c.List, 9) {
 		r := &c.List[i]
 		names(f, &r.Account, &r.User, &r.Key, &r.Address, &r.Request, &r.Action, &r.On, &r.Refusal)
 		unsigned(f, &r.Times)
+		if c.WithMessages {
+			names(f, &r.MsgID, &r.Subscription)
+		}
 	}
 }
 
 func (c *RecordRequests) execute(s *State) Result {
 	for i := range c.List {
 		r := &c.List[i]
-		s.appendAudit(api.Audited{Actor: r.Actor, Action: r.Action, On: r.On, Refused: r.Refusal, Times: r.Times, Owner: s.ownerOfRequested(r)})
+		s.appendAudit(api.Audited{
+			Actor: r.Actor, Action: r.Action, On: r.On, Refused: r.Refusal, Times: r.Times, Owner: s.ownerOfRequested(r),
+			AuditedMessage: r.AuditedMessage,
+		})
 	}
 	return Result{}
 }

@@ -47,7 +47,7 @@ func TestEveryChangeIsAudited(t *testing.T) {
 		}
 	}
 	require.Equal(t, []string{"SetLimits", "CreateQueue", "SetZone", "DeleteQueue"}, actions)
-	restored.Apply(&RecordRequests{[]api.AuditCount{{Actor: by, Action: "SendMessage", On: "queue b", Refusal: "no", Times: 1000}}}, start+7)
+	restored.Apply(&RecordRequests{List: []api.AuditCount{{Actor: by, Action: "SendMessage", On: "queue b", Refusal: "no", Times: 1000}}}, start+7)
 	_, list = restored.Records(api.AuditLedger, 99)
 	refused, err := api.ReadPayload[api.Audited](list[4].Body)
 	require.NoError(t, err)

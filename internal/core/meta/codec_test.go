@@ -90,9 +90,10 @@ func commands() []Command {
 		&TrimOutbox{api.UsageLedger, 5},
 		&AdvanceVersion{128, 7},
 		&SetMessageAudit{"12", true},
-		&RecordRequests{[]api.AuditCount{
+		&RecordRequests{List: []api.AuditCount{
 			{Actor: api.Actor{Account: "12", User: "13", Key: "k", Address: "a", Request: "r"}, Action: "b", On: "o", Refusal: "w", Times: 3},
 		}},
+		&RecordRequests{[]api.AuditCount{{Action: "b", AuditedMessage: api.AuditedMessage{MsgID: "7", Subscription: "s"}}}, true},
 		&WithActor{api.Actor{Account: "12", User: "13", Key: "k", Address: "a", Request: "r"}, &UnbindDeadLetter{"o", "n"}},
 	}, alarmCommands()...)
 }

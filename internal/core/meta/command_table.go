@@ -330,6 +330,13 @@ var commandTable = []*commandType{
 	define(commandRow[WithActor]{tag: 49, level: api.FeatureAuditLog, unaudited: true}), // the wrapped command is audited and summarized
 	define(commandRow[RecordRequests]{
 		tag: 50, level: api.FeatureAuditLog, unaudited: true,
+		matches: func(c *RecordRequests) bool { return !c.WithMessages },
+		summary: func(c *RecordRequests) string { return fmt.Sprintf("%d audit records of requests", len(c.List)) },
+	}),
+	define(commandRow[RecordRequests]{
+		tag: 98, level: api.FeatureAuditedMessages, unaudited: true,
+		initial: RecordRequests{WithMessages: true},
+		matches: func(c *RecordRequests) bool { return c.WithMessages },
 		summary: func(c *RecordRequests) string { return fmt.Sprintf("%d audit records of requests", len(c.List)) },
 	}),
 

@@ -103,6 +103,12 @@ const maxChangesWidth = 200
 
 func auditRow(r adminapi.AuditRecord) []string {
 	r.Target = api.WithDestination(r.Target, r.Destination)
+	if r.Subscription != "" {
+		r.Target += " subscription " + r.Subscription
+	}
+	if r.MsgID != "" {
+		r.Target += " message " + r.MsgID
+	}
 	switch r.Category() {
 	case api.AuditRefusals:
 		r.Target = strings.TrimSpace(fmt.Sprintf("%s refused %d times: %s", r.Target, r.Times, r.Refused))
