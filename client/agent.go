@@ -36,6 +36,8 @@ type AgentSubscription struct {
 	Name       string
 	Topic      string
 	TopicOwner string // the account that owns the topic
+
+	TopicRetention time.Duration // 0 if the server is older than release 0.5.0
 }
 
 // AgentSubscriptions lists the subscriptions of an agent.
@@ -77,6 +79,7 @@ type wireAgentSubscription struct {
 	Name       string  `json:"subscriptionName"`
 	Topic      string  `json:"topicName"`
 	TopicOwner string  `json:"topicOwner"`
+	Retention  int64   `json:"msgRetentionSeconds"`
 	Protocol   string  `json:"protocol"`
 	Endpoint   string  `json:"endpoint"`
 	Strategy   string  `json:"notifyStrategy"`
@@ -97,7 +100,7 @@ func (w *wireAgentSubscription) subscription() AgentSubscription {
 		Protocol: w.Protocol, Endpoint: w.Endpoint, NotifyStrategy: w.Strategy, NotifyContentFormat: w.Format,
 		Push: PushSettings{Secret: w.Secret, Rate: w.Rate, Concurrency: w.Concurrent, Ordered: w.Ordered, Paused: w.Paused, DeadLetter: w.DeadLetter, CA: w.CA,
 			FIFO: w.FIFO, MaxInFlightPerGroup: w.PerGroup},
-	}}
+	}, TopicRetention: time.Duration(w.Retention) * time.Second}
 }
 
 // Leave tells the service that this process has stopped delivering.
@@ -126,6 +129,8 @@ type PublishedMessage struct {
 	Sender        string
 	UUID          string
 	TopicSequence string
+
+	FirstAttempt time.Time // zero if the server is older than release 0.5.0
 }
 
 // wirePublished is a message in the response to ReceiveSubscriptionMessage.
@@ -135,13 +140,17 @@ func (w *wirePublished) UnmarshalJSON(data []byte) error {
 	var rest struct {
 		Published  int64    `json:"publishTimeMs"`
 		Visible    int64    `json:"nextVisibleTimeMs"`
+		First      int64    `json:"firstDequeueTimeMs"`
 		Tags       []string `json:"msgTag"`
 		RoutingKey string   `json:"routingKey"`
 	}
 	m, err := decodeMessage(data, &rest)
 	*w = wirePublished{
 		m.ID, m.Handle, []byte(m.Body), time.UnixMilli(rest.Published), time.UnixMilli(rest.Visible), m.DequeueCount, rest.Tags, rest.RoutingKey,
-		m.Headers, m.GroupID, m.DedupID, m.Priority, m.Attributes, m.System, m.Sender, m.UUID, m.TopicSequence,
+		m.Headers, m.GroupID, m.DedupID, m.Priority, m.Attributes, m.System, m.Sender, m.UUID, m.TopicSequence, time.Time{},
+	}
+	if rest.First != 0 {
+		w.FirstAttempt = time.UnixMilli(rest.First)
 	}
 	return err
 }

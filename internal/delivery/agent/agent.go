@@ -199,7 +199,8 @@ func (a *Agent) outlet(s *client.AgentSubscription) (push.Outlet, error) {
 	if valueOf(p.DeadLetter) != "" {
 		sub.Push.DeadLetter = placeholderQueue
 	}
-	return push.Outlet{Topic: &api.Topic{Name: s.Topic, Owner: s.TopicOwner}, Subscription: sub, Shared: a.agents > 1}, nil
+	topic := &api.Topic{Name: s.Topic, Owner: s.TopicOwner, MsgRetention: s.TopicRetention}
+	return push.Outlet{Topic: topic, Subscription: sub, Shared: a.agents > 1}, nil
 }
 
 // placeholderQueue stands for the dead-letter queue. Package push only needs to know that one exists, and the cluster knows which it

@@ -126,6 +126,7 @@ func (c *call) appendAgentSubscription(s *api.AgentSubscription, writePush func(
 	c.text("subscriptionName", s.Subscription.Name)
 	c.text("topicName", s.Topic.Name)
 	c.text("topicOwner", s.Topic.Owner)
+	c.number("msgRetentionSeconds", int64(s.Topic.MsgRetention/time.Second))
 	c.text("protocol", string(s.Subscription.Protocol))
 	c.text("endpoint", s.Subscription.Endpoint)
 	c.text("notifyStrategy", string(s.Subscription.Strategy))
@@ -194,6 +195,7 @@ func (c *call) appendPublished(m *api.Message) {
 	c.out = appendQuotedUint(c.out, uint64(m.Handle))
 	c.base64("msgBodyBase64", m.Body)
 	c.number("publishTimeMs", max(0, m.Enqueued.UnixMilli()))
+	c.number("firstDequeueTimeMs", max(0, m.FirstDequeue.UnixMilli()))
 	c.number("nextVisibleTimeMs", max(0, m.NextVisible.UnixMilli()))
 	c.number("dequeueCount", int64(m.DequeueCount))
 	if p := m.Publication; p != nil {
