@@ -24,7 +24,8 @@ type ChangeDelay struct {
 	Due bool
 
 	// FreeGroup also ends the delay of a cancelled FIFO message that was sent without Send.GroupedDelay. The shard has not
-	// recorded shorter or equal delays of the messages behind it, so those end too. It needs FeatureFreedGroups.
+	// recorded shorter or equal delays of the messages behind it, so those end too; see MayFreeGroup.
+	// It needs FeatureFreedGroups.
 	FreeGroup bool
 }
 
@@ -56,6 +57,30 @@ func (c *ChangeDelay) At(found []PeekedMessage, messages []Message) *ChangeDelay
 	}
 	call.Attributes = ListAttributes(messages)
 	return call
+}
+
+// MayFreeGroup returns FreeGroup for the delayed message at a position. It is false if the next message of the group has
+// the same delay, as far as the stored messages show: both came in one batch, or it has the delay of its queue.
+func MayFreeGroup(at Position, queueDelay time.Duration, peek func(*Peek) (*Reply, error)) (bool, error) {
+	if !IsGroupLane(at.Lane) {
+		return false, nil
+	}
+	reply, err := peek(&Peek{State: StateDelayed, From: &at, Max: 2})
+	if err != nil {
+		return false, err
+	}
+	page, err := ReadPayload[PeekResult](reply.Payload)
+	if err != nil {
+		return false, err
+	}
+	if len(page.Messages) < 2 || page.Messages[1].At.Lane != at.Lane {
+		return true, nil
+	}
+	first, next := &reply.Messages[0], &reply.Messages[1]
+	sameBatch := next.ID.Set() == first.ID.Set() && next.ID.Index() == first.ID.Index()
+	hasQueueDelay := next.NextVisible.Sub(next.Enqueued) <= queueDelay+time.Second // due times are rounded up
+	sharesDelay := next.NextVisible.Equal(first.NextVisible) && (sameBatch || hasQueueDelay)
+	return !sharesDelay, nil
 }
 
 // CauseRequeued marks the Source that keeps the send time of a message which a ChangeDelay has stored again. Clients never see it.

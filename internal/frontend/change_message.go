@@ -140,8 +140,12 @@ func (b *Backend) applyChange(ctx context.Context, t *Target, shard api.ShardID,
 		return err
 	case was.State != api.StatePrepared:
 		call.At = api.ShardPosition{Lane: was.At.Lane, Seq: was.At.Seq}
-		call.FreeGroup = was.State == api.StateDelayed && b.SharedLevel() >= api.FeatureFreedGroups
-		_, err := b.unguarded.Follow(ctx, api.Request{Shard: shard, Call: &call, By: by})
+		free, err := b.mayFreeGroup(ctx, t, shard, was)
+		if err != nil {
+			return err
+		}
+		call.FreeGroup = free
+		_, err = b.unguarded.Follow(ctx, api.Request{Shard: shard, Call: &call, By: by})
 		return err
 	case call.Change != api.ChangeDelete || !call.Force:
 		return errPrepared
@@ -151,6 +155,20 @@ func (b *Backend) applyChange(ctx context.Context, t *Target, shard api.ShardID,
 		return api.ErrNoSuchMessage
 	}
 	return err
+}
+
+// mayFreeGroup returns api.ChangeMessage.FreeGroup.
+func (b *Backend) mayFreeGroup(ctx context.Context, t *Target, shard api.ShardID, was api.PeekedMessage) (bool, error) {
+	if was.State != api.StateDelayed || t.subscription != "" || b.SharedLevel() < api.FeatureFreedGroups {
+		return false, nil
+	}
+	q, err := b.unguardedFor(t).FindQueue(ctx, t.owner, t.name)
+	if err != nil {
+		return false, err
+	}
+	return api.MayFreeGroup(was.At, q.Attributes.Delay, func(p *api.Peek) (*api.Reply, error) {
+		return b.unguarded.Follow(ctx, api.Request{Shard: shard, Call: p})
+	})
 }
 
 // findMessage returns the state and the position of the message that a change names.

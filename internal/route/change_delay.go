@@ -25,7 +25,13 @@ func (c *call) changeDelay(ctx context.Context, t *retrier) (*api.Reply, error) 
 			return nil, refusal
 		}
 		located := change.At(found, messages)
-		located.FreeGroup = change.Cancel && c.r.cfg.Meta.Table().SharedLevel() >= api.FeatureFreedGroups
+		if change.Cancel && c.r.cfg.Meta.Table().SharedLevel() >= api.FeatureFreedGroups {
+			peek := func(p *api.Peek) (*api.Reply, error) { return t.ask(ctx, shard, api.Request{Call: p}) }
+			located.FreeGroup, err = api.MayFreeGroup(found[0].At, t.q.Attributes.Delay, peek)
+			if err != nil {
+				return nil, err
+			}
+		}
 		reply, err := t.ask(ctx, shard, api.Request{Call: located, By: c.req.By})
 		if !errors.Is(err, api.ErrNotDelayed) || api.IsGroupLane(found[0].At.Lane) {
 			return reply, err

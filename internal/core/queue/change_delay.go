@@ -100,7 +100,7 @@ func (s *Shard) endDelayInGroup(at command.LaneSeq, freeGroup bool) {
 	switch i := g.delayOf(at.Seq); {
 	case g.delays[i].exact:
 		s.setDelay(g, at.Seq, elapsed)
-	case freeGroup && g.delays[i].from == at.Seq: // a delay that is not exact is that of its first message
+	case freeGroup && g.pendingFrom(g.delays[i].from) == g.pendingFrom(at.Seq): // it is the first message with this delay
 		g.delays = slices.Concat(g.delays[:i], g.delays[i+1:])
 		s.groups.timers.delays--
 		s.dropDelays(g, len(g.delays)-len(g.delaysAfter(s.now)))
