@@ -204,18 +204,21 @@ func (p *Plan) foreseeTopics(ctx context.Context) error {
 		if endpoint := p.plaintextEndpoint(); t.requiresTLS && endpoint != "" {
 			t.notef("%s", needsTLS+endpoint)
 		}
-		p.foreseeSubscriptions(t, existing)
+		p.foreseeSubscriptions(ctx, t, existing)
 	}
 	return nil
 }
 
-func (p *Plan) foreseeSubscriptions(t *topic, count int) {
+func (p *Plan) foreseeSubscriptions(ctx context.Context, t *topic, count int) {
 	limit := p.config.Limits.MaxSubscriptions
 	for _, s := range t.subscriptions {
 		if s.Definition != Missing {
 			continue
 		}
 		err := p.checkParts(t, s)
+		if err == nil && p.config.CheckSubscribe != nil {
+			err = p.config.CheckSubscribe(ctx, t.Name, s.queue, s.deadLetterQueue)
+		}
 		if err == nil && limit > 0 && count >= limit {
 			err = fmt.Errorf("a topic in cmq may have only %d subscriptions; ask an operator to raise the setting limits.subscriptions_per_topic", limit)
 		}

@@ -38,6 +38,8 @@ type Config struct {
 	CheckQueuePolicy, CheckTopicPolicy func(policy string) (requiresTLS bool, err error)
 	// CheckCreate fails if the key may not create a "queue" or a "topic". It is nil unless the plan is for a dry run.
 	CheckCreate func(ctx context.Context, kind, name string, tags map[string]string) error
+	// CheckSubscribe is like CheckCreate for a subscription. The names of the queues may be empty.
+	CheckSubscribe func(ctx context.Context, topic, queue, deadLetterQueue string) error
 
 	Progress func(text string) // is not called concurrently
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/opencmq/cmq/client"
 )
 
-// createChecker implements sqsimport.Config.CheckCreate with a client that has the option client.WithDryRun.
+// createChecker implements sqsimport.Config.CheckCreate and CheckSubscribe with a client that has client.WithDryRun.
 type createChecker struct{ dry *client.Client }
 
 func (c createChecker) check(ctx context.Context, kind, name string, tags map[string]string) (err error) {
@@ -20,7 +20,25 @@ func (c createChecker) check(ctx context.Context, kind, name string, tags map[st
 	} else {
 		_, err = c.dry.CreateTopic(ctx, name, client.TopicSettings{Tags: entries, AWSRules: new(true)})
 	}
-	if errors.Is(err, client.ErrNoRights) { // other refusals need not apply to the request of SQS or SNS
+	return missingPermission(err)
+}
+
+// checkSubscribe uses placeholders for the name, which the server chooses, and for an endpoint that is not a queue.
+func (c createChecker) checkSubscribe(ctx context.Context, topic, queue, deadLetterQueue string) error {
+	s := client.Subscription{Protocol: client.ToHTTP, Endpoint: "https://endpoint.invalid/"}
+	if queue != "" {
+		s.Protocol, s.Endpoint = client.ToQueue, queue
+	}
+	if deadLetterQueue != "" {
+		s.Push.DeadLetter = &deadLetterQueue
+	}
+	_, err := c.dry.Topic(topic).Subscribe(ctx, "sns-imported", s)
+	return missingPermission(err)
+}
+
+// missingPermission drops other errors, because they need not apply to the request of SQS or SNS.
+func missingPermission(err error) error {
+	if errors.Is(err, client.ErrNoRights) {
 		return err
 	}
 	return nil

@@ -158,6 +158,7 @@ func (s *sqsImport) run(ctx context.Context, c *client.Client) error {
 		}
 		defer dry.Close()
 		s.config.CheckCreate = createChecker{dry}.check
+		s.config.CheckSubscribe = createChecker{dry}.checkSubscribe
 	}
 	plan, err := sqsimport.NewPlan(ctx, s.config)
 	if err != nil {
