@@ -36,7 +36,7 @@ func Check(file string, now []string, update bool) error {
 	released := l.released()
 	if removed := without(released, now); len(removed) > 0 {
 		return fmt.Errorf("programs written for a release rely on these lines of %s, which are no longer true:\n\n\t%s\n\n"+
-			"Keep the old behavior beside the new one and mark it as deprecated. If a line describes a bug that is now fixed, delete the line by hand "+
+			"Keep the old behavior beside the new one and mark it as deprecated. If a line describes a bug that is now fixed, add it to exceptions.go "+
 			"and say so in CHANGELOG.md", file, strings.Join(removed, "\n\t"))
 	}
 	added := without(now, released)
@@ -97,11 +97,12 @@ func readList(file string) (*list, error) {
 	return l, nil
 }
 
+// released returns the lines of all releases, without the exceptions.
 func (l *list) released() (lines []string) {
 	for _, release := range l.releases {
 		lines = append(lines, l.lines[release]...)
 	}
-	return lines
+	return slices.DeleteFunc(lines, func(line string) bool { return exceptions[line] != "" })
 }
 
 func (l *list) write(file string) error {
