@@ -42,6 +42,6 @@ func TestAgentRetriesAMessageThatWaitedForAWeekend(t *testing.T) {
 	require.Zero(t, run("subscription create t s --agent plant --http "+endpoint.URL))
 	require.Zero(t, run("topic publish t a"))
 	server.Advance(63 * time.Hour)
-	agent.Go(func() { run("agent plant --allow 127.0.0.0/8") })
+	agent.Go(func() { run("agent --name plant --push-allow 127.0.0.0/8") })
 	require.Eventually(t, func() bool { return attempts.Load() > 1 }, time.Minute, 20*time.Millisecond)
 }

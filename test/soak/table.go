@@ -51,6 +51,14 @@ var table = []group{
 			steps:    []step{goTest{packages: []string{"./test/scenarios/random"}, tests: []string{"TestSeeds"}}},
 		},
 		{
+			name: "everyday", shows: "three days of random everyday use with default settings lose no message, with new seeds",
+			limit:    time.Hour,
+			defaults: []string{"CMQ_EVERYDAY_RUNS=200"},
+			steps: []step{goTest{
+				packages: []string{"./test/cli"}, tag: "integration", tests: []string{"TestEverydayUseLosesNoMessage"},
+			}},
+		},
+		{
 			name: "overload", shows: "throughput, recovery and failover behind full links of 2 to 200 Mbit/s, in a cluster and between sites",
 			limit: time.Hour,
 			steps: []step{goTest{packages: []string{"./test/scenarios/overload"}, tag: "soak"}},

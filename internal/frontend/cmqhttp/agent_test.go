@@ -34,7 +34,7 @@ var version = regexp.MustCompile(`"version":"([0-9a-z]+)"`)
 // An agent gets all settings that it needs to deliver, and no list if nothing has changed.
 func TestAgentReceivesFullSubscriptionSettings(t *testing.T) {
 	r := agentRig(t)
-	const plain = `{"subscriptionId":"subsc-00000002","subscriptionName":"s","topicName":"news","topicOwner":"alice","protocol":"http","endpoint":"http://10.0.0.7/",` +
+	const plain = `{"subscriptionId":"subsc-00000002","subscriptionName":"s","topicName":"news","topicOwner":"alice","msgRetentionSeconds":86400,"protocol":"http","endpoint":"http://10.0.0.7/",` +
 		`"notifyStrategy":"EXPONENTIAL_DECAY_RETRY","notifyContentFormat":"JSON"}`
 	answer := func(version, list string) string {
 		return `{"code":0,"message":"","requestId":"1","version":"` + version + `","agents":1` + list + `}`
@@ -52,7 +52,7 @@ func TestAgentReceivesFullSubscriptionSettings(t *testing.T) {
 	r.ok("Subscribe", "topicName=news", "subscriptionName=theirs", "protocol=http", "endpoint=http://10.0.0.7/", "agent=office")
 	second := r.ask("version=" + v1)
 	v2 := version.FindStringSubmatch(second)[1]
-	r.want(second, answer(v2, `,"subscriptionList":[`+plain+`,{"subscriptionId":"subsc-00000004","subscriptionName":"full","topicName":"news","topicOwner":"alice","protocol":"function","endpoint":"http://10.0.0.8/",`+
+	r.want(second, answer(v2, `,"subscriptionList":[`+plain+`,{"subscriptionId":"subsc-00000004","subscriptionName":"full","topicName":"news","topicOwner":"alice","msgRetentionSeconds":86400,"protocol":"function","endpoint":"http://10.0.0.8/",`+
 		`"notifyStrategy":"BACKOFF_RETRY","notifyContentFormat":"CLOUDEVENTS","pushSecret":"0123456789abcdef","pushSigned":true,"rateLimit":25,"concurrency":8,"ordered":true,"paused":true,"deadLetterQueueName":"Dead","ca":`+
 		string(appendString(nil, testCA))+`}]`))
 	if v1 == v2 {
@@ -78,8 +78,8 @@ func TestAgentsMessages(t *testing.T) {
 		return r.do("ReceiveSubscriptionMessage", append([]string{"agent=Plant", ofPlant}, more...)...)
 	}
 	one := receive("pollingWaitSeconds=0")
-	r.want(one, `{"code":0,"message":"","requestId":"1","msgInfoList":[{"msgId":"#1","receiptHandle":"#3","msgBodyBase64":"AP8iw6k=","publishTimeMs":1700000000000,"nextVisibleTimeMs":1700000030000,"dequeueCount":1,"msgTag":["a","b"],"routingKey":""}]}`)
-	r.want(receive("pollingWaitSeconds=0", "numOfMsg=16", "visibilityTimeout=5"), `{"code":0,"message":"","requestId":"1","msgInfoList":[{"msgId":"#2","receiptHandle":"#4","msgBodyBase64":"dHdv","publishTimeMs":1700000000000,"nextVisibleTimeMs":1700000005000,"dequeueCount":1,"msgTag":[],"routingKey":"x.y"}]}`)
+	r.want(one, `{"code":0,"message":"","requestId":"1","msgInfoList":[{"msgId":"#1","receiptHandle":"#3","msgBodyBase64":"AP8iw6k=","publishTimeMs":1700000000000,"firstDequeueTimeMs":1700000000000,"nextVisibleTimeMs":1700000030000,"dequeueCount":1,"msgTag":["a","b"],"routingKey":""}]}`)
+	r.want(receive("pollingWaitSeconds=0", "numOfMsg=16", "visibilityTimeout=5"), `{"code":0,"message":"","requestId":"1","msgInfoList":[{"msgId":"#2","receiptHandle":"#4","msgBodyBase64":"dHdv","publishTimeMs":1700000000000,"firstDequeueTimeMs":1700000000000,"nextVisibleTimeMs":1700000005000,"dequeueCount":1,"msgTag":[],"routingKey":"x.y"}]}`)
 	r.want(receive("pollingWaitSeconds=0"), refusal("7000", "(10200)no message"))
 
 	settle := func(action, handle string, more ...string) string {
