@@ -42,6 +42,10 @@ func (a *actor) operateLater() {
 // findMessageToChange looks for a message as a front end does. The message may be in another state by the time of the change.
 func (a *actor) findMessageToChange() {
 	state := pick(a.rng, []api.State{api.StateLocked, api.StateLocked, api.StateReady, api.StateDelayed})
+	mayHaveFailed := a.q.push != nil && len(a.q.push.givenUp) > 0 && a.w.sharesLevel(api.FeatureFailedMessages)
+	if mayHaveFailed && a.rng.chance(25) {
+		state = api.StateFailed
+	}
 	a.ask(&api.Peek{State: state, Max: 4, Back: a.rng.chance(30)}, time.Second, func(ans answer) {
 		if ans.outcome != check.OK || len(ans.reply.Messages) == 0 || a.w.phase != loading {
 			a.operateLater()
@@ -71,6 +75,9 @@ func (a *actor) changeMessage(m *api.Message, found api.PeekedMessage) {
 	a.ask(call, time.Second, func(ans answer) {
 		if ans.outcome == check.OK {
 			a.w.stats.hit("messages changed by id")
+		}
+		if ans.outcome == check.OK && found.State == api.StateFailed {
+			a.w.stats.hit("failed messages changed by id")
 		}
 		if ans.outcome == check.OK && found.Retrying && !call.Force {
 			a.w.stats.hit("waits for a retry ended by id")

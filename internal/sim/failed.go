@@ -9,7 +9,8 @@ import (
 
 // The history records the end of a message's last attempt as a delete, so its rules check that a failed message is not
 // delivered and blocks nothing. This file checks that the message is kept. When the history is complete, it redrives
-// each subscription. Every message that was given up must then arrive once and intact, or have been counted as a discard.
+// each subscription. Every message that was given up must then arrive once and intact, or have been counted as a discard,
+// unless an operator has released it and it was delivered.
 
 // givesUpEarly reports whether a subscription of this run has only one retry. Other runs are too short to give up many
 // messages.
@@ -19,15 +20,20 @@ func givesUpEarly(seed uint64) bool { return newStream(seed, "one retry").chance
 type givenUp struct {
 	body string
 	kept bool // the request succeeded, at a level that keeps failed messages
+
+	delivered bool // a later attempt succeeded; the rules of the history allow that only after a release
 }
 
 // noteGivingUp is called before a pusher gives a message up. It returns the function that takes the answer.
 func (c *pusher) noteGivingUp(m *api.Message) func(*api.Reply, error) {
 	all, keeps := c.q.push.givenUp, c.w.sharesLevel(api.FeatureFailedMessages)
-	all[m.ID] = givenUp{string(m.Body), all[m.ID].kept}
+	if all[m.ID] == nil {
+		all[m.ID] = &givenUp{body: string(m.Body)}
+	}
+	noted := all[m.ID]
 	return func(reply *api.Reply, err error) {
 		if keeps && err == nil && reply.Errors[0] == nil {
-			all[m.ID] = givenUp{string(m.Body), true}
+			noted.kept = true
 		}
 	}
 }
@@ -79,7 +85,7 @@ func (a *actor) checkNoneMissing(then func()) {
 		status, _ := api.ReadPayload[api.PushStatus](reply.Payload)
 		missing := -reply.Status.Inactive // a receive whose answer was lost has locked these
 		for _, m := range a.q.push.givenUp {
-			if m.kept {
+			if m.kept && !m.delivered {
 				missing++
 			}
 		}

@@ -26,3 +26,21 @@ func TestFailedMessagesSurviveFaults(t *testing.T) {
 		t.Error("no failed message was redriven")
 	}
 }
+
+// The test chooses the seeds that also have operators, until these have changed enough failed messages.
+func TestOperatorsChangeFailedMessages(t *testing.T) {
+	changed := 0
+	for seed := uint64(1); seed < 1000 && changed < 5; seed++ {
+		if !givesUpEarly(seed) || !newStream(seed, "pushes").chance(35) || !newStream(seed, "message changes").chance(50) {
+			continue
+		}
+		r := Run(Config{Seed: seed, Steps: 2 * DefaultSteps, Faults: []string{"transfer", "lostreply"}})
+		for _, v := range r.Violations {
+			t.Errorf("seed %d: %s", seed, v)
+		}
+		changed += r.Hits["failed messages changed by id"]
+	}
+	if changed == 0 {
+		t.Error("no failed message was changed by its id")
+	}
+}

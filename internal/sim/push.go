@@ -31,8 +31,8 @@ type pushSubscription struct {
 	topic    *api.Topic
 	sub      *api.Subscription
 	endpoint *endpoint
-	timeout  time.Duration         // of one attempt, in the scheduler's time
-	givenUp  map[api.MsgID]givenUp // see failed.go
+	timeout  time.Duration          // of one attempt, in the scheduler's time
+	givenUp  map[api.MsgID]*givenUp // see failed.go
 }
 
 // makePushes adds, in some seeds, a topic with two push subscriptions, one of which delivers in order.
@@ -84,7 +84,7 @@ func (t *topic) push(s stream, sub *api.Subscription, add func(name string) *que
 		topic:    &api.Topic{ID: t.id, Name: t.asQueue.name, Set: t.asQueue.set, Filter: api.FilterTags, MsgRetention: pick(s, []time.Duration{time.Hour, time.Hour, 5 * time.Second})},
 		sub:      sub,
 		endpoint: newEndpoint(w, q),
-		givenUp:  make(map[api.MsgID]givenUp),
+		givenUp:  make(map[api.MsgID]*givenUp),
 		timeout:  pick(s, []time.Duration{15 * time.Second, 15 * time.Second, time.Minute}),
 	}
 	q.attrs = sub.ShardAttributes(q.push.topic)
@@ -449,6 +449,9 @@ func (t *pushAttempt) end(o scheduler.Outcome) {
 	answered := func(*api.Reply, error) {}
 	if v.Disposition == scheduler.Dropped {
 		answered = t.c.noteGivingUp(t.Message)
+	}
+	if m := t.c.q.push.givenUp[t.Message.ID]; m != nil && v.Disposition == scheduler.Delivered {
+		m.delivered = true
 	}
 	t.write(v.Write, answered)
 }

@@ -162,6 +162,7 @@ type delivery struct {
 	overtakers   []*Op // the Late deletes of earlier deliveries, which may have ended this lock
 	released     *Op   // a Release, or a ChangeMessage with Force, that did not fail
 	changes      []*Op // the ChangeMessages that may have come after the delivery
+	redrives     []*Op // the releases among them that may have found a failed message
 	lockChanges  []*Op // that neither failed nor rejected this handle
 }
 
@@ -233,6 +234,7 @@ func (c *checker) index() {
 			c.indexMessageChange(op)
 		}
 	}
+	c.indexRedrives()
 	for _, q := range c.queues {
 		q.groups = q.guaranteedGroupPolicy()
 		sort.Slice(q.infoReceives, func(i, j int) bool { return q.infoReceives[i] < q.infoReceives[j] })

@@ -14,6 +14,9 @@ func (c *checker) checkLocks(m *message) {
 			continue
 		}
 		next := m.deliveries[i+1]
+		if c.exempt(d.mayBeRedrivenBy(next.op.Return), "a release may have redriven a failed message") {
+			continue
+		}
 		q := c.queue(d.op.Queue)
 		revived := (d.deleted != nil || d.maybeDeleted != nil) && q.rewoundSince(d.op.Call, d.Enqueued)
 		undone := next.released != nil && d.mayHaveRelocked() // d can be locked again after the next delivery was undone
@@ -98,7 +101,8 @@ func (c *checker) checkDequeueCounts(m *message) {
 				lowest = before.Count
 			}
 			mayBeDeleted := len(before.changes) > 0 || before.deleted != nil || before.maybeDeleted != nil || q.deadLetters()
-			if mayBeDeleted && q.rewoundSince(before.op.Call, d.Enqueued) {
+			rewound := mayBeDeleted && q.rewoundSince(before.op.Call, d.Enqueued)
+			if rewound || before.mayBeRedrivenBy(d.op.Return) {
 				lowest = 1
 			}
 		}

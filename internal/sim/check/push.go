@@ -215,6 +215,7 @@ func (c *checker) checkPushOrder(p *push) {
 	for _, op := range p.delivers {
 		d := c.byHandle[handleKey{p.queue, op.Handles[0]}]
 		if d == nil ||
+			c.exempt(c.mayFollowRedrive(d), "an ordered push's message may have been redriven") ||
 			c.exempt(d.mayBeTakenBy(op.Call) || c.mayBeGone(d, op.Call), "an ordered push's message may have been removed") ||
 			c.exempt(op.Call >= d.heldUntil()-c.jumpedAhead(d.op.Call, op.Call), "an ordered push may have outlasted its lock") {
 			continue
