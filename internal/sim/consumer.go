@@ -240,7 +240,8 @@ func (a *actor) remove(kind check.Kind, handles []api.Handle, then func(op *chec
 	var call api.Call = &api.Release{Handles: handles}
 	if kind == check.Delete {
 		receipts, requireLock := a.receiptsFor(op)
-		op.Late = op.ByReceipt && len(receipts) > 0 && a.w.sharesLevel(api.FeatureLateDeletes)
+		// The SQS front end never asks a FIFO queue for a late delete.
+		op.Late = op.ByReceipt && len(receipts) > 0 && !a.q.attrs.Groups.FIFO && a.w.sharesLevel(api.FeatureLateDeletes)
 		call = &api.Delete{
 			Handles: handles, Receipts: receipts, RequireLock: requireLock, AnyDelivery: op.Late,
 			Joined: receipts == nil && len(handles)%2 == 0,

@@ -59,7 +59,7 @@ func (c *checker) heldThroughout(d *delivery, change *Op) bool {
 	if d.op.Lock == 0 || d.op.Return >= change.Call || d.released != nil && d.released != change || d.mayBeDeletedBy(change.Return) {
 		return false
 	}
-	if c.queue(d.op.Queue).mayHaveEndedRetry(d) {
+	if c.queue(d.op.Queue).mayHaveEndedRetry(d) || c.mayBeOvertakenBy(d, change.Return) {
 		return false
 	}
 	return change.Return < d.heldAtLeastUntil()-c.jumpedAhead(d.op.Call, change.Return) && !c.mayBeGone(d, change.Return)

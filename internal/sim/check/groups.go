@@ -104,7 +104,7 @@ func (c *checker) lockedAt(d *delivery, receive *Op) bool {
 	if d.op == receive {
 		return true
 	}
-	if d.released != nil || d.mayBeDeletedBy(receive.Return) {
+	if d.released != nil || d.mayBeDeletedBy(receive.Return) || c.mayBeOvertakenBy(d, receive.Return) {
 		return false
 	}
 	return !c.exempt(d.op.Lock == 0, "the duration of a lock is unknown") &&

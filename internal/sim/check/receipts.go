@@ -1,6 +1,9 @@
 package check
 
-import "slices"
+import (
+	"slices"
+	"time"
+)
 
 // A delete by receipt also succeeds after later deliveries of the message. Only with Op.Late may one of them hold its lock.
 
@@ -33,6 +36,12 @@ func (c *checker) indexLateDelete(op *Op, d *delivery) bool {
 		d.lateDeletes = append(d.lateDeletes, op)
 	}
 	return true
+}
+
+// mayBeOvertakenBy reports whether the receipt of an earlier delivery may have ended the lock of d by the time t. A
+// FIFO queue must refuse such a receipt.
+func (c *checker) mayBeOvertakenBy(d *delivery, t time.Duration) bool {
+	return !c.queue(d.op.Queue).groups.fifo && slices.ContainsFunc(d.overtakers, func(op *Op) bool { return op.Call <= t })
 }
 
 // checkLateDeletes checks that such a delete is final (I7), and was not accepted while another consumer held the lock (I6).
