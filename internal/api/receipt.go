@@ -14,7 +14,7 @@ type Receipt struct {
 // The outcomes of a handle with a Receipt, if nothing was changed. They are forms of ErrHandleInvalid, which a handle without a
 // Receipt gets in all these cases, as does any handle from a leader of release 0.3.0. Compare them with Error.Equal.
 var (
-	// ErrLockExpired means that the lock has ended and the message waits for its next delivery.
+	// ErrLockExpired means that the lock has ended and the message was not deleted.
 	ErrLockExpired = ErrHandleInvalid.Variant("lock_expired", Fixed("the visibility timeout has ended"))
 	// ErrRedelivered means that the lock has ended and the message was delivered again.
 	ErrRedelivered = ErrHandleInvalid.Variant("redelivered", Fixed("the message was received again"))

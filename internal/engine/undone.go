@@ -17,7 +17,7 @@ type forkHandles struct {
 
 // handledByReceipt is like handled, but adds the outcomes that only the leader determines: api.ErrHandleUndone,
 // api.ErrRedelivered for a change of visibility while a later delivery holds the lock, and api.ErrLockExpired for a call
-// with RequireLock whose message is still in the shard.
+// with RequireLock whose message is still in the shard, or has recently moved to another queue.
 func (m *Machine) handledByReceipt(c *Call, r *broker.Result) *Result {
 	res, id := handled(r), c.req.Shard
 	handles, receipts := *api.HandlesIn(c.req.Call), api.ReceiptsIn(c.req.Call)

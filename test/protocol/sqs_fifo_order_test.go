@@ -159,6 +159,17 @@ func TestSQSFIFOReceiptHandles(t *testing.T) {
 			r.hide(m, 0)
 			r.hide(r.take(1)[0], 0)
 		}, true, true, "1 0 0"},
+		"dead-lettered": {func(r *sqsRig, m receivedMessage) {
+			r.ok("CreateQueue", createFIFO, "dead.fifo", "")
+			r.set(fifo, "RedrivePolicy", redriveTo("dead.fifo", 1))
+			r.fill("a2")
+			r.hide(m, 0)
+			next := r.take(1)[0]
+			r.requireCounts("dead.fifo", "1 0 0")
+			r.remove(next)
+			r.remove(next) // a repeat succeeds, also next to a dead letter
+			r.advance(time.Minute)
+		}, true, true, "0 0 0"},
 		"deleted": {func(r *sqsRig, m receivedMessage) { r.remove(m); r.advance(31 * time.Second) }, false, true, "0 0 0"},
 		"past retention": {func(r *sqsRig, _ receivedMessage) {
 			r.set(fifo, "MessageRetentionPeriod", "60")

@@ -26,6 +26,24 @@ type deadList struct {
 	runs []deadRun // by number
 	n    uint64    // messages
 	next uint64    // transfer number for the next message
+
+	// departed has the latest runs of delivered messages that have left a FIFO shard through this list, oldest first.
+	// Snapshots omit it, so replicas may differ: only OutlivesLock, which changes no state, may read it.
+	departed []run
+}
+
+// maxDeparted limits deadList.departed to about 160 KB.
+const maxDeparted = 4096
+
+// rememberDeparted records messages that have arrived at their target, if a consumer can have a receipt for them.
+func (d *deadList) rememberDeparted(r run) {
+	if r.count == 0 {
+		return
+	}
+	if len(d.departed) == maxDeparted {
+		d.departed = d.departed[1:]
+	}
+	d.departed = append(d.departed, r)
 }
 
 // len counts the messages. d may be nil.

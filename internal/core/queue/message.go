@@ -408,7 +408,12 @@ func (s *Shard) Waits(number uint64) (waits, overdue bool) {
 // rewind restores them here.
 func (s *Shard) Forget(number uint64) {
 	var arrived []run
-	s.dead.forget(number, func(r run) { arrived = append(arrived, r) })
+	s.dead.forget(number, func(r run) {
+		arrived = append(arrived, r)
+		if s.FIFO() {
+			s.dead.rememberDeparted(r)
+		}
+	})
 	if s.rewindEnabled() {
 		slices.SortFunc(arrived, func(a, b run) int { return cmp.Compare(a.lane, b.lane) })
 		for i := 0; i < len(arrived); {
