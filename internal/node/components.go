@@ -158,7 +158,10 @@ func (n *Node) buildDelivery() (err error) {
 	notifications := notification.NewBuilder(notification.Config{
 		SigningKey: n.router.SigningKey, IDSalts: n.router.IDSalts, PublicURL: o.PublicURL, UnsignedForQueues: o.UnsignedForQueues,
 	})
-	destinations := &destination.Finder{Meta: n.meta, Notifications: notifications, Decrypt: n.vault.Subscription, Logger: n.log}
+	destinations := &destination.Finder{
+		Meta: n.meta, Notifications: notifications, Decrypt: n.vault.Subscription, Logger: n.log,
+		QueuedMessages: n.router.QueuedMessages,
+	}
 	n.site.Reports.SetConverter(destinations.Convert)
 	n.mover = dispatch.NewMover(n.doMove, destinations.Find, n.metadataCache.Changed, n.clock, n.log)
 	n.jobs = dispatch.NewJobs(n.router.DoHere, destinations.Find, n.clock, n.log)

@@ -3,8 +3,10 @@ package route
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -22,6 +24,7 @@ type messageCount struct {
 	owners   []string
 	backlogs map[api.QueueID]backlogCount // without those that are known to be empty
 	messages map[string]int64             // by owner
+	queued   map[string]int64             // by owner: the part of messages that is in queues
 	unknown  map[string]int               // by owner: the backlogs on sets that have not answered
 	failed   map[api.QueueID]failedCount  // only the subscriptions that have failed messages
 
@@ -33,7 +36,8 @@ type messageCount struct {
 type backlogCount struct {
 	owner    string
 	messages int64
-	unknown  int // 1 if a set of the backlog has not answered
+	queued   int64 // equals messages for a queue, and is 0 for a subscription
+	unknown  int   // 1 if a set of the backlog has not answered
 }
 
 // keptCount lets StoredMessages update its last count, if the owners have too many queues and subscriptions to ask for all of them.
@@ -41,6 +45,16 @@ type keptCount struct {
 	mu     sync.Mutex
 	last   *messageCount
 	failed map[string][]failedCount // by owner, as of the last call
+
+	queued atomic.Pointer[map[string]int64] // a copy of messageCount.queued; mu is held too long for its readers
+}
+
+// QueuedMessages returns the messages in the owner's queues, without its subscriptions, as StoredMessages last counted them.
+func (r *Router) QueuedMessages(owner string) int64 {
+	if queued := r.count.queued.Load(); queued != nil {
+		return (*queued)[owner]
+	}
+	return 0
 }
 
 // StoredMessages counts the messages in the queues and subscriptions of each owner, including prepared messages. An owner is in
@@ -57,6 +71,7 @@ func (r *Router) StoredMessages(ctx context.Context, owners []string) (messages 
 		count = r.countMessages(ctx, r.cfg.Meta.Table(), owners)
 	}
 	r.count.failed = count.failedByOwner()
+	r.count.queued.Store(new(maps.Clone(count.queued)))
 	messages, incomplete = make(map[string]int64, len(owners)), make(map[string]bool)
 	for _, owner := range owners {
 		messages[owner], incomplete[owner] = count.messages[owner], !current || count.unknown[owner] > 0
@@ -73,7 +88,7 @@ func (r *Router) countMessages(ctx context.Context, table Table, owners []string
 	now := r.cfg.Clock.Mono()
 	count := &messageCount{
 		owners: owners, backlogs: map[api.QueueID]backlogCount{}, messages: map[string]int64{}, unknown: map[string]int{},
-		table: table, made: now, updated: now, failed: map[api.QueueID]failedCount{},
+		table: table, made: now, updated: now, failed: map[api.QueueID]failedCount{}, queued: map[string]int64{},
 	}
 	room := api.MaxSelectedShards
 	for i := 0; i < len(owners) && room >= 0; i++ {
@@ -181,6 +196,9 @@ func (c *messageCount) record(loads *setLoads, backlogs ...*api.Queue) {
 		}
 		load := loads.of(c.table, q)
 		one := backlogCount{owner: q.Owner, messages: load.Messages() + load.Prepared}
+		if c.table.QueueByID(q.ID) != nil {
+			one.queued = one.messages
+		}
 		if !load.Known {
 			one.unknown, c.missedChanges = 1, true
 		}
@@ -195,11 +213,13 @@ func (c *messageCount) set(id api.QueueID, one backlogCount) {
 	delete(c.failed, id)
 	if old, ok := c.backlogs[id]; ok {
 		c.messages[old.owner] -= old.messages
+		c.queued[old.owner] -= old.queued
 		c.unknown[old.owner] -= old.unknown
 		delete(c.backlogs, id)
 	}
 	if one.messages > 0 || one.unknown > 0 {
 		c.messages[one.owner] += one.messages
+		c.queued[one.owner] += one.queued
 		c.unknown[one.owner] += one.unknown
 		c.backlogs[id] = one
 	}

@@ -27,7 +27,9 @@ type Finder struct {
 	Notifications *notification.Builder
 	// Decrypt returns a subscription with its secrets in plaintext, or false if this node cannot decrypt them.
 	Decrypt func(topic string, s *api.Subscription) (*api.Subscription, bool)
-	Logger  *slog.Logger
+	// QueuedMessages returns a recent count of the messages in the queues of an account that has a message quota.
+	QueuedMessages func(account string) int64
+	Logger         *slog.Logger
 }
 
 // Find is a dispatch.Target.
@@ -63,6 +65,9 @@ func (f *Finder) find(ctx context.Context, queue api.QueueID, source api.ShardID
 		}
 		return to, queue != 0 // the source is a queue, or a subscription that has just been deleted
 	}
+	if queue == 0 && f.subscriberIsFull(table, s) {
+		return to, false
+	}
 	to.FailFast = s.Format.OfSNS()
 	if s.Format.OfSNS() && table.SharedLevel() >= api.FeatureDelayedDeliveries {
 		to.Delay = q.Attributes.Delay
@@ -79,6 +84,17 @@ func (f *Finder) find(ctx context.Context, queue api.QueueID, source api.ShardID
 		to.Shared = c.shared()
 	}
 	return to, true
+}
+
+// subscriberIsFull reports whether s subscribes to another account's topic, and the subscriber's queues have reached its
+// quota. That quota refuses no publish, so it must stop the deliveries. The messages that wait in subscriptions do not
+// count here, or they would keep themselves out of an empty queue.
+func (f *Finder) subscriberIsFull(table *meta.Table, s *api.Subscription) bool {
+	if s.Account() == s.Owner {
+		return false
+	}
+	a := table.Account(s.Account())
+	return a != nil && a.Quotas.Backlog > 0 && f.QueuedMessages(a.Number) >= a.Quotas.Backlog
 }
 
 // findSubscription returns the destination for the dead letters of a subscription that a redrive returns. A subscription that forwards

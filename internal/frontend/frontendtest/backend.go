@@ -47,6 +47,7 @@ func New(t interface{ Cleanup(func()) }, c clock.Clock, change ...func(*api.Limi
 	b.monitoring = newMonitoring(b.Meta, c, log)
 	destinations := &destination.Finder{
 		Meta: b.Meta, Logger: log, Decrypt: func(_ string, s *api.Subscription) (*api.Subscription, bool) { return s, true },
+		QueuedMessages: func(account string) int64 { return b.Router.QueuedMessages(account) },
 		Notifications: notification.NewBuilder(notification.Config{
 			IDSalts:    func() api.IDSalts { return b.Router.IDSalts() },
 			SigningKey: func(ctx context.Context) (*api.SigningKey, error) { return b.Router.SigningKey(ctx) },

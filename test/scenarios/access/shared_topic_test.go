@@ -64,3 +64,34 @@ func TestSubscriptionToASharedTopicFollowsItsSubscriber(t *testing.T) {
 		require.Equal(t, 1, removed.DeletedSubscriptions)
 	})
 }
+
+func TestDeliveriesFromASharedTopicWaitAtTheSubscribersQuota(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		c, operator := startTeamCluster(t)
+		ctx, shop, partner := t.Context(), newTeam(c, "shop"), newTeam(c, "partner")
+		partner.createQueue(t, "inbox")
+		_, err := shop.sdk.CreateTopic(ctx, "events", client.TopicSettings{})
+		require.NoError(t, err)
+		share := adminapi.Share{Topic: "events", Owner: shop.Number, With: partner.Number, Preset: "subscriber"}
+		mustPost(t, operator, adminapi.ChangeShare, adminapi.ShareChange{Do: "share", Share: share})
+		limit := adminapi.AccountChange{Do: "limit", Account: partner.Number, Quotas: adminapi.Quotas{Messages: 2}}
+		mustPost(t, operator, adminapi.ChangeAccount, limit)
+		_, err = partner.sdk.Topic("events").Subscribe(ctx, "feed", client.Subscription{Protocol: client.ToQueue, Endpoint: "inbox"})
+		require.NoError(t, err)
+		inbox := partner.sdk.Queue("inbox")
+		readyAfterPublishing := func(n int) int64 {
+			for range n {
+				_, err := shop.sdk.Topic("events").Publish(ctx, "m", client.PublishOptions{})
+				require.NoError(t, err)
+			}
+			<-time.After(15 * time.Second) // virtual time for a count and for the mover's longest backoff
+			at, err := inbox.Attributes(ctx)
+			require.NoError(t, err)
+			return at.ActiveMsgNum
+		}
+		require.EqualValues(t, 2, readyAfterPublishing(2))
+		require.EqualValues(t, 2, readyAfterPublishing(2), "the quota is reached")
+		require.NoError(t, inbox.Clear(ctx))
+		require.EqualValues(t, 2, readyAfterPublishing(0), "waiting messages do not block themselves")
+	})
+}
