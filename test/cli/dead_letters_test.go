@@ -103,6 +103,8 @@ func TestFailedMessagesOfAnAgentsSubscription(t *testing.T) {
 	require.Equal(t, "failed messages deleted 1", run("subscription delete-messages news erp --search poison --yes"))
 	requireFailure(t, server, "only 0 of the 1 ids", "subscription", "redrive", "news", "erp", "--id", ids["poison"])
 	run("message release news/erp " + ids["two"])
+	_, _, question := call(t, server, "no\n", "subscription", "delete", "news", "erp")
+	require.Contains(t, question, "Its 1 waiting and 2 failed message(s) will be deleted.")
 	require.Equal(t, "failed messages redriven 2", run("subscription redrive news erp"))
 	require.Equal(t, "one two three", run("subscription peek news erp --state ready --body"))
 }

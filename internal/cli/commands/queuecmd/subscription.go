@@ -298,7 +298,14 @@ func (v *subscriptionView) agentText() string {
 
 func subscriptionDelete(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{Use: "delete TOPIC NAME", Short: "delete a subscription with its undelivered and failed messages", Args: cmdline.ExactArgs("TOPIC", "NAME")}
-	runAfterConfirmation(a, cmd, "subscription", "delete", "deleted", func(ctx context.Context, c *client.Client, args []string) error {
+	loss := func(ctx context.Context, c *client.Client, args []string) string {
+		at, err := c.Topic(args[0]).Subscription(ctx, args[1])
+		if err != nil { // a key may have the permission to delete, but not to read
+			return fmt.Sprintf("Its waiting and failed messages will be deleted, and cannot be counted: %v", err)
+		}
+		return fmt.Sprintf("Its %d waiting and %d failed message(s) will be deleted.", at.MsgCount, at.FailedMessages)
+	}
+	runAfterConfirmation(a, cmd, "subscription", "delete", "deleted", loss, func(ctx context.Context, c *client.Client, args []string) error {
 		return c.Topic(args[0]).Unsubscribe(ctx, args[1])
 	})
 	return cmd

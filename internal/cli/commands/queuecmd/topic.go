@@ -148,7 +148,10 @@ func showTopic(ctx context.Context, a *app.App, t *client.Topic) error {
 
 func topicDelete(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{Use: "delete NAME", Short: "delete a topic that has no subscriptions", Args: cmdline.ExactArgs("NAME")}
-	runAfterConfirmation(a, cmd, "topic", "delete", "deleted", func(ctx context.Context, c *client.Client, args []string) error {
+	loss := func(context.Context, *client.Client, []string) string {
+		return "No waiting or failed messages will be deleted: the command fails if the topic still has subscriptions."
+	}
+	runAfterConfirmation(a, cmd, "topic", "delete", "deleted", loss, func(ctx context.Context, c *client.Client, args []string) error {
 		return c.DeleteTopic(ctx, args[0])
 	})
 	return cmd
