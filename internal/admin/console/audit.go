@@ -84,11 +84,15 @@ func (v *pageRequest) exportAudit(from time.Time, query url.Values) error {
 		}
 		query.Set("cursor", page.Next)
 	}
-	rows := [][]any{{"time", "action", "on", "account", "user", "key", "address", "request", "refused", "times", "accountName", "userName", "target", "changes"}}
+	rows := [][]any{{
+		"time", "action", "on", "account", "user", "key", "address", "request", "refused", "times", "accountName", "userName",
+		"target", "changes", "msgId", "subscription",
+	}}
 	for i := range records {
 		r := &records[i]
 		rows = append(rows, []any{
 			r.Time, r.Action, r.On, r.Account, r.User, r.Key, r.Address, r.Request, r.Refused, r.Times, r.AccountName, r.UserName, r.Target, r.DescribeChanges(),
+			r.MsgID, r.Subscription,
 		})
 	}
 	return v.export("audit", records, rows)
