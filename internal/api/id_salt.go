@@ -89,5 +89,15 @@ func (list IDSalts) Of(id MsgID) IDSalt {
 	return 0
 }
 
+// CheckOrigin refuses the UUID of another cluster's message, whose MsgID may belong to a different message here. It
+// accepts any other text.
+func (list IDSalts) CheckOrigin(text string) error {
+	if id, ok := ParseMsgID(text); !ok || len(text) != uuidLength || SaltIn(text) == list.Of(id) {
+		return nil
+	}
+	return ErrParameterRange("msgId").Because(
+		"message %s is from another cluster, or is newer than the backup from which this cluster was restored", text)
+}
+
 // With returns a copy of the list that ends with r.
 func (list IDSalts) With(r IDRange) IDSalts { return append(slices.Clone(list), r) }

@@ -101,7 +101,8 @@ func TestFormsAndDownloadsCarryTheWholeMessage(t *testing.T) {
 	s.awaitReady("failed", 1)
 	number, err := strconv.ParseUint(id, 10, 64)
 	require.NoError(t, err)
-	path := "queue/failed/message/" + api.MsgID(number).UUID(0)
+	s.pageWithStatus(404, "queue/failed/message/"+api.MsgID(number).UUID(7)) // of another cluster
+	path := "queue/failed/message/" + id
 	require.Regexp(t, `(?s)Binary.gif.*AP8=.*Number.*17.*Root=1`, s.page(path))
 
 	var record api.MessageRecord

@@ -38,7 +38,7 @@ func (v *pageRequest) changeMessage(action frontend.Action, in, id string) (err 
 	change := frontend.MessageChange{Change: messageChanges[verb], Force: v.formValue("force") != ""}
 	var valid bool
 	change.Copies = api.CopyUUIDs(id)
-	change.ID, valid = parseID(id)
+	change.ID, valid = v.parseLocalID(id)
 	if !valid || change.Change == "" {
 		return v.localizedError("error.noMessage")
 	}
@@ -73,7 +73,10 @@ func (v *pageRequest) changeMessage(action frontend.Action, in, id string) (err 
 }
 
 func (v *pageRequest) reschedule(q *queueHead) error {
-	id, _ := parseID(v.r.PathValue("id"))
+	id, valid := v.parseLocalID(v.r.PathValue("id"))
+	if !valid {
+		return v.localizedError("error.noMessage")
+	}
 	delay, valid := parseDuration(v.formValue("delay"))
 	if !valid || delay%time.Second != 0 || !v.config.Limits.DelaySeconds.Contains(int64(delay/time.Second)) {
 		return v.localizedError("bad.newDelay")

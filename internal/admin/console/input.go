@@ -100,6 +100,14 @@ func parseID(text string) (api.MsgID, bool) {
 	return id, ok && id != 0 && id <= math.MaxInt64
 }
 
+// parseLocalID is like parseID, but returns 0 and false for the ID of another cluster's message.
+func (v *pageRequest) parseLocalID(text string) (api.MsgID, bool) {
+	if v.config.Backend.IDSalts().CheckOrigin(text) != nil {
+		return 0, false
+	}
+	return parseID(text)
+}
+
 // nonBlankLines returns the trimmed lines of a text, without the empty lines.
 func nonBlankLines(text string) (list []string) {
 	for line := range strings.Lines(text) {

@@ -32,7 +32,7 @@ type messagePage struct {
 // requestedMessage returns the message that the URL names, or nil. If the search timed out, next is the position at which to
 // continue.
 func (v *pageRequest) requestedMessage(q *queueHead) (m *peekedMessage, next string, err error) {
-	id, ok := parseID(v.r.PathValue("id"))
+	id, ok := v.parseLocalID(v.r.PathValue("id"))
 	if !ok {
 		return nil, "", nil
 	}
@@ -68,7 +68,7 @@ func (v *pageRequest) message(q *queueHead) error {
 	if m != nil && m.Attributes.IsCopy() {
 		id = m.UUID(m.salt)
 	}
-	if _, ok := parseID(id); !ok {
+	if _, ok := v.parseLocalID(id); !ok {
 		v.showFailure(http.StatusNotFound, "error.noMessage", nil)
 		return nil
 	}

@@ -130,7 +130,7 @@ func (v *pageRequest) filter() (look api.Peek, err error) {
 	if text := v.formValue("id"); text != "" {
 		var ok bool
 		look.Copies = api.CopyUUIDs(text)
-		look.ID, ok = parseID(text)
+		look.ID, ok = v.parseLocalID(text)
 		if !ok {
 			return look, v.localizedError("bad.id")
 		}

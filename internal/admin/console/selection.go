@@ -27,7 +27,7 @@ func (v *pageRequest) splitSelection(look api.Peek) (filters []api.Peek, err err
 	}
 	for _, text := range selected {
 		idText, sourceText, _ := strings.Cut(text, ":")
-		id, validID := parseID(idText)
+		id, validID := v.parseLocalID(idText)
 		source, validSource := api.ParseSourceID(sourceText)
 		if !validID || !validSource || len(selected) > api.MaxSelectedIDs {
 			return nil, v.localizedError("dead.badSelection")

@@ -10,7 +10,7 @@ import (
 
 // trace fetches the trace of a message, or of one of its copies. text is a valid id.
 func (v *pageRequest) trace(text string) (t *api.Trace, err error) {
-	id, _ := parseID(text)
+	id, _ := v.parseLocalID(text)
 	err = v.authorizedCall(frontend.TraceMessage, "", func(ctx context.Context, all frontend.Target) error {
 		t, err = v.config.Backend.Trace(ctx, all, id, api.CopyUUIDs(text)...)
 		return err
@@ -25,7 +25,7 @@ type traceResult struct {
 
 func (v *pageRequest) tracePage() error {
 	id := v.formValue("id")
-	if _, ok := parseID(id); !ok {
+	if _, ok := v.parseLocalID(id); !ok {
 		v.Commands = []string{"cmq trace ID"}
 		if id != "" {
 			v.Bad = v.t("bad.id")

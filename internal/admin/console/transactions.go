@@ -16,7 +16,7 @@ type transactionsPage struct {
 }
 
 func (v *pageRequest) transactions(q *queueHead) error {
-	after, _ := parseID(v.formValue("after")) // without a valid ID, start at the first message
+	after, _ := v.parseLocalID(v.formValue("after")) // without a valid ID, start at the first message
 	ask := &api.ListPrepared{Max: pageSize, After: after, Undecided: v.formValue("undecided") != ""}
 	reply, err := v.callAndWait(frontend.ListPreparedMessages, q.Name, ask)
 	if err != nil {
@@ -41,7 +41,7 @@ func (v *pageRequest) decide(q *queueHead) error {
 	}
 	var decisions []api.Decision
 	for _, text := range ids {
-		id, ok := parseID(text)
+		id, ok := v.parseLocalID(text)
 		if !ok {
 			return v.localizedError("bad.id")
 		}

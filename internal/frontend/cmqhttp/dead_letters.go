@@ -104,6 +104,9 @@ func (c *call) msgIDList() (ids []api.MsgID, err error) {
 		if !ok || id == 0 || len(ids) == api.MaxSelectedIDs {
 			return nil, api.ErrParameterRange("msgIds")
 		}
+		if err := c.backend().IDSalts().CheckOrigin(text); err != nil {
+			return nil, err
+		}
 		ids = append(ids, id)
 	}
 	return ids, nil

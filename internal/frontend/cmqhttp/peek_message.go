@@ -227,7 +227,7 @@ func (c *call) optionalMsgID() (api.MsgID, error) {
 	number, err := c.integerOr("msgId", api.Range{Min: 1, Max: math.MaxInt64}, 0)
 	if text, _ := c.find("msgId"); bytes.ContainsRune(text, '-') {
 		if id, ok := api.ParseMsgID(string(text)); ok && id != 0 {
-			return id, nil
+			return id, c.backend().IDSalts().CheckOrigin(string(text))
 		}
 	}
 	return api.MsgID(number), err

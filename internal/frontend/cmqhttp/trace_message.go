@@ -21,6 +21,9 @@ func (c *call) traceMessage(ctx context.Context) error {
 	if !ok || id == 0 {
 		return api.ErrParameterRange("msgId")
 	}
+	if err := c.backend().IDSalts().CheckOrigin(string(text)); err != nil {
+		return err
+	}
 	trace, err := c.backend().Trace(ctx, all, id, c.copiesIn("msgId")...)
 	if err != nil {
 		return err

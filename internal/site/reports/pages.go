@@ -28,6 +28,9 @@ func (r *Reporter) reportPage(ctx context.Context, query *adminapi.ReportQuery, 
 		if !ok || id == 0 {
 			return api.ReportPage{}, adminapi.Errorf(adminapi.CodeInvalidRequest, "%.40q is not a message id", text)
 		}
+		if err := r.meta.Table().Sites().IDSalts.CheckOrigin(text); err != nil {
+			return api.ReportPage{}, adminapi.Errorf(adminapi.CodeInvalidRequest, "%v", err)
+		}
 		ask.IDs = append(ask.IDs, id)
 	}
 	if err := r.checkResourceNames(ctx, query); err != nil {

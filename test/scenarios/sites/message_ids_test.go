@@ -1,10 +1,12 @@
 package sites
 
 import (
+	"cmp"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/ops/backup"
 	"github.com/opencmq/cmq/test/nodetest"
@@ -41,7 +43,10 @@ func TestMessageIDsDifferAfterEachRestoreAndStayAcrossSites(t *testing.T) {
 			_, err = backup.Restore(ctx, place, backup.Target{FS: c.Machine(1).Disk.Mount(), Dir: nodetest.DataDir, Node: 1})
 			require.NoError(t, err)
 			fixture.StartAgain(c)
+			foreign := cmp.Or(latest, "636d716d-7367"+stored[13:])
 			latest = send(c)
+			requireOnlyOwnID(t, c, stored, foreign)
+			requireOnlyOwnID(t, c, latest, foreign[:13]+latest[13:])
 			require.Equal(t, stored, receive(c))
 		}
 
@@ -55,4 +60,16 @@ func TestMessageIDsDifferAfterEachRestoreAndStayAcrossSites(t *testing.T) {
 		a.MustChangeLink(t, adminapi.LinkChange{Do: adminapi.Unlink})
 		require.Equal(t, latest, receive(c))
 	})
+}
+
+// requireOnlyOwnID checks that the queue q has a message with the id own, and that the cluster refuses the id foreign.
+func requireOnlyOwnID(t *testing.T, c *nodetest.Cluster, own, foreign string) {
+	q := c.CMQ(1).Queue("q")
+	for _, o := range []client.PeekOptions{{ID: foreign}, {IDs: own + "," + foreign}} {
+		_, err := q.Peek(t.Context(), o)
+		require.ErrorContains(t, err, "is from another cluster")
+	}
+	page, err := q.Peek(t.Context(), client.PeekOptions{ID: own})
+	require.NoError(t, err)
+	require.Len(t, page.Messages, 1)
 }

@@ -186,6 +186,11 @@ func (r *reconciler) findSites() error {
 		}
 		fmt.Fprintf(r.App.Stderr, "cmq: there is no queue or topic %q now; it may have been deleted, or the name may be misspelled\n", name)
 	}
+	for _, text := range r.ids {
+		if err := here.Site.IDSalts.CheckOrigin(strings.TrimSpace(text)); err != nil {
+			return exit.Usagef("--id %s is the id of a message of another cluster; nothing was done", text)
+		}
+	}
 	r.sites = []reportSite{{*here.Site, false}}
 	if here.Site.Other == "" {
 		return nil
