@@ -4,7 +4,6 @@ package cli_test
 
 import (
 	"encoding/json"
-	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -141,7 +140,7 @@ func TestDeadLettersReturnOnlyWithThePermissionToSend(t *testing.T) {
 	const ofFailed = `{"version":"2.0","statement":[{"effect":"allow","action":"cmqqueue:*","resource":"qcs::cmqqueue:::queueName/uin/*/failed"}]}`
 	users.Grant("1", "1")
 	users.Grant("1", "ann", ofFailed)
-	server := httptest.NewServer(cmqhttp.New(cmqhttp.Config{Backend: frontend.NewBackend(backend), Keys: users}))
+	server := serveBuffered(cmqhttp.New(cmqhttp.Config{Backend: frontend.NewBackend(backend), Keys: users}))
 	defer server.Close()
 	as := func(user string) *client.Client {
 		c, err := client.New(server.URL, user, frontendtest.Secret)

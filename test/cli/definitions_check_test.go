@@ -4,7 +4,6 @@ package cli_test
 
 import (
 	"fmt"
-	"net/http/httptest"
 	"net/url"
 	"strings"
 	"testing"
@@ -97,7 +96,7 @@ func TestApplyChecksLimits(t *testing.T) {
 	limits := api.DefaultLimits()
 	limits.QueuesPerOwner, limits.TopicsPerOwner, limits.SubscriptionsPerTopic = 2, 1, 1
 	backend := frontend.NewBackend(frontendtest.New(t, clock.Real()))
-	server := httptest.NewServer(cmqhttp.New(cmqhttp.Config{Backend: backend, Keys: frontendtest.OneKey("AKIDa", "b", "me"), Limits: limits}))
+	server := serveBuffered(cmqhttp.New(cmqhttp.Config{Backend: backend, Keys: frontendtest.OneKey("AKIDa", "b", "me"), Limits: limits}))
 	defer server.Close()
 	mustRun(t, server.URL, "apply", "-f", fileWith(t, "queues: {a: }\ntopics: {t: {subscriptions: {s: {queue: a}}}}"))
 	code, out, errs := call(t, server.URL, "queues: {b: , c: }\ntopics: {u: , T: {subscriptions: {r: {queue: a}}}}", "apply", "-f", "-")

@@ -3,7 +3,6 @@
 package cli_test
 
 import (
-	"net/http/httptest"
 	"strings"
 	"testing"
 
@@ -95,7 +94,7 @@ func TestFIFOTopic(t *testing.T) {
 
 func TestSubscriptionOfAnSNSClient(t *testing.T) {
 	backend := frontendtest.New(t, clock.Real())
-	srv := httptest.NewServer(cmqhttp.New(cmqhttp.Config{Backend: frontend.NewBackend(backend), Keys: frontendtest.OneKey("AKIDa", "b", "me"),
+	srv := serveBuffered(cmqhttp.New(cmqhttp.Config{Backend: frontend.NewBackend(backend), Keys: frontendtest.OneKey("AKIDa", "b", "me"),
 		Protocols: []api.Protocol{api.ProtocolQueue, api.ProtocolHTTP}}))
 	t.Cleanup(srv.Close)
 	server := srv.URL

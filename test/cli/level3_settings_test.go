@@ -3,7 +3,6 @@
 package cli_test
 
 import (
-	"net/http/httptest"
 	"net/url"
 	"strings"
 	"testing"
@@ -48,7 +47,7 @@ func (unfinalized) SharedLevel() api.SharedLevel { return api.Level2 }
 // During an upgrade, the check may reach a new node and the request itself an old node. So the check must fail too.
 func TestSettingsAreNotSentBeforeTheUpgradeIsFinalized(t *testing.T) {
 	backend := frontend.NewBackend(unfinalized{frontendtest.New(t, clock.Real())})
-	srv := httptest.NewServer(cmqhttp.New(cmqhttp.Config{Backend: backend, Keys: frontendtest.OneKey("AKIDa", "b", "me"),
+	srv := serveBuffered(cmqhttp.New(cmqhttp.Config{Backend: backend, Keys: frontendtest.OneKey("AKIDa", "b", "me"),
 		Protocols: []api.Protocol{api.ProtocolQueue, api.ProtocolHTTP}}))
 	t.Cleanup(srv.Close)
 	for _, command := range level3Commands {

@@ -5,7 +5,6 @@ package cli_test
 import (
 	"bytes"
 	"io"
-	"net/http/httptest"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -44,7 +43,7 @@ func newDeadLetterRig(t *testing.T) *deadLetterRig {
 
 // newNode starts another front end for the same queues.
 func (r *deadLetterRig) newNode() string {
-	server := httptest.NewServer(cmqhttp.New(cmqhttp.Config{Backend: frontend.NewBackend(r.Backend), Keys: frontendtest.OneKey("AKIDa", "b", "1")}))
+	server := serveBuffered(cmqhttp.New(cmqhttp.Config{Backend: frontend.NewBackend(r.Backend), Keys: frontendtest.OneKey("AKIDa", "b", "1")}))
 	r.t.Cleanup(server.Close)
 	return server.URL
 }

@@ -3,7 +3,6 @@
 package cli_test
 
 import (
-	"net/http/httptest"
 	"strings"
 	"testing"
 
@@ -75,7 +74,7 @@ func TestIgnoredKeyBesideAnotherFilter(t *testing.T) {
 // newServerWithSNSSubscriptions has the topic t, with the subscriptions "forward" to the missing queue q, and "letters" to a mail address.
 func newServerWithSNSSubscriptions(t *testing.T) string {
 	backend := frontendtest.New(t, clock.Real())
-	srv := httptest.NewServer(cmqhttp.New(cmqhttp.Config{Backend: frontend.NewBackend(backend), Keys: frontendtest.OneKey("AKIDa", "b", "me")}))
+	srv := serveBuffered(cmqhttp.New(cmqhttp.Config{Backend: frontend.NewBackend(backend), Keys: frontendtest.OneKey("AKIDa", "b", "me")}))
 	t.Cleanup(srv.Close)
 	mustRun(t, srv.URL, "topic", "create", "t")
 	for name, s := range map[string]api.SubscriptionSettings{

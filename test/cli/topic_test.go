@@ -5,7 +5,6 @@ package cli_test
 import (
 	"encoding/json"
 	"errors"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -40,7 +39,7 @@ func newHTTPServer(t *testing.T) (url string) {
 		}
 		return &api.Reply{Payload: api.Payload(trial)}, nil
 	})
-	srv := httptest.NewServer(cmqhttp.New(cmqhttp.Config{Backend: frontend.NewBackend(backend), Keys: frontendtest.OneKey("AKIDa", "b", "me"),
+	srv := serveBuffered(cmqhttp.New(cmqhttp.Config{Backend: frontend.NewBackend(backend), Keys: frontendtest.OneKey("AKIDa", "b", "me"),
 		Protocols: []api.Protocol{api.ProtocolQueue, api.ProtocolHTTP, api.ProtocolFunction, api.ProtocolMail, api.ProtocolSMS}, Endpoint: func(url string) error {
 			if _, err := guard.Endpoint(url); err != nil {
 				return err
