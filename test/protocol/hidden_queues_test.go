@@ -60,6 +60,6 @@ func TestDeletingADeadLetterQueueNeedsPermissionsOnItsSources(t *testing.T) {
 		require.Contains(t, r.sqs.attributes("hidden"), "RedrivePolicy")
 		require.Contains(t, r.subscription(arn), "RedrivePolicy")
 		r.sqs.ok("DeleteQueue", `{"QueueUrl":"dead"}`)
-		require.NotContains(t, r.subscription(arn), "RedrivePolicy")
+		require.Contains(t, r.subscription(arn), "RedrivePolicy", "the policy waits for a new queue of that name")
 	})
 }

@@ -21,6 +21,7 @@ func TestDryRunsChangeNothing(t *testing.T) {
 		frontend.SetQueueAttributes:          {"queueName=old", "visibilityTimeout=9"},
 		frontend.UnbindDeadLetterQueue:       {"queueName=old"},
 		frontend.DeleteQueue:                 {"queueName=old"},
+		frontend.StartJob:                    {"queueName=dead", "jobType=redrive"},
 		frontend.CreateTopic:                 {"topicName=new"},
 		frontend.SetTopicAttributes:          {"topicName=old", "maxMsgSize=2000"},
 		frontend.DeleteTopic:                 {"topicName=empty"},
@@ -36,7 +37,7 @@ func TestDryRunsChangeNothing(t *testing.T) {
 			continue
 		}
 		require.Contains(t, answer, `"code":0`, action)
-		require.NotRegexp(t, "queueId|topicId|subscriptionId|maxMsgSize", answer)
+		require.NotRegexp(t, "queueId|topicId|subscriptionId|jobId|maxMsgSize", answer)
 		require.Same(t, before, r.fake.Meta.Table(), action)
 	}
 	r.ok("SetQueueAttributes", checks[frontend.SetQueueAttributes]...)

@@ -28,7 +28,7 @@ var bugs = []bug{
 		{"internal/engine/abandoned.go", "c.req.Call.Kind().Waits()", always},
 	}},
 	{"deleted-key-behind-cut-link", "deleted key accepted", []edit{
-		{"internal/cluster/controller/revocation.go", "m.cfg.Enforce == nil", always},
+		{"internal/cluster/controller/revocation.go", "!mayRestrict(before, m.Table(), c)", always},
 	}},
 	{"subscription-is-reopened", "task never ends|listed subscription delivers nothing", []edit{
 		{"internal/core/converge/next.go", "r.MayReopen", never},
