@@ -50,8 +50,9 @@ func (s *ClusterView) whyNewLeader(from, to api.NodeID) string {
 }
 
 // leader returns the node that will lead the set: the first replica that is up and not draining, or 0 if there is none.
+// A change in progress counts as complete. Otherwise LeaderMove would correct the same overload once more.
 func (s *ClusterView) leader(set *api.Set) api.NodeID {
-	for _, id := range set.Replicas {
+	for _, id := range slices.Concat(set.Wanted, set.Replicas) {
 		if p := s.node(id); p.Up && !p.Draining {
 			return id
 		}

@@ -36,6 +36,7 @@ func TestLeadershipFollowsTheWork(t *testing.T) {
 		{what: "each node leads one set, and there is little to do", rates: map[api.SetID]uint64{1: 900}},
 		{what: "one set has all the work: elsewhere it would be the same", rates: map[api.SetID]uint64{1: 90_000}},
 		{what: "a node leads two sets", change: second, set: 1, to: 1},
+		{what: "one of them is already moving", change: func(s *ClusterView) { second(s); s.Sets[1].Wanted = nodeIDs(1, 2, 3) }},
 		{what: "it does so since a moment", change: func(s *ClusterView) {
 			second(s)
 			s.Sets[1].Preference.Since = s.Now - 59_000
