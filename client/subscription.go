@@ -81,6 +81,8 @@ type PushSettings struct {
 	FIFO *bool `param:"fifo,checked"`
 	// MaxInFlightPerGroup limits the messages of each group that are being delivered or await a retry; 0: unlimited.
 	MaxInFlightPerGroup *int `param:"maxInFlightPerGroup,checked"`
+	// AwaitedDeadLetter replaces DeadLetter by a queue that need not exist, and has no effect until that queue is created.
+	AwaitedDeadLetter *string `param:"awaitedDeadLetterQueueName,confirmed"`
 }
 
 // SubscriptionAttributes holds the settings and the state of a subscription.

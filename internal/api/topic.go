@@ -248,6 +248,10 @@ type SubscriptionSettings struct {
 	FilterOnBody *bool   // FilterPolicy.OnBody
 	SNS          SNSSubscriptionSettings
 
+	// AwaitedDeadLetter is like DeadLetter, but the subscription awaits a queue that is missing or that it cannot use.
+	// "" only ends the wait. It needs FeatureAwaitingSubscriptions.
+	AwaitedDeadLetter *string
+
 	If *SubscriptionCondition // for changing a subscription; it is ignored when subscribing
 }
 

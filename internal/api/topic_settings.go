@@ -2,6 +2,7 @@ package api
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/x509"
 	"encoding/pem"
 	"regexp"
@@ -74,9 +75,12 @@ func (s *SubscriptionSettings) Table() SettingTable {
 func (s *SubscriptionSettings) Apply(p *Subscription, deadLetter QueueID) {
 	set(&p.Protocol, s.Protocol)
 	set(&p.Endpoint, s.Endpoint)
-	SubscriptionTable(s, p, new(Limits)).Apply()
 	if s.DeadLetter != nil {
 		p.Push.DeadLetter, p.Push.AwaitedDeadLetter = deadLetter, ""
+	}
+	SubscriptionTable(s, p, new(Limits)).Apply()
+	if p.Push.AwaitedDeadLetter != "" {
+		p.Push.DeadLetter = 0
 	}
 	if p.Protocol == ProtocolQueue && !p.Format.OfSNS() {
 		p.Format = FormatSimplified
@@ -186,7 +190,11 @@ func deliverySettings(s *SubscriptionSettings, a *PushAttributes, l *Limits) Set
 	for i := range table {
 		table[i].Section = DeliverySection
 	}
-	return table
+	return append(table, Setting{ // not in DeliverySection, because agents and the console's forms do not need it
+		Name: "awaitedDeadLetterQueueName", Flag: "awaited-dead-letter", Type: TextSetting, Given: &s.AwaitedDeadLetter,
+		Value: &a.AwaitedDeadLetter, Check: check(ErrQueueName, ValidQueueName[string]), AddedIn: FeatureAwaitingSubscriptions,
+		Usage: "dead-letter queue that need not exist; it has no effect until it is created",
+	})
 }
 
 // onlyCertificates reports whether text contains only PEM certificates. This keeps a private key from being stored where other users
@@ -271,7 +279,7 @@ func (s *Subscription) currentStored() TextMap {
 	if arn := stored["Endpoint"]; arn == s.SNS.QueueARN(s.Endpoint) || !strings.HasSuffix(arn, ":"+s.Endpoint) {
 		delete(stored, "Endpoint")
 	}
-	if !strings.Contains(stored["RedrivePolicy"], ":"+s.Push.DeadLetterName+`"`) {
+	if !strings.Contains(stored["RedrivePolicy"], ":"+cmp.Or(s.Push.DeadLetterName, s.Push.AwaitedDeadLetter)+`"`) {
 		delete(stored, "RedrivePolicy")
 	}
 	return NewTextMap(stored)

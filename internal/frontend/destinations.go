@@ -60,6 +60,11 @@ func (b *Backend) checkSubscriptionDestinations(t *Target, s *api.SubscriptionSe
 			return err
 		}
 	}
+	if s.AwaitedDeadLetter != nil {
+		if err := b.checkDestination(t, *s.AwaitedDeadLetter); err != nil {
+			return err
+		}
+	}
 	if s.DeadLetter == nil {
 		return nil
 	}

@@ -112,6 +112,12 @@ func (b *Backend) CompleteSubscription(ctx context.Context, t Target, s *api.Sub
 	}
 	s.Apply(changed, 0)
 	changed.Push.DeadLetterName = *cmp.Or(s.DeadLetter, &changed.Push.DeadLetterName)
+	if name := changed.Push.AwaitedDeadLetter; name != "" {
+		if s.DeadLetter != nil && *s.DeadLetter != "" {
+			return table.Find("awaitedDeadLetterQueueName").Refusal("a subscription has only one dead-letter queue")
+		}
+		changed.Push.DeadLetterName = name
+	}
 	for _, row := range table.In(api.MetadataSection) {
 		if row.IsGiven() && !changed.Format.OfSNS() && (t.action == Subscribe || !row.Fixed) {
 			return row.Refusal("it needs the format SNS or SNS_RAW")

@@ -47,7 +47,7 @@ func (g *generator) round() {
 	g.deleteDeadLetterQueue()
 }
 
-// deleteDeadLetterQueue leaves two new queues with a RedrivePolicy whose queue is deleted.
+// deleteDeadLetterQueue leaves two new queues and a subscription with a RedrivePolicy whose queue is deleted.
 func (g *generator) deleteDeadLetterQueue() {
 	dead := g.name(true)
 	fifo := api.HasFIFOSuffix(dead)
@@ -61,6 +61,8 @@ func (g *generator) deleteDeadLetterQueue() {
 		g.createBySQS(source, map[string]string{"RedrivePolicy": fmt.Sprintf(`{"deadLetterTargetArn":%q,"maxReceiveCount":%d}`, queues+dead, 1+g.random.IntN(9))})
 		g.queues = append(g.queues, source)
 	}
+	g.ok("Subscribe", to(topics+"t", "sqs", fmt.Sprint(queues, "subscriber", g.names),
+		"RedrivePolicy", `{"deadLetterTargetArn": "`+queues+dead+`"}`)...)
 	g.sqs.ok("DeleteQueue", `{"QueueUrl":%q}`, dead)
 }
 
@@ -148,6 +150,8 @@ func (g *generator) value(kind string, row *api.Setting) []string {
 		text = fmt.Sprintf(`{"deadLetterQueue":%q,%s}`, g.oneOf(g.queues...), g.oneOf(`"policy":0,"maxReceiveCount":3`, `"policy":1,"maxTimeToLive":301`))
 	case row.Name == "awaitedDeadLetterPolicy":
 		text = fmt.Sprintf(`{"deadLetterQueue":%q,"policy":0,"maxReceiveCount":5}`, g.name(true))
+	case row.Name == "awaitedDeadLetterQueueName":
+		text = g.name(true)
 	case row.Name == "tags":
 		text = string(api.Payload(g.tags()))
 	case row.Name == "awsAttributes":

@@ -217,7 +217,8 @@ var withoutRow = map[string]string{
 		"Subscription.ID Subscription.Topic Subscription.Owner Subscription.Version Subscription.Created Subscription.Modified " +
 		"Subscription.SNS.SNSIdentity.UUID Subscription.SNS.SNSIdentity.BaseURL Subscription.SNS.SNSIdentity.Principal " +
 		"Subscription.SNS.Confirmation.Token Subscription.SNS.Confirmation.Since Subscription.Push.Agents Subscription.Push.Status " +
-		"Queue.ShardAttributes.Site.Home Topic.Site.Home Queue.ShortNumbers",
+		"Queue.ShardAttributes.Site.Home Topic.Site.Home Queue.ShortNumbers " +
+		"Queue.ShardAttributes.PurgedBefore Queue.ShardAttributes.SpareFloor",
 	"it identifies the resource": "Topic.Name Subscription.Name Subscription.Protocol Subscription.Endpoint",
 	"a compound setting has it": "Queue.ShardAttributes.DeadLetter.Queue Queue.ShardAttributes.DeadLetter.Policy " +
 		"Queue.ShardAttributes.DeadLetter.MaxReceiveCount Queue.ShardAttributes.DeadLetter.MaxTimeToLive Queue.ShardAttributes.Site.Mode Topic.Site.Mode " +
@@ -284,6 +285,32 @@ func TestAwaitedDeadLetterPolicyIsAppliedComparedAndBound(t *testing.T) {
 		require.Equal(t, "nothing to change\n", r.apply(file))
 		r.apply(strings.Replace(file, "4", "5", 1))
 		require.Contains(t, attributes(), `"deadLetterPolicy"`, "the queue exists, so the policy applies at once")
+	})
+}
+
+func TestAwaitedDeadLetterQueueOfASubscriptionIsAppliedComparedAndBound(t *testing.T) {
+	withEmptyServer(t, func(r *snsRig) {
+		apply := func(setting string) string {
+			return r.apply("topics: {t: {subscriptions: {s: {queue: q, " + setting + "}}}}")
+		}
+		r.apply("queues: {q: {}, dead: {}, other: {}}")
+		apply("dead-letter: dead")
+		r.sqs.ok("DeleteQueue", `{"QueueUrl":"dead"}`)
+		require.Contains(t, r.export(), " awaited-dead-letter: dead")
+		require.Contains(t, apply(`dead-letter: ""`), "awaited-dead-letter none (was dead)")
+		require.NotContains(t, r.export(), "dead-letter: dead")
+
+		apply("awaited-dead-letter: other")
+		require.Contains(t, r.export(), " dead-letter: other", "the queue exists, so it is used at once")
+		apply("awaited-dead-letter: later")
+		require.NotContains(t, r.export(), "dead-letter: other")
+		r.createQueue("later")
+		require.Contains(t, r.export(), " dead-letter: later")
+		require.NotContains(t, r.export(), "awaited")
+		require.Equal(t, "nothing to change\n", apply("awaited-dead-letter: later"))
+
+		require.Contains(t, r.cmq().do("SetSubscriptionAttributes", "topicName=t", "subscriptionName=s",
+			"deadLetterQueueName=other", "awaitedDeadLetterQueueName=dead"), "only one dead-letter queue")
 	})
 }
 

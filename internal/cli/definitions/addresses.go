@@ -23,7 +23,8 @@ func (all *Set) replaceAddresses(check func(address string) error) error {
 	}
 	for _, t := range sortedByName(all.topics) {
 		for _, d := range sortedByName(t.subscriptions) {
-			references = append(references, reference{&d.definition, d.settings.Push.DeadLetter})
+			references = append(references, reference{&d.definition, d.settings.Push.DeadLetter},
+				reference{&d.definition, d.settings.Push.AwaitedDeadLetter})
 			if d.settings.Protocol == client.ToQueue {
 				references = append(references, reference{&d.definition, &d.settings.Endpoint})
 			}

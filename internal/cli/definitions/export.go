@@ -88,6 +88,8 @@ func (d *subscriptionDefinition) exported(t *topicDefinition) []settings.Item {
 			return toQueue && !d.ofSNS()
 		case "fifo", "max-in-flight-per-group", "confirmation":
 			return toQueue
+		case "awaited-dead-letter":
+			return s.Empty
 		case "agent", "ca":
 			return s.Empty && !toURL
 		}

@@ -247,6 +247,16 @@ func compareAwaited(want, current *client.Settings) {
 	}
 }
 
+// compareAwaitedQueue is compareAwaited for a subscription.
+func compareAwaitedQueue(want, current *client.PushSettings) {
+	switch awaited := settings.DerefOrZero(want.AwaitedDeadLetter); {
+	case awaited == "" && want.DeadLetter != nil:
+		want.AwaitedDeadLetter = new("")
+	case awaited != "" && strings.EqualFold(awaited, settings.DerefOrZero(current.DeadLetter)):
+		want.DeadLetter, want.AwaitedDeadLetter = nil, nil
+	}
+}
+
 // setDeadLetter records the dead-letter queue that a step sets, if any, and checks that this queue exists after the plan has run.
 func (p *Plan) setDeadLetter(s *planStep, queue *string, want, current *Set) {
 	s.deadLetter = queue
@@ -407,6 +417,7 @@ func (p *Plan) subscription(t *topicDefinition, d *subscriptionDefinition, topic
 		return s
 	}
 	p.compareSecret(&change, signed)
+	compareAwaitedQueue(&change.settings.Push, &old.settings.Push)
 	change.settings.SNS = client.SNSSettings{AWSAttributes: d.settings.SNS.AWSAttributes} // the others apply only to the creation
 	before := *old
 	if policy := change.settings.FilterPolicy; policy != nil && samePolicy(*policy, *before.settings.FilterPolicy) {

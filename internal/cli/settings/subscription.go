@@ -65,6 +65,9 @@ func (s *Subscription) Values(f *pflag.FlagSet) (out client.Subscription, err er
 	if err := s.read(f, &out); err != nil {
 		return out, err
 	}
+	if DerefOrZero(out.Push.DeadLetter) != "" && DerefOrZero(out.Push.AwaitedDeadLetter) != "" {
+		return out, exit.Usagef("--dead-letter and --awaited-dead-letter cannot be used together")
+	}
 	out.FilterHeaders, err = headerFilter(out.FilterHeaders)
 	if err != nil {
 		return out, err

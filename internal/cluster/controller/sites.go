@@ -145,6 +145,9 @@ func levelOfSettings(c meta.Command) api.SharedLevel {
 			return api.FeatureSQS
 		}
 	case *meta.Subscribe:
+		if c.Settings.AwaitedDeadLetter != nil {
+			return api.FeatureAwaitingSubscriptions
+		}
 		if meta.HasSNSSubscriptionSettings(&c.Settings) {
 			return api.FeatureSNS
 		}

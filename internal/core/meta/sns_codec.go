@@ -95,7 +95,8 @@ func snsTopicSettings(f *form, s *api.TopicSettings) {
 
 // HasSNSSubscriptionSettings reports whether one of the settings that need api.FeatureSNS is given.
 func HasSNSSubscriptionSettings(s *api.SubscriptionSettings) bool {
-	return s.FilterPolicy != nil || s.FilterOnBody != nil || s.SNS != api.SNSSubscriptionSettings{} || s.If != nil
+	return s.FilterPolicy != nil || s.FilterOnBody != nil || s.SNS != api.SNSSubscriptionSettings{} || s.If != nil ||
+		s.AwaitedDeadLetter != nil
 }
 
 func snsSubscriptionSettings(f *form, s *api.SubscriptionSettings) {
@@ -107,5 +108,6 @@ func snsSubscriptionSettings(f *form, s *api.SubscriptionSettings) {
 	option(&o, &s.SNS.Delivery, deliveryPolicy)
 	option(&o, &s.SNS.Stored, mapChange)
 	option(&o, &s.If, subscriptionCondition)
+	option(&o, &s.AwaitedDeadLetter, text)
 	o.failIfEmptyOrUnknown("SNS setting of a subscription")
 }

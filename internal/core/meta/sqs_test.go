@@ -75,3 +75,14 @@ func TestAwaitedDeadLetterPolicyNeedsItsLevel(t *testing.T) {
 	require.Equal(t, api.AwaitedDeadLetter{Queue: "d", MaxReceiveCount: 4}, s.Apply(create, start).Queue.Attributes.SQS.Awaited)
 	golden.Bytes(t, "command that creates a queue with an awaited dead-letter policy", commandVersion, Encode(create))
 }
+
+func TestAwaitedDeadLetterQueueOfASubscriptionNeedsItsLevel(t *testing.T) {
+	s := cluster(t)
+	settings := api.SubscriptionSettings{Protocol: new(api.ProtocolQueue), Endpoint: new("q"), AwaitedDeadLetter: new("d")}
+	subscribe := roundTrip(t, &Subscribe{owner, "t", "s", settings})
+	require.Nil(t, s.Apply(&RaiseLevel{api.Level4}, start).Err)
+	require.Nil(t, s.Apply(&CreateTopic{Owner: owner, Name: "t"}, start).Err)
+	require.Equal(t, api.ErrUpgradePending, s.Apply(subscribe, start).Err)
+	require.Nil(t, s.Apply(&RaiseLevel{api.Level5}, start).Err)
+	require.Equal(t, "d", s.Apply(subscribe, start).Subscription.Push.AwaitedDeadLetter)
+}

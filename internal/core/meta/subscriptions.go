@@ -135,6 +135,9 @@ func (s *State) changeSubscription(topic *api.Topic, old *api.Subscription, sett
 		HasSNSSubscriptionSettings(settings) && s.SharedLevel() < api.FeatureSNS {
 		return nil, api.ErrUpgradePending
 	}
+	if settings.AwaitedDeadLetter != nil && s.SharedLevel() < api.FeatureAwaitingSubscriptions {
+		return nil, api.ErrUpgradePending
+	}
 	if settings.Protocol != nil && *settings.Protocol != old.Protocol {
 		return nil, api.ErrProtocol
 	}
@@ -157,6 +160,12 @@ func (s *State) changeSubscription(topic *api.Topic, old *api.Subscription, sett
 	}
 	if err := cmp.Or(sub.CheckGroups(), s.checkFIFOSubscription(topic, &sub, old, settings), s.checkFilterPolicy(topic, old.Policy, sub.Policy)); err != nil {
 		return nil, err
+	}
+	if name := settings.AwaitedDeadLetter; name != nil && *name != "" {
+		bound, refusal := s.changeSubscription(topic, &sub, &api.SubscriptionSettings{DeadLetter: name})
+		if refusal == nil { // as in bindAwaiting
+			return bound, nil
+		}
 	}
 	return &sub, nil
 }

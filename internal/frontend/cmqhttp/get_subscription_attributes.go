@@ -38,9 +38,6 @@ func (c *call) getSubscriptionAttributes(ctx context.Context) error {
 	}
 	c.writeSettings(table.In(api.MetadataSection))
 	c.pushWriter()(s.Push)
-	if name := s.Push.AwaitedDeadLetter; name != "" {
-		c.text("awaitedDeadLetterQueueName", name)
-	}
 	c.pushStatus(&s.Push.Status)
 	return nil
 }

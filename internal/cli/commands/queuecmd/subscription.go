@@ -216,7 +216,7 @@ func showSubscription(ctx context.Context, a *app.App, t *client.Topic, name str
 		rows = append(rows, []string{"failed", fmt.Sprintf("%d (to deliver them again, run: cmq subscription redrive %s %s)", v.Failed, v.Topic, v.Name)})
 	}
 	rest := settings.Rows(list, nil, "tag", "key", "strategy", "format", "filter-header", "filter-policy", "confirmation",
-		"paused", "rate", "dead-letter", "ca", "agent")
+		"paused", "rate", "dead-letter", "awaited-dead-letter", "ca", "agent")
 	before, after := v.pushRows()
 	rows = slices.Concat(rows, v.discardRows(), v.statusRows(), before, rest, after)
 	return a.Show(v, nil, append(rows, []string{"created", v.Created.Format(time.RFC3339)}, []string{"modified", v.Modified.Format(time.RFC3339)}))
