@@ -46,7 +46,7 @@ func (r *run) checkAvailable(a arguments) error {
 		}
 		r.count("checked: availability at a node", 1)
 		if err != nil {
-			r.report(finding{unavailable, fmt.Sprintf("%s at %v: %v", res.name, m, err), circumstances{}})
+			r.report(finding{unavailable, fmt.Sprintf("%s at %v: %v", res.name, m, err)})
 		}
 	})
 	return nil

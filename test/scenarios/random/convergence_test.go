@@ -37,7 +37,7 @@ func (r *run) reportError(rule string, err error) {
 		rule = specific.rule
 	}
 	if err != nil {
-		r.report(finding{rule, err.Error(), circumstances{}})
+		r.report(finding{rule, err.Error()})
 	}
 }
 

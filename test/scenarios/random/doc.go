@@ -34,6 +34,5 @@
 //   - Availability: a queue whose majority is connected serves within availabilityLimit.
 //   - Revocation: no node accepts a deleted key.
 //
-// known_test.go has the only list of tolerated faults of the product. TestSeeds prints how often each of them, and each
-// exemption from a rule, has applied.
+// No fault of the product is tolerated. TestSeeds prints how often each exemption from a rule has applied.
 package random

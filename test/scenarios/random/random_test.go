@@ -27,9 +27,6 @@ func TestSeeds(t *testing.T) {
 	first = numberFromEnv(t, "CMQ_RANDOM_SEED", first)
 	require.Less(t, first, first+runs, "CMQ_RANDOM_RUNS must be at least 1, and the last seed must fit into 64 bits")
 	total := map[string]int{}
-	for _, known := range knownFaults {
-		total["known fault: "+known.name] = 0
-	}
 	started := 0
 	for seed := first; uint64(started) < runs && (!t.Failed() || os.Getenv("CMQ_RANDOM_CONTINUE") != ""); seed++ {
 		s := generate(seed)
@@ -90,16 +87,6 @@ func TestScripts(t *testing.T) {
 			for _, f := range execute(t, readScript(t, file)).findings {
 				t.Error(f)
 			}
-		})
-	}
-}
-
-func TestKnownFaultsStillExist(t *testing.T) {
-	for _, known := range knownFaults {
-		t.Run(known.name, func(t *testing.T) {
-			result := execute(t, readScript(t, "testdata/known/"+known.name+".txt"))
-			require.Empty(t, result.findings)
-			require.NotZero(t, result.counts["known fault: "+known.name], "if it is fixed, delete it from knownFaults")
 		})
 	}
 }

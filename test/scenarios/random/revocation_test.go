@@ -35,7 +35,7 @@ func (r *run) checkRevoked(a arguments) error {
 		now := r.now()
 		r.count("checked: a deleted key at a node", 1)
 		if r.accepts(m, res) {
-			r.report(finding{keyAccepted, fmt.Sprintf("%s at %v after %v", res.name, m, now-res.revokedAt), circumstances{}})
+			r.report(finding{keyAccepted, fmt.Sprintf("%s at %v after %v", res.name, m, now-res.revokedAt)})
 		}
 	})
 	return nil

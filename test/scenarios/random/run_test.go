@@ -39,15 +39,14 @@ type run struct {
 }
 
 type result struct {
-	findings []finding      // without those that a known fault explains
-	counts   map[string]int // of steps, checks, exemptions and known faults
+	findings []finding
+	counts   map[string]int // of steps, checks and exemptions
 }
 
 // finding is a violation of a rule.
 type finding struct {
 	rule string
 	text string
-	circumstances
 }
 
 func (f finding) String() string { return f.rule + ": " + f.text }
@@ -137,12 +136,6 @@ func (r *run) exempt(reason string) { r.count("exemption: "+reason, 1) }
 
 func (r *run) report(f finding) {
 	r.log("%v", f)
-	for _, known := range knownFaults {
-		if known.explains(f) && os.Getenv("CMQ_RANDOM_FIND") != known.name {
-			r.count("known fault: "+known.name, 1)
-			return
-		}
-	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.findings = append(r.findings, f)

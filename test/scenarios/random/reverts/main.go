@@ -101,9 +101,6 @@ func (b bug) find(binary string) error {
 		return fmt.Errorf("%s: up to %s runs did not find %q:\n%s", b.name, maxRuns, b.rule, out)
 	}
 	fmt.Printf("%s: %s: %s\n", b.name, found[1], found[2])
-	if b.edits == nil {
-		return nil
-	}
 	out = b.test(binary, "^TestScripts$/^"+b.name+"$")
 	if !regexp.MustCompile(`\W(` + b.rule + `): `).Match(out) {
 		return fmt.Errorf("%s: its regression script did not find %q:\n%s", b.name, b.rule, out)

@@ -4,7 +4,7 @@ package main
 type bug struct {
 	name  string
 	rule  string // a pattern for the finding
-	edits []edit // revert its fix; a known fault has none
+	edits []edit // revert its fix
 }
 
 // edit replaces a text that occurs once in a file. In the replacement, OLD is that text, and REVERTED is true in the
