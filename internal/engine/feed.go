@@ -58,6 +58,8 @@ type feed struct {
 
 	partBytes  int   // approximate size of the latest reply; 0 before the first
 	exportedAt int64 // when that reply was requested
+	exported   int   // its actual size
+	pace       feedPace
 
 	holdings      seed.Holdings
 	seed          *seed.Seed // nil: no seed is in progress
@@ -81,9 +83,13 @@ func (ex *exporter) export(c *Call, ask *api.Export) {
 	case ask.Feed == api.Feed{}:
 		ex.endFeed(unit, api.ErrDropped)
 		ex.started++
+		previous := f
 		f = &feed{
 			id: api.Feed{Term: ex.term, Number: ex.started}, unit: unit, epoch: ask.Epoch, copy: ask.Copy, next: 1,
 			holdings: seed.OfCopy(ask.LaneEnds), needsSeed: true,
+		}
+		if previous != nil {
+			f.pace = previous.pace // the overload may be what ended that feed
 		}
 		ex.byUnit[unit] = f
 	case f == nil || f.id != ask.Feed || f.call != nil:
@@ -93,6 +99,8 @@ func (ex *exporter) export(c *Call, ask *api.Export) {
 		ex.endFeed(unit, nil)
 		c.refuse(api.ErrRelocation("new messages arrive faster than they are copied to the destination set; try again when the send rate is lower"))
 		return
+	default:
+		f.pace.partCopied(f.exported, ex.now)
 	}
 	// A seed in progress continues even if its state is outdated. Its messages are still useful, and finding out which messages are
 	// missing takes time proportional to the size of the unit.
@@ -167,6 +175,7 @@ func (ex *exporter) finishExport(c *Call, f *feed, l *seed.Buffer) {
 		l.Batches = append(l.Batches, b.Finish(ex.b.TimeOf(f.unit, ex.now)))
 	}
 	changes := command.FeedBatch{Epoch: f.epoch, Copy: f.copy, Feed: f.id, First: f.next, Final: handedOver, Batches: l.Batches}
+	f.exported = l.Bytes
 	f.next += uint64(len(l.Batches))
 	r := &Result{Reply: api.Reply{Payload: codec.Append(make([]byte, 0, l.Bytes+256), fieldsOfChanges, &changes), Feed: f.id}}
 	r.Reply.CaughtUp = follows && f.bytes <= l.Limit || f.catchUpRounds > maxCatchUpRounds

@@ -189,6 +189,26 @@ func TestCopyThatNeverCatchesUpIsRefused(t *testing.T) {
 	require.ErrorContains(t, a.do(api.Request{Call: c.next}).Err, "faster than they are copied")
 }
 
+func TestCopyLimitsSendsOnlyWhileItAdvancesWithoutGaining(t *testing.T) {
+	const part = 1000
+	var pace feedPace
+	now := int64(start)
+	copyFor := func(seconds, addedPerPart int) {
+		for range seconds {
+			now += 1000
+			pace.partCopied(part, now)
+			pace.charge(addedPerPart)
+		}
+	}
+	copyFor(20, part*3/4)
+	require.False(t, pace.refuses(now), "the copy gains")
+	copyFor(11, part)
+	require.True(t, pace.refuses(now))
+	require.False(t, pace.refuses(now+paceLapse+1), "the target set is down")
+	copyFor(11, 0)
+	require.False(t, pace.refuses(now), "copied parts make room")
+}
+
 // A copy that has diverged starts again. It uses neither its earlier data nor a feed that was started for that data.
 func TestDivergedCopyRestarts(t *testing.T) {
 	a, b := twoSets(t, 0, nil)

@@ -69,6 +69,12 @@ func (m *Machine) submit(now int64, c *Call, req api.Request, done resultHandler
 	if m.throttle.takes(c) {
 		return
 	}
+	admitted := m.feeds.admit(c)
+	if !admitted {
+		m.stats.Busy.Add(1)
+		c.finish(nil, errBacklog)
+		return
+	}
 	m.work.count(c)
 	switch call := req.Call.(type) {
 	case *api.Receive:
