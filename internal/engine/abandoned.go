@@ -10,6 +10,9 @@ import (
 // cancels the call. A caller on another node may be unable to do that, and waits until the call has expired. See
 // internal/route/DESIGN.md.
 
+// givenUp reports whether the caller no longer waits for the result.
+func (c *Call) givenUp() bool { return c.cancelled || (c.settled != nil && c.settled.Load()) }
+
 // expiredOnArrival reports whether a call has reached the leader too late. A call that leaves the throttle has passed this check
 // already, and has kept its place among the sends.
 func (m *Machine) expiredOnArrival(c *Call) bool {
@@ -26,7 +29,7 @@ func (m *Machine) dropIfAbandoned(c *Call, s *shard) bool {
 		return false
 	}
 	switch {
-	case (c.cancelled || c.settled != nil && c.settled.Load()) && c.req.CanExpire():
+	case c.givenUp() && c.req.CanExpire():
 		s.sends -= int64(c.expected)
 		c.finish(nil, context.Canceled)
 	case m.commits.overdue(c, m.now) && !m.queue.regular.addsLittle(c):

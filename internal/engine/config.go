@@ -64,6 +64,8 @@ type Config struct {
 	OnJob func(shard api.ShardID)
 	// OnBacklogRefusal is called when the leader refuses a request that it cannot commit in time. It may be nil.
 	OnBacklogRefusal func()
+	// EntryLimit is set.Replica.EntryLimit. Nil: no link limits the size of entries.
+	EntryLimit func(waiting int) int
 	// QueueName returns the name of a queue or subscription for log lines. If it is nil or returns "", the id is logged instead.
 	QueueName func(api.QueueID) string
 	// SharedLevel returns the feature level that this cluster and its linked site both have. Nil: there is no other site.

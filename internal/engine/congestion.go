@@ -18,6 +18,8 @@ const (
 	// Once queued sends have waited maxWaitForSends milliseconds, a receive takes only the stored messages, and does not
 	// wait for those sends to fill its batch.
 	maxWaitForSends = 500
+	// unmeasuredLimit is the limit on the size of entries while the speed of the links is unknown.
+	unmeasuredLimit = 64 << 10
 	// smallCallBytes is the size up to which a call adds little to the backlog.
 	smallCallBytes = 4 << 10
 )
@@ -70,6 +72,18 @@ func (cm *commitMeter) overdue(c *Call, now int64) bool {
 		return now-c.queued > cm.maxWait(now) && cm.entryLimit < fifoCost && cm.Congested(now, c.queued)
 	}
 	return false
+}
+
+// narrowLimit returns the limit on the size of the next entry if a full link is its cause, and otherwise 0.
+func (m *Machine) narrowLimit() int {
+	if m.cfg.EntryLimit == nil {
+		return 0
+	}
+	limit := m.cfg.EntryLimit(m.queue.bytes())
+	if limit < unmeasuredLimit || (limit < fifoCost && m.commits.Congested(m.now, m.now)) {
+		return limit
+	}
+	return 0
 }
 
 // refuseForBacklog ends a call that the leader cannot commit in time.

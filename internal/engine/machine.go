@@ -2,6 +2,7 @@ package engine
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
 	"time"
@@ -333,6 +334,10 @@ func (m *Machine) NextEntry(now int64, limit int) []byte {
 // add adds the call's operation to the entry, after any housekeeping that its shard needs first. full means that the call does not
 // fit and must wait for the next entry. If both results are false, the call has ended or now waits elsewhere.
 func (m *Machine) add(c *Call) (added, full bool) {
+	if (c.follow != nil || c.replicate != nil) && c.givenUp() { // the source sends these changes again
+		c.finish(nil, context.Canceled)
+		return false, false
+	}
 	if c.follow != nil {
 		c.op = m.builder.Ops()
 		added = c.follow.AddTo(m.builder)

@@ -128,6 +128,6 @@ func (m *Machine) replicate(c *Call, call *api.Replicate) {
 
 // completeReplicate answers a replication request with the acks of its mirrors.
 func (m *Machine) completeReplicate(c *Call, req *incoming.MirrorRequest) {
-	acks := req.Acks(m.b, m.out.Results)
+	acks := req.Acks(m.b, m.out.Results, m.narrowLimit())
 	c.finish(&Result{Reply: api.Reply{Payload: acks.Encode()}}, nil)
 }

@@ -133,6 +133,7 @@ func (m *Manager) newMachine(h *Replica) set.Machine {
 		TransfersPending: func(shard, topic api.ShardID) { m.cfg.Events.TransfersPending(h.ID, shard, topic) },
 		OnJob:            func(shard api.ShardID) { m.cfg.Events.JobStarted(h.ID, shard) },
 		OnBacklogRefusal: func() { m.refused.Note(instant()) },
+		EntryLimit:       func(waiting int) int { return h.Raft.EntryLimit(waiting) },
 
 		NoDowntime: m.clockJumps(),
 

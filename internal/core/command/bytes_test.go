@@ -123,3 +123,11 @@ func TestBytesOfTagsForMessageChanges(t *testing.T) {
 		Op{Shard: 1, Call: &api.SetShard{Version: 4, Attributes: api.ShardAttributes{Paused: true}}})
 	golden.Bytes(t, "batch with the tagged fields for retries and pauses", version+api.Level4, batch)
 }
+
+func TestEntryLimitFitsTheAckFormatOfEarlierReleases(t *testing.T) {
+	acks := Acks{{State: AckReplicating, EntryLimit: 16384}}
+	require.Equal(t, Acks{{State: AckReplicating, Floors: []uint64{16384}}}.Encode(), acks.Encode())
+	read, err := ReadAcks(acks.Encode())
+	require.NoError(t, err)
+	require.Equal(t, acks, read)
+}

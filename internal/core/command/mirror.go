@@ -167,6 +167,10 @@ type Ack struct {
 	Seed     uint64 // id of the seed that the mirror accepts; 0: none
 	Next     uint64 // number of the next change that it expects in that seed
 
+	// EntryLimit is the size in bytes to which a full link limits the entries of the mirror's set; 0: no link is full.
+	// It only answers PurposeReplicate.
+	EntryLimit uint64
+
 	// The remaining fields answer PurposeBeginSeed and PurposeReplace.
 	StoredRanges []uint64 // (shard, lane, first position, end) of its messages; a prepared message's id serves as its position
 	Floors       []uint64 // (shard, position): the shard cannot be given messages below that position
@@ -193,6 +197,19 @@ func fieldsOfAcks(f *codec.Form, list *[]Ack) {
 		codec.Uint(f, &r.Seed)
 		codec.Uint(f, &r.Next)
 		codec.Uints(f, &r.StoredRanges)
-		codec.Uints(f, &r.Floors)
+		floorsOrEntryLimit(f, r)
+	}
+}
+
+// floorsOrEntryLimit encodes an entry limit as a list of one number in place of the floors, which come in pairs. Releases
+// before 0.5.0 accept no further field, but ignore that list in an ack for changes.
+func floorsOrEntryLimit(f *codec.Form, r *Ack) {
+	if f.Writes && r.EntryLimit != 0 && len(r.Floors) == 0 {
+		codec.Uints(f, &[]uint64{r.EntryLimit})
+		return
+	}
+	codec.Uints(f, &r.Floors)
+	if !f.Writes && len(r.Floors) == 1 {
+		r.EntryLimit, r.Floors = r.Floors[0], nil
 	}
 }

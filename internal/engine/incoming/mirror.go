@@ -70,12 +70,15 @@ func (req *MirrorRequest) AddTo(entry *command.Builder) (fit bool) {
 
 // Acks returns one ack per change batch, which reports the mirror's current position. The ack for an accepted seed
 // request also lists the messages that the mirror holds. results are those of the entry that AddTo filled; they are not used if the
-// request has only probes.
-func (req *MirrorRequest) Acks(b *broker.Broker, results []broker.Result) command.Acks {
+// request has only probes. For entryLimit, see command.Ack.
+func (req *MirrorRequest) Acks(b *broker.Broker, results []broker.Result, entryLimit int) command.Acks {
 	list := make(command.Acks, len(req.changeBatches))
 	for i := range list {
 		p, r := &req.changeBatches[i], &list[i]
 		*r = b.Ack(p.Unit)
+		if p.Purpose == command.PurposeReplicate {
+			r.EntryLimit = uint64(entryLimit)
+		}
 		if p.Purpose != command.PurposeBeginSeed && p.Purpose != command.PurposeReplace {
 			continue
 		}

@@ -50,6 +50,7 @@ func (sd *Sender) onResponse(l *modeQueue, sentBatches []sentBatch, answer []byt
 		case sd.streamOf(s.Unit) != s:
 			continue
 		case err == nil:
+			l.window.limitEntries(list[i].EntryLimit)
 			sd.handleAck(p, &list[i])
 		case p.generation == s.generation:
 			s.resend()

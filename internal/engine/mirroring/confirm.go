@@ -81,7 +81,8 @@ func (sd *Sender) Congested(unit api.ShardID) bool {
 	}
 	nearlyFull := sd.leadership.queues[s.linkMode].bufferedBytes > MaxBufferedRequests*sd.cfg.RequestBytes*3/4
 	slow := s.acks.Exceeds(sd.cfg.Now(), s.unacked[0].at, s.bytes, maxAckBacklog) && sd.atCapacity(s.linkMode)
-	return slow || (nearlyFull && s.bytes > sd.cfg.RequestBytes)
+	narrow := sd.leadership.queues[s.linkMode].window.overloadedBy(s.bytes, s.lagMillis(sd.cfg.Now()))
+	return slow || narrow || (nearlyFull && s.bytes > sd.cfg.RequestBytes)
 }
 
 // atCapacity reports whether changes wait for the link, or for the limits on requests in flight. Otherwise the rate of

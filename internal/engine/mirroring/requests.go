@@ -25,6 +25,7 @@ type modeQueue struct {
 	bufferedBytes int       // total of its streams' buffered changes
 	smallInFlight int       // requests in flight that are less than half full
 	bytesInFlight int       // total of all requests in flight
+	window        window    // limits bytesInFlight
 	backoff       retryPause
 
 	seedReads    []seedRead // seeds whose next part must be read
@@ -89,13 +90,13 @@ func (sd *Sender) sendAllDue() {
 
 // sendDue sends replication requests for the due streams of one link mode, within the limits on requests in flight.
 func (sd *Sender) sendDue(id api.LinkMode) {
-	l, limit := &sd.leadership.queues[id], sd.cfg.RequestBytes
-	for len(l.due) > 0 && l.smallInFlight < maxSmallInFlight[id] && l.bytesInFlight < maxFullInFlight*limit {
+	l := &sd.leadership.queues[id]
+	for len(l.due) > 0 && l.smallInFlight < maxSmallInFlight[id] && l.bytesInFlight < l.window.bytes {
 		if l.backoff.until > sd.cfg.Now() || !sd.cfg.Link.Up() {
 			sd.scheduleCheck()
 			return
 		}
-		h := &replicationRequest{limit: limit}
+		h := &replicationRequest{limit: l.window.requestBytes()}
 		for full := false; len(l.due) > 0 && len(h.changeBatches) < maxBatchesPerRequest && !full; {
 			s := l.due[0]
 			if sd.streamOf(s.Unit) != s || !s.hasDataToSend() {
@@ -166,12 +167,14 @@ func (sd *Sender) dispatch(id api.LinkMode, h *replicationRequest) {
 	}
 	l, data := &leadership.queues[id], h.changeBatches.Encode()
 	l.smallInFlight, l.bytesInFlight, h.changeBatches = l.smallInFlight+small, l.bytesInFlight+h.bytes, nil
+	sentAt, inFlight := sd.cfg.Now(), l.bytesInFlight
 	sd.cfg.Link.Send(id, data, func(answer []byte, err error) {
 		if sd.leadership != leadership {
 			return
 		}
 		l.smallInFlight, l.bytesInFlight = l.smallInFlight-small, l.bytesInFlight-h.bytes
 		if err == nil {
+			l.window.answered(inFlight, sd.cfg.Now()-sentAt)
 			sd.adaptSeedPart(id, h.bytes)
 		}
 		sd.onResponse(l, h.sentBatches, answer, err)

@@ -82,7 +82,7 @@ func (sd *Sender) adaptSeedPart(mode api.LinkMode, answered int) {
 
 // readSeeds reads the next parts of the queued seeds off the loop, about one replication request in total.
 func (sd *Sender) readSeeds(l *modeQueue) {
-	if l.readingSeeds || l.bytesInFlight >= maxFullInFlight*sd.cfg.RequestBytes {
+	if l.readingSeeds || l.bytesInFlight >= l.window.bytes {
 		return
 	}
 	var list []seedRead
@@ -96,7 +96,7 @@ func (sd *Sender) readSeeds(l *modeQueue) {
 		return
 	}
 	l.readingSeeds = true
-	leadership, limit := sd.leadership, min(max(l.seedPart, minSeedPart), sd.cfg.RequestBytes)
+	leadership, limit := sd.leadership, min(max(l.seedPart, minSeedPart), l.window.requestBytes())
 	var loads []*seed.Buffer
 	sd.cfg.Go(func() {
 		for bytes := 0; len(loads) < len(list) && bytes < limit; {

@@ -96,6 +96,9 @@ func (sd *Sender) Start() {
 	sd.leadership = &leadership{streams: make(map[api.ShardID]*stream), unsettled: make(map[api.ShardID]*stream)}
 	sd.leadership.watched, sd.leadership.needLink = make(map[api.ShardID]*stream), make(map[api.ShardID]bool)
 	sd.leadership.lastResponse = sd.cfg.Now()
+	for mode := range api.NumLinkModes {
+		sd.leadership.queues[mode].window = newWindow(mode, sd.cfg.RequestBytes)
+	}
 	sd.cfg.Broker().Mirrors(0, func(unit api.ShardID) bool {
 		if s := sd.updateStream(unit); s != nil {
 			s.unchecked = true

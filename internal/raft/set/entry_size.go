@@ -9,12 +9,12 @@ import (
 // minEntryLimit is the size up to which an entry is small on every link.
 const minEntryLimit = 16 << 10
 
-// entryLimit returns the maximum size of the next entry, given the bytes that wait for one.
+// EntryLimit returns the maximum size of the next entry, given the bytes that wait for one.
 //
 // Nothing can overtake a proposed entry, and its requests can no longer be refused. So an entry holds only what the
 // links to a majority deliver in a short time. The transport measures that without the disks. Commit times would not do:
 // on a slow disk, smaller entries take just as long, and would shrink further.
-func (r *Replica) entryLimit(waiting int) int {
+func (r *Replica) EntryLimit(waiting int) int {
 	voters := r.conf.GetVoters()
 	if waiting < minEntryLimit || r.cfg.SendWindow == nil || len(voters) < 2 {
 		return maxEntryBytes

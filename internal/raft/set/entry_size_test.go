@@ -24,6 +24,6 @@ func TestEntrySizeFollowsTheLinksToAMajority(t *testing.T) {
 	} {
 		r := &Replica{id: 1, conf: &raftpb.ConfState{Voters: []uint64{1, 2, 3, 4, 5}[:1+len(row.followers)]}}
 		r.cfg.SendWindow = func(id api.NodeID) int { return row.followers[id-2] }
-		require.Equal(t, row.want, r.entryLimit(1<<20), name)
+		require.Equal(t, row.want, r.EntryLimit(1<<20), name)
 	}
 }

@@ -278,7 +278,7 @@ func (r *Replica) propose(now Now) {
 		if r.refused == nil {
 			waiting := r.machine.Waiting()
 			busy := lingers || r.pendingProposals > 0 || r.disk != nil || r.full != nil || len(r.appendQueue) > 0
-			limit := r.entryLimit(waiting)
+			limit := r.EntryLimit(waiting)
 			if waiting == 0 || (busy && waiting < limit) {
 				return
 			}

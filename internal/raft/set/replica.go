@@ -66,7 +66,7 @@ type Config struct {
 	FetchRate, MaintainRate, ScrubRate int
 	// ReceiveTime lets the replica wait for responses that a slow link delays. It may be nil.
 	ReceiveTime fetch.ReceiveTime
-	// SendWindow returns how many bytes the link to a node delivers in a short time; see entryLimit. It may be nil.
+	// SendWindow returns how many bytes the link to a node delivers in a short time; see EntryLimit. It may be nil.
 	SendWindow func(api.NodeID) int
 	// ScrubPause is how long to wait after all files have been checked; 0 means 10 minutes.
 	ScrubPause time.Duration

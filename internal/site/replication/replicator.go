@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// replicateTimeout is how long the acks of a replication request wait for a set. It is longer than an election takes.
+	// replicateTimeout is how long the acks of a replication request wait for a silent set. It is longer than an election takes.
 	replicateTimeout = 3 * time.Second
 	// absentCheckTimeout is how long the acks wait for a current table. It is short, because acks for other units wait with them.
 	absentCheckTimeout = 500 * time.Millisecond
@@ -32,6 +32,7 @@ type Replicator struct {
 	link  *link.Link
 	lease *lease.Keeper
 
+	answers         answerTimes
 	markingWentBack atomic.Bool // a goroutine is recording that the site went back in time
 }
 
@@ -73,16 +74,4 @@ func (r *Replicator) allAbsent(units []api.ShardID) bool {
 		shard, _ := layout.Find(r.meta.Table(), id)
 		return shard.ID != 0
 	})
-}
-
-// startReplicate is an inbound.Start that cancels the call after replicateTimeout.
-func (r *Replicator) startReplicate(id api.SetID, req api.Request, done func(*api.Reply, error)) api.Pending {
-	started := make(chan api.Pending, 1)
-	late := r.node.Clock.AfterFunc(replicateTimeout, func() { (<-started).Cancel() })
-	pending := r.sets.StartHere(id, req, func(reply *api.Reply, err error) {
-		late.Stop()
-		done(reply, err)
-	})
-	started <- pending
-	return pending
 }
