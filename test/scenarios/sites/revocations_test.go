@@ -6,7 +6,6 @@ import (
 	"net"
 	"net/http"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -116,11 +115,11 @@ func TestJoinJudgesKeysByTheMetadataOfTheHost(t *testing.T) {
 	for delay, want := range map[time.Duration]string{6 * time.Second: "^$", time.Hour: "^the metadata of site-1 has not arrived yet.*AKIDboth"} {
 		test := func(t *testing.T) {
 			var linkUp time.Time
-			var dials atomic.Int32
+			type joining struct{}
 			options := func(o *node.Options) {
 				o.Key.ID = "AKIDboth"
 				o.Link.Dial = func(ctx context.Context, protocol, addr string) (net.Conn, error) {
-					if dials.Add(1) > 2 && time.Now().Before(linkUp) { // the join itself takes two connections
+					if ctx.Value(joining{}) == nil && time.Now().Before(linkUp) { // only the join itself connects
 						return nil, errors.New("the link is not up yet")
 					}
 					return nodetest.Dial(ctx, protocol, addr)
@@ -130,6 +129,7 @@ func TestJoinJudgesKeysByTheMetadataOfTheHost(t *testing.T) {
 			code := host.MustChangeLink(t, adminapi.LinkChange{Do: adminapi.Invite}).Code
 			linkUp = time.Now().Add(delay)
 			require.Regexp(t, want, warningsOf(t, func(ctx context.Context) error {
+				ctx = context.WithValue(ctx, joining{}, true)
 				_, err := guest.Site.Linker.ChangeLink(ctx, &adminapi.LinkChange{Do: adminapi.Join, Code: code})
 				return err
 			}))
