@@ -14,6 +14,9 @@ const (
 	redialChecks = 15
 	// probeChecks (2 s) is the interval of probes. It bounds how long a wrong MTU stays unnoticed on an idle connection.
 	probeChecks = 10
+	// Each check that finds an echo still on its way postpones the next probe by 4 s, up to maxPostponed (18 s).
+	// The probes of seven nodes would otherwise take almost half of a link of 1 Mbit/s. Pings still follow all data.
+	maxPostponed = 90
 )
 
 // ProbeBytes is the size of a probe. It exceeds a jumbo frame, so a probe always needs a packet of the full size.
@@ -46,6 +49,7 @@ type Detector struct {
 	awaitsEcho bool
 	silent     int // consecutive checks without any received byte, while awaitsEcho
 	sinceProbe int // checks
+	postponed  int // checks by which the next probe is postponed
 	stalled    bool
 }
 
@@ -63,9 +67,12 @@ func (d *Detector) Check(a Activity) Action {
 	}
 	switch {
 	case d.awaitsEcho:
+		if a.Received { // slow, and not stalled
+			d.postponed = min(d.postponed+2*probeChecks, maxPostponed)
+		}
 		return d.checkSilence(a.Received)
-	case d.Periodic && d.sinceProbe >= probeChecks:
-		d.awaitsEcho, d.sinceProbe = true, 0
+	case d.Periodic && d.sinceProbe >= probeChecks+d.postponed:
+		d.awaitsEcho, d.sinceProbe, d.postponed = true, 0, 0
 		return Probe
 	case a.Sent:
 		d.awaitsEcho = true

@@ -39,3 +39,18 @@ func TestDetector(t *testing.T) {
 		require.Equal(t, row.stalled, d.Stalled(), row.name)
 	}
 }
+
+func TestSlowEchoPostponesOnlyTheNextProbe(t *testing.T) {
+	d := Detector{Periodic: true}
+	checksUntilProbe := func() int {
+		checks := 1
+		for d.Check(Activity{Received: true, Echoed: true}) != Probe {
+			checks++
+		}
+		return checks
+	}
+	require.Equal(t, probeChecks, checksUntilProbe())
+	d.Check(Activity{Received: true})
+	require.Equal(t, 3*probeChecks-1, checksUntilProbe())
+	require.Equal(t, probeChecks, checksUntilProbe())
+}
