@@ -10,6 +10,10 @@ import (
 // because a set with slow disks still commits, and an election would only delay it further.
 const hungAfter = 10 * time.Second
 
+// firstEntryTimeout is how long a new leader waits for its disk before it hands over. It is below the timeout of requests,
+// and well above DiskStall, so that replicas with equally slow disks do not pass the leadership around without serving.
+const firstEntryTimeout = 5 * time.Second
+
 // reportedSync returns the value for Message.Sync.
 func (r *Replica) reportedSync(now Now) time.Duration {
 	if lasts := r.writeDuration(now); lasts >= hungAfter {
@@ -28,7 +32,7 @@ func (r *Replica) watchHungDisks(now Now) {
 	switch {
 	case r.cfg.ClockJumps || len(r.conf.GetVoters()) < 2:
 	case !r.leading:
-		if r.writeDuration(now) >= hungAfter {
+		if r.writeDuration(now) >= firstEntryTimeout {
 			r.transferring(now) // a new leader whose first entry hangs never serves, so watchDisk does not see it
 		}
 		if r.writeDuration(now) >= hungAfter || r.hungDisksBlockQuorum(now) {
