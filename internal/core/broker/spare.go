@@ -6,7 +6,9 @@ import "github.com/opencmq/cmq/internal/api"
 // retired without being sealed. Its ordinal is used again at the next loss of a set.
 
 // isSpare reports whether the rules for spare shards apply to a shard.
-func (b *Broker) isSpare(id api.ShardID) bool { return id.IsSpare() && b.level >= api.FeatureSpareRetirement }
+func (b *Broker) isSpare(id api.ShardID) bool {
+	return id.IsSpare() && b.level >= api.FeatureSpareRetirement
+}
 
 // succeedsRetired reports whether a call opens a new spare shard in the place of one that has left this set. A late
 // call for the earlier shard does not, because the metadata raises SpareFloor above t.floor only after the retirement.
