@@ -53,8 +53,10 @@ func workOfLinkedSites(t *testing.T, n int) map[string]uint64 {
 	nodetest.LinkSites(t, a, b)
 	<-time.After(settle)
 
-	work := map[string]uint64{"idle": allocatedBy(func() { <-time.After(idle) })}
-	work["idle, keys are in use"] = allocatedBy(func() {
+	// Larger sets take their snapshots less often, so a given minute may have one at only one of the two sizes.
+	withoutSnapshots := func(f func()) uint64 { return min(allocatedBy(f), allocatedBy(f), allocatedBy(f)) }
+	work := map[string]uint64{"idle": withoutSnapshots(func() { <-time.After(idle) })}
+	work["idle, keys are in use"] = withoutSnapshots(func() {
 		for range idle / time.Second {
 			require.NoError(t, cmp.Or(a.Meta.RecordKeyUse(ctx, []string{last}), b.Meta.RecordKeyUse(ctx, []string{last})))
 			<-time.After(time.Second)
