@@ -133,7 +133,7 @@ func (p path) queueBytes() (sum int) {
 	return sum
 }
 
-// packetSize returns how many bytes of a write go into the next packet. Each packet costs a timer, so a packet fills
+// packetSize returns how many of the waiting bytes go into the next packet. Each packet costs a timer, so it fills
 // 5 ms of a fast link.
 func (p path) packetSize(size int) int {
 	const ethernetPayload, packetsPerSecond = 1460, 200

@@ -1,6 +1,7 @@
 package memnet_test
 
 import (
+	"bytes"
 	"io"
 	"net"
 	"sync"
@@ -114,5 +115,31 @@ func TestRejectResetsConnectionsOfOneDirection(t *testing.T) {
 		require.NoError(t, err)
 		_, err = a[0].Dial(t.Context(), "tcp", "b")
 		require.ErrorIs(t, err, syscall.ECONNREFUSED)
+	})
+}
+
+func TestSmallWritesGetTheirShareOfAFullLink(t *testing.T) {
+	twoHosts(t, func(t *testing.T, a, b []*memnet.Host, connect func() (near, far net.Conn)) {
+		near, far := connect()
+		bulk, sink := connect()
+		memnet.Impair(a, b, memnet.Link{Rate: 100_000, Queue: 5000})
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		wg.Go(func() { transfer(bulk, sink, 1_000_000) })
+		synctest.Wait()
+
+		began := time.Now()
+		var sent []byte
+		for i := range 200 {
+			write := bytes.Repeat([]byte{byte(i)}, 50)
+			_, err := near.Write(write)
+			require.NoError(t, err)
+			sent = append(sent, write...)
+		}
+		received := make([]byte, len(sent))
+		_, err := io.ReadFull(far, received)
+		require.NoError(t, err)
+		require.Equal(t, sent, received)
+		require.InDelta(t, 0.25, time.Since(began).Seconds(), 0.05, "the queue, and 10,000 bytes at half the rate")
 	})
 }

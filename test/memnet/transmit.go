@@ -68,19 +68,30 @@ func (s *stream) transmitLocked() {
 func (s *stream) sendLocked(now time.Time) {
 	path := s.route.path()
 	for len(s.unsent) > 0 && !s.nextSend.After(now) && path.passes(len(s.unsent[0])) {
-		write := s.unsent[0]
-		size := path.packetSize(len(write))
-		s.unsent[0] = write[size:]
-		if size == len(write) {
-			s.unsent = s.unsent[1:]
-		}
-		queued, due := path.send(now, size)
-		s.inFlight, s.nextSend = append(s.inFlight, packet{write[:size], due}), queued
+		data := s.takePacketLocked(path)
+		queued, due := path.send(now, len(data))
+		s.inFlight, s.nextSend = append(s.inFlight, packet{data, due}), queued
 	}
 	if len(s.unsent) == 0 && s.writer.closed && !s.endSent && path.passes(0) {
 		_, due := path.send(now, 0)
 		s.inFlight, s.endSent = append(s.inFlight, packet{due: due}), true
 	}
+}
+
+// takePacketLocked removes the bytes of the next packet from unsent. As in TCP, waiting writes share a packet.
+// Otherwise a connection with small writes, such as heartbeats, would get almost no share of a full link.
+func (s *stream) takePacketLocked(path path) (data []byte) {
+	limit := path.packetSize(s.delayed)
+	for len(data) < limit && len(s.unsent) > 0 && path.passes(len(s.unsent[0])) {
+		write := s.unsent[0]
+		size := min(len(write), limit-len(data))
+		data = append(data, write[:size]...)
+		s.unsent[0] = write[size:]
+		if size == len(write) {
+			s.unsent = s.unsent[1:]
+		}
+	}
+	return data
 }
 
 func (s *stream) discardUnsentLocked() {
