@@ -143,6 +143,7 @@ func (n *Node) buildRouter() {
 		Node: n.opt.ID, Meta: routerMeta{n.meta, n.vault}, Remote: n.network, Site: n.opt.Site, OtherSite: n.site.Forwarder(),
 		StartControl: n.network.StartControl, Exited: n.network.Exited, ChangedResources: changedResources,
 		Leader: n.sets.Leader, Quiet: n.network.Silence, Controllers: controllers, Clock: n.clock, Logger: n.log, Slow: n.slow,
+		LinkState:         n.network.LinkState,
 		MetadataLost:      func() bool { return n.contact.MetadataLost() },
 		KeyRevoked:        func(id string) bool { return n.meta.Table().KeyRevoked(id) },
 		Local:             n.opt.TestServer.wrapSets(n.returns),

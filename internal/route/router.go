@@ -132,6 +132,8 @@ type Config struct {
 	Leader func(api.SetID) api.NodeID
 	// Quiet returns how long another node has not answered any request from this node. Nil means that all nodes always answer.
 	Quiet func(api.NodeID) time.Duration
+	// LinkState is transport.Transport.LinkState. Nil means that no link is narrow.
+	LinkState func(api.NodeID) (fast, full bool)
 	// Exited reports whether the process of another node is known to have ended. Nil means that this is never known.
 	Exited func(api.NodeID) bool
 	// MetadataLost reports whether reads may use the table as it is, because set 0 is lost. Nil means never.

@@ -12,7 +12,7 @@ import (
 //
 // reply returns false if the caller no longer waits; messages that were locked for the request are then released. The returned
 // Pending must be cancelled when the caller gives up, so that no message is locked for an abandoned poll.
-func (r *Router) Serve(_ api.NodeID, payload []byte, expires time.Time, reply func([]byte, error) bool) api.Pending {
+func (r *Router) Serve(from api.NodeID, payload []byte, expires time.Time, reply func([]byte, error) bool) api.Pending {
 	if len(payload) > 0 && payload[0] == relayed {
 		return r.relay(payload, expires, reply)
 	}
@@ -23,6 +23,8 @@ func (r *Router) Serve(_ api.NodeID, payload []byte, expires time.Time, reply fu
 	}
 	req.Expires = expires
 	pending := r.cfg.Local.Start(set, req, func(answer *api.Reply, err error) {
+		answer, surplus := r.fitToLink(from, req.Call, answer)
+		r.releaseUnclaimed(set, req.Shard, surplus)
 		version := answerVersion(payload[0], answer, r.SharedLevel)
 		if !reply(encodeAnswer(version, req.Call, answer, errorForPeer(err, r.SharedLevel)), nil) {
 			r.releaseUnclaimed(set, req.Shard, answer.Deliveries())

@@ -232,6 +232,14 @@ func (n *Network) SendWindow(to api.NodeID) int {
 	return 0
 }
 
+// LinkState is transport.Transport.LinkState.
+func (n *Network) LinkState(to api.NodeID) (fast, full bool) {
+	if t := n.transport.Load(); t != nil {
+		return t.LinkState(to)
+	}
+	return false, false
+}
+
 // Advertised returns this node's entry in the seed list, with the addresses that it currently advertises.
 func (n *Network) Advertised() api.Node {
 	return n.cfg.Seeds[slices.IndexFunc(n.cfg.Seeds, func(o api.Node) bool { return o.ID == n.cfg.Self })]

@@ -39,6 +39,16 @@ func (t *Transport) Saturated(id api.NodeID) bool {
 	return p != nil && p.link[bulk].saturation.active()
 }
 
+// LinkState reports whether the link to a peer is known to deliver more than the initial window, and whether entries and
+// copies have recently filled it in either direction.
+func (t *Transport) LinkState(to api.NodeID) (fast, full bool) {
+	p := (*t.links.Load())[to]
+	if p == nil {
+		return false, false
+	}
+	return t.SendWindow(to) > initialWindow, p.link[bulk].saturation.active() || p.inbound.active()
+}
+
 func (s *saturation) active() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
