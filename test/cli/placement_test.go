@@ -224,9 +224,10 @@ func checkRetryAfterLostResponse(p *devShell, admin string) {
 		panic(http.ErrAbortHandler)
 	}))
 	defer failing.Close()
-	before := strings.Count(p.succeeds("cluster moves"), "\n")
+	// The list also has the retirements of other queues' shards, but only while they are in progress.
+	before := strings.Count(p.succeeds("cluster moves"), " steps ")
 	p.succeeds("queue move steps --to 1 --admin "+failing.URL, "queue steps is on set 1")
-	require.Equal(p.t, before+1, strings.Count(p.succeeds("cluster moves"), "\n"))
+	require.Equal(p.t, before+1, strings.Count(p.succeeds("cluster moves"), " steps "))
 }
 
 func checkEmptyingASet(p *devShell) {
