@@ -18,9 +18,11 @@ export GOFLAGS
 
 # run_step prints the output of a step when it ends, and saves the step's line of the summary.
 run_step() {
-  local step=$1 began=$SECONDS result=passed slowest
+  local step=$1 began=$SECONDS result=passed niceness=0 slowest
+  # These steps only compute, and must not starve the nodes of a step that runs in real time.
+  case $step in lint | sim) niceness=15 ;; esac
   echo "ci: make $step started; its output goes to $logs/$step/log"
-  make --no-print-directory "$step" >"$logs/$step/log" 2>&1 || result=FAILED
+  nice -n $niceness make --no-print-directory "$step" >"$logs/$step/log" 2>&1 || result=FAILED
   cat "$logs/$step/log"
   slowest=$(awk '/^(ok|FAIL)/ && $3 ~ /^[0-9.]+s$/ { print $3, $2 }' "$logs/$step/log" | sort -n | tail -n 1)
   printf '%-12s %-7s %6ds  %s\n' "$step" $result $((SECONDS - began)) "$slowest" >"$logs/$step/result"
