@@ -24,6 +24,7 @@ type call struct {
 
 	clientID    uint64 // clientRequestId, to be echoed if hasClientID
 	hasClientID bool
+	fromSDK     bool // see sdkPrefix; the parameters are no longer valid when a call that has waited is refused
 
 	api3     *api3Call // nil unless the request uses API 3.0
 	dryRun   bool      // the action is only checked, see serveDryRun

@@ -1,6 +1,7 @@
 package cmqhttp
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -297,6 +298,8 @@ func (c *call) parse() error {
 		c.clientID, err = strconv.ParseUint(string(text), 10, 64)
 		c.hasClientID = err == nil
 	}
+	program, _ := auth.Find(c.params, "RequestClient")
+	c.fromSDK = bytes.HasPrefix(program, []byte(sdkPrefix))
 	return refuseDuplicates(c.params)
 }
 

@@ -1,7 +1,6 @@
 package cmqhttp
 
 import (
-	"bytes"
 	"encoding/base64"
 	"iter"
 	"net/http"
@@ -10,7 +9,6 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/frontend"
-	"github.com/opencmq/cmq/internal/iam/auth"
 )
 
 // A response is one JSON object, written from left to right:
@@ -53,10 +51,7 @@ const sdkPrefix = "SDK_GO_CMQ_"
 
 // reason writes the members that cmq adds to the published form of an error.
 func (c *call) reason(refusal *api.Error) {
-	if !refusal.ShowsReason() {
-		return
-	}
-	if program, _ := auth.Find(c.params, "RequestClient"); !bytes.HasPrefix(program, []byte(sdkPrefix)) {
+	if !c.fromSDK || !refusal.ShowsReason() {
 		return
 	}
 	c.text("reason", refusal.Reason)
