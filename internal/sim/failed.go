@@ -26,7 +26,9 @@ type givenUp struct {
 
 // noteGivingUp is called before a pusher gives a message up. It returns the function that takes the answer.
 func (c *pusher) noteGivingUp(m *api.Message) func(*api.Reply, error) {
-	all, keeps := c.q.push.givenUp, c.w.sharesLevel(api.FeatureFailedMessages)
+	// While an upgrade is being finalized, the set reaches the level after the metadata.
+	setKeeps := c.replica.m.Broker().Level() >= api.SetLevel(api.FeatureFailedMessages)
+	all, keeps := c.q.push.givenUp, setKeeps && c.w.sharesLevel(api.FeatureFailedMessages)
 	if all[m.ID] == nil {
 		all[m.ID] = &givenUp{body: string(m.Body)}
 	}

@@ -262,6 +262,7 @@ func (a *actor) whenEmpty(then func()) {
 type pusher struct {
 	*actor
 	node     *node
+	replica  *replica
 	schedule *scheduler.Scheduler
 	pending  *queueRequest // the scheduler's request that is in flight; nil if there is none
 	steps    int           // counts the steps, so that timers of earlier steps are ignored
@@ -274,7 +275,7 @@ func newPusher(p *replica, q *queue, i int) *pusher {
 	c.leaders[p.set] = n.id
 	schedule := scheduler.New(q.push.schedulerTopic(), q.push.sub)
 	schedule.SetMayWatch(true)
-	return &pusher{node: n, schedule: schedule, actor: &actor{q: q, number: 4000 + 10*int(n.id) + i, client: c}}
+	return &pusher{node: n, replica: p, schedule: schedule, actor: &actor{q: q, number: 4000 + 10*int(n.id) + i, client: c}}
 }
 
 // now returns the scheduler's current time.
