@@ -58,6 +58,8 @@ var permittedDifferences = map[api.Level][]rule{
 	},
 	api.Level4: {
 		newerBackup, snapshotInBackup, saferDefaults, exportedPause,
+		because("programs must ignore new metrics, here that of failed messages", `api GetSubscriptionHistory`,
+			`^\.seriesList: "14 elements" became "15 elements"`),
 		because("corrected: decimal types cannot hold 39 digits", ``, `SequenceNumber: length 39 became 28`),
 		because("corrected: a delivery policy is returned as it was set", `sns Get\w+Attributes`,
 			`\.DeliveryPolicy\|.*: is missing`),
