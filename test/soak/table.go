@@ -2,7 +2,6 @@ package main
 
 import (
 	"slices"
-	"strings"
 	"time"
 )
 
@@ -525,80 +524,3 @@ var table = []group{
 		},
 	}},
 }
-
-var (
-	quiet    = needs{quiet: true}
-	compiler = []program{{name: "gcc", debian: "gcc libc6-dev"}} // for the race detector
-
-	// integrationTools are the programs that test/compat and test/proxy run.
-	integrationTools = []program{
-		{name: "node", debian: "nodejs"}, {name: "npm", debian: "npm"}, {name: "curl", debian: "curl"}, {name: "openssl", debian: "openssl"},
-		{name: "haproxy", otherPath: "/usr/sbin/haproxy", debian: "haproxy"}, {name: "nginx", otherPath: "/usr/sbin/nginx", debian: "nginx"},
-	}
-
-	// faultNeeds are the requirements of every test in test/faults and test/sites.
-	faultNeeds = needs{
-		root: true,
-		programs: []program{
-			{name: "mkfs.ext4", debian: "e2fsprogs"}, {name: "mount", debian: "mount"}, {name: "strace", debian: "strace"},
-			{name: "ip", debian: "iproute2"}, {name: "nsenter", debian: "util-linux"},
-		},
-		files: []file{
-			{"/dev/loop-control", "loop devices", "Use Linux and run: modprobe loop. A container must be privileged"},
-			{"/dev/fuse", "FUSE", "Use Linux and run: modprobe fuse. A container must be privileged"},
-		},
-	}
-)
-
-// siteNeeds adds the requirements of every test in test/sites to n.
-func siteNeeds(n needs) needs {
-	n.root, n.files = true, faultNeeds.files
-	n.programs = slices.Concat(faultNeeds.programs, []program{{name: "wirefilter", debian: "vde-wirefilter"}, {name: "vde_plug", debian: "vdeplug"}})
-	return n
-}
-
-// testDisk is space in the temporary directories of tests.
-func testDisk(gigabytes float64, sizeFrom string) disk {
-	return disk{gigabytes: gigabytes, dirFrom: "GOTMPDIR", sizeFrom: sizeFrom}
-}
-
-// benchDisk is space for test/bench. The figure includes the 10 GiB that test/bench requires to stay free.
-func benchDisk(gigabytes float64) disk { return disk{gigabytes: gigabytes, dirFrom: "CMQ_BENCH_DIR"} }
-
-func goRun(args string) []step { return []step{command(strings.Fields("go run " + args))} }
-
-// e2e runs one test at a time, because at the size of a soak test each cluster takes the whole machine.
-func e2e(tests ...string) []step {
-	return []step{goTest{packages: []string{"./test/e2e"}, tag: "integration", tests: tests, flags: []string{"-parallel", "1"}}}
-}
-
-func faults(tests ...string) []step {
-	return []step{goTest{packages: []string{"./test/faults"}, tag: "faults", tests: tests}}
-}
-
-func sites(tests ...string) []step {
-	return []step{goTest{packages: []string{"./test/sites"}, tag: "faults", tests: tests}}
-}
-
-func sqsClients(tests ...string) []step {
-	return []step{goTest{module: "test/aws", packages: []string{"."}, tag: "integration", tests: tests}}
-}
-
-// sqsClientsDir is the directory in which the tests of test/aws install clients, and keep them for later runs.
-const sqsClientsDir = "CMQ_SQS_CLIENTS=$PWD/.build/sqs-clients"
-
-var micromamba = program{name: "micromamba", source: "https://mamba.readthedocs.io/en/latest/installation/micromamba-installation.html"}
-
-// debianFile is a file that shows that a Debian package without programs is installed.
-func debianFile(path, name string) file {
-	return file{pattern: path, what: name, remedy: "On Debian, run: sudo apt-get install " + name}
-}
-
-var helm = program{name: "helm", source: "https://helm.sh/docs/intro/install/"}
-
-func kubernetesServer(name string) program {
-	return program{name: name, source: "https://kubernetes.io/releases/download/ or conda-forge's package kubernetes-server"}
-}
-
-// browserPrograms are Chromium, and what runs the identity provider.
-var browserPrograms = []program{{name: "chromium", debian: "chromium fonts-noto-cjk"}, {name: "node", debian: "nodejs"}, {name: "npm", debian: "npm"}}
