@@ -150,7 +150,7 @@ func TestDefaultAddressNamesTheResponder(t *testing.T) {
 				var out, errs bytes.Buffer
 				a := &app.App{Stdin: strings.NewReader(""), Stdout: &out, Stderr: &errs, AdminAddr: "http://" + p.Admin}
 				code := cli.Run(t.Context(), a, cli.StartNode, append(strings.Fields(line), args...))
-				if line != "cluster status" { // its exit code also depends on the speed of the disk
+				if !strings.Contains(out.String(), "a disk write") { // status rightly fails for a slow or stalled disk
 					require.Equal(t, fails, code != exit.OK, errs.String())
 				}
 				return out.String(), errs.String()
