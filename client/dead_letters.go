@@ -188,7 +188,8 @@ func (q *Queue) Resend(ctx context.Context, id string, o ResendOptions) (*Resent
 	}
 	err := q.c.call(ctx, "ResendMessage", params, onlyUnsent, &out)
 	var refused *Error
-	if len(o.Attributes) > 0 && errors.As(err, &refused) && refused.Module == missingParameter && slices.Contains(refused.Args(), "queueName") {
+	if len(o.Attributes) > 0 && errors.As(err, &refused) && refused.Module == missingParameter &&
+		slices.Contains(refused.Args(), "queueName") {
 		return nil, ErrAttributesUnsupported
 	}
 	if err != nil {

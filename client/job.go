@@ -93,7 +93,8 @@ func (q *Queue) startJob(ctx context.Context, o JobOptions, params ...Param) (*J
 	params = append(params, Param{"jobId", strconv.FormatUint(binary.LittleEndian.Uint64(random[:])>>1|1, 10)})
 	which := PeekOptions{Since: o.Which.Since, Until: o.Which.Until, ID: o.Which.ID, Word: o.Which.Word, JSONPath: o.Which.JSONPath, JSONValue: o.Which.JSONValue, Header: o.Which.Header, HeaderValue: o.Which.HeaderValue}
 	which.IDs, which.Dead, which.GroupID = o.Which.IDs, o.Which.Dead, o.Which.GroupID
-	if !q.c.dryRun && (which.selectsDeadLetters() || which.GroupID != nil) { // an older server would ignore these filters, and move or delete all messages
+	// An older server would ignore these filters, and move or delete all messages.
+	if !q.c.dryRun && (which.selectsDeadLetters() || which.GroupID != nil) {
 		if _, err := q.Peek(ctx, PeekOptions{Max: 1, MaxBody: 1, Dead: &DeadLetterFilter{}}); err != nil {
 			return nil, err
 		}

@@ -31,10 +31,11 @@ const (
 // TopicSettings are the attributes of a topic that can be set. In CreateTopic, zero values select the service's defaults; in
 // SetAttributes, they change nothing.
 type TopicSettings struct {
-	MaxMsgSize   int           `param:"maxMsgSize"`          // bytes, 1024 to 1 MiB; default 64 KiB
-	MsgRetention time.Duration `param:"msgRetentionSeconds"` // 1 minute to 15 days, rounded up to whole seconds; default 1 day. An extension of cmq
-	Filter       Filter        `param:"filterType"`          // default ByTags; cannot be changed later
-	Site         SiteMode      `param:"sitePolicy"`          // default SiteAsync
+	MaxMsgSize int `param:"maxMsgSize"` // bytes, 1024 to 1 MiB; default 64 KiB
+	// MsgRetention is 1 minute to 15 days, rounded up to whole seconds; default 1 day. It is an extension of cmq.
+	MsgRetention time.Duration `param:"msgRetentionSeconds"`
+	Filter       Filter        `param:"filterType"` // default ByTags; cannot be changed later
+	Site         SiteMode      `param:"sitePolicy"` // default SiteAsync
 
 	// FIFO makes a topic that keeps the order within each message group, drops duplicates for 5 minutes, and delivers only to queues.
 	// It can be chosen only in CreateTopic. This field and the next two are extensions of cmq. A service without them changes nothing, and

@@ -17,7 +17,8 @@ func (v *pageRequest) changeFailed(topic, subscription string, deletes bool) err
 	change := frontend.FailedChange{Delete: deletes, CountOnly: !v.confirming(), Filter: api.Peek{Word: []byte(word)}}
 	var n int64
 	for more := true; more; more = change.Filter.From != nil {
-		err := v.authorizedCall(frontend.SetSubscriptionMessageState, topic+"/"+subscription, func(ctx context.Context, to frontend.Target) error {
+		name := topic + "/" + subscription
+		err := v.authorizedCall(frontend.SetSubscriptionMessageState, name, func(ctx context.Context, to frontend.Target) error {
 			done, err := v.config.Backend.ChangeFailed(ctx, to, change)
 			if err != nil && n > 0 && !change.CountOnly {
 				return api.AfterChange(err)
@@ -31,7 +32,8 @@ func (v *pageRequest) changeFailed(topic, subscription string, deletes bool) err
 	}
 	c := &confirmation{
 		Title: topic + "/" + subscription + " · " + v.t("failed."+verb), Button: v.t("failed." + verb), Harmless: !deletes,
-		Says: []string{v.t("failedAbout."+verb, n)}, Command: "cmq subscription " + verb + " " + topic + " " + subscription + formatFlags("search", word),
+		Says:    []string{v.t("failedAbout."+verb, n)},
+		Command: "cmq subscription " + verb + " " + topic + " " + subscription + formatFlags("search", word),
 	}
 	if !v.confirmed(c) {
 		return nil
