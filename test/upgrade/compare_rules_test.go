@@ -71,7 +71,8 @@ var permittedDifferences = map[api.Level][]rule{
 }
 
 var (
-	saferDefaults = because("a default may become safer: new queues accept SQS's size, and new topics retain for four days", ``,
+	saferDefaults = because("a default may become safer: new queues accept SQS's size, and new topics retain for four days",
+		`^new: \$ .*cmq `, // only what the new commands create
 		`(?i)(size: "(65536|64K)" became "(1048576|1M)"|retention\w*: "(86400|24h)" became "(345600|96h)")`)
 	exportedPause = because("corrected: applying an export ended a pause", `cmq export`, `\.paused: is missing`)
 	newerBackup   = because("a released program cannot decode stored data of a later level; the server's program reads this backup",
