@@ -13,7 +13,9 @@ GOFLAGS="-trimpath $(${GO:-go} env GOFLAGS)"
 # This makes compilers and linkers collect garbage less often. It changes neither their output nor the tests.
 GOFLAGS+=" '-toolexec=env GOGC=off GOMEMLIMIT=768MiB'"
 # These large clients are no part of cmq, and compile in half the time without inlining.
-for clients in github.com/aws/... github.com/chromedp/...; do GOFLAGS+=" '-gcflags=$clients=-l -dwarf=false'"; done
+for clients in github.com/aws/{aws-lambda-go,aws-sdk-go-v2/service/{sns,sqs}}/... github.com/chromedp/...; do
+  GOFLAGS+=" '-gcflags=$clients=-l -dwarf=false'"
+done
 export GOFLAGS
 
 # run_step prints the output of a step when it ends, and saves the step's line of the summary.

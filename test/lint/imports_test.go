@@ -184,6 +184,7 @@ func TestRulesRejectViolations(t *testing.T) {
 		{"internal/cli/commands/queuecmd/a.go", internal + "node", "starts a node"},
 		{"internal/cli/commands/queuecmd/a.go", internal + "cli/commands/sitecmd", "groups of commands"},
 		{"internal/cli/output/a_test.go", "github.com/spf13/cobra", "command line is parsed"},
+		{"internal/ops/backup/a.go", "github.com/aws/smithy-go", "only one package configures them"},
 	} {
 		code := fmt.Sprintf("package p\nimport x %q", row.imports)
 		findings := checkImports(samples(t, map[string]string{row.file: code}))

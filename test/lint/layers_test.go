@@ -156,4 +156,9 @@ var rules = []rule{
 		from:   "all", except: "cli cli/commands/... cli/app cli/cmdline test/cli", alsoTests: true,
 		never: "github.com/spf13/cobra cli/app cli/cmdline",
 	},
+	{
+		reason: "AWS's modules are large and can ask a metadata service, so only one package configures them",
+		from:   "all", except: "cli/awsconfig test/...",
+		never: "github.com/aws/...",
+	},
 }

@@ -3,8 +3,11 @@ package awscredentials
 import (
 	"context"
 	"errors"
+	"net/http"
 	"sync"
 	"time"
+
+	"github.com/opencmq/cmq/internal/iam/auth"
 )
 
 const (
@@ -29,6 +32,9 @@ func Static(keyID, secret, sessionToken string) Provider {
 		return Credentials{KeyID: keyID, Secret: secret, SessionToken: sessionToken}, nil
 	}
 }
+
+// Cached returns a Provider that keeps the credentials of fetch, also while their renewal fails, until they expire.
+func Cached(fetch Provider) Provider { return (&cache{fetch: fetch}).get }
 
 // cache calls fetch only when the credentials are about to expire. It is safe for concurrent use.
 type cache struct {
@@ -61,4 +67,21 @@ func (c *cache) get(ctx context.Context) (Credentials, error) {
 	}
 	c.renewAt = time.Now().Add(max(left-renewalMargin, min(left, renewalPause)))
 	return c.current, nil
+}
+
+// Sign adds a signature of version 4 to a request with this body.
+func (p Provider) Sign(request *http.Request, body []byte, scope auth.Scope) error {
+	c, err := p(request.Context())
+	if err == nil {
+		c.Sign(request, body, scope)
+	}
+	return err
+}
+
+// Sign is like Provider.Sign.
+func (c Credentials) Sign(request *http.Request, body []byte, scope auth.Scope) {
+	if c.SessionToken != "" {
+		request.Header.Set("X-Amz-Security-Token", c.SessionToken)
+	}
+	auth.SignSigV4(request, body, c.KeyID, c.Secret, scope, time.Now())
 }

@@ -88,7 +88,7 @@ func (d direct) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 func inBucket(b *fakes3.Bucket, before func(*http.Request) error) *S3 {
-	return &S3{Endpoint: "http://127.0.0.1", Bucket: "b", Prefix: "p", Credentials: awscredentials.Static("id", "key", ""), transport: direct{b, before}}
+	return &S3{Endpoint: "http://127.0.0.1", Bucket: "b", Prefix: "p", Credentials: awscredentials.Static("id", "key", ""), Transport: direct{b, before}}
 }
 
 // inEachDestination runs a test in virtual time, with an empty directory and with an empty bucket.

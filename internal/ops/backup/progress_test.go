@@ -47,14 +47,14 @@ func (b slowBody) Read(p []byte) (int, error) {
 func TestBucketTransfersAreTimedByProgress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, data := inBucket(fakes3.New("b"), nil), make([]byte, 100)
-		fast := s.transport
-		s.transport = slowLink{fast, s3IdleLimit / 3}
+		fast := s.Transport
+		s.Transport = slowLink{fast, s3IdleLimit / 3}
 		require.NoError(t, s.Put(t.Context(), "x", data))
 		got, err := s.Get(t.Context(), "x")
 		require.NoError(t, err)
 		require.Equal(t, data, got)
 
-		s.transport = slowLink{fast, 2 * s3IdleLimit}
+		s.Transport = slowLink{fast, 2 * s3IdleLimit}
 		_, err = s.Get(t.Context(), "x")
 		require.ErrorContains(t, err, "no data was sent or received for 2m0s")
 	})
@@ -79,7 +79,7 @@ func TestResponseOfAProxyDoesNotProveAbsence(t *testing.T) {
 	b := fakes3.New("b")
 	b.Store("p/there", nil)
 	s, list := inBucket(b, nil), ""
-	s.transport = direct{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	s.Transport = direct{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case !r.URL.Query().Has("list-type"):
 			http.NotFound(w, r)

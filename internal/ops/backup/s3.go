@@ -32,8 +32,7 @@ type S3 struct {
 	Region         string // empty: us-east-1
 	Bucket, Prefix string
 	Credentials    awscredentials.Provider
-
-	transport http.RoundTripper // nil: the network
+	Transport      http.RoundTripper
 }
 
 const (
@@ -50,8 +49,6 @@ var (
 	// errBareNotFound may come from a proxy that cannot reach the service, so it does not prove that an object is absent.
 	errBareNotFound = errors.New("the response is 404 Not Found without an S3 error code; check the endpoint and any proxy")
 )
-
-var s3Transport http.RoundTripper = httpclient.Transport(httpclient.Options{Proxy: true, IdleConnections: 4})
 
 func (s *S3) String() string { return "s3://" + s.Bucket + "/" + s.Prefix }
 
@@ -179,7 +176,7 @@ func (s *S3) doOnce(ctx context.Context, method string, u *url.URL, data []byte)
 		return nil, true, fmt.Errorf("%s: %w", s, err)
 	}
 	key.Sign(req, data, auth.Scope{Region: s.region(), Service: auth.ServiceS3})
-	client := httpclient.New(IdleTransport{Next: cmp.Or(s.transport, s3Transport), Limit: s3IdleLimit}, 0)
+	client := httpclient.New(IdleTransport{Next: s.Transport, Limit: s3IdleLimit}, 0)
 	resp, err := client.Do(req)
 	if err != nil {
 		return nil, true, fmt.Errorf("%s: %w", s, err)

@@ -66,6 +66,7 @@ func TestBucketAsDestination(t *testing.T) {
 	defer server.Close()
 	ctx := t.Context()
 	s := S3{Endpoint: server.URL, Bucket: "backups", Prefix: "cmq/a b", Credentials: awscredentials.Static("AKID", "secret", "")}
+	s.Transport = server.Client().Transport
 	for i := range 5 {
 		require.NoError(t, s.Put(ctx, fmt.Sprint("set-001/", i), []byte{byte(i)}))
 	}

@@ -12,9 +12,9 @@ import (
 
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/base/httpclient"
+	"github.com/opencmq/cmq/internal/cli/awsconfig"
 	"github.com/opencmq/cmq/internal/cli/exit"
 	"github.com/opencmq/cmq/internal/cli/sqsclient"
-	"github.com/opencmq/cmq/internal/iam/awscredentials"
 )
 
 // maxIdleConnections keeps a connection for the poll of each queue.
@@ -71,10 +71,8 @@ func parseEndpoint(flag, text string) (*url.URL, error) {
 
 // connectSource sets the region and the clients of the source in s.config. It fetches the credentials, and makes no other request.
 func (s *sqsImport) connectSource(ctx context.Context) error {
-	transport := s.newTransport(nil)
-	resolver, err := awscredentials.NewResolver(awscredentials.Config{
+	resolver, err := awsconfig.NewResolver(ctx, awsconfig.Config{
 		Env: s.app.Env, Environ: s.app.Environ, Stderr: s.app.Stderr, Profile: s.profile,
-		Transport: transport, Direct: httpclient.Direct(),
 	})
 	if err != nil {
 		return exit.Usagef("no credentials for the source: %v", err)
@@ -90,6 +88,7 @@ func (s *sqsImport) connectSource(ctx context.Context) error {
 	if err != nil {
 		return cmp.Or(ctx.Err(), exit.Usagef("no credentials for the source: %v", err))
 	}
+	transport := s.newTransport(resolver.TLS())
 	connect := func(endpoint string) *sqsclient.Client {
 		return sqsclient.New(sqsclient.Config{
 			Name: "the source", Endpoints: []string{endpoint}, Region: at.region, Credentials: credentials, Transport: transport,

@@ -9,8 +9,8 @@ import (
 
 	"github.com/opencmq/cmq/internal/base/httpclient"
 	"github.com/opencmq/cmq/internal/cli/app"
+	"github.com/opencmq/cmq/internal/cli/awsconfig"
 	"github.com/opencmq/cmq/internal/cli/exit"
-	"github.com/opencmq/cmq/internal/iam/awscredentials"
 	"github.com/opencmq/cmq/internal/iam/secret"
 	"github.com/opencmq/cmq/internal/ops/backup"
 )
@@ -70,15 +70,15 @@ func directoryOrBucket(a *app.App, cmd *cobra.Command, text string) (backup.Dest
 	return s, nil
 }
 
-// findCredentials sets the region and the credentials of s, and checks that the credentials can be fetched.
+// findCredentials sets the transport, the region and the credentials of s, and checks that the credentials can be fetched.
 func findCredentials(ctx context.Context, a *app.App, s *backup.S3) error {
-	resolver, err := awscredentials.NewResolver(awscredentials.Config{
+	resolver, err := awsconfig.NewResolver(ctx, awsconfig.Config{
 		Env: a.Env, Environ: a.Environ, Stderr: a.Stderr,
-		Transport: httpclient.Transport(httpclient.Options{Proxy: true}), Direct: httpclient.Direct(),
 	})
 	if err != nil {
 		return err
 	}
+	s.Transport = httpclient.Transport(httpclient.Options{Proxy: true, TLS: resolver.TLS(), IdleConnections: 4})
 	s.Region = resolver.Region()
 	if a.Env("AWS_ACCESS_KEY_ID") != "" { // jobs of earlier releases may run beside a profile with another region
 		s.Region = a.Env("AWS_REGION")
