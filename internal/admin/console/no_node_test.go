@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"strings"
 	"testing"
 	"time"
@@ -72,4 +73,12 @@ func TestClusterWithoutAMajority(t *testing.T) {
 	require.Contains(t, page("/cluster/node/1"), `<progress max="8" value="2"`)
 	require.Contains(t, page("/cluster/support"), "<button>Re-encrypt")
 	require.Contains(t, page("/cluster/upgrade"), `<button class="main">Finalize the upgrade`)
+
+	answers[adminapi.FinalizeUpgrade.Path] = adminapi.Levels{Level: 2, Behind: []api.SetID{1}}
+	w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/cluster/upgrade", nil)
+	r.PostForm = url.Values{"confirm": {""}}
+	r.Form = r.PostForm
+	v := c.newPageRequest(w, r)
+	v.operator = key
+	require.ErrorContains(t, v.finalize(), "when they have a leader: 1")
 }

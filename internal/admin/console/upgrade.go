@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 )
 
@@ -36,6 +37,9 @@ func (v *pageRequest) finalize() error {
 		return nil
 	}
 	result, err := adminapi.FinalizeUpgrade.Call(v.r.Context(), v.admin(), nil)
+	if err == nil && len(result.Behind) > 0 {
+		return errors.New(v.t("upgrade.behind") + " " + api.JoinIDs(result.Behind))
+	}
 	if err == nil {
 		return v.redirectDone("access", "cluster/upgrade")
 	}
