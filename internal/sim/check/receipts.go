@@ -52,7 +52,7 @@ func (c *checker) checkLateDeletes(m *message) {
 				locked := next.op.Lock > 0 && next.released == nil && len(next.lockChanges) == 0 && next.op.Return < op.Call &&
 					op.Return < next.heldUntil()-c.jumpedAhead(next.op.Call, op.Return)
 				switch {
-				case locked && !op.Late:
+				case locked && (!op.Late || c.queue(op.Queue).groups.fifo):
 					c.violation("I6", "%s: delete %d with the receipt of receive %d was accepted while receive %d held the lock of message %d",
 						op.Queue, op.ID, d.op.ID, next.op.ID, d.ID)
 				case next.op.Call > op.Return && !c.queue(op.Queue).rewoundSince(op.Call, d.Enqueued):

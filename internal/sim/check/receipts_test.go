@@ -17,6 +17,7 @@ func TestLateDeleteFreesItsGroupUnlessFIFO(t *testing.T) {
 		"before the next receive": {Settings{MaxInFlightPerGroup: 1}, 310 * ms, "G3", false},
 		"after the next receive":  {Settings{MaxInFlightPerGroup: 1}, 330 * ms, "G3", true},
 		"in a FIFO queue":         {fifo, 310 * ms, "G1", true},
+		"against a FIFO lock":     {fifo, 310 * ms, "I6", true},
 	} {
 		st := newBuilder(row.settings)
 		s := st.sendTo(10*ms, "g", "a", "b")
