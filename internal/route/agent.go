@@ -42,7 +42,7 @@ func belongsToAgent(s *api.Subscription, agent string) bool {
 func (r *Router) reportPresence(ctx context.Context, owner, agent string, p api.Presence) int {
 	ctx, cancel := context.WithTimeout(ctx, presenceTimeout)
 	defer cancel()
-	reply, err := refusalToError(r.Do(ctx, api.ControllerSet, api.Request{Call: &api.AgentHeartbeat{Group: api.AgentGroup(owner, agent), Member: p.Member, TTL: p.TTL}}))
+	reply, err := api.RefusalToError(r.Do(ctx, api.ControllerSet, api.Request{Call: &api.AgentHeartbeat{Group: api.AgentGroup(owner, agent), Member: p.Member, TTL: p.TTL}}))
 	switch {
 	case err != nil:
 		r.log.Debug("the connected agents could not be listed", "agent", agent, "err", err)

@@ -79,7 +79,7 @@ func (r *Router) releaseUnclaimed(set api.SetID, shard api.ShardID, deliveries [
 	api.ReleaseDeliveries(deliveries, func(call api.Call, done func(*api.Reply, error)) {
 		req := api.Request{Shard: shard, Call: call}
 		(&leaderRequest{r: r, set: set, done: func(reply *api.Reply, err error) {
-			if reply, err = refusalToError(reply, err); !layout.Outdated(err) {
+			if reply, err = api.RefusalToError(reply, err); !layout.Outdated(err) {
 				done(reply, err)
 				return
 			}

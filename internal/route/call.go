@@ -114,7 +114,7 @@ func (c *call) firstShard() (shard api.Shard, refusal error) {
 
 // answered handles the outcome of the first attempt.
 func (c *call) answered(reply *api.Reply, err error) {
-	if reply, err = refusalToError(reply, err); err != nil {
+	if reply, err = api.RefusalToError(reply, err); err != nil {
 		if c.shouldRetry(err) {
 			c.refusal = err
 			c.continueInBackground()

@@ -62,7 +62,7 @@ func (r *Router) Jobs(ctx context.Context, owner string) ([]api.QueueJob, error)
 // jobsOfSets lists the jobs of all shards of these sets, including the shards that they do not serve.
 func (r *Router) jobsOfSets(ctx context.Context, sets []api.SetID) (all []api.JobStatus, err error) {
 	for _, set := range sets {
-		reply, err := refusalToError(r.Do(ctx, set, api.Request{Call: &api.Job{WithStandby: true}}))
+		reply, err := api.RefusalToError(r.Do(ctx, set, api.Request{Call: &api.Job{WithStandby: true}}))
 		if err != nil {
 			return nil, err
 		}
@@ -79,7 +79,7 @@ func (r *Router) jobsOfSets(ctx context.Context, sets []api.SetID) (all []api.Jo
 func (r *Router) jobsOfOtherSite(ctx context.Context) (parts []api.JobStatus) {
 	ctx, cancel := clock.WithTimeout(ctx, r.cfg.Clock, remoteJobsTimeout)
 	defer cancel()
-	reply, err := refusalToError(r.There(ctx, api.Request{Call: &api.Job{}}))
+	reply, err := api.RefusalToError(r.There(ctx, api.Request{Call: &api.Job{}}))
 	if err == nil {
 		parts, err = api.ReadPayload[[]api.JobStatus](reply.Payload)
 	}

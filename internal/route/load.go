@@ -291,7 +291,7 @@ func (r *Router) loadsOfBothSites(ctx context.Context, table Table, call *api.Li
 func (r *Router) addOtherSite(ctx context.Context, table Table, l *setLoads, call *api.ListLoads) {
 	ctx, cancel := context.WithTimeout(ctx, 2*loadTimeout)
 	defer cancel()
-	reply, err := refusalToError(r.There(ctx, api.Request{Call: call}))
+	reply, err := api.RefusalToError(r.There(ctx, api.Request{Call: call}))
 	l.otherSiteUnknown = err != nil || reply.MissingSets > 0
 	if err == nil {
 		api.ReadLoads(reply.Loads, func(id api.ShardID, load *api.Load) {
@@ -322,7 +322,7 @@ func (r *Router) loads(ctx context.Context, sets []api.SetID, call *api.ListLoad
 	var mu sync.Mutex
 	for _, set := range sets {
 		wg.Go(func() {
-			reply, err := refusalToError(r.Do(ctx, set, api.Request{Call: call}))
+			reply, err := api.RefusalToError(r.Do(ctx, set, api.Request{Call: call}))
 			if err != nil {
 				r.log.Info("the load statistics of a replica set's queues could not be fetched", "set", uint64(set), "err", err)
 				return

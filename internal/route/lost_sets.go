@@ -56,7 +56,7 @@ func (r *Router) canDefer(ctx context.Context, kind api.Kind, q *api.Queue, shar
 		return true
 	}
 	change := &api.SetShard{Version: q.Version, Attributes: q.Attributes.ShardAttributes}
-	_, err = refusalToError(r.There(ctx, api.Request{Shard: shard.ID, Call: change}))
+	_, err = api.RefusalToError(r.There(ctx, api.Request{Shard: shard.ID, Call: change}))
 	return err == nil || errors.Is(err, api.ErrOtherSite) || isLost(err)
 }
 

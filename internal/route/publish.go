@@ -52,7 +52,7 @@ func (c *call) publishToCurrentTopic(ctx context.Context, t *api.Topic, publish 
 	switch {
 	case err != nil:
 	case elsewhere:
-		reply, err = refusalToError(c.r.There(ctx, api.Request{Shard: t.ID.Shard(), Call: &publish, By: c.req.By}))
+		reply, err = api.RefusalToError(c.r.There(ctx, api.Request{Shard: t.ID.Shard(), Call: &publish, By: c.req.By}))
 	default:
 		reply, err = c.publishAt(ctx, t, &publish)
 	}
@@ -71,7 +71,7 @@ func (r *Router) onlyAtOtherSite(ctx context.Context, t *api.Topic) (bool, error
 	if t.Site.Home == 0 || t.Site.Home == r.cfg.Site {
 		return false, nil
 	}
-	reply, err := refusalToError(r.DoHere(ctx, t.Set, api.Request{Shard: t.ID.Shard(), Call: &api.MirrorControl{Step: api.MirrorGetStatus, Topic: true}}))
+	reply, err := api.RefusalToError(r.DoHere(ctx, t.Set, api.Request{Shard: t.ID.Shard(), Call: &api.MirrorControl{Step: api.MirrorGetStatus, Topic: true}}))
 	if err != nil {
 		return false, err
 	}

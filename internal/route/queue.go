@@ -67,14 +67,6 @@ func (r *Router) onQueue(ctx context.Context, owner, name string, do func(q *api
 	return err
 }
 
-// refusalToError turns the refusal in a reply into an error.
-func refusalToError(reply *api.Reply, err error) (*api.Reply, error) {
-	if err == nil && reply.Err != nil {
-		return nil, reply.Err
-	}
-	return reply, err
-}
-
 // notifyShard sends a change of the queue's metadata to a shard's set.
 func (r *Router) notifyShard(ctx context.Context, kind api.Kind, q *api.Queue, shard api.Shard) error {
 	record := converge.Record{Shard: shard.ID, Spec: q.ShardSpec(), Owner: q.Owner, Relocated: shard.Epoch > 1}
@@ -100,11 +92,11 @@ func (r *Router) reconcile(ctx context.Context, kind api.Kind, set api.SetID, re
 // and would have no traces.
 func (r *Router) notifySet(ctx context.Context, set api.SetID, req api.Request) error {
 	if level := r.cfg.Meta.Table().Level(); level > api.FirstLevel && req.Call.Kind() == api.KindOpenShard {
-		if _, err := refusalToError(r.Do(ctx, set, api.Request{Call: &api.RaiseLevel{Level: api.SetLevel(level)}})); err != nil {
+		if _, err := api.RefusalToError(r.Do(ctx, set, api.Request{Call: &api.RaiseLevel{Level: api.SetLevel(level)}})); err != nil {
 			return err
 		}
 	}
-	_, err := refusalToError(r.Do(ctx, set, req))
+	_, err := api.RefusalToError(r.Do(ctx, set, req))
 	return err
 }
 

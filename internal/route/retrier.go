@@ -118,7 +118,7 @@ func (t *retrier) settle(req api.Request, reply *api.Reply, err error) (*api.Rep
 func (t *retrier) do(ctx context.Context, set api.SetID, req api.Request) (*api.Reply, error) {
 	reply, err := t.r.Do(ctx, set, req)
 	t.steps.RecordCall(req, reply, err)
-	return refusalToError(reply, err)
+	return api.RefusalToError(reply, err)
 }
 
 // ask executes a request at one shard of the queue and returns a refusal as an error. It fills in req.Shard and req.Epoch. If the

@@ -131,7 +131,7 @@ func (r *Router) readTraces(ctx context.Context, sets []api.SetID, id api.MsgID)
 }
 
 func (r *Router) readTrace(ctx context.Context, set api.SetID, id api.MsgID) (trace.Findings, error) {
-	reply, err := refusalToError(r.Do(ctx, set, api.Request{Call: &api.ReadTrace{ID: id}}))
+	reply, err := api.RefusalToError(r.Do(ctx, set, api.Request{Call: &api.ReadTrace{ID: id}}))
 	if err != nil {
 		return trace.Findings{}, err
 	}
