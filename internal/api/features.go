@@ -115,6 +115,8 @@ const (
 	FeatureSkippedTransfers   = SharedLevel(Level5) // OpenShard.SkipTransfers
 	FeatureCurrentPeerVersion = SharedLevel(Level5) // the other site synchronizes its table before it reports its version
 
+	FeatureDuplicateSubscriptions = SharedLevel(Level5) // Subscription.DuplicateOf
+
 	// FeatureLongTopicRetention lets a topic retain messages for more than a day. An older leader would repeat the failed
 	// push of such a message without a pause.
 	FeatureLongTopicRetention = SharedLevel(Level5)

@@ -82,6 +82,9 @@ func RequiredLevel(call Call) SharedLevel {
 		if c.Reopen {
 			t.Level = max(t.Level, FeatureReopenedSubscriptions)
 		}
+		if s := c.Subscriber; s != nil && s.DuplicateOf != 0 {
+			t.Level = max(t.Level, FeatureDuplicateSubscriptions)
+		}
 		if s := c.Subscriber; s != nil && (s.Policy != FilterPolicy{} || s.Inactive) {
 			return max(t.Level, FeatureSNS)
 		}

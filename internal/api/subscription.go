@@ -88,7 +88,7 @@ func (s *Subscription) ShardAttributes(t *Topic) ShardAttributes {
 func (s *Subscription) Subscriber(t *Topic) *Subscriber {
 	return &Subscriber{
 		Topic: t.ID.Shard(), Filter: t.Filter, Tags: s.Tags, Keys: s.Keys, Headers: s.Headers, Policy: s.Policy,
-		Inactive: s.SNS.Confirmation.State != Confirmed, Forward: s.Protocol == ProtocolQueue,
+		Inactive: s.SNS.Confirmation.State != Confirmed, Forward: s.Protocol == ProtocolQueue, DuplicateOf: s.DuplicateOf,
 	}
 }
 
@@ -98,7 +98,7 @@ func (s *Subscriber) Equal(o *Subscriber) bool {
 		return s == o
 	}
 	return s.Topic == o.Topic && s.Filter == o.Filter && s.Forward == o.Forward && slices.Equal(s.Tags, o.Tags) && slices.Equal(s.Keys, o.Keys) &&
-		slices.Equal(s.Headers, o.Headers) && s.Policy == o.Policy && s.Inactive == o.Inactive
+		slices.Equal(s.Headers, o.Headers) && s.Policy == o.Policy && s.Inactive == o.Inactive && s.DuplicateOf == o.DuplicateOf
 }
 
 // DefaultFormat returns the default format of deliveries: the published service's JSON for HTTP, and the plain body for all other

@@ -145,6 +145,10 @@ type Subscription struct {
 	Version  uint64 // grows with every change
 	Created  time.Time
 	Modified time.Time
+
+	// DuplicateOf is set if each site created a subscription with this name and endpoint while the sites were apart. Both
+	// stay, because each may hold messages, but this one skips the new messages that the other takes.
+	DuplicateOf SubscriptionID `json:",omitempty"`
 }
 
 // PushAttributes are the subscription settings that the published service does not have. The zero value gives the published
@@ -269,6 +273,8 @@ type Subscriber struct {
 	// Forward is set if the subscription delivers to a queue. Its messages cannot be received. As soon as they are stored, DeadList
 	// returns them with transfer numbers, so that each arrives once.
 	Forward bool
+	// DuplicateOf needs FeatureDuplicateSubscriptions; see Subscription.DuplicateOf.
+	DuplicateOf SubscriptionID `json:",omitempty"`
 }
 
 // Publication has the attributes of a published message by which a topic selects subscriptions.

@@ -95,7 +95,7 @@ func (b *Broker) applyFilters(op *command.Op, c *api.Publish, duplicate []bool, 
 		}
 		message, before := messageForFilters(c, i, inputs, budget, bodies), len(b.shares)
 		for _, s := range b.candidates {
-			if s.shard.sub.filter.AcceptsContent(&message) {
+			if s.shard.sub.filter.AcceptsContent(&message) && !b.originalAccepts(s.shard.sub, &c.Publication, &message) {
 				b.shares = append(b.shares, share{s, op.First + uint16(i), n})
 			} else if !s.shard.sub.Inactive {
 				b.filtered = append(b.filtered, Counted{s.id, int64(n)})
@@ -106,6 +106,15 @@ func (b *Broker) applyFilters(op *command.Op, c *api.Publish, duplicate []bool, 
 		}
 	}
 	return nil
+}
+
+// originalAccepts reports whether sub is the duplicate of a subscription that takes the message.
+func (b *Broker) originalAccepts(sub *subscriber, p *api.Publication, m *topic.Message) bool {
+	if sub.DuplicateOf == 0 {
+		return false
+	}
+	original := b.shards[sub.DuplicateOf.Shard()]
+	return original != nil && original.sub != nil && original.sub.DuplicateOf == 0 && original.sub.filter.Accepts(p, m)
 }
 
 // messageForFilters returns the parts of the i-th message that the topic's filters read.

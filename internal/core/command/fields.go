@@ -452,6 +452,9 @@ func Subscriber(f *codec.Form, s **api.Subscriber) {
 	if flags&hasPolicy != 0 {
 		f.Text(&(*s).Policy.Text)
 	}
+	if flags&isDuplicate != 0 {
+		codec.Uint(f, &(*s).DuplicateOf)
+	}
 }
 
 // The flags of a subscriber.
@@ -461,11 +464,12 @@ const (
 	hasPolicy       // from level 3 on, like the next two
 	policyOnBody
 	inactive
+	isDuplicate // from api.FeatureDuplicateSubscriptions on
 	subscriberFlagsEnd
 )
 
 func subscriberFlags(s *api.Subscriber) (flags uint8) {
-	for bit, set := range [...]bool{s.Forward, len(s.Headers) > 0, s.Policy.Text != "", s.Policy.OnBody, s.Inactive} {
+	for bit, set := range [...]bool{s.Forward, len(s.Headers) > 0, s.Policy.Text != "", s.Policy.OnBody, s.Inactive, s.DuplicateOf != 0} {
 		if set {
 			flags |= 1 << bit
 		}

@@ -80,6 +80,8 @@ func (c *ImportRecords) execute(s *State) Result {
 		case id == 0 || s.knowsID(id) && !c.Restore || s.nameOf(id) != "":
 		case sub != nil && s.knowsID(api.QueueID(sub.Topic)) && s.nameOf(api.QueueID(sub.Topic)) == "": // its topic was deleted here, so the subscription is deleted too
 			s.recordForeignID(id, sub.Owner)
+		case sub != nil:
+			s.adoptSubscription(s.markDuplicate(sub))
 		default:
 			s.putRecord(x)
 		}

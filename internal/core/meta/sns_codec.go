@@ -21,15 +21,20 @@ func snsTopic(f *form, t *api.Topic) {
 
 func snsSubscription(f *form, s *api.Subscription) {
 	filterPolicyText(f, &s.Policy.Text)
-	awaits := s.Push.AwaitedDeadLetter != ""
-	f.BoolWithFlag(&s.Policy.OnBody, &awaits)
-	if awaits {
+	level5 := hasLevel5Fields(s)
+	f.BoolWithFlag(&s.Policy.OnBody, &level5)
+	if level5 {
 		text(f, &s.Push.AwaitedDeadLetter)
+		unsigned(f, &s.DuplicateOf)
 	}
 	snsIdentity(f, &s.SNS.SNSIdentity)
 	confirmation(f, &s.SNS.Confirmation)
 	deliveryPolicy(f, &s.SNS.Delivery)
 	textMap(f, &s.SNS.Stored)
+}
+
+func hasLevel5Fields(s *api.Subscription) bool {
+	return s.Push.AwaitedDeadLetter != "" || s.DuplicateOf != 0
 }
 
 func filterPolicyText(f *form, v *string) { longText(f, v, api.MaxFilterPolicyBytes) }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/sim/check"
 	"github.com/opencmq/cmq/test/awsclient"
 )
@@ -81,6 +82,7 @@ func (c caller) filter(a arguments) error {
 
 // listedColors returns the color of each subscription, sorted. After a forced failover, there may be one of each site.
 func (c caller) listedColors() (listed []string, err error) {
+	byName := map[string]string{}
 	topic := c.sdk().Topic(c.res.name)
 	list, err := topic.Subscriptions(c.context(), client.ListOptions{})
 	for _, entry := range list.Subscriptions {
@@ -90,12 +92,28 @@ func (c caller) listedColors() (listed []string, err error) {
 		}
 		for _, color := range colors {
 			if slices.Contains(s.FilterTags, color) || (s.FilterPolicy != nil && strings.Contains(*s.FilterPolicy, color)) {
-				listed = append(listed, color)
+				byName[entry.Name] = color
 			}
+		}
+	}
+	for name, color := range byName {
+		if byName[c.originalOf(name)] != color {
+			listed = append(listed, color)
 		}
 	}
 	slices.Sort(listed)
 	return listed, err
+}
+
+// originalOf returns the name of the subscription that takes messages in place of the given one, or "".
+func (c caller) originalOf(name string) string {
+	table := c.at.node().Meta.Table()
+	if duplicate := table.Subscription(table.Topic(api.FirstAccount, c.res.name).ID, name); duplicate != nil {
+		if original := table.SubscriptionByShard(duplicate.DuplicateOf.Shard()); original != nil && original.DuplicateOf == 0 {
+			return original.Name
+		}
+	}
+	return ""
 }
 
 func (c caller) publishOne(a arguments) error { return c.publish(c.res.newLabel(a.number(1)), a[0]) }
