@@ -154,7 +154,7 @@ func (r *reference) localFlags(cmd *cobra.Command) (own []*pflag.Flag, asks bool
 	}
 	cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
 		isShared := slices.ContainsFunc(r.shared, func(s *pflag.Flag) bool { return s.Name == f.Name && s.Usage == f.Usage })
-		isShared = isShared && cmd.Name() != "login" // it has only some of them
+		isShared = isShared && cmd.Flags().Lookup("secret-id") != nil // cmq login and operator commands have only some of them
 		asks = asks || isShared
 		if !isShared && !f.Hidden && f.Name != "help" && f.Name != "output" && !slices.Contains(settings, f.Name) {
 			own = append(own, f)

@@ -20,6 +20,7 @@ func (n *Node) protections() (settings []string) {
 	add("peer.cert_file", peerTLS && n.certs.Peer != nil)
 	add("tls.cert_file", n.certs.Client != nil)
 	add("tls.required", n.opt.TLSRequired)
+	add("tls.admin_required", n.opt.AdminTLSRequired)
 	add("tls.client_ca_file", n.opt.ClientTLS.ClientCA != "")
 	add("auth.issuers", len(n.opt.Issuers) > 0)
 	return settings

@@ -69,7 +69,11 @@ func (n *Node) startFrontends() {
 	}
 	n.admin.Store(adminserver.New(n.adminConfig()))
 	if n.opt.Admin != nil {
-		n.serve(adminserver.NewHTTPServer(n.admin.Load, n.log), n.maybeProxied("admin", n.opt.Admin))
+		l := n.maybeProxied("admin", n.opt.Admin)
+		if n.certs.Client != nil {
+			l = &tlsconn.Listener{Listener: l, Config: n.certs.Client.ConfigForAnyClient, Logger: n.log}
+		}
+		n.serve(adminserver.NewHTTPServer(n.admin.Load, n.log), l)
 	}
 }
 

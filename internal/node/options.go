@@ -67,6 +67,8 @@ type Options struct {
 	ClientTLS   tlsconn.Files
 	TLSRequired bool // reject clients that do not use TLS
 
+	AdminTLSRequired bool // the admin address serves only health checks without TLS
+
 	HTTP  net.Listener // nil disables this front end
 	TCP   net.Listener
 	Peer  net.Listener // nil for a single-node cluster

@@ -41,6 +41,7 @@ var mayUseRealTime = map[string][]string{
 	},
 	"time in signatures, which the other side compares with real time": {
 		"iam/auth/verify.go", "api/adminapi/client.go", "delivery/alarmpush/sender.go", "delivery/push/web/function.go", "delivery/push/web/message.go",
+		"api/adminapi/tls.go",
 		"cluster/clockcheck",
 	},
 	"validity of tokens and temporary keys":                               {"node/roles.go", "iam/oidc/oidctest"},

@@ -19,6 +19,7 @@ import (
 type Auth struct {
 	Unsigned       UnsignedAdmin // empty means UnsignedOwner
 	TrustedProxies proxy.Trusted // the proxies that may name the client of a request
+	TLSRequired    bool          // the admin address serves only health checks without TLS
 
 	// SecretKeys returns the keys that are derived from the cluster secret for adminapi.SecretUse, or nil if the node has no secret.
 	SecretKeys func() [][]byte

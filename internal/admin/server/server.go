@@ -101,6 +101,10 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		if client := s.auth.TrustedProxies.ClientOfRequest(conn, r); client.IsValid() {
 			r.RemoteAddr = client.String()
 		}
+		if s.auth.TLSRequired && !conn.usesTLS() && !isHealthCheck(r) {
+			refusePlaintext(w)
+			return
+		}
 	}
 	s.mux.ServeHTTP(codeWriter{w}, r)
 }

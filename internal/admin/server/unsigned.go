@@ -46,7 +46,7 @@ type adminConnKey struct{}
 // ConnContext is the http.Server.ConnContext of the admin listener. Without it, the server accepts no unsigned requests.
 func (s *Server) ConnContext(ctx context.Context, conn net.Conn) context.Context {
 	checkOwner := sync.OnceValue(func() error {
-		err := checkSocketOwner(conn, os.Geteuid(), os.Getegid())
+		err := checkSocketOwner(belowTLS(conn), os.Geteuid(), os.Getegid())
 		if !errors.Is(err, sockowner.ErrUnsupported) {
 			return err
 		}
@@ -73,7 +73,7 @@ func (a *authenticator) authorizeUnsigned(r *http.Request) error {
 	if conn == nil || !isLocalRequest(r) {
 		return errNotLocal
 	}
-	if wrapped, ok := conn.Conn.(*proxy.Conn); ok && wrapped.Proxied() {
+	if wrapped, ok := belowTLS(conn.Conn).(*proxy.Conn); ok && wrapped.Proxied() {
 		return errNotLocal
 	}
 	if a.Unsigned == UnsignedLoopback {

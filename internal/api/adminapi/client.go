@@ -68,7 +68,7 @@ func NewClient(address string) (*Client, error) {
 	return &Client{URL: base, Timeout: DefaultTimeout}, nil
 }
 
-// ParseURL returns an admin address as SCHEME://HOST. The scheme is http unless it is given; https reaches a node behind a proxy.
+// ParseURL returns an admin address as SCHEME://HOST. The scheme is http unless it is given.
 func ParseURL(address string) (string, error) {
 	text := address
 	if !strings.Contains(text, "://") {
@@ -81,8 +81,8 @@ func ParseURL(address string) (string, error) {
 	return u.Scheme + "://" + u.Host, nil
 }
 
-// UsesTLS reports whether an admin address leads to a proxy with TLS. The nodes' own admin addresses never have TLS, so a command that was
-// given such an address must not continue at one of them.
+// UsesTLS reports whether an admin address demands TLS. A command that was given such an address must not continue at
+// another one without TLS.
 func UsesTLS(address string) bool { return strings.HasPrefix(strings.ToLower(address), "https://") }
 
 // Via returns a client that reaches the node id through c's node. It serves only the endpoints with Route.Relayed. Calls fail with

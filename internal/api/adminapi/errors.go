@@ -2,6 +2,8 @@ package adminapi
 
 import (
 	"cmp"
+	"crypto/tls"
+	"crypto/x509"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -26,6 +28,7 @@ type Code string
 const (
 	CodeInvalidRequest   Code = "invalid_request"
 	CodeForbidden        Code = "forbidden"
+	CodeTLSRequired      Code = "tls_required"
 	CodeNotFound         Code = "not_found"
 	CodeUnknownKey       Code = "unknown_key"
 	CodeUnknownEndpoint  Code = "unknown_endpoint"
@@ -57,6 +60,7 @@ func Codes() []CodeInfo {
 	return []CodeInfo{
 		{CodeInvalidRequest, http.StatusBadRequest, "The request cannot be read, or has an invalid value."},
 		{CodeForbidden, http.StatusForbidden, "The caller has no permission for the request."},
+		{CodeTLSRequired, http.StatusForbidden, "The request did not use TLS, and the node has tls.admin_required."},
 		{CodeNotFound, http.StatusNotFound, "An account, user, queue, node or other object in the request does not exist."},
 		{CodeUnknownKey, http.StatusNotFound, "The access key that is to be changed does not exist."},
 		{CodeUnknownEndpoint, http.StatusNotFound, "The node does not have this path. It may run an older release."},
@@ -231,7 +235,7 @@ func (e *UnreachableError) BeforeSending() bool {
 	return ok && failure.Op == "dial"
 }
 
-// NotAdminError means that another kind of service listens at an address.
+// NotAdminError means that another kind of service listens at an address, or that its certificate is not accepted.
 type NotAdminError struct {
 	URL string
 	Err error // the protocol error; nil if the response was valid HTTP
@@ -239,7 +243,15 @@ type NotAdminError struct {
 
 func (e *NotAdminError) Error() string {
 	if errors.Is(e.Err, http.ErrSchemeMismatch) {
-		return e.URL + ": this address does not use TLS, and a node's admin address never does; begin it with http:// instead of https://"
+		return e.URL + ": this address does not use TLS, for which a node needs tls.cert_file and cmq 0.5.0 or later; " +
+			"to connect without TLS, begin it with http://"
+	}
+	if failure, ok := errors.AsType[*tls.CertificateVerificationError](e.Err); ok {
+		advice := "use an address that the certificate names, or replace the node's certificate (tls.cert_file)"
+		if errors.As(failure, new(x509.UnknownAuthorityError)) {
+			advice = "give the certificate of its CA with --server-ca FILE or CMQ_SERVER_CA"
+		}
+		return fmt.Sprintf("the certificate of %s is not accepted: %v; %s", e.URL, failure.Err, advice)
 	}
 	text := e.URL + " does not answer like a cmq node: is this the admin address (admin.addr)?"
 	if e.Err != nil {

@@ -32,6 +32,8 @@ type State struct {
 	ClientCertificateBegins  *time.Time `json:"clientCertificateBegins,omitempty"`
 	// ClientCertificateOptional is set if the node has tls.client_ca_file without tls.required.
 	ClientCertificateOptional bool `json:"clientCertificateOptional,omitempty"`
+	// AdminTLS is set if the node's admin address accepts TLS.
+	AdminTLS bool `json:"adminTls,omitempty"`
 	// KeyExpires is when the next access key expires, or nil if none will.
 	KeyExpires *time.Time `json:"keyExpires,omitempty"`
 	Metadata   Metadata   `json:"metadata"`

@@ -13,7 +13,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/opencmq/cmq/internal/api/adminapi"
-	"github.com/opencmq/cmq/internal/base/httpclient"
 	"github.com/opencmq/cmq/internal/cli/exit"
 	"github.com/opencmq/cmq/internal/cli/interrupt"
 	"github.com/opencmq/cmq/internal/iam/secret"
@@ -21,7 +20,7 @@ import (
 )
 
 // Operator holds the admin address and the credentials that an operator command was given. Its methods and the functions Get, Post, Fetch and
-// Change call the admin API with them. A copy with another Admin reaches another node.
+// Change call the admin API with them. At returns a copy that reaches another node.
 type Operator struct {
 	App                *App
 	Admin              string // the admin address, as the user gave it
@@ -32,7 +31,8 @@ type Operator struct {
 	login        *Login // replaces an operator key; nil if there is none, see UseOperatorLogin
 	loginContext string
 
-	transport http.RoundTripper // if nil, each request uses a new connection
+	transport  http.RoundTripper // if nil, each request uses a new connection
+	firstAdmin string            // in a result of At, the address that the user gave
 
 	account *accountAccess // nil unless the command has AccountAdminFlags
 }
@@ -40,9 +40,10 @@ type Operator struct {
 // DefaultAdmin is the admin address of the first node of cmq dev, and of a server without configuration.
 const DefaultAdmin = "http://127.0.0.1:7673"
 
-// AdminFlag adds --admin to a command.
+// AdminFlag adds --admin and --server-ca to a command.
 func (a *App) AdminFlag(cmd *cobra.Command, to *string) {
 	cmd.Flags().StringVar(to, "admin", cmp.Or(a.AdminAddr, a.Env("CMQ_ADMIN"), DefaultAdmin), "admin address of any node of the cluster (or CMQ_ADMIN)")
+	a.ServerCAFlag(cmd)
 }
 
 // AnnounceResponder prints which node responded if the user did not choose the admin address, because any cluster may listen at the
@@ -71,7 +72,10 @@ func (a *App) OperatorFlags(cmd *cobra.Command) *Operator {
 
 // KeepConnections makes requests reuse their connections, for commands that send many. The returned function closes the connections.
 func (o *Operator) KeepConnections() (closeAll func()) {
-	transport := httpclient.Transport(httpclient.Options{IdleConnections: 2})
+	transport, err := o.newTransport(2)
+	if err != nil {
+		return func() {} // the first request reports the error
+	}
 	o.transport = transport
 	return transport.CloseIdleConnections
 }
@@ -86,15 +90,14 @@ func (o *Operator) Call(request func(*adminapi.Client) error) error {
 			return o.account.call(o.App, request)
 		}
 	}
-	c, err := adminapi.NewClient(o.Admin)
+	c, err := o.UnsignedClient()
 	if err != nil {
-		return exit.UsageError{Text: err.Error()}
+		return err
 	}
 	c.Credentials, err = o.credentials()
 	if err != nil {
 		return err
 	}
-	c.Transport = o.transport
 	c.OnResponse = func(node string, warnings []string) {
 		if !o.ResponderAnnounced {
 			o.ResponderAnnounced = true

@@ -36,6 +36,13 @@ type App struct {
 
 	operators map[*cobra.Command]*Operator // of the commands that have OperatorFlags
 
+	loginCA string // the CA file of the context whose operator login the command uses
+
+	warned struct { // see warnOnce
+		sync.Mutex
+		subjects []string
+	}
+
 	devServers map[string]devServer // the answers of askDevServer, by address
 
 	renewal struct { // the client that renews temporary credentials for Credentials

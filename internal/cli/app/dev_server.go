@@ -2,7 +2,6 @@ package app
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"net/http"
 	"strconv"
@@ -40,7 +39,7 @@ func (a *App) askDevServer(address string, ask func(context.Context) devServer) 
 }
 
 // readDevHeaders reads the headers of the admin API at a URL.
-func (a *App) readDevHeaders(address, prefix string, private *tls.Config) devServer {
+func (a *App) readDevHeaders(address, prefix string, transport http.RoundTripper) devServer {
 	base, err := adminapi.ParseURL(address)
 	if err != nil {
 		return devServer{}
@@ -50,7 +49,7 @@ func (a *App) readDevHeaders(address, prefix string, private *tls.Config) devSer
 		if err != nil {
 			return devServer{}
 		}
-		response, err := httpclient.Transport(httpclient.Options{TLS: private}).RoundTrip(request)
+		response, err := transport.RoundTrip(request)
 		if err != nil {
 			return devServer{}
 		}
@@ -67,7 +66,8 @@ func (a *App) devServerAt(t *connection.Target) devServer {
 	if len(endpoints) == 0 || err != nil {
 		return devServer{}
 	}
-	return a.readDevHeaders(strings.TrimSuffix(endpoints[0], "/v2/index.php"), adminapi.ClientPrefix, private)
+	transport := httpclient.Transport(httpclient.Options{TLS: private})
+	return a.readDevHeaders(strings.TrimSuffix(endpoints[0], "/v2/index.php"), adminapi.ClientPrefix, transport)
 }
 
 // needsNoKey reports whether the server of a target accepts placeholderKey.
@@ -104,6 +104,10 @@ func (o *Operator) Now() time.Time {
 			return o.App.Now()
 		}
 	}
-	ahead := o.App.readDevHeaders(o.Admin, "", nil).ahead
+	c, err := o.UnsignedClient()
+	if err != nil { // Call reports the error
+		return time.Now()
+	}
+	ahead := o.App.readDevHeaders(c.URL, "", c.Transport).ahead
 	return time.Now().Add(ahead)
 }

@@ -36,8 +36,7 @@ func (a *App) EndpointFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringSliceVar(&a.Target.Endpoints, "endpoint", nil, "address of the service, such as http://127.0.0.1:7670, or tcp://127.0.0.1:7671 for "+
 		"sending and receiving over TCP; repeat the flag for more nodes (or CMQ_ENDPOINT, separated by commas)")
-	f.StringVar(&a.Target.CA, "server-ca", "",
-		"file with the CA certificates to trust for an https:// or tcps:// endpoint; default: the system's CA certificates (or CMQ_SERVER_CA)")
+	a.ServerCAFlag(cmd)
 	f.StringVar(&a.Target.Cert, "client-cert", "", "file with the client certificate, if the server requires one (or CMQ_CLIENT_CERT)")
 	f.StringVar(&a.Target.CertKey, "client-key", "", "file with the private key of --client-cert (or CMQ_CLIENT_KEY)")
 }

@@ -28,6 +28,8 @@ type loaded struct {
 	raw    [3][]byte
 	config *tls.Config
 	leaf   *x509.Certificate
+
+	anyClient *tls.Config
 }
 
 // ReadCertificate reads the files.
@@ -39,6 +41,9 @@ func ReadCertificate(files Files) (*Certificate, error) {
 
 // Config returns the TLS configuration for new connections.
 func (c *Certificate) Config() *tls.Config { return c.current.Load().config }
+
+// ConfigForAnyClient is Config without the demand for a client certificate.
+func (c *Certificate) ConfigForAnyClient() *tls.Config { return c.current.Load().anyClient }
 
 // Expires returns the end of the certificate's validity.
 func (c *Certificate) Expires() time.Time { return c.current.Load().leaf.NotAfter }
@@ -73,6 +78,7 @@ func (c *Certificate) Reload() (changed bool, err error) {
 		return false, fmt.Errorf("%s is not valid before %s", c.files.Cert, next.leaf.NotBefore.UTC().Format(time.RFC3339))
 	}
 	next.config = &tls.Config{Certificates: []tls.Certificate{cert}, MinVersion: tls.VersionTLS12, NextProtos: []string{"http/1.1"}}
+	next.anyClient = next.config.Clone()
 	if c.files.ClientCA != "" {
 		next.config.ClientCAs, next.config.ClientAuth = x509.NewCertPool(), tls.RequireAndVerifyClientCert
 		if !next.config.ClientCAs.AppendCertsFromPEM(next.raw[2]) {

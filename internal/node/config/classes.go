@@ -85,6 +85,7 @@ var classes = map[string]class{
 	"tls.cert_file":      {scope: AtBothSites, impact: security, inCluster: presence, atSites: presence, rank: setIsBetter, file: ownCertificate},
 	"tls.key_file":       {scope: AtBothSites, partOf: "tls.cert_file", file: ownKey},
 	"tls.required":       {scope: AtBothSites, impact: security, rank: ascending("false", "true")},
+	"tls.admin_required": {scope: AtBothSites, impact: security, rank: ascending("false", "true")},
 	"tls.client_ca_file": {scope: AtBothSites, impact: security, inCluster: certificates, atSites: certificates, rank: setIsBetter, file: copyFile},
 
 	"console.path": {scope: InCluster, impact: behavior},

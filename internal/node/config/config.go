@@ -98,12 +98,14 @@ type Listener struct {
 	Advertise string `koanf:"advertise" doc:"Address (host:port) to advertise for %s, if it differs from the listen address."`
 }
 
-// TLS configures TLS for clients, over both HTTP and the TCP protocol.
+// TLS configures TLS for clients, over both HTTP and the TCP protocol, and for the admin address.
 type TLS struct {
-	CertFile     string `koanf:"cert_file" doc:"PEM file with the server certificate for clients, followed by its intermediate certificates. It enables https:// and tcps:// on the same ports as http:// and tcp://. A changed file is reloaded within a minute, or at SIGHUP."`
+	CertFile     string `koanf:"cert_file" doc:"PEM file with the server certificate for clients, followed by its intermediate certificates. It enables https:// and tcps:// on the same ports as http:// and tcp://, and at the admin address. A changed file is reloaded within a minute, or at SIGHUP."`
 	KeyFile      string `koanf:"key_file" doc:"Private key of tls.cert_file."`
 	Required     bool   `koanf:"required" doc:"Refuse clients that do not use TLS. A load balancer may still request /readyz without TLS."`
 	ClientCAFile string `koanf:"client_ca_file" doc:"File with the CA certificates for mutual TLS. TLS clients then need a certificate signed by one of these authorities, in addition to their access key. Set tls.required too, or clients can connect without TLS. Empty: no client certificate is required."`
+
+	AdminRequired bool `koanf:"admin_required" doc:"Refuse requests without TLS at the admin address, except /livez and /readyz."`
 }
 
 // Peers configures the connections between nodes.

@@ -75,7 +75,7 @@ func TestEveryKeyCanBeSetEverywhere(t *testing.T) {
 		if k.Name == "cluster.replicas" {
 			env = append([]string{"CMQ_CLUSTER_NODES=1=a:1,2=b:2,3=c:3,4=d:4,5=e:5"}, env...)
 		}
-		if k.Name == "tls.required" {
+		if k.Name == "tls.required" || k.Name == "tls.admin_required" {
 			env = append([]string{"CMQ_TLS_CERT_FILE=cert.pem", "CMQ_TLS_KEY_FILE=key.pem"}, env...)
 		}
 		if k.Name == "proxy.protocol" {
@@ -84,7 +84,7 @@ func TestEveryKeyCanBeSetEverywhere(t *testing.T) {
 		value := map[string]string{"node.id": "7", "cluster.join": "true", "tls.required": "true", "cluster.balance": "off", "cluster.replace_after": "9s", "cluster.nodes": "1=a:1", "log.level": "error", "log.format": "json", "console.path": "/a/b/",
 			"auth.issuers": "{name: k8s, url: 'https://k8s.test'}", "auth.unsigned_admin": "off", "proxy.trusted": "10.0.0.9", "proxy.protocol": "tcp",
 			"push.sign_for_queues": "off", "sqs.account_numbers": "1=123456789012", "sqs.public_url": "https://queues.example.com",
-			"trace.max_bytes": "2MiB", "trace.otlp_endpoint": "http://collector:4318",
+			"tls.admin_required": "true", "trace.max_bytes": "2MiB", "trace.otlp_endpoint": "http://collector:4318",
 			"push.allow": "10.0.0.0/8", "push.smtp_tls": "off", "peer.tls": "off", "push.host_connections": "9", "limits.queues_per_owner": "9", "limits.topics_per_owner": "9", "limits.subscriptions_per_topic": "9", "limits.request_bytes": "70000", "shutdown.deadline": "9s", "auth.clock_skew": "9s", "storage.scrub_pause": "9s",
 			"limits.tcp_connections": "9", "limits.tcp_unauthenticated": "9", "limits.tcp_strangers": "9", "limits.tcp_auth_timeout": "9s", "limits.tcp_idle_timeout": "9s", "usage.retention": "99h", "audit.retention": "99h",
 			"cluster.replicas": "5", "cluster.spread": "off", "site.number": "2", "site.rate": "2MiB", "cluster.merge_after": "19s", "limits.set_rate": "9", "monitor.interval": "5s", "monitor.max_queues": "9",

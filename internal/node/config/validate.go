@@ -94,6 +94,9 @@ func (v *validator) node() {
 	if (c.TLS.CertFile == "") != (c.TLS.KeyFile == "") {
 		v.report("tls.cert_file", "and tls.key_file belong together; give both or none")
 	}
+	if c.TLS.CertFile == "" && c.TLS.AdminRequired {
+		v.report("tls.cert_file", "is empty, but tls.admin_required needs a server certificate")
+	}
 	if c.TLS.CertFile == "" && (c.TLS.Required || c.TLS.ClientCAFile != "") {
 		v.report("tls.cert_file", "is empty, but tls.required and tls.client_ca_file need a server certificate")
 	}

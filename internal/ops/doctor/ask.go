@@ -49,18 +49,14 @@ func gather(ctx context.Context, client *adminapi.Client, include func(api.NodeI
 }
 
 // gatherAt calls gather for an admin address that a user has given.
-func gatherAt(ctx context.Context, admin string, all bool, unmetEncryption Level) (*survey, error) {
-	base, err := adminapi.ParseURL(admin)
-	if err != nil {
-		return nil, err
-	}
-	client := &adminapi.Client{URL: base, Timeout: requestTimeout}
+func gatherAt(ctx context.Context, admin *adminapi.Client, all bool, unmetEncryption Level) (*survey, error) {
+	client := &adminapi.Client{URL: admin.URL, Transport: admin.Transport, Timeout: requestTimeout}
 	return gather(ctx, client, func(api.NodeID) bool { return all }, unmetEncryption)
 }
 
-// Running checks the node at an admin address, http://HOST:PORT. If all is set, it also checks every other node that this node
+// Running checks the node at an admin address. If all is set, it also checks every other node that this node
 // knows. The first report is about the node at the address; Running fails if that node does not answer.
-func Running(ctx context.Context, admin string, all bool) ([]Report, error) {
+func Running(ctx context.Context, admin *adminapi.Client, all bool) ([]Report, error) {
 	found, err := gatherAt(ctx, admin, all, Warning)
 	if err != nil {
 		return nil, err
@@ -106,7 +102,7 @@ type NodeAnswer struct {
 
 // Cluster collects the state of the node at an admin address and, through that node, of all other nodes. It fails if the node does
 // not belong to a cluster yet.
-func Cluster(ctx context.Context, admin string) (*ClusterView, error) {
+func Cluster(ctx context.Context, admin *adminapi.Client) (*ClusterView, error) {
 	// Scripts wait for cmq cluster status to succeed, and a client must not be able to prevent that by setting an attribute.
 	found, err := gatherAt(ctx, admin, true, Notice)
 	if err != nil {
@@ -290,7 +286,7 @@ func ask(ctx context.Context, client *adminapi.Client, query url.Values) (a *nod
 	}
 	response, isResponse := errors.AsType[*adminapi.Error](err)
 	switch {
-	case isResponse:
+	case isResponse && response.Code != adminapi.CodeTLSRequired:
 		return nil, &statusError{client.URL, response}
 	case err != nil:
 		return nil, err

@@ -39,6 +39,7 @@ type Client struct {
 	namespace string
 	tokenFile string // is read for each request, because the kubelet replaces the token
 	http      *http.Client
+	toPods    http.RoundTripper
 }
 
 // InCluster returns the client for a process in a pod. env looks up environment variables, and dir has the credentials of the
@@ -59,7 +60,8 @@ func InCluster(env func(string) string, dir string) (*Client, error) {
 	}
 	return &Client{
 		server: "https://" + net.JoinHostPort(host, port), namespace: strings.TrimSpace(string(namespace)), tokenFile: filepath.Join(dir, "token"),
-		http: httpclient.New(httpclient.Transport(httpclient.Options{TLS: &tls.Config{RootCAs: roots}}), requestTimeout),
+		http:   httpclient.New(httpclient.Transport(httpclient.Options{TLS: &tls.Config{RootCAs: roots}}), requestTimeout),
+		toPods: httpclient.Transport(httpclient.Options{Dial: dialPod}),
 	}, nil
 }
 
@@ -111,7 +113,14 @@ func (c *Client) api(ctx context.Context, method, path string, request, response
 
 // admin returns a client for the admin address of a pod.
 func (c *Client) admin(p *pod) *adminapi.Client {
-	return &adminapi.Client{URL: "http://" + p.adminAddress(), Timeout: requestTimeout, Transport: c.http.Transport}
+	return &adminapi.Client{URL: "http://" + p.adminAddress(), Timeout: requestTimeout, Transport: c.toPods}
+}
+
+// dialPod uses TLS if the pod offers it, because during a rollout some pods may require TLS while others have none.
+// Like the kubelet's probes, it does not verify the certificate, which cannot name the pod's IP address. The requests
+// carry no credentials, and read only public endpoints.
+func dialPod(ctx context.Context, _, address string) (net.Conn, error) {
+	return adminapi.DialPreferringTLS(ctx, address, &tls.Config{InsecureSkipVerify: true}, func(error) {})
 }
 
 func (c *Client) do(req *http.Request, response any) error {

@@ -34,7 +34,7 @@ type fakeCluster struct {
 func (f *fakeCluster) client(t *testing.T) *Client {
 	token := filepath.Join(t.TempDir(), "token")
 	require.NoError(t, os.WriteFile(token, []byte("secret\n"), 0o600))
-	return &Client{server: "https://api", namespace: "queues", tokenFile: token, http: &http.Client{Transport: f}}
+	return &Client{server: "https://api", namespace: "queues", tokenFile: token, http: &http.Client{Transport: f}, toPods: f}
 }
 
 func (f *fakeCluster) RoundTrip(r *http.Request) (*http.Response, error) {

@@ -78,7 +78,7 @@ func TestAnyNodeShowsAllNodes(t *testing.T) {
 	var look *doctor.ClusterView
 	var err error
 	require.Eventually(t, func() bool { // a node is not ready while one of its sets changes leaders
-		look, err = doctor.Cluster(ctx, admin)
+		look, err = doctor.Cluster(ctx, &adminapi.Client{URL: admin})
 		return err != nil || !slices.ContainsFunc(look.Nodes, func(n doctor.NodeAnswer) bool { return n.Ready == nil || len(n.Ready.Failing) > 0 })
 	}, nodetest.TestTimeout, 10*time.Millisecond)
 	require.NoError(t, err)
@@ -99,7 +99,7 @@ func TestAnyNodeShowsAllNodes(t *testing.T) {
 	c.Stop(2)
 	// Wait until node 1 has noticed that its connections to node 2 are closed. Until then, its requests have an unknown outcome.
 	require.Eventually(t, func() bool {
-		look, err = doctor.Cluster(ctx, admin)
+		look, err = doctor.Cluster(ctx, &adminapi.Client{URL: admin})
 		return err != nil || !strings.Contains(look.Nodes[1].Error, api.ErrUnknownOutcome.Error())
 	}, nodetest.TestTimeout, 10*time.Millisecond)
 	require.NoError(t, err)

@@ -80,7 +80,11 @@ func clusterStatusCommand(a *app.App) *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		ctx, stop := interrupt.Context(cmd.Context())
 		defer stop()
-		look, err := doctor.Cluster(ctx, o.Admin)
+		client, err := o.UnsignedClient()
+		if err != nil {
+			return errors.New(err.Error()) // the released exit code for an invalid address is 1
+		}
+		look, err := doctor.Cluster(ctx, client)
 		if errors.As(err, new(*net.OpError)) {
 			return exit.UnreachableError{Err: err}
 		}

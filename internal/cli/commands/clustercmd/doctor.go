@@ -48,6 +48,7 @@ func Doctor(a *app.App) *cobra.Command {
 	f.StringVar(&d.admin, "admin", "", "admin address of a running node, for example http://127.0.0.1:7673")
 	f.BoolVar(&d.all, "all", false, "with --admin: also check the other nodes of the cluster")
 	f.StringVar(&d.config, "config", "", "the node's configuration file, from which data_dir, the storage keys and the free-space limits are read")
+	a.ServerCAFlag(cmd)
 	app.StorageKeyFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		reports, err := d.check(cmd, args)
@@ -66,7 +67,11 @@ func (d *doctorOptions) check(cmd *cobra.Command, args []string) ([]doctor.Repor
 		}
 		ctx, stop := interrupt.Context(cmd.Context())
 		defer stop()
-		reports, err := doctor.Running(ctx, d.admin, d.all)
+		client, err := (&app.Operator{App: d.app, Admin: d.admin}).UnsignedClient()
+		if err != nil {
+			return nil, exit.UncheckedError{Err: err}
+		}
+		reports, err := doctor.Running(ctx, client, d.all)
 		if err != nil && ctx.Err() == nil {
 			err = exit.UncheckedError{Err: err}
 		}

@@ -187,6 +187,9 @@ func (r *relocator) flags(account string) (flags string) {
 	if r.App.CurrentCmd.Flags().Changed("admin") {
 		flags += " --admin " + output.ShellQuoteIfNeeded(r.Admin)
 	}
+	if ca := r.App.Target.CA; ca != "" {
+		flags += " --server-ca " + output.ShellQuoteIfNeeded(ca)
+	}
 	return flags
 }
 
@@ -260,13 +263,8 @@ func (r *relocator) withRetry(ctx context.Context, request func(*app.Operator) e
 // tryFallbacks sends the request to the other nodes, and reports whether it succeeded at one of them. Their errors are ignored,
 // because this machine may have no permissions there.
 func (r *relocator) tryFallbacks(request func(*app.Operator) error) bool {
-	if adminapi.UsesTLS(r.Admin) {
-		return false
-	}
 	for _, admin := range r.fallbackAdmins {
-		other := *r.Operator
-		other.Admin = admin
-		if request(&other) == nil {
+		if request(r.At(admin)) == nil {
 			return true
 		}
 	}

@@ -9,8 +9,11 @@ import (
 )
 
 func TestFallbackNeverGivesUpTLS(t *testing.T) {
-	for admin, fallsBack := range map[string]bool{"http://127.0.0.1:1": true, "https://127.0.0.1:1": false} {
-		r := &relocator{Operator: &app.Operator{Admin: admin}, fallbackAdmins: []string{"127.0.0.1:2"}}
-		require.Equal(t, fallsBack, r.tryFallbacks(func(*app.Operator) error { return nil }), admin)
+	for _, scheme := range []string{"http://", "https://"} {
+		r := &relocator{Operator: &app.Operator{Admin: scheme + "127.0.0.1:1"}, fallbackAdmins: []string{"127.0.0.1:2"}}
+		require.True(t, r.tryFallbacks(func(o *app.Operator) error {
+			require.Equal(t, scheme+"127.0.0.1:2", o.Admin)
+			return nil
+		}))
 	}
 }

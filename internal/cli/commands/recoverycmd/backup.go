@@ -43,7 +43,7 @@ func backupCreate(a *app.App) *cobra.Command {
 			"copied again only if they are damaged. If the command is interrupted, all generations stay intact and the next run continues.\n" +
 			"While one run writes to PLACE, another one is refused.\n\n" +
 			"The data is read through the admin address of one node, and you need operator permissions: see cmq key. If that node fails,\n" +
-			"the command continues through the other nodes, unless --admin begins with https://.",
+			"the command continues through the other nodes. If --admin begins with https://, it uses only nodes that have TLS.",
 	}
 	o := a.OperatorFlags(cmd)
 	var rate int

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
 	"net/url"
 	"slices"
 	"strings"
@@ -67,9 +66,7 @@ func openBackupSource(ctx context.Context, o *app.Operator, confidential bool, s
 		return nil, err
 	}
 	for _, addr := range otherAdmins(ctx, o) {
-		other := *o
-		other.Admin = "http://" + addr
-		s.nodes = append(s.nodes, &adminNode{Operator: &other})
+		s.nodes = append(s.nodes, &adminNode{Operator: o.At(addr)})
 	}
 	if !confidential && !cluster.EncryptsResponses {
 		s.encrypted = s.anotherNodeReportsEncryption(ctx)
@@ -141,17 +138,11 @@ func (s *backupSource) admit(admin string, cluster *backup.Cluster) error {
 	switch {
 	case cluster.ID != s.clusterID:
 		return fmt.Errorf("the node belongs to another cluster (id %v, not %v)", cluster.ID, s.clusterID)
-	case s.confidential && !cluster.EncryptsResponses && !adminapi.UsesTLS(admin) && !isLoopback(admin):
+	case s.confidential && !cluster.EncryptsResponses && !adminapi.UsesTLS(admin) && !app.IsLoopback(admin):
 		return fmt.Errorf("the node at %s runs an older release, which would send the data of the encrypted backup as plaintext: "+
 			"upgrade the node, run the command on its machine, or use a proxy with https://", admin)
 	}
 	return nil
-}
-
-func isLoopback(admin string) bool {
-	base, _ := adminapi.ParseURL(admin) // the node has answered there
-	u, err := url.Parse(base)
-	return err == nil && (u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback())
 }
 
 // describeCluster decodes the response itself, because backup.Cluster has the types of the data directory in place of their texts.
@@ -171,11 +162,11 @@ func describeCluster(ctx context.Context, o *app.Operator) (*backup.Cluster, err
 // otherAdmins lists the admin addresses of the other nodes, except those that listen only on the loopback interface of another
 // machine. If the node does not report them, the backup runs without failover.
 func otherAdmins(ctx context.Context, o *app.Operator) (addrs []string) {
-	if adminapi.UsesTLS(o.Admin) { // the proxy may choose another node
-		return nil
-	}
 	state, err := app.Get(ctx, o, adminapi.GetState, nil)
 	if err != nil {
+		return nil
+	}
+	if o.RequiresTLS() && !state.AdminTLS { // a proxy adds TLS, and may choose another node
 		return nil
 	}
 	for _, n := range state.Nodes {

@@ -4,11 +4,14 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
+	"encoding/pem"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -61,9 +64,19 @@ func TestBackupFailsOverOnlyWithinItsCluster(t *testing.T) {
 	require.Equal(t, "third", string(answer))
 }
 
-func TestBackupThroughTLSUsesNoOtherAddress(t *testing.T) {
-	// The address of --admin is not contacted, so this port needs no server.
-	require.Empty(t, otherAdmins(t.Context(), &app.Operator{Admin: "HTTPS://127.0.0.1:0"}))
+func TestBackupThroughTLSUsesOnlyAddressesWithTLS(t *testing.T) {
+	for nodesHaveTLS, want := range map[bool][]string{false: nil, true: {"127.0.0.1:2"}} {
+		server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			other := adminapi.Node{ID: 2, Peer: "127.0.0.1:1", Admin: "127.0.0.1:2"}
+			json.NewEncoder(w).Encode(adminapi.State{Node: 1, AdminTLS: nodesHaveTLS, Nodes: []adminapi.Node{other}})
+		}))
+		defer server.Close()
+		o := &app.Operator{App: new(app.App), Admin: server.URL, ResponderAnnounced: true}
+		o.App.Target.CA = filepath.Join(t.TempDir(), "ca.pem")
+		ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
+		require.NoError(t, os.WriteFile(o.App.Target.CA, ca, 0o600))
+		require.Equal(t, want, otherAdmins(t.Context(), o))
+	}
 }
 
 func TestEncryptedBackupRefusesAPlaintextTransfer(t *testing.T) {

@@ -17,7 +17,6 @@ import (
 	"github.com/opencmq/cmq/internal/base/httpclient"
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/cmdline"
-	"github.com/opencmq/cmq/internal/cli/exit"
 	"github.com/opencmq/cmq/internal/node/config"
 )
 
@@ -36,11 +35,14 @@ func Ready(a *app.App) *cobra.Command {
 		if address := addressOfServer(a, fmt.Sprintf("/proc/%d", *pid)); address != "" {
 			admin = address
 		}
-		base, err := adminapi.ParseURL(admin)
+		c, err := (&app.Operator{App: a, Admin: admin}).UnsignedClient()
 		if err != nil {
-			return exit.UsageError{Text: err.Error()}
+			return err
 		}
-		if err := askReady(cmd.Context(), base); err != nil {
+		if !adminapi.UsesTLS(c.URL) { // the check has no secret, and is always served without TLS
+			c.Transport = httpclient.Direct()
+		}
+		if err := askReady(cmd.Context(), c.Transport, c.URL); err != nil {
 			return err
 		}
 		return a.Show(map[string]bool{"ready": true}, nil, [][]string{{"ready"}})
@@ -50,14 +52,14 @@ func Ready(a *app.App) *cobra.Command {
 
 // askReady returns nil if the node is ready. It looks only at the HTTP status, and does not use adminapi.Client: if a node has no admin address,
 // base is its address for clients, whose responses that client rejects.
-func askReady(ctx context.Context, base string) error {
+func askReady(ctx context.Context, transport http.RoundTripper, base string) error {
 	ctx, cancel := context.WithTimeout(ctx, adminapi.DefaultTimeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, base+adminapi.GetReadiness.Path, nil)
 	if err != nil {
 		return err
 	}
-	resp, err := httpclient.Direct().RoundTrip(req)
+	resp, err := transport.RoundTrip(req)
 	if err != nil {
 		return fmt.Errorf("%s cannot be reached: %v", base, err)
 	}

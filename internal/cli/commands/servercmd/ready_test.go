@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/opencmq/cmq/internal/base/httpclient"
 	"github.com/opencmq/cmq/internal/cli/app"
 )
 
@@ -41,5 +42,5 @@ func TestReadyAcceptsTheAddressForClients(t *testing.T) {
 		io.WriteString(w, `{"code":0,"message":"","requestId":"1"}`)
 	}))
 	defer frontend.Close()
-	require.NoError(t, askReady(t.Context(), frontend.URL))
+	require.NoError(t, askReady(t.Context(), httpclient.Direct(), frontend.URL))
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/base/vfs"
 	"github.com/opencmq/cmq/internal/base/wake"
+	"github.com/opencmq/cmq/internal/frontend/tlsconn"
 	"github.com/opencmq/cmq/internal/iam/secret"
 	"github.com/opencmq/cmq/internal/node/config"
 	"github.com/opencmq/cmq/internal/observe/health"
@@ -37,7 +38,7 @@ func (r *nodeRunner) storageKeys(ctx context.Context, c *config.Config, log *slo
 	}
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM) // SIGHUP must not stop a server
 	defer stop()
-	closeAdmin := serveWaiting(c.Admin.Addr)
+	closeAdmin := serveWaiting(c.Admin.Addr, c.TLS)
 	defer closeAdmin()
 	var err error
 	for range backoff.Attempts(ctx, clock.Real(), time.Second/4, maxKeyPause) {
@@ -91,10 +92,14 @@ func keyReloader(ctx context.Context, keys *secret.Ring, failed func(error)) (re
 
 // serveWaiting answers at the admin address until stop is called. /livez succeeds, because a restart would not help. Other requests
 // fail, and name the cause; only the log has the command's output, since these requests need no permission.
-func serveWaiting(addr string) (stop func()) {
+func serveWaiting(addr string, files config.TLS) (stop func()) {
 	l, err := net.Listen("tcp", addr)
 	if err != nil { // the address is "off", or the node will report it
 		return func() {}
+	}
+	cert, err := tlsconn.ReadCertificate(tlsconn.Files{Cert: files.CertFile, Key: files.KeyFile})
+	if err == nil { // otherwise there is none, or the node will report it
+		l = &tlsconn.Listener{Listener: l, Config: cert.Config}
 	}
 	server := &http.Server{ReadHeaderTimeout: adminapi.DefaultTimeout, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		check := health.Check{Name: "storage-key", Err: errors.New("the node waits for its key, because storage.key_command fails or has not finished; see the node's log")}

@@ -1,0 +1,198 @@
+package app
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/url"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/base/httpclient"
+	"github.com/opencmq/cmq/internal/cli/exit"
+)
+
+// How a command connects to an admin address:
+//
+//	address                 without a CA   with a CA
+//	https://HOST            TLS            TLS
+//	HOST, if caIsForAdmin                  TLS
+//	HOST or http://HOST     plaintext      TLS if the handshake succeeds; otherwise plaintext, after a warning
+//
+// The last case cannot be an error. Up to release 0.4.0 the CA was only for the clients' endpoint, so scripts have it
+// beside admin addresses that have no TLS.
+
+// ServerCAFlag adds --server-ca to a command, unless it has the flag.
+func (a *App) ServerCAFlag(cmd *cobra.Command) {
+	if cmd.Flags().Lookup("server-ca") == nil {
+		cmd.Flags().StringVar(&a.Target.CA, "server-ca", "", "file with the CA certificates to trust for an https:// or tcps:// "+
+			"address; default: the system's CA certificates (or CMQ_SERVER_CA)")
+	}
+}
+
+// caIsForAdmin reports whether --server-ca was given, and the command has no endpoint for which it could be meant.
+func (a *App) caIsForAdmin() bool {
+	if a.Target.CA == "" {
+		return false
+	}
+	if a.CurrentCmd == nil || a.CurrentCmd.Flags().Lookup("endpoint") == nil {
+		return true
+	}
+	saved, _, _ := a.SavedContext(cmp.Or(a.Target.Context, a.Env("CMQ_CONTEXT"))) // there may be none
+	return len(a.Target.Endpoints) == 0 && a.Env("CMQ_ENDPOINT") == "" && saved.Endpoint == ""
+}
+
+// adminRoots returns the authorities that may sign the certificate of an admin address, or nil if no CA was given.
+func (a *App) adminRoots() (*x509.CertPool, error) {
+	file := cmp.Or(a.Target.CA, a.Env("CMQ_SERVER_CA"), a.loginCA)
+	if file == "" {
+		return nil, nil
+	}
+	roots := x509.NewCertPool()
+	if !a.caIsForAdmin() { // the admin address may be a proxy with a public certificate
+		if system, err := x509.SystemCertPool(); err == nil {
+			roots = system
+		}
+	}
+	pem, err := os.ReadFile(file)
+	if err == nil && !roots.AppendCertsFromPEM(pem) {
+		err = fmt.Errorf("%s contains no CA certificate in PEM format", file)
+	}
+	if err != nil && a.Target.CA != "" {
+		return nil, exit.Usagef("cannot read the CA certificate (--server-ca): %v", err)
+	}
+	if err != nil {
+		a.warnOnce(file, "cannot read the CA certificate: "+err.Error())
+	}
+	return roots, nil
+}
+
+// warnOnce prints the first warning about a subject.
+func (a *App) warnOnce(subject, text string) {
+	a.warned.Lock()
+	defer a.warned.Unlock()
+	if !slices.Contains(a.warned.subjects, subject) {
+		a.warned.subjects = append(a.warned.subjects, subject)
+		fmt.Fprintf(a.Stderr, "cmq: warning: %s\n", text)
+	}
+}
+
+// address returns Admin, with https:// if --server-ca implies that.
+func (o *Operator) address() string {
+	if !strings.Contains(o.Admin, "://") && o.App.caIsForAdmin() {
+		return "https://" + o.Admin
+	}
+	return o.Admin
+}
+
+// RequiresTLS reports whether the operator's requests are never sent without TLS.
+func (o *Operator) RequiresTLS() bool { return adminapi.UsesTLS(o.address()) }
+
+// At returns an operator for another node of the cluster, at HOST:PORT. It requires TLS if o does.
+func (o *Operator) At(hostPort string) *Operator {
+	other := *o
+	other.Admin, other.firstAdmin = "http://"+hostPort, cmp.Or(o.firstAdmin, o.Admin)
+	if o.RequiresTLS() {
+		other.Admin = "https://" + hostPort
+	}
+	return &other
+}
+
+// UnsignedClient returns a client for the admin address that has no credentials.
+func (o *Operator) UnsignedClient() (*adminapi.Client, error) {
+	c, err := adminapi.NewClient(o.address())
+	if err != nil {
+		return nil, exit.UsageError{Text: err.Error()}
+	}
+	c.Transport = o.transport
+	if c.Transport == nil {
+		c.Transport, err = o.newTransport(0)
+	}
+	return c, err
+}
+
+// newTransport returns a transport for the admin addresses of all nodes. A node's certificate must name that node, or the
+// host that the user gave: nodes often share a certificate that has only the name of their load balancer.
+func (o *Operator) newTransport(idleConnections int) (*http.Transport, error) {
+	roots, err := o.App.adminRoots()
+	if err != nil {
+		return nil, err
+	}
+	given := hostOf(cmp.Or(o.firstAdmin, o.Admin))
+	t := httpclient.Transport(httpclient.Options{IdleConnections: idleConnections})
+	t.DialTLSContext = func(ctx context.Context, network, address string) (net.Conn, error) {
+		dialer := tls.Dialer{NetDialer: &net.Dialer{Timeout: adminapi.DefaultTimeout}, Config: trusting(roots, hostOf(address), given)}
+		return dialer.DialContext(ctx, network, address)
+	}
+	if roots != nil {
+		t.DialContext = func(ctx context.Context, _, address string) (net.Conn, error) {
+			return o.App.dialPreferringTLS(ctx, address, roots, given)
+		}
+	}
+	return t, nil
+}
+
+func (a *App) dialPreferringTLS(ctx context.Context, address string, roots *x509.CertPool, otherName string) (net.Conn, error) {
+	if IsLoopback(address) { // few certificates name 127.0.0.1, where commands on a node's machine connect by default
+		otherName = anyName
+	}
+	return adminapi.DialPreferringTLS(ctx, address, trusting(roots, hostOf(address), otherName), func(why error) {
+		if errors.As(why, new(tls.RecordHeaderError)) {
+			if IsLoopback(address) && a.Target.CA == "" {
+				return // nothing crosses a network
+			}
+			why = errors.New("it does not offer TLS")
+		}
+		a.warnOnce(address, fmt.Sprintf("the connection to the admin address %s is not encrypted, although a CA was given: %v; "+
+			"to refuse such connections, begin the address with https://", address, why))
+	})
+}
+
+// anyName makes package x509 skip the check of the host name.
+const anyName = ""
+
+// trusting returns a configuration that accepts a certificate of the authorities for either name. If roots is nil,
+// those are the system's authorities.
+func trusting(roots *x509.CertPool, host, otherName string) *tls.Config {
+	verify := func(state tls.ConnectionState) error {
+		chain := state.PeerCertificates // never empty at a client
+		options := x509.VerifyOptions{Roots: roots, DNSName: host, Intermediates: x509.NewCertPool()}
+		for _, c := range chain[1:] {
+			options.Intermediates.AddCert(c)
+		}
+		if otherName == anyName || chain[0].VerifyHostname(otherName) == nil {
+			options.DNSName = otherName
+		}
+		if _, err := chain[0].Verify(options); err != nil {
+			return &tls.CertificateVerificationError{UnverifiedCertificates: chain, Err: err}
+		}
+		return nil
+	}
+	// verify replaces the built-in verification, which knows only one name.
+	return &tls.Config{ServerName: host, InsecureSkipVerify: true, VerifyConnection: verify}
+}
+
+// hostOf returns the host of an admin address. The result is never anyName.
+func hostOf(admin string) string {
+	base, invalid := adminapi.ParseURL(admin)
+	u, err := url.Parse(base)
+	if invalid != nil || err != nil {
+		return "invalid"
+	}
+	return cmp.Or(u.Hostname(), "localhost") // Go dials ":7673" on this machine
+}
+
+// IsLoopback reports whether an admin address is on this machine's loopback interface.
+func IsLoopback(admin string) bool {
+	host := hostOf(admin)
+	return host == "localhost" || net.ParseIP(host).IsLoopback()
+}
