@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strconv"
+	"strings"
 )
 
 // Actor identifies the user who requests a change, and the origin of the request.
@@ -51,6 +53,26 @@ type Audited struct {
 	Changes []ValueChange `json:"changes,omitempty"`
 
 	AuditedMessage
+
+	// Subject is the person or workload that has used or requested temporary credentials. It is stored from level 5 on.
+	Subject string `json:"subject,omitempty"`
+}
+
+// exchangeActions have the subject as the first quoted text of Audited.On, because it has no temporary key yet.
+var exchangeActions = []string{"AssumeRole", "AssumeRoleWithWebIdentity", "ListRolesForWebIdentity", "ConsoleSignIn"}
+
+// DeriveSubject computes Subject from the other fields. The result is replicated state.
+func (r *Audited) DeriveSubject() string {
+	if id, ok := ParseTemporaryID(r.Key); ok {
+		return id.Subject
+	}
+	start := strings.IndexByte(r.On, '"')
+	if start < 0 || !slices.Contains(exchangeActions, r.Action) {
+		return ""
+	}
+	quoted, _ := strconv.QuotedPrefix(r.On[start:]) // both return "" for a malformed text
+	subject, _ := strconv.Unquote(quoted)
+	return subject
 }
 
 // AuditedMessage is the message that a request has named by its id. It is recorded from FeatureAuditedMessages on.

@@ -51,6 +51,11 @@ const (
 	FeatureTagRevision   = ClusterLevel(Level4) // a change of tags raises the revision of the permissions
 	FeatureDiscardCounts = ClusterLevel(Level4) // alarms and rules with MetricLost or MetricBlocked
 	FeatureErasureAlarm  = ClusterLevel(Level4) // alarms and rules with MetricErasureOverdue; the erasure itself needs no level
+
+	FeatureIssuerAlarm     = ClusterLevel(Level5) // alarms and rules with MetricIssuerFailing
+	FeatureAuditedSubjects = ClusterLevel(Level5) // Audited.Subject
+	FeatureConsoleTokens   = ClusterLevel(Level5) // every node refuses to exchange an ID token of the console
+
 	FeatureLoadSummaries = ClusterLevel(Level4) // reports and history frames may omit queues that hold messages; see monitor.Summaries
 
 	FeatureIDSalts      = ClusterLevel(Level5) // Sites.IDSalts

@@ -39,7 +39,7 @@ func TestPagesForOperators(t *testing.T) {
 			"access":                            {key.ID, "consumer", "cmq key list"},
 			"audit":                             {"CreateQueue", key.ID, "cmq audit list --from 1d"},
 			"audit?search=createqueue&since=1h": {"CreateQueue"},
-			"audit?as=csv":                      {",changes,msgId,subscription"},
+			"audit?as=csv":                      {",changes,msgId,subscription,subject"},
 			"audit?since=x":                     {`class="bad"`},
 			"usage":                             {"cmq usage --from 7d"},
 			"usage?by=account&since=1h":         {"--by account"},

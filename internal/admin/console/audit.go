@@ -86,13 +86,13 @@ func (v *pageRequest) exportAudit(from time.Time, query url.Values) error {
 	}
 	rows := [][]any{{
 		"time", "action", "on", "account", "user", "key", "address", "request", "refused", "times", "accountName", "userName",
-		"target", "changes", "msgId", "subscription",
+		"target", "changes", "msgId", "subscription", "subject",
 	}}
 	for i := range records {
 		r := &records[i]
 		rows = append(rows, []any{
 			r.Time, r.Action, r.On, r.Account, r.User, r.Key, r.Address, r.Request, r.Refused, r.Times, r.AccountName, r.UserName, r.Target, r.DescribeChanges(),
-			r.MsgID, r.Subscription,
+			r.MsgID, r.Subscription, r.Subject,
 		})
 	}
 	return v.export("audit", records, rows)

@@ -47,7 +47,7 @@ type auditQuery struct {
 func parseAuditQuery(s scope, table *meta.Table, query url.Values) (q *auditQuery, err error) {
 	q = &auditQuery{
 		scope: s, table: table, from: time.Unix(0, 0), limit: defaultAuditPageSize, at: auditCursor{math.MaxUint64, math.MaxUint64},
-		only: query.Get("only"), queue: query.Get("queue"), search: strings.ToLower(query.Get("search")), page: adminapi.AuditPage{Records: []adminapi.AuditRecord{}},
+		only: query.Get("only"), queue: query.Get("queue"), search: query.Get("search"), page: adminapi.AuditPage{Records: []adminapi.AuditRecord{}},
 	}
 	q.account, err = s.reportAccount(table, query.Get("account"))
 	if err := cmp.Or(err, readCount(query, "limit", &q.limit), readFrom(query, &q.from)); err != nil {
@@ -93,42 +93,76 @@ func (h *ledgerHandlers) listAuditRecords(ctx context.Context, query url.Values)
 	return q.page, nil
 }
 
+// auditScan goes backward through the ledger's records that contain a word.
+type auditScan struct {
+	word   string
+	bodies [][]byte // fetched, and not examined yet
+	// positions has the position of each body, and then the one at which the next peek begins, unless the ledger has ended.
+	positions []uint64
+}
+
+// readAuditBackward merges the scans of the query's words. A record that several find is listed once, because of its number.
 func (h *ledgerHandlers) readAuditBackward(ctx context.Context, q *auditQuery) error {
 	ledger := q.table.QueueByID(api.AuditLedger)
 	if ledger == nil {
 		return nil
 	}
-	for peeks, searched := 0, 0; peeks < maxAuditPeeks && searched < maxAuditSearched; peeks++ {
-		ask := api.Peek{Max: q.limit + 1, Back: true, From: &api.Position{Seq: q.at.position}, Since: q.from.UnixMilli(), Word: q.word()}
-		messages, result, err := h.peekLedger(ctx, ledger, ask)
-		if err != nil {
-			return err
-		}
-		for i := range messages {
-			q.at.position = result.Messages[i].At.Seq
-			if !q.add(messages[i].Body) {
+	var scans []*auditScan
+	for _, word := range q.words() {
+		scans = append(scans, &auditScan{word: word, positions: []uint64{q.at.position}})
+	}
+	for peeks, searched := 0, 0; len(scans) > 0; {
+		s := slices.MaxFunc(scans, func(a, b *auditScan) int { return cmp.Compare(a.positions[0], b.positions[0]) })
+		q.at.position = s.positions[0]
+		switch {
+		case len(s.bodies) > 0:
+			if !q.add(s.bodies[0]) {
 				return nil
 			}
-		}
-		if result.Next == nil {
+			s.bodies, s.positions = s.bodies[1:], s.positions[1:]
+		case peeks >= maxAuditPeeks || searched >= len(scans)*maxAuditSearched:
+			q.setCursor()
 			return nil
+		default:
+			n, err := h.continueScan(ctx, ledger, q, s)
+			if err != nil {
+				return err
+			}
+			peeks, searched = peeks+1, searched+n
 		}
-		q.at.position, searched = result.Next.Seq, searched+result.Searched
+		scans = slices.DeleteFunc(scans, func(s *auditScan) bool { return len(s.positions) == 0 })
 	}
-	q.setCursor()
 	return nil
 }
 
-// word returns a text that every wanted record contains, so that the ledger's leader can skip the other records. An account's search text
-// is not used: the cursor would reveal whether the records of other accounts contain it.
-func (q *auditQuery) word() []byte {
+// continueScan fetches more records, and returns how many the ledger's leader has examined.
+func (h *ledgerHandlers) continueScan(ctx context.Context, ledger *api.Queue, q *auditQuery, s *auditScan) (int, error) {
+	from := &api.Position{Seq: s.positions[0]}
+	ask := api.Peek{Max: q.limit + 1, Back: true, From: from, Since: q.from.UnixMilli(), Word: []byte(s.word)}
+	messages, result, err := h.peekLedger(ctx, ledger, ask)
+	if err != nil {
+		return 0, err
+	}
+	s.positions = nil
+	for i := range messages {
+		s.bodies, s.positions = append(s.bodies, messages[i].Body), append(s.positions, result.Messages[i].At.Seq)
+	}
+	if result.Next != nil {
+		s.positions = append(s.positions, result.Next.Seq)
+	}
+	return result.Searched, nil
+}
+
+// words returns texts of which every wanted record contains one, so that the ledger's leader can skip the other records. An
+// account's search text is not used: the cursor would reveal whether the records of other accounts contain it.
+func (q *auditQuery) words() []string {
 	switch {
 	case q.account != "":
-		return []byte(`"` + q.account + `"`)
-	case strings.ContainsAny(q.search, "/ "): // it may match only Target, which is not stored
-		return nil
+		return []string{`"` + q.account + `"`}
+	case q.search == "" || strings.ContainsAny(q.search, "/ "): // it may match only Target, which is not stored
+		return []string{""}
 	}
-	return []byte(q.search)
+	return []string{strings.ToLower(q.search), `"key":"asia`} // a temporary key may have its subject only encoded or hashed
 }
 
 func (q *auditQuery) setCursor() { q.page.Next = fmt.Sprintf("%x-%x", q.at.before, q.at.position) }
@@ -153,7 +187,13 @@ func (q *auditQuery) add(line []byte) bool {
 func (q *auditQuery) wants(r *adminapi.AuditRecord) bool {
 	return r.Time >= auditTime(q.from) && (q.account == "" || r.Account == q.account || r.Owner == q.account || isSharedWith(r, q.account)) &&
 		(q.only == "" || r.Category() == q.only) && (q.queue == "" || q.isAboutQueue(r)) &&
-		(q.search == "" || bytes.Contains(bytes.ToLower(api.Payload(r)), []byte(q.search)))
+		(q.search == "" || mentions(r, q.search))
+}
+
+// mentions reports whether a record contains the text, in any case.
+func mentions(r *adminapi.AuditRecord, text string) bool {
+	record, quoted := bytes.ToLower(api.Payload(r)), bytes.ToLower(api.Payload(text))
+	return bytes.Contains(record, quoted[1:len(quoted)-1]) || bytes.Contains(record, bytes.ToLower([]byte(text)))
 }
 
 // isSharedWith reports whether a record is about a share or an offer that the account receives.
@@ -187,6 +227,7 @@ func (q *auditQuery) view(stored api.Audited) adminapi.AuditRecord {
 	if !q.scope.includes(r.Owner) {
 		r.OwnerName = ""
 	}
+	r.Subject = r.DeriveSubject() // older records lack it, and it is hidden with the key
 	r.Target, r.Destination = q.target(&r.Audited), q.destination(&r.Audited)
 	return r
 }

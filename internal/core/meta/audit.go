@@ -114,6 +114,9 @@ func (s *State) appendAudit(r api.Audited) {
 	if s.level >= api.FeatureAuditDetails {
 		r.AccountName, r.UserName, r.OwnerName = s.AccountName(r.Account), s.UserName(r.User), s.AccountName(r.Owner)
 	}
+	if s.level >= api.FeatureAuditedSubjects {
+		r.Subject = r.DeriveSubject()
+	}
 	record := encodeAuditRecord(&r)
 	sum := sha256.Sum256(record)
 	s.lastAuditHash = hex.EncodeToString(sum[:])

@@ -29,7 +29,7 @@ func auditList(a *app.App) *cobra.Command {
 	only := f.String("only", "", "only the records of one category (`WHAT`): changes, refusals or messages")
 	f.String("account", "", "only records whose caller or resource belongs to this `ACCOUNT`, by name or number")
 	f.String("queue", "", "only records about the queue with this `NAME`; an operator must also give --account")
-	f.String("search", "", "only records that contain this `TEXT`, such as the name of a user or a setting")
+	f.String("search", "", "only records that contain this `TEXT`, such as a subject, a user or a setting")
 	limit := f.Int("limit", 0, "list only this number of the newest records; 0 lists all")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if *only != "" && !slices.Contains(api.AuditCategories, *only) {
