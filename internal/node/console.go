@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"github.com/opencmq/cmq/internal/admin/console"
+	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/frontend"
 )
 
@@ -19,6 +20,8 @@ func (n *Node) newConsole(backend *frontend.Backend) http.Handler {
 		Admin: http.HandlerFunc(n.serveAdminInProcess), SessionKeys: n.sessionKeys, Hosts: n.opt.HostAliases, Logger: n.log,
 		Protocols: n.push.Protocols(), Endpoint: n.push.CheckEndpoint, Clock: n.clock,
 		Roles: n.roles, AnyKey: n.opt.substituteKey(), AnyOperator: n.anyOperator,
+		IdleTimeout: n.opt.ConsoleIdle, NoKeySignIn: n.opt.NoKeySignIn,
+		Level:     func() api.ClusterLevel { return n.meta.Table().Level() },
 		PublicURL: n.opt.PublicURL, AWSNumber: func(account string) string { return n.awsServer.AWSNumber(account) },
 	})
 	return n.console

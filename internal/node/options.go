@@ -81,6 +81,8 @@ type Options struct {
 
 	TCPLimits      TCPLimits
 	Console        string            // URL path of the web console, with a slash at both ends; empty disables the console
+	ConsoleIdle    time.Duration     // see console.Config.IdleTimeout
+	NoKeySignIn    bool              // the console accepts only single sign-on
 	PublicURL      string            // see awscall.Config.PublicURL
 	AccountNumbers map[string]string // see awscall.Config.AccountNumbers
 

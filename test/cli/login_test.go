@@ -88,9 +88,15 @@ func (p *person) changeContext(change func(*app.SavedContext)) {
 }
 
 // withProvider runs cmq dev with a provider, in which the groups senders, leads and ops each have a role.
-func withProvider(t *testing.T, use func(at servercmd.NodeAddrs, p *oidctest.Provider)) {
-	provider, dir := oidctest.StartProvider(t, ""), filepath.Join(t.TempDir(), "d")
-	issuers, err := json.Marshal(provider.Config("corp"))
+func withProvider(t *testing.T, secret string, use func(at servercmd.NodeAddrs, p *oidctest.Provider)) {
+	provider, dir := oidctest.StartProvider(t, secret), filepath.Join(t.TempDir(), "d")
+	config := provider.Config("corp")
+	if secret != "" {
+		config.ClientID, config.LoginClientID = "console", oidctest.ClientID
+		config.LoginClientSecretFile = filepath.Join(t.TempDir(), "secret")
+		require.NoError(t, os.WriteFile(config.LoginClientSecretFile, []byte(secret), 0o600))
+	}
+	issuers, err := json.Marshal(config)
 	require.NoError(t, err)
 	withDevEnviron(t, []string{"CMQ_AUTH_ISSUERS=" + string(issuers)}, dir, func(at servercmd.NodeAddrs, _ *devRun) {
 		operator := &person{t: t, environ: []string{"CMQ_ADMIN=" + at.Admin}}
@@ -107,7 +113,7 @@ func withProvider(t *testing.T, use func(at servercmd.NodeAddrs, p *oidctest.Pro
 
 func TestLogin(t *testing.T) {
 	t.Parallel()
-	withProvider(t, func(at servercmd.NodeAddrs, provider *oidctest.Provider) {
+	withProvider(t, "", func(at servercmd.NodeAddrs, provider *oidctest.Provider) {
 		unused := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("a command used the default admin address") }))
 		defer unused.Close()
 		ada := &person{t: t, environ: []string{"HOME=" + t.TempDir()}, admin: unused.URL}
@@ -186,5 +192,25 @@ func TestLogin(t *testing.T) {
 		job.run(exit.OK, "receive orders --delete", "x")
 		job.run(exit.OK, "user list", "sender")
 		job.run(exit.Failure, "send orders x --role-arn "+api.RoleARN("000000000001", "sender"), "was not accepted for the role", "AccessDenied")
+	})
+}
+
+func TestLoginWithASecretAndOmittedClaims(t *testing.T) {
+	t.Parallel()
+	withProvider(t, "desktop secret", func(at servercmd.NodeAddrs, provider *oidctest.Provider) {
+		ada := &person{t: t, environ: []string{"HOME=" + t.TempDir()}, admin: at.Admin}
+		login := "login --browser --endpoint http://" + at.HTTP
+		provider.Imitate(oidctest.Quirks{OnlyInUserInfo: []string{"groups"}})
+		provider.SignInAs(map[string]any{"sub": "17", "groups": "leads"})
+		ada.run(exit.OK, login, ":role/lead")
+		ada.run(exit.OK, "trust add sender --issuer corp --claim email=*@example.com --audience "+oidctest.ClientID)
+
+		entra := map[string]any{"sub": "17", "email": "ada@example.com", "_claim_names": map[string]string{"groups": "src1"}}
+		provider.SignInAs(entra)
+		ada.run(exit.Failure, login, "assigned to the application", "add the optional claim xms_edov")
+		for verified, code := range map[bool]int{false: exit.Failure, true: exit.OK} {
+			provider.SignInAs(map[string]any{"sub": "17", "email": "ada@example.com", "xms_edov": verified})
+			ada.run(code, login)
+		}
 	})
 }

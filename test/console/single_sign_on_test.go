@@ -18,6 +18,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/iam/oidc"
 	"github.com/opencmq/cmq/internal/iam/oidc/oidctest"
 	"github.com/opencmq/cmq/internal/node"
@@ -71,6 +72,7 @@ func TestSingleSignOn(t *testing.T) {
 			defer func() { s.t = parent }()
 			s.t, s.browser = t, s.newBrowser()
 			p.SignInAs(member("readers"))
+			p.Imitate(oidctest.Quirks{})
 			test(t)
 		})
 	}
@@ -90,6 +92,32 @@ func TestSingleSignOn(t *testing.T) {
 		require.Contains(t, s.postAccepted("sign-out"), p.URL+"/sign-out?client_id=")
 		s.browser.Jar.SetCookies(root, copied)
 		s.pageWithStatus(401, "topics")
+	})
+	run("the provider's sign-out gets a token that STS refuses", func(t *testing.T) {
+		s.page("sso/corp")
+		link := regexp.MustCompile(`href="([^"]+)">Sign out of`).FindStringSubmatch(s.postAccepted("sign-out"))[1]
+		answer, err := http.Get(html.UnescapeString(link))
+		require.NoError(t, err)
+		answer.Body.Close()
+		require.Equal(t, 200, answer.StatusCode)
+
+		token := answer.Request.URL.Query()["id_token_hint"]
+		form := url.Values{"Action": {"ListRolesForWebIdentity"}, "Version": {"2011-06-15"}, "WebIdentityToken": token}
+		r, err := http.NewRequest(http.MethodGet, s.address+"/?"+form.Encode(), nil)
+		require.NoError(t, err)
+		_, refusal := s.do(r)
+		require.Contains(t, refusal, "belongs to a sign-in to the console")
+	})
+	run("a large token stays out of the cookies", func(t *testing.T) {
+		p.SignInAs(member("readers", strings.Repeat("x", 5000)))
+		s.page("sso/corp")
+		require.NotContains(t, s.postAccepted("sign-out"), "id_token_hint")
+	})
+	run("groups only at UserInfo, and the secret in the form", func(t *testing.T) {
+		p.Imitate(oidctest.Quirks{OnlyInUserInfo: []string{"groups"}, SecretInForm: true})
+		p.SignInAs(member("readers", "ops"))
+		status, _ := s.submit(s.page("sso/corp"), "sso/corp/callback", "role", "1/reader")
+		require.Equal(t, 200, status)
 	})
 	run("several roles", func(t *testing.T) {
 		p.SignInAs(member("readers", "ops"))
@@ -147,6 +175,7 @@ func TestSingleSignOn(t *testing.T) {
 	}{
 		"no rule":         {map[string]any{"groups": []string{"guests"}}, "", "no trust rule gives you access", 403},
 		"not an operator": {nil, "?operator=1", "no trust rule makes you an operator", 403},
+		"too many groups": {map[string]any{"groups": nil, "hasgroups": true}, "", "assigned to the application", 403},
 		"wrong nonce":     {map[string]any{"nonce": "other"}, "", "claim nonce", 403},
 		"no nonce":        {map[string]any{"nonce": nil}, "", "claim nonce", 403},
 		"wrong audience":  {map[string]any{"aud": "wiki"}, "", "name another client", 403},
@@ -222,4 +251,22 @@ func TestSingleSignOnBehindAProxy(t *testing.T) {
 	answer.Body.Close()
 	require.Equal(t, 200, answer.StatusCode)
 	require.Equal(t, public+"/console/topics", answer.Request.URL.String())
+}
+
+func TestSignInByKeyCanBeTurnedOff(t *testing.T) {
+	t.Parallel()
+	p := oidctest.StartProvider(t, "")
+	s := open(t, func(o *node.Options) { o.Issuers, o.NoKeySignIn = []oidc.Config{p.Config("corp")}, true })
+	require.NotContains(t, s.pageWithStatus(401, "topics"), `name="secret"`)
+	status, page := s.post("sign-in", "id", key.ID, "secret", key.Secret)
+	require.Equal(t, 403, status)
+	require.Contains(t, page, "turned off")
+	s.pageWithStatus(401, "topics")
+
+	ops := adminapi.TrustConditions{Issuer: "corp", Audience: oidctest.ClientID, Claims: map[string]string{"groups": "ops"}}
+	rule := &adminapi.NewTrustRule{Operator: true, TrustConditions: ops}
+	_, err := adminapi.AddTrustRule.Call(t.Context(), s.cluster.Node(1).AdminClient(), rule)
+	require.NoError(t, err)
+	p.SignInAs(member("ops"))
+	require.Contains(t, s.page("sso/corp"), "<title>Cluster")
 }

@@ -38,6 +38,10 @@ type Config struct {
 	// AnyOperator is the operator key of the browsers that use AnyKey. It is nil if AnyKey is empty.
 	AnyOperator *api.AccessKey
 
+	IdleTimeout time.Duration // ends a session whose user opens no page; 0 for no limit
+	NoKeySignIn bool          // only single sign-on begins a session
+	Level       func() api.ClusterLevel
+
 	Limits  api.Limits
 	Quotas  *quota.Limiter
 	Notes   *frontend.AuditBuffer

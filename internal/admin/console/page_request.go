@@ -29,6 +29,7 @@ type pageRequest struct {
 	operator  *api.AccessKey   // nil unless the user is signed in with an operator's key
 
 	oneSiteOnly bool // the admin handler has warned that the other site does not have a change yet
+	wasIdle     bool // the browser has sent a session that Config.IdleTimeout has ended
 
 	accountKey *api.AccessKey // the key of caller
 

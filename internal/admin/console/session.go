@@ -22,6 +22,7 @@ import (
 	"github.com/opencmq/cmq/internal/frontend/http1"
 	"github.com/opencmq/cmq/internal/frontend/proxy"
 	"github.com/opencmq/cmq/internal/iam/auth"
+	"github.com/opencmq/cmq/internal/iam/roles"
 )
 
 // A session is a cookie that names the signed-in access key and the time at which the session expires:
@@ -117,14 +118,24 @@ func (c *Console) verifySession(cookie string, now time.Time) (key *api.AccessKe
 // sessionKey returns the access key of the browser's session of this kind, or nil. It deletes the cookie of a disabled or expired
 // key. Below feature level api.FeatureSessionRevocation, only this deletion keeps the session from resuming when the key is enabled again.
 func (v *pageRequest) sessionKey(kind string) *api.AccessKey {
-	key, _ := v.verifySession(v.readCookie(kind), time.Now())
+	key, session := v.verifySession(v.readCookie(kind), time.Now())
+	if key == nil || (v.config.NoKeySignIn && !key.IsTemporary()) {
+		return nil
+	}
 	now := v.config.Clock.Now()
-	if key != nil && key.IsTemporary() {
+	if key.IsTemporary() {
 		now = time.Now()
 	}
-	if key != nil && (!key.Enabled || key.Expired(now)) {
+	if !key.Enabled || key.Expired(now) {
 		v.setCookie(kind, "", 0)
 		return nil
+	}
+	if v.isIdle(kind, key, session, time.Now()) {
+		v.wasIdle = true
+		return nil
+	}
+	if v.r.Header.Get("Cmq-Live") == "" { // a page that refreshes itself does not show that anyone is there
+		v.recordActivity(kind, key, v.readCookie(kind), time.Now())
 	}
 	return key
 }
@@ -244,18 +255,31 @@ type signInForm struct {
 func (v *pageRequest) signInPage() {
 	form := &signInForm{Next: v.r.FormValue("next"), Operator: v.formValue("operator") != ""}
 	if v.formValue("left") != "" {
-		form.SignOuts = v.signOutLinks()
+		form.SignOuts = v.signOutLinks(v.readCookie(hintCookie))
 	}
 	v.render(http.StatusOK, "signin", v.t("signin.title"), form)
 }
 
 // askToSignIn renders the sign-in page for a user who has no session of the required kind.
 func (v *pageRequest) askToSignIn(why string) {
-	v.render(http.StatusUnauthorized, "signin", v.t("signin.title"), &signInForm{Next: v.Here, Why: why, Operator: why == v.t("signin.needsOperator")})
+	form := &signInForm{Next: v.Here, Why: why, Operator: why == v.t("signin.needsOperator")}
+	if v.wasIdle {
+		form.Why = v.t("signin.idle")
+	}
+	v.render(http.StatusUnauthorized, "signin", v.t("signin.title"), form)
 }
+
+// AcceptsKeys reports whether people can sign in with an access key.
+func (v *pageRequest) AcceptsKeys() bool { return !v.config.NoKeySignIn }
 
 func (v *pageRequest) signIn() {
 	form := &signInForm{Next: v.r.FormValue("next"), ID: strings.TrimSpace(v.r.FormValue("id")), Operator: v.formValue("operator") != ""}
+	if v.config.NoKeySignIn {
+		v.config.Roles.Refuse(v.audited(signInAction), "sign-in with an access key is turned off")
+		form.Bad = v.t("signin.keysOff")
+		v.render(http.StatusForbidden, "signin", v.t("signin.title"), form)
+		return
+	}
 	secret := strings.TrimSpace(v.r.FormValue("secret"))
 	if _, known := v.config.Keys.Key(form.ID); !known && !api.IsTemporaryID(form.ID) {
 		if key := v.substituteKey(); key != nil {
@@ -285,7 +309,13 @@ func (v *pageRequest) signIn() {
 		v.render(http.StatusForbidden, "signin", v.t("signin.title"), form)
 		return
 	}
+	v.config.Roles.RecordSession(key, v.audited(signInAction))
 	v.beginSession(key, form.Next)
+}
+
+// audited describes this request for the audit log.
+func (v *pageRequest) audited(action string) roles.Request {
+	return roles.Request{From: v.client().Addr(), Action: action}
 }
 
 // beginSession signs the browser in with a key, and redirects to the page next.
@@ -294,7 +324,9 @@ func (v *pageRequest) beginSession(key *api.AccessKey, next string) {
 	if key.Owner == api.Operators {
 		kind, next = operatorCookie, cmp.Or(next, "cluster") // the start page needs an account's key
 	}
-	v.setCookie(kind, v.newSessionCookie(key, time.Now()), sessionLifetime)
+	cookie := v.newSessionCookie(key, time.Now())
+	v.setCookie(kind, cookie, sessionLifetime)
+	v.recordActivity(kind, key, cookie, time.Now())
 	v.redirect(next)
 }
 
@@ -308,7 +340,8 @@ func (v *pageRequest) signOut() {
 		v.showFailure(http.StatusServiceUnavailable, "error.signOut", err)
 		return
 	}
-	if api.IsTemporaryID(v.Key) || api.IsTemporaryID(v.Operator) {
+	if hint := v.readCookie(hintCookie); hint != "" || api.IsTemporaryID(v.Key) || api.IsTemporaryID(v.Operator) {
+		v.setCookie(hintCookie, hint, hintAfterSignOut)
 		v.redirect("sign-in?left=1")
 	} else {
 		v.redirect("sign-in")
@@ -333,8 +366,11 @@ func (v *pageRequest) endSession(ctx context.Context, kind string) error {
 	if key == nil {
 		return nil
 	}
-	if _, recorded := v.endedSessions(key.ID); !recorded {
-		return nil
+	if _, recorded := v.endedSessions(key.ID); recorded {
+		if err := v.config.Keys.(Sessions).EndSession(ctx, key.ID, session); err != nil {
+			return err
+		}
 	}
-	return v.config.Keys.(Sessions).EndSession(ctx, key.ID, session)
+	v.config.Roles.RecordSession(key, v.audited(signOutAction))
+	return nil
 }

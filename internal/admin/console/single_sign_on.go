@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/iam/oidc"
 	"github.com/opencmq/cmq/internal/iam/roles"
 )
@@ -18,7 +19,7 @@ import (
 // Single sign-on ends in an ordinary session, whose cookie names a temporary key:
 //
 //	GET  sso/ISSUER            sets the attempt's cookie, and sends the browser to the issuer
-//	GET  sso/ISSUER/callback   redeems the code; with several roles, it shows a form that carries the ID token
+//	GET  sso/ISSUER/callback   redeems the code; with several roles, it shows a form that carries the tokens
 //	POST sso/ISSUER/callback   takes that form
 //
 // Nodes keep no state, so each step may reach another node. The attempt's cookie needs no signature: its owner could get any value by
@@ -32,7 +33,12 @@ const (
 	// Anyone can make a node redeem a code, so the rate per second is limited. The burst covers a department that arrives at once.
 	redeemRate, redeemBurst = 20, 200
 
-	signInAction = "ConsoleSignIn" // in the audit log
+	// hintCookie has the issuer and the ID token of the last sign-in, for the provider's sign-out; see oidc.NewConsoleAttempt.
+	hintCookie       = "sign-out"
+	hintAfterSignOut = 5 * time.Minute
+	maxHintBytes     = 2800 // with the address of the next page; by default, nginx refuses response headers above 4 KiB
+
+	signInAction, signOutAction = "ConsoleSignIn", "ConsoleSignOut" // in the audit log
 )
 
 // providerLink leads to a page of an identity provider.
@@ -60,10 +66,12 @@ func (v *pageRequest) SignInLinks(form *signInForm) (links []providerLink) {
 }
 
 // signOutLinks lead to the providers' own sign-out. A redirect would end the person's other applications without asking.
-func (v *pageRequest) signOutLinks() (links []providerLink) {
+// hint is a value of hintCookie, and may be empty.
+func (v *pageRequest) signOutLinks(hint string) (links []providerLink) {
+	tokens, _ := url.ParseQuery(hint) // a damaged cookie has no token
 	for _, i := range v.providers() {
 		client := oidc.Client{Issuer: i, ID: i.ClientID}
-		if address := client.SignOutURL(v.r.Context()); address != "" {
+		if address := client.SignOutURL(v.r.Context(), tokens.Get(i.Name)); address != "" {
 			links = append(links, providerLink{i.Name, template.URL(address)}) // safe: it has passed oidc.CheckURL
 		}
 	}
@@ -75,6 +83,7 @@ type singleSignOn struct {
 	*pageRequest
 	provider oidc.Client
 	attempt  oidc.Attempt
+	hint     string     // the value for hintCookie; empty if the ID token could be exchanged for credentials
 	form     signInForm // what the user has asked for
 }
 
@@ -115,6 +124,9 @@ func (s *singleSignOn) callbackURL() string {
 
 func (s *singleSignOn) begin() {
 	s.attempt, s.form = oidc.NewAttempt(), signInForm{Next: s.r.FormValue("next"), Operator: s.formValue("operator") != ""}
+	if s.config.Level() >= api.FeatureConsoleTokens {
+		s.attempt = oidc.NewConsoleAttempt()
+	}
 	if len(s.form.Next) > maxNextBytes {
 		s.form.Next = ""
 	}
@@ -146,18 +158,18 @@ func (s *singleSignOn) callback() {
 		s.fail(http.StatusTooManyRequests, "sso.busy", nil)
 		return
 	}
-	raw, err := s.redeem(s.r.Context())
+	grant, err := s.redeem(s.r.Context())
 	if err != nil {
 		s.refuse(err)
 		return
 	}
-	s.finish(raw, "")
+	s.finish(grant, "")
 }
 
-func (s *singleSignOn) redeem(ctx context.Context) (raw string, err error) {
+func (s *singleSignOn) redeem(ctx context.Context) (grant oidc.Grant, err error) {
 	s.provider.Secret, err = s.provider.Issuer.ClientSecret()
 	if err != nil {
-		return "", errors.Join(oidc.ErrUnreachable, err)
+		return grant, errors.Join(oidc.ErrUnreachable, err)
 	}
 	return s.provider.Redeem(ctx, s.attempt, s.callbackURL(), s.r.Form)
 }
@@ -168,13 +180,14 @@ func (s *singleSignOn) choose() {
 		s.fail(http.StatusBadRequest, "sso.stale", nil)
 		return
 	}
-	s.finish(s.formValue("token"), s.formValue("role"))
+	s.finish(oidc.Grant{IDToken: s.formValue("token"), AccessToken: s.formValue("access")}, s.formValue("role"))
 }
 
 // roleChoice is the page on which a person with several roles chooses one.
 type roleChoice struct {
-	Person, Token string
-	Roles         []offeredRole
+	oidc.Grant
+	Person string
+	Roles  []offeredRole
 }
 
 type offeredRole struct {
@@ -183,20 +196,25 @@ type offeredRole struct {
 }
 
 // finish begins a session with the chosen role, or with the person's only role. Otherwise it offers the choice.
-func (s *singleSignOn) finish(raw, chosen string) {
-	token, err := s.provider.Verify(s.r.Context(), raw, s.attempt)
+func (s *singleSignOn) finish(grant oidc.Grant, chosen string) {
+	token, err := s.provider.Verify(s.r.Context(), grant.IDToken, s.attempt)
 	if err != nil {
 		s.refuse(err)
 		return
+	}
+	s.config.Roles.AddUserInfo(s.r.Context(), token, grant.AccessToken)
+	if s.attempt.ConsoleOnly() {
+		s.hint = url.Values{s.provider.Issuer.Name: {grant.IDToken}}.Encode()
 	}
 	if account, name, found := strings.Cut(chosen, "/"); found {
 		s.assume(token, roles.Role{Account: account, Name: name})
 		return
 	}
 	offered := s.config.Roles.Matching(token, s.request())
+	s.form.Details = s.config.Roles.Advice(token)
 	switch {
 	case len(offered) == 0:
-		s.form.SignOuts = s.signOutLinks() // the person may have used the wrong identity
+		s.form.SignOuts = s.signOutLinks(s.hint) // the person may have used the wrong identity
 		s.fail(http.StatusForbidden, "sso.noRole", nil, token.Name)
 	case s.form.Operator && !slices.Contains(offered, roles.Operators):
 		s.fail(http.StatusForbidden, "sso.notOperator", nil, token.Name)
@@ -205,7 +223,7 @@ func (s *singleSignOn) finish(raw, chosen string) {
 	case len(offered) == 1:
 		s.assume(token, offered[0])
 	default:
-		page := &roleChoice{Person: token.Name, Token: raw}
+		page := &roleChoice{Person: token.Name, Grant: grant}
 		for _, role := range offered {
 			offer := offeredRole{Value: role.Account + "/" + role.Name, Name: role.Name}
 			if role != roles.Operators {
@@ -228,6 +246,10 @@ func (s *singleSignOn) assume(token *oidc.Token, role roles.Role) {
 		s.fail(http.StatusServiceUnavailable, "signin.starting", nil)
 	default:
 		s.setCookie(attemptCookie, "", 0)
+		if len(s.hint)+len(s.form.Next) > maxHintBytes {
+			s.hint = ""
+		}
+		s.setCookie(hintCookie, s.hint, sessionLifetime)
 		s.beginSession(key, s.form.Next)
 	}
 }

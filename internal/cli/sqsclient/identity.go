@@ -15,6 +15,8 @@ type IdentityProvider struct {
 	URL      string   `xml:"Url"`
 	ClientID string   `xml:"ClientId"`
 	Scopes   []string `xml:"Scopes>member"`
+
+	ClientSecret string // usually empty
 }
 
 // IdentityProviders lists the providers of a cmq cluster.
@@ -29,21 +31,31 @@ func (c *Client) IdentityProviders(ctx context.Context) ([]IdentityProvider, err
 // Role is a role that a token may assume.
 type Role struct{ Arn, RoleName, AccountName string }
 
-// RolesFor returns the name that a cmq cluster gives the subject of a token, and the token's roles.
-func (c *Client) RolesFor(ctx context.Context, token string) (subject string, roles []Role, err error) {
-	var result struct {
-		Subject string
-		Roles   []Role `xml:"Roles>member"`
-	}
-	err = c.query(ctx, "sts", "ListRolesForWebIdentity", url.Values{"WebIdentityToken": {token}}, &result)
-	return result.Subject, result.Roles, err
+// Identity has the tokens of a person's sign-in. With the access token, a cmq cluster asks the provider for more claims.
+type Identity struct{ IDToken, AccessToken string }
+
+// Offer is what a cmq cluster offers to an Identity.
+type Offer struct {
+	Subject string // the person's name
+	Roles   []Role `xml:"Roles>member"`
+	Advice  string // why a role may be missing; may be empty
+}
+
+// RolesFor lists the roles that a person may assume.
+func (c *Client) RolesFor(ctx context.Context, who Identity) (offer Offer, err error) {
+	form := url.Values{"WebIdentityToken": {who.IDToken}, "AccessToken": {who.AccessToken}}
+	err = c.query(ctx, "sts", "ListRolesForWebIdentity", form, &offer)
+	return offer, err
 }
 
 // AssumeRole exchanges a token for temporary credentials.
-func (c *Client) AssumeRole(ctx context.Context, token, roleARN, session string, lifetime time.Duration) (awscredentials.Credentials, error) {
+func (c *Client) AssumeRole(
+	ctx context.Context, who Identity, roleARN, session string, lifetime time.Duration,
+) (awscredentials.Credentials, error) {
 	var result struct{ Credentials awscredentials.Credentials }
 	err := c.query(ctx, "sts", "AssumeRoleWithWebIdentity", url.Values{
-		"WebIdentityToken": {token}, "RoleArn": {roleARN}, "RoleSessionName": {session}, "DurationSeconds": {strconv.Itoa(int(lifetime.Seconds()))},
+		"WebIdentityToken": {who.IDToken}, "AccessToken": {who.AccessToken},
+		"RoleArn": {roleARN}, "RoleSessionName": {session}, "DurationSeconds": {strconv.Itoa(int(lifetime.Seconds()))},
 	}, &result)
 	return result.Credentials, err
 }

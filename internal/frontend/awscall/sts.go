@@ -57,6 +57,7 @@ type exchangeInput struct {
 	ExternalID                                 string `query:"ExternalId"`
 	AccessKeyID                                string `query:"AccessKeyId"`
 	SecretAccessKey                            string
+	AccessToken                                string // from cmq login, for the provider's UserInfo; not at AWS
 }
 
 // unsupportedParameters would restrict or describe the session. Ignoring them could give a client more permissions than it has asked for.
@@ -115,12 +116,13 @@ func (c *Call) beginAssume() (in exchangeInput, r roles.Request, err error) {
 	return in, r, nil
 }
 
-func (c *Call) verifyToken(raw string, r roles.Request) (*oidc.Token, error) {
+func (c *Call) verifyToken(in *exchangeInput, r roles.Request) (*oidc.Token, error) {
 	ctx, cancel := c.Context()
 	defer cancel()
-	token, err := c.server.config.Roles.Verify(ctx, raw, r)
+	token, err := c.server.config.Roles.Verify(ctx, in.WebIdentityToken, r)
 	switch {
 	case err == nil:
+		c.server.config.Roles.AddUserInfo(ctx, token, in.AccessToken)
 		return token, nil
 	case errors.Is(err, oidc.ErrUnreachable): // the cause has addresses and paths, which a caller without credentials must not see
 		return nil, issuerDown.With("The keys of the token's issuer cannot be fetched. The node's log has the reason.")
@@ -170,7 +172,7 @@ func assumeRoleWithWebIdentity(c *Call) error {
 	if err != nil {
 		return err
 	}
-	token, err := c.verifyToken(in.WebIdentityToken, r)
+	token, err := c.verifyToken(&in, r)
 	if err != nil {
 		return err
 	}
@@ -195,7 +197,8 @@ func assumeRole(c *Call) error {
 	return err
 }
 
-// listIdentityProviders tells cmq login where people sign in. A browser that begins to sign in learns the same values.
+// listIdentityProviders tells cmq login where people sign in. A browser that begins to sign in learns the same values,
+// except the secret of a client for people's machines, which is not confidential (RFC 8252, section 8.5).
 func listIdentityProviders(c *Call) error {
 	if _, _, err := c.beginExchange(); err != nil {
 		return err
@@ -205,13 +208,19 @@ func listIdentityProviders(c *Call) error {
 		URL      string   `query:"Url"`
 		ClientID string   `query:"ClientId"`
 		Scopes   []string `query:"Scopes.member"`
+
+		ClientSecret *string
 	}
 	result := new(struct {
 		Providers []provider `query:"Providers.member"`
 	})
 	for _, i := range c.server.config.Roles.Issuers.All() {
 		if id := i.PublicClientID(); id != "" {
-			result.Providers = append(result.Providers, provider{i.Name, i.URL, id, i.Scopes})
+			p := provider{Name: i.Name, URL: i.URL, ClientID: id, Scopes: i.Scopes}
+			if secret, _ := i.LoginClientSecret(); secret != "" { // cmq doctor reports the error; other providers still work
+				p.ClientSecret = &secret
+			}
+			result.Providers = append(result.Providers, p)
 		}
 	}
 	c.Result = result
@@ -224,7 +233,7 @@ func listRolesForWebIdentity(c *Call) error {
 	if err != nil {
 		return err
 	}
-	token, err := c.verifyToken(in.WebIdentityToken, r)
+	token, err := c.verifyToken(&in, r)
 	if err != nil {
 		return err
 	}
@@ -232,7 +241,11 @@ func listRolesForWebIdentity(c *Call) error {
 	result := &struct {
 		Subject string
 		Roles   []listedRole `query:"Roles.member"`
+		Advice  *string
 	}{Subject: token.Name}
+	if advice := c.server.config.Roles.Advice(token); advice != "" {
+		result.Advice = &advice
+	}
 	for _, role := range c.server.config.Roles.Matching(token, r) {
 		listed := listedRole{api.RoleARN(c.AWSNumber(role.Account), role.Name), role.Name, c.server.config.Roles.Keys.AccountName(role.Account)}
 		if role == roles.Operators {
@@ -247,13 +260,13 @@ func listRolesForWebIdentity(c *Call) error {
 // revokeCredentials serves cmq logout. It takes the secret instead of a signature, because the keys of operators and of disabled rules cannot
 // sign here. The secret returns the way that it came, over TLS or loopback.
 func revokeCredentials(c *Call) error {
-	in, _, err := c.beginExchange()
+	in, r, err := c.beginExchange()
 	if err != nil {
 		return err
 	}
 	ctx, cancel := c.Context()
 	defer cancel()
-	err = c.server.config.Roles.End(ctx, in.AccessKeyID, in.SecretAccessKey)
+	err = c.server.config.Roles.End(ctx, in.AccessKeyID, in.SecretAccessKey, r)
 	if errors.Is(err, roles.ErrNotEnded) {
 		return roleDenied.With("%v", err)
 	}

@@ -17,7 +17,7 @@ const (
 	usableFor = 24 * time.Hour
 )
 
-// cache holds a document of an issuer, and fetches it when a request needs it. At most one fetch runs at a time.
+// cache holds a document of an issuer, and fetches it when a request needs it. Requests share one fetch.
 type cache[T any] struct {
 	clock clock.Clock
 	fetch func(context.Context) (T, error)
@@ -53,6 +53,25 @@ func (c *cache[T]) get(ctx context.Context, refresh bool) (*T, error) {
 		return nil, c.err
 	}
 	return c.value, c.err
+}
+
+// reload fetches the document in the background. Requests neither wait for it nor share its failure.
+func (c *cache[T]) reload(ctx context.Context) (T, error) {
+	began := c.clock.Mono()
+	value, err := c.fetch(ctx)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if err == nil && c.fetched <= began { // otherwise a request may have got a newer document
+		c.value, c.fetched, c.err = &value, began, nil
+	}
+	return value, err
+}
+
+// failing reports whether the last fetch for a request has failed.
+func (c *cache[T]) failing() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.err != nil
 }
 
 func (c *cache[T]) olderThanLocked(age time.Duration) bool {

@@ -29,9 +29,13 @@ type Config struct {
 	// These are for single sign-on.
 	ClientID         string   `json:"client_id,omitempty"` // of the console
 	ClientSecretFile string   `json:"client_secret_file,omitempty"`
-	LoginClientID    string   `json:"login_client_id,omitempty"` // of cmq login, which has no secret
+	LoginClientID    string   `json:"login_client_id,omitempty"` // of cmq login
 	Scopes           []string `json:"scopes,omitempty"`
 	ConsoleURL       string   `json:"console_url,omitempty"` // where browsers reach the console, if a proxy changes its host or path
+
+	// LoginClientSecretFile is for providers such as Google, which give a secret even to programs on people's machines. The nodes
+	// publish it.
+	LoginClientSecretFile string `json:"login_client_secret_file,omitempty"`
 }
 
 // PublicClientID returns the client of cmq login, or "" if the issuer has none.
@@ -40,6 +44,11 @@ func (c *Config) PublicClientID() string {
 		return c.LoginClientID
 	}
 	return cmp.Or(c.LoginClientID, c.ClientID)
+}
+
+// isClient reports whether id is one of cmq's own clients at the issuer.
+func (c *Config) isClient(id string) bool {
+	return id != "" && (id == c.ClientID || id == c.LoginClientID)
 }
 
 // Check returns the first mistake in the entry. It does not read files or contact the issuer.
@@ -53,6 +62,8 @@ func (c *Config) Check() error {
 		return errors.New("give only one of discovery_url, keys_url and keys_file")
 	case c.ClientSecretFile != "" && c.ClientID == "":
 		return errors.New("client_secret_file needs client_id")
+	case c.LoginClientSecretFile != "" && (c.LoginClientID == "" || c.LoginClientID == c.ClientID):
+		return errors.New("login_client_secret_file needs a login_client_id other than client_id, because its secret is public")
 	case c.ConsoleURL != "" && (CheckURL(c.ConsoleURL) != nil || strings.ContainsAny(c.ConsoleURL, "?#")):
 		return errors.New("console_url must have the form https://HOST/PATH; http:// is allowed only for a loopback address")
 	case c.KeysFile != "" && c.ClientID+c.LoginClientID == "": // single sign-on needs the discovery document

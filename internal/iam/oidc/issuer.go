@@ -11,8 +11,10 @@ import (
 	"net/http"
 	"os"
 	"strings"
+	"sync/atomic"
 	"time"
 
+	gooidc "github.com/coreos/go-oidc/v3/oidc"
 	"github.com/go-jose/go-jose/v4"
 	"github.com/go-jose/go-jose/v4/jwt"
 
@@ -33,6 +35,7 @@ type Issuer struct {
 	clock     clock.Clock
 	discovery *cache[Discovery]
 	keys      *cache[[]jose.JSONWebKey]
+	checked   atomic.Pointer[checkResult] // nil unless Watch has checked the issuer, and it is still in use
 }
 
 func newIssuer(config Config, c clock.Clock) *Issuer {
@@ -49,6 +52,9 @@ type Discovery struct {
 	Token               string `json:"token_endpoint"`
 	DeviceAuthorization string `json:"device_authorization_endpoint"`
 	EndSession          string `json:"end_session_endpoint"`
+	UserInfo            string `json:"userinfo_endpoint"` // checked when it is used, because most sign-ins do not need it
+
+	AuthMethods []string `json:"token_endpoint_auth_methods_supported"`
 }
 
 // Discover returns the issuer's discovery document. The error wraps ErrUnreachable.
@@ -180,6 +186,37 @@ func (i *Issuer) httpClient() (*http.Client, error) {
 		}
 	}
 	return httpclient.New(httpclient.Transport(httpclient.Options{Proxy: true, TLS: config}), fetchTimeout), nil
+}
+
+// withHTTPClient returns a context with which the libraries use httpClient.
+func (i *Issuer) withHTTPClient(ctx context.Context, timeout time.Duration) (context.Context, error) {
+	client, err := i.httpClient()
+	if err != nil {
+		return nil, err
+	}
+	client.Timeout, client.Transport = timeout, boundedTransport{client.Transport}
+	return gooidc.ClientContext(ctx, client), nil
+}
+
+// boundedTransport limits the size of responses, which go-oidc does not.
+type boundedTransport struct{ next http.RoundTripper }
+
+// RoundTrip implements http.RoundTripper.
+func (t boundedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	response, err := t.next.RoundTrip(r)
+	if err == nil {
+		response.Body = http.MaxBytesReader(nil, response.Body, maxDocumentBytes)
+	}
+	return response, err
+}
+
+// LoginClientSecret returns the content of Config.LoginClientSecretFile, or "" if there is none. Anyone may learn it.
+func (i *Issuer) LoginClientSecret() (string, error) {
+	public, err := readSecret(i.LoginClientSecretFile)
+	if private, _ := i.ClientSecret(); public != "" && public == private {
+		return "", errors.New("login_client_secret_file has the console's secret, which must not become public")
+	}
+	return public, err
 }
 
 // ClientSecret returns the content of Config.ClientSecretFile, or "" if there is none.

@@ -2,6 +2,9 @@
 // go-jose checks signatures and times. This package fetches and caches the issuers' keys. It does not decide what a token allows: package
 // roles does, and also checks the audience.
 //
+// The sign-in flows use golang.org/x/oauth2, and UserInfo uses go-oidc. The key set of go-oidc does not replace the cache here:
+// it fetches for every unknown key id, and keeps a withdrawn key until then.
+//
 // No error contains a token.
 package oidc
 
@@ -51,6 +54,9 @@ type Token struct {
 	Name      string // the value of Config.NameClaim, or else Subject
 	Audiences []string
 	Claims    map[string]any
+
+	issuer         *Issuer
+	userInfoFailed bool
 }
 
 // Values returns a claim as text, with one entry for each element of a list. Slashes in a name lead into objects, as in
@@ -110,15 +116,27 @@ func (s *Issuers) Named(name string) *Issuer {
 	return nil
 }
 
-// Verify checks a token of any issuer. Several issuers may have the same URL, as Kubernetes clusters have by default. The token then belongs
-// to the first whose key has signed it.
+// Verify checks a token of any issuer, for an exchange.
 func (s *Issuers) Verify(ctx context.Context, raw string) (*Token, error) {
+	t, err := verify(ctx, raw, s.all...)
+	if err != nil {
+		return nil, err
+	}
+	if nonce, _ := t.Claims["nonce"].(string); strings.HasPrefix(nonce, consoleMark) {
+		return nil, invalid("it belongs to a sign-in to the console; to get credentials, run: cmq login")
+	}
+	return t, nil
+}
+
+// verify checks a token of one of the issuers. Several may have the same URL, as Kubernetes clusters have by default. The token
+// then belongs to the first whose key has signed it.
+func verify(ctx context.Context, raw string, issuers ...*Issuer) (*Token, error) {
 	parsed, claimed, err := parse(raw)
 	if err != nil {
 		return nil, err
 	}
 	var failure error
-	for _, issuer := range s.all {
+	for _, issuer := range issuers {
 		if issuer.URL != claimed {
 			continue
 		}
@@ -133,11 +151,6 @@ func (s *Issuers) Verify(ctx context.Context, raw string) (*Token, error) {
 		}
 	}
 	return nil, cmp.Or(failure, invalid("its claim iss is %.100q, which is not the url of an issuer in the setting auth.issuers", claimed))
-}
-
-// Verify checks a token of this issuer.
-func (i *Issuer) Verify(ctx context.Context, raw string) (*Token, error) {
-	return (&Issuers{[]*Issuer{i}}).Verify(ctx, raw)
 }
 
 // parse returns a token that is not verified yet, and the issuer that it claims to have.
@@ -171,8 +184,8 @@ func (i *Issuer) checkClaims(standard *jwt.Claims, all exactClaims) (*Token, err
 	case err != nil:
 		return nil, invalid("its claim nbf or iat is in the future; compare the clocks of the issuer and the node")
 	}
-	t := &Token{Issuer: i.Name, Subject: standard.Subject, Name: standard.Subject, Audiences: standard.Audience, Claims: all}
-	unverified := i.NameClaim == "email" && slices.Contains(t.Values("email_verified"), "false") // it may be someone else's address
+	t := &Token{Issuer: i.Name, Subject: standard.Subject, Name: standard.Subject, Audiences: standard.Audience, Claims: all, issuer: i}
+	unverified := i.NameClaim == "email" && slices.Contains(t.EmailVerified(), "false") // it may be someone else's address
 	if names := t.Values(cmp.Or(i.NameClaim, "sub")); len(names) == 1 && names[0] != "" && !unverified {
 		t.Name = names[0]
 	}

@@ -131,15 +131,19 @@ func matchToken(t *api.Trust, token *oidc.Token) mismatch {
 			if hasAudience { // a rule for another audience was hardly meant
 				passed += maxClaims
 			}
-			return mismatch{describeClaim(name, values, claims[name]), 1 + passed}
+			return mismatch{describeClaim(name, values, claims[name]) + adviceOn(token, name), 1 + passed}
 		}
 	}
 	// Some providers let people enter any address.
-	if verified := token.Values("email_verified"); claims["email"] != "" && !slices.Contains(verified, "true") {
-		return mismatch{describeClaim("email_verified", verified, "true"), allClaimsPassed}
+	if verified := token.EmailVerified(); claims["email"] != "" && !slices.Contains(verified, "true") {
+		return mismatch{describeClaim("email_verified", verified, "true") + adviceOn(token, "email_verified"), allClaimsPassed}
 	}
 	if !hasAudience {
 		return mismatch{describeClaim("aud", token.Audiences, t.Audience), allClaimsPassed + 1}
+	}
+	if claim, party := token.OtherParty(t.Audience); claim != "" && claims[claim] != party {
+		const text = "claim %s is %.100q, so the token belongs to another application; a rule for a workload must name that claim"
+		return mismatch{fmt.Sprintf(text, claim, party), allClaimsPassed + 1}
 	}
 	return mismatch{}
 }

@@ -133,7 +133,7 @@ func (s *Service) AssumeWithKey(caller *Caller, r Request) (*api.AccessKey, erro
 }
 
 // End ends a temporary key for its holder, who proves that with the secret. A key that has expired, or whose rule is gone, has already ended.
-func (s *Service) End(ctx context.Context, id, secret string) error {
+func (s *Service) End(ctx context.Context, id, secret string, r Request) error {
 	key, known := s.Keys.Key(id)
 	switch {
 	case !api.IsTemporaryID(id):
@@ -150,7 +150,19 @@ func (s *Service) End(ctx context.Context, id, secret string) error {
 		return fmt.Errorf("%w, because their rule has too many recent sign-outs; an administrator ends all its credentials with: cmq trust reset %s",
 			ErrNotEnded, api.StoredKeyID(id))
 	}
+	if err == nil {
+		s.RecordSession(key, r)
+	}
 	return err
+}
+
+// RecordSession records in the audit log that the holder of a key has signed in or out.
+func (s *Service) RecordSession(key *api.AccessKey, r Request) {
+	by := api.Actor{Account: key.Owner, User: key.User, Key: key.ID}
+	if r.From.IsValid() {
+		by.Address = r.From.String()
+	}
+	s.Audit.RecordAllowed(api.AuditCount{Actor: by, Action: r.Action})
 }
 
 func (s *Service) expiry(r Request) int64 {
@@ -206,11 +218,12 @@ func (s *Service) roleOf(rule *api.AccessKey) Role {
 	return Role{rule.Owner, s.Keys.UserName(rule.User)}
 }
 
+// describeToken begins with the quoted name, for api.Audited.DeriveSubject. OpenID Connect limits a subject to 255 characters.
 func describeToken(t *oidc.Token) string {
 	if t.Name == t.Subject {
-		return fmt.Sprintf("%.200q of %s", t.Subject, t.Issuer)
+		return fmt.Sprintf("%.255q of %s", t.Subject, t.Issuer)
 	}
-	return fmt.Sprintf("%.100q (sub %.100q) of %s", t.Name, t.Subject, t.Issuer)
+	return fmt.Sprintf("%.255q (sub %.255q) of %s", t.Name, t.Subject, t.Issuer)
 }
 
 // Refuse records a request that was refused before its subject was known.

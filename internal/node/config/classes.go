@@ -88,7 +88,9 @@ var classes = map[string]class{
 	"tls.admin_required": {scope: AtBothSites, impact: security, rank: ascending("false", "true")},
 	"tls.client_ca_file": {scope: AtBothSites, impact: security, inCluster: certificates, atSites: certificates, rank: setIsBetter, file: copyFile},
 
-	"console.path": {scope: InCluster, impact: behavior},
+	"console.path":         {scope: InCluster, impact: behavior},
+	"console.idle_timeout": {scope: AtBothSites, impact: security, rank: shorterIsBetter},
+	"console.key_sign_in":  {scope: AtBothSites, impact: security, rank: ascending("on", "off")},
 
 	"sqs.public_url":      {scope: InCluster, impact: clients, inCluster: withoutFinalSlash},
 	"sqs.account_numbers": {scope: AtBothSites, impact: clients, inCluster: unordered, atSites: unordered},

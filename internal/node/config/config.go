@@ -122,6 +122,9 @@ type Peers struct {
 // Console configures the web console.
 type Console struct {
 	Path string `koanf:"path" doc:"URL path of the web console at http.addr, with a slash at both ends. It need not change behind a proxy that strips a path prefix. \"off\" disables the console."`
+
+	IdleTimeout time.Duration `koanf:"idle_timeout" doc:"A console session ends if its user opens no page for this long. Automatic refreshes do not count. 0 means no limit."`
+	KeySignIn   string        `koanf:"key_sign_in" oneof:"on off" doc:"With off, the console accepts only single sign-on. Commands and clients can still use access keys."`
 }
 
 // At returns the path of the console, or "" if the console is disabled.
@@ -160,7 +163,7 @@ type Auth struct {
 	ClockSkew     time.Duration `koanf:"clock_skew" doc:"Maximum difference between the timestamp of a signed request and this node's clock. 0s: timestamps are not checked."`
 	HostAliases   []string      `koanf:"host_aliases" doc:"Additional host names (host or host:port, comma separated) that are accepted in request signatures, for nodes behind a proxy."`
 
-	Issuers []oidc.Config `koanf:"issuers" doc:"OpenID Connect issuers that trust rules may name: a list of {name, url}. Optional keys: discovery_url, keys_url or keys_file (another source of its keys); ca_file and token_file (for fetching them); name_claim (names people in the audit log); client_id, client_secret_file, login_client_id, scopes and console_url (single sign-on)."`
+	Issuers []oidc.Config `koanf:"issuers" doc:"OpenID Connect issuers that trust rules may name: a list of {name, url}. Optional keys: discovery_url, keys_url or keys_file (another source of its keys); ca_file and token_file (for fetching them); name_claim (names people in the audit log); client_id, client_secret_file, login_client_id, login_client_secret_file, scopes and console_url (single sign-on)."`
 
 	UnsignedAdmin string `koanf:"unsigned_admin" doc:"Which local processes have operator permissions at a loopback admin address without a signature. owner: processes of root, of the node's user and of the node's group (on macOS and Windows the same as loopback). loopback: all local processes, including a proxy. off: none. Health checks and metrics never need a signature." oneof:"owner loopback off"`
 }
@@ -284,7 +287,7 @@ func Default() Config {
 		TCP:      Listener{Addr: "127.0.0.1:7671"},
 		Peer:     Peers{Listener: Listener{Addr: "127.0.0.1:7672"}},
 		Admin:    Listener{Addr: "127.0.0.1:7673"},
-		Console:  Console{Path: "/console/"},
+		Console:  Console{Path: "/console/", KeySignIn: "on"},
 		Auth:     Auth{ClockSkew: 2 * time.Hour, UnsignedAdmin: "owner"},
 		Log:      Log{Level: "info", Format: "auto"},
 		Storage:  Storage{SegmentBytes: 64 << 20, CacheBytes: 32 << 20, FetchRate: 64 << 20, ScrubRate: 8 << 20, ScrubPause: 10 * time.Minute, DirectWrites: "on", Encryption: "auto"},

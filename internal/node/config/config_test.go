@@ -78,6 +78,9 @@ func TestEveryKeyCanBeSetEverywhere(t *testing.T) {
 		if k.Name == "tls.required" || k.Name == "tls.admin_required" {
 			env = append([]string{"CMQ_TLS_CERT_FILE=cert.pem", "CMQ_TLS_KEY_FILE=key.pem"}, env...)
 		}
+		if k.Name == "console.key_sign_in" {
+			env = append([]string{"CMQ_AUTH_ISSUERS={name: corp, url: 'http://127.0.0.1:1', client_id: cmq}"}, env...)
+		}
 		if k.Name == "proxy.protocol" {
 			env = append([]string{"CMQ_PROXY_TRUSTED=10.0.0.9"}, env...)
 		}
@@ -85,6 +88,7 @@ func TestEveryKeyCanBeSetEverywhere(t *testing.T) {
 			"auth.issuers": "{name: k8s, url: 'https://k8s.test'}", "auth.unsigned_admin": "off", "proxy.trusted": "10.0.0.9", "proxy.protocol": "tcp",
 			"push.sign_for_queues": "off", "sqs.account_numbers": "1=123456789012", "sqs.public_url": "https://queues.example.com",
 			"tls.admin_required": "true", "trace.max_bytes": "2MiB", "trace.otlp_endpoint": "http://collector:4318",
+			"console.idle_timeout": "9m", "console.key_sign_in": "off",
 			"push.allow": "10.0.0.0/8", "push.smtp_tls": "off", "peer.tls": "off", "push.host_connections": "9", "limits.queues_per_owner": "9", "limits.topics_per_owner": "9", "limits.subscriptions_per_topic": "9", "limits.request_bytes": "70000", "shutdown.deadline": "9s", "auth.clock_skew": "9s", "storage.scrub_pause": "9s",
 			"limits.tcp_connections": "9", "limits.tcp_unauthenticated": "9", "limits.tcp_strangers": "9", "limits.tcp_auth_timeout": "9s", "limits.tcp_idle_timeout": "9s", "usage.retention": "99h", "audit.retention": "99h",
 			"cluster.replicas": "5", "cluster.spread": "off", "site.number": "2", "site.rate": "2MiB", "cluster.merge_after": "19s", "limits.set_rate": "9", "monitor.interval": "5s", "monitor.max_queues": "9",
@@ -205,6 +209,9 @@ func TestProblems(t *testing.T) {
 			want: `configuration: CMQ_SECRET_KEY: auth.secret_key has spaces or characters outside ASCII`},
 		"no connections": {env: keyEnv, args: []string{"--push-host-connections=-1"},
 			want: `configuration: --push-host-connections: push.host_connections is -1; give at least 1, or 0 for no limit`},
+		"a console without any sign-in": {env: keyEnv, args: []string{"--console-key-sign-in=off"},
+			want: "configuration: --console-key-sign-in: console.key_sign_in is off, so nobody could sign in; " +
+				"add an issuer with a client_id to auth.issuers"},
 		"a console where clients are": {env: keyEnv, args: []string{"--console-path=/"},
 			want: `configuration: --console-path: console.path is "/"; give a path such as /console/, or off`},
 		"proof without a secret": {env: keyEnv, args: []string{"--peer-tls=require"},

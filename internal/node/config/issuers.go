@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
+	"time"
 
 	"go.yaml.in/yaml/v3"
 
@@ -71,7 +73,8 @@ func (v *validator) issuers() {
 			err = errors.New("another entry has the same name")
 		}
 		names[issuer.Name] = true
-		for _, path := range []string{issuer.KeysFile, issuer.CAFile, issuer.TokenFile, issuer.ClientSecretFile} {
+		files := []string{issuer.KeysFile, issuer.CAFile, issuer.TokenFile, issuer.ClientSecretFile, issuer.LoginClientSecretFile}
+		for _, path := range files {
 			if _, missing := os.Stat(path); path != "" && err == nil {
 				err = missing
 			}
@@ -79,5 +82,16 @@ func (v *validator) issuers() {
 		if err != nil {
 			v.report("auth.issuers", "entry %d (%.64q): %v", n+1, issuer.Name, err)
 		}
+	}
+}
+
+func (v *validator) consoleSessions() {
+	c := &v.c.Console
+	if c.IdleTimeout != 0 && (c.IdleTimeout < time.Second || c.IdleTimeout > 12*time.Hour) {
+		v.report("console.idle_timeout", "is %s; give 1s to 12h, or 0 for no limit", c.IdleTimeout)
+	}
+	hasProvider := slices.ContainsFunc(v.c.Auth.Issuers, func(i oidc.Config) bool { return i.ClientID != "" })
+	if c.KeySignIn == Off && c.Path != Off && !hasProvider {
+		v.report("console.key_sign_in", "is off, so nobody could sign in; add an issuer with a client_id to auth.issuers")
 	}
 }

@@ -25,6 +25,7 @@ func (c *Config) Validate() Problems {
 	v.site()
 	v.listeners()
 	v.console()
+	v.consoleSessions()
 	v.sqs()
 	v.key()
 	v.issuers()

@@ -89,22 +89,26 @@ func (l *login) run(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	token, err := l.signIn(ctx, client)
+	grant, err := l.signIn(ctx, client)
 	if err != nil {
 		return err
 	}
-	person, offered, err := cluster.RolesFor(ctx, token)
+	identity := sqsclient.Identity(grant)
+	offer, err := cluster.RolesFor(ctx, identity)
 	if err != nil {
 		return err
 	}
-	person = output.OneLine(person, 200)
-	chosen, err := l.chooseRoles(ctx, person, offered)
+	person := output.OneLine(offer.Subject, 200)
+	chosen, err := l.chooseRoles(ctx, person, offer.Roles)
+	if err != nil && offer.Advice != "" {
+		return fmt.Errorf("%w\n%s", err, output.OneLine(offer.Advice, 1000))
+	}
 	if err != nil {
 		return err
 	}
 	var granted []*app.Login
 	for _, role := range chosen {
-		key, err := cluster.AssumeRole(ctx, token, role.Arn, "cmq-login", l.lifetime)
+		key, err := cluster.AssumeRole(ctx, identity, role.Arn, "cmq-login", l.lifetime)
 		if err != nil {
 			return err
 		}
@@ -205,12 +209,12 @@ func (l *login) findProvider(ctx context.Context, cluster *sqsclient.Client) (*o
 		return nil, exit.Usagef("choose an identity provider with --provider; the cluster has: %s", output.OneLine(strings.Join(names, ", "), 500))
 	}
 	p := providers[i]
-	config := oidc.Config{Name: p.Name, URL: p.URL, Scopes: p.Scopes, CAFile: l.saved.ProviderCAFile}
+	config := oidc.Config{Name: p.Name, URL: p.URL, ClientID: p.ClientID, Scopes: p.Scopes, CAFile: l.saved.ProviderCAFile}
 	if err := config.Check(); err != nil {
 		return nil, fmt.Errorf("the cluster's identity provider cannot be used: %w", err)
 	}
 	l.saved.Provider = p.Name
-	return &oidc.Client{Issuer: oidc.New([]oidc.Config{config}, clock.Real()).All()[0], ID: p.ClientID}, nil
+	return &oidc.Client{Issuer: oidc.New([]oidc.Config{config}, clock.Real()).All()[0], ID: p.ClientID, Secret: p.ClientSecret}, nil
 }
 
 // save stores the new keys in the context, and makes it the current one.

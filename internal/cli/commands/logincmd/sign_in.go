@@ -1,7 +1,6 @@
 package logincmd
 
 import (
-	"cmp"
 	"context"
 	"crypto/x509"
 	"errors"
@@ -15,20 +14,17 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/cli/exit"
-	"github.com/opencmq/cmq/internal/cli/interrupt"
 	"github.com/opencmq/cmq/internal/cli/output"
 	"github.com/opencmq/cmq/internal/iam/oidc"
 )
 
-const (
-	signInTimeout = 15 * time.Minute // enough for a second factor or a change of password
-	pollStep      = 5 * time.Second  // RFC 8628: the default interval, and what slow_down adds to it
-)
+// signInTimeout is enough for a second factor or a change of password.
+const signInTimeout = 15 * time.Minute
 
 var errTooLate = errors.New("the sign-in was not completed in time; run cmq login again")
 
-// signIn returns an ID token of the person.
-func (l *login) signIn(ctx context.Context, client *oidc.Client) (token string, err error) {
+// signIn returns the tokens of the person.
+func (l *login) signIn(ctx context.Context, client *oidc.Client) (grant oidc.Grant, err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, signInTimeout, errTooLate)
 	defer cancel()
 	var attempt oidc.Attempt
@@ -36,25 +32,28 @@ func (l *login) signIn(ctx context.Context, client *oidc.Client) (token string, 
 	switch {
 	case err != nil:
 	case l.device || !l.browser && l.port == 0 && l.opener() == nil && d.DeviceAuthorization != "":
-		token, err = l.onAnotherDevice(ctx, client)
+		grant, err = l.onAnotherDevice(ctx, client)
 	default:
 		attempt = oidc.NewAttempt()
-		token, err = l.inBrowser(ctx, client, attempt)
+		grant, err = l.inBrowser(ctx, client, attempt)
 	}
 	if err == nil {
-		_, err = client.Verify(ctx, token, attempt)
+		_, err = client.Verify(ctx, grant.IDToken, attempt)
 	}
-	switch {
-	case ctx.Err() != nil && errors.Is(context.Cause(ctx), errTooLate):
-		return "", errTooLate
+	switch refusal, refused := errors.AsType[*oidc.Refusal](err); {
+	case errors.Is(context.Cause(ctx), errTooLate), errors.Is(err, oidc.ErrCodeExpired):
+		return oidc.Grant{}, errTooLate
 	case ctx.Err() != nil:
-		return "", fmt.Errorf("nothing was saved: %w", ctx.Err())
+		return oidc.Grant{}, fmt.Errorf("nothing was saved: %w", ctx.Err())
 	case errors.As(err, new(x509.UnknownAuthorityError)):
-		return "", exit.UnreachableError{Err: fmt.Errorf("%w\ngive the provider's CA certificate with --provider-ca FILE", err)}
+		return oidc.Grant{}, exit.UnreachableError{Err: fmt.Errorf("%w\ngive the provider's CA certificate with --provider-ca FILE", err)}
 	case errors.Is(err, oidc.ErrUnreachable):
-		return "", exit.UnreachableError{Err: err}
+		return oidc.Grant{}, exit.UnreachableError{Err: err}
+	case refused && refusal.MayConcernSecret():
+		return oidc.Grant{}, fmt.Errorf("%w\nif the provider requires a client secret, as Google does, an operator sets login_client_id and "+
+			"login_client_secret_file in auth.issuers", err)
 	}
-	return token, err
+	return grant, err
 }
 
 // opener returns the command that opens a URL in a browser, or nil if this session has no display.
@@ -74,16 +73,16 @@ func (l *login) opener() []string {
 }
 
 // inBrowser runs the authorization code flow with a redirect to a loopback address (RFC 8252).
-func (l *login) inBrowser(ctx context.Context, client *oidc.Client, attempt oidc.Attempt) (string, error) {
+func (l *login) inBrowser(ctx context.Context, client *oidc.Client, attempt oidc.Attempt) (oidc.Grant, error) {
 	listener, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", l.port))
 	if err != nil {
-		return "", fmt.Errorf("cannot wait for the browser: %w; use another --port, or --device", err)
+		return oidc.Grant{}, fmt.Errorf("cannot wait for the browser: %w; use another --port, or --device", err)
 	}
 	defer listener.Close()
 	redirect := "http://" + listener.Addr().String() + "/callback"
 	address, err := client.SignInURL(ctx, attempt, redirect)
 	if err != nil {
-		return "", err
+		return oidc.Grant{}, err
 	}
 	responses := make(chan url.Values, 1) // only the first response counts
 	server := &http.Server{Handler: callback(attempt, responses), ReadHeaderTimeout: time.Minute}
@@ -101,7 +100,7 @@ func (l *login) inBrowser(ctx context.Context, client *oidc.Client, attempt oidc
 	case response := <-responses:
 		return client.Redeem(ctx, attempt, redirect, response)
 	case <-ctx.Done():
-		return "", ctx.Err()
+		return oidc.Grant{}, ctx.Err()
 	}
 }
 
@@ -127,28 +126,13 @@ func callback(attempt oidc.Attempt, responses chan<- url.Values) http.HandlerFun
 	}
 }
 
-// onAnotherDevice runs the device flow. It outlasts a short outage of the provider, because the person may already have signed in.
-func (l *login) onAnotherDevice(ctx context.Context, client *oidc.Client) (string, error) {
+// onAnotherDevice runs the device flow.
+func (l *login) onAnotherDevice(ctx context.Context, client *oidc.Client) (oidc.Grant, error) {
 	grant, err := client.StartDevice(ctx)
 	if err != nil {
-		return "", fmt.Errorf("%w\nto use a browser on this machine instead, add --browser", err)
+		return oidc.Grant{}, fmt.Errorf("%w\nto use a browser on this machine instead, add --browser", err)
 	}
 	fmt.Fprintf(l.app.Stderr, "Sign in with a browser on any device, at:\n\n  %s\n\nEnter or confirm the code: %s\n",
-		output.OneLine(cmp.Or(grant.CompleteURL, grant.URL), 2000), output.OneLine(grant.UserCode, 100))
-	interval := cmp.Or(time.Duration(max(grant.Interval, 0))*time.Second, pollStep)
-	end := time.Now().Add(cmp.Or(time.Duration(grant.ExpiresIn)*time.Second, signInTimeout))
-	for interrupt.Sleep(ctx, interval) == nil {
-		token, err := client.PollDevice(ctx, grant)
-		refusal, refused := errors.AsType[*oidc.Refusal](err)
-		pending := refused && (refusal.Code == "authorization_pending" || refusal.Code == "slow_down")
-		switch {
-		case refused && refusal.Code == "expired_token", pending && time.Now().After(end):
-			return "", errTooLate
-		case !pending && (!errors.Is(err, oidc.ErrUnreachable) || time.Now().After(end)):
-			return token, err
-		case !pending || refusal.Code == "slow_down":
-			interval += pollStep
-		}
-	}
-	return "", ctx.Err()
+		output.OneLine(grant.URL, 2000), output.OneLine(grant.UserCode, 100))
+	return client.AwaitDevice(ctx, grant)
 }
