@@ -96,6 +96,12 @@ groups:
         annotations:
           summary: "the other site is {{ $value }} s behind; see cmq site status --queues"
           runbook_url: https://github.com/opencmq/cmq/blob/main/docs/runbooks/README.md#replication-between-sites-is-slow-or-degraded
+      - alert: CmqIssuerFailing
+        expr: cmq_issuer_failing_seconds > 60
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot use the issuer {{ $labels.issuer }}; see cmq doctor"
+          runbook_url: https://github.com/opencmq/cmq/blob/main/docs/runbooks/README.md#an-issuer-is-unavailable
       - alert: CmqCertificateExpires
         expr: cmq_peer_certificate_days_left < 14
         labels: {severity: warning}

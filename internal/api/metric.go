@@ -122,6 +122,7 @@ const (
 	MetricBlocked
 	MetricErasureOverdue
 	MetricFailed
+	MetricIssuerFailing
 
 	MetricEnd // one more than the last metric
 )
@@ -176,6 +177,7 @@ var metrics = [MetricEnd]MetricInfo{
 	MetricMemory:               {"memory", UnitBytes, RollupMax, nodeScopes, "memory in use"},
 	MetricConnections:          {"connections", UnitCount, RollupMax, nodeScopes, "HTTP connections of clients"},
 	MetricCertificateExpiresIn: {"certificate-expires-in", UnitSeconds, RollupSoonest, nodeScopes, "time until a certificate expires"},
+	MetricIssuerFailing:        {"issuer-failing", UnitSeconds, RollupMax, nodeScopes, "duration of an issuer's outage"},
 	MetricSiteSilent:           {"site-silent", UnitSeconds, RollupMax, clusterScopes, "time since the link to the other site went down"},
 	MetricSiteBehind:           {"site-behind", UnitSeconds, RollupMax, clusterScopes, "age of the oldest change that the other site lacks"},
 	MetricSiteBehindMessages:   {"site-behind-messages", UnitCount, RollupMax, clusterScopes, "messages that the other site lacks"},
@@ -205,6 +207,8 @@ func (m Metric) Since() ClusterLevel {
 	switch {
 	case m == MetricFailed:
 		return ClusterLevel(FeatureFailedMessages)
+	case m == MetricIssuerFailing:
+		return FeatureIssuerAlarm
 	case m == MetricErasureOverdue:
 		return FeatureErasureAlarm
 	case m >= MetricLost:

@@ -42,6 +42,7 @@
 //	          service.Service        pushes published messages to endpoints
 //	iam       vault.Vault            encrypts the secrets in the metadata
 //	          keystore.Store         access keys and permissions, for the front ends
+//	          oidc.Issuers           the issuers' signing keys, and checks that they can be loaded
 //	          quota.Exchange         shares the accounts' quotas among the nodes
 //	          certs.Set              TLS certificates
 //	observe   health.State           the conditions behind /livez and /readyz

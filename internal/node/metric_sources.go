@@ -21,6 +21,7 @@ func (n *Node) metricSources() metrics.Sources {
 		Ready: n.isReadyForClients, HTTPConns: n.httpServer.Conns, OpenPolls: n.polls.Open,
 		SpansDropped: n.spans.Dropped, LinesDropped: n.opt.LinesDropped, EndedRelocations: n.placer.EndedRelocations,
 		ErasureOverdue: n.erasureOverdue,
+		IssuerOutages:  n.issuerOutages,
 
 		Replicas:  measuredReplicas{n.sets, n.opt.ID, n.clock},
 		DiskLevel: func() int { return int(n.disk.Level()) },

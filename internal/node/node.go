@@ -236,6 +236,7 @@ func (n *Node) runAsMember() {
 	n.run(n.upgrade.Run)
 	n.run(n.settings.Run)
 	n.run(n.audit.Run)
+	n.watchIssuers()
 	n.run(n.vault.Run)
 	n.run(func(ctx context.Context) { n.meta.ExpireSubscriptions(ctx, n.clock, n.log) })
 	n.run(n.member.WatchForRecovery)

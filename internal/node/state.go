@@ -59,6 +59,7 @@ func (n *Node) state(ctx context.Context) adminapi.State {
 	}
 	out.ClientCertificateOptional = n.opt.ClientTLS.ClientCA != "" && !n.opt.TLSRequired
 	out.AdminTLS = n.certs.Client != nil
+	out.FailingIssuers = n.failingIssuers()
 	out.KeyExpires = nextExpiry(table, out.Now)
 	out.Upgrade = n.upgrade.Pending(table)
 	out.NodesWithoutAWS, out.HasAWSClients = n.upgrade.NodesBelow(table, api.ProgramLevel(api.FeatureSQS)), n.awsServer.Used()

@@ -34,6 +34,7 @@ var (
 func monitored(t *testing.T, text string) {
 	labels := map[string]string{"cmq_peer_certificate_days_left": "", "cmq_client_certificate_days_left": ""} // this node has no certificates
 	labels["cmq_site_link_up"], labels["cmq_site_behind_seconds"] = "", ""                                    // nor another site
+	labels["cmq_issuer_failing_seconds"] = "issuer"                                                           // nor an issuer
 	for _, s := range series.FindAllStringSubmatch(text, -1) {
 		labels[s[1]] = s[2]
 		if regexp.MustCompile(`^cmq_(queue|topic|subscription)_`).MatchString(s[1]) { // only the resources of further accounts have this label, and this node has none
@@ -64,8 +65,8 @@ func monitored(t *testing.T, text string) {
 	}
 }
 
-// conditional matches the lines about metrics that only a node with a second site, with certificates or with a queue has.
-var conditional = regexp.MustCompile(`^cmq_(site_|(peer|client)_certificate_|queue_paused)`)
+// conditional matches the lines about metrics that only a node with a second site, certificates, an issuer or a queue has.
+var conditional = regexp.MustCompile(`^cmq_(site_|issuer_|(peer|client)_certificate_|queue_paused)`)
 
 // metrics lists the metrics in the code with their types and labels, and checks that a running node has the same.
 func metrics(t *testing.T, admin string, collectors ...*source) (lines []string) {

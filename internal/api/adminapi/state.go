@@ -13,6 +13,13 @@ const NodeHeader = "Cmq-Node"
 // not have the change yet.
 const WarningHeader = "Cmq-Warning"
 
+// FailingIssuer is an issuer of an enabled trust rule whose keys, discovery document or client secret a node cannot load.
+type FailingIssuer struct {
+	Name    string `json:"name"`
+	Seconds int64  `json:"seconds"` // for how long
+	Why     string `json:"why"`
+}
+
 // State is one node's view of itself and of the other nodes.
 type State struct {
 	Now      time.Time  `json:"now"` // the node's wall clock
@@ -44,6 +51,8 @@ type State struct {
 	Firing     []Firing   `json:"firing,omitempty"`   // by rule
 
 	FailingChannels []string `json:"failingChannels,omitempty"` // names of alarm channels that cannot be reached
+
+	FailingIssuers []FailingIssuer `json:"failingIssuers,omitempty"`
 
 	LostSets []LostSet `json:"lostSets,omitempty"` // ascending
 

@@ -55,6 +55,10 @@ func builtIn() []*api.AlarmRule {
 		Name: "erasure-overdue", Scopes: nodes, Metric: api.MetricErasureOverdue, ClearForSeconds: minute, Severity: api.Warning,
 		Advice: "See with cmq doctor why deleted messages may still be on disk, and remove the cause.",
 	}, {
+		Name: "issuer-failing", Scopes: nodes, Metric: api.MetricIssuerFailing, Threshold: minute,
+		ClearForSeconds: minute, Severity: api.Warning,
+		Advice: "See the issuer and the cause with cmq doctor. Do not restart the node, which would lose its cached keys.",
+	}, {
 		Name: "key-expiring", Scopes: []api.Scope{api.ScopeAccount}, Metric: api.MetricKeyExpiresIn, Below: true, Threshold: 7 * day, Severity: api.Warning,
 		Advice: "Find the access key with cmq key list, give its clients a new key, and delete the old key.",
 	}, {

@@ -42,6 +42,7 @@ type collector struct {
 	written                                       *prometheus.Desc
 	damage, scrubs                                *prometheus.Desc
 	state, wrong, erasureOverdue                  *prometheus.Desc
+	issuerFailing                                 *prometheus.Desc
 	peerBytes, peerDrops, refused                 *prometheus.Desc
 	lost, plainLinks, certificate                 *prometheus.Desc
 	clientCertificate                             *prometheus.Desc
@@ -160,6 +161,8 @@ func newCollector(src *Sources) *collector {
 		givenUp: single("cmq_relocations_given_up_total",
 			"Moves, splits and merges of shards that were aborted or cancelled while this node led set 0.", "verb"),
 		slow: single("cmq_slow_requests_total", "Requests that took monitor.slow_request or longer, by the main cause of the delay.", "cause"),
+		issuerFailing: single("cmq_issuer_failing_seconds",
+			"Time for which this node has failed to load an issuer's keys or files; 0 if it can, or no rule needs them.", "issuer"),
 		erasureOverdue: single("cmq_erasure_overdue_seconds",
 			"Time by which deleted messages may have outlasted storage.erase_deadline, on this node, a silent replica or the other site; 0 while the deadline is kept."),
 		linesDropped: single("cmq_log_lines_dropped_total", "Log lines dropped since the process started, because the reader of the log output did not keep up."),
@@ -207,6 +210,9 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	gauge(c.topics, float64(table.TopicCount()))
 	gauge(c.subscriptions, float64(table.SubscriptionCount()))
 	gauge(c.tableVersion, float64(table.Version()))
+	for name, outage := range c.src.IssuerOutages() {
+		gauge(c.issuerFailing, outage.Seconds(), name)
+	}
 	for kind, n := range c.src.Requests {
 		code := cmp.Or(kind.Name, "ok")
 		if kind.Code != 0 {

@@ -82,6 +82,9 @@ func (m *Sampler) nodeMetrics() (row history.Row) {
 	case !m.cfg.Disk.HasForecast(): // report "unknown", so that a restart does not clear the alarm
 		row.Unknown = 1 << api.MetricDiskFullIn
 	}
+	for _, outage := range m.cfg.IssuerOutages() {
+		row.Values[api.MetricIssuerFailing] = max(row.Values[api.MetricIssuerFailing], outage.Seconds())
+	}
 	var ends []time.Time
 	if m.cfg.PeerCertificate != nil {
 		ends = append(ends, m.cfg.PeerCertificate.Expires())

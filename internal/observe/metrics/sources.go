@@ -32,6 +32,7 @@ type Sources struct {
 	Requests         func(yield func(RequestKind, uint64) bool)
 	Peers            func() *PeerStats // returns nil until the node is a member of a cluster
 	Push             func() PushStats
+	IssuerOutages    func() map[string]time.Duration // by name; 0 for a healthy issuer
 	OpenPolls        func() int
 	SpansDropped     func() uint64
 	LinesDropped     func() uint64

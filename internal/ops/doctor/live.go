@@ -93,6 +93,7 @@ func Judge(live, ready Health, s *adminapi.State) (list []Finding) {
 		list = append(list, Finding{Warning, node + ", " + u.Setting, u.What, "The cluster keeps its current value and ignores the value in the configuration.", u.Do})
 	}
 	list = append(list, judgeOldNodes(s)...)
+	list = append(list, judgeIssuers(node, s.FailingIssuers)...)
 	list = append(list, judgePeers(node, s.Now, s.Peers)...)
 	if end := s.ClientCertificateExpires; end != nil && s.Now.Add(expiresSoon).After(*end) {
 		list = append(list, Finding{Warning, node, fmt.Sprintf("the node's TLS certificate for clients expires at %s UTC", end.UTC().Format(time.DateTime)),

@@ -20,6 +20,7 @@ var pages = map[string]string{
 	"disk-filling":           "disk-full.md",
 	"replica-missing":        "node-lost.md",
 	"erasure-overdue":        "README.md#deleted-messages-are-not-erased",
+	"issuer-failing":         "README.md#an-issuer-is-unavailable",
 	"key-expiring":           "README.md#an-access-key-expires",
 	"certificate-expiring":   "README.md#a-certificate-expires",
 	"site-link-down":         "site-lost.md",
