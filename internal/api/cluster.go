@@ -118,6 +118,9 @@ type AccessKey struct {
 	Enabled bool
 	Expires int64 // Unix milliseconds; 0: never
 	Trust   Trust // zero unless the key is a trust rule; see IsRule
+
+	MaxDuration time.Duration // of the temporary keys of a rule; 0: the rule has no limit of its own
+	Creator     KeyCreator    // zero if it is unknown, or had no token
 }
 
 // Expired reports whether the key has expired at the time now.

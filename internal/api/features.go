@@ -183,6 +183,14 @@ const (
 	FeatureAdvanceVersion = ClusterLevel(Level5) // meta.AdvanceVersion
 )
 
+// Gates for ending and changing temporary access.
+const (
+	FeatureSubjectBlocks = SharedLevel(Level5) // SubjectBlock, TemporaryID.Fingerprint and AccessKey.Creator
+	FeatureRuleChanges   = SharedLevel(Level5) // meta.SetTrustRule and AccessKey.MaxDuration
+
+	FeatureKeyDetailsInMetadata = ClusterLevel(Level5) // the commands and snapshot fields of both features
+)
+
 // Gates for lost sets.
 const (
 	FeatureLostSets        = ClusterLevel(Level5) // the metadata lists the lost sets

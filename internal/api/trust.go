@@ -50,7 +50,10 @@ func ValidRuleID(id string) bool {
 //	"ASIA" rule   expires   MAC   "_" { source "~" } subject
 //
 // The rule without RulePrefix, the expiry and the MAC are hexadecimal. Sources and subject are percent-encoded. The MAC covers all other
-// characters.
+// characters. An id with a Fingerprint has another tail, whose sources are rules without RulePrefix, so that it has room
+// for as many of them:
+//
+//	"_~" fingerprint (8)  generation (2, in base 36)  "~" { source "~" } subject
 type TemporaryID struct {
 	Rule    string
 	Expires int64 // Unix seconds
@@ -58,12 +61,25 @@ type TemporaryID struct {
 	// Sources are the stored keys and rules through which the caller of AssumeRole has authenticated, the most recent first.
 	Sources []string
 	Subject string // shortened in the middle if the id would be longer than MaxTemporaryID
+
+	// These need FeatureSubjectBlocks, and a chain of roles that began with a token.
+	Fingerprint string // SubjectFingerprint of the claim sub; may be empty if that claim is the Subject and Generation is 0
+	Generation  uint64 // grows with each block of the subject that was removed before the key was issued
+}
+
+// Origin returns the stored key or rule with which the chain of roles began.
+func (t *TemporaryID) Origin() string {
+	if len(t.Sources) == 0 {
+		return t.Rule
+	}
+	return t.Sources[len(t.Sources)-1]
 }
 
 // Limits of a TemporaryID.
 const (
 	MaxTemporaryID = 128 // characters, as for AWS's key ids
 	MACDigits      = 16
+	MaxGeneration  = 36*36 - 1
 
 	temporaryPrefix = "ASIA" // tools recognize temporary keys by it
 	temporaryHeader = len(temporaryPrefix) + 16 + 8 + MACDigits
@@ -83,27 +99,52 @@ func ParseTemporaryID(id string) (t TemporaryID, ok bool) {
 	expires, err := strconv.ParseUint(id[20:28], 16, 32)
 	parts := strings.Split(id[temporaryHeader+1:], "~")
 	for i, part := range parts {
-		if plain, err := url.PathUnescape(part); err == nil { // shortening may have cut an escape sequence
-			parts[i] = plain
-		}
+		parts[i] = unescapeIDPart(part)
 	}
 	last := len(parts) - 1
 	t = TemporaryID{Rule: RulePrefix + id[4:20], Expires: int64(expires), MAC: id[28:temporaryHeader], Sources: parts[:last], Subject: parts[last]}
+	if err == nil && last >= 2 && parts[0] == "" && len(parts[1]) == fingerprintLength+2 {
+		t.Fingerprint, t.Sources = parts[1][:fingerprintLength], t.Sources[2:]
+		t.Generation, err = strconv.ParseUint(parts[1][fingerprintLength:], 36, 64)
+		for i, source := range t.Sources {
+			t.Sources[i] = RulePrefix + source
+		}
+	}
 	return t, err == nil
+}
+
+func unescapeIDPart(part string) string {
+	if plain, err := url.PathUnescape(part); err == nil { // shortening may have cut an escape sequence
+		return plain
+	}
+	return part
 }
 
 // Format returns the id with the MAC that sign computes for the other characters. It fails if the sources leave no room for a subject.
 func (t *TemporaryID) Format(sign func(text string) (mac string)) (id string, ok bool) {
-	head, tail := fmt.Sprintf("%s%s%08x", temporaryPrefix, strings.TrimPrefix(t.Rule, RulePrefix), t.Expires), "_"
-	for _, source := range t.Sources {
-		tail += escapeIDPart(source) + "~"
+	head := fmt.Sprintf("%s%s%08x", temporaryPrefix, strings.TrimPrefix(t.Rule, RulePrefix), t.Expires)
+	tail, ok := t.tail()
+	if !ok {
+		return "", false
 	}
-	room := MaxTemporaryID - temporaryHeader - len(tail)
+	return head + sign(head+"_"+tail) + "_" + tail, true
+}
+
+// tail returns the part of the id after "_".
+func (t *TemporaryID) tail() (tail string, ok bool) {
+	omitted := ""
+	if t.Fingerprint != "" {
+		generation := strconv.FormatUint(t.Generation/36, 36) + strconv.FormatUint(t.Generation%36, 36)
+		tail, omitted = "~"+t.Fingerprint+generation+"~", RulePrefix
+	}
+	for _, source := range t.Sources {
+		tail += escapeIDPart(strings.TrimPrefix(source, omitted)) + "~"
+	}
+	room := MaxTemporaryID - temporaryHeader - len("_") - len(tail)
 	if room < minSubject {
 		return "", false
 	}
-	tail += shortenSubject(escapeIDPart(t.Subject), room)
-	return head + sign(head+tail) + tail, true
+	return tail + shortenSubject(escapeIDPart(t.Subject), room), true
 }
 
 // WithoutMAC returns the characters of a temporary key's id that its MAC covers.

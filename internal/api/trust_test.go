@@ -16,7 +16,7 @@ func TestTemporaryIDNamesItsSubject(t *testing.T) {
 	require.Equal(t, "ASIA0123456789abcdef80000000"+mac+"_key%7E1~repo:acme%2Fshop%20%7E%C3%BC", id)
 	parsed, ok := ParseTemporaryID(id)
 	require.True(t, ok)
-	require.Equal(t, TemporaryID{rule, 1 << 31, mac, []string{"key~1"}, "repo:acme/shop ~ü"}, parsed)
+	require.Equal(t, TemporaryID{rule, 1 << 31, mac, []string{"key~1"}, "repo:acme/shop ~ü", "", 0}, parsed)
 	require.Equal(t, "repo:acme/shop ~ü ("+rule+")", DescribeKey(id))
 
 	id, _ = format("a\x1b[2J")

@@ -49,6 +49,11 @@ func (c *Caller) requestContext(now time.Time) *policy.RequestContext {
 	return &policy.RequestContext{Time: now, Address: c.RemoteAddr.Addr()}
 }
 
+// DeniedAll reports whether the caller's policies deny every action at this time and from its address.
+func (c *Caller) DeniedAll(now time.Time) bool {
+	return c.Principal.Permissions().DeniesAll(c.requestContext(now))
+}
+
 // withActor returns a context that attributes metadata changes to the caller in the audit log.
 func (c *Caller) withActor(ctx context.Context) context.Context {
 	actor := api.Actor{Address: proxy.Format(c.RemoteAddr)}

@@ -265,7 +265,7 @@ func (n *Node) buildPlacement() {
 
 // buildAccessControl creates the components with which the front ends authenticate, limit and audit requests.
 func (n *Node) buildAccessControl() {
-	n.keys = keystore.New(n.meta, n.vault, n.clock)
+	n.keys = keystore.New(n.meta, n.vault, n.clock, n.opt.issuerNames())
 	n.quotas = &quota.Exchange{
 		Limiter: quota.NewLimiter(n.clock), Table: func() quota.Table { return n.meta.Table() },
 		Network: n.network, StoredMessages: n.router.StoredMessages, EvictFailed: n.router.EvictFailed, Clock: n.clock,

@@ -2,6 +2,7 @@ package node
 
 import (
 	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/iam/oidc"
 	"github.com/opencmq/cmq/internal/iam/roles"
 )
@@ -13,6 +14,15 @@ func (n *Node) buildRoles() {
 	n.roles = &roles.Service{
 		Issuers: oidc.New(n.opt.Issuers, now), Keys: n.keys.UnlessStale(n.contact.MetadataStale), Audit: &n.notes, Clock: now, Logger: n.log,
 	}
+}
+
+func openTrustRules(table *meta.Table) (ids []string) {
+	for _, rule := range table.TrustRules() {
+		if table.Usable(rule) && roles.IsOpen(&rule.Trust) {
+			ids = append(ids, rule.ID)
+		}
+	}
+	return ids
 }
 
 func (o *Options) issuerNames() (names []string) {

@@ -55,12 +55,15 @@ func (f *fault) revoke() {
 		id := pick(f.rng, keys).ID
 		f.logf("%s at site %d", id, at.id)
 		o.change(at, pick(f.rng, []meta.Command{&meta.DeleteKey{ID: id}, &meta.EnableKey{ID: id}}), o.keys.newKey())
-		o.change(at, slices.Concat(o.keys.replaceUser(at), o.keys.newRules(at))...)
+		o.change(at, slices.Concat(o.keys.newBlocks(at), o.keys.replaceUser(at), o.keys.newRules(at))...)
 		o.accounts.change(at)
 	})
 }
 
 func (s *site) accepts(key string) bool {
+	if isSubject(key) {
+		return !s.metadata.table().HasBlock(api.SubjectBlock{Subject: key})
+	}
 	k := s.metadata.table().Key(key)
 	return k != nil && k.Enabled
 }
@@ -94,12 +97,13 @@ func (l *keyLedger) check(s *site) {
 	l.checkNames(s)
 	l.checkTemporaryKeys(s)
 	for _, r := range l.revoked {
+		stored := isSubject(r.key) || s.metadata.table().Key(r.key) != nil
 		switch known := slices.Contains(r.sites, s); {
 		case s.restored != nil:
 			l.w.exempt(known && s.accepts(r.key), "a revoked key works at a restored site")
 		case known && s.accepts(r.key):
 			l.w.violation("revoked key returns", "%s was revoked at site %d, and works there again", r.key, s.id)
-		case !known && s.metadata.table().Key(r.key) != nil && !s.accepts(r.key) && s.metadata.table().SharesRevocations():
+		case !known && stored && !s.accepts(r.key) && s.metadata.table().SharesRevocations():
 			r.sites = append(r.sites, s)
 		}
 	}
@@ -146,11 +150,13 @@ func (c *siteTask) revoke(ctx context.Context, command meta.Command) error {
 	return nil
 }
 
-// revokedKey returns the id of the key that a command deletes or disables, or "" for other commands.
+// revokedKey returns the id of the key that a command deletes or disables, the subject that it blocks, or "" for other commands.
 func revokedKey(command meta.Command) string {
 	switch c := command.(type) {
 	case *meta.DeleteKey:
 		return c.ID
+	case *meta.BlockSubject:
+		return c.Subject
 	case *meta.EnableKey:
 		return c.ID
 	}

@@ -130,7 +130,7 @@ func (o *operations) committed(s *site, command meta.Command, result meta.Result
 	case *meta.AddTrustRule:
 		o.keys.issue(s, c.Rule.ID)
 		o.keys.signOut(s, c.Rule.ID)
-	case *meta.DeleteKey, *meta.EnableKey:
+	case *meta.DeleteKey, *meta.EnableKey, *meta.BlockSubject:
 		o.keys.recordRevocation(s, revokedKey(command))
 	}
 	o.keys.check(s)

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/meta"
@@ -10,7 +11,7 @@ import (
 )
 
 // This file adds trust rules to the keys that keys.go revokes. The real key store of each site must accept a temporary key exactly
-// while the key's rule is usable there, whichever site has issued it.
+// while the key's rule is usable and its subject is not blocked there, whichever site has issued it.
 
 // siteMetadata gives a key store the current table of a site. The simulator calls no other method.
 type siteMetadata struct {
@@ -27,7 +28,7 @@ func (l *keyLedger) storeAt(s *site) *keystore.Store {
 		if l.stores == nil {
 			l.stores = map[*site]*keystore.Store{}
 		}
-		l.stores[s] = keystore.New(siteMetadata{site: s}, vault.New(vault.Config{}), nil)
+		l.stores[s] = keystore.New(siteMetadata{site: s}, vault.New(vault.Config{}), nil, []string{"k8s"})
 	}
 	return l.stores[s]
 }
@@ -50,9 +51,24 @@ func (l *keyLedger) newRules(at *site) (commands []meta.Command) {
 	return commands
 }
 
+// subjectPrefix and the id of a rule name the subject of the rule's temporary key. keys.go tracks the block of a subject
+// like the revocation of a key with that name.
+const subjectPrefix = "pod of "
+
+func isSubject(key string) bool { return strings.HasPrefix(key, subjectPrefix) }
+
+// newBlocks returns the command that blocks the subject of the newest temporary key, if the site can do that.
+func (l *keyLedger) newBlocks(at *site) []meta.Command {
+	if len(l.temporary) == 0 || at.metadata.table().SharedLevel() < api.FeatureSubjectBlocks {
+		return nil
+	}
+	subject := subjectPrefix + api.StoredKeyID(l.temporary[len(l.temporary)-1].ID)
+	return []meta.Command{&meta.BlockSubject{SubjectBlock: api.SubjectBlock{Subject: subject}}}
+}
+
 // issue gets a temporary key under a rule that a site has just added.
 func (l *keyLedger) issue(s *site, rule string) {
-	key, ok := l.storeAt(s).Issue(api.TemporaryID{Rule: rule, Expires: 1 << 31, Subject: "pod"})
+	key, ok := l.storeAt(s).Issue(api.TemporaryID{Rule: rule, Expires: 1 << 31, Subject: subjectPrefix + rule})
 	if !ok {
 		l.w.violation("temporary key", "site %d has added %s, and cannot issue a key under it", s.id, rule)
 		return
@@ -67,8 +83,9 @@ func (l *keyLedger) checkTemporaryKeys(s *site) {
 	for _, issued := range l.temporary {
 		rule := table.Key(api.StoredKeyID(issued.ID))
 		key, known := l.storeAt(s).Key(issued.ID)
-		if works, should := known && *key == *issued, rule != nil && table.Usable(rule); works != should {
-			l.w.violation("temporary key", "at site %d, %s works: %t; its rule works: %t", s.id, issued.ID, works, should)
+		should := rule != nil && table.Usable(rule) && s.accepts(subjectPrefix+rule.ID)
+		if works := known && *key == *issued; works != should {
+			l.w.violation("temporary key", "at site %d, %s works: %t; its rule and subject work: %t", s.id, issued.ID, works, should)
 		}
 		if rule != nil && !rule.Enabled {
 			l.w.stats.hit("temporary keys of disabled rules checked")

@@ -39,6 +39,10 @@ func (s *Server) bindEndpoints(cfg *Config) {
 	bindPost(s, adminapi.ChangeKey, revoking(n, access.changeKey))
 	bindGet(s, adminapi.ListTrustRules, syncedRead(n, access.listTrustRules))
 	bindPost(s, adminapi.AddTrustRule, synced(n, access.addTrustRule))
+	bindPost(s, adminapi.SetTrustRule, synced(n, access.setTrustRule))
+	bindGet(s, adminapi.ListBlocks, syncedRead(n, access.listBlocks))
+	bindPost(s, adminapi.BlockSubject, synced(n, access.blockSubject))
+	bindPost(s, adminapi.UnblockSubject, synced(n, access.unblockSubject))
 	for do, endpoint := range adminapi.TrustRuleActions {
 		bindPost(s, endpoint, revoking(n, func(ctx context.Context, rule *adminapi.TrustRuleID) (adminapi.TrustRule, error) {
 			return access.changeTrustRule(ctx, do, rule.ID)

@@ -53,9 +53,7 @@ func (h *accessHandlers) ruleToAdmin(table *meta.Table, rule *api.AccessKey) adm
 	r := adminapi.TrustRule{
 		ID: k.ID, Account: k.Account, AccountName: k.AccountName, User: k.User, UserNumber: k.UserNumber, Operator: k.Operator,
 		RoleARN: api.RoleARN(h.AccountNumbers.AWSNumber(k.Account), k.User), Enabled: k.Enabled, Created: k.Created, LastUsed: k.LastUsed,
-		TrustConditions: adminapi.TrustConditions{
-			Issuer: t.Issuer, Audience: t.Audience, Claims: t.Claims.Map(), FromAccount: t.FromAccount, FromUser: t.FromUser, ExternalID: t.ExternalID,
-		},
+		TrustConditions: adminapi.ConditionsOf(t), MaxDurationSeconds: int64(rule.MaxDuration.Seconds()), Open: roles.IsOpen(t),
 	}
 	if k.Operator {
 		r.RoleARN = api.OperatorRoleARN
@@ -66,12 +64,19 @@ func (h *accessHandlers) ruleToAdmin(table *meta.Table, rule *api.AccessKey) adm
 	return r
 }
 
+func findTrustRule(s scope, table *meta.Table, id string) (*api.AccessKey, error) {
+	if rule := s.key(table, id); rule != nil && rule.IsRule() {
+		return rule, nil
+	}
+	return nil, adminapi.Errorf(adminapi.CodeNotFound, "there is no trust rule %.64q; see: cmq trust list", id)
+}
+
 // changeTrustRule carries out one of adminapi.TrustRuleActions.
 func (h *accessHandlers) changeTrustRule(ctx context.Context, do, id string) (r adminapi.TrustRule, err error) {
 	table := h.Meta.Table()
-	old := scopeOf(ctx).key(table, id)
-	if old == nil || !old.IsRule() {
-		return r, adminapi.Errorf(adminapi.CodeNotFound, "there is no trust rule %.64q; see: cmq trust list", id)
+	old, err := findTrustRule(scopeOf(ctx), table, id)
+	if err != nil {
+		return r, err
 	}
 	r = h.ruleToAdmin(table, old)
 	switch do {
@@ -116,20 +121,18 @@ func (h *accessHandlers) addTrustRule(ctx context.Context, c *adminapi.NewTrustR
 	if err != nil {
 		return r, err
 	}
-	rule.Trust = api.Trust{Issuer: c.Issuer, Audience: c.Audience, Claims: api.NewTextMap(c.Claims), ExternalID: c.ExternalID}
-	rule.Trust.FromAccount, rule.Trust.FromUser, err = trustedCaller(s, table, rule.Owner, &c.TrustConditions)
-	if err != nil {
+	if err := setConditions(s, table, &rule, &c.TrustConditions, c.MaxDurationSeconds); err != nil {
 		return r, err
 	}
-	if err := roles.Check(&rule.Trust); err != nil {
-		return r, adminapi.Wrap(adminapi.CodeInvalidRequest, err)
-	}
 	if old := table.EqualTrustRule(&rule, ""); old != nil {
+		if c.MaxDurationSeconds != 0 && old.MaxDuration != rule.MaxDuration && !c.DryRun {
+			return r, adminapi.Errorf(adminapi.CodeConflict, "rule %s has these conditions and another maximum duration; "+
+				"change it with cmq trust set", old.ID)
+		}
 		return h.ruleToAdmin(table, old), nil
 	}
-	if c.Issuer != "" && !slices.Contains(h.Issuers, c.Issuer) {
-		return r, adminapi.Errorf(adminapi.CodeNotFound, "there is no issuer %.64q; an operator adds issuers to the setting auth.issuers, which has: %s",
-			c.Issuer, cmp.Or(strings.Join(h.Issuers, ", "), "none"))
+	if err := h.checkNewConditions(&rule.Trust, c.AllowOpen, c.AllowUnknownIssuer); err != nil {
+		return r, err
 	}
 	if c.DryRun {
 		return h.ruleToAdmin(table, &rule), checkKeyLimits(s, table.Keys(), true)
@@ -137,13 +140,32 @@ func (h *accessHandlers) addTrustRule(ctx context.Context, c *adminapi.NewTrustR
 	return h.storeTrustRule(ctx, rule)
 }
 
+// checkNewConditions makes the checks that a stored rule need not pass.
+func (h *accessHandlers) checkNewConditions(t *api.Trust, allowOpen, allowUnknownIssuer bool) error {
+	switch {
+	case roles.IsOpen(t) && !allowOpen:
+		return adminapi.Wrap(adminapi.CodeInvalidRequest, roles.ErrOpen)
+	case t.Issuer == "", slices.Contains(h.Issuers, t.Issuer), allowUnknownIssuer && api.ValidUserName(t.Issuer):
+		return nil
+	}
+	return h.errUnknownIssuer(t.Issuer)
+}
+
+func (h *accessHandlers) errUnknownIssuer(name string) error {
+	return adminapi.Errorf(adminapi.CodeNotFound, "there is no issuer %.64q; an operator adds issuers to the setting "+
+		"auth.issuers, which has: %s", name, cmp.Or(strings.Join(h.Issuers, ", "), "none"))
+}
+
+var errOperatorRule = adminapi.Errorf(adminapi.CodeInvalidRequest,
+	"a rule for the operator's role trusts an issuer, and names no user or account")
+
 // roleOfNewRule returns the Owner and the User of the rule that c adds.
 func roleOfNewRule(s scope, table *meta.Table, c *adminapi.NewTrustRule) (owner, user string, err error) {
 	switch {
 	case c.Operator && !s.isOperator():
 		return "", "", errOnlyOperators("add a rule for the operator's role")
-	case c.Operator && c.Account+c.User+c.FromAccount+c.FromUser != "":
-		return "", "", adminapi.Errorf(adminapi.CodeInvalidRequest, "a rule for the operator's role trusts an issuer, and names no user or account")
+	case c.Operator && c.Account+c.User != "":
+		return "", "", errOperatorRule
 	case c.Operator:
 		return api.Operators, "", nil
 	case c.User == "":

@@ -16,6 +16,7 @@ func Routes() []Route {
 		GetProfiles.Route, GetProgramName.Route, GetCPUProfile.Route, GetSymbols.Route, GetExecutionTrace.Route,
 		ListKeys.Route, ChangeKey.Route, ListAccounts.Route, ChangeAccount.Route, ListUsers.Route, ChangeUser.Route, ListPolicies.Route, ChangePolicy.Route,
 		ListTrustRules.Route, AddTrustRule.Route, EnableTrustRule.Route, DisableTrustRule.Route, ResetTrustRule.Route, DeleteTrustRule.Route,
+		SetTrustRule.Route, ListBlocks.Route, BlockSubject.Route, UnblockSubject.Route,
 		ListShares.Route, ChangeShare.Route, ExplainAccess.Route, GetCaller.Route, ResolveAddress.Route, GetEncryption.Route, Reencrypt.Route,
 		ListNodes.Route, ChangeNode.Route, SetReplicas.Route, GetNodeConfig.Route, CanStop.Route,
 		GetLevels.Route, FinalizeUpgrade.Route, GetBackupInfo.Route, ReadReplica.Route,
@@ -148,6 +149,22 @@ var (
 	DeleteTrustRule = post[TrustRuleID, TrustRule](Route{
 		Path: "/v1/trust/delete", Access: AccountAdmin, Since: "0.4.0", Strict: true,
 		Summary: "Deletes a trust rule, which ends its credentials.",
+	})
+	SetTrustRule = post[TrustRuleChange, TrustRule](Route{
+		Path: "/v1/trust/set", Access: AccountAdmin, Since: Unreleased, Strict: true,
+		Summary: "Changes a trust rule; its credentials keep working unless the change excludes subjects.",
+	})
+	ListBlocks = get[Blocks](Route{
+		Path: "/v1/trust/blocks", Access: AccountAdmin, Since: Unreleased,
+		Summary: "Lists the blocked subjects.",
+	})
+	BlockSubject = post[SubjectBlock, BlockResult](Route{
+		Path: "/v1/trust/block", Access: AccountAdmin, Since: Unreleased, Strict: true,
+		Summary: "Ends the credentials and console sessions of a subject, and refuses its tokens.",
+	})
+	UnblockSubject = post[SubjectBlock, Block](Route{
+		Path: "/v1/trust/unblock", Access: AccountAdmin, Since: Unreleased, Strict: true,
+		Summary: "Removes a block; the credentials that it has ended stay ended.",
 	})
 	ListAccounts = get[Accounts](Route{
 		Path: "/cluster/accounts", Access: AccountAdmin, Since: "0.2.0",

@@ -54,6 +54,8 @@ type State struct {
 
 	FailingIssuers []FailingIssuer `json:"failingIssuers,omitempty"`
 
+	OpenTrustRules []string `json:"openTrustRules,omitempty"` // ids of the enabled rules with TrustRule.Open
+
 	LostSets []LostSet `json:"lostSets,omitempty"` // ascending
 
 	SlowRelocations []Relocation `json:"slowRelocations,omitempty"` // in progress for more than a minute

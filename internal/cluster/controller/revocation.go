@@ -63,7 +63,7 @@ func (m *Meta) Enforce(ctx context.Context) error {
 // which changes nothing, because it may repeat one that has failed with ErrNotEnforced.
 func mayRestrict(before, after *meta.Table, c meta.Command) bool {
 	switch c := c.(type) {
-	case *meta.EndSession:
+	case *meta.EndSession, *meta.SetTrustRule:
 		return true
 	case *meta.DropShare:
 		old := before.Share(c.With, c.Topic, c.As)

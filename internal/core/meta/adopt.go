@@ -132,6 +132,9 @@ func (s *State) putRecord(x GlobalRecord) bool {
 		if v.IsRule() && s.level < api.FeatureTrustRulesInMetadata { // a snapshot would turn it into a key
 			return false
 		}
+		if hasDetails(v) && s.level < api.FeatureKeyDetailsInMetadata {
+			return false
+		}
 		if known := sortedmap.Set(s.keys, v.ID, v); !known {
 			sortedmap.Set(s.histories, v.ID, &KeyHistory{Created: s.nowTime()})
 		}

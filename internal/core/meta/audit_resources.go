@@ -52,6 +52,12 @@ func (s *State) auditedResource(c Command) *auditedResource {
 		return s.auditedShare(c.Share.With, c.Share.Topic, c.Share.As)
 	case *DropShare:
 		return s.auditedShare(c.With, c.Topic, c.As)
+	case *SetTrustRule:
+		return s.auditedKey(c.ID)
+	case *BlockSubject:
+		return &auditedResource{owner: c.Account}
+	case *UnblockSubject:
+		return &auditedResource{owner: c.Account}
 	case AlarmCommand:
 		return s.auditedAlarmSetting(c)
 	}
@@ -272,6 +278,9 @@ func (s *State) auditedKey(id string) *auditedResource {
 	r.timestamp("expires", k.Expires)
 	if k.IsRule() {
 		r.addTrust(&k.Trust)
+	}
+	if k.IsRule() && s.level >= api.FeatureKeyDetailsInMetadata {
+		r.seconds("maxDuration", k.MaxDuration)
 	}
 	return r
 }

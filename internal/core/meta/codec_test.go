@@ -82,6 +82,10 @@ func commands() []Command {
 		&AddTrustRule{api.AccessKey{ID: "RULE0123456789abcdef", Secret: "s", Owner: "12", User: "13", Enabled: true, Trust: api.Trust{
 			Issuer: "i", Audience: "a", Claims: api.NewTextMap(map[string]string{"sub": "x"}), FromAccount: "14", FromUser: "15", ExternalID: "e",
 		}}, "r"},
+		&AddTrustRule{Rule: api.AccessKey{ID: "r", Trust: api.Trust{Issuer: "i"}, MaxDuration: 7}},
+		&SetTrustRule{"r", api.Trust{Issuer: "i"}, api.Trust{Audience: "a"}, 7},
+		&BlockSubject{api.SubjectBlock{Account: "12", Issuer: "i", Subject: "s"}},
+		&UnblockSubject{api.SubjectBlock{Account: "12", Issuer: "i", Subject: "s"}},
 		&SetGrant{"13", api.Grant{Policy: "p", Preset: true, Queue: "q", Topic: "t"}, true},
 		&PutPolicy{api.Policy{Account: "12", Name: "p", Document: "{}", Lenient: true, Version: 1}},
 		&DeletePolicy{"12", "p"},

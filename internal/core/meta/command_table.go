@@ -174,9 +174,26 @@ var commandTable = []*commandType{
 	}),
 	define(commandRow[AddTrustRule]{
 		tag: 79, level: api.FeatureTrustRulesInMetadata, belowLevel: api.ErrUpgradePending, global: true,
-		audit: func(c *AddTrustRule) (string, string) {
-			return "AddTrustRule", "key " + c.Rule.ID + " of " + choose(c.Rule.User == "", c.Rule.Owner, "user "+c.Rule.User)
-		},
+		audit:   (*AddTrustRule).describe,
+		matches: func(c *AddTrustRule) bool { return c.Rule.MaxDuration == 0 },
+	}),
+	define(commandRow[AddTrustRule]{
+		tag: 100, level: api.FeatureKeyDetailsInMetadata, belowLevel: api.ErrUpgradePending, global: true,
+		audit:   (*AddTrustRule).describe,
+		initial: AddTrustRule{Rule: api.AccessKey{MaxDuration: 1}},
+		matches: func(c *AddTrustRule) bool { return c.Rule.MaxDuration != 0 },
+	}),
+	define(commandRow[SetTrustRule]{
+		tag: 101, level: api.FeatureKeyDetailsInMetadata, belowLevel: api.ErrUpgradePending, global: true,
+		audit: func(c *SetTrustRule) (string, string) { return "SetTrustRule", "key " + c.ID },
+	}),
+	define(commandRow[BlockSubject]{
+		tag: 102, level: api.FeatureKeyDetailsInMetadata, belowLevel: api.ErrUpgradePending, global: true,
+		audit: func(c *BlockSubject) (string, string) { return "BlockSubject", describeBlock(c.SubjectBlock) },
+	}),
+	define(commandRow[UnblockSubject]{
+		tag: 103, level: api.FeatureKeyDetailsInMetadata, belowLevel: api.ErrUpgradePending, global: true,
+		audit: func(c *UnblockSubject) (string, string) { return "UnblockSubject", describeBlock(c.SubjectBlock) },
 	}),
 	define(commandRow[DeleteKey]{
 		tag: 9, global: true,

@@ -32,8 +32,10 @@ const (
 	recordSubscription
 	recordShare
 	recordCounter
-	recordSigningKey // from api.FeatureSNS on
-	recordTrustRule  // replaces recordKey in the encoding of a rule, but not in its Key
+	recordSigningKey  // from api.FeatureSNS on
+	recordTrustRule   // replaces recordKey in the encoding of a rule, but not in its Key
+	recordDetailedKey // likewise, for a key or rule for which hasDetails is true
+	recordSubject     // only in revocation records; see blocks.go
 )
 
 // Key returns the record's unique key. Keys sort each record after the kinds of records that it depends on.
@@ -92,7 +94,9 @@ func (x *GlobalRecord) canonicalFields(f *form) (placed *api.Placement) {
 	if f.Writes {
 		kind = x.Key()[0]
 	}
-	if k, isKey := x.Value.(*api.AccessKey); isKey && k.IsRule() {
+	if k, isKey := x.Value.(*api.AccessKey); isKey && hasDetails(k) {
+		kind = recordDetailedKey
+	} else if isKey && k.IsRule() {
 		kind = recordTrustRule
 	}
 	unsigned(f, &kind)
@@ -103,13 +107,17 @@ func (x *GlobalRecord) canonicalFields(f *form) (placed *api.Placement) {
 		user(f, valueOf[api.User](f, x))
 	case recordPolicy:
 		policy(f, valueOf[api.Policy](f, x))
-	case recordKey, recordTrustRule:
+	case recordKey, recordTrustRule, recordDetailedKey:
 		k := valueOf[api.AccessKey](f, x)
 		accessKey(f, k)
 		text(f, &k.User)
 		signed(f, &k.Expires)
 		if kind == recordTrustRule {
 			trust(f, &k.Trust)
+		}
+		if kind == recordDetailedKey {
+			optionalTrust(f, k)
+			keyDetails(f, k)
 		}
 	case recordQueue:
 		q := valueOf[api.Queue](f, x)

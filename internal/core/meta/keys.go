@@ -42,6 +42,20 @@ func (c *EnableKey) fields(f *form) {
 
 func (c *RecordKeyUse) fields(f *form) { texts(f, &c.IDs) }
 
+// keyDetails encodes or decodes the fields of api.FeatureKeyDetailsInMetadata.
+func keyDetails(f *form, k *api.AccessKey) {
+	signed(f, &k.MaxDuration)
+	names(f, &k.Creator.Issuer, &k.Creator.Key)
+}
+
+func hasDetails(k *api.AccessKey) bool { return k.MaxDuration != 0 || k.Creator != api.KeyCreator{} }
+
+// isSameKey reports whether a command repeats the creation of a stored key. Commands do not contain the creator.
+func isSameKey(stored, added api.AccessKey) bool {
+	added.Creator = stored.Creator
+	return stored == added
+}
+
 func validKey(k *api.AccessKey) bool { return k.ID != "" && k.Secret != "" && validOwner(k.Owner) }
 
 func (c *PutKey) execute(s *State) Result {
@@ -50,7 +64,7 @@ func (c *PutKey) execute(s *State) Result {
 	}
 	old, known := sortedmap.Get(s.keys, c.Key.ID)
 	switch {
-	case known && *old == c.Key:
+	case known && isSameKey(*old, c.Key):
 		return Result{}
 	case s.level < api.FeatureKeyManagement:
 	case known:
@@ -60,7 +74,7 @@ func (c *PutKey) execute(s *State) Result {
 	default:
 		sortedmap.Set(s.histories, c.Key.ID, &KeyHistory{Created: s.nowTime()})
 	}
-	key := c.Key
+	key := s.withCreator(c.Key)
 	sortedmap.Set(s.keys, key.ID, &key)
 	s.changedPermissions()
 	return Result{}

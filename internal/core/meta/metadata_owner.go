@@ -192,7 +192,9 @@ func (s *State) reportConflicts(forkPoint MetadataVersion) {
 }
 
 // revokingActions lists the audit actions of the commands for which Revokes is true.
-var revokingActions = []string{"DisableKey", "DeleteKey", "DisableUser", "DeleteUser", "DisableAccount", "DeleteAccount"}
+var revokingActions = []string{
+	"DisableKey", "DeleteKey", "DisableUser", "DeleteUser", "DisableAccount", "DeleteAccount", "BlockSubject",
+}
 
 // describeOutcome tells the operator whether a change was kept or undone. created says that the change concerns a resource created
 // after the fork point.

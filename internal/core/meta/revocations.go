@@ -21,10 +21,10 @@ import (
 // The record of a deletion is kept even after the sites are unlinked. It removes a key that a rebuilt site still has in its
 // configuration.
 
-// Credential identifies an access key, a user or an account.
+// Credential identifies an access key, a user, an account or a blocked subject.
 type Credential struct {
-	Kind byte   // recordKey, recordUser or recordAccount
-	ID   string // the id of the key, or the number of the user or account
+	Kind byte   // recordKey, recordUser, recordAccount or recordSubject
+	ID   string // the id of the key, the number of the user or account, or see credentialOfBlock
 }
 
 // Revocation records that one cluster has disabled or deleted one credential.
@@ -95,8 +95,9 @@ func (list *Revocations) fields(f *form) {
 // revocationState holds the revocation records in the tables.
 type revocationState struct {
 	records Revocations
-	shared  bool   // see SharesRevocations
-	sum     uint64 // hash of records; not encoded
+	shared  bool       // see SharesRevocations
+	sum     uint64     // hash of records; not encoded
+	blocks  blockIndex // not encoded
 }
 
 func (v *revocationState) fields(f *form) {
@@ -108,7 +109,7 @@ func (v *revocationState) fields(f *form) {
 }
 
 func (v *revocationState) set(records Revocations) {
-	v.records, v.sum = nil, 0
+	v.records, v.sum, v.blocks = nil, 0, indexBlocks(records)
 	if len(records) > 0 {
 		f := newWriteForm(nil)
 		records.fields(f)
@@ -130,11 +131,21 @@ func (s *State) putRevocations(newer Revocations) {
 			list[at] = r
 		}
 	}
-	if s.SharedLevel() < api.FeatureFairRevocations {
-		s.revocations.set(trimRevocationsAtLevel3(list))
-		return
+	var blocks Revocations // discarding one would let its subject in again
+	for _, r := range list {
+		if isBlockInForce(r) {
+			blocks = append(blocks, r)
+		}
 	}
-	s.revocations.set(trimRevocations(list, maxAllAccountRevocations))
+	list = slices.DeleteFunc(list, isBlockInForce)
+	if s.SharedLevel() < api.FeatureFairRevocations {
+		list = trimRevocationsAtLevel3(list)
+	} else {
+		list = trimRevocations(list, maxAllAccountRevocations)
+	}
+	list = append(list, blocks...)
+	slices.SortFunc(list, compareRevocations)
+	s.revocations.set(list)
 }
 
 // Revocations returns all records.
@@ -148,18 +159,22 @@ func (t *tables) RevocationSum() uint64 { return t.revocations.sum }
 func (t *tables) SharesRevocations() bool { return t.revocations.shared }
 
 // KeyRevoked reports whether a key or trust rule is known to be disabled or deleted. An unknown id is not, because the
-// other site may just have created it.
+// other site may just have created it. A temporary key is revoked with any key or rule of its chain, and by a block.
 func (t *Table) KeyRevoked(id string) bool {
+	if temporary, ok := api.ParseTemporaryID(id); ok {
+		return t.KeyRevoked(temporary.Rule) || slices.ContainsFunc(temporary.Sources, t.KeyRevoked) || t.EndedByBlock(&temporary)
+	}
 	if key := t.Key(id); key != nil {
 		return !t.Usable(key)
 	}
 	return slices.ContainsFunc(t.Revocations().of(Credential{recordKey, id}), func(r Revocation) bool { return r.InForce() })
 }
 
-// Revokes reports whether a command disables or deletes an access key, a user or an account.
+// Revokes reports whether a command disables or deletes an access key, a user or an account, or blocks a subject.
 func Revokes(c Command) bool {
 	_, e := effectOf(c)
-	return e == disables || e == deletes
+	_, blocks := c.(*BlockSubject)
+	return blocks || e == disables || e == deletes
 }
 
 // effect is what a command does to a credential.
@@ -335,6 +350,11 @@ func (c *MergeRevocations) execute(s *State) Result {
 // enforce applies a revocation from the other site. Unlike a command, it is never refused. It also removes or disables the last key
 // of an account. If an account cannot be deleted because it has queues or topics here, enforce disables it instead.
 func (s *State) enforce(r *Revocation) {
+	if r.Kind == recordSubject { // the record itself is the block
+		on := describeBlock(r.block()) + ", at site " + s.sites.Other.Name
+		s.appendAudit(api.Audited{Action: "BlockSubject", On: on, Owner: r.block().Account})
+		return
+	}
 	var done Command
 	before := s.version
 	deletion := map[byte]Command{recordKey: &DeleteKey{r.ID}, recordUser: &DeleteUser{r.ID}, recordAccount: &DeleteAccount{r.ID}}[r.Kind]

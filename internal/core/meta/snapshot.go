@@ -31,7 +31,7 @@ import (
 //
 // Fields marked * exist only in version 6. From feature level 3 on, a key history ends with the key's ended console sessions, the
 // global sync state ends with the revocation records, and the signing key, the former certificates and the former names follow it.
-// Level 4 adds the start of sequence numbers, and level 5 the replication factor and the lost sets.
+// Level 4 adds the start of sequence numbers, and level 5 the replication factor, the lost sets and keyDetails.
 const (
 	snapshotMagic   = 0x49514d43 // "CMQI"
 	firstVersion    = 5
@@ -111,6 +111,9 @@ func (t *tables) fields(f *form) {
 		}
 		if t.level >= api.FeatureTrustRulesInMetadata {
 			optionalTrust(f, *k)
+		}
+		if t.level >= api.FeatureKeyDetailsInMetadata {
+			keyDetails(f, *k)
 		}
 		*id = (*k).ID
 	})

@@ -1,6 +1,8 @@
 package meta
 
 import (
+	"time"
+
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/meta/sortedmap"
 )
@@ -12,7 +14,7 @@ import (
 // api.ErrKeyExists if an equal rule exists, because disabling one of two equal rules would revoke nothing.
 type AddTrustRule struct {
 	Rule     api.AccessKey
-	Replaces string // the id of an equal rule that the caller deletes next; may be empty
+	Replaces string // the id of the rule that the caller deletes next; may be empty
 }
 
 func (c *AddTrustRule) fields(f *form) {
@@ -20,6 +22,53 @@ func (c *AddTrustRule) fields(f *form) {
 	text(f, &c.Rule.User)
 	trust(f, &c.Rule.Trust)
 	text(f, &c.Replaces)
+	if c.Rule.MaxDuration != 0 { // the tag says so
+		signed(f, &c.Rule.MaxDuration)
+		if c.Rule.MaxDuration == 0 {
+			f.fail("duration limit of a rule")
+		}
+	}
+}
+
+func (c *AddTrustRule) describe() (action, resource string) {
+	return "AddTrustRule", "key " + c.Rule.ID + " of " + choose(c.Rule.User == "", c.Rule.Owner, "user "+c.Rule.User)
+}
+
+// SetTrustRule changes a rule and keeps its temporary keys. The proposer has checked that Trust admits every subject that
+// Was admits, so the command is refused if the rule has other conditions by now.
+type SetTrustRule struct {
+	ID          string
+	Was, Trust  api.Trust
+	MaxDuration time.Duration
+}
+
+func (c *SetTrustRule) fields(f *form) {
+	text(f, &c.ID)
+	trust(f, &c.Was)
+	trust(f, &c.Trust)
+	signed(f, &c.MaxDuration)
+}
+
+func (c *SetTrustRule) execute(s *State) Result {
+	old, known := sortedmap.Get(s.keys, c.ID)
+	if !known || !old.IsRule() {
+		return Result{Err: api.ErrKeyUnknown}
+	}
+	rule := *old
+	rule.Trust, rule.MaxDuration = c.Trust, c.MaxDuration
+	switch {
+	case s.SharedLevel() < api.FeatureRuleChanges:
+		return Result{Err: api.ErrUpgradePending}
+	case !rule.IsRule() || rule.Trust.Issuer != old.Trust.Issuer:
+		return Result{Err: api.ErrParameters}
+	case rule == *old:
+		return Result{}
+	case old.Trust != c.Was || s.EqualTrustRule(&rule, rule.ID) != nil:
+		return Result{Err: api.ErrParameters.Because("the trust rules have just been changed; see: cmq trust list")}
+	}
+	sortedmap.Set(s.keys, rule.ID, &rule)
+	s.changedPermissions()
+	return Result{}
 }
 
 func trust(f *form, t *api.Trust) {
@@ -37,17 +86,20 @@ func optionalTrust(f *form, k *api.AccessKey) {
 }
 
 func (c *AddTrustRule) execute(s *State) Result {
-	rule := c.Rule
+	rule := s.withCreator(c.Rule)
+	if replaced, ok := sortedmap.Get(s.keys, c.Replaces); ok && replaced.Creator.Key != "" {
+		rule.Creator = replaced.Creator
+	}
 	u, hasUser := sortedmap.Get(s.users, rule.User)
 	old, known := sortedmap.Get(s.keys, rule.ID)
 	switch {
-	case s.SharedLevel() < api.FeatureTrustRules:
+	case s.SharedLevel() < api.FeatureTrustRules, rule.MaxDuration != 0 && s.SharedLevel() < api.FeatureRuleChanges:
 		return Result{Err: api.ErrUpgradePending}
 	case !validKey(&rule) || !api.ValidRuleID(rule.ID) || !rule.IsRule():
 		return Result{Err: api.ErrParameters}
 	case hasUser && u.Account != rule.Owner, !hasUser && (rule.Owner != api.Operators || rule.User != ""):
 		return Result{Err: api.ErrUserNotExist}
-	case known && *old == rule:
+	case known && isSameKey(*old, rule):
 		return Result{}
 	case known || s.EqualTrustRule(&rule, c.Replaces) != nil:
 		return Result{Err: api.ErrKeyExists}

@@ -203,14 +203,14 @@ func (c *AddKey) execute(s *State) Result {
 		return Result{Err: api.ErrParameters}
 	case !ok || u.Account != c.Key.Owner:
 		return Result{Err: api.ErrUserNotExist}
-	case known && *old == c.Key:
+	case known && isSameKey(*old, c.Key):
 		return Result{}
 	case known:
 		return Result{Err: api.ErrKeyExists}
 	case sortedmap.Len(s.keys) >= MaxKeys || len(slices.DeleteFunc(s.keysOfUser(u.Number), (*api.AccessKey).IsRule)) >= MaxKeysOfUser:
 		return Result{Err: api.ErrKeyLimit}
 	}
-	key := c.Key
+	key := s.withCreator(c.Key)
 	sortedmap.Set(s.keys, key.ID, &key)
 	sortedmap.Set(s.histories, key.ID, &KeyHistory{Created: s.nowTime()})
 	s.changedPermissions()

@@ -191,7 +191,9 @@ func assumeRole(c *Call) error {
 		return err
 	}
 	p := c.Caller.Principal
-	key, err := c.server.config.Roles.AssumeWithKey(&roles.Caller{Account: p.Account(), User: p.User(), Key: p.KeyID(), ExternalID: in.ExternalID}, r)
+	key, err := c.server.config.Roles.AssumeWithKey(&roles.Caller{
+		Account: p.Account(), User: p.User(), Key: p.KeyID(), ExternalID: in.ExternalID, Denied: c.Caller.DeniedAll(c.Now()),
+	}, r)
 	assumed, err := c.assumed(key, err, in.RoleSessionName)
 	c.Result = &assumed
 	return err

@@ -26,18 +26,19 @@ type Store struct {
 	vault       *vault.Vault
 	clock       clock.Clock
 	permissions permissionCache
+	issuers     []string
 	derived     *derivedKeys
 	stale       func() bool // see UnlessStale; may be nil
 }
 
-// New returns a Store.
-func New(m Meta, v *vault.Vault, c clock.Clock) *Store {
-	return &Store{meta: m, vault: v, clock: c, derived: &derivedKeys{byID: map[string]*derivedKey{}}}
+// New returns a Store. issuers has the names of the configured issuers; the temporary keys of others are disabled.
+func New(m Meta, v *vault.Vault, c clock.Clock, issuers []string) *Store {
+	return &Store{meta: m, vault: v, clock: c, issuers: issuers, derived: &derivedKeys{byID: map[string]*derivedKey{}}}
 }
 
 // UnlessStale returns a Store that has no keys, like that of a starting node, while stale reports that the metadata may be outdated.
 func (k *Store) UnlessStale(stale func() bool) *Store {
-	return &Store{meta: k.meta, vault: k.vault, clock: k.clock, derived: k.derived, stale: stale}
+	return &Store{meta: k.meta, vault: k.vault, clock: k.clock, issuers: k.issuers, derived: k.derived, stale: stale}
 }
 
 func (k *Store) isStale() bool { return k.stale != nil && k.stale() }

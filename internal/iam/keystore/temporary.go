@@ -1,6 +1,7 @@
 package keystore
 
 import (
+	"cmp"
 	"context"
 	"crypto/hmac"
 	"crypto/sha256"
@@ -36,12 +37,25 @@ func temporaryKey(rule *api.AccessKey, id string, expires int64) *api.AccessKey 
 	return &api.AccessKey{ID: id, Secret: secret, Owner: rule.Owner, User: rule.User, Enabled: true, Expires: expires * 1000}
 }
 
+// Blocked reports whether a block forbids issuing a key with this content.
+func (k *Store) Blocked(t api.TemporaryID) bool {
+	blocked, _ := k.meta.Table().BlocksOf(&t)
+	return blocked
+}
+
 // Issue returns the temporary key with this content. It fails if the rule is unknown, or the sources do not fit into an id.
 func (k *Store) Issue(t api.TemporaryID) (*api.AccessKey, bool) {
 	table := k.meta.Table()
 	rule, ok := k.decryptedRule(table, t.Rule)
 	if !ok {
 		return nil, false
+	}
+	blocked, generation := table.BlocksOf(&t)
+	switch {
+	case blocked || generation > 0: // these need the fingerprint, even while the level of a newly linked site is unknown
+		t.Fingerprint, t.Generation = cmp.Or(t.Fingerprint, api.SubjectFingerprint(t.Subject)), generation
+	case table.SharedLevel() < api.FeatureSubjectBlocks && len(t.Sources) == 0:
+		t.Fingerprint = ""
 	}
 	for ; ; t.Expires-- { // a login in the same second as an ended one would get the same id
 		id, ok := t.Format(func(text string) string { return macOf(rule, text) })
@@ -84,22 +98,29 @@ func (k *Store) decryptedRule(table *meta.Table, id string) (*api.AccessKey, boo
 // temporary is Key for the id of a temporary key. It consults the table on every call, so a revocation takes effect at once.
 func (k *Store) temporary(table *meta.Table, id string) (*api.AccessKey, bool) {
 	d := k.derived.get(id)
-	if d == nil || table.Key(d.rule.ID) != d.rule {
+	if d == nil || table.Key(d.rule.ID) != d.rule || table.RevocationSum() != d.revocations {
 		d = k.deriveFromID(table, id)
 		if d == nil {
 			return nil, false
 		}
-		k.derived.put(d)
+		// Whether a block applies depends on the sources, which may arrive later from the other site.
+		if !slices.ContainsFunc(d.sources, func(id string) bool { return table.Key(id) == nil }) {
+			k.derived.put(d)
+		}
 	}
-	usable := table.Usable(d.rule)
+	usable := !d.blocked && k.isUsable(table, d.rule)
 	for _, id := range d.sources {
-		source := table.Key(id)
-		usable = usable && source != nil && table.Usable(source)
+		usable = usable && k.isUsable(table, table.Key(id))
 	}
 	if !usable || hasEnded(table, d.rule.ID, d.session) {
 		return disabled(d.key), true
 	}
 	return d.key, true
+}
+
+// isUsable reports whether a stored key or rule, which may be nil, supports the temporary keys that depend on it.
+func (k *Store) isUsable(table *meta.Table, stored *api.AccessKey) bool {
+	return stored != nil && table.Usable(stored) && (stored.Trust.Issuer == "" || slices.Contains(k.issuers, stored.Trust.Issuer))
 }
 
 // deriveFromID returns nil unless a rule in the table has issued the id.
@@ -112,7 +133,10 @@ func (k *Store) deriveFromID(table *meta.Table, id string) *derivedKey {
 	if !ok || !hmac.Equal([]byte(t.MAC), []byte(macOf(rule, api.WithoutMAC(id)))) {
 		return nil
 	}
-	return &derivedKey{key: temporaryKey(rule, id, t.Expires), rule: table.Key(t.Rule), sources: t.Sources, session: sessionOf(id)}
+	return &derivedKey{
+		key: temporaryKey(rule, id, t.Expires), rule: table.Key(t.Rule), sources: t.Sources, session: sessionOf(id),
+		blocked: table.EndedByBlock(&t), revocations: table.RevocationSum(),
+	}
 }
 
 // derivedKey is a temporary key with the stored keys on which it depends. It is immutable.
@@ -121,6 +145,9 @@ type derivedKey struct {
 	rule    *api.AccessKey // as the table has it; a changed rule is another pointer
 	sources []string
 	session api.ConsoleSession
+
+	blocked     bool
+	revocations uint64 // the table's RevocationSum when blocked was computed
 }
 
 // maxDerivedKeys is more than the keys that a node's verifiers cache, so that their checks rarely derive a key again.

@@ -22,17 +22,7 @@ const (
 	maxExternalID = 1224 // as at AWS
 )
 
-// commonClaims have the same value in the tokens of unrelated subjects, or a value that each subject can choose.
-var commonClaims = []string{
-	"iss", "aud", "azp", "exp", "iat", "nbf", "jti", "nonce", "typ", "ver", "scope", "scp", "acr", "amr", "auth_time", "email_verified",
-	"token_use", "name", "given_name", "family_name", "nickname", "locale",
-	"ref", "ref_type", "ref_protected", "environment", "event_name", "workflow", "runner_environment", "repository_visibility", // of CI jobs
-}
-
-// subjectPrefixes begin all subjects of a well-known issuer. A namespace, an organization or a trust domain follows.
-var subjectPrefixes = []string{"system:serviceaccount:", "system:serviceaccounts:", "repo:", "project_path:", "organization:", "spiffe://"}
-
-// Check returns an error if a rule with these conditions must not be stored.
+// Check returns an error if a rule with these conditions must not be stored. See also IsOpen.
 func Check(t *api.Trust) error {
 	for _, text := range []string{t.Audience, t.ExternalID} {
 		if !printable(text) {
@@ -62,7 +52,6 @@ func checkTokenConditions(t *api.Trust) error {
 	case len(claims) > maxClaims:
 		return fmt.Errorf("the rule has %d claims; the limit is %d", len(claims), maxClaims)
 	}
-	limited := false
 	for _, name := range slices.Sorted(maps.Keys(claims)) {
 		pattern := claims[name]
 		if name == "" || len(name) > maxClaimName || pattern == "" || len(pattern) > maxValue || !printable(name+pattern) {
@@ -71,11 +60,6 @@ func checkTokenConditions(t *api.Trust) error {
 		if stars := strings.Count(pattern, "*"); stars > 1 || stars == 1 && !strings.HasSuffix(pattern, "*") && !strings.HasPrefix(pattern, "*@") {
 			return fmt.Errorf("claim %s is %q; a value may have one *, at its end or in the form *@example.com", name, pattern)
 		}
-		limited = limited || limitsSubject(name, pattern)
-	}
-	if !limited {
-		return errors.New("any subject of the issuer could match the rule; add a claim that names a subject, a namespace, an organization or a group, " +
-			"such as sub=system:serviceaccount:shop:orders")
 	}
 	return nil
 }
@@ -84,23 +68,24 @@ func printable(text string) bool {
 	return utf8.ValidString(text) && !strings.ContainsFunc(text, unicode.IsControl)
 }
 
-// limitsSubject reports whether a condition excludes the subjects that are strangers to the rule's author.
-func limitsSubject(claim, pattern string) bool {
-	if slices.Contains(commonClaims, claim) || pattern == "system:authenticated" || pattern == "system:serviceaccounts" {
-		return false
+// CheckLimit returns an error unless a rule can limit its credentials to this duration.
+func CheckLimit(seconds int64) error {
+	if seconds < int64(MinDuration.Seconds()) || seconds > int64(MaxDuration.Seconds()) {
+		return api.Errorf("the maximum duration is %d seconds; it must be from 15 minutes to 12 hours", seconds)
 	}
-	prefix, isPrefix := strings.CutSuffix(pattern, "*")
-	for _, common := range subjectPrefixes {
-		owner, found := strings.CutPrefix(prefix, common)
-		if isPrefix && (strings.HasPrefix(common, prefix) || found && !strings.ContainsAny(owner, ":/")) { // repo:acme* also matches acme-fake
+	return nil
+}
+
+// Includes reports whether the conditions wide admit every token and caller that narrow admits.
+func Includes(wide, narrow *api.Trust) bool {
+	claims := narrow.Claims.Map()
+	for name, pattern := range wide.Claims.Map() {
+		if other, has := claims[name]; !has || !matches(pattern, other) { // only the * of pattern can match the * of other
 			return false
 		}
 	}
-	if !isPrefix {
-		return pattern != "*@"
-	}
-	// A stranger can get an address that begins with any text. auth0|* and https://* name only a provider or a scheme.
-	return claim != "email" && !strings.HasSuffix(prefix, "@") && !strings.HasSuffix(prefix, "|") && !strings.HasSuffix(prefix, "://")
+	return wide.Issuer == narrow.Issuer && wide.Audience == narrow.Audience && wide.FromAccount == narrow.FromAccount &&
+		(wide.FromUser == "" || wide.FromUser == narrow.FromUser) && (wide.ExternalID == "" || wide.ExternalID == narrow.ExternalID)
 }
 
 func matches(pattern, value string) bool {

@@ -20,19 +20,37 @@ func withClaims(text string) *api.Trust {
 	return &api.Trust{Issuer: "k8s", Audience: "cmq", Claims: api.NewTextMap(claims)}
 }
 
-func TestRulesThatAnySubjectMatchesAreRefused(t *testing.T) {
+func TestRulesThatAnySubjectMatchesAreOpen(t *testing.T) {
 	for _, claims := range []string{
 		"", "sub=*", "groups=*", "email=*@", "aud=cmq", "iss=https://x", "email_verified=true", "sub=* azp=cmq", "ref=refs/heads/main",
 		"sub=s*", "sub=system:*", "sub=system:serviceaccount:*", "sub=repo:*", "sub=repo:acme*", "sub=auth0|*", "groups=system:authenticated",
 		"email=anna*", "email=anna@example.*", "upn=anna@*", "sub=https://*", "token_use=id",
+		"ref_path=refs/heads/main", "repository=acme*", "repository_owner=acme*", "project_path=acme*", "namespace_id=1*",
+		"job_workflow_ref=acme/ci/*", "actor=anna", "custom=x", "sub=*@example.com", "email=*@Gmail.com", "groups=/*", "sub=12*",
 	} {
-		require.ErrorContains(t, Check(withClaims(claims)), "any subject", claims)
+		require.True(t, IsOpen(withClaims(claims)), claims)
 	}
 	for _, claims := range []string{
 		"sub=system:serviceaccount:shop:orders", "sub=system:serviceaccount:shop:*", "sub=repo:acme/* ref=refs/heads/main", "groups=platform",
-		"email=*@example.com", "kubernetes.io/namespace=shop",
+		"email=*@example.com", "kubernetes.io/namespace=shop", "repository=acme/*", "namespace_id=12 custom=x",
 	} {
 		require.NoError(t, Check(withClaims(claims)), claims)
+		require.False(t, IsOpen(withClaims(claims)), claims)
+	}
+}
+
+func TestIncludes(t *testing.T) {
+	for wide, narrow := range map[string]string{
+		"sub=a:*": "sub=a:b", "sub=a*": "sub=ab*", "sub=a": "sub=a ref=b", "email=*@a": "email=x@a", "email=*": "email=*@a",
+	} {
+		require.True(t, Includes(withClaims(wide), withClaims(narrow)), wide)
+		require.False(t, Includes(withClaims(narrow), withClaims(wide)), narrow)
+	}
+	require.False(t, Includes(withClaims("email=*@a"), withClaims("email=x@a*")))
+	account := &api.Trust{FromAccount: "1"}
+	for _, narrow := range []*api.Trust{{FromAccount: "1", FromUser: "2"}, {FromAccount: "1", ExternalID: "ab"}} {
+		require.True(t, Includes(account, narrow))
+		require.False(t, Includes(narrow, account))
 	}
 }
 

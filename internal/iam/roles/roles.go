@@ -32,6 +32,9 @@ var ErrDenied = errors.New("no enabled trust rule of the role allows the request
 // errChainTooLong is the refusal when the id of a temporary key has no room for another source.
 var errChainTooLong = fmt.Errorf("%w. Roles can be chained at most three times", ErrDenied)
 
+// errCallerDenied is the refusal for Caller.Denied.
+var errCallerDenied = fmt.Errorf("%w. A policy of the caller denies every action to this request", ErrDenied)
+
 // ErrNotEnded means that a temporary key still works after Service.End.
 var ErrNotEnded = errors.New("the credentials were not ended")
 
@@ -39,6 +42,7 @@ var ErrNotEnded = errors.New("the credentials were not ended")
 type Keys interface {
 	Rules() (rules []api.AccessKey, ok bool)
 	Issue(api.TemporaryID) (*api.AccessKey, bool)
+	Blocked(api.TemporaryID) bool
 	End(ctx context.Context, id string) (ended bool, err error)
 	Key(id string) (*api.AccessKey, bool)
 	Loaded() bool
@@ -84,6 +88,7 @@ type Request struct {
 type Caller struct {
 	Account, User, Key string // as in api.Actor
 	ExternalID         string
+	Denied             bool // its policies deny every action to this request
 }
 
 // Verify verifies a token, and records a refusal in the audit log.
@@ -100,7 +105,11 @@ func (s *Service) Matching(token *oidc.Token, r Request) (list []Role) {
 	rules, _ := s.Keys.Rules() // AssumeWithToken refuses while they are not current
 	matching, _, why := evaluate(rules, func(t *api.Trust) mismatch { return matchToken(t, token) })
 	for _, rule := range matching {
-		list = append(list, s.roleOf(rule))
+		if s.isBlocked(identify(token), rule) {
+			why = whyBlocked
+		} else {
+			list = append(list, s.roleOf(rule))
+		}
 	}
 	if len(list) == 0 {
 		s.record(r, api.Actor{}, describeToken(token), cmp.Or(why, "there is no trust rule"), nil) // the closest rule may be of an unrelated account
@@ -109,9 +118,28 @@ func (s *Service) Matching(token *oidc.Token, r Request) (list []Role) {
 	return slices.Compact(list)
 }
 
+// identify returns the parts of a key's id that name the subject of a token.
+func identify(token *oidc.Token) api.TemporaryID {
+	id := api.TemporaryID{Subject: token.Name}
+	if token.Subject != token.Name {
+		id.Fingerprint = api.SubjectFingerprint(token.Subject)
+	}
+	return id
+}
+
+const whyBlocked = "the subject is blocked; see: cmq trust blocks"
+
+func (s *Service) isBlocked(id api.TemporaryID, rule *api.AccessKey) bool {
+	id.Rule = rule.ID
+	return s.Keys.Blocked(id)
+}
+
+func limitOf(rule *api.AccessKey) time.Duration { return cmp.Or(rule.MaxDuration, MaxDuration) }
+
 // AssumeWithToken returns a temporary key for the token's subject.
 func (s *Service) AssumeWithToken(token *oidc.Token, r Request) (*api.AccessKey, error) {
-	id := api.TemporaryID{Subject: token.Name, Expires: s.expiry(r)}
+	id := identify(token)
+	id.Expires = s.expiry(r)
 	return s.assume(r, id, api.Actor{}, describeToken(token), func(t *api.Trust) mismatch { return matchToken(t, token) })
 }
 
@@ -124,11 +152,16 @@ func (s *Service) AssumeWithKey(caller *Caller, r Request) (*api.AccessKey, erro
 	id := api.TemporaryID{Subject: s.Keys.UserName(caller.User), Sources: []string{source.ID}, Expires: s.expiry(r)}
 	if previous, ok := api.ParseTemporaryID(source.ID); ok {
 		id.Subject, id.Sources = previous.Subject, append([]string{previous.Rule}, previous.Sources...)
+		id.Fingerprint = previous.Fingerprint
 	}
 	if source.Expires != 0 {
 		id.Expires = min(id.Expires, source.Expires/1000)
 	}
 	by := api.Actor{Account: caller.Account, User: caller.User, Key: caller.Key}
+	if caller.Denied {
+		s.record(r, by, "", "a policy of the caller denies every action", nil)
+		return nil, errCallerDenied
+	}
 	return s.assume(r, id, by, fmt.Sprintf("%q of account %s", id.Subject, caller.Account), func(t *api.Trust) mismatch { return matchCaller(t, caller) })
 }
 
@@ -169,7 +202,7 @@ func (s *Service) expiry(r Request) int64 {
 	return s.Clock.Now().Add(min(cmp.Or(r.Duration, DefaultDuration), MaxDuration)).Unix()
 }
 
-// assume issues the key with this id under the first rule of the role that applies.
+// assume issues the key with this id under a rule of the role that applies, and prefers the longest duration limit.
 func (s *Service) assume(r Request, id api.TemporaryID, by api.Actor, who string, match func(*api.Trust) mismatch) (*api.AccessKey, error) {
 	rules, current := s.Keys.Rules()
 	if !current {
@@ -183,7 +216,12 @@ func (s *Service) assume(r Request, id api.TemporaryID, by api.Actor, who string
 		s.record(r, by, who, cmp.Or(why, fmt.Sprintf("account %.20q has no role %.64q with a trust rule", r.Role.Account, r.Role.Name)), closest)
 		return nil, ErrDenied
 	}
-	id.Rule = matching[0].ID
+	slices.SortStableFunc(matching, func(a, b *api.AccessKey) int { return cmp.Compare(limitOf(b), limitOf(a)) })
+	if s.isBlocked(id, matching[0]) {
+		s.record(r, by, who, whyBlocked, matching[0])
+		return nil, ErrDenied
+	}
+	id.Rule, id.Expires = matching[0].ID, min(id.Expires, s.Clock.Now().Add(limitOf(matching[0])).Unix())
 	key, ok := s.Keys.Issue(id)
 	if !ok {
 		s.record(r, by, who, "the chain of roles is too long, or the rule has just been deleted", matching[0])

@@ -53,6 +53,8 @@ type Restored struct {
 	Generation int `json:"generation"`
 	// Protections are the security settings of the old cluster that the configuration of the new nodes should have, see Cluster.
 	Protections []string `json:"protections"`
+
+	Credentials []Credential `json:"credentials"`
 }
 
 // Incomplete returns an error if the restored queues lack messages.
@@ -119,6 +121,7 @@ func Restore(ctx context.Context, from Destination, to Target) (*Restored, error
 	// Like any new cluster, the restored cluster admits only nodes with its secret or a certificate, if its first node has either.
 	// This is set for every backup, because backups of release 0.2.0 do not record whether the old cluster had certificates.
 	r.Protections = protections(m, table)
+	r.Credentials = usableCredentials(table)
 	id.Private, id.NeedsCredentials = true, authenticatesPeers(r.Protections)
 	id.Unaudited = []datadir.OfflineAction{{
 		Action: "RestoreBackup", On: fmt.Sprintf("backup of cluster %s begun at %s, on node %d", m.Cluster, m.Began.UTC().Format(time.RFC3339), to.Node),

@@ -163,6 +163,10 @@ var foreignRequests = map[string][]string{
 		`{"account":"rival","user":"rival-admin","fromUser":"rival-admin"}`, `{"user":"USER","fromAccount":"OWN"}`, `{"user":"shop-admin","fromAccount":"rival"}`,
 		`{"user":"shop-admin","fromUser":"USER"}`, `{"operator":true}`,
 	},
+	"GET /v1/trust/blocks":   {"+"},
+	"POST /v1/trust/block":   {`{"subject":"x","account":"rival"}`, `{"subject":"x","account":"operators"}`},
+	"POST /v1/trust/unblock": {`{"subject":"rival-person"}`, `{"subject":"rival-person","account":"ACCOUNT"}`},
+	"POST /v1/trust/set":     {`{"id":"RULE","fromAccount":"OWN","endCredentials":true}`},
 	"POST /v1/trust/enable":  {`{"id":"RULE"}`},
 	"POST /v1/trust/disable": {`{"id":"RULE"}`},
 	"POST /v1/trust/reset":   {`{"id":"RULE"}`},
@@ -214,7 +218,9 @@ func settingsOf(table *meta.Table) string {
 	for _, owner := range table.AlarmOwners() {
 		rules = append(rules, table.AlarmRulesOf(owner)...)
 	}
-	return string(api.Payload([]any{records, rules, len(table.AllAlarmChannels()), table.Silences(time.Time{}), table.Alarms()}))
+	return string(api.Payload([]any{
+		records, rules, len(table.AllAlarmChannels()), table.Silences(time.Time{}), table.Alarms(), table.Blocks(),
+	}))
 }
 
 // TestAdministratorReachesNothingOutsideItsAccount also checks that the responses name nothing of another account or of the operators.
@@ -235,6 +241,7 @@ func TestAdministratorReachesNothingOutsideItsAccount(t *testing.T) {
 		t.Cleanup(hook.Close)
 		until := time.Now().Add(time.Hour)
 		for _, owner := range []*adminapi.Client{operator, rival.admin} {
+			mustPost(t, owner, adminapi.BlockSubject, adminapi.SubjectBlock{Subject: "rival-person"})
 			for _, change := range []adminapi.AlarmChange{
 				{Do: adminapi.PutChannel, Channel: adminapi.NewChannel{Name: "rival-channel", Kind: api.ChannelWebhook, Address: hook.URL}},
 				{Do: adminapi.PutRule, Rule: api.AlarmRule{Name: "rival-rule", Scopes: []api.Scope{api.ScopeQueue}, Metric: api.MetricActive}},

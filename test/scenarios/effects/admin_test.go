@@ -42,6 +42,16 @@ func onTrustRule(do string) row {
 	}
 }
 
+func changeOfRule(externalID string) row {
+	return func(w *world) request {
+		rule := must(adminapi.AddTrustRule.Call(w.ctx, w.admin(), new(w.trustRule())))
+		rule.ExternalID = externalID
+		return post(w, adminapi.SetTrustRule, adminapi.TrustRuleChange{
+			ID: rule.ID, TrustConditions: rule.TrustConditions, MaxDurationSeconds: 900, EndCredentials: true,
+		})
+	}
+}
+
 // mirrored starts two sites with a queue that is active at the first.
 func (w *world) mirrored() (first, second *nodetest.Node) {
 	w.singleUse = true
@@ -76,11 +86,21 @@ var adminRows = map[string]row{
 	adminapi.ChangeKey.Path: func(w *world) request {
 		return post(w, adminapi.ChangeKey, adminapi.KeyChange{Do: "create"})
 	},
-	adminapi.AddTrustRule.Path:     func(w *world) request { return post(w, adminapi.AddTrustRule, w.trustRule()) },
-	adminapi.EnableTrustRule.Path:  onTrustRule("enable"),
-	adminapi.DisableTrustRule.Path: onTrustRule("disable"),
-	adminapi.ResetTrustRule.Path:   onTrustRule("reset"),
-	adminapi.DeleteTrustRule.Path:  onTrustRule("delete"),
+	adminapi.AddTrustRule.Path:                func(w *world) request { return post(w, adminapi.AddTrustRule, w.trustRule()) },
+	adminapi.EnableTrustRule.Path:             onTrustRule("enable"),
+	adminapi.DisableTrustRule.Path:            onTrustRule("disable"),
+	adminapi.ResetTrustRule.Path:              onTrustRule("reset"),
+	adminapi.DeleteTrustRule.Path:             onTrustRule("delete"),
+	adminapi.SetTrustRule.Path + ", in place": changeOfRule(""),
+	adminapi.SetTrustRule.Path + ", replace":  changeOfRule("narrower"),
+	adminapi.BlockSubject.Path: func(w *world) request {
+		return post(w, adminapi.BlockSubject, adminapi.SubjectBlock{Subject: w.name("s")})
+	},
+	adminapi.UnblockSubject.Path: func(w *world) request {
+		block := adminapi.SubjectBlock{Subject: w.name("s")}
+		require.NoError(w.t, post(w, adminapi.BlockSubject, block)())
+		return post(w, adminapi.UnblockSubject, block)
+	},
 	adminapi.ChangePolicy.Path: func(w *world) request {
 		const document = `{"version":"2.0","statement":[{"effect":"allow","action":"*","resource":"*"}]}`
 		return post(w, adminapi.ChangePolicy, adminapi.PolicyChange{Do: "import", Name: w.name("p"), Document: document})

@@ -88,12 +88,13 @@ func (w *world) state() string {
 		s := table.Sites()
 		add(s.Other.Number, s.InvitedUntil, s.Paused, s.Standalone, s.Switch.ID(), s.WitnessState.Stage)
 		add(table.NextNode(), table.ReplicationFactor(), table.StateOf(2).Draining, table.Silences(time.Time{}))
+		add(table.Blocks())
 		var shards []api.ShardID
 		for _, record := range table.GlobalRecords() {
 			switch v := record.Value.(type) {
 			case *api.SigningKey:
 			case *api.AccessKey:
-				add(v.ID, v.Enabled)
+				add(v.ID, v.Enabled, v.MaxDuration)
 			case *api.Queue:
 				if strings.Contains(v.Name, w.name("")) {
 					q := table.QueueByID(v.ID)

@@ -77,6 +77,8 @@ func (g *generator) maybe(percent int, words ...any) {
 	}
 }
 
+func (g *generator) revocation() string { return []string{"revoke", "block"}[len(g.steps)%2] }
+
 func (g *generator) newKey() string {
 	g.keys++
 	return fmt.Sprint("k", g.keys)
@@ -189,7 +191,7 @@ func (g *generator) faultsUnderLoad(site string) {
 	g.traffic()
 	if g.chance(30) {
 		key := g.newKey()
-		g.add("revoke", key, g.node(site))
+		g.add(g.revocation(), key, g.node(site))
 		g.maybe(30, "restart", g.node(site))
 		g.add("check-revoked", key)
 	}
@@ -231,7 +233,7 @@ func (g *generator) requestsBesideBrokenLink(site string) {
 	}
 	if subject == "metadata" {
 		key := g.newKey()
-		g.add("revoke", key, g.node(site))
+		g.add(g.revocation(), key, g.node(site))
 		g.add("check-revoked", key)
 		g.changes(20, site)
 		g.add("wait", g.pick("1ms 4s 4s"))
@@ -303,7 +305,7 @@ func (g *generator) siteIncident() {
 	clients(70, active)
 	g.maybe(70, "wait 300ms")
 	g.separateSites(active, standby)
-	g.maybe(20, "revoke", g.newKey(), g.node(g.site()))
+	g.maybe(20, g.revocation(), g.newKey(), g.node(g.site()))
 	clients(50, active)
 	g.maybe(30, "check-available", g.oneOf(g.queues))
 	if g.chance(80) {

@@ -12,6 +12,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/iam/oidc"
 	"github.com/opencmq/cmq/internal/node"
 	"github.com/opencmq/cmq/test/nodetest"
 )
@@ -58,6 +59,7 @@ func (r *run) startMachines(s script) {
 
 func (r *run) configure(o *node.Options) {
 	o.Spread = true
+	o.Issuers = []oidc.Config{r.issuer}
 	o.ClockSkew = 2 * time.Hour // the default, with which the nodes compare their clocks
 	if os.Getenv("CMQ_RANDOM_LOG") != "nodes" {
 		nodetest.Quiet(o)

@@ -77,6 +77,9 @@ func (r *run) createResources(s script) {
 		})
 		r.resources = append(r.resources, res)
 		require.NoError(r.t, caller{r, res, r.machine("a1"), "http"}.create(), name)
+		if slices.ContainsFunc(s.steps, func(s step) bool { return s.verb == "block" && s.args[0] == name }) {
+			r.makeTemporary(res)
+		}
 	}
 	<-time.After(time.Second) // until all nodes know them
 	if len(r.sites) > 1 {

@@ -5,6 +5,9 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 )
 
@@ -14,6 +17,32 @@ func (r *run) revoke(a arguments) error {
 	res, m := r.resource(a[0]), r.machine(a[1])
 	change := &adminapi.KeyChange{Do: "delete", ID: res.key.ID, Force: true}
 	_, err := adminapi.ChangeKey.Call(r.context(), m.admin(), change)
+	if err == nil {
+		res.revokedAt, res.revokedBy = r.now(), m.site
+	}
+	return err
+}
+
+// makeTemporary gives the resource a temporary key, whose subject is the resource's name.
+func (r *run) makeTemporary(res *resource) {
+	m := r.machine("a1")
+	for _, change := range []adminapi.UserChange{{Do: "create"}, {Do: "grant", Grant: adminapi.Grant{Policy: "producer"}}} {
+		change.User = res.name
+		_, err := adminapi.ChangeUser.Call(r.context(), m.admin(), &change)
+		require.NoError(r.t, err)
+	}
+	trusts := adminapi.TrustConditions{Issuer: r.issuer.Name, Audience: "cmq", Claims: map[string]string{"sub": res.name}}
+	rule, err := adminapi.AddTrustRule.Call(r.context(), m.admin(), &adminapi.NewTrustRule{User: res.name, TrustConditions: trusts})
+	require.NoError(r.t, err)
+	key, issued := m.site.Node(m.Addr.ID).Keys.Issue(api.TemporaryID{Rule: rule.ID, Subject: res.name, Expires: 1 << 31})
+	require.True(r.t, issued)
+	res.key = adminapi.Key{ID: key.ID, Secret: key.Secret}
+	require.True(r.t, r.accepts(m, res))
+}
+
+func (r *run) block(a arguments) error {
+	res, m := r.resource(a[0]), r.machine(a[1])
+	_, err := adminapi.BlockSubject.Call(r.context(), m.admin(), &adminapi.SubjectBlock{Subject: res.name})
 	if err == nil {
 		res.revokedAt, res.revokedBy = r.now(), m.site
 	}

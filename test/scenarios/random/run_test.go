@@ -10,6 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/opencmq/cmq/internal/iam/oidc"
+	"github.com/opencmq/cmq/internal/iam/oidc/oidctest"
 	"github.com/opencmq/cmq/internal/sim/check"
 	"github.com/opencmq/cmq/test/nodetest"
 )
@@ -24,6 +26,7 @@ type run struct {
 	sites     []*site // without a site that was unlinked
 	witness   *machine
 	arbiter   *nodetest.Witness
+	issuer    oidc.Config
 	resources []*resource
 	faults    []fault      // since the last "heal"
 	crashing  atomic.Bool  // a node is losing its disk, so it may report a failure
@@ -57,6 +60,7 @@ func execute(t *testing.T, s script) result {
 	synctest.Test(t, func(t *testing.T) {
 		r.t, r.began = t, time.Now()
 		t.Cleanup(func() { <-time.After(time.Minute) }) // a request at a crashed node ends only with its timeout
+		r.issuer = oidctest.New(t).FileConfig("corp")
 		r.startMachines(s)
 		r.createResources(s)
 		for _, step := range s.steps {

@@ -33,6 +33,7 @@ var verbs = map[string]verb{
 	"replicas":     {params: "SITE 3|5", run: (*run).setReplicas},
 	"relocate":     {params: "QUEUE|TOPIC SITE move|split|merge", run: (*run).relocate},
 	"revoke":       {params: "KEY NODE", run: (*run).revoke},
+	"block":        {params: "KEY NODE", run: (*run).block},
 	"switch":       {params: "LINKED all|units", run: (*run).switchOver},
 	"failover":     {params: "LINKED all|units", run: (*run).failOver},
 	"go-on":        {params: "LINKED", run: (*run).goOn},

@@ -27,6 +27,8 @@ func TestRestoredNodeNeedsItsCredentials(t *testing.T) {
 				_, err := m.TryStartNode(1, []api.NodeID{1}, nodetest.WithoutPeers)
 				require.ErrorContains(t, err, "was restored from a cluster whose nodes had a secret or certificates")
 				require.Equal(t, []string{row.setting}, restored.Protections)
+				require.Len(t, restored.Credentials, 1)
+				require.Regexp(t, `^key \w+ of \w+/root$`, restored.Credentials[0].String())
 
 				if row.setting == "peer.cert_file" { // without the secret, the access keys would be lost as well
 					n := m.StartNode(1, []api.NodeID{1}, nodetest.WithoutPeers, func(o *node.Options) { o.PeerTLS = "off" })

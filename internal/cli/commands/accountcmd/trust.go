@@ -3,7 +3,9 @@ package accountcmd
 import (
 	"cmp"
 	"net/url"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -22,7 +24,7 @@ func Trust(a *app.App) *cobra.Command {
 			"or the key of another user, for temporary credentials. The user is then called a role. Operators list the issuers of tokens in the\n" +
 			"setting auth.issuers. To see why an exchange was refused: cmq audit list --only refusals\n\n" + app.AccountAdminHelp,
 	}
-	cmd.AddCommand(trustAdd(a), trustList(a),
+	cmd.AddCommand(trustAdd(a), trustList(a), trustSet(a), trustBlock(a), trustUnblock(a), trustBlocks(a),
 		trustChange(a, "disable", "disabled", "disable a rule; its credentials are refused within a second"),
 		trustChange(a, "enable", "enabled", "enable a disabled rule; its unexpired credentials work again"),
 		trustChange(a, "reset", "replaced by", "end all credentials of a rule for good, and replace the rule by an equal one"),
@@ -39,7 +41,7 @@ func trustAdd(a *app.App) *cobra.Command {
 			"  cmq trust add --operator --issuer company --audience cmq-console --claim groups=platform\n" +
 			"  cmq trust add orders --from-user keda --external-id shop\n\n" +
 			"A token must have all claims of the rule; for alternatives, add several rules. If a claim is a list, one element must match. A value\n" +
-			"may have a wildcard, as in shop:* or *@example.com, but a rule that any subject could match is refused. Slashes name a nested claim,\n" +
+			"may have a wildcard, as in shop:* or *@example.com. One claim must be known to name a subject or its owner. Slashes name a nested claim,\n" +
 			"as in kubernetes.io/namespace. A rule with the claim email also needs email_verified to be true in the token.",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 && cmd.Flags().Changed("operator") {
@@ -51,24 +53,12 @@ func trustAdd(a *app.App) *cobra.Command {
 	o, account := a.AccountAdminFlags(cmd), cmdline.AccountFlag(cmd)
 	c, f := adminapi.NewTrustRule{}, cmd.Flags()
 	f.BoolVar(&c.Operator, "operator", false, "give the operator's role instead of a user's permissions")
-	f.StringVar(&c.Issuer, "issuer", "", "trust tokens of the issuer with this `NAME` in the setting auth.issuers")
-	f.StringVar(&c.Audience, "audience", "", "`TEXT` that the token's claim aud must contain")
-	claims := f.StringArray("claim", nil, "`NAME=VALUE` that the token must have; repeat the flag for several claims")
-	f.StringVar(&c.FromUser, "from-user", "", "let this `USER` call AssumeRole")
-	f.StringVar(&c.FromAccount, "from-account", "", "the `ACCOUNT` of --from-user; without --from-user, all its users may call AssumeRole")
-	f.StringVar(&c.ExternalID, "external-id", "", "`TEXT` that AssumeRole must have as ExternalId")
+	readConditions := conditionFlags(cmd, &c.TrustConditions, &c.MaxDurationSeconds, &c.AllowOpen)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := cmdline.RejectEmptyFlags(cmd, "account", "from-user", "from-account", "external-id"); err != nil {
+		if err := cmp.Or(cmdline.RejectEmptyFlags(cmd, "account"), readConditions()); err != nil {
 			return err
 		}
-		c.Account, c.User, c.Claims = *account, strings.Join(args, ""), map[string]string{}
-		for _, claim := range *claims {
-			name, value, _ := strings.Cut(claim, "=")
-			if value == "" || c.Claims[name] != "" {
-				return exit.Usagef("--claim %q must have the form NAME=VALUE, and a rule can have each name only once", claim)
-			}
-			c.Claims[name] = value
-		}
+		c.Account, c.User = *account, strings.Join(args, "")
 		r, err := app.Change(cmd, o, adminapi.AddTrustRule, &c)
 		if err != nil {
 			return err
@@ -76,6 +66,81 @@ func trustAdd(a *app.App) *cobra.Command {
 		return a.Show(r, nil, [][]string{{"rule", r.ID}, {"role", r.RoleARN}, {"state", enabledText(r.Enabled)}})
 	}
 	return cmd
+}
+
+// conditionFlags adds the flags that cmq trust add and set share. Call read after they are parsed.
+func conditionFlags(cmd *cobra.Command, c *adminapi.TrustConditions, maxSeconds *int64, allowOpen *bool) (read func() error) {
+	f := cmd.Flags()
+	f.StringVar(&c.Issuer, "issuer", "", "trust tokens of the issuer with this `NAME` in the setting auth.issuers")
+	f.StringVar(&c.Audience, "audience", "", "`TEXT` that the token's claim aud must contain")
+	claims := f.StringArray("claim", nil, "`NAME=VALUE` that the token must have; repeat the flag for several claims")
+	f.StringVar(&c.FromUser, "from-user", "", "let this `USER` call AssumeRole")
+	f.StringVar(&c.FromAccount, "from-account", "", "the `ACCOUNT` of --from-user; without --from-user, all its users may call AssumeRole")
+	f.StringVar(&c.ExternalID, "external-id", "", "`TEXT` that AssumeRole must have as ExternalId")
+	f.BoolVar(allowOpen, "allow-open", false, "accept the rule although none of its claims is known to exclude strangers")
+	limit := f.String("max-duration", "", "shorten new credentials and console sessions to this `DURATION`, from 15m to 12h")
+	return func() error {
+		c.Claims = map[string]string{}
+		for _, claim := range *claims {
+			name, value, _ := strings.Cut(claim, "=")
+			if value == "" || c.Claims[name] != "" {
+				return exit.Usagef("--claim %q must have the form NAME=VALUE, and a rule can have each name only once", claim)
+			}
+			c.Claims[name] = value
+		}
+		if f.Changed("max-duration") {
+			d, err := time.ParseDuration(*limit)
+			if err != nil || d < time.Second {
+				return exit.Usagef("--max-duration is %q; it must be from 15m to 12h", *limit)
+			}
+			*maxSeconds = int64(d.Seconds())
+		}
+		return cmdline.RejectEmptyFlags(cmd, "from-user", "from-account", "external-id")
+	}
+}
+
+func trustSet(a *app.App) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "set ID", Short: "change the conditions or the duration limit of a rule", Args: cmdline.ExactArgs("ID"),
+		Long: "Changes the given conditions; --claim replaces all claims. If the rule still admits every subject that it did, its\n" +
+			"credentials keep working. Any other change needs --end-credentials, and gives the rule a new id.",
+	}
+	o, c := a.AccountAdminFlags(cmd), adminapi.TrustRuleChange{}
+	readConditions := conditionFlags(cmd, &c.TrustConditions, &c.MaxDurationSeconds, &c.AllowOpen)
+	cmd.Flags().BoolVar(&c.EndCredentials, "end-credentials", false, "accept a change that ends the rule's credentials")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if err := readConditions(); err != nil {
+			return err
+		}
+		if c.TrustConditions.String() == "" && c.MaxDurationSeconds == 0 {
+			return exit.Usagef("nothing to change; give a condition such as --claim, or --max-duration")
+		}
+		list, err := app.Fetch(cmd, o, adminapi.ListTrustRules, nil)
+		if err != nil {
+			return err
+		}
+		c.ID = args[0]
+		if i := slices.IndexFunc(list.Rules, func(r adminapi.TrustRule) bool { return r.ID == c.ID }); i >= 0 {
+			keepOmitted(&c.TrustConditions, &list.Rules[i].TrustConditions)
+		}
+		r, err := app.Change(cmd, o, adminapi.SetTrustRule, &c)
+		if err != nil {
+			return err
+		}
+		return a.Show(r, nil, [][]string{{"rule", r.ID}, {"trusts", r.TrustConditions.String()}})
+	}
+	return cmd
+}
+
+func keepOmitted(c, old *adminapi.TrustConditions) {
+	c.Issuer, c.Audience = cmp.Or(c.Issuer, old.Issuer), cmp.Or(c.Audience, old.Audience)
+	c.ExternalID = cmp.Or(c.ExternalID, old.ExternalID)
+	if c.FromAccount == "" {
+		c.FromAccount, c.FromUser = old.FromAccount, cmp.Or(c.FromUser, old.FromUser)
+	}
+	if len(c.Claims) == 0 {
+		c.Claims = old.Claims
+	}
 }
 
 func trustList(a *app.App) *cobra.Command {
@@ -89,7 +154,11 @@ func trustList(a *app.App) *cobra.Command {
 			return err
 		}
 		rows := output.Map(list.Rules, func(r adminapi.TrustRule) []string {
-			return []string{r.ID, cmp.Or(r.AccountName, "operator"), r.RoleARN, enabledText(r.Enabled), output.Time(r.LastUsed), r.TrustConditions.String()}
+			trusts := r.TrustConditions.String()
+			if r.MaxDurationSeconds != 0 {
+				trusts += ", max-duration " + output.Duration(time.Duration(r.MaxDurationSeconds)*time.Second)
+			}
+			return []string{r.ID, cmp.Or(r.AccountName, "operator"), r.RoleARN, enabledText(r.Enabled), output.Time(r.LastUsed), trusts}
 		})
 		return a.Show(list.Rules, []string{"RULE", "ACCOUNT", "ROLE", "STATE", "LAST USED", "TRUSTS"}, rows)
 	}

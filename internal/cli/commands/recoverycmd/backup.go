@@ -221,6 +221,10 @@ func backupRestore(a *app.App) *cobra.Command {
 		if len(done.Protections) > 0 {
 			a.PrintProgress("the old cluster had these security settings; give them to every new node: " + strings.Join(done.Protections, ", "))
 		}
+		a.PrintProgress("these keys and rules work again; repeat the revocations and blocks that followed the backup:")
+		for _, credential := range done.Credentials {
+			a.PrintProgress(credential.String())
+		}
 		err = a.Show(done, nil, [][]string{
 			{"cluster", done.Cluster}, {"generation", fmt.Sprint(done.Generation)}, {"id", done.ID.String()}, {"node", fmt.Sprint(done.Node)}, {"data_dir", to.Dir},
 		})
