@@ -56,6 +56,16 @@ func TestDevAppliesDefinitionsBeforeItIsReady(t *testing.T) {
 	require.True(t, strings.HasPrefix(r.out.String(), "cmq is ready"), "the second start changes nothing: %s", r.out.String())
 }
 
+func TestDevAppliesTheTrustRulesOfAnotherCluster(t *testing.T) {
+	file := writeDevDefinitions(t, `trust:
+  - {user: orders, issuer: k8s, audience: cmq, claims: {sub: pod}, max-duration: 1h}
+  - {user: orders, from-account: "123456789012"}`)
+	r := withDev(t, t.TempDir(), func(servercmd.NodeAddrs, *devRun) {}, append([]string{"--apply", file}, devKeyFlags...)...)
+	require.Contains(t, r.out.String(), "created user orders\ncreated trust rule for orders (issuer k8s")
+	require.Contains(t, r.errs.String(), "admits nobody until")
+	require.Contains(t, r.errs.String(), "(from-account 123456789012) is skipped")
+}
+
 func TestDevRejectsBadDefinitionsBeforeItStartsNodes(t *testing.T) {
 	for name, c := range map[string]struct{ file, want string }{
 		"missing file":    {filepath.Join(t.TempDir(), "missing.yaml"), "missing.yaml: no such file"},

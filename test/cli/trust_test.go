@@ -64,7 +64,37 @@ func TestTrustRulesInCommandsExportAndApply(t *testing.T) {
 		write(strings.NewReplacer("enabled: false", "enabled: true", "0123", "4567").Replace(exported))
 		cmq(exit.OK, "apply -f "+file, "created trust rule for orders (from-user lead, external-id 4567)", "enabled true (was false)", "0123) is not in the file")
 		cmq(exit.OK, "apply --prune --yes --admin "+p.Admin+" -f "+file, "deleted trust rule for orders (from-user lead, external-id 0123)")
-		cmq(exit.OK, "export --admin "+p.Admin, "- operator: true issuer: k8s")
+
+		admin := " --admin " + p.Admin
+		apply := "apply --prune --yes -f " + file + admin
+		require.NotContains(t, cmq(exit.OK, "export"+admin), "operator")
+		cmq(exit.Failure, "export --operators", "needs an operator")
+		operators := cmq(exit.OK, "export --operators"+admin, "- operator: true issuer: k8s")
+		write("trust: []")
+		require.NotContains(t, cmq(exit.OK, apply+" --operators", "deleted trust rule for operators"), "orders")
+		write("queues: {}\n" + operators)
+		cmq(exit.OK, "apply -f "+file+admin, "operators are skipped", "nothing to change")
+		write(operators)
+		require.NotContains(t, cmq(exit.OK, apply, "created trust rule for operators"), "orders")
+		write("queues: {}")
+		cmq(exit.OK, apply, "4567) is not in the file, and stays in force")
+
+		id := strings.Fields(added)[1]
+		write("trust: [{user: orders, issuer: k8s, audience: cmq, claims: {sub: 'shop:*'}, allow-open: true, max-duration: 1h}]")
+		cmq(exit.OK, apply, "max-duration 1h (was 12h)", "ends the credentials and console sessions of the trust rule for orders (from")
+		cmq(exit.OK, "trust list", id, "sub=shop:*, max-duration 1h")
+		cmq(exit.OK, "export", "allow-open: true max-duration: 1h")
+		cmq(exit.OK, "cluster status"+admin, "these trust rules are open: "+id)
+		cmq(exit.OK, "trust set --max-duration 2h "+id, id)
+		cmq(exit.Failure, "trust set --claim sub=x "+id, "--end-credentials")
+		require.NotContains(t, cmq(exit.OK, "trust set --end-credentials --claim sub=x "+id), id)
+		write("trust: [{user: new, from-user: newer}]")
+		cmq(exit.OK, apply, "created user newer", "created trust rule for new (from-user newer)")
+
+		cmq(exit.OK, "trust block anna", "blocked anna issuer all roles of account", "check the spelling")
+		cmq(exit.OK, "trust blocks", "anna all of account")
+		cmq(exit.OK, "trust unblock anna")
+		require.NotContains(t, cmq(exit.OK, "trust blocks"), "anna")
 
 		write("queues: {new: {}}\ntrust: [{user: orders, issuer: k8s, audience: cmq, claims: {sub: '*'}}, {user: nobody, from-user: lead}]")
 		cmq(exit.Usage, "apply -f "+file, "nothing was done", "any subject", "has no user nobody")

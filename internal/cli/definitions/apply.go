@@ -99,7 +99,7 @@ func (p *Plan) Apply(ctx context.Context) error {
 		return fmt.Errorf("the server refused %d of %d changes; correct them and run the command again", refused, done+refused)
 	}
 	if p.revokes { // an earlier run may have stored a revocation, and failed to put it in force
-		if err := p.config.Trust.ConfirmRevocations(ctx); err != nil {
+		if err := p.config.Trust.confirmRevocations(ctx); err != nil {
 			return err
 		}
 	}

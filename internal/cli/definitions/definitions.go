@@ -19,6 +19,8 @@ type Set struct {
 	queues map[string]*queueDefinition
 	topics map[string]*topicDefinition
 	trust  []*trustDefinition // nil if the file has no such section
+
+	ofOperators bool // a result of FetchOperators
 }
 
 // definition holds the fields that queues, topics and subscriptions share.

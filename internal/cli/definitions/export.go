@@ -47,6 +47,10 @@ func definitionsNode(all *Set) *yaml.Node {
 		addMapping(topics, t.name, topic)
 	}
 	doc := newMapping()
+	if all.ofOperators {
+		addMapping(doc, "trust", trustNode(all.trust))
+		return doc
+	}
 	addMapping(doc, "queues", queues)
 	addMapping(doc, "topics", topics)
 	if len(all.trust) > 0 {

@@ -19,7 +19,7 @@ import (
 // planStep is one change that brings the cluster closer to the definition file.
 type planStep struct {
 	verb    string // create, change or delete
-	kind    string // queue, topic, subscription or trust rule
+	kind    string // queue, topic, subscription, user or trust rule
 	def     *definition
 	topic   string // the topic, if kind is subscription
 	changes []difference
@@ -73,7 +73,11 @@ type Config struct {
 	// Complete calls CompleteAtLevel3. It is nil if no older node can answer.
 	Complete func(*Set) error
 	// Trust is nil if the command cannot change trust rules.
-	Trust TrustRules
+	Trust *TrustRules
+	// Operators lets the files of an account control the trust rules of the operator's role too.
+	Operators bool
+	// Development is for a cluster that need not have the issuers and other accounts that the trust rules name.
+	Development bool
 	// Now returns the time of the cluster. If it is nil, that is the time of this machine.
 	Now func() time.Time
 
@@ -125,7 +129,7 @@ func NewPlan(ctx context.Context, want *Set, config Config) (*Plan, error) {
 	if err := p.checkAtServer(ctx, current); err != nil {
 		return nil, err
 	}
-	if err := p.planTrust(ctx, want.trust); err != nil {
+	if err := p.planTrust(ctx, want); err != nil {
 		return nil, err
 	}
 	p.warnOfSmallQueues(ctx, want, current)

@@ -8,22 +8,15 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/cli/output"
 	"github.com/opencmq/cmq/internal/cli/yamlfile"
+	"github.com/opencmq/cmq/internal/iam/roles"
 )
-
-// TrustRules reads and changes the trust rules of the account, and for an operator also those of the operator's role.
-type TrustRules interface {
-	List(context.Context) ([]adminapi.TrustRule, error)
-	Add(context.Context, adminapi.NewTrustRule) (adminapi.TrustRule, error)
-	Change(ctx context.Context, do, id string) error // do is one of adminapi.TrustRuleActions
-	// ConfirmRevocations returns nil when every node refuses the rules that were disabled or deleted.
-	ConfirmRevocations(context.Context) error
-}
 
 // trustDefinition is an entry of the section trust. A rule has no name: its role and its conditions identify it.
 type trustDefinition struct {
@@ -37,7 +30,15 @@ func describeRule(user string, c adminapi.TrustConditions) string {
 }
 
 // trustKeys are the flags of cmq trust add, with claims as a mapping.
-var trustKeys = []string{"user", "operator", "issuer", "audience", "claims", "from-user", "from-account", "external-id", "enabled"}
+var trustKeys = []string{
+	"user", "operator", "issuer", "audience", "claims", "from-user", "from-account", "external-id", "allow-open", "max-duration",
+	"enabled",
+}
+
+// limitText formats adminapi.TrustRule.MaxDurationSeconds.
+func limitText(seconds int64) string {
+	return output.Duration(cmp.Or(time.Duration(seconds)*time.Second, roles.MaxDuration))
+}
 
 func (r *definitionReader) trust(path string, section *yaml.Node) {
 	if section.Kind != yaml.SequenceNode {
@@ -80,23 +81,46 @@ func (d *trustDefinition) set(key string, value *yaml.Node) error {
 	switch {
 	case texts[key] != nil:
 		*texts[key] = value.Value
+	case key == "max-duration":
+		limit, _ := time.ParseDuration(value.Value) // 0 after an error
+		c.MaxDurationSeconds = int64(limit.Seconds())
+		if roles.CheckLimit(c.MaxDurationSeconds) != nil {
+			return errors.New("must be from 15m to 12h")
+		}
 	case err != nil:
 		return errors.New("must be true or false")
 	case key == "operator":
 		c.Operator = on
+	case key == "allow-open":
+		c.AllowOpen = on
 	default:
 		c.Disabled, d.enables = !on, on
 	}
 	return nil
 }
 
-// FetchTrust adds the cluster's trust rules to a result of Fetch.
-func (all *Set) FetchTrust(ctx context.Context, from TrustRules) error {
-	rules, err := from.List(ctx)
-	for _, r := range rules {
+// FetchOperators returns the definitions of the operator's role, which has only trust rules.
+func FetchOperators(ctx context.Context, from *TrustRules) (*Set, error) {
+	all := &Set{ofOperators: true}
+	if err := all.FetchTrust(ctx, from); err != nil {
+		return nil, err
+	}
+	return all, from.requireOperator(ctx)
+}
+
+// FetchTrust adds the account's trust rules to a result of Fetch.
+func (all *Set) FetchTrust(ctx context.Context, from *TrustRules) error {
+	list, err := from.list(ctx)
+	for _, r := range list.Rules {
+		if r.Operator != all.ofOperators {
+			continue
+		}
 		all.trust = append(all.trust, &trustDefinition{
 			definition: definition{name: describeRule(r.User, r.TrustConditions)},
-			add:        adminapi.NewTrustRule{User: r.User, Operator: r.Operator, TrustConditions: r.TrustConditions, Disabled: !r.Enabled},
+			add: adminapi.NewTrustRule{
+				User: r.User, Operator: r.Operator, TrustConditions: r.TrustConditions, Disabled: !r.Enabled,
+				MaxDurationSeconds: r.MaxDurationSeconds, AllowOpen: r.Open,
+			},
 		})
 	}
 	slices.SortFunc(all.trust, func(a, b *trustDefinition) int { return strings.Compare(a.name, b.name) })
@@ -107,7 +131,11 @@ func trustNode(rules []*trustDefinition) *yaml.Node {
 	list := &yaml.Node{Kind: yaml.SequenceNode}
 	for _, d := range rules {
 		c, entry := &d.add, newMapping()
-		for i, value := range []any{c.User, c.Operator, c.Issuer, c.Audience, c.Claims, c.FromUser, c.FromAccount, c.ExternalID} {
+		values := []any{c.User, c.Operator, c.Issuer, c.Audience, c.Claims, c.FromUser, c.FromAccount, c.ExternalID, c.AllowOpen}
+		if c.MaxDurationSeconds != 0 {
+			values = append(values, limitText(c.MaxDurationSeconds))
+		}
+		for i, value := range values {
 			if claims, isMap := value.(map[string]string); isMap && len(claims) > 0 || !isMap && value != "" && value != false {
 				addMapping(entry, trustKeys[i], valueNode(value))
 			}
@@ -118,87 +146,4 @@ func trustNode(rules []*trustDefinition) *yaml.Node {
 		list.Content = append(list.Content, entry)
 	}
 	return list
-}
-
-// planTrust adds the steps for the section trust. New rules come before all other steps, and deletions after them.
-func (p *Plan) planTrust(ctx context.Context, want []*trustDefinition) error {
-	if want == nil {
-		return nil
-	}
-	if p.config.Trust == nil {
-		return errors.New("this command cannot apply the section trust; create the users, and then run: cmq apply")
-	}
-	others, err := p.config.Trust.List(ctx)
-	if err != nil {
-		return fmt.Errorf("the trust rules cannot be compared: %w", err)
-	}
-	p.revokes = p.config.Prune || slices.ContainsFunc(want, func(d *trustDefinition) bool { return d.add.Disabled })
-	current := slices.Clone(others)
-	var changes, deletions []*planStep
-	for _, d := range want {
-		s, id, err := p.trustStep(ctx, d, current)
-		if err != nil {
-			return err
-		}
-		if s != nil {
-			changes = append(changes, s)
-		}
-		others = slices.DeleteFunc(others, func(r adminapi.TrustRule) bool { return r.ID == id })
-	}
-	hasOperatorRules := slices.ContainsFunc(want, func(d *trustDefinition) bool { return d.add.Operator })
-	for _, r := range others {
-		switch name := describeRule(r.User, r.TrustConditions); {
-		case r.Operator && !hasOperatorRules: // they belong to no account, so the file of an account does not replace them
-		case p.config.Prune:
-			deletions = append(deletions, p.newTrustStep("delete", &definition{name: name}, "delete", r.ID))
-		case slices.ContainsFunc(want, func(d *trustDefinition) bool { return strings.EqualFold(d.add.User, r.User) }):
-			p.warnings = append(p.warnings, "the trust rule "+name+" is not in the file, and stays in force; to delete it, add --prune")
-		}
-	}
-	p.stages = slices.Concat([][]*planStep{changes}, p.stages, [][]*planStep{deletions})
-	return nil
-}
-
-// trustStep returns the step for one rule, or nil, and the id of the rule if it exists. The server is asked about a rule that is not listed
-// with the same spelling.
-func (p *Plan) trustStep(ctx context.Context, d *trustDefinition, current []adminapi.TrustRule) (s *planStep, id string, err error) {
-	var old adminapi.TrustRule
-	if i := slices.IndexFunc(current, func(r adminapi.TrustRule) bool {
-		return r.Operator == d.add.Operator && describeRule(r.User, r.TrustConditions) == d.name
-	}); i >= 0 {
-		old = current[i]
-	} else {
-		check := d.add
-		check.DryRun = true
-		old, err = p.config.Trust.Add(ctx, check)
-	}
-	switch {
-	case err != nil && adminapi.CodeOf(err) == "":
-		return nil, "", err
-	case old.ID == "":
-		s = &planStep{verb: "create", kind: trustKind, def: &d.definition, run: func(ctx context.Context, _ *client.Client) error {
-			_, err := p.config.Trust.Add(ctx, d.add)
-			return err
-		}}
-		if err != nil {
-			s.blocker = err.Error()
-		}
-	case !old.Enabled && !d.add.Disabled && !d.enables:
-		p.warnings = append(p.warnings, "the trust rule "+d.name+" stays disabled; to enable it, write enabled: true")
-	case old.Enabled == d.add.Disabled:
-		do := "enable"
-		if d.add.Disabled {
-			do = "disable"
-		}
-		s = p.newTrustStep("change", &d.definition, do, old.ID)
-		s.changes = []difference{{Setting: "enabled", Value: !old.Enabled, Was: old.Enabled}}
-	}
-	return s, old.ID, nil
-}
-
-const trustKind = "trust rule"
-
-// newTrustStep returns a step that changes an existing rule.
-func (p *Plan) newTrustStep(verb string, def *definition, do, id string) *planStep {
-	return &planStep{verb: verb, kind: trustKind, def: def, run: func(ctx context.Context, _ *client.Client) error { return p.config.Trust.Change(ctx, do, id) }}
 }

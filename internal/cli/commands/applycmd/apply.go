@@ -19,12 +19,15 @@ type definitionFlags struct {
 	files          []string
 	dryRun, yes    bool
 	prune, secrets bool
+	operators      bool
 }
 
 func (f *definitionFlags) add(cmd *cobra.Command) {
 	cmd.Flags().StringArrayVarP(&f.files, "file", "f", nil, "`FILE` with the definitions, or - for standard input; repeat the flag to combine several files")
 	cmd.Flags().BoolVar(&f.prune, "prune", false, "also delete queues, topics, subscriptions and trust rules that are not in the file, with all their messages; this "+
 		"applies only where the file has a section for that kind")
+	cmd.Flags().BoolVar(&f.operators, "operators", false,
+		"the section trust also controls the operator's role; a file that has only rules for that role needs no flag")
 	cmd.Flags().BoolVar(&f.secrets, "push-secrets", false,
 		"overwrite existing push secrets; by default they are kept, because the server does not return them for comparison")
 }
@@ -40,7 +43,8 @@ func Apply(a *app.App) *cobra.Command {
 			"  queues:\n    failed:\n    orders:\n      retention: 7d\n      dead-letter: failed\n      max-receives: 5\n" +
 			"  topics:\n    news:\n      subscriptions:\n        desk:\n          queue: orders\n          tag: [sport, weather]\n" +
 			"  trust:\n    - user: orders\n      issuer: k8s\n      audience: cmq\n      claims: {sub: \"system:serviceaccount:shop:orders\"}\n\n" +
-			"A trust rule has the flags of cmq trust add, and may have enabled: true or false. Its user must exist.\n" + trustHelp + "\n\n" +
+			"A trust rule has the flags of cmq trust add, and may have enabled: true or false.\n" +
+			"A missing user is created without permissions. A rule that gets wider keeps its credentials.\n" + trustHelp + "\n\n" +
 			"The whole file is checked against the cluster first: if a part of it cannot be applied, nothing is changed. Only settings that differ are\n" +
 			"changed, and nothing is deleted without --prune. If the command is interrupted, run it again to apply the rest.",
 	}
@@ -87,7 +91,7 @@ func Diff(a *app.App) *cobra.Command {
 // runWithPlan adds the flags for the cluster to cmd, and sets its RunE to compare the definition files with the cluster and pass the resulting plan to do. Files may
 // also be given without -f, because a shell expands "-f *.yaml" to several arguments.
 func runWithPlan(a *app.App, cmd *cobra.Command, f *definitionFlags, do func(context.Context, *definitions.Plan) error) {
-	trust := &trustRules{admin: a.AccountAdminFlags(cmd)}
+	trust, _ := trustRules(a.AccountAdminFlags(cmd))
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 			want, err := definitions.Read(slices.Concat(f.files, args), f.prune, func(name string) ([]byte, error) {
@@ -97,7 +101,7 @@ func runWithPlan(a *app.App, cmd *cobra.Command, f *definitionFlags, do func(con
 				return err
 			}
 			p, err := definitions.NewPlan(ctx, want, definitions.Config{
-				Prune: f.prune, OverwriteSecrets: f.secrets, Trust: trust, Now: a.Now,
+				Prune: f.prune, OverwriteSecrets: f.secrets, Trust: trust, Operators: f.operators, Now: a.Now,
 				Client: c, NewDryRunClient: func() (*client.Client, error) { return a.Client(client.WithDryRun()) },
 				Command: a.CommandLine(), Stdout: a.Stdout, Stderr: a.Stderr, JSON: a.Output == "json",
 				Complete: func(some *definitions.Set) error { return complete(ctx, a, some) },

@@ -26,9 +26,17 @@ func Export(a *app.App) *cobra.Command {
 			"Credentials are not included either. A subscription with a push secret has signed: true, and credentials in a URL appear as ***.\n\n" +
 			trustHelp + " Otherwise they are left out, with a note.",
 	}
-	trust := &trustRules{admin: a.AccountAdminFlags(cmd)}
+	trust, intended := trustRules(a.AccountAdminFlags(cmd))
+	operators := cmd.Flags().Bool("operators", false, "write only the trust rules of the operator's role")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
+			if *operators {
+				rules, err := definitions.FetchOperators(ctx, trust)
+				if err != nil {
+					return err
+				}
+				return write(a, rules)
+			}
 			all, err := definitions.Fetch(ctx, c, nil)
 			if err != nil {
 				return err
@@ -36,7 +44,7 @@ func Export(a *app.App) *cobra.Command {
 			err = all.FetchTrust(ctx, trust)
 			switch {
 			case err == nil || adminapi.CodeOf(err) == adminapi.CodeUnknownEndpoint: // an older release has no rules
-			case trust.intended:
+			case *intended:
 				return fmt.Errorf("the trust rules cannot be read: %w", err)
 			default: // a YAML comment, because docker run -t and kubectl exec -t mix standard error into the file
 				fmt.Fprintf(a.Stderr, "# trust rules are not exported: %v\n", err)

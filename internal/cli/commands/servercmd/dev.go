@@ -190,7 +190,7 @@ func (d *devCluster) run(cmd *cobra.Command) error {
 		if err := d.checkAndSaveKey(problem); err != nil {
 			return err
 		}
-		target := devTarget{localEndpoint(options[0].Listeners.HTTP), d.conf.Auth.SecretID, d.conf.Auth.SecretKey}
+		target := d.target(&options[0])
 		return d.fillAndAnnounce(ctx, d.app.Stdout, target, wanted, func() error { return d.announce(all, problem) })
 	})
 }

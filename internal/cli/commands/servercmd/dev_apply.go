@@ -2,10 +2,13 @@ package servercmd
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net"
 
 	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/base/httpclient"
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/definitions"
@@ -15,6 +18,27 @@ import (
 // CMQ_ENDPOINT have no effect on it, because they may name another cluster.
 type devTarget struct {
 	endpoint, secretID, secretKey string
+	admin                         *adminapi.Client
+}
+
+func (d *devCluster) target(node *NodeOptions) devTarget {
+	admin := &adminapi.Client{URL: localEndpoint(node.Listeners.Admin), Timeout: adminapi.DefaultTimeout}
+	if node.Secret != nil {
+		admin.Credentials = adminapi.Credentials{ID: adminapi.SecretID, Key: node.Secret.Keys(adminapi.SecretUse)[0]}
+	}
+	return devTarget{localEndpoint(node.Listeners.HTTP), d.conf.Auth.SecretID, d.conf.Auth.SecretKey, admin}
+}
+
+func (t devTarget) trustRules() *definitions.TrustRules {
+	return &definitions.TrustRules{
+		Call: func(request func(*adminapi.Client) error) error { return request(t.admin) },
+		Account: func(context.Context) (string, error) {
+			if t.admin.URL == "" {
+				return "", errors.New("they need --admin-addr; give 127.0.0.1:0 instead of off, for a free port")
+			}
+			return api.FirstAccount, nil
+		},
+	}
 }
 
 func (t devTarget) client(opts ...client.Option) (*client.Client, error) {
@@ -60,8 +84,8 @@ func applyDefinitions(ctx context.Context, a *app.App, changes io.Writer, target
 	}
 	defer c.Close()
 	plan, err := definitions.NewPlan(ctx, want, definitions.Config{
-		OverwriteSecrets: true,
-		Client:           c, NewDryRunClient: func() (*client.Client, error) { return target.client(client.WithDryRun()) },
+		OverwriteSecrets: true, Development: true, Trust: target.trustRules(),
+		Client: c, NewDryRunClient: func() (*client.Client, error) { return target.client(client.WithDryRun()) },
 		Command: a.CommandLine(), Stdout: changes, Stderr: a.Stderr,
 	})
 	if err != nil {

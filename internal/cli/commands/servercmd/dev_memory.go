@@ -69,7 +69,7 @@ func (d *devCluster) runInMemory(ctx context.Context, wanted *definitions.Set) e
 	if d.app.Output == "json" { // standard output has only the line of JSON
 		changes = d.app.Stderr
 	}
-	target := devTarget{localEndpoint(node.Listeners.HTTP), d.conf.Auth.SecretID, d.conf.Auth.SecretKey}
+	target := d.target(node)
 	node.InMemory = &InMemory{
 		PublicAdmin: d.anyAWSKey == anyKeyFromAll,
 		AfterReset:  func(ctx context.Context) error { return applyDefinitions(ctx, d.app, io.Discard, target, wanted) },
