@@ -109,6 +109,7 @@ var (
 	damagedLine  = regexp.MustCompile(`(?m)^[^\s#;\[=:][^=:\n]*$`)
 	quotedName   = regexp.MustCompile(`(?m)^\[profile +["'](.*)["'] *\]`)
 	loginSession = regexp.MustCompile(`(?m)^login_session\b`)
+	section      = regexp.MustCompile(`(?m)^\[.*(\n+[^\[\n].*)*`)
 	// fragileCommand matches a command from which the parser would remove quotes, or what looks like a comment.
 	fragileCommand = regexp.MustCompile(`(?m)^([ \t]*credential_process[ \t]*[=:][ \t]*)(["'].*["']|.*[ \t][#;].*?)[ \t\r]*$`)
 )
@@ -119,13 +120,28 @@ const escapedPrefix = "escaped:"
 func adapt(text string) string {
 	text = quotedName.ReplaceAllString(strings.TrimPrefix(text, "\uFEFF"), "[profile $1]")
 	text = loginSession.ReplaceAllString(text, "sso_start_url") // only this kind of login may be a source_profile
-	if !strings.Contains(text, "aws_session_token") {
-		text = strings.ReplaceAll(text, "aws_security_token", "aws_session_token")
-	}
+	text = section.ReplaceAllStringFunc(text, adaptSection)
 	return fragileCommand.ReplaceAllStringFunc(text, func(line string) string {
 		match := fragileCommand.FindStringSubmatch(line)
 		return match[1] + escapedPrefix + url.QueryEscape(match[2])
 	})
+}
+
+// adaptSection renames the former name of the session token. It also turns all sources of credentials but the one that
+// applies into comments, because the parser refuses a profile with several.
+func adaptSection(text string) string {
+	has := func(name string) bool { return strings.Contains(text, "\n"+name) }
+	if !has("aws_session_token") {
+		text = strings.ReplaceAll(text, "\naws_security_token", "\naws_session_token")
+	}
+	chosen := false
+	for _, name := range []string{"source_profile", "web_identity_token_file", "credential_source", "credential_process"} {
+		if chosen {
+			text = strings.ReplaceAll(text, "\n"+name, "\n#"+name)
+		}
+		chosen = chosen || (has("role_arn") && has(name))
+	}
+	return text
 }
 
 // commandOf returns credential_process as the user wrote it.

@@ -121,6 +121,15 @@ credential_process = HOME/aws a
 aws_access_key_id = key
 aws_secret_access_key = s
 credential_process = HOME/aws process
+[profile role-and-process]
+credential_process = exit 1
+
+role_arn = r
+source_profile = old-token
+[profile old-token]
+aws_access_key_id = key
+aws_secret_access_key = s
+aws_security_token = T
 [profile roleless]
 source_profile = base
 aws_access_key_id = roleless
@@ -194,6 +203,7 @@ func TestSourcesOfCredentials(t *testing.T) {
 		{profile: "quoted", want: "a b"},
 		{profile: "continued", want: "a b"},
 		{profile: "key-and-process", want: "process"},
+		{profile: "role-and-process", want: "r(keyT)"},
 		{profile: "roleless", want: "roleless"},
 		{env: "AWS_ENDPOINT_URL=" + mockURL + "/empty", profile: "web", want: "web(jwt)"},
 		{env: container + "AWS_CONTAINER_AUTHORIZATION_TOKEN=a", want: "container:a"},
