@@ -187,7 +187,7 @@ func (c call) sendMessageBatch(in *sendBatchInput) error {
 	if err != nil {
 		return err
 	}
-	var duplicates uint64
+	var duplicates, age uint64
 	together := func(i, k int) bool {
 		return sources[i] == sources[k] && (messages[i].delay == messages[k].delay || c.finalized())
 	}
@@ -202,6 +202,9 @@ func (c call) sendMessageBatch(in *sendBatchInput) error {
 			messages[i].acknowledge(c, reply, k, q.Queue)
 		}
 		duplicates += reply.Duplicates
+		if len(in.Entries) == 1 {
+			age = reply.DuplicateAge
+		}
 		return nil
 	})
 	if err != nil {
@@ -212,7 +215,9 @@ func (c call) sendMessageBatch(in *sendBatchInput) error {
 		Failed     []failedEntry          `json:",omitempty" query:"BatchResultErrorEntry"`
 		// DuplicateCount is an extension. cmq import sqs must not delete a message at its source unless cmq has stored it.
 		DuplicateCount int64 `json:",omitempty"`
-	}{[]sendBatchResultEntry{}, b.failed(c), int64(duplicates)}
+		// DuplicateAgeMillis lets that command tell its own repeated send from another message with the same id.
+		DuplicateAgeMillis int64 `json:",omitempty"`
+	}{[]sendBatchResultEntry{}, b.failed(c), int64(duplicates), int64(age)}
 	for i, id := range b.ids {
 		if b.errors[i] == nil {
 			result.Successful = append(result.Successful, sendBatchResultEntry{id, messages[i].result, in.Entries[i].deadLetterSource})
