@@ -1,7 +1,6 @@
 package sqsclient
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -35,6 +34,8 @@ type Message struct {
 
 	// SourceLost is set by a send if the message is a dead letter, and its copy does not know the queue that it came from.
 	SourceLost bool `json:"-"`
+
+	send *fifoSend // while the outcome of FIFOSender.Send is unknown
 }
 
 // ReplaceARNPrefix changes the account and region of the queue that a dead letter came from.
@@ -106,34 +107,14 @@ func (c *Client) Send(ctx context.Context, url string, messages []*Message) (res
 	return results, err
 }
 
-// SendFIFO sends a copy of one message to a FIFO queue of cmq. result and err are as for Send.
-//
-// The copy keeps the message's deduplication id. But two messages that were sent more than five minutes apart may have the same id, and
-// cmq would drop the second copy. So if cmq reports a duplicate, the copy is sent again with the message id as its deduplication id.
-func (c *Client) SendFIFO(ctx context.Context, url string, m *Message) (result, err error) {
-	id, duplicate := cmp.Or(m.SystemAttributes[dedupID], m.ID), false
-	entryOf := func(m *Message) object {
-		entry := sendEntry(m)
-		entry[dedupID] = id
-		return entry
-	}
-	check := func(m *Message, sent *successfulEntry) error {
-		duplicate = sent.duplicates > 0
-		return c.checkSent(m, sent)
-	}
-	results, err := c.batch(ctx, "SendMessageBatch", url, []*Message{m}, entryOf, check)
-	if results[0] == nil && duplicate && id != m.ID {
-		id = m.ID
-		results, err = c.batch(ctx, "SendMessageBatch", url, []*Message{m}, entryOf, check)
-	}
-	return results[0], err
-}
+// Size returns the bytes of the body and the attributes.
+func (m *Message) Size() int { return len(m.Body) + m.Attributes.size() }
 
 // fitInBatch returns how many of the first messages fit into one batch; at least 1.
 func fitInBatch(messages []*Message) int {
 	size := 0
 	for i, m := range messages {
-		size += len(m.Body) + m.Attributes.size()
+		size += m.Size()
 		if size > maxBatchBytes {
 			return max(1, i)
 		}

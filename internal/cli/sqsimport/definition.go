@@ -219,6 +219,7 @@ func (d *definition) hasEffect(name string) bool {
 }
 
 // compare returns an error if the destination's object, with these attributes and tags, behaves differently. It notes other differences.
+// A relay accepts every value, because it restarts long after the objects have begun to be managed in cmq.
 func (p *Plan) compare(d *definition, attributes, tags map[string]string) error {
 	if d.fifo() != (attributes[d.kind.fifo] == "true") {
 		return fmt.Errorf("cmq already has this %s, but only one of the two %[1]ss is a FIFO %[1]s; delete the %[1]s in cmq", d.kind.name)
@@ -234,6 +235,8 @@ func (p *Plan) compare(d *definition, attributes, tags map[string]string) error 
 		case d.kind.equalValues(name, want, have):
 		case !d.hasEffect(name) || name == policyAttribute && hasTLS:
 			d.notef("cmq keeps its own %s; the difference has no effect", name)
+		case p.config.Follow:
+			d.notef("cmq keeps its own %s", name)
 		default:
 			conflicts = append(conflicts, fmt.Sprintf("%s is %s instead of %s", name, cmp.Or(have, "not set"), cmp.Or(want, "not set")))
 		}

@@ -12,4 +12,5 @@
 //  4. An import keeps no state. Each run compares the two sides again.
 //  5. A message of a FIFO queue is sent only after the destination has acknowledged all earlier messages of its group.
 //  6. A queue counts as empty only after it has returned no message, and its counters have been 0, for all of Config.Wait.
+//  7. A relay (Config.Follow) accepts the settings that cmq has, despite rule 2, and never gives up a queue or a message.
 package sqsimport

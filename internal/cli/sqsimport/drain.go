@@ -5,8 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 	"sync"
 	"time"
 
@@ -15,9 +13,6 @@ import (
 )
 
 const (
-	// visibilityTimeout covers a send and a delete with all their retries. It is also how long messages stay in flight after a crash.
-	visibilityTimeout = 5 * time.Minute
-
 	// An idle queue is polled with long polls, because a short poll asks only some of Amazon's servers, and misses messages. A poll is
 	// never abandoned, since it could still take a message. So it must end within shutdownGrace.
 	minPoll, maxPoll = time.Second, 10 * time.Second
@@ -40,7 +35,9 @@ type drainer struct {
 	slots    chan struct{} // has an element for each batch in progress, of all queues
 	counted  func()        // is called after the counters have been read
 
-	lastCount, lastRenewal time.Time // only the goroutine of run uses them
+	fifoSender *sqsclient.FIFOSender
+
+	lastCount, lastRetry time.Time // only the goroutine of run changes them, and lastRetry only while no helper runs
 
 	err error // the first error that stops the queue; guarded by mu
 }
@@ -51,8 +48,24 @@ func (d *drainer) run() error {
 	if !d.config.Follow {
 		wait = min(max(d.config.Wait/pollsPerWait, minPoll), maxPoll)
 	}
-	d.lastCount, d.lastRenewal = time.Now(), time.Now()
+	d.lastCount, d.lastRetry = time.Now(), time.Now()
+	d.fifoSender = d.config.Destination.FIFOSender(d.queue.destination.url, d.queue.destination.attributes)
+	renewing, stopRenewing := context.WithCancel(d.requests)
+	var renewer sync.WaitGroup
+	renewer.Go(func() { d.keepInFlight(renewing) })
+	defer renewer.Wait()
+	defer stopRenewing()
 	for d.running() {
+		if d.retryIsDue() {
+			d.retryFailed()
+			continue
+		}
+		if err := d.checkFailed(); err != nil {
+			d.maintain(false)
+			d.setRetrying(true, err)
+			interrupt.SleepUntil(d.round, d.lastRetry.Add(recheckInterval))
+			continue
+		}
 		began := time.Now()
 		if d.moveBatch(1, wait) > 0 {
 			d.moveBacklog()
@@ -98,45 +111,34 @@ func (d *drainer) moveInSlot() int {
 	case <-time.After(minPoll):
 		return 0
 	}
-	if !d.running() {
+	if !d.running() || d.retryIsDue() || d.checkFailed() != nil {
 		return 0
 	}
 	return d.moveBatch(sqsclient.MaxBatchEntries, 0)
 }
 
-// maintain keeps the unsent messages in flight, so that they and the later messages of their groups are not received again and again. It
-// also reads the counters from time to time, and always if the queue may be settled, which needs an empty poll.
+// maintain reads the counters from time to time, and always if the queue may be settled, which needs an empty poll.
 func (d *drainer) maintain(maySettle bool) {
 	if !d.running() {
 		return
 	}
-	if time.Since(d.lastRenewal) >= visibilityTimeout/3 {
-		d.lastRenewal = time.Now()
-		d.keepInFlight(d.unsentMessages(d.queue))
-	}
 	if maySettle || time.Since(d.lastCount) >= countInterval {
 		d.lastCount = time.Now()
-		d.stop(d.persist(nil, func() error { return d.count(d.requests, d.queue, maySettle) }))
+		d.stop(d.persist(func() error { return d.count(d.requests, d.queue, maySettle) }))
 		d.counted()
 	}
 }
 
-// keepInFlight restarts the visibility timeout of messages. If that fails, they are only received once more.
-func (d *drainer) keepInFlight(messages []*sqsclient.Message) {
-	_ = d.config.Source.ChangeVisibility(d.requests, d.queue.source.url, messages, visibilityTimeout)
-}
-
-// persist calls attempt. With Config.Follow it repeats the call until it succeeds, the queue is deleted or the round ends. Meanwhile the
+// persist calls attempt. With Config.Follow it repeats the call until it succeeds or the round ends. Meanwhile the
 // held messages stay in flight and no others are received in their place, so an outage does not use up maxReceiveCount.
-func (d *drainer) persist(held []*sqsclient.Message, attempt func() error) error {
+func (d *drainer) persist(attempt func() error) error {
 	for {
 		err := attempt()
-		retry := err != nil && d.config.Follow && !sqsclient.IsQueueMissing(err) && d.running()
+		retry := err != nil && d.config.Follow && d.running()
 		d.setRetrying(retry, err)
 		if !retry {
 			return err
 		}
-		d.keepInFlight(append(d.unsentMessages(d.queue), held...))
 		if interrupt.Sleep(d.round, retryPause) != nil {
 			return err
 		}
@@ -161,35 +163,45 @@ func (d *drainer) setRetrying(retrying bool, err error) {
 func (d *drainer) moveBatch(n int, wait time.Duration) int {
 	q := d.queue
 	var received []*sqsclient.Message
-	d.stop(d.persist(nil, func() (err error) {
-		received, err = d.config.Source.Receive(d.requests, q.source.url, n, wait, visibilityTimeout)
+	d.stop(d.persist(func() (err error) {
+		received, err = d.config.Source.Receive(d.requests, q.source.url, n, wait, q.visibility())
 		return err
 	}))
-	began, fresh := time.Now(), d.accept(received)
-	if len(fresh) == 0 {
-		return 0
+	done := make(chan struct{})
+	defer close(done)
+	fresh, earlier := d.accept(received, done)
+	for _, batch := range earlier {
+		<-batch
 	}
-	send := d.sendTogether
-	if q.fifo() {
-		send = d.sendInOrder
-	}
-	acknowledged := send(fresh)
-	results := make(map[*sqsclient.Message]error)
-	_ = d.repeatFor(acknowledged, acknowledged, results, func(rest []*sqsclient.Message) ([]error, error) { // results has the error
-		return d.config.Source.Delete(d.requests, q.source.url, rest)
-	})
-	d.countDeletes(results, d.config.Follow && time.Since(began) >= visibilityTimeout)
+	d.deleteAtSource(d.send(fresh))
 	return len(fresh)
 }
 
+// send returns the messages that the destination has acknowledged.
+func (d *drainer) send(messages []*sqsclient.Message) []*sqsclient.Message {
+	if d.queue.fifo() {
+		return d.sendInOrder(messages)
+	}
+	return d.sendTogether(messages)
+}
+
+func (d *drainer) deleteAtSource(messages []*sqsclient.Message) {
+	results := make(map[*sqsclient.Message]error)
+	_ = d.repeatFor(messages, results, func(rest []*sqsclient.Message) ([]error, error) { // results has the error
+		d.useLatestHandles(rest)
+		return d.config.Source.Delete(d.requests, d.queue.source.url, rest)
+	})
+	d.countDeletes(results)
+}
+
 // repeatFor is persist for a batch request. Each attempt gets the messages that have no final result yet.
-func (d *drainer) repeatFor(held, messages []*sqsclient.Message, results map[*sqsclient.Message]error,
+func (d *drainer) repeatFor(messages []*sqsclient.Message, results map[*sqsclient.Message]error,
 	attempt func([]*sqsclient.Message) ([]error, error),
 ) error {
 	if len(messages) == 0 {
 		return nil
 	}
-	return d.persist(held, func() error {
+	return d.persist(func() error {
 		list, err := attempt(messages)
 		var rest []*sqsclient.Message
 		for i, m := range messages {
@@ -213,7 +225,7 @@ func (d *drainer) sendTogether(messages []*sqsclient.Message) (acknowledged []*s
 			intact = append(intact, m)
 		}
 	}
-	d.stop(d.repeatFor(messages, intact, results, func(rest []*sqsclient.Message) ([]error, error) {
+	d.stop(d.repeatFor(intact, results, func(rest []*sqsclient.Message) ([]error, error) {
 		return d.config.Destination.Send(d.requests, d.queue.destination.url, rest)
 	}))
 	for _, m := range messages {
@@ -232,8 +244,8 @@ func (d *drainer) sendInOrder(messages []*sqsclient.Message) (acknowledged []*sq
 	for _, m := range messages {
 		failure := cmp.Or(d.reasonToHold(m), d.config.Source.Verify(m))
 		if failure == nil {
-			d.stop(d.persist(messages, func() (err error) {
-				failure, err = d.config.Destination.SendFIFO(d.requests, d.queue.destination.url, m)
+			d.stop(d.persist(func() (err error) {
+				failure, err = d.fifoSender.Send(d.requests, m)
 				return err
 			}))
 		}
@@ -263,77 +275,77 @@ func (d *drainer) stop(err error) {
 	d.err = cmp.Or(d.err, err)
 }
 
-// accept returns the received messages that have not already failed in this run, ready to be sent. Of the others, it remembers the new
-// receipt handles.
-func (d *drainer) accept(received []*sqsclient.Message) (fresh []*sqsclient.Message) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	q := d.queue
-	sourcePrefix, _ := splitARN(q.source.attributes["QueueArn"])
-	for _, m := range received {
-		if q.unsent[m.ID] != nil {
-			q.unsent[m.ID] = handleOf(m)
-			continue
-		}
-		m.ReplaceARNPrefix(sourcePrefix, d.arnPrefix)
-		fresh = append(fresh, m)
-		q.lastMessage, q.settled = time.Now(), false
-	}
-	return fresh
-}
-
-// handleOf returns a message without its body, which may be large.
-func handleOf(m *sqsclient.Message) *sqsclient.Message {
-	return &sqsclient.Message{ID: m.ID, ReceiptHandle: m.ReceiptHandle}
-}
-
-func (p *Plan) unsentMessages(q *queue) []*sqsclient.Message {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return slices.Collect(maps.Values(q.unsent))
-}
-
 // keepUnsent records a message that stays at the source. It is left in flight, or the next receive would return it again.
 func (d *drainer) keepUnsent(m *sqsclient.Message, reason error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	q := d.queue
-	q.unsent[m.ID] = handleOf(m)
 	if q.fifo() {
 		q.stoppedGroups[m.GroupID()] = true
 	}
-	q.Failed++
-	failure := fmt.Errorf("message %q: %w", m.ID, reason)
-	q.firstFailure = cmp.Or(q.firstFailure, failure)
-	if d.config.Follow && d.err == nil {
-		d.config.Progress(fmt.Sprintf("%s: not moved: %v", q.Name, failure))
-	}
-	if d.err == nil && len(q.unsent) >= maxUnsent {
+	d.failLocked(m, reason)
+	if d.err == nil && q.Failed >= maxUnsent && !d.config.Follow {
 		d.err = fmt.Errorf("stopped after %d messages could not be moved; the first was %w", maxUnsent, q.firstFailure)
 	}
 }
 
-// countDeletes records the results of a delete. A failed delete stops the queue, because each further message might be duplicated too,
-// unless an outage has made the receipt handles expire. Its error replaces any other, because the operator must learn about the duplicates.
-func (d *drainer) countDeletes(results map[*sqsclient.Message]error, expired bool) {
+// failLocked counts and reports the first failure of a message.
+func (d *drainer) failLocked(m *sqsclient.Message, reason error) {
+	q := d.queue
+	h := q.held[m.ID]
+	if h.failed {
+		return
+	}
+	h.failed = true
+	failure := fmt.Errorf("message %q: %w", m.ID, reason)
+	if q.Failed == 0 {
+		q.firstFailure = failure
+	}
+	q.Failed++
+	if d.config.Follow {
+		h.content = m
+	}
+	if d.config.Follow && d.err == nil {
+		d.config.Progress(fmt.Sprintf("%s: not moved: %v", q.Name, failure))
+	}
+}
+
+// countDeletes records the results of a delete. Unless a relay repeats it, a failed delete stops the queue, because each
+// further message might be duplicated too. Its error replaces any other: the operator must learn about the duplicates.
+func (d *drainer) countDeletes(results map[*sqsclient.Message]error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	q := d.queue
 	for m, err := range results {
-		if m.SourceLost {
+		h := q.held[m.ID]
+		if m.SourceLost && !h.stored {
 			q.lostSources++
 		}
 		if err == nil {
-			q.Moved++
+			q.countMoved(m.ID)
 			continue
 		}
-		q.Failed++
-		q.Duplicated++
+		if !h.stored {
+			h.stored = true
+			q.Duplicated++
+		}
 		err = fmt.Errorf("%d message(s) are stored in cmq but were not deleted at the source, so an import copies them again: %w", q.Duplicated, err)
-		if expired {
-			q.firstFailure = cmp.Or(q.firstFailure, err)
-		} else {
+		if !d.config.Follow || d.round.Err() != nil {
 			d.err = err
 		}
+		d.failLocked(m, err)
 	}
+}
+
+// countMoved forgets a message that the source has deleted, with its earlier failure.
+func (q *queue) countMoved(id string) {
+	if q.held[id].failed {
+		q.Failed--
+		q.Recovered++
+	}
+	if q.held[id].stored {
+		q.Duplicated--
+	}
+	q.Moved++
+	delete(q.held, id)
 }

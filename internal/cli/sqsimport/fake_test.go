@@ -26,6 +26,8 @@ type fakeSQS struct {
 	account string
 	before  func(action string) (errorCode string) // if not nil, it sees each request first, and can refuse it
 
+	refusesEntries string // a batch action of which every entry fails
+
 	mu      sync.Mutex
 	queues  map[string]*fakeQueue
 	topics  map[string]*fakeTopic
@@ -37,7 +39,7 @@ type fakeQueue struct {
 	attributes, tags map[string]string
 	messages         []*fakeMessage
 	counted          func(actual int) int // if not nil, it falsifies the counters
-	dedupIDs         []string             // of all messages that were sent to a FIFO queue
+	dedupIDs         map[string]time.Time // when each message of a FIFO queue was stored
 }
 
 type fakeMessage struct {
@@ -84,6 +86,7 @@ func digest(body string) string { return fmt.Sprintf("%x", md5.Sum([]byte(body))
 func (f *fakeSQS) create(name string, attributes map[string]string) *fakeQueue {
 	q := &fakeQueue{attributes: map[string]string{"QueueArn": f.arn(name), createdAttribute: timestamp(), modifiedAttribute: timestamp(), "VisibilityTimeout": "30"}}
 	maps.Copy(q.attributes, attributes)
+	q.dedupIDs = make(map[string]time.Time)
 	f.queues[name] = q
 	return q
 }
@@ -161,6 +164,12 @@ func (f *fakeSQS) serve(action string, in *fakeInput) (result object, errorCode 
 		return nil, "QueueDoesNotExist"
 	}
 	switch action {
+	case f.refusesEntries:
+		var failed []object
+		for _, e := range in.Entries {
+			failed = append(failed, object{"Id": e.ID, "Code": "InvalidParameterValue", "SenderFault": true})
+		}
+		return object{"Failed": failed}, ""
 	case "GetQueueUrl":
 		return object{"QueueUrl": f.url(in.QueueName)}, ""
 	case "ListQueueTags":
@@ -255,7 +264,7 @@ func (f *fakeSQS) send(q *fakeQueue, entries []fakeEntry) (result object, errorC
 		return nil, "BatchRequestTooLong"
 	}
 	var successful, failed []object
-	duplicates := 0
+	duplicates, age := 0, int64(0)
 	for _, e := range entries {
 		if strings.HasPrefix(e.MessageBody, "bad") {
 			failed = append(failed, object{"Id": e.ID, "Code": "InvalidMessageContents", "SenderFault": true})
@@ -265,11 +274,13 @@ func (f *fakeSQS) send(q *fakeQueue, entries []fakeEntry) (result object, errorC
 		m.SystemAttributes = map[string]string{"AWSTraceHeader": e.MessageSystemAttributes["AWSTraceHeader"].StringValue, "MessageGroupId": e.GroupID}
 		if e.DedupID != "" {
 			m.SystemAttributes["MessageDeduplicationId"] = e.DedupID
-			if slices.Contains(q.dedupIDs, e.DedupID) {
+			if stored, found := q.dedupIDs[e.DedupID]; found {
 				q.messages = q.messages[:len(q.messages)-1]
 				duplicates++
+				age = max(1, time.Since(stored).Milliseconds())
+			} else {
+				q.dedupIDs[e.DedupID] = time.Now()
 			}
-			q.dedupIDs = append(q.dedupIDs, e.DedupID)
 		}
 		if e.DelaySeconds == nil || *e.DelaySeconds != 0 {
 			m.visible = time.Now().Add(time.Hour)
@@ -280,5 +291,5 @@ func (f *fakeSQS) send(q *fakeQueue, entries []fakeEntry) (result object, errorC
 		successful = append(successful, object{"Id": e.ID, "MD5OfMessageBody": m.MD5OfBody, "MD5OfMessageAttributes": m.MD5OfMessageAttributes,
 			"MD5OfMessageSystemAttributes": e.MessageSystemAttributes.Digest(), "DeadLetterQueueSourceArn": m.SystemAttributes["DeadLetterQueueSourceArn"]})
 	}
-	return object{"Successful": successful, "Failed": failed, "DuplicateCount": duplicates}, ""
+	return object{"Successful": successful, "Failed": failed, "DuplicateCount": duplicates, "DuplicateAgeMillis": age}, ""
 }

@@ -2,6 +2,7 @@ package sqsimport
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -171,12 +172,29 @@ func (p *Plan) checkSizes(q *queue, destination map[string]string) error {
 		return nil
 	}
 	problem := fmt.Sprintf("its messages may have %d bytes, and the queue in cmq accepts %d", largest, accepted)
-	if q.source.attributes[redriveAttribute] != "" {
+	if q.source.attributes[redriveAttribute] != "" && !p.config.Follow { // a relay keeps such messages in flight
 		return fmt.Errorf("%s, so the import could dead-letter them at the source; raise the limit with cmq queue set %s --max-size %d, "+
 			"and give --skip-attribute %s", problem, q.Name, largest, sizeAttribute)
 	}
 	q.notef("%s; larger messages stay at the source", problem)
 	return nil
+}
+
+// safeReceiveCount allows for a receive by a consumer that was stopped, one before a crash of the import, and one after.
+const safeReceiveCount = 3
+
+// receiveCountWarning returns "" unless a crash of the import could dead-letter messages of the queue at the source.
+func (q *queue) receiveCountWarning() string {
+	var policy redrivePolicy
+	if !q.selected || json.Unmarshal([]byte(q.source.attributes[redriveAttribute]), &policy) != nil {
+		return ""
+	}
+	receives, err := policy.Receives.Int64()
+	if err != nil || receives >= safeReceiveCount {
+		return ""
+	}
+	return fmt.Sprintf("%s has the maxReceiveCount %d at the source, so killing the import can dead-letter messages there; once cmq "+
+		"has the queue, raise the count at the source to %d or more, and give --messages-only", q.Name, receives, safeReceiveCount)
 }
 
 // foreseeTopics compares the topics with the destination, and skips the topics and subscriptions that cmq would refuse to create.

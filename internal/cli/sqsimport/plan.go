@@ -3,6 +3,7 @@ package sqsimport
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"path"
@@ -28,6 +29,7 @@ type Config struct {
 	Skip   []string // elements of Skippable that are neither copied nor compared
 
 	DefinitionsOnly bool
+	MessagesOnly    bool          // create nothing, and compare only the types of the queues
 	Follow          bool          // keep moving messages until the context ends, and wait for failures to pass
 	Concurrency     int           // batches of one queue that are in progress at the same time; at least 1
 	Wait            time.Duration // how long the source must be empty, or may count messages that it does not return
@@ -57,17 +59,18 @@ type Plan struct {
 	mu sync.Mutex // while messages move, it guards the fields of all queues that change, and the calls of Config.Progress
 }
 
-// queue is one queue of an import. Once its Error is set, the import does not drain it.
+// queue is one queue of an import. While its Error is set, the import does not drain it.
 type queue struct {
 	QueueReport
 	definition
 	selected            bool     // and not only needed as a dead-letter queue
 	source, destination location // destination is zero while the queue is missing there
 
-	unsent        map[string]*sqsclient.Message // by id: messages that could not be sent, and that stay in flight until the run ends
-	firstFailure  error                         // why the first of them could not be sent
-	stoppedGroups map[string]bool               // the ids of the FIFO groups that have such a message
-	lostSources   int64                         // moved dead letters that do not know their source queue in cmq
+	held          map[string]*heldMessage // by id
+	accepted      int64                   // the number of messages that were ever held
+	firstFailure  error                   // why the first failed message was not moved
+	stoppedGroups map[string]bool         // the ids of the FIFO groups that have a message that could not be sent
+	lostSources   int64                   // moved dead letters that do not know their source queue in cmq
 
 	lastMessage time.Time // when the source last returned a new message, or the drain began
 	lastCounted time.Time // when the source last counted messages that the import has not tried to move
@@ -86,6 +89,9 @@ func NewPlan(ctx context.Context, config Config) (*Plan, error) {
 	account, err := config.Destination.Account(ctx)
 	if err != nil {
 		return nil, err
+	}
+	if config.MessagesOnly {
+		config.Skip, config.SourceTopics = Skippable(), nil
 	}
 	p := &Plan{
 		config: config, arnPrefix: "arn:aws:sqs:" + config.Region + ":" + account + ":",
@@ -168,7 +174,7 @@ func (p *Plan) selectQueues(ctx context.Context) (urls []string, err error) {
 func newQueue(url string) *queue {
 	return &queue{
 		QueueReport: QueueReport{Name: path.Base(url), Definition: Missing}, source: location{url: url},
-		unsent: make(map[string]*sqsclient.Message), stoppedGroups: make(map[string]bool),
+		held: make(map[string]*heldMessage), stoppedGroups: make(map[string]bool),
 	}
 }
 
@@ -243,6 +249,9 @@ func (p *Plan) checkDeadLetterQueue(name string) error {
 // readDestination looks for the queue at the destination, and compares it with the definition.
 func (p *Plan) readDestination(ctx context.Context, q *queue) error {
 	url, err := p.config.Destination.QueueURL(ctx, q.Name)
+	if sqsclient.IsQueueMissing(err) && p.config.MessagesOnly {
+		return errors.New("cmq does not have it; create it with --definitions-only, or select only the other queues")
+	}
 	if sqsclient.IsQueueMissing(err) {
 		return nil
 	}
@@ -254,6 +263,12 @@ func (p *Plan) readDestination(ctx context.Context, q *queue) error {
 		return err
 	}
 	q.destination = location{url, attributes}
+	if _, name := splitARN(attributes["QueueArn"]); name != q.Name && p.config.MessagesOnly {
+		return fmt.Errorf("its name differs only in case from that of the queue %s, and cmq ignores the case of names", name)
+	}
+	if p.config.Follow { // the queue has the policies that it needs in cmq
+		q.deadLetterQueue, q.requiresTLS = "", false
+	}
 	tags, err := p.config.Destination.Tags(ctx, url)
 	if err != nil {
 		return err

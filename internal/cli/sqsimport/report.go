@@ -10,7 +10,7 @@ import (
 const (
 	Missing = "missing" // the destination does not have it yet
 	Created = "created"
-	Exists  = "exists"  // the destination already had it, with the same behavior
+	Exists  = "exists"  // the destination already had it
 	Skipped = "skipped" // see the field Error
 )
 
@@ -20,6 +20,7 @@ type Report struct {
 	Topics        []TopicReport        `json:"topics,omitempty"`
 	Subscriptions []SubscriptionReport `json:"subscriptions,omitempty"`
 	LeftBehind    []LeftBehind         `json:"leftBehind,omitempty"`
+	Warnings      []string             `json:"warnings,omitempty"` // risks that do not make the import incomplete
 }
 
 // Problems describes each queue, topic and subscription that has an Error.
@@ -83,7 +84,8 @@ type QueueReport struct {
 	Remaining  Counts `json:"remaining"`  // at the source, when it was last asked
 	Error      string `json:"error,omitempty"`
 
-	Retrying bool `json:"-"` // with Config.Follow: the drain waits for a failure to pass
+	Retrying  bool  `json:"-"` // with Config.Follow: the drain waits for a failure to pass
+	Recovered int64 `json:"-"` // with Config.Follow: the part of Moved that was once counted in Failed
 }
 
 // Counts are the approximate numbers of messages in a queue.
@@ -123,6 +125,9 @@ func (p *Plan) Report() Report {
 	for _, q := range p.queues {
 		r.Queues = append(r.Queues, q.QueueReport)
 		leave("queue", q.Name, q.notes...)
+		if warning := q.receiveCountWarning(); warning != "" {
+			r.Warnings = append(r.Warnings, warning)
+		}
 		if q.lostSources > 0 {
 			leave("queue", q.Name, fmt.Sprintf("%d dead letter(s) do not know their source queue, so their redrive needs a destination. cmq must have "+
 				"that queue and feature level 4, and the key must be allowed to send to it", q.lostSources))

@@ -56,7 +56,7 @@ func (p *Plan) createQueue(ctx context.Context, q *queue) error {
 	if err != nil {
 		return skip(&q.Definition, &q.Error, err)
 	}
-	q.Definition = Created
+	q.Definition, q.destination.attributes = Created, q.attributes
 	if !q.draining() {
 		return nil
 	}
@@ -138,20 +138,20 @@ func (p *Plan) drainUntilSettled(ctx, requests context.Context) error {
 	drainers.Go(func() { p.printProgress(round) })
 	var fatal error // guarded by p.mu
 	for _, q := range p.queues {
-		if !q.draining() {
+		if !q.Drain || (q.Error != "" && !p.config.Follow) {
 			continue
 		}
 		d := &drainer{Plan: p, queue: q, round: round, requests: requests, slots: slots, counted: stopIfSettled}
 		drainers.Go(func() {
+			if !p.awaitQueue(round, q) {
+				return
+			}
 			err := d.run()
 			p.mu.Lock()
 			general := record(&q.Error, err)
-			if general != nil && !p.config.Follow { // a relay goes on with the other queues
+			if general != nil && !p.config.Follow { // a relay ends only when it is interrupted
 				fatal = cmp.Or(fatal, err)
 				stop(err)
-			}
-			if err != nil && p.config.Follow && round.Err() == nil {
-				p.config.Progress(q.Name + ": stopped: " + q.Error)
 			}
 			p.mu.Unlock()
 			stopIfSettled()
@@ -270,8 +270,8 @@ func (p *Plan) release(ctx context.Context, q *queue) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, shutdownGrace) // the source may be the reason why the import has stopped
 	defer cancel()
-	if err := p.config.Source.ChangeVisibility(ctx, q.source.url, p.unsentMessages(q), 0); err != nil {
-		p.printf("%s: the messages that were not moved stay in flight for up to %s: %v", q.Name, visibilityTimeout, err)
+	if err := p.config.Source.ChangeVisibility(ctx, q.source.url, p.handles(q, 0), 0); err != nil {
+		p.printf("%s: the messages that were not moved stay in flight for up to %s: %v", q.Name, q.visibility(), err)
 	}
 	if err := p.count(ctx, q, false); err != nil {
 		p.printf("%s: the counts of remaining messages are out of date: %v", q.Name, err)

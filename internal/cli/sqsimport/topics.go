@@ -220,7 +220,24 @@ func (p *Plan) compareTopic(ctx context.Context, t *topic) (subscriptions int, e
 			return 0, err
 		}
 	}
+	if err == nil && p.config.Follow {
+		p.leaveDeletedSubscriptions(t)
+	}
 	return len(existing), err
+}
+
+// leaveDeletedSubscriptions keeps a relay from adding subscriptions to an existing topic, except those of new queues.
+func (p *Plan) leaveDeletedSubscriptions(t *topic) {
+	var kept []*subscription
+	for _, s := range t.subscriptions {
+		q := p.byName[s.queue]
+		if s.Definition != Missing || (q != nil && q.destination.url == "") {
+			kept = append(kept, s)
+			continue
+		}
+		p.leave("subscription", s.Name(), "it may have been deleted in cmq; to create it, run the import with --definitions-only")
+	}
+	t.subscriptions = kept
 }
 
 // is reports whether a subscription of the destination has the endpoint of s. The ARN of a queue may have any region there.

@@ -17,7 +17,9 @@ var queueMetrics = []struct {
 	value            func(q *sqsimport.QueueReport) int64
 }{
 	{"cmq_import_moved_total", "counter", "Messages that cmq has stored and the source has deleted.", func(q *sqsimport.QueueReport) int64 { return q.Moved }},
-	{"cmq_import_failed_total", "counter", "Messages that were received and stay at the source.", func(q *sqsimport.QueueReport) int64 { return q.Failed }},
+	{"cmq_import_failed_total", "counter", "Messages that were received and not moved at once.", func(q *sqsimport.QueueReport) int64 {
+		return q.Failed + q.Recovered
+	}},
 	{"cmq_import_source_messages", "gauge", "Messages that the source last counted.", func(q *sqsimport.QueueReport) int64 { return q.Remaining.Total() }},
 	{"cmq_import_stalled", "gauge", "1 if the queue is skipped, has stopped, or waits for a failure to pass.", func(q *sqsimport.QueueReport) int64 {
 		if q.Error != "" || q.Retrying {

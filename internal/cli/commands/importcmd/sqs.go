@@ -53,12 +53,13 @@ func sqsCommand(a *app.App) *cobra.Command {
 			"order. You can interrupt the command and run it again. After a crash or a lost response, cmq may have a message twice.\n\n" +
 			"Select queues by name, or queues and topics with --prefix or --all. The topics that feed a selected queue are copied too. So are\n" +
 			"dead-letter queues, but their messages are moved only if they are selected. An object is skipped if cmq refuses it, or already has\n" +
-			"it with another behavior. What cmq cannot have, such as a Lambda subscriber, is listed as left behind.\n\n" +
+			"it with another behavior (except with --follow or --messages-only). What cmq cannot have, such as a Lambda subscriber,\n" +
+			"is listed as left behind.\n\n" +
 			"The credentials for the source are found as by AWS's tools: in the environment, in a profile, or as the role of the container or\n" +
 			"instance. The exit code is 0 only if nothing was skipped and the drained queues have been empty for the time of --wait.",
 		Example: "  cmq import sqs --from https://sqs.eu-west-1.amazonaws.com --prefix shop- --dry-run\n" +
 			"  cmq import sqs --from https://sqs.eu-west-1.amazonaws.com orders orders-dead\n" +
-			"  cmq import sqs --from https://sqs.eu-west-1.amazonaws.com --profile production --all --follow --yes",
+			"  cmq import sqs --from https://sqs.eu-west-1.amazonaws.com --profile production --all --messages-only --follow --yes",
 	}
 	f := cmd.Flags()
 	f.StringVar(&s.from, "from", "", "`URL` of the source's SQS endpoint, such as https://sqs.eu-west-1.amazonaws.com (required)")
@@ -70,6 +71,7 @@ func sqsCommand(a *app.App) *cobra.Command {
 	f.BoolVar(&s.skipTopics, "skip-topics", false, "copy no topics and subscriptions")
 	f.StringSliceVar(&s.config.Skip, "skip-attribute", nil, "do not copy or compare the attribute with this `NAME`, such as Policy or Tags; repeat the flag for more")
 	f.BoolVar(&s.config.DefinitionsOnly, "definitions-only", false, "create the queues, topics and subscriptions, and leave the messages at the source")
+	f.BoolVar(&s.config.MessagesOnly, "messages-only", false, "create nothing, and accept the settings that the queues have in cmq")
 	f.BoolVar(&s.config.Follow, "follow", false, "keep moving new messages until the command is interrupted, and wait for outages to pass")
 	f.StringVar(&s.metricsAddr, "metrics-addr", "", "serve metrics for Prometheus at http://`HOST:PORT`/metrics while messages move")
 	f.IntVar(&s.config.Concurrency, "concurrency", 4, "number of batches of one queue to move at the same time; 1 keeps the order in which the source delivers")
@@ -107,6 +109,8 @@ func (s *sqsImport) checkFlags() error {
 		return exit.Usagef("--wait must not be negative")
 	case s.config.DefinitionsOnly && (s.config.Follow || s.metricsAddr != ""):
 		return exit.Usagef("--definitions-only moves no messages, so it cannot be combined with --follow or --metrics-addr")
+	case s.config.DefinitionsOnly && s.config.MessagesOnly:
+		return exit.Usagef("give either --definitions-only or --messages-only")
 	case s.skipTopics && s.snsFrom != "":
 		return exit.Usagef("give either --sns-from or --skip-topics")
 	}
@@ -163,6 +167,9 @@ func (s *sqsImport) run(ctx context.Context, c *client.Client) error {
 	plan, err := sqsimport.NewPlan(ctx, s.config)
 	if err != nil {
 		return err
+	}
+	for _, warning := range plan.Report().Warnings {
+		s.app.PrintProgress("warning: " + warning)
 	}
 	if s.dryRun {
 		for _, name := range plan.MaybeSame() {
