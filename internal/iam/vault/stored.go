@@ -136,3 +136,15 @@ func (v *Vault) secretsByKey(table *meta.Table) map[string]int {
 	defer v.countMu.Unlock()
 	return v.counted.update(table)
 }
+
+// DecryptAll decrypts every encrypted secret of a table, and returns how many it could and could not decrypt.
+func (v *Vault) DecryptAll(table *meta.Table) (decrypted, failed int) {
+	for _, s := range listStoredSecrets(table) {
+		if _, err := v.Decrypt(s.Old, s.owner); err != nil {
+			failed++
+		} else if encrypt.IsEncrypted(s.Old) {
+			decrypted++
+		}
+	}
+	return decrypted, failed
+}

@@ -138,13 +138,23 @@ func find(table *meta.Table, q *Queue) (*api.Queue, error) {
 	return nil, fmt.Errorf("several accounts have a queue named %s: %s; select one with --account", q.Name, strings.Join(owners, ", "))
 }
 
-// messages reads the messages of a shard with Peek requests. It runs the set's state machine as a leader, without Raft and without
-// other replicas. It adds the messages that the backup lacks to lost.
+// messages reads the messages of a shard. It adds the messages that the backup lacks to lost.
 func (r *setRestore) messages(
 	ctx context.Context, shard api.ShardID, handedOver bool, lost store.RefSet, f func(*api.Message, api.State) error,
 ) error {
+	s, stop, err := r.serve(map[api.ShardID]bool{shard: handedOver}, lost)
+	if err != nil {
+		return err
+	}
+	defer stop()
+	return peekAll(ctx, s, shard, f)
+}
+
+// serve runs the set's state machine as a leader, without Raft and without other replicas. It serves the given shards
+// even if they are mirrors, and those with the value true even if it has handed them over.
+func (r *setRestore) serve(shards map[api.ShardID]bool, lost store.RefSet) (_ *engine.Service, stop func(), err error) {
 	l := loop{make(chan func(now int64)), make(chan struct{})}
-	defer close(l.stopped)
+	stop = func() { close(l.stopped) }
 	cfg := r.cfg
 	cfg.Messages = func(refs []store.Ref, got func(int, store.Message, error)) { r.store.Messages(refs, got) }
 	cfg.Fetch = func(refs []store.Ref, done func([]store.Message, error)) {
@@ -168,15 +178,23 @@ func (r *setRestore) messages(
 	m := engine.New(cfg)
 	_, term, err := set.ReplayLog(r.store, m)
 	if err != nil {
-		return err
+		stop()
+		return nil, nil, err
 	}
-	if ownership := m.Broker().Ownership(shard); handedOver && ownership.Role == broker.HandedOver || ownership.Role == broker.Standby || ownership.Role == broker.Demoted {
-		ownership.Role = broker.Active
-		m.SetOwnership(ownership)
+	for shard, handedOver := range shards {
+		ownership := m.Broker().Ownership(shard)
+		if (handedOver && ownership.Role == broker.HandedOver) || ownership.Role == broker.Standby || ownership.Role == broker.Demoted {
+			ownership.Role = broker.Active
+			m.SetOwnership(ownership)
+		}
 	}
 	m.Lead(term + 1)
 	go l.run(m)
-	s := &engine.Service{Machine: m, Loop: l, Go: func(read func()) { go read() }}
+	return &engine.Service{Machine: m, Loop: l, Go: func(read func()) { go read() }}, stop, nil
+}
+
+// peekAll calls f for each message of a shard that is neither deleted nor uncommitted.
+func peekAll(ctx context.Context, s *engine.Service, shard api.ShardID, f func(*api.Message, api.State) error) error {
 	for at := (*api.Position)(nil); ; {
 		req := api.Request{Shard: shard, Call: &api.Peek{Max: pageMessages, State: api.StateAll, From: at}}
 		reply, err := api.Await(ctx, func(done func(*api.Reply, error)) api.Pending { return s.Start(req, done) })

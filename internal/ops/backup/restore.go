@@ -216,8 +216,8 @@ func restoreSet(ctx context.Context, from Destination, to Target, m *Manifest, s
 	return r.countMissing()
 }
 
-// unpack creates the directory of a replica from the backup of a set: the snapshot, its messages, and the log after the snapshot.
-func unpack(ctx context.Context, from Destination, to Target, m *Manifest, s *Set) (_ *setRestore, err error) {
+// newSetRestore returns the empty state machine of a set, and the options for its store.
+func newSetRestore(from Destination, to Target, m *Manifest, s *Set) (*setRestore, store.Options) {
 	dir := datadir.SetDir(to.Dir, s.ID)
 	opt := store.Options{Options: segment.Options{Cluster: uint64(m.Stamp), Set: uint16(s.ID), Replica: uint64(to.Node), SegmentSize: segmentBytes}, SingleReplica: true}
 	r := &setRestore{from: from, set: s}
@@ -235,6 +235,13 @@ func unpack(ctx context.Context, from Destination, to Target, m *Manifest, s *Se
 		r.cfg = machineConfig(to.FS, dir, m.Stamp, s.ID)
 		r.machine = engine.New(r.cfg)
 	}
+	return r, opt
+}
+
+// unpack creates the directory of a replica from the backup of a set: the snapshot, its messages, and the log after the snapshot.
+func unpack(ctx context.Context, from Destination, to Target, m *Manifest, s *Set) (_ *setRestore, err error) {
+	r, opt := newSetRestore(from, to, m, s)
+	dir := datadir.SetDir(to.Dir, s.ID)
 	r.conf, err = proto.Marshal(&raftpb.ConfState{Voters: []uint64{uint64(to.Node)}})
 	if err != nil {
 		return nil, err

@@ -14,6 +14,8 @@ type Verified struct {
 	*Manifest
 	Messages int      `json:"messages"` // number of messages in the backup, whether or not a queue still needs them
 	Damage   []string `json:"damage"`   // the damaged objects, each with the reason
+
+	Rehearsal *Rehearsed `json:"rehearsal,omitempty"` // set by a caller that has also called Rehearse
 }
 
 // Verify reads and checks every byte of a generation. The number may be Newest.

@@ -118,6 +118,9 @@ func TestRestoredSiteWaitsForAnOperator(t *testing.T) {
 			return nil
 		}))
 		require.Contains(t, bodies, "paid")
+		rehearsed, err := backup.Rehearse(ctx, place, backup.Rehearsal{Temp: t.TempDir(), Secret: b.Options.Secret})
+		require.NoError(t, err)
+		require.Equal(t, len(bodies), rehearsed.Messages, "a rehearsal reads mirrors too")
 		south.Stop(1)
 		south.EmptyDisks(1)
 		_, err = backup.Restore(ctx, place, backup.Target{FS: south.Machine(1).Disk.Mount(), Dir: nodetest.DataDir, Node: 1})
