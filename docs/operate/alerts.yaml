@@ -114,6 +114,12 @@ groups:
         annotations:
           summary: "the certificate of {{ $labels.instance }} for clients expires in {{ $value }} days"
           runbook_url: https://github.com/opencmq/cmq/blob/main/docs/runbooks/README.md#a-certificate-expires
+      - alert: CmqBackupOverdue
+        expr: cmq_backup_age_seconds > 36 * 3600
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} knows of no complete backup in the last 36 hours"
+          runbook_url: https://github.com/opencmq/cmq/blob/main/docs/runbooks/README.md#backups-have-stopped
       - alert: CmqErasureOverdue
         expr: cmq_erasure_overdue_seconds > 0
         labels: {severity: warning}

@@ -191,6 +191,9 @@ const (
 	FeatureKeyDetailsInMetadata = ClusterLevel(Level5) // the commands and snapshot fields of both features
 )
 
+// FeatureBackupAge gates meta.RecordBackup and MetricBackupAge.
+const FeatureBackupAge = ClusterLevel(Level5)
+
 // Gates for lost sets.
 const (
 	FeatureLostSets        = ClusterLevel(Level5) // the metadata lists the lost sets

@@ -123,6 +123,7 @@ const (
 	MetricErasureOverdue
 	MetricFailed
 	MetricIssuerFailing
+	MetricBackupAge
 
 	MetricEnd // one more than the last metric
 )
@@ -194,6 +195,7 @@ var metrics = [MetricEnd]MetricInfo{
 	MetricBlocked:              {"blocked", UnitSeconds, RollupMax, []Scope{ScopeSubscription}, "time for which the cluster's configuration has prevented deliveries"},
 	MetricErasureOverdue:       {"erasure-overdue", UnitSeconds, RollupMax, nodeScopes, "time by which deleted messages may have outlasted storage.erase_deadline"},
 	MetricFailed:               {"failed", UnitCount, RollupMax, []Scope{ScopeSubscription}, "messages that the subscription has given up, and keeps for a redrive"},
+	MetricBackupAge:            {"backup-age", UnitSeconds, RollupMax, clusterScopes, "age of the last backup, if backups are regular"},
 }
 
 // Info describes the metric. The caller must not modify the result.
@@ -209,6 +211,8 @@ func (m Metric) Since() ClusterLevel {
 		return ClusterLevel(FeatureFailedMessages)
 	case m == MetricIssuerFailing:
 		return FeatureIssuerAlarm
+	case m == MetricBackupAge:
+		return FeatureBackupAge
 	case m == MetricErasureOverdue:
 		return FeatureErasureAlarm
 	case m >= MetricLost:

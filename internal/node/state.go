@@ -59,6 +59,7 @@ func (n *Node) state(ctx context.Context) adminapi.State {
 		out.ClientCertificateBegins, out.ClientCertificateExpires = new(n.certs.Client.NotBefore()), new(n.certs.Client.Expires())
 	}
 	out.ClientCertificateOptional = n.opt.ClientTLS.ClientCA != "" && !n.opt.TLSRequired
+	out.LastBackup = adminapi.LastBackupAt(table.Backups().Last, out.Now)
 	out.AdminTLS = n.certs.Client != nil
 	out.FailingIssuers = n.failingIssuers()
 	out.KeyExpires = nextExpiry(table, out.Now)

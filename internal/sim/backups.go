@@ -111,6 +111,8 @@ func (c *backupRun) end() {
 	default:
 		w.stats.hit("backups")
 		c.ended = w.now
+		// The metadata refuses this below its feature level.
+		w.metadata.do(&meta.RecordBackup{Run: 1, Elapsed: (w.now - c.began).Milliseconds(), Scheduled: true})
 		for _, n := range w.nodes {
 			for _, p := range n.replicas {
 				c.time = max(c.time, p.r.Time(n.now()))

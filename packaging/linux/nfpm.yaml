@@ -16,9 +16,12 @@ contents:
   - {src: .build/release/package/cmq, dst: /usr/bin/cmq, file_info: {mode: 0755}}
   - {src: LICENSE, dst: /usr/share/doc/cmq/copyright, file_info: {mode: 0644}}
   - {src: packaging/linux/cmq.service, dst: /usr/lib/systemd/system/cmq.service, file_info: {mode: 0644}}
+  - {src: packaging/linux/cmq-backup.service, dst: /usr/lib/systemd/system/cmq-backup.service, file_info: {mode: 0644}}
+  - {src: packaging/linux/cmq-backup.timer, dst: /usr/lib/systemd/system/cmq-backup.timer, file_info: {mode: 0644}}
   # The group may read, and only root may write: a configuration can have secrets in it.
   - {dst: /etc/cmq, type: dir, file_info: {mode: 0750, group: cmq}}
   - {src: packaging/linux/cmq.yaml, dst: /etc/cmq/cmq.yaml, type: config|noreplace, file_info: {mode: 0640, group: cmq}}
+  - {src: packaging/linux/backup.env, dst: /etc/cmq/backup.env, type: config|noreplace, file_info: {mode: 0600}}
   - {dst: /var/lib/cmq, type: dir, file_info: {mode: 0750, owner: cmq, group: cmq}}
 scripts:
   preinstall: packaging/linux/preinstall.sh

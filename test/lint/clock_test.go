@@ -39,9 +39,9 @@ var mayUseRealTime = map[string][]string{
 		"admin/server/real_time.go",
 		"route/agent.go", "route/load.go", "route/shared.go", "route/trace.go",
 	},
+	"a handshake that only commands make": {"api/adminapi/tls.go"},
 	"time in signatures, which the other side compares with real time": {
 		"iam/auth/verify.go", "api/adminapi/client.go", "delivery/alarmpush/sender.go", "delivery/push/web/function.go", "delivery/push/web/message.go",
-		"api/adminapi/tls.go",
 		"cluster/clockcheck",
 	},
 	"validity of tokens and temporary keys":                               {"node/roles.go", "iam/oidc/oidctest"},

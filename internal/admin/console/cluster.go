@@ -59,7 +59,8 @@ type clusterPage struct {
 	StaleReason string              // why the list of nodes is only the last known one; empty if it is current
 	Reports     []doctor.NodeAnswer // in the order of the nodes
 	Sets        map[api.SetID]*setRow
-	Findings    []doctor.Finding // all that cmq doctor --all finds
+	Findings    []doctor.Finding     // all that cmq doctor --all finds
+	LastBackup  *adminapi.LastBackup // nil if there is none
 }
 
 // setRow describes a replica set as its leader reports it, or as another replica does if no leader has responded.
@@ -106,6 +107,7 @@ func (v *pageRequest) cluster() (err error) {
 	if err != nil {
 		return err
 	}
+	data.LastBackup = health.LastBackup()
 	data.Findings = slices.Concat(health.Findings, health.Unprotected)
 	for i := range data.Nodes.Nodes {
 		member := &data.Nodes.Nodes[i]

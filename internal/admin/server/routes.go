@@ -75,6 +75,7 @@ func (s *Server) bindEndpoints(cfg *Config) {
 	bindGet(s, adminapi.GetLevels, maintenance.getLevels)
 	bindPost(s, adminapi.FinalizeUpgrade, maintenance.finalizeUpgrade)
 	bindGet(s, adminapi.GetBackupInfo, maintenance.getBackupInfo)
+	bindPost(s, adminapi.RecordBackup, maintenance.recordBackup)
 	bindPostWithQuery(s, adminapi.ReadReplica, maintenance.readReplica)
 
 	bindGet(s, adminapi.GetPlacement, syncedRead(n, placement.getPlacement))

@@ -1,6 +1,10 @@
 package adminapi
 
-import "github.com/opencmq/cmq/internal/api"
+import (
+	"time"
+
+	"github.com/opencmq/cmq/internal/api"
+)
 
 // BackupInfo is the cluster-wide information in a backup.
 type BackupInfo struct {
@@ -18,4 +22,25 @@ type BackupInfo struct {
 	Encrypted bool `json:"encrypted,omitempty"`
 	// EncryptsResponses is set if the answering node knows RecipientParam.
 	EncryptsResponses bool `json:"encryptsResponses,omitempty"`
+}
+
+// BackupReport is the request of RecordBackup.
+type BackupReport struct {
+	Run           uint64 `json:"run,omitempty"`           // a number that identifies a complete backup; 0 if none is reported
+	ElapsedMillis int64  `json:"elapsedMillis,omitempty"` // the time since that backup began
+	Scheduled     bool   `json:"scheduled,omitempty"`     // a job makes backups regularly
+}
+
+// LastBackup describes the newest complete backup. It is empty if the cluster knows of none.
+type LastBackup struct {
+	Began      time.Time `json:"began,omitzero"` // the backup has everything that was acknowledged before this time
+	AgeSeconds int64     `json:"ageSeconds"`     // the time since Began
+}
+
+// LastBackupAt describes a backup that began at a time, which is zero if there is no backup.
+func LastBackupAt(began, now time.Time) LastBackup {
+	if began.IsZero() {
+		return LastBackup{}
+	}
+	return LastBackup{Began: began, AgeSeconds: max(0, int64(now.Sub(began).Seconds()))}
 }

@@ -19,7 +19,7 @@ func Routes() []Route {
 		SetTrustRule.Route, ListBlocks.Route, BlockSubject.Route, UnblockSubject.Route,
 		ListShares.Route, ChangeShare.Route, ExplainAccess.Route, GetCaller.Route, ResolveAddress.Route, GetEncryption.Route, Reencrypt.Route,
 		ListNodes.Route, ChangeNode.Route, SetReplicas.Route, GetNodeConfig.Route, CanStop.Route,
-		GetLevels.Route, FinalizeUpgrade.Route, GetBackupInfo.Route, ReadReplica.Route,
+		GetLevels.Route, FinalizeUpgrade.Route, GetBackupInfo.Route, ReadReplica.Route, RecordBackup.Route,
 		GetPlacement.Route, ChangePlacement.Route, ListRelocations.Route, AwaitRelocation.Route, PlanEvacuation.Route, GetPlan.Route,
 		ListAlarms.Route, ChangeAlarms.Route, ListAlarmEvents.Route, QueryHistory.Route, GetUsage.Route, GetAuditLog.Route, ListAuditRecords.Route,
 		GetSiteStatus.Route, ChangeLink.Route, GetSwitch.Route, StartSwitch.Route, DeclareStandalone.Route, ChangeWitness.Route, ReconcileSites.Route,
@@ -262,6 +262,10 @@ var (
 	GetBackupInfo = get[BackupInfo](Route{
 		Path: "/cluster/backup", Access: Operator, Since: "0.2.0",
 		Summary: "Returns the cluster-wide information that a backup records.",
+	})
+	RecordBackup = post[BackupReport, LastBackup](Route{
+		Path: "/v1/backups/record", Access: Operator, Since: Unreleased, Strict: true,
+		Summary: "Records a complete backup, or that a scheduled backup job has started; repeating the request is safe.",
 	})
 	// "who" and "apart" are the released names of RequesterID and HoldTransfers in api.AskReplica.
 	ReadReplica = post[[]byte, []byte](Route{

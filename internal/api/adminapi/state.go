@@ -56,6 +56,8 @@ type State struct {
 
 	OpenTrustRules []string `json:"openTrustRules,omitempty"` // ids of the enabled rules with TrustRule.Open
 
+	LastBackup LastBackup `json:"lastBackup,omitzero"` // absent if the cluster knows of none
+
 	LostSets []LostSet `json:"lostSets,omitempty"` // ascending
 
 	SlowRelocations []Relocation `json:"slowRelocations,omitempty"` // in progress for more than a minute

@@ -33,6 +33,7 @@ type Operator struct {
 
 	transport  http.RoundTripper // if nil, each request uses a new connection
 	firstAdmin string            // in a result of At, the address that the user gave
+	localNode  string            // HOST:PORT; see UseLocalNode
 
 	account *accountAccess // nil unless the command has AccountAdminFlags
 }

@@ -53,7 +53,7 @@ func (a *App) caIsForAdmin() bool {
 
 // adminRoots returns the authorities that may sign the certificate of an admin address, or nil if no CA was given.
 func (a *App) adminRoots() (*x509.CertPool, error) {
-	file := cmp.Or(a.Target.CA, a.Env("CMQ_SERVER_CA"), a.loginCA)
+	file := cmp.Or(a.Target.CA, a.Env("CMQ_SERVER_CA"), a.defaultAdminCA)
 	if file == "" {
 		return nil, nil
 	}
@@ -107,6 +107,13 @@ func (o *Operator) At(hostPort string) *Operator {
 	return &other
 }
 
+// UseLocalNode selects the node of this machine. Unless a CA was given, the command trusts the node's own certificate,
+// whose file may be empty.
+func (o *Operator) UseLocalNode(hostPort, certFile string) {
+	o.Admin, o.localNode, o.ResponderAnnounced = "http://"+hostPort, hostPort, true
+	o.App.defaultAdminCA = certFile
+}
+
 // UnsignedClient returns a client for the admin address that has no credentials.
 func (o *Operator) UnsignedClient() (*adminapi.Client, error) {
 	c, err := adminapi.NewClient(o.address())
@@ -135,14 +142,15 @@ func (o *Operator) newTransport(idleConnections int) (*http.Transport, error) {
 	}
 	if roots != nil {
 		t.DialContext = func(ctx context.Context, _, address string) (net.Conn, error) {
-			return o.App.dialPreferringTLS(ctx, address, roots, given)
+			return o.dialPreferringTLS(ctx, address, roots, given)
 		}
 	}
 	return t, nil
 }
 
-func (a *App) dialPreferringTLS(ctx context.Context, address string, roots *x509.CertPool, otherName string) (net.Conn, error) {
-	if IsLoopback(address) { // few certificates name 127.0.0.1, where commands on a node's machine connect by default
+func (o *Operator) dialPreferringTLS(ctx context.Context, address string, roots *x509.CertPool, otherName string) (net.Conn, error) {
+	a := o.App
+	if IsLoopback(address) || address == o.localNode { // few certificates name the address that a node's own machine uses
 		otherName = anyName
 	}
 	return adminapi.DialPreferringTLS(ctx, address, trusting(roots, hostOf(address), otherName), func(why error) {

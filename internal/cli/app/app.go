@@ -36,7 +36,7 @@ type App struct {
 
 	operators map[*cobra.Command]*Operator // of the commands that have OperatorFlags
 
-	loginCA string // the CA file of the context whose operator login the command uses
+	defaultAdminCA string // the CA file of the operator's login, or the certificate of a local node
 
 	warned struct { // see warnOnce
 		sync.Mutex

@@ -65,7 +65,7 @@ func (a *App) UseOperatorLogin(cmd *cobra.Command) {
 	if o != nil && o.ID+o.Key+o.SecretFile+a.Env("CMQ_OPERATOR_ID")+a.Env("CMQ_OPERATOR_KEY") != "" {
 		return
 	}
-	a.loginCA = c.CAFile
+	a.defaultAdminCA = c.CAFile
 	if c.Admin != "" && !admin.Changed && a.Env("CMQ_ADMIN") == "" {
 		_ = admin.Value.Set(c.Admin) // a string accepts any value
 	}

@@ -400,6 +400,12 @@ func (m *Meta) ReportVoters(ctx context.Context, c *meta.ReportVoters) error {
 	return err
 }
 
+// RecordBackup records a backup. It requires api.FeatureBackupAge.
+func (m *Meta) RecordBackup(ctx context.Context, c *meta.RecordBackup) error {
+	_, err := m.command(ctx, c)
+	return err
+}
+
 // SetReplicationFactor sets how many replicas each data set should have.
 func (m *Meta) SetReplicationFactor(ctx context.Context, replicas int) error {
 	_, err := m.command(ctx, &meta.SetReplicationFactor{Replicas: replicas})

@@ -58,6 +58,7 @@ func commands() []Command {
 		&ReportVoters{4, 9, []api.NodeID{5, 7}, true},
 		&DrainNode{5, true, 6, true},
 		&RemoveNode{5},
+		&RecordBackup{7, 1500, true},
 		&SetReplicationFactor{5},
 		&SetZone{5, "z"},
 		&CreateSet{[]NodeIncarnation{{5, 50}, {6, 60}}},

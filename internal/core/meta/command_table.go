@@ -44,6 +44,10 @@ var commandTable = []*commandType{
 		audit:   func(c *SetQuotas) (string, string) { return "SetLimits", fmt.Sprintf("node %d", c.Node) },
 		summary: func(c *SetQuotas) string { return fmt.Sprintf("limits of node %d", c.Node) },
 	}),
+	define(commandRow[RecordBackup]{ // the audit log has the backup's first read
+		tag: 110, level: api.FeatureBackupAge, belowLevel: api.ErrUpgradePending, unaudited: true,
+		summary: func(*RecordBackup) string { return "record a backup" },
+	}),
 	define(commandRow[SetClock]{
 		tag: 22, level: api.FeatureWallClockTimes, unaudited: true,
 		summary: func(c *SetClock) string {

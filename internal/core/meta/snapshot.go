@@ -31,7 +31,7 @@ import (
 //
 // Fields marked * exist only in version 6. From feature level 3 on, a key history ends with the key's ended console sessions, the
 // global sync state ends with the revocation records, and the signing key, the former certificates and the former names follow it.
-// Level 4 adds the start of sequence numbers, and level 5 the replication factor, the lost sets and keyDetails.
+// Level 4 adds the start of sequence numbers, and level 5 the backups, the replication factor, the lost sets and keyDetails.
 const (
 	snapshotMagic   = 0x49514d43 // "CMQI"
 	firstVersion    = 5
@@ -209,6 +209,9 @@ func (t *tables) fields(f *form) {
 	}
 	if t.level >= api.FeatureSequenceNumbersInMetadata {
 		signed(f, &t.numbersFrom)
+	}
+	if t.level >= api.FeatureBackupAge {
+		t.backups.fields(f)
 	}
 	if t.level >= api.FeatureFiveReplicas {
 		intField(f, &t.replicationFactor)

@@ -29,6 +29,8 @@ type tables struct {
 
 	maxSubscriptions int // per topic
 
+	backups Backups // from api.FeatureBackupAge on
+
 	replicationFactor int // 0 until it is chosen; from api.FeatureFiveReplicas on
 
 	level       api.ClusterLevel // active in set 0; the data sets follow shortly
@@ -409,6 +411,7 @@ func (s *State) ResetToSingleNode(node api.NodeID) {
 	}
 	s.nodes, s.encryptionKeys, s.states = &sortedmap.Map[api.NodeID, *api.Node]{}, &sortedmap.Map[api.NodeID, []string]{}, &sortedmap.Map[api.NodeID, *NodeState]{}
 	sortedmap.Set(s.nodes, node, &api.Node{ID: node})
+	s.backups = s.backups.afterRestore(s.nowTime())
 	for _, old := range sortedmap.Values(s.sets) {
 		set := api.Set{ID: old.ID, Replicas: []api.NodeID{node}}
 		sortedmap.Set(s.sets, set.ID, &set)

@@ -52,6 +52,11 @@ func builtIn() []*api.AlarmRule {
 		Name: "replica-missing", Scopes: nodes, Metric: api.MetricReplicasMissing, ForSeconds: minute, ClearForSeconds: minute, Severity: api.Critical,
 		Advice: "See cmq cluster status. Do not stop another node until this node is back or replaced.",
 	}, {
+		// A daily backup may take half a day.
+		Name: "backup-overdue", Scopes: []api.Scope{api.ScopeCluster}, Metric: api.MetricBackupAge, Threshold: 36 * hour,
+		Severity: api.Warning,
+		Advice:   "Read the log of the backup job, and run it again. If backups are less frequent than daily, raise the threshold.",
+	}, {
 		Name: "erasure-overdue", Scopes: nodes, Metric: api.MetricErasureOverdue, ClearForSeconds: minute, Severity: api.Warning,
 		Advice: "See with cmq doctor why deleted messages may still be on disk, and remove the cause.",
 	}, {

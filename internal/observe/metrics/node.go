@@ -45,7 +45,7 @@ type collector struct {
 	issuerFailing                                 *prometheus.Desc
 	peerBytes, peerDrops, refused                 *prometheus.Desc
 	lost, plainLinks, certificate                 *prometheus.Desc
-	clientCertificate                             *prometheus.Desc
+	clientCertificate, backupAge                  *prometheus.Desc
 	pushed, pushFailed, pushSubscriptions         *prometheus.Desc
 	pushGivenUp, pushUnsettled                    *prometheus.Desc
 	pushOpen, pushTries                           *prometheus.Desc
@@ -163,6 +163,8 @@ func newCollector(src *Sources) *collector {
 		slow: single("cmq_slow_requests_total", "Requests that took monitor.slow_request or longer, by the main cause of the delay.", "cause"),
 		issuerFailing: single("cmq_issuer_failing_seconds",
 			"Time for which this node has failed to load an issuer's keys or files; 0 if it can, or no rule needs them.", "issuer"),
+		backupAge: single("cmq_backup_age_seconds",
+			"Time since the newest complete backup began, or else since a scheduled backup job first started. Absent before both."),
 		erasureOverdue: single("cmq_erasure_overdue_seconds",
 			"Time by which deleted messages may have outlasted storage.erase_deadline, on this node, a silent replica or the other site; 0 while the deadline is kept."),
 		linesDropped: single("cmq_log_lines_dropped_total", "Log lines dropped since the process started, because the reader of the log output did not keep up."),
@@ -242,6 +244,9 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 			gauge(c.prepared, float64(m.Prepared), label)
 			gauge(c.undecided, float64(m.Undecided), label)
 		}
+	}
+	if since := cmp.Or(table.Backups().Last, table.Backups().RegularSince); !since.IsZero() {
+		gauge(c.backupAge, max(0, c.src.Clock.Now().Sub(since).Seconds()))
 	}
 	if cert := c.src.ClientCertificate; cert != nil {
 		gauge(c.clientCertificate, cert.Expires().Sub(c.src.Clock.Now()).Hours()/24)

@@ -54,6 +54,7 @@ func sampleOf(
 			s.addReported(&report.Rows[i], report.Set)
 		}
 	}
+	s.row(history.ClusterKey).Values[api.MetricBackupAge] = table.Backups().RegularAge(now).Seconds()
 	s.addBacklogs()
 	s.addAccounts(now, keys.update(table, now))
 	s.list = append(s.list, alarm.Measurement{Subject: api.Subject{Scope: api.ScopeCluster}, Row: s.row(history.ClusterKey)})

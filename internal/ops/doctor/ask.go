@@ -131,6 +131,17 @@ func (l *ClusterView) Node(id api.NodeID) NodeAnswer {
 	return NodeAnswer{Node: id}
 }
 
+// LastBackup returns the newest backup that a node knows, or nil.
+func (l *ClusterView) LastBackup() (last *adminapi.LastBackup) {
+	var began time.Time
+	for _, n := range l.Nodes {
+		if n.State != nil && n.State.LastBackup.Began.After(began) {
+			last, began = &n.State.LastBackup, n.State.LastBackup.Began
+		}
+	}
+	return last
+}
+
 func (s *survey) view() *ClusterView {
 	l := &ClusterView{AskedNode: s.first.describe(), Cluster: s.first.state.Cluster, Unprotected: s.notices}
 	var sum Report

@@ -122,6 +122,11 @@ var adminRows = map[string]row{
 		w.cluster(2)
 		return post(w, adminapi.ChangeNode, adminapi.NodeChange{Do: "drain", Node: 2, Force: true})
 	},
+	adminapi.RecordBackup.Path: func(w *world) request {
+		w.singleUse = true
+		w.cluster(2)
+		return post(w, adminapi.RecordBackup, adminapi.BackupReport{Run: 1})
+	},
 	adminapi.SetReplicas.Path: func(w *world) request {
 		w.singleUse = true
 		w.cluster(5)

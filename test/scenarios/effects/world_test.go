@@ -89,6 +89,7 @@ func (w *world) state() string {
 		add(s.Other.Number, s.InvitedUntil, s.Paused, s.Standalone, s.Switch.ID(), s.WitnessState.Stage)
 		add(table.NextNode(), table.ReplicationFactor(), table.StateOf(2).Draining, table.Silences(time.Time{}))
 		add(table.Blocks())
+		add(table.Backups())
 		var shards []api.ShardID
 		for _, record := range table.GlobalRecords() {
 			switch v := record.Value.(type) {

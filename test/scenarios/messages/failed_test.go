@@ -129,6 +129,7 @@ func TestFailedMessagesSurviveAMoveAndARestore(t *testing.T) {
 		_, err := backup.Create(c.Context(), fixture.BackupSource(c.Node(1), func() {}), place, backup.Options{})
 		require.NoError(t, err)
 		threeSetCluster(c).stopAll()
+		require.Equal(t, 3, rehearsed(t, place)["news/s"])
 		threeSetCluster(c).restore(place)
 
 		page, err := c.CMQ(1).Topic("news").Peek(c.Context(), "s", client.PeekOptions{State: client.StateFailed, Word: "two"})

@@ -263,8 +263,10 @@ func TestBackupWhileQueuesAreRelocated(t *testing.T) {
 		for _, name := range []string{"q0", "q1", "q12", "q13"} {
 			require.Equal(t, sent[name], backedUp(t, place, name))
 		}
+		counts := rehearsed(t, place)
 		m.restore(place)
 		for name, bodies := range sent {
+			require.Equal(t, len(bodies), counts[name], name)
 			m.layout(queueNamed(name))
 			m.put(name, "new")
 			require.ElementsMatch(t, append(slices.Collect(maps.Values(bodies)), "new"), m.drain(name))
@@ -294,6 +296,7 @@ func TestBackupOfAQueueWithoutAnOwner(t *testing.T) {
 		require.NoError(t, err)
 		m.stopAll()
 		require.Equal(t, map[api.MsgID]string{id: "m"}, backedUp(t, place, "q"))
+		require.Equal(t, map[string]int{"q": 1}, rehearsed(t, place))
 		m.restore(place)
 		require.NotEqual(t, from.Set, m.layout(q).Shards[0].Set, "the move goes on")
 		require.Equal(t, []string{"m"}, m.drain("q"))

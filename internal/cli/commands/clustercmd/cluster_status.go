@@ -33,6 +33,8 @@ type clusterView struct {
 
 	Replicas int `json:"replicas,omitempty"` // how many replicas each data set should have
 
+	LastBackup *adminapi.LastBackup `json:"lastBackup,omitempty"`
+
 	FailingChannels []string         `json:"failingChannels,omitempty"` // alarm channels that cannot be reached
 	Unprotected     []doctor.Finding `json:"unprotected,omitempty"`     // protections that the cluster does not have
 }
@@ -126,7 +128,7 @@ func clusterStatusCommand(a *app.App) *cobra.Command {
 func buildClusterView(l *doctor.ClusterView) *clusterView {
 	v := &clusterView{Cluster: l.Cluster, Nodes: []nodeStatus{}, Sets: []setStatus{}, Changing: []adminapi.Move{}, Planned: []adminapi.Move{},
 		Findings: l.Findings}
-	v.Unprotected = l.Unprotected
+	v.Unprotected, v.LastBackup = l.Unprotected, l.LastBackup()
 	sets, newest := map[api.SetID]setStatus{}, uint64(0)
 	for i := range l.Nodes {
 		n := &l.Nodes[i]
@@ -264,6 +266,10 @@ func (v *clusterView) print(a *app.App, sets bool) error {
 		}
 	}
 	var b strings.Builder
+	if last := v.LastBackup; last != nil {
+		age := api.UnitSeconds.Format(float64(last.AgeSeconds))
+		fmt.Fprintf(&b, "\nlast backup: %s (%s ago)\n", last.Began.Local().Format(time.DateTime), age)
+	}
 	if v.Replicas > api.DefaultReplicas {
 		fmt.Fprintf(&b, "\nthe cluster is set to %d replicas of each replica set\n", v.Replicas)
 	}

@@ -46,6 +46,7 @@ func backupCreate(a *app.App) *cobra.Command {
 			"the command continues through the other nodes. If --admin begins with https://, it uses only nodes that have TLS.",
 	}
 	o := a.OperatorFlags(cmd)
+	job := backupJobFlags(cmd)
 	var rate int
 	flagvalue.SizeVar(cmd.Flags(), &rate, "rate", 0, "maximum bytes per second to read from the cluster, such as 20M; 0: no limit")
 	keep := cmd.Flags().Int("keep", 0,
@@ -57,6 +58,9 @@ func backupCreate(a *app.App) *cobra.Command {
 		defer stop()
 		if cmd.Flags().Changed("keep") && *keep < 1 {
 			return exit.Usagef("--keep is %d; it must be at least 1, because it includes the new generation", *keep)
+		}
+		if err := job.begin(ctx, cmd, o); err != nil {
+			return err
 		}
 		to, err := openBackupLocation(a, cmd, args[0])
 		if err != nil {
@@ -74,6 +78,9 @@ func backupCreate(a *app.App) *cobra.Command {
 		done, err := backup.Create(ctx, from, to, backup.Options{Progress: a.PrintProgress, Rate: int64(rate), Keep: *keep, Plaintext: *plaintext})
 		if err != nil {
 			return err
+		}
+		if done.Incomplete() == nil {
+			job.record(ctx, from, done.Began)
 		}
 		if done.Key == "" && !*plaintext {
 			from.warnAboutSilentNodes(ctx)
@@ -154,32 +161,6 @@ func generationFlag(cmd *cobra.Command, to *int) {
 		}
 		return nil
 	}
-}
-
-func backupVerify(a *app.App) *cobra.Command {
-	cmd := &cobra.Command{Use: "verify PLACE", Short: "read a whole backup, and check that it can be restored", Args: cmdline.ExactArgs("PLACE")}
-	var generation int
-	generationFlag(cmd, &generation)
-	backupLocationFlags(cmd)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		ctx, stop := interrupt.Context(cmd.Context())
-		defer stop()
-		from, err := openBackupLocation(a, cmd, args[0])
-		if err != nil {
-			return err
-		}
-		v, err := backup.Verify(ctx, from, generation)
-		if err != nil {
-			return err
-		}
-		err = a.Show(v, nil, withKeyRow(v.Key, [][]string{
-			{"cluster", v.Cluster}, {"generation", fmt.Sprint(v.Generation)}, {"complete up to", v.Began.Local().Format(time.DateTime)},
-			{"replica sets", fmt.Sprint(len(v.Sets))}, {"feature level", fmt.Sprint(v.Level)}, {"size", output.Size(v.Size())},
-			{"damaged objects", fmt.Sprint(len(v.Damage))},
-		}))
-		return errors.Join(err, v.Err())
-	}
-	return cmd
 }
 
 func backupRestore(a *app.App) *cobra.Command {

@@ -55,6 +55,9 @@ func directoryOrBucket(a *app.App, cmd *cobra.Command, text string) (backup.Dest
 	if !bucket && strings.Contains(text, "://") {
 		return nil, exit.Usagef("%q is not a valid backup location: use a directory, or s3://BUCKET/PREFIX", text)
 	}
+	if text == "" { // probably an unset variable of a job
+		return nil, exit.Usagef("the backup location is empty: name a directory, or s3://BUCKET/PREFIX")
+	}
 	if !bucket {
 		return backup.Dir(text), nil
 	}

@@ -19,6 +19,7 @@ var pages = map[string]string{
 	"undecided-transactions": "README.md#transactions-are-undecided",
 	"disk-filling":           "disk-full.md",
 	"replica-missing":        "node-lost.md",
+	"backup-overdue":         "README.md#backups-have-stopped",
 	"erasure-overdue":        "README.md#deleted-messages-are-not-erased",
 	"issuer-failing":         "README.md#an-issuer-is-unavailable",
 	"key-expiring":           "README.md#an-access-key-expires",
