@@ -104,8 +104,8 @@ func (e *eraser) tick(r *Replica, now Now) {
 	// A replica that lags applies a deletion late, so the deadline counts from when the replica was last known to be current.
 	if d := e.machine.TakeDeletions(); d.Any {
 		e.noteDeletion()
-		if d.UnknownDelay {
-			d.Delay = max(d.Delay, e.deadline/2)
+		if d.UnknownDelay { // erase at once; currentAt may already be half a deadline ago, as it is after a start
+			e.pending.from(now.Mono - e.deadline/2)
 		}
 		e.pending.from(e.currentAt - d.Delay)
 	}

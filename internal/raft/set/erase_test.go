@@ -122,3 +122,26 @@ func TestUnlistedFileIsKeptAndReported(t *testing.T) {
 	c.tick(deadlineTicks/2 + 10)
 	require.Zero(t, m.r.Status(c.clock()).Erasure)
 }
+
+// seededList is a machine whose deletions come from a seed of the other site.
+type seededList struct{ Erasable }
+
+func (l seededList) TakeDeletions() Deletions {
+	d := l.Erasable.TakeDeletions()
+	d.UnknownDelay = d.Any
+	return d
+}
+
+func TestRestartThatReplaysASeedIsNotOverdue(t *testing.T) {
+	c, leader, m := newErasingSet(t)
+	c.propose(leader, "clear")
+	c.tick(2)
+	c.crash(m.id)
+	c.boot(m.id)
+	m.r.eraser.machine = seededList{m.r.eraser.machine}
+	for range deadlineTicks / 4 {
+		c.tick(1)
+		require.Zero(t, m.r.Status(c.clock()).Erasure)
+	}
+	require.False(t, m.hasSecret(t))
+}
