@@ -2,6 +2,8 @@ package clustercmd
 
 import (
 	"fmt"
+	"path/filepath"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -12,7 +14,7 @@ import (
 )
 
 // replaceSecretHelp is part of the help of cmq cluster secret and cmq cluster reseal.
-const replaceSecretHelp = "To replace the secret while the cluster serves, finish each step on all nodes before the next:\n\n" +
+const replaceSecretHelp = "To replace the cluster secret while the cluster serves, finish each step on all nodes before the next:\n\n" +
 	"  1. Print a new line with cmq cluster secret. Add it at the end of the file, and send the node a SIGHUP.\n" +
 	"  2. Move the new line to the top of the file, and send a SIGHUP.\n" +
 	"  3. Run cmq cluster reseal once. It encrypts the stored access keys and other secrets with the new line.\n" +
@@ -22,9 +24,10 @@ const replaceSecretHelp = "To replace the secret while the cluster serves, finis
 
 func clusterSecretCommand(a *app.App) *cobra.Command {
 	return &cobra.Command{
-		Use: "secret [FILE]", Short: "create a cluster secret", Args: cmdline.MaxArgs("FILE"),
-		Long: "Creates FILE with a new secret, readable only by its owner. Copy the file to every node, and set cluster.secret_file to its path.\n" +
-			"Nodes use the secret to authenticate each other. Without FILE, the command prints a new secret, as a line for such a file.\n\n" +
+		Use: "secret [FILE]", Short: "create a cluster secret, a storage key or a backup key", Args: cmdline.MaxArgs("FILE"),
+		Long: "Creates FILE with a new secret, readable only by its owner. It never overwrites a file. Use a separate file for each purpose:\n" +
+			"cluster.secret_file, with which the nodes authenticate each other, storage.key_file, and --key-file of cmq backup.\n" +
+			"Without FILE, the command prints a new secret, as a line for such a file.\n\n" +
 			replaceSecretHelp,
 		RunE: func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 {
@@ -34,11 +37,27 @@ func clusterSecretCommand(a *app.App) *cobra.Command {
 			if err := credentials.MakeSecret(args[0]); err != nil {
 				return err
 			}
-			_, err := fmt.Fprintf(a.Stdout, "Created %s. Copy it to every node of the cluster, make the user that runs cmq its owner (chown),\n"+
-				"and add it to each node's configuration:\n\n"+
-				"  cluster:\n"+
-				"    secret_file: %s\n", args[0], args[0])
+			_, err := fmt.Fprintf(a.Stdout, "Created %s. %s", args[0], secretAdvice(args[0]))
 			return err
 		},
 	}
+}
+
+// secretAdvice says what to do with a new file. Only the file's name shows its purpose.
+func secretAdvice(path string) string {
+	const keepCopy = "Keep a copy in a safe place: without it, the data that it encrypts is lost.\n"
+	switch name := strings.ToLower(filepath.Base(path)); {
+	case strings.Contains(name, "backup"):
+		return keepCopy + "Store it apart from the backups, and give it to every cmq backup command:\n\n  --key-file " + path + "\n"
+	case strings.Contains(name, "storage"):
+		return keepCopy + "Store it on another disk than the data, make the user that runs cmq its owner (chown),\n" +
+			"and add it to the node's configuration:\n\n  storage:\n    key_file: " + path + "\n"
+	case strings.Contains(name, "secret"), strings.Contains(name, "cluster"):
+		return "Copy it to every node of the cluster, make the user that runs cmq its owner (chown),\n" +
+			"and add it to each node's configuration:\n\n  cluster:\n    secret_file: " + path + "\n"
+	}
+	return keepCopy + "Make the user that runs cmq its owner (chown), and use it for one of these:\n\n" +
+		"  cluster.secret_file      authenticates the nodes; copy it to every node\n" +
+		"  storage.key_file         encrypts a node's files; store it on another disk\n" +
+		"  cmq backup --key-file    encrypts backups\n"
 }
