@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/base/vfs"
 	"github.com/opencmq/cmq/internal/cluster/hosting"
 	"github.com/opencmq/cmq/internal/cluster/membership"
@@ -428,5 +429,27 @@ func TestThreeCopiesAgain(t *testing.T) {
 		m.Stop(3)
 		m.AwaitReady()
 		require.Equal(t, bodies, fixture.ReceiveBodies(m, m.Node(1), "orders", len(bodies)))
+	})
+}
+
+func TestSuccessorOfANodeHasCurrentCopies(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		m := nodetest.Start(t, 3)
+		m.AwaitNewestLevel()
+		joinCluster(m, 4, 1)
+		m.AwaitReady()
+		awaitSettings(m, 1)
+		_, err := adminapi.ChangeNode.Call(m.Context(), m.Node(1).AdminClient(), &adminapi.NodeChange{Do: "drain", Node: 3, Successor: 4})
+		require.NoError(t, err)
+		awaitPlacement(m, m.Node(4), map[api.NodeID]int{1: 4, 2: 4, 4: 4})
+		for _, id := range []api.NodeID{4, 3, 2, 1} {
+			m.Crash(id, vfs.KillProcess)
+		}
+		p, err := recovery.Survey(m.Machine(4).Disk.Mount(), recovery.Request{Dirs: []string{"data"}, Dial: nodetest.Dial})
+		require.NoError(t, err)
+		require.Len(t, p.Sets, 4)
+		for _, s := range p.Sets {
+			require.Equal(t, recovery.Inherited, s.Outcome, "set %d", s.ID)
+		}
 	})
 }
