@@ -120,6 +120,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} knows of no complete backup in the last 36 hours"
           runbook_url: https://github.com/opencmq/cmq/blob/main/docs/runbooks/README.md#backups-have-stopped
+      - alert: CmqRestartBlocked
+        expr: cmq_restart_problems > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} could not start again with its present files; see cmq doctor"
+          runbook_url: https://github.com/opencmq/cmq/blob/main/docs/runbooks/README.md#a-node-could-not-restart
       - alert: CmqErasureOverdue
         expr: cmq_erasure_overdue_seconds > 0
         labels: {severity: warning}

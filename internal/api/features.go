@@ -194,6 +194,14 @@ const (
 // FeatureBackupAge gates meta.RecordBackup and MetricBackupAge.
 const FeatureBackupAge = ClusterLevel(Level5)
 
+// Gates for the protection of stored data.
+const (
+	FeatureNodeStorage         = ClusterLevel(Level5) // meta.SetNodeStorage
+	FeatureConfigurationAlarms = ClusterLevel(Level5) // MetricRestartBlocked and MetricSettingsDiffer
+	FeatureRestartCheck        = ProgramLevel(Level5) // adminapi.CheckRestart
+	FeatureJobRedaction        = SharedLevel(Level5)  // command.SetJobState.Spec
+)
+
 // Gates for lost sets.
 const (
 	FeatureLostSets        = ClusterLevel(Level5) // the metadata lists the lost sets

@@ -124,6 +124,8 @@ const (
 	MetricFailed
 	MetricIssuerFailing
 	MetricBackupAge
+	MetricRestartBlocked
+	MetricSettingsDiffer
 
 	MetricEnd // one more than the last metric
 )
@@ -196,6 +198,8 @@ var metrics = [MetricEnd]MetricInfo{
 	MetricErasureOverdue:       {"erasure-overdue", UnitSeconds, RollupMax, nodeScopes, "time by which deleted messages may have outlasted storage.erase_deadline"},
 	MetricFailed:               {"failed", UnitCount, RollupMax, []Scope{ScopeSubscription}, "messages that the subscription has given up, and keeps for a redrive"},
 	MetricBackupAge:            {"backup-age", UnitSeconds, RollupMax, clusterScopes, "age of the last backup, if backups are regular"},
+	MetricRestartBlocked:       {"restart-blocked", UnitCount, RollupMax, nodeScopes, "reasons why a node could not start again"},
+	MetricSettingsDiffer:       {"settings-differ", UnitCount, RollupMax, clusterScopes, "settings that must agree, and differ"},
 }
 
 // Info describes the metric. The caller must not modify the result.
@@ -213,6 +217,8 @@ func (m Metric) Since() ClusterLevel {
 		return FeatureIssuerAlarm
 	case m == MetricBackupAge:
 		return FeatureBackupAge
+	case m == MetricRestartBlocked, m == MetricSettingsDiffer:
+		return FeatureConfigurationAlarms
 	case m == MetricErasureOverdue:
 		return FeatureErasureAlarm
 	case m >= MetricLost:

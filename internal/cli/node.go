@@ -10,8 +10,6 @@ import (
 	"github.com/opencmq/cmq/internal/cli/commands/servercmd"
 	"github.com/opencmq/cmq/internal/cli/credentials"
 	"github.com/opencmq/cmq/internal/cluster/drift"
-	"github.com/opencmq/cmq/internal/delivery/push/mail"
-	"github.com/opencmq/cmq/internal/delivery/push/sms"
 	"github.com/opencmq/cmq/internal/frontend/tlsconn"
 	"github.com/opencmq/cmq/internal/node"
 	"github.com/opencmq/cmq/internal/testserver"
@@ -113,8 +111,8 @@ func StartNode(_ context.Context, o servercmd.NodeOptions) (servercmd.Process, e
 		UnsignedForQueues: c.Push.SignForQueues == "off",
 		PushPerHost:       c.Push.HostConnections,
 		PushAllow:         c.Push.Allow,
-		Mail:              mail.Server{Addr: c.Push.SMTPAddr, From: c.Push.SMTPFrom, User: c.Push.SMTPUser, Password: c.Push.SMTPPassword, TLS: c.Push.SMTPTLS},
-		SMS:               sms.Gateway{URL: c.Push.SMSURL, Body: c.Push.SMSBody, ContentType: c.Push.SMSContentType, Authorization: c.Push.SMSAuthorization},
+		Mail:              c.MailServer(),
+		SMS:               c.SMSGateway(),
 		Trace:             node.Trace{MaxBytes: int64(c.Trace.MaxBytes), Endpoint: c.Trace.OTLPEndpoint, Authorization: c.Trace.OTLPAuthorization},
 		Storage: node.Storage{
 			SegmentSize: int64(c.Storage.SegmentBytes), CacheBytes: int64(c.Storage.CacheBytes),
@@ -143,6 +141,7 @@ func StartNode(_ context.Context, o servercmd.NodeOptions) (servercmd.Process, e
 
 		AvoidSecondCluster: o.Cluster == nil, // cmq dev knows all its nodes
 
+		NextStart: o.NextStart,
 		SharedSettings: func(peerTLS string) []drift.Setting {
 			effective := *c
 			effective.Peer.TLS = peerTLS

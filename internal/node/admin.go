@@ -49,7 +49,7 @@ func (n *Node) adminConfig() adminserver.Config {
 				health.Serve(w, r, n.readyChecks(), n.site.Health.Notes()...)
 			},
 			Metrics: exporter.Handler().ServeHTTP, QueueMetrics: exporter.ServeQueues,
-			Slow: n.slow, State: n.state, Profiles: n.opt.Profiles,
+			Slow: n.slow, State: n.state, CheckRestart: n.restart.CheckNow, Profiles: n.opt.Profiles,
 		},
 		Access: adminserver.Access{
 			DefaultAccount: n.opt.Key.Owner, Permissions: n.keys.PermissionsOf, Creator: n.router.Creator, AccountNumbers: n.opt.AccountNumbers,

@@ -62,6 +62,7 @@ func (n *Node) build() (err error) {
 	n.buildHosting()
 	n.buildMembership()
 	n.buildPlacement()
+	n.buildRestartCheck()
 	n.buildAccessControl()
 	n.buildRoles()
 	return n.buildObservability()
@@ -213,7 +214,7 @@ func (n *Node) buildMembership() {
 	o := &n.opt
 	n.member = membership.New(membership.Config{
 		Self: o.ID, Cluster: o.Cluster, Version: o.Version, Seeds: o.Nodes, Join: o.Join, AvoidSecondCluster: o.AvoidSecondCluster && o.Peer != nil,
-		Zone: o.Zone, Site: o.Site, FirstBlock: o.FirstBlock, Key: o.Key, KeyIDAt: o.KeyIDAt,
+		Zone: o.Zone, Site: o.Site, FirstBlock: o.FirstBlock, Key: o.Key, KeyIDAt: o.KeyIDAt, Encryption: o.Storage.encryptionMode(),
 		ReplicationFactor: max(o.Replicas, api.DefaultReplicas),
 		Identity:          n.identity, Network: n.network, Replicas: n.sets, Hosting: n.hosting, Meta: n.meta, Metadata: n.metadataCache,
 		Health: &n.health, Fail: n.fail, Clock: n.clock, Logger: n.log,
@@ -240,7 +241,8 @@ func (n *Node) buildMembership() {
 			Queues: o.Limits.QueuesPerOwner, Topics: o.Limits.TopicsPerOwner, Subscriptions: o.Limits.SubscriptionsPerTopic,
 			Usage: o.KeepUsage, Audit: o.KeepAudit,
 		},
-		Shared: n.sharedSettings, SiteName: o.SiteName, Network: n.network,
+		Shared: n.sharedSettings, SiteName: o.SiteName, Network: n.network, Storage: n.storage,
+		OtherSite: n.site.Health.OtherSiteSettings, Leads: func() bool { return n.sets.Leads(api.ControllerSet) },
 		DecryptKey: n.vault.Key, Meta: n.meta, Metadata: n.metadataCache, Clock: n.clock, Logger: n.log,
 	})
 }

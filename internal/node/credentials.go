@@ -2,7 +2,9 @@ package node
 
 import (
 	"fmt"
+	"strings"
 
+	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/cluster/drift"
 	"github.com/opencmq/cmq/internal/raft/transport"
 )
@@ -23,6 +25,7 @@ func (n *Node) protections() (settings []string) {
 	add("tls.admin_required", n.opt.AdminTLSRequired)
 	add("tls.client_ca_file", n.opt.ClientTLS.ClientCA != "")
 	add("auth.issuers", len(n.opt.Issuers) > 0)
+	add("storage.erase_deadline", n.opt.Storage.EraseDeadline > 0)
 	return settings
 }
 
@@ -47,5 +50,16 @@ func (n *Node) sharedSettings() []drift.Setting {
 	if n.opt.Secret != nil || n.certs.Peer != nil {
 		peerTLS = map[transport.Mode]string{transport.Off: "off", transport.Auto: "auto", transport.Require: "require"}[n.network.Mode()]
 	}
-	return n.opt.SharedSettings(peerTLS)
+	list := n.opt.SharedSettings(peerTLS)
+	for i := range list {
+		if list[i].Name == drift.StorageEncryption {
+			list[i].Storage = n.storage()
+		}
+	}
+	return list
+}
+
+// storage describes the encryption of this node's files for other nodes.
+func (n *Node) storage() api.NodeStorage {
+	return api.NodeStorage{Mode: n.opt.Storage.encryptionMode(), Keys: strings.Join(n.identity.Load().StorageKeys, ", ")}
 }

@@ -20,8 +20,8 @@ func (n *Node) metricSources() metrics.Sources {
 		Self: n.opt.ID, FirstAccount: n.opt.Key.Owner, Clock: n.clock, Metadata: n.metadataCache, Slow: n.slow, Disk: n.disk, Attendance: n.attendance,
 		Ready: n.isReadyForClients, HTTPConns: n.httpServer.Conns, OpenPolls: n.polls.Open,
 		SpansDropped: n.spans.Dropped, LinesDropped: n.opt.LinesDropped, EndedRelocations: n.placer.EndedRelocations,
-		ErasureOverdue: n.erasureOverdue,
 		IssuerOutages:  n.issuerOutages,
+		ErasureOverdue: n.erasureOverdue, RestartProblems: n.restart.Problems, SettingsDiffer: n.settings.Differences,
 
 		Replicas:  measuredReplicas{n.sets, n.opt.ID, n.clock},
 		DiskLevel: func() int { return int(n.disk.Level()) },

@@ -37,6 +37,7 @@ import (
 	"github.com/opencmq/cmq/internal/iam/roles"
 	"github.com/opencmq/cmq/internal/iam/vault"
 	"github.com/opencmq/cmq/internal/node/certs"
+	"github.com/opencmq/cmq/internal/node/restart"
 	"github.com/opencmq/cmq/internal/observe/audit"
 	"github.com/opencmq/cmq/internal/observe/health"
 	"github.com/opencmq/cmq/internal/observe/metrics"
@@ -66,6 +67,7 @@ type Node struct {
 	identity   *datadir.IdentityStore
 	disk       *diskspace.Watcher
 	encryption *encryption.Manager // nil if the node has no storage keys
+	restart    *restart.Checker    // nil without Options.NextStart
 
 	// The replicas and the metadata.
 	sets          *hosting.Registry
@@ -204,6 +206,9 @@ func (n *Node) start() error {
 	sampler := metrics.NewSampler(n.metricSources(), n.opt.Monitor.Interval, n.opt.Monitor.MaxQueues, n.site.Health.Measure)
 	n.monitoring.Start(n.ctx, n.wg.Go, sampler.Measure)
 	n.run(n.certs.Watch)
+	if n.restart != nil {
+		n.run(n.restart.Run)
+	}
 	n.site.Serve()
 	return nil
 }
@@ -235,6 +240,8 @@ func (n *Node) runAsMember() {
 	n.run(n.usage.Run)
 	n.run(n.upgrade.Run)
 	n.run(n.settings.Run)
+	n.run(n.settings.RecordStorage)
+	n.run(n.settings.WatchDifferences)
 	n.run(n.audit.Run)
 	n.watchIssuers()
 	n.run(n.vault.Run)

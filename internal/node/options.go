@@ -18,6 +18,7 @@ import (
 	"github.com/opencmq/cmq/internal/frontend/tlsconn"
 	"github.com/opencmq/cmq/internal/iam/oidc"
 	"github.com/opencmq/cmq/internal/iam/secret"
+	"github.com/opencmq/cmq/internal/node/restart"
 	"github.com/opencmq/cmq/internal/observe/history"
 	"github.com/opencmq/cmq/internal/raft/transport/peerauth"
 	"github.com/opencmq/cmq/internal/site/failover"
@@ -91,6 +92,9 @@ type Options struct {
 	// SharedSettings describes the configured settings that must agree with other nodes, given the value of peer.tls that is in
 	// effect. If it is nil, the node has no such settings.
 	SharedSettings func(peerTLS string) []drift.Setting
+
+	// NextStart reads the configuration again. If it is nil, the node does not check that it could restart.
+	NextStart func() (restart.Inputs, error)
 
 	Limits      api.Limits // api.DefaultLimits if zero
 	ClockSkew   time.Duration
@@ -177,6 +181,16 @@ type Storage struct {
 
 	Keys    *secret.Ring // encrypt the files of the data directory; nil if there are none
 	Decrypt bool         // Keys only decrypt, and the files are converted to plaintext
+}
+
+func (o *Storage) encryptionMode() api.EncryptionMode {
+	switch {
+	case o.Decrypt:
+		return api.EncryptionOff
+	case o.Keys != nil:
+		return api.EncryptionOn
+	}
+	return api.EncryptionUnset
 }
 
 func (o *Storage) watermarks() datadir.Thresholds {

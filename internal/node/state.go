@@ -21,7 +21,7 @@ func (n *Node) state(ctx context.Context) adminapi.State {
 	out := adminapi.State{
 		Now: n.clock.Now(), Started: n.started, Version: n.opt.Version, Node: n.opt.ID, Cluster: n.opt.Cluster, Stopping: stopping,
 		Waits: n.health.Waiting(), Removed: n.member.Removed(),
-		Disk: n.disk.State(), StorageEncryption: n.encryption.Status(),
+		Disk: n.disk.State(), StorageEncryption: n.encryption.Status(), RestartProblems: n.restart.Problems(),
 		Metadata: adminapi.Metadata{
 			Version: table.Version(), Queues: table.QueueCount(), Topics: table.TopicCount(), Subscriptions: table.SubscriptionCount(),
 			Tasks: len(table.Tasks()), Differences: n.reconciler.Differences(), Lost: n.contact.MetadataLost(),

@@ -90,7 +90,10 @@ func New(cfg Config) *Service {
 	s.Health = health.New(node, meta, sets, s.Link, s.Lease, s.Reports.UncertainCount, cfg.CollectSettings)
 	cluster := switching.NewCluster(node, meta.Store(), sets, s.Link, s.Lease, witness, s.Syncer, s.Health)
 	s.Switches = switching.NewDriver(node, meta, sets, cluster)
-	pair := pairing.Config{Advertise: cfg.Advertise, SyncFence: s.Lease.Sync, MergeRevocations: s.Syncer.MergeRevocations}
+	pair := pairing.Config{
+		Advertise: cfg.Advertise, SyncFence: s.Lease.Sync, MergeRevocations: s.Syncer.MergeRevocations,
+		CollectSettings: cfg.CollectSettings,
+	}
 	s.Pair = pairing.NewPair(pair, node, meta, cfg.Secrets, s.Link)
 	s.Linker = pairing.NewLinker(s.Pair, sets, cluster, s.Reports.CheckPeerReport)
 	return s

@@ -6,6 +6,7 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -40,6 +41,9 @@ func (h *membershipHandlers) whyCannotStop(ctx context.Context, id api.NodeID) (
 		return api.Phrase{}, adminapi.Errorf(adminapi.CodeNotFound, "the cluster has no node %d", id)
 	}
 	states := h.statesWithLeaders(ctx, retryCtx, table, id)
+	if why := h.whyCannotRestart(ctx, states.byNode[id]); why.Text != "" {
+		return why, nil
+	}
 	for _, s := range table.Sets() {
 		if !s.MayVote(id) {
 			continue
@@ -60,16 +64,42 @@ func (h *membershipHandlers) whyCannotStop(ctx context.Context, id api.NodeID) (
 			}
 		}
 	}
-	if state := states.byNode[id]; state != nil && state.Encryption != nil && state.Encryption.RefusedReload != "" {
-		return api.Phrasef("it has rejected its cluster.secret_file, and would not serve clients after a restart: %s", api.Fixed(state.Encryption.RefusedReload)), nil
-	}
-	if state := states.byNode[id]; state != nil && state.StorageEncryption != nil && state.StorageEncryption.RefusedReload != "" {
-		return api.Phrasef("it has rejected its storage keys, and would not start with them: %s", api.Fixed(state.StorageEncryption.RefusedReload)), nil
-	}
 	if !slices.ContainsFunc(table.Nodes(), func(o *api.Node) bool { return o.ID != id && states.byNode[o.ID] != nil && h.isReady(ctx, o.ID) }) {
 		return api.Fixed("no other node is ready for clients; cmq cluster status says why"), nil
 	}
 	return api.Phrase{}, nil
+}
+
+// whyCannotRestart makes a node check its files, and returns the reason why it could not start again, or "". state is nil
+// if the node does not answer.
+func (h *membershipHandlers) whyCannotRestart(ctx context.Context, state *adminapi.State) api.Phrase {
+	if state == nil || state.Removed {
+		return api.Phrase{}
+	}
+	if state.Encryption != nil && state.Encryption.RefusedReload != "" {
+		return api.Phrasef("it has rejected its cluster.secret_file, and would not serve clients after a restart: %s",
+			api.Fixed(state.Encryption.RefusedReload))
+	}
+	ctx, cancel := withTimeout(ctx, stateTimeout+time.Second) // longer than another node waits for its check
+	defer cancel()
+	var problems []string
+	switch {
+	case state.Node == h.ID:
+		problems = h.checkRestart(ctx)
+	case h.NodeLevel(state.Node).Level >= api.FeatureRestartCheck:
+		checked, err := adminapi.GetState.Call(ctx, h.peerClient(state.Node), url.Values{adminapi.CheckRestart: {""}})
+		if err != nil {
+			return api.Phrasef("node %d does not answer", state.Node)
+		}
+		problems = checked.RestartProblems
+	case state.StorageEncryption != nil && state.StorageEncryption.RefusedReload != "":
+		return api.Phrasef("it has rejected its storage keys, and would not start with them: %s",
+			api.Fixed(state.StorageEncryption.RefusedReload))
+	}
+	if len(problems) == 0 {
+		return api.Phrase{}
+	}
+	return api.Phrasef("it could not start again: %s", strings.Join(problems, "; "))
 }
 
 // isReady asks a node for /readyz. A node of release 0.1.0 cannot be asked, so it counts as ready.

@@ -24,6 +24,8 @@ type Diagnostics struct {
 
 	// State collects the node's state, except SlowRelocations and LostSets. A loop that does not respond before the context ends is reported as hung.
 	State func(context.Context) adminapi.State
+	// CheckRestart returns State.RestartProblems after a new check.
+	CheckRestart func(context.Context) []string
 }
 
 // Profiles has the handlers of net/http/pprof. This package does not import them, because that would add them to http.DefaultServeMux in
@@ -53,6 +55,9 @@ func (h *diagnosticsHandlers) serveState(w http.ResponseWriter, r *http.Request)
 		state.LostSets = append(state.LostSets, adminapi.LostSet(lost))
 	}
 	state.SlowRelocations = h.slowRelocations(ctx, state.Now)
+	if r.URL.Query().Has(adminapi.CheckRestart) {
+		state.RestartProblems = h.CheckRestart(ctx)
+	}
 	w.Header().Set("Content-Type", "application/json")
 	if r.URL.Query().Has(adminapi.CompareSettings) {
 		state.Settings = h.compareSettings(r.Context(), h.Meta.Table(), h.auth.authorizeOperator(r, nil) == nil)

@@ -125,7 +125,8 @@ func (h *maintenanceHandlers) getBackupInfo(ctx context.Context, _ url.Values) (
 	return info, nil
 }
 
-// anyNodeEncrypts reports whether a node encrypts its files. For a silent node, its last answer counts.
+// anyNodeEncrypts reports whether a node encrypts its files. For a silent node, its record in the metadata counts,
+// and its last answer, because there are no records below api.FeatureNodeStorage.
 func (h *maintenanceHandlers) anyNodeEncrypts(ctx context.Context) bool {
 	site := h.collectSettings(ctx)
 	unencrypted := site.Unencrypted()
@@ -137,7 +138,7 @@ func (h *maintenanceHandlers) anyNodeEncrypts(ctx context.Context) bool {
 			h.encrypting = append(h.encrypting, n.ID)
 		}
 	}
-	encrypted := len(h.encrypting) > 0
+	encrypted := len(h.encrypting) > 0 || site.Encrypts()
 	h.encrypted.Store(&encrypted)
 	return encrypted
 }
@@ -154,7 +155,8 @@ func (h *maintenanceHandlers) checkRecipient(ctx context.Context, recipient stri
 		}
 		return nil
 	}
-	if known := h.encrypted.Load(); known != nil && *known || known == nil && h.anyNodeEncrypts(ctx) {
+	known := h.encrypted.Load()
+	if h.Meta.Table().EncryptsFiles() || (known != nil && *known) || (known == nil && h.anyNodeEncrypts(ctx)) {
 		return errPlaintextBackup
 	}
 	return nil

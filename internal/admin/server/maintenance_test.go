@@ -25,4 +25,6 @@ func TestSilentNodeStillCountsAsEncrypting(t *testing.T) {
 	require.True(t, encrypts(answers("on")))
 	require.True(t, encrypts(silent))
 	require.False(t, encrypts(drift.Site{}), "the node was removed")
+	silent.Recorded = map[api.NodeID]api.NodeStorage{2: {Mode: api.EncryptionOn}}
+	require.True(t, encrypts(silent), "this process has no answer of the node")
 }

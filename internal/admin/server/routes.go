@@ -62,6 +62,7 @@ func (s *Server) bindEndpoints(cfg *Config) {
 
 	membership := &membershipHandlers{
 		Node: n, Membership: cfg.Membership, localState: cfg.Diagnostics.State, reservedMu: make(chan struct{}, 1), reservedIDs: map[string]api.NodeID{},
+		checkRestart: cfg.Diagnostics.CheckRestart,
 	}
 	bindGet(s, adminapi.ListNodes, membership.listNodes)
 	bindPostWithQuery(s, adminapi.ChangeNode, membership.changeNode)

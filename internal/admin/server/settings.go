@@ -3,8 +3,10 @@ package server
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net"
 	"net/url"
+	"slices"
 	"strconv"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -33,7 +35,31 @@ func (h *Membership) compareSettings(ctx context.Context, table *meta.Table, for
 	}
 	return &adminapi.Settings{
 		Differences: drift.Compare(here, there), Unchecked: unchecked, UnmetEncryption: unmetEncryption(table, here, there, unchecked, forOperator),
+		KeysElsewhere: keysElsewhere(here, there),
 	}
+}
+
+// keysElsewhere returns Settings.KeysElsewhere.
+func keysElsewhere(here, there drift.Site) (list []adminapi.KeyUse) {
+	local, remote := here.Storage(), there.Storage()
+	usesKeys := func(s api.NodeStorage) bool { return s.Keys != "" || s.Mode == api.EncryptionOn }
+	if !slices.ContainsFunc(slices.AppendSeq(slices.Collect(maps.Values(local)), maps.Values(remote)), usesKeys) {
+		return nil
+	}
+	for _, id := range here.Unchecked {
+		list = append(list, adminapi.KeyUse{Node: fmt.Sprintf("node %d", id), Keys: local[id].Keys, Unknown: true})
+	}
+	if there.Name != "" && len(remote) == 0 {
+		list = append(list, adminapi.KeyUse{Node: "every node of " + there.Name, Unknown: true})
+	}
+	for _, id := range slices.Sorted(maps.Keys(remote)) {
+		silent, keys := slices.Contains(there.Unchecked, id), remote[id].Keys
+		if silent || usesKeys(remote[id]) {
+			name := fmt.Sprintf("node %d of %s", id, there.Name)
+			list = append(list, adminapi.KeyUse{Node: name, Keys: keys, Unknown: silent || keys == ""})
+		}
+	}
+	return list
 }
 
 // maxNamesShown limits the queues and topics that a finding names.

@@ -71,7 +71,10 @@ var (
 	GetState = get[State](Route{
 		Path: "/debug/state", Access: Public, Since: "0.1.0", Relayed: true,
 		Summary: "Returns the node's view of itself, its replicas and the other nodes, without secrets or message bodies.",
-		Params:  []Param{{CompareSettings, FlagParam, "Also ask all nodes of both sites for the settings that must agree, and list the differences."}},
+		Params: []Param{
+			{CompareSettings, FlagParam, "Also ask all nodes of both sites for the settings that must agree, and list the differences."},
+			{CheckRestart, FlagParam, "Check now that the node could start again with its present files."},
+		},
 	})
 	GetSlowRequests = get[Slow](Route{
 		Path: "/slow", Access: Public, Since: "0.2.0", Relayed: true,

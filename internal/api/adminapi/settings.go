@@ -29,6 +29,8 @@ type Settings struct {
 	Unchecked []string `json:"unchecked,omitempty"`
 	// UnmetEncryption is nil if no queue or topic asks for encryption, or all nodes of both sites encrypt their files.
 	UnmetEncryption *UnmetEncryption `json:"unmetEncryption,omitempty"`
+	// KeysElsewhere is empty unless some node of either site is known to need a storage key.
+	KeysElsewhere []KeyUse `json:"keysElsewhere,omitempty"`
 }
 
 // SettingDifference is a setting that must agree, and does not.

@@ -20,6 +20,9 @@ type FailingIssuer struct {
 	Why     string `json:"why"`
 }
 
+// CheckRestart is a parameter of GetState. With it, State.RestartProblems comes from a new check.
+const CheckRestart = "restart"
+
 // State is one node's view of itself and of the other nodes.
 type State struct {
 	Now      time.Time  `json:"now"` // the node's wall clock
@@ -73,6 +76,8 @@ type State struct {
 	Upgrade           *Upgrade           `json:"upgrade,omitempty"` // nil if the node's newest level is in force, or the node finalizes automatically
 
 	StorageEncryption *StorageEncryption `json:"storageEncryption,omitempty"` // nil if the node has no storage key
+	// RestartProblems says why the node could not start again with its present files.
+	RestartProblems []string `json:"restartProblems,omitempty"`
 
 	NodesWithoutAWS []api.NodeID `json:"nodesWithoutAws,omitempty"` // they run a release that has neither SQS nor SNS
 	HasAWSClients   bool         `json:"hasAwsClients,omitempty"`   // an AWS client has used this node since it started

@@ -12,13 +12,20 @@ type StorageEncryption struct {
 	BytesLeft  int64  `json:"bytesLeft,omitempty"`
 	Problem    string `json:"problem,omitempty"` // why the conversion cannot finish
 
-	RefusedReload string `json:"refusedReload,omitempty"` // why the node refused the keys that it read at the last SIGHUP
+	RefusedReload string `json:"refusedReload,omitempty"` // why the node could not start with the keys that it read last
 
 	DamagedHeaders int `json:"damagedHeaders,omitempty"` // found since the node started, whether or not they were repaired
 }
 
 // Enabled reports whether the node encrypts new files. s may be nil.
 func (s *StorageEncryption) Enabled() bool { return s != nil && s.Key != "" }
+
+// KeyUse names the storage keys of a node that does not answer, or belongs to the other site.
+type KeyUse struct {
+	Node    string `json:"node"`              // such as "node 2 of site-2"
+	Keys    string `json:"keys,omitempty"`    // their fingerprints, separated by commas
+	Unknown bool   `json:"unknown,omitempty"` // the node may need any key; Keys is its last report, if there is one
+}
 
 // UnmetEncryption lists the queues and topics whose attributes ask for encryption, and the nodes that do not provide it.
 type UnmetEncryption struct {

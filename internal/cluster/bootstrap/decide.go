@@ -32,6 +32,9 @@ type Node struct {
 	Replicas int `json:"replicas,omitzero"` // cluster.replicas in its configuration
 
 	StorageKeys []string `json:"storageKeys,omitempty"` // the fingerprints of the keys that its files may need
+
+	Encryption api.EncryptionMode `json:"encryption,omitempty"` // from its configuration
+	Encrypted  bool               `json:"encrypted,omitempty"`  // it, or another node of its cluster, encrypts its files
 }
 
 // MayUseStorageKey reports whether the node's files may need a key. Release 0.4.0 encrypts but does not report its
@@ -129,7 +132,10 @@ func decideJoin(self *Node, members []Node) Decision {
 	}
 	for i := range members {
 		if m := &members[i]; m.ActiveLevel > self.Level {
-			return wait("the cluster of node %d is at feature level %d, and this program supports levels up to %d: install cmq %s or newer", m.ActiveLevel, m.ID, self.Level, m.Release)
+			return wait("the cluster of node %d is at feature level %d, and this program supports levels up to %d: install cmq %s or newer", m.ID, m.ActiveLevel, self.Level, m.Release)
+		}
+		if !self.Encryption.MayStore(members[i].Encrypted) {
+			return wait("%s", lacksStorageKey(self))
 		}
 	}
 	step := Join
@@ -162,10 +168,18 @@ func configMismatch(self, other *Node) string {
 		return fmt.Sprintf("cluster.nodes names nodes %v here and %v on node %d; set the same list on all nodes", self.Nodes, other.Nodes, other.ID)
 	case other.Level != self.Level:
 		return fmt.Sprintf("node %d runs another release (%s, while this node runs %s); install the same release on all nodes", other.ID, other.Version, self.Version)
+	case !self.Encryption.MayStore(other.Encrypted):
+		return lacksStorageKey(self)
+	case !other.Encryption.MayStore(self.Encrypted):
+		return lacksStorageKey(other)
 	case other.Replicas != self.Replicas:
 		return fmt.Sprintf("cluster.replicas is %d here and %d on node %d; set the same number on all nodes", self.Replicas, other.Replicas, other.ID)
 	}
 	return ""
+}
+
+func lacksStorageKey(n *Node) string {
+	return fmt.Sprintf("other nodes encrypt their files, but node %d has no storage key; %s", n.ID, api.AdviceStorageKey)
 }
 
 func sameNodes(a, b []api.NodeID) bool {

@@ -18,6 +18,9 @@ func (s *ClusterView) Blockers() []string {
 			if why := then.drainBlocker(p); why != "" {
 				list = append(list, why)
 			}
+		case p.Up && s.lacksKey(p):
+			list = append(list, fmt.Sprintf("node %d has reported no storage key, so it gets no new replicas; %s",
+				p.Node, api.AdviceStorageKey))
 		case s.shouldReplace(p) && then.holds(p.Node) && then.usableNodes() < s.wantedReplicas(api.ControllerSet):
 			list = append(list, fmt.Sprintf("node %d does not answer, and no other node can take all of its replicas; "+
 				"start it, or use cmq node add and cmq node replace", p.Node))
@@ -68,6 +71,8 @@ func (s *ClusterView) drainBlocker(p *NodeView) string {
 		why = fmt.Sprintf("node %d, the target of the drain, does not answer; start that node", p.DrainTarget)
 	case full != nil:
 		why = fmt.Sprintf("the replica of set %d fits on no other disk; free disk space on the other nodes", full.ID)
+	case slices.ContainsFunc(s.Nodes, func(o NodeView) bool { return !o.Draining && s.lacksKey(&o) }):
+		why = "a node without a storage key gets no replicas; give it a key"
 	case spare >= 0:
 		why = fmt.Sprintf("node %d, which could take them, does not answer; start or drain that node", s.Nodes[spare].Node)
 	case copies > 1 && !p.Force:

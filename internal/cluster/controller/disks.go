@@ -10,9 +10,15 @@ import (
 
 // A replica is placed only on a disk that has room for its files, and never on a node whose free space is unknown.
 
-// fits reports whether the node has room for a replica of the set.
+// fits reports whether the node may store a replica of the set, and has room for it.
 func (s *ClusterView) fits(p *NodeView, set api.SetID) bool {
-	return !p.Full && s.Size(set) <= p.FreeBytes
+	return !p.Full && s.Size(set) <= p.FreeBytes && !s.lacksKey(p)
+}
+
+// lacksKey reports whether a node gets no new replicas, because it would store them as plaintext. The target of a drain
+// is exempt: the operator had to confirm its settings.
+func (s *ClusterView) lacksKey(p *NodeView) bool {
+	return p.Keyless && !slices.ContainsFunc(s.Nodes, func(o NodeView) bool { return o.Draining && o.DrainTarget == p.Node })
 }
 
 // Size returns the size in bytes of the set's largest replica. Smaller replicas may still be catching up.
@@ -132,6 +138,7 @@ func (s *ClusterView) Stuck(node api.NodeID) *api.Set {
 // blockedByDiskSpace reports whether some node could hold a replica of the set in addition to others, if only its disk had room.
 func (s *ClusterView) blockedByDiskSpace(set *api.Set, others []api.NodeID) bool {
 	return slices.ContainsFunc(s.Nodes, func(p NodeView) bool {
-		return p.Up && !p.Draining && !slices.Contains(others, p.Node) && !slices.Contains(set.Replicas, p.Node) && !s.fits(&p, set.ID)
+		return p.Up && !p.Draining && !slices.Contains(others, p.Node) && !slices.Contains(set.Replicas, p.Node) &&
+			!s.fits(&p, set.ID) && !s.lacksKey(&p)
 	})
 }

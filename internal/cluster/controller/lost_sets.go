@@ -55,7 +55,7 @@ func (s *ClusterView) RescueSet() *Move {
 	if s.Next == 0 || s.CreatingSet {
 		return nil
 	}
-	free := slices.DeleteFunc(slices.Clone(s.Nodes), func(n NodeView) bool { return !n.Up || n.Full || n.Draining })
+	free := slices.DeleteFunc(slices.Clone(s.Nodes), func(n NodeView) bool { return !n.Up || n.Full || n.Draining || n.Keyless })
 	if len(free) < rescueReplicas {
 		return nil
 	}

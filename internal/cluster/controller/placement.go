@@ -36,6 +36,7 @@ type NodeView struct {
 	Zone        string     // its failure domain; empty if it shares a zone with no other node
 
 	Directory uint64 // id of its data directory; 0 if unknown
+	Keyless   bool   // the cluster encrypts its files, and this node must not get plaintext; see api.EncryptionMode.MayStore
 
 	Full      bool                 // its disk is full, or its disk usage is unknown
 	FreeBytes uint64               // bytes that can be written before its disk is full

@@ -412,6 +412,12 @@ func (m *Meta) SetReplicationFactor(ctx context.Context, replicas int) error {
 	return err
 }
 
+// SetNodeStorage records how a node encrypts its files.
+func (m *Meta) SetNodeStorage(ctx context.Context, node api.NodeID, storage api.NodeStorage) error {
+	_, err := m.command(ctx, &meta.SetNodeStorage{Node: node, Storage: storage})
+	return err
+}
+
 // SetZone records the zone of a node.
 func (m *Meta) SetZone(ctx context.Context, node api.NodeID, zone string) error {
 	_, err := m.command(ctx, &meta.SetZone{Node: node, Zone: zone})

@@ -26,6 +26,8 @@ type Setting struct {
 	SiteDigest string `json:"siteDigest,omitempty"`
 	// Rank orders the values. A node with a higher rank can do everything, or has every protection, that one with a lower rank has.
 	Rank int64 `json:"rank,omitempty"`
+	// Storage is set only for StorageEncryption.
+	Storage api.NodeStorage `json:"storage,omitzero"`
 
 	// For the configuration of a new node:
 	Default    bool   `json:"-"` // the new node need not be given the value
@@ -45,6 +47,8 @@ type Site struct {
 	Nodes []Node `json:"nodes"` // ascending
 	// Unchecked lists the nodes that have not reported their settings.
 	Unchecked []api.NodeID `json:"unchecked,omitempty"`
+	// Recorded has what the metadata says about the encryption of those nodes.
+	Recorded map[api.NodeID]api.NodeStorage `json:"recorded,omitempty"`
 }
 
 // StorageEncryption is the setting whose value, on or off, says whether a node encrypts its files.

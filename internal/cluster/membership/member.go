@@ -26,6 +26,7 @@ type Config struct {
 	// AvoidSecondCluster makes the node listen for members of an existing cluster before it creates a new one. It needs a peer listener.
 	AvoidSecondCluster bool
 	Zone               string // the node's failure domain; empty if it shares none
+	Encryption         api.EncryptionMode
 
 	// These fields are used only if this node bootstraps a cluster.
 	Site              api.SiteID

@@ -125,7 +125,7 @@ func (p *Placer) ClusterView(table *meta.Table) *controller.ClusterView {
 	if table.Level() >= api.FeatureFiveReplicas {
 		s.ReplicationFactor = table.ReplicationFactor()
 	}
-	now := p.cfg.Clock.Mono()
+	now, encrypts := p.cfg.Clock.Mono(), table.EncryptsFiles()
 	p.updateOutages() // so that all parts of the view are consistent
 	for _, o := range table.Nodes() {
 		state, usage := table.StateOf(o.ID), p.cfg.Usage.usageReports.of(now, o.ID)
@@ -133,6 +133,7 @@ func (p *Placer) ClusterView(table *meta.Table) *controller.ClusterView {
 		view := controller.NodeView{
 			Node: o.ID, Up: silent == 0, ReplaceDue: p.cfg.ReplaceAfter > 0 && waited >= p.cfg.ReplaceAfter, Unavailable: silent >= AbsentAfter,
 			Draining: state.Draining, DrainTarget: state.Target, Force: state.Force, Zone: state.Zone,
+			Keyless:   !state.Storage.Mode.MayStore(encrypts),
 			Directory: usage.Directory, FreeBytes: usage.FreeBytes, Full: usage.FreeBytes == 0 || usage.Age > ReportMaxAge,
 			Stored: map[api.SetID]uint64{}, Leads: map[api.SetID]uint64{},
 		}

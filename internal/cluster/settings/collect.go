@@ -46,12 +46,13 @@ func (c *Checker) Collect(ctx context.Context) drift.Site {
 		wg.Go(func() { nodes[i].Settings, errs[i] = c.ask(ctx, member.ID) })
 	}
 	wg.Wait()
-	site := drift.Site{Name: c.cfg.SiteName}
+	site := drift.Site{Name: c.cfg.SiteName, Recorded: map[api.NodeID]api.NodeStorage{}}
 	for i, node := range nodes {
 		if errs[i] == nil {
 			site.Nodes = append(site.Nodes, node)
 		} else {
 			site.Unchecked = append(site.Unchecked, node.ID)
+			site.Recorded[node.ID] = c.cfg.Meta.Table().StateOf(node.ID).Storage
 		}
 	}
 	return site

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -35,6 +36,9 @@ type Config struct {
 	KeyIDAt, KeySecretAt string
 	// DecryptKey returns a stored key with its secret in plaintext, or false if this node cannot decrypt it.
 	DecryptKey func(*api.AccessKey) (*api.AccessKey, bool)
+	Storage    func() api.NodeStorage                    // describes the encryption of this node's files
+	OtherSite  func(context.Context) (drift.Site, error) // collects the settings of the other site, if there is one
+	Leads      func() bool                               // reports whether this node leads set 0
 	// Shared describes this node's settings that must agree.
 	Shared   func() []drift.Setting
 	SiteName string
@@ -50,6 +54,8 @@ type Checker struct {
 	cfg       Config
 	done      chan struct{}
 	closeDone func() // may be called repeatedly
+
+	differences atomic.Int64 // see Differences
 }
 
 // New returns a Checker.

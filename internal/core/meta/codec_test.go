@@ -61,6 +61,7 @@ func commands() []Command {
 		&RecordBackup{7, 1500, true},
 		&SetReplicationFactor{5},
 		&SetZone{5, "z"},
+		&SetNodeStorage{5, api.NodeStorage{Mode: api.EncryptionOn, Keys: "a, b"}},
 		&CreateSet{[]NodeIncarnation{{5, 50}, {6, 60}}},
 		&ReportReplicaCreated{7, NodeIncarnation{5, 50}},
 		&AbortSetCreation{7},

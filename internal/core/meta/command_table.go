@@ -255,6 +255,12 @@ var commandTable = []*commandType{
 		tag: 27, level: api.FeatureMembershipChanges,
 		audit: func(c *SetZone) (string, string) { return "SetZone", fmt.Sprintf("node %d", c.Node) },
 	}),
+	define(commandRow[SetNodeStorage]{
+		tag: 105, level: api.FeatureNodeStorage, unaudited: true,
+		summary: func(c *SetNodeStorage) string {
+			return fmt.Sprintf("node %d has the storage keys [%s]", c.Node, c.Storage.Keys)
+		},
+	}),
 	define(commandRow[CreateSet]{
 		tag: 28, level: api.FeatureMembershipChanges,
 		audit: func(*CreateSet) (string, string) { return "MakeSet", "" },

@@ -57,6 +57,8 @@ type NodeState struct {
 	Force    bool       // see DrainNode
 	Removed  bool
 	Zone     string // empty if the node shares a zone with no other node
+
+	Storage api.NodeStorage // from api.FeatureNodeStorage on
 }
 
 func (c *SetReplicas) fields(f *form) {

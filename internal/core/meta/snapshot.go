@@ -189,6 +189,9 @@ func (t *tables) fields(f *form) {
 		tree(f, "states of nodes", t.states, func(id *api.NodeID, s **NodeState) {
 			unsigned(f, id)
 			nodeState(f, allocOnRead(f, s))
+			if t.level >= api.FeatureNodeStorage {
+				nodeStorage(f, &(*s).Storage)
+			}
 		})
 		sortedmap.Scan(t.sets, func(_ api.SetID, s *api.Set) bool {
 			members(f, s)

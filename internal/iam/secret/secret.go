@@ -20,6 +20,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 
@@ -43,6 +44,9 @@ type Ring struct {
 	lines    atomic.Pointer[[]string] // at least one; the first is used to encrypt and to authenticate
 	guard    atomic.Pointer[Guard]    // nil: Reload accepts every valid file
 	invalid  atomic.Bool              // the last reload has read no valid content
+
+	reloading chan struct{} // capacity 1; held during a reload, so that an older content never replaces a newer one
+	failed    bool          // the last reload has returned an error; guarded by reloading
 }
 
 // Guard lets the code that uses a ring refuse a reload, because only that code knows which lines are still needed.
@@ -64,7 +68,7 @@ func New() string {
 // Read reads the secret file. It refuses a file inside one of dataDirs, where backups and copies would include it, and a file that
 // other users can read. The error says how to fix the problem.
 func Read(path string, dataDirs ...string) (*Ring, error) {
-	r := &Ring{path: path, dataDirs: dataDirs}
+	r := &Ring{path: path, dataDirs: dataDirs, reloading: make(chan struct{}, 1)}
 	return r, r.Reload()
 }
 
@@ -109,12 +113,29 @@ func (r *Ring) ReadFailure() string {
 }
 
 // ReloadContext is Reload, but stops a key command when ctx ends.
-func (r *Ring) ReloadContext(ctx context.Context) error {
+func (r *Ring) ReloadContext(ctx context.Context) error { return r.reload(ctx, true) }
+
+// Refresh is ReloadContext for regular calls: the guard hears nothing of an unchanged content.
+func (r *Ring) Refresh(ctx context.Context) error { return r.reload(ctx, false) }
+
+func (r *Ring) reload(ctx context.Context, evenUnchanged bool) error {
+	select {
+	case r.reloading <- struct{}{}:
+		defer func() { <-r.reloading }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 	lines, err := r.readLines(ctx)
 	r.invalid.Store(err != nil)
-	if err != nil {
-		return err
+	if err == nil && (evenUnchanged || r.failed || !slices.Equal(lines, *r.lines.Load())) {
+		err = r.adopt(ctx, lines)
 	}
+	r.failed = err != nil
+	return err
+}
+
+// adopt makes lines the content of the ring, unless the guard refuses them.
+func (r *Ring) adopt(ctx context.Context, lines []string) error {
 	guard := r.guard.Load()
 	if guard == nil {
 		r.lines.Store(&lines)

@@ -35,7 +35,7 @@ func (s Source) Read(ctx context.Context, dataDirs ...string) (*Ring, error) {
 	case s.File != "" && s.Command != "":
 		return nil, errors.New("both a key file and a key command are given; give only one of them")
 	case s.Command != "":
-		r := &Ring{path: "the output of the key command", command: s.Command}
+		r := &Ring{path: "the output of the key command", command: s.Command, reloading: make(chan struct{}, 1)}
 		return r, r.ReloadContext(ctx)
 	case s.File == "":
 		return nil, nil
@@ -44,6 +44,17 @@ func (s Source) Read(ctx context.Context, dataDirs ...string) (*Ring, error) {
 		return nil, fmt.Errorf("the key file %s does not exist; if it has encrypted any data, put it back, because a new key cannot decrypt that data", s.File)
 	}
 	return Read(s.File, dataDirs...)
+}
+
+// Source returns the origin of the ring, which may be nil.
+func (r *Ring) Source() Source {
+	switch {
+	case r == nil:
+		return Source{}
+	case r.command != "":
+		return Source{Command: r.command}
+	}
+	return Source{File: r.path}
 }
 
 // CheckRepeatable reads the source again, and returns an error unless it still has the first key.

@@ -87,6 +87,37 @@ func (v *Vault) checkReload(ctx context.Context, next []string) error {
 	return nil
 }
 
+// CheckNextStart returns an error if the node could not work after a start with the secret next, which may be nil. The
+// text continues a sentence about the file. It uses the metadata at hand.
+func (v *Vault) CheckNextStart(next *secret.Ring) error {
+	var keys []string
+	if next != nil {
+		keys = fingerprints(next.Keys(encrypt.KeyPurpose))
+	}
+	table, current := v.cfg.Meta.Table(), v.Fingerprints()
+	for _, key := range current {
+		if slices.Contains(keys, key) {
+			continue
+		}
+		if count := v.secretsByKey(table)[key]; count > 0 {
+			return fmt.Errorf("lacks the line with the key %s, which still encrypts %s; put it back, and remove it only "+
+				"after cmq cluster reseal", key, describeSecretCount(count))
+		}
+		if others := v.nodesWithPrimaryKey(table, key); next != nil && len(others) > 0 {
+			return fmt.Errorf("lacks the line with the key %s, which is the first line on node %s", key, api.JoinIDs(others))
+		}
+	}
+	if next == nil || len(current) == 0 || keys[0] == current[0] {
+		return nil
+	}
+	for _, id := range v.nodesWithPrimaryKey(table, current[0]) {
+		if !slices.Contains(table.EncryptionKeysOf(id), keys[0]) {
+			return fmt.Errorf("begins with the key %s, which node %d does not accept; add it at the end on every node first", keys[0], id)
+		}
+	}
+	return nil
+}
+
 // nodesWithPrimaryKey lists the other nodes that use a key to encrypt new secrets and to authenticate their connections. Unreachable
 // nodes are omitted, so that they cannot block the removal of a leaked secret.
 func (v *Vault) nodesWithPrimaryKey(table *meta.Table, fingerprint string) (nodes []api.NodeID) {

@@ -85,6 +85,18 @@ func validityProblem(c certificate, now time.Time) string {
 	return ""
 }
 
+// WhyInvalid describes a certificate that has expired or is not valid yet, or returns "".
+func (s *Set) WhyInvalid() string {
+	now := s.cfg.Clock.Now()
+	if s.Peer != nil && validityProblem(s.Peer, now) != "" {
+		return "peer.cert_file: " + validityProblem(s.Peer, now)
+	}
+	if s.Client != nil && validityProblem(s.Client, now) != "" {
+		return "tls.cert_file: " + validityProblem(s.Client, now)
+	}
+	return ""
+}
+
 // Watch reloads the certificates when their files change. If a new certificate is invalid, it logs the error and keeps
 // the old certificate.
 func (s *Set) Watch(ctx context.Context) {

@@ -193,9 +193,9 @@ type Storage struct {
 
 	DirectWrites string `koanf:"direct_writes" doc:"on: followers write their logs with direct I/O, bypassing the page cache (Linux with ext4 or XFS). That uses less CPU and leaves the cache to leaders, but a new leader must read its backlog from disk. Acknowledged messages are equally safe with either value." oneof:"on off"`
 
-	KeyFile    string `koanf:"key_file" doc:"File with the keys that encrypt the data directory, one per line; cmq cluster secret prints a new key. The first key encrypts, and all keys decrypt. It must be readable only by the node's user, and be outside data_dir. SIGHUP reads it again."`
-	KeyCommand string `koanf:"key_command" doc:"Shell command that prints the keys, instead of storage.key_file. It runs at startup, until it succeeds, and on SIGHUP."`
-	Encryption string `koanf:"encryption" doc:"auto: encrypt the data directory if a key is given. on: also refuse to start without a key. off: use the keys only to decrypt the files." oneof:"auto on off"`
+	KeyFile    string `koanf:"key_file" doc:"File with the keys that encrypt the data directory, one per line; cmq cluster secret prints a new key. The first key encrypts, and all keys decrypt. It must be readable only by the node's user, and be outside data_dir. The node reads it again every 10 seconds."`
+	KeyCommand string `koanf:"key_command" doc:"Shell command that prints the keys, instead of storage.key_file. It runs at startup, until it succeeds; then every 15 minutes, every minute while it fails, on SIGHUP, and for cmq node can-stop."`
+	Encryption string `koanf:"encryption" doc:"auto: encrypt the data directory if a key is given. on: also refuse to start without a key. off: use the keys only to decrypt the files, and accept the messages of an encrypted cluster as plaintext." oneof:"auto on off"`
 }
 
 // KeySource returns the origin of the keys of the data directory.

@@ -64,6 +64,13 @@ func builtIn() []*api.AlarmRule {
 		ClearForSeconds: minute, Severity: api.Warning,
 		Advice: "See the issuer and the cause with cmq doctor. Do not restart the node, which would lose its cached keys.",
 	}, {
+		Name: "restart-blocked", Scopes: nodes, Metric: api.MetricRestartBlocked, ClearForSeconds: minute, Severity: api.Critical,
+		Advice: "Do not stop the node. Repair the file that cmq cluster status names. If a storage key was overwritten, save the new key.",
+	}, {
+		Name: "settings-differ", Scopes: []api.Scope{api.ScopeCluster}, Metric: api.MetricSettingsDiffer,
+		ForSeconds: minute, ClearForSeconds: minute, Severity: api.Warning,
+		Advice: "See the settings with cmq cluster status, and give them the same value on all nodes.",
+	}, {
 		Name: "key-expiring", Scopes: []api.Scope{api.ScopeAccount}, Metric: api.MetricKeyExpiresIn, Below: true, Threshold: 7 * day, Severity: api.Warning,
 		Advice: "Find the access key with cmq key list, give its clients a new key, and delete the old key.",
 	}, {

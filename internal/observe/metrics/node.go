@@ -41,6 +41,7 @@ type collector struct {
 	traceBytes, traceGaps, spansDropped           *prometheus.Desc
 	written                                       *prometheus.Desc
 	damage, scrubs                                *prometheus.Desc
+	restartProblems, settingsDiffer               *prometheus.Desc
 	state, wrong, erasureOverdue                  *prometheus.Desc
 	issuerFailing                                 *prometheus.Desc
 	peerBytes, peerDrops, refused                 *prometheus.Desc
@@ -165,6 +166,9 @@ func newCollector(src *Sources) *collector {
 			"Time for which this node has failed to load an issuer's keys or files; 0 if it can, or no rule needs them.", "issuer"),
 		backupAge: single("cmq_backup_age_seconds",
 			"Time since the newest complete backup began, or else since a scheduled backup job first started. Absent before both."),
+		restartProblems: single("cmq_restart_problems", "Reasons why this node could not start again with its present files."),
+		settingsDiffer: single("cmq_settings_differing",
+			"Settings that must agree between nodes or sites, and differ; on the leader of set 0."),
 		erasureOverdue: single("cmq_erasure_overdue_seconds",
 			"Time by which deleted messages may have outlasted storage.erase_deadline, on this node, a silent replica or the other site; 0 while the deadline is kept."),
 		linesDropped: single("cmq_log_lines_dropped_total", "Log lines dropped since the process started, because the reader of the log output did not keep up."),
@@ -209,6 +213,8 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	defer cancel()
 	gauge(c.erasureOverdue, c.src.ErasureOverdue(ctx))
 	gauge(c.queues, float64(table.QueueCount()))
+	gauge(c.restartProblems, float64(len(c.src.RestartProblems())))
+	gauge(c.settingsDiffer, float64(c.src.SettingsDiffer()))
 	gauge(c.topics, float64(table.TopicCount()))
 	gauge(c.subscriptions, float64(table.SubscriptionCount()))
 	gauge(c.tableVersion, float64(table.Version()))

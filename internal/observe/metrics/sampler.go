@@ -38,6 +38,8 @@ func (m *Sampler) Measure(ctx context.Context, occupancy monitor.Occupancy) *mon
 	m.measureSite(ctx, &report.Node)
 	values := &report.Node.Values
 	values[api.MetricErasureOverdue] = m.cfg.ErasureOverdue(ctx)
+	values[api.MetricRestartBlocked] = float64(len(m.cfg.RestartProblems()))
+	values[api.MetricSettingsDiffer] = float64(m.cfg.SettingsDiffer())
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	previous := m.meters

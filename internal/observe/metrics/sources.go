@@ -38,6 +38,8 @@ type Sources struct {
 	LinesDropped     func() uint64
 	EndedRelocations func(verb string, stage api.RelocationStage) uint64
 	ErasureOverdue   func(context.Context) (seconds float64)
+	RestartProblems  func() []string
+	SettingsDiffer   func() int
 }
 
 // Replicas are the replicas on this node.

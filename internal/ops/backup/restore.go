@@ -77,8 +77,8 @@ func Restore(ctx context.Context, from Destination, to Target) (*Restored, error
 	if err := m.restorable(); err != nil {
 		return nil, err
 	}
-	if m.Key != "" && to.StorageKeys == nil && !to.Plaintext {
-		return nil, errors.New("the backup is encrypted, but the restored files would not be: give the new node's key with --storage-key-file or " +
+	if (m.Key != "" || len(m.StorageKeys) > 0) && to.StorageKeys == nil && !to.Plaintext {
+		return nil, errors.New("the backup or its cluster is encrypted, but the restored files would not be: give the new node's key with --storage-key-file or " +
 			"--storage-key-command, or allow unencrypted files with --plaintext")
 	}
 	to.Cluster = cmp.Or(to.Cluster, m.Cluster)

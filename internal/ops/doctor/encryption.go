@@ -13,9 +13,9 @@ func judgeStorageEncryption(node string, e *adminapi.StorageEncryption) (list []
 		return nil
 	}
 	if e.RefusedReload != "" {
-		list = append(list, Finding{Warning, node, "the node rejected its changed storage keys at the last SIGHUP: " + e.RefusedReload,
-			"The node still uses the keys that it read before. It would not start with the changed keys.",
-			"Correct the key file or the key command, and send the node a SIGHUP. Remove a line only when cmq cluster status no longer lists its key."})
+		list = append(list, Finding{Warning, node, "the node could not start with its changed storage keys: " + e.RefusedReload,
+			"The node still has the keys that it read before, perhaps as their last copy.",
+			"Do not stop the node. Correct the key file or the key command. Release 0.4.0 also needs a SIGHUP."})
 	}
 	if e.DamagedHeaders > 0 {
 		what := fmt.Sprintf("damaged encryption headers found since the node started: %d", e.DamagedHeaders)
@@ -35,6 +35,19 @@ func judgeStorageEncryption(node string, e *adminapi.StorageEncryption) (list []
 		f.What, f.Do = "the node cannot convert its files to the configured encryption: "+e.Problem, "Remove the cause. The node keeps trying."
 	}
 	return append(list, f)
+}
+
+// judgeRestart reports why a node could not start again, except for what judgeStorageEncryption reports.
+func judgeRestart(node string, s *adminapi.State) (list []Finding) {
+	for _, why := range s.RestartProblems {
+		if e := s.StorageEncryption; e != nil && e.RefusedReload != "" && strings.HasSuffix(why, e.RefusedReload) {
+			continue
+		}
+		list = append(list, Finding{Warning, node, "the node could not start again: " + why,
+			"The node runs with what it read earlier. After a restart or a crash it would not serve.",
+			"Do not stop the node. Repair the file, and confirm that with cmq node can-stop."})
+	}
+	return list
 }
 
 // judgeUnmetEncryption reports the queues and topics that ask for encryption which some nodes do not provide. settings may be nil.

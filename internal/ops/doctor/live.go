@@ -73,6 +73,7 @@ func Judge(live, ready Health, s *adminapi.State) (list []Finding) {
 	list = append(list, judgeProcess(node, &s.Process)...)
 	list = append(list, judgeDisk(node, &s.Disk)...)
 	list = append(list, judgeStorageEncryption(node, s.StorageEncryption)...)
+	list = append(list, judgeRestart(node, s)...)
 	list = append(list, judgeErasure(node, s.Erasure)...)
 	encrypts := s.Upgrade == nil || s.Upgrade.Level >= api.FeatureSecretEncryption // otherwise judgeUpgrade names the cause
 	if c := s.Encryption; encrypts && c != nil && c.Plaintext > 0 && len(c.Without) > 0 {

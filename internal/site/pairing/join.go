@@ -44,7 +44,8 @@ type joinRequest struct {
 	FirstBlock api.IndexBlock   `json:"firstBlock,omitempty"`
 	Index      uint64           `json:"index,omitempty"` // see local.Sets.HighestIndex
 
-	IDSalts api.IDSalts `json:"idSalts,omitempty"` // with Secret: the list that the guest has recorded for the pair
+	IDSalts api.IDSalts  `json:"idSalts,omitempty"` // with Secret: the list that the guest has recorded for the pair
+	Keyless []api.NodeID `json:"keyless,omitempty"` // see drift.Site.Keyless
 }
 
 // joinResponse is the host's response.
@@ -111,6 +112,10 @@ func (l *Linker) HandleJoin(ctx context.Context, payload []byte) ([]byte, error)
 		err = l.meta.Sync(ctx)
 		if err == nil {
 			err = l.checkJoin(&guest, l.meta.Table().Sites())
+		}
+		if err == nil && len(guest.Keyless) > 0 && l.pair.cfg.CollectSettings(ctx).Encrypts() {
+			err = refuse("%s encrypts its files, but node %s of this cluster has reported no storage key; restart it with storage.key_file "+
+				"or storage.key_command, or with storage.encryption: off to allow plaintext", l.node.SiteName, api.JoinIDs(guest.Keyless))
 		}
 	} else {
 		err = l.meta.ChangeSites(ctx, "LinkSite", func(s *api.Sites) error {
@@ -203,6 +208,7 @@ func (l *Linker) joinSite(ctx context.Context, c *adminapi.LinkChange, result *a
 	if !table.Sites().Linked() { // otherwise an earlier attempt has added the former sites of the host, which may include the host's own SiteID
 		guest.Former = table.Sites().Former
 	}
+	guest.Keyless = l.pair.cfg.CollectSettings(ctx).Keyless()
 	host, err := l.sendJoin(ctx, invitation, &guest)
 	if err == nil {
 		err = l.bothRecordBlocks(&host)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/internal/cluster/drift"
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/site/failover"
 	"github.com/opencmq/cmq/internal/site/globalmeta"
@@ -34,6 +35,8 @@ type Config struct {
 	SyncFence func(context.Context) error
 	// MergeRevocations commits revocation records of the other site.
 	MergeRevocations func(context.Context, meta.Revocations) error
+	// CollectSettings asks the nodes of this site for their settings.
+	CollectSettings func(context.Context) drift.Site
 }
 
 // Pair keeps this node's end of the link in line with the site record, and the site record in line with the other site.

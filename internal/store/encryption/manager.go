@@ -23,6 +23,10 @@ import (
 // retryPause is the time until the conversion is tried again after an error, such as a full disk.
 const retryPause = 10 * time.Second
 
+// overwriteGrace is how long keys that lack a needed key must stay the same before the node converts its files to them. In
+// that time an alarm fires, and a script that writes the file in several steps can finish.
+const overwriteGrace = 30 * time.Second
+
 // Config is what a Manager needs.
 type Config struct {
 	Disk       vfs.FS
@@ -48,11 +52,12 @@ type Manager struct {
 	malformed error // not nil: the first key is new and fails secret.Ring.CheckForm, see Admit
 
 	mu        sync.Mutex    // guards the fields below; held while a key is added to the identity
-	keys      []cryptfs.Key // the accepted content of cfg.Keys; it has all keys of the identity
+	keys      []cryptfs.Key // the accepted content of cfg.Keys, then overwritten keys; it has all keys of the identity
 	encrypts  string        // the fingerprint of the key for new files; empty if they are not encrypted
 	outdated  []cryptfs.Outdated
 	problem   string
 	offered   []cryptfs.Key // what cfg.Keys read last, whether or not it was accepted
+	offeredAt time.Duration // when offered last changed
 	badNewKey bool          // the first of offered is new, and has failed its checks
 }
 
@@ -101,7 +106,9 @@ func (m *Manager) Admit(peersMayUse func(fingerprint string) bool) error {
 // FS returns the file system through which the node must use its directory.
 func (m *Manager) FS() vfs.FS { return m.fs }
 
-// accept adopts the keys of next, unless a file may need a key that is missing, or a new first key fails its checks.
+// accept adopts the keys of next, unless a new first key fails its checks. If next lacks a key that a file may need, this
+// process may have the last copy of that key. After overwriteGrace it therefore adopts next,
+// and keeps the key to convert the files.
 func (m *Manager) accept(ctx context.Context, next *secret.Ring) (err error) {
 	offered := keysOf(next)
 	m.mu.Lock()
@@ -112,15 +119,40 @@ func (m *Manager) accept(ctx context.Context, next *secret.Ring) (err error) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if !slices.Equal(fingerprints(offered), fingerprints(m.offered)) {
+		m.offeredAt = m.cfg.Clock.Mono()
+	}
 	m.offered, m.badNewKey = offered, err != nil
 	if err != nil {
 		return err
 	}
-	if why := m.refusalLocked(); why != "" {
-		return fmt.Errorf("%s; keep its line until cmq cluster status no longer lists that key", why)
+	why := m.refusalLocked()
+	if why == "" {
+		m.keys = offered
+		return nil
 	}
-	m.keys = m.offered
+	if m.cfg.Clock.Mono()-m.offeredAt < overwriteGrace {
+		return fmt.Errorf("%s; put its line back, or the node converts its files to the first key after %v", why, overwriteGrace)
+	}
+	overwritten := slices.DeleteFunc(slices.Clone(m.keys), func(k cryptfs.Key) bool {
+		return slices.Contains(fingerprints(offered), k.Fingerprint())
+	})
+	m.cfg.Logger.Warn("a storage key was overwritten, so the node converts its files; keep a copy of the new key",
+		"overwritten", fingerprints(overwritten), "new", offered[0].Fingerprint())
+	m.keys = slices.Concat(offered, overwritten)
 	return nil
+}
+
+// WhyCannotStart says why the node could not start with the keys of another source, or returns "". m and next may be nil.
+func (m *Manager) WhyCannotStart(next *secret.Ring) string {
+	var needed []string
+	if m != nil {
+		needed = m.Status().Needed
+	}
+	if next != nil && !slices.Contains(needed, Fingerprint(next)) && next.CheckForm() != nil {
+		return "the new key is malformed"
+	}
+	return describeMissing(needed, keysOf(next))
 }
 
 // refusalLocked says why the node could not start with the keys that it read last, or returns "".
@@ -128,7 +160,11 @@ func (m *Manager) refusalLocked() string {
 	if m.badNewKey { // the cause may quote a command's standard error, and a node's state needs no permission
 		return "the new key is malformed, or differs each time it is read; the node's log has the cause"
 	}
-	missing := firstMissing(m.neededLocked(), m.offered)
+	return describeMissing(m.neededLocked(), m.offered)
+}
+
+func describeMissing(needed []string, keys []cryptfs.Key) string {
+	missing := firstMissing(needed, keys)
 	if missing == "" {
 		return ""
 	}

@@ -33,7 +33,8 @@ type clusterView struct {
 
 	Replicas int `json:"replicas,omitempty"` // how many replicas each data set should have
 
-	LastBackup *adminapi.LastBackup `json:"lastBackup,omitempty"`
+	LastBackup    *adminapi.LastBackup `json:"lastBackup,omitempty"`
+	KeysElsewhere []adminapi.KeyUse    `json:"keysElsewhere,omitempty"` // storage keys of silent nodes and of the other site
 
 	FailingChannels []string         `json:"failingChannels,omitempty"` // alarm channels that cannot be reached
 	Unprotected     []doctor.Finding `json:"unprotected,omitempty"`     // protections that the cluster does not have
@@ -136,6 +137,9 @@ func buildClusterView(l *doctor.ClusterView) *clusterView {
 		if n.State == nil {
 			continue
 		}
+		if n.State.Settings != nil {
+			v.KeysElsewhere = n.State.Settings.KeysElsewhere
+		}
 		if n.State.Metadata.Version > newest {
 			v.Alarms, v.FailingChannels, newest = n.State.Firing, n.State.FailingChannels, n.State.Metadata.Version
 			v.Replicas = n.State.Replicas
@@ -226,6 +230,16 @@ func storageKeysText(e *adminapi.StorageEncryption) string {
 	return text
 }
 
+func keyUseText(use adminapi.KeyUse) string {
+	switch {
+	case !use.Unknown:
+		return fmt.Sprintf("%s needs the storage keys %s", use.Node, use.Keys)
+	case use.Keys == "":
+		return use.Node + " may need any storage key, so remove none"
+	}
+	return fmt.Sprintf("%s last needed the storage keys %s, and may need others, so remove none", use.Node, use.Keys)
+}
+
 // freeSpaceText formats the free disk space and, if known, the time until the disk is full.
 func (s *nodeStatus) freeSpaceText() string {
 	if s.Disk == 0 {
@@ -249,6 +263,8 @@ func (v *clusterView) print(a *app.App, sets bool) error {
 		for i, n := range v.Nodes {
 			if n.Unknown == "" {
 				rows[i] = append(rows[i], storageKeysText(n.StorageEncryption))
+			} else {
+				rows[i] = slices.Concat(rows[i], make([]string, len(head)-len(rows[i])-1), []string{"unknown"})
 			}
 		}
 	}
@@ -277,6 +293,9 @@ func (v *clusterView) print(a *app.App, sets bool) error {
 		if why := n.Unknown + n.Waits; why != "" {
 			fmt.Fprintf(&b, "\nnode %d: %s\n", n.Node, strings.ReplaceAll(why, "\n", " "))
 		}
+	}
+	for _, use := range v.KeysElsewhere {
+		fmt.Fprintf(&b, "\n%s\n", keyUseText(use))
 	}
 	for _, m := range v.Changing {
 		fmt.Fprintf(&b, "\nreplica set %d is moving from nodes %s to nodes %s\n", m.Set, api.JoinIDs(m.From), api.JoinIDs(m.To))

@@ -17,6 +17,7 @@ import (
 	"github.com/opencmq/cmq/internal/cli/exit"
 	"github.com/opencmq/cmq/internal/iam/secret"
 	"github.com/opencmq/cmq/internal/node/config"
+	"github.com/opencmq/cmq/internal/node/restart"
 )
 
 // Process is one running node, as the commands see it.
@@ -50,6 +51,8 @@ type NodeOptions struct {
 	StorageKeys *secret.Ring // the keys of the data directory, or nil
 	Log         *serverLog
 	InMemory    *InMemory // nil unless the node is an in-memory test server
+
+	NextStart func() (restart.Inputs, error) // see node.Options; only cmq server sets it
 
 	AnyAWSKey, TCPNeedsKey bool // see node.TestServer; only cmq dev sets them
 }

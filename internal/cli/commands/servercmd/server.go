@@ -55,16 +55,14 @@ func Server(a *app.App, start NodeStarter) *cobra.Command {
 		case *show:
 			return c.Print(a.Stdout)
 		case *check:
-			if c.Storage.KeyFile != "" { // checking the configuration must not run the key command
-				if _, err := readStorageKeys(cmd.Context(), &c); err != nil {
-					return err
-				}
+			if err := checkKeyFile(cmd.Context(), &c); err != nil {
+				return err
 			}
 			_, err := fmt.Fprintln(a.Stdout, "configuration is valid")
 			return err
 		}
 		from.Warn = nil // a reload does not repeat the notes
-		return r.serve(cmd.Context(), c, notes, func() (config.Config, error) { return config.Load(from) })
+		return r.serve(cmd.Context(), c, notes, from)
 	}
 	return cmd
 }
@@ -80,8 +78,8 @@ func normalizeFlagName(name string) string {
 	return string(b)
 }
 
-// serve runs one node. notes are warnings about its configuration, and load reads the configuration again on SIGHUP.
-func (r *nodeRunner) serve(ctx context.Context, c config.Config, notes []string, load func() (config.Config, error)) error {
+// serve runs one node. notes are warnings about its configuration, which was read from the given sources.
+func (r *nodeRunner) serve(ctx context.Context, c config.Config, notes []string, from config.Sources) error {
 	if err := checkNotDevDirectory(c.DataDir); err != nil {
 		return err
 	}
@@ -111,6 +109,8 @@ func (r *nodeRunner) serve(ctx context.Context, c config.Config, notes []string,
 	}
 	p := l.Ports(&c)
 	options := NodeOptions{Config: c, Listeners: l, Secret: ring, StorageKeys: keys, Log: log, Version: r.app.Version.String()}
+	options.NextStart = from.NextStart
+	load := func() (config.Config, error) { return config.Load(from) }
 	r.notify.send("STATUS=reading the data in " + c.DataDir)
 	r.deadline = c.Shutdown.Deadline
 	reloadKeys, stopReloads := keyReloader(ctx, keys, func(err error) {

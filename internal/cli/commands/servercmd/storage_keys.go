@@ -66,6 +66,18 @@ func readStorageKeys(ctx context.Context, c *config.Config) (*secret.Ring, error
 	return ring, ring.CheckNewKey(ctx)
 }
 
+// checkKeyFile returns an error if the configured keys cannot read the data directory. It does not run a key command.
+func checkKeyFile(ctx context.Context, c *config.Config) error {
+	if c.Storage.KeyCommand != "" {
+		return nil
+	}
+	ring, err := readStorageKeys(ctx, c)
+	if err != nil {
+		return err
+	}
+	return encryption.Check(vfs.OS(), c.DataDir, ring)
+}
+
 // keyReloader reads the storage keys again after each call of reload, until stop is called. It works in the background, because a key
 // command that hangs must delay neither a shutdown nor the exit of a node that has failed. keys may be nil.
 func keyReloader(ctx context.Context, keys *secret.Ring, failed func(error)) (reload, stop func()) {

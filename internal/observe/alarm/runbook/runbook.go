@@ -22,6 +22,8 @@ var pages = map[string]string{
 	"backup-overdue":         "README.md#backups-have-stopped",
 	"erasure-overdue":        "README.md#deleted-messages-are-not-erased",
 	"issuer-failing":         "README.md#an-issuer-is-unavailable",
+	"restart-blocked":        "README.md#a-node-could-not-restart",
+	"settings-differ":        "README.md#settings-differ",
 	"key-expiring":           "README.md#an-access-key-expires",
 	"certificate-expiring":   "README.md#a-certificate-expires",
 	"site-link-down":         "site-lost.md",

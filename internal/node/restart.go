@@ -1,0 +1,28 @@
+package node
+
+import (
+	"github.com/opencmq/cmq/internal/delivery/push/sms"
+	"github.com/opencmq/cmq/internal/node/restart"
+	"github.com/opencmq/cmq/internal/raft/transport"
+)
+
+// buildRestartCheck creates the check of the node's files, if its configuration can be read again.
+func (n *Node) buildRestartCheck() {
+	o := &n.opt
+	if o.NextStart == nil {
+		return
+	}
+	n.restart = restart.New(restart.Config{
+		Load:    o.NextStart,
+		Running: restart.Identity{Node: o.ID, Cluster: o.Cluster, SiteNumber: o.Site.Number(o.FirstBlock), DataDir: o.DataDir},
+		Keys:    o.Storage.Keys, Encryption: n.encryption, CheckSecret: n.vault.CheckNextStart,
+		NeedsCredentials: func() bool {
+			return n.network.HasCredentials() && n.network.Mode() != transport.Off && len(n.meta.Table().Nodes()) > 1
+		},
+		CheckSMS: func(g sms.Gateway) error {
+			_, err := sms.New(g, n.sender.Web)
+			return err
+		},
+		Clock: n.clock, Logger: n.log,
+	})
+}

@@ -1,0 +1,95 @@
+package restart
+
+import (
+	"context"
+	"errors"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/opencmq/cmq/internal/delivery/push/mail"
+	"github.com/opencmq/cmq/internal/iam/secret"
+	"github.com/opencmq/cmq/internal/node/certs"
+)
+
+const seeLog = "; the node's log has the cause"
+
+func (c *Checker) check(ctx context.Context, requested bool) []problem {
+	next, err := c.cfg.Load()
+	if err != nil {
+		return append(invalidConfiguration(err), c.refreshKeys(ctx, requested)...)
+	}
+	return slices.Concat(c.checkKeys(ctx, &next, requested), c.checkIdentity(next.Identity), c.checkSecret(&next),
+		c.checkCertificates(&next), c.checkGateways(&next))
+}
+
+func invalidConfiguration(err error) []problem {
+	summary := "the configuration is invalid"
+	var named interface{ Settings() []string }
+	if errors.As(err, &named) && len(named.Settings()) > 0 {
+		summary += " (" + strings.Join(named.Settings(), ", ") + ")"
+	}
+	return []problem{{summary + seeLog, err}}
+}
+
+func (c *Checker) checkIdentity(next Identity) []problem {
+	if next.DataDir != c.cfg.Running.DataDir && !sameDirectory(next.DataDir, c.cfg.Running.DataDir) {
+		return []problem{{summary: "data_dir no longer names the directory with the node's data"}}
+	}
+	next.DataDir = c.cfg.Running.DataDir
+	if next != c.cfg.Running {
+		return []problem{{summary: "node.id, cluster.name or site.number no longer matches the data directory"}}
+	}
+	return nil
+}
+
+func sameDirectory(a, b string) bool {
+	first, firstErr := os.Stat(a)
+	second, secondErr := os.Stat(b)
+	return firstErr == nil && secondErr == nil && os.SameFile(first, second)
+}
+
+func (c *Checker) checkSecret(next *Inputs) []problem {
+	var ring *secret.Ring
+	var err error
+	switch {
+	case next.SecretFile != "":
+		ring, err = secret.Read(next.SecretFile, next.DataDir)
+	case next.Certificate.Cert == "" && c.cfg.NeedsCredentials():
+		return []problem{{summary: "neither cluster.secret_file nor peer.cert_file is set, but the cluster requires one"}}
+	}
+	if err != nil {
+		return []problem{{"cluster.secret_file is unreadable or malformed" + seeLog, err}}
+	}
+	if err := c.cfg.CheckSecret(ring); err != nil {
+		return []problem{{summary: "cluster.secret_file " + err.Error()}}
+	}
+	return nil
+}
+
+func (c *Checker) checkCertificates(next *Inputs) []problem {
+	set, err := certs.Load(certs.Config{
+		Self: next.Node, Cluster: next.Cluster, Certificate: next.Certificate, ClientTLS: next.ClientTLS, Clock: c.cfg.Clock,
+	})
+	if err != nil {
+		return []problem{{"a certificate or its key is unreadable or invalid" + seeLog, err}}
+	}
+	if why := set.WhyInvalid(); why != "" { // the process would start, but nobody could connect to it
+		return []problem{{summary: why}}
+	}
+	return nil
+}
+
+func (c *Checker) checkGateways(next *Inputs) []problem {
+	var err error
+	if next.Mail.Addr != "" {
+		_, err = mail.New(next.Mail)
+	}
+	if next.SMS.URL != "" {
+		err = errors.Join(err, c.cfg.CheckSMS(next.SMS))
+	}
+	if err != nil {
+		return []problem{{"the configuration of the mail server or the SMS gateway is invalid" + seeLog, err}}
+	}
+	return nil
+}

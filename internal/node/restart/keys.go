@@ -1,0 +1,68 @@
+package restart
+
+import (
+	"context"
+	"time"
+
+	"github.com/opencmq/cmq/internal/iam/secret"
+)
+
+// The shortest pauses between two runs of a key command. Key services limit, bill and audit their calls.
+const (
+	regularCommandPause   = 15 * time.Minute
+	failedCommandPause    = time.Minute      // so that the alarm clears soon after the service has recovered
+	requestedCommandPause = 10 * time.Second // for cmq node can-stop
+)
+
+// keyReader remembers the last reading of a source of keys.
+type keyReader struct {
+	source secret.Source
+	readAt time.Duration // when it ended
+	err    error
+}
+
+// isDue reports whether the source may be read again.
+func (r *keyReader) isDue(now time.Duration, requested bool) bool {
+	switch {
+	case r.source.Command == "":
+		return true
+	case requested:
+		return now-r.readAt >= requestedCommandPause
+	case r.err != nil:
+		return now-r.readAt >= failedCommandPause
+	}
+	return now-r.readAt >= regularCommandPause
+}
+
+// refreshKeys makes the node use the present content of the source with which it has started.
+func (c *Checker) refreshKeys(ctx context.Context, requested bool) []problem {
+	if c.cfg.Keys == nil {
+		return nil
+	}
+	if c.running.isDue(c.cfg.Clock.Mono(), requested) {
+		c.running.err = c.cfg.Keys.Refresh(ctx)
+		c.running.readAt = c.cfg.Clock.Mono()
+	}
+	if why := c.cfg.Encryption.Status().RefusedReload; why != "" {
+		return []problem{{"storage keys: " + why, c.running.err}}
+	}
+	return nil
+}
+
+// checkKeys checks the source that the next start would read. If that is another source, the former one is no longer read.
+func (c *Checker) checkKeys(ctx context.Context, next *Inputs, requested bool) []problem {
+	if next.StorageKeys == c.running.source {
+		return c.refreshKeys(ctx, requested)
+	}
+	if next.StorageKeys != c.next.source || c.next.isDue(c.cfg.Clock.Mono(), requested) {
+		c.nextKeys, c.next.err = next.StorageKeys.Read(ctx, next.DataDir)
+		c.next.source, c.next.readAt = next.StorageKeys, c.cfg.Clock.Mono()
+	}
+	if c.next.err != nil {
+		return []problem{{"the newly configured storage keys cannot be read" + seeLog, c.next.err}}
+	}
+	if why := c.cfg.Encryption.WhyCannotStart(c.nextKeys); why != "" {
+		return []problem{{summary: "storage.key_file or storage.key_command has changed: " + why}}
+	}
+	return nil
+}
