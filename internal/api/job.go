@@ -50,6 +50,18 @@ type JobSpec struct {
 // Redrives reports whether the job moves each dead letter back to its source queue.
 func (o *JobSpec) Redrives() bool { return !o.Delete && o.To == 0 }
 
+// Redact removes the filters that may quote a message, and reports whether there were any. The job must not run afterwards.
+func (o *JobSpec) Redact() bool {
+	f, before := &o.Filter, len(Payload(o.Filter))
+	*f = Peek{
+		Max: f.Max, State: f.State, Since: f.Since, Until: f.Until, ID: f.ID, IDs: f.IDs, Copies: f.Copies, Dead: f.Dead,
+	}
+	if f.Dead != nil {
+		f.Dead = &DeadLetterFilter{Source: f.Dead.Source, Cause: f.Dead.Cause}
+	}
+	return len(Payload(o.Filter)) < before
+}
+
 // MatchesSource reports whether a message passes the filter From.
 func (o *JobSpec) MatchesSource(m *Message) bool {
 	return o.From == 0 || m.Source != nil && m.Source.Queue == o.From
@@ -159,6 +171,9 @@ func (s *JobStatus) Add(part *JobStatus) {
 		return
 	}
 	sum := *part
+	if s.ID != 0 && !s.State.Over() && part.State.Over() { // see JobSpec.Redact
+		sum.Spec = s.Spec
+	}
 	sum.State = s.State.combine(part.State)
 	sum.Examined, sum.Processed, sum.Returned, sum.Leaving = s.Examined+part.Examined, s.Processed+part.Processed, s.Returned+part.Returned, s.Leaving+part.Leaving
 	sum.Skipped = s.Skipped.plus(part.skippedInShard())

@@ -40,7 +40,11 @@ func (m *Machine) jobCall(shard api.ShardID, call *api.Job) (api.Call, *api.Erro
 		}
 		return p, nil
 	case call.State.Valid():
-		return &command.SetJobState{ID: call.ID, State: call.State}, nil
+		c := &command.SetJobState{ID: call.ID, State: call.State}
+		if call.State.Over() {
+			c.Spec = string(m.redactedSpec(shard, call.ID))
+		}
+		return c, nil
 	}
 	return nil, api.ErrParameters
 }

@@ -89,6 +89,8 @@ type Machine struct {
 	work                workCounter
 	loads               loadLister
 	discardLog          discardLog
+
+	redactsJobs bool // redactEarlierJobs has run
 }
 
 // New returns the machine of an empty set.
@@ -179,6 +181,7 @@ func (m *Machine) serviceShard(id api.ShardID) {
 	m.announceDead(s)
 	m.polls.releaseArrived(s.id)
 	m.announceJob(id)
+	m.maybeRedactJob(s)
 	m.maybeEvictFailed(s)
 	m.queries.watchUndecided(s)
 	m.folds.fold(id)
@@ -498,6 +501,7 @@ func (m *Machine) completeProposal(index, term uint64, batch command.Header) {
 // afterApply does the leader's work for every shard and stream that the entry touched.
 func (m *Machine) afterApply() {
 	m.afterRelocation()
+	m.redactEarlierJobs()
 	for i := range m.out.Placed {
 		if !m.b.Serves(m.out.Placed[i].Shard) {
 			continue

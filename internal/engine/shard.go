@@ -21,6 +21,8 @@ type shard struct {
 
 	evicting bool // an eviction of failed messages is scheduled or in progress
 
+	checkedJobSpec string // of the ended job that maybeRedactJob has examined last
+
 	changed     bool  // it is in loadChanges.changed
 	changesAt   int64 // time of its earliest timer in loadChanges, unless that is past
 	omittedFrom int64 // when it leaves loadChanges.nonEmpty; 0: not planned

@@ -24,12 +24,20 @@ func (b *Broker) job(s *shard, op *command.Op, r *Result) {
 			b.jobs.Insert(op.Shard)
 		}
 	case *command.SetJobState:
-		r.Err = s.SetJobState(c.ID, c.State)
+		r.Err = s.SetJobState(c)
 	case *command.Pick:
 		r.N, r.Err = s.Pick(c)
 	case *command.Reclaim:
 		r.N = s.Reclaim(c.Number, c.State)
 	}
+}
+
+// EndedJob returns the newest job of a shard if it has ended.
+func (b *Broker) EndedJob(id api.ShardID) (Job, bool) {
+	if s := b.shards[id]; s != nil {
+		return s.EndedJob()
+	}
+	return Job{}, false
 }
 
 // changeMessage applies a ChangeMessage. It does not depend on the feature level in force, so a copy or mirror applies it as its owner did.

@@ -42,6 +42,9 @@ func (s *modelShard) work(now int64, call api.Call) (n int, err *api.Error) {
 			return 0, api.ErrNoJob
 		}
 		j.State = c.State
+		if c.State >= api.JobDone && c.Spec != "" {
+			j.Spec = c.Spec
+		}
 	case *command.Pick:
 		if !is(c.ID) || j.State != api.JobRunning || j.Next != c.From {
 			return 0, api.ErrNoJob
@@ -103,7 +106,7 @@ func (h *history) startJob(*command.Op) api.Call {
 func (h *history) steerJob(op *command.Op) api.Call {
 	_, id := h.job(op)
 	states := rapid.SampledFrom([]api.JobState{api.JobRunning, api.JobRunning, api.JobPaused, api.JobDone, api.JobCancelled})
-	return &command.SetJobState{ID: id, State: states.Draw(h.T, "state")}
+	return &command.SetJobState{ID: id, State: states.Draw(h.T, "state"), Spec: "{}"[:h.below("redacted", 3)]}
 }
 
 func (h *history) takeBack(*command.Op) api.Call {

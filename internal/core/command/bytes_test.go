@@ -116,6 +116,11 @@ func TestBytesOfFailedMessages(t *testing.T) {
 	golden.Bytes(t, "batch with operations on failed messages", version+api.FeatureFailedMessages, batch)
 }
 
+func TestBytesOfARedactedJob(t *testing.T) {
+	batch := encodeAt(api.Level5, Op{Shard: 1, Call: &SetJobState{ID: 2, State: api.JobDone, Spec: "{}"}})
+	golden.Bytes(t, "batch with the redaction of a job", version+api.FeatureJobRedaction, batch)
+}
+
 func TestBytesOfTagsForMessageChanges(t *testing.T) {
 	batch := encodeAt(api.Level4,
 		Op{Shard: 1, Call: &api.ChangeVisibility{Handles: []api.Handle{2}, UntilRetry: true}},

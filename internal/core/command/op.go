@@ -58,6 +58,7 @@ type StartJob struct {
 type SetJobState struct {
 	ID    uint64
 	State api.JobState
+	Spec  string // if not empty, it replaces the specification of a job that ends or has ended; see api.JobSpec.Redact
 }
 
 // Pick moves or deletes the messages that the leader has selected for a job, and advances the job.

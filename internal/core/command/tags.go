@@ -17,6 +17,10 @@ func (op *Op) taggedFields(t *api.Tags) {
 		}
 	case *Pick:
 		t.Flag(1, api.FeatureMessageChanges, &c.Retries)
+	case *SetJobState:
+		if api.Tag(t, 1, api.FeatureJobRedaction, &c.Spec) {
+			t.Form.Text(&c.Spec)
+		}
 	case *api.Transfer:
 		if api.Tag(t, 1, api.SharedLevel(api.FeatureJobs), &c.Returned) {
 			maxCount(t.Form, &c.Returned)

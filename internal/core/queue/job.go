@@ -47,6 +47,14 @@ func (s *Shard) HasJob() bool { return s.job != nil }
 // JobRunning reports whether the shard has a running job.
 func (s *Shard) JobRunning() bool { return s.job != nil && s.job.State == api.JobRunning }
 
+// EndedJob returns the shard's newest job if it has ended.
+func (s *Shard) EndedJob() (Job, bool) {
+	if s.job == nil || !s.job.State.Over() {
+		return Job{}, false
+	}
+	return *s.job, true
+}
+
 // StartJob begins a job. It returns ErrJobRunning while another job is unfinished or has messages in transit. A repeated request
 // changes nothing.
 func (s *Shard) StartJob(id uint64, order []byte) *api.Error {
@@ -65,16 +73,15 @@ func (s *Shard) StartJob(id uint64, order []byte) *api.Error {
 }
 
 // SetJobState pauses, resumes or ends the job. It returns ErrNoJob if the job is not the newest or has finished.
-func (s *Shard) SetJobState(id uint64, state api.JobState) *api.Error {
-	switch {
-	case s.job == nil || s.job.ID != id:
-		return api.ErrNoJob
-	case s.job.State == state:
-		return nil
-	case s.job.State.Over():
+func (s *Shard) SetJobState(c *command.SetJobState) *api.Error {
+	j := s.job
+	if j == nil || j.ID != c.ID || (j.State.Over() && j.State != c.State) {
 		return api.ErrNoJob
 	}
-	s.job.State = state
+	j.State = c.State
+	if c.Spec != "" && c.State.Over() {
+		j.Spec = c.Spec
+	}
 	return nil
 }
 

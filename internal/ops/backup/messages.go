@@ -149,25 +149,30 @@ func (m *messageCopier) reusableRanges(spans []span) []MessageRange {
 	})
 }
 
-// reuse reads message ranges of earlier backups, and returns those without damage, after adding the messages that they
-// lack. The messages of the damaged ranges are then copied from the cluster again.
+// reuse reads message ranges of earlier backups, and returns those without damage or erased messages, after adding the
+// messages that they lack. The messages of the other ranges are then copied from the cluster again.
 func (m *messageCopier) reuse(ctx context.Context, live store.Live, ranges []MessageRange) (good []MessageRange, err error) {
 	for _, p := range ranges {
 		if m.complete[p.Blob[len(p.Blob)-1]] {
 			good = append(good, p)
 			continue
 		}
-		stored, err := m.storedIn(ctx, p.Blob)
+		stored, count, err := m.storedIn(ctx, p.Blob)
+		usable := false
 		if err == nil {
+			usable, err = m.respectsErasure(live, p, stored, count)
+		} else {
+			err = m.noteDamage(ctx, err)
+		}
+		if err == nil && usable {
 			p, err = m.fill(ctx, live, p, stored)
-			if err != nil {
-				return nil, err
-			}
+		}
+		if err != nil {
+			return nil, err
+		}
+		if usable {
 			good = append(good, p)
 			continue
-		}
-		if err := m.noteDamage(ctx, err); err != nil {
-			return nil, err
 		}
 		s := m.reusable.set(m.set.ID)
 		s.Messages = slices.DeleteFunc(s.Messages, func(o MessageRange) bool { return o.Lo == p.Lo })
@@ -175,25 +180,45 @@ func (m *messageCopier) reuse(ctx context.Context, live store.Live, ranges []Mes
 	return good, nil
 }
 
-// storedIn reads and checks the objects of a message range, and returns their messages.
-func (m *messageCopier) storedIn(ctx context.Context, b Blob) (store.RefSet, error) {
-	stored := store.RefSet{}
+// respectsErasure reports whether the cluster has no erasure deadline, or still needs all count stored messages of a range.
+func (m *messageCopier) respectsErasure(live store.Live, p MessageRange, stored store.RefSet, count int) (bool, error) {
+	if !slices.Contains(m.m.Protections, erasureSetting) {
+		return true, nil
+	}
+	needed := store.RefSet{}
+	err := live.Each(p.Lo, p.Hi, func(r store.Run) error {
+		for i := range r.N {
+			ref := store.Ref{Index: r.Index, Slot: r.Slot + i}
+			if stored.Has(ref) && !needed.Has(ref) {
+				needed.Add(ref)
+				count--
+			}
+		}
+		return nil
+	})
+	return count == 0, err
+}
+
+// storedIn reads and checks the objects of a message range, and returns their messages and how many those are.
+func (m *messageCopier) storedIn(ctx context.Context, b Blob) (stored store.RefSet, count int, err error) {
+	stored = store.RefSet{}
 	for _, o := range b {
 		data, err := get(ctx, m.to, o)
 		if err != nil {
-			return nil, err
+			return nil, 0, err
 		}
 		err = eachResponse(data, func(a *fetch.Response) error {
 			for i := range a.Messages {
 				stored.Add(a.Messages[i].Ref)
 			}
+			count += len(a.Messages)
 			return nil
 		})
 		if err != nil {
-			return nil, &DamageError{o.Name, err.Error()}
+			return nil, 0, &DamageError{o.Name, err.Error()}
 		}
 	}
-	return stored, nil
+	return stored, count, nil
 }
 
 // within returns the part of the span that lies in [lo, hi), with a proportional share of its bytes.

@@ -50,6 +50,7 @@ type futureCluster struct {
 	lost    uint64 // the entry whose message the leader cannot supply
 	unsure  bool   // because a replica does not answer
 	deleted bool   // because it was deleted after the leader's snapshot
+	erased  uint64 // the entry whose message was deleted before the leader's snapshot
 	rate    int    // between the node and the leader, in bytes per second; 0: unlimited
 }
 
@@ -89,7 +90,7 @@ func (c futureCluster) respond(id api.SetID, q *fetch.Request) (a *fetch.Respons
 	case fetch.File:
 		var live runList
 		for index := uint64(1); index <= futureMessages && id == 1; index++ {
-			if index != c.lost || !c.deleted || q.Index == snapshotIndex {
+			if index != c.erased && (index != c.lost || !c.deleted || q.Index == snapshotIndex) {
 				live = append(live, store.Run{Index: index, N: 1, Bytes: futureBytes})
 			}
 		}
@@ -196,4 +197,28 @@ func TestStandInHasTheMessagesOfTheRealSnapshot(t *testing.T) {
 		}))
 		require.Equal(t, sorted(want), sorted(got))
 	})
+}
+
+// erasingCluster has an erasure deadline.
+type erasingCluster struct{ futureCluster }
+
+func (c erasingCluster) Cluster(ctx context.Context) (*Cluster, error) {
+	cluster, err := c.futureCluster.Cluster(ctx)
+	cluster.Protections = []string{erasureSetting}
+	return cluster, err
+}
+
+func TestRangeWithAnErasedMessageIsNotReused(t *testing.T) {
+	p, withoutOne := Dir(t.TempDir()), futureCluster{erased: 7}
+	futureCluster{}.backUp(t, p)
+	_, messages := withoutOne.backUp(t, p)
+	require.Equal(t, futureMessages, messages, "without a deadline, the range is reused")
+	for _, reuses := range []bool{false, true} {
+		r, err := Create(t.Context(), erasingCluster{withoutOne}, p, Options{Keep: 1})
+		require.NoError(t, err)
+		require.Equal(t, reuses, r.Copied < minReusableBytes)
+		v, err := Verify(t.Context(), p, Newest)
+		require.NoError(t, err)
+		require.Equal(t, futureMessages-1, v.Messages)
+	}
 }

@@ -12,6 +12,9 @@ const (
 	certificateSetting = "peer.cert_file"
 )
 
+// erasureSetting in Manifest.Protections means that a new generation must have no deleted messages.
+const erasureSetting = "storage.erase_deadline"
+
 // protections lists the security settings that the cluster of a backup had. Release 0.2.0 did not record them, but the metadata of the old
 // cluster shows whether a node was using the cluster's secret.
 func protections(m *Manifest, table *meta.Table) []string {

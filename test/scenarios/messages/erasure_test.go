@@ -3,6 +3,7 @@ package messages
 import (
 	"bytes"
 	"crypto/rand"
+	"encoding/base64"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/frontend"
 	"github.com/opencmq/cmq/internal/node"
 	"github.com/opencmq/cmq/internal/ops/backup"
 	"github.com/opencmq/cmq/internal/ops/doctor"
@@ -295,5 +297,26 @@ func TestDeadlineAtTheStandbyCountsFromTheOriginalDeletion(t *testing.T) {
 		require.NoError(t, a.Router.DeleteQueue(nodetest.Context(t), "1", "orders"))
 		<-time.After(eraseDeadline * 3 / 8)
 		require.Empty(t, filesWith(t, b, dropped), "the standby does not know when the queue was deleted, so it does not wait")
+	})
+}
+
+func TestFilterOfAnEndedJobIsErasedAtBothSites(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		first, second := nodetest.StartSites(t, 1, withEraseDeadline(t))
+		a, value := first.Node(1), rand.Text()
+		for queue, filter := range map[string]api.Peek{
+			"word": {Word: []byte(value)}, "group": {GroupID: &value}, "header": {Header: "card", HeaderValue: &value},
+			"reason": {Dead: &api.DeadLetterFilter{Error: &value}},
+		} {
+			mustCreateQueue(t, a, queue, api.QueueSettings{})
+			_, err := frontend.Ask(first.Context(), a.FrontendRouter, "1", queue, &api.Job{ID: 1, Spec: &api.JobSpec{Delete: true, Filter: filter}})
+			require.NoError(t, err)
+		}
+		require.NotEmpty(t, filesWith(t, a, value))
+		<-time.After(eraseDeadline)
+		for _, n := range []*nodetest.Node{a, second.Node(1)} {
+			require.Empty(t, filesWith(t, n, value))
+			require.Empty(t, filesWith(t, n, base64.StdEncoding.EncodeToString([]byte(value))))
+		}
 	})
 }

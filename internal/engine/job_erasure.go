@@ -1,0 +1,58 @@
+package engine
+
+import "github.com/opencmq/cmq/internal/api"
+
+// A job's filter may quote messages, such as the card number by which they are deleted. A shard keeps its last job, so the
+// command that ends a job replaces its specification. An erasure then removes the original from the log and the snapshots.
+
+// redactionPause is the time in milliseconds before each attempt to redact a job that has ended.
+const redactionPause = 1000
+
+// redactedSpec returns the specification that a job keeps after its end, or nil if the stored one stays.
+func (m *Machine) redactedSpec(shard api.ShardID, id uint64) []byte {
+	if m.sharedLevel() < api.FeatureJobRedaction {
+		return nil
+	}
+	job := m.jobStatus(shard)
+	redacted := job.Spec.Redact()
+	if job.ID != id || !redacted {
+		return nil
+	}
+	return api.Payload(job.Spec)
+}
+
+// maybeRedactJob repeats the end of a job that still has its filter, because a Reclaim or an earlier level has ended it.
+func (m *Machine) maybeRedactJob(s *shard) {
+	job, ended := m.b.EndedJob(s.id)
+	if !ended || s.checkedJobSpec == job.Spec || m.sharedLevel() < api.FeatureJobRedaction {
+		return
+	}
+	s.checkedJobSpec = job.Spec
+	if m.redactedSpec(s.id, job.ID) == nil {
+		return
+	}
+	m.alarms.set(m.now+redactionPause, func(now int64) {
+		if !m.leading || m.views.byID[s.id] != s || !m.b.Serves(s.id) {
+			s.checkedJobSpec = ""
+			return
+		}
+		m.Submit(now, api.Request{Shard: s.id, Call: &api.Job{ID: job.ID, State: job.State}}, func(*Result, error) {
+			s.checkedJobSpec = ""
+			m.maybeRedactJob(s)
+		})
+	})
+}
+
+// redactEarlierJobs examines the jobs of idle shards once the level allows it. A later leader examines them in Lead.
+func (m *Machine) redactEarlierJobs() {
+	if m.redactsJobs || m.sharedLevel() < api.FeatureJobRedaction {
+		return
+	}
+	m.redactsJobs = true
+	m.b.Jobs(func(id api.ShardID) bool {
+		if m.b.Serves(id) {
+			m.maybeRedactJob(m.views.shard(id))
+		}
+		return true
+	})
+}
