@@ -78,11 +78,16 @@ func Deleted(local, owner View) map[api.QueueID]bool {
 func Restores(local, owner View, site api.SiteID, served map[api.QueueID]bool) []meta.GlobalRecord {
 	list := offer(local, owner, site, func(e *entry) bool { return owner.knowsDeleted(e) && served[unitOf(e.GlobalRecord)] })
 	for i, x := range list {
-		x = Modify(x, func(q *api.Queue) { q.Attributes.Site.Home, q.Version = site, q.Version+1 })
+		x = Modify(x, func(q *api.Queue) { q.Attributes.Site.Home, q.Version = site, q.Version+lostVersions })
+		x = Modify(x, func(s *api.Subscription) { s.Version += lostVersions })
 		list[i] = Modify(x, func(t *api.Topic) { t.Site.Home, t.Version = site, t.Version+1 })
 	}
 	return list
 }
+
+// lostVersions is added to the version of a restored record. Its shards may have later changes, which reached this site
+// only through the mirror, and would ignore the record until the next comparison with the metadata.
+const lostVersions = 1 << 16
 
 // RestoredFailoverEpoch is lower than the epoch of any real failover. A set accepts seeding for a unit that it has dropped only if
 // the unit has a non-zero epoch. Promoting a unit with this epoch changes nothing if the unit has a later one.
