@@ -45,6 +45,7 @@ func (n *Node) startFrontends() {
 	n.awsServer = awscall.New(awscall.Config{
 		Port: n.httpServer.Port(), Backend: backend, Limits: n.opt.Limits, Clock: n.opt.Clock, Unavailable: n.contact.RejectsClients,
 		PublicURL: n.opt.PublicURL, AccountNumbers: n.opt.AccountNumbers, Emulator: n.opt.TestServer.AnyAWSKey, Roles: n.roles,
+		Encrypts: n.clusterEncrypts,
 	}, sqs.Service(), sns.Service(sns.Config{
 		CheckURL:        n.push.CheckEndpoint,
 		SubscribedUnder: func(number, topic string) []string { return n.meta.Table().SubscribedUnder(number, topic) },

@@ -115,3 +115,8 @@ func firingByRule(table *meta.Table) (list []adminapi.Firing) {
 	}
 	return list
 }
+
+// clusterEncrypts reports whether this node, and each node of the cluster that answers, encrypts its files.
+func (n *Node) clusterEncrypts(ctx context.Context) bool {
+	return n.encryption != nil && len(n.settings.Collect(ctx).Unencrypted()) == 0
+}

@@ -233,3 +233,9 @@ func (c *Call) SendFile(contentType string, content []byte) error {
 	c.sent = true
 	return c.Peer.Respond(http.StatusOK, "Content-Type: "+contentType+"\r\n", content, false)
 }
+
+// ClusterEncrypts reports whether the cluster encrypts its files. It may ask the other nodes.
+func (c *Call) ClusterEncrypts(ctx context.Context) bool {
+	encrypts := c.server.config.Encrypts
+	return encrypts != nil && encrypts(ctx)
+}

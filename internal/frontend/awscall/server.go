@@ -1,6 +1,7 @@
 package awscall
 
 import (
+	"context"
 	"errors"
 	"net/http"
 	"slices"
@@ -40,6 +41,9 @@ type Config struct {
 
 	// Unavailable reports whether this node cannot serve any request while other nodes can. It may be nil.
 	Unavailable func() bool
+
+	// Encrypts reports whether the cluster encrypts its files. It may be nil.
+	Encrypts func(ctx context.Context) bool
 }
 
 // Server is the front end for AWS clients. It implements httpcall.Protocol, and is safe for concurrent use.

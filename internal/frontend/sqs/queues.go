@@ -73,6 +73,7 @@ func (c call) createQueue(ctx context.Context, in *createQueueInput) error {
 	// An existing queue is looked up first, because a limit or a dead-letter rule could refuse the creation before its name is checked.
 	existing, err := c.Backend().FindQueue(ctx, target)
 	if errors.Is(err, api.ErrQueueNotExist) {
+		settings.SQS.Stored = c.withDefaultEncryption(ctx, settings.SQS.Stored)
 		_, err = c.Backend().CreateQueue(ctx, target, settings)
 		err = c.explainRestriction(err)
 		if errors.Is(err, api.ErrQueueExists) { // a concurrent request has created it, or another account shares a queue under the name
