@@ -108,5 +108,37 @@ func TestSQSQueryCanAskForJSON(t *testing.T) {
 		require.JSONEq(t, `{"GetQueueAttributesResponse":{"GetQueueAttributesResult":{"Attributes":[{"Name":"DelaySeconds","Value":"0"}]},`+
 			`"ResponseMetadata":{"RequestId":"ID"}}}`, ask("Action=GetQueueAttributes&AttributeName.1=DelaySeconds"))
 		require.Contains(t, ask("Action=SendMessage"), `{"Error":{"Type":"Sender","Code":"MissingParameter"`)
+
+		require.Contains(t, ask("Action=ReceiveMessage"), `"messages":null`)
+		ask("Action=SendMessage&MessageBody=hello")
+		require.Regexp(t, `"Messages":\[{"Body":"hello".*"messages":\[{"Body":"hello"`, ask("Action=ReceiveMessage&WaitTimeSeconds=20"))
+		require.Regexp(t, `"QueueUrls":\["http.*"queueUrls":\["http`, ask("Action=ListQueues"))
+		require.Contains(t, ask("Action=ListQueues&QueueNamePrefix=none"), `"queueUrls":null`)
+	})
+}
+
+func TestSubscriptionChoosesTheHostOfItsCertificateURL(t *testing.T) {
+	const attribute, host = "CmqSigningCertHost", "sns.us-east-1.amazonaws.com"
+	withSNS(t, func(t *testing.T, r *snsRig) {
+		const queueARN = "arn:aws:sqs:us-east-1:000000000001:"
+		r.createQueue("dotnet")
+		r.createQueue("other")
+		arn := r.subscribe(topicT, "sqs", queueARN+"dotnet", attribute, host)
+		r.subscribe(topicT, "sqs", queueARN+"other")
+		require.Equal(t, host, r.subscription(arn)[attribute])
+		r.ok("Publish", "TopicArn", topicT, "Message", "first")
+		body := r.receive("dotnet", 1)[0].Body
+		require.Regexp(t, `"SigningCertURL":"https://`+host+`/SimpleNotificationService-\w+\.pem"`, body)
+		require.Equal(t, 1, strings.Count(body, host), "the other links lead to cmq")
+		require.NotContains(t, r.receive("other", 1)[0].Body, host)
+
+		set := []string{"SubscriptionArn", arn, "AttributeName", attribute, "AttributeValue"}
+		for _, bad := range []string{"https://" + host, host + "/", "a b", strings.Repeat("a", 300)} {
+			r.fails(badParameter, "SetSubscriptionAttributes", append(set, bad)...)
+		}
+		r.ok("SetSubscriptionAttributes", append(set, "")...)
+		require.NotContains(t, r.subscription(arn), attribute)
+		r.ok("Publish", "TopicArn", topicT, "Message", "second")
+		require.NotContains(t, r.receive("dotnet", 1)[0].Body, host)
 	})
 }

@@ -124,6 +124,7 @@ func (g *generator) awsValues(kind string) (attributes []string) {
 		},
 		"subscription": {
 			{"RawMessageDelivery", "true"}, {"FilterPolicy", `{"a": [1, "b"]}`}, {"FilterPolicyScope", "MessageBody"},
+			{"CmqSigningCertHost", "sns.us-east-1.amazonaws.com"},
 			{"RedrivePolicy", `{"deadLetterTargetArn": "` + queue + `"}`}, {"DeliveryPolicy", `{"throttlePolicy": {"maxReceivesPerSecond": 9}}`},
 		},
 	}

@@ -156,6 +156,7 @@ func (s *awsServer) subscriptions() {
 		attributes := awsclient.Attributes{}
 		if protocol == "http" {
 			attributes = awsclient.SubscriptionAttributes("dead")
+			attributes["CmqSigningCertHost"] = "sns.us-east-1.amazonaws.com" // older releases, which test/golden runs, lack it
 		}
 		arn = s.set("SNS Subscribe", attributes,
 			"TopicArn", awsclient.ARN("sns", "t"), "Protocol", protocol, "Endpoint", endpoint, "ReturnSubscriptionArn", "true")["SubscriptionArn"]

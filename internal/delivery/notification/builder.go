@@ -48,6 +48,8 @@ type Formatter struct {
 	salts  func() api.IDSalts
 	base   string  // begins the links
 	signer *signer // nil: the subscription gets no signatures
+
+	certificateBase string // begins SigningCertURL; empty without a signer
 }
 
 // For returns the Formatter for a subscription of the topic t. It fails if the subscription needs the key and the key is unavailable.
@@ -56,6 +58,7 @@ func (b *Builder) For(ctx context.Context, t *api.Topic, s *api.Subscription) (*
 	if !b.signs(t, s) {
 		return f, nil
 	}
+	f.certificateBase = certificateBase(&s.SNS, f.base)
 	var err error
 	f.signer, err = b.currentSigner(ctx)
 	if err != nil {
@@ -143,7 +146,7 @@ func (f *Formatter) Confirmation() (*Content, error) {
 // finish signs the envelope, and makes it the body of c.
 func (f *Formatter) finish(c *Content, e *envelope) (*Content, error) {
 	if f.signer != nil {
-		if err := f.signer.sign(e, f.base, f.topic.SNS.SignWithSHA256); err != nil {
+		if err := f.signer.sign(e, f.certificateBase, f.topic.SNS.SignWithSHA256); err != nil {
 			return nil, fmt.Errorf("an SNS message cannot be signed: %w", err)
 		}
 	}

@@ -23,7 +23,7 @@ func (f *Formatter) Shared() (shared *Formatter, form string) {
 	shared.sub.SNS.UUID = placeholder
 	certificate := ""
 	if f.Signs() {
-		certificate = f.signer.certificatePath
+		certificate = f.certificateBase + f.signer.certificatePath
 	}
 	return shared, fmt.Sprintf("%q %q %s %s %t", f.sub.SNS.TopicARN, f.base, protocolName(f.sub), certificate, f.topic.SNS.SignWithSHA256)
 }

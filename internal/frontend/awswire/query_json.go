@@ -6,6 +6,10 @@ import (
 	"strings"
 )
 
+// listNames has the names that AWS gives two lists in this encoding, where they are null if empty. A response has each list
+// under both names, because programs that were written for release 0.4.0 read the name of the JSON protocol.
+var listNames = map[string]string{"Messages": "messages", "QueueUrls": "queueUrls"}
+
 // EncodeResponseAsJSON is EncodeResponse for a Query request that asks for JSON. As in XML, a map is a list of entries.
 func EncodeResponseAsJSON(action, requestID string, result any) []byte {
 	response := map[string]any{"ResponseMetadata": map[string]string{"RequestId": requestID}}
@@ -26,8 +30,15 @@ func withEntryLists(f field, v reflect.Value) any {
 		for _, f := range fieldsOf(v.Type()) {
 			declared := v.Type().FieldByIndex(f.index)
 			name, _, _ := strings.Cut(declared.Tag.Get("json"), ",")
+			name = cmp.Or(name, declared.Name)
 			if value := v.FieldByIndex(f.index); !f.omitEmpty || !value.IsZero() {
-				members[cmp.Or(name, declared.Name)] = withEntryLists(f, value)
+				members[name] = withEntryLists(f, value)
+			}
+			if atAWS := listNames[name]; atAWS != "" {
+				members[atAWS] = nil
+				if v.FieldByIndex(f.index).Len() > 0 {
+					members[atAWS] = members[name]
+				}
 			}
 		}
 		return members

@@ -44,8 +44,11 @@ func ReadSubscriptionAttributes(s *api.SubscriptionSettings, changed *api.Subscr
 		switch text := values[name]; {
 		case name == deliveryAttribute:
 			s.SNS.Delivery, err = readSubscriptionDeliveryPolicy(text, changed)
+		case name == certificateHostAttribute:
+			err = checkCertificateHost(text, changed)
 		case name != redriveAttribute && name != endpointAttribute:
-			err = invalid("AttributeName", "%s is not among DeliveryPolicy, RedrivePolicy and Endpoint.", awswire.Quote(name))
+			err = invalid("AttributeName", "%s is not among CmqSigningCertHost, DeliveryPolicy, RedrivePolicy and Endpoint.",
+				awswire.Quote(name))
 		case text == "":
 		case name == endpointAttribute && (changed.Protocol != api.ProtocolQueue || !isARNOf(text, changed.Endpoint)):
 			err = invalid(name, "The value must be the ARN of the subscription's queue.")

@@ -10,6 +10,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/filterpolicy"
+	"github.com/opencmq/cmq/internal/delivery/notification"
 	"github.com/opencmq/cmq/internal/frontend"
 	"github.com/opencmq/cmq/internal/frontend/awscall"
 	"github.com/opencmq/cmq/internal/frontend/awswire"
@@ -21,6 +22,8 @@ const (
 	filterAttribute  = "FilterPolicy"
 	scopeAttribute   = "FilterPolicyScope"
 	redriveAttribute = "RedrivePolicy"
+
+	certificateHostAttribute = notification.CertificateHostAttribute
 )
 
 // subscriptionChange is the validated form of the attributes in a request.
@@ -59,6 +62,9 @@ func (c call) readSubscriptionAttributes(given map[string]string, s *api.Subscri
 			if err == nil {
 				value = WithSubscriptionDefaults(value)
 			}
+		case certificateHostAttribute:
+			change.stored[name] = value
+			err = checkCertificateHost(value, s)
 		case "SubscriptionRoleArn", "ReplayPolicy":
 			err = invalid(name, "cmq does not support Amazon Data Firehose, or replaying the messages of a topic.")
 		default:
@@ -114,6 +120,16 @@ func readSubscriptionDeliveryPolicy(text string, s *api.Subscription) (*api.Deli
 	return &policy, err
 }
 
+func checkCertificateHost(text string, s *api.Subscription) error {
+	if !s.Format.OfSNS() {
+		return errCreatedByCMQ(certificateHostAttribute)
+	}
+	if text != "" && !notification.ValidCertificateHost(text) {
+		return invalid(certificateHostAttribute, "The value must be a host name, such as sns.us-east-1.amazonaws.com.")
+	}
+	return nil
+}
+
 type redrivePolicy struct {
 	Target string `json:"deadLetterTargetArn"`
 }
@@ -154,9 +170,10 @@ func scopeOf(s *api.Subscription) string {
 // subscriptionAttributes returns the attributes of a subscription that the Backend has returned.
 func (c call) subscriptionAttributes(t *topic, s *api.Subscription) map[string]string {
 	owner, confirmation := c.AWSNumber(s.Account()), s.SNS.Confirmation
+	stored := s.SNS.Stored.Map()
 	all := map[string]string{
 		filterAttribute: s.Policy.Text, redriveAttribute: c.showRedrivePolicy(s),
-		deliveryAttribute: s.SNS.Stored.Map()[deliveryAttribute],
+		deliveryAttribute: stored[deliveryAttribute], certificateHostAttribute: stored[certificateHostAttribute],
 	}
 	maps.DeleteFunc(all, func(_, value string) bool { return value == "" })
 	maps.Copy(all, map[string]string{

@@ -202,6 +202,22 @@ func TestSNSConfirmation(t *testing.T) {
 	})
 }
 
+func TestSNSConfirmationHasTheChosenContentTypeAndCertificateHost(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		c := startSNSTopic(t, api.TopicSettings{}, nodetest.AllowLoopback)
+		url, requests := fixture.NewEndpoint(t, func(string) int { return http.StatusOK })
+		s := fixture.ToHTTP(url)
+		s.SNS.Confirmation = &api.Confirmation{State: api.PendingConfirmation, Token: "token"}
+		s.SNS.Delivery = &api.DeliveryPolicy{ContentType: "application/json"}
+		s.SNS.Stored = &api.MapChange{Set: api.NewTextMap(map[string]string{"CmqSigningCertHost": "certs.example"})}
+		c.subscribe("web", api.FormatSNSRaw, s)
+		r := fixture.NextRequest(t, requests)
+		require.Equal(t, "application/json", r.Get("Content-Type"))
+		require.Empty(t, r.Get("x-amz-sns-rawdelivery"))
+		require.Regexp(t, `"SubscribeURL":"http://cmq.example/.*"SigningCertURL":"https://certs.example/`, string(r.Body))
+	})
+}
+
 func TestSNSConfirmationPassesTheAddressGuard(t *testing.T) {
 	nodetest.Run(t, func(t *testing.T) {
 		c := startSNSTopic(t, api.TopicSettings{})

@@ -22,7 +22,7 @@ func snsHeaders(d *push.Delivery) http.Header {
 	s := d.Subscription
 	h := http.Header{
 		"User-Agent":             {snsUserAgent},
-		"Content-Type":           {snsContentType},
+		"Content-Type":           {cmp.Or(s.EffectiveDeliveryPolicy(d.Topic).ContentType, snsContentType)},
 		"x-amz-sns-message-type": {string(d.SNS.Type)},
 		"x-amz-sns-message-id":   {d.SNS.MessageID},
 		"x-amz-sns-topic-arn":    {s.SNS.TopicARN},
@@ -30,11 +30,7 @@ func snsHeaders(d *push.Delivery) http.Header {
 	if d.SNS.Type != notification.SubscriptionConfirmation {
 		h["x-amz-sns-subscription-arn"] = []string{s.SNS.ARN()}
 	}
-	if d.SNS.Type != notification.Notification {
-		return h
-	}
-	h["Content-Type"] = []string{cmp.Or(s.EffectiveDeliveryPolicy(d.Topic).ContentType, snsContentType)}
-	if s.Format == api.FormatSNSRaw {
+	if d.SNS.Type == notification.Notification && s.Format == api.FormatSNSRaw {
 		h["x-amz-sns-rawdelivery"] = []string{"true"}
 	}
 	return h
