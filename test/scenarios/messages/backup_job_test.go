@@ -31,9 +31,15 @@ func TestStoppedBackupJobRaisesAnAlarm(t *testing.T) {
 			list, _ := c.Node(1).Monitoring.Monitor.Alarms(c.Context(), "")
 			return slices.ContainsFunc(list, func(a api.Alarm) bool { return a.Rule == "backup-overdue" })
 		}
+		stays := func(firing bool) {
+			for range 10 {
+				require.NoError(t, clock.Sleep(c.Context(), wall, time.Second))
+				require.Equal(t, firing, fires())
+			}
+		}
 		report(1)
 		wall.Jump(35 * time.Hour)
-		require.Never(t, fires, 10*time.Second, time.Second)
+		stays(false)
 
 		c.Crash(1, vfs.LoseAll)
 		c.Restart(1)
@@ -44,7 +50,7 @@ func TestStoppedBackupJobRaisesAnAlarm(t *testing.T) {
 		require.Regexp(t, `cmq_backup_age_seconds 133\d{3}\b`, string(fixture.MustGet(t, c.Admin(1), adminapi.GetMetrics, "")))
 
 		report(0) // the job starts, but fails
-		require.Never(t, func() bool { return !fires() }, 10*time.Second, time.Second)
+		stays(true)
 		report(2)
 		nodetest.Await(t, func() bool { return !fires() })
 	})
