@@ -43,9 +43,10 @@ const (
 type testBuilder struct {
 	test
 	budget    *Budget
-	wildcards int // the number of wildcard patterns
-	scored    int // the number of patterns that have points: wildcard and anything-but
-	points    int // the sum of their points
+	forEvents bool // see ParseEventPattern
+	wildcards int  // the number of wildcard patterns
+	scored    int  // the number of patterns that have points: wildcard and anything-but
+	points    int  // the sum of their points
 }
 
 func (b *testBuilder) add(v *value) error {
@@ -85,6 +86,9 @@ func (b *testBuilder) operator(operand *value) (condition, error) {
 	case opExists:
 		if operand.kind != kindKeyword || operand.isNull() {
 			return nil, invalid("exists takes true or false, without quotes")
+		}
+		if b.forEvents {
+			return func(*value, *Budget) bool { return true }, nil
 		}
 		return func(v *value, _ *Budget) bool { return !v.isNull() }, nil
 	}
@@ -186,7 +190,7 @@ func (b *testBuilder) anythingButPattern(object *value) (condition, error) {
 	}
 	// Unlike exact values, patterns are tried one by one, so each counts as a value of the array.
 	b.comparisons += len(list) - 1
-	if b.comparisons > maxCombinations {
+	if b.comparisons > maxValues(b.forEvents) {
 		return nil, errTooComplex
 	}
 	excluded := make([]condition, len(list))

@@ -4,6 +4,7 @@ package filterpolicy
 type evaluation struct {
 	budget      *Budget
 	tree        *tree
+	nullExists  bool
 	alternative int
 	comparisons int    // does not depend on what the Message or the evaluation has cached
 	failed      testAt // the last test that failed
@@ -36,7 +37,7 @@ func (e *evaluation) stopped() bool { return !e.spend(0, 0) }
 
 // matchAny tries the alternatives in order. onMismatch, unless it is nil, gets the reason for each that does not match.
 func (e *evaluation) matchAny(p *Policy, root *node, onMismatch func(testAt)) bool {
-	e.tree = &p.tree
+	e.tree, e.nullExists = &p.tree, p.forEvents
 	for e.alternative = range p.alternatives {
 		if e.match(rootRule, root) {
 			return true
@@ -125,7 +126,7 @@ func (e *evaluation) compare(t *packedTest, values []*value) bool {
 				return true
 			}
 		}
-		present = present || !v.isNull()
+		present = present || e.nullExists || !v.isNull()
 	}
 	return t.ifAbsent && !present
 }

@@ -28,11 +28,11 @@ type packedRule struct {
 
 type packedEdge struct{ set, to int32 }
 
-// packedTest is a test. Its counts do not exceed maxCombinations.
+// packedTest is a test. Its counts do not exceed maxValues.
 type packedTest struct {
 	source                           substring
 	set, rule, firstCondition, steps int32
-	conditions, comparisons          uint8
+	conditions, comparisons          uint16
 	ifAbsent                         bool
 }
 
@@ -79,7 +79,7 @@ func pack(rules []*rule) tree {
 		for _, one := range r.tests {
 			t.tests = append(t.tests, packedTest{
 				source: addText(one.source), set: addSet(one.in), rule: r.index, firstCondition: int32(len(t.conditions)), steps: int32(one.steps),
-				conditions: uint8(len(one.conditions)), comparisons: uint8(one.comparisons), ifAbsent: one.ifAbsent,
+				conditions: uint16(len(one.conditions)), comparisons: uint16(one.comparisons), ifAbsent: one.ifAbsent,
 			})
 			t.conditions = append(t.conditions, one.conditions...)
 		}

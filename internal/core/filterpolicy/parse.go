@@ -18,6 +18,16 @@ const (
 	maxStars          = 3 // in one wildcard pattern
 )
 
+// maxPatternValues limits an array of an event pattern. AWS's patterns have at most this many characters.
+const maxPatternValues = 4096
+
+func maxValues(forEvents bool) int {
+	if forEvents {
+		return maxPatternValues
+	}
+	return maxCombinations
+}
+
 // maxPathKeys limits the parts of a path such as "a.b.c". Nested objects cannot exceed it, because their depth counts as combinations.
 const maxPathKeys = maxCombinations
 
@@ -65,7 +75,7 @@ func CheckCost(text string) *api.Error {
 func (b *Budget) refusesPolicy() bool { return b.exhausted() || b.tooManyRules }
 
 func (b *Budget) parse(p api.FilterPolicy) (*Policy, *api.Error) {
-	policy, err := parse(p, b)
+	policy, err := parse(p, b, false)
 	if b.exhausted() {
 		err = fmt.Errorf("reading the policy needs more than the limit of %d steps; use fewer keys and values, or shorter numbers", MaxSteps)
 	}
@@ -75,8 +85,20 @@ func (b *Budget) parse(p api.FilterPolicy) (*Policy, *api.Error) {
 	return policy, nil
 }
 
-func parse(source api.FilterPolicy, budget *Budget) (*Policy, error) {
-	policy := &Policy{onBody: source.OnBody}
+// ParseEventPattern parses a pattern of EventBridge or of Lambda's event filters, which applies to a body. The language is
+// that of a policy with two differences: a key whose value is null exists, and of SNS's limits only that on the alternatives
+// of $or applies. So the text must come from the user of this process, and not from a client.
+func ParseEventPattern(text string) (*Policy, error) {
+	policy, err := parse(api.FilterPolicy{Text: text, OnBody: true}, new(Budget), true)
+	if errors.Is(err, errTooComplex) {
+		return nil, fmt.Errorf("the pattern has more than %d alternatives of $or, or levels, or an array with more than %d "+
+			"values; split it into several patterns", maxCombinations, maxPatternValues)
+	}
+	return policy, err
+}
+
+func parse(source api.FilterPolicy, budget *Budget, forEvents bool) (*Policy, error) {
+	policy := &Policy{onBody: source.OnBody, forEvents: forEvents}
 	switch {
 	case source.Text == "":
 		return policy, nil
@@ -98,7 +120,7 @@ func parse(source api.FilterPolicy, budget *Budget) (*Policy, error) {
 	}
 	root := new(rule)
 	p := parser{
-		onBody: source.OnBody, budget: budget,
+		onBody: source.OnBody, forEvents: forEvents, budget: budget,
 		rules: []*rule{root}, children: make(map[childKey]*rule), maxRules: freeRules + len(source.Text)/bytesPerRule,
 	}
 	whole, err := p.object(&document, place{rule: root, depth: 1})
@@ -116,7 +138,7 @@ func parse(source api.FilterPolicy, budget *Budget) (*Policy, error) {
 		t.link()
 	}
 	for i := range policy.alternatives {
-		if root.countChildren(i) > maxKeys {
+		if !forEvents && root.countChildren(i) > maxKeys {
 			return nil, errTooManyKeys
 		}
 	}
@@ -126,6 +148,7 @@ func parse(source api.FilterPolicy, budget *Budget) (*Policy, error) {
 
 type parser struct {
 	onBody         bool
+	forEvents      bool // see ParseEventPattern
 	budget         *Budget
 	nested         bool // the policy has a nested key
 	wildcardPoints int
@@ -163,7 +186,7 @@ func (p *parser) object(object *value, at place) (formula, error) {
 	switch {
 	case len(members) == 0:
 		return formula{}, invalid("an inner object is empty; give it a key, or remove it")
-	case at.depth == 1 && len(members) > maxKeys:
+	case !p.forEvents && at.depth == 1 && len(members) > maxKeys:
 		return formula{}, errTooManyKeys
 	}
 	result := formula{alternatives: 1, combinations: 1}
@@ -230,6 +253,9 @@ func (p *parser) member(member *value, at place) (formula, error) {
 		return formula{}, err
 	}
 	p.tests = append(p.tests, t)
+	if p.forEvents {
+		return formula{test: t, alternatives: 1, combinations: 1}, nil
+	}
 	return formula{test: t, alternatives: 1, combinations: t.comparisons * at.depth}, nil
 }
 
@@ -263,16 +289,16 @@ func (p *parser) test(array *value, of *rule) (*test, error) {
 	switch {
 	case len(array.items) == 0:
 		return nil, errEmptyArray
-	case len(array.items) > maxCombinations:
+	case len(array.items) > maxValues(p.forEvents):
 		return nil, errTooComplex
 	}
-	b := testBuilder{test: test{rule: of, source: array.text, comparisons: len(array.items)}, budget: p.budget}
+	b := testBuilder{test: test{rule: of, source: array.text, comparisons: len(array.items)}, budget: p.budget, forEvents: p.forEvents}
 	for i := range array.items {
 		if err := b.add(&array.items[i]); err != nil {
 			return nil, err
 		}
 	}
-	if b.wildcards > 0 {
+	if b.wildcards > 0 && !p.forEvents {
 		p.wildcardPoints += b.points * b.scored
 	}
 	if p.wildcardPoints > maxWildcardPoints {

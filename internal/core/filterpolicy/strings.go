@@ -82,7 +82,7 @@ func (b *testBuilder) wildcard(pattern string) (parts wildcardPattern, err error
 		switch rest := pattern[i:]; {
 		case strings.HasPrefix(rest, "**"):
 			return nil, invalidf("a wildcard pattern has two stars in a row at byte %d; remove one", i+1)
-		case rest[0] == '*' && len(parts) == maxStars:
+		case rest[0] == '*' && len(parts) == maxStars && !b.forEvents:
 			return nil, invalid("a wildcard pattern has more than 3 stars")
 		case rest[0] == '*':
 			parts = append(parts, string(part))

@@ -13,7 +13,7 @@ import (
 	"github.com/opencmq/cmq/internal/frontend/awswire"
 )
 
-// Filters are the patterns of Lambda's event filters. Their language is that of SNS's filter policies, applied to a record.
+// Filters are the patterns of Lambda's event filters. They follow EventBridge's rules, and apply to a record.
 type Filters []*filterpolicy.Policy
 
 // recordMembers are the members of an sqsRecord that a pattern can begin with.
@@ -34,9 +34,9 @@ func ParseFilters(patterns []string) (filters Filters, _ error) {
 				return nil, fmt.Errorf("a record has no member %q; a pattern begins with one such as body, attributes or messageAttributes", name)
 			}
 		}
-		policy, refusal := filterpolicy.ParseNew(api.FilterPolicy{Text: pattern, OnBody: true})
-		if refusal != nil {
-			return nil, errors.New(refusal.Text)
+		policy, err := filterpolicy.ParseEventPattern(pattern)
+		if err != nil {
+			return nil, err
 		}
 		filters = append(filters, policy)
 	}

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -25,12 +26,15 @@ func FailedItems(response []byte, ids []string) (failed map[string]bool, _ error
 	decoder := json.NewDecoder(bytes.NewReader(response))
 	decoder.UseNumber()
 	if !json.Valid(response) || decoder.Decode(&value) != nil {
-		return nil, errors.New("it is not JSON")
+		if isBrokenReport(string(response), ids) {
+			return nil, fmt.Errorf("it mentions %s, but is not JSON", reportMember)
+		}
+		return nil, nil
 	}
 	switch value := value.(type) {
 	case map[string]any:
 		for name, list := range value {
-			if name != reportMember && resemblesReport(name) && !isEmptyList(list) {
+			if name != reportMember && isMisspelledReport(name, list, ids) {
 				return nil, fmt.Errorf("its member %q must be spelled %s", name, reportMember)
 			}
 		}
@@ -48,8 +52,31 @@ func FailedItems(response []byte, ids []string) (failed map[string]bool, _ error
 	return nil, nil
 }
 
-func resemblesReport(name string) bool {
-	return strings.HasPrefix(strings.ToLower(strings.ReplaceAll(name, "_", "")), "batchitem")
+func mentionsReport(text string) bool {
+	return strings.Contains(strings.ToLower(strings.ReplaceAll(text, "_", "")), "batchitemfail")
+}
+
+func mentionsAny(text string, ids []string) bool {
+	return slices.ContainsFunc(ids, func(id string) bool { return strings.Contains(text, id) })
+}
+
+// isBrokenReport reports whether a text that is not JSON is a report that was cut off, or printed in another notation.
+func isBrokenReport(text string, ids []string) bool {
+	return mentionsReport(text) && (strings.Contains(text, `"`+reportMember+`"`) || mentionsAny(text, ids))
+}
+
+// isMisspelledReport reports whether a member lists failed messages, unlike a count or other results of the handler.
+func isMisspelledReport(name string, value any, ids []string) bool {
+	list, _ := value.([]any)
+	if mentionsReport(name) {
+		return len(list) > 0 || mentionsAny(fmt.Sprint(value), ids)
+	}
+	name = strings.ToLower(strings.ReplaceAll(name, "_", ""))
+	if !strings.HasPrefix(name, "batchitem") || strings.Contains(name, "succe") {
+		return false
+	}
+	failed, _ := readList(list, ids)
+	return len(failed) > 0 || (len(list) > 0 && strings.Contains(name, "fail"))
 }
 
 func isEmptyList(value any) bool {
