@@ -7,13 +7,18 @@ import (
 // inChunks runs a request for any number of handles, as a sequence of requests of the largest size that the service accepts. It
 // collects the rejected handles in one *BatchError. Any other error ends the sequence, and the remaining handles are not tried.
 func (q *Queue) inChunks(handles []string, request func(chunk []string) error) error {
+	return inChunksOf(q.c.carrier, handles, request)
+}
+
+// inChunksOf is inChunks for requests through the given carrier.
+func inChunksOf(via carrier, handles []string, request func(chunk []string) error) error {
 	var refused *BatchError
 	done := 0 // number of requests that were executed
 	for rest := handles; ; {
-		chunk := rest[:min(len(rest), q.c.carrier.maxPerRequest())]
+		chunk := rest[:min(len(rest), via.maxPerRequest())]
 		err := request(chunk)
 		if len(chunk) > MaxBatch && tooManyAtOnce(err) {
-			q.c.carrier.limitToMaxBatch()
+			via.limitToMaxBatch()
 			continue
 		}
 		switch batch := batchOf(err, chunk); {

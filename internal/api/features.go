@@ -116,6 +116,7 @@ const (
 	FeatureKeyedNames = SharedLevel(Level4)
 
 	FeatureLateDeletes        = SharedLevel(Level5) // Delete.AnyDelivery
+	FeatureHandlerLocks       = SharedLevel(Level5) // Pin, UnlessPinned and Failure in a ChangeVisibility
 	FeatureSharePresets       = SharedLevel(Level5) // a share may have several presets
 	FeatureSkippedTransfers   = SharedLevel(Level5) // OpenShard.SkipTransfers
 	FeatureCurrentPeerVersion = SharedLevel(Level5) // the other site synchronizes its table before it reports its version

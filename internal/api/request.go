@@ -152,7 +152,18 @@ type ChangeVisibility struct {
 	// UntilRetry says that an attempt to push the messages has failed, so the lock only lets them wait for the next attempt. Only the
 	// leader sets it. It needs FeatureMessageChanges.
 	UntilRetry bool
+
+	// Two parties share the delivery of a Lambda event: the handler, which uses SQS, and the command that keeps the lock for it.
+	// The handler's timeout must hold. These fields need FeatureHandlerLocks.
+	Pin          bool // the lock is pinned for the rest of its delivery; the leader sets it for calls with Receipts
+	UnlessPinned bool // a pinned lock is not changed; its error is ErrHandleInvalid
+
+	// Failure, unless it is empty, is a handler's error for the traces of the messages. The call then changes no lock.
+	Failure string
 }
+
+// MaxFailure is the maximum length of ChangeVisibility.Failure in bytes. One trace can have thousands of these texts.
+const MaxFailure = 256
 
 // DeadLetterNow moves messages to the dead-letter queue at once, whatever their receive counts. Reply: Errors as for Delete. If the
 // queue has no dead-letter queue, the reply is ErrNoDeadLetters and nothing changes.
@@ -375,7 +386,9 @@ func (r Request) WithHandles(handles []Handle) Request {
 	case *Release:
 		r.Call = &Release{handles}
 	case *ChangeVisibility:
-		r.Call = &ChangeVisibility{handles, c.Lock, c.Receipts, c.RequireLock, c.DeadLetter, c.UntilRetry}
+		change := *c
+		change.Handles = handles
+		r.Call = &change
 	case *DeadLetterNow:
 		r.Call = &DeadLetterNow{handles, c.Reason}
 	}

@@ -145,6 +145,11 @@ func TaggedFields(t *Tags, call Call) {
 		}
 		t.Flag(3, FeatureSettleOutcomes, &c.RequireLock)
 		t.Flag(4, FeatureMessageChanges, &c.UntilRetry)
+		t.Flag(5, FeatureHandlerLocks, &c.Pin)
+		t.Flag(6, FeatureHandlerLocks, &c.UnlessPinned)
+		if Tag(t, 7, FeatureHandlerLocks, &c.Failure) {
+			t.Form.Text(&c.Failure)
+		}
 	case *Publish: // the log has the headers under tag 1
 		t.Flag(2, FeatureSNS, &c.AllowUnmatched)
 		t.Flag(3, FeatureSNS, &c.AllowNoSubscription)

@@ -84,6 +84,8 @@ const (
 	StepCleared     StepKind = "cleared"     // By
 	StepFailed      StepKind = "failed"      // Text: its subscription gave it up and keeps it; Text is "REASON" or "REASON: CAUSE"
 	StepRedriven    StepKind = "redriven"    // By: a failed message is delivered again
+
+	StepHandlerFailed StepKind = "handlerFailed" // By, Count, Text: the consumer has reported an error
 )
 
 // TraceCopy is the state of a message in one queue or subscription.

@@ -152,7 +152,9 @@ func (c *Call) refuse(e *api.Error) { c.finish(&Result{Reply: api.Reply{Err: e}}
 func sizeOf(req api.Request) int {
 	n, each := 64, 32
 	switch call := req.Call.(type) {
-	case *api.Delete, *api.Release, *api.ChangeVisibility:
+	case *api.ChangeVisibility:
+		n += 8*len(call.Handles) + 20*len(call.Receipts) + len(call.Failure)
+	case *api.Delete, *api.Release:
 		n += 8*len(*api.HandlesIn(call)) + 20*len(api.ReceiptsIn(call))
 	case *api.DeadLetterNow:
 		n += 8*len(call.Handles) + len(call.Reason)

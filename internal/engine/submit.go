@@ -262,6 +262,7 @@ func (m *Machine) toLogCommand(c *Call, s *shard) (logged api.Call, refusal *api
 		}
 		_, failed := c.req.By.PushResult()
 		change.UntilRetry = failed && m.sharedLevel() >= api.FeatureMessageChanges
+		change.Pin = len(change.Receipts) > 0 && m.sharedLevel() >= api.FeatureHandlerLocks
 		return change, nil, false
 	case *api.DeadLetterNow:
 		up := m.inward(c.req).(*api.DeadLetterNow)

@@ -231,7 +231,7 @@ func (b *Backend) Trace(ctx context.Context, t Target, id api.MsgID, copyUUID ..
 		if s.Kind == api.StepDied && s.Text == operatorReason { // the log has the same cause for an operator as for a consumer
 			s.Cause = ""
 		}
-		if s.Kind == api.StepDied && !b.isAllowed(t.caller, PeekMessage, s.At.Queue, "") {
+		if (s.Kind == api.StepDied || s.Kind == api.StepHandlerFailed) && !b.isAllowed(t.caller, PeekMessage, s.At.Queue, "") {
 			s.Text = ""
 		}
 	}

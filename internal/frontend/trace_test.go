@@ -17,6 +17,7 @@ func (traceBackend) Trace(context.Context, string, api.MsgID, ...string) (*api.T
 	news, orders, failed := api.TraceLocation{Shard: 1, Topic: "news", Subscription: "s"}, api.TraceLocation{Shard: 2, Queue: "orders"}, api.TraceLocation{Shard: 3, Queue: "failed"}
 	return &api.Trace{Incomplete: true, Copies: []api.TraceCopy{{At: failed}}, Steps: []api.Step{
 		{Kind: api.StepPublished, At: news},
+		{Kind: api.StepHandlerFailed, At: orders, Text: "no card"},
 		{Kind: api.StepDied, At: orders, Other: failed, Text: "bad card"},
 		{Kind: api.StepArrived, At: failed, Other: orders},
 	}}, nil
@@ -25,9 +26,9 @@ func (traceBackend) Trace(context.Context, string, api.MsgID, ...string) (*api.T
 func TestTraceShowsOnlyWhatTheCallerMaySee(t *testing.T) {
 	const orders = "qcs::cmqqueue:::queueName/uin/*/orders"
 	for _, row := range []struct{ action, resource, want string }{
-		{"tdmq:*", "*", "true 1 news/s>() orders>failed(bad card) failed>orders()"},
-		{"cmqqueue:TraceMessage", "*", "true 1 orders>failed() failed>orders()"},
-		{"cmqqueue:*", orders, "true 0 orders>(bad card)"},
+		{"tdmq:*", "*", "true 1 news/s>() orders>(no card) orders>failed(bad card) failed>orders()"},
+		{"cmqqueue:TraceMessage", "*", "true 1 orders>() orders>failed() failed>orders()"},
+		{"cmqqueue:*", orders, "true 0 orders>(no card) orders>(bad card)"},
 		{"cmqqueue:SendMessage", "*", "false 0"},
 	} {
 		b := NewBackend(traceBackend{})

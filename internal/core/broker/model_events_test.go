@@ -53,6 +53,7 @@ func (h *history) compareEvents(all map[location]condition) {
 				h.Fatalf("%+v, and whether there is a message is %t", e, there)
 			}
 			switch e.Kind {
+			case event.HandlerFailed:
 			case event.Received, event.LockChanged:
 				all[at] = condition{locked, e.Until}
 			case event.Forwarded, event.Exhausted, event.Outdated, event.GivenUp, event.Picked:

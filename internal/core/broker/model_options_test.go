@@ -32,7 +32,9 @@ func (s *modelShard) applyWithOptions(now int64, call api.Call, r *Result) bool 
 		case m.state == returned && requireLock:
 			err = api.ErrLockExpired
 		case changes:
+			m.pinned = m.pinned && m.state == locked
 			err = s.changeByReceipt(now, change.Lock.Milliseconds(), m, h)
+			m.pinned = m.pinned || (change.Pin && err == nil)
 		default:
 			s.remove(m)
 		}
@@ -140,7 +142,10 @@ func (h *history) deleteByReceipt(*command.Op) api.Call {
 
 func (h *history) changeByReceipt(*command.Op) api.Call {
 	handles, receipts := h.someReceipts()
-	return &api.ChangeVisibility{Handles: handles, Receipts: receipts, Lock: h.period("relock", 0, 900, 5000), RequireLock: h.below("require lock", 3) == 0}
+	return &api.ChangeVisibility{
+		Handles: handles, Receipts: receipts, Lock: h.period("relock", 0, 900, 5000),
+		RequireLock: h.below("require lock", 3) == 0, Pin: h.below("pin", 3) > 0,
+	}
 }
 
 // someReceipts draws deliveries of any shard, mostly recent ones.

@@ -25,6 +25,8 @@ const (
 )
 
 type message struct {
+	pinned bool // its latest lock
+
 	lane     int64 // when it falls due; 0: sent without delay
 	seq      uint64
 	state    state
@@ -212,6 +214,20 @@ func (s *modelShard) apply(now int64, call api.Call, first uint16, r Result) (Re
 		}
 	case *api.ChangeVisibility:
 		for _, h := range c.Handles {
+			var held *message
+			s.each(func(m *message) {
+				if m.state == locked && m.handle == h {
+					held = m
+				}
+			})
+			if held != nil && c.Failure != "" {
+				r.Errors = append(r.Errors, nil)
+				continue
+			}
+			if held != nil && held.pinned && c.UnlessPinned {
+				r.Errors = append(r.Errors, api.ErrHandleInvalid)
+				continue
+			}
 			lock := c.Lock.Milliseconds()
 			if c.DeadLetter {
 				lock = -1
@@ -431,6 +447,7 @@ func (s *modelShard) receive(fair bool, now int64, limit int, lock int64) ([]Del
 		if m.first == 0 {
 			m.first = now
 		}
+		m.pinned = false
 		m.state, m.handle, m.deadline, m.count = locked, api.NewHandle(s.id.Ordinal(), s.handles), now+lock, m.count+1
 		out = append(out, Delivery{Lane: m.lane, Seq: m.seq, Handle: m.handle, Count: m.count, First: m.first, Deadline: m.deadline})
 	}

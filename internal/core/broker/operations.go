@@ -91,19 +91,34 @@ func (b *Broker) applyToHandles(s *shard, call api.Call, r *Result, out *Output)
 		case *api.DeadLetterNow:
 			err = s.GiveUp(h, c.Reason)
 		case *api.ChangeVisibility:
-			lock := c.Lock.Milliseconds()
-			if c.DeadLetter { // the leader saw a dead-letter queue; if that is gone, the lock ends now
-				lock = 0
-			}
-			deadLetter := c.DeadLetter && len(c.Receipts) == 0 && b.level >= api.FeatureImmediateDeadLetter
-			err = s.ChangeVisibility(claim(h, c.Receipts, i, c.RequireLock), b.now(s, 0), lock, deadLetter)
-			if c.UntilRetry && err == nil {
-				s.MarkRetry(h, lock)
-			}
+			err = b.changeVisibility(s, c, claim(h, c.Receipts, i, c.RequireLock))
 		}
 		out.errors = append(out.errors, err)
 	}
 	r.Errors = out.errors[at:len(out.errors):len(out.errors)]
+}
+
+// changeVisibility applies a call to one of its deliveries.
+func (b *Broker) changeVisibility(s *shard, c *api.ChangeVisibility, delivery queue.Claim) *api.Error {
+	if c.Failure != "" {
+		return s.ReportFailure(delivery.Handle, c.Failure)
+	}
+	if c.UnlessPinned && s.IsPinned(delivery.Handle) {
+		return api.ErrHandleInvalid
+	}
+	lock := c.Lock.Milliseconds()
+	if c.DeadLetter { // the leader saw a dead-letter queue; if that is gone, the lock ends now
+		lock = 0
+	}
+	deadLetter := c.DeadLetter && len(c.Receipts) == 0 && b.level >= api.FeatureImmediateDeadLetter
+	err := s.ChangeVisibility(delivery, b.now(s, 0), lock, deadLetter)
+	if c.UntilRetry && err == nil {
+		s.MarkRetry(delivery.Handle, lock)
+	}
+	if c.Pin && err == nil {
+		s.Pin(delivery.Handle)
+	}
+	return err
 }
 
 // claim returns the claim for the i-th handle of a call.

@@ -47,6 +47,8 @@ const (
 	Failed   // Count, Text: its subscription gave it up, and keeps it; Count is the reason, an api.Removal
 	Redriven // a failed message is delivered again
 
+	HandlerFailed // Count, Text: its consumer has reported an error; its state does not change
+
 	KindEnd // one more than the last kind
 )
 

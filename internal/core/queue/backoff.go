@@ -1,8 +1,6 @@
 package queue
 
 import (
-	"math"
-
 	"github.com/opencmq/cmq/internal/api"
 )
 
@@ -11,14 +9,17 @@ import (
 // messages in flight, which bounds the memory when every message fails.
 
 // lockEnd returns the time at which the flight's lock ends and its pause begins.
-func (f *flight) lockEnd() int64 { return f.deadline - int64(f.pause) }
+func (f *flight) lockEnd() int64 { return f.deadline - f.pauseTime() }
+
+// pauseTime returns the pause in milliseconds.
+func (f *flight) pauseTime() int64 { return int64(f.pause &^ pinned) }
 
 // pushRetry is the pause that marks a message of a subscription whose attempt has failed. Such a message waits for its retry under its lock,
 // because an agent may still use the handle. The pause of a backoff is never this short.
 const pushRetry = 1
 
 // isHeld reports whether a consumer or an attempt to push has the message at now. Otherwise the message only waits for its retry.
-func (f *flight) isHeld(now int64) bool { return f.lockEnd() > now && f.pause != pushRetry }
+func (f *flight) isHeld(now int64) bool { return f.lockEnd() > now && f.pauseTime() != pushRetry }
 
 // MarkRetry records that the message with this handle, if it is still locked, only waits for the next attempt to push it, which is due in
 // wait milliseconds.
@@ -31,7 +32,7 @@ func (s *Shard) MarkRetry(h api.Handle, wait int64) {
 
 // moveLockEnd changes the end of a flight's lock, and returns the flight.
 func (s *Shard) moveLockEnd(counter uint64, lockEnd int64) *flight {
-	s.flights.move(counter, until(lockEnd, int64(s.flights.get(counter).pause)))
+	s.flights.move(counter, until(lockEnd, s.flights.get(counter).pauseTime()))
 	return s.flights.get(counter)
 }
 
@@ -43,7 +44,7 @@ func (s *Shard) pauseAfter(f *flight) uint32 {
 	if b.Delay <= 0 || s.exceedsReceives(f.count) {
 		return 0
 	}
-	limit := min(uint64(b.Limit().Milliseconds()), math.MaxUint32)
+	limit := min(uint64(b.Limit().Milliseconds()), pinned-1)
 	pause := min(min(uint64(b.Delay.Milliseconds()), limit)<<min(f.count-1, 31), limit)
 	jitter := (uint64(f.lane) + f.seq*phi + uint64(f.count)) * phi >> 56
 	return uint32(min(pause+pause*jitter/(5<<8), limit))

@@ -163,5 +163,5 @@ func (s *Shard) returnedCount(h api.Handle, receipt api.Receipt) (count uint32, 
 func (s *Shard) IsReturned(h api.Handle, receipt api.Receipt) bool {
 	_, found := s.returnedCount(h, receipt)
 	f := s.flightOf(h, receipt)
-	return found || f != nil && f.pause > 0
+	return found || f != nil && f.pauseTime() > 0
 }

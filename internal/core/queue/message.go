@@ -121,7 +121,7 @@ func (s *Shard) unlockDelivered(now int64, deliveries []Delivery) {
 	for i := range deliveries {
 		deliveries[i].Deadline = now
 		counter := s.counterOf(deliveries[i].Handle)
-		if s.flights.get(counter).pause > 0 {
+		if s.flights.get(counter).pauseTime() > 0 {
 			s.changeLock(counter, now, 0)
 			continue
 		}
@@ -331,7 +331,7 @@ func (s *Shard) returnUnlessOverdue(r run) {
 
 // changeLock makes the lock of a flight end lock milliseconds from now, or now if lock is not positive.
 func (s *Shard) changeLock(counter uint64, now, lock int64) {
-	if f := s.flights.get(counter); lock > 0 || f.pause > 0 && !s.diesOnUnlock(f) {
+	if f := s.flights.get(counter); lock > 0 || f.pauseTime() > 0 && !s.diesOnUnlock(f) {
 		f = s.moveLockEnd(counter, until(now, max(lock, 0)))
 		s.reportLock(event.LockChanged, f, f.lockEnd())
 		return

@@ -1,6 +1,7 @@
 package cmqhttp
 
 import (
+	"strings"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -38,11 +39,41 @@ func (c *call) batchChangeMessageVisibility() error {
 
 // readVisibilityChange reads the requested change of the locks.
 func (c *call) readVisibilityChange() (api.Call, error) {
+	failure, err := c.find("handlerError")
+	if err != nil {
+		return nil, err
+	}
+	if len(failure) > 0 {
+		return c.failureReport(failure)
+	}
 	lock, err := c.readVisibilityTimeout()
 	if err != nil {
 		return nil, err
 	}
-	return c.visibilityCall("visibilityTimeout", lock)
+	renewal, err := c.boolean("renewal")
+	if err != nil {
+		return nil, err
+	}
+	request, err := c.visibilityCall("visibilityTimeout", lock)
+	if change, ok := request.(*api.ChangeVisibility); ok && renewal != nil {
+		change.UnlessPinned = *renewal && c.backend().SharedLevel() >= api.FeatureHandlerLocks
+	}
+	return request, err
+}
+
+// failureReport returns the call that adds a handler's error to the traces. The request must have no timeout, so that
+// earlier releases, which ignore the error, refuse it and do not change the lock.
+func (c *call) failureReport(text []byte) (api.Call, error) {
+	timeout, err := c.find("visibilityTimeout")
+	switch {
+	case err != nil:
+		return nil, err
+	case len(timeout) > 0:
+		return nil, api.ErrParameterRange("visibilityTimeout")
+	case c.backend().SharedLevel() < api.FeatureHandlerLocks:
+		return nil, api.ErrUpgradePending
+	}
+	return &api.ChangeVisibility{Failure: strings.ToValidUTF8(string(text[:min(len(text), api.MaxFailure)]), "?")}, nil
 }
 
 // visibilityCall returns the call that ends locks after the given duration. With the parameter "uncounted" it returns a call that

@@ -75,6 +75,8 @@ var eventEffects = [event.KindEnd]struct {
 	event.Cleared:     {step: api.StepCleared, state: api.StateCleared},
 	event.Failed:      {step: api.StepFailed, state: api.StateFailed},
 	event.Redriven:    {step: api.StepRedriven, state: api.StateReady},
+
+	event.HandlerFailed: {step: api.StepHandlerFailed}, // the state stays
 }
 
 func newBuilder() *builder { return &builder{byShard: make(map[api.ShardID][]*placement)} }
@@ -121,6 +123,10 @@ func (s *builder) apply(p *placement, f *MessageEvent, now int64) {
 	step := api.Step{
 		Time: f.Time, Kind: m.step, At: api.TraceLocation{Shard: f.Shard}, By: f.By.Info(), Other: api.TraceLocation{Shard: f.Other},
 		Count: int(f.Count), Until: f.Until, Cause: m.cause, Text: f.Text,
+	}
+	if f.Kind == event.HandlerFailed {
+		s.addStep(step)
+		return
 	}
 	p.state, p.until, p.now = m.state, f.Until, now
 	if id := f.By.Related(); id != 0 && (f.Kind == event.Sent || f.Kind == event.Discarded || f.Kind == event.Deleted) {

@@ -119,7 +119,7 @@ func (s *filter) appendEvent(r *record, seq uint64) {
 func (s *filter) thinOut() {
 	events, last := s.found.Events, make(map[position]int)
 	for i := range events {
-		if events[i].Kind != event.Cleared {
+		if events[i].Kind != event.Cleared && events[i].Kind != event.HandlerFailed {
 			last[events[i].position()] = i
 		}
 	}

@@ -144,7 +144,9 @@ func callerText(c client.Caller, withAccount bool) string {
 
 // Labels for the Count, Until and Related fields of an event, by event kind, and texts for its Reason.
 var (
-	countLabels   = map[string]string{"received": "delivery ", "pushing": "attempt ", "queried": "query "}
+	countLabels = map[string]string{
+		"received": "delivery ", "handlerFailed": "delivery ", "pushing": "attempt ", "queried": "query ",
+	}
 	untilLabels   = map[string]string{"sent": "delayed until ", "pushFailed": "next attempt at "}
 	relatedLabels = map[string]string{"sent": "copy of dead letter ", "deleted": "resent as message "}
 	traceReasons  = map[string]string{

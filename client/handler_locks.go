@@ -1,0 +1,32 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"time"
+)
+
+// BatchRenew is BatchChangeVisibility for a program that keeps locks on behalf of a handler. If the handler has changed a
+// delivery's visibility timeout through SQS, that timeout holds, and the handle is rejected with ErrHandleInvalid.
+//
+// It needs an HTTP endpoint. A cluster below level 5 changes every lock.
+func (q *Queue) BatchRenew(ctx context.Context, handles []string, d time.Duration) error {
+	return q.changeLocksOverHTTP(ctx, handles, Param{"visibilityTimeout", seconds(d)}, Param{"renewal", "true"})
+}
+
+// BatchReportFailure adds the first 256 bytes of a handler's error to the traces of messages in flight. It changes no lock.
+//
+// It needs an HTTP endpoint. Other services, and clusters below level 5, reject it.
+func (q *Queue) BatchReportFailure(ctx context.Context, handles []string, why string) error {
+	return q.changeLocksOverHTTP(ctx, handles, Param{"handlerError", cmp.Or(why[:min(len(why), maxReasonBytes)], "failed")})
+}
+
+func (q *Queue) changeLocksOverHTTP(ctx context.Context, handles []string, params ...Param) error {
+	ctx, op := q.begin(ctx, OpSettle, len(handles))
+	overHTTP := httpCarrier{q.c}
+	err := inChunksOf(overHTTP, handles, func(some []string) error {
+		return overHTTP.changeLocks(ctx, append([]Param{{"queueName", q.name}}, params...), some)
+	})
+	op.end(ctx, err)
+	return err
+}
