@@ -446,6 +446,7 @@ func (t *pushAttempt) end(o scheduler.Outcome) {
 	t.c.w.stats.hit([...]string{
 		scheduler.Delivered: "pushed", scheduler.Retry: "push retries", scheduler.Dead: "pushes given up to a dead-letter queue",
 		scheduler.Dropped: "pushes given up", scheduler.Blocked: "pushes blocked by the configuration",
+		scheduler.Held: "pushes held",
 	}[v.Disposition])
 	answered := func(*api.Reply, error) {}
 	if v.Disposition == scheduler.Dropped {

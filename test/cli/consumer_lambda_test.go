@@ -210,6 +210,11 @@ func TestLambdaErrorAppearsInTheTrace(t *testing.T) {
 	}
 	require.Equal(t, "TypeError: no customer", s.awaitEvent(id, "died").Text)
 	s.awaitMetric("dead_lettered_total", 1)
+	trace, err := s.Client().Trace(t.Context(), id)
+	require.NoError(t, err)
+	failures := slices.DeleteFunc(trace.Events, func(e client.TraceEvent) bool { return e.Event != "handlerFailed" })
+	texts := output.Map(failures, func(e client.TraceEvent) string { return fmt.Sprint(e.Count, " ", e.Text) })
+	require.Equal(t, []string{"1 TypeError: no customer", "2 TypeError: no customer"}, texts)
 }
 
 func TestLambdaKeepsGroupsInOrder(t *testing.T) {
@@ -301,19 +306,47 @@ func TestLambdaFinishesItsCallWhenStopped(t *testing.T) {
 	require.Empty(t, s.remaining())
 }
 
-func TestFailingLambdaGetsSingleMessages(t *testing.T) {
+func TestFailingLambdaGetsPastBadGroups(t *testing.T) {
+	t.Parallel()
+	s := newConsumerScene(t, "--fifo")
+	for _, body := range strings.Fields("a1 a2 b1 b2 c1 c2 d1 d2 e1 e2 f1 f2 f3 g1 g2") {
+		_, err := s.q.SendWith(t.Context(), body, client.SendOptions{GroupID: body[:1]})
+		require.NoError(t, err)
+	}
+	runtime := s.startLambda("--batch-size", "2")
+	for range 6 {
+		runtime.next().post("error", "{}")
+	}
+	s.log.next("this receive does not count")
+	s.awaitStatus("/healthz", "503")
+	var batches []string
+	for range 2 {
+		call := runtime.next()
+		batches = append(batches, call.bodies())
+		call.respond()
+	}
+	require.ElementsMatch(t, []string{"g1 g2", "f1 f2"}, batches)
+}
+
+func TestVisibilityTimeoutOfAHandlerHolds(t *testing.T) {
 	t.Parallel()
 	s := newConsumerScene(t)
-	s.send(strings.Split("abcdefghijklm", "")...)
-	runtime := s.startLambda("--batch-size", "2")
-	for range 5 {
-		runtime.next().respond(0, 1)
+	ids := s.send("longer", "shorter", "untouched")
+	call := s.startLambda("--visibility-timeout", "9s", "--max", "3").next()
+	timeouts := []int{600, 8}
+	for i, seconds := range timeouts {
+		s.aws("sqs", "ChangeMessageVisibility", "QueueUrl", "q", "ReceiptHandle", call.Records[i].ReceiptHandle,
+			"VisibilityTimeout", strconv.Itoa(seconds))
 	}
-	s.log.next("pausing for 1s")
-	for _, want := range []string{"k", "l m"} {
-		call := runtime.next()
-		require.Equal(t, want, call.bodies())
-		call.respond()
+	s.awaitEvent(ids[2], "lockChanged")
+	call.respond(0, 1)
+	require.Equal(t, exit.OK, s.wait())
+	for i, seconds := range timeouts {
+		trace, err := s.Client().Trace(t.Context(), ids[i])
+		require.NoError(t, err)
+		changes := slices.DeleteFunc(trace.Events, func(e client.TraceEvent) bool { return e.Event != "lockChanged" })
+		last := changes[len(changes)-1]
+		require.InDelta(t, seconds, last.Until.Sub(last.Time).Seconds(), 0.5)
 	}
 }
 
@@ -324,9 +357,10 @@ func TestLambdaProcessesAreRestarted(t *testing.T) {
 		{"hang", "1s", "receive 1: the handler did not respond within 1s"},
 	} {
 		s := newConsumerScene(t)
-		s.send(row.body, "ok")
+		s.send(row.body)
 		s.start("--lambda", "127.0.0.1:0", "--exec", runtimeCommand, "--batch-size", "1", "--exec-timeout", row.timeout)
 		s.log.next(row.says)
+		s.send("ok")
 		s.log.next("ok in q by ")
 		s.awaitMetric("restarts_total", 1)
 		require.Equal(t, exit.OK, s.stop())

@@ -200,6 +200,26 @@ func TestPostHeaders(t *testing.T) {
 	}
 }
 
+func TestBeanstalkTasksGoToTheirPaths(t *testing.T) {
+	t.Parallel()
+	s := newConsumerScene(t, "--retry-delay", "1m")
+	requests := make(chan string, 3)
+	url := newHTTPService(t, func(_ http.ResponseWriter, r *http.Request, _ string) {
+		requests <- r.RequestURI + " " + r.Header.Get("X-Aws-Sqsd-Taskname")
+	})
+	for _, path := range []string{"/tasks/a?all=1", url + "/absolute", "b"} {
+		_, err := s.q.SendWith(t.Context(), "task", client.SendOptions{Attributes: []client.MessageAttribute{
+			{Name: "beanstalk.sqsd.path", Type: "String", Text: path},
+			{Name: "beanstalk.sqsd.task_name", Type: "String", Text: "nightly"},
+		}})
+		require.NoError(t, err)
+	}
+	s.start("--post", url+"/work", "--format", "sqsd", "--max", "3")
+	require.Equal(t, exit.OK, s.wait())
+	require.Equal(t, []string{"/tasks/a?all=1 nightly", "/b nightly"}, []string{<-requests, <-requests})
+	require.Equal(t, []string{"task:1"}, s.remaining())
+}
+
 func TestServiceThatIsDownCostsNoReceives(t *testing.T) {
 	t.Parallel()
 	s := newConsumerScene(t, "--dead-letter", "dead", "--max-receives", "1")
@@ -238,14 +258,14 @@ func TestFailedTLSHandshakeCostsNoReceive(t *testing.T) {
 	require.Equal(t, []string{"a:0"}, s.remaining())
 }
 
-func TestFailingServiceSparesTheBacklog(t *testing.T) {
+func TestUnavailableServiceSparesTheBacklog(t *testing.T) {
 	t.Parallel()
 	s := newConsumerScene(t, "--dead-letter", "dead", "--max-receives", "1")
 	ids := s.send(strings.Fields("a b c d e f g h i j")...)
 	calls := make(chan time.Time, len(ids))
 	s.start("--max", "6", "--post", newHTTPService(t, func(w http.ResponseWriter, _ *http.Request, _ string) {
 		calls <- time.Now()
-		http.Error(w, "no database", http.StatusInternalServerError)
+		http.Error(w, "no database", http.StatusServiceUnavailable)
 	}))
 	require.Equal(t, exit.OK, s.wait())
 	for range 4 {
@@ -253,8 +273,8 @@ func TestFailingServiceSparesTheBacklog(t *testing.T) {
 	}
 	fifth, sixth := <-calls, <-calls
 	require.GreaterOrEqual(t, sixth.Sub(fifth), time.Second)
-	require.Equal(t, []string{"g:0", "h:0", "i:0", "j:0"}, s.remaining())
-	require.Contains(t, s.awaitEvent(ids[0], "died").Text, "500: no database")
+	require.Subset(t, s.remaining(), []string{"g:0", "h:0", "i:0", "j:0"})
+	require.Contains(t, s.awaitEvent(ids[0], "died").Text, "503: no database")
 }
 
 // The outage begins before the command starts, and again while it runs.

@@ -27,6 +27,9 @@ func recordOutcomes(f *fakeService) *[]string {
 			list = append(list, "dead: "+form.Get("deadLetterError"))
 			return object{}
 		case "ChangeMessageVisibility":
+			if form.Has("handlerError") { // it decides nothing
+				return object{}
+			}
 			list = append(list, "back after "+form.Get("visibilityTimeout")+form.Get("uncounted"))
 		case "DeleteMessage":
 			list = append(list, "done")

@@ -205,7 +205,7 @@ func (r *traced) awaitEnds(ctx context.Context, t *testing.T, sdk *client.Client
 // The event sequences that this test allows, for a message in the queues and for a pushed message.
 var (
 	queueStory = regexp.MustCompile(`^(sent|published arrived) (received (released |lockEnded |(lockEnded )?died arrived moved arrived ))*received deleted $`)
-	pushStory  = regexp.MustCompile(`^(published (pushing (lockChanged )*(pushFailed|lockEnded|released) )*pushing (lockChanged )*pushed )?$`)
+	pushStory  = regexp.MustCompile(`^(published (pushing (lockChanged )*(pushFailed( lockChanged)*( released)?|lockEnded|released) )*pushing (lockChanged )*pushed )?$`)
 )
 
 // compare checks one trace and counts its events. It returns the number of receives in the trace that no client saw, because their

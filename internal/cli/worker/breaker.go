@@ -7,30 +7,30 @@ import (
 
 	"github.com/opencmq/cmq/internal/base/backoff"
 	"github.com/opencmq/cmq/internal/cli/interrupt"
+	"github.com/opencmq/cmq/internal/delivery/triage"
 )
 
 const (
-	// breakerThreshold is the number of failed calls in a row that opens the breaker. They must begin with different messages, so that the
-	// retries of one bad message do not delay the others.
-	breakerThreshold = 5
-
 	minBreakerPause = time.Second
 	maxBreakerPause = 30 * time.Second
 )
 
 // breaker is a circuit breaker that keeps a broken handler from using up the receive counts of a backlog. While it is open, one call at a
 // time, the probe, gets a single message. The pause before a probe doubles with each failed probe. Any success closes the breaker.
+//
+// The breaker stays closed while the triage searches for a message that the handler accepts.
 type breaker struct {
 	turn chan struct{} // holds a token while a loop waits for its probe or runs it
 
-	mu      sync.Mutex
-	failed  map[string]bool // the first message of each call that has failed since the last success, until the breaker opens
-	pause   time.Duration   // 0: closed
-	probeAt time.Time
+	mu       sync.Mutex
+	triage   triage.Triage[string, string]
+	failedAt time.Time
+	pause    time.Duration // 0: closed
+	probeAt  time.Time
 }
 
 func newBreaker() *breaker {
-	return &breaker{turn: make(chan struct{}, 1), failed: make(map[string]bool)}
+	return &breaker{turn: make(chan struct{}, 1)}
 }
 
 func (b *breaker) state() (open bool, probeAt time.Time) {
@@ -61,37 +61,47 @@ func (b *breaker) await(ctx context.Context) (probe bool) {
 
 func (b *breaker) endProbe() { <-b.turn }
 
-func (b *breaker) recordSuccess() (wasOpen bool) {
+func (b *breaker) begin() triage.Ticket {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	wasOpen = b.pause > 0
+	return b.triage.Begin()
+}
+
+func (b *breaker) recordSuccess(call triage.Ticket, messages []message) (wasFailing bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	wasFailing = b.pause > 0 || b.triage.InDoubt()
 	b.pause = 0
-	clear(b.failed)
-	return wasOpen
+	for _, m := range messages {
+		b.triage.Succeeded(call, m.id)
+	}
+	return wasFailing
 }
 
-// recordFailure records a call in which all messages have failed. It returns the pause that begins now, or 0. firstID is "" if no message
-// can have caused the failure, which opens the breaker at once.
-func (b *breaker) recordFailure(probe bool, firstID string) time.Duration {
+// recordFailure records a call in which all messages have failed. It returns the pause that begins now, or 0, and the ids of
+// the messages to hold. A failure without ids, which no message can have caused, opens the breaker at once.
+func (b *breaker) recordFailure(probe bool, f triage.Failure[string]) (pause time.Duration, excused map[string]bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.pause == 0 && firstID != "" {
-		b.failed[firstID] = true
-		if len(b.failed) < breakerThreshold {
-			return 0
-		}
+	now := time.Now()
+	b.failedAt = now
+	excused = b.triage.Failed(now, f)
+	maySearch := f.MayHold && b.triage.MaySearch(now)
+	switch {
+	case b.pause > 0 && !probe: // the call began before the breaker opened
+		return 0, excused
+	case len(f.IDs) > 0 && (f.Cause == triage.Rejected || !b.triage.InDoubt() || maySearch):
+		b.pause = 0
+	default:
+		b.pause = backoff.Next(b.pause, minBreakerPause, maxBreakerPause)
+		b.probeAt = now.Add(b.pause)
 	}
-	if b.pause > 0 && !probe { // the call began before the breaker opened
-		return 0
-	}
-	b.pause = backoff.Next(b.pause, minBreakerPause, maxBreakerPause)
-	b.probeAt = time.Now().Add(b.pause)
-	return b.pause
+	return b.pause, excused
 }
 
-// isFailing reports whether the breaker is open because of a recent failure. It also stays open while the queue has no message for a probe,
-// which says nothing about the handler.
+// isFailing reports whether the handler may be down, judging by a recent failure. An empty queue says nothing about it.
 func (b *breaker) isFailing() bool {
-	open, probeAt := b.state()
-	return open && time.Since(probeAt) < maxBreakerPause
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return (b.pause > 0 || b.triage.InDoubt()) && time.Since(b.failedAt) < 2*maxBreakerPause
 }

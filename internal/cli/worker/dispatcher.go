@@ -11,8 +11,11 @@ import (
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/base/backoff"
 	"github.com/opencmq/cmq/internal/cli/interrupt"
+	"github.com/opencmq/cmq/internal/cli/output"
 	"github.com/opencmq/cmq/internal/cli/sqsclient"
 	"github.com/opencmq/cmq/internal/cli/worker/lambda"
+	"github.com/opencmq/cmq/internal/delivery/push"
+	"github.com/opencmq/cmq/internal/delivery/triage"
 )
 
 const (
@@ -26,6 +29,8 @@ const (
 	// cancelDelay lets a receive finish when the worker stops. If it were cancelled while its response is on the way, its messages would
 	// stay locked, and would lose a receive.
 	cancelDelay = 500 * time.Millisecond
+
+	settlersPerLoop = 4 // a failed call needs up to three requests in a row
 
 	receiveMargin  = 10 * time.Second // a node that exceeds the wait of a receive by this much is given up
 	minOutagePause = 100 * time.Millisecond
@@ -74,6 +79,9 @@ type dispatcher struct {
 	breaker *breaker
 	status  status
 
+	settlers sync.WaitGroup // settle failed calls, so that bad messages take no more of the handler's time than good ones
+	settling chan struct{}  // has a token for each settler; if it is full, the loops wait
+
 	// These fields are set before the loops start.
 	handler             handler
 	settings            *client.Attributes // of the queue, at the start
@@ -96,7 +104,10 @@ func (d *dispatcher) run(ctx context.Context) error {
 	}
 	defer d.handler.close()
 	d.status.opened.Store(true)
-	var loops sync.WaitGroup
+	d.settling = make(chan struct{}, settlersPerLoop*d.config.Consumer.Concurrency)
+	var loops, keeper sync.WaitGroup
+	settled := make(chan struct{})
+	keeper.Go(func() { d.keepHeld(settled) })
 	for range d.config.Consumer.Concurrency {
 		loops.Go(func() {
 			deletes := make(chan []message)
@@ -110,6 +121,9 @@ func (d *dispatcher) run(ctx context.Context) error {
 		})
 	}
 	loops.Wait()
+	d.settlers.Wait()
+	close(settled)
+	keeper.Wait()
 	return nil
 }
 
@@ -154,7 +168,7 @@ func (d *dispatcher) open(ctx context.Context) error {
 	d.visibility = max(cmp.Or(d.config.Consumer.Visibility, settings.VisibilityTimeout), time.Second).Round(time.Second)
 	d.timeout = cmp.Or(d.config.Consumer.HandlerTimeout, max(d.visibility, minDefaultTimeout))
 	if d.config.Post != nil {
-		d.handler, d.batchSize = &poster{d, newWebClient(2 * d.timeout)}, 1 // the dispatcher's timeout ends first
+		d.handler, d.batchSize = &poster{d, d.config.Post.newWebClient(2 * d.timeout)}, 1 // the dispatcher's timeout ends first
 	} else {
 		function, err := openFunction(ctx, d)
 		if err != nil {
@@ -224,7 +238,7 @@ func (d *dispatcher) poll(ctx context.Context, limit time.Duration, receive func
 func (d *dispatcher) process(call call, messages []message, locks *locks, probe bool) (succeeded []message) {
 	ctx, cancel := context.WithTimeoutCause(d.killCtx, d.timeout, fmt.Errorf("the handler did not respond within %v (--exec-timeout)", d.timeout))
 	defer cancel()
-	begin := time.Now()
+	begin, ticket := time.Now(), d.breaker.begin()
 	d.status.running.Add(1)
 	failed, err := call.invoke(ctx, messages)
 	d.status.running.Add(-1)
@@ -233,36 +247,54 @@ func (d *dispatcher) process(call call, messages []message, locks *locks, probe 
 	locks.stop()
 	switch {
 	case errors.Is(err, errUnreachable) || errors.Is(err, lambda.ErrRuntimeGone):
-		d.notePause(d.breaker.recordFailure(probe, ""), err)
+		pause, _ := d.breaker.recordFailure(probe, triage.Failure[string]{})
+		d.notePause(pause, err)
 		d.release(messages)
 		return nil
 	case err != nil && d.killCtx.Err() != nil:
 		d.retry(messages, 0)
 		return nil
 	}
-	var unsuccessful []message
-	for _, m := range messages {
-		if err == nil && !failed[m.id] {
-			succeeded = append(succeeded, m)
-		} else {
-			unsuccessful = append(unsuccessful, m)
-		}
+	succeeded, unsuccessful := partition(messages, failed)
+	if err != nil {
+		succeeded, unsuccessful = nil, messages
 	}
 	err = cmp.Or(err, errReported)
+	var excused map[string]bool
 	if len(succeeded) == 0 {
-		d.notePause(d.breaker.recordFailure(probe, messages[0].id), err)
+		var pause time.Duration
+		pause, excused = d.breaker.recordFailure(probe, describeFailure(messages, err, time.Since(begin)))
+		d.notePause(pause, err)
 	} else {
-		d.noteSuccess()
+		d.noteSuccess(ticket, succeeded)
 	}
-	d.settleFailed(unsuccessful, err)
+	if len(unsuccessful) > 0 {
+		d.settling <- struct{}{}
+		d.settlers.Go(func() {
+			d.settleFailed(unsuccessful, excused, err)
+			<-d.settling
+		})
+	}
 	return succeeded
+}
+
+func describeFailure(messages []message, err error, took time.Duration) triage.Failure[string] {
+	ids := output.Map(messages, func(m message) string { return m.id })
+	f := triage.Failure[string]{IDs: ids, Cause: triage.Unclear, Took: took, MayHold: true}
+	if response, ok := errors.AsType[*push.Failure](err); ok {
+		f.Cause, f.MayHold = response.Cause(), response.After == 0
+	}
+	if errors.Is(err, errReported) || errors.Is(err, lambda.ErrNoEnvelope) || errors.Is(err, errTaskPath) {
+		f.Cause = triage.Rejected
+	}
+	return f
 }
 
 var errReported = errors.New("the handler listed the message in batchItemFailures")
 
-func (d *dispatcher) noteSuccess() {
-	wasOpen := d.breaker.recordSuccess()
-	if wasOpen {
+func (d *dispatcher) noteSuccess(call triage.Ticket, messages []message) {
+	wasFailing := d.breaker.recordSuccess(call, messages)
+	if wasFailing {
 		d.logf("the handler works again")
 	}
 }

@@ -6,9 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"net"
 	"net/http"
 	"net/http/httptrace"
 	"net/netip"
+	"net/url"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -35,17 +37,20 @@ type PostConfig struct {
 	SQSD        bool   // send the headers of Elastic Beanstalk's daemon in place of cmq's
 	ContentType string // empty: that of a push delivery, or of the daemon
 	Secret      string // signs the requests, if it is not empty
+
+	// Dial connects to the service. If it is nil, the machine's network is used.
+	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 }
 
 // Check returns an error if requests cannot be sent to the URL.
-func (c *PostConfig) Check() error { return newWebClient(0).Check(c.URL) }
+func (c *PostConfig) Check() error { return c.newWebClient(0).Check(c.URL) }
 
 // newWebClient returns the client of push deliveries. It may connect to any address, because the user of the command has chosen the URL.
-func newWebClient(timeout time.Duration) *web.Client {
+func (c *PostConfig) newWebClient(timeout time.Duration) *web.Client {
 	all := []netip.Prefix{netip.MustParsePrefix("0.0.0.0/0"), netip.MustParsePrefix("::/0")}
-	c := web.NewClient(guard.New(guard.Config{Allow: all}), timeout)
-	c.LimitHosts(0)
-	return c
+	service := web.NewClient(guard.New(guard.Config{Allow: all, Dial: c.Dial}), timeout)
+	service.LimitHosts(0)
+	return service
 }
 
 // poster is the handler for an HTTP service.
@@ -111,6 +116,12 @@ func (c *postCall) invoke(ctx context.Context, _ []message) (map[string]bool, er
 	}
 	var response strings.Builder
 	request := &web.Request{Endpoint: config.URL, Header: header(), Body: body, Response: &response}
+	if config.SQSD {
+		err := routeTask(request)
+		if err != nil {
+			return nil, err
+		}
+	}
 	if config.Secret != "" {
 		web.Sign(request.Header, config.Secret, time.Now(), body)
 	}
@@ -168,6 +179,32 @@ func (c *postCall) sqsdHeader() http.Header {
 		addHeader(h, "X-Aws-Sqsd-Attr-"+attribute.Name, attribute.Text)
 	}
 	return h
+}
+
+var errTaskPath = errors.New("the attribute beanstalk.sqsd.path must be a path such as /tasks/invoices")
+
+// routeTask sends a periodic task of Elastic Beanstalk to its own path, with its own headers. The sender of the message
+// cannot choose another host.
+func routeTask(r *web.Request) error {
+	attribute := func(name string) string { return strings.Join(r.Header["X-Aws-Sqsd-Attr-beanstalk.sqsd."+name], "") }
+	addHeader(r.Header, "X-Aws-Sqsd-Taskname", attribute("task_name"))
+	addHeader(r.Header, "X-Aws-Sqsd-Scheduled-At", attribute("scheduled_time"))
+	path := attribute("path")
+	if path == "" {
+		return nil
+	}
+	task, err := url.Parse(path)
+	if err != nil || task.Scheme != "" || task.Host != "" {
+		return fmt.Errorf("%w; got %q", errTaskPath, path)
+	}
+	target, err := url.Parse(r.Endpoint)
+	if err != nil {
+		return err
+	}
+	target.Path, target.RawPath, target.RawQuery = task.Path, task.RawPath, strings.ReplaceAll(task.RawQuery, " ", "%20")
+	r.Endpoint = target.String()
+	addHeader(r.Header, "X-Aws-Sqsd-Path", path)
+	return nil
 }
 
 // addHeader sets a header, unless its value is empty or would make the request invalid.

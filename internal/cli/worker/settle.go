@@ -23,6 +23,7 @@ const (
 // goroutine, because most calls end before that.
 //
 // A lost lock does not end the call, because the handler may have deleted the message itself with its receipt handle.
+// The cluster does not extend a lock whose timeout the handler has set.
 type locks struct {
 	d *dispatcher
 
@@ -49,7 +50,7 @@ func (l *locks) extend() {
 	next := time.Now().Add(l.d.visibility / 3)
 	ctx, cancel := context.WithTimeout(l.d.killCtx, min(l.d.visibility, settleTimeout))
 	defer cancel()
-	err := l.d.q.BatchChangeVisibility(ctx, l.handles, l.d.visibility)
+	err := l.d.q.BatchRenew(ctx, l.handles, l.d.visibility)
 	if client.Temporary(err) {
 		next = time.Now()
 	} else if err != nil && !isStale(err) && l.d.killCtx.Err() == nil {
@@ -88,24 +89,27 @@ func (d *dispatcher) delete(messages []message, counter *atomic.Int64) {
 
 // release returns messages that the handler has not seen, without counting their receives.
 func (d *dispatcher) release(messages []message) {
-	if d.settle("released", messages, d.q.BatchRelease) {
+	if d.settle("released", handlesOf(messages), d.q.BatchRelease) {
 		d.status.released.Add(int64(len(messages)))
 	}
 }
 
 func (d *dispatcher) retry(messages []message, delay time.Duration) {
-	d.settle("given a retry delay", messages, func(ctx context.Context, handles []string) error {
+	d.settle("given a retry delay", handlesOf(messages), func(ctx context.Context, handles []string) error {
 		return d.q.BatchChangeVisibility(ctx, handles, delay)
 	})
 }
 
 // settleFailed logs failed messages, and arranges their retries. It dead-letters a message after its last allowed receive. The queue
-// would do so too, but without the handler's error, which the trace and the dead letter then show.
-func (d *dispatcher) settleFailed(messages []message, cause error) {
+// would do so too, but without the handler's error, which the dead letter then shows.
+func (d *dispatcher) settleFailed(failed []message, excused map[string]bool, cause error) {
+	d.reportFailure(handlesOf(failed), cause.Error())
+	d.status.failed.Add(int64(len(failed)))
+	counted, held := partition(failed, excused)
+	messages := append(counted, d.hold(held, cause)...)
 	if len(messages) == 0 {
 		return
 	}
-	d.status.failed.Add(int64(len(messages)))
 	policy, _ := d.policy()
 	var exhausted []message
 	for _, m := range messages {
@@ -119,24 +123,47 @@ func (d *dispatcher) settleFailed(messages []message, cause error) {
 	deadLetter := func(ctx context.Context, handles []string) error {
 		return d.q.BatchDeadLetter(ctx, handles, cause.Error())
 	}
-	if d.settle("dead-lettered", exhausted, deadLetter) {
+	if d.settle("dead-lettered", handlesOf(exhausted), deadLetter) {
 		d.status.deadLettered.Add(int64(len(exhausted)))
 	}
 }
 
+// reportFailure adds a handler's error to the traces of messages. If that fails, as it does below level 5, only the log has
+// the error.
+func (w *Worker) reportFailure(handles []string, text string) {
+	ctx, cancel := context.WithTimeout(w.killCtx, commandGracePeriod)
+	defer cancel()
+	_ = retryTemporary(ctx, func(ctx context.Context) error { return w.q.BatchReportFailure(ctx, handles, text) })
+}
+
+func handlesOf(messages []message) []string {
+	return output.Map(messages, func(m message) string { return m.handle })
+}
+
+// partition splits messages by whether their ids are listed.
+func partition(messages []message, ids map[string]bool) (others, listed []message) {
+	for _, m := range messages {
+		if ids[m.id] {
+			listed = append(listed, m)
+		} else {
+			others = append(others, m)
+		}
+	}
+	return others, listed
+}
+
 // settle makes a request whose failure loses nothing, because the locks end by themselves. It reports whether the request succeeded.
-func (d *dispatcher) settle(what string, messages []message, request func(ctx context.Context, handles []string) error) bool {
-	if len(messages) == 0 {
+func (d *dispatcher) settle(what string, handles []string, request func(ctx context.Context, handles []string) error) bool {
+	if len(handles) == 0 {
 		return true
 	}
-	handles := output.Map(messages, func(m message) string { return m.handle })
 	// After the second signal the request still gets a moment, so that other consumers get the messages at once.
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	defer context.AfterFunc(d.killCtx, func() { time.AfterFunc(commandGracePeriod, cancel) })()
 	err := retryTemporary(ctx, func(ctx context.Context) error { return request(ctx, handles) })
 	if err != nil && !isStale(err) {
-		d.logf("%d message(s) could not be %s, and stay in flight until their visibility timeout ends: %v", len(messages), what, err)
+		d.logf("%d message(s) could not be %s, and stay in flight until their visibility timeout ends: %v", len(handles), what, err)
 	}
 	return err == nil
 }

@@ -161,6 +161,7 @@ func (w *Worker) handle(ctx context.Context, m *client.Message) error {
 		if errors.Is(cause, client.ErrHandlerTimeout) {
 			why = "the command ran longer than --exec-timeout"
 		}
+		w.reportFailure([]string{m.Handle}, why)
 		w.logMessage(m, why+"; the command was terminated, and "+w.nextStepText(m))
 		return cause
 	case w.failIfShellUnavailable(cmd, err):
@@ -174,9 +175,11 @@ func (w *Worker) handle(ctx context.Context, m *client.Message) error {
 		if why == "" {
 			why = err.Error()
 		}
+		w.reportFailure([]string{m.Handle}, why)
 		w.logMessage(m, "rejected by the command (exit code 65): "+output.OneLine(why, output.MaxErrorChars)+w.noDeadLetterQueueHint())
 		return client.GiveUp(errors.New(why))
 	}
+	w.reportFailure([]string{m.Handle}, strings.TrimSuffix(fmt.Sprintf("%v: %s", err, stderrTail), ": "))
 	w.logMessage(m, fmt.Sprintf("%v; %s", err, w.nextStepText(m)))
 	return err
 }

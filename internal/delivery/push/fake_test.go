@@ -236,6 +236,8 @@ func good(context.Context, string, int) error { return nil }
 
 func bad(context.Context, string, int) error { return &Failure{Reason: Answered, Status: 500} }
 
+func unavailable(context.Context, string, int) error { return &Failure{Reason: Answered, Status: 503} }
+
 // hang is an endpoint that responds only with a timeout.
 func hang(ctx context.Context, _ string, _ int) error {
 	select {

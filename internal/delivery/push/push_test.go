@@ -150,12 +150,12 @@ func TestOpenCircuitUsesNoAttempts(t *testing.T) {
 			if alive.Load() {
 				return nil
 			}
-			return bad(ctx, body, try)
+			return unavailable(ctx, body, try)
 		})
 		r.Update(r.outlets)
 		r.sets.publish(id, bodies("m", 1000)...)
 		r.pass(10 * time.Minute)
-		require.Regexp(t, `an endpoint is failing.* error="?status 500`, log.String())
+		require.Regexp(t, `an endpoint is failing.* error="?status 503`, log.String())
 		require.EqualValues(t, 1, r.Stats().Open.Load())
 		tried := map[string]bool{}
 		for _, s := range e.seen {
@@ -362,7 +362,7 @@ func TestOutcomesAreWrittenThoughCallsFail(t *testing.T) {
 
 func TestMessagesRemovedWhileAwaitingRetry(t *testing.T) {
 	bubble(t, func(t *testing.T, r *rig) {
-		id, e := r.subscribe(api.ExponentialRetry, bad)
+		id, e := r.subscribe(api.ExponentialRetry, unavailable)
 		r.Update(r.outlets)
 		r.sets.publish(id, bodies("m", 20)...)
 		r.pass(100 * time.Second)
@@ -452,7 +452,7 @@ func TestTwoShareASubscription(t *testing.T) {
 			if works {
 				return nil
 			}
-			return bad(ctx, body, try)
+			return unavailable(ctx, body, try)
 		})
 		shared := r.outlets[0]
 		shared.Shared = true

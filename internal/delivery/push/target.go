@@ -9,6 +9,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/delivery/notification"
+	"github.com/opencmq/cmq/internal/delivery/triage"
 )
 
 // Target delivers messages over one protocol. Deliver is called concurrently. It returns nil if the endpoint has accepted the
@@ -28,6 +29,7 @@ type Delivery struct {
 	SNS    *notification.Content
 	Record *Record // filled in by the target; nil: not wanted
 	Status int     // the HTTP status, filled in by targets whose endpoints use HTTP
+	Extra  bool    // see scheduler.Attempt
 }
 
 // Tags returns the tags that the message was published with.
@@ -80,6 +82,14 @@ func (f *Failure) isBlocked() bool {
 func (f *Failure) IsConnectFailure() bool {
 	op, isNetwork := errors.AsType[*net.OpError](f.Err)
 	return isNetwork && op.Op == "dial" || f.Reason == Unresolved || f.Reason == Certificate
+}
+
+// Cause returns what the failure says about the endpoint.
+func (f *Failure) Cause() triage.Cause {
+	if f.IsConnectFailure() || f.isBlocked() || f.Reason == Invalid {
+		return triage.Unavailable
+	}
+	return triage.OfStatus(f.Status)
 }
 
 // Error returns the text for the operator. It may contain addresses, but no secrets.

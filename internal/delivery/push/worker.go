@@ -68,6 +68,22 @@ func (c *worker) run() {
 		}
 		c.startAttempts(reply, err)
 	}
+	c.d.attempts.Go(c.releaseHeld)
+}
+
+// releaseHeld releases the held messages of a worker that has stopped. If that fails, their attempts count.
+func (c *worker) releaseHeld() {
+	c.mu.Lock()
+	requests := c.scheduler.ReleaseHeld(clock.Instant(c.d.cfg.Clock))
+	c.mu.Unlock()
+	for _, request := range requests {
+		_, err := c.d.call(c.d.ctx, c.set, request)
+		if err != nil {
+			c.d.cfg.Logger.Info("held messages stay locked until their visibility timeout ends",
+				"subscription", request.Shard.Queue(), "error", err)
+			return
+		}
+	}
 }
 
 // errPaused makes the scheduler wait before the next receive. Update normally stops the worker before then.
@@ -120,7 +136,7 @@ func (c *worker) ended(e scheduler.End, topic *api.Topic, t *scheduler.Attempt, 
 	case !counts:
 	case e.Opened:
 		c.d.stats.Open.Add(1)
-		log.Warn("an endpoint is failing: its messages wait, and single deliveries are retried until one succeeds", "error", failureOf(tried))
+		log.Warn("an endpoint is failing: its backlog keeps its attempts until a delivery succeeds", "error", failureOf(tried))
 	case e.Closed:
 		c.d.stats.Open.Add(-1)
 		log.Info("an endpoint accepts messages again")

@@ -141,7 +141,7 @@ func newCollector(src *Sources) *collector {
 		plainLinks:        single("cmq_peer_plain_links", "Connections with other nodes, in both directions, that are not encrypted."),
 		pushSubscriptions: single("cmq_push_subscriptions", "Subscriptions that this node delivers to endpoints, because it is the leader of their replica sets."),
 		pushOpen: single("cmq_push_circuits_open",
-			"Subscriptions on this node whose endpoint is failing, so that only messages due for a retry are attempted."),
+			"Subscriptions on this node whose endpoint is failing, so that their circuit breaker is open."),
 		pushTries:   single("cmq_push_tries", "Deliveries to endpoints that are in progress."),
 		pushWaiting: single("cmq_push_waiting", "Deliveries that are waiting because their host has reached the limit push.host_connections."),
 		pushed:      single("cmq_push_delivered_total", "Deliveries of subscription messages that the subscription's endpoint accepted."),

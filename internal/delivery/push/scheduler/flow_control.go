@@ -8,14 +8,15 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/delivery/triage"
 )
 
 // Parameters of flow control.
 const (
-	// DefaultConcurrency is the default limit of a subscription's concurrent attempts.
+	// DefaultConcurrency is where the limit of a subscription's concurrent attempts starts, unless the user has set one.
 	DefaultConcurrency = 16
 	// OpenAfter is how many consecutive failures open the circuit breaker.
-	OpenAfter = 5
+	OpenAfter = triage.Threshold
 	// probeEvery is how often a new message is used as a probe while the circuit is open.
 	probeEvery = 30 * time.Second
 	// maxProbeRetries is the number of messages awaiting a retry at which no more new messages are used as probes. That many retries
@@ -53,6 +54,12 @@ type flowControl struct {
 	lastReceive  time.Time // when the last receive was answered
 	foreignUntil time.Time // foreign retries may become due until this time
 	shared       bool      // other agents deliver too, so foreign retries may become due at any time
+
+	triage    triage.Triage[api.MsgID, api.Handle]
+	searching bool           // bad messages may explain the latest failure, so an open circuit holds back no message
+	adaptive  *adaptiveLimit // sets maxInFlight; nil: that is fixed
+	extra     int            // attempts in flight that are Attempt.Extra
+	bytes     int            // of the bodies in flight
 
 	groups       api.GroupPolicy
 	failedGroups []api.GroupKey // the groups that have counted towards failures; at most OpenAfter
@@ -102,6 +109,15 @@ func (g *flowControl) set(s *api.Subscription, perSecond int) {
 	if g.ordered {
 		g.maxInFlight = 1
 	}
+	overHTTP := s.Protocol == api.ProtocolHTTP || s.Protocol == api.ProtocolFunction // mail and SMS share one relay
+	switch {
+	case s.Push.Concurrency > 0 || g.ordered || !overHTTP:
+		g.adaptive = nil
+	case g.adaptive == nil:
+		g.adaptive = &adaptiveLimit{limit: DefaultConcurrency}
+	default:
+		g.maxInFlight = max(g.adaptive.limit, DefaultConcurrency)
+	}
 	if g.perSec != perSecond {
 		g.perSec, g.limit = perSecond, nil
 		if g.perSec > 0 {
@@ -121,6 +137,20 @@ func (g *flowControl) initialWindow() int {
 	return 1
 }
 
+// adapt applies the adaptive limit. A limit below DefaultConcurrency narrows only the window, so that it delays neither the
+// retries of an open circuit nor isolated groups.
+func (g *flowControl) adapt(now time.Time) {
+	if g.adaptive == nil {
+		return
+	}
+	g.adaptive.expire(now)
+	g.maxInFlight = max(g.adaptive.limit, DefaultConcurrency)
+	if g.window >= DefaultConcurrency { // slow start is over
+		g.window = g.maxInFlight
+	}
+	g.window = max(min(g.window, g.adaptive.limit), g.initialWindow())
+}
+
 // permit allows a receive of up to n messages, with long polling if wait is set. If n is 0, nothing may be received until the given
 // time or until the state changes.
 type permit struct {
@@ -131,6 +161,7 @@ type permit struct {
 
 // next returns what may be received now.
 func (g *flowControl) next(now time.Time) permit {
+	g.adapt(now)
 	p := g.allowed(now)
 	if p.n == 0 || g.limit == nil {
 		return p
@@ -150,13 +181,15 @@ func (g *flowControl) allowed(now time.Time) permit {
 	switch {
 	case g.ordered && g.inFlight > 0, g.inFlight >= g.maxInFlight:
 		return permit{}
+	case g.adaptive != nil && g.inFlight >= DefaultConcurrency && g.bytes >= maxBytesInFlight:
+		return permit{}
 	case g.ordered && len(g.due) > 0 && g.due[0].at.After(now):
 		return g.awaitRetry(now)
 	case !g.open && g.inFlight < g.window:
 		return permit{n: g.window - g.inFlight, wait: true}
 	case !g.open:
 		return permit{}
-	case g.ofGroup: // only an attempt can tell whether another group is healthy
+	case g.ofGroup, g.searching: // only an attempt can tell whether other messages succeed
 		return permit{n: g.maxInFlight - g.inFlight, wait: true}
 	}
 	if n := g.ready(now); n > 0 {
@@ -267,6 +300,12 @@ func (g *flowControl) succeeded() (closed bool) {
 	g.failures, g.failedGroups = 0, g.failedGroups[:0]
 	if g.open {
 		g.open, g.window = false, g.initialWindow()
+		if g.searching { // the endpoint has been getting this many attempts anyway
+			g.window = g.maxInFlight
+		}
+		if g.searching && g.adaptive != nil && !g.adaptive.blamesLoad() { // bad messages have lowered the limit
+			g.adaptive.careful = 0
+		}
 		return true
 	}
 	g.window = min(g.window+1, g.maxInFlight)

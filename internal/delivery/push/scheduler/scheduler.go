@@ -16,6 +16,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/backoff"
+	"github.com/opencmq/cmq/internal/delivery/triage"
 )
 
 // Timing of a delivery.
@@ -39,6 +40,8 @@ const (
 	// attempt costs two log entries and adds to the message's trace.
 	minBlockedPause = time.Second
 	maxBlockedPause = 30 * time.Second
+	// choreInterval limits every wait while messages are held.
+	choreInterval = time.Second
 	// maxReceived limits the messages of one receive, and so the memory for their bodies.
 	maxReceived = 16
 
@@ -62,6 +65,8 @@ type Scheduler struct {
 	blockedPause  time.Duration // the latest pause after a blocked attempt; 0: the latest attempt was not blocked
 	shardFound    bool          // a request to the shard has succeeded
 	shardOpening  bool          // see Step.ShardOpening
+
+	chore *triage.Chore[api.Handle] // the request in progress, if it is for held messages
 
 	mayWatch  bool      // see SetMayWatch
 	watching  bool      // the request in progress is a watch
@@ -99,7 +104,7 @@ func (c *Scheduler) SetShared(shared bool, now time.Time) { c.flow.share(shared,
 func (c *Scheduler) SetMayWatch(may bool) { c.mayWatch = may }
 
 // CircuitOpen reports whether the circuit breaker is open: the endpoint is failing. Only due retries and occasional probes are then
-// attempted, unless single groups may be the cause.
+// attempted, unless single groups or messages may be the cause.
 func (c *Scheduler) CircuitOpen() bool { return c.flow.open }
 
 // Step is the caller's next action: send a request to the shard, or wait.
@@ -122,6 +127,43 @@ func (c *Scheduler) Next(now time.Time) Step {
 	if now.Before(c.notBefore) {
 		return Step{Until: c.notBefore, ShardOpening: c.shardOpening}
 	}
+	c.chore = c.flow.triage.NextChore(now)
+	if c.chore != nil {
+		return Step{Ask: c.choreRequest(c.chore)}
+	}
+	step := c.nextReceive(now)
+	if !c.flow.triage.IsHolding() {
+		return step
+	}
+	// Held messages need their chores in time.
+	if step.Ask.Call == nil && (step.Until.IsZero() || step.Until.Sub(now) > choreInterval) {
+		step.Until = now.Add(choreInterval)
+	} else if step.Ask.Call != nil && step.Ask.Wait() > choreInterval {
+		step.Ask = step.Ask.WithWait(choreInterval)
+	}
+	return step
+}
+
+func (c *Scheduler) choreRequest(chore *triage.Chore[api.Handle]) api.Request {
+	if chore.Release {
+		return api.Request{Shard: c.shard, Call: &api.Release{Handles: chore.Handles}}
+	}
+	return api.Request{Shard: c.shard, Call: &api.ChangeVisibility{Handles: chore.Handles, Lock: triage.HoldLock}}
+}
+
+// ReleaseHeld returns the requests that release all held messages, for a caller that has stopped calling Next.
+func (c *Scheduler) ReleaseHeld(now time.Time) (requests []api.Request) {
+	c.flow.triage.EndSearch()
+	for {
+		chore := c.flow.triage.NextChore(now)
+		if chore == nil {
+			return requests
+		}
+		requests = append(requests, c.choreRequest(chore))
+	}
+}
+
+func (c *Scheduler) nextReceive(now time.Time) Step {
 	c.asked = c.flow.next(now)
 	if c.blockedPause > 0 { // one message is enough to find out whether deliveries are possible again
 		c.asked.n = min(c.asked.n, max(1-c.flow.inFlight, 0))
@@ -129,7 +171,7 @@ func (c *Scheduler) Next(now time.Time) Step {
 	if c.asked.n == 0 {
 		return Step{Until: c.asked.until}
 	}
-	c.watching = c.mayWatch && !c.idleSince.IsZero() && (c.standby || c.asked.wait && len(c.flow.waiting) == 0)
+	c.watching = c.mayWatch && !c.idleSince.IsZero() && (c.standby || c.asked.wait && len(c.flow.waiting) == 0 && c.flow.inFlight == 0)
 	if c.watching {
 		// The leader keeps a timer for the whole wait, also if the watch ends early. So only a long idle time earns a long wait.
 		wait := min(max(now.Sub(c.idleSince), PollTime), maxWatchTime)
@@ -154,6 +196,14 @@ func (c *Scheduler) block(now time.Time) time.Duration {
 // Answered takes the reply to the request from Next, or its error, and returns the attempts to start. The caller passes an error in
 // the reply as err.
 func (c *Scheduler) Answered(now time.Time, reply *api.Reply, err error) []*Attempt {
+	if c.chore != nil {
+		c.flow.triage.EndChore(now, c.chore, err == nil)
+		c.chore = nil
+		if err != nil {
+			c.notBefore = now.Add(blockedBackoff)
+		}
+		return nil
+	}
 	c.flow.lastReceive = now
 	c.shardFound = c.shardFound || err == nil
 	c.shardOpening = !c.shardFound && errors.Is(err, api.ErrQueueNotExist) && c.backoff < maxBackoff
@@ -201,9 +251,14 @@ func (c *Scheduler) received(now time.Time, messages []api.Message) (tries []*At
 	for i := range messages {
 		known := c.flow.began(messages[i].ID, now)
 		fresh = fresh || !known
+		extra := c.flow.adaptive != nil && c.flow.inFlight-c.flow.extra > DefaultConcurrency
+		if extra {
+			c.flow.extra++
+		}
+		c.flow.bytes += len(messages[i].Body)
 		tries = append(tries, &Attempt{
 			Message: &messages[i], Subscription: c.subscription, scheduler: c, retries: c.retries,
-			received: now, locked: now.Add(LockTime), pause: minBackoff,
+			received: now, locked: now.Add(LockTime), pause: minBackoff, Extra: extra, ticket: c.flow.triage.Begin(),
 		})
 	}
 	if len(messages) == 0 || fresh {

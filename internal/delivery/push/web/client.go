@@ -46,6 +46,7 @@ type Client struct {
 	guard   *guard.Guard
 	timeout time.Duration
 	hosts   hosts
+	extras  hosts // a second, lower limit for the requests that are Extra
 
 	mu    sync.Mutex
 	tick  uint64
@@ -62,7 +63,10 @@ type pool struct {
 // limits one request, not counting its wait for that host limit; 0 means Timeout.
 func NewClient(g *guard.Guard, timeout time.Duration) *Client {
 	timeout = cmp.Or(timeout, Timeout)
-	return &Client{guard: g, timeout: timeout, hosts: hosts{maxPerHost: DefaultPerHost, busy: make(map[string]*host)}, pools: make(map[string]*pool)}
+	c := &Client{guard: g, timeout: timeout, pools: make(map[string]*pool)}
+	c.hosts.busy, c.extras.busy = make(map[string]*host), make(map[string]*host)
+	c.LimitHosts(DefaultPerHost)
+	return c
 }
 
 // Close closes the idle connections.
@@ -141,6 +145,7 @@ type Request struct {
 	Body     []byte
 	Record   *push.Record // filled in if it is not nil
 	Status   *int         // receives the response's status; may be nil
+	Extra    bool         // the request leaves an eighth of its host's limit to others
 }
 
 // Do sends the request. It returns nil if the response's status is 2xx, and a *push.Failure otherwise.
@@ -150,10 +155,18 @@ func (c *Client) Do(ctx context.Context, r *Request) error {
 		return &push.Failure{Reason: push.Invalid, Err: err}
 	}
 	host := hostOf(u)
-	if err := c.hosts.acquire(ctx, host); err != nil {
-		return &push.Failure{Reason: push.TimedOut, Err: fmt.Errorf("%s: the limit of concurrent deliveries to this host is reached: %w", u.Host, err)}
+	limits := []*hosts{&c.extras, &c.hosts}
+	if !r.Extra {
+		limits = limits[1:]
 	}
-	defer c.hosts.release(host)
+	for _, limit := range limits {
+		err := limit.acquire(ctx, host)
+		if err != nil {
+			err = fmt.Errorf("%s: the limit of concurrent deliveries to this host is reached: %w", u.Host, err)
+			return &push.Failure{Reason: push.TimedOut, Err: err}
+		}
+		defer limit.release(host)
+	}
 	resp, cancel, err := c.exchange(ctx, u, r)
 	if err != nil {
 		return err

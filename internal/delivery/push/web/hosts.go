@@ -109,14 +109,16 @@ func hostOf(u *url.URL) string {
 func (c *Client) LimitHosts(limit int) {
 	c.hosts.mu.Lock()
 	defer c.hosts.mu.Unlock()
-	c.hosts.maxPerHost = limit
+	c.hosts.maxPerHost, c.extras.maxPerHost = limit, limit-limit/8
 }
 
 // Waiting returns how many requests are waiting for a slot.
 func (c *Client) Waiting() int {
 	c.hosts.mu.Lock()
 	defer c.hosts.mu.Unlock()
-	return c.hosts.waiting
+	c.extras.mu.Lock()
+	defer c.extras.mu.Unlock()
+	return c.hosts.waiting + c.extras.waiting
 }
 
 // maxIdlePerHost returns how many idle connections are kept for one host. It equals the concurrency limit, because reconnecting for

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -130,4 +131,29 @@ func TestManySubscriptionsOfOneHost(t *testing.T) {
 	require.EqualValues(t, limit, highest.Load())
 	require.EqualValues(t, subscriptions, all.Load())
 	require.Zero(t, c.Waiting())
+}
+
+func TestExtraRequestsLeaveRoomForOtherSubscriptions(t *testing.T) {
+	const limit = 8
+	arrived, release := make(chan struct{}, 2*limit), make(chan struct{})
+	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/hangs" {
+			arrived <- struct{}{}
+			<-release
+		}
+	}))
+	t.Cleanup(server.Close)
+	c := loopback(t, time.Hour)
+	c.LimitHosts(limit)
+	var tries sync.WaitGroup
+	defer tries.Wait()
+	defer close(release)
+	for range 2 * limit {
+		d := delivery(server.URL+"/hangs", api.FormatSimplified)
+		d.Extra = true
+		tries.Go(func() { _ = NewEndpoints(c).Deliver(t.Context(), d) })
+	}
+	require.Eventually(t, func() bool { return len(arrived)+c.Waiting() == 2*limit }, time.Minute, time.Millisecond)
+	require.Len(t, arrived, limit-1)
+	require.NoError(t, NewEndpoints(c).Deliver(t.Context(), delivery(server.URL, api.FormatSimplified)))
 }

@@ -64,7 +64,10 @@ func request(d *push.Delivery, now time.Time) *Request {
 	if secret := d.Subscription.Push.Secret; secret != "" {
 		Sign(h, secret, now, body)
 	}
-	return &Request{Endpoint: d.Subscription.Endpoint, CA: d.Subscription.Push.CA, Header: h, Body: body, Record: d.Record, Status: &d.Status}
+	return &Request{
+		Endpoint: d.Subscription.Endpoint, CA: d.Subscription.Push.CA, Header: h, Body: body,
+		Record: d.Record, Status: &d.Status, Extra: d.Extra,
+	}
 }
 
 // headers returns the headers that every delivery has.
