@@ -96,6 +96,8 @@ build: ## the binary, in .build/cmq
 release: ## archives for all systems, .deb, .rpm, software bills of materials and checksums, in .build/release; SYSTEMS="linux/amd64" for one only
 	packaging/build.sh
 
+# Podman's default format has no health check.
+image: export BUILDAH_FORMAT := docker
 image: ## a container image from the output of make release; CONTAINER=podman uses Podman instead of Docker
 	$(CONTAINER) build --tag cmq:$$(cat cmd/cmq/VERSION) --build-arg VERSION=$$(cat cmd/cmq/VERSION) --file packaging/Containerfile $(BUILD)/release
 
