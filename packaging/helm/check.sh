@@ -14,4 +14,7 @@ render defaults
 render alone --set nodes=1,networkPolicy.enabled=false
 render full --set nodes=5,existingSecret=keys,storage.class=fast,env.CMQ_LOG_LEVEL=debug,image.tag=1 \
   --set 'networkPolicy.metricsFrom[0].namespaceSelector.matchLabels.name=monitoring,imagePullSecrets[0].name=pull'
+secure=existingSecret=keys,tls.secret=tls,storage.keySecret=disk,backup.keySecret=backup,backup.destination=s3://backups/shop
+render secure --set $secure
+render restore --set $secure,restore.from=s3://backups/old
 "$validate" --version 1.30 "$out"

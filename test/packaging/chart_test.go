@@ -34,7 +34,8 @@ type manifest struct {
 			Metadata struct{ Labels map[string]string }
 			Spec     podSpec
 		}
-		Ingress []struct {
+		JobTemplate *manifest `yaml:"jobTemplate"`
+		Ingress     []struct {
 			From []struct {
 				PodSelector selector `yaml:"podSelector"`
 			}
@@ -50,6 +51,7 @@ type podSpec struct {
 	ServiceAccountName string      `yaml:"serviceAccountName"`
 	InitContainers     []container `yaml:"initContainers"`
 	Containers         []container
+	Volumes            []volume
 	Affinity           struct {
 		PodAntiAffinity struct {
 			Required []struct {
@@ -60,7 +62,19 @@ type podSpec struct {
 	}
 }
 
+type volume struct {
+	Name   string
+	Secret struct {
+		SecretName string `yaml:"secretName"`
+		Items      []struct{ Key, Path string }
+	}
+}
+
 type container struct {
+	VolumeMounts []struct {
+		Name      string
+		MountPath string `yaml:"mountPath"`
+	} `yaml:"volumeMounts"`
 	Args []string
 	Env  []struct {
 		Name, Value string

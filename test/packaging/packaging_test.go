@@ -74,7 +74,7 @@ func TestChartFitsTheProgram(t *testing.T) {
 	chart := read(t, "helm/cmq/Chart.yaml")
 	require.Contains(t, chart, "\nversion: "+version+"\n")
 	require.Contains(t, chart, "\nappVersion: "+version+"\n")
-	var known []string
+	known := []string{"CMQ_SERVER_CA"} // for commands in a pod
 	for _, k := range config.Keys() {
 		known = append(known, k.Env)
 	}

@@ -48,7 +48,7 @@ func run(args []string) error {
 	merge(values, overrides)
 	return render(dir, object{
 		"Chart": chart, "Values": values,
-		"Release":      object{"Name": release, "Namespace": *namespace, "Service": "Helm"},
+		"Release":      object{"Name": release, "Namespace": *namespace, "Service": "Helm", "Revision": 1},
 		"Capabilities": object{"KubeVersion": object{"Version": "v" + *version}},
 	})
 }

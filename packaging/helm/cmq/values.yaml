@@ -1,9 +1,9 @@
 # Nodes of the cluster: 1, or at least 3. Each node needs its own volume and its own machine. Before you lower this number, drain the nodes
-# of the pods with the highest numbers: see "Scaling" in docs/operate/packages.md.
+# of the pods with the highest numbers: see "Scaling" in docs/operate/kubernetes.md.
 nodes: 3
 
 # Replicas of each message in a new cluster: 3, or 5 with at least five nodes. With 5, the disruption budget lets two pods be down.
-# To change a running cluster, see "Scaling" in docs/operate/packages.md.
+# To change a running cluster, see "Scaling" in docs/operate/kubernetes.md.
 replicas: 3
 
 # By default a node's id is the number of its pod. The id of a removed node cannot be used again, so map its pod to a new id: {4: 6} gives pod 4 the id 6.
@@ -38,6 +38,44 @@ storage:
   # The chart never creates this secret, because the data is lost with it.
   keySecret: ""
 
+tls:
+  # The name of a secret with the keys tls.crt, tls.key and ca.crt. Empty: no TLS for clients. Nodes reload a renewed certificate.
+  secret: ""
+  required: true  # false also admits clients without TLS, while you migrate them
+  # Backups and commands in the pods use TLS too; env.CMQ_TLS_ADMIN_REQUIRED enforces that, also for Prometheus.
+  # Set false if the secret has no ca.crt, or the certificate cannot name NAME-nodes.NAMESPACE.svc.
+  admin: true
+  clientCASecret: ""  # for mutual TLS: the name of a secret whose ca.crt signs the clients' certificates
+
+auth:
+  # As in docs/operate/roles.md. If an issuer names files of the pod's service account, the chart mounts them.
+  issuers: []
+
+# A CronJob that runs cmq backup create, with an image of 0.5.0 or later. The restore job uses the values from s3Endpoint on too.
+backup:
+  destination: ""  # s3://BUCKET/PREFIX, or a folder in backup.extraVolumeMounts. Empty: no backups
+  schedule: "0 3 * * *"
+  keep: 7  # generations
+  deadlineSeconds: 72000  # a run that hangs is stopped, so that it does not block the next one
+  s3Endpoint: ""  # for another service than Amazon S3
+  envSecret: ""  # the name of a secret with variables, such as AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION
+  serviceAccountName: ""  # instead of an access key: your service account with a role for the bucket
+  keySecret: ""  # the name of a secret whose key backup-key has the keys that encrypt the backup; needed with storage.keySecret
+  resources:
+    requests: {cpu: 100m, memory: 256Mi}
+  extraVolumes: []
+  extraVolumeMounts: []
+
+# While from is set, the chart runs no nodes, but a job that restores this backup into a new volume for the first pod.
+restore:
+  from: ""
+  generation: 0  # 0: the newest
+  plaintext: false  # true restores an encrypted backup without storage.keySecret
+
+# Further files for the nodes, in the form of a pod's volumes and a container's volumeMounts.
+extraVolumes: []
+extraVolumeMounts: []
+
 # Further settings, as variables of the server.
 env: {}
 #  CMQ_LOG_LEVEL: debug
@@ -46,7 +84,7 @@ resources:
   requests: {cpu: 500m, memory: 1Gi}
   limits: {memory: 2Gi}
 
-# For clients. LoadBalancer makes the queues reachable from outside, where what clients say is not encrypted.
+# For clients. LoadBalancer makes the queues reachable from outside, so set tls.secret with it.
 service:
   type: ClusterIP
   annotations: {}

@@ -27,7 +27,7 @@ func Kubernetes(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "kubernetes", Short: "internal commands that the Helm chart runs in its pods",
 		Long: "The jobs and the init container of the Helm chart run these commands. They use the service account of their pod.\n" +
-			"docs/operate/packages.md describes the chart.",
+			"docs/operate/kubernetes.md describes the chart.",
 	}
 	cmd.AddCommand(kubernetesRollout(a), kubernetesPrepare(a), kubernetesNodeConfig(a))
 	return cmdline.Group(cmd)

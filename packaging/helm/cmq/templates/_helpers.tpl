@@ -73,7 +73,7 @@ and a number into a float. The server's settings take on and off, except for tho
 {{- define "cmq.envValue" -}}
 {{- $name := index . 0 }}
 {{- $value := index . 1 }}
-{{- $booleans := list "CMQ_CLUSTER_JOIN" "CMQ_TLS_REQUIRED" }}
+{{- $booleans := list "CMQ_CLUSTER_JOIN" "CMQ_TLS_REQUIRED" "CMQ_TLS_ADMIN_REQUIRED" }}
 {{- $takesOff := or (and (hasPrefix "CMQ_" $name) (not (has $name $booleans))) (has $name (list "GOGC" "GOMEMLIMIT")) }}
 {{- if and (kindIs "bool" $value) $takesOff }}{{ ternary "on" "off" $value }}
 {{- else if kindIs "float64" $value }}{{ toJson $value }}
@@ -103,27 +103,52 @@ app.kubernetes.io/name: {{ .Chart.Name }}-job
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end }}
 
+{{/* The fields that the pods of all jobs share. */}}
+{{- define "cmq.jobPodFields" -}}
+restartPolicy: Never
+enableServiceLinks: false
+securityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+{{- range $field := list "imagePullSecrets" "nodeSelector" "tolerations" }}
+{{- with get $.Values $field }}
+{{ $field }}: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end }}
+{{- end }}
+
 {{/* The pod template of a job; the argument is a list of the chart's context, the name of the job and its service account, and the arguments. */}}
 {{- define "cmq.jobPod" -}}
 {{- $chart := index . 0 -}}
 metadata:
   labels: {{- include "cmq.jobSelector" $chart | nindent 4 }}
 spec:
-  restartPolicy: Never
+  {{- include "cmq.jobPodFields" $chart | nindent 2 }}
   serviceAccountName: {{ index . 1 }}
-  enableServiceLinks: false
-  securityContext:
-    runAsNonRoot: true
-    runAsUser: 65532
-    runAsGroup: 65532
-    seccompProfile: {type: RuntimeDefault}
-  {{- range $field := list "imagePullSecrets" "nodeSelector" "tolerations" }}
-  {{- with get $chart.Values $field }}
-  {{ $field }}: {{- toYaml . | nindent 4 }}
-  {{- end }}
-  {{- end }}
   containers:
     - name: cmq
       args: {{ toJson (index . 2) }}
       {{- include "cmq.helperContainer" $chart | nindent 6 }}
+{{- end }}
+
+{{/* A volume with some keys of a secret; the argument is a list of the volume's name, the secret's name and the keys. */}}
+{{- define "cmq.secretVolume" -}}
+{{- $items := list }}
+{{- range slice . 2 }}{{ $items = append $items (dict "key" . "path" .) }}{{ end }}
+{{- toJson (dict "name" (first .) "secret" (dict "secretName" (index . 1 | toString) "defaultMode" 0400 "items" $items)) }}
+{{- end }}
+
+{{/* The claim for the volume of a node. */}}
+{{- define "cmq.claimSpec" -}}
+accessModes: [ReadWriteOnce]
+{{- with .Values.storage.class }}
+storageClassName: {{ . }}
+{{- end }}
+resources:
+  requests:
+    storage: {{ .Values.storage.size }}
 {{- end }}

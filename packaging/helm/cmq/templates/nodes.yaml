@@ -2,6 +2,15 @@
 {{- $zoneSource := include "cmq.zoneSource" . }}
 {{- $readsMachine := eq $zoneSource "machine" }}
 {{- $hasConfigFile := or $readsMachine .Values.nodeIds }}
+{{- $tls := .Values.tls | default dict }}
+{{- if and $tls.clientCASecret (not $tls.secret) }}
+{{- fail "tls.clientCASecret needs a certificate for the nodes; set tls.secret" }}
+{{- end }}
+{{- $adminTLS := and $tls.secret (dig "admin" true $tls) }}
+{{- $issuers := (.Values.auth).issuers }}
+{{- $accountDir := "/var/run/secrets/kubernetes.io/serviceaccount" }}
+{{- $issuerUsesAccount := contains $accountDir (toJson (list $issuers (.Values.env).CMQ_AUTH_ISSUERS)) }}
+{{- if not (.Values.restore).from }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -91,7 +100,7 @@ spec:
           volumeMounts:
             - {name: node-config, mountPath: /run/cmq}
             {{- if $readsMachine }}
-            - {name: service-account, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
+            - {name: service-account, mountPath: {{ $accountDir }}, readOnly: true}
             {{- end }}
       {{- end }}
       containers:
@@ -117,6 +126,20 @@ spec:
             {{- $_ = set $env "CMQ_AUTH_SECRET_KEY_FILE" "/etc/cmq/secret-key" }}
             {{- if .Values.storage.keySecret }}
             {{- $_ = set $env "CMQ_STORAGE_KEY_FILE" "/etc/cmq-storage/storage-key" }}
+            {{- end }}
+            {{- if $tls.secret }}
+            {{- $_ = set $env "CMQ_TLS_CERT_FILE" "/etc/cmq-tls/tls.crt" }}
+            {{- $_ = set $env "CMQ_TLS_KEY_FILE" "/etc/cmq-tls/tls.key" }}
+            {{- $_ = set $env "CMQ_TLS_REQUIRED" (dig "required" true $tls | toString) }}
+            {{- end }}
+            {{- if $adminTLS }}
+            {{- $_ = set $env "CMQ_SERVER_CA" "/etc/cmq-tls/ca.crt" }}{{/* for commands under kubectl exec */}}
+            {{- end }}
+            {{- if $tls.clientCASecret }}
+            {{- $_ = set $env "CMQ_TLS_CLIENT_CA_FILE" "/etc/cmq-client-ca/ca.crt" }}
+            {{- end }}
+            {{- if $issuers }}
+            {{- $_ = set $env "CMQ_AUTH_ISSUERS" (toJson $issuers) }}
             {{- end }}
             {{- if gt (int .Values.nodes) 1 }}
             {{- $_ = set $env "CMQ_CLUSTER_NODES" (include "cmq.nodes" .) }}
@@ -174,6 +197,18 @@ spec:
             {{- if $hasConfigFile }}
             - {name: node-config, mountPath: /run/cmq, readOnly: true}
             {{- end }}
+            {{- if $tls.secret }}
+            - {name: tls, mountPath: /etc/cmq-tls, readOnly: true}
+            {{- end }}
+            {{- if $tls.clientCASecret }}
+            - {name: client-ca, mountPath: /etc/cmq-client-ca, readOnly: true}
+            {{- end }}
+            {{- if $issuerUsesAccount }}
+            - {name: service-account, mountPath: {{ $accountDir }}, readOnly: true}
+            {{- end }}
+            {{- with .Values.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
       volumes:
         - name: secret
           secret:
@@ -188,8 +223,19 @@ spec:
         {{- if $hasConfigFile }}
         - {name: node-config, emptyDir: {}}
         {{- end }}
-        {{- if $readsMachine }}
-        # Only the init container gets the credentials of the service account.
+        {{- with $tls.secret }}
+        {{- $volume := list "tls" . "tls.crt" "tls.key" }}
+        {{- if $adminTLS }}{{ $volume = append $volume "ca.crt" }}{{ end }}
+        - {{ include "cmq.secretVolume" $volume }}
+        {{- end }}
+        {{- with $tls.clientCASecret }}
+        - {{ include "cmq.secretVolume" (list "client-ca" . "ca.crt") }}
+        {{- end }}
+        {{- with .Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+        {{- if or $readsMachine $issuerUsesAccount }}
+        # The server gets the credentials of the service account only if an issuer needs them.
         - name: service-account
           projected:
             sources:
@@ -200,11 +246,5 @@ spec:
   volumeClaimTemplates:
     - metadata:
         name: data
-      spec:
-        accessModes: [ReadWriteOnce]
-        {{- with .Values.storage.class }}
-        storageClassName: {{ . }}
-        {{- end }}
-        resources:
-          requests:
-            storage: {{ .Values.storage.size }}
+      spec: {{- include "cmq.claimSpec" . | nindent 8 }}
+{{- end }}

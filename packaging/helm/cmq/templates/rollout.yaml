@@ -1,4 +1,5 @@
 {{- $name := include "cmq.name" . }}
+{{- if not (.Values.restore).from }}
 # After an upgrade or a rollback, this job restarts the outdated pods one at a time. It continues if helm stops waiting for it.
 apiVersion: batch/v1
 kind: Job
@@ -11,6 +12,7 @@ metadata:
 spec:
   ttlSecondsAfterFinished: 86400
   template: {{- include "cmq.jobPod" (list . (printf "%s-rollout" $name) (list "kubernetes" "rollout" $name)) | nindent 4 }}
+{{- end }}
 ---
 apiVersion: v1
 kind: ServiceAccount

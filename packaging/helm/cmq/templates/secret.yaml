@@ -1,6 +1,9 @@
 {{- if not .Values.existingSecret }}
 {{- $name := include "cmq.name" . }}
 {{- $old := (lookup "v1" "Secret" .Release.Namespace $name).data | default dict }}
+{{- if and (.Values.restore).from (not $old) }}
+{{- fail "restore.from needs the old cluster's secret, which decrypts the access keys in the backup; set existingSecret" }}
+{{- end }}
 apiVersion: v1
 kind: Secret
 metadata:
