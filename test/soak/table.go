@@ -515,6 +515,16 @@ var table = []group{
 			limit: 20 * time.Minute, steps: []step{goTest{packages: []string{"./test/kubernetes"}, tag: "kubernetes"}},
 		},
 		{
+			name: "containers", shows: "both images build with Podman; Compose's command works; a cluster survives a kill and an upgrade",
+			needs: containerNeeds(), limit: 30 * time.Minute,
+			steps: []step{command{"test/containers/run.sh", "compose"}, command{"test/containers/run.sh", "cluster"}},
+		},
+		{
+			name: "kubelet", shows: "the manual's TLS, roles, backups to S3, key rotation and restore work on a real kubelet",
+			needs: containerNeeds(kubeletPrograms...), limit: 30 * time.Minute,
+			steps: []step{command{"test/containers/run.sh", "chart"}},
+		},
+		{
 			name: "alerts", shows: "the alerting rules for Prometheus are valid, and fire when they should",
 			needs: needs{programs: []program{{name: "promtool", debian: "prometheus"}}}, limit: 10 * time.Minute,
 			steps: []step{

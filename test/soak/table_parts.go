@@ -81,5 +81,29 @@ func kubernetesServer(name string) program {
 	return program{name: name, source: "https://kubernetes.io/releases/download/ or conda-forge's package kubernetes-server"}
 }
 
+// containerNeeds returns the requirements of every test in test/containers, with further programs.
+func containerNeeds(further ...program) needs {
+	programs := []program{
+		{name: "podman", debian: "podman"}, {name: "runc", debian: "runc"}, {name: "iptables", debian: "iptables"},
+		{name: "ip", debian: "iproute2"}, {name: "jq", debian: "jq"}, {name: "curl", debian: "curl"},
+		{name: "python3", debian: "python3"},
+	}
+	return needs{root: true, programs: append(programs, further...), disk: disk{gigabytes: 2, dir: "/tmp"}}
+}
+
+// kubeletPrograms make up a Kubernetes cluster of one machine, and an S3-compatible server.
+var kubeletPrograms = []program{
+	helm, kubernetesServer("kube-apiserver"), kubernetesServer("kube-controller-manager"), kubernetesServer("kube-scheduler"),
+	condaProgram("kubelet", "kubernetes-node"), condaProgram("kube-proxy", "kubernetes-node"),
+	condaProgram("kubectl", "kubernetes-client"), condaProgram("weed", "seaweedfs"),
+	{name: "etcd", debian: "etcd-server"}, {name: "containerd", debian: "containerd"}, {name: "catatonit", debian: "catatonit"},
+	{name: "/usr/lib/cni/ptp", debian: "containernetworking-plugins"}, {name: "dnsmasq", debian: "dnsmasq-base"},
+	{name: "openssl", debian: "openssl"},
+}
+
+func condaProgram(name, from string) program {
+	return program{name: name, source: "the package " + from + " of conda-forge"}
+}
+
 // browserPrograms are Chromium, and what runs the identity provider.
 var browserPrograms = []program{{name: "chromium", debian: "chromium fonts-noto-cjk"}, {name: "node", debian: "nodejs"}, {name: "npm", debian: "npm"}}
