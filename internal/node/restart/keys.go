@@ -2,6 +2,7 @@ package restart
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/opencmq/cmq/internal/iam/secret"
@@ -38,6 +39,9 @@ func (r *keyReader) isDue(now time.Duration, requested bool) bool {
 func (c *Checker) refreshKeys(ctx context.Context, requested bool) []problem {
 	if c.cfg.Keys == nil {
 		return nil
+	}
+	if why := c.cfg.Encryption.Status().RefusedReload; why != "" && c.running.err == nil { // a reload on SIGHUP has failed
+		c.running.err = errors.New(why)
 	}
 	if c.running.isDue(c.cfg.Clock.Mono(), requested) {
 		c.running.err = c.cfg.Keys.Refresh(ctx)

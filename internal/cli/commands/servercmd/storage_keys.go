@@ -66,9 +66,10 @@ func readStorageKeys(ctx context.Context, c *config.Config) (*secret.Ring, error
 	return ring, ring.CheckNewKey(ctx)
 }
 
-// checkKeyFile returns an error if the configured keys cannot read the data directory. It does not run a key command.
+// checkKeyFile returns an error if a configured key file cannot read the data directory. It runs no key command, and
+// accepts a configuration without keys, because a service manager may pass them in the environment.
 func checkKeyFile(ctx context.Context, c *config.Config) error {
-	if c.Storage.KeyCommand != "" {
+	if c.Storage.KeyFile == "" {
 		return nil
 	}
 	ring, err := readStorageKeys(ctx, c)
