@@ -56,8 +56,8 @@ var notFilled = []string{
 	"Forget.Cause", "Transfer.Publications", // TestBytesOfFailedMessages has them
 	"OpenShard.SkipTransfers", "SetShard.SkipTransfers", // only in the log
 	"ChangeVisibility.Pin", "ChangeVisibility.UnlessPinned", "ChangeVisibility.Failure",
-	"Delete.AnyDelivery", // of level 5; encoded as in the log
-	"ListLoads.Specs",    // an optional JSON member
+	"Delete.AnyDelivery", "Subscriber.DuplicateOf", // of level 5; encoded as in the log
+	"ListLoads.Specs", // an optional JSON member
 }
 
 // send is the call of the replies in these tests. otherNumbers are the fields that the replies to other calls have in place of Duplicates.
