@@ -48,8 +48,9 @@ func untilURL(t *testing.T, cmd *exec.Cmd) (address string, wait func() string) 
 	}
 }
 
-// startProvider installs and starts npm's oidc-provider, and returns the setting auth.issuers for it.
-func startProvider(t *testing.T, console string) string {
+// startProvider installs and starts npm's oidc-provider, and returns the setting auth.issuers for it. groupsIn is id_token
+// or userinfo.
+func startProvider(t *testing.T, console, groupsIn string) string {
 	const secret = "a secret+with/signs"
 	dir := t.TempDir()
 	must(t, os.CopyFS(dir, os.DirFS("testdata/provider")))
@@ -57,7 +58,8 @@ func startProvider(t *testing.T, console string) string {
 	install := exec.CommandContext(t.Context(), "npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund", "--prefer-offline")
 	install.Dir, install.Stdout, install.Stderr = dir, t.Output(), t.Output()
 	must(t, install.Run())
-	issuer, _ := untilURL(t, exec.CommandContext(t.Context(), "node", filepath.Join(dir, "provider.js"), console+"sso/corp/callback", secret))
+	script, redirect := filepath.Join(dir, "provider.js"), console+"sso/corp/callback"
+	issuer, _ := untilURL(t, exec.CommandContext(t.Context(), "node", script, redirect, secret, groupsIn))
 	return fmt.Sprintf(`{name: corp, url: %q, client_id: cmq-console, client_secret_file: %q, login_client_id: cmq-login, scopes: [email, groups], `+
 		`name_claim: email, console_url: %q}`, issuer, filepath.Join(dir, "secret"), console)
 }
@@ -72,19 +74,25 @@ func (b *tab) atProvider(person string) {
 	b.follow(matching("button[type=submit]"))
 }
 
-// TestSingleSignOn signs in to three nodes through a proxy that adds a path and sends each request to another node.
-func TestSingleSignOn(t *testing.T) {
+type nodeAddresses struct{ HTTP, Admin string }
+
+// startWithProvider starts three nodes behind a proxy that adds a path and sends each request to another node.
+func startWithProvider(t *testing.T, groupsIn string) (c *cluster, nodes []nodeAddresses, public string) {
 	proxy := httptest.NewUnstartedServer(nil)
-	defer proxy.Close()
-	public := "http://" + proxy.Listener.Addr().String() + "/tools"
-	c := startWith(t, []string{"CMQ_AUTH_ISSUERS=" + startProvider(t, public+"/console/")}, "--nodes", "3")
-	var nodes []struct{ HTTP string }
+	t.Cleanup(proxy.Close)
+	public = "http://" + proxy.Listener.Addr().String() + "/tools"
+	c = startWith(t, []string{"CMQ_AUTH_ISSUERS=" + startProvider(t, public+"/console/", groupsIn)}, "--nodes", "3")
 	c.read(filepath.Join(c.dir, "data", "ports.json"), &nodes)
 	var turn atomic.Int64
 	proxy.Config.Handler = http.StripPrefix("/tools", &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
 		r.SetURL(&url.URL{Scheme: "http", Host: nodes[int(turn.Add(1))%len(nodes)].HTTP})
 	}})
 	proxy.Start()
+	return c, nodes, public
+}
+
+func TestSingleSignOn(t *testing.T) {
+	c, _, public := startWithProvider(t, "id_token")
 	c.shell(`cmq queue create orders; cmq user create payments; cmq user grant payments producer; cmq user create lead; cmq user grant lead account-admin
 		cmq trust add lead --issuer corp --audience cmq-console --claim groups=leads
 		cmq trust add payments --issuer corp --audience cmq-login --claim groups=payments

@@ -209,6 +209,13 @@ var table = []group{
 				goTest{module: "test/browser", packages: []string{"."}, tag: "soak", tests: []string{"TestSingleSignOn"}},
 			},
 		},
+		{
+			name: "remove-person", shows: "one command ends all access of a person within a second; a colleague stays signed in",
+			needs: needs{programs: append([]program{{name: "curl", debian: "curl"}}, browserPrograms...)}, limit: 10 * time.Minute,
+			steps: []step{
+				goTest{module: "test/browser", packages: []string{"."}, tag: "soak", tests: []string{"TestRemovalOfAPerson"}},
+			},
+		},
 	}},
 
 	{"Clients of Amazon SQS", []soakTest{
