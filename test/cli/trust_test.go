@@ -16,12 +16,14 @@ import (
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/commands/servercmd"
 	"github.com/opencmq/cmq/internal/cli/exit"
+	"github.com/opencmq/cmq/internal/iam/oidc/oidctest"
 )
 
 func TestTrustRulesInCommandsExportAndApply(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	withDevEnviron(t, []string{`CMQ_AUTH_ISSUERS={name: k8s, url: "http://127.0.0.1:1"}`}, filepath.Join(dir, "d"), func(p servercmd.NodeAddrs, _ *devRun) {
+	issuers := `CMQ_AUTH_ISSUERS={name: k8s, url: "` + oidctest.Start(t).URL + `"}`
+	withDevEnviron(t, []string{issuers}, filepath.Join(dir, "d"), func(p servercmd.NodeAddrs, _ *devRun) {
 		environ := []string{"CMQ_ENDPOINT=http://" + p.HTTP}
 		cmq := func(code int, line string, want ...string) string {
 			t.Helper()
