@@ -67,13 +67,13 @@ func (e *employee) requireAccess(nodes []nodeAddresses, works bool) {
 	e.t.Helper()
 	page, api, admin := "Sign in with corp", "status 403", "the signature is wrong"
 	if works {
-		page, api, admin = "@example.com", "status 200", "NUMBER"
+		page, api, admin = "@example.com", "status 200", `"name"`
 	}
 	for _, node := range nodes {
 		for _, key := range []credentials{e.login, e.chained} {
 			e.c.requireOutput(key.signedRequest(node.HTTP, "sqs", "Action=ListQueues")+" -w 'status %{http_code}'", api)
 		}
-		e.c.requireOutput(e.shell+"cmq account list --admin "+node.Admin+" || true", admin)
+		e.c.requireOutput(e.shell+"cmq account list -o json --admin "+node.Admin+" || true", admin)
 		for _, path := range []string{"queues", "cluster"} {
 			e.open("http://" + node.HTTP + "/console/" + path) // a browser sends its cookies to all ports of a host
 			e.awaitText(page)

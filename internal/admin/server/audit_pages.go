@@ -190,8 +190,11 @@ func (q *auditQuery) wants(r *adminapi.AuditRecord) bool {
 		(q.search == "" || mentions(r, q.search))
 }
 
-// mentions reports whether a record contains the text, in any case.
+// mentions reports whether a record contains the text, in any case, or has a temporary key of that subject.
 func mentions(r *adminapi.AuditRecord, text string) bool {
+	if id, ok := api.ParseTemporaryID(r.Key); ok && id.BelongsTo(text) {
+		return true
+	}
 	record, quoted := bytes.ToLower(api.Payload(r)), bytes.ToLower(api.Payload(text))
 	return bytes.Contains(record, quoted[1:len(quoted)-1]) || bytes.Contains(record, bytes.ToLower([]byte(text)))
 }

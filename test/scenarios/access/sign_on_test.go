@@ -1,6 +1,7 @@
 package access
 
 import (
+	"fmt"
 	"net/http"
 	"net/http/cookiejar"
 	"net/url"
@@ -16,6 +17,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/node"
+	"github.com/opencmq/cmq/internal/ops/doctor"
 	"github.com/opencmq/cmq/test/nodetest"
 	"github.com/opencmq/cmq/test/scenarios/fixture"
 )
@@ -25,6 +27,7 @@ func (r *roleRig) restartWith(change nodetest.Option) {
 	r.Stop(1)
 	r.Restart(1, change)
 	r.AwaitReady()
+	r.operator = r.Node(1).AdminClient()
 }
 
 // exchangeClaims exchanges a token with these claims.
@@ -88,6 +91,33 @@ func TestAuditSearchFindsEverySubject(t *testing.T) {
 	})
 }
 
+func TestAuditSearchFindsALongNameAndItsSub(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		r := startRoleRig(t)
+		r.restartWith(func(o *node.Options) { o.Issuers[0].NameClaim = "email" })
+		name := strings.Repeat("o'neil.", 25) + "@example.com"
+		key := r.exchangeClaims(r.rule, map[string]any{"sub": ordersPod, "email": name}).key()
+		require.Empty(t, postAWS(r.Cluster, key, "sqs", "Action=DeleteQueue&QueueUrl=http://h/"+r.shop.Number+"/orders").Error)
+		<-time.After(time.Minute) // the records move into the ledger
+		search := func(text string) (actions []string) {
+			for query := (url.Values{"search": {text}, "limit": {"1"}}); ; {
+				page := fixture.MustGet(t, r.operator, adminapi.ListAuditRecords, query.Encode())
+				for _, record := range page.Records {
+					actions = append(actions, record.Action)
+				}
+				if page.Next == "" {
+					return actions
+				}
+				query.Set("cursor", page.Next)
+			}
+		}
+		want := []string{"AssumeRoleWithWebIdentity", "DeleteQueue"}
+		require.ElementsMatch(t, want, search(name))
+		require.Subset(t, search(ordersPod), want)
+		require.Empty(t, search("o'neil."+name))
+	})
+}
+
 func TestBrokenIssuerRaisesAnAlarmWhileItsKeysAreCached(t *testing.T) {
 	nodetest.Run(t, func(t *testing.T) {
 		r := startRoleRig(t)
@@ -100,9 +130,9 @@ func TestBrokenIssuerRaisesAnAlarmWhileItsKeysAreCached(t *testing.T) {
 		file := n.Options.Issuers[0].KeysFile
 		require.NoError(t, os.Rename(file, file+".moved"))
 		require.True(t, firesAfter(2*time.Minute))
-		failing := n.State(t.Context()).FailingIssuers
-		require.Len(t, failing, 1)
-		require.Contains(t, failing[0].Why, file)
+		state := fixture.MustGet(t, r.operator, adminapi.GetState, "")
+		findings := fmt.Sprint(doctor.Judge(doctor.Health{}, doctor.Health{}, &state))
+		require.Regexp(t, "issuer k8s has been failing for 1m.*keys.json", findings)
 		r.assume(r.rule.RoleARN) // the node's first exchange
 
 		require.NoError(t, os.Rename(file+".moved", file))
