@@ -118,6 +118,7 @@ const (
 	FeatureLateDeletes        = SharedLevel(Level5) // Delete.AnyDelivery
 	FeatureHandlerLocks       = SharedLevel(Level5) // Pin, UnlessPinned and Failure in a ChangeVisibility
 	FeatureSharePresets       = SharedLevel(Level5) // a share may have several presets
+	FeatureAWSActionKey       = SharedLevel(Level5) // policies may have the condition key cmq:aws_action
 	FeatureSkippedTransfers   = SharedLevel(Level5) // OpenShard.SkipTransfers
 	FeatureCurrentPeerVersion = SharedLevel(Level5) // the other site synchronizes its table before it reports its version
 

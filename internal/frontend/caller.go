@@ -25,6 +25,8 @@ type Caller struct {
 	// RequestTags are the tags that the request gives to its queue or topic. A front end sets them before it authorizes the request.
 	RequestTags api.TextMap
 
+	AWSService, AWSAction string // such as "sqs" and "TagQueue"; empty in CMQ's protocols
+
 	PushResult *api.PushResult // the delivery result that an agent reports with the request, or nil
 }
 
@@ -46,7 +48,7 @@ func (c *Caller) traceCaller() api.Caller {
 // requestContext returns the values that policy conditions test. They are not stored in the Caller, because thousands of waiting
 // polls would each hold a copy.
 func (c *Caller) requestContext(now time.Time) *policy.RequestContext {
-	return &policy.RequestContext{Time: now, Address: c.RemoteAddr.Addr()}
+	return &policy.RequestContext{Time: now, Address: c.RemoteAddr.Addr(), AWSService: c.AWSService, AWSAction: c.AWSAction}
 }
 
 // DeniedAll reports whether the caller's policies deny every action at this time and from its address.

@@ -44,6 +44,9 @@ func (h *accessHandlers) explainAccess(ctx context.Context, q *adminapi.ExplainR
 			return answer, adminapi.Errorf(adminapi.CodeInvalidRequest, "%q is not an IP address", q.From)
 		}
 	}
+	if service, _, _ := strings.Cut(strings.ToLower(q.Action), ":"); service == "sqs" || service == "sns" {
+		in.AWSService, in.AWSAction = service, action.String()
+	}
 	d := h.Permissions(table, u).Decide(action, on, in)
 	answer = adminapi.ExplainResult{
 		Allowed: d.Allowed, User: u.Name, Number: u.Number, Account: u.Account, AccountName: table.AccountName(u.Account), Action: action.String(), Resource: what,

@@ -145,6 +145,7 @@ func (c *Call) serve() error {
 	if err != nil {
 		return err
 	}
+	c.Caller.AWSService, c.Caller.AWSAction = c.service.Name, c.name
 	return c.action.Run(c)
 }
 

@@ -16,6 +16,8 @@ type RequestContext struct {
 	Time         time.Time
 	ResourceTags []string // the tags of the resource, each as "key&value"
 	RequestTags  []string // the tags that the request sets on a resource
+
+	AWSService, AWSAction string // see AWSActionKey
 }
 
 // contextValue is one value that a condition key has in a request.
@@ -27,7 +29,7 @@ type contextValue struct {
 
 const resourceTagKey = "qcs:resource_tag"
 
-// conditionKeys lists the published condition keys that apply to requests on queues and topics. valueType selects the operators that
+// conditionKeys lists the condition keys that apply to requests on queues and topics. valueType selects the operators that
 // can compare a key.
 var conditionKeys = []struct {
 	name, valueType string
@@ -47,6 +49,7 @@ var conditionKeys = []struct {
 	}},
 	{resourceTagKey, "string", func(c *RequestContext) []contextValue { return texts(c.ResourceTags) }},
 	{"qcs:request_tag", "string", func(c *RequestContext) []contextValue { return texts(c.RequestTags) }},
+	{AWSActionKey, "string", awsActionOf},
 }
 
 func texts(tags []string) (all []contextValue) {
@@ -207,6 +210,11 @@ func (p *parser) compare(c *condition, op *operator, m *member) bool {
 	c.key = slices.Index(names, m.name.text)
 	if c.key < 0 {
 		p.refuse(m.name.at, badCondition, "requests to queues and topics have no condition key %s%s", quote(m.name.text), nearest.Hint(m.name.text, names))
+		return false
+	}
+	if m.name.text == AWSActionKey && p.options.Level4 {
+		p.refuse(m.name.at, badCondition, "the condition key %s, which tells the actions of SQS and SNS apart, needs feature "+
+			"level 5; run cmq cluster version --finalize, also at a linked site", AWSActionKey)
 		return false
 	}
 	c.text = op.name + " " + m.name.text

@@ -32,6 +32,9 @@ type Options struct {
 	// Level3 refuses the names of actions that release 0.3.0 does not know. A node of that release could not parse the policy, and would
 	// deny everything.
 	Level3 bool
+
+	// Level4 likewise refuses AWSActionKey, which release 0.4.0 does not know.
+	Level4 bool
 }
 
 // Document is a parsed policy.
@@ -75,6 +78,10 @@ func Parse(text string, o Options) (*Document, error) {
 		d.statements = p.document(&root)
 	}
 	if len(p.refusal.Problems) > 0 {
+		if LooksLikeAWS(text) { // corrections of single words would lead nowhere
+			p.refusal = Refusal{}
+			p.refuseAWS(0)
+		}
 		return nil, &p.refusal
 	}
 	d.Notes = p.notes
@@ -297,6 +304,8 @@ func (p *parser) checkService(n *node, service, code, help string) bool {
 		return true
 	case p.options.Lenient && service != "" && strings.Contains(n.text, ":") && !isTypo(service, names):
 		p.foreign = true
+	case service == "sqs" || service == "sns":
+		p.refuseAWS(n.at)
 	default:
 		hint := nearest.Hint(service, names)
 		if hint == "" {

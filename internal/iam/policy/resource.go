@@ -43,6 +43,10 @@ func (p *parser) resource(n *node) (found pattern) {
 	if n.text == "*" {
 		return pattern{kind: Queue | Topic | Subscription, actions: allActions, name: "*"}
 	}
+	if strings.HasPrefix(n.text, "arn:aws") {
+		p.refuseAWS(n.at)
+		return found
+	}
 	parts := strings.Split(n.text, ":")
 	if len(parts) != 6 || parts[0] != "qcs" {
 		p.refuse(n.at, badSegments, "%s has %d parts between colons; a resource must be \"*\", or have six parts: %s", quote(n.text), len(parts), segments)
