@@ -18,6 +18,7 @@ import (
 	"github.com/opencmq/cmq/internal/cli/advice"
 	"github.com/opencmq/cmq/internal/cli/exit"
 	"github.com/opencmq/cmq/internal/cli/flagvalue"
+	"github.com/opencmq/cmq/internal/cli/iampolicy"
 	"github.com/opencmq/cmq/internal/cli/settings"
 	"github.com/opencmq/cmq/internal/cli/yamlfile"
 	"github.com/opencmq/cmq/internal/node/config"
@@ -61,6 +62,10 @@ func (r *definitionReader) read(path string, data []byte) {
 		r.AddProblem(at, "%v", err)
 	}
 	for _, doc := range documents {
+		if iampolicy.IsPolicy(doc) {
+			r.AddProblem(path, "this is a policy of AWS IAM; convert it with: cmq policy import NAME FILE")
+			continue
+		}
 		r.EachKey(path, "the file", doc, []string{"queues", "topics", "trust"}, func(_, kind string, all *yaml.Node) {
 			switch kind {
 			case "queues":

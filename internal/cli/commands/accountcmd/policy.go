@@ -15,8 +15,10 @@ import (
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/cmdline"
 	"github.com/opencmq/cmq/internal/cli/exit"
+	"github.com/opencmq/cmq/internal/cli/iampolicy"
 	"github.com/opencmq/cmq/internal/cli/output"
 	"github.com/opencmq/cmq/internal/cli/textfile"
+	"github.com/opencmq/cmq/internal/iam/policy"
 )
 
 // Policy builds cmq policy.
@@ -36,14 +38,26 @@ func policyImport(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "import NAME FILE", Short: "import a policy from a file; - is standard input", Args: cmdline.ExactArgs("NAME", "FILE"),
 		Long: "Imports a policy from a file; - is standard input. A document with any unknown field or value is rejected, so that no deny\n" +
-			"statement is silently skipped.",
+			"statement is silently skipped.\n\n" +
+			"An identity policy of AWS IAM is converted, also from the output of aws iam get-policy-version or get-role-policy.\n" +
+			"The command lists what it skips, such as actions of services other than SQS and SNS, and refuses a policy that cmq\n" +
+			"cannot express. To see the result, run: cmq policy show NAME",
 	}
 	o := a.AccountAdminFlags(cmd)
 	account := cmdline.AccountFlag(cmd)
 	lenient := cmd.Flags().Bool("lenient", false, "skip policy statements that concern only services that cmq does not provide")
 	replace := cmd.Flags().Bool("replace", false, "replace the existing policy of this name; the change applies to all users to which it is attached")
+	var aws iampolicy.Options
+	cmd.Flags().StringVar(&aws.Account, "aws-account", "",
+		"of an IAM policy, convert only the resources of the AWS account with this `number`")
+	cmd.Flags().StringVar(&aws.Region, "aws-region", "",
+		"of an IAM policy, convert only the resources in this `region`")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		document, err := readAll(a, args[1])
+		if err != nil {
+			return err
+		}
+		document, notes, err := convertIfAWS(document, aws)
 		if err != nil {
 			return err
 		}
@@ -52,6 +66,7 @@ func policyImport(a *app.App) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		p.Notes = append(notes, p.Notes...)
 		for _, note := range p.Notes {
 			fmt.Fprintf(a.Stderr, "cmq: %s\n", note)
 		}
@@ -62,6 +77,21 @@ func policyImport(a *app.App) *cobra.Command {
 		return a.Show(viewOfPolicy(p), nil, [][]string{{"imported", p.Name, counts}})
 	}
 	return cmd
+}
+
+// convertIfAWS converts a policy of AWS IAM, and returns any other text unchanged.
+func convertIfAWS(text string, o iampolicy.Options) (document string, notes []string, err error) {
+	if !policy.LooksLikeAWS(text) {
+		if o != (iampolicy.Options{}) {
+			return "", nil, exit.Usagef("--aws-account and --aws-region apply only to a policy of AWS IAM, and this file is not one")
+		}
+		return text, nil, nil
+	}
+	document, notes, err = iampolicy.Convert(text, o)
+	if err != nil {
+		return "", nil, fmt.Errorf("nothing was imported, because this AWS IAM policy cannot be converted:\n%w", err)
+	}
+	return document, append([]string{"converted from AWS IAM; review the result with cmq policy show"}, notes...), nil
 }
 
 // readAll returns the text of a file, or of standard input for "-".
