@@ -17,6 +17,9 @@ import (
 // partyClaims name the application that has requested a token: in OpenID Connect, in RFC 9068, at Okta, and at Entra ID.
 var partyClaims = []string{"azp", "client_id", "cid", "appid"}
 
+// NamesParty reports whether a claim can name the application that holds a token.
+func NamesParty(claim string) bool { return slices.Contains(partyClaims, claim) }
+
 // OtherParty returns the claim that names another application as the token's holder, if audience is a client for single sign-on.
 // Otherwise claim is empty. The audience alone proves little there: Keycloak lists every client in which the person has a role.
 // Other audiences are for workloads, which request tokens in their own names.

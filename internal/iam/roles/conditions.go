@@ -78,8 +78,13 @@ func CheckLimit(seconds int64) error {
 
 // Includes reports whether the conditions wide admit every token and caller that narrow admits.
 func Includes(wide, narrow *api.Trust) bool {
-	claims := narrow.Claims.Map()
-	for name, pattern := range wide.Claims.Map() {
+	claims, wideClaims := narrow.Claims.Map(), wide.Claims.Map()
+	for name, pattern := range claims {
+		if oidc.NamesParty(name) && wideClaims[name] != pattern { // matchToken may need exactly this condition
+			return false
+		}
+	}
+	for name, pattern := range wideClaims {
 		if other, has := claims[name]; !has || !matches(pattern, other) { // only the * of pattern can match the * of other
 			return false
 		}

@@ -47,6 +47,7 @@ func TestIncludes(t *testing.T) {
 		require.False(t, Includes(withClaims(narrow), withClaims(wide)), narrow)
 	}
 	require.False(t, Includes(withClaims("email=*@a"), withClaims("email=x@a*")))
+	require.False(t, Includes(withClaims("sub=a"), withClaims("sub=a azp=job")))
 	account := &api.Trust{FromAccount: "1"}
 	for _, narrow := range []*api.Trust{{FromAccount: "1", FromUser: "2"}, {FromAccount: "1", ExternalID: "ab"}} {
 		require.True(t, Includes(account, narrow))
