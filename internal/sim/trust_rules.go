@@ -58,8 +58,9 @@ const subjectPrefix = "pod of "
 func isSubject(key string) bool { return strings.HasPrefix(key, subjectPrefix) }
 
 // newBlocks returns the command that blocks the subject of the newest temporary key, if the site can do that.
+// It spares every second key, so that blocks do not hide a fault in the revocation of rules.
 func (l *keyLedger) newBlocks(at *site) []meta.Command {
-	if len(l.temporary) == 0 || at.metadata.table().SharedLevel() < api.FeatureSubjectBlocks {
+	if len(l.temporary)%2 == 0 || at.metadata.table().SharedLevel() < api.FeatureSubjectBlocks {
 		return nil
 	}
 	subject := subjectPrefix + api.StoredKeyID(l.temporary[len(l.temporary)-1].ID)
@@ -86,6 +87,9 @@ func (l *keyLedger) checkTemporaryKeys(s *site) {
 		should := rule != nil && table.Usable(rule) && s.accepts(subjectPrefix+rule.ID)
 		if works := known && *key == *issued; works != should {
 			l.w.violation("temporary key", "at site %d, %s works: %t; its rule and subject work: %t", s.id, issued.ID, works, should)
+		}
+		if rule != nil && table.Usable(rule) && !should {
+			l.w.stats.hit("temporary keys of blocked subjects checked")
 		}
 		if rule != nil && !rule.Enabled {
 			l.w.stats.hit("temporary keys of disabled rules checked")
