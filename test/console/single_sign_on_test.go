@@ -220,6 +220,8 @@ func TestSingleSignOn(t *testing.T) {
 		add := []string{"do", "trust tokens", "issuer", "k8s", "audience", "cmq"}
 		require.Contains(t, s.postRefused("access/trust", append(add, "user", "/operator", "claims", "sub=me")...), "operator")
 		require.Contains(t, s.postRefused("access/trust", append(add, "user", "reader", "claims", "sub=*")...), "any subject")
+		open := append(add, "user", "reader", "claims", "team=a", "allowOpen", "1")
+		require.Contains(t, s.postAccepted("access/trust", open...), ">open rule<")
 		require.Contains(t, s.postRefused("access/trust", append(add, "user", "reader", "claims", "sub=a\r\nsub=b")...), "each claim once")
 		require.NotContains(t, s.postAccepted("access/trust", append(add, "user", "reader", "claims", "sub="+hostile+"\r\n\r\nteam = a")...), "<img")
 		require.Contains(t, s.postAccepted("access/trust", "do", "trust callers", "user", "reader", "fromUser", "lead", "externalId", "x-1"), "x-1")

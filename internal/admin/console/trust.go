@@ -61,6 +61,7 @@ func (v *pageRequest) addTrustRule(a *accessHead) error {
 	if change.User == "/operator" {
 		change = &adminapi.NewTrustRule{Operator: true}
 	}
+	change.AllowOpen = v.formValue("allowOpen") != ""
 	change.TrustConditions = adminapi.TrustConditions{
 		Issuer: v.formValue("issuer"), Audience: v.formValue("audience"), Claims: map[string]string{},
 		FromAccount: v.formValue("fromAccount"), FromUser: v.formValue("fromUser"), ExternalID: v.formValue("externalId"),
