@@ -133,7 +133,11 @@ func restartLeader(c *cluster.Cluster, set uint64) {
 func startLoadBalancer(t *testing.T, c *cluster.Cluster) string {
 	addr, err := loopback.Reserve()
 	require.NoError(t, err)
-	config := codeBlocks(t, "docs/operate/cluster.md", "A balancer", 1)[0]
+	return startHAProxy(t, c, addr, codeBlocks(t, "docs/operate/cluster.md", "A balancer", 1)[0])
+}
+
+// startHAProxy replaces the manual's addresses in a configuration, runs HAProxy on addr, and returns addr.
+func startHAProxy(t *testing.T, c *cluster.Cluster, addr, config string) string {
 	replace := func(old, new string) {
 		require.Contains(t, config, old)
 		config = strings.Replace(config, old, new, 1)

@@ -78,3 +78,37 @@ func installNPM(t *testing.T, nodeEnv, project string) string {
 	})
 	return filepath.Join(dir, "node_modules")
 }
+
+// installMaven returns a directory with the libraries of testdata/java.
+func installMaven(t *testing.T) string {
+	pom, err := os.ReadFile(filepath.Join(testdata, "java", "pom.xml"))
+	require.NoError(t, err)
+	return cached(t, "maven", string(pom), func(dir string) {
+		t.Log("installing the Java libraries")
+		args := []string{"--batch-mode", "--quiet", "-DoutputDirectory=" + dir,
+			"org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies"}
+		maven := exec.CommandContext(t.Context(), "mvn", args...)
+		maven.Dir = t.TempDir()
+		maven.Env = append(os.Environ(), "MAVEN_OPTS="+os.Getenv("MAVEN_OPTS")+" "+quickJVM)
+		require.NoError(t, os.WriteFile(filepath.Join(maven.Dir, "pom.xml"), pom, 0o600))
+		output, err := maven.CombinedOutput()
+		require.NoError(t, err, "mvn:\n%s", output)
+	})
+}
+
+// installPip returns a virtual environment with the requirements of a project in testdata.
+func installPip(t *testing.T, project string) string {
+	file := filepath.Join(testdata, project, "requirements.txt")
+	requirements, err := os.ReadFile(file)
+	require.NoError(t, err)
+	return cached(t, "pip", string(requirements), func(dir string) {
+		t.Log("installing the Python packages")
+		for _, args := range [][]string{
+			{"python3", "-m", "venv", dir},
+			{filepath.Join(dir, "bin", "pip"), "install", "--no-compile", "--requirement", file},
+		} {
+			output, err := exec.CommandContext(t.Context(), args[0], args[1:]...).CombinedOutput()
+			require.NoError(t, err, "%s:\n%s", args, output)
+		}
+	})
+}

@@ -102,22 +102,6 @@ func TestLambdaHandlersInGo(t *testing.T) {
 	testLambdaHandlers(newConsumerRig(t, "/usr"), "./bootstrap", "./bootstrap", "HANDLER=sns ./bootstrap")
 }
 
-func TestLambdaHandlersInNode(t *testing.T) {
-	prefix := installConda(t, []string{"nodejs=24", "libcurl"})
-	r := newConsumerRig(t, prefix)
-	modules := installNPM(t, prefix, "lambda-node")
-	if _, err := os.Stat(filepath.Join(modules, "aws-lambda-ric", "rapid-client.node")); err != nil {
-		r.run("cd " + filepath.Dir(modules) + " && sh build-client.sh " + prefix)
-	}
-	r.copy("lambda-node")
-	require.NoError(t, os.Symlink(modules, filepath.Join(r.dir, "node_modules")))
-
-	r.run("cmq queue create orders; cmq send orders hello")
-	require.Equal(t, []string{"hello"}, r.consume("orders", codeBlocks(t, consumersGuide, "A Lambda handler", 2)[1], 1))
-	const runtime = " node node_modules/aws-lambda-ric/index.mjs"
-	testLambdaHandlers(r, "_HANDLER=index.handler"+runtime, "_HANDLER=index.fifo"+runtime, "_HANDLER=index.sns"+runtime)
-}
-
 // testLambdaHandlers tests the commands that start the handlers for a standard queue, a FIFO queue and a topic.
 func testLambdaHandlers(r *consumerRig, standard, fifo, ofTopic string) {
 	t := r.t
@@ -160,11 +144,11 @@ func testLambdaHandlers(r *consumerRig, standard, fifo, ofTopic string) {
 	require.ElementsMatch(t, []string{"flaky-news+hi", "news+hi"}, r.consume("subscribed", receive("subscribed", ofTopic, "--event sns"), 2))
 }
 
-// TestConsumersGuide runs the guide's examples, except the one for Node.js, which TestLambdaHandlersInNode runs.
+// TestConsumersGuide runs the guide's examples, except those that lambda_runtimes_test.go runs.
 func TestConsumersGuide(t *testing.T) {
 	r := newConsumerRig(t, "/usr")
 	only := func(heading string) string { return codeBlocks(t, consumersGuide, heading, 1)[0] }
-	require.Equal(t, []string{"order 4711"}, r.consume("orders", codeBlocks(t, consumersGuide, "A Lambda handler", 2)[0], 1))
+	require.Equal(t, []string{"order 4711"}, r.consume("orders", codeBlocks(t, consumersGuide, "A Lambda handler", 1)[0], 1))
 
 	r.publish("signups", "ann")
 	require.Equal(t, []string{"ann+hi"}, r.consume("signups", "export HANDLER=sns\n"+only("A handler for SNS events"), 1))

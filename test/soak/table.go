@@ -254,9 +254,17 @@ var table = []group{
 			defaults: []string{sqsClientsDir}, steps: sqsClients("TestTemporaryKeysCostNoMoreThanStaticKeys", "TestExchangesLeaveMemoryBounded"),
 		},
 		{
-			name: "lambda-handlers", shows: "unchanged handlers with aws-lambda-go, and with aws-lambda-ric and Powertools, handle standard, FIFO and SNS events",
-			needs: needs{programs: []program{micromamba, {name: "g++", debian: "g++"}}}, takes: "2 min, and the downloads",
-			defaults: []string{sqsClientsDir}, steps: sqsClients("TestLambdaHandlersInGo", "TestLambdaHandlersInNode"),
+			name:  "java-clients",
+			shows: "both AWS SDKs for Java, Spring Cloud AWS and the JMS library work with TLS, web identities and killed nodes",
+			needs: needs{programs: []program{javac, maven, {name: "/usr/sbin/haproxy", debian: "haproxy"}}}, limit: 30 * time.Minute,
+			defaults: []string{sqsClientsDir}, steps: sqsClients("TestJavaExample", "TestJavaClients"),
+		},
+		{
+			name: "lambda-handlers", shows: "unchanged handlers in Go, Node.js, Python and Java handle standard, FIFO and SNS events",
+			needs: needs{programs: []program{
+				micromamba, javac, maven, {name: "g++", debian: "g++"}, {name: "python3", debian: "python3-venv"},
+			}},
+			limit: 30 * time.Minute, defaults: []string{sqsClientsDir}, steps: sqsClients("TestLambdaHandlersIn"),
 		},
 		{
 			name: "lambda-kills", shows: "20,000 messages reach their handlers in order while handlers, commands and nodes are killed; counts the duplicates",

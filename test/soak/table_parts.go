@@ -68,6 +68,11 @@ func sqsClients(tests ...string) []step {
 // sqsClientsDir is the directory in which the tests of test/aws install clients, and keep them for later runs.
 const sqsClientsDir = "CMQ_SQS_CLIENTS=$PWD/.build/sqs-clients"
 
+var (
+	javac = program{name: "javac", debian: "default-jdk-headless"}
+	maven = program{name: "mvn", debian: "maven"}
+)
+
 var micromamba = program{name: "micromamba", source: "https://mamba.readthedocs.io/en/latest/installation/micromamba-installation.html"}
 
 // debianFile is a file that shows that a Debian package without programs is installed.
