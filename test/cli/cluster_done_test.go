@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -112,4 +113,19 @@ func TestCertCAFinishesAKilledRunAndKeepsEveryOtherKey(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, made, finished)
 	mustRun(t, "", "cert", "node", "1", "--dir", dir)
+}
+
+func TestNodeStatusWaitsThroughAnElection(t *testing.T) {
+	var requests atomic.Int64
+	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		if requests.Add(1) <= 3 {
+			http.Error(w, "no leader", http.StatusServiceUnavailable)
+			return
+		}
+		json.NewEncoder(w).Encode(adminapi.Nodes{Nodes: []adminapi.Member{{Node: 1}}})
+	}))
+	defer srv.Close()
+	code, _, errs := call(t, "", "", "node", "status", "--admin", srv.URL)
+	require.Equal(t, exit.Failure, code, errs)
+	mustRun(t, "", "node", "status", "--wait", "--admin", srv.URL)
 }

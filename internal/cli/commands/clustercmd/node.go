@@ -90,6 +90,9 @@ func nodeStatusCommand(a *app.App) *cobra.Command {
 		}
 		for reported := ""; ; {
 			nodes, err := listNodes(cmd, o, query)
+			if (*wait || *copies > 0) && adminapi.CodeOf(err) == adminapi.CodeUnavailable { // set 0 may be electing a leader
+				nodes, err = getWithRetry(cmd.Context(), &relocator{Operator: o, reachedCluster: true}, adminapi.ListNodes, query)
+			}
 			if err != nil {
 				return err
 			}
