@@ -41,7 +41,7 @@ func backupVerify(a *app.App) *cobra.Command {
 	app.StorageKeyFlags(cmd)
 	generationFlag(cmd, &v.options.Generation)
 	backupLocationFlags(cmd)
-	cmd.RunE = v.run
+	cmd.RunE = func(cmd *cobra.Command, args []string) error { return v.run(cmd, args) }
 	return cmd
 }
 
