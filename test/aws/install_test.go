@@ -79,15 +79,15 @@ func installNPM(t *testing.T, nodeEnv, project string) string {
 	return filepath.Join(dir, "node_modules")
 }
 
-// installMaven returns a directory with the libraries of testdata/java.
-func installMaven(t *testing.T) string {
+// installMaven returns a directory with the libraries of testdata/java. Each property, -Dname=value, overrides one of pom.xml.
+func installMaven(t *testing.T, properties ...string) string {
 	pom, err := os.ReadFile(filepath.Join(testdata, "java", "pom.xml"))
 	require.NoError(t, err)
-	return cached(t, "maven", string(pom), func(dir string) {
+	return cached(t, "maven", string(pom)+strings.Join(properties, " "), func(dir string) {
 		t.Log("installing the Java libraries")
 		args := []string{"--batch-mode", "--quiet", "-DoutputDirectory=" + dir,
 			"org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies"}
-		maven := exec.CommandContext(t.Context(), "mvn", args...)
+		maven := exec.CommandContext(t.Context(), "mvn", append(args, properties...)...)
 		maven.Dir = t.TempDir()
 		maven.Env = append(os.Environ(), "MAVEN_OPTS="+os.Getenv("MAVEN_OPTS")+" "+quickJVM)
 		require.NoError(t, os.WriteFile(filepath.Join(maven.Dir, "pom.xml"), pom, 0o600))

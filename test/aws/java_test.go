@@ -64,16 +64,18 @@ func TestJavaClients(t *testing.T) {
 	binary, issuer := build(t), oidctest.Start(t)
 	for _, row := range []struct {
 		name, class, artifact string
+		properties            []string
 	}{
-		{"v2-sync", "V2Sync", "sqs"},
-		{"v2-async", "V2Async", "sqs"},
-		{"v2-batch-manager", "V2BatchManager", "sqs"},
-		{"v1", "V1", "aws-java-sdk-sqs"},
-		{"jms", "Jms", "amazon-sqs-java-messaging-lib"},
-		{"spring", "Spring", "spring-cloud-aws-sqs"},
+		{"v2-sync", "V2Sync", "sqs", nil},
+		{"v2-async", "V2Async", "sqs", nil},
+		{"v2-batch-manager", "V2BatchManager", "sqs", nil},
+		{"v1", "V1", "aws-java-sdk-sqs", nil},
+		{"jms", "Jms", "amazon-sqs-java-messaging-lib", nil},
+		{"spring-3", "Spring", "spring-cloud-aws-sqs", nil},
+		{"spring-4", "Spring", "spring-cloud-aws-sqs", []string{"-Dawspring.version=4.0.0", "-Dboot.version=4.0.10"}},
 	} {
 		t.Run(row.name, func(t *testing.T) {
-			libraries := installMaven(t)
+			libraries := installMaven(t, row.properties...)
 			requireListed(t, libraries, row.artifact)
 			s := newShellWithoutEndpoint(t, "/usr")
 			useJava(s, libraries)

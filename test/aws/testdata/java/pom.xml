@@ -4,6 +4,10 @@
   <groupId>cmq</groupId>
   <artifactId>java-clients</artifactId>
   <version>1</version>
+  <properties>
+    <awspring.version>3.4.0</awspring.version>
+    <boot.version>3.5.16</boot.version>
+  </properties>
   <dependencyManagement>
     <dependencies>
       <dependency>
@@ -13,23 +17,29 @@
         <type>pom</type>
         <scope>import</scope>
       </dependency>
+      <!-- SDK 1 asks for 1.1.3, with which Spring Boot 4 does not log why it failed to start. -->
+      <dependency>
+        <groupId>commons-logging</groupId>
+        <artifactId>commons-logging</artifactId>
+        <version>1.3.5</version>
+      </dependency>
     </dependencies>
   </dependencyManagement>
   <dependencies>
     <dependency>
       <groupId>org.springframework.boot</groupId>
       <artifactId>spring-boot-starter-json</artifactId>
-      <version>3.5.16</version>
+      <version>${boot.version}</version>
     </dependency>
     <dependency>
       <groupId>io.awspring.cloud</groupId>
       <artifactId>spring-cloud-aws-starter-sqs</artifactId>
-      <version>3.4.0</version>
+      <version>${awspring.version}</version>
     </dependency>
     <dependency>
       <groupId>io.awspring.cloud</groupId>
       <artifactId>spring-cloud-aws-starter-sns</artifactId>
-      <version>3.4.0</version>
+      <version>${awspring.version}</version>
     </dependency>
     <dependency>
       <groupId>software.amazon.awssdk</groupId>
