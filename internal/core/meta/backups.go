@@ -6,11 +6,14 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 )
 
+// maxRegularPause is the longest time between two regular backups. It allows for a weekly job.
+const maxRegularPause = 8 * 24 * time.Hour
+
 // Backups is what a cluster knows about its backups. Each site has its own.
 type Backups struct {
 	Last time.Time // when the newest complete backup began; zero if there is none
-	// RegularSince is when the cluster began to expect backups: at its second backup, or when a scheduled job first
-	// started. A single backup, such as one before an upgrade, leaves it zero and so raises no alarm.
+	// RegularSince is when the cluster began to expect backups: at a second backup within maxRegularPause, or when a
+	// scheduled job first started. Single backups, such as one before each upgrade, leave it zero and so raise no alarm.
 	RegularSince time.Time
 
 	lastRun uint64 // RecordBackup.Run of the latest report
@@ -67,7 +70,7 @@ func (c *RecordBackup) execute(s *State) Result {
 	}
 	b, now := s.backups, s.nowTime()
 	isNew := c.Run != 0 && c.Run != b.lastRun
-	regular := c.Scheduled || (isNew && !b.Last.IsZero())
+	regular := c.Scheduled || (isNew && now.Sub(b.Last) <= maxRegularPause)
 	if regular && b.RegularSince.IsZero() {
 		b.RegularSince = now
 	}

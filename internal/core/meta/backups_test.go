@@ -37,3 +37,12 @@ func TestBackupsAreExpectedOnceTheyAreRegular(t *testing.T) {
 		require.Equal(t, min(row.age, time.Minute), s.Backups().RegularAge(s.nowTime().Add(time.Minute)), name)
 	}
 }
+
+func TestBackupsBeforeTwoUpgradesAreNotRegular(t *testing.T) {
+	s := New()
+	for run := range uint64(2) {
+		s.now += (30 * 24 * time.Hour).Milliseconds()
+		require.Nil(t, (&RecordBackup{Run: run + 1}).execute(s).Err)
+	}
+	require.Zero(t, s.Backups().RegularSince)
+}

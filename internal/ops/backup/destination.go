@@ -57,7 +57,11 @@ func (d Dir) Get(ctx context.Context, name string) ([]byte, error) {
 	if err := context.Cause(ctx); err != nil {
 		return nil, err
 	}
-	return os.ReadFile(d.path(name))
+	data, err := os.ReadFile(d.path(name))
+	if errors.Is(err, fs.ErrPermission) {
+		return nil, fmt.Errorf("%w; if another user, such as root, has made a backup here, correct the owner: chown -R USER %s", err, d)
+	}
+	return data, err
 }
 
 // List implements Destination. The directory itself may be a symbolic link.

@@ -66,3 +66,12 @@ func TestStorageKeyOfTheClusterServesItsBackupAndRestore(t *testing.T) {
 		}
 	})
 }
+
+func TestPlaintextBackupOfAnEncryptedClusterIsRestoredWithAWarning(t *testing.T) {
+	d, said := Dir(t.TempDir()), ""
+	_, err := Create(t.Context(), clusterWithKey{fakeCluster{index: 10}, malformedKey(t)}, d, Options{Plaintext: true})
+	require.NoError(t, err)
+	_, err = Restore(t.Context(), d, Target{FS: newDisk().Mount(), Dir: "data", Node: 1, Progress: func(s string) { said += s }})
+	require.NoError(t, err)
+	require.Contains(t, said, "warning: the old cluster encrypted its files")
+}

@@ -48,7 +48,8 @@ func secretAdvice(path string) string {
 	const keepCopy = "Keep a copy in a safe place: without it, the data that it encrypts is lost.\n"
 	switch name := strings.ToLower(filepath.Base(path)); {
 	case strings.Contains(name, "backup"):
-		return keepCopy + "Store it apart from the backups, and give it to every cmq backup command:\n\n  --key-file " + path + "\n"
+		return keepCopy + "Store it apart from the backups, make the user that runs them its owner (chown),\n" +
+			"and give it to every cmq backup command:\n\n  --key-file " + path + "\n"
 	case strings.Contains(name, "storage"):
 		return keepCopy + "Store it on another disk than the data, make the user that runs cmq its owner (chown),\n" +
 			"and add it to the node's configuration:\n\n  storage:\n    key_file: " + path + "\n"
