@@ -76,7 +76,7 @@ func (m *Machine) ErasureHold() string {
 	case relocation:
 		return "a queue or topic is being moved, and its other copy may have deleted messages"
 	}
-	return ""
+	return m.jobErasureHold()
 }
 
 // EraseTraces implements set.Erasable.

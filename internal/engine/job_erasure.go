@@ -56,3 +56,20 @@ func (m *Machine) redactEarlierJobs() {
 		return true
 	})
 }
+
+// jobErasureHold describes a job whose filter may quote deleted messages, or returns "". The job needs its filter to
+// continue, and cancelling it would leave messages that were to be deleted, so the operator must decide.
+func (m *Machine) jobErasureHold() (why string) {
+	m.b.Jobs(func(id api.ShardID) bool {
+		if _, ended := m.b.EndedJob(id); ended {
+			return true
+		}
+		job := m.jobStatus(id)
+		quotes, hasDeleted := job.Spec.Redact(), job.Spec.Delete && job.Processed > 0
+		if quotes && (job.State == api.JobPaused || hasDeleted) {
+			why = "the filter of an unfinished job may quote deleted messages; let the job finish, or cancel it (see cmq job list)"
+		}
+		return why == ""
+	})
+	return why
+}

@@ -320,3 +320,28 @@ func TestFilterOfAnEndedJobIsErasedAtBothSites(t *testing.T) {
 		}
 	})
 }
+
+func TestFilterOfAPausedJobIsReportedUntilItIsErased(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		c := nodetest.Start(t, 1, withEraseDeadline(t))
+		c.AwaitNewestLevel()
+		n, value := c.Node(1), rand.Text()
+		mustCreateQueue(t, n, "cards", api.QueueSettings{})
+		for range 10 {
+			_, err := c.CMQ(1).Queue("cards").Send(c.Context(), value)
+			require.NoError(t, err)
+		}
+		steer := func(job *api.Job) {
+			_, err := frontend.Ask(c.Context(), n.FrontendRouter, "1", "cards", job)
+			require.NoError(t, err)
+		}
+		steer(&api.Job{ID: 1, Spec: &api.JobSpec{Delete: true, Rate: 1, Filter: api.Peek{Word: []byte(value)}}})
+		steer(&api.Job{ID: 1, State: api.JobPaused})
+		<-time.After(2 * eraseDeadline)
+		require.Positive(t, n.ErasureOverdue(c.Context()))
+		steer(&api.Job{ID: 1, State: api.JobRunning})
+		<-time.After(2 * eraseDeadline)
+		require.Zero(t, n.ErasureOverdue(c.Context()))
+		require.Empty(t, filesWith(t, n, base64.StdEncoding.EncodeToString([]byte(value))))
+	})
+}
