@@ -125,7 +125,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} could not start again with its present files; see cmq doctor"
-          runbook_url: https://github.com/opencmq/cmq/blob/main/docs/runbooks/README.md#a-node-could-not-restart
+          runbook_url: https://github.com/opencmq/cmq/blob/main/docs/runbooks/README.md#a-restart-would-fail
       - alert: CmqErasureOverdue
         expr: cmq_erasure_overdue_seconds > 0
         labels: {severity: warning}

@@ -15,6 +15,7 @@ func (n *Node) buildRestartCheck() {
 	n.restart = restart.New(restart.Config{
 		Load:    o.NextStart,
 		Running: restart.Identity{Node: o.ID, Cluster: o.Cluster, SiteNumber: o.Site.Number(o.FirstBlock), DataDir: o.DataDir},
+		Certs:   n.certs,
 		Keys:    o.Storage.Keys, Encryption: n.encryption, CheckSecret: n.vault.CheckNextStart,
 		NeedsCredentials: func() bool {
 			return n.network.HasCredentials() && n.network.Mode() != transport.Off && len(n.meta.Table().Nodes()) > 1

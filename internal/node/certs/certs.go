@@ -85,13 +85,15 @@ func validityProblem(c certificate, now time.Time) string {
 	return ""
 }
 
-// WhyInvalid describes a certificate that has expired or is not valid yet, or returns "".
-func (s *Set) WhyInvalid() string {
+// WhyInvalid describes a certificate that has expired or is not valid yet, or returns "". It ignores the certificate for
+// clients if that of the running node is invalid too: a restart then loses nothing, and may be what brings a new one.
+func (s *Set) WhyInvalid(running *Set) string {
 	now := s.cfg.Clock.Now()
 	if s.Peer != nil && validityProblem(s.Peer, now) != "" {
 		return "peer.cert_file: " + validityProblem(s.Peer, now)
 	}
-	if s.Client != nil && validityProblem(s.Client, now) != "" {
+	alreadyInvalid := running.Client != nil && validityProblem(running.Client, now) != ""
+	if s.Client != nil && validityProblem(s.Client, now) != "" && !alreadyInvalid {
 		return "tls.cert_file: " + validityProblem(s.Client, now)
 	}
 	return ""

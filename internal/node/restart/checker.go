@@ -16,6 +16,7 @@ import (
 	"github.com/opencmq/cmq/internal/delivery/push/sms"
 	"github.com/opencmq/cmq/internal/frontend/tlsconn"
 	"github.com/opencmq/cmq/internal/iam/secret"
+	"github.com/opencmq/cmq/internal/node/certs"
 	"github.com/opencmq/cmq/internal/raft/transport/peerauth"
 	"github.com/opencmq/cmq/internal/store/encryption"
 )
@@ -23,6 +24,8 @@ import (
 const (
 	// interval is the time between two regular checks.
 	interval = 10 * time.Second
+	// settleTime lets a tool finish writing, such as a certificate and then its key, before a new problem raises an alarm.
+	settleTime = 2 * time.Second
 	// minPause limits the rate of checks, because a request for one needs no permission.
 	minPause = 100 * time.Millisecond
 )
@@ -52,6 +55,7 @@ type Config struct {
 	Load func() (Inputs, error)
 
 	Running    Identity
+	Certs      *certs.Set
 	Keys       *secret.Ring        // nil if the node has no storage keys
 	Encryption *encryption.Manager // likewise
 	// CheckSecret returns an error, which any caller may see, if the node could not work with a secret. next may be nil.
@@ -135,6 +139,10 @@ func (c *Checker) CheckNow(ctx context.Context) []string {
 
 func (c *Checker) update(ctx context.Context, requested bool) {
 	problems, before := c.check(ctx, requested), c.Problems()
+	if !requested && len(problems) > 0 && len(before) == 0 {
+		clock.Wait(ctx, c.cfg.Clock, settleTime, nil)
+		problems = c.check(ctx, false)
+	}
 	if ctx.Err() != nil {
 		return
 	}

@@ -28,6 +28,8 @@ func invalidConfiguration(err error) []problem {
 	var named interface{ Settings() []string }
 	if errors.As(err, &named) && len(named.Settings()) > 0 {
 		summary += " (" + strings.Join(named.Settings(), ", ") + ")"
+	} else {
+		summary += ", or needs a newer program than the installed one"
 	}
 	return []problem{{summary + seeLog, err}}
 }
@@ -74,7 +76,7 @@ func (c *Checker) checkCertificates(next *Inputs) []problem {
 	if err != nil {
 		return []problem{{"a certificate or its key is unreadable or invalid" + seeLog, err}}
 	}
-	if why := set.WhyInvalid(); why != "" { // the process would start, but nobody could connect to it
+	if why := set.WhyInvalid(c.cfg.Certs); why != "" { // the process would start, but nobody could connect to it
 		return []problem{{summary: why}}
 	}
 	return nil

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -142,6 +143,13 @@ func TestMistakeIsReportedBeforeAnyDamage(t *testing.T) {
 			c.awaitAlarm("certificate-expiring")
 			require.Contains(c.T, c.whyCannotStop("3"), "can stop")
 			<-time.After(30 * time.Second)
+			require.Contains(c.T, c.whyCannotStop("3"), "can stop", "a restart loses nothing, and may bring a new certificate")
+			expiredCert, expiredKey := c.read("tls.crt"), c.read("tls.key")
+			c.issueCertificate(1000 * time.Hour)
+			c.Node(3).Certs.Reload()
+			synctest.Wait()
+			c.write("tls.crt", expiredCert) // the node now has the only valid copy
+			c.write("tls.key", expiredKey)
 			return c.whyCannotStop("3"), func() { c.issueCertificate(1000 * time.Hour) }
 		}},
 		{"broken configuration", "the configuration is invalid", "restart-blocked", func(c protectedCluster) (string, func()) {

@@ -362,8 +362,8 @@ func nodeCanStop(a *app.App) *cobra.Command {
 		Use: "can-stop NODE", Short: "check whether a node can be stopped without interrupting sends and receives", Args: cmdline.ExactArgs("NODE"),
 		Long: "Checks that each replica set of the node keeps a majority of its replicas without that node. A replica counts if its node answers,\n" +
 			"is not stopping, has all data and free disk space, and can reach the other nodes. In addition, another node must be ready for\n" +
-			"clients, and NODE must not have rejected its secret file at the last SIGHUP. The exit code is 0 if the node can stop. Otherwise it\n" +
-			"is 1, and the command prints the reason.\n\n" +
+			"clients, and NODE must be able to start again with its present configuration, keys, secret and certificates.\n" +
+			"The exit code is 0 if the node can stop. Otherwise it is 1, and the command prints the reason.\n\n" +
 			"The check also works during an upgrade. It reserves nothing, so stop only one node at a time. A pre-stop hook can get the same\n" +
 			"result from the admin address, as HTTP status 200 or 409 of " + adminapi.CanStop.Path + "?node=NODE.",
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"os"
 	"path/filepath"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
@@ -109,7 +110,7 @@ func (r *nodeRunner) serve(ctx context.Context, c config.Config, notes []string,
 	}
 	p := l.Ports(&c)
 	options := NodeOptions{Config: c, Listeners: l, Secret: ring, StorageKeys: keys, Log: log, Version: r.app.Version.String()}
-	options.NextStart = from.NextStart
+	options.NextStart = nextStart(ctx, from, os.Args)
 	load := func() (config.Config, error) { return config.Load(from) }
 	r.notify.send("STATUS=reading the data in " + c.DataDir)
 	r.deadline = c.Shutdown.Deadline

@@ -22,7 +22,7 @@ var pages = map[string]string{
 	"backup-overdue":         "README.md#backups-have-stopped",
 	"erasure-overdue":        "README.md#deleted-messages-are-not-erased",
 	"issuer-failing":         "README.md#an-issuer-is-unavailable",
-	"restart-blocked":        "README.md#a-node-could-not-restart",
+	"restart-blocked":        "README.md#a-restart-would-fail",
 	"settings-differ":        "README.md#settings-differ",
 	"key-expiring":           "README.md#an-access-key-expires",
 	"certificate-expiring":   "README.md#a-certificate-expires",

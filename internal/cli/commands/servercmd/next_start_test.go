@@ -1,0 +1,35 @@
+//go:build unix
+
+package servercmd
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/node/config"
+)
+
+func TestInstalledProgramJudgesUnknownSettings(t *testing.T) {
+	file, program := filepath.Join(t.TempDir(), "cmq.yaml"), filepath.Join(t.TempDir(), "cmq")
+	require.NoError(t, os.WriteFile(file, []byte("data_dir: here\nauth: {secret_id: a, secret_key: b}\nfuture: 1\n"), 0o600))
+	install := func(script string) {
+		version := filepath.Join(t.TempDir(), "cmq")
+		require.NoError(t, os.WriteFile(version, []byte("#!/bin/sh\n"+script), 0o700))
+		require.NoError(t, os.RemoveAll(program))
+		require.NoError(t, os.Symlink(version, program))
+	}
+	install("exit 0")
+	load := nextStart(t.Context(), config.Sources{File: file}, []string{program, "server"})
+	_, err := load()
+	require.ErrorContains(t, err, "future", "the program has not changed")
+	install("exit 2")
+	_, err = load()
+	require.ErrorContains(t, err, "future")
+	install(`test "$*" = "server --check-config"`)
+	next, err := load()
+	require.NoError(t, err)
+	require.Equal(t, "here", next.DataDir)
+}
