@@ -9,6 +9,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/vfs"
 	"github.com/opencmq/cmq/internal/sim/check"
+	"github.com/opencmq/cmq/internal/store/encryption"
 )
 
 const missingCopy = "counted replica lacks messages"
@@ -16,7 +17,10 @@ const missingCopy = "counted replica lacks messages"
 // checkFiles searches a machine's disk for the waiting messages of its replicas that were acknowledged before a time.
 // It does not ask the node, whose belief is what the rule tests.
 func (r *run) checkFiles(m *machine, before time.Duration) error {
-	stored := labelsOn(m.Disk)
+	stored, err := labelsOn(m)
+	if err != nil {
+		return err
+	}
 	for _, res := range r.resources {
 		// A message is in one of these sets. The nodes that have a replica of each must have it.
 		sets := m.site.setsOf(res.name)
@@ -36,17 +40,21 @@ func (r *run) checkFiles(m *machine, before time.Duration) error {
 	return nil
 }
 
-func labelsOn(disk *vfs.Disk) map[string]bool {
-	labels, files := map[string]bool{}, disk.Fork(nil) // a copy, because the node moves messages between its files
+func labelsOn(m *machine) (map[string]bool, error) {
+	labels, files := map[string]bool{}, m.Disk.Fork(nil) // a copy, because the node moves messages between its files
+	decrypted, err := encryption.Unlock(files.Mount(), m.keys, "data")
+	if err != nil {
+		return nil, err
+	}
 	for _, name := range files.Files() {
-		content, _ := vfs.ReadFile(files.Mount(), name) // an unreadable file has no messages
+		content, _ := vfs.ReadFile(decrypted, name) // an unreadable file has no messages
 		for part := range bytes.SplitSeq(content, []byte(labelPrefix)) {
 			const maxLabel = 32
 			end := bytes.IndexByte(part[:min(len(part), maxLabel)], '.')
 			labels[labelPrefix+string(part[:end+1])] = true
 		}
 	}
-	return labels
+	return labels, nil
 }
 
 // waitingMessages lists the messages that were acknowledged before a time, and that nothing may have removed.

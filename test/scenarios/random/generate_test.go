@@ -31,6 +31,9 @@ func generate(seed uint64) script {
 		for range 1 + g.IntN(3) {
 			g.clusterEpisode()
 		}
+		if g.chance(30) {
+			g.protections()
+		}
 	case n < 19: // small sites are cheap, and many resources try many orders of changes in one run
 		g.layout, g.nodes = g.pick(twoSites+strings.Repeat(" "+sitesWithWitness, 4)), 1
 		g.queues = append(g.queues, "s0", "q2", "q3")
@@ -270,6 +273,17 @@ func (g *generator) maintenance(site string) {
 			g.add("await-copies", site)
 		}
 	}
+}
+
+// protections begins to turn encryption on, and reports backups around a fault.
+func (g *generator) protections() {
+	g.add("encrypt", g.node("a"))
+	g.traffic()
+	g.add("relocate", g.unit(), "a", g.pick("move split"))
+	g.add("report-backup a")
+	g.fault("a")
+	g.maybe(50, "report-backup a")
+	g.traffic()
 }
 
 // failoverWhileConnected forces a failover although only the copy of the metadata is stuck.

@@ -13,6 +13,7 @@ import (
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/iam/oidc"
+	"github.com/opencmq/cmq/internal/iam/secret"
 	"github.com/opencmq/cmq/internal/node"
 	"github.com/opencmq/cmq/test/nodetest"
 )
@@ -22,12 +23,14 @@ type site struct {
 	number      int        // 1 for the site a, and 2 for b
 	machines    []*machine // in the order of their names in the script
 	keptStopped bool       // the operator has confirmed that it is stopped, so it starts only when all is healed
+	backedUp    time.Time  // when the last acknowledged backup was reported
 }
 
 type machine struct {
 	*nodetest.Machine
 	site      *site // nil for the witness
 	down      bool
+	keys      *secret.Ring // its storage keys; may be nil
 	startedAt time.Duration
 	emptiedAt time.Duration // when it got an empty disk; 0 once the cluster counts its replicas again
 }

@@ -78,7 +78,7 @@ func (r *run) replaceNode(a arguments) error {
 	for _, m := range s.machines {
 		seeds = append(seeds, m.Addr.ID)
 	}
-	s.StartNode(id, seeds, func(o *node.Options) { o.Join, o.Storage.Decrypt = true, true }) // so it proposes meta.SetNodeStorage
+	s.StartNode(id, seeds, func(o *node.Options) { o.Join, o.Storage.Decrypt = true, true }) // other nodes may encrypt
 	for _, change := range []adminapi.NodeChange{
 		{Do: "drain", Node: old.Addr.ID, Successor: id}, {Do: "remove", Node: old.Addr.ID},
 	} {

@@ -71,6 +71,7 @@ func execute(t *testing.T, s script) result {
 		r.background.Wait()
 		<-time.After(time.Second) // requests that the faults have held arrive before the queues are emptied
 		r.checkConvergence()
+		r.mustConverge("backup and encryption records", r.checkProtections)
 		r.checkHistory()
 		r.count("virtual seconds", int(r.now().Seconds()))
 	})
