@@ -11,7 +11,7 @@ const (
 )
 
 // MayStore reports whether a node in this mode may get the messages of a cluster. It is the rule for every new disk: that
-// of a founding or joining node, of a new replica, and of a second site.
+// of a founding or joining node, of a new replica, of a queue that moves, and of a second site.
 func (m EncryptionMode) MayStore(clusterEncrypts bool) bool {
 	return !clusterEncrypts || m != EncryptionUnset
 }

@@ -91,6 +91,8 @@ type Sites struct {
 	// LongNumbers says that the shared level has been exactly 4, here or at a linked site. FIFO queues may then have
 	// issued sequence numbers of 39 digits. It is stored from FeatureShortNumbers on, also without a link.
 	LongNumbers bool `json:"longNumbers,omitempty"`
+	// PeerEncrypts says that a node of the other site encrypts its files. It is stored from FeatureNodeStorage on.
+	PeerEncrypts bool `json:"peerEncrypts,omitempty"`
 	// IDSalts is stored from FeatureIDSalts on, also without a link. Linked sites have the same list: they agree on it
 	// when they are linked, and a restored cluster must be unlinked before it serves.
 	IDSalts IDSalts `json:"idSalts,omitempty"`

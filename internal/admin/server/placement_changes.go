@@ -293,7 +293,7 @@ func (v *inventory) chooseSets(active []api.Shard, count int) (sets []api.SetID)
 		others := slices.DeleteFunc(v.table.DataSets(), func(set api.SetID) bool { return slices.Contains(sets, set) })
 		sets = append(sets, lightest(others, func(set api.SetID) []int64 {
 			s := v.sets[set]
-			if s == nil {
+			if s == nil || v.table.KeylessNode(set, active) != 0 {
 				return []int64{1}
 			}
 			shared := slices.DeleteFunc(slices.Clone(sets), func(o api.SetID) bool { return v.sets[o] == nil || v.sets[o].leader != s.leader })

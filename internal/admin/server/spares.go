@@ -16,7 +16,7 @@ func spareFor(table *meta.Table, q *api.Queue, c *adminapi.PlacementChange) (com
 		return nil, false
 	}
 	lostSource := func(s api.Shard) bool { return table.OnLostSet(s) && (c.From == 0 || c.From == s.Set) }
-	if !slices.ContainsFunc(q.ActiveShards(), lostSource) {
+	if !slices.ContainsFunc(q.ActiveShards(), lostSource) || table.KeylessNode(c.To[0], q.Shards) != 0 {
 		return nil, false
 	}
 	command = table.PlanSpare(q, true)

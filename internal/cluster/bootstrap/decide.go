@@ -34,7 +34,7 @@ type Node struct {
 	StorageKeys []string `json:"storageKeys,omitempty"` // the fingerprints of the keys that its files may need
 
 	Encryption api.EncryptionMode `json:"encryption,omitempty"` // from its configuration
-	Encrypted  bool               `json:"encrypted,omitempty"`  // it, or another node of its cluster, encrypts its files
+	Encrypted  bool               `json:"encrypted,omitempty"`  // it, or another node of either site, encrypts its files
 }
 
 // MayUseStorageKey reports whether the node's files may need a key. Release 0.4.0 encrypts but does not report its

@@ -111,10 +111,12 @@ func (r *hotSetSearch) noGainReason(to *projectedSet) string {
 	return ""
 }
 
-// unusedTargets returns the target sets on which the queue has no active shard.
+// unusedTargets returns the target sets on which the queue has no active shard, and which may store it.
 func (r *hotSetSearch) unusedTargets(t hotShard) []*projectedSet {
 	has := setsOf(t.ActiveShards())
-	return slices.DeleteFunc(slices.Clone(r.targets), func(o *projectedSet) bool { return slices.Contains(has, o.id) })
+	return slices.DeleteFunc(slices.Clone(r.targets), func(o *projectedSet) bool {
+		return slices.Contains(has, o.id) || r.Table.KeylessNode(o.id, t.Shards) != 0
+	})
 }
 
 // split plans to give the queue up to twice as many active shards. It doubles because the demand beyond the set's capacity cannot be

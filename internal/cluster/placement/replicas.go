@@ -125,7 +125,7 @@ func (p *Placer) ClusterView(table *meta.Table) *controller.ClusterView {
 	if table.Level() >= api.FeatureFiveReplicas {
 		s.ReplicationFactor = table.ReplicationFactor()
 	}
-	now, encrypts := p.cfg.Clock.Mono(), table.EncryptsFiles()
+	now, encrypts := p.cfg.Clock.Mono(), table.ExpectsStorageKeys()
 	p.updateOutages() // so that all parts of the view are consistent
 	for _, o := range table.Nodes() {
 		state, usage := table.StateOf(o.ID), p.cfg.Usage.usageReports.of(now, o.ID)

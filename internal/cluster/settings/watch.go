@@ -8,6 +8,7 @@ import (
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/cluster/controller"
 	"github.com/opencmq/cmq/internal/cluster/drift"
+	"github.com/opencmq/cmq/internal/core/meta"
 )
 
 const (
@@ -23,6 +24,7 @@ func (c *Checker) WatchDifferences(ctx context.Context) {
 		var harmful int64
 		if c.cfg.Leads() {
 			there, _ := c.cfg.OtherSite(ctx) // a silent site has its own alarm
+			c.recordOtherSite(ctx, there)
 			for _, d := range drift.Compare(c.Collect(ctx), there) {
 				if d.Harmful() {
 					harmful++
@@ -30,6 +32,21 @@ func (c *Checker) WatchDifferences(ctx context.Context) {
 			}
 		}
 		c.differences.Store(harmful)
+	}
+}
+
+// recordOtherSite keeps api.Sites.PeerEncrypts up to date. After a failure, the next comparison tries again.
+func (c *Checker) recordOtherSite(ctx context.Context, there drift.Site) {
+	table := c.cfg.Meta.Table()
+	sites := *table.Sites()
+	if table.Level() < api.FeatureNodeStorage || len(there.Nodes) == 0 || sites.PeerEncrypts == there.Encrypts() {
+		return
+	}
+	sites.PeerEncrypts = there.Encrypts()
+	ctx, cancel := clock.WithTimeout(ctx, c.cfg.Clock, controller.CallTimeout)
+	defer cancel()
+	if _, err := c.cfg.Meta.Commit(ctx, &meta.PutSites{Sites: sites}); err != nil {
+		c.cfg.Logger.Debug("the other site's encryption could not be recorded in the cluster's metadata yet", "err", err)
 	}
 }
 

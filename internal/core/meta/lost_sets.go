@@ -111,7 +111,7 @@ func (t *Table) PlanSpare(q *api.Queue, byOperator bool) *AddSpare {
 		return lost != nil && (byOperator || (lost.AddsSpares && !q.Placement.Pinned))
 	})
 	has := slices.ContainsFunc(q.Spares(), func(s api.Shard) bool { return !t.OnLostSet(s) })
-	if !needs || has || !t.HasHealthySet() || !t.maySpare(q) || t.GetsOrderedDeadLetters(q.ID) {
+	if !needs || has || len(t.setsFor(q.Shards)) == 0 || !t.maySpare(q) || t.GetsOrderedDeadLetters(q.ID) {
 		return nil
 	}
 	for nth := range api.SparesPerSite {

@@ -175,8 +175,16 @@ func (s *State) place(id api.QueueID, shards int) []api.Shard {
 		set  api.SetID
 		load int
 	}
+	var present []api.Shard
+	if q, exists := sortedmap.Get(s.queues, id); exists {
+		present = q.Shards
+	}
+	preferred := s.setsFor(present) // may be empty while encryption is being turned on, which must not stop new queues
 	var sets []candidate
 	sortedmap.Scan(s.sets, func(set api.SetID, _ *api.Set) bool {
+		if len(preferred) > 0 && !slices.Contains(preferred, set) {
+			return true
+		}
 		if set != api.ControllerSet && (s.LostSet(set) == nil || !s.HasHealthySet()) {
 			load, _ := sortedmap.Get(s.load, set)
 			sets = append(sets, candidate{set, load})

@@ -148,6 +148,10 @@ func (t *tables) relocationBlocker(q *api.Queue, sets []api.SetID) *api.Error {
 		if slices.Contains(sets[:i], set) {
 			return api.ErrRelocation("set %d is named twice", set)
 		}
+		if node := t.KeylessNode(set, q.Shards); node != 0 {
+			return api.ErrRelocation("node %d of set %d has reported no storage key, and would store the messages as plaintext; "+
+				"restart it with a key, or with storage.encryption: off", node, set)
+		}
 	}
 	for _, shard := range q.Shards {
 		if pending, ok := sortedmap.Get(t.tasks, shard.ID); ok && pending.Kind == OpenShard {

@@ -87,3 +87,13 @@ func TestKeylessSiteCannotLinkAndKeysOfALinkedSiteAreShown(t *testing.T) {
 		require.Equal(t, []adminapi.KeyUse{{Node: "every node of site-2", Unknown: true}}, compareSettings(t, host).KeysElsewhere)
 	})
 }
+
+func TestSiteThatWasLeftWithoutKeysGetsNoNewDisk(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		first, second := nodetest.StartSites(t, 1, configured(t))
+		first.Stop(1)
+		first.Restart(1, withStorageKey(t))
+		require.Eventually(t, func() bool { return second.Node(1).Meta.Table().ExpectsStorageKeys() }, time.Minute, time.Second)
+		awaitKeyRefusal(t, joinCluster(second, 3, 1))
+	})
+}
