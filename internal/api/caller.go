@@ -10,8 +10,8 @@ import (
 //
 //	account, user, key, address, node, push, answer      separated by line feeds; empty fields at the end are left out
 //
-// Without a push, the last field has the id of a related message or the name of a Removal; see WithRelated and WithRemoval. A Caller
-// has no identity for operations that the cluster starts on its own.
+// Without a push, the last field has the value of WithRelated, WithRemoval or WithImport.
+// A Caller has no identity for operations that the cluster starts on its own.
 type Caller string
 
 // CallerInfo has the identity fields of a Caller.
@@ -125,6 +125,26 @@ func (c Caller) Related() MsgID {
 	}
 	id, _ := strconv.ParseUint(f[callerAnswer], 10, 64) // 0 if there is none
 	return MsgID(id)
+}
+
+const importPrefix = "import "
+
+// WithImport returns the caller for a send that copies a message from another service. digest identifies the message
+// there. Earlier releases ignore it.
+func (c Caller) WithImport(digest string) Caller {
+	f := c.fields()
+	f[callerPush], f[callerAnswer] = "", importPrefix+digest
+	return packCaller(&f)
+}
+
+// Import returns the digest that WithImport has added, or "".
+func (c Caller) Import() string {
+	f := c.fields()
+	digest, found := strings.CutPrefix(f[callerAnswer], importPrefix)
+	if !found || f[callerPush] != "" {
+		return ""
+	}
+	return digest
 }
 
 // PushResult returns the outcome that WithPushResult has added, if there is one.

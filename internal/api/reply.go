@@ -18,7 +18,6 @@ type Reply struct {
 	CompleteBelow   uint64 // DeadList: all transfers with lower numbers are complete
 	Floor           uint64 // StepRetire: a number above all of the shard's counters
 	Copy            uint64 // StepPrepareCopy: identifies the copy
-	DuplicateAge    uint64 // Send to a FIFO queue of one duplicate: the milliseconds since its original, at least 1; 0: unknown
 	MembersComplete bool   // AgentHeartbeat: the leader has led long enough to know all Members
 
 	Duplicates      uint64   // Send, Publish: how many messages were dropped as duplicates

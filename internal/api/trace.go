@@ -53,6 +53,8 @@ type Step struct {
 
 	// Related links a dead letter and the copy that was sent to its source. In StepSent it is the dead letter, and in StepDeleted the copy.
 	Related MsgID `json:"related,omitempty"`
+	// Import is Caller.Import for a step that stores the message.
+	Import string `json:"-"`
 }
 
 // StepKind says what happened.

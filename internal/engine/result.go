@@ -185,9 +185,6 @@ func (m *Machine) stored(c *Call, index uint64, r *broker.Result) {
 		for _, stored := range r.Stored {
 			res.Reply.Orders = append(res.Reply.Orders, m.cfg.orderOf(shown, stored.Time, stored.Seq))
 		}
-		if r.N == 1 && r.Duplicates == 1 && c.req.Call.Kind() == api.KindSend {
-			res.Reply.DuplicateAge = uint64(max(1, m.timeOf(c.req.Shard)-r.Stored[0].Time))
-		}
 	}
 	res.Reply.IDs, res.Reply.Duplicates = ids[:r.N], uint64(r.Duplicates)
 	c.finish(&res.Result, nil)

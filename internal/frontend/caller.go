@@ -28,6 +28,8 @@ type Caller struct {
 	AWSService, AWSAction string // such as "sqs" and "TagQueue"; empty in CMQ's protocols
 
 	PushResult *api.PushResult // the delivery result that an agent reports with the request, or nil
+
+	importDigest *string // see Target.Importing; usually nil
 }
 
 // IsPlaintext reports whether a client's connection has no TLS.
@@ -41,6 +43,9 @@ func (c *Caller) traceCaller() api.Caller {
 	identity := c.Principal.CallerAt(c.RemoteAddr.Addr())
 	if c.PushResult != nil {
 		return identity.WithPushResult(*c.PushResult)
+	}
+	if c.importDigest != nil {
+		return identity.WithImport(*c.importDigest)
 	}
 	return identity
 }

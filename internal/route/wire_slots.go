@@ -50,8 +50,6 @@ func replyNumber(f *codec.Form, call api.Call, p *api.Reply) {
 // replyBase encodes or decodes the second number of a reply.
 func replyBase(f *codec.Form, call api.Call, p *api.Reply) {
 	switch c := call.(type) {
-	case *api.Send: // earlier releases write 0, and ignore the number
-		codec.Uint(f, &p.DuplicateAge)
 	case *api.AgentHeartbeat:
 		f.Bool(&p.MembersComplete)
 	case *api.Handover:

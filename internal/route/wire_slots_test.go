@@ -19,10 +19,9 @@ var otherSlots = map[string]struct {
 	sameBytes api.Reply
 }{
 	"Reply.ChangedQueue":    {new(api.Meta), api.Reply{Destination: 1}},
-	"Reply.Floor":           {&api.Handover{Step: api.StepRetire}, api.Reply{DuplicateAge: 1}},
-	"Reply.Copy":            {&api.Handover{Step: api.StepPrepareCopy}, api.Reply{DuplicateAge: 1}},
-	"Reply.MembersComplete": {new(api.AgentHeartbeat), api.Reply{DuplicateAge: 1}},
-	"Reply.CompleteBelow":   {new(api.DeadList), api.Reply{DuplicateAge: 1}},
+	"Reply.Floor":           {&api.Handover{Step: api.StepRetire}, api.Reply{CompleteBelow: 1}},
+	"Reply.Copy":            {&api.Handover{Step: api.StepPrepareCopy}, api.Reply{CompleteBelow: 1}},
+	"Reply.MembersComplete": {new(api.AgentHeartbeat), api.Reply{CompleteBelow: 1}},
 	"Reply.Feed":            {new(api.Export), api.Reply{Positions: []uint64{2, 3}}},
 	"Reply.LaneEnds":        {&api.Handover{Step: api.StepPrepareCopy}, listOfSend},
 	"Reply.Sequences":       {new(api.Publish), listOfSend},

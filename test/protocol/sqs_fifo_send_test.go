@@ -132,18 +132,6 @@ func TestSQSSequenceNumbersRiseWithinAGroup(t *testing.T) {
 	})
 }
 
-func TestSQSDuplicateHasTheAgeOfItsOriginal(t *testing.T) {
-	withSQS(t, func(t *testing.T, r *sqsRig) {
-		r.ok("CreateQueue", createFIFO, fifo, "")
-		const batch = `{"QueueUrl":%q,"Entries":[{"Id":"a","MessageBody":"a","MessageGroupId":"g","MessageDeduplicationId":"1"}]}`
-		require.NotContains(t, r.ok("SendMessageBatch", batch, fifo), "Duplicate")
-		r.advance(time.Minute)
-		result := parse[struct{ DuplicateAgeMillis int }](t, r.ok("SendMessageBatch", batch, fifo))
-		require.GreaterOrEqual(t, result.DuplicateAgeMillis, 60_000)
-		require.Less(t, result.DuplicateAgeMillis, 120_000)
-	})
-}
-
 func TestSQSFIFOBatch(t *testing.T) {
 	withSQS(t, func(t *testing.T, r *sqsRig) {
 		r.ok("CreateQueue", createFIFO, fifo, "")

@@ -6,7 +6,6 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-	"time"
 )
 
 type successfulEntry struct {
@@ -15,8 +14,7 @@ type successfulEntry struct {
 	MD5OfMessageBody, MD5OfMessageAttributes, MD5OfMessageSystemAttributes string
 	DeadLetterQueueSourceArn                                               string // only cmq returns it
 
-	duplicates   int64 // batchResult.DuplicateCount of the response
-	duplicateAge time.Duration
+	duplicates int64 // batchResult.DuplicateCount of the response
 }
 
 type batchResult struct {
@@ -26,8 +24,7 @@ type batchResult struct {
 		Code, Message string
 		SenderFault   bool
 	}
-	DuplicateCount     int64 // only cmq returns it; an int would make awswire use its slow decoder
-	DuplicateAgeMillis int64
+	DuplicateCount int64 // only cmq returns it; an int would make awswire use its slow decoder
 }
 
 // batch performs a batch action with one entry for each message, and returns a result for each. It retries only the entries that have
@@ -59,7 +56,6 @@ func (c *Client) batch(ctx context.Context, action, url string, messages []*Mess
 		for _, entry := range response.Successful {
 			if i, ok := pending[entry.ID]; ok && check != nil {
 				entry.duplicates = response.DuplicateCount
-				entry.duplicateAge = time.Duration(response.DuplicateAgeMillis) * time.Millisecond
 				results[i] = check(messages[i], &entry)
 			}
 			delete(pending, entry.ID)

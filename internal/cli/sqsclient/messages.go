@@ -34,8 +34,6 @@ type Message struct {
 
 	// SourceLost is set by a send if the message is a dead letter, and its copy does not know the queue that it came from.
 	SourceLost bool `json:"-"`
-
-	send *fifoSend // while the outcome of FIFOSender.Send is unknown
 }
 
 // ReplaceARNPrefix changes the account and region of the queue that a dead letter came from.

@@ -35,8 +35,6 @@ type drainer struct {
 	slots    chan struct{} // has an element for each batch in progress, of all queues
 	counted  func()        // is called after the counters have been read
 
-	fifoSender *sqsclient.FIFOSender
-
 	lastCount, lastRetry time.Time // only the goroutine of run changes them, and lastRetry only while no helper runs
 
 	err error // the first error that stops the queue; guarded by mu
@@ -49,7 +47,6 @@ func (d *drainer) run() error {
 		wait = min(max(d.config.Wait/pollsPerWait, minPoll), maxPoll)
 	}
 	d.lastCount, d.lastRetry = time.Now(), time.Now()
-	d.fifoSender = d.config.Destination.FIFOSender(d.queue.destination.url, d.queue.destination.attributes)
 	renewing, stopRenewing := context.WithCancel(d.requests)
 	var renewer sync.WaitGroup
 	renewer.Go(func() { d.keepInFlight(renewing) })
@@ -245,7 +242,7 @@ func (d *drainer) sendInOrder(messages []*sqsclient.Message) (acknowledged []*sq
 		failure := cmp.Or(d.reasonToHold(m), d.config.Source.Verify(m))
 		if failure == nil {
 			d.stop(d.persist(func() (err error) {
-				failure, err = d.fifoSender.Send(d.requests, m)
+				failure, err = d.config.Destination.SendFIFO(d.requests, d.queue.destination.url, m)
 				return err
 			}))
 		}

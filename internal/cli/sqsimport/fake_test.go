@@ -39,7 +39,7 @@ type fakeQueue struct {
 	attributes, tags map[string]string
 	messages         []*fakeMessage
 	counted          func(actual int) int // if not nil, it falsifies the counters
-	dedupIDs         map[string]time.Time // when each message of a FIFO queue was stored
+	dedupIDs         map[string]string    // the ImportId of each message that a FIFO queue has stored
 }
 
 type fakeMessage struct {
@@ -53,6 +53,7 @@ type fakeEntry struct {
 	ReceiptHandle, MessageBody                 string
 	GroupID                                    string `json:"MessageGroupId"`
 	DedupID                                    string `json:"MessageDeduplicationId"`
+	ImportID                                   string `json:"ImportId"`
 	DelaySeconds                               *int
 	VisibilityTimeout                          int
 	DeadLetterQueueSourceArn                   string
@@ -86,7 +87,7 @@ func digest(body string) string { return fmt.Sprintf("%x", md5.Sum([]byte(body))
 func (f *fakeSQS) create(name string, attributes map[string]string) *fakeQueue {
 	q := &fakeQueue{attributes: map[string]string{"QueueArn": f.arn(name), createdAttribute: timestamp(), modifiedAttribute: timestamp(), "VisibilityTimeout": "30"}}
 	maps.Copy(q.attributes, attributes)
-	q.dedupIDs = make(map[string]time.Time)
+	q.dedupIDs = make(map[string]string)
 	f.queues[name] = q
 	return q
 }
@@ -264,7 +265,7 @@ func (f *fakeSQS) send(q *fakeQueue, entries []fakeEntry) (result object, errorC
 		return nil, "BatchRequestTooLong"
 	}
 	var successful, failed []object
-	duplicates, age := 0, int64(0)
+	duplicates := 0
 	for _, e := range entries {
 		if strings.HasPrefix(e.MessageBody, "bad") {
 			failed = append(failed, object{"Id": e.ID, "Code": "InvalidMessageContents", "SenderFault": true})
@@ -276,10 +277,11 @@ func (f *fakeSQS) send(q *fakeQueue, entries []fakeEntry) (result object, errorC
 			m.SystemAttributes["MessageDeduplicationId"] = e.DedupID
 			if stored, found := q.dedupIDs[e.DedupID]; found {
 				q.messages = q.messages[:len(q.messages)-1]
-				duplicates++
-				age = max(1, time.Since(stored).Milliseconds())
+				if stored == "" || stored != e.ImportID {
+					duplicates++
+				}
 			} else {
-				q.dedupIDs[e.DedupID] = time.Now()
+				q.dedupIDs[e.DedupID] = e.ImportID
 			}
 		}
 		if e.DelaySeconds == nil || *e.DelaySeconds != 0 {
@@ -291,5 +293,5 @@ func (f *fakeSQS) send(q *fakeQueue, entries []fakeEntry) (result object, errorC
 		successful = append(successful, object{"Id": e.ID, "MD5OfMessageBody": m.MD5OfBody, "MD5OfMessageAttributes": m.MD5OfMessageAttributes,
 			"MD5OfMessageSystemAttributes": e.MessageSystemAttributes.Digest(), "DeadLetterQueueSourceArn": m.SystemAttributes["DeadLetterQueueSourceArn"]})
 	}
-	return object{"Successful": successful, "Failed": failed, "DuplicateCount": duplicates, "DuplicateAgeMillis": age}, ""
+	return object{"Successful": successful, "Failed": failed, "DuplicateCount": duplicates}, ""
 }

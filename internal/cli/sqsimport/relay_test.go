@@ -171,6 +171,22 @@ func TestRepeatedSendNeitherDuplicatesNorDrops(t *testing.T) {
 	}
 }
 
+func TestIDThatAnotherSenderTakesDuringASendDropsNothing(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.addToGroup(r.fill("q.fifo", fifoDefinition, 0), "g", "mine", "taken")
+		link := lossyLink{r.to, time.Now().Add(20 * time.Second), false}
+		r.config.Destination = sqsclient.New(sqsclient.Config{Endpoints: []string{"http://to.test"}, Transport: link})
+		r.config.Follow = true
+		r.runDuring(func() {
+			r.after(10*time.Second, func() {
+				r.to.send(r.to.queues["q.fifo"], []fakeEntry{{MessageBody: "other", GroupID: "g", DedupID: "taken"}})
+			})
+			<-time.After(time.Minute)
+		})
+		require.Equal(r, []string{"other", "mine"}, r.to.queues["q.fifo"].bodies())
+	})
+}
+
 func TestCrashWouldBlockAGroupOnlyBriefly(t *testing.T) {
 	withRig(t, func(r *rig) {
 		m := r.addToGroup(r.fill("q.fifo", fifoDefinition, 0), "g", "m", "1")

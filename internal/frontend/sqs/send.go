@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/frontend"
 	"github.com/opencmq/cmq/internal/frontend/awscall"
 	"github.com/opencmq/cmq/internal/frontend/awswire"
 )
@@ -149,6 +150,9 @@ type sendEntry struct {
 	entryID
 	messageInput
 	deadLetterSource
+
+	// ImportID is an extension for a batch of one entry. It identifies the message at the source of cmq import sqs.
+	ImportID string `json:"ImportId" query:"ImportId"`
 }
 
 type sendBatchInput struct {
@@ -187,24 +191,28 @@ func (c call) sendMessageBatch(in *sendBatchInput) error {
 	if err != nil {
 		return err
 	}
-	var duplicates, age uint64
+	target, isImport := q.target, len(in.Entries) == 1 && in.Entries[0].ImportID != ""
+	if isImport {
+		target = target.Importing(in.Entries[0].ImportID)
+	}
+	var duplicates uint64
 	together := func(i, k int) bool {
 		return sources[i] == sources[k] && (messages[i].delay == messages[k].delay || c.finalized())
 	}
 	err = b.runGroups(together, func(group []int) error {
 		send := sendCall(api.Pick(messages, group)...)
 		send.Imported = sources[group[0]]
-		reply, err := c.StartAndWait(c.Backend(), q.target, send)
+		reply, err := c.StartAndWait(c.Backend(), target, send)
 		if err != nil {
 			return err
 		}
 		for k, i := range group {
 			messages[i].acknowledge(c, reply, k, q.Queue)
 		}
-		duplicates += reply.Duplicates
-		if len(in.Entries) == 1 {
-			age = reply.DuplicateAge
+		if isImport && reply.Duplicates > 0 && c.isSameImport(target, reply.IDs[0]) {
+			return nil // an earlier attempt has stored this very message
 		}
+		duplicates += reply.Duplicates
 		return nil
 	})
 	if err != nil {
@@ -215,9 +223,7 @@ func (c call) sendMessageBatch(in *sendBatchInput) error {
 		Failed     []failedEntry          `json:",omitempty" query:"BatchResultErrorEntry"`
 		// DuplicateCount is an extension. cmq import sqs must not delete a message at its source unless cmq has stored it.
 		DuplicateCount int64 `json:",omitempty"`
-		// DuplicateAgeMillis lets that command tell its own repeated send from another message with the same id.
-		DuplicateAgeMillis int64 `json:",omitempty"`
-	}{[]sendBatchResultEntry{}, b.failed(c), int64(duplicates), int64(age)}
+	}{[]sendBatchResultEntry{}, b.failed(c), int64(duplicates)}
 	for i, id := range b.ids {
 		if b.errors[i] == nil {
 			result.Successful = append(result.Successful, sendBatchResultEntry{id, messages[i].result, in.Entries[i].deadLetterSource})
@@ -225,4 +231,10 @@ func (c call) sendMessageBatch(in *sendBatchInput) error {
 	}
 	c.Result = result
 	return nil
+}
+
+func (c call) isSameImport(target frontend.Target, original api.MsgID) bool {
+	ctx, cancel := c.Context()
+	defer cancel()
+	return c.Backend().IsSameImport(ctx, target, original)
 }

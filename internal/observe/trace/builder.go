@@ -134,7 +134,7 @@ func (s *builder) apply(p *placement, f *MessageEvent, now int64) {
 	}
 	switch f.Kind {
 	case event.Sent, event.Published, event.Forwarded, event.Prepared, event.Arrived:
-		step.Nodes = f.Nodes
+		step.Nodes, step.Import = f.Nodes, f.By.Import()
 	case event.Received:
 		p.holder, p.attempts = step.By, step.Count
 		if p.pushes {
