@@ -69,9 +69,31 @@ func TestEndpointWithFourWorkersIsNotOverloaded(t *testing.T) {
 		median, longest := latencies[len(latencies)/2], slices.Max(latencies)
 		t.Logf("%d deliveries a second; median latency %v, maximum %v; %d at once", rate, median, longest, e.maxInFlight)
 		require.GreaterOrEqual(t, rate, 19)
-		require.LessOrEqual(t, median, time.Second)
+		require.LessOrEqual(t, median, 4*serviceTime, "as with a fixed concurrency of 16")
 		require.Less(t, longest, 2*time.Second)
 	})
+}
+
+func TestBurstAfterATrickleDoesNotOverloadFourWorkers(t *testing.T) {
+	for trickle := 32; trickle < 48; trickle += 3 { // the burst begins anywhere in a round
+		bubble(t, func(t *testing.T, r *rig) {
+			workers := make(chan struct{}, 4)
+			id, e := r.subscribe(api.ExponentialRetry, func(context.Context, string, int) error {
+				workers <- struct{}{}
+				after(serviceTime)
+				<-workers
+				return nil
+			})
+			r.Update(r.outlets)
+			for _, body := range bodies("single", trickle) {
+				r.sets.publish(id, body)
+				r.pass(2 * serviceTime)
+			}
+			r.sets.publish(id, bodies("m", 100)...)
+			r.pass(10 * time.Second)
+			require.LessOrEqual(t, e.maxInFlight, 24, "after %d single messages", trickle)
+		})
+	}
 }
 
 func TestConcurrencyFallsOnErrors(t *testing.T) {
@@ -107,5 +129,27 @@ func TestSearchUsesNoAttemptsAndEndsWithItsWorker(t *testing.T) {
 		r.Close(t.Context())
 		counted := slices.DeleteFunc(r.shard(id).messages, func(m *message) bool { return m.count == 0 })
 		require.LessOrEqual(t, len(counted), 5+3+20, "the first five, three short intervals, and then one each 30 s")
+	})
+}
+
+func TestSearchOfACrashedAgentLosesNothing(t *testing.T) {
+	bubble(t, func(t *testing.T, r *rig) {
+		recovery := time.Now().Add(time.Minute)
+		id, _ := r.subscribe(api.ExponentialRetry, func(ctx context.Context, body string, try int) error {
+			if time.Now().After(recovery) {
+				return nil
+			}
+			return bad(ctx, body, try)
+		})
+		shared, other := r.outlets[0], r.dispatcher()
+		shared.Shared = true
+		other.Update([]Outlet{shared})
+		r.sets.publish(id, bodies("m", 40)...)
+		r.pass(time.Second)
+		other.cancel()
+		r.Update([]Outlet{shared})
+		r.pass(3 * time.Minute)
+		require.Len(t, r.shard(id).deleted, 40)
+		other.Close(t.Context())
 	})
 }

@@ -225,7 +225,7 @@ func TestSlowStart(t *testing.T) {
 		for _, s := range e.seen {
 			perSecond[s.at.Truncate(time.Second)]++
 		}
-		require.Equal(t, []int{1, 2, 4, 8, 16}, []int{perSecond[0], perSecond[time.Second], perSecond[2*time.Second], perSecond[3*time.Second], perSecond[4*time.Second]})
+		require.Equal(t, []int{1, 3, 9, 16, 11}, []int{perSecond[0], perSecond[time.Second], perSecond[2*time.Second], perSecond[3*time.Second], perSecond[4*time.Second]})
 	})
 }
 

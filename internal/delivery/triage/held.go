@@ -6,8 +6,8 @@ import (
 )
 
 const (
-	// HoldLock is the duration for which a held message is locked, again and again. If the consumer crashes, the lock ends
-	// and the receive counts.
+	// HoldLock is the duration for which a held message is locked, again and again. If the consumer crashes, the lock ends.
+	// The receive then counts, unless the consumer has set api.ChangeVisibility.Uncounted.
 	HoldLock   = 30 * time.Second
 	renewAfter = HoldLock / 3
 	choreSize  = 64 // handles
@@ -48,6 +48,9 @@ type Chore[H comparable] struct {
 func (t *Triage[ID, H]) NextChore(now time.Time) *Chore[H] {
 	if !t.outage.began.IsZero() && !now.Before(t.outage.deadline) {
 		t.EndSearch()
+		if t.Shared {
+			t.Rest(now.Add(sharedRest))
+		}
 	}
 	list, release := &t.holding, len(t.freed) > 0
 	if release {

@@ -51,6 +51,9 @@ const (
 	minLimit, maxLimit = 2000, 8000
 	minRest, maxRest   = 30 * time.Second, 10 * time.Minute
 
+	// With Triage.Shared: how long a search waits for further messages, and the rest after it.
+	sharedWait, sharedRest = 2 * time.Second, 10 * time.Second
+
 	maxSearchTime = 10 * time.Minute      // other consumers cannot get the held messages
 	callOverhead  = 50 * time.Millisecond // the time that a search is allowed for the receive of each call
 	maxRemembered = 2 * maxLimit          // in each generation of failed messages
@@ -62,6 +65,9 @@ type Ticket uint64
 // Triage is the state of one consumer, whose messages have ids of type ID and receipt handles of type H. The zero value is
 // ready for use, by one goroutine at a time.
 type Triage[ID, H comparable] struct {
+	// Shared says that other consumers exist, whose handlers may work. Each search that fails is then followed by a rest.
+	Shared bool
+
 	tickets Ticket
 	proof   Ticket // the latest start of a call that has succeeded
 
@@ -124,6 +130,14 @@ func (t *Triage[ID, H]) InDoubt() bool { return len(t.outage.streak) >= Threshol
 // MaySearch reports whether the consumer should go on receiving, although its latest calls have failed.
 func (t *Triage[ID, H]) MaySearch(now time.Time) bool {
 	return !t.outage.unavailable && !now.Before(t.outage.restUntil)
+}
+
+// Rest ends the search, and allows no other one before the given time or the next success.
+func (t *Triage[ID, H]) Rest(until time.Time) {
+	if until.After(t.outage.restUntil) {
+		t.outage.restUntil = until
+	}
+	t.EndSearch()
 }
 
 // Failure describes a call in which all messages have failed.
@@ -196,6 +210,9 @@ func (t *Triage[ID, H]) remember(id ID, suspect bool) {
 func (t *Triage[ID, H]) extendSearch(now time.Time, took time.Duration, messages int) {
 	o := &t.outage
 	latest := now.Add(o.interval + took)
+	if t.Shared {
+		latest = now.Add(sharedWait + took)
+	}
 	if o.began.IsZero() {
 		o.began, o.deadline = now, latest
 	}
@@ -204,7 +221,6 @@ func (t *Triage[ID, H]) extendSearch(now time.Time, took time.Duration, messages
 	o.held += messages
 	if limit := max(o.limit, minLimit); o.held >= limit {
 		o.limit, o.rest = min(2*limit, maxLimit), backoff.Next(o.rest, minRest, maxRest)
-		o.restUntil = now.Add(o.rest)
-		t.EndSearch()
+		t.Rest(now.Add(o.rest))
 	}
 }

@@ -78,3 +78,13 @@ func TestTrickleDoesNotKeepMessagesFromOtherConsumers(t *testing.T) {
 		c.fail(id, id+1)
 	}
 }
+
+func TestSharedBacklogIsLeftToOthersAfterASearch(t *testing.T) {
+	c := newConsumer()
+	c.Shared = true
+	c.fail(0, 100)
+	c.now = c.now.Add(sharedWait)
+	require.Equal(t, 100-Threshold, c.released())
+	require.False(t, c.MaySearch(c.now))
+	require.True(t, c.MaySearch(c.now.Add(sharedRest)))
+}

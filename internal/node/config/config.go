@@ -291,7 +291,7 @@ func Default() Config {
 		Auth:     Auth{ClockSkew: 2 * time.Hour, UnsignedAdmin: "owner"},
 		Log:      Log{Level: "info", Format: "auto"},
 		Storage:  Storage{SegmentBytes: 64 << 20, CacheBytes: 32 << 20, FetchRate: 64 << 20, ScrubRate: 8 << 20, ScrubPause: 10 * time.Minute, DirectWrites: "on", Encryption: "auto"},
-		Push:     Push{HostConnections: 256, SignForQueues: "on", SMTPTLS: "starttls", SMSContentType: "application/json"},
+		Push:     Push{HostConnections: 512, SignForQueues: "on", SMTPTLS: "starttls", SMSContentType: "application/json"},
 		Limits:   Limits{QueuesPerOwner: 1000, TopicsPerOwner: 1000, SubscriptionsPerTopic: 500, RequestBytes: 4 << 20, TCPConnections: 20_000, TCPUnauthenticated: 1000, TCPAuthTimeout: 10 * time.Second, TCPIdleTimeout: time.Minute},
 		Usage:    Usage{Retention: 90 * 24 * time.Hour},
 		Audit:    Audit{Retention: 90 * 24 * time.Hour},

@@ -8,8 +8,11 @@ import (
 )
 
 const (
-	// MaxConcurrency limits the concurrency of a subscription that has no limit of its own.
-	MaxConcurrency = 256
+	// MaxConcurrency limits the concurrency of a subscription that has no limit of its own. It is the share of the
+	// default limit for a host that such growth may use.
+	MaxConcurrency = 448
+	// firstRound is the number of attempts in the first slow start, in which the window triples.
+	firstRound = 1 + 3 + 9
 	// maxBytesInFlight ends the growth beyond DefaultConcurrency for large messages, because each attempt keeps its body.
 	maxBytesInFlight = 16 << 20
 
@@ -38,6 +41,8 @@ type adaptiveLimit struct {
 	recovered time.Time // when a message last succeeded that had failed before
 	careful   int       // rounds of slow growth that are left
 	step      int       // the growth in such a round
+	wasBusy   bool      // the previous round has used half of the limit
+	saturated bool      // a little more than DefaultConcurrency has only raised the latency; holds until the next baseline
 	round     round
 }
 
@@ -78,10 +83,11 @@ func (a *adaptiveLimit) record(now time.Time, took time.Duration, inFlight int, 
 	case cause == triage.Unclear:
 		r.unclear++
 	}
-	endsSlowStart := a.baseline == 0 && r.attempts == DefaultConcurrency-1 // 1 + 2 + 4 + 8
+	endsSlowStart := a.baseline == 0 && r.attempts == firstRound
 	if r.attempts >= a.limit || endsSlowStart {
+		busy := 2*r.peak >= a.limit
 		a.endRound(now)
-		a.round = round{}
+		a.round, a.wasBusy = round{}, busy
 	}
 }
 
@@ -111,13 +117,18 @@ func (a *adaptiveLimit) followLatency(now time.Time) {
 		a.trusted = now
 	}
 	if a.baseline == 0 || now.Sub(a.trusted) > forgetAfter { // the endpoint may have become slower for good
-		a.baseline, a.trusted = mean+uncertainty, now
+		a.baseline, a.trusted, a.saturated = mean+uncertainty, now, false
 		return
 	}
 	a.baseline = min(a.baseline, mean+2*uncertainty)
-	switch {
-	case mean-uncertainty > latencyTolerance*a.baseline+latencySlack.Seconds():
+	switch slow := mean-uncertainty > latencyTolerance*a.baseline+latencySlack.Seconds(); {
+	case slow && a.limit > DefaultConcurrency && a.limit < 2*DefaultConcurrency:
 		a.decrease(a.limit / 8)
+		a.limit, a.saturated = DefaultConcurrency, true
+	case slow:
+		a.decrease(a.limit / 8)
+	case a.saturated:
+	case !a.wasBusy: // the first attempts of a burst are quick even at a small endpoint
 	case 4*a.round.peak < 3*a.limit, mean < minLatency.Seconds(), mean > maxLatency.Seconds():
 	case a.careful > 0:
 		a.careful--

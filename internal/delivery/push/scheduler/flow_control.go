@@ -97,7 +97,7 @@ func (g *flowControl) share(shared bool, now time.Time) {
 	if g.shared && !shared {
 		g.foreignUntil = now.Add(foreignRetryWindow)
 	}
-	g.shared = shared
+	g.shared, g.triage.Shared = shared, shared
 }
 
 // set applies the subscription's settings. perSecond is its rate limit, or 0.
@@ -308,7 +308,11 @@ func (g *flowControl) succeeded() (closed bool) {
 		}
 		return true
 	}
-	g.window = min(g.window+1, g.maxInFlight)
+	g.window++
+	if g.adaptive != nil && g.adaptive.baseline == 0 && len(g.waiting) == 0 { // see firstRound
+		g.window++
+	}
+	g.window = min(g.window, g.maxInFlight)
 	return false
 }
 

@@ -12,7 +12,7 @@ import (
 
 // DefaultPerHost is the default limit of concurrent requests to one host. It is far more than a web server needs to be fully used,
 // and far less than all subscriptions of a topic could send together.
-const DefaultPerHost = 256
+const DefaultPerHost = 512
 
 // hosts limits the concurrent requests to each host, across all subscriptions. A request to a host at its limit waits in that host's
 // FIFO queue. Hosts do not affect each other.
