@@ -14,6 +14,13 @@ func (q *Queue) BatchRenew(ctx context.Context, handles []string, d time.Duratio
 	return q.changeLocksOverHTTP(ctx, handles, Param{"visibilityTimeout", seconds(d)}, Param{"renewal", "true"})
 }
 
+// BatchHold is BatchRenew for messages that the program will release later. If a lock ends first, as after a crash, the
+// cluster undoes the receive, as BatchRelease would. A cluster below level 5 counts that receive.
+func (q *Queue) BatchHold(ctx context.Context, handles []string, d time.Duration) error {
+	timeout := Param{"visibilityTimeout", seconds(d)}
+	return q.changeLocksOverHTTP(ctx, handles, timeout, Param{"renewal", "true"}, Param{"hold", "true"})
+}
+
 // BatchReportFailure adds the first 256 bytes of a handler's error to the traces of messages in flight. It changes no lock.
 //
 // It needs an HTTP endpoint. Other services, and clusters below level 5, reject it.

@@ -17,6 +17,9 @@ func (c *Client) Queue(name string) *Queue { return &Queue{c: c, name: name} }
 // Name returns the name of the queue.
 func (q *Queue) Name() string { return q.name }
 
+// Client returns the client that the queue uses.
+func (q *Queue) Client() *Client { return q.c }
+
 // Send stores one message and returns its id. When it returns without an error, the message is on the disks of a majority of the
 // queue's replicas. After an error, OutcomeOf says whether the message may be stored.
 //

@@ -116,7 +116,7 @@ const (
 	FeatureKeyedNames = SharedLevel(Level4)
 
 	FeatureLateDeletes        = SharedLevel(Level5) // Delete.AnyDelivery
-	FeatureHandlerLocks       = SharedLevel(Level5) // Pin, UnlessPinned and Failure in a ChangeVisibility
+	FeatureHandlerLocks       = SharedLevel(Level5) // Pin, UnlessPinned, Uncounted and Failure in a ChangeVisibility
 	FeatureSharePresets       = SharedLevel(Level5) // a share may have several presets
 	FeatureAWSActionKey       = SharedLevel(Level5) // policies may have the condition key cmq:aws_action
 	FeatureSkippedTransfers   = SharedLevel(Level5) // OpenShard.SkipTransfers

@@ -158,6 +158,9 @@ type ChangeVisibility struct {
 	Pin          bool // the lock is pinned for the rest of its delivery; the leader sets it for calls with Receipts
 	UnlessPinned bool // a pinned lock is not changed; its error is ErrHandleInvalid
 
+	// Uncounted undoes the receive when the lock ends, as Release would. It needs FeatureHandlerLocks.
+	Uncounted bool
+
 	// Failure, unless it is empty, is a handler's error for the traces of the messages. The call then changes no lock.
 	Failure string
 }

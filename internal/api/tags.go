@@ -150,6 +150,7 @@ func TaggedFields(t *Tags, call Call) {
 		if Tag(t, 7, FeatureHandlerLocks, &c.Failure) {
 			t.Form.Text(&c.Failure)
 		}
+		t.Flag(8, FeatureHandlerLocks, &c.Uncounted)
 	case *Publish: // the log has the headers under tag 1
 		t.Flag(2, FeatureSNS, &c.AllowUnmatched)
 		t.Flag(3, FeatureSNS, &c.AllowNoSubscription)

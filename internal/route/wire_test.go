@@ -55,7 +55,7 @@ var notFilled = []string{
 	"SetShard.Reopen", "ShardStatus.Partial",
 	"Forget.Cause", "Transfer.Publications", // TestBytesOfFailedMessages has them
 	"OpenShard.SkipTransfers", "SetShard.SkipTransfers", // only in the log
-	"ChangeVisibility.Pin", "ChangeVisibility.UnlessPinned", "ChangeVisibility.Failure",
+	"ChangeVisibility.Pin", "ChangeVisibility.UnlessPinned", "ChangeVisibility.Failure", "ChangeVisibility.Uncounted",
 	"Delete.AnyDelivery", "Subscriber.DuplicateOf", // of level 5; encoded as in the log
 	"ListLoads.Specs", // an optional JSON member
 }

@@ -23,14 +23,15 @@ type breaker struct {
 	turn chan struct{} // holds a token while a loop waits for its probe or runs it
 
 	mu       sync.Mutex
-	triage   triage.Triage[string, string]
+	triage   triage.Triage[string, message]
+	samples  samples
 	failedAt time.Time
 	pause    time.Duration // 0: closed
 	probeAt  time.Time
 }
 
 func newBreaker() *breaker {
-	return &breaker{turn: make(chan struct{}, 1)}
+	return &breaker{turn: make(chan struct{}, 1), samples: make(samples)}
 }
 
 func (b *breaker) state() (open bool, probeAt time.Time) {
@@ -72,6 +73,7 @@ func (b *breaker) recordSuccess(call triage.Ticket, messages []message) (wasFail
 	defer b.mu.Unlock()
 	wasFailing = b.pause > 0 || b.triage.InDoubt()
 	b.pause = 0
+	clear(b.samples)
 	for _, m := range messages {
 		b.triage.Succeeded(call, m.id)
 	}
@@ -86,6 +88,12 @@ func (b *breaker) recordFailure(probe bool, f triage.Failure[string]) (pause tim
 	now := time.Now()
 	b.failedAt = now
 	excused = b.triage.Failed(now, f)
+	for i, id := range f.IDs {
+		delete(b.samples, id)
+		if i == 0 && f.Cause == triage.Unclear && !excused[id] {
+			b.samples.add(id)
+		}
+	}
 	maySearch := f.MayHold && b.triage.MaySearch(now)
 	switch {
 	case b.pause > 0 && !probe: // the call began before the breaker opened

@@ -108,6 +108,7 @@ func (d *dispatcher) run(ctx context.Context) error {
 	var loops, keeper sync.WaitGroup
 	settled := make(chan struct{})
 	keeper.Go(func() { d.keepHeld(settled) })
+	keeper.Go(func() { d.watchOthers(ctx) })
 	for range d.config.Consumer.Concurrency {
 		loops.Go(func() {
 			deletes := make(chan []message)

@@ -17,7 +17,7 @@ const choreInterval = 250 * time.Millisecond
 func (d *dispatcher) hold(messages []message, cause error) (others []message) {
 	var err error
 	d.settle("held", handlesOf(messages), func(ctx context.Context, handles []string) error {
-		err = d.q.BatchRenew(ctx, handles, triage.HoldLock)
+		err = d.q.BatchHold(ctx, handles, triage.HoldLock)
 		return err
 	})
 	for _, m := range messages {
@@ -26,7 +26,7 @@ func (d *dispatcher) hold(messages []message, cause error) (others []message) {
 			continue
 		}
 		d.breaker.mu.Lock()
-		d.breaker.triage.Hold(time.Now(), m.handle)
+		d.breaker.triage.Hold(time.Now(), message{id: m.id, handle: m.handle}) // without its body
 		d.breaker.mu.Unlock()
 		d.logf("message %s, receive %d: %s; this receive does not count, because the handler may be down",
 			m.id, m.receives, errorText(cause))
@@ -63,11 +63,16 @@ func (d *dispatcher) doChores() {
 	for answered := true; answered; {
 		d.breaker.mu.Lock()
 		chore := d.breaker.triage.NextChore(time.Now())
+		if chore != nil && chore.Release {
+			for _, m := range chore.Handles {
+				d.breaker.samples.add(m.id)
+			}
+		}
 		d.breaker.mu.Unlock()
 		if chore == nil {
 			return
 		}
-		d.settle("held or released", chore.Handles, func(ctx context.Context, handles []string) (err error) {
+		d.settle("held or released", handlesOf(chore.Handles), func(ctx context.Context, handles []string) (err error) {
 			if chore.Release {
 				err = d.q.BatchRelease(ctx, handles)
 			} else {

@@ -222,6 +222,7 @@ func (h *history) change(*command.Op) api.Call {
 	return &api.ChangeVisibility{
 		Handles: h.someHandles(), Lock: h.period("relock", 0, 1, 900, 5000, 70_000), DeadLetter: h.below("dead letter", 6) == 0,
 		UnlessPinned: h.below("renewal", 2) == 1, Failure: [6]string{5: "no customer"}[h.below("failure", 6)],
+		Uncounted: h.below("uncounted", 3) == 2,
 	}
 }
 

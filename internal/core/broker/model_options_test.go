@@ -32,7 +32,7 @@ func (s *modelShard) applyWithOptions(now int64, call api.Call, r *Result) bool 
 		case m.state == returned && requireLock:
 			err = api.ErrLockExpired
 		case changes:
-			m.pinned = m.pinned && m.state == locked
+			m.pinned, m.uncounted = m.pinned && m.state == locked, m.uncounted && m.state == locked
 			err = s.changeByReceipt(now, change.Lock.Milliseconds(), m, h)
 			m.pinned = m.pinned || (change.Pin && err == nil)
 		default:

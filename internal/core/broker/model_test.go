@@ -25,7 +25,7 @@ const (
 )
 
 type message struct {
-	pinned bool // its latest lock
+	pinned, uncounted bool // its latest lock
 
 	lane     int64 // when it falls due; 0: sent without delay
 	seq      uint64
@@ -228,6 +228,9 @@ func (s *modelShard) apply(now int64, call api.Call, first uint16, r Result) (Re
 				r.Errors = append(r.Errors, api.ErrHandleInvalid)
 				continue
 			}
+			if held != nil && c.Uncounted {
+				held.uncounted = true
+			}
 			lock := c.Lock.Milliseconds()
 			if c.DeadLetter {
 				lock = -1
@@ -385,7 +388,9 @@ func (s *modelShard) settle(now int64) {
 		return cmp.Or(cmp.Compare(a.deadline, b.deadline), cmp.Compare(a.handle, b.handle))
 	})
 	for _, m := range ended {
-		if s.dies(m) {
+		if m.uncounted {
+			s.end(m.handle, true)
+		} else if s.dies(m) {
 			s.die(m)
 		} else {
 			m.state = returned
@@ -447,7 +452,7 @@ func (s *modelShard) receive(fair bool, now int64, limit int, lock int64) ([]Del
 		if m.first == 0 {
 			m.first = now
 		}
-		m.pinned = false
+		m.pinned, m.uncounted = false, false
 		m.state, m.handle, m.deadline, m.count = locked, api.NewHandle(s.id.Ordinal(), s.handles), now+lock, m.count+1
 		out = append(out, Delivery{Lane: m.lane, Seq: m.seq, Handle: m.handle, Count: m.count, First: m.first, Deadline: m.deadline})
 	}

@@ -106,6 +106,9 @@ func (b *Broker) changeVisibility(s *shard, c *api.ChangeVisibility, delivery qu
 	if c.UnlessPinned && s.IsPinned(delivery.Handle) {
 		return api.ErrHandleInvalid
 	}
+	if c.Uncounted {
+		s.Uncount(delivery.Handle)
+	}
 	lock := c.Lock.Milliseconds()
 	if c.DeadLetter { // the leader saw a dead-letter queue; if that is gone, the lock ends now
 		lock = 0

@@ -12,7 +12,7 @@ import (
 func (f *flight) lockEnd() int64 { return f.deadline - f.pauseTime() }
 
 // pauseTime returns the pause in milliseconds.
-func (f *flight) pauseTime() int64 { return int64(f.pause &^ pinned) }
+func (f *flight) pauseTime() int64 { return int64(f.pause & maxPause) }
 
 // pushRetry is the pause that marks a message of a subscription whose attempt has failed. Such a message waits for its retry under its lock,
 // because an agent may still use the handle. The pause of a backoff is never this short.
@@ -44,7 +44,7 @@ func (s *Shard) pauseAfter(f *flight) uint32 {
 	if b.Delay <= 0 || s.exceedsReceives(f.count) {
 		return 0
 	}
-	limit := min(uint64(b.Limit().Milliseconds()), pinned-1)
+	limit := min(uint64(b.Limit().Milliseconds()), maxPause)
 	pause := min(min(uint64(b.Delay.Milliseconds()), limit)<<min(f.count-1, 31), limit)
 	jitter := (uint64(f.lane) + f.seq*phi + uint64(f.count)) * phi >> 56
 	return uint32(min(pause+pause*jitter/(5<<8), limit))

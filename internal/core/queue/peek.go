@@ -347,7 +347,8 @@ func (v *View) listed(add func(ViewRun)) {
 		s := ViewRun{LaneSeq: command.LaneSeq{Lane: f.lane, Seq: f.seq}, N: 1, State: api.StateLocked, Count: int(f.count), First: f.first, Until: f.deadline}
 		s.Retrying = f.deadline > v.now && !f.isHeld(v.now)
 		if f.deadline <= v.now {
-			s.State, s.Until = api.StateReady, 0
+			r := f.afterLock()
+			s.State, s.Until, s.Count, s.First = api.StateReady, 0, int(r.count), r.first
 			if v.dying[f.counter] {
 				s.State = api.StateDead
 			}

@@ -159,8 +159,8 @@ func (s *Shard) ReleaseMemory() {
 
 // unlock makes a message whose lock has ended receivable again, or puts it on the dead list.
 func (s *Shard) unlock(f flight) {
-	r := f.run()
-	if s.exceedsReceives(f.count) || s.exceedsAge(s.lane(f.lane), f.seq) {
+	r := f.afterLock()
+	if s.diesOnUnlock(&f) {
 		s.deadLetterInOrder(r)
 	} else {
 		s.returned.add(r)

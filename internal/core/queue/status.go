@@ -40,7 +40,7 @@ func (s *Shard) hasDeadLetterQueue() bool { return s.attributes.Value().DeadLett
 
 // diesOnUnlock reports whether the message becomes a dead letter when its lock ends.
 func (s *Shard) diesOnUnlock(f *flight) bool {
-	return s.exceedsReceives(f.count) || s.exceedsAge(s.lane(f.lane), f.seq)
+	return (f.pause&uncounted == 0 && s.exceedsReceives(f.count)) || s.exceedsAge(s.lane(f.lane), f.seq)
 }
 
 // countDying counts the messages whose lock has expired by now and that will become dead letters.

@@ -54,9 +54,13 @@ func (c *call) readVisibilityChange() (api.Call, error) {
 	if err != nil {
 		return nil, err
 	}
+	hold, err := c.boolean("hold")
+	if err != nil {
+		return nil, err
+	}
 	request, err := c.visibilityCall("visibilityTimeout", lock)
-	if change, ok := request.(*api.ChangeVisibility); ok && renewal != nil {
-		change.UnlessPinned = *renewal && c.backend().SharedLevel() >= api.FeatureHandlerLocks
+	if change, ok := request.(*api.ChangeVisibility); ok && c.backend().SharedLevel() >= api.FeatureHandlerLocks {
+		change.UnlessPinned, change.Uncounted = renewal != nil && *renewal, hold != nil && *hold
 	}
 	return request, err
 }

@@ -3,6 +3,7 @@ package messages
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -112,12 +113,16 @@ func (s *handlerScene) startRuntimes(t *testing.T) *worker.LambdaConfig {
 			}
 		})
 	}
-	return &worker.LambdaConfig{Listener: listener, BatchSize: 10, Client: sqsclient.New(sqsclient.Config{
-		Endpoints: []string{"http://" + s.Machine(1).Addr.HTTP}, Region: "us-east-1", Transport: web.Transport,
+	return &worker.LambdaConfig{Listener: listener, BatchSize: 10, Client: sqsClientAt(s.Cluster, 1)}
+}
+
+func sqsClientAt(c *nodetest.Cluster, id api.NodeID) *sqsclient.Client {
+	return sqsclient.New(sqsclient.Config{
+		Endpoints: []string{"http://" + c.Machine(id).Addr.HTTP}, Region: "us-east-1", Transport: nodetest.HTTPClient().Transport,
 		Credentials: func(context.Context) (awscredentials.Credentials, error) {
 			return awscredentials.Credentials{KeyID: nodetest.KeyID, Secret: nodetest.Secret}, nil
 		},
-	})}
+	})
 }
 
 func (s *handlerScene) serveEvent(web *http.Client, url string) error {
@@ -203,4 +208,50 @@ func TestHandlerThatIsDownSparesTheBacklog(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestHandlerThatIsDownLeavesTheBacklogToAHealthyConsumer(t *testing.T) {
+	const backlog, workTime = 160, 500 * time.Millisecond
+	for _, kind := range []string{"post", "lambda"} {
+		t.Run(kind, func(t *testing.T) {
+			nodetest.Run(t, func(t *testing.T) {
+				s := startHandlerScene(t, kind, 500, 10)
+				s.down.Store(true)
+				s.sendMany("good", backlog)
+				q, began := s.CMQ(1).Queue("q"), time.Now()
+				for done := 0; done < backlog*9/10; {
+					require.Less(t, time.Since(began), backlog*workTime*3/2, "the healthy consumer has got %d messages", done)
+					messages, err := s.Node(1).Calls().Receive(t.Context(), "1", "q", 1, new(time.Second), time.Minute)
+					if !errors.Is(err, api.ErrNoMessage) {
+						require.NoError(t, err)
+					}
+					for _, m := range messages {
+						<-time.After(workTime)
+						require.NoError(t, q.Delete(t.Context(), m.Handle.String()))
+						done++
+					}
+				}
+				t.Logf("%s: %v", kind, time.Since(began))
+			})
+		})
+	}
+}
+
+func TestHoldOfACrashedConsumerCostsNoReceive(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		c := nodetest.Start(t, 1)
+		c.AwaitNewestLevel()
+		mustCreateQueue(t, c.Node(1), "dead", api.QueueSettings{})
+		policy := &api.DeadLetterSettings{Queue: "dead", Policy: api.PolicyReceives, MaxReceiveCount: 1}
+		mustCreateQueue(t, c.Node(1), "q", api.QueueSettings{DeadLetter: policy})
+		sendMarker(t, c.Node(1), "q")
+		handle := receiveOne(t, c.Node(1), "q")[0]
+		require.NoError(t, c.CMQ(1).Queue("q").BatchHold(t.Context(), []string{handle.String()}, 10*time.Second))
+		n := c.Restart(1)
+		c.AwaitReady()
+		messages, err := n.Calls().Receive(t.Context(), "1", "q", 1, new(30*time.Second), time.Minute)
+		require.NoError(t, err)
+		require.Len(t, messages, 1)
+		require.Equal(t, 1, messages[0].DequeueCount)
+	})
 }

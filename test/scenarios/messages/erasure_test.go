@@ -106,7 +106,14 @@ func TestDeletedDataLeavesBothSitesByTheDeadline(t *testing.T) {
 		}
 		deleteOne(t, a, "orders")
 		gone["reason"] = rand.Text()
-		_, err := a.Calls().DeadLetterNow(nodetest.Context(t), "1", "orders", receiveOne(t, a, "orders"), gone["reason"])
+		gone["handler's error"] = rand.Text()
+		handles := receiveOne(t, a, "orders")
+		_, err := api.Await(nodetest.Context(t), func(done func(*api.Reply, error)) api.Pending {
+			return a.Router.Start("", "1", "orders", &api.ChangeVisibility{Handles: handles, Failure: gone["handler's error"]}, done)
+		})
+		require.NoError(t, err)
+		require.NotEmpty(t, filesWith(t, a, gone["handler's error"]))
+		_, err = a.Calls().DeadLetterNow(nodetest.Context(t), "1", "orders", handles, gone["reason"])
 		require.NoError(t, err)
 		deleteOne(t, a, "dead")
 		nodetest.Await(t, func() bool {
