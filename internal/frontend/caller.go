@@ -61,6 +61,11 @@ func (c *Caller) DeniedAll(now time.Time) bool {
 	return c.Principal.Permissions().DeniesAll(c.requestContext(now))
 }
 
+// DeniedByAddress reports whether the caller's policies deny its address something that a role's permissions may allow.
+func (c *Caller) DeniedByAddress(role *policy.Permissions, now time.Time) bool {
+	return c.Principal.Permissions().DeniesByAddress(role, c.requestContext(now))
+}
+
 // withActor returns a context that attributes metadata changes to the caller in the audit log.
 func (c *Caller) withActor(ctx context.Context) context.Context {
 	actor := api.Actor{Address: proxy.Format(c.RemoteAddr)}

@@ -54,6 +54,9 @@ func Convert(text string, o Options) (document string, notes []string, err error
 	for _, s := range c.statements {
 		c.noteSkippedActions(&s)
 		err := c.addRules(&s)
+		if err == nil {
+			err = c.denyRoles(&s)
+		}
 		if err != nil {
 			problems = append(problems, fmt.Errorf("%s: %w", s.label, err))
 		}
@@ -90,8 +93,7 @@ func (c *converter) noteSkippedActions(s *statement) {
 		i := slices.IndexFunc(services, func(v *service) bool { return matchesAction(prefix, v.name) })
 		switch {
 		case slices.ContainsFunc(services, func(v *service) bool { return len(v.matching(action)) > 0 }):
-		case s.deny && matchesAction(action, "sts:AssumeRole"):
-			c.note("%s: skipped the denial of %s; in cmq, trust rules decide who may assume a role", s.label, action)
+		case s.deniesRoles() && matchesAction(action, assumeRole):
 		case i < 0:
 			foreign = append(foreign, action)
 		case strings.HasSuffix(name, "Batch"):
@@ -122,11 +124,6 @@ func (c *converter) addRules(s *statement) (err error) {
 		r.comparisons, err = s.comparisons()
 		if err != nil {
 			return err
-		}
-		// CMQ's protocols change tags without showing them to conditions, so they would get around such a statement.
-		forbidsTag := func(t comparison) bool { return t.key == requestTag && t.needsTag() == s.deny }
-		if slices.Contains(r.calls, v.tag) && slices.ContainsFunc(r.comparisons, forbidsTag) {
-			return fmt.Errorf("cmq cannot forbid single values of aws:RequestTag in %s; allow the permitted values instead", v.tag)
 		}
 		c.rules = append(c.rules, r)
 	}
@@ -197,6 +194,9 @@ func (c *converter) allow(r rule, name string) {
 			whole = union(whole, actions)
 		default:
 			partial, partialCalls = union(partial, actions), union(partialCalls, calls)
+			if slices.Equal(calls, []string{"GetQueueAttributes"}) {
+				continue // see frontend.Guard.MaySeeOnlyAttributes
+			}
 			c.note("%s: only %s clients get %s; cmq's commands, SDK and console would also need %s", r.label,
 				strings.ToUpper(r.name), strings.Join(calls, ", "), strings.Join(prefixed(r.name+":", missing), ", "))
 		}

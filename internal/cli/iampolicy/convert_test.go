@@ -57,7 +57,6 @@ func TestDenialThatCannotBeExpressedRefusesThePolicy(t *testing.T) {
 		{`"Resource": "*", "Effect": "Allow"`, "second time"},
 		{`"Resource": "*", "Conditions": {}`, `no field "Conditions"`},
 		{when + `{"IpAddress": {"aws:SourceIp": "office"}}`, "not an IP address"},
-		{when + `{"StringEquals": {"aws:RequestTag/a": "b"}}`, "cannot forbid single values"},
 		{when + `{"StringLike": {"aws:ResourceTag/a": "b*"}}`, "use one of"},
 		{when + `{"StringEquals": {"aws:ResourceTag/a": "${aws:username}"}}`, "variable"},
 		{when + `{"StringEquals": {"aws:ResourceTag/a": "1", "aws:ResourceTag/b": "1", "aws:ResourceTag/c": "1"}}`, "at most 2"},
@@ -74,4 +73,24 @@ func TestDenyingEverythingAlsoForbidsAssumingRoles(t *testing.T) {
 	document, err := policy.Parse(text, policy.Options{})
 	require.NoError(t, err)
 	require.True(t, policy.For("2", []policy.Policy{{Document: document}}).DeniesAll(&policy.RequestContext{}))
+}
+
+func TestDenialOfAssumeRoleIsKept(t *testing.T) {
+	for statement, denied := range map[string]bool{
+		`"Action": "sts:AssumeRole", "Resource": "*"`:                       true,
+		`"Action": "sts:*", "Resource": "arn:aws:iam::111122223333:role/a"`: true,
+		`"NotAction": "sqs:*", "Resource": "*"`:                             true,
+		`"Action": "*", "NotResource": "arn:aws:sqs:*:*:*"`:                 true,
+		`"NotAction": ["sqs:*", "sts:*"], "Resource": "*"`:                  false,
+		`"Action": "*", "Resource": "arn:aws:sqs:*:*:other"`:                false,
+	} {
+		text, _, err := Convert(`{"Statement": [{"Effect": "Allow", "Action": "*", "Resource": "*"},
+			{"Effect": "Deny", `+statement+`}]}`, Options{})
+		require.NoError(t, err, statement)
+		document, err := policy.Parse(text, policy.Options{})
+		require.NoError(t, err)
+		has, queue := policy.For("2", []policy.Policy{{Document: document}}), policy.Resource{Kind: policy.Queue, Name: "q"}
+		assert.Equal(t, denied, has.DeniesAll(&policy.RequestContext{AWSService: "sts", AWSAction: "AssumeRole"}), statement)
+		assert.True(t, has.Allows(policy.ActionNamed("SendMessage"), queue, &policy.RequestContext{}), statement)
+	}
 }

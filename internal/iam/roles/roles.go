@@ -17,6 +17,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/iam/oidc"
+	"github.com/opencmq/cmq/internal/iam/policy"
 )
 
 // The lifetimes of temporary keys, as at AWS.
@@ -46,6 +47,7 @@ type Keys interface {
 	End(ctx context.Context, id string) (ended bool, err error)
 	Key(id string) (*api.AccessKey, bool)
 	Loaded() bool
+	Permissions(user string) *policy.Permissions
 	UserName(number string) string
 	AccountName(number string) string
 }
@@ -89,6 +91,9 @@ type Caller struct {
 	Account, User, Key string // as in api.Actor
 	ExternalID         string
 	Denied             bool // its policies deny every action to this request
+
+	// DeniedByAddress reports whether its policies deny its address something that the role may do.
+	DeniedByAddress func(role *policy.Permissions) bool
 }
 
 // Verify verifies a token, and records a refusal in the audit log.
@@ -103,7 +108,7 @@ func (s *Service) Verify(ctx context.Context, raw string, r Request) (*oidc.Toke
 // Matching lists the roles that the token may assume. If there is none, it records why. r.Role is ignored.
 func (s *Service) Matching(token *oidc.Token, r Request) (list []Role) {
 	rules, _ := s.Keys.Rules() // AssumeWithToken refuses while they are not current
-	matching, _, why := evaluate(rules, func(t *api.Trust) mismatch { return matchToken(t, token) })
+	matching, _, why := evaluate(rules, tokenMatcher(token))
 	for _, rule := range matching {
 		if s.isBlocked(identify(token), rule) {
 			why = whyBlocked
@@ -140,7 +145,7 @@ func limitOf(rule *api.AccessKey) time.Duration { return cmp.Or(rule.MaxDuration
 func (s *Service) AssumeWithToken(token *oidc.Token, r Request) (*api.AccessKey, error) {
 	id := identify(token)
 	id.Expires = s.expiry(r)
-	return s.assume(r, id, api.Actor{}, describeToken(token), func(t *api.Trust) mismatch { return matchToken(t, token) })
+	return s.assume(r, id, api.Actor{}, describeToken(token), tokenMatcher(token))
 }
 
 // AssumeWithKey returns a temporary key that depends on the caller's key: it expires no later, and is revoked with it.
@@ -162,7 +167,13 @@ func (s *Service) AssumeWithKey(caller *Caller, r Request) (*api.AccessKey, erro
 		s.record(r, by, "", "a policy of the caller denies every action", nil)
 		return nil, errCallerDenied
 	}
-	return s.assume(r, id, by, fmt.Sprintf("%q of account %s", id.Subject, caller.Account), func(t *api.Trust) mismatch { return matchCaller(t, caller) })
+	return s.assume(r, id, by, fmt.Sprintf("%q of account %s", id.Subject, caller.Account), func(rule *api.AccessKey) mismatch {
+		m := matchCaller(&rule.Trust, caller)
+		if m.text == "" && caller.DeniedByAddress(s.Keys.Permissions(rule.User)) {
+			return mismatch{"a policy of the caller denies this address an action that the role allows", allClaimsPassed}
+		}
+		return m
+	})
 }
 
 // End ends a temporary key for its holder, who proves that with the secret. A key that has expired, or whose rule is gone, has already ended.
@@ -203,7 +214,7 @@ func (s *Service) expiry(r Request) int64 {
 }
 
 // assume issues the key with this id under a rule of the role that applies, and prefers the longest duration limit.
-func (s *Service) assume(r Request, id api.TemporaryID, by api.Actor, who string, match func(*api.Trust) mismatch) (*api.AccessKey, error) {
+func (s *Service) assume(r Request, id api.TemporaryID, by api.Actor, who string, match matcher) (*api.AccessKey, error) {
 	rules, current := s.Keys.Rules()
 	if !current {
 		return nil, api.ErrTryAnotherNode
@@ -231,12 +242,19 @@ func (s *Service) assume(r Request, id api.TemporaryID, by api.Actor, who string
 	return key, nil
 }
 
+// matcher compares a rule with the token or the caller of a request.
+type matcher func(rule *api.AccessKey) mismatch
+
+func tokenMatcher(token *oidc.Token) matcher {
+	return func(rule *api.AccessKey) mismatch { return matchToken(&rule.Trust, token) }
+}
+
 // evaluate returns the enabled rules that apply, and the closest of the others with the reason why it does not apply.
-func evaluate(rules []api.AccessKey, match func(*api.Trust) mismatch) (matching []*api.AccessKey, closest *api.AccessKey, why string) {
+func evaluate(rules []api.AccessKey, match matcher) (matching []*api.AccessKey, closest *api.AccessKey, why string) {
 	best := -1
 	for i := range rules {
 		rule := &rules[i]
-		m := match(&rule.Trust)
+		m := match(rule)
 		if m.text == "" && !rule.Enabled {
 			m = mismatch{"the rule, its user or its account is disabled", allClaimsPassed + 2}
 		}
