@@ -31,6 +31,18 @@ func (g *Guard) addTags(in *policy.RequestContext, caller *Caller, action Action
 	}
 }
 
+// MaySeeOnlyAttributes reports whether policies give the caller the permission GetQueueAttributes only for the SQS request of
+// that name, which shows no tags. Converted IAM policies of consumers do that. The front end may then authorize its own
+// request like that one, and must omit the tags.
+func (g *Guard) MaySeeOnlyAttributes(caller *Caller, queue string) bool {
+	if g.isAllowed(caller, GetQueueAttributes, queue, "") {
+		return false
+	}
+	viaSQS := *caller
+	viaSQS.AWSService, viaSQS.AWSAction = "sqs", GetQueueAttributes.String()
+	return g.isAllowed(&viaSQS, GetQueueAttributes, queue, "")
+}
+
 func (a Action) isOnTopic() bool { return permissions[a].Kind()&policy.Queue == 0 }
 
 // dependsOnTags reports whether the tags of the named resource can decide about the caller's permission.

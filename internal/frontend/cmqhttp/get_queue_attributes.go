@@ -7,13 +7,25 @@ import (
 )
 
 func (c *call) getQueueAttributes(ctx context.Context) error {
-	target, err := c.queue("queueName")
+	name, err := c.queueName("queueName")
+	if err != nil {
+		return err
+	}
+	withoutTags := c.backend().MaySeeOnlyAttributes(&c.Caller, name)
+	if withoutTags {
+		c.Caller.AWSService, c.Caller.AWSAction = "sqs", c.Action.String()
+		defer func() { c.Caller.AWSService, c.Caller.AWSAction = "", "" }()
+	}
+	target, err := c.authorize(name, "")
 	if err != nil {
 		return err
 	}
 	queue, status, err := c.backend().QueueAttributes(ctx, target)
 	if err != nil {
 		return err
+	}
+	if withoutTags {
+		queue.Attributes.SQS.Tags = "" // the backend has returned a copy
 	}
 	c.envelope(nil)
 	rest := c.writeNamed(shownSettings(queue), "maxMsgHeapNum", "pollingWaitSeconds", "visibilityTimeout", "maxMsgSize", "msgRetentionSeconds")

@@ -276,7 +276,8 @@ func TestImportedIAMPolicyGrantsNoMoreInOtherProtocols(t *testing.T) {
 			{"Allow", "sqs:*Queue", "ClearQueue", "SetQueueAttributes visibilityTimeout=5"},
 			{"Deny", "sqs:ReceiveMessage", "SendMessage msgBody=x", "PeekMessage"},
 			{"Deny", "sqs:PurgeQueue", "PeekMessage", "StartJob jobType=delete"},
-			{"Deny", "sqs:ListQueueTags", "PeekMessage", "GetQueueAttributes"},
+			{"Deny", "sqs:GetQueueAttributes", "PeekMessage", "GetQueueAttributes"},
+			{"Allow", "sqs:*Tag*", "ListQueue", "GetQueueAttributes"},
 		} {
 			grants := []adminapi.Grant{s.importIAM(iamDocument(iamStatement(row.effect, row.action)), iampolicy.Options{})}
 			if row.effect == "Deny" {
@@ -292,6 +293,41 @@ func TestImportedIAMPolicyGrantsNoMoreInOtherProtocols(t *testing.T) {
 			answer, err := adminapi.ExplainAccess.Call(s.ctx, s.Node(1).AdminClient(), question)
 			require.NoError(t, err)
 			assert.Equal(t, allowed, answer.Allowed, action)
+		}
+	})
+}
+
+// The workers of cmq receive and of the SDK read the attributes, and the usual Lambda policy lacks ListQueueTags.
+func TestIAMPolicyWithoutListQueueTagsShowsAttributesWithoutTags(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		s := newIAMFixture(t)
+		s.restore(iamResources[0])
+		const request = "GetQueueAttributes queueName=orders"
+		for _, document := range []string{
+			iamDocument(iamStatement("Allow", "sqs:GetQueueAttributes")),
+			iamDocument(iamStatement("Allow", "*"), iamStatement("Deny", "sqs:ListQueueTags")),
+		} {
+			response := s.call(s.user(s.importIAM(document, iampolicy.Options{})), request)
+			assert.Contains(t, response, "visibilityTimeout")
+			assert.NotContains(t, response, "prod")
+		}
+		assert.Contains(t, s.call(s.root, request), "prod")
+	})
+}
+
+func TestDenialOfARequestTagHoldsInEveryProtocol(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		s := newIAMFixture(t)
+		document := iamDocument(iamStatement("Allow", "*"), `{"Effect": "Deny", "Action": ["sqs:TagQueue", "sns:TagResource"],
+			"Resource": "*", "Condition": {"StringEquals": {"aws:RequestTag/note": "x"}}}`)
+		s.compare("forbidden tag", document, iampolicy.Options{}, iamResources[:2])
+		key := s.user(s.importIAM(document, iampolicy.Options{}))
+		for _, request := range []string{
+			"CreateQueue queueName=new", "SetQueueAttributes queueName=new",
+			"CreateTopic topicName=new", "SetTopicAttributes topicName=new",
+		} {
+			assert.Contains(t, s.call(key, request+` tags={"a":"b","note":"x"}`), permissionDenied, request)
+			s.must(key, request+` tags={"note":"y"}`)
 		}
 	})
 }
