@@ -244,6 +244,7 @@ func (n *Node) runAsMember() {
 	n.run(n.settings.WatchDifferences)
 	n.run(n.audit.Run)
 	n.watchIssuers()
+	n.run(n.watchOtherIssuers)
 	n.run(n.vault.Run)
 	n.run(func(ctx context.Context) { n.meta.ExpireSubscriptions(ctx, n.clock, n.log) })
 	n.run(n.member.WatchForRecovery)

@@ -55,10 +55,11 @@ func parseBlock(s scope, table *meta.Table, c *adminapi.SubjectBlock) (b api.Sub
 func (h *accessHandlers) blockSubject(ctx context.Context, c *adminapi.SubjectBlock) (r adminapi.BlockResult, err error) {
 	s, table := scopeOf(ctx), h.Meta.Table()
 	b, err := parseBlock(s, table, c)
+	namesIssuer := func(rule *api.AccessKey) bool { return rule.Trust.Issuer == b.Issuer } // other nodes may list it
 	switch {
 	case err != nil:
 		return r, err
-	case b.Issuer != "" && !slices.Contains(h.Issuers, b.Issuer):
+	case b.Issuer != "" && !slices.Contains(h.Issuers, b.Issuer) && !slices.ContainsFunc(table.TrustRules(), namesIssuer):
 		return r, h.errUnknownIssuer(b.Issuer)
 	case !table.HasRoomForBlock(b, string(s)):
 		return r, adminapi.Errorf(adminapi.CodeConflict, "there are too many blocks; "+

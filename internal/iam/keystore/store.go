@@ -5,6 +5,8 @@ package keystore
 
 import (
 	"context"
+	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -26,15 +28,30 @@ type Store struct {
 	vault       *vault.Vault
 	clock       clock.Clock
 	permissions permissionCache
-	issuers     []string
+	issuers     *issuerNames
 	derived     *derivedKeys
 	stale       func() bool // see UnlessStale; may be nil
 }
 
-// New returns a Store. issuers has the names of the configured issuers; the temporary keys of others are disabled.
-func New(m Meta, v *vault.Vault, c clock.Clock, issuers []string) *Store {
-	return &Store{meta: m, vault: v, clock: c, issuers: issuers, derived: &derivedKeys{byID: map[string]*derivedKey{}}}
+// issuerNames has the issuers that some node lists. The temporary keys of all other issuers are disabled.
+type issuerNames struct {
+	own    []string
+	others atomic.Pointer[[]string]
 }
+
+func (i *issuerNames) contains(name string) bool {
+	others := i.others.Load()
+	return slices.Contains(i.own, name) || (others != nil && slices.Contains(*others, name))
+}
+
+// New returns a Store. issuers has the names of the issuers that this node lists.
+func New(m Meta, v *vault.Vault, c clock.Clock, issuers []string) *Store {
+	derived := &derivedKeys{byID: map[string]*derivedKey{}}
+	return &Store{meta: m, vault: v, clock: c, issuers: &issuerNames{own: issuers}, derived: derived}
+}
+
+// SetOtherIssuers replaces the names of the issuers that the other nodes of both sites list.
+func (k *Store) SetOtherIssuers(names []string) { k.issuers.others.Store(&names) }
 
 // UnlessStale returns a Store that has no keys, like that of a starting node, while stale reports that the metadata may be outdated.
 func (k *Store) UnlessStale(stale func() bool) *Store {

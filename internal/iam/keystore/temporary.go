@@ -120,7 +120,7 @@ func (k *Store) temporary(table *meta.Table, id string) (*api.AccessKey, bool) {
 
 // isUsable reports whether a stored key or rule, which may be nil, supports the temporary keys that depend on it.
 func (k *Store) isUsable(table *meta.Table, stored *api.AccessKey) bool {
-	return stored != nil && table.Usable(stored) && (stored.Trust.Issuer == "" || slices.Contains(k.issuers, stored.Trust.Issuer))
+	return stored != nil && table.Usable(stored) && (stored.Trust.Issuer == "" || k.issuers.contains(stored.Trust.Issuer))
 }
 
 // deriveFromID returns nil unless a rule in the table has issued the id.

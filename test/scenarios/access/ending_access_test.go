@@ -15,6 +15,7 @@ import (
 
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/cluster/drift"
 	"github.com/opencmq/cmq/internal/iam/oidc"
 	"github.com/opencmq/cmq/internal/iam/oidc/oidctest"
 	"github.com/opencmq/cmq/internal/node"
@@ -91,6 +92,7 @@ const (
 	annasChains = "token+role token+3 name-only+3 "
 	annaInShop  = annasChains + "token second-rule "
 	viaRule     = annasChains + "token renamed colleague "
+	asOrders    = "key token renamed colleague"
 	viaUser     = viaRule + "key key+role "
 	viaIssuer   = viaRule + "second-rule operator "
 )
@@ -129,9 +131,9 @@ func changeRule(groups string, maxSeconds int64) func(*company) {
 	}
 }
 
-func denyOutside(network string) func(*company) {
+func denyOutside(network, action string) func(*company) {
 	return func(c *company) {
-		document := `{"version": "2.0", "statement": [{"effect": "deny", "action": "*", "resource": "*",
+		document := `{"version": "2.0", "statement": [{"effect": "deny", "action": "` + action + `", "resource": "*",
 			"condition": {"ip_not_equal": {"qcs:ip": "` + network + `"}}}]}`
 		mustPost(c.T, c.shop.admin, adminapi.ChangePolicy, adminapi.PolicyChange{Do: "import", Name: "inside", Document: document})
 		grant := adminapi.Grant{Policy: "inside"}
@@ -178,8 +180,9 @@ var waysToEndAccess = map[string]wayToEndAccess{
 	"delete the user":  locksOut(viaUser, onUser("delete")),
 	"disable the account": locksOut(viaUser+"second-rule",
 		asOperator(adminapi.ChangeAccount, adminapi.AccountChange{Do: "disable", Account: "shop"})),
-	"deny the address":     {do: denyOutside("192.0.2.0/24"), ends: "key token renamed colleague", refuses: viaUser, byPolicy: true},
-	"deny other addresses": {do: denyOutside("127.0.0.0/8"), endsPolls: true},
+	"deny the address":     {do: denyOutside("192.0.2.0/24", "*"), ends: asOrders, refuses: viaUser, byPolicy: true},
+	"deny it only queues":  {do: denyOutside("192.0.2.0/24", "cmqqueue:*"), ends: asOrders, refuses: viaUser, byPolicy: true},
+	"deny other addresses": {do: denyOutside("127.0.0.0/8", "*"), endsPolls: true},
 	"log out": {ends: "token", atOneSite: true, do: func(c *company) {
 		key := c.obtained["token"]
 		form := url.Values{"Action": {"RevokeCredentials"}, "AccessKeyId": {key.ID}, "SecretAccessKey": {key.Secret}}
@@ -328,5 +331,33 @@ func TestBlockSurvivesAFailoverAndListsWhatItsSubjectCreated(t *testing.T) {
 		require.Equal(t, []any{rule.ID, int64(900)}, []any{created.Rules[0].ID, created.Rules[0].MaxDurationSeconds})
 		require.Len(t, fixture.MustGet(t, c.operator, adminapi.ListBlocks, "").Blocks, 1)
 		require.Empty(t, mustPost(t, c.shop.admin, adminapi.BlockSubject, annasBlock).Keys, "they are the operators' keys")
+	})
+}
+
+func TestCredentialsWorkEverywhereWhileOneNodeListsTheirIssuer(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		c := startCompany(t)
+		key := c.anna(c.rule)
+		north, south := c.sites.North, c.sites.South
+		unlisted := func(o *node.Options) { o.Issuers, o.SharedSettings = nil, nil }
+		north.Stop(1)
+		north.Restart(1, func(o *node.Options) {
+			o.SharedSettings = func(string) []drift.Setting { return []drift.Setting{{Name: "auth.issuers", Value: `{"name":"corp"}`}} }
+		})
+		south.Stop(1)
+		south.Restart(1, unlisted)
+		south.AwaitReady()
+		accepted := func() bool {
+			stored, known := south.Node(1).Keys.Key(key.ID)
+			return known && stored.Enabled
+		}
+		nodetest.Await(t, func() bool { return errorOfKey(south, key) == "" })
+		mustPost(t, south.Node(1).AdminClient(), adminapi.BlockSubject, adminapi.SubjectBlock{Subject: "ben", Issuer: "corp"})
+
+		north.Stop(1)
+		<-time.After(10 * time.Second)
+		require.True(t, accepted(), "an outage is no removal")
+		north.Restart(1, unlisted)
+		nodetest.Await(t, func() bool { return !accepted() })
 	})
 }
