@@ -78,6 +78,8 @@ func TestTrustRulesInCommandsExportAndApply(t *testing.T) {
 		cmq(exit.OK, "apply -f "+file+admin, "operators are skipped", "nothing to change")
 		write(operators)
 		require.NotContains(t, cmq(exit.OK, apply, "created trust rule for operators"), "orders")
+		write("queues: {}\n" + strings.Replace(operators, "audience: ", "audience: other-", 1))
+		cmq(exit.OK, apply+" --dry-run", "stays in force; to delete it, run: cmq trust delete")
 		write("queues: {}")
 		cmq(exit.OK, apply, "4567) is not in the file, and stays in force")
 

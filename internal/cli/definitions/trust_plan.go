@@ -96,8 +96,14 @@ func (t *trustPlanner) limitScope(want *Set) []*trustDefinition {
 			"move them to a file of their own, or add --operators")
 	}
 	for _, r := range t.unmatched {
-		if r.Operator && t.config.Prune && len(ofUsers) == len(want.trust) {
+		name := describeRule(r.User, r.TrustConditions)
+		i := slices.IndexFunc(want.trust, func(d *trustDefinition) bool { return d.add.Operator && d.name == name })
+		switch {
+		case !r.Operator:
+		case i < 0 && t.config.Prune:
 			t.warnOfKeptRule(&r, "run: cmq trust delete "+r.ID)
+		case i >= 0 && r.Enabled && want.trust[i].add.Disabled:
+			t.warnings = append(t.warnings, "the trust rule "+name+" stays enabled; to disable it, run: cmq trust disable "+r.ID)
 		}
 	}
 	t.unmatched = slices.DeleteFunc(t.unmatched, func(r adminapi.TrustRule) bool { return r.Operator })
