@@ -61,11 +61,12 @@ func TestCommandsUseTLSAtTheAdminAddress(t *testing.T) {
 		{env: "CMQ_SERVER_CA=$ca", line: "key list --admin $plain"},
 		{env: "CMQ_SERVER_CA=$dir/none", line: "key list --admin $plain", says: "warning: cannot read the CA"},
 		{line: "key list --admin http://$plain --server-ca $ca", says: "is not encrypted, although a CA was given"},
-		{line: "key list --admin $plain --server-ca $ca", fails: true, says: "does not use TLS"},
+		{line: "key list --admin $plain --server-ca $ca", says: "is not encrypted"}, // works in release 0.4.0
+		{line: "node list --admin $plain --server-ca $ca", fails: true, says: "does not use TLS"},
 		{line: "key list --admin http://$required", fails: true, says: "tls.admin_required"},
 		{line: "doctor --admin http://$required", fails: true, says: "tls.admin_required"},
 		{line: "key list --admin https://$offered", fails: true, says: "--server-ca FILE"},
-		{line: "key list --admin $offered --server-ca $other", fails: true, says: "unknown authority"},
+		{line: "key list --admin https://$offered --server-ca $other", fails: true, says: "unknown authority"},
 		{line: "key list --admin https://$unnamed --server-ca $ca", fails: true, says: "that the certificate names"},
 		{line: "key list --admin $offered --server-ca $dir/none", fails: true, says: "cannot read the CA"},
 		// These two fail because they find the certificate's short validity.

@@ -39,16 +39,10 @@ func (a *App) ServerCAFlag(cmd *cobra.Command) {
 	}
 }
 
-// caIsForAdmin reports whether --server-ca was given, and the command has no endpoint for which it could be meant.
+// caIsForAdmin reports whether --server-ca was given to a command that has no endpoint. The other commands had that flag in
+// release 0.4.0, and ignored it for the admin address.
 func (a *App) caIsForAdmin() bool {
-	if a.Target.CA == "" {
-		return false
-	}
-	if a.CurrentCmd == nil || a.CurrentCmd.Flags().Lookup("endpoint") == nil {
-		return true
-	}
-	saved, _, _ := a.SavedContext(cmp.Or(a.Target.Context, a.Env("CMQ_CONTEXT"))) // there may be none
-	return len(a.Target.Endpoints) == 0 && a.Env("CMQ_ENDPOINT") == "" && saved.Endpoint == ""
+	return a.Target.CA != "" && (a.CurrentCmd == nil || a.CurrentCmd.Flags().Lookup("endpoint") == nil)
 }
 
 // adminRoots returns the authorities that may sign the certificate of an admin address, or nil if no CA was given.
