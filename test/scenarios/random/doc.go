@@ -32,7 +32,7 @@
 //   - Convergence: after healing, every queue and subscription behaves as its listed settings say, and the files of
 //     every counted replica have every message.
 //   - Availability: a queue whose majority is connected serves within availabilityLimit.
-//   - Revocation: no node accepts a deleted key, or the temporary key of a blocked subject.
+//   - Revocation: no node accepts a deleted key, or the temporary key of a blocked subject or a narrowed rule.
 //
 // No fault of the product is tolerated. TestSeeds prints how often each exemption from a rule has applied.
 package random

@@ -80,7 +80,9 @@ func (g *generator) maybe(percent int, words ...any) {
 	}
 }
 
-func (g *generator) revocation() string { return []string{"revoke", "block"}[len(g.steps)%2] }
+func (g *generator) revocation() string {
+	return []string{"revoke", "block", "revoke", "narrow-rule"}[len(g.steps)%4]
+}
 
 func (g *generator) newKey() string {
 	g.keys++

@@ -77,7 +77,8 @@ func (r *run) createResources(s script) {
 		})
 		r.resources = append(r.resources, res)
 		require.NoError(r.t, caller{r, res, r.machine("a1"), "http"}.create(), name)
-		if slices.ContainsFunc(s.steps, func(s step) bool { return s.verb == "block" && s.args[0] == name }) {
+		needsRule := func(s step) bool { return (s.verb == "block" || s.verb == "narrow-rule") && s.args[0] == name }
+		if slices.ContainsFunc(s.steps, needsRule) {
 			r.makeTemporary(res)
 		}
 	}

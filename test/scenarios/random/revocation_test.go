@@ -49,6 +49,22 @@ func (r *run) block(a arguments) error {
 	return err
 }
 
+// narrowRule widens the rule of a temporary key in place, and then excludes the key's subject, which replaces the rule.
+func (r *run) narrowRule(a arguments) error {
+	res, m := r.resource(a[0]), r.machine(a[1])
+	for i, subject := range []string{res.name + "*", "another"} {
+		_, err := adminapi.SetTrustRule.Call(r.context(), m.admin(), &adminapi.TrustRuleChange{
+			ID: api.StoredKeyID(res.key.ID), AllowOpen: true, EndCredentials: i > 0,
+			TrustConditions: adminapi.TrustConditions{Issuer: r.issuer.Name, Audience: "cmq", Claims: map[string]string{"sub": subject}},
+		})
+		if err != nil {
+			return err
+		}
+	}
+	res.revokedAt, res.revokedBy = r.now(), m.site
+	return nil
+}
+
 // checkRevoked tries a deleted key at each node of the site that has deleted it. If that site serves the queues,
 // it also tries the other site, which forwards the requests.
 func (r *run) checkRevoked(a arguments) error {

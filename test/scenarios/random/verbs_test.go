@@ -36,6 +36,7 @@ var verbs = map[string]verb{
 	"relocate":      {params: "QUEUE|TOPIC SITE move|split|merge", run: (*run).relocate},
 	"revoke":        {params: "KEY NODE", run: (*run).revoke},
 	"block":         {params: "KEY NODE", run: (*run).block},
+	"narrow-rule":   {params: "KEY NODE", run: (*run).narrowRule},
 	"switch":        {params: "LINKED all|units", run: (*run).switchOver},
 	"failover":      {params: "LINKED all|units", run: (*run).failOver},
 	"go-on":         {params: "LINKED", run: (*run).goOn},
