@@ -57,7 +57,7 @@ func otherValue(k *config.Key) string {
 	value, listed := map[string]string{
 		"sqs.account_numbers": "1=123456789012", "proxy.trusted": "10.0.0.9", "push.allow": "10.0.0.0/8", "tls.required": "true",
 		"push.sms_url": "https://sms.example/?k=" + hiddenText, "push.sms_body": hiddenText, "auth.issuers": "{name: k8s, url: 'https://k8s.test'}",
-		"trace.otlp_endpoint": "http://user:" + hiddenText + "@collector",
+		"trace.otlp_endpoint": "http://user:" + hiddenText + "@collector", "tls.admin_required": "true",
 	}[k.Name]
 	_, notDuration := time.ParseDuration(k.Default)
 	switch {
