@@ -97,7 +97,7 @@ func TestRemovalOfAPerson(t *testing.T) {
 			cmq trust add --operator --issuer corp --audience $client --claim groups=platform
 		done`)
 	anna, colleague := signInEverywhere(c, public, "anna"), signInEverywhere(c, public, "grace")
-	key := regexp.MustCompile(`AKID\w+`).FindAllString(c.shell(anna.shell + "cmq key create payments"), 1)[0]
+	key := regexp.MustCompile(`AKID\w+`).FindAllString(c.shell(anna.shell+"cmq key create payments"), 1)[0]
 	anna.requireAccess(nodes, true)
 
 	began := time.Now()

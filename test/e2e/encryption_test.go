@@ -298,7 +298,7 @@ func TestDoctorNamesTheSiteThatLacksEncryption(t *testing.T) {
 	askForEncryption(t, a, "cards")
 	_, out := runCommand("doctor", "--admin", n.Admin)
 	require.NotContains(t, out, "ask for encryption")
-	a.Link(start(t, cluster.Options{Nodes: 1, Site: 2, Config: "storage: {encryption: off}"}))
+	a.Link(start(t, cluster.Options{Nodes: 1, Site: 2, Config: "storage.encryption: off"}))
 	awaitDoctor(t, n, "the files of node 1 of site-2 are not encrypted, but queues or topics ask for encryption: cards")
 	_, err := a.Try(t.Context(), "site", "switch", "--to", "site-2")
 	require.ErrorContains(t, err, "storage.encryption")
