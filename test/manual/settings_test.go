@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -15,6 +16,9 @@ import (
 )
 
 var named = regexp.MustCompile(`(/etc/cmq|/var/run/secrets/kubernetes\.io/serviceaccount)/([\w.-]+)`)
+
+// otherFiles has the first keys of the YAML files for Prometheus, cmq apply, cmq usage and the chart.
+var otherFiles = []string{"scrape_configs", "queues", "topics", "currency", "existingSecret"}
 
 // TestSettings: the configurations of all pages are valid, with the files that they name.
 func TestSettings(t *testing.T) {
@@ -27,7 +31,8 @@ func TestSettings(t *testing.T) {
 		page, err := os.ReadFile(path)
 		require.NoError(t, err)
 		for _, b := range blocks(string(page)) {
-			if b.language != "yaml" || strings.HasPrefix(b.text, "scrape_configs:") || strings.HasPrefix(b.text, "queues:") || strings.HasPrefix(b.text, "topics:") || strings.HasPrefix(b.text, "currency:") { // for Prometheus; for cmq apply; for cmq usage
+			firstKey, _, _ := strings.Cut(b.text, ":")
+			if b.language != "yaml" || slices.Contains(otherFiles, firstKey) {
 				continue
 			}
 			dir := t.TempDir()
