@@ -64,6 +64,10 @@ func TestLongerListMovesNoQueue(t *testing.T) {
 			m.StartNode(id, five)
 		}
 		m.AwaitReady()
+		for _, s := range m.Node(1).Meta.Table().Sets() {
+			require.ElementsMatch(t, three, s.Replicas)
+			require.True(t, m.Node(4).Sets.Get(s.ID) == nil, "node 4 has an empty replica of set %d", s.ID)
+		}
 		for name, bodies := range queues {
 			require.Equal(t, bodies, fixture.ReceiveBodies(m, m.Node(4), name, len(bodies)), name)
 		}

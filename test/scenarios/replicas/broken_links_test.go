@@ -198,7 +198,9 @@ func TestHealthyNodesStayReadyWhileOneIsCutOff(t *testing.T) {
 		c := startLinkedCluster(t, 3)
 		for _, faulty := range c.ids {
 			c.cut(func(a, _ api.NodeID) bool { return a == faulty })
-			c.stayReady(2*time.Second, c.except(faulty)...)
+			healthy := c.except(faulty) // without latency between them, their election would take no time
+			nodetest.Impair(c.Machines(healthy[0]), c.Machines(healthy[1]), nodetest.Link{Latency: 20 * time.Millisecond})
+			c.stayReady(2*time.Second, healthy...)
 			require.NotEmpty(t, c.Node(faulty).Waits())
 			c.heal()
 			c.stayReady(2*time.Second, c.except(faulty)...)
