@@ -30,8 +30,9 @@ var keyOfSignature = regexp.MustCompile(`Credential=([^/]+)/`)
 // TestConsumersRenewCredentials runs both modes with only a token file. A proxy tells them that their credentials expire after seconds,
 // and records the keys with which they delete messages. The token is replaced meanwhile, as Kubernetes does.
 func TestConsumersRenewCredentials(t *testing.T) {
+	const pods = "system:serviceaccount:shop:pod-"
 	binary, issuer := build(t), oidctest.Start(t)
-	r := newConsumerRigFor(t, startWithRole(t, binary, 1, "url: '"+issuer.URL+"'", "pod-*"), binary, "/usr")
+	r := newConsumerRigFor(t, startWithRole(t, binary, 1, "url: '"+issuer.URL+"'", pods+"*"), binary, "/usr")
 	var mu sync.Mutex
 	deleters := make(map[string]string) // by protocol: the key of the latest delete
 	node := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: r.c.Nodes[0].HTTP})
@@ -63,13 +64,13 @@ func TestConsumersRenewCredentials(t *testing.T) {
 		r.write("token.new", issuer.Sign(map[string]any{"sub": subject}))
 		require.NoError(t, os.Rename(filepath.Join(r.dir, "token.new"), filepath.Join(r.dir, "token")))
 	}
-	setToken("pod-0")
+	setToken(pods + "0")
 	r.run("cmq queue create events; cmq queue create posts")
 	receive := "unset CMQ_SECRET_ID CMQ_SECRET_KEY; cmq receive --follow --endpoint " + proxy.URL +
 		" --role-arn arn:aws:iam::000000000001:role/orders --token-file token "
 	commands := []*process{r.start(receive + "events --lambda 127.0.0.1:0 --exec ./bootstrap"), r.start(receive + "posts --post " + service.URL)}
 	for generation := range 3 {
-		subject := fmt.Sprint("pod-", generation)
+		subject := fmt.Sprint(pods, generation)
 		setToken(subject)
 		require.NoError(t, cluster.Eventually(waitTimeout, func() error {
 			r.run("cmq send events x; cmq send posts x")
