@@ -220,6 +220,9 @@ func (n *node) pollController() {
 	if c == nil || n.now().Mono-n.lastControllerPoll < controllerPoll || !c.reachableFrom(n) {
 		return
 	}
+	if id := n.dir.Identity(); !id.Member() { // a real node reads no metadata before it has joined
+		return
+	}
 	n.lastControllerPoll = n.now().Mono
 	table := c.table()
 	n.after(n.rng.skewedLow(0, 20*time.Millisecond), func() { n.applyPlacement(table) })
