@@ -202,7 +202,8 @@ func (b *Broker) Refuses(id api.ShardID, call api.Call) *api.Error {
 // not know all shards. Epoch 0 is never outdated.
 func (b *Broker) Outdated(id api.ShardID, epoch uint64) bool {
 	t := b.ownershipOf(id)
-	return t != nil && epoch != 0 && epoch < t.layout
+	// A new child has no layout yet, but may have the id of a retired shard that an old layout still lists.
+	return t != nil && epoch != 0 && (epoch < t.layout || (t.newChild && epoch < t.epoch))
 }
 
 // HashRange returns the deduplication keys that a shard accepts. active is false if it accepts none, because it is sealed or not
