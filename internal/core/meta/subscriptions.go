@@ -201,6 +201,9 @@ func (c *SetSubscription) execute(s *State) Result {
 		return Result{Err: api.ErrUnsupported("the SNS protocol (email, email-json or sms) decides the format of this subscription, so the format " +
 			"cannot be changed; create a new subscription with an SNS client")}
 	}
+	if !sameRecipient(old, sub) {
+		s.separateDuplicates(topic, sub)
+	}
 	s.replaceSubscription(topic, old, sub)
 	s.changed()
 	return Result{Topic: topic, Subscription: sub}

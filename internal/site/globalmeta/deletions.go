@@ -86,7 +86,8 @@ func Restores(local, owner View, site api.SiteID, served map[api.QueueID]bool) [
 }
 
 // lostVersions is added to the version of a restored record. Its shards may have later changes, which reached this site
-// only through the mirror, and would ignore the record until the next comparison with the metadata.
+// only through the mirror, and would ignore the record until the next comparison with the metadata. The number
+// only has to exceed the changes of one outage. A topic has no shard with its version.
 const lostVersions = 1 << 16
 
 // RestoredFailoverEpoch is lower than the epoch of any real failover. A set accepts seeding for a unit that it has dropped only if

@@ -405,3 +405,26 @@ func TestDisconnectedSitesMergeFIFOTopicsAndSigningKeys(t *testing.T) {
 	require.Equal(t, "b", a.Table().SigningKey().PrivateKey)
 	require.Equal(t, []string{"B", "A"}, a.SigningCertificates(), "envelopes that the old key has signed can still be verified")
 }
+
+func TestSubscriptionsAreDuplicatesWhileTheyHaveOneRecipient(t *testing.T) {
+	for _, changed := range []string{"s", "s-site1"} {
+		a, b := newPair(t, &meta.CreateTopic{Owner: "1", Name: "t"})
+		for _, s := range []*site{a, b} {
+			sites := *s.Table().Sites()
+			sites.PeerLevel = api.NewestLevel
+			s.must(&meta.PutSites{Sites: sites})
+		}
+		b.follow(a, -1)
+		sub := subscribe("1", "t", "s")
+		sub.Settings = api.SubscriptionSettings{Protocol: new(api.ProtocolHTTP), Endpoint: new("http://shop.test/")}
+		a.must(sub)
+		b.must(&meta.SetMetadataOwner{Owner: 2, OwnerSince: 18, Forced: true}, sub)
+		a.follow(b, -1)
+		b.restart()
+
+		named := func(name string) *api.Subscription { return b.Table().Subscription(b.Table().Topic("1", "t").ID, name) }
+		require.Equal(t, named("s").ID, named("s-site1").DuplicateOf)
+		b.must(&meta.SetSubscription{Owner: "1", Topic: "t", Name: changed, Settings: api.SubscriptionSettings{Agent: new("east")}})
+		require.Zero(t, named("s-site1").DuplicateOf, changed)
+	}
+}
