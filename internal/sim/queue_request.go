@@ -167,7 +167,11 @@ func (e *queueRequest) reroute() {
 func (e *queueRequest) expire() {
 	e.deadline = e.w.now
 	if len(e.calls) > 0 {
-		e.calls[0].expire()
+		first := e.calls[0]
+		first.expire()
+		if !first.ended { // it has been sent, and may still be applied
+			e.steps.Record(api.ErrUnknownOutcome)
+		}
 	}
 	e.end(answer{outcome: check.Fail})
 }
