@@ -8,6 +8,7 @@ import (
 	"cmp"
 	"log/slog"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -23,11 +24,29 @@ import (
 	"github.com/opencmq/cmq/test/scenarios/fixture"
 )
 
+// allocatedEveryMinute counts the work of a minute without its snapshots, whose times depend on the sizes of the sets.
+// Every minute may have the snapshot of some set, so it takes each second from the least busy of three minutes.
+func allocatedEveryMinute(eachSecond func()) (sum uint64) {
+	var seconds [60][]uint64
+	for i := range 3 * len(seconds) {
+		samples := &seconds[i%len(seconds)]
+		*samples = append(*samples, allocatedBy(func() {
+			eachSecond()
+			<-time.After(time.Second)
+			synctest.Wait()
+		}))
+	}
+	for _, samples := range seconds {
+		sum += slices.Min(samples)
+	}
+	return sum
+}
+
 // workOfLinkedSites returns the work of two idle sites, and of some pages. The sites have n queues, topics, push subscriptions and
 // expiring keys, and a tenth as many users.
 func workOfLinkedSites(t *testing.T, n int) map[string]uint64 {
 	// The watches of idle subscriptions are renewed after almost 6 and after 11 minutes.
-	const page, settle, idle = 50, 7 * time.Minute, time.Minute
+	const page, settle = 50, 7 * time.Minute
 	options := func(o *node.Options) {
 		o.Limits, o.Logger = api.DefaultLimits(), slog.New(slog.DiscardHandler)
 		o.Limits.QueuesPerOwner, o.Limits.TopicsPerOwner = n, n
@@ -53,14 +72,9 @@ func workOfLinkedSites(t *testing.T, n int) map[string]uint64 {
 	nodetest.LinkSites(t, a, b)
 	<-time.After(settle)
 
-	// Larger sets take their snapshots less often, so a given minute may have one at only one of the two sizes.
-	withoutSnapshots := func(f func()) uint64 { return min(allocatedBy(f), allocatedBy(f), allocatedBy(f)) }
-	work := map[string]uint64{"idle": withoutSnapshots(func() { <-time.After(idle) })}
-	work["idle, keys are in use"] = withoutSnapshots(func() {
-		for range idle / time.Second {
-			require.NoError(t, cmp.Or(a.Meta.RecordKeyUse(ctx, []string{last}), b.Meta.RecordKeyUse(ctx, []string{last})))
-			<-time.After(time.Second)
-		}
+	work := map[string]uint64{"idle": allocatedEveryMinute(func() {})}
+	work["idle, keys are in use"] = allocatedEveryMinute(func() {
+		require.NoError(t, cmp.Or(a.Meta.RecordKeyUse(ctx, []string{last}), b.Meta.RecordKeyUse(ctx, []string{last})))
 	})
 	work["a subscription changes every second"] = allocatedBetweenSnapshots(func(i int) {
 		require.NoError(t, a.Router.SetSubscriptionAttributes(ctx, "1", last, "web", api.SubscriptionSettings{Rate: new(int64(100 + i))}))
