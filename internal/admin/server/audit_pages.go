@@ -47,7 +47,8 @@ type auditQuery struct {
 func parseAuditQuery(s scope, table *meta.Table, query url.Values) (q *auditQuery, err error) {
 	q = &auditQuery{
 		scope: s, table: table, from: time.Unix(0, 0), limit: defaultAuditPageSize, at: auditCursor{math.MaxUint64, math.MaxUint64},
-		only: query.Get("only"), queue: query.Get("queue"), search: query.Get("search"), page: adminapi.AuditPage{Records: []adminapi.AuditRecord{}},
+		only: query.Get("only"), queue: query.Get("queue"), search: query.Get("search"),
+		page: adminapi.AuditPage{Records: []adminapi.AuditRecord{}},
 	}
 	q.account, err = s.reportAccount(table, query.Get("account"))
 	if err := cmp.Or(err, readCount(query, "limit", &q.limit), readFrom(query, &q.from)); err != nil {

@@ -6,7 +6,8 @@ import (
 	"encoding/hex"
 )
 
-// An admin address may lack TLS, so a backup asks the node to encrypt the responses of ReadReplica. It sends a public key, which the signature
+// An admin address may lack TLS, so a backup asks the node to encrypt the responses of ReadReplica.
+// It sends a public key, which the signature
 // of the request covers. Each response is then one message of HPKE (RFC 9180) with X25519, HKDF-SHA256 and AES-256-GCM.
 
 // RecipientParam is the parameter of ReadReplica with the public key, in hexadecimal.

@@ -204,7 +204,8 @@ func (r *Resolver) fromProcess(profileName, program string, args ...string) prov
 			awscredentials.Credentials
 		}
 		if json.Unmarshal(text, &printed) != nil || printed.Version != 1 {
-			return credentials{}, fmt.Errorf("the program that gets the credentials of the profile %q must print a JSON object with Version 1", profileName)
+			return credentials{}, fmt.Errorf(
+				"the program that gets the credentials of the profile %q must print a JSON object with Version 1", profileName)
 		}
 		return printed.Credentials, nil
 	}

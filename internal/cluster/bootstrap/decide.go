@@ -132,7 +132,8 @@ func decideJoin(self *Node, members []Node) Decision {
 	}
 	for i := range members {
 		if m := &members[i]; m.ActiveLevel > self.Level {
-			return wait("the cluster of node %d is at feature level %d, and this program supports levels up to %d: install cmq %s or newer", m.ID, m.ActiveLevel, self.Level, m.Release)
+			return wait("the cluster of node %d is at feature level %d, and this program supports levels up to %d: install cmq %s or newer",
+				m.ID, m.ActiveLevel, self.Level, m.Release)
 		}
 		if !self.Encryption.MayStore(members[i].Encrypted) {
 			return wait("%s", lacksStorageKey(self))

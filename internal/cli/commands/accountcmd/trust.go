@@ -41,7 +41,8 @@ func trustAdd(a *app.App) *cobra.Command {
 			"  cmq trust add --operator --issuer company --audience cmq-console --claim groups=platform\n" +
 			"  cmq trust add orders --from-user keda --external-id shop\n\n" +
 			"A token must have all claims of the rule; for alternatives, add several rules. If a claim is a list, one element must match. A value\n" +
-			"may have a wildcard, as in shop:* or *@example.com. One claim must be known to name a subject or its owner. Slashes name a nested claim,\n" +
+			"may have a wildcard, as in shop:* or *@example.com. " +
+			"One claim must be known to name a subject or its owner. Slashes name a nested claim,\n" +
 			"as in kubernetes.io/namespace. A rule with the claim email also needs email_verified to be true in the token.",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 && cmd.Flags().Changed("operator") {
