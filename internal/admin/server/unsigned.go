@@ -111,8 +111,8 @@ func onLoopback(addr string) bool {
 
 // checkSocketOwner returns an error unless the client's socket belongs to root, to the user uid, or to a member of the group gid.
 func checkSocketOwner(conn net.Conn, uid, gid int) error {
-	if wrapped, ok := conn.(*proxy.Conn); ok {
-		conn = wrapped.NetConn()
+	if layer, ok := conn.(interface{ NetConn() net.Conn }); ok {
+		return checkSocketOwner(layer.NetConn(), uid, gid)
 	}
 	socket, ok := conn.(*net.TCPConn)
 	if !ok {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/socket"
 	"github.com/opencmq/cmq/internal/raft/transport/peerauth"
 )
 
@@ -209,6 +210,7 @@ func (t *Transport) dialOnce(ctx context.Context, addr string, upgrade func(cont
 	if err != nil {
 		return err
 	}
+	conn = socket.WrapStream(conn)
 	stop := context.AfterFunc(ctx, func() { conn.Close() }) // interrupts the handshake at any stage
 	upgraded, err := upgrade(ctx, conn)
 	if err == nil {
