@@ -196,7 +196,8 @@ func (h *Host) handOver(ctx context.Context) {
 
 func (h *Host) loop(ctx context.Context) {
 	defer h.done.Done()
-	timer := h.cfg.Clock.NewTimer(TickInterval)
+	// The runtime sees a channel's timer only while the loop waits for it, and would wake its poller after each iteration.
+	timer, timerAt := h.cfg.Clock.AfterFunc(TickInterval, h.signal), time.Duration(0)
 	defer timer.Stop()
 	for {
 		select {
@@ -204,7 +205,6 @@ func (h *Host) loop(ctx context.Context) {
 			h.close()
 			return
 		case <-h.wake:
-		case <-timer.C():
 		}
 		now := h.now()
 		ticked := h.r.TickTo(now, int64(now.Mono/TickInterval))
@@ -225,7 +225,10 @@ func (h *Host) loop(ctx context.Context) {
 		if out.Wake != 0 {
 			wake = min(wake, out.Wake)
 		}
-		timer.Reset(max(wake-h.cfg.Clock.Mono(), 0))
+		if wake != timerAt || wake <= ended {
+			timerAt = wake
+			timer.Reset(max(wake-h.cfg.Clock.Mono(), 0))
+		}
 	}
 }
 
