@@ -108,9 +108,10 @@ type Call struct {
 	settled     *atomic.Bool  // set by another goroutine when the caller no longer waits; may be nil
 	guarded     bool          // the reply passes through mirroring.Sender.Confirm
 	parked      bool
-	tries       int  // how often it has waited for references to be read
-	skipIndex   bool // reading references has failed, so it no longer waits for them
-	awaitsReply bool // a status call that has passed the log or a linearizable read, and only needs its reply
+	parkedAt    uint64 // polls.entries when it was parked
+	tries       int    // how often it has waited for references to be read
+	skipIndex   bool   // reading references has failed, so it no longer waits for them
+	awaitsReply bool   // a status call that has passed the log or a linearizable read, and only needs its reply
 
 	rewindParts  *rewindParts            // set for a rewind
 	rewindStarts *rewindStarts           // set for a rewind

@@ -284,6 +284,9 @@ func (m *Machine) noteArrivals(calls ...*Call) {
 // Requests implements set.Counted.
 func (m *Machine) Requests() (given, answered uint64) { return m.submitted, m.answered }
 
+// ServesIdleConsumers implements set.RequestCounter.
+func (m *Machine) ServesIdleConsumers() bool { return m.polls.entries < m.polls.idleUntil }
+
 // Wake implements set.Machine.
 func (m *Machine) Wake() int64 {
 	at, hour := m.alarms.next(), m.metering.hourEnds()
@@ -307,6 +310,7 @@ const maxReusedEntry = 1 << 20
 func (m *Machine) NextEntry(now int64, limit int) []byte {
 	m.now = max(m.now, now)
 	m.number++
+	m.polls.entries++
 	if len(m.pending) == 0 {
 		clear(m.sequences)
 		clear(m.policyChanges)

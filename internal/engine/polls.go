@@ -15,7 +15,13 @@ type polls struct {
 	alarms *alarms
 	queue  *callQueue
 	held   []heldReply
+
+	entries   uint64 // built by this replica
+	idleUntil uint64 // the value of entries at which the latest idle consumer is forgotten
 }
+
+// A consumer is idle if its poll stays parked for idleAfterEntries. A consumer at full speed gets a message sooner.
+const idleAfterEntries, rememberIdleEntries = 2, 16
 
 func (p *polls) receive(c *Call, call *api.Receive) {
 	c.maxItems = call.Max
@@ -64,6 +70,9 @@ func (p *polls) wake(s *shard) {
 		c := s.waitState.unpark()
 		if c.done == nil {
 			continue
+		}
+		if p.entries-c.parkedAt >= idleAfterEntries {
+			p.idleUntil = p.entries + rememberIdleEntries
 		}
 		p.reserve(s, c, ready)
 		ready -= int64(c.reserved)
@@ -149,7 +158,7 @@ func (p *polls) park(s *shard, c *Call) {
 		c.refuse(api.ErrSealed)
 		return
 	}
-	c.parked, c.arrival = true, 0
+	c.parked, c.parkedAt, c.arrival = true, p.entries, 0
 	b := s.ensureWaitState()
 	b.parked = append(b.parked, c)
 	p.alarms.set(c.until, func(int64) {

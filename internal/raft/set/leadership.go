@@ -98,7 +98,7 @@ func (h *transferCandidate) before(o *transferCandidate) bool {
 
 // caughtUp reports whether a follower with this match index is missing at most the newest few entries. The lag must be small,
 // because Raft accepts no proposals while the target of a transfer catches up.
-func (r *Replica) caughtUp(match uint64) bool { return match+4 >= r.last }
+func (r *Replica) caughtUp(match uint64) bool { return match+4+r.thrifty.lag() >= r.last }
 
 // PeerDown reports that another node's process is known to have died. If that node was the leader, the remaining replicas campaign
 // at once, one after another, without waiting for the election timeout.
@@ -140,7 +140,7 @@ func (r *Replica) PeerSilent(now Now, id api.NodeID) {
 // tickRaft advances Raft's clock. A vote counts only once it is on disk. If that write takes longer than the election timeout, each
 // candidate is displaced by the next, forever. So the clock's speed is halved after each election without a winner, down to one
 // sixteenth.
-func (r *Replica) tickRaft() {
+func (r *Replica) tickRaft(now Now) {
 	switch {
 	case r.leader != 0:
 		r.elections = 0
@@ -149,7 +149,10 @@ func (r *Replica) tickRaft() {
 	}
 	r.electionTerm = r.term
 	r.ticks++
-	if r.ticks%(1<<min(max(r.elections-1, 0), 4)) == 0 {
+	switch {
+	case r.thrifty.skipsHeartbeats(r.tickNumber, now):
+		r.rn.TickQuiesced()
+	case r.ticks%(1<<min(max(r.elections-1, 0), 4)) == 0:
 		r.rn.Tick()
 	}
 }
@@ -200,6 +203,7 @@ func (r *Replica) Campaign() {
 func (r *Replica) stopLeading() {
 	r.leading, r.pendingProposals, r.refused, r.members = false, 0, nil, membership{}
 	r.linger = linger{answered: r.linger.answered}
+	r.thrifty = thrifty{}
 	r.machine.Follow()
 	r.reads.fail(&api.NotLeaderError{Set: r.set, Leader: r.leader})
 }
@@ -293,6 +297,7 @@ func (r *Replica) propose(now Now) {
 		r.proposalSize, r.refused = len(r.refused), nil
 		r.pendingProposals++
 		r.linger.onProposed(now.Mono, r.submitted())
+		r.thrifty.onProposed(now)
 		for r.rn.HasReady() && r.failed == nil {
 			r.handle(now, r.rn.Ready())
 			if !r.leading {

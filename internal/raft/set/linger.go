@@ -13,6 +13,9 @@ import "time"
 // previous entry answered. Lingering does not help if those requests do not arrive soon. Nor does it help if many other requests
 // arrive while the entry is being replicated, as they do from clients that do not wait for replies. In both cases the leader backs
 // off and lingers less and less often.
+//
+// The leader does not linger while messages go to idle consumers. The set then has capacity to spare, and a wait would only delay
+// those messages.
 const (
 	// The leader lingers only if the previous entry answered between minLingerRequests and maxLingerRequests requests. With more
 	// requests, the fixed cost of a round is small in comparison. Two requests can be the delete and the next receive of a worker.
@@ -32,6 +35,8 @@ const (
 type RequestCounter interface {
 	// Requests returns the total number of requests submitted, and how many of them applied entries have answered.
 	Requests() (given, answered uint64)
+	// ServesIdleConsumers reports whether a recent entry has delivered a message to a consumer that was idle.
+	ServesIdleConsumers() bool
 }
 
 // linger decides whether the next entry waits for more requests.
@@ -135,5 +140,9 @@ func (r *Replica) proposalApplied(now Now) {
 	if ok && r.pendingProposals == 0 {
 		given, answered := m.Requests()
 		r.linger.onApplied(now.Mono, given, answered)
+		if m.ServesIdleConsumers() {
+			r.linger.target = 0
+		}
+		r.thrifty.onApplied(r, now)
 	}
 }

@@ -15,11 +15,7 @@ const maxProbeBytes = 1 << 10
 // of copies of the entries would be queued before the first has arrived. The follower accepts or rejects an empty probe
 // just the same, and Raft then sends the entries once.
 func (r *Replica) trimProbe(m *raftpb.Message) {
-	size := 0
-	for _, e := range m.GetEntries() {
-		size += len(e.GetData())
-	}
-	if size <= maxProbeBytes {
+	if dataSize(m) <= maxProbeBytes {
 		return
 	}
 	r.rn.WithProgress(func(id uint64, _ raft.ProgressType, p tracker.Progress) {
@@ -27,4 +23,12 @@ func (r *Replica) trimProbe(m *raftpb.Message) {
 			m.Entries = nil
 		}
 	})
+}
+
+// dataSize returns the size of the entries' data.
+func dataSize(m *raftpb.Message) (size int) {
+	for _, e := range m.GetEntries() {
+		size += len(e.GetData())
+	}
+	return size
 }

@@ -104,6 +104,7 @@ type Replica struct {
 	pendingProposals int // entries proposed by this leader and not yet applied
 	proposalSize     int // size of the newest of those entries
 	linger           linger
+	thrifty          thrifty
 	served           bool   // an entry with client requests was applied since the last Ready
 	refused          []byte // an entry that Raft refused, to be proposed again
 
@@ -360,7 +361,7 @@ func (r *Replica) Tick(now Now) {
 	if r.rn == nil {
 		return
 	}
-	r.tickRaft()
+	r.tickRaft(now)
 	r.campaignIfLeaderSilent()
 	r.checkStuckAppends(now)
 	if r.full != nil && r.disk == nil && !r.defersAppends(now) && (!r.dispensable(now) || now.Mono-r.diskSince >= fullRetryInterval) {
@@ -397,6 +398,7 @@ func (r *Replica) Ready(now Now) Output {
 	if r.served {
 		r.served, r.envelopes = false, slices.DeleteFunc(r.envelopes, r.onlyCommits)
 	}
+	r.thrifty.filter(r, now)
 	out := Output{Envelopes: r.envelopes, Jobs: r.jobs, Wake: r.wake(now), Failed: r.failed}
 	r.envelopes, r.jobs = nil, nil
 	return out
@@ -551,7 +553,7 @@ func (r *Replica) machineWake(now Now) time.Duration {
 
 func (r *Replica) wake(now Now) time.Duration {
 	wake := r.machineWake(now)
-	for _, at := range []time.Duration{r.campaignAt, r.fetcher.Wake(), r.snapshotter.wake(now), r.linger.wake()} {
+	for _, at := range []time.Duration{r.campaignAt, r.fetcher.Wake(), r.snapshotter.wake(now), r.linger.wake(), r.thrifty.wake(now)} {
 		if at != 0 && (wake == 0 || at < wake) {
 			wake = at
 		}

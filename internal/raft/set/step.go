@@ -102,6 +102,7 @@ func (r *Replica) stepRaft(now Now, from api.NodeID, m *Message) {
 		r.handleMsgSnap(now, from, rm)
 		return
 	}
+	r.thrifty.onMessage(r, from, rm)
 	r.stepLocal(rm)
 }
 
