@@ -60,8 +60,6 @@ func TestClients(t *testing.T) {
 func testBoto3(protocol string) func(*testing.T, *cluster.Cluster, *shell, string) {
 	return func(t *testing.T, c *cluster.Cluster, s *shell, _ string) {
 		t.Log(s.run(`python3 -c 'import boto3; print("boto3", boto3.__version__)'`))
-		s.write("hello.py", example(t, "boto3"))
-		requireFirstMessage(t, c, s, "python3 hello.py")
 		s.write("refunds.py", codeBlocks(t, "docs/guides/dead-letters.md", "Set up a dead-letter queue", 2)[0])
 		require.Equal(t, "refund 17", s.run("python3 refunds.py"))
 		s.write("hello.py", codeBlocks(t, "docs/quick-start.md", "Send from Python", 1)[0])
