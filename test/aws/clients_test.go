@@ -60,9 +60,7 @@ func TestClients(t *testing.T) {
 func testBoto3(protocol string) func(*testing.T, *cluster.Cluster, *shell, string) {
 	return func(t *testing.T, c *cluster.Cluster, s *shell, _ string) {
 		t.Log(s.run(`python3 -c 'import boto3; print("boto3", boto3.__version__)'`))
-		s.write("refunds.py", codeBlocks(t, "docs/guides/dead-letters.md", "Set up a dead-letter queue", 2)[0])
-		require.Equal(t, "refund 17", s.run("python3 refunds.py"))
-		s.write("hello.py", codeBlocks(t, "docs/quick-start.md", "Send from Python", 1)[0])
+		s.write("hello.py", codeBlocks(t, "docs/quick-start.md", "Send from Python", 2)[0])
 		requireFirstMessage(t, c, s, "python3 hello.py")
 
 		s.copy("boto3")
@@ -70,13 +68,12 @@ func testBoto3(protocol string) func(*testing.T, *cluster.Cluster, *shell, strin
 	}
 }
 
-func testAWSCLI(t *testing.T, c *cluster.Cluster, s *shell, _ string) {
+func testAWSCLI(t *testing.T, _ *cluster.Cluster, s *shell, _ string) {
 	t.Log(s.run("aws --version"))
-	requireFirstMessage(t, c, s, example(t, "AWS CLI"))
 	readme := codeBlocks(t, "README.md", "First message", 1)
 	require.Equal(t, readme, codeBlocks(t, "README.zh-CN.md", "发送第一条消息", 1))
 	require.Equal(t, "hello", s.run(readme[0]))
-	s.run(`aws --endpoint-url "$AWS_ENDPOINT_URL" sqs delete-queue --queue-url hello`)
+	s.run(`aws --endpoint-url "$AWS_ENDPOINT_URL" sqs delete-queue --queue-url first`)
 
 	s.copy("cli")
 	s.run("bash test_sqs.sh")

@@ -234,6 +234,11 @@ var table = []group{
 			defaults: []string{sqsClientsDir}, steps: sqsClients("TestClients", "TestInMemoryServerWithClients", "TestScriptForLocalStackRunsUnchanged"),
 		},
 		{
+			name: "first-hour", shows: "the README, the quick start and the tutorial work in one terminal, from both READMEs",
+			needs: needs{programs: []program{micromamba}, disk: disk{gigabytes: 2, dirFrom: "CMQ_SQS_CLIENTS"}},
+			limit: 30 * time.Minute, defaults: []string{sqsClientsDir}, steps: sqsClients("TestFirstHour"),
+		},
+		{
 			name: "sqs-cut-over", shows: "the guide's move from moto, with live producers on 200 queues and 5 topics, loses nothing and keeps FIFO order",
 			needs: needs{programs: []program{micromamba}, disk: disk{gigabytes: 3, dirFrom: "CMQ_SQS_CLIENTS"}}, limit: 30 * time.Minute,
 			defaults: []string{sqsClientsDir}, steps: sqsClients("TestCutOver", "TestTerraformStateCarriesOver"),
