@@ -17,6 +17,12 @@ out=.build/release
 rm -rf "$out"
 mkdir -p "$out"
 
+# The scripts are the same for all systems. packaging/linux/nfpm.yaml reads them from here.
+mkdir "$out/completion"
+for shell in bash zsh fish; do
+  GOFLAGS=-trimpath go run ./cmd/cmq completion "$shell" >"$out/completion/$shell"
+done
+
 for system in $systems; do
   echo "building $system"
   dir=$out/cmq-$VERSION-${system/\//-}
@@ -37,5 +43,6 @@ for system in $systems; do
   fi
   rm -r "$dir"
 done
+rm -r "$out/completion"
 (cd "$out" && sha256sum -- * >SHA256SUMS)
 ls -l "$out"

@@ -70,7 +70,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "there are {{ $value }} dead letters, more than an hour ago; see cmq queue list --sort dead"
+          summary: "there are {{ $value }} dead letters, more than an hour ago; see cmq queue list --sort dead-lettered"
           runbook_url: https://github.com/opencmq/cmq/blob/main/docs/runbooks/dead-letters.md
 
   - name: cmq-if-used

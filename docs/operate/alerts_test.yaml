@@ -30,7 +30,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning}
             exp_annotations:
-              summary: "there are 7 dead letters, more than an hour ago; see cmq queue list --sort dead"
+              summary: "there are 7 dead letters, more than an hour ago; see cmq queue list --sort dead-lettered"
               runbook_url: https://github.com/opencmq/cmq/blob/main/docs/runbooks/dead-letters.md
 
   - name: a node is away, and a set has no leader

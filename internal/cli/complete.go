@@ -15,6 +15,7 @@ import (
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/api/terms"
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/commands/queuecmd"
 	"github.com/opencmq/cmq/internal/cli/flagvalue"
@@ -42,15 +43,15 @@ func (a completions) addCompletions(cmd *cobra.Command) {
 	for _, sub := range cmd.Commands() {
 		a.addCompletions(sub)
 	}
-	if !cmd.HasSubCommands() {
+	if !cmd.HasSubCommands() && cmd.ValidArgsFunction == nil {
 		cmd.ValidArgsFunction = a.argsCompleter(cmd)
 	}
 	cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
-		if flagvalue.IsFileFlag(f.Name) {
+		if takesFile(f) {
 			return // the shell completes file names itself
 		}
 		err := cmd.RegisterFlagCompletionFunc(f.Name, func(_ *cobra.Command, args []string, begun string) ([]string, cobra.ShellCompDirective) {
-			return completionsWithPrefix(begun, a.flagValues(cmd)[f.Name], args)
+			return completionsWithPrefix(begun, a.flagCompleter(cmd, f), args)
 		})
 		if err != nil {
 			panic("BUG: " + err.Error())
@@ -62,6 +63,9 @@ func (a completions) addCompletions(cmd *cobra.Command) {
 func completionsWithPrefix(begun string, of completer, args []string) (words []string, and cobra.ShellCompDirective) {
 	if of != nil {
 		words = slices.DeleteFunc(of(args, begun), func(word string) bool { return !strings.HasPrefix(word, begun) })
+	}
+	if len(words) == 1 && strings.HasSuffix(words[0], "/") { // a subscription follows
+		return words, cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveNoSpace
 	}
 	return words, cobra.ShellCompDirectiveNoFileComp
 }
@@ -78,7 +82,7 @@ func (a completions) argsCompleter(cmd *cobra.Command) cobra.CompletionFunc {
 		switch {
 		case at >= len(places):
 			return nil, cobra.ShellCompDirectiveNoFileComp
-		case places[at] == "DIR" || places[at] == "FILE":
+		case places[at] == "DIR" || places[at] == "FILE" || places[at] == "PLACE":
 			return nil, cobra.ShellCompDirectiveDefault
 		}
 		return completionsWithPrefix(begun, a.argCompleter(cmd, places[at]), args)
@@ -87,14 +91,13 @@ func (a completions) argsCompleter(cmd *cobra.Command) cobra.CompletionFunc {
 
 // argCompleter returns the completer for one placeholder of a usage line, or nil if there is none.
 func (a completions) argCompleter(cmd *cobra.Command, place string) completer {
-	if place == "NAME" {
-		place = map[string]string{"queue": "QUEUE", "topic": "TOPIC", "subscription": "SUBSCRIPTION", "context": "CONTEXT", "moves": "MOVING"}[cmd.Parent().Name()]
-		if cmd.Name() == "create" || cmd.Name() == "add" {
-			return nil
-		}
-	}
+	place = kindOfPlaceholder(cmd, place)
 	switch place {
-	case "QUEUE":
+	case "SOURCE":
+		return a.sourceNames
+	case "QUEUE_OR_TOPIC", "RESOURCE":
+		return a.queueAndTopicNames
+	case "QUEUE", "TARGET":
 		return a.queueNames
 	case "TOPIC":
 		return a.topicNames
@@ -112,7 +115,59 @@ func (a completions) argCompleter(cmd *cobra.Command, place string) completer {
 	if words := strings.Split(place, "|"); len(words) > 1 {
 		return fixedCompleter(words...)
 	}
-	return nil
+	return a.adminCompleter(cmd, place)
+}
+
+// kindOfPlaceholder replaces a placeholder whose meaning depends on the command. It returns "" for the name of something new.
+func kindOfPlaceholder(cmd *cobra.Command, place string) string {
+	parent := cmd.Parent().Name()
+	switch {
+	case place == "NAME" && parent == "share":
+		return "QUEUE_OR_TOPIC"
+	case place == "NAME" && parent == "moves":
+		return "MOVING"
+	case place == "NAME" && (cmd.Name() == "create" || cmd.Name() == "add"):
+		return ""
+	case place == "NAME":
+		return strings.ToUpper(parent)
+	case place == "ID" && cmd.Name() == "unsilence":
+		return "SILENCE"
+	case place == "ID":
+		return map[string]string{"key": "KEY", "trust": "TRUST_RULE", "alarm": "ALARM", "history": "NODE"}[parent]
+	case place == "OLD" || place == "NEW":
+		return "NODE"
+	}
+	return place
+}
+
+// takesFile reports whether the value of a flag is a path.
+func takesFile(f *pflag.Flag) bool {
+	placeholder, usage := pflag.UnquoteUsage(f)
+	return flagvalue.IsFileFlag(f.Name) || placeholder == "FILE" || strings.HasPrefix(strings.ToLower(usage), "file with")
+}
+
+// flagCompleter returns the completer for the value of a flag, or nil if there is none.
+func (a completions) flagCompleter(cmd *cobra.Command, f *pflag.Flag) completer {
+	placeholder, _ := pflag.UnquoteUsage(f)
+	switch kind := kindOfFlag(cmd, f); {
+	case kind == queueName:
+		return a.queueNames
+	case kind == topicName:
+		return a.topicNames
+	case kind == anyName:
+		return a.sourceNames
+	case placeholder == "SET" || placeholder == "SETS":
+		return a.setNumberCompleter(cmd)
+	case f.Name == "from-user":
+		return a.adminCompleter(cmd, "TRUSTED_USER")
+	case placeholder == "ACCOUNT":
+		return a.adminCompleter(cmd, placeholder)
+	case slices.Contains([]string{"account", "user", "key", "rule", "channel"}, f.Name):
+		return a.adminCompleter(cmd, strings.ToUpper(f.Name)) // no command with a routing --key can call the admin API
+	case f.Name == "to" && cmd.Name() == "drain":
+		return a.adminCompleter(cmd, "NODE")
+	}
+	return a.flagValues(cmd)[f.Name]
 }
 
 func fixedCompleter(words ...string) completer {
@@ -125,7 +180,7 @@ func fixedNameCompleter[T ~string](words ...T) completer {
 
 func metricNames([]string, string) (names []string) {
 	for m := api.MetricActive; m < api.MetricEnd; m++ {
-		names = append(names, m.String())
+		names = append(names, terms.Of(m.String()))
 	}
 	return names
 }
@@ -133,11 +188,11 @@ func metricNames([]string, string) (names []string) {
 // flagValues returns the completers for flag values, by flag name.
 func (a completions) flagValues(cmd *cobra.Command) map[string]completer {
 	values := map[string]completer{
-		"output": fixedCompleter("table", "json"), "context": a.contextNames, "dead-letter": a.queueNames, "queue": a.queueNames,
+		"output": fixedCompleter("table", "json"), "context": a.contextNames,
 		"encoding": fixedCompleter(append([]string{"utf-16le", "gb18030"}, textfile.CommonEncodings...)...), "faults": fixedCompleter(sim.FaultNames()...),
 		"site-policy": fixedCompleter("async", "sync"), "site-down": fixedCompleter("wait", "go-on", "degrade"),
-		"mode": fixedCompleter("send", "receive", "both"), "state": fixedCompleter("ready", "locked", "delayed", "dead", "deleted", "prepared", "all"),
-		"sort": fixedCompleter(queuecmd.LoadSortKeys...), "metric": metricNames, "scope": fixedNameCompleter(api.Scopes...),
+		"mode": fixedCompleter("send", "receive", "both"), "state": fixedCompleter("ready", "in-flight", "delayed", "dead-lettered", "deleted", "prepared", "all"),
+		"sort": fixedCompleter(queuecmd.SortTerms()...), "metric": metricNames, "scope": fixedNameCompleter(api.Scopes...),
 		"severity": fixedNameCompleter(api.Warning, api.Critical),
 	}
 	for _, row := range append(settings.TopicTable(), settings.SubscriptionTable()...) {
@@ -148,10 +203,8 @@ func (a completions) flagValues(cmd *cobra.Command) map[string]completer {
 	if cmd.Name() == "sim" {
 		values["mode"] = fixedCompleter("safety", "liveness")
 	}
-	for _, name := range []string{"to", "from"} {
-		if f := cmd.Flags().Lookup(name); f != nil && strings.HasPrefix(f.Usage, "`SET") {
-			values[name] = a.setNumberCompleter(cmd)
-		}
+	if cmd.CommandPath() == "cmq subscription peek" {
+		values["state"] = fixedCompleter("ready", "in-flight", "failed", "dead-lettered", "all")
 	}
 	for _, k := range append(config.Keys(), config.AgentKeys()...) {
 		if v := k.Values(); v != nil {
@@ -204,22 +257,22 @@ func (a completions) subscriptionNames(args []string, begun string) []string {
 	})
 }
 
-// fetchForCompletion reads from the admin API, using the flags that have been typed so far. If the request fails, it returns the
-// zero value.
-func fetchForCompletion[Response any](a completions, cmd *cobra.Command, endpoint adminapi.Get[Response]) Response {
-	flag := func(name string) string { return cmd.Flag(name).Value.String() }
-	o := &app.Operator{App: a.App, Admin: flag("admin"), ID: flag("operator-id"), Key: flag("operator-key"), SecretFile: flag("secret-file"),
-		ResponderAnnounced: true}
-	ctx, stop := context.WithTimeout(context.Background(), a.completionTimeout())
-	defer stop()
-	response, _ := app.Get(ctx, o, endpoint, nil)
-	return response
+// sourceNames completes a queue or TOPIC/SUBSCRIPTION. It offers a topic as TOPIC/, and its subscriptions after that.
+func (a completions) sourceNames(_ []string, begun string) []string {
+	if topic, rest, found := strings.Cut(begun, "/"); found {
+		return output.Map(a.subscriptionNames([]string{topic}, rest), func(name string) string { return topic + "/" + name })
+	}
+	return append(a.queueNames(nil, begun), output.Map(a.topicNames(nil, begun), func(name string) string { return name + "/" })...)
+}
+
+func (a completions) queueAndTopicNames(_ []string, begun string) []string {
+	return append(a.queueNames(nil, begun), a.topicNames(nil, begun)...)
 }
 
 // setNumberCompleter completes the numbers of the data sets, as the next element of a comma-separated list.
 func (a completions) setNumberCompleter(cmd *cobra.Command) completer {
 	return func(_ []string, begun string) []string {
-		nodes := fetchForCompletion(a, cmd, adminapi.ListNodes)
+		nodes := fetchForCompletion(a, cmd, adminapi.ListNodes, nil)
 		typed, words := begun[:strings.LastIndex(begun, ",")+1], map[string]bool{}
 		for _, n := range nodes.Nodes {
 			for _, set := range n.Sets {
@@ -235,7 +288,7 @@ func (a completions) setNumberCompleter(cmd *cobra.Command) completer {
 // relocatingNames completes the names of the queues and topics that are being relocated.
 func (a completions) relocatingNames(cmd *cobra.Command) completer {
 	return func([]string, string) []string {
-		list := fetchForCompletion(a, cmd, adminapi.ListRelocations)
+		list := fetchForCompletion(a, cmd, adminapi.ListRelocations, nil)
 		return output.Map(list.UnderWay, func(r adminapi.Relocation) string { return r.Name })
 	}
 }

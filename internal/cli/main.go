@@ -4,7 +4,7 @@
 // The packages below it form three layers, and each layer imports only later layers:
 //
 //   - commands/...: the commands by area, with their flags, help texts and output. These packages do not import each other.
-//   - app and cmdline: the application context and the checks of arguments, which all commands share.
+//   - app, cmdline and help: the application context, the checks of arguments and the layout of help, which all commands share.
 //   - Libraries without cobra. definitions, importer, sqsimport, sqsclient, bench, worker, demo and credentials do the work of the
 //     larger commands. advice, connection, exit, flagvalue, interrupt, localfile, output, settings, textfile and yamlfile serve many commands.
 package cli

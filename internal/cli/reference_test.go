@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -16,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/cli/app"
+	"github.com/opencmq/cmq/internal/cli/help"
 	"github.com/opencmq/cmq/internal/node/config"
 )
 
@@ -28,7 +30,8 @@ const referenceIntro = "# Command line\n\n" +
 	"(`go test ./internal/cli -run Reference -update`).\n\n" +
 	"A queue URL or an ARN can stand for the name of a queue or topic, and the ARN of a subscription for `TOPIC NAME`. The cluster checks the account\n" +
 	"in it, which needs an HTTP endpoint. A message id is a number, or the UUID that an SQS or SNS client got.\n\n" +
-	"The Tab key completes commands, flags and their values, and names of queues, topics, subscriptions and contexts:\n\n" +
+	"The Tab key completes commands, flags and their values, and names of queues, topics, subscriptions, contexts, accounts,\n" +
+	"users, keys, policies and rules. The Linux packages set that up. Otherwise:\n\n" +
 	"| shell | run this once; it applies to new shells |\n|---|---|\n" +
 	"| bash | `echo 'source <(cmq completion bash)' >> ~/.bashrc` |\n" +
 	"| zsh | `echo 'autoload -Uz compinit; compinit; source <(cmq completion zsh)' >> ~/.zshrc` |\n" +
@@ -64,6 +67,7 @@ func TestReferenceIsCurrent(t *testing.T) {
 	for _, cmd := range root.Commands() {
 		r.command(cmd, "##")
 	}
+	r.formerNames()
 	if *update {
 		require.NoError(t, os.WriteFile(referencePage, []byte(r.String()), 0o644))
 	}
@@ -95,11 +99,24 @@ func isDocumented(cmd *cobra.Command) bool {
 	return cmd.IsAvailableCommand() && !slices.Contains([]string{"help", "completion"}, cmd.Name())
 }
 
+func (r *reference) formerNames() {
+	r.WriteString("\n## Former names\n\nThese flags of earlier releases keep working. So do the values `active`, `locked`, `dead` and `out` of\n" +
+		"`--sort` and `--metric`, and `locked` and `dead` of `--state`. JSON and CSV output keep those values.\n\n" +
+		"| command | former flag | current flag |\n|---|---|---|\n")
+	for _, path := range slices.Sorted(maps.Keys(formerFlags)) {
+		for _, former := range slices.Sorted(maps.Keys(formerFlags[path])) {
+			fmt.Fprintf(r, "| `cmq %s` | `--%s` | `--%s` |\n", path, former, formerFlags[path][former])
+		}
+	}
+}
+
 func (r *reference) overview(root *cobra.Command) {
-	r.WriteString("\n| command | description |\n|---|---|\n")
-	for _, cmd := range root.Commands() {
-		if isDocumented(cmd) {
-			fmt.Fprintf(r, "| [`%s`](#%s) | %s |\n", cmd.CommandPath(), strings.ReplaceAll(cmd.CommandPath(), " ", "-"), cell(cmd.Short))
+	for _, section := range help.Commands(root) {
+		fmt.Fprintf(r, "\n| %s | description |\n|---|---|\n", strings.ToLower(section.Title))
+		for _, cmd := range section.Items {
+			if isDocumented(cmd) {
+				fmt.Fprintf(r, "| [`cmq %[1]s`](#cmq-%[1]s) | %s |\n", cmd.Name(), cell(cmd.Short))
+			}
 		}
 	}
 }
@@ -128,9 +145,7 @@ func (r *reference) command(cmd *cobra.Command, heading string) {
 func (r *reference) usage(cmd *cobra.Command) {
 	use := strings.TrimSuffix(cmd.UseLine(), " [flags]")
 	fmt.Fprintf(r, "\n```\n%s\n```\n", use)
-	if cmd.Example != "" {
-		fmt.Fprintf(r, "\n```\n%s\n```\n", regexp.MustCompile(`(?m)^  `).ReplaceAllString(cmd.Example, ""))
-	}
+	fmt.Fprintf(r, "\n```\n%s\n```\n", strings.Join(help.Examples(cmd), "\n"))
 	own, asks := r.localFlags(cmd)
 	if len(own) > 0 {
 		r.WriteString("\n")

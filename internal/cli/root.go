@@ -2,10 +2,13 @@ package cli
 
 import (
 	"context"
+	"fmt"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/term"
 
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/cmdline"
@@ -25,6 +28,8 @@ import (
 	"github.com/opencmq/cmq/internal/cli/commands/sitecmd"
 	"github.com/opencmq/cmq/internal/cli/exit"
 	"github.com/opencmq/cmq/internal/cli/flagvalue"
+	"github.com/opencmq/cmq/internal/cli/help"
+	"github.com/opencmq/cmq/internal/cli/output"
 )
 
 // Run executes one command line and returns the exit code. cmq dev and cmq server start their nodes with start.
@@ -51,9 +56,9 @@ func newRootCommand(a *app.App, start servercmd.NodeStarter) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "cmq",
 		Short: "a distributed message queue for work that must not be lost",
-		Long: "cmq is a distributed message queue for work that must not be lost. It implements the protocols of Amazon SQS,\n" +
-			"Amazon SNS and Tencent CMQ. Commands accept a queue URL or an ARN in place of a name, and the message ids of all three.\n\n" +
-			"To try it, start a local cluster with: cmq dev\n\n" + exit.Help,
+		Long: "cmq implements the protocols of Amazon SQS, Amazon SNS and Tencent CMQ. Commands accept a queue URL or an ARN in place\n" +
+			"of a name, and the message ids of all three.\n\nTo try it, start a local cluster with: cmq dev\n\n" + exit.Help,
+		Example:       "  cmq queue create orders\n  cmq send orders 'order 17'\n  cmq receive orders --delete",
 		SilenceErrors: true,
 		SilenceUsage:  true,
 		Version:       a.Version.String(), // also as --version
@@ -74,28 +79,25 @@ func newRootCommand(a *app.App, start servercmd.NodeStarter) *cobra.Command {
 	}
 	root.PersistentPostRun = func(cmd *cobra.Command, _ []string) { noteIncompleteOutput(a, cmd) }
 	root.SetFlagErrorFunc(cmdline.FlagError)
-	root.AddGroup(&cobra.Group{ID: "server", Title: "Servers:"}, &cobra.Group{ID: "client", Title: "Clients:"}, &cobra.Group{ID: "tools", Title: "Tools:"})
-	root.SetHelpCommandGroupID("tools")
-	root.SetCompletionCommandGroupID("tools")
+	root.SetHelpFunc(func(cmd *cobra.Command, _ []string) { fmt.Fprint(a.Stdout, help.Text(cmd, helpWidth(a))) })
 	queue, topic, subscription := queuecmd.Queue(a), queuecmd.Topic(a), queuecmd.Subscription(a)
 	subscription.AddCommand(messagecmd.SubscriptionSubcommands(a)...)
 	queue.AddCommand(slices.Concat(messagecmd.QueueSubcommands(a), clustercmd.QueueSubcommands(a))...)
 	topic.AddCommand(append(clustercmd.TopicSubcommands(a), messagecmd.Publish(a))...)
-	addToGroup(root, "server",
-		servercmd.Dev(a, start), servercmd.Server(a, start), servercmd.Agent(a), servercmd.Witness(a), servercmd.Ready(a), servercmd.Kubernetes(a))
-	addToGroup(root, "client",
+	root.AddCommand(
+		servercmd.Dev(a, start), servercmd.Server(a, start), servercmd.Agent(a), servercmd.Witness(a), servercmd.Ready(a), servercmd.Kubernetes(a),
 		queue, topic, subscription, queuecmd.Top(a),
 		messagecmd.Send(a), messagecmd.Receive(a), messagecmd.Extend(a), messagecmd.Release(a), messagecmd.DeadLetter(a), messagecmd.Delete(a),
 		messagecmd.Message(a), messagecmd.Trace(a), messagecmd.Job(a),
 		applycmd.Export(a), applycmd.Apply(a), applycmd.Diff(a), importcmd.Import(a), contextcmd.Context(a),
-		logincmd.Login(a), logincmd.Logout(a))
-	addToGroup(root, "tools",
+		logincmd.Login(a), logincmd.Logout(a),
 		servercmd.Cert(a), clustercmd.Cluster(a), clustercmd.Node(a), clustercmd.Doctor(a), sitecmd.Site(a),
 		accountcmd.Account(a), accountcmd.User(a), accountcmd.Policy(a), accountcmd.Share(a), accountcmd.Access(a), accountcmd.Key(a), accountcmd.Trust(a),
 		accountcmd.Usage(a), accountcmd.Audit(a), monitorcmd.History(a), monitorcmd.Alarm(a),
 		recoverycmd.Inspect(a), recoverycmd.Recover(a), recoverycmd.Backup(a), benchcmd.Bench(a), simcmd.Sim(a), versionCommand(a))
 	cmdline.Group(root)
 	addAliases(root)
+	acceptFormerNames(root)
 	root.InitDefaultHelpCmd()
 	root.InitDefaultCompletionCmd()
 	for name, short := range map[string]string{"help": "show help for a command",
@@ -107,14 +109,34 @@ func newRootCommand(a *app.App, start servercmd.NodeStarter) *cobra.Command {
 	if bash, _, err := root.Find([]string{"completion", "bash"}); err == nil {
 		bash.RunE = func(cmd *cobra.Command, _ []string) error { return bashCompletion(a, cmd) }
 	}
+	mustFind(root, "help").RunE = showHelp
 	cmdline.ForceDecimalFlags(root)
 	return root
 }
 
-// addToGroup adds commands to root, under one heading of its help.
-func addToGroup(root *cobra.Command, id string, cmds ...*cobra.Command) {
-	for _, c := range cmds {
-		c.GroupID = id
+// showHelp runs cmq help. Unlike cobra's function, it fails for an unknown command.
+func showHelp(cmd *cobra.Command, args []string) error {
+	found, rest, err := cmd.Root().Find(args)
+	if err != nil {
+		return err
 	}
-	root.AddCommand(cmds...)
+	if found.HasSubCommands() && len(rest) > 0 {
+		return cmdline.RefuseUnknownCommand(found, rest)
+	}
+	found.InitDefaultHelpFlag()
+	found.InitDefaultVersionFlag()
+	return found.Help()
+}
+
+// helpWidth returns the number of columns for help: COLUMNS, or the width of the terminal.
+func helpWidth(a *app.App) int {
+	if columns, err := strconv.Atoi(a.Env("COLUMNS")); err == nil && columns > 0 {
+		return columns
+	}
+	if screen, ok := a.Stdout.(output.TerminalWriter); ok {
+		if columns, _, err := term.GetSize(int(screen.Fd())); err == nil && columns > 0 {
+			return columns
+		}
+	}
+	return help.DefaultWidth
 }

@@ -4,13 +4,16 @@ import (
 	"io"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/opencmq/cmq/internal/api/terms"
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/test/surface"
 )
@@ -38,24 +41,55 @@ var flagUsage = regexp.MustCompile(`(?m)^ +(?:-(\w), )?--([a-z0-9-]+)(?: (\w+))?
 // tunedCommands are the commands whose flag defaults may change. The defaults of servers and agents are in test/surface/config.txt.
 var tunedCommands = []string{"cmq server", "cmq agent", "cmq bench", "cmq sim"}
 
-// TestSurfaceOfFlags: every command, alias and flag is in test/surface/cli.txt, and those of releases still exist.
-func TestSurfaceOfFlags(t *testing.T) {
-	var lines []string
-	for _, cmd := range allCommands() {
-		name := cmd.CommandPath()
-		lines = append(lines, name)
-		for _, alias := range cmd.Aliases {
-			lines = append(lines, name+" is also called "+alias)
+// releasedPaths returns the path of a command, and its former path if it was renamed.
+func releasedPaths(t *testing.T, cmd *cobra.Command) []string {
+	former := formerCommands[strings.TrimPrefix(cmd.CommandPath(), "cmq ")]
+	if former == "" {
+		return []string{cmd.CommandPath()}
+	}
+	require.Same(t, cmd, mustFind(cmd.Parent(), former))
+	return []string{cmd.CommandPath(), cmd.Parent().CommandPath() + " " + former}
+}
+
+// flagLines describes the flags of a command, under each name by which the parser finds them.
+func flagLines(cmd *cobra.Command, path string) (lines []string) {
+	for _, f := range flagUsage.FindAllStringSubmatch(cmd.LocalFlags().FlagUsages(), -1) {
+		letter, names, kind, byDefault := f[1], []string{f[2]}, f[3], f[4]
+		for former := range formerFlags[strings.TrimPrefix(cmd.CommandPath(), "cmq ")] {
+			if found := cmd.Flags().Lookup(former); found != nil && found.Name == f[2] {
+				names = append(names, former)
+			}
 		}
-		for _, f := range flagUsage.FindAllStringSubmatch(cmd.LocalFlags().FlagUsages(), -1) {
-			letter, flag, kind, byDefault := f[1], name+" --"+f[2], f[3], f[4]
+		if f[2] == "sort" && byDefault != "" { // the list has the key that the server gets
+			byDefault = strconv.Quote(terms.MetricName(strings.Trim(byDefault, `"`)))
+		}
+		for _, name := range names {
+			flag := path + " --" + name
 			lines = append(lines, strings.TrimSpace(flag+" "+kind))
 			if letter != "" {
 				lines = append(lines, flag+" is -"+letter)
 			}
-			if byDefault != "" && !slices.Contains(tunedCommands, name) && cmd.Name() != "set" {
+			if byDefault != "" && !slices.Contains(tunedCommands, path) && cmd.Name() != "set" {
 				lines = append(lines, flag+" is "+byDefault+" if it is not given")
 			}
+		}
+	}
+	return lines
+}
+
+// TestSurfaceOfFlags: every command, alias and flag is in test/surface/cli.txt, and those of releases still exist.
+func TestSurfaceOfFlags(t *testing.T) {
+	var lines []string
+	for _, cmd := range allCommands() {
+		cmd.Flags().VisitAll(func(f *pflag.Flag) { f.Hidden = false })
+		for _, name := range releasedPaths(t, cmd) {
+			lines = append(lines, name)
+			for _, alias := range append([]string{cmd.Name()}, cmd.Aliases...) {
+				if !strings.HasSuffix(" "+name, " "+alias) {
+					lines = append(lines, name+" is also called "+alias)
+				}
+			}
+			lines = append(lines, flagLines(cmd, name)...)
 		}
 	}
 	if err := surface.Check(surfaceLists+"cli.txt", lines, *update); err != nil {
@@ -89,7 +123,9 @@ func TestSurfaceOfJSON(t *testing.T) {
 			})
 		}
 		for _, field := range fields {
-			lines = append(lines, name+" gives "+field)
+			for _, path := range releasedPaths(t, cmd) {
+				lines = append(lines, path+" gives "+field)
+			}
 		}
 		isRun := slices.ContainsFunc(observed, func(line string) bool { return strings.HasPrefix(line, name+" gives ") })
 		if len(fields) == 0 && !isRun && !cmd.HasSubCommands() {

@@ -18,6 +18,10 @@ contents:
   - {src: packaging/linux/cmq.service, dst: /usr/lib/systemd/system/cmq.service, file_info: {mode: 0644}}
   - {src: packaging/linux/cmq-backup.service, dst: /usr/lib/systemd/system/cmq-backup.service, file_info: {mode: 0644}}
   - {src: packaging/linux/cmq-backup.timer, dst: /usr/lib/systemd/system/cmq-backup.timer, file_info: {mode: 0644}}
+  - {src: .build/release/completion/bash, dst: /usr/share/bash-completion/completions/cmq, file_info: {mode: 0644}}
+  - {src: .build/release/completion/fish, dst: /usr/share/fish/vendor_completions.d/cmq.fish, file_info: {mode: 0644}}
+  - {src: .build/release/completion/zsh, dst: /usr/share/zsh/vendor-completions/_cmq, packager: deb, file_info: {mode: 0644}}
+  - {src: .build/release/completion/zsh, dst: /usr/share/zsh/site-functions/_cmq, packager: rpm, file_info: {mode: 0644}}
   # The group may read, and only root may write: a configuration can have secrets in it.
   - {dst: /etc/cmq, type: dir, file_info: {mode: 0750, group: cmq}}
   - {src: packaging/linux/cmq.yaml, dst: /etc/cmq/cmq.yaml, type: config|noreplace, file_info: {mode: 0640, group: cmq}}

@@ -43,6 +43,9 @@ stop() {
 }
 
 dpkg --install "$package"
+for script in bash-completion/completions/cmq zsh/vendor-completions/_cmq fish/vendor_completions.d/cmq.fish; do
+  grep -q __complete "/usr/share/$script" || fail "the package has not installed /usr/share/$script"
+done
 start
 ! wait "$node" || fail "a node without an access key ran"
 node=

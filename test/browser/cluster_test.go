@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -117,6 +118,9 @@ func (c *cluster) newKey(whose string) (id, secret string) {
 // checkedCommands holds the commands that requireCommandExists has seen in any test.
 var checkedCommands sync.Map
 
+// groupUsage matches the help of a command that only groups other commands.
+var groupUsage = regexp.MustCompile(`Usage:\n.* COMMAND \[flags\]\n`)
+
 // requireCommandExists checks that the CLI has a command and its flags, without running the command. A command group accepts any
 // word and has no flags of its own, so it does not count.
 func (c *cluster) requireCommandExists(command string) {
@@ -124,7 +128,7 @@ func (c *cluster) requireCommandExists(command string) {
 	if _, seen := checkedCommands.LoadOrStore(command, true); seen {
 		return
 	}
-	if help := c.shell(command + " --help"); strings.Contains(help, "Available Commands") && strings.Contains(help, "Flags:\n  -h, --help") {
+	if help := c.shell(command + " --help"); groupUsage.MatchString(help) {
 		c.t.Errorf("%s is no command", command)
 	}
 }

@@ -39,7 +39,7 @@ func TestFromAnAlarmToARedeliveredMessage(t *testing.T) {
 	b.requireClicksAtMost(6)
 	b.screenshots("repair-4-sent")
 
-	c.requireOutput("cmq receive orders --max 16 --body", `{"order":17,"sku":"B-2"}`)
+	c.requireOutput("cmq receive orders --limit 16 --body", `{"order":17,"sku":"B-2"}`)
 	if left := c.shell("cmq queue peek orders-dead"); strings.Contains(left, `"order":17`) || !strings.Contains(left, `"order":18`) {
 		t.Fatalf("only order 18 must remain in the dead-letter queue:\n%s", left)
 	}

@@ -102,7 +102,7 @@ func TestEditIsVisibleBesideALongDeadLetter(t *testing.T) {
 func TestFindTheSlowConsumer(t *testing.T) {
 	c, b := begin(t, shop+"cmq user create billing; cmq user grant billing consumer")
 	id, secret := c.newKey("billing")
-	c.shell("cmq receive orders --max 4 --secret-id " + id + " --secret-key " + secret + "; cmq receive orders")
+	c.shell("cmq receive orders --limit 4 --secret-id " + id + " --secret-key " + secret + "; cmq receive orders")
 	b.asOperator("Usage")
 	b.press("Overview")
 	b.press("orders")

@@ -84,7 +84,7 @@ func TestReadTheCharts(t *testing.T) {
 	b.press("orders")
 	b.press("☆")
 	for i := 1; b.read(`String(document.querySelector('.chart path.s0')?.getAttribute('d').split('L').length > 3)`) != "true"; i++ {
-		c.shell(fmt.Sprintf("seq %d | cmq send orders --lines; cmq receive orders --max 4 --delete", 4+i*i))
+		c.shell(fmt.Sprintf("seq %d | cmq send orders --lines; cmq receive orders --limit 4 --delete", 4+i*i))
 		// the page refreshes by itself
 		b.wait(fmt.Sprintf(`document.querySelector('#numbers dd').innerText.replace(/\D/g, '') === '%d'`, 12+i*(i+1)*(2*i+1)/6))
 	}

@@ -25,7 +25,7 @@ func TestQueueList(t *testing.T) {
 	require.Subset(t, list[0], map[string]any{"name": "orders", "active": 1., "delayed": 1., "inPerSecond": .2})
 	code, _, errs := call(t, url, "", "queue", "list", "--sort", "size")
 	require.Equal(t, exit.Usage, code)
-	require.Contains(t, errs, `--sort must be name, active, `)
+	require.Contains(t, errs, `--sort must be name, ready, `)
 }
 
 // TestQueueListOfOtherServices: a server of release 0.1.0, or of another vendor, returns only names.

@@ -29,5 +29,5 @@ func TestTopInAPipe(t *testing.T) {
 	require.Equal(t, "idle", view.Queues[0].Name)
 	code, _, errs := call(t, url, "", "top", "--sort", "size")
 	require.Equal(t, exit.Usage, code)
-	require.Contains(t, errs, "--sort must be name, active")
+	require.Contains(t, errs, "--sort must be name, ready")
 }

@@ -154,7 +154,7 @@ func TestPages(t *testing.T) {
 			"queues":                     {`<a href="./queue/orders">orders</a>`, "cmq queue list --sort name"},
 			"queues?search=dead&sort=in": {"orders-dead", "cmq queue list --sort in --search dead"},
 			"queues?page=7&sort=nothing": {"cmq queue list --sort name"},
-			"queue/orders":               {"orders-dead", "cmq queue attributes orders"},
+			"queue/orders":               {"orders-dead", "cmq queue show orders"},
 			"queue/orders-dead":          {`href="./../queue/orders"`},
 			"queue/ORDERS":               {"<h1>orders</h1>"},
 			"queue/orders/use":           {`get_queue("orders")`},

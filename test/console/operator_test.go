@@ -37,11 +37,11 @@ func TestPagesForOperators(t *testing.T) {
 		for path, want := range map[string][]string{
 			"cluster":                           {"cmq cluster status --sets", "cluster/node/1"},
 			"access":                            {key.ID, "consumer", "cmq key list"},
-			"audit":                             {"CreateQueue", key.ID, "cmq audit list --from 1d"},
+			"audit":                             {"CreateQueue", key.ID, "cmq audit list --since 1d"},
 			"audit?search=createqueue&since=1h": {"CreateQueue"},
 			"audit?as=csv":                      {",changes,msgId,subscription,subject"},
 			"audit?since=x":                     {`class="bad"`},
-			"usage":                             {"cmq usage --from 7d"},
+			"usage":                             {"cmq usage --since 7d"},
 			"usage?by=account&since=1h":         {"--by account"},
 		} {
 			page := s.page(path)

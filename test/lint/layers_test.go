@@ -153,8 +153,8 @@ var rules = []rule{
 	},
 	{
 		reason: "only the commands, and the two packages that they all share, know how a command line is parsed",
-		from:   "all", except: "cli cli/commands/... cli/app cli/cmdline test/cli", alsoTests: true,
-		never: "github.com/spf13/cobra cli/app cli/cmdline",
+		from:   "all", except: "cli cli/commands/... cli/app cli/cmdline cli/help test/cli", alsoTests: true,
+		never: "github.com/spf13/cobra cli/app cli/cmdline cli/help",
 	},
 	{
 		reason: "AWS's modules are large and can ask a metadata service, so only one package configures them",

@@ -34,7 +34,7 @@ func startRunbook(t *testing.T, page string, nodes int) (*cluster.Runbook, *clus
 		m, _ := c.Nodes[0].Metrics() // a failure counts as no sets
 		return len(m.Sets())
 	}))
-	c.Run("node", "status", "--copies", fmt.Sprint(nodes))
+	c.Run("node", "status", "--replicas", fmt.Sprint(nodes))
 	r := cluster.OpenRunbook(t, page, *update)
 	r.AddMachines(c, []string{"node1", "node2", "node3"}[:nodes]...)
 	return r, c

@@ -39,7 +39,7 @@ ListQueueLoad limit=1
 GetQueueHistory queueName=q points=1
 ListAlarm
 ListEndpoint
-GetQueueAttributes queueName=q
+GetQueueAttributes queueName=q arnRegion=eu-west-1
 GetQueueAttributes queueName=tx
 GetQueueAttributes queueName=keyed
 SetQueueAttributes queueName=q
@@ -103,7 +103,7 @@ OpenSession queueName=q sessionId=8
 CreateTopic topicName=new
 ListTopic
 ListTopic withLoad=1
-GetTopicAttributes topicName=tags
+GetTopicAttributes topicName=tags arnRegion=eu-west-1
 GetTopicAttributes topicName=empty
 SetTopicAttributes topicName=tags
 DeleteTopic topicName=empty
@@ -120,7 +120,7 @@ Subscribe topicName=tags subscriptionName=new protocol=queue endpoint=q
 Subscribe topicName=tags subscriptionName=new protocol=queue endpoint=q filterPolicy={"a":[1]}
 ListSubscriptionByTopic topicName=tags
 ListSubscriptionByTopic topicName=tags withLoad=1
-GetSubscriptionAttributes topicName=tags subscriptionName=full
+GetSubscriptionAttributes topicName=tags subscriptionName=full arnRegion=eu-west-1
 GetSubscriptionAttributes topicName=tags subscriptionName=other
 GetSubscriptionAttributes topicName=keys subscriptionName=all
 SetSubscriptionAttributes topicName=tags subscriptionName=full

@@ -34,7 +34,7 @@ func (v *pageRequest) audit() error {
 // activity shows the audit records of one queue.
 func (v *pageRequest) activity(q *queueHead) error {
 	if !v.Manages {
-		v.Commands = []string{"cmq audit list --from 7d" + formatFlags("account", v.Account, "queue", q.Name)}
+		v.Commands = []string{"cmq audit list --since 7d" + formatFlags("account", v.Account, "queue", q.Name)}
 		return v.renderPage("audit", q.Name, nil)
 	}
 	return v.showAudit(q.Name, "7d", v.Account, q.Name)
@@ -45,8 +45,8 @@ func (v *pageRequest) showAudit(title, since, account, queue string) error {
 	data := &auditView{Since: cmp.Or(v.formValue("since"), since), Categories: api.AuditCategories}
 	only, search := v.formValue("only"), v.formValue("search")
 	v.Commands = []string{
-		"cmq audit list" + formatFlags("from", data.Since, "account", account, "queue", queue, "only", only, "search", search),
-		"cmq audit export" + formatFlags("from", data.Since),
+		"cmq audit list" + formatFlags("since", data.Since, "account", account, "queue", queue, "only", only, "search", search),
+		"cmq audit export" + formatFlags("since", data.Since),
 	}
 	from, ok := v.parseTime(data.Since)
 	if !ok {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/opencmq/cmq/internal/api/terms"
 	"github.com/opencmq/cmq/internal/frontend"
 )
 
@@ -22,8 +23,12 @@ func shellQuote(s string) string {
 func formatFlags(pairs ...string) string {
 	var b strings.Builder
 	for pair := range slices.Chunk(pairs, 2) {
-		if pair[1] != "" {
-			b.WriteString(" --" + pair[0] + " " + shellQuote(pair[1]))
+		name, value := pair[0], pair[1]
+		if name == "sort" || name == "state" || name == "metric" {
+			value = terms.Of(value)
+		}
+		if value != "" {
+			b.WriteString(" --" + name + " " + shellQuote(value))
 		}
 	}
 	return b.String()

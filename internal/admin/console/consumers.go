@@ -48,7 +48,7 @@ func (v *pageRequest) consumers(q *queueHead) error {
 		data.Held = append(data.Held, item)
 	}
 	data.Consumers = consumersOf(data.Held)
-	v.Commands = []string{"cmq queue peek " + q.Name + " --state locked", "cmq trace ID"}
+	v.Commands = []string{"cmq queue peek " + q.Name + " --state in-flight", "cmq trace ID"}
 	return v.renderPage("consumers", q.Name, data)
 }
 

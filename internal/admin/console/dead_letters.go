@@ -104,7 +104,7 @@ func (v *pageRequest) deadLetters(q *queueHead) error {
 		return err
 	}
 	data := &deadLettersPage{Sources: v.sourcesOf(q)}
-	v.Commands = []string{"cmq queue attributes " + q.Name}
+	v.Commands = []string{"cmq queue show " + q.Name}
 	var err error
 	if v.Denied("PeekMessage", q.Name) == "" && (len(data.Sources) > 0 || v.beginsWithDeadLetters(q)) {
 		data.Held, err = v.heldDeadLetters(q)

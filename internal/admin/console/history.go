@@ -113,9 +113,9 @@ func (v *pageRequest) charts(panels []chartPanel, subject string, ask historySou
 		c.Why = v.errorText(c.err)
 		return c
 	}
-	when := formatFlags("from", c.Range)
+	when := formatFlags("since", c.Range)
 	if !to.Equal(now) {
-		when = formatFlags("from", formatTimestamp(from), "to", formatTimestamp(to))
+		when = formatFlags("since", formatTimestamp(from), "until", formatTimestamp(to))
 	}
 	v.Commands = append(v.Commands, "cmq history "+subject+when)
 	for _, r := range chartRanges { // offer ranges up to the first that covers the whole history

@@ -119,7 +119,7 @@ func (v *pageRequest) explain(a *accessHead) (err error) {
 	}
 	v.Commands = []string{"cmq access explain USER SendMessage QUEUE" + a.flag()}
 	if q := (adminapi.ExplainRequest{Account: a.Number, User: v.formValue("user"), Action: v.formValue("action"), Resource: v.formValue("resource"), From: v.formValue("from")}); q.Action != "" {
-		v.Commands = []string{fmt.Sprintf("cmq access explain %s %s %s", shellQuote(q.User), shellQuote(q.Action), shellQuote(q.Resource)) + formatFlags("from", q.From) + a.flag()}
+		v.Commands = []string{fmt.Sprintf("cmq access explain %s %s %s", shellQuote(q.User), shellQuote(q.Action), shellQuote(q.Resource)) + formatFlags("client-ip", q.From) + a.flag()}
 		data.Answer = v.askWhy(&q)
 	}
 	return v.renderPage("explain", v.t("tab.explain"), data)
@@ -130,7 +130,7 @@ func (v *pageRequest) explainOwn() error {
 	data := &explainPage{Actions: actionNames()}
 	v.Commands = []string{"cmq access explain SendMessage QUEUE"}
 	if q := (adminapi.ExplainRequest{Key: v.Key, Action: v.formValue("action"), Resource: v.formValue("resource"), From: v.formValue("from")}); q.Action != "" {
-		v.Commands = []string{"cmq access explain " + shellQuote(q.Action) + " " + shellQuote(q.Resource) + formatFlags("from", q.From)}
+		v.Commands = []string{"cmq access explain " + shellQuote(q.Action) + " " + shellQuote(q.Resource) + formatFlags("client-ip", q.From)}
 		data.Answer = v.askWhy(&q)
 	}
 	return v.renderPage("explain", v.t("menu.why"), data)

@@ -113,7 +113,7 @@ func (v *pageRequest) queue(q *queueHead) error {
 	if err := v.requireViewPermission(q); err != nil {
 		return err
 	}
-	v.Commands, v.Curl = []string{"cmq queue attributes " + q.Name}, v.curl(frontend.GetQueueAttributes, "queueName="+q.Name)
+	v.Commands, v.Curl = []string{"cmq queue show " + q.Name}, v.curl(frontend.GetQueueAttributes, "queueName="+q.Name)
 	data := &queuePage{Charts: v.charts(messagePanels, "queue "+q.Name, v.historyOf(frontend.GetQueueHistory, q.Name))}
 	if v.exporting() {
 		return v.exportHistory(data.Charts)

@@ -115,7 +115,7 @@ func (v *pageRequest) queueSettings(q *queueHead) error {
 	if err := v.requireViewPermission(q); err != nil {
 		return err
 	}
-	v.Commands, v.Curl = []string{"cmq queue attributes " + q.Name}, v.curl(frontend.GetQueueAttributes, "queueName="+q.Name)
+	v.Commands, v.Curl = []string{"cmq queue show " + q.Name}, v.curl(frontend.GetQueueAttributes, "queueName="+q.Name)
 	return v.renderPage("settings", v.t("title.settings", q.Name), v.queueForm(q.Queue))
 }
 

@@ -50,7 +50,7 @@ func (v *pageRequest) uncertain() error {
 			data.Silent = other
 		}
 	}
-	v.Commands = []string{"cmq site reconcile" + formatFlags("kind", v.formValue("kind")), "cmq site reconcile --bring --dry-run", "cmq site reconcile --drop --dry-run"}
+	v.Commands = []string{"cmq site reconcile" + formatFlags("kind", v.formValue("kind")), "cmq site reconcile --restore --dry-run", "cmq site reconcile --drop --dry-run"}
 	switch {
 	case v.exporting() && data.Truncated:
 		return v.localizedError("uncertain.cut", formatNumber(maxReportEntries))

@@ -25,7 +25,7 @@ func (v *pageRequest) usage() error {
 	if data.By != "account" {
 		data.By = "queue"
 	}
-	v.Commands = []string{"cmq usage --from " + shellQuote(data.Since) + " --by " + data.By}
+	v.Commands = []string{"cmq usage --since " + shellQuote(data.Since) + " --by " + data.By}
 	back, ok := parseDuration(data.Since)
 	if !ok {
 		v.Bad, back = v.t("bad.span"), 7*24*time.Hour

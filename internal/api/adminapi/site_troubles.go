@@ -130,7 +130,7 @@ func (l *LinkHealth) downAdvice() string {
 	case l.FailedOver && l.ForeignCluster:
 		return "A different cluster now answers at the address of " + l.To + ". " + rebuild
 	case l.OtherWentBack:
-		return fmt.Sprintf("%[1]s has lost changes that this site has. If %[1]s has served clients since then (after a forced failover or cmq site go-on), "+
+		return fmt.Sprintf("%[1]s has lost changes that this site has. If %[1]s has served clients since then (after a forced failover or cmq site standalone), "+
 			"first save its messages: see \"One of two sites\" in docs/operate/backup.md. "+
 			"Then stop %[1]s, and fail over to this site: %[2]s. %[3]s", l.To, l.failoverCommand(), rebuild)
 	case l.FailedOver:
@@ -188,9 +188,9 @@ func (l *LinkHealth) stoppedAdvice() string {
 	case l.WitnessDown != "":
 		return fmt.Sprintf("Restore the link or the witness. If %[1]s and the witness are both lost, and you keep %[1]s stopped, run: %[2]s.", l.To, removeWitness)
 	case l.Witness == "":
-		return "Restore the link. If " + l.To + " is lost and you are sure that it is stopped, continue without it: cmq site go-on --old-site-is-stopped."
+		return "Restore the link. If " + l.To + " is lost and you are sure that it is stopped, continue without it: cmq site standalone --old-site-is-stopped."
 	}
-	return "Restore the link. If " + l.To + " is lost, continue without it: cmq site go-on."
+	return "Restore the link. If " + l.To + " is lost, continue without it: cmq site standalone."
 }
 
 // copyAdvice returns the advice for a problem that ends when replication catches up. whileReplicating is the advice if the link is

@@ -70,7 +70,7 @@ var adviceTable = []errorAdvice{
 	{err: api.ErrDelete, advice: "retry; if the receipt handle is then invalid, the message was probably deleted by this attempt"},
 	{err: api.ErrVisibility, advice: unknownOutcomeAdvice},
 	{err: api.ErrDeadLetterNow, advice: unknownOutcomeAdvice},
-	{err: api.ErrSetQueue, advice: unknownOutcomeAdvice + ", with: cmq queue attributes {queue}"},
+	{err: api.ErrSetQueue, advice: unknownOutcomeAdvice + ", with: cmq queue show {queue}"},
 	{err: api.ErrDeleteQueue, advice: unknownOutcomeAdvice + ", with: cmq queue list"},
 	{err: api.ErrConfirm, problem: "the commit or rollback failed", advice: unknownOutcomeAdvice + ", with: cmq queue undecided {queue} --all"},
 	{err: api.ErrGetQueue, advice: retryAdvice},
@@ -87,7 +87,7 @@ var adviceTable = []errorAdvice{
 		advice: "make --rewind shorter, or --retention longer in the same command", flags: "rewind retention"},
 	{err: api.ErrRewindTime, problem: "the queue cannot be rewound to that time",
 		advice: "the time must be within the rewind period, and not after the send time of the oldest message; see both limits with: " +
-			"cmq queue attributes {queue}", flags: "to"},
+			"cmq queue show {queue}", flags: "to"},
 
 	{err: api.ErrDeadLetterParams, problem: "the dead-letter policy is not valid", flags: "max-receives max-ttl retention"}, // see deadLetterAdvice
 	{err: api.ErrDeadLetterNotExist, problem: "there is no such dead-letter queue", advice: "create it first with: cmq queue create {dead-letter}"},

@@ -71,6 +71,9 @@ func (a *App) OperatorFlags(cmd *cobra.Command) *Operator {
 	return o
 }
 
+// OperatorOf returns the result of OperatorFlags for a command, or nil if the command does not have these flags.
+func (a *App) OperatorOf(cmd *cobra.Command) *Operator { return a.operators[cmd] }
+
 // KeepConnections makes requests reuse their connections, for commands that send many. The returned function closes the connections.
 func (o *Operator) KeepConnections() (closeAll func()) {
 	transport, err := o.newTransport(2)

@@ -43,7 +43,7 @@ func (o *Options) Check() error {
 	case o.Size < load.StampSize || o.Size > 1<<20:
 		return exit.Usagef("--size must be between %d and %d bytes", load.StampSize, 1<<20)
 	case o.Batch < 1 || o.Batch > client.MaxBatch:
-		return exit.Usagef("--batch must be between 1 and %d", client.MaxBatch)
+		return exit.Usagef("--batch-size must be between 1 and %d", client.MaxBatch)
 	case o.Outstanding < 1 || o.Outstanding > 100_000:
 		return exit.Usagef("--outstanding must be between 1 and 100000")
 	case o.Queues < 1 || o.Queues > 1000:

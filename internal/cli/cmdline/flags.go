@@ -62,7 +62,11 @@ func FlagError(cmd *cobra.Command, err error) error {
 			"an account's key"
 	} else if unknown != nil {
 		var names []string
-		add := func(f *pflag.Flag) { names = append(names, f.Name) }
+		add := func(f *pflag.Flag) {
+			if !f.Hidden {
+				names = append(names, f.Name)
+			}
+		}
 		cmd.Flags().VisitAll(add)
 		cmd.InheritedFlags().VisitAll(add)
 		if similar := flagvalue.SimilarFlags(unknown.GetSpecifiedName(), names); len(similar) > 0 {

@@ -15,7 +15,8 @@ func IsFileFlag(flag string) bool {
 // flagSuggestions maps flags that users may try to the flags that they probably mean. Only flags that the command has are suggested.
 var flagSuggestions = map[string]string{
 	"force": "yes", "y": "yes", "f": "yes file", "confirm": "yes", "assume-yes": "yes",
-	"n": "max", "count": "max", "limit": "max", "number": "max", "num": "max", "m": "max", "max-messages": "max",
+	"n": "limit", "count": "limit", "max": "limit", "number": "limit", "num": "limit", "m": "limit", "max-messages": "limit",
+	"from": "since", "to": "until", "last": "limit", "parallel": "concurrency", "detach": "no-wait",
 	"timeout": "wait visibility-timeout", "w": "wait", "poll": "wait", "lock": "visibility-timeout",
 	"ttl": "retention", "expires": "retention", "dlq": "dead-letter", "retries": "max-receives", "max-retries": "max-receives",
 	"t": "tag", "k": "key", "routing-key": "key", "binding-key": "key", "d": "delay", "after": "delay", "ack": "delete", "raw": "body",
@@ -23,7 +24,7 @@ var flagSuggestions = map[string]string{
 	"c":        "context config",
 	"group-id": "group", "message-group-id": "group", "deduplication-id": "dedup-id", "message-deduplication-id": "dedup-id", "delay-seconds": "delay",
 	"attribute": "attributes header filter-header", "attributes": "attribute header", "message-attributes": "attribute attributes header",
-	"max-number-of-messages": "max", "wait-time-seconds": "wait", "endpoint-url": "endpoint", "message-id": "id",
+	"max-number-of-messages": "limit", "wait-time-seconds": "wait", "endpoint-url": "endpoint", "message-id": "id",
 }
 
 // SimilarFlags returns the flags among names that the user probably meant. It tries flagSuggestions, then a part of a flag's name,

@@ -15,7 +15,7 @@ func Subject(s adminapi.Subject) string {
 	return s.Name
 }
 
-// MessageState returns the name of a message's state for a table. JSON output and --state keep the API's names.
+// MessageState returns the name of a message's state for a table. JSON output keeps the API's names.
 func MessageState(state string) string {
 	switch state {
 	case "locked":

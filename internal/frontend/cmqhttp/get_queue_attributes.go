@@ -27,6 +27,10 @@ func (c *call) getQueueAttributes(ctx context.Context) error {
 	if withoutTags {
 		queue.Attributes.SQS.Tags = "" // the backend has returned a copy
 	}
+	aws, err := c.awsNames(target, queue.Name)
+	if err != nil {
+		return err
+	}
 	c.envelope(nil)
 	rest := c.writeNamed(shownSettings(queue), "maxMsgHeapNum", "pollingWaitSeconds", "visibilityTimeout", "maxMsgSize", "msgRetentionSeconds")
 	c.unix("createTime", queue.Created)
@@ -47,6 +51,10 @@ func (c *call) getQueueAttributes(ctx context.Context) error {
 	c.discards(status.Discards)
 	c.deadLetterPolicy(queue)
 	c.sitePolicy(queue.Attributes.Site)
+	if aws != nil {
+		c.text("url", aws.QueueURL())
+		c.text("arn", aws.QueueARN())
+	}
 	return nil
 }
 

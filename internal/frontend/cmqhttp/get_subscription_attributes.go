@@ -16,6 +16,14 @@ func (c *call) getSubscriptionAttributes(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	topic := subscription.Name()
+	if known := c.backend().KnownTopic(subscription); known != nil {
+		topic = known.Name
+	}
+	aws, err := c.awsNames(subscription, topic)
+	if err != nil {
+		return err
+	}
 	c.envelope(nil)
 	c.text("topicOwner", subscription.Account())
 	c.number("msgCount", messages)
@@ -39,6 +47,9 @@ func (c *call) getSubscriptionAttributes(ctx context.Context) error {
 	c.writeSettings(table.In(api.MetadataSection))
 	c.pushWriter()(s.Push)
 	c.pushStatus(&s.Push.Status)
+	if aws != nil {
+		c.text("arn", aws.SubscriptionARN(s))
+	}
 	return nil
 }
 

@@ -15,6 +15,10 @@ func (c *call) getTopicAttributes(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	aws, err := c.awsNames(target, topic.Name)
+	if err != nil {
+		return err
+	}
 	c.envelope(nil)
 	c.number("msgCount", messages)
 	rest := c.writeNamed(api.TopicTable(new(api.TopicSettings), topic, new(api.Limits)), "maxMsgSize", "msgRetentionSeconds")
@@ -22,5 +26,8 @@ func (c *call) getTopicAttributes(ctx context.Context) error {
 	c.unix("lastModifyTime", topic.Modified)
 	c.writeSettings(rest)
 	c.sitePolicy(topic.Site)
+	if aws != nil {
+		c.text("arn", aws.TopicARN())
+	}
 	return nil
 }

@@ -16,7 +16,7 @@ func siteRules() []*api.AlarmRule {
 		Advice: "Synchronous queues are degraded: only this site stores new messages. List them with cmq site status --queues. Restore the link.",
 	}, {
 		Name: "site-stalled", Metric: api.MetricSiteStalled, Severity: api.Critical,
-		Advice: "Synchronous queues refuse requests. Restore the link or, if the other site is gone, run cmq site go-on.",
+		Advice: "Synchronous queues refuse requests. Restore the link or, if the other site is gone, run cmq site standalone.",
 	}, {
 		Name: "site-seeding", Metric: api.MetricSiteSeeding, ForSeconds: 10, Severity: api.Warning,
 		Advice: "Some mirrors at the other site are out of date until seeding (the full copy to that site) ends. Follow the progress with cmq site status --queues.",
@@ -25,7 +25,7 @@ func siteRules() []*api.AlarmRule {
 		Advice: "A switchover has stopped halfway. Restore the link or, if the other site is lost, run cmq site switch --force.",
 	}, {
 		Name: "site-fenced", Metric: api.MetricSiteFenced, ForSeconds: 10, Severity: api.Critical,
-		Advice: "See why with cmq site status. Restore the link or the witness or, if the other site is gone, run cmq site go-on.",
+		Advice: "See why with cmq site status. Restore the link or the witness or, if the other site is gone, run cmq site standalone.",
 	}, {
 		Name: "site-witness", Metric: api.MetricWitnessDown, ForSeconds: 30, Severity: api.Warning,
 		Advice: "Start cmq witness, or set another witness with cmq site witness. Without a witness, this site stops serving if the link fails.",

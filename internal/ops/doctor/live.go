@@ -239,7 +239,7 @@ func judgeDisk(node string, d *adminapi.Disk) []Finding {
 	list := judgeSpace(subject, diskSpace{d.Total, d.Free, d.Soft, d.Hard, d.Inodes, d.FreeInodes})
 	if d.FullIn != nil && len(list) == 0 && time.Duration(*d.FullIn)*time.Second < fullSoon {
 		list = append(list, Finding{Warning, subject, fmt.Sprintf("%s of %s are free; at the growth rate of the last hour, the node counts as full in %v", adminapi.Size(d.Free), adminapi.Size(d.Total), (time.Duration(*d.FullIn) * time.Second).Round(time.Minute)),
-			"When a majority of a replica set's nodes are full, sends to its queues are rejected.", "Find the queues with the largest backlog (cmq queue list --sort active) and consume their messages, or enlarge the disk."})
+			"When a majority of a replica set's nodes are full, sends to its queues are rejected.", "Find the queues with the largest backlog (cmq queue list --sort ready) and consume their messages, or enlarge the disk."})
 	}
 	return append(list, judgeFileSystem(subject, d.FileSystem)...)
 }

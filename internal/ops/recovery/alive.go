@@ -80,7 +80,7 @@ func (p *Plan) probe(ctx context.Context, cfg transport.Config, n *api.Node) err
 	case errors.As(err, &unproven) && !errors.Is(err, peerauth.ErrSilent), errors.Is(err, peerauth.ErrInterrupted):
 		return fmt.Errorf("cannot check whether node %d is lost: %w", n.ID, err)
 	case cfg.Auth == nil && ctx.Err() == nil && peerauth.Closed(err):
-		return fmt.Errorf("cannot check whether node %d is lost: a program at %s closes the connection without an answer, and may be a running node that requires authentication. Pass the cluster secret (--cluster-secret-file) or the node's configuration file (--config)", n.ID, n.Peer)
+		return fmt.Errorf("cannot check whether node %d is lost: a program at %s closes the connection without an answer, and may be a running node that requires authentication. Pass the cluster secret (--secret-file) or the node's configuration file (--config)", n.ID, n.Peer)
 	case !connected && errors.Is(err, syscall.ECONNREFUSED):
 		return nil
 	case !connected:

@@ -107,7 +107,7 @@ func (p *Plan) Refusal() error {
 		case s.Outcome == Unclear:
 			list = append(list, fmt.Errorf("%s has lost its majority, and %s on another machine may have a newer replica: copy all surviving data directories to one machine, and pass them all to cmq recover", s.describe(), nodes(s.Others)))
 		case s.Outcome == Outdated:
-			list = append(list, fmt.Errorf("%s had its only current replica on %s, and the replica here is outdated: look for that disk first. Only if it is permanently lost, add --old-copies to restart from the outdated replica", s.describe(), nodes(s.Voters)))
+			list = append(list, fmt.Errorf("%s had its only current replica on %s, and the replica here is outdated: look for that disk first. Only if it is permanently lost, add --old-replicas to restart from the outdated replica", s.describe(), nodes(s.Voters)))
 		case s.Successor != nil && s.Successor.Refused != "":
 			list = append(list, fmt.Errorf("%s cannot be recovered: %s", s.describe(), s.Successor.Refused))
 		}

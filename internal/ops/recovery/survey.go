@@ -41,7 +41,7 @@ type Request struct {
 // what to do.
 func Survey(fsys vfs.FS, r Request) (*Plan, error) {
 	if r.OldCopies && (len(r.Elsewhere) > 0 || r.ID != 0) { // otherwise several machines could each restart the same set
-		return nil, errors.New("--old-copies cannot be combined with --survivors or --id: copy all surviving data directories to one machine, and pass them all")
+		return nil, errors.New("--old-replicas cannot be combined with --survivors or --id: copy all surviving data directories to one machine, and pass them all")
 	}
 	nodes, err := find(fsys, r.Dirs)
 	if err != nil {

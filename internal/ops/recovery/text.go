@@ -169,7 +169,7 @@ func (s *Set) successorDetails() []string {
 	}
 	lines = append(lines, fmt.Sprintf("The only current replica was on %s. Node %d has an outdated replica, with the log up to entry %d.", nodes(s.Voters), c.Node, c.Index))
 	if s.Outcome == Outdated {
-		return append(lines, "The outdated replica is used only with --old-copies.")
+		return append(lines, "The outdated replica is used only with --old-replicas.")
 	}
 	return append(lines, fmt.Sprintf("The set restarts from the outdated replica, and node %d becomes the only voting member.", c.Node))
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 )
 
-// DeclareStandalone implements "cmq site go-on". It records that the peer is gone, so that synchronous queues degrade and starting
+// DeclareStandalone implements "cmq site standalone". It records that the peer is gone, so that synchronous queues degrade and starting
 // nodes do not wait for the peer. It promotes nothing, so it is refused if this site would still serve no queue afterwards.
 //
 // A degraded unit acknowledges without its mirror, which may have been promoted. So this needs a witness, whose leases would carry

@@ -9,7 +9,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 )
 
-// TestRetentionRemovesNothingBeforeItIsRestored lets more than the retention period pass at each stage between a forced failover and --bring.
+// TestRetentionRemovesNothingBeforeItIsRestored lets more than the retention period pass at each stage between a forced failover and --restore.
 func TestRetentionRemovesNothingBeforeItIsRestored(t *testing.T) {
 	const long = 3 * time.Minute
 	for _, stage := range []string{"fenced", "stopped, then fenced", "ceded", "listed"} {

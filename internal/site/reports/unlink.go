@@ -29,10 +29,10 @@ func (r *Reporter) CheckPeerReport(ctx context.Context, s *api.Sites) (abandoned
 	case err != nil:
 	case there.Remaining.Entries > 0:
 		return nil, api.ErrSite("%s has unsettled entries in its reconciliation report (%d), and may have the only copies of these messages; "+
-			"first restore them with cmq site reconcile --bring, or save them with --export and remove them with --dismiss", other, there.Remaining.Entries)
+			"first restore them with cmq site reconcile --restore, or save them with --export and remove them with --dismiss", other, there.Remaining.Entries)
 	case there.Remaining.Unreported > 0:
 		return nil, api.ErrSite("%s has not completed the reconciliation report of the forced failover (queues and topics missing: %d); "+
-			"resume the link if it is paused. When cmq site reconcile shows the entries, restore them with --bring, "+
+			"resume the link if it is paused. When cmq site reconcile shows the entries, restore them with --restore, "+
 			"or save them with --export and remove them with --dismiss",
 			other, there.Remaining.Unreported)
 	default:

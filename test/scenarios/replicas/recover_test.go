@@ -316,7 +316,7 @@ func TestOldCopiesAreNotMistakenForTheLatest(t *testing.T) {
 			require.ErrorContains(t, p.Apply(), "had its only current replica on node 3")
 			require.Contains(t, p.Text(), "messages deleted after that time are delivered again")
 			_, err = recovery.Survey(m.Machine(id).Disk.Mount(), recovery.Request{Dirs: []string{"data"}, Elsewhere: []api.NodeID{3 - id}, OldCopies: true, Dial: nodetest.Dial})
-			require.ErrorContains(t, err, "--old-copies cannot be combined with --survivors")
+			require.ErrorContains(t, err, "--old-replicas cannot be combined with --survivors")
 		}
 		second := m.Machine(2).Disk.Fork(rand.New(rand.NewPCG(2, 2)))
 		one, err := recoverOld(m, 1)

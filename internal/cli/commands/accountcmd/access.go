@@ -33,7 +33,7 @@ func accessExplain(a *app.App) *cobra.Command {
 	o := a.AccountAdminFlags(cmd)
 	account := cmdline.AccountFlag(cmd)
 	key := cmd.Flags().String("key", "", "check the access key with this `ID` instead of a USER")
-	from := cmd.Flags().String("from", "", "the client's IP `ADDRESS`, for policies that have a condition on the client's address")
+	from := cmd.Flags().String("client-ip", "", "the client's IP `ADDRESS`, for policies that have a condition on the client's address")
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		if *key != "" || len(args) == 2 {
 			return cmdline.ExactArgs("ACTION", "RESOURCE")(cmd, args)

@@ -45,7 +45,7 @@ func auditMessages(a *app.App) *cobra.Command {
 		Long: "Turns the auditing of message requests on or off for an account, within a second. It is off by default. A record has the caller,\n" +
 			"its address and access key, and the number of identical requests in ten seconds. A node buffers at most 2,000 different records,\n" +
 			"and reports how many it had to leave out.",
-		Example: "  cmq audit messages on --account shop\n  cmq audit list --only messages --from 1h",
+		Example: "  cmq audit messages on --account shop\n  cmq audit list --only messages --since 1h",
 	}
 	o := a.OperatorFlags(cmd)
 	account := cmdline.AccountFlag(cmd)
@@ -92,15 +92,15 @@ func auditExport(a *app.App) *cobra.Command {
 }
 
 func auditFlags(a *app.App, cmd *cobra.Command, since string) (*app.Operator, *string) {
-	return a.AccountAdminFlags(cmd), cmd.Flags().String("from", since, "only records written at this `TIME` or later: a timestamp, or a duration ago such as 2h")
+	return a.AccountAdminFlags(cmd), cmd.Flags().String("since", since, "only records written at this `TIME` or later: a timestamp, or a duration ago such as 2h")
 }
 
-// auditQuery returns the query for the value of --from.
+// auditQuery returns the query for the value of --since.
 func auditQuery(o *app.Operator, from string) (url.Values, error) {
 	if from == "" {
 		return url.Values{}, nil
 	}
-	at, err := flagvalue.ParseTime("from", from, o.Now())
+	at, err := flagvalue.ParseTime("since", from, o.Now())
 	return url.Values{"from": {at.UTC().Format(time.RFC3339)}}, err
 }
 

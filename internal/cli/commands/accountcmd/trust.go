@@ -36,10 +36,7 @@ func trustAdd(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "add [USER]", Short: "add a trust rule for a user or for the operator's role",
 		Long: "Adds a rule, and prints the role's ARN. A rule trusts either the tokens of an issuer (AssumeRoleWithWebIdentity and single sign-on),\n" +
-			"or the keys of a user or an account (AssumeRole):\n\n" +
-			"  cmq trust add orders --issuer k8s --audience cmq --claim sub=system:serviceaccount:shop:orders\n" +
-			"  cmq trust add --operator --issuer company --audience cmq-console --claim groups=platform\n" +
-			"  cmq trust add orders --from-user keda --external-id shop\n\n" +
+			"or the keys of a user or an account (AssumeRole).\n\n" +
 			"A token must have all claims of the rule; for alternatives, add several rules. If a claim is a list, one element must match. A value\n" +
 			"may have a wildcard, as in shop:* or *@example.com. " +
 			"One claim must be known to name a subject or its owner. Slashes name a nested claim,\n" +

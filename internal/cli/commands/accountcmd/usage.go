@@ -38,8 +38,8 @@ func Usage(a *app.App) *cobra.Command {
 	f := cmd.Flags()
 	hour, day := f.Bool("hour", false, "show one row of usage for each hour (the default)"), f.Bool("day", false, "a row for each day")
 	by := f.String("by", "queue", "group the rows by queue (including topics and subscriptions) or by account")
-	from := f.String("from", "24h", "show usage only for hours that begin at this `TIME` or later: a timestamp, or a duration ago such as 2h")
-	to := f.String("to", "", "show usage only for hours that begin before this `TIME`")
+	from := f.String("since", "24h", "show usage only for hours that begin at this `TIME` or later: a timestamp, or a duration ago such as 2h")
+	to := f.String("until", "", "show usage only for hours that begin before this `TIME`")
 	account := f.String("account", "", "show only the usage of this `ACCOUNT`, by name or number")
 	prices := f.String("prices", "", "`FILE` with prices, in YAML")
 	cmd.MarkFlagsMutuallyExclusive("hour", "day")
@@ -58,13 +58,13 @@ func Usage(a *app.App) *cobra.Command {
 			ask.Set("per", "day")
 		}
 		now := o.Now()
-		for _, t := range []struct{ flag, text string }{{"from", *from}, {"to", *to}} {
+		for _, t := range []struct{ flag, parameter, text string }{{"since", "from", *from}, {"until", "to", *to}} {
 			if t.text != "" {
 				at, err := flagvalue.ParseTime(t.flag, t.text, now)
 				if err != nil {
 					return err
 				}
-				ask.Set(t.flag, at.UTC().Format(time.RFC3339))
+				ask.Set(t.parameter, at.UTC().Format(time.RFC3339))
 			}
 		}
 		book, err := readPrices(cmd.Context(), a, *prices)

@@ -21,9 +21,9 @@ func Bench(a *app.App) *cobra.Command {
 			"the senders and 64 for the receivers.\n\n" +
 			"The modes are send, receive and both. Mode receive fills the queues first, then receives and deletes, and ends early when the queues\n" +
 			"are empty.\n\n" +
-			"--outstanding is the number of messages in unanswered requests, so --outstanding divided by --batch is the number of concurrent\n" +
+			"--outstanding is the number of messages in unanswered requests, so --outstanding divided by --batch-size is the number of concurrent\n" +
 			"requests. Over HTTP, each of them has its own connection. Over TCP (tcp://HOST:PORT endpoints, or --tcp), they share --connections\n" +
-			"connections to each address; --batch 1 then measures pipelined requests of one message.\n\n" +
+			"connections to each address; --batch-size 1 then measures pipelined requests of one message.\n\n" +
 			"Without --rate, the load is a closed loop: the next request is sent when a response arrives. With --rate, it is an open loop: each\n" +
 			"request has a planned time, and its latency is measured from that time. A stall of the service then shows in all requests that were\n" +
 			"planned during the stall. A request that was planned but never sent is counted as late.\n\n" +
@@ -33,7 +33,7 @@ func Bench(a *app.App) *cobra.Command {
 	f.StringVar(&o.Mode, "mode", "both", "send, receive or both")
 	flagvalue.SizeVar(f, &o.Size, "size", 1024, "message size in bytes, or with a unit as in 64K")
 	f.IntVar(&o.Outstanding, "outstanding", 64, "maximum number of messages in requests that await a response; senders and receivers each have this limit")
-	f.IntVar(&o.Batch, "batch", 16, "messages per request, 1 to 16; with 1, the single-message API is used instead of the batch API")
+	f.IntVar(&o.Batch, "batch-size", 16, "messages per request, 1 to 16; with 1, the single-message API is used instead of the batch API")
 	f.IntVar(&o.Queues, "queues", 1, "number of queues")
 	f.StringVar(&o.Queue, "queue", "", "use the queue with this name, or NAME-1, NAME-2, … for several; default: create queues, and delete them at the end")
 	flagvalue.LocalDurationVar(f, &o.Duration, "duration", 10*time.Second, "how long to measure")

@@ -29,7 +29,7 @@ func clusterSlowCommand(a *app.App) *cobra.Command {
 			"  reading    messages had to be read from disk",
 	}
 	o := a.OperatorFlags(cmd)
-	last := cmd.Flags().Uint("last", 20, "show the last `N` periods of slow requests; 0 shows all")
+	last := cmd.Flags().Uint("limit", 20, "show the last `N` periods of slow requests; 0 shows all")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		report, none, err := fetchSlowRequests(o, cmd)
 		if err != nil {
@@ -39,7 +39,7 @@ func clusterSlowCommand(a *app.App) *cobra.Command {
 			return a.PrintResult(report, none)
 		}
 		if all := uint(len(report.Stalls)); 0 < *last && *last < all {
-			fmt.Fprintf(a.Stderr, "cmq: earlier periods not shown: %d; --last 0 shows all\n", all-*last)
+			fmt.Fprintf(a.Stderr, "cmq: earlier periods not shown: %d; --limit 0 shows all\n", all-*last)
 			report.Stalls = report.Stalls[all-*last:]
 		}
 		return a.Show(report, []string{"BEGAN", "LASTED", "NODE", "SET", "REQUESTS", "SLOWEST", "WAITED FOR"}, output.Map(report.Stalls, stallRow))

@@ -50,7 +50,7 @@ func nodeList(a *app.App) *cobra.Command {
 			rows = append(rows, []string{fmt.Sprint(n.Node), nodeStateText(&n), fmt.Sprint(len(n.Sets)), adminapi.Size(n.Room), cmp.Or(n.Zone, "-"),
 				cmp.Or(n.Version, "unknown"), n.Peer})
 		}
-		return a.Show(nodes.Nodes, []string{"NODE", "STATE", "REPLICAS", "FREE SPACE", "ZONE", "VERSION", "PEER ADDRESS"}, rows)
+		return a.Show(nodes.Nodes, []string{"NODE", "STATE", "REPLICAS", "DISK FREE", "ZONE", "VERSION", "PEER ADDRESS"}, rows)
 	}
 	return cmd
 }
@@ -78,11 +78,11 @@ func nodeStatusCommand(a *app.App) *cobra.Command {
 	}
 	o := a.OperatorFlags(cmd)
 	wait := cmd.Flags().Bool("wait", false, "wait until no move is in progress or planned; the exit code is 1 if a drain is stuck")
-	copies := cmd.Flags().Int("copies", 0, "also wait until each replica set has this many complete replicas (at most 5) on reachable nodes; "+
+	copies := cmd.Flags().Int("replicas", 0, "also wait until each replica set has this many complete replicas (at most 5) on reachable nodes; "+
 		"from 3 on, also until no reachable replica is incomplete")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if *copies < 0 || *copies > api.MaxReplicas {
-			return exit.Usagef("--copies %d is out of range: a replica set has at most %d replicas", *copies, api.MaxReplicas)
+			return exit.Usagef("--replicas %d is out of range: a replica set has at most %d replicas", *copies, api.MaxReplicas)
 		}
 		query := url.Values{}
 		if *copies > 0 {
@@ -97,7 +97,7 @@ func nodeStatusCommand(a *app.App) *cobra.Command {
 				return err
 			}
 			if factor := nodes.ReplicationFactor(); *copies > factor {
-				return exit.Usagef("--copies %d is out of range: a replica set has at most %d replicas in this cluster; "+
+				return exit.Usagef("--replicas %d is out of range: a replica set has at most %d replicas in this cluster; "+
 					"see: cmq cluster replicas", *copies, factor)
 			}
 			moving, missing := len(nodes.Changing)+len(nodes.Planned) > 0, missingCopiesText(nodes, *copies)

@@ -217,7 +217,7 @@ func shardsCommand(a *app.App, kind string) *cobra.Command {
 		Long: "Shows the shards of a queue, and any move, split or merge in progress. An active shard receives new messages. A sealed shard only\n" +
 			"delivers the messages that it already has. It is retired (removed) when it has no messages, including prepared and rewindable\n" +
 			"ones, and no job of the queue has begun in the last hour.\n" +
-			"IN/S and OUT/S are messages per second. LOAD is the share of its replica set's capacity that the shard uses." + operatorHelp,
+			"IN/S and DELETED/S are messages per second. LOAD is the share of its replica set's capacity that the shard uses." + operatorHelp,
 	}
 	if kind == "topic" {
 		cmd.Short = "show the replica set of a topic, with its message counts and load"
@@ -231,7 +231,7 @@ func shardsCommand(a *app.App, kind string) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if err := a.Show(l, []string{"SHARD", "SET", "LEADER", "STATE", "MESSAGES", "PREPARED", "REWINDABLE", "IN/S", "OUT/S", "LOAD"},
+		if err := a.Show(l, []string{"SHARD", "SET", "LEADER", "STATE", "MESSAGES", "PREPARED", "REWINDABLE", "IN/S", "DELETED/S", "LOAD"},
 			output.Map(l.Shards, shardRow)); err != nil || a.Output == "json" {
 			return err
 		}

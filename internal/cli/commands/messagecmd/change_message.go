@@ -28,7 +28,8 @@ func Message(a *app.App) *cobra.Command {
 	cmd.AddCommand(
 		changeCommand(a, client.ChangeRelease, "released", &cobra.Command{
 			Use: "release SOURCE ID...", Short: "make messages ready now",
-			Long: "Makes messages ready now. Their receives still count, so a message that has reached --max-receives becomes a dead letter.",
+			Long: "Makes messages ready now. In a queue their receives still count, so a message that has reached --max-receives\n" +
+				"becomes a dead letter. A failed message of a subscription starts again with its first attempt, as after a redrive.",
 		}),
 		changeCommand(a, client.ChangeDelete, "deleted", &cobra.Command{
 			Use: "delete SOURCE ID...", Short: "delete messages",

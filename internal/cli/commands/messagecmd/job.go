@@ -86,7 +86,7 @@ func jobStartCommand(a *app.App, m *jobRunner, cmd *cobra.Command) *cobra.Comman
 	f.BoolVar(&m.ungrouped, "no-group", false, "only the messages without a group id")
 	f.IntVar(&m.Rate, "rate", 0, "maximum number of messages that the job processes per second, over all shards; 0 means no limit")
 	f.BoolVar(&m.dryRun, "dry-run", false, "change nothing; only count the selected messages and show a sample")
-	f.BoolVar(&m.detach, "detach", false, "start the job and do not wait for it to finish")
+	f.BoolVar(&m.detach, "no-wait", false, "start the job and do not wait for it to finish")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := m.parseFilters(f, a.Now); err != nil {
 			return err

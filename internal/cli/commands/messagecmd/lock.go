@@ -37,17 +37,17 @@ func Release(a *app.App) *cobra.Command {
 	var uncounted bool
 	cmd := &cobra.Command{
 		Use: "release QUEUE HANDLE...", Short: "make received messages ready again, for any consumer", Args: cmdline.MinArgs("QUEUE", "HANDLE"),
-		Long: "Makes in-flight messages ready again, immediately or after the time given with --after. The receive still counts towards the queue's\n" +
+		Long: "Makes in-flight messages ready again, immediately or after the time given with --delay. The receive still counts towards the queue's\n" +
 			"--max-receives, unless you give --uncounted.",
 	}
-	flagvalue.DurationVar(cmd.Flags(), &lock, "after", 0, "how long to wait before the messages become ready, up to 12h")
-	cmd.Flags().BoolVar(&uncounted, "uncounted", false, "do not count this receive towards --max-receives, as for messages that were not processed; cannot be used with --after")
+	flagvalue.DurationVar(cmd.Flags(), &lock, "delay", 0, "how long to wait before the messages become ready, up to 12h")
+	cmd.Flags().BoolVar(&uncounted, "uncounted", false, "do not count this receive towards --max-receives, as for messages that were not processed; cannot be used with --delay")
 	return lockCommand(a, cmd, &lock, 0, "released", func(ctx context.Context, q *client.Queue, handles []string) error {
 		switch {
 		case !uncounted:
 			return q.BatchChangeVisibility(ctx, handles, lock)
 		case lock != 0:
-			return exit.Usagef("--uncounted releases messages immediately, and cannot be used with --after")
+			return exit.Usagef("--uncounted releases messages immediately, and cannot be used with --delay")
 		}
 		return q.BatchRelease(ctx, handles)
 	})

@@ -43,12 +43,12 @@ func queuePeek(a *app.App) *cobra.Command {
 		Use: "peek NAME", Short: "show messages without receiving them", Args: cmdline.ExactArgs("NAME"),
 		Long: "Prints messages from the head of the queue, and changes nothing: no message is put in flight, no receive is counted, and the order\n" +
 			"stays the same. By default it shows ready messages. --state selects another state:\n\n" +
-			"  locked     in flight: received, and hidden until the visibility timeout ends\n" +
-			"  delayed    hidden until the delay ends\n" +
-			"  dead       dead-lettered, but not yet moved to the dead-letter queue\n" +
-			"  deleted    deleted, and kept for a rewind\n" +
-			"  prepared   sent in a transaction that is not yet committed\n" +
-			"  all        any state\n\n" +
+			"  in-flight      received, and hidden until the visibility timeout ends\n" +
+			"  delayed        hidden until the delay ends\n" +
+			"  dead-lettered  not yet moved to the dead-letter queue\n" +
+			"  deleted        deleted, and kept for a rewind\n" +
+			"  prepared       sent in a transaction that is not yet committed\n" +
+			"  all            any state\n\n" +
 			"A queue with several shards is shown shard by shard, not in order of time. So with --tail, its newest message may not come first.\n" +
 			"Without --tail, messages with a group id or a priority come last, group by group. --group shows one group, in all states.\n\n" +
 			"--id, --search and --json-path search the whole queue, in all states. That takes some seconds for a million messages; Ctrl-C stops\n" +
@@ -58,14 +58,14 @@ func queuePeek(a *app.App) *cobra.Command {
 	}
 	f := cmd.Flags()
 	f.StringVar(&p.State, "state", client.StateReady,
-		"state of the messages to show: ready, locked (in flight), delayed, dead (dead-lettered), deleted, prepared or all; a search covers all "+
+		"state of the messages to show: ready, in-flight, delayed, dead-lettered, deleted, prepared or all; a search covers all "+
 			"states by default")
 	f.BoolVar(&p.NewestFirst, "tail", false, "start at the tail of the queue, newest first; a queue with several shards is shown shard by shard")
 	p.addFilterFlags(f)
 	f.StringVar(&p.ID, "id", "", "only the messages with this id, whatever their state and source; several ids can be separated by commas")
-	f.BoolVar(&p.all, "all", false, "show all selected messages, without the limit of --max; with -o json, this downloads them")
+	f.BoolVar(&p.all, "all", false, "show all selected messages, without the limit of --limit; with -o json, this downloads them")
 	f.String("group", "", "only messages with this group `ID`; '' selects the messages without a group id")
-	f.IntVar(&p.max, "max", 10, "maximum number of messages to show")
+	f.IntVar(&p.max, "limit", 10, "maximum number of messages to show")
 	f.StringVar(&p.Position, "position", "", "continue at this position in the queue, as printed by an earlier cmq queue peek; -o json also gives the position of each message")
 	f.BoolVar(&p.bodies, "body", false, "print only the bodies, each followed by a newline")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -103,7 +103,7 @@ func (p *peekOptions) addFilterFlags(f *pflag.FlagSet) {
 // complete validates the flags, and derives the client's options from them.
 func (p *peekOptions) complete(f *pflag.FlagSet, now func() time.Time) (err error) {
 	if p.max < 1 {
-		return exit.Usagef("--max must be at least 1")
+		return exit.Usagef("--limit must be at least 1")
 	}
 	if p.all {
 		p.max = math.MaxInt

@@ -29,7 +29,7 @@ func Receive(a *app.App) *cobra.Command {
 	var r receiveOptions
 	cmd := &cobra.Command{
 		Use: "receive QUEUE", Short: "receive messages", Args: cmdline.ExactArgs("QUEUE"),
-		Long: "Receives up to --max messages and prints them. They stay in flight (hidden from other consumers) for --visibility-timeout, or for\n" +
+		Long: "Receives up to --limit messages and prints them. They stay in flight (hidden from other consumers) for --visibility-timeout, or for\n" +
 			"the queue's visibility timeout. Then they become ready again, unless they were deleted with --delete or with cmq delete.\n" +
 			"To keep a message in flight for longer, use cmq extend. To make it ready again now, use cmq release.\n" +
 			"-o json prints one JSON object per line. The exit code is 3 if there was no message.\n\n" +
@@ -50,23 +50,23 @@ func Receive(a *app.App) *cobra.Command {
 			"delivered again.\n\n" + handlerHelp,
 		Example: "  cmq receive orders --wait 30s --delete\n" +
 			"  cmq receive orders --raw | cmq send copies\n" +
-			"  cmq receive orders --null --max 100 | cmq send copies --null\n" +
-			"  cmq receive orders --follow --exec './ship.sh' --parallel 4 --exec-timeout 10m\n" +
-			"  cmq receive orders --follow --lambda 127.0.0.1:9001 --exec ./bootstrap --parallel 4\n" +
+			"  cmq receive orders --null --limit 100 | cmq send copies --null\n" +
+			"  cmq receive orders --follow --exec './ship.sh' --concurrency 4 --exec-timeout 10m\n" +
+			"  cmq receive orders --follow --lambda 127.0.0.1:9001 --exec ./bootstrap --concurrency 4\n" +
 			"  cmq receive orders --follow --post http://127.0.0.1:8080/orders --metrics-addr :9100",
 	}
 	f := cmd.Flags()
-	f.IntVar(&r.max, "max", 1, "maximum number of messages to receive")
+	f.IntVar(&r.max, "limit", 1, "maximum number of messages to receive")
 	flagvalue.DurationVar(f, &r.wait, "wait", 0, "how long to wait for a message, up to 30s")
 	flagvalue.DurationVar(f, &r.lock, "visibility-timeout", 0, "how long the messages stay in flight, 1s to 12h; default: the queue's setting")
 	f.BoolVar(&r.delete, "delete", false, "delete the messages after they are printed")
 	f.BoolVar(&r.bodies, "body", false, "print only the bodies, each followed by a newline")
 	f.BoolVar(&r.raw, "raw", false, "print only the body of one message, byte for byte, without a newline")
 	f.BoolVar(&r.null, "null", false, "print only the bodies, each followed by a NUL byte, for cmq send --null or xargs -0")
-	f.BoolVar(&r.follow, "follow", false, "keep receiving until Ctrl-C, or until --max messages if --max is given")
+	f.BoolVar(&r.follow, "follow", false, "keep receiving until Ctrl-C, or until --limit messages if --limit is given")
 	f.StringVar(&r.command, "exec", "", "with --follow: run this `COMMAND` for each message, and delete the message if the command succeeds; "+
 		"with --lambda: the command that starts the handler")
-	f.IntVar(&r.parallel, "parallel", 1, "with --exec, --lambda or --post: how many commands or calls run at once")
+	f.IntVar(&r.parallel, "concurrency", 1, "with --exec, --lambda or --post: how many commands or calls run at once")
 	flagvalue.DurationVar(f, &r.execTimeout, "exec-timeout", 0,
 		"how long a command or call may run before its messages are retried; 0s means no limit for --exec, and for --lambda and --post "+
 			"the visibility timeout, but at least 1m")
@@ -74,7 +74,7 @@ func Receive(a *app.App) *cobra.Command {
 	a.TargetFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if r.max < 1 {
-			return exit.Usagef("--max must be at least 1")
+			return exit.Usagef("--limit must be at least 1")
 		}
 		if err := r.checkFlags(cmd.Flags()); err != nil {
 			return err
@@ -121,7 +121,7 @@ type receiveOptions struct {
 
 // checkFlags sets the values that other flags imply, and rejects invalid combinations.
 func (r *receiveOptions) checkFlags(f *pflag.FlagSet) error {
-	if r.follow && !f.Changed("max") {
+	if r.follow && !f.Changed("limit") {
 		r.max = 0
 	}
 	r.bodies = r.bodies || r.raw || r.null
@@ -141,17 +141,17 @@ func (r *receiveOptions) checkFlags(f *pflag.FlagSet) error {
 		return exit.Usagef("--raw prints one message, because it writes no separator between messages; for many, use --null")
 	case f.Changed("exec") && strings.TrimSpace(r.command) == "":
 		return exit.Usagef("--exec is empty: give the command to run for each message")
-	case mode == "" && (f.Changed("parallel") || f.Changed("exec-timeout")):
-		return exit.Usagef("--parallel and --exec-timeout need --exec, --lambda or --post")
+	case mode == "" && (f.Changed("concurrency") || f.Changed("exec-timeout")):
+		return exit.Usagef("--concurrency and --exec-timeout need --exec, --lambda or --post")
 	case mode == "":
 		return nil
 	case !r.follow:
-		return exit.Usagef("%s needs --follow; to process only some messages, also add --max N", mode)
+		return exit.Usagef("%s needs --follow; to process only some messages, also add --limit N", mode)
 	case r.delete || r.bodies:
 		return exit.Usagef("%s cannot be used with --delete, --body, --raw or --null: the handler gets the body, and the message is deleted if the "+
 			"handler succeeds", mode)
 	case r.parallel < 1 || r.execTimeout < 0:
-		return exit.Usagef("--parallel must be at least 1, and --exec-timeout cannot be negative")
+		return exit.Usagef("--concurrency must be at least 1, and --exec-timeout cannot be negative")
 	}
 	return nil
 }
@@ -165,7 +165,7 @@ func (r *receiveOptions) workerConfig(a *app.App) worker.Config {
 	return worker.Config{Command: r.command, Environ: a.Environ, MaxMessages: r.max, Consumer: o, Stdout: a.Stdout, Stderr: a.Stderr}
 }
 
-// runFollow prints messages as they arrive, until a signal or until --max is reached.
+// runFollow prints messages as they arrive, until a signal or until --limit is reached.
 func (r *receiveOptions) runFollow(ctx context.Context, a *app.App, q *client.Queue) error {
 	if r.wait <= 0 {
 		r.wait = 10 * time.Second
@@ -197,7 +197,7 @@ func (r *receiveOptions) runFollow(ctx context.Context, a *app.App, q *client.Qu
 	return nil
 }
 
-// run receives up to --max messages in batches. Only the first request waits for messages.
+// run receives up to --limit messages in batches. Only the first request waits for messages.
 func (r *receiveOptions) run(ctx context.Context, a *app.App, q *client.Queue) error {
 	for got, wait := 0, r.wait; got < r.max; wait = 0 {
 		n, err := r.receiveBatch(ctx, a, q, min(r.max-got, client.MaxBatch), wait, got == 0)

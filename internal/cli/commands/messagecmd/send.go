@@ -32,8 +32,8 @@ func Send(a *app.App) *cobra.Command {
 			"  cmq send orders 'order 4711' --attribute region=eu --attribute total:Number=17.5\n" +
 			"  cmq send orders --csv --file orders.csv\n" +
 			"  cmq receive failed --raw | cmq send orders\n" +
-			"  cmq receive failed --null --max 100 | cmq send orders --null\n" +
-			"  cmq receive failed -o json --max 100 > saved.jsonl\n" +
+			"  cmq receive failed --null --limit 100 | cmq send orders --null\n" +
+			"  cmq receive failed -o json --limit 100 > saved.jsonl\n" +
 			"  cmq send orders --jsonl --file saved.jsonl --resume",
 	}
 	flagvalue.DurationVar(cmd.Flags(), &delay, "delay", 0, "how long the messages are delayed before they can be received; by default, copies of delayed messages keep their due times")

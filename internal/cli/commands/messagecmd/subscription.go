@@ -42,13 +42,13 @@ func subscriptionPeek(a *app.App) *cobra.Command {
 	f.BoolVar(&p.all, "all", false, "show all selected messages, without --limit; with -o json, this downloads them")
 	f.BoolVar(&p.NewestFirst, "tail", false, "show the newest messages first")
 	f.BoolVar(&p.bodies, "body", false, "print only the bodies, each followed by a newline")
-	f.StringVar(&p.State, "state", client.StateAll, "all; ready: waiting for an attempt; locked: being pushed, or waiting for a retry; "+
-		"failed: given up, and kept for a redrive; dead: on its way to the dead-letter queue")
+	f.StringVar(&p.State, "state", client.StateAll, "all; ready: waiting for an attempt; in-flight: being pushed, or waiting for a retry; "+
+		"failed: given up, and kept for a redrive; dead-lettered: on its way to the dead-letter queue")
 	p.addSubscriptionFlags(f)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		states := []string{client.StateAll, client.StateReady, client.StateLocked, client.StateFailed, client.StateDead}
 		if p.max < 1 || !slices.Contains(states, output.ParseMessageState(p.State)) {
-			return exit.Usagef("--limit must be at least 1, and --state must be all, ready, locked, failed or dead")
+			return exit.Usagef("--limit must be at least 1, and --state must be all, ready, in-flight, failed or dead-lettered")
 		}
 		if err := p.complete(f, a.Now); err != nil {
 			return err

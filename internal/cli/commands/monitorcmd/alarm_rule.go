@@ -15,6 +15,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/api/terms"
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/cmdline"
 	"github.com/opencmq/cmq/internal/cli/exit"
@@ -52,7 +53,8 @@ func showRules(a *app.App, list []adminapi.AlarmRule) error {
 		} else if r.Firing > 0 {
 			state = fmt.Sprint(r.Firing, " firing")
 		}
-		return []string{r.Name, watches, r.Condition(), clears, string(r.Severity), cmp.Or(strings.Join(r.Channels, ","), "all"), state}
+		fires := metricTerm(r.Metric) + strings.TrimPrefix(r.Condition(), r.Metric.String())
+		return []string{r.Name, watches, fires, clears, string(r.Severity), cmp.Or(strings.Join(r.Channels, ","), "all"), state}
 	}))
 }
 
@@ -60,8 +62,7 @@ func alarmRuleSet(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "set NAME", Short: "add or change an alarm rule", Args: cmdline.ExactArgs("NAME"),
 		Long: "Adds a rule, or changes the given settings of an existing rule. A new rule needs --metric, and --above or --below; cmq history\n" +
-			"--help lists the metrics. Write values in the metric's unit: 1000, 0.5, 10m or 20G.\n\n" +
-			"    cmq alarm rule set backlog --match 'orders-*' --metric active --above 10000 --for 5m --clear 1000",
+			"--help lists the metrics. Write values in the metric's unit: 1000, 0.5, 10m or 20G.",
 	}
 	o, flags := a.AccountAdminFlags(cmd), newRuleFlags(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -147,7 +148,7 @@ func (f *ruleFlags) apply(r *api.AlarmRule) error {
 
 func (f *ruleFlags) applyCondition(r *api.AlarmRule) error {
 	before := r.Metric
-	if err := r.Metric.UnmarshalText([]byte(cmp.Or(f.text("metric"), before.String()))); err != nil {
+	if err := r.Metric.UnmarshalText([]byte(cmp.Or(terms.MetricName(f.text("metric")), before.String()))); err != nil {
 		return exit.Usagef("--metric: %v", err)
 	}
 	switch {

@@ -14,6 +14,7 @@ import (
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/api/terms"
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/cmdline"
 	"github.com/opencmq/cmq/internal/cli/exit"
@@ -33,7 +34,7 @@ func History(a *app.App) *cobra.Command {
 			"days. For a rate, each step shows the mean; for other metrics, it shows the worst value. The metrics are:\n",
 	}
 	for m := api.MetricActive; m < api.MetricEnd; m++ {
-		cmd.Long += fmt.Sprintf("\n    %-24s%s", m, m.Info().Help)
+		cmd.Long += fmt.Sprintf("\n    %-24s%s", metricTerm(m), m.Info().Help)
 	}
 	messages := []api.Metric{api.MetricActive, api.MetricLocked, api.MetricDelayed, api.MetricDead, api.MetricOldest, api.MetricIn, api.MetricOut, api.MetricWait}
 	node := []api.Metric{api.MetricDown, api.MetricIn, api.MetricOut, api.MetricDiskFree, api.MetricSync, api.MetricMemory, api.MetricConnections}
@@ -45,6 +46,9 @@ func History(a *app.App) *cobra.Command {
 		historyOf(a, api.ScopeCluster, "the cluster (needs operator permissions)", append(messages, api.MetricDown)))
 	return cmdline.Group(cmd)
 }
+
+// metricTerm returns the name of a metric in flags and tables.
+func metricTerm(m api.Metric) string { return terms.Of(m.String()) }
 
 // historyOf builds the command for one scope. columns are the metrics that its table shows by default.
 func historyOf(a *app.App, scope api.Scope, what string, columns []api.Metric, names ...string) *cobra.Command {
@@ -99,29 +103,29 @@ func historyOf(a *app.App, scope api.Scope, what string, columns []api.Metric, n
 func historyFlags(cmd *cobra.Command, scope api.Scope) func(now time.Time) (api.HistoryQuery, error) {
 	f := cmd.Flags()
 	metrics := f.StringSlice("metric", nil, "`NAMES` of metrics, separated by commas (default: the main metrics for table output, all metrics for JSON and CSV)")
-	from := f.String("from", "", "begin at this `TIME`: a timestamp, or a duration ago such as 2h (default: an hour before the end)")
-	to := f.String("to", "", "end at this `TIME` (default: now)")
+	from := f.String("since", "", "begin at this `TIME`: a timestamp, or a duration ago such as 2h (default: an hour before the end)")
+	to := f.String("until", "", "end at this `TIME` (default: now)")
 	points := f.Int("points", 0, "divide the period into at most this many steps, up to 1000 (default: 30 in a table, otherwise 360)")
 	return func(now time.Time) (q api.HistoryQuery, err error) {
 		if *from != "" {
-			q.From, err = flagvalue.ParseTime("from", *from, now)
+			q.From, err = flagvalue.ParseTime("since", *from, now)
 		}
 		if *to != "" && err == nil {
-			q.To, err = flagvalue.ParseTime("to", *to, now)
+			q.To, err = flagvalue.ParseTime("until", *to, now)
 		}
 		q.Points = *points
 		switch {
 		case err != nil:
 			return q, err
 		case !q.From.Before(cmp.Or(q.To, now)):
-			return q, exit.Usagef("--from %s is not before the end of the period (--to, by default now)", *from)
+			return q, exit.Usagef("--since %s is not before the end of the period (--until, by default now)", *from)
 		case q.Points < 0 || q.Points > api.MaxHistoryPoints:
 			return q, exit.Usagef("--points must be between 1 and %d, not %d", api.MaxHistoryPoints, q.Points)
 		}
 		for _, name := range *metrics {
 			var m api.Metric
-			if m.UnmarshalText([]byte(name)) != nil || scope.Check(m) != nil {
-				return q, exit.Usagef("--metric: scope %s has no metric %q; it has %v", scope, name, scope.Metrics())
+			if m.UnmarshalText([]byte(terms.MetricName(name))) != nil || scope.Check(m) != nil {
+				return q, exit.Usagef("--metric: scope %s has no metric %q; it has %v", scope, name, output.Map(scope.Metrics(), metricTerm))
 			}
 			q.Metrics = append(q.Metrics, m)
 		}
@@ -164,7 +168,11 @@ func showHistory(a *app.App, h *api.History) error {
 	head, first := []string{"TIME"}, math.MaxInt
 	var rows [][]string
 	for _, s := range h.Series {
-		head = append(head, strings.ToUpper(s.Metric.String()))
+		column := metricTerm(s.Metric)
+		if a.Output == "csv" {
+			column = s.Metric.String()
+		}
+		head = append(head, strings.ToUpper(column))
 		for i, v := range s.Values {
 			if i == len(rows) {
 				rows = append(rows, []string{output.Time(h.At(i))})

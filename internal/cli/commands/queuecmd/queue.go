@@ -24,7 +24,7 @@ import (
 // Queue builds cmq queue.
 func Queue(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{Use: "queue", Short: "create, list, change and delete queues"}
-	cmd.AddCommand(queueCreate(a), queueList(a), queueAttributes(a), queueSet(a), queueDelete(a), queueRewind(a), queueClear(a),
+	cmd.AddCommand(queueCreate(a), queueList(a), queueShow(a), queueSet(a), queueDelete(a), queueRewind(a), queueClear(a),
 		queuePause(a, "pause", "pause a queue's deliveries; sends are accepted, long polls wait, and the retention still applies", "paused", (*client.Queue).Pause),
 		queuePause(a, "resume", "resume the deliveries of a paused queue", "resumed", (*client.Queue).Resume))
 	a.TargetFlags(cmd.Commands()...)
@@ -88,7 +88,7 @@ func queueSet(a *app.App) *cobra.Command {
 				}
 				printNotices(a, notices)
 			}
-			return showAttributes(ctx, a, q)
+			return showAttributes(ctx, a, q, client.AWSAddress{})
 		})
 	}
 	return cmd
@@ -119,11 +119,18 @@ func queuePause(a *app.App, verb, short, done string, do func(*client.Queue, con
 	}
 }
 
-func queueAttributes(a *app.App) *cobra.Command {
+func queueShow(a *app.App) *cobra.Command {
 	return &cobra.Command{
-		Use: "attributes NAME", Short: "show settings and counters of a queue", Args: cmdline.ExactArgs("NAME"),
+		Use: "show NAME", Short: "show the URL, ARN, settings and counters of a queue", Args: cmdline.ExactArgs("NAME"),
+		Long: "Shows a queue, with the URL and the ARN that SQS clients use.\n" + regionHelp,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error { return showAttributes(ctx, a, c.Queue(args[0])) })
+			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
+				address, err := c.Queue(args[0]).AWSAddress(ctx, awsRegion(a))
+				if err != nil {
+					return err
+				}
+				return showAttributes(ctx, a, c.Queue(args[0]), address)
+			})
 		},
 	}
 }
@@ -140,6 +147,7 @@ type attributesView struct {
 	Undecided     int64     `json:"undecided"`
 	PartialCounts bool      `json:"partialCounts,omitempty"`
 	Oldest        time.Time `json:"oldest"`
+	client.AWSAddress
 	discardsView
 	releasedSettingsView
 	Settings   map[string]any  `json:"settings"` // all settings, as in a definition file
@@ -186,7 +194,7 @@ type deadLetterView struct {
 	MaxTTLSeconds int64  `json:"maxTtlSeconds,omitempty"`
 }
 
-func showAttributes(ctx context.Context, a *app.App, q *client.Queue) error {
+func showAttributes(ctx context.Context, a *app.App, q *client.Queue, address client.AWSAddress) error {
 	at, err := q.Attributes(ctx)
 	if err != nil {
 		return err
@@ -197,8 +205,8 @@ func showAttributes(ctx context.Context, a *app.App, q *client.Queue) error {
 		Name: q.Name(), Active: at.ActiveMsgNum, Inactive: at.InactiveMsgNum, Delayed: at.DelayMsgNum, Rewindable: at.RewindMsgNum,
 		Transactional: at.Transactional, Prepared: at.PreparedMsgNum, Undecided: at.UndecidedMsgNum, PartialCounts: at.PartialCounts,
 		Oldest: at.MinMsgTime.UTC(), releasedSettingsView: viewOfReleasedSettings(at), Settings: settings.Values(list),
-		discardsView: viewOfDiscards(at.Discards),
-		Created:      at.Created.UTC(), Modified: at.Modified.UTC(), SitePolicy: settings.SitePolicies[at.Site],
+		discardsView: viewOfDiscards(at.Discards), AWSAddress: address,
+		Created: at.Created.UTC(), Modified: at.Modified.UTC(), SitePolicy: settings.SitePolicies[at.Site],
 	}
 	dead := "none"
 	if d := at.DeadLetter; d != nil {
@@ -221,6 +229,7 @@ func showAttributes(ctx context.Context, a *app.App, q *client.Queue) error {
 		{"ready", count(v.Active)}, {"in flight", count(v.Inactive)}, {"delayed", count(v.Delayed)}, {"rewindable", count(v.Rewindable)},
 		{"oldest message", oldest},
 	}
+	rows = slices.Insert(rows, 1, addressRows(address)...)
 	if v.PartialCounts {
 		rows = append(rows, []string{"counts", "partial: a replica set of the queue is lost; see: cmq cluster status"})
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/api/terms"
 	"github.com/opencmq/cmq/internal/cli/advice"
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/cmdline"
@@ -22,21 +23,24 @@ import (
 	"github.com/opencmq/cmq/internal/cli/output"
 )
 
-// LoadSortKeys are the values of --sort, in the order of the table's columns.
-var LoadSortKeys = []string{client.ByName, client.ByActive, client.ByLocked, client.ByDelayed, client.ByDead, client.ByOldest,
+// loadSortKeys are the API's sort keys, in the order of the table's columns.
+var loadSortKeys = []string{client.ByName, client.ByActive, client.ByLocked, client.ByDelayed, client.ByDead, client.ByOldest,
 	client.ByArrived, client.ByReceived, client.ByDeleted, client.ByWait, client.ByEmpty}
 
+// SortTerms returns the values of --sort.
+func SortTerms() []string { return output.Map(loadSortKeys, terms.Of) }
+
 const loadsHelp = "The columns, with their values for --sort:\n\n" +
-	"  READY           active     messages that can be received now\n" +
-	"  IN FLIGHT       locked     received messages, hidden until their visibility timeout ends\n" +
-	"  DELAYED         delayed    messages whose delay has not ended\n" +
-	"  DEAD-LETTERED   dead       messages in the queue's dead-letter queue\n" +
-	"  OLDEST          oldest     age of the oldest message that is ready or in flight\n" +
-	"  IN/S            in         messages that arrive, per second\n" +
-	"  RECEIVED/S      received   messages received, per second\n" +
-	"  DELETED/S       out        messages deleted, per second\n" +
-	"  WAIT            wait       how long messages wait until they are received\n" +
-	"  EMPTY/S         empty      receives that found no message, per second\n\n" +
+	"  READY           ready          messages that can be received now\n" +
+	"  IN FLIGHT       in-flight      received messages, hidden until their visibility timeout ends\n" +
+	"  DELAYED         delayed        messages whose delay has not ended\n" +
+	"  DEAD-LETTERED   dead-lettered  messages in the queue's dead-letter queue\n" +
+	"  OLDEST          oldest         age of the oldest message that is ready or in flight\n" +
+	"  IN/S            in             messages that arrive, per second\n" +
+	"  RECEIVED/S      received       messages received, per second\n" +
+	"  DELETED/S       deleted        messages deleted, per second\n" +
+	"  WAIT            wait           how long messages wait until they are received\n" +
+	"  EMPTY/S         empty          receives that found no message, per second\n\n" +
 	"The rates and the wait are averages over the last 10 s. A question mark means that the queue's nodes did not respond."
 
 func queueList(a *app.App) *cobra.Command {
@@ -44,14 +48,15 @@ func queueList(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{Use: "list", Short: "list queues with their message counts and rates", Args: cmdline.ExactArgs(),
 		Long: "Lists queues in order of creation, and then the queues that other accounts share with this account.\n\n" + loadsHelp}
 	cmd.Flags().StringVar(&o.Search, "search", "", "only queues whose names contain this text")
-	cmd.Flags().StringVar(&o.SortBy, "sort", "", "sort by "+joinWithOr(LoadSortKeys)+"; numbers are sorted in descending order, names alphabetically")
+	cmd.Flags().StringVar(&o.SortBy, "sort", "", "sort by "+joinWithOr(SortTerms())+"; numbers are sorted in descending order, names alphabetically")
 	cmd.Flags().IntVar(&o.Limit, "limit", 0, "maximum number of queues to show; 0 shows all")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if o.Limit < 0 {
 			return exit.Usagef("--limit cannot be negative")
 		}
-		if o.SortBy != "" && !slices.Contains(LoadSortKeys, o.SortBy) {
-			return exit.Usagef("--sort must be %s", joinWithOr(LoadSortKeys))
+		o.SortBy = terms.MetricName(o.SortBy)
+		if o.SortBy != "" && !slices.Contains(loadSortKeys, o.SortBy) {
+			return exit.Usagef("--sort must be %s", joinWithOr(SortTerms()))
 		}
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 			queues, err := allLoads(ctx, a, c, o)

@@ -100,7 +100,7 @@ func subscriptionSet(a *app.App) *cobra.Command {
 			if len(s.FilterTags)+len(s.BindingKeys)+len(s.FilterHeaders) > 0 || s.NotifyContentFormat != "" {
 				warnAboutSubscription(ctx, a, c, args[0], args[1], s.NotifyContentFormat)
 			}
-			return showSubscription(ctx, a, t, args[1])
+			return showSubscription(ctx, a, t, args[1], client.AWSAddress{})
 		})
 	}
 	return cmd
@@ -137,10 +137,15 @@ func subscriptionList(a *app.App) *cobra.Command {
 
 func subscriptionShow(a *app.App) *cobra.Command {
 	return &cobra.Command{
-		Use: "show TOPIC NAME", Short: "show settings and counters of a subscription", Args: cmdline.ExactArgs("TOPIC", "NAME"),
+		Use: "show TOPIC NAME", Short: "show the ARN, settings and counters of a subscription", Args: cmdline.ExactArgs("TOPIC", "NAME"),
+		Long: "Shows a subscription, with the ARN that SNS clients get. Keep that ARN private: as with SNS, it may be enough to unsubscribe.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-				return showSubscription(ctx, a, c.Topic(args[0]), args[1])
+				address, err := c.Topic(args[0]).SubscriptionAWSAddress(ctx, args[1], awsRegion(a))
+				if err != nil {
+					return err
+				}
+				return showSubscription(ctx, a, c.Topic(args[0]), args[1], address)
 			})
 		},
 	}
@@ -186,11 +191,12 @@ type subscriptionView struct {
 	FailingSince time.Time `json:"failingSince,omitzero"`
 	CircuitOpen  bool      `json:"circuitOpen,omitempty"`
 	Blocked      bool      `json:"blocked,omitempty"`
+	client.AWSAddress
 	discardsView
 	Settings map[string]any `json:"settings"` // all settings, as in a definition file
 }
 
-func showSubscription(ctx context.Context, a *app.App, t *client.Topic, name string) error {
+func showSubscription(ctx context.Context, a *app.App, t *client.Topic, name string, address client.AWSAddress) error {
 	at, err := t.Subscription(ctx, name)
 	if err != nil {
 		return err
@@ -199,7 +205,7 @@ func showSubscription(ctx context.Context, a *app.App, t *client.Topic, name str
 	list := settings.List(table, settings.FromAttributes[client.Subscription](table, at))
 	v := subscriptionView{Topic: t.Name(), Name: name, Protocol: at.Protocol, Endpoint: at.Endpoint, Tags: append([]string{}, at.FilterTags...),
 		Keys: append([]string{}, at.BindingKeys...), Headers: append([]string{}, at.FilterHeaders...), Waiting: at.MsgCount, Strategy: at.NotifyStrategy,
-		Format: at.NotifyContentFormat, Settings: settings.Values(list),
+		Format: at.NotifyContentFormat, Settings: settings.Values(list), AWSAddress: address,
 		Paused: settings.DerefOrZero(p.Paused), Signed: at.Signed, Rate: settings.DerefOrZero(p.Rate), Concurrency: settings.DerefOrZero(p.Concurrency),
 		Ordered: settings.DerefOrZero(p.Ordered), FIFO: settings.DerefOrZero(p.FIFO), PerGroup: settings.DerefOrZero(p.MaxInFlightPerGroup),
 		DeadLetter: settings.DerefOrZero(p.DeadLetter), CA: settings.DerefOrZero(p.CA), Agent: settings.DerefOrZero(p.Agent), Agents: at.Agents,
@@ -212,6 +218,7 @@ func showSubscription(ctx context.Context, a *app.App, t *client.Topic, name str
 		{"tags", strings.Join(v.Tags, ", ")}, {"keys", strings.Join(v.Keys, ", ")},
 		{"undelivered", v.waitingText()}, {"strategy", table.Find("notifyStrategy").Word(v.Strategy)}, {"format", settings.FormatName(v.Format)},
 	}
+	rows = slices.Insert(rows, 2, addressRows(address)...)
 	if v.Failed > 0 {
 		rows = append(rows, []string{"failed", fmt.Sprintf("%d (to deliver them again, run: cmq subscription redrive %s %s)", v.Failed, v.Topic, v.Name)})
 	}

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/api/terms"
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/cmdline"
 	"github.com/opencmq/cmq/internal/cli/exit"
@@ -37,14 +38,15 @@ func Top(a *app.App) *cobra.Command {
 	}
 	f := cmd.Flags()
 	f.StringVar(&t.o.Search, "search", "", "only queues whose names contain this text")
-	f.StringVar(&t.o.SortBy, "sort", client.ByActive, "sort by "+joinWithOr(LoadSortKeys)+"; numbers are sorted in descending order, names alphabetically")
+	f.StringVar(&t.o.SortBy, "sort", terms.Of(client.ByActive), "sort by "+joinWithOr(SortTerms())+"; numbers are sorted in descending order, names alphabetically")
 	f.IntVar(&t.limit, "limit", 0, "maximum number of queues to show; 0 fills the screen, or shows 20 if the table is printed once")
 	flagvalue.LocalDurationVar(f, &every, "every", 2*time.Second, "refresh interval, at least 1s")
 	f.BoolVar(&once, "once", false, "print the table once and exit")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		t.o.SortBy = terms.MetricName(t.o.SortBy)
 		switch {
-		case !slices.Contains(LoadSortKeys, t.o.SortBy):
-			return exit.Usagef("--sort must be %s", joinWithOr(LoadSortKeys))
+		case !slices.Contains(loadSortKeys, t.o.SortBy):
+			return exit.Usagef("--sort must be %s", joinWithOr(SortTerms()))
 		case t.limit < 0 || t.limit > loadsPageSize:
 			return exit.Usagef("--limit must be between 0 and %d", loadsPageSize)
 		case every < time.Second:
@@ -183,7 +185,7 @@ func (t *topScreen) update(list *client.LoadList, err error) {
 // handleKey handles one input byte, and returns false to quit. The escape sequences of the right and left arrow keys end with C and
 // D.
 func (t *topScreen) handleKey(key byte) bool {
-	at := slices.Index(LoadSortKeys, t.o.SortBy)
+	at := slices.Index(loadSortKeys, t.o.SortBy)
 	switch key {
 	case 'q', 'Q', 'C' & 0x1f, 'D' & 0x1f:
 		return false
@@ -192,7 +194,7 @@ func (t *topScreen) handleKey(key byte) bool {
 	case '<', ',', 'D':
 		at--
 	}
-	t.o.SortBy = LoadSortKeys[(at+len(LoadSortKeys))%len(LoadSortKeys)]
+	t.o.SortBy = loadSortKeys[(at+len(loadSortKeys))%len(loadSortKeys)]
 	return true
 }
 
@@ -222,7 +224,7 @@ func (t *topScreen) frame(width, height int) string {
 // fit formats the rows for the screen's width. The first column that does not fit is omitted with all later columns, except the sort
 // column. Names are then truncated to the remaining width.
 func (t *topScreen) fit(rows [][]string, width int) (lines []string) {
-	sorted := slices.Index(LoadSortKeys, t.o.SortBy) // columns are in the same order
+	sorted := slices.Index(loadSortKeys, t.o.SortBy) // columns are in the same order
 	const leastName, gap = 12, 2
 	longest := 0
 	for _, row := range rows {

@@ -100,7 +100,7 @@ func topicSet(a *app.App) *cobra.Command {
 			if settings.MaxMsgSize > 0 {
 				warnAboutSmallQueues(ctx, a, c, t, settings.MaxMsgSize)
 			}
-			return showTopic(ctx, a, t)
+			return showTopic(ctx, a, t, client.AWSAddress{})
 		})
 	}
 	return cmd
@@ -108,9 +108,16 @@ func topicSet(a *app.App) *cobra.Command {
 
 func topicShow(a *app.App) *cobra.Command {
 	return &cobra.Command{
-		Use: "show NAME", Short: "show settings and counters of a topic", Args: cmdline.ExactArgs("NAME"),
+		Use: "show NAME", Short: "show the ARN, settings and counters of a topic", Args: cmdline.ExactArgs("NAME"),
+		Long: "Shows a topic, with the ARN that SNS clients use.\n" + regionHelp,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error { return showTopic(ctx, a, c.Topic(args[0])) })
+			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
+				address, err := c.Topic(args[0]).AWSAddress(ctx, awsRegion(a))
+				if err != nil {
+					return err
+				}
+				return showTopic(ctx, a, c.Topic(args[0]), address)
+			})
 		},
 	}
 }
@@ -127,11 +134,12 @@ type topicView struct {
 	FIFO             bool      `json:"fifo,omitempty"`
 	DedupByContent   bool      `json:"dedupByContent,omitempty"`
 	DedupPerGroup    bool      `json:"dedupPerGroup,omitempty"`
+	client.AWSAddress
 	settings.SitePolicy
 	Settings map[string]any `json:"settings"` // all settings, as in a definition file
 }
 
-func showTopic(ctx context.Context, a *app.App, t *client.Topic) error {
+func showTopic(ctx context.Context, a *app.App, t *client.Topic, address client.AWSAddress) error {
 	at, err := t.Attributes(ctx)
 	if err != nil {
 		return err
@@ -140,9 +148,11 @@ func showTopic(ctx context.Context, a *app.App, t *client.Topic) error {
 	list := settings.List(table, settings.FromAttributes[client.TopicSettings](table, at))
 	v := topicView{Name: t.Name(), Filter: settings.FilterName(at.Filter), Waiting: at.MsgCount, MaxSize: at.MaxMsgSize,
 		RetentionSeconds: int64(at.MsgRetention / time.Second), Created: at.Created.UTC(), Modified: at.Modified.UTC(), SitePolicy: settings.SitePolicies[at.Site],
-		FIFO: at.FIFO, DedupByContent: at.DedupByContent, DedupPerGroup: at.DedupPerGroup, Settings: settings.Values(list)}
+		FIFO: at.FIFO, DedupByContent: at.DedupByContent, DedupPerGroup: at.DedupPerGroup, Settings: settings.Values(list),
+		AWSAddress: address}
 	return a.Show(v, nil, slices.Concat(
-		[][]string{{"name", v.Name}, {"filter", v.Filter}, {"undelivered", strconv.FormatInt(v.Waiting, 10)}}, settings.Rows(list, nil, "filter"),
+		[][]string{{"name", v.Name}}, addressRows(address),
+		[][]string{{"filter", v.Filter}, {"undelivered", strconv.FormatInt(v.Waiting, 10)}}, settings.Rows(list, nil, "filter"),
 		[][]string{{"created", v.Created.Format(time.RFC3339)}, {"modified", v.Modified.Format(time.RFC3339)}}, v.Rows()))
 }
 

@@ -92,7 +92,7 @@ func (in *inspector) entriesCommand() *cobra.Command {
 		in.eachSet(func(n *inspect.Node, s *inspect.Set, sec *inspectSection) error { return in.entries(n, s, sec, r) }))
 	f := cmd.Flags()
 	f.Uint64Var(&r.From, "from", 0, "first log index to show; 0: the oldest entry")
-	f.IntVar(&r.Count, "count", 20, "number of consecutive log indexes to show, starting at --from")
+	f.IntVar(&r.Count, "limit", 20, "number of consecutive log indexes to show, starting at --from")
 	f.BoolVar(&r.Body, "body", false, "show the bodies and headers of messages")
 	return cmd
 }

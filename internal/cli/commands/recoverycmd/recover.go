@@ -50,10 +50,10 @@ func Recover(a *app.App) *cobra.Command {
 	f.UintSliceVar(&r.survivors, "survivors", nil, "ids of surviving nodes on other machines whose data is intact, such as 3,4")
 	f.StringVar(&r.id, "id", "", "new cluster id that cmq recover printed on another machine, where you ran it with --apply first; "+
 		"needed if every replica set on this machine still has its majority, because this machine then has no set to recover")
-	f.StringVar(&r.secret, "cluster-secret-file", "",
+	f.StringVar(&r.secret, "secret-file", "",
 		"file with the cluster secret, used to check that the other nodes are really down (or CMQ_CLUSTER_SECRET_FILE)")
-	f.StringVar(&r.config, "config", "", "configuration file of a surviving node; its secret or certificate is used instead of --cluster-secret-file, and its storage keys too")
-	f.BoolVar(&r.old, "old-copies", false,
+	f.StringVar(&r.config, "config", "", "configuration file of a surviving node; its secret or certificate is used instead of --secret-file, and its storage keys too")
+	f.BoolVar(&r.old, "old-replicas", false,
 		"if the only current replica of a set is permanently lost, recover the set from an outdated replica: messages deleted since its last update come back, and newer messages are lost")
 	f.BoolVar(&r.apply, "apply", false, "carry out the recovery, which changes the data directories")
 	app.StorageKeyFlags(cmd)
@@ -171,10 +171,10 @@ func (r *recoverOptions) applyCommandLine(dirs []string) string {
 		words = append(words, "--config", output.ShellQuote(r.config))
 	}
 	if r.secret != "" {
-		words = append(words, "--cluster-secret-file", output.ShellQuote(r.secret))
+		words = append(words, "--secret-file", output.ShellQuote(r.secret))
 	}
 	if r.old {
-		words = append(words, "--old-copies")
+		words = append(words, "--old-replicas")
 	}
 	return strings.Join(append(words, "--apply"), " ")
 }

@@ -62,7 +62,7 @@ func Sim(a *app.App) *cobra.Command {
 		"safety: all faults are repaired, and the clients' history is checked; liveness: a majority of the nodes is repaired, and must serve; default: "+
 			"alternate by seed")
 	f.StringSliceVar(&o.faults, "faults", nil, "faults to inject, or all, or none (default all: "+strings.Join(sim.FaultNames(), ", ")+")")
-	f.IntVar(&o.parallel, "parallel", runtime.NumCPU(), "number of processes that run simulations in parallel")
+	f.IntVar(&o.parallel, "concurrency", runtime.NumCPU(), "number of processes that run simulations in parallel")
 	f.BoolVar(&o.mutants, "mutants", false,
 		"try each deliberate bug, or only the one in CMQ_MUTANT, and fail unless all are caught (needs the binary that make mutants builds)")
 	f.BoolVar(&o.json, "json", false, "the same as -o json")
@@ -100,7 +100,7 @@ func (o *simOptions) check() (err error) {
 		}
 	}
 	if o.seeds < 1 || o.steps < 1 || o.nodes < 0 || o.nodes > 7 || o.parallel < 1 {
-		return exit.Usagef("--seeds, --steps and --parallel must be at least 1, and --nodes must be between 1 and 7")
+		return exit.Usagef("--seeds, --steps and --concurrency must be at least 1, and --nodes must be between 1 and 7")
 	}
 	if o.sites && o.nodes > 3 {
 		return exit.Usagef("with --sites, --nodes must be between 1 and 3")

@@ -20,7 +20,7 @@ import (
 // reconciler is one run of cmq site reconcile, which shows and settles the reconciliation report after a forced failover.
 //
 // The released interface calls the report's entries "lines". "There" is the old site, "here" is the promoted site,
-// and --bring restores messages.
+// and --restore restores messages.
 type reconciler struct {
 	*app.Operator
 	cmd   *cobra.Command
@@ -53,10 +53,10 @@ func siteReconcile(a *app.App) *cobra.Command {
 			"    decided-there    decided    a transaction was committed or rolled back; at the new site it was still prepared at the failover\n" +
 			"    gone-there       removed    the message expired, was cleared, was moved or about to be moved, or is gone for an unknown reason\n" +
 			"    prepared-there   prepared   a transaction was prepared, and neither committed nor rolled back\n\n" +
-			"The output has the first name of a kind, and --kind accepts both. --restore is another name for --bring.\n" +
-			"Settle entries with --bring, --drop or --dismiss. Until the old site is back, the command shows for each queue the time and the\n" +
+			"The output has the first name of a kind, and --kind accepts both.\n" +
+			"Settle entries with --restore, --drop or --dismiss. Until the old site is back, the command shows for each queue the time and the\n" +
 			"message ids from which nothing was replicated, and --match checks a file of message ids against that.",
-		Example: "  cmq site reconcile --summary\n  cmq site reconcile -o csv > uncertain.csv\n  cmq site reconcile --bring --queue pay --dry-run\n" +
+		Example: "  cmq site reconcile --summary\n  cmq site reconcile -o csv > uncertain.csv\n  cmq site reconcile --restore --queue pay --dry-run\n" +
 			"  cmq site reconcile --drop --kind deleted-there\n  cmq site reconcile --match orders.csv --queue pay",
 		Annotations: map[string]string{app.WritesCSV: "yes"},
 	}
@@ -67,9 +67,8 @@ func siteReconcile(a *app.App) *cobra.Command {
 	f.StringSliceVar(&r.query.Resources, "queue", nil, "only report entries of the queue, topic or TOPIC/SUBSCRIPTION with this `NAME`")
 	f.StringVar(&r.query.Account, "account", "", "only report entries of this account, by name or number")
 	f.StringSliceVar(&r.ids, "id", nil, "only report entries of the message with this `ID`")
-	f.BoolVar(&r.restore, "bring", false, "restore missing messages, or repeat the old site's commit or rollback; without --kind and --id, applies to entries of the kind only-there")
-	f.BoolVar(&r.restore, "restore", false, "the same as --bring")
-	f.BoolVar(&r.query.OutOfOrder, "out-of-order", false, "with --bring: also restore messages of FIFO queues whose groups are then out of order")
+	f.BoolVar(&r.restore, "restore", false, "restore missing messages, or repeat the old site's commit or rollback; without --kind and --id, applies to entries of the kind only-there")
+	f.BoolVar(&r.query.OutOfOrder, "out-of-order", false, "with --restore: also restore messages of FIFO queues whose groups are then out of order")
 	f.BoolVar(&r.drop, "drop", false, "delete the messages at the new site, unless they are in flight; without --kind and --id, applies to entries of the kind deleted-there")
 	f.BoolVar(&r.dismiss, "dismiss", false, "permanently remove the entries from the report, with their saved message bodies")
 	f.BoolVar(&r.all, "all", false, "with --dismiss: all entries")
@@ -95,7 +94,7 @@ var kindAliases = map[string]api.DiscrepancyKind{
 }
 
 func (r *reconciler) readFlags() error {
-	actions := slices.DeleteFunc([]string{"summary", "bring", "restore", "drop", "dismiss", "export", "match"}, func(name string) bool {
+	actions := slices.DeleteFunc([]string{"summary", "restore", "drop", "dismiss", "export", "match"}, func(name string) bool {
 		return !r.cmd.Flags().Changed(name)
 	})
 	if len(actions) > 1 {
@@ -130,7 +129,7 @@ func (r *reconciler) readSettlement() error {
 	case r.all && !r.dismiss:
 		return exit.Usagef("--all can only be used with --dismiss")
 	case r.query.OutOfOrder && !r.restore:
-		return exit.Usagef("--out-of-order can only be used with --bring")
+		return exit.Usagef("--out-of-order can only be used with --restore")
 	case r.idColumn != "" && r.match == "":
 		return exit.Usagef("--id-column can only be used with --match")
 	case r.match != "" && named:
@@ -229,7 +228,7 @@ func (r *reconciler) eachPage(ask api.Reconcile, settled bool, visit func(*api.R
 	return nil
 }
 
-// settlement is the result of --bring, --drop or --dismiss.
+// settlement is the result of --restore, --drop or --dismiss.
 type settlement struct {
 	Settled  api.Settlement    `json:"settled"`
 	Messages uint64            `json:"messages"`

@@ -340,7 +340,7 @@ func (r *reconciler) showGaps(gaps []gapView) error {
 // skipExplanations explains why an entry was not settled. The keys are the reasons that the server gives, which are released as JSON
 // keys and CSV values. A reason that is missing here is shown unchanged.
 var skipExplanations = map[string]string{
-	"of a kind that cannot be brought":                    "--bring applies only to the kinds only-there, prepared-there and decided-there",
+	"of a kind that cannot be brought":                    "--restore applies only to the kinds only-there, prepared-there and decided-there",
 	"damaged at the old site":                             "the message is damaged at the old site",
 	"of a queue or subscription that does not exist here": "the queue or subscription does not exist at the new site",
 	"here already": "the new site has already received the message",

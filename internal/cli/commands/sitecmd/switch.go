@@ -117,16 +117,15 @@ func siteReturnCommand(a *app.App) *cobra.Command {
 	return cmd
 }
 
-// siteStandaloneCommand builds the command that lets this site serve without the other site. "go-on" is its released name.
+// siteStandaloneCommand builds the command that lets this site serve without the other site.
 func siteStandaloneCommand(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "go-on", Short: "continue without the other site while it is down, so that synchronous queues stop waiting for it", Args: cmdline.ExactArgs(),
+		Use: "standalone", Short: "continue without the other site while it is down, so that synchronous queues stop waiting for it", Args: cmdline.ExactArgs(),
 		Long: "Declares that the other site is down. Synchronous queues that are active at this site then acknowledge requests without waiting\n" +
 			"for their mirrors (degraded), and nodes that have restarted since the last contact with the other site serve requests again. This\n" +
 			"ends automatically when the other site is back. The command needs a witness, or --old-site-is-stopped.\n\n" +
 			"This is not a failover: queues that are active at the other site stay there, and the command is refused if this site would\n" +
-			"serve no queue. For a failover, see: cmq site switch --force.\n\n" +
-			"cmq site standalone is another name for this command.",
+			"serve no queue. For a failover, see: cmq site switch --force.",
 	}
 	s := switchFlags(a, cmd)
 	var c adminapi.Standalone

@@ -82,8 +82,8 @@ func switchPreview(p *adminapi.SwitchPlan) []string {
 		formatLag(p.Lag))
 	add(p.Switch.LastContact != 0 && p.Uninitialized > 0, "%s. The number of messages that are missing at this site is not known.", lastContactText(p))
 	add(p.Uninitialized > 0, "NEVER COPIED to this site, so they start empty, without any of their messages: %s.", p.UninitializedNames)
-	add(p.Complete > 0, "Queues and topics with the policy \"sync, wait\" that lose no messages (unless cmq site go-on was run at the old site): %d.", p.Complete)
-	add(p.OldSiteStandalone, "%s was told to continue without this site (cmq site go-on), so synchronous queues are missing messages too.", p.From)
+	add(p.Complete > 0, "Queues and topics with the policy \"sync, wait\" that lose no messages (unless cmq site standalone was run at the old site): %d.", p.Complete)
+	add(p.OldSiteStandalone, "%s was told to continue without this site (cmq site standalone), so synchronous queues are missing messages too.", p.From)
 	add(p.Switch.PeerMayHaveDegraded && !p.OldSiteStandalone, "%s has not caught up with %s, so synchronous queues may be missing messages too.", p.To, p.From)
 	add(p.Running && !p.Reachable, "%s IS STILL RUNNING: it is in contact with the witness.", p.From)
 	switch {
@@ -105,7 +105,7 @@ func switchPreview(p *adminapi.SwitchPlan) []string {
 // keepStoppedText is the warning for a failover that relies on the operator's confirmation. Without a witness, this site cannot know
 // whether the old site was standalone.
 func keepStoppedText(p *adminapi.SwitchPlan) string {
-	return fmt.Sprintf("KEEP %[1]s STOPPED until it can reach %[2]s, if it ran standalone (after cmq site go-on, a forced failover or the removal of "+
+	return fmt.Sprintf("KEEP %[1]s STOPPED until it can reach %[2]s, if it ran standalone (after cmq site standalone, a forced failover or the removal of "+
 		"the witness).\nSuch a site serves its queues as soon as it starts, without asking %[2]s.", p.From, p.To)
 }
 
