@@ -5,6 +5,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"syscall"
 	"time"
 )
 
@@ -22,8 +23,8 @@ type port struct {
 	node    *nodeListener
 	held    bool // the node is not ready, so new connections wait
 	closed  bool
-	conns   []*net.TCPConn // those that were passed on; some may have been closed since
-	pruneAt int            // the length of conns at which the closed connections are removed
+	conns   []tcpConn // those that were passed on; some may have been closed since
+	pruneAt int       // the length of conns at which the closed connections are removed
 }
 
 func newPort(l net.Listener, inOutage func() bool, closeWait time.Duration) *port {
@@ -42,15 +43,15 @@ func (p *port) accept() {
 			return
 		case err != nil: // for example, the process has too many open files
 			time.Sleep(10 * time.Millisecond)
-		case !p.pass(conn.(*net.TCPConn)):
-			_ = conn.(*net.TCPConn).SetLinger(0) // the client gets a reset, as from a server that is down
+		case !p.pass(conn.(tcpConn)):
+			_ = conn.(tcpConn).SetLinger(0) // the client gets a reset, as from a server that is down
 			conn.Close()
 		}
 	}
 }
 
 // pass gives a connection to the current node, and waits for a node if necessary. It returns false if the connection is refused.
-func (p *port) pass(conn *net.TCPConn) bool {
+func (p *port) pass(conn tcpConn) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for p.held && !p.closed {
@@ -72,7 +73,7 @@ func (p *port) pass(conn *net.TCPConn) bool {
 	return true
 }
 
-func isClosed(conn *net.TCPConn) bool {
+func isClosed(conn tcpConn) bool {
 	raw, err := conn.SyscallConn()
 	return err != nil || raw.Control(func(uintptr) {}) != nil
 }
@@ -156,3 +157,12 @@ func (l *nodeListener) Close() error {
 }
 
 func (l *nodeListener) Addr() net.Addr { return l.addr }
+
+// tcpConn is a *net.TCPConn, or the wrapper that package socket puts around one.
+type tcpConn interface {
+	net.Conn
+	syscall.Conn
+	SetLinger(seconds int) error
+	CloseRead() error
+	CloseWrite() error
+}
