@@ -33,6 +33,8 @@ func generate(seed uint64) script {
 		}
 		if g.chance(30) {
 			g.protections()
+		} else if g.nodes >= 3 && g.chance(60) {
+			g.faultUnderSteadyLoad("a")
 		}
 	case n < 19: // small sites are cheap, and many resources try many orders of changes in one run
 		g.layout, g.nodes = g.pick(twoSites+strings.Repeat(" "+sitesWithWitness, 4)), 1
@@ -202,6 +204,29 @@ func (g *generator) faultsUnderLoad(site string) {
 	}
 	g.maybe(15, g.pick("restart replace-disk"), g.node(site))
 	g.maybe(80, "check-available", g.oneOf(g.queues))
+}
+
+// faultUnderSteadyLoad sends often and long enough for thrifty replication, so that the fault comes while the leader
+// holds entries back from some followers.
+func (g *generator) faultUnderSteadyLoad(site string) {
+	queue := g.pick("q9 f9") // no earlier step has split it or changed its settings
+	g.add("focus", queue)
+	g.add("send", queue, site+"1", g.protocol(), "50 50", inBackground)
+	g.add("wait 7ms")
+	g.add("send", queue, g.node(site), g.protocol(), "50 50", inBackground)
+	g.add("wait", fmt.Sprint(750+g.IntN(100), "ms"))
+	g.add("receive", queue, g.node(site), g.protocol(), "delete", inBackground)
+	g.maybe(15, "relocate", queue, site, "move")
+	switch g.IntN(4) {
+	case 0:
+		g.add(g.pick("restart replace-disk"), g.node(site))
+	case 1:
+		g.add(g.pick("crash silence hang-disk"), site+g.pick("2 3"))
+	default:
+		g.fault(site)
+	}
+	g.add("wait 300ms")
+	g.add("check-available", queue)
 }
 
 // lostSet takes two replicas from the set of a queue, which must then continue elsewhere.
