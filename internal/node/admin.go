@@ -29,7 +29,7 @@ func (n *Node) adminConfig() adminserver.Config {
 		Auth: adminserver.Auth{
 			Unsigned: adminserver.UnsignedAdmin(n.opt.UnsignedAdmin), TrustedProxies: n.trustedProxies, Key: n.adminKey,
 			IsAdministrator: n.keys.IsAdministrator, RecordRefusal: n.notes.RecordRefusal, AnyKey: n.opt.substituteKey(),
-			TLSRequired: n.opt.AdminTLSRequired,
+			TLSRequired: n.opt.AdminTLSRequired, KeysLoaded: n.keys.UnlessStale(n.contact.MetadataStale).Loaded,
 			TakeQuota: func(account string, bytes int) error {
 				if excess := n.quotas.Limiter.Take(account, bytes); excess != nil {
 					return excess

@@ -61,7 +61,7 @@ func (n *Node) startFrontends() {
 	n.tcpServer = cmqtcp.New(cmqtcp.Config{
 		Producers: n.producers, Polls: n.polls, Quotas: n.quotas.Limiter, Audit: &n.notes, Requests: &n.requests,
 		Backend: backend, Keys: n.keys, AnyKey: n.opt.substituteKeyForTCP(), Limits: n.opt.Limits, Logger: n.log,
-		MaxConns: n.opt.TCPLimits.MaxConns, MaxUnauthenticated: n.opt.TCPLimits.MaxUnauthenticated,
+		MaxConns: n.opt.TCPLimits.MaxConns, MaxUnauthenticated: n.opt.TCPLimits.MaxUnauthenticated, KeysStale: n.contact.MetadataStale,
 		AuthTimeout: n.opt.TCPLimits.AuthTimeout, IdleTimeout: n.opt.TCPLimits.IdleTimeout, Clock: n.clock,
 		MaxJoined: (n.opt.SetRate + 9) / 10, // a joined call passes the rate limit as a whole and delays other calls in proportion to its size
 	})

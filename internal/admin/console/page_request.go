@@ -30,6 +30,7 @@ type pageRequest struct {
 
 	oneSiteOnly bool // the admin handler has warned that the other site does not have a change yet
 	wasIdle     bool // the browser has sent a session that Config.IdleTimeout has ended
+	wasStarting bool // see starting
 
 	accountKey *api.AccessKey // the key of caller
 

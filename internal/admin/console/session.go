@@ -208,6 +208,7 @@ const (
 
 // authenticateSessions verifies the session cookies and records the signed-in keys in v.
 func (v *pageRequest) authenticateSessions() {
+	v.wasStarting = v.starting()
 	if key := cmp.Or(v.sessionKey(accountCookie), v.substituteKey()); key != nil && key.Owner != api.Operators {
 		if who, _, refusal := v.authenticate(key.ID, key.Secret); refusal == nil {
 			v.caller = &frontend.Caller{Principal: who, RemoteAddr: v.client(), Plaintext: !v.provenTLS(), RequestID: v.requestID, Audit: v.config.Notes}
@@ -233,10 +234,10 @@ func (v *pageRequest) substituteKey() *api.AccessKey {
 	return key
 }
 
-// starting reports whether this node has not yet loaded all access keys.
-func (c *Console) starting() bool {
-	keys, ok := c.config.Keys.(auth.Loading)
-	return ok && !keys.Loaded()
+// starting reports whether this node lacks access keys, or lacked them when it checked the request's sessions.
+func (v *pageRequest) starting() bool {
+	keys, ok := v.config.Keys.(auth.Loading)
+	return v.wasStarting || (ok && !keys.Loaded())
 }
 
 // signInForm is the data of the sign-in page.
@@ -281,7 +282,7 @@ func (v *pageRequest) signIn() {
 		return
 	}
 	secret := strings.TrimSpace(v.r.FormValue("secret"))
-	if _, known := v.config.Keys.Key(form.ID); !known && !api.IsTemporaryID(form.ID) {
+	if _, known := v.config.Keys.Key(form.ID); !known && !api.IsTemporaryID(form.ID) && !v.starting() {
 		if key := v.substituteKey(); key != nil {
 			form.ID, secret, form.Operator = key.ID, key.Secret, false
 		}

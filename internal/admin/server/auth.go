@@ -25,6 +25,8 @@ type Auth struct {
 	SecretKeys func() [][]byte
 	// Key returns an access key with its decrypted secret.
 	Key func(id string) (*api.AccessKey, bool)
+	// KeysLoaded reports whether the node has all current keys and permissions.
+	KeysLoaded func() bool
 	// AnyKey is the key of requests at the address for clients that name no known key; see auth.Config.AnyKey. It may be empty.
 	AnyKey string
 

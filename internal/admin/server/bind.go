@@ -39,7 +39,11 @@ func (s *Server) dispatch(candidates []binding, w http.ResponseWriter, r *http.R
 		b.serve(w, r, nil)
 		return
 	}
+	outdated := s.auth.keyMayBeOutdated(r)
 	actor, body, err := s.auth.authorize(w, r, &b.route)
+	if outdated && adminapi.CodeOf(err) == adminapi.CodeForbidden {
+		err = uncertainRefusal(err)
+	}
 	if err != nil {
 		writeError(w, err)
 		return

@@ -20,7 +20,7 @@ const (
 
 // Enforced records that the front ends have checked their connections and long polls against a metadata version.
 func (w *Watcher) Enforced(version uint64) {
-	if w.enforced.Swap(version) != version {
+	if w.enforced.Swap(version) != version || w.stale.Load() {
 		w.renewLease()
 	}
 }
@@ -86,6 +86,7 @@ func (w *Watcher) memberships() (sets []keylease.Membership) {
 // renewLease extends the lease as far as the reports allow, and publishes it.
 func (w *Watcher) renewLease() {
 	needsSetZero := w.hasOlderPeer() && !w.majorityExited(api.ControllerSet)
+	awaitsSetZero := w.stale.Load() && w.awaitsSetZero()
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	enforced, sets, now := w.enforcedVersion(), w.memberships(), w.realTime.Mono()
@@ -103,11 +104,16 @@ func (w *Watcher) renewLease() {
 	}
 	before := time.Duration(w.leaseExpiry.Swap(int64(expiry)))
 	if now >= expiry {
+		w.catchingUp = catchUp{}
 		return
 	}
 	w.leasedVersion = enforced
-	w.stale.Store(false)
-	if now >= before {
+	caughtUp := w.stale.Load() && w.hasCaughtUpLocked(enforced, awaitsSetZero, now)
+	if caughtUp {
+		w.catchingUp = catchUp{}
+		w.stale.Store(false)
+	}
+	if caughtUp || now >= before {
 		w.notify()
 	}
 }

@@ -58,6 +58,10 @@ func (w *Watcher) observeReplica(now time.Duration) (mustPoll bool) {
 
 // noteCurrent records that the table had all changes of set 0 at the given time.
 func (w *Watcher) noteCurrent(at time.Duration) {
+	w.wasCurrent.Store(true)
+	if w.stale.Load() {
+		defer w.renewLease() // after the unlock
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.currentAt = max(w.currentAt, at)

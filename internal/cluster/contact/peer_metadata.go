@@ -53,9 +53,9 @@ func (w *Watcher) catchUp(ctx context.Context) error {
 		return w.adoptRecoveredMetadata(ctx)
 	}
 	w.mu.Lock()
-	announced := w.lease.Announced()
+	needed := max(w.lease.Announced(), w.catchingUp.target)
 	w.mu.Unlock()
-	if w.sinceCurrent() < askPeersAfter && w.fetchFromSetZero(ctx, announced) {
+	if w.sinceCurrent() < askPeersAfter && w.fetchFromSetZero(ctx, needed) {
 		return nil
 	}
 	own := w.cfg.Meta.Table().Version()
@@ -92,6 +92,7 @@ func (w *Watcher) adoptRecoveredMetadata(ctx context.Context) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.lease = keylease.New(w.cfg.Self, 0, w.realTime.Mono())
+	w.catchingUp = catchUp{}
 	clear(w.reports)
 	w.cfg.Copy.Reset()
 	return nil

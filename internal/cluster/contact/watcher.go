@@ -66,6 +66,7 @@ type Watcher struct {
 	realTime       clock.Clock
 	rejectsClients atomic.Bool
 	stale          atomic.Bool
+	wasCurrent     atomic.Bool                   // noteCurrent has been called
 	changed        atomic.Pointer[chan struct{}] // closed and replaced by notify
 	enforced       atomic.Uint64                 // see Enforced
 	leaseExpiry    atomic.Int64                  // a time.Duration; written under mu
@@ -76,6 +77,7 @@ type Watcher struct {
 
 	mu            sync.Mutex
 	lease         *keylease.Lease
+	catchingUp    catchUp               // zero unless the node has a lease and is stale
 	leasedVersion uint64                // the enforced version when the lease was last seen to be valid
 	graceUntil    time.Duration         // until then, a starting or resumed node without a lease keeps its clients
 	checkedAt     time.Duration         // when Run last checked the lease
@@ -100,7 +102,7 @@ func New(cfg Config) *Watcher {
 // RejectsClients reports whether this node currently cannot serve clients.
 func (w *Watcher) RejectsClients() bool { return w.rejectsClients.Load() }
 
-// MetadataStale reports whether the node accepts no key, because it has no lease yet or has lost it.
+// MetadataStale reports whether the node accepts no key, because it has no lease, or is still catching up.
 func (w *Watcher) MetadataStale() bool { return w.stale.Load() }
 
 // Changed returns a channel that is closed when RejectsClients, MetadataStale or a RemoteLeader changes.

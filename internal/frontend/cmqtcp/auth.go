@@ -35,6 +35,10 @@ func (c *conn) auth() error {
 		c.respond(head{e.seqno, e.cmd, resultAuthorized, textAuthorized, nil})
 		return nil
 	}
+	if stale := c.server.config.KeysStale; stale != nil && stale() {
+		c.respond(refusal(e.seqno, e.cmd, api.ErrTryAnotherNode))
+		return c.loginFailed()
+	}
 	principal, refused := c.server.verifier.Connect(v.secretID, v.clientID, v.signature, v.method)
 	if refused != nil {
 		c.server.config.Audit.RecordAuthFailure(proxy.RemoteAddr(c.net), string(v.secretID), refused)

@@ -28,6 +28,8 @@ type Config struct {
 	Backend *frontend.Backend
 	Keys    auth.Keys
 	AnyKey  string // see auth.Config.AnyKey
+	// KeysStale reports whether Keys may be outdated. Logins are then sent to another node. It may be nil.
+	KeysStale func() bool
 	// Producers sends queries about prepared messages to the connections.
 	Producers *frontend.Producers
 

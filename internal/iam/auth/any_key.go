@@ -15,7 +15,7 @@ func (v *Verifier) substitute(keyID []byte, foreignPage bool) *Principal {
 	if v.config.AnyKey == "" || foreignPage || api.IsTemporaryID(string(keyID)) {
 		return nil
 	}
-	if _, known := v.config.Keys.Key(string(keyID)); known {
+	if _, known := v.config.Keys.Key(string(keyID)); known || v.mayExist(string(keyID)) {
 		return nil
 	}
 	cached, known := v.lookup([]byte(v.config.AnyKey))

@@ -21,7 +21,7 @@ func (v *Verifier) Connect(secretID, clientID, signature, method []byte) (*Princ
 	valid := subtle.ConstantTimeCompare(h.signParts(clientID, secretID), signature) == 1
 	switch {
 	case !known:
-		return nil, v.unknownKeyError()
+		return nil, v.refuseMissing(string(secretID), api.ErrKeyUnknown)
 	case !valid:
 		return nil, api.ErrSignature
 	}
@@ -53,8 +53,10 @@ func (v *Verifier) Recheck() (ended bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	for id, cached := range v.cache {
-		if key, known := v.config.Keys.Key(id); !known || !sameKey(key, cached.key) {
-			v.dropLocked(id, v.unlessLoading(api.ErrKeyDisabled))
+		if key, known := v.config.Keys.Key(id); !known {
+			v.dropLocked(id, v.refuseMissing(id, api.ErrKeyDisabled))
+		} else if !sameKey(key, cached.key) {
+			v.dropLocked(id, api.ErrKeyDisabled)
 		} else if v.expired(key) {
 			v.dropLocked(id, expiryOf(key))
 		} else if !v.permissionsCurrent(cached) {

@@ -85,6 +85,8 @@ type loadingKeys struct {
 
 func (l *loadingKeys) Loaded() bool { return l.loaded }
 
+func (l *loadingKeys) Absent(id string) bool { return l.loaded && l.testKeyStore[id] == nil }
+
 // A client of a starting node is told to retry, not that its key is wrong.
 func TestKeysThatAreNotLoaded(t *testing.T) {
 	keys := &loadingKeys{testKeyStore: testKeyStore{}}

@@ -117,7 +117,7 @@ func (v *Verifier) lookup(id []byte) (cached *cachedKey, known bool) {
 	key, known := v.config.Keys.Key(existing.id)
 	switch {
 	case !known:
-		v.forget(existing.id, v.unlessLoading(api.ErrKeyDisabled))
+		v.forget(existing.id, v.refuseMissing(existing.id, api.ErrKeyDisabled))
 		return v.dummy, false
 	case sameKey(existing.key, key) && v.permissionsCurrent(existing):
 		return existing, true

@@ -136,7 +136,7 @@ func (v *Verifier) VerifySigV4(r *SigV4Request) (*Principal, Scope, error) {
 	case timeErr != nil:
 		return nil, s.Scope, timeErr
 	case !known:
-		return nil, s.Scope, v.unknownKeyError()
+		return nil, s.Scope, v.refuseMissing(s.keyID, api.ErrKeyUnknown)
 	case !valid:
 		return nil, s.Scope, api.ErrSignature
 	}

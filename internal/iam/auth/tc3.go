@@ -40,7 +40,8 @@ func (v *Verifier) VerifyHeaders(r *HeaderRequest) (*Principal, *api.Error) {
 	if !ok || err != nil || credential[1] != time.Unix(int64(timestamp), 0).UTC().Format(time.DateOnly) {
 		return nil, api.ErrSignature
 	}
-	cached, known := v.lookup([]byte(credential[0]))
+	id := []byte(credential[0])
+	cached, known := v.lookup(id)
 	key := hmacSHA256(hmacSHA256(hmacSHA256([]byte("TC3"+cached.key.Secret), credential[1]), credential[2]), "tc3_request")
 	valid := false
 	for _, canonical := range r.canonical(names, v.config.Aliases) {
@@ -48,7 +49,7 @@ func (v *Verifier) VerifyHeaders(r *HeaderRequest) (*Principal, *api.Error) {
 		text := tc3Algorithm + "\n" + strconv.FormatUint(timestamp, 10) + "\n" + credential[1] + "/" + credential[2] + "/tc3_request\n" + hex.EncodeToString(sum[:])
 		valid = valid || subtle.ConstantTimeCompare([]byte(hex.EncodeToString(hmacSHA256(key, text))), []byte(signature)) == 1
 	}
-	return v.conclude(cached, known, valid, timestamp)
+	return v.conclude(id, cached, known, valid, timestamp)
 }
 
 func hmacSHA256(key []byte, text string) []byte {

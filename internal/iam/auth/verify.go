@@ -17,10 +17,13 @@ type Keys interface {
 	Key(id string) (*api.AccessKey, bool)
 }
 
-// Loading is implemented by Keys that are not available at startup. While Loaded returns false, a client with an unknown key is told
-// to try another server. "Key does not exist" would make clients give up.
+// Loading is implemented by Keys that are not available at startup. Unless a key is certainly absent, its client is
+// told to try another server. "Key does not exist" would make clients give up.
 type Loading interface {
+	// Loaded reports whether the node has all keys now. It says nothing about an earlier call of Key.
 	Loaded() bool
+	// Absent reports whether the node has all keys, and none has this id.
+	Absent(id string) bool
 }
 
 // Users is implemented by Keys that know the permissions of users. Without it, users other than root may do nothing.
@@ -34,12 +37,15 @@ type Users interface {
 	Root(account string) *policy.Permissions
 }
 
-// unknownKeyError returns the error for a key id that was not found.
-func (v *Verifier) unknownKeyError() *api.Error { return v.unlessLoading(api.ErrKeyUnknown) }
+// mayExist reports whether a key that was not found may exist nevertheless.
+func (v *Verifier) mayExist(id string) bool {
+	keys, ok := v.config.Keys.(Loading)
+	return ok && len(id) <= maxIDLength && !keys.Absent(id)
+}
 
-// unlessLoading returns the refusal of a key, or sends the client to another node if this node does not have all current keys.
-func (v *Verifier) unlessLoading(refusal *api.Error) *api.Error {
-	if keys, ok := v.config.Keys.(Loading); ok && !keys.Loaded() {
+// refuseMissing returns the refusal of a key that was not found, or sends the client to another node if the key may exist.
+func (v *Verifier) refuseMissing(id string, refusal *api.Error) *api.Error {
+	if v.mayExist(id) {
 		return api.ErrTryAnotherNode
 	}
 	return refusal
@@ -145,11 +151,11 @@ func (v *Verifier) Verify(r *Request) (*Principal, *api.Error) {
 		return v.unsigned, nil
 	}
 	cached, known := v.lookup(c.secretID)
-	return v.conclude(cached, known, v.matches(r, cached, &c), c.timestamp)
+	return v.conclude(c.secretID, cached, known, v.matches(r, cached, &c), c.timestamp)
 }
 
 // conclude returns the result for a CMQ request, given whether its key is known and its signature is valid.
-func (v *Verifier) conclude(cached *cachedKey, known, valid bool, timestamp uint64) (*Principal, *api.Error) {
+func (v *Verifier) conclude(id []byte, cached *cachedKey, known, valid bool, timestamp uint64) (*Principal, *api.Error) {
 	inWindow := v.inWindow(timestamp)
 	if known && valid {
 		v.observeTimestamp(inWindow)
@@ -160,7 +166,7 @@ func (v *Verifier) conclude(cached *cachedKey, known, valid bool, timestamp uint
 	case !inWindow:
 		return nil, api.ErrSignature
 	case !known:
-		return nil, v.unknownKeyError()
+		return nil, v.refuseMissing(string(id), api.ErrKeyUnknown)
 	case !valid:
 		return nil, api.ErrSignature
 	}

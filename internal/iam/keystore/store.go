@@ -62,12 +62,28 @@ func (k *Store) isStale() bool { return k.stale != nil && k.stale() }
 
 // Key implements auth.Keys. It also finds temporary keys, but no trust rules, which cannot sign.
 func (k *Store) Key(id string) (*api.AccessKey, bool) {
+	if k.isStale() {
+		return nil, false
+	}
+	return k.find(id)
+}
+
+// Absent implements auth.Loading. It looks the key up last, because the key may arrive at any moment.
+func (k *Store) Absent(id string) bool {
+	if !k.Loaded() {
+		return false
+	}
+	_, found := k.find(id)
+	return !found
+}
+
+func (k *Store) find(id string) (*api.AccessKey, bool) {
 	table := k.meta.Table()
-	if api.IsTemporaryID(id) && !k.isStale() {
+	if api.IsTemporaryID(id) {
 		return k.temporary(table, id)
 	}
 	stored := table.Key(id)
-	if stored == nil || stored.IsRule() || k.isStale() {
+	if stored == nil || stored.IsRule() {
 		return nil, false
 	}
 	key, ok := k.vault.Key(stored)
@@ -86,8 +102,11 @@ func disabled(key *api.AccessKey) *api.AccessKey {
 // Loaded implements auth.Loading. A starting node knows no key until it has the metadata. A node that is missing a line of the
 // cluster secret cannot decrypt all keys.
 func (k *Store) Loaded() bool {
+	if k.isStale() { // first, because a table from before this check may be outdated
+		return false
+	}
 	table := k.meta.Table()
-	return table.Version() > 0 && len(k.vault.MissingKeys(table)) == 0 && !k.isStale()
+	return table.Version() > 0 && len(k.vault.MissingKeys(table)) == 0
 }
 
 // EndedSessions implements console.Sessions. The sessions of temporary keys are recorded under their rule.

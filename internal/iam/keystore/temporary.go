@@ -180,11 +180,12 @@ func (c *derivedKeys) put(d *derivedKey) {
 // Rules lists the trust rules without their secrets. A rule counts as disabled if its user or account is. ok is false while the node
 // cannot know the current rules.
 func (k *Store) Rules() (rules []api.AccessKey, ok bool) {
+	ok = k.Loaded() // before the table is read
 	table := k.meta.Table()
 	for _, stored := range table.TrustRules() {
 		rule := *stored
 		rule.Secret, rule.Enabled = "", table.Usable(stored)
 		rules = append(rules, rule)
 	}
-	return rules, k.Loaded()
+	return rules, ok
 }

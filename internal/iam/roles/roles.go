@@ -46,7 +46,7 @@ type Keys interface {
 	Blocked(api.TemporaryID) bool
 	End(ctx context.Context, id string) (ended bool, err error)
 	Key(id string) (*api.AccessKey, bool)
-	Loaded() bool
+	Absent(id string) bool
 	Permissions(user string) *policy.Permissions
 	UserName(number string) string
 	AccountName(number string) string
@@ -151,7 +151,10 @@ func (s *Service) AssumeWithToken(token *oidc.Token, r Request) (*api.AccessKey,
 // AssumeWithKey returns a temporary key that depends on the caller's key: it expires no later, and is revoked with it.
 func (s *Service) AssumeWithKey(caller *Caller, r Request) (*api.AccessKey, error) {
 	source, known := s.Keys.Key(caller.Key)
-	if !known {
+	switch {
+	case !known && !s.Keys.Absent(caller.Key):
+		return nil, api.ErrTryAnotherNode
+	case !known:
 		return nil, api.ErrKeyUnknown
 	}
 	id := api.TemporaryID{Subject: s.Keys.UserName(caller.User), Sources: []string{source.ID}, Expires: s.expiry(r)}
@@ -182,7 +185,7 @@ func (s *Service) End(ctx context.Context, id, secret string, r Request) error {
 	switch {
 	case !api.IsTemporaryID(id):
 		return fmt.Errorf("%w, because they are not temporary; an administrator disables an access key with: cmq key disable", ErrNotEnded)
-	case !known && !s.Keys.Loaded():
+	case !known && !s.Keys.Absent(id):
 		return api.ErrTryAnotherNode
 	case !known || key.Expired(s.Clock.Now()):
 		return nil
