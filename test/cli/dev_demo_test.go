@@ -65,7 +65,9 @@ type demoOrder struct {
 func receiveDemoOrder(t *testing.T, c *client.Client, queue string) (o demoOrder) {
 	m, err := c.Queue(queue).Receive(t.Context(), 30*time.Second)
 	require.NoError(t, err, queue)
-	require.NoError(t, json.Unmarshal([]byte(m.Body), &o))
+	var envelope struct{ Message string }
+	require.NoError(t, json.Unmarshal([]byte(m.Body), &envelope))
+	require.NoError(t, json.Unmarshal([]byte(envelope.Message), &o))
 	require.NoError(t, c.Queue(queue).Delete(t.Context(), m.Handle))
 	return o
 }

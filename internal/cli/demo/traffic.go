@@ -42,20 +42,33 @@ type order struct {
 	Customer string    `json:"customer"`
 	Item     string    `json:"item"`
 	Total    int       `json:"total"`
-	Delivery string    `json:"delivery"` // the tag with which the paid order is published
+	Delivery string    `json:"delivery"` // also a message attribute
 	Card     string    `json:"card"`
 	Placed   time.Time `json:"placed"`
+}
+
+func (o *order) attributes() []client.MessageAttribute {
+	return []client.MessageAttribute{{Name: "delivery", Type: "String", Text: o.Delivery}}
+}
+
+// payload returns the message in an SNS envelope, or the body itself if the user has sent it straight to the queue.
+func payload(body string) string {
+	var envelope struct{ Type, Message string }
+	if json.Unmarshal([]byte(body), &envelope) == nil && envelope.Type == "Notification" {
+		return envelope.Message
+	}
+	return body
 }
 
 var (
 	customers = []string{"ann", "bob", "chen", "dara", "emil", "fatima", "goro"}
 	catalog   = []order{
-		{Item: "desk", Total: 240, Delivery: tagPhysical},
-		{Item: "teapot", Total: 35, Delivery: tagPhysical},
-		{Item: "e-book", Total: 9, Delivery: tagDownload},
-		{Item: "lamp", Total: 60, Delivery: tagPhysical},
-		{Item: "video course", Total: 120, Delivery: tagDownload},
-		{Item: "notebook", Total: 6, Delivery: tagPhysical},
+		{Item: "desk", Total: 240, Delivery: deliveryPhysical},
+		{Item: "teapot", Total: 35, Delivery: deliveryPhysical},
+		{Item: "e-book", Total: 9, Delivery: deliveryDownload},
+		{Item: "lamp", Total: 60, Delivery: deliveryPhysical},
+		{Item: "video course", Total: 120, Delivery: deliveryDownload},
+		{Item: "notebook", Total: 6, Delivery: deliveryPhysical},
 	}
 )
 
@@ -93,7 +106,7 @@ func Run(ctx context.Context, c *client.Client) error {
 		interrupt.Sleep(ctx, packingTime) // ends early when the demo stops
 		return nil
 	})
-	work.Go(func() error { return sendOrders(ctx, c.Queue(Orders)) })
+	work.Go(func() error { return sendOrders(ctx, c.Topic(Checkout)) })
 	work.Go(func() error { return keepTrimming(ctx, c.Queue(DeadLetters)) })
 	work.Go(func() error { return keepTrimming(ctx, c.Queue(LargeOrders)) })
 	return work.Wait()
@@ -127,16 +140,16 @@ func trim(ctx context.Context, q *client.Queue) error {
 	return nil
 }
 
-func sendOrders(ctx context.Context, q *client.Queue) error {
+func sendOrders(ctx context.Context, checkout *client.Topic) error {
 	for i := 0; ctx.Err() == nil; i++ {
 		o := newOrder(i, time.Now())
 		body, err := json.Marshal(o)
 		if err != nil {
 			return err
 		}
-		_, err = q.SendWith(ctx, string(body), client.SendOptions{GroupID: o.Customer})
+		_, err = checkout.Publish(ctx, string(body), client.PublishOptions{GroupID: o.Customer, Attributes: o.attributes()})
 		if err != nil && ctx.Err() == nil && !client.Temporary(err) {
-			return fmt.Errorf("send to %s: %w", q.Name(), err)
+			return fmt.Errorf("publish to %s: %w", checkout.Name(), err)
 		}
 		if i >= initialOrders {
 			interrupt.Sleep(ctx, rand.N(2*orderInterval))
@@ -148,7 +161,8 @@ func sendOrders(ctx context.Context, q *client.Queue) error {
 // handleOrder takes the payment for an order, and publishes the paid order.
 func handleOrder(ctx context.Context, payments *client.Topic, m *client.Message) error {
 	var o order
-	if json.Unmarshal([]byte(m.Body), &o) != nil || o.Delivery == "" {
+	body := payload(m.Body)
+	if json.Unmarshal([]byte(body), &o) != nil || o.Delivery == "" {
 		return client.GiveUp(errors.New("the message is not an order of the demo"))
 	}
 	switch {
@@ -157,7 +171,7 @@ func handleOrder(ctx context.Context, payments *client.Topic, m *client.Message)
 	case o.Card == cardUnreachable && time.Since(o.Placed) < outageTime:
 		return errors.New("the bank cannot be reached")
 	}
-	_, err := payments.Publish(ctx, m.Body, client.PublishOptions{Tags: []string{o.Delivery}})
+	_, err := payments.Publish(ctx, body, client.PublishOptions{Attributes: o.attributes()})
 	if errors.Is(err, client.ErrNoMatch) {
 		return nil // a cheap download matches neither subscription
 	}

@@ -19,6 +19,8 @@ func TestHandleOrder(t *testing.T) {
 	body := func(index int, age time.Duration) string {
 		data, err := json.Marshal(newOrder(index, time.Now().Add(-age)))
 		require.NoError(t, err)
+		data, err = json.Marshal(map[string]string{"Type": "Notification", "Message": string(data)})
+		require.NoError(t, err)
 		return string(data)
 	}
 	for _, c := range []struct{ name, body, reply, wantErr string }{

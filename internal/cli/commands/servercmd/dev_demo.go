@@ -13,7 +13,7 @@ import (
 // demoStopTimeout limits how long the shutdown of the nodes waits for the demo's consumers to report their last results.
 const demoStopTimeout = 2 * time.Second
 
-// createDemo creates the queues and the topic of --demo.
+// createDemo creates the queues and topics of --demo.
 func createDemo(ctx context.Context, target devTarget) error {
 	c, err := target.client()
 	if err != nil {
