@@ -72,14 +72,18 @@ type Flow struct {
 	Empty         int64 // receives that ended without a message
 	FirstReceived int64 // messages that were received for the first time
 	Waited        int64 // total milliseconds that those messages waited between becoming ready and their first receive
+	Moved         int64 // the part of Arrived that came as dead letters or by jobs; a leader before release 0.5.0 reports 0
 }
+
+// FeatureMovedRates is the level from which the reports of the monitor have the rates of Flow.Moved.
+const FeatureMovedRates = ClusterLevel(Level5)
 
 // LoadSpan is the period that Load.Recent covers.
 const LoadSpan = 10 * time.Second
 
 // numbers returns the fields of a load in wire order. New fields must be added at the end. The result is an array to avoid an
 // allocation, because one reply can have thousands of loads.
-func (l *Load) numbers() (all [27 + RemovalEnd]*int64) {
+func (l *Load) numbers() (all [29 + RemovalEnd]*int64) {
 	f, a := &l.Recent, &l.All
 	first := [...]*int64{
 		&l.Active, &l.Inactive, &l.Delayed, &l.Oldest,
@@ -92,7 +96,7 @@ func (l *Load) numbers() (all [27 + RemovalEnd]*int64) {
 	for r := range l.Tally.Removed {
 		all[len(first)+r] = &l.Tally.Removed[r]
 	}
-	all[len(all)-1] = &l.FailedMessages
+	copy(all[len(first)+len(l.Tally.Removed):], []*int64{&l.FailedMessages, &f.Moved, &a.Moved})
 	return all
 }
 
@@ -123,6 +127,7 @@ func (f *Flow) Add(other Flow) {
 	f.Empty += other.Empty
 	f.FirstReceived += other.FirstReceived
 	f.Waited += other.Waited
+	f.Moved += other.Moved
 }
 
 // Since returns the traffic since the earlier sample before. If a counter has decreased, a new leader has restarted the counts, and
@@ -130,8 +135,9 @@ func (f *Flow) Add(other Flow) {
 func (f Flow) Since(before Flow) Flow {
 	since := Flow{
 		f.Arrived - before.Arrived, f.Received - before.Received, f.Deleted - before.Deleted, f.Empty - before.Empty, f.FirstReceived - before.FirstReceived, f.Waited - before.Waited,
+		f.Moved - before.Moved,
 	}
-	if min(since.Arrived, since.Received, since.Deleted, since.Empty, since.FirstReceived, since.Waited) < 0 {
+	if min(since.Arrived, since.Received, since.Deleted, since.Empty, since.FirstReceived, since.Waited, since.Moved) < 0 {
 		return f
 	}
 	return since
@@ -203,7 +209,8 @@ type QueueLoad struct {
 // Empty reports whether the queue is known to have no messages, no dead letters and no recent arrivals.
 func (q *QueueLoad) Empty() bool { return q.Known && q.Messages()+q.Dead+q.Recent.Arrived == 0 }
 
-// LoadList is a page of queues with their loads.
+// LoadList is a page of queues with their loads. If all queues of the account match, Sum.Recent.Arrived omits the moved messages, which
+// were counted at their first queue.
 type LoadList struct {
 	Total   int       // queues that match, listed or not
 	Unknown int       // matching queues whose load is not Known
@@ -213,9 +220,9 @@ type LoadList struct {
 
 // LoadQuery filters, sorts and pages a LoadList.
 type LoadQuery struct {
-	Search        string // text to find in queue names
-	WholeName     bool   // Search is the whole name of a queue
-	By            string // one of LoadSortKeys; empty: in order of creation
+	Search        string   // text to find in queue names
+	Names         []string // if not nil, only the queues with these distinct results of FoldName are listed
+	By            string   // one of LoadSortKeys; empty: in order of creation
 	Offset, Limit int
 	Visible       func(name string) bool // reports whether the caller may see a queue; nil: all queues
 	Shared        bool                   // also list the queues that other accounts share with the account

@@ -80,6 +80,7 @@ func (t *traffic) recent(now int64) api.Flow {
 		Empty:         part(all.Empty, t.at.Empty, t.before.Empty),
 		FirstReceived: part(all.FirstReceived, t.at.FirstReceived, t.before.FirstReceived),
 		Waited:        part(all.Waited, t.at.Waited, t.before.Waited),
+		Moved:         part(all.Moved, t.at.Moved, t.before.Moved),
 	}
 }
 

@@ -33,6 +33,9 @@ func (m *Machine) countRemovals() {
 	for _, c := range m.out.FailedTransfers {
 		m.trafficOf(c.Shard).tally().Failed += c.N
 	}
+	for _, c := range m.out.MovedIn {
+		m.trafficOf(c.Shard).all.Moved += c.N
+	}
 	for _, c := range m.out.Rewound {
 		m.trafficOf(c.Shard).tally().Rewound += c.N
 	}

@@ -31,6 +31,10 @@ func (r *Router) QueueLoads(ctx context.Context, owner string, o api.LoadQuery) 
 		shared = r.sharedQueues(table, owner)
 	}
 	_, matchingShared := page(shared, o.Search, 0, math.MaxInt, func(q *api.Queue) string { return q.Name })
+	if o.Names != nil {
+		unnamed := func(q *api.Queue) bool { return !slices.Contains(o.Names, api.FoldName(q.Name)) }
+		matchingShared = slices.DeleteFunc(slices.Clone(matchingShared), unnamed)
+	}
 	queues, idle, loads := r.loadsForPage(ctx, table, owner, &o, matchingShared)
 	list, counted := &api.LoadList{Total: idle}, make(map[api.QueueID]bool) // a dead-letter queue that several queues share is summed only once
 	var found []*api.QueueLoad
@@ -55,6 +59,9 @@ func (r *Router) QueueLoads(ctx context.Context, owner string, o api.LoadQuery) 
 		if !o.OmitEmpty || !one.Empty() {
 			found = append(found, &one)
 		}
+	}
+	if o.Search == "" && o.Names == nil && list.Total == idle+len(queues) { // a partial list may lack the source of a move
+		list.Sum.Recent.Arrived -= list.Sum.Recent.Moved
 	}
 	api.SortLoads(found, o.By)
 	found = found[min(o.Offset, len(found)):]
@@ -81,7 +88,7 @@ func (r *Router) loadsForPage(
 	ctx context.Context, table Table, owner string, o *api.LoadQuery, shared []*api.Queue,
 ) (queues []*api.Queue, idle int, loads *setLoads) {
 	total, _ := table.QueuePage(owner, "", 0, 0)
-	if o.Search == "" && o.Visible == nil && total > api.MaxSelectedShards {
+	if o.Search == "" && o.Names == nil && o.Visible == nil && total > api.MaxSelectedShards {
 		loads = r.nonEmptyLoads(ctx, table)
 	}
 	if !loads.complete(table) {
@@ -112,10 +119,13 @@ func (r *Router) loadsForPage(
 
 // matchingQueues returns the owner's queues that match the search, in order of creation.
 func matchingQueues(table Table, owner string, o *api.LoadQuery) (queues []*api.Queue) {
-	if !o.WholeName {
+	if o.Names == nil {
 		_, queues = table.QueuePage(owner, o.Search, 0, math.MaxInt)
-	} else if q := table.Queue(owner, o.Search); q != nil {
-		queues = append(queues, q)
+	}
+	for _, name := range o.Names {
+		if q := table.Queue(owner, name); q != nil {
+			queues = append(queues, q)
+		}
 	}
 	return queues
 }

@@ -76,7 +76,7 @@ func (v *pageRequest) deadLetterSources(q *queueHead) (list []*api.Queue) {
 
 // load returns the counters and rates of a queue, or nil if they are not available.
 func (v *pageRequest) load(q *queueHead) *api.QueueLoad {
-	if list, err := v.loads(api.LoadQuery{Search: q.Name, WholeName: true, Limit: math.MaxInt32}); err == nil {
+	if list, err := v.loads(api.LoadQuery{Names: []string{api.FoldName(q.Name)}, Limit: math.MaxInt32}); err == nil {
 		for i := range list.Queues {
 			if item := &list.Queues[i]; item.Queue.ID == q.ID && item.Known {
 				return item

@@ -99,6 +99,9 @@ func (b *Broker) transfer(s *shard, op *command.Op, c *api.Transfer, r *Result, 
 	r.FirstSlot, r.N = op.First+uint16(lo), hi-lo
 	b.arrive(s, op, event.Arrived, c.From, Placed{Shard: op.Shard, Slot: r.FirstSlot, N: r.N}, out)
 	s.CountReturned(min(r.N, c.Returned))
+	if r.N > 0 {
+		out.MovedIn = append(out.MovedIn, Counted{op.Shard, int64(r.N)})
+	}
 	for _, m := range c.Remember {
 		if i := int(m.Index); lo <= i && i < hi {
 			s.RememberRestored(op.KeysAt(i), Stored{ID: m.ID, Seq: out.seqOf(op.First + m.Index)})

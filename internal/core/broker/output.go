@@ -83,6 +83,8 @@ type Output struct {
 	// messages that a subscription's filter did not accept.
 	Removed           []Removed
 	Rewound, Filtered []Counted
+	// MovedIn lists the messages in Placed that arrived as dead letters or by jobs.
+	MovedIn []Counted
 	// FailedTransfers lists the messages of outboxes that became failed messages.
 	FailedTransfers []Counted
 	// Shrunk is set if messages left a queue or subscription. Unlike Removed, it includes copies and mirrors.
@@ -107,7 +109,7 @@ func (o *Output) reset() {
 	o.Results, o.Placed, o.events.Events = o.Results[:0], o.Placed[:0], o.events.Events[:0]
 	o.Touched, o.Cleared, o.Dropped = o.Touched[:0], o.Cleared[:0], o.Dropped[:0]
 	o.Departed, o.Arrived, o.Sealed, o.Diverged = o.Departed[:0], o.Arrived[:0], o.Sealed[:0], o.Diverged[:0]
-	o.Removed, o.Rewound, o.Filtered = o.Removed[:0], o.Rewound[:0], o.Filtered[:0]
+	o.Removed, o.Rewound, o.Filtered, o.MovedIn = o.Removed[:0], o.Rewound[:0], o.Filtered[:0], o.MovedIn[:0]
 	o.FailedTransfers = o.FailedTransfers[:0]
 	o.Mirrors, o.Pushes, o.stored = o.Mirrors[:0], o.Pushes[:0], o.stored[:0]
 	o.deliveries, o.errors, o.queries, o.numbers = o.deliveries[:0], o.errors[:0], o.queries[:0], o.numbers[:0]

@@ -21,6 +21,18 @@ type backlog struct {
 	relocating        bool
 	isDeadLetterQueue bool // it is the dead-letter queue of some queue or subscription
 	pushPaused        bool
+	feedsQueue        bool    // it is a subscription that delivers to a queue
+	moved             float64 // the sum of ShardRow.Moved of the shards that the sampler has added
+}
+
+// partOfTotals returns what the row of the backlog, or of one of its shards, adds to an account, a node and the cluster. These count an
+// arrival once for each deletion that it needs: not in a subscription that passes the message to a queue, and not again after a move.
+func (b *backlog) partOfTotals(row history.Row, moved float64) *history.Row {
+	row.Values[api.MetricIn] = max(0, row.Values[api.MetricIn]-moved)
+	if b.feedsQueue {
+		row.Values[api.MetricIn] = 0
+	}
+	return &row
 }
 
 // backlogOf returns the queue or subscription with this id. It returns false if there is none.
@@ -42,6 +54,7 @@ func backlogOf(table *meta.Table, id api.QueueID) (backlog, bool) {
 	account, topicName := table.SubscriberOf(sub)
 	b.subject = api.Subject{Scope: api.ScopeSubscription, Account: account, Name: topicName + "/" + sub.Name}
 	b.attributes, b.pushPaused = new(sub.ShardAttributes(topic)), sub.Push.Paused
+	b.feedsQueue = sub.Protocol == api.ProtocolQueue
 	b.owned = []api.Shard{{ID: sub.ID.Shard(), Set: topic.Set}}
 	b.shards = b.owned
 	if r := table.Relocation(api.QueueID(topic.ID)); r != nil {

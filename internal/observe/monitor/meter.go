@@ -63,10 +63,15 @@ func (m *Meter) Measure(set api.SetID, term uint64, loads []uint64, now, interva
 	measure := func(id api.ShardID, l *api.Load) history.Row { return rowOf(id, l, l.All.Since(before[id]), seconds) }
 	m.summary.follow(s.Table, m.itemized)
 	excess := newOverflow(set, loads, measure, s)
+	reportsMoves := s.Table != nil && s.Table.Level() >= api.FeatureMovedRates
 	api.ScanLoads(loads, func(id api.ShardID, l *api.Load) {
 		row := measure(id, l)
-		if !row.Idle() && !excess.take(row, id) {
-			report.Rows = append(report.Rows, ShardRow{id, row})
+		var moved float64
+		if reportsMoves {
+			moved = float64(l.All.Since(before[id]).Moved) / seconds
+		}
+		if !row.Idle() && !excess.take(row, id, moved) {
+			report.Rows = append(report.Rows, ShardRow{id, row, moved})
 		}
 		if l.All != (api.Flow{}) {
 			m.seen[id] = l.All
@@ -82,7 +87,7 @@ func (m *Meter) Measure(set api.SetID, term uint64, loads []uint64, now, interva
 	m.itemized = m.summary.update(m.itemized, set, s, now)
 	report.Rows = excess.appendTotals(m.summary.appendTotals(report.Rows, now))
 	for id, resting := range m.itemized {
-		report.Rows = append(report.Rows, ShardRow{id, resting.row(id, now)})
+		report.Rows = append(report.Rows, ShardRow{Shard: id, Row: resting.row(id, now)})
 		listed[id] = resting
 	}
 	m.itemized, m.at, m.current, m.onlyChanges = listed, now, true, false

@@ -45,7 +45,7 @@ func newOverflow(set api.SetID, loads []uint64, measure func(api.ShardID, *api.L
 }
 
 // take adds the row of a shard to the total of its account. It returns false if the shard keeps its own row.
-func (o *overflow) take(row history.Row, id api.ShardID) bool {
+func (o *overflow) take(row history.Row, id api.ShardID, moved float64) bool {
 	if o == nil || row.Size() > o.minSize {
 		return false
 	}
@@ -61,7 +61,7 @@ func (o *overflow) take(row history.Row, id api.ShardID) bool {
 	if o.watch.concerns(&b, &row) {
 		return false
 	}
-	o.totals.add(b.subject.Account, &row)
+	o.totals.add(b.subject.Account, b.partOfTotals(row, moved))
 	return true
 }
 

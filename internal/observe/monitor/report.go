@@ -1,6 +1,8 @@
 package monitor
 
 import (
+	"math"
+	"slices"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -27,6 +29,7 @@ type SetReport struct {
 type ShardRow struct {
 	Shard api.ShardID
 	history.Row
+	Moved float64 // the rate of api.Flow.Moved, which is part of MetricIn; 0 below api.FeatureMovedRates
 }
 
 // Append encodes the report.
@@ -60,6 +63,29 @@ func (r *Report) fields(f *codec.Form) {
 		for j := range codec.List(f, &s.Rows, 3) {
 			codec.Uint(f, &s.Rows[j].Shard)
 			row(&s.Rows[j].Row)
+		}
+	}
+	if (f.Writes && r.hasMoves()) || (!f.Writes && f.Len() > 0) {
+		r.movedFields(f)
+	}
+}
+
+func (r *Report) hasMoves() bool {
+	return slices.ContainsFunc(r.Sets, func(s SetReport) bool {
+		return slices.ContainsFunc(s.Rows, func(row ShardRow) bool { return row.Moved > 0 })
+	})
+}
+
+// movedFields is the optional end of a report: a uvarint for each row of each set.
+func (r *Report) movedFields(f *codec.Form) {
+	const scale = 1e4 // as for MetricIn, so that equal rates cancel exactly
+	for _, s := range r.Sets {
+		for i := range s.Rows {
+			scaled := uint64(math.Round(s.Rows[i].Moved * scale))
+			codec.Uint(f, &scaled)
+			if !f.Writes {
+				s.Rows[i].Moved = float64(scaled) / scale
+			}
 		}
 	}
 }

@@ -35,7 +35,8 @@ type shards map[api.ShardID]reported
 // reported is a row with the set that reported it.
 type reported struct {
 	*history.Row
-	set api.SetID
+	set   api.SetID
+	moved float64 // see ShardRow
 }
 
 // sampleOf computes the measurements of the cluster, its nodes and accounts, and the backlogs of backlogIDs. A node without a report
@@ -131,7 +132,7 @@ func (s *sampler) addSets(reports map[api.NodeID]*Report, early bool) (list []*S
 // addReported notes the row of a shard, or adds the total of summarized shards to its account, its node and the cluster.
 func (s *sampler) addReported(r *ShardRow, set api.SetID) {
 	if r.Shard != 0 {
-		s.shards[r.Shard] = reported{&r.Row, set}
+		s.shards[r.Shard] = reported{&r.Row, set, r.Moved}
 		return
 	}
 	s.summarized = true
@@ -209,7 +210,8 @@ func (s *sampler) addShard(b *backlog, id api.ShardID, home api.SetID) {
 		addUp(s.row(b.key), part.Row)
 		row := *part.Row
 		b.deriveMetrics(&row)
-		addUp(s.row(history.NodeKey(s.leaders[part.set])), &row)
+		addUp(s.row(history.NodeKey(s.leaders[part.set])), b.partOfTotals(row, part.moved))
+		b.moved += part.moved
 	}
 }
 
@@ -239,8 +241,9 @@ func (s *sampler) addBacklog(b *backlog) {
 	}
 	row := s.row(b.key)
 	b.deriveMetrics(row)
-	addUp(s.row(history.AccountKey(b.subject.Account)), row)
-	addUp(s.row(history.ClusterKey), row)
+	part := b.partOfTotals(*row, b.moved)
+	addUp(s.row(history.AccountKey(b.subject.Account)), part)
+	addUp(s.row(history.ClusterKey), part)
 	row.Values[api.MetricDead] = 0
 	if dead != nil {
 		row.Values[api.MetricDead] = messages(dead)
