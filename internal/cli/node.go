@@ -137,7 +137,7 @@ func StartNode(_ context.Context, o servercmd.NodeOptions) (servercmd.Process, e
 		FirstBlock:   firstBlock,
 		SiteName:     c.Site.Name,
 
-		TestServer: node.TestServer{AnyAWSKey: o.AnyAWSKey, TCPNeedsKey: o.TCPNeedsKey},
+		TestServer: node.TestServer{AnyAWSKey: o.AnyAWSKey, TCPNeedsKey: o.TCPNeedsKey, KeyOpensConsole: o.KeyOpensConsole},
 
 		AvoidSecondCluster: o.Cluster == nil, // cmq dev knows all its nodes
 

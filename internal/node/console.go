@@ -19,7 +19,7 @@ func (n *Node) newConsole(backend *frontend.Backend) http.Handler {
 		Backend: backend, Keys: n.keys.UnlessStale(n.contact.MetadataStale), Limits: n.opt.Limits, Quotas: n.quotas.Limiter, Notes: &n.notes, Monitor: n.monitoring.Monitor,
 		Admin: http.HandlerFunc(n.serveAdminInProcess), SessionKeys: n.sessionKeys, Hosts: n.opt.HostAliases, Logger: n.log,
 		Protocols: n.push.Protocols(), Endpoint: n.push.CheckEndpoint, Clock: n.clock,
-		Roles: n.roles, AnyKey: n.opt.substituteKey(), AnyOperator: n.anyOperator,
+		Roles: n.roles, AnyKey: n.opt.substituteKey(), DevKey: n.opt.Key.ID, DevOperator: n.devOperator,
 		IdleTimeout: n.opt.ConsoleIdle, NoKeySignIn: n.opt.NoKeySignIn,
 		Level:     func() api.ClusterLevel { return n.meta.Table().Level() },
 		PublicURL: n.opt.PublicURL, AWSNumber: func(account string) string { return n.awsServer.AWSNumber(account) },

@@ -122,7 +122,7 @@ type Node struct {
 	awsServer      *awscall.Server
 	tcpServer      *cmqtcp.Server
 	console        *console.Console // nil if the console is disabled
-	anyOperator    *api.AccessKey   // see newConsoleOperator; nil unless clients need no key
+	devOperator    *api.AccessKey   // see newConsoleOperator; nil on a production node
 	servers        []server
 	admin          atomic.Pointer[adminserver.Server] // nil until the front ends have started
 }
@@ -132,7 +132,7 @@ func Start(opt Options) (*Node, error) {
 	opt = withDefaults(opt)
 	n := &Node{
 		opt: opt, log: opt.Logger.With("node", opt.ID), clock: opt.Clock, started: opt.Clock.Now(),
-		metadataCache: controller.NewMetadataCache(), sets: hosting.NewRegistry(), anyOperator: opt.newConsoleOperator(),
+		metadataCache: controller.NewMetadataCache(), sets: hosting.NewRegistry(), devOperator: opt.newConsoleOperator(),
 	}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.slow = slow.NewRecorder(opt.SlowRequest, n.clock.Now, n.log)

@@ -23,6 +23,8 @@ type TestServer struct {
 	SharesProcess bool
 	// AnyAWSKey makes clients with no key or an unknown key act as Options.Key, and sets awscall.Config.Emulator.
 	AnyAWSKey bool
+	// KeyOpensConsole makes a browser that has signed in with Options.Key an operator too. The admin address still refuses that key.
+	KeyOpensConsole bool
 	// TCPNeedsKey exempts the TCP front end from AnyAWSKey.
 	TCPNeedsKey bool
 	// Intercept wraps the execution of all requests of clients about messages.
@@ -78,17 +80,23 @@ func (o *Options) substituteKeyForTCP() string {
 	return o.substituteKey()
 }
 
-// newConsoleOperator returns console.Config.AnyOperator. The key exists only in this process.
+// newConsoleOperator returns console.Config.DevOperator. The key exists only in this process.
 func (o *Options) newConsoleOperator() *api.AccessKey {
-	if !o.TestServer.AnyAWSKey {
+	var id string
+	switch {
+	case o.TestServer.AnyAWSKey:
+		id = "any-aws-key"
+	case o.TestServer.KeyOpensConsole:
+		id = "cmq-dev"
+	default:
 		return nil
 	}
-	return &api.AccessKey{ID: "any-aws-key", Secret: rand.Text(), Owner: api.Operators, Enabled: true}
+	return &api.AccessKey{ID: id, Secret: rand.Text(), Owner: api.Operators, Enabled: true}
 }
 
 // adminKey returns a key with which requests of the admin API may be signed.
 func (n *Node) adminKey(id string) (*api.AccessKey, bool) {
-	if key := n.anyOperator; key != nil && id == key.ID {
+	if key := n.devOperator; key != nil && id == key.ID {
 		return key, true
 	}
 	return n.keys.Key(id)

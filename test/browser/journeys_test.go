@@ -103,7 +103,6 @@ func TestFindTheSlowConsumer(t *testing.T) {
 	c, b := begin(t, shop+"cmq user create billing; cmq user grant billing consumer")
 	id, secret := c.newKey("billing")
 	c.shell("cmq receive orders --limit 4 --secret-id " + id + " --secret-key " + secret + "; cmq receive orders")
-	b.asOperator("Usage")
 	b.press("Overview")
 	b.press("orders")
 	b.press("Consumers")
@@ -193,7 +192,7 @@ func TestCleanUpByKeyboard(t *testing.T) {
 
 func TestInChinese(t *testing.T) {
 	_, b := begin(t, shop+stuck)
-	b.asOperator("Access")
+	b.press("Access")
 	b.press("中文")
 	b.screenshots("zh-access")
 	b.press("概览")

@@ -18,7 +18,7 @@ import (
 
 func TestAddANodeAndReplaceAnother(t *testing.T) {
 	c, b := begin(t, shop, "--nodes", "3")
-	b.asOperator("Cluster")
+	b.press("Cluster")
 	b.awaitText("All nodes are reachable (3).")
 	b.screenshots("cluster")
 	b.press("Add a node")
@@ -65,7 +65,7 @@ func TestAddANodeAndReplaceAnother(t *testing.T) {
 
 func TestSpreadAQueue(t *testing.T) {
 	c, b := begin(t, shop, "--nodes", "3")
-	b.asOperator("Cluster")
+	b.press("Cluster")
 	c.shell("cmq queue split orders --to 1,2,3 && cmq queue merge orders --to 1")
 	b.press("Queue moves")
 	b.screenshots("moves")

@@ -11,7 +11,12 @@ import (
 )
 
 func TestAnswerAnAlarmOnAPhone(t *testing.T) {
-	c, b := begin(t, shop+stuck)
+	c := start(t)
+	c.shell(shop + stuck)
+	b := openTab(c)
+	b.goTo("")
+	b.signIn(c.newKey("")) // unlike the key of cmq dev, it cannot acknowledge alarms
+	b.fill("every", "2")
 	b.resize(phone)
 	b.wait(matching(".burger .count") + `.innerText === '1'`)
 	b.openMenu()
@@ -46,7 +51,7 @@ func TestSetUpAnAlarm(t *testing.T) {
 	t.Cleanup(hook.Close)
 	_, b := begin(t, shop)
 	b.press("Alarms")
-	b.asOperator("Channels")
+	b.press("Channels")
 	b.fill("name", "on-call")
 	b.fill("address", hook.URL)
 	b.press("Save")
@@ -81,7 +86,7 @@ func TestSetUpAnAlarm(t *testing.T) {
 
 func TestKeyForAColleagueWhoMayOnlySend(t *testing.T) {
 	c, b := begin(t, shop)
-	b.asOperator("Access")
+	b.press("Access")
 	b.fill("user", "shop-front")
 	b.fill("queue", "orders")
 	b.press("Create user and key")

@@ -10,14 +10,15 @@ import (
 
 var update = flag.Bool("update", false, "write the README's screenshot to docs/console.png")
 
-// The README shows the messages of a queue. With -update, this test replaces that screenshot.
+// The README shows a queue of the demo, with its SNS topic and its dead letters.
+// With -update, this test replaces that screenshot.
 func TestReadmeScreenshot(t *testing.T) {
-	_, b := begin(t, shop+stuck)
-	b.press("orders")
-	b.press("Messages")
-	b.awaitText(`{"order":18,"sku":"A-1"}`)
+	_, b := begin(t, "", "--demo")
+	b.goTo("queue/cmq-demo-orders.fifo")
+	b.awaitText("cmq-demo-checkout.fifo")
+	b.wait(`document.querySelector('.flow dd.warn') !== null`)
 	b.run(`document.documentElement.dataset.theme = 'light'`)
-	b.do(chromedp.EmulateViewport(wide, 717))
+	b.do(chromedp.EmulateViewport(1366, 800))
 	png, err := chromedp.Run(b.ctx, chromedp.CaptureScreenshot())
 	if err != nil {
 		t.Fatal(err)

@@ -244,11 +244,3 @@ func begin(t *testing.T, script string, flags ...string) (*cluster, *tab) {
 	b.fill("every", "2")
 	return c, b
 }
-
-// asOperator opens an entry of the menu that asks for an operator's key.
-func (b *tab) asOperator(menu string) {
-	b.t.Helper()
-	b.press(menu)
-	b.awaitText("operator key")
-	b.signIn(b.c.newKey("--operator"))
-}

@@ -2,6 +2,7 @@ package console
 
 import (
 	"cmp"
+	"fmt"
 	"net/http"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -29,9 +30,20 @@ func requireAdministrator(do func(*pageRequest)) func(*pageRequest) {
 		if v.Manages {
 			do(v)
 		} else {
-			v.askToSignIn(v.t("signin.needsAdministrator"))
+			v.askToSignIn(v.AdministratorAdvice())
 		}
 	})
+}
+
+// AdministratorAdvice tells the user of an account's key how to become an administrator. A root user accepts no grants.
+func (v *pageRequest) AdministratorAdvice() string {
+	needs, account := v.t("signin.needsAdministrator")+" ", " --account "+v.Account
+	if v.Root {
+		commands := "cmq user create admin%[1]s && cmq user grant admin account-admin%[1]s && cmq key create admin%[1]s"
+		return needs + v.t("signin.createAdministrator", fmt.Sprintf(commands, account))
+	}
+	user := cmp.Or(v.UserName(v.Account, v.User), v.User)
+	return needs + v.t("signin.appointAdministrator", "cmq user grant "+shellQuote(user)+" account-admin"+account)
 }
 
 // admin returns a client for the node's admin server. It signs like a client on another machine: with the operator's key, or else with

@@ -35,8 +35,9 @@ type Config struct {
 	Keys    auth.Keys
 	Roles   *roles.Service // for single sign-on
 	AnyKey  string         // the key of browsers that have not signed in, see auth.Config.AnyKey; may be empty
-	// AnyOperator is the operator key of the browsers that use AnyKey. It is nil if AnyKey is empty.
-	AnyOperator *api.AccessKey
+	// DevOperator is the operator key of the browsers that use the key with the ID DevKey. It is nil on a production node.
+	DevOperator *api.AccessKey
+	DevKey      string
 
 	IdleTimeout time.Duration // ends a session whose user opens no page; 0 for no limit
 	NoKeySignIn bool          // only single sign-on begins a session

@@ -93,6 +93,7 @@ type queuePage struct {
 	Charts  *charts
 	Groups  groupsSection
 
+	Neighbours  *neighbours
 	Unencrypted []string // see unencryptedNodes
 }
 
@@ -118,7 +119,7 @@ func (v *pageRequest) queue(q *queueHead) error {
 	if v.exporting() {
 		return v.exportHistory(data.Charts)
 	}
-	data.Load, data.Sources = v.load(q), v.deadLetterSources(q)
+	data.Load, data.Sources, data.Neighbours = v.load(q), v.deadLetterSources(q), v.queueNeighbours(q)
 	data.Groups, data.Unencrypted = v.messageGroups(q), v.unencryptedNodes(q.Attributes.SQS.Stored)
 	if data.Groups.Total > 0 {
 		v.Commands = append(v.Commands, "cmq queue groups "+q.Name)

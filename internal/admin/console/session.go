@@ -217,12 +217,17 @@ func (v *pageRequest) authenticateSessions() {
 		}
 	}
 	key := v.sessionKey(operatorCookie)
-	if substitute := v.substituteKey(); key == nil && substitute != nil && substitute.ID == v.Key { // other keys keep their own permissions
-		key = v.config.AnyOperator
+	if key == nil && v.caller != nil && v.isDevKey(v.caller.Principal) {
+		key = v.config.DevOperator
 	}
 	if key != nil && key.Owner == api.Operators {
 		v.operator, v.Operator, v.Manages = key, key.ID, true
 	}
+}
+
+// isDevKey reports whether a key also acts as Config.DevOperator. All other keys keep their own permissions.
+func (c *Console) isDevKey(who *auth.Principal) bool {
+	return c.config.DevOperator != nil && who.KeyID() == c.config.DevKey && who.Root()
 }
 
 // substituteKey returns the key of Config.AnyKey, or nil if this request cannot use one.
@@ -287,7 +292,7 @@ func (v *pageRequest) signIn() {
 			form.ID, secret, form.Operator = key.ID, key.Secret, false
 		}
 	}
-	_, operator, refusal := v.authenticate(form.ID, secret)
+	who, operator, refusal := v.authenticate(form.ID, secret)
 	key, known := v.config.Keys.Key(form.ID)
 	if !known {
 		refusal, operator = cmp.Or(refusal, api.ErrKeyUnknown), false
@@ -305,7 +310,7 @@ func (v *pageRequest) signIn() {
 		v.render(http.StatusForbidden, "signin", v.t("signin.title"), form)
 		return
 	}
-	if form.Operator && !operator {
+	if form.Operator && !operator && !v.isDevKey(who) {
 		form.Why, form.Bad = v.t("signin.needsOperator"), v.t("signin.notOperator")
 		v.render(http.StatusForbidden, "signin", v.t("signin.title"), form)
 		return

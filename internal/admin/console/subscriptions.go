@@ -183,7 +183,11 @@ func (v *pageRequest) subscription(t *topicHead) error {
 	v.Curl = v.curl(frontend.GetSubscriptionAttributes, "subscriptionName="+s.Name, "topicName="+t.Name)
 	name := t.Name + "/" + s.Name
 	data := &subscriptionPage{subscriptionRow: s, Settings: v.subscriptionForm(t, s.Subscription)}
-	data.Charts = v.charts(messagePanels[:2], "subscription "+t.Name+" "+s.Name, v.historyOf(frontend.GetSubscriptionHistory, name))
+	panels := messagePanels[:2]
+	if s.Protocol == api.ProtocolQueue { // its messages are received and deleted in the queue
+		panels = []chartPanel{messagePanels[0], {"chart.flow", []api.Metric{api.MetricIn}}}
+	}
+	data.Charts = v.charts(panels, "subscription "+t.Name+" "+s.Name, v.historyOf(frontend.GetSubscriptionHistory, name))
 	if v.exporting() {
 		return v.exportHistory(data.Charts)
 	}

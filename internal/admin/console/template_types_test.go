@@ -122,6 +122,12 @@ type templateChecker struct {
 	anyTypes map[string]reflect.Type // the actual types of pageFrame's fields of type any
 	funcs    template.FuncMap
 	problems []string
+	calls    []templateCall // in progress
+}
+
+type templateCall struct {
+	name string
+	dot  valueType
 }
 
 // templateScope maps the names of variables, and ".", to their types.
@@ -143,7 +149,13 @@ func (c *templateChecker) checkNamed(name string, dot valueType) {
 		c.problems = append(c.problems, "there is no template "+name)
 		return
 	}
+	call := templateCall{name, dot}
+	if slices.ContainsFunc(c.calls, func(outer templateCall) bool { return reflect.DeepEqual(outer, call) }) {
+		return // the template calls itself with the same types
+	}
+	c.calls = append(c.calls, call)
 	c.walk(named.Tree.Root, templateScope{".": dot, "$": dot})
+	c.calls = c.calls[:len(c.calls)-1]
 }
 
 func (c *templateChecker) walk(list *parse.ListNode, outer templateScope) {

@@ -90,6 +90,7 @@ func (v *pageRequest) topicHead() (*topicHead, error) {
 type topicPage struct {
 	Paging
 	Subscriptions []subscriptionRow
+	Neighbours    *neighbours
 	Trial         *api.DeliveryTestResult // the result of the test delivery that was just made, if any
 	Unencrypted   []string                // see unencryptedNodes
 	Notices       []string                // see subscriptionNotices
@@ -104,6 +105,7 @@ func (v *pageRequest) showTopic(t *topicHead, data *topicPage) error {
 	if err != nil {
 		return err
 	}
+	data.Neighbours = v.topicNeighbours(t, list)
 	list, data.Paging = paged(v, list)
 	for _, s := range list {
 		row := subscriptionRow{Subscription: s}

@@ -93,7 +93,7 @@ func Dev(a *app.App, start NodeStarter) *cobra.Command {
 			"start, and saved there in dev.json. CMQ_SECRET_ID and CMQ_SECRET_KEY are used only at the first start.\n\n" +
 			"--apply FILE creates or updates the queues, topics and subscriptions in FILE, including their push secrets. cmq dev reports that it is\n" +
 			"ready only after that. If the file cannot be applied, cmq dev stops with an error. For the file format, see: cmq apply --help\n\n" +
-			"--demo creates the queues and the topic of a small shop, and sends and consumes about 2 orders a second, so that the web console has\n" +
+			"--demo creates the queues and topics of a small shop, and sends and consumes about 2 orders a second, so that the web console has\n" +
 			"something to show. Their names begin with " + demo.Prefix + ". They stay in the data directory, and their messages expire after an hour.\n\n" +
 			inMemoryHelp + anyKeyHelp +
 			"Other server settings can be given as environment variables, such as CMQ_LIMITS_QUEUES_PER_OWNER; a flag overrides its variable. cmq\n" +
@@ -208,6 +208,7 @@ func (d *devCluster) nodeOptions() (options []NodeOptions, all []NodeAddrs, err 
 	options, all, err = d.listen(configs)
 	for i := range options {
 		options[i].Log, options[i].Cluster, options[i].Finalize = log, all, true
+		options[i].KeyOpensConsole = true
 		err = cmp.Or(err, d.openToAnyKey(&options[i]))
 	}
 	if err != nil {

@@ -55,7 +55,7 @@ type NodeOptions struct {
 
 	NextStart func() (restart.Inputs, error) // see node.Options; only cmq server sets it
 
-	AnyAWSKey, TCPNeedsKey bool // see node.TestServer; only cmq dev sets them
+	AnyAWSKey, TCPNeedsKey, KeyOpensConsole bool // see node.TestServer; only cmq dev sets them
 }
 
 // listeners are opened before a node starts, because with port 0 the addresses are not known earlier, and the nodes of one process
