@@ -77,7 +77,7 @@ func (q *Queue) DeadLetterGroups(ctx context.Context, o PeekOptions) (*DeadLette
 			Next          string `json:"nextPosition"`
 		}
 		if err := q.c.call(ctx, "ListDeadLetterGroups", o.params(q.name), always, &page); err != nil {
-			return nil, err
+			return nil, o.explain(err)
 		}
 		for _, g := range page.Groups {
 			all.Groups = append(all.Groups, DeadLetterGroup{g.SourceID, g.place(), g.Reason, g.Error, g.Count, time.Unix(g.First, 0), time.Unix(g.Last, 0)})

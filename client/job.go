@@ -92,7 +92,7 @@ func (q *Queue) startJob(ctx context.Context, o JobOptions, params ...Param) (*J
 	// The client chooses the id, so that a retried request refers to the same job.
 	params = append(params, Param{"jobId", strconv.FormatUint(binary.LittleEndian.Uint64(random[:])>>1|1, 10)})
 	which := PeekOptions{Since: o.Which.Since, Until: o.Which.Until, ID: o.Which.ID, Word: o.Which.Word, JSONPath: o.Which.JSONPath, JSONValue: o.Which.JSONValue, Header: o.Which.Header, HeaderValue: o.Which.HeaderValue}
-	which.IDs, which.Dead, which.GroupID = o.Which.IDs, o.Which.Dead, o.Which.GroupID
+	which.IDs, which.Dead, which.GroupID, which.Unwrap = o.Which.IDs, o.Which.Dead, o.Which.GroupID, o.Which.Unwrap
 	// An older server would ignore these filters, and move or delete all messages.
 	if !q.c.dryRun && (which.selectsDeadLetters() || which.GroupID != nil) {
 		if _, err := q.Peek(ctx, PeekOptions{Max: 1, MaxBody: 1, Dead: &DeadLetterFilter{}}); err != nil {
@@ -106,7 +106,8 @@ func (q *Queue) startJob(ctx context.Context, o JobOptions, params ...Param) (*J
 	if o.Rate != 0 {
 		params = append(params, Param{"messagesPerSecond", strconv.Itoa(o.Rate)})
 	}
-	return q.c.onJob(ctx, "StartJob", params)
+	job, err := q.c.onJob(ctx, "StartJob", params)
+	return job, which.explain(err)
 }
 
 // PauseJob pauses a job of the queue. Messages in transit still arrive.

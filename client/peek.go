@@ -2,6 +2,8 @@ package client
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"strconv"
 	"time"
 )
@@ -49,6 +51,23 @@ type PeekOptions struct {
 	// With these filters, a call fails with ErrFiltersIgnored if the server does not know them.
 	IDs  string            // has one of these ids, which are separated by commas; at most 200
 	Dead *DeadLetterFilter // is a dead letter that matches this filter
+
+	// Unwrap applies Word, JSONPath and Header to the published message, if a body is an SNS envelope. Header then finds its
+	// attributes and its "Subject". Bodies are returned as they are stored. An earlier release gives ErrCannotUnwrap.
+	Unwrap bool
+}
+
+// ErrCannotUnwrap means that the server has refused PeekOptions.Unwrap, and has changed nothing.
+var ErrCannotUnwrap = errors.New("the server cannot search inside SNS envelopes; finish the upgrade of the cluster to 0.5")
+
+// explain adds ErrCannotUnwrap to the error with which an earlier release refuses the parameter for Unwrap.
+func (o *PeekOptions) explain(err error) error {
+	const repeatedParameter = 10330
+	var refused *Error
+	if o.Unwrap && errors.As(err, &refused) && refused.Module == repeatedParameter {
+		return fmt.Errorf("%w: %w", ErrCannotUnwrap, err)
+	}
+	return err
 }
 
 // PeekedMessage is a message that Peek has returned. It is not received, so it has no Handle.
@@ -93,7 +112,7 @@ func (c *Client) peek(ctx context.Context, action string, o *PeekOptions, params
 		Accepted bool         `json:"filtersAccepted"`
 	}
 	if err := c.call(ctx, action, params, always, &out); err != nil {
-		return nil, err
+		return nil, o.explain(err)
 	}
 	if o.selectsDeadLetters() && !out.Accepted {
 		return nil, ErrFiltersIgnored
@@ -122,6 +141,7 @@ func (o *PeekOptions) appendTo(params []Param) []Param {
 	add(!o.Until.IsZero(), "endEnqueueTime", strconv.FormatInt(o.Until.Unix(), 10))
 	add(o.ID != "", "msgId", o.ID)
 	add(o.Word != "", "searchWord", o.Word)
+	add(o.Unwrap, "searchWord.unwrap", "true")
 	add(o.JSONPath != "", "jsonPath", o.JSONPath)
 	if o.JSONValue != nil {
 		add(true, "jsonValue", *o.JSONValue)

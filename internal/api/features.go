@@ -210,3 +210,6 @@ const (
 	FeatureSpareShards     = SharedLevel(Level5)  // spare shards and deferred purges
 	FeatureSpareRetirement = SetLevel(Level5)     // a set retires a spare shard that is not sealed
 )
+
+// FeatureUnwrap gates Peek.Unwrap, which an earlier release would ignore.
+const FeatureUnwrap = SharedLevel(Level5)

@@ -80,10 +80,12 @@ func (p JSONPath) steps() (steps []jsonStep, err error) {
 // also equal it; see valueEquals.
 func (p JSONPath) Matcher(value *string) (func(text []byte) bool, error) {
 	steps, err := p.steps()
-	return func(text []byte) bool {
-		found, ok := valueAt(text, steps)
-		return ok && (value == nil || valueEquals(found, *value))
-	}, err
+	return func(text []byte) bool { return hasValueAt(text, steps, value) }, err
+}
+
+func hasValueAt(text []byte, steps []jsonStep, value *string) bool {
+	found, ok := valueAt(text, steps)
+	return ok && (value == nil || valueEquals(found, *value))
 }
 
 func valueAt(text json.RawMessage, steps []jsonStep) (json.RawMessage, bool) {

@@ -24,6 +24,9 @@ type Peek struct {
 	Header      string  `json:"header,omitempty"`      // has this header
 	HeaderValue *string `json:"headerValue,omitempty"` // that header has this value; nil: any
 
+	// Unwrap applies Word, JSON and Header to the published message, if the body is an Envelope. It needs FeatureUnwrap.
+	Unwrap bool `json:"unwrap,omitempty"`
+
 	// GroupID restricts the peek to one group, at all priorities. The empty id is the group of the messages without an id in a FIFO
 	// queue. It needs FeatureGroups.
 	GroupID *string `json:"groupId,omitempty"`
@@ -101,13 +104,38 @@ func (p *Peek) Matcher() (func(*Message) bool, error) {
 	if len(p.IDs) > MaxSelectedIDs || p.Summarize && p.Dead == nil {
 		return nil, ErrParameters
 	}
-	word := newWordSearch(p.Word)
+	hasContent := p.contentMatcher(has)
 	return func(m *Message) bool {
 		if len(p.IDs) > 0 && !slices.Contains(p.IDs, m.ID) || m.isOtherCopy(p.Copies) || !p.Dead.Matches(m) {
 			return false
 		}
-		return (p.ID == 0 || p.ID == m.ID) && p.InTimeRange(m.Enqueued.UnixMilli()) && p.inGroup(m) && p.hasHeader(m) && word.in(m.Body) && has(m.Body)
+		return (p.ID == 0 || p.ID == m.ID) && p.InTimeRange(m.Enqueued.UnixMilli()) && p.inGroup(m) && hasContent(m)
 	}, nil
+}
+
+// contentMatcher is the part of Matcher for Word, JSON and Header. hasValue is the matcher of JSON.
+//
+// With JSON or Header, Unwrap only adds matches. Searches turn it on for those filters, and must still show every message
+// that a job without it would delete.
+func (p *Peek) contentMatcher(hasValue func([]byte) bool) func(*Message) bool {
+	word := newWordSearch(p.Word)
+	asStored := func(m *Message) bool { return p.hasHeader(m) && word.in(m.Body) && hasValue(m.Body) }
+	if !p.Unwrap {
+		return asStored
+	}
+	steps, _ := p.JSON.steps() // Matcher has checked the path
+	namesField := p.JSON != "" || p.Header != ""
+	return func(m *Message) bool {
+		e := OpenEnvelope(m.Body)
+		if e == nil {
+			return asStored(m)
+		}
+		header, value := p.hasHeader(m), hasValue(m.Body)
+		if namesField && header && value && word.in(m.Body) {
+			return true
+		}
+		return (header || e.hasAttribute(p.Header, p.HeaderValue)) && (value || e.hasValue(steps, p.Value)) && e.contains(word)
+	}
 }
 
 func (p *Peek) inGroup(m *Message) bool {

@@ -2,6 +2,7 @@ package api
 
 import (
 	"bytes"
+	"encoding/base64"
 	"fmt"
 	"math"
 	"strconv"
@@ -136,3 +137,11 @@ func cutSign(text string) string {
 }
 
 func onlyDigits(text string) bool { return strings.TrimLeft(text, "0123456789") == "" }
+
+// Text returns the value, in Base64 if it is binary.
+func (a TypedAttribute) Text() string {
+	if a.IsBinary() {
+		return base64.StdEncoding.EncodeToString(a.Value)
+	}
+	return string(a.Value)
+}

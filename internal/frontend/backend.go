@@ -43,7 +43,7 @@ func (b *Backend) Start(t Target, call api.Call, done func(*api.Reply, error)) a
 		done(nil, refusal)
 		return api.Answered{}
 	}
-	if refusal := checkSearch(call); refusal != nil {
+	if refusal := b.checkSearch(call); refusal != nil {
 		done(nil, refusal)
 		return api.Answered{}
 	}

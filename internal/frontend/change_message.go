@@ -237,7 +237,7 @@ func (b *Backend) PeekSubscription(ctx context.Context, t Target, look *api.Peek
 	if err := b.checkNotDenied(&t, ReceiveSubscriptionMessage); err != nil {
 		return nil, err
 	}
-	if refusal := checkSearch(look); refusal != nil {
+	if refusal := b.checkSearch(look); refusal != nil {
 		return nil, refusal
 	}
 	if look.State == api.StateFailed && b.SharedLevel() < api.FeatureFailedMessages {

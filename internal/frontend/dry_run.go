@@ -30,7 +30,7 @@ func (b *Backend) DryRun() *Backend {
 // CheckJob checks the permissions and the filters of a new job as Start does, and starts nothing.
 func (b *Backend) CheckJob(t Target, order api.JobSpec) error {
 	job := &api.Job{Spec: &order}
-	if refusal := cmp.Or(b.checkTLS(&t), checkSearch(job)); refusal != nil {
+	if refusal := cmp.Or(b.checkTLS(&t), b.checkSearch(job)); refusal != nil {
 		return refusal
 	}
 	return b.checkJob(&t, job)

@@ -57,7 +57,7 @@ func (b *Backend) findFailed(ctx context.Context, t *Target, shard api.ShardID, 
 	if err := b.checkNotDenied(t, ReceiveSubscriptionMessage); err != nil && look.Searches() { // a count reveals contents
 		return nil, nil, err
 	}
-	if refusal := checkSearch(&look); refusal != nil {
+	if refusal := b.checkSearch(&look); refusal != nil {
 		return nil, nil, refusal
 	}
 	look.State, look.Remaining, look.Max, look.Back = api.StateFailed, true, api.MaxRemaining, false

@@ -76,5 +76,5 @@ func TestDeadLettersAreMarkedAndLinked(t *testing.T) {
 	require.Contains(t, list, `<a href="./queue/orders/messages?state=ready">2</a>`)
 	require.Contains(t, list, `<a href="./queue/orders/dead-letters">1</a>`)
 	require.Contains(t, s.page("queue/orders"), `<dd><a href="./../queue/orders/messages?state=ready">2</a></dd>`)
-	require.Contains(t, s.page("queue/failed/messages"), fmt.Sprintf(`<td class="id wide">%v</td>`, m.ID))
+	require.Regexp(t, fmt.Sprintf(`<td class="id wide">[0-9a-f-]{36}</td>.*message/%v`, m.ID), s.page("queue/failed/messages"))
 }

@@ -23,7 +23,8 @@ func TestMessageIsChangedOnItsPage(t *testing.T) {
 	s.postAccepted(path, "change", "reschedule", "delay", "0s")
 	m, err := q.Receive(ctx, 10*time.Second)
 	require.NoError(t, err)
-	require.Contains(t, s.page(path), `name="force"`)
+	require.Contains(t, s.page(path), `type="hidden" name="force"`)
+	require.Contains(t, s.page(path), `value="dead-letter"`)
 	require.Contains(t, s.postRefused(path, "change", "dead-letter", "confirm", ""), "consumer has the message")
 	s.confirm("", path, "change", "dead-letter", "force", "1")
 	s.awaitReady("failed", 1)
@@ -47,6 +48,7 @@ func TestUndeliveredMessageIsDeletedOnTheSubscriptionsPage(t *testing.T) {
 	const path = "topic/news/subscription/shop/messages"
 	require.Contains(t, s.page("topic/news/subscription/shop"), path)
 	require.Contains(t, s.page(path), "poison")
+	require.NotContains(t, s.page(path), `value="dead-letter"`)
 	s.confirm("", path, "change", "delete", "id", id)
 	require.NotContains(t, s.page(path), "poison")
 }

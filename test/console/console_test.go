@@ -164,7 +164,7 @@ func TestPages(t *testing.T) {
 			"sign-in":                    {`type="password"`},
 			"new-queue":                  {`name="visibilityTimeout" value="30` + map[string]string{"en": "s", "zh": " 秒"}[lang] + `"`, "cmq queue create NAME"},
 			"queue/orders/messages":      {"<code>one</code>", "cmq queue peek orders"},
-			"queue/orders/messages?search=ON&since=1h&tail=1": {"<code>one</code>", "--search ON --since 1h --tail"},
+			"queue/orders/messages?search=ON&since=1h&tail=1": {"<code>one</code>", "--search ON --since 1h --unwrap --tail"},
 			"queue/orders/messages?json=a..b":                 {`class="bad"`},
 			"queue/orders/messages?id=x&position=9":           {`class="bad"`},
 			"queue/orders/send":                               {"cmq send orders"},

@@ -24,7 +24,7 @@ func TestPagesSuggestNextSteps(t *testing.T) {
 	require.Contains(t, page, "cmq send q BODY --header")
 	message := "queue/q/" + regexp.MustCompile(`message/\d+`).FindString(page)
 	require.Contains(t, s.page(message+"?view=json"), `张三 \\u5f20 \u0022`)
-	require.Contains(t, s.page("queue/q/messages?search=%E5%BC%A0"), `>\u5f20</a>`)
+	require.Contains(t, s.page("queue/q/messages?search=%E5%BC%A0"), "张三")
 	require.Contains(t, s.page("queue/q/messages?json=4711"), "?search=4711")
 	require.NotContains(t, s.page("queue/q/jobs"), "cmq queue rewind")
 

@@ -55,7 +55,7 @@ func TestQueueLifecycle(t *testing.T) {
 	require.Nil(t, is.DeadLetter)
 
 	_, page = s.post("queue/orders/send?body=of+a+link&copies=2", "body", "two\r\nlines", "delay", "", "header", "tenant: 42")
-	id := regexp.MustCompile(`Message (\d+) was stored`).FindStringSubmatch(page)
+	id := regexp.MustCompile(`Message ([0-9a-f-]{36}) was stored`).FindStringSubmatch(page)
 	require.NotNil(t, id, page)
 	page = s.page("queue/orders/message/" + id[1])
 	require.Contains(t, page, "two\nlines")

@@ -52,7 +52,7 @@ func TestGroupsOfAFIFOQueue(t *testing.T) {
 	require.Contains(t, messages, "first of two")
 	require.Contains(t, messages, "second of two")
 	require.Contains(t, messages, "2 found")
-	require.Contains(t, messages, "Move or delete all matching")
+	require.Contains(t, messages, "move or delete all matching")
 	s.postAccepted("new-queue", "name", "shelf")
 	dryRun := s.postAccepted("queue/orders/jobs", "do", "move", "target", "shelf", "group", punctuatedGroup)
 	require.Contains(t, dryRun, "Messages that match: 0.")

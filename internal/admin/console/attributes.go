@@ -38,12 +38,9 @@ func attributeLines(rows []attributeRow) string {
 func (s peekedMessage) Typed() (rows []attributeRow) {
 	headers := s.Attributes.HeaderMap()
 	for _, a := range s.Attributes.Unpack().Typed {
-		row := attributeRow{a.Name, a.Type, string(a.Value)}
+		row := attributeRow{a.Name, a.Type, a.Text()}
 		if _, isHeader := headers[a.Name]; isHeader && a.Type == "String" {
 			row.Type = ""
-		}
-		if a.IsBinary() {
-			row.Value = base64.StdEncoding.EncodeToString(a.Value)
 		}
 		rows = append(rows, row)
 	}

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -28,7 +29,7 @@ func (v *pageRequest) changeQueueMessage(q *queueHead) error {
 	case "reschedule":
 		return v.reschedule(q)
 	}
-	return v.changeMessage(frontend.SetMessageState, q.Name, v.r.PathValue("id"))
+	return v.changeMessage(frontend.SetMessageState, q.Name, cmp.Or(v.formValue("id"), v.r.PathValue("id")))
 }
 
 // changeMessage releases, deletes, dead-letters or moves a message of a queue or of TOPIC/SUBSCRIPTION, after a confirmation. It then shows
@@ -48,8 +49,8 @@ func (v *pageRequest) changeMessage(action frontend.Action, in, id string) (err 
 	}
 	what := v.t("change." + verb)
 	c := &confirmation{
-		Title: v.t("title.message", change.ID) + " · " + what, Button: what, Says: []string{v.t("changeAbout." + verb)},
-		Command: fmt.Sprintf("cmq message %s %s %s", verb, in, change.ID), Harmless: change.Change != api.ChangeDelete && !change.Force,
+		Title: v.t("title.message", id) + " · " + what, Button: what, Says: []string{v.t("changeAbout." + verb)},
+		Command: fmt.Sprintf("cmq message %s %s %s", verb, in, id), Harmless: change.Change != api.ChangeDelete && !change.Force,
 	}
 	if change.Change == api.ChangeMove {
 		change.Target = v.formValue("target")
@@ -68,7 +69,7 @@ func (v *pageRequest) changeMessage(action frontend.Action, in, id string) (err 
 		if _, err := v.config.Backend.ChangeMessage(ctx, to, change); err != nil {
 			return err
 		}
-		return v.redirectDone("access", "trace", "id", change.ID)
+		return v.redirectDone("access", "trace", "id", id)
 	})
 }
 
@@ -93,6 +94,8 @@ type undeliveredPage struct {
 	Messages           []peekedMessage
 	State              api.State
 	Search             string
+	DeadLetters        bool   // the subscription has a dead-letter queue
+	ToQueue            bool   // it delivers to a queue, so a failed message can only be released or deleted
 	Next               string // the position of the next page; empty on the last page
 }
 
@@ -123,8 +126,24 @@ func (v *pageRequest) undelivered(t *topicHead) error {
 	if err != nil {
 		return err
 	}
+	v.readDestinations(data)
 	v.Commands = []string{"cmq subscription peek " + t.Name + " " + data.Subscription}
 	return v.renderPage("undelivered", data.Name, data)
+}
+
+// readDestinations sets DeadLetters and ToQueue. If the subscription cannot be read, the page offers all changes.
+func (v *pageRequest) readDestinations(page *undeliveredPage) {
+	page.DeadLetters = true
+	if v.Denied("GetSubscriptionAttributes", page.Name) != "" {
+		return
+	}
+	_ = v.authorizedCall(frontend.GetSubscriptionAttributes, page.Name, func(ctx context.Context, to frontend.Target) error {
+		s, _, err := v.config.Backend.SubscriptionAttributes(ctx, to)
+		if err == nil {
+			page.DeadLetters, page.ToQueue = s.Push.DeadLetter != 0, s.Protocol == api.ProtocolQueue
+		}
+		return err
+	})
 }
 
 func (v *pageRequest) changeUndelivered(t *topicHead) error {

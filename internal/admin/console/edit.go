@@ -75,7 +75,7 @@ func (v *pageRequest) editPage(q *queueHead) error {
 		data.Text, data.AttributeLines, data.SystemLines = v.r.FormValue("body"), v.r.FormValue("header"), v.r.FormValue("system")
 	}
 	v.Commands = []string{fmt.Sprintf("cmq queue resend %s %s%s --body BODY --header NAME=TEXT", q.Name, m.OwnID(), formatFlags("from", m.From.String()))}
-	return v.renderPage("edit", v.t("title.message", m.SenderID()), data)
+	return v.renderPage("edit", v.t("title.message", m.OwnID()), data)
 }
 
 // sendEdited sends the edited dead letter to its source, and shows the trace of the copy.

@@ -249,6 +249,9 @@ func (v *pageRequest) dryRun(q *queueHead, order *api.JobSpec, filters []api.Pee
 	if skipped > 0 && order.Source == "" && err == nil {
 		c.Says = slices.Insert(c.Says, 1, v.t("dry.noSource", formatNumber(skipped)))
 	}
+	if v.MissesEnvelopes() {
+		c.Says = slices.Insert(c.Says, 1, v.t("peek.noEnvelopes"))
+	}
 	if behind > 0 && err == nil {
 		c.Says = slices.Insert(c.Says, 1, v.t("dry.behind", formatNumber(behind)))
 	}

@@ -87,13 +87,26 @@ func (v *pageRequest) message(q *queueHead) error {
 	if m.State == api.StateLocked && !m.Retrying {
 		data.Holder, _ = v.lastReceiver(m)
 	}
-	data.Views, data.View, data.Text = bodyAs(m.Body, v.formValue("view"))
+	data.Views, data.View, data.Text = messageAs(m.Body, v.formValue("view"))
 	if escapeControls(data.Text) != data.Text && utf8.ValidString(data.Text) {
 		data.Exact = base64.StdEncoding.EncodeToString([]byte(data.Text))
 	}
 	v.Commands = []string{fmt.Sprintf("cmq queue peek %s --id %s -o json", q.Name, m.OwnID()), "cmq trace " + m.OwnID()}
 	v.Curl = v.curl(frontend.PeekMessage, fmt.Sprint("msgId=", id), "queueName="+q.Name)
-	return v.renderPage("message", v.t("title.message", m.SenderID()), data)
+	return v.renderPage("message", v.t("title.message", m.OwnID()), data)
+}
+
+// messageAs is like bodyAs, but the default view of an SNS envelope is the published message.
+func messageAs(body []byte, wanted string) (views []string, view, text string) {
+	views, view, text = bodyAs(body, wanted)
+	e := api.OpenEnvelope(body)
+	if e == nil {
+		return views, view, text
+	}
+	if wanted == "" || wanted == "published" {
+		view, text = "published", indentedBody(e.Message)
+	}
+	return slices.Insert(views, 0, "published"), view, text
 }
 
 // maxIndentedBytes limits the size of a body after indenting it as JSON. With deep nesting, that size grows quadratically.

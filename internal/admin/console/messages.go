@@ -2,11 +2,10 @@ package console
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"strings"
 	"time"
-	"unicode"
-	"unicode/utf16"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
@@ -55,14 +54,32 @@ func (s peekedMessage) SenderID() string {
 	return record.SenderID()
 }
 
-// OwnID is like SenderID, but for a copy of a published message it returns the id that selects only this copy.
-func (s peekedMessage) OwnID() string { return cmp.Or(s.Fields(s.salt).UUID, s.ID.String()) }
+// OwnID returns the id that SQS clients see. For a copy of a published message, it selects only this copy.
+func (s peekedMessage) OwnID() string { return s.UUID(s.salt) }
+
+// Envelope returns the content of the body if that is an SNS envelope, or nil.
+func (s peekedMessage) Envelope() *api.Envelope { return api.OpenEnvelope(s.Body) }
+
+// Published returns the message in the envelope, or the body if it is no envelope.
+func (s peekedMessage) Published() []byte {
+	if e := s.Envelope(); e != nil {
+		return e.Message
+	}
+	return s.Body
+}
 
 // Keys returns the message's group id, deduplication id and priority.
 func (s peekedMessage) Keys() api.MessageKeys { return s.Attributes.Keys() }
 
-// Preview returns the beginning of the body.
-func (s peekedMessage) Preview() string { return oneLine(string(firstOf(s.Body, 1024)), 160) }
+// Preview returns the beginning of Published.
+func (s peekedMessage) Preview() string {
+	body := s.Published()
+	text := string(firstOf(body, 1024))
+	if strings.Contains(text, `\u`) && json.Valid(body) {
+		text = unescapeJSON(text)
+	}
+	return oneLine(text, 160)
+}
 
 func positionText(p *api.Position) string {
 	if p == nil {
@@ -126,7 +143,7 @@ func (v *pageRequest) scan(queue string, look api.Peek, limit int, keep func(*pe
 
 // filter reads the message filter from the request. The message browser and jobs both use it.
 func (v *pageRequest) filter() (look api.Peek, err error) {
-	look.Word = []byte(v.r.FormValue("search"))
+	look.Word, look.Unwrap = []byte(v.r.FormValue("search")), v.unwraps()
 	if text := v.formValue("id"); text != "" {
 		var ok bool
 		look.Copies = api.CopyUUIDs(text)
@@ -166,13 +183,29 @@ func (v *pageRequest) filter() (look api.Peek, err error) {
 	return look, err
 }
 
+// unwraps reports whether the request's filter applies to the messages inside SNS envelopes.
+func (v *pageRequest) unwraps() bool {
+	byContent := v.r.FormValue("search")+v.formValue("json")+v.formValue("header") != ""
+	return byContent && v.config.Backend.SharedLevel() >= api.FeatureUnwrap
+}
+
+// MissesEnvelopes reports whether the filter cannot find messages inside envelopes, because an upgrade is not finalized.
+func (v *pageRequest) MissesEnvelopes() bool {
+	return v.formValue("json")+v.formValue("header") != "" && !v.unwraps()
+}
+
 // filterFlags formats the request's filter as command-line flags.
 func (v *pageRequest) filterFlags() string {
 	dead := formatFlags("from", v.formValue("from"), "reason", v.formValue("cause"), "error", v.formValue("error"))
 	if v.formValue("noError") != "" && v.formValue("error") == "" {
 		dead += " --no-error"
 	}
-	return dead + formatFlags("id", v.formValue("id"), "search", v.r.FormValue("search"), "json-path", v.formValue("json"), "header", v.formValue("header"), "since", v.formValue("since"), "until", v.formValue("until"))
+	flags := dead + formatFlags("id", v.formValue("id"), "search", v.r.FormValue("search"), "json-path", v.formValue("json"),
+		"header", v.formValue("header"), "since", v.formValue("since"), "until", v.formValue("until"))
+	if v.unwraps() {
+		flags += " --unwrap"
+	}
+	return flags
 }
 
 // position returns the position at which the scan starts, or nil to start at the head or tail.
@@ -192,8 +225,7 @@ type messageList struct {
 	scanResult
 	States   []api.State
 	Searches bool
-	OnlyPath bool   // the JSON filter has no value
-	Escaped  string // the search text as it appears in ASCII-only JSON; empty if that is the same
+	OnlyPath bool // the JSON filter has no value
 }
 
 func (v *pageRequest) messages(q *queueHead) error {
@@ -209,9 +241,6 @@ func (v *pageRequest) messages(q *queueHead) error {
 		}
 	}
 	data := &messageList{States: messageStates, Searches: look.Searches(), OnlyPath: look.JSON != "" && look.Value == nil}
-	if text := string(look.Word); escapeNonASCII(text) != text {
-		data.Escaped = escapeNonASCII(text)
-	}
 	if err = cmp.Or(badFilter, badGroup, err); err != nil {
 		v.Bad = v.errorText(err)
 	} else {
@@ -232,17 +261,4 @@ func (v *pageRequest) messages(q *queueHead) error {
 		v.Curl = v.curl(frontend.PeekMessage, "queueName="+q.Name)
 	}
 	return v.renderPage("messages", v.t("title.messages", q.Name), data)
-}
-
-// escapeNonASCII replaces non-ASCII characters with JSON \u escapes.
-func escapeNonASCII(text string) string {
-	var b strings.Builder
-	for _, unit := range utf16.Encode([]rune(text)) {
-		if unit <= unicode.MaxASCII {
-			b.WriteByte(byte(unit))
-		} else {
-			fmt.Fprintf(&b, `\u%04x`, unit)
-		}
-	}
-	return b.String()
 }

@@ -153,3 +153,8 @@ func (v *pageRequest) checkBody(body []byte) error {
 	}
 	return err
 }
+
+// QueueUUID returns the id that SQS clients see for a message that was sent to a queue.
+func (v *pageRequest) QueueUUID(id api.MsgID) string {
+	return id.UUID(v.config.Backend.IDSalts().Of(id))
+}

@@ -74,7 +74,8 @@ func (s *sender) noteDuplicates(some []inputMessage, result client.SendResult) {
 		if s.reported < maxReportedDuplicates || isRefusedCopy {
 			s.reported++
 			s.progress.clear()
-			fmt.Fprintf(s.config.Stderr, "cmq: %s was not stored: it is a duplicate of message %s, which has the same deduplication id\n", what, result.IDs[i])
+			fmt.Fprintf(s.config.Stderr, "cmq: %s was not stored: it is a duplicate of message %s, which has the same deduplication id\n",
+				what, s.config.shownID(result.IDs[i]))
 		}
 	}
 	s.duplicates += result.Duplicates

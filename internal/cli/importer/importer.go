@@ -20,6 +20,15 @@ type Config struct {
 
 	RetryTimeout time.Duration    // how long a request is retried with --resume
 	Now          func() time.Time // the time of the cluster
+
+	ShownID func(number string) string // the form in which an id is printed outside JSON; nil: the number
+}
+
+func (c *Config) shownID(number string) string {
+	if c.ShownID == nil {
+		return number
+	}
+	return c.ShownID(number)
 }
 
 // Defaults are the settings of the messages for which the input specifies none.

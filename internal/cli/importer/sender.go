@@ -296,7 +296,7 @@ func (s *sender) print(result client.SendResult) (err error) {
 		if s.config.JSON {
 			err = errors.Join(err, output.JSONLine(s.config.Stdout, sentView{id, slices.Contains(result.DuplicateIndexes, i)}))
 		} else {
-			_, werr := fmt.Fprintln(s.config.Stdout, id)
+			_, werr := fmt.Fprintln(s.config.Stdout, s.config.shownID(id))
 			err = errors.Join(err, werr)
 		}
 	}

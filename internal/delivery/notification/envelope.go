@@ -2,9 +2,7 @@ package notification
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/base64"
-	"encoding/json"
 	"fmt"
 	"time"
 	"unicode/utf8"
@@ -43,50 +41,30 @@ type envelope struct {
 // attribute is a message attribute in an envelope. A binary value is in Base64.
 type attribute struct{ Type, Value string }
 
-// encodingAttribute marks a Message that is in Base64, because JSON cannot carry its bytes. Only CMQ clients can publish a body that is
-// not UTF-8. The SQS front end uses the same name.
-const encodingAttribute = "cmq.bodyEncoding"
-
 // setMessage sets the members that the publisher has chosen.
 func (e *envelope) setMessage(text []byte, attributes *api.MessageAttributes) {
 	e.Subject, e.Message = attributes.Subject, string(text)
 	e.MessageAttributes = make(map[string]attribute, len(attributes.Typed))
 	for _, a := range attributes.Typed {
-		value := string(a.Value)
-		if a.IsBinary() {
-			value = base64.StdEncoding.EncodeToString(a.Value)
-		}
-		e.MessageAttributes[a.Name] = attribute{a.Type, value}
+		e.MessageAttributes[a.Name] = attribute{a.Type, a.Text()}
 	}
 	if !utf8.Valid(text) {
 		e.Message = base64.StdEncoding.EncodeToString(text)
-		e.MessageAttributes[encodingAttribute] = attribute{"String", "base64"}
+		e.MessageAttributes[api.EncodingAttribute] = attribute{"String", "base64"}
 	}
 }
 
 // Unwrap returns the text and the attributes of a published message, given its dead letter. The dead letter of a subscription
 // that gets envelopes is the envelope, which must not be wrapped again. Unwrap returns any other body and its attributes unchanged.
 func Unwrap(id api.MsgID, body []byte, stored api.PackedAttributes) ([]byte, api.PackedAttributes) {
-	var e envelope
-	if json.Unmarshal(body, &e) != nil || e.Type != Notification || e.MessageID != id.TopicUUID(api.SaltIn(e.MessageID)) {
+	e := api.ParseEnvelope(body)
+	if e == nil || e.MessageID != id.TopicUUID(api.SaltIn(e.MessageID)) {
 		return body, stored
 	}
-	decoded := func(value string, isBase64 bool) []byte {
-		if raw, err := base64.StdEncoding.DecodeString(value); isBase64 && err == nil {
-			return raw
-		}
-		return []byte(value)
-	}
-	_, encoded := e.MessageAttributes[encodingAttribute]
-	delete(e.MessageAttributes, encodingAttribute)
 	attributes := stored.Unpack()
 	attributes.Subject = e.Subject
-	for name, a := range e.MessageAttributes {
-		typed := api.TypedAttribute{Name: name, Type: cmp.Or(a.Type, "String")}
-		typed.Value = decoded(a.Value, typed.IsBinary())
-		attributes.AddMissing([]api.TypedAttribute{typed})
-	}
-	return decoded(e.Message, encoded), attributes.Pack()
+	attributes.AddMissing(e.Typed)
+	return e.Message, attributes.Pack()
 }
 
 // encode returns the envelope as JSON. It escapes all characters that SQS forbids in a body.

@@ -3,10 +3,12 @@ package cmqhttp
 import (
 	"bytes"
 	"math"
+	"slices"
 	"unicode/utf8"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/frontend"
+	"github.com/opencmq/cmq/internal/iam/auth"
 )
 
 // peekMessage returns messages without changing their state. It is an extension.
@@ -100,8 +102,22 @@ func (c *call) optionalPosition() (*api.Position, error) {
 	return at, nil
 }
 
+// unwrapParameter sets api.Peek.Unwrap. Earlier releases ignore an unknown parameter, and would then select other messages.
+// They take this name for an entry of a list, and refuse the request.
+const unwrapParameter = "searchWord.unwrap"
+
 // readMessageFilter reads the conditions that select messages, regardless of their state and position.
 func (c *call) readMessageFilter() (ask api.Peek, err error) {
+	unwrap, err := c.boolean(unwrapParameter)
+	if err != nil {
+		return ask, err
+	}
+	if unwrap != nil {
+		ask.Unwrap = *unwrap
+		all := c.params // find would refuse the parameter too
+		c.params = slices.DeleteFunc(slices.Clone(all), func(p auth.Param) bool { return string(p.Name) == unwrapParameter })
+		defer func() { c.params = all }()
+	}
 	texts := make(map[string][]byte)
 	for _, name := range []string{"searchWord", "jsonPath", "jsonValue", "headerName", "headerValue"} {
 		texts[name], err = c.find(name)

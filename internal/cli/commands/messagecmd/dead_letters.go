@@ -52,7 +52,11 @@ func queueDeadLetters(a *app.App) *cobra.Command {
 			if err := p.resolveSource(ctx, c); err != nil {
 				return err
 			}
+			p.Unwrap = p.Unwrap || p.mayNeedUnwrap()
 			summary, err := c.Queue(args[0]).DeadLetterGroups(ctx, p.PeekOptions)
+			if p.dropDefaultUnwrap(a, err) {
+				summary, err = c.Queue(args[0]).DeadLetterGroups(ctx, p.PeekOptions)
+			}
 			if err != nil {
 				return err
 			}
@@ -60,6 +64,9 @@ func queueDeadLetters(a *app.App) *cobra.Command {
 				fmt.Fprintf(a.Stderr, "found no ready dead letters in %s\n", args[0])
 				noteOtherStates(ctx, a, c.Queue(args[0]), "cmq queue peek "+args[0]+" --state all")
 				return nil
+			}
+			if p.Unwrap && !p.unwrapGiven {
+				defer fmt.Fprintln(a.Stderr, "this includes any matches inside SNS envelopes;", unwrapForJobs)
 			}
 			return showDeadLetterGroups(a, summary)
 		})

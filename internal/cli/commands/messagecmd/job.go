@@ -29,6 +29,7 @@ type jobRunner struct {
 	dryRun, detach, yes bool
 	ungrouped           bool
 	target              string // of move-messages
+	withUnwrap          string // the command line, with --unwrap
 	verb                string // "moved" or "deleted"
 	idsUnchecked        bool   // the search for the messages of --id has failed, for example because the key may not peek
 	redrive             bool   // messages return to the queues that dead-lettered them
@@ -108,7 +109,7 @@ func jobStartCommand(a *app.App, m *jobRunner, cmd *cobra.Command) *cobra.Comman
 			if err := m.resolveSource(ctx, c); err != nil {
 				return err
 			}
-			m.Which = m.PeekOptions
+			m.Which, m.withUnwrap = m.PeekOptions, commandWithUnwrap(cmd, args)
 			return m.run(ctx, a, c, args)
 		})
 	}
@@ -132,6 +133,10 @@ func (m *jobRunner) run(ctx context.Context, a *app.App, c *client.Client, args 
 			return err
 		}
 	}
+	missed := m.missedEnvelopes(ctx, c, q)
+	if m.dryRun || !asks {
+		defer fmt.Fprint(a.Stderr, missed) // below the result
+	}
 	if m.dryRun || asks {
 		if len(missing) > 0 {
 			fmt.Fprintf(a.Stderr, "ids without a matching message: %s\n", strings.Join(missing, ", "))
@@ -139,6 +144,7 @@ func (m *jobRunner) run(ctx context.Context, a *app.App, c *client.Client, args 
 		if err := m.preview(ctx, a, c, q); err != nil || m.dryRun {
 			return err
 		}
+		fmt.Fprint(a.Stderr, missed)
 		if err := a.Confirm(ctx, "queue", args[0], "delete these messages from"); err != nil {
 			return err
 		}

@@ -108,7 +108,8 @@ func (m *jobRunner) preview(ctx context.Context, a *app.App, c *client.Client, q
 	if len(shown) > 0 {
 		died := originResolver{c: c, dead: q}
 		died.resolve(ctx, shown)
-		if err := writePeekedTable(a.Stdout, shown, &died); err != nil {
+		completeEnvelopes(ctx, q, shown)
+		if err := writePeekedTable(a.Stdout, shown, &died, shownIDs(ctx, a, c, api.MsgID.UUID)); err != nil {
 			return err
 		}
 	}

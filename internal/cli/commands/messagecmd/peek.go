@@ -35,6 +35,7 @@ type peekOptions struct {
 	all                     bool
 	from, reason, errorText string // select dead letters
 	noError                 bool
+	unwrapGiven             bool
 }
 
 func queuePeek(a *app.App) *cobra.Command {
@@ -54,6 +55,7 @@ func queuePeek(a *app.App) *cobra.Command {
 			"--id, --search and --json-path search the whole queue, in all states. That takes some seconds for a million messages; Ctrl-C stops\n" +
 			"it. Tables show only the beginning of each body; -o json (one object per line) and --body print whole bodies. If there may be more\n" +
 			"messages, a line on standard error says how to continue. The exit code is 0 even if no message is found.\n" +
+			"Tables, --json-path and --header look into SNS envelopes; --unwrap=false turns that off for the filters.\n" +
 			"TIME is a time such as 2026-01-31T12:00:00Z, Unix seconds, or a duration before now, such as 2h.",
 	}
 	f := cmd.Flags()
@@ -89,6 +91,8 @@ func (p *peekOptions) addContentFlags(f *pflag.FlagSet) {
 	f.StringVar(&p.Word, "search", "", "only messages whose body contains this text, ignoring case")
 	f.StringVar(&p.header, "header", "", "only messages that have a header with this `NAME`; with NAME=TEXT, the header must have that value")
 	f.StringVar(&p.path, "json-path", "", "only JSON messages that have a value at this `PATH`; with order.id=17, the value must be 17")
+	f.BoolVar(&p.Unwrap, "unwrap", false,
+		"apply --search, --json-path and --header to the message, subject and attributes inside an SNS envelope")
 }
 
 // addFilterFlags is like addContentFlags, but also adds the flags that select dead letters by source and cause.
@@ -128,6 +132,7 @@ var filterFlagNames = []string{"id", "search", "header", "json-path", "since", "
 // parseFilters parses the flags that select messages. It rejects an empty value, so that an unset shell variable does not select all
 // messages.
 func (p *peekOptions) parseFilters(f *pflag.FlagSet, now func() time.Time) (err error) {
+	p.unwrapGiven = f.Changed("unwrap")
 	if f.Changed("error") && p.errorText == "" {
 		return exit.Usagef("--error is empty: give it a value, or use --no-error to select the dead letters without an error text; nothing was done")
 	}
@@ -208,16 +213,25 @@ func (p *peekOptions) run(ctx context.Context, a *app.App, c *client.Client, q *
 	died := originResolver{c: c, dead: q}
 	var rows []client.PeekedMessage
 	var failed error
+	var advice string
+	p.Unwrap = p.Unwrap || p.mayNeedUnwrap()
 	shards := map[uint8]bool{} // in which messages were found
 	begun := false             // a page has been returned, so Position says where to continue
 	for left := p.max; left > 0; {
 		p.Max = min(left, client.MaxBatch)
 		page, err := q.Peek(ctx, p.PeekOptions)
+		if p.dropDefaultUnwrap(a, err) {
+			continue
+		}
 		if err != nil {
 			failed = err
 			break
 		}
 		begun = true
+		completeEnvelopes(ctx, q, page.Messages)
+		if advice == "" {
+			advice = p.unwrapAdvice(page.Messages)
+		}
 		left -= len(page.Messages)
 		if table {
 			rows = append(rows, page.Messages...)
@@ -245,9 +259,12 @@ func (p *peekOptions) run(ctx context.Context, a *app.App, c *client.Client, q *
 	}
 	s.clear()
 	if rows != nil {
-		if err := writePeekedTable(a.Stdout, rows, &died); err != nil {
+		if err := writePeekedTable(a.Stdout, rows, &died, shownIDs(ctx, a, c, api.MsgID.UUID)); err != nil {
 			return err
 		}
+	}
+	if advice != "" {
+		fmt.Fprintln(a.Stderr, advice)
 	}
 	if !table && !p.bodies && s.found > 0 {
 		warnIfIncomplete(ctx, a, omittedByPeek)
@@ -385,7 +402,7 @@ func (s *searchProgress) clear() {
 }
 
 // writePeekedTable writes messages as a table. The columns for the dead-letter source, the keys and the attributes appear only if a message has them.
-func writePeekedTable(w io.Writer, list []client.PeekedMessage, from *originResolver) error {
+func writePeekedTable(w io.Writer, list []client.PeekedMessage, from *originResolver, ids idFormat) error {
 	died := slices.ContainsFunc(list, func(m client.PeekedMessage) bool { return m.Origin != nil })
 	header := []string{"id", "state", "receives", "sent", "hidden until", "bytes", "body"}
 	if died {
@@ -411,7 +428,7 @@ func writePeekedTable(w io.Writer, list []client.PeekedMessage, from *originReso
 		if m.State == client.StateDeleted || m.State == client.StateFailed { // their counts are not kept
 			receives = "-"
 		}
-		row := []string{senderID(&m.Message), state, receives, m.Enqueued.Format(time.RFC3339), nextVisibleText(m), strconv.Itoa(m.Size), output.OneLine(m.Body, maxBodyChars)}
+		row := []string{ids.of(&m.Message), state, receives, m.Enqueued.Format(time.RFC3339), nextVisibleText(m), strconv.Itoa(m.Size), bodyCell(m.Body)}
 		if died {
 			row = slices.Insert(row, 5, from.describe(m))
 		}

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/cmdline"
 	"github.com/opencmq/cmq/internal/cli/importer"
@@ -60,7 +61,8 @@ func Publish(a *app.App) *cobra.Command {
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 			t := c.Topic(args[0])
 			warnAboutPublish(ctx, a, t, &o)
-			return importer.PublishToTopic(ctx, importConfig(a), t, args[1:], &in, defaults)
+			config := importConfig(a, shownIDs(ctx, a, c, api.MsgID.TopicUUID))
+			return importer.PublishToTopic(ctx, config, t, args[1:], &in, defaults)
 		})
 	}
 	return cmd

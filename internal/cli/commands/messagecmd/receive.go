@@ -94,6 +94,7 @@ func Receive(a *app.App) *cobra.Command {
 			return runWorker(cmd, a, args[0], r.workerConfig(a))
 		}
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
+			r.ids = shownIDs(ctx, a, c, api.MsgID.UUID)
 			q := c.Queue(args[0])
 			if r.follow {
 				return r.runFollow(ctx, a, q)
@@ -108,7 +109,8 @@ type receiveOptions struct {
 	max            int
 	wait, lock     time.Duration
 	delete, bodies bool
-	raw, null      bool         // output formats that print only bodies
+	raw, null      bool // output formats that print only bodies
+	ids            idFormat
 	showOrigin     bool         // the first batch had dead letters, so the table has a column for the reason
 	fields         fieldColumns // for the keys and attributes that the first batch had
 
@@ -286,7 +288,7 @@ func (r *receiveOptions) print(a *app.App, messages []client.Message, first bool
 		case a.Output == "json":
 			err = output.JSONLine(a.Stdout, viewOfMessage(&m))
 		default:
-			row := []string{senderID(&m), m.Handle, strconv.Itoa(m.DequeueCount), m.Enqueued.Format(time.RFC3339), output.OneLine(m.Body, 200)}
+			row := []string{r.ids.of(&m), m.Handle, strconv.Itoa(m.DequeueCount), m.Enqueued.Format(time.RFC3339), bodyCell(m.Body)}
 			if r.showOrigin {
 				row = slices.Insert(row, 4, deadLetterReasonText(m.Origin))
 			}

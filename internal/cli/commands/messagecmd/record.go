@@ -21,9 +21,6 @@ func recordOf(m *client.Message) api.MessageRecord {
 	return api.NewMessageRecord(m.ID, m.Body, fields)
 }
 
-// senderID returns the id in the form in which the message's sender got it. For a topic's copy, that has a column of its own.
-func senderID(m *client.Message) string { return cmp.Or(m.UUID, m.ID) }
-
 // fieldColumn is the column for a key or for attributes in a table of messages.
 type fieldColumn struct {
 	title   string
@@ -38,13 +35,14 @@ type fieldColumns []fieldColumn
 func fieldColumnsFor(messages []client.Message) fieldColumns {
 	short := func(text api.JSONText) string { return output.OneLine(string(text), output.MaxHeaderChars) }
 	all := fieldColumns{
-		{"published as", func(r *api.MessageRecord) string { return r.PublishedID }, "-"},
 		{"group", func(r *api.MessageRecord) string { return r.GroupID }, "-"},
 		{"dedup id", func(r *api.MessageRecord) string { return r.DedupID }, "-"},
 		{"priority", func(r *api.MessageRecord) string { return r.Priority }, "normal"},
 		{"headers", func(r *api.MessageRecord) string { return short(r.Headers) }, "-"},
 		{"attributes", func(r *api.MessageRecord) string { return short(r.Attributes) }, "-"},
 		{"system attributes", func(r *api.MessageRecord) string { return short(r.System) }, "-"},
+		{"subject", envelopeSubject, "-"},
+		{"sns attributes", envelopeAttributes, "-"},
 	}
 	records := output.Map(messages, func(m client.Message) api.MessageRecord { return recordOf(&m) })
 	return slices.DeleteFunc(all, func(c fieldColumn) bool {

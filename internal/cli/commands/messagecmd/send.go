@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/cmdline"
 	"github.com/opencmq/cmq/internal/cli/flagvalue"
@@ -26,7 +27,8 @@ func Send(a *app.App) *cobra.Command {
 		Long: "Sends each BODY as one message and prints its id. Without BODY, it reads one message from standard input or --file. With --lines,\n" +
 			"--null, --jsonl or --csv, the input has many messages. If any message in a --file is invalid, none is sent.\n" +
 			"An id is printed once the message is on the disks of a majority of the nodes. If the queue drops a message as a duplicate, the id of\n" +
-			"its original is printed, and standard error says so.",
+			"its original is printed, and standard error says so.\n" +
+			"A terminal shows the MessageId of SQS. Pipes, files and -o json get the id as a number. All commands accept both.",
 		Example: "  cmq send orders 'order 4711' --delay 1h\n" +
 			"  cmq send orders 'order 4711 paid' --group customer-7 --dedup-id paid-4711\n" +
 			"  cmq send orders 'order 4711' --attribute region=eu --attribute total:Number=17.5\n" +
@@ -55,17 +57,18 @@ func Send(a *app.App) *cobra.Command {
 			return err
 		}
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-			return importer.SendToQueue(ctx, importConfig(a), c.Queue(args[0]), args[1:], &in, defaults)
+			config := importConfig(a, shownIDs(ctx, a, c, api.MsgID.UUID))
+			return importer.SendToQueue(ctx, config, c.Queue(args[0]), args[1:], &in, defaults)
 		})
 	}
 	return cmd
 }
 
 // importConfig connects the importer to the command's standard streams.
-func importConfig(a *app.App) importer.Config {
+func importConfig(a *app.App, ids idFormat) importer.Config {
 	return importer.Config{
 		Stdin: a.Stdin, PromptStdin: a.PromptStdin, Stdout: a.Stdout, Stderr: a.Stderr, JSON: a.Output == "json",
-		RetryTimeout: cmp.Or(a.WaitTimeout, resumeRetryTimeout), Now: a.Now,
+		RetryTimeout: cmp.Or(a.WaitTimeout, resumeRetryTimeout), Now: a.Now, ShownID: ids,
 	}
 }
 

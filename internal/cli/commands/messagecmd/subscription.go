@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/cli/advice"
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/cmdline"
@@ -54,13 +55,13 @@ func subscriptionPeek(a *app.App) *cobra.Command {
 			return err
 		}
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-			return p.showSubscription(ctx, a, c.Topic(args[0]), args[1])
+			return p.showSubscription(ctx, a, c.Topic(args[0]), args[1], shownIDs(ctx, a, c, api.MsgID.TopicUUID))
 		})
 	}
 	return cmd
 }
 
-func (p *peekOptions) showSubscription(ctx context.Context, a *app.App, t *client.Topic, name string) error {
+func (p *peekOptions) showSubscription(ctx context.Context, a *app.App, t *client.Topic, name string, ids idFormat) error {
 	var rows []client.PeekedMessage
 	table := a.Output != "json" && !p.bodies
 	for left, more := p.max, true; more && left > 0; {
@@ -84,7 +85,7 @@ func (p *peekOptions) showSubscription(ctx context.Context, a *app.App, t *clien
 	if p.Position != "" {
 		defer fmt.Fprintln(a.Stderr, "there may be more messages; see them with --all")
 	}
-	return writePeekedTable(a.Stdout, rows, new(originResolver))
+	return writePeekedTable(a.Stdout, rows, new(originResolver), ids)
 }
 
 // failedRunner runs cmq subscription redrive and delete-messages.

@@ -1,0 +1,166 @@
+package messagecmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/cli/app"
+	"github.com/opencmq/cmq/internal/cli/output"
+)
+
+// Commands that only read apply --json-path and --header to the messages in SNS envelopes by default. Commands that change
+// messages need --unwrap, because a script that was written for release 0.4.0 must select what it selected then. Both kinds
+// tell the user when the flag makes a difference.
+
+const (
+	unwrapForJobs      = "to select the same messages with redrive, move-messages or delete-messages, add --unwrap"
+	unwrapNeedsUpgrade = "until the upgrade to 0.5 is finalized, only --search looks into SNS envelopes"
+)
+
+// mayNeedUnwrap reports whether --unwrap could select more messages, and the user has not decided about it.
+func (p *peekOptions) mayNeedUnwrap() bool {
+	return !p.unwrapGiven && (p.JSONPath != "" || p.Header != "")
+}
+
+// dropDefaultUnwrap reports whether a request has failed only because Unwrap is on by default. It then turns Unwrap off.
+func (p *peekOptions) dropDefaultUnwrap(a *app.App, err error) bool {
+	if p.unwrapGiven || !p.Unwrap || !cannotUnwrap(err) {
+		return false
+	}
+	p.Unwrap = false
+	fmt.Fprintln(a.Stderr, unwrapNeedsUpgrade)
+	return true
+}
+
+func cannotUnwrap(err error) bool {
+	return errors.Is(err, client.ErrCannotUnwrap) || client.Unsupported(err)
+}
+
+// isEnvelopeThatFails reports whether a message is an envelope that the filters do not select with this value of --unwrap.
+func (p *peekOptions) isEnvelopeThatFails(m *client.PeekedMessage, unwrap bool) bool {
+	var stored api.Message
+	stored.Body = []byte(m.Body)
+	if api.OpenEnvelope(stored.Body) == nil {
+		return false
+	}
+	record := recordOf(&m.Message)
+	stored.Attributes, _ = record.Pack() // the server has accepted them
+	look := api.Peek{
+		Word: []byte(p.Word), JSON: api.JSONPath(p.JSONPath), Value: p.JSONValue,
+		Header: p.Header, HeaderValue: p.HeaderValue, Unwrap: unwrap,
+	}
+	stored.Enqueued = m.Enqueued
+	matches, err := look.Matcher()
+	return err == nil && !matches(&stored)
+}
+
+// unwrapAdvice returns a note if --unwrap decides whether one of the found messages matches, or "".
+func (p *peekOptions) unwrapAdvice(found []client.PeekedMessage) string {
+	differs := func(m client.PeekedMessage) bool { return p.isEnvelopeThatFails(&m, !p.Unwrap) }
+	switch {
+	case p.unwrapGiven || !p.isSearch() || !slices.ContainsFunc(found, differs):
+		return ""
+	case p.Unwrap:
+		return "found inside SNS envelopes; " + unwrapForJobs
+	}
+	return "some messages have the text only in their SNS envelope, such as its signature; to leave them out, add --unwrap"
+}
+
+// completeEnvelopes fetches the rest of each truncated body that may be an envelope. A body stays truncated if that fails.
+func completeEnvelopes(ctx context.Context, q *client.Queue, list []client.PeekedMessage) {
+	for i, m := range list {
+		if len(m.Body) >= m.Size || !api.MayBeEnvelope([]byte(m.Body)) {
+			continue
+		}
+		page, err := q.Peek(ctx, client.PeekOptions{State: client.StateAll, Position: m.Position, Max: 1})
+		if err == nil && len(page.Messages) == 1 && page.Messages[0].Position == m.Position {
+			list[i].Body = page.Messages[0].Body
+		}
+	}
+}
+
+// maxPlainMatches ends the search of missedEnvelopes, so that it does not delay a large job whose filters evidently work.
+const maxPlainMatches = 1000
+
+// missedEnvelopes returns a note with the command to type if the job leaves out messages that cmq queue peek shows, or "".
+func (m *jobRunner) missedEnvelopes(ctx context.Context, c *client.Client, q *client.Queue) string {
+	if !m.mayNeedUnwrap() {
+		return ""
+	}
+	wider, seen, missed := *m, 0, false
+	wider.Unwrap = true
+	err := wider.eachMatch(ctx, c, q, func(msg client.PeekedMessage, _ string) bool {
+		one := []client.PeekedMessage{msg}
+		completeEnvelopes(ctx, q, one)
+		seen++
+		missed = m.isEnvelopeThatFails(&one[0], false)
+		return !missed && seen < maxPlainMatches
+	})
+	switch {
+	case missed:
+		return "cmq: messages that match inside their SNS envelopes are NOT selected; to select them, run:\n  " + m.withUnwrap + "\n"
+	case cannotUnwrap(err):
+		return unwrapNeedsUpgrade + "\n"
+	case err != nil || seen == maxPlainMatches:
+		return "cmq: if the queue has SNS envelopes, select the messages in them with:\n  " + m.withUnwrap + "\n"
+	}
+	return ""
+}
+
+// commandWithUnwrap returns the command line that the user has typed, with --unwrap. It omits --yes, so that the user sees the
+// additional messages before they are deleted.
+func commandWithUnwrap(cmd *cobra.Command, args []string) string {
+	words := append([]string{cmd.CommandPath()}, output.Map(args, output.ShellQuoteIfNeeded)...)
+	cmd.Flags().Visit(func(f *pflag.Flag) {
+		value := f.Value.String()
+		if list, ok := f.Value.(pflag.SliceValue); ok {
+			value = strings.Join(list.GetSlice(), ",")
+		}
+		switch {
+		case f.Name == "yes":
+		case f.Name == "secret-key": // standard error may go to a log
+			words = append(words, "--secret-key SECRET")
+		case f.NoOptDefVal == "":
+			words = append(words, "--"+f.Name, output.ShellQuoteIfNeeded(value))
+		case value == f.NoOptDefVal:
+			words = append(words, "--"+f.Name)
+		default:
+			words = append(words, "--"+f.Name+"="+output.ShellQuoteIfNeeded(value))
+		}
+	})
+	return strings.Join(append(words, "--unwrap"), " ")
+}
+
+// bodyCell returns the beginning of a body for a table. Of an envelope, it shows the published message.
+func bodyCell(body string) string {
+	if e := api.OpenEnvelope([]byte(body)); e != nil {
+		body = "SNS: " + string(e.Message)
+	}
+	return output.OneLine(body, maxBodyChars)
+}
+
+// envelopeSubject returns the subject in a message's envelope, or "".
+func envelopeSubject(r *api.MessageRecord) string {
+	if e := api.OpenEnvelope([]byte(r.Body)); e != nil {
+		return output.OneLine(e.Subject, output.MaxHeaderChars)
+	}
+	return ""
+}
+
+// envelopeAttributes returns the attributes in a message's envelope, or "".
+func envelopeAttributes(r *api.MessageRecord) string {
+	e := api.OpenEnvelope([]byte(r.Body))
+	if e == nil {
+		return ""
+	}
+	pairs := output.Map(e.Typed, func(a api.TypedAttribute) string { return a.Name + "=" + a.Text() })
+	return output.OneLine(strings.Join(pairs, ", "), output.MaxHeaderChars)
+}

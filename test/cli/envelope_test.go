@@ -1,0 +1,65 @@
+//go:build integration
+
+package cli_test
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/cmqtest"
+	"github.com/opencmq/cmq/internal/cli"
+	"github.com/opencmq/cmq/internal/cli/app"
+	"github.com/opencmq/cmq/internal/cli/exit"
+	"github.com/opencmq/cmq/internal/cli/output"
+)
+
+func TestPeekLooksIntoEnvelopesAndJobsAskForUnwrap(t *testing.T) {
+	n := memoryNode{cmqtest.Start(t), t}
+	n.run("queue", "create", "q")
+	for id := 16; id <= 18; id++ { // each is longer than the part of a body that a table fetches
+		n.run("send", "q", fmt.Sprintf(`{"Type":"Notification","TopicArn":"t","Subject":"paid","Message":"{\"id\":%d}",`+
+			`"Signature":"%s","MessageAttributes":{"n":{"Type":"Number","Value":"%[1]d"}}}`, id, strings.Repeat("17", 500)))
+	}
+	for _, filter := range []string{"--json-path=id=17", "--header=n=17"} {
+		_, out, errs := n.try("", "queue", "peek", "q", filter)
+		require.Regexp(t, `^ID.*\n.*paid +n=17 +SNS: \{"id":17\}\n$`, out)
+		require.Contains(t, errs, "add --unwrap")
+		require.Empty(t, n.run("queue", "peek", "q", filter, "--unwrap=false"))
+	}
+	require.Contains(t, n.pipe("", "queue", "peek", "q", "--search", "17"), "to leave them out, add --unwrap")
+
+	errs := n.pipe("", "queue", "delete-messages", "q", "--json-path", "id=17", "--yes",
+		"--secret-id", n.SecretID(), "--secret-key", n.SecretKey())
+	require.Regexp(t, `NOT selected.*\n  cmq queue delete-messages q --json-path '?id=17.* --secret-key SECRET --unwrap\n$`, errs)
+	require.Equal(t, 3, strings.Count(n.run("queue", "peek", "q", "--body"), "Signature"))
+
+	require.Empty(t, n.pipe("", "queue", "delete-messages", "q", "--json-path", "id=17", "--yes", "--unwrap"))
+	require.Regexp(t, `^ID.*\n.*"id":16}\n.*"id":18}\n$`, n.run("queue", "peek", "q"))
+}
+
+func TestOnlyATerminalShowsTheSQSIDOfACMQMessage(t *testing.T) {
+	n := memoryNode{cmqtest.Start(t), t}
+	onTerminal := func(args ...string) string {
+		screen, err := os.Create(filepath.Join(t.TempDir(), "screen"))
+		require.NoError(t, err)
+		defer screen.Close()
+		a := &app.App{Stdout: output.TerminalWriter{File: screen}, Stderr: io.Discard, Environ: append(n.Env(), "HOME=/nowhere")}
+		require.Equal(t, exit.OK, cli.Run(t.Context(), a, cli.StartNode, args))
+		shown, err := os.ReadFile(screen.Name())
+		require.NoError(t, err)
+		return strings.TrimSpace(string(shown))
+	}
+	n.run("queue", "create", "q")
+	id := onTerminal("send", "q", "x")
+	require.Equal(t, n.aws("sqs", "ReceiveMessage", "QueueUrl", "q")["Message.MessageId"], id)
+	require.Contains(t, onTerminal("queue", "peek", "q", "--id", id), id)
+	require.NotContains(t, onTerminal("queue", "peek", "q", "--id", id, "-o", "json"), id)
+	n.run("message", "delete", "q", id, "--force")
+	require.Regexp(t, `^\d+\n$`, n.run("send", "q", "x"))
+}
