@@ -107,6 +107,7 @@ func TestKeyForAColleagueWhoMayOnlySend(t *testing.T) {
 	key := regexp.MustCompile(`ID=(\w+) .*KEY=(\w+)`).FindStringSubmatch(export)
 	b.signIn(key[1], key[2])
 	b.press("orders")
-	b.press("Receive")
+	b.wait(matching(".top .actions button:disabled") + `.textContent === 'Receive'`)
+	b.goTo("queue/orders/receive")
 	b.awaitText("Not available:")
 }
