@@ -23,12 +23,16 @@ func randomText(size int) string {
 }
 
 // newBody allocates only for a body with a timestamp.
-func (r *Run) newBody() string {
+func (r *Run) newBody(planned time.Time) string {
 	body := r.text[rand.IntN(bodyOffsets):][:r.spec.Size]
 	if !r.spec.Stamp {
 		return body
 	}
-	stamp := strconv.FormatInt(time.Now().UnixNano(), 16)
+	sent := planned
+	if !r.spec.StampPlanned {
+		sent = time.Now()
+	}
+	stamp := strconv.FormatInt(sent.UnixNano(), 16)
 	return "0000000000000000"[len(stamp):] + stamp + body[StampSize:]
 }
 

@@ -55,6 +55,8 @@ type Spec struct {
 	Shed   bool    // a request that is due while the window is full is dropped instead of delayed
 	AtMost bool    // the rate is only a limit: producers do not catch up, and latency counts from the actual send
 
+	StampPlanned bool // Stamp uses the planned time, so that Period.EndToEnd includes the delay of a late send
+
 	Consumers []Consumer
 	Receives  int64         // the load ends once at least this many messages are deleted; 0: no limit
 	Idle      time.Duration // a consumer ends when it has found no message for this long; 0: never
@@ -189,7 +191,7 @@ func (r *Run) produce(ctx context.Context, p Producer, plan *schedule) {
 			break
 		}
 		for i := range n {
-			bodies[i] = r.newBody()
+			bodies[i] = r.newBody(planned)
 		}
 		p.Send(ctx, bodies[:n], func(err error) {
 			if err != nil {

@@ -93,3 +93,18 @@ func TestUsageOfAProcess(t *testing.T) {
 	require.Equal(t, Usage{CPU: 3 * time.Second, RSS: 7 * int64(os.Getpagesize()), Written: 42}, u)
 	require.False(t, u.add("12 (a", ""))
 }
+
+func TestPlannedStampIncludesTheDelayOfALateSend(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		slowest := func(planned bool) int64 {
+			q := make(memoryQueue, 11)
+			p, err := Complete(t.Context(), Spec{
+				Producers: []Producer{q}, Rate: 2000, Size: StampSize, Stamp: true, StampPlanned: planned, Sends: 11,
+				Consumers: []Consumer{q, q, q}, Receives: 11,
+			})
+			require.NoError(t, err)
+			return p.EndToEnd.Summary().Max
+		}
+		require.InDelta(t, 5000, slowest(true)-slowest(false), 10, "the last send is planned at 5 ms, and begins at 10 ms")
+	})
+}
