@@ -27,6 +27,7 @@ type program struct {
 	otherPath string // if not empty, a place outside the PATH where the tests look too
 	debian    string // the Debian packages to install, separated by spaces
 	source    string // where to get the program if Debian has no package
+	unless    string // if not empty, a variable that makes the program unnecessary
 }
 
 func isExecutable(nameOrPath string) bool {
@@ -79,7 +80,7 @@ func (n needs) check(r *runner) error {
 		problems = append(problems, `it needs root. Run: sudo env "PATH=$PATH" make soak NAME=`+r.soakTest.name)
 	}
 	for _, p := range n.programs {
-		if isExecutable(p.name) || isExecutable(p.otherPath) {
+		if isExecutable(p.name) || isExecutable(p.otherPath) || r.env[p.unless] != "" {
 			continue
 		}
 		if p.debian == "" {

@@ -432,27 +432,28 @@ var table = []group{
 		},
 		{
 			name: "bench-peers", shows: "rates and latencies of cmq, RabbitMQ, NATS and a program that only logs, all on this machine",
-			needs: needs{
-				programs: []program{{name: "/usr/lib/rabbitmq/bin/rabbitmq-server", debian: "rabbitmq-server"}},
-				disk:     disk{gigabytes: 20, dirFrom: "RUN"}, quiet: true,
-			},
+			needs: peerNeeds(20),
 			takes: "45 min", steps: []step{command{"test/bench/peers/scripts/run-all.sh"}},
 		},
 		{
 			name: "bench-workers", shows: "rates of one worker and of single messages over HTTP, and the p99 of sends, beside RabbitMQ, NATS and the goals",
-			needs: needs{
-				programs: []program{{name: "/usr/lib/rabbitmq/bin/rabbitmq-server", debian: "rabbitmq-server"}},
-				disk:     disk{gigabytes: 10, dirFrom: "RUN"}, quiet: true,
-			},
+			needs: peerNeeds(10),
 			takes: "20 min", steps: []step{command{"test/bench/peers/scripts/workers.sh"}},
 		},
 		{
-			name: "bench-speed", shows: "the table of docs/speed.md from one run, beside RabbitMQ and NATS; OLD names an older program for another column",
-			needs: needs{
-				programs: []program{{name: "/usr/lib/rabbitmq/bin/rabbitmq-server", debian: "rabbitmq-server"}},
-				disk:     disk{gigabytes: 10, dirFrom: "RUN"}, quiet: true,
-			},
-			takes: "6 min", steps: []step{command{"test/bench/peers/scripts/speed.sh"}},
+			name: "bench-speed", shows: "the figures and the chart of docs/speed.md, beside RabbitMQ 4; OLD adds an older program",
+			needs: peerNeeds(10),
+			takes: "15 min", steps: []step{command{"test/bench/peers/scripts/speed.sh"}},
+		},
+		{
+			name: "bench-counts", shows: "frames, syncs, system calls and thread switches for one message; OLD adds an older program",
+			needs: needs{root: true, programs: countPrograms, quiet: true},
+			takes: "2 min", steps: []step{command{"test/bench/peers/scripts/counts.sh"}},
+		},
+		{
+			name: "bench-scaling", shows: "rates of 3, 6 and 9 nodes that each have the same share of a processor",
+			needs: needs{root: true, programs: []program{curl}, disk: disk{gigabytes: 3, dirFrom: "RUN"}, quiet: true},
+			takes: "6 min", steps: []step{command{"test/bench/peers/scripts/scaling.sh"}},
 		},
 		{
 			name: "cancel-bench", shows: "time and memory of cancelling one of 10 million delayed messages, and one of 10,000",

@@ -75,6 +75,18 @@ var (
 
 var micromamba = program{name: "micromamba", source: "https://mamba.readthedocs.io/en/latest/installation/micromamba-installation.html"}
 
+var (
+	curl          = program{name: "curl", debian: "curl"}
+	countPrograms = []program{curl, {name: "perf", debian: "linux-perf"}, {name: "objdump", debian: "binutils"}}
+)
+
+// peerNeeds returns the requirements of a comparison with RabbitMQ.
+func peerNeeds(gigabytes float64) needs {
+	installer := micromamba
+	installer.unless = "RABBITMQ"
+	return needs{programs: []program{curl, installer}, disk: disk{gigabytes: gigabytes, dirFrom: "RUN"}, quiet: true}
+}
+
 // debianFile is a file that shows that a Debian package without programs is installed.
 func debianFile(path, name string) file {
 	return file{pattern: path, what: name, remedy: "On Debian, run: sudo apt-get install " + name}

@@ -13,7 +13,10 @@ import (
 	"time"
 )
 
-const usage = "usage: bench suite|workers|latency|overload|table|workers-table|memory|naive-node [flags]"
+const usage = `usage: bench COMMAND [flags]
+  measure: suite, workers, latency, overload, counts, scaling
+  report:  table, workers-table, counts-table, scaling-table
+  prepare: memory, naive-node, scaling-queues`
 
 func main() {
 	if len(os.Args) < 2 {
@@ -25,10 +28,14 @@ func main() {
 	case "memory":
 		memoryMain(args)
 	case "table":
-		tableMain(args)
+		tableMain(args, suiteTable)
+	case "counts-table":
+		tableMain(args, countsTable)
+	case "scaling-table":
+		tableMain(args, scalingTable)
 	case "workers-table":
 		workersTableMain(args)
-	case "suite", "workers", "latency", "overload":
+	case "suite", "workers", "latency", "overload", "counts", "scaling-queues", "scaling":
 		measureMain(command, args)
 	default:
 		fatal(usage)
@@ -56,6 +63,8 @@ func measureMain(command string, args []string) {
 	rows := fs.String("rows", "", "workers: names of the rows (default: all)")
 	long := fs.Duration("long", time.Minute, "overload: how long it lasts")
 	window := fs.Int("window", 4096, "overload: maximum number of outstanding messages")
+	clientsPerNode := fs.Int("clients", 100, "scaling: clients at each node")
+	share := fs.Float64("share", 100, "scaling: the limit of each node, in per cent of a processor")
 	fs.Parse(args)
 	b.addrs, b.pids = strings.Split(*addrs, ","), pidsIn(*pidDir)
 	var err error
@@ -70,6 +79,12 @@ func measureMain(command string, args []string) {
 		b.latency()
 	case "overload":
 		b.overload(*long, *window)
+	case "counts":
+		b.counts()
+	case "scaling-queues":
+		b.scalingQueues()
+	case "scaling":
+		b.scaling(*clientsPerNode, *share)
 	}
 }
 

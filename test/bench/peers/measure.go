@@ -20,12 +20,15 @@ type Result struct {
 	ProduceRate    float64
 	ConsumeRate    float64
 	Failed         int64
-	P50, P99, P999 float64 // µs from a send to its acknowledgement
+	P50, P99, P999 float64 // µs from a send to its acknowledgement; for a steadyLoad, to its receive
 	BrokerCPU      float64 // µs for each message, on all nodes together
 	ClientCPU      float64
 	Written        float64 // bytes that one node writes for each produced message, as a multiple of its body
 	BrokerRSS      float64 // MiB, of all nodes together
 	DepthEnd       int64
+
+	Counts    map[string]float64 `json:",omitempty"` // of "bench counts", by the title of the counter
+	ShareUsed []float64          `json:",omitempty"` // of "bench scaling": the fraction of its share that each node has used
 }
 
 // bench runs workloads against one peer.
@@ -39,6 +42,8 @@ type bench struct {
 	backlog   int64 // messages for a consume run of 15 s with more than one outstanding message
 	rep       int
 	out       string // the results file
+
+	steadyQueues int // how many queues of the steadyPeer exist
 }
 
 // run measures one workload in a closed loop: "produce", "consume", "both", or "fan-out", which is "both" for a peer with a topic.

@@ -3,6 +3,7 @@ package main
 import (
 	"flag"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 
@@ -15,12 +16,17 @@ func workersTableMain(args []string) {
 	in := fs.String("in", "workers.jsonl", "results file")
 	names := fs.String("rows", "", "names of the rows (default: all)")
 	systems := fs.String("systems", "cmq", "names of the columns, separated by spaces")
+	chartFile := fs.String("chart", "latency.svg", "file for the chart, which is drawn if its rows were measured")
 	fs.Parse(args)
 	rows, err := selectRows(*names)
 	check(err)
 	results, err := readResults(*in)
 	check(err)
 	fmt.Print(workersTable(rows, strings.Fields(*systems), results))
+	if svg := latencyChart(strings.Fields(*systems), results); svg != "" {
+		check(os.WriteFile(*chartFile, []byte(svg), 0o644))
+		fmt.Fprintln(os.Stderr, "The chart is in", *chartFile)
+	}
 }
 
 // workersTable has the median and the range of each row and system. Its ratios are ratios of medians.
@@ -43,9 +49,11 @@ func workersTable(rows []workersRow, systems []string, results []Result) string 
 // figure is the row's value in one run. If producers and consumers run together, it is the lower of their rates.
 func (row workersRow) figure(r Result) float64 {
 	switch {
-	case row.percent > 0:
+	case row.metric == processorTime:
+		return 2 * r.BrokerCPU / 1e3 // a Result counts a message when it is sent, and again when it is deleted
+	case row.metric == p99Latency:
 		return r.P99 / 1e3
-	case row.median:
+	case row.metric == medianLatency:
 		return r.P50 / 1e3
 	case row.work == "produce":
 		return r.ProduceRate
@@ -58,10 +66,10 @@ func (row workersRow) figure(r Result) float64 {
 }
 
 func (row workersRow) format(figure float64) string {
-	switch {
-	case row.percent > 0:
+	switch row.metric {
+	case p99Latency:
 		return fmt.Sprintf("%.1f", figure)
-	case row.median:
+	case medianLatency, processorTime:
 		return fmt.Sprintf("%.2f", figure)
 	}
 	return fmt.Sprintf("%.0f", figure)
@@ -91,7 +99,7 @@ func (row workersRow) goal() string {
 	if row.reference == "" {
 		return "–"
 	}
-	if row.percent > 0 {
+	if row.metric != messageRate {
 		return fmt.Sprintf("≤ %.1f × %s", row.factor, row.reference)
 	}
 	return fmt.Sprintf("≥ %.1f × %s", row.factor, row.reference)
@@ -105,11 +113,16 @@ func (row workersRow) ratio(runs map[resultKey][]Result, other string) (ratio, r
 	}
 	r := harness.Median(figures(own, row.figure)) / theirs
 	met := r >= row.factor
-	if row.percent > 0 {
+	if row.metric != messageRate {
 		met = r <= row.factor
 	}
-	if met && !slices.ContainsFunc(own, func(r Result) bool { return r.Failed > 0 }) {
-		return fmt.Sprintf("%.2f", r), "met"
+	return fmt.Sprintf("%.2f", r), verdict(met, own)
+}
+
+// verdict counts a goal as missed if a request has failed.
+func verdict(met bool, runs []Result) string {
+	if met && !slices.ContainsFunc(runs, func(r Result) bool { return r.Failed > 0 }) {
+		return "met"
 	}
-	return fmt.Sprintf("%.2f", r), "missed"
+	return "missed"
 }

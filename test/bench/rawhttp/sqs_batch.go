@@ -58,7 +58,12 @@ func (b *SQSBatches) call(action string, n int, addEntry func(i int)) error {
 
 // Receive implements load.Consumer.
 func (b *SQSBatches) Receive(context.Context) (load.Batch, error) {
-	err := b.conn.RoundTrip(b.queue.request("ReceiveMessage", `"WaitTimeSeconds":1,"MaxNumberOfMessages":`, strconv.Itoa(SQSBatch)))
+	return b.receive(`"WaitTimeSeconds":1`)
+}
+
+// receive asks for a full batch. options are further members of the request.
+func (b *SQSBatches) receive(options string) (load.Batch, error) {
+	err := b.conn.RoundTrip(b.queue.request("ReceiveMessage", options, `,"MaxNumberOfMessages":`, strconv.Itoa(SQSBatch)))
 	if err != nil || b.queue.empty(b.conn.Response) {
 		return nil, err
 	}

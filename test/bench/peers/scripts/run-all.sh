@@ -5,7 +5,7 @@
 set -uo pipefail
 cd "$(dirname "$0")"
 . ./env.sh
-./build.sh
+./build.sh ${PEERS:-} || exit
 rm -f "$RUN/results.jsonl"
 for rep in $(seq "${REPS:-3}"); do
   ./suite.sh "$rep" "${OUTS:-1,64,1000}" ${PEERS:-naive cmq ${OLD:+cmq-old} cmq-batch cmq-http nats-always rabbit-quorum}

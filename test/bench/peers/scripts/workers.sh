@@ -16,10 +16,10 @@ for p in $systems; do
   peer "$p" # refuses an unknown system before anything is measured
   reversed="$p $reversed"
 done
-"$HERE/scripts/build.sh"
+"$HERE/scripts/build.sh" $systems
 out=$RUN/workers.jsonl
 : >"$out"
-table() { "$BIN/bench" workers-table -in "$out" -rows "${ROWS:-}" -systems "$systems"; }
+table() { "$BIN/bench" workers-table -in "$out" -rows "${ROWS:-}" -systems "$systems" -chart "$RUN/latency.svg"; }
 table >/dev/null # refuses an unknown row
 "$BIN/bench" memory -most "${MEMORY:-8}"
 trap '"$SH" wipe' EXIT

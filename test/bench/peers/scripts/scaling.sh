@@ -1,0 +1,69 @@
+#!/usr/bin/env bash
+# scaling.sh : prints the rates of clusters of NODES (3 6 9) nodes, each of which has SHARE (15) per cent of a processor
+# and CLIENTS (100) clients. It needs root, for cgroups. NEW names a cmq program to use instead of building one.
+set -euo pipefail
+. "$(dirname "$0")/env.sh"
+sizes=${NODES:-3 6 9} share=${SHARE:-15}
+[[ $sizes =~ ^[3-9](\ [3-9])*$ ]] || die "NODES is \"$sizes\"; give numbers from 3 to 9, separated by spaces"
+[[ $share =~ ^([5-9]|[1-9][0-9]|100)$ ]] || die "SHARE is \"$share\"; give a percentage from 5 to 100"
+# A node that has used its share pauses for the rest of the period, which must be far below the timeouts between nodes.
+# This is the default of container runtimes. With 20 ms, leaders took the pauses for a slow disk, and stepped down.
+period_us=100000
+quota_us=$((period_us * share / 100))
+
+has_cgroup_v2() { [ -e /sys/fs/cgroup/cgroup.controllers ]; }
+parent=/sys/fs/cgroup # in version 2, a cgroup with processes cannot pass its controllers on
+has_cgroup_v2 || parent=$parent/cpu$(awk -F: '$2 ~ /(^|,)cpu(,|$)/ {print $3}' /proc/self/cgroup)
+[ -w "$parent" ] || die "cannot create cgroups in $parent; run as root"
+cgroups=()
+
+# limit NODE also gives the node a high weight, so that other programs take little of its share.
+limit() {
+  local cgroup=$parent/cmqbench-$$-$1
+  mkdir "$cgroup"
+  cgroups+=("$cgroup")
+  if has_cgroup_v2; then
+    echo "$quota_us $period_us" >"$cgroup/cpu.max"
+    echo 2000 >"$cgroup/cpu.weight"
+  else
+    echo $period_us >"$cgroup/cpu.cfs_period_us"
+    echo $quota_us >"$cgroup/cpu.cfs_quota_us"
+    echo 20480 >"$cgroup/cpu.shares"
+  fi
+  cat "$RUN/cmq/pids/n$1.pid" >"$cgroup/cgroup.procs"
+}
+
+clean_up() {
+  "$HERE/scripts/cmq.sh" wipe
+  for cgroup in "${cgroups[@]}"; do rmdir "$cgroup"; done
+  cgroups=()
+}
+
+# terms NODES prints the Raft terms of the data sets. Set 0 may still move to its preferred leader, and handles no message.
+terms() { curl -sf "http://127.0.0.1:774[1-$1]/metrics" | grep '^cmq_set_term' | grep -vF 'set="0"' | sort -u; }
+
+# measure NODES REPETITION
+measure() {
+  local before args=(-name cmq -peer cmq -piddir "$RUN/cmq/pids" -addrs "$(seq -s, -f 127.0.0.1:771%g "$1")")
+  "$HERE/scripts/cmq.sh" start "$1"
+  "$BIN/bench" scaling-queues "${args[@]}"
+  "${NEW:-$BIN/cmq}" queue split mq --shards "$1" --pin --admin http://127.0.0.1:7741 >/dev/null
+  before=$(terms "$1")
+  for i in $(seq "$1"); do limit "$i"; done
+  "$BIN/bench" scaling "${args[@]}" -share "$share" -clients "${CLIENTS:-100}" -rep "$2" \
+    -warm "${WARM:-2s}" -dur "${DUR:-10s}" -out "$out" >&2
+  [ "$(terms "$1")" = "$before" ] || notes+=("With $1 nodes, a leader changed in repetition $2, which may have lowered the rates.")
+}
+
+"$HERE/scripts/build.sh" cmq
+out=$RUN/scaling.jsonl notes=()
+: >"$out"
+trap clean_up EXIT
+for rep in $(seq "${REPS:-3}"); do
+  for nodes in $sizes; do
+    clean_up
+    measure "$nodes" "$rep"
+  done
+done
+"$BIN/bench" scaling-table -in "$out"
+printf '\n%s\n' "${notes[@]:-No leader changed.}"
