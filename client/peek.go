@@ -95,7 +95,7 @@ type PeekPage struct {
 
 // Peek returns messages without receiving them: it locks nothing, counts no receive and does not change the order. Messages without
 // a delay come first, in the order in which they were sent. Messages that were sent with a delay follow, by due time, then the
-// messages of groups, group by group. Prepared messages come last. NewestFirst orders the other messages of a shard by time.
+// messages of groups, group by group. Prepared messages come last. NewestFirst orders the other messages by time.
 //
 // One call examines at most about 10,000 messages. To search a whole queue, continue with Next until it is empty.
 //

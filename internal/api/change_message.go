@@ -11,6 +11,7 @@ type ChangeMessage struct {
 	Reason string  // for ChangeDeadLetter
 
 	FreeGroup bool // as in ChangeDelay
+	InOrder   bool // for ChangeDeadLetter, as in DeadLetterNow
 }
 
 // Change is what a ChangeMessage does. Its value is the parameter state of the API, and is stored in the log.

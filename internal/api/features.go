@@ -213,3 +213,9 @@ const (
 
 // FeatureUnwrap gates Peek.Unwrap, which an earlier release would ignore.
 const FeatureUnwrap = SharedLevel(Level5)
+
+// Gates for the order of messages.
+const (
+	FeatureWaitingDeadLetters = SharedLevel(Level5) // InOrder in a DeadLetterNow or ChangeMessage
+	FeatureMergedPeeks        = SharedLevel(Level5) // Peek.ByArrival
+)

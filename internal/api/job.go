@@ -152,6 +152,8 @@ type DeadListInfo struct {
 	Now             time.Time        `json:"now,omitzero"`         // the time for computing their age
 	ConsumerReasons map[int]string   `json:"givenUp,omitempty"`    // by index in Messages: the reason of a consumer that dead-lettered the message
 	PushErrors      map[int]string   `json:"pushErrors,omitempty"` // by index in Messages: the last PushResult.Answer of a subscription's endpoint
+
+	FIFO bool `json:"fifo,omitempty"` // the messages leave a FIFO queue or subscription
 }
 
 // CauseOf returns why message i was dead-lettered, and the consumer's reason or the endpoint's last error if there is one.

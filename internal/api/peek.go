@@ -48,6 +48,10 @@ type Peek struct {
 	// high as MaxRemaining. A leader of release 0.3.0 always uses that maximum, and a leader of release 0.2.0 ignores the field.
 	// With StateFailed, it asks for the failed messages in that form.
 	Remaining bool `json:"remaining,omitempty"`
+
+	// ByArrival asks, with Back, for the positions that a router needs to merge the pages of several shards: PeekResult.Next is an
+	// ArrivalPosition, and each message has its Arrival. It needs FeatureMergedPeeks.
+	ByArrival bool `json:"byArrival,omitempty"`
 }
 
 // MaxRemaining is the highest Peek.Max with Peek.Remaining.
@@ -203,6 +207,8 @@ type PeekedMessage struct {
 	// Arrived is when the message entered the shard, in Unix milliseconds as clients see them. It is set only in the lane of a group. For
 	// a message that a job has moved, Message.Enqueued is earlier.
 	Arrived int64 `json:"arrived,omitempty"`
+
+	Arrival Position `json:"arrival,omitzero"` // see Peek.ByArrival
 }
 
 // Cause is why a message leaves the queue.

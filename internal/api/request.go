@@ -173,6 +173,10 @@ const MaxFailure = 256
 type DeadLetterNow struct {
 	Handles []Handle
 	Reason  string // what went wrong; see TruncateReason
+
+	// InOrder makes a dead letter of a FIFO group wait until the earlier messages of its group have left. Only the leader sets it.
+	// It needs FeatureWaitingDeadLetters.
+	InOrder bool
 }
 
 // MaxReason is the maximum length of a dead-letter reason in bytes. The reasons of a million messages must fit in memory while their
@@ -393,7 +397,7 @@ func (r Request) WithHandles(handles []Handle) Request {
 		change.Handles = handles
 		r.Call = &change
 	case *DeadLetterNow:
-		r.Call = &DeadLetterNow{handles, c.Reason}
+		r.Call = &DeadLetterNow{handles, c.Reason, c.InOrder}
 	}
 	return r
 }

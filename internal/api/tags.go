@@ -160,6 +160,9 @@ func TaggedFields(t *Tags, call Call) {
 		t.Flag(1, FeatureFreedGroups, &c.FreeGroup)
 	case *ChangeMessage:
 		t.Flag(1, FeatureFreedGroups, &c.FreeGroup)
+		t.Flag(2, FeatureWaitingDeadLetters, &c.InOrder)
+	case *DeadLetterNow:
+		t.Flag(1, FeatureWaitingDeadLetters, &c.InOrder)
 	case *OpenShard:
 		t.Flag(1, FeatureReopenedSubscriptions, &c.Reopen)
 		TagUint(t, 2, FeatureSkippedTransfers, &c.SkipTransfers)

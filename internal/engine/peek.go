@@ -16,6 +16,7 @@ type peekState struct {
 	maxMessages        int                     // messages in the answer
 	view               *broker.View
 	viewFrom           func(*command.LaneSeq) *broker.View // waits for the loop to take a further view
+	merge              *arrivalMerge                       // set while the peek reads in order of time
 	now                int64
 	hasForeignMessages bool // the shard may hold messages that were first stored elsewhere
 	policy             api.DeadLetterPolicy

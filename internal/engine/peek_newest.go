@@ -15,13 +15,8 @@ import (
 
 // A backward peek lists the newest message first. A view lists lane after lane, and groups and delayed messages have lanes of their own,
 // so the peek merges the runs of all lanes by arrival. No index orders the lanes by their last message, so each request looks up every
-// run. That is why the work is limited: with more than maxMergedRuns, a peek goes lane by lane, beginning with the newest group.
-const (
-	maxMergedRuns = searchRuns
-	runsPerView   = 512 // the least that a view counts towards that limit; it may list no run although it has examined many lanes
-)
-
-var errTooManyRuns = api.ErrUnsupported("the queue now has too many groups and delayed messages to continue in order of time; start again without a position")
+// run. It keeps only the newest runs, as many as one request can examine.
+const maxMergedRuns = searchMessages
 
 // arrival orders the messages of a shard. It increases within each lane.
 type arrival struct {
@@ -35,12 +30,9 @@ func (a arrival) compare(b arrival) int {
 
 func rankInLog(index uint64, slot uint16) uint64 { return 1<<63 | index<<16 | uint64(slot) }
 
-// firstArrivalLane begins the lane numbers that hold an arrival, for the position at which a merge continues. No group reaches them. Such
-// a position stays valid when its message is deleted.
-const firstArrivalLane = api.FirstGroupLane + 1<<61
-
 func (a arrival) position() *command.LaneSeq {
-	return &command.LaneSeq{Lane: firstArrivalLane + a.time, Seq: a.rank}
+	p := api.ArrivalPosition(0, a.time, a.rank)
+	return &command.LaneSeq{Lane: p.Lane, Seq: p.Seq}
 }
 
 // arrivalMerge holds the runs that a backward peek has not reached yet. It is a heap with the newest message on top.
@@ -48,7 +40,10 @@ type arrivalMerge struct {
 	refs  *msgindex.Log
 	shard api.ShardID
 	from  arrival // the peek omits newer messages
+	ahead int64   // the current offset of the shard's display clock, which makes the times of different sets comparable
 	runs  []mergedRun
+	floor arrival // the runs that end before it have been dropped
+	taken int     // calls of takeNewest; from maxMergedRuns on, a dropped run may have the next message
 }
 
 type mergedRun struct {
@@ -57,10 +52,7 @@ type mergedRun struct {
 }
 
 // continuesMerge reports whether the peek starts at a position that a merge has returned.
-func (l *peekState) continuesMerge() bool {
-	from := l.request.From
-	return l.request.Back && from != nil && from.Lane >= firstArrivalLane && from.Lane != api.PreparedLane
-}
+func (l *peekState) continuesMerge() bool { return l.request.Back && l.request.From.IsArrival() }
 
 // mergeLanes lets w yield its runs, and those of all further views, by arrival. It leaves w unchanged if the peek goes lane by lane.
 func (br *bodyReader) mergeLanes(r *Result, w *scanCursor) *api.Error {
@@ -68,53 +60,58 @@ func (br *bodyReader) mergeLanes(r *Result, w *scanCursor) *api.Error {
 	if from := l.from(); !w.back || from != nil && *from != (command.LaneSeq{Seq: math.MaxUint64}) {
 		return nil
 	}
-	merge := &arrivalMerge{refs: br.refs.Load(), shard: r.shard}
-	merge.from.time = api.PreparedLane - firstArrivalLane - 1
-	limit := maxMergedRuns
-	if l.continuesMerge() {
-		merge.from = arrival{l.request.From.Lane - firstArrivalLane, l.request.From.Seq}
-		limit *= 4 // the queue may have grown since the first page
-	}
-	runs, complete := l.allRuns(w.runs, w.next, limit)
-	inOtherLane := func(run broker.ViewRun) bool { return run.Lane != runs[0].Lane }
-	switch {
-	case l.continuesMerge() && !complete:
-		return errTooManyRuns
-	case !l.continuesMerge() && (!complete || !slices.ContainsFunc(runs, inOtherLane)):
+	inOtherLane := func(run broker.ViewRun) bool { return run.Lane != w.runs[0].Lane }
+	if !l.continuesMerge() && !l.request.ByArrival && w.next == nil && !slices.ContainsFunc(w.runs, inOtherLane) {
 		return nil
 	}
-	for i := range runs {
-		run := &runs[i]
-		last := merge.arrivalOf(run, run.N-1)
-		if last.compare(merge.from) > 0 {
-			run.N = merge.countUpTo(run, merge.from)
-			if run.N == 0 {
-				continue
-			}
-			last = merge.arrivalOf(run, run.N-1)
+	merge := &arrivalMerge{refs: br.refs.Load(), shard: r.shard, from: arrival{time: api.LastArrival}, ahead: r.displayClock.Ahead()}
+	if l.continuesMerge() {
+		merge.from = arrival{l.request.From.ArrivalTime(), l.request.From.Seq}
+	}
+	merge.add(w.runs)
+	for w.next != nil {
+		if br.cfg.YieldCPU != nil {
+			br.cfg.YieldCPU()
 		}
-		merge.runs = append(merge.runs, mergedRun{run, last})
+		view := l.viewFrom(w.next)
+		if view == nil {
+			return api.ErrMoved
+		}
+		w.runs, w.next = l.runsOf(view)
+		merge.add(w.runs)
 	}
 	heap.Init(merge)
-	w.runs, w.next, w.merge = nil, nil, merge
+	w.runs, w.merge, l.merge = nil, merge, merge
 	return nil
 }
 
-// allRuns appends the runs from next on. complete is false if there are too many, or if the shard is gone.
-func (l *peekState) allRuns(runs []broker.ViewRun, next *command.LaneSeq, limit int) (_ []broker.ViewRun, complete bool) {
-	for work := len(runs); next != nil; {
-		if work >= limit {
-			return nil, false
+// add adds the messages of the runs that are not newer than m.from. It does not keep the order of the heap.
+func (m *arrivalMerge) add(runs []broker.ViewRun) {
+	for i := range runs {
+		run := &runs[i]
+		last := m.arrivalOf(run, run.N-1)
+		if last.compare(m.from) > 0 {
+			run.N--
+			run.N = m.countUpTo(run, m.from)
+			if run.N == 0 {
+				continue
+			}
+			last = m.arrivalOf(run, run.N-1)
 		}
-		view := l.viewFrom(next)
-		if view == nil {
-			return nil, false
+		if last.compare(m.floor) >= 0 {
+			m.runs = append(m.runs, mergedRun{new(*run), last})
 		}
-		var more []broker.ViewRun
-		more, next = l.runsOf(view)
-		runs, work = append(runs, more...), work+max(len(more), runsPerView)
 	}
-	return runs, true
+	if len(m.runs) > 2*maxMergedRuns {
+		sort.Sort(m)
+		m.runs, m.floor = m.runs[:maxMergedRuns+1], m.runs[maxMergedRuns].last
+	}
+}
+
+// positionOf returns api.PeekedMessage.Arrival for a message of a run.
+func (m *arrivalMerge) positionOf(run *broker.ViewRun, seq uint64) api.Position {
+	a := m.arrivalOf(run, seq-run.Seq)
+	return api.ArrivalPosition(m.shard.Ordinal(), a.time, a.rank)
 }
 
 // arrivalOf returns the arrival of message i of a run. A message that has been deleted meanwhile comes last. One with a damaged
@@ -130,9 +127,9 @@ func (m *arrivalMerge) arrivalOf(run *broker.ViewRun, i uint64) arrival {
 	case !held:
 		return arrival{}
 	case run.Lane == 0:
-		return arrival{ref.Time, run.Seq + i}
+		return arrival{max(ref.Time+m.ahead, 1), run.Seq + i}
 	}
-	return arrival{ref.Time, rankInLog(ref.Index, ref.Slot)}
+	return arrival{max(ref.Time+m.ahead, 1), rankInLog(ref.Index, ref.Slot)}
 }
 
 // countUpTo counts the messages of a run that are not newer than limit.
@@ -142,6 +139,7 @@ func (m *arrivalMerge) countUpTo(run *broker.ViewRun, limit arrival) uint64 {
 
 // takeNewest removes and returns the newest messages, as many as are consecutive in one run.
 func (m *arrivalMerge) takeNewest() broker.ViewRun {
+	m.taken++
 	rest := heap.Pop(m).(mergedRun).ViewRun
 	taken := *rest
 	if len(m.runs) == 0 {

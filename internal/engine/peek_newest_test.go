@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -70,7 +71,7 @@ func TestBackwardPeekOfTransactionsCommittedInAnotherOrder(t *testing.T) {
 	require.ElementsMatch(t, append(want, "delayed later"), r.seen(api.Peek{State: api.StateAll, Back: true}))
 }
 
-func TestBackwardPeekOfVeryManyGroupsBeginsWithTheNewestGroup(t *testing.T) {
+func TestBackwardPeekOfVeryManyGroupsListsTheNewestMessageFirst(t *testing.T) {
 	r := newestRig(t, func(a *api.ShardAttributes) { a.Groups.FIFO = true })
 	send := func(lo, hi int) {
 		for ; lo < hi; lo += 16 {
@@ -88,6 +89,19 @@ func TestBackwardPeekOfVeryManyGroupsBeginsWithTheNewestGroup(t *testing.T) {
 	}
 	send(0, 3200)
 	require.Equal(t, []string{"again"}, newest(), "the groups fill several views")
-	send(3200, maxMergedRuns+1024)
-	require.Equal(t, []string{strconv.Itoa(maxMergedRuns + 1023)}, newest())
+	const groups = 2*maxMergedRuns + 2048
+	send(3200, groups)
+	require.Equal(t, []string{"again"}, newest(), "one request cannot examine all groups")
+
+	var want, got []string
+	for i := groups - 1; i >= 0; i-- {
+		if strings.Contains(strconv.Itoa(i), "999") {
+			want = append(want, strconv.Itoa(i))
+		}
+	}
+	for ask := (api.Peek{Back: true, Word: []byte("999")}); got == nil || ask.From != nil; {
+		page, then := r.peek(ask, 16)
+		got, ask.From = append(got, bodies(page)...), then.Next
+	}
+	require.Equal(t, want, got)
 }

@@ -39,6 +39,9 @@ func (br *bodyReader) readPeek(r *Result) {
 			br.cfg.YieldCPU()
 		}
 		if len(w.runs) == 0 {
+			if w.merge.taken == maxMergedRuns {
+				break
+			}
 			w.runs = append(w.runs, w.merge.takeNewest())
 		}
 		br.skipByTime(r, &w)
@@ -63,7 +66,7 @@ func (l *peekState) runsOf(view *broker.View) (runs []broker.ViewRun, next *comm
 
 // end completes the reply, unless some of its messages must first be fetched from other replicas.
 func (l *peekState) end(r *Result) {
-	l.view = nil
+	l.view, l.merge = nil, nil
 	if r.Complete() {
 		l.answer(r)
 	}
@@ -274,6 +277,9 @@ func (l *peekState) take(r, some *Result, run *broker.ViewRun, arrived []int64) 
 		r.positions, r.Reply.Messages = append(r.positions, place), append(r.Reply.Messages, *msg)
 		sight := api.PeekedMessage{At: api.Position{Ordinal: r.shard.Ordinal(), Lane: place.Lane, Seq: place.Seq}, State: run.State}
 		sight.Retrying, sight.Failure = run.Retrying && l.showsRetries, run.Failure
+		if l.request.ByArrival && l.merge != nil {
+			sight.Arrival = l.merge.positionOf(run, place.Seq)
+		}
 		if l.outbox {
 			sight.State = outboxState(run.State)
 		}

@@ -247,7 +247,11 @@ func (m *Machine) toLogCommand(c *Call, s *shard) (logged api.Call, refusal *api
 		}
 		return call, nil, false
 	case *api.Send, *api.Prepare, *api.Decide, *api.OpenSession, *api.Clear, *api.DropShard, *api.ChangeFailed,
-		*api.Discard, *api.ChangeDelay, *api.ChangeMessage, *api.RaiseLevel, *api.Handover, *command.SetClock:
+		*api.Discard, *api.ChangeDelay, *api.RaiseLevel, *api.Handover, *command.SetClock:
+		return call, nil, false
+	case *api.ChangeMessage:
+		call = new(*call)
+		call.InOrder = call.Change == api.ChangeDeadLetter && m.deadLettersWait(s.id)
 		return call, nil, false
 	case *api.Forget:
 		return m.keepingFailed(&c.req, call), nil, false
@@ -267,6 +271,7 @@ func (m *Machine) toLogCommand(c *Call, s *shard) (logged api.Call, refusal *api
 	case *api.DeadLetterNow:
 		up := m.inward(c.req).(*api.DeadLetterNow)
 		up.Reason = api.TruncateReason(up.Reason)
+		up.InOrder = m.deadLettersWait(s.id)
 		return up, nil, false
 	case *api.Queries:
 		return &command.RecordQueries{IDs: c.ids}, nil, false
@@ -403,12 +408,18 @@ func (m *Machine) deadList(c *Call, limit int) {
 	c.finish(r, nil)
 }
 
+// deadLettersWait returns api.DeadLetterNow.InOrder for a shard.
+func (m *Machine) deadLettersWait(id api.ShardID) bool {
+	return m.b.GroupPolicy(id).FIFO && m.sharedLevel() >= api.FeatureWaitingDeadLetters
+}
+
 // deadLetterReasons describes why the listed messages leave the shard.
 func (m *Machine) deadLetterReasons(id api.ShardID, moved bool, policy api.DeadLetterPolicy, dead []broker.Dead) api.DeadListInfo {
 	if moved {
-		return api.DeadListInfo{Moved: true}
+		return api.DeadListInfo{Moved: true, FIFO: m.b.GroupPolicy(id).FIFO}
 	}
 	list := api.DeadListInfo{Policy: policy, Now: at(m.displayClockOf(id).At(m.timeOf(id))), PushErrors: m.pushes.errorsOf(id, dead)}
+	list.FIFO = m.b.GroupPolicy(id).FIFO
 	for i := range dead {
 		if dead[i].GivenUp {
 			if list.ConsumerReasons == nil {

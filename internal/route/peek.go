@@ -9,7 +9,7 @@ import (
 )
 
 // peek peeks at the shard that contains the requested position. If that shard has no more messages, the reply points to the start of
-// the next shard, or to the end of the previous shard for a backward peek.
+// the next shard, or to the end of the previous shard for a backward peek that does not merge the shards.
 func (c *call) peek(ctx context.Context, t *retrier) (*api.Reply, error) {
 	ask := *c.req.Call.(*api.Peek)
 	if ask.GroupID != nil && c.r.cfg.Meta.Table().SharedLevel() < api.FeatureGroups { // an older leader would ignore the filter
@@ -17,6 +17,9 @@ func (c *call) peek(ctx context.Context, t *retrier) (*api.Reply, error) {
 	}
 	if ask.UsesDeadLetterTools() && c.r.cfg.Meta.Table().SharedLevel() < api.FeatureDeadLetterTools {
 		return nil, api.ErrUpgradePending
+	}
+	if mergesShards(t.q, &ask) && c.r.cfg.Meta.Table().SharedLevel() >= api.FeatureMergedPeeks {
+		return t.peekNewest(ctx, ask)
 	}
 	shards, first := t.q.Shards, func(ordinal uint8) api.Position { return api.Position{Ordinal: ordinal} }
 	if ask.Back {

@@ -301,6 +301,7 @@ func (q *queue) settings() *check.Settings {
 	}
 	s.DeadLetter, s.Moves = q.deadLetterQueue.name, q.movedByJobs
 	s.PassesOnInOrder = s.FIFO && q.w.pair == nil && (q.movedByJobs || q.w.knobs.level >= api.FeatureOrderedDeadLetters)
+	s.GivesUpInOrder = s.PassesOnInOrder && q.w.knobs.level >= api.FeatureWaitingDeadLetters
 	if q.attrs.DeadLetter.Policy != api.PolicyReceives {
 		s.MaxAge = q.attrs.DeadLetter.MaxTimeToLive
 	}

@@ -197,7 +197,9 @@ func checkCopyOfAllShards(p *devShell) {
 	p.succeeds("send layers b")
 	p.succeeds("queue move layers --to 3")
 	p.succeeds("send layers c d")
-	_, _, errs := p.run("queue peek layers --tail --max 1")
+	_, newest, _ := p.run("queue peek layers --tail --body")
+	require.Equal(p.t, "d\nc\nb\n", newest)
+	_, _, errs := p.run("queue peek layers")
 	require.Contains(p.t, errs, "several shards")
 
 	p.succeeds("queue move layers --to 3 --copy", "from sets 1, 2 to set 3", "2 sealed shards on set 3 still have 1 message and 1 deleted message kept for rewind")

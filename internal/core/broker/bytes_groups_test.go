@@ -56,6 +56,16 @@ func TestBytesOfChangedMessages(t *testing.T) {
 	golden.Bytes(t, "image of a paused queue with changed messages", api.FeatureMessageChanges, r.b.Encode())
 }
 
+func TestBytesOfWaitingDeadLetters(t *testing.T) {
+	r := newGroupRigAt(t, api.Level5, func(a *api.ShardAttributes) {
+		a.Groups.FIFO, a.DeadLetter = true, api.DeadLetterPolicy{Queue: 9, MaxReceiveCount: 5}
+	})
+	r.send("g", "a", "b")
+	r.receive(&api.Receive{Max: 2, ReceiveOptions: api.AllReceiveOptions})
+	require.Nil(t, r.do(&api.DeadLetterNow{Handles: []api.Handle{r.handles["b"]}, Reason: "bad", InOrder: true}).Errors[0])
+	golden.Bytes(t, "image of a queue with a waiting dead letter", api.FeatureWaitingDeadLetters, r.b.Encode())
+}
+
 // randomStep sends a message with keys, or receives messages and deletes or releases some of them.
 func (r *groupRig) randomStep(random *rand.Rand, fifo bool) {
 	r.now += random.Int64N(500)

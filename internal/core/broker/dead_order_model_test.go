@@ -13,9 +13,10 @@ import (
 	"github.com/opencmq/cmq/internal/core/command"
 )
 
-// TestDeadLettersOfAGroupKeepTheirOrder plays histories in which FIFO messages leave by receive count, by age and by a job. As in
-// TestGroupsAgainstModel, a second broker is restored from snapshots along the way. The model does not predict when a message leaves. It
-// checks that each message leaves once and in the order of its group, that no message is delivered beyond a limit, and that none is stuck.
+// TestDeadLettersOfAGroupKeepTheirOrder plays histories in which FIFO messages leave by count, by age, by request and by
+// a job. As in TestGroupsAgainstModel, a second broker is restored from snapshots along the way. The model does not
+// predict when a message leaves. It checks that each message leaves once and in the order of its group, that no message
+// is delivered beyond a limit, and that none is stuck.
 func TestDeadLettersOfAGroupKeepTheirOrder(t *testing.T) {
 	checkHistories(t, 100, func(t *rapid.T) {
 		m := &deadOrderModel{groupModel: &groupModel{T: t, a: New(3), restored: New(3), now: 1_000_000}, ages: map[int64]uint64{}}
@@ -27,7 +28,7 @@ func TestDeadLettersOfAGroupKeepTheirOrder(t *testing.T) {
 		m.apply(&api.RaiseLevel{Level: api.NewestLevel})
 		m.apply(&api.OpenShard{Version: 1, Attributes: m.attrs})
 		m.apply(&command.StartJob{ID: 1})
-		steps := []func(){m.sendSome, m.receiveSome, m.receiveSome, m.settle, m.settle, m.age, m.moveFirst}
+		steps := []func(){m.sendSome, m.receiveSome, m.receiveSome, m.settle, m.settle, m.age, m.moveFirst, m.giveUp}
 		for range rapid.IntRange(10, 60).Draw(t, "steps") {
 			m.now += rapid.SampledFrom([]int64{0, 0, 400, 1000}).Draw(t, "later")
 			steps[rapid.IntRange(0, len(steps)-1).Draw(t, "step")]()
@@ -41,18 +42,40 @@ func TestDeadLettersOfAGroupKeepTheirOrder(t *testing.T) {
 				m.transferDead()
 			}
 		}
-		require.Empty(t, m.in(api.StateReady))
+		require.Empty(t, m.remaining())
 	})
 }
 
-// deadOrderModel gives each message the state StateReady until it is deleted or has left.
+// deadOrderModel gives each message the state StateReady until it is deleted or has left, or StateDead after giveUp.
 type deadOrderModel struct {
 	*groupModel
 	ages map[int64]uint64 // the age watermark of each lane
 }
 
+func (m *deadOrderModel) remaining() []*groupMessage {
+	return slices.Concat(m.in(api.StateReady), m.in(api.StateDead))
+}
+
+// giveUp dead-letters any message, by its handle or by its position.
+func (m *deadOrderModel) giveUp() {
+	x := m.pickDue(api.StateReady)
+	if x == nil {
+		return
+	}
+	var refusal *api.Error
+	if rapid.Bool().Draw(m.T, "by handle") {
+		refusal = m.apply(&api.DeadLetterNow{Handles: []api.Handle{x.handle}, Reason: "bad", InOrder: true}).Errors[0]
+	} else {
+		at := api.ShardPosition(x.at)
+		refusal = m.try(&api.ChangeMessage{At: at, Change: api.ChangeDeadLetter, Force: true, Reason: "bad", InOrder: true}).Err
+	}
+	if refusal == nil {
+		x.state = api.StateDead
+	}
+}
+
 func (m *deadOrderModel) find(at command.LaneSeq) *groupMessage {
-	for _, x := range m.in(api.StateReady) {
+	for _, x := range m.remaining() {
 		if x.at == at {
 			return x
 		}
@@ -81,7 +104,9 @@ func (m *deadOrderModel) receiveSome() {
 func (m *deadOrderModel) receiveBy(call *api.Receive) {
 	call.OrderedDeadLetters = true
 	for _, d := range m.apply(call).Deliveries {
-		m.find(command.LaneSeq{Lane: d.Lane, Seq: d.Seq}).handle = d.Handle
+		x := m.find(command.LaneSeq{Lane: d.Lane, Seq: d.Seq})
+		x.handle = d.Handle
+		require.Equal(m, api.StateReady, x.state)
 		require.LessOrEqual(m, d.Count, m.attrs.DeadLetter.MaxReceiveCount)
 		require.GreaterOrEqual(m, d.Seq, m.ages[d.Lane], "the message is too old")
 	}
@@ -133,8 +158,14 @@ func (m *deadOrderModel) transferDead() {
 	for m.a.Dead(groupShard) > 0 {
 		number, dead := m.a.DeadHead(groupShard, math.MaxInt32)
 		for _, d := range dead {
-			m.find(d.LaneSeq).state = ""
-			for _, x := range m.in(api.StateReady) {
+			left := m.find(d.LaneSeq)
+			require.Equal(m, left.state == api.StateDead, d.Why == "bad")
+			left.state = ""
+			earlier := m.remaining()
+			if _, moved := m.a.shards[groupShard].DeadQueue(); moved { // a job does not select dead letters
+				earlier = m.in(api.StateReady)
+			}
+			for _, x := range earlier {
 				require.False(m, x.at.Lane == d.Lane && x.at.Seq < d.Seq, "%v leaves before %v", d.LaneSeq, x.at)
 			}
 		}
@@ -155,4 +186,34 @@ func TestMessagesWithoutALockCanBeDeletedAfterTheirLastReceive(t *testing.T) {
 			require.Nil(t, m.apply(&api.Delete{Handles: []api.Handle{d.Handle}, Receipts: []api.Receipt{receipt}}).Errors[0])
 		}
 	})
+}
+
+func TestWaitingDeadLetterFollowsChangesOfItsQueue(t *testing.T) {
+	expire := func(n uint64) api.Call {
+		return &command.Expire{Watermarks: []command.LaneWatermarks{{Lane: api.FirstGroupLane, Low: n}}}
+	}
+	noPolicy := &api.SetShard{Version: 2, Attributes: api.ShardAttributes{VisibilityTimeout: time.Minute}}
+	for name, row := range map[string]struct {
+		call  api.Call
+		dead  int64
+		ready []string
+	}{
+		"the earlier message expires": {expire(1), 1, []string{"c"}},
+		"it expires too":              {expire(2), 0, []string{"c"}},
+		"the policy is removed":       {noPolicy, 0, []string{"a", "b", "c"}},
+		"the queue is purged":         {&api.Clear{}, 0, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newGroupRig(t, func(a *api.ShardAttributes) {
+				a.Groups.FIFO, a.DeadLetter = true, api.DeadLetterPolicy{Queue: 9, MaxReceiveCount: 5}
+			})
+			r.send("g", "a", "b", "c")
+			require.Nil(t, r.change("b", api.ChangeMessage{Change: api.ChangeDeadLetter, InOrder: true}))
+			require.Zero(t, r.b.Dead(groupShard))
+			require.Nil(t, r.do(row.call).Err)
+			r.restore()
+			require.Equal(t, row.dead, r.b.Dead(groupShard))
+			require.Equal(t, row.ready, r.receive(&api.Receive{Max: 3, ReceiveOptions: api.AllReceiveOptions}))
+		})
+	}
 }

@@ -89,7 +89,7 @@ func (b *Broker) applyToHandles(s *shard, call api.Call, r *Result, out *Output)
 		case *api.Release:
 			err = s.Release(h)
 		case *api.DeadLetterNow:
-			err = s.GiveUp(h, c.Reason)
+			err = s.GiveUp(h, c.Reason, c.InOrder)
 		case *api.ChangeVisibility:
 			err = b.changeVisibility(s, c, claim(h, c.Receipts, i, c.RequireLock))
 		}

@@ -34,7 +34,7 @@ func (s *Shard) ChangeMessage(c *api.ChangeMessage) *api.Error {
 	if c.Change == api.ChangeDelete {
 		s.takeOut(at, 1, event.Deleted, deadRun{})
 	} else {
-		s.takeOut(at, 1, 0, deadRun{to: c.To, givenUp: true, why: c.Reason})
+		s.takeOut(at, 1, 0, deadRun{to: c.To, givenUp: true, why: c.Reason, waits: c.InOrder && c.To == 0})
 	}
 	return nil
 }

@@ -133,8 +133,12 @@ func (s *Shard) OutlivesLock(receipt api.Receipt) bool {
 	if s.dead != nil && slices.ContainsFunc(s.dead.departed, has) {
 		return true
 	}
-	return s.flights.redeliveryAt(receipt.Lane, receipt.Seq) != nil ||
-		slices.ContainsFunc(s.dead.list(), func(r deadRun) bool { return has(r.run) })
+	for r := range s.dead.all {
+		if has(r.run) {
+			return true
+		}
+	}
+	return s.flights.redeliveryAt(receipt.Lane, receipt.Seq) != nil
 }
 
 func (f *flight) has(receipt api.Receipt) bool {

@@ -10,6 +10,7 @@ type deadRun struct {
 	number  uint64      // of the first message
 	to      api.QueueID // the target of the job that moves them; 0: they go to the shard's dead-letter queue
 	givenUp bool        // a consumer gave them up, or a ChangeMessage took them; they do not count for the job
+	waits   bool        // it belongs in deadList.waiting, and has no number yet
 	why     string      // the consumer's reason
 	run
 }
@@ -26,6 +27,9 @@ type deadList struct {
 	runs []deadRun // by number
 	n    uint64    // messages
 	next uint64    // transfer number for the next message
+
+	// waiting has single messages, by position, that runs and n do not include yet; see dead_waiting.go.
+	waiting []deadRun
 
 	// departed has the latest runs of delivered messages that have left a FIFO shard through this list, oldest first.
 	// Snapshots omit it, so replicas may differ: only OutlivesLock, which changes no state, may read it.
@@ -78,7 +82,7 @@ func (d *deadList) add(r deadRun) {
 	if d.n >= maxExplained {
 		r.why = ""
 	}
-	r.number = d.next
+	r.number, r.waits = d.next, false
 	d.next += r.n
 	d.n += r.n
 	if last := len(d.runs) - 1; last >= 0 && d.runs[last].extendedBy(&r) {

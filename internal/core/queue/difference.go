@@ -84,7 +84,7 @@ type handled struct {
 	run
 	counter uint64 // of its delivery, if it is in flight
 	dead    bool
-	letter  bool   // it is dead, and not moved by a job
+	letter  bool   // it is dead, has its transfer number, and is not moved by a job
 	number  uint64 // transfer number of its first message, if it is dead
 }
 
@@ -119,8 +119,8 @@ func (s *Shard) handledRuns() (list []handled) {
 		list = append(list, handled{run: run{lane: f.lane, seq: f.seq, n: 1, count: f.count, first: f.first}, counter: f.counter})
 	})
 	s.returned.each(func(r run) { list = append(list, handled{run: r}) })
-	for _, r := range s.dead.list() {
-		list = append(list, handled{run: r.run, dead: true, letter: r.to == 0, number: r.number})
+	for r := range s.dead.all {
+		list = append(list, handled{run: r.run, dead: true, letter: r.to == 0 && !r.waits, number: r.number})
 	}
 	slices.SortFunc(list, func(a, b handled) int { return a.compare(b.run) })
 	return list

@@ -18,7 +18,7 @@ func (s *Shard) Weight() int {
 	if s.returned.tree != nil {
 		n += sorted.AsTree(s.returned.tree).Len()
 	}
-	return n + s.failed.weight()
+	return n + s.failed.weight() + len(s.dead.listWaiting())
 }
 
 // Freeze returns a read-only copy of the shard for a snapshot: another goroutine may call AppendSnapshot on it while the shard keeps
@@ -37,7 +37,7 @@ func (s *Shard) Freeze() Shard {
 	}
 	if s.dead != nil {
 		dead := *s.dead
-		dead.runs = slices.Clone(dead.runs)
+		dead.runs, dead.waiting = slices.Clone(dead.runs), slices.Clone(dead.waiting)
 		c.dead = &dead
 	}
 	if s.returned.tree != nil {

@@ -219,6 +219,7 @@ func (s *Shard) Settle() {
 			s.deadLetterHead(g, !g.spared)
 		}
 	}
+	s.settleWaiting()
 	s.settleMarked()
 }
 

@@ -342,8 +342,8 @@ func (s *Shard) changeLock(counter uint64, now, lock int64) {
 }
 
 // GiveUp makes the message of the delivery with this handle a dead letter, and keeps the consumer's reason. The errors are
-// ErrHandleInvalid and ErrNoDeadLetters.
-func (s *Shard) GiveUp(h api.Handle, why string) *api.Error {
+// ErrHandleInvalid and ErrNoDeadLetters. For inOrder, see api.DeadLetterNow.
+func (s *Shard) GiveUp(h api.Handle, why string, inOrder bool) *api.Error {
 	if s.Holds(h) && !s.hasDeadLetterQueue() {
 		return api.ErrNoDeadLetters
 	}
@@ -351,7 +351,7 @@ func (s *Shard) GiveUp(h api.Handle, why string) *api.Error {
 	if !ok {
 		return api.ErrHandleInvalid
 	}
-	s.addToDeadList(deadRun{run: f.run(), givenUp: true, why: why})
+	s.addToDeadList(deadRun{run: f.run(), givenUp: true, why: why, waits: inOrder})
 	return nil
 }
 

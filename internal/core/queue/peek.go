@@ -95,7 +95,7 @@ func (s *Shard) View(now int64, state api.State, from *command.LaneSeq, back boo
 		}
 	}
 	if v.has(api.StateDead) || v.has(api.StateDeleted) {
-		v.dead = slices.Clone(s.dead.list())
+		v.dead = slices.Concat(s.dead.list(), s.dead.listWaiting())
 	}
 	return v
 }

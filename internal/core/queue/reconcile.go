@@ -40,7 +40,7 @@ func (s *Shard) state(now int64, at command.LaneSeq) api.State {
 	if s.returned.n > 0 && has(s.returned.firstFrom(at.Lane, at.Seq)) {
 		return api.StateReady
 	}
-	for _, r := range s.dead.list() {
+	for r := range s.dead.all {
 		if has(r.run) {
 			return api.StateDead
 		}

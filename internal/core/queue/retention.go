@@ -121,6 +121,7 @@ func (s *Shard) expireLive(l *lane, low uint64) {
 	}
 	s.returned.below(l.id, low, expire)
 	if l.live > 0 {
+		s.dead.endWaiting(l.id, low)
 		s.dead.below(l.id, low, expire)
 	}
 	l.oldest = low
@@ -246,5 +247,12 @@ func (s *Shard) Adjust(a api.ShardAttributes) {
 
 // returnDead makes all waiting dead letters receivable again. Messages that a job is moving stay on the dead list.
 func (s *Shard) returnDead() {
+	if s.dead == nil {
+		return
+	}
+	for _, r := range s.dead.waiting {
+		s.returnToQueue(r.run)
+	}
+	s.dead.waiting = nil
 	s.dead.reclaim(s.dead.number(), func(to api.QueueID) bool { return to == 0 }, s.returnToQueue)
 }

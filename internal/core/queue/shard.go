@@ -83,7 +83,7 @@ func (s *Shard) pending() uint64 {
 
 // messageCount counts the messages that are neither deleted nor failed.
 func (s *Shard) messageCount() uint64 {
-	return s.pending() + s.returned.n + uint64(s.flights.len()) + s.dead.len() + uint64(s.prepared.len())
+	return s.pending() + s.returned.n + uint64(s.flights.len()) + s.dead.total() + uint64(s.prepared.len())
 }
 
 // exceedsLimit reports whether n more messages would exceed the shard's share of MaxMsgHeapNum.
@@ -176,7 +176,15 @@ func (s *Shard) addToDeadList(r deadRun) {
 		s.dead = &deadList{}
 	}
 	s.reportLeaving(&r)
-	s.dead.add(r)
+	switch {
+	case r.waits && s.FIFO() && api.IsGroupLane(r.lane):
+		s.dead.addWaiting(r)
+	case r.to == 0:
+		s.dead.endWaiting(r.lane, r.seq) // Settle would be too late: one operation can dead-letter the messages on both sides
+		fallthrough
+	default:
+		s.dead.add(r)
+	}
 	s.markGroup(r.lane)
 }
 
@@ -327,7 +335,7 @@ func (s *Shard) eachLive(l *lane, flightsOf flightFinder, visit func(span)) {
 	}
 	flightsOf(l, func(f *flight) { see(f.run()) })
 	s.returned.eachOf(l.id, see)
-	for _, r := range s.dead.list() {
+	for r := range s.dead.all {
 		if left == 0 {
 			break
 		}

@@ -25,6 +25,7 @@ import (
 //	n, n × flight                 by counter
 //	n, n × run                    returned messages, by (lane, position)
 //	next, n, n × (number, run)    dead messages, by number
+//	n, n × (run, reason)          waiting dead letters, by position; only if the counter has the flag hasWaiting
 //	n, n × prepared               by id
 //	opened, uses, n, n × session  by id; only 0 if no session was ever opened
 //
@@ -53,6 +54,9 @@ func (s *Shard) AppendSnapshot(b []byte) []byte {
 	if s.needsExtension() {
 		counter |= hasExtension
 	}
+	if len(s.dead.listWaiting()) > 0 {
+		counter |= hasWaiting
+	}
 	if s.failed != nil {
 		b = s.failed.append(appendNumbers(b, counter|hasFailed, s.sent))
 	} else {
@@ -70,7 +74,7 @@ func (s *Shard) AppendSnapshot(b []byte) []byte {
 	s.flights.ascending(func(f *flight) {
 		b = appendNumbers(b, f.counter, uint64(f.lane), f.seq, uint64(f.deadline), uint64(f.first), uint64(f.count)|uint64(f.pause)<<32)
 	})
-	return s.appendSessions(s.appendPrepared(s.appendRuns(b)))
+	return s.appendSessions(s.appendPrepared(s.appendWaiting(s.appendRuns(b))))
 }
 
 func (s *Shard) appendLanes(b []byte) []byte {
@@ -152,8 +156,8 @@ func (s *Shard) ReadSnapshot(r *codec.Reader, ordinal uint8, now int64, inPlace 
 	*r = f.Reader
 	s.storeAttributes(a)
 	s.counter, s.sent = r.Uvarint(), r.Uvarint()
-	held := s.counter&hasHeldLanes != 0
-	s.counter &^= hasHeldLanes
+	held, waiting := s.counter&hasHeldLanes != 0, s.counter&hasWaiting != 0
+	s.counter &^= hasHeldLanes | hasWaiting
 	if s.counter&hasFailed != 0 {
 		s.counter -= hasFailed
 		s.failed = readFailedSet(r)
@@ -182,6 +186,9 @@ func (s *Shard) ReadSnapshot(r *codec.Reader, ordinal uint8, now int64, inPlace 
 	}
 	s.readFlights(r)
 	s.readRuns(r)
+	if waiting {
+		s.readWaiting(r)
+	}
 	s.readPrepared(r)
 	s.readSessions(r)
 	s.now = 0 // the time of the last operation is unknown
@@ -335,7 +342,7 @@ func (s *Shard) consistent() bool {
 	}
 	s.flights.each(func(f *flight) { see(f.lane, span{f.seq, f.seq + 1}) })
 	s.returned.each(func(r run) { see(r.lane, span{r.seq, r.seq + r.n}) })
-	for _, r := range s.dead.list() {
+	for r := range s.dead.all {
 		see(r.lane, span{r.seq, r.seq + r.n})
 	}
 	for i, l := range lanes {

@@ -18,7 +18,7 @@ func (s *Shard) Status(now int64) api.ShardStatus {
 	delayed := int64(s.delayed.total()+s.delayedInGroups(now)) - due
 	st := api.ShardStatus{
 		Active:   int64(s.pending()+s.returned.n) - delayed + back,
-		Inactive: int64(s.flights.len()) + int64(s.dead.len()) - back,
+		Inactive: int64(s.flights.len()) + int64(s.dead.total()) - back,
 		Delayed:  delayed,
 	}
 	st.Prepared, st.Undecided = s.Prepared(now)
@@ -323,7 +323,7 @@ func (s *Shard) refreshOldest() {
 	}
 	s.flights.each(func(f *flight) { see(f.lane, f.seq) })
 	s.returned.each(func(r run) { see(r.lane, r.seq) })
-	for _, r := range s.dead.list() {
+	for r := range s.dead.all {
 		see(r.lane, r.seq)
 	}
 }

@@ -28,7 +28,7 @@ func (r *Run) blocks() api.JobBlocks {
 	blocks := api.JobBlocks{}
 	for i, m := range r.seen.Messages {
 		refused := r.picked != nil && m.At.Lane == r.picked.Lane && m.At.Seq <= r.picked.Seq
-		if r.keepsOrder(i) && (!r.canTake(&m) || refused) {
+		if r.keepsOrder(i) && (!r.canTake(&m) || refused || r.merge.blocked[i]) {
 			blocks.Add(m.At)
 		}
 	}

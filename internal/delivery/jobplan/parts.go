@@ -7,8 +7,8 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 )
 
-// A job has a part in each shard of its queue, and each part has its own Run. A Run changes only its own part, but it reads the others, so
-// that the job acts on the queue as a whole:
+// A job has a part in each shard of its queue, and each part has its own Run. A Run advances only its own part, but it
+// reads the others, so that the job acts on the queue as a whole:
 //
 //   - With a rate, the parts scan one after the other, in the order of their shards. Each part then uses the whole rate.
 //   - A part keeps running until all parts have scanned their shards. A shard counts returning dead letters only while its part runs, and
@@ -103,12 +103,21 @@ func (r *Run) earlier() []api.JobStatus {
 }
 
 // othersScan reports whether another part has messages to look at, or may still be started.
-func (r *Run) othersScan() bool {
-	o := &r.others
-	missing := func(id api.ShardID) bool {
-		return id != r.Shard && !slices.ContainsFunc(o.list, func(part api.JobStatus) bool { return part.Shard == id })
+func (r *Run) othersScan() bool { return slices.ContainsFunc(r.others.list, scans) || r.awaitsParts() }
+
+// awaitsParts reports whether another part may still be started.
+func (r *Run) awaitsParts() bool {
+	missing := func(id api.ShardID) bool { return id != r.Shard && r.others.partIn(id) == nil }
+	return r.others.waited < startTimeout && slices.ContainsFunc(r.status.Spec.Shards, missing)
+}
+
+// partIn returns the part in another shard, or nil.
+func (o *otherParts) partIn(shard api.ShardID) *api.JobStatus {
+	i := slices.IndexFunc(o.list, func(part api.JobStatus) bool { return part.Shard == shard })
+	if i < 0 {
+		return nil
 	}
-	return slices.ContainsFunc(o.list, scans) || o.waited < startTimeout && slices.ContainsFunc(r.status.Spec.Shards, missing)
+	return &o.list[i]
 }
 
 // tooManyReturned reports whether so many of the messages that the job moved have died again that the job must stop.

@@ -6,7 +6,7 @@
 //	                                  └───────────────────────────────────────────────────────────────────┘
 //
 // No message overtakes a skipped message of its group (order.go). At the end the job counts the messages that it skipped (skipped.go).
-// In a queue with several shards, each shard has a part of the job (parts.go).
+// In a queue with several shards, each shard has a part of the job (parts.go), and a group may lie in several (merge.go).
 //
 // Package transfer moves the selected messages. The job's state is stored in the shard, so a Run may stop at any moment. Two Runs
 // may even be active at once, because the shard rejects a request that is based on an outdated position.
@@ -53,6 +53,7 @@ type Run struct {
 	others  otherParts
 	hasTurn bool // the earlier parts have scanned their shards, and the pause after their last messages is over
 	count   count
+	merge   merge
 
 	// The last message of the previous batch, if the job reads it again, and the same for the batch in progress; see holdPosition.
 	picked, picking *api.Position
@@ -68,11 +69,13 @@ type target struct {
 type phase uint8
 
 const (
-	asking   phase = iota // reading the job's status
-	peeking               // reading the next page
-	updating              // changing the job's state or position; the reply has its status
-	reading               // reading the part of another shard
-	counting              // reading a page to count the skipped messages
+	asking    phase = iota // reading the job's status
+	peeking                // reading the next page
+	updating               // changing the job's state or position; the reply has its status
+	reading                // reading the part of another shard
+	counting               // reading a page to count the skipped messages
+	comparing              // reading a group's messages in another shard
+	helping                // moving messages of another shard
 )
 
 // Step is the caller's next action. Exactly one of the first four fields is set.
@@ -103,8 +106,13 @@ func (r *Run) Answered(reply *api.Reply, err error) Step {
 	}
 	r.picking = nil
 	switch {
-	case r.phase == reading && err != nil:
+	case (r.phase == reading || r.phase == comparing || r.phase == helping) && err != nil:
+		r.others.pages = 0
 		return r.fail(err)
+	case r.phase == comparing:
+		return r.compared(reply)
+	case r.phase == helping:
+		return r.retryPage()
 	case r.phase == reading:
 		return r.partRead(reply)
 	case errors.Is(err, api.ErrQueueNotExist), errors.Is(err, api.ErrNoJob), errors.Is(err, api.ErrMoved): // after a move, the new set resumes the job
@@ -121,7 +129,7 @@ func (r *Run) Answered(reply *api.Reply, err error) Step {
 		return r.fail(err)
 	}
 	if r.status.ID != previous { // the Run continues with a newer job
-		r.others, r.hasTurn, r.picked = otherParts{}, false, nil
+		r.others, r.hasTurn, r.picked, r.merge = otherParts{}, false, nil, merge{}
 	}
 	if pause := r.pause; pause > 0 {
 		r.pause = 0
@@ -170,24 +178,39 @@ func (r *Run) decide() Step {
 func (r *Run) scan() Step {
 	s := &r.status
 	ask := s.Spec.Filter
-	ask.Max, ask.State, ask.Back, ask.From = pageSize, api.StateReady, false, &s.Next
+	ask.Max, ask.State, ask.Back, ask.From = r.pageLimit(), api.StateReady, false, &s.Next
 	if !s.Spec.Delete || s.Spec.TakesRetries { // a message that is in flight or delayed may hold back its group, or wait for its retry
-		ask.State, ask.Remaining = api.StateAll, true
+		ask.State, ask.Remaining = api.StateAll, !r.merge.on
 	}
-	if rate := s.Spec.Rate; rate > 0 {
-		ask.Max = min(max(rate/10, 1), pageSize)
+	if s.Spec.Rate > 0 {
 		earlier := r.earlier()
 		if slices.ContainsFunc(earlier, scans) {
 			return r.waitForOthers()
 		}
 		if !r.hasTurn && slices.ContainsFunc(earlier, func(part api.JobStatus) bool { return part.Processed > 0 }) {
 			r.hasTurn = true
-			return Step{Wait: time.Duration(ask.Max) * time.Second / time.Duration(rate)}
+			return Step{Wait: r.timeFor(ask.Max)}
 		}
 	}
 	r.phase = peeking
 	r.others.pages--
 	return r.ask(&ask)
+}
+
+// pageLimit is how many messages one step may select.
+func (r *Run) pageLimit() int {
+	if rate := r.status.Spec.Rate; rate > 0 {
+		return min(max(rate/10, 1), pageSize)
+	}
+	return pageSize
+}
+
+// timeFor returns the pause that the job's rate requires after n messages.
+func (r *Run) timeFor(n int) time.Duration {
+	if rate := r.status.Spec.Rate; rate > 0 {
+		return time.Duration(n) * time.Second / time.Duration(rate)
+	}
+	return 0
 }
 
 func (r *Run) setState(state api.JobState) Step {
@@ -223,7 +246,7 @@ func (r *Run) checkQueues() Step {
 	if r.phase == counting {
 		return r.countPage()
 	}
-	return r.pick()
+	return r.compareShards()
 }
 
 // Found takes the result of a Find step. If ok is false and the queue is not known to be deleted, the Run retries later.
@@ -248,9 +271,17 @@ var errUnknown = errors.New("the job could not check whether a source or destina
 // destination returns the queue that the i-th message of the page moves to, and whether the job selects the message. The queue is 0
 // if the job deletes it. A selected message leaves only if canTake is true.
 func (r *Run) destination(i int) (to api.QueueID, chosen bool) {
-	msg, o := &r.page.Messages[i], &r.status.Spec
+	if !r.seen.Messages[i].State.Remains() {
+		return 0, false
+	}
+	return destinationIn(&r.status, &r.page.Messages[i], &r.seen.Messages[i])
+}
+
+// destinationIn is destination for a message of any part of the job, in any state.
+func destinationIn(part *api.JobStatus, msg *api.Message, sight *api.PeekedMessage) (to api.QueueID, chosen bool) {
+	o := &part.Spec
 	switch {
-	case !r.seen.Messages[i].State.Remains(), !r.status.Covers(&r.seen.Messages[i]), !o.MatchesSource(msg):
+	case !part.Covers(sight), !o.MatchesSource(msg):
 		return 0, false
 	case o.Delete:
 		return 0, true
@@ -291,9 +322,7 @@ func (r *Run) pick() Step {
 			p.Ranges = append(p.Ranges, api.JobRange{To: to, At: at, N: 1})
 		}
 	}
-	if rate := r.status.Spec.Rate; rate > 0 {
-		r.pause = time.Duration(n) * time.Second / time.Duration(rate)
-	}
+	r.pause = r.timeFor(n)
 	r.holdPosition(p)
 	return r.advance(p)
 }
@@ -310,7 +339,7 @@ func (r *Run) next(blocks api.JobBlocks) api.Position {
 	if r.seen.Next == nil || r.seen.Next.Ordinal != r.Shard.Ordinal() {
 		return s.ScannedPosition()
 	}
-	next := r.skipNewer(*r.seen.Next)
+	next := skipNewer(s, r.seen.Messages, *r.seen.Next)
 	if blocks.Covers(next) {
 		next = api.Position{Ordinal: next.Ordinal, Lane: next.Lane + 1}
 	}
@@ -324,10 +353,10 @@ func (r *Run) next(blocks api.JobBlocks) api.Position {
 }
 
 // skipNewer moves the position that follows the page past the messages of its lane that came after the job started.
-func (r *Run) skipNewer(at api.Position) api.Position {
-	newer := at.Lane == 0 && at.Seq >= r.status.Tail
-	if last := len(r.seen.Messages) - 1; last >= 0 && api.IsGroupLane(at.Lane) && r.seen.Messages[last].At.Lane == at.Lane {
-		newer = !r.status.Covers(&r.seen.Messages[last])
+func skipNewer(part *api.JobStatus, page []api.PeekedMessage, at api.Position) api.Position {
+	newer := at.Lane == 0 && at.Seq >= part.Tail
+	if last := len(page) - 1; last >= 0 && api.IsGroupLane(at.Lane) && page[last].At.Lane == at.Lane {
+		newer = !part.Covers(&page[last])
 	}
 	if newer {
 		return api.Position{Ordinal: at.Ordinal, Lane: at.Lane + 1}

@@ -56,7 +56,7 @@ func (r *Run) nextToCount() (_ api.Position, more bool) {
 	if next == nil || next.Ordinal != r.Shard.Ordinal() {
 		return api.Position{}, false
 	}
-	older, past := r.skipNewer(*next), r.pastGroups(*next)
+	older, past := skipNewer(&r.status, r.seen.Messages, *next), r.pastGroups(*next)
 	if (past || older != *next) && api.IsGroupLane(next.Lane) && !r.status.FIFO && r.count.newer < maxNewer {
 		r.count.newer += max(r.seen.Searched, 1)
 		return *next, true

@@ -112,3 +112,13 @@ func (r *round) noteShares(shares []api.Share, reply *api.Reply) {
 		}
 	}
 }
+
+// dropPriorities removes the priorities that messages have brought into a FIFO queue, which ignores them. A standard queue
+// would store each priority of a group separately, and lose the group's order.
+func dropPriorities(messages []api.Message) {
+	for i := range messages {
+		keys := messages[i].Attributes.Keys()
+		keys.Priority = api.PriorityNormal
+		messages[i].Attributes = messages[i].Attributes.WithKeys(keys)
+	}
+}

@@ -212,6 +212,9 @@ func (s *Source) listed(reply *api.Reply) Step {
 	if err != nil {
 		return s.fail(err)
 	}
+	if s.deaths.FIFO && !s.Outbox {
+		dropPriorities(reply.Messages)
+	}
 	switch {
 	case !s.Outbox:
 		return Step{Find: &Target{reply.Destination}}

@@ -24,7 +24,7 @@ func (c *checker) orderedPaths(q *queue, list []groupDelivery) (paths [][]groupD
 }
 
 // arrivesInOrder reports whether the message of d must have reached q in the order of the sends. A rewind of its source restores earlier
-// messages, and a consumer may dead-letter any message that it has. A moved message does not show whether a rewind of q covers it.
+// messages, and an operator may move any message. A moved message does not show whether a rewind of q covers it.
 func (c *checker) arrivesInOrder(q *queue, d groupDelivery) bool {
 	from := c.queues[d.sent.op.Queue]
 	if from == q {
@@ -36,11 +36,12 @@ func (c *checker) arrivesInOrder(q *queue, d groupDelivery) bool {
 	givenUp := func(earlier *delivery) bool {
 		return slices.ContainsFunc(earlier.lockChanges, func(op *Op) bool { return op.GivesUp })
 	}
-	if d.message.mayBeChangedTo(api.ChangeDeadLetter, api.ChangeMove) {
+	if d.message.mayBeChangedTo(api.ChangeMove) {
 		return false
 	}
-	inOrder := func(op *Op) bool { return op.Settings.PassesOnInOrder }
-	return slices.ContainsFunc(from.settings, inOrder) && !slices.ContainsFunc(d.message.deliveries, givenUp)
+	explicit := d.message.mayBeChangedTo(api.ChangeDeadLetter) || slices.ContainsFunc(d.message.deliveries, givenUp)
+	inOrder := func(op *Op) bool { return op.Settings.PassesOnInOrder && (!explicit || op.Settings.GivesUpInOrder) }
+	return slices.ContainsFunc(from.settings, inOrder)
 }
 
 // checkSequenceNumbers checks G5 for deliveries of one group, whose messages were sent to the same queue.

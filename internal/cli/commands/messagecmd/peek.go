@@ -50,7 +50,7 @@ func queuePeek(a *app.App) *cobra.Command {
 			"  deleted        deleted, and kept for a rewind\n" +
 			"  prepared       sent in a transaction that is not yet committed\n" +
 			"  all            any state\n\n" +
-			"A queue with several shards is shown shard by shard, not in order of time. So with --tail, its newest message may not come first.\n" +
+			"--tail sorts by time. Without it, or below feature level 5, a queue with several shards is shown shard by shard.\n" +
 			"Without --tail, messages with a group id or a priority come last, group by group. --group shows one group, in all states.\n\n" +
 			"--id, --search and --json-path search the whole queue, in all states. That takes some seconds for a million messages; Ctrl-C stops\n" +
 			"it. Tables show only the beginning of each body; -o json (one object per line) and --body print whole bodies. If there may be more\n" +
@@ -62,7 +62,7 @@ func queuePeek(a *app.App) *cobra.Command {
 	f.StringVar(&p.State, "state", client.StateReady,
 		"state of the messages to show: ready, in-flight, delayed, dead-lettered, deleted, prepared or all; a search covers all "+
 			"states by default")
-	f.BoolVar(&p.NewestFirst, "tail", false, "start at the tail of the queue, newest first; a queue with several shards is shown shard by shard")
+	f.BoolVar(&p.NewestFirst, "tail", false, "start at the tail of the queue, newest first")
 	p.addFilterFlags(f)
 	f.StringVar(&p.ID, "id", "", "only the messages with this id, whatever their state and source; several ids can be separated by commas")
 	f.BoolVar(&p.all, "all", false, "show all selected messages, without the limit of --limit; with -o json, this downloads them")
@@ -282,8 +282,8 @@ func (p *peekOptions) run(ctx context.Context, a *app.App, c *client.Client, q *
 	if failed == nil && s.found == 0 && p.Position == "" && p.State == client.StateReady {
 		noteOtherStates(ctx, a, q, "--state all")
 	}
-	if len(shards) > 1 || p.NewestFirst && p.Position != "" && hasEarlierShard(ctx, q, shards) {
-		fmt.Fprintln(a.Stderr, "the queue has several shards, which are shown one after the other; messages are in order of time only within a shard")
+	if len(shards) > 1 && !p.NewestFirst {
+		fmt.Fprintln(a.Stderr, "the queue has several shards, which are shown one after the other; --tail sorts all messages by time")
 	}
 	if p.Position != "" {
 		fmt.Fprintf(a.Stderr, "there may be more messages; continue with: --position %s\n", p.Position)
@@ -304,21 +304,6 @@ func parsePosition(text string) api.Position {
 		return api.Position{}
 	}
 	return at
-}
-
-// hasEarlierShard reports whether the queue has a shard before the shard in which messages were found.
-func hasEarlierShard(ctx context.Context, q *client.Queue, found map[uint8]bool) bool {
-	if len(found) == 0 || found[0] {
-		return false
-	}
-	head, err := q.Peek(ctx, client.PeekOptions{State: client.StateAll, Max: 1, MaxBody: 1})
-	if err != nil {
-		return false // the note is optional
-	}
-	if len(head.Messages) > 0 {
-		return !found[shardOf(head.Messages[0].Position)]
-	}
-	return head.Next != "" && !found[shardOf(head.Next)]
 }
 
 // noteOtherStates prints how many in-flight, delayed and prepared messages the queue has. It is called when no ready message was found.

@@ -1,0 +1,108 @@
+package queue
+
+import (
+	"slices"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/codec"
+)
+
+// A FIFO message that a consumer or an operator dead-letters is dead at once, so it is not delivered again. But it gets its
+// transfer number only when no earlier message of its group is pending, returned or in flight. Such a message may still become
+// a dead letter, and must then arrive first. Without a number, the waiting message holds up no other group's dead letters.
+
+// hasWaiting is set in the delivery counter of a snapshot that has waiting dead letters.
+const hasWaiting = 1 << 59
+
+// listWaiting returns the waiting dead letters. d may be nil.
+func (d *deadList) listWaiting() []deadRun {
+	if d == nil {
+		return nil
+	}
+	return d.waiting
+}
+
+// total counts the messages, including the waiting ones. d may be nil.
+func (d *deadList) total() uint64 { return d.len() + uint64(len(d.listWaiting())) }
+
+// all visits the runs and the waiting dead letters. d may be nil.
+func (d *deadList) all(yield func(deadRun) bool) {
+	for _, list := range [...][]deadRun{d.list(), d.listWaiting()} {
+		for _, r := range list {
+			if !yield(r) {
+				return
+			}
+		}
+	}
+}
+
+// waitingFrom returns the index of the first waiting dead letter at or after a position.
+func (d *deadList) waitingFrom(lane int64, seq uint64) int {
+	i, _ := slices.BinarySearchFunc(d.waiting, run{lane: lane, seq: seq}, deadRun.compare)
+	return i
+}
+
+func (d *deadList) addWaiting(r deadRun) {
+	if len(d.waiting) >= maxExplained {
+		r.why = ""
+	}
+	d.waiting = slices.Insert(d.waiting, d.waitingFrom(r.lane, r.seq), r)
+}
+
+// endWaiting gives transfer numbers to the lane's waiting dead letters below limit. d may be nil.
+func (d *deadList) endWaiting(lane int64, limit uint64) {
+	if len(d.listWaiting()) == 0 {
+		return
+	}
+	lo, hi := d.waitingFrom(lane, 0), d.waitingFrom(lane, limit)
+	for _, r := range d.waiting[lo:hi] {
+		d.add(r)
+	}
+	d.waiting = slices.Delete(d.waiting, lo, hi)
+}
+
+// settleWaiting ends the wait of the dead letters that the operation has made the first messages of their groups.
+func (s *Shard) settleWaiting() {
+	if len(s.dead.listWaiting()) == 0 {
+		return
+	}
+	for _, g := range s.groups.marked {
+		first := min(g.cursor, g.firstLocked())
+		if r := s.firstReturned(g); r.n > 0 {
+			first = min(first, r.seq)
+		}
+		s.dead.endWaiting(g.id, first)
+	}
+}
+
+// appendWaiting appends the waiting dead letters to a snapshot, if there are any.
+func (s *Shard) appendWaiting(b []byte) []byte {
+	waiting := s.dead.listWaiting()
+	if len(waiting) > 0 {
+		b = appendNumbers(b, uint64(len(waiting)))
+	}
+	for _, r := range waiting {
+		b = codec.AppendText(appendRun(b, r.run), r.why)
+	}
+	return b
+}
+
+// readWaiting reads what appendWaiting wrote.
+func (s *Shard) readWaiting(r *codec.Reader) {
+	if s.dead == nil {
+		s.dead = new(deadList)
+	}
+	n := r.Count(6)
+	if n == 0 {
+		r.Fail()
+	}
+	for previous := (run{}); n > 0; n-- {
+		v := s.readRun(r)
+		if v.n != 1 || !api.IsGroupLane(v.lane) || previous.compare(v) >= 0 {
+			r.Fail()
+			return
+		}
+		s.dead.waiting = append(s.dead.waiting, deadRun{run: v, givenUp: true, waits: true, why: r.Text()})
+		previous = v
+	}
+}

@@ -1,0 +1,183 @@
+package jobplan
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+
+	"github.com/opencmq/cmq/internal/api"
+)
+
+// A standard queue that was split can have messages of one group in several shards. The shards have no order of age, because a
+// sealed shard can become active again. So before a part returns a dead letter to its FIFO source, it looks for older ones
+// of the group in the other shards. If the oldest of them
+//
+//   - is in transit, the part waits;
+//   - is in flight, the part skips the group, as it does within its own shard;
+//   - is ready, the part moves it for the other part. Waiting could deadlock, since each part has its own order of groups.
+//
+// None of this is stored, so another leader simply looks again.
+type merge struct {
+	on bool // pages have the attributes of their messages, which include the group id
+
+	// resume has the position before which a shard has nothing left of a stream, or nil if it has nothing at all.
+	resume map[streamPart]*api.Position
+
+	// These describe the current page.
+	heads   map[streamPart][]candidate // the first messages that each other shard has left
+	blocked map[int]bool               // indexes of the messages behind a skipped message of another shard
+	reading streamPart                 // of the request in progress
+}
+
+// maxResumed limits merge.resume, which only saves work.
+const maxResumed = 4096
+
+// streamPart identifies the messages of one group for one destination (a stream) in one shard.
+type streamPart struct {
+	group string
+	to    api.QueueID
+	shard api.Shard
+}
+
+// candidate is a message that the job selects in another shard.
+type candidate struct {
+	api.PeekedMessage
+	in      streamPart
+	arrived int64
+}
+
+func diedIn(msg *api.Message, queue api.QueueID) bool {
+	return msg.Source != nil && msg.Source.Queue == queue
+}
+
+func arrivalOf(msg *api.Message, sight *api.PeekedMessage) int64 {
+	return cmp.Or(sight.Arrived, msg.Enqueued.UnixMilli())
+}
+
+// compareShards selects the messages of a new page that overtake no message of another shard.
+func (r *Run) compareShards() Step {
+	m := &r.merge
+	m.heads, m.blocked = nil, nil
+	if r.status.FIFO || len(r.others.shards) == 1 { // a FIFO queue has each group in one shard
+		return r.pick()
+	}
+	if m.resume == nil || len(m.resume) > maxResumed {
+		m.resume = map[streamPart]*api.Position{}
+	}
+	m.heads, m.blocked = map[streamPart][]candidate{}, map[int]bool{}
+	return r.continueComparing()
+}
+
+func (r *Run) continueComparing() Step {
+	for i := range r.page.Messages {
+		to, _ := r.destination(i)
+		switch {
+		case !r.keepsOrder(i) || !diedIn(&r.page.Messages[i], to) || r.blocks().Covers(r.seen.Messages[i].At):
+			continue
+		case r.awaitsParts():
+			return r.waitForOthers()
+		case !r.merge.on:
+			r.merge.on = true
+			return r.scan()
+		}
+		older, unread := r.olderElsewhere(i)
+		switch {
+		case unread != nil:
+			return r.readStream(*unread)
+		case len(older) == 0:
+		case older[0].State != api.StateDead && !r.canTake(&older[0].PeekedMessage):
+			r.merge.blocked[i] = true
+		case i > 0: // this message begins the next page
+			r.seen = api.PeekResult{Messages: r.seen.Messages[:i], Next: &r.seen.Messages[i].At}
+			r.page = &api.Reply{Messages: r.page.Messages[:i]}
+			return r.pick()
+		case older[0].State == api.StateDead || r.status.Leaving > 0:
+			return r.retryPage()
+		default:
+			return r.help(older)
+		}
+	}
+	return r.pick()
+}
+
+// olderElsewhere returns the first messages of other shards that must leave before the i-th message of the page, oldest first.
+// If unread is not nil, the caller must read that first.
+func (r *Run) olderElsewhere(i int) (older []candidate, unread *streamPart) {
+	msg := &r.page.Messages[i]
+	to, _ := r.destination(i)
+	for _, shard := range r.others.shards {
+		in := streamPart{msg.Attributes.Keys().GroupID, to, shard}
+		from, begun := r.merge.resume[in]
+		if r.others.partIn(shard.ID) == nil || (begun && from == nil) {
+			continue
+		}
+		if len(r.merge.heads[in]) == 0 {
+			return nil, &in
+		}
+		older = append(older, r.merge.heads[in]...)
+	}
+	arrived := arrivalOf(msg, &r.seen.Messages[i])
+	older = slices.DeleteFunc(older, func(c candidate) bool { return c.arrived >= arrived })
+	slices.SortStableFunc(older, func(a, b candidate) int { return cmp.Compare(a.arrived, b.arrived) })
+	return older, nil
+}
+
+func (r *Run) readStream(in streamPart) Step {
+	r.phase, r.merge.reading = comparing, in
+	ask := r.others.partIn(in.shard.ID).Spec.Filter
+	ask.Max, ask.State, ask.Back, ask.GroupID, ask.From = pageSize, api.StateAll, false, &in.group, r.merge.resume[in]
+	return Step{Set: in.shard.Set, Request: api.Request{Shard: in.shard.ID, Call: &ask}}
+}
+
+// compared takes the reply to readStream.
+func (r *Run) compared(reply *api.Reply) Step {
+	seen, err := api.ReadPayload[api.PeekResult](reply.Payload)
+	if err != nil || len(seen.Messages) != len(reply.Messages) {
+		return r.fail(errors.Join(errAnswer, err))
+	}
+	in := r.merge.reading
+	part := r.others.partIn(in.shard.ID)
+	var head []candidate
+	for i, sight := range seen.Messages {
+		to, chosen := destinationIn(part, &reply.Messages[i], &sight)
+		undelivered := sight.State.Remains() || sight.Cause == api.CauseJob
+		if chosen && undelivered && to == in.to && diedIn(&reply.Messages[i], to) {
+			head = append(head, candidate{sight, in, arrivalOf(&reply.Messages[i], &sight)})
+		}
+	}
+	switch {
+	case len(head) > 0:
+		seen.Next = &head[0].At
+	case seen.Next != nil:
+		seen.Next = new(skipNewer(part, seen.Messages, *seen.Next))
+	}
+	r.merge.heads[in], r.merge.resume[in] = head, seen.Next
+	return r.continueComparing()
+}
+
+// help moves the first of the older messages, as far as they are in one shard. That shard's part keeps its position.
+func (r *Run) help(older []candidate) Step {
+	in := older[0].in
+	part := r.others.partIn(in.shard.ID)
+	if part.State == api.JobDone { // it has skipped the message
+		r.merge.blocked[0] = true
+		return r.continueComparing()
+	}
+	batch := &api.JobBatch{From: part.Next, Next: part.Next}
+	for _, c := range older[:min(len(older), r.pageLimit())] {
+		if c.in != in || !r.canTake(&c.PeekedMessage) {
+			break
+		}
+		batch.Ranges = append(batch.Ranges, api.JobRange{To: r.targets[in.to].id, At: c.At, N: 1})
+		batch.Retries = batch.Retries || c.Retrying
+		batch.Examined++
+	}
+	r.phase, r.pause = helping, r.timeFor(len(batch.Ranges))
+	return Step{Set: in.shard.Set, Request: api.Request{Shard: in.shard.ID, Call: &api.Job{ID: part.ID, Batch: batch}}}
+}
+
+// retryPage waits for messages in transit. The Run then reads the other parts and its page again.
+func (r *Run) retryPage() Step {
+	r.others.pages = 0
+	return Step{Wait: minBackoff}
+}
