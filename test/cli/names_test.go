@@ -28,6 +28,7 @@ func (n memoryNode) field(line, name string) string {
 func TestShowPrintsTheAddressesThatAWSClientsGet(t *testing.T) {
 	n := memoryNode{cmqtest.Start(t, cmqtest.WithAWSAccountID("123456789012")), t}
 	url := n.aws("sqs", "CreateQueue", "QueueName", "Pay")["QueueUrl"]
+	url = strings.Replace(url, "http://cmq.invalid", n.Endpoint(), 1) // a URL has the Host of the request
 	topic := n.aws("sns", "CreateTopic", "Name", "News")["TopicArn"]
 	arn := n.field("queue show pay", "arn")
 	subscription := n.aws("sns", "Subscribe", "TopicArn", topic, "Protocol", "sqs", "Endpoint", arn)["SubscriptionArn"]
