@@ -99,6 +99,7 @@ var (
 	prompt       = regexp.MustCompile(`(?m)^\$ `)
 	readOnly     = regexp.MustCompile(`^cmq (ready|queue peek) `)
 	idOrTime     = regexp.MustCompile(`[0-9a-f]{8}-[0-9a-f-]{27}|\d{10,}|\d{4}-\d\d-\d\dT[\d:.]+Z|[a-z]+-0[0-9a-f]{7}`)
+	envelopeSize = regexp.MustCompile(`\d+ +SNS:`) // depends on the address in the envelope's links
 )
 
 // follow does what each block of a page asks for, and returns the output of its sh blocks.
@@ -129,7 +130,10 @@ func (term *terminal) follow(page string) (output string) {
 // run. The test types faster than messages move between queues, so it polls with the commands that change nothing.
 func (term *terminal) expect(command, want string, ids map[string]string) {
 	command = idOrTime.ReplaceAllStringFunc(command, func(id string) string { return ids[id] })
-	normalize := func(s string) string { return strings.Join(strings.Fields(idOrTime.ReplaceAllString(s, "ID")), " ") }
+	normalize := func(s string) string {
+		s = envelopeSize.ReplaceAllString(idOrTime.ReplaceAllString(s, "ID"), "SNS:")
+		return strings.Join(strings.Fields(s), " ")
+	}
 	var got string
 	require.NoError(term.t, cluster.Eventually(waitTimeout, func() (err error) {
 		got, err = term.run(command)
