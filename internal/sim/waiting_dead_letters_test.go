@@ -13,7 +13,9 @@ import (
 func TestExplicitDeadLettersKeepTheOrderOfTheirGroups(t *testing.T) {
 	runScenario(t, Config{Steps: 10_000}, 2, func(w *world, happened func()) bool {
 		w.knobs.groups, w.knobs.sqs, w.knobs.deadLettersExplicitly = true, true, true
-		waits := func(op *check.Op) bool { return op.Phase == check.PhaseQuiet && op.Counts != nil && op.Counts.Inactive > 0 }
+		waits := func(op *check.Op) bool {
+			return op.Phase == check.PhaseQuiet && op.Counts != nil && op.Counts.Inactive > 0
+		}
 		var awaitDrain func()
 		awaitDrain = func() {
 			if w.phase < draining {
