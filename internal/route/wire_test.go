@@ -53,7 +53,7 @@ var notFilled = []string{
 	"SetUsage.LacksMessages", // an optional JSON member, which releases up to 0.4.0 ignore; TestJSONFormats has it
 	"ShardStatus.Discards", "Receive.NoLock", "ChangeVisibility.DeadLetter", "Receive.DefaultWait", "Send.IgnoreQueueDelay", "Send.Oversized",
 	"SetShard.Reopen", "ShardStatus.Partial",
-	"Peek.ByArrival",                        // an optional JSON member; TestJSONFormats has it
+	"Peek.ByArrival", "Peek.Unwrap", // optional JSON members; TestJSONFormats has them
 	"Forget.Cause", "Transfer.Publications", // TestBytesOfFailedMessages has them
 	"OpenShard.SkipTransfers", "SetShard.SkipTransfers", "DeadLetterNow.InOrder", "ChangeMessage.InOrder", // only in the log
 	"ChangeVisibility.Pin", "ChangeVisibility.UnlessPinned", "ChangeVisibility.Failure", "ChangeVisibility.Uncounted",
