@@ -16,7 +16,7 @@ import (
 const usage = `usage: bench COMMAND [flags]
   measure: suite, workers, latency, overload, counts, scaling
   report:  table, workers-table, counts-table, scaling-table
-  prepare: memory, naive-node, scaling-queues`
+  prepare: memory, naive-node, scaling-queues, workers-rows`
 
 func main() {
 	if len(os.Args) < 2 {
@@ -33,6 +33,8 @@ func main() {
 		tableMain(args, countsTable)
 	case "scaling-table":
 		tableMain(args, scalingTable)
+	case "workers-rows":
+		printRowNames(strings.Join(args, " "))
 	case "workers-table":
 		workersTableMain(args)
 	case "suite", "workers", "latency", "overload", "counts", "scaling-queues", "scaling":

@@ -42,8 +42,6 @@ type bench struct {
 	backlog   int64 // messages for a consume run of 15 s with more than one outstanding message
 	rep       int
 	out       string // the results file
-
-	steadyQueues int // how many queues of the steadyPeer exist
 }
 
 // run measures one workload in a closed loop: "produce", "consume", "both", or "fan-out", which is "both" for a peer with a topic.

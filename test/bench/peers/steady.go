@@ -35,7 +35,6 @@ func (l steadyLoad) workersPerQueue() int {
 type steadyPeer interface {
 	// createQueue creates the queue unless it exists, and returns the node of its leader.
 	createQueue(queue int) (leader int, err error)
-	deleteQueue(queue int) error
 	// senders returns a producer for each queue. They share their connections to the node, and do not block.
 	senders(c *clients, node, queues int) ([]load.Producer, error)
 	// worker returns a consumer with its own connection. It holds up to ten messages, and deletes them one by one.
@@ -86,7 +85,6 @@ func (b *bench) connectSteady(c *clients, l steadyLoad, place placement) (err er
 		if err != nil {
 			return err
 		}
-		b.steadyQueues = max(b.steadyQueues, queue+1)
 		oneQueue := &inTurn{sends: queue / nodes}
 		for n := range nodes {
 			oneQueue.producers = append(oneQueue.producers, senders[(leader+place(n))%nodes][queue])
@@ -103,13 +101,6 @@ func (b *bench) connectSteady(c *clients, l steadyLoad, place placement) (err er
 	}
 	c.Producers = []load.Producer{allQueues}
 	return nil
-}
-
-// keepSteadyQueues deletes all but the first n queues, so that a system does not pay for those of an earlier row.
-func (b *bench) keepSteadyQueues(n int) {
-	for ; b.steadyQueues > n; b.steadyQueues-- {
-		check(b.steadyPeer().deleteQueue(b.steadyQueues - 1))
-	}
 }
 
 // startSteady starts a load that ends when this many messages are deleted, or never if messages is 0. The caller must

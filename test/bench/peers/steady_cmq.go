@@ -32,10 +32,6 @@ func (p steadyCMQ) createQueue(queue int) (leader int, err error) {
 	return slices.Index(p.addrs, addr), err
 }
 
-func (p steadyCMQ) deleteQueue(queue int) error {
-	return p.admin.DeleteQueue(context.Background(), steadyQueueName(queue))
-}
-
 func (p steadyCMQ) worker(c *clients, node, queue int) (load.Consumer, error) {
 	conn, err := rawhttp.Dial(p.addrs[node])
 	if err != nil {

@@ -22,11 +22,6 @@ func (p steadyRabbit) createQueue(queue int) (leader int, err error) {
 	return leader, q.withChannel(q.declare)
 }
 
-func (p steadyRabbit) deleteQueue(queue int) error {
-	q := p.at(0, queue)
-	return q.withChannel(q.delete)
-}
-
 // senders uses one channel for all queues, with asynchronous confirms.
 func (p steadyRabbit) senders(c *clients, node, queues int) (senders []load.Producer, _ error) {
 	producer, err := p.at(node, 0).confirmedChannel(c, steadyWindow)

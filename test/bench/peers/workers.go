@@ -9,7 +9,7 @@ import (
 )
 
 // This file measures the way in which most applications use a queue: few workers, and one message in a request.
-// scripts/workers.sh calls "bench workers" once for each system and repetition, and then "bench workers-table".
+// scripts/workers.sh calls "bench workers" once for each row, system and repetition, and then "bench workers-table".
 
 // rabbit is the name of RabbitMQ in scripts/peers.sh.
 const rabbit = "rabbit-quorum"
@@ -140,6 +140,17 @@ func selectRows(names string) (rows []workersRow, err error) {
 	return rows, nil
 }
 
+// printRowNames is "bench workers-rows". It prints the name of each selected row once.
+func printRowNames(names string) {
+	rows, err := selectRows(names)
+	check(err)
+	for i, row := range rows {
+		if i == 0 || row.name != rows[i-1].name {
+			fmt.Println(row.name)
+		}
+	}
+}
+
 // workers is "bench workers". It measures the rows once, and appends the results to the results file.
 func (b *bench) workers(names string) {
 	rows, err := selectRows(names)
@@ -154,7 +165,6 @@ func (b *bench) workers(names string) {
 		measured[key] = true
 		var r Result
 		var err error
-		b.keepSteadyQueues(row.steady.queues)
 		switch {
 		case row.steady.rate > 0:
 			r, err = b.measureSteady(row.steady)
