@@ -62,7 +62,7 @@ const commands = `
 0 topic list
 0 topic set t --retention 1h --site-policy sync
 0 topic show t
-0 subscription create t s --http {url} --rate 5
+0 subscription create t s --http {receiver} --rate 5
 0 subscription list t
 0 export
 0 subscription set t s --concurrency 5
@@ -227,7 +227,7 @@ func (p *program) prepare() {
 	require.NotEmpty(p.t, images)
 	require.NoError(p.t, os.Truncate(images[0], 100))
 	p.known["old"] = filepath.Join(old, "node1")
-	p.known["url"], p.known["nobody"] = endpoint.URL, "http://"+l.Addr().String()
+	p.known["receiver"], p.known["nobody"] = endpoint.URL, "http://"+l.Addr().String()
 }
 
 // run runs one command.
