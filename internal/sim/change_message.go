@@ -65,6 +65,7 @@ func (a *actor) changeMessage(m *api.Message, found api.PeekedMessage) {
 	call.Change = pick(a.rng, []api.Change{api.ChangeRelease, api.ChangeDelete})
 	switch {
 	case a.q.deadLetterQueue == nil || a.rng.chance(50):
+	case a.q.hasEnvelopes(): // only jobs move these; see checkSelected
 	case a.q.movedByJobs:
 		call.Change, call.To = api.ChangeMove, a.q.deadLetterQueue.id
 	default:

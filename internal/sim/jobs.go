@@ -27,6 +27,7 @@ func (w *world) makeMoves(add func(name string) *queue) {
 	if s.chance(30) {
 		from.attrs.Rewind = time.Hour
 	}
+	from.envelopes = s.chance(40) && w.knobs.level >= api.FeatureUnwrap
 }
 
 // beginMoving starts the clients that start and control jobs.
@@ -44,12 +45,18 @@ func (a *actor) controlJob() {
 	a.counter++
 	ask := &api.Job{ID: uint64(a.counter), Spec: &api.JobSpec{To: a.q.deadLetterQueue.id, Rate: pick(a.rng, []int{0, 0, 10, 50})}}
 	ask.Spec.TakesRetries = a.w.sharesLevel(api.FeatureMessageChanges)
+	if a.q.hasEnvelopes() {
+		ask.Spec.Filter = a.w.envelopeFilter()
+	}
 	if a.q.job != 0 && a.rng.chance(50) {
 		ask = &api.Job{ID: a.q.job, State: pick(a.rng, []api.JobState{api.JobPaused, api.JobRunning, api.JobRunning, api.JobCancelled})}
 	}
 	a.ask(ask, time.Second, func(ans answer) {
 		if ans.outcome == check.OK {
 			a.q.job = ask.ID
+			if ask.Spec != nil && ask.Spec.Filter.Unwrap {
+				a.w.stats.hit("jobs that look inside envelopes")
+			}
 			a.w.stats.hit("jobs begun or steered")
 		}
 		a.afterThinkTime(a.controlJob)
@@ -106,6 +113,9 @@ func (q *queue) checkMoved(m *api.Message) bool {
 	for _, from := range q.w.queues {
 		if !from.movedByJobs || from.deadLetterQueue != q {
 			continue
+		}
+		if from.hasEnvelopes() {
+			from.checkSelected(m)
 		}
 		imported := q.checkImported(m)
 		if sent, seen := from.sendTimes[m.ID]; m.Source != nil && !imported || seen && sent != m.Enqueued.UnixMilli() &&

@@ -164,6 +164,7 @@ type queue struct {
 	noConsumers     bool              // no client receives its messages before the final drain
 	job             uint64            // id of the newest job
 	movedByJobs     bool              // jobs move its messages to deadLetterQueue; it has no dead letters
+	envelopes       bool              // see hasEnvelopes
 	push            *pushSubscription // set if this is the shard of a push subscription
 	open            bool
 	leftWaitPolicy  bool // its site policy has been something weaker than wait

@@ -260,7 +260,7 @@ func (w *world) openOn(id api.SetID) {
 	w.newActor(q, first).openQueue(func() { w.startClients(q, first) })
 }
 
-// bodyPrefix begins every result of actor.body.
+// bodyPrefix begins every result of actor.body that is not an envelope.
 const bodyPrefix = "c"
 
 // body returns the client's next message body. It is unique, and may be long enough for a torn write.
@@ -268,7 +268,11 @@ func (a *actor) body() string {
 	a.counter++
 	name := fmt.Sprintf("%s%d.%d.", bodyPrefix, a.number, a.counter)
 	n := max(1, a.rng.IntN(a.w.knobs.maxBody)/len(name))
-	return strings.Repeat(name, n)
+	body := strings.Repeat(name, n)
+	if a.q != nil && a.q.hasEnvelopes() {
+		return a.wrap(body)
+	}
+	return body
 }
 
 // makeHeaders returns headers for the bodies, in some seeds, once the feature level allows headers.

@@ -153,3 +153,12 @@ func TestGroupsKeepTheirOrderInOtherQueues(t *testing.T) {
 		return w.knobs.raises && w.knobs.level >= api.FeatureOrderedDeadLetters
 	})
 }
+
+func TestJobsMoveOnlyTheEnvelopesThatTheySelect(t *testing.T) {
+	runScenario(t, Config{Steps: 10_000}, tier.Size(1, 10), func(w *world, happened func()) bool {
+		w.when(func() bool {
+			return w.stats.hits["jobs that look inside envelopes"] > 0 && w.stats.hits["moved envelopes compared"] > 0
+		}, happened)
+		return w.knobs.raises && w.knobs.level >= api.FeatureUnwrap
+	})
+}
