@@ -8,6 +8,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/observe/history"
+	"github.com/opencmq/cmq/test/golden"
 	"github.com/opencmq/cmq/test/manualclock"
 )
 
@@ -52,4 +53,16 @@ func TestTotalsCountEachArrivalOnce(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestReportEndsWithTheMovesOfEachRow(t *testing.T) {
+	report := &Report{Interval: 1, Sets: []SetReport{
+		{2, 3, []ShardRow{{Shard: 4, Moved: 0.5}, {Shard: 5}}},
+		{6, 7, []ShardRow{{Shard: 8, Moved: 9}}},
+	}}
+	data := report.Append(nil)
+	golden.Bytes(t, "report of a node's metrics", api.FeatureMovedRates, data)
+	read, err := ReadReport(data)
+	require.NoError(t, err)
+	require.Equal(t, report, read)
 }
