@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -41,6 +42,23 @@ func TestPeekLooksIntoEnvelopesAndJobsAskForUnwrap(t *testing.T) {
 
 	require.Empty(t, n.pipe("", "queue", "delete-messages", "q", "--json-path", "id=17", "--yes", "--unwrap"))
 	require.Regexp(t, `^ID.*\n.*"id":16}\n.*"id":18}\n$`, n.run("queue", "peek", "q"))
+}
+
+// A script for release 0.4.0 may delete each message that its search prints.
+func TestOutputForScriptsIncludesEnvelopesOnlyOnRequest(t *testing.T) {
+	n := memoryNode{cmqtest.Start(t), t}
+	n.run("queue", "create", "q")
+	const plain, envelope = `{"id":17}`, `{"Type":"Notification","TopicArn":"t","Message":"{\"id\":17}"}`
+	bodies := append(slices.Repeat([]string{plain}, 20), envelope, plain) // the envelope is on the second page
+	n.run(append([]string{"send", "q"}, bodies...)...)
+	for _, format := range []string{"--output=json", "--body"} {
+		_, out, errs := n.try("", "queue", "peek", "q", "--all", format, "--json-path=id=17")
+		require.Equal(t, 21, strings.Count(out, "\n"))
+		require.NotContains(t, out, "Notification")
+		require.Contains(t, errs, "to include them, add --unwrap")
+		require.Contains(t, n.run("queue", "peek", "q", "--all", format, "--json-path=id=17", "--unwrap"), "Notification")
+		require.Contains(t, n.run("queue", "peek", "q", format, "--json-path=Message.id=17"), "Notification")
+	}
 }
 
 func TestOnlyATerminalShowsTheSQSIDOfACMQMessage(t *testing.T) {

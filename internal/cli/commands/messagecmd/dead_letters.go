@@ -52,7 +52,11 @@ func queueDeadLetters(a *app.App) *cobra.Command {
 			if err := p.resolveSource(ctx, c); err != nil {
 				return err
 			}
-			p.Unwrap = p.Unwrap || p.mayNeedUnwrap()
+			if p.omitsEnvelopes(a) {
+				fmt.Fprintln(a.Stderr, unwrapForScripts)
+			} else if p.mayNeedUnwrap() {
+				p.Unwrap = true
+			}
 			summary, err := c.Queue(args[0]).DeadLetterGroups(ctx, p.PeekOptions)
 			if p.dropDefaultUnwrap(a, err) {
 				summary, err = c.Queue(args[0]).DeadLetterGroups(ctx, p.PeekOptions)

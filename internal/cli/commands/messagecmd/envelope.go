@@ -16,18 +16,27 @@ import (
 	"github.com/opencmq/cmq/internal/cli/output"
 )
 
-// Commands that only read apply --json-path and --header to the messages in SNS envelopes by default. Commands that change
-// messages need --unwrap, because a script that was written for release 0.4.0 must select what it selected then. Both kinds
-// tell the user when the flag makes a difference.
+// For a table, --json-path and --header apply to the messages in SNS envelopes by default. A script that was written for
+// release 0.4.0 must select what it selected then. So jobs need --unwrap, and so do -o json and --body, whose output a script
+// may pass to a command that deletes. The commands tell the user when the flag makes a difference.
 
 const (
 	unwrapForJobs      = "to select the same messages with redrive, move-messages or delete-messages, add --unwrap"
+	unwrapForScripts   = "this output leaves out matches inside SNS envelopes; to include them, add --unwrap"
 	unwrapNeedsUpgrade = "until the upgrade to 0.5 is finalized, only --search looks into SNS envelopes"
 )
 
 // mayNeedUnwrap reports whether --unwrap could select more messages, and the user has not decided about it.
 func (p *peekOptions) mayNeedUnwrap() bool {
 	return !p.unwrapGiven && (p.JSONPath != "" || p.Header != "")
+}
+
+// omitsEnvelopes reports whether a search must leave out the matches inside envelopes, because a script may read its output.
+// A path that leads into the envelope's member Message asks for them, because that member is a string.
+func (p *peekOptions) omitsEnvelopes(a *app.App) bool {
+	forScript := a.Output == "json" || p.bodies
+	intoMessage := strings.HasPrefix(strings.TrimPrefix(p.JSONPath, "$."), "Message.")
+	return forScript && p.mayNeedUnwrap() && !intoMessage
 }
 
 // dropDefaultUnwrap reports whether a request has failed only because Unwrap is on by default. It then turns Unwrap off.

@@ -55,7 +55,8 @@ func queuePeek(a *app.App) *cobra.Command {
 			"--id, --search and --json-path search the whole queue, in all states. That takes some seconds for a million messages; Ctrl-C stops\n" +
 			"it. Tables show only the beginning of each body; -o json (one object per line) and --body print whole bodies. If there may be more\n" +
 			"messages, a line on standard error says how to continue. The exit code is 0 even if no message is found.\n" +
-			"Tables, --json-path and --header look into SNS envelopes; --unwrap=false turns that off for the filters.\n" +
+			"A table shows the message inside an SNS envelope, and --json-path and --header apply to that message. With -o json\n" +
+			"or --body, they do so only with --unwrap, or with a path such as Message.order.id.\n" +
 			"TIME is a time such as 2026-01-31T12:00:00Z, Unix seconds, or a duration before now, such as 2h.",
 	}
 	f := cmd.Flags()
@@ -65,7 +66,7 @@ func queuePeek(a *app.App) *cobra.Command {
 	f.BoolVar(&p.NewestFirst, "tail", false, "start at the tail of the queue, newest first")
 	p.addFilterFlags(f)
 	f.StringVar(&p.ID, "id", "", "only the messages with this id, whatever their state and source; several ids can be separated by commas")
-	f.BoolVar(&p.all, "all", false, "show all selected messages, without the limit of --limit; with -o json, this downloads them")
+	f.BoolVar(&p.all, "all", false, "show all selected messages, regardless of --limit; with -o json, this downloads them")
 	f.String("group", "", "only messages with this group `ID`; '' selects the messages without a group id")
 	f.IntVar(&p.max, "limit", 10, "maximum number of messages to show")
 	f.StringVar(&p.Position, "position", "", "continue at this position in the queue, as printed by an earlier cmq queue peek; -o json also gives the position of each message")
@@ -231,6 +232,10 @@ func (p *peekOptions) run(ctx context.Context, a *app.App, c *client.Client, q *
 		completeEnvelopes(ctx, q, page.Messages)
 		if advice == "" {
 			advice = p.unwrapAdvice(page.Messages)
+		}
+		if advice != "" && p.Unwrap && p.omitsEnvelopes(a) {
+			p.Unwrap, advice = false, unwrapForScripts
+			continue // read this page again; Unwrap has added nothing to the earlier ones
 		}
 		left -= len(page.Messages)
 		if table {
