@@ -28,7 +28,7 @@ func TestDeadLettersOfAGroupKeepTheirOrder(t *testing.T) {
 		m.apply(&api.RaiseLevel{Level: api.NewestLevel})
 		m.apply(&api.OpenShard{Version: 1, Attributes: m.attrs})
 		m.apply(&command.StartJob{ID: 1})
-		steps := []func(){m.sendSome, m.receiveSome, m.receiveSome, m.settle, m.settle, m.age, m.moveFirst, m.giveUp}
+		steps := []func(){m.sendSome, m.receiveSome, m.receiveSome, m.settle, m.settle, m.age, m.moveFirst, m.giveUp, m.expireSome}
 		for range rapid.IntRange(10, 60).Draw(t, "steps") {
 			m.now += rapid.SampledFrom([]int64{0, 0, 400, 1000}).Draw(t, "later")
 			steps[rapid.IntRange(0, len(steps)-1).Draw(t, "step")]()
@@ -136,6 +136,25 @@ func (m *deadOrderModel) age() {
 	}
 }
 
+// expireSome ends the retention of a group up to one of its messages. Its explicit dead letters must survive, also when
+// the leader repeats the watermark before their transfer.
+func (m *deadOrderModel) expireSome() {
+	last := m.pickDue(api.StateReady)
+	if last == nil {
+		return
+	}
+	m.apply(new(command.Expire)) // ends the locks that are due
+	m.transferDead()
+	for range 2 {
+		m.apply(&command.Expire{Watermarks: []command.LaneWatermarks{{Lane: last.at.Lane, Low: last.at.Seq + 1}}})
+	}
+	for _, x := range m.in(api.StateReady) {
+		if x.at.Lane == last.at.Lane && x.at.Seq <= last.at.Seq {
+			x.state = ""
+		}
+	}
+}
+
 // moveFirst lets the job select a group up to one of its messages.
 func (m *deadOrderModel) moveFirst() {
 	if x := m.pickDue(api.StateReady); x != nil {
@@ -199,7 +218,8 @@ func TestWaitingDeadLetterFollowsChangesOfItsQueue(t *testing.T) {
 		ready []string
 	}{
 		"the earlier message expires": {expire(1), 1, []string{"c"}},
-		"it expires too":              {expire(2), 0, []string{"c"}},
+		"its own retention ends":      {expire(2), 1, []string{"c"}},
+		"the whole group expires":     {expire(3), 1, nil},
 		"the policy is removed":       {noPolicy, 0, []string{"a", "b", "c"}},
 		"the queue is purged":         {&api.Clear{}, 0, nil},
 	} {

@@ -30,6 +30,9 @@ type deadList struct {
 
 	// waiting has single messages, by position, that runs and n do not include yet; see dead_waiting.go.
 	waiting []deadRun
+	// keepsGivenUp exempts the explicit dead letters of groups from retention. The first addWaiting sets it, so logs of
+	// earlier levels replay unchanged, and a mirror changes its rules together with the active shard.
+	keepsGivenUp bool
 
 	// departed has the latest runs of delivered messages that have left a FIFO shard through this list, oldest first.
 	// Snapshots omit it, so replicas may differ: only OutlivesLock, which changes no state, may read it.

@@ -10,8 +10,10 @@ import (
 // A FIFO message that a consumer or an operator dead-letters is dead at once, so it is not delivered again. But it gets its
 // transfer number only when no earlier message of its group is pending, returned or in flight. Such a message may still become
 // a dead letter, and must then arrive first. Without a number, the waiting message holds up no other group's dead letters.
+//
+// It does not expire before its transfer. Otherwise it would be lost together with an earlier message that nobody receives.
 
-// hasWaiting is set in the delivery counter of a snapshot that has waiting dead letters.
+// hasWaiting is set in the delivery counter of a snapshot if deadList.keepsGivenUp is true.
 const hasWaiting = 1 << 59
 
 // listWaiting returns the waiting dead letters. d may be nil.
@@ -46,7 +48,24 @@ func (d *deadList) addWaiting(r deadRun) {
 	if len(d.waiting) >= maxExplained {
 		r.why = ""
 	}
+	d.keepsGivenUp = true
 	d.waiting = slices.Insert(d.waiting, d.waitingFrom(r.lane, r.seq), r)
+}
+
+// keeps returns keepsGivenUp. d may be nil.
+func (d *deadList) keeps() bool { return d != nil && d.keepsGivenUp }
+
+// firstKept returns the position of the lane's first dead letter that must not expire, or limit if that is lower. d may be nil.
+func (d *deadList) firstKept(lane int64, limit uint64) uint64 {
+	if !d.keeps() {
+		return limit
+	}
+	for _, r := range d.runs {
+		if r.lane == lane && r.givenUp && r.to == 0 {
+			limit = min(limit, r.seq)
+		}
+	}
+	return limit
 }
 
 // endWaiting gives transfer numbers to the lane's waiting dead letters below limit. d may be nil.
@@ -75,10 +94,10 @@ func (s *Shard) settleWaiting() {
 	}
 }
 
-// appendWaiting appends the waiting dead letters to a snapshot, if there are any.
+// appendWaiting appends the waiting dead letters to a snapshot that has the flag hasWaiting.
 func (s *Shard) appendWaiting(b []byte) []byte {
 	waiting := s.dead.listWaiting()
-	if len(waiting) > 0 {
+	if s.dead.keeps() {
 		b = appendNumbers(b, uint64(len(waiting)))
 	}
 	for _, r := range waiting {
@@ -92,10 +111,8 @@ func (s *Shard) readWaiting(r *codec.Reader) {
 	if s.dead == nil {
 		s.dead = new(deadList)
 	}
+	s.dead.keepsGivenUp = true
 	n := r.Count(6)
-	if n == 0 {
-		r.Fail()
-	}
 	for previous := (run{}); n > 0; n-- {
 		v := s.readRun(r)
 		if v.n != 1 || !api.IsGroupLane(v.lane) || previous.compare(v) >= 0 {

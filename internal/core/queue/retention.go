@@ -85,7 +85,7 @@ func (s *Shard) Expire(level api.SetLevel, marks []command.LaneWatermarks) {
 	}
 }
 
-// raiseLow expires all messages below low, whatever their state.
+// raiseLow expires all messages below low, except the dead letters that expireLive keeps.
 func (s *Shard) raiseLow(l *lane, low uint64) {
 	if low <= l.low {
 		return
@@ -102,7 +102,8 @@ func (s *Shard) raiseLow(l *lane, low uint64) {
 	s.raiseFloor(l, low)
 }
 
-// expireLive expires the in-flight, returned and dead messages below low.
+// expireLive expires the in-flight, returned and dead messages below low. If a dead letter must be kept, l.low stops
+// there. The floor still rises, so no rewind restores the expired messages behind it.
 func (s *Shard) expireLive(l *lane, low uint64) {
 	expire := func(r run) {
 		s.report(event.Expired, r)
@@ -122,9 +123,10 @@ func (s *Shard) expireLive(l *lane, low uint64) {
 	s.returned.below(l.id, low, expire)
 	if l.live > 0 {
 		s.dead.endWaiting(l.id, low)
-		s.dead.below(l.id, low, expire)
+		l.low = s.dead.firstKept(l.id, low)
+		s.dead.below(l.id, l.low, expire)
 	}
-	l.oldest = low
+	l.oldest = l.low
 }
 
 // raiseFloor makes the deletes below floor final.

@@ -54,7 +54,7 @@ func (s *Shard) AppendSnapshot(b []byte) []byte {
 	if s.needsExtension() {
 		counter |= hasExtension
 	}
-	if len(s.dead.listWaiting()) > 0 {
+	if s.dead.keeps() {
 		counter |= hasWaiting
 	}
 	if s.failed != nil {
