@@ -26,7 +26,7 @@ func TestExplicitDeadLettersKeepTheOrderOfTheirGroups(t *testing.T) {
 		}
 		w.when(func() bool { return w.sharesLevel(api.FeatureWaitingDeadLetters) }, func() {
 			for i, q := range w.queues {
-				if q.attrs.Groups.FIFO && q.deadLettersExplicitly() && q.attrs.Rewind == 0 { // see arrivesInOrder in check
+				if q.attrs.Groups.FIFO && q.deadLettersExplicitly() {
 					w.newActor(q, 7900+i).deadLetterNewest()
 				}
 			}
