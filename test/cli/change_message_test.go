@@ -6,8 +6,11 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/cmqtest"
 )
 
 // newStuckRig has the FIFO queue pay, in which the message poison waits an hour for its retry and blocks the message good.
@@ -83,4 +86,22 @@ func TestPauseIsShownWithTheQueue(t *testing.T) {
 	require.NotContains(t, r.run("export"), "paused")
 	r.run("queue resume left")
 	require.NotContains(t, r.run("queue list"), "paused")
+}
+
+func TestWaitingDeadLetterIsReportedAndOutlivesItsRetention(t *testing.T) {
+	server := cmqtest.Start(t)
+	n := memoryNode{server, t}
+	run := func(line string) string { return strings.TrimSpace(n.run(strings.Fields(line)...)) }
+	run("queue create failed")
+	run("queue create pay --fifo --retention 1h --dead-letter failed --max-receives 5")
+	run("send pay first --group ann")
+	poison := run("send pay poison --group ann")
+	run("send pay last --group ann")
+	code, _, errs := n.try("", "message", "dead-letter", "pay", poison)
+	require.Zero(t, code, errs)
+	require.Contains(t, errs, "is still in pay")
+
+	server.Advance(2 * time.Hour)
+	require.Equal(t, "poison", run("receive failed --body --wait 20s"))
+	require.Empty(t, run("queue peek pay -o json"))
 }

@@ -38,7 +38,7 @@ func Message(a *app.App) *cobra.Command {
 		changeCommand(a, client.ChangeDeadLetter, "dead-lettered", &cobra.Command{
 			Use: "dead-letter SOURCE ID...", Short: "send messages to the dead-letter queue",
 			Long: "Sends messages to the dead-letter queue, regardless of their receive counts. A FIFO message waits in the state\n" +
-				"dead-lettered until the earlier messages of its group have left; cmq message move does not wait.",
+				"dead-lettered until the earlier messages of its group have left. To avoid that, use cmq message move instead.",
 		}),
 		changeCommand(a, client.ChangeMove, "moved", &cobra.Command{
 			Use: "move SOURCE ID... --to QUEUE", Short: "move messages to another queue",
@@ -68,11 +68,16 @@ func changeCommand(a *app.App, state, done string, cmd *cobra.Command) *cobra.Co
 		case f.Changed("position") && (len(args) > 2 || change.Position == ""):
 			return exit.Usagef("--position needs a value, and exactly one id")
 		}
-		return forEachID(a, cmd, args[1:], done, func(ctx context.Context, c *client.Client, id string) (string, error) {
+		return forEachID(a, cmd, args[1:], done, func(ctx context.Context, c *client.Client, id string) (was string, err error) {
 			if topic, subscription, is := strings.Cut(args[0], "/"); is {
-				return c.Topic(topic).SetMessageState(ctx, subscription, id, change)
+				was, err = c.Topic(topic).SetMessageState(ctx, subscription, id, change)
+			} else {
+				was, err = c.Queue(args[0]).SetMessageState(ctx, id, change)
 			}
-			return c.Queue(args[0]).SetMessageState(ctx, id, change)
+			if err == nil && state == client.ChangeDeadLetter {
+				warnIfWaiting(ctx, a, c, args[0], id)
+			}
+			return was, err
 		})
 	}
 	return cmd
