@@ -41,6 +41,8 @@ func (n *Node) startupChecks() []health.Check {
 	}
 	if why := n.member.SecondCluster(); why != "" {
 		checks = append(checks, health.Check{Name: "second-cluster", Err: errors.New(why)})
+	} else if n.contact.MetadataStale() && n.contact.HasLease() {
+		checks[3].Err = errors.New("this node waits for the newest keys and permissions")
 	} else if n.contact.MetadataStale() && n.contact.ReachesAnySet() && n.network.AuthProblems() == "" {
 		checks[3].Err = errors.New("this node may have missed a revocation: no majority of any replica set has confirmed its keys")
 	} else if n.contact.RejectsClients() || (n.contact.MetadataStale() && n.meta.Table().Version() > 0) {
