@@ -37,6 +37,9 @@ func TestOneSNSDeadLetterIsFoundAndRedriven(t *testing.T) {
 		require.Equal(t, 1, strings.Count(s.postAccepted(path, "do", "download", name, value), "SigningCertURL"))
 		require.Contains(t, s.postAccepted(path, "do", "delete", name, value), "Messages that match: 1.")
 	}
+	for _, spaced := range []string{"order.id+=+17", "order.id+==+17"} {
+		require.Regexp(t, `(?s)teapot.*--json-path order.id=17`, s.page(path+"?json="+spaced))
+	}
 	s.confirm("", path, "do", "redrive", "dead", "1", "json", "order.id=17")
 	s.awaitReady("orders", 1)
 	s.awaitReady("failed", 2)

@@ -152,7 +152,7 @@ func (v *pageRequest) filter() (look api.Peek, err error) {
 			return look, v.localizedError("bad.id")
 		}
 	}
-	if path, value, given := strings.Cut(v.formValue("json"), "="); path != "" || given {
+	if path, value, given := strings.Cut(v.jsonFilter(), "="); path != "" || given {
 		look.JSON = api.JSONPath(path)
 		if !look.JSON.Valid() {
 			return look, v.localizedError("bad.json")
@@ -200,7 +200,7 @@ func (v *pageRequest) filterFlags() string {
 	if v.formValue("noError") != "" && v.formValue("error") == "" {
 		dead += " --no-error"
 	}
-	flags := dead + formatFlags("id", v.formValue("id"), "search", v.r.FormValue("search"), "json-path", v.formValue("json"),
+	flags := dead + formatFlags("id", v.formValue("id"), "search", v.r.FormValue("search"), "json-path", v.jsonFilter(),
 		"header", v.formValue("header"), "since", v.formValue("since"), "until", v.formValue("until"))
 	if v.unwraps() {
 		flags += " --unwrap"
@@ -261,4 +261,14 @@ func (v *pageRequest) messages(q *queueHead) error {
 		v.Curl = v.curl(frontend.PeekMessage, "queueName="+q.Name)
 	}
 	return v.renderPage("messages", v.t("title.messages", q.Name), data)
+}
+
+// jsonFilter returns the filter PATH=VALUE, which a user may also type as "PATH = VALUE" or "PATH == VALUE".
+func (v *pageRequest) jsonFilter() string {
+	text := v.formValue("json")
+	path, value, given := strings.Cut(text, "=")
+	if !given || !strings.HasSuffix(path, " ") {
+		return text
+	}
+	return strings.TrimSpace(path) + "=" + strings.TrimSpace(strings.TrimPrefix(value, "="))
 }
