@@ -25,15 +25,17 @@ var commandSuggestions = map[string]map[string]string{
 	"cmq": {
 		"queue list": "ls list", "queue create": "create new", "queue show": "show info describe stats", "queue clear": "purge clear empty",
 		"queue delete": "rm remove drop", "send": "put push enqueue produce add", "receive": "get pop pull poll recv consume dequeue read",
-		"queue peek": "peek browse",
+		"queue peek": "peek browse search find grep",
 		"delete":     "ack", "release": "nack", "dead-letter": "reject bury fail", "topic publish": "publish pub", "subscription create": "subscribe sub",
 		"dev": "start run up", "server": "serve", "cluster status": "status health nodes", "context add": "config configure",
 		"export": "dump", "apply": "restore load",
 		"queue redrive": "redrive requeue", "queue move-messages": "move-messages", "queue delete-messages": "delete-messages", "queue rewind": "rewind",
 	},
 	"cmq queue": {
-		"queue clear": "purge empty flush", "queue delete": "rm remove drop del", "send": "send put publish", "receive": "receive get read", "queue peek": "browse",
+		"queue clear": "purge empty flush", "queue delete": "rm remove drop del", "send": "send put publish", "receive": "receive get read",
+		"queue peek": "browse search find grep", "queue redrive": "requeue retry",
 	},
+	"cmq message": {"queue peek": "peek list show search find", "queue redrive": "redrive"},
 	"cmq topic": {
 		"topic delete": "rm remove drop del", "topic publish": "send pub", "subscription create": "subscribe",
 	},

@@ -44,7 +44,8 @@ func TestNodeStatusReportsBlockedMoves(t *testing.T) {
 		"more than the cluster has": {[]string{"--copies", "4"}, []adminapi.Nodes{{Nodes: one, Copies: copies(3)}}, exit.Usage, "",
 			"a replica set has at most 3 replicas"},
 		"three of five copies": {[]string{"--copies", "3"}, []adminapi.Nodes{{Nodes: five, Copies: copies(3)}, {Nodes: five, Copies: copies(5)}},
-			exit.OK, "in progress or planned", "set 1 has 3 of 5 complete replicas"},
+			exit.OK, "in progress or planned",
+			"set 1 has 3 of 5 complete replicas\ncmq: every replica set now has at least 3 complete replicas"},
 	} {
 		t.Run(what, func(t *testing.T) {
 			t.Parallel()

@@ -14,7 +14,7 @@ func MaxArgs(names ...string) cobra.PositionalArgs {
 			if nearest.Word(args[0], subcommandNames(cmd)) != "" {
 				return unknownCommand(cmd, args)
 			}
-			return exit.Usagef("unexpected argument %q; usage: %s", args[len(names)], cmd.UseLine())
+			return unexpectedArgument(cmd, args[len(names)])
 		}
 		return nil
 	}
@@ -50,10 +50,19 @@ func subcommandNames(cmd *cobra.Command) (names []string) {
 func ExactArgs(names ...string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) > len(names) {
-			return exit.Usagef("unexpected argument %q; usage: %s", args[len(names)], cmd.UseLine())
+			return unexpectedArgument(cmd, args[len(names)])
 		}
 		return MinArgs(names...)(cmd, args)
 	}
+}
+
+// unexpectedArgument returns the error for a surplus argument. If cmd selects messages, the argument is probably a filter.
+func unexpectedArgument(cmd *cobra.Command, arg string) error {
+	advice := ""
+	if cmd.Flag("id") != nil && cmd.Flag("json-path") != nil {
+		advice = "; select messages with --id ID, --search TEXT or --json-path PATH=VALUE"
+	}
+	return exit.Usagef("unexpected argument %q; usage: %s%s", arg, cmd.UseLine(), advice)
 }
 
 // MinArgs requires the named positional arguments, and allows more.

@@ -103,6 +103,9 @@ func nodeStatusCommand(a *app.App) *cobra.Command {
 			moving, missing := len(nodes.Changing)+len(nodes.Planned) > 0, missingCopiesText(nodes, *copies)
 			switch stuck := !moving && slices.ContainsFunc(nodes.Nodes, func(n adminapi.Member) bool { return n.Draining && len(n.Sets) > 0 }); {
 			case !*wait && *copies == 0, !moving && missing == "" && !stuck:
+				if reported != "" && *copies > 0 {
+					fmt.Fprintf(a.Stderr, "cmq: every replica set now has at least %d complete replicas\n", *copies)
+				}
 				return showMoves(a, nodes)
 			case stuck:
 				return cmp.Or(showMoves(a, nodes), error(exit.Silent(exit.Failure)))

@@ -128,13 +128,19 @@ func (m *jobRunner) missedEnvelopes(ctx context.Context, c *client.Client, q *cl
 // additional messages before they are deleted.
 func commandWithUnwrap(cmd *cobra.Command, args []string) string {
 	words := append([]string{cmd.CommandPath()}, output.Map(args, output.ShellQuoteIfNeeded)...)
+	words = append(words, typedFlags(cmd, "yes")...)
+	return strings.Join(append(words, "--unwrap"), " ")
+}
+
+// typedFlags returns the flags that the user has typed, except the named one, quoted for a shell.
+func typedFlags(cmd *cobra.Command, except string) (words []string) {
 	cmd.Flags().Visit(func(f *pflag.Flag) {
 		value := f.Value.String()
 		if list, ok := f.Value.(pflag.SliceValue); ok {
 			value = strings.Join(list.GetSlice(), ",")
 		}
 		switch {
-		case f.Name == "yes":
+		case f.Name == except:
 		case f.Name == "secret-key": // standard error may go to a log
 			words = append(words, "--secret-key SECRET")
 		case f.NoOptDefVal == "":
@@ -145,7 +151,7 @@ func commandWithUnwrap(cmd *cobra.Command, args []string) string {
 			words = append(words, "--"+f.Name+"="+output.ShellQuoteIfNeeded(value))
 		}
 	})
-	return strings.Join(append(words, "--unwrap"), " ")
+	return words
 }
 
 // bodyCell returns the beginning of a body for a table. Of an envelope, it shows the published message.

@@ -28,11 +28,12 @@ type jobRunner struct {
 	client.JobOptions
 	dryRun, detach, yes bool
 	ungrouped           bool
-	target              string // of move-messages
-	withUnwrap          string // the command line, with --unwrap
-	verb                string // "moved" or "deleted"
-	idsUnchecked        bool   // the search for the messages of --id has failed, for example because the key may not peek
-	redrive             bool   // messages return to the queues that dead-lettered them
+	target              string   // of move-messages
+	withUnwrap          string   // the command line, with --unwrap
+	flagsWithoutFrom    []string // the flags that the user has typed, except --from
+	verb                string   // "moved" or "deleted"
+	idsUnchecked        bool     // the search for the messages of --id has failed, for example because the key may not peek
+	redrive             bool     // messages return to the queues that dead-lettered them
 	begin               func(context.Context, *client.Queue, []string, client.JobOptions) (*client.Job, error)
 }
 
@@ -110,6 +111,8 @@ func jobStartCommand(a *app.App, m *jobRunner, cmd *cobra.Command) *cobra.Comman
 				return err
 			}
 			m.Which, m.withUnwrap = m.PeekOptions, commandWithUnwrap(cmd, args)
+			m.flagsWithoutFrom = typedFlags(cmd, "from")
+			m.noteLiteralPath(a.Stderr)
 			return m.run(ctx, a, c, args)
 		})
 	}
@@ -188,8 +191,10 @@ func (m *jobRunner) checkDeadLetterQueue(ctx context.Context, q *client.Queue) e
 	if err == nil && slices.ContainsFunc(head.Messages, func(msg client.PeekedMessage) bool { return msg.Origin != nil }) {
 		return nil
 	}
+	// Without the user's filters and --dry-run, the suggested command would redrive every dead letter.
+	command := append([]string{"cmq queue redrive", at.DeadLetter.Queue, "--from", q.Name()}, m.flagsWithoutFrom...)
 	return advice.Error{Err: fmt.Errorf("%s is not a dead-letter queue; its dead letters go to %s", q.Name(), at.DeadLetter.Queue), Problem: "",
-		Advice: fmt.Sprintf("nothing was done; move the dead letters back with: cmq queue redrive %s --from %s", at.DeadLetter.Queue, q.Name())}
+		Advice: "nothing was done; move the dead letters back with: " + strings.Join(command, " ")}
 }
 
 // checkQueueExists checks that a job's source or target queue exists. The service's error would not say which of the job's queues is

@@ -41,7 +41,7 @@ type peekOptions struct {
 func queuePeek(a *app.App) *cobra.Command {
 	var p peekOptions
 	cmd := &cobra.Command{
-		Use: "peek NAME", Short: "show messages without receiving them", Args: cmdline.ExactArgs("NAME"),
+		Use: "peek NAME", Short: "show or search messages without receiving them", Args: cmdline.ExactArgs("NAME"),
 		Long: "Prints messages from the head of the queue, and changes nothing: no message is put in flight, no receive is counted, and the order\n" +
 			"stays the same. By default it shows ready messages. --state selects another state:\n\n" +
 			"  in-flight      received, and hidden until the visibility timeout ends\n" +
@@ -283,6 +283,9 @@ func (p *peekOptions) run(ctx context.Context, a *app.App, c *client.Client, q *
 	}
 	if p.isSearch() && (p.Position != "" || rows == nil && s.found == 0) {
 		fmt.Fprintf(a.Stderr, "searched %d messages, found %d\n", s.searched, s.found)
+	}
+	if failed == nil && s.found == 0 && p.Position == "" && p.isSearch() {
+		p.explainNoMatch(ctx, a.Stderr, q)
 	}
 	if failed == nil && s.found == 0 && p.Position == "" && p.State == client.StateReady {
 		noteOtherStates(ctx, a, q, "--state all")
