@@ -31,6 +31,7 @@ type Result struct {
 	trace       *trace.Query      // the trace query to answer; nil: none
 	readRecall  func(*Result)     // reads the answer to a ReadForReport; nil: the request is not a ReadForReport
 	hasPrepared bool              // the records of Reply.Prepared must be read
+	readEarly   bool              // the messages were read while the reply was held, so ReadBodies only counts them
 	failures    []readFailure     // messages that ReadBodies could not read
 	tries       int               // reference repairs that ReadRepair has attempted
 

@@ -33,10 +33,34 @@ func (p *polls) answer(s *shard, c *Call, result *Result) {
 		return
 	}
 	p.held = append(p.held, heldReply{c, result, head + uint64(p.b.Dead(id))})
+	if result.Unread() {
+		p.readEarly(result)
+	}
 	p.alarms.set(p.now+maxHold, func(int64) {
 		if c.done != nil {
 			s.stalledBelow = head + 1
 			p.release(func(h heldReply) bool { return h.call == c })
+		}
+	})
+}
+
+// readEarly reads the messages of a held reply at once. Their deliveries are already counted, and they may not be readable
+// after the wait: the shard may move, or a message may be deleted and dropped by a snapshot. The reply would then lack that
+// message and the later messages of its FIFO group.
+//
+// It reads into a copy, because the reply may be released before the read ends.
+func (p *polls) readEarly(result *Result) {
+	early := *result
+	early.positions, early.Reply.Messages = slices.Clone(result.positions), slices.Clone(result.Reply.Messages)
+	early.readEarly = true
+	p.cfg.Go(func() {
+		f := newReadPlan(len(early.positions))
+		p.bodies.plan(&early, &f)
+		p.bodies.read(&f)
+	}, func() {
+		i := slices.IndexFunc(p.held, func(h heldReply) bool { return h.result == result })
+		if i >= 0 && early.Complete() && len(early.Surplus) == 0 {
+			p.held[i].result = &early
 		}
 	})
 }

@@ -123,7 +123,7 @@ func (m *Machine) connectParts() {
 	m.throttle = throttle{replicaState: state, alarms: alarms, submit: m.submit}
 	m.batchLimits = batchLimits{}
 	m.turns = turns{replicaState: state, views: views}
-	m.polls = polls{replicaState: state, views: views, alarms: alarms, queue: &m.queue}
+	m.polls = polls{replicaState: state, views: views, alarms: alarms, queue: &m.queue, bodies: &m.bodies}
 	m.queries = queryScheduler{replicaState: state, views: views, alarms: alarms, enqueue: enqueue}
 	m.expiry = expiry{
 		replicaState: state, views: views, alarms: alarms, builder: m.builder,

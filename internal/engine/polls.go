@@ -14,6 +14,7 @@ type polls struct {
 	views  *shardViews
 	alarms *alarms
 	queue  *callQueue
+	bodies *bodyReader
 	held   []heldReply
 
 	entries   uint64 // built by this replica

@@ -62,11 +62,9 @@ func (br *bodyReader) readAll(results []*Result) {
 			br.readPrepared(r)
 			continue
 		}
-		first := len(f.refs)
-		for i := range r.positions {
-			br.resolve(r, i, &f)
+		if !r.readEarly {
+			br.plan(r, &f)
 		}
-		f.truncate(r, first)
 	}
 	br.read(&f)
 	for _, r := range results {
@@ -104,6 +102,15 @@ type replySlot struct {
 
 // newReadPlan returns a plan with capacity for n messages.
 func newReadPlan(n int) readPlan { return readPlan{make([]store.Ref, 0, n), make([]replySlot, 0, n)} }
+
+// plan adds the messages of a reply to the plan, as far as they fit into the reply.
+func (br *bodyReader) plan(r *Result, f *readPlan) {
+	first := len(f.refs)
+	for i := range r.positions {
+		br.resolve(r, i, f)
+	}
+	f.truncate(r, first)
+}
 
 // resolve looks up where message i of a reply is stored and adds it to the plan. It records an error in r.failures.
 func (br *bodyReader) resolve(r *Result, i int, f *readPlan) {
