@@ -128,7 +128,7 @@ func TestRecoverAsksWithTheSecret(t *testing.T) {
 		require.ErrorContains(t, ask(ours), "node 2 is not lost")
 		require.ErrorContains(t, ask(fixture.NewSecret(t)), "has a different secret")
 		err := ask(func(*node.Options) {})
-		require.ErrorContains(t, err, "Pass the cluster secret (--cluster-secret-file)")
+		require.ErrorContains(t, err, "Pass the cluster secret (--secret-file)")
 		require.Equal(t, 2, strings.Count(err.Error(), "cannot check whether"))
 	})
 }
