@@ -887,3 +887,13 @@ func TestFailingDiskStopsTheReplica(t *testing.T) {
 	require.Error(t, c.members[2].err)
 	require.Equal(t, []string{"a"}, l.m.entries)
 }
+
+// Raft panics if it cannot read the log. An error that is no damage must stop the replica like a failed write.
+func TestUnreadableLogStopsTheReplica(t *testing.T) {
+	c := newThreeNodeSet(t)
+	c.propose(c.elect(1), "a", "b", "c")
+	c.crash(3)
+	c.boot(3)
+	c.members[3].disk.Crash(vfs.CrashModes()[0])
+	require.ErrorIs(t, c.members[3].r.Ready(c.clock()).Failed, vfs.ErrCrashed)
+}

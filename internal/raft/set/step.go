@@ -32,16 +32,20 @@ func (r *Replica) Step(now Now, from api.NodeID, m Message) {
 }
 
 // recoverDamage starts a repair when Raft panics because it cannot read the log. The RawNode's state is undefined after a panic, so
-// the repair discards it. Other panics are raised again.
+// the repair discards it. A read error that is no damage stops the replica. Other panics are raised again.
 func (r *Replica) recoverDamage() {
 	switch p := recover().(type) {
 	case nil:
 	case error:
 		var damage *segment.DamageError
-		if !errors.As(p, &damage) {
+		switch {
+		case errors.As(p, &damage):
+			r.repairDamage(damage)
+		case errors.Is(p, errLogUnreadable):
+			r.fail(p)
+		default:
 			panic(p)
 		}
-		r.repairDamage(damage)
 	default:
 		panic(p)
 	}

@@ -106,13 +106,18 @@ func (s *storage) Snapshot() (*raftpb.Snapshot, error) {
 	return &raftpb.Snapshot{Metadata: &raftpb.SnapshotMetadata{ConfState: s.conf, Index: &index, Term: &term}}, nil
 }
 
+// errLogUnreadable marks the errors with which Raft panics; see recoverDamage.
+var errLogUnreadable = errors.New("the log cannot be read")
+
 func raftError(err error) error {
 	switch {
 	case errors.Is(err, segment.ErrCompacted):
 		return raft.ErrCompacted
 	case errors.Is(err, segment.ErrUnavailable):
 		return raft.ErrUnavailable
+	case err != nil:
+		return fmt.Errorf("%w: %w", errLogUnreadable, err)
 	default:
-		return err
+		return nil
 	}
 }
