@@ -40,13 +40,28 @@ func (t *Transport) Saturated(id api.NodeID) bool {
 }
 
 // LinkState reports whether the link to a peer is known to deliver more than the initial window, and whether entries and
-// copies have recently filled it in either direction.
+// copies have recently filled it in either direction. Unless some link is fast, a narrow link to any peer counts as full:
+// all links share this node's network interface, and one that carries no entries is never measured.
 func (t *Transport) LinkState(to api.NodeID) (fast, full bool) {
 	p := (*t.links.Load())[to]
 	if p == nil {
 		return false, false
 	}
-	return t.SendWindow(to) > initialWindow, p.link[bulk].saturation.active() || p.inbound.active()
+	full = p.link[bulk].saturation.active() || p.inbound.active() || t.onlyNarrowLinks()
+	return t.SendWindow(to) > initialWindow, full
+}
+
+// onlyNarrowLinks reports whether a bulk connection is known to be narrow, and none is known to be fast.
+func (t *Transport) onlyNarrowLinks() (narrow bool) {
+	for id, p := range *t.links.Load() {
+		if t.SendWindow(id) > initialWindow {
+			return false
+		}
+		if w := p.link[bulk].window.Load(); w != nil && w.narrow() {
+			narrow = true
+		}
+	}
+	return narrow
 }
 
 func (s *saturation) active() bool {

@@ -40,6 +40,8 @@ type bulkWindow struct {
 	sampledAt time.Time     // when the latest such mark returned
 	roundTrip time.Duration // of the latest mark with no data before it, or of a faster one since
 	measured  bool          // no mark has been late since that measurement began
+	shrunkAt  time.Time     // when size fell below initialWindow; zero while it is not below
+	narrowAt  time.Time     // when a delayed mark that was sent after shrunkAt last returned
 }
 
 type mark struct {
@@ -146,4 +148,20 @@ func (w *bulkWindow) markReturned(s *saturation) {
 	default:
 		w.size = max(w.size, min(fits, maxBulkBytes))
 	}
+	switch {
+	case w.size >= initialWindow:
+		w.shrunkAt, w.narrowAt = time.Time{}, time.Time{}
+	case w.shrunkAt.IsZero():
+		w.shrunkAt = time.Now()
+	case !m.sentAt.Before(w.shrunkAt) && took >= w.roundTrip+maxSocketWait/2:
+		w.narrowAt = time.Now()
+	}
+}
+
+// narrow reports whether data was recently delayed although the window had already shrunk, which one pause of the peer
+// cannot cause. Unlike saturation, it allows for breaks, such as those between a leader's entries.
+func (w *bulkWindow) narrow() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return time.Since(w.narrowAt) < saturatedFor
 }
