@@ -31,11 +31,19 @@ func (r *run) encrypt(a arguments) error {
 // reportBackup sends the last request of "cmq backup create".
 func (r *run) reportBackup(a arguments) error {
 	s, began := r.site(a[0]), time.Now()
-	_, err := adminapi.RecordBackup.Call(r.context(), r.admin(s), &adminapi.BackupReport{Run: uint64(r.now()), Scheduled: true})
-	if err == nil {
-		s.backedUp = began
+	report := adminapi.BackupReport{Run: uint64(r.now()), Scheduled: true}
+	recorded, err := adminapi.RecordBackup.Call(r.context(), r.admin(s), &report)
+	if err != nil {
+		return err
 	}
-	return err
+	// The record has the cluster time of set 0, which is late if its leader took over from a delayed heartbeat. The
+	// response must still show a new record, and all nodes must keep that.
+	if began.Sub(recorded.Began) > time.Second && recorded.Began.After(s.backedUp) {
+		r.exempt("a backup was recorded while cluster time was late")
+		began = recorded.Began
+	}
+	s.backedUp = began
+	return nil
 }
 
 // checkProtections returns an error unless every node knows the last backup of its site, and which nodes encrypt.
