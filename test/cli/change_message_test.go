@@ -103,5 +103,8 @@ func TestWaitingDeadLetterIsReportedAndOutlivesItsRetention(t *testing.T) {
 
 	server.Advance(2 * time.Hour)
 	require.Equal(t, "poison", run("receive failed --body --wait 20s"))
-	require.Empty(t, run("queue peek pay -o json"))
+	require.Eventually(t, func() bool { // the source removes a dead letter only after it has arrived
+		code, out, _ := n.try("", "queue", "peek", "pay", "-o", "json")
+		return code == 0 && out == ""
+	}, time.Minute, 10*time.Millisecond)
 }
