@@ -154,19 +154,19 @@ var (
 		Summary: "Deletes a trust rule, which ends its credentials.",
 	})
 	SetTrustRule = post[TrustRuleChange, TrustRule](Route{
-		Path: "/v1/trust/set", Access: AccountAdmin, Since: Unreleased, Strict: true,
+		Path: "/v1/trust/set", Access: AccountAdmin, Since: "0.5.0", Strict: true,
 		Summary: "Changes a trust rule; its credentials keep working unless the change excludes subjects.",
 	})
 	ListBlocks = get[Blocks](Route{
-		Path: "/v1/trust/blocks", Access: AccountAdmin, Since: Unreleased,
+		Path: "/v1/trust/blocks", Access: AccountAdmin, Since: "0.5.0",
 		Summary: "Lists the blocked subjects.",
 	})
 	BlockSubject = post[SubjectBlock, BlockResult](Route{
-		Path: "/v1/trust/block", Access: AccountAdmin, Since: Unreleased, Strict: true,
+		Path: "/v1/trust/block", Access: AccountAdmin, Since: "0.5.0", Strict: true,
 		Summary: "Ends the credentials and console sessions of a subject, and refuses its tokens.",
 	})
 	UnblockSubject = post[SubjectBlock, Block](Route{
-		Path: "/v1/trust/unblock", Access: AccountAdmin, Since: Unreleased, Strict: true,
+		Path: "/v1/trust/unblock", Access: AccountAdmin, Since: "0.5.0", Strict: true,
 		Summary: "Removes a block; the credentials that it has ended stay ended.",
 	})
 	ListAccounts = get[Accounts](Route{
@@ -238,7 +238,7 @@ var (
 		Summary: "Reserves the id of a new node, starts or cancels the drain of a node, or removes a node.",
 	})
 	SetReplicas = post[ReplicasChange, Nodes](Route{
-		Path: "/v1/replicas/set", Access: Operator, Since: Unreleased, Strict: true,
+		Path: "/v1/replicas/set", Access: Operator, Since: "0.5.0", Strict: true,
 		Summary: "Sets the number of replicas of each set; the moves in the response continue in the background.",
 	})
 	GetNodeConfig = get[NodeConfig](Route{
@@ -267,7 +267,7 @@ var (
 		Summary: "Returns the cluster-wide information that a backup records.",
 	})
 	RecordBackup = post[BackupReport, LastBackup](Route{
-		Path: "/v1/backups/record", Access: Operator, Since: Unreleased, Strict: true,
+		Path: "/v1/backups/record", Access: Operator, Since: "0.5.0", Strict: true,
 		Summary: "Records a complete backup, or that a scheduled backup job has started; repeating the request is safe.",
 	})
 	// "who" and "apart" are the released names of RequesterID and HoldTransfers in api.AskReplica.

@@ -45,6 +45,7 @@ var featuresOfLevel = map[api.ClusterLevel]string{
 	api.Level4: "roles and single sign-on, pausing a queue, changing a message by its id, delays together with groups or " +
 		"priorities, subscriptions of other accounts, alarms for lost messages, and the other features that docs/upgrade/0.4.md lists",
 	api.Level5: "the changes of level 5 that docs/upgrade/0.5.md lists",
+	api.Level6: "the changes of level 6 that docs/upgrade/0.6.md lists",
 }
 
 // judgeUpgrade reports an upgrade that is not finalized.
