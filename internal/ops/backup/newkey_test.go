@@ -13,9 +13,11 @@ import (
 	"github.com/opencmq/cmq/internal/store/encryption"
 )
 
-func malformedKey(t *testing.T) *secret.Ring {
+func malformedKey(t *testing.T) *secret.Ring { return ringOf(t, `{"key":"`+secret.New()+`"}`) }
+
+func ringOf(t *testing.T, line string) *secret.Ring {
 	file := filepath.Join(t.TempDir(), "key")
-	require.NoError(t, os.WriteFile(file, []byte("KEY="+secret.New()), 0o600))
+	require.NoError(t, os.WriteFile(file, []byte(line), 0o600))
 	ring, err := secret.Read(file)
 	require.NoError(t, err)
 	return ring
@@ -30,18 +32,14 @@ func below(d Destination, name string) Destination {
 	return Dir(filepath.Join(d.String(), name))
 }
 
-func TestJobWithANewDestinationEachNightKeepsItsKey(t *testing.T) {
-	for yesterday, today := range map[string]string{
-		"mon": "tue", "2026/12/31": "2027/01/01", "2026-12-30/cmq": "2026-12-31/cmq",
-	} {
-		inEachDestination(t, func(t *testing.T, p Destination) {
-			key, job := malformedKey(t), below(p, "nightly")
-			create(t, Encrypted(below(job, yesterday), unchecked{key}), 10, 0)
-			_, err := Create(t.Context(), fakeCluster{index: 20}, Encrypted(below(job, today), malformedKey(t)), Options{})
-			require.ErrorContains(t, err, "cannot be used as a new key")
-			create(t, Encrypted(below(job, today), key), 20, 0)
-		})
-	}
+func TestPassphrasesServeANewDestinationAndARestore(t *testing.T) {
+	inEachDestination(t, func(t *testing.T, p Destination) {
+		d := Encrypted(p, ringOf(t, `[our"nightly"backups]:have-a-passphrase,since-2025!`))
+		create(t, d, 10, 0)
+		storage := ringOf(t, "{and}the-disks-have-another-one;with-$ymbols&42")
+		_, err := Restore(t.Context(), d, Target{FS: newDisk().Mount(), Dir: "data", Node: 1, StorageKeys: storage})
+		require.NoError(t, err)
+	})
 }
 
 type clusterWithKey struct {

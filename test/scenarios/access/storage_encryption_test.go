@@ -85,7 +85,7 @@ func loseLastKeys(t *testing.T, nodes int) {
 
 func TestNewDiskKeepsAMalformedKeyThatOtherNodesUse(t *testing.T) {
 	nodetest.Run(t, func(t *testing.T) {
-		shared := "KEY=" + secret.New()
+		shared := "arn:aws:kms:" + secret.New()
 		c, three := nodetest.New(t, func(o *node.Options) { o.Storage.Keys = fixture.NewRingFile(t, shared).Ring }), []api.NodeID{1, 2, 3}
 		unchecked := func(o *node.Options) { // records the key without a check, as release 0.4.0 did
 			dir, err := datadir.Claim(o.FS, o.DataDir, datadir.Identity{Cluster: o.Cluster, Node: o.ID})
@@ -102,7 +102,7 @@ func TestNewDiskKeepsAMalformedKeyThatOtherNodesUse(t *testing.T) {
 		c.AwaitReady()
 		c.Stop(3)
 		c.EmptyDisks(3)
-		other := fixture.NewRingFile(t, "KEY="+secret.New()).Ring
+		other := fixture.NewRingFile(t, "arn:aws:kms:"+secret.New()).Ring
 		_, err := c.TryStartNode(3, three, func(o *node.Options) { o.Storage.Keys = other })
 		require.ErrorContains(t, err, "cannot be used as a new key")
 		c.StartNode(3, three)
