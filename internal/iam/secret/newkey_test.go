@@ -68,7 +68,7 @@ func TestOtherLinesAreReadButAreNoNewKeys(t *testing.T) {
 
 func TestKeysFromJoinedWindowsFiles(t *testing.T) {
 	a, b := New(), New()
-	lines, err := parse("\ufeff" + a + " \r\n\ufeff" + b + "\r\n")
+	lines, _, err := parse("\ufeff" + a + " \r\n\ufeff" + b + "\r\n")
 	require.NoError(t, err)
 	require.Equal(t, []string{a, b}, lines)
 }

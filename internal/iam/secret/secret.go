@@ -44,6 +44,7 @@ type Ring struct {
 	lines    atomic.Pointer[[]string] // at least one; the first is used to encrypt and to authenticate
 	guard    atomic.Pointer[Guard]    // nil: Reload accepts every valid file
 	invalid  atomic.Bool              // the last reload has read no valid content
+	lost     []string                 // see LostKeys
 
 	reloading chan struct{} // capacity 1; held during a reload, so that an older content never replaces a newer one
 	failed    bool          // the last reload has returned an error; guarded by reloading
@@ -88,17 +89,25 @@ func (r *Ring) read(ctx context.Context) (string, error) {
 	return readFile(r.path)
 }
 
-func (r *Ring) readLines(ctx context.Context) ([]string, error) {
+// readLines returns the secrets of the source, and the fingerprints that it declares lost.
+func (r *Ring) readLines(ctx context.Context) (lines, lost []string, err error) {
 	text, err := r.read(ctx)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	lines, err := parse(text)
+	lines, lost, err = parse(text)
 	if err != nil {
-		return nil, fmt.Errorf("%s %w", r.path, err)
+		return nil, nil, fmt.Errorf("%s %w", r.path, err)
 	}
-	return lines, nil
+	return lines, lost, nil
 }
+
+// LostKeyPrefix and a fingerprint form the line with which an operator gives up a storage key. Releases before 0.6.0
+// read that line as a comment.
+const LostKeyPrefix = "# lost-key:"
+
+// LostKeys returns the fingerprints that follow LostKeyPrefix. Only the ring that Guard.Check receives has them.
+func (r *Ring) LostKeys() []string { return r.lost }
 
 // ReadFailure says that the last reload has read no valid content, or returns "". It omits the cause, which may quote a command's
 // standard error, because a node's state needs no permission. r may be nil.
@@ -125,23 +134,23 @@ func (r *Ring) reload(ctx context.Context, evenUnchanged bool) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	lines, err := r.readLines(ctx)
+	lines, lost, err := r.readLines(ctx)
 	r.invalid.Store(err != nil)
 	if err == nil && (evenUnchanged || r.failed || !slices.Equal(lines, *r.lines.Load())) {
-		err = r.adopt(ctx, lines)
+		err = r.adopt(ctx, lines, lost)
 	}
 	r.failed = err != nil
 	return err
 }
 
 // adopt makes lines the content of the ring, unless the guard refuses them.
-func (r *Ring) adopt(ctx context.Context, lines []string) error {
+func (r *Ring) adopt(ctx context.Context, lines, lost []string) error {
 	guard := r.guard.Load()
 	if guard == nil {
 		r.lines.Store(&lines)
 		return nil
 	}
-	next := &Ring{path: r.path, command: r.command, dataDirs: r.dataDirs}
+	next := &Ring{path: r.path, command: r.command, dataDirs: r.dataDirs, lost: lost}
 	next.lines.Store(&lines)
 	if err := guard.Check(ctx, next); err != nil {
 		return fmt.Errorf("%s is refused: %w", r.path, err)
@@ -227,27 +236,29 @@ func readFile(path string) (string, error) {
 	return string(data), nil
 }
 
-// parse returns the secrets in the text of the file.
-func parse(text string) ([]string, error) {
-	text, _, err := transform.String(unicode.BOMOverride(encoding.Nop.NewDecoder()), text) // PowerShell writes UTF-16
+// parse returns the secrets in the text of the file, and the fingerprints that it declares lost.
+func parse(text string) (secrets, lost []string, err error) {
+	text, _, err = transform.String(unicode.BOMOverride(encoding.Nop.NewDecoder()), text) // PowerShell writes UTF-16
 	if err != nil {
-		return nil, fmt.Errorf("cannot be decoded: %w", err)
+		return nil, nil, fmt.Errorf("cannot be decoded: %w", err)
 	}
-	var secrets []string
 	for i, line := range strings.Split(text, "\n") {
 		line = strings.TrimSpace(strings.TrimPrefix(line, "\ufeff")) // joining two files leaves a byte order mark inside
+		if fingerprint, ok := strings.CutPrefix(line, LostKeyPrefix); ok {
+			lost = append(lost, strings.TrimSpace(fingerprint))
+		}
 		if line == "" || line[0] == '#' {
 			continue
 		}
 		if err := check(line); err != nil {
-			return nil, fmt.Errorf("has an invalid secret in line %d: %w; generate a valid secret with cmq cluster secret", i+1, err)
+			return nil, nil, fmt.Errorf("has an invalid secret in line %d: %w; generate a valid secret with cmq cluster secret", i+1, err)
 		}
 		secrets = append(secrets, line)
 	}
 	if len(secrets) == 0 {
-		return nil, errors.New("contains no secret; generate one with cmq cluster secret")
+		return nil, nil, errors.New("contains no secret; generate one with cmq cluster secret")
 	}
-	return secrets, nil
+	return secrets, lost, nil
 }
 
 // The lengths of 32 random bytes in hex and in Base64, and the minimum number of distinct characters. A random secret practically

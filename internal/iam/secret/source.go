@@ -64,7 +64,7 @@ func (r *Ring) CheckRepeatable(ctx context.Context) error {
 			return err
 		}
 	}
-	again, err := r.readLines(ctx)
+	again, _, err := r.readLines(ctx)
 	if err != nil {
 		return fmt.Errorf("a new key is read twice, and the second attempt failed: %w", err)
 	}

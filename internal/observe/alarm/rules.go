@@ -65,7 +65,7 @@ func builtIn() []*api.AlarmRule {
 		Advice: "See the issuer and the cause with cmq doctor. Do not restart the node, which would lose its cached keys.",
 	}, {
 		Name: "restart-blocked", Scopes: nodes, Metric: api.MetricRestartBlocked, ClearForSeconds: minute, Severity: api.Critical,
-		Advice: "Do not stop the node. Repair the file that cmq cluster status names. If a storage key was overwritten, save the new key.",
+		Advice: "Do not stop the node. Repair the file that cmq cluster status names. If a storage key is lost, see the node's log.",
 	}, {
 		Name: "settings-differ", Scopes: []api.Scope{api.ScopeCluster}, Metric: api.MetricSettingsDiffer,
 		ForSeconds: minute, ClearForSeconds: minute, Severity: api.Warning,

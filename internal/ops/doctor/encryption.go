@@ -15,7 +15,8 @@ func judgeStorageEncryption(node string, e *adminapi.StorageEncryption) (list []
 	if e.RefusedReload != "" {
 		list = append(list, Finding{Warning, node, "the node could not start with its changed storage keys: " + e.RefusedReload,
 			"The node still has the keys that it read before, perhaps as their last copy.",
-			"Do not stop the node. Correct the key file or the key command. Release 0.4.0 also needs a SIGHUP."})
+			"Do not stop the node. Correct the key file or the key command. Release 0.4.0 also needs a SIGHUP. " +
+				"If a missing key has no copy, add the line '# lost-key: FINGERPRINT' to convert the files to the first key."})
 	}
 	if e.DamagedHeaders > 0 {
 		what := fmt.Sprintf("damaged encryption headers found since the node started: %d", e.DamagedHeaders)

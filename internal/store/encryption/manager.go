@@ -23,10 +23,6 @@ import (
 // retryPause is the time until the conversion is tried again after an error, such as a full disk.
 const retryPause = 10 * time.Second
 
-// overwriteGrace is how long keys that lack a needed key must stay the same before the node converts its files to them. In
-// that time an alarm fires, and a script that writes the file in several steps can finish.
-const overwriteGrace = 30 * time.Second
-
 // Config is what a Manager needs.
 type Config struct {
 	Disk       vfs.FS
@@ -52,12 +48,11 @@ type Manager struct {
 	malformed error // not nil: the first key is new and fails secret.Ring.CheckForm, see Admit
 
 	mu        sync.Mutex    // guards the fields below; held while a key is added to the identity
-	keys      []cryptfs.Key // the accepted content of cfg.Keys, then overwritten keys; it has all keys of the identity
+	keys      []cryptfs.Key // the accepted content of cfg.Keys, then the keys declared lost; it has all keys of the identity
 	encrypts  string        // the fingerprint of the key for new files; empty if they are not encrypted
 	outdated  []cryptfs.Outdated
 	problem   string
 	offered   []cryptfs.Key // what cfg.Keys read last, whether or not it was accepted
-	offeredAt time.Duration // when offered last changed
 	badNewKey bool          // the first of offered is new, and has failed its checks
 }
 
@@ -106,9 +101,9 @@ func (m *Manager) Admit(peersMayUse func(fingerprint string) bool) error {
 // FS returns the file system through which the node must use its directory.
 func (m *Manager) FS() vfs.FS { return m.fs }
 
-// accept adopts the keys of next, unless a new first key fails its checks. If next lacks a key that a file may need, this
-// process may have the last copy of that key. After overwriteGrace it therefore adopts next,
-// and keeps the key to convert the files.
+// accept adopts the keys of next, unless a new first key fails its checks, or next lacks a key that a file may need. Only
+// the operator knows whether such a key still has a copy. If next declares it lost, accept adopts next, and keeps the
+// key in memory to convert the files.
 func (m *Manager) accept(ctx context.Context, next *secret.Ring) (err error) {
 	offered := keysOf(next)
 	m.mu.Lock()
@@ -119,27 +114,26 @@ func (m *Manager) accept(ctx context.Context, next *secret.Ring) (err error) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if !slices.Equal(fingerprints(offered), fingerprints(m.offered)) {
-		m.offeredAt = m.cfg.Clock.Mono()
-	}
 	m.offered, m.badNewKey = offered, err != nil
 	if err != nil {
 		return err
 	}
-	why := m.refusalLocked()
-	if why == "" {
-		m.keys = offered
-		return nil
-	}
-	if m.cfg.Clock.Mono()-m.offeredAt < overwriteGrace {
-		return fmt.Errorf("%s; put its line back, or the node converts its files to the first key after %v", why, overwriteGrace)
-	}
-	overwritten := slices.DeleteFunc(slices.Clone(m.keys), func(k cryptfs.Key) bool {
-		return slices.Contains(fingerprints(offered), k.Fingerprint())
+	needed := m.neededLocked()
+	lost := slices.DeleteFunc(slices.Clone(m.keys), func(k cryptfs.Key) bool {
+		name := k.Fingerprint()
+		isMissing := slices.Contains(needed, name) && !slices.Contains(fingerprints(offered), name)
+		return !isMissing || !slices.Contains(next.LostKeys(), name)
 	})
-	m.cfg.Logger.Warn("a storage key was overwritten, so the node converts its files; keep a copy of the new key",
-		"overwritten", fingerprints(overwritten), "new", offered[0].Fingerprint())
-	m.keys = slices.Concat(offered, overwritten)
+	keys := slices.Concat(offered, lost)
+	if missing := firstMissing(needed, keys); missing != "" {
+		return fmt.Errorf("%s; put its line back. If it has no copy, add the line '%s %s', and the running node "+
+			"converts its files to the first key", describeMissing(needed, keys), secret.LostKeyPrefix, missing)
+	}
+	if len(lost) > 0 {
+		m.cfg.Logger.Warn("a storage key was declared lost, so the node converts its files; keep a copy of the new key",
+			"lost", fingerprints(lost), "new", offered[0].Fingerprint())
+	}
+	m.keys = keys
 	return nil
 }
 

@@ -134,8 +134,14 @@ func TestMistakeIsReportedBeforeAnyDamage(t *testing.T) {
 		make                 func(c protectedCluster) (refusal string, repair func())
 	}{
 		{"overwritten key", "files of this node still need it", "restart-blocked", func(c protectedCluster) (string, func()) {
-			c.write("key", secret.New())
-			return c.whyCannotStop("3"), func() { <-time.After(30 * time.Second) } // the nodes convert their files
+			undo := c.replace("key", c.read("key"), secret.New())
+			<-time.After(2 * time.Minute)
+			require.ErrorContains(c.T, c.Node(3).Options.Storage.Keys.Reload(), "# lost-key: ", "SIGHUP is no consent")
+			return c.whyCannotStop("3"), undo
+		}},
+		{"lost key", "files of this node still need it", "restart-blocked", func(c protectedCluster) (string, func()) {
+			c.write("key", secret.New()+"\n# lost-key: another\n")
+			return c.whyCannotStop("3"), func() { c.replace("key", "another", c.Node(3).Encryption.Status().Key) }
 		}},
 		{"expired certificate", "the certificate has expired", "restart-blocked", func(c protectedCluster) (string, func()) {
 			c.issueCertificate(30 * time.Second)
