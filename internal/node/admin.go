@@ -80,7 +80,8 @@ func (n *Node) adminConfig() adminserver.Config {
 			},
 		},
 		Placement: adminserver.Placement{
-			Spread: n.opt.Spread, ShardLoads: n.usage.ShardLoads, Plan: n.placer.PlannedRelocations, CopiedBytes: n.relocator.Copied.Bytes,
+			Withholds: n.network.Withholds,
+			Spread:    n.opt.Spread, ShardLoads: n.usage.ShardLoads, Plan: n.placer.PlannedRelocations, CopiedBytes: n.relocator.Copied.Bytes,
 			MetadataChanged: n.metadataCache.Changed,
 			Leader:          func(set api.SetID) api.NodeID { return cmp.Or(n.sets.Leader(set), n.router.LastLeader(set)) },
 		},

@@ -148,6 +148,7 @@ func (n *Node) buildRouter() {
 		MetadataLost:      func() bool { return n.contact.MetadataLost() },
 		KeyRevoked:        func(id string) bool { return n.meta.Table().KeyRevoked(id) },
 		Local:             n.opt.TestServer.wrapSets(n.returns),
+		Withholds:         n.network.Withholds,
 		WasAway:           n.returns.WasAway,
 		DecryptSigningKey: n.vault.SigningKey, Relay: func(to api.NodeID) api.NodeID { return n.contact.Relay(to) },
 	})

@@ -49,6 +49,8 @@ func (n *Node) startupChecks() []health.Check {
 		checks[3].Err = errors.New("too few other nodes answer this node")
 		if why := n.network.AuthProblems(); why != "" {
 			checks[3].Err = fmt.Errorf("too few other nodes are connected to this node: %s", why)
+		} else if why := n.network.AddressProblem(); why != "" {
+			checks[3].Err = fmt.Errorf("%w: %s", checks[3].Err, why)
 		}
 	}
 	if why := n.health.Waiting(); why != "" {

@@ -2,6 +2,8 @@ package node
 
 import (
 	"context"
+	"errors"
+	"net"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -41,7 +43,7 @@ func (n *Node) newSiteService() *site.Service {
 		HasMetadataReplica: n.sets.HasLiveMetadataReplica,
 		CollectSettings:    func(ctx context.Context) drift.Site { return n.settings.Collect(ctx) },
 		Link: link.Config{
-			Listener: n.opt.Link.Listener, Dial: n.opt.Link.Dial, Rate: n.opt.Link.Rate, Clock: n.clock, Logger: n.log,
+			Listener: n.opt.Link.Listener, Dial: n.dialOtherSite, Rate: n.opt.Link.Rate, Clock: n.clock, Logger: n.log,
 			Healthy: func() bool { return !n.contact.RejectsClients() }, Intercept: n.opt.TestServer.InterceptLink,
 			SendsReasons: func() bool { return n.router.SharedLevel() >= api.FeatureErrorReasons },
 		},
@@ -57,4 +59,15 @@ func (n *Node) newSiteService() *site.Service {
 			},
 		},
 	})
+}
+
+// dialOtherSite connects to the other site or to the witness, unless this node may be a copy of a node of its site.
+func (n *Node) dialOtherSite(ctx context.Context, network, addr string) (net.Conn, error) {
+	switch {
+	case n.network.AwaitsRegistration():
+		return nil, errors.New("this node has a new peer address, which its own cluster has not accepted yet")
+	case n.opt.Link.Dial != nil:
+		return n.opt.Link.Dial(ctx, network, addr)
+	}
+	return new(net.Dialer).DialContext(ctx, network, addr)
 }

@@ -34,6 +34,9 @@ func (n *Node) state(ctx context.Context) adminapi.State {
 	}
 	for _, o := range table.Nodes() {
 		other := adminapi.Node{ID: o.ID, HTTP: o.HTTP, Peer: o.Peer, Admin: o.Admin, Zone: table.StateOf(o.ID).Zone}
+		if n.network.Withholds(o.ID) {
+			other.HTTP, other.Admin = "", "" // commands would fail over to them
+		}
 		if o.ID != n.opt.ID && n.network.Transport() != nil {
 			other.Quiet = new(n.network.Silence(o.ID).Milliseconds())
 			other.Saturated = n.router.Saturated(o.ID) || n.network.Transport().Saturated(o.ID)

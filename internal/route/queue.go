@@ -344,6 +344,9 @@ func (r *Router) addresses(set api.SetID) []string {
 // advertises reports whether this node gives its clients the address addr of node n. It withholds another node's address if only
 // clients on that node's machine can use it.
 func (r *Router) advertises(n *api.Node, addr string) bool {
+	if r.cfg.Withholds != nil && r.cfg.Withholds(n.ID) {
+		return false
+	}
 	return addr != "" && (n.ID == r.cfg.Node || !n.IsUnreachableLoopback(addr))
 }
 

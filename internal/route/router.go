@@ -142,6 +142,8 @@ type Config struct {
 	KeyRevoked func(id string) bool
 	// WasAway reports whether this node has been out of contact with set 0, and has not caught up yet. It may be nil.
 	WasAway func() bool
+	// Withholds reports whether the stored addresses of a node must not be given to clients. Nil means never.
+	Withholds func(api.NodeID) bool
 	// Relay is search.View.Relay. It may be nil.
 	Relay func(api.NodeID) api.NodeID
 	// DecryptSigningKey returns a stored signing key with its private key in plaintext. Nil means that Meta does not encrypt it.

@@ -25,6 +25,8 @@ type Placement struct {
 	ShardLoads func(*api.Queue) map[api.ShardID]api.ShardLoad
 	// Plan returns the controller's next relocations. byLoad includes those that cluster.spread: on would cause.
 	Plan func(table *meta.Table, byLoad bool) []controller.Step
+	// Withholds reports whether the stored addresses of a node must not be given to commands.
+	Withholds func(api.NodeID) bool
 	// CopiedBytes returns the bytes that this node has sent for each relocation by copying.
 	CopiedBytes func() map[api.QueueID]uint64
 	// MetadataChanged returns a channel that is closed at the next change of the metadata.

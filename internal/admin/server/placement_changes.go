@@ -51,7 +51,7 @@ func (h *placementHandlers) changePlacement(ctx context.Context, c *adminapi.Pla
 		err = errUnknownAction(c.Do, "a queue or topic", "move, split, merge, pin, unpin or cancel")
 	}
 	for _, o := range table.Nodes() {
-		if o.Admin != "" && o.ID != h.ID && !o.IsUnreachableLoopback(o.Admin) {
+		if o.Admin != "" && o.ID != h.ID && !o.IsUnreachableLoopback(o.Admin) && !h.Withholds(o.ID) {
 			l.Admins = append(l.Admins, o.Admin)
 		}
 	}

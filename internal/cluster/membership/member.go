@@ -121,6 +121,9 @@ func (m *Member) Register(ctx context.Context) {
 	}
 }
 
+// callBackInterval is how soon this node dials a peer whose address it withheld, after that peer has connected.
+const callBackInterval = 250 * time.Millisecond
+
 // MaintainConnections keeps the transport's peers in line with the metadata and the configuration.
 func (m *Member) MaintainConnections(ctx context.Context) {
 	for ctx.Err() == nil {
@@ -128,6 +131,9 @@ func (m *Member) MaintainConnections(ctx context.Context) {
 		again := time.Hour
 		if m.cfg.Network.Connect() {
 			again = controller.MaxBackoff
+		}
+		if m.cfg.Network.AddressProblem() != "" {
+			again = callBackInterval
 		}
 		if m.cfg.Meta.Table().StateOf(m.cfg.Self).Removed {
 			m.MarkRemoved()

@@ -3,9 +3,11 @@ package peers
 import (
 	"context"
 	"log/slog"
+	"maps"
 	"math/rand/v2"
 	"net"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -56,6 +58,10 @@ type Network struct {
 
 	started time.Time              // in real time, in which the transport measures the silence of peers
 	pauses  atomic.Pointer[pauses] // never nil
+
+	connecting sync.Mutex                   // held during Connect; guards beforeMove
+	beforeMove map[api.NodeID]string        // Identity.BeforeMove, even if the disk is too full to store it
+	withheld   atomic.Pointer[[]api.NodeID] // the nodes whose stored addresses are not used; never nil
 }
 
 // New returns a Network that has no transport yet.
@@ -63,6 +69,9 @@ func New(cfg Config) *Network {
 	n := &Network{cfg: cfg, incarnation: rand.Uint64(), tlsPeersChanged: make(chan struct{}, 1), started: time.Now()}
 	n.peerTLS.Store(&cfg.TLS)
 	n.pauses.Store(&pauses{})
+	n.withheld.Store(new([]api.NodeID))
+	n.beforeMove = map[api.NodeID]string{}
+	maps.Copy(n.beforeMove, cfg.Identity.Load().BeforeMove)
 	return n
 }
 
@@ -263,7 +272,8 @@ func (n *Network) formerClusterIDs() (ids []uint64) {
 }
 
 // Connect gives the transport the candidate addresses of each peer: the address that the peer itself reported, and those in the
-// metadata and the configuration. Any of them may be outdated, and the handshake shows which node answers.
+// metadata and the configuration. Any of them may be outdated, and the handshake shows which node answers. It leaves out
+// the stored addresses that the configuration contradicts; see addresses.go.
 //
 // A removed node stays connected until it stops, because its clients may be waiting for responses. The result reports whether there
 // is such a node.
@@ -272,6 +282,8 @@ func (n *Network) Connect() (removedStillUp bool) {
 	if t == nil {
 		return false
 	}
+	n.connecting.Lock()
+	defer n.connecting.Unlock()
 	peers := make(map[api.NodeID][]string)
 	add := func(id api.NodeID, addr string) {
 		if addr != "" && !slices.Contains(peers[id], addr) {
@@ -279,6 +291,13 @@ func (n *Network) Connect() (removedStillUp bool) {
 		}
 	}
 	nodes := n.cfg.Metadata.Table().Nodes()
+	n.updateWithheld(nodes)
+	for i, o := range nodes {
+		if n.Withholds(o.ID) {
+			nodes[i] = &api.Node{ID: o.ID}
+			peers[o.ID] = nil // it may still connect to this node
+		}
+	}
 	for i := range n.cfg.Seeds {
 		nodes = append(nodes, &n.cfg.Seeds[i])
 	}

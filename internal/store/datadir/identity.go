@@ -81,6 +81,9 @@ type Identity struct {
 	SecondCluster bool `json:"secondCluster,omitempty"`
 	// SpokeTLS lists, in ascending order, the other nodes that have used TLS. This node no longer talks to them without TLS.
 	SpokeTLS []api.NodeID `json:"spokeTLS,omitempty"`
+	// BeforeMove has the peer addresses that the metadata had when this directory was started at another address. The
+	// directory may be a copy, so the node does not dial them; see cluster/peers/addresses.go.
+	BeforeMove map[api.NodeID]string `json:"beforeMove,omitempty"`
 	// Left records the last term and vote of each replica that was removed from this node. If the replica is added again, it must
 	// not vote a second time in that term.
 	Left []RemovedReplica `json:"left,omitempty"`
