@@ -67,6 +67,10 @@ func TestCommandsUseTLSAtTheAdminAddress(t *testing.T) {
 		{line: "doctor --admin http://$required", fails: true, says: "tls.admin_required"},
 		{line: "key list --admin https://$offered", fails: true, says: "--server-ca FILE"},
 		{line: "key list --admin https://$offered --server-ca $other", fails: true, says: "unknown authority"},
+		{line: "key create --operator --admin $offered --server-ca $other", fails: true, says: "unknown authority"},
+		{line: "doctor --admin http://$offered --server-ca $other", fails: true, says: "unknown authority"},
+		{env: "CMQ_SERVER_CA=$other", line: "backup create $dir/b --admin $offered", fails: true, says: "unknown authority"},
+		{env: "CMQ_SERVER_CA=$dir/none", line: "key list --admin $offered", fails: true, says: "unknown authority"},
 		{line: "key list --admin https://$unnamed --server-ca $ca", fails: true, says: "that the certificate names"},
 		{line: "key list --admin $offered --server-ca $dir/none", fails: true, says: "cannot read the CA"},
 		// These two fail because they find the certificate's short validity.

@@ -3,33 +3,37 @@ package adminapi
 import (
 	"context"
 	"crypto/tls"
+	"errors"
+	"fmt"
 	"net"
-	"time"
 )
 
-// handshakeTimeout leaves most of DefaultTimeout for the request.
-const handshakeTimeout = 5 * time.Second
-
-// DialPreferringTLS connects to an admin address that was given as http://, and uses TLS if the handshake succeeds.
-// Otherwise it calls onPlaintext, and returns a connection without TLS. Only https:// protects against an attacker
-// who can disturb the handshake.
-func DialPreferringTLS(ctx context.Context, address string, config *tls.Config, onPlaintext func(why error)) (net.Conn, error) {
-	var dialer net.Dialer
+// DialPreferringTLS connects to an admin address that was given as http://. If the server answers the TLS handshake in
+// another protocol, it calls onPlaintext and returns a connection without TLS. Every other failure is an error, because
+// the server may offer TLS. Only https:// protects against an attacker who can forge that answer.
+func DialPreferringTLS(ctx context.Context, address string, config *tls.Config, onPlaintext func()) (net.Conn, error) {
+	dialer := &net.Dialer{Timeout: DefaultTimeout}
 	conn, err := dialer.DialContext(ctx, "tcp", address)
 	if err != nil {
 		return nil, err
 	}
-	limited, cancel := context.WithTimeout(ctx, handshakeTimeout)
+	limited, cancel := context.WithTimeout(ctx, DefaultTimeout)
 	defer cancel()
 	encrypted := tls.Client(conn, config)
-	why := encrypted.HandshakeContext(limited)
-	if why == nil {
+	err = encrypted.HandshakeContext(limited)
+	if err == nil {
 		return encrypted, nil
 	}
 	conn.Close()
+	if errors.As(err, new(*tls.CertificateVerificationError)) {
+		return nil, err
+	}
+	if answer, _ := errors.AsType[tls.RecordHeaderError](err); answer.Conn == nil { // set if the first record is not TLS
+		return nil, &net.OpError{Op: "dial", Net: "tcp", Addr: conn.RemoteAddr(), Err: fmt.Errorf("TLS handshake: %w", err)}
+	}
 	conn, err = dialer.DialContext(ctx, "tcp", address)
 	if err == nil {
-		onPlaintext(why)
+		onPlaintext()
 	}
 	return conn, err
 }

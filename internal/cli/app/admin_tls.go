@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
-	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -26,7 +25,7 @@ import (
 //	address                 without a CA   with a CA
 //	https://HOST            TLS            TLS
 //	HOST, if caIsForAdmin                  TLS
-//	HOST or http://HOST     plaintext      TLS if the handshake succeeds; otherwise plaintext, after a warning
+//	HOST or http://HOST     plaintext      TLS; plaintext after a warning only if the node does not offer TLS
 //
 // The last case cannot be an error. Up to release 0.4.0 the CA was only for the clients' endpoint, so scripts have it
 // beside admin addresses that have no TLS.
@@ -147,15 +146,12 @@ func (o *Operator) dialPreferringTLS(ctx context.Context, address string, roots 
 	if IsLoopback(address) || address == o.localNode { // few certificates name the address that a node's own machine uses
 		otherName = anyName
 	}
-	return adminapi.DialPreferringTLS(ctx, address, trusting(roots, hostOf(address), otherName), func(why error) {
-		if errors.As(why, new(tls.RecordHeaderError)) {
-			if IsLoopback(address) && a.Target.CA == "" {
-				return // nothing crosses a network
-			}
-			why = errors.New("it does not offer TLS")
+	return adminapi.DialPreferringTLS(ctx, address, trusting(roots, hostOf(address), otherName), func() {
+		if IsLoopback(address) && a.Target.CA == "" {
+			return // nothing crosses a network
 		}
-		a.warnOnce(address, fmt.Sprintf("the connection to the admin address %s is not encrypted, although a CA was given: %v; "+
-			"to refuse such connections, begin the address with https://", address, why))
+		a.warnOnce(address, fmt.Sprintf("the connection to the admin address %s is not encrypted, although a CA was given: "+
+			"it does not offer TLS; to refuse such connections, begin the address with https://", address))
 	})
 }
 

@@ -222,7 +222,11 @@ func (a *nodeStatus) askOther(ctx context.Context, id api.NodeID) (*nodeStatus, 
 	if adminapi.UsesTLS(a.client.URL) {
 		return nil, fmt.Errorf("the node can be checked only at its own admin address, which has no TLS: run the command with --admin http://%s", admin)
 	}
-	o, err = ask(ctx, &adminapi.Client{URL: "http://" + admin, Timeout: requestTimeout}, nil)
+	direct := &adminapi.Client{URL: "http://" + admin, Timeout: requestTimeout}
+	if _, inProcess := a.client.Transport.(adminapi.HandlerTransport); !inProcess {
+		direct.Transport = a.client.Transport // it has the command's CA
+	}
+	o, err = ask(ctx, direct, nil)
 	if err == nil && o.state.Node != id { // a loopback address has led to a different node, on this machine
 		err = fmt.Errorf("node %d can be checked only on its own machine: run the command there (on this machine, its admin address %s reaches node %d)", id, admin, o.state.Node)
 	}

@@ -120,7 +120,7 @@ func (c *Client) admin(p *pod) *adminapi.Client {
 // Like the kubelet's probes, it does not verify the certificate, which cannot name the pod's IP address. The requests
 // carry no credentials, and read only public endpoints.
 func dialPod(ctx context.Context, _, address string) (net.Conn, error) {
-	return adminapi.DialPreferringTLS(ctx, address, &tls.Config{InsecureSkipVerify: true}, func(error) {})
+	return adminapi.DialPreferringTLS(ctx, address, &tls.Config{InsecureSkipVerify: true}, func() {})
 }
 
 func (c *Client) do(req *http.Request, response any) error {
