@@ -79,7 +79,17 @@ func TestTrustRulesInCommandsExportAndApply(t *testing.T) {
 		write(operators)
 		require.NotContains(t, cmq(exit.OK, apply, "created trust rule for operators"), "orders")
 		write("queues: {}\n" + strings.Replace(operators, "audience: ", "audience: other-", 1))
-		cmq(exit.OK, apply+" --dry-run", "stays in force; to delete it, run: cmq trust delete")
+		cmq(exit.Usage, apply, "nothing was done", "add --operators, or run: cmq trust delete")
+		cmq(exit.Differs, "diff --prune -f "+file+admin, "delete trust rule for operators")
+		cmq(exit.Failure, "apply --prune --yes -f "+file, "needs an operator")
+		cmq(exit.OK, "apply -f "+file+admin, "platform) is not in the file", "nothing to change")
+		for _, row := range [][2]string{
+			{"max-duration: 1h", "max-duration 1h (was 12h)"}, {"max-duration: 2h", "nothing to change"},
+			{"enabled: false", "enabled false (was true)"}, {"enabled: true", "nothing to change"},
+		} {
+			write("queues: {}\n" + operators + "    " + row[0])
+			cmq(exit.OK, "apply -f "+file+admin, row[1])
+		}
 		write("queues: {}")
 		cmq(exit.OK, apply, "4567) is not in the file, and stays in force")
 

@@ -105,7 +105,7 @@ func FetchOperators(ctx context.Context, from *TrustRules) (*Set, error) {
 	if err := all.FetchTrust(ctx, from); err != nil {
 		return nil, err
 	}
-	return all, from.requireOperator(ctx)
+	return all, from.requireOperator(ctx, "--operators")
 }
 
 // FetchTrust adds the account's trust rules to a result of Fetch.

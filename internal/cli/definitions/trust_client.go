@@ -51,10 +51,10 @@ func (t *TrustRules) list(ctx context.Context) (list adminapi.TrustRules, err er
 }
 
 // requireOperator fails for an account administrator, to whom the operator's role appears to have no rules.
-func (t *TrustRules) requireOperator(ctx context.Context) error {
+func (t *TrustRules) requireOperator(ctx context.Context, what string) error {
 	caller, err := getAdmin(ctx, t, adminapi.GetCaller, nil)
 	if err == nil && !caller.Operator {
-		return errors.New("--operators needs an operator; add --admin")
+		return errors.New(what + " needs an operator; add --admin")
 	}
 	return err
 }

@@ -39,7 +39,7 @@ func (p *Plan) planTrust(ctx context.Context, want *Set) error {
 	t := &trustPlanner{Plan: p, cluster: p.config.Trust}
 	list, err := t.cluster.list(ctx)
 	if err == nil && p.config.Operators {
-		err = t.cluster.requireOperator(ctx)
+		err = t.cluster.requireOperator(ctx, "--operators")
 	}
 	if err == nil {
 		t.users, err = t.cluster.users(ctx)
@@ -48,8 +48,11 @@ func (p *Plan) planTrust(ctx context.Context, want *Set) error {
 		return fmt.Errorf("the trust rules cannot be compared: %w", err)
 	}
 	t.issuers, t.unmatched = list.Issuers, list.Rules
-	entries := t.limitScope(want)
-	p.revokes = p.config.Prune || slices.ContainsFunc(entries, func(d *trustDefinition) bool { return d.add.Disabled })
+	entries, err := t.limitScope(ctx, want)
+	if err != nil {
+		return err
+	}
+	p.revokes = p.config.Prune || slices.ContainsFunc(want.trust, func(d *trustDefinition) bool { return d.add.Disabled })
 	if err := t.compareRules(ctx, entries); err != nil {
 		return err
 	}
@@ -82,32 +85,66 @@ func (p *Plan) warnOfUnprunedRules(ctx context.Context) {
 	}
 }
 
-// limitScope leaves out the rules that the files do not control, and returns the remaining entries. The files of an account
-// never change who operates the cluster without Config.Operators: exports of release 0.4.0 contain those rules too.
-func (t *trustPlanner) limitScope(want *Set) []*trustDefinition {
-	ofUsers := slices.DeleteFunc(slices.Clone(want.trust), func(d *trustDefinition) bool { return d.add.Operator })
-	hasAccount := want.queues != nil || want.topics != nil || len(ofUsers) > 0
-	if t.config.Operators || (!hasAccount && len(want.trust) > 0) {
-		t.unmatched = slices.DeleteFunc(t.unmatched, func(r adminapi.TrustRule) bool { return !r.Operator && !hasAccount })
-		return want.trust
+// limitScope leaves out the rules that the files do not fully control, and returns the remaining entries.
+func (t *trustPlanner) limitScope(ctx context.Context, want *Set) (ofUsers []*trustDefinition, err error) {
+	var ofOperators []*trustDefinition
+	for _, d := range want.trust {
+		if d.add.Operator {
+			ofOperators = append(ofOperators, d)
+		} else {
+			ofUsers = append(ofUsers, d)
+		}
 	}
-	if len(ofUsers) < len(want.trust) {
-		t.warnings = append(t.warnings, "the trust rules for operators are skipped, because they belong to no account; "+
-			"move them to a file of their own, or add --operators")
+	hasAccount := want.queues != nil || want.topics != nil || len(ofUsers) > 0
+	if t.config.Operators || (!hasAccount && len(ofOperators) > 0) {
+		t.unmatched = slices.DeleteFunc(t.unmatched, func(r adminapi.TrustRule) bool { return !r.Operator && !hasAccount })
+		return want.trust, nil
+	}
+	err = t.restrictOperators(ctx, ofOperators)
+	t.unmatched = slices.DeleteFunc(t.unmatched, func(r adminapi.TrustRule) bool { return r.Operator })
+	return ofUsers, err
+}
+
+const operatorsRemedy = "move the rules for operators to a file of their own, or add --operators"
+
+// restrictOperators plans the operator's rules in the files of an account. Such a file may be an outdated export of
+// release 0.4.0, so it gives no access, and deletes no rule, which may be that of the current operators. If it takes
+// access away, the plan does that or fails.
+func (t *trustPlanner) restrictOperators(ctx context.Context, entries []*trustDefinition) error {
+	restricts := func(d *trustDefinition) bool {
+		return t.config.Prune || d.add.Disabled || d.add.MaxDurationSeconds != 0
+	}
+	if slices.ContainsFunc(entries, restricts) {
+		if err := t.cluster.requireOperator(ctx, "a file that may take access away from operators"); err != nil {
+			return err
+		}
+	}
+	if len(entries) > 0 {
+		t.warnings = append(t.warnings, "the trust rules for operators are skipped unless they take access away, "+
+			"because they belong to no account; "+operatorsRemedy)
 	}
 	for _, r := range t.unmatched {
 		name := describeRule(r.User, r.TrustConditions)
-		i := slices.IndexFunc(want.trust, func(d *trustDefinition) bool { return d.add.Operator && d.name == name })
+		i := slices.IndexFunc(entries, func(d *trustDefinition) bool { return d.name == name })
 		switch {
-		case !r.Operator:
-		case i < 0 && t.config.Prune:
+		case !r.Operator || !r.Enabled:
+		case i >= 0:
+			d := *entries[i]
+			if d.add.MaxDurationSeconds > r.MaxDurationSeconds && r.MaxDurationSeconds != 0 {
+				d.add.MaxDurationSeconds = 0 // the shorter limit stays
+			}
+			t.update(ctx, &d, &r)
+		case t.config.Prune && len(entries) > 0:
+			t.deletions = append(t.deletions, &planStep{
+				verb: "delete", kind: trustKind, def: &definition{name: name},
+				blocker: "the file of an account cannot delete it, because the file may be an outdated export; " +
+					operatorsRemedy + ", or run: cmq trust delete " + r.ID,
+			})
+		case t.config.Prune || len(entries) > 0:
 			t.warnOfKeptRule(&r, "run: cmq trust delete "+r.ID)
-		case i >= 0 && r.Enabled && want.trust[i].add.Disabled:
-			t.warnings = append(t.warnings, "the trust rule "+name+" stays enabled; to disable it, run: cmq trust disable "+r.ID)
 		}
 	}
-	t.unmatched = slices.DeleteFunc(t.unmatched, func(r adminapi.TrustRule) bool { return r.Operator })
-	return ofUsers
+	return nil
 }
 
 // compareRules first pairs the entries with equal rules, so that only a rule which the files lack is widened.
