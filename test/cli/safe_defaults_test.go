@@ -5,6 +5,7 @@ package cli_test
 import (
 	"encoding/json"
 	"net/url"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -130,4 +131,22 @@ func TestJobDryRunChecksPermissionsAndChangesByIDAreAudited(t *testing.T) {
 		require.Regexp(t, `"on":"queue\d+/orders"`, found, "programs compare this value")
 		require.NotContains(t, found, ids[1])
 	})
+}
+
+func TestJSONExportShowsPausesAndDoesNotChangeThem(t *testing.T) {
+	r := newDeadLetterRig(t)
+	r.run("topic create t")
+	r.run("subscription create t s --http http://127.0.0.1/ --agent absent")
+	running := r.run("export -o json")
+	r.warnings("queue pause left")
+	r.warnings("subscription pause t s")
+	paused, isPaused := r.run("export -o json"), regexp.MustCompile(`"paused": ?true`)
+	require.Len(t, isPaused.FindAllString(paused, -1), 2)
+	require.Regexp(t, `"paused": ?false`, running)
+	require.Contains(t, r.run("apply -f "+fileWith(t, running)), "nothing to change")
+
+	edited := isPaused.ReplaceAllString(paused, `"paused": false`)
+	require.Contains(t, r.warnings("apply -f "+fileWith(t, edited)), "ends its pause")
+	require.Equal(t, running, r.run("export -o json"))
+	require.Contains(t, r.run("apply -f "+fileWith(t, paused)), "nothing to change")
 }

@@ -39,7 +39,7 @@ var varyingValues = []struct {
 // selects them by the step and by the text that the test reports. That the changelog announces a change is no reason.
 var permittedDifferences = map[api.Level][]rule{
 	api.Level3: {
-		newerBackup, snapshotInBackup, saferDefaults, exportedPause,
+		newerBackup, snapshotInBackup, saferDefaults,
 		because("programs must ignore new metrics", `api Get\w+History`, `^\.seriesList: "\d+ elements"`),
 		because("the new preset subscriber moves the later presets; cmq policy list compares them by name",
 			`GET /cluster/policies`, `^\.policies(: "11 elements"|\[([2-9]|10)\])`),
@@ -57,7 +57,7 @@ var permittedDifferences = map[api.Level][]rule{
 			`^new: .*receive once --delete`, `^(status: "0" became "1"|: is missing)`),
 	},
 	api.Level4: {
-		newerBackup, snapshotInBackup, saferDefaults, exportedPause,
+		newerBackup, snapshotInBackup, saferDefaults,
 		because("programs must ignore new metrics, here that of failed messages", `api GetSubscriptionHistory`,
 			`^\.seriesList: "14 elements" became "15 elements"`),
 		because("corrected: decimal types cannot hold 39 digits", ``, `SequenceNumber: length 39 became 28`),
@@ -74,8 +74,7 @@ var (
 	saferDefaults = because("a default may become safer: new queues accept SQS's size, and new topics retain for four days",
 		`^new: \$ .*cmq `, // only what the new commands create
 		`(?i)(size: "(65536|64K)" became "(1048576|1M)"|retention\w*: "(86400|24h)" became "(345600|96h)")`)
-	exportedPause = because("corrected: applying an export ended a pause", `cmq export`, `\.paused: is missing`)
-	newerBackup   = because("a released program cannot decode stored data of a later level; the server's program reads this backup",
+	newerBackup = because("a released program cannot decode stored data of a later level; the server's program reads this backup",
 		`^old program, new server: \$ cmq backup (verify|messages) nightly`, `^(status: "0" became "1"|(\.\w+)?: is missing)$`)
 	snapshotInBackup = because("image is a list in every release if the set has a snapshot, and a released command now always gets one",
 		`^old program, new server: .* backup (create|verify)`, `\.image: type null became list$`)

@@ -15,15 +15,15 @@ import (
 	"github.com/opencmq/cmq/internal/cli/settings"
 )
 
-// AsMap returns the content of a definition file as nested maps, for encoding as JSON.
+// AsMap returns the content of a definition file as nested maps, for encoding as JSON. Programs read the pauses from it.
 func (all *Set) AsMap() (v map[string]any, err error) {
-	err = definitionsNode(all).Decode(&v)
+	err = definitionsNode(all, true).Decode(&v)
 	return v, err
 }
 
 // WriteYAML writes a definition file.
 func (all *Set) WriteYAML(w io.Writer) error {
-	doc := definitionsNode(all)
+	doc := definitionsNode(all, false)
 	doc.HeadComment = "Definitions of cmq. Compare with: cmq diff -f FILE. Apply with: cmq apply -f FILE"
 	e := yaml.NewEncoder(w)
 	e.SetIndent(2)
@@ -33,15 +33,15 @@ func (all *Set) WriteYAML(w io.Writer) error {
 	return e.Close()
 }
 
-func definitionsNode(all *Set) *yaml.Node {
+func definitionsNode(all *Set, withPauses bool) *yaml.Node {
 	queues, topics, model := newMapping(), newMapping(), newDeadLetterModel(all)
 	for _, q := range sortedByName(all.queues) {
-		addMapping(queues, q.name, settingsNode(q.exported(model)))
+		addMapping(queues, q.name, settingsNode(q.exported(model), withPauses))
 	}
 	for _, t := range sortedByName(all.topics) {
-		topic, subscriptions := settingsNode(t.exported()), newMapping()
+		topic, subscriptions := settingsNode(t.exported(), withPauses), newMapping()
 		for _, d := range sortedByName(t.subscriptions) {
-			addMapping(subscriptions, d.name, settingsNode(d.exported(t)))
+			addMapping(subscriptions, d.name, settingsNode(d.exported(t), withPauses))
 		}
 		addMapping(topic, "subscriptions", subscriptions)
 		addMapping(topics, t.name, topic)
@@ -107,10 +107,14 @@ func addMapping(to *yaml.Node, name string, value *yaml.Node) {
 	to.Content = append(to.Content, valueNode(name), value)
 }
 
-func settingsNode(all []settings.Item) *yaml.Node {
+func settingsNode(all []settings.Item, withPauses bool) *yaml.Node {
 	n := newMapping()
 	for _, s := range all {
-		if s.Key == "paused" { // operating state, which a later apply of the file must not change
+		if s.Key == "paused" {
+			if withPauses {
+				addMapping(n, s.Key, valueNode(s.Value))
+				addMapping(n, pausedAtExport, valueNode(s.Value))
+			}
 			continue
 		}
 		if !s.Empty || s.Row.Section != api.MetadataSection {

@@ -93,9 +93,11 @@ func (r *definitionReader) queues(path string, section *yaml.Node) {
 		var s settings.Queue
 		q.flags = newFlagSet(name)
 		s.AddFlags(q.flags)
+		unlessExported := addPausedAtExport(q.flags)
 		given := r.setFlags(path, "queue", section, q.flags, settings.QueueTable(), nil)
 		var err error
 		q.settings, err = s.Values(q.flags)
+		q.settings.Paused = unlessExported(q.settings.Paused)
 		if (given("dead-letter") || given("awaited-dead-letter")) && q.settings.DeadLetter == nil {
 			q.settings.DeadLetter = new(client.DeadLetterPolicy)
 		}
@@ -164,11 +166,13 @@ func (r *definitionReader) subscriptions(path string, t *topicDefinition, sectio
 		table := settings.SubscriptionTable()
 		f.AddFlags(d.flags, table)
 		f.AddTargetFlags(d.flags)
+		unlessExported := addPausedAtExport(d.flags)
 		f.To["mail"] = d.flags.String("mail", "", "address that gets the messages") // mail and sms subscriptions have no flags in cmq subscription create
 		f.To["sms"] = d.flags.String("sms", "", "telephone number that gets the messages")
 		d.flags.BoolVar(&signed, "signed", false, "whether deliveries are signed")
 		given := r.setFlags(path, "subscription", section, d.flags, table, nil)
 		d.settings, err = f.Values(d.flags)
+		d.settings.Push.Paused = unlessExported(d.settings.Push.Paused)
 		if err == nil {
 			d.settings.Protocol, d.settings.Endpoint, err = f.Target()
 		}

@@ -21,8 +21,8 @@ import (
 func Export(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "export", Short: "write all queues, topics and subscriptions as a file for cmq apply", Args: cmdline.ExactArgs(),
-		Long: "Prints the definitions of all queues, topics and subscriptions of the account, with all their settings, as YAML. Messages and pauses are\n" +
-			"not included. Apply the file with: cmq apply -f FILE\n\n" +
+		Long: "Prints the definitions of all queues, topics and subscriptions of the account, with all their settings, as YAML. Messages are\n" +
+			"not included. Only JSON shows pauses, and applying it does not change them. Apply the file with: cmq apply -f FILE\n\n" +
 			"Credentials are not included either. A subscription with a push secret has signed: true, and credentials in a URL appear as ***.\n\n" +
 			trustHelp + " Otherwise they are left out, with a note.",
 	}
