@@ -53,7 +53,7 @@ func (n *Node) adminConfig() adminserver.Config {
 		},
 		Access: adminserver.Access{
 			DefaultAccount: n.opt.Key.Owner, Permissions: n.keys.PermissionsOf, Creator: n.router.Creator, AccountNumbers: n.opt.AccountNumbers,
-			AnyAccount: n.opt.TestServer.AnyAWSKey, Issuers: n.opt.issuerNames(),
+			AnyAccount: n.opt.TestServer.AnyAWSKey, Issuers: n.opt.issuerNames(), OwnIssuers: n.opt.ownIssuerNames(),
 			EncryptKey: func(key *api.AccessKey) string { return n.vault.MaybeEncrypt(key.Secret, vault.OwnerOfKey(key)) },
 		},
 		Membership: adminserver.Membership{

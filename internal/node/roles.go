@@ -31,3 +31,12 @@ func (o *Options) issuerNames() (names []string) {
 	}
 	return names
 }
+
+func (o *Options) ownIssuerNames() (names []string) {
+	for _, issuer := range o.Issuers {
+		if roles.IsOwnIssuer(issuer.URL) {
+			names = append(names, issuer.Name)
+		}
+	}
+	return names
+}

@@ -22,7 +22,8 @@ import (
 func TestTrustRulesInCommandsExportAndApply(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	issuers := `CMQ_AUTH_ISSUERS={name: k8s, url: "` + oidctest.Start(t).URL + `"}`
+	issuers := `CMQ_AUTH_ISSUERS=[{name: k8s, url: "` + oidctest.Start(t).URL + `"}, ` +
+		`{name: public, url: "https://gitlab.com", keys_file: "` + oidctest.New(t).FileConfig("").KeysFile + `"}]` // never contacted
 	withDevEnviron(t, []string{issuers}, filepath.Join(dir, "d"), func(p servercmd.NodeAddrs, _ *devRun) {
 		environ := []string{"CMQ_ENDPOINT=http://" + p.HTTP}
 		cmq := func(code int, line string, want ...string) string {
@@ -102,6 +103,12 @@ func TestTrustRulesInCommandsExportAndApply(t *testing.T) {
 		cmq(exit.OK, "trust set --max-duration 2h "+id, id)
 		cmq(exit.Failure, "trust set --claim sub=x "+id, "--end-credentials")
 		require.NotContains(t, cmq(exit.OK, "trust set --end-credentials --claim sub=x "+id), id)
+		cmq(exit.OK, add+"client_id=billing", "warning: none of the rule's claims")
+		cmq(exit.Failure, "trust add orders --issuer public --audience cmq --claim client_id=billing", "--allow-open")
+		write("trust: [{user: pay, issuer: public, audience: cmq, claims: {team: pay}}]")
+		cmq(exit.Usage, apply, "allow-open: true")
+		write("trust: [{user: pay, issuer: k8s, audience: cmq, claims: {team: pay}}]")
+		cmq(exit.OK, apply, "created trust rule for pay", "none of the rule's claims")
 		write("trust: [{user: new, from-user: newer}]")
 		cmq(exit.OK, apply, "created user newer", "created trust rule for new (from-user newer)")
 

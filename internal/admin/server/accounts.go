@@ -32,6 +32,8 @@ type Access struct {
 	AnyAccount bool
 	// Issuers are the names of the configured issuers.
 	Issuers []string
+	// OwnIssuers are those for which roles.IsOwnIssuer is true.
+	OwnIssuers []string
 }
 
 type accessHandlers struct {

@@ -40,6 +40,7 @@ func (h *accessHandlers) listTrustRules(ctx context.Context, query url.Values) (
 		}
 	}
 	list := adminapi.TrustRules{Rules: []adminapi.TrustRule{}, Issuers: append([]string{}, h.Issuers...)}
+	list.OwnIssuers = h.OwnIssuers
 	for _, rule := range table.TrustRules() {
 		if s.includes(rule.Owner) && (user == "" || rule.User == user) {
 			list.Rules = append(list.Rules, h.ruleToAdmin(table, rule))
@@ -143,7 +144,7 @@ func (h *accessHandlers) addTrustRule(ctx context.Context, c *adminapi.NewTrustR
 // checkNewConditions makes the checks that a stored rule need not pass.
 func (h *accessHandlers) checkNewConditions(t *api.Trust, allowOpen, allowUnknownIssuer bool) error {
 	switch {
-	case roles.IsOpen(t) && !allowOpen:
+	case roles.NeedsAllowOpen(t, slices.Contains(h.OwnIssuers, t.Issuer)) && !allowOpen:
 		return adminapi.Wrap(adminapi.CodeInvalidRequest, roles.ErrOpen)
 	case t.Issuer == "", slices.Contains(h.Issuers, t.Issuer), allowUnknownIssuer && api.ValidUserName(t.Issuer):
 		return nil

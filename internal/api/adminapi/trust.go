@@ -13,6 +13,8 @@ import (
 type TrustRules struct {
 	Rules   []TrustRule `json:"rules"`
 	Issuers []string    `json:"issuers"` // the names in the responding node's setting auth.issuers
+
+	OwnIssuers []string `json:"ownIssuers,omitempty"` // the issuers that are not well-known public services
 }
 
 // TrustRule says who may get temporary credentials for a user, or for the operator's role.

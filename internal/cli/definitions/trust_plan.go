@@ -19,10 +19,11 @@ const trustKind = "trust rule"
 // trustPlanner compares the section trust with the cluster.
 type trustPlanner struct {
 	*Plan
-	cluster   *TrustRules
-	issuers   []string
-	users     []adminapi.User
-	unmatched []adminapi.TrustRule // the cluster's rules for which the files have no entry so far
+	cluster    *TrustRules
+	issuers    []string
+	ownIssuers []string
+	users      []adminapi.User
+	unmatched  []adminapi.TrustRule // the cluster's rules for which the files have no entry so far
 
 	newUsers, changes, deletions []*planStep
 }
@@ -47,7 +48,7 @@ func (p *Plan) planTrust(ctx context.Context, want *Set) error {
 	if err != nil {
 		return fmt.Errorf("the trust rules cannot be compared: %w", err)
 	}
-	t.issuers, t.unmatched = list.Issuers, list.Rules
+	t.issuers, t.ownIssuers, t.unmatched = list.Issuers, list.OwnIssuers, list.Rules
 	entries, err := t.limitScope(ctx, want)
 	if err != nil {
 		return err
@@ -154,6 +155,9 @@ func (t *trustPlanner) compareRules(ctx context.Context, entries []*trustDefinit
 		add := d.add
 		isUnknown := add.Issuer != "" && !slices.Contains(t.issuers, add.Issuer)
 		add.AllowUnknownIssuer = isUnknown && (len(t.issuers) == 0 || t.config.Development)
+		if isUnknown && t.config.Development && !roles.NeedsAllowOpen(new(add.Trust()), true) {
+			add.AllowOpen = true // the file may be right for the cluster that has the issuer
+		}
 		noCaller := t.cluster.missingCaller(ctx, &add.TrustConditions)
 		if noCaller != nil && t.config.Development {
 			t.warnings = append(t.warnings, "the trust rule "+d.name+" is skipped: "+noCaller.Error())
@@ -227,7 +231,7 @@ func (t *trustPlanner) checkLocally(add *adminapi.NewTrustRule) error {
 	switch err := roles.Check(&trust); {
 	case err != nil:
 		return err
-	case roles.IsOpen(&trust) && !add.AllowOpen:
+	case roles.NeedsAllowOpen(&trust, slices.Contains(t.ownIssuers, add.Issuer)) && !add.AllowOpen:
 		return roles.ErrOpen
 	case add.Issuer != "" && !add.AllowUnknownIssuer && !slices.Contains(t.issuers, add.Issuer):
 		return fmt.Errorf("there is no issuer %.64q; the setting auth.issuers has: %s", add.Issuer, strings.Join(t.issuers, ", "))
@@ -245,8 +249,16 @@ func (t *trustPlanner) create(d *trustDefinition, add adminapi.NewTrustRule, ref
 		s.blocker = refusal.Error()
 	} else if add.AllowUnknownIssuer {
 		t.warnings = append(t.warnings, "the trust rule "+d.name+" admits nobody until its issuer is in the setting auth.issuers")
+	} else {
+		t.warnIfOpen(d)
 	}
 	t.changes = append(t.changes, s)
+}
+
+func (t *trustPlanner) warnIfOpen(d *trustDefinition) {
+	if roles.IsOpen(new(d.add.Trust())) && !d.add.AllowOpen {
+		t.warnings = append(t.warnings, "the trust rule "+d.name+": "+roles.OpenWarning)
+	}
 }
 
 // widenOrCreate changes a narrower rule of the same role if the cluster can do that, which keeps that rule's credentials.
@@ -258,6 +270,7 @@ func (t *trustPlanner) widenOrCreate(ctx context.Context, d *trustDefinition, ad
 		if s := t.setStep(ctx, d, &old); s.blocker == "" {
 			s.changes = append(s.changes, difference{"trusts", to.TrustConditions.String(), old.TrustConditions.String()})
 			t.changes, t.unmatched = append(t.changes, s), slices.Delete(t.unmatched, i, i+1)
+			t.warnIfOpen(d)
 			return
 		}
 	}

@@ -39,6 +39,24 @@ func TestRulesThatAnySubjectMatchesAreOpen(t *testing.T) {
 	}
 }
 
+func TestOwnIssuerNeedsOnlyAClaimThatLimitsSubjects(t *testing.T) {
+	for _, claims := range []string{"client_id=billing", "appid=0a1b", "team=pay", "sub=shop:*", "groups=pay-* ref=main"} {
+		require.False(t, NeedsAllowOpen(withClaims(claims), true), claims)
+		require.True(t, NeedsAllowOpen(withClaims(claims), false), claims)
+	}
+	for _, claims := range []string{"", "sub=*", "aud=cmq", "sub=repo:*", "groups=system:authenticated", "email=anna*"} {
+		require.True(t, NeedsAllowOpen(withClaims(claims), true), claims)
+	}
+	for iss, own := range map[string]bool{
+		"https://sso.example.com/realms/corp": true, "https://gitlab.example.com": true, "kubernetes/serviceaccount": true,
+		"https://token.actions.githubusercontent.com/acme": true, "https://token.actions.githubusercontent.com": false,
+		"https://login.microsoftonline.com/0a1b/v2.0": true, "https://login.microsoftonline.com/common/v2.0": false,
+		"https://GitLab.com:443/": false, "accounts.google.com": false,
+	} {
+		require.Equal(t, own, IsOwnIssuer(iss), iss)
+	}
+}
+
 func TestIncludes(t *testing.T) {
 	for wide, narrow := range map[string]string{
 		"sub=a:*": "sub=a:b", "sub=a*": "sub=ab*", "sub=a": "sub=a ref=b", "email=*@a": "email=x@a", "email=*": "email=*@a",

@@ -7,7 +7,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 )
 
-// ErrOpen refuses a rule for which IsOpen is true.
+// ErrOpen refuses a rule for which NeedsAllowOpen is true.
 var ErrOpen = api.Errorf("any subject of the issuer could match the rule, because none of its claims is known to name a " +
 	"subject or its owner. Add a claim such as sub=system:serviceaccount:shop:orders, repository=acme/* or groups=payments. " +
 	"If no stranger can get a matching token, add --allow-open (in a file, allow-open: true)")
@@ -29,8 +29,8 @@ var pathClaims = []string{"repository", "workflow_ref", "project_path", "namespa
 // subjectPrefixes begin all subjects of a well-known issuer. A namespace, an organization or a trust domain follows.
 var subjectPrefixes = []string{"system:serviceaccount:", "repo:", "project_path:", "organization:", "org/", "spiffe://"}
 
-// publicValues are the groups that contain every subject, and the tenant of Microsoft's personal accounts.
-var publicValues = []string{"system:authenticated", "system:serviceaccounts", "9188040d-6c67-4c5b-b112-36a304b66dad"}
+// publicGroups contain every subject.
+var publicGroups = []string{"system:authenticated", "system:serviceaccounts"}
 
 // publicDomains give an address to anyone.
 var publicDomains = []string{
@@ -53,7 +53,8 @@ func bindsOwner(claim, pattern string) bool {
 	prefix, suffix, hasStar := strings.Cut(pattern, "*")
 	switch {
 	case !hasStar:
-		return (isAddress || isPath || slices.Contains(nameClaims, claim)) && !slices.Contains(publicValues, pattern)
+		isPublic := slices.Contains(publicGroups, pattern) || pattern == personalAccounts
+		return (isAddress || isPath || slices.Contains(nameClaims, claim)) && !isPublic
 	case isAddress:
 		return len(suffix) > 1 && !slices.Contains(publicDomains, strings.ToLower(suffix[1:]))
 	case isPath: // acme* also matches acme-fake

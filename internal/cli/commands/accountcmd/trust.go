@@ -2,6 +2,7 @@ package accountcmd
 
 import (
 	"cmp"
+	"fmt"
 	"net/url"
 	"slices"
 	"strings"
@@ -14,6 +15,7 @@ import (
 	"github.com/opencmq/cmq/internal/cli/cmdline"
 	"github.com/opencmq/cmq/internal/cli/exit"
 	"github.com/opencmq/cmq/internal/cli/output"
+	"github.com/opencmq/cmq/internal/iam/roles"
 )
 
 // Trust builds cmq trust.
@@ -39,7 +41,7 @@ func trustAdd(a *app.App) *cobra.Command {
 			"or the keys of a user or an account (AssumeRole).\n\n" +
 			"A token must have all claims of the rule; for alternatives, add several rules. If a claim is a list, one element must match. A value\n" +
 			"may have a wildcard, as in shop:* or *@example.com. " +
-			"One claim must be known to name a subject or its owner. Slashes name a nested claim,\n" +
+			"One claim must name a subject or its owner. Slashes name a nested claim,\n" +
 			"as in kubernetes.io/namespace. A rule with the claim email also needs email_verified to be true in the token.",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 && cmd.Flags().Changed("operator") {
@@ -61,9 +63,16 @@ func trustAdd(a *app.App) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		warnIfOpen(a, &r, c.AllowOpen)
 		return a.Show(r, nil, [][]string{{"rule", r.ID}, {"role", r.RoleARN}, {"state", enabledText(r.Enabled)}})
 	}
 	return cmd
+}
+
+func warnIfOpen(a *app.App, r *adminapi.TrustRule, allowed bool) {
+	if r.Open && !allowed {
+		fmt.Fprintln(a.Stderr, "cmq: warning: "+roles.OpenWarning)
+	}
 }
 
 // conditionFlags adds the flags that cmq trust add and set share. Call read after they are parsed.
@@ -125,6 +134,7 @@ func trustSet(a *app.App) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		warnIfOpen(a, &r, c.AllowOpen)
 		return a.Show(r, nil, [][]string{{"rule", r.ID}, {"trusts", r.TrustConditions.String()}})
 	}
 	return cmd
