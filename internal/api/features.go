@@ -189,6 +189,7 @@ const (
 const (
 	FeatureSubjectBlocks = SharedLevel(Level5) // SubjectBlock, TemporaryID.Fingerprint and AccessKey.Creator
 	FeatureRuleChanges   = SharedLevel(Level5) // meta.SetTrustRule and AccessKey.MaxDuration
+	FeatureBlockedSubs   = SharedLevel(Level6) // meta.BlockOfSub
 
 	FeatureKeyDetailsInMetadata = ClusterLevel(Level5) // the commands and snapshot fields of both features
 )

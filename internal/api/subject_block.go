@@ -33,10 +33,15 @@ func (t *TemporaryID) BelongsTo(subject string) bool {
 	return t.HasName(subject) || t.Fingerprint == SubjectFingerprint(subject)
 }
 
-// HasName reports whether Subject is this name, or was shortened from it.
+// HasName reports whether Subject is this name, or was shortened from exactly this name. Case matters only in a claim sub
+// that is not an address: two subjects may differ in nothing else.
 func (t *TemporaryID) HasName(name string) bool {
-	if t.Subject == name || !t.MayBeShortened() {
-		return t.Subject == name
+	if strings.EqualFold(t.Subject, name) {
+		isSub := t.Fingerprint == "" || t.Fingerprint == SubjectFingerprint(t.Subject)
+		return t.Subject == name || !isSub || strings.Contains(name, "@")
+	}
+	if !t.MayBeShortened() {
+		return false
 	}
 	if !strings.HasPrefix(name, t.Subject[:strings.IndexAny(t.Subject, ".%")]) {
 		return false

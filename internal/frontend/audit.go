@@ -216,6 +216,16 @@ func (t *Target) resourceName() string {
 	return "queue " + t.owner + "/" + t.name
 }
 
+// Allowed returns the records of allowed requests, and keeps them.
+func (n *AuditBuffer) Allowed() (list []api.AuditCount) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for record := range n.allowed.counts {
+		list = append(list, record)
+	}
+	return list
+}
+
 // Drain returns all records and empties the buffer.
 func (n *AuditBuffer) Drain() []api.AuditCount {
 	n.mu.Lock()

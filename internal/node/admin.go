@@ -54,7 +54,8 @@ func (n *Node) adminConfig() adminserver.Config {
 		Access: adminserver.Access{
 			DefaultAccount: n.opt.Key.Owner, Permissions: n.keys.PermissionsOf, Creator: n.router.Creator, AccountNumbers: n.opt.AccountNumbers,
 			AnyAccount: n.opt.TestServer.AnyAWSKey, Issuers: n.opt.issuerNames(), OwnIssuers: n.opt.ownIssuerNames(),
-			EncryptKey: func(key *api.AccessKey) string { return n.vault.MaybeEncrypt(key.Secret, vault.OwnerOfKey(key)) },
+			RecentRequests: n.notes.Allowed,
+			EncryptKey:     func(key *api.AccessKey) string { return n.vault.MaybeEncrypt(key.Secret, vault.OwnerOfKey(key)) },
 		},
 		Membership: adminserver.Membership{
 			Balance: n.opt.Balance, HasSecret: n.opt.Secret != nil, UpWithin: peers.ResponsiveWithin, UsageInterval: placement.ReportInterval,

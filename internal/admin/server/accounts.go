@@ -34,6 +34,8 @@ type Access struct {
 	Issuers []string
 	// OwnIssuers are those for which roles.IsOwnIssuer is true.
 	OwnIssuers []string
+	// RecentRequests returns the allowed requests that this node has not written to the audit log yet.
+	RecentRequests func() []api.AuditCount
 }
 
 type accessHandlers struct {

@@ -38,6 +38,7 @@ type auditQuery struct {
 
 	from                         time.Time
 	account, only, queue, search string
+	word                         string // replaces the result of words, if no client sees the cursor
 	limit                        int
 	at                           auditCursor
 
@@ -79,19 +80,23 @@ func (h *ledgerHandlers) listAuditRecords(ctx context.Context, query url.Values)
 	if err != nil {
 		return none, err
 	}
-	pending, err := h.pendingAuditRecords(ctx)
-	if err != nil {
-		return none, err
-	}
-	for _, msg := range slices.Backward(pending.Messages) {
-		if !q.add(msg.Body) {
-			return q.page, nil
-		}
-	}
-	if err := h.readAuditBackward(ctx, q); err != nil {
+	if err := h.fillAuditPage(ctx, q); err != nil {
 		return none, err
 	}
 	return q.page, nil
+}
+
+func (h *ledgerHandlers) fillAuditPage(ctx context.Context, q *auditQuery) error {
+	pending, err := h.pendingAuditRecords(ctx)
+	if err != nil {
+		return err
+	}
+	for _, msg := range slices.Backward(pending.Messages) {
+		if !q.add(msg.Body) {
+			return nil
+		}
+	}
+	return h.readAuditBackward(ctx, q)
 }
 
 // auditScan goes backward through the ledger's records that contain a word.
@@ -158,6 +163,8 @@ func (h *ledgerHandlers) continueScan(ctx context.Context, ledger *api.Queue, q 
 // account's search text is not used: the cursor would reveal whether the records of other accounts contain it.
 func (q *auditQuery) words() []string {
 	switch {
+	case q.word != "":
+		return []string{q.word}
 	case q.account != "":
 		return []string{`"` + q.account + `"`}
 	case q.search == "" || strings.ContainsAny(q.search, "/ "): // it may match only Target, which is not stored

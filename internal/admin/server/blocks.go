@@ -61,20 +61,25 @@ func (h *accessHandlers) blockSubject(ctx context.Context, c *adminapi.SubjectBl
 		return r, err
 	case b.Issuer != "" && !slices.Contains(h.Issuers, b.Issuer) && !slices.ContainsFunc(table.TrustRules(), namesIssuer):
 		return r, h.errUnknownIssuer(b.Issuer)
-	case !table.HasRoomForBlock(b, string(s)):
-		return r, adminapi.Errorf(adminapi.CodeConflict, "there are too many blocks; "+
-			"remove those of subjects that their issuer has deleted, with: cmq trust unblock")
 	}
-	if err := h.Meta.ChangeIAM(ctx, &meta.BlockSubject{SubjectBlock: b}); err != nil {
+	if err := h.storeBlock(ctx, b); err != nil {
 		return r, err
 	}
 	h.Log.Info("a subject was blocked", "subject", b.Subject, "issuer", b.Issuer, "account", b.Account)
+	subs, err := h.blockSubs(ctx, b)
+	if err != nil {
+		return r, err
+	}
+	for _, sub := range subs {
+		r.Subs = append(r.Subs, sub.Subject)
+	}
 	table = h.Meta.Table()
 	r.Block = blockToAdmin(table, meta.Block{SubjectBlock: b})
 	r.Keys, r.Rules = []adminapi.Key{}, []adminapi.TrustRule{}
 	for _, key := range table.Keys() {
 		switch {
-		case !scope(b.Account).includes(key.Owner) || !key.Creator.Is(b):
+		case !scope(b.Account).includes(key.Owner):
+		case !key.Creator.Is(b) && !slices.ContainsFunc(subs, key.Creator.Is):
 		case key.IsRule():
 			r.Rules = append(r.Rules, h.ruleToAdmin(table, key))
 		default:
@@ -82,6 +87,14 @@ func (h *accessHandlers) blockSubject(ctx context.Context, c *adminapi.SubjectBl
 		}
 	}
 	return r, nil
+}
+
+func (h *accessHandlers) storeBlock(ctx context.Context, b api.SubjectBlock) error {
+	if !h.Meta.Table().HasRoomForBlock(b, string(scopeOf(ctx))) {
+		return adminapi.Errorf(adminapi.CodeConflict, "there are too many blocks; "+
+			"remove those of subjects that their issuer has deleted, with: cmq trust unblock")
+	}
+	return h.Meta.ChangeIAM(ctx, &meta.BlockSubject{SubjectBlock: b})
 }
 
 func (h *accessHandlers) unblockSubject(ctx context.Context, c *adminapi.SubjectBlock) (none adminapi.Block, _ error) {

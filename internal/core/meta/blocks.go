@@ -3,6 +3,7 @@ package meta
 import (
 	"cmp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -12,8 +13,35 @@ import (
 
 // The block of a subject is stored only as a revocation record, with the id ACCOUNT/ISSUER/SUBJECT. So either site can
 // add it at any time, and no failover undoes it. Unlike other records, it is never discarded while it is in force.
+//
+// A token may lack the name, or have a new one. So from api.FeatureBlockedSubs on, a block has another record for each
+// claim sub with which its subject has signed in. These records are listed and removed as parts of the block:
+//
+//	ACCOUNT "/" ISSUER "/" SUBJECT "\n" ISSUER OF THE SUB "/" SUB
 
-// Limits for the records of blocks in force.
+// subSeparator sorts before all characters of a subject, so the records of a block are adjacent.
+const subSeparator = "\n"
+
+// BlockOfSub returns the argument of BlockSubject that extends a block to a claim sub.
+func BlockOfSub(b api.SubjectBlock, issuer, sub string) api.SubjectBlock {
+	b.Subject += subSeparator + issuer + "/" + sub
+	return b
+}
+
+// splitBlock returns the block to which a record belongs, and the subject to which the record applies. They differ only
+// for a result of BlockOfSub.
+func splitBlock(stored api.SubjectBlock) (whole, applied api.SubjectBlock) {
+	whole, applied = stored, stored
+	if name, sub, found := strings.Cut(stored.Subject, subSeparator); found {
+		whole.Subject = name
+		applied.Issuer, applied.Subject, _ = strings.Cut(sub, "/")
+	}
+	return whole, applied
+}
+
+func isOfSub(text string) bool { return strings.Contains(text, subSeparator) }
+
+// Limits for the records of blocks in force. The records of subs are counted separately.
 const (
 	maxOperatorBlocks   = 20_000
 	maxAccountBlocks    = 1_000 // by the administrators of one account
@@ -42,6 +70,9 @@ func (r *Revocation) block() api.SubjectBlock {
 func isBlockInForce(r Revocation) bool { return r.Kind == recordSubject && r.InForce() }
 
 func describeBlock(b api.SubjectBlock) string {
+	if whole, applied := splitBlock(b); whole != b {
+		return "sub " + strconv.Quote(applied.Subject) + " of subject " + whole.Subject + " of " + applied.Issuer
+	}
 	return "subject " + b.Subject + " of " + cmp.Or(b.Issuer, "any issuer")
 }
 
@@ -49,7 +80,7 @@ func describeBlock(b api.SubjectBlock) string {
 func (c *BlockSubject) execute(s *State) Result {
 	r := s.revocation(credentialOfBlock(c.SubjectBlock), false)
 	switch {
-	case s.SharedLevel() < api.FeatureSubjectBlocks:
+	case s.SharedLevel() < api.FeatureSubjectBlocks, isOfSub(c.Subject) && s.SharedLevel() < api.FeatureBlockedSubs:
 		return Result{Err: api.ErrUpgradePending}
 	case c.Subject == "" || len(r.ID) > maxString/2 || r.block() != c.SubjectBlock:
 		return Result{Err: api.ErrParameters}
@@ -62,16 +93,31 @@ func (c *BlockSubject) execute(s *State) Result {
 }
 
 func (c *UnblockSubject) execute(s *State) Result {
-	if cancelled := s.cancellations(credentialOfBlock(c.SubjectBlock)); len(cancelled) > 0 {
+	var cancelled Revocations
+	for _, r := range s.recordsOfBlock(c.SubjectBlock) {
+		cancelled = append(cancelled, s.cancellations(r.Credential)...)
+	}
+	if len(cancelled) > 0 {
 		s.putRevocations(cancelled)
 		s.changed()
 	}
 	return Result{}
 }
 
+// recordsOfBlock returns the records of a block and of its subs.
+func (t *tables) recordsOfBlock(b api.SubjectBlock) Revocations {
+	c, list := credentialOfBlock(b), t.revocations.records
+	from, _ := slices.BinarySearchFunc(list, Revocation{Credential: c}, compareRevocations)
+	to := from
+	for to < len(list) && (list[to].Credential == c || strings.HasPrefix(list[to].ID, c.ID+subSeparator)) {
+		to++
+	}
+	return list[from:to]
+}
+
 // HasBlock reports whether exactly this block is in force.
 func (t *tables) HasBlock(b api.SubjectBlock) bool {
-	return slices.ContainsFunc(t.revocations.records.of(credentialOfBlock(b)), isBlockInForce)
+	return slices.ContainsFunc(t.recordsOfBlock(b), isBlockInForce)
 }
 
 // HasRoomForBlock reports whether the limits allow a block. by is as in Revocation.
@@ -81,7 +127,7 @@ func (t *tables) HasRoomForBlock(b api.SubjectBlock, by string) bool {
 	}
 	all, counts := 0, map[string]int{}
 	for _, r := range t.revocations.records {
-		if isBlockInForce(r) {
+		if isBlockInForce(r) && isOfSub(r.ID) == isOfSub(b.Subject) {
 			all++
 			counts[r.By]++
 		}
@@ -102,7 +148,8 @@ type Block struct {
 func (t *tables) Blocks() (list []Block) {
 	for _, r := range t.revocations.records {
 		if isBlockInForce(r) {
-			list = append(list, Block{r.block(), time.UnixMilli(r.Time + t.clockOffset).UTC()})
+			whole, _ := splitBlock(r.block())
+			list = append(list, Block{whole, time.UnixMilli(r.Time + t.clockOffset).UTC()})
 		}
 	}
 	return slices.CompactFunc(list, func(a, b Block) bool { return a.SubjectBlock == b.SubjectBlock })
@@ -112,29 +159,43 @@ func (t *tables) Blocks() (list []Block) {
 type blockIndex struct {
 	all           []*Revocation
 	byFingerprint map[string][]*Revocation
+	byLowerName   map[string][]*Revocation
 }
 
 func indexBlocks(records Revocations) (x blockIndex) {
 	for i := range records {
 		if r := &records[i]; r.Kind == recordSubject {
-			if x.byFingerprint == nil {
-				x.byFingerprint = map[string][]*Revocation{}
+			if x.all == nil {
+				x.byFingerprint, x.byLowerName = map[string][]*Revocation{}, map[string][]*Revocation{}
 			}
-			fingerprint := api.SubjectFingerprint(r.block().Subject)
-			x.all, x.byFingerprint[fingerprint] = append(x.all, r), append(x.byFingerprint[fingerprint], r)
+			_, b := splitBlock(r.block())
+			fingerprint, name := api.SubjectFingerprint(b.Subject), strings.ToLower(b.Subject)
+			x.all = append(x.all, r)
+			x.byFingerprint[fingerprint] = append(x.byFingerprint[fingerprint], r)
+			x.byLowerName[name] = append(x.byLowerName[name], r)
 		}
 	}
 	return x
+}
+
+// HasBlockWithoutSub reports whether a block applies to a rule, and has no sub. Only a name identifies its subject.
+func (t *tables) HasBlockWithoutSub(rule *api.AccessKey) bool {
+	isSub := func(r Revocation) bool { return r.InForce() && isOfSub(r.ID) }
+	return slices.ContainsFunc(t.revocations.blocks.all, func(r *Revocation) bool {
+		b := r.block()
+		applies := (b.Account == "" || b.Account == rule.Owner) && (b.Issuer == "" || b.Issuer == rule.Trust.Issuer)
+		return r.InForce() && applies && !slices.ContainsFunc(t.recordsOfBlock(b), isSub)
+	})
 }
 
 // of returns the records that name the subject of a key, for any account and issuer.
 func (x *blockIndex) of(id *api.TemporaryID) []*Revocation {
 	found, candidates := slices.Clone(x.byFingerprint[id.Fingerprint]), x.all
 	if len(x.all) > 0 && !id.MayBeShortened() {
-		candidates = x.byFingerprint[api.SubjectFingerprint(id.Subject)]
+		candidates = x.byLowerName[strings.ToLower(id.Subject)]
 	}
 	for _, r := range candidates {
-		if id.HasName(r.block().Subject) && !slices.Contains(found, r) {
+		if _, b := splitBlock(r.block()); id.HasName(b.Subject) && !slices.Contains(found, r) {
 			found = append(found, r)
 		}
 	}
@@ -154,7 +215,8 @@ func (t *tables) IssuerOf(id *api.TemporaryID) string {
 // must have. The block of an account applies if any role of the chain belongs to the account.
 func (t *tables) BlocksOf(id *api.TemporaryID) (blocked bool, generation uint64) {
 	for _, r := range t.revocations.blocks.of(id) {
-		b, issuer := r.block(), t.IssuerOf(id)
+		_, b := splitBlock(r.block())
+		issuer := t.IssuerOf(id)
 		inAccount := func(rule string) bool {
 			k, ok := sortedmap.Get(t.keys, rule)
 			return b.Account == "" || (ok && k.Owner == b.Account)

@@ -74,6 +74,33 @@ func TestBlockOutlivesOtherRevocationsAndSnapshots(t *testing.T) {
 	require.Equal(t, time.Hour, restored.Table().Key(blockedRule).MaxDuration)
 }
 
+func TestSubsArePartsOfTheirBlock(t *testing.T) {
+	s, do := withRuleAtLevel5(t)
+	block, renamed := api.SubjectBlock{Subject: "anna"}, chainedID("other", 0, 0)
+	extend := &BlockSubject{BlockOfSub(block, "i", "sub")}
+	do(&BlockSubject{block})
+	require.True(t, s.Table().KeyRevoked(chainedID("Anna", 0, 0)))
+	require.False(t, s.Table().KeyRevoked(chainedID("Anna", 0, 1)), "this is another sub")
+	require.True(t, s.HasBlockWithoutSub(s.Table().Key(blockedRule)))
+	require.ErrorIs(t, s.Apply(extend, s.Time()).Err, api.ErrUpgradePending)
+
+	do(&RaiseLevel{api.Level6})
+	do(&BlockSubject{BlockOfSub(block, "another", "sub")})
+	require.False(t, s.Table().KeyRevoked(renamed))
+	do(extend)
+	restored, err := DecodeState(s.Encode())
+	require.NoError(t, err)
+	require.True(t, restored.Table().KeyRevoked(renamed))
+	require.False(t, s.HasBlockWithoutSub(s.Table().Key(blockedRule)))
+	require.Len(t, s.Blocks(), 1)
+
+	do(&BlockSubject{api.SubjectBlock{Subject: "annabel"}})
+	do(&UnblockSubject{block})
+	require.Len(t, s.Blocks(), 1)
+	require.Equal(t, "annabel", s.Blocks()[0].Subject)
+	require.True(t, s.Table().KeyRevoked(renamed), "ended keys stay ended")
+}
+
 func TestChangeOfARuleThatHasChangedIsRefused(t *testing.T) {
 	s, do := withRuleAtLevel5(t)
 	change := &SetTrustRule{ID: blockedRule, Was: api.Trust{Issuer: "i"}, Trust: api.Trust{Issuer: "i", Audience: "a"}}

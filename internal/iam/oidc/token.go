@@ -57,6 +57,12 @@ type Token struct {
 
 	issuer         *Issuer
 	userInfoFailed bool
+	lacksName      bool // Config.NameClaim is missing or unverified
+}
+
+// IsUnnamedSignIn reports whether the audience is one of cmq's clients for people, and the token lacks the person's name.
+func (t *Token) IsUnnamedSignIn(audience string) bool {
+	return t.lacksName && t.issuer.isClient(audience)
 }
 
 // Values returns a claim as text, with one entry for each element of a list. Slashes in a name lead into objects, as in
@@ -188,6 +194,8 @@ func (i *Issuer) checkClaims(standard *jwt.Claims, all exactClaims) (*Token, err
 	unverified := i.NameClaim == "email" && slices.Contains(t.EmailVerified(), "false") // it may be someone else's address
 	if names := t.Values(cmp.Or(i.NameClaim, "sub")); len(names) == 1 && names[0] != "" && !unverified {
 		t.Name = names[0]
+	} else {
+		t.lacksName = true
 	}
 	return t, nil
 }

@@ -44,6 +44,7 @@ type Keys interface {
 	Rules() (rules []api.AccessKey, ok bool)
 	Issue(api.TemporaryID) (*api.AccessKey, bool)
 	Blocked(api.TemporaryID) bool
+	HasBlockWithoutSub(rule *api.AccessKey) bool
 	End(ctx context.Context, id string) (ended bool, err error)
 	Key(id string) (*api.AccessKey, bool)
 	Absent(id string) bool
@@ -108,7 +109,7 @@ func (s *Service) Verify(ctx context.Context, raw string, r Request) (*oidc.Toke
 // Matching lists the roles that the token may assume. If there is none, it records why. r.Role is ignored.
 func (s *Service) Matching(token *oidc.Token, r Request) (list []Role) {
 	rules, _ := s.Keys.Rules() // AssumeWithToken refuses while they are not current
-	matching, _, why := evaluate(rules, tokenMatcher(token))
+	matching, _, why := evaluate(rules, s.tokenMatcher(token))
 	for _, rule := range matching {
 		if s.isBlocked(identify(token), rule) {
 			why = whyBlocked
@@ -145,7 +146,7 @@ func limitOf(rule *api.AccessKey) time.Duration { return cmp.Or(rule.MaxDuration
 func (s *Service) AssumeWithToken(token *oidc.Token, r Request) (*api.AccessKey, error) {
 	id := identify(token)
 	id.Expires = s.expiry(r)
-	return s.assume(r, id, api.Actor{}, describeToken(token), tokenMatcher(token))
+	return s.assume(r, id, api.Actor{}, describeToken(token), s.tokenMatcher(token))
 }
 
 // AssumeWithKey returns a temporary key that depends on the caller's key: it expires no later, and is revoked with it.
@@ -248,8 +249,14 @@ func (s *Service) assume(r Request, id api.TemporaryID, by api.Actor, who string
 // matcher compares a rule with the token or the caller of a request.
 type matcher func(rule *api.AccessKey) mismatch
 
-func tokenMatcher(token *oidc.Token) matcher {
-	return func(rule *api.AccessKey) mismatch { return matchToken(&rule.Trust, token) }
+func (s *Service) tokenMatcher(token *oidc.Token) matcher {
+	return func(rule *api.AccessKey) mismatch {
+		m := matchToken(&rule.Trust, token)
+		if m.text == "" && s.mayBeBlocked(token, rule) {
+			return mismatch{whyUnnamed, allClaimsPassed + 2}
+		}
+		return m
+	}
 }
 
 // evaluate returns the enabled rules that apply, and the closest of the others with the reason why it does not apply.
@@ -277,7 +284,8 @@ func (s *Service) roleOf(rule *api.AccessKey) Role {
 	return Role{rule.Owner, s.Keys.UserName(rule.User)}
 }
 
-// describeToken begins with the quoted name, for api.Audited.DeriveSubject. OpenID Connect limits a subject to 255 characters.
+// describeToken begins with the quoted name, for api.Audited.DeriveSubject. BlockedSub parses it.
+// OpenID Connect limits a subject to 255 characters.
 func describeToken(t *oidc.Token) string {
 	if t.Name == t.Subject {
 		return fmt.Sprintf("%.255q of %s", t.Subject, t.Issuer)

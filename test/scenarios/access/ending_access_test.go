@@ -80,6 +80,7 @@ var waysToObtainAccess = map[string]func(*company) adminapi.Key{
 	"second-rule": func(c *company) adminapi.Key { return c.anna(c.reports) },
 	"operator":    func(c *company) adminapi.Key { return c.anna(c.operators) },
 	"renamed":     func(c *company) adminapi.Key { return c.exchange(c.rule, annaSub, "al@example.com") },
+	"unnamed":     func(c *company) adminapi.Key { return c.exchange(c.rule, annaSub, "") },
 	"colleague":   func(c *company) adminapi.Key { return c.exchange(c.rule, "00u18", "ben@example.com") },
 	// If the name is the claim sub, ids have no fingerprint, like all ids of release 0.4.0.
 	"name-only+3": func(c *company) adminapi.Key {
@@ -90,9 +91,9 @@ var waysToObtainAccess = map[string]func(*company) adminapi.Key{
 // Lists of the keys of waysToObtainAccess.
 const (
 	annasChains = "token+role token+3 name-only+3 "
-	annaInShop  = annasChains + "token second-rule "
-	viaRule     = annasChains + "token renamed colleague "
-	asOrders    = "key token renamed colleague"
+	annaInShop  = annasChains + "token second-rule renamed unnamed "
+	viaRule     = annasChains + "token renamed unnamed colleague "
+	asOrders    = "key token renamed unnamed colleague"
 	viaUser     = viaRule + "key key+role "
 	viaIssuer   = viaRule + "second-rule operator "
 )
@@ -149,9 +150,12 @@ var annasBlock = adminapi.SubjectBlock{Subject: annaName}
 
 var waysToEndAccess = map[string]wayToEndAccess{
 	"block the name": locksOut(annaInShop+"operator", asOperator(adminapi.BlockSubject, annasBlock)),
-	"block the sub": locksOut("token token+role token+3 second-rule operator renamed",
+	"block the sub": locksOut("token token+role token+3 second-rule operator renamed unnamed",
 		asOperator(adminapi.BlockSubject, adminapi.SubjectBlock{Subject: annaSub, Issuer: "corp"})),
-	"block at the other site": locksOut(annaInShop+"operator", func(c *company) {
+	"block the name in capitals": locksOut(annaInShop+"operator",
+		asOperator(adminapi.BlockSubject, adminapi.SubjectBlock{Subject: strings.ToUpper(annaName)})),
+	// That site has no sign-in of the name, and warns.
+	"block at the other site": locksOut(annasChains+"token second-rule operator", func(c *company) {
 		mustPost(c.T, c.sites.B.AdminClient(), adminapi.BlockSubject, annasBlock)
 	}),
 	"block in the account": locksOut(annaInShop, func(c *company) {
@@ -331,6 +335,36 @@ func TestBlockSurvivesAFailoverAndListsWhatItsSubjectCreated(t *testing.T) {
 		require.Equal(t, []any{rule.ID, int64(900)}, []any{created.Rules[0].ID, created.Rules[0].MaxDurationSeconds})
 		require.Len(t, fixture.MustGet(t, c.operator, adminapi.ListBlocks, "").Blocks, 1)
 		require.Empty(t, mustPost(t, c.shop.admin, adminapi.BlockSubject, annasBlock).Keys, "they are the operators' keys")
+	})
+}
+
+func TestBlockCoversSignInsWithoutAName(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		c := startCompany(t)
+		c.restart(0, fixture.KeepAudit, func(o *node.Options) {
+			o.Issuers = slices.Clone(o.Issuers)
+			o.Issuers[0].ClientID, o.Issuers[0].CAFile = "cmq", "missing" // so the node fetches no discovery document
+		})
+		c.sites.AwaitHealthy(t)
+		operator := c.sites.A.AdminClient()
+		workload := mustPost(t, operator, adminapi.AddTrustRule, adminapi.NewTrustRule{
+			Account: "shop", User: "reports",
+			TrustConditions: adminapi.TrustConditions{Issuer: "corp", Audience: "cmq", Claims: map[string]string{"sub": "job"}},
+		})
+		require.NotEmpty(t, c.anna(c.rule).ID)
+		<-time.After(15 * time.Second) // the sign-in reaches the audit log
+		require.Equal(t, []string{annaSub}, mustPost(t, operator, adminapi.BlockSubject, annasBlock).Subs)
+		require.Empty(t, c.exchange(c.rule, annaSub, "").ID)
+		require.NotEmpty(t, c.exchange(c.rule, "00u18", "").ID)
+
+		neverSeen := adminapi.SubjectBlock{Subject: "cy@example.com"}
+		require.Empty(t, mustPost(t, operator, adminapi.BlockSubject, neverSeen).Subs)
+		require.Empty(t, c.exchange(c.rule, "00u19", "Cy@Example.com").ID)
+		require.Empty(t, c.exchange(c.rule, "00u19", "").ID)
+		require.NotEmpty(t, c.exchange(c.rule, "00u18", "ben@example.com").ID)
+		require.NotEmpty(t, c.exchange(workload, "job", "").ID)
+		mustPost(t, operator, adminapi.UnblockSubject, neverSeen)
+		require.NotEmpty(t, c.exchange(c.rule, "00u19", "").ID)
 	})
 }
 

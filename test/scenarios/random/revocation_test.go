@@ -40,9 +40,18 @@ func (r *run) makeTemporary(res *resource) {
 	require.True(r.t, r.accepts(m, res))
 }
 
+// block blocks a name with which the subject of a key has signed in. If that does not cover the sub, it blocks the sub.
 func (r *run) block(a arguments) error {
 	res, m := r.resource(a[0]), r.machine(a[1])
-	_, err := adminapi.BlockSubject.Call(r.context(), m.admin(), &adminapi.SubjectBlock{Subject: res.name})
+	name := res.name + "@example.com"
+	if n := m.site.Node(m.Addr.ID); n != nil {
+		on := fmt.Sprintf("%q (sub %q) of %s", name, res.name, r.issuer.Name)
+		n.Notes.RecordAllowed(api.AuditCount{Action: "AssumeRoleWithWebIdentity", On: on})
+	}
+	blocked, err := adminapi.BlockSubject.Call(r.context(), m.admin(), &adminapi.SubjectBlock{Subject: name})
+	if err == nil && len(blocked.Subs) == 0 {
+		_, err = adminapi.BlockSubject.Call(r.context(), m.admin(), &adminapi.SubjectBlock{Subject: res.name})
+	}
 	if err == nil {
 		res.revokedAt, res.revokedBy = r.now(), m.site
 	}

@@ -45,7 +45,9 @@ func blockedRoles(b *adminapi.Block) string {
 func trustBlock(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "block SUBJECT", Short: "end all credentials and console sessions of a person or workload, and refuse its tokens",
-		Long: "SUBJECT is the name that cmq audit list shows, or the token's claim sub, which stays the same if the name changes.\n" +
+		Long: "SUBJECT is the name that cmq audit list shows, in any case, or the token's claim sub. The block includes each sub\n" +
+			"with which the name has signed in at this site. If there is none, single sign-on refuses all tokens without the\n" +
+			"issuer's name_claim, except under rules that name a sub or another client.\n" +
 			"The block covers all rules, chained roles and both sites. An account administrator's block covers only that account.\n\n" +
 			"The command lists the access keys and trust rules that the subject has created. They keep working, because\n" +
 			"applications may use them. You can repeat the command to see the list again.",
@@ -59,10 +61,11 @@ func trustBlock(a *app.App) *cobra.Command {
 		defer cancel()
 		if err := addFromAuditLog(ctx, o, &r); err != nil {
 			fmt.Fprintf(a.Stderr, "cmq: the block is in force, but keys from before feature level 5 may not be listed: %v\n", err)
-		} else if len(r.Keys)+len(r.Rules) == 0 && isUnknownSubject(ctx, o, r.Subject) {
-			fmt.Fprintf(a.Stderr, "cmq: the audit log has no sign-in of %q yet; check the spelling with: cmq audit list\n", r.Subject)
 		}
 		rows := [][]string{{"blocked", r.Subject}, {"issuer", cmp.Or(r.Issuer, "all")}, {"roles", blockedRoles(&r.Block)}}
+		for _, sub := range r.Subs {
+			rows = append(rows, []string{"sub", strconv.Quote(sub)})
+		}
 		for _, k := range r.Keys {
 			holder := "operators"
 			if !k.Operator {
@@ -80,15 +83,13 @@ func trustBlock(a *app.App) *cobra.Command {
 // auditSearchTimeout limits the searches that follow a block.
 const auditSearchTimeout = 30 * time.Second
 
-// searchAuditLog passes the records that contain a text to visit, until that returns false.
-func searchAuditLog(ctx context.Context, o *app.Operator, text string, visit func(adminapi.AuditRecord) bool) error {
+// searchAuditLog passes the records that contain a text to visit.
+func searchAuditLog(ctx context.Context, o *app.Operator, text string, visit func(adminapi.AuditRecord)) error {
 	query := url.Values{"search": {text}}
 	for {
 		page, err := app.Get(ctx, o, adminapi.ListAuditRecords, query)
 		for _, record := range page.Records {
-			if !visit(record) {
-				return nil
-			}
+			visit(record)
 		}
 		if err != nil || page.Next == "" {
 			return err
@@ -97,27 +98,15 @@ func searchAuditLog(ctx context.Context, o *app.Operator, text string, visit fun
 	}
 }
 
-// isUnknownSubject reports whether the whole audit log has no exchange of a subject's token.
-func isUnknownSubject(ctx context.Context, o *app.Operator, subject string) bool {
-	seen := false
-	err := searchAuditLog(ctx, o, subject, func(r adminapi.AuditRecord) bool {
-		id, temporary := api.ParseTemporaryID(r.Key)
-		seen = strings.Contains(r.On, strconv.Quote(subject)) || (temporary && id.BelongsTo(subject))
-		return !seen
-	})
-	return err == nil && !seen
-}
-
 // addFromAuditLog adds the keys and rules that the subject has created before the metadata recorded their creators.
 func addFromAuditLog(ctx context.Context, o *app.Operator, r *adminapi.BlockResult) error {
 	created := map[string]bool{}
-	note := func(record adminapi.AuditRecord) bool {
+	note := func(record adminapi.AuditRecord) {
 		by, temporary := api.ParseTemporaryID(record.Key)
 		isCreation := record.Action == "CreateKey" || record.Action == "AddTrustRule"
 		if on := strings.Fields(record.On); isCreation && temporary && len(on) > 1 && by.BelongsTo(r.Subject) {
 			created[on[1]] = r.Account == "" || r.Account == record.Owner
 		}
-		return true
 	}
 	err := cmp.Or(searchAuditLog(ctx, o, "CreateKey", note), searchAuditLog(ctx, o, "AddTrustRule", note))
 	for _, k := range r.Keys {
