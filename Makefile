@@ -17,10 +17,10 @@ lint: export GOMEMLIMIT ?= 4GiB
 # go test would run a part of go vet; make lint runs all of it.
 GOTEST := test -vet=off -timeout 30m
 
-.PHONY: help test ci lint race integration aws browser sim mutants soak bench fmt build release image clean
+.PHONY: help test ci lint race integration aws browser sim mutants soak release-check benchmarks bench fmt build release image clean
 
 help: ## show this list
-	@grep -hE '^[a-z]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z]+):.*## /\1\t/' | expand -t 13
+	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## /\1\t/' | expand -t 15
 
 test: ## all tests without a build tag; needs only Go
 	$(GO) test ./...
@@ -77,6 +77,12 @@ mutants: ## deliberate bugs, one at a time; the simulation must catch each withi
 
 soak: ## one soak test, for example make soak NAME=failover; without NAME, lists all soak tests
 	@$(GO) run ./test/soak $(NAME)
+
+release-check: ## the soak tests that a release must pass; continues where it stopped; ROWS="fuzz compare" runs only these
+	@$(GO) run ./test/soak -release-check $(ROWS)
+
+benchmarks: ## list the benchmarks; make soak runs one by its name
+	@$(GO) run ./test/soak -benchmarks
 
 bench: build ## rates and latencies of a fresh cluster of three
 	$(BUILD)/cmq dev --nodes 3 --data-dir $(BUILD)/bench-data --http-addr 127.0.0.1:0 --tcp-addr 127.0.0.1:0 --peer-addr 127.0.0.1:0 --admin-addr 127.0.0.1:0 \

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# make soak NAME=chart: lints the chart, renders it with several values, and checks the result against the schemas of Kubernetes.
+# A step of make soak NAME=kubernetes: lints the chart, renders it with several values, and checks the result against the schemas of Kubernetes.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 export GOBIN=$PWD/.build/bin

@@ -2,6 +2,6 @@
 // It is a module of its own, so that Amazon's SDK for Go is no dependency of cmq. The tests also run the examples for AWS clients in docs/guides.
 //
 // make aws runs the tests of the SDK for Go. The tests of other clients download about 500 MB, so they run only in
-// soak tests, such as sqs-clients and java-clients. These set CMQ_SQS_CLIENTS to the directory in which the clients are
+// soak tests, such as sqs-clients and aws-apps. These set CMQ_SQS_CLIENTS to the directory in which the clients are
 // installed and kept for later runs. The programs that use the clients are in testdata.
 package aws

@@ -2,8 +2,11 @@
 //
 //	make soak                 lists the soak tests, with their requirements and durations
 //	make soak NAME=failover   runs one soak test; the same as: go run ./test/soak failover
+//	make benchmarks           lists the benchmarks, which make soak runs too
+//	make release-check        runs the soak tests that a release must pass; see release.go
 //
-// It installs no system packages, and it exits with 0 only if the soak test ran and passed. The soak tests are defined in table.go.
+// It installs no system packages, and it exits with 0 only if the soak test ran and passed. The soak tests are defined in table.go,
+// and the benchmarks in benchmarks.go.
 package main
 
 import (
@@ -13,8 +16,8 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"slices"
 	"syscall"
-	"time"
 
 	"github.com/opencmq/cmq/internal/base/nearest"
 )
@@ -36,8 +39,19 @@ func main() {
 
 func run(ctx context.Context, args []string, out io.Writer) error {
 	if len(args) == 0 || args[0] == "" {
-		printTable(out)
+		printGroups(out, slices.Concat(releaseTable, []group{{"Outside the release check", tools}})...)
 		return nil
+	}
+	switch args[0] {
+	case "-benchmarks":
+		printGroups(out, group{"Benchmarks", benchmarks})
+		return nil
+	case "-release-check":
+		if err := checkDirectory(); err != nil {
+			return err
+		}
+		check := releaseCheck{rows: releaseRows(), dir: ".build/release-check", files: sourceFiles, environ: os.Environ(), out: out}
+		return check.run(ctx, args[1:])
 	}
 	if len(args) > 1 {
 		return fmt.Errorf("got %d arguments, but takes only the name of one soak test; set variables in the environment", len(args))
@@ -46,8 +60,8 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	if _, err := os.Stat("test/soak"); err != nil {
-		return errors.New("run this command from the root of the repository")
+	if err := checkDirectory(); err != nil {
+		return err
 	}
 	r, err := newRunner(p, os.Environ(), out)
 	if err != nil {
@@ -56,17 +70,13 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	if err := p.needs.check(r); err != nil {
 		return fmt.Errorf("%s cannot run here:\n%w", p.name, err)
 	}
-	fmt.Fprintf(out, "soak: %s: %s\nsoak: takes %s\n", p.name, p.shows, p.duration())
-	if p.needs.quiet {
-		fmt.Fprintln(out, "soak: its timings are valid only if the machine does nothing else")
+	return r.runSteps(ctx)
+}
+
+func checkDirectory() error {
+	if _, err := os.Stat("test/soak"); err != nil {
+		return errors.New("run this command from the root of the repository")
 	}
-	start := time.Now()
-	for _, s := range p.steps {
-		if err := s.run(ctx, r); err != nil {
-			return fmt.Errorf("%s FAILED after %v: %w", p.name, time.Since(start).Round(time.Second), err)
-		}
-	}
-	fmt.Fprintf(out, "soak: %s passed in %v\n", p.name, time.Since(start).Round(time.Second))
 	return nil
 }
 
@@ -81,7 +91,7 @@ func find(name string) (soakTest, error) {
 	}
 	hint := nearest.Hint(name, names)
 	if hint == "" {
-		hint = "; `make soak` lists the soak tests"
+		hint = "; `make soak` lists the soak tests, and `make benchmarks` the benchmarks"
 	}
 	return soakTest{}, fmt.Errorf("there is no soak test named %q%s", name, hint)
 }

@@ -86,18 +86,18 @@ func TestMentionedCommandsExist(t *testing.T) {
 
 func TestStaleMentionsAreFound(t *testing.T) {
 	for text, want := range map[string][]string{
-		"`make test`, then `make soak NAME=flips`":    nil,
-		"// Deletes make room. We make sure of that.": nil,
-		"\t\tmake func() request":                     nil,
-		"CMQ_AGENT_NAME=plant cmq agent":              nil,
-		"`make soak NAME=<name>`":                     nil,
-		"`make quick` or `make vet`":                  {"make quick", "make vet"},
-		"// run make gone first.":                     {"make gone"},
-		"    make gone   # in a block of code":        {"make gone"},
-		"REPS=3 make gone":                            {"make gone"},
-		"exec make gone":                              {"make gone"},
-		"// make flips does 200.":                     {"make flips"},
-		"make soak NAME=flops, or `NAME=flaps`":       {"NAME=flops", "NAME=flaps"},
+		"`make test`, then `make soak NAME=powercuts`": nil,
+		"// Deletes make room. We make sure of that.":  nil,
+		"\t\tmake func() request":                      nil,
+		"CMQ_AGENT_NAME=plant cmq agent":               nil,
+		"`make soak NAME=<name>`":                      nil,
+		"`make quick` or `make vet`":                   {"make quick", "make vet"},
+		"// run make gone first.":                      {"make gone"},
+		"    make gone   # in a block of code":         {"make gone"},
+		"REPS=3 make gone":                             {"make gone"},
+		"exec make gone":                               {"make gone"},
+		"// make powercuts does 200.":                  {"make powercuts"},
+		"make soak NAME=flops, or `NAME=flaps`":        {"NAME=flops", "NAME=flaps"},
 	} {
 		assert.Equal(t, want, staleMentions(text, []string{"test", "soak"}), text)
 	}

@@ -77,7 +77,7 @@ func (n needs) list() (list []string) {
 func (n needs) check(r *runner) error {
 	var problems, missing, packages []string
 	if n.root && r.uid != 0 {
-		problems = append(problems, `it needs root. Run: sudo env "PATH=$PATH" make soak NAME=`+r.soakTest.name)
+		problems = append(problems, `it needs root. Begin the command with: sudo env "PATH=$PATH"`)
 	}
 	for _, p := range n.programs {
 		if isExecutable(p.name) || isExecutable(p.otherPath) || r.env[p.unless] != "" {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 )
@@ -33,13 +34,16 @@ type step interface {
 	run(ctx context.Context, r *runner) error
 }
 
-// soakTests returns the rows of all groups.
-func soakTests() (all []soakTest) {
-	for _, g := range table {
+// releaseRows returns the rows of the release check.
+func releaseRows() (all []soakTest) {
+	for _, g := range releaseTable {
 		all = append(all, g.soakTests...)
 	}
 	return all
 }
+
+// soakTests returns the rows of all lists.
+func soakTests() []soakTest { return slices.Concat(releaseRows(), tools, benchmarks) }
 
 // duration says how long the soak test takes.
 func (p soakTest) duration() string {
@@ -59,22 +63,22 @@ func (p soakTest) variables() (list []string) {
 	return list
 }
 
-// printTable prints the table for a terminal.
-func printTable(out io.Writer) {
-	for _, g := range table {
+// printGroups prints rows for a terminal.
+func printGroups(out io.Writer, groups ...group) {
+	for _, g := range groups {
 		fmt.Fprintf(out, "%s\n\n", g.title)
 		for _, p := range g.soakTests {
-			fmt.Fprintf(out, "  %-16s %s\n", p.name, p.shows)
+			fmt.Fprintf(out, "  %-19s %s\n", p.name, p.shows)
 			details := "takes " + p.duration()
 			if list := p.needs.list(); len(list) > 0 {
 				details += "; needs " + strings.Join(list, ", ")
 			}
-			fmt.Fprintf(out, "  %-16s %s\n", "", details)
-			if list := p.variables(); len(list) > 0 {
-				fmt.Fprintf(out, "  %-16s %s\n", "", strings.Join(list, " "))
+			fmt.Fprintf(out, "  %-19s %s\n", "", details)
+			for list := range slices.Chunk(p.variables(), 4) {
+				fmt.Fprintf(out, "  %-19s %s\n", "", strings.Join(list, " "))
 			}
 		}
 		fmt.Fprintln(out)
 	}
-	fmt.Fprintln(out, "Run a soak test with: make soak NAME=<name> [VARIABLE=value ...]")
+	fmt.Fprintln(out, "Run one with: make soak NAME=<name> [VARIABLE=value ...]")
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -56,6 +57,29 @@ func newRunner(p soakTest, environ []string, out io.Writer) (*runner, error) {
 		}
 	}
 	return r, nil
+}
+
+// runSteps runs all steps of the soak test, even after a failure, so that one failure does not hide another.
+func (r *runner) runSteps(ctx context.Context) error {
+	p := r.soakTest
+	fmt.Fprintf(r.out, "soak: %s: %s\nsoak: takes %s\n", p.name, p.shows, p.duration())
+	if p.needs.quiet {
+		fmt.Fprintln(r.out, "soak: its timings are valid only if the machine does nothing else")
+	}
+	start := time.Now()
+	var failures error
+	for _, s := range p.steps {
+		failures = errors.Join(failures, s.run(ctx, r))
+		if ctx.Err() != nil {
+			return fmt.Errorf("%s did not finish: %w", p.name, cmp.Or(failures, ctx.Err()))
+		}
+	}
+	took := time.Since(start).Round(time.Second)
+	if failures != nil {
+		return fmt.Errorf("%s FAILED after %v: %w", p.name, took, failures)
+	}
+	fmt.Fprintf(r.out, "soak: %s passed in %v\n", p.name, took)
+	return nil
 }
 
 // expand replaces each $NAME in text with the value of the variable.

@@ -25,6 +25,8 @@ func runnerOf(t *testing.T, name string, environ ...string) *runner {
 func TestNames(t *testing.T) {
 	var out strings.Builder
 	require.NoError(t, run(t.Context(), nil, &out))
+	assert.NotContains(t, out.String(), "bench-quick")
+	require.NoError(t, run(t.Context(), []string{"-benchmarks"}, &out))
 	for _, p := range soakTests() {
 		assert.Contains(t, out.String(), "\n  "+p.name+" ")
 	}
@@ -35,8 +37,7 @@ func TestNames(t *testing.T) {
 
 func TestEnvironmentOverridesDefaults(t *testing.T) {
 	assert.Equal(t, "1000", runnerOf(t, "relocations").env["CMQ_E2E_RELOCATIONS"])
-	assert.Equal(t, "1000", runnerOf(t, "relocations", "RELOCATIONS=").env["CMQ_E2E_RELOCATIONS"])
-	assert.Equal(t, "200", runnerOf(t, "relocations", "RELOCATIONS=200").env["CMQ_E2E_RELOCATIONS"])
+	assert.Equal(t, "1000", runnerOf(t, "relocations", "CMQ_E2E_RELOCATIONS=").env["CMQ_E2E_RELOCATIONS"])
 	assert.Equal(t, "7", runnerOf(t, "relocations", "CMQ_E2E_RELOCATIONS=7").env["CMQ_E2E_RELOCATIONS"])
 	assert.Equal(t, 90*time.Minute, runnerOf(t, "relocations", "TIME_LIMIT=90m").limit)
 	_, err := newRunner(soakTest{}, []string{"TIME_LIMIT=90"}, io.Discard)
@@ -72,7 +73,7 @@ func TestAllUnmetNeedsAreReported(t *testing.T) {
 		disk:     testDisk(1e9, "CMQ_E2E_STORED_MB"),
 	}.check(r)
 	require.Error(t, err)
-	require.Regexp(t, `^  - it needs root. Run: sudo env "PATH=\$PATH" make soak NAME=new-disks
+	require.Regexp(t, `^  - it needs root. Begin the command with: sudo env "PATH=\$PATH"
   - DIR/c is not installed. Get it from its makers
   - not installed: DIR/a, DIR/b. On Debian, run: sudo apt-get install p
   - DIR/\*.deb does not exist. Build it
@@ -109,7 +110,7 @@ func TestInterruptEndsAllProcesses(t *testing.T) {
 }
 
 func TestTimeLimitStopsACommand(t *testing.T) {
-	r := runnerOf(t, "chart", "TIME_LIMIT=1ms")
+	r := runnerOf(t, "kubernetes", "TIME_LIMIT=1ms")
 	r.cleanup = 100 * time.Millisecond
 	require.EqualError(t, command{os.Args[0], "child", "hang"}.run(t.Context(), r), "stopped after 1ms; set TIME_LIMIT to allow more time")
 }

@@ -16,26 +16,27 @@ var (
 		{name: "node", debian: "nodejs"}, {name: "npm", debian: "npm"}, {name: "curl", debian: "curl"}, {name: "openssl", debian: "openssl"},
 		{name: "haproxy", otherPath: "/usr/sbin/haproxy", debian: "haproxy"}, {name: "nginx", otherPath: "/usr/sbin/nginx", debian: "nginx"},
 	}
-
-	// faultNeeds are the requirements of every test in test/faults and test/sites.
-	faultNeeds = needs{
-		root: true,
-		programs: []program{
-			{name: "mkfs.ext4", debian: "e2fsprogs"}, {name: "mount", debian: "mount"}, {name: "strace", debian: "strace"},
-			{name: "ip", debian: "iproute2"}, {name: "nsenter", debian: "util-linux"},
-		},
-		files: []file{
-			{"/dev/loop-control", "loop devices", "Use Linux and run: modprobe loop. A container must be privileged"},
-			{"/dev/fuse", "FUSE", "Use Linux and run: modprobe fuse. A container must be privileged"},
-		},
-	}
 )
+
+// faultNeeds adds the requirements of every test in test/faults to n.
+func faultNeeds(n needs) needs {
+	n.root = true
+	n.programs = slices.Concat(n.programs, []program{
+		{name: "mkfs.ext4", debian: "e2fsprogs"}, {name: "mount", debian: "mount"}, {name: "strace", debian: "strace"},
+		{name: "ip", debian: "iproute2"}, {name: "nsenter", debian: "util-linux"},
+	})
+	n.files = slices.Concat(n.files, []file{
+		{"/dev/loop-control", "loop devices", "Use Linux and run: modprobe loop. A container must be privileged"},
+		{"/dev/fuse", "FUSE", "Use Linux and run: modprobe fuse. A container must be privileged"},
+	})
+	return n
+}
 
 // siteNeeds adds the requirements of every test in test/sites to n.
 func siteNeeds(n needs) needs {
-	n.root, n.files = true, faultNeeds.files
-	n.programs = slices.Concat(faultNeeds.programs, []program{{name: "wirefilter", debian: "vde-wirefilter"}, {name: "vde_plug", debian: "vdeplug"}})
-	return n
+	wires := []program{{name: "wirefilter", debian: "vde-wirefilter"}, {name: "vde_plug", debian: "vdeplug"}}
+	n.programs = slices.Concat(n.programs, wires)
+	return faultNeeds(n)
 }
 
 // testDisk is space in the temporary directories of tests.
@@ -98,14 +99,11 @@ func kubernetesServer(name string) program {
 	return program{name: name, source: "https://kubernetes.io/releases/download/ or conda-forge's package kubernetes-server"}
 }
 
-// containerNeeds returns the requirements of every test in test/containers, with further programs.
-func containerNeeds(further ...program) needs {
-	programs := []program{
-		{name: "podman", debian: "podman"}, {name: "runc", debian: "runc"}, {name: "iptables", debian: "iptables"},
-		{name: "ip", debian: "iproute2"}, {name: "jq", debian: "jq"}, {name: "curl", debian: "curl"},
-		{name: "python3", debian: "python3"},
-	}
-	return needs{root: true, programs: append(programs, further...), disk: disk{gigabytes: 2, dir: "/tmp"}}
+// containerPrograms build, run and check containers.
+var containerPrograms = []program{
+	{name: "podman", debian: "podman"}, {name: "runc", debian: "runc"}, {name: "iptables", debian: "iptables"},
+	{name: "ip", debian: "iproute2"}, {name: "jq", debian: "jq"}, curl, {name: "python3", debian: "python3"},
+	condaProgram("docker-compose", "docker-compose"),
 }
 
 // kubeletPrograms make up a Kubernetes cluster of one machine, and an S3-compatible server.
@@ -122,5 +120,7 @@ func condaProgram(name, from string) program {
 	return program{name: name, source: "the package " + from + " of conda-forge"}
 }
 
-// browserPrograms are Chromium, and what runs the identity provider.
-var browserPrograms = []program{{name: "chromium", debian: "chromium fonts-noto-cjk"}, {name: "node", debian: "nodejs"}, {name: "npm", debian: "npm"}}
+// browserPrograms are Chromium, curl, and what runs the identity provider.
+var browserPrograms = []program{
+	{name: "chromium", debian: "chromium fonts-noto-cjk"}, curl, {name: "node", debian: "nodejs"}, {name: "npm", debian: "npm"},
+}

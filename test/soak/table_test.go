@@ -66,7 +66,8 @@ func staleNames(t *testing.T, p soakTest) (stale []string) {
 		case goTest:
 			var functions []string
 			for _, dir := range s.packages {
-				if strings.HasSuffix(dir, "/...") {
+				if parent, recursive := strings.CutSuffix(dir, "/..."); recursive {
+					require.DirExists(t, filepath.Join(root, s.module, parent))
 					continue
 				}
 				src := parse(t, filepath.Join(s.module, dir), s.tag)
@@ -90,6 +91,9 @@ func staleNames(t *testing.T, p soakTest) (stale []string) {
 				if _, err := os.Stat(filepath.Join(root, arg)); err != nil && strings.Contains(arg, "/") {
 					stale = append(stale, "file "+arg)
 				}
+			}
+			if strings.HasSuffix(s[0], ".sh") && !isExecutable(filepath.Join(root, s[0])) {
+				stale = append(stale, "executable "+s[0])
 			}
 			if s[0] != "go" {
 				continue
@@ -130,6 +134,7 @@ func TestTableNamesWhatExists(t *testing.T) {
 func TestStaleNamesAreFound(t *testing.T) {
 	require.ElementsMatch(t, []string{
 		"build tag gone", "tests in ./test/e2e", "test TestFailOver", "benchmark Gone", "argument gone", "argument -lost", "file tools/gone.sh", "variable CMQ_GONE",
+		"executable tools/gone.sh",
 	}, staleNames(t, soakTest{
 		defaults: []string{"CMQ_GONE=1", "CMQ_BENCH_DIR=x"},
 		steps: []step{

@@ -1,6 +1,6 @@
 // Command chart renders the Helm chart like "helm template", for the tests in packaging. Building Helm itself would add minutes to every run
 // of the tests. This program uses the libraries that Helm uses for template functions and for YAML, and has only those parts of Helm that the
-// chart needs. "make soak NAME=chart" runs the same tests with Helm.
+// chart needs. "make soak NAME=kubernetes" runs the same tests with Helm.
 //
 //	chart template RELEASE DIR --namespace NAME --kube-version VERSION --values FILE
 package main

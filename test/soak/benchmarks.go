@@ -1,0 +1,126 @@
+package main
+
+import (
+	"slices"
+	"time"
+)
+
+// benchmarks measure speeds and costs. Their results depend on the machine, so they are no part of the release check.
+var benchmarks = []soakTest{
+	{
+		name: "bench-quick", shows: "whether a change made cmq slower: compares this checkout with main, or with the revision or program OLD",
+		needs: needs{programs: []program{{name: "git", debian: "git"}}, disk: benchDisk(13), quiet: true}, takes: "3 min",
+		defaults: []string{"OLD="}, steps: goRun("./test/bench pairs -messages 1500000 -old $OLD"),
+	},
+	{
+		name: "bench-encryption", shows: "encryption keeps 0.9 of the rates, and adds at most a second to a restart",
+		needs: needs{disk: benchDisk(13), quiet: true}, limit: 15 * time.Minute, steps: goRun("./test/bench encryption -messages 750000"),
+	},
+	{
+		name: "bench-peers", shows: "rates and latencies of cmq, RabbitMQ, NATS and a program that only logs, all on this machine",
+		needs: peerNeeds(20),
+		takes: "45 min", steps: []step{command{"test/bench/peers/scripts/run-all.sh"}},
+	},
+	{
+		name: "bench-workers", shows: "rates of one worker and of single messages over HTTP, and the p99 of sends, beside RabbitMQ, NATS and the goals",
+		needs: peerNeeds(10),
+		takes: "20 min", steps: []step{command{"test/bench/peers/scripts/workers.sh"}},
+	},
+	{
+		name: "bench-speed", shows: "the figures and the chart of docs/speed.md, beside RabbitMQ 4; OLD adds an older program",
+		needs: peerNeeds(10),
+		takes: "15 min", steps: []step{command{"test/bench/peers/scripts/speed.sh"}},
+	},
+	{
+		name: "bench-counts", shows: "frames, syncs, system calls and thread switches for one message; OLD adds an older program",
+		needs: needs{root: true, programs: countPrograms, quiet: true},
+		takes: "2 min", steps: []step{command{"test/bench/peers/scripts/counts.sh"}},
+	},
+	{
+		name: "bench-scaling", shows: "rates of 3, 6 and 9 nodes that each have the same share of a processor",
+		needs: needs{root: true, programs: []program{curl}, disk: disk{gigabytes: 3, dirFrom: "RUN"}, quiet: true},
+		takes: "6 min", steps: []step{command{"test/bench/peers/scripts/scaling.sh"}},
+	},
+	{
+		name: "roles-bench", shows: "a send with temporary credentials costs at most 1.1 times one with a static key; 100,000 exchanges leave memory bounded",
+		needs: quiet, limit: 20 * time.Minute,
+		defaults: []string{sqsClientsDir}, steps: sqsClients("TestTemporaryKeysCostNoMoreThanStaticKeys", "TestExchangesLeaveMemoryBounded"),
+	},
+	{
+		name: "lambda-bench", shows: "a Lambda handler that does nothing reaches 0.7 of the rate of a plain SQS consumer",
+		needs: needs{quiet: true}, takes: "2 min",
+		defaults: []string{"CMQ_CONSUMER_PAIRS=5", "CMQ_CONSUMER_MESSAGES=50000"}, steps: sqsClients("TestLambdaRate"),
+	},
+	{
+		name: "sqs-bench", shows: "single SQS requests reach 0.85 of the rate of CMQ's HTTP API",
+		needs: needs{disk: benchDisk(12), quiet: true}, takes: "2 min", steps: goRun("./test/bench sqs -seconds 18"),
+	},
+	{name: "sqs-polls-bench", shows: "10,000 idle SQS long polls take at most 8 KiB each", takes: "1 min", steps: goRun("./test/bench sqs-polls")},
+	{
+		name: "aws-costs-bench", shows: "an SNS envelope costs at most 1.3 times raw delivery plus one signature; processor time of SQS messages of 1 MB",
+		needs: needs{disk: benchDisk(20), quiet: true}, takes: "2 min", steps: goRun("./test/bench aws-costs -seconds 80"),
+	},
+	{
+		name: "sns-bench", shows: "raw SNS delivery to 10 queues reaches 0.8 of the rate of a CMQ topic; measures the cost of envelopes and of signing",
+		needs: needs{disk: benchDisk(15), quiet: true}, takes: "2 min", steps: goRun("./test/bench sns -seconds 14"),
+	},
+	{
+		name: "groups-bench", shows: "message groups meet their goals for a blocked group, a million groups, rates and fair share",
+		needs: needs{disk: benchDisk(20), quiet: true}, takes: "20 min", limit: time.Hour,
+		steps: slices.Concat(goRun("./test/bench groups-blocked -messages 10000000 -size 100"), goRun("./test/bench groups-backlog -messages 20000000 -size 100"),
+			goRun("./test/bench groups-rates -messages 700000"), goRun("./test/bench groups-fair -size 100 -seconds 21")),
+	},
+	{
+		name: "cancel-bench", shows: "time and memory of cancelling one of 10 million delayed messages, and one of 10,000",
+		needs: needs{disk: testDisk(1, "CMQ_DELAYED_MESSAGES")}, limit: 30 * time.Minute, defaults: []string{"CMQ_DELAYED_MESSAGES=10000000"},
+		steps: []step{goTest{packages: []string{"./internal/engine"}, tests: []string{"TestCancelCostDoesNotGrowWithTheBacklog"}}},
+	},
+	{
+		name: "push-bench", shows: "how much 100 dead and 100 misbehaving endpoints delay the pushes to the other 800 endpoints",
+		needs: quiet, limit: 20 * time.Minute,
+		defaults: []string{"CMQ_E2E_ENDPOINTS=1000", "CMQ_E2E_PUSHES_EACH=60", "CMQ_E2E_PUSH_EVERY_MS=1000"}, steps: e2e("TestBadEndpointsBesideGoodOnes"),
+	},
+	{
+		name:  "members-bench",
+		shows: "no message is lost while nodes join, are drained, removed and replaced, with 2 GB stored and 100 producers and consumers",
+		needs: needs{disk: benchDisk(25)}, limit: 2 * time.Hour, steps: goRun("./test/bench members -messages 32000 -size 65536"),
+	},
+	{
+		name: "queues-bench", shows: "100,000 queues meet their goals for an idle cluster, sends, creation, lists, memory and a restart",
+		needs: needs{disk: benchDisk(12), quiet: true}, takes: "8 min", limit: 30 * time.Minute,
+		steps: goRun("./test/bench queues -settle 30s -seconds 120"),
+	},
+	{
+		name: "history-bench", shows: "memory, disk and response times of a full metrics history with 10,000 busy queues",
+		needs: needs{disk: testDisk(1, "")}, limit: 30 * time.Minute,
+		steps: []step{goTest{
+			packages: []string{"./internal/observe/history", "./internal/observe/monitor"}, benchmarks: []string{"FullRings", "Interval"},
+			flags: []string{"-p", "1", "-benchtime", "60x"},
+		}},
+	},
+	{
+		name: "dead-letters-bench", shows: "the API and the console group 100,000 dead letters by their errors within 2 s",
+		needs: quiet, limit: 10 * time.Minute, defaults: []string{"CMQ_QUIET_MACHINE=1"},
+		steps: []step{goTest{packages: []string{"./test/console"}, tag: "integration", tests: []string{"TestGroupManyDeadLetters"}}},
+	},
+	{
+		name: "cmqtest-bench", shows: "a cmqtest server starts within 100 ms, and a message's whole life takes under 1 s",
+		needs: quiet, limit: 10 * time.Minute, defaults: []string{"CMQ_QUIET_MACHINE=1"},
+		steps: []step{goTest{packages: []string{"./cmqtest"}, tests: []string{"TestStartAndAdvanceAreQuick"}}},
+	},
+	{
+		name: "console-bench", shows: "the response times of the console's pages with 10,000 queues",
+		limit: 30 * time.Minute,
+		steps: []step{goTest{packages: []string{"./test/console"}, tag: "integration", benchmarks: []string{"Pages"}, flags: []string{"-benchtime", "20x"}}},
+	},
+	{
+		name: "replica-cost", shows: "the processor time and network traffic of a message, with three and with five replicas",
+		needs: faultNeeds(quiet),
+		limit: 10 * time.Minute, steps: faults("TestCostOfThreeReplicas", "TestCostOfFiveReplicas"),
+	},
+	{
+		name: "sites-latency", shows: "at 1,000 sends a second to 50 queues, a synchronous send takes at most 1.3 round trips longer than an asynchronous send",
+		needs: siteNeeds(needs{quiet: true}), takes: "2 min", limit: 90 * time.Minute,
+		defaults: []string{"CMQ_E2E_SECONDS=30", "CMQ_E2E_RATE=1000"}, steps: sites("TestWires", "TestCostOfSync"),
+	},
+}

@@ -1,0 +1,163 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+type stepFunc func() error
+
+func (f stepFunc) run(context.Context, *runner) error { return f() }
+
+// fakeCheck is a release check of the rows a, b and c, with one source file.
+type fakeCheck struct {
+	releaseCheck
+	t      *testing.T
+	source string
+	ran    string // the names of the rows that ran
+}
+
+func newFakeCheck(t *testing.T) *fakeCheck {
+	sources := t.TempDir()
+	f := &fakeCheck{t: t, source: filepath.Join(sources, "main.go")}
+	require.NoError(t, f.write("first"))
+	f.dir = t.TempDir()
+	f.files = func() ([]string, error) {
+		names, err := filepath.Glob(sources + "/*")
+		return append(names, sources+"/deleted.go"), err
+	}
+	for _, name := range []string{"a", "b", "c"} {
+		note := stepFunc(func() error { f.ran += name; return nil })
+		f.rows = append(f.rows, soakTest{name: name, defaults: []string{"SIZE=9"}, steps: []step{note}})
+	}
+	return f
+}
+
+func (f *fakeCheck) write(text string) error { return os.WriteFile(f.source, []byte(text), 0o644) }
+
+// extendB adds steps to row b, until undo is called.
+func (f *fakeCheck) extendB(steps ...step) (undo func()) {
+	before := f.rows[1].steps
+	f.rows[1].steps = append(before, steps...)
+	return func() { f.rows[1].steps = before }
+}
+
+// expect runs the check, compares the rows that ran and the error, and returns the output.
+func (f *fakeCheck) expect(ctx context.Context, ran, problem string, only ...string) string {
+	f.t.Helper()
+	var out strings.Builder
+	f.ran, f.out = "", &out
+	err := f.run(ctx, only)
+	if problem == "" {
+		require.NoError(f.t, err)
+	} else {
+		require.ErrorContains(f.t, err, problem)
+	}
+	require.Equal(f.t, ran, f.ran)
+	return out.String()
+}
+
+func (f *fakeCheck) result(name string) string {
+	tree, err := f.tree()
+	require.NoError(f.t, err)
+	return filepath.Join(f.dir, tree, name)
+}
+
+func TestCheckContinuesAfterAnInterruption(t *testing.T) {
+	f := newFakeCheck(t)
+	ctx, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	undo := f.extendB(stepFunc(func() error { interrupt(); return nil })) // a program may exit with 0 at Ctrl-C
+	require.Regexp(t, `\na +passed .*\nb +NOT RUN +- +0\nc +NOT RUN`, f.expect(ctx, "ab", "interrupted"))
+	undo()
+	f.expect(t.Context(), "bc", "")
+	require.Contains(t, f.expect(t.Context(), "", ""), "All 3 rows have passed.")
+}
+
+func TestFailureStopsNothingAndStaysVisible(t *testing.T) {
+	f := newFakeCheck(t)
+	undo := f.extendB(command{os.Args[0], "child", "fail"}, command{os.Args[0], "child", "print", "next step"})
+	require.Regexp(t, `\nb +FAILED .*b-1.log\nc +passed`, f.expect(t.Context(), "abc", "only 2 of 3 rows"))
+	undo()
+	require.Regexp(t, `\nb +passed .* 1, see .*b-1.log\n`, f.expect(t.Context(), "b", ""))
+	log, err := os.ReadFile(f.result("b-1.log"))
+	require.NoError(t, err)
+	require.Regexp(t, `(?s)\nnext step\n.*exit status 3`, string(log))
+}
+
+func TestRowThatCannotRunIsNoPass(t *testing.T) {
+	f := newFakeCheck(t)
+	f.rows[1].needs.programs = []program{{name: "/missing", source: "its makers"}}
+	require.Regexp(t, `(?s)Get it from its makers\na started.*\nb +CANNOT RUN`, f.expect(t.Context(), "ac", "only 2 of 3"))
+	f.expect(t.Context(), "", "only 2 of 3")
+	f.rows[1].needs = needs{}
+	f.expect(t.Context(), "b", "")
+}
+
+func TestResultsHoldOnlyForTheSameTree(t *testing.T) {
+	f := newFakeCheck(t)
+	f.expect(t.Context(), "abc", "")
+	for _, change := range []func() error{
+		func() error { return f.write("other") },
+		func() error { return os.Chmod(f.source, 0o755) },
+		func() error { return os.Rename(f.source, f.source+".old") },
+		func() error { return f.write("a new file") },
+		func() error { return os.Remove(f.source + ".old") },
+	} {
+		require.NoError(t, change())
+		f.expect(t.Context(), "abc", "")
+	}
+}
+
+func TestPassDuringAChangeCountsForNeitherTree(t *testing.T) {
+	f := newFakeCheck(t)
+	undo := f.extendB(stepFunc(func() error { return f.write("other") }))
+	f.expect(t.Context(), "ab", "source files changed while b ran")
+	undo()
+	f.expect(t.Context(), "abc", "")
+	require.NoError(t, f.write("first"))
+	f.expect(t.Context(), "bc", "")
+}
+
+func TestFailureThatChangesTheTreeIsShown(t *testing.T) {
+	f := newFakeCheck(t)
+	f.extendB(stepFunc(func() error { return errors.Join(f.write("failing input"), errors.New("panic")) }))
+	require.Regexp(t, `\nb +FAILED`, f.expect(t.Context(), "ab", "source files changed"))
+}
+
+func TestSelectedRowsAreNotTheWholeCheck(t *testing.T) {
+	f := newFakeCheck(t)
+	f.expect(t.Context(), "", `no row "d"; its rows are a, b, c`, "a", "d")
+	f.expect(t.Context(), "ac", "only 2 of 3", "c", "a")
+	f.expect(t.Context(), "b", "", "b")
+}
+
+func TestCheckRefusesOtherSizesAndPrograms(t *testing.T) {
+	f := newFakeCheck(t)
+	f.environ = []string{"CMQ_LOGS=/logs", "TIME_LIMIT=3h", "SIZE=1", "CMQ_BIN=/old/cmq"}
+	f.expect(t.Context(), "", "unset SIZE CMQ_BIN,")
+	f.environ = f.environ[:2]
+	f.expect(t.Context(), "abc", "")
+}
+
+func TestDamagedRecordIsNoPass(t *testing.T) {
+	f := newFakeCheck(t)
+	f.expect(t.Context(), "abc", "")
+	require.NoError(t, os.Truncate(f.result("b.json"), 0))
+	f.expect(t.Context(), "", "delete it to run the row again")
+}
+
+func TestOneCheckRunsAtATime(t *testing.T) {
+	f := newFakeCheck(t)
+	f.extendB(stepFunc(func() error {
+		require.ErrorContains(t, f.run(t.Context(), []string{"c"}), "the other release check")
+		return nil
+	}))
+	f.expect(t.Context(), "abc", "")
+}
