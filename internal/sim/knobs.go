@@ -88,6 +88,9 @@ func newKnobs(cfg Config) knobs {
 	if k.level == api.NewestLevel && newStream(cfg.Seed, "from older version").chance(35) {
 		k.level = api.Level4
 	}
+	if k.level == api.NewestLevel && newStream(cfg.Seed, "from level 5").chance(35) {
+		k.level = api.Level5
+	}
 	if s := newStream(cfg.Seed, "relocation knobs"); k.sets > 1 && k.raises {
 		k.relocates, k.skewed = true, s.chance(50)
 		k.relocationInterval = pick(s, []time.Duration{40 * time.Millisecond, 100 * time.Millisecond, 300 * time.Millisecond})

@@ -32,7 +32,7 @@ func TestNextFeatureLevel(t *testing.T) {
 		"one has gone":                         {2, []adminapi.NodeLevel{node(1, 3), {Node: 2, Replicas: 1, Version: "x", Level: 3}}, 2, []string{"node 2 cannot be reached: start it"}},
 		"nothing is newer, one has gone":       {3, []adminapi.NodeLevel{node(1, 3), {Node: 2, Replicas: 1}}, 3, []string{}},
 		"one without data has gone":            {2, []adminapi.NodeLevel{node(1, 3), {Node: 2, Version: "x", Level: 2}}, 3, []string{}},
-		"another knows more than this program": {5, []adminapi.NodeLevel{node(1, 5), node(2, 6)}, 5, []string{"node 1 runs cmq x, which supports feature levels up to 5: install x or newer"}},
+		"another knows more than this program": {6, []adminapi.NodeLevel{node(1, 6), node(2, 7)}, 6, []string{"node 1 runs cmq x, which supports feature levels up to 6: install x or newer"}},
 	} {
 		l := evaluateLevels(api.ClusterLevel(row.force), row.nodes)
 		require.Equal(t, api.ClusterLevel(row.next), l.Next, name)

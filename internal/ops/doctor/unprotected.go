@@ -44,7 +44,8 @@ var featuresOfLevel = map[api.ClusterLevel]string{
 		"revocation of keys at both sites while the link is down, and the other features that docs/upgrade/0.3.md lists",
 	api.Level4: "roles and single sign-on, pausing a queue, changing a message by its id, delays together with groups or " +
 		"priorities, subscriptions of other accounts, alarms for lost messages, and the other features that docs/upgrade/0.4.md lists",
-	api.Level5: "the changes of level 5 that docs/upgrade/0.5.md lists",
+	api.Level5: "five replicas, queues that continue when their set is lost, failed messages of subscriptions, " +
+		"blocking a person, the alarm for overdue backups, and the other features that docs/upgrade/0.5.md lists",
 	api.Level6: "the changes of level 6 that docs/upgrade/0.6.md lists",
 }
 

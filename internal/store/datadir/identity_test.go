@@ -110,7 +110,7 @@ func TestFeatureLevelRequiresRelease(t *testing.T) {
 
 	put(t, fsys, `{"cluster":"cmq (…)","name":"cmq","node":3,"level":9,"release":"0.9.0"}`)
 	_, err = Claim(fsys, "/data", Identity{Cluster: "cmq", Node: 3})
-	require.ErrorContains(t, err, "the data has feature level 9, but this version supports levels up to 5: start cmq 0.9.0 or newer")
+	require.ErrorContains(t, err, "the data has feature level 9, but this version supports levels up to 6: start cmq 0.9.0 or newer")
 }
 
 // TestNewDirectorySurvivesAPowerFailure checks that the directory's own name is as durable as its files, so that a bootstrap promise is
