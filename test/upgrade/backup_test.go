@@ -28,21 +28,21 @@ func TestReleasedCommandBacksUpTheNewestLevel(t *testing.T) {
 	forEach(t, func(t *testing.T, r *release) {
 		released, this := r.binaries(t)
 		backUpTwiceAndRestore(t, this, released, this, false)
-	}, release02, release03, release04)
+	}, release02, release03, release04, release05)
 }
 
 func TestReleasedCommandBacksUpAnEncryptedCluster(t *testing.T) {
 	forEach(t, func(t *testing.T, r *release) {
 		released, this := r.binaries(t)
 		backUpTwiceAndRestore(t, this, released, this, true)
-	}, release04)
+	}, release04, release05)
 }
 
 func TestPresentCommandBacksUpAReleasedServer(t *testing.T) {
 	forEach(t, func(t *testing.T, r *release) {
 		released, this := r.binaries(t)
 		backUpTwiceAndRestore(t, released, this, this, false)
-	}, release03, release04)
+	}, release03, release04, release05)
 }
 
 // backUpTwiceAndRestore makes a full and an incremental backup with the program creator, and restores with this.

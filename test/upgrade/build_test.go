@@ -31,6 +31,7 @@ var (
 	release02 = newRelease(api.Level2)
 	release03 = newRelease(api.Level3)
 	release04 = newRelease(api.Level4)
+	release05 = newRelease(api.Level5)
 )
 
 // scratch is a directory that lasts for the run.

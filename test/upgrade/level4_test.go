@@ -21,13 +21,17 @@ import (
 	"github.com/opencmq/cmq/test/cluster"
 )
 
-// TestUpgradeFrom04 has encrypted nodes and backups, and uses the features of level 4 in every phase.
-func TestUpgradeFrom04(t *testing.T) {
+func TestUpgradeFrom04(t *testing.T) { upgradeEncrypted(t, release04) }
+
+func TestUpgradeFrom05(t *testing.T) { upgradeEncrypted(t, release05) }
+
+// upgradeEncrypted has encrypted nodes and backups, and uses the features of level 4 in every phase.
+func upgradeEncrypted(t *testing.T, from *release) {
 	t.Parallel()
-	released, _ := release04.binaries(t)
+	released, _ := from.binaries(t)
 	keyFile := newSecret(t, released)
 	config := settings + "\ncluster.secret_file: " + newSecret(t, released) + "\nstorage.key_file: " + keyFile
-	u := startUpgrade(t, release04, config)
+	u := startUpgrade(t, from, config)
 	one, two, three := u.c.Nodes[0], u.c.Nodes[1], u.c.Nodes[2]
 	aws := startAWSLoad(t, u.c.Nodes...)
 	f, l := &features{t: t, c: u.c, config: config, keyFile: keyFile}, newLevel4(t, u.c)
@@ -36,7 +40,8 @@ func TestUpgradeFrom04(t *testing.T) {
 	f.restore(f.backup(one), u.this)
 
 	u.restart(u.this, three)
-	u.finalizeIsRefused(three, "node 1 runs cmq 0.4.0-dev, which supports feature levels up to 4: install 0.5.0 or newer")
+	u.finalizeIsRefused(three, fmt.Sprintf(
+		"node 1 runs cmq %s-dev, which supports feature levels up to %d: install 0.6.0 or newer", from.version, from.level))
 	l.use(three, "mixed")
 	aws.requireProgress()
 	u.restart(u.this, one, two)
@@ -48,7 +53,7 @@ func TestUpgradeFrom04(t *testing.T) {
 	l.use(two, "rolled-back")
 	aws.requireProgress()
 	u.goForward(two)
-	require.Equal(t, api.Level(api.Level4), levelAt(t, one))
+	require.Equal(t, from.level, levelAt(t, one))
 
 	finalize(t, u.c)
 	f.use(one, "finalized")
@@ -60,7 +65,7 @@ func TestUpgradeFrom04(t *testing.T) {
 		return err
 	})
 	f.restore(nightly, u.this)
-	u.finish(refusals{data: "start cmq 0.5.0 or newer; nothing was changed", join: "0.5.0 or newer"})
+	u.finish(refusals{data: "start cmq 0.6.0 or newer; nothing was changed", join: "0.6.0 or newer"})
 	aws.nothingIsLost()
 	f.check(two)
 	f.receiveFrom(u.c)

@@ -20,7 +20,7 @@ import (
 // TestReleasedCommandsWorkAtTheNewestLevel runs the command line of each release against a node that uses newer features. A response that
 // the released program cannot decode fails the test.
 func TestReleasedCommandsWorkAtTheNewestLevel(t *testing.T) {
-	forEach(t, runReleasedCommands, release02, release03, release04)
+	forEach(t, runReleasedCommands, release02, release03, release04, release05)
 }
 
 func runReleasedCommands(t *testing.T, r *release) {

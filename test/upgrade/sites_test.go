@@ -21,9 +21,9 @@ import (
 // TestLinkedSitesUpgradeOneAtATime upgrades and finalizes the first site, and then the second, under load on a synchronous and an asynchronous
 // queue, and from SQS and SNS clients if the release serves them. In each mixed state the queues are switched to the other site and back.
 func TestLinkedSitesUpgradeOneAtATime(t *testing.T) {
-	releases := []*release{release02, release04} // the oldest that has sites, and the latest
+	releases := []*release{release02, release05} // the oldest that has sites, and the latest
 	if rounds(t) > 0 {
-		releases = append(releases, release03)
+		releases = append(releases, release03, release04)
 	}
 	forEach(t, upgradeLinkedSites, releases...)
 }
@@ -110,7 +110,7 @@ func upgradeLinkedSites(t *testing.T, from *release) {
 // TestFailoverBetweenReleases links a site of a release with a site at the newest level, in either role. The second site is killed with a message that
 // only it has, and a forced failover activates the first. When the second is back, the sites reconcile, and the message is copied to the first.
 func TestFailoverBetweenReleases(t *testing.T) {
-	forEach(t, failOverBetweenReleases, release02, release03, release04)
+	forEach(t, failOverBetweenReleases, release02, release03, release04, release05)
 }
 
 func failOverBetweenReleases(t *testing.T, r *release) {
@@ -150,7 +150,7 @@ func failOverBetweenReleases(t *testing.T, r *release) {
 
 // A site at the newest level may have queues and messages that a release cannot read.
 func TestOlderReleaseCannotJoin(t *testing.T) {
-	forEach(t, requireCannotJoin, release02, release03, release04)
+	forEach(t, requireCannotJoin, release02, release03, release04, release05)
 }
 
 func requireCannotJoin(t *testing.T, r *release) {
