@@ -17,8 +17,11 @@
 //	level3-killed    one server with SQS queues, SNS topics, groups, priorities, account administrators and three generations of a backup
 //	level4-killed    one server with trust rules, pauses, changed messages, delays in groups, sequence numbers, shared envelopes and topics, and discards
 //	encrypted-killed the same with an encrypted directory and an encrypted backup, whose keys were replaced
+//	level5-killed    one server with failed messages, waiting dead letters, handlers' locks, blocks, shares with two presets and a backup's age
+//	replicas-killed  five nodes that went from three replicas to five
+//	lost-set-killed  five nodes with a lost set and spare shards; in 0.5.0 also a pending deferred purge, and later messages on that set
 //
-// features-killed and sites-killed exist from release 0.2.0 on, level3-killed from 0.3.0 on, and the last two from 0.4.0 on.
+// features-killed and sites-killed exist from release 0.2.0 on, level3-killed from 0.3.0 on, the next two from 0.4.0 on, and the rest from 0.5.0 on.
 // From 0.3.0 on, sites-killed and the scenes after it also have uses: requests that change the data, such as a receive or a repeated send.
 // The release answered them after it had opened the same directory, and the present program must give the same answers.
 //
@@ -28,8 +31,8 @@
 // upgrade from any release. This command builds the release from its commit, writes testdata/RELEASE in about two minutes, and then
 // opens all directories:
 //
-//	go test -tags integration ./test/golden -run TestStoredDataOpens -count 1 -release 0.4.0 -commit c1bec94d
+//	go test -tags integration ./test/golden -run TestStoredDataOpens -count 1 -release 0.5.0 -commit ef7cfe49
 //
-// Add the subtests that have the release's new formats to shortTier. With -binary FILE the command uses a cmq that is already built from that commit.
+// With -binary FILE the command uses a cmq that is already built from that commit.
 // With -run TestStoredDataOpens/make/NAME it writes only one directory.
 package golden

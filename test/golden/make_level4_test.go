@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/test/awsclient"
 )
@@ -262,5 +263,9 @@ func (f *features) discards() {
 	list, err := f.c.Topic(name).Subscriptions(f.ctx, client.ListOptions{})
 	f.ok(err)
 	subscription := params("topicName", name, "subscriptionName", list.Subscriptions[0].Name)
-	f.await(query{Action: "GetSubscriptionAttributes", Params: subscription, Ignore: pushStatus}, `"rejected":1`)
+	counted := `"rejected":1`
+	if levelOf(f.r.Release) >= api.Level5 { // the subscription keeps the message
+		counted = `"failedMsgNum":1`
+	}
+	f.await(query{Action: "GetSubscriptionAttributes", Params: subscription, Ignore: pushStatus}, counted)
 }

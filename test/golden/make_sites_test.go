@@ -25,7 +25,8 @@ import (
 //   - the link is paused, and site 2 is missing the last messages of logs.
 //
 // From level 3 on, site 2 also has FIFO queues and SNS topics, and is missing a revocation. From level 4 on, both sites
-// are encrypted, and have trust rules, pauses, delays in groups and shared envelopes.
+// are encrypted, and have trust rules, pauses, delays in groups and shared envelopes. From level 5 on, they have failed
+// messages, waiting dead letters, and a subscription that both created while they were apart.
 func (m *maker) sites() {
 	m.r.Program, m.r.Ended, m.r.Cluster, m.r.Nodes = "server", "killed", "e2e", 1
 	dirA, dirB := filepath.Join(m.dir, "site1"), filepath.Join(m.dir, "site2")
@@ -65,12 +66,20 @@ func (m *maker) sites() {
 	a.Run("site", "switch", "--to", "site-2")
 	traffic("switched")
 
+	subscribeAt := func(*cluster.Cluster) {}
+	if levelOf(m.r.Release) >= api.Level5 {
+		subscribeAt = (&features{scene: s, servers: a}).duplicateSubscription()
+	}
 	b.Run("site", "pause")
 	stranded := s.note(message{Place: "logs", Text: "only site 2 had this"})
 	stranded.ID, err = b.SDK(false).Queue("logs").Send(m.ctx, stranded.Text)
 	s.ok(err)
+	a.KillAll() // a paused link still carries metadata
+	subscribeAt(b)
 	b.KillAll()
+	restart(a)
 	a.Run("site", "switch", "--to", "site-1", "--force", "--old-site-is-stopped", "--yes")
+	subscribeAt(a)
 	b.Start(b.Nodes[0])
 	b.WaitReady(b.Nodes[0])
 	a.Run("site", "resume")
@@ -144,6 +153,13 @@ func (f *features) mirrored() {
 	for _, queue := range append(f.sharedEnvelope(), numbered, f.pausedQueue(), f.delaysInGroups()) {
 		f.r.Pair.Mirrored = append(f.r.Pair.Mirrored, adminapi.Subject{Name: queue})
 	}
+	if levelOf(f.r.Release) < api.Level5 {
+		return
+	}
+	failing, inbox := f.failedMessages()
+	waiting, waited := f.waitingDeadLetter()
+	f.r.Pair.Mirrored = append(f.r.Pair.Mirrored,
+		[]adminapi.Subject{{Name: failing, Topic: true}, {Name: inbox}, {Name: waiting}, {Name: waited}}...)
 }
 
 // runWitness starts the process of the witness.

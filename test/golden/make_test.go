@@ -47,6 +47,9 @@ var scenes = map[string]struct {
 	"level3-killed":    {(*maker).level3, api.Level3},
 	"level4-killed":    {(*maker).level4, api.Level4},
 	"encrypted-killed": {(*maker).encrypted, api.Level4},
+	"level5-killed":    {(*maker).level5, api.Level5},
+	"replicas-killed":  {(*maker).fiveReplicas, api.Level5},
+	"lost-set-killed":  {(*maker).lostSet, api.Level5},
 }
 
 // levelOf returns the highest feature level of a release.

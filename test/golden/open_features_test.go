@@ -23,9 +23,14 @@ func (v *visitor) visitFeatures() {
 	v.checkFeatures()
 }
 
-// checkFeatures starts the nodes, repeats the recorded queries, and receives every message.
+// checkFeatures starts the nodes, and checks them against the record.
 func (v *visitor) checkFeatures() {
 	v.start(v.r.Time + 1000)
+	v.checkRecord()
+}
+
+// checkRecord repeats the recorded queries, and receives every message.
+func (v *visitor) checkRecord() {
 	for _, q := range v.r.Queries {
 		q.check(v.ctx, v.t, v.at)
 	}

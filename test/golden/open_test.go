@@ -51,6 +51,8 @@ func TestStoredDataOpens(t *testing.T) {
 		switch r := load(t, name+".json"); {
 		case r.Pair != nil:
 			run("", (*visitor).visitSites)
+		case r.Nodes == 5:
+			run("", (*visitor).visitFiveNodes)
 		case r.Backup:
 			run("", (*visitor).visitFeatures)
 			run("-restored", (*visitor).visitBackup)
@@ -66,7 +68,6 @@ func TestStoredDataOpens(t *testing.T) {
 // checkReplay checks, for each replica, that its older snapshot and the following log give the state of its newer snapshot. So this
 // program applies each entry as the release did.
 func (v *visitor) checkReplay() {
-	keys := v.keys(storageKeyFile)
 	for id := range v.r.Nodes {
 		files, err := os.ReadDir(v.dirOf(id + 1))
 		require.NoError(v.t, err)
@@ -78,11 +79,18 @@ func (v *visitor) checkReplay() {
 		}
 		require.Len(v.t, sets, v.r.Nodes+1)
 		for _, set := range sets {
-			older, newer := read(v.t, keys, v.dirOf(id+1), set, true), read(v.t, keys, v.dirOf(id+1), set, false)
-			require.Less(v.t, older.from, newer.from, "nothing happened between the snapshots of set %d", set)
-			require.Equal(v.t, newer.digest(), older.digest(), "node %d, set %d: entries %d to %d give another state", id+1, set, older.from+1, newer.from)
+			v.checkReplayOf(id+1, set)
 		}
 	}
+}
+
+// checkReplayOf checks one replica, and returns its state.
+func (v *visitor) checkReplayOf(node int, set api.SetID) *state {
+	keys := v.keys(storageKeyFile)
+	older, newer := read(v.t, keys, v.dirOf(node), set, true), read(v.t, keys, v.dirOf(node), set, false)
+	require.Less(v.t, older.from, newer.from, "nothing happened between the snapshots of set %d", set)
+	require.Equal(v.t, newer.digest(), older.digest(), "node %d, set %d: entries %d to %d give another state", node, set, older.from+1, newer.from)
+	return newer
 }
 
 func (v *visitor) visit() {

@@ -54,7 +54,11 @@ func (q *query) callService(ctx context.Context, at addresses) (awsclient.Respon
 	for _, p := range q.Params {
 		list = append(list, p.Name, p.Value)
 	}
-	return at.aws().Call(ctx, q.Service, q.Action, list...)
+	c := at.aws()
+	if q.Key != nil {
+		c.KeyID, c.Secret = q.Key.ID, q.Key.Secret
+	}
+	return c.Call(ctx, q.Service, q.Action, list...)
 }
 
 // credentialsIn returns the temporary credentials in a response of STS.

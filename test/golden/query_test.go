@@ -46,6 +46,8 @@ type query struct {
 	Ignore      []string `json:"ignore,omitempty"`      // names of members, at any depth, that depend on the time or on the running process
 	Grows       bool     `json:"grows,omitempty"`       // lists in the response may gain elements
 	NotInBackup bool     `json:"notInBackup,omitempty"` // a backup does not contain the data
+	Only        string   `json:"only,omitempty"`        // the member that takes the place of the whole response
+	Awaited     bool     `json:"awaited,omitempty"`     // is repeated until work in the background has led to the response
 
 	// SequenceAbove is an earlier SequenceNumber. If the response has a higher one, higherSequence replaces it.
 	SequenceAbove string `json:"sequenceAbove,omitempty"`
@@ -103,6 +105,9 @@ func (q *query) run(ctx context.Context, at addresses) (response any, err error)
 		response, err = q.callClient(ctx, at)
 	}
 	removeMembers(response, q.Ignore)
+	if q.Only != "" {
+		response = memberOf(response, q.Only)
+	}
 	return response, err
 }
 
@@ -292,8 +297,8 @@ func (q *query) check(ctx context.Context, t testing.TB, at addresses) {
 			return fmt.Errorf("the response names other nodes than the release did: %s", toJSON(now))
 		case isEmpty(now) && !isEmpty(q.Response):
 			return errors.New("the message has not arrived")
-		case q.AtSite2 && !contains(now, q.Response):
-			return fmt.Errorf("the site has not caught up: %s", toJSON(now))
+		case (q.AtSite2 || q.Awaited) && !contains(now, q.Response):
+			return fmt.Errorf("the cluster has not caught up: %s", toJSON(now))
 		}
 		return nil
 	}), "%v", q)

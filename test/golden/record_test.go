@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 )
 
@@ -43,6 +44,10 @@ type record struct {
 
 	// From level 4 on:
 	Issuer string `json:"issuer,omitempty"` // URL of the issuer of tokens, whose key is in issuerKeyFile
+
+	// From level 5 on:
+	LostSet      api.SetID `json:"lostSet,omitempty"`      // had no majority when the metadata was last written
+	PendingPurge bool      `json:"pendingPurge,omitempty"` // of purgedQueue; it must delete none of the messages
 }
 
 // generation describes a generation of a backup.
