@@ -135,9 +135,9 @@ var releaseTable = []group{
 			},
 		},
 		{
-			name: "compare", shows: "requests and command scripts get the same results from the last release and the present build",
-			needs: needs{programs: []program{{name: "jq", debian: "jq"}}}, takes: "2 min", limit: 20 * time.Minute,
-			defaults: []string{"CMQ_COMPARE_OLD=last", "CMQ_COMPARE_NEW=present"},
+			name: "compare", shows: "requests and command scripts get the same results from 0.4.0, the last release and the present build",
+			needs: needs{programs: []program{{name: "jq", debian: "jq"}, curl}}, takes: "4 min", limit: 20 * time.Minute,
+			defaults: []string{"CMQ_COMPARE_OLD=0.4.0,last", "CMQ_COMPARE_NEW=present"},
 			steps:    []step{goTest{packages: []string{"./test/upgrade"}, tag: "soak", tests: []string{"TestProgramsGetTheSameResults"}}},
 		},
 		{

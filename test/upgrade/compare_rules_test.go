@@ -19,6 +19,8 @@ var varyingValues = []struct {
 	{sameLength, because("the digest of an envelope covers its ids", `^sqs ReceiveMessage`, `MD5OfBody$`)},
 	{sameLength, because("accounts, users and keys have random ids", `shop|cmq (account|key) |/cluster/accounts|CreateUser`,
 		`\.(account|userId|id|number|on|owner|previous)$`)},
+	{sameLength, because("trust rules, users and credentials have random ids", `cmq trust |^sts AssumeRole`,
+		`\.(id|userNumber|AssumedRoleId|AccessKeyId|SecretAccessKey)$`)},
 	{sameType, because("a job has a random id", `queue redrive|job list`, `\.id$`)},
 	{sameType, because("each release has its own version and level", `version|cluster|node|backup|/debug/state`,
 		`\.(version|release|level|next|go|commit)$`)},

@@ -21,7 +21,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/iam/auth"
+	"github.com/opencmq/cmq/internal/iam/oidc/oidctest"
 	"github.com/opencmq/cmq/test/awsclient"
 	"github.com/opencmq/cmq/test/cluster"
 )
@@ -56,7 +58,12 @@ func newOutcome(status int, output string) outcome {
 }
 
 func (c comparison) start(t *testing.T, program, server string) *scriptRun {
-	const config = "monitor: {interval: 1s}\npush: {allow: [127.0.0.0/8]}"
+	config, issuer := "monitor: {interval: 1s}\npush: {allow: [127.0.0.0/8]}", oidctest.New(t)
+	if c.level >= api.Level4 {
+		keys := filepath.Join(t.TempDir(), "issuer.json")
+		require.NoError(t, os.WriteFile(keys, issuer.KeySet(), 0o600))
+		config += fmt.Sprintf("\nauth.issuers: [{name: corp, url: %q, keys_file: %q}]", issuer.URL, keys)
+	}
 	single := cluster.Start(t, cluster.Options{Binary: server, Nodes: 1, Config: config})
 	n := single.Nodes[0]
 	require.NoError(t, cluster.AwaitNewestLevel("http://"+n.Admin, stepTimeout))
@@ -68,6 +75,7 @@ func (c comparison) start(t *testing.T, program, server string) *scriptRun {
 	t.Cleanup(hook.Close)
 	r.variables = map[string]string{
 		"hook": hook.URL, "tcpURL": "tcp://" + n.TCP, "sqs": awsclient.ARN("sqs", ""), "sns": awsclient.ARN("sns", ""),
+		"idToken": issuer.Sign(map[string]any{"sub": "anna"}),
 	}
 	r.local = strings.NewReplacer(n.HTTP, "HTTP", n.TCP, "TCP", n.Admin, "ADMIN", n.Dir, "DATA", r.dir, "DIR")
 	return r

@@ -28,7 +28,7 @@ import (
 //	$ COMMANDS                         bash; cmq is the program under test, cmq-old the old one, cmq-server the node's
 //
 // {NAME} stands for the latest value of a field with that name. {hook} is the URL of an endpoint that accepts pushes,
-// {tcpURL} is the node's TCP endpoint, and {sqs} and {sns} begin an ARN.
+// {tcpURL} is the node's TCP endpoint, {sqs} and {sns} begin an ARN, and {idToken} is anna's token from the issuer corp.
 type step struct {
 	since      int            // the step runs only if the old release has this feature level
 	fails      bool           // the old release refuses the step, or some releases do; otherwise it must succeed there

@@ -22,13 +22,15 @@ import (
 // TestProgramsGetTheSameResults runs each script with the old program and server, with the new program and server, and
 // with the old program against the new server. It fails for each difference that compare_rules_test.go does not explain.
 func TestProgramsGetTheSameResults(t *testing.T) {
-	c := comparison{
-		old: chooseProgram(t, cmp.Or(os.Getenv("CMQ_COMPARE_OLD"), "last")),
-		new: chooseProgram(t, cmp.Or(os.Getenv("CMQ_COMPARE_NEW"), "present")),
-	}
-	scripts := readScripts(t)
-	for _, name := range slices.Sorted(maps.Keys(scripts)) {
-		t.Run(name, func(t *testing.T) { c.compare(t, scripts[name]) })
+	newer, scripts := chooseProgram(t, cmp.Or(os.Getenv("CMQ_COMPARE_NEW"), "present")), readScripts(t)
+	for old := range strings.SplitSeq(cmp.Or(os.Getenv("CMQ_COMPARE_OLD"), "0.4.0,last"), ",") {
+		t.Run(filepath.Base(old), func(t *testing.T) {
+			c := comparison{old: chooseProgram(t, old), new: newer}
+			c.level = c.oldLevel(t)
+			for _, name := range slices.Sorted(maps.Keys(scripts)) {
+				t.Run(name, func(t *testing.T) { c.compare(t, scripts[name]) })
+			}
+		})
 	}
 }
 
@@ -50,7 +52,18 @@ func chooseProgram(t *testing.T, name string) (binary string) {
 }
 
 // comparison has the paths of two programs.
-type comparison struct{ old, new string }
+type comparison struct {
+	old, new string
+	level    api.Level // the newest that the old program has
+}
+
+func (c comparison) oldLevel(t *testing.T) api.Level {
+	levels := c.start(t, c.old, c.old).once(step{kind: "GET", args: "/cluster/levels"})
+	level, err := strconv.Atoi(levels.values[".level"].text)
+	require.NoError(t, err)
+	require.GreaterOrEqual(t, level, int(api.Level3), "the scripts need release 0.3.0 or later")
+	return api.Level(level)
+}
 
 func (c comparison) compare(t *testing.T, steps []step) {
 	reference := c.start(t, c.old, c.old)
@@ -58,10 +71,7 @@ func (c comparison) compare(t *testing.T, steps []step) {
 	if slices.ContainsFunc(steps, func(s step) bool { return s.kind == "$" }) {
 		runs["old program, new server"] = c.start(t, c.old, c.new)
 	}
-	level, err := strconv.Atoi(reference.once(step{kind: "GET", args: "/cluster/levels"}).values[".level"].text)
-	require.NoError(t, err)
-	require.GreaterOrEqual(t, level, int(api.Level3), "the scripts need release 0.3.0 or later")
-	steps = slices.DeleteFunc(steps, func(s step) bool { return s.since > level })
+	steps = slices.DeleteFunc(slices.Clone(steps), func(s step) bool { return s.since > int(c.level) })
 
 	values, reasons := 0, make(map[string]int)
 	for _, s := range steps {
@@ -74,7 +84,7 @@ func (c comparison) compare(t *testing.T, steps []step) {
 			got := runs[name].do(s)
 			var unexplained []string
 			for _, d := range differences(want.values, got.values, s.precisionOf) {
-				reason := reasonFor(api.Level(level), fmt.Sprintf("%s: %s", name, s), d)
+				reason := reasonFor(c.level, fmt.Sprintf("%s: %s", name, s), d)
 				if reason == "" {
 					unexplained = append(unexplained, d)
 					continue
