@@ -77,8 +77,8 @@ type ShardAttributes struct {
 	Backoff           Backoff
 	Paused            bool // no receive gets a message
 
-	// PurgedBefore records the last purge that a shard on a lost set has missed, in Unix milliseconds. A shard that gets
-	// a higher value drops the messages that it has stored before that time.
+	// PurgedBefore is the time of a purge that release 0.5.0 has deferred, in Unix milliseconds. It deletes nothing: it
+	// is a time of set 0, so it cannot tell which messages of another set were sent earlier.
 	PurgedBefore int64
 	// SpareFloor is Placement.CounterFloor for spare shards. Each retirement of one raises it.
 	SpareFloor uint64

@@ -208,7 +208,7 @@ const (
 // Gates for lost sets.
 const (
 	FeatureLostSets        = ClusterLevel(Level5) // the metadata lists the lost sets
-	FeatureSpareShards     = SharedLevel(Level5)  // spare shards and deferred purges
+	FeatureSpareShards     = SharedLevel(Level5)  // spare shards
 	FeatureSpareRetirement = SetLevel(Level5)     // a set retires a spare shard that is not sealed
 )
 

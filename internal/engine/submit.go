@@ -276,10 +276,7 @@ func (m *Machine) toLogCommand(c *Call, s *shard) (logged api.Call, refusal *api
 	case *api.Queries:
 		return &command.RecordQueries{IDs: c.ids}, nil, false
 	case *api.SetShard:
-		refusal, later = m.addDeferredPurge(c, call, s)
-		if refusal != nil || later {
-			return nil, refusal, later
-		}
+		m.warnOfDeferredPurge(s.id, call)
 		s.marksAt = 0
 		return call, nil, false
 	case *api.Transfer:

@@ -117,16 +117,3 @@ func (t *retrier) orAtSpare(
 	}
 	return t.repeatForReply(ctx, step)
 }
-
-// deferPurge records a purge for the shards that cannot be reached. The other shards get the record before the purge
-// returns, so that it cannot affect their later messages, whatever the clocks say.
-func (r *Router) deferPurge(ctx context.Context, q *api.Queue) error {
-	if err := r.cfg.Meta.DeferPurge(ctx, q); err != nil {
-		return err
-	}
-	q = r.cfg.Meta.Table().QueueByID(q.ID)
-	if q == nil {
-		return api.ErrQueueNotExist
-	}
-	return r.notifyShards(ctx, api.KindSetShard, q)
-}

@@ -13,21 +13,27 @@ import (
 // but only once a second.
 const rewindTries = 3
 
-// clear drops the messages of every shard.
+// clear drops the messages of every shard. It drops none if a shard is out of reach at the start, or if this node
+// cannot know all shards.
 func (c *call) clear(ctx context.Context, t *retrier) (*api.Reply, error) {
-	if c.r.mayLackSpare(t.q) {
-		c.r.syncBriefly(ctx)
+	if t.q.Standard() && c.r.SharedLevel() >= api.FeatureSpareShards && c.r.mayLackSpare(t.q) {
+		if err := c.r.sync(ctx); err != nil {
+			return nil, err
+		}
 		t.q = layout.Current(c.r.cfg.Meta.Table(), t.q)
 	}
-	err := t.each(ctx, func(shard api.Shard) error {
-		_, err := t.ask(ctx, shard, c.req)
-		if c.r.canSkip(t.q, err) {
-			err = c.r.deferPurge(ctx, t.q)
-			t.steps.Record(err)
+	askEach := func(req api.Request) error {
+		return t.each(ctx, func(shard api.Shard) error {
+			_, err := t.ask(ctx, shard, req)
+			return err
+		})
+	}
+	if len(t.q.Shards) > 1 {
+		if err := askEach(api.Request{Call: &api.Status{}}); err != nil {
+			return nil, err
 		}
-		return err
-	})
-	return &api.Reply{}, err
+	}
+	return &api.Reply{}, askEach(c.req)
 }
 
 // rewind rewinds all shards, or none if the time is invalid. A shard refuses a time after its oldest message, so the shard with the

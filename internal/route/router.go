@@ -93,8 +93,6 @@ type Meta interface {
 
 	// EnsureSpare gives a queue a spare shard, if it needs one and may have one.
 	EnsureSpare(ctx context.Context, id api.QueueID) error
-	// DeferPurge records a purge for the queue's shards on lost sets. The caller must then notify the other shards.
-	DeferPurge(ctx context.Context, q *api.Queue) error
 
 	// CreateSigningKey stores the key, unless the cluster has a signing key already.
 	CreateSigningKey(ctx context.Context, key api.SigningKey) error

@@ -40,11 +40,9 @@ func (m *Meta) AddSpare(ctx context.Context, c *meta.AddSpare) error {
 	return err
 }
 
-// DeferPurge records a purge for the queue's shards on lost sets. It requires api.FeatureSpareShards.
-func (m *Meta) DeferPurge(ctx context.Context, q *api.Queue) error {
-	_, err := m.command(ctx, &meta.DeferPurge{Subject: meta.Subject{Owner: q.Owner, Name: q.Name}, Queue: q.ID})
-	return err
-}
+// errDeferredPurge refuses a meta.DeferPurge.
+var errDeferredPurge = api.ErrTryAnotherNode.Variant(api.ReasonSetLost,
+	api.Phrasef("a queue cannot be purged while one of its shards is out of reach; see: cmq cluster status"))
 
 // rescueReplicas is the size of a set from RescueSet: the smallest that survives the loss of a disk.
 const rescueReplicas = 3

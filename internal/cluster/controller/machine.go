@@ -2,6 +2,7 @@ package controller
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"sync/atomic"
@@ -96,6 +97,8 @@ func (m *Machine) SubmitCancellable(req api.Request, cancelled *atomic.Bool, don
 	w, err := newWaiter(req, done)
 	w.expires, w.cancelled = req.Expires, cancelled
 	switch {
+	case errors.Is(err, errDeferredPurge):
+		done(&api.Reply{Err: errDeferredPurge}, nil)
 	case err != nil:
 		done(nil, err)
 	case !m.leading && w.query.kind == queryTable && w.query.have == 0 && m.state.Bootstrapped():
@@ -131,7 +134,10 @@ func newWaiter(req api.Request, done func(*api.Reply, error)) (waiter, error) {
 		return waiter{query: q, done: done}, err
 	}
 	// A command that cannot be decoded must not enter the log, where it would stop every replica.
-	_, err := meta.Decode(call.Payload)
+	c, err := meta.Decode(call.Payload)
+	if meta.DefersPurge(c) { // a node of release 0.5.0 would report a purge as done that no leader executes
+		err = errDeferredPurge
+	}
 	return waiter{command: call.Payload, done: done}, err
 }
 

@@ -22,8 +22,8 @@ const (
 	returnGrace = 3 * time.Second
 )
 
-// ReturnGuard keeps the leader of a set that was lost from delivering messages before their shard has the purge, the
-// pause or the deletion that it has missed. It is safe for concurrent use.
+// ReturnGuard keeps the leader of a set that was lost from delivering messages before their shard has the pause
+// or the deletion that it has missed. It is safe for concurrent use.
 type ReturnGuard struct {
 	Meta *controller.Meta
 	// Local executes a request at this node's replica.

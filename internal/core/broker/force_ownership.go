@@ -97,10 +97,7 @@ func (b *Broker) ForceOwnership(want Ownership, members []Member, out *Output) {
 // ensureMember creates a shard of a unit, or updates its attributes if they are older than m's.
 func (b *Broker) ensureMember(t *ownership, m *Member) {
 	if s := b.shards[m.ID]; s != nil {
-		// Only a leader can execute a deferred purge, which it does when the shard gets these attributes.
-		if m.Attributes.PurgedBefore <= s.Attributes().PurgedBefore {
-			b.adjust(m.ID, s, (*api.SetShard)(&m.OpenShard))
-		}
+		b.adjust(m.ID, s, (*api.SetShard)(&m.OpenShard))
 		return
 	}
 	if m.ID != t.id {

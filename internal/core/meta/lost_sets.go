@@ -20,15 +20,23 @@ type AddSpare struct {
 	Set   api.SetID // 0, or a set of the other site: the healthy set with the fewest shards
 }
 
-// DeferPurge records a purge that a shard on a lost set cannot execute now; see api.ShardAttributes.PurgedBefore.
+// DeferPurge exists only so that logs of release 0.5.0 replay; see api.ShardAttributes.PurgedBefore.
 type DeferPurge struct {
 	Subject
 	Queue api.QueueID
 }
 
-// purgeMargin, in milliseconds, keeps a deferred purge from deleting later messages on a set whose clock is behind.
-// A lost set has stored nothing for longer than that.
+// purgeMargin is the number of milliseconds that release 0.5.0 subtracts from the time of a DeferPurge.
 const purgeMargin = 2000
+
+// DefersPurge reports whether a command is or wraps a DeferPurge.
+func DefersPurge(c Command) bool {
+	if wrapper, ok := c.(*WithActor); ok {
+		c = wrapper.Command
+	}
+	_, defers := c.(*DeferPurge)
+	return defers
+}
 
 func (c *SetLostSets) fields(f *form) { lostSets(f, &c.Sets) }
 
@@ -199,7 +207,7 @@ func (c *DeferPurge) execute(s *State) Result {
 }
 
 // MissedChange returns the request that a queue's shard must execute before it delivers a message, or nil. There is one
-// while the shard has not confirmed a change that may be a pause, a purge or the deletion of the queue.
+// while the shard has not confirmed a change that may be a pause or the deletion of the queue.
 func (t *Table) MissedChange(set api.SetID, shard api.ShardID) *api.Request {
 	pending, ok := sortedmap.Get(t.tasks, shard)
 	if !ok || pending.Set != set || t.level < api.FeatureLostSets {
@@ -209,7 +217,7 @@ func (t *Table) MissedChange(set api.SetID, shard api.ShardID) *api.Request {
 		return &api.Request{Shard: shard, Call: new(api.DropShard), By: api.DeletedBy(g.Owner)}
 	}
 	q := t.QueueByID(shard.Queue())
-	if q == nil || (!q.Attributes.Paused && q.Attributes.PurgedBefore == 0) {
+	if q == nil || !q.Attributes.Paused {
 		return nil
 	}
 	return &api.Request{Shard: shard, Call: &api.SetShard{Version: q.Version, Attributes: q.Attributes.ShardAttributes}}

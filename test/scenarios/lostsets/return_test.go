@@ -8,11 +8,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/test/nodetest"
 )
 
 // The two nodes find each other before they find the others, so the set has a leader with outdated metadata.
-func TestReturningShardDeliversNothingThatWasPurgedPausedOrDeleted(t *testing.T) {
+func TestReturningShardDeliversNothingThatWasPausedOrDeleted(t *testing.T) {
 	for _, fault := range []string{"unplugged", "stopped"} {
 		t.Run(fault, func(t *testing.T) {
 			nodetest.Run(t, func(t *testing.T) { returnAfterChanges(t, fault == "stopped") })
@@ -23,14 +24,12 @@ func TestReturningShardDeliversNothingThatWasPurgedPausedOrDeleted(t *testing.T)
 func returnAfterChanges(t *testing.T, stopped bool) {
 	c := start(t, spreading)
 	var queues []string
-	for range 3 {
+	for range 2 {
 		q := c.createOn(doomed, api.QueueSettings{})
 		require.NoError(t, c.at(4).send(q, "old"))
 		queues = append(queues, q)
 	}
-	purged, paused, deleted := queues[0], queues[1], queues[2]
-	_, err := c.calls().Send(c.Context(), account, purged, [][]byte{[]byte("delayed")}, time.Hour)
-	require.NoError(t, err)
+	paused, deleted := queues[0], queues[1]
 	setPaused := func(on bool) {
 		_, err := c.calls().SetQueueAttributes(c.Context(), account, paused, api.QueueSettings{Paused: &on})
 		require.NoError(t, err)
@@ -42,12 +41,6 @@ func returnAfterChanges(t *testing.T, stopped bool) {
 		c.Stop(4, 5)
 	}
 	c.awaitLoss()
-	require.NoError(t, c.send(purged, "new"))
-	counts, err := c.CMQ(1).Queue(purged).Attributes(c.Context())
-	require.NoError(t, err)
-	require.True(t, counts.PartialCounts)
-	require.EqualValues(t, 1, counts.ActiveMsgNum)
-	require.NoError(t, c.calls().ClearQueue(c.Context(), account, purged))
 	require.NoError(t, c.calls().DeleteQueue(c.Context(), account, deleted))
 	setPaused(true)
 
@@ -66,25 +59,31 @@ func returnAfterChanges(t *testing.T, stopped bool) {
 		}
 	})
 	c.heal()
-	_, status, err := c.calls().QueueAttributes(c.Context(), account, purged)
-	require.NoError(t, err)
-	require.False(t, status.Partial)
-	require.Zero(t, status.Active+status.Delayed+status.Discards.Lost())
 	setPaused(false)
 	require.Equal(t, []string{"old"}, c.drain(paused))
 }
 
-func TestDeferredPurgeKeepsWhatACutOffSetHasAcknowledgedSince(t *testing.T) {
+func TestPurgeIsRefusedOnBothSidesWhileAShardIsOutOfReach(t *testing.T) {
 	nodetest.Run(t, func(t *testing.T) {
 		c := start(t, spreading)
 		q := c.createOn(doomed, api.QueueSettings{})
 		require.NoError(t, c.at(4).send(q, "old"))
 		nodetest.Cut(c.Machines(4, 5), c.Machines(1, 2, 3))
 		c.awaitLoss()
-		require.NoError(t, c.calls().ClearQueue(c.Context(), account, q))
 		require.NoError(t, c.send(q, "at the spare"))
-		require.NoError(t, c.at(4).send(q, "at the old shard"))
+		counts, err := c.CMQ(1).Queue(q).Attributes(c.Context())
+		require.NoError(t, err)
+		require.True(t, counts.PartialCounts)
+		require.EqualValues(t, 1, counts.ActiveMsgNum)
+
+		err = c.calls().ClearQueue(c.Context(), account, q)
+		require.ErrorContains(t, err, "has lost its majority")
+		require.Equal(t, api.EffectNone, api.EffectOf(err))
+		require.Error(t, c.at(4).calls().ClearQueue(c.Context(), account, q), "this node does not know the spare shard")
+		_, err = c.Node(1).Meta.Commit(c.Context(), &meta.DeferPurge{Queue: c.Node(1).Meta.Table().Queue(account, q).ID})
+		require.ErrorContains(t, err, "cannot be purged", "a node of release 0.5.0 sends this command")
 		c.heal()
-		require.ElementsMatch(t, []string{"at the spare", "at the old shard"}, c.drain(q))
+		require.ElementsMatch(t, []string{"old", "at the spare"}, c.drain(q))
+		require.NoError(t, c.calls().ClearQueue(c.Context(), account, q))
 	})
 }

@@ -34,7 +34,7 @@ func TestLinkedQueuesResumeForClientsOfBothSites(t *testing.T) {
 		deadline := large.unplug(4, 5)
 		<-time.After(time.Second) // so that no send has an unknown outcome
 		each(queues, func(i int, q string) { []cluster{large, small}[i%2].roundTrip(deadline, q, "new") })
-		require.NoError(t, small.calls().ClearQueue(small.Context(), account, queues[0]))
+		require.ErrorContains(t, small.calls().ClearQueue(small.Context(), account, queues[0]), "has lost its majority")
 		for _, q := range queues {
 			require.NoError(t, small.send(q, "kept"))
 		}
@@ -42,7 +42,7 @@ func TestLinkedQueuesResumeForClientsOfBothSites(t *testing.T) {
 		large.heal()
 		large.Node(1).MustSwitch(t, adminapi.SwitchChange{To: "site-2"}, large.Node(1))
 		large.StopTogether(large.IDs()...)
-		require.Equal(t, []string{"kept"}, small.drain(queues[0]))
+		require.ElementsMatch(t, []string{"old", "kept"}, small.drain(queues[0]))
 		require.ElementsMatch(t, []string{"old", "kept"}, small.drain(queues[1]))
 	})
 }
