@@ -11,7 +11,8 @@ type ChangeMessage struct {
 	Reason string  // for ChangeDeadLetter
 
 	FreeGroup bool // as in ChangeDelay
-	InOrder   bool // for ChangeDeadLetter, as in DeadLetterNow
+	InOrder   bool // for ChangeDeadLetter, as in DeadLetterNow; only leaders of release 0.5.0 set it
+	NoExpiry  bool // for ChangeDeadLetter: retention spares the dead letter, as with InOrder; only the leader sets it
 }
 
 // Change is what a ChangeMessage does. Its value is the parameter state of the API, and is stored in the log.

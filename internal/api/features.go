@@ -212,6 +212,9 @@ const (
 	FeatureSpareRetirement = SetLevel(Level5)     // a set retires a spare shard that is not sealed
 )
 
+// FeatureKeptDeadLetters gates Clear.KeepLeaving and ChangeMessage.NoExpiry.
+const FeatureKeptDeadLetters = SharedLevel(Level6)
+
 // FeatureUnwrap gates Peek.Unwrap, which an earlier release would ignore.
 const FeatureUnwrap = SharedLevel(Level5)
 

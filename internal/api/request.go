@@ -200,7 +200,11 @@ func TruncateReason(text string) string {
 type Rewind struct{ Time time.Time }
 
 // Clear drops every message.
-type Clear struct{}
+type Clear struct {
+	// KeepLeaving spares the messages that were dead-lettered or moved, and have not reached the other queue yet. Only
+	// the leader sets it.
+	KeepLeaving bool
+}
 
 // Status asks for the counters (a linearizable read). Reply: Status. If the shard has pushed or discarded messages, Payload is a PushStatus.
 type Status struct{}

@@ -161,6 +161,9 @@ func TaggedFields(t *Tags, call Call) {
 	case *ChangeMessage:
 		t.Flag(1, FeatureFreedGroups, &c.FreeGroup)
 		t.Flag(2, FeatureWaitingDeadLetters, &c.InOrder)
+		t.Flag(3, FeatureKeptDeadLetters, &c.NoExpiry)
+	case *Clear:
+		t.Flag(1, FeatureKeptDeadLetters, &c.KeepLeaving)
 	case *DeadLetterNow:
 		t.Flag(1, FeatureWaitingDeadLetters, &c.InOrder)
 	case *OpenShard:

@@ -18,8 +18,46 @@ func (r *rig) changeAttributes(id api.ShardID, change func(*api.ShardAttributes)
 
 func TestPendingDeferredPurgeDeletesNothing(t *testing.T) {
 	r, log := countingRig(t)
-	r.do(api.Request{Call: &api.Send{Bodies: [][]byte{[]byte("later")}}})
-	r.changeAttributes(testShard, func(a *api.ShardAttributes) { a.PurgedBefore = r.m.now + time.Minute.Milliseconds() })
-	require.Len(t, r.do(api.Request{Call: &api.Receive{Max: 1}}).Messages, 1)
+	r.publish(api.Publication{}, "later")
+	r.changeAttributes(pushed.Shard(), func(a *api.ShardAttributes) { a.PurgedBefore = r.m.now + 60_000 })
+	require.Len(t, r.receiveFrom(pushed, 1), 1)
 	require.Contains(t, log.String(), "purge the queue again")
+}
+
+// rigWithGroup sends three messages to one group of a FIFO shard, and receives the first two.
+func rigWithGroup(t *testing.T, level api.SetLevel) (r *rig, ask func(api.Call) *api.Reply, handles []api.Handle) {
+	r = newRig(t)
+	r.do(api.Request{Call: &api.RaiseLevel{Level: level}})
+	ask = func(call api.Call) *api.Reply { return r.do(api.Request{Shard: api.QueueID(30).Shard(0), Call: call}) }
+	ask(&api.OpenShard{Version: 1, Attributes: api.ShardAttributes{
+		VisibilityTimeout: time.Minute, MsgRetention: time.Hour, Groups: api.GroupPolicy{FIFO: true},
+		DeadLetter: api.DeadLetterPolicy{Queue: 9, MaxReceiveCount: 5},
+	}})
+	send, keys := new(api.Send), api.MessageAttributes{MessageKeys: api.MessageKeys{GroupID: "g"}}
+	for _, body := range []string{"a", "b", "c"} {
+		send.Add(api.Content{Body: []byte(body), MessageAttributes: keys})
+	}
+	ask(send)
+	return r, ask, api.HandlesOf(ask(&api.Receive{Max: 2, ReceiveOptions: api.AllReceiveOptions}).Messages)
+}
+
+func TestPurgeAtLevel5IsRefusedWhileADeadLetterWaits(t *testing.T) {
+	_, ask, handles := rigWithGroup(t, api.Level5)
+	ask(&api.DeadLetterNow{Handles: handles[1:]})
+	require.Equal(t, errWaitingDeadLetters, ask(new(api.Clear)).Err)
+}
+
+func TestDeadLetterByIDIsListedAtOnceAndOutlivesRetentionAndPurge(t *testing.T) {
+	for _, level := range []api.SetLevel{api.Level5, api.Level6} {
+		r, ask, _ := rigWithGroup(t, level)
+		ask(&api.ChangeMessage{At: api.ShardPosition{Lane: api.FirstGroupLane, Seq: 2}, Change: api.ChangeDeadLetter})
+		if level == api.Level6 {
+			require.Nil(t, ask(new(api.Clear)).Err)
+			r.pass(2 * time.Hour)
+		}
+		r.restart()
+		listed := ask(&api.DeadList{Max: 9}).Messages
+		require.Len(t, listed, 1)
+		require.Equal(t, "c", string(listed[0].Body))
+	}
 }

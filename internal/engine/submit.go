@@ -246,12 +246,16 @@ func (m *Machine) toLogCommand(c *Call, s *shard) (logged api.Call, refusal *api
 			call.SkipTransfers = topic.Position.Messages
 		}
 		return call, nil, false
-	case *api.Send, *api.Prepare, *api.Decide, *api.OpenSession, *api.Clear, *api.DropShard, *api.ChangeFailed,
+	case *api.Send, *api.Prepare, *api.Decide, *api.OpenSession, *api.DropShard, *api.ChangeFailed,
 		*api.Discard, *api.ChangeDelay, *api.RaiseLevel, *api.Handover, *command.SetClock:
 		return call, nil, false
+	case *api.Clear:
+		logged, refusal = m.clearCall(s.id)
+		return logged, refusal, false
 	case *api.ChangeMessage:
 		call = new(*call)
-		call.InOrder = call.Change == api.ChangeDeadLetter && m.deadLettersWait(s.id)
+		call.NoExpiry = call.Change == api.ChangeDeadLetter && m.b.GroupPolicy(s.id).FIFO &&
+			m.sharedLevel() >= api.FeatureKeptDeadLetters
 		return call, nil, false
 	case *api.Forget:
 		return m.keepingFailed(&c.req, call), nil, false
@@ -271,7 +275,7 @@ func (m *Machine) toLogCommand(c *Call, s *shard) (logged api.Call, refusal *api
 	case *api.DeadLetterNow:
 		up := m.inward(c.req).(*api.DeadLetterNow)
 		up.Reason = api.TruncateReason(up.Reason)
-		up.InOrder = m.deadLettersWait(s.id)
+		up.InOrder = m.b.GroupPolicy(s.id).FIFO && m.sharedLevel() >= api.FeatureWaitingDeadLetters
 		return up, nil, false
 	case *api.Queries:
 		return &command.RecordQueries{IDs: c.ids}, nil, false
@@ -403,11 +407,6 @@ func (m *Machine) deadList(c *Call, limit int) {
 		r.Reply.Payload = api.Payload(m.deadLetterReasons(r.shard, moved, a.DeadLetter, dead))
 	}
 	c.finish(r, nil)
-}
-
-// deadLettersWait returns api.DeadLetterNow.InOrder for a shard.
-func (m *Machine) deadLettersWait(id api.ShardID) bool {
-	return m.b.GroupPolicy(id).FIFO && m.sharedLevel() >= api.FeatureWaitingDeadLetters
 }
 
 // deadLetterReasons describes why the listed messages leave the shard.

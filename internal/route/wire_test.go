@@ -56,6 +56,7 @@ var notFilled = []string{
 	"Peek.ByArrival", "Peek.Unwrap", // optional JSON members; TestJSONFormats has them
 	"Forget.Cause", "Transfer.Publications", // TestBytesOfFailedMessages has them
 	"OpenShard.SkipTransfers", "SetShard.SkipTransfers", "DeadLetterNow.InOrder", "ChangeMessage.InOrder", // only in the log
+	"Clear.KeepLeaving", "ChangeMessage.NoExpiry", // likewise
 	"ChangeVisibility.Pin", "ChangeVisibility.UnlessPinned", "ChangeVisibility.Failure", "ChangeVisibility.Uncounted",
 	"Delete.AnyDelivery", "Subscriber.DuplicateOf", // of level 5; encoded as in the log
 	"ListLoads.Specs", // an optional JSON member

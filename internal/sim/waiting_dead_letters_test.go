@@ -1,7 +1,7 @@
 package sim
 
 import (
-	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -9,40 +9,30 @@ import (
 	"github.com/opencmq/cmq/internal/sim/check"
 )
 
-// An operator keeps dead-lettering the newest message of each FIFO queue, so that some still wait when the load has ended.
-func TestExplicitDeadLettersKeepTheOrderOfTheirGroups(t *testing.T) {
+// An operator keeps dead-lettering the newest message of each FIFO queue. None may wait when the load has ended.
+func TestDeadLettersByIDDoNotWaitForTheirGroups(t *testing.T) {
 	runScenario(t, Config{Steps: 10_000}, 2, func(w *world, happened func()) bool {
+		happened = sync.OnceFunc(happened)
 		w.knobs.groups, w.knobs.sqs, w.knobs.deadLettersExplicitly = true, true, true
-		waits := func(op *check.Op) bool {
-			return op.Phase == check.PhaseQuiet && op.Counts != nil && op.Counts.Inactive > 0
-		}
-		var awaitDrain func()
-		awaitDrain = func() {
-			if w.phase < draining {
-				w.after(5*time.Millisecond, awaitDrain)
-			} else if slices.ContainsFunc(w.history.Ops, waits) {
-				happened()
-			}
-		}
 		w.when(func() bool { return w.sharesLevel(api.FeatureWaitingDeadLetters) }, func() {
 			for i, q := range w.queues {
 				if q.attrs.Groups.FIFO && q.deadLettersExplicitly() {
-					w.newActor(q, 7900+i).deadLetterNewest()
+					w.newActor(q, 7900+i).deadLetterNewest(happened)
 				}
 			}
-			awaitDrain()
 		})
 		return w.knobs.raises && w.knobs.level >= api.FeatureWaitingDeadLetters
 	})
 }
 
-func (a *actor) deadLetterNewest() {
+func (a *actor) deadLetterNewest(happened func()) {
+	again := func() { a.deadLetterNewest(happened) }
 	a.ask(&api.Peek{Max: 1, Back: true}, time.Second, func(ans answer) {
 		if a.w.phase != loading {
 			return
 		}
 		if ans.outcome != check.OK || len(ans.reply.Messages) == 0 {
-			a.w.after(20*time.Millisecond, a.deadLetterNewest)
+			a.w.after(20*time.Millisecond, again)
 			return
 		}
 		page, _ := api.ReadPayload[api.PeekResult](ans.reply.Payload)
@@ -52,7 +42,10 @@ func (a *actor) deadLetterNewest() {
 		a.foundIn = at.Ordinal
 		a.ask(call, time.Second, func(ans answer) {
 			a.finish(op, ans)
-			a.w.after(100*time.Millisecond, a.deadLetterNewest)
+			if ans.outcome == check.OK {
+				happened()
+			}
+			a.w.after(100*time.Millisecond, again)
 		})
 	})
 }

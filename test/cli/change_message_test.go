@@ -88,7 +88,7 @@ func TestPauseIsShownWithTheQueue(t *testing.T) {
 	require.NotContains(t, r.run("queue list"), "paused")
 }
 
-func TestWaitingDeadLetterIsReportedAndOutlivesItsRetention(t *testing.T) {
+func TestDeadLetterByIDSurvivesAPurge(t *testing.T) {
 	server := cmqtest.Start(t)
 	n := memoryNode{server, t}
 	run := func(line string) string { return strings.TrimSpace(n.run(strings.Fields(line)...)) }
@@ -97,11 +97,8 @@ func TestWaitingDeadLetterIsReportedAndOutlivesItsRetention(t *testing.T) {
 	run("send pay first --group ann")
 	poison := run("send pay poison --group ann")
 	run("send pay last --group ann")
-	code, _, errs := n.try("", "message", "dead-letter", "pay", poison)
-	require.Zero(t, code, errs)
-	require.Contains(t, errs, "is still in pay")
-
-	server.Advance(2 * time.Hour)
+	run("message dead-letter pay " + poison)
+	run("queue clear pay --yes")
 	require.Equal(t, "poison", run("receive failed --body --wait 20s"))
 	require.Eventually(t, func() bool { // the source removes a dead letter only after it has arrived
 		code, out, _ := n.try("", "queue", "peek", "pay", "-o", "json")

@@ -28,7 +28,7 @@ func TestDeadLettersOfAGroupKeepTheirOrder(t *testing.T) {
 		m.apply(&api.RaiseLevel{Level: api.NewestLevel})
 		m.apply(&api.OpenShard{Version: 1, Attributes: m.attrs})
 		m.apply(&command.StartJob{ID: 1})
-		steps := []func(){m.sendSome, m.receiveSome, m.receiveSome, m.settle, m.settle, m.age, m.moveFirst, m.giveUp, m.expireSome}
+		steps := []func(){m.sendSome, m.receiveSome, m.receiveSome, m.settle, m.settle, m.age, m.moveFirst, m.giveUp, m.expireSome, m.purge}
 		for range rapid.IntRange(10, 60).Draw(t, "steps") {
 			m.now += rapid.SampledFrom([]int64{0, 0, 400, 1000}).Draw(t, "later")
 			steps[rapid.IntRange(0, len(steps)-1).Draw(t, "step")]()
@@ -155,6 +155,20 @@ func (m *deadOrderModel) expireSome() {
 	}
 }
 
+// purge must spare the dead letters, whether they wait or not.
+func (m *deadOrderModel) purge() {
+	if rapid.IntRange(0, 2).Draw(m.T, "purge") > 0 {
+		return
+	}
+	m.apply(new(command.Expire)) // ends the locks that are due
+	m.transferDead()
+	m.apply(&api.Clear{KeepLeaving: true})
+	for _, x := range m.in(api.StateReady) {
+		x.state = ""
+	}
+	m.sendSome()
+}
+
 // moveFirst lets the job select a group up to one of its messages.
 func (m *deadOrderModel) moveFirst() {
 	if x := m.pickDue(api.StateReady); x != nil {
@@ -221,7 +235,8 @@ func TestWaitingDeadLetterFollowsChangesOfItsQueue(t *testing.T) {
 		"its own retention ends":      {expire(2), 1, []string{"c"}},
 		"the whole group expires":     {expire(3), 1, nil},
 		"the policy is removed":       {noPolicy, 0, []string{"a", "b", "c"}},
-		"the queue is purged":         {&api.Clear{}, 0, nil},
+		"the queue is purged":         {&api.Clear{KeepLeaving: true}, 1, nil},
+		"release 0.5.0 has purged it": {&api.Clear{}, 0, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newGroupRig(t, func(a *api.ShardAttributes) {

@@ -152,3 +152,14 @@ func TestJobTakesRetriesInOrder(t *testing.T) {
 		})
 	}
 }
+
+// purge clears the shard if it has messages that must survive that.
+func (m *groupModel) purge() {
+	if len(m.in(api.StateDead)) == 0 {
+		return
+	}
+	m.apply(&api.Clear{KeepLeaving: true})
+	clear(m.ids)
+	clear(m.held)
+	m.messages = m.in(api.StateDead)
+}

@@ -49,6 +49,7 @@ var groupSteps = []groupStep{
 	{"receive", (*groupModel).receive}, {"finish", (*groupModel).finish}, {"transfer", (*groupModel).transfer},
 	{"forget", (*groupModel).forget}, {"expire", (*groupModel).expire}, {"rewind", (*groupModel).rewind},
 	{"discard", (*groupModel).discard}, {"set", (*groupModel).set}, {"receive at", (*groupModel).receiveAt},
+	{"purge", (*groupModel).purge},
 	{"regroup", (*groupModel).regroup}, {"change delay", (*groupModel).changeDelay},
 	{"fail", (*groupModel).fail}, {"fail", (*groupModel).fail}, {"change failed", (*groupModel).changeFailed},
 	{"change message", (*groupModel).changeMessage}, {"change message", (*groupModel).changeMessage}, {"pause", (*groupModel).pause},

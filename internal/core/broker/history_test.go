@@ -275,8 +275,10 @@ func (h *history) open(op *command.Op) api.Call {
 func (h *history) set(op *command.Op) api.Call { return (*api.SetShard)(h.open(op).(*api.OpenShard)) }
 
 // drop and clear are rare, or they would keep the shards from reaching interesting states.
-func (h *history) drop(op *command.Op) api.Call  { return h.seldom(op, &api.DropShard{}) }
-func (h *history) clear(op *command.Op) api.Call { return h.seldom(op, &api.Clear{}) }
+func (h *history) drop(op *command.Op) api.Call { return h.seldom(op, &api.DropShard{}) }
+func (h *history) clear(op *command.Op) api.Call {
+	return h.seldom(op, &api.Clear{KeepLeaving: h.below("keep", 2) == 0})
+}
 
 func (h *history) seldom(op *command.Op, call api.Call) api.Call {
 	if rapid.IntRange(0, 3).Draw(h.T, "really") > 0 {

@@ -45,7 +45,9 @@ func (m *model) conditions() map[location]condition {
 func (h *history) compareEvents(all map[location]condition) {
 	for _, e := range h.out.Events() {
 		if e.Kind == event.Cleared {
-			maps.DeleteFunc(all, func(at location, _ condition) bool { return at.shard == e.Shard })
+			maps.DeleteFunc(all, func(at location, c condition) bool {
+				return at.shard == e.Shard && (c.state != dead || e.Count != event.ExceptLeaving)
+			})
 		}
 		for i := range e.N {
 			at := location{e.Shard, e.Lane, e.Seq + i}

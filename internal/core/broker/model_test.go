@@ -271,13 +271,7 @@ func (s *modelShard) apply(now int64, call api.Call, first uint16, r Result) (Re
 	case *command.RecordQueries:
 		r.Queries = s.ask(now, c.IDs)
 	case *api.Clear:
-		s.prepared = nil
-		for _, m := range s.messages {
-			m.state = purged
-		}
-		for _, l := range s.lanes {
-			l.low, l.floor = l.tail, l.tail
-		}
+		s.clear(c)
 	case *command.Expire:
 		for _, mark := range c.Watermarks {
 			s.expire(mark)
@@ -561,6 +555,24 @@ func (s *modelShard) expire(mark command.LaneWatermarks) {
 	if d := s.a.DeadLetter; d.Queue != 0 && d.Policy != api.PolicyReceives {
 		l.age = max(l.age, min(mark.Age, l.tail))
 		s.age(mark.Lane)
+	}
+}
+
+func (s *modelShard) clear(c *api.Clear) {
+	s.prepared = nil
+	spared := map[int64]bool{}
+	for _, m := range s.messages {
+		if c.KeepLeaving && m.state == dead {
+			spared[m.lane] = true
+		} else {
+			m.state = purged
+		}
+	}
+	for id, l := range s.lanes {
+		l.floor = l.tail
+		if !spared[id] {
+			l.low = l.tail
+		}
 	}
 }
 

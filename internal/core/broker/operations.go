@@ -26,7 +26,7 @@ func (b *Broker) change(s *shard, batch *command.Batch, op *command.Op, r *Resul
 	case *command.Rewind:
 		r.Err = s.Rewind(c.To)
 	case *api.Clear:
-		s.Clear()
+		s.Clear(c.KeepLeaving)
 		out.Cleared = append(out.Cleared, op.Shard)
 	case *command.Expire:
 		s.Expire(b.level, c.Watermarks)

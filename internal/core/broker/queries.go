@@ -256,6 +256,14 @@ func (b *Broker) Dead(id api.ShardID) int64 {
 	return 0
 }
 
+// WaitingDead is queue.Shard.WaitingDead.
+func (b *Broker) WaitingDead(id api.ShardID) int {
+	if s := b.shards[id]; s != nil {
+		return s.WaitingDead()
+	}
+	return 0
+}
+
 // DeadHead returns the transfer number of the shard's first dead message, and up to max messages numbered consecutively from it. No
 // message with a lower number remains, so the number is the Base of the transfer.
 func (b *Broker) DeadHead(id api.ShardID, max int) (number uint64, at []Dead) {

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/test/golden"
 )
@@ -49,4 +51,20 @@ func TestBytesOfTagsForGroups(t *testing.T) {
 	}
 	batch := encodeAt(api.Level4, Op{Shard: 1, Call: send}, Op{Shard: 1, Call: receive})
 	golden.Bytes(t, "batch with the tagged fields for groups", version+api.Level4, batch)
+}
+
+func TestBytesOfKeptDeadLetters(t *testing.T) {
+	calls := []api.Call{
+		&api.Clear{KeepLeaving: true}, &api.Clear{},
+		&api.ChangeMessage{Change: api.ChangeDeadLetter, NoExpiry: true}, &api.ChangeMessage{Change: api.ChangeDeadLetter},
+	}
+	data := encodeAt(api.Level6, Op{Call: calls[0]}, Op{Call: calls[1]}, Op{Call: calls[2]}, Op{Call: calls[3]})
+	golden.Bytes(t, "batch that keeps dead letters", version+api.FeatureKeptDeadLetters, data)
+	b, err := Parse(data)
+	require.NoError(t, err)
+	op, ops := Op{}, b.Ops()
+	for _, want := range calls {
+		require.True(t, ops.Next(&op))
+		require.Equal(t, want, op.Call)
+	}
 }

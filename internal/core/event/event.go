@@ -52,6 +52,9 @@ const (
 	KindEnd // one more than the last kind
 )
 
+// ExceptLeaving is the Count of a Cleared event that does not apply to the messages on their way to another queue.
+const ExceptLeaving = 1
+
 // Places reports whether events of the kind give messages their positions.
 func (k Kind) Places() bool { return k <= Folded || k == Relocated || k == Requeued }
 

@@ -35,6 +35,7 @@ func (s *Shard) ChangeMessage(c *api.ChangeMessage) *api.Error {
 		s.takeOut(at, 1, event.Deleted, deadRun{})
 	} else {
 		s.takeOut(at, 1, 0, deadRun{to: c.To, givenUp: true, why: c.Reason, waits: c.InOrder && c.To == 0})
+		s.dead.keepsGivenUp = s.dead.keepsGivenUp || c.NoExpiry
 	}
 	return nil
 }

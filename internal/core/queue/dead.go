@@ -30,7 +30,7 @@ type deadList struct {
 
 	// waiting has single messages, by position, that runs and n do not include yet; see dead_waiting.go.
 	waiting []deadRun
-	// keepsGivenUp exempts the explicit dead letters of groups from retention. The first addWaiting sets it, so logs of
+	// keepsGivenUp exempts explicit dead letters from retention. The first operation that needs it sets it, so logs of
 	// earlier levels replay unchanged, and a mirror changes its rules together with the active shard.
 	keepsGivenUp bool
 

@@ -10,7 +10,7 @@ import (
 // After a receive with a visibility timeout of 0, the consumer may still delete a message that has reached its receive count. So only
 // the next receive dead-letters such a message; see group.spared.
 //
-// For a message that a consumer or an operator dead-letters, see dead_waiting.go.
+// For a message that a consumer dead-letters, see dead_waiting.go.
 
 // orderDeadLetters switches that rule on for as long as the shard has groups. An operation does this, and not the feature level, because
 // a mirror must change its rules together with the active shard. The order can break only after a receive, so each receive asks for it.

@@ -7,11 +7,13 @@ import (
 	"github.com/opencmq/cmq/internal/base/codec"
 )
 
-// A FIFO message that a consumer or an operator dead-letters is dead at once, so it is not delivered again. But it gets its
+// A FIFO message that a consumer dead-letters is dead at once, so it is not delivered again. But it gets its
 // transfer number only when no earlier message of its group is pending, returned or in flight. Such a message may still become
 // a dead letter, and must then arrive first. Without a number, the waiting message holds up no other group's dead letters.
 //
 // It does not expire before its transfer. Otherwise it would be lost together with an earlier message that nobody receives.
+//
+// A message that an operator dead-letters by id does not wait, and takes the earlier waiting messages of its group along.
 
 // hasWaiting is set in the delivery counter of a snapshot if deadList.keepsGivenUp is true.
 const hasWaiting = 1 << 59
@@ -23,6 +25,9 @@ func (d *deadList) listWaiting() []deadRun {
 	}
 	return d.waiting
 }
+
+// WaitingDead counts the dead letters that wait for earlier messages of their groups.
+func (s *Shard) WaitingDead() int { return len(s.dead.listWaiting()) }
 
 // total counts the messages, including the waiting ones. d may be nil.
 func (d *deadList) total() uint64 { return d.len() + uint64(len(d.listWaiting())) }

@@ -124,7 +124,7 @@ func (s *Shard) redrive(r run, outbox bool) {
 	}
 }
 
-// revive counts messages that takeFailed has removed as live.
+// revive counts messages below the cursor as live again.
 func (s *Shard) revive(r run) {
 	l := s.lane(r.lane)
 	l.addLive(r.seq, r.n)

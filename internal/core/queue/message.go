@@ -380,23 +380,6 @@ func (s *Shard) removeIfLocked(h api.Handle) (flight, bool) {
 	return s.removeFlight(s.counterOf(h)), true
 }
 
-// Clear removes every message, including rewindable and prepared messages, and forgets the deduplication ids.
-func (s *Shard) Clear() {
-	s.events.Add(event.Event{Kind: event.Cleared})
-	t := s.main.tail
-	s.main = lane{low: t, floor: t, age: t, cursor: t, tail: t}
-	s.delayed, s.flights, s.returned, s.prepared = nil, nil, returned{}, nil
-	s.groups, s.dedupIDs, s.attempts, s.failed = nil, nil, nil, nil
-	s.clearDead()
-}
-
-// clearDead empties the dead list. Transfer numbers continue from where they were.
-func (s *Shard) clearDead() {
-	if s.dead != nil {
-		s.dead = &deadList{next: s.dead.next}
-	}
-}
-
 // Waits reports whether the message with this transfer number is on the dead list, and whether it is overdue: too old for any target
 // but a dead-letter queue.
 func (s *Shard) Waits(number uint64) (waits, overdue bool) {

@@ -101,7 +101,8 @@ func (s *builder) add(f *MessageEvent, now int64) {
 
 func (p *placement) concerns(f *MessageEvent) bool {
 	if f.Kind == event.Cleared {
-		return p.alive()
+		leaving := p.state == api.StateDead || p.state == api.StateMoving
+		return p.alive() && !(leaving && f.Count == event.ExceptLeaving)
 	}
 	return p.position == f.position() && (f.Kind != event.Rewound || p.state == api.StateDeleted)
 }
@@ -148,6 +149,8 @@ func (s *builder) apply(p *placement, f *MessageEvent, now int64) {
 		if f.Until < f.Time { // another caller's request merely noticed that the lock had expired
 			step.By = api.CallerInfo{}
 		}
+	case event.Cleared:
+		step.Count = 0
 	case event.Exhausted, event.Outdated:
 		step.By = api.CallerInfo{}
 	}

@@ -11,7 +11,7 @@ import (
 // messages whose sends do not tell their order in q.
 func (c *checker) orderedPaths(q *queue, list []groupDelivery) (paths [][]groupDelivery) {
 	for _, d := range list {
-		if c.exempt(!c.arrivesInOrder(q, d), "a message of a group may have reached another queue out of order") {
+		if c.exempt(!c.arrivesInOrder(q, d, list), "a message of a group may have reached another queue out of order") {
 			continue
 		}
 		i := slices.IndexFunc(paths, func(path []groupDelivery) bool { return path[0].sent.op.Queue == d.sent.op.Queue })
@@ -24,8 +24,9 @@ func (c *checker) orderedPaths(q *queue, list []groupDelivery) (paths [][]groupD
 }
 
 // arrivesInOrder reports whether the message of d must have reached q in the order of the sends. A rewind of its source restores earlier
-// messages, and an operator may move any message. A moved message does not show whether a rewind of q covers it.
-func (c *checker) arrivesInOrder(q *queue, d groupDelivery) bool {
+// messages, and an operator may move or dead-letter any message. A moved message does not show whether a rewind of q
+// covers it.
+func (c *checker) arrivesInOrder(q *queue, d groupDelivery, group []groupDelivery) bool {
 	from := c.queues[d.sent.op.Queue]
 	if from == q {
 		return true
@@ -36,10 +37,14 @@ func (c *checker) arrivesInOrder(q *queue, d groupDelivery) bool {
 	givenUp := func(earlier *delivery) bool {
 		return slices.ContainsFunc(earlier.lockChanges, func(op *Op) bool { return op.GivesUp })
 	}
-	if d.message.mayBeChangedTo(api.ChangeMove) {
+	if d.message.mayBeChangedTo(api.ChangeMove, api.ChangeDeadLetter) {
 		return false
 	}
-	explicit := d.message.mayBeChangedTo(api.ChangeDeadLetter) || slices.ContainsFunc(d.message.deliveries, givenUp)
+	explicit := slices.ContainsFunc(d.message.deliveries, givenUp)
+	takesAlong := func(o groupDelivery) bool { return !o.precedes(d) && o.message.mayBeChangedTo(api.ChangeDeadLetter) }
+	if explicit && slices.ContainsFunc(group, takesAlong) {
+		return false
+	}
 	inOrder := func(op *Op) bool { return op.Settings.PassesOnInOrder && (!explicit || op.Settings.GivesUpInOrder) }
 	return slices.ContainsFunc(from.settings, inOrder)
 }

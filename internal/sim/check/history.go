@@ -187,7 +187,7 @@ type Settings struct {
 
 	FIFO                bool          `json:"fifo,omitempty"`
 	PassesOnInOrder     bool          `json:"passes_on_in_order,omitempty"` // its groups reach DeadLetter in order
-	GivesUpInOrder      bool          `json:"gives_up_in_order,omitempty"`  // so do explicit dead letters
+	GivesUpInOrder      bool          `json:"gives_up_in_order,omitempty"`  // so do consumers' dead letters
 	MaxInFlightPerGroup int           `json:"max_in_flight_per_group,omitempty"`
 	DedupWindow         time.Duration `json:"dedup_window,omitempty"`
 	DedupPerGroup       bool          `json:"dedup_per_group,omitempty"`

@@ -6,7 +6,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 )
 
-// An explicit dead letter of a FIFO queue counts as inactive while it waits behind an active message of its group. It reaches
+// A consumer's dead letter of a FIFO queue counts as inactive while it waits behind an active message of its group. It reaches
 // the dead-letter queue when the drain deletes that message.
 
 // waitingDeadLetters returns how many of the inactive messages in a status of the quiet phase can be such dead letters.
@@ -15,7 +15,7 @@ func (c *checker) waitingDeadLetters(q *queue, status *Op) (n int64) {
 		return 0
 	}
 	for _, op := range c.h.Ops {
-		if op.Queue == q.name && op.Outcome != Fail && (op.GivesUp || op.Change == api.ChangeDeadLetter) {
+		if op.Queue == q.name && op.Outcome != Fail && op.GivesUp {
 			n++
 		}
 	}

@@ -55,7 +55,7 @@ func (m threeSetCluster) createFIFOOrders() {
 	})
 }
 
-func TestExplicitDeadLetterWaitsForEarlierMessagesOfItsGroup(t *testing.T) {
+func TestOnlyAConsumersDeadLetterWaitsForEarlierMessagesOfItsGroup(t *testing.T) {
 	nodetest.Run(t, func(t *testing.T) {
 		m := startThreeSetCluster(t)
 		m.create("failed", api.QueueSettings{})
@@ -67,15 +67,37 @@ func TestExplicitDeadLetterWaitsForEarlierMessagesOfItsGroup(t *testing.T) {
 		receive := &api.Receive{Max: 2, Lock: time.Hour, ReceiveOptions: api.AllReceiveOptions}
 		handles := api.HandlesOf(m.mustAsk("orders", receive).Messages)
 		m.change(frontend.MessageChange{ID: last, Change: api.ChangeDeadLetter, Reason: "by id"})
+		m.awaitReady("failed", 1)
 		m.mustAsk("orders", &api.DeadLetterNow{Handles: handles[1:]})
 		m.stopAll()
 		m.startAll()
 		waiting := m.peekPages("orders", api.Peek{Max: 16, State: api.StateDead})
 		m.mustAsk("orders", &api.DeadLetterNow{Handles: handles[:1]})
 		m.awaitReady("failed", 3)
-		require.Equal(t, []string{"1", "2", "3"}, m.peekPages("failed", api.Peek{Max: 16}))
-		require.Equal(t, []string{"2", "3"}, waiting)
+		require.Equal(t, []string{"3", "1", "2"}, m.peekPages("failed", api.Peek{Max: 16}))
+		require.Equal(t, []string{"2"}, waiting)
 		require.Equal(t, "by id", m.mustAsk("failed", &api.Peek{Max: 1, ID: last}).Messages[0].Source.Why)
+	})
+}
+
+func TestPurgeSparesAWaitingDeadLetter(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		m := startThreeSetCluster(t)
+		m.create("failed", api.QueueSettings{})
+		m.createFIFOOrders()
+		junk := m.putKeyed("orders", "junk", api.MessageKeys{GroupID: "g"})
+		payment := m.putKeyed("orders", "payment", api.MessageKeys{GroupID: "g"})
+		receive := &api.Receive{Max: 2, Lock: time.Hour, ReceiveOptions: api.AllReceiveOptions}
+		m.mustAsk("orders", &api.DeadLetterNow{Handles: api.HandlesOf(m.mustAsk("orders", receive).Messages[1:])})
+		m.mustAsk("orders", new(api.Clear))
+		m.awaitReady("failed", 1)
+		require.Equal(t, []string{"payment"}, m.peekPages("failed", api.Peek{Max: 16}))
+		require.Empty(t, m.peekPages("orders", api.Peek{Max: 16}))
+		for id, want := range map[api.MsgID]bool{junk: true, payment: false} {
+			trace, err := m.Node(1).Router.Trace(m.Context(), "1", id)
+			require.NoError(t, err)
+			require.Equal(t, want, slices.ContainsFunc(trace.Steps, func(s api.Step) bool { return s.Kind == api.StepCleared }))
+		}
 	})
 }
 

@@ -37,8 +37,8 @@ func Message(a *app.App) *cobra.Command {
 		}),
 		changeCommand(a, client.ChangeDeadLetter, "dead-lettered", &cobra.Command{
 			Use: "dead-letter SOURCE ID...", Short: "send messages to the dead-letter queue",
-			Long: "Sends messages to the dead-letter queue, regardless of their receive counts. A FIFO message waits in the state\n" +
-				"dead-lettered until the earlier messages of its group have left. To avoid that, use cmq message move instead.",
+			Long: "Sends messages to the dead-letter queue, regardless of their receive counts. A FIFO message does not wait\n" +
+				"for the earlier messages of its group.",
 		}),
 		changeCommand(a, client.ChangeMove, "moved", &cobra.Command{
 			Use: "move SOURCE ID... --to QUEUE", Short: "move messages to another queue",

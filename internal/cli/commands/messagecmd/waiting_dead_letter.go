@@ -25,8 +25,7 @@ func warnIfWaiting(ctx context.Context, a *app.App, c *client.Client, source, id
 			return
 		}
 		if attempt == transferChecks {
-			fmt.Fprintf(a.Stderr, "cmq: message %s is still in %s, where a purge would delete it. It moves when the dead-letter\n"+
-				"     queue accepts it and, with FIFO, the earlier messages of its group have left.\n", id, source)
+			fmt.Fprintf(a.Stderr, "cmq: message %s is still in %s; it has not reached the dead-letter queue yet\n", id, source)
 			return
 		}
 	}
