@@ -1,7 +1,7 @@
 package api
 
 // A subscription without a dead-letter queue keeps the messages that it gives up, from FeatureFailedMessages on. Such a
-// failed message has StateFailed, and stays at its position until it is redriven, deleted or evicted, or expires.
+// failed message has StateFailed, and stays at its position until a ChangeFailed takes it, or it expires.
 
 // IsFailure reports whether r is a reason for which a subscription gives a message up.
 func (r Removal) IsFailure() bool { return r >= DiscardUndeliverable && r <= DiscardRejected }
@@ -11,9 +11,10 @@ type FailedAction uint8
 
 // The actions.
 const (
-	RedriveFailed FailedAction = iota + 1 // the subscription delivers the messages again, and counts their attempts anew
-	DeleteFailed                          // a user deletes them
-	EvictFailed                           // they make room for new messages, and count as lost
+	RedriveFailed    FailedAction = iota + 1 // the subscription delivers the messages again, and counts their attempts anew
+	DeleteFailed                             // a user deletes them
+	EvictFailed                              // they make room for new messages, and count as lost
+	DeadLetterFailed                         // they move to the dead-letter queue that the subscription has got
 )
 
 // MaxFailedPerChange limits the messages of one ChangeFailed, so that it does not stall its set.

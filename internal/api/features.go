@@ -212,7 +212,7 @@ const (
 	FeatureSpareRetirement = SetLevel(Level5)     // a set retires a spare shard that is not sealed
 )
 
-// FeatureKeptDeadLetters gates Clear.KeepLeaving and ChangeMessage.NoExpiry.
+// FeatureKeptDeadLetters gates Clear.KeepLeaving, ChangeMessage.NoExpiry and DeadLetterFailed.
 const FeatureKeptDeadLetters = SharedLevel(Level6)
 
 // FeatureUnwrap gates Peek.Unwrap, which an earlier release would ignore.

@@ -100,6 +100,9 @@ func RequiredLevel(call Call) SharedLevel {
 		TaggedFields(&t, call)
 		return max(t.Level, FeatureMessageChanges)
 	case *ChangeFailed:
+		if c.Action == DeadLetterFailed {
+			return FeatureKeptDeadLetters
+		}
 		return FeatureFailedMessages
 	case *Handover:
 		c.Attributes.Tagged(&t)

@@ -377,7 +377,7 @@ func WellFormed(call Call) bool {
 	case *ChangeDelay:
 		return c.wellFormed()
 	case *ChangeFailed:
-		return c.Action >= RedriveFailed && c.Action <= EvictFailed
+		return c.Action >= RedriveFailed && c.Action <= DeadLetterFailed
 	case *ChangeMessage:
 		return c.wellFormed()
 	case *Publish:

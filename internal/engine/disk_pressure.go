@@ -17,7 +17,7 @@ func (m *Machine) SetSpace(level set.Space) {
 			continue
 		}
 		s := m.views.byID[id]
-		m.maybeEvictFailed(s)
+		m.maybeRemoveFailed(s)
 		if !m.diskTooFullFor(api.KindReceive) {
 			m.polls.wake(s)
 			m.queries.schedule(s)

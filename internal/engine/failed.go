@@ -35,29 +35,59 @@ func failedChanged(r *broker.Result) *Result {
 	return &Result{Reply: api.Reply{Err: r.Err, Payload: api.Payload(changed)}}
 }
 
-// evictionInterval is the time between two evictions from one shard, in milliseconds.
-const evictionInterval = 100
+const (
+	// failedInterval is the time between two parts of a shard's failed messages that leave, in milliseconds.
+	failedInterval = 100
+	// shortDeadList is the length of a dead list from which no more failed messages join it, because they take more
+	// memory there.
+	shortDeadList = 1024
+)
 
-// maybeEvictFailed removes a shard's failed messages, a part at a time, while the disks are too full for new messages.
-func (m *Machine) maybeEvictFailed(s *shard) {
-	if s.evicting || !m.mustEvict(s) {
+// maybeRemoveFailed moves a shard's failed messages to its dead-letter queue, a part at a time. If they cannot go
+// there, it evicts them while the disks are too full for new messages.
+func (m *Machine) maybeRemoveFailed(s *shard) {
+	if s.removingFailed {
 		return
 	}
-	s.evicting = true
-	again := func(*Result, error) {
-		s.evicting = false
-		m.maybeEvictFailed(s)
+	action, pending := m.failedAction(s)
+	if !pending {
+		return
 	}
-	m.alarms.set(m.now+evictionInterval, func(now int64) {
-		s.evicting = m.mustEvict(s)
-		if s.evicting {
-			m.Submit(now, api.Request{Shard: s.id, Call: &api.ChangeFailed{Action: api.EvictFailed}}, again)
+	s.removingFailed = true
+	again := func(*Result, error) {
+		s.removingFailed = false
+		m.maybeRemoveFailed(s)
+	}
+	pause := int64(failedInterval)
+	if action == 0 {
+		pause = recheckDelay
+	}
+	m.alarms.set(m.now+pause, func(now int64) {
+		if action, _ := m.failedAction(s); action != 0 {
+			m.Submit(now, api.Request{Shard: s.id, Call: &api.ChangeFailed{Action: action}}, again)
+		} else {
+			again(nil, nil)
 		}
 	})
 }
 
-func (m *Machine) mustEvict(s *shard) bool {
-	return m.space >= set.SpaceSoft && m.leading && m.views.byID[s.id] == s && m.b.Serves(s.id) && m.b.Failed(s.id) > 0
+// failedAction returns what must happen to a shard's failed messages now, or 0. pending is also true while they wait for
+// the feature level, because no event tells a set that the other site has reached it.
+func (m *Machine) failedAction(s *shard) (action api.FailedAction, pending bool) {
+	if m.b.Failed(s.id) == 0 || !m.leading || m.views.byID[s.id] != s || !m.b.Serves(s.id) {
+		return 0, false
+	}
+	a, _, _ := m.b.Attributes(s.id)
+	switch {
+	case a.DeadLetter.Queue != 0 && m.sharedLevel() >= api.FeatureKeptDeadLetters:
+		if !m.isOutbox(s.id) && m.b.Dead(s.id) >= shortDeadList { // an outbox has its whole backlog on that list
+			return 0, false
+		}
+		return api.DeadLetterFailed, true
+	case m.space >= set.SpaceSoft:
+		return api.EvictFailed, true
+	}
+	return 0, a.DeadLetter.Queue != 0
 }
 
 // isOutbox reports whether a shard belongs to a subscription that delivers to a queue.
@@ -75,4 +105,26 @@ func inPublishOrder(dead []broker.Dead) []broker.Dead {
 		}
 	}
 	return dead
+}
+
+// outboxHead returns the first messages of an outbox's dead list, and how many of them go to the dead-letter queue:
+// those that are too old or had failed. No dead letter follows a message for the subscription's queue.
+func (m *Machine) outboxHead(id api.ShardID, policy api.DeadLetterPolicy, list []broker.Dead) ([]broker.Dead, int) {
+	list = inPublishOrder(list)
+	if policy.Queue == 0 {
+		return list, 0
+	}
+	main, _ := m.b.Lane(id, 0)
+	deadLetters := 0
+	for i, d := range list {
+		tooOld := policy.LimitsAge() && d.Seq < main.Age
+		if !tooOld && !d.GivenUp {
+			continue
+		}
+		if i > deadLetters {
+			return list[:i], deadLetters
+		}
+		deadLetters++
+	}
+	return list, deadLetters
 }

@@ -71,3 +71,31 @@ func TestOutboxListsRedrivenMessagesApartFromNewerOnes(t *testing.T) {
 		r.do(api.Request{Shard: outbox.Shard(), Call: &api.Forget{Number: list.FirstTransfer + 1}})
 	}
 }
+
+func TestFailedMessagesBecomeDeadLettersFromLevel6(t *testing.T) {
+	r := rigWithFailed(t)
+	list := func(id api.SubscriptionID) *api.Reply {
+		return r.do(api.Request{Shard: id.Shard(), Call: &api.DeadList{Max: 9}})
+	}
+	for _, id := range []api.SubscriptionID{pushed, outbox} {
+		r.changeAttributes(id.Shard(), func(a *api.ShardAttributes) {
+			a.DeadLetter = api.DeadLetterPolicy{Queue: 9, MaxReceiveCount: 4}
+		})
+		r.pass(time.Minute)
+		require.EqualValues(t, 1, r.m.b.Failed(id.Shard()))
+	}
+	r.do(api.Request{Call: &api.RaiseLevel{Level: api.Level6}})
+	r.pass(time.Minute)
+	ordinary := list(outbox)
+	require.Len(t, ordinary.Messages, 1)
+	require.Zero(t, ordinary.Overdue)
+
+	r.pass(2 * retains)
+	r.restart()
+	r.do(api.Request{Shard: outbox.Shard(), Call: &api.Forget{Number: ordinary.FirstTransfer + 1}})
+	require.Equal(t, 1, list(outbox).Overdue)
+	for _, id := range []api.SubscriptionID{pushed, outbox} {
+		require.Equal(t, "a", string(list(id).Messages[0].Body))
+		require.Zero(t, r.m.b.Failed(id.Shard()))
+	}
+}

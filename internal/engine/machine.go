@@ -182,7 +182,7 @@ func (m *Machine) serviceShard(id api.ShardID) {
 	m.polls.releaseArrived(s.id)
 	m.announceJob(id)
 	m.maybeRedactJob(s)
-	m.maybeEvictFailed(s)
+	m.maybeRemoveFailed(s)
 	m.queries.watchUndecided(s)
 	m.folds.fold(id)
 	m.regroup(id)

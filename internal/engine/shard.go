@@ -19,7 +19,7 @@ type shard struct {
 	swept   int64 // when the newest sweep was queued, or found the shard fenced
 	sweep   bool  // a sweep is queued or proposed
 
-	evicting bool // an eviction of failed messages is scheduled or in progress
+	removingFailed bool // a step of maybeRemoveFailed is scheduled or in progress
 
 	checkedJobSpec string // of the ended job that maybeRedactJob has examined last
 

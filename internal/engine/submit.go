@@ -383,9 +383,9 @@ func (m *Machine) deadList(c *Call, limit int) {
 		return
 	}
 	number, dead := m.b.DeadHead(c.req.Shard, limit)
-	outbox := m.isOutbox(c.req.Shard)
+	outbox, overdue := m.isOutbox(c.req.Shard), 0
 	if outbox {
-		dead = inPublishOrder(dead)
+		dead, overdue = m.outboxHead(c.req.Shard, a.DeadLetter, dead)
 	}
 	to, moved := m.b.DeadQueue(c.req.Shard)
 	r := &Result{Reply: api.Reply{Destination: to, FirstTransfer: number, CompleteBelow: number}, shard: c.req.Shard, deadList: true, displayClock: m.displayClockOf(c.req.Shard)}
@@ -397,12 +397,7 @@ func (m *Machine) deadList(c *Call, limit int) {
 	for i := range dead {
 		r.positions[i], r.Reply.Messages[i].DequeueCount = dead[i].LaneSeq, dead[i].Count
 	}
-	if outbox && a.DeadLetter.LimitsAge() {
-		main, _ := m.b.Lane(r.shard, 0)
-		for r.Reply.Overdue < len(dead) && dead[r.Reply.Overdue].Seq < main.Age {
-			r.Reply.Overdue++
-		}
-	}
+	r.Reply.Overdue = overdue
 	if moved || !outbox || r.Reply.Overdue > 0 { // the other messages of an outbox are ordinary deliveries, not dead letters
 		r.Reply.Payload = api.Payload(m.deadLetterReasons(r.shard, moved, a.DeadLetter, dead))
 	}

@@ -49,6 +49,9 @@ func (m *Machine) RunTimedWork(now int64, pushed []api.ShardID) TimedWork {
 		}
 		work.Busy = work.Busy || s.sweep || s.waitState != nil && s.waitState.loading
 		dueAt(s.sweepAt)
+		if action, _ := m.failedAction(s); action != 0 {
+			dueAt(m.now + failedInterval)
+		}
 		if queries := s.queryState(); queries != nil {
 			work.Busy = work.Busy || queries.inFlight
 			work.QueryPolls += len(queries.parked)

@@ -28,7 +28,8 @@ func TestDeadLettersOfAGroupKeepTheirOrder(t *testing.T) {
 		m.apply(&api.RaiseLevel{Level: api.NewestLevel})
 		m.apply(&api.OpenShard{Version: 1, Attributes: m.attrs})
 		m.apply(&command.StartJob{ID: 1})
-		steps := []func(){m.sendSome, m.receiveSome, m.receiveSome, m.settle, m.settle, m.age, m.moveFirst, m.giveUp, m.expireSome, m.purge}
+		steps := []func(){m.sendSome, m.receiveSome, m.receiveSome, m.settle, m.settle, m.age, m.moveFirst, m.giveUp, m.expireSome}
+		steps = append(steps, m.purge, m.failFirst)
 		for range rapid.IntRange(10, 60).Draw(t, "steps") {
 			m.now += rapid.SampledFrom([]int64{0, 0, 400, 1000}).Draw(t, "later")
 			steps[rapid.IntRange(0, len(steps)-1).Draw(t, "step")]()
@@ -155,6 +156,22 @@ func (m *deadOrderModel) expireSome() {
 	}
 }
 
+// failFirst makes the first message of a group a failed message, and then a dead letter.
+func (m *deadOrderModel) failFirst() {
+	ready := m.in(api.StateReady)
+	if len(ready) == 0 {
+		return
+	}
+	x := ready[0]
+	if m.apply(&command.Fail{Handles: []api.Handle{x.handle}, Reason: api.DiscardRejected}).Errors[0] != nil {
+		return
+	}
+	x.state = api.StateFailed
+	m.transferDead()
+	require.Equal(m, 1, m.apply(&api.ChangeFailed{Action: api.DeadLetterFailed}).N)
+	x.state = api.StateDead
+}
+
 // purge must spare the dead letters, whether they wait or not.
 func (m *deadOrderModel) purge() {
 	if rapid.IntRange(0, 2).Draw(m.T, "purge") > 0 {
@@ -192,7 +209,7 @@ func (m *deadOrderModel) transferDead() {
 		number, dead := m.a.DeadHead(groupShard, math.MaxInt32)
 		for _, d := range dead {
 			left := m.find(d.LaneSeq)
-			require.Equal(m, left.state == api.StateDead, d.Why == "bad")
+			require.Equal(m, left.state == api.StateDead, d.Why != "")
 			left.state = ""
 			earlier := m.remaining()
 			if _, moved := m.a.shards[groupShard].DeadQueue(); moved { // a job does not select dead letters

@@ -41,6 +41,10 @@ func (b *Broker) changeFailed(s *shard, c *api.ChangeFailed, r *Result) {
 		r.Err = api.ErrParameters
 		return
 	}
+	if c.Action == api.DeadLetterFailed && s.Attributes().DeadLetter.Queue == 0 {
+		r.Err = api.ErrNoDeadLetters
+		return
+	}
 	b.changedFailed, r.Next = s.ChangeFailed(c, s.forwards())
 	r.N = int(b.changedFailed.Sum(api.Removal.IsFailure))
 }

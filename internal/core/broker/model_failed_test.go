@@ -14,7 +14,7 @@ import (
 
 var (
 	failureReasons = rapid.SampledFrom([]api.Removal{api.DiscardUndeliverable, api.DiscardQueueMissing, api.DiscardRejected})
-	failedActions  = rapid.SampledFrom([]api.FailedAction{api.RedriveFailed, api.RedriveFailed, api.DeleteFailed, api.EvictFailed})
+	failedActions  = rapid.SampledFrom([]api.FailedAction{api.RedriveFailed, api.RedriveFailed, api.DeleteFailed, api.EvictFailed, api.DeadLetterFailed})
 )
 
 func (h *history) fail(op *command.Op) api.Call {
@@ -62,6 +62,10 @@ func (s *modelShard) fail(c *command.Fail, r *Result) {
 }
 
 func (s *modelShard) changeFailed(c *api.ChangeFailed, r *Result) {
+	if c.Action == api.DeadLetterFailed && s.a.DeadLetter.Queue == 0 {
+		r.Err = api.ErrNoDeadLetters
+		return
+	}
 	excess := s.count(func(m *message) bool { return m.state == failed }) - int(c.Leave)
 	s.each(func(m *message) {
 		selected := m.seq >= c.From.Seq && (len(c.Spans) == 0 || m.seq < c.Spans[0].End())
@@ -70,7 +74,10 @@ func (s *modelShard) changeFailed(c *api.ChangeFailed, r *Result) {
 		}
 		r.N++
 		m.state, m.count, m.first = returned, 0, 0
-		if c.Action != api.RedriveFailed {
+		if c.Action == api.DeadLetterFailed {
+			s.die(m)
+			m.given, m.why, s.keeps = true, m.reason.String(), true
+		} else if c.Action != api.RedriveFailed {
 			m.state = purged
 		} else if s.sub != nil && s.sub.Forward {
 			s.die(m)
@@ -91,6 +98,9 @@ func (m *groupModel) changeFailed() {
 	call, selected := &api.ChangeFailed{Action: failedActions.Draw(m.T, "action")}, m.in(api.StateFailed)
 	if x := m.pickDue(api.StateFailed); x != nil && rapid.Bool().Draw(m.T, "one") {
 		call.Spans, selected = []api.Span{{Lane: x.at.Lane, Seq: x.at.Seq, N: 1}}, []*groupMessage{x}
+	}
+	if call.Action == api.DeadLetterFailed { // this model lets dead letters expire; deadOrderModel has the action
+		return
 	}
 	require.Equal(m, len(selected), m.apply(call).N)
 	for _, x := range selected {

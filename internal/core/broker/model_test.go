@@ -61,6 +61,7 @@ type modelShard struct {
 	sessions map[uint64]*modelSession
 	opened   uint64
 	job      Job
+	keeps    bool // retention stops at the first explicit dead letter
 }
 
 // modelPrepared is a prepared message.
@@ -544,6 +545,12 @@ func (s *modelShard) expire(mark command.LaneWatermarks) {
 	l := s.lanes[mark.Lane]
 	l.low = max(l.low, min(mark.Low, l.tail))
 	l.floor = max(l.floor, l.low)
+	s.removeForGood(mark.Lane, func(m *message) bool { return m.seq < l.low && m.state != dead })
+	s.each(func(m *message) {
+		if s.keeps && s.a.DeadLetter.Queue != 0 && m.lane == mark.Lane && m.state == dead && m.given && m.to == 0 {
+			l.low = min(l.low, m.seq)
+		}
+	})
 	s.removeForGood(mark.Lane, func(m *message) bool { return m.seq < l.low })
 	if s.a.Rewind > 0 {
 		l.floor = max(l.floor, min(mark.Floor, s.cursor(mark.Lane)))
@@ -568,6 +575,7 @@ func (s *modelShard) clear(c *api.Clear) {
 			m.state = purged
 		}
 	}
+	s.keeps = s.keeps && len(spared) > 0
 	for id, l := range s.lanes {
 		l.floor = l.tail
 		if !spared[id] {

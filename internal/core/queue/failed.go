@@ -83,6 +83,10 @@ func (s *Shard) ChangeFailed(c *api.ChangeFailed, outbox bool) (changed api.Remo
 		switch c.Action {
 		case api.RedriveFailed:
 			s.redrive(r.run, outbox)
+		case api.DeadLetterFailed:
+			s.revive(r.run)
+			s.addToDeadList(deadRun{run: r.run, givenUp: true, why: r.reason.String()})
+			s.dead.keepsGivenUp = true // in an outbox, they may wait behind messages that are days younger
 		case api.DeleteFailed:
 			s.report(event.Deleted, r.run)
 		case api.EvictFailed:

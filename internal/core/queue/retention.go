@@ -123,7 +123,9 @@ func (s *Shard) expireLive(l *lane, low uint64) {
 	s.returned.below(l.id, low, expire)
 	if l.live > 0 {
 		s.dead.endWaiting(l.id, low)
-		l.low = s.dead.firstKept(l.id, low)
+		if s.hasDeadLetterQueue() { // without one, an outbox forwards its former dead letters like other messages
+			l.low = s.dead.firstKept(l.id, low)
+		}
 		s.dead.below(l.id, l.low, expire)
 	}
 	l.oldest = l.low

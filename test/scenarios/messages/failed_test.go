@@ -177,6 +177,29 @@ func TestFailedMessagesMakeRoomAtTheQuota(t *testing.T) {
 	})
 }
 
+func TestFailedMessagesMoveToANewDeadLetterQueueAtBothSites(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		north, south := snsTopic{nodetest.StartSite(t, 1, 1)}, snsTopic{nodetest.StartSite(t, 2, 1)}
+		a, b := north.Node(1), south.Node(1)
+		nodetest.LinkSites(t, a, b)
+		_, err := a.Router.CreateTopic(north.Context(), "1", "news", api.TopicSettings{})
+		require.NoError(t, err)
+		north.publishTooLarge("one", "two")
+		north.createQueue("dead", api.QueueSettings{})
+		change := api.SubscriptionSettings{DeadLetter: new("dead")}
+		require.NoError(t, a.Router.SetSubscriptionAttributes(north.Context(), "1", "news", "s", change))
+		require.Nil(t, north.awaitFailed(0).Discards)
+
+		b.MustSwitch(t, adminapi.SwitchChange{To: "site-2"}, a)
+		south.awaitFailed(0)
+		for _, want := range []string{"one", "two"} {
+			m := south.next("dead")
+			require.Equal(t, want, strings.TrimSpace(string(m.Body)))
+			require.Equal(t, "rejected", m.Source.Why)
+		}
+	})
+}
+
 func TestSubscriptionAwaitsItsDeletedDeadLetterQueue(t *testing.T) {
 	nodetest.Run(t, func(t *testing.T) {
 		c, large := startSNSTopic(t, api.TopicSettings{}), strings.Repeat("x", 2000)
@@ -185,7 +208,6 @@ func TestSubscriptionAwaitsItsDeletedDeadLetterQueue(t *testing.T) {
 		c.publish(large, api.MessageAttributes{})
 		require.Equal(t, "s-dead", c.awaitFailed(1).AwaitedDeadLetter)
 		c.createQueue("s-dead", api.QueueSettings{})
-		c.redrive(client.PeekOptions{}, 1)
 		require.Equal(t, large, string(c.next("s-dead").Body))
 
 		require.NoError(t, c.Node(1).Router.ForceDeleteQueue(c.Context(), "1", "s-dead"))
