@@ -114,10 +114,15 @@ func (f *features) waitingDeadLetter() (queue, dead string) {
 	require.Len(f.t, last["SequenceNumber"], 28)
 	require.NotContains(f.t, last["MessageId"], "636d716d-7367", "the id lacks the cluster's salt")
 	q := f.c.Queue(queue)
-	locked := f.aws("sqs ReceiveMessage", receiveAll(queue, "MaxNumberOfMessages", "2")...)
+	locked := f.aws("sqs ReceiveMessage", receiveAll(queue, "MaxNumberOfMessages", "3")...)
 	f.ok(q.DeadLetter(f.ctx, f.cmqHandle(locked["Message#2.ReceiptHandle"]), "no such customer"))
-	_, err := q.SetMessageState(f.ctx, last["MessageId"], client.MessageChange{State: client.ChangeDeadLetter})
-	f.ok(err)
+	if f.r.Release == "0.5.0" { // in later releases, a dead letter by id does not wait
+		change := client.MessageChange{State: client.ChangeDeadLetter, Force: true}
+		_, err := q.SetMessageState(f.ctx, last["MessageId"], change)
+		f.ok(err)
+	} else {
+		f.ok(q.DeadLetter(f.ctx, f.cmqHandle(locked["Message#3.ReceiptHandle"]), "no such order"))
+	}
 
 	f.add(queueQuery("PeekMessage", queue, "state", client.StateDead), "given up", "chosen")
 	f.useReceive(dead, nil, empty)
