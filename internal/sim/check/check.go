@@ -66,6 +66,7 @@ func Check(h *History) *Report {
 		c.checkMessageChanges(m)
 		c.checkSingleQueue(m)
 		c.checkRewinds(m)
+		c.checkPurges(m)
 		c.checkLoss(m)
 	}
 	c.checkPeeks()
@@ -440,7 +441,7 @@ func (q *queue) retention() (shortest, longest time.Duration) {
 
 // clearedSince reports whether a Clear may have taken effect after t.
 func (q *queue) clearedSince(t time.Duration) bool {
-	return slices.ContainsFunc(q.clears, func(op *Op) bool { return op.Return >= t })
+	return slices.ContainsFunc(q.clears, func(op *Op) bool { return op.LatestEffect() >= t })
 }
 
 // rewoundSince reports whether a Rewind that covers the send time enqueued may have taken effect after t.

@@ -22,6 +22,10 @@
 //
 // A delete by receipt (receipts.go) may also use an earlier delivery of an unlocked message; I6 and I7 allow for that.
 //
+// Purges (purge.go):
+//
+//	E1 a purge removes the messages that the queue had when it began
+//
 // Producer sessions:
 //
 //	S1 a send is stored once, however often it is retried

@@ -128,8 +128,14 @@ func (d *delivery) age() time.Duration {
 // a drain that is unknown, and it returns true.
 func (c *checker) mayHaveEnded(s residence) bool {
 	for _, op := range s.q.clears {
+		if op.LatestEffect() != Never && c.clusterTime(op.LatestEffect()) < s.seen {
+			continue
+		}
+		if op.Outcome == OK && c.clusterTime(op.Call) > s.seen { // it had to remove the message, so this is no exemption
+			return true
+		}
 		if c.exempt(op.Outcome == Info, "a missing message's queue had a purge with an unknown outcome") ||
-			c.exempt(c.clusterTime(op.Return) >= s.seen, "a missing message may have been purged") {
+			c.exempt(op.Outcome == OK, "a missing message may have been purged") {
 			return true
 		}
 	}

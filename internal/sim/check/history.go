@@ -105,6 +105,9 @@ type Op struct {
 	// Receive may return. Only one of these operations may have the outcome OK.
 	FirstCall time.Duration `json:"first_call,omitempty"`
 
+	// Expires may be set for a Clear with the outcome Info. It takes no effect after that time.
+	Expires time.Duration `json:"expires,omitempty"`
+
 	Target api.MsgID `json:"target,omitempty"` // of a ChangeDelay or a ChangeMessage
 	Cancel bool      `json:"cancel,omitempty"` // of a ChangeDelay
 

@@ -45,6 +45,15 @@ func badContents() []badHistory {
 			st.drain(1100*ms, b, 0, 1)
 			st.emptyReceive(2*time.Second, "q")
 		}),
+		bad("I1", "sent after a purge with an unknown outcome had expired", func(st *historyBuilder, s *Op) {
+			st.add(&Op{Kind: Clear, Queue: "q", Call: 20 * ms, Expires: 30 * ms}, Info)
+			st.send(40*ms, "b")
+			st.emptyReceive(time.Second, "q")
+		}),
+		bad("E1", "delivered after a purge", func(st *historyBuilder, s *Op) {
+			st.clear(20*ms, "q")
+			st.drain(time.Second, s, 0, 1)
+		}),
 		bad("I2", "body nobody sent", func(st *historyBuilder, s *Op) {
 			st.receive(20*ms, s, 0, 1).Messages[0].Body = "A"
 		}),
@@ -496,6 +505,17 @@ func goodLifecycles() []goodHistory {
 			st.delete(30*ms, r).Done[0] = false
 			st.delete(31*ms, r)
 			st.emptyReceive(time.Second, "q")
+		}),
+		good("sent or received during a purge", Settings{}, func(st *historyBuilder, s *Op) {
+			during := st.send(19*ms, "b")
+			st.clear(20*ms, "q")
+			st.receive(21*ms, s, 0, 1)
+			st.drain(time.Second, during, 0, 1)
+		}),
+		good("a purge with an unknown outcome removes some messages", Settings{}, func(st *historyBuilder, s *Op) {
+			st.add(&Op{Kind: Clear, Queue: "q", Call: 20 * ms, Expires: 30 * ms}, Info)
+			st.send(25*ms, "b")
+			st.drain(time.Second, s, 0, 1)
 		}),
 		good("cleared", Settings{}, func(st *historyBuilder, s *Op) {
 			r := st.receive(20*ms, s, 0, 1)
