@@ -227,7 +227,7 @@ func TestNoticeDuringAMoveIsNotLost(t *testing.T) {
 		m := s.mover(always)
 		again := true
 		s.after = func(k api.Kind) error {
-			if k == api.KindForget && again {
+			if k == api.KindDeadList && len(s.dead) == 0 && again { // the mover has seen an empty list, and would end
 				again = false
 				s.dead = append(s.dead, "late")
 				m.Notify(1, source, s.topic())
