@@ -31,6 +31,8 @@
 //     every acknowledged message.
 //   - Convergence: after healing, every queue and subscription behaves as its listed settings say, and the files of
 //     every counted replica have every message.
+//   - Applications: the step "use" starts a program with queues and topics of its own (apps_test.go). Its messages must
+//     reach their waiting consumers and subscribers within deliveryLimit, without further requests.
 //   - Availability: a queue whose majority is connected serves within availabilityLimit.
 //   - Revocation: no node accepts a deleted key, or the temporary key of a blocked subject or a narrowed rule.
 //

@@ -51,6 +51,8 @@ func generate(seed uint64) script {
 		g.clusterEpisode()
 		g.siteIncident()
 	}
+	g.useBatches()
+	g.useApplications(seed)
 	return g.script
 }
 

@@ -65,7 +65,7 @@ func (res *resource) stored(op *check.Op) bool {
 // The deletion of a subscription takes effect later if its topic is out of reach.
 func (r *run) mayBeDiscarded(sent *check.Op) bool {
 	return slices.ContainsFunc(r.history.Ops, func(op *check.Op) bool {
-		discards := op.Kind == check.Unsubscribe || (op.Kind == check.Clear && op.Return > sent.Call)
+		discards := op.Kind == check.Unsubscribe || (op.Kind == check.Clear && op.LatestEffect() > sent.Call)
 		return discards && op.Queue == sent.Queue && op.Outcome != check.Fail
 	})
 }

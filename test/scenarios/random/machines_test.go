@@ -61,6 +61,7 @@ func (r *run) startMachines(s script) {
 }
 
 func (r *run) configure(o *node.Options) {
+	configureForApps(o)
 	o.Spread = true
 	o.Issuers = []oidc.Config{r.issuer}
 	o.ClockSkew = 2 * time.Hour // the default, with which the nodes compare their clocks

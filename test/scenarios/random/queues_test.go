@@ -79,14 +79,17 @@ func (c caller) consume(a arguments) error {
 }
 
 // receive uses the Lock and the Phase of the operation. Without a Lock, the queue's visibility timeout applies.
-func (c caller) receive(op check.Op) (messages []client.Message, err error) {
+func (c caller) receive(op check.Op) ([]client.Message, error) { return c.receiveWithin(0, op) }
+
+// receiveWithin is receive with a long poll, for the SDK's protocols.
+func (c caller) receiveWithin(wait time.Duration, op check.Op) (messages []client.Message, err error) {
 	op.Kind, op.Max, op.SQSRules = check.Receive, maxBatch, c.protocol == "aws"
 	called, began, events := c.now(), time.Now(), c.events.Load()
 	err = c.record(op, func(op *check.Op, sdk *client.Client) (err error) {
 		if op.SQSRules {
 			messages, err = c.receiveFromSQS(op.Lock)
 		} else {
-			options := client.ReceiveOptions{Max: op.Max, Visibility: op.Lock}
+			options := client.ReceiveOptions{Max: op.Max, Visibility: op.Lock, Wait: wait}
 			messages, err = sdk.Queue(op.Queue).ReceiveWith(c.context(), options)
 		}
 		for _, m := range messages {
@@ -154,8 +157,7 @@ func (c caller) delete(handle string, lockedUntil time.Time) error {
 	})
 }
 
-// purge records the response "outcome unknown" as a success. For the checker, that only limits when messages may
-// disappear, and a request that its node has given up must not take effect later.
+// purge must not take effect after its node has responded, even if the response says that the outcome is unknown.
 func (c caller) purge(a arguments) error {
 	return c.record(check.Op{Kind: check.Clear}, func(op *check.Op, sdk *client.Client) (err error) {
 		if a[0] == "aws" {
@@ -163,11 +165,23 @@ func (c caller) purge(a arguments) error {
 		} else {
 			err = sdk.Queue(op.Queue).Clear(c.context())
 		}
-		if hadNoEffect(err) || errors.As(err, new(net.Error)) || errors.As(err, new(*client.TransportError)) {
-			return err
+		if !errors.As(err, new(net.Error)) && !errors.As(err, new(*client.TransportError)) {
+			op.Expires = c.now()
 		}
-		return nil
+		return err
 	})
+}
+
+// expireHeldPurges limits the purges that got no response. When the faults end, they reach their node or are lost.
+func (r *run) expireHeldPurges() {
+	expires := r.now() + requestTimeout
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, op := range r.history.Ops {
+		if op.Kind == check.Clear && op.LatestEffect() == check.Never {
+			op.Expires = expires
+		}
+	}
 }
 
 func (c caller) pause(arguments) error  { return c.setPaused(check.PauseQueue) }

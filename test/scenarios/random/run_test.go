@@ -32,6 +32,7 @@ type run struct {
 	crashing  atomic.Bool  // a node is losing its disk, so it may report a failure
 	events    atomic.Int64 // changes before and after each step that is not a client's
 	sitesState
+	apps appsState
 
 	foreground, background sync.WaitGroup // client steps
 
@@ -67,7 +68,7 @@ func execute(t *testing.T, s script) result {
 			r.execute(step)
 		}
 		r.foreground.Wait()
-		r.healAll()
+		_ = r.awaitApps(nil)
 		r.background.Wait()
 		<-time.After(time.Second) // requests that the faults have held arrive before the queues are emptied
 		r.checkConvergence()
@@ -82,6 +83,7 @@ func (r *run) execute(s step) {
 	v := verbs[s.verb]
 	if v.client == nil {
 		r.foreground.Wait()
+		r.beforeStep(s)
 		r.events.Add(1)
 		r.ended(s, v.run(r, s.args))
 		r.events.Add(1)

@@ -143,6 +143,8 @@ func (s script) accepts(param, word string) bool {
 		return resourceName.MatchString(word) && kindOf(word) == accessKey
 	case "PROTOCOL":
 		return s.accepts("aws|http|tcp", word)
+	case "APPLICATION":
+		return applications[word] != nil
 	case "SERVICE":
 		return linkServices[word] != 0
 	case "DURATION":

@@ -49,6 +49,8 @@ var verbs = map[string]verb{
 
 	// Clients.
 	"send":        {params: "QUEUE NODE PROTOCOL COUNT BYTES", client: caller.sendSeveral},
+	"send-batch":  {params: "QUEUE NODE http|tcp COUNT BYTES", client: caller.sendBatch},
+	"poll":        {params: "QUEUE|TOPIC NODE http|tcp delete|keep", client: caller.poll},
 	"load":        {params: "QUEUE NODE KBIT/S DURATION", client: caller.load},
 	"publish":     {params: "TOPIC NODE red|blue BYTES", client: caller.publishOne},
 	"receive":     {params: "QUEUE|TOPIC NODE PROTOCOL delete|keep", client: caller.consume},
@@ -59,4 +61,8 @@ var verbs = map[string]verb{
 	"subscribe":   {params: "TOPIC NODE", client: caller.subscribe},
 	"unsubscribe": {params: "TOPIC NODE", client: caller.unsubscribe},
 	"filter":      {params: "TOPIC NODE red|blue", client: caller.filter},
+
+	// Applications.
+	"use":        {params: "APPLICATION COUNT", run: (*run).use},
+	"await-apps": {run: (*run).awaitApps},
 }

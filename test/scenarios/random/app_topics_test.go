@@ -1,0 +1,190 @@
+package random
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"time"
+
+	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/test/nodetest"
+)
+
+// newTopic creates a topic that is deleted when the application ends.
+func (a *app) newTopic(name string, settings client.TopicSettings) string {
+	name = a.prefix + name
+	a.must("a topic is created", func(ctx context.Context) error {
+		return errorOf(a.sdk().CreateTopic(ctx, name, settings))
+	}, client.ErrTopicExists)
+	a.atEnd = append(a.atEnd, func() {
+		a.must("a topic is deleted", func(ctx context.Context) error {
+			return a.sdk().DeleteTopic(ctx, name)
+		}, client.ErrTopicNotExist)
+	})
+	return name
+}
+
+func (a *app) subscribe(topic, name string, s client.Subscription) {
+	a.must("a subscription is created", func(ctx context.Context) error {
+		return errorOf(a.topic(topic).Subscribe(ctx, name, s))
+	}, client.ErrSubscribed)
+	a.atEnd = append(a.atEnd, func() {
+		a.must("a subscription is deleted", func(ctx context.Context) error {
+			return a.topic(topic).Unsubscribe(ctx, name)
+		}, client.ErrNotSubscribed)
+	})
+}
+
+// subscribeQueue subscribes a new queue, and starts its consumer.
+func (a *app) subscribeQueue(topic, name string, settings client.Settings, s client.Subscription) *book {
+	b, queue := &book{app: a, ordered: settings.FIFO != nil}, name
+	if b.ordered {
+		queue += ".fifo"
+	}
+	s.Protocol, s.Endpoint = client.ToQueue, a.newQueue(queue, settings)
+	a.subscribe(topic, name, s)
+	a.consume(s.Endpoint, func(ctx context.Context, q *client.Queue, messages []client.Message) error {
+		for i := range messages {
+			messages[i].Body = a.unwrap(s.NotifyContentFormat, messages[i].Body)
+		}
+		return b.take(ctx, q, messages)
+	})
+	return b
+}
+
+// unwrap returns the published body.
+func (a *app) unwrap(format, text string) string {
+	if format != client.FormatSNS {
+		return text
+	}
+	var envelope struct{ Type, Message string }
+	err := json.Unmarshal([]byte(text), &envelope)
+	a.expect(err == nil && envelope.Type == "Notification", "a message has its envelope", text)
+	return envelope.Message
+}
+
+func (a *app) publish(topic string, options client.PublishOptions, books ...*book) (ids []string) {
+	a.produce(1+a.choice.IntN(3), options.GroupID, func(ctx context.Context, bodies []string) (err error) {
+		ids, err = a.topic(topic).BatchPublish(ctx, bodies, options)
+		return err
+	}, books...)
+	return ids
+}
+
+// fanOut publishes to three queues: with envelopes, without them, and through a filter.
+func (a *app) fanOut() {
+	topic := a.newTopic("news", client.TopicSettings{Trace: new(true)})
+	books := []*book{
+		a.subscribeQueue(topic, "wrapped", client.Settings{}, client.Subscription{NotifyContentFormat: client.FormatSNS}),
+		a.subscribeQueue(topic, "raw", client.Settings{}, client.Subscription{}),
+		a.subscribeQueue(topic, "red", client.Settings{}, client.Subscription{FilterTags: []string{"red"}}),
+	}
+	a.maybeMove(adminapi.Subject{Name: topic, Topic: true})
+	var ids []string
+	a.inBursts(func() {
+		if a.choice.IntN(2) == 0 {
+			ids = a.publish(topic, client.PublishOptions{Tags: []string{"red"}}, books...)
+		} else {
+			ids = a.publish(topic, client.PublishOptions{Tags: []string{"blue"}}, books[:2]...)
+		}
+	}, books...)
+	a.trace(ids[0])
+	a.awaitDelivered(topic)
+	list := get(a, "a topic is listed", func(ctx context.Context) (client.TopicList, error) {
+		return a.sdk().ListTopics(ctx, client.ListOptions{Search: a.prefix, WithLoad: true, IncludeShared: true})
+	})
+	a.expect(list.Total == 1, "a topic is listed", list)
+}
+
+func (a *app) awaitDelivered(topic string) {
+	a.must("a topic becomes empty", func(ctx context.Context) error {
+		attributes, err := a.topic(topic).Attributes(ctx)
+		if err == nil && attributes.MsgCount > 0 {
+			return fmt.Errorf("%s still counts %d messages", topic, attributes.MsgCount)
+		}
+		return err
+	})
+}
+
+// fifoTopic publishes groups to two FIFO queues.
+func (a *app) fifoTopic() {
+	topic := a.newTopic("changes.fifo", client.TopicSettings{FIFO: new(true), DedupByContent: new(true)})
+	fifo := client.Settings{FIFO: new(true)}
+	books := []*book{
+		a.subscribeQueue(topic, "wrapped", fifo, client.Subscription{NotifyContentFormat: client.FormatSNS}),
+		a.subscribeQueue(topic, "raw", fifo, client.Subscription{NotifyContentFormat: client.FormatSNSRaw}),
+	}
+	a.maybeMove(adminapi.Subject{Name: topic, Topic: true})
+	a.inBursts(func() {
+		a.publish(topic, client.PublishOptions{GroupID: fmt.Sprint("group", a.choice.IntN(3))}, books...)
+	}, books...)
+	a.awaitDelivered(topic)
+}
+
+// push delivers to an HTTP endpoint, which refuses one attempt at the end.
+func (a *app) push() {
+	const firstRetry = time.Second
+	b, refusals := &book{app: a, ordered: a.choice.IntN(2) == 0}, make(chan struct{}, 1)
+	endpoint := nodetest.NewHTTPServer(a.t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		select {
+		case <-refusals:
+			w.WriteHeader(http.StatusInternalServerError)
+		default:
+			if body, err := io.ReadAll(r.Body); err == nil {
+				b.arrive("", string(body))
+			}
+		}
+	}))
+	topic := a.newTopic("hooks", client.TopicSettings{})
+	a.subscribe(topic, "hook", client.Subscription{
+		Protocol: client.ToHTTP, Endpoint: endpoint.URL, NotifyContentFormat: client.FormatSimplified,
+		NotifyStrategy: client.ExponentialRetry, Push: client.PushSettings{FIFO: &b.ordered},
+	})
+	publish := func() { a.publish(topic, client.PublishOptions{GroupID: fmt.Sprint("group", a.choice.IntN(3))}, b) }
+	a.maybeMove(adminapi.Subject{Name: topic, Topic: true})
+	a.inBursts(publish, b)
+	refusals <- struct{}{}
+	publish()
+	b.await(firstRetry)
+	a.awaitDelivered(topic)
+}
+
+// agent fetches the messages of a subscription, as "cmq agent" does. It asks for a retry of each first attempt.
+func (a *app) agent() {
+	topic, name, b := a.newTopic("private", client.TopicSettings{}), a.prefix+"agent", a.newBook()
+	a.subscribe(topic, "hook", client.Subscription{
+		Protocol: client.ToHTTP, Endpoint: "http://127.0.0.1:1/", NotifyStrategy: client.ExponentialRetry,
+		Push: client.PushSettings{Agent: &name},
+	})
+	var id string
+	a.must("an agent finds its subscription", func(ctx context.Context) error {
+		agent := a.sdk().Agent(name)
+		found, err := agent.Subscriptions(ctx, "")
+		if err != nil {
+			return err
+		}
+		if len(found.List) != 1 {
+			return fmt.Errorf("the list is %+v", found)
+		}
+		id = found.List[0].ID
+		return agent.Leave(ctx)
+	})
+	a.inBackground(func(ctx context.Context) error {
+		agent := a.sdk().Agent(name)
+		messages, err := agent.Receive(ctx, id, client.ReceiveOptions{Max: maxBatch, Wait: longPoll, Visibility: lock})
+		concurrently(messages, func(m client.PublishedMessage) { // after an error, the message returns
+			if m.DequeueCount == 1 {
+				_ = agent.Retry(ctx, id, m.Handle, 10*time.Millisecond, &client.PushResult{Answer: "503"})
+				return
+			}
+			b.arrive(m.ID, string(m.Body))
+			_ = agent.Finish(ctx, id, m.Handle, &client.PushResult{Delivered: true, Answer: "200"})
+		})
+		return err
+	})
+	a.inBursts(func() { a.publish(topic, client.PublishOptions{}, b) }, b)
+	a.awaitDelivered(topic)
+}
