@@ -20,6 +20,8 @@
 //	test PACKAGE NAME                   this test; for code that is not simulated, or a bug that needs a specific scenario
 //	sim [--sites] [--erase] [--seed N]  one of the simulator's first 200 seeds; N is tried first
 //
+// TestSeeds of test/scenarios/random gets 100 runs to catch a bug.
+//
 // What a seed does changes with the code. An outdated seed only costs time; CMQ_RECORD_SEEDS=1 make mutants stores the new ones.
 //
 // Each edit begins with "in FILE DECLARATION", which names a function, a method or a struct. The lines with + go to the start of its

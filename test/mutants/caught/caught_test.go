@@ -93,6 +93,9 @@ func (r *runner) runTest(t *testing.T, m *mutants.Mutant) {
 		cmd := exec.CommandContext(t.Context(), program, "-test.run", "^"+m.Test+"$", "-test.timeout", "10m")
 		cmd.Dir = filepath.Join(mutants.Root, m.Pkg)
 		cmd.Env = append(os.Environ(), mutantVariable+"="+bug, tier.Variable+"=large")
+		if bug != "" { // the random test stops at its first finding
+			cmd.Env = append(cmd.Env, "CMQ_RANDOM_SEED=1", "CMQ_RANDOM_RUNS=100", "CMQ_RANDOM_SHRINK=0")
+		}
 		out, err := cmd.CombinedOutput()
 		return string(out), err
 	}
