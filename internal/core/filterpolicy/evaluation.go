@@ -4,7 +4,6 @@ package filterpolicy
 type evaluation struct {
 	budget      *Budget
 	tree        *tree
-	nullExists  bool
 	alternative int
 	comparisons int    // does not depend on what the Message or the evaluation has cached
 	failed      testAt // the last test that failed
@@ -37,7 +36,7 @@ func (e *evaluation) stopped() bool { return !e.spend(0, 0) }
 
 // matchAny tries the alternatives in order. onMismatch, unless it is nil, gets the reason for each that does not match.
 func (e *evaluation) matchAny(p *Policy, root *node, onMismatch func(testAt)) bool {
-	e.tree, e.nullExists = &p.tree, p.forEvents
+	e.tree = &p.tree
 	for e.alternative = range p.alternatives {
 		if e.match(rootRule, root) {
 			return true
@@ -126,7 +125,7 @@ func (e *evaluation) compare(t *packedTest, values []*value) bool {
 				return true
 			}
 		}
-		present = present || e.nullExists || !v.isNull()
+		present = present || !v.isNull()
 	}
 	return t.ifAbsent && !present
 }

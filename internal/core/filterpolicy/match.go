@@ -15,8 +15,7 @@ var errComparisons = fmt.Errorf("the arrays of the message are too long: the pol
 // Policy is a parsed filter policy. It is immutable.
 type Policy struct {
 	onBody       bool
-	forEvents    bool // see ParseEventPattern
-	alternatives int  // one must match; 0: the policy matches every message
+	alternatives int // one must match; 0: the policy matches every message
 	tree
 }
 

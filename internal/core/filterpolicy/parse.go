@@ -86,8 +86,9 @@ func (b *Budget) parse(p api.FilterPolicy) (*Policy, *api.Error) {
 }
 
 // ParseEventPattern parses a pattern of EventBridge or of Lambda's event filters, which applies to a body. The language is
-// that of a policy with two differences: a key whose value is null exists, and of SNS's limits only that on the alternatives
-// of $or applies. So the text must come from the user of this process, and not from a client.
+// that of a policy with two differences. Of SNS's limits only that on the alternatives of $or applies, so the text must come
+// from the user of this process, and not from a client. And a null value matches "exists": true, as in EventBridge, as well as
+// "exists": false, as in a policy. Users rely on either, and a message that does not match is deleted.
 func ParseEventPattern(text string) (*Policy, error) {
 	policy, err := parse(api.FilterPolicy{Text: text, OnBody: true}, new(Budget), true)
 	if errors.Is(err, errTooComplex) {
@@ -98,7 +99,7 @@ func ParseEventPattern(text string) (*Policy, error) {
 }
 
 func parse(source api.FilterPolicy, budget *Budget, forEvents bool) (*Policy, error) {
-	policy := &Policy{onBody: source.OnBody, forEvents: forEvents}
+	policy := &Policy{onBody: source.OnBody}
 	switch {
 	case source.Text == "":
 		return policy, nil

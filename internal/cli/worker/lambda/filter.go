@@ -13,7 +13,7 @@ import (
 	"github.com/opencmq/cmq/internal/frontend/awswire"
 )
 
-// Filters are the patterns of Lambda's event filters. They follow EventBridge's rules, and apply to a record.
+// Filters are the patterns of Lambda's event filters. They apply to a record; see filterpolicy.ParseEventPattern.
 type Filters []*filterpolicy.Policy
 
 // recordMembers are the members of an sqsRecord that a pattern can begin with.

@@ -17,7 +17,14 @@ func TestFiltersFollowEventBridge(t *testing.T) {
 	}{
 		{`{"a":[{"exists":true}]}`, `{"a":null}`, true},
 		{`{"a":[{"exists":true}]}`, `{"a":{"b":1}}`, false},
-		{`{"a":[{"exists":false}]}`, `{"a":null}`, false},
+		{`{"a":[{"exists":false}]}`, `{"a":null}`, true}, // unlike in EventBridge; release 0.4.0 passed it on
+		{`{"a":[{"exists":false}]}`, `{"a":[null]}`, true},
+		{`{"a":[{"exists":false}]}`, `{"a":[null,1]}`, false},
+		{`{"a":[{"exists":false}]}`, `{"a":0}`, false},
+		{`{"a":{"b":[{"exists":false}]}}`, `{"a":[{"b":null}]}`, true},
+		{`{"$or":[{"a":[{"exists":false}]},{"b":[1]}]}`, `{"a":null}`, true},
+		{`{"a":[{"exists":false}],"b":[{"exists":true}]}`, `{"a":null,"b":null}`, true},
+		{`{"a":[{"exists":false}],"b":[1]}`, `{"a":null,"b":2}`, false},
 		{`{"a":[{"exists":false},null]}`, `{"a":null}`, true},
 		{`{"a":[{"exists":false}]}`, `{}`, true},
 		{`{"a":[{"anything-but":"x"}]}`, `{"a":null}`, true},
