@@ -215,6 +215,9 @@ const (
 // FeatureKeptDeadLetters gates Clear.KeepLeaving, ChangeMessage.NoExpiry and DeadLetterFailed.
 const FeatureKeptDeadLetters = SharedLevel(Level6)
 
+// FeatureEscapedHandles gates the form of SQS's receipt handles that avoids hyphens. Any node of both sites may get a handle.
+const FeatureEscapedHandles = SharedLevel(Level6)
+
 // FeatureUnwrap gates Peek.Unwrap, which an earlier release would ignore.
 const FeatureUnwrap = SharedLevel(Level5)
 

@@ -180,6 +180,7 @@ var releaseTable = []group{
 				sqsClients("TestCutOver", "TestTerraformStateCarriesOver"),
 				sqsClients("TestCeleryThroughFailover"),
 				sqsClients("TestJavaExample", "TestJavaClients"),
+				sqsClients("TestExtendedClientFor"),
 				sqsClients("TestLambdaHandlersIn"),
 				sqsClients("TestConsumersThroughKills"),
 				sqsClients("TestKubernetesTokensWithDefaultCredentialChains"),

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/base/backoff"
 	"github.com/opencmq/cmq/internal/cli/exit"
 	"github.com/opencmq/cmq/internal/cli/interrupt"
@@ -153,6 +154,7 @@ func (c *Client) post(ctx context.Context, endpoint, service string, header http
 	if err != nil {
 		return nil, "", exit.UnreachableError{Err: fmt.Errorf("cannot renew the credentials: %w", err)}
 	}
+	request.Header.Set("User-Agent", adminapi.UserAgent) // tells a node which receipt handles this program can decode
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	response, err := c.config.Transport.RoundTrip(request.WithContext(ctx))

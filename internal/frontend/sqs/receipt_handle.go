@@ -1,7 +1,10 @@
 package sqs
 
 import (
+	"bytes"
 	"encoding/base64"
+	"slices"
+	"strings"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/codec"
@@ -19,6 +22,9 @@ type receiptHandle struct {
 
 const receiptVersion = 1
 
+// maxHandleLength exceeds the longest text, which has 100 characters before escaping.
+const maxHandleLength = 256
+
 func (h *receiptHandle) fields(f *codec.Form) {
 	codec.Uint(f, &h.queue)
 	codec.Uint(f, &h.handle)
@@ -26,15 +32,65 @@ func (h *receiptHandle) fields(f *codec.Form) {
 	codec.Int(f, &h.received)
 }
 
-func (h *receiptHandle) String() string {
+// escapedPrefix begins a handle in which "_0" stands for "_", and "_1" for "-". Any other handle begins with "A", because of
+// its version byte. Standard Base64 has no hyphens either, but would break scripts that put a handle into a URL as it is.
+const escapedPrefix = "B"
+
+// text returns the handle for a client. With escape it has no hyphens, because AWS's extended client for Python cuts a handle
+// at the last one.
+func (h *receiptHandle) text(escape bool) string {
 	f := codec.Writer(append(make([]byte, 0, 64), receiptVersion))
 	h.fields(&f)
-	return base64.RawURLEncoding.EncodeToString(codec.AppendChecksum(f.Out, 0))
+	plain := base64.RawURLEncoding.AppendEncode(make([]byte, 0, maxHandleLength), codec.AppendChecksum(f.Out, 0))
+	if !escape || bytes.IndexByte(plain, '-') < 0 {
+		return string(plain)
+	}
+	escaped := append(make([]byte, 0, maxHandleLength), escapedPrefix...)
+	for _, c := range plain {
+		switch c {
+		case '_':
+			escaped = append(escaped, "_0"...)
+		case '-':
+			escaped = append(escaped, "_1"...)
+		default:
+			escaped = append(escaped, c)
+		}
+	}
+	return string(escaped)
+}
+
+// appendUnescaped appends the Base64 text of a handle in either form.
+func appendUnescaped(plain []byte, text string) []byte {
+	text, escaped := strings.CutPrefix(text, escapedPrefix)
+	for i := range len(text) {
+		afterEscape := escaped && i > 0 && text[i-1] == '_'
+		switch {
+		case afterEscape && text[i] == '0':
+		case afterEscape && text[i] == '1':
+			plain[len(plain)-1] = '-'
+		default:
+			plain = append(plain, text[i])
+		}
+	}
+	return plain
+}
+
+// mayEscapeHandles reports whether all programs that decode the handles of this receive know the escaped form. Besides the
+// nodes, cmq receive --lambda decodes them. In releases 0.4.0 and 0.5.0 it sends Go's default User-Agent, which no AWS SDK
+// does, and "All" in all three lists. Later releases send their own User-Agent.
+func (c call) mayEscapeHandles(in *receiveInput) bool {
+	all := []string{"All"}
+	fromReleasedCommand := slices.Equal(in.AttributeNames, all) && slices.Equal(in.MessageSystemAttributeNames, all) &&
+		slices.Equal(in.MessageAttributeNames, all) && strings.HasPrefix(c.UserAgent(), "Go-http-client/")
+	return !fromReleasedCommand && c.Backend().SharedLevel() >= api.FeatureEscapedHandles
 }
 
 func decodeReceiptHandle(text string) (h receiptHandle, valid bool) {
 	const checksumSize = 4
-	raw, err := base64.RawURLEncoding.DecodeString(text)
+	if len(text) > maxHandleLength {
+		return h, false
+	}
+	raw, err := base64.RawURLEncoding.AppendDecode(nil, appendUnescaped(make([]byte, 0, maxHandleLength), text))
 	if err != nil || len(raw) <= checksumSize || raw[0] != receiptVersion || !codec.HasChecksum(raw) {
 		return h, false
 	}

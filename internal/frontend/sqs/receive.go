@@ -32,6 +32,7 @@ type source struct {
 	id     api.QueueID
 	target frontend.Target
 	fifo   bool
+	escape bool // see mayEscapeHandles
 	numbering
 }
 
@@ -57,7 +58,7 @@ func (c call) receiveMessage(in *receiveInput) error {
 	if err != nil {
 		return err
 	}
-	from := source{q.ID, q.target, q.Attributes.Groups.FIFO, numberingOf(q.Queue)}
+	from := source{q.ID, q.target, q.Attributes.Groups.FIFO, c.mayEscapeHandles(in), numberingOf(q.Queue)}
 	if !from.fifo {
 		in.AttemptID = nil // SQS ignores it
 	}
@@ -170,7 +171,7 @@ func (c call) present(in *receiveInput, from source, m *api.Message) receivedMes
 		handle.received = c.Now().Unix()
 	}
 	out := receivedMessage{
-		MessageID: m.UUID(c.Backend().IDSalts().Of(m.ID)), ReceiptHandle: handle.String(),
+		MessageID: m.UUID(c.Backend().IDSalts().Of(m.ID)), ReceiptHandle: handle.text(from.escape),
 		Body: awswire.StringOf(body), MD5OfBody: md5Hex(body),
 		MessageAttributes: attributes, MD5OfMessageAttributes: attributes.digest(),
 	}

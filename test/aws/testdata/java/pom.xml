@@ -84,4 +84,20 @@
       <version>3.16.1</version>
     </dependency>
   </dependencies>
+  <!-- It is a profile, so that Spring does not find and configure the client of S3. -->
+  <profiles>
+    <profile>
+      <id>extended</id>
+      <activation>
+        <property><name>extended</name></property>
+      </activation>
+      <dependencies>
+        <dependency>
+          <groupId>com.amazonaws</groupId>
+          <artifactId>amazon-sqs-java-extended-client-lib</artifactId>
+          <version>2.1.2</version>
+        </dependency>
+      </dependencies>
+    </profile>
+  </profiles>
 </project>
