@@ -3,6 +3,7 @@
 // the release that added it.
 //
 // docs/compatibility.md states the promise. A test fails when a released line is no longer true, and when something new has no line.
+// The only exception that exceptions.go admits is a default limit that was raised.
 //
 //	go test -tags integration ./test/surface ./internal/cli -p 1 -run 'Surface' -update
 //

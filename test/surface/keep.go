@@ -36,8 +36,8 @@ func Check(file string, now []string, update bool) error {
 	released := l.released()
 	if removed := without(released, now); len(removed) > 0 {
 		return fmt.Errorf("programs written for a release rely on these lines of %s, which are no longer true:\n\n\t%s\n\n"+
-			"Keep the old behavior beside the new one and mark it as deprecated. If a line describes a bug that is now fixed, add it to exceptions.go "+
-			"and say so in CHANGELOG.md", file, strings.Join(removed, "\n\t"))
+			"Keep the old behavior beside the new one and mark it as deprecated. Only a default limit that was raised may go into "+
+			"exceptions.go", file, strings.Join(removed, "\n\t"))
 	}
 	added := without(now, released)
 	if update {
