@@ -12,6 +12,7 @@ import (
 	"github.com/opencmq/cmq/internal/cli/advice"
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/exit"
+	"github.com/opencmq/cmq/internal/cli/sqsclient"
 )
 
 // jsonError is what -o json prints for a failure.
@@ -27,6 +28,26 @@ type jsonError struct {
 		Args       []string `json:"reasonArgs,omitempty"`
 		RetryAfter int64    `json:"retryAfterMs,omitempty"`
 	} `json:"error"`
+}
+
+// explainRefusal returns the usage error of App.IfRefused if the server has refused a value, and otherwise err.
+func explainRefusal(a *app.App, err error) error {
+	if a.RefusalText == "" || err == nil || !refusesValue(err) {
+		return err
+	}
+	return exit.Usagef("%s\nthe server responded: %v", a.RefusalText, err)
+}
+
+func refusesValue(err error) bool {
+	const invalidParameter = 4000
+	if refused, _ := advice.ServiceErrorOf(err); refused != nil {
+		return refused.Code == invalidParameter
+	}
+	if refused, ok := errors.AsType[*sqsclient.Error](err); ok {
+		return strings.HasPrefix(refused.Code, "InvalidParameterValue") || refused.Code == "ValidationError"
+	}
+	code := adminapi.CodeOf(err)
+	return code == adminapi.CodeInvalidRequest || code == adminapi.CodeConflict
 }
 
 // reportError prints an error as text on standard error, and with -o json also as JSON on standard output.

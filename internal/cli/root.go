@@ -40,7 +40,7 @@ func Run(ctx context.Context, a *app.App, start servercmd.NodeStarter, args []st
 	}
 	acceptAddresses(a, root)
 	root.SetArgs(args)
-	err := root.ExecuteContext(ctx)
+	err := explainRefusal(a, root.ExecuteContext(ctx))
 	a.Close()
 	end := time.Now().Add(servercmd.LogFlushTimeout)
 	servercmd.FlushOutput(a, end) // so that the output buffer has room for the error

@@ -114,7 +114,6 @@ func TestUsageErrors(t *testing.T) {
 		"receive q --max 0":                    `--limit must be at least 1`,
 		"receive q --wait 31s":                 `--wait must be between 0s and 30s`,
 		"extend q h":                           `the time must be between 1s and 12h`,
-		"release q h --after 13h":              `the time must be between 0s and 12h`,
 		"release q h --uncounted --after 1s":   `cannot be used with --delay`,
 		"receive q --visibility-timeout 0s":    `--visibility-timeout must be between 1s and 12h`,
 		"send q -5":                            `put -- before it, as in: cmq send orders -- -5`,

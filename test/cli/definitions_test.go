@@ -116,7 +116,7 @@ func TestInvalidDefinitions(t *testing.T) {
 		"queues:\n  a:\n    retention: 4 days\n    max_size: 10K\n    dlq: b\n    transactional: yes\n    max-in-flight: 1.5\n    rewind:\n": {
 			`yaml:3: retention "4 days": durations are written as`, `yaml:4: a queue has no setting "max_size"; did you mean max-size?`, "did you mean dead-letter?",
 			`yaml:6: transactional "yes" is neither true nor false`, `yaml:7: max-in-flight "1.5" is not a whole number`, "yaml:8: rewind has no value"},
-		"queues:\n  a: {retention: 400h}\n  A:\n  1.10:\n": {"yaml:2: retention 400h is out of range", "yaml:3: A is given twice; the first is in line 2",
+		"queues:\n  a: {retention: 0s}\n  A:\n  1.10:\n": {"yaml:2: retention 0s is out of range", "yaml:3: A is given twice; the first is in line 2",
 			`yaml:4: "1.10" is not a valid name`},
 		"// exported\n{\"queues\": {}}\n": {"yaml:1: ", "a comment that neither JSON nor YAML allows"},
 		"queues:\n\ta:\n":                 {"yaml:2: is indented with a tab"},

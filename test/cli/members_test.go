@@ -40,7 +40,6 @@ func TestNodeStatusReportsBlockedMoves(t *testing.T) {
 			{Nodes: one, Copies: copies(3)}}, exit.OK, "in progress or planned", "set 1 has 1 of 3 complete replicas; start the others\n"},
 		"one still moves": {[]string{"--copies", "3"}, []adminapi.Nodes{{Nodes: one, Copies: copies(3), Changing: moves}, {Nodes: one, Copies: copies(3)}},
 			exit.OK, "in progress or planned", ""},
-		"too many copies": {[]string{"--copies", "6"}, nil, exit.Usage, "", "a replica set has at most 5 replicas"},
 		"more than the cluster has": {[]string{"--copies", "4"}, []adminapi.Nodes{{Nodes: one, Copies: copies(3)}}, exit.Usage, "",
 			"a replica set has at most 3 replicas"},
 		"three of five copies": {[]string{"--copies", "3"}, []adminapi.Nodes{{Nodes: five, Copies: copies(3)}, {Nodes: five, Copies: copies(5)}},

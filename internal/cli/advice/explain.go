@@ -128,6 +128,9 @@ func (c *Command) advise(e *client.Error) (problem, do string) {
 	if parameter, is := outOfRange(e); is {
 		name := cmp.Or(flagOf(parameter), parameter)
 		if value, usage := c.GivenFlag(name); usage != "" {
+			if name == "push-secret" {
+				value = "***"
+			}
 			return fmt.Sprintf("--%s %s is refused", name, api.MaskURL(value)), fmt.Sprintf("--%s: %s", name, usage)
 		}
 		return "", ""

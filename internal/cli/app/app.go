@@ -34,6 +34,8 @@ type App struct {
 
 	ActsAsAccount bool // the command has sent its admin requests to the endpoint, with the access key; see AccountAdminFlags
 
+	RefusalText string // see IfRefused
+
 	operators map[*cobra.Command]*Operator // of the commands that have OperatorFlags
 
 	defaultAdminCA string // the CA file of the operator's login, or the certificate of a local node

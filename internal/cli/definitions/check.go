@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/cli/advice"
+	"github.com/opencmq/cmq/internal/cli/exit"
 )
 
 // checkAtServer runs the steps as dry runs, and sets the blocker of each step that the server would refuse: because of an invalid
@@ -36,7 +38,9 @@ func (p *Plan) checkAtServer(ctx context.Context, current *Set) error {
 	for some := range slices.Chunk(steps, maxConcurrentRequests) {
 		for i, err := range runSteps(ctx, dry, some) {
 			switch {
-			case err == nil, client.Unsupported(err) && !advice.HasReason(err, api.ErrUpgradePending): // another node may run an older release
+			case err == nil:
+				some[i].accepted = true
+			case client.Unsupported(err) && !advice.HasReason(err, api.ErrUpgradePending): // another node may run an older release
 			case errors.As(err, new(*client.Error)) && !client.Temporary(err):
 				some[i].blocker = p.refusalText(some[i], err)
 			default:
@@ -46,6 +50,25 @@ func (p *Plan) checkAtServer(ctx context.Context, current *Set) error {
 	}
 	limits.check(p, current)
 	return nil
+}
+
+// checkRanges reports the values that are out of range for this release, unless the server has accepted their step.
+func (p *Plan) checkRanges() error {
+	var problems []string
+	for _, s := range p.steps() {
+		if s.accepted || len(s.def.outOfRange) == 0 {
+			continue
+		}
+		problems = append(problems, s.def.outOfRange...)
+		if s.blocker != "" { // a later release may have another reason; the rest of the text repeats the range
+			reason, _, _ := strings.Cut(s.blocker, "\n")
+			problems = append(problems, "  "+s.subject()+": "+reason)
+		}
+	}
+	if len(problems) == 0 {
+		return nil
+	}
+	return exit.Usagef("nothing was done, because of these problems:\n%s", strings.Join(problems, "\n"))
 }
 
 // countLimits is the response of the action CheckLimits.

@@ -28,6 +28,10 @@ type definition struct {
 	name     string
 	position string         // file and line; empty if the definition comes from the cluster
 	flags    *pflag.FlagSet // the flags and arguments of the equivalent command, used to explain a refusal by the service
+
+	// outOfRange describes the values that a server of this release refuses. A later release may accept them, so they are
+	// reported only if the dry run does not succeed.
+	outOfRange []string
 }
 
 type queueDefinition struct {

@@ -18,13 +18,14 @@ import (
 
 // planStep is one change that brings the cluster closer to the definition file.
 type planStep struct {
-	verb    string // create, change or delete
-	kind    string // queue, topic, subscription, user or trust rule
-	def     *definition
-	topic   string // the topic, if kind is subscription
-	changes []difference
-	blocker string // why the service would refuse the step; empty if it would not
-	run     func(ctx context.Context, c *client.Client) error
+	verb     string // create, change or delete
+	kind     string // queue, topic, subscription, user or trust rule
+	def      *definition
+	topic    string // the topic, if kind is subscription
+	changes  []difference
+	blocker  string // why the service would refuse the step; empty if it would not
+	accepted bool   // its dry run has succeeded
+	run      func(ctx context.Context, c *client.Client) error
 
 	// The settings on which the order of steps depends. They are nil if the step does not change them.
 	deadLetter    *string
@@ -127,6 +128,9 @@ func NewPlan(ctx context.Context, want *Set, config Config) (*Plan, error) {
 	}
 	p.schedule(want, current)
 	if err := p.checkAtServer(ctx, current); err != nil {
+		return nil, err
+	}
+	if err := p.checkRanges(); err != nil {
 		return nil, err
 	}
 	if err := p.planTrust(ctx, want); err != nil {

@@ -94,7 +94,7 @@ func (r *definitionReader) queues(path string, section *yaml.Node) {
 		q.flags = newFlagSet(name)
 		s.AddFlags(q.flags)
 		unlessExported := addPausedAtExport(q.flags)
-		given := r.setFlags(path, "queue", section, q.flags, settings.QueueTable(), nil)
+		given := r.setFlags(path, "queue", section, &q.definition, settings.QueueTable(), nil)
 		var err error
 		q.settings, err = s.Values(q.flags)
 		q.settings.Paused = unlessExported(q.settings.Paused)
@@ -129,7 +129,7 @@ func (r *definitionReader) topics(path string, section *yaml.Node) {
 		var s settings.Topic
 		t.flags = newFlagSet(name)
 		s.AddFlags(t.flags, settings.TopicTable())
-		r.setFlags(path, "topic", section, t.flags, settings.TopicTable(), map[string]func(*yaml.Node){
+		r.setFlags(path, "topic", section, &t.definition, settings.TopicTable(), map[string]func(*yaml.Node){
 			"subscriptions": func(all *yaml.Node) { r.subscriptions(path, t, all) },
 			"shared": func(value *yaml.Node) {
 				var err error
@@ -170,7 +170,7 @@ func (r *definitionReader) subscriptions(path string, t *topicDefinition, sectio
 		f.To["mail"] = d.flags.String("mail", "", "address that gets the messages") // mail and sms subscriptions have no flags in cmq subscription create
 		f.To["sms"] = d.flags.String("sms", "", "telephone number that gets the messages")
 		d.flags.BoolVar(&signed, "signed", false, "whether deliveries are signed")
-		given := r.setFlags(path, "subscription", section, d.flags, table, nil)
+		given := r.setFlags(path, "subscription", section, &d.definition, table, nil)
 		d.settings, err = f.Values(d.flags)
 		d.settings.Push.Paused = unlessExported(d.settings.Push.Paused)
 		if err == nil {
@@ -189,11 +189,16 @@ func (r *definitionReader) subscriptions(path string, t *topicDefinition, sectio
 		if given("filter-header") && d.settings.FilterHeaders == nil {
 			d.settings.FilterHeaders = []string{}
 		}
+		ifRefused := func(format string, args ...any) {
+			d.outOfRange = append(d.outOfRange, at+": "+name+": "+fmt.Sprintf(format, args...))
+		}
+		settings.CheckHeaderFilterSize(&d.settings, ifRefused)
 		ca := settings.DerefOrZero(d.settings.Push.CA)
 		secret, length := d.settings.Push.Secret, api.DefaultLimits().PushSecret
+		if settings.DerefOrZero(secret) != "" && !length.Contains(int64(len(*secret))) {
+			ifRefused("push-secret has %d bytes; it must have %d to %d", len(*secret), length.Min, length.Max)
+		}
 		switch {
-		case settings.DerefOrZero(secret) != "" && !length.Contains(int64(len(*secret))):
-			r.AddProblem(at, "%s: push-secret has %d bytes; it must have %d to %d", name, len(*secret), length.Min, length.Max)
 		case ca != "" && table.Find("ca").Check(ca) != nil:
 			r.AddProblem(at, "%s: ca has no certificate in PEM form, has other text too, or exceeds 16 KiB; it takes the text of the certificates, not the name of a file", name)
 		case settings.DerefOrZero(d.settings.Push.Agent) != "" && !api.Protocol(d.settings.Protocol).SupportsAgents():
@@ -226,11 +231,11 @@ func newFlagSet(names ...string) *pflag.FlagSet {
 // setFlags sets the flags of a queue, topic or subscription from a YAML mapping. Keys in others are not flags, and are passed to their functions. The returned
 // function reports whether the mapping had a key.
 func (r *definitionReader) setFlags(
-	path, kind string, section *yaml.Node, flags *pflag.FlagSet, table api.SettingTable, others map[string]func(*yaml.Node),
+	path, kind string, section *yaml.Node, d *definition, table api.SettingTable, others map[string]func(*yaml.Node),
 ) (given func(string) bool) {
+	flags := d.flags
 	flagvalue.ForceDecimal(flags)
 	l := api.DefaultLimits()
-	// The ranges are checked here, because the service would refuse a value only after other objects have been changed.
 	limits := map[string]api.Range{"max-receives": l.MaxReceiveCount, "max-ttl": l.MaxTimeToLive}
 	byKey := make(map[string]*pflag.Flag)
 	flags.VisitAll(func(f *pflag.Flag) {
@@ -256,7 +261,11 @@ func (r *definitionReader) setFlags(
 		if err := setFlag(f, value); err != nil {
 			r.AddProblem(at, "%s %v", key, err)
 		} else if limit, has := limits[key]; has && !limit.Contains(numericFlagValue(f.Value)) {
-			r.AddProblem(at, "%s %s is out of range: %s", key, value.Value, f.Usage)
+			problem := fmt.Sprintf("%s: %s %s is out of range: %s", at, key, value.Value, f.Usage)
+			d.outOfRange = append(d.outOfRange, problem)
+			if numericFlagValue(f.Value) <= 0 { // the SDK may omit such a value, so that the server cannot refuse it
+				r.Problems = append(r.Problems, problem)
+			}
 		}
 	})
 	return flags.Changed

@@ -84,7 +84,7 @@ func (d *trustDefinition) set(key string, value *yaml.Node) error {
 	case key == "max-duration":
 		limit, _ := time.ParseDuration(value.Value) // 0 after an error
 		c.MaxDurationSeconds = int64(limit.Seconds())
-		if roles.CheckLimit(c.MaxDurationSeconds) != nil {
+		if c.MaxDurationSeconds <= 0 { // the server checks the range
 			return errors.New("must be from 15m to 12h")
 		}
 	case err != nil:

@@ -226,6 +226,9 @@ func (t *trustPlanner) createUsers(d *trustDefinition) (missing bool) {
 
 // checkLocally checks a rule that the server cannot check before its users exist.
 func (t *trustPlanner) checkLocally(add *adminapi.NewTrustRule) error {
+	if err := roles.CheckLimit(add.MaxDurationSeconds); err != nil && add.MaxDurationSeconds != 0 {
+		return err
+	}
 	trust := add.Trust()
 	trust.FromAccount = cmp.Or(trust.FromAccount, trust.FromUser)
 	switch err := roles.Check(&trust); {

@@ -22,6 +22,8 @@ type Config struct {
 	Now          func() time.Time // the time of the cluster
 
 	ShownID func(number string) string // the form in which an id is printed outside JSON; nil: the number
+
+	FetchLimits func(ctx context.Context, response any) error // performs the action CheckLimits; may be nil
 }
 
 func (c *Config) shownID(number string) string {
@@ -47,6 +49,7 @@ func (d Defaults) message() inputMessage {
 
 // SendToQueue sends the bodies or, if there are none, the messages of the input. It prints the id of each message that is stored.
 func SendToQueue(ctx context.Context, config Config, q *client.Queue, bodies []string, in *Input, defaults Defaults) error {
+	in.fetchLimits = config.FetchLimits
 	in.maxSize = func(ctx context.Context) (int, error) {
 		at, err := q.Attributes(ctx)
 		if err != nil {
@@ -76,6 +79,7 @@ func SendToQueue(ctx context.Context, config Config, q *client.Queue, bodies []s
 // PublishToTopic publishes the bodies or, if there are none, the messages of the input. It prints the id of each message that is stored.
 func PublishToTopic(ctx context.Context, config Config, t *client.Topic, bodies []string, in *Input, defaults Defaults) error {
 	in.topic, in.now = true, config.Now
+	in.fetchLimits = config.FetchLimits
 	in.maxSize = func(ctx context.Context) (int, error) {
 		at, err := t.Attributes(ctx)
 		if err != nil {

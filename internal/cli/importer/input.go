@@ -40,6 +40,7 @@ type Input struct {
 	hasGroupFlag, hasPriorityFlag bool // set by FieldFlags.Fields
 
 	maxSize     func(context.Context) (int, error) // fetches the maximum message size of the queue or topic; 0 means unknown
+	fetchLimits func(context.Context, any) error   // see Config
 	destination func() destination                 // fetches the settings of the queue or topic, once
 	now         func() time.Time                   // set for a topic
 }
@@ -222,14 +223,15 @@ func (in *Input) validateFile(ctx context.Context, f *os.File, defaults inputMes
 	if limit == 0 {
 		limit = maxBody // a key that may not read the attributes may still have permission to send
 	}
-	if err := defaults.check(limit); err != nil {
+	check := in.newCheck(ctx, limit)
+	if err := check(&defaults); err != nil {
 		return 0, exit.Usagef("nothing was sent: %v", err)
 	}
 	var faults []string
 	for more := true; more && len(faults) < maxReportedErrors; {
 		at, err := r.next()
 		if err == nil {
-			err = asBadMessage(at.check(limit))
+			err = asBadMessage(check(&at))
 		}
 		switch {
 		case errors.Is(err, io.EOF):

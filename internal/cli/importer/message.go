@@ -45,24 +45,23 @@ func (m *inputMessage) sameOptions(o *inputMessage) bool {
 
 // check rejects a message that the service would reject. Otherwise the service could stop a file in the middle, after a part has
 // been sent. limit is the maximum size of a message.
-func (m *inputMessage) check(limit int) error {
-	l := api.DefaultLimits()
+func (m *inputMessage) check(limit int, l *messageLimits) error {
 	attributes, _ := m.fields.Pack() // normalize has validated them
 	size := api.MessageSize([]byte(m.body), attributes)
-	longest := time.Duration(l.DelaySeconds.Max) * time.Second
-	isLong := func(tag string) bool { return utf8.RuneCountInString(tag) > l.TagLength }
+	longest := time.Duration(l.MaxDelaySeconds) * time.Second
+	isLong := func(tag string) bool { return utf8.RuneCountInString(tag) > l.MaxTagLength }
 	isControl := func(r rune) bool { return r < ' ' || r == 0x7f }
 	switch {
 	case size > limit:
 		return fmt.Errorf("has %d bytes, but --max-size allows only %d", size, limit)
 	case m.delay > longest:
 		return fmt.Errorf("delay: the maximum is %dd", longest/(24*time.Hour))
-	case len(m.tags) > l.Tags:
-		return fmt.Errorf("has %d tags; the maximum is %d", len(m.tags), l.Tags)
+	case len(m.tags) > l.MaxTags:
+		return fmt.Errorf("has %d tags; the maximum is %d", len(m.tags), l.MaxTags)
 	case slices.ContainsFunc(m.tags, isLong):
-		return fmt.Errorf("tag: %q is longer than %d characters", m.tags[slices.IndexFunc(m.tags, isLong)], l.TagLength)
-	case len(m.key) > l.KeyLength || strings.Count(m.key, ".") > l.KeyDots:
-		return fmt.Errorf("routingKey: %q is longer than %d bytes, or has more than %d dots", m.key, l.KeyLength, l.KeyDots)
+		return fmt.Errorf("tag: %q is longer than %d characters", m.tags[slices.IndexFunc(m.tags, isLong)], l.MaxTagLength)
+	case len(m.key) > l.MaxKeyLength || strings.Count(m.key, ".") > l.MaxKeyDots:
+		return fmt.Errorf("routingKey: %q is longer than %d bytes, or has more than %d dots", m.key, l.MaxKeyLength, l.MaxKeyDots)
 	case strings.ContainsFunc(m.key+strings.Join(m.tags, ""), isControl):
 		return errors.New("a tag or routing key has control characters")
 	}

@@ -119,10 +119,14 @@ func headerFilter(given []string) ([]string, error) {
 				output.OneLine(one, output.MaxErrorChars))
 		}
 	}
-	if api.CheckHeaderFilter(given) != nil {
-		return nil, exit.Usagef("--filter-header: the maximum is 16 filters, and 1 KiB in total")
-	}
 	return given, nil
+}
+
+// CheckHeaderFilterSize calls ifRefused if a server of this release refuses so many header filters.
+func CheckHeaderFilterSize(s *client.Subscription, ifRefused func(format string, args ...any)) {
+	if api.CheckHeaderFilter(s.FilterHeaders) != nil {
+		ifRefused("filter-header: the maximum is 16 filters, and 1 KiB in total")
+	}
 }
 
 // DerefOrZero returns the value of an optional setting, or the zero value if the setting is nil.

@@ -48,6 +48,11 @@ func (c *call) countLimits() {
 	c.number("maxQueues", int64(limits.Queues))
 	c.number("maxTopics", int64(limits.Topics))
 	c.number("maxSubscriptions", int64(limits.Subscriptions))
+	c.number("maxDelaySeconds", config.Limits.DelaySeconds.Max)
+	c.number("maxTags", int64(config.Limits.Tags))
+	c.number("maxTagLength", int64(config.Limits.TagLength))
+	c.number("maxKeyLength", int64(config.Limits.KeyLength))
+	c.number("maxKeyDots", int64(config.Limits.KeyDots))
 	if limits.Messages > 0 {
 		c.number("maxMessages", limits.Messages)
 		c.number("storedMessages", limits.StoredMessages)

@@ -38,8 +38,12 @@ func clusterReplicasCommand(a *app.App) *cobra.Command {
 		}
 		given := strings.Join(args, " ")
 		number, err := strconv.Atoi(given)
-		if err != nil || !api.ValidReplicas(number) {
-			return exit.Usagef("the number of replicas is %q; give 3 or 5", given)
+		const invalid = "the number of replicas is %q; give 3 or 5"
+		if err != nil {
+			return exit.Usagef(invalid, given)
+		}
+		if !api.ValidReplicas(number) {
+			a.IfRefused(invalid, given)
 		}
 		r.request.Replicas = number
 		ctx, stop := interrupt.Context(cmd.Context())

@@ -81,8 +81,8 @@ func nodeStatusCommand(a *app.App) *cobra.Command {
 	copies := cmd.Flags().Int("replicas", 0, "also wait until each replica set has this many complete replicas (at most 5) on reachable nodes; "+
 		"from 3 on, also until no reachable replica is incomplete")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if *copies < 0 || *copies > api.MaxReplicas {
-			return exit.Usagef("--replicas %d is out of range: a replica set has at most %d replicas", *copies, api.MaxReplicas)
+		if *copies < 0 {
+			return exit.Usagef("--replicas %d is out of range: it cannot be negative", *copies)
 		}
 		query := url.Values{}
 		if *copies > 0 {

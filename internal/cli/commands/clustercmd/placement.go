@@ -120,9 +120,11 @@ func queueSplit(a *app.App) *cobra.Command {
 		switch {
 		case cmd.Flags().Changed("shards") && *to != "":
 			return exit.Usagef("--shards and --to exclude each other: --to already sets the number of shards, one on each replica set that it lists")
-		case cmd.Flags().Changed("shards") && (*shards < 2 || *shards > api.MaxActiveShards):
+		case cmd.Flags().Changed("shards") && *shards < 2:
 			return exit.Usagef("--shards must be between 2 and %d; for a single shard, run: "+
 				"cmq queue merge %s", api.MaxActiveShards, output.ShellQuoteIfNeeded(c.Name))
+		case *shards > api.MaxActiveShards:
+			a.IfRefused("--shards must be between 2 and %d", api.MaxActiveShards)
 		}
 		c.To, err = parseSetIDs(*to)
 		return err

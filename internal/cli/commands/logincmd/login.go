@@ -124,7 +124,7 @@ func (l *login) checkFlags() error {
 	case l.device && (l.browser || l.port != 0):
 		return exit.Usagef("--device cannot be used with --browser or --port")
 	case l.lifetime < roles.MinDuration || l.lifetime > roles.MaxDuration:
-		return exit.Usagef("--duration must be between 15m and 12h")
+		l.app.IfRefused("--duration must be between 15m and 12h")
 	}
 	return nil
 }

@@ -120,15 +120,40 @@ type changedView struct {
 	Previous string `json:"previousState"`
 }
 
+// checkIDs keeps a mistyped id from stopping a list after some messages have been changed. It lets the server judge the ids
+// whose form this release does not know, with a request that changes nothing.
+func checkIDs(ctx context.Context, a *app.App, c *client.Client, ids []string) error {
+	const notAnID = "%q is not a message id; use the id that the send returned, or that cmq queue peek shows; nothing was done"
+	for _, id := range ids {
+		switch {
+		case isKnownID(id):
+		case id == "":
+			return exit.Usagef(notAnID, id)
+		case len(ids) == 1:
+			a.IfRefused(notAnID, id)
+		default:
+			if _, err := c.Trace(ctx, id); err != nil {
+				a.IfRefused(notAnID, id)
+				return fmt.Errorf("checking the id %q: %w", id, err)
+			}
+		}
+	}
+	return nil
+}
+
+// isKnownID reports whether a message id has one of the forms of this release.
+func isKnownID(text string) bool {
+	id, ok := api.ParseMsgID(text)
+	return ok && id != 0
+}
+
 // forEachID changes one message after another, and prints a line for each. It stops at the first failure, so that a message of a group does
 // not overtake one that has stayed.
 func forEachID(a *app.App, cmd *cobra.Command, ids []string, done string, change func(context.Context, *client.Client, string) (previous string, err error)) error {
-	for _, text := range ids {
-		if id, ok := api.ParseMsgID(text); !ok || id == 0 {
-			return exit.Usagef("%q is not a message id; use the id that the send returned, or that cmq queue peek shows; nothing was done", text)
-		}
-	}
 	return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
+		if err := checkIDs(ctx, a, c, ids); err != nil {
+			return err
+		}
 		for i, id := range ids {
 			previous, err := change(ctx, c, id)
 			if err != nil && len(ids) > 1 {

@@ -45,7 +45,7 @@ func queueDeadLetters(a *app.App) *cobra.Command {
 	}
 	p.addFilterFlags(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := p.parseFilters(cmd.Flags(), a.Now); err != nil {
+		if err := p.parseFilters(cmd.Flags(), a); err != nil {
 			return err
 		}
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
@@ -98,28 +98,27 @@ func showDeadLetterGroups(a *app.App, summary *client.DeadLetterSummary) error {
 	return a.Show(views, []string{"messages", "source", "reason", "first", "last", "error"}, rows)
 }
 
-// parseIDs validates --id, and moves a list of several ids to the field IDs.
-func (p *peekOptions) parseIDs() error {
+// parseIDs moves a list of several ids from --id to the field IDs.
+func (p *peekOptions) parseIDs(a *app.App) {
 	if p.ID == "" {
-		return nil
+		return
 	}
 	ids := strings.Split(p.ID, ",")
 	for _, text := range ids {
 		if id, ok := api.ParseMsgID(text); !ok || id > math.MaxInt64 {
-			return exit.Usagef("--id %s is not a message id; an id is the UUID of an SQS client, or a number, shown in the first column of: cmq queue peek", text)
+			a.IfRefused("--id %s is not a message id; an id is the UUID of an SQS client, or a number, shown in the first column of: cmq queue peek", text)
 		}
 	}
 	if len(ids) > api.MaxSelectedIDs {
-		return exit.Usagef("--id has %d ids; the limit is %d, so run the command several times", len(ids), api.MaxSelectedIDs)
+		a.IfRefused("--id has %d ids; the limit is %d, so run the command several times", len(ids), api.MaxSelectedIDs)
 	}
 	if len(ids) > 1 {
 		p.ID, p.IDs = "", p.ID
 	}
-	return nil
 }
 
 // parseDeadLetterFilter parses --reason, --error and --no-error. resolveSource adds --from.
-func (p *peekOptions) parseDeadLetterFilter() error {
+func (p *peekOptions) parseDeadLetterFilter(a *app.App) error {
 	if p.reason == "" && p.errorText == "" && !p.noError {
 		return nil
 	}
@@ -127,7 +126,7 @@ func (p *peekOptions) parseDeadLetterFilter() error {
 		return exit.Usagef("give either --error or --no-error")
 	}
 	if p.reason != "" && !api.Cause(p.reason).OfDeadLetter() {
-		return exit.Usagef("--reason %s is not a reason; use maxReceiveCount, maxTimeToLive or consumer", output.OneLine(p.reason, 40))
+		a.IfRefused("--reason %s is not a reason; use maxReceiveCount, maxTimeToLive or consumer", output.OneLine(p.reason, 40))
 	}
 	p.Dead = &client.DeadLetterFilter{Reason: p.reason}
 	if p.errorText != "" || p.noError {

@@ -90,18 +90,21 @@ func jobStartCommand(a *app.App, m *jobRunner, cmd *cobra.Command) *cobra.Comman
 	f.BoolVar(&m.dryRun, "dry-run", false, "change nothing; only count the selected messages and show a sample")
 	f.BoolVar(&m.detach, "no-wait", false, "start the job and do not wait for it to finish")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := m.parseFilters(f, a.Now); err != nil {
+		if err := m.parseFilters(f, a); err != nil {
 			return err
 		}
-		if err := m.parseGroup(f); err != nil {
+		if err := m.parseGroup(f, a); err != nil {
 			return err
 		}
 		if m.verb == "deleted" && m.GroupID == nil && !slices.ContainsFunc(filterFlagNames, f.Changed) {
 			return exit.Usagef("select the messages with a filter, such as --search TEXT or --until 2h; to delete all messages permanently, including "+
 				"those in flight, use: cmq queue clear %s", args[0])
 		}
-		if m.Rate < 0 || m.Rate > maxJobRate {
-			return exit.Usagef("--rate must be between 0 (no limit) and %d", maxJobRate)
+		if m.Rate < 0 {
+			return exit.Usagef("--rate cannot be negative; 0 means no limit")
+		}
+		if m.Rate > maxJobRate {
+			a.IfRefused("--rate must be between 0 (no limit) and %d", maxJobRate)
 		}
 		if api.ValidQueueName(m.from) && !isSourceID(m.from) { // servers of every release understand the name of a queue
 			m.Source, m.from = m.from, ""

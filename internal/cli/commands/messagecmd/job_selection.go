@@ -13,16 +13,15 @@ import (
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/cli/advice"
+	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/exit"
 	"github.com/opencmq/cmq/internal/cli/output"
 )
 
 // parseGroup reads --group and --no-group. Unlike a peek, a job refuses an empty id, which an unset shell variable would give.
-func (m *jobRunner) parseGroup(f *pflag.FlagSet) (err error) {
-	m.GroupID, err = groupFilter(f)
+func (m *jobRunner) parseGroup(f *pflag.FlagSet, a *app.App) error {
+	m.GroupID = groupFilter(f, a)
 	switch {
-	case err != nil:
-		return err
 	case m.GroupID != nil && m.ungrouped:
 		return exit.Usagef("--group and --no-group cannot be used together")
 	case m.GroupID != nil && *m.GroupID == "":
@@ -43,7 +42,7 @@ func (m *jobRunner) namedIDs() (ids []string) {
 	return ids
 }
 
-// canonicalID returns the UUID of a copy in lower case, any other id as a number in decimal, and "" for a text that is no id.
+// canonicalID returns the UUID of a copy in lower case, any other known form of id as a number, and other texts unchanged.
 func canonicalID(text string) string {
 	if copies := api.CopyUUIDs(text); copies != nil {
 		return copies[0]
@@ -51,7 +50,7 @@ func canonicalID(text string) string {
 	if id, ok := api.ParseMsgID(text); ok {
 		return id.String()
 	}
-	return ""
+	return text
 }
 
 // asGiven returns one of namedIDs in the form in which --id has it.
@@ -72,6 +71,10 @@ type idMatch struct {
 	ready  bool   // a job skips messages that are in flight or delayed
 }
 
+func (found idMatches) add(id string, msg *client.PeekedMessage, source string) {
+	found[id] = append(found[id], idMatch{source, msg.State == client.StateReady || msg.WaitsForRetry})
+}
+
 // matchIDs searches for the messages of --id. It returns nil if there is no such flag, or if the search has failed.
 func (m *jobRunner) matchIDs(ctx context.Context, c *client.Client, q *client.Queue) idMatches {
 	if len(m.namedIDs()) == 0 {
@@ -83,9 +86,19 @@ func (m *jobRunner) matchIDs(ctx context.Context, c *client.Client, q *client.Qu
 		if slices.Contains(named, msg.UUID) {
 			id = msg.UUID
 		}
-		found[id] = append(found[id], idMatch{source, msg.State == client.StateReady || msg.WaitsForRetry})
+		found.add(id, &msg, source)
 		return true
 	})
+	for _, id := range named {
+		if err == nil && !isKnownID(id) && found[id] == nil { // only the server knows which messages it selects
+			one := *m
+			one.ID, one.IDs = id, ""
+			err = one.eachMatch(ctx, c, q, func(msg client.PeekedMessage, source string) bool {
+				found.add(id, &msg, source)
+				return true
+			})
+		}
+	}
 	if err != nil {
 		m.idsUnchecked = true
 		return nil

@@ -14,7 +14,6 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/cmdline"
-	"github.com/opencmq/cmq/internal/cli/exit"
 	"github.com/opencmq/cmq/internal/cli/output"
 )
 
@@ -52,11 +51,8 @@ func queueGroups(a *app.App) *cobra.Command {
 	f := cmd.Flags()
 	f.BoolVar(&o.Blocked, "blocked", false, "only groups that are blocked")
 	f.String("group", "", "only the group with this `ID`; '' selects the messages without a group id")
-	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
-		o.GroupID, err = groupFilter(f)
-		if err != nil {
-			return err
-		}
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		o.GroupID = groupFilter(f, a)
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 			list, err := c.Queue(args[0]).ListGroups(ctx, o)
 			if err != nil {
@@ -69,15 +65,15 @@ func queueGroups(a *app.App) *cobra.Command {
 }
 
 // groupFilter returns the value of the flag --group, or nil if the flag was not given.
-func groupFilter(f *pflag.FlagSet) (*string, error) {
+func groupFilter(f *pflag.FlagSet, a *app.App) *string {
 	if !f.Changed("group") {
-		return nil, nil
+		return nil
 	}
 	id := f.Lookup("group").Value.String()
 	if id != "" && !api.ValidKey(id) {
-		return nil, exit.Usagef("--group %q is not valid: %s", id, api.ErrGroupID.Text)
+		a.IfRefused("--group %q is not valid: %s", id, api.ErrGroupID.Text)
 	}
-	return &id, nil
+	return &id
 }
 
 // noGroupID stands for the empty group id in a table. It has a space, so that it differs from every group id.

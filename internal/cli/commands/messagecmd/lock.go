@@ -75,8 +75,12 @@ func lockCommand(
 ) *cobra.Command {
 	a.TargetFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if *lock < least || *lock > maxLockDuration {
-			return exit.Usagef("the time must be between %s and 12h; usage: %s", least, cmd.UseLine())
+		const outOfRange = "the time must be between %s and 12h; usage: %s"
+		if *lock < least {
+			return exit.Usagef(outOfRange, least, cmd.UseLine())
+		}
+		if *lock > maxLockDuration {
+			a.IfRefused(outOfRange, least, cmd.UseLine())
 		}
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 			if err := change(ctx, c.Queue(args[0]), args[1:]); err != nil {

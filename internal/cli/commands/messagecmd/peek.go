@@ -72,7 +72,7 @@ func queuePeek(a *app.App) *cobra.Command {
 	f.StringVar(&p.Position, "position", "", "continue at this position in the queue, as printed by an earlier cmq queue peek; -o json also gives the position of each message")
 	f.BoolVar(&p.bodies, "body", false, "print only the bodies, each followed by a newline")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := p.complete(f, a.Now); err != nil {
+		if err := p.complete(f, a); err != nil {
 			return err
 		}
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
@@ -106,20 +106,17 @@ func (p *peekOptions) addFilterFlags(f *pflag.FlagSet) {
 }
 
 // complete validates the flags, and derives the client's options from them.
-func (p *peekOptions) complete(f *pflag.FlagSet, now func() time.Time) (err error) {
+func (p *peekOptions) complete(f *pflag.FlagSet, a *app.App) (err error) {
 	if p.max < 1 {
 		return exit.Usagef("--limit must be at least 1")
 	}
 	if p.all {
 		p.max = math.MaxInt
 	}
-	if err := p.parseFilters(f, now); err != nil {
+	if err := p.parseFilters(f, a); err != nil {
 		return err
 	}
-	p.GroupID, err = groupFilter(f)
-	if err != nil {
-		return err
-	}
+	p.GroupID = groupFilter(f, a)
 	p.State = output.ParseMessageState(p.State)
 	if p.isSearch() && !f.Changed("state") { // a user who searches for a message does not know its state
 		p.State = client.StateAll
@@ -132,7 +129,7 @@ var filterFlagNames = []string{"id", "search", "header", "json-path", "since", "
 
 // parseFilters parses the flags that select messages. It rejects an empty value, so that an unset shell variable does not select all
 // messages.
-func (p *peekOptions) parseFilters(f *pflag.FlagSet, now func() time.Time) (err error) {
+func (p *peekOptions) parseFilters(f *pflag.FlagSet, a *app.App) (err error) {
 	p.unwrapGiven = f.Changed("unwrap")
 	if f.Changed("error") && p.errorText == "" {
 		return exit.Usagef("--error is empty: give it a value, or use --no-error to select the dead letters without an error text; nothing was done")
@@ -142,17 +139,18 @@ func (p *peekOptions) parseFilters(f *pflag.FlagSet, now func() time.Time) (err 
 			return exit.Usagef("--%s is empty: give it a value, or omit the flag; nothing was done", name)
 		}
 	}
-	if err := cmp.Or(p.parseIDs(), p.parseDeadLetterFilter()); err != nil {
+	p.parseIDs(a)
+	if err := p.parseDeadLetterFilter(a); err != nil {
 		return err
 	}
 	if p.since != "" {
-		p.Since, err = flagvalue.ParseTime("since", p.since, now())
+		p.Since, err = flagvalue.ParseTime("since", p.since, a.Now())
 		if err != nil {
 			return err
 		}
 	}
 	if p.until != "" {
-		p.Until, err = flagvalue.ParseTime("until", p.until, now())
+		p.Until, err = flagvalue.ParseTime("until", p.until, a.Now())
 		if err != nil {
 			return err
 		}

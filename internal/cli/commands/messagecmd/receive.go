@@ -79,12 +79,16 @@ func Receive(a *app.App) *cobra.Command {
 		if err := r.checkFlags(cmd.Flags()); err != nil {
 			return err
 		}
-		if cmd.Flags().Changed("visibility-timeout") && (r.lock < time.Second || r.lock > maxLockDuration) {
-			return exit.Usagef("--visibility-timeout must be between 1s and 12h")
+		const outOfRange = "--visibility-timeout must be between 1s and 12h"
+		if cmd.Flags().Changed("visibility-timeout") && r.lock < time.Second {
+			return exit.Usagef(outOfRange)
+		}
+		if r.lock > maxLockDuration {
+			a.IfRefused(outOfRange)
 		}
 		if !cmd.Flags().Changed("wait") {
 			r.wait = client.QueueWait
-		} else if r.wait < 0 || r.wait > 30*time.Second {
+		} else if r.wait < 0 || r.wait > 30*time.Second { // the server would shorten the wait without an error
 			return exit.Usagef("--wait must be between 0s and 30s")
 		}
 		if r.handler.isChosen() {

@@ -58,8 +58,8 @@ func queueResend(a *app.App) *cobra.Command {
 	f.StringVar(&r.from, "from", "", "the source of the dead letter: a `QUEUE`, TOPIC/SUBSCRIPTION, or a source id that cmq queue dead-letters shows")
 	f.BoolVar(&r.Keep, "keep", false, "do not delete the dead letter")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if id, ok := api.ParseMsgID(args[1]); !ok || id == 0 {
-			return exit.Usagef("%q is not a message id; the ids are in the first column of: cmq queue peek %s", output.OneLine(args[1], 40), args[0])
+		if !isKnownID(args[1]) {
+			a.IfRefused("%q is not a message id; the ids are in the first column of: cmq queue peek %s", output.OneLine(args[1], 40), args[0])
 		}
 		if f.Changed("from") && r.from == "" {
 			return exit.Usagef("--from is empty: give it a value, or omit the flag; nothing was done")

@@ -69,6 +69,14 @@ func importConfig(a *app.App, ids idFormat) importer.Config {
 	return importer.Config{
 		Stdin: a.Stdin, PromptStdin: a.PromptStdin, Stdout: a.Stdout, Stderr: a.Stderr, JSON: a.Output == "json",
 		RetryTimeout: cmp.Or(a.WaitTimeout, resumeRetryTimeout), Now: a.Now, ShownID: ids,
+		FetchLimits: func(ctx context.Context, response any) error {
+			dry, err := a.Client(client.WithDryRun())
+			if err != nil {
+				return err
+			}
+			defer dry.Close()
+			return dry.Call(ctx, "Limits", nil, response)
+		},
 	}
 }
 

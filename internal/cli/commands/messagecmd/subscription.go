@@ -51,7 +51,7 @@ func subscriptionPeek(a *app.App) *cobra.Command {
 		if p.max < 1 || !slices.Contains(states, output.ParseMessageState(p.State)) {
 			return exit.Usagef("--limit must be at least 1, and --state must be all, ready, in-flight, failed or dead-lettered")
 		}
-		if err := p.complete(f, a.Now); err != nil {
+		if err := p.complete(f, a); err != nil {
 			return err
 		}
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
@@ -125,10 +125,10 @@ func (r *failedRunner) command(a *app.App, cmd *cobra.Command) *cobra.Command {
 	f.BoolVar(&r.dryRun, "dry-run", false, "change nothing; only count the selected messages")
 	cmd.Args = cmdline.ExactArgs("TOPIC", "NAME")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := r.parseFilters(f, a.Now); err != nil {
+		if err := r.parseFilters(f, a); err != nil {
 			return err
 		}
-		if err := r.parseGroup(f); err != nil {
+		if err := r.parseGroup(f, a); err != nil {
 			return err
 		}
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {

@@ -15,7 +15,6 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/cmdline"
-	"github.com/opencmq/cmq/internal/cli/exit"
 	"github.com/opencmq/cmq/internal/cli/output"
 )
 
@@ -38,8 +37,8 @@ func Trace(a *app.App) *cobra.Command {
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		id := strings.TrimSpace(args[0])
-		if n, ok := api.ParseMsgID(id); !ok || n == 0 {
-			return exit.Usagef("%q is not a message id; an id is the number that cmq send prints and cmq queue peek QUEUE lists, or the UUID of an SQS client", output.OneLine(id, 40))
+		if !isKnownID(id) {
+			a.IfRefused("%q is not a message id; an id is the number that cmq send prints and cmq queue peek QUEUE lists, or the UUID of an SQS client", output.OneLine(id, 40))
 		}
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 			t, err := c.Trace(ctx, id)

@@ -56,7 +56,7 @@ func historyOf(a *app.App, scope api.Scope, what string, columns []api.Metric, n
 		Use: strings.Join(append([]string{string(scope)}, names...), " "), Short: "show the history of " + what, Args: cmdline.ExactArgs(names...),
 		Annotations: map[string]string{app.WritesCSV: "yes"},
 	}
-	o, query, subject := a.OperatorFlags(cmd), historyFlags(cmd, scope), api.Subject{Scope: scope}
+	o, query, subject := a.OperatorFlags(cmd), historyFlags(a, cmd, scope), api.Subject{Scope: scope}
 	ofAccount := scope != api.ScopeNode && scope != api.ScopeCluster
 	if ofAccount {
 		a.TargetFlags(cmd)
@@ -100,7 +100,7 @@ func historyOf(a *app.App, scope api.Scope, what string, columns []api.Metric, n
 }
 
 // historyFlags adds the flags of a history query, and returns the function that reads them.
-func historyFlags(cmd *cobra.Command, scope api.Scope) func(now time.Time) (api.HistoryQuery, error) {
+func historyFlags(a *app.App, cmd *cobra.Command, scope api.Scope) func(now time.Time) (api.HistoryQuery, error) {
 	f := cmd.Flags()
 	metrics := f.StringSlice("metric", nil, "`NAMES` of metrics, separated by commas (default: the main metrics for table output, all metrics for JSON and CSV)")
 	from := f.String("since", "", "begin at this `TIME`: a timestamp, or a duration ago such as 2h (default: an hour before the end)")
@@ -119,8 +119,10 @@ func historyFlags(cmd *cobra.Command, scope api.Scope) func(now time.Time) (api.
 			return q, err
 		case !q.From.Before(cmp.Or(q.To, now)):
 			return q, exit.Usagef("--since %s is not before the end of the period (--until, by default now)", *from)
-		case q.Points < 0 || q.Points > api.MaxHistoryPoints:
-			return q, exit.Usagef("--points must be between 1 and %d, not %d", api.MaxHistoryPoints, q.Points)
+		case q.Points < 0:
+			return q, exit.Usagef("--points cannot be negative")
+		case q.Points > api.MaxHistoryPoints:
+			a.IfRefused("--points must be between 1 and %d, not %d", api.MaxHistoryPoints, q.Points)
 		}
 		for _, name := range *metrics {
 			var m api.Metric

@@ -51,6 +51,7 @@ func subscriptionCreate(a *app.App) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		settings.CheckHeaderFilterSize(&s, a.IfRefused)
 		s.Protocol, s.Endpoint, err = f.Target()
 		if err != nil {
 			return err
@@ -87,6 +88,7 @@ func subscriptionSet(a *app.App) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		settings.CheckHeaderFilterSize(&s, a.IfRefused)
 		if reflect.DeepEqual(s, client.Subscription{}) {
 			return exit.Usagef("nothing to change; see: %s --help", cmd.CommandPath())
 		}
