@@ -280,6 +280,17 @@ func withoutNewPresetActions(policies any) (older any) {
 	return older
 }
 
+// unescapeHandle gives a receipt handle the hyphens that the recorded one has. A ReceiveRequestAttemptId that is repeated at
+// level 6 returns the same handle without them. The changelog lists the correction.
+func (q *query) unescapeHandle(now any) {
+	const name = "Message.ReceiptHandle"
+	recorded, _ := memberOf(q.Response, name).(string)
+	escaped := "B" + strings.NewReplacer("_", "_0", "-", "_1").Replace(recorded)
+	if strings.Contains(recorded, "-") && memberOf(now, name) == escaped {
+		now.(map[string]any)[name] = recorded
+	}
+}
+
 // check sends the request and compares the response with the recorded one. It repeats a request that fails, as it may during an election.
 // It also waits until a trace names all nodes that have an event: a new leader knows that only when each of them has answered it.
 // It repeats a receive of SQS until the recorded message has arrived.
@@ -290,6 +301,7 @@ func (q *query) check(ctx context.Context, t testing.TB, at addresses) {
 	}
 	require.NoError(t, cluster.Eventually(waitTimeout, func() (err error) {
 		now, err = q.run(ctx, at)
+		q.unescapeHandle(now)
 		switch {
 		case err != nil || q.Grows:
 			return err
