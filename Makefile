@@ -34,7 +34,7 @@ lint: ## gofmt, go vet for Linux, macOS and Windows, staticcheck, and checks for
 # The race detector finds nothing in these packages, whose code and tests run in one goroutine.
 SEQUENTIAL := api/adminapi cluster/bootstrap core/command core/converge core/delay core/filterpolicy core/meta core/meter core/queue \
   core/topic core/meta/sortedmap delivery/jobplan delivery/push/scheduler delivery/transfer node/config observe/alarm \
-  ops/inspect raft/fetch route/layout route/search sim sim/check site/failover site/globalmeta site/reconcile store/archive
+  delivery/pacing ops/inspect raft/fetch route/layout route/search sim sim/check site/failover site/globalmeta site/reconcile store/archive
 # The tests of these packages only read source code, templates and help texts.
 SEQUENTIAL += admin/console cli core
 # The scenarios without a build tag. Those that measure memory have one.

@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/delivery/pacing"
 	"github.com/opencmq/cmq/internal/delivery/push/scheduler"
-	"github.com/opencmq/cmq/internal/delivery/triage"
 	"github.com/opencmq/cmq/internal/sim/check"
 )
 
@@ -82,7 +82,10 @@ func (e *endpoint) receive(t *pushAttempt, inc int) {
 	})
 	var o scheduler.Outcome
 	o.Accepted = how == accepts || how == losesAnswer
-	o.Cause = triage.Unclear // an attempt without an answer has the cause Unavailable
+	o.Cause = pacing.Overloaded // an attempt without an answer has the cause Unavailable
+	if e.dead {
+		o.Cause = pacing.Unavailable
+	}
 	if how == rejects && e.rng.chance(20) {
 		op.RetryAfter = e.rng.between(0, 2*time.Second).Truncate(time.Millisecond)
 		o.After = toSchedulerTime(op.RetryAfter)

@@ -446,7 +446,6 @@ func (t *pushAttempt) end(o scheduler.Outcome) {
 	t.c.w.stats.hit([...]string{
 		scheduler.Delivered: "pushed", scheduler.Retry: "push retries", scheduler.Dead: "pushes given up to a dead-letter queue",
 		scheduler.Dropped: "pushes given up", scheduler.Blocked: "pushes blocked by the configuration",
-		scheduler.Held: "pushes held",
 	}[v.Disposition])
 	answered := func(*api.Reply, error) {}
 	if v.Disposition == scheduler.Dropped {
@@ -468,7 +467,7 @@ func (t *pushAttempt) write(req api.Request, answered func(*api.Reply, error)) {
 			return
 		case end.Lost:
 			t.c.w.stats.hit("pushes not written down")
-		case end.Opened:
+		case t.c.schedule.CircuitOpen():
 			t.c.w.stats.hit("circuits opened")
 		}
 		t.c.step()

@@ -317,15 +317,11 @@ func TestFailingLambdaGetsPastBadGroups(t *testing.T) {
 	for range 6 {
 		runtime.next().post("error", "{}")
 	}
-	s.log.next("this receive does not count")
 	s.awaitStatus("/healthz", "503")
-	var batches []string
-	for range 2 {
-		call := runtime.next()
-		batches = append(batches, call.bodies())
-		call.respond()
-	}
-	require.ElementsMatch(t, []string{"g1 g2", "f1 f2"}, batches)
+	call := runtime.next()
+	require.Equal(t, "g1 g2", call.bodies())
+	call.respond()
+	s.awaitStatus("/healthz", "200")
 }
 
 func TestVisibilityTimeoutOfAHandlerHolds(t *testing.T) {

@@ -26,7 +26,7 @@ var layers = []string{
 
 const (
 	// pure packages are deterministic. badCalls also keeps the clock and goroutines out of them.
-	pure packages = "core/... delivery/push/scheduler delivery/triage raft/fetch observe/alarm"
+	pure packages = "core/... delivery/push/scheduler delivery/pacing raft/fetch observe/alarm"
 
 	// testOnly packages exist for this project's tests. cmqtest, testserver and sim are part of the product.
 	testOnly packages = `test/... client/internal/tcptest frontend/frontendtest frontend/cmqtcp/tcppb iam/oidc/oidctest
@@ -35,7 +35,7 @@ const (
 	// decisions are the packages whose logic runs both in a node and in the simulator.
 	decisions packages = `route/search route/layout raft/transport/stall cluster/bootstrap delivery/transfer
 		delivery/jobplan delivery/push/retry delivery/push/scheduler site/failover site/globalmeta site/inbound
-		site/reconcile delivery/triage`
+		site/reconcile delivery/pacing`
 
 	protocols packages = "frontend/cmqhttp frontend/cmqtcp frontend/sqs frontend/sns"
 )

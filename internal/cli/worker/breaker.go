@@ -5,39 +5,32 @@ import (
 	"sync"
 	"time"
 
-	"github.com/opencmq/cmq/internal/base/backoff"
 	"github.com/opencmq/cmq/internal/cli/interrupt"
-	"github.com/opencmq/cmq/internal/delivery/triage"
+	"github.com/opencmq/cmq/internal/delivery/pacing"
 )
 
-const (
-	minBreakerPause = time.Second
-	maxBreakerPause = 30 * time.Second
-)
-
-// breaker is a circuit breaker that keeps a broken handler from using up the receive counts of a backlog. While it is open, one call at a
-// time, the probe, gets a single message. The pause before a probe doubles with each failed probe. Any success closes the breaker.
-//
-// The breaker stays closed while the triage searches for a message that the handler accepts.
+// breaker makes the goroutines of a worker wait for a pacing.Breaker. While that is open, one call at a time, the
+// probe, gets a single message.
 type breaker struct {
-	turn chan struct{} // holds a token while a loop waits for its probe or runs it
+	turn chan struct{} // holds a token while a goroutine waits for its probe or runs it
 
-	mu       sync.Mutex
-	triage   triage.Triage[string, message]
-	samples  samples
+	mu      sync.Mutex
+	circuit pacing.Breaker
+	probeAt time.Time
+
+	// These fields serve only the health check and the log.
+	failed   map[string]bool // a message of each call that has failed since the last success; at most pacing.OpenAfter
 	failedAt time.Time
-	pause    time.Duration // 0: closed
-	probeAt  time.Time
 }
 
 func newBreaker() *breaker {
-	return &breaker{turn: make(chan struct{}, 1), samples: make(samples)}
+	return &breaker{turn: make(chan struct{}, 1), failed: make(map[string]bool)}
 }
 
 func (b *breaker) state() (open bool, probeAt time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.pause > 0, b.probeAt
+	return b.circuit.IsOpen(), b.probeAt
 }
 
 // await returns when a call is allowed, or ctx has ended. If the call is a probe, the caller must call endProbe after it.
@@ -52,7 +45,7 @@ func (b *breaker) await(ctx context.Context) (probe bool) {
 	}
 	// An earlier call may succeed during the pause.
 	for open, probeAt := b.state(); open; open, probeAt = b.state() {
-		if !time.Now().Before(probeAt) || interrupt.Sleep(ctx, min(time.Until(probeAt), minBreakerPause)) != nil {
+		if !time.Now().Before(probeAt) || interrupt.Sleep(ctx, min(time.Until(probeAt), pacing.MinPause)) != nil {
 			return true
 		}
 	}
@@ -60,56 +53,60 @@ func (b *breaker) await(ctx context.Context) (probe bool) {
 	return false
 }
 
+// try is await for a caller that cannot wait.
+func (b *breaker) try() (allowed, probe bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !b.circuit.IsOpen() || time.Now().Before(b.probeAt) {
+		return !b.circuit.IsOpen(), false
+	}
+	select {
+	case b.turn <- struct{}{}:
+		return true, true
+	default:
+		return false, false
+	}
+}
+
 func (b *breaker) endProbe() { <-b.turn }
 
-func (b *breaker) begin() triage.Ticket {
+// record takes the result of a call, and the id of its first message. It returns the pause that begins now, or 0.
+func (b *breaker) record(r pacing.Result, probe bool, id string) (pause time.Duration, recovered bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.triage.Begin()
-}
-
-func (b *breaker) recordSuccess(call triage.Ticket, messages []message) (wasFailing bool) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	wasFailing = b.pause > 0 || b.triage.InDoubt()
-	b.pause = 0
-	clear(b.samples)
-	for _, m := range messages {
-		b.triage.Succeeded(call, m.id)
-	}
-	return wasFailing
-}
-
-// recordFailure records a call in which all messages have failed. It returns the pause that begins now, or 0, and the ids of
-// the messages to hold. A failure without ids, which no message can have caused, opens the breaker at once.
-func (b *breaker) recordFailure(probe bool, f triage.Failure[string]) (pause time.Duration, excused map[string]bool) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	now := time.Now()
-	b.failedAt = now
-	excused = b.triage.Failed(now, f)
-	for i, id := range f.IDs {
-		delete(b.samples, id)
-		if i == 0 && f.Cause == triage.Unclear && !excused[id] {
-			b.samples.add(id)
+	if r.IsHealthy() {
+		recovered = b.keepsFailingLocked()
+		clear(b.failed)
+	} else {
+		b.failedAt = time.Now()
+		if len(b.failed) < pacing.OpenAfter {
+			b.failed[id] = true
 		}
 	}
-	maySearch := f.MayHold && b.triage.MaySearch(now)
-	switch {
-	case b.pause > 0 && !probe: // the call began before the breaker opened
-		return 0, excused
-	case len(f.IDs) > 0 && (f.Cause == triage.Rejected || !b.triage.InDoubt() || maySearch):
-		b.pause = 0
-	default:
-		b.pause = backoff.Next(b.pause, minBreakerPause, maxBreakerPause)
-		b.probeAt = now.Add(b.pause)
+	pause = b.circuit.Record(r, probe)
+	if pause > 0 {
+		b.probeAt = time.Now().Add(pause)
 	}
-	return b.pause, excused
+	return pause, recovered
+}
+
+func (b *breaker) keepsFailingLocked() bool {
+	return b.circuit.IsOpen() || len(b.failed) >= pacing.OpenAfter
 }
 
 // isFailing reports whether the handler may be down, judging by a recent failure. An empty queue says nothing about it.
 func (b *breaker) isFailing() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return (b.pause > 0 || b.triage.InDoubt()) && time.Since(b.failedAt) < 2*maxBreakerPause
+	return b.keepsFailingLocked() && time.Since(b.failedAt) < 2*pacing.MaxPause
+}
+
+// noteResult passes the result of a call to the breaker, and logs a pause or a recovery.
+func (w *Worker) noteResult(r pacing.Result, probe bool, id string, cause error) {
+	pause, recovered := w.breaker.record(r, probe, id)
+	if pause > 0 {
+		w.logf("pausing for %v, and then trying one message: %s", pause, errorText(cause))
+	} else if recovered {
+		w.logf("the handler works again")
+	}
 }

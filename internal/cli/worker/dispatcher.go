@@ -11,11 +11,10 @@ import (
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/base/backoff"
 	"github.com/opencmq/cmq/internal/cli/interrupt"
-	"github.com/opencmq/cmq/internal/cli/output"
 	"github.com/opencmq/cmq/internal/cli/sqsclient"
 	"github.com/opencmq/cmq/internal/cli/worker/lambda"
+	"github.com/opencmq/cmq/internal/delivery/pacing"
 	"github.com/opencmq/cmq/internal/delivery/push"
-	"github.com/opencmq/cmq/internal/delivery/triage"
 )
 
 const (
@@ -76,8 +75,7 @@ var errUnreachable = errors.New("the handler cannot be reached")
 // Invariant: a message is deleted only if invoke has reported its success, or if the user's filter has rejected it.
 type dispatcher struct {
 	*Worker
-	breaker *breaker
-	status  status
+	status status
 
 	settlers sync.WaitGroup // settle failed calls, so that bad messages take no more of the handler's time than good ones
 	settling chan struct{}  // has a token for each settler; if it is full, the loops wait
@@ -105,10 +103,7 @@ func (d *dispatcher) run(ctx context.Context) error {
 	defer d.handler.close()
 	d.status.opened.Store(true)
 	d.settling = make(chan struct{}, settlersPerLoop*d.config.Consumer.Concurrency)
-	var loops, keeper sync.WaitGroup
-	settled := make(chan struct{})
-	keeper.Go(func() { d.keepHeld(settled) })
-	keeper.Go(func() { d.watchOthers(ctx) })
+	var loops sync.WaitGroup
 	for range d.config.Consumer.Concurrency {
 		loops.Go(func() {
 			deletes := make(chan []message)
@@ -123,8 +118,6 @@ func (d *dispatcher) run(ctx context.Context) error {
 	}
 	loops.Wait()
 	d.settlers.Wait()
-	close(settled)
-	keeper.Wait()
 	return nil
 }
 
@@ -239,7 +232,7 @@ func (d *dispatcher) poll(ctx context.Context, limit time.Duration, receive func
 func (d *dispatcher) process(call call, messages []message, locks *locks, probe bool) (succeeded []message) {
 	ctx, cancel := context.WithTimeoutCause(d.killCtx, d.timeout, fmt.Errorf("the handler did not respond within %v (--exec-timeout)", d.timeout))
 	defer cancel()
-	begin, ticket := time.Now(), d.breaker.begin()
+	begin := time.Now()
 	d.status.running.Add(1)
 	failed, err := call.invoke(ctx, messages)
 	d.status.running.Add(-1)
@@ -248,8 +241,7 @@ func (d *dispatcher) process(call call, messages []message, locks *locks, probe 
 	locks.stop()
 	switch {
 	case errors.Is(err, errUnreachable) || errors.Is(err, lambda.ErrRuntimeGone):
-		pause, _ := d.breaker.recordFailure(probe, triage.Failure[string]{})
-		d.notePause(pause, err)
+		d.noteResult(pacing.Unreached, probe, messages[0].id, err)
 		d.release(messages)
 		return nil
 	case err != nil && d.killCtx.Err() != nil:
@@ -260,52 +252,32 @@ func (d *dispatcher) process(call call, messages []message, locks *locks, probe 
 	if err != nil {
 		succeeded, unsuccessful = nil, messages
 	}
-	err = cmp.Or(err, errReported)
-	var excused map[string]bool
-	if len(succeeded) == 0 {
-		var pause time.Duration
-		pause, excused = d.breaker.recordFailure(probe, describeFailure(messages, err, time.Since(begin)))
-		d.notePause(pause, err)
-	} else {
-		d.noteSuccess(ticket, succeeded)
-	}
+	d.noteResult(resultOfCall(err), probe, messages[0].id, err)
 	if len(unsuccessful) > 0 {
 		d.settling <- struct{}{}
 		d.settlers.Go(func() {
-			d.settleFailed(unsuccessful, excused, err)
+			d.settleFailed(unsuccessful, cmp.Or(err, errReported))
 			<-d.settling
 		})
 	}
 	return succeeded
 }
 
-func describeFailure(messages []message, err error, took time.Duration) triage.Failure[string] {
-	ids := output.Map(messages, func(m message) string { return m.id })
-	f := triage.Failure[string]{IDs: ids, Cause: triage.Unclear, Took: took, MayHold: true}
-	if response, ok := errors.AsType[*push.Failure](err); ok {
-		f.Cause, f.MayHold = response.Cause(), response.After == 0
+// resultOfCall classifies the error of a call that has reached the handler.
+func resultOfCall(err error) pacing.Result {
+	response, isResponse := errors.AsType[*push.Failure](err)
+	switch {
+	case err == nil:
+		return pacing.Succeeded
+	case isResponse:
+		return pacing.OfStatus(response.Status)
+	case errors.Is(err, lambda.ErrNoEnvelope), errors.Is(err, errTaskPath):
+		return pacing.Rejected
 	}
-	if errors.Is(err, errReported) || errors.Is(err, lambda.ErrNoEnvelope) || errors.Is(err, errTaskPath) {
-		f.Cause = triage.Rejected
-	}
-	return f
+	return pacing.Failed
 }
 
 var errReported = errors.New("the handler listed the message in batchItemFailures")
-
-func (d *dispatcher) noteSuccess(call triage.Ticket, messages []message) {
-	wasFailing := d.breaker.recordSuccess(call, messages)
-	if wasFailing {
-		d.logf("the handler works again")
-	}
-}
-
-// notePause logs the pause that the breaker has begun, if any.
-func (d *dispatcher) notePause(pause time.Duration, cause error) {
-	if pause > 0 {
-		d.logf("pausing for %v, and then trying one message: %s", pause, errorText(cause))
-	}
-}
 
 // noteOutage records the result of a request to the cluster, and logs the beginning and the end of an outage.
 func (d *dispatcher) noteOutage(err error) {

@@ -5,5 +5,5 @@
 //   - An HTTP service gets each message as a POST.
 //
 // The last two can be down while the worker runs, so a dispatcher drives them. Unlike a Consumer, it receives a message only when the
-// handler can take it.
+// handler can take it. All three pause by the rules of package pacing. Their concurrency is the fixed --concurrency.
 package worker

@@ -8,12 +8,10 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/http"
-	"net/http/httptrace"
 	"net/netip"
 	"net/url"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"time"
 	"unicode"
 
@@ -125,14 +123,12 @@ func (c *postCall) invoke(ctx context.Context, _ []message) (map[string]bool, er
 	if config.Secret != "" {
 		web.Sign(request.Header, config.Secret, time.Now(), body)
 	}
-	var connected atomic.Bool // false after a failed TLS handshake, or a timeout while connecting
-	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}
-	err := c.web.Do(httptrace.WithClientTrace(ctx, trace), request)
+	err := c.web.Do(ctx, request)
 	failure, _ := errors.AsType[*push.Failure](err)
 	switch {
 	case failure == nil:
 		return nil, err
-	case !connected.Load() || failure.IsConnectFailure():
+	case failure.NoConnection:
 		return nil, fmt.Errorf("%w: %w", errUnreachable, cmp.Or[error](failure.Err, failure))
 	case failure.Status == 0 && ctx.Err() != nil:
 		return nil, context.Cause(ctx)

@@ -18,7 +18,7 @@ import (
 	"github.com/opencmq/cmq/internal/cli/worker/lambda"
 )
 
-// The pause before a restart doubles while a process exits without having got an event. The breaker handles later failures.
+// The pause before a restart doubles while a process exits without having got an event.
 const (
 	minRestartPause = 100 * time.Millisecond
 	maxRestartPause = 30 * time.Second

@@ -102,17 +102,12 @@ func (d *dispatcher) retry(messages []message, delay time.Duration) {
 
 // settleFailed logs failed messages, and arranges their retries. It dead-letters a message after its last allowed receive. The queue
 // would do so too, but without the handler's error, which the dead letter then shows.
-func (d *dispatcher) settleFailed(failed []message, excused map[string]bool, cause error) {
+func (d *dispatcher) settleFailed(failed []message, cause error) {
 	d.reportFailure(handlesOf(failed), cause.Error())
 	d.status.failed.Add(int64(len(failed)))
-	counted, held := partition(failed, excused)
-	messages := append(counted, d.hold(held, cause)...)
-	if len(messages) == 0 {
-		return
-	}
 	policy, _ := d.policy()
 	var exhausted []message
-	for _, m := range messages {
+	for _, m := range failed {
 		d.logf("message %s, receive %d: %s; %s", m.id, m.receives, errorText(cause), nextStep(policy, m.receives))
 		if isLastReceive(policy, m.receives) {
 			exhausted = append(exhausted, m)

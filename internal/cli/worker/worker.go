@@ -26,6 +26,7 @@ import (
 	"github.com/opencmq/cmq/internal/cli/exit"
 	"github.com/opencmq/cmq/internal/cli/interrupt"
 	"github.com/opencmq/cmq/internal/cli/output"
+	"github.com/opencmq/cmq/internal/delivery/pacing"
 )
 
 const exitGiveUp = 65 // EX_DATAERR: the message cannot be processed, and goes to the dead-letter queue
@@ -56,8 +57,9 @@ type Config struct {
 // No message is lost at shutdown. After the first signal the worker stops receiving and lets running commands finish. Unfinished
 // messages are delivered again.
 type Worker struct {
-	config Config
-	q      *client.Queue
+	config  Config
+	q       *client.Queue
+	breaker *breaker
 
 	stop    func()          // stops receiving
 	killCtx context.Context // cancelled at the second signal, to end the running commands
@@ -70,7 +72,7 @@ type Worker struct {
 }
 
 // New returns a worker. Create the client of its queue with the worker's logger.
-func New(config Config) *Worker { return &Worker{config: config} }
+func New(config Config) *Worker { return &Worker{config: config, breaker: newBreaker()} }
 
 // Run processes the messages of q until a signal arrives or maxMessages is reached.
 func (w *Worker) Run(ctx context.Context, q *client.Queue) error {
@@ -99,10 +101,28 @@ func (w *Worker) Run(ctx context.Context, q *client.Queue) error {
 // consume processes messages until ctx ends, and then finishes the running work.
 func (w *Worker) consume(ctx context.Context) error {
 	if w.config.Lambda != nil || w.config.Post != nil {
-		d := &dispatcher{Worker: w, breaker: newBreaker()}
+		d := &dispatcher{Worker: w}
 		return d.run(ctx)
 	}
-	return w.q.Consume(ctx, w.handle, w.config.Consumer)
+	handle := func(handling context.Context, m *client.Message) error { return w.handleOrPause(ctx, handling, m) }
+	return w.q.Consume(ctx, handle, w.config.Consumer)
+}
+
+// handleOrPause handles a message if the breaker allows it. Otherwise it releases the message and waits, which keeps
+// the Consumer from receiving another one in its place.
+func (w *Worker) handleOrPause(receiving, ctx context.Context, m *client.Message) error {
+	allowed, probe := w.breaker.try()
+	var err error
+	if allowed {
+		err = w.handle(ctx, m, probe)
+	} else {
+		err = w.release(ctx, m)
+		probe = w.breaker.await(receiving)
+	}
+	if probe {
+		w.breaker.endProbe()
+	}
+	return err
 }
 
 // watch ends the running commands at the second signal.
@@ -124,7 +144,7 @@ func (w *Worker) watch(ctx context.Context, kill func(), over <-chan struct{}) {
 }
 
 // handle runs the command for one message. Its result tells the consumer what to do with the message.
-func (w *Worker) handle(ctx context.Context, m *client.Message) error {
+func (w *Worker) handle(ctx context.Context, m *client.Message, probe bool) error {
 	if w.admit(1) == 0 {
 		return w.release(ctx, m)
 	}
@@ -146,6 +166,11 @@ func (w *Worker) handle(ctx context.Context, m *client.Message) error {
 	if cmd.ProcessState != nil {
 		code = cmd.ProcessState.ExitCode()
 	}
+	if ctx.Err() == nil && w.failIfShellUnavailable(cmd, err) {
+		return w.release(ctx, m)
+	}
+	result := resultOfCommand(cmd, code, err)
+	w.noteResult(result, probe, m.ID, err)
 	switch {
 	case code == 0 && errors.Is(context.Cause(ctx), client.ErrLockLost):
 		w.logMessage(m, "the command succeeded, but the message cannot be deleted because its visibility timeout has ended; the message will be "+
@@ -164,7 +189,7 @@ func (w *Worker) handle(ctx context.Context, m *client.Message) error {
 		w.reportFailure([]string{m.Handle}, why)
 		w.logMessage(m, why+"; the command was terminated, and "+w.nextStepText(m))
 		return cause
-	case w.failIfShellUnavailable(cmd, err):
+	case result == pacing.Unreached:
 		return w.release(ctx, m)
 	case printed.err != nil:
 		w.fail(fmt.Errorf("cannot write the command's output: %w", printed.err))
@@ -182,6 +207,23 @@ func (w *Worker) handle(ctx context.Context, m *client.Message) error {
 	w.reportFailure([]string{m.Handle}, strings.TrimSuffix(fmt.Sprintf("%v: %s", err, stderrTail), ": "))
 	w.logMessage(m, fmt.Sprintf("%v; %s", err, w.nextStepText(m)))
 	return err
+}
+
+// resultOfCommand classifies the end of a command. A program that the shell cannot run is like status 503: the receive
+// counts, because earlier programs on the command line may already have run.
+func resultOfCommand(cmd *exec.Cmd, code int, err error) pacing.Result {
+	errno, isOfSystem := errors.AsType[syscall.Errno](err)
+	switch {
+	case cmd.Process == nil && isOfSystem && errno != syscall.E2BIG: // the variables of a message can cause E2BIG
+		return pacing.Unreached
+	case code == exitNotFound, code == exitNotExecutable:
+		return pacing.Unavailable
+	case code == exitGiveUp:
+		return pacing.Rejected
+	case code == 0:
+		return pacing.Succeeded
+	}
+	return pacing.Failed
 }
 
 // admit returns how many of n received messages the worker should process, and counts them. It stops receiving when MaxMessages is reached.
@@ -208,11 +250,8 @@ func (w *Worker) release(ctx context.Context, m *client.Message) error {
 	return client.ErrLockLost
 }
 
-// failIfShellUnavailable reports whether the shell has never been started successfully. It then stops the worker, because otherwise
-// every message would fail until it is dead-lettered.
-//
-// If the shell has started before, a failure to start is treated as transient. A program that the shell cannot find is an ordinary
-// failure that counts as a receive, because earlier programs on the command line may already have run.
+// failIfShellUnavailable reports whether the shell has never been started successfully. It then stops the worker.
+// If the shell has started before, a failure to start is treated as transient.
 func (w *Worker) failIfShellUnavailable(cmd *exec.Cmd, err error) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -25,7 +25,6 @@ type Service interface {
 	Receive(ctx context.Context, subscriptionID string, o client.ReceiveOptions) ([]client.PublishedMessage, error)
 	Finish(ctx context.Context, subscriptionID, handle string, result *client.PushResult) error
 	Retry(ctx context.Context, subscriptionID, handle string, d time.Duration, result *client.PushResult) error
-	Release(ctx context.Context, subscriptionID, handle string) error
 	Leave(ctx context.Context) error
 }
 
@@ -201,7 +200,7 @@ func (a *Agent) outlet(s *client.AgentSubscription) (push.Outlet, error) {
 		sub.Push.DeadLetter = placeholderQueue
 	}
 	topic := &api.Topic{Name: s.Topic, Owner: s.TopicOwner, MsgRetention: s.TopicRetention}
-	return push.Outlet{Topic: topic, Subscription: sub, Shared: a.agents > 1}, nil
+	return push.Outlet{Topic: topic, Subscription: sub}, nil
 }
 
 // placeholderQueue stands for the dead-letter queue. Package push only needs to know that one exists, and the cluster knows which it

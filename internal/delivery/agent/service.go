@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
-	"sync"
 
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api"
@@ -20,15 +19,10 @@ func (a *Agent) do(ctx context.Context, _ api.SetID, req api.Request) (*api.Repl
 		result = &client.PushResult{Delivered: r.Accepted, Answer: r.Answer, CircuitOpen: r.CircuitOpen}
 	}
 	switch call := req.Call.(type) {
-	case *api.Status:
-		// An agent cannot learn how many messages await a retry. Report that there may be some, as after a change of leader.
-		return &api.Reply{Status: api.ShardStatus{Inactive: 1}}, nil
 	case *api.Receive:
 		return a.receive(ctx, id, call)
 	case *api.Delete:
 		return a.settle(call.Handles, func(handle string) error { return a.cfg.Service.Finish(ctx, id, handle, result) })
-	case *api.Release:
-		return a.settle(call.Handles, func(handle string) error { return a.cfg.Service.Release(ctx, id, handle) })
 	case *api.ChangeVisibility:
 		return a.settle(call.Handles, func(handle string) error { return a.cfg.Service.Retry(ctx, id, handle, call.Lock, result) })
 	}
@@ -78,23 +72,16 @@ func message(m *client.PublishedMessage) (api.Message, error) {
 	}, nil
 }
 
-// settle calls the function for all handles of a request from package push at once, and converts the results to a reply.
+// settle calls the function for the single handle in a request from package push, and converts the result to a reply.
 func (a *Agent) settle(handles []api.Handle, call func(handle string) error) (*api.Reply, error) {
-	results := make([]error, len(handles))
-	var calls sync.WaitGroup
-	for i, handle := range handles {
-		calls.Go(func() { results[i] = call(handle.String()) })
+	err := call(handles[0].String())
+	if errors.Is(err, client.ErrHandleInvalid) {
+		return &api.Reply{Errors: []*api.Error{api.ErrHandleInvalid}}, nil
 	}
-	calls.Wait()
-	reply := &api.Reply{Errors: make([]*api.Error, len(handles))}
-	for i, err := range results {
-		if errors.Is(err, client.ErrHandleInvalid) {
-			reply.Errors[i] = api.ErrHandleInvalid
-		} else if err != nil {
-			return nil, translate(err)
-		}
+	if err != nil {
+		return nil, translate(err)
 	}
-	return reply, nil
+	return &api.Reply{Errors: []*api.Error{nil}}, nil
 }
 
 // translate converts client errors to the errors that package push distinguishes.

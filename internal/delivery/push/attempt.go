@@ -34,17 +34,12 @@ func (c *worker) attempt(task *clock.Task, topic *api.Topic, t *scheduler.Attemp
 		c.d.stats.Failed.Add(1)
 		f := failureOf(err)
 		o.Final, o.After, o.Answer, o.Random = f.Final, f.After, f.Public(), rand.Float64()
-		o.NoConnection, o.Cause = f.IsConnectFailure(), f.Cause()
+		o.Cause = f.Cause()
 		o.Blocked = f.isBlocked() && c.d.cfg.Agent == "" // an agent's release cannot report the reason
 	}
-	c.mu.Lock()
-	v := t.OnOutcome(clock.Instant(c.d.cfg.Clock), o)
-	c.mu.Unlock()
+	v := c.decide(topic, t, o, err)
 	c.report(topic, t, v, err)
 	c.writeOutcome(topic, t, v.Write, err)
-	if c.ctx.Err() != nil {
-		c.releaseHeld()
-	}
 }
 
 // deliver delivers a stored message, and returns Delivery.Status.
@@ -112,9 +107,6 @@ func (c *worker) report(topic *api.Topic, t *scheduler.Attempt, v scheduler.Verd
 	switch {
 	case v.Disposition == scheduler.Retry:
 		log.Debug("a delivery failed", "next", v.Wait)
-		return
-	case v.Disposition == scheduler.Held:
-		log.Debug("a delivery failed; the attempt does not count, because the endpoint may be down")
 		return
 	case v.Disposition == scheduler.Blocked:
 		log.Debug("a delivery is blocked", "next", v.Wait)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -39,8 +40,8 @@ func TestConcurrencyGrowsForAHealthyEndpoint(t *testing.T) {
 				after(time.Duration(float64(serviceTime) * (1 - spread + spread*rand.New(rand.NewPCG(n, 1)).ExpFloat64())))
 				return nil
 			})
-			r.sustain(id, 3)
-			rate := r.sustain(id, 3)
+			r.sustain(id, 7)
+			rate := r.sustain(id, 1)
 			t.Logf("latency that varies by %v: %d deliveries a second", spread, rate)
 			require.Greater(t, rate, 1000)
 		})
@@ -69,7 +70,7 @@ func TestEndpointWithFourWorkersIsNotOverloaded(t *testing.T) {
 		median, longest := latencies[len(latencies)/2], slices.Max(latencies)
 		t.Logf("%d deliveries a second; median latency %v, maximum %v; %d at once", rate, median, longest, e.maxInFlight)
 		require.GreaterOrEqual(t, rate, 19)
-		require.LessOrEqual(t, median, 4*serviceTime, "as with a fixed concurrency of 16")
+		require.LessOrEqual(t, median, 6*serviceTime, "half as long again as with a fixed concurrency of 16")
 		require.Less(t, longest, 2*time.Second)
 	})
 }
@@ -114,42 +115,77 @@ func TestConcurrencyFallsOnErrors(t *testing.T) {
 			rate := r.sustain(id, 30)
 			delivered, failed := r.Stats().Delivered.Load(), r.Stats().Failed.Load()
 			t.Logf("%+v: %d deliveries a second; %d delivered, %d refused", row, rate, delivered, failed)
-			require.Less(t, failed, delivered*2/5)
+			require.Less(t, failed, delivered/10)
 			require.Greater(t, rate, 2*row.workers, "each worker can take 5 a second")
 		})
 	}
 }
 
-func TestSearchUsesNoAttemptsAndEndsWithItsWorker(t *testing.T) {
-	bubble(t, func(t *testing.T, r *rig) {
-		id, _ := r.subscribe(api.ExponentialRetry, bad)
-		r.Update(r.outlets)
-		r.sets.publish(id, bodies("m", 200)...)
-		r.pass(10 * time.Minute)
-		r.Close(t.Context())
-		counted := slices.DeleteFunc(r.shard(id).messages, func(m *message) bool { return m.count == 0 })
-		require.LessOrEqual(t, len(counted), 5+3+20, "the first five, three short intervals, and then one each 30 s")
-	})
+// oneWorker is an endpoint that also processes the requests that have timed out, as gunicorn does.
+func oneWorker(each func() time.Duration) func(context.Context, string, int) error {
+	var mu sync.Mutex
+	free := time.Now()
+	return func(ctx context.Context, body string, try int) error {
+		mu.Lock()
+		latency := max(time.Until(free), 0) + each()
+		free = time.Now().Add(latency)
+		mu.Unlock()
+		if latency >= 15*time.Second {
+			return hang(ctx, body, try)
+		}
+		after(latency)
+		return nil
+	}
 }
 
-func TestSearchOfACrashedAgentLosesNothing(t *testing.T) {
-	bubble(t, func(t *testing.T, r *rig) {
-		recovery := time.Now().Add(time.Minute)
-		id, _ := r.subscribe(api.ExponentialRetry, func(ctx context.Context, body string, try int) error {
-			if time.Now().After(recovery) {
-				return nil
+func TestEndpointWithOneWorkerFinishes(t *testing.T) {
+	const slow = 1200 * time.Millisecond
+	for name, row := range map[string]struct {
+		trickle, burst time.Duration // the time for a message; 0: there is no trickle before the burst
+		duplicates     int
+	}{
+		"a burst":                 {0, slow, 0},
+		"a very slow worker":      {0, 5 * time.Second, 0},
+		"a burst after a trickle": {slow, slow, 0},
+		"the worker becomes slow": {time.Millisecond, slow, 30},
+	} {
+		bubble(t, func(t *testing.T, r *rig) {
+			var each atomic.Int64
+			id, _ := r.subscribe(api.ExponentialRetry, oneWorker(func() time.Duration { return time.Duration(each.Load()) }))
+			r.Update(r.outlets)
+			each.Store(int64(row.trickle))
+			for i := 0; i < 30 && row.trickle > 0; i++ {
+				r.sets.publish(id, "single")
+				r.pass(2 * row.trickle)
 			}
-			return bad(ctx, body, try)
+			each.Store(int64(row.burst))
+			r.sets.publish(id, bodies("m", 150)...)
+			r.pass(time.Duration(151+row.duplicates) * row.burst)
+			t.Logf("%s: %d duplicates", name, r.Stats().Failed.Load())
+			require.Empty(t, r.shard(id).messages, name)
+			require.LessOrEqual(t, int(r.Stats().Failed.Load()), row.duplicates, name)
 		})
-		shared, other := r.outlets[0], r.dispatcher()
-		shared.Shared = true
-		other.Update([]Outlet{shared})
-		r.sets.publish(id, bodies("m", 40)...)
-		r.pass(time.Second)
-		other.cancel()
-		r.Update([]Outlet{shared})
-		r.pass(3 * time.Minute)
-		require.Len(t, r.shard(id).deleted, 40)
-		other.Close(t.Context())
+	}
+}
+
+func TestConcurrencyGrowsForASlowEndpointWithManyWorkers(t *testing.T) {
+	for _, latency := range []time.Duration{3 * time.Second, 6 * time.Second, 14 * time.Second} {
+		bubble(t, func(t *testing.T, r *rig) {
+			id, e := r.subscribe(api.ExponentialRetry, func(context.Context, string, int) error { after(latency); return nil })
+			r.Update(r.outlets)
+			r.sets.publish(id, bodies("m", 200)...)
+			r.pass(16 * latency)
+			require.GreaterOrEqual(t, e.maxInFlight, 16, latency)
+		})
+	}
+}
+
+func TestFixedConcurrencyDoesNotFall(t *testing.T) {
+	bubble(t, func(t *testing.T, r *rig) {
+		id, e := r.subscribe(api.ExponentialRetry, hang, func(s *api.Subscription) { s.Push.Concurrency = 8 })
+		r.Update(r.outlets)
+		r.sets.publish(id, bodies("m", 100)...)
+		r.pass(100 * time.Second)
+		require.Equal(t, 8, e.now)
 	})
 }

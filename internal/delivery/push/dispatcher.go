@@ -32,7 +32,6 @@ type Outlet struct {
 	Set          api.SetID
 	Topic        *api.Topic
 	Subscription *api.Subscription
-	Shared       bool // other agents deliver the subscription too, and schedule retries that this Dispatcher does not know
 	MayWatch     bool // see scheduler.Scheduler.SetMayWatch
 }
 
@@ -143,7 +142,6 @@ func (d *Dispatcher) replace(former []api.ShardID, outlets []Outlet) {
 
 func (d *Dispatcher) open(shard api.ShardID, o Outlet) {
 	c := &worker{d: d, set: o.Set, task: clock.StartTask(d.cfg.Clock), wake: make(chan struct{}, 1), scheduler: scheduler.New(o.Topic, o.Subscription), outlet: o}
-	c.scheduler.SetShared(o.Shared, clock.Instant(d.cfg.Clock))
 	c.scheduler.SetMayWatch(o.MayWatch)
 	c.ctx, c.stop = context.WithCancel(d.ctx)
 	d.byShard[shard] = c

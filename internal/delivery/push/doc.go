@@ -20,13 +20,12 @@
 // # Isolation of endpoints
 //
 // Workers share only the processor and, if they deliver to the same host, that host's concurrency limit. There is no shared queue
-// that can fill and no shared pool. Each worker has a window of concurrent attempts, which starts at one and grows with each success
-// (slow start). Without a limit from the user, it then follows the endpoint's latency and errors. It may also have a rate limit.
+// that can fill and no shared pool. Each worker limits its concurrent attempts by the rules of package pacing, and may
+// also have a rate limit.
 //
-// Consecutive failures open the worker's circuit breaker. New messages then stay in the shard, so they use up no attempts, and only
-// scheduled retries are made. These retries are the probes. If there are few of them, a new message is occasionally used as a probe.
-// The circuit breaker never delays or skips a retry, and a message that has had no attempt can only be removed by its topic's
-// retention. If bad messages may be the cause, new messages are still attempted; see package triage.
+// An unavailable endpoint opens the worker's circuit breaker. New messages then stay in the shard, so they use up no
+// attempts, and only scheduled retries are made. These retries are the probes. If there are few of them, a new message
+// is occasionally used as a probe. A message that has had no attempt can only be removed by its topic's retention.
 //
 // # Blocked deliveries
 //

@@ -109,8 +109,6 @@ func (s *sets) carryOut(req api.Request) (reply *api.Reply, next time.Time) {
 	locked := sh.expire(now)
 	reply = &api.Reply{}
 	switch call := req.Call.(type) {
-	case *api.Status:
-		reply.Status.Inactive = int64(locked)
 	case *api.Receive:
 		if sh.inFlight > 0 && locked >= sh.inFlight && locked < len(sh.messages) {
 			return &api.Reply{Err: api.ErrTooMany}, next

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/delivery/pacing"
 	"github.com/opencmq/cmq/internal/delivery/push/scheduler"
 	"github.com/opencmq/cmq/test/manualclock"
 )
@@ -49,7 +50,6 @@ func TestEachMessageOnce(t *testing.T) {
 		require.Len(t, e.seen, 1000)
 		require.Len(t, r.shard(id).deleted, 1000)
 		require.EqualValues(t, 1000, r.Stats().Delivered.Load())
-		require.LessOrEqual(t, e.maxInFlight, scheduler.DefaultConcurrency)
 	})
 }
 
@@ -161,7 +161,7 @@ func TestOpenCircuitUsesNoAttempts(t *testing.T) {
 		for _, s := range e.seen {
 			tried[s.body] = true
 		}
-		require.LessOrEqual(t, len(tried), scheduler.OpenAfter+20, "one more each 30 s")
+		require.LessOrEqual(t, len(tried), pacing.OpenAfter+20, "one more each 30 s")
 		for body := range tried {
 			at := e.of(body)
 			for i, want := range exponential(len(at)) {
@@ -225,7 +225,9 @@ func TestSlowStart(t *testing.T) {
 		for _, s := range e.seen {
 			perSecond[s.at.Truncate(time.Second)]++
 		}
-		require.Equal(t, []int{1, 3, 9, 16, 11}, []int{perSecond[0], perSecond[time.Second], perSecond[2*time.Second], perSecond[3*time.Second], perSecond[4*time.Second]})
+		for second := range 4 {
+			require.Equal(t, 1<<second, perSecond[time.Duration(second)*time.Second])
+		}
 	})
 }
 
@@ -328,7 +330,7 @@ func TestALeaderThatDies(t *testing.T) {
 
 // TestOutcomesAreWrittenThoughCallsFail checks that neither a lost request nor a lost reply causes a second delivery.
 func TestOutcomesAreWrittenThoughCallsFail(t *testing.T) {
-	for _, kind := range []api.Kind{api.KindStatus, api.KindReceive, api.KindDelete, api.KindChangeVisibility} {
+	for _, kind := range []api.Kind{api.KindReceive, api.KindDelete, api.KindChangeVisibility} {
 		for _, lostAnswer := range []bool{false, true} {
 			bubble(t, func(t *testing.T, r *rig) {
 				id, e := r.subscribe(api.ExponentialRetry, func(ctx context.Context, body string, try int) error {
@@ -443,7 +445,7 @@ func TestBlockedDeliveriesUseNoAttempts(t *testing.T) {
 	}
 }
 
-// TestTwoShareASubscription checks that retries are on time although neither Dispatcher knows the other's schedule. When one
+// TestTwoShareASubscription checks that the backlog is spared although neither Dispatcher knows the other's retries. When one
 // crashes, the other takes over all messages.
 func TestTwoShareASubscription(t *testing.T) {
 	bubble(t, func(t *testing.T, r *rig) {
@@ -454,15 +456,13 @@ func TestTwoShareASubscription(t *testing.T) {
 			}
 			return unavailable(ctx, body, try)
 		})
-		shared := r.outlets[0]
-		shared.Shared = true
 		other := r.dispatcher()
-		r.Update([]Outlet{shared})
-		other.Update([]Outlet{shared})
-		r.sets.publish(id, bodies("m", 40)...)
+		r.Update(r.outlets)
+		other.Update(r.outlets)
+		r.sets.publish(id, bodies("m", 100)...)
 		r.pass(5 * time.Minute)
 		tried := 0
-		for _, body := range bodies("m", 40) {
+		for _, body := range bodies("m", 100) {
 			at := e.of(body)
 			if len(at) == 0 {
 				continue
@@ -470,16 +470,17 @@ func TestTwoShareASubscription(t *testing.T) {
 			tried++
 			for i := 1; i < len(at); i++ {
 				pause := time.Second << (i - 1)
-				require.InDelta(t, pause.Seconds(), (at[i] - at[i-1]).Seconds(), 1, "%s, try %d of %v", body, i+1, at)
+				require.GreaterOrEqual(t, at[i]-at[i-1], pause, "%s, try %d of %v", body, i+1, at)
+				require.LessOrEqual(t, at[i]-at[i-1], pause+pacing.MaxPause, "%s, try %d of %v", body, i+1, at)
 			}
 		}
-		require.Equal(t, 40, tried)
+		require.LessOrEqual(t, tried, 2*(pacing.OpenAfter+21), "for each, at most two in 30 s")
 
 		other.cancel() // as if it had been killed
 		r.Update(r.outlets)
 		works = true
 		r.pass(scheduler.LockTime + 10*time.Minute)
-		require.Len(t, r.shard(id).deleted, 40)
+		require.Len(t, r.shard(id).deleted, 100)
 		require.Empty(t, r.shard(id).messages)
 		other.Close(t.Context())
 	})

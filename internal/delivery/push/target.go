@@ -3,13 +3,12 @@ package push
 import (
 	"context"
 	"errors"
-	"net"
 	"strconv"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/delivery/notification"
-	"github.com/opencmq/cmq/internal/delivery/triage"
+	"github.com/opencmq/cmq/internal/delivery/pacing"
 )
 
 // Target delivers messages over one protocol. Deliver is called concurrently. It returns nil if the endpoint has accepted the
@@ -71,6 +70,8 @@ type Failure struct {
 	Err    error         // details for the operator; may be nil
 	// OfRelay is set if the operator's mail server or SMS gateway cannot be used at all, whatever the message and its recipient.
 	OfRelay bool
+	// NoConnection is set if the attempt failed before the endpoint could see the message.
+	NoConnection bool
 }
 
 // isBlocked reports whether only the cluster's operator can remove the cause, so that the message must not lose an attempt.
@@ -78,18 +79,15 @@ func (f *Failure) isBlocked() bool {
 	return f.OfRelay || f.Reason == Refused || f.Reason == Unconfigured || f.Reason == Unsigned
 }
 
-// IsConnectFailure reports whether the attempt failed before the endpoint could see the message.
-func (f *Failure) IsConnectFailure() bool {
-	op, isNetwork := errors.AsType[*net.OpError](f.Err)
-	return isNetwork && op.Op == "dial" || f.Reason == Unresolved || f.Reason == Certificate
-}
-
 // Cause returns what the failure says about the endpoint.
-func (f *Failure) Cause() triage.Cause {
-	if f.IsConnectFailure() || f.isBlocked() || f.Reason == Invalid {
-		return triage.Unavailable
+func (f *Failure) Cause() pacing.Result {
+	if f.NoConnection || f.isBlocked() || (f.Reason == Invalid && !f.Final) {
+		return pacing.Unavailable
 	}
-	return triage.OfStatus(f.Status)
+	if f.Final {
+		return pacing.Rejected
+	}
+	return pacing.OfStatus(f.Status)
 }
 
 // Error returns the text for the operator. It may contain addresses, but no secrets.

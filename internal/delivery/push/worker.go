@@ -30,7 +30,6 @@ func (c *worker) change(o Outlet) {
 	c.mu.Lock()
 	c.outlet = o
 	c.scheduler.Change(o.Topic, o.Subscription)
-	c.scheduler.SetShared(o.Shared, clock.Instant(c.d.cfg.Clock))
 	c.scheduler.SetMayWatch(o.MayWatch)
 	c.mu.Unlock()
 	c.changed()
@@ -67,22 +66,6 @@ func (c *worker) run() {
 			reply, err = nil, errPaused
 		}
 		c.startAttempts(reply, err)
-	}
-	c.d.attempts.Go(c.releaseHeld)
-}
-
-// releaseHeld releases the held messages of a worker that has stopped. If that fails, their attempts count.
-func (c *worker) releaseHeld() {
-	c.mu.Lock()
-	requests := c.scheduler.ReleaseHeld(clock.Instant(c.d.cfg.Clock))
-	c.mu.Unlock()
-	for _, request := range requests {
-		_, err := c.d.call(c.d.ctx, c.set, request)
-		if err != nil {
-			c.d.cfg.Logger.Info("held messages stay locked until their visibility timeout ends",
-				"subscription", request.Shard.Queue(), "error", err)
-			return
-		}
 	}
 }
 
@@ -121,9 +104,6 @@ func (c *worker) pause(step scheduler.Step) {
 // ended logs and counts the effects of a finished attempt. tried is the delivery's error, and err is the error from recording the
 // outcome.
 func (c *worker) ended(e scheduler.End, topic *api.Topic, t *scheduler.Attempt, tried, err error) {
-	c.mu.Lock()
-	counts := !c.closed
-	c.mu.Unlock()
 	log := c.d.cfg.Logger.With("topic", topic.Name, "subscription", t.Subscription.Name)
 	if e.Lost {
 		c.d.stats.Unsettled.Add(1)
@@ -132,16 +112,27 @@ func (c *worker) ended(e scheduler.End, topic *api.Topic, t *scheduler.Attempt, 
 	if e.Blocked {
 		log.Warn("this node's configuration prevents deliveries: the messages wait and use no attempts", "error", failureOf(tried))
 	}
-	switch {
-	case !counts:
-	case e.Opened:
-		c.d.stats.Open.Add(1)
-		log.Warn("an endpoint is failing: its backlog keeps its attempts until a delivery succeeds", "error", failureOf(tried))
-	case e.Closed:
+	c.changed()
+}
+
+// decide passes the outcome of an attempt to the scheduler, and logs and counts a change of the circuit breaker.
+func (c *worker) decide(topic *api.Topic, t *scheduler.Attempt, o scheduler.Outcome, tried error) scheduler.Verdict {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	wasOpen := c.scheduler.CircuitOpen()
+	v := t.OnOutcome(clock.Instant(c.d.cfg.Clock), o)
+	if c.closed || c.scheduler.CircuitOpen() == wasOpen {
+		return v
+	}
+	log := c.d.cfg.Logger.With("topic", topic.Name, "subscription", t.Subscription.Name)
+	if wasOpen {
 		c.d.stats.Open.Add(-1)
 		log.Info("an endpoint accepts messages again")
+	} else {
+		c.d.stats.Open.Add(1)
+		log.Warn("an endpoint is failing: its backlog waits until it is available", "error", failureOf(tried))
 	}
-	c.changed()
+	return v
 }
 
 // close stops receiving. Attempts in flight continue.

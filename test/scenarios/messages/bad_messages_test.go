@@ -3,18 +3,19 @@ package messages
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"net/http"
+	"os"
+	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/client"
@@ -27,80 +28,138 @@ import (
 	"github.com/opencmq/cmq/test/tier"
 )
 
-// handlerScene is a node with one consumer, whose handler needs 50 ms for a call.
+// handlerKinds are the kinds of consumers. Each allows handlerAttempts for a message.
+var handlerKinds = []string{"sns", "push", "agent", "lambda", "post", "exec"}
+
+const (
+	handlerAttempts = 4
+	handlerParallel = 4
+	handlerDelay    = 10 * time.Second // the visibility timeout, and the delay of the SNS policy
+
+	// A handler can give these answers in place of an HTTP status.
+	handlerCrashes, handlerHangs = 1, 2
+)
+
+// handlerScript is the handler of --exec. It prints the body to report its run.
+const handlerScript = `read -r body; echo "$body"; [ -e "$REPAIRED" ] && exit 0
+set -- $body; shift "$CMQ_MSG_RECEIVES"
+case $1 in 200) exit 0;; 429|503) exit 127;; 1) kill -9 $$;; *) exit 1;; esac`
+
+// handlerScene is a node with one consumer. A body has a name, and then the handler's answer for each run.
 type handlerScene struct {
-	*nodetest.Cluster
-	send      func(body string, copies int)
-	status    int // for a bad message, and for all while the handler is down
-	down      atomic.Bool
-	processed atomic.Int64
+	snsTopic
+	kind     string
+	sdk      *client.Client
+	ofQueue  bool
+	repaired string // once this file exists, the handler accepts every message
+
+	mu        sync.Mutex
+	runs      map[string][]time.Time
+	succeeded map[string]bool
 }
 
-const handlerParallel = 8
+func forEachHandler(t *testing.T, kinds []string, test func(*testing.T, *handlerScene)) {
+	for _, kind := range kinds {
+		t.Run(kind, func(t *testing.T) {
+			nodetest.Run(t, func(t *testing.T) { test(t, startHandlerScene(t, kind)) })
+		})
+	}
+}
 
-func startHandlerScene(t *testing.T, kind string, status, maxReceives int) *handlerScene {
-	s := &handlerScene{Cluster: nodetest.Start(t, 1, nodetest.AllowLoopback, nodetest.Quiet), status: status}
-	url := nodetest.NewHTTPServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		body, _ := io.ReadAll(r.Body)
-		if !s.handle(string(body)) {
-			w.WriteHeader(status)
-		}
-	})).URL
+func startHandlerScene(t *testing.T, kind string) *handlerScene {
+	c := nodetest.Start(t, 1, nodetest.AllowLoopback, nodetest.Quiet)
+	c.AwaitNewestLevel()
+	s := &handlerScene{
+		snsTopic: snsTopic{c}, kind: kind, sdk: c.CMQ(1), repaired: filepath.Join(t.TempDir(), "repaired"),
+		runs: make(map[string][]time.Time), succeeded: make(map[string]bool),
+	}
+	url := nodetest.NewHTTPServer(t, s).URL
 	switch kind {
-	case "push":
-		s.subscribe(t, fixture.ToHTTP(url))
-	case "agent":
-		s.subscribe(t, toAgent(url, "plant"))
-		<-startAgent(s.Cluster, 1).connected
 	case "post":
-		s.consume(t, maxReceives, worker.Config{Post: &worker.PostConfig{URL: url, Dial: nodetest.Dial}})
+		s.consume(t, worker.Config{Post: &worker.PostConfig{URL: url, Dial: nodetest.Dial}})
 	case "lambda":
-		s.consume(t, maxReceives, worker.Config{Lambda: s.startRuntimes(t)})
+		s.consume(t, worker.Config{Lambda: s.startRuntimes(t)})
+	case "exec":
+		s.consume(t, worker.Config{Command: handlerScript, Environ: []string{"REPAIRED=" + s.repaired}, Stdout: s})
+	default:
+		s.pushTo(t, fixture.ToHTTP(url))
 	}
 	return s
 }
 
-func (s *handlerScene) handle(bodies ...string) bool {
-	<-time.After(50 * time.Millisecond)
-	if s.down.Load() || slices.Contains(bodies, "bad") {
-		return false
+// run records a run of the handler, and returns its answer.
+func (s *handlerScene) run(body string) (answer int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.runs[body] = append(s.runs[body], time.Now())
+	answer, _ = strconv.Atoi(strings.Fields(body)[min(len(s.runs[body]), handlerAttempts)])
+	if _, err := os.Stat(s.repaired); err == nil {
+		answer = http.StatusOK
 	}
-	s.processed.Add(int64(len(bodies)))
-	return true
+	if answer == http.StatusOK {
+		s.succeeded[body] = true
+	}
+	return answer
 }
 
-func (s *handlerScene) subscribe(t *testing.T, settings api.SubscriptionSettings) {
-	calls := s.Node(1).Calls()
-	_, err := calls.CreateTopic(t.Context(), "1", "news", api.TopicSettings{})
-	require.NoError(t, err)
-	_, err = calls.Subscribe(t.Context(), "1", "news", "s", settings)
-	require.NoError(t, err)
-	s.send = func(body string, copies int) {
-		publishAll(t.Context(), s.Cluster, calls, "news", slices.Repeat([][]byte{[]byte(body)}, copies))
+// Write takes the output of handlerScript.
+func (s *handlerScene) Write(line []byte) (int, error) {
+	s.run(strings.TrimSpace(string(line)))
+	return len(line), nil
+}
+
+func (s *handlerScene) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	body, _ := io.ReadAll(r.Body)
+	answer := s.run(string(body))
+	switch answer {
+	case handlerCrashes:
+		panic(http.ErrAbortHandler)
+	case handlerHangs:
+		<-r.Context().Done()
+	default:
+		w.WriteHeader(answer)
 	}
 }
 
-func (s *handlerScene) consume(t *testing.T, maxReceives int, config worker.Config) {
-	sdk := s.CMQ(1)
-	_, err := sdk.CreateQueue(t.Context(), "dead", client.Settings{})
+func (s *handlerScene) pushTo(t *testing.T, settings api.SubscriptionSettings) {
+	retry := api.RetryPolicy{Retries: handlerAttempts - 1, MinDelay: handlerDelay, MaxDelay: handlerDelay}
+	sns := api.SNSTopicSettings{Delivery: &api.TopicDeliveryPolicy{Default: api.DeliveryPolicy{Retry: retry}}}
+	_, err := s.Node(1).Calls().CreateTopic(t.Context(), "1", "news", api.TopicSettings{SNS: sns})
 	require.NoError(t, err)
-	policy := &client.DeadLetterPolicy{Queue: "dead", MaxReceiveCount: maxReceives}
-	_, err = sdk.CreateQueue(t.Context(), "q", client.Settings{DeadLetter: policy})
-	require.NoError(t, err)
-	s.send = func(body string, copies int) {
-		_, err := sdk.Queue("q").BatchSend(t.Context(), slices.Repeat([]string{body}, copies), 0)
-		require.NoError(t, err)
+	if s.kind == "sns" {
+		s.subscribe("s", api.FormatSNSRaw, settings)
+		return
 	}
-	config.Consumer.Concurrency, config.Stderr = handlerParallel, io.Discard
+	settings.Strategy, settings.FIFO = new(api.BackoffRetry), new(true)
+	if s.kind == "agent" {
+		settings.Agent = new("plant")
+	}
+	_, err = s.Node(1).Calls().Subscribe(t.Context(), "1", "news", "s", settings)
+	require.NoError(t, err)
+	if s.kind == "agent" {
+		<-startAgent(s.Cluster, 1).connected
+	}
+}
+
+func (s *handlerScene) consume(t *testing.T, config worker.Config) {
+	s.ofQueue = true
+	s.createQueue("dead", api.QueueSettings{})
+	policy := &client.DeadLetterPolicy{Queue: "dead", MaxReceiveCount: handlerAttempts}
+	_, err := s.sdk.CreateQueue(t.Context(), "q", client.Settings{DeadLetter: policy})
+	require.NoError(t, err)
+	config.Stderr = io.Discard
+	config.Consumer = client.ConsumerOptions{
+		Concurrency: handlerParallel, Prefetch: -1, Visibility: handlerDelay, HandlerTimeout: 2 * handlerDelay,
+	}
 	ended := make(chan error)
-	go func() { ended <- worker.New(config).Run(context.Background(), sdk.Queue("q")) }()
+	go func() { ended <- worker.New(config).Run(context.Background(), s.sdk.Queue("q")) }()
 	t.Cleanup(func() { // a cancelled worker would listen for signals, which virtual time does not allow
-		require.NoError(t, sdk.DeleteQueue(context.Background(), "q"))
+		require.NoError(t, s.sdk.DeleteQueue(context.Background(), "q"))
 		require.Error(t, <-ended)
 	})
 }
 
-// startRuntimes starts Lambda handlers. For status 422 they report their failures, and otherwise they throw an error.
+// startRuntimes starts Lambda handlers. Like Powertools, they report failed items, and throw an error if all fail.
 func (s *handlerScene) startRuntimes(t *testing.T) *worker.LambdaConfig {
 	listener, err := nodetest.Listen("127.0.0.1:0")
 	require.NoError(t, err)
@@ -137,16 +196,15 @@ func (s *handlerScene) serveEvent(web *http.Client, url string) error {
 	if err := json.NewDecoder(next.Body).Decode(&event); err != nil {
 		return err
 	}
-	var bodies, failures []string
+	var failures []string
 	for _, r := range event.Records {
-		if r.Body == "bad" && s.status == http.StatusUnprocessableEntity {
+		answer := s.run(r.Body)
+		if answer != http.StatusOK {
 			failures = append(failures, fmt.Sprintf(`{"itemIdentifier":%q}`, r.MessageID))
-		} else {
-			bodies = append(bodies, r.Body)
 		}
 	}
 	path, result := "/response", `{"batchItemFailures":[`+strings.Join(failures, ",")+`]}`
-	if !s.handle(bodies...) {
+	if len(failures) == len(event.Records) {
 		path, result = "/error", `{"errorMessage":"no database"}`
 	}
 	response, err := web.Post(url+next.Header.Get("Lambda-Runtime-Aws-Request-Id")+path, "", strings.NewReader(result))
@@ -156,85 +214,132 @@ func (s *handlerScene) serveEvent(web *http.Client, url string) error {
 	return response.Body.Close()
 }
 
-func (s *handlerScene) sendMany(body string, n int) {
-	for range n / 10 {
-		s.send(body, 10)
+// send sends n messages, each in a group of its own.
+func (s *handlerScene) send(n int, answer func() int) {
+	for _, name := range groupIDs(n) {
+		body := name
+		for range handlerAttempts {
+			body += fmt.Sprint(" ", answer())
+		}
+		if s.ofQueue {
+			_, err := s.sdk.Queue("q").Send(s.Context(), body)
+			require.NoError(s.T, err)
+		} else {
+			s.publish(body, api.MessageAttributes{MessageKeys: api.MessageKeys{GroupID: name}})
+		}
 	}
 }
 
-// goodRate sends a burst of bad messages amid good ones. It returns the rate of the good ones, except for the last few,
-// which a Lambda handler may have failed in a batch with a bad one.
-func (s *handlerScene) goodRate(good, bad int) float64 {
-	began, want := time.Now(), s.processed.Load()+int64(good*95/100)
-	s.sendMany("good", good/3)
-	s.sendMany("bad", bad)
-	s.sendMany("good", good-good/3)
-	require.Eventually(s.T, func() bool { return s.processed.Load() >= want }, 5*time.Minute, 10*time.Millisecond)
-	return float64(good*95/100) / time.Since(began).Seconds()
+// givenUp counts the dead letters or the failed messages.
+func (s *handlerScene) givenUp() int {
+	if s.ofQueue {
+		_, status, err := s.Node(1).Router.QueueAttributes(s.Context(), "1", "dead")
+		require.NoError(s.T, err)
+		return int(status.Active)
+	}
+	at, err := s.sdk.Topic("news").Subscription(s.Context(), "s")
+	require.NoError(s.T, err)
+	return int(at.FailedMessages)
 }
 
-func TestGoodMessagesKeepHalfOfTheirRateBehindBadOnes(t *testing.T) {
-	burst := tier.Size(60, 1000)
-	for _, kind := range []string{"lambda", "post", "push", "agent"} {
-		t.Run(kind, func(t *testing.T) {
-			nodetest.Run(t, func(t *testing.T) {
-				usual := startHandlerScene(t, kind, 0, 5).goodRate(9*burst, 0)
-				for _, status := range []int{422, 500} {
-					rate := startHandlerScene(t, kind, status, 5).goodRate(9*burst, burst)
-					t.Logf("%s, %d bad messages with status %d: %.0f of %.0f a second", kind, burst, status, rate, usual)
-					assert.Greater(t, rate, usual/2)
-				}
-			})
-		})
+func (s *handlerScene) counts() (tried, succeeded int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.runs), len(s.succeeded)
+}
+
+// awaitSettled waits until each of n messages has succeeded or was given up.
+func (s *handlerScene) awaitSettled(n int, limit time.Duration) {
+	s.T.Helper()
+	require.Eventually(s.T, func() bool {
+		_, succeeded := s.counts()
+		return succeeded+s.givenUp() == n
+	}, limit, time.Second)
+}
+
+// requireExactRuns checks that each message ran until its first final answer or its limit, and never too soon.
+func (s *handlerScene) requireExactRuns() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	isFinal := func(answer string) bool {
+		return answer == "200" || (s.kind == "sns" && (answer == "404" || answer == "422"))
+	}
+	for body, runs := range s.runs {
+		want := slices.IndexFunc(strings.Fields(body), isFinal)
+		if want < 0 {
+			want = handlerAttempts
+		}
+		require.Len(s.T, runs, want, body)
+		for i := range want - 1 {
+			delay := map[string]time.Duration{
+				"sns": handlerDelay, "lambda": handlerDelay, "push": 19 * time.Second, "agent": 19 * time.Second,
+				"post": time.Second << i, "exec": time.Second << i,
+			}[s.kind]
+			const transit = 50 * time.Millisecond // a lock begins before the handler has the message
+			require.GreaterOrEqual(s.T, runs[i+1].Sub(runs[i]), delay-transit, "%s, after run %d", body, i+1)
+		}
 	}
 }
 
-func TestHandlerThatIsDownSparesTheBacklog(t *testing.T) {
-	const backlog = 80
-	for _, row := range []struct {
-		kind                         string
-		status, maxReceives, maxDead int // five calls count, and then five messages in two minutes
-	}{{"post", 500, 1, 10}, {"post", 502, 3, 3}, {"post", 503, 1, 10}, {"lambda", 500, 1, 55}, {"lambda", 500, 2, 5}} {
-		t.Run(fmt.Sprint(row), func(t *testing.T) {
-			nodetest.Run(t, func(t *testing.T) {
-				s := startHandlerScene(t, row.kind, row.status, row.maxReceives)
-				s.down.Store(true)
-				s.sendMany("good", backlog)
-				<-time.After(2 * time.Minute)
-				s.down.Store(false)
-				<-time.After(45 * time.Second)
-				t.Logf("%+v: %d of %d were processed", row, s.processed.Load(), backlog)
-				require.GreaterOrEqual(t, int(s.processed.Load()), backlog-row.maxDead)
-			})
-		})
+// requireRecovery repairs the handler, and checks that one redrive lets all n messages succeed.
+func (s *handlerScene) requireRecovery(n int) {
+	require.NoError(s.T, os.WriteFile(s.repaired, nil, 0o600))
+	s.awaitSettled(n, time.Minute)
+	if s.ofQueue {
+		_, err := s.sdk.Queue("dead").Redrive(s.Context(), client.JobOptions{})
+		require.NoError(s.T, err)
+	} else {
+		s.redrive(client.PeekOptions{}, int64(s.givenUp()))
 	}
+	require.Eventually(s.T, func() bool {
+		_, succeeded := s.counts()
+		return succeeded == n
+	}, time.Minute, time.Second)
 }
 
-func TestHandlerThatIsDownLeavesTheBacklogToAHealthyConsumer(t *testing.T) {
-	const backlog, workTime = 160, 500 * time.Millisecond
-	for _, kind := range []string{"post", "lambda"} {
-		t.Run(kind, func(t *testing.T) {
-			nodetest.Run(t, func(t *testing.T) {
-				s := startHandlerScene(t, kind, 500, 10)
-				s.down.Store(true)
-				s.sendMany("good", backlog)
-				q, began := s.CMQ(1).Queue("q"), time.Now()
-				for done := 0; done < backlog*9/10; {
-					require.Less(t, time.Since(began), backlog*workTime*3/2, "the healthy consumer has got %d messages", done)
-					messages, err := s.Node(1).Calls().Receive(t.Context(), "1", "q", 1, new(time.Second), time.Minute)
-					if !errors.Is(err, api.ErrNoMessage) {
-						require.NoError(t, err)
+func TestNoMessageRunsMoreOftenOrSoonerThanAllowed(t *testing.T) {
+	const messages = 30
+	answers := []int{200, 200, 404, 422, 429, 500, 500, 500, 502, 503, 503, handlerCrashes, handlerHangs}
+	for seed := range uint64(tier.Size(1, 8)) {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			forEachHandler(t, handlerKinds, func(_ *testing.T, s *handlerScene) {
+				random, answer := rand.New(rand.NewPCG(seed, 1)), http.StatusOK
+				s.send(messages, func() int {
+					if random.Uint64N(1+seed*seed/2) == 0 { // higher seeds have longer series of one answer
+						answer = answers[random.IntN(len(answers))]
 					}
-					for _, m := range messages {
-						<-time.After(workTime)
-						require.NoError(t, q.Delete(t.Context(), m.Handle.String()))
-						done++
-					}
-				}
-				t.Logf("%s: %v", kind, time.Since(began))
+					return answer
+				})
+				s.awaitSettled(messages, time.Hour)
+				s.requireExactRuns()
+				s.requireRecovery(messages)
 			})
 		})
 	}
+}
+
+func TestBacklogOfAFailingHandlerRaisesAnAlarmAndIsRedriven(t *testing.T) {
+	const backlog = 20
+	forEachHandler(t, handlerKinds, func(_ *testing.T, s *handlerScene) {
+		s.send(backlog, func() int { return http.StatusInternalServerError })
+		s.awaitSettled(backlog, 90*time.Second) // three retries, and no pause
+		s.requireExactRuns()
+		s.awaitAlarm(map[bool]string{true: "dead-letters", false: "failed-messages"}[s.ofQueue])
+		s.requireRecovery(backlog)
+	})
+}
+
+// A Lambda handler has no such answer. It gets messages only when it asks for them.
+func TestUnavailableHandlerSparesTheBacklog(t *testing.T) {
+	const backlog = 100
+	forEachHandler(t, []string{"sns", "push", "agent", "post", "exec"}, func(t *testing.T, s *handlerScene) {
+		s.send(backlog, func() int { return http.StatusServiceUnavailable })
+		<-time.After(2 * time.Minute)
+		tried, _ := s.counts()
+		t.Logf("%d messages were tried, and %d given up", tried, s.givenUp())
+		require.Less(t, tried, backlog/3)
+		s.requireRecovery(backlog)
+	})
 }
 
 func TestHoldOfACrashedConsumerCostsNoReceive(t *testing.T) {

@@ -7,8 +7,8 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/backoff"
+	"github.com/opencmq/cmq/internal/delivery/pacing"
 	"github.com/opencmq/cmq/internal/delivery/push/retry"
-	"github.com/opencmq/cmq/internal/delivery/triage"
 )
 
 // Attempt is one attempt to deliver one message. The message's lock is extended while the attempt is in flight. Afterwards the
@@ -19,12 +19,10 @@ type Attempt struct {
 	Extra        bool              // the attempt runs only because the concurrency has grown by itself
 
 	scheduler    *Scheduler
-	ticket       triage.Ticket
+	call         pacing.Call
 	retries      api.RetryPolicy
 	received     time.Time
 	locked       time.Time // the lock holds until this time, unless clocks disagree
-	rejected     bool      // the endpoint has refused the message, which shows that the endpoint works
-	ofGroup      bool      // the attempt has failed, and the cause may be limited to the message's group
 	firstBlocked bool      // the attempt was blocked, and the previous one was not
 	verdict      Verdict
 	pause        time.Duration // backoff before the next request to record the outcome
@@ -63,14 +61,13 @@ func (t *Attempt) remove() api.Request {
 
 // Outcome is the result of an attempt.
 type Outcome struct {
-	Accepted     bool          // the endpoint has accepted the message
-	Final        bool          // the failure is permanent, so no retry can succeed
-	Blocked      bool          // the cluster's own configuration prevented the attempt
-	NoConnection bool          // the endpoint has not seen the message, so the message cannot be the cause
-	Cause        triage.Cause  // of a failure
-	After        time.Duration // the delay that the endpoint requested before a retry; 0: none
-	Answer       string        // for the trace of the message
-	Random       float64       // a new random number in [0, 1)
+	Accepted bool          // the endpoint has accepted the message
+	Final    bool          // the failure is permanent, so no retry can succeed
+	Blocked  bool          // the cluster's own configuration prevented the attempt
+	Cause    pacing.Result // of a failure
+	After    time.Duration // the delay that the endpoint requested before a retry; 0: none
+	Answer   string        // for the trace of the message
+	Random   float64       // a new random number in [0, 1)
 }
 
 // Disposition is what happens to a message after an attempt.
@@ -84,7 +81,6 @@ const (
 	Dead                         // out of attempts or time, or failed permanently: it goes to the subscription's dead-letter queue
 	Dropped                      // like Dead, but there is no dead-letter queue, so the leader keeps the message as failed, or deletes it
 	Blocked                      // the message is released, so the attempt does not count
-	Held                         // the endpoint may be down; the message stays locked for a while, and is then released
 )
 
 // Verdict is the decision about a finished attempt. Write is the request that records it in the shard.
@@ -104,42 +100,14 @@ func (t *Attempt) OnOutcome(now time.Time, o Outcome) Verdict {
 		return t.verdict
 	}
 	t.scheduler.blockedPause = 0
-	t.ofGroup = t.scheduler.flow.limitsGroupOf(t.Message) && !o.NoConnection
-	t.verdict, t.rejected = t.decide(now, o), o.Cause == triage.Rejected || (o.Final && t.Subscription.Format.OfSNS())
-	excused := t.assess(now, o)
-	if excused {
-		t.verdict = Verdict{Disposition: Held, Write: t.setVisibility(triage.HoldLock)}
+	if o.Accepted {
+		o.Cause = pacing.Succeeded
 	}
-	open := !o.Accepted && !t.rejected && t.scheduler.flow.opensAfter(t.Message)
+	t.scheduler.flow.record(t, o.Cause, now.Sub(t.received))
+	t.verdict = t.decide(now, o)
+	open := t.scheduler.CircuitOpen()
 	t.verdict.Write.By = t.verdict.Write.By.WithPushResult(api.PushResult{Accepted: o.Accepted, Answer: o.Answer, CircuitOpen: open})
 	return t.verdict
-}
-
-// assess passes the outcome to the adaptive limit and to the triage, and reports whether the attempt does not count.
-func (t *Attempt) assess(now time.Time, o Outcome) (excused bool) {
-	g, id, took := t.scheduler.flow, t.Message.ID, now.Sub(t.received)
-	if t.rejected {
-		o.Cause = triage.Rejected
-	}
-	ofMessage := !o.Accepted && o.Cause == triage.Unclear && g.triage.IsBad(id)
-	if g.adaptive != nil && o.Accepted && g.triage.HasFailed(id) {
-		g.adaptive.recovered = now
-	}
-	if g.adaptive != nil && (!ofMessage || g.adaptive.blamesLoad()) {
-		g.adaptive.record(now, took, g.inFlight, o.Accepted, o.Cause)
-	}
-	if o.Accepted {
-		g.triage.Succeeded(t.ticket, id)
-		return false
-	}
-	// A retry keeps its schedule. Holding a message that blocks others would not get past it. And an unavailable endpoint
-	// costs only the attempts in flight, of which the extra ones are spared.
-	mayHold := t.number() == 1 && o.After == 0 && !o.Final && !g.ordered && !g.limitsGroupOf(t.Message) &&
-		(o.Cause == triage.Unclear || t.Extra)
-	failure := triage.Failure[api.MsgID]{IDs: []api.MsgID{id}, Cause: o.Cause, Took: took, MayHold: mayHold}
-	excused = g.triage.Failed(now, failure)[id]
-	g.searching = !o.NoConnection && o.After == 0 && !g.ordered && g.triage.MaySearch(now)
-	return excused
 }
 
 func (t *Attempt) decide(now time.Time, o Outcome) Verdict {
@@ -160,8 +128,6 @@ func (t *Attempt) decide(now time.Time, o Outcome) Verdict {
 		return Verdict{Disposition: Dead, Write: t.deadLetter(max(maxAge-f.Age, time.Second))}
 	case s.Push.DeadLetter != 0: // release the lock; the shard then dead-letters the message because of its receive count or age
 		return Verdict{Disposition: Dead, Write: t.setVisibility(0)}
-	case t.ofGroup && !o.Final && f.TimeLeft() >= probeEvery && !t.scheduler.flow.allowDrop(now):
-		return Verdict{Disposition: Retry, Wait: probeEvery, Write: t.setVisibility(probeEvery)}
 	}
 	return Verdict{Disposition: Dropped, Write: t.remove()}
 }
@@ -208,9 +174,6 @@ func (t *Attempt) OnWriteReply(now time.Time, reply *api.Reply, err error) (paus
 		if t.verdict.Disposition == Retry {
 			t.scheduler.flow.scheduleRetry(t.Message.ID, now.Add(t.verdict.Wait))
 		}
-		if t.verdict.Disposition == Held {
-			t.scheduler.flow.triage.Hold(now, t.Message.Handle)
-		}
 		return 0, t.finish(false)
 	case errors.Is(err, api.ErrQueueNotExist): // the subscription was deleted with all its messages
 		return 0, t.finish(false)
@@ -231,29 +194,15 @@ type End struct {
 	// Lost means that the endpoint accepted the message but the delivery was certainly not recorded, because the lock was lost or
 	// the shard was unreachable until it expired. The message will be delivered again.
 	Lost    bool
-	Opened  bool // the attempt opened the circuit breaker
-	Closed  bool // the attempt closed the circuit breaker
 	Blocked bool // the attempt was blocked, and the previous one was not
 }
 
 // finish reports the end of the attempt to flow control.
-func (t *Attempt) finish(unwritten bool) (e End) {
+func (t *Attempt) finish(unwritten bool) End {
+	t.scheduler.flow.inFlight--
 	t.scheduler.flow.bytes -= len(t.Message.Body)
 	if t.Extra {
 		t.scheduler.flow.extra--
 	}
-	if t.verdict.Disposition == Delivered {
-		e.Lost, e.Closed = unwritten, t.scheduler.flow.succeeded()
-		return e
-	}
-	if t.verdict.Disposition == Blocked {
-		t.scheduler.flow.blocked()
-		return End{Blocked: t.firstBlocked}
-	}
-	if t.rejected {
-		e.Closed = t.scheduler.flow.succeeded()
-		return e
-	}
-	e.Opened = t.scheduler.flow.failed(t.Message, t.ofGroup)
-	return e
+	return End{Lost: unwritten && t.verdict.Disposition == Delivered, Blocked: t.firstBlocked}
 }

@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"container/heap"
 	"slices"
 	"time"
@@ -8,28 +9,22 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/delivery/triage"
+	"github.com/opencmq/cmq/internal/delivery/pacing"
 )
 
 // Parameters of flow control.
 const (
-	// DefaultConcurrency is where the limit of a subscription's concurrent attempts starts, unless the user has set one.
-	DefaultConcurrency = 16
-	// OpenAfter is how many consecutive failures open the circuit breaker.
-	OpenAfter = triage.Threshold
-	// probeEvery is how often a new message is used as a probe while the circuit is open.
-	probeEvery = 30 * time.Second
+	// maxConcurrency limits the concurrency of a subscription that has no limit of its own. It is the share of the
+	// default limit for a host that such growth may use.
+	maxConcurrency = 448
+	// maxBytesInFlight ends the growth beyond pacing.BaseConcurrency, because each attempt keeps its body.
+	maxBytesInFlight = 16 << 20
+	// probeEvery is how often a new message is used as a probe while the circuit is open. The retries are the
+	// earlier probes.
+	probeEvery = pacing.MaxPause
 	// maxProbeRetries is the number of messages awaiting a retry at which no more new messages are used as probes. That many retries
 	// probe the endpoint every few seconds anyway.
 	maxProbeRetries = 64
-
-	// A foreign retry is one that a previous leader or another agent has scheduled, so its due time is unknown here.
-	// foreignRetryWindow is how long such retries may still become due, and foreignProbeEvery is how often the scheduler polls for
-	// them.
-	foreignRetryWindow = 520 * time.Second
-	foreignProbeEvery  = time.Second
-	// maxForeignRetries replaces maxProbeRetries during foreignRetryWindow.
-	maxForeignRetries = 512
 
 	// lostAfter is how long a retry may be overdue before the scheduler assumes that its message is gone.
 	lostAfter = 5 * time.Second
@@ -37,32 +32,27 @@ const (
 	recheckDelay = 100 * time.Millisecond
 )
 
-// flowControl decides how many messages of one subscription may be received now. It implements slow start, the rate limit and the
-// circuit breaker for one Scheduler.
+// flowControl decides how many messages of one subscription may be received now. It applies the rate limit and
+// the rules of package pacing for one Scheduler.
 type flowControl struct {
-	maxInFlight  int // limit of concurrent attempts; at least 1
-	ordered      bool
-	limit        *rate.Limiter // nil: none
-	perSec       int           // of limit
-	window       int           // current limit of concurrent attempts; at most maxInFlight
-	inFlight     int
-	failures     int       // consecutive failures; see countFailure
-	open         bool      // the circuit breaker is open
-	ofGroup      bool      // the latest failure may have been caused by its group alone, so an open circuit holds back no message
-	lastDrop     time.Time // see allowDrop
-	lastNew      time.Time // when the last message was received that was not a known retry
-	lastReceive  time.Time // when the last receive was answered
-	foreignUntil time.Time // foreign retries may become due until this time
-	shared       bool      // other agents deliver too, so foreign retries may become due at any time
+	breaker pacing.Breaker
+	window  *pacing.Window
+	fixed   int // the concurrency that the settings prescribe; 0: the window decides
 
-	triage    triage.Triage[api.MsgID, api.Handle]
-	searching bool           // bad messages may explain the latest failure, so an open circuit holds back no message
-	adaptive  *adaptiveLimit // sets maxInFlight; nil: that is fixed
-	extra     int            // attempts in flight that are Attempt.Extra
-	bytes     int            // of the bodies in flight
+	ordered     bool
+	limit       *rate.Limiter // nil: none
+	perSec      int           // of limit
+	inFlight    int
+	extra       int       // attempts in flight that are Attempt.Extra
+	bytes       int       // of the bodies in flight
+	lastReceive time.Time // when the last receive was answered
+	lastNew     time.Time // when the latest first attempt began
+	// overtaken is set if that attempt came in place of a due retry: the retry is gone, another agent has it, or it
+	// waits for its group's turn. An open circuit then allows no receive for probeEvery, to spare the backlog.
+	overtaken bool
 
 	groups       api.GroupPolicy
-	failedGroups []api.GroupKey // the groups that have counted towards failures; at most OpenAfter
+	failedGroups []api.GroupKey // the groups that have failed since the last success; at most pacing.OpenAfter
 
 	due     dueHeap
 	waiting map[api.MsgID]time.Time // the messages awaiting a retry, with their due times
@@ -88,35 +78,17 @@ func (h *dueHeap) Pop() any {
 }
 
 func newFlowControl() *flowControl {
-	return &flowControl{window: 1, waiting: make(map[api.MsgID]time.Time)}
-}
-
-// share sets whether other agents deliver the subscription too. After they have left, the retries that they scheduled still become
-// due.
-func (g *flowControl) share(shared bool, now time.Time) {
-	if g.shared && !shared {
-		g.foreignUntil = now.Add(foreignRetryWindow)
-	}
-	g.shared, g.triage.Shared = shared, shared
+	return &flowControl{waiting: make(map[api.MsgID]time.Time)}
 }
 
 // set applies the subscription's settings. perSecond is its rate limit, or 0.
 func (g *flowControl) set(s *api.Subscription, perSecond int) {
-	g.maxInFlight, g.ordered = s.Push.Concurrency, s.InOrder()
-	if g.maxInFlight <= 0 {
-		g.maxInFlight = DefaultConcurrency
+	if g.window == nil || g.groups != s.Push.GroupPolicy() || g.fixed > 0 {
+		g.window = newWindow(s)
 	}
+	g.fixed, g.ordered, g.groups = s.Push.Concurrency, s.InOrder(), s.Push.GroupPolicy()
 	if g.ordered {
-		g.maxInFlight = 1
-	}
-	overHTTP := s.Protocol == api.ProtocolHTTP || s.Protocol == api.ProtocolFunction // mail and SMS share one relay
-	switch {
-	case s.Push.Concurrency > 0 || g.ordered || !overHTTP:
-		g.adaptive = nil
-	case g.adaptive == nil:
-		g.adaptive = &adaptiveLimit{limit: DefaultConcurrency}
-	default:
-		g.maxInFlight = max(g.adaptive.limit, DefaultConcurrency)
+		g.fixed = 1
 	}
 	if g.perSec != perSecond {
 		g.perSec, g.limit = perSecond, nil
@@ -124,31 +96,17 @@ func (g *flowControl) set(s *api.Subscription, perSecond int) {
 			g.limit = rate.NewLimiter(rate.Limit(g.perSec), max(1, g.perSec/10))
 		}
 	}
-	g.groups = s.Push.GroupPolicy()
-	g.window = min(max(g.window, g.initialWindow()), g.maxInFlight)
 }
 
-// initialWindow returns the window at the start and after the circuit has closed. A subscription that isolates its groups has no
-// slow start, because an attempt that hangs would fill a small window and hold up all other groups.
-func (g *flowControl) initialWindow() int {
-	if g.groups != (api.GroupPolicy{}) {
-		return g.maxInFlight
+func newWindow(s *api.Subscription) *pacing.Window {
+	initial, highest := 1, maxConcurrency
+	if s.Push.GroupPolicy() != (api.GroupPolicy{}) { // an attempt that hangs must not hold up all other groups
+		initial = pacing.BaseConcurrency
 	}
-	return 1
-}
-
-// adapt applies the adaptive limit. A limit below DefaultConcurrency narrows only the window, so that it delays neither the
-// retries of an open circuit nor isolated groups.
-func (g *flowControl) adapt(now time.Time) {
-	if g.adaptive == nil {
-		return
+	if s.Protocol != api.ProtocolHTTP && s.Protocol != api.ProtocolFunction { // mail and SMS share one relay
+		highest = pacing.BaseConcurrency
 	}
-	g.adaptive.expire(now)
-	g.maxInFlight = max(g.adaptive.limit, DefaultConcurrency)
-	if g.window >= DefaultConcurrency { // slow start is over
-		g.window = g.maxInFlight
-	}
-	g.window = max(min(g.window, g.adaptive.limit), g.initialWindow())
+	return pacing.NewWindow(initial, highest)
 }
 
 // permit allows a receive of up to n messages, with long polling if wait is set. If n is 0, nothing may be received until the given
@@ -161,7 +119,6 @@ type permit struct {
 
 // next returns what may be received now.
 func (g *flowControl) next(now time.Time) permit {
-	g.adapt(now)
 	p := g.allowed(now)
 	if p.n == 0 || g.limit == nil {
 		return p
@@ -178,31 +135,36 @@ func (g *flowControl) next(now time.Time) permit {
 // allowed is next without the rate limit.
 func (g *flowControl) allowed(now time.Time) permit {
 	g.dropStale()
+	free := cmp.Or(g.fixed, g.window.Limit()) - g.inFlight
 	switch {
-	case g.ordered && g.inFlight > 0, g.inFlight >= g.maxInFlight:
+	case free <= 0:
 		return permit{}
-	case g.adaptive != nil && g.inFlight >= DefaultConcurrency && g.bytes >= maxBytesInFlight:
+	case g.fixed == 0 && g.inFlight >= pacing.BaseConcurrency && g.bytes >= maxBytesInFlight:
 		return permit{}
 	case g.ordered && len(g.due) > 0 && g.due[0].at.After(now):
 		return g.awaitRetry(now)
-	case !g.open && g.inFlight < g.window:
-		return permit{n: g.window - g.inFlight, wait: true}
-	case !g.open:
-		return permit{}
-	case g.ofGroup, g.searching: // only an attempt can tell whether other messages succeed
-		return permit{n: g.maxInFlight - g.inFlight, wait: true}
+	case !g.breaker.IsOpen():
+		return permit{n: free, wait: true}
 	}
-	if n := g.ready(now); n > 0 {
-		return permit{n: min(n, g.maxInFlight-g.inFlight)}
+	return g.probe(now)
+}
+
+// probe is allowed while the circuit is open. It permits the due retries, and one new message in each probeEvery.
+// The receive for that message also finds the retries that a previous leader or another agent has scheduled.
+func (g *flowControl) probe(now time.Time) permit {
+	next := g.lastNew.Add(probeEvery)
+	needsProbe := len(g.waiting) < maxProbeRetries
+	switch {
+	case needsProbe && !now.Before(next):
+		return permit{n: 1, wait: true}
+	case len(g.due) == 0, g.overtaken && now.Before(next):
+		return permit{until: next}
+	case !g.due[0].at.After(now):
+		return permit{n: 1}
+	case needsProbe && next.Before(g.due[0].at):
+		return permit{until: next}
 	}
-	probe := g.probe(now)
-	if !probe.IsZero() && !probe.After(now) {
-		return permit{n: 1, wait: len(g.due) == 0 && !g.expectsForeignRetries(now)}
-	}
-	if len(g.due) > 0 && (probe.IsZero() || g.due[0].at.Before(probe)) {
-		probe = g.due[0].at
-	}
-	return permit{until: probe}
+	return permit{until: g.due[0].at}
 }
 
 // awaitRetry is allowed for an ordered subscription whose message waits for its retry. An operator may release or remove that message, so
@@ -217,27 +179,6 @@ func (g *flowControl) awaitRetry(now time.Time) permit {
 	return permit{until: g.due[0].at}
 }
 
-// probe returns when the next message that is not a known retry may be attempted while the circuit is open. It returns the zero time
-// if no probe is needed.
-func (g *flowControl) probe(now time.Time) time.Time {
-	every, enough := probeEvery, maxProbeRetries
-	switch {
-	case now.Before(g.foreignUntil):
-		every, enough = foreignProbeEvery, maxForeignRetries
-	case g.shared:
-		every = foreignProbeEvery
-	}
-	if len(g.waiting) >= enough {
-		return time.Time{}
-	}
-	return g.lastNew.Add(every)
-}
-
-// expectsForeignRetries reports whether retries that a previous leader or another agent has scheduled may become due.
-func (g *flowControl) expectsForeignRetries(now time.Time) bool {
-	return g.shared || now.Before(g.foreignUntil)
-}
-
 // dropStale removes stale entries from the top of the heap.
 func (g *flowControl) dropStale() {
 	for len(g.due) > 0 {
@@ -248,128 +189,58 @@ func (g *flowControl) dropStale() {
 	}
 }
 
-// ready counts the retries that are due. It examines only the first few heap entries, because a higher count would make no
-// difference.
-func (g *flowControl) ready(now time.Time) (n int) {
-	for _, d := range g.due[:min(len(g.due), 2*DefaultConcurrency)] {
-		if at, ok := g.waiting[d.id]; ok && at.Equal(d.at) && !d.at.After(now) {
-			n++
-		}
-	}
-	return n
-}
-
-// began records the start of an attempt, and reports whether the message was a known retry.
-func (g *flowControl) began(id api.MsgID, now time.Time) bool {
-	_, known := g.waiting[id]
+// began records the start of an attempt.
+func (g *flowControl) began(id api.MsgID, now time.Time) {
 	delete(g.waiting, id)
 	if g.ordered { // the shard gives out no message while another waits
 		clear(g.waiting)
-	}
-	if !known {
-		g.lastNew = now
 	}
 	g.inFlight++
 	if g.limit != nil {
 		g.limit.AllowN(now, 1)
 	}
-	return known
 }
 
-// missing handles due retries that a receive did not return. deleted means that the receive returned a new message instead. The
-// shard returns retries first, so the due messages must then have been removed by retention or a clear, and they are forgotten.
-// Otherwise they are expected for lostAfter longer. The same applies to a shared subscription, where the unknown message may be
-// another agent's retry.
-//
-// Among groups, a retry waits for its group's turn, so a forgotten message may still exist. The new message has then been the probe
-// in its place, and a later receive returns the retry. Expecting it longer would attempt a message of every waiting group.
-func (g *flowControl) missing(now time.Time, deleted bool) {
-	deleted = deleted && !g.shared
-	for len(g.due) > 0 && !g.due[0].at.After(now) && (deleted || now.Sub(g.due[0].at) > lostAfter) {
+// missing forgets the due retries that a receive did not return: at once if it returned a new message instead, and
+// otherwise after lostAfter. If such a message still exists, a later receive returns it.
+func (g *flowControl) missing(now time.Time, gotNew bool) {
+	g.dropStale()
+	for len(g.due) > 0 && !g.due[0].at.After(now) && (gotNew || now.Sub(g.due[0].at) > lostAfter) {
 		delete(g.waiting, g.due[0].id)
 		g.dropStale()
 	}
-	if !deleted {
-		g.lastNew = now
-	}
 }
 
-// succeeded records a success, and reports whether it closed the circuit.
-func (g *flowControl) succeeded() (closed bool) {
-	g.inFlight--
-	g.failures, g.failedGroups = 0, g.failedGroups[:0]
-	if g.open {
-		g.open, g.window = false, g.initialWindow()
-		if g.searching { // the endpoint has been getting this many attempts anyway
-			g.window = g.maxInFlight
-		}
-		if g.searching && g.adaptive != nil && !g.adaptive.blamesLoad() { // bad messages have lowered the limit
-			g.adaptive.careful = 0
-		}
-		return true
-	}
-	g.window++
-	if g.adaptive != nil && g.adaptive.baseline == 0 && len(g.waiting) == 0 { // see firstRound
-		g.window++
-	}
-	g.window = min(g.window, g.maxInFlight)
-	return false
-}
-
-// blocked records an attempt that never reached the endpoint. It says nothing about the endpoint, so the circuit stays as it is.
-func (g *flowControl) blocked() { g.inFlight-- }
-
-// failed records a failed attempt to deliver m, and reports whether it opened the circuit.
-func (g *flowControl) failed(m *api.Message, ofGroup bool) (opened bool) {
-	g.inFlight--
-	g.ofGroup = ofGroup
-	if g.open {
-		return false
-	}
-	g.countFailure(m)
-	if g.failures < OpenAfter {
-		return false
-	}
-	g.open, g.window = true, 1
-	return true
-}
-
-// opensAfter reports whether the circuit will be open after a failed attempt to deliver m has ended. It changes nothing.
-func (g *flowControl) opensAfter(m *api.Message) bool {
-	trial := flowControl{failures: g.failures, groups: g.groups, failedGroups: slices.Clone(g.failedGroups)}
-	trial.countFailure(m)
-	return g.open || trial.failures >= OpenAfter
-}
-
-// countFailure counts a failure towards opening the circuit.
+// record passes the result of an attempt to the circuit breaker and the window.
 //
-// If the shard limits the messages in flight of m's group, that limit already keeps the group's other messages from using up their
-// attempts. The circuit must then open only if the whole endpoint fails, or a few failing groups would delay all others. So such a
-// group counts once, and only for a first attempt.
-func (g *flowControl) countFailure(m *api.Message) {
-	if g.limitsGroupOf(m) {
-		group := api.NewGroupKey(m.Attributes.Keys().GroupID, api.PriorityNormal)
-		if m.DequeueCount > 1 || slices.Contains(g.failedGroups, group) {
-			return
+// If the shard limits the messages in flight of a group, a few failing groups must not delay all others. So the breaker
+// counts only the first attempt of each such group, and the window falls only when pacing.OpenAfter groups have failed.
+func (g *flowControl) record(t *Attempt, r pacing.Result, took time.Duration) {
+	isRepeat, isIsolated := false, false
+	if r.IsHealthy() {
+		g.failedGroups = g.failedGroups[:0]
+	} else if g.limitsGroupOf(t.Message) {
+		group := api.NewGroupKey(t.Message.Attributes.Keys().GroupID, api.PriorityNormal)
+		isListed := slices.Contains(g.failedGroups, group)
+		if !isListed && len(g.failedGroups) < pacing.OpenAfter {
+			g.failedGroups = append(g.failedGroups, group)
 		}
-		g.failedGroups = append(g.failedGroups, group)
+		isRepeat, isIsolated = isListed || t.number() > 1, len(g.failedGroups) < pacing.OpenAfter
 	}
-	g.failures++
+	if g.breaker.IsOpen() && r.IsHealthy() {
+		g.window.Restart()
+	}
+	if !isRepeat || r != pacing.Unavailable {
+		g.breaker.Record(r, false)
+	}
+	if !isIsolated {
+		g.window.Record(t.call, r, took)
+	}
 }
 
 // limitsGroupOf reports whether the shard limits the messages in flight of m's group.
 func (g *flowControl) limitsGroupOf(m *api.Message) bool {
 	return g.groups.FIFO || g.groups.MaxInFlight > 0 && m.Attributes.Keys().GroupID != ""
-}
-
-// allowDrop reports whether a message of a group may be dropped now, after its last attempt. An open circuit does not keep groups from
-// using up their attempts, although the whole endpoint may be down. So it allows only as many drops as it would allow probes.
-func (g *flowControl) allowDrop(now time.Time) bool {
-	if g.open && now.Before(g.lastDrop.Add(probeEvery)) {
-		return false
-	}
-	g.lastDrop = now
-	return true
 }
 
 // scheduleRetry records when the message's retry is due.

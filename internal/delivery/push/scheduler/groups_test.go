@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/delivery/pacing"
 )
 
 func fifo(s *api.Subscription) { s.Push.FIFO = true }
@@ -22,29 +23,31 @@ func (c *Scheduler) failInGroup(now time.Time, id api.MsgID, n int, o Outcome) V
 	return verdict
 }
 
-func TestOpenCircuitHoldsBackGroupsOnlyWithoutAConnection(t *testing.T) {
+func TestOnlyManyFailingGroupsDelayTheOthers(t *testing.T) {
 	for _, setting := range []func(*api.Subscription){fifo, func(s *api.Subscription) { s.Push.MaxInFlightPerGroup = 2 }} {
-		c := begun(t, subscription(setting))
-		for id := range api.MsgID(2 * maxProbeRetries) {
-			c.failInGroup(start, id, 1, Outcome{NoConnection: true})
+		for _, cause := range []pacing.Result{pacing.Unavailable, pacing.Overloaded} {
+			c := begun(t, subscription(setting))
+			for id := range api.MsgID(20) {
+				c.failInGroup(start, id%(pacing.OpenAfter-1), 1, Outcome{Cause: cause})
+			}
+			require.Equal(t, &api.Receive{Max: pacing.BaseConcurrency, Lock: LockTime, Wait: PollTime}, c.Next(start).Ask.Call)
+			for id := range api.MsgID(20) {
+				c.failInGroup(start, id, 1, Outcome{Cause: cause})
+			}
+			require.Equal(t, 1, c.flow.window.Limit())
+			require.Equal(t, cause == pacing.Unavailable, c.Next(start).Ask.Call == nil)
 		}
-		require.Nil(t, c.Next(start).Ask.Call)
-		c.failInGroup(start, 0, 2, Outcome{})
-		require.True(t, c.CircuitOpen())
-		require.Equal(t, &api.Receive{Max: DefaultConcurrency, Lock: LockTime, Wait: PollTime}, c.Next(start).Ask.Call)
 	}
 }
 
-func TestOpenCircuitDropsFewMessages(t *testing.T) {
+func TestOpenCircuitAddsNoAttempts(t *testing.T) {
 	c := begun(t, subscription(fifo, func(s *api.Subscription) { s.Strategy = api.BackoffRetry }))
-	for id := range api.MsgID(OpenAfter) {
+	for id := range api.MsgID(pacing.OpenAfter) {
 		c.failInGroup(start, id, 1, Outcome{})
 	}
-	require.Equal(t, Dropped, c.failInGroup(start, 0, 4, Outcome{}).Disposition)
-	require.Equal(t, Retry, c.failInGroup(start, 1, 4, Outcome{}).Disposition)
-	require.Equal(t, Dropped, c.failInGroup(start.Add(probeEvery), 1, 5, Outcome{}).Disposition)
-	c.failInGroup(start.Add(probeEvery), 9, 1, Outcome{Accepted: true})
-	require.Equal(t, Dropped, c.failInGroup(start.Add(probeEvery), 2, 4, Outcome{}).Disposition, "the endpoint works")
+	for id := range api.MsgID(pacing.OpenAfter) {
+		require.Equal(t, Dropped, c.failInGroup(start, id, 4, Outcome{}).Disposition)
+	}
 }
 
 func TestBlockingMessageIsGivenUpBeforeTheRetentionEnds(t *testing.T) {

@@ -38,7 +38,6 @@ func TestIdleSubscriptionAsksRarely(t *testing.T) {
 		now = now.Add(maxWatchTime - time.Second)
 		c.Answered(now, &api.Reply{Ready: 1}, nil)
 		require.Equal(t, api.KindReceive, c.Next(now).Ask.Call.Kind())
-		require.Equal(t, mirror, c.flow.expectsForeignRetries(now), "the other site may have scheduled retries")
 	}
 }
 

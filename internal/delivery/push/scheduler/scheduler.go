@@ -16,7 +16,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/backoff"
-	"github.com/opencmq/cmq/internal/delivery/triage"
+	"github.com/opencmq/cmq/internal/delivery/pacing"
 )
 
 // Timing of a delivery.
@@ -36,12 +36,6 @@ const (
 	blockedBackoff = 250 * time.Millisecond
 	// standbyBackoff is the pause while the topic is active at the other site, or that site is needed and unreachable.
 	standbyBackoff = 500 * time.Millisecond
-	// After an attempt that the cluster's configuration prevented, the pause doubles from minBlockedPause to maxBlockedPause. Every such
-	// attempt costs two log entries and adds to the message's trace.
-	minBlockedPause = time.Second
-	maxBlockedPause = 30 * time.Second
-	// choreInterval limits every wait while messages are held.
-	choreInterval = time.Second
 	// maxReceived limits the messages of one receive, and so the memory for their bodies.
 	maxReceived = 16
 
@@ -58,15 +52,12 @@ type Scheduler struct {
 	retention    time.Duration   // of the topic
 	flow         *flowControl
 
-	checkedStatus bool      // the initial check for locked messages is done
-	asked         permit    // the permit of the receive in progress
-	notBefore     time.Time // no receive is sent before this time
-	backoff       time.Duration
-	blockedPause  time.Duration // the latest pause after a blocked attempt; 0: the latest attempt was not blocked
-	shardFound    bool          // a request to the shard has succeeded
-	shardOpening  bool          // see Step.ShardOpening
-
-	chore *triage.Chore[api.Handle] // the request in progress, if it is for held messages
+	asked        permit    // the permit of the receive in progress
+	notBefore    time.Time // no receive is sent before this time
+	backoff      time.Duration
+	blockedPause time.Duration // the latest pause after a blocked attempt; 0: the latest attempt was not blocked
+	shardFound   bool          // a request to the shard has succeeded
+	shardOpening bool          // see Step.ShardOpening
 
 	mayWatch  bool      // see SetMayWatch
 	watching  bool      // the request in progress is a watch
@@ -96,16 +87,13 @@ func lowerLimit(a, b int) int {
 	return min(a, b)
 }
 
-// SetShared sets whether other agents deliver the subscription too, and schedule retries that this Scheduler does not know.
-func (c *Scheduler) SetShared(shared bool, now time.Time) { c.flow.share(shared, now) }
-
 // SetMayWatch sets whether the shard accepts api.Watch from the caller. An idle subscription then waits with watches instead of
 // receives. A watch locks nothing, does not count as traffic and also waits at a mirror, so it can wait for minutes.
 func (c *Scheduler) SetMayWatch(may bool) { c.mayWatch = may }
 
-// CircuitOpen reports whether the circuit breaker is open: the endpoint is failing. Only due retries and occasional probes are then
-// attempted, unless single groups or messages may be the cause.
-func (c *Scheduler) CircuitOpen() bool { return c.flow.open }
+// CircuitOpen reports whether the circuit breaker is open: the endpoint is unavailable. Only due retries and occasional
+// probes are then attempted.
+func (c *Scheduler) CircuitOpen() bool { return c.flow.breaker.IsOpen() }
 
 // Step is the caller's next action: send a request to the shard, or wait.
 type Step struct {
@@ -121,49 +109,9 @@ type Step struct {
 // Next returns the next action. The caller must pass the reply to a request to Answered before it calls Next again. It may end a
 // wait early.
 func (c *Scheduler) Next(now time.Time) Step {
-	if !c.checkedStatus {
-		return Step{Ask: api.Request{Shard: c.shard, Call: &api.Status{}}}
-	}
 	if now.Before(c.notBefore) {
 		return Step{Until: c.notBefore, ShardOpening: c.shardOpening}
 	}
-	c.chore = c.flow.triage.NextChore(now)
-	if c.chore != nil {
-		return Step{Ask: c.choreRequest(c.chore)}
-	}
-	step := c.nextReceive(now)
-	if !c.flow.triage.IsHolding() {
-		return step
-	}
-	// Held messages need their chores in time.
-	if step.Ask.Call == nil && (step.Until.IsZero() || step.Until.Sub(now) > choreInterval) {
-		step.Until = now.Add(choreInterval)
-	} else if step.Ask.Call != nil && step.Ask.Wait() > choreInterval {
-		step.Ask = step.Ask.WithWait(choreInterval)
-	}
-	return step
-}
-
-func (c *Scheduler) choreRequest(chore *triage.Chore[api.Handle]) api.Request {
-	if chore.Release {
-		return api.Request{Shard: c.shard, Call: &api.Release{Handles: chore.Handles}}
-	}
-	return api.Request{Shard: c.shard, Call: &api.ChangeVisibility{Handles: chore.Handles, Lock: triage.HoldLock}}
-}
-
-// ReleaseHeld returns the requests that release all held messages, for a caller that has stopped calling Next.
-func (c *Scheduler) ReleaseHeld(now time.Time) (requests []api.Request) {
-	c.flow.triage.EndSearch()
-	for {
-		chore := c.flow.triage.NextChore(now)
-		if chore == nil {
-			return requests
-		}
-		requests = append(requests, c.choreRequest(chore))
-	}
-}
-
-func (c *Scheduler) nextReceive(now time.Time) Step {
 	c.asked = c.flow.next(now)
 	if c.blockedPause > 0 { // one message is enough to find out whether deliveries are possible again
 		c.asked.n = min(c.asked.n, max(1-c.flow.inFlight, 0))
@@ -187,7 +135,7 @@ func (c *Scheduler) nextReceive(now time.Time) Step {
 // block postpones the next receive after a blocked attempt, and returns the pause. Concurrent attempts lengthen it only once.
 func (c *Scheduler) block(now time.Time) time.Duration {
 	if c.blockedPause == 0 || !now.Before(c.notBefore) {
-		c.blockedPause = backoff.Next(c.blockedPause, minBlockedPause, maxBlockedPause)
+		c.blockedPause = backoff.Next(c.blockedPause, pacing.MinPause, pacing.MaxPause)
 		c.notBefore = now.Add(c.blockedPause)
 	}
 	return c.blockedPause
@@ -196,26 +144,13 @@ func (c *Scheduler) block(now time.Time) time.Duration {
 // Answered takes the reply to the request from Next, or its error, and returns the attempts to start. The caller passes an error in
 // the reply as err.
 func (c *Scheduler) Answered(now time.Time, reply *api.Reply, err error) []*Attempt {
-	if c.chore != nil {
-		c.flow.triage.EndChore(now, c.chore, err == nil)
-		c.chore = nil
-		if err != nil {
-			c.notBefore = now.Add(blockedBackoff)
-		}
-		return nil
-	}
 	c.flow.lastReceive = now
 	c.shardFound = c.shardFound || err == nil
 	c.shardOpening = !c.shardFound && errors.Is(err, api.ErrQueueNotExist) && c.backoff < maxBackoff
 	c.noteIdle(now, reply, err)
 	switch {
-	case !c.checkedStatus:
-		c.checkedStatus = true
-		if err != nil || reply.Status.Inactive > 0 { // locked messages await a retry or are being delivered elsewhere
-			c.flow.foreignUntil = now.Add(foreignRetryWindow)
-		}
 	case errors.Is(err, api.ErrOtherSite), errors.Is(err, api.ErrSiteDown):
-		c.notBefore, c.flow.foreignUntil = now.Add(standbyBackoff), now.Add(foreignRetryWindow) // the topic may come back with retries that the other site has scheduled
+		c.notBefore = now.Add(standbyBackoff)
 	case errors.Is(err, api.ErrTooMany):
 		c.notBefore = now.Add(blockedBackoff)
 	case err != nil:
@@ -232,9 +167,6 @@ func (c *Scheduler) Answered(now time.Time, reply *api.Reply, err error) []*Atte
 
 // noteIdle updates idleSince and standby with the outcome of a request.
 func (c *Scheduler) noteIdle(now time.Time, reply *api.Reply, err error) {
-	if c.standby { // the topic may have come back just now
-		c.flow.foreignUntil = now.Add(foreignRetryWindow)
-	}
 	unavailable := errors.Is(err, api.ErrOtherSite) || errors.Is(err, api.ErrSiteDown)
 	waitedInVain := err == nil && (c.watching || c.asked.wait) && len(reply.Messages) == 0 && reply.Ready == 0
 	c.standby = unavailable || c.standby && c.watching && waitedInVain
@@ -243,23 +175,28 @@ func (c *Scheduler) noteIdle(now time.Time, reply *api.Reply, err error) {
 		c.idleSince = time.Time{}
 	case c.idleSince.IsZero():
 		c.idleSince = now
+		c.flow.window.Restart()
 	}
 }
 
 func (c *Scheduler) received(now time.Time, messages []api.Message) (tries []*Attempt) {
 	fresh := false
 	for i := range messages {
-		known := c.flow.began(messages[i].ID, now)
-		fresh = fresh || !known
-		extra := c.flow.adaptive != nil && c.flow.inFlight-c.flow.extra > DefaultConcurrency
+		c.flow.began(messages[i].ID, now)
+		fresh = fresh || messages[i].DequeueCount == 1
+		extra := c.flow.fixed == 0 && c.flow.inFlight-c.flow.extra > pacing.BaseConcurrency
 		if extra {
 			c.flow.extra++
 		}
 		c.flow.bytes += len(messages[i].Body)
 		tries = append(tries, &Attempt{
 			Message: &messages[i], Subscription: c.subscription, scheduler: c, retries: c.retries,
-			received: now, locked: now.Add(LockTime), pause: minBackoff, Extra: extra, ticket: c.flow.triage.Begin(),
+			received: now, locked: now.Add(LockTime), pause: minBackoff, Extra: extra,
+			call: c.flow.window.Begin(c.flow.inFlight),
 		})
+	}
+	if fresh {
+		c.flow.lastNew, c.flow.overtaken = now, !c.asked.wait
 	}
 	if len(messages) == 0 || fresh {
 		c.flow.missing(now, fresh)

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/delivery/pacing"
 )
 
 var start = time.Unix(1_700_000_000, 0)
@@ -19,10 +20,10 @@ func subscription(change ...func(s *api.Subscription)) *api.Subscription {
 	return s
 }
 
-// begun returns a Scheduler whose initial check found no locked messages.
+// begun returns a Scheduler whose first receive found no message.
 func begun(t *testing.T, s *api.Subscription) *Scheduler {
 	c := New(new(api.Topic), s)
-	require.Equal(t, api.KindStatus, c.Next(start).Ask.Call.Kind())
+	require.Equal(t, api.KindReceive, c.Next(start).Ask.Call.Kind())
 	require.Empty(t, c.Answered(start, &api.Reply{}, nil))
 	return c
 }
@@ -153,56 +154,40 @@ func TestLostOutcomes(t *testing.T) {
 // it.
 func TestCircuit(t *testing.T) {
 	c, now := begun(t, subscription()), start
-	for i := range OpenAfter {
+	for i := range pacing.OpenAfter {
 		try := c.try(t, now, api.MsgID(i+1), 1)
 		try.OnOutcome(now, Outcome{})
-		_, end := try.OnWriteReply(now, done, nil)
-		require.Equal(t, i == OpenAfter-1, end.Opened)
+		try.OnWriteReply(now, done, nil)
+		require.Equal(t, i == pacing.OpenAfter-1, c.CircuitOpen())
 	}
 	require.True(t, c.CircuitOpen())
 	require.Equal(t, Step{Until: now.Add(time.Second)}, c.Next(now), "the first retry")
 	now = now.Add(time.Second)
-	require.Equal(t, OpenAfter, c.Next(now).Ask.Call.(*api.Receive).Max, "all that are due")
+	require.Equal(t, 1, c.Next(now).Ask.Call.(*api.Receive).Max)
 	try := c.try(t, now, 1, 2)
 	try.OnOutcome(now, Outcome{Accepted: true})
-	_, end := try.OnWriteReply(now, done, nil)
-	require.True(t, end.Closed)
+	try.OnWriteReply(now, done, nil)
 	require.False(t, c.CircuitOpen())
 }
 
-// TestRetriesScheduledByOthers uses a shared subscription. Receiving another agent's retry must not make the Scheduler forget its
-// own retries. It polls for foreign retries every second, also for a while after the other agents have left.
-func TestRetriesScheduledByOthers(t *testing.T) {
-	for _, shared := range []bool{true, false} {
-		c, now := begun(t, subscription()), start
-		c.SetShared(shared, now)
-		fail := func(id api.MsgID, n int) {
-			try := c.try(t, now, id, n)
-			try.OnOutcome(now, Outcome{After: time.Hour})
-			try.OnWriteReply(now, done, nil)
-		}
-		for i := range OpenAfter {
-			try := c.try(t, now, api.MsgID(i+1), 1)
-			try.OnOutcome(now, Outcome{})
-			try.OnWriteReply(now, done, nil)
-		}
-		now = now.Add(time.Second)
-		fail(100, 2) // a foreign retry comes first
-		step := c.Next(now)
-		require.Equal(t, shared, step.Ask.Call != nil, "the own ones are due still, if this one was another's retry")
-		if !shared {
-			require.Equal(t, now.Add(probeEvery), step.Until)
-			continue
-		}
-		for i := range OpenAfter {
-			fail(api.MsgID(i+1), 2)
-		}
-		require.Equal(t, now.Add(foreignProbeEvery), c.Next(now).Until)
-		c.SetShared(false, now)
-		require.Equal(t, now.Add(foreignProbeEvery), c.Next(now).Until)
-		now = now.Add(foreignRetryWindow)
-		fail(101, 3)
-		require.Equal(t, now.Add(probeEvery), c.Next(now).Until)
+func TestOpenCircuitTakesRetriesOfOthersButFewNewMessages(t *testing.T) {
+	c, now := begun(t, subscription()), start
+	fail := func(id api.MsgID, n int) {
+		try := c.try(t, now, id, n)
+		try.OnOutcome(now, Outcome{})
+		try.OnWriteReply(now, done, nil)
+	}
+	for id := range api.MsgID(pacing.OpenAfter) {
+		fail(id, 1)
+	}
+	now = now.Add(time.Second)
+	fail(100, 2) // another agent's retry comes first
+	fail(0, 2)
+	fail(101, 1) // a new message comes in place of a retry
+	require.Equal(t, Step{Until: now.Add(probeEvery)}, c.Next(now))
+	now = now.Add(probeEvery)
+	for id := range api.MsgID(20) {
+		fail(200+id, 3)
 	}
 }
 
@@ -232,8 +217,6 @@ func TestMissingShardCountsAsOpeningOnlyAtFirst(t *testing.T) {
 	require.Equal(t, Step{Until: start.Add(minBackoff)}, deleted.Next(start), "the shard has been open before")
 
 	c, now := New(new(api.Topic), subscription()), start
-	require.Equal(t, api.KindStatus, c.Next(now).Ask.Call.Kind())
-	c.Answered(now, nil, api.ErrQueueNotExist)
 	var opening []bool
 	for range 9 {
 		require.NotNil(t, c.Next(now).Ask.Call)

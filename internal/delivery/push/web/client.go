@@ -106,7 +106,8 @@ func (c *Client) pool(ca string) (*pool, error) {
 		if ca != "" {
 			conf.RootCAs = x509.NewCertPool()
 			if !conf.RootCAs.AppendCertsFromPEM([]byte(ca)) {
-				return nil, &push.Failure{Reason: push.Certificate, Err: errors.New("the subscription's CA certificates cannot be read")}
+				err := errors.New("the subscription's CA certificates cannot be read")
+				return nil, &push.Failure{Reason: push.Certificate, Err: err, NoConnection: true}
 			}
 		}
 		c.forgetOldest()
@@ -197,6 +198,11 @@ func (c *Client) exchange(ctx context.Context, u *url.URL, r *Request) (*http.Re
 		return nil, nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
+	var connecting atomic.Bool // stays true after a failed TLS handshake, or a timeout while connecting
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+		GetConn: func(string) { connecting.Store(true) },
+		GotConn: func(httptrace.GotConnInfo) { connecting.Store(false) },
+	})
 	method := r.Method
 	method = cmp.Or(method, http.MethodPost)
 	req, err := http.NewRequestWithContext(resetIfUnanswered(ctx), method, u.String(), bytes.NewReader(r.Body))
@@ -212,13 +218,14 @@ func (c *Client) exchange(ctx context.Context, u *url.URL, r *Request) (*http.Re
 	if r.Record != nil {
 		r.Record.Sent = redacted(req, r.Body)
 	}
-	// The endpoint may close an idle connection just as the request is sent. This nil header is not sent, but makes net/http retry
-	// the request at once on another connection. That is safe, because delivery is at least once anyway.
-	req.Header["Idempotency-Key"] = nil
+	// The request must have no Idempotency-Key. With it, net/http would repeat the request whenever a reused connection
+	// breaks, and a handler that crashes would run several times in one attempt.
 	resp, err := p.RoundTrip(req)
 	if err != nil {
 		cancel()
-		return nil, nil, failure(u, err)
+		f := failure(u, err)
+		f.NoConnection = connecting.Load()
+		return nil, nil, f
 	}
 	return resp, cancel, nil
 }

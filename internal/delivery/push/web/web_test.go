@@ -448,41 +448,23 @@ func TestConnectionsAreUsedAgain(t *testing.T) {
 	}
 }
 
-// TestKeptConnectionThatIsClosed uses an endpoint that closes each connection without a response when the second request arrives on
-// it.
-func TestKeptConnectionThatIsClosed(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	defer l.Close()
-	var taken atomic.Int64
-	go func() {
-		for {
-			c, err := l.Accept()
-			if err != nil {
-				return
-			}
-			go func() {
-				defer c.Close()
-				r := bufio.NewReader(c)
-				for first := true; ; first = false {
-					req, err := http.ReadRequest(r)
-					if err != nil {
-						return
-					}
-					if _, err := io.Copy(io.Discard, req.Body); err != nil || !first {
-						return
-					}
-					taken.Add(1)
-					io.WriteString(c, "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
-				}
-			}()
+func TestRequestThatCrashesItsHandlerIsSentOnce(t *testing.T) {
+	var runs atomic.Int64
+	server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+		if runs.Add(1) > 1 {
+			panic(http.ErrAbortHandler)
 		}
-	}()
+	}))
+	defer server.Close()
 	c := loopback(t, time.Minute)
-	for range 5 {
-		require.NoError(t, c.Do(t.Context(), &Request{Endpoint: "http://" + l.Addr().String(), Header: http.Header{}, Body: []byte("x")}))
-	}
-	require.EqualValues(t, 5, taken.Load())
+	require.NoError(t, c.Do(t.Context(), &Request{Endpoint: server.URL, Body: []byte("leaves an idle connection")}))
+	require.False(t, failureOf(t, c, server.URL).NoConnection)
+	require.EqualValues(t, 2, runs.Load())
+}
+
+func TestTimeoutWhileConnectingHasNotReachedTheEndpoint(t *testing.T) {
+	silent := strings.Replace(raw(t, func(c net.Conn) { io.Copy(io.Discard, c) }), "http:", "https:", 1)
+	require.True(t, failureOf(t, loopback(t, 150*time.Millisecond), silent).NoConnection)
 }
 
 func TestPoolsAreBounded(t *testing.T) {

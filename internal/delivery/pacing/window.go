@@ -1,0 +1,113 @@
+package pacing
+
+import "time"
+
+const (
+	// BaseConcurrency is what a Window reaches quickly, and exceeds only while the handler's latency stays flat.
+	BaseConcurrency = 16
+
+	// gradualStep is what a success adds after the quick start. The limit then exceeds what the handler has shown it
+	// can take by at most an eighth.
+	gradualStep = 1.0 / 8
+	// safeLatency is half of the timeout of a push.
+	safeLatency = 7500 * time.Millisecond
+)
+
+// Window is the limit of a consumer's concurrent calls. Each success raises it, and an overload halves it, down to 1.
+//
+// The rise ends when the handler slows down. To wait for a timeout would be too late: by then all calls in the
+// handler's own queue time out too, and the handler still runs them.
+type Window struct {
+	initial, highest float64
+	limit            float64 // in [1, highest]
+	falls            int     // how often the limit was halved
+	answered         int     // how many calls have had a healthy result
+	gradual          bool    // the limit has fallen since the last restart
+
+	// These are latencies of successes.
+	alone  time.Duration // of the latest call that cannot have waited for another
+	base   average       // of the calls within BaseConcurrency
+	recent average       // of all calls
+}
+
+// Call is what a Window must know about the start of a call.
+type Call struct {
+	window                   *Window
+	running, falls, answered int
+}
+
+// NewWindow returns a window that starts at initial, which is at most BaseConcurrency, and can rise to highest.
+func NewWindow(initial, highest int) *Window {
+	return &Window{initial: float64(initial), highest: float64(highest), limit: float64(initial)}
+}
+
+// Limit returns how many calls may run at once.
+func (w *Window) Limit() int { return int(w.limit) }
+
+// Begin describes a call that starts now. running includes that call.
+func (w *Window) Begin(running int) Call { return Call{w, running, w.falls, w.answered} }
+
+// Restart begins a new quick start, after an outage or an idle time in which the handler may have been resized.
+func (w *Window) Restart() {
+	w.limit, w.gradual = min(max(w.limit, w.initial), BaseConcurrency), false
+}
+
+// Record takes the result of a call. It ignores a call of another window, as after a change of settings.
+func (w *Window) Record(c Call, r Result, took time.Duration) {
+	if c.window != w {
+		return
+	}
+	if r.IsHealthy() {
+		w.answered++
+	}
+	if r == Succeeded {
+		w.measure(c, took)
+	}
+	switch {
+	case c.falls != w.falls: // the call ran under a limit that is already corrected
+	case r == Unavailable, r == Overloaded:
+		w.limit, w.gradual = max(w.limit/2, 1), true
+		w.falls++
+	case !r.IsHealthy():
+	case w.limit > BaseConcurrency && w.recent.value > w.base.value*3/2:
+		w.limit -= gradualStep // if the handler has become slower for good, the base is then measured again
+	case !w.hasRoom(c, took):
+	case w.gradual, w.limit >= BaseConcurrency:
+		w.limit = min(w.limit+gradualStep, w.highest)
+	default:
+		w.limit = min(w.limit+1, w.highest)
+	}
+}
+
+func (w *Window) measure(c Call, took time.Duration) {
+	w.recent.add(took)
+	if c.running <= BaseConcurrency {
+		w.base.add(took)
+	}
+	if c.running == 1 && w.answered == c.answered+1 {
+		w.alone = took
+	}
+}
+
+// hasRoom reports whether a call that took this long allows a higher limit.
+func (w *Window) hasRoom(c Call, took time.Duration) bool {
+	// At worst the handler has one worker, which has spent this time on the calls that were answered meanwhile.
+	// A handler that is slow even for a single call must still get the chance to show that it has more.
+	atLimit := took * time.Duration(w.Limit()) / time.Duration(w.answered-c.answered)
+	if atLimit >= max(safeLatency, w.alone*3/2) {
+		return false
+	}
+	isUsed := 2*c.running >= w.Limit()
+	return w.limit < BaseConcurrency || isUsed
+}
+
+// average is a moving average of about the last BaseConcurrency samples.
+type average struct {
+	value   time.Duration
+	samples int
+}
+
+func (a *average) add(sample time.Duration) {
+	a.samples = min(a.samples+1, BaseConcurrency)
+	a.value += (sample - a.value) / time.Duration(a.samples)
+}
