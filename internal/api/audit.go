@@ -33,7 +33,7 @@ func ActorOf(ctx context.Context) Actor {
 // Audited is a record of AuditLedger, stored as one line of JSON. Replicas of all releases must write the same bytes, so new fields
 // must be added at the end and omitted when empty.
 type Audited struct {
-	Number   uint64 `json:"number"`   // one more than the number of the previous record
+	Number   uint64 `json:"number"`   // one more than the number of the previous record, except after cmq recover
 	Previous string `json:"previous"` // SHA-256 of the previous record, in hex; empty in the first record
 	Time     string `json:"time"`
 	Actor

@@ -218,7 +218,7 @@ type OpenShard struct {
 	// Reopen creates a subscription's shard even if the set has a tombstone for it. The call is never forwarded, because the other
 	// site may have a deletion that this site has not received.
 	Reopen bool
-	// SkipTransfers is how many transfer numbers an earlier shard of the same subscription may have used in this failover
+	// SkipTransfers is how many transfer numbers an earlier shard with the same id may have used in this failover
 	// epoch. The leader sets it when it logs the call.
 	SkipTransfers uint64
 }

@@ -240,10 +240,9 @@ func (m *Machine) toLogCommand(c *Call, s *shard) (logged api.Call, refusal *api
 		}
 		return call, nil, false
 	case *api.OpenShard:
-		if call.Subscriber != nil && m.sharedLevel() >= api.FeatureSkippedTransfers {
-			topic, _ := m.b.Mirror(call.Subscriber.Topic)
+		if m.sharedLevel() >= api.FeatureSkippedTransfers {
 			call = new(*call)
-			call.SkipTransfers = topic.Position.Messages
+			call.SkipTransfers = m.usedTransfers(call)
 		}
 		return call, nil, false
 	case *api.Send, *api.Prepare, *api.Decide, *api.OpenSession, *api.DropShard, *api.ChangeFailed,

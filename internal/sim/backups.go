@@ -296,7 +296,9 @@ func (c *backupRun) restore() (*world, error) {
 	if w.home().relocator != nil {
 		r.home().newRelocator()
 	}
-	_, err = backup.Restore(context.Background(), c.storage, backup.Target{FS: r.nodes[0].disk.Mount(), Dir: dataDir, Node: 1, Cluster: clusterName})
+	// The numbers of the restored sets depend on the cluster's id, so a random id would prevent a replay.
+	target := backup.Target{FS: r.nodes[0].disk.Mount(), Dir: dataDir, Node: 1, Cluster: clusterName, ID: 1}
+	_, err = backup.Restore(context.Background(), c.storage, target)
 	return r, err
 }
 

@@ -68,15 +68,42 @@ func (h *ledgerHandlers) readUsage(ctx context.Context, b *usageQuery) error {
 	if err := group.Wait(); err != nil {
 		return err
 	}
+	histories := make([]usageHistory, len(begins))
 	return h.readLedger(ctx, api.UsageLedger, b.from, func(set api.SetID, msg *api.Message) {
 		if set == api.ControllerSet {
 			if deleted, err := api.ReadPayload[api.DeletedResource](msg.Body); err == nil {
 				b.names[deleted.ID] = deleted
 			}
 		} else if number, list, ok := broker.DecodeMetered(msg.Body); ok && number < begins[set] {
-			b.add(list)
+			b.add(histories[set].withoutRepeats(number, list))
 		}
 	})
+}
+
+// usageHistory follows the records of one set through the ledger. A recovered set skips record numbers, and may repeat
+// records and hours that its lost majority has reported.
+type usageHistory struct {
+	next     uint64 // the number that follows the last record
+	lastHour int64
+	reported int64 // lastHour at the last gap in the numbers
+}
+
+// withoutRepeats returns the counts of the next record that were not reported before.
+func (u *usageHistory) withoutRepeats(number uint64, list []uint64) (fresh []uint64) {
+	if number < u.next {
+		return nil
+	}
+	if number > u.next {
+		u.reported = u.lastHour
+	}
+	u.next = number + 1
+	api.ReadMetered(list, func(m *api.Metered) {
+		u.lastHour = max(u.lastHour, m.Hour)
+		if m.Hour > u.reported {
+			fresh = api.AppendMetered(fresh, m)
+		}
+	})
+	return fresh
 }
 
 // usageQuery aggregates usage records by the period and the grouping that a request asks for.

@@ -307,6 +307,9 @@ func (m *Machine) RecoverPlacement(holders []api.Set, layouts ...*api.Queue) {
 // ResetToSingleNode makes node the only node of the cluster. It is called offline, on a machine that no set drives.
 func (m *Machine) ResetToSingleNode(node api.NodeID) { m.state.ResetToSingleNode(node) }
 
+// SkipNumbers implements set.Recoverable.
+func (m *Machine) SkipNumbers(gap api.NumberGap) { m.state.SkipNumbers(gap) }
+
 // AddIDRange is meta.State.AddIDRange.
 func (m *Machine) AddIDRange(r api.IDRange) { m.state.AddIDRange(r) }
 

@@ -62,8 +62,7 @@ func KnowledgeOf(t Site, peer meta.MetadataVersion) Knowledge {
 // Lookup returns the table's record of a shard on a set. For peer, see KnowledgeOf.
 func Lookup(t *meta.Table, set api.SetID, id api.ShardID, peer meta.MetadataVersion) Record {
 	r := Record{Shard: id, Deleted: t.Deleted(id), Knowledge: KnowledgeOf(t, peer)}
-	if !t.Sites().Linked() && t.BeyondCounter(id) {
-		// A forced failover skips the ids of the other site. So this site may have lost its own record, as in cmq recover.
+	if !t.Sites().Linked() && t.MayHaveLost(id) {
 		r.Complete = false
 	}
 	task := t.Task(id)

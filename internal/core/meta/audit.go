@@ -110,17 +110,23 @@ func (s *State) appendAudit(r api.Audited) {
 	if s.ledger(api.AuditLedger) == nil {
 		return
 	}
-	r.Number, r.Previous, r.Time = s.auditRecords.Next(), s.lastAuditHash, s.wallTime().Format("2006-01-02T15:04:05.000Z")
+	r.Time = s.wallTime().Format("2006-01-02T15:04:05.000Z")
 	if s.level >= api.FeatureAuditDetails {
 		r.AccountName, r.UserName, r.OwnerName = s.AccountName(r.Account), s.UserName(r.User), s.AccountName(r.Owner)
 	}
 	if s.level >= api.FeatureAuditedSubjects {
 		r.Subject = r.DeriveSubject()
 	}
-	record := encodeAuditRecord(&r)
+	s.chainAudit(s.now, &r)
+}
+
+// chainAudit gives a record the next number and the hash of its predecessor, and adds it to the outbox.
+func (s *State) chainAudit(created int64, r *api.Audited) {
+	r.Number, r.Previous = s.auditRecords.Next(), s.lastAuditHash
+	record := encodeAuditRecord(r)
 	sum := sha256.Sum256(record)
 	s.lastAuditHash = hex.EncodeToString(sum[:])
-	s.auditRecords.Add(s.now, record)
+	s.auditRecords.Add(created, record)
 }
 
 // describeRuleForAudit lists every field that determines whether a rule fires and which channels are notified. The text is

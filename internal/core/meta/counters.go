@@ -15,6 +15,8 @@ import (
 const (
 	// idBlockSize is larger than the number of ids that one account uses while the two sites are disconnected.
 	idBlockSize = 1 << 20
+	// lostGapEnd is where in a block the gap of a recovery or a restore ends. That of a failover ends at its start.
+	lostGapEnd = idBlockSize / 2
 	// maxGaps limits the gaps of one id range, so that the range's Counter fits into a command.
 	maxGaps = 4096
 )
@@ -122,17 +124,21 @@ func (t *tables) nextSiteBlock(id api.QueueID) api.QueueID {
 
 // advanceIDCounters moves the counter of every id range to a new block, which leaves a gap. It also raises IDFloor, so that ranges
 // created later start with a gap too.
-func (t *tables) advanceIDCounters() {
+func (t *tables) advanceIDCounters(next func(api.QueueID) api.QueueID) {
 	for _, n := range append([]api.QueueID{0}, sortedmap.Keys(t.idRanges)...) {
 		c := t.counter(n)
-		c.skipTo(t.nextSiteBlock(c.Next))
+		c.skipTo(next(c.Next))
 		t.putCounter(c)
 	}
-	t.globalSync.IDFloor = min(t.nextSiteBlock(t.globalSync.IDFloor), 1<<countBits-idBlockSize)
+	t.globalSync.IDFloor = min(next(t.globalSync.IDFloor), 1<<countBits-idBlockSize)
 }
 
-// BeyondCounter reports whether this site has neither allocated nor skipped the shard's id.
-func (t *Table) BeyondCounter(shard api.ShardID) bool {
+// MayHaveLost reports whether this site may have allocated the shard's id, and lost its record by going back in time.
+func (t *Table) MayHaveLost(shard api.ShardID) bool {
 	id := shard.Queue()
-	return id >= t.counter(id>>countBits).Next
+	c := t.counter(id >> countBits)
+	if i := c.gapOf(id); i >= 0 {
+		return c.Gaps[i].To%idBlockSize == lostGapEnd
+	}
+	return id >= c.Next
 }

@@ -76,7 +76,7 @@ func (c *SetMetadataOwner) execute(s *State) Result {
 		s.globalSync.Version = MetadataVersion{c.OwnerSince, s.globalSync.Version.Number + 1}
 	}
 	if c.Forced {
-		s.advanceIDCounters()
+		s.advanceIDCounters(s.nextSiteBlock)
 		s.bumpVersions(epochBaseVersion(c.OwnerSince), func(*api.SitePolicy) {}) // otherwise updates that the old owner has yet to send to a shard would appear newer
 	}
 	s.changed()

@@ -48,6 +48,9 @@ func (o *Outbox) Forget(number uint64) {
 	}
 }
 
+// Renumber adds to the numbers of the waiting and the future records. A record that has already arrived arrives again.
+func (o *Outbox) Renumber(by uint64) { o.first += by }
+
 // Fields encodes or decodes the outbox for a snapshot.
 func (o *Outbox) Fields(f *codec.Form) {
 	codec.Uint(f, &o.first)

@@ -31,6 +31,14 @@ func (s *Shard) AdvanceTransferNumbers(floor uint64) {
 	s.dead.next = max(s.dead.next, floor)
 }
 
+// SkipNumbers leaves n handles, transfer numbers and session epochs unused. Unlike AdvanceToEpochBase, it needs no
+// feature level and keeps the positions, which only a mirror would compare.
+func (s *Shard) SkipNumbers(n uint64) {
+	s.counter += n
+	s.AdvanceTransferNumbers(s.dead.number() + n)
+	s.advanceSessionEpoch(n)
+}
+
 // RenumberDeadLetters gives the waiting dead letters new transfer numbers. It follows AdvanceToEpochBase in a forced failover.
 // The old site may have made these messages receivable again, and then transferred others with higher numbers. The dead-letter queue
 // would then discard the old numbers as duplicates. With a new number, a message that the old site did transfer arrives twice.
@@ -40,10 +48,17 @@ func (s *Shard) AdvanceTransferNumbers(floor uint64) {
 func (s *Shard) RenumberDeadLetters() {
 	runs := s.dead.list()
 	first := slices.IndexFunc(runs, func(r deadRun) bool { return r.to == 0 })
-	if first < 0 {
-		return
+	if first >= 0 {
+		s.renumber(runs[first:])
 	}
-	for i := first; i < len(runs); i++ {
+}
+
+// RenumberDeadList is like RenumberDeadLetters, but includes the messages of jobs. It follows SkipNumbers in a recovery,
+// which applies uncommitted entries: the lost majority may have given their numbers to other messages.
+func (s *Shard) RenumberDeadList() { s.renumber(s.dead.list()) }
+
+func (s *Shard) renumber(runs []deadRun) {
+	for i := range runs {
 		runs[i].number = s.dead.next
 		s.dead.next += runs[i].n
 	}

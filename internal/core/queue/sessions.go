@@ -52,9 +52,7 @@ func (t *sessions) find(id uint64) (int, bool) {
 // OpenSession opens a session, or takes over the session with this id, and returns its epoch. Requests with an older epoch are
 // refused from now on.
 func (s *Shard) OpenSession(id uint64) (epoch uint64) {
-	if s.sessions == nil {
-		s.sessions = new(sessions)
-	}
+	s.advanceSessionEpoch(1)
 	t := s.sessions
 	i, found := t.find(id)
 	if !found {
@@ -64,10 +62,17 @@ func (s *Shard) OpenSession(id uint64) (epoch uint64) {
 		}
 		t.list = slices.Insert(t.list, i, session{id: id})
 	}
-	t.opened = max(t.opened, api.FirstSessionEpoch(s.ordinal)+s.epochBase) + 1
 	t.uses++
 	t.list[i] = session{id: id, epoch: t.opened, used: t.uses, low: 1}
 	return t.opened
+}
+
+// advanceSessionEpoch uses up n epochs.
+func (s *Shard) advanceSessionEpoch(n uint64) {
+	if s.sessions == nil {
+		s.sessions = new(sessions)
+	}
+	s.sessions.opened = max(s.sessions.opened, api.FirstSessionEpoch(s.ordinal)+s.epochBase) + n
 }
 
 // evict drops the least recently used session.

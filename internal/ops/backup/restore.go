@@ -35,7 +35,8 @@ type Target struct {
 	FS       vfs.FS
 	Dir      string
 	Node     api.NodeID
-	Cluster  string // name of the cluster; empty: the name in the backup
+	Cluster  string         // name of the cluster; empty: the name in the backup
+	ID       datadir.Number // of the new cluster; 0: random
 	Progress func(text string)
 
 	Generation  int          // of the backup; Newest if zero
@@ -87,6 +88,7 @@ func Restore(ctx context.Context, from Destination, to Target) (*Restored, error
 			"storage.key_file; --storage-key-file would encrypt them from the start")
 	}
 	to.Cluster = cmp.Or(to.Cluster, m.Cluster)
+	to.ID = cmp.Or(to.ID, datadir.RandomNumber())
 	if err := refuseUnknownFiles(to); err != nil {
 		return nil, err
 	}
@@ -106,7 +108,7 @@ func Restore(ctx context.Context, from Destination, to Target) (*Restored, error
 	if err != nil {
 		return nil, err
 	}
-	id.ID, id.Stamp, id.Level, id.FirstBlock, id.Recovering = datadir.RandomNumber(), m.Stamp, api.Level(m.Level), m.FirstBlock, true
+	id.ID, id.Stamp, id.Level, id.FirstBlock, id.Recovering = to.ID, m.Stamp, api.Level(m.Level), m.FirstBlock, true
 	if err := dir.Write(id); err != nil {
 		return nil, err
 	}
@@ -185,7 +187,7 @@ type setRestore struct {
 	from          Destination
 	set           *Set
 	store         *store.Store
-	machine       set.Machine
+	machine       set.Recoverable
 	cfg           engine.Config             // of a data set's machine
 	metadataCache *controller.MetadataCache // only for the controller's set: gives access to its table
 	adjustState   func()                    // changes the state after the log is replayed; may be nil
@@ -212,7 +214,8 @@ func restoreSet(ctx context.Context, from Destination, to Target, m *Manifest, s
 	if data, ok := r.machine.(*engine.Machine); ok && *table != nil {
 		r.adjustState = func() { data.DropShards(r.store.Log().LastIndex()+1, r.set.Term, (*table).Deleted) }
 	}
-	if err := set.ForceSingleVoter(r.store, r.machine, to.Node, r.adjustState); err != nil {
+	gap := api.NewNumberGap(1, uint64(to.ID))
+	if err := set.ForceSingleVoter(r.store, r.machine, to.Node, gap, r.adjustState); err != nil {
 		return 0, err
 	}
 	if r.metadataCache != nil {
@@ -271,7 +274,7 @@ func (m *Manifest) newIDRange() api.IDRange {
 	for _, s := range m.Sets {
 		// A set that was copied later may have messages that this set assigned soon after End. New ids begin a whole
 		// increment later.
-		r.After[s.ID] = max(s.Index, s.End) + set.IndexIncrement/2
+		r.After[s.ID] = max(s.Index, s.End) + api.IndexIncrement/2
 	}
 	return r
 }

@@ -7,7 +7,6 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/meta"
-	"github.com/opencmq/cmq/internal/raft/set"
 )
 
 // Resource is a queue or topic that a replica set stores, wholly or in part.
@@ -47,7 +46,7 @@ type IDRange struct {
 func (p *Plan) findAffected(table *meta.Table) {
 	for i := range p.Sets {
 		if s := &p.Sets[i]; s.ID != api.ControllerSet && s.Outcome == Inherited && !s.Successor.Old && s.Successor.Refused == "" {
-			first, last := api.NewMsgID(s.ID, s.Successor.Index+1, 0), api.NewMsgID(s.ID, s.Successor.Index+set.IndexIncrement, api.MaxSlots-1)
+			first, last := api.NewMsgID(s.ID, s.Successor.Index+1, 0), api.NewMsgID(s.ID, s.Successor.Index+api.IndexIncrement, api.MaxSlots-1)
 			s.MissingIDs = &IDRange{First: first.String(), Last: last.String()}
 		}
 	}

@@ -128,14 +128,17 @@ func (p *Plan) inherit(id api.SetID, node api.NodeID) error {
 	var settle func()
 	if c, ok := m.(*controller.Machine); ok {
 		settle = func() { c.RecoverPlacement(p.newReplicas(), p.layouts...) }
-	} else if changes := p.set(id).ownershipChanges; len(changes) > 0 {
+	} else if data, ok := m.(*engine.Machine); ok {
 		settle = func() {
-			for _, r := range changes {
-				m.(*engine.Machine).SetOwnership(r.ownership, r.members...)
+			for _, r := range p.set(id).ownershipChanges {
+				data.SetOwnership(r.ownership, r.members...)
+			}
+			for _, shard := range p.set(id).shards {
+				data.Broker().OpenLostShard(shard)
 			}
 		}
 	}
-	return errors.Join(set.ForceSingleVoter(st, m, node, settle), st.Close())
+	return errors.Join(set.ForceSingleVoter(st, m, node, p.numberGap(p.set(id)), settle), st.Close())
 }
 
 // newReplicas returns the replicas of the sets that the recovery changes. They are written to the metadata, from which the other
@@ -170,7 +173,7 @@ func options(n *inspect.Node, id api.SetID) store.Options {
 
 // machine creates the state machine of a set. For the controller's set it also returns the metadata cache in which the machine
 // publishes its table.
-func machine(fsys vfs.FS, n *inspect.Node, d inspect.SetDir) (set.Machine, *controller.MetadataCache) {
+func machine(fsys vfs.FS, n *inspect.Node, d inspect.SetDir) (set.Recoverable, *controller.MetadataCache) {
 	if d.ID == api.ControllerSet {
 		metadataCache := controller.NewMetadataCache()
 		return controller.NewMachine(controller.MachineConfig{Node: n.Identity.Node, MetadataCache: metadataCache}), metadataCache

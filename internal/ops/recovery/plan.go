@@ -59,6 +59,7 @@ type Set struct {
 	newest           *Copy             // the newest copy in the given directories, even if it is not the successor
 	copies           []Copy            // all copies in the given directories, if a data set has a successor
 	ownershipChanges []ownershipChange // to apply to the successor
+	shards           []broker.Member   // to create in the successor if it predates them
 }
 
 // Outcome says what the recovery does with a set.

@@ -7,7 +7,6 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/broker"
 	"github.com/opencmq/cmq/internal/core/meta"
-	"github.com/opencmq/cmq/internal/raft/set"
 )
 
 // Inherited sets may each have lost a different amount of their latest history, so they can disagree about which set owns a
@@ -117,6 +116,7 @@ func (h *placementCheck) decide() {
 	allHere := !slices.ContainsFunc(h.Sets, func(s Set) bool { return h.usesRemoteCopy(s.ID) })
 	switch {
 	case known == 1 && !ahead:
+		h.expectShards(h.queue.Shards...)
 		return
 	case h.inherited(api.ControllerSet) && allHere && (ahead || !h.canResume()):
 		h.relayout(known)
@@ -227,6 +227,7 @@ func (h *placementCheck) ensureServed(shard api.Shard) {
 // makeOwner makes an inherited set the owner of a shard, unless the shard is or may be active at the other site.
 func (h *placementCheck) makeOwner(shard api.Shard, c claim, aborted bool) {
 	if c.belongsToOtherSite() || h.queue.Linked() && c.Role == broker.Absent && shard.Epoch == 1 {
+		h.expectShards(shard)
 		return
 	}
 	want := broker.Ownership{Unit: shard.ID, Role: broker.Active, Epoch: max(c.Epoch, shard.Epoch), Aborted: aborted, Sealed: shard.Sealed, HashRange: c.HashRange}
@@ -250,10 +251,10 @@ func (h *placementCheck) makeOwner(shard api.Shard, c claim, aborted bool) {
 	h.setOwnership(c.set, want, h.members(shard)...)
 }
 
-// members returns the shards of a placement unit. A shard that starts empty begins its counters far ahead, because other queues
-// remember the transfer numbers of its dead letters and would discard lower numbers as duplicates.
+// members returns the shards of a placement unit. A shard that starts empty gets the highest counters with which the
+// lost shard can have begun, and then skips numbers like every other shard.
 func (h *placementCheck) members(shard api.Shard) (list []broker.Member) {
-	floor, topic := h.queue.Placement.CounterFloor+set.IndexIncrement, h.table.TopicByID(api.TopicID(h.queue.ID))
+	floor, topic := h.queue.Placement.CounterFloor+h.skippedBefore(), h.table.TopicByID(api.TopicID(h.queue.ID))
 	if topic == nil {
 		return []broker.Member{{ID: shard.ID, OpenShard: *h.queue.ShardSpec(), Floor: floor}}
 	}

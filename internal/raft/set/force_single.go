@@ -12,21 +12,23 @@ import (
 	"github.com/opencmq/cmq/internal/store/snapshotfile"
 )
 
-// IndexIncrement is the number of log indexes that ForceSingleVoter skips. Message ids contain the log index, and the lost majority
-// may have issued ids beyond the end of this log. The increment covers fifty days at a thousand entries per second. The index space
-// allows 255 such increments.
-const IndexIncrement = 1 << 32
+// Recoverable is a Machine that can continue from an older state.
+type Recoverable interface {
+	Machine
+	// SkipNumbers advances every number in the state that another set or a client may remember from the lost history.
+	SkipNumbers(api.NumberGap)
+}
 
 // ForceSingleVoter makes a replica the only voter of its set, after a majority of the replicas has been lost permanently. It applies
-// the whole log, including entries that may be uncommitted, because no replica is left that could tell. The log then continues
-// IndexIncrement entries later, in a term that the lost replicas cannot have reached.
+// the whole log, including entries that may be uncommitted, because no replica is left that could tell. The log and the machine's
+// numbers then continue after the gap, in a term that the lost replicas cannot have reached.
 //
 // The store must have been opened as that of a single replica, and no Replica may be running on it. adjust, if not nil, may change
 // the machine's state to match the recovery.
 //
 // After a crash at any point, the replica is either unchanged or the only voter. In the first case ForceSingleVoter can be called
 // again.
-func ForceSingleVoter(st *store.Store, m Machine, node api.NodeID, adjust func()) error {
+func ForceSingleVoter(st *store.Store, m Recoverable, node api.NodeID, gap api.NumberGap, adjust func()) error {
 	index, term, err := ReplayLog(st, m)
 	if err != nil {
 		return err
@@ -46,11 +48,12 @@ func ForceSingleVoter(st *store.Store, m Machine, node api.NodeID, adjust func()
 	}
 	if adjust != nil {
 		adjust()
-		if err := takeSnapshot(m, &snapshot, func(store.Snapshot) error { return nil }); err != nil {
-			return err
-		}
 	}
-	snapshot.Index += IndexIncrement
+	m.SkipNumbers(gap)
+	if err := takeSnapshot(m, &snapshot, func(store.Snapshot) error { return nil }); err != nil {
+		return err
+	}
+	snapshot.Index += gap.Entries
 	snapshot.ConfState = mustMarshal(&raftpb.ConfState{Voters: []uint64{uint64(node)}})
 	hard := segment.HardState{Term: st.Log().HardState().Term + repair.TermIncrement, Commit: snapshot.Index}
 	if err := resetToSnapshot(st, snapshot, hard, index); err != nil {

@@ -30,6 +30,8 @@ func leftover(t *testing.T) (*testSet, *member) {
 	return c, m
 }
 
+func (*list) SkipNumbers(api.NumberGap) {}
+
 // forceSingleVoter does to a replica what cmq recover does.
 func (c *testSet) forceSingleVoter(m *member) error {
 	opt := c.options(m.id)
@@ -38,7 +40,7 @@ func (c *testSet) forceSingleVoter(m *member) error {
 	if err != nil {
 		return err
 	}
-	if err := ForceSingleVoter(st, &list{}, m.id, nil); err != nil {
+	if err := ForceSingleVoter(st, &list{}, m.id, api.NewNumberGap(1, 0), nil); err != nil {
 		return err
 	}
 	return st.Close()
@@ -55,7 +57,7 @@ func TestLastReplicaBecomesSingleVoter(t *testing.T) {
 	require.Same(t, m, c.leader())
 	require.Greater(t, m.r.term, term+repair.TermIncrement)
 	c.fillUp(m, 20)
-	require.Equal(t, last+IndexIncrement+1, m.m.indexes[len(before)+1]-1, "no lost message had the id of a new one") // one entry starts the term
+	require.Equal(t, last+api.IndexIncrement+1, m.m.indexes[len(before)+1]-1, "no lost message had the id of a new one") // one entry starts the term
 	c.has(m)
 	c.restart(1)
 	require.Same(t, m, c.leader())

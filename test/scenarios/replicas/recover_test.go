@@ -20,7 +20,6 @@ import (
 	"github.com/opencmq/cmq/internal/node"
 	"github.com/opencmq/cmq/internal/observe/health"
 	"github.com/opencmq/cmq/internal/ops/recovery"
-	"github.com/opencmq/cmq/internal/raft/set"
 	"github.com/opencmq/cmq/internal/route/search"
 	"github.com/opencmq/cmq/test/nodetest"
 	"github.com/opencmq/cmq/test/scenarios/fixture"
@@ -101,7 +100,7 @@ func twoEmptied(t *testing.T, order []api.NodeID, survivor api.NodeID, running b
 	for _, id := range emptied {
 		require.Equal(t, p.NewID, m.Node(id).Identity.Load().ID)
 		for _, h := range m.Node(id).Sets.All() {
-			require.Greater(t, h.Host.Status().Last, uint64(set.IndexIncrement), "it was filled by the recovered set")
+			require.Greater(t, h.Host.Status().Last, uint64(api.IndexIncrement), "it was filled by the recovered set")
 		}
 	}
 	require.Equal(t, bodies, fixture.ReceiveBodies(m, m.Node(emptied[0]), "orders", len(bodies)))

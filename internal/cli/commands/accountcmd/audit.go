@@ -162,6 +162,11 @@ func (v *auditVerification) read(from io.Reader) error {
 		switch {
 		case v.Records == 0:
 			v.First = r.Number
+		case r.Number > v.Last+api.IndexIncrement: // cmq recover has skipped numbers
+			if r.Previous != v.Hash {
+				return fmt.Errorf("line %d: the hash chain breaks after record %d, where the numbers jump as after cmq recover; "+
+					"if the cluster was recovered then, verify the lines from here on as a separate file", v.Records+1, v.Last)
+			}
 		case r.Number == v.Last+2:
 			return fmt.Errorf("line %d: record %d is missing", v.Records+1, v.Last+1)
 		case r.Number > v.Last+1:

@@ -32,6 +32,12 @@ func TestAuditVerifyNamesTheBrokenLine(t *testing.T) {
 	require.Empty(t, problem)
 	require.Equal(t, auditVerification{6, 40, 45, last}, v)
 
+	recovered := string(api.Payload(&api.Audited{Number: 46 + api.NewNumberGap(1, 0).Counters(), Previous: last}))
+	_, problem = verify(lines[5], recovered)
+	require.Empty(t, problem)
+	_, problem = verify(lines[4], recovered)
+	require.Contains(t, problem, "line 2: the hash chain breaks after record 44")
+
 	for want, bad := range map[string][]string{
 		"line 3: records 42 to 43 are missing":                    slices.Concat(lines[:2], lines[4:]),
 		"line 3: record 42 is missing":                            {lines[0], lines[1], lines[3], lines[2]},

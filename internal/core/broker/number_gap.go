@@ -1,0 +1,39 @@
+package broker
+
+import "github.com/opencmq/cmq/internal/api"
+
+// The functions here are not log operations: they run offline, when no other replica of this state is left. They change
+// no format, so they work at every feature level.
+
+// SkipNumbers advances the numbers that other sets and clients remember, after the set has gone back in time.
+func (b *Broker) SkipNumbers(gap api.NumberGap) {
+	b.order.Scan(func(id api.ShardID) bool {
+		s := b.shards[id]
+		if s.isDedupShard(id) { // its counter is a sequence number, which follows the time
+			return true
+		}
+		s.SkipNumbers(gap.Counters())
+		// An outbox numbers its messages when they are published, so both histories agree on the acknowledged ones.
+		if gap.OthersAhead && !s.forwards() && !id.Internal() {
+			s.RenumberDeadList()
+		}
+		return true
+	})
+	if gap.OthersAhead {
+		b.meters.out.Renumber(gap.Counters())
+	}
+}
+
+// OpenLostShard creates a shard that was opened in the lost history, so that SkipNumbers covers it. Like an
+// api.OpenShard, it creates none that the set has dropped, or whose unit is served elsewhere.
+func (b *Broker) OpenLostShard(m Member) {
+	if b.shards[m.ID] != nil || (m.Subscriber != nil && b.dropped.has(m.Subscriber.Topic)) {
+		return
+	}
+	refusal := b.open(m.ID, &m.OpenShard)
+	if refusal == nil {
+		s := b.shards[m.ID]
+		s.SkipNumbers(m.Floor)
+		b.applySitePolicy(m.ID, s, true, new(Output))
+	}
+}
