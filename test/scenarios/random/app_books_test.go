@@ -96,7 +96,8 @@ func (a *app) newBodies(n int) (bodies []string) {
 }
 
 // produce sends n messages in one request, and enters them in the books. Each attempt has new bodies.
-func (a *app) produce(n int, group string, send func(context.Context, []string) error, books ...*book) (bodies []string) {
+func (a *app) produce(n int, group string, send func(context.Context, []string) error, books ...*book) []string {
+	var bodies []string
 	a.must("a send succeeds", func(ctx context.Context) error {
 		bodies = a.newBodies(n)
 		for _, b := range books {
@@ -116,13 +117,6 @@ func (a *app) produce(n int, group string, send func(context.Context, []string) 
 	})
 	a.count("checked: messages of applications", n*len(books))
 	return bodies
-}
-
-func keysOf(group string, bodies []string) (keys []client.MessageKeys) {
-	for _, body := range bodies {
-		keys = append(keys, client.MessageKeys{GroupID: group, DedupID: body})
-	}
-	return keys
 }
 
 func (a *app) send(queue string, n int, options client.SendOptions, books ...*book) (bodies, ids []string) {

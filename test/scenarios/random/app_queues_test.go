@@ -59,7 +59,7 @@ func (a *app) workers() {
 // waiters each want one message. Every message wakes several of them, and those that come too late must keep waiting.
 func (a *app) waiters() {
 	const waiters = 5
-	queue, b := a.newQueue("replies", client.Settings{}), a.newBook()
+	queue, b := a.newQueueWithShards("replies", client.Settings{}, 2), a.newBook()
 	for range waiters {
 		a.inBackground(func(ctx context.Context) error {
 			q := a.queue(queue)
@@ -86,20 +86,25 @@ func (a *app) waiters() {
 // groups uses a FIFO queue, and repeats each send with its deduplication ids.
 func (a *app) groups() {
 	queue := a.newQueue("groups.fifo", client.Settings{FIFO: new(true), DedupWindow: new(time.Hour)})
-	b := &book{app: a, ordered: true}
+	b, used := &book{app: a, ordered: true}, map[string]bool{}
 	send := func() {
-		bodies, group := a.newBodies(1+a.choice.IntN(3)), fmt.Sprint("group", a.choice.IntN(4))
+		bodies := a.newBodies(1 + a.choice.IntN(3))
 		b.owe(bodies...)
-		b.update(bodies, func(e *entry) { e.group = group })
+		var keys []client.MessageKeys
+		b.update(bodies, func(e *entry) {
+			e.group = fmt.Sprint("group", a.choice.IntN(4))
+			keys = append(keys, client.MessageKeys{GroupID: e.group, DedupID: e.body})
+			used[e.group] = true
+		})
 		a.sendTwice(func(ctx context.Context) ([]string, error) {
-			return a.queue(queue).BatchSendWith(ctx, bodies, client.SendOptions{Keys: keysOf(group, bodies)})
+			return a.queue(queue).BatchSendWith(ctx, bodies, client.SendOptions{Keys: keys})
 		})
 	}
 	send()
 	list := get(a, "groups are listed", func(ctx context.Context) (*client.GroupList, error) {
 		return a.queue(queue).ListGroups(ctx, client.ListGroupsOptions{})
 	})
-	a.expect(len(list.Groups) == 1, "groups are listed", list)
+	a.expect(len(list.Groups) == len(used), "groups are listed", list)
 	a.consume(queue, b.take)
 	a.maybeMove(adminapi.Subject{Name: queue})
 	a.inBursts(send, b)
@@ -122,16 +127,35 @@ func (a *app) sessions() {
 	session := get(a, "a session opens", func(ctx context.Context) (client.Session, error) {
 		return a.queue(queue).OpenSession(ctx)
 	})
-	a.consume(queue, b.take)
 	for number := range uint64(6) {
+		if number == 3 {
+			a.maybeMove(adminapi.Subject{Name: queue})
+		}
 		bodies := a.newBodies(1)
 		b.owe(bodies...)
 		a.sendTwice(func(ctx context.Context) ([]string, error) {
 			return a.queue(queue).SendNumbered(ctx, session, number+1, bodies, 0)
 		})
 	}
-	b.await(0)
-	a.awaitEmpty(queue)
+	a.drain(queue, b)
+}
+
+// bulk collects the messages of several receives and shards, and deletes them in one request.
+func (a *app) bulk() {
+	queue, b := a.newQueueWithShards("import", client.Settings{}, 2), a.newBook()
+	for range 6 {
+		a.send(queue, 2, client.SendOptions{}, b)
+	}
+	var collected []client.Message
+	for range 4 {
+		collected = append(collected, get(a, "a receive succeeds", func(ctx context.Context) ([]client.Message, error) {
+			return a.queue(queue).BatchReceive(ctx, 3, time.Second)
+		})...)
+	}
+	a.changePlacement(adminapi.PlacementChange{Subject: adminapi.Subject{Name: queue}, Do: "merge"})
+	err := b.take(a.context(), a.queue(queue), collected)
+	a.expect(err == nil || a.apps.disturbed.Load(), "a batch is deleted", err)
+	a.drain(queue, b)
 }
 
 // transactions commits one prepared message, rolls one back, and leaves one to the server's query.

@@ -58,6 +58,7 @@ func (a *app) redrive() {
 	})
 	a.expect(len(summary.Groups) == 1, "dead letters are counted", summary)
 	a.runJob(func(ctx context.Context) (*client.Job, error) { return a.queue(dead).Redrive(ctx, client.JobOptions{}) })
+	a.once("a dead-letter queue is unbound", func(ctx context.Context) error { return a.queue(queue).UnbindDeadLetter(ctx) })
 	a.drain(queue, b)
 }
 
@@ -157,6 +158,10 @@ func (a *app) browse() {
 		}
 		return err
 	})
+	list := get(a, "queues are listed", func(ctx context.Context) (client.QueueList, error) {
+		return a.sdk().ListQueues(ctx, client.ListOptions{Search: a.prefix, IncludeShared: a.choice.IntN(2) == 0})
+	})
+	a.expect(list.Total == 2, "queues are listed", list)
 	a.trace(ids[0])
 
 	b.ban("was deleted or moved", bodies[:4]...)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"github.com/opencmq/cmq/client"
@@ -124,32 +125,75 @@ func (a *app) fifoTopic() {
 	a.awaitDelivered(topic)
 }
 
-// push delivers to an HTTP endpoint, which refuses one attempt at the end.
-func (a *app) push() {
-	const firstRetry = time.Second
-	b, refusals := &book{app: a, ordered: a.choice.IntN(2) == 0}, make(chan struct{}, 1)
+// newWebhook returns a new topic whose subscription "hook" pushes to an HTTP endpoint.
+func (a *app) newWebhook(b *book, accepts func() bool, s client.Subscription) string {
 	endpoint := nodetest.NewHTTPServer(a.t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		select {
-		case <-refusals:
+		body, err := io.ReadAll(r.Body)
+		if err != nil || !accepts() {
 			w.WriteHeader(http.StatusInternalServerError)
-		default:
-			if body, err := io.ReadAll(r.Body); err == nil {
-				b.arrive("", string(body))
-			}
+			return
 		}
+		b.arrive("", string(body))
 	}))
 	topic := a.newTopic("hooks", client.TopicSettings{})
-	a.subscribe(topic, "hook", client.Subscription{
-		Protocol: client.ToHTTP, Endpoint: endpoint.URL, NotifyContentFormat: client.FormatSimplified,
-		NotifyStrategy: client.ExponentialRetry, Push: client.PushSettings{FIFO: &b.ordered},
+	s.Protocol, s.Endpoint = client.ToHTTP, endpoint.URL
+	a.subscribe(topic, "hook", s)
+	return topic
+}
+
+// push delivers to an endpoint that refuses one attempt at the end.
+func (a *app) push() {
+	const firstRetry = time.Second
+	var refuses atomic.Bool
+	b := &book{app: a, ordered: a.choice.IntN(2) == 0}
+	topic := a.newWebhook(b, func() bool { return !refuses.Swap(false) }, client.Subscription{
+		NotifyContentFormat: client.FormatSimplified, NotifyStrategy: client.ExponentialRetry,
+		Push: client.PushSettings{FIFO: &b.ordered},
 	})
 	publish := func() { a.publish(topic, client.PublishOptions{GroupID: fmt.Sprint("group", a.choice.IntN(3))}, b) }
 	a.maybeMove(adminapi.Subject{Name: topic, Topic: true})
 	a.inBursts(publish, b)
-	refusals <- struct{}{}
+	refuses.Store(true)
 	publish()
 	b.await(firstRetry)
 	a.awaitDelivered(topic)
+}
+
+// failed pushes to an endpoint that is down until the retries have ended, and then redrives the failed messages.
+func (a *app) failed() {
+	const policy = `{"healthyRetryPolicy":{"minDelayTarget":1,"maxDelayTarget":1,"numRetries":1}}`
+	var works atomic.Bool
+	b := a.newBook()
+	topic := a.newWebhook(b, works.Load, client.Subscription{NotifyContentFormat: client.FormatSNSRaw, SNS: client.SNSSettings{
+		Confirmation:  client.Confirmed,
+		AWSAttributes: &client.Entries{Values: map[string]string{"DeliveryPolicy": policy}},
+	}})
+	ids := a.publish(topic, client.PublishOptions{}, b)
+	a.must("failed messages are kept", func(ctx context.Context) error {
+		page, err := a.topic(topic).Peek(ctx, "hook", client.PeekOptions{State: client.StateFailed})
+		if err != nil {
+			return err
+		}
+		var failed []string
+		for _, m := range page.Messages {
+			failed = append(failed, m.ID)
+		}
+		return lacks(failed, ids)
+	})
+	works.Store(true)
+	probe := a.newBodies(1)[0]
+	b.owe(probe)
+	a.must("a test message is delivered", func(ctx context.Context) error {
+		result, err := a.topic(topic).Test(ctx, "hook", probe)
+		if err == nil && !result.Taken {
+			return fmt.Errorf("the result is %+v", result)
+		}
+		return err
+	})
+	a.must("failed messages are redriven", func(ctx context.Context) error {
+		return errorOf(a.topic(topic).RedriveFailed(ctx, "hook", client.FailedOptions{}))
+	})
+	b.await(0)
 }
 
 // agent fetches the messages of a subscription, as "cmq agent" does. It asks for a retry of each first attempt.

@@ -30,7 +30,7 @@ var applications = map[string]func(*app){
 	"sessions": (*app).sessions, "transactions": (*app).transactions, "reminders": (*app).reminders,
 	"redrive": (*app).redrive, "rewind": (*app).rewind, "expiry": (*app).expiry, "cleanup": (*app).cleanup,
 	"browse": (*app).browse, "fan-out": (*app).fanOut, "fifo-topic": (*app).fifoTopic, "push": (*app).push,
-	"agent": (*app).agent,
+	"agent": (*app).agent, "bulk": (*app).bulk, "failed": (*app).failed,
 }
 
 func applicationNames() []string { return slices.Sorted(maps.Keys(applications)) }
@@ -237,15 +237,19 @@ func (a *app) inBackground(f func(context.Context) error) (stop func()) {
 
 // newQueue creates a queue that is deleted when the application ends. Half of them get several shards.
 func (a *app) newQueue(name string, settings client.Settings) string {
+	return a.newQueueWithShards(name, settings, 1+a.choice.IntN(2))
+}
+
+func (a *app) newQueueWithShards(name string, settings client.Settings, shards int) string {
 	name, settings.VisibilityTimeout = a.prefix+name, new(lock)
-	split := len(a.sets) > 1 && a.choice.IntN(2) == 0
+	split := len(a.sets) > 1 && shards > 1
 	if split && settings.FIFO != nil {
-		settings.Shards, settings.DedupPerGroup = new(2), new(true)
+		settings.Shards, settings.DedupPerGroup = &shards, new(true)
 	}
 	a.createQueue(name, settings)
 	a.atEnd = append(a.atEnd, func() { a.deleteQueue(name) })
 	if split && settings.FIFO == nil {
-		a.changePlacement(adminapi.PlacementChange{Subject: adminapi.Subject{Name: name}, Do: "split"})
+		a.changePlacement(adminapi.PlacementChange{Subject: adminapi.Subject{Name: name}, Do: "split", Shards: shards})
 	}
 	return name
 }
@@ -265,7 +269,11 @@ func (a *app) deleteQueue(name string) {
 // maybeMove may start to move a queue or topic to another set.
 func (a *app) maybeMove(subject adminapi.Subject) {
 	if to := a.sets[a.choice.IntN(len(a.sets))]; a.choice.IntN(3) == 0 {
-		a.changePlacement(adminapi.PlacementChange{Subject: subject, Do: "move", To: []api.SetID{to}})
+		change := adminapi.PlacementChange{Subject: subject, Do: "move", To: []api.SetID{to}}
+		if !subject.Topic {
+			change.Method = []string{"sealing", "copying"}[a.choice.IntN(2)]
+		}
+		a.changePlacement(change)
 	}
 }
 
@@ -289,7 +297,7 @@ func (g *generator) useApplications(seed uint64) {
 	for i := range uint64(perRun) {
 		g.add("use", names[(seed*perRun+i)%uint64(len(names))], 1+g.IntN(1000))
 	}
-	g.add("use", g.oneOf(names), 1+g.IntN(1000))
+	g.add("use", g.oneOf([]string{"waiters", g.oneOf(names), g.oneOf(names)}), 1+g.IntN(1000))
 	if g.chance(50) {
 		g.add("wait", fmt.Sprint(1+g.IntN(1200), "ms"))
 		site := g.site()

@@ -22,9 +22,10 @@ func (c caller) sendBatch(a arguments) error {
 		op.Bodies, bodies = append(op.Bodies, label), append(bodies, bodyOf(label))
 	}
 	if c.res.kind == fifoQueue {
-		options.Keys = keysOf(fmt.Sprint("group", c.res.sent.Load()%3), op.Bodies)
-		for _, keys := range options.Keys {
-			op.Keys = append(op.Keys, api.MessageKeys{GroupID: keys.GroupID, DedupID: keys.DedupID})
+		group := fmt.Sprint("group", c.res.sent.Load()%3)
+		for _, label := range op.Bodies {
+			options.Keys = append(options.Keys, client.MessageKeys{GroupID: group, DedupID: label})
+			op.Keys = append(op.Keys, api.MessageKeys{GroupID: group, DedupID: label})
 		}
 	}
 	return c.record(op, func(op *check.Op, sdk *client.Client) error {
