@@ -158,18 +158,25 @@ func (c caller) delete(handle string, lockedUntil time.Time) error {
 }
 
 // purge must not take effect after its node has responded, even if the response says that the outcome is unknown.
+// Such a response counts as a successful step, because the purge was on its way to the leader.
 func (c caller) purge(a arguments) error {
-	return c.record(check.Op{Kind: check.Clear}, func(op *check.Op, sdk *client.Client) (err error) {
+	responded := false
+	err := c.record(check.Op{Kind: check.Clear}, func(op *check.Op, sdk *client.Client) (err error) {
 		if a[0] == "aws" {
 			_, err = c.sqs("PurgeQueue")
 		} else {
 			err = sdk.Queue(op.Queue).Clear(c.context())
 		}
-		if !errors.As(err, new(net.Error)) && !errors.As(err, new(*client.TransportError)) {
+		responded = !errors.As(err, new(net.Error)) && !errors.As(err, new(*client.TransportError))
+		if responded {
 			op.Expires = c.now()
 		}
 		return err
 	})
+	if responded && !hadNoEffect(err) {
+		return nil
+	}
+	return err
 }
 
 // expireHeldPurges limits the purges that got no response. When the faults end, they reach their node or are lost.
