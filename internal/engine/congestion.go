@@ -10,9 +10,6 @@ import (
 )
 
 const (
-	// A congested leader accepts maxQueuedFor milliseconds of work, including its proposed entries. That absorbs a burst,
-	// but in a lasting overload it only delays every request. So for overloadFor after a refusal, it accepts overloadBacklog.
-	overloadFor, overloadBacklog = 2000, 1500
 	// If the limit on the size of entries grows by limitJump times, the smaller entries did not fill the link.
 	limitJump = 4
 	// Once queued sends have waited maxWaitForSends milliseconds, a receive takes only the stored messages, and does not
@@ -37,8 +34,7 @@ func (p *proposal) bytes() (sum int) {
 // that clients have offered, however long a slow disk or a busy processor delays them.
 type commitMeter struct {
 	backlog.Meter
-	entryLimit      int // of the latest entry; package set lowers it behind a narrow link
-	overloadedUntil int64
+	entryLimit int // of the latest entry; package set lowers it behind a narrow link
 }
 
 func (cm *commitMeter) setEntryLimit(limit int, now int64) {
@@ -56,20 +52,12 @@ func (cm *commitMeter) committed(p *proposal, now int64) {
 	cm.Done(now, p.queuedAt, p.bytes())
 }
 
-// maxWait returns how many milliseconds a send may wait at a congested leader.
-func (cm *commitMeter) maxWait(now int64) int64 {
-	if now < cm.overloadedUntil {
-		return overloadBacklog
-	}
-	return maxQueuedFor
-}
-
 // overdue reports whether a client's messages have waited too long for a narrow link. That happens to a burst that was
 // accepted before the capacity was known.
 func (cm *commitMeter) overdue(c *Call, now int64) bool {
 	switch c.req.Call.(type) {
 	case *api.Send, *api.Publish, *api.Prepare:
-		return now-c.queued > cm.maxWait(now) && cm.entryLimit < fifoCost && cm.Congested(now, c.queued)
+		return now-c.queued > maxQueuedFor && cm.entryLimit < fifoCost && cm.Congested(now, c.queued)
 	}
 	return false
 }
@@ -88,7 +76,6 @@ func (m *Machine) narrowLimit() int {
 
 // refuseForBacklog ends a call that the leader cannot commit in time.
 func (m *Machine) refuseForBacklog(c *Call) {
-	m.commits.overloadedUntil = m.now + overloadFor
 	m.batchLimits.noteRefusal(c, m.commits.entryLimit, m.now)
 	m.stats.Busy.Add(1)
 	if m.cfg.OnBacklogRefusal != nil {
@@ -97,16 +84,17 @@ func (m *Machine) refuseForBacklog(c *Call) {
 	c.finish(nil, errBacklog)
 }
 
-// congestedFor reports whether a call with bodies would wait too long at the rate at which entries are being committed.
+// congestedFor reports whether a call with bodies would wait longer than maxQueuedFor, at the rate at which entries are
+// being committed. Earlier refusals do not lower that limit: a steady load between two limits would be refused for ever.
 // It admits a call of a shard that has little queued, and a small call if the backlog consists of large ones.
 func (m *Machine) congestedFor(c *Call) bool {
 	bytes := m.queue.bytes()
 	if len(m.pending) == 0 || bytes <= m.commits.entryLimit || len(api.BodiesIn(c.req.Call)) == 0 {
 		return false
 	}
-	oldest, limit := m.pending[0].queuedAt, m.commits.maxWait(m.now)
+	oldest := m.pending[0].queuedAt
 	// Half of the limit may always wait for the next entry, so that the link to the followers does not run idle.
-	if !m.commits.Exceeds(m.now, oldest, bytes, limit/2) {
+	if !m.commits.Exceeds(m.now, oldest, bytes, maxQueuedFor/2) {
 		return false
 	}
 	for i := range m.pending {
@@ -114,7 +102,7 @@ func (m *Machine) congestedFor(c *Call) bool {
 	}
 	l := &m.queue.regular
 	switch {
-	case !m.commits.Exceeds(m.now, oldest, bytes, limit):
+	case !m.commits.Exceeds(m.now, oldest, bytes, maxQueuedFor):
 		return false
 	case l.addsLittle(c):
 		return false

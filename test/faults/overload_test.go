@@ -61,12 +61,12 @@ func TestOverloadOfNarrowLinks(t *testing.T) {
 	sentBefore := sentBytes(t, leader)
 	peak, _ := offer(capacity, 10)
 	overloaded, _ := offer(3*capacity, 20)
-	offer(capacity/2, 5)
+	offer(capacity/2, 10) // half of the link drains the backlog
 	_, slow := offer(capacity/2, 5)
 	sends.Wait()
 	bytes := (sentBytes(t, leader) - sentBefore) / float64(2*size*acknowledged.Load())
 
-	t.Logf("the link has room for %d messages/s: peak %.1f, overloaded %.1f; %d slow sends from 5 s after the overload",
+	t.Logf("the link has room for %d messages/s: peak %.1f, overloaded %.1f; %d slow sends from 10 s after the overload",
 		capacity, peak, overloaded, slow.Load())
 	t.Logf("bytes x %.2f", bytes)
 	assert.InDelta(t, 1.1, bytes, 0.1)

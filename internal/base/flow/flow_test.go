@@ -100,7 +100,7 @@ func TestOverloadIsRefusedAtOnceAndKeepsTheLinkFull(t *testing.T) {
 			l.failures = nil
 			l.burst(3, 1e6)
 			require.Contains(t, l.failures, ErrSaturated, "%v, %d bytes", roundTrip, size)
-			l.advance(4 * time.Second)
+			l.advance(maxWait)
 			require.Empty(t, l.waiting)
 		}
 	}

@@ -12,10 +12,6 @@ const (
 	// leave time to replicate the request within the front ends' timeout of 8 s.
 	maxWait    = 5 * time.Second
 	maxArrival = 7 * time.Second
-	// For overloadFor after a refusal, a new request may wait only overloadWait. A long queue absorbs a burst, but in
-	// a lasting overload it only delays every request, and the return to normal.
-	overloadFor  = 2 * time.Second
-	overloadWait = 700 * time.Millisecond
 	// maxWaitingBytes bounds the memory. Above 26 MiB/s it is reached before maxWait is.
 	maxWaitingBytes = 128 << 20
 	// maxInFlight closes the window when the bytes in flight need this long to be transmitted.
@@ -60,7 +56,6 @@ type Window struct {
 	waitingKeys    map[uint64]int
 	releasing      bool  // a goroutine is sending waiting requests, which no new request may overtake
 	overtaken      int64 // bytes of small requests that went first; they may use an eighth of the link
-	refusedAt      time.Time
 	saturatedUntil time.Time
 }
 
@@ -84,8 +79,8 @@ func (w *Window) Submit(r *Request) {
 	case !w.releasing && r.Size <= smallRequest && w.overtaken < minSample && w.waitingKeys[r.Key] == 0:
 		w.overtaken += r.Size
 		w.sendLocked(r, now)
-	case !r.SelfLimited && (w.fullLocked(now) || w.tooLateLocked(r, w.waitingBytes, now)):
-		w.noteRefusalLocked(now)
+	case !r.SelfLimited && (w.waitingBytes > maxWaitingBytes || w.tooLateLocked(r, w.waitingBytes, now)):
+		w.saturatedUntil = now.Add(saturatedFor)
 		w.failLocked([]*Request{r}, ErrSaturated)
 	default:
 		w.waiting = append(w.waiting, r)
@@ -126,15 +121,6 @@ func (w *Window) hasRoomLocked(now time.Time) bool {
 		return false // the link may only seem full because its round trip has grown
 	}
 	return w.inFlightLocked() <= w.meter.window(now) && w.meter.transit(w.inFlightLocked()) < maxInFlight
-}
-
-func (w *Window) fullLocked(now time.Time) bool {
-	overloaded := now.Sub(w.refusedAt) < overloadFor
-	return w.waitingBytes > maxWaitingBytes || (overloaded && w.meter.drainTime(w.waitingBytes) > overloadWait)
-}
-
-func (w *Window) noteRefusalLocked(now time.Time) {
-	w.refusedAt, w.saturatedUntil = now, now.Add(saturatedFor)
 }
 
 // tooLateLocked reports whether a request with so many waiting bytes ahead of it would miss its time limits.
@@ -207,7 +193,7 @@ func (w *Window) refuseLateLocked(now time.Time) {
 	var ahead int64
 	late := w.removeLocked(func(r *Request) bool {
 		if !r.SelfLimited && w.tooLateLocked(r, ahead, now) {
-			w.noteRefusalLocked(now)
+			w.saturatedUntil = now.Add(saturatedFor)
 			return true
 		}
 		ahead += r.Size

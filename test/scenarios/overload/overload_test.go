@@ -91,7 +91,7 @@ func (r *row) measureOverload() {
 	synctest.Wait()
 	useful := l.throughput(overloadUntil, 10*time.Second)
 	peak := max(l.throughput(fullUntil, 3*time.Second), useful)
-	l.offer(peak/2, 10*time.Second)
+	l.offer(peak/2, 15*time.Second)
 	l.running.Wait()
 
 	necessary, failures := 0, map[string]int{}
@@ -105,7 +105,8 @@ func (r *row) measureOverload() {
 	recovery, bytes := l.recovery(overloadUntil), float64(r.carried.Load())/float64(necessary)
 	r.t.Logf("%-40s | peak %3.0f %% of the link | overloaded %3.0f %% of the peak | normal after %4.1f s | bytes x %.2f",
 		r.t.Name(), 100*peak, 100*useful/peak, recovery.Seconds(), bytes)
-	if useful <= 0.8*peak || recovery > 5*time.Second || bytes > 1.2 {
-		r.t.Errorf("the goals are 80 %% of the peak, 5 s and x 1.2; failures of %d sends: %v", len(l.requests), failures)
+	// A full queue holds 5 s of work, and half of the link is free to drain it.
+	if useful <= 0.8*peak || recovery > 10*time.Second || bytes > 1.2 {
+		r.t.Errorf("the goals are 80 %% of the peak, 10 s and x 1.2; failures of %d sends: %v", len(l.requests), failures)
 	}
 }

@@ -136,6 +136,55 @@ func TestBacklogBehindAFullLinkStaysShort(t *testing.T) {
 	})
 }
 
+// Each producer waits for its answer, so the pool keeps a backlog of about three seconds.
+func TestSteadyProducersAreServedAgainAfterABurst(t *testing.T) {
+	for name, forwarded := range map[string]bool{"at the leader": false, "forwarded": true} {
+		t.Run(name, func(t *testing.T) {
+			nodetest.Run(t, func(t *testing.T) {
+				b := newBacklog(nodetest.Start(t, 3, withoutBalancing))
+				leader, near, far := b.roles()
+				at, link := leader, nodetest.Link{Rate: 200_000, Queue: 10_000}
+				if forwarded {
+					at = near
+					nodetest.ImpairOneWay(b.Machines(near), b.Machines(leader), link)
+				} else {
+					nodetest.ImpairOneWay(b.Machines(leader), b.Machines(near), link)
+					nodetest.ImpairOneWay(b.Machines(leader), b.Machines(far), link)
+				}
+				var failures atomic.Int64
+				send := func() {
+					if sendRandom(t, b.Node(at), "backlog", 2) != nil {
+						failures.Add(1)
+						<-time.After(300 * time.Millisecond)
+					}
+				}
+				failuresIn := func(d time.Duration) int64 {
+					<-time.After(d)
+					return failures.Swap(0)
+				}
+				var producers sync.WaitGroup
+				var stop atomic.Bool
+				for range 28 {
+					producers.Go(func() {
+						for !stop.Load() {
+							send()
+						}
+					})
+					<-time.After(250 * time.Millisecond)
+				}
+				assert.Zero(t, failuresIn(3*time.Second), "before the burst")
+				for range 50 {
+					producers.Go(send)
+				}
+				assert.Positive(t, failuresIn(12*time.Second), "during the burst")
+				assert.Zero(t, failuresIn(5*time.Second), "after the burst")
+				stop.Store(true)
+				producers.Wait()
+			})
+		})
+	}
+}
+
 // requireServiceUntil sends a small message four times a second until a copy has finished.
 func requireServiceUntil(t *testing.T, n *nodetest.Node, queue string, copied func() bool) {
 	var slowest time.Duration
