@@ -37,6 +37,9 @@ type Send struct {
 	Joined     bool // see Joined; excludes Delays
 	// Oversized exempts the bodies from the queue's MaxMsgSize, because the queue has accepted them before. Only the router reads it.
 	Oversized bool
+	// Unordered says that the client has no other request in progress on its connection, so this one may overtake earlier
+	// requests that wait for a full link. Only the router reads it.
+	Unordered bool `json:"-"`
 
 	// IgnoreQueueDelay keeps a delay of 0, which the router otherwise replaces with the queue's delay. Only the router reads it.
 	IgnoreQueueDelay bool
@@ -330,6 +333,7 @@ type Publish struct {
 	Publication Publication
 	// AllowUnmatched lets the call succeed for messages that match no subscription. They get ids, and are not kept. It needs FeatureSNS.
 	AllowUnmatched bool `json:",omitempty"`
+	Unordered      bool `json:"-"` // as in Send
 
 	// The router sets the following fields from the topic's metadata. They need FeatureSNS.
 

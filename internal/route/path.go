@@ -108,7 +108,7 @@ func (p *path) send(req api.Request, out outgoing) api.Pending {
 		c := &queuedCall{path: p, outgoing: out}
 		c.request = flow.Request{
 			Size: int64(len(out.payload)), Key: uint64(req.Shard), Deadline: out.InheritedExpiry(),
-			Send: c.send, Fail: c.fail,
+			Unordered: unordered(req.Call), Send: c.send, Fail: c.fail,
 			SelfLimited: copies, // after a refusal, the data would be sent to this node again
 		}
 		p.window.Submit(&c.request)
@@ -130,6 +130,16 @@ func (p *path) send(req api.Request, out outgoing) api.Pending {
 		out = p.countReply(out)
 	}
 	return p.start(out.payload, out.Depart(p.window.Transit(int64(len(out.payload))), p.now()), out.done, out.late)
+}
+
+func unordered(call api.Call) bool {
+	switch c := call.(type) {
+	case *api.Send:
+		return c.Unordered
+	case *api.Publish:
+		return c.Unordered
+	}
+	return false
 }
 
 // countReply returns a request that reports its reply to the flow control.

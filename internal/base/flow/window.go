@@ -28,6 +28,8 @@ const (
 type Request struct {
 	Size int64
 	Key  uint64 // requests with the same key keep their order
+	// Unordered lets a small request overtake those with its own key too.
+	Unordered bool
 	// SelfLimited says that the caller limits its own bytes in flight. The request waits its turn, but is not refused.
 	SelfLimited bool
 	// Deadline, unless it is zero, is when a waiting request becomes useless. It then fails with context.DeadlineExceeded.
@@ -76,7 +78,7 @@ func (w *Window) Submit(r *Request) {
 	switch {
 	case !w.releasing && len(w.waiting) == 0 && w.hasRoomLocked(now):
 		w.sendLocked(r, now)
-	case !w.releasing && r.Size <= smallRequest && w.overtaken < minSample && w.waitingKeys[r.Key] == 0:
+	case !w.releasing && w.mayOvertakeLocked(r):
 		w.overtaken += r.Size
 		w.sendLocked(r, now)
 	case !r.SelfLimited && (w.waitingBytes > maxWaitingBytes || w.tooLateLocked(r, w.waitingBytes, now)):
@@ -121,6 +123,10 @@ func (w *Window) hasRoomLocked(now time.Time) bool {
 		return false // the link may only seem full because its round trip has grown
 	}
 	return w.inFlightLocked() <= w.meter.window(now) && w.meter.transit(w.inFlightLocked()) < maxInFlight
+}
+
+func (w *Window) mayOvertakeLocked(r *Request) bool {
+	return r.Size <= smallRequest && w.overtaken < minSample && (r.Unordered || w.waitingKeys[r.Key] == 0)
 }
 
 // tooLateLocked reports whether a request with so many waiting bytes ahead of it would miss its time limits.

@@ -163,7 +163,7 @@ func (c call) publish(in *publishInput) error {
 	if err := cmp.Or(in.checkForm(t.Topic), in.checkValues(t.Topic)); err != nil {
 		return err
 	}
-	publish := &api.Publish{AllowUnmatched: true}
+	publish := &api.Publish{AllowUnmatched: true, Unordered: true}
 	in.addTo(publish, c)
 	return c.Start(c.Backend(), t.target, publish, func(reply *api.Reply) error {
 		c.Result = new(c.resultOf(reply, 0))

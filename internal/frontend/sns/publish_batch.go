@@ -69,7 +69,7 @@ func (c call) publishBatch(in *publishBatchInput) error {
 	if err := in.check(t.Topic); err != nil {
 		return err
 	}
-	result, publish := new(publishBatchResult), &api.Publish{AllowUnmatched: true}
+	result, publish := new(publishBatchResult), &api.Publish{AllowUnmatched: true, Unordered: true}
 	for _, entry := range in.Entries {
 		if err := entry.checkValues(t.Topic); err != nil {
 			e := c.Translate(err)

@@ -114,7 +114,9 @@ func (in *messageInput) attributes(c call, keys api.MessageKeys) (api.MessageAtt
 
 // sendCall returns the call that stores messages in one log entry.
 func sendCall(messages ...*message) *api.Send {
-	send := &api.Send{Bodies: make([][]byte, 0, len(messages)), Delay: messages[0].delay, IgnoreQueueDelay: true}
+	send := &api.Send{
+		Bodies: make([][]byte, 0, len(messages)), Delay: messages[0].delay, IgnoreQueueDelay: true, Unordered: true,
+	}
 	delaysDiffer := slices.ContainsFunc(messages, func(m *message) bool { return m.delay != send.Delay })
 	for _, m := range messages {
 		send.Add(m.Content)

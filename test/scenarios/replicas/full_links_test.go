@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -183,6 +184,24 @@ func TestSteadyProducersAreServedAgainAfterABurst(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestSmallSQSSendOvertakesABurstForItsQueue(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		b := newBacklog(nodetest.Start(t, 3, withoutBalancing))
+		leader, near, _ := b.roles()
+		nodetest.ImpairOneWay(b.Machines(near), b.Machines(leader), nodetest.Link{Rate: 250_000, Queue: 12_000})
+		var burst sync.WaitGroup
+		defer burst.Wait()
+		for range 50 { // four seconds of the link
+			burst.Go(func() { assert.NoError(t, sendRandom(t, b.Node(near), "backlog", 2)) })
+		}
+		synctest.Wait()
+		began := time.Now()
+		_, err := b.AWS(near).Call(t.Context(), "sqs", "SendMessage", "QueueUrl", "backlog", "MessageBody", "small")
+		require.NoError(t, err)
+		require.Less(t, time.Since(began), 2*time.Second)
+	})
 }
 
 // requireServiceUntil sends a small message four times a second until a copy has finished.
