@@ -186,12 +186,6 @@ func (q *Queue) SetAttributes(ctx context.Context, s Settings) error {
 	return err
 }
 
-// Rewind makes deleted messages available again, if they were sent at or after start and are still kept for rewinding.
-func (q *Queue) Rewind(ctx context.Context, start time.Time) error {
-	at := strconv.FormatInt(start.Unix(), 10)
-	return q.c.call(ctx, "RewindQueue", []Param{{"queueName", q.name}, {"startConsumeTime", at}}, onlyUnsent, nil)
-}
-
 // Clear deletes every message of the queue, including those that are kept for rewinding.
 func (q *Queue) Clear(ctx context.Context) error {
 	return q.c.call(ctx, "ClearQueue", []Param{{"queueName", q.name}}, onlyUnsent, nil)

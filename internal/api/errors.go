@@ -39,6 +39,7 @@ var (
 	ErrRewindRetention = entry(4000, 10700, "rewind_retention", "rewindSeconds cannot be greater than msgRetentionSeconds")
 	ErrNotRewindable   = entry(6050, 10670, "not_rewindable", "your queue cannot be rewinded")
 	ErrRewindTime      = entry(4000, 10680, "rewind_time", "invalid rewind time, you can get the vaild range of that via GetQueueAttributes")
+	ErrRewindMessage   = entry(4000, 10680, "rewind_message", "the queue has no such message within its rewind window")
 )
 
 // Errors about the attributes that SQS clients set. The published service does not have them.

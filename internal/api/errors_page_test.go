@@ -75,6 +75,7 @@ var explanations = []explained{
 	{ErrQueueNameBusy, "Only Tencent's service returns this.", ""},
 	{ErrRewindRetention, "", ""},
 	{ErrNotRewindable, "Rewind is off: the queue's `rewindSeconds` is 0.", "A new value applies only to later deletes."},
+	{ErrRewindMessage, "", ""},
 	{ErrRewindTime, "`startConsumeTime` is more than `rewindSeconds` in the past, or later than `minMsgTime`.", "See [RewindQueue](queues.md#rewindqueue)."},
 
 	{ErrDeadLetterJSON, "", ""},

@@ -218,6 +218,12 @@ const FeatureKeptDeadLetters = SharedLevel(Level6)
 // FeatureEscapedHandles gates the form of SQS's receipt handles that avoids hyphens. Any node of both sites may get a handle.
 const FeatureEscapedHandles = SharedLevel(Level6)
 
+// Gates for rewinds.
+const (
+	FeatureRewindToMessage = SharedLevel(Level6) // the optional fields of Rewind
+	FeatureRewindInFlight  = SharedLevel(Level6) // command.Rewind.InFlight
+)
+
 // FeatureUnwrap gates Peek.Unwrap, which an earlier release would ignore.
 const FeatureUnwrap = SharedLevel(Level5)
 

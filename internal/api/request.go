@@ -199,8 +199,19 @@ func TruncateReason(text string) string {
 	return text[:end]
 }
 
-// Rewind makes every message that was sent at or after Time available again.
-type Rewind struct{ Time time.Time }
+// Rewind makes deleted messages available again, from a time or from a message on. A client sets one of Time, ID and At.
+//
+// A shard answers At with the time at which the message arrived, in Unix milliseconds, as Reply.Payload. The queue's
+// other shards go back to that time.
+type Rewind struct {
+	Time time.Time
+
+	// These need FeatureRewindToMessage.
+	ID      MsgID    // the router replaces it by At
+	Copies  []string // see Peek
+	At      *Position
+	AnyTime bool // Time comes from a message of another shard, so it need not be in this shard's valid range
+}
 
 // Clear drops every message.
 type Clear struct {

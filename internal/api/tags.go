@@ -162,6 +162,20 @@ func TaggedFields(t *Tags, call Call) {
 		t.Flag(1, FeatureFreedGroups, &c.FreeGroup)
 		t.Flag(2, FeatureWaitingDeadLetters, &c.InOrder)
 		t.Flag(3, FeatureKeptDeadLetters, &c.NoExpiry)
+	case *Rewind:
+		TagUint(t, 1, FeatureRewindToMessage, &c.ID)
+		if TagList(t, 2, FeatureRewindToMessage, &c.Copies) {
+			t.Form.Texts(&c.Copies)
+		}
+		if Tag(t, 3, FeatureRewindToMessage, &c.At) {
+			if t.decodes() {
+				c.At = new(Position)
+			}
+			codec.Uint(t.Form, &c.At.Ordinal)
+			codec.Int(t.Form, &c.At.Lane)
+			codec.Uint(t.Form, &c.At.Seq)
+		}
+		t.Flag(4, FeatureRewindToMessage, &c.AnyTime)
 	case *Clear:
 		t.Flag(1, FeatureKeptDeadLetters, &c.KeepLeaving)
 	case *DeadLetterNow:

@@ -116,6 +116,7 @@ type Call struct {
 
 	rewindParts  *rewindParts            // set for a rewind
 	rewindStarts *rewindStarts           // set for a rewind
+	rewindTarget *rewindTarget           // set for a rewind to a message
 	follow       *incoming.FeedBatch     // set for an api.Follow
 	replicate    *incoming.MirrorRequest // set for an api.Replicate
 }

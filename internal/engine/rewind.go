@@ -31,10 +31,9 @@ type rewindStarts struct {
 	at    map[int64]uint64
 }
 
-// rewind converts a point in time into a position for each lane. It checks that the time is neither before the rewind window nor
-// after the oldest undeleted message (RewindQueue in docs/reference/cmq/queues.md). later means that the call now waits for
+// rewind converts a point in time or a message into a position for each lane. later means that the call now waits for
 // references or for a fold.
-func (m *Machine) rewind(c *Call, to time.Time, s *shard) (back api.Call, refusal *api.Error, later bool) {
+func (m *Machine) rewind(c *Call, ask *api.Rewind, s *shard) (back api.Call, refusal *api.Error, later bool) {
 	a, _, ok := m.b.Attributes(s.id)
 	if !ok || !m.b.Serves(s.id) {
 		return nil, m.b.WhyNotServed(s.id), false
@@ -51,7 +50,15 @@ func (m *Machine) rewind(c *Call, to time.Time, s *shard) (back api.Call, refusa
 		folds = f.count
 	}
 	if c.rewindParts == nil || c.rewindParts.lane == 0 {
-		from, refusal, later := m.checkRewindTime(c, to, a.Rewind, s)
+		var from int64
+		switch {
+		case ask.At != nil:
+			from, refusal, later = m.checkRewindTarget(c, *ask.At, a.Rewind, s)
+		case ask.AnyTime:
+			from = m.displayClockOf(s.id).Since(ask.Time.UnixMilli())
+		default:
+			from, refusal, later = m.checkRewindTime(c, ask.Time, a.Rewind, s)
+		}
 		if refusal != nil || later {
 			return nil, refusal, later
 		}
@@ -62,15 +69,16 @@ func (m *Machine) rewind(c *Call, to time.Time, s *shard) (back api.Call, refusa
 		m.await(c, s, unread)
 		return nil, nil, true
 	}
-	return &command.Rewind{To: positions}, nil, false
+	inFlight := a.Groups.FIFO && m.sharedLevel() >= api.FeatureRewindInFlight
+	return &command.Rewind{To: positions, InFlight: inFlight}, nil, false
 }
 
-// checkRewindTime returns the cluster time from which messages are rewound.
+// checkRewindTime returns the cluster time from which messages are rewound. It checks that the time is neither before
+// the rewind window nor after the oldest undeleted message. Both limits are in whole seconds, as the API shows them.
 func (m *Machine) checkRewindTime(c *Call, to time.Time, window time.Duration, s *shard) (from int64, refusal *api.Error, later bool) {
 	l, shown := m.refs.lookup(), m.displayClockOf(s.id)
 	asked := to.UnixMilli()
 	from = shown.Since(asked)
-	// The start of the window is rounded to whole seconds, as in the API.
 	oldest := (shown.At(m.timeOf(s.id))/1000 - int64(window.Seconds())) * 1000
 	latest := m.minMsgTime(s.id, &l)
 	switch {
@@ -79,7 +87,7 @@ func (m *Machine) checkRewindTime(c *Call, to time.Time, window time.Duration, s
 	case len(l.misses) > 0 && m.mayWaitForRefs(c):
 		m.await(c, s, l)
 		return 0, nil, true
-	case from > latest:
+	case shown.Since(asked/1000*1000) > latest:
 		return 0, api.ErrRewindTime, false
 	}
 	return from, nil, false
@@ -88,6 +96,9 @@ func (m *Machine) checkRewindTime(c *Call, to time.Time, window time.Duration, s
 // completeRewind answers a rewind whose operation has been applied, or queues its next part.
 func (m *Machine) completeRewind(c *Call, refusal *api.Error) {
 	switch parts := c.rewindParts; {
+	case refusal == nil && parts.next == 0 && c.rewindTarget != nil:
+		arrived := m.displayClockOf(c.req.Shard).At(parts.from)
+		c.finish(&Result{Reply: api.Reply{Payload: api.Payload(arrived)}}, nil)
 	case refusal != nil || parts.next == 0:
 		c.finish(&Result{Reply: api.Reply{Err: refusal}}, nil)
 	case !m.leading:
@@ -99,14 +110,14 @@ func (m *Machine) completeRewind(c *Call, refusal *api.Error) {
 	}
 }
 
-// rewindPositions returns, for each lane of the current part, the first position whose message was sent at the rewind's time or later. The
-// list is incomplete if unread has misses.
+// rewindPositions returns, for each lane of the current part, the first position that is rewound. The list is incomplete
+// if unread has misses.
 func (m *Machine) rewindPositions(c *Call, folds int) (to []command.LaneSeq, unread lookup) {
 	parts, from, visited := c.rewindParts, c.rewindParts.from, 0
 	if c.rewindStarts == nil || c.rewindStarts.from != from || c.rewindStarts.folds != folds {
 		c.rewindStarts = &rewindStarts{from, folds, make(map[int64]uint64)}
 	}
-	known := c.rewindStarts.at
+	known, target := c.rewindStarts.at, c.rewindTarget
 	unread = m.refs.lookup()
 	parts.next = 0
 	status, _ := m.b.Status(c.req.Shard, m.now)
@@ -123,17 +134,23 @@ func (m *Machine) rewindPositions(c *Call, folds int) (to []command.LaneSeq, unr
 		}
 		k := msgindex.Key{Shard: uint64(c.req.Shard), Lane: i.Lane}
 		seq, ready := known[i.Lane]
-		if i.Since >= from && api.IsGroupLane(i.Lane) {
+		switch {
+		case target.isIn(i):
+			seq, ready = target.at.Seq, true
+		case api.IsGroupLane(i.Lane) && (i.Since > from || (i.Since == from && target == nil)):
 			seq, ready = i.Low, true
-		}
-		if !ready {
+		case !ready:
 			// Up to the tail, not the cursor: an earlier rewind may have left the cursor behind what was deleted since.
 			seq, ready = unread.refs.SeqAt(k, from, i.Tail)
+			ready = ready && !target.mayTie(unread.refs, k, seq, i.Tail)
 		}
 		switch {
 		case !ready:
 			unread.misses = append(unread.misses, cacheMiss{key: k, time: from, seq: i.Tail, read: func(refs *msgindex.Log, w *cacheMiss) error {
 				seq, err := refs.ReadSeqAt(w.key, w.time, w.seq)
+				if err == nil && target != nil {
+					seq, err = target.skipEarlier(refs, w.key, max(seq, i.Low), w.seq)
+				}
 				if err == nil {
 					known[w.key.Lane] = seq
 				}

@@ -306,7 +306,7 @@ func (m *Machine) toLogCommand(c *Call, s *shard) (logged api.Call, refusal *api
 		}
 		return nil, nil, true
 	case *api.Rewind:
-		return m.rewind(c, call.Time, s)
+		return m.rewind(c, call, s)
 	case *api.Status, *command.Expire:
 		marks, next, complete := m.expiry.computeMarks(s)
 		s.marksAt = next

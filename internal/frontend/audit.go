@@ -176,6 +176,8 @@ func (n *AuditBuffer) recordByID(record api.AuditCount, messages []api.AuditedMe
 // idsNamedBy returns the ids by which a call selects the messages that it changes. The list may have zeros.
 func idsNamedBy(call api.Call) []api.MsgID {
 	switch c := call.(type) {
+	case *api.Rewind:
+		return []api.MsgID{c.ID}
 	case *api.ChangeDelay:
 		return []api.MsgID{c.ID}
 	case *api.Job:

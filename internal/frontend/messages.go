@@ -33,7 +33,7 @@ import (
 //	ChangeVisibility  Ends the locks after Lock from now, or at once if Lock is 0. The receive still counts. Errors as for Delete.
 //	DeadLetterNow     Dead-letters the messages now. Errors as for Delete. ErrNoDeadLetters, ErrUpgradePending.
 //	Release           Undoes the receive of messages that no client got or processed. Errors as for Delete.
-//	Rewind            ErrNotRewindable, ErrRewindTime.
+//	Rewind            ErrNotRewindable, ErrRewindTime, ErrRewindMessage.
 //	ChangeDelay       Cancels or reschedules the delayed message with this ID. ErrNotDelayed, ErrUpgradePending.
 //	Clear             Removes all messages.
 //	Publish           Stores the messages once for every matching subscription, or not at all. ErrNoSubscription, ErrRoutingKey.

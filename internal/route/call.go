@@ -213,6 +213,9 @@ func (c *call) dispatch(ctx context.Context, t *retrier) (*api.Reply, error) {
 	case *api.Job:
 		return c.job(ctx, t, op)
 	case *api.Rewind:
+		if op.ID != 0 || op.At != nil {
+			return c.rewindToMessage(ctx, t, op)
+		}
 		return c.rewind(ctx, t, op.Time)
 	case *api.Clear:
 		return c.clear(ctx, t)

@@ -22,18 +22,15 @@ func (c *call) clear(ctx context.Context, t *retrier) (*api.Reply, error) {
 		}
 		t.q = layout.Current(c.r.cfg.Meta.Table(), t.q)
 	}
-	askEach := func(req api.Request) error {
-		return t.each(ctx, func(shard api.Shard) error {
-			_, err := t.ask(ctx, shard, req)
-			return err
-		})
-	}
 	if len(t.q.Shards) > 1 {
-		if err := askEach(api.Request{Call: &api.Status{}}); err != nil {
+		if err := reachShards(ctx, t); err != nil {
 			return nil, err
 		}
 	}
-	return &api.Reply{}, askEach(c.req)
+	return &api.Reply{}, t.each(ctx, func(shard api.Shard) error {
+		_, err := t.ask(ctx, shard, c.req)
+		return err
+	})
 }
 
 // rewind rewinds all shards, or none if the time is invalid. A shard refuses a time after its oldest message, so the shard with the
@@ -97,4 +94,77 @@ func (c *call) rewindToo(ctx context.Context, t *retrier, shard api.Shard, to ti
 			to = reply.Status.MinMsgTime
 		}
 	}
+}
+
+// rewindToMessage rewinds the shard of a message to that message, and then the other shards to its time. It rewinds none
+// if the message is not found, or if a shard is out of reach at the start.
+func (c *call) rewindToMessage(ctx context.Context, t *retrier, op *api.Rewind) (*api.Reply, error) {
+	var first api.Shard
+	reply, err := t.repeatForReply(ctx, func(ctx context.Context, t *retrier) (*api.Reply, error) {
+		if err := reachShards(ctx, t); err != nil {
+			return nil, err
+		}
+		at, err := findRewindStart(ctx, t, op)
+		if err != nil {
+			return nil, err
+		}
+		var exists bool
+		first, exists = t.q.FindShard(at.Ordinal)
+		if !exists {
+			return nil, api.ErrRewindMessage
+		}
+		return t.ask(ctx, first, api.Request{Call: &api.Rewind{At: at}, By: c.req.By})
+	})
+	if errors.Is(err, api.ErrRewindMessage) && t.q.Attributes.Rewind <= 0 {
+		return nil, api.ErrNotRewindable
+	}
+	if err != nil {
+		return nil, err
+	}
+	arrived, err := api.ReadPayload[int64](reply.Payload)
+	if err != nil {
+		return nil, err
+	}
+	return &api.Reply{}, t.each(ctx, func(shard api.Shard) error {
+		if shard.ID == first.ID {
+			return nil
+		}
+		_, err := t.ask(ctx, shard, api.Request{Call: &api.Rewind{Time: time.UnixMilli(arrived), AnyTime: true}, By: c.req.By})
+		return err
+	})
+}
+
+// reachShards fails unless every shard answers.
+func reachShards(ctx context.Context, t *retrier) error {
+	return t.each(ctx, func(shard api.Shard) error {
+		_, err := t.ask(ctx, shard, api.Request{Call: &api.Status{}})
+		return err
+	})
+}
+
+// findRewindStart returns the position that a rewind names, or the position that a peek shows for its id.
+func findRewindStart(ctx context.Context, t *retrier, op *api.Rewind) (*api.Position, error) {
+	if op.At != nil {
+		return op.At, nil
+	}
+	for _, shard := range t.q.Shards {
+		for from := (*api.Position)(nil); ; {
+			reply, err := t.ask(ctx, shard, api.Request{Call: &api.Peek{Max: 1, ID: op.ID, Copies: op.Copies, From: from}})
+			if err != nil {
+				return nil, err
+			}
+			page, err := api.ReadPayload[api.PeekResult](reply.Payload)
+			if err != nil {
+				return nil, err
+			}
+			if len(page.Messages) > 0 {
+				return &page.Messages[0].At, nil
+			}
+			if page.Next == nil {
+				break
+			}
+			from = page.Next
+		}
+	}
+	return nil, api.ErrRewindMessage
 }

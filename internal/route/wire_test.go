@@ -60,6 +60,7 @@ var notFilled = []string{
 	"Clear.KeepLeaving", "ChangeMessage.NoExpiry", // likewise
 	"ChangeVisibility.Pin", "ChangeVisibility.UnlessPinned", "ChangeVisibility.Failure", "ChangeVisibility.Uncounted",
 	"Delete.AnyDelivery", "Subscriber.DuplicateOf", // of level 5; encoded as in the log
+	"Rewind.ID", "Rewind.Copies", "Rewind.At", "Rewind.AnyTime", // TestBytesOfRewinds in package command has them
 	"ListLoads.Specs", // an optional JSON member
 }
 

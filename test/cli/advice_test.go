@@ -40,6 +40,8 @@ func TestErrorsUseCommandLineTerms(t *testing.T) {
 		{"queue delete nope --yes", "there is no such queue … list the existing queues with: cmq queue list"},
 		{"topic delete nope --yes", "there is no such topic … list the existing topics with: cmq topic list"},
 		{"queue rewind q --to 10m", "the queue cannot be rewound … cmq queue set q --rewind 24h"},
+		{"queue rewind kept --id 7", "no such message within its rewind period … cmq queue peek kept --state deleted"},
+		{"queue rewind kept --position 0-0-7", "no such message within its rewind period … --state deleted"},
 		{"queue rewind kept --to 10h", "cannot be rewound to that time … --to must be between 20 … ago) and now, because"},
 		{"queue create a.b", `"a.b" is not a valid name: a queue's name has up to 80 letters`},
 		{"subscription create tags x --http http://example.com/ --dead-letter a.b", `"a.b" is not a valid name`},

@@ -73,6 +73,13 @@ func TestQueueLifecycle(t *testing.T) {
 	require.NoError(t, s.client.Queue("orders").Delete(t.Context(), m.Handle))
 	page = s.confirm("", "queue/orders/jobs", "do", "rewind", "back", "30m")
 	require.Contains(t, page, "The queue was rewound.")
+	for _, start := range []string{m.ID, "0-0-0"} {
+		m, err = s.client.Queue("orders").Receive(t.Context(), time.Second)
+		require.NoError(t, err)
+		require.NoError(t, s.client.Queue("orders").Delete(t.Context(), m.Handle))
+		require.Contains(t, s.confirm("", "queue/orders/jobs", "do", "rewind", "start", start), "The queue was rewound.")
+	}
+	s.postRefused("queue/orders/jobs", "do", "rewind", "start", "yesterday")
 
 	require.Contains(t, s.page("queue/orders/delete"), "Messages to delete: 1.")
 	status, page = s.post("queue/orders/delete", "confirm", "order")

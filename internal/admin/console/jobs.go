@@ -354,19 +354,44 @@ func (v *pageRequest) jobFilterFlags() string {
 	return v.filterFlags() + formatFlags("group", v.formValue("group"))
 }
 
-func (v *pageRequest) rewind(q *queueHead) error {
+// readRewind reads where a rewind starts. It also returns the flag of cmq queue rewind for that start, and its value.
+func (v *pageRequest) readRewind() (call *api.Rewind, flag, value string, err error) {
+	if text := v.formValue("start"); text != "" {
+		if at := new(api.Position); at.UnmarshalText([]byte(text)) == nil {
+			return &api.Rewind{At: at}, "position", text, nil
+		}
+		id, ok := v.parseLocalID(text)
+		if !ok {
+			return nil, "", "", v.localizedError("bad.rewindStart")
+		}
+		return &api.Rewind{ID: id, Copies: api.CopyUUIDs(text)}, "id", text, nil
+	}
 	to, ok := v.parseTime(v.formValue("back"))
-	to = to.Truncate(time.Second)
 	if !ok {
-		return v.localizedError("bad.moment")
+		return nil, "", "", v.localizedError("bad.moment")
+	}
+	if _, relative := parseDuration(v.formValue("back")); relative {
+		to = to.Truncate(time.Second)
+	}
+	return &api.Rewind{Time: to}, "to", formatTimestamp(to), nil
+}
+
+func (v *pageRequest) rewind(q *queueHead) error {
+	call, flag, value, err := v.readRewind()
+	if err != nil {
+		return err
+	}
+	says := v.t("jobs.rewindSays", value, formatNumber(q.Status.Rewindable))
+	if flag != "to" {
+		says = v.t("jobs.rewindSaysMessage", value, formatNumber(q.Status.Rewindable))
 	}
 	if !v.confirmed(&confirmation{
-		Title: v.t("jobs.rewind") + ": " + q.Name, Button: v.t("jobs.rewind"), Command: "cmq queue rewind " + q.Name + " --to " + formatTimestamp(to),
-		Says: []string{v.t("jobs.rewindSays", formatTimestamp(to), formatNumber(q.Status.Rewindable))},
+		Title: v.t("jobs.rewind") + ": " + q.Name, Button: v.t("jobs.rewind"), Says: []string{says},
+		Command: "cmq queue rewind " + q.Name + " --" + flag + " " + value,
 	}) {
 		return nil
 	}
-	if _, err := v.callAndWait(frontend.RewindQueue, q.Name, &api.Rewind{Time: to}); err != nil {
+	if _, err := v.callAndWait(frontend.RewindQueue, q.Name, call); err != nil {
 		return err
 	}
 	return v.redirectDone("rewound", "queue/"+q.Name)

@@ -85,6 +85,8 @@ var adviceTable = []errorAdvice{
 		advice: "to keep messages that are deleted from now on, turn it on with: cmq queue set {queue} --rewind 24h"},
 	{err: api.ErrRewindRetention, problem: "the rewind period cannot be longer than the retention",
 		advice: "make --rewind shorter, or --retention longer in the same command", flags: "rewind retention"},
+	{err: api.ErrRewindMessage, problem: "the queue has no such message within its rewind period",
+		advice: "list the messages that a rewind can restore with: cmq queue peek {queue} --state deleted"},
 	{err: api.ErrRewindTime, problem: "the queue cannot be rewound to that time",
 		advice: "the time must be within the rewind period, and not after the send time of the oldest message; see both limits with: " +
 			"cmq queue show {queue}", flags: "to"},

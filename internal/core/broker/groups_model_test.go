@@ -81,7 +81,8 @@ type groupMessage struct {
 	count int
 
 	handle           api.Handle
-	lockEnd, pauseAt int64 // of a locked message: when its lock and its pause end
+	replayed         api.Handle // the delivery whose delete restores the message
+	lockEnd, pauseAt int64      // of a locked message: when its lock and its pause end
 }
 
 type rememberedID struct {
@@ -391,6 +392,9 @@ func (m *groupModel) finish() {
 	switch c := call.(type) {
 	case *api.Delete:
 		m.deleted(x)
+		if x.state == api.StateDeleted && x.replayed == x.handle {
+			x.state, x.count, x.handle = api.StateReady, 0, 0
+		}
 	case *api.Release:
 		x.state, x.count = api.StateReady, x.count-1
 	case *api.ChangeVisibility:
@@ -461,11 +465,17 @@ func (m *groupModel) expire() {
 }
 
 func (m *groupModel) rewind() {
-	first := m.pickDue(api.StateDeleted)
-	if first == nil {
+	first := m.pickDue(api.StateDeleted, api.StateLocked)
+	if first == nil || m.attrs.Rewind == 0 {
 		return
 	}
-	m.apply(&command.Rewind{To: []command.LaneSeq{first.at}})
+	inFlight := rapid.IntRange(0, 3).Draw(m.T, "in flight") < 3
+	m.apply(&command.Rewind{To: []command.LaneSeq{first.at}, InFlight: inFlight})
+	for _, x := range m.in(api.StateLocked) {
+		if inFlight && m.attrs.Groups.FIFO && x.at.Lane == first.at.Lane && x.at.Seq >= first.at.Seq {
+			x.replayed = x.handle
+		}
+	}
 	for _, x := range m.in(api.StateDeleted) {
 		if x.at.Lane == first.at.Lane && x.at.Seq >= first.at.Seq {
 			x.state, x.count, x.handle = api.StateReady, 0, 0

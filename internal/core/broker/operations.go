@@ -25,6 +25,9 @@ func (b *Broker) change(s *shard, batch *command.Batch, op *command.Op, r *Resul
 		}
 	case *command.Rewind:
 		r.Err = s.Rewind(c.To)
+		if r.Err == nil && c.InFlight {
+			s.RewindInFlight(c.To)
+		}
 	case *api.Clear:
 		s.Clear(c.KeepLeaving)
 		out.Cleared = append(out.Cleared, op.Shard)

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/codec"
 	"github.com/opencmq/cmq/test/golden"
 )
 
@@ -67,4 +68,23 @@ func TestBytesOfKeptDeadLetters(t *testing.T) {
 		require.True(t, ops.Next(&op))
 		require.Equal(t, want, op.Call)
 	}
+}
+
+func TestBytesOfRewinds(t *testing.T) {
+	calls := []api.Call{&Rewind{To: []LaneSeq{{1, 2}}, InFlight: true}, &Rewind{To: []LaneSeq{{3, 4}}}}
+	data := encodeAt(api.Level6, Op{Call: calls[0]}, Op{Call: calls[1]})
+	golden.Bytes(t, "batch that rewinds messages in flight", version+api.FeatureRewindInFlight, data)
+	b, err := Parse(data)
+	require.NoError(t, err)
+	op, ops := Op{}, b.Ops()
+	for _, want := range calls {
+		require.True(t, ops.Next(&op))
+		require.Equal(t, want, op.Call)
+	}
+
+	f := codec.Writer(nil)
+	tags := api.BeginTags(&f)
+	api.TaggedFields(&tags, &api.Rewind{ID: 5, Copies: []string{"c"}, At: &api.Position{Ordinal: 6, Lane: 7, Seq: 8}, AnyTime: true})
+	tags.End()
+	golden.Bytes(t, "optional fields of a rewind request", api.Level6, f.Out)
 }

@@ -28,7 +28,10 @@ func (op *Op) KeysAt(i int) api.KeyHashes {
 }
 
 // Rewind makes the deleted messages from these positions on receivable again.
-type Rewind struct{ To []LaneSeq }
+type Rewind struct {
+	To       []LaneSeq
+	InFlight bool // a FIFO queue also restores the messages that are in flight, when their consumers delete them
+}
 
 // Expire raises the watermarks of lanes. Without watermarks, it only processes expired locks.
 type Expire struct{ Watermarks []LaneWatermarks }

@@ -15,6 +15,8 @@ func (op *Op) taggedFields(t *api.Tags) {
 		if api.TagList(t, 1, api.SharedLevel(api.FeatureHeaders), &c.Attributes) {
 			attributeList(t.Form, &c.Attributes)
 		}
+	case *Rewind:
+		t.Flag(1, api.FeatureRewindInFlight, &c.InFlight)
 	case *Pick:
 		t.Flag(1, api.FeatureMessageChanges, &c.Retries)
 	case *SetJobState:

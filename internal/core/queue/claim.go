@@ -61,6 +61,9 @@ func (s *Shard) Delete(c Claim) *api.Error {
 	default:
 		removed := s.removeFlight(f.counter)
 		s.finishDelete(run{lane: removed.lane, seq: removed.seq, n: 1})
+		if removed.pause&replayed != 0 {
+			s.restoreInGroup(removed.lane, removed.seq)
+		}
 	}
 	return nil
 }

@@ -5,12 +5,13 @@ import (
 	"github.com/opencmq/cmq/internal/core/event"
 )
 
-// The bits of flight.pause for Pin and Uncounted of api.ChangeVisibility. No pause is long enough to need them, and a field
-// of their own would add 8 bytes to every flight.
+// The bits of flight.pause for Pin and Uncounted of api.ChangeVisibility, and for RewindInFlight. No pause is long enough
+// to need them, and a field of their own would add 8 bytes to every flight.
 const (
 	pinned    = 1 << 31
 	uncounted = 1 << 30
-	maxPause  = uncounted - 1
+	replayed  = 1 << 29
+	maxPause  = replayed - 1
 )
 
 // Pin pins the lock of a delivery, if it still holds.

@@ -15,7 +15,7 @@ type flight struct {
 	deadline int64 // Unix milliseconds; the lock and then the pause last until this time
 	first    int64 // time of the first delivery
 	count    uint32
-	pause    uint32 // milliseconds, and two flags; see backoff.go and handler.go
+	pause    uint32 // milliseconds, and three flags; see backoff.go and handler.go
 }
 
 // run returns the flight's message with its delivery history.

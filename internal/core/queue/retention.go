@@ -45,6 +45,38 @@ func (s *Shard) rewind(l *lane, to uint64, flightsOf flightFinder) {
 	}
 }
 
+// RewindInFlight marks the locked messages of FIFO groups at or after the given positions, so that a delete restores
+// them. Otherwise the replay of the group would have a gap. Ending the locks instead would give the group to a second
+// consumer while the first still works. A message whose lock ends without a delete keeps its place anyway.
+func (s *Shard) RewindInFlight(to []command.LaneSeq) {
+	for _, p := range to {
+		g := s.openedGroup(p.Lane)
+		if g == nil {
+			continue
+		}
+		for _, lock := range g.locks {
+			if lock.seq >= p.Seq {
+				s.markLock(api.NewHandle(s.ordinal, lock.counter), replayed)
+			}
+		}
+	}
+}
+
+// restoreInGroup rewinds the one message that the current operation has deleted, if it is still in the rewind window.
+func (s *Shard) restoreInGroup(lane int64, seq uint64) {
+	if !s.isRewindable(command.LaneSeq{Lane: lane, Seq: seq}) {
+		return
+	}
+	l := s.writableLane(lane)
+	message, passed := newSpans([]span{{seq, seq + 1}}), newSpans([]span{{seq, max(seq, l.cursor)}})
+	l.setSkip(union(l.skip(), passed).minus(message))
+	l.seek(min(l.cursor, seq))
+	s.reportSpans(event.Rewound, lane, message)
+	if s.hasAgeLimit() {
+		s.moveOverdue(l)
+	}
+}
+
 // livePositions returns the lane's positions at or after from that are in flight, returned or dead.
 func (s *Shard) livePositions(l *lane, from uint64, flightsOf flightFinder) spans {
 	var list []span

@@ -16,16 +16,47 @@ func (c *call) rewindQueue() error {
 	if err != nil {
 		return err
 	}
-	start, given, err := c.decimal("startConsumeTime")
+	rewind := &api.Rewind{Copies: c.copiesIn("msgId")}
+	rewind.Time, err = c.optionalRewindTime()
 	if err != nil {
 		return err
 	}
-	if !given {
-		return api.ErrParameterMissing("startConsumeTime")
+	rewind.ID, err = c.optionalMsgID()
+	if err != nil {
+		return err
 	}
-	// Only the Backend knows whether the time is within the queue's rewind window. It answers 10680 if not.
-	from := time.Unix(min(max(start, 0), maxUnixTime), 0)
-	return c.runWithoutResult(queue, &api.Rewind{Time: from})
+	rewind.At, err = c.optionalPosition()
+	if err != nil {
+		return err
+	}
+	switch byTime, byID, byPosition := !rewind.Time.IsZero(), rewind.ID != 0, rewind.At != nil; {
+	case !byTime && !byID && !byPosition:
+		return api.ErrParameterMissing("startConsumeTime")
+	case byTime && byID, byTime && byPosition, byID && byPosition:
+		return api.ErrUnsupported("a rewind takes only one of startConsumeTime, msgId and position")
+	}
+	return c.runWithoutResult(queue, rewind)
+}
+
+// optionalRewindTime returns the zero time if the request has none. A client may give both parameters, because earlier
+// releases know only the seconds. Only the Backend knows whether the time is within the queue's rewind window.
+func (c *call) optionalRewindTime() (time.Time, error) {
+	seconds, hasSeconds, err := c.decimal("startConsumeTime")
+	if err != nil {
+		return time.Time{}, err
+	}
+	millis, hasMillis, err := c.decimal("startConsumeTimeMs")
+	switch {
+	case err != nil:
+		return time.Time{}, err
+	case hasMillis && hasSeconds && time.UnixMilli(millis).Unix() != seconds:
+		return time.Time{}, api.ErrParameterRange("startConsumeTimeMs")
+	case hasMillis:
+		return time.UnixMilli(min(max(millis, 0), maxUnixTime*1000)), nil
+	case hasSeconds:
+		return time.Unix(min(max(seconds, 0), maxUnixTime), 0), nil
+	}
+	return time.Time{}, nil
 }
 
 func (c *call) clearQueue() error {

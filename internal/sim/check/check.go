@@ -449,6 +449,15 @@ func (q *queue) rewoundSince(t time.Duration, enqueued int64) bool {
 	return q.rewoundFrom(t, enqueued) < Never
 }
 
+// restorableFrom returns the time from which a rewind undoes the acknowledged delete of d. In a FIFO queue, a rewind
+// also covers the messages in flight.
+func (q *queue) restorableFrom(d *delivery) time.Duration {
+	if q.groups.fifo {
+		return d.op.Call
+	}
+	return d.deleted.Call
+}
+
 // rewoundFrom returns the earliest call time of the Rewinds that rewoundSince looks for, or Never.
 func (q *queue) rewoundFrom(t time.Duration, enqueued int64) time.Duration {
 	first := Never

@@ -75,7 +75,7 @@ func (d *delivery) heldUntil() time.Duration {
 // returned before the delete was called, the handle was stale and should have been rejected (I6). Otherwise the delete was not final
 // (I7).
 func (c *checker) checkDeleteIsFinal(d, next *delivery, q *queue) {
-	if c.exempt(q.rewoundSince(d.deleted.Call, d.Enqueued), "a rewind may have restored a deleted message") {
+	if c.exempt(q.rewoundSince(q.restorableFrom(d), d.Enqueued), "a rewind may have restored a deleted message") {
 		return
 	}
 	if next.op.Return < d.deleted.Call {

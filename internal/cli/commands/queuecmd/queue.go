@@ -15,9 +15,7 @@ import (
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/cmdline"
 	"github.com/opencmq/cmq/internal/cli/exit"
-	"github.com/opencmq/cmq/internal/cli/flagvalue"
 	"github.com/opencmq/cmq/internal/cli/notice"
-	"github.com/opencmq/cmq/internal/cli/output"
 	"github.com/opencmq/cmq/internal/cli/settings"
 )
 
@@ -309,52 +307,4 @@ func runAfterConfirmation(
 			return a.PrintDone(done, name)
 		})
 	}
-}
-
-func queueRewind(a *app.App) *cobra.Command {
-	cmd := &cobra.Command{
-		Use: "rewind NAME --to TIME", Short: "restore deleted messages that were sent at or after a time", Args: cmdline.ExactArgs("NAME"),
-		Long: "Makes deleted messages ready again, if they were sent at or after --to and are still within the queue's rewind period (see --rewind\n" +
-			"in cmq queue set).\n" +
-			"TIME is a time such as 2026-01-31T12:00:00Z, Unix seconds, or a duration before now, such as 90s or 2h.",
-	}
-	to := cmd.Flags().String("to", "", "earliest send time of the messages to restore: a timestamp, Unix seconds, or a duration before now")
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		at, err := flagvalue.ParseTime("to", *to, a.Now())
-		if err != nil {
-			return err
-		}
-		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-			if err := rewindQueue(ctx, c.Queue(args[0]), at, a.Now()); err != nil {
-				return err
-			}
-			text := at.UTC().Format(time.RFC3339)
-			return a.Show(map[string]string{"name": args[0], "to": text}, nil, [][]string{{"rewound", args[0], text}})
-		})
-	}
-	return cmd
-}
-
-// rewindQueue rewinds a queue. If the time is out of range, the error gives the valid range.
-func rewindQueue(ctx context.Context, q *client.Queue, to, now time.Time) error {
-	err := q.Rewind(ctx, to)
-	if !advice.IsServiceError(err, api.ErrRewindTime) {
-		return err
-	}
-	at, unknown := q.Attributes(ctx)
-	if unknown != nil {
-		return err
-	}
-	first, last := now.Add(-at.Rewind), at.MinMsgTime
-	if last.Before(first) {
-		return advice.Error{Err: err, Advice: fmt.Sprintf("the oldest message, sent at %s, is older than the rewind period; the queue can be rewound only "+
-			"after that message is deleted", last.UTC().Format(time.RFC3339))}
-	}
-	if isQueueEmpty(at) {
-		return advice.Error{Err: err, Advice: fmt.Sprintf("--to must be between %s (%s ago) and now, because deleted messages are kept only for the rewind period", first.UTC().Format(time.RFC3339),
-			output.Duration(at.Rewind))}
-	}
-	return advice.Error{Err: err, Advice: fmt.Sprintf("--to must be between %s (%s ago) and %s, the send time of the oldest message that is not deleted. "+
-		"The first limit is the start of the rewind period. The second limit exists because a rewind can only move the head of the queue back in time",
-		first.UTC().Format(time.RFC3339), output.Duration(at.Rewind), last.UTC().Format(time.RFC3339))}
 }
