@@ -41,7 +41,7 @@ var varyingValues = []struct {
 // selects them by the step and by the text that the test reports. That the changelog announces a change is no reason.
 var permittedDifferences = map[api.Level][]rule{
 	api.Level3: {
-		newerBackup, snapshotInBackup, saferDefaults,
+		newerBackup, snapshotInBackup, saferDefaults, escapedHandles,
 		because("programs must ignore new metrics", `api Get\w+History`, `^\.seriesList: "\d+ elements"`),
 		because("the new preset subscriber moves the later presets; cmq policy list compares them by name",
 			`GET /cluster/policies`, `^\.policies(: "11 elements"|\[([2-9]|10)\])`),
@@ -59,7 +59,7 @@ var permittedDifferences = map[api.Level][]rule{
 			`^new: .*receive once --delete`, `^(status: "0" became "1"|: is missing)`),
 	},
 	api.Level4: {
-		newerBackup, snapshotInBackup, saferDefaults,
+		newerBackup, snapshotInBackup, saferDefaults, escapedHandles,
 		because("programs must ignore new metrics, here that of failed messages", `api GetSubscriptionHistory`,
 			`^\.seriesList: "14 elements" became "15 elements"`),
 		because("corrected: decimal types cannot hold 39 digits", ``, `SequenceNumber: length 39 became 28`),
@@ -69,10 +69,28 @@ var permittedDifferences = map[api.Level][]rule{
 			`^(status: "1" became "0"|: "0 elements" became "1 elements")`),
 		because("corrected: a column overrode --group", `^new: .*try foreign-group`, `groupId: "4" became "all"`),
 		because("corrected: a removed header was sent", `^new: .*try removed-header`, `"region total" became "total"`),
+		because(filtersDisagree, `^new: .*try existing`, `^: "text" became "list null text"$`),
+		prunedOperators,
+	},
+	api.Level5: {
+		newerBackup, prunedOperators, escapedHandles,
+		because("the advice is for people", `alarm rule list`, `^\.restart-blocked\.advice: "`),
+		because(filtersDisagree, `^new: .*try missing`, `^: "absent object" became "absent list null object"$`),
+		because("corrected: a purge deleted a message that was reported as dead-lettered", `peek kept --body`,
+			`^lines\[0\]: "marker" became "marker payment"$`),
+		because("corrected: apply reported success and left disabled operators in force", `^new: .*apply -f operators`,
+			`^: "contractors interns platform" became "interns platform"$`),
+		because("corrected: trust rules that 0.4.0 accepted were refused", `client_id`, `^status: "[12]" became "0"$`),
 	},
 }
 
+const filtersDisagree = "corrected: where the filters of 0.4.0 and 0.5.0 disagree, the handler gets the message"
+
 var (
+	escapedHandles = because("a receipt handle of SQS is opaque, and grows by a few characters if its hyphens are escaped",
+		`^[a-z, ]+: sqs(-json)? ReceiveMessage|^new: .*either.events`, `(?i)\.ReceiptHandle: length \d\d became \d\d$`)
+	prunedOperators = because("corrected: an account's file may be an old export, so pruning an operator's rule with it fails",
+		`^new: \$ cmq (apply|diff) -f operators.yaml --prune`, `^status: "0" became "[25]"$`)
 	saferDefaults = because("a default may become safer: new queues accept SQS's size, and new topics retain for four days",
 		`^new: \$ .*cmq `, // only what the new commands create
 		`(?i)(size: "(65536|64K)" became "(1048576|1M)"|retention\w*: "(86400|24h)" became "(345600|96h)")`)
