@@ -10,6 +10,8 @@ const (
 	ToQueue    = "queue"    // Protocol: Endpoint is the name of a queue
 	ToHTTP     = "http"     // Protocol: Endpoint is a URL, http:// or https://
 	ToFunction = "function" // Protocol: Endpoint is the URL of a function. An extension of cmq
+	ToMail     = "mail"     // Protocol: Endpoint is an e-mail address. An extension of cmq
+	ToSMS      = "sms"      // Protocol: Endpoint is a phone number. An extension of cmq
 
 	BackoffRetry     = "BACKOFF_RETRY"           // NotifyStrategy: three more attempts, 19 to 29 s apart
 	ExponentialRetry = "EXPONENTIAL_DECAY_RETRY" // NotifyStrategy: 1, 2, 4 … up to 512 s apart, for a day
@@ -17,6 +19,7 @@ const (
 	FormatJSON        = "JSON"        // NotifyContentFormat: the body in a JSON object that describes the message
 	FormatSimplified  = "SIMPLIFIED"  // NotifyContentFormat: only the body; always used for a queue
 	FormatCloudEvents = "CLOUDEVENTS" // NotifyContentFormat: CloudEvents 1.0, with the body unchanged. An extension of cmq
+	FormatSCF         = "SCF"         // NotifyContentFormat, for ToFunction: Tencent's event with Records[0].CMQ. An extension of cmq
 
 	// A subscription gets one of these formats at its creation, as those of Amazon SNS clients do. Later it can only switch between them.
 	FormatSNS    = "SNS"     // NotifyContentFormat: the JSON envelope of SNS
@@ -83,6 +86,9 @@ type PushSettings struct {
 	MaxInFlightPerGroup *int `param:"maxInFlightPerGroup,checked"`
 	// AwaitedDeadLetter replaces DeadLetter by a queue that need not exist, and has no effect until that queue is created.
 	AwaitedDeadLetter *string `param:"awaitedDeadLetterQueueName,confirmed"`
+	// QueueDelay is for ToQueue. It gives each message the queue's Settings.Delay, counted from its arrival in the queue.
+	// FormatSNS and FormatSNSRaw always do that.
+	QueueDelay *bool `param:"queueDelay,confirmed"`
 }
 
 // SubscriptionAttributes holds the settings and the state of a subscription.

@@ -6,6 +6,7 @@ import "time"
 // topic's retention is shorter than a weekend. The commands, the console and SNS create resources with these values.
 const (
 	SafeQueueMsgSize   = 1 << 20            // as in SQS
+	SafeTopicMsgSize   = 256 << 10          // as in SNS
 	SafeTopicRetention = 4 * 24 * time.Hour // as for a queue; it needs FeatureLongTopicRetention
 )
 

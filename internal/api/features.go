@@ -224,6 +224,12 @@ const (
 	FeatureRewindInFlight  = SharedLevel(Level6) // command.Rewind.InFlight
 )
 
+// Gates for the settings of subscriptions.
+const (
+	FeatureQueueDelay = SharedLevel(Level6) // PushAttributes.QueueDelay
+	FeatureSCFFormat  = SharedLevel(Level6) // FormatSCF
+)
+
 // FeatureUnwrap gates Peek.Unwrap, which an earlier release would ignore.
 const FeatureUnwrap = SharedLevel(Level5)
 

@@ -29,6 +29,9 @@ func (s *Subscription) MaxAttempts(t *Topic) int {
 	return s.Strategy.MaxAttempts()
 }
 
+// UsesQueueDelay reports whether messages get the delay of the subscribed queue, counted from their arrival there.
+func (s *Subscription) UsesQueueDelay() bool { return s.Push.QueueDelay || s.Format.OfSNS() }
+
 // GroupPolicy returns how the subscription's shard delivers messages that have a group id.
 func (a *PushAttributes) GroupPolicy() GroupPolicy {
 	return GroupPolicy{FIFO: a.FIFO, MaxInFlight: a.MaxInFlightPerGroup}

@@ -121,6 +121,10 @@ const (
 	FormatSimplified  Format = "SIMPLIFIED"
 	FormatCloudEvents Format = "CLOUDEVENTS" // version 1.0, HTTP binary content mode
 
+	// FormatSCF is the event with which a CMQ topic triggers a Serverless Cloud Function of Tencent. It needs
+	// ProtocolFunction and FeatureSCFFormat.
+	FormatSCF Format = "SCF"
+
 	// These two need FeatureSNS, and a subscription with an SNSIdentity.
 	FormatSNS    Format = "SNS"     // the JSON envelope of Amazon SNS
 	FormatSNSRaw Format = "SNS_RAW" // the message itself, with the HTTP headers of Amazon SNS
@@ -173,6 +177,10 @@ type PushAttributes struct {
 	// AwaitedDeadLetter is the name of a dead-letter queue that an SQS client has deleted. A queue that is created with
 	// this name becomes DeadLetter. It is empty if DeadLetter is set, and needs FeatureAwaitingSubscriptions.
 	AwaitedDeadLetter string `json:",omitempty"`
+
+	// QueueDelay gives each message the delay of the queue that gets it; see Subscription.UsesQueueDelay. It needs
+	// ProtocolQueue and FeatureQueueDelay.
+	QueueDelay bool `json:",omitempty"`
 
 	// DeadLetterName is the name of DeadLetter. The code that reads a subscription for a front end sets it in a copy.
 	DeadLetterName string
@@ -255,6 +263,8 @@ type SubscriptionSettings struct {
 	// AwaitedDeadLetter is like DeadLetter, but the subscription awaits a queue that is missing or that it cannot use.
 	// "" only ends the wait. It needs FeatureAwaitingSubscriptions.
 	AwaitedDeadLetter *string
+
+	QueueDelay *bool
 
 	If *SubscriptionCondition // for changing a subscription; it is ignored when subscribing
 }

@@ -69,6 +69,26 @@ func (s *SubscriptionSettings) Table() SettingTable {
 	return SubscriptionTable(s, new(Subscription), new(Limits))
 }
 
+// RequiredLevel returns the lowest feature level that has the given rows of the table, with their values.
+func (s *SubscriptionSettings) RequiredLevel() SharedLevel {
+	level := s.Table().RequiredLevel()
+	if s.Format != nil && *s.Format == FormatSCF {
+		level = max(level, FeatureSCFFormat)
+	}
+	return level
+}
+
+// CheckProtocol refuses the settings that need another protocol than the subscription has.
+func (s *SubscriptionSettings) CheckProtocol(p Protocol) *Error {
+	switch {
+	case s.QueueDelay != nil && *s.QueueDelay && p != ProtocolQueue:
+		return ErrUnsupported("only a subscription that delivers to a queue can use the queue's delay")
+	case s.Format != nil && *s.Format == FormatSCF && p != ProtocolFunction:
+		return ErrUnsupported("only a subscription that calls a function can have the format SCF")
+	}
+	return nil
+}
+
 // Apply copies the given settings to p. deadLetter is the id of the queue that s.DeadLetter names, and is ignored if s.DeadLetter is
 // nil. It does not apply s.SNS. A queue receives plain bodies, whichever of CMQ's formats was requested, because the official clients
 // request JSON with every protocol.
@@ -122,10 +142,16 @@ func filterSettings(s *SubscriptionSettings, p *Subscription) SettingTable {
 			Name: "notifyContentFormat", Flag: "format", Type: TextSetting, Given: &s.Format, Value: &p.Format, Published: true, Invalid: ErrFormat,
 			Choices: []Choice{
 				{string(FormatJSON), "json"}, {string(FormatSimplified), "simplified"}, {string(FormatCloudEvents), "cloudevents"},
-				{string(FormatSNS), "sns"}, {string(FormatSNSRaw), "sns-raw"},
+				{string(FormatSNS), "sns"}, {string(FormatSNSRaw), "sns-raw"}, {string(FormatSCF), "scf"},
 			},
 			Usage: "format of pushes to a URL: json, simplified (only the body) or cloudevents, with which a queue gets the body unchanged; or sns " +
-				"(the envelope of Amazon SNS) or sns-raw, which can later be changed only into each other",
+				"(the envelope of Amazon SNS) or sns-raw, which can later be changed only into each other; " +
+				"or, for a function, scf (Tencent's CMQ event)",
+		},
+		{
+			Name: "queueDelay", Flag: "queue-delay", Type: SwitchSetting, Given: &s.QueueDelay, Value: &p.Push.QueueDelay,
+			AddedIn: FeatureQueueDelay,
+			Usage:   "give messages the delay of the subscribed queue, as the formats sns and sns-raw always do",
 		},
 	}
 }

@@ -74,14 +74,23 @@ func (d dryRun) SetTopicAttributes(_ context.Context, _, _ string, settings api.
 func (d dryRun) Subscribe(_ context.Context, _, _, _ string, settings api.SubscriptionSettings) (api.SubscriptionID, error) {
 	var s api.Subscription
 	settings.Apply(&s, 0)
-	if err := s.CheckGroups(); err != nil {
+	if err := cmp.Or(settings.CheckProtocol(s.Protocol), s.CheckGroups()); err != nil {
 		return 0, err
 	}
-	return 0, d.checkLevel(settings.Table())
+	return 0, d.checkSubscriptionLevel(&settings)
 }
 
 func (d dryRun) SetSubscriptionAttributes(_ context.Context, _, _, _ string, settings api.SubscriptionSettings) error {
-	return d.checkLevel(settings.Table())
+	return d.checkSubscriptionLevel(&settings)
+}
+
+// checkSubscriptionLevel is like checkLevel, but also knows the level of each format.
+func (d dryRun) checkSubscriptionLevel(settings *api.SubscriptionSettings) error {
+	settings.Table().DropZerosAbove(d.SharedLevel())
+	if settings.RequiredLevel() > d.SharedLevel() {
+		return api.ErrUpgradePending
+	}
+	return nil
 }
 
 func (dryRun) UnsubscribeIf(context.Context, string, string, string, api.SubscriptionCondition) error {

@@ -39,7 +39,7 @@ func TestAgentUsage(t *testing.T) {
 			"the secret key does not belong to the secret id"},
 		"an unknown key": {[]string{"agent", "--name", "plant", "--push-allow", "10.0.0.0/8", "--secret-id", "AKIDwrong"}, exit.Failure,
 			"this cluster has no key with that secret id; the id comes from the agent's configuration"},
-		"for a queue":    {[]string{"subscription", "create", "news", "s", "--queue", "q", "--agent", "plant"}, exit.Usage, "the cluster delivers to queues itself"},
+		"for a queue":    {[]string{"subscription", "create", "news", "s", "--queue", "q", "--agent", "plant"}, exit.Usage, "the cluster makes the other deliveries itself"},
 		"a subscription": {[]string{"subscription", "create", "news", "s", "--http", "http://10.0.0.7/", "--agent", "a b"}, exit.Failure, "agent"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -189,7 +189,7 @@ func TestTopicHints(t *testing.T) {
 		"subscription create news m --queue q --http x":            "--http and --queue cannot be used together",
 		"subscription create news":                                 "NAME is missing; usage: cmq subscription create TOPIC NAME --queue QUEUE",
 		"subscription set news s --strategy often":                 `--strategy "often" is not valid; use one of: backoff, exponential`,
-		"subscription set news s --format xml":                     `--format "xml" is not valid; use one of: cloudevents, json, simplified`,
+		"subscription set news s --format xml":                     `--format "xml" is not valid; use one of: cloudevents, json, scf, simplified`,
 		"subscription set news s --ca-file /none/there":            "--ca-file: ",
 		"subscription set news s --ca-file " + large:               "too large for a certificate file",
 	} {

@@ -42,3 +42,26 @@ func TestAwaitedDeadLetterPolicyIsShownAndEdited(t *testing.T) {
 	s.confirm("", "queue/q/settings", "deadLetter", "")
 	require.Nil(t, awaited())
 }
+
+func TestSkippedQueueDelayIsShownAndCorrected(t *testing.T) {
+	const notice = "The delay of queue q does not apply"
+	s := open(t).signInWithBothKeys()
+	s.postAccepted("new-queue", "name", "q", "delaySeconds", "1h")
+	s.postAccepted("topics", "name", "t")
+	require.Contains(t, s.postAccepted("topic/t/subscribe", "subscription", "s", "protocol", "queue", "endpoint", "q"), notice)
+	require.Contains(t, s.page("queue/q"), notice)
+	_, review := s.post("queue/q/settings", "delaySeconds", "2h")
+	require.Contains(t, review, notice)
+	s.confirm("", "topic/t/subscription/s", "queueDelay", "true")
+	require.NotContains(t, s.page("queue/q"), notice)
+	_, review = s.post("topic/t/subscription/s", "queueDelay", "false")
+	require.Contains(t, review, notice)
+}
+
+func TestNewTopicHasTheSizeLimitOfSNS(t *testing.T) {
+	s := open(t).signInWithBothKeys()
+	s.postAccepted("topics", "name", "t")
+	topic, err := s.client.Topic("t").Attributes(t.Context())
+	require.NoError(t, err)
+	require.Equal(t, 256<<10, topic.MaxMsgSize)
+}

@@ -73,7 +73,7 @@ func (v *pageRequest) subscriptionNotices(t *topicHead, name string) []string {
 	case err != nil:
 		return nil
 	case !row.Push.Paused:
-		return v.smallQueueNotices(row.Subscription, t.MaxMsgSize)
+		return append(v.smallQueueNotices(row.Subscription, t.MaxMsgSize), v.subscriptionDelayNotices(t, row.Subscription)...)
 	}
 	search, cancel := clock.WithTimeout(v.r.Context(), v.config.Clock, expiry.SearchTime)
 	defer cancel()
@@ -92,6 +92,30 @@ func (v *pageRequest) smallQueueNotices(s *api.Subscription, topicLimit int) []s
 		return nil
 	}
 	return []string{v.t("subscription.smallQueue", formatNumber(topicLimit), q.Name, formatNumber(q.Attributes.MaxMsgSize))}
+}
+
+// subscriptionDelayNotices says if a subscription skips the delay of its queue.
+func (v *pageRequest) subscriptionDelayNotices(t *topicHead, s *api.Subscription) []string {
+	if s.Protocol != api.ProtocolQueue || s.UsesQueueDelay() || strings.Contains(s.Endpoint, "/") {
+		return nil
+	}
+	q, err := v.queueNamed(s.Endpoint)
+	if err != nil || q.Hidden || q.Attributes.Delay == 0 {
+		return nil
+	}
+	return []string{v.t("subscription.skippedDelay", q.Name, t.Name, s.Name)}
+}
+
+// queueDelayNotices names the subscriptions that skip the delay of a queue.
+func (v *pageRequest) queueDelayNotices(q *queueHead) (notices []string) {
+	v.callIfAllowed(frontend.GetQueueAttributes, q.Name, func(_ context.Context, to frontend.Target) {
+		for _, into := range v.config.Backend.SubscriptionsInto(to) {
+			if s := into.Subscription; strings.EqualFold(s.Endpoint, q.Name) && !s.UsesQueueDelay() {
+				notices = append(notices, v.t("subscription.skippedDelay", q.Name, into.Topic.Name, s.Name))
+			}
+		}
+	})
+	return notices
 }
 
 func (v *pageRequest) subscriptionExpiry(ctx context.Context, t *topicHead, s subscriptionRow, retention time.Duration) string {

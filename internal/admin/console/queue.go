@@ -88,6 +88,7 @@ func (v *pageRequest) load(q *queueHead) *api.QueueLoad {
 
 // queuePage shows the backlog, rates and alarms of a queue.
 type queuePage struct {
+	Notices []string
 	Load    *api.QueueLoad
 	Sources []*api.Queue
 	Charts  *charts
@@ -121,6 +122,9 @@ func (v *pageRequest) queue(q *queueHead) error {
 	}
 	data.Load, data.Sources, data.Neighbours = v.load(q), v.deadLetterSources(q), v.queueNeighbours(q)
 	data.Groups, data.Unencrypted = v.messageGroups(q), v.unencryptedNodes(q.Attributes.SQS.Stored)
+	if q.Attributes.Delay > 0 {
+		data.Notices = v.queueDelayNotices(q)
+	}
 	if data.Groups.Total > 0 {
 		v.Commands = append(v.Commands, "cmq queue groups "+q.Name)
 	}

@@ -133,7 +133,13 @@ func (v *pageRequest) setQueue(q *queueHead) error {
 	} else if d != nil {
 		command += formatFlags("dead-letter", d.Queue, "max-receives", f.value("receives"), "max-ttl", f.value("age"))
 	}
-	f.notices = func() []string { return v.queueNotices(q, &settings) }
+	f.notices = func() []string {
+		notices := v.queueNotices(q, &settings)
+		if settings.DelaySeconds != nil && *settings.DelaySeconds > 0 {
+			notices = append(notices, v.queueDelayNotices(q)...)
+		}
+		return notices
+	}
 	return f.review(q.Name, command, func() error {
 		return v.authorizedCall(frontend.SetQueueAttributes, q.Name, func(ctx context.Context, to frontend.Target) error {
 			var steps api.Steps

@@ -65,6 +65,9 @@ func (v *pageRequest) subscriptionForm(t *topicHead, s *api.Subscription) *form 
 	if s.Protocol == api.ProtocolQueue && s.Format.OfSNS() {
 		delivery = append(delivery, v.formatField(s))
 	}
+	if s.ID == 0 || (s.Protocol == api.ProtocolQueue && !s.Format.OfSNS()) {
+		delivery = append(delivery, fields(*table.Find("queueDelay"))...)
+	}
 	if s.Protocol != api.ProtocolQueue {
 		strategy := fields(*table.Find("notifyStrategy"))[0]
 		strategy.Options = []option{{string(api.ExponentialRetry), v.t("subscription.exponential")}, {string(api.BackoffRetry), v.t("subscription.backoff")}}
@@ -87,13 +90,16 @@ func (v *pageRequest) formatField(s *api.Subscription) *field {
 	case s.HasFixedFormat():
 		formats = options(current)
 	case current == "":
-		formats = slices.Concat([]option{{"", v.t("value.default")}}, formats, options(api.FormatSNS, api.FormatSNSRaw))
+		formats = slices.Concat([]option{{"", v.t("value.default")}}, formats,
+			options(api.FormatSNS, api.FormatSNSRaw, api.FormatSCF))
 	case current.OfSNS():
 		formats = options(api.FormatSNS, api.FormatSNSRaw)
+	case s.Protocol == api.ProtocolFunction:
+		formats = append(formats, options(api.FormatSCF)...)
 	}
 	for i := range formats {
 		formats[i].Label = v.catalog.term(formats[i].Label)
-		if api.Format(formats[i].Value).OfSNS() {
+		if v.catalog.has("format." + formats[i].Value) {
 			formats[i].Label = v.t("format." + formats[i].Value)
 		}
 	}
@@ -211,6 +217,11 @@ func (v *pageRequest) setSubscription(t *topicHead) error {
 	}
 	if settings.CA != nil {
 		command += " --ca-file FILE"
+	}
+	if settings.QueueDelay != nil {
+		changed := *s.Subscription
+		changed.Push.QueueDelay = *settings.QueueDelay
+		f.notices = func() []string { return v.subscriptionDelayNotices(t, &changed) }
 	}
 	return f.review(s.Name, command, func() error {
 		err := v.applySubscription(t.Name+"/"+s.Name, settings)

@@ -47,7 +47,7 @@ func (v *pageRequest) createTopic() error {
 	if err := v.checkTopicName(name); err != nil {
 		return err
 	}
-	settings := api.TopicSettings{Filter: &filter}
+	settings := api.TopicSettings{Filter: &filter, MaxMsgSize: new(min(api.SafeTopicMsgSize, v.config.Limits.MaxMsgSize.Max))}
 	settings.UseSafeRetention(v.config.Backend.SharedLevel())
 	if v.formValue("fifo") == "true" {
 		settings.Groups.FIFO = new(true)

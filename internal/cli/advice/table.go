@@ -177,10 +177,14 @@ var adviceTable = []errorAdvice{
 			"for local development, cmq dev --any-aws-key allows private networks",
 		flags: "http function"},
 	{err: api.ErrEndpointFormat, problem: "the subscription's endpoint is not valid",
-		advice: "a URL must be http://HOST/PATH or https://HOST/PATH; for a queue, give its name", flags: "http function queue"},
+		advice: "a URL must be http://HOST/PATH or https://HOST/PATH; for a queue, give its name; " +
+			"a mail address looks like ops@example.com, and a phone number like +15555550100",
+		flags: "http function queue mail sms"},
 	{err: api.ErrEndpointSpace, problem: "the URL contains a space", advice: "write %20 instead of each space in the URL", flags: "http function"},
 	{err: api.ErrProtocol, problem: "the server does not support this kind of subscription",
-		advice: "use another kind of endpoint, or ask an operator whether the server can be set up for it", flags: "http function queue"},
+		advice: "use another kind of endpoint, or ask an operator whether the server can be set up for it; " +
+			"mail needs a mail server, and SMS a gateway",
+		flags: "http function queue mail sms"},
 
 	{err: api.ErrUpgradePending, problem: "this feature is not available until the upgrade of the cluster is finalized", advice: Finalize},
 	{err: api.ErrAction(""), anyReason: true, problem: "the server does not support this request",

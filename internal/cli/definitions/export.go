@@ -92,7 +92,7 @@ func (d *subscriptionDefinition) exported(t *topicDefinition) []settings.Item {
 			return toQueue && !d.ofSNS()
 		case "fifo", "max-in-flight-per-group", "confirmation":
 			return toQueue
-		case "awaited-dead-letter":
+		case "awaited-dead-letter", "queue-delay":
 			return s.Empty
 		case "agent", "ca":
 			return s.Empty && !toURL

@@ -167,8 +167,6 @@ func (r *definitionReader) subscriptions(path string, t *topicDefinition, sectio
 		f.AddFlags(d.flags, table)
 		f.AddTargetFlags(d.flags)
 		unlessExported := addPausedAtExport(d.flags)
-		f.To["mail"] = d.flags.String("mail", "", "address that gets the messages") // mail and sms subscriptions have no flags in cmq subscription create
-		f.To["sms"] = d.flags.String("sms", "", "telephone number that gets the messages")
 		d.flags.BoolVar(&signed, "signed", false, "whether deliveries are signed")
 		given := r.setFlags(path, "subscription", section, &d.definition, table, nil)
 		d.settings, err = f.Values(d.flags)
@@ -203,6 +201,10 @@ func (r *definitionReader) subscriptions(path string, t *topicDefinition, sectio
 			r.AddProblem(at, "%s: ca has no certificate in PEM form, has other text too, or exceeds 16 KiB; it takes the text of the certificates, not the name of a file", name)
 		case settings.DerefOrZero(d.settings.Push.Agent) != "" && !api.Protocol(d.settings.Protocol).SupportsAgents():
 			r.AddProblem(at, "%s: agent applies only to http and function", name)
+		case settings.DerefOrZero(d.settings.Push.QueueDelay) && d.settings.Protocol != client.ToQueue:
+			r.AddProblem(at, "%s: queue-delay applies only to queue", name)
+		case d.settings.NotifyContentFormat == client.FormatSCF && d.settings.Protocol != client.ToFunction:
+			r.AddProblem(at, "%s: format scf applies only to function", name)
 		case given("signed") && secret != nil && signed != (*secret != ""):
 			r.AddProblem(at, "%s: signed: %v contradicts push-secret, because pushes are signed only if a secret is set; remove one of them", name, signed)
 		case given("signed"):

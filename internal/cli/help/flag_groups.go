@@ -37,7 +37,7 @@ func flagGroups(path string) []group {
 		return []group{{"Messages", "filter retention max-size"}, {"Order and deduplication", "fifo dedup-*"}, sites, metadata}
 	case "cmq subscription create", "cmq subscription set":
 		return []group{
-			{"Destination", "queue http function format agent"},
+			{"Destination", "queue queue-delay http function mail sms format agent"},
 			{"Filters", "filter-policy* filter-header tag key"},
 			{"Retries and dead letters", "strategy dead-letter awaited-dead-letter"},
 			{"Rate and order", "rate concurrency fifo ordered max-in-flight-per-group paused"},

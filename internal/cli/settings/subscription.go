@@ -31,6 +31,8 @@ func (s *Subscription) AddTargetFlags(f *pflag.FlagSet) {
 		client.ToQueue:    "queue of the same account that gets the messages",
 		client.ToHTTP:     "URL that gets the messages, http:// or https://",
 		client.ToFunction: "URL of a function that is called with the messages",
+		client.ToMail:     "e-mail address that gets the messages; the cluster needs a mail server",
+		client.ToSMS:      "phone number that gets the messages; the cluster needs an SMS gateway",
 	} {
 		s.To[protocol] = f.String(protocol, "", usage)
 	}
@@ -48,7 +50,8 @@ func (s *Subscription) Target() (protocol, endpoint string, err error) {
 		}
 	}
 	if endpoint == "" {
-		return "", "", exit.Usagef("the subscription needs a destination: --queue QUEUE, --http URL or --function URL")
+		return "", "", exit.Usagef("the subscription needs a destination: --queue QUEUE, --http URL, " +
+			"--function URL, --mail ADDRESS or --sms NUMBER")
 	}
 	return protocol, endpoint, nil
 }

@@ -145,8 +145,8 @@ func levelOfSettings(c meta.Command) api.SharedLevel {
 			return api.FeatureSQS
 		}
 	case *meta.Subscribe:
-		if c.Settings.AwaitedDeadLetter != nil {
-			return api.FeatureAwaitingSubscriptions
+		if level := c.Settings.RequiredLevel(); level > api.FeatureSNS {
+			return level
 		}
 		if meta.HasSNSSubscriptionSettings(&c.Settings) {
 			return api.FeatureSNS

@@ -182,7 +182,8 @@ func (s *State) auditedSubscription(owner, topic, name string) *auditedResource 
 	r.flag("paused", sub.Push.Paused)
 	r.text("deadLetterQueue", s.nameOf(sub.Push.DeadLetter))
 	r.text("awaitedDeadLetterQueue", sub.Push.AwaitedDeadLetter)
-	r.secret("ca", sub.Push.CA) // a user may paste a private key together with the certificates
+	r.text("queueDelay", choose(sub.Push.QueueDelay, "true", "")) // older replicas must make the same record
+	r.secret("ca", sub.Push.CA)                                   // a user may paste a private key together with the certificates
 	r.text("agent", sub.Push.Agent)
 	r.flag("fifo", sub.Push.FIFO)
 	r.count("maxInFlightPerGroup", sub.Push.MaxInFlightPerGroup)

@@ -171,6 +171,21 @@ func (o *options) present(given bool) bool {
 	return given
 }
 
+// flag encodes or decodes a boolean as the next bit of the bitmap.
+func (o *options) flag(v *bool) {
+	on := o.present(*v)
+	if !o.Writes {
+		*v = on
+	}
+}
+
+// failIfUnknown ends a list. Decoding fails if the bitmap has a bit beyond those that this program knows.
+func (o *options) failIfUnknown(what string) {
+	if !o.Writes && o.given>>o.next != 0 {
+		o.fail("unknown " + what)
+	}
+}
+
 // failIfEmptyOrUnknown ends a list that is written only if it has a setting. Decoding fails if the bitmap is empty, or has a bit beyond
 // the settings that this program knows.
 func (o *options) failIfEmptyOrUnknown(what string) {

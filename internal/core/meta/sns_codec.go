@@ -21,8 +21,11 @@ func snsTopic(f *form, t *api.Topic) {
 
 func snsSubscription(f *form, s *api.Subscription) {
 	filterPolicyText(f, &s.Policy.Text)
-	level5 := hasLevel5Fields(s)
-	f.BoolWithFlag(&s.Policy.OnBody, &level5)
+	o := f.options(1)
+	o.flag(&s.Policy.OnBody)
+	level5 := o.present(hasLevel5Fields(s))
+	o.flag(&s.Push.QueueDelay)
+	o.failIfUnknown("field of a subscription")
 	if level5 {
 		text(f, &s.Push.AwaitedDeadLetter)
 		unsigned(f, &s.DuplicateOf)

@@ -135,11 +135,14 @@ func (s *State) changeSubscription(topic *api.Topic, old *api.Subscription, sett
 		HasSNSSubscriptionSettings(settings) && s.SharedLevel() < api.FeatureSNS {
 		return nil, api.ErrUpgradePending
 	}
-	if settings.AwaitedDeadLetter != nil && s.SharedLevel() < api.FeatureAwaitingSubscriptions {
+	if s.SharedLevel() < settings.RequiredLevel() {
 		return nil, api.ErrUpgradePending
 	}
 	if settings.Protocol != nil && *settings.Protocol != old.Protocol {
 		return nil, api.ErrProtocol
+	}
+	if err := settings.CheckProtocol(old.Protocol); err != nil {
+		return nil, err
 	}
 	dlq, err := s.deadLetterOf(old, settings)
 	if err != nil {

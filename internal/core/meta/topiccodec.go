@@ -36,7 +36,7 @@ func subscription(f *form, s *api.Subscription) {
 	texts(f, &s.Tags)
 	texts(f, &s.Keys)
 	more := len(s.Headers) > 0
-	sns := s.Policy != api.FilterPolicy{} || s.SNS != api.SNSSubscription{} || hasLevel5Fields(s)
+	sns := s.Policy != api.FilterPolicy{} || s.SNS != api.SNSSubscription{} || hasLevel5Fields(s) || s.Push.QueueDelay
 	push(f, &s.Push, &more, &sns)
 	unsigned(f, &s.Version)
 	timestamp(f, &s.Created)

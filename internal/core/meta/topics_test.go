@@ -323,3 +323,25 @@ func TestTopicsAreListedByCreationThenName(t *testing.T) {
 	require.Empty(t, s.Table().Topics("nobody"))
 	require.Empty(t, s.Table().Subscriptions(99))
 }
+
+func TestQueueDelayAndSCFFormatNeedTheirLevelAndProtocol(t *testing.T) {
+	for _, settings := range []api.SubscriptionSettings{
+		{Protocol: new(api.ProtocolQueue), Endpoint: new("q"), QueueDelay: new(true)},
+		{Protocol: new(api.ProtocolFunction), Endpoint: new("http://f.test/"), Format: new(api.FormatSCF)},
+	} {
+		s, subscribe := cluster(t), roundTrip(t, &Subscribe{owner, "t", "s", settings})
+		require.Nil(t, s.Apply(&RaiseLevel{api.Level5}, start).Err)
+		require.Nil(t, s.Apply(&CreateTopic{Owner: owner, Name: "t"}, start).Err)
+		require.Equal(t, api.ErrUpgradePending, s.Apply(subscribe, start).Err)
+		require.Nil(t, s.Apply(&RaiseLevel{api.Level6}, start).Err)
+		created := s.Apply(subscribe, start)
+		require.Nil(t, created.Err)
+		_, stored, err := DecodeTopic(EncodeTopic(created.Topic, created.Subscription))
+		require.NoError(t, err)
+		require.Equal(t, settings.QueueDelay != nil, stored.UsesQueueDelay())
+		require.Equal(t, settings.Format != nil, stored.Format == api.FormatSCF)
+
+		settings.Protocol = new(api.ProtocolHTTP)
+		require.ErrorContains(t, s.Apply(&Subscribe{owner, "t", "other", settings}, start).Err, "only a subscription that")
+	}
+}

@@ -1,6 +1,10 @@
 package meta
 
-import "github.com/opencmq/cmq/internal/api"
+import (
+	"slices"
+
+	"github.com/opencmq/cmq/internal/api"
+)
 
 func topicSettings(f *form, s *api.TopicSettings) {
 	o := f.options(1)
@@ -31,7 +35,7 @@ func subscriptionSettings(f *form, s *api.SubscriptionSettings) {
 	option(&o, &s.CA, func(f *form, v *string) { longText(f, v, maxCertificates) })
 	option(&o, &s.Agent, text)
 	option(&o, &s.Headers, texts)
-	if o.present(HasGroupSettings(s) || HasSNSSubscriptionSettings(s)) {
+	if o.present(HasGroupSettings(s) || HasSNSSubscriptionSettings(s) || s.QueueDelay != nil) {
 		level3SubscriptionSettings(f, s)
 	}
 }
@@ -49,6 +53,7 @@ func level3SubscriptionSettings(f *form, s *api.SubscriptionSettings) {
 	if o.present(HasSNSSubscriptionSettings(s)) {
 		snsSubscriptionSettings(f, s)
 	}
+	option(&o, &s.QueueDelay, boolean)
 	o.failIfEmptyOrUnknown("setting of a subscription")
 }
 
@@ -70,12 +75,13 @@ func checkTopicRanges(s *api.TopicSettings) *api.Error {
 // strings, because decoding the command has already done so. sns allows the formats of SNS.
 func checkSubscriptionSettings(s *api.SubscriptionSettings, sns bool) *api.Error {
 	limits := api.DefaultLimits()
+	formats := []api.Format{api.FormatJSON, api.FormatSimplified, api.FormatCloudEvents, api.FormatSCF}
 	switch {
 	case s.Endpoint != nil && *s.Endpoint == "":
 		return api.ErrEndpointFormat
 	case s.Strategy != nil && *s.Strategy != api.BackoffRetry && *s.Strategy != api.ExponentialRetry:
 		return api.ErrStrategy
-	case s.Format != nil && *s.Format != api.FormatJSON && *s.Format != api.FormatSimplified && *s.Format != api.FormatCloudEvents && !(sns && s.Format.OfSNS()):
+	case s.Format != nil && !slices.Contains(formats, *s.Format) && !(sns && s.Format.OfSNS()):
 		return api.ErrFormat
 	case s.Tags != nil && len(*s.Tags) > limits.Tags:
 		return api.ErrFilterTags

@@ -69,7 +69,7 @@ func (f *Finder) find(ctx context.Context, queue api.QueueID, source api.ShardID
 		return to, false
 	}
 	to.FailFast = s.Format.OfSNS()
-	if s.Format.OfSNS() && table.SharedLevel() >= api.FeatureDelayedDeliveries {
+	if s.UsesQueueDelay() && table.SharedLevel() >= api.FeatureDelayedDeliveries {
 		to.Delay = q.Attributes.Delay
 	}
 	c := f.converter(ctx, table.TopicByID(s.Topic), s, q)

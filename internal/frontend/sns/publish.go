@@ -13,7 +13,7 @@ import (
 )
 
 // maxMessageSize is the default limit for a message with its attributes, and for a batch.
-const maxMessageSize = 256 << 10
+const maxMessageSize = api.SafeTopicMsgSize
 
 var attributeRules = awscall.AttributeRules{Invalid: invalidAttribute, OwnPrefix: "AWS.SNS."}
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/sim/check"
 	"github.com/opencmq/cmq/test/nodetest"
 )
 
@@ -98,6 +99,21 @@ func (a *app) fanOut() {
 		return a.sdk().ListTopics(ctx, client.ListOptions{Search: a.prefix, WithLoad: true, IncludeShared: true})
 	})
 	a.expect(list.Total == 1, "a topic is listed", list)
+}
+
+// coupons publishes to a queue whose delay the subscription uses.
+func (a *app) coupons() {
+	topic := a.newTopic("orders", client.TopicSettings{})
+	b := a.subscribeQueue(topic, "coupons", client.Settings{Delay: new(time.Second)},
+		client.Subscription{Push: client.PushSettings{QueueDelay: new(true)}})
+	a.maybeMove(adminapi.Subject{Name: topic, Topic: true})
+	due := a.now() + time.Second - check.Eps(time.Second)
+	a.produce(3, "", func(ctx context.Context, bodies []string) error {
+		b.update(bodies, func(e *entry) { e.notBefore = due })
+		return errorOf(a.topic(topic).BatchPublish(ctx, bodies, client.PublishOptions{}))
+	}, b)
+	b.await(time.Second)
+	a.awaitDelivered(topic)
 }
 
 func (a *app) awaitDelivered(topic string) {

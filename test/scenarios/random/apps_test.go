@@ -30,7 +30,7 @@ var applications = map[string]func(*app){
 	"sessions": (*app).sessions, "transactions": (*app).transactions, "reminders": (*app).reminders,
 	"redrive": (*app).redrive, "rewind": (*app).rewind, "expiry": (*app).expiry, "cleanup": (*app).cleanup,
 	"browse": (*app).browse, "fan-out": (*app).fanOut, "fifo-topic": (*app).fifoTopic, "push": (*app).push,
-	"agent": (*app).agent, "bulk": (*app).bulk, "failed": (*app).failed,
+	"agent": (*app).agent, "bulk": (*app).bulk, "failed": (*app).failed, "coupons": (*app).coupons,
 }
 
 func applicationNames() []string { return slices.Sorted(maps.Keys(applications)) }

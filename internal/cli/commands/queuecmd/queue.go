@@ -43,6 +43,7 @@ func queueCreate(a *app.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			warnAboutSkippedDelay(ctx, a, c, args[0], &values)
 			return a.Show(viewOfQueue(client.QueueInfo{ID: id, Name: args[0]}), nil, [][]string{{"created", args[0], id}})
 		})
 	}
@@ -85,6 +86,7 @@ func queueSet(a *app.App) *cobra.Command {
 					return err
 				}
 				printNotices(a, notices)
+				warnAboutSkippedDelay(ctx, a, c, args[0], &settings)
 			}
 			return showAttributes(ctx, a, q, client.AWSAddress{})
 		})

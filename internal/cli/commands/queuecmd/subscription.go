@@ -26,7 +26,7 @@ import (
 func Subscription(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "subscription", Short: "create, list, change and delete the subscriptions of a topic",
-		Long: "A subscription delivers the messages of its topic that match its filter to a queue or a URL.\n" +
+		Long: "A subscription delivers the messages of its topic that match its filter to one destination.\n" +
 			"If the topic filters by tags, a subscription without --tag gets all messages.",
 	}
 	cmd.AddCommand(subscriptionCreate(a), subscriptionList(a), subscriptionShow(a), subscriptionSet(a), subscriptionDelete(a),
@@ -40,7 +40,7 @@ func subscriptionCreate(a *app.App) *cobra.Command {
 	var f settings.Subscription
 	cmd := &cobra.Command{
 		Use: "create TOPIC NAME --queue QUEUE", Short: "create a subscription", Args: cmdline.ExactArgs("TOPIC", "NAME"),
-		Long: "Subscribes a queue (--queue), a URL (--http) or a function (--function) to a topic.\n" +
+		Long: "Subscribes a queue, a URL, a function, a mail address or a phone number to a topic.\n" +
 			"Any 2xx status counts as a delivery, so --function does not suit Lambda's emulator; for Lambda handlers, see: cmq receive --help\n" +
 			"If the cluster cannot reach the URL's network, run an agent in that network, and add --agent NAME; see: cmq agent",
 	}
@@ -56,15 +56,15 @@ func subscriptionCreate(a *app.App) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if s.Push.Agent != nil && *s.Push.Agent != "" && s.Protocol == client.ToQueue {
-			return exit.Usagef("--agent applies only to --http and --function; the cluster delivers to queues itself")
+		if s.Push.Agent != nil && *s.Push.Agent != "" && !api.Protocol(s.Protocol).SupportsAgents() {
+			return exit.Usagef("--agent applies only to --http and --function; the cluster makes the other deliveries itself")
 		}
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 			id, err := c.Topic(args[0]).Subscribe(ctx, args[1], s)
 			if err != nil {
 				return err
 			}
-			warnAboutSubscription(ctx, a, c, args[0], args[1], s.NotifyContentFormat)
+			warnAboutSubscription(ctx, a, c, args[0], args[1], &s)
 			if strings.Contains(s.Endpoint, "/2015-03-31/functions/") { // the path of Lambda's Invoke
 				fmt.Fprintln(a.Stderr, "cmq: warning: Lambda and its emulator answer 200 even if the handler fails, so failed messages would be lost; "+
 					"subscribe a queue instead, and run: cmq receive QUEUE --follow --lambda 127.0.0.1:9001")
@@ -99,8 +99,8 @@ func subscriptionSet(a *app.App) *cobra.Command {
 			}
 			change := notice.Change{Pause: settings.DerefOrZero(s.Push.Paused), Now: a.Now}
 			printNotices(a, change.OfSubscriptions(ctx, t, args[1]))
-			if len(s.FilterTags)+len(s.BindingKeys)+len(s.FilterHeaders) > 0 || s.NotifyContentFormat != "" {
-				warnAboutSubscription(ctx, a, c, args[0], args[1], s.NotifyContentFormat)
+			if len(s.FilterTags)+len(s.BindingKeys)+len(s.FilterHeaders) > 0 || s.NotifyContentFormat != "" || s.Push.QueueDelay != nil {
+				warnAboutSubscription(ctx, a, c, args[0], args[1], &s)
 			}
 			return showSubscription(ctx, a, t, args[1], client.AWSAddress{})
 		})

@@ -14,9 +14,9 @@ import (
 )
 
 // warnAboutSubscription warns if a created or changed subscription probably does not do what the user meant. The service accepts
-// such settings, and programs may rely on that, so only the command line warns. format is the format that the user has given, or "".
-func warnAboutSubscription(ctx context.Context, a *app.App, c *client.Client, topic, name, format string) {
-	t := c.Topic(topic)
+// such settings, and programs may rely on that, so only the command line warns. given has the values of the flags.
+func warnAboutSubscription(ctx context.Context, a *app.App, c *client.Client, topic, name string, given *client.Subscription) {
+	t, format := c.Topic(topic), given.NotifyContentFormat
 	s, err := t.Subscription(ctx, name)
 	if err != nil {
 		return // the change has succeeded, and the warnings are optional
@@ -39,12 +39,31 @@ func warnAboutSubscription(ctx context.Context, a *app.App, c *client.Client, to
 		fmt.Fprintf(a.Stderr, "cmq: --format is ignored, and the subscription keeps the format %s; use sns or sns-raw\n",
 			settings.FormatName(s.NotifyContentFormat))
 	}
-	if _, err := c.Queue(s.Endpoint).Attributes(ctx); errors.Is(err, client.ErrQueueNotExist) {
+	if delay := given.Push.QueueDelay; delay != nil && !*delay && api.Format(s.NotifyContentFormat).OfSNS() {
+		fmt.Fprintln(a.Stderr, "cmq: --queue-delay=false is ignored: the formats sns and sns-raw always use the queue's delay")
+	}
+	queue, err := c.Queue(s.Endpoint).Attributes(ctx)
+	if err == nil {
+		named := notice.Subscription{Topic: topic, Name: name, Subscription: s.Subscription}
+		printNotices(a, named.SkippedDelay(queue.Delay))
+	}
+	if errors.Is(err, client.ErrQueueNotExist) {
 		create := "cmq queue create " + s.Endpoint
 		if api.HasFIFOSuffix(s.Endpoint) {
 			create += " --fifo"
 		}
 		fmt.Fprintf(a.Stderr, "cmq: there is no queue %s yet; %s. Create it with: %s\n", s.Endpoint, settings.MissingQueueEffect(s.NotifyContentFormat), create)
+	}
+}
+
+// warnAboutSkippedDelay names the subscriptions that skip the delay which the settings have given to a queue. A new queue
+// can have subscriptions too.
+func warnAboutSkippedDelay(ctx context.Context, a *app.App, c *client.Client, queue string, given *client.Settings) {
+	if settings.DerefOrZero(given.Delay) == 0 {
+		return
+	}
+	for _, s := range notice.SubscriptionsInto(ctx, c, queue) {
+		printNotices(a, s.SkippedDelay(*given.Delay))
 	}
 }
 

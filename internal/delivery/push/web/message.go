@@ -114,10 +114,7 @@ func clean(s string) string {
 // object returns the JSON form of a message, with its members in the order of the original CMQ service. If the body is not valid
 // UTF-8, msgBody has U+FFFD for the invalid bytes, and the additional member msgBodyBase64 has the exact body.
 func object(d *push.Delivery) []byte {
-	var exact []byte
-	if !utf8.Valid(d.Message.Body) {
-		exact = d.Message.Body
-	}
+	exact := binaryBody(d)
 	fields := d.Message.Fields(0) // the object has no UUID
 	return api.CompactJSON(struct {
 		TopicOwner       json.RawMessage
@@ -133,6 +130,14 @@ func object(d *push.Delivery) []byte {
 		System           api.JSONText `json:"msgSystemAttributes,omitempty"`
 	}{number(d.Topic.Owner), d.Topic.Name, d.Subscription.Name, d.Message.ID.String(), string(d.Message.Body), d.Message.Enqueued.Unix(), exact,
 		fields.Headers, fields.GroupID, fields.Attributes, fields.System})
+}
+
+// binaryBody returns the body if a JSON string cannot hold it, and nil otherwise.
+func binaryBody(d *push.Delivery) []byte {
+	if utf8.Valid(d.Message.Body) {
+		return nil
+	}
+	return d.Message.Body
 }
 
 // number encodes an account as a JSON number if it is numeric, as accounts of the CMQ API are, and as a string otherwise.

@@ -532,6 +532,15 @@ func TestFunctionsGetBodyAndMetadata(t *testing.T) {
 	require.NoError(t, client.VerifyPush(r.Header, []byte("hello"), 0, "s3cret"))
 }
 
+func TestSCFEventHasTencentsFields(t *testing.T) {
+	d := delivery("", api.FormatSCF)
+	require.JSONEq(t, `{"Records": [{"CMQ": {"type": "topic", "topicOwner": 1, "topicName": "paid", "subscriptionName": "shop",
+		"publishTime": "2023-11-14T22:13:20.123Z", "msgId": "6942316962", "requestId": "2394928734",
+		"msgBody": "hello", "msgTag": "a,b"}}]}`, string(scfEvent(d)))
+	d.Message.Body, d.Message.Publication = []byte{0xff}, nil
+	require.Contains(t, string(scfEvent(d)), `"msgTag":"","msgBodyBase64":"/w=="`)
+}
+
 func TestCheckLooksAtAddressesNotAtNames(t *testing.T) {
 	c := loopback(t, 0)
 	for _, good := range []string{"http://name.example/", "http://127.0.0.1:8080/", "https://[::1]/", "http://8.8.8.8"} {

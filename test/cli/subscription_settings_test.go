@@ -1,0 +1,51 @@
+//go:build integration
+
+package cli_test
+
+import (
+	"net/url"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestCommandsSayThatASubscriptionSkipsTheDelay(t *testing.T) {
+	r := newDeadLetterRig(t)
+	r.run("topic create t")
+	apply := func(text string) string { return "apply -f " + fileWith(t, text) }
+	for i, step := range []struct {
+		line    string
+		notices int
+	}{
+		{"subscription create t a --queue q", 0},
+		{"queue create q --delay 90d", 1},
+		{"subscription create t b --queue q", 1},
+		{"subscription create t c --queue q --queue-delay", 0},
+		{"queue set Q --delay 1h", 2},
+		{"subscription set t a --queue-delay", 0},
+		{"subscription set t c --queue-delay=false", 1},
+		{apply("queues: {q: {delay: 1h}}"), 0},
+		{apply("queues: {q: {delay: 2h}}"), 2},
+		{apply("topics: {t: {subscriptions: {a: {queue: q}, b: {queue: q}, d: {queue: q}}}}"), 1},
+		{apply("topics: {t: {subscriptions: {a: {queue: q, queue-delay: false}}}}"), 1},
+		{apply("queues: {q: {delay: 3h}}\ntopics: {t: {subscriptions: {a: {queue: q, queue-delay: true}, b: {queue: q}}}}"), 3},
+		{"queue set q --delay 0s", 0},
+	} {
+		said := r.warnings(step.line)
+		require.Equal(t, step.notices, strings.Count(said, "--queue-delay"), "step %d: %s", i, said)
+	}
+	require.Contains(t, collapseSpaces(r.run("subscription show t a")), "queue delay yes")
+	require.Equal(t, 1, strings.Count(r.run("export"), "queue-delay: true"))
+	r.fails("subscription create t e --http http://hook.test/ --queue-delay", "delivers to a queue")
+}
+
+func TestSubscriptionOfMailAndSMS(t *testing.T) {
+	f, server := newFakeService(t)
+	f.intercept = func(form url.Values) object {
+		return object{"subscriptionId": form.Get("protocol") + ":" + form.Get("endpoint")}
+	}
+	for protocol, to := range map[string]string{"mail": "ops@example.com", "sms": "+15555550100"} {
+		require.Contains(t, mustRun(t, server, "subscription", "create", "t", "s", "--"+protocol, to), protocol+":"+to)
+	}
+}
