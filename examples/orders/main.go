@@ -2,7 +2,7 @@
 // subscribe, each with its own queue: loyalty points, coupons, analysis and gifts. The gift branch is dead: its system is switched
 // off and its queue is deleted.
 //
-// A coupon is issued long after its order, so the coupon branch sends a delayed message to another queue. The delay is seconds here,
+// A coupon is issued long after its order, so its queue has a delay, which the subscription asks for. The delay is seconds here,
 // and would be months in a real shop. The dead branch does not delay the others, and its messages wait in its subscription. In the
 // end every live branch has seen each order exactly once: a published message arrives in a queue once, and the consumer recognizes a
 // second delivery by the message id.
@@ -49,13 +49,6 @@ func (b *branch) note(id int, m *client.Message) {
 	b.seen[id][m.ID] = true
 }
 
-// knows reports whether the branch has already seen the order.
-func (b *branch) knows(id int) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.seen[id] != nil
-}
-
 // count returns the number of orders seen, and fails if an order arrived as two different messages.
 func (b *branch) count() (int, error) {
 	b.mu.Lock()
@@ -80,39 +73,32 @@ func scenario(ctx context.Context, d *demo.Demo) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer stop(nil)
-	// consume runs handle for every message of the queue until the scenario ends.
-	consume := func(q *client.Queue, handle client.Handler) {
+
+	branches := map[string]*branch{}
+	for name, delay := range map[string]time.Duration{"points": 0, "analysis": 0, "coupon": couponDelay} {
+		q, err := subscribe(ctx, d, topic, name, delay)
+		if err != nil {
+			return err
+		}
+		b := newBranch()
+		branches[name] = b
+		handle := func(_ context.Context, m *client.Message) error {
+			o, err := read(m)
+			if err != nil {
+				return err
+			}
+			if early := delay - time.Since(o.At); early > 0 {
+				stop(fmt.Errorf("%s got order %d %v too early", name, o.ID, early))
+				return nil
+			}
+			b.note(o.ID, m)
+			return nil
+		}
 		wg.Go(func() {
 			if err := q.Consume(ctx, handle, client.ConsumerOptions{}); err != nil && ctx.Err() == nil {
 				stop(err)
 			}
 		})
-	}
-	// subscribe creates a queue for a branch and subscribes it to the topic.
-	subscribe := func(name string) (*client.Queue, error) {
-		q, err := d.MakeQueue(ctx, "orders-"+name, client.Settings{})
-		if err == nil {
-			_, err = topic.Subscribe(ctx, name, client.Subscription{Protocol: client.ToQueue, Endpoint: q.Name()})
-		}
-		return q, err
-	}
-
-	branches := map[string]*branch{"points": newBranch(), "analysis": newBranch(), "coupon": newBranch()}
-	for _, name := range []string{"points", "analysis"} {
-		q, err := subscribe(name)
-		if err != nil {
-			return err
-		}
-		consume(q, func(_ context.Context, m *client.Message) error {
-			o, err := read(m)
-			if err == nil {
-				branches[name].note(o.ID, m)
-			}
-			return err
-		})
-	}
-	if err := coupons(ctx, d, subscribe, consume, branches["coupon"], stop); err != nil {
-		return err
 	}
 	if err := deadBranch(ctx, d, topic); err != nil {
 		return err
@@ -131,49 +117,22 @@ func read(m *client.Message) (o order, err error) {
 	return o, err
 }
 
-// coupons sends a delayed coupon message for each order, and checks that no coupon arrives before it is due.
-func coupons(ctx context.Context, d *demo.Demo, subscribe func(string) (*client.Queue, error), consume func(*client.Queue, client.Handler),
-	b *branch, stop context.CancelCauseFunc) error {
-	later, err := d.MakeQueue(ctx, "orders-coupons-due", client.Settings{})
+// subscribe creates a queue in which a branch gets each order after the delay.
+func subscribe(ctx context.Context, d *demo.Demo, topic *client.Topic, name string, delay time.Duration) (*client.Queue, error) {
+	q, err := d.MakeQueue(ctx, "orders-"+name, client.Settings{Delay: &delay})
 	if err != nil {
-		return err
+		return nil, err
 	}
-	q, err := subscribe("coupon")
-	if err != nil {
-		return err
-	}
-	begun := newBranch()
-	consume(q, func(ctx context.Context, m *client.Message) error {
-		o, err := read(m)
-		if err != nil || begun.knows(o.ID) {
-			return err
-		}
-		if _, err = later.SendDelayed(ctx, m.Body, couponDelay); err == nil {
-			begun.note(o.ID, m)
-		}
-		return err
+	_, err = topic.Subscribe(ctx, name, client.Subscription{
+		Protocol: client.ToQueue, Endpoint: q.Name(), Push: client.PushSettings{QueueDelay: new(delay > 0)},
 	})
-	consume(later, func(_ context.Context, m *client.Message) error {
-		o, err := read(m)
-		if err != nil {
-			return err
-		}
-		if early := couponDelay - time.Since(o.At); early > 0 {
-			stop(fmt.Errorf("the coupon of order %d came %v too early", o.ID, early))
-		}
-		b.note(o.ID, m)
-		return nil
-	})
-	return nil
+	return q, err
 }
 
 // deadBranch subscribes a branch and then deletes its queue.
 func deadBranch(ctx context.Context, d *demo.Demo, topic *client.Topic) error {
-	q, err := d.MakeQueue(ctx, "orders-gift", client.Settings{})
+	q, err := subscribe(ctx, d, topic, "gift", 0)
 	if err != nil {
-		return err
-	}
-	if _, err := topic.Subscribe(ctx, "gift", client.Subscription{Protocol: client.ToQueue, Endpoint: q.Name()}); err != nil {
 		return err
 	}
 	return d.DeleteQueue(ctx, q.Name())
