@@ -63,7 +63,10 @@ func (n *Node) newSiteService() *site.Service {
 
 // dialOtherSite connects to the other site or to the witness, unless this node may be a copy of a node of its site.
 func (n *Node) dialOtherSite(ctx context.Context, network, addr string) (net.Conn, error) {
+	sites := n.metadataCache.Table().Sites()
 	switch {
+	case n.opt.Link.Advertise == "" && sites.Addrs[n.opt.ID] != "":
+		return nil, errors.New("site.addr was turned off, so this node may be a trial copy; if it is not, set site.addr again")
 	case n.network.AwaitsRegistration():
 		return nil, errors.New("this node has a new peer address, which its own cluster has not accepted yet")
 	case n.opt.Link.Dial != nil:

@@ -138,6 +138,9 @@ func (p *Pair) recordLinkAddr(ctx context.Context) error {
 	if table.Level() < api.FeatureSites || table.Sites().Addrs[p.node.ID] == p.cfg.Advertise {
 		return nil
 	}
+	if p.cfg.Advertise == "" && table.Sites().Linked() {
+		return nil // the node may be a trial copy, and the stored address keeps it from dialing the other site
+	}
 	return p.meta.ChangeSites(ctx, "", func(s *api.Sites) error {
 		addrs := map[api.NodeID]string{}
 		maps.Copy(addrs, s.Addrs)

@@ -11,8 +11,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/node"
 	"github.com/opencmq/cmq/test/nodetest"
+	"github.com/opencmq/cmq/test/scenarios/fixture"
 )
 
 // copyForTrial copies the disks of some nodes to new machines. The test fails if a node there dials a forbidden machine.
@@ -122,6 +124,31 @@ func TestTrialCopyLeavesTheOtherSiteAlone(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestCopyOfAStoppedSiteWithoutSiteAddrLeavesTheOtherSiteAlone(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		north, south := nodetest.StartSites(t, 1)
+		require.NoError(t, fixture.CreateQueue(north, north.Node(1), "pay"))
+		_, err := north.CMQ(1).Queue("pay").Send(north.Context(), "paid")
+		require.NoError(t, err)
+		trial := copyForTrial(north, south.Machines())
+		north.Stop(1)
+		trial.Machine(1).Disk = north.Machine(1).Disk.Fork(rand.New(rand.NewPCG(1, 1)))
+		trial.StartNode(1, north.IDs())
+		<-time.After(10 * time.Second)
+		trial.Stop(1)
+		trial.Restart(1)
+		<-time.After(10 * time.Second)
+		trial.Node(1).MustChangeLink(t, adminapi.LinkChange{Do: adminapi.Unlink, OperatorConfirmed: true})
+		require.NoError(t, trial.CMQ(1).Queue("pay").Clear(trial.Context()))
+
+		north.Restart(1)
+		<-time.After(10 * time.Second)
+		got, err := south.CMQ(1).Queue("pay").Receive(south.Context(), time.Second)
+		require.NoError(t, err)
+		require.Equal(t, "paid", got.Body)
+	})
 }
 
 func TestNodesChangeTheirAddressesWithOneKnownNode(t *testing.T) {
