@@ -112,6 +112,9 @@ func (p *Plan) Refusal() error {
 			list = append(list, fmt.Errorf("%s cannot be recovered: %s", s.describe(), s.Successor.Refused))
 		}
 	}
+	if !p.begun { // an interrupted recovery must be able to finish
+		list = append(list, p.repeats...)
+	}
 	return errors.Join(list...)
 }
 

@@ -33,6 +33,7 @@ type Plan struct {
 	begun       bool         // an earlier Apply was interrupted
 	layouts     []*api.Queue // queue layouts to write to the metadata
 	hasMetadata bool         // the given directories have a copy of the metadata, so the names of the queues are known
+	repeats     []error      // why the recovered cluster could repeat transfer numbers; Apply then refuses
 }
 
 // Set describes what is left of one replica set. In the released JSON names, "fate" is the outcome and "heir" is the copy that
@@ -99,6 +100,7 @@ type Copy struct {
 	voters     []api.NodeID
 	members    membership         // empty if the log cannot be read
 	ownerships []broker.Ownership // only for a data set
+	mirrored   bool               // it has a placement unit that is replicated between two sites
 	table      *meta.Table        // only for the controller's set
 }
 

@@ -196,6 +196,8 @@ func (h *placementCheck) resumeRelocation() {
 	case takenOver && h.inherited(from.set):
 		h.noteDone("Replica set %d deletes its outdated copy of shard %d, which set %d has taken over.", from.set, from.Unit.Ordinal(), to.set)
 		h.setOwnership(from.set, broker.Ownership{Unit: from.Unit, Role: broker.Gone, Epoch: r.Epoch})
+	case from.Role == broker.HandedOver && h.set(from.set).Outcome == Kept && h.inherited(to.set):
+		h.refuseSecondTakeover(h.set(from.set), to.set)
 	case r.Stage == api.Switched && h.inherited(to.set) && !from.hasState() && !h.usesRemoteCopy(from.set):
 		h.makeOwner(r.To[0], to, false)
 	case r.Stage == api.Switched && h.inherited(to.set) && from.serves(): // the shard is copied again from the beginning

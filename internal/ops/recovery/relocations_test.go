@@ -51,7 +51,7 @@ func TestOwnerOfAQueueThatWasBeingRelocated(t *testing.T) {
 		"handed over to a lost set":         {api.Copying, api.Switched, [3]Outcome{i, i, l}, at(broker.HandedOver), none, "at 1; 1 owner"},
 		"sealed for a lost set":             {api.Sealing, api.Begun, [3]Outcome{i, i, l}, sealed, none, "at 1; 1 owner"},
 		"the child shard has not inherited": {api.Sealing, api.Begun, [3]Outcome{i, i, i}, sealed, waiting, "at 1; at 2 sealed; 1 owner; 2 owner sealed"},
-		"a kept source goes on":             {api.Copying, api.Begun, [3]Outcome{i, k, i}, at(broker.HandedOver), none, ""},
+		"a kept source goes on":             {api.Copying, api.Begun, [3]Outcome{i, k, i}, at(broker.HandedOver), none, "!"},
 		"sealing goes on":                   {api.Sealing, api.Begun, [3]Outcome{k, i, i}, sealed, waiting, ""},
 		"the copy may be ahead":             {api.Copying, api.Begun, [3]Outcome{k, i, k}, before, at(broker.Following), "1 owner given up"},
 		"the copy is not here":              {api.Copying, api.Begun, [3]Outcome{k, i, e}, at(broker.Shipping), none, "1 owner given up; !"},

@@ -97,6 +97,9 @@ func Survey(fsys vfs.FS, r Request) (*Plan, error) {
 	}
 	slices.Sort(p.Lost)
 	p.planRelocations()
+	if r.ID == 0 { // otherwise another machine has begun the recovery
+		p.checkSeparateRecovery(table)
+	}
 	p.findAffected(table)
 	if err := p.chooseNewID(r.ID); err != nil || table == nil || !p.Needed() {
 		return p, err
@@ -241,6 +244,10 @@ func copyOf(fsys vfs.FS, n *inspect.Node, d inspect.SetDir) (*Copy, *meta.Table,
 	c.Time, c.voters = m.Time(), c.members.voters()
 	if data, ok := m.(*engine.Machine); ok {
 		c.ownerships = data.Broker().Ownerships()
+		for _, o := range c.ownerships {
+			_, mirrored := data.Broker().Mirror(o.Unit)
+			c.mirrored = c.mirrored || mirrored
+		}
 	} else {
 		c.table = metadataCache.Table()
 	}

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -14,8 +16,10 @@ import (
 	"github.com/opencmq/cmq/internal/base/vfs"
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/frontend"
+	"github.com/opencmq/cmq/internal/node"
 	"github.com/opencmq/cmq/internal/ops/backup"
 	"github.com/opencmq/cmq/internal/ops/recovery"
+	"github.com/opencmq/cmq/internal/route"
 	"github.com/opencmq/cmq/internal/store"
 	"github.com/opencmq/cmq/internal/store/datadir"
 	"github.com/opencmq/cmq/test/nodetest"
@@ -44,6 +48,8 @@ func TestNoNumberRepeatsAfterGoingBackInTime(t *testing.T) {
 		"a backup is restored twice":                       restoreTwice,
 		"a restored site fails over, and is seeded again":  failOverAndBack,
 		"a linked site is recovered, and unlinks":          recoverLinkedSite,
+		"the target of a move is lost after taking over":   recoverTargetOfMove(5),
+		"the target is lost, and the source is complete":   recoverTargetOfMove(1),
 	} {
 		t.Run(name, func(t *testing.T) {
 			nodetest.Run(t, func(t *testing.T) { goBack(t).traffic() })
@@ -138,10 +144,72 @@ func recoverLinkedSite(t *testing.T) *timeline {
 	l.traffic()
 	l.loseMajorityOfLaggingNode()
 	other.Stop(1)
+	l.requireNoSeparateRecovery("linked with another site")
 	recoverTogether(t, l.Cluster, 1, 2, 3)
 	l.start(1, 2, 3)
 	l.Node(1).MustChangeLink(t, adminapi.LinkChange{Do: adminapi.Unlink, OperatorConfirmed: true})
 	return l
+}
+
+func (l *timeline) requireNoSeparateRecovery(reason string) {
+	request := recovery.Request{Dirs: []string{nodetest.DataDir}, Elsewhere: []api.NodeID{1, 2}, Dial: nodetest.Dial}
+	plan, err := recovery.Survey(l.Machine(3).Disk.Mount(), request)
+	require.NoError(l.T, err)
+	require.ErrorContains(l.T, plan.Apply(), reason)
+}
+
+// cleanUpBlocker makes the source of a move keep its copy.
+type cleanUpBlocker struct {
+	route.Local
+	blocks *atomic.Bool
+}
+
+func (b cleanUpBlocker) Start(set api.SetID, req api.Request, done func(*api.Reply, error)) api.Pending {
+	if h, ok := req.Call.(*api.Handover); ok && h.Step == api.StepCleanUp && b.blocks.Load() {
+		done(nil, api.ErrNoContact)
+		return nil
+	}
+	return b.Local.Start(set, req, done)
+}
+
+// loseTargetOfMove moves a topic to sendingSet, from a set that keeps its majority.
+func loseTargetOfMove(t *testing.T, sourceSet api.SetID) *timeline {
+	var blocks atomic.Bool
+	l := newTimeline(t, 5, func(o *node.Options) {
+		o.TestServer.InterceptSets = func(sets route.Local) route.Local { return cleanUpBlocker{sets, &blocks} }
+	})
+	move := func(to api.SetID) {
+		topic := adminapi.Subject{Name: l.names[0], Topic: true}
+		change := &adminapi.PlacementChange{Subject: topic, Do: "move", To: []api.SetID{to}}
+		_, err := adminapi.ChangePlacement.Call(l.Context(), l.Node(1).AdminClient(), change)
+		require.NoError(t, err)
+		<-time.After(10 * time.Second)
+		require.Equal(t, to, l.table().Topic("1", topic.Name).Set)
+	}
+	move(sourceSet)
+	l.Stop(3)
+	blocks.Store(true)
+	move(sendingSet)
+	l.publish(l.names[0])
+	l.StopTogether(1, 2, 4, 5)
+	blocks.Store(false)
+	return l
+}
+
+func recoverTargetOfMove(sourceSet api.SetID) func(*testing.T) *timeline {
+	return func(t *testing.T) *timeline {
+		l := loseTargetOfMove(t, sourceSet)
+		err := tryRecoverTogether(t, l.Cluster, 1, 2, 3)
+		require.ErrorContains(t, err, fmt.Sprintf("Recover set %d too", sourceSet))
+		for _, id := range []api.NodeID{1, 2, 3} {
+			if strings.Contains(err.Error(), datadir.SetDir(fmt.Sprint("copy", id), sourceSet)) {
+				dir := datadir.SetDir(nodetest.DataDir, sourceSet)
+				require.NoError(t, store.RemoveDir(l.Machine(id).Disk.Mount(), dir, func() error { return nil }))
+			}
+		}
+		recoverTogether(t, l.Cluster, 1, 2, 3)
+		return l.start(1, 2, 3)
+	}
 }
 
 // timeline is a cluster with the numbers that its clients have seen, also in lost histories. Clients use node 1.
@@ -154,8 +222,9 @@ type timeline struct {
 	createsNothing bool
 }
 
-func newTimeline(t *testing.T, size int) *timeline {
-	l := &timeline{Cluster: nodetest.StartSite(t, 1, size, fixture.KeepAudit, nodetest.Quiet), seen: map[string]map[string]bool{}}
+func newTimeline(t *testing.T, size int, changes ...nodetest.Option) *timeline {
+	c := nodetest.StartSite(t, 1, size, append(changes, fixture.KeepAudit, nodetest.Quiet)...)
+	l := &timeline{Cluster: c, seen: map[string]map[string]bool{}}
 	l.aws("sqs", "CreateQueue", "QueueName", "q.fifo", "Attribute.1.Name", "FifoQueue", "Attribute.1.Value", "true")
 	l.traffic()
 	return l

@@ -268,18 +268,25 @@ func TestSitesHaveTheirOwnNumberOfReplicas(t *testing.T) {
 
 // recoverTogether copies the directories of stopped nodes to one machine, recovers them there, and copies them back.
 func recoverTogether(t *testing.T, m *nodetest.Cluster, ids ...api.NodeID) {
-	shared, request := m.Machine(ids[0]).Disk.Mount(), recovery.Request{Dial: nodetest.Dial}
+	require.NoError(t, tryRecoverTogether(t, m, ids...))
+}
+
+func tryRecoverTogether(t *testing.T, m *nodetest.Cluster, ids ...api.NodeID) error {
+	shared, request := nodetest.New(t).Machine(1).Disk.Mount(), recovery.Request{Dial: nodetest.Dial}
 	for _, id := range ids {
 		request.Dirs = append(request.Dirs, fmt.Sprint("copy", id))
 		copyDisk(t, m.Machine(id).Disk.Mount(), nodetest.DataDir, shared, fmt.Sprint("copy", id))
 	}
 	plan, err := recovery.Survey(shared, request)
 	require.NoError(t, err)
-	require.NoError(t, plan.Apply())
+	if err := plan.Apply(); err != nil {
+		return err
+	}
 	m.EmptyDisks(ids...)
 	for i, id := range ids {
 		copyDisk(t, shared, request.Dirs[i], m.Machine(id).Disk.Mount(), nodetest.DataDir)
 	}
+	return nil
 }
 
 func TestBothSurvivorsOfFiveServeBeforeAnyCopy(t *testing.T) {
