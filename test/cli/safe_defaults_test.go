@@ -29,7 +29,7 @@ func TestOnlyNewResourcesGetTheSafeDefaults(t *testing.T) {
 	r := newDeadLetterRig(t)
 	r.run("queue create 1old --max-size 64K")
 	r.run("topic create old --retention 24h")
-	file := fileWith(t, "queues: {1old: {}, 2new: {}}\ntopics: {old: {}, new: {max-size: 256K, subscriptions: {s: {queue: 1old}}}}")
+	file := fileWith(t, "queues: {1old: {}, 2new: {}}\ntopics: {old: {}, new: {subscriptions: {s: {queue: 1old}}}}")
 	require.Contains(t, r.warnings("apply -f "+file), "queue 1old accepts only 65536")
 	require.Empty(t, r.warnings("diff -f "+file))
 	for line, want := range map[string]string{

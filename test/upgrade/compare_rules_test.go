@@ -93,7 +93,7 @@ var (
 		`^new: \$ cmq (apply|diff) -f operators.yaml --prune`, `^status: "0" became "[25]"$`)
 	saferDefaults = because("a default may become safer: new queues accept SQS's size, and new topics retain for four days",
 		`^new: \$ .*cmq `, // only what the new commands create
-		`(?i)(size: "(65536|64K)" became "(1048576|1M)"|retention\w*: "(86400|24h)" became "(345600|96h)")`)
+		`(?i)(size: "(65536|64K)" became "(1048576|1M|262144|256K)"|retention\w*: "(86400|24h)" became "(345600|96h)")`)
 	newerBackup = because("a released program cannot decode stored data of a later level; the server's program reads this backup",
 		`^old program, new server: \$ cmq backup (verify|messages) nightly`, `^(status: "0" became "1"|(\.\w+)?: is missing)$`)
 	snapshotInBackup = because("image is a list in every release if the set has a snapshot, and a released command now always gets one",

@@ -44,7 +44,7 @@ func (p *Plan) warnOfExpiry(ctx context.Context, want *Set) {
 func (p *Plan) warnOfSmallQueues(ctx context.Context, want, current *Set) {
 	for _, t := range sortedByName(want.topics) {
 		old := cmp.Or(current.topics[api.FoldName(t.name)], new(topicDefinition))
-		topicLimit := cmp.Or(t.settings.MaxMsgSize, old.settings.MaxMsgSize, api.DefaultTopic().MaxMsgSize)
+		topicLimit := cmp.Or(t.settings.MaxMsgSize, old.settings.MaxMsgSize, api.SafeTopicMsgSize)
 		for _, d := range sortedByName(t.subscriptions) {
 			if d.settings.Protocol != client.ToQueue {
 				continue

@@ -24,6 +24,7 @@ func CreateQueue(ctx context.Context, c *client.Client, name string, s client.Se
 // CreateTopic creates a topic with the defaults of TopicTable. If the cluster does not allow that retention yet, the
 // topic gets the server's default, which is the longest there.
 func CreateTopic(ctx context.Context, c *client.Client, name string, s client.TopicSettings) (id string, err error) {
+	s.MaxMsgSize = cmp.Or(s.MaxMsgSize, api.SafeTopicMsgSize)
 	if s.MsgRetention == 0 {
 		safe := s
 		safe.MsgRetention = api.SafeTopicRetention

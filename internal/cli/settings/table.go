@@ -19,7 +19,7 @@ func QueueTable() api.SettingTable {
 // TopicTable is like QueueTable for a topic.
 func TopicTable() api.SettingTable {
 	defaults := api.DefaultTopic()
-	defaults.MsgRetention = api.SafeTopicRetention
+	defaults.MsgRetention, defaults.MaxMsgSize = api.SafeTopicRetention, api.SafeTopicMsgSize
 	return api.TopicTable(new(api.TopicSettings), &defaults, new(api.DefaultLimits()))
 }
 
