@@ -171,6 +171,23 @@ func (c *clusterTime) medianWall(now Now) int64 {
 	return lowerMedian(walls)
 }
 
+// behindMajority returns by how many milliseconds the times that users see are behind the wall clocks of a majority of
+// the voters that includes this replica. Delayed messages only lower the result. It is 0 for a single voter.
+func (c *clusterTime) behindMajority(now Now, self api.NodeID, voters []uint64) int64 {
+	walls := []int64{now.Wall}
+	for _, v := range voters {
+		if p, ok := c.peers[api.NodeID(v)]; ok && api.NodeID(v) != self {
+			walls = append(walls, min(p.wall+(now.Mono-p.mono).Milliseconds(), now.Wall))
+		}
+	}
+	majority := max(len(voters)/2+1, 2)
+	if len(walls) < majority {
+		return 0
+	}
+	slices.Sort(walls)
+	return walls[len(walls)-majority] - c.ahead - c.at(now)
+}
+
 // steer chooses the slew until the next call, towards the median of the recently reported wall clocks. If the wall clocks have
 // jumped, it returns the size of the jump in milliseconds.
 func (c *clusterTime) steer(now Now) (jumped int64) {

@@ -45,6 +45,28 @@ func TestNewLeaderContinuesClusterTime(t *testing.T) {
 	require.Equal(t, epoch+7000, c.at(now))
 }
 
+func TestOnlyAMajorityOfWallClocksShowsALateStart(t *testing.T) {
+	for name, row := range map[string]struct {
+		own   int64
+		peers []int64
+		want  int64
+	}{
+		"a peer agrees":             {5000, []int64{5000}, 5000},
+		"one message was delayed":   {5000, []int64{0, 5000}, 5000},
+		"no peer has reported":      {5000, nil, 0},
+		"only this clock is ahead":  {5000, []int64{0, 0}, 0},
+		"only the others are ahead": {0, []int64{5000, 5000}, 0},
+	} {
+		var c clusterTime
+		now := nowAt(time.Minute, epoch+row.own)
+		c.adoptLeaderTime(epoch, 1, now)
+		for i, wall := range row.peers {
+			c.recordPeer(api.NodeID(i+2), &Message{Wall: epoch + wall}, now)
+		}
+		require.Equal(t, row.want, c.behindMajority(now, 1, []uint64{1, 2, 3}), name)
+	}
+}
+
 func TestColdLeaderWaitsForAQuorumAndTakesTheMedian(t *testing.T) {
 	var c clusterTime
 	now := nowAt(time.Second, epoch+3600_000)

@@ -220,6 +220,7 @@ func (r *Replica) maybeLead(now Now) bool {
 	r.leading = true
 	r.log.Info("leading", "term", r.term, "applied", r.applied)
 	r.machine.Lead(r.term)
+	r.correctLateStart(now)
 	return true
 }
 
@@ -236,6 +237,18 @@ func (r *Replica) startClock(now Now) bool {
 		}
 	}
 	return r.clock.start(now, r.term, r.id, r.conf.GetVoters(), r.machine.Time())
+}
+
+// correctLateStart corrects the times that users see, if the new leader continues from a heartbeat that was delayed.
+// Cluster time itself stays late, so that no lock ends early.
+func (r *Replica) correctLateStart(now Now) {
+	m, ok := r.machine.(ClockOffsetKeeper)
+	if !ok || r.cfg.ClockJumps {
+		return
+	}
+	if late := r.clock.behindMajority(now, r.id, r.conf.GetVoters()); millis(late) >= jumpThreshold {
+		m.SetAhead(r.clock.ahead + late)
+	}
 }
 
 // nextEntry returns the machine's next entry, or nil.
