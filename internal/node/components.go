@@ -183,7 +183,7 @@ func (n *Node) buildHosting() {
 	n.hosting = hosting.NewManager(hosting.Config{
 		Self: o.ID, Seeds: o.Nodes, Site: o.Site, FirstBlock: o.FirstBlock, Limits: o.Limits, SetRate: o.SetRate,
 		InitialKey: func() api.AccessKey { return n.vault.EncryptInitialKey(o.Key) },
-		FS:         o.FS, DataDir: o.DataDir, Identity: n.identity,
+		FS:         o.FS, DataDir: o.DataDir, Identity: n.identity, InitialLevel: o.TestServer.InitialLevel,
 		Storage: hosting.Storage{
 			SegmentSize: s.SegmentSize, CacheBytes: s.CacheBytes, FetchRate: s.FetchRate, ScrubRate: s.ScrubRate, ScrubPause: s.ScrubPause,
 			DirectWrites: s.DirectWrites, EraseDeadline: s.EraseDeadline, TraceBytes: o.Trace.MaxBytes, HasRoom: n.disk.HasRoom,

@@ -35,6 +35,8 @@ type TestServer struct {
 	InterceptSets func(route.Local) route.Local
 	// SignatureClock replaces the machine's clock, with which the node compares the timestamps of clients.
 	SignatureClock func() time.Time
+	// InitialLevel, unless it is 0, makes a new cluster begin at this feature level, as after an unfinalized upgrade.
+	InitialLevel api.ClusterLevel
 	// Admin serves the admin endpoints that only a test server has.
 	Admin adminserver.Dev
 }

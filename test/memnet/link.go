@@ -2,6 +2,7 @@ package memnet
 
 import (
 	"context"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -48,16 +49,24 @@ func Impair(from, to []*Host, link Link) (heal func()) {
 	}
 }
 
+// AddJitter delays each packet to another host by a random time up to d. A connection keeps the order of its bytes.
+func (h *Host) AddJitter(d time.Duration) {
+	h.change(func() { h.faults = append(h.faults, &fault{jitter: d}) })
+}
+
 // fault is a Link in use.
 type fault struct {
 	Link
-	to []*Host
+	to     []*Host
+	jitter time.Duration // if it is set, the fault affects the packets to all hosts
 
 	mu        sync.Mutex
 	busyUntil time.Time // when the last packet leaves the queue
 }
 
-func (f *fault) affects(r route) bool { return r.from != r.to && slices.Contains(f.to, r.to) }
+func (f *fault) affects(r route) bool {
+	return r.from != r.to && (slices.Contains(f.to, r.to) || (f.jitter > 0 && r.to != nil))
+}
 
 func (f *fault) timeFor(bytes int) time.Duration {
 	return time.Duration(bytes) * time.Second / time.Duration(f.Rate)
@@ -150,7 +159,7 @@ func (p path) send(now time.Time, size int) (queued, due time.Time) {
 	queued, due = now, now
 	var latency time.Duration
 	for _, f := range p {
-		latency += f.Latency
+		latency += f.Latency + rand.N(f.jitter+1)
 		if f.Carried != nil {
 			f.Carried.Add(int64(size))
 		}

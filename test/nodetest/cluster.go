@@ -115,7 +115,7 @@ func (c *Cluster) StartNode(id api.NodeID, seeds []api.NodeID, changes ...Option
 func (c *Cluster) TryStartNode(id api.NodeID, seeds []api.NodeID, changes ...Option) (*Node, error) {
 	m := c.Machine(id)
 	n := &Node{ID: id, Machine: m}
-	m.resumeDisk()
+	m.resume()
 	opt := m.defaultOptions(c.Machines(seeds...))
 	opt.Failed = func(err error) {
 		if !n.crashed.Load() {
@@ -129,6 +129,8 @@ func (c *Cluster) TryStartNode(id api.NodeID, seeds []api.NodeID, changes ...Opt
 	for _, change := range slices.Concat(c.changes, changes) {
 		change(&opt)
 	}
+	m.adoptClock(opt.Clock)
+	m.encrypts.Store(opt.Storage.Keys != nil)
 	if opt.Site == 0 {
 		opt.Link.Listener = nil
 	}
@@ -165,7 +167,7 @@ func (c *Cluster) Stop(ids ...api.NodeID) {
 	for _, id := range ids {
 		m := c.Machine(id)
 		if n := m.node.Swap(nil); n != nil {
-			m.resumeDisk()
+			m.resume()
 			assert.NoError(c.T, n.Stop(contextFor(c.T, time.Minute)))
 			closeExcept(listenersOf(&n.Options), nil)
 		}

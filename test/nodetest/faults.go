@@ -1,7 +1,6 @@
 package nodetest
 
 import (
-	"path"
 	"slices"
 	"sync"
 
@@ -43,15 +42,24 @@ func (m *Machine) HangDisk() (heal func()) {
 	m.resumeDisk()
 	disk, resumed := m.Disk, make(chan struct{})
 	disk.OnOp(func(op vfs.Op) error {
-		if op.Kind == vfs.OpSync && path.Ext(op.Name) == ".seg" {
+		if syncsLog(op) {
 			<-resumed
 		}
 		return nil
 	})
 	m.resumeDisk = record(func() {
-		disk.OnOp(nil)
+		m.delaySyncs(disk)
 		close(resumed)
 	}, m)
+	return m.resumeDisk
+}
+
+// FillDisk leaves no free space. It replaces any other fault of the disk, and ends as HangDisk does.
+func (m *Machine) FillDisk() (heal func()) {
+	m.resumeDisk()
+	disk := m.Disk
+	disk.SetBudget(disk.Used())
+	m.resumeDisk = record(func() { disk.SetBudget(-1) }, m)
 	return m.resumeDisk
 }
 

@@ -26,8 +26,14 @@ type Machine struct {
 	t          testing.TB
 	host       *memnet.Host
 	lags       serviceLags
-	heals      []func() // end the faults that involve this machine
-	resumeDisk func()   // ends HangDisk
+	heals      []func()     // end the faults that involve this machine
+	resumeDisk func()       // ends HangDisk, SlowDisk or FillDisk
+	syncJitter atomic.Int64 // the longest duration of a log's sync
+	encrypts   atomic.Bool  // the node has storage keys
+
+	clock         *faultyClock // of the last start; nil without the option FaultyClock
+	clockShift    atomic.Int64 // the duration by which the wall clock is wrong
+	resumeProcess func()       // ends Suspend
 
 	node    atomic.Pointer[Node] // nil while no node runs
 	seeds   []api.NodeID         // of the last start
@@ -35,7 +41,7 @@ type Machine struct {
 }
 
 func newMachine(t testing.TB, id api.NodeID) *Machine {
-	m := &Machine{t: t, host: network.NewHost(), Addr: api.Node{ID: id}, resumeDisk: func() {}}
+	m := &Machine{t: t, host: network.NewHost(), Addr: api.Node{ID: id}, resumeDisk: func() {}, resumeProcess: func() {}}
 	for _, addr := range []*string{&m.Addr.Peer, &m.Addr.HTTP, &m.Addr.TCP, &m.Addr.Admin, &m.SiteAddr} {
 		l := m.listen(anyPort)
 		*addr = l.Addr().String()
@@ -55,6 +61,7 @@ func (m *Machine) listen(addr string) net.Listener {
 func (m *Machine) EmptyDisk() {
 	require.True(m.t, m.node.Load() == nil, "stop node %d before you empty its disk", m.Addr.ID)
 	m.Disk = vfs.NewDisk(rand.New(rand.NewPCG(uint64(m.Addr.ID), 1)))
+	m.delaySyncs(m.Disk)
 }
 
 // crash takes the network and the disk away from the machine's program, and then ends its goroutines with stop.
@@ -62,6 +69,12 @@ func (m *Machine) crash(mode vfs.CrashMode, stop func()) {
 	revive := m.host.Kill()
 	defer revive()
 	m.Disk.Crash(mode)
-	m.resumeDisk()
+	m.resume()
 	stop()
+}
+
+// resume ends the faults that would keep a node from starting or stopping.
+func (m *Machine) resume() {
+	m.resumeDisk()
+	m.resumeProcess()
 }

@@ -51,10 +51,17 @@ func OrReal(c Clock) Clock {
 	return c
 }
 
+// Machine makes a test's clock stand for the clock of the machine, so that RealOf returns it. Its Mono must follow real
+// time. Its wall clock may be wrong, and its timers may be late, as in a process that was stopped.
+type Machine struct{ Clock }
+
 // isReal lets the helpers use packages time and context directly, so that they cost a production node nothing.
 func isReal(c Clock) bool {
-	_, is := c.(*realClock)
-	return is
+	switch c.(type) {
+	case *realClock, Machine:
+		return true
+	}
+	return false
 }
 
 type realClock struct{ start time.Time }

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,9 +23,10 @@ const maxWaiting = 4096
 type MachineConfig struct {
 	Node          api.NodeID
 	MetadataCache *MetadataCache
-	// Bootstrap is proposed by the first leader if the cluster does not exist yet, followed by a raise to the newest feature level.
+	// Bootstrap is proposed by the first leader if the cluster does not exist yet, followed by a raise to InitialLevel.
 	// If it is nil, the machine never bootstraps.
-	Bootstrap *meta.Bootstrap
+	Bootstrap    *meta.Bootstrap
+	InitialLevel api.ClusterLevel // 0 means the newest
 	// Read is a linearizable read barrier (set.Replica's Read). It calls done when the state includes everything committed before
 	// the call, or with an error. If it is nil, queries go through the log.
 	Read func(done func(error))
@@ -190,7 +192,8 @@ func (m *Machine) Lead(term uint64) {
 	m.leading, m.term = true, term
 	if m.cfg.Bootstrap != nil && !m.state.Bootstrapped() {
 		m.enqueue(waiter{command: meta.Encode(m.cfg.Bootstrap), done: m.bootstrapped})
-		m.enqueue(waiter{command: meta.Encode(&meta.RaiseLevel{Level: api.NewestLevel}), done: func(*api.Reply, error) {}})
+		raise := &meta.RaiseLevel{Level: cmp.Or(m.cfg.InitialLevel, api.NewestLevel)}
+		m.enqueue(waiter{command: meta.Encode(raise), done: func(*api.Reply, error) {}})
 	}
 	m.cfg.MetadataCache.setLeading(true)
 	m.announceRecords()

@@ -62,6 +62,8 @@ type Config struct {
 	SetRate    int // limit on the messages per second that a set stores while this node leads it; 0 means no limit
 	// InitialKey returns the first access key of a new cluster, in the form in which the metadata stores it.
 	InitialKey func() api.AccessKey
+	// InitialLevel is the feature level of a new cluster; 0 means the newest.
+	InitialLevel api.ClusterLevel
 
 	FS       vfs.FS
 	DataDir  string
@@ -108,7 +110,7 @@ func (m *Manager) newMachine(h *Replica) set.Machine {
 	if h.ID == api.ControllerSet {
 		h.meta = controller.NewMachine(controller.MachineConfig{
 			Node: m.cfg.Self, MetadataCache: m.cfg.Metadata, Bootstrap: m.bootstrapCommand(), Read: read, Logger: m.cfg.Logger,
-			Instant:   instant,
+			Instant: instant, InitialLevel: m.cfg.InitialLevel,
 			Leader:    func() api.NodeID { return h.Raft.Leader() },
 			OnRecords: func(outbox api.ShardID) { m.cfg.Events.TransfersPending(h.ID, outbox, 0) },
 		})
