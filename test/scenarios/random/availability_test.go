@@ -32,6 +32,7 @@ func (r *run) checkAvailable(a arguments) error {
 		c, began := caller{r, res, m, "aws"}, time.Now()
 		limit := availabilityLimit
 		if diskHangs && !r.reachesMajorities(m, res.name) {
+			r.exempt("availability: a set with hung disks has a longer limit")
 			limit = hungDisksLimit
 		}
 		err := within(limit, func() error {
@@ -67,7 +68,7 @@ func (r *run) obligedToServe(res *resource) ([]*machine, error) {
 		}
 	}
 	serving := slices.DeleteFunc(slices.Clone(r.active.machines), func(m *machine) bool {
-		return !r.reachesMajorities(m, res.name) && !r.mustAvoidLostSets(m, res)
+		return r.refusesSignatures(m) || (!r.reachesMajorities(m, res.name) && !r.mustAvoidLostSets(m, res))
 	})
 	if len(serving) == 0 {
 		return nil, errors.New("no majority is connected")

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api"
@@ -67,7 +68,15 @@ func (c caller) record(op check.Op, request func(*check.Op, *client.Client) erro
 	op = *c.history.Invoke(new(op)) // a copy, because the rules may read the history during the request
 	c.mu.Unlock()
 
+	events := c.events.Load()
 	err := request(&op, sdk)
+	c.count("requests", 1)
+	if c.now()-op.Call > 10*time.Microsecond {
+		c.count("requests that took time", 1)
+	}
+	if c.events.Load() != events {
+		c.count("requests that were in progress at a fault or an operator's step", 1)
+	}
 	switch {
 	case err == nil:
 		op.Finish(c.now(), check.OK)

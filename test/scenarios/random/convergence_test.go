@@ -41,8 +41,8 @@ func (r *run) reportError(rule string, err error) {
 	}
 }
 
-// checkConvergence runs when all faults are healed. It leaves every queue empty.
-func (r *run) checkConvergence() {
+// awaitHealth runs when all faults are healed.
+func (r *run) awaitHealth() {
 	for _, s := range r.sites {
 		r.mustConverge("replicas incomplete", func() error { return r.allCopiesCounted(s) })
 	}
@@ -52,6 +52,16 @@ func (r *run) checkConvergence() {
 	}
 	concurrently(r.nodes(), func(m *machine) {
 		r.mustConverge("node not settled", func() error { return r.settled(m) })
+		m.emptiedAt = 0
+	})
+	r.endTroubles()
+}
+
+// checkConvergence runs when all faults are healed. It leaves every queue empty.
+func (r *run) checkConvergence() {
+	r.awaitHealth()
+	r.probesBegan = r.now()
+	concurrently(r.nodes(), func(m *machine) {
 		// A follower or a mirror may be a moment behind.
 		r.reportError(missingCopy, within(5*time.Second, func() error { return r.checkFiles(m, check.Never) }))
 	})

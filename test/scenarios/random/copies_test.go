@@ -61,14 +61,20 @@ func labelsOn(m *machine) (map[string]bool, error) {
 func (r *run) waitingMessages(res *resource, before time.Duration) (labels []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	delivered := r.deliveredLabels()
+	uses := r.uses()
 	for _, op := range r.history.Ops {
 		if res.deadLetters != nil && op.Queue == res.queue && op.Kind == check.Receive && op.Outcome == check.Info {
 			return nil // any of them may be a dead letter
 		}
-		stored := op.Queue == listedName(res.name) && res.stored(op) && op.Return < before
-		if stored && !delivered[op.Bodies[0]] && !r.mayBeDiscarded(op) && !r.mayBeUndone(op) {
-			labels = append(labels, op.Bodies[0])
+		if op.Queue != listedName(res.name) || op.Outcome != check.OK || len(op.Bodies) == 0 || op.Return >= before {
+			continue
+		}
+		matched, _ := r.matched(op)
+		stored := matched && r.lossExemption(res, op) == "" && !r.mayBeUndone(res, r.transit(op))
+		for _, label := range op.Bodies {
+			if stored && len(uses[label]) == 0 && !r.mayBePurged(op) {
+				labels = append(labels, label)
+			}
 		}
 	}
 	return labels

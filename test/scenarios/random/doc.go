@@ -2,7 +2,7 @@
 //
 // A seed generates a script. A run executes it, heals all faults, and checks the rules below. A script that fails is
 // shrunk and printed. Save it in testdata to make it a regression test. The seed does not decide the order of
-// goroutines, so a script may need several runs to fail again.
+// goroutines or the latencies, so a script may need several runs to fail again.
 //
 //	CMQ_RANDOM_RUNS=100 go test -v -run TestSeeds ./test/scenarios/random     # new seeds, or from CMQ_RANDOM_SEED
 //	CMQ_RANDOM_SITES=1 CMQ_RANDOM_RUNS=100 go test -v -run TestSeeds ./test/scenarios/random    # only two sites
@@ -11,7 +11,9 @@
 // # Scripts
 //
 //	cluster 3        # or "sites 3", or "sites-with-witness 3": the number of nodes at each site
+//	jitter 1ms 5ms   # each packet and each sync of a log takes a random time up to these limits
 //	focus q0         # from here on, a1 is the node that now leads q0, and a2 and a3 are its followers
+//	busy q0 a tcp 20ms    # the next step meets requests in progress
 //	cut a1 a2
 //	purge q0 a2 aws
 //	send q0 a2 tcp 5 100
@@ -36,5 +38,12 @@
 //   - Availability: a queue whose majority is connected serves within availabilityLimit.
 //   - Revocation: no node accepts a deleted key, or the temporary key of a blocked subject or a narrowed rule.
 //
-// No fault of the product is tolerated. TestSeeds prints how often each exemption from a rule has applied.
+// # Exemptions
+//
+// A trouble lasts from a fault or an operator's step until the step "settle", or the end of the run, finds the cluster
+// healthy. Outside troubles, a message reaches its queue and all copies within transitTime. So an unsubscribe, a forced
+// failover or a recovery excuses only the messages that may have been on their way (history_test.go).
+//
+// TestSeeds prints how often each exemption has applied. A batch of minBatch runs or more fails if over a tenth of its
+// acknowledged messages were exempt from the rule against loss, even if they all arrived.
 package random

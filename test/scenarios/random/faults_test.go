@@ -15,8 +15,10 @@ const maxLatency = 200 * time.Millisecond
 // fault describes a fault for the rules. It affects the links between two groups, or whole machines if others is nil.
 type fault struct {
 	machines, others []*machine
-	slow             bool // the link still carries everything
-	disk             bool // the machine still answers
+	slow             bool   // the link still carries everything
+	disk             bool   // the machine still answers
+	clock            bool   // the machine may refuse the timestamps of clients
+	wake             func() // ends a suspension
 }
 
 func (f fault) affects(x, y *machine) bool {

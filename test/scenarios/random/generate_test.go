@@ -21,7 +21,14 @@ type generator struct {
 func generate(seed uint64) script {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0)), changed: map[string]bool{}}
 	g.queues, g.topics = []string{"q0", "f0", g.pick("q1 d0")}, []string{"t0", "n0"}
-	switch n := g.IntN(20); {
+	switch n := g.IntN(25); {
+	case n >= 22:
+		g.layout, g.nodes = oneCluster, []int{3, 5, 5}[g.IntN(3)]
+		g.disaster()
+	case n >= 20:
+		g.layout, g.nodes = oneCluster, 5
+		g.traffic()
+		g.suspendedMajority("a")
 	case n < 11:
 		g.layout, g.nodes = oneCluster, []int{1, 2, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 5, 5, 7}[g.IntN(16)]
 		g.traffic()
@@ -40,17 +47,26 @@ func generate(seed uint64) script {
 		g.layout, g.nodes = g.pick(twoSites+strings.Repeat(" "+sitesWithWitness, 4)), 1
 		g.queues = append(g.queues, "s0", "q2", "q3")
 		g.topics = append(g.topics, "t1", "t2", "t3", "t4", "t5", "t6", "t7", "n1")
-		if g.layout == sitesWithWitness && g.chance(25) {
+		g.add("settle")
+		switch {
+		case g.layout == sitesWithWitness && g.chance(25):
+			g.undoneDeletions()
+		case g.layout == sitesWithWitness && g.chance(25):
 			g.failoverWhileConnected()
-		} else {
+		default:
 			g.siteIncident()
 		}
 	default:
 		g.layout, g.nodes = g.pick(twoSites+" "+sitesWithWitness), 3
 		g.queues = append(g.queues, "s0")
 		g.clusterEpisode()
+		g.add("settle")
 		g.siteIncident()
 	}
+	if g.layout == oneCluster && g.chance(20) {
+		g.finalizeSomewhere()
+	}
+	g.strikeDuringTraffic()
 	g.useBatches()
 	g.useApplications(seed)
 	return g.script
@@ -125,6 +141,9 @@ func (g *generator) changes(percent int, site string) {
 	}
 	for _, topic := range g.topics {
 		g.maybe(percent/2, "publish", topic, at(), "red 50")
+	}
+	g.maybe(80, "wait 300ms") // after that, an unsubscribe does not excuse the loss of these messages
+	for _, topic := range g.topics {
 		g.maybe(percent/5, "filter", topic, at(), g.oneOf(colors))
 		if g.chance(percent) {
 			g.add(g.alternate(topic, "unsubscribe", "subscribe"), topic, at())
@@ -172,7 +191,7 @@ func (g *generator) fault(site string) {
 }
 
 func (g *generator) clusterEpisode() {
-	switch site, n := g.site(), g.IntN(20); {
+	switch site, n := g.site(), g.IntN(29); {
 	case g.nodes >= 5 && g.chance(50):
 		g.lostSet(site)
 	case n < 8 || g.nodes < 3:
@@ -181,8 +200,12 @@ func (g *generator) clusterEpisode() {
 		g.requestsBesideBrokenLink(site)
 	case n < 15:
 		g.burstOnNarrowLink(site)
-	default:
+	case n < 20:
 		g.maintenance(site)
+	case n < 26:
+		g.faultyMachine(site)
+	default:
+		g.suspendedProcess(site)
 	}
 	g.add("heal")
 	g.maybe(70, "wait", g.pick("100ms 1s 2s"))
@@ -338,6 +361,7 @@ func (g *generator) siteIncident() {
 	if g.chance(25) {
 		active, standby = standby, active
 		g.add("switch", active, g.pick("all units"))
+		g.add("settle")
 	}
 	g.add("wait 300ms")
 	g.maybe(75, "lag", active, "metadata 1h")

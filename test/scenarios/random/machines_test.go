@@ -32,7 +32,7 @@ type machine struct {
 	down      bool
 	keys      *secret.Ring // its storage keys; may be nil
 	startedAt time.Duration
-	emptiedAt time.Duration // when it got an empty disk; 0 once the cluster counts its replicas again
+	emptiedAt time.Duration // when its disk was emptied or damaged; 0 once the cluster counts its replicas again
 }
 
 func (m *machine) String() string          { return fmt.Sprintf("node %d of site %d", m.Addr.ID, m.site.number) }
@@ -62,6 +62,8 @@ func (r *run) startMachines(s script) {
 
 func (r *run) configure(o *node.Options) {
 	configureForApps(o)
+	nodetest.FaultyClock(o)
+	o.TestServer.InitialLevel = r.initialLevel
 	o.Spread = true
 	o.Issuers = []oidc.Config{r.issuer}
 	o.ClockSkew = 2 * time.Hour // the default, with which the nodes compare their clocks
@@ -76,7 +78,7 @@ func (r *run) configure(o *node.Options) {
 }
 
 func (r *run) addSite(c *nodetest.Cluster) {
-	c.AwaitNewestLevel()
+	r.awaitInitialLevel(c)
 	s := &site{Cluster: c, number: len(r.sites) + 1}
 	for _, m := range c.Machines() {
 		s.machines = append(s.machines, &machine{Machine: m, site: s})

@@ -25,6 +25,9 @@ type sitesState struct {
 
 func (s *sitesState) forced() bool { return s.forcedUntil != 0 }
 
+// forcedPeriod returns when the mirrors may have been behind before a forced failover. Its trouble is the last one.
+func (r *run) forcedPeriod() period { return period{r.troubleBegan() - transitTime, r.forcedUntil} }
+
 var errUnlinked = errors.New("the sites are no longer linked")
 
 func (r *run) otherSite(s *site) *site { return r.sites[1-slices.Index(r.sites, s)] }

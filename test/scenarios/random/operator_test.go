@@ -74,6 +74,7 @@ func (r *run) replaceNode(a arguments) error {
 	id := slices.Max(s.IDs()) + 1
 	successor := &machine{Machine: s.Machine(id), site: s, startedAt: r.now(), emptiedAt: r.now()}
 	s.machines[slices.Index(s.machines, old)] = successor
+	successor.AddJitter(r.packetJitter, r.syncJitter)
 	var seeds []api.NodeID
 	for _, m := range s.machines {
 		seeds = append(seeds, m.Addr.ID)

@@ -32,15 +32,8 @@ func (r *run) encrypt(a arguments) error {
 func (r *run) reportBackup(a arguments) error {
 	s, began := r.site(a[0]), time.Now()
 	report := adminapi.BackupReport{Run: uint64(r.now()), Scheduled: true}
-	recorded, err := adminapi.RecordBackup.Call(r.context(), r.admin(s), &report)
-	if err != nil {
+	if _, err := adminapi.RecordBackup.Call(r.context(), r.admin(s), &report); err != nil {
 		return err
-	}
-	// The record has the cluster time of set 0, which is late if its leader took over from a delayed heartbeat. The
-	// response must still show a new record, and all nodes must keep that.
-	if began.Sub(recorded.Began) > time.Second && recorded.Began.After(s.backedUp) {
-		r.exempt("a backup was recorded while cluster time was late")
-		began = recorded.Began
 	}
 	s.backedUp = began
 	return nil

@@ -103,7 +103,7 @@ func (c caller) receiveWithin(wait time.Duration, op check.Op) (messages []clien
 		}
 		return err
 	})
-	if err != nil || time.Since(began) > 0 || c.events.Load() != events {
+	if err != nil || time.Since(began) > transitTime || c.events.Load() != events {
 		c.recordLostReceive(called)
 	}
 	return messages, err

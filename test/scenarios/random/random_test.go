@@ -17,8 +17,12 @@ import (
 // defaultRuns is the number of seeds, from 1 on, that run without CMQ_RANDOM_RUNS.
 const defaultRuns = 8
 
+// minBatch is the number of runs from which the share of exempt messages is limited. One recovery can exceed it.
+const minBatch = 30
+
 // TestSeeds runs generated scripts until one fails, or all of them with CMQ_RANDOM_CONTINUE=1. CMQ_RANDOM_SHRINK is how
 // often each shorter script is tried; 0 turns shrinking off. CMQ_RANDOM_SITES=1 runs only the seeds that have two sites.
+// With CMQ_RANDOM_SAVE, it writes the scripts to that directory instead; test/upgrade runs them with real processes.
 func TestSeeds(t *testing.T) {
 	first, runs := uint64(1), numberFromEnv(t, "CMQ_RANDOM_RUNS", defaultRuns)
 	if os.Getenv("CMQ_RANDOM_RUNS") != "" {
@@ -34,6 +38,11 @@ func TestSeeds(t *testing.T) {
 			continue
 		}
 		started++
+		if dir := os.Getenv("CMQ_RANDOM_SAVE"); dir != "" {
+			file := filepath.Join(dir, fmt.Sprintf("%d-%s.txt", seed, s.layout))
+			require.NoError(t, os.WriteFile(file, []byte(s.String()), 0o600))
+			continue
+		}
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			result := execute(t, s)
 			total["runs"]++
@@ -48,6 +57,10 @@ func TestSeeds(t *testing.T) {
 	}
 	for _, what := range slices.Sorted(maps.Keys(total)) {
 		fmt.Fprintf(t.Output(), "%8d  %s\n", total[what], what)
+	}
+	if total["runs"] >= minBatch {
+		require.LessOrEqual(t, 10*total[exemptMessages], total[acknowledgedMessages],
+			"more than a tenth of the acknowledged messages were exempt from the rule against loss")
 	}
 }
 
@@ -93,7 +106,7 @@ func TestScripts(t *testing.T) {
 
 func TestGeneratedScriptsUseEveryStepAndCanBeReadBack(t *testing.T) {
 	unused := maps.Clone(verbs)
-	for seed := range uint64(200) {
+	for seed := range uint64(500) {
 		s, err := parseScript(generate(seed).String())
 		require.NoError(t, err)
 		require.Equal(t, generate(seed), s)

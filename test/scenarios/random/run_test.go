@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/iam/oidc"
 	"github.com/opencmq/cmq/internal/iam/oidc/oidctest"
 	"github.com/opencmq/cmq/internal/sim/check"
@@ -30,9 +31,17 @@ type run struct {
 	resources []*resource
 	faults    []fault      // since the last "heal"
 	crashing  atomic.Bool  // a node is losing its disk, so it may report a failure
-	events    atomic.Int64 // changes before and after each step that is not a client's
+	events    atomic.Int64 // changes before and after each step that may disturb a request
 	sitesState
 	apps appsState
+	timeline
+
+	initialLevel             api.ClusterLevel
+	packetJitter, syncJitter time.Duration
+	backupDir                string // of the last complete backup
+	backupBegan              time.Duration
+	probesBegan              time.Duration
+	survivors                []string // the topics that have their first subscription at the end
 
 	foreground, background sync.WaitGroup // client steps
 
@@ -57,13 +66,14 @@ func (f finding) String() string { return f.rule + ": " + f.text }
 
 // execute runs a script on new nodes.
 func execute(t *testing.T, s script) result {
-	r := &run{result: result{counts: map[string]int{}}}
+	r := &run{initialLevel: s.initialLevel(), result: result{counts: map[string]int{}}}
 	synctest.Test(t, func(t *testing.T) {
 		r.t, r.began = t, time.Now()
 		t.Cleanup(func() { <-time.After(time.Minute) }) // a request at a crashed node ends only with its timeout
 		r.issuer = oidctest.New(t).FileConfig("corp")
 		r.startMachines(s)
 		r.createResources(s)
+		subscriptions := r.subscriptionIDs()
 		for _, step := range s.steps {
 			r.execute(step)
 		}
@@ -73,6 +83,7 @@ func execute(t *testing.T, s script) result {
 		<-time.After(time.Second) // requests that the faults have held arrive before the queues are emptied
 		r.checkConvergence()
 		r.mustConverge("backup and encryption records", r.checkProtections)
+		r.findSurvivors(subscriptions)
 		r.checkHistory()
 		r.count("virtual seconds", int(r.now().Seconds()))
 	})
@@ -84,14 +95,17 @@ func (r *run) execute(s step) {
 	if v.client == nil {
 		r.foreground.Wait()
 		r.beforeStep(s)
-		r.events.Add(1)
+		r.maybeBeginTrouble(s)
+		if s.verb != "wait" && s.verb != "busy" {
+			r.events.Add(1)
+			defer r.events.Add(1)
+		}
 		r.ended(s, v.run(r, s.args))
-		r.events.Add(1)
 		return
 	}
 	c := caller{r, r.resource(s.args[0]), r.machine(s.args[1]), "http"}
 	if s.mark == inBackground {
-		r.background.Go(func() { r.ended(s, v.client(c, s.args[2:])) })
+		r.background.Go(func() { r.ended(s, c.call(s)) })
 		return
 	}
 	previous, done := c.res.lastStep, make(chan struct{})
@@ -101,7 +115,7 @@ func (r *run) execute(s step) {
 		if previous != nil {
 			<-previous
 		}
-		r.ended(s, v.client(c, s.args[2:]))
+		r.ended(s, c.call(s))
 	})
 }
 

@@ -25,7 +25,7 @@ func (c caller) sns(action string, params ...string) (awsclient.Response, error)
 
 func (c caller) createTopic() error {
 	model := &check.Subscription{Name: subscriptionName, Queue: c.res.queue}
-	if !c.res.changes { // see exemptPublish
+	if !c.res.changes { // see subscriptions_test.go
 		model.Tags = []string{"red"}
 	}
 	op := check.Op{Kind: check.Subscribe, Queue: c.res.name, Subscription: model}
@@ -62,14 +62,10 @@ func (c caller) changeSNSSubscription(action string, params ...string) error {
 }
 
 func (c caller) unsubscribe(arguments) error {
-	// The checker cannot model a subscription that returns, so the operation names none. See exemptPublish.
-	op := check.Op{Kind: check.Unsubscribe, Queue: c.res.name, Subscription: new(check.Subscription)}
-	return c.record(op, func(_ *check.Op, sdk *client.Client) error {
-		if c.res.kind == snsTopic {
-			return c.changeSNSSubscription("Unsubscribe")
-		}
-		return sdk.Topic(c.res.name).Unsubscribe(c.context(), subscriptionName)
-	})
+	if c.res.kind == snsTopic {
+		return c.changeSNSSubscription("Unsubscribe")
+	}
+	return c.sdk().Topic(c.res.name).Unsubscribe(c.context(), subscriptionName)
 }
 
 func (c caller) filter(a arguments) error {

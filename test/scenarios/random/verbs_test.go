@@ -8,13 +8,21 @@ type verb struct {
 }
 
 var verbs = map[string]verb{
-	"wait":  {params: "DURATION", run: (*run).wait},
-	"focus": {params: "QUEUE|TOPIC|metadata", run: (*run).focus},
+	"wait":   {params: "DURATION", run: (*run).wait},
+	"focus":  {params: "QUEUE|TOPIC|metadata", run: (*run).focus},
+	"jitter": {params: "DURATION DURATION", run: (*run).addJitter},
+	"busy":   {params: "QUEUE|TOPIC SITE PROTOCOL DURATION", run: (*run).busy},
 
 	// Faults, which last until "heal".
 	"crash":       {params: "MACHINES", run: (*run).crash},
 	"silence":     {params: "MACHINES", run: (*run).silence},
 	"hang-disk":   {params: "NODE", run: (*run).hangDisk},
+	"slow-disk":   {params: "NODE DURATION", run: (*run).slowDisk},
+	"fill-disk":   {params: "NODE", run: (*run).fillDisk},
+	"damage-disk": {params: "NODE oldest|newest", run: (*run).damageDisk},
+	"shift-clock": {params: "NODE ahead|back DURATION", run: (*run).shiftClock},
+	"suspend":     {params: "NODE", run: (*run).suspend},
+	"wake":        {params: "NODE", run: (*run).wake},
 	"cut":         {params: "MACHINES MACHINES", run: (*run).cut},
 	"cut-one-way": {params: "MACHINES MACHINES", run: (*run).cutOneWay},
 	"reject":      {params: "MACHINES MACHINES", run: (*run).reject},
@@ -24,11 +32,16 @@ var verbs = map[string]verb{
 	"lag":         {params: "LINKED SERVICE DURATION", run: (*run).lag},
 	"start":       {params: "MACHINES", run: (*run).start},
 	"heal":        {run: (*run).heal},
+	"settle":      {run: (*run).settle},
 
 	// The operator.
 	"restart":       {params: "NODE", run: (*run).restart},
 	"encrypt":       {params: "NODE", run: (*run).encrypt},
 	"report-backup": {params: "SITE", run: (*run).reportBackup},
+	"backup":        {params: "NODE", run: (*run).createBackup},
+	"restore":       {params: "NODE", run: (*run).restoreBackup},
+	"recover":       {params: "QUEUE|TOPIC NODE", run: (*run).recoverFrom},
+	"finalize":      {params: "SITE", run: (*run).finalize},
 	"replace-disk":  {params: "NODE", run: (*run).replaceDisk},
 	"replace-node":  {params: "NODE", run: (*run).replaceNode},
 	"await-copies":  {params: "SITE", run: (*run).awaitCopies},
