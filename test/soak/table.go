@@ -38,6 +38,7 @@ var releaseTable = []group{
 			defaults: []string{"CMQ_RANDOM_RUNS=1000", "CMQ_EVERYDAY_RUNS=200", "GOGC=400"},
 			steps: []step{
 				goTest{packages: []string{"./test/scenarios/random"}, tests: []string{"TestSeeds"}},
+				goTest{packages: []string{"./test/upgrade"}, tag: "soak", tests: []string{"TestRandomScriptsInMixedCluster"}},
 				goTest{packages: []string{"./test/cli"}, tag: "integration", tests: []string{"TestEverydayUseLosesNoMessage"}},
 			},
 		},

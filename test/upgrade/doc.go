@@ -8,6 +8,8 @@
 // CMQ_COMPARE_OLD and CMQ_COMPARE_NEW each select "last", "present", a release such as 0.3.0, or the absolute path of a program.
 // CMQ_COMPARE_OLD may list several, with commas between them.
 //
+// TestRandomScriptsInMixedCluster, also with the tag soak, strikes a cluster of two releases with random faults.
+//
 // The sources of the releases are in testdata, because a clone or an archive may come without history. They are made by
 //
 //	git archive -9 -o test/upgrade/testdata/cmq-0.1.0.tar.gz e615b73 -- go.mod go.sum cmd client internal ':!*_test.go' ':!*/testdata/*'
