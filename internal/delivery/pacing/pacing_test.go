@@ -68,6 +68,16 @@ func TestLimitRisesAgainForAHandlerThatHasBecomeSlower(t *testing.T) {
 	require.Equal(t, 100, w.Limit())
 }
 
+func TestRestartDoesNotRaiseTheLimitOfASlowHandler(t *testing.T) {
+	for latency, want := range map[time.Duration]int{time.Second: 16, safeLatency: 8} {
+		w := NewWindow(16, 100)
+		w.Record(w.Begin(1), Succeeded, latency)
+		w.Record(w.Begin(1), Overloaded, 2*safeLatency)
+		w.Restart()
+		require.Equal(t, want, w.Limit(), latency)
+	}
+}
+
 func TestCallOfAReplacedWindowIsIgnored(t *testing.T) {
 	old, w := NewWindow(1, 100), NewWindow(1, 100)
 	old.Record(old.Begin(1), Succeeded, time.Millisecond)

@@ -25,6 +25,7 @@ type Window struct {
 	gradual          bool    // the limit has fallen since the last restart
 
 	// These are latencies of successes.
+	latest time.Duration
 	alone  time.Duration // of the latest call that cannot have waited for another
 	base   average       // of the calls within BaseConcurrency
 	recent average       // of all calls
@@ -48,9 +49,17 @@ func (w *Window) Limit() int { return int(w.limit) }
 func (w *Window) Begin(running int) Call { return Call{w, running, w.falls, w.answered} }
 
 // Restart begins a new quick start, after an outage or an idle time in which the handler may have been resized.
+// It does not raise the limit of a slow handler, which may still be running calls that have timed out.
 func (w *Window) Restart() {
-	w.limit, w.gradual = min(max(w.limit, w.initial), BaseConcurrency), false
+	if w.latest < safeLatency {
+		w.limit = max(w.limit, w.initial)
+	}
+	w.limit, w.gradual = min(w.limit, BaseConcurrency), false
 }
+
+// IsHandlerSlow reports whether both a failed call, which took this long, and the latest success were slow. Calls that
+// queue up at the handler always succeed slowly before they time out. A call that hangs leaves the others fast.
+func (w *Window) IsHandlerSlow(took time.Duration) bool { return min(took, w.latest) >= safeLatency }
 
 // Record takes the result of a call. It ignores a call of another window, as after a change of settings.
 func (w *Window) Record(c Call, r Result, took time.Duration) {
@@ -80,6 +89,7 @@ func (w *Window) Record(c Call, r Result, took time.Duration) {
 }
 
 func (w *Window) measure(c Call, took time.Duration) {
+	w.latest = took
 	w.recent.add(took)
 	if c.running <= BaseConcurrency {
 		w.base.add(took)

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -30,9 +31,12 @@ type groupEndpoint struct {
 	fails    func(group string, number, attempt int) bool // called with the lock held
 	attempts map[string][]int                             // for each group, the message of each attempt
 	accepted map[string]map[int]bool
+
+	serviceTime time.Duration // of the endpoint's only worker, which also runs the requests that have timed out
+	busyUntil   time.Time
 }
 
-// hangingGroup is the group whose requests the endpoint never answers.
+// hangingGroup begins the ids of the groups whose requests the endpoint never answers.
 const hangingGroup = "hangs"
 
 func (e *groupEndpoint) ServeHTTP(w http.ResponseWriter, req *http.Request) {
@@ -45,15 +49,25 @@ func (e *groupEndpoint) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	}
 	assert.Equal(e.t, m.GroupID, req.Header.Get("x-cmq-group-id"))
 	assert.Equal(e.t, map[string]string{"of": m.GroupID}, m.MsgHeaders)
-	if m.GroupID == hangingGroup {
+	if strings.HasPrefix(m.GroupID, hangingGroup) {
 		<-req.Context().Done()
 		return
 	}
 	number, err := strconv.Atoi(m.MsgBody)
 	assert.NoError(e.t, err)
+	<-time.After(e.enqueue())
 	if !e.record(m.GroupID, number) {
 		w.WriteHeader(http.StatusInternalServerError)
 	}
+}
+
+// enqueue gives a request to the worker, and returns its latency.
+func (e *groupEndpoint) enqueue() time.Duration {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	latency := max(time.Until(e.busyUntil), 0) + e.serviceTime
+	e.busyUntil = time.Now().Add(latency)
+	return latency
 }
 
 // record notes an attempt, and reports whether the endpoint accepts it.
@@ -242,6 +256,51 @@ func TestFailingGroupsDoNotDelayOthers(t *testing.T) {
 					s.endpoint.await(s.ctx, number+1, "healthy")
 					require.Less(t, time.Since(began), 200*time.Millisecond)
 				}
+			})
+		})
+	}
+}
+
+func TestRetriesOfHangingGroupsDoNotDelayOthers(t *testing.T) {
+	withAndWithoutAgents(t, 1, fifoPush, func(t *testing.T, s *groupScene) {
+		for _, suffix := range groupIDs(6) {
+			s.publish(0, 1, hangingGroup+suffix)
+		}
+		<-time.After(70 * time.Second)
+		began := time.Now()
+		s.publish(0, 1, "healthy")
+		s.endpoint.await(s.ctx, 1, "healthy")
+		require.Less(t, time.Since(began), 200*time.Millisecond)
+	})
+}
+
+func TestEndpointWithOneWorkerFinishesItsGroups(t *testing.T) {
+	for name, row := range map[string]struct {
+		settings                 func(*api.SubscriptionSettings)
+		serviceTime              time.Duration
+		groups, each, duplicates int
+	}{
+		"few limited groups": {limitedPush, 1200 * time.Millisecond, 3, 50, 30},
+		"many FIFO groups":   {fifoPush, 1200 * time.Millisecond, 50, 3, 30},
+		"few FIFO groups":    {fifoPush, 4900 * time.Millisecond, 4, 8, 15},
+	} {
+		t.Run(name, func(t *testing.T) {
+			nodetest.Run(t, func(t *testing.T) {
+				s := newGroupScene(t, 1)
+				s.endpoint.serviceTime = row.serviceTime
+				subscription := fixture.ToHTTP(s.endpoint.url, row.settings)
+				subscription.Format = new(api.FormatJSON)
+				_, err := s.calls().Subscribe(s.ctx, "1", "news", "s", subscription)
+				require.NoError(t, err)
+				s.publish(0, row.each, groupIDs(row.groups)...)
+				messages, requests := row.groups*row.each, 0
+				<-time.After(2 * time.Duration(messages) * row.serviceTime)
+				for _, group := range groupIDs(row.groups) {
+					s.endpoint.await(s.ctx, row.each, group)
+					requests += len(s.endpoint.attemptsOf(group))
+				}
+				t.Logf("%d requests for %d messages", requests, messages)
+				require.LessOrEqual(t, requests, messages+row.duplicates)
 			})
 		})
 	}

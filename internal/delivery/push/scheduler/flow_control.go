@@ -214,7 +214,8 @@ func (g *flowControl) missing(now time.Time, gotNew bool) {
 // record passes the result of an attempt to the circuit breaker and the window.
 //
 // If the shard limits the messages in flight of a group, a few failing groups must not delay all others. So the breaker
-// counts only the first attempt of each such group, and the window falls only when pacing.OpenAfter groups have failed.
+// and the window count only the first attempt of each such group, and react when pacing.OpenAfter groups have failed.
+// But the window counts every failure if the whole endpoint is slow, or if half of the limit is enough for the others.
 func (g *flowControl) record(t *Attempt, r pacing.Result, took time.Duration) {
 	isRepeat, isIsolated := false, false
 	if r.IsHealthy() {
@@ -225,7 +226,8 @@ func (g *flowControl) record(t *Attempt, r pacing.Result, took time.Duration) {
 		if !isListed && len(g.failedGroups) < pacing.OpenAfter {
 			g.failedGroups = append(g.failedGroups, group)
 		}
-		isRepeat, isIsolated = isListed || t.number() > 1, len(g.failedGroups) < pacing.OpenAfter
+		isRepeat = isListed || t.number() > 1
+		isIsolated = isRepeat || len(g.failedGroups) < pacing.OpenAfter
 	}
 	if g.breaker.IsOpen() && r.IsHealthy() {
 		g.window.Restart()
@@ -233,7 +235,7 @@ func (g *flowControl) record(t *Attempt, r pacing.Result, took time.Duration) {
 	if !isRepeat || r != pacing.Unavailable {
 		g.breaker.Record(r, false)
 	}
-	if !isIsolated {
+	if !isIsolated || g.window.IsHandlerSlow(took) || g.window.Limit()/2 >= pacing.BaseConcurrency {
 		g.window.Record(t.call, r, took)
 	}
 }

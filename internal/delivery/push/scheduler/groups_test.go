@@ -40,6 +40,19 @@ func TestOnlyManyFailingGroupsDelayTheOthers(t *testing.T) {
 	}
 }
 
+func TestOneFailingGroupLowersAGrownConcurrency(t *testing.T) {
+	c := begun(t, subscription(fifo, func(s *api.Subscription) { s.Protocol = api.ProtocolHTTP }))
+	w := c.flow.window
+	for range 8 * 48 {
+		w.Record(w.Begin(w.Limit()), pacing.Succeeded, time.Millisecond)
+	}
+	require.Equal(t, 64, w.Limit())
+	for range 10 {
+		c.failInGroup(start, 1, 1, Outcome{Cause: pacing.Overloaded})
+	}
+	require.Equal(t, pacing.BaseConcurrency, w.Limit())
+}
+
 func TestOpenCircuitAddsNoAttempts(t *testing.T) {
 	c := begun(t, subscription(fifo, func(s *api.Subscription) { s.Strategy = api.BackoffRetry }))
 	for id := range api.MsgID(pacing.OpenAfter) {
