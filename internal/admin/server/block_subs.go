@@ -18,11 +18,12 @@ func (h *accessHandlers) blockSubs(ctx context.Context, b api.SubjectBlock) ([]a
 	subs, err := h.findSubs(ctx, b)
 	switch {
 	case err != nil:
-		adminapi.Warn(ctx, "the block may lack a claim sub, because the audit log could not be searched completely; "+
+		adminapi.Warn(ctx, "the search of the audit log did not finish, so the block may miss the person's sub claim; "+
 			"repeat the command, or also block the sub")
 	case len(subs) == 0:
 		adminapi.Warn(ctx, fmt.Sprintf("the audit log of this site has no sign-in of %q yet; check the spelling with: "+
-			"cmq audit list. While a block has no claim sub, people can sign in only with their issuer's name_claim", b.Subject))
+			"cmq audit list. Until the block includes a sub claim, single sign-on refuses tokens "+
+			"that lack the issuer's name_claim", b.Subject))
 	}
 	if h.Meta.Table().SharedLevel() < api.FeatureBlockedSubs {
 		for _, sub := range subs {

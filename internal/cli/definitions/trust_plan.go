@@ -121,8 +121,8 @@ func (t *trustPlanner) restrictOperators(ctx context.Context, entries []*trustDe
 		}
 	}
 	if len(entries) > 0 {
-		t.warnings = append(t.warnings, "the trust rules for operators are skipped unless they take access away, "+
-			"because they belong to no account; "+operatorsRemedy)
+		t.warnings = append(t.warnings, "the trust rules for operators are skipped, except for restrictions, "+
+			"because an account's file cannot grant operator access; "+operatorsRemedy)
 	}
 	for _, r := range t.unmatched {
 		name := describeRule(r.User, r.TrustConditions)

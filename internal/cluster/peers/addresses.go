@@ -116,7 +116,7 @@ func (n *Network) AddressProblem() string {
 	if len(withheld) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("the configured addresses differ from those with which the data directory was used, so it may be "+
-		"a copy, and this node does not dial the stored address of node %s. If this is no trial, and those nodes do not "+
+	return fmt.Sprintf("the data directory may be a copy, because it was last used with other addresses. So this node "+
+		"does not dial the stored address of node %s. If this is the real node, and the others do not "+
 		"connect by themselves, put their current addresses into cluster.nodes", api.JoinIDs(withheld))
 }

@@ -45,8 +45,8 @@ func blockedRoles(b *adminapi.Block) string {
 func trustBlock(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "block SUBJECT", Short: "end all credentials and console sessions of a person or workload, and refuse its tokens",
-		Long: "SUBJECT is the name that cmq audit list shows, in any case, or the token's claim sub. The block includes each sub\n" +
-			"with which the name has signed in at this site. If there is none, single sign-on refuses all tokens without the\n" +
+		Long: "SUBJECT is the name that cmq audit list shows (case-insensitive), or the token's sub claim. The block includes each sub\n" +
+			"that has signed in under that name at this site. If there is none, single sign-on refuses all tokens without the\n" +
 			"issuer's name_claim, except under rules that name a sub or another client.\n" +
 			"The block covers all rules, chained roles and both sites. An account administrator's block covers only that account.\n\n" +
 			"The command lists the access keys and trust rules that the subject has created. They keep working, because\n" +
