@@ -138,8 +138,6 @@ func TestUsageErrors(t *testing.T) {
 		"queue decide q keep 1":                `the decision must be commit or rollback, not "keep"`,
 		"queue rewind q --to yesterday":        `"yesterday" is not a valid time`,
 		"queue rewind q --to 1h --id 7":        `give exactly one of`,
-		"queue rewind q --id x":                `is not a message id`,
-		"queue rewind q --position 7":          `not a valid position`,
 		"queue rewind q --to 10":               `--to 10 needs a unit, such as 10m for minutes ago`,
 		"bench --mode sideways":                `--mode must be`,
 		"bench --mode receive --rate 5":        `--rate cannot be negative, and cannot be used with --mode receive`,

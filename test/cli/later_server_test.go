@@ -82,6 +82,8 @@ func TestValuesThatTheServerRefusesAreUsageErrors(t *testing.T) {
 		"queue resend failed x":                              "is not a message id",
 		"trace x":                                            "is not a message id",
 		"queue peek left --id x":                             "is not a message id",
+		"queue rewind left --id x":                           "is not a message id",
+		"queue rewind left --position 7":                     "not a valid position",
 		"queue delete-messages left --yes --id x":            "is not a message id",
 		"queue delete-messages left --yes --id ,":            "is not a message id",
 		"queue delete-messages left --yes --id " + id + ",x": "is not a message id",

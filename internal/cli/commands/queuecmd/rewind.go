@@ -34,12 +34,12 @@ func queueRewind(a *app.App) *cobra.Command {
 			return rewindToTime(a, cmd, args[0], *to)
 		case *id != "" && *to == "" && *position == "":
 			if parsed, ok := api.ParseMsgID(*id); !ok || parsed == 0 {
-				return exit.Usagef("--id %q is not a message id, which is a number or a UUID", *id)
+				a.IfRefused("--id %q is not a message id, which is a number or a UUID", *id)
 			}
 			return rewindToMessage(a, cmd, args[0], "id", *id, (*client.Queue).RewindToMessage)
 		case *position != "" && *to == "" && *id == "":
 			if err := new(api.Position).UnmarshalText([]byte(*position)); err != nil {
-				return exit.Usagef("--position %q: %v", *position, err)
+				a.IfRefused("--position %q: %v", *position, err)
 			}
 			return rewindToMessage(a, cmd, args[0], "position", *position, (*client.Queue).RewindToPosition)
 		}
