@@ -186,6 +186,8 @@ var adviceTable = []errorAdvice{
 			"mail needs a mail server, and SMS a gateway",
 		flags: "http function queue mail sms"},
 
+	{err: api.ErrFormat, problem: "the subscription cannot have this format",
+		advice: "scf needs a server of release 0.6 or later; sns and sns-raw can be chosen only for a new subscription"},
 	{err: api.ErrUpgradePending, problem: "this feature is not available until the upgrade of the cluster is finalized", advice: Finalize},
 	{err: api.ErrAction(""), anyReason: true, problem: "the server does not support this request",
 		advice: "the server runs an older release, or is not cmq; if its cluster is being upgraded: " + Finalize},

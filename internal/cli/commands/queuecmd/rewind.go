@@ -23,7 +23,8 @@ func queueRewind(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "rewind NAME", Short: "restore deleted messages, from a time or a message on", Args: cmdline.ExactArgs("NAME"),
 		Long: "Makes deleted messages ready again, beginning at --to, --id or --position. That start must be within the queue's\n" +
-			"rewind period (see --rewind in cmq queue set). With several shards, the others go back to the message's send time.",
+			"rewind period (see --rewind in cmq queue set).\n" +
+			"If the queue has several shards, only one has the given message. The other shards go back to its send time.",
 	}
 	to := cmd.Flags().String("to", "", "earliest send time to restore: 2026-01-31T12:00:00.250Z, Unix seconds, or a duration before now")
 	id := cmd.Flags().String("id", "", "id of the first message to restore")
