@@ -6,6 +6,7 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -48,4 +49,24 @@ func TestSubscriptionOfMailAndSMS(t *testing.T) {
 	for protocol, to := range map[string]string{"mail": "ops@example.com", "sms": "+15555550100"} {
 		require.Contains(t, mustRun(t, server, "subscription", "create", "t", "s", "--"+protocol, to), protocol+":"+to)
 	}
+}
+
+func TestTraceShowsTheDelayOfAPublishedMessage(t *testing.T) {
+	r := newDeadLetterRig(t)
+	r.run("topic create t")
+	for queue, flags := range map[string]string{"plain": "--delay 90d", "groups": "--delay 1h --fifo", "prompt": "--delay 0s"} {
+		r.run("queue create " + queue + " " + flags)
+		r.run("subscription create t " + queue + " --queue-delay --queue " + queue)
+	}
+	id := strings.TrimSpace(r.run("topic publish t coupon --group g"))
+	var trace string
+	require.Eventually(t, func() bool {
+		trace = r.run("trace " + id)
+		return strings.Count(trace, " arrived ") == 3
+	}, time.Minute, 10*time.Millisecond)
+	for _, queue := range []string{"plain", "groups"} {
+		require.Regexp(t, queue+` +arrived .*delayed until `, trace)
+		require.Regexp(t, `now +`+queue+` +delayed `, trace)
+	}
+	require.Regexp(t, `now +prompt +ready`, trace)
 }

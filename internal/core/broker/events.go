@@ -48,6 +48,7 @@ func (b *Broker) put(how event.Kind, from api.ShardID, p Placed, out *Output) {
 		e.ID = cmp.Or(p.id, api.NewMsgID(b.set, p.Index, p.Slot))
 		events.Add(e)
 	case how == event.Arrived: // each message has its own original id
+		e.Until = p.due
 		for i := range p.N {
 			e.Seq, e.N, e.ID = p.Seq+uint64(i), 1, b.batch.OriginalID(p.Slot+uint16(i))
 			events.Add(e)

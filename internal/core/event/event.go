@@ -18,7 +18,7 @@ const (
 	Forwarded                 // ID: published to a subscription that delivers to a queue
 	Prepared                  // ID
 	Committed                 // ID
-	Arrived                   // ID, Other
+	Arrived                   // ID, Other; Until if delayed
 	Folded                    // ID: deleted messages got new positions
 
 	Queried // Count

@@ -52,7 +52,7 @@ var eventEffects = [event.KindEnd]struct {
 	event.Forwarded:   {step: api.StepPublished, state: api.StateMoving},
 	event.Prepared:    {step: api.StepPrepared, state: api.StatePrepared},
 	event.Committed:   {step: api.StepCommitted, state: api.StateReady},
-	event.Arrived:     {step: api.StepArrived, state: api.StateReady},
+	event.Arrived:     {step: api.StepArrived, state: api.StateDelayed},
 	event.Folded:      {state: api.StateDeleted},
 	event.Requeued:    {state: api.StateDelayed},
 	event.Rescheduled: {state: api.StateDelayed},
