@@ -16,6 +16,8 @@ import (
 
 	"github.com/opencmq/cmq/cmqtest"
 	"github.com/opencmq/cmq/test/cluster"
+	"github.com/opencmq/cmq/test/deployments"
+	"github.com/opencmq/cmq/test/nodetest"
 	"github.com/opencmq/cmq/test/subprocess"
 )
 
@@ -59,6 +61,25 @@ func TestScenarios(t *testing.T) {
 			require.NoError(t, err, "%s", out)
 			t.Logf("%s", out)
 		})
+	}
+}
+
+// TestScenariosOnFurtherDeployments expects no differences. It runs only in the release gate.
+func TestScenariosOnFurtherDeployments(t *testing.T) {
+	t.Parallel()
+	for _, d := range deployments.For(t) {
+		for _, name := range scenarios(t) {
+			t.Run(d.Name+"/"+name, func(t *testing.T) {
+				t.Parallel()
+				nodes := d.Start(t, nodetest.OnSockets(t), nodetest.AllowLoopback)
+				env := []string{
+					"CMQ_ENDPOINT=http://" + nodes[len(nodes)-1].Options.HTTP.Addr().String(),
+					"CMQ_SECRET_ID=" + nodetest.KeyID, "CMQ_SECRET_KEY=" + nodetest.Secret,
+				}
+				out, err := program(t, filepath.Join(programs, name), env).CombinedOutput()
+				require.NoError(t, err, "%s", out)
+			})
+		}
 	}
 }
 

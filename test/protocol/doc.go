@@ -6,5 +6,7 @@
 //
 //	CMQ_TEST_SIZE=large go test ./test/protocol
 //
+// With CMQ_TEST_DEPLOYMENTS=all, it also runs on two sites and with split queues; see differences_test.go.
+//
 // The tests that need access to the internals of a front end are in the package of that front end.
 package protocol

@@ -8,7 +8,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/node"
@@ -16,25 +15,36 @@ import (
 	"github.com/opencmq/cmq/test/nodetest"
 )
 
-// onNodes runs a test on nodes with real disks. They use virtual time and a network in memory, so a busy machine causes no election.
+// onNodes runs a test on a cluster with real disks.
 func onNodes(count int) func(*testing.T, func(*server)) {
+	return onVirtualTime(func(t *testing.T, options ...nodetest.Option) []*nodetest.Node {
+		c := nodetest.Start(t, count, append(options, nodetest.OnRealDisk(t))...)
+		c.AwaitNewestLevel()
+		return c.Nodes()
+	})
+}
+
+// startFunc starts nodes. The test's requests go to the last one.
+type startFunc = func(*testing.T, ...nodetest.Option) []*nodetest.Node
+
+// onVirtualTime runs a test on nodes that use virtual time and a network in memory, so a busy machine causes no election.
+func onVirtualTime(start startFunc) func(*testing.T, func(*server)) {
 	return func(t *testing.T, test func(*server)) {
-		synctest.Test(t, func(t *testing.T) { test(startNodes(t, count)) })
+		synctest.Test(t, func(t *testing.T) { test(startNodes(t, start)) })
 	}
 }
 
-// startNodes starts a cluster whose nodes share a clock. The test's requests go to the last node.
-func startNodes(t *testing.T, count int) *server {
+// startNodes starts nodes that share a clock.
+func startNodes(t *testing.T, start startFunc) *server {
 	offset := clock.NewOffset()
-	c := nodetest.Start(t, count, nodetest.OnRealDisk(t), nodetest.AllowLoopback, func(o *node.Options) {
+	started := start(t, nodetest.AllowLoopback, func(o *node.Options) {
 		o.Clock, o.ClockSkew, o.UnsignedAdmin, o.Storage.CacheBytes = offset, 2*time.Hour, "loopback", 1<<20
 	})
-	c.AwaitNewestLevel()
 	var nodes []*node.Node
-	for _, n := range c.Nodes() {
+	for _, n := range started {
 		nodes = append(nodes, n.Node)
 	}
-	key, last := nodetest.Key(), c.Machine(api.NodeID(count)).Addr
+	key, last := nodetest.Key(), started[len(started)-1].Machine.Addr
 	s := &server{
 		t: t, host: last.HTTP, tcp: last.TCP, adminURL: "http://" + last.Admin, root: adminapi.Key{ID: key.ID, Secret: key.Secret},
 		dial: nodetest.Dial, listen: nodetest.Listen, now: offset.Now,
@@ -42,7 +52,7 @@ func startNodes(t *testing.T, count int) *server {
 	}
 	// Timestamps in seconds are exact if a test starts just after a whole second. The time of a replica set may be milliseconds behind.
 	s.jump(1100*time.Millisecond - time.Duration(s.now().Nanosecond()))
-	if count > 1 {
+	if last.ID > 1 {
 		requireForwarding(s)
 	}
 	return s

@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/http"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -15,6 +16,7 @@ import (
 	"github.com/opencmq/cmq/cmqtest"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/frontend/frontendtest"
+	"github.com/opencmq/cmq/test/deployments"
 	"github.com/opencmq/cmq/test/tier"
 )
 
@@ -24,14 +26,21 @@ type deployment struct {
 	run  func(t *testing.T, test func(*server))
 }
 
-var deployments = []deployment{{"memory", inMemory}, {"one node", onNodes(1)}, {"three nodes", onNodes(3)}}
+var basicDeployments = []deployment{{"memory", inMemory}, {"one node", onNodes(1)}, {"three nodes", onNodes(3)}}
 
 // onEachDeployment runs a test on a new server of each deployment. The small size has only the first.
 func onEachDeployment(t *testing.T, test func(*server)) {
-	for _, d := range tier.Size(deployments[:1], deployments) {
+	all := slices.Clone(tier.Size(basicDeployments[:1], basicDeployments))
+	for _, d := range deployments.For(t, sample...) {
+		if !differs(t.Name(), d.Name) {
+			all = append(all, deployment{d.Name, onVirtualTime(d.Start)})
+		}
+	}
+	for _, d := range all {
 		t.Run(d.name, func(t *testing.T) {
 			t.Parallel()
 			d.run(t, func(s *server) {
+				s.deployment = d.name
 				s.setEpoch()
 				s.client = &http.Client{Transport: &http.Transport{DialContext: s.dial}}
 				defer s.client.CloseIdleConnections()
@@ -63,6 +72,8 @@ type server struct {
 	jump      func(time.Duration)
 	// margin is the time that a slow machine may add to the server's clock between two requests. It is 0 on virtual time.
 	margin time.Duration
+
+	deployment string // its name
 
 	client   *http.Client
 	start    time.Time            // the server's time for which epoch stands
@@ -141,7 +152,7 @@ func (s *server) matchTimesIn(got, want map[string]string) {
 // want compares a response with the expected text, whose timestamps are relative to epoch.
 func (s *server) want(got, want string, name ...string) {
 	s.t.Helper()
-	got = s.matchTimes(got, want)
+	got = s.matchTimes(s.withoutSitePolicy(got), want)
 	if got != want {
 		s.t.Errorf("%s\n got %s\nwant %s\n(%d stands for %s)", strings.Join(name, " "), got, want, epoch, s.unix(0))
 	}

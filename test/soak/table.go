@@ -14,6 +14,18 @@ var releaseTable = []group{
 			limit: 30 * time.Minute, steps: []step{goTest{packages: []string{"./..."}, brief: true}},
 		},
 		{
+			name:  "deployments",
+			shows: "the protocol tests and the examples pass through a standby, after a switchover and with split queues",
+			limit: 30 * time.Minute, steps: []step{goTest{
+				packages: []string{"./test/protocol"}, small: true, brief: true,
+				flags: []string{"-exec", "env CMQ_TEST_DEPLOYMENTS=all"},
+			}, goTest{
+				packages: []string{"./test/examples"}, tag: "integration", tests: []string{"TestScenariosOnFurtherDeployments"},
+				brief: true,
+				flags: []string{"-exec", "env CMQ_TEST_DEPLOYMENTS=all"},
+			}},
+		},
+		{
 			name: "race-all", shows: "the race detector finds nothing in any package's tests at their large sizes",
 			needs: needs{programs: compiler}, limit: 2 * time.Hour,
 			steps: []step{

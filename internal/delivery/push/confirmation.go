@@ -2,6 +2,7 @@ package push
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
 	"time"
 
@@ -68,7 +69,7 @@ func (d *Dispatcher) updateConfirmations(shards []api.ShardID, outlets []Outlet)
 func (d *Dispatcher) sendConfirmation(ctx context.Context, task *clock.Task, o Outlet) {
 	defer task.End()
 	since := time.UnixMilli(o.Subscription.SNS.Confirmation.Since)
-	if !d.awaitShard(ctx, o, since.Add(confirmationWindow)) {
+	if !d.awaitShard(ctx, task, o, since.Add(confirmationWindow)) {
 		return
 	}
 	for attempt := 1; ctx.Err() == nil; attempt++ {
@@ -90,13 +91,19 @@ func (d *Dispatcher) sendConfirmation(ctx context.Context, task *clock.Task, o O
 
 // awaitShard waits until the subscription's shard is open and active at this site, and reports whether that happened before the deadline.
 // Both sites have the subscription in their metadata, but only the site at which the topic is active may send.
-func (d *Dispatcher) awaitShard(ctx context.Context, o Outlet, deadline time.Time) bool {
-	for range backoff.Attempts(ctx, d.cfg.Clock, minShardCheck, maxShardCheck) {
+func (d *Dispatcher) awaitShard(ctx context.Context, task *clock.Task, o Outlet, deadline time.Time) bool {
+	for pause := minShardCheck; ctx.Err() == nil; pause = backoff.Next(pause, minShardCheck, maxShardCheck) {
 		if !d.cfg.Clock.Now().Before(deadline) {
 			break
 		}
-		if _, err := d.call(ctx, o.Set, api.Request{Shard: o.Subscription.ID.Shard(), Call: &api.Status{}}); err == nil {
+		_, err := d.call(ctx, o.Set, api.Request{Shard: o.Subscription.ID.Shard(), Call: &api.Status{}})
+		switch {
+		case err == nil:
 			return true
+		case errors.Is(err, api.ErrOtherSite):
+			task.Wait(ctx, pause, nil)
+		default: // the task stays marked as running, so that a test server waits until the shard is open
+			clock.Wait(ctx, d.cfg.Clock, pause, nil)
 		}
 	}
 	return false
