@@ -10,6 +10,10 @@ type Trace struct {
 	Events   []TraceEvent // oldest first; empty if the account has no such message or its trace has expired
 	States   []TraceState // its current or final state: one entry, or one for each matching subscription
 	Complete bool         // false: some or all events may be missing
+
+	// OtherSiteMissing is set if the service has a second site that did not answer. Complete is then false, and States may
+	// be out of date.
+	OtherSiteMissing bool
 }
 
 // Place identifies a queue, or a subscription of a topic.
@@ -58,6 +62,8 @@ type TraceEvent struct {
 
 	// Related links the two messages of a Resend. In the event "sent" it is the id of the dead letter, and in "deleted" the id of the copy.
 	Related string `json:"relatedMsgId,omitempty"`
+	// OtherSite is set if the event happened at the second site of the service. Nodes are then nodes of that site.
+	OtherSite bool `json:"otherSite,omitempty"`
 }
 
 // TraceState is the state of a message in one queue or subscription.
@@ -72,7 +78,8 @@ type TraceState struct {
 // changes nothing. It is an extension of cmq and needs HTTP; other services reject it: see Unsupported.
 func (c *Client) Trace(ctx context.Context, id string) (*Trace, error) {
 	var w struct {
-		Complete  bool
+		Complete, OtherSiteMissing bool
+
 		EventList []struct {
 			TraceEvent
 			TimeMs, UntilMs int64
@@ -91,7 +98,7 @@ func (c *Client) Trace(ctx context.Context, id string) (*Trace, error) {
 		}
 		return t
 	}
-	t := &Trace{Complete: w.Complete}
+	t := &Trace{Complete: w.Complete, OtherSiteMissing: w.OtherSiteMissing}
 	for _, e := range w.EventList {
 		e.Time, e.Until = at(e.TimeMs), at(e.UntilMs)
 		t.Events = append(t.Events, e.TraceEvent)

@@ -1,7 +1,7 @@
 package api
 
 // ReadTrace asks a set for the history of a message in its shards (a linearizable read). Request.Shard is not used. Reply: Payload
-// is a trace.Findings.
+// is a trace.Findings. Sent to the other site, it asks all sets there; see route.siteFindings.
 type ReadTrace struct{ ID MsgID }
 
 // Kind implements Call.
@@ -12,11 +12,14 @@ type Trace struct {
 	Steps  []Step      `json:"steps,omitempty"`  // oldest first; none: nothing is known of the message
 	Copies []TraceCopy `json:"copies,omitempty"` // its current or final state: one item, or one for each matching subscription
 	// Incomplete is set if steps may be missing: a set did not reply, its leader is missing a part of the index, or there are too
-	// many steps.
+	// many steps. It is also set if a forced failover may have undone the last step.
 	Incomplete bool `json:"incomplete,omitempty"`
 	// Unrecorded is set if the trace index does not cover the log entry that the id names. It says nothing about whether the message
 	// exists.
 	Unrecorded bool `json:"unrecorded,omitempty"`
+	// OtherSiteMissing is set, together with Incomplete, if the linked site or one of its sets did not reply. Copies may
+	// then be out of date.
+	OtherSiteMissing bool `json:"-"`
 }
 
 // TraceLocation is a queue or a subscription. Sets know only the shard; the router adds the names.
@@ -55,6 +58,8 @@ type Step struct {
 	Related MsgID `json:"related,omitempty"`
 	// Import is Caller.Import for a step that stores the message.
 	Import string `json:"-"`
+	// OtherSite is set if the linked site has recorded the step. Nodes are then nodes of that site.
+	OtherSite bool `json:"-"`
 }
 
 // StepKind says what happened.

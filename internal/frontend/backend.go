@@ -235,8 +235,9 @@ func (b *Backend) Trace(ctx context.Context, t Target, id api.MsgID, copyUUID ..
 			s.Text = ""
 		}
 	}
-	if len(trace.Steps) == 0 {
-		return &api.Trace{Incomplete: trace.Unrecorded}, nil // the same result as for a message that never existed
+	if len(trace.Steps) == 0 { // the same result as for a message that never existed
+		missing := trace.OtherSiteMissing
+		return &api.Trace{Incomplete: trace.Unrecorded || missing, OtherSiteMissing: missing}, nil
 	}
 	b.explainWaiting(ctx, t.owner, trace, api.Peek{ID: id, Copies: copyUUID, Max: 1})
 	return trace, nil

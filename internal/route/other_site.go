@@ -135,6 +135,8 @@ func (r *Router) ServeSite(payload []byte, expires time.Time, reply func([]byte,
 			return r.spreadHere(ctx, req.By, call), nil
 		case *api.ListLoads:
 			return r.loadsHere(ctx, call), nil
+		case *api.ReadTrace:
+			return r.traceHere(ctx, call.ID), nil
 		case *api.Job:
 			if req.Shard == 0 {
 				return r.jobsHere(ctx)

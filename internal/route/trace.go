@@ -15,7 +15,8 @@ import (
 const traceTimeout = 5 * time.Second
 
 // Trace returns the history of a message in the owner's queues and subscriptions. The message may have moved to any of their sets,
-// so Trace asks all of them. With the UUID of a copy of the message (see api.CopyUUIDs), it returns only the history of that copy.
+// so Trace asks all of them, at both sites. With the UUID of a copy of the message (see api.CopyUUIDs), it returns only
+// the history of that copy.
 func (r *Router) Trace(ctx context.Context, owner string, id api.MsgID, copyUUID ...string) (*api.Trace, error) {
 	if err := r.sync(ctx); err != nil {
 		return nil, err
@@ -26,6 +27,12 @@ func (r *Router) Trace(ctx context.Context, owner string, id api.MsgID, copyUUID
 	}
 	ctx, cancel := context.WithTimeout(ctx, traceTimeout)
 	defer cancel()
+	var there siteFindings
+	var asking sync.WaitGroup
+	linked := table.Sites().Linked()
+	if linked {
+		asking.Go(func() { there = r.traceThere(ctx, id) })
+	}
 	sets := setsOf(table, owner)
 	parts, unanswered := r.readTraces(ctx, sets, id)
 	all := buildTrace(parts)
@@ -38,11 +45,17 @@ func (r *Router) Trace(ctx context.Context, owner string, id api.MsgID, copyUUID
 		}
 		all = buildTrace(parts)
 	}
+	asking.Wait()
+	if linked {
+		parts = there.mergeWith(table, parts)
+		all = buildTrace(parts)
+	}
 	if len(copyUUID) > 0 {
 		all = new(trace.BuildCopy(originOfCopy(id, copyUUID[0]), parts...))
 		all.Steps = inOrder(all.Steps)
 	}
-	all.Incomplete = all.Incomplete || unanswered != nil || hasGap(all)
+	all.OtherSiteMissing = linked && !there.Answered
+	all.Incomplete = all.Incomplete || all.OtherSiteMissing || unanswered != nil || hasGap(all)
 	deleted := keepDiscardsOfDeleted(all, owner)
 	all.Filter(func(p *api.TraceLocation) bool {
 		p.Deleted = deleted[p.Shard]
@@ -131,7 +144,7 @@ func (r *Router) readTraces(ctx context.Context, sets []api.SetID, id api.MsgID)
 }
 
 func (r *Router) readTrace(ctx context.Context, set api.SetID, id api.MsgID) (trace.Findings, error) {
-	reply, err := api.RefusalToError(r.Do(ctx, set, api.Request{Call: &api.ReadTrace{ID: id}}))
+	reply, err := api.RefusalToError(r.DoHere(ctx, set, api.Request{Call: &api.ReadTrace{ID: id}}))
 	if err != nil {
 		return trace.Findings{}, err
 	}

@@ -84,6 +84,9 @@ func TestTwoSites(t *testing.T) {
 	require.Contains(t, north.confirm("south", "sites", pay...), "The switch has started")
 	south.callActionUntil("DescribeSites", `{"queues":true}`, `"siteDown":"wait","activeAt":["south"]`)
 	north.awaitText("sites", "The last switch, to south, ended")
+	id, err := north.client.Queue("pay").Send(t.Context(), "x")
+	require.NoError(t, err)
+	north.awaitText("trace?id="+id, "at the other site")
 	for _, lang := range []string{"en", "zh"} {
 		north.post("look", "lang", lang)
 		require.Contains(t, north.postAccepted("sites", "do", "force", "to", "north", "stopped", "1"), "--force --old-site-is-stopped")

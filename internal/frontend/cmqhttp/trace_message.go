@@ -32,6 +32,7 @@ func (c *call) traceMessage(ctx context.Context) error {
 	for _, s := range trace.Steps {
 		step := tracedStep{
 			Time: s.Time, Event: s.Kind, tracedPlace: placeOf(s.At), By: s.By, Count: s.Count, Until: s.Until, Reason: s.Cause, Text: s.Text, Nodes: s.Nodes,
+			OtherSite: s.OtherSite,
 		}
 		if s.Related != 0 {
 			step.Related = s.Related.String()
@@ -49,6 +50,10 @@ func (c *call) traceMessage(ctx context.Context) error {
 	c.envelope(nil)
 	c.key("complete")
 	c.out = strconv.AppendBool(c.out, !trace.Incomplete)
+	if trace.OtherSiteMissing {
+		c.key("otherSiteMissing")
+		c.out = strconv.AppendBool(c.out, true)
+	}
 	c.key("eventList")
 	c.out = append(c.out, api.ASCII(api.Payload(steps))...)
 	c.key("stateList")
@@ -80,6 +85,8 @@ type tracedStep struct {
 	Text    string         `json:"text,omitempty"`
 	Nodes   []api.NodeID   `json:"nodes,omitempty"`
 	Related string         `json:"relatedMsgId,omitempty"`
+
+	OtherSite bool `json:"otherSite,omitempty"`
 }
 
 type tracedCopy struct {

@@ -123,7 +123,7 @@ func (s *builder) apply(p *placement, f *MessageEvent, now int64) {
 	m, before := eventEffects[f.Kind], p.state
 	step := api.Step{
 		Time: f.Time, Kind: m.step, At: api.TraceLocation{Shard: f.Shard}, By: f.By.Info(), Other: api.TraceLocation{Shard: f.Other},
-		Count: int(f.Count), Until: f.Until, Cause: m.cause, Text: f.Text,
+		Count: int(f.Count), Until: f.Until, Cause: m.cause, Text: f.Text, OtherSite: f.OtherSite,
 	}
 	if f.Kind == event.HandlerFailed {
 		s.addStep(step)
@@ -197,7 +197,9 @@ func (s *builder) pushEnded(p *placement, step api.Step, result api.PushResult) 
 func (s *builder) fail(p *placement, at api.Step, f *MessageEvent) {
 	text, cause := api.Removal(f.Count).String(), f.Text
 	if result, reported := f.By.PushResult(); reported {
-		s.addStep(api.Step{Time: at.Time, Kind: api.StepPushFailed, At: at.At, By: at.By, Text: result.Answer})
+		s.addStep(api.Step{
+			Time: at.Time, Kind: api.StepPushFailed, At: at.At, By: at.By, Text: result.Answer, OtherSite: at.OtherSite,
+		})
 		cause = result.Answer
 		if p.attempts > 0 {
 			cause = fmt.Sprintf("%s at attempt %d", cause, p.attempts)
@@ -206,13 +208,13 @@ func (s *builder) fail(p *placement, at api.Step, f *MessageEvent) {
 	if cause != "" {
 		text += ": " + cause
 	}
-	s.addStep(api.Step{Time: at.Time, Kind: api.StepFailed, At: at.At, Text: text})
+	s.addStep(api.Step{Time: at.Time, Kind: api.StepFailed, At: at.At, Text: text, OtherSite: at.OtherSite})
 }
 
 // drop adds the step for a message that could not be delivered or read. It happens at the time and place of the step at.
 func (s *builder) drop(p *placement, at api.Step, why api.Removal) {
 	p.state = api.StateDropped
-	s.addStep(api.Step{Time: at.Time, Kind: api.StepDropped, At: at.At, Text: why.String()})
+	s.addStep(api.Step{Time: at.Time, Kind: api.StepDropped, At: at.At, Text: why.String(), OtherSite: at.OtherSite})
 }
 
 func (s *builder) addStep(step api.Step) {

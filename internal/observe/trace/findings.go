@@ -1,7 +1,6 @@
 package trace
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -22,6 +21,8 @@ type MessageEvent struct {
 	event.Event
 	Time  int64
 	Nodes []api.NodeID `json:",omitempty"` // nodes that have its entry; set if the event gives the message a position
+
+	OtherSite bool `json:"-"` // set by Interleave
 }
 
 func (f *MessageEvent) position() position { return position{f.Shard, f.Lane, f.Seq} }
@@ -39,8 +40,7 @@ func BuildCopy(isOrigin func(api.ShardID) bool, sets ...Findings) api.Trace {
 		}
 		s.incomplete, s.unrecorded = s.incomplete || set.Incomplete, s.unrecorded || set.Unrecorded
 	}
-	// Each set has its own clock, so only the epochs show which set had a shard first.
-	slices.SortStableFunc(all, func(a, b datedEvent) int { return cmp.Or(cmp.Compare(a.Shard, b.Shard), cmp.Compare(a.Epoch, b.Epoch)) })
+	slices.SortStableFunc(all, func(a, b datedEvent) int { return compareEvents(a.MessageEvent, b.MessageEvent) })
 	if isOrigin != nil {
 		all = eventsOfCopy(all, isOrigin)
 	}

@@ -24,7 +24,11 @@ type traceView struct {
 	Complete bool                `json:"complete"`
 	Events   []client.TraceEvent `json:"events"`
 	States   []client.TraceState `json:"states"`
+
+	OtherSiteMissing bool `json:"otherSiteMissing,omitempty"`
 }
+
+const otherSiteMissing = "the other site did not answer, or runs a release before 0.6.0; check it with: cmq site status"
 
 // Trace builds cmq trace.
 func Trace(a *app.App) *cobra.Command {
@@ -44,6 +48,9 @@ func Trace(a *app.App) *cobra.Command {
 			t, err := c.Trace(ctx, id)
 			if err != nil {
 				return err
+			}
+			if len(t.Events) == 0 && t.OtherSiteMissing {
+				return fmt.Errorf("this site has no events of message %s, and %s", id, otherSiteMissing)
 			}
 			if len(t.Events) == 0 && !t.Complete {
 				return fmt.Errorf("the trace data from the time of message %s is missing. The message itself may still exist; look for it with cmq queue "+
@@ -75,17 +82,25 @@ func showTrace(a *app.App, id string, t *client.Trace) error {
 		}
 		rows = append(rows, []string{traceTime(e.Time), api.WithDestination(cmp.Or(e.Name(), deletedPlace), e.Destination), event, cmp.Or(callerText(e.By, withAccounts), "-"), eventDetails(e)})
 	}
-	for _, s := range t.States {
-		rows = append(rows, []string{"now", cmp.Or(s.Name(), deletedPlace), output.MessageState(s.State), cmp.Or(callerText(s.By, withAccounts), "-"), stateDetails(&s)})
+	when := "now"
+	if t.OtherSiteMissing {
+		when = "last known"
 	}
-	if len(t.States) == 0 {
+	for _, s := range t.States {
+		rows = append(rows, []string{when, cmp.Or(s.Name(), deletedPlace), output.MessageState(s.State), cmp.Or(callerText(s.By, withAccounts), "-"), stateDetails(&s)})
+	}
+	if len(t.States) == 0 && !t.OtherSiteMissing {
 		rows = append(rows, []string{"now", "-", "elsewhere", "-", "the message went to a queue that is deleted, or that your access key has no permission to see"})
 	}
-	if !t.Complete {
+	if t.OtherSiteMissing {
+		defer fmt.Fprintln(a.Stderr, "events may be missing, and the state may be out of date:", otherSiteMissing)
+	} else if !t.Complete {
 		defer fmt.Fprintln(a.Stderr,
-			"events may be missing: some nodes did not respond or lack part of their trace data, or the message has thousands of events")
+			"events may be missing: some nodes did not respond or lack part of their trace data, or the message has thousands of events. "+
+				"After a forced failover, the last events may have been undone")
 	}
 	view := traceView{ID: id, Complete: t.Complete, Events: t.Events, States: append([]client.TraceState{}, t.States...)}
+	view.OtherSiteMissing = t.OtherSiteMissing
 	return a.Show(view, []string{"TIME", "WHERE", "EVENT", "BY", "DETAILS"}, rows)
 }
 
@@ -173,5 +188,8 @@ func eventDetails(e *client.TraceEvent) string {
 		parts = append(parts, withLabel("stored on node ", nodes))
 	}
 	parts = append(parts, withLabel(cmp.Or(untilLabels[e.Event], "in flight until "), traceTime(e.Until)))
+	if e.OtherSite {
+		parts = append(parts, "at the other site")
+	}
 	return strings.Join(slices.DeleteFunc(parts, func(p string) bool { return p == "" }), "; ")
 }

@@ -25,3 +25,14 @@ func TestTraceNamesAccountsIfThereAreSeveral(t *testing.T) {
 	require.Regexp(t, `(?s)AKIDa of account shop\n.*AKIDb of account 30\n.* account billing\n`,
 		show(shop, client.Caller{Account: "30", Key: "AKIDb"}, client.Caller{Account: "40", AccountName: "billing"}))
 }
+
+func TestTraceSaysThatTheOtherSiteDidNotAnswer(t *testing.T) {
+	var out bytes.Buffer
+	trace := &client.Trace{
+		OtherSiteMissing: true,
+		Events:           []client.TraceEvent{{Event: "sent", OtherSite: true}},
+		States:           []client.TraceState{{State: "ready"}},
+	}
+	require.NoError(t, showTrace(&app.App{Stdout: &out, Stderr: &out}, "1", trace))
+	require.Regexp(t, `sent .*at the other site\nlast known .*ready.*\n.*the other site did not answer`, out.String())
+}
