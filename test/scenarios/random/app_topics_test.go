@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/sim/check"
 	"github.com/opencmq/cmq/test/nodetest"
@@ -104,8 +105,11 @@ func (a *app) fanOut() {
 // coupons publishes to a queue whose delay the subscription uses.
 func (a *app) coupons() {
 	topic := a.newTopic("orders", client.TopicSettings{})
-	b := a.subscribeQueue(topic, "coupons", client.Settings{Delay: new(time.Second)},
-		client.Subscription{Push: client.PushSettings{QueueDelay: new(true)}})
+	subscription := client.Subscription{Push: client.PushSettings{QueueDelay: new(true)}}
+	if api.SharedLevel(a.initialLevel) < api.FeatureQueueDelay { // only the formats of SNS get the delay
+		subscription = client.Subscription{NotifyContentFormat: client.FormatSNSRaw}
+	}
+	b := a.subscribeQueue(topic, "coupons", client.Settings{Delay: new(time.Second)}, subscription)
 	a.maybeMove(adminapi.Subject{Name: topic, Topic: true})
 	due := a.now() + time.Second - check.Eps(time.Second)
 	a.produce(3, "", func(ctx context.Context, bodies []string) error {
