@@ -52,8 +52,9 @@ type PeekOptions struct {
 	IDs  string            // has one of these ids, which are separated by commas; at most 200
 	Dead *DeadLetterFilter // is a dead letter that matches this filter
 
-	// Unwrap applies Word, JSONPath and Header to the published message, if a body is an SNS envelope. Header then finds its
-	// attributes and its "Subject". Bodies are returned as they are stored. An earlier release gives ErrCannotUnwrap.
+	// Unwrap applies JSONPath and Header to the published message, if a body is an SNS envelope. Header then finds its
+	// attributes and its "Subject". From release 0.6, Word needs it only for binary messages and attributes.
+	// Bodies are returned as they are stored. A release before 0.5 gives ErrCannotUnwrap.
 	Unwrap bool
 }
 

@@ -76,6 +76,24 @@ func (e *Envelope) contains(word *wordSearch) bool {
 		slices.ContainsFunc(e.Typed, func(a TypedAttribute) bool { return word.in([]byte(a.Name)) || word.in(a.Value) })
 }
 
+// isEnvelopeWithout reports whether a body is an envelope that does not contain the word. Unlike OpenEnvelope, it accepts an
+// empty message, which a publisher can choose for one protocol.
+func isEnvelopeWithout(word *wordSearch, body []byte) bool {
+	if len(word.lowered) == 0 || !MayBeEnvelope(body) {
+		return false
+	}
+	e := ParseEnvelope(body)
+	return e != nil && e.TopicARN != "" && !e.contains(word)
+}
+
+// AddTo returns the attributes of the message that carries the envelope, completed by the envelope's subject and attributes.
+func (e *Envelope) AddTo(stored PackedAttributes) MessageAttributes {
+	all := stored.Unpack()
+	all.Subject = cmp.Or(all.Subject, e.Subject)
+	all.AddMissing(e.Typed)
+	return all
+}
+
 // hasAttribute reports whether an attribute has this name in any case, and this value unless that is nil. The subject counts
 // as the attribute Subject.
 func (e *Envelope) hasAttribute(name string, value *string) bool {

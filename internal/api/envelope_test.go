@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestFiltersLookIntoEnvelopesOnlyWithUnwrap(t *testing.T) {
+func TestFiltersOnEnvelopesWithAndWithoutUnwrap(t *testing.T) {
 	const envelope = `{"Type" : "Notification", "MessageId": "id-55", "TopicArn": "arn:news", "Subject": "Gr\u00fc\u00dfe",
 		"Message": "{\"order\":{\"id\":17,\"item\":\"\\u8336 \\\"pot\\\"\"}}", "Signature": "ab99cd",
 		"MessageAttributes": {"region": {"Type": "String", "Value": "eu"}, "key": {"Type": "Binary", "Value": "AP8="}}}`
@@ -26,9 +26,14 @@ func TestFiltersLookIntoEnvelopesOnlyWithUnwrap(t *testing.T) {
 		"text with quotes":      {envelope, Peek{Word: []byte(`"id":17`)}, true, true},
 		"text in the subject":   {envelope, Peek{Word: []byte("grüße")}, true, true},
 		"text in an attribute":  {envelope, Peek{Word: []byte("EU")}, true, true},
-		"text in the signature": {envelope, Peek{Word: []byte("99")}, true, false},
+		"text in the signature": {envelope, Peek{Word: []byte("99")}, false, false},
+		"member name":           {envelope, Peek{Word: []byte("topic")}, false, false},
+		"empty message":         {`{"Type":"Notification","TopicArn":"a","Message":""}`, Peek{Word: []byte("topic")}, false, false},
+		"topic":                 {envelope, Peek{Word: []byte("arn:news")}, true, true},
+		"part of the topic":     {envelope, Peek{Word: []byte("news")}, false, false},
 		"published id":          {envelope, Peek{Word: []byte("id-55")}, true, true},
-		"envelope's own path":   {envelope, Peek{JSON: "TopicArn", Word: []byte("99")}, true, true},
+		"envelope's own path":   {envelope, Peek{JSON: "TopicArn", Word: []byte("pot")}, true, true},
+		"path and signature":    {envelope, Peek{JSON: "TopicArn", Word: []byte("99")}, false, false},
 		"attribute":             {envelope, Peek{JSON: "TopicArn", Header: "Region", HeaderValue: new("eu")}, false, true},
 		"other attribute value": {envelope, Peek{JSON: "order", Header: "region", HeaderValue: new("us")}, false, false},
 		"binary attribute":      {envelope, Peek{Header: "key", HeaderValue: new("AP8=")}, false, true},

@@ -17,14 +17,15 @@ type Peek struct {
 	Since int64    `json:"since,omitempty"` // sent at or after this time
 	Until int64    `json:"until,omitempty"` // sent before this time; 0: no limit
 	ID    MsgID    `json:"id,omitempty"`    // has this id; State is then ignored
-	Word  []byte   `json:"word,omitempty"`  // the body contains this, ignoring case and JSON escapes
+	Word  []byte   `json:"word,omitempty"`  // the body contains this, ignoring case and JSON escapes; see contentMatcher
 	JSON  JSONPath `json:"json,omitempty"`  // the body is JSON and has a value at this path
 	Value *string  `json:"value,omitempty"` // that value is this string, number, true, false or null; nil: any
 
 	Header      string  `json:"header,omitempty"`      // has this header
 	HeaderValue *string `json:"headerValue,omitempty"` // that header has this value; nil: any
 
-	// Unwrap applies Word, JSON and Header to the published message, if the body is an Envelope. It needs FeatureUnwrap.
+	// Unwrap also applies JSON and Header to the published message, if the body is an Envelope, and lets Word find bytes that
+	// the envelope has in Base64. It needs FeatureUnwrap.
 	Unwrap bool `json:"unwrap,omitempty"`
 
 	// GroupID restricts the peek to one group, at all priorities. The empty id is the group of the messages without an id in a FIFO
@@ -119,26 +120,20 @@ func (p *Peek) Matcher() (func(*Message) bool, error) {
 
 // contentMatcher is the part of Matcher for Word, JSON and Header. hasValue is the matcher of JSON.
 //
-// With JSON or Header, Unwrap only adds matches. Searches turn it on for those filters, and must still show every message
+// In an envelope, Word must occur in what the publisher has sent. Without Unwrap, the stored message must pass the filters too,
+// so that no released command deletes more than it did. Unwrap only adds matches, so a search with it shows every message
 // that a job without it would delete.
 func (p *Peek) contentMatcher(hasValue func([]byte) bool) func(*Message) bool {
 	word := newWordSearch(p.Word)
-	asStored := func(m *Message) bool { return p.hasHeader(m) && word.in(m.Body) && hasValue(m.Body) }
-	if !p.Unwrap {
-		return asStored
-	}
 	steps, _ := p.JSON.steps() // Matcher has checked the path
-	namesField := p.JSON != "" || p.Header != ""
 	return func(m *Message) bool {
-		e := OpenEnvelope(m.Body)
-		if e == nil {
-			return asStored(m)
+		if p.Unwrap {
+			if e := OpenEnvelope(m.Body); e != nil {
+				header := p.hasHeader(m) || e.hasAttribute(p.Header, p.HeaderValue)
+				return header && (hasValue(m.Body) || e.hasValue(steps, p.Value)) && e.contains(word)
+			}
 		}
-		header, value := p.hasHeader(m), hasValue(m.Body)
-		if namesField && header && value && word.in(m.Body) {
-			return true
-		}
-		return (header || e.hasAttribute(p.Header, p.HeaderValue)) && (value || e.hasValue(steps, p.Value)) && e.contains(word)
+		return p.hasHeader(m) && word.in(m.Body) && hasValue(m.Body) && !isEnvelopeWithout(word, m.Body)
 	}
 }
 

@@ -19,7 +19,7 @@ type Resend struct {
 	Copies  []string              // see api.Peek
 	Source  api.QueueID           // the dead letter's source, because dead letters of several sources can have the same id; may be 0
 	From    *api.Position         // with Source, where the search starts; without Source, the dead letter's exact position; may be nil
-	Body    []byte                // nil: unchanged
+	Body    []byte                // nil: unchanged; for an SNS envelope, see edit
 	Headers *api.PackedAttributes // a result of api.ReadHeaders; nil: unchanged
 	// Attributes replaces the typed attributes and the system attributes, after Headers is applied; nil: unchanged.
 	Attributes *api.MessageAttributes
@@ -121,43 +121,6 @@ func (b *Backend) Resend(ctx context.Context, t Target, r Resend) (_ Resent, err
 		result.AlreadyRemoved = err == nil && !result.Deleted && b.isRemoved(ctx, t, at)
 	}
 	return result, nil
-}
-
-// edit applies the edits to a dead letter.
-func (r *Resend) edit(m *api.Message) error {
-	before := m.Attributes.Unpack().Typed
-	for _, name := range r.Remove {
-		if !slices.ContainsFunc(before, func(a api.TypedAttribute) bool { return a.Name == name }) {
-			return errNoAttribute
-		}
-	}
-	if r.Body != nil {
-		m.Body = r.Body
-	}
-	if r.Headers != nil {
-		m.Attributes = m.Attributes.WithHeaders(*r.Headers)
-	}
-	if r.Attributes != nil {
-		all := m.Attributes.Unpack()
-		all.Typed, all.SystemAttributes = r.Attributes.Typed, r.Attributes.SystemAttributes
-		m.Attributes = all.Pack()
-	}
-	if len(r.Remove) > 0 {
-		all := m.Attributes.Unpack()
-		all.Typed = slices.DeleteFunc(all.Typed, func(a api.TypedAttribute) bool { return slices.Contains(r.Remove, a.Name) })
-		m.Attributes = all.Pack()
-	}
-	if len(r.Set) > 0 {
-		all := m.Attributes.Unpack()
-		others := all.Typed
-		all.Typed = slices.Clone(r.Set)
-		all.AddMissing(others)
-		if len(all.Typed) > api.MaxAttributes {
-			return api.ErrAttributes("the copy would have %d attributes; a message can have %d", len(all.Typed), api.MaxAttributes)
-		}
-		m.Attributes = all.Pack()
-	}
-	return nil
 }
 
 // runningJobMatcher returns a function that reports whether a job is running on the target, and has filters that match a message.

@@ -8,7 +8,7 @@ import (
 )
 
 // In some seeds the messages that jobs move are SNS envelopes, and the jobs search for a word in the published message. Every
-// envelope also has that word in its signature, so a job that loses api.Peek.Unwrap moves too many messages.
+// envelope also has that word in its signature, so a job that searches the whole body moves too many messages.
 
 const (
 	wantedWord    = "wanted"
@@ -28,10 +28,7 @@ func (a *actor) wrap(body string) string {
 
 // envelopeFilter selects the same messages before and after the upgrade.
 func (w *world) envelopeFilter() api.Peek {
-	if w.sharesLevel(api.FeatureUnwrap) {
-		return api.Peek{Word: []byte(wantedWord), Unwrap: true}
-	}
-	return api.Peek{Word: []byte(wantedMessage)}
+	return api.Peek{Word: []byte(wantedWord), Unwrap: w.sharesLevel(api.FeatureUnwrap)}
 }
 
 // checkSelected checks that the filter selects a message that a job has moved out of the queue.

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -33,7 +34,7 @@ func TestPeekLooksIntoEnvelopesAndJobsAskForUnwrap(t *testing.T) {
 		require.Contains(t, errs, "add --unwrap")
 		require.Empty(t, n.run("queue", "peek", "q", filter, "--unwrap=false"))
 	}
-	require.Contains(t, n.pipe("", "queue", "peek", "q", "--search", "17"), "to leave them out, add --unwrap")
+	require.Regexp(t, `^ID.*\n.*"id":17}\n$`, n.run("queue", "peek", "q", "--search", "17"))
 
 	errs := n.pipe("", "queue", "delete-messages", "q", "--json-path", "id=17", "--yes",
 		"--secret-id", n.SecretID(), "--secret-key", n.SecretKey())
@@ -58,6 +59,41 @@ func TestOutputForScriptsIncludesEnvelopesOnlyOnRequest(t *testing.T) {
 		require.Contains(t, errs, "to include them, add --unwrap")
 		require.Contains(t, n.run("queue", "peek", "q", "--all", format, "--json-path=id=17", "--unwrap"), "Notification")
 		require.Contains(t, n.run("queue", "peek", "q", format, "--json-path=Message.id=17"), "Notification")
+	}
+}
+
+func TestResendEditsThePublishedMessageAndKeepsItsEnvelope(t *testing.T) {
+	const head = `{"Type":"Notification","MessageId":"1","TopicArn":"t","Other":[1.0],"Subject":"s","Message":`
+	envelope := func(message, attributes string) string {
+		return fmt.Sprintf(`%s%q,"MessageAttributes":{%s}}`, head, message, attributes)
+	}
+	const region, encoding = `"region":{"Type":"String","Value":"eu"}`, `"cmq.bodyEncoding":{"Type":"String","Value":"base64"},`
+	const inner = `{"Type":"Notification","MessageId":"2","TopicArn":"u","Message":"a"}`
+	old, nested := envelope("old", region)+" ", envelope(inner+" ", region)
+	n := memoryNode{cmqtest.Start(t), t}
+	n.run("queue", "create", "failed")
+	n.run("queue", "create", "q", "--dead-letter", "failed", "--max-receives", "5")
+	q := n.Client().Queue("q")
+	for _, row := range []struct{ stored, flag, want, header string }{
+		{old, "--from=q", old, ""},
+		{old, "--body=new", envelope("new", region), ""},
+		{old, "--body=\xff", envelope("/w==", encoding+region), ""},
+		{old, "--body=" + inner, inner, ""},
+		{old, "--remove-header=REGION", head + `"old"}`, ""},
+		{old, "--attribute=region:Number=5", envelope("old", `"region":{"Type":"Number","Value":"5"}`), ""},
+		{old, "--header=by=ann", envelope("old", `"by":{"Type":"String","Value":"ann"},`+region), "ann"},
+		{nested, "--body=" + inner, envelope(inner, region), ""},
+		{nested, "--body=" + old, old, ""},
+	} {
+		id := strings.TrimSpace(n.run("send", "q", row.stored))
+		n.run("message", "dead-letter", "q", id)
+		require.Eventually(t, func() bool { return n.run("queue", "peek", "failed") != "" }, time.Minute, time.Millisecond)
+		n.run("queue", "resend", "failed", id, row.flag)
+		m, err := q.Receive(t.Context(), 10*time.Second)
+		require.NoError(t, err)
+		require.Equal(t, row.want, m.Body, row.flag)
+		require.Equal(t, row.header, m.Headers.All()["by"], row.flag)
+		require.NoError(t, q.Delete(t.Context(), m.Handle))
 	}
 }
 

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/api"
 )
 
 func TestOneSNSDeadLetterIsFoundAndRedriven(t *testing.T) {
@@ -44,4 +46,27 @@ func TestOneSNSDeadLetterIsFoundAndRedriven(t *testing.T) {
 	s.awaitReady("orders", 1)
 	s.awaitReady("failed", 2)
 	require.Contains(t, s.page("queue/orders/messages"), "teapot")
+}
+
+func TestEditorShowsThePublishedMessageAndKeepsItsEnvelope(t *testing.T) {
+	t.Parallel()
+	s := open(t).withDeadLetterQueue("orders")
+	s.postAccepted("topics", "name", "t")
+	s.postAccepted("topic/t/subscribe", "subscription", "s", "protocol", "queue", "endpoint", "orders", "notifyContentFormat", "SNS")
+	s.postAccepted("topic/t/publish", "body", "teapot", "header", "kept=1\nremoved=2", "system", "Subject=paid")
+	orders := s.client.Queue("orders")
+	m, err := orders.Receive(t.Context(), 10*time.Second)
+	require.NoError(t, err)
+	require.NoError(t, orders.DeadLetter(t.Context(), m.Handle, "bad"))
+	s.awaitReady("failed", 1)
+
+	path := "queue/failed/message/" + m.UUID + "/edit"
+	require.Regexp(t, `(?s)>\nteapot</textarea>.*>kept=1\nremoved=2<.*Subject=paid`, s.page(path))
+	s.postAccepted(path, "body", "cup", "header", "kept=1", "system", "Subject=refunded")
+	edited, err := orders.Receive(t.Context(), 10*time.Second)
+	require.NoError(t, err)
+	want := api.OpenEnvelope([]byte(m.Body))
+	want.Message, want.Subject, want.Typed = []byte("cup"), "refunded", want.Typed[:1]
+	require.Equal(t, want, api.OpenEnvelope([]byte(edited.Body)))
+	require.Empty(t, edited.Headers.All())
 }

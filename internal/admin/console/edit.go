@@ -48,7 +48,16 @@ func (e bodyEditor) body(typed []byte) ([]byte, error) {
 	return typed, nil
 }
 
-// requestedDeadLetter returns the dead letter that the URL names.
+// editable returns the message with the body and the attributes that lists show. Backend.Resend keeps an envelope around them.
+func (s peekedMessage) editable() *peekedMessage {
+	if e := s.Envelope(); e != nil {
+		all := e.AddTo(s.Attributes)
+		s.Body, s.Attributes = e.Message, all.Pack()
+	}
+	return &s
+}
+
+// requestedDeadLetter returns the dead letter that the URL names, in its editable form.
 func (v *pageRequest) requestedDeadLetter(q *queueHead) (*peekedMessage, error) {
 	m, _, err := v.requestedMessage(q)
 	switch {
@@ -57,7 +66,7 @@ func (v *pageRequest) requestedDeadLetter(q *queueHead) (*peekedMessage, error) 
 	case m.Source == nil:
 		return nil, v.localizedError("edit.notDead")
 	}
-	return m, nil
+	return m.editable(), nil
 }
 
 func (v *pageRequest) editPage(q *queueHead) error {
@@ -68,6 +77,7 @@ func (v *pageRequest) editPage(q *queueHead) error {
 	if m == nil || m.Source == nil { // that page says what has happened to the message
 		return v.message(q)
 	}
+	m = m.editable()
 	editor := editorFor(m.Body)
 	data := &editPage{peekedMessage: *m, Text: editor.text(m.Body), Base64: editor.base64}
 	data.AttributeLines, data.SystemLines = attributeLines(m.Typed()), attributeLines(m.System())

@@ -3,7 +3,9 @@ package notification
 import (
 	"bytes"
 	"encoding/base64"
+	"encoding/json"
 	"fmt"
+	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -67,9 +69,46 @@ func Unwrap(id api.MsgID, body []byte, stored api.PackedAttributes) ([]byte, api
 	return e.Message, attributes.Pack()
 }
 
-// encode returns the envelope as JSON. It escapes all characters that SQS forbids in a body.
-func (e *envelope) encode() []byte {
-	text := api.CompactJSON(e)
+// Rewrap returns an envelope with another text, subject and attributes. body must be an envelope, which may come from AWS.
+// Its other members keep their values and their order. That includes the signature: the topic has not published the new text,
+// so it must not sign it.
+func Rewrap(body, text []byte, attributes *api.MessageAttributes) ([]byte, error) {
+	var e envelope
+	e.setMessage(text, attributes)
+	published := encodeJSON(struct {
+		Subject           string `json:",omitempty"`
+		Message           string
+		MessageAttributes map[string]attribute `json:",omitempty"`
+	}{e.Subject, e.Message, e.MessageAttributes})
+
+	decoder := json.NewDecoder(bytes.NewReader(body))
+	if _, err := decoder.Token(); err != nil {
+		return nil, err
+	}
+	result := []byte("{")
+	for decoder.More() {
+		name, err := decoder.Token()
+		if err != nil {
+			return nil, err
+		}
+		var value json.RawMessage
+		if err := decoder.Decode(&value); err != nil {
+			return nil, err
+		}
+		switch strings.ToLower(fmt.Sprint(name)) { // api.ParseEnvelope ignores case too
+		case "subject", "message", "messageattributes":
+		default:
+			result = fmt.Appendf(result, "%s:%s,", encodeJSON(name), value)
+		}
+	}
+	return append(result, published[1:]...), nil
+}
+
+func (e *envelope) encode() []byte { return encodeJSON(e) }
+
+// encodeJSON escapes all characters that SQS forbids in a body.
+func encodeJSON(v any) []byte {
+	text := api.CompactJSON(v)
 	for _, forbidden := range [...]struct{ character, escape string }{{"\ufffe", `\ufffe`}, {"\uffff", `\uffff`}} {
 		if bytes.Contains(text, []byte(forbidden.character)) {
 			text = bytes.ReplaceAll(text, []byte(forbidden.character), []byte(forbidden.escape))

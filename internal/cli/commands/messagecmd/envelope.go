@@ -80,6 +80,7 @@ func (p *peekOptions) unwrapAdvice(found []client.PeekedMessage) string {
 	case p.Unwrap:
 		return "found inside SNS envelopes; " + unwrapForJobs
 	}
+	// Only a server before release 0.6 finds such messages.
 	return "some messages have the text only in their SNS envelope, such as its signature; to leave them out, add --unwrap"
 }
 

@@ -89,11 +89,11 @@ func queuePeek(a *app.App) *cobra.Command {
 func (p *peekOptions) addContentFlags(f *pflag.FlagSet) {
 	f.StringVar(&p.since, "since", "", "only messages sent at this `TIME` or later")
 	f.StringVar(&p.until, "until", "", "only messages sent before this `TIME`")
-	f.StringVar(&p.Word, "search", "", "only messages whose body contains this text, ignoring case")
+	f.StringVar(&p.Word, "search", "", "only messages whose body, as its publisher sent it, contains this text, ignoring case")
 	f.StringVar(&p.header, "header", "", "only messages that have a header with this `NAME`; with NAME=TEXT, the header must have that value")
 	f.StringVar(&p.path, "json-path", "", "only JSON messages that have a value at this `PATH`; with order.id=17, the value must be 17")
 	f.BoolVar(&p.Unwrap, "unwrap", false,
-		"apply --search, --json-path and --header to the message, subject and attributes inside an SNS envelope")
+		"apply --json-path and --header inside SNS envelopes, and --search to their binary values")
 }
 
 // addFilterFlags is like addContentFlags, but also adds the flags that select dead letters by source and cause.

@@ -46,6 +46,7 @@ func queueResend(a *app.App) *cobra.Command {
 		Use: "resend NAME ID", Short: "edit a dead letter and send it to its source", Args: cmdline.ExactArgs("NAME", "ID"),
 		Long: "Sends a copy of a dead letter to the queue or subscription that it came from, and then deletes the dead letter from the dead-letter\n" +
 			"queue NAME. The flags change the body, headers and attributes of the copy. The copy has a new id, and cmq trace links the two.\n" +
+			"An SNS envelope is kept around the changed message, unless the new body is a whole envelope. It is not signed again.\n" +
 			"If dead letters of several sources have this id, choose one source with --from.",
 		Example: "  cmq queue resend failed-orders 4503599627395072 --body '{\"customer\":17}' --header fixed-by=ann",
 	}
@@ -142,7 +143,7 @@ func (r *resender) run(ctx context.Context, a *app.App, c *client.Client, q *cli
 
 // readDeadLetter returns the dead letter to resend. If the id is ambiguous, it returns the first match, and the server refuses the resend.
 func (r *resender) readDeadLetter(ctx context.Context, q *client.Queue, id string) (*client.PeekedMessage, error) {
-	look := client.PeekOptions{IDs: id, State: client.StateAll, MaxBody: 1, Dead: &client.DeadLetterFilter{SourceID: r.SourceID}}
+	look := client.PeekOptions{IDs: id, State: client.StateAll, Dead: &client.DeadLetterFilter{SourceID: r.SourceID}}
 	for more := true; more; {
 		page, err := q.Peek(ctx, look)
 		if err != nil {
@@ -169,6 +170,13 @@ func (r *resender) editHeaders(ctx context.Context, q *client.Queue, id string) 
 		if _, isHeader := r.Headers[a.Name]; isHeader {
 			continue
 		}
+		names = append(names, a.Name)
+		if containsFold(r.remove, a.Name) {
+			r.RemoveAttributes = append(r.RemoveAttributes, a.Name)
+		}
+	}
+	published := cmp.Or(api.OpenEnvelope([]byte(m.Body)), new(api.Envelope))
+	for _, a := range published.Typed {
 		names = append(names, a.Name)
 		if containsFold(r.remove, a.Name) {
 			r.RemoveAttributes = append(r.RemoveAttributes, a.Name)
