@@ -74,6 +74,8 @@ var permittedDifferences = map[api.Level][]rule{
 	},
 	api.Level5: {
 		newerBackup, prunedOperators, escapedHandles,
+		because("a default limit may be raised: new topics accept SNS's size", `^new: \$ cmq (topic|export) `,
+			`(?i)size: "(65536|64K)" became "(262144|256K)"$`),
 		because("the advice is for people", `alarm rule list`, `^\.restart-blocked\.advice: "`),
 		because(filtersDisagree, `^new: .*try missing`, `^: "absent object" became "absent list null object"$`),
 		because("corrected: a purge deleted a message that was reported as dead-lettered", `peek kept --body`,
