@@ -93,8 +93,8 @@ func TestMetadataDoesNotWaitForACopy(t *testing.T) {
 	}
 }
 
-// requireShortBacklog sends 400 kB/s for ten seconds, and checks that the backlog is gone soon afterwards.
-func requireShortBacklog(t *testing.T, n *nodetest.Node, queue string) {
+// requireShortBacklog sends 400 kB/s for ten seconds, and checks that the backlog is then gone within the limit.
+func requireShortBacklog(t *testing.T, n *nodetest.Node, queue string, limit time.Duration) {
 	var sends sync.WaitGroup
 	var acknowledged atomic.Int64
 	for range 400 {
@@ -108,7 +108,7 @@ func requireShortBacklog(t *testing.T, n *nodetest.Node, queue string) {
 	ended := time.Now()
 	sends.Wait()
 	assert.NoError(t, sendRandom(t, n, queue, 1))
-	assert.Less(t, time.Since(ended), 4*time.Second)
+	assert.Less(t, time.Since(ended), limit)
 	assert.Greater(t, acknowledged.Load(), int64(100))
 }
 
@@ -119,7 +119,8 @@ func TestBacklogBehindAFullLinkStaysShort(t *testing.T) {
 			leader, near, far := b.roles()
 			nodetest.Impair(b.Machines(leader), b.Machines(near, far), narrowLink)
 			saturated := func() bool { return b.Node(leader).Network.Transport().Saturated(far) }
-			requireShortBacklog(t, b.Node(leader), "backlog")
+			// A send may wait 4 s at the leader, and then for the entries in flight.
+			requireShortBacklog(t, b.Node(leader), "backlog", 6*time.Second)
 			require.True(t, saturated())
 			b.within(10*time.Second, func() bool { return !saturated() })
 		})
@@ -132,7 +133,7 @@ func TestBacklogBehindAFullLinkStaysShort(t *testing.T) {
 			require.NoError(t, err)
 			<-time.After(3 * time.Second)
 			nodetest.Impair(active.Machines(), standby.Machines(), narrowLink)
-			requireShortBacklog(t, active.Node(1), "orders")
+			requireShortBacklog(t, active.Node(1), "orders", 4*time.Second)
 		})
 	})
 }

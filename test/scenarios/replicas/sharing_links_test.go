@@ -188,7 +188,7 @@ func TestSiteStatusNamesALinkThatMirroringSaturates(t *testing.T) {
 				active, standby := nodetest.StartSites(t, 3, withoutBalancing)
 				leader := createOrders(active, mode)
 				nodetest.Impair(active.Machines(), standby.Machines(), narrowLink)
-				requireShortBacklog(t, active.Node(leader), "orders")
+				requireShortBacklog(t, active.Node(leader), "orders", 4*time.Second)
 				status := siteStatus(active, leader%3+1)
 				require.Len(t, status.Troubles, 1)
 				require.Equal(t, kind, status.Troubles[0].Kind)
