@@ -54,7 +54,7 @@ race: export GOFLAGS := $(shell $(GO) env GOFLAGS) $(RACE_FLAGS)
 # With more than one processor, the race detector sometimes crashes when timers fire in tests that use testing/synctest
 # (golang/go#78156). It finds races with one processor too, because it checks synchronization, not simultaneous execution.
 race: ## the concurrent packages and the scenarios of whole nodes, with the race detector
-	@CGO_ENABLED=1 RAPID_CHECKS=20 RAPID_STEPS=15 $(GO) $(GOTEST) -race -p 3 -cpu 1 -parallel 4 $(CONCURRENT)
+	@CGO_ENABLED=1 RAPID_CHECKS=20 RAPID_STEPS=15 $(GO) $(GOTEST) -race -p 2 -cpu 1 -parallel 4 $(CONCURRENT)
 
 # go test must not reuse results here: it does not know that these tests depend on the cmq program that they build.
 # The two longest packages are named so that they start first. Each package runs once. make test has run SCENARIOS.
