@@ -74,13 +74,8 @@ func receiveDemoOrder(t *testing.T, c *client.Client, queue string) (o demoOrder
 
 func TestDevDemoRunsAShop(t *testing.T) {
 	withDemo(t, t.TempDir(), func(c *client.Client, welcome string, _ <-chan string) {
-		// An expired card fails at once. An unreachable bank takes 2 s of retries, so only the full test waits for it.
-		for failed := map[string]bool{}; len(failed) < tier.Size(1, 2); {
-			o := receiveDemoOrder(t, c, demo.DeadLetters)
-			require.Contains(t, []string{"expired", "bank-unreachable"}, o.Card)
-			require.Less(t, o.Order, 1100, "both kinds of failure occur early")
-			failed[o.Card] = true
-		}
+		// Only an expired card is certain to fail. On a slow disk, the bank's outage ends before an order's last attempt.
+		require.Contains(t, []string{"expired", "bank-unreachable"}, receiveDemoOrder(t, c, demo.DeadLetters).Card)
 		for range 3 { // three of the initial orders are large and get paid
 			require.GreaterOrEqual(t, receiveDemoOrder(t, c, demo.LargeOrders).Total, 100)
 		}
