@@ -14,7 +14,7 @@ import (
 // cluster's name. A node of that release refuses the question, and its refusal shows whether it has that stamp. The error is a
 // connection error, a *RefusedError or an *AuthError.
 func (t *Transport) Ask(ctx context.Context, to api.NodeID, addr string, cluster uint64, question []byte) (answer []byte, err error) {
-	err = t.dial(ctx, to, addr, func(w *wire) error {
+	err = t.dial(ctx, t.cfg.Dial, to, addr, func(w *wire) error {
 		if _, err := w.sendHello(hello{version: helloVersion, kind: discovery, cluster: cluster, from: t.cfg.Node, to: to}); err != nil {
 			return err
 		}

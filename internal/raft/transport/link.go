@@ -44,6 +44,7 @@ type link struct {
 	up        bool         // control link only: PeerUp was called more recently than PeerDown
 	lastReply atomic.Int64 // time of the peer's latest answer, in nanoseconds since Transport.started
 	suspect   atomic.Bool  // AbortCalls was called, and the peer has not answered on this link since; see reconnect.go
+	roundTrip atomic.Int64 // of the latest hello, in nanoseconds
 	activity  activity
 
 	saturation saturation                 // bulk link only
@@ -88,7 +89,7 @@ func (l *link) run(ctx context.Context) {
 	failures := 0
 	for ctx.Err() == nil {
 		attempt := l.beginAttempt(ctx)
-		w, err := l.connect(attempt)
+		w, err := l.connect(ctx, l.t.dialerUntil(attempt))
 		if err == nil {
 			began := time.Now()
 			err = l.connected(ctx, w)
@@ -116,7 +117,7 @@ func retryPause(failures int) time.Duration {
 func pause(ctx context.Context, d time.Duration) { clock.Wait(ctx, clock.Real(), d, nil) }
 
 // connect dials and performs the handshake. It uses the address that worked last, or the next address after a failure.
-func (l *link) connect(ctx context.Context) (w *wire, err error) {
+func (l *link) connect(ctx context.Context, open dialer) (w *wire, err error) {
 	if l.kind == controlCall && !l.t.acceptsControlCalls(l.to) {
 		return nil, errors.New("the peer's release has no connection for control calls")
 	}
@@ -138,7 +139,7 @@ func (l *link) connect(ctx context.Context) (w *wire, err error) {
 		}
 		l.refused.Store(l.refusals > 0 && l.addr == l.at || l.refusals >= len(list))
 	}()
-	err = l.t.dial(ctx, l.to, l.addr, func(conn *wire) error {
+	err = l.t.dial(ctx, open, l.to, l.addr, func(conn *wire) error {
 		w = conn
 		return l.handshake(conn)
 	})
@@ -167,6 +168,7 @@ func (l *link) handshake(w *wire) error {
 	if own == nil {
 		return errors.New("this node has not joined a cluster yet")
 	}
+	sent := time.Now()
 	self, err := w.sendHello(hello{helloVersion, l.kind, own.stamp, l.t.cfg.Node, l.to, own.self})
 	if no, ok := errors.AsType[*RefusedError](err); ok {
 		l.t.handleRefusal(no)
@@ -174,6 +176,7 @@ func (l *link) handshake(w *wire) error {
 	if err != nil {
 		return err
 	}
+	l.roundTrip.Store(int64(time.Since(sent)))
 	switch {
 	case w.conn.(*deadlineConn).encrypted():
 		l.t.noteTLS(l.to)

@@ -9,9 +9,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/backoff"
+	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/raft/transport"
 	"github.com/opencmq/cmq/test/memnet"
 )
@@ -141,4 +144,60 @@ func TestIncomingConnectionTriggersRedial(t *testing.T) {
 		_, err := ask(t.Context(), a, 2, nil)
 		require.NoError(t, err)
 	})
+}
+
+// distantPair connects two nodes with TLS. As in a node, each aborts its calls while the other is silent. impair affects
+// both directions.
+func distantPair(t *testing.T, dials *atomic.Int64) (a, b *transport.Transport, impair func(memnet.Link) (heal func())) {
+	n := &memnet.Network{Buffer: 1 << 20}
+	hosts := []*memnet.Host{n.NewHost(), n.NewHost()}
+	la, err := hosts[0].Listen("a")
+	require.NoError(t, err)
+	lb, err := hosts[1].Listen("b")
+	require.NoError(t, err)
+	a, b, _, _ = pairOn(t, la, lb, func(c *transport.Config) {
+		withSecret("secret")(c)
+		c.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+			conn, err := hosts[c.Node-1].Dial(ctx, network, addr)
+			if err == nil {
+				dials.Add(1)
+			}
+			return conn, err
+		}
+	})
+	for peer, node := range map[api.NodeID]*transport.Transport{2: a, 1: b} {
+		go func() {
+			for range backoff.Attempts(t.Context(), clock.Real(), 100*time.Millisecond, 100*time.Millisecond) {
+				if node.SilentFor(peer) >= 900*time.Millisecond {
+					node.AbortCalls(peer)
+				}
+			}
+		}()
+	}
+	return a, b, func(l memnet.Link) func() { return memnet.Impair(hosts, hosts, l) }
+}
+
+func TestSlowLinkNeedsNoExtraConnections(t *testing.T) {
+	for _, roundTrip := range []time.Duration{100 * time.Millisecond, 300 * time.Millisecond, 500 * time.Millisecond} {
+		t.Run(roundTrip.String(), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var dials atomic.Int64
+				a, b, impair := distantPair(t, &dials)
+				<-time.After(time.Second)
+				links := dials.Swap(0)
+				impair(memnet.Link{Latency: roundTrip / 2})
+				dialsAfter := func(fault memnet.Link) int64 {
+					heal := impair(fault)
+					<-time.After(2 * time.Second)
+					heal()
+					<-time.After(6 * time.Second)
+					assert.True(t, a.Connected(2) && b.Connected(1))
+					<-time.After(time.Minute)
+					return dials.Swap(0)
+				}
+				assert.Equal(t, links, dialsAfter(memnet.Link{Reject: true}), "after a reset")
+				assert.Zero(t, dialsAfter(memnet.Link{Drop: true}), "after a silence that the connections have survived")
+			})
+		})
+	}
 }

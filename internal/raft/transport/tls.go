@@ -143,16 +143,16 @@ func (b *prefixedConn) Read(p []byte) (int, error) {
 
 // dial opens a connection, with TLS or plaintext according to the mode, and runs greet on it. Each attempt is limited by the
 // handshake timeout.
-func (t *Transport) dial(ctx context.Context, to api.NodeID, addr string, greet func(*wire) error) error {
+func (t *Transport) dial(ctx context.Context, open dialer, to api.NodeID, addr string, greet func(*wire) error) error {
 	mode := Mode(t.mode.Load())
 	if t.cfg.Auth == nil || mode == Off {
-		return t.dialOnce(ctx, addr, t.plainHandshake, greet)
+		return t.dialOnce(ctx, open, addr, t.plainHandshake, greet)
 	}
 	withTLS := func(ctx context.Context, conn net.Conn) (net.Conn, error) { return t.tlsHandshake(ctx, conn, to) }
-	err := t.dialOnce(ctx, addr, withTLS, greet)
+	err := t.dialOnce(ctx, open, addr, withTLS, greet)
 	if errors.Is(err, peerauth.ErrSilent) && mode == Auto && !t.hasUsedTLS(to) {
-		if err = t.dialOnce(ctx, addr, t.plainHandshake, greet); errors.Is(err, errCanTLS) {
-			err = t.dialOnce(ctx, addr, withTLS, greet)
+		if err = t.dialOnce(ctx, open, addr, t.plainHandshake, greet); errors.Is(err, errCanTLS) {
+			err = t.dialOnce(ctx, open, addr, withTLS, greet)
 		}
 	}
 	if no, ok := errors.AsType[*authFailed](err); ok {
@@ -203,10 +203,13 @@ func checkCertificate(conn net.Conn, id api.NodeID) error {
 	return nil
 }
 
-func (t *Transport) dialOnce(ctx context.Context, addr string, upgrade func(context.Context, net.Conn) (net.Conn, error), greet func(*wire) error) error {
+func (t *Transport) dialOnce(
+	ctx context.Context, open dialer, addr string,
+	upgrade func(context.Context, net.Conn) (net.Conn, error), greet func(*wire) error,
+) error {
 	ctx, cancel := context.WithTimeout(ctx, t.cfg.HandshakeTimeout)
 	defer cancel()
-	conn, err := t.cfg.Dial(ctx, "tcp", addr)
+	conn, err := open(ctx, "tcp", addr)
 	if err != nil {
 		return err
 	}
