@@ -42,6 +42,7 @@ type (
 type Resolver struct {
 	Config
 	profile         config.SharedConfig
+	profileErr      error       // why profile is empty; a key in the environment works without it
 	credentialsFile string      // as AWS's parser names it in the source of a key
 	tls             *tls.Config // nil without a CA bundle
 
@@ -58,6 +59,7 @@ func NewResolver(ctx context.Context, c Config) (_ *Resolver, err error) {
 	if err != nil && needsProfile {
 		return nil, err
 	}
+	r.profileErr = err
 	if path := cmp.Or(c.Env("AWS_CA_BUNDLE"), r.profile.CustomCABundle); path != "" {
 		r.tls, err = readBundle(r.expandHome(path))
 		if err != nil {

@@ -13,8 +13,10 @@ import (
 	"io/fs"
 	"net/http"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/opencmq/cmq/internal/base/backoff"
@@ -33,11 +35,17 @@ type S3 struct {
 	Bucket, Prefix string
 	Credentials    awscredentials.Provider
 	Transport      http.RoundTripper
+
+	Attempts        int                    // for each request; it can only raise s3MinAttempts
+	IsRetryableCode func(code string) bool // says which error codes are temporary, beside 5xx and 429; may be nil
+
+	bucketRegion atomic.Value // a string that replaces Region, once the service has named the bucket's region
 }
 
 const (
-	// s3MaxAttempts is how often a request is sent after network errors, 5xx or 429. The backoff doubles after each attempt.
-	s3MaxAttempts    = 5
+	// After temporary failures, a request is repeated for leaseValidity, and is sent at least s3MinAttempts times. The
+	// backoff stays short, so that a writer renews its lease as soon as the service is back.
+	s3MinAttempts    = 5
 	s3InitialBackoff = 200 * time.Millisecond
 	// s3IdleLimit ends an attempt without progress. It allows a slow link to empty the socket's buffer after an upload.
 	s3IdleLimit = 2 * time.Minute
@@ -141,20 +149,27 @@ func (s *S3) url(object string, query url.Values) (*url.URL, error) {
 	return u, nil
 }
 
-func (s *S3) region() string { return cmp.Or(s.Region, "us-east-1") }
+func (s *S3) region() string {
+	named, _ := s.bucketRegion.Load().(string)
+	return cmp.Or(named, s.Region, "us-east-1")
+}
+
+// regionPattern matches a region that may become part of a host name.
+var regionPattern = regexp.MustCompile(`^[\w-]+$`)
 
 // do sends a request, retries it after temporary failures, and returns the body of the response.
 func (s *S3) do(ctx context.Context, method, object string, query url.Values, data []byte) ([]byte, error) {
-	u, err := s.url(object, query)
-	if err != nil {
-		return nil, err
-	}
-	for try := range backoff.Attempts(ctx, clock.Real(), s3InitialBackoff, time.Minute) {
+	began := time.Now()
+	for try := range backoff.Attempts(ctx, clock.Real(), s3InitialBackoff, leasePoll) {
+		u, err := s.url(object, query)
+		if err != nil {
+			return nil, err
+		}
 		answer, retryable, err := s.doOnce(ctx, method, u, data)
 		if err == nil || !retryable {
 			return answer, err
 		}
-		if try == s3MaxAttempts {
+		if try >= max(s.Attempts, s3MinAttempts) && time.Since(began) >= leaseValidity {
 			return nil, fmt.Errorf("%w: %w", errUnavailable, err)
 		}
 	}
@@ -175,7 +190,8 @@ func (s *S3) doOnce(ctx context.Context, method string, u *url.URL, data []byte)
 	if err != nil {
 		return nil, true, fmt.Errorf("%s: %w", s, err)
 	}
-	key.Sign(req, data, auth.Scope{Region: s.region(), Service: auth.ServiceS3})
+	signedFor := s.region()
+	key.Sign(req, data, auth.Scope{Region: signedFor, Service: auth.ServiceS3})
 	client := httpclient.New(IdleTransport{Next: s.Transport, Limit: s3IdleLimit}, 0)
 	resp, err := client.Do(req)
 	if err != nil {
@@ -188,13 +204,23 @@ func (s *S3) doOnce(ctx context.Context, method string, u *url.URL, data []byte)
 	if resp.StatusCode/100 == 2 {
 		return answer, false, nil
 	}
-	return nil, resp.StatusCode >= 500 || resp.StatusCode == http.StatusTooManyRequests, s.responseError(resp, answer, key.KeyID)
+	var body s3Error
+	_ = xml.Unmarshal(answer, &body) // the body may not be XML if a proxy has answered
+	region := cmp.Or(resp.Header.Get("X-Amz-Bucket-Region"), body.Region)
+	if region != signedFor && regionPattern.MatchString(region) { // like the AWS CLI, follow the bucket
+		s.bucketRegion.Store(region)
+		return nil, true, fmt.Errorf("the bucket %s is in the region %s, not %s: set AWS_REGION", s.Bucket, region, signedFor)
+	}
+	retryable = resp.StatusCode >= 500 || resp.StatusCode == http.StatusTooManyRequests ||
+		(s.IsRetryableCode != nil && s.IsRetryableCode(body.Code))
+	return nil, retryable, s.responseError(resp, body, key.KeyID)
 }
 
+// s3Error is the body of an error response.
+type s3Error struct{ Code, Message, Region string }
+
 // responseError converts an error response of the service to an error that says what to do.
-func (s *S3) responseError(resp *http.Response, answer []byte, keyID string) error {
-	var body struct{ Code, Message, Region string }
-	_ = xml.Unmarshal(answer, &body) // the body may not be XML if a proxy has answered
+func (s *S3) responseError(resp *http.Response, body s3Error, keyID string) error {
 	switch body.Code {
 	case "NoSuchKey":
 		return fs.ErrNotExist
@@ -205,9 +231,6 @@ func (s *S3) responseError(resp *http.Response, answer []byte, keyID string) err
 			resp.Request.URL.Host, keyID, body.Code)
 	case "AccessDenied":
 		return fmt.Errorf("the access key %s was denied access to the bucket %s; it needs permission to list, read, write and delete objects", keyID, s.Bucket)
-	}
-	if region := cmp.Or(resp.Header.Get("X-Amz-Bucket-Region"), body.Region); region != "" && region != s.region() {
-		return fmt.Errorf("the bucket %s is in the region %s, not %s: set AWS_REGION", s.Bucket, region, s.region())
 	}
 	if resp.StatusCode == http.StatusNotFound && body.Code == "" {
 		return fmt.Errorf("%s: %w", s, errBareNotFound)

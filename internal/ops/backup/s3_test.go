@@ -7,7 +7,9 @@ import (
 	"io/fs"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -113,4 +115,44 @@ func TestBucketWithDotsIsInThePath(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, row.want, u.String())
 	}
+}
+
+// The outage begins at each second of a run, so it also hits the renewals of the lease.
+func TestBackupOutlastsAnOutageOfTheBucket(t *testing.T) {
+	for code, status := range map[string]int{"SlowDown": 503, "RequestTimeout": 400} {
+		for start := time.Duration(0); start <= 8*time.Second; start += time.Second {
+			synctest.Test(t, func(t *testing.T) {
+				b, began := fakes3.New("b"), time.Now().Add(start)
+				s := inBucket(b, nil)
+				s.IsRetryableCode = func(code string) bool { return code == "RequestTimeout" }
+				s.Transport = direct{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+					if since := time.Since(began); since >= 0 && since < 13*time.Second {
+						fakes3.Refuse(w, status, code)
+						return
+					}
+					b.ServeHTTP(w, r)
+				})}
+				_, err := Create(t.Context(), fakeCluster{index: 11, slow: 8 * time.Second}, s, Options{})
+				require.NoError(t, err, "%s after %v", code, start)
+			})
+		}
+	}
+}
+
+func TestRequestsFollowTheRegionOfTheBucket(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, refusals := fakes3.New("b"), 0
+		s := inBucket(b, nil)
+		s.Transport = direct{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if strings.Contains(r.Header.Get("Authorization"), "/eu-west-1/") {
+				b.ServeHTTP(w, r)
+				return
+			}
+			refusals++
+			w.Header().Set("X-Amz-Bucket-Region", "eu-west-1")
+			fakes3.Refuse(w, http.StatusMovedPermanently, "PermanentRedirect")
+		})}
+		create(t, s, 11, 0)
+		require.Equal(t, 1, refusals)
+	})
 }

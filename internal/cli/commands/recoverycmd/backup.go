@@ -29,7 +29,7 @@ func Backup(a *app.App) *cobra.Command {
 			"PLACE is the backup location: a directory, or s3://BUCKET/PREFIX. Each backup run adds one generation to that location.\n\n" +
 			"For S3, the credentials and the region are found as by AWS's tools: in variables such as AWS_ACCESS_KEY_ID and AWS_REGION, in\n" +
 			"the profile AWS_PROFILE, or from the role of the pod, container or instance. To use an S3-compatible service other than\n" +
-			"Amazon's, set AWS_ENDPOINT_URL or --s3-endpoint.\n\n" +
+			"Amazon's, set --s3-endpoint, AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL or the profile's endpoint_url; the first one counts.\n\n" +
 			"With --key-file or --key-command the backup is encrypted. Each line is a key: the first one encrypts, and any one may decrypt.",
 	}
 	cmd.AddCommand(backupCreate(a), backupList(a), backupVerify(a), backupRestore(a), backupMessages(a))

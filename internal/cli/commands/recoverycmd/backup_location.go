@@ -19,7 +19,7 @@ import (
 func backupLocationFlags(cmd *cobra.Command) {
 	app.KeyFlags(cmd, "", "an encrypted backup")
 	cmd.Flags().String("s3-endpoint", "",
-		"URL of an S3-compatible service, such as https://s3.example.com, or https://{bucket}.s3.example.com to put the bucket in the host name (or AWS_ENDPOINT_URL)")
+		"URL of an S3-compatible service, such as https://s3.example.com, or https://{bucket}.s3.example.com to put the bucket in the host name (or AWS_ENDPOINT_URL_S3)")
 }
 
 // openBackupLocation returns the destination that the argument PLACE names, which encrypts if the command has a key.
@@ -61,37 +61,48 @@ func directoryOrBucket(a *app.App, cmd *cobra.Command, text string) (backup.Dest
 	if !bucket {
 		return backup.Dir(text), nil
 	}
-	s := &backup.S3{Endpoint: cmp.Or(endpoint, a.Env("AWS_ENDPOINT_URL"))}
+	s := &backup.S3{Endpoint: endpoint}
 	s.Bucket, s.Prefix, _ = strings.Cut(rest, "/")
 	s.Prefix = strings.Trim(s.Prefix, "/")
 	if s.Bucket == "" || strings.Trim(s.Bucket, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_") != "" {
 		return nil, exit.Usagef("%q has no valid bucket name: use s3://BUCKET/PREFIX", text)
 	}
-	if err := findCredentials(cmd.Context(), a, s); err != nil {
-		return nil, exit.Usagef("no credentials for %s: %v", text, err)
+	if err := configureBucket(cmd.Context(), a, s); err != nil {
+		return nil, err
 	}
 	return s, nil
 }
 
-// findCredentials sets the transport, the region and the credentials of s, and checks that the credentials can be fetched.
-func findCredentials(ctx context.Context, a *app.App, s *backup.S3) error {
+// configureBucket completes s from AWS's variables and profiles, and checks that the credentials can be fetched.
+func configureBucket(ctx context.Context, a *app.App, s *backup.S3) error {
 	resolver, err := awsconfig.NewResolver(ctx, awsconfig.Config{
 		Env: a.Env, Environ: a.Environ, Stderr: a.Stderr,
 	})
 	if err != nil {
-		return err
+		return exit.Usagef("no credentials for %s: %v", s, err)
 	}
 	s.Transport = httpclient.Transport(httpclient.Options{Proxy: true, TLS: resolver.TLS(), IdleConnections: 4})
-	s.Region = resolver.Region()
-	if a.Env("AWS_ACCESS_KEY_ID") != "" { // jobs of earlier releases may run beside a profile with another region
-		s.Region = a.Env("AWS_REGION")
+	s.Region, s.IsRetryableCode = cmp.Or(resolver.Region(), "us-east-1"), awsconfig.IsRetryableCode
+	s.Attempts, err = resolver.MaxAttempts()
+	if err != nil {
+		return exit.UsageError{Text: err.Error()}
 	}
-	region := cmp.Or(s.Region, "us-east-1")
-	s.Credentials, err = resolver.Provider(stsEndpoint(s.Endpoint, region), region)
+	// An endpoint that AWS's settings give only for S3 must not get the token of a role.
+	sts := stsEndpoint(cmp.Or(s.Endpoint, a.Env("AWS_ENDPOINT_URL")), s.Region)
+	if s.Endpoint == "" {
+		s.Endpoint, err = resolver.S3Endpoint()
+	}
+	if err != nil {
+		return exit.Usagef("the endpoint of %s is unknown: %v; correct the profile, or give --s3-endpoint", s, err)
+	}
+	s.Credentials, err = resolver.Provider(sts, s.Region)
 	if err == nil {
 		_, err = s.Credentials(ctx)
 	}
-	return err
+	if err != nil {
+		return exit.Usagef("no credentials for %s: %v", s, err)
+	}
+	return nil
 }
 
 // stsEndpoint returns where roles are assumed. Services other than Amazon's are expected to serve STS beside S3.
