@@ -2,9 +2,11 @@ package node
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/cluster/drift"
 	"github.com/opencmq/cmq/internal/raft/transport"
 )
@@ -14,7 +16,7 @@ import (
 func (n *Node) protections() (settings []string) {
 	peerTLS := n.network.Mode() != transport.Off
 	add := func(setting string, given bool) {
-		if given {
+		if given && !slices.Contains(settings, setting) {
 			settings = append(settings, setting)
 		}
 	}
@@ -26,6 +28,21 @@ func (n *Node) protections() (settings []string) {
 	add("tls.client_ca_file", n.opt.ClientTLS.ClientCA != "")
 	add("auth.issuers", len(n.opt.Issuers) > 0)
 	add("storage.erase_deadline", n.opt.Storage.EraseDeadline > 0)
+	shared := n.sharedSettings()
+	encrypts := slices.ContainsFunc(shared, func(s drift.Setting) bool {
+		return s.Name == drift.StorageEncryption && s.Value == "on"
+	})
+	for _, s := range shared {
+		switch s.Name {
+		case "peer.tls", drift.StorageEncryption: // the credentials and the key turn these on
+		case "cluster.secret_file", "peer.cert_file", "peer.ca_file":
+			add(s.Name, peerTLS && !s.Default)
+		case "storage.key_file", "storage.key_command":
+			add(s.Name, encrypts && !s.Default)
+		default:
+			add(s.Name, s.Impact == adminapi.ImpactSecurity && !s.Default)
+		}
+	}
 	return settings
 }
 

@@ -16,7 +16,7 @@ type BackupInfo struct {
 	// FirstBlock is where the logs of the data sets begin, if site.number is above 9.
 	FirstBlock api.IndexBlock `json:"firstBlock,omitzero"`
 	// Protections names the security settings that the answering node has in its configuration, which is not part of a backup:
-	// cluster.secret_file, peer.cert_file, tls.cert_file, tls.required, tls.admin_required and tls.client_ca_file.
+	// all that differ from their defaults, such as cluster.secret_file, tls.required and storage.key_file.
 	Protections []string `json:"protections,omitempty"`
 	// Encrypted is set if some node encrypts its files. The cluster then sends its data only with RecipientParam.
 	Encrypted bool `json:"encrypted,omitempty"`

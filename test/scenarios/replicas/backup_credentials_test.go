@@ -39,3 +39,13 @@ func TestRestoredNodeNeedsItsCredentials(t *testing.T) {
 		})
 	}
 }
+
+func TestRestoreListsEverySecuritySetting(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		m := nodetest.New(t)
+		place, _ := backupOfOneNode(m, configured(t, "CMQ_AUTH_UNSIGNED_ADMIN=off", "CMQ_CONSOLE_KEY_SIGN_IN=off",
+			"CMQ_PROXY_TRUSTED=10.0.0.0/8", "CMQ_STORAGE_KEY_FILE=storage.key", "CMQ_MONITOR_INTERVAL=5s"), false)
+		want := []string{"auth.unsigned_admin", "console.key_sign_in", "proxy.trusted", "storage.key_file"}
+		require.ElementsMatch(t, want, restoreOn(m, 1, place).Protections)
+	})
+}
