@@ -29,8 +29,12 @@ var varyingValues = []struct {
 	{sameType, because("measurements of the machine", ``, `(tookMilliseconds|writingNanoseconds|freeBytes|roomBytes|\.(process|disk)\.\w+)$`)},
 	{sameType, because("timers add log entries and snapshots", `cluster status|/debug/state|inspect`,
 		`\.(applied|committed|first|last|image|logBytes|archiveBytes|dead|live)$`)},
+	{unpredictable, because("a timer decides whether a set's data is in its log or in a snapshot", `backup (create|verify)`,
+		`^\.sets\[\d+\]\.(image|refs|log|messages)\b`)},
+	{sameType, because("these describe the latest snapshot", `backup (create|verify)`,
+		`^\.(sets\[\d+\]\.(index|term)|messages)$`)},
 	{sameType, because("a backup has a random id, and its files depend on the log", `backup`,
-		`\.(id|stamp|copied|size|end|crc32c|log\[\d+\]\.name)$`)},
+		`\.(id|stamp|copied|size|end)$`)},
 	{unpredictable, because("these depend on when the node has sampled or scrubbed, and zero may be omitted", ``,
 		`\.(load\b|scrub\b|values\[|syncNanoseconds|clockOffsetMilliseconds)`)},
 	{exact, because("the script determines these metrics", `^GET /metrics`, `^cmq_(queue_)?messages\w*`)},
@@ -41,7 +45,7 @@ var varyingValues = []struct {
 // selects them by the step and by the text that the test reports. That the changelog announces a change is no reason.
 var permittedDifferences = map[api.Level][]rule{
 	api.Level3: {
-		newerBackup, snapshotInBackup, saferDefaults, escapedHandles,
+		newerBackup, saferDefaults, escapedHandles,
 		because("programs must ignore new metrics", `api Get\w+History`, `^\.seriesList: "\d+ elements"`),
 		because("the new preset subscriber moves the later presets; cmq policy list compares them by name",
 			`GET /cluster/policies`, `^\.policies(: "11 elements"|\[([2-9]|10)\])`),
@@ -59,7 +63,7 @@ var permittedDifferences = map[api.Level][]rule{
 			`^new: .*receive once --delete`, `^(status: "0" became "1"|: is missing)`),
 	},
 	api.Level4: {
-		newerBackup, snapshotInBackup, saferDefaults, escapedHandles,
+		newerBackup, saferDefaults, escapedHandles,
 		because("programs must ignore new metrics, here that of failed messages", `api GetSubscriptionHistory`,
 			`^\.seriesList: "14 elements" became "15 elements"`),
 		because("corrected: decimal types cannot hold 39 digits", ``, `SequenceNumber: length 39 became 28`),
@@ -98,6 +102,4 @@ var (
 		`(?i)(size: "(65536|64K)" became "(1048576|1M|262144|256K)"|retention\w*: "(86400|24h)" became "(345600|96h)")`)
 	newerBackup = because("a released program cannot decode stored data of a later level; the server's program reads this backup",
 		`^old program, new server: \$ cmq backup (verify|messages) nightly`, `^(status: "0" became "1"|(\.\w+)?: is missing)$`)
-	snapshotInBackup = because("image is a list in every release if the set has a snapshot, and a released command now always gets one",
-		`^old program, new server: .* backup (create|verify)`, `\.image: type null became list$`)
 )
