@@ -1,6 +1,10 @@
 package broker
 
-import "github.com/opencmq/cmq/internal/api"
+import (
+	"slices"
+
+	"github.com/opencmq/cmq/internal/api"
+)
 
 // The functions here are not log operations: they run offline, when no other replica of this state is left. They change
 // no format, so they work at every feature level.
@@ -37,3 +41,16 @@ func (b *Broker) OpenLostShard(m Member) {
 		b.applySitePolicy(m.ID, s, true, new(Output))
 	}
 }
+
+// ForgetArrivals forgets the transfer numbers of shards that restart empty, whose new transfers would otherwise count as
+// duplicates.
+func (b *Broker) ForgetArrivals(restarts func(api.ShardID) bool) {
+	for id := range b.Shards {
+		if s := b.shards[id]; s.arrivals != nil {
+			*s.arrivals = slices.DeleteFunc(*s.arrivals, func(a arrival) bool { return restarts(a.from) })
+		}
+	}
+}
+
+// BeginAt sets the feature level of an empty broker, so that its snapshot can hold the shards that a restore creates.
+func (b *Broker) BeginAt(level api.SharedLevel) { b.level = api.SetLevel(level) }

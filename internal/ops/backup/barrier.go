@@ -15,16 +15,12 @@ import (
 // chooseLogEnds pins the newest snapshot of each set, and decides up to which log entry each set is copied. The end of the
 // controller's set is read last, so that the copied metadata knows every queue.
 func (c *backupRun) chooseLogEnds(ctx context.Context, sets []api.SetID) (snapshots []*fetch.Response, err error) {
-	for _, id := range sets {
-		snapshot, err := c.pinSnapshot(ctx, id, c.absentAt[id], c.m.Level)
-		if err != nil {
-			return nil, err
-		}
-		snapshots = append(snapshots, snapshot)
-		c.m.Sets = append(c.m.Sets, Set{ID: id, Index: snapshot.Index, Term: snapshot.Term})
-	}
 	if len(sets) == 0 || sets[0] != api.ControllerSet {
 		return nil, errors.New("the cluster's list of replica sets does not include set 0, which stores the metadata")
+	}
+	snapshots, err = c.pinSnapshots(ctx, sets)
+	if err != nil {
+		return nil, err
 	}
 	for tries := 0; ; tries++ {
 		ok, err := c.readEndsUnderBarrier(ctx, &c.m.Sets[0], c.m.Sets[1:])
@@ -46,6 +42,32 @@ func (c *backupRun) chooseLogEnds(ctx context.Context, sets []api.SetID) (snapsh
 		err = fmt.Errorf("an upgrade was finalized during the backup: %w", set.ErrNotPinned)
 	}
 	return snapshots, err
+}
+
+// pinSnapshots pins the snapshots of the sets that are not left out, and adds those sets to the manifest. The first
+// request is alone, so that the node writes one audit record. The others are parallel, so that all lost sets together
+// cost one timeout.
+func (c *backupRun) pinSnapshots(ctx context.Context, sets []api.SetID) ([]*fetch.Response, error) {
+	for _, id := range sets {
+		if slices.Contains(c.unavailable, id) {
+			c.m.MissingSets = append(c.m.MissingSets, id)
+		} else {
+			c.m.Sets = append(c.m.Sets, Set{ID: id})
+		}
+	}
+	snapshots := make([]*fetch.Response, len(c.m.Sets))
+	pin := func(i int) (err error) {
+		s := &c.m.Sets[i]
+		snapshots[i], err = c.pinSnapshot(ctx, s.ID, c.absentAt[s.ID], c.m.Level)
+		if err == nil {
+			s.Index, s.Term = snapshots[i].Index, snapshots[i].Term
+		}
+		return err
+	}
+	if err := pin(0); err != nil {
+		return nil, err
+	}
+	return snapshots, c.Parallel(len(snapshots)-1, func(i int) error { return pin(i + 1) })
 }
 
 // barrierTimeout is the longest time for which the backup barrier stops transfers between sets. Each set must answer three requests

@@ -28,6 +28,7 @@ type Options struct {
 	Runtime  Runtime           // nil: the real clock and goroutines, with temporary files in Temp
 
 	Plaintext bool // allows an unencrypted backup of an encrypted cluster
+	Partial   bool // allows a generation without the data sets that are unavailable
 }
 
 // Result describes the generation that Create has added.
@@ -49,7 +50,7 @@ const (
 // longer kept. It does not copy messages again that are intact at the destination. Whatever the outcome, the earlier generations
 // stay unchanged until the new one is complete.
 //
-// If the cluster has lost messages, the generation has all other data, and Result.Incomplete returns an error.
+// If the cluster has lost messages or sets, the generation has all other data, and Result.Incomplete returns an error.
 func Create(ctx context.Context, from Source, to Destination, opt Options) (*Result, error) {
 	if opt.Progress == nil {
 		opt.Progress = func(string) {}
@@ -141,8 +142,15 @@ var errMessagesAbsent = errors.New("no replica has some of the messages, which w
 // the messages that it has already copied.
 func (c *backupRun) copyAll(ctx context.Context) error {
 	for tries := 0; ; {
-		had := c.copied
+		had, leftOut := c.copied, len(c.unavailable)
 		err := c.attempt(ctx)
+		if len(c.unavailable) > leftOut {
+			if !c.opt.Partial || slices.Contains(c.unavailable, api.ControllerSet) {
+				return err
+			}
+			c.opt.Progress(fmt.Sprintf("%v; continuing with the other sets", err))
+			continue
+		}
 		tries++
 		if c.copied > had {
 			tries = 0
@@ -217,7 +225,7 @@ func (c *backupRun) commit(held Lock) error {
 		err = c.catalog.prune(ctx, c.m.Keep)
 	}
 	if err != nil {
-		return fmt.Errorf("generation %d is complete, but old data in %s was not deleted: %w", c.m.Generation, c.to, err)
+		return fmt.Errorf("generation %d is saved, but old data in %s was not deleted: %w", c.m.Generation, c.to, err)
 	}
 	return nil
 }
@@ -250,7 +258,9 @@ func (c *backupRun) loadEarlierBackups(ctx context.Context) (err error) {
 	}
 	var earlier []*Manifest
 	if last := c.catalog.last(); last != nil {
-		earlier = append(earlier, last)
+		earlier = slices.DeleteFunc(slices.Clone(c.catalog.generations), func(m *Manifest) bool {
+			return m != last && m.Generation < c.catalog.newest // a partial generation has the ranges of only some sets
+		})
 	} else if c.catalog.highest() > 0 || c.catalog.damagedHead != nil { // the unreadable backup may belong to another cluster
 		_, err := c.catalog.find(ctx, Newest)
 		return fmt.Errorf("no backup manifest in %s can be read, so choose an empty directory or prefix: %w", c.to, err)

@@ -13,6 +13,7 @@
 // parsing them, so it also works at later feature levels. New data for a restore must therefore be in one of these.
 //
 //	generations/000007.json       the manifest of a generation (a complete backup), which lists its objects
+//	after-000007/generations/…    the manifests of partial generations (partial.go)
 //	backup.json                   a copy of the newest manifest; the only one that release 0.2.0 reads and writes
 //	backup.lock, locks/…          the writer's lock, in a directory (lock.go) and in a bucket (lease.go)
 //	unfinished.json               the messages that an incomplete run has stored; the next run reuses them

@@ -15,14 +15,14 @@ import (
 // newest generation is not disturbed when the next one completes.
 const DefaultKeep = 2
 
-// Newest selects the newest generation where a generation number is expected.
+// Newest selects the newest generation that is not partial, where a generation number is expected.
 const Newest = 0
 
 var (
 	generationPattern = regexp.MustCompile(`^generations/([0-9]{6,9})\.json$`)
 	// objectPattern matches all names that a run may delete if no generation needs them, including files whose write was
 	// interrupted.
-	objectPattern = regexp.MustCompile(`^(set-[0-9]{3,}/[^/]+|generations/[0-9]+\.json\.tmp)$`)
+	objectPattern = regexp.MustCompile(`^(set-[0-9]{3,}/[^/]+|generations/[0-9]+\.json\.tmp|after-[0-9]{6,}/generations/[^/]+)$`)
 )
 
 func generationName(number int) string { return fmt.Sprintf("generations/%06d.json", number) }
@@ -31,6 +31,7 @@ func generationName(number int) string { return fmt.Sprintf("generations/%06d.js
 type catalog struct {
 	place       Destination
 	generations []*Manifest          // the readable manifests, oldest first
+	newest      int                  // the highest number of a generation that is not partial, or 0; all later ones are partial
 	stored      map[int]bool         // the generations that have a readable file in generations/, and not only backup.json
 	damaged     map[int]*DamageError // generation files that cannot be parsed
 	damagedHead *DamageError         // backup.json cannot be parsed; nil: it can, or does not exist
@@ -46,14 +47,8 @@ func readCatalog(ctx context.Context, from Destination) (*catalog, error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.As(err, &c.damagedHead) && !errors.As(err, &c.lockedHead) {
 		return nil, err
 	}
-	names, err := from.List(ctx, "generations/")
-	if err != nil {
+	if err := c.readFolder(ctx, ""); err != nil {
 		return nil, err
-	}
-	for _, name := range names {
-		if err := c.readGeneration(ctx, name); err != nil {
-			return nil, err
-		}
 	}
 	if head != nil {
 		c.addHead(head)
@@ -61,12 +56,29 @@ func readCatalog(ctx context.Context, from Destination) (*catalog, error) {
 	if c.lockedHead != nil && len(c.locked) == 0 { // it is the only manifest of its generation
 		return nil, c.lockedHead
 	}
+	c.newest = c.highest()
+	if err := c.readFolder(ctx, c.partialFolder()); err != nil {
+		return nil, err
+	}
 	slices.SortFunc(c.generations, func(a, b *Manifest) int { return a.Generation - b.Generation })
 	return c, nil
 }
 
-func (c *catalog) readGeneration(ctx context.Context, name string) error {
-	match := generationPattern.FindStringSubmatch(name)
+func (c *catalog) readFolder(ctx context.Context, folder string) error {
+	names, err := c.place.List(ctx, folder+"generations/")
+	if err != nil {
+		return err
+	}
+	for _, name := range names {
+		if err := c.readGeneration(ctx, folder, name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *catalog) readGeneration(ctx context.Context, folder, name string) error {
+	match := generationPattern.FindStringSubmatch(strings.TrimPrefix(name, folder))
 	if match == nil {
 		return nil
 	}
@@ -136,7 +148,11 @@ func (c *catalog) find(ctx context.Context, number int) (*Manifest, error) {
 		return nil, c.whyEmpty(ctx)
 	}
 	if number == Newest {
-		number = c.highest()
+		number = c.newest
+	}
+	if number == 0 {
+		return nil, fmt.Errorf("%s has only partial generations, which lack replica sets; cmq backup list names them, "+
+			"and --generation selects one", c.place)
 	}
 	var numbers []string
 	for _, m := range c.generations {
@@ -229,35 +245,52 @@ func (c *catalog) add(ctx context.Context, m *Manifest) error {
 		delete(c.damaged, old.Generation)
 	}
 	m.Generation = c.highest() + 1
-	if err := m.write(ctx, c.place, generationName(m.Generation)); err != nil {
+	head := unfinishedName // tells earlier releases whose backup this is, even if all generations are partial
+	if m.partial() {
+		delete(c.damaged, c.newest) // its file stays, because its number names the folder
+	} else {
+		head, c.newest = manifestName, m.Generation
+	}
+	if err := m.write(ctx, c.place, c.fileOf(m.Generation)); err != nil {
 		return err
 	}
 	c.generations = append(c.generations, m)
-	return m.write(ctx, c.place, manifestName)
+	return m.write(ctx, c.place, head)
 }
 
-// prune deletes all but the newest keep generations, and then the objects that no remaining generation needs. In this order an interruption never
-// leaves a manifest without its objects. The caller holds the lock.
-//
-// The newest generation without missing messages always stays, because it may have the last copy of those messages.
-func (c *catalog) prune(ctx context.Context, keep int) error {
-	var kept []*Manifest
-	obsolete := []string{unfinishedName}
+// keeps reports whether the generation at an index stays after a run. Beyond the newest keep generations, one stays if
+// it may have the last copy of some data. For partial generations, see partial.go.
+func (c *catalog) keeps(i, keep int) bool {
+	m, newer := c.generations[i], c.generations[i+1:]
+	if c.last().partial() {
+		lastCopy := func(s Set) bool {
+			return !slices.ContainsFunc(newer, func(n *Manifest) bool { return n.set(s.ID) != nil })
+		}
+		return !m.partial() || len(newer) < keep || slices.ContainsFunc(m.Sets, lastCopy)
+	}
+	newer = slices.DeleteFunc(slices.Clone(newer), (*Manifest).partial)
 	complete := func(m *Manifest) bool { return m.Missing == 0 }
+	return !m.partial() && (len(newer) < keep || (complete(m) && !slices.ContainsFunc(newer, complete)))
+}
+
+// prune deletes the generations that are not kept, and then the objects that no remaining generation needs. In this order an interruption never
+// leaves a manifest without its objects. The caller holds the lock.
+func (c *catalog) prune(ctx context.Context, keep int) error {
+	var obsolete []string
+	if !c.last().partial() {
+		obsolete = append(obsolete, unfinishedName)
+	}
+	needed := map[string]bool{}
 	for i, m := range c.generations {
-		newer := c.generations[i+1:]
-		if len(newer) < keep || (complete(m) && !slices.ContainsFunc(newer, complete)) {
-			kept = append(kept, m)
+		if c.keeps(i, keep) {
+			needed[c.fileOf(m.Generation)] = true
+			m.objects(func(o Object) { needed[o.Name] = true })
 		} else {
-			obsolete = append(obsolete, generationName(m.Generation))
+			obsolete = append(obsolete, c.fileOf(m.Generation))
 		}
 	}
 	for number := range c.damaged { // their objects are not known, and are deleted below
-		obsolete = append(obsolete, generationName(number))
-	}
-	needed := map[string]bool{}
-	for _, m := range kept {
-		m.objects(func(o Object) { needed[o.Name] = true })
+		obsolete = append(obsolete, c.fileOf(number))
 	}
 	names, err := c.place.List(ctx, "")
 	if err != nil {

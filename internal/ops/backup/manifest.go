@@ -23,7 +23,7 @@ const (
 	format = 1
 )
 
-// Manifest describes one complete backup: a generation.
+// Manifest describes the result of one run: a generation.
 type Manifest struct {
 	Format  int              `json:"format"`
 	Cluster string           `json:"cluster"`
@@ -48,6 +48,9 @@ type Manifest struct {
 	Missing int `json:"missing,omitzero"`
 
 	StorageKeys []string `json:"storageKeys,omitempty"` // see Cluster
+
+	// MissingSets lists the data sets that were unavailable. If there are any, the generation is partial; see partial.go.
+	MissingSets []api.SetID `json:"missingSets,omitempty"`
 }
 
 // Set describes the copy of one replica set. "image" is the released JSON name of its snapshot.
@@ -143,8 +146,12 @@ func (m *Manifest) set(id api.SetID) *Set {
 	return nil
 }
 
-// Incomplete returns an error if the generation lacks messages.
+// Incomplete returns an error if the generation lacks sets or messages.
 func (m *Manifest) Incomplete() error {
+	if m.partial() {
+		return fmt.Errorf("generation %d is partial: it lacks %s, which did not answer. It has the other sets, "+
+			"and is used only with --generation %[1]d", m.Generation, nameSets(m.MissingSets))
+	}
 	if m.Missing == 0 {
 		return nil
 	}

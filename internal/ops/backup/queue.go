@@ -57,14 +57,20 @@ func (q *Queue) read(ctx context.Context, from Destination, m *Manifest, f func(
 		return err
 	}
 	lost := store.RefSet{}
+	var missingSets []api.SetID
 	visit := func(m *api.Message, state api.State) error { return f(m, state, table.Sites().IDSalts.Of(m.ID)) }
 	err = eachShard(queue, table.Relocation(queue.ID), func(shard api.Shard, handedOver bool) error {
 		s := m.set(shard.Set)
 		if s == nil {
-			return fmt.Errorf("the backup does not contain replica set %d, which stored the queue", shard.Set)
+			missingSets = append(missingSets, shard.Set)
+			return nil
 		}
 		return q.withSet(ctx, from, m, s, func(r *setRestore) error { return r.messages(ctx, shard.ID, handedOver, lost, visit) })
 	})
+	if err == nil && len(missingSets) > 0 {
+		return fmt.Errorf("generation %d lacks the messages of the queue %s on %s; an older generation may have them: "+
+			"see cmq backup list", m.Generation, q.Name, nameSets(missingSets))
+	}
 	if err == nil && len(lost) > 0 {
 		return fmt.Errorf("generation %d lacks some messages of the queue %s, because no node could read them when the "+
 			"backup was created; an older generation may have them: see cmq backup list", m.Generation, q.Name)

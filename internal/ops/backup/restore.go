@@ -56,10 +56,18 @@ type Restored struct {
 	Protections []string `json:"protections"`
 
 	Credentials []Credential `json:"credentials"`
+
+	MissingSets []api.SetID `json:"missingSets,omitempty"` // the sets that a partial generation lacks; they are empty
+	emptied     []string    // the queues and topics on those sets
 }
 
 // Incomplete returns an error if the restored queues lack messages.
 func (r *Restored) Incomplete() error {
+	if len(r.MissingSets) > 0 {
+		return fmt.Errorf("the node can start, but generation %d lacks the messages on %s, of these queues and topics: %s. "+
+			"cmq backup messages reads a queue from an older generation",
+			r.Generation, nameSets(r.MissingSets), cmp.Or(strings.Join(r.emptied, ", "), "none"))
+	}
 	if r.Missing == 0 {
 		return nil
 	}
@@ -112,7 +120,8 @@ func Restore(ctx context.Context, from Destination, to Target) (*Restored, error
 	if err := dir.Write(id); err != nil {
 		return nil, err
 	}
-	r := &Restored{Cluster: to.Cluster, ID: id.ID, Node: to.Node, Generation: m.Generation}
+	r := &Restored{Cluster: to.Cluster, ID: id.ID, Node: to.Node, Generation: m.Generation, MissingSets: m.MissingSets}
+	m.addEmptySets()
 	var table *meta.Table // of the old cluster, from the controller's set, which is the first
 	for i := range m.Sets {
 		missing, err := restoreSet(ctx, from, to, m, &m.Sets[i], &table)
@@ -128,6 +137,7 @@ func Restore(ctx context.Context, from Destination, to Target) (*Restored, error
 	// Like any new cluster, the restored cluster admits only nodes with its secret or a certificate, if its first node has either.
 	// This is set for every backup, because backups of release 0.2.0 do not record whether the old cluster had certificates.
 	r.Protections = protections(m, table)
+	r.emptied = m.emptiedNames(table)
 	r.Credentials = usableCredentials(table)
 	id.Private, id.NeedsCredentials = true, authenticatesPeers(r.Protections)
 	id.Unaudited = []datadir.OfflineAction{{
@@ -212,7 +222,13 @@ func restoreSet(ctx context.Context, from Destination, to Target, m *Manifest, s
 	}
 	defer func() { err = errors.Join(err, r.store.Close()) }()
 	if data, ok := r.machine.(*engine.Machine); ok && *table != nil {
-		r.adjustState = func() { data.DropShards(r.store.Log().LastIndex()+1, r.set.Term, (*table).Deleted) }
+		if err := m.checkEmptySets(*table); err != nil {
+			return 0, err
+		}
+		r.adjustState = func() {
+			data.DropShards(r.store.Log().LastIndex()+1, r.set.Term, (*table).Deleted)
+			m.restartMissingShards(data, s, *table)
+		}
 	}
 	gap := api.NewNumberGap(1, uint64(to.ID))
 	if err := set.ForceSingleVoter(r.store, r.machine, to.Node, gap, r.adjustState); err != nil {

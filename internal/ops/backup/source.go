@@ -81,6 +81,7 @@ type replicaClient struct {
 	fastest       time.Duration // of the successful requests; guarded by mu
 	mu            sync.Mutex
 	pinned        map[api.SetID]uint64 // index of the snapshot that each set has pinned for requesterID
+	unavailable   []api.SetID          // the sets that have not answered for responseTimeout; guarded by mu
 }
 
 func newReplicaClient(source Source, rate int64, runtime Runtime) *replicaClient {
@@ -133,6 +134,10 @@ func (a *replicaClient) ask(ctx context.Context, id api.SetID, q fetch.Request, 
 			failingSince = a.Now()
 		}
 		if a.Now().Sub(failingSince) > responseTimeout {
+			a.mu.Lock()
+			a.unavailable = append(a.unavailable, id)
+			delete(a.pinned, id)
+			a.mu.Unlock()
 			return nil, nil, fmt.Errorf("replica set %d has not sent its data to the backup for %v: %w", id, responseTimeout, busy)
 		}
 		if err := a.Sleep(ctx, retryBackoff); err != nil {

@@ -32,7 +32,7 @@ func Verify(ctx context.Context, from Destination, generation int) (*Verified, e
 	if damage := c.damaged[m.Generation]; damage != nil {
 		v.Damage = append(v.Damage, damage.Error())
 	}
-	if c.damagedHead != nil && m == c.last() {
+	if c.damagedHead != nil && m.Generation == c.newest {
 		v.Damage = append(v.Damage, c.damagedHead.Error())
 	}
 	m.objects(func(o Object) {

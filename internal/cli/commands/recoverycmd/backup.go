@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -75,7 +76,9 @@ func backupCreate(a *app.App) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		done, err := backup.Create(ctx, from, to, backup.Options{Progress: a.PrintProgress, Rate: int64(rate), Keep: *keep, Plaintext: *plaintext})
+		done, err := backup.Create(ctx, from, to, backup.Options{
+			Progress: a.PrintProgress, Rate: int64(rate), Keep: *keep, Plaintext: *plaintext, Partial: true,
+		})
 		if err != nil {
 			return err
 		}
@@ -133,10 +136,14 @@ func backupList(a *app.App) *cobra.Command {
 			return err
 		}
 		for _, m := range generations {
-			if m.Missing > 0 {
+			if len(m.MissingSets) > 0 {
+				a.PrintProgress(m.Incomplete().Error())
+			} else if m.Missing > 0 {
 				a.PrintProgress(fmt.Sprintf("generation %d lacks %d messages", m.Generation, m.Missing))
 			}
 		}
+		// Scripts take the last row for the last complete backup.
+		generations = slices.DeleteFunc(generations, func(m *backup.Manifest) bool { return len(m.MissingSets) > 0 })
 		views := output.Map(generations, func(m *backup.Manifest) generationView {
 			return generationView{Generation: m.Generation, Cluster: m.Cluster, Began: m.Began, Ended: m.Ended, Level: m.Level, Size: m.Size(), Key: m.Key}
 		})
@@ -154,7 +161,7 @@ func backupList(a *app.App) *cobra.Command {
 
 // generationFlag adds the flag that selects a generation of a backup.
 func generationFlag(cmd *cobra.Command, to *int) {
-	cmd.Flags().IntVar(to, "generation", backup.Newest, "number of the backup generation to use, from cmq backup list; default: the newest")
+	cmd.Flags().IntVar(to, "generation", backup.Newest, "number of the backup generation to use, from cmq backup list; default: the newest with all sets")
 	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
 		if cmd.Flags().Changed("generation") && *to < 1 {
 			return exit.Usagef("--generation is %d, but generations are numbered from 1; cmq backup list shows them", *to)

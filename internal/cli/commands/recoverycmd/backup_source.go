@@ -56,7 +56,7 @@ func openBackupSource(ctx context.Context, o *app.Operator, confidential bool, s
 	if err != nil {
 		return nil, err
 	}
-	s := &backupSource{clusterID: cluster.ID, level: cluster.Level, notify: say, confidential: confidential}
+	s := &backupSource{clusterID: cluster.ID, level: cluster.Level, notify: withoutRepeats(say), confidential: confidential}
 	s.nodes = []*adminNode{{Operator: o, verified: true, encrypts: cluster.EncryptsResponses}}
 	if err := s.admit(o.Admin, cluster); err != nil {
 		return nil, err
@@ -75,6 +75,17 @@ func openBackupSource(ctx context.Context, o *app.Operator, confidential bool, s
 		s.storageKeys = s.collectStorageKeys(ctx)
 	}
 	return s, nil
+}
+
+// withoutRepeats passes each text on once. The requests for a lost set fail at every node in turn, for a minute.
+func withoutRepeats(say func(string)) func(string) {
+	var said sync.Map
+	return func(text string) {
+		_, repeated := said.LoadOrStore(text, true)
+		if !repeated {
+			say(text)
+		}
+	}
 }
 
 // probeTimeout limits the wait for nodes that the backup may never need.
