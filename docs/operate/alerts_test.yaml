@@ -2,36 +2,65 @@
 rule_files: [alerts.yaml]
 evaluation_interval: 1m
 tests:
-  - name: messages wait in a queue, and dead ones in another, which says nothing of its consumers
+  - name: 20 alarms that two nodes report raise one alert, and an unknown rule needs no alert of its own
     interval: 1m
     input_series:
-      - {series: 'cmq_queue_oldest_seconds{instance="a", queue="orders"}', values: '3540+60x20'}
-      - {series: 'cmq_queue_oldest_seconds{instance="a", queue="failed-orders"}', values: '0x20'}
+      - series: 'cmq_alarms_firing{job="cmq", instance="a", rule="messages-lost", severity="critical", runbook="page"}'
+        values: '0 0 20 20'
+      - series: 'cmq_alarms_firing{job="cmq", instance="b", rule="messages-lost", severity="critical", runbook="page"}'
+        values: '0 0 19 20'
+      - series: 'cmq_alarms_firing{job="cmq", instance="a", rule="new", severity="warning", runbook="page"}'
+        values: '1x3'
     alert_rule_test:
-      - {eval_time: 6m, alertname: CmqMessagesWait}
-      - eval_time: 7m
-        alertname: CmqMessagesWait
+      - {eval_time: 1m, alertname: CmqMessagesLost}
+      - eval_time: 3m
+        alertname: CmqMessagesLost
         exp_alerts:
-          - exp_labels: {severity: warning, queue: orders}
-            exp_annotations:
-              summary: "in the queue orders a message waits since 1h 6m 0s; see cmq queue list --sort oldest"
-              runbook_url: https://github.com/opencmq/cmq/blob/main/docs/runbooks/backlog.md
+          - exp_labels: {job: cmq, rule: messages-lost, severity: critical, runbook: page}
+            exp_annotations: {summary: "messages-lost: 20 firing; see cmq alarm list", runbook_url: page}
+      - eval_time: 3m
+        alertname: CmqAlarm
+        exp_alerts:
+          - exp_labels: {job: cmq, rule: new, severity: warning, runbook: page}
+            exp_annotations: {summary: "new: 1 firing; see cmq alarm list", runbook_url: page}
 
-  - name: dead letters come, and their queue is taken over by another node
+  - name: in each of two clusters, another certificate expires
     interval: 1m
     input_series:
-      - {series: 'cmq_dead_letters{instance="a"}', values: '5x120 0x200'}
-      - {series: 'cmq_dead_letters{instance="b"}', values: '0x118 5x80 7x100'}
+      - series: 'cmq_alarms_firing{job="cmq", instance="a", rule="certificate-expiring", severity="warning", runbook="page"}'
+        values: '1x3'
+      - series: 'cmq_alarms_firing{job="other", instance="a", rule="certificate-expiring", severity="warning", runbook="page"}'
+        values: '1x3'
+      - {series: 'cmq_client_certificate_days_left{job="cmq", instance="a"}', values: '1x3'}
+      - {series: 'cmq_client_certificate_days_left{job="other", instance="a"}', values: '90x3'}
+      - {series: 'cmq_peer_certificate_days_left{job="other", instance="a"}', values: '1x3'}
     alert_rule_test:
-      - {eval_time: 70m, alertname: CmqDeadLetters}
-      - {eval_time: 130m, alertname: CmqDeadLetters}
-      - eval_time: 210m
-        alertname: CmqDeadLetters
+      - eval_time: 3m
+        alertname: CmqClientCertificateExpires
         exp_alerts:
-          - exp_labels: {severity: warning}
+          - exp_labels: {job: cmq, rule: certificate-expiring, severity: warning, runbook: page}
+            exp_annotations: {summary: "certificate-expiring: 1 firing; see cmq alarm list", runbook_url: page}
+      - eval_time: 3m
+        alertname: CmqCertificateExpires
+        exp_alerts:
+          - exp_labels: {job: other, rule: certificate-expiring, severity: warning, runbook: page}
+            exp_annotations: {summary: "certificate-expiring: 1 firing; see cmq alarm list", runbook_url: page}
+
+  - name: the last node stops
+    interval: 1m
+    input_series:
+      - {series: 'up{job="cmq", instance="a"}', values: '0x6'}
+      - {series: 'up{job="cmq", instance="b"}', values: '1 1 1 0x3'}
+      - {series: 'cmq_ready{job="cmq", instance="b"}', values: '1 1 1 stale'}
+    alert_rule_test:
+      - {eval_time: 2m, alertname: CmqClusterDown}
+      - eval_time: 5m
+        alertname: CmqClusterDown
+        exp_alerts:
+          - exp_labels: {severity: critical, job: cmq}
             exp_annotations:
-              summary: "there are 7 dead letters, more than an hour ago; see cmq queue list --sort dead-lettered"
-              runbook_url: https://github.com/opencmq/cmq/blob/main/docs/runbooks/dead-letters.md
+              summary: "no node answers, so cmq reports no alarms"
+              runbook_url: https://github.com/opencmq/cmq/blob/main/docs/runbooks/majority-lost.md
 
   - name: a node is away, and a set has no leader
     interval: 1m
@@ -50,7 +79,7 @@ tests:
       - eval_time: 6m
         alertname: CmqNoLeader
         exp_alerts:
-          - exp_labels: {severity: critical, instance: b, set: "1"}
+          - exp_labels: {severity: critical}
             exp_annotations:
-              summary: "b knows no leader of set 1: its queues do not answer"
+              summary: "replica sets of which a node knows no leader: 1; see cmq cluster status"
               runbook_url: https://github.com/opencmq/cmq/blob/main/docs/runbooks/majority-lost.md

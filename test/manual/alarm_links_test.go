@@ -41,7 +41,7 @@ func TestAlarmsLinkToRunbooks(t *testing.T) {
 	var file struct {
 		Groups []struct {
 			Rules []struct {
-				Alert       string
+				Alert, Expr string
 				Annotations map[string]string
 			}
 		}
@@ -49,9 +49,11 @@ func TestAlarmsLinkToRunbooks(t *testing.T) {
 	require.NoError(t, yaml.Unmarshal(text, &file))
 	for _, group := range file.Groups {
 		for _, rule := range group.Rules {
-			actual[rule.Alert] = rule.Annotations["runbook_url"]
+			label := runbook.URL(alarmOfAlert(rule.Expr))
+			actual[rule.Alert] = strings.Replace(rule.Annotations["runbook_url"], "{{ $labels.runbook }}", label, 1)
 		}
 	}
+	delete(actual, "CmqAlarm") // it links to the runbook of the rule that fires
 	require.Equal(t, index, actual)
 }
 

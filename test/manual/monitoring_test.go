@@ -13,11 +13,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"go.yaml.in/yaml/v3"
+
+	"github.com/opencmq/cmq/internal/observe/alarm"
 )
 
 const operatePages = "../../docs/operate"
 
-// TestAlerts: each alerting rule uses one metric and has a summary, and docs/operate/monitoring.md lists each rule with its metric.
+// TestAlerts: the first alert covers exactly the alarm rules that have no alert of their own, and
+// docs/operate/monitoring.md lists the alerts that do not come from alarms.
 func TestAlerts(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile(filepath.Join(operatePages, "alerts.yaml"))
@@ -36,19 +39,29 @@ func TestAlerts(t *testing.T) {
 	decoder := yaml.NewDecoder(strings.NewReader(string(text)))
 	decoder.KnownFields(true)
 	require.NoError(t, decoder.Decode(&rules))
-	require.Len(t, rules.Groups, 3)
-	require.Len(t, rules.Groups[0].Rules, 8)
-	rows := 0
-	for _, g := range rules.Groups {
-		for _, r := range g.Rules {
-			names := regexp.MustCompile(`\bcmq_\w+`).FindAllString(r.Expr, -1)
-			require.Len(t, slices.Compact(names), 1, r.Expr) // test/surface checks that nodes export these metrics
-			require.Contains(t, string(page), fmt.Sprintf("| `%s` | `%s` | ", r.Alert, names[0]))
-			require.NotEmpty(t, r.Annotations["summary"])
-			rows++
-		}
+	require.Len(t, rules.Groups, 2)
+	derived, separate := rules.Groups[0].Rules, rules.Groups[1].Rules
+	var named []string
+	for _, r := range derived[1:] {
+		rule := alarmOfAlert(r.Expr)
+		require.True(t, alarm.IsBuiltIn(rule), r.Expr)
+		named = append(named, rule)
 	}
-	require.Equal(t, rows, strings.Count(string(page), "\n| `Cmq"))
+	require.Contains(t, derived[0].Expr, fmt.Sprintf("cmq_alarms_firing{rule!~%q}", strings.Join(slices.Compact(named), "|")))
+	for _, r := range separate {
+		names := regexp.MustCompile(`\bcmq_\w+`).FindAllString(r.Expr, -1)
+		require.Len(t, slices.Compact(names), 1, r.Expr) // test/surface checks that nodes export these metrics
+		require.Contains(t, string(page), fmt.Sprintf("| `%s` | `%s` | ", r.Alert, names[0]))
+		require.NotEmpty(t, r.Annotations["summary"])
+	}
+	require.Len(t, separate, strings.Count(string(page), "\n| `Cmq"))
+}
+
+// alarmOfAlert returns the alarm rule that an expression selects by name, or "".
+func alarmOfAlert(expr string) string {
+	_, rest, _ := strings.Cut(expr, `cmq_alarms_firing{rule="`)
+	rule, _, _ := strings.Cut(rest, `"`)
+	return rule
 }
 
 // TestTroubleshooting: the messages that the troubleshooting page quotes match those of the program.

@@ -32,10 +32,7 @@ var (
 
 // monitored checks that a node exports every metric and label that the alerting rules and the dashboard use.
 func monitored(t *testing.T, text string) {
-	labels := map[string]string{"cmq_peer_certificate_days_left": "", "cmq_client_certificate_days_left": ""} // this node has no certificates
-	labels["cmq_backup_age_seconds"] = ""                                                                     // nor a backup
-	labels["cmq_site_link_up"], labels["cmq_site_behind_seconds"] = "", ""                                    // nor another site
-	labels["cmq_issuer_failing_seconds"] = "issuer"                                                           // nor an issuer
+	labels := map[string]string{}
 	for _, s := range series.FindAllStringSubmatch(text, -1) {
 		labels[s[1]] = s[2]
 		if regexp.MustCompile(`^cmq_(queue|topic|subscription)_`).MatchString(s[1]) { // only the resources of further accounts have this label, and this node has none

@@ -10,6 +10,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/observe/alarm/runbook"
 	"github.com/opencmq/cmq/internal/observe/monitor"
 	"github.com/opencmq/cmq/internal/observe/slow"
 )
@@ -23,7 +24,7 @@ type collector struct {
 	tcpUnauthenticated, tcpUnauthenticatedOldName *prometheus.Desc
 	tcpRefused, tcpBad, polls                     *prometheus.Desc
 	queues, topics, subscriptions                 *prometheus.Desc
-	tableVersion, failingChannels                 *prometheus.Desc
+	tableVersion, failingChannels, alarms         *prometheus.Desc
 	leader, term, applied                         *prometheus.Desc
 	logFirst, logLast, dropped                    *prometheus.Desc
 	sent, received, deleted                       *prometheus.Desc
@@ -166,6 +167,9 @@ func newCollector(src *Sources) *collector {
 			"Time for which this node has failed to load an issuer's keys or files; 0 if it can, or no rule needs them.", "issuer"),
 		backupAge: single("cmq_backup_age_seconds",
 			"Time since the newest complete backup began, or else since a scheduled backup job first started. Absent before both."),
+		alarms: single("cmq_alarms_firing",
+			"Alarms of one of the operators' rules that are firing and were not silenced. All nodes report the same number.",
+			"rule", "severity", "runbook"),
 		restartProblems: single("cmq_restart_problems", "Reasons why this node could not start again with its present files."),
 		settingsDiffer: single("cmq_settings_differing",
 			"Settings that must agree between nodes or sites, and differ; on the leader of set 0."),
@@ -193,6 +197,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	}
 	gauge(c.ready, ready)
 	gauge(c.failingChannels, float64(len(monitor.FailingChannels(table))))
+	c.collectAlarms(gauge, table)
 	counter(c.spansDropped, c.src.SpansDropped())
 	counter(c.linesDropped, c.src.LinesDropped())
 	late := c.src.Slow.Counts()
@@ -267,6 +272,19 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		if cert := c.src.PeerCertificate; cert != nil {
 			gauge(c.certificate, cert.Expires().Sub(c.src.Clock.Now()).Hours()/24)
 		}
+	}
+}
+
+// collectAlarms reports one series for each rule, so that a cause that affects many queues raises one alert.
+func (c *collector) collectAlarms(gauge func(*prometheus.Desc, float64, ...string), table *meta.Table) {
+	firing := map[string]float64{}
+	for _, a := range table.Alarms() {
+		if !a.Silenced {
+			firing[a.Rule]++
+		}
+	}
+	for _, r := range monitor.RulesOf(table, "") {
+		gauge(c.alarms, firing[r.Name], r.Name, string(r.Severity), runbook.URL(r.Name))
 	}
 }
 
