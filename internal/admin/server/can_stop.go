@@ -15,35 +15,43 @@ import (
 )
 
 func (h *membershipHandlers) canStop(ctx context.Context, query url.Values) ([]byte, error) {
-	id, err := strconv.ParseUint(query.Get("node"), 10, 16)
+	number, err := strconv.ParseUint(query.Get("node"), 10, 16)
 	if err != nil {
 		return nil, adminapi.Errorf(adminapi.CodeInvalidRequest, "the parameter node must be the number of a node, as in %s?node=1", adminapi.CanStop.Path)
 	}
-	why, err := h.whyCannotStop(ctx, api.NodeID(id))
-	switch {
-	case err != nil:
-		return nil, err
-	case why.Text != "":
-		return nil, adminapi.Errorf(adminapi.CodeConflict, "node %d cannot stop now: %s", id, why)
-	}
-	return fmt.Appendf(nil, "node %d can stop\n", id), nil
-}
-
-// whyCannotStop returns the reason why sends or receives would fail if a node stopped now, or "" if they would continue.
-func (h *membershipHandlers) whyCannotStop(ctx context.Context, id api.NodeID) (why api.Phrase, err error) {
+	id := api.NodeID(number)
 	retryCtx, cancel := withTimeout(ctx, setCallTimeout)
 	defer cancel()
 	if err := h.refreshMetadata(retryCtx); err != nil {
-		return api.Phrase{}, err
+		return nil, err
 	}
 	table := h.Meta.Table()
 	if table.Node(id) == nil {
-		return api.Phrase{}, adminapi.Errorf(adminapi.CodeNotFound, "the cluster has no node %d", id)
+		return nil, adminapi.Errorf(adminapi.CodeNotFound, "the cluster has no node %d", id)
 	}
 	states := h.statesWithLeaders(ctx, retryCtx, table, id)
-	if why := h.whyCannotRestart(ctx, states.byNode[id]); why.Text != "" {
-		return why, nil
+	var why api.Phrase
+	var unchecked []string
+	if !query.Has(adminapi.IgnoreFiles) {
+		why, unchecked = h.whyCannotRestart(ctx, states.byNode[id])
 	}
+	if why.Text == "" {
+		why = h.whyNeeded(ctx, table, states, id)
+	}
+	if why.Text != "" {
+		return nil, adminapi.Errorf(adminapi.CodeConflict, "node %d cannot stop now: %s", id, why)
+	}
+	answer := fmt.Appendf(nil, "node %d can stop\n", id)
+	if len(unchecked) > 0 {
+		answer = fmt.Appendf(answer, "not checked: %s. The node sees only systemd's copy of a credential, and the next start "+
+			"reads the original. Compare the original with the copy under /run/credentials before you stop the node.\n",
+			strings.Join(unchecked, ", "))
+	}
+	return answer, nil
+}
+
+// whyNeeded returns the reason why sends or receives would fail if a node stopped now, or "" if they would continue.
+func (h *membershipHandlers) whyNeeded(ctx context.Context, table *meta.Table, states *nodeStates, id api.NodeID) api.Phrase {
 	for _, s := range table.Sets() {
 		if !s.MayVote(id) {
 			continue
@@ -51,7 +59,7 @@ func (h *membershipHandlers) whyCannotStop(ctx context.Context, id api.NodeID) (
 		leader := states.leader(s.ID)
 		if leader == nil {
 			return api.JoinPhrases(append([]api.Phrase{api.Phrasef("replica set %d has no leader, "+
-				"or its leader does not respond", s.ID)}, states.missingReasons(s.Replicas)...), "; "), nil
+				"or its leader does not respond", s.ID)}, states.missingReasons(s.Replicas)...), "; ")
 		}
 		// During a membership change, a set needs a majority of the new voters and a majority of the old voters.
 		memberships := [][]api.NodeID{leader.Voters, s.Replicas}
@@ -60,46 +68,45 @@ func (h *membershipHandlers) whyCannotStop(ctx context.Context, id api.NodeID) (
 		}
 		for _, voters := range memberships {
 			if why := states.whyNoMajority(leader, voters, id); why.Text != "" {
-				return why, nil
+				return why
 			}
 		}
 	}
 	if !slices.ContainsFunc(table.Nodes(), func(o *api.Node) bool { return o.ID != id && states.byNode[o.ID] != nil && h.isReady(ctx, o.ID) }) {
-		return api.Fixed("no other node is ready for clients; cmq cluster status says why"), nil
+		return api.Fixed("no other node is ready for clients; cmq cluster status says why")
 	}
-	return api.Phrase{}, nil
+	return api.Phrase{}
 }
 
 // whyCannotRestart makes a node check its files, and returns the reason why it could not start again, or "". state is nil
-// if the node does not answer.
-func (h *membershipHandlers) whyCannotRestart(ctx context.Context, state *adminapi.State) api.Phrase {
+// if the node does not answer. It also returns State.RestartUnchecked.
+func (h *membershipHandlers) whyCannotRestart(ctx context.Context, state *adminapi.State) (api.Phrase, []string) {
 	if state == nil || state.Removed {
-		return api.Phrase{}
-	}
-	if state.Encryption != nil && state.Encryption.RefusedReload != "" {
-		return api.Phrasef("it has rejected its cluster.secret_file, and would not serve clients after a restart: %s",
-			api.Fixed(state.Encryption.RefusedReload))
+		return api.Phrase{}, nil
 	}
 	ctx, cancel := withTimeout(ctx, stateTimeout+time.Second) // longer than another node waits for its check
 	defer cancel()
-	var problems []string
+	var problems, unchecked []string
 	switch {
 	case state.Node == h.ID:
-		problems = h.checkRestart(ctx)
+		problems, unchecked = h.checkRestart(ctx)
 	case h.NodeLevel(state.Node).Level >= api.FeatureRestartCheck:
 		checked, err := adminapi.GetState.Call(ctx, h.peerClient(state.Node), url.Values{adminapi.CheckRestart: {""}})
 		if err != nil {
-			return api.Phrasef("node %d does not answer", state.Node)
+			return api.Phrasef("node %d does not answer", state.Node), nil
 		}
-		problems = checked.RestartProblems
+		problems, unchecked = checked.RestartProblems, checked.RestartUnchecked
+	case state.Encryption != nil && state.Encryption.RefusedReload != "":
+		return api.Phrasef("it has rejected its cluster.secret_file, and would not serve clients after a restart: %s",
+			api.Fixed(state.Encryption.RefusedReload)), nil
 	case state.StorageEncryption != nil && state.StorageEncryption.RefusedReload != "":
 		return api.Phrasef("it has rejected its storage keys, and would not start with them: %s",
-			api.Fixed(state.StorageEncryption.RefusedReload))
+			api.Fixed(state.StorageEncryption.RefusedReload)), nil
 	}
 	if len(problems) == 0 {
-		return api.Phrase{}
+		return api.Phrase{}, unchecked
 	}
-	return api.Phrasef("it could not start again: %s", strings.Join(problems, "; "))
+	return api.Phrasef("it could not start again: %s", strings.Join(problems, "; ")), unchecked
 }
 
 // isReady asks a node for /readyz. A node of release 0.1.0 cannot be asked, so it counts as ready.

@@ -24,8 +24,8 @@ type Diagnostics struct {
 
 	// State collects the node's state, except SlowRelocations and LostSets. A loop that does not respond before the context ends is reported as hung.
 	State func(context.Context) adminapi.State
-	// CheckRestart returns State.RestartProblems after a new check.
-	CheckRestart func(context.Context) []string
+	// CheckRestart returns State.RestartProblems and State.RestartUnchecked after a new check.
+	CheckRestart func(context.Context) (problems, unchecked []string)
 }
 
 // Profiles has the handlers of net/http/pprof. This package does not import them, because that would add them to http.DefaultServeMux in
@@ -56,7 +56,7 @@ func (h *diagnosticsHandlers) serveState(w http.ResponseWriter, r *http.Request)
 	}
 	state.SlowRelocations = h.slowRelocations(ctx, state.Now)
 	if r.URL.Query().Has(adminapi.CheckRestart) {
-		state.RestartProblems = h.CheckRestart(ctx)
+		state.RestartProblems, state.RestartUnchecked = h.CheckRestart(ctx)
 	}
 	w.Header().Set("Content-Type", "application/json")
 	if r.URL.Query().Has(adminapi.CompareSettings) {

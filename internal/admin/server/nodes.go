@@ -47,7 +47,7 @@ type membershipHandlers struct {
 	*Node
 	Membership
 	localState   func(context.Context) adminapi.State
-	checkRestart func(context.Context) []string
+	checkRestart func(context.Context) (problems, unchecked []string)
 
 	reservedMu  chan struct{}         // guards reservedIDs; a channel, because it is held during a call to set 0 and waiting must be cancellable
 	reservedIDs map[string]api.NodeID // node numbers that this node has reserved for joining nodes, by peer address

@@ -252,7 +252,10 @@ var (
 	CanStop = get[[]byte](Route{
 		Path: "/cluster/can-stop", Access: Public, Since: "0.2.0", ContentType: plainText,
 		Summary: "Succeeds if a node can stop without interrupting sends and receives, and otherwise fails with the code conflict and the reason.",
-		Params:  []Param{{"node", NumberParam, "The id of the node. Required."}},
+		Params: []Param{
+			{"node", NumberParam, "The id of the node. Required."},
+			{IgnoreFiles, FlagParam, "Do not check that the node could start again with its present files."},
+		},
 	})
 	GetLevels = get[Levels](Route{
 		Path: "/cluster/levels", Access: Public, Since: "0.2.0",

@@ -23,6 +23,9 @@ type FailingIssuer struct {
 // CheckRestart is a parameter of GetState. With it, State.RestartProblems comes from a new check.
 const CheckRestart = "restart"
 
+// IgnoreFiles is a parameter of CanStop, for a node whose next start reads other files than the node can see.
+const IgnoreFiles = "ignoreFiles"
+
 // State is one node's view of itself and of the other nodes.
 type State struct {
 	Now      time.Time  `json:"now"` // the node's wall clock
@@ -78,6 +81,8 @@ type State struct {
 	StorageEncryption *StorageEncryption `json:"storageEncryption,omitempty"` // nil if the node has no storage key
 	// RestartProblems says why the node could not start again with its present files.
 	RestartProblems []string `json:"restartProblems,omitempty"`
+	// RestartUnchecked names the settings whose files a requested check has left out, because they are systemd's copies.
+	RestartUnchecked []string `json:"restartUnchecked,omitempty"`
 
 	NodesWithoutAWS []api.NodeID `json:"nodesWithoutAws,omitempty"` // they run a release that has neither SQS nor SNS
 	HasAWSClients   bool         `json:"hasAwsClients,omitempty"`   // an AWS client has used this node since it started
@@ -177,6 +182,8 @@ type Peers struct {
 	TLS string `json:"tls"`
 	// Open is set if other machines may reach the peer address and not every connection must authenticate.
 	Open bool `json:"open"`
+	// Begins is when the node's certificate became valid, or nil if it has none.
+	Begins *time.Time `json:"certificateBegins,omitempty"`
 	// Expires is when the node's certificate expires, or nil if it has none.
 	Expires *time.Time `json:"certificateExpires,omitempty"`
 	// Plain lists the nodes with unencrypted connections to or from this node.

@@ -7,6 +7,7 @@ import (
 	"context"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -47,6 +48,15 @@ type Inputs struct {
 	ClientTLS   tlsconn.Files
 	Mail        mail.Server
 	SMS         sms.Gateway
+
+	// Copies names the settings whose files are systemd's copies of credentials. The next start gets new copies, of
+	// originals that the node cannot see, so these files are not judged.
+	Copies []string
+}
+
+// hasCopy reports whether the name of a setting in Copies begins with prefix.
+func (in *Inputs) hasCopy(prefix string) bool {
+	return slices.ContainsFunc(in.Copies, func(name string) bool { return strings.HasPrefix(name, prefix) })
 }
 
 // Config is what a Checker needs.
@@ -72,13 +82,21 @@ type Config struct {
 type problem struct {
 	summary string // needs no permission, so it has no path and no value of a setting
 	cause   error  // for the log; may be nil
+	recent  bool   // see keyReader.failsRecently
+}
+
+// result is the outcome of one check.
+type result struct {
+	problems  []string // all summaries
+	lasting   []string // without a key command that has only just begun to fail
+	unchecked []string // Inputs.Copies
 }
 
 // Checker checks one node. It is safe for concurrent use. A nil Checker finds no problems.
 type Checker struct {
 	cfg      Config
 	requests chan chan struct{} // Run closes each element after a check that began after it was received
-	problems atomic.Pointer[[]string]
+	last     atomic.Pointer[result]
 
 	// Only Run uses these.
 	running, next keyReader
@@ -89,7 +107,7 @@ type Checker struct {
 func New(cfg Config) *Checker {
 	c := &Checker{cfg: cfg, requests: make(chan chan struct{})}
 	c.running = keyReader{source: cfg.Keys.Source(), readAt: cfg.Clock.Mono() - requestedCommandPause}
-	c.problems.Store(new([]string))
+	c.last.Store(new(result))
 	return c
 }
 
@@ -111,18 +129,19 @@ func (c *Checker) Run(ctx context.Context) {
 	}
 }
 
-// Problems returns the result of the last check. The caller must not modify it.
+// Problems returns the problems of the last check that deserve an alarm. The caller must not modify it.
 func (c *Checker) Problems() []string {
 	if c == nil {
 		return nil
 	}
-	return *c.problems.Load()
+	return c.last.Load().lasting
 }
 
-// CheckNow returns the result of a new check. A check that outlasts ctx counts as a problem.
-func (c *Checker) CheckNow(ctx context.Context) []string {
+// CheckNow returns all problems that a new check finds, and the settings whose files it cannot judge. A check that
+// outlasts ctx counts as a problem.
+func (c *Checker) CheckNow(ctx context.Context) (problems, unchecked []string) {
 	if c == nil {
-		return nil
+		return nil, nil
 	}
 	done := make(chan struct{})
 	select {
@@ -131,30 +150,35 @@ func (c *Checker) CheckNow(ctx context.Context) []string {
 	}
 	select {
 	case <-done:
-		return c.Problems()
+		r := c.last.Load()
+		return r.problems, r.unchecked
 	case <-ctx.Done():
-		return []string{"reading its files or running its key command has not finished; try again"}
+		return []string{"reading its files or running its key command has not finished; try again"}, nil
 	}
 }
 
 func (c *Checker) update(ctx context.Context, requested bool) {
-	problems, before := c.check(ctx, requested), c.Problems()
+	before := c.last.Load().problems
+	problems, unchecked := c.check(ctx, requested)
 	if !requested && len(problems) > 0 && len(before) == 0 {
 		clock.Wait(ctx, c.cfg.Clock, settleTime, nil)
-		problems = c.check(ctx, false)
+		problems, unchecked = c.check(ctx, false)
 	}
 	if ctx.Err() != nil {
 		return
 	}
-	var summaries []string
+	r := &result{unchecked: unchecked}
 	for _, p := range problems {
-		summaries = append(summaries, p.summary)
+		r.problems = append(r.problems, p.summary)
+		if !p.recent {
+			r.lasting = append(r.lasting, p.summary)
+		}
 		if !slices.Contains(before, p.summary) {
 			c.cfg.Logger.Error("do not stop this node, because it could not start again", "why", p.summary, "error", p.cause)
 		}
 	}
-	if len(summaries) == 0 && len(before) > 0 {
+	if len(problems) == 0 && len(before) > 0 {
 		c.cfg.Logger.Info("this node can start again with its present files")
 	}
-	c.problems.Store(&summaries)
+	c.last.Store(r)
 }

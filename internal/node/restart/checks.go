@@ -14,13 +14,13 @@ import (
 
 const seeLog = "; the node's log has the cause"
 
-func (c *Checker) check(ctx context.Context, requested bool) []problem {
+func (c *Checker) check(ctx context.Context, requested bool) (problems []problem, unchecked []string) {
 	next, err := c.cfg.Load()
 	if err != nil {
-		return append(invalidConfiguration(err), c.refreshKeys(ctx, requested)...)
+		return append(invalidConfiguration(err), c.refreshKeys(ctx, requested)...), nil
 	}
 	return slices.Concat(c.checkKeys(ctx, &next, requested), c.checkIdentity(next.Identity), c.checkSecret(&next),
-		c.checkCertificates(&next), c.checkGateways(&next))
+		c.checkCertificates(&next), c.checkGateways(&next)), next.Copies
 }
 
 func invalidConfiguration(err error) []problem {
@@ -31,7 +31,7 @@ func invalidConfiguration(err error) []problem {
 	} else {
 		summary += ", or needs a newer program than the installed one"
 	}
-	return []problem{{summary + seeLog, err}}
+	return []problem{{summary: summary + seeLog, cause: err}}
 }
 
 func (c *Checker) checkIdentity(next Identity) []problem {
@@ -55,13 +55,15 @@ func (c *Checker) checkSecret(next *Inputs) []problem {
 	var ring *secret.Ring
 	var err error
 	switch {
+	case next.hasCopy("cluster.secret_file"):
+		return nil
 	case next.SecretFile != "":
 		ring, err = secret.Read(next.SecretFile, next.DataDir)
 	case next.Certificate.Cert == "" && c.cfg.NeedsCredentials():
 		return []problem{{summary: "neither cluster.secret_file nor peer.cert_file is set, but the cluster requires one"}}
 	}
 	if err != nil {
-		return []problem{{"cluster.secret_file is unreadable or malformed" + seeLog, err}}
+		return []problem{{summary: "cluster.secret_file is unreadable or malformed" + seeLog, cause: err}}
 	}
 	if err := c.cfg.CheckSecret(ring); err != nil {
 		return []problem{{summary: "cluster.secret_file " + err.Error()}}
@@ -70,11 +72,16 @@ func (c *Checker) checkSecret(next *Inputs) []problem {
 }
 
 func (c *Checker) checkCertificates(next *Inputs) []problem {
-	set, err := certs.Load(certs.Config{
-		Self: next.Node, Cluster: next.Cluster, Certificate: next.Certificate, ClientTLS: next.ClientTLS, Clock: c.cfg.Clock,
-	})
+	files := certs.Config{Self: next.Node, Cluster: next.Cluster, Clock: c.cfg.Clock}
+	if !next.hasCopy("peer.") {
+		files.Certificate = next.Certificate
+	}
+	if !next.hasCopy("tls.") {
+		files.ClientTLS = next.ClientTLS
+	}
+	set, err := certs.Load(files)
 	if err != nil {
-		return []problem{{"a certificate or its key is unreadable or invalid" + seeLog, err}}
+		return []problem{{summary: "a certificate or its key is unreadable or invalid" + seeLog, cause: err}}
 	}
 	if why := set.WhyInvalid(c.cfg.Certs); why != "" { // the process would start, but nobody could connect to it
 		return []problem{{summary: why}}
@@ -91,7 +98,7 @@ func (c *Checker) checkGateways(next *Inputs) []problem {
 		err = errors.Join(err, c.cfg.CheckSMS(next.SMS))
 	}
 	if err != nil {
-		return []problem{{"the configuration of the mail server or the SMS gateway is invalid" + seeLog, err}}
+		return []problem{{summary: "the configuration of the mail server or the SMS gateway is invalid" + seeLog, cause: err}}
 	}
 	return nil
 }

@@ -30,6 +30,7 @@ type statefulSet struct {
 		Replicas       int
 		UpdateStrategy struct{ Type string }
 		Selector       struct{ MatchLabels map[string]string }
+		Template       struct{ Spec podSpec }
 	}
 	Status struct {
 		ObservedGeneration int64
@@ -39,7 +40,7 @@ type statefulSet struct {
 
 type pod struct {
 	Metadata metadata
-	Spec     struct{ Containers []container }
+	Spec     podSpec
 	Status   struct {
 		PodIP             string
 		Conditions        []condition
@@ -47,7 +48,26 @@ type pod struct {
 	}
 }
 
-type container struct{ Ports []port }
+type podSpec struct {
+	Containers []container
+	Volumes    []volume
+}
+
+// nodeContainer is the name of the container that runs the node.
+const nodeContainer = "cmq"
+
+type container struct {
+	Name         string
+	Ports        []port
+	Env          []struct{ Name, Value string }
+	VolumeMounts []struct{ Name, MountPath, SubPath string }
+}
+
+type volume struct {
+	Name                   string
+	Secret, ConfigMap, CSI object
+	Projected              struct{ Sources []struct{ Secret object } }
+}
 
 type port struct {
 	Name          string
@@ -69,7 +89,7 @@ func (p *pod) ready() bool {
 
 // running reports whether the node's process runs. A node that runs may vote although it is not ready.
 func (p *pod) running() bool {
-	return slices.ContainsFunc(p.Status.ContainerStatuses, func(s containerStatus) bool { return s.Name == "cmq" && s.State.Running != nil })
+	return slices.ContainsFunc(p.Status.ContainerStatuses, func(s containerStatus) bool { return s.Name == nodeContainer && s.State.Running != nil })
 }
 
 func (p *pod) adminAddress() string {

@@ -130,7 +130,11 @@ func (c *Client) canStop(ctx context.Context, set *statefulSet, pods map[string]
 	if other == p {
 		other = pods[set.podName(2)]
 	}
-	_, err = adminapi.CanStop.Call(ctx, c.admin(other), url.Values{"node": {fmt.Sprint(state.Node)}})
+	query := url.Values{"node": {fmt.Sprint(state.Node)}}
+	if replacesFiles(&p.Spec, &set.Spec.Template.Spec, &state) {
+		query.Set(adminapi.IgnoreFiles, "")
+	}
+	_, err = adminapi.CanStop.Call(ctx, c.admin(other), query)
 	if code := adminapi.CodeOf(err); code == adminapi.CodeNotFound || code == adminapi.CodeUnknownEndpoint { // not a member of the cluster, or release 0.1.0
 		return nil
 	}

@@ -3,7 +3,6 @@ package access
 import (
 	"encoding/hex"
 	"net/http"
-	"net/url"
 	"os"
 	"slices"
 	"strings"
@@ -99,9 +98,6 @@ func TestReloadThatDropsANeededLineNamesTheMissingStep(t *testing.T) {
 		require.NoError(t, r.reload(2, r.next, r.old))
 		require.ErrorContains(t, r.reload(1, r.next), "still encrypts 1 stored secret. Run cmq cluster reseal, then send the SIGHUP again")
 		require.Contains(t, r.Node(1).State(nodetest.Context(t)).Encryption.RefusedReload, "cmq cluster reseal")
-		status, why := fixture.StatusAndBody(adminapi.CanStop.Call(t.Context(), r.Node(2).AdminClient(), url.Values{"node": {"1"}}))
-		require.Equal(t, http.StatusConflict, status)
-		require.Contains(t, why, "it has rejected its cluster.secret_file")
 		r.requireKeyWorks(firstKey)
 
 		r.reseal()

@@ -370,14 +370,24 @@ func nodeCanStop(a *app.App) *cobra.Command {
 			"The check also works during an upgrade. It reserves nothing, so stop only one node at a time. A pre-stop hook can get the same\n" +
 			"result from the admin address, as HTTP status 200 or 409 of " + adminapi.CanStop.Path + "?node=NODE.",
 	}
+	ignoreFiles := cmd.Flags().Bool("ignore-files", false,
+		"do not check the node's present files, because its next start gets other files, flags or variables")
 	o := a.OperatorFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		id, err := flagvalue.ParseNodeID(args[0])
 		if err != nil {
 			return err
 		}
-		if _, err := app.Get(cmd.Context(), o, adminapi.CanStop, url.Values{"node": {fmt.Sprint(id)}}); err != nil {
+		query := url.Values{"node": {fmt.Sprint(id)}}
+		if *ignoreFiles {
+			query.Set(adminapi.IgnoreFiles, "")
+		}
+		answer, err := app.Get(cmd.Context(), o, adminapi.CanStop, query)
+		if err != nil {
 			return err
+		}
+		if _, note, found := strings.Cut(strings.TrimSpace(string(answer)), "\n"); found {
+			a.PrintProgress("warning: " + note)
 		}
 		return a.Show(map[string]api.NodeID{"canStop": id}, nil, [][]string{{"can stop", fmt.Sprint(id)}})
 	}

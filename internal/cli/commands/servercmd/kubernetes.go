@@ -68,6 +68,7 @@ func kubernetesRollout(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "rollout STATEFULSET", Short: "restart outdated pods one at a time, each when it is safe to stop", Args: cmdline.ExactArgs("STATEFULSET"),
 		Long: "Evicts a ready pod only while all other pods are ready, cmq node can-stop agrees, and the disruption budget allows it.\n" +
+			"If the new pod gets other Secrets or files, the present files of the old pod are not checked.\n" +
 			"Ends when all pods have the current revision and are ready.",
 	}
 	s := chartStepFlags(a, cmd, false)
