@@ -56,7 +56,7 @@ func Server(a *app.App, start NodeStarter) *cobra.Command {
 		case *show:
 			return c.Print(a.Stdout)
 		case *check:
-			if err := checkKeyFile(cmd.Context(), &c); err != nil {
+			if err := checkFiles(cmd.Context(), a, &c, *file); err != nil {
 				return err
 			}
 			_, err := fmt.Fprintln(a.Stdout, "configuration is valid")
