@@ -72,7 +72,7 @@ func (n *Node) startFrontends() {
 	if n.opt.Admin != nil {
 		l := n.maybeProxied("admin", n.opt.Admin)
 		if n.certs.Client != nil {
-			l = &tlsconn.Listener{Listener: l, Config: n.certs.Client.ConfigForAnyClient, Logger: n.log}
+			l = &tlsconn.Listener{Listener: l, Config: n.certs.AdminConfig, Logger: n.log}
 		}
 		n.serve(adminserver.NewHTTPServer(n.admin.Load, n.log), l)
 	}

@@ -34,7 +34,7 @@ func TestCommandsUseTLSAtTheAdminAddress(t *testing.T) {
 	require.NoError(t, err)
 	_, otherCA, _, err := peerauth.NewAuthority(time.Hour)
 	require.NoError(t, err)
-	cert, key, err := authority.IssueServer([]string{"localhost"}, time.Hour)
+	cert, key, err := authority.IssueServer([]string{"localhost"}, 19*time.Minute) // it began an hour ago
 	require.NoError(t, err)
 	files := tlsconn.Files{Cert: write("cert", cert), Key: write("key", key), ClientCA: write("ca", ca)}
 	c := nodetest.Start(t, 3, nodetest.OnSockets(t), func(o *node.Options) {
@@ -73,7 +73,7 @@ func TestCommandsUseTLSAtTheAdminAddress(t *testing.T) {
 		{env: "CMQ_SERVER_CA=$dir/none", line: "key list --admin $offered", fails: true, says: "unknown authority"},
 		{line: "key list --admin https://$unnamed --server-ca $ca", fails: true, says: "that the certificate names"},
 		{line: "key list --admin $offered --server-ca $dir/none", fails: true, says: "cannot read the CA"},
-		// These two fail because they find the certificate's short validity.
+		// These two fail because the certificate is in the last quarter of its lifetime.
 		{line: "doctor --all --admin https://$required --server-ca $ca", fails: true, says: "node 3 of cluster"},
 		{line: "cluster status --admin https://$required --server-ca $ca", fails: true, says: "SETS LED"},
 	} {
@@ -101,4 +101,22 @@ func TestCommandsUseTLSAtTheAdminAddress(t *testing.T) {
 	require.NoError(t, err)
 	_, err = app.Get(t.Context(), o.At(address(c.Node(3))), adminapi.GetState, nil)
 	require.ErrorContains(t, err, "does not use TLS")
+
+	// A backup job trusts the node's own certificate, which may be renewed just before the job, or while it runs.
+	startJob := func() *adminapi.Client {
+		job := &app.Operator{App: new(app.App)}
+		job.UseLocalNode(address(c.Node(1)), files.Cert)
+		admin, err := job.UnsignedClient()
+		require.NoError(t, err)
+		return admin
+	}
+	running := startJob()
+	cert, key, err = authority.IssueServer([]string{"localhost"}, time.Hour)
+	require.NoError(t, err)
+	write("cert", cert)
+	write("key", key)
+	for _, admin := range []*adminapi.Client{startJob(), running} {
+		_, err = adminapi.GetState.Call(t.Context(), admin, nil)
+		require.NoError(t, err)
+	}
 }

@@ -201,7 +201,8 @@ func TestBuiltInAlarms(t *testing.T) {
 	_, err := cluster.RetryValue(func() (string, error) { return tx.SendPrepared(t.Context(), "x", 0) })
 	require.NoError(t, err)
 	s.cmq("key create --expires 3d")
-	renew(5)
+	s.cmq("alarm rule set certificate-expiring --below 100d")
+	renew(90)
 	s.await("firing", alarms...)
 	for _, s.via = range s.Nodes {
 		s.awaitHistory(time.Now().Add(time.Hour))

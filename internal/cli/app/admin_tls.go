@@ -69,6 +69,18 @@ func (a *App) adminRoots() (*x509.CertPool, error) {
 	return roots, nil
 }
 
+// withRenewal adds the local node's present certificate to roots, if they came from its file. The certificate may be
+// renewed while a backup runs.
+func (a *App) withRenewal(roots *x509.CertPool) *x509.CertPool {
+	if a.Target.CA != "" || a.Env("CMQ_SERVER_CA") != "" {
+		return roots
+	}
+	pem, _ := os.ReadFile(a.defaultAdminCA) // if the file is unreadable, the node keeps its certificate too
+	roots = roots.Clone()
+	roots.AppendCertsFromPEM(pem)
+	return roots
+}
+
 // warnOnce prints the first warning about a subject.
 func (a *App) warnOnce(subject, text string) {
 	a.warned.Lock()
@@ -135,7 +147,7 @@ func (o *Operator) newTransport(idleConnections int) (*http.Transport, error) {
 	}
 	if roots != nil {
 		t.DialContext = func(ctx context.Context, _, address string) (net.Conn, error) {
-			return o.dialPreferringTLS(ctx, address, roots, given)
+			return o.dialPreferringTLS(ctx, address, o.App.withRenewal(roots), given)
 		}
 	}
 	return t, nil

@@ -127,7 +127,7 @@ func (n *Network) State() *adminapi.Peers {
 		return s
 	}
 	if n.cfg.Certificate != nil {
-		s.Expires = new(n.cfg.Certificate.Expires())
+		s.Begins, s.Expires = new(n.cfg.Certificate.NotBefore()), new(n.cfg.Certificate.Expires())
 	}
 	for name, mode := range peerModes {
 		if mode == n.Mode() {

@@ -4,8 +4,10 @@ package certs
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
 	"log/slog"
+	"sync"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -17,6 +19,12 @@ import (
 
 // certificateCheckInterval is how often the certificate files are checked for changes.
 const certificateCheckInterval = time.Minute
+
+// The audiences of the certificates, as the log names them.
+const (
+	forPeers   = "other nodes"
+	forClients = "clients"
+)
 
 // Config names the files of the certificates. Zero files mean that the node has no such certificate.
 type Config struct {
@@ -35,11 +43,14 @@ type Set struct {
 
 	cfg    Config
 	reload chan struct{} // capacity 1; signals that the files may have changed
+
+	mu     sync.Mutex        // held during a reload, so that an older content never replaces a newer one
+	logged map[string]string // the last error for each audience
 }
 
 // Load reads the configured certificates.
 func Load(cfg Config) (*Set, error) {
-	s := &Set{cfg: cfg, reload: make(chan struct{}, 1)}
+	s := &Set{cfg: cfg, reload: make(chan struct{}, 1), logged: map[string]string{}}
 	if err := s.read(); err != nil {
 		return nil, err
 	}
@@ -102,12 +113,12 @@ func (s *Set) WhyInvalid(running *Set) string {
 // Watch reloads the certificates when their files change. If a new certificate is invalid, it logs the error and keeps
 // the old certificate.
 func (s *Set) Watch(ctx context.Context) {
-	all, logged := map[string]certificate{}, map[string]string{}
+	all := map[string]certificate{}
 	if s.Peer != nil {
-		all["other nodes"] = s.Peer
+		all[forPeers] = s.Peer
 	}
 	if s.Client != nil {
-		all["clients"] = s.Client
+		all[forClients] = s.Client
 	}
 	if len(all) == 0 {
 		return
@@ -127,17 +138,32 @@ func (s *Set) Watch(ctx context.Context) {
 			return
 		}
 		for audience, c := range all {
-			changed, err := c.Reload()
-			switch {
-			case err == nil:
-				delete(logged, audience)
-			case err.Error() != logged[audience]:
-				logged[audience] = err.Error()
-				s.cfg.Logger.Error("the new certificate cannot be used; the old certificate stays in use", "for", audience, "err", err, "old_expires", c.Expires())
-			}
-			if changed {
-				s.cfg.Logger.Info("a new certificate was loaded", "for", audience, "expires", c.Expires())
-			}
+			s.reloadNow(audience, c)
 		}
+	}
+}
+
+// AdminConfig returns the TLS configuration for a new connection to the admin address. It reads the files first, because
+// a backup job on this machine trusts only the certificate that they have now. Client must not be nil.
+func (s *Set) AdminConfig() *tls.Config {
+	s.reloadNow(forClients, s.Client)
+	return s.Client.ConfigForAnyClient()
+}
+
+// reloadNow reads the files of a certificate, and logs a change or a new error.
+func (s *Set) reloadNow(audience string, c certificate) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	changed, err := c.Reload()
+	switch {
+	case err == nil:
+		delete(s.logged, audience)
+	case err.Error() != s.logged[audience]:
+		s.logged[audience] = err.Error()
+		s.cfg.Logger.Error("the new certificate cannot be used; the old certificate stays in use",
+			"for", audience, "err", err, "old_expires", c.Expires())
+	}
+	if changed {
+		s.cfg.Logger.Info("a new certificate was loaded", "for", audience, "expires", c.Expires())
 	}
 }

@@ -74,8 +74,8 @@ func builtIn() []*api.AlarmRule {
 		Name: "key-expiring", Scopes: []api.Scope{api.ScopeAccount}, Metric: api.MetricKeyExpiresIn, Below: true, Threshold: 7 * day, Severity: api.Warning,
 		Advice: "Find the access key with cmq key list, give its clients a new key, and delete the old key.",
 	}, {
-		Name: "certificate-expiring", Scopes: nodes, Metric: api.MetricCertificateExpiresIn, Below: true, Threshold: 14 * day,
-		ClearForSeconds: minute, Severity: api.Warning,
+		Name: "certificate-expiring", Scopes: nodes, Metric: api.MetricCertificateExpiresIn, Below: true,
+		Threshold: certificateNotice, ClearForSeconds: minute, Severity: api.Warning,
 		Advice: "Replace the certificate's files. The node reads them again without a restart.",
 	}}
 }

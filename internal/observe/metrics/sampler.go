@@ -10,6 +10,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/base/process"
+	"github.com/opencmq/cmq/internal/observe/alarm"
 	"github.com/opencmq/cmq/internal/observe/history"
 	"github.com/opencmq/cmq/internal/observe/monitor"
 )
@@ -88,11 +89,10 @@ func (m *Sampler) nodeMetrics() (row history.Row) {
 		row.Values[api.MetricIssuerFailing] = max(row.Values[api.MetricIssuerFailing], outage.Seconds())
 	}
 	var ends []time.Time
-	if m.cfg.PeerCertificate != nil {
-		ends = append(ends, m.cfg.PeerCertificate.Expires())
-	}
-	if m.cfg.ClientCertificate != nil {
-		ends = append(ends, m.cfg.ClientCertificate.Expires())
+	for _, c := range []Certificate{m.cfg.PeerCertificate, m.cfg.ClientCertificate} {
+		if c != nil && alarm.CertificateCountsDown(c.NotBefore(), c.Expires(), m.cfg.Clock.Now()) {
+			ends = append(ends, c.Expires())
+		}
 	}
 	if len(ends) > 0 {
 		row.Values[api.MetricCertificateExpiresIn] = monitor.Countdown(slices.MinFunc(ends, time.Time.Compare).Sub(m.cfg.Clock.Now()))

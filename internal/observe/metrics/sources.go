@@ -75,7 +75,10 @@ type Attendance interface {
 }
 
 // Certificate is a certificate in use.
-type Certificate interface{ Expires() time.Time }
+type Certificate interface {
+	NotBefore() time.Time
+	Expires() time.Time
+}
 
 // The help texts in node.go explain the fields of the following types.
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/observe/alarm"
 )
 
 // Thresholds for the findings about a running node.
@@ -31,7 +32,7 @@ const (
 	maxLagEntries = 10_000
 	// fullSoon is how long before a disk is expected to be full the warning begins.
 	fullSoon = 24 * time.Hour
-	// expiresSoon is how long before a certificate or an access key expires the warning begins.
+	// expiresSoon is how long before an access key expires the warning begins.
 	expiresSoon = 14 * 24 * time.Hour
 	// freeDescriptorsDivisor sets the share of the file descriptor limit that should be free: one fifth.
 	freeDescriptorsDivisor = 5
@@ -96,7 +97,7 @@ func Judge(live, ready Health, s *adminapi.State) (list []Finding) {
 	list = append(list, judgeOldNodes(s)...)
 	list = append(list, judgeIssuers(node, s.FailingIssuers)...)
 	list = append(list, judgePeers(node, s.Now, s.Peers)...)
-	if end := s.ClientCertificateExpires; end != nil && s.Now.Add(expiresSoon).After(*end) {
+	if end := s.ClientCertificateExpires; certificateExpiresSoon(s.ClientCertificateBegins, end, s.Now) {
 		list = append(list, Finding{Warning, node, fmt.Sprintf("the node's TLS certificate for clients expires at %s UTC", end.UTC().Format(time.DateTime)),
 			"After that time, clients that use https:// or tcps:// cannot connect to the node.", "Replace the files tls.cert_file and tls.key_file; the node loads them within a minute."})
 	}
@@ -139,12 +140,17 @@ func Judge(live, ready Health, s *adminapi.State) (list []Finding) {
 	return slices.Concat(list, judgeRelocations(s), judgeSite(node, s.Site), judgeClocks(node, s))
 }
 
+// certificateExpiresSoon judges a certificate as the built-in alarm does. Nodes of earlier releases omit begins.
+func certificateExpiresSoon(begins, expires *time.Time, now time.Time) bool {
+	return expires != nil && alarm.CertificateExpiresSoon(*cmp.Or(begins, new(time.Time)), *expires, now)
+}
+
 // judgePeers reports a certificate for other nodes that expires soon, and a peer address at which other machines need no proof of membership.
 func judgePeers(node string, now time.Time, p *adminapi.Peers) (list []Finding) {
 	if p == nil {
 		return nil
 	}
-	if p.Expires != nil && now.Add(expiresSoon).After(*p.Expires) {
+	if certificateExpiresSoon(p.Begins, p.Expires, now) {
 		list = append(list, Finding{Warning, node, fmt.Sprintf("the node's TLS certificate for other nodes expires at %s UTC", p.Expires.UTC().Format(time.DateTime)),
 			"After that time, other nodes reject its connections, unless all nodes also have the cluster secret.",
 			"Replace the files peer.cert_file and peer.key_file; the node loads them within a minute."})

@@ -6,6 +6,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -63,7 +64,9 @@ storage: {key_file: DIR/key}
 
 // configure reads the files as cmq server does.
 func (c protectedCluster) configure(o *node.Options) {
-	from := config.Sources{File: filepath.Join(c.dir, "cmq.yaml"), Environ: []string{fmt.Sprint("CMQ_NODE_ID=", o.ID)}}
+	from := config.Sources{File: filepath.Join(c.dir, "cmq.yaml"), Environ: []string{
+		fmt.Sprint("CMQ_NODE_ID=", o.ID), "CREDENTIALS_DIRECTORY=" + filepath.Join(c.dir, "credentials"),
+	}}
 	cfg, err := config.Load(from)
 	require.NoError(c.T, err)
 	o.Secret, err = secret.Read(cfg.Cluster.SecretFile)
@@ -205,6 +208,9 @@ func TestCanStopJudgesTheEditedConfiguration(t *testing.T) {
 		c.write("copy", c.read("key"))
 		for _, edit := range [][3]string{
 			{"/key}", "/copy}", "can stop"},
+			{"/key}", "/credentials/key}", "can stop\nnot checked: storage.key_file."},
+			{"/secret}", "/credentials/secret}", "can stop\nnot checked: cluster.secret_file."},
+			{"/tls.key", "/credentials/tls.key", "can stop\nnot checked: tls.key_file."},
 			{"/key}", "/secret}", "still need it"},
 			{"/key}", "/missing}", "invalid (storage.key_file)"},
 			{"storage:", "#", "still need it"},
@@ -221,6 +227,73 @@ func TestCanStopJudgesTheEditedConfiguration(t *testing.T) {
 			require.NotContains(t, why, c.dir, "the request needs no permission")
 			undo()
 		}
+	})
+}
+
+func TestRestartCheckDoesNotBlockTheRepair(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		c := startProtected(t)
+		ignoringFiles := func() error {
+			_, err := adminapi.CanStop.Call(c.Context(), c.Admin(1), url.Values{"node": {"3"}, adminapi.IgnoreFiles: {""}})
+			return err
+		}
+		c.write("saved", c.read("secret"))
+		c.write("secret", secret.New())
+		require.Error(t, c.Node(3).Options.Secret.Reload())
+		require.Contains(t, c.whyCannotStop("3"), "cluster.secret_file lacks the line")
+		require.NoError(t, ignoringFiles())
+
+		c.replace("cmq.yaml", "/secret}", "/saved}")
+		require.Contains(t, c.whyCannotStop("3"), "can stop", "the next start does not read the rejected file")
+		c.Stop(2)
+		require.Error(t, ignoringFiles(), "the majority is still checked")
+	})
+}
+
+// exportedAlarms returns the value of cmq_alarms_firing for a rule.
+func (c protectedCluster) exportedAlarms(rule string) string {
+	series := regexp.MustCompile(`cmq_alarms_firing\{rule="` + rule + `",runbook="https:.+",severity="\w+"\} (\d+)`)
+	found := series.FindAllSubmatch(fixture.MustGet(c.T, c.Admin(1), adminapi.GetMetrics, ""), -1)
+	require.Len(c.T, found, 1)
+	return string(found[0][1])
+}
+
+func TestKeyCommandRaisesAnAlarmOnlyIfItsRetryFails(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		c := startProtected(t)
+		key := filepath.Join(c.dir, "key")
+		c.replace("cmq.yaml", "key_file: "+key, "key_command: 'read k <"+key+"; echo $k'")
+		c.Stop(3) // for the other nodes, the command is a newly configured source
+		c.Restart(3, c.configure)
+		awaitCanStop(c.Cluster, 3, http.StatusOK, "can stop")
+		fail := func() (undo func()) {
+			<-time.After(20 * time.Second) // until can-stop runs the command again
+			undo = c.replace("key", c.read("key"), "")
+			require.Contains(t, c.whyCannotStop("2"), "cannot be read")
+			require.Contains(t, c.whyCannotStop("3"), "the key command failed")
+			return undo
+		}
+		undo := fail()
+		undo()
+		for range 3 {
+			<-time.After(30 * time.Second)
+			require.Equal(t, "0", c.exportedAlarms("restart-blocked"))
+		}
+		fail()
+		<-time.After(2 * time.Minute)
+		require.Equal(t, "2", c.exportedAlarms("restart-blocked"))
+	})
+}
+
+func TestShortLivedCertificateRaisesAnAlarmInItsLastQuarter(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		c := startProtected(t)
+		c.issueCertificate(6 * 24 * time.Hour)
+		<-time.After(2 * time.Minute)
+		require.Equal(t, "0", c.exportedAlarms("certificate-expiring"))
+		c.issueCertificate(10 * time.Minute) // it began an hour ago
+		<-time.After(2 * time.Minute)
+		require.Equal(t, "3", c.exportedAlarms("certificate-expiring"))
 	})
 }
 
