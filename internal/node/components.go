@@ -147,6 +147,7 @@ func (n *Node) buildRouter() {
 		LinkState:         n.network.LinkState,
 		MetadataLost:      func() bool { return n.contact.MetadataLost() },
 		KeyRevoked:        func(id string) bool { return n.meta.Table().KeyRevoked(id) },
+		GenerateKey:       n.opt.TestServer.GenerateKey,
 		Local:             n.opt.TestServer.wrapSets(n.returns),
 		Withholds:         n.network.Withholds,
 		WasAway:           n.returns.WasAway,

@@ -33,6 +33,8 @@ type TestServer struct {
 	InterceptLink func(link.Service, link.Handler) link.Handler
 	// InterceptSets wraps the execution of all requests at the node's replicas.
 	InterceptSets func(route.Local) route.Local
+	// GenerateKey is route.Config.GenerateKey.
+	GenerateKey route.KeyGenerator
 	// SignatureClock replaces the machine's clock, with which the node compares the timestamps of clients.
 	SignatureClock func() time.Time
 	// InitialLevel, unless it is 0, makes a new cluster begin at this feature level, as after an unfinalized upgrade.

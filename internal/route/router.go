@@ -146,6 +146,8 @@ type Config struct {
 	Relay func(api.NodeID) api.NodeID
 	// DecryptSigningKey returns a stored signing key with its private key in plaintext. Nil means that Meta does not encrypt it.
 	DecryptSigningKey func(*api.SigningKey) (*api.SigningKey, error)
+	// GenerateKey replaces rsa.GenerateKey for the signing key in tests. It may be nil.
+	GenerateKey KeyGenerator
 	// ChangedResources is meta.Table.ChangedResources for two results of Meta.Table. If it is nil, StoredMessages always counts anew.
 	ChangedResources func(before, after Table) []api.QueueID
 	// Controllers are the nodes to ask for set 0 while the table does not name them yet.

@@ -17,6 +17,9 @@ import (
 // signingKeyBits is the size of the keys that Amazon SNS uses.
 const signingKeyBits = 2048
 
+// KeyGenerator returns an RSA key that the cluster has not used before.
+type KeyGenerator func(bits int) (*rsa.PrivateKey, error)
+
 // SigningKey returns the key that signs SNS envelopes, with its private key decrypted. The first call in a cluster creates the key.
 // Later calls answer from this node's table. The result must not be modified.
 func (r *Router) SigningKey(ctx context.Context) (*api.SigningKey, error) {
@@ -48,7 +51,7 @@ func (r *Router) createSigningKey(ctx context.Context) (*api.SigningKey, error) 
 	case table.SharedLevel() < api.FeatureSNS:
 		return nil, api.ErrUpgradePending
 	}
-	key, err := newSigningKey(r.cfg.Clock.Now())
+	key, err := r.newSigningKey(r.cfg.Clock.Now())
 	if err != nil {
 		return nil, fmt.Errorf("generate the key that signs SNS envelopes: %w", err)
 	}
@@ -63,8 +66,8 @@ func (r *Router) createSigningKey(ctx context.Context) (*api.SigningKey, error) 
 
 // newSigningKey generates a key with a self-signed certificate. The key is never rotated, so the certificate is valid for 100 years.
 // Its validity begins long before now, because a subscriber's clock may be behind, as it is by years after a test has advanced the server.
-func newSigningKey(now time.Time) (api.SigningKey, error) {
-	key, err := rsa.GenerateKey(rand.Reader, signingKeyBits)
+func (r *Router) newSigningKey(now time.Time) (api.SigningKey, error) {
+	key, err := r.generateKey()
 	if err != nil {
 		return api.SigningKey{}, err
 	}
@@ -81,6 +84,13 @@ func newSigningKey(now time.Time) (api.SigningKey, error) {
 		PrivateKey:  base64.StdEncoding.EncodeToString(private),
 		Certificate: string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate})),
 	}, err
+}
+
+func (r *Router) generateKey() (*rsa.PrivateKey, error) {
+	if r.cfg.GenerateKey != nil {
+		return r.cfg.GenerateKey(signingKeyBits)
+	}
+	return rsa.GenerateKey(rand.Reader, signingKeyBits)
 }
 
 // SigningCertificates returns the certificates, in PEM, of the signing key and of the keys that it has replaced. It never creates a

@@ -59,13 +59,20 @@ func (s *stream) transmitLocked() {
 		if s.nextSend.After(now) && s.nextSend.Before(next) {
 			next = s.nextSend
 		}
-		s.wakeup = time.AfterFunc(next.Sub(now), func() { s.change(s.transmitLocked) })
+		if s.wakeup == nil {
+			s.wakeup = time.AfterFunc(next.Sub(now), func() { s.change(s.transmitLocked) })
+		} else {
+			s.wakeup.Reset(next.Sub(now))
+		}
 	}
 }
 
 // sendLocked puts packets on the path until one is lost or has to wait for room in a queue. A stream has at most one
 // waiting packet, so connections share a slow link equally.
 func (s *stream) sendLocked(now time.Time) {
+	if len(s.unsent) == 0 && !s.writer.closed { // the usual case for a timer, whose new stack an allocation would grow
+		return
+	}
 	path := s.route.path()
 	for len(s.unsent) > 0 && !s.nextSend.After(now) && path.passes(len(s.unsent[0])) {
 		data := s.takePacketLocked(path)

@@ -1,6 +1,7 @@
 package nodetest
 
 import (
+	"crypto/rsa"
 	"log/slog"
 	"net"
 	"testing"
@@ -37,6 +38,7 @@ func (m *Machine) defaultOptions(seeds []*Machine) node.Options {
 		Link: node.Link{Listener: m.listen(m.SiteAddr), Dial: m.host.Dial}, LeaseClock: clock.Real().Mono,
 		Logger: slog.New(slog.NewTextHandler(m.t.Output(), nil)), TestServer: node.TestServer{SharesProcess: true},
 	}
+	opt.TestServer.GenerateKey = func(bits int) (*rsa.PrivateKey, error) { return borrowKey(m.t, bits) }
 	for _, seed := range seeds {
 		opt.Nodes = append(opt.Nodes, seed.Addr)
 	}

@@ -3,6 +3,7 @@ package random
 import (
 	"bytes"
 	"fmt"
+	"os"
 	"slices"
 	"time"
 
@@ -46,8 +47,9 @@ func labelsOn(m *machine) (map[string]bool, error) {
 	if err != nil {
 		return nil, err
 	}
+	var content []byte
 	for _, name := range files.Files() {
-		content, _ := vfs.ReadFile(decrypted, name) // an unreadable file has no messages
+		content = readInto(content[:0], decrypted, name)
 		for part := range bytes.SplitSeq(content, []byte(labelPrefix)) {
 			const maxLabel = 32
 			end := bytes.IndexByte(part[:min(len(part), maxLabel)], '.')
@@ -55,6 +57,22 @@ func labelsOn(m *machine) (map[string]bool, error) {
 		}
 	}
 	return labels, nil
+}
+
+// readInto reads a file into an empty buffer, which it may replace. An unreadable file has no messages.
+func readInto(buffer []byte, fs vfs.FS, name string) []byte {
+	f, err := fs.OpenFile(name, os.O_RDONLY, 0)
+	if err != nil {
+		return buffer
+	}
+	defer f.Close()
+	size, _ := f.Size()
+	buffer = slices.Grow(buffer, int(size))[:size]
+	n, _ := f.ReadAt(buffer, 0)
+	if n < len(buffer) {
+		return buffer[:0]
+	}
+	return buffer
 }
 
 // waitingMessages lists the messages that were acknowledged before a time, and that nothing may have removed.
