@@ -54,13 +54,14 @@ func (e *encoder) end() {
 	binary.LittleEndian.PutUint32(e.buf[e.frame+8:], e.sum)
 }
 
-// ensure makes sure that n more bytes fit into buf without reallocation.
+// ensure makes sure that n more bytes fit into buf without reallocation. The buffers grow with use, because most
+// connections carry only a handshake and pings.
 func (e *encoder) ensure(n int) {
 	if cap(e.buf)-len(e.buf) >= n {
 		return
 	}
 	e.flush()
-	e.buf, e.flushed = make([]byte, 0, max(n, 64<<10)), 0
+	e.buf, e.flushed = make([]byte, 0, max(n, min(4*cap(e.buf), 64<<10))), 0
 }
 
 // flush adds the unflushed part of buf to buffers.
