@@ -212,7 +212,11 @@ func (t *tcpCarrier) attempt(ctx context.Context, action string, call *link.Call
 	if errors.Is(err, link.ErrRetired) { // nothing was sent, and this is no failure, so it must not count as an attempt
 		return t.attempt(ctx, action, call, wait)
 	}
-	return t.outcome(action, conn, call, err)
+	err = t.outcome(action, conn, call, err)
+	if call.Request.Prepared && (err == nil || OutcomeOf(err) != NotStored) {
+		t.checks.keepConnected(conn, call.Request.Name)
+	}
+	return err
 }
 
 // outcome returns the error of an attempt: err from package link, converted, or the error in the response.

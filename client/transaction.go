@@ -47,7 +47,8 @@ type Checker func(ctx context.Context, queue, msgID string) State
 
 // WithChecker sets the Checker that answers the service's queries about the prepared messages of a queue. The queries arrive on a
 // connection over which this Client has sent prepared messages to the queue. A program that prepares messages should have a Checker
-// that still knows the outcomes after the program restarts.
+// that still knows the outcomes after the program restarts. If that connection breaks, the Client replaces it, even
+// while it is idle.
 func WithChecker(queue string, check Checker) Option {
 	return func(c *Client) error {
 		if c.settings.checkers == nil {
@@ -168,14 +169,15 @@ type checks struct {
 	ctx    context.Context // cancelled by close
 	cancel context.CancelFunc
 
-	mu      sync.Mutex
-	running int
-	closed  bool
-	work    sync.WaitGroup
+	mu        sync.Mutex
+	running   int
+	connected map[string]bool // the queues, in lower case, for which keepConnected runs
+	closed    bool
+	work      sync.WaitGroup
 }
 
 func (k *checks) init(t *tcpCarrier) {
-	k.t = t
+	k.t, k.connected = t, map[string]bool{}
 	k.ctx, k.cancel = context.WithCancel(context.Background())
 }
 

@@ -127,6 +127,64 @@ func TestCheckers(t *testing.T) {
 	})
 }
 
+func TestIdleProducerReconnectsForQueriesUntilItsQueueIsDeleted(t *testing.T) {
+	commit := func(context.Context, string, string) client.State { return client.Commit }
+	options := []client.Option{client.WithChecker("Orders", commit)}
+	tcpBubble(t, options, func(t *testing.T, n *tcptest.Network, c *client.Client) {
+		n.Start("a:1", answering(new(tcptest.Request), &tcptest.Answer{IDs: []uint64{7}}))
+		for _, queue := range []string{"orders", "orders", "unchecked"} {
+			_, err := c.Queue(queue).SendPrepared(t.Context(), "x", 0)
+			require.NoError(t, err)
+		}
+		var decided []uint64
+		replaceServer := func(old, next string, answer tcptest.Answer) {
+			n.Stop(old)
+			tcptest.Pass(time.Minute)
+			n.Start(next, func(s *tcptest.Session, r *tcptest.Request) {
+				if r.Cmd != 1041 {
+					s.Answer(r, tcptest.Answer{})
+					return
+				}
+				id, _ := item(t, r.Text(2))
+				decided = append(decided, id)
+				s.Answer(r, answer)
+				if len(decided) == 1 {
+					s.Write(tcptest.Query("orders", 7))
+				}
+			})
+			tcptest.Pass(time.Minute)
+		}
+		replaceServer("a:1", "b:1", undecided(0))
+		require.Equal(t, []uint64{0, 7}, decided)
+		replaceServer("b:1", "a:1", tcptest.Answer{Result: 10100, Error: "queue does not exist"})
+		replaceServer("a:1", "b:1", undecided(0))
+		require.Equal(t, []uint64{0, 7, 0}, decided)
+	})
+}
+
+func TestIdleProducerReconnectsWhenItsLoginEnds(t *testing.T) {
+	commit := func(context.Context, string, string) client.State { return client.Commit }
+	options := []client.Option{client.WithChecker("orders", commit)}
+	tcpBubble(t, options, func(t *testing.T, n *tcptest.Network, c *client.Client) {
+		var refused atomic.Bool
+		n.Start("a:1", func(s *tcptest.Session, r *tcptest.Request) {
+			answer := tcptest.Answer{}
+			switch {
+			case r.Cmd == 1021:
+				answer.IDs = []uint64{7}
+			case !refused.Load(): // the first heartbeat
+				refused.Store(true)
+				answer.Result = 306
+			}
+			s.Answer(r, answer)
+		})
+		_, err := c.Queue("orders").SendPrepared(t.Context(), "x", 0)
+		require.NoError(t, err)
+		tcptest.Pass(time.Minute)
+		require.Equal(t, 2, n.Dials("a:1"))
+	})
+}
+
 // Hanging Checkers use a limited number of goroutines, and Close does not wait for them forever.
 func TestCheckersAreBounded(t *testing.T) {
 	var running atomic.Int32

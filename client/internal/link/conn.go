@@ -68,6 +68,7 @@ type Conn struct {
 	written           atomic.Uint64 // total bytes that the socket has accepted
 	lastWrite         atomic.Int64  // time of the last write, in nanoseconds since created
 	lastRead          atomic.Int64  // time of the last read, in nanoseconds since created
+	loginAnswered     atomic.Bool   // before that, a refused heartbeat means nothing
 	answersHeartbeats atomic.Bool   // the server has answered a heartbeat
 	ending            atomic.Bool   // err or retired is set; lets Usable work without the lock
 }
@@ -439,7 +440,9 @@ func (c *Conn) answer(body []byte) error {
 	case cmd == wire.Heartbeat:
 		c.answersHeartbeats.Store(true)
 		c.heartbeatAnswered(seq)
-		return nil
+		return c.checkLogin(body)
+	case cmd == wire.Auth:
+		c.loginAnswered.Store(true)
 	}
 	c.mu.Lock()
 	call := c.takeLocked(seq)
@@ -464,6 +467,21 @@ func (c *Conn) answer(body []byte) error {
 		return ErrNotAuthorized
 	}
 	return err
+}
+
+// checkLogin retires the connection if the answer to a heartbeat says that its login has ended. An idle producer would
+// otherwise keep a connection that gets no more queries.
+func (c *Conn) checkLogin(body []byte) error {
+	var answer wire.Answer
+	err := answer.Decode(body)
+	if err != nil || answer.Result != wire.NotAuthorized || !c.loginAnswered.Load() {
+		return nil
+	}
+	idle := c.retire()
+	if idle {
+		return ErrNotAuthorized
+	}
+	return nil
 }
 
 // heartbeatAnswered finishes the call that waits for this heartbeat, if there is one.

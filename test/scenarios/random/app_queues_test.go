@@ -114,6 +114,7 @@ func (a *app) groups() {
 func (a *app) sendTwice(send func(context.Context) ([]string, error)) {
 	first, second := get(a, "a send succeeds", send), get(a, "a repeated send succeeds", send)
 	a.expect(slices.Equal(first, second), "a repeated send gets the same ids", first, second)
+	a.count(acknowledgedMessages, len(first))
 }
 
 // sessions repeats each send in a producer session. Its queue may deliver only one message at a time.
@@ -192,13 +193,6 @@ func (a *app) transactions() {
 
 	b.owe(bodies[2])
 	committed.Store(ids[2])
-	a.inBackground(func(ctx context.Context) error { // a new connection gets queries only after it has prepared a message
-		<-time.After(time.Second)
-		if !a.apps.disturbed.Load() {
-			return nil
-		}
-		return errorOf(producer.Queue(queue).BatchSendPrepared(ctx, a.newBodies(1), time.Hour))
-	})
 	b.await(requestLimit)
 }
 
