@@ -110,20 +110,26 @@ func (r *run) awaitCopies(a arguments) error {
 	return nil
 }
 
-// allCopiesCounted is "cmq node status --copies".
+// allCopiesCounted is "cmq node status --replicas", without its wait for planned changes of leaders. Those copy nothing,
+// and come controller.LeaderOverloadDelay after the last election in set 0.
 func (r *run) allCopiesCounted(s *site) error {
 	nodes, err := adminapi.ListNodes.Call(r.context(), r.admin(s), url.Values{adminapi.Copies: {"true"}})
 	if err != nil {
 		return err
 	}
-	complete := len(nodes.Copies) > 0 && len(nodes.Changing)+len(nodes.Planned) == 0
+	moves := append(nodes.Changing, slices.DeleteFunc(nodes.Planned, changesOnlyLeader)...)
+	complete := len(nodes.Copies) > 0 && len(moves) == 0
 	for set, copies := range nodes.Copies {
 		complete = complete && copies >= max(min(nodes.ReplicationFactor(), len(s.machines)), len(nodes.Holders()[set]))
 	}
 	if !complete {
-		return fmt.Errorf("site %d has the copies %v and the moves %v", s.number, nodes.Copies, nodes.Changing)
+		return fmt.Errorf("site %d has the copies %v and the moves %v", s.number, nodes.Copies, moves)
 	}
 	return nil
+}
+
+func changesOnlyLeader(m adminapi.Move) bool {
+	return slices.Equal(slices.Sorted(slices.Values(m.From)), slices.Sorted(slices.Values(m.To)))
 }
 
 // relocate starts a move, split or merge, and does not wait for its end.
