@@ -114,8 +114,6 @@ type world struct {
 	backup    *backupRun // nil if the run makes no backup
 	placement *placement // nil if every node has a replica of each set
 
-	revocations *revocations // nil until the faults begin
-
 	clusterIDs       stream // draws the ids of new clusters
 	replies          stream // decides which replies are lost
 	lostReplyPercent int
@@ -251,7 +249,6 @@ func (w *world) loop() {
 			w.violation("liveness", "nothing happens any more")
 			return
 		}
-		w.advanceRevocations(it.at)
 		w.now = it.at
 		w.events++
 		it.run()
