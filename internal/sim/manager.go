@@ -86,6 +86,7 @@ func (a *actor) rewind(next func()) {
 func (a *actor) clear(next func()) {
 	op := a.invoke(&check.Op{Kind: check.Clear})
 	a.ask(&api.Clear{}, time.Second, func(ans answer) {
+		op.Expires = a.w.now // even with an unknown outcome, it must not follow a later request; see late.go
 		a.finish(op, ans)
 		if ans.outcome == check.OK {
 			a.w.stats.hit("clears")

@@ -449,10 +449,10 @@ func (q *queue) rewoundSince(t time.Duration, enqueued int64) bool {
 	return q.rewoundFrom(t, enqueued) < Never
 }
 
-// restorableFrom returns the time from which a rewind undoes the acknowledged delete of d. In a FIFO queue, a rewind
-// also covers the messages in flight.
-func (q *queue) restorableFrom(d *delivery) time.Duration {
-	if q.groups.fifo {
+// restorableFrom returns the time from which a rewind undoes the acknowledged delete of d. From level 6, a rewind
+// of a FIFO queue also covers the messages in flight.
+func (c *checker) restorableFrom(d *delivery) time.Duration {
+	if c.queue(d.op.Queue).groups.fifo && c.raised(api.SetLevel(api.FeatureRewindInFlight), d.deleted.Return) {
 		return d.op.Call
 	}
 	return d.deleted.Call

@@ -11,9 +11,11 @@ import (
 // messages whose sends do not tell their order in q.
 func (c *checker) orderedPaths(q *queue, list []groupDelivery) (paths [][]groupDelivery) {
 	for _, d := range list {
-		if c.exempt(!c.arrivesInOrder(q, d, list), "a message of a group may have reached another queue out of order") {
+		if c.exempt(!c.arrivesInOrder(q, d), "a message of a group may have reached another queue out of order") {
 			continue
 		}
+		d.mayOvertake = c.exempt(d.sent.op.Queue != q.name && d.mayHaveLeftEarly(list),
+			"a dead letter by id may have overtaken earlier messages of its group")
 		i := slices.IndexFunc(paths, func(path []groupDelivery) bool { return path[0].sent.op.Queue == d.sent.op.Queue })
 		if i < 0 {
 			i, paths = len(paths), append(paths, nil)
@@ -24,9 +26,8 @@ func (c *checker) orderedPaths(q *queue, list []groupDelivery) (paths [][]groupD
 }
 
 // arrivesInOrder reports whether the message of d must have reached q in the order of the sends. A rewind of its source restores earlier
-// messages, and an operator may move or dead-letter any message. A moved message does not show whether a rewind of q
-// covers it.
-func (c *checker) arrivesInOrder(q *queue, d groupDelivery, group []groupDelivery) bool {
+// messages, and an operator may move any message. A moved message does not show whether a rewind of q covers it.
+func (c *checker) arrivesInOrder(q *queue, d groupDelivery) bool {
 	from := c.queues[d.sent.op.Queue]
 	if from == q {
 		return true
@@ -34,19 +35,27 @@ func (c *checker) arrivesInOrder(q *queue, d groupDelivery, group []groupDeliver
 	if from == nil || len(from.rewinds) > 0 || from.moves() && len(q.rewinds) > 0 {
 		return false
 	}
-	givenUp := func(earlier *delivery) bool {
-		return slices.ContainsFunc(earlier.lockChanges, func(op *Op) bool { return op.GivesUp })
-	}
-	if d.message.mayBeChangedTo(api.ChangeMove, api.ChangeDeadLetter) {
+	if d.message.mayBeChangedTo(api.ChangeMove) {
 		return false
 	}
-	explicit := slices.ContainsFunc(d.message.deliveries, givenUp)
-	takesAlong := func(o groupDelivery) bool { return !o.precedes(d) && o.message.mayBeChangedTo(api.ChangeDeadLetter) }
-	if explicit && slices.ContainsFunc(group, takesAlong) {
-		return false
-	}
+	explicit := d.message.mayBeChangedTo(api.ChangeDeadLetter) || d.message.mayBeGivenUp()
 	inOrder := func(op *Op) bool { return op.Settings.PassesOnInOrder && (!explicit || op.Settings.GivesUpInOrder) }
 	return slices.ContainsFunc(from.settings, inOrder)
+}
+
+// mayBeGivenUp reports whether a consumer may have dead-lettered the message.
+func (m *message) mayBeGivenUp() bool {
+	return slices.ContainsFunc(m.deliveries, func(d *delivery) bool {
+		return slices.ContainsFunc(d.lockChanges, func(op *Op) bool { return op.GivesUp })
+	})
+}
+
+// mayHaveLeftEarly reports whether an operator may have dead-lettered the message of d by id, or a later message while
+// it was a waiting dead letter.
+func (d groupDelivery) mayHaveLeftEarly(group []groupDelivery) bool {
+	byID := func(o groupDelivery) bool { return o.message.mayBeChangedTo(api.ChangeDeadLetter) }
+	takesAlong := func(o groupDelivery) bool { return o.sent.op.Queue == d.sent.op.Queue && !o.precedes(d) && byID(o) }
+	return byID(d) || (d.message.mayBeGivenUp() && slices.ContainsFunc(group, takesAlong))
 }
 
 // checkSequenceNumbers checks G5 for deliveries of one group, whose messages were sent to the same queue.
@@ -55,7 +64,7 @@ func (c *checker) checkSequenceNumbers(q *queue, list []groupDelivery) {
 	slices.SortStableFunc(list, func(a, b groupDelivery) int { return cmp.Compare(a.Order, b.Order) })
 	numbers := map[api.MsgID]uint64{}
 	var latest groupDelivery // among those with lower numbers, the message whose send was called last
-	for i, d := range list {
+	for _, d := range list {
 		send := d.sent.op
 		if send.Queue == q.name && d.sent.index < len(send.Orders) && send.IDs[d.sent.index] == d.ID {
 			numbers[d.ID] = send.Orders[d.sent.index]
@@ -63,11 +72,11 @@ func (c *checker) checkSequenceNumbers(q *queue, list []groupDelivery) {
 		switch known, seen := numbers[d.ID]; {
 		case seen && known != d.Order:
 			c.violation("G5", "%s: message %d has the numbers %d and %d", q.name, d.ID, known, d.Order)
-		case i > 0 && d.precedes(latest):
+		case latest.sent != nil && d.precedes(latest):
 			c.violation("G5", "%s: message %d has the number %d, and the later message %d of its group has %d", q.name, d.ID, d.Order, latest.ID, latest.Order)
 		}
 		numbers[d.ID] = d.Order
-		if i == 0 || send.Call > latest.sent.op.Call || latest.precedes(d) {
+		if !d.mayOvertake && (latest.sent == nil || send.Call > latest.sent.op.Call || latest.precedes(d)) {
 			latest = d
 		}
 	}
@@ -90,13 +99,14 @@ func RestoredGroups(original, restored *History) []Violation {
 				ids = append(ids, id)
 			}
 			m := cmp.Or(c.byID[messageKey{c.scopeOf(d.Delivery, op.Queue), d.ID}], &message{id: d.ID})
-			byGroup[id] = append(byGroup[id], groupDelivery{d, m, sent})
+			byGroup[id] = append(byGroup[id], groupDelivery{delivery: d, message: m, sent: sent})
 		}
 	}
 	for _, id := range ids {
 		q := c.queue(id.queue)
 		for _, path := range c.orderedPaths(q, byGroup[id]) {
 			c.checkSequenceNumbers(q, path)
+			path = slices.DeleteFunc(path, func(d groupDelivery) bool { return d.mayOvertake })
 			for i := 1; i < len(path); i++ {
 				if d, before := path[i], path[i-1]; d.Handle > before.Handle && d.precedes(before) {
 					c.violation("G2", "%s: message %d of group %q is delivered after the later message %d", q.name, d.ID, id.group, before.ID)

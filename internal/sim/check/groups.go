@@ -30,6 +30,8 @@ type groupDelivery struct {
 	*delivery
 	message *message
 	sent    *sentBody
+	// mayOvertake allows the message to arrive before earlier ones. Later messages must still not overtake it.
+	mayOvertake bool
 }
 
 // checkGroups checks the deliveries of each group of the FIFO queues (G1, G2) and of the queues that limit their groups (G3).
@@ -77,7 +79,7 @@ func (c *checker) deliveriesByGroup() (ids []groupID, byGroup map[groupID][]grou
 			if byGroup[id] == nil {
 				ids = append(ids, id)
 			}
-			byGroup[id] = append(byGroup[id], groupDelivery{d, m, s})
+			byGroup[id] = append(byGroup[id], groupDelivery{delivery: d, message: m, sent: s})
 		}
 	}
 	return ids, byGroup
@@ -176,7 +178,7 @@ func (c *checker) checkGroupOrder(q *queue, list []groupDelivery) {
 			open = open[1:]
 		}
 		for _, earlier := range open {
-			if earlier.sent.op.Call > d.sent.op.Call {
+			if d.mayOvertake || earlier.sent.op.Call > d.sent.op.Call {
 				break
 			}
 			later := earlier.usedAfter(d.delivery)

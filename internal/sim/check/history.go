@@ -222,6 +222,9 @@ type History struct {
 	// Uncertain holds the messages that were in transit between two queues when one of the queues had a forced failover. Such a
 	// message may be in both queues or in neither.
 	Uncertain map[api.MsgID]bool
+	// FailoverUndone, unless it is 0, is when a site may have taken over without the changes of an earlier failover.
+	// Its handles may then be lower than earlier ones, but must not repeat them.
+	FailoverUndone time.Duration
 }
 
 // Invoke adds an operation that is about to start, and assigns its ID.

@@ -75,12 +75,13 @@ func (d *delivery) heldUntil() time.Duration {
 // returned before the delete was called, the handle was stale and should have been rejected (I6). Otherwise the delete was not final
 // (I7).
 func (c *checker) checkDeleteIsFinal(d, next *delivery, q *queue) {
-	if c.exempt(q.rewoundSince(q.restorableFrom(d), d.Enqueued), "a rewind may have restored a deleted message") {
-		return
-	}
 	if next.op.Return < d.deleted.Call {
 		c.violation("I6", "%s: delete %d with handle %d of receive %d was accepted, although message %d had been delivered again by receive %d",
 			d.op.Queue, d.deleted.ID, d.Handle, d.op.ID, d.ID, next.op.ID)
+		return
+	}
+	restored := q.rewoundFrom(c.restorableFrom(d), d.Enqueued) <= next.op.Return
+	if c.exempt(restored, "a rewind may have restored a deleted message") {
 		return
 	}
 	c.violation("I7", "%s: message %d, deleted by delete %d at %v, was delivered again by receive %d at %v",

@@ -71,6 +71,10 @@ func (c *checker) checkHandlesIncrease() {
 		}
 		return handles
 	}, func(op *Op, got, before uint64) {
+		undone := c.h.FailoverUndone != 0 && op.Return > c.h.FailoverUndone
+		if c.exempt(undone, "a handle is lower than those of a site whose failover was undone") {
+			return
+		}
 		c.violation("R1", "%s: receive %d got handle %d although handle %d had been given out before it began", op.Queue, op.ID, got, before)
 	})
 }

@@ -59,7 +59,8 @@ func (c *checker) checkPeekedLive(seen *delivery, m *message, state api.State) {
 		}
 		switch {
 		case d.deleted != nil:
-			if d.deleted.Return < op.Call && !q.rewoundSince(q.restorableFrom(d), d.Enqueued) && !d.mayBeRedrivenBy(op.Return) {
+			restored := q.rewoundFrom(c.restorableFrom(d), d.Enqueued) <= op.Return
+			if d.deleted.Return < op.Call && !restored && !d.mayBeRedrivenBy(op.Return) {
 				c.violation("L1", "%s: message %d, deleted by delete %d, was shown by peek %d", q.name, m.id, d.deleted.ID, op.ID)
 			}
 		case state != api.StateReady || d.maybeDeleted != nil || d.released != nil || d.op.Lock == 0:

@@ -179,3 +179,33 @@ func TestRewindThroughTheStandbySurvivesASwitchover(t *testing.T) {
 		requireGroups(t, b, "q", entries[2:], deleteAll)
 	})
 }
+
+// A rewind marks only locks. So a FIFO queue must refuse a delete after the lock, which a standard queue accepts.
+func TestLateDeleteLeavesNoGapInTheReplayOfAGroup(t *testing.T) {
+	const lock = 2 * time.Second
+	for name, rewindAfter := range map[string]time.Duration{"during the lock": 0, "after the lock": 2 * lock} {
+		t.Run(name, func(t *testing.T) {
+			nodetest.Run(t, func(t *testing.T) {
+				m, entries := startThreeSetCluster(t), []string{"g/0", "g/1", "g/2"}
+				m.create("q.fifo", rewindableFIFO(1))
+				n, ctx := m.Node(1), m.Context()
+				first := mustAsk(t, n, "q.fifo", keyedSend(entries[0])).IDs[0]
+				requireGroups(t, n, "q.fifo", entries[:1], deleteAll)
+				mustAsk(t, n, "q.fifo", keyedSend(entries[1:]...))
+				held, err := m.AWS(1).Call(ctx, "sqs", "ReceiveMessage",
+					"QueueUrl", "q.fifo", "VisibilityTimeout", fmt.Sprint(lock.Seconds()))
+				require.NoError(t, err)
+				require.Equal(t, entries[1], held["Message.Body"])
+
+				<-time.After(rewindAfter)
+				require.NoError(t, m.CMQ(1).Queue("q.fifo").RewindToMessage(ctx, first.String()))
+				<-time.After(2 * lock)
+				response, err := m.AWS(1).Call(ctx, "sqs", "DeleteMessage",
+					"QueueUrl", "q.fifo", "ReceiptHandle", held["Message.ReceiptHandle"])
+				require.NoError(t, err)
+				require.True(t, response.Refused())
+				requireGroups(t, n, "q.fifo", entries, deleteAll)
+			})
+		})
+	}
+}

@@ -116,6 +116,10 @@ func (a *app) produce(n int, group string, send func(context.Context, []string) 
 		return err
 	})
 	a.count("checked: messages of applications", n*len(books))
+	if len(books) > 0 {
+		a.count(acknowledgedMessages, n)
+		a.booked.Add(int64(n))
+	}
 	return bodies
 }
 

@@ -60,7 +60,8 @@ type app struct {
 	control *adminapi.Client
 	sets    []api.SetID
 	sent    atomic.Int64
-	atEnd   []func() // run in reverse order
+	booked  atomic.Int64 // the acknowledged messages of produce that are in a book
+	atEnd   []func()     // run in reverse order
 }
 
 // configureForApps allows endpoints on the network in memory, and retentions of a few seconds.
@@ -196,6 +197,7 @@ func (a *app) once(rule string, request func(context.Context) error) {
 		if err != nil && !hadNoEffect(err) {
 			a.expect(a.apps.disturbed.Load(), rule, err)
 			a.exempt("an application ended early, because the outcome of a request is unknown")
+			a.count(exemptMessages, int(a.booked.Load()))
 			runtime.Goexit()
 		}
 		return err

@@ -45,5 +45,5 @@
 // failover or a recovery excuses only the messages that may have been on their way (history_test.go).
 //
 // TestSeeds prints how often each exemption has applied. A batch of minBatch runs or more fails if over a tenth of its
-// acknowledged messages were exempt from the rule against loss, even if they all arrived.
+// acknowledged messages, including those of applications, were exempt from the rule against loss, even if they arrived.
 package random

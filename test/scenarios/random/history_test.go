@@ -42,12 +42,11 @@ func (r *run) checkHistory() {
 			}
 		}
 	}
+	if len(r.takeovers) > 1 {
+		r.history.FailoverUndone = r.takeovers[1]
+	}
 	report := check.Check(&r.history)
 	for _, v := range report.Violations {
-		if v.Rule == "R1" && r.takeovers > 1 { // I6 still checks that no handle repeats
-			r.exempt("a handle is lower than those of a site whose failover was undone")
-			continue
-		}
 		r.report(finding{rule: v.Rule, text: v.Text})
 	}
 	for reason, n := range report.Exemptions {
@@ -88,8 +87,10 @@ func (r *run) lossExemption(res *resource, op *check.Op) string {
 	switch {
 	case r.mayBeRolledBack(res, op):
 		return "a recovery or restore went back to before the message"
-	case r.unlinked && r.mayBeUndone(res, r.transit(op)):
+	case r.unlinked && op.Call < r.activeSince && r.mayBeUndone(res, r.transit(op)):
 		return "the message may have been only at an unlinked site"
+	case r.unlinked && r.mayArriveTwice(op) && r.mayBeUndone(res, r.transit(op)):
+		return "the subscription may have been listed only at an unlinked site"
 	case !known:
 		return "the subscription or its filter was changing"
 	case r.mayBeUnsubscribed(op):
@@ -122,7 +123,8 @@ func (r *run) isPurged(sent *check.Op) bool {
 
 // mayBeUndone reports whether a forced failover may have lost what happened to a resource in a period.
 func (r *run) mayBeUndone(res *resource, p period) bool {
-	return r.forced() && p.overlaps(r.forcedPeriod()) && (res.kind != synchronousQueue || r.takeovers > 1)
+	atOneSite := res.kind != synchronousQueue || (len(r.takeovers) > 1 && p.to > r.takeovers[0])
+	return r.forced() && p.overlaps(r.forcedPeriod()) && atOneSite
 }
 
 // rolledBack reports whether a recovery or a restore may have lost what happened to a resource in a period.

@@ -13,14 +13,15 @@ import (
 
 // sitesState is what the operator has done to the sites. It includes requests whose outcome is unknown.
 type sitesState struct {
-	active     *site // serves all queues and topics; nil if that is unknown
-	linkPaused bool
-	unlinked   bool
+	active      *site         // serves all queues and topics; nil if that is unknown
+	activeSince time.Duration // from then on, no other site has stored a message
+	linkPaused  bool
+	unlinked    bool
 	// forcedUntil is when the last forced failover or unlink ended: 0 without one, and check.Never if it is unknown.
 	forcedUntil time.Duration
-	// takeovers counts the failovers, unlinks and go-ons. After the first, a site may acknowledge a write to a
-	// synchronous queue alone.
-	takeovers int
+	// takeovers has the start times of the failovers, unlinks and go-ons. After the first, a site may acknowledge a
+	// write to a synchronous queue alone.
+	takeovers []time.Duration
 }
 
 func (s *sitesState) forced() bool { return s.forcedUntil != 0 }
@@ -88,7 +89,7 @@ func (r *run) switchTo(a arguments, change adminapi.SwitchChange) error {
 	r.active = nil
 	if change.Force {
 		r.forcedUntil = check.Never
-		r.takeovers++
+		r.takeovers = append(r.takeovers, r.now())
 	}
 	if err := blocked(adminapi.StartSwitch.Call(r.context(), r.admin(to), &change)); err != nil {
 		return err
@@ -96,7 +97,7 @@ func (r *run) switchTo(a arguments, change adminapi.SwitchChange) error {
 	if err := within(operatorPatience/3, func() error { return r.servesEverything(to) }); err != nil {
 		return err
 	}
-	r.active = to
+	r.active, r.activeSince = to, r.now()
 	if change.Force {
 		r.forcedUntil = r.now()
 	}
@@ -137,7 +138,7 @@ func (r *run) goOn(a arguments) error {
 	if err := r.fenceOtherSite(s); err != nil {
 		return err
 	}
-	r.takeovers++
+	r.takeovers = append(r.takeovers, r.now())
 	request := &adminapi.Standalone{OperatorConfirmed: r.witness == nil}
 	return blocked(adminapi.DeclareStandalone.Call(r.context(), r.admin(s), request))
 }
@@ -155,8 +156,11 @@ func (r *run) unlink(a arguments) error {
 		return err
 	}
 	r.crashAll(r.otherSite(s).machines...)
+	if r.active != s {
+		r.activeSince = r.now()
+	}
 	r.sites, r.active, r.unlinked = []*site{s}, s, true
-	r.takeovers++
+	r.takeovers = append(r.takeovers, r.now())
 	r.healAll()
 	r.mustConverge("unlink", func() error {
 		if status, err := r.siteStatus(s); err != nil || !status.Linked {
