@@ -8,7 +8,6 @@ import (
 	"cmp"
 	"log/slog"
 	"net/http"
-	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -23,24 +22,6 @@ import (
 	"github.com/opencmq/cmq/test/nodetest"
 	"github.com/opencmq/cmq/test/scenarios/fixture"
 )
-
-// allocatedEveryMinute counts the work of a minute without its snapshots, whose times depend on the sizes of the sets.
-// Every minute may have the snapshot of some set, so it takes each second from the least busy of three minutes.
-func allocatedEveryMinute(eachSecond func()) (sum uint64) {
-	var seconds [60][]uint64
-	for i := range 3 * len(seconds) {
-		samples := &seconds[i%len(seconds)]
-		*samples = append(*samples, allocatedBy(func() {
-			eachSecond()
-			<-time.After(time.Second)
-			synctest.Wait()
-		}))
-	}
-	for _, samples := range seconds {
-		sum += slices.Min(samples)
-	}
-	return sum
-}
 
 // workOfLinkedSites returns the work of two idle sites, and of some pages. The sites have n queues, topics, push subscriptions and
 // expiring keys, and a tenth as many users.
@@ -72,11 +53,11 @@ func workOfLinkedSites(t *testing.T, n int) map[string]uint64 {
 	nodetest.LinkSites(t, a, b)
 	<-time.After(settle)
 
-	work := map[string]uint64{"idle": allocatedEveryMinute(func() {})}
-	work["idle, keys are in use"] = allocatedEveryMinute(func() {
+	work := map[string]uint64{"idle": recurringWork(t, n, 3, 60, func(int) {})}
+	work["idle, keys are in use"] = recurringWork(t, n, 3, 60, func(int) {
 		require.NoError(t, cmp.Or(a.Meta.RecordKeyUse(ctx, []string{last}), b.Meta.RecordKeyUse(ctx, []string{last})))
 	})
-	work["a subscription changes every second"] = allocatedBetweenSnapshots(func(i int) {
+	work["a subscription changes every second"] = recurringWork(t, n, 4, 10, func(i int) {
 		require.NoError(t, a.Router.SetSubscriptionAttributes(ctx, "1", last, "web", api.SubscriptionSettings{Rate: new(int64(100 + i))}))
 	})
 	for site, r := range map[string]nodetest.Calls{"active site": a.Calls(), "mirror": b.Calls()} {

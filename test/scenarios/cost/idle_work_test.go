@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"math"
 	"net/http"
 	"runtime"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -34,19 +34,30 @@ func allocatedBy(f func()) uint64 {
 	return after.TotalAlloc - before.TotalAlloc
 }
 
-// allocatedBetweenSnapshots counts the work of ten seconds, each of which begins with a change. It takes the least of several such
-// periods, because a snapshot of the whole set may fall into some.
-func allocatedBetweenSnapshots(change func(i int)) uint64 {
-	least := uint64(math.MaxUint64)
-	for period := range 4 {
-		least = min(least, allocatedBy(func() {
-			for second := range 10 {
-				change(10*period + second)
-				<-time.After(time.Second)
-			}
-		}))
+// maxRareWork limits the bytes per resource of the work that does grow with the resources, in up to three minutes: a
+// snapshot of each set, and a renewal of each subscription's watch. Two sites need about half of it.
+const maxRareWork = 64 << 10
+
+// recurringWork measures several periods, each second of which begins with a change. It accounts for every byte: it
+// returns the work that each period has in the same second, and limits the rest with maxRareWork.
+func recurringWork(t *testing.T, resources, periods, seconds int, change func(i int)) (recurring uint64) {
+	samples, total := make([][]uint64, seconds), uint64(0)
+	for i := range periods * seconds {
+		work := allocatedBy(func() {
+			change(i)
+			<-time.After(time.Second)
+			synctest.Wait()
+		})
+		samples[i%seconds] = append(samples[i%seconds], work)
+		total += work
 	}
-	return least
+	for _, second := range samples {
+		recurring += slices.Min(second)
+	}
+	rare := int(total-uint64(periods)*recurring) / resources
+	t.Logf("rare work: %d bytes for each of %d resources", rare, resources)
+	assert.LessOrEqual(t, rare, maxRareWork)
+	return recurring
 }
 
 func scrapeText(t *testing.T, c *nodetest.Cluster) string {
@@ -143,7 +154,9 @@ func workWithQueues(t *testing.T, queues int) map[string]uint64 {
 
 	limitMessages(t, c.Node(1), 1_000_000)
 	<-time.After(time.Minute)
-	work["a message quota, and one queue in use"] = allocatedBetweenSnapshots(func(int) { require.NoError(t, send(last)) })
+	work["a message quota, and one queue in use"] = recurringWork(t, queues, 4, 10, func(int) {
+		require.NoError(t, send(last))
+	})
 	<-time.After(5 * time.Second)
 	require.EqualValues(t, queues+41, c.Node(1).Quotas.Limiter.Backlog("1"))
 	return work
