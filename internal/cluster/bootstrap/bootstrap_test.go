@@ -271,3 +271,18 @@ func TestMemberThatCannotReportItsStorageKeysMayUseAny(t *testing.T) {
 	require.False(t, (&Node{Cluster: 1, Level: 3}).MayUseStorageKey("a"), "it cannot encrypt")
 	require.False(t, (&Node{Cluster: 1, Level: 5, StorageKeys: []string{"b"}}).MayUseStorageKey("a"))
 }
+
+func TestVoterRejoinsOnlyWithSetsThatEveryRecoveryHasKept(t *testing.T) {
+	peers := []Node{{Cluster: 9, Former: []datadir.FormerCluster{
+		{ID: 6},
+		{ID: 7, Kept: []api.SetID{1, 2}, Ends: []datadir.LogEnd{{Set: 2, Index: 10, Term: 3}}},
+		{ID: 8, Kept: []api.SetID{2, 3}},
+	}}}
+	require.Equal(t, []api.SetID{2}, KeptSets(7, peers))
+	require.Empty(t, KeptSets(6, peers))
+	require.True(t, (&Node{HasVotingData: true}).VotesOutside([]api.SetID{2}), "release 0.5.0 names no sets")
+	for committed, want := range map[uint64]datadir.Number{10: 9, 11: 0} {
+		to, _ := Rejoin(&Node{Cluster: 7}, []datadir.LogEnd{{Set: 2, Index: committed}}, peers)
+		require.Equal(t, want, to)
+	}
+}

@@ -11,16 +11,17 @@ import (
 // Node is the bootstrap state of a node, which it reports to other nodes on request.
 type Node struct {
 	ID            api.NodeID     `json:"node"`
-	Name          string         `json:"name"`             // cluster.name in its configuration
-	Nodes         []api.NodeID   `json:"list"`             // cluster.nodes in its configuration
-	JoinOnly      bool           `json:"joins,omitzero"`   // configured to join a cluster and never to bootstrap one
-	Level         uint16         `json:"level,omitzero"`   // the newest feature level that its program can write
-	Version       string         `json:"version,omitzero"` // the version of its program
-	Site          api.SiteID     `json:"site,omitzero"`    // from site.number in its configuration; 0 means the first site
-	Cluster       datadir.Number `json:"cluster,omitzero"` // the cluster that it is a member of
-	Stamp         datadir.Number `json:"stamp,omitzero"`   // the number in the headers of that cluster's files
-	Promise       datadir.Number `json:"promise,omitzero"` // the cluster that it has promised to bootstrap
-	HasVotingData bool           `json:"votes,omitzero"`   // it has voting replicas, not only replicas that other nodes must still fill
+	Name          string         `json:"name"`              // cluster.name in its configuration
+	Nodes         []api.NodeID   `json:"list"`              // cluster.nodes in its configuration
+	JoinOnly      bool           `json:"joins,omitzero"`    // configured to join a cluster and never to bootstrap one
+	Level         uint16         `json:"level,omitzero"`    // the newest feature level that its program can write
+	Version       string         `json:"version,omitzero"`  // the version of its program
+	Site          api.SiteID     `json:"site,omitzero"`     // from site.number in its configuration; 0 means the first site
+	Cluster       datadir.Number `json:"cluster,omitzero"`  // the cluster that it is a member of
+	Stamp         datadir.Number `json:"stamp,omitzero"`    // the number in the headers of that cluster's files
+	Promise       datadir.Number `json:"promise,omitzero"`  // the cluster that it has promised to bootstrap
+	HasVotingData bool           `json:"votes,omitzero"`    // it has voting replicas, not only replicas that other nodes must still fill
+	VotesIn       []api.SetID    `json:"votesIn,omitempty"` // the sets of those replicas; release 0.5.0 does not report them
 	// Former lists the identities that the cluster had before it was recovered without its lost nodes.
 	Former []datadir.FormerCluster `json:"former,omitempty"`
 

@@ -5,10 +5,31 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/store/datadir"
 )
 
-// Rejoin handles a member whose disk was wiped, so that it has only incomplete replicas, and whose cluster was meanwhile recovered
+// VotesOutside reports whether the node may have a voting replica of a set that is not listed.
+func (n *Node) VotesOutside(sets []api.SetID) bool {
+	unlisted := func(set api.SetID) bool { return !slices.Contains(sets, set) }
+	return n.HasVotingData && (len(n.VotesIn) == 0 || slices.ContainsFunc(n.VotesIn, unlisted))
+}
+
+// KeptSets returns the sets that no recovery has changed since the cluster had this id, according to all nodes that know.
+func KeptSets(cluster datadir.Number, responses []Node) (kept []api.SetID) {
+	var recoveries []datadir.FormerCluster
+	for _, n := range responses {
+		if i := slices.IndexFunc(n.Former, func(f datadir.FormerCluster) bool { return f.ID == cluster }); i >= 0 {
+			recoveries, kept = append(recoveries, n.Former[i:]...), slices.Clone(n.Former[i].Kept)
+		}
+	}
+	for _, r := range recoveries {
+		kept = slices.DeleteFunc(kept, func(set api.SetID) bool { return !slices.Contains(r.Kept, set) })
+	}
+	return kept
+}
+
+// Rejoin handles a member that votes only in KeptSets, for example because its disk was wiped, and whose cluster was recovered
 // without it. It returns the id of the recovered cluster that the node should join, or 0 if the node must stay where it is.
 //
 // has holds the end of the node's log for each set. If a log is ahead of the point from which the recovered cluster started, it may
@@ -39,5 +60,8 @@ func Rejoin(self *Node, has []datadir.LogEnd, responses []Node) (to datadir.Numb
 
 // behind reports whether log a is less up to date than log b, by Raft's rule: first the term, then the index.
 func behind(a, b datadir.LogEnd) bool {
+	if b.Term == 0 { // b is a commit index
+		return a.Index < b.Index
+	}
 	return cmp.Or(cmp.Compare(a.Term, b.Term), cmp.Compare(a.Index, b.Index)) < 0
 }

@@ -102,17 +102,26 @@ func (s *Registry) Leads(id api.SetID) bool {
 	return h != nil && h.Host.Status().Leading
 }
 
-// HasVotingReplica reports whether the node has a replica that is not under repair. A replica under repair holds only data copied
-// from its peers.
-func (s *Registry) HasVotingReplica() bool {
-	return slices.ContainsFunc(s.All(), func(h *Replica) bool { return !h.Host.Status().Repairing })
+// VotingSets returns the sets whose replica is not under repair. A replica under repair holds only data copied from its peers.
+func (s *Registry) VotingSets() (sets []api.SetID) {
+	for _, h := range s.All() {
+		if !h.Host.Status().Repairing {
+			sets = append(sets, h.ID)
+		}
+	}
+	return sets
 }
 
-// Suspend stops all replicas from accepting new data, and returns the end of each log. ok is false if a replica holds more
-// than copied data, or is busy.
-func (s *Registry) Suspend() (has []datadir.LogEnd, ok bool) {
+// Suspend stops the replicas from accepting new data, and returns the end of each log. ok is false if a replica holds more
+// than copied data, or is busy. The replicas of the kept sets continue. For them it returns the commit index without a
+// term, because Raft may discard the entries after that.
+func (s *Registry) Suspend(kept []api.SetID) (has []datadir.LogEnd, ok bool) {
 	ok = true
 	for _, h := range s.All() {
+		if slices.Contains(kept, h.ID) {
+			has = append(has, datadir.LogEnd{Set: h.ID, Index: h.Host.Status().Committed})
+			continue
+		}
 		end := datadir.LogEnd{Set: h.ID}
 		ok = h.execAndWait(func() {
 			var halted bool

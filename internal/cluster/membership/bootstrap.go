@@ -38,8 +38,9 @@ func (m *Member) bootstrapInfo() bootstrap.Node {
 		ID: m.cfg.Self, Name: m.cfg.Cluster, JoinOnly: m.cfg.Join, Level: uint16(api.NewestLevel), Version: m.cfg.Version, Site: m.cfg.Site,
 		FirstBlock: m.cfg.FirstBlock, StorageKeys: id.StorageKeys, Replicas: m.cfg.ReplicationFactor,
 		Encryption: m.cfg.Encryption, Encrypted: m.cfg.Encryption == api.EncryptionOn || m.cfg.Meta.Table().ExpectsStorageKeys(),
-		Cluster: id.ID, Stamp: id.Stamp, Promise: id.Promised, Former: id.Former, HasVotingData: m.cfg.Replicas.HasVotingReplica(),
+		Cluster: id.ID, Stamp: id.Stamp, Promise: id.Promised, Former: id.Former, VotesIn: m.cfg.Replicas.VotingSets(),
 	}
+	r.HasVotingData = len(r.VotesIn) > 0
 	if id.Level > api.FirstLevel {
 		r.ActiveLevel, r.Release = uint16(id.Level), id.Level.Release()
 	}

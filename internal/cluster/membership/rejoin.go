@@ -23,8 +23,8 @@ func (m *Member) NotifyRecoveredWithoutNode() {
 	wake.Signal(m.recoveredWithoutNode)
 }
 
-// WatchForRecovery rejoins the cluster after it was recovered without this node, if the node's disk was emptied or never held data.
-// A node with data of its own does not rejoin: it reports that an operator must decide about that data.
+// WatchForRecovery rejoins the cluster after it was recovered without this node.
+// A node with its own data of a recovered set does not rejoin: it reports that an operator must decide about that data.
 func (m *Member) WatchForRecovery(ctx context.Context) {
 	var logged string
 	for {
@@ -54,11 +54,15 @@ func (m *Member) rejoinRecovered(ctx context.Context) (why string, err error) {
 	if to, why := bootstrap.Rejoin(&self, nil, nodes); to == 0 {
 		return why, nil // the node has rejoined meanwhile, or the peers disagree
 	}
-	// The replicas are suspended so that their logs cannot grow between the decision and its recording.
-	has, ok := m.cfg.Replicas.Suspend()
-	defer m.cfg.Replicas.Resume()
-	if !ok && m.cfg.Replicas.HasVotingReplica() {
+	kept := bootstrap.KeptSets(self.Cluster, nodes)
+	if self.VotesOutside(kept) {
 		return AdviceHasOldData, nil
+	}
+	// The replicas are suspended so that their logs cannot grow between the decision and its recording.
+	has, ok := m.cfg.Replicas.Suspend(kept)
+	defer m.cfg.Replicas.Resume()
+	if !ok && self.HasVotingData {
+		return "a replica is being repaired; if this lasts, " + AdviceHasOldData, nil
 	}
 	if !ok {
 		return "", nil // the next rejected connection triggers another attempt
@@ -67,14 +71,14 @@ func (m *Member) rejoinRecovered(ctx context.Context) (why string, err error) {
 	if to == 0 {
 		return why, nil
 	}
-	return "", m.adoptClusterID(to, has)
+	return "", m.adoptClusterID(to, datadir.FormerCluster{ID: self.Cluster, Ends: has, Kept: kept})
 }
 
 // adoptClusterID durably records the ID of the recovered cluster. It then reconnects, which drops the peers that have not adopted
 // that ID yet.
-func (m *Member) adoptClusterID(to datadir.Number, has []datadir.LogEnd) error {
+func (m *Member) adoptClusterID(to datadir.Number, former datadir.FormerCluster) error {
 	err := m.cfg.Identity.Update(func(id *datadir.Identity) bool {
-		id.Former = append(id.Former[:len(id.Former):len(id.Former)], datadir.FormerCluster{ID: id.ID, Ends: has})
+		id.Former = append(id.Former[:len(id.Former):len(id.Former)], former)
 		id.ID = to
 		return true
 	})

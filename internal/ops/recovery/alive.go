@@ -25,8 +25,8 @@ const probeTimeout = 5 * time.Second
 // errSilent means that a probe has not reached the node, so its state is unknown.
 var errSilent = errors.New("the node does not answer")
 
-// checkOthersAreDown probes all other nodes at their addresses in the metadata, and fails if one of them runs and has data. In that
-// case either nothing is lost yet or the cluster was already recovered, and a second cluster would accept messages for the same
+// checkOthersAreDown probes all other nodes at their addresses in the metadata, and fails if one of them votes in a set that is not kept.
+// Then either nothing is lost yet or the cluster was already recovered, and a second cluster would accept messages for the same
 // queues. An unreachable machine is only reported, because a destroyed machine cannot be told from one that is cut off.
 func (p *Plan) checkOthersAreDown(r *Request, table *meta.Table) error {
 	ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
@@ -101,7 +101,7 @@ func (p *Plan) probe(ctx context.Context, cfg transport.Config, n *api.Node) err
 	case a.Node.Cluster != p.NewID && a.Node.FormerCluster(id.ID) != nil:
 		return fmt.Errorf("the cluster was already recovered without %s, and its node %d is running at %s: start this node with a new, empty data directory, and keep the old directory until you are sure that you need no data from it",
 			p.nodes[0].Dir, n.ID, n.Peer)
-	case a.Node.Cluster == id.ID && a.Node.HasVotingData:
+	case a.Node.Cluster == id.ID && a.Node.VotesOutside(p.kept()):
 		return stillRunningError(n)
 	}
 	return nil

@@ -48,7 +48,7 @@ func (p *Plan) Apply() error {
 	for _, n := range p.nodes {
 		id := claimed[n.Identity.Node].Identity()
 		if id.ID != p.NewID {
-			id.Former = append(slices.Clone(id.Former), datadir.FormerCluster{ID: id.ID, Ends: p.ends()})
+			id.Former = append(slices.Clone(id.Former), datadir.FormerCluster{ID: id.ID, Ends: p.ends(), Kept: p.kept()})
 			id.Unaudited = append(slices.Clone(id.Unaudited), datadir.OfflineAction{
 				Action: "RecoverCluster", On: fmt.Sprintf("node %d of cluster %s, without the lost nodes %v", id.Node, p.Cluster, p.Lost),
 			})
@@ -84,6 +84,16 @@ func (p *Plan) ends() (ends []datadir.LogEnd) {
 		}
 	}
 	return ends
+}
+
+// kept returns the sets that the recovery does not change.
+func (p *Plan) kept() (sets []api.SetID) {
+	for _, s := range p.Sets {
+		if s.Outcome == Kept {
+			sets = append(sets, s.ID)
+		}
+	}
+	return sets
 }
 
 // heldSets returns a node's sets with their replicas after the recovery. For an inherited set the node is listed as the only

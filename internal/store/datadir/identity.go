@@ -104,6 +104,8 @@ type OfflineAction struct {
 type FormerCluster struct {
 	ID   Number   `json:"id"`
 	Ends []LogEnd `json:"ends,omitempty"` // for the sets that had data on this node
+	// Kept lists the sets that kept their majority. The recovery did not change them, so all their replicas stay valid.
+	Kept []api.SetID `json:"kept,omitempty"`
 }
 
 // LogEnd is the last entry of a set's log.

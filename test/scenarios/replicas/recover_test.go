@@ -452,3 +452,35 @@ func TestSuccessorOfANodeHasCurrentCopies(t *testing.T) {
 		}
 	})
 }
+
+// The nodes 4 and 5 vote again in the sets that have kept their majority, so their disks are no longer empty.
+func TestEmptiedNodesThatAlreadyRunRejoinAmongFive(t *testing.T) {
+	for _, stopped := range [][]api.NodeID{{1, 2, 3}, {1, 2, 3, 4, 5}} {
+		t.Run(fmt.Sprint("stopped ", stopped), func(t *testing.T) {
+			nodetest.Run(t, func(t *testing.T) {
+				c := fillCluster(nodetest.Start(t, 5, balancing))
+				c.AwaitReplicated()
+				c.destroy(4, 5)
+				c.restart(4, 5)
+				<-time.After(30 * time.Second)
+				require.Contains(t, c.Node(4).Sets.VotingSets(), api.SetID(2))
+				c.Stop(stopped...)
+				recoverTogether(t, c.Cluster, 1, 2, 3)
+				c.restart(stopped...)
+				c.AwaitReady()
+				c.awaitCopies(5, 3)
+				c.requireMessages()
+			})
+		})
+	}
+}
+
+func TestNodeWithItsOldDiskStaysOutAmongFive(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		c := fillCluster(nodetest.Start(t, 5))
+		c.StopTogether(c.IDs()...)
+		recoverTogether(t, c.Cluster, 1, 2, 3)
+		c.restart(1, 2, 3, 4)
+		awaitReadyzReason(c.Cluster, 4, membership.AdviceHasOldData)
+	})
+}
