@@ -62,6 +62,10 @@ func (s *ClusterView) drainBlocker(p *NodeView) string {
 	if len(sets) == 0 {
 		return ""
 	}
+	if !slices.ContainsFunc(sets, func(id api.SetID) bool { return !slices.Contains(s.Lost, id) }) {
+		return fmt.Sprintf("node %d cannot move its replicas of %s without a majority: start the lost nodes with their data, "+
+			"or use cmq recover; cmq node keep %[1]d cancels the drain", p.Node, api.NameSets(sets))
+	}
 	why := ""
 	spare := slices.IndexFunc(s.Nodes, func(o NodeView) bool { return !o.Up && !o.Draining })
 	switch full := s.Stuck(p.Node); {

@@ -12,7 +12,8 @@ import (
 // the replicas of each set.
 type ClusterView struct {
 	Sets  []api.Set
-	Nodes []NodeView // all nodes of the cluster, in ascending order
+	Nodes []NodeView  // all nodes of the cluster, in ascending order
+	Lost  []api.SetID // these sets cannot change their members, so no other set waits for them
 	// Balance enables spreading replicas over all nodes and replacing nodes that have been unreachable for long. If it is false,
 	// replicas move only off draining nodes.
 	Balance     bool
@@ -63,14 +64,14 @@ func (s *ClusterView) NextMove() *Move {
 			if m := s.cancelMove(set); m != nil {
 				return m
 			}
-			changing, copying = true, copying || !s.awaitsMessages(set)
+			changing, copying = true, copying || !(s.awaitsMessages(set) || slices.Contains(s.Lost, set.ID))
 		}
 	}
 	if copying {
 		return nil
 	}
 	for i := range s.Sets {
-		if m := s.repairMove(&s.Sets[i]); m != nil && s.Sets[i].Wanted == nil {
+		if m := s.repairMove(&s.Sets[i]); m != nil && s.Sets[i].Wanted == nil && !slices.Contains(s.Lost, m.Set) {
 			return m
 		}
 	}
@@ -104,7 +105,7 @@ func (s *ClusterView) Plan() (moves []Move, next *ClusterView) {
 	for i, set := range s.Sets { // first let the changes in progress end
 		if s.reversedByDrain(&set) {
 			next.Sets[i].Wanted = nil
-		} else if set.Wanted != nil {
+		} else if set.Wanted != nil && !slices.Contains(s.Lost, set.ID) {
 			next.applyMove(&Move{Set: set.ID, Current: set.Replicas, Wanted: set.Wanted})
 		}
 	}

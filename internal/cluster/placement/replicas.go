@@ -121,6 +121,9 @@ func (p *Placer) ClusterView(table *meta.Table) *controller.ClusterView {
 	for _, set := range table.Sets() {
 		s.Sets = append(s.Sets, *set)
 	}
+	for _, lost := range table.LostSets() {
+		s.Lost = append(s.Lost, lost.Set)
+	}
 	s.CreatingSet, s.Next = table.PendingSet().Set != 0, table.NextSet()
 	if table.Level() >= api.FeatureFiveReplicas {
 		s.ReplicationFactor = table.ReplicationFactor()
