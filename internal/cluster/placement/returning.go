@@ -10,6 +10,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/cluster/controller"
+	"github.com/opencmq/cmq/internal/core/converge"
 	"github.com/opencmq/cmq/internal/core/meta"
 )
 
@@ -22,7 +23,7 @@ const (
 	returnGrace = 3 * time.Second
 )
 
-// ReturnGuard keeps the leader of a set that was lost from delivering messages before their shard has the pause
+// ReturnGuard keeps the leader of a set that was lost from delivering messages before their shard has the settings
 // or the deletion that it has missed. It is safe for concurrent use.
 type ReturnGuard struct {
 	Meta *controller.Meta
@@ -118,12 +119,19 @@ func (g *ReturnGuard) Start(set api.SetID, req api.Request, done func(*api.Reply
 		done(nil, api.ErrDropped)
 		return api.Answered{}
 	}
-	change := g.Meta.Table().MissedChange(set, req.Shard)
+	table := g.Meta.Table()
+	_, unconfirmed := table.TaskSet(req.Shard)
+	// This table may be outdated, and a forced failover can undo the deletion of a subscription.
+	if !unconfirmed || table.Level() < api.FeatureLostSets || table.TopicOfDeleted(req.Shard) != nil {
+		return g.Local(set, req, done)
+	}
+	record := converge.Lookup(table, set, req.Shard, meta.MetadataVersion{})
+	change := converge.Next(record, converge.Actual{Presence: converge.Unseen}).Call
 	if change == nil {
 		return g.Local(set, req, done)
 	}
 	return api.Background(func(ctx context.Context) (*api.Reply, error) {
-		reply, err := g.await(ctx, set, *change)
+		reply, err := g.await(ctx, set, record.Request(change))
 		if err != nil || reply.Err != nil {
 			return reply, err
 		}

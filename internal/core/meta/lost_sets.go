@@ -205,20 +205,3 @@ func (c *DeferPurge) execute(s *State) Result {
 	s.updateUnseen(q, a)
 	return Result{}
 }
-
-// MissedChange returns the request that a queue's shard must execute before it delivers a message, or nil. There is one
-// while the shard has not confirmed a change that may be a pause or the deletion of the queue.
-func (t *Table) MissedChange(set api.SetID, shard api.ShardID) *api.Request {
-	pending, ok := sortedmap.Get(t.tasks, shard)
-	if !ok || pending.Set != set || t.level < api.FeatureLostSets {
-		return nil
-	}
-	if g, deleted := sortedmap.Get(t.tombstones, shard.Queue()); deleted && g.Topic == 0 {
-		return &api.Request{Shard: shard, Call: new(api.DropShard), By: api.DeletedBy(g.Owner)}
-	}
-	q := t.QueueByID(shard.Queue())
-	if q == nil || !q.Attributes.Paused {
-		return nil
-	}
-	return &api.Request{Shard: shard, Call: &api.SetShard{Version: q.Version, Attributes: q.Attributes.ShardAttributes}}
-}

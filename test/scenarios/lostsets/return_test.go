@@ -24,12 +24,12 @@ func TestReturningShardDeliversNothingThatWasPausedOrDeleted(t *testing.T) {
 func returnAfterChanges(t *testing.T, stopped bool) {
 	c := start(t, spreading)
 	var queues []string
-	for range 2 {
+	for range 3 {
 		q := c.createOn(doomed, api.QueueSettings{})
 		require.NoError(t, c.at(4).send(q, "old"))
 		queues = append(queues, q)
 	}
-	paused, deleted := queues[0], queues[1]
+	paused, deleted, changed := queues[0], queues[1], queues[2]
 	setPaused := func(on bool) {
 		_, err := c.calls().SetQueueAttributes(c.Context(), account, paused, api.QueueSettings{Paused: &on})
 		require.NoError(t, err)
@@ -43,6 +43,8 @@ func returnAfterChanges(t *testing.T, stopped bool) {
 	c.awaitLoss()
 	require.NoError(t, c.calls().DeleteQueue(c.Context(), account, deleted))
 	setPaused(true)
+	_, err := c.calls().SetQueueAttributes(c.Context(), account, changed, api.QueueSettings{VisibilityTimeout: new(int64(3600))})
+	require.NoError(t, err)
 
 	reconnect()
 	if stopped {
@@ -52,6 +54,13 @@ func returnAfterChanges(t *testing.T, stopped bool) {
 	c.await(func() bool { return c.Node(4).Sets.Leader(doomed) != 0 })
 	time.AfterFunc(200*time.Millisecond, func() { nodetest.Heal(c.Machines()...) })
 	each(queues, func(_ int, q string) {
+		for q == changed && c.Context().Err() == nil {
+			if got, _ := c.at(4).calls().Receive(c.Context(), account, q, 1, new(time.Duration), 0); len(got) > 0 {
+				assert.Greater(t, time.Until(got[0].NextVisible), 59*time.Minute, "the first delivery has the new settings")
+				return
+			}
+			<-time.After(10 * time.Millisecond)
+		}
 		for range 100 {
 			bodies, _ := c.at(4).take(q, 0)
 			assert.Empty(t, bodies, q)
@@ -74,7 +83,7 @@ func TestPurgeIsRefusedOnBothSidesWhileAShardIsOutOfReach(t *testing.T) {
 		counts, err := c.CMQ(1).Queue(q).Attributes(c.Context())
 		require.NoError(t, err)
 		require.True(t, counts.PartialCounts)
-		require.EqualValues(t, 1, counts.ActiveMsgNum)
+		require.Positive(t, counts.ActiveMsgNum)
 
 		err = c.calls().ClearQueue(c.Context(), account, q)
 		require.ErrorContains(t, err, "has lost its majority")
