@@ -141,17 +141,22 @@ func (c *Client) onJob(ctx context.Context, action string, params []Param) (*Job
 	return &job, nil
 }
 
-// Jobs lists the newest job of each queue that has had one, sorted by queue name.
+// Jobs lists the newest job of each queue that has had one, sorted by queue name. If a replica set has lost its
+// majority, Jobs returns the jobs of the other queues together with an error that names the set.
 func (c *Client) Jobs(ctx context.Context) ([]Job, error) {
 	var out struct {
-		List []wireJob `json:"jobList"`
+		List    []wireJob `json:"jobList"`
+		Partial string    `json:"partialBecause"`
 	}
-	if err := c.call(ctx, "ListJob", nil, always, &out); err != nil {
+	if err := c.call(ctx, "ListJob", []Param{{"allowPartial", "true"}}, always, &out); err != nil {
 		return nil, err
 	}
 	jobs := make([]Job, len(out.List))
 	for i := range out.List {
 		jobs[i] = out.List[i].job()
+	}
+	if out.Partial != "" {
+		return jobs, &Error{Code: 4420, Module: 10250, Reason: "set_lost", Action: "ListJob", Message: out.Partial}
 	}
 	return jobs, nil
 }

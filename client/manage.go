@@ -98,7 +98,8 @@ type Attributes struct {
 	PreparedMsgNum  int64         `param:"preparedMsgNum"`  // neither committed nor rolled back
 	UndecidedMsgNum int64         `param:"undecidedMsgNum"` // prepared messages with MaxQueryCount unanswered queries; they wait for Confirm
 
-	// PartialCounts says that the counts lack the messages on a replica set that has lost its majority.
+	// PartialCounts says that a replica set of the queue has lost its majority. The counts then include the numbers that
+	// the set last reported, and ActiveMsgNum is at least 1.
 	PartialCounts bool `param:"partialCounts"`
 
 	Discards *Discards // nil if the queue has discarded no message

@@ -196,5 +196,6 @@ func (s *JobStatus) Covers(m *PeekedMessage) bool {
 // QueueJob is the newest job of a queue.
 type QueueJob struct {
 	Queue string // its name
+	Lost  *Error // if it is set, the queue has a shard on a lost set, and its job is unknown
 	JobStatus
 }

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 )
@@ -38,6 +39,17 @@ type LostSetError struct {
 
 func (e *LostSetError) Error() string { return e.Refusal.Text }
 func (e *LostSetError) Unwrap() error { return ErrNoContact }
+
+// LossIn returns the refusal for the lost set at which a request has failed, whatever its earlier steps did, or nil.
+func LossIn(err error) *Error {
+	if step, ok := errors.AsType[*stepError](err); ok {
+		return LossIn(step.last)
+	}
+	if lost, ok := errors.AsType[*LostSetError](err); ok {
+		return lost.Refusal
+	}
+	return nil
+}
 
 // A spare shard stores the new messages of a queue while the set of an active shard is lost; see
 // internal/cluster/relocate/DESIGN.md. The metadata lists it as sealed, because it has no hash range and is retired

@@ -580,5 +580,5 @@ type ShardStatus struct {
 	Now        time.Time // cluster time of the reading
 
 	Discards Discards // travels in Reply.Payload; set only by the code that reads a queue's attributes for a front end
-	Partial  bool     `json:",omitempty"` // the sum for a queue lacks the shards on lost sets; set only by that code
+	Partial  bool     `json:",omitempty"` // the counts of shards on lost sets are estimates; set only by that code
 }

@@ -22,16 +22,20 @@ var (
 // An overloaded server answers 4420, with the cause if it is known, which makes clients retry. A server that cannot reach the responsible node
 // answers ErrTryAnotherNode, which a front end may also signal in its own protocol, for example with HTTP status 503.
 func Refusal(action Action, err error) (refusal *api.Error, internal bool) {
+	lost := api.LossIn(err)
 	if api.EffectOf(err) != api.EffectNone && !errors.Is(err, api.ErrSession) && !errors.Is(err, api.ErrRequestOld) {
-		return actions[action].failure, true
+		refusal = actions[action].failure
+		if lost != nil {
+			refusal = refusal.Variant(refusal.Reason, refusal.Then(lost.Phrase))
+		}
+		return refusal, true
 	}
 	if errors.As(err, &refusal) {
 		return refusal, false
 	}
-	if lost, ok := errors.AsType[*api.LostSetError](err); ok {
-		return lost.Refusal, false
-	}
 	switch {
+	case lost != nil:
+		return lost, false
 	case errors.Is(err, api.ErrNoContact):
 		return api.ErrTryAnotherNode, false
 	case errors.Is(err, flow.ErrSaturated):

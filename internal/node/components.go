@@ -146,6 +146,7 @@ func (n *Node) buildRouter() {
 		Leader: n.sets.Leader, Quiet: n.network.Silence, Controllers: controllers, Clock: n.clock, Logger: n.log, Slow: n.slow,
 		LinkState:         n.network.LinkState,
 		MetadataLost:      func() bool { return n.contact.MetadataLost() },
+		LastCounts:        func(shards ...api.Shard) api.Load { return n.monitoring.LastCounts(shards...) },
 		KeyRevoked:        func(id string) bool { return n.meta.Table().KeyRevoked(id) },
 		GenerateKey:       n.opt.TestServer.GenerateKey,
 		Local:             n.opt.TestServer.wrapSets(n.returns),

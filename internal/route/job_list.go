@@ -15,6 +15,7 @@ const remoteJobsTimeout = 4 * time.Second
 
 // Jobs returns the newest job of each of the owner's queues that has had one. The jobs of queues that are active at the other site
 // are read there. If that site does not answer, or runs release 0.2.0, they are listed as their mirrors at this site have them.
+// Each queue with a shard on a lost set is listed with api.QueueJob.Lost.
 func (r *Router) Jobs(ctx context.Context, owner string) ([]api.QueueJob, error) {
 	table := r.cfg.Meta.Table()
 	if table.Level() < api.FeatureJobs {
@@ -25,7 +26,7 @@ func (r *Router) Jobs(ctx context.Context, owner string) ([]api.QueueJob, error)
 	if total > len(queues) {
 		sets = table.DataSets()
 	}
-	parts, err := r.jobsOfSets(ctx, sets)
+	parts, lost, err := r.jobsOfSets(ctx, sets)
 	if err != nil {
 		return nil, err
 	}
@@ -38,10 +39,21 @@ func (r *Router) Jobs(ctx context.Context, owner string) ([]api.QueueJob, error)
 			found[part.Shard] = part
 		}
 	}
-	list := []api.QueueJob{}
+	if len(lost) > 0 {
+		queues = table.Queues(owner)
+	}
+	list, unknown := []api.QueueJob{}, map[api.QueueID]bool{}
+	for _, q := range queues {
+		for _, shard := range q.Shards {
+			if part, ok := found[shard.ID]; lost[shard.Set] != nil && (!ok || part.Standby) {
+				list, unknown[q.ID] = append(list, api.QueueJob{Queue: q.Name, Lost: lost[shard.Set]}), true
+				break
+			}
+		}
+	}
 	for _, first := range parts {
 		q := table.QueueByID(first.Shard.Queue())
-		if q == nil || q.Owner != owner {
+		if q == nil || q.Owner != owner || unknown[q.ID] {
 			continue
 		}
 		var own []api.JobStatus
@@ -60,19 +72,24 @@ func (r *Router) Jobs(ctx context.Context, owner string) ([]api.QueueJob, error)
 }
 
 // jobsOfSets lists the jobs of all shards of these sets, including the shards that they do not serve.
-func (r *Router) jobsOfSets(ctx context.Context, sets []api.SetID) (all []api.JobStatus, err error) {
+func (r *Router) jobsOfSets(ctx context.Context, sets []api.SetID) (all []api.JobStatus, lost map[api.SetID]*api.Error, _ error) {
+	lost = map[api.SetID]*api.Error{}
 	for _, set := range sets {
 		reply, err := api.RefusalToError(r.Do(ctx, set, api.Request{Call: &api.Job{WithStandby: true}}))
+		if refusal := api.LossIn(err); refusal != nil {
+			lost[set] = refusal
+			continue
+		}
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		parts, err := api.ReadPayload[[]api.JobStatus](reply.Payload)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		all = append(all, parts...)
 	}
-	return all, nil
+	return all, lost, nil
 }
 
 // jobsOfOtherSite lists the jobs of the other site's shards, or none if that site does not answer.
@@ -91,7 +108,7 @@ func (r *Router) jobsOfOtherSite(ctx context.Context) (parts []api.JobStatus) {
 
 // jobsHere answers the other site's request for the jobs of all shards.
 func (r *Router) jobsHere(ctx context.Context) (*api.Reply, error) {
-	parts, err := r.jobsOfSets(ctx, r.cfg.Meta.Table().DataSets())
+	parts, _, err := r.jobsOfSets(ctx, r.cfg.Meta.Table().DataSets())
 	if err != nil {
 		return nil, err
 	}

@@ -77,6 +77,7 @@ func (r *Router) view(set api.SetID) search.View {
 		Self: r.cfg.Node, Replicas: r.replicas(set), Others: r.fallbackNodes(set),
 		Leader: r.cfg.Leader(set), LastLeader: r.LastLeader(set), Quiet: r.cfg.Quiet, Random: rand.Int64N,
 		Relay: r.cfg.Relay, Exited: r.cfg.Exited, Validity: &r.validities[set&api.MaxSetID],
+		Lost: r.cfg.Meta.Table().LostSet(set) != nil,
 	}
 }
 

@@ -46,6 +46,9 @@ func (r *Router) QueueLoads(ctx context.Context, owner string, o api.LoadQuery) 
 		if dead := listedDeadLetterQueue(table, q, shared); dead != nil {
 			deadLoad := loads.of(table, dead)
 			one.Dead = deadLoad.Messages()
+			if !deadLoad.Known && slices.ContainsFunc(dead.Shards, table.OnLostSet) { // as in QueueAttributes
+				one.Dead = max(new(r.cfg.LastCounts(dead.Shards...)).Messages(), 1)
+			}
 			if !counted[dead.ID] {
 				counted[dead.ID] = true
 				list.Sum.Dead += one.Dead

@@ -46,20 +46,6 @@ func (r *Router) canSkip(q *api.Queue, err error) bool {
 	return err != nil && isLost(err) && q.Standard() && r.SharedLevel() >= api.FeatureSpareShards
 }
 
-// canDefer is canSkip for a change of the metadata, which a returning shard gets before it delivers again. If the lost
-// set has only the shard's mirror, the other site must get the change now.
-func (r *Router) canDefer(ctx context.Context, kind api.Kind, q *api.Queue, shard api.Shard, err error) bool {
-	if !r.canSkip(q, err) {
-		return false
-	}
-	if !q.Linked() || kind != api.KindSetShard {
-		return true
-	}
-	change := &api.SetShard{Version: q.Version, Attributes: q.Attributes.ShardAttributes}
-	_, err = api.RefusalToError(r.There(ctx, api.Request{Shard: shard.ID, Call: change}))
-	return err == nil || errors.Is(err, api.ErrOtherSite) || isLost(err)
-}
-
 // lossForOtherSite turns the error for a lost set into a refusal, which the other site does not retry.
 func (r *Router) lossForOtherSite(ctx context.Context, req api.Request, err error) (*api.Reply, error) {
 	lost, ok := errors.AsType[*api.LostSetError](err)

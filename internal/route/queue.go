@@ -8,6 +8,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/converge"
@@ -97,6 +98,12 @@ func (r *Router) notifySet(ctx context.Context, set api.SetID, req api.Request) 
 		}
 	}
 	_, err := api.RefusalToError(r.Do(ctx, set, req))
+	q := r.cfg.Meta.Table().QueueByID(req.Shard.Queue())
+	if isLost(err) && req.Call.Kind() == api.KindSetShard && q != nil && q.Linked() { // only the mirror may be lost
+		if _, err := api.RefusalToError(r.There(ctx, req)); err != nil && !errors.Is(err, api.ErrOtherSite) {
+			return err
+		}
+	}
 	return err
 }
 
@@ -110,7 +117,7 @@ func (r *Router) notifyShards(ctx context.Context, kind api.Kind, q *api.Queue) 
 		switch {
 		case err == nil:
 			r.report(ctx, shard, q)
-		case r.canDefer(ctx, kind, q, shard, err):
+		case r.canSkip(q, err): // the task stays, so the shard converges before it delivers again
 		case !layout.Outdated(err):
 			first = cmp.Or(first, err)
 		case kind != api.KindDropShard: // the table does not say where a deleted queue has moved; its relocation drops it there
@@ -371,17 +378,21 @@ func (r *Router) believedLeader(set api.SetID) api.NodeID {
 }
 
 // QueueAttributes returns the queue from up-to-date metadata, with the sum of its shards' counters.
+//
+// A shard on a lost set counts as it was last reported. It may have stored more since, so the queue then has at least one
+// ready message. Scripts take 0 for "drained", and an error would stop consumers that read the counts at their start.
 func (r *Router) QueueAttributes(ctx context.Context, owner, name string) (*api.Queue, api.ShardStatus, error) {
 	q, err := r.findFresh(ctx, owner, name)
 	if err != nil {
 		return nil, api.ShardStatus{}, err
 	}
 	var sum api.ShardStatus
-	t, first, partial := r.newRetrier(q), true, false
+	var lost []api.Shard
+	t, first := r.newRetrier(q), true
 	err = t.each(ctx, func(shard api.Shard) error {
 		reply, err := t.ask(ctx, shard, api.Request{Call: &api.Status{}})
-		if r.canSkip(t.q, err) {
-			partial = true
+		if isLost(err) {
+			lost = append(lost, shard)
 			return nil
 		}
 		if err != nil {
@@ -399,11 +410,17 @@ func (r *Router) QueueAttributes(ctx context.Context, owner, name string) (*api.
 	if err != nil {
 		return nil, api.ShardStatus{}, err
 	}
-	if first { // no shard has answered
-		sum.Now = r.cfg.Clock.Now()
-		sum.MinMsgTime = sum.Now
+	if lost != nil {
+		last, now := r.cfg.LastCounts(lost...), r.cfg.Clock.Now()
+		if first { // no shard has answered
+			sum.MinMsgTime = now
+		}
+		sum = add(sum, api.ShardStatus{
+			Active: last.Active, Inactive: last.Inactive, Delayed: last.Delayed,
+			MinMsgTime: now.Add(-time.Duration(last.Oldest) * time.Millisecond), Now: now,
+		})
+		sum.Active, sum.Partial = max(sum.Active, 1), true
 	}
-	sum.Partial = partial
 	return r.withDeadLetterName(q), sum, nil
 }
 

@@ -140,6 +140,8 @@ type Config struct {
 	KeyRevoked func(id string) bool
 	// WasAway reports whether this node has been out of contact with set 0, and has not caught up yet. It may be nil.
 	WasAway func() bool
+	// LastCounts is monitor.Monitor.LastCounts. It is required if sets can be lost.
+	LastCounts func(...api.Shard) api.Load
 	// Withholds reports whether the stored addresses of a node must not be given to clients. Nil means never.
 	Withholds func(api.NodeID) bool
 	// Relay is search.View.Relay. It may be nil.

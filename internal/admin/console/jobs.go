@@ -50,7 +50,11 @@ func (v *pageRequest) listJobs(queue string) (*jobsPage, error) {
 	return data, v.authorizedCall(frontend.ListJob, "", func(ctx context.Context, all frontend.Target) error {
 		list, err := v.config.Backend.Jobs(ctx, all)
 		for _, j := range list {
-			if j.ID != 0 && (queue == "" || strings.EqualFold(j.Queue, queue)) {
+			switch {
+			case queue != "" && !strings.EqualFold(j.Queue, queue):
+			case j.Lost != nil:
+				v.Bad = cmp.Or(v.Bad, v.errorText(j.Lost))
+			case j.ID != 0:
 				data.Jobs = append(data.Jobs, job{j})
 			}
 		}

@@ -103,6 +103,9 @@ func (c *Call) Translate(err error) *Error {
 	if e, is := errors.AsType[*api.SizeError](err); is {
 		return c.service.TooLong(e.Size, e.Limit)
 	}
+	if lost := api.LossIn(err); lost != nil && internal {
+		return internalError.With("The request may have taken effect in part: %s", lost.Text)
+	}
 	return c.translateRefusal(refusal)
 }
 

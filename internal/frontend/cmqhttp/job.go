@@ -4,6 +4,7 @@ import (
 	"context"
 	"math"
 	"math/rand/v2"
+	"slices"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/frontend"
@@ -146,11 +147,24 @@ func (c *call) listJob(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	allowPartial, err := c.boolean("allowPartial")
+	if err != nil {
+		return err
+	}
 	list, err := c.backend().Jobs(ctx, all)
 	if err != nil {
 		return err
 	}
+	isLost := func(j api.QueueJob) bool { return j.Lost != nil }
+	lost := slices.IndexFunc(list, isLost)
+	if lost >= 0 && (allowPartial == nil || !*allowPartial) { // the client could take a missing job for one that has ended
+		return list[lost].Lost
+	}
 	c.envelope(nil)
+	if lost >= 0 {
+		c.text("partialBecause", list[lost].Lost.Text)
+		list = slices.DeleteFunc(list, isLost)
+	}
 	for i := range jsonArray(c, "jobList", list) {
 		c.appendJob(&list[i])
 	}

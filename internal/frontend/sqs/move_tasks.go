@@ -162,6 +162,9 @@ func (c call) listMessageMoveTasks(ctx context.Context, in *listTasksInput) erro
 	}{[]task{}}
 	for i := range jobs {
 		if job := &jobs[i]; job.Queue == source.Name && !job.Spec.Delete {
+			if job.Lost != nil {
+				return job.Lost
+			}
 			result.Results = append(result.Results, c.taskOf(source, &job.JobStatus))
 		}
 	}

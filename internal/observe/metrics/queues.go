@@ -197,9 +197,29 @@ func (e *Exporter) fetchLoads(table *meta.Table, selected selection) (all map[ap
 		})
 	}
 	wg.Wait()
+	if len(table.LostSets()) > 0 && e.cfg.Replicas.Leader(api.ControllerSet) == e.cfg.Self {
+		e.addLostShards(table, all)
+	}
 	e.queueCounters.applyTotals(all)
 	forgetDeparted(e.queueCounters.queues, all, partial, table)
 	return all, partial
+}
+
+// addLostShards stands in for the leaders of the lost sets, so that the sum over all nodes shows no queue as drained.
+func (e *Exporter) addLostShards(table *meta.Table, all map[api.QueueID]*api.Load) {
+	for _, q := range table.AllQueues() {
+		for _, shard := range q.Shards {
+			if table.LostSet(shard.Set) == nil {
+				continue
+			}
+			last := e.cfg.LastCounts(shard)
+			if !table.IsDeadLetterQueue(q.ID) { // an assumed dead letter would fire an alert
+				last.Active = max(last.Active, 1)
+			}
+			all[q.ID] = cmp.Or(all[q.ID], new(api.Load))
+			all[q.ID].Add(&last)
+		}
+	}
 }
 
 // queueCollector exports separate metrics for the busiest and deepest queues, and one sum for all other queues. It does the same

@@ -39,6 +39,7 @@ type Sources struct {
 	EndedRelocations func(verb string, stage api.RelocationStage) uint64
 	ErasureOverdue   func(context.Context) (seconds float64)
 	RestartProblems  func() []string
+	LastCounts       func(...api.Shard) api.Load
 	SettingsDiffer   func() int
 }
 

@@ -29,6 +29,25 @@ func (m *Monitor) CurrentValue(of api.Subject, metric api.Metric) (float64, bool
 	return row.Values[metric], true
 }
 
+// LastCounts returns the messages that the shards had in the last reports of their sets, however old those are. It lacks
+// summarized shards, and sets that have not reported since this node started.
+func (m *Monitor) LastCounts(shards ...api.Shard) (sum api.Load) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, shard := range shards {
+		rows := m.lastRows[shard.Set]
+		for i := range rows {
+			if v := &rows[i].Values; rows[i].Shard == shard.ID {
+				sum.Add(&api.Load{
+					Active: int64(v[api.MetricActive]), Inactive: int64(v[api.MetricLocked]),
+					Delayed: int64(v[api.MetricDelayed]), Oldest: int64(1000 * v[api.MetricOldest]),
+				})
+			}
+		}
+	}
+	return sum
+}
+
 // WithCurrentValue returns the alarm with its CurrentValue. A countdown that has stopped has no value.
 func (m *Monitor) WithCurrentValue(a api.Alarm) api.Alarm {
 	value, known := m.CurrentValue(a.Subject, a.Metric)

@@ -45,8 +45,9 @@ type Monitor struct {
 	idleWatch       idleWatch
 	keyExpiries     keyExpiries
 
-	mu     sync.Mutex
-	latest map[api.NodeID]receivedReport
+	mu       sync.Mutex
+	latest   map[api.NodeID]receivedReport
+	lastRows map[api.SetID][]ShardRow // unlike latest, they never expire
 }
 
 type receivedReport struct {
@@ -59,13 +60,18 @@ type receivedReport struct {
 const reportTTLIntervals = 3
 
 // New makes a Monitor. It has no goroutines.
-func New(cfg Config) *Monitor { return &Monitor{cfg: cfg, latest: map[api.NodeID]receivedReport{}} }
+func New(cfg Config) *Monitor {
+	return &Monitor{cfg: cfg, latest: map[api.NodeID]receivedReport{}, lastRows: map[api.SetID][]ShardRow{}}
+}
 
 // Receive stores the newest report of a node, which may be this node.
 func (m *Monitor) Receive(from api.NodeID, r *Report) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.latest[from] = receivedReport{r, m.cfg.Clock.Mono()}
+	for _, set := range r.Sets {
+		m.lastRows[set.Set] = set.Rows
+	}
 }
 
 // Sample holds the metrics at one time. It omits the idle queues and subscriptions that cannot affect an alarm. The metrics are

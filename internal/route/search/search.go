@@ -52,6 +52,9 @@ type View struct {
 	Exited     func(api.NodeID) bool          // reports whether a node's process is known to have ended
 	Validity   *expiry.Validity               // of requests to the set
 
+	// Lost says that the metadata lists the set as lost. Each replica is still asked once, because the set may be back.
+	Lost bool
+
 	// Relay returns a responsive node that has contact with the given silent node, or 0 if none is known. It may be nil.
 	Relay func(api.NodeID) api.NodeID
 }
@@ -234,6 +237,8 @@ func (s *Search) nextOrBackOff(err error, v *View, now time.Time) Step {
 		return Step{Err: s.finalError(&NoLeaderError{s.set, err})}
 	case s.hint != 0 || others || slices.ContainsFunc(v.Replicas, func(n api.NodeID) bool { return s.mayAsk(v, n) }):
 		return s.next(v, now)
+	case v.Lost:
+		return Step{Err: s.finalError(&NoLeaderError{s.set, err})}
 	}
 	s.rounds++
 	pause := backoff.After(s.rounds, minBackoff, maxBackoff)

@@ -356,16 +356,13 @@ func skippedError(job *client.Job) error {
 
 // jobOf returns the newest job of a queue.
 func jobOf(ctx context.Context, c *client.Client, queue string) (*client.Job, error) {
-	list, err := c.Jobs(ctx)
-	if err != nil {
-		return nil, err
-	}
+	list, err := c.Jobs(ctx) // an incomplete list comes with an error
 	for i := range list {
 		if api.FoldName(list[i].Queue) == api.FoldName(queue) {
 			return &list[i], nil
 		}
 	}
-	return nil, fmt.Errorf("the queue %s has no job", queue)
+	return nil, cmp.Or(err, fmt.Errorf("the queue %s has no job", queue))
 }
 
 // Job builds cmq job.
@@ -375,7 +372,7 @@ func Job(a *app.App) *cobra.Command {
 	list.RunE = func(cmd *cobra.Command, _ []string) error {
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 			jobs, err := c.Jobs(ctx)
-			if err != nil {
+			if jobs == nil {
 				return err
 			}
 			if err := showJobs(a, jobs); err != nil {
@@ -386,7 +383,7 @@ func Job(a *app.App) *cobra.Command {
 					fmt.Fprintln(a.Stderr, skipped)
 				}
 			}
-			return nil
+			return err
 		})
 	}
 	cmd.AddCommand(list,

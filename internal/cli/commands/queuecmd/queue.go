@@ -231,7 +231,7 @@ func showAttributes(ctx context.Context, a *app.App, q *client.Queue, address cl
 	}
 	rows = slices.Insert(rows, 1, addressRows(address)...)
 	if v.PartialCounts {
-		rows = append(rows, []string{"counts", "partial: a replica set of the queue is lost; see: cmq cluster status"})
+		rows = append(rows, []string{"counts", "partial: a replica set of the queue is lost, and its part is estimated; see: cmq cluster status"})
 	}
 	first := []string{"max-messages", "max-size", "polling-wait", "visibility-timeout", "retention", "rewind", "max-in-flight", "delay"}
 	rows = slices.Concat(rows, v.discardRows(), settings.Rows(list, first, "transactional", "first-query", "max-queries"), [][]string{
