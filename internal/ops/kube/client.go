@@ -1,5 +1,6 @@
 // Package kube has the steps that the Helm chart runs inside Kubernetes: the rolling restart of the pods, the preparation of an
-// upgrade, and the lookup of a machine's zone. The commands below "cmq kubernetes" call it.
+// upgrade or a restore, the creation of the secret, and the lookup of a machine's zone.
+// The commands below "cmq kubernetes" call it.
 //
 // It needs only a few requests of the Kubernetes API, so it sends them itself instead of adding client-go and its modules to the server.
 package kube
@@ -106,9 +107,17 @@ func (c *Client) api(ctx context.Context, method, path string, request, response
 	req.Header.Set("Authorization", "Bearer "+strings.TrimSpace(string(token)))
 	req.Header.Set("Content-Type", "application/json")
 	if method == http.MethodPatch {
-		req.Header.Set("Content-Type", "application/json-patch+json")
+		req.Header.Set("Content-Type", patchType(request))
 	}
 	return c.do(req, response)
+}
+
+// patchType returns the media type of a patch, which is a list of operations or an object to merge.
+func patchType(patch any) string {
+	if _, merges := patch.(object); merges {
+		return "application/merge-patch+json"
+	}
+	return "application/json-patch+json"
 }
 
 // admin returns a client for the admin address of a pod.

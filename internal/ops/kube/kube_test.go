@@ -28,7 +28,9 @@ type fakeCluster struct {
 	refuse     map[string]int // status by the last element of a request's path
 	nodes      adminapi.Nodes
 	recovers   bool     // a deleted pod is at once replaced by a ready one
-	actions    []string // evictions, deletions and patches
+	actions    []string // evictions, deletions, patches and new secrets
+
+	restoreFrom string // the value restore.from of the chart
 }
 
 func (f *fakeCluster) client(t *testing.T) *Client {
@@ -55,7 +57,7 @@ func (f *fakeCluster) answer(r *http.Request) (int, any) {
 		return status, object{"message": "refused"}
 	}
 	switch {
-	case r.Method == http.MethodPatch:
+	case r.Method == http.MethodPatch, last == "secrets":
 		patch, _ := io.ReadAll(r.Body)
 		f.actions = append(f.actions, string(patch))
 	case r.Method != http.MethodGet:
@@ -63,9 +65,12 @@ func (f *fakeCluster) answer(r *http.Request) (int, any) {
 	case last == "shop":
 		generation := map[bool]int{false: 1, true: 2}[f.unobserved]
 		return http.StatusOK, object{
-			"metadata": object{"name": "shop", "generation": generation, "managedFields": []object{{"manager": "helm"}, {"manager": fieldManager}}},
-			"spec":     object{"replicas": len(f.pods), "updateStrategy": object{"type": f.strategy}},
-			"status":   object{"observedGeneration": 1, "updateRevision": "new"},
+			"metadata": object{
+				"name": "shop", "generation": generation, "managedFields": []object{{"manager": "helm"}, {"manager": fieldManager}},
+				"annotations": object{restoreAnnotation: f.restoreFrom},
+			},
+			"spec":   object{"replicas": len(f.pods), "updateStrategy": object{"type": f.strategy}},
+			"status": object{"observedGeneration": 1, "updateRevision": "new"},
 		}
 	case last == "pods":
 		return http.StatusOK, object{"items": f.items()}

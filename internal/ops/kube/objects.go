@@ -19,6 +19,7 @@ type metadata struct {
 	Generation        int64
 	DeletionTimestamp string
 	Labels            map[string]string
+	Annotations       map[string]string
 	ManagedFields     []managedFields
 }
 

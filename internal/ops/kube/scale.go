@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 
@@ -17,11 +16,8 @@ import (
 // the pods. A StatefulSet that shrinks stops all surplus pods at once, so their nodes must have been drained. A StatefulSet that grows must
 // not reuse the id of a removed node.
 func (c *Client) CheckScale(ctx context.Context, name string, ids []api.NodeID) error {
-	set, err := c.statefulSet(ctx, name)
-	if hasStatus(err, http.StatusNotFound) { // Argo CD runs the check before the first installation too
-		return nil
-	}
-	if err != nil || len(ids) == set.Spec.Replicas {
+	set, err := c.startedStatefulSet(ctx, name)
+	if set == nil || len(ids) == set.Spec.Replicas {
 		return err
 	}
 	nodes, err := c.clusterNodes(ctx, set)
@@ -41,11 +37,8 @@ func (c *Client) CheckReplicas(ctx context.Context, name string, replicas int) e
 	if replicas <= api.DefaultReplicas {
 		return nil
 	}
-	set, err := c.statefulSet(ctx, name)
-	if hasStatus(err, http.StatusNotFound) {
-		return nil
-	}
-	if err != nil {
+	set, err := c.startedStatefulSet(ctx, name)
+	if set == nil {
 		return err
 	}
 	nodes, err := c.clusterNodes(ctx, set)

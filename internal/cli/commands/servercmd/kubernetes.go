@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/vfs"
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/cmdline"
 	"github.com/opencmq/cmq/internal/cli/exit"
@@ -26,10 +27,10 @@ type chartStepOptions struct {
 func Kubernetes(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "kubernetes", Short: "internal commands that the Helm chart runs in its pods",
-		Long: "The jobs and the init container of the Helm chart run these commands. They use the service account of their pod.\n" +
+		Long: "The jobs and the init containers of the Helm chart run these commands. They use the service account of their pod.\n" +
 			"docs/operate/kubernetes.md describes the chart.",
 	}
-	cmd.AddCommand(kubernetesRollout(a), kubernetesPrepare(a), kubernetesNodeConfig(a))
+	cmd.AddCommand(kubernetesRollout(a), kubernetesPrepare(a), kubernetesNodeConfig(a), kubernetesSecret(a), kubernetesAwaitRestore(a))
 	return cmdline.Group(cmd)
 }
 
@@ -141,6 +142,43 @@ func kubernetesNodeConfig(a *app.App) *cobra.Command {
 			text += fmt.Sprintf("  zone: %q\n", zone)
 		}
 		return os.WriteFile(args[0], []byte(text), 0o644)
+	}
+	return cmd
+}
+
+func kubernetesSecret(a *app.App) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "secret STATEFULSET", Short: "create the secret of a new cluster, unless it exists", Args: cmdline.ExactArgs("STATEFULSET"),
+	}
+	s := chartStepFlags(a, cmd, false)
+	labels := cmd.Flags().StringToString("labels", nil, "labels of the cluster's pods")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if len(*labels) == 0 {
+			return exit.Usagef("--labels is missing; give the labels of the cluster's pods, for example app=cmq")
+		}
+		c, err := s.client()
+		if err != nil {
+			return err
+		}
+		return c.EnsureSecret(cmd.Context(), args[0], *labels)
+	}
+	return cmd
+}
+
+func kubernetesAwaitRestore(a *app.App) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "await-restore DIR", Short: "keep a pod waiting, unless a node has run on its volume", Args: cmdline.ExactArgs("DIR"),
+	}
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		hasRun, err := kube.HasRun(vfs.OS(), args[0])
+		if hasRun || err != nil {
+			return err
+		}
+		ctx, stop := interrupt.Context(cmd.Context())
+		defer stop()
+		fmt.Fprintln(a.Stderr, "no new node starts while restore.from is set; remove that value when the restore has succeeded")
+		<-ctx.Done() // the rollout job replaces the pod
+		return ctx.Err()
 	}
 	return cmd
 }
