@@ -78,12 +78,14 @@ func TestChartMountsTheFilesOfNodesAndBackups(t *testing.T) {
 	assert.NotContains(t, all, "CronJob/shop-cmq-backup")
 }
 
-func TestChartRunsNoNodeDuringARestore(t *testing.T) {
+func TestChartStopsNoNodeDuringARestore(t *testing.T) {
 	all := render(t, "1.35.0", secureValues+`restore: {from: "s3://backups/old", generation: 4}`)
-	for _, name := range []string{statefulSet, "CronJob/shop-cmq-backup", "Job/shop-cmq-rollout"} {
+	for _, name := range []string{"CronJob/shop-cmq-backup", "Job/shop-cmq-rollout"} {
 		assert.NotContains(t, all, name)
 	}
-	assert.Equal(t, "keep", all["PersistentVolumeClaim/data-shop-cmq-1"].Metadata.Annotations["helm.sh/resource-policy"])
+	set := all[statefulSet].Spec
+	require.Equal(t, 3, set.Replicas)
+	assert.Equal(t, []string{"kubernetes", "await-restore", "/var/lib/cmq"}, set.Template.Spec.InitContainers[0].Args)
 	job := all["Job/shop-cmq-restore-1"].Spec.Template.Spec
 	require.Subset(t, job.Containers[0].Args, []string{"s3://backups/old", "--cluster=shop-cmq", "--node=7", "--generation=4"})
 	assert.NotContains(t, job.Containers[0].Args, "--plaintext")

@@ -29,9 +29,10 @@ type manifest struct {
 	}
 	Spec struct {
 		UpdateStrategy struct{ Type string } `yaml:"updateStrategy"`
+		Replicas       int
 		Selector       selector
 		Template       struct {
-			Metadata struct{ Labels map[string]string }
+			Metadata struct{ Labels, Annotations map[string]string }
 			Spec     podSpec
 		}
 		JobTemplate *manifest `yaml:"jobTemplate"`
@@ -276,4 +277,51 @@ func TestDisruptionBudgetFollowsTheReplicas(t *testing.T) {
 			assert.Contains(t, string(out), part)
 		}
 	}
+}
+
+// Argo CD renders the chart again and again, without lookups.
+func TestChartRendersNoSecret(t *testing.T) {
+	first, err := template(t, "1.35.0", "")
+	require.NoError(t, err)
+	second, err := template(t, "1.35.0", "")
+	require.NoError(t, err)
+	assert.Equal(t, string(first), string(second))
+
+	all := render(t, "1.35.0", "")
+	assert.NotContains(t, all, "Secret/shop-cmq")
+	job := all["Job/shop-cmq-secret"].Spec.Template.Spec
+	assert.Equal(t, "app.kubernetes.io/name=cmq,app.kubernetes.io/instance=shop", job.flag("labels"))
+	assert.NotContains(t, render(t, "1.35.0", "existingSecret: keys"), "Role/shop-cmq-secret")
+}
+
+func TestChartRefusesMisspelledProtections(t *testing.T) {
+	for values, want := range map[string]string{
+		"tls: {secretName: a}":      "secretName",
+		"storage: {keysecret: a}":   "keysecret",
+		"backup: {destinaton: a}":   "destinaton",
+		"restore: {source: a}":      "source",
+		"auth: {isuers: []}":        "isuers",
+		"TLS: {secret: a}":          "belongs in the section tls",
+		"backups: {destination: a}": "belongs in the section backup",
+	} {
+		_, err := template(t, "1.35.0", values)
+		assert.ErrorContains(t, err, want, values)
+	}
+	render(t, "1.35.0", "{enabled: true, team: {name: a}, global: {secret: a}, x-tls: {secret: a}}")
+}
+
+func TestChartAnnotatesThePodsOfAllJobs(t *testing.T) {
+	annotated := map[string]bool{}
+	for _, values := range []string{`backup: {destination: "s3://b/p"}`, `existingSecret: keys, restore: {from: "s3://b/p"}`} {
+		for name, m := range render(t, "1.35.0", "{jobPodAnnotations: {inject: false}, "+values+"}") {
+			if m.Spec.JobTemplate != nil {
+				m = *m.Spec.JobTemplate
+			}
+			if strings.Contains(name, "Job/") {
+				assert.Equal(t, map[string]string{"inject": "false"}, m.Spec.Template.Metadata.Annotations, name)
+				annotated[name] = true
+			}
+		}
+	}
+	assert.Len(t, annotated, 5)
 }

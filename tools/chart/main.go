@@ -46,11 +46,38 @@ func run(args []string) error {
 		return err
 	}
 	merge(values, overrides)
+	var allowed schema
+	if err := readYAML(filepath.Join(dir, "values.schema.json"), &allowed); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	if err := allowed.checkKeys("", values); err != nil {
+		return err
+	}
 	return render(dir, object{
 		"Chart": chart, "Values": values,
 		"Release":      object{"Name": release, "Namespace": *namespace, "Service": "Helm", "Revision": 1},
 		"Capabilities": object{"KubeVersion": object{"Version": "v" + *version}},
 	})
+}
+
+// schema is the part of a JSON schema that says which keys may exist.
+type schema struct {
+	Properties           map[string]schema
+	AdditionalProperties *bool
+}
+
+func (s schema) checkKeys(path string, values object) error {
+	for key, value := range values {
+		property, known := s.Properties[key]
+		if !known && s.AdditionalProperties != nil && !*s.AdditionalProperties {
+			return fmt.Errorf("the schema does not allow %s%s", path, key)
+		}
+		inner, _ := value.(object)
+		if err := property.checkKeys(path+key+".", inner); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func readYAML(name string, into any) error {

@@ -22,13 +22,13 @@ zoneSource: auto
 image:
   repository: cmq
   tag: ""  # empty: appVersion of the chart
-  helperTag: ""  # for the chart's jobs and init container, which need 0.3.0 or later; empty: the same as tag
+  # For the chart's jobs and init containers, which need 0.3.0 or later, and 0.6.0 to create the secret or to restore.
+  helperTag: ""  # empty: the same as tag
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# The access key with which the cluster begins, and the cluster's secret. Empty: they are made at the first installation, and kept.
-# Otherwise the name of a secret with the keys secret-id, secret-key and cluster-secret (a line from: cmq cluster secret). Tools that only
-# render the chart, such as Argo CD, need this: they would make new ones each time.
+# The access key with which the cluster begins, and the cluster's secret. Empty: a job creates them once, and they are kept.
+# Otherwise the name of a secret with the keys secret-id, secret-key and cluster-secret (a line from: cmq cluster secret).
 existingSecret: ""
 
 storage:
@@ -66,7 +66,7 @@ backup:
   extraVolumes: []
   extraVolumeMounts: []
 
-# While from is set, the chart runs no nodes, but a job that restores this backup into a new volume for the first pod.
+# While from is set, a job restores this backup into the first pod's empty volume. No new node starts, and no backup is taken.
 restore:
   from: ""
   generation: 0  # 0: the newest
@@ -104,3 +104,5 @@ networkPolicy:
 nodeSelector: {}
 tolerations: []
 podAnnotations: {}
+# For the pods of all jobs. A sidecar can keep a job from ending, so turn it off here: {sidecar.istio.io/inject: "false"}
+jobPodAnnotations: {}

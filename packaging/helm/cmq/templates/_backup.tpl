@@ -4,7 +4,7 @@ The pod template of a job that runs "cmq backup". The argument is a dictionary:
   place    the location of the backup
   args     the arguments, to which this template adds the backup's key and the S3 endpoint
   secrets  a map from a key to the name of its secret; each is mounted as /etc/cmq/KEY/KEY
-  claim    optionally, a claim to mount as /var/lib/cmq
+  pod      optionally, a pod whose volume is mounted as /var/lib/cmq
 */}}
 {{- define "cmq.backupPod" -}}
 {{- $values := .chart.Values }}
@@ -22,13 +22,21 @@ The pod template of a job that runs "cmq backup". The argument is a dictionary:
 {{- $_ := set $.secrets "backup-key" . }}
 {{- $args = append $args "--key-file=/etc/cmq/backup-key/backup-key" }}
 {{- end -}}
-metadata:
-  labels: {{- include "cmq.jobSelector" .chart | nindent 4 }}
+metadata: {{- include "cmq.jobPodMetadata" .chart | nindent 2 }}
 spec:
   {{- include "cmq.jobPodFields" .chart | nindent 2 }}
   automountServiceAccountToken: false
   {{- with $backup.serviceAccountName }}
   serviceAccountName: {{ quote . }}
+  {{- end }}
+  {{- with .pod }}
+  # Only pods on the same machine can share the volume.
+  affinity:
+    podAffinity:
+      requiredDuringSchedulingIgnoredDuringExecution:
+        - topologyKey: kubernetes.io/hostname
+          labelSelector:
+            matchLabels: {statefulset.kubernetes.io/pod-name: {{ . }}}
   {{- end }}
   containers:
     - name: cmq
@@ -48,7 +56,7 @@ spec:
       {{- end }}
       volumeMounts:
         - {name: tmp, mountPath: /tmp}
-        {{- if .claim }}
+        {{- if .pod }}
         - {name: data, mountPath: /var/lib/cmq}
         {{- end }}
         {{- range $key, $_ := .secrets }}
@@ -59,8 +67,8 @@ spec:
         {{- end }}
   volumes:
     - {name: tmp, emptyDir: {}}
-    {{- with .claim }}
-    - {name: data, persistentVolumeClaim: {claimName: {{ . }}}}
+    {{- with .pod }}
+    - {name: data, persistentVolumeClaim: {claimName: data-{{ . }}}}
     {{- end }}
     {{- range $key, $secret := .secrets }}
     - {{ include "cmq.secretVolume" (list (replace "." "-" $key) $secret $key) }}

@@ -103,6 +103,30 @@ app.kubernetes.io/name: {{ .Chart.Name }}-job
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end }}
 
+{{/* The metadata of the pods of all jobs. */}}
+{{- define "cmq.jobPodMetadata" -}}
+labels: {{- include "cmq.jobSelector" . | nindent 2 }}
+{{- with .Values.jobPodAnnotations }}
+annotations:
+  {{- range $key, $value := . }}
+  {{ quote $key }}: {{ quote $value }}
+  {{- end }}
+{{- end }}
+{{- end }}
+
+{{/*
+The metadata of a hook that runs before the release is applied; the argument is a list of the chart's context, the name and
+the events. kubectl knows no hooks, and selects these objects by their component.
+*/}}
+{{- define "cmq.hookMetadata" -}}
+name: {{ index . 1 }}
+labels: {{- include "cmq.labels" (first .) | nindent 2 }}
+  app.kubernetes.io/component: prepare
+annotations:
+  helm.sh/hook: {{ index . 2 }}
+  helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+{{- end }}
+
 {{/* The fields that the pods of all jobs share. */}}
 {{- define "cmq.jobPodFields" -}}
 restartPolicy: Never
@@ -124,8 +148,7 @@ securityContext:
 {{/* The pod template of a job; the argument is a list of the chart's context, the name of the job and its service account, and the arguments. */}}
 {{- define "cmq.jobPod" -}}
 {{- $chart := index . 0 -}}
-metadata:
-  labels: {{- include "cmq.jobSelector" $chart | nindent 4 }}
+metadata: {{- include "cmq.jobPodMetadata" $chart | nindent 2 }}
 spec:
   {{- include "cmq.jobPodFields" $chart | nindent 2 }}
   serviceAccountName: {{ index . 1 }}
@@ -142,13 +165,6 @@ spec:
 {{- toJson (dict "name" (first .) "secret" (dict "secretName" (index . 1 | toString) "defaultMode" 0400 "items" $items)) }}
 {{- end }}
 
-{{/* The claim for the volume of a node. */}}
-{{- define "cmq.claimSpec" -}}
-accessModes: [ReadWriteOnce]
-{{- with .Values.storage.class }}
-storageClassName: {{ . }}
-{{- end }}
-resources:
-  requests:
-    storage: {{ .Values.storage.size }}
+{{- define "cmq.dataDir" -}}
+{{ (.Values.env).CMQ_DATA_DIR | default "/var/lib/cmq" }}
 {{- end }}

@@ -10,12 +10,17 @@
 {{- $issuers := (.Values.auth).issuers }}
 {{- $accountDir := "/var/run/secrets/kubernetes.io/serviceaccount" }}
 {{- $issuerUsesAccount := contains $accountDir (toJson (list $issuers (.Values.env).CMQ_AUTH_ISSUERS)) }}
-{{- if not (.Values.restore).from }}
+{{- $restoreFrom := (.Values.restore).from }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ $name }}
   labels: {{- include "cmq.labels" . | nindent 4 }}
+  annotations:
+    argocd.argoproj.io/sync-options: Prune=false  # the chart of 0.5.0 renders no StatefulSet with restore.from
+    {{- with $restoreFrom }}
+    cmq/restore-from: {{ quote . }}
+    {{- end }}
 spec:
   serviceName: {{ $name }}-nodes
   replicas: {{ .Values.nodes }}
@@ -79,8 +84,17 @@ spec:
               labelSelector:
                 matchLabels: {{- include "cmq.selector" . | nindent 18 }}
       {{- end }}
-      {{- if $hasConfigFile }}
+      {{- if or $restoreFrom $hasConfigFile }}
       initContainers:
+      {{- end }}
+      {{- if $restoreFrom }}
+        - name: await-restore
+          args: [kubernetes, await-restore, {{ include "cmq.dataDir" . | quote }}]
+          {{- include "cmq.helperContainer" . | nindent 10 }}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/cmq, readOnly: true}
+      {{- end }}
+      {{- if $hasConfigFile }}
         - name: node-config
           args:
             - kubernetes
@@ -246,5 +260,11 @@ spec:
   volumeClaimTemplates:
     - metadata:
         name: data
-      spec: {{- include "cmq.claimSpec" . | nindent 8 }}
-{{- end }}
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.storage.class }}
+        storageClassName: {{ . }}
+        {{- end }}
+        resources:
+          requests:
+            storage: {{ .Values.storage.size }}

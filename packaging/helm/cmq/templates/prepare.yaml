@@ -1,11 +1,5 @@
-{{- define "cmq.prepareMetadata" -}}
-name: {{ include "cmq.name" . }}-prepare
-labels: {{- include "cmq.labels" . | nindent 2 }}
-annotations:
-  helm.sh/hook: pre-upgrade,pre-rollback
-  helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
-{{- end }}
 {{- $name := include "cmq.name" . }}
+{{- $metadata := include "cmq.hookMetadata" (list . (printf "%s-prepare" $name) "pre-upgrade,pre-rollback") }}
 {{- $args := list "kubernetes" "prepare" $name (printf "--node-ids=%s" (include "cmq.nodeIds" .)) }}
 {{- if eq (include "cmq.replicas" .) "5" }}{{ $args = append $args "--replicas=5" }}{{ end }}
 # Before an upgrade or a rollback, this job checks a changed number of nodes. If it fails, helm changes nothing, and the job's log says why.
@@ -13,7 +7,7 @@ annotations:
 # Its permissions are hooks too, because they must exist before helm applies the release.
 apiVersion: batch/v1
 kind: Job
-metadata: {{- include "cmq.prepareMetadata" . | nindent 2 }}
+metadata: {{- $metadata | nindent 2 }}
     helm.sh/hook-weight: "1"
 spec:
   backoffLimit: 0
@@ -22,18 +16,18 @@ spec:
 ---
 apiVersion: v1
 kind: ServiceAccount
-metadata: {{- include "cmq.prepareMetadata" . | nindent 2 }}
+metadata: {{- $metadata | nindent 2 }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
-metadata: {{- include "cmq.prepareMetadata" . | nindent 2 }}
+metadata: {{- $metadata | nindent 2 }}
 rules:
   - {apiGroups: [apps], resources: [statefulsets], verbs: [get, patch], resourceNames: [{{ $name }}]}
   - {apiGroups: [""], resources: [pods], verbs: [list]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
-metadata: {{- include "cmq.prepareMetadata" . | nindent 2 }}
+metadata: {{- $metadata | nindent 2 }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}-prepare}
 subjects:
   - {kind: ServiceAccount, name: {{ $name }}-prepare, namespace: {{ .Release.Namespace | quote }}}
