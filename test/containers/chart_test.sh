@@ -1,4 +1,5 @@
-# chart_test.sh PROGRAM: runs the commands of the manual's pages on Kubernetes and roles, with a real kubelet and SeaweedFS.
+# chart_test.sh PROGRAM OLD_PROGRAM [PART...]: runs the commands of the manual's pages on Kubernetes and roles, with a real
+# kubelet and SeaweedFS. Each part has its own file and its own cluster of cmq.
 set -euo pipefail
 . "$(dirname "$0")/lib.sh"
 . "$(dirname "$0")/kubernetes.sh"
@@ -15,14 +16,79 @@ block() {
 follow() {
   local code
   code=$(block "$@")
-  timeout 600 bash -euo pipefail -c "$code" >"$WORK/follow.log" 2>&1 || fail "$code"$'\n'"$(<"$WORK/follow.log")"
+  run "$code"
 }
+
+# run CODE: runs commands of the manual. As in a terminal, they have the functions and variables of earlier commands.
+run() {
+  timeout 600 bash -euo pipefail -c ". $WORK/definitions; trap '(declare -f; declare -p secret || true) >$WORK/definitions' EXIT
+$1" >"$WORK/follow.log" 2>&1 || fail "$1"$'\n'"$(<"$WORK/follow.log")"
+}
+touch "$WORK/definitions"
+runbook=../runbooks/kubernetes
 
 in_pod() { kubectl exec shop-cmq-1 --container cmq -- /cmq "$@" --admin http://127.0.0.1:7673; }
 await_nodes() { kubectl wait statefulset/shop-cmq --timeout 5m --for 'jsonpath={.status.readyReplicas}=3' >/dev/null; }
 await_backup() { kubectl wait cronjob/shop-cmq-backup --timeout 5m --for 'jsonpath={.status.lastSuccessfulTime}' >/dev/null; }
 needed_keys() { in_pod cluster status -o json | jq -c '[.nodes[].storageEncryption.needed] | unique'; }
 only_another_key_than() { needed_keys | jq -e --argjson old "$1" 'length == 1 and (.[0] | length) == 1 and . != $old'; }
+
+pod_ids() { kubectl get pods shop-cmq-{1,2,3} -o 'jsonpath={.items[*].metadata.uid}'; }
+generated_secret() { kubectl get secret shop-cmq -o 'jsonpath={.data}'; }
+messages() { cmq queue peek orders --all --body | sort; }
+require_same() { [ "$2" = "$3" ] || fail "$1 changed from $2 to $3"; }
+
+write_values() {
+  block kubernetes 'existingSecret:' >shop.yaml
+  cat >>shop.yaml <<END
+  s3Endpoint: http://$MACHINE:8333
+  schedule: "0 0 29 2 *" # no backup before the messages are sent
+image: {repository: localhost/cmq, tag: new, pullPolicy: Never}
+allowSharedMachines: true
+preStopSeconds: 1
+env: {CMQ_TLS_ADMIN_REQUIRED: true}
+resources: {requests: {cpu: 300m, memory: 256Mi}}
+END
+  block roles 'ca_file:' >>shop.yaml
+}
+
+# create_queue SECRET: creates the queue. All later commands use the access key that the secret has now.
+create_queue() {
+  CMQ_SECRET_ID=$(kubectl get secret "$1" -o 'jsonpath={.data.secret-id}' | base64 -d)
+  CMQ_SECRET_KEY=$(kubectl get secret "$1" -o 'jsonpath={.data.secret-key}' | base64 -d)
+  export CMQ_SECRET_ID CMQ_SECRET_KEY CMQ_ENDPOINT=https://shop-cmq.queues.svc:7670 CMQ_SERVER_CA=$WORK/tls/ca.pem
+  eventually cmq queue list
+  cmq queue create orders >/dev/null
+}
+
+send_messages() {
+  seq -f 'confidential order %g' 500 | sort >expected
+  cmq send orders --lines --file expected >/dev/null
+}
+
+# check TEXT: ends a step, after which the queue must have exactly the expected messages.
+check() {
+  await_nodes
+  eventually cmq queue list
+  messages >found
+  diff expected found || fail "messages differ after: $1"
+  step "$1 [$(wc -l <found) of $(wc -l <expected) messages]"
+}
+
+# require_harmless_restore JOB POD_IDS: checks a running cluster that has got restore.from.
+require_harmless_restore() {
+  kubectl wait "job/$1" --for condition=Failed --timeout 5m >/dev/null
+  kubectl logs "job/$1"
+  require_same "the pods" "$2" "$(pod_ids)"
+  kubectl delete pod shop-cmq-1 >/dev/null
+  eventually kubectl wait pod/shop-cmq-1 --for condition=Ready
+}
+
+delete_everything() {
+  kubectl delete namespace/queues clusterrole{,binding}/queues.shop-cmq-zone --ignore-not-found >/dev/null
+  kubectl delete persistentvolumes --all >/dev/null
+  rm -r volumes
+}
 
 require_no_plaintext() {
   if grep -rl 'confidential order' volumes s3; then fail "these files have unencrypted messages"; fi
@@ -60,6 +126,7 @@ show_pods() {
 set_up_podman
 cp "$1" "$WORK/bin/cmq"
 build_image "$1" new
+build_image "$2" old
 cd "$WORK"
 ln -s "$repository/packaging" .
 forwarded=forwarded.shop-cmq-nodes.queues.svc
@@ -68,76 +135,16 @@ start_s3
 start_kubernetes
 trap '[ $? = 0 ] || show_pods' EXIT
 load_image localhost/cmq:new
-add_volumes first-{1,2,3}
-step "started $(kubelet --version) and SeaweedFS"
-
+load_image localhost/cmq:old
 follow kubernetes 'cmq cert ca'
-follow kubernetes 'create namespace'
-block kubernetes 'existingSecret:' >shop.yaml
-cat >>shop.yaml <<END
-  s3Endpoint: http://$MACHINE:8333
-  schedule: "0 0 29 2 *" # no backup before the messages are sent
-image: {repository: localhost/cmq, tag: new, pullPolicy: Never}
-allowSharedMachines: true
-env: {CMQ_TLS_ADMIN_REQUIRED: true}
-resources: {requests: {cpu: 300m, memory: 256Mi}}
-END
-block roles 'ca_file:' >>shop.yaml
-follow kubernetes 'helm install shop packaging/helm/cmq -n'
-await_nodes
-CMQ_SECRET_KEY=$(<secret-key)
-export CMQ_SECRET_KEY CMQ_SECRET_ID=AKIDshop CMQ_ENDPOINT=https://shop-cmq.queues.svc:7670 CMQ_SERVER_CA=$WORK/tls/ca.pem
-eventually cmq queue list
-cmq queue create orders >/dev/null
-prints TLS curl --silent http://shop-cmq.queues.svc:7670/ >/dev/null
-step "installed with TLS, roles and encryption"
+step "started $(kubelet --version) and SeaweedFS; Helm is $(helm version --short)"
 
-kubectl create namespace shop >/dev/null
-kubectl -n shop create serviceaccount orders >/dev/null
-eval "$(block roles 'cmq trust add' | sed 's/^cmq /in_pod /')" >/dev/null
-in_pod user grant orders producer --queue orders >/dev/null
-boto3_with_role send 500 >sent
-step "boto3 sent $(wc -l <sent) messages with a service account's token"
-
-sed -i 's/schedule: .*/schedule: "* * * * *"/' shop.yaml
-follow kubernetes 'helm upgrade shop packaging/helm/cmq -n'
-await_backup
-prints 'encrypted with key' kubectl logs --selector job-name --ignore-errors >/dev/null
-require_no_plaintext
-step "the CronJob took a backup"
-
-old_keys=$(needed_keys)
-sed -i "1i $(cmq cluster secret)" storage-key
-follow kubernetes 'kubectl replace'
-eventually only_another_key_than "$old_keys"
-sed -i 2d storage-key
-follow kubernetes 'kubectl replace'
-step "rotated the storage key from $old_keys to $(needed_keys)"
-
-helm upgrade shop packaging/helm/cmq -f shop.yaml --set-string podAnnotations.restarted=1 --timeout 10m >/dev/null
-kubectl get pods shop-cmq-{1,2,3} -o json | jq -e 'all(.items[]; .metadata.annotations.restarted == "1")' >/dev/null
-step "the rollout job restarted all pods, which have only the new key"
-
-restore=(helm upgrade --install shop packaging/helm/cmq -f shop.yaml --set restore.from=s3://backups/shop)
-prints 'shop-cmq exists' "${restore[@]}" >/dev/null
-follow kubernetes 'helm uninstall'
-kubectl delete namespace/queues persistentvolume/first-{1,2,3} >/dev/null
-rm -r volumes
-step "a restore over the running cluster was refused; deleted all volumes and the namespace"
-
-add_volumes second-{1,2,3}
-follow kubernetes 'create namespace'
-if "${restore[@]}" --set restore.generation=999 --wait --wait-for-jobs >/dev/null 2>&1; then
-  fail "helm did not report a failed restore"
-fi
-prints 999 kubectl logs job/shop-cmq-restore-1
-follow kubernetes 'restore.from='
-sed -i 's|s3://backups/shop|s3://backups/shop-2|' shop.yaml
-follow kubernetes 'helm upgrade shop packaging/helm/cmq -n'
-boto3_with_role receive >received
-diff <(sort sent) <(sort received)
-step "restored after one failed attempt: all $(wc -l <received) messages have the same id, body and attributes"
-
-await_backup
-require_no_plaintext
-step "the restored cluster takes backups; no volume or object has plaintext"
+parts=("${@:3}")
+((${#parts[@]})) || parts=(rendered install upgrade restore)
+for part in "${parts[@]}"; do
+  add_volumes first-{1,2,3}
+  follow kubernetes 'create namespace'
+  write_values
+  . "$repository/test/containers/chart_$part.sh"
+  delete_everything
+done

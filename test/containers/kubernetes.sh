@@ -105,7 +105,8 @@ apiVersion: v1
 kind: PersistentVolume
 metadata: {name: $name}
 spec:
-  capacity: {storage: 20Gi}
+  storageClassName: local
+  capacity: {storage: 40Gi}
   accessModes: [ReadWriteOnce]
   local: {path: $WORK/volumes/$name}
   nodeAffinity: {required: {nodeSelectorTerms: [{matchExpressions: [{key: kubernetes.io/hostname, operator: Exists}]}]}}
@@ -113,9 +114,20 @@ END
   done
 }
 
+add_storage_class() {
+  kubectl create -f - >/dev/null <<END
+apiVersion: storage.k8s.io/v1
+kind: StorageClass
+metadata: {name: local, annotations: {storageclass.kubernetes.io/is-default-class: "true"}}
+provisioner: kubernetes.io/no-provisioner
+allowVolumeExpansion: true
+END
+}
+
 start_kubernetes() {
   start_containerd
   start_control_plane
   start_kubelet
   start_dns
+  add_storage_class
 }

@@ -38,8 +38,9 @@ cluster)
 chart)
   need_python boto3 boto3
   compile_current
-  args=("$CMQ_BIN")
+  compile_last_release
+  args=("$CMQ_BIN" "$CMQ_OLD_BIN" "${@:2}")
   ;;
-*) echo "usage: run.sh compose|cluster|chart" >&2 && exit 2 ;;
+*) echo "usage: run.sh compose|cluster|chart [rendered|install|upgrade|restore]..." >&2 && exit 2 ;;
 esac
 exec test/containers/sandbox.sh bash "test/containers/$1_test.sh" "${args[@]}"

@@ -8,4 +8,6 @@
 // The test begins with the chart of release 0.2.0, which was packed by
 //
 //	git archive -9 --prefix=cmq/ -o test/kubernetes/testdata/cmq-0.2.0.tgz ebde168:packaging/helm/cmq
+//
+// The chart of 0.5.0 (ef7cfe49) was packed likewise, for test/containers.
 package kubernetes
