@@ -4,6 +4,7 @@ package console_test
 
 import (
 	"html"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -54,7 +55,13 @@ func TestEveryLink(t *testing.T) {
 	s := open(t, enableMonitoring, func(o *node.Options) { o.Version = hostile })
 	to, err := url.Parse(s.address)
 	require.NoError(t, err)
-	proxy := httptest.NewServer(http.StripPrefix("/tools", httputil.NewSingleHostReverseProxy(to)))
+	forward := http.StripPrefix("/tools", httputil.NewSingleHostReverseProxy(to))
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		// Otherwise a quick response closes the request's body while the proxy still reads it, which aborts the response.
+		body, _ := io.ReadAll(r.Body)
+		r.Body = io.NopCloser(strings.NewReader(string(body)))
+		forward.ServeHTTP(w, r)
+	}))
 	defer proxy.Close()
 	s.address = proxy.URL + "/tools"
 	s.signInWithBothKeys().fillWithHostileText()
