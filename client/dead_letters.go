@@ -13,7 +13,7 @@ import (
 // DeadLetterFilter selects dead letters. A message must match all fields that are set. The zero value matches every dead letter.
 type DeadLetterFilter struct {
 	SourceID string  // Origin.QueueID, or the id of a subscription
-	Reason   string  // ReasonReceives, ReasonAge or ReasonConsumer
+	Reason   string  // ReasonReceives, ReasonAge or ReasonConsumer; in a subscription, a PeekedMessage.FailureReason
 	Error    *string // the consumer's whole error text, or the pattern in DeadLetterGroup.Error
 }
 
@@ -61,6 +61,11 @@ func (q *Queue) DeadLetterGroups(ctx context.Context, o PeekOptions) (*DeadLette
 	if o.GroupID != nil {
 		return nil, errors.New("dead letters cannot be counted by group id")
 	}
+	return q.c.summarize(ctx, "ListDeadLetterGroups", o, []Param{{"queueName", q.name}})
+}
+
+// summarize reads all pages of groups. of has the parameters that are not in o.
+func (c *Client) summarize(ctx context.Context, action string, o PeekOptions, of []Param) (*DeadLetterSummary, error) {
 	var all DeadLetterSummary
 	for more := true; more; {
 		var page struct {
@@ -75,9 +80,14 @@ func (q *Queue) DeadLetterGroups(ctx context.Context, o PeekOptions) (*DeadLette
 			} `json:"groupList"`
 			ErrorsOmitted bool   `json:"errorsOmitted"`
 			Next          string `json:"nextPosition"`
+
+			Messages json.RawMessage `json:"msgInfoList"` // from a server that ignores groupFailed
 		}
-		if err := q.c.call(ctx, "ListDeadLetterGroups", o.params(q.name), always, &page); err != nil {
+		if err := c.call(ctx, action, o.appendTo(slices.Clone(of)), always, &page); err != nil {
 			return nil, o.explain(err)
+		}
+		if page.Messages != nil {
+			return nil, errors.New("the server cannot count failed messages by reason; upgrade it to release 0.6")
 		}
 		for _, g := range page.Groups {
 			all.Groups = append(all.Groups, DeadLetterGroup{g.SourceID, g.place(), g.Reason, g.Error, g.Count, time.Unix(g.First, 0), time.Unix(g.Last, 0)})

@@ -24,6 +24,13 @@ func (t *Topic) DeleteFailed(ctx context.Context, subscription string, o FailedO
 	return t.changeFailed(ctx, subscription, ChangeDelete, o)
 }
 
+// FailedGroups is like Queue.DeadLetterGroups for the failed messages of a subscription. A group has a Reason, but no
+// source or error, and its times are publish times. It needs release 0.6.0.
+func (t *Topic) FailedGroups(ctx context.Context, subscription string, o PeekOptions) (*DeadLetterSummary, error) {
+	params := t.params(Param{"subscriptionName", subscription}, Param{"groupFailed", "true"})
+	return t.c.summarize(ctx, "PeekSubscriptionMessage", o, params)
+}
+
 func (t *Topic) changeFailed(ctx context.Context, subscription, state string, o FailedOptions) (n int64, err error) {
 	look, mode, retry := o.Which, "change", onlyUnsent
 	if o.DryRun {

@@ -129,10 +129,14 @@ type SubscriptionInfo struct {
 	Protocol string `json:"protocol"`
 	Endpoint string `json:"endpoint"`
 
+	// Problems says why messages do not reach the subscriber, such as "paused,queue-missing". It needs
+	// ListOptions.WithLoad and release 0.6.0. Later releases may add names.
+	Problems string `json:"problems,omitempty"`
+
 	// These fields need ListOptions.WithLoad.
 	MsgCount         *int64  `json:"msgCount,omitempty"` // undelivered messages; nil if the load is not known
 	ArrivedPerSecond float64 `json:"arrivedPerSecond,omitempty"`
-	Failing          bool    `json:"failing,omitempty"`        // the last attempt to deliver to the endpoint has failed
+	Failing          bool    `json:"failing,omitempty"`        // it cannot deliver, or has failed or just lost messages
 	Discarded        int64   `json:"discardedTotal,omitempty"` // the sum of Discards.ByReason
 	FailedMessages   int64   `json:"failedMsgNum,omitempty"`   // messages in StateFailed
 }

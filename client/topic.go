@@ -86,6 +86,8 @@ type TopicInfo struct {
 	ArrivedPerSecond     float64 `json:"arrivedPerSecond,omitempty"`
 	Subscriptions        int     `json:"subscriptionNum,omitempty"`
 	FailingSubscriptions int     `json:"failingSubscriptionNum,omitempty"` // see SubscriptionInfo.Failing
+	FailedMessages       int64   `json:"failedMsgNum,omitempty"`           // messages in StateFailed
+	Problems             string  `json:"problems,omitempty"`               // see SubscriptionInfo.Problems
 }
 
 // TopicList is one page of a list.

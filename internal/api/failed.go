@@ -6,6 +6,16 @@ package api
 // IsFailure reports whether r is a reason for which a subscription gives a message up.
 func (r Removal) IsFailure() bool { return r >= DiscardUndeliverable && r <= DiscardRejected }
 
+// OfFailedMessage reports whether c is the name of such a reason. In a DeadLetterFilter, it selects failed messages.
+func (c Cause) OfFailedMessage() bool {
+	for r := range RemovalEnd {
+		if r.IsFailure() && r.String() == string(c) {
+			return true
+		}
+	}
+	return false
+}
+
 // FailedAction is what a ChangeFailed does. The numbers are stored in the log.
 type FailedAction uint8
 

@@ -50,6 +50,7 @@ func (s *PushStatus) Failing(now time.Time, backlog int64) time.Duration {
 type TopicLoad struct {
 	Load
 	Subscriptions        map[SubscriptionID]*Load
-	FailingSubscriptions int  // subscriptions whose Load.Failing is not 0
+	Problems             map[SubscriptionID][]Problem
+	FailingSubscriptions int  // subscriptions with a problem that IsFailure
 	Known                bool // false: the topic's leader did not reply in time, and the counts are zero
 }

@@ -249,5 +249,5 @@ func (b *Backend) PeekSubscription(ctx context.Context, t Target, look *api.Peek
 	if err != nil {
 		return nil, err
 	}
-	return b.unguarded.Follow(ctx, api.Request{Shard: shards[0], Call: look})
+	return b.peekSubscriptionShard(ctx, shards[0], *look)
 }

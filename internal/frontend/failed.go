@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/clock"
 )
 
 // FailedChange asks to redrive or delete the failed messages of a subscription that match a filter.
@@ -61,12 +62,74 @@ func (b *Backend) findFailed(ctx context.Context, t *Target, shard api.ShardID, 
 		return nil, nil, refusal
 	}
 	look.State, look.Remaining, look.Max, look.Back = api.StateFailed, true, api.MaxRemaining, false
-	page, err := followForPayload[api.PeekResult](ctx, b, api.Request{Shard: shard, Call: &look})
+	reply, err := b.peekSubscriptionShard(ctx, shard, look)
+	if err != nil {
+		return nil, nil, err
+	}
+	page, err := api.ReadPayload[api.PeekResult](reply.Payload)
 	var spans []api.Span
 	for _, m := range page.Messages {
 		spans = append(spans, api.Span{Lane: m.At.Lane, Seq: m.At.Seq, N: 1})
 	}
 	return spans, page.Next, err
+}
+
+// peekSubscriptionShard executes a peek whose filter for dead letters may name the reason of failed messages. It
+// applies that filter itself, so that the leaders of all releases select the same messages.
+func (b *Backend) peekSubscriptionShard(ctx context.Context, shard api.ShardID, look api.Peek) (*api.Reply, error) {
+	dead := look.Dead
+	if dead == nil || !dead.Cause.OfFailedMessage() {
+		return b.unguarded.Follow(ctx, api.Request{Shard: shard, Call: &look})
+	}
+	if dead.Source != 0 || dead.Error != nil {
+		return nil, api.ErrUnsupported("failed messages have no source or error text; select them by their reason")
+	}
+	look.Dead = nil
+	reply, err := b.unguarded.Follow(ctx, api.Request{Shard: shard, Call: &look})
+	if err != nil {
+		return nil, err
+	}
+	page, err := api.ReadPayload[api.PeekResult](reply.Payload)
+	selected, all := new(api.Reply), page.Messages
+	page.Messages = nil
+	for i, m := range all {
+		if m.State == api.StateFailed && m.Failure.String() == string(dead.Cause) {
+			selected.Messages = append(selected.Messages, reply.Messages[i])
+			page.Messages = append(page.Messages, m)
+		}
+	}
+	selected.Payload = api.Payload(page)
+	return selected, err
+}
+
+// SummarizeFailed is SummarizeDeadLetters for the failed messages of a subscription. The groups have only a cause, and
+// their times are publish times: a subscription stores neither the error nor the time of a failure.
+func (b *Backend) SummarizeFailed(ctx context.Context, t Target, look api.Peek) (api.PeekResult, error) {
+	look.State, look.Remaining, look.Max, look.Back = api.StateFailed, true, api.MaxRemaining, false
+	all, began := api.PeekResult{Summary: new(api.DeadLetterSummary)}, clock.Instant(b.clock)
+	for {
+		reply, err := b.PeekSubscription(ctx, t, new(look))
+		if err != nil {
+			return all, err
+		}
+		page, err := api.ReadPayload[api.PeekResult](reply.Payload)
+		if err != nil {
+			return all, err
+		}
+		var part api.DeadLetterSummary
+		for i, m := range page.Messages {
+			if m.State == api.StateFailed { // a peek for one id finds any state
+				key, at := api.DeadLetterKey{Cause: api.Cause(m.Failure.String())}, reply.Messages[i].Enqueued.UnixMilli()
+				part.Groups = append(part.Groups, api.DeadLetterGroup{DeadLetterKey: key, Count: 1, First: at, Last: at})
+			}
+		}
+		all.Summary.Add(&part)
+		all.Searched, all.Next, look.From = all.Searched+page.Searched, page.Next, page.Next
+		if all.Next == nil || clock.Since(b.clock, began) > summaryTime {
+			all.Summary.Sort()
+			return all, nil
+		}
+	}
 }
 
 // followForPayload sends a request to its shard, and decodes the payload of the reply.

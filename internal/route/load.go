@@ -166,9 +166,19 @@ func (r *Router) TopicLoads(ctx context.Context, topics []*api.Topic) ([]api.Top
 		return nil, api.ErrUpgradePending
 	}
 	backlogs := subscriptionsAsQueues(table, topics)
-	loads, list := r.loadsOf(ctx, table, backlogs, nil), make([]api.TopicLoad, len(topics))
+	asked := slices.Concat(backlogs, subscribedQueuesWithGroups(table, topics))
+	loads, list := r.loadsOf(ctx, table, asked, nil), make([]api.TopicLoad, len(topics))
+	agents := map[[2]string]int{} // the connected processes, by account and agent
+	lacksAgent := func(s *api.Subscription) bool {
+		key := [2]string{s.Owner, s.Push.Agent}
+		if _, asked := agents[key]; !asked {
+			agents[key] = r.reportPresence(ctx, s.Owner, s.Push.Agent, api.Presence{})
+		}
+		return agents[key] == 0
+	}
 	for i, t := range topics {
 		sum := api.TopicLoad{Known: true, Subscriptions: make(map[api.SubscriptionID]*api.Load)}
+		sum.Problems = make(map[api.SubscriptionID][]api.Problem)
 		for _, s := range table.Subscriptions(t.ID) {
 			one := loads.of(table, backlogs[0])
 			backlogs = backlogs[1:]
@@ -177,7 +187,12 @@ func (r *Router) TopicLoads(ctx context.Context, topics []*api.Topic) ([]api.Top
 			}
 			sum.Known, sum.Subscriptions[s.ID] = sum.Known && one.Known, &one.Load
 			sum.Add(&one.Load)
-			if one.Failing > 0 {
+			var queue *api.QueueLoad
+			if q := subscribedQueue(table, s); q != nil {
+				queue = &api.QueueLoad{Queue: q, Load: loads.of(table, q).Load}
+			}
+			sum.Problems[s.ID] = s.Problems(&one.Load, queue, s.ByAgent() && one.HasBacklog() && lacksAgent(s))
+			if slices.ContainsFunc(sum.Problems[s.ID], api.Problem.IsFailure) {
 				sum.FailingSubscriptions++
 			}
 		}
@@ -186,6 +201,27 @@ func (r *Router) TopicLoads(ctx context.Context, topics []*api.Topic) ([]api.Top
 		}
 	}
 	return list, nil
+}
+
+// subscribedQueue returns the queue to which a subscription delivers, or nil.
+func subscribedQueue(table Table, s *api.Subscription) *api.Queue {
+	if s.Protocol != api.ProtocolQueue {
+		return nil
+	}
+	return table.Queue(s.Queue())
+}
+
+// subscribedQueuesWithGroups lists the queues that get messages of the topics, and in which a group can be blocked.
+func subscribedQueuesWithGroups(table Table, topics []*api.Topic) (queues []*api.Queue) {
+	for _, t := range topics {
+		for _, s := range table.Subscriptions(t.ID) {
+			q := subscribedQueue(table, s)
+			if q != nil && (q.Attributes.Groups.FIFO || q.Attributes.Groups.MaxInFlight > 0) {
+				queues = append(queues, q)
+			}
+		}
+	}
+	return queues
 }
 
 // subscriptionsAsQueues describes each subscription of the topics as a queue.

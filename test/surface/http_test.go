@@ -131,6 +131,7 @@ Unsubscribe topicName=tags subscriptionName=full
 GetSubscriptionHistory topicName=tags subscriptionName=full points=1
 TestSubscription topicName=tags subscriptionName=full
 PeekSubscriptionMessage topicName=tags subscriptionName=full
+PeekSubscriptionMessage topicName=tags subscriptionName=full groupFailed=true
 SetSubscriptionMessageState topicName=tags subscriptionName=full msgId=U state=deadLettered
 SetSubscriptionMessageState topicName=tags subscriptionName=full failedMessages=count state=ready
 TestFilterPolicy filterPolicy={"a":[1]} msgAttributes={"a":2}

@@ -120,6 +120,13 @@ func (c *call) peekSubscriptionMessage(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	grouped, err := c.boolean("groupFailed")
+	if err != nil {
+		return err
+	}
+	if grouped != nil && *grouped {
+		return c.groupFailed(ctx, subscription)
+	}
 	return c.peek(subscription, func(ask *api.Peek) (*api.Reply, error) { return c.backend().PeekSubscription(ctx, subscription, ask) })
 }
 

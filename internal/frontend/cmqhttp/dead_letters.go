@@ -78,10 +78,12 @@ func (c *call) readDeadLetterFilter() (*api.DeadLetterFilter, error) {
 	filter := &api.DeadLetterFilter{Cause: api.Cause(cause)}
 	var valid bool
 	filter.Source, valid = api.ParseSourceID(string(source))
+	ofSubscription := c.Action == frontend.PeekSubscriptionMessage || c.Action == frontend.SetSubscriptionMessageState
+	validCause := filter.Cause.OfDeadLetter() || (ofSubscription && filter.Cause.OfFailedMessage())
 	switch {
 	case source != nil && !valid:
 		return nil, api.ErrParameterRange("originalQueueId")
-	case cause != nil && !filter.Cause.OfDeadLetter():
+	case cause != nil && !validCause:
 		return nil, api.ErrParameterRange("originalDeadLetterReason")
 	case len(why) > api.MaxReason:
 		return nil, api.ErrParameterRange("originalDeadLetterError")

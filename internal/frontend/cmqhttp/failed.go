@@ -37,3 +37,27 @@ func (c *call) changeFailed(ctx context.Context, subscription frontend.Target, m
 	}
 	return nil
 }
+
+// groupFailed is PeekSubscriptionMessage with the parameter groupFailed. It counts the failed messages by reason.
+func (c *call) groupFailed(ctx context.Context, subscription frontend.Target) error {
+	look, err := c.readPeek()
+	if err != nil {
+		return err
+	}
+	found, err := c.backend().SummarizeFailed(ctx, subscription, look)
+	if err != nil {
+		return err
+	}
+	c.envelope(nil)
+	for _, g := range jsonArray(c, "groupList", found.Summary.Groups) {
+		c.out = appendString(append(c.out, `{"originalDeadLetterReason":`...), string(g.Cause))
+		c.number("msgNum", g.Count)
+		c.number("firstTime", g.First/1000)
+		c.number("lastTime", g.Last/1000)
+		c.out = append(c.out, '}')
+	}
+	if found.Next != nil {
+		c.position("nextPosition", *found.Next)
+	}
+	return nil
+}

@@ -3,6 +3,7 @@ package cmqhttp
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/opencmq/cmq/internal/api"
 )
@@ -38,11 +39,8 @@ func (c *call) listSubscriptionByTopic(ctx context.Context) error {
 		c.text("endpoint", s.Endpoint)
 		if loads != nil && loads[0].Subscriptions[s.ID] != nil {
 			load := loads[0].Subscriptions[s.ID]
-			c.backlog(load)
-			c.flagIfSet("failing", load.Failing > 0)
-			if load.FailedMessages > 0 {
-				c.number("failedMsgNum", load.FailedMessages)
-			}
+			c.backlog(load, loads[0].Problems[s.ID])
+			c.flagIfSet("failing", slices.ContainsFunc(loads[0].Problems[s.ID], api.Problem.IsFailure))
 			if load.Discarded > 0 {
 				c.number("discardedTotal", load.Discarded)
 			}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"strconv"
+	"strings"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/frontend"
@@ -44,7 +45,7 @@ func (c *call) listTopic(ctx context.Context) error {
 			c.text("sharedPreset", t.SharedPreset)
 		}
 		if loads != nil && loads[i].Known {
-			c.backlog(&loads[i].Load)
+			c.backlog(&loads[i].Load, loads[i].AllProblems())
 			c.number("subscriptionNum", int64(len(loads[i].Subscriptions)))
 			c.number("failingSubscriptionNum", int64(loads[i].FailingSubscriptions))
 		}
@@ -68,8 +69,18 @@ func (c *call) topicLoads(ctx context.Context, t frontend.Target, topics []*api.
 }
 
 // backlog writes the load of a topic or a subscription.
-func (c *call) backlog(l *api.Load) {
+func (c *call) backlog(l *api.Load, problems []api.Problem) {
 	c.number("msgCount", l.Messages())
 	c.key("arrivedPerSecond")
 	c.out = strconv.AppendFloat(c.out, api.PerSecond(l.Recent.Arrived), 'f', -1, 64)
+	if l.FailedMessages > 0 {
+		c.number("failedMsgNum", l.FailedMessages)
+	}
+	var names []string
+	for _, p := range problems {
+		names = append(names, string(p))
+	}
+	if names != nil {
+		c.text("problems", strings.Join(names, ","))
+	}
 }
