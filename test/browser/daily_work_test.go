@@ -5,6 +5,8 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+
+	"github.com/chromedp/chromedp"
 )
 
 // requireClicksAtMost fails the test if the task has needed more clicks than limit.
@@ -54,6 +56,22 @@ cmq topic publish payments paid`)
 	b.follow(matching(".alarms li a"))
 	b.wait(`/Last error\s+.*502/.test(document.getElementById('facts').innerText)`)
 	b.screenshots("failing-endpoint")
+}
+
+func TestTenFailedMessagesFitOnALaptop(t *testing.T) {
+	_, b := begin(t, `cmq queue create invoices; cmq topic create payments
+cmq subscription create payments billing --queue invoices --format sns; cmq queue delete invoices --yes
+seq 10 | cmq topic publish payments --lines
+until cmq topic show payments | grep -q '10 failed'; do :; done`)
+	b.do(chromedp.EmulateViewport(1366, 800))
+	b.clicks = 0
+	b.press("Topics")
+	b.press("payments")
+	b.follow(matching("td.warn a"))
+	b.awaitText("The destination queue does not exist")
+	b.requireClicksAtMost(3)
+	b.wait(`document.querySelectorAll('#held tbody tr')[9].getBoundingClientRect().bottom <= 800`)
+	b.screenshots("failed-messages")
 }
 
 func TestAdministratorCreatesAUserAndARestrictedKey(t *testing.T) {

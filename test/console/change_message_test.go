@@ -3,6 +3,7 @@
 package console_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -48,8 +49,10 @@ func TestUndeliveredMessageIsDeletedOnTheSubscriptionsPage(t *testing.T) {
 	const path = "topic/news/subscription/shop/messages"
 	require.Contains(t, s.page("topic/news/subscription/shop"), path)
 	require.Contains(t, s.page(path), "poison")
-	require.NotContains(t, s.page(path), `value="dead-letter"`)
-	s.confirm("", path, "change", "delete", "id", id)
+	message := "topic/news/subscription/shop/message/" + id
+	require.Contains(t, s.page(path), message)
+	require.NotContains(t, s.page(message), `value="dead-letter"`)
+	s.confirm("", message, "change", "delete")
 	require.NotContains(t, s.page(path), "poison")
 }
 
@@ -62,20 +65,51 @@ func TestFailedMessagesAreSearchedRedrivenAndDeleted(t *testing.T) {
 		Protocol: "http", Endpoint: "http://127.0.0.1/", Push: client.PushSettings{Agent: new("plant")},
 	})
 	require.NoError(t, err)
-	for _, body := range []string{"poison", "coupon"} {
-		_, err := topic.Publish(ctx, body, client.PublishOptions{})
+	ids := map[string]string{}
+	for _, body := range []string{"poison", "coupon", "voucher"} {
+		ids[body], err = topic.Publish(ctx, body, client.PublishOptions{})
 		require.NoError(t, err)
 		got, err := agent.Receive(ctx, id, client.ReceiveOptions{Max: 1, Wait: 10 * time.Second})
 		require.NoError(t, err)
 		require.NoError(t, agent.Finish(ctx, id, got[0].Handle, &client.PushResult{Answer: "status 500"}))
 	}
-	const path = "topic/news/subscription/shop/messages"
-	require.Contains(t, s.page("topic/news/subscription/shop"), path+"?state=failed")
-	require.Contains(t, s.page(path+"?state=failed"), "undeliverable")
-	require.NotContains(t, s.page(path+"?state=failed&search=poison"), "coupon")
-	s.confirm("", path, "failed", "delete", "search", "poison")
-	s.confirm("", path, "failed", "redrive")
+	const shop = "topic/news/subscription/shop"
+	const path = shop + "/failed-messages"
+	require.Contains(t, s.page("topic/news"), "<dt>Failed messages</dt><dd>3<")
+	require.Contains(t, s.page("topic/news"), path)
+	require.Regexp(t, `(?s)All delivery attempts failed</a>.*?status 500.*?<td class="num">3<`, s.page(path))
+	require.Contains(t, s.page(path+"?cause=rejected"), "No failed message matches")
+	require.Contains(t, s.page(path+"?cause=consumer"), "unknown source or cause")
+	require.Contains(t, s.page(shop+"/message/"+ids["poison"]), `value="release"`)
+	redirected := s.page(shop + "/messages?state=failed&search=poison")
+	require.Contains(t, redirected, "Failed messages (1)")
+	require.NotContains(t, redirected, "coupon")
+	require.Equal(t, 3, strings.Count(s.postAccepted(path, "do", "download"), `"failureReason":"undeliverable"`))
+
+	require.Contains(t, s.postRefused(path, "do", "delete", "selection", "1"), "Select at least one")
+	require.Contains(t, s.confirm("", path, "do", "delete", "cause", "rejected"), "Failed messages (3)")
+	s.confirm("", path, "do", "delete", "search", "poison")
+	require.NotContains(t, s.confirm("", path, "do", "delete", "selection", "1", "message", ids["voucher"]), "voucher")
+	s.confirm("", path, "do", "redrive", "cause", "undeliverable")
+	require.NotContains(t, s.page(path+"?id="+ids["coupon"]), "coupon", "it is not failed any more")
 	at, err := s.client.Topic("news").Subscription(ctx, "shop")
 	require.NoError(t, err)
 	require.Equal(t, []int64{0, 1}, []int64{at.FailedMessages, at.MsgCount})
+}
+
+func TestSubscriptionIsShownByItsDestinationWithItsProblems(t *testing.T) {
+	t.Parallel()
+	s, ctx := open(t).signInWithBothKeys(), t.Context()
+	s.postAccepted("topics", "name", "news")
+	s.postAccepted("new-queue", "name", "invoices")
+	const name = "sns-0123456789abcdef01234567"
+	_, err := s.client.Topic("news").Subscribe(ctx, name, client.Subscription{
+		Protocol: "queue", Endpoint: "invoices", NotifyContentFormat: "SNS",
+	})
+	require.NoError(t, err)
+	require.NoError(t, s.client.DeleteQueue(ctx, "invoices"))
+	require.Contains(t, s.page("topics"), "failing subscriptions: 1")
+	require.Contains(t, s.page("topic/news"), `>queue invoices</a> <span class="is critical">queue does not exist<`)
+	require.NotContains(t, s.page("topic/news"), ">"+name)
+	require.Contains(t, s.page("topic/news/subscription/"+name), "Create the queue")
 }

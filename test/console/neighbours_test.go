@@ -61,7 +61,7 @@ func TestPagesDrawTheirNeighbours(t *testing.T) {
 	}
 	s.postAccepted("topic/orders", "do", "pause", "subscription", "s400")
 	s.postAccepted("topic/orders/publish", "body", "order")
-	require.Eventually(t, func() bool { return strings.Contains(s.diagram("topic/orders"), "paused s400 Undelivered 1") },
+	require.Eventually(t, func() bool { return strings.Contains(s.diagram("topic/orders"), "paused s400 Waiting 1") },
 		time.Minute, 50*time.Millisecond, "when the others have delivered, the backlog is on the first page")
 	for path, want := range map[string]string{
 		"topic/orders": "1 to 5 of 500", "topic/orders?branches=999": "496 to 500 of 500",

@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
@@ -55,8 +54,10 @@ func (v *pageRequest) PathOf(a api.Alarm) string {
 		return "cluster"
 	case a.Account != v.Account:
 		return ""
+	case a.Scope == api.ScopeSubscription && a.Metric == api.MetricFailed:
+		return pagePath(a.Name) + "/failed-messages"
 	case a.Scope == api.ScopeSubscription:
-		return "topic/" + strings.Replace(a.Name, "/", "/subscription/", 1)
+		return pagePath(a.Name)
 	case a.Scope == api.ScopeAccount:
 		return "queues"
 	}

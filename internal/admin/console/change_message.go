@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"net/http"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -88,67 +87,7 @@ func (v *pageRequest) reschedule(q *queueHead) error {
 	return v.redirectDone("access", fmt.Sprintf("queue/%s/message/%s", q.Name, id))
 }
 
-// undeliveredPage lists the messages that a subscription has not delivered yet.
-type undeliveredPage struct {
-	Name, Subscription string // Name is TOPIC/SUBSCRIPTION
-	Messages           []peekedMessage
-	State              api.State
-	Search             string
-	DeadLetters        bool   // the subscription has a dead-letter queue
-	ToQueue            bool   // it delivers to a queue, so a failed message can only be released or deleted
-	Next               string // the position of the next page; empty on the last page
-}
-
-func (v *pageRequest) undelivered(t *topicHead) error {
-	data := &undeliveredPage{Subscription: v.r.PathValue("subscription")}
-	data.Name = t.Name + "/" + data.Subscription
-	look := &api.Peek{State: api.StateAll, Max: v.config.Limits.BatchEntries}
-	if state := api.State(v.formValue("state")); state == api.StateLocked || state == api.StateFailed {
-		look.State = state
-	}
-	data.State, data.Search = look.State, v.formValue("search")
-	look.Word = []byte(data.Search)
-	if v.r.Method == http.MethodGet { // the position of a form is that of its message
-		look.From, _ = v.position()
-	}
-	err := v.authorizedCall(frontend.PeekSubscriptionMessage, data.Name, func(ctx context.Context, to frontend.Target) error {
-		reply, err := v.config.Backend.PeekSubscription(ctx, to, look)
-		if err != nil {
-			return err
-		}
-		page, err := api.ReadPayload[api.PeekResult](reply.Payload)
-		for i := range page.Messages {
-			data.Messages = append(data.Messages, v.newPeekedMessage(reply.Messages[i], page.Messages[i], ""))
-		}
-		data.Next = positionText(page.Next)
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	v.readDestinations(data)
-	v.Commands = []string{"cmq subscription peek " + t.Name + " " + data.Subscription}
-	return v.renderPage("undelivered", data.Name, data)
-}
-
-// readDestinations sets DeadLetters and ToQueue. If the subscription cannot be read, the page offers all changes.
-func (v *pageRequest) readDestinations(page *undeliveredPage) {
-	page.DeadLetters = true
-	if v.Denied("GetSubscriptionAttributes", page.Name) != "" {
-		return
-	}
-	_ = v.authorizedCall(frontend.GetSubscriptionAttributes, page.Name, func(ctx context.Context, to frontend.Target) error {
-		s, _, err := v.config.Backend.SubscriptionAttributes(ctx, to)
-		if err == nil {
-			page.DeadLetters, page.ToQueue = s.Push.DeadLetter != 0, s.Protocol == api.ProtocolQueue
-		}
-		return err
-	})
-}
-
-func (v *pageRequest) changeUndelivered(t *topicHead) error {
-	if all := v.formValue("failed"); all == "redrive" || all == "delete" {
-		return v.changeFailed(t.Name, v.r.PathValue("subscription"), all == "delete")
-	}
-	return v.changeMessage(frontend.SetSubscriptionMessageState, t.Name+"/"+v.r.PathValue("subscription"), v.formValue("id"))
+// changeSubscriptionMessage handles the forms on the page of a subscription's message.
+func (v *pageRequest) changeSubscriptionMessage(t *topicHead) error {
+	return v.changeMessage(frontend.SetSubscriptionMessageState, t.SubscriptionPath(), v.r.PathValue("id"))
 }

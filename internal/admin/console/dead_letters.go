@@ -22,6 +22,8 @@ type deadLettersPage struct {
 
 // heldDeadLetters is the part of a dead-letter queue that matches the page's filter.
 type heldDeadLetters struct {
+	Failed bool // they are the failed messages of a subscription instead
+
 	scanResult            // the newest messages
 	Filter     url.Values // the parameters of the filter, for the forms that act on all matches
 	Groups     []deadLetterGroup
@@ -48,11 +50,26 @@ func (g deadLetterGroup) Times() []time.Time {
 // filterParameters are the parameters that pageRequest.filter reads.
 var filterParameters = []string{"search", "json", "header", "id", "since", "until", "from", "cause", "error", "noError"}
 
+// filterValues returns the filterParameters that the request has.
+func (v *pageRequest) filterValues() url.Values {
+	values := url.Values{}
+	for _, name := range filterParameters {
+		if value := v.r.FormValue(name); value != "" {
+			values.Set(name, value)
+		}
+	}
+	return values
+}
+
 // deadLetterFilter adds the filters for dead letters to look.
 func (v *pageRequest) deadLetterFilter(look *api.Peek) error {
 	dead := api.DeadLetterFilter{Cause: api.Cause(v.formValue("cause"))}
 	source, known := api.ParseSourceID(v.formValue("from"))
-	if v.formValue("from") != "" && !known || dead.Cause != "" && !dead.Cause.OfDeadLetter() {
+	knownCause := dead.Cause.OfDeadLetter()
+	if v.r.PathValue("subscription") != "" {
+		knownCause = dead.Cause.OfFailedMessage()
+	}
+	if (v.formValue("from") != "" && !known) || (dead.Cause != "" && !knownCause) {
 		return v.localizedError("dead.badGroup")
 	}
 	dead.Source = source
@@ -133,12 +150,7 @@ func (v *pageRequest) beginsWithDeadLetters(q *queueHead) bool {
 }
 
 func (v *pageRequest) heldDeadLetters(q *queueHead) (*heldDeadLetters, error) {
-	held := &heldDeadLetters{Filter: url.Values{}}
-	for _, name := range filterParameters {
-		if value := v.r.FormValue(name); value != "" {
-			held.Filter.Set(name, value)
-		}
-	}
+	held := &heldDeadLetters{Filter: v.filterValues()}
 	v.Commands = []string{"cmq queue dead-letters " + q.Name + v.filterFlags(), "cmq queue peek " + q.Name + v.filterFlags() + " --tail"}
 	v.Curl = v.curl(frontend.ListDeadLetterGroups, "queueName="+q.Name)
 	look, badFilter := v.filter()

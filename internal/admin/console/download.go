@@ -25,12 +25,17 @@ type downloadedMessage struct {
 	Receives     *int      `json:"originalDequeueCount,omitempty"`
 	Reason       api.Cause `json:"originalDeadLetterReason,omitempty"`
 	Error        string    `json:"originalDeadLetterError,omitempty"`
+
+	Failure string `json:"failureReason,omitempty"`
 }
 
 func newDownloadedMessage(m *peekedMessage) downloadedMessage {
 	line := downloadedMessage{MessageRecord: m.Record(m.salt), Enqueued: m.Enqueued.UTC()}
 	if m.State == api.StateDelayed {
 		line.State, line.Due = m.State, m.NextVisible.UTC()
+	}
+	if m.State == api.StateFailed {
+		line.Failure = m.Failure.String()
 	}
 	if s := m.Source; s != nil {
 		line.SourceID, line.Queue, line.Topic, line.Subscription = s.Queue.String(), m.From.Queue, m.From.Topic, m.From.Subscription
@@ -39,8 +44,7 @@ func newDownloadedMessage(m *peekedMessage) downloadedMessage {
 	return line
 }
 
-// downloadMessages responds with the ready dead letters that match the request's filter, as JSON Lines. It writes them while it reads them,
-// so a download of any size needs little memory.
+// downloadMessages responds with the ready dead letters that match the request's filter.
 func (v *pageRequest) downloadMessages(q *queueHead) error {
 	look, err := v.filter()
 	if err != nil {
@@ -50,24 +54,31 @@ func (v *pageRequest) downloadMessages(q *queueHead) error {
 	if err != nil {
 		return err
 	}
+	return v.downloadAll(q.Name, q.Name+"-dead-letters.jsonl", filters)
+}
+
+// downloadAll responds with the dead letters of a queue or the failed messages of TOPIC/SUBSCRIPTION, as JSON Lines.
+// It writes them while it reads them, so a download of any size needs little memory.
+func (v *pageRequest) downloadAll(name, file string, filters []api.Peek) error {
 	out, begun := json.NewEncoder(v.w), false
 	out.SetEscapeHTML(false)
 	begin := func() {
 		if !begun {
 			begun = true
-			_ = v.download(q.Name+"-dead-letters.jsonl", "application/jsonl", nil) // never fails
+			_ = v.download(file, "application/jsonl", nil) // never fails
 		}
 	}
 	var writeErr error
 	write := func(m *peekedMessage) bool {
-		if m.State == api.StateReady && m.Source != nil && writeErr == nil {
+		givenUp := m.State == api.StateFailed || (m.State == api.StateReady && m.Source != nil)
+		if givenUp && writeErr == nil {
 			begin()
 			writeErr = out.Encode(newDownloadedMessage(m))
 		}
 		return true
 	}
 	for writeErr == nil {
-		page, err := v.scan(q.Name, filters[0], pageSize, write)
+		page, err := v.scan(name, filters[0], pageSize, write)
 		switch {
 		case err != nil && !begun:
 			return err

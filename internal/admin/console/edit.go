@@ -59,7 +59,7 @@ func (s peekedMessage) editable() *peekedMessage {
 
 // requestedDeadLetter returns the dead letter that the URL names, in its editable form.
 func (v *pageRequest) requestedDeadLetter(q *queueHead) (*peekedMessage, error) {
-	m, _, err := v.requestedMessage(q)
+	m, _, err := v.requestedMessage(q.Name)
 	switch {
 	case m == nil:
 		return nil, cmp.Or(err, v.localizedError("error.noMessage"))
@@ -70,7 +70,7 @@ func (v *pageRequest) requestedDeadLetter(q *queueHead) (*peekedMessage, error) 
 }
 
 func (v *pageRequest) editPage(q *queueHead) error {
-	m, _, err := v.requestedMessage(q)
+	m, _, err := v.requestedMessage(q.Name)
 	if err != nil {
 		return err
 	}

@@ -1,42 +1,116 @@
 package console
 
 import (
+	"cmp"
 	"context"
+	"strings"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/frontend"
 )
 
-// changeFailed redrives or deletes the failed messages of a subscription that match the page's search, after a
-// confirmation that counts them.
-func (v *pageRequest) changeFailed(topic, subscription string, deletes bool) error {
-	verb, word := "redrive", v.formValue("search")
-	if deletes {
-		verb = "delete-messages"
+// failedFilter reads the filter and the selection of failed messages. It also returns them as command-line flags.
+func (v *pageRequest) failedFilter() (look api.Peek, flags string, err error) {
+	look, err = v.filter()
+	selected := v.r.Form["message"]
+	switch {
+	case err != nil:
+		return look, "", err
+	case len(selected) == 0 && v.formValue("selection") != "":
+		return look, "", v.localizedError("dead.selectFirst")
+	case len(selected) == 0 && look.ID != 0: // ID would find a message in any state
+		look.ID, look.IDs = 0, []api.MsgID{look.ID}
 	}
-	change := frontend.FailedChange{Delete: deletes, CountOnly: !v.confirming(), Filter: api.Peek{Word: []byte(word)}}
-	var n int64
-	for more := true; more; more = change.Filter.From != nil {
-		name := topic + "/" + subscription
-		err := v.authorizedCall(frontend.SetSubscriptionMessageState, name, func(ctx context.Context, to frontend.Target) error {
-			done, err := v.config.Backend.ChangeFailed(ctx, to, change)
-			if err != nil && n > 0 && !change.CountOnly {
-				return api.AfterChange(err)
-			}
-			n, change.Filter.From = n+done.Messages, done.Next
-			return err
-		})
-		if err != nil {
-			return err
+	for _, text := range selected {
+		id, valid := v.parseLocalID(text)
+		if !valid || len(selected) > api.MaxSelectedIDs {
+			return look, "", v.localizedError("dead.badSelection")
 		}
+		look.IDs = append(look.IDs, id)
+	}
+	look.State = api.StateFailed
+	return look, v.filterFlags() + formatFlags("id", strings.Join(selected, ",")), nil
+}
+
+// failedMessages shows the failed messages of a subscription in the way in which a queue shows its dead letters.
+func (v *pageRequest) failedMessages(t *topicHead) error {
+	name, held := t.SubscriptionPath(), &heldDeadLetters{Filter: v.filterValues(), Failed: true}
+	look, flags, badFilter := v.failedFilter()
+	from, badPosition := v.position()
+	v.Commands = []string{t.command("failed-messages") + flags, t.command("peek") + flags + " --state failed --tail"}
+	if err := cmp.Or(badFilter, badPosition); err != nil {
+		v.Bad = cmp.Or(v.Bad, v.errorText(err))
+		return v.renderPage("failed-messages", t.subscriptionTitle(), held)
+	}
+	var found api.PeekResult
+	summarize := func(ctx context.Context, to frontend.Target) (err error) {
+		found, err = v.config.Backend.SummarizeFailed(ctx, to, look)
+		return err
+	}
+	err := v.authorizedCall(frontend.PeekSubscriptionMessage, name, summarize)
+	if err != nil {
+		return err
+	}
+	held.Total, held.Partial = found.Summary.Total(), found.Next != nil
+	for _, g := range found.Summary.Groups {
+		held.Groups = append(held.Groups, deadLetterGroup{DeadLetterGroup: g, LastError: t.Sub.Push.Status.LastError})
+	}
+	look.Back, look.From = true, from
+	held.scanResult, err = v.scan(name, look, pageSize, nil)
+	if err != nil {
+		return err
+	}
+	return v.renderPage("failed-messages", t.subscriptionTitle(), held)
+}
+
+// changeFailed redrives, deletes or downloads the selected failed messages, or all that match the filter.
+func (v *pageRequest) changeFailed(t *topicHead) error {
+	look, flags, err := v.failedFilter()
+	if err != nil {
+		return err
+	}
+	name, do := t.SubscriptionPath(), v.formValue("do")
+	if do == "download" {
+		return v.downloadAll(name, t.Name+"-failed-messages.jsonl", []api.Peek{look})
+	}
+	verb, known := map[string]string{"redrive": "redrive", "delete": "delete-messages"}[do]
+	if !known {
+		return api.ErrParameters
+	}
+	change := frontend.FailedChange{Delete: do == "delete", CountOnly: !v.confirming(), Filter: look}
+	n, err := v.applyFailedChange(name, change)
+	if err != nil {
+		return err
 	}
 	c := &confirmation{
-		Title: topic + "/" + subscription + " · " + v.t("failed."+verb), Button: v.t("failed." + verb), Harmless: !deletes,
-		Says:    []string{v.t("failedAbout."+verb, n)},
-		Command: "cmq subscription " + verb + " " + topic + " " + subscription + formatFlags("search", word),
+		Title: t.subscriptionTitle() + " · " + v.t("failed."+verb), Button: v.t("failed." + verb),
+		Says: []string{v.t("failedAbout."+verb, n)}, Command: t.command(verb) + flags, Harmless: !change.Delete,
+	}
+	if change.CountOnly && v.Denied("PeekSubscriptionMessage", name) == "" {
+		sample, _ := v.scan(name, look, failedSample, nil) // the confirmation works without it
+		c.Messages = sample.Messages
 	}
 	if !v.confirmed(c) {
 		return nil
 	}
-	return v.redirectDone("access", "topic/"+topic+"/subscription/"+subscription)
+	return v.redirectDone("access", pagePath(name)+"/failed-messages")
+}
+
+// failedSample is the number of messages that a confirmation shows.
+const failedSample = 5
+
+// applyFailedChange executes all parts of a change, and returns the number of its messages.
+func (v *pageRequest) applyFailedChange(name string, change frontend.FailedChange) (n int64, err error) {
+	next := func(ctx context.Context, to frontend.Target) error {
+		done, err := v.config.Backend.ChangeFailed(ctx, to, change)
+		if err != nil && n > 0 && !change.CountOnly {
+			return api.AfterChange(err)
+		}
+		n, change.Filter.From = n+done.Messages, done.Next
+		return err
+	}
+	for more := true; more && err == nil; more = change.Filter.From != nil {
+		err = v.authorizedCall(frontend.SetSubscriptionMessageState, name, next)
+	}
+	return n, err
 }

@@ -31,7 +31,7 @@ type messagePage struct {
 
 // requestedMessage returns the message that the URL names, or nil. If the search timed out, next is the position at which to
 // continue.
-func (v *pageRequest) requestedMessage(q *queueHead) (m *peekedMessage, next string, err error) {
+func (v *pageRequest) requestedMessage(name string) (m *peekedMessage, next string, err error) {
 	id, ok := v.parseLocalID(v.r.PathValue("id"))
 	if !ok {
 		return nil, "", nil
@@ -41,20 +41,27 @@ func (v *pageRequest) requestedMessage(q *queueHead) (m *peekedMessage, next str
 	if source, ok := api.ParseSourceID(v.formValue("from")); ok { // dead letters of other sources can have the same id
 		look.Dead = &api.DeadLetterFilter{Source: source}
 	}
-	f, err := v.scan(q.Name, look, 1, nil)
+	f, err := v.scan(name, look, 1, nil)
 	if f.Count == 0 {
 		return nil, f.Next, err
 	}
 	return &f.Messages[0], "", nil
 }
 
-func (v *pageRequest) message(q *queueHead) error {
-	m, next, err := v.requestedMessage(q)
+func (v *pageRequest) message(q *queueHead) error { return v.showMessage(q.Name) }
+
+func (v *pageRequest) subscriptionMessage(t *topicHead) error {
+	return v.showMessage(t.SubscriptionPath())
+}
+
+// showMessage shows a message of a queue, or of TOPIC/SUBSCRIPTION.
+func (v *pageRequest) showMessage(name string) error {
+	m, next, err := v.requestedMessage(name)
 	if err != nil {
 		return err
 	}
 	if next != "" {
-		v.redirect(string(link("queue/"+q.Name+"/messages", "id", v.r.PathValue("id"), "position", next)))
+		v.redirect(string(link(pagePath(name)+"/messages", "id", v.r.PathValue("id"), "position", next)))
 		return nil
 	}
 	download := v.formValue("body") != ""
@@ -66,7 +73,7 @@ func (v *pageRequest) message(q *queueHead) error {
 	}
 	id := v.r.PathValue("id")
 	if m != nil && m.Attributes.IsCopy() {
-		id = m.UUID(m.salt)
+		id = m.OwnID()
 	}
 	if _, ok := v.parseLocalID(id); !ok {
 		v.showFailure(http.StatusNotFound, "error.noMessage", nil)
@@ -84,15 +91,19 @@ func (v *pageRequest) message(q *queueHead) error {
 	if err != nil {
 		data.NoTrace = v.errorText(err)
 	}
-	if m.State == api.StateLocked && !m.Retrying {
+	if m.State == api.StateLocked && !m.Retrying && !isSubscription(name) {
 		data.Holder, _ = v.lastReceiver(m)
 	}
 	data.Views, data.View, data.Text = messageAs(m.Body, v.formValue("view"))
 	if escapeControls(data.Text) != data.Text && utf8.ValidString(data.Text) {
 		data.Exact = base64.StdEncoding.EncodeToString([]byte(data.Text))
 	}
-	v.Commands = []string{fmt.Sprintf("cmq queue peek %s --id %s -o json", q.Name, m.OwnID()), "cmq trace " + m.OwnID()}
-	v.Curl = v.curl(frontend.PeekMessage, fmt.Sprint("msgId=", id), "queueName="+q.Name)
+	if isSubscription(name) {
+		v.Commands = []string{fmt.Sprintf("cmq subscription peek %s --id %s -o json", name, m.OwnID()), "cmq trace " + m.OwnID()}
+		return v.renderPage("subscription-message", v.t("title.message", m.OwnID()), data)
+	}
+	v.Commands = []string{fmt.Sprintf("cmq queue peek %s --id %s -o json", name, m.OwnID()), "cmq trace " + m.OwnID()}
+	v.Curl = v.curl(frontend.PeekMessage, fmt.Sprint("msgId=", id), "queueName="+name)
 	return v.renderPage("message", v.t("title.message", m.OwnID()), data)
 }
 
@@ -163,7 +174,7 @@ func indentedSize(body []byte) int64 {
 // resend sends a copy of the message in the same group. The copy never has the original's deduplication id, because the queue would
 // discard it as a duplicate. A message from a topic or another queue may have keys that this queue refuses in a send; the copy lacks them.
 func (v *pageRequest) resend(q *queueHead) error {
-	m, _, err := v.requestedMessage(q)
+	m, _, err := v.requestedMessage(q.Name)
 	if m == nil {
 		return cmp.Or(err, v.localizedError("error.noMessage"))
 	}

@@ -51,7 +51,7 @@ func (v *pageRequest) listGroups(q *queueHead, onlyBlocked bool) (api.GroupList,
 
 // GroupLink returns the URL of the list of a group's messages. The empty id stands for the messages without a group id.
 func (v *pageRequest) GroupLink(queue, groupID string) template.URL {
-	page := v.Up + "queue/" + queue + "/messages"
+	page := v.Up + pagePath(queue) + "/messages"
 	if groupID == "" {
 		return link(page, "ungrouped", 1)
 	}

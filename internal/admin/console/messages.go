@@ -2,6 +2,7 @@ package console
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
 	"strings"
@@ -19,7 +20,7 @@ var messageStates = []api.State{api.StateReady, api.StateLocked, api.StateDelaye
 type peekedMessage struct {
 	api.Message
 	api.PeekedMessage
-	Queue string
+	Queue string            // or TOPIC/SUBSCRIPTION
 	From  api.TraceLocation // the source of a dead letter; without names if it was deleted, or the user may not see it
 	// SourceID is the value of the parameter "from" that distinguishes a dead letter from others with the same id. It is empty for other
 	// messages, and while the cluster's level does not have that filter.
@@ -34,7 +35,7 @@ func (v *pageRequest) newPeekedMessage(m api.Message, state api.PeekedMessage, q
 
 // Path returns the path of the message's page.
 func (s peekedMessage) Path() string {
-	return fmt.Sprintf("queue/%s/message/%d", s.Queue, uint64(s.ID))
+	return fmt.Sprintf("%s/message/%d", pagePath(s.Queue), uint64(s.ID))
 }
 
 // Position returns the message's position in the form used in URLs.
@@ -55,7 +56,12 @@ func (s peekedMessage) SenderID() string {
 }
 
 // OwnID returns the id that SQS clients see. For a copy of a published message, it selects only this copy.
-func (s peekedMessage) OwnID() string { return s.UUID(s.salt) }
+func (s peekedMessage) OwnID() string {
+	if isSubscription(s.Queue) { // only the publisher knows the message so far
+		return s.SenderID()
+	}
+	return s.UUID(s.salt)
+}
 
 // Envelope returns the content of the body if that is an SNS envelope, or nil.
 func (s peekedMessage) Envelope() *api.Envelope { return api.OpenEnvelope(s.Body) }
@@ -106,11 +112,23 @@ const searchTimeout = 3 * time.Second
 // queue.
 const minSearched = pageSize
 
+// peek reads one page of a queue, or of TOPIC/SUBSCRIPTION.
+func (v *pageRequest) peek(name string, look api.Peek) (reply *api.Reply, err error) {
+	if !isSubscription(name) {
+		return v.callAndWait(frontend.PeekMessage, name, &look)
+	}
+	err = v.authorizedCall(frontend.PeekSubscriptionMessage, name, func(ctx context.Context, to frontend.Target) error {
+		reply, err = v.config.Backend.PeekSubscription(ctx, to, &look)
+		return err
+	})
+	return reply, err
+}
+
 // scan finds up to limit messages that match look, without changing any. If keep is not nil, it filters the matches further.
 func (v *pageRequest) scan(queue string, look api.Peek, limit int, keep func(*peekedMessage) bool) (f scanResult, err error) {
 	for begun := clock.Instant(v.config.Clock); ; {
 		look.Max = min(v.config.Limits.BatchEntries, limit-f.Count)
-		reply, err := v.callAndWait(frontend.PeekMessage, queue, new(look))
+		reply, err := v.peek(queue, look)
 		if err != nil {
 			return f, err
 		}
@@ -120,6 +138,9 @@ func (v *pageRequest) scan(queue string, look api.Peek, limit int, keep func(*pe
 		}
 		for i := range reply.Messages {
 			m := v.newPeekedMessage(reply.Messages[i], then.Messages[i], queue)
+			if isSubscription(queue) { // a dead letter that was redriven is none any more
+				m.Source = nil
+			}
 			if m.Source != nil {
 				m.From = v.sourceName(queue, m.Source.Queue)
 				if m.Source.Queue != 0 && v.config.Backend.SharedLevel() >= api.FeatureDeadLetterTools {
@@ -261,6 +282,34 @@ func (v *pageRequest) messages(q *queueHead) error {
 		v.Curl = v.curl(frontend.PeekMessage, "queueName="+q.Name)
 	}
 	return v.renderPage("messages", v.t("title.messages", q.Name), data)
+}
+
+// subscriptionMessages is the message browser of a subscription.
+func (v *pageRequest) subscriptionMessages(t *topicHead) error {
+	name, state := t.SubscriptionPath(), api.State(v.formValue("state"))
+	if state == api.StateFailed {
+		v.redirect(string(link(pagePath(name)+"/failed-messages", "search", v.r.FormValue("search"))))
+		return nil
+	}
+	look, badFilter := v.filter()
+	groupID, badGroup := v.groupFilter()
+	from, err := v.position()
+	look.GroupID, look.From, look.State = groupID, from, api.StateAll
+	if state == api.StateReady || state == api.StateLocked {
+		look.State = state
+	}
+	data := &messageList{States: []api.State{api.StateAll, api.StateReady, api.StateLocked}}
+	if bad := cmp.Or(badFilter, badGroup, err); bad != nil {
+		v.Bad = v.errorText(bad)
+	} else {
+		data.scanResult, err = v.scan(name, look, pageSize, nil)
+		if err != nil {
+			return err
+		}
+	}
+	flags := v.filterFlags() + formatFlags("state", v.formValue("state"), "group", v.formValue("group"))
+	v.Commands = []string{t.command("peek") + flags}
+	return v.renderPage("subscription-messages", t.subscriptionTitle(), data)
 }
 
 // jsonFilter returns the filter PATH=VALUE, which a user may also type as "PATH = VALUE" or "PATH == VALUE".

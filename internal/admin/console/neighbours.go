@@ -88,36 +88,21 @@ func (d *diagramBuilder) addSourceSubscriptions(q *queueHead, list []api.AgentSu
 	for _, s := range list {
 		topics = append(topics, s.Topic)
 	}
-	for i, load := range d.topicLoads(topics...) {
+	for i, load := range d.v.topicLoads(topics...) {
 		topic, s := topics[i].Name, list[i].Subscription
-		boxes := []*flowBox{d.topic(topic, &load), d.subscription(topic, s, load.Subscriptions[s.ID])}
+		boxes := []*flowBox{d.topic(topic, &load), d.subscription(topic, s, &load)}
 		d.Sources = append(d.Sources, flowSource{boxes, !strings.EqualFold(s.Endpoint, q.Name)})
 	}
 }
 
-// topicNeighbours shows the failing subscriptions first, and then those with the largest backlog. It returns nil if there are none.
-func (v *pageRequest) topicNeighbours(t *topicHead, list []*api.Subscription) *neighbours {
+// topicNeighbours returns nil if the topic has no subscriptions.
+func (v *pageRequest) topicNeighbours(t *topicHead, list []*api.Subscription, load *api.TopicLoad) *neighbours {
 	d := v.newDiagram()
-	load := d.topicLoads(t.Topic)[0]
-	visible, urgency := map[api.SubscriptionID]*api.Load{}, map[api.SubscriptionID]int64{}
-	for _, s := range list {
-		l := load.Subscriptions[s.ID]
-		if l == nil || v.Denied("GetSubscriptionAttributes", t.Name+"/"+s.Name) != "" {
-			continue
-		}
-		visible[s.ID] = l
-		if l.Failing > 0 || l.FailedMessages > 0 {
-			urgency[s.ID] = math.MaxInt64
-		} else if s.Push.Paused || l.Oldest > api.LoadSpan.Milliseconds() { // messages in transit would reorder each refresh
-			urgency[s.ID] = l.Messages()
-		}
-	}
-	list = slices.Clone(list)
-	slices.SortStableFunc(list, func(a, b *api.Subscription) int { return cmp.Compare(urgency[b.ID], urgency[a.ID]) })
-	d.Subject = d.topic(t.Name, &load)
+	list = byUrgency(list, load)
+	d.Subject = d.topic(t.Name, load)
 	lo, hi := d.choosePage(len(list))
 	for _, s := range list[lo:hi] {
-		box := d.subscription(t.Name, s, visible[s.ID])
+		box := d.subscription(t.Name, s, load)
 		box.Next = []*flowBox{d.destination(s)}
 		if box.Path != "" && s.Push.DeadLetterName != "" {
 			box.Next = append(box.Next, d.deadLetterQueue(s.Push.DeadLetterName))
@@ -140,12 +125,12 @@ func (d *diagramBuilder) choosePage(branches int) (lo, hi int) {
 }
 
 // topicLoads returns a load for each topic.
-func (d *diagramBuilder) topicLoads(topics ...*api.Topic) []api.TopicLoad {
+func (v *pageRequest) topicLoads(topics ...*api.Topic) []api.TopicLoad {
 	loads := make([]api.TopicLoad, len(topics))
-	readable := slices.IndexFunc(topics, func(t *api.Topic) bool { return d.v.Denied("GetTopicAttributes", t.Name) == "" })
+	readable := slices.IndexFunc(topics, func(t *api.Topic) bool { return v.Denied("GetTopicAttributes", t.Name) == "" })
 	if readable >= 0 {
-		d.v.callIfAllowed(frontend.GetTopicAttributes, topics[readable].Name, func(ctx context.Context, to frontend.Target) {
-			found, _ := d.v.config.Backend.TopicLoads(ctx, to, topics) // it checks the permission for each topic
+		v.callIfAllowed(frontend.GetTopicAttributes, topics[readable].Name, func(ctx context.Context, to frontend.Target) {
+			found, _ := v.config.Backend.TopicLoads(ctx, to, topics) // it checks the permission for each topic
 			copy(loads, found)
 		})
 	}
@@ -159,34 +144,33 @@ func (d *diagramBuilder) topic(name string, load *api.TopicLoad) *flowBox {
 	}
 	if load.Known {
 		box.Figures = []flowFigure{d.count("flow.undelivered", load.Messages()), d.rate("flow.copies", load.Recent.Arrived)}
+		d.addFailed(box, &load.Load)
 	}
 	return box
 }
 
-// subscription accepts a nil load.
-func (d *diagramBuilder) subscription(topic string, s *api.Subscription, load *api.Load) *flowBox {
-	box := &flowBox{Kind: d.v.t("flow.subscription"), Name: s.Name}
+func (d *diagramBuilder) subscription(topic string, s *api.Subscription, loads *api.TopicLoad) *flowBox {
+	box := &flowBox{Kind: d.v.t("flow.subscription"), Name: subscriptionLabel(s.Name, s.Destination())}
 	if d.v.Denied("GetTopicAttributes", topic) == "" && d.v.Denied("GetSubscriptionAttributes", topic+"/"+s.Name) == "" {
 		box.Path = "topic/" + topic + "/subscription/" + s.Name
 	}
 	if s.Policy.Text != "" || len(s.Tags)+len(s.Keys)+len(s.Headers) > 0 {
 		box.Kind = d.v.t("flow.filtered")
 	}
-	switch unconfirmed := (subscriptionRow{Subscription: s}).Unconfirmed(); {
-	case s.Push.Paused:
-		box.Problem = d.v.t("state.paused")
-	case unconfirmed != "":
-		box.Problem = d.v.t(unconfirmed)
-	case load != nil && load.Failing > 0:
-		box.Problem = d.v.t("push.failing")
+	if problems := problemsOf(s, loads); len(problems) > 0 {
+		box.Problem = d.v.t("problem." + string(problems[0]))
 	}
-	if load != nil {
+	if load := loads.Subscriptions[s.ID]; load != nil {
 		box.Figures = []flowFigure{d.count("flow.undelivered", load.Messages()), d.rate("load.in", load.Recent.Arrived)}
-		if load.FailedMessages > 0 {
-			box.Figures = append(box.Figures, flowFigure{d.v.t("load.failed"), formatNumber(load.FailedMessages), true})
-		}
+		d.addFailed(box, load)
 	}
 	return box
+}
+
+func (d *diagramBuilder) addFailed(box *flowBox, load *api.Load) {
+	if load.FailedMessages > 0 {
+		box.Figures = append(box.Figures, flowFigure{d.v.t("flow.failed"), formatNumber(load.FailedMessages), true})
+	}
 }
 
 // FeedsOwnQueue reports whether the endpoint of a subscription is the visible name of a queue in the user's account.
@@ -259,6 +243,9 @@ func (d *diagramBuilder) addQueueFigures(box *flowBox, q *api.QueueLoad) {
 	if !q.Known {
 		box.Problem = d.v.t("cluster.silent")
 		return
+	}
+	if q.HasStuckGroups() {
+		box.Problem = cmp.Or(box.Problem, d.v.t("problem.groups-blocked"))
 	}
 	backlog := d.count("chart.backlog", q.Messages())
 	backlog.Warn = box.Dead && q.Messages() > 0

@@ -129,7 +129,7 @@ func (v *pageRequest) subscriptionExpiry(ctx context.Context, t *topicHead, s su
 		})
 		return expiryPage(reply, err)
 	}
-	text := v.expiryText(ctx, name, b, retention, retention < t.MsgRetention)
+	text := v.expiryText(ctx, subscriptionLabel(name, s.Destination()), b, retention, retention < t.MsgRetention)
 	if s.Push.DeadLetter != 0 {
 		text += " " + v.t("expiry.deadLetters")
 	}

@@ -42,8 +42,10 @@ var routes = []route{
 	topicRoute("", (*pageRequest).topic, (*pageRequest).changeSubscription),
 	topicRoute("/publish", (*pageRequest).publishPage, (*pageRequest).publish),
 	topicRoute("/subscribe", (*pageRequest).subscribePage, (*pageRequest).subscribe),
-	topicRoute("/subscription/{subscription}", (*pageRequest).subscription, (*pageRequest).setSubscription),
-	topicRoute("/subscription/{subscription}/messages", (*pageRequest).undelivered, (*pageRequest).changeUndelivered),
+	subscriptionRoute("", (*pageRequest).subscription, (*pageRequest).setSubscription),
+	subscriptionRoute("/messages", (*pageRequest).subscriptionMessages, nil),
+	subscriptionRoute("/message/{id}", (*pageRequest).subscriptionMessage, (*pageRequest).changeSubscriptionMessage),
+	subscriptionRoute("/failed-messages", (*pageRequest).failedMessages, (*pageRequest).changeFailed),
 	topicRoute("/test-policy", (*pageRequest).policyTestPage, (*pageRequest).testPolicy),
 	topicRoute("/settings", (*pageRequest).topicSettings, (*pageRequest).setTopic),
 	topicRoute("/delete", (*pageRequest).deleteTopic, (*pageRequest).deleteTopic),
@@ -84,6 +86,11 @@ func queueRoute(path string, show, change func(*pageRequest, *queueHead) error) 
 
 func topicRoute(path string, show, change func(*pageRequest, *topicHead) error) route {
 	return route{"topic/{name}" + path, "topics", requireAccountKey, withSubject((*pageRequest).topicHead, show), withSubject((*pageRequest).topicHead, change)}
+}
+
+func subscriptionRoute(path string, show, change func(*pageRequest, *topicHead) error) route {
+	path, find := "topic/{name}/subscription/{subscription}"+path, (*pageRequest).subscriptionHead
+	return route{path, "topics", requireAccountKey, withSubject(find, show), withSubject(find, change)}
 }
 
 func placementRoute(kind string) route {

@@ -14,8 +14,14 @@ import (
 // subscriptionRow is a subscription with the number of its undelivered messages.
 type subscriptionRow struct {
 	*api.Subscription
-	Waiting int64
-	Known   bool
+	Waiting  int64
+	Known    bool
+	Problems []api.Problem
+}
+
+// LacksQueue reports whether the subscription's queue does not exist.
+func (r subscriptionRow) LacksQueue() bool {
+	return slices.Contains(r.Problems, api.ProblemQueueMissing)
 }
 
 // Unconfirmed returns the catalog key for the state of a subscription that an SNS client has created, or "" if it gets messages.
@@ -181,9 +187,10 @@ func (v *pageRequest) subscribe(t *topicHead) error {
 }
 
 func (v *pageRequest) subscription(t *topicHead) error {
-	s, err := v.subscriptionNamed(t, v.r.PathValue("subscription"))
-	if err != nil {
-		return err
+	s := t.Sub
+	if !s.Known {
+		_, denied := v.subscriptionNamed(t, s.Name)
+		return cmp.Or(denied, error(api.ErrSubscriptionNotExist))
 	}
 	v.Commands = []string{"cmq subscription show " + t.Name + " " + s.Name}
 	v.Curl = v.curl(frontend.GetSubscriptionAttributes, "subscriptionName="+s.Name, "topicName="+t.Name)
@@ -197,7 +204,7 @@ func (v *pageRequest) subscription(t *topicHead) error {
 	if v.exporting() {
 		return v.exportHistory(data.Charts)
 	}
-	return v.renderPage("subscription", name, data)
+	return v.renderPage("subscription", t.subscriptionTitle(), data)
 }
 
 func (v *pageRequest) setSubscription(t *topicHead) error {
@@ -223,7 +230,7 @@ func (v *pageRequest) setSubscription(t *topicHead) error {
 		changed.Push.QueueDelay = *settings.QueueDelay
 		f.notices = func() []string { return v.subscriptionDelayNotices(t, &changed) }
 	}
-	return f.review(s.Name, command, func() error {
+	return f.review(subscriptionLabel(s.Name, s.Destination()), command, func() error {
 		err := v.applySubscription(t.Name+"/"+s.Name, settings)
 		if err == nil && clears {
 			err = v.authorizedCall(frontend.ClearSubscriptionFilterTags, t.Name+"/"+s.Name, v.config.Backend.ClearFilterTags)
@@ -261,7 +268,7 @@ func (v *pageRequest) changeSubscription(t *topicHead) error {
 		})
 	case "unsubscribe":
 		says := v.t("subscription.sure", s.Endpoint, formatNumber(s.stored()))
-		if !v.confirmed(v.deletion(name, says, "cmq subscription delete "+t.Name+" "+s.Name)) {
+		if !v.confirmed(v.deletion(subscriptionLabel(name, s.Destination()), says, "cmq subscription delete "+t.Name+" "+s.Name)) {
 			return nil
 		}
 		err = v.authorizedCall(frontend.Unsubscribe, name, v.config.Backend.Unsubscribe)

@@ -66,7 +66,6 @@ var pageValues = map[string]struct{ head, data any }{
 	"test-policy":    {&topicHead{}, &policyTestPage{}},
 	"topic":          {&topicHead{}, &topicPage{}},
 	"topic-settings": {&topicHead{}, &form{}},
-	"undelivered":    {&topicHead{}, &undeliveredPage{}},
 	"topics":         {nil, &topicList{}},
 	"trace":          {nil, &traceResult{}},
 	"transactions":   {&queueHead{}, &transactionsPage{}},
@@ -76,6 +75,10 @@ var pageValues = map[string]struct{ head, data any }{
 	"upgrade":        {nil, &upgradePage{}},
 	"usage":          {nil, &usagePage{}},
 	"use":            {&queueHead{}, ""},
+
+	"failed-messages":       {&topicHead{}, &heldDeadLetters{}},
+	"subscription-message":  {&topicHead{}, &messagePage{}},
+	"subscription-messages": {&topicHead{}, &messageList{}},
 }
 
 // TestTemplatesUseExistingFields checks every field and method that a template names against the Go types. The compiler does not check

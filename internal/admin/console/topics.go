@@ -1,7 +1,10 @@
 package console
 
 import (
+	"cmp"
 	"context"
+	"math"
+	"slices"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/frontend"
@@ -65,6 +68,8 @@ type topicHead struct {
 	*api.Topic
 	Messages int64
 	Shared   bool // the topic belongs to another account
+
+	Sub subscriptionRow // only on the pages of a subscription
 }
 
 // ByKeys reports whether the topic chooses subscriptions by routing keys.
@@ -90,6 +95,7 @@ func (v *pageRequest) topicHead() (*topicHead, error) {
 type topicPage struct {
 	Paging
 	Subscriptions []subscriptionRow
+	Load          *api.TopicLoad
 	Neighbours    *neighbours
 	Trial         *api.DeliveryTestResult // the result of the test delivery that was just made, if any
 	Unencrypted   []string                // see unencryptedNodes
@@ -105,7 +111,17 @@ func (v *pageRequest) showTopic(t *topicHead, data *topicPage) error {
 	if err != nil {
 		return err
 	}
-	data.Neighbours = v.topicNeighbours(t, list)
+	data.Load = &v.topicLoads(t.Topic)[0]
+	for _, s := range list {
+		if v.Denied("GetSubscriptionAttributes", t.Name+"/"+s.Name) != "" {
+			delete(data.Load.Subscriptions, s.ID)
+			delete(data.Load.Problems, s.ID)
+		}
+	}
+	data.Neighbours = v.topicNeighbours(t, list, data.Load)
+	if len(list) > pageSize { // a shorter list keeps its order, so that a refresh moves no button
+		list = byUrgency(list, data.Load)
+	}
 	list, data.Paging = paged(v, list)
 	for _, s := range list {
 		row := subscriptionRow{Subscription: s}
@@ -114,11 +130,28 @@ func (v *pageRequest) showTopic(t *topicHead, data *topicPage) error {
 				row = full
 			}
 		}
+		row.Problems = problemsOf(s, data.Load)
 		data.Subscriptions = append(data.Subscriptions, row)
 	}
 	v.Commands, v.Curl = []string{"cmq topic show " + t.Name, "cmq subscription list " + t.Name}, v.curl(frontend.ListSubscriptionByTopic, "topicName="+t.Name)
 	data.Unencrypted = v.unencryptedNodes(t.SNS.Stored)
 	return v.renderPage("topic", t.Name, data)
+}
+
+// byUrgency returns the failing subscriptions first, and then those with other problems, by their backlog.
+func byUrgency(list []*api.Subscription, load *api.TopicLoad) []*api.Subscription {
+	urgency := func(s *api.Subscription) int64 {
+		switch problems := load.Problems[s.ID]; {
+		case slices.ContainsFunc(problems, api.Problem.IsFailure):
+			return math.MaxInt64
+		case len(problems) > 0:
+			return 1 + load.Subscriptions[s.ID].Messages()
+		}
+		return 0
+	}
+	list = slices.Clone(list)
+	slices.SortStableFunc(list, func(a, b *api.Subscription) int { return cmp.Compare(urgency(b), urgency(a)) })
+	return list
 }
 
 func (v *pageRequest) topicForm(t *topicHead) *form {

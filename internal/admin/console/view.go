@@ -56,8 +56,8 @@ func templateFuncs(w *catalog, c clock.Clock) template.FuncMap {
 		"translate": func(text string) string { return escapeControls(w.translate(text)) },
 		"duration":  w.localDuration, "rule": w.ruleTitle, "indented": indentedBody,
 		"term": w.term, "target": w.auditTarget,
-		"presets": api.SplitPresets,
-		"link":    link, "dict": dict, "list": func(values ...any) []any { return values },
+		"presets": api.SplitPresets, "label": subscriptionLabel, "page": pagePath,
+		"link": link, "dict": dict, "list": func(values ...any) []any { return values },
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/clock"
 )
 
 func TestControlCharactersAreEscaped(t *testing.T) {
@@ -73,4 +74,15 @@ func TestMessageOfAnAWSClientIsShownWithItsUUID(t *testing.T) {
 	require.Equal(t, m.UUID(0), m.SenderID())
 	m.Attributes = (&api.MessageAttributes{Sender: "1", Copy: api.SharedCopy}).Pack().InQueue(3)
 	require.Equal(t, m.ID.TopicUUID(0), m.SenderID(), "a copy is shown with the id that its publisher got")
+}
+
+func TestTraceWithoutTheOtherSiteClaimsNoCurrentLocation(t *testing.T) {
+	page := pageTemplates(clock.OrReal(nil))["en trace"]()
+	for missing, heading := range map[bool]string{false: "Current location", true: "Last known location"} {
+		v := &pageRequest{Console: new(Console)}
+		v.Data = &traceResult{Trace: &api.Trace{Steps: []api.Step{{Kind: api.StepSent}}, OtherSiteMissing: missing}}
+		var out strings.Builder
+		require.NoError(t, page.ExecuteTemplate(&out, "main", v))
+		require.Contains(t, out.String(), heading)
+	}
 }
