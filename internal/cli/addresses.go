@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/cli/app"
@@ -84,18 +86,31 @@ func acceptAddresses(a *app.App, cmd *cobra.Command) {
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		args = withTopicArgument(cmd, args)
-		if err := (addressResolver{a, cmd}).replaceAll(args); err != nil {
+		r := addressResolver{a, cmd}
+		if err := r.replaceAll(args); err != nil {
 			return err
 		}
 		copy(cmd.Flags().Args(), args) // advice on errors quotes them
-		return run(cmd, args)
+		err := run(cmd, args)
+		if errors.Is(err, client.ErrNotSubscribed) && len(args) == 2 {
+			if name := r.nameOfQueue(args[0], args[1]); name != "" {
+				return run(cmd, []string{args[0], name})
+			}
+		}
+		return err
 	}
 }
 
-// withTopicArgument repeats the ARN of a subscription that is given in place of the two arguments TOPIC NAME.
+// withTopicArgument expands one argument that is given in place of TOPIC NAME.
 func withTopicArgument(cmd *cobra.Command, args []string) []string {
 	if len(args) != 1 || kindOfArgument(cmd, 1, 2) != subscriptionName {
 		return args
+	}
+	if topic, name, ok := splitSubscription(args[0]); ok {
+		return []string{topic, name}
+	}
+	if cmd.Name() != "create" && (isSubscriptionID(args[0]) || api.IsGeneratedName(args[0])) {
+		return []string{anyTopic, args[0]}
 	}
 	if address, _ := api.ParseAddress(args[0]); address.SubscriptionUUID == "" {
 		return args
@@ -112,7 +127,16 @@ type addressResolver struct {
 func (r addressResolver) replaceAll(args []string) (err error) {
 	for i, arg := range args {
 		kind := kindOfArgument(r.cmd, i, len(args))
-		if kind == "" || !api.LooksLikeAddress(arg) {
+		switch {
+		case kind == subscriptionName && !strings.HasPrefix(arg, "arn:") && r.cmd.Name() != "create":
+			args[i-1], args[i], err = r.resolveSubscription(args[i-1], arg)
+		case kind == anyName && r.cmd.Parent().Name() == "message":
+			args[i], err = r.resolveSource(arg)
+		}
+		if err != nil {
+			return err
+		}
+		if kind == "" || !api.LooksLikeAddress(args[i]) {
 			continue
 		}
 		args[i], err = r.nameOf(arg, kind)
@@ -142,6 +166,10 @@ func (r addressResolver) replaceInFlag(f *pflag.Flag) (err error) {
 	list, isList := f.Value.(pflag.SliceValue)
 	if isList {
 		values = list.GetSlice()
+	}
+	if kind == anyName && f.Name == "from" && !api.LooksLikeAddress(values[0]) {
+		source, err := r.resolveSource(values[0])
+		return cmp.Or(err, f.Value.Set(source))
 	}
 	if kind == "" || !slices.ContainsFunc(values, api.LooksLikeAddress) {
 		return nil

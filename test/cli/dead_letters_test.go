@@ -98,6 +98,12 @@ func TestFailedMessagesOfAnAgentsSubscription(t *testing.T) {
 	}
 	require.Contains(t, run("subscription show news erp"), "failed 4 (to deliver them again")
 	require.Contains(t, run("subscription peek news erp --search poison"), ids["poison"]+" failed: undeliverable")
+	require.Regexp(t, `4 undeliverable \S+ \S+ status 500$`, run("subscription failed-messages news/erp"))
+	require.Contains(t, run("subscription failed-messages news erp --search poison"), " 1 undeliverable")
+	require.Equal(t, "[]", run("subscription failed-messages news erp --reason rejected -o json"))
+	require.Contains(t, run("topic show news"), "0 waiting, 4 failed problem subscription erp: the endpoint fails (last error: status 500)")
+	require.Equal(t, "failed messages deleted 0", run("subscription delete-messages news erp --reason rejected --yes"))
+	require.Equal(t, "one two three poison", run("subscription peek news erp --reason undeliverable --body"))
 	require.Equal(t, "failed messages that would be deleted 4", run("subscription delete-messages news erp --dry-run"))
 	require.Equal(t, "failed messages deleted 1", run("subscription delete-messages news erp --search poison --yes"))
 	requireFailure(t, server, "only 0 of the 1 ids", "subscription", "redrive", "news", "erp", "--id", ids["poison"])
@@ -123,8 +129,8 @@ func TestFailingSubscriptionAndItsDeadLetters(t *testing.T) {
 	awaitOutput(t, server, "news/erp after delivery attempt 4", "queue", "peek", "failed")
 
 	mustRun(t, server, "queue", "redrive", "failed", "--from", "news/erp")
-	require.Regexp(t, `news topic-\S+ 1 [0-9.]+ 1$`, collapseSpaces(mustRun(t, server, "topic", "list")))
-	require.Regexp(t, ` 1 [0-9.]+ yes 0 0$`, collapseSpaces(mustRun(t, server, "subscription", "list", "news")))
+	require.Regexp(t, `news topic-\S+ 1 [0-9.]+ 1 endpoint-failing`, collapseSpaces(mustRun(t, server, "topic", "list")))
+	require.Regexp(t, ` 1 [0-9.]+ yes 0 0 endpoint-failing`, collapseSpaces(mustRun(t, server, "subscription", "list", "news")))
 	failAllAttempts(t, c)
 	awaitOutput(t, server, id+" ready", "queue", "peek", "failed")
 	require.Equal(t, 8, strings.Count(mustRun(t, server, "trace", id), " pushing "))

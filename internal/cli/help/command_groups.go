@@ -34,7 +34,7 @@ var commandGroups = map[string][]group{
 	},
 	"cmq subscription": {
 		{"Manage subscriptions", "create list show set clear-tags pause resume delete"},
-		{"Handle undelivered messages", "peek redrive delete-messages"},
+		{"Handle undelivered messages", "peek failed-messages redrive delete-messages"},
 		{"Test", "test test-policy"},
 	},
 	"cmq cluster": {

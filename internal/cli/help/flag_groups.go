@@ -58,13 +58,19 @@ func flagGroups(path string) []group {
 			{"Lambda handlers", "lambda event batch-* filter delete-unmatched"},
 			{"HTTP handlers", "post format content-type signing-secret-file"},
 		}
-	case "cmq queue peek", "cmq queue dead-letters", "cmq queue redrive", "cmq queue move-messages", "cmq queue delete-messages",
-		"cmq subscription peek", "cmq subscription redrive", "cmq subscription delete-messages":
+	case "cmq queue peek", "cmq queue dead-letters", "cmq queue redrive", "cmq queue move-messages", "cmq queue delete-messages":
 		return []group{
 			{"Selecting messages", "state id search json-path unwrap header group no-group since until"},
 			{"Selecting dead letters", "from reason error no-error"},
 			{"Printing", "limit all tail position body"},
 			{"Running", "dry-run yes rate no-wait"},
+		}
+	case "cmq subscription peek", "cmq subscription failed-messages", "cmq subscription redrive",
+		"cmq subscription delete-messages":
+		return []group{
+			{"Selecting messages", "state reason id search json-path unwrap header group no-group since until"},
+			{"Printing", "limit all tail position body"},
+			{"Running", "dry-run yes"},
 		}
 	case "cmq import sqs":
 		return []group{

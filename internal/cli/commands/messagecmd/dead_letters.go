@@ -125,7 +125,12 @@ func (p *peekOptions) parseDeadLetterFilter(a *app.App) error {
 	if p.errorText != "" && p.noError {
 		return exit.Usagef("give either --error or --no-error")
 	}
-	if p.reason != "" && !api.Cause(p.reason).OfDeadLetter() {
+	switch cause := api.Cause(p.reason); {
+	case p.ofSubscription && cause.OfDeadLetter():
+		return exit.Usagef("--reason %s is a reason of dead letters; use %s", cause, failureReasons)
+	case p.ofSubscription && !cause.OfFailedMessage():
+		a.IfRefused("--reason %s is not a reason; use %s", output.OneLine(p.reason, 40), failureReasons)
+	case !p.ofSubscription && p.reason != "" && !cause.OfDeadLetter():
 		a.IfRefused("--reason %s is not a reason; use maxReceiveCount, maxTimeToLive or consumer", output.OneLine(p.reason, 40))
 	}
 	p.Dead = &client.DeadLetterFilter{Reason: p.reason}

@@ -36,6 +36,7 @@ type peekOptions struct {
 	from, reason, errorText string // select dead letters
 	noError                 bool
 	unwrapGiven             bool
+	ofSubscription          bool // reason selects failed messages
 }
 
 func queuePeek(a *app.App) *cobra.Command {

@@ -1,9 +1,11 @@
 package messagecmd
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -19,14 +21,20 @@ import (
 
 // SubscriptionSubcommands returns the subcommands of cmq subscription that show, redrive or delete messages.
 func SubscriptionSubcommands(a *app.App) []*cobra.Command {
-	cmds := []*cobra.Command{subscriptionPeek(a), subscriptionRedrive(a), subscriptionDeleteMessages(a)}
+	cmds := []*cobra.Command{
+		subscriptionPeek(a), subscriptionFailedMessages(a), subscriptionRedrive(a), subscriptionDeleteMessages(a),
+	}
 	a.TargetFlags(cmds...)
 	return cmds
 }
 
+const failureReasons = "undeliverable, rejected or queue-missing"
+
 // addSubscriptionFlags adds the flags that select messages of a subscription.
 func (p *peekOptions) addSubscriptionFlags(f *pflag.FlagSet) {
+	p.ofSubscription = true
 	p.addContentFlags(f)
+	f.StringVar(&p.reason, "reason", "", "only failed messages with this reason: "+failureReasons)
 	f.StringVar(&p.ID, "id", "", "only the messages with this id; several ids can be separated by commas")
 	f.String("group", "", "only the messages with this group `ID`")
 }
@@ -42,6 +50,7 @@ func subscriptionPeek(a *app.App) *cobra.Command {
 	f.IntVar(&p.max, "limit", client.MaxBatch, "maximum number of messages to show")
 	f.BoolVar(&p.all, "all", false, "show all selected messages, without --limit; with -o json, this downloads them")
 	f.BoolVar(&p.NewestFirst, "tail", false, "show the newest messages first")
+	f.StringVar(&p.Position, "position", "", "continue at this position, as printed by an earlier cmq subscription peek")
 	f.BoolVar(&p.bodies, "body", false, "print only the bodies, each followed by a newline")
 	f.StringVar(&p.State, "state", client.StateAll, "all; ready: waiting for an attempt; in-flight: being pushed, or waiting for a retry; "+
 		"failed: given up, and kept for a redrive; dead-lettered: on its way to the dead-letter queue")
@@ -72,20 +81,78 @@ func (p *peekOptions) showSubscription(ctx context.Context, a *app.App, t *clien
 		}
 		for i := range page.Messages {
 			if table {
-				rows = append(rows, page.Messages[i])
+				m := page.Messages[i]
+				m.UUID = cmp.Or(recordOf(&m.Message).PublishedID, m.UUID) // the id that the publisher has got
+				rows = append(rows, m)
 			} else if err := p.print(a, &page.Messages[i], new(originResolver)); err != nil {
 				return err
 			}
 		}
 		left, p.Position, more = left-len(page.Messages), page.Next, page.Next != ""
 	}
+	if p.Position != "" {
+		defer fmt.Fprintln(a.Stderr, "there may be more messages; see them with --all, or continue with: --position", p.Position)
+	}
 	if !table {
 		return nil
 	}
-	if p.Position != "" {
-		defer fmt.Fprintln(a.Stderr, "there may be more messages; see them with --all")
-	}
 	return writePeekedTable(a.Stdout, rows, new(originResolver), ids)
+}
+
+// failedGroupView is the JSON form of the failed messages with one reason.
+type failedGroupView struct {
+	Reason   string    `json:"reason"`
+	Messages int64     `json:"messages"`
+	First    time.Time `json:"first"`
+	Last     time.Time `json:"last"`
+}
+
+func subscriptionFailedMessages(a *app.App) *cobra.Command {
+	var p peekOptions
+	cmd := &cobra.Command{
+		Use: "failed-messages TOPIC NAME", Short: "count the failed messages of a subscription by cause",
+		Args: cmdline.ExactArgs("TOPIC", "NAME"),
+		Long: "Groups the failed messages by reason, and shows when the first and the last were published. To act on one\n" +
+			"group, pass its --reason to peek, redrive or delete-messages. cmq trace shows the errors of one message.\n" +
+			"TIME is a time such as 2026-01-31T12:00:00Z, Unix seconds, or a duration before now, such as 2h.",
+	}
+	p.addSubscriptionFlags(cmd.Flags())
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if err := p.parseFilters(cmd.Flags(), a); err != nil {
+			return err
+		}
+		p.GroupID = groupFilter(cmd.Flags(), a)
+		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
+			return p.showFailedGroups(ctx, a, c.Topic(args[0]), args[1])
+		})
+	}
+	return cmd
+}
+
+func (p *peekOptions) showFailedGroups(ctx context.Context, a *app.App, t *client.Topic, name string) error {
+	summary, err := t.FailedGroups(ctx, name, p.PeekOptions)
+	if err != nil {
+		return err
+	}
+	lastError := "-"
+	if at, err := t.Subscription(ctx, name); err == nil { // optional details
+		lastError = cmp.Or(output.OneLine(at.Status.LastError, output.MaxErrorChars), lastError)
+		defer noteDeadLetters(a, &at.Push)
+	}
+	views := output.Map(summary.Groups, func(g client.DeadLetterGroup) failedGroupView {
+		return failedGroupView{g.Reason, g.Count, g.First.UTC(), g.Last.UTC()}
+	})
+	rows := output.Map(views, func(g failedGroupView) []string {
+		return []string{fmt.Sprint(g.Messages), g.Reason, g.First.Format(time.RFC3339), g.Last.Format(time.RFC3339), lastError}
+	})
+	return a.Show(views, []string{"messages", "reason", "first published", "last published", "latest error"}, rows)
+}
+
+// noteDeadLetters names the subscription's dead-letter queue, if it has one.
+func noteDeadLetters(a *app.App, push *client.PushSettings) {
+	if queue := push.DeadLetter; queue != nil && *queue != "" {
+		fmt.Fprintf(a.Stderr, "this does not include the subscription's dead letters; see: cmq queue dead-letters %s\n", *queue)
+	}
 }
 
 // failedRunner runs cmq subscription redrive and delete-messages.
@@ -168,8 +235,8 @@ func (r *failedRunner) changeAll(ctx context.Context, a *app.App, t *client.Topi
 	if named := int64(len(r.namedIDs())); n < named {
 		return fmt.Errorf("only %d of the %d ids select a failed message; see what has happened to a message with: cmq trace ID", n, named)
 	}
-	if at, err := t.Subscription(ctx, name); err == nil && at.Push.DeadLetter != nil && *at.Push.DeadLetter != "" { // an optional note
-		fmt.Fprintf(a.Stderr, "this does not include the subscription's dead letters; see: cmq queue dead-letters %s\n", *at.Push.DeadLetter)
+	if at, err := t.Subscription(ctx, name); err == nil { // an optional note
+		noteDeadLetters(a, &at.Push)
 	}
 	return nil
 }

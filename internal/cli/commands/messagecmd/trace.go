@@ -87,7 +87,8 @@ func showTrace(a *app.App, id string, t *client.Trace) error {
 		when = "last known"
 	}
 	for _, s := range t.States {
-		rows = append(rows, []string{when, cmp.Or(s.Name(), deletedPlace), output.MessageState(s.State), cmp.Or(callerText(s.By, withAccounts), "-"), stateDetails(&s)})
+		place := api.WithDestination(cmp.Or(s.Name(), deletedPlace), s.Destination)
+		rows = append(rows, []string{when, place, output.MessageState(s.State), cmp.Or(callerText(s.By, withAccounts), "-"), stateDetails(&s)})
 	}
 	if len(t.States) == 0 && !t.OtherSiteMissing {
 		rows = append(rows, []string{"now", "-", "elsewhere", "-", "the message went to a queue that is deleted, or that your access key has no permission to see"})
@@ -113,6 +114,9 @@ func stateDetails(s *client.TraceState) string {
 		return "deliver it again with: cmq subscription redrive " + s.Topic + " " + s.Subscription
 	case "blocked":
 		return "its group is blocked; see why with: cmq queue groups " + s.Queue + " --blocked"
+	}
+	if s.Subscription != "" && (s.State == "moving" || s.State == client.StateReady) {
+		return "if it stays there, see why with: cmq subscription show " + s.Name()
 	}
 	return withLabel("until ", traceTime(s.Until))
 }

@@ -241,6 +241,9 @@ func showAttributes(ctx context.Context, a *app.App, q *client.Queue, address cl
 		rows = append(rows, []string{"prepared", count(v.Prepared)}, []string{"undecided", count(v.Undecided)})
 		rows = append(rows, settings.Rows(slices.DeleteFunc(list, func(i settings.Item) bool { return i.Row.Section != api.TransactionSection }), nil, "transactional")...)
 	}
+	if (at.FIFO || at.MaxInFlightPerGroup > 0) && !isQueueEmpty(at) && a.Output != "json" {
+		defer noteBlockedGroups(ctx, a, q)
+	}
 	return a.Show(v, nil, append(rows, v.Rows()...))
 }
 

@@ -27,7 +27,9 @@ func Subscription(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "subscription", Short: "create, list, change and delete the subscriptions of a topic",
 		Long: "A subscription delivers the messages of its topic that match its filter to one destination.\n" +
-			"If the topic filters by tags, a subscription without --tag gets all messages.",
+			"If the topic filters by tags, a subscription without --tag gets all messages.\n\n" +
+			"In place of TOPIC NAME, you can give TOPIC/NAME, the subscription's id or its ARN. In place of NAME, you can\n" +
+			"give the destination, such as 'queue invoices' or https://example.com.",
 	}
 	cmd.AddCommand(subscriptionCreate(a), subscriptionList(a), subscriptionShow(a), subscriptionSet(a), subscriptionDelete(a),
 		subscriptionPause(a, "pause", "pause a subscription's deliveries; its messages are kept until the topic's retention ends", "paused", true),
@@ -131,7 +133,16 @@ func subscriptionList(a *app.App) *cobra.Command {
 				load := loadCells(s.MsgCount, s.ArrivedPerSecond, failing)
 				rows = append(rows, slices.Concat([]string{s.Name, s.Protocol, s.Endpoint, s.ID}, load, []string{discarded, failed}))
 			}
-			return a.Show(output.Map(all, viewOfSubscription), []string{"name", "protocol", "endpoint", "id", "undelivered", "in/s", "failing", "discarded", "failed"}, rows)
+			header := []string{"name", "protocol", "endpoint", "id", "undelivered", "in/s", "failing", "discarded", "failed"}
+			problems := output.Map(all, func(s client.SubscriptionInfo) string { return s.Problems })
+			header = addColumn(header, rows, "problems", problems)
+			if err := a.Show(output.Map(all, viewOfSubscription), header, rows); err != nil || a.Output == "json" {
+				return err
+			}
+			for _, line := range problemsOfAll(ctx, c.Topic(args[0]), all) {
+				fmt.Fprintln(a.Stderr, line)
+			}
+			return nil
 		})
 	}
 	return cmd
@@ -186,6 +197,8 @@ type subscriptionView struct {
 	Failed            int64  `json:"failed,omitempty"`
 	AwaitedDeadLetter string `json:"awaitedDeadLetter,omitempty"`
 
+	Problems string `json:"problems,omitempty"`
+
 	LastSuccess  time.Time `json:"lastSuccess,omitzero"`
 	LastFailure  time.Time `json:"lastErrorTime,omitzero"`
 	LastError    string    `json:"lastError,omitempty"`
@@ -228,7 +241,17 @@ func showSubscription(ctx context.Context, a *app.App, t *client.Topic, name str
 		"paused", "rate", "dead-letter", "awaited-dead-letter", "ca", "agent")
 	before, after := v.pushRows()
 	rows = slices.Concat(rows, v.discardRows(), v.statusRows(), before, rest, after)
-	return a.Show(v, nil, append(rows, []string{"created", v.Created.Format(time.RFC3339)}, []string{"modified", v.Modified.Format(time.RFC3339)}))
+	rows = append(rows, []string{"created", v.Created.Format(time.RFC3339)}, []string{"modified", v.Modified.Format(time.RFC3339)})
+	for _, s := range subscriptionsWithLoad(ctx, t, name) {
+		if strings.EqualFold(s.Name, name) {
+			v.Problems = s.Problems
+			for _, text := range explainProblems(ctx, t, &s) {
+				text, _, _ = strings.Cut(text, "; see: cmq subscription show") // that is this command
+				rows = append(rows, []string{"problem", text})
+			}
+		}
+	}
+	return a.Show(v, nil, rows)
 }
 
 // statusRows returns table rows for the latest attempts to deliver to the endpoint. There are none before the first attempt.
@@ -279,7 +302,7 @@ func (v *subscriptionView) pushRows() (before, after [][]string) {
 // waitingText formats the number of undelivered messages. It suggests cmq subscription test, which gives advice about the
 // endpoint's response.
 func (v *subscriptionView) waitingText() string {
-	count := strconv.FormatInt(v.Waiting, 10)
+	count := undeliveredText(v.Waiting, v.Failed)
 	if v.Waiting == 0 || v.Paused || v.Agent != "" { // the rows for paused and agent give the reason
 		return count
 	}

@@ -64,7 +64,11 @@ func topicList(a *app.App) *cobra.Command {
 			for _, t := range topics {
 				rows = append(rows, append([]string{t.Name, t.ID + sharedNote(t.SharedBy)}, loadCells(t.MsgCount, t.ArrivedPerSecond, strconv.Itoa(t.FailingSubscriptions))...))
 			}
-			return a.Show(output.Map(topics, viewOfTopic), []string{"name", "id", "undelivered", "in/s", "failing subscriptions"}, rows)
+			header := []string{"name", "id", "undelivered", "in/s", "failing subscriptions"}
+			failed := output.Map(topics, func(t client.TopicInfo) string { return strconv.FormatInt(t.FailedMessages, 10) })
+			header = addColumn(header, rows, "failed", failed)
+			header = addColumn(header, rows, "problems", output.Map(topics, func(t client.TopicInfo) string { return t.Problems }))
+			return a.Show(output.Map(topics, viewOfTopic), header, rows)
 		})
 	}
 	return cmd
@@ -127,6 +131,7 @@ type topicView struct {
 	Name             string    `json:"name"`
 	Filter           string    `json:"filter"`
 	Waiting          int64     `json:"waiting"`
+	Failed           int64     `json:"failed,omitempty"`
 	MaxSize          int       `json:"maxSize"`
 	RetentionSeconds int64     `json:"retentionSeconds"`
 	Created          time.Time `json:"created"`
@@ -150,9 +155,17 @@ func showTopic(ctx context.Context, a *app.App, t *client.Topic, address client.
 		RetentionSeconds: int64(at.MsgRetention / time.Second), Created: at.Created.UTC(), Modified: at.Modified.UTC(), SitePolicy: settings.SitePolicies[at.Site],
 		FIFO: at.FIFO, DedupByContent: at.DedupByContent, DedupPerGroup: at.DedupPerGroup, Settings: settings.Values(list),
 		AWSAddress: address}
+	subscriptions := subscriptionsWithLoad(ctx, t, "")
+	for _, s := range subscriptions {
+		v.Failed += s.FailedMessages
+	}
+	state := [][]string{{"filter", v.Filter}, {"undelivered", undeliveredText(v.Waiting, v.Failed)}}
+	for _, text := range problemsOfAll(ctx, t, subscriptions) {
+		state = append(state, []string{"problem", text})
+	}
 	return a.Show(v, nil, slices.Concat(
 		[][]string{{"name", v.Name}}, addressRows(address),
-		[][]string{{"filter", v.Filter}, {"undelivered", strconv.FormatInt(v.Waiting, 10)}}, settings.Rows(list, nil, "filter"),
+		state, settings.Rows(list, nil, "filter"),
 		[][]string{{"created", v.Created.Format(time.RFC3339)}, {"modified", v.Modified.Format(time.RFC3339)}}, v.Rows()))
 }
 
