@@ -100,7 +100,10 @@ func (v *pageRequest) sourcesOf(q *queueHead) (list []api.TraceLocation) {
 	}
 	if v.Denied("ListDeadLetterSourceQueues", q.Name) == "" {
 		_ = v.authorizedCall(frontend.ListDeadLetterSourceQueues, q.Name, func(_ context.Context, to frontend.Target) error {
-			list = append(list, firstOf(v.config.Backend.DeadLetterSubscriptions(to), pageSize)...)
+			for _, source := range firstOf(v.config.Backend.DeadLetterSubscriptions(to), pageSize) {
+				source.Destination = v.config.Backend.SourceName(to, source.Shard.Queue()).Destination
+				list = append(list, source)
+			}
 			return nil
 		}) // the permission is checked above
 	}
