@@ -193,8 +193,9 @@ func (q *queue) receiveCountWarning() string {
 	if err != nil || receives >= safeReceiveCount {
 		return ""
 	}
-	return fmt.Sprintf("%s has the maxReceiveCount %d at the source, so killing the import can dead-letter messages there; once cmq "+
-		"has the queue, raise the count at the source to %d or more, and give --messages-only", q.Name, receives, safeReceiveCount)
+	return fmt.Sprintf("%s has the maxReceiveCount %d at the source, so killing the import, or stopping it while cmq "+
+		"accepts no messages, can dead-letter messages there; once cmq has the queue, raise the count at the source "+
+		"to %d or more, and give --messages-only", q.Name, receives, safeReceiveCount)
 }
 
 // foreseeTopics compares the topics with the destination, and skips the topics and subscriptions that cmq would refuse to create.
