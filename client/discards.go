@@ -2,8 +2,8 @@ package client
 
 import "time"
 
-// Discards counts the messages that a queue or subscription has discarded: they reached no consumer, endpoint or other queue. The counts
-// restart when the queue or topic moves to another replica set or site. An extension of cmq.
+// Discards counts the messages that a queue or subscription has discarded: they reached no consumer, endpoint or other queue.
+// An extension of cmq.
 type Discards struct {
 	ByReason map[string]int64 // "expired", "undeliverable", "purged" …
 	Lost     int64            // the discarded messages that no user has asked to discard

@@ -106,7 +106,8 @@ type SubscriptionAttributes struct {
 	Status   PushStatus
 	Discards *Discards // nil if the subscription has discarded no message
 
-	FailedMessages int64 `param:"failedMsgNum"` // messages in StateFailed; MsgCount does not include them
+	FailedMessages int64 `param:"failedMsgNum"`   // messages in StateFailed; MsgCount does not include them
+	Filtered       int64 `param:"filteredMsgNum"` // published messages that the filters did not accept
 	// AwaitedDeadLetter is the name of a deleted dead-letter queue. The subscription uses it again when it is created.
 	AwaitedDeadLetter string `param:"awaitedDeadLetterQueueName"`
 }
@@ -139,6 +140,7 @@ type SubscriptionInfo struct {
 	Failing          bool    `json:"failing,omitempty"`        // it cannot deliver, or has failed or just lost messages
 	Discarded        int64   `json:"discardedTotal,omitempty"` // the sum of Discards.ByReason
 	FailedMessages   int64   `json:"failedMsgNum,omitempty"`   // messages in StateFailed
+	Filtered         int64   `json:"filteredMsgNum,omitempty"` // published messages that the filters did not accept
 }
 
 // SubscriptionList is one page of a list.

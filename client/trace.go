@@ -16,7 +16,7 @@ type Trace struct {
 	OtherSiteMissing bool
 }
 
-// Place identifies a queue, or a subscription of a topic.
+// Place identifies a queue, a topic, or a subscription of a topic.
 type Place struct {
 	Queue        string `json:"queueName,omitempty"`
 	Topic        string `json:"topicName,omitempty"`
@@ -25,12 +25,12 @@ type Place struct {
 	Destination string `json:"destination,omitempty"`
 }
 
-// Name returns the name of the queue, or TOPIC/SUBSCRIPTION.
+// Name returns the name of the queue or topic, or TOPIC/SUBSCRIPTION.
 func (p Place) Name() string {
-	if p.Topic != "" {
+	if p.Subscription != "" {
 		return p.Topic + "/" + p.Subscription
 	}
-	return p.Queue
+	return p.Queue + p.Topic
 }
 
 // Caller identifies the origin of an operation. It is zero for operations that the service did by itself.

@@ -218,6 +218,14 @@ const FeatureKeptDeadLetters = SharedLevel(Level6)
 // FeatureEscapedHandles gates the form of SQS's receipt handles that avoids hyphens. Any node of both sites may get a handle.
 const FeatureEscapedHandles = SharedLevel(Level6)
 
+// Gates for the counts of filtered and discarded messages.
+const (
+	FeatureFilteredCounts  = SetLevel(Level6)     // subscriptions count and trace the messages that they filter out
+	FeatureLastingCounts   = SetLevel(Level6)     // mirrors count too, and a retired shard leaves its Discards
+	FeatureRetiredDiscards = ClusterLevel(Level6) // Placement.Discards
+	FeatureCountsInSeeds   = SharedLevel(Level6)  // command.SetDiscards in the seed of a mirror
+)
+
 // Gates for rewinds.
 const (
 	FeatureRewindToMessage = SharedLevel(Level6) // the optional fields of Rewind

@@ -36,7 +36,7 @@ const (
 	StepSeal
 	// StepInherit gives a child shard the deduplication state of one sealed shard. The child becomes active when it has all of them.
 	StepInherit
-	// StepRetire drops a sealed shard if it is empty. Reply: Floor.
+	// StepRetire drops a sealed shard if it is empty. Reply: Floor, and its Discards in Payload if it has any.
 	StepRetire
 	// StepPrepareCopy prepares the destination set to receive a copy. Reply: Copy; LaneEnds describes what the
 	// copy already has, as shard, lane and end of each lane.

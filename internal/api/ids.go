@@ -190,3 +190,9 @@ func (h Handle) Ordinal() uint8 { return uint8(h>>56) & (MaxShards - 1) }
 
 // String is the decimal form used in JSON.
 func (h Handle) String() string { return strconv.FormatUint(uint64(h), 10) }
+
+// IDCountBits is the number of low bits of a QueueID that count upwards. The higher bits name the counter.
+const IDCountBits = 32
+
+// SameCounter reports whether two ids come from one counter, so that no later id lies between them.
+func (q QueueID) SameCounter(other QueueID) bool { return q>>IDCountBits == other>>IDCountBits }

@@ -62,6 +62,8 @@ type Load struct {
 	Tally Tally
 	// FailedMessages counts the messages in StateFailed. Messages does not include them.
 	FailedMessages int64
+	// FilteredTotal is PushStatus.Filtered.
+	FilteredTotal int64
 }
 
 // Flow counts the traffic of a queue.
@@ -83,7 +85,7 @@ const LoadSpan = 10 * time.Second
 
 // numbers returns the fields of a load in wire order. New fields must be added at the end. The result is an array to avoid an
 // allocation, because one reply can have thousands of loads.
-func (l *Load) numbers() (all [29 + RemovalEnd]*int64) {
+func (l *Load) numbers() (all [30 + RemovalEnd]*int64) {
 	f, a := &l.Recent, &l.All
 	first := [...]*int64{
 		&l.Active, &l.Inactive, &l.Delayed, &l.Oldest,
@@ -96,7 +98,7 @@ func (l *Load) numbers() (all [29 + RemovalEnd]*int64) {
 	for r := range l.Tally.Removed {
 		all[len(first)+r] = &l.Tally.Removed[r]
 	}
-	copy(all[len(first)+len(l.Tally.Removed):], []*int64{&l.FailedMessages, &f.Moved, &a.Moved})
+	copy(all[len(first)+len(l.Tally.Removed):], []*int64{&l.FailedMessages, &f.Moved, &a.Moved, &l.FilteredTotal})
 	return all
 }
 
@@ -111,6 +113,7 @@ func (l *Load) Add(other *Load) {
 	l.Failing = max(l.Failing, other.Failing)
 	l.Blocked = max(l.Blocked, other.Blocked)
 	l.Discarded += other.Discarded
+	l.FilteredTotal += other.FilteredTotal
 	l.FailedMessages += other.FailedMessages
 	l.RecentlyLost += other.RecentlyLost
 	l.BlockedGroups += other.BlockedGroups

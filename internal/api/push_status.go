@@ -18,6 +18,8 @@ type PushStatus struct {
 	Discards Discards `json:"discards,omitzero"`
 	// FailedMessages counts the messages in StateFailed. The leader adds it too.
 	FailedMessages int64 `json:"failedMessages,omitempty"`
+	// Filtered counts the published messages that the subscription's filters did not accept. The leader adds it too.
+	Filtered int64 `json:"filtered,omitempty"`
 }
 
 // Record adds the result of an attempt.

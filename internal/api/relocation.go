@@ -96,6 +96,8 @@ type Placement struct {
 	CounterFloor uint64
 	Since        int64 // when the last move, split or merge finished or was aborted; Unix milliseconds
 	Pinned       bool  // the controller does not relocate it automatically
+	// Discards is the sum over the retired shards, or nil. Only snapshots of the metadata have it. It is never modified.
+	Discards *Discards `json:"-"`
 }
 
 // Epoch numbers the layouts of a queue, from 1.

@@ -14,15 +14,15 @@ type Trace struct {
 	// Incomplete is set if steps may be missing: a set did not reply, its leader is missing a part of the index, or there are too
 	// many steps. It is also set if a forced failover may have undone the last step.
 	Incomplete bool `json:"incomplete,omitempty"`
-	// Unrecorded is set if the trace index does not cover the log entry that the id names. It says nothing about whether the message
-	// exists.
+	// Unrecorded is set if the trace index does not cover the log entry that the id names, or if this site does not know
+	// the message's queue or subscription yet. It says nothing about whether the message exists.
 	Unrecorded bool `json:"unrecorded,omitempty"`
 	// OtherSiteMissing is set, together with Incomplete, if the linked site or one of its sets did not reply. Copies may
 	// then be out of date.
 	OtherSiteMissing bool `json:"-"`
 }
 
-// TraceLocation is a queue or a subscription. Sets know only the shard; the router adds the names.
+// TraceLocation is a queue, a subscription or a topic. Sets know only the shard; the router adds the names.
 type TraceLocation struct {
 	Shard        ShardID `json:"shard"`
 	Queue        string  `json:"-"`
@@ -32,13 +32,13 @@ type TraceLocation struct {
 	Deleted      bool    `json:"-"` // it was deleted while it had the message, and its names are unknown
 }
 
-// String returns the name of the queue, or TOPIC/SUBSCRIPTION. It is empty if the location has no name, or the reader may not see
+// String returns the name of the queue or topic, or TOPIC/SUBSCRIPTION. It is empty if the location has no name, or the reader may not see
 // the name.
 func (p TraceLocation) String() string {
-	if p.Topic != "" {
+	if p.Subscription != "" {
 		return p.Topic + "/" + p.Subscription
 	}
-	return p.Queue
+	return p.Queue + p.Topic
 }
 
 // Step is one thing that happened to a message. Times are Unix milliseconds.
@@ -60,6 +60,9 @@ type Step struct {
 	Import string `json:"-"`
 	// OtherSite is set if the linked site has recorded the step. Nodes are then nodes of that site.
 	OtherSite bool `json:"-"`
+	// Rejecting is the first and the last shard of a range of subscriptions, in a StepFiltered whose At is still their
+	// topic. The router replaces that step by one for each subscription.
+	Rejecting [2]ShardID `json:"-"`
 }
 
 // StepKind says what happened.
@@ -93,6 +96,9 @@ const (
 	StepRedriven    StepKind = "redriven"    // By: a failed message is delivered again
 
 	StepHandlerFailed StepKind = "handlerFailed" // By, Count, Text: the consumer has reported an error
+
+	StepFiltered  StepKind = "filtered"  // the subscription's filters did not accept it
+	StepUnmatched StepKind = "unmatched" // By: it was published to the topic At, and no subscription got it
 )
 
 // TraceCopy is the state of a message in one queue or subscription.
@@ -112,6 +118,7 @@ const (
 	StateRolledBack State = "rolledBack" // it was prepared, and then rolled back
 	StateExpired    State = "expired"    // it was not deleted within its retention
 	StateCleared    State = "cleared"    // its queue was emptied
+	StateFiltered   State = "filtered"   // no subscription of its topic got it
 )
 
 // Filter removes the steps and copies at locations for which known returns false, and clears such locations in Step.Other. known may

@@ -50,6 +50,9 @@ func (m *Machine) completeHandover(c *Call, call *api.Handover, r *broker.Result
 			reply.Payload = m.b.DedupState(id)
 		case api.StepRetire:
 			reply.Floor = m.b.Floor(id)
+			if discards, _ := m.b.Discards(id, m.now); discards.Total() > 0 {
+				reply.Payload = api.Payload(discards)
+			}
 		case api.StepPrepareCopy:
 			reply.Copy = m.b.Since(id)
 			if !m.b.Serves(id) {

@@ -259,6 +259,7 @@ func (ll *loadLister) countersOf(id api.ShardID) api.Load {
 	load.Failing, load.Blocked = ll.failing(id, st.Active+st.Inactive)
 	discards, recentlyLost := ll.b.Discards(id, ll.now)
 	load.Discarded, load.RecentlyLost = discards.Total(), recentlyLost
+	load.FilteredTotal = ll.b.Filtered(id)
 	if s.traffic == nil {
 		return load
 	}

@@ -69,7 +69,7 @@ func (v *shardViews) markListed(id api.ShardID, load *api.Load) {
 		return
 	}
 	s.changed = false
-	if load.Messages()+load.Discarded == 0 && !v.b.Paused(id) {
+	if load.Messages()+load.Discarded+load.FilteredTotal == 0 && !v.b.Paused(id) {
 		v.omitLater(s)
 	}
 	if at := v.b.NextWake(id, v.now); at != 0 && (s.changesAt <= v.now || at < s.changesAt) {

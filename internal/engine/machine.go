@@ -116,6 +116,7 @@ func (m *Machine) connectParts() {
 	m.mirrors = mirroring.NewSender(mirroring.Config{
 		Set: cfg.Set, Logger: cfg.Logger, QueueName: cfg.queueName, Link: cfg.Link, Seeds: seeds, RequestBytes: cfg.exportBytes(),
 		Broker: m.Broker, Now: func() int64 { return m.now }, Go: cfg.Go, Read: cfg.Read, SetAlarm: alarms.set, Propose: m.proposeMirrorStep,
+		SharedLevel: state.sharedLevel,
 	})
 	m.guard = mirrorGuard{replicaState: state, mirrors: m.mirrors, enqueue: enqueue}
 

@@ -88,6 +88,7 @@ func (rs *replicaState) statusPayload(id api.ShardID) []byte {
 		status = known.PushStatus
 	}
 	status.Discards, _ = rs.b.Discards(id, rs.now)
+	status.Filtered = rs.b.Filtered(id)
 	status.FailedMessages = rs.b.Failed(id)
 	if status == (api.PushStatus{}) {
 		return nil

@@ -50,7 +50,7 @@ func (m *Machine) countRemovals() {
 	}
 }
 
-// MayRetire reports whether a shard is sealed and empty, and has no recent loss. Its counts of discards end with it, so an earlier
+// MayRetire reports whether a shard is sealed and empty, and has no recent loss. Its api.MetricLost ends with it, so an earlier
 // retirement would clear the alarm, or prevent it if the loss is what emptied the shard.
 func (m *Machine) MayRetire(id api.ShardID) bool {
 	_, recentlyLost := m.b.Discards(id, m.now)

@@ -46,8 +46,12 @@ func (tr *tracer) tracedUntil(out *broker.Output) int64 {
 		}
 	}
 	for i := range out.Events() {
-		if out.Events()[i].Kind == event.Relocated { // all later events are found through this one, and a copy has no attributes yet
+		switch e := &out.Events()[i]; e.Kind {
+		case event.Relocated: // all later events are found through this one, and a copy has no attributes yet
 			retention = broker.MaxRetention * time.Millisecond
+		case event.Filtered: // the entry may have touched no shard
+			a, _, _ := tr.b.Attributes(e.Other)
+			retention = max(retention, a.MaxLifetime())
 		}
 	}
 	for _, id := range out.Touched {

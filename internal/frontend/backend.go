@@ -210,8 +210,9 @@ func (b *Backend) Jobs(ctx context.Context, t Target) ([]api.QueueJob, error) {
 	return jobs, err
 }
 
-// Trace omits the queues for which the caller lacks the permission, and the subscriptions whose settings the caller may not see. A
-// consumer's error text may quote the message, so only callers that may peek at messages get that text.
+// Trace omits the queues for which the caller lacks the permission, and the topics and subscriptions whose settings
+// the caller may not see. A consumer's error text may quote the message, so only callers that may peek at messages get
+// that text.
 func (b *Backend) Trace(ctx context.Context, t Target, id api.MsgID, copyUUID ...string) (*api.Trace, error) {
 	trace, err := b.unguardedFor(&t).Trace(ctx, t.owner, id, copyUUID...)
 	if err != nil {
@@ -221,8 +222,11 @@ func (b *Backend) Trace(ctx context.Context, t Target, id api.MsgID, copyUUID ..
 		if p.Deleted {
 			return b.canSeeEveryQueue(&t)
 		}
-		if p.Topic != "" {
+		if p.Subscription != "" {
 			return b.isAllowed(t.caller, GetSubscriptionAttributes, p.Topic, p.Subscription)
+		}
+		if p.Topic != "" {
+			return b.isAllowed(t.caller, GetTopicAttributes, p.Topic, "")
 		}
 		return b.canSee(&t, p.Queue, "")
 	})

@@ -54,6 +54,9 @@ func (r *Router) traceThere(ctx context.Context, id api.MsgID) siteFindings {
 func (there *siteFindings) mergeWith(table Table, here []trace.Findings) []trace.Findings {
 	uncertain := false
 	for shard, last := range trace.Interleave(here, there.Sets, there.ahead) {
+		if last.Kind.OfTopic() { // it has changed no message
+			continue
+		}
 		failover, at := there.Failover, last.Time+there.ahead
 		if last.OtherSite {
 			failover, at = table.Sites().LastFailover(), last.Time-there.ahead

@@ -421,6 +421,9 @@ func (r *Router) QueueAttributes(ctx context.Context, owner, name string) (*api.
 		})
 		sum.Active, sum.Partial = max(sum.Active, 1), true
 	}
+	if retired := q.Placement.Discards; retired != nil { // not t.q, which may include a shard that has answered
+		sum.Discards.Add(retired)
+	}
 	return r.withDeadLetterName(q), sum, nil
 }
 

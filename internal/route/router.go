@@ -26,6 +26,7 @@ type Table interface {
 	Subscription(topic api.TopicID, name string) *api.Subscription // ignores case; nil: not found
 	Subscriptions(topic api.TopicID) []*api.Subscription           // by creation time, then name
 	TopicByID(api.TopicID) *api.Topic                              // nil: not found
+	Deleted(api.ShardID) bool                                      // false also if the table does not know the id yet
 	SubscriptionByShard(api.ShardID) *api.Subscription             // nil: not found
 
 	// These lists cost what they return; see meta.Table.

@@ -46,6 +46,7 @@ func (r *Router) Trace(ctx context.Context, owner string, id api.MsgID, copyUUID
 		all = buildTrace(parts)
 	}
 	asking.Wait()
+	table = r.cfg.Meta.Table() // it may have learned of more queues meanwhile
 	if linked {
 		parts = there.mergeWith(table, parts)
 		all = buildTrace(parts)
@@ -54,8 +55,10 @@ func (r *Router) Trace(ctx context.Context, owner string, id api.MsgID, copyUUID
 		all = new(trace.BuildCopy(originOfCopy(id, copyUUID[0]), parts...))
 		all.Steps = inOrder(all.Steps)
 	}
+	all.Unrecorded = all.Unrecorded || hasUnknownPlace(table, all)
 	all.OtherSiteMissing = linked && !there.Answered
-	all.Incomplete = all.Incomplete || all.OtherSiteMissing || unanswered != nil || hasGap(all)
+	all.Incomplete = all.Incomplete || all.Unrecorded || all.OtherSiteMissing || unanswered != nil || hasGap(all)
+	all.Steps = expandFiltered(table, all.Steps)
 	deleted := keepDiscardsOfDeleted(all, owner)
 	all.Filter(func(p *api.TraceLocation) bool {
 		p.Deleted = deleted[p.Shard]
@@ -84,6 +87,43 @@ func buildTrace(parts []trace.Findings) *api.Trace {
 	return t
 }
 
+// hasUnknownPlace reports whether the other site has recorded a step in a queue or subscription that it has created so
+// recently that the table does not have it. Such a step cannot be shown, because its owner is not known.
+func hasUnknownPlace(table Table, t *api.Trace) bool {
+	return slices.ContainsFunc(t.Steps, func(s api.Step) bool {
+		return s.OtherSite && resolve(table, &s.At) == "" && !table.Deleted(s.At.Shard)
+	})
+}
+
+// expandFiltered replaces each api.StepFiltered of a topic by one for each of its subscriptions that still exists. The
+// new steps follow the steps of the publish with which the trace begins.
+func expandFiltered(table Table, steps []api.Step) []api.Step {
+	var filtered, others []api.Step
+	var subscriptions []*api.Subscription // a message is published to only one topic
+	for _, s := range steps {
+		if s.Kind != api.StepFiltered {
+			others = append(others, s)
+			continue
+		}
+		if subscriptions == nil {
+			subscriptions = table.Subscriptions(api.TopicID(s.At.Shard.Queue()))
+		}
+		for _, sub := range subscriptions {
+			if shard := sub.ID.Shard(); s.Rejecting[0] <= shard && shard <= s.Rejecting[1] {
+				s.At.Shard = shard
+				filtered = append(filtered, s)
+			}
+		}
+	}
+	at := 0
+	for i, s := range others {
+		if s.Kind == api.StepPublished || s.Kind == api.StepUnmatched {
+			at = i + 1
+		}
+	}
+	return slices.Insert(others, at, filtered...)
+}
+
 // mayEndInDeleted reports whether a copy of the message may have been in a deleted queue or subscription. That may have been the
 // account's only one in its set.
 func mayEndInDeleted(table Table, t *api.Trace) bool {
@@ -97,7 +137,7 @@ func mayEndInDeleted(table Table, t *api.Trace) bool {
 		}
 	}
 	return len(t.Steps) == 0 || hasGap(t) || slices.ContainsFunc(t.Steps, func(s api.Step) bool {
-		return !followed[s.At.Shard] || resolve(table, &s.At) == ""
+		return s.Kind != api.StepFiltered && (!followed[s.At.Shard] || resolve(table, &s.At) == "")
 	})
 }
 

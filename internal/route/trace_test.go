@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/meta"
 )
 
 func TestMessageArrivesAfterItHasLeftWhateverTheClocksSay(t *testing.T) {
@@ -25,4 +26,15 @@ func TestMessageArrivesAfterItHasLeftWhateverTheClocksSay(t *testing.T) {
 	require.False(t, hasGap(&api.Trace{Steps: s, Copies: there}))
 	require.True(t, hasGap(&api.Trace{Steps: []api.Step{s[0], s[1], s[4]}, Copies: there}), "the second set has lost its part")
 	require.True(t, hasGap(&api.Trace{Steps: s[:2]}), "it has left, and not arrived")
+}
+
+type allDeleted struct{ Table }
+
+func (allDeleted) Deleted(api.ShardID) bool { return true }
+
+func TestQueueThatThisSiteDoesNotKnowYetIsNotTakenForDeleted(t *testing.T) {
+	table, queue := meta.New().Table(), api.TraceLocation{Shard: api.QueueID(7).Shard(0)}
+	sent := &api.Trace{Steps: []api.Step{{Kind: api.StepSent, At: queue, OtherSite: true}}}
+	require.True(t, hasUnknownPlace(table, sent))
+	require.False(t, hasUnknownPlace(allDeleted{table}, sent))
 }

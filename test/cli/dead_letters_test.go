@@ -130,7 +130,7 @@ func TestFailingSubscriptionAndItsDeadLetters(t *testing.T) {
 
 	mustRun(t, server, "queue", "redrive", "failed", "--from", "news/erp")
 	require.Regexp(t, `news topic-\S+ 1 [0-9.]+ 1 endpoint-failing`, collapseSpaces(mustRun(t, server, "topic", "list")))
-	require.Regexp(t, ` 1 [0-9.]+ yes 0 0 endpoint-failing`, collapseSpaces(mustRun(t, server, "subscription", "list", "news")))
+	require.Regexp(t, ` 1 [0-9.]+ yes 0 0 0 endpoint-failing`, collapseSpaces(mustRun(t, server, "subscription", "list", "news")))
 	failAllAttempts(t, c)
 	awaitOutput(t, server, id+" ready", "queue", "peek", "failed")
 	require.Equal(t, 8, strings.Count(mustRun(t, server, "trace", id), " pushing "))

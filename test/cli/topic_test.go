@@ -117,7 +117,7 @@ func TestSubscriptionSettings(t *testing.T) {
 		"--push-secret", "0123456789abcdef", "--rate", "20", "--concurrency", "4", "--ordered", "--dead-letter", "failed")
 	mustRun(t, url, "subscription", "create", "news", "web", "--http", "http://example.com")
 	require.Contains(t, collapseSpaces(mustRun(t, url, "subscription", "list", "news")),
-		"hook http https://example.com/hook subsc-00000003 0 0 no 0 0 web http http://example.com subsc-00000004")
+		"hook http https://example.com/hook subsc-00000003 0 0 no 0 0 0 web http http://example.com subsc-00000004")
 	require.Contains(t, collapseSpaces(mustRun(t, url, "subscription", "show", "news", "hook")),
 		"topic news name hook protocol http endpoint https://example.com/hook tags keys undelivered 0 "+
 			"strategy backoff format cloudevents signed yes rate 20 per second concurrency 4 ordered yes dead-letter queue failed created 2")

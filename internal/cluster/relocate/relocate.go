@@ -45,8 +45,9 @@ const (
 type driver struct {
 	Cluster
 	*api.Relocation
-	committed bool   // the relocation is known to have passed its commit point; false may mean unknown
-	floor     uint64 // higher than every counter of the retired shard
+	committed bool          // the relocation is known to have passed its commit point; false may mean unknown
+	floor     uint64        // higher than every counter of the retired shard
+	discards  *api.Discards // of the retired shard; nil: none
 }
 
 // Run drives a relocation to its end. After an error, call it again with the relocation's current record from the table. Every step
@@ -89,9 +90,11 @@ func (c *driver) advance(ctx context.Context) error {
 		return c.copy(ctx)
 	}
 	reply, err := c.step(ctx, c.From[0], api.Handover{Step: api.StepRetire})
-	if err == nil {
-		c.floor = reply.Floor
+	if err != nil {
+		return err
 	}
+	c.floor = reply.Floor
+	c.discards, err = api.ReadPayload[*api.Discards](reply.Payload)
 	return err
 }
 
@@ -155,7 +158,10 @@ func (c *driver) dropAll(ctx context.Context) error {
 }
 
 func (c *driver) report(ctx context.Context, stage api.RelocationStage, why abortReason) error {
-	if err := c.Relocated(ctx, &meta.ReportRelocation{Of: c.QueueID, Epoch: c.Epoch, Stage: stage, Floor: c.floor, Why: string(why)}); err != nil {
+	report := &meta.ReportRelocation{
+		Of: c.QueueID, Epoch: c.Epoch, Stage: stage, Floor: c.floor, Why: string(why), Discards: c.discards,
+	}
+	if err := c.Relocated(ctx, report); err != nil {
 		return fmt.Errorf("cannot record the relocation stage %v in the cluster's metadata (set 0): %w", stage, err)
 	}
 	return nil

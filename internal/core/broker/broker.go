@@ -47,9 +47,9 @@ type Broker struct {
 	sizes   []uint32        // scratch buffer
 	shares  []share         // scratch buffer
 
-	candidates []subscription // scratch buffer
-	filtered   []Counted      // scratch buffer
-	unparsed   []api.ShardID  // added subscriptions whose filter policies may not be parsed yet; not replicated
+	candidates []bool        // scratch buffer
+	rejections []rejection   // scratch buffer
+	unparsed   []api.ShardID // added subscriptions whose filter policies may not be parsed yet; not replicated
 
 	changedFailed api.RemovalCounts // the messages of the last ChangeFailed, by their reasons; not replicated
 }

@@ -94,3 +94,22 @@ func TestReopenedSubscription(t *testing.T) {
 	require.ErrorIs(t, open(id, true, subscriber), api.ErrQueueNotExist, "the topic is deleted")
 	require.ErrorIs(t, open(queue, true, nil), api.ErrQueueNotExist)
 }
+
+func TestRetiredShardKeepsItsDiscardsThroughASnapshot(t *testing.T) {
+	r, id := newRig(t), api.QueueID(1).Shard(0)
+	r.one(start, command.Op{Call: &api.RaiseLevel{Level: api.FeatureLastingCounts}})
+	retire := &api.Handover{Step: api.StepRetire, Epoch: 3}
+	for _, call := range []api.Call{
+		&api.OpenShard{}, &api.Send{Bodies: [][]byte{{1}}}, &api.Handover{Step: api.StepSeal, Epoch: 2}, &api.Clear{},
+		retire, retire,
+	} {
+		r.one(start, command.Op{Shard: id, Call: call})
+	}
+	restored, err := Decode(r.b.set, r.b.Encode())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, _ := restored.Discards(id, start); restored.Has(id) || got.Counts[api.DiscardPurged] != 1 {
+		t.Errorf("the shard exists: %t; its discards are %v", restored.Has(id), got)
+	}
+}

@@ -55,7 +55,7 @@ func (b *Broker) follow(batch *command.Batch, op *command.Op, r *Result, out *Ou
 	case *command.Install:
 		fits = b.install(t, c, out)
 	case *command.SetDiscards:
-		fits = b.setDiscards(t, op.Shard, c)
+		fits = t.role == Following && b.setDiscards(t, op.Shard, b.shards[op.Shard], c)
 	case *command.TakeOver:
 		fits = b.takeOver(t, c.Sum, out)
 	default:
@@ -267,12 +267,7 @@ func (b *Broker) replace(t *ownership, role Role, f *UnitSnapshot, out *Output) 
 
 // AddTakeOver adds the operations of the last change of a unit that this set has handed over. now is the set's time.
 func (b *Broker) AddTakeOver(change *command.Builder, unit api.ShardID, now int64) {
-	for _, m := range b.members(unit) {
-		if d := m.shard.discards; d != nil {
-			call := &command.SetDiscards{Counts: d.counts, RecentlyLost: d.recentlyLost, SinceLoss: b.at(now) - d.lastLoss}
-			change.Add(command.Op{Shard: m.id, Call: call})
-		}
-	}
+	addCounts(change, b.members(unit), b.at(now))
 	change.Add(command.Op{Shard: unit, Call: &command.TakeOver{Sum: b.SumOf(unit)}})
 }
 

@@ -65,6 +65,9 @@ func (c *copies) play(units ...api.ShardID) {
 		}
 		c.give(unit, c.a.Time(), func(b *command.Builder) { c.a.AddTakeOver(b, unit, c.a.Time()) })
 		for _, m := range c.a.members(unit) {
+			if want, got := c.a.Filtered(m.id), c.to.Filtered(m.id); got != want {
+				c.Fatalf("shard %d has filtered out %d messages, but its copy %d", m.id, want, got)
+			}
 			want, _ := c.a.Discards(m.id, 0)
 			if got, _ := c.to.Discards(m.id, 0); got.Counts != want.Counts {
 				c.Fatalf("shard %d has discarded %v, but its copy %v", m.id, want.Counts, got.Counts)
@@ -227,7 +230,7 @@ func (c *copies) apply(to *Broker, now int64, out *Output, ops func(*command.Bui
 	return batch
 }
 
-// equal compares the snapshots of a unit's shards at the owner and the copy, ignoring body locations, meters and counts of discards.
+// equal compares the snapshots of a unit's shards at the owner and the copy, ignoring body locations, meters and counts.
 func (c *copies) equal(unit api.ShardID) {
 	snapshot := func(b *Broker) (all []byte) {
 		for _, m := range b.members(unit) {
@@ -240,6 +243,7 @@ func (c *copies) equal(unit api.ShardID) {
 			m.shard.EachPrepared(func(h PreparedMessage) bool { return nowhere.StagePrepared(PreparedMessage{ID: h.ID, Sent: 1}) })
 			s.AdoptStaged(&nowhere, 3)
 			s.meter, s.discards = nil, nil
+			s.setFiltered(0)
 			all = s.appendSnapshot(all, b.level)
 		}
 		return all

@@ -439,6 +439,11 @@ func (h *history) step(ops []command.Op) {
 	h.same("results (-replica +other)", h.out.Results, h.outB.Results)
 	h.same("placed (-replica +other)", h.out.Placed, h.outB.Placed)
 	h.same("events (-replica +other)", h.out.Events(), h.outB.Events())
+	for id, s := range h.m.shards {
+		if got := h.a.Filtered(id); got != s.filtered {
+			h.Fatalf("shard %d has filtered out %d messages, and in the model %d", id, got, s.filtered)
+		}
+	}
 	if traced {
 		h.compareRemovals(before)
 		h.compareEvents(before)

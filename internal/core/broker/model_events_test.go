@@ -44,6 +44,9 @@ func (m *model) conditions() map[location]condition {
 // compareEvents checks that a batch's events lead from the state of the model's messages before the batch to their state now.
 func (h *history) compareEvents(all map[location]condition) {
 	for _, e := range h.out.Events() {
+		if e.Kind.OfTopic() {
+			continue
+		}
 		if e.Kind == event.Cleared {
 			maps.DeleteFunc(all, func(at location, c condition) bool {
 				return at.shard == e.Shard && (c.state != dead || e.Count != event.ExceptLeaving)

@@ -45,6 +45,8 @@ type message struct {
 type modelLane struct{ low, floor, age, tail uint64 }
 
 type modelShard struct {
+	filtered int64
+
 	id       api.ShardID
 	index    uint64
 	level    api.SetLevel // in force now

@@ -65,7 +65,13 @@ func oneByOne(c *api.Publish) (parts []*api.Publish) {
 func (m *model) publishTogether(topic api.ShardID, c *api.Publish, first uint16) (placed []Placed) {
 	for _, id := range m.ids() {
 		s := m.shards[id]
-		if s.sub == nil || s.sub.Topic != topic || !wants(s.sub, c) {
+		if s.sub == nil || s.sub.Topic != topic {
+			continue
+		}
+		if !wants(s.sub, c) {
+			if !s.sub.Inactive && m.level >= api.FeatureFilteredCounts {
+				s.filtered += int64(len(c.Bodies))
+			}
 			continue
 		}
 		s.settle(m.time)

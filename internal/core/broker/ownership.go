@@ -51,11 +51,12 @@ func (r Role) String() string {
 type ownership struct {
 	id       api.ShardID
 	role     Role
-	epoch    uint64 // of the newest relocation that has reached this set
-	aborted  bool   // that relocation was aborted
-	newChild bool   // that relocation created this child shard, which has inherited nothing yet
-	since    uint64 // log index at which the unit came here; older messages are not stored where their ids say
-	floor    uint64 // of a retired shard: at or above all its counters
+	epoch    uint64    // of the newest relocation that has reached this set
+	aborted  bool      // that relocation was aborted
+	newChild bool      // that relocation created this child shard, which has inherited nothing yet
+	since    uint64    // log index at which the unit came here; older messages are not stored where their ids say
+	floor    uint64    // of a retired shard: at or above all its counters
+	discards *discards // of a retired shard, for the metadata; nil: none
 	// time depends on the role. For a copy or mirror it is the unit's time at the latest change; for HandedOver, the unit's time at
 	// the hand-over; for Gone, the set's time when the unit left.
 	time int64

@@ -39,15 +39,13 @@ func (b *Broker) publish(op *command.Op, c *api.Publish, r *Result, out *Output)
 	b.markShipped(ownership, r, out)
 	b.recordNewestID(ownership, op)
 	b.countPublish(op)
-	if b.isCounted(op.Shard) {
-		out.Filtered = append(out.Filtered, b.filtered...)
-	}
+	b.recordRejections(op.Shard, out)
 	for _, s := range b.shares {
 		b.place(s, op, out)
 	}
 }
 
-// match sets b.shares to the messages that each subscription receives, and b.filtered to those that it does not. duplicate is nil, or
+// match sets b.shares to the messages that each subscription receives, and b.rejections to those that it does not. duplicate is nil, or
 // marks the messages to leave out.
 //
 // This is the only place where the state depends on a stored body. Every replica, copy and mirror has the same body in its batch. A
@@ -66,20 +64,11 @@ type bodySource func(i int) (body []byte, damaged bool)
 // applyFilters does the work of match. All messages of a publish have the same tags and routing key. They are matched together, unless a
 // filter reads anything else or there are duplicates.
 func (b *Broker) applyFilters(op *command.Op, c *api.Publish, duplicate []bool, budget *filterpolicy.Budget, bodies bodySource) *api.Error {
-	inputs, distinct := topic.Inputs(0), int64(op.N)
-	for _, is := range duplicate {
-		if is {
-			distinct--
-		}
-	}
-	b.candidates, b.filtered = b.candidates[:0], b.filtered[:0]
-	for _, s := range b.topics[op.Shard] {
+	inputs, all := topic.Inputs(0), b.topics[op.Shard]
+	b.candidates, b.rejections = b.candidates[:0], b.rejections[:0]
+	for _, s := range all {
 		inputs |= s.shard.sub.filter.Inputs()
-		if s.shard.sub.filter.AcceptsPublication(&c.Publication) {
-			b.candidates = append(b.candidates, s)
-		} else if !s.shard.sub.Inactive {
-			b.filtered = append(b.filtered, Counted{s.id, distinct})
-		}
+		b.candidates = append(b.candidates, s.shard.sub.filter.AcceptsPublication(&c.Publication))
 	}
 	if len(c.Attributes) == 0 {
 		inputs &^= topic.Headers
@@ -94,16 +83,23 @@ func (b *Broker) applyFilters(op *command.Op, c *api.Publish, duplicate []bool, 
 			continue
 		}
 		message, before := messageForFilters(c, i, inputs, budget, bodies), len(b.shares)
-		for _, s := range b.candidates {
-			if s.shard.sub.filter.AcceptsContent(&message) && !b.originalAccepts(s.shard.sub, &c.Publication, &message) {
-				b.shares = append(b.shares, share{s, op.First + uint16(i), n})
-			} else if !s.shard.sub.Inactive {
-				b.filtered = append(b.filtered, Counted{s.id, int64(n)})
+		slot := op.First + uint16(i)
+		for k, s := range all {
+			switch sub := s.shard.sub; {
+			case sub.Inactive:
+			case !b.candidates[k] || !sub.filter.AcceptsContent(&message):
+				b.reject(all, k, slot, n)
+			case !b.originalAccepts(sub, &c.Publication, &message):
+				b.shares = append(b.shares, share{s, slot, n})
 			}
 		}
-		if len(b.shares) == before && !c.AllowUnmatched {
+		if len(b.shares) > before {
+			continue
+		}
+		if !c.AllowUnmatched {
 			return api.ErrNoMatch
 		}
+		b.rejections = append(b.rejections, rejection{first: slot, n: n})
 	}
 	return nil
 }

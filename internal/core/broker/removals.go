@@ -7,6 +7,7 @@ import (
 	"github.com/opencmq/cmq/internal/base/codec"
 	"github.com/opencmq/cmq/internal/core/command"
 	"github.com/opencmq/cmq/internal/core/event"
+	"github.com/opencmq/cmq/internal/core/sorted"
 )
 
 // The code that removes messages does not count them. Every change of a shard runs inside touch, which compares the number of stored
@@ -43,9 +44,9 @@ func (b *Broker) account(id api.ShardID, s *shard, expected, held int64, out *Ou
 	left := expected + prepared - s.Backlog()
 	out.Shrunk = out.Shrunk || left > 0 && !id.Internal()
 	switch {
-	case left == 0 || !b.isCounted(id):
-	case left < 0:
+	case left < 0 && b.isCounted(id):
 		out.Rewound = append(out.Rewound, Counted{id, -left})
+	case left <= 0, id.Internal(), b.following != nil && b.level < api.FeatureLastingCounts:
 	case b.evicts():
 		b.recordEviction(id, s, out)
 	default:
@@ -102,7 +103,9 @@ func removalBy(call api.Call, by api.Caller, s *shard) api.Removal {
 
 func (b *Broker) recordRemoval(s *shard, r Removed, out *Output) {
 	how, n := r.How, r.N
-	out.Removed = append(out.Removed, r)
+	if b.isCounted(r.Shard) {
+		out.Removed = append(out.Removed, r)
+	}
 	if !how.IsDiscard() || b.level < api.FeatureDiscardCountsInSet {
 		return
 	}
@@ -131,7 +134,7 @@ func (b *Broker) discardAll(id api.ShardID, s *shard, out *Output) {
 	}
 }
 
-// discards counts the messages that a shard has discarded at this site. A value is never modified, so snapshots may share it.
+// discards counts the messages that a shard has discarded. A value is never modified, so snapshots may share it.
 type discards struct {
 	counts       api.RemovalCounts
 	recentlyLost int64 // messages lost since the last api.LossMemory without a loss, as of lastLoss
@@ -146,17 +149,32 @@ func (d *discards) lostAt(now int64) int64 {
 	return d.recentlyLost
 }
 
-// setDiscards applies a SetDiscards to the copy t, and reports whether it is valid. If this set has not been raised to the level of the
-// counts yet, it drops them, because its snapshots would not have them.
-func (b *Broker) setDiscards(t *ownership, id api.ShardID, c *command.SetDiscards) bool {
-	s := b.shards[id]
-	if t.role != Following || s == nil || s.ownership != t {
+// addCounts adds a SetDiscards for each of a unit's shards that has counts. now is the set's time.
+func addCounts(change *command.Builder, members subscriptions, now int64) {
+	for _, m := range members {
+		call := command.SetDiscards{Filtered: m.shard.filtered()}
+		if d := m.shard.discards; d != nil {
+			call.Counts, call.RecentlyLost, call.SinceLoss = d.counts, d.recentlyLost, now-d.lastLoss
+		}
+		if call != (command.SetDiscards{}) {
+			change.Add(command.Op{Shard: m.id, Call: &call})
+		}
+	}
+}
+
+// setDiscards applies a SetDiscards to the shard s of the copy or mirror t, and reports whether it is valid. If this set
+// has not been raised to the level of the counts yet, it drops them, because its snapshots would not have them.
+func (b *Broker) setDiscards(t *ownership, id api.ShardID, s *shard, c *command.SetDiscards) bool {
+	if s == nil || s.ownership != t {
 		return false
 	}
 	if b.level < api.FeatureDiscardCountsInSet {
 		return true
 	}
 	b.saveForSnapshot(id, s)
+	if b.level >= api.FeatureFilteredCounts {
+		s.setFiltered(c.Filtered)
+	}
 	d := &discards{counts: c.Counts, recentlyLost: c.RecentlyLost}
 	if c.RecentlyLost > 0 {
 		d.lastLoss = max(b.time-c.SinceLoss, 1)
@@ -179,15 +197,29 @@ func fieldsOfDiscards(f *codec.Form, d **discards) {
 	}
 }
 
-// Discards returns the messages that a shard has discarded at this site, and the value of api.MetricLost at now.
+func fieldsOfRetiredDiscards(f *codec.Form, all *ownerships) {
+	sorted.AsMap(all).Scan(func(_ api.ShardID, t *ownership) bool {
+		if t.role == Gone {
+			fieldsOfDiscards(f, &t.discards)
+		}
+		return true
+	})
+}
+
+// Discards returns the messages that a shard, which may be retired, has discarded, and the value of api.MetricLost at now.
 func (b *Broker) Discards(id api.ShardID, now int64) (all api.Discards, recentlyLost int64) {
-	s := b.shards[id]
-	if s == nil || s.discards == nil {
+	var d *discards
+	if s := b.shards[id]; s != nil {
+		d = s.discards
+	} else if t := b.ownershipOf(id); t != nil {
+		d = t.discards
+	}
+	if d == nil {
 		return all, 0
 	}
-	all.Counts = s.discards.counts
-	if s.discards.lastLoss != 0 {
-		all.LastLoss = time.UnixMilli(b.display.At(s.discards.lastLoss))
+	all.Counts = d.counts
+	if d.lastLoss != 0 {
+		all.LastLoss = time.UnixMilli(b.display.At(d.lastLoss))
 	}
-	return all, s.discards.lostAt(b.at(now))
+	return all, d.lostAt(b.at(now))
 }

@@ -102,6 +102,8 @@ func (b *Broker) replicate(batch *command.Batch, op *command.Op, r *Result, out 
 	switch c := op.Call.(type) {
 	case *command.Stage:
 		fits = seeds && b.keepStaged(t, op, c, out)
+	case *command.SetDiscards:
+		fits = seeds && b.setDiscards(t, op.Shard, b.shardOfCopy(t, op.Shard), c)
 	case *command.Install:
 		fits = seeds && b.installSeed(t, c, out)
 	default:
@@ -165,6 +167,13 @@ func (b *Broker) installSeed(t *ownership, c *command.Install, out *Output) bool
 		return false
 	}
 	t.local = localMirrorState{promised: f.mirror.position}
+	if b.level >= api.FeatureLastingCounts {
+		for _, m := range f.members { // the encoded state has no counts
+			old := b.shards[m.id]
+			m.shard.discards = old.discards
+			m.shard.setFiltered(old.filtered())
+		}
+	}
 	b.replace(t, Standby, f, out)
 	b.finishMirrorChange(t, out)
 	out.Mirrors = append(out.Mirrors, t.id)

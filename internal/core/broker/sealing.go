@@ -122,7 +122,11 @@ func (b *Broker) retire(t *ownership, epoch uint64, out *Output) api.Progress {
 		return t.abort(epoch)
 	}
 	t.enter(epoch)
-	t.floor = b.shards[t.id].HighestCounter()
+	s := b.shards[t.id]
+	t.floor = s.HighestCounter()
 	b.vacate(t, out)
+	if b.level >= api.FeatureLastingCounts {
+		t.discards = s.discards
+	}
 	return api.ProgressCommitted
 }

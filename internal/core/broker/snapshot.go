@@ -32,7 +32,8 @@ import (
 //
 // Feature level 1 writes version 5, which has no level, downtimes, display clock, tombstone periods, jobs, meters or ownership
 // records. All other levels write version 6. From api.FeatureWallOffset on, the wall offset follows the display clock.
-// The shards have their discards from api.FeatureDiscardCounts on.
+// The shards have their discards from api.FeatureDiscardCounts on. From level 6 on, a subscription's shard ends with
+// its count of filtered messages, and the ownership records are followed by the optional discards of each that is Gone.
 //
 // The file that holds a snapshot has its own checksum. Replicas that applied the same batches write the same bytes, so the digest of
 // the state is the SHA-256 of the snapshot.
@@ -114,6 +115,9 @@ func (h *head) append(buf []byte) []byte {
 	if h.level >= api.FeatureRelocationInSet {
 		buf = codec.Append(buf, fieldsOfOwnerships, h.ownerships)
 	}
+	if h.level >= api.FeatureLastingCounts {
+		buf = codec.Append(buf, fieldsOfRetiredDiscards, h.ownerships)
+	}
 	return binary.AppendUvarint(buf, uint64(h.shards))
 }
 
@@ -136,6 +140,9 @@ func (s *shard) appendSnapshot(buf []byte, level api.SetLevel) []byte {
 	}
 	if level >= api.FeatureDiscardCountsInSet {
 		buf = codec.Append(buf, fieldsOfDiscards, &s.discards)
+	}
+	if level >= api.FeatureFilteredCounts && s.sub != nil {
+		buf = codec.AppendInt(buf, s.sub.filtered)
 	}
 	return buf
 }
@@ -263,6 +270,11 @@ func readHead(r *codec.Reader, set api.SetID) (head, error) {
 	if h.level >= api.FeatureRelocationInSet {
 		*h.ownerships = codec.Read(r, fieldsOfOwnerships)
 	}
+	if h.level >= api.FeatureLastingCounts {
+		f := codec.Form{Reader: *r}
+		fieldsOfRetiredDiscards(&f, h.ownerships)
+		*r = f.Reader
+	}
 	// The shards may be in other parts, so their number cannot be checked against the bytes that remain in this part.
 	h.shards = int(min(r.Uvarint(), 1<<40))
 	if r.Bad() || h.time < 0 {
@@ -330,6 +342,9 @@ func (s *shard) read(r *codec.Reader, id api.ShardID, level api.SetLevel, inPlac
 		f.Reader = *r
 		fieldsOfDiscards(&f, &s.discards)
 		*r = f.Reader
+	}
+	if level >= api.FeatureFilteredCounts && s.sub != nil {
+		s.sub.filtered = r.Int()
 	}
 	return nil
 }

@@ -67,7 +67,10 @@ func (b *Broker) saveForSnapshot(id api.ShardID, s *shard) {
 
 func (s *shard) freeze() *shard {
 	arrivals := slices.Clone(s.arrivalList())
-	frozen := &shard{Shard: s.Freeze(), version: s.version, sub: s.sub, arrivals: &arrivals, adopts: s.adopts, discards: s.discards}
+	frozen := &shard{Shard: s.Freeze(), version: s.version, arrivals: &arrivals, adopts: s.adopts, discards: s.discards}
+	if s.sub != nil {
+		frozen.sub = new(*s.sub)
+	}
 	if s.meter != nil {
 		frozen.meter = new(*s.meter)
 	}

@@ -15,17 +15,18 @@ import (
 //	publish ──► slots of the entry ◄──┬── position of subscription 1
 //	                                  └── position of subscription 3 (2 does not match)
 
-// subscriber holds the topic and filter of a subscription's shard. Snapshots share it, so its Subscriber never changes.
+// subscriber holds the topic and filter of a subscription's shard. Snapshots share its lists, so they never change.
 type subscriber struct {
 	api.Subscriber
-	filter *topic.Filter
+	filter   *topic.Filter
+	filtered int64 // see Broker.Filtered; 0 below api.FeatureFilteredCounts
 }
 
 func newSubscriber(s *api.Subscriber) *subscriber {
 	if s == nil {
 		return nil
 	}
-	return &subscriber{*s, topic.NewFilter(s)}
+	return &subscriber{Subscriber: *s, filter: topic.NewFilter(s)}
 }
 
 // subscriber returns the topic and filter of a subscription's shard, or nil for a queue's shard.
@@ -46,7 +47,7 @@ func (s *shard) change(to *api.Subscriber) {
 	}
 	c := *to
 	c.Topic, c.Forward = s.sub.Topic, s.sub.Forward
-	s.sub = newSubscriber(&c)
+	s.sub = &subscriber{c, topic.NewFilter(&c), s.sub.filtered}
 }
 
 // parsePolicy parses a new filter policy in the operation that brings it, so that the next publish does not parse those of a whole topic.

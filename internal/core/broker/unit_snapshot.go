@@ -6,6 +6,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/codec"
+	"github.com/opencmq/cmq/internal/core/command"
 	"github.com/opencmq/cmq/internal/core/queue"
 )
 
@@ -20,6 +21,8 @@ type UnitSnapshot struct {
 	clock   unitClock // only its display clock and downtimes are set
 	members subscriptions
 	ownershipState
+
+	frozenAt int64 // the set's time; not encoded
 }
 
 // Freeze takes a snapshot of a placement unit, which must have an ownership record, at the set's time now. This is cheap; see
@@ -27,6 +30,7 @@ type UnitSnapshot struct {
 func (b *Broker) Freeze(unit api.ShardID, now int64) *UnitSnapshot {
 	t := b.ownershipOf(unit)
 	f := &UnitSnapshot{level: b.level.ForReplication(), set: b.set, time: t.at(b.time), ownershipState: t.ownershipState, members: b.members(unit)}
+	f.frozenAt = b.at(now)
 	f.clock.display, f.clock.downtimes = b.DisplayClockOf(unit), b.DowntimesOf(unit, b.time)
 	if t.role == HandedOver { // no client could receive since the hand-over, so that time is downtime
 		f.time = t.at(b.at(now))
@@ -58,6 +62,9 @@ func (f *UnitSnapshot) Encode() []byte {
 	}
 	return buf
 }
+
+// AddCounts adds the operations that carry the counts of discarded and filtered messages, which Encode omits.
+func (f *UnitSnapshot) AddCounts(change *command.Builder) { addCounts(change, f.members, f.frozenAt) }
 
 func (f *UnitSnapshot) fields(form *codec.Form) {
 	codec.Uint(form, &f.level)

@@ -80,12 +80,13 @@ type Install struct {
 // valid only after a FeedHeader.
 type TakeOver struct{ Sum uint64 }
 
-// SetDiscards gives a shard of a copy the old owner's counts of discarded messages, just before the TakeOver. It is valid only after a
-// FeedHeader. It exists from api.FeatureDiscardCounts on, because no shard has such counts earlier.
+// SetDiscards gives a shard the owner's counts of discarded and filtered messages: in a copy just before the TakeOver,
+// and in a mirror just before the last Install of a seed. No shard has such counts below api.FeatureDiscardCounts.
 type SetDiscards struct {
 	Counts       api.RemovalCounts // only discards are counted
 	RecentlyLost int64             // messages lost since the last api.LossMemory without a loss, as of the last loss; 0: there was none
 	SinceLoss    int64             // milliseconds from the last loss to the export; the clocks of two sets need not agree
+	Filtered     int64             // optional
 }
 
 func (c *SetDiscards) fields(f *codec.Form) {

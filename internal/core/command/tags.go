@@ -17,6 +17,10 @@ func (op *Op) taggedFields(t *api.Tags) {
 		}
 	case *Rewind:
 		t.Flag(1, api.FeatureRewindInFlight, &c.InFlight)
+	case *SetDiscards:
+		if api.Tag(t, 1, api.SharedLevel(api.FeatureFilteredCounts), &c.Filtered) {
+			codec.Int(t.Form, &c.Filtered)
+		}
 	case *Pick:
 		t.Flag(1, api.FeatureMessageChanges, &c.Retries)
 	case *SetJobState:

@@ -49,14 +49,22 @@ const (
 
 	HandlerFailed // Count, Text: its consumer has reported an error; its state does not change
 
+	// The Shard of these two is a topic, and Seq is the message's slot. A Filtered names a range of subscriptions, so
+	// that the size of a trace grows with the subscriptions that get a message, and not with those that do not.
+	Filtered  // ID: the subscriptions with the shards from Lane up to and including Other did not accept it
+	Unmatched // ID: no subscription got it
+
 	KindEnd // one more than the last kind
 )
 
 // ExceptLeaving is the Count of a Cleared event that does not apply to the messages on their way to another queue.
 const ExceptLeaving = 1
 
-// Places reports whether events of the kind give messages their positions.
-func (k Kind) Places() bool { return k <= Folded || k == Relocated || k == Requeued }
+// Places reports whether events of the kind give messages their positions, and so have an ID.
+func (k Kind) Places() bool { return k <= Folded || k == Relocated || k == Requeued || k.OfTopic() }
+
+// OfTopic reports whether events of the kind happen in a topic. No later event names their positions.
+func (k Kind) OfTopic() bool { return k == Filtered || k == Unmatched }
 
 // Event says that the same thing happened to N messages in consecutive positions.
 type Event struct {

@@ -67,7 +67,7 @@ func commands() []Command {
 		&AbortSetCreation{7},
 		&ReserveNodeID{5},
 		&Relocate{Subject{"o", "n", true}, 2, api.Retiring, 4, []api.SetID{5, 6}, "w"},
-		&ReportRelocation{1, 2, api.Switched, 4, "w"},
+		&ReportRelocation{1, 2, api.Switched, 4, "w", nil},
 		&CancelRelocation{Subject{"o", "n", true}},
 		&Pin{Subject{"o", "n", true}, true},
 		&SetLostSets{[]api.LostSet{{Set: 3, Nodes: []api.NodeID{4, 5}, AddsSpares: true}}},

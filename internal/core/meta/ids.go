@@ -18,7 +18,7 @@ import (
 // The first account has range 0, as in release 0.1.0. Any other account gets the first free range, searching from the hash of its
 // number. A range stays assigned after its account is deleted.
 const (
-	countBits = 32
+	countBits = api.IDCountBits
 	lastRange = 1<<24 - 1
 )
 

@@ -25,6 +25,16 @@ func (c *ReportRelocation) fields(f *form) {
 	unsigned(f, &c.Stage)
 	unsigned(f, &c.Floor)
 	text(f, &c.Why)
+	if c.Discards != nil || (!f.Writes && f.Len() > 0) { // earlier releases cannot read this field
+		discards(f, allocOnRead(f, &c.Discards))
+	}
+}
+
+func discards(f *form, d *api.Discards) {
+	optionalTimestamp(f, &d.LastLoss)
+	for r := api.FirstDiscard; r <= api.DiscardOwnerDeleted; r++ {
+		signed(f, &d.Counts[r])
+	}
 }
 
 func (c *Pin) fields(f *form) {

@@ -39,6 +39,9 @@ type ReportRelocation struct {
 	Stage api.RelocationStage
 	Floor uint64 // higher than every counter of the retired shard
 	Why   string // the reason for an abort
+
+	// Discards are those of the retired shard, or nil. No set reports them below api.FeatureRetiredDiscards.
+	Discards *api.Discards
 }
 
 // CancelRelocation requests that a relocation be aborted. A relocation that has passed its commit point continues.
@@ -348,6 +351,13 @@ func (s *State) endRelocation(r *api.Relocation, c *ReportRelocation) {
 		p.Relocations, p.CounterFloor = r.Epoch-1, max(p.CounterFloor, c.Floor)
 		if r.Method != api.Retiring {
 			p.Since = r.Ended
+		}
+		if c.Discards != nil && !r.Topic && s.level >= api.FeatureRetiredDiscards {
+			sum := *c.Discards
+			if p.Discards != nil {
+				sum.Add(p.Discards)
+			}
+			p.Discards = &sum
 		}
 	})
 	if r.Method == api.Retiring && r.Stage == api.Finished && r.From[0].ID.IsSpare() && s.level >= api.FeatureLostSets {

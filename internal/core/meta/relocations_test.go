@@ -581,3 +581,24 @@ func TestSnapshotOfRelocationsMustBeConsistent(t *testing.T) {
 		})
 	}
 }
+
+func TestDiscardsOfRetiredShardsAreAddedOnce(t *testing.T) {
+	m := newRelocationFixture(t)
+	m.must(&RaiseLevel{api.FeatureRetiredDiscards})
+	m.seal(2, 3)
+	m.seal(3)
+	each := api.Discards{Counts: api.RemovalCounts{api.DiscardExpired: 2}, LastLoss: m.nowTime().UTC()}
+	for ordinal := range uint8(2) {
+		m.must(m.request(theQueue, api.Retiring, ordinal))
+		finished := report(m.Table().Relocation(m.layout(theQueue).ID), api.Finished)
+		finished.Discards = &each
+		decoded, err := Decode(Encode(finished))
+		require.NoError(t, err)
+		m.must(decoded)
+		require.Nil(t, m.ignores(decoded))
+	}
+	restored, err := DecodeState(m.Table().Encode())
+	require.NoError(t, err)
+	each.Counts[api.DiscardExpired] = 4
+	require.Equal(t, &each, restored.Table().Queue(owner, "q").Placement.Discards)
+}

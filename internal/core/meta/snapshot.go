@@ -124,6 +124,9 @@ func (t *tables) fields(f *form) {
 			layout(f, *q)
 			sitePolicy(f, &(*q).Attributes.Site)
 		}
+		if t.level >= api.FeatureRetiredDiscards && codec.Optional(&f.Form, &(*q).Placement.Discards) {
+			discards(f, (*q).Placement.Discards)
+		}
 		*id = (*q).ID
 		if f.readingOK() {
 			f.loadQueue(t, *q)

@@ -48,6 +48,7 @@ func (sd *Sender) beginSeed(s *stream, r *command.Ack) {
 		token: r.Seed, mark: s.Position, at: sd.cfg.Now(), next: 1, holdings: seed.OfMirror(r),
 		seed: seed.Freeze(sd.cfg.Broker(), s.Unit, sd.cfg.Now()),
 	}
+	s.seeding.seed.WithCounts = sd.cfg.SharedLevel() >= api.FeatureCountsInSeeds
 	sd.queueSeedRead(s)
 }
 

@@ -23,6 +23,8 @@ type Seed struct {
 	state *broker.UnitSnapshot
 	level api.SetLevel
 
+	WithCounts bool // the last part brings the counts of discarded and filtered messages
+
 	planned bool       // missing has been computed
 	missing []posRange // messages still to send, in order
 	encoded []byte     // the encoded state
@@ -88,6 +90,9 @@ func (s *Seed) install(buf *Buffer) {
 	}
 	end := min(s.offset+buf.Limit, len(s.encoded))
 	b := NewChangeBuilder(s.level)
+	if s.WithCounts && end == len(s.encoded) {
+		s.state.AddCounts(b)
+	}
 	b.Add(command.Op{Call: &command.Install{Offset: uint64(s.offset), Last: end == len(s.encoded), Bytes: s.encoded[s.offset:end]}})
 	if buf.TryAdd(broker.Change{Data: b.Finish(0)}) {
 		s.offset, s.Done = end, end == len(s.encoded)

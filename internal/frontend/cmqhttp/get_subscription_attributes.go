@@ -72,6 +72,9 @@ func (c *call) pushStatus(s *api.PushStatus) {
 		c.number("failedMsgNum", s.FailedMessages)
 	}
 	c.discards(s.Discards)
+	if s.Filtered > 0 {
+		c.number("filteredMsgNum", s.Filtered)
+	}
 }
 
 // pushWriter returns a function that writes the delivery settings of a subscription. A list shares one, because the table is costly to build.

@@ -41,6 +41,9 @@ func (c *call) listSubscriptionByTopic(ctx context.Context) error {
 			load := loads[0].Subscriptions[s.ID]
 			c.backlog(load, loads[0].Problems[s.ID])
 			c.flagIfSet("failing", slices.ContainsFunc(loads[0].Problems[s.ID], api.Problem.IsFailure))
+			if load.FilteredTotal > 0 {
+				c.number("filteredMsgNum", load.FilteredTotal)
+			}
 			if load.Discarded > 0 {
 				c.number("discardedTotal", load.Discarded)
 			}

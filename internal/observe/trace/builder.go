@@ -75,6 +75,8 @@ var eventEffects = [event.KindEnd]struct {
 	event.Cleared:     {step: api.StepCleared, state: api.StateCleared},
 	event.Failed:      {step: api.StepFailed, state: api.StateFailed},
 	event.Redriven:    {step: api.StepRedriven, state: api.StateReady},
+	event.Filtered:    {step: api.StepFiltered},
+	event.Unmatched:   {step: api.StepUnmatched, state: api.StateFiltered},
 
 	event.HandlerFailed: {step: api.StepHandlerFailed}, // the state stays
 }
@@ -149,6 +151,9 @@ func (s *builder) apply(p *placement, f *MessageEvent, now int64) {
 		if f.Until < f.Time { // another caller's request merely noticed that the lock had expired
 			step.By = api.CallerInfo{}
 		}
+	case event.Filtered:
+		step.Rejecting = [2]api.ShardID{api.ShardID(f.Lane), f.Other}
+		step.By, step.Other = api.CallerInfo{}, api.TraceLocation{}
 	case event.Cleared:
 		step.Count = 0
 	case event.Exhausted, event.Outdated:

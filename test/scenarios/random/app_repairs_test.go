@@ -186,6 +186,7 @@ func (a *app) trace(id string) {
 	a.must("a message has a trace", func(ctx context.Context) error {
 		trace, err := a.sdk().Trace(ctx, id)
 		if err == nil && len(trace.Events) == 0 {
+			a.expect(!trace.Complete, "an empty trace is not called complete", id)
 			return fmt.Errorf("the trace is %+v", trace)
 		}
 		return err

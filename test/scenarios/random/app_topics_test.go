@@ -95,6 +95,10 @@ func (a *app) fanOut() {
 		}
 	}, books...)
 	a.trace(ids[0])
+	raw := get(a, "a subscription is shown", func(ctx context.Context) (*client.SubscriptionAttributes, error) {
+		return a.topic(topic).Subscription(ctx, "raw")
+	})
+	a.expect(raw.Filtered == 0, "a subscription without a filter filters nothing out", raw.Filtered)
 	a.awaitDelivered(topic)
 	list := get(a, "a topic is listed", func(ctx context.Context) (client.TopicList, error) {
 		return a.sdk().ListTopics(ctx, client.ListOptions{Search: a.prefix, WithLoad: true, IncludeShared: true})

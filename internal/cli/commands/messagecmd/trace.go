@@ -54,8 +54,8 @@ func Trace(a *app.App) *cobra.Command {
 			}
 			if len(t.Events) == 0 && !t.Complete {
 				return fmt.Errorf("the trace data from the time of message %s is missing. The message itself may still exist; look for it with cmq queue "+
-					"peek QUEUE --id %[1]s. A node may still be fetching the trace data from other nodes. Otherwise the data was lost with a disk, is "+
-					"older than a restore, or was removed to stay within trace.max_bytes", id)
+					"peek QUEUE --id %[1]s. A node may still be fetching the trace data from other nodes or the other site. "+
+					"Otherwise the data was lost with a disk, is older than a restore, or was removed to stay within trace.max_bytes", id)
 			}
 			if len(t.Events) == 0 {
 				return fmt.Errorf("no trace of message %s in the queues and topics that this key may see. Check that this is the message id, and not the "+
@@ -112,6 +112,8 @@ func stateDetails(s *client.TraceState) string {
 		return "the queue is paused; resume it with: cmq queue resume " + s.Queue
 	case client.StateFailed:
 		return "deliver it again with: cmq subscription redrive " + s.Topic + " " + s.Subscription
+	case "filtered":
+		return "no subscription got it; see them with: cmq subscription list " + s.Topic
 	case "blocked":
 		return "its group is blocked; see why with: cmq queue groups " + s.Queue + " --blocked"
 	}
@@ -176,6 +178,12 @@ func eventDetails(e *client.TraceEvent) string {
 	reason := cmp.Or(traceReasons[e.Reason], e.Reason)
 	if e.Topic != "" && e.Event == "died" {
 		reason = "all push attempts failed"
+	}
+	switch e.Event {
+	case "unmatched":
+		reason = "published, but no filter of a confirmed subscription matched"
+	case "filtered":
+		reason = "its filter did not match; see it with: cmq subscription show " + e.Topic + " " + e.Subscription
 	}
 	parts := []string{withLabel("from ", e.From.Name()), reason, output.OneLine(e.Text, 200), withLabel("goes to ", e.To.Name())}
 	parts = append(parts, withLabel(relatedLabels[e.Event], e.Related))

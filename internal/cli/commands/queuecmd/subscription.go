@@ -127,13 +127,14 @@ func subscriptionList(a *app.App) *cobra.Command {
 					failing = "yes"
 				}
 				discarded, failed := strconv.FormatInt(s.Discarded, 10), strconv.FormatInt(s.FailedMessages, 10)
+				filtered := strconv.FormatInt(s.Filtered, 10)
 				if s.MsgCount == nil {
-					discarded, failed = "?", "?"
+					discarded, failed, filtered = "?", "?", "?"
 				}
 				load := loadCells(s.MsgCount, s.ArrivedPerSecond, failing)
-				rows = append(rows, slices.Concat([]string{s.Name, s.Protocol, s.Endpoint, s.ID}, load, []string{discarded, failed}))
+				rows = append(rows, slices.Concat([]string{s.Name, s.Protocol, s.Endpoint, s.ID}, load, []string{discarded, failed, filtered}))
 			}
-			header := []string{"name", "protocol", "endpoint", "id", "undelivered", "in/s", "failing", "discarded", "failed"}
+			header := []string{"name", "protocol", "endpoint", "id", "undelivered", "in/s", "failing", "discarded", "failed", "filtered"}
 			problems := output.Map(all, func(s client.SubscriptionInfo) string { return s.Problems })
 			header = addColumn(header, rows, "problems", problems)
 			if err := a.Show(output.Map(all, viewOfSubscription), header, rows); err != nil || a.Output == "json" {
@@ -195,6 +196,7 @@ type subscriptionView struct {
 	Confirmation      string `json:"confirmation,omitempty"` // only if an SNS client has created the subscription
 
 	Failed            int64  `json:"failed,omitempty"`
+	Filtered          int64  `json:"filtered,omitempty"`
 	AwaitedDeadLetter string `json:"awaitedDeadLetter,omitempty"`
 
 	Problems string `json:"problems,omitempty"`
@@ -228,6 +230,7 @@ func showSubscription(ctx context.Context, a *app.App, t *client.Topic, name str
 		FilterPolicy: settings.DerefOrZero(at.FilterPolicy), FilterPolicyScope: at.FilterPolicyScope, Confirmation: at.Confirmation,
 		LastSuccess: at.Status.LastSuccess.UTC(), LastFailure: at.Status.LastFailure.UTC(), LastError: at.Status.LastError, Failures: at.Status.Failures,
 		FailingSince: at.Status.FailingSince.UTC(), CircuitOpen: at.Status.CircuitOpen, Blocked: at.Status.Blocked, discardsView: viewOfDiscards(at.Discards)}
+	v.Filtered = at.Filtered
 	rows := [][]string{
 		{"topic", v.Topic}, {"name", v.Name}, {"protocol", v.Protocol}, {"endpoint", v.Endpoint},
 		{"tags", strings.Join(v.Tags, ", ")}, {"keys", strings.Join(v.Keys, ", ")},
@@ -286,6 +289,7 @@ func (v *subscriptionView) pushRows() (before, after [][]string) {
 			*rows = append(*rows, []string{name, value})
 		}
 	}
+	add(&before, v.Filtered > 0, "filtered out", fmt.Sprintf("%d (published messages that did not match)", v.Filtered))
 	add(&before, len(v.Headers) > 0, "headers", strings.Join(v.Headers, ", "))
 	add(&before, v.FilterPolicy != "", "filter policy", compactJSON(v.FilterPolicy))
 	add(&before, v.Confirmation != "", "confirmation", v.confirmationText())
