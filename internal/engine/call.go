@@ -109,6 +109,7 @@ type Call struct {
 	settled     *atomic.Bool  // set by another goroutine when the caller no longer waits; may be nil
 	guarded     bool          // the reply passes through mirroring.Sender.Confirm
 	parked      bool
+	timeout     *alarm // ends the wait; nil: it was never parked
 	parkedAt    uint64 // polls.entries when it was parked
 	tries       int    // how often it has waited for references to be read
 	skipIndex   bool   // reading references has failed, so it no longer waits for them
@@ -142,6 +143,7 @@ type resultHandlerFunc func(*Result, error)
 func (f resultHandlerFunc) onResult(r *Result, err error) { f(r, err) }
 
 func (c *Call) finish(r *Result, err error) {
+	c.timeout.cancel()
 	if c.done != nil {
 		done := c.done
 		c.done = nil

@@ -21,7 +21,7 @@ const recheckDelay = 1000
 
 // expiry brings the passing of time into the log. It computes the watermarks for retention, the rewind window and the time to live,
 // adds them before a shard's next operation, and queues a sweep for a shard that has no operations (sweep.go). It owns the fields
-// marksAt, sweepAt, swept and sweep of a shard's view; other code only reschedules marksAt or reports that a sweep was applied.
+// marksAt, nextSweep, swept and sweep of a shard's view; other code only reschedules marksAt or reports that a sweep was applied.
 type expiry struct {
 	*replicaState
 	views       *shardViews

@@ -10,7 +10,7 @@ type keepalive struct {
 	*replicaState
 	alarms *alarms
 	write  func() // queues an entry whose content does not matter
-	logAt  int64  // time of the alarm; 0: none
+	next   alarm
 }
 
 // watchLog ensures that the log gets an entry at least every broker.KeepAliveInterval while messages are ageing. The broker treats a longer
@@ -19,20 +19,12 @@ func (k *keepalive) watchLog() {
 	if k.b.Level() < api.FeatureDowntimeExclusion || k.cfg.NoDowntime {
 		return
 	}
-	if at := k.b.Time() + broker.KeepAliveInterval; k.logAt == 0 || k.logAt > at {
+	if at := k.b.Time() + broker.KeepAliveInterval; !k.next.dueBy(at) {
 		k.watchLogAt(at)
 	}
 }
 
-func (k *keepalive) watchLogAt(at int64) {
-	k.logAt = at
-	k.alarms.set(at, func(now int64) {
-		if k.logAt == at {
-			k.logAt = 0
-			k.onLogSilent(now)
-		}
-	})
-}
+func (k *keepalive) watchLogAt(at int64) { k.alarms.move(&k.next, at, k.onLogSilent) }
 
 // onLogSilent writes a keepalive entry if one is due. Every shard with messages has an alarm for the expiry of its first message. So
 // if there is no alarm, or the earliest is further away than the longest retention, no message is ageing and no entry is needed.

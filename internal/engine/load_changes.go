@@ -47,7 +47,8 @@ func (c *loadChanges) recent(from api.ShardID, n int) (ids []api.ShardID) {
 // markChanged notes that the load of a shard may have changed. s is nil if a former leader completes its proposals.
 func (v *shardViews) markChanged(s *shard) {
 	if s != nil && !s.changed {
-		s.changed, s.omittedFrom = true, 0
+		s.changed = true
+		s.nextChange.cancel()
 		v.changes.changed.Insert(s.id)
 		v.changes.nonEmpty.Insert(s.id)
 	}
@@ -72,13 +73,8 @@ func (v *shardViews) markListed(id api.ShardID, load *api.Load) {
 	if load.Messages()+load.Discarded+load.FilteredTotal == 0 && !v.b.Paused(id) {
 		v.omitLater(s)
 	}
-	if at := v.b.NextWake(id, v.now); at != 0 && (s.changesAt <= v.now || at < s.changesAt) {
-		s.changesAt = at
-		v.changes.timers.set(at, func(int64) {
-			if v.byID[id] == s {
-				v.markChanged(s)
-			}
-		})
+	if at := v.b.NextWake(id, v.now); at != 0 {
+		v.changes.timers.move(&s.nextChange, at, func(int64) { v.markChanged(s) })
 	}
 }
 
@@ -92,11 +88,5 @@ func (v *shardViews) omitLater(s *shard) {
 		v.changes.nonEmpty.Delete(s.id)
 		return
 	}
-	at := v.now + emptyListedFor
-	s.omittedFrom = at
-	v.changes.timers.set(at, func(int64) {
-		if v.byID[s.id] == s && s.omittedFrom == at {
-			v.changes.nonEmpty.Delete(s.id)
-		}
-	})
+	v.changes.timers.move(&s.nextChange, v.now+emptyListedFor, func(int64) { v.changes.nonEmpty.Delete(s.id) })
 }

@@ -202,11 +202,11 @@ func (m *Machine) Follow() {
 		m.noteArrivals(m.pending[i].calls...)
 	}
 	shards := m.views.byID
+	m.views.changes.timers.clear()
 	m.views.byID, m.views.changes = make(map[api.ShardID]*shard), loadChanges{}
 	m.folds.byShard, m.regroupings = nil, nil
 	m.alarms.clear()
 	m.discardLog.endPeriod()
-	m.keepalive.logAt = 0
 	m.stats.Undecided.Store(0)
 	err := &api.NotLeaderError{Set: m.cfg.Set}
 	for _, c := range waiting {

@@ -137,15 +137,11 @@ func (p *polls) scheduleWakeup(s *shard) {
 	}
 	b := s.waitState
 	at := p.b.NextWake(s.id, p.now)
-	if at == 0 || b.wakeAt != 0 && b.wakeAt <= max(at, p.now+1) {
+	if at == 0 || b.wakeup.dueBy(max(at, p.now+1)) {
 		return
 	}
 	at = max(at, p.now+1)
-	b.wakeAt = at
-	p.alarms.set(at, func(int64) {
-		if b.wakeAt == at {
-			b.wakeAt = 0
-		}
+	p.alarms.move(&b.wakeup, at, func(int64) {
 		if b.gather == 0 {
 			b.gather = at + gatherTime
 		}
@@ -162,7 +158,7 @@ func (p *polls) park(s *shard, c *Call) {
 	c.parked, c.parkedAt, c.arrival = true, p.entries, 0
 	b := s.ensureWaitState()
 	b.parked = append(b.parked, c)
-	p.alarms.set(c.until, func(int64) {
+	p.alarms.setTimeout(c, c.until, func(int64) {
 		if c.parked && c.done != nil {
 			p.views.unpark(c)
 			p.endUnlessRepeat(s, c)

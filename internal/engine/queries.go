@@ -20,18 +20,18 @@ type queryScheduler struct {
 // node with producers of the queue parks a call here, as consumers do for messages. A query is counted in the log before it is sent,
 // and none is counted while no call is parked to deliver it.
 type queryState struct {
-	parked   []*Call // oldest first
-	inFlight bool    // queries are queued or proposed; the next ones wait for them
-	at       int64   // time of the alarm for the next query
+	parked    []*Call // oldest first
+	inFlight  bool    // queries are queued or proposed; the next ones wait for them
+	nextQuery alarm
 
-	undecided   int64 // undecided messages at the last check
-	undecidedAt int64 // time of the alarm for the next message to become undecided
-	quietUntil  int64 // no further warning is logged before this time
+	undecided     int64 // undecided messages at the last check
+	nextUndecided alarm // for the next message to become undecided
+	quietUntil    int64 // no further warning is logged before this time
 }
 
 // idle reports whether the state is empty and can be freed.
 func (a *queryState) idle() bool {
-	return a == nil || len(a.parked) == 0 && !a.inFlight && a.at == 0 && a.undecided == 0 && a.undecidedAt == 0
+	return a == nil || len(a.parked) == 0 && !a.inFlight && a.nextQuery.at == 0 && a.undecided == 0 && a.nextUndecided.at == 0
 }
 
 // queryState returns the shard's query state, or nil if it has none.
@@ -87,7 +87,7 @@ func (q *queryScheduler) park(s *shard, c *Call) {
 		q.views.unpark(c)
 		c.finish(&Result{}, nil)
 	default:
-		q.alarms.set(c.until, func(int64) {
+		q.alarms.setTimeout(c, c.until, func(int64) {
 			if c.parked && c.done != nil {
 				q.views.unpark(c)
 				c.finish(&Result{}, nil)
@@ -111,18 +111,12 @@ func (q *queryScheduler) schedule(s *shard) {
 		return
 	}
 	at := q.b.NextQuery(s.id)
-	if at == 0 || a.at != 0 && a.at <= at {
+	if at == 0 || a.nextQuery.dueBy(at) {
 		return
 	}
-	a.at = at
-	q.alarms.set(at, func(int64) {
-		if a.at == at {
-			a.at = 0
-		}
-		if q.views.byID[s.id] == s {
-			q.schedule(s)
-			s.freeIfIdle()
-		}
+	q.alarms.move(&a.nextQuery, at, func(int64) {
+		q.schedule(s)
+		s.freeIfIdle()
 	})
 }
 
@@ -228,15 +222,9 @@ func (q *queryScheduler) watchUndecided(s *shard) {
 		a.quietUntil = q.now + undecidedLogInterval
 	}
 	at := q.b.NextUndecided(s.id, q.now)
-	if at == 0 || a.undecidedAt != 0 && a.undecidedAt <= max(at, a.quietUntil) {
+	if at == 0 || a.nextUndecided.dueBy(max(at, a.quietUntil)) {
 		return
 	}
 	at = max(at, a.quietUntil)
-	a.undecidedAt = at
-	q.alarms.set(at, func(int64) {
-		if a.undecidedAt == at && q.views.byID[s.id] == s {
-			a.undecidedAt = 0
-			q.watchUndecided(s)
-		}
-	})
+	q.alarms.move(&a.nextUndecided, at, func(int64) { q.watchUndecided(s) })
 }

@@ -14,9 +14,9 @@ const regroupRetry = 100
 // regrouping is the leader's state for a shard whose delayed messages must join their groups when they are due. The leader reads a
 // batch of them, proposes a ChangeDelay, and continues when that is applied. A next leader finds the remaining ones in the state.
 type regrouping struct {
-	at     int64 // time of the alarm; 0: none
-	busy   bool  // messages are being read, their call is in flight, or it has failed
-	failed bool  // the leader waits for regroupRetry
+	next   alarm
+	busy   bool // messages are being read, their call is in flight, or it has failed
+	failed bool // the leader waits for regroupRetry
 }
 
 // regroup starts the next batch of a shard if messages are due, and otherwise sets the alarm for it.
@@ -26,7 +26,7 @@ func (m *Machine) regroup(id api.ShardID) {
 	case r != nil && r.busy:
 		return
 	case due == 0 || !m.b.Serves(id):
-		delete(m.regroupings, id)
+		m.dropRegrouping(id)
 		return
 	case r == nil:
 		r = new(regrouping)
@@ -56,16 +56,16 @@ func (m *Machine) regroup(id api.ShardID) {
 }
 
 func (m *Machine) regroupAt(id api.ShardID, r *regrouping, at int64) {
-	if r.at != 0 && r.at <= at {
-		return
+	if !r.next.dueBy(at) {
+		m.alarms.move(&r.next, at, func(int64) { m.regroup(id) })
 	}
-	r.at = at
-	m.alarms.set(at, func(int64) {
-		if m.regroupings[id] == r && r.at == at {
-			r.at = 0
-			m.regroup(id)
-		}
-	})
+}
+
+func (m *Machine) dropRegrouping(id api.ShardID) {
+	if r := m.regroupings[id]; r != nil {
+		r.next.cancel()
+		delete(m.regroupings, id)
+	}
 }
 
 // proposeRegroup proposes the messages that were read. If no message of the first lane could be read on any replica, it releases that

@@ -14,18 +14,17 @@ type shard struct {
 	sends     int64      // messages of queued or proposed calls that will be receivable at once
 	reserved  int64      // messages that queued or proposed receives are expected to take
 
-	marksAt int64 // when the watermarks for retention, rewind window or time to live advance next; math.MaxInt64: never
-	sweepAt int64 // time of the sweep alarm; 0: none
-	swept   int64 // when the newest sweep was queued, or found the shard fenced
-	sweep   bool  // a sweep is queued or proposed
+	marksAt   int64 // when the watermarks for retention, rewind window or time to live advance next; math.MaxInt64: never
+	nextSweep alarm
+	swept     int64 // when the newest sweep was queued, or found the shard fenced
+	sweep     bool  // a sweep is queued or proposed
 
 	removingFailed bool // a step of maybeRemoveFailed is scheduled or in progress
 
 	checkedJobSpec string // of the ended job that maybeRedactJob has examined last
 
-	changed     bool  // it is in loadChanges.changed
-	changesAt   int64 // time of its earliest timer in loadChanges, unless that is past
-	omittedFrom int64 // when it leaves loadChanges.nonEmpty; 0: not planned
+	changed    bool  // it is in loadChanges.changed
+	nextChange alarm // in loadChanges.timers; not set while changed is true
 
 	stalledBelow uint64 // 1 more than the transfer number for which a reply has waited in vain; see maxHold
 
@@ -36,7 +35,7 @@ type shard struct {
 type waitState struct {
 	parked  []*Call // polls waiting for a message, oldest first
 	watches []*Call
-	wakeAt  int64 // time of the alarm that wakes polls and watches; 0: none
+	wakeup  alarm // wakes polls and watches
 	gather  int64 // until this time, due messages may wait to be batched with others, see shouldGather; 0: no batching
 
 	lane         int64   // the lane at which the next partial scan of the lanes continues
@@ -66,7 +65,7 @@ func (s *shard) rotation() int64 {
 
 // freeIfIdle drops the shard's waitState if it holds nothing.
 func (s *shard) freeIfIdle() {
-	if b := s.waitState; b != nil && len(b.parked)+len(b.watches)+len(b.awaitingRefs) == 0 && b.wakeAt == 0 && b.lane == 0 && b.repeats == 0 && !b.loading && !b.marksUnknown && b.queries.idle() {
+	if b := s.waitState; b != nil && len(b.parked)+len(b.watches)+len(b.awaitingRefs) == 0 && b.wakeup.at == 0 && b.lane == 0 && b.repeats == 0 && !b.loading && !b.marksUnknown && b.queries.idle() {
 		s.waitState = nil
 	}
 }
@@ -137,10 +136,23 @@ func (m *Machine) dropView(id api.ShardID, why *api.Error) {
 	m.views.markChanged(s)
 	delete(m.views.byID, id)
 	delete(m.folds.byShard, id)
-	delete(m.regroupings, id)
+	m.dropRegrouping(id)
+	s.cancelAlarms()
 	m.stats.Undecided.Add(-s.undecided())
 	for _, c := range s.calls() {
 		c.refuse(why)
+	}
+}
+
+func (s *shard) cancelAlarms() {
+	s.nextSweep.cancel()
+	s.nextChange.cancel()
+	if s.waitState != nil {
+		s.waitState.wakeup.cancel()
+	}
+	if queries := s.queryState(); queries != nil {
+		queries.nextQuery.cancel()
+		queries.nextUndecided.cancel()
 	}
 }
 

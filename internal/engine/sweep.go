@@ -23,15 +23,13 @@ func (e *expiry) housekeep(s *shard) {
 			at = min(at, end)
 		}
 	}
-	if at == math.MaxInt64 || s.sweep || s.sweepAt != 0 && s.sweepAt <= at {
+	if at == math.MaxInt64 || s.sweep || s.nextSweep.dueBy(at) {
 		return
 	}
 	// On an idle set a sweep costs an entry of its own. One per second and shard is enough.
 	at = max(at, soonest)
-	s.sweepAt = at
-	e.alarms.set(at, func(int64) {
-		if s.sweepAt == at && e.views.byID[s.id] == s {
-			s.sweepAt = 0
+	e.alarms.move(&s.nextSweep, at, func(int64) {
+		if e.views.byID[s.id] == s {
 			e.sweep(s)
 		}
 	})

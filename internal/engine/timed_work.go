@@ -44,18 +44,18 @@ func (m *Machine) RunTimedWork(now int64, pushed []api.ShardID) TimedWork {
 		}
 	}
 	for _, s := range m.views.byID {
-		if s.sweepAt != 0 && s.sweepAt <= m.now+sweepInterval { // the sweep may be due, and wait only because of sweepInterval
+		if s.nextSweep.dueBy(m.now + sweepInterval) { // the sweep may be due, and wait only because of sweepInterval
 			m.expiry.sweep(s)
 		}
 		work.Busy = work.Busy || s.sweep || s.waitState != nil && s.waitState.loading
-		dueAt(s.sweepAt)
+		dueAt(s.nextSweep.at)
 		if action, _ := m.failedAction(s); action != 0 {
 			dueAt(m.now + failedInterval)
 		}
 		if queries := s.queryState(); queries != nil {
 			work.Busy = work.Busy || queries.inFlight
 			work.QueryPolls += len(queries.parked)
-			dueAt(queries.at)
+			dueAt(queries.nextQuery.at)
 		}
 	}
 	for _, r := range m.regroupings {
@@ -63,7 +63,7 @@ func (m *Machine) RunTimedWork(now int64, pushed []api.ShardID) TimedWork {
 		if r.failed {
 			dueAt(m.now + regroupRetry)
 		}
-		dueAt(r.at)
+		dueAt(r.next.at)
 	}
 	for _, id := range pushed {
 		if s := m.views.byID[id]; s != nil && s.hasWaiters() {

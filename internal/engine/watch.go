@@ -32,7 +32,7 @@ func (p *polls) parkWatch(s *shard, c *Call) {
 	c.parked = true
 	b := s.ensureWaitState()
 	b.watches = append(b.watches, c)
-	p.alarms.set(p.now+c.req.Wait().Milliseconds(), func(int64) {
+	p.alarms.setTimeout(c, p.now+c.req.Wait().Milliseconds(), func(int64) {
 		if c.parked && c.done != nil {
 			p.views.unpark(c)
 			c.finish(&Result{}, nil)
