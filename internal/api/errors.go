@@ -121,6 +121,11 @@ var (
 // can distinguish it from errors that they can resolve themselves.
 var ErrDiskFull = entry(6080, 10800, "disk_full", "the disks of the server are full, please try later")
 
+// ErrMemoryFull rejects messages that would take memory on a node that has none left for them. It has the numbers of
+// ErrDiskFull, so that clients retry it alike.
+var ErrMemoryFull = entry(6080, 10800, "memory_full", "the server has no memory left for messages with a group, "+
+	"a deduplication id, a delay or a transaction; try again later, consume the backlog, or give the nodes more memory")
+
 // ErrUpgradePending rejects an action that some nodes do not support yet during an upgrade. It has the numbers of ErrAction, which
 // is how the older nodes answer the action.
 var ErrUpgradePending = entry(4000, 10430, "upgrade_pending", "the servers do not all know this action yet; finish the upgrade of the cluster: cmq cluster version --finalize")

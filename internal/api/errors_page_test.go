@@ -118,6 +118,7 @@ var explanations = []explained{
 	{ErrTooMany, "The queue has ready messages, but `maxInFlight` messages are already in flight.", ""},
 	{ErrNoMessage, "This is not a failure.", ""},
 	{ErrDiskFull, "", "Receiving and deleting messages frees space."},
+	{ErrMemoryFull, "", "See [sizing](../../operate/sizing.md#memory)."},
 
 	{ErrVisibility, "The timeout may have changed.", ""},
 	{ErrDeadLetterNow, "The message may have been dead-lettered.", ""},

@@ -226,6 +226,12 @@ const (
 	FeatureCountsInSeeds   = SharedLevel(Level6)  // command.SetDiscards in the seed of a mirror
 )
 
+// Gates for nodes that are short of memory.
+const (
+	FeatureCombinedGroups = SharedLevel(Level6) // GroupKey.Combinable in an operation
+	FeatureMemoryPressure = SetLevel(Level6)    // replicas report their memory pressure to each other
+)
+
 // Gates for rewinds.
 const (
 	FeatureRewindToMessage = SharedLevel(Level6) // the optional fields of Rewind

@@ -173,6 +173,18 @@ func (k GroupKey) Hash() uint64 { return uint64(k) >> hashShift }
 // Shared reports whether the key is a result of SharedKey.
 func (k GroupKey) Shared() bool { return k&sharedBit != 0 }
 
+// Combinable returns the key with a mark, by which an operation tells a shard that memory is short. The mark is the bit
+// of Shared, which the key of a message never has. A key without a group id gets no mark.
+func (k GroupKey) Combinable() GroupKey {
+	if k.Hash() == 0 {
+		return k
+	}
+	return k | sharedBit
+}
+
+// CutCombinable removes the mark of Combinable from the key of a message, and reports whether the key had it.
+func (k GroupKey) CutCombinable() (key GroupKey, marked bool) { return k &^ sharedBit, k.Shared() }
+
 // SharedKey returns the key of the lane that the group shares with others, if there are 2^bits such lanes for each priority. It uses
 // the high bits of the hash, because the low bits choose the shard.
 func (k GroupKey) SharedKey(bits uint8) GroupKey {

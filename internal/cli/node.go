@@ -132,6 +132,7 @@ func StartNode(_ context.Context, o servercmd.NodeOptions) (servercmd.Process, e
 		Spread:       c.Cluster.Balance == "on" && c.Cluster.Spread == "on",
 		MergeAfter:   c.Cluster.MergeAfter,
 		SetRate:      c.Limits.SetRate,
+		Memory:       servercmd.UsableMemory(),
 		Zone:         c.Node.Zone,
 		Site:         site,
 		FirstBlock:   firstBlock,

@@ -75,6 +75,9 @@ type Config struct {
 	// Link connects to the other site. Nil: there is none, and mirrored units behave as if the other site never answered.
 	Link Link
 
+	// Memory is the budget of the node. Nil: there is no limit.
+	Memory *Memory
+
 	// MinFoldLanes is the smallest number of fully deleted delayed lanes that is worth folding. 0 means minFoldLanes.
 	MinFoldLanes int
 	// TurnThreshold is how many messages a shard's consumers must handle in one entry before its sends take turns with them. 0 means

@@ -98,6 +98,7 @@ func New(cfg Config) *Machine {
 	if cfg.FS != nil {
 		cfg.FS = store.Readable(cfg.FS, cfg.Logger)
 	}
+	cfg.Memory = cmp.Or(cfg.Memory, new(Memory))
 	m := &Machine{replicaState: replicaState{cfg: cfg, pushes: make(pushStatuses)}, builder: command.NewBuilder()}
 	m.sequences, m.policyChanges = make(map[api.ShardID]uint64), make(map[api.ShardID]uint64)
 	m.connectParts()
@@ -144,6 +145,7 @@ func (m *Machine) connectParts() {
 func (m *Machine) reset() {
 	m.b = broker.New(m.cfg.Set)
 	m.refs.Store(msgindex.New(m.cfg.FS, m.cfg.Dir, m.cfg.Refs))
+	m.countMemory()
 }
 
 // Stats returns the machine's counters, which any goroutine may read.
@@ -231,6 +233,8 @@ func (m *Machine) Follow() {
 func (m *Machine) Close() {
 	m.Follow()
 	m.Abandon()
+	m.memory.closed = true
+	m.chargeMemory(0, 0)
 	for len(m.repairs.active) > 0 {
 		m.repairs.active[0].end(api.ErrStopping)
 	}
@@ -318,6 +322,9 @@ func (m *Machine) NextEntry(now int64, limit int) []byte {
 	}
 	m.entrySteps, m.entryExcess = 0, 0
 	m.builder.Reset(command.Header{Level: m.b.Level(), Proposer: uint64(m.cfg.Node), Number: m.number})
+	if m.pressure() >= set.MemoryLow && m.sharedLevel() >= api.FeatureCombinedGroups {
+		m.builder.CombineGroups()
+	}
 	m.commits.setEntryLimit(limit, m.now)
 	full := m.queue.bytes() >= limit
 	calls := m.fill(limit)
@@ -454,6 +461,7 @@ func (m *Machine) Apply(index, term uint64, data []byte) {
 	for _, id := range m.out.Dropped {
 		refs.DropShard(uint64(id))
 	}
+	m.countMemory()
 	m.stats.Prepared.Store(m.b.PreparedCount())
 	if len(m.feeds.byUnit) > 0 {
 		m.feeds.appendToFeeds(&batch, &m.out)

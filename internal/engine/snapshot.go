@@ -62,7 +62,7 @@ func (m *Machine) countReleased() {
 // StartSnapshot implements set.Machine.
 func (m *Machine) StartSnapshot() {
 	refs := m.refs.Load()
-	m.snapshot = &snapshotJob{cfg: &m.cfg, current: &m.refs, refs: refs, frozen: refs.Freeze(), writer: m.b.BeginSnapshot(), time: m.tracer.traceTime()}
+	m.snapshot = &snapshotJob{installed: m.countMemory, cfg: &m.cfg, current: &m.refs, refs: refs, frozen: refs.Freeze(), writer: m.b.BeginSnapshot(), time: m.tracer.traceTime()}
 	if m.cfg.Traces != nil {
 		m.cfg.Traces.Seal()
 	}
@@ -101,6 +101,7 @@ func (m *Machine) Restore(_ uint64, snapshot []byte, files []msgindex.File) erro
 	}
 	m.b = b
 	m.refs.Store(refs)
+	m.countMemory()
 	if m.cfg.Traces != nil {
 		m.cfg.Traces.Resume(m.tracer.lastTraced())
 	}
@@ -125,6 +126,8 @@ type snapshotJob struct {
 	frozen  *msgindex.Frozen
 	writer  *broker.SnapshotWriter
 	time    int64 // by which traces expire
+
+	installed func() // called when the frozen references have left the memory
 }
 
 // Run implements set.SnapshotJob.
@@ -155,6 +158,7 @@ func (j *snapshotJob) Done(err error) {
 		j.refs.Abandon(j.frozen)
 	} else {
 		j.refs.Install(j.frozen)
+		j.installed()
 	}
 }
 

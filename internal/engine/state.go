@@ -18,6 +18,7 @@ type replicaState struct {
 	stats   Stats
 	pushes  pushStatuses
 	space   set.Space
+	memory  memoryUse
 	leading bool
 	term    uint64 // of this replica's latest leadership
 	now     int64  // cluster time of the newest input on the leader

@@ -66,6 +66,15 @@ func (m *Machine) submit(now int64, c *Call, req api.Request, done resultHandler
 		m.raiseFor(c, level)
 		return
 	}
+	if refusal := m.memoryRefusal(req); refusal != nil {
+		c.refuse(refusal)
+		return
+	}
+	if m.awaitsSnapshot(req.Call) {
+		m.stats.Busy.Add(1)
+		c.finish(nil, api.ErrBusy)
+		return
+	}
 	if m.throttle.takes(c) {
 		return
 	}

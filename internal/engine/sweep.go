@@ -13,8 +13,9 @@ const sweepInterval = 1000
 // housekeep sets the alarm for the next time at which the shard changes without a request: a message reaches its retention or time
 // to live, a message leaves the rewind window, or a lock expires and may send its message to the dead-letter queue.
 func (e *expiry) housekeep(s *shard) {
-	at, soonest := s.marksAt, max(e.now+1, s.swept+sweepInterval)
-	if e.b.HasUnlockBacklog(s.id) {
+	idsExpireAt := e.idsExpireAt(s)
+	at, soonest := min(s.marksAt, idsExpireAt), max(e.now+1, s.swept+sweepInterval)
+	if e.b.HasUnlockBacklog(s.id) || idsExpireAt <= e.now {
 		at, soonest = e.now, e.now+1 // the broker processes expired locks a part per entry, so keep entries coming until it is done
 	} else if a, _, ok := e.b.Attributes(s.id); ok && a.DeadLetter.Queue != 0 {
 		if e.b.Dying(s.id, e.now) {
@@ -40,7 +41,7 @@ func (e *expiry) sweep(s *shard) {
 	if s.sweep {
 		return
 	}
-	if !e.b.Dying(s.id, e.now) && !e.b.HasUnlockBacklog(s.id) {
+	if !e.b.Dying(s.id, e.now) && !e.b.HasUnlockBacklog(s.id) && e.idsExpireAt(s) > e.now {
 		if s.marksAt > e.now {
 			e.housekeep(s)
 			return

@@ -50,6 +50,7 @@ type Options struct {
 	Spread     bool
 	MergeAfter time.Duration
 	SetRate    int            // limit on the messages per second that a set stores while this node leads it; 0 means no limit
+	Memory     int64          // bytes that the process may use; 0 means no limit
 	Zone       string         // the node's failure domain; empty if it shares none
 	Site       api.SiteID     // the cluster's site, fixed at bootstrap; the first site if zero
 	FirstBlock api.IndexBlock // where the logs of the data sets begin, also fixed at bootstrap; see api.SiteOfNumber

@@ -38,6 +38,7 @@ type knobs struct {
 	extraSets             int        // number of sets that are added later, if there are nodes for them
 
 	raises             bool            // the sets leave feature level 1
+	lowMemory          bool            // see machine.SetPeerPressure
 	level              api.SharedLevel // the level to which they are raised, and at which the metadata starts
 	relocates          bool            // queues and topics are moved, split and merged
 	skewed             bool            // the sets start with cluster times that are hours apart
@@ -83,6 +84,7 @@ func newKnobs(cfg Config) knobs {
 	}
 	k.raises = newStream(cfg.Seed, "raises").chance(75)
 	k.trustRules = newStream(cfg.Seed, "trust rules").chance(50)
+	k.lowMemory = newStream(cfg.Seed, "low memory").chance(20)
 	k.level = pick(newStream(cfg.Seed, "first level"), []api.SharedLevel{api.Level2, api.Level3, api.NewestLevel})
 	// A longer list above would change the level of most seeds. With this stream, the regression seeds keep theirs.
 	if k.level == api.NewestLevel && newStream(cfg.Seed, "from older version").chance(35) {

@@ -166,6 +166,14 @@ func (m *machine) Restore(index uint64, snapshot []byte, files []msgindex.File) 
 	return nil
 }
 
+// SetPeerPressure implements set.MemoryUser. In some seeds, every second node leads as if memory were short.
+func (m *machine) SetPeerPressure(pressure set.Pressure) {
+	if n := m.p.node; n.w.knobs.lowMemory && n.id%2 == 1 {
+		pressure = set.MemoryLow
+	}
+	m.Machine.SetPeerPressure(pressure)
+}
+
 // Lead implements set.Machine.
 func (m *machine) Lead(term uint64) {
 	m.p.node.w.oracle.checkLeader(m.p, term)

@@ -60,6 +60,8 @@ type Config struct {
 	FirstBlock api.IndexBlock
 	Limits     api.Limits
 	SetRate    int // limit on the messages per second that a set stores while this node leads it; 0 means no limit
+	// Memory is the budget that the data replicas share.
+	Memory *engine.Memory
 	// InitialKey returns the first access key of a new cluster, in the form in which the metadata stores it.
 	InitialKey func() api.AccessKey
 	// InitialLevel is the feature level of a new cluster; 0 means the newest.
@@ -140,6 +142,7 @@ func (m *Manager) newMachine(h *Replica) set.Machine {
 		NoDowntime: m.clockJumps(),
 
 		Link:                m.cfg.Link(h),
+		Memory:              m.cfg.Memory,
 		MaxRate:             m.cfg.SetRate,
 		QueueName:           m.cfg.QueueName,
 		SharedLevel:         func() api.SharedLevel { return m.cfg.Metadata.Table().SharedLevel() },

@@ -32,6 +32,7 @@ type Broker struct {
 	specDigest     uint64                        // see api.SpecList; derived from shards
 	ownerships     ownerships
 	meters         meters
+	memory         memoryUse
 	batch          *command.Batch // being applied
 	call           api.Call       // of the operation being applied
 	caller         api.Caller     // likewise
@@ -93,6 +94,7 @@ func (b *Broker) Apply(index uint64, batch command.Batch, out *Output) error {
 		}
 	}
 	b.updateSum(out)
+	b.countMemory(out.Touched)
 	return nil
 }
 

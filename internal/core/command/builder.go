@@ -18,6 +18,8 @@ type Builder struct {
 	bodies  []pendingMessage
 	callers []api.Caller    // indexed by caller number
 	keys    []api.KeyHashes // reused
+
+	combinesGroups bool
 }
 
 // pendingMessage is a message that Finish will write: its slot's origin, its encoded properties (head) and its body.
@@ -37,6 +39,9 @@ func (b *Builder) Reset(h Header) {
 		ops:    b.ops[:0], bodies: b.bodies[:0], callers: b.callers[:0], keys: b.keys,
 	}
 }
+
+// CombineGroups makes Add mark all group keys with api.GroupKey.Combinable, until the next Reset.
+func (b *Builder) CombineGroups() { b.combinesGroups = true }
 
 // Size returns the size that the batch would have if it were finished now.
 func (b *Builder) Size() int {
@@ -71,6 +76,11 @@ func (b *Builder) Add(op Op) (first uint16) {
 	}
 	first, op.N = uint16(len(b.bodies)), 0
 	b.keys = appendKeys(b.keys[:0], api.AttributesIn(op.Call))
+	if b.combinesGroups {
+		for i := range b.keys {
+			b.keys[i].Group = b.keys[i].Group.Combinable()
+		}
+	}
 	op.Keys = b.keys
 	b.write(&op)
 	for i, body := range api.BodiesIn(op.Call) {

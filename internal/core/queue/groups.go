@@ -129,13 +129,18 @@ func (s *Shard) placeInGroup(key api.GroupKey, now, wait int64, exact bool, n ui
 // A key gets a shared lane if the shard has its maximum number of groups. It keeps using the shared lane while that lane exists. So
 // the messages of a key are never in two lanes, and stay in order.
 func (s *Shard) groupFor(key api.GroupKey, now int64) *group {
+	key, combinable := key.CutCombinable()
 	gs, index := s.makeGroups(), s.groupIndex()
 	if lane, found := index.lanes[key]; found {
 		return s.openGroup(lane)
 	}
 	limit := cmp.Or(max(s.attributes.Value().Groups.MaxGroups, 0), api.DefaultMaxGroups)
+	sharedBits := min(max(bits.Len(uint(limit))-5, 1), maxSharedBits)
+	if combinable {
+		limit, sharedBits = min(limit, 1<<lowMemoryBits), min(sharedBits, lowMemoryBits)
+	}
 	if index.shared == 0 {
-		gs.sharedBits = uint8(min(max(bits.Len(uint(limit))-5, 1), maxSharedBits))
+		gs.sharedBits = uint8(sharedBits)
 	}
 	shared := key.SharedKey(gs.sharedBits)
 	lane, found := index.lanes[shared]
@@ -153,6 +158,10 @@ func (s *Shard) groupFor(key api.GroupKey, now int64) *group {
 
 // maxSharedBits gives 65,536 shared lanes, which is a sixteenth of api.DefaultMaxGroups.
 const maxSharedBits = 16
+
+// lowMemoryBits gives a shard 1,024 separate and 1,024 shared lanes while memory is short. So a queue with few groups is
+// not affected by the backlog of another, and the 500 subscriptions of a topic cost as much as one full shard.
+const lowMemoryBits = 10
 
 // makeGroups returns s.groups, and allocates it if necessary.
 func (s *Shard) makeGroups() *groups {

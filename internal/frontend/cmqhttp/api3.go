@@ -264,6 +264,7 @@ var api3Codes = map[*api.Error]string{
 	api.ErrSiteDown:       "ResourceUnavailable",
 	api.ErrQueueNameBusy:  "ResourceUnavailable",
 	api.ErrDiskFull:       "ResourceUnavailable",
+	api.ErrMemoryFull:     "ResourceUnavailable",
 	api.ErrUpgradePending: "ResourceUnavailable",
 
 	api.ErrSubscriptionNotExist: "ResourceNotFound",

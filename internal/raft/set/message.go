@@ -22,6 +22,8 @@ type Message struct {
 
 	// Space is how full the sender's disk is.
 	Space Space
+	// Memory is the pressure of the sender's node. It is MemoryOK below api.FeatureMemoryPressure.
+	Memory Pressure
 	// Sync is the median duration of the sender's latest synced writes in microseconds, or 0 if unknown.
 	// While a write hangs, it is the duration of that write.
 	Sync uint32

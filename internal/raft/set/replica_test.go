@@ -43,10 +43,15 @@ type list struct {
 	coding      []byte
 	slices      int
 	buffersFull bool
-	takenAt     uint64 // index at the last TakeDeletions
+
+	pressure, peerPressure Pressure
+	takenAt                uint64 // index at the last TakeDeletions
 }
 
 func (l *list) BuffersFull() bool { return l.buffersFull }
+
+func (l *list) ReportedPressure() Pressure { return l.pressure }
+func (l *list) SetPeerPressure(p Pressure) { l.peerPressure = p }
 
 func (l *list) Apply(index, _ uint64, data []byte) {
 	if l.index != 0 && index != l.index+1 {
@@ -646,12 +651,15 @@ func TestStallingDiskHandsOver(t *testing.T) {
 func TestFullBuffersCauseAnEarlySnapshot(t *testing.T) {
 	c := smallSnapshots(t)
 	l, other := c.elect(1), c.members[2]
-	l.m.buffersFull = true
+	l.m.buffersFull, l.r.snapshotter.unsaved = true, true
 	c.fillUp(l, 1)
-	require.EqualValues(t, 1, l.r.snapshotter.last, "the replica has applied too little")
+	require.EqualValues(t, 1, l.r.snapshotter.last, "the replica has applied too little since a failure")
 	c.fillUp(l, 3)
 	c.tick(2)
 	require.Greater(t, l.r.snapshotter.last, other.r.snapshotter.last)
+	c.propose(l, "one small entry for many subscriptions")
+	c.tick(2)
+	require.Equal(t, l.r.applied, l.r.snapshotter.last)
 }
 
 func TestLongAbsentReplicaGetsASnapshot(t *testing.T) {

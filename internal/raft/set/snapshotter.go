@@ -44,6 +44,7 @@ type snapshotter struct {
 	encoding  bool           // a snapshot is being encoded
 	running   bool           // a job is in progress
 	started   bool           // the first job, which creates the ballast, has been started
+	unsaved   bool           // the latest snapshot failed
 	noSpace   bool           // the latest snapshot failed for lack of space
 	snapshot  store.Snapshot // the snapshot in progress
 	conf      *raftpb.ConfState
@@ -70,7 +71,8 @@ func (c *snapshotter) due(r *Replica, now Now) bool {
 	case r.applied == c.last:
 		return waited && !c.sameIndex
 	default:
-		return waited || c.bytes >= max(r.cfg.SnapshotBytes, 2*c.size) || c.bytes >= r.cfg.SnapshotBytes/16 && buffersFull(r.machine)
+		mayBeEarly := !c.unsaved || c.bytes >= r.cfg.SnapshotBytes/16
+		return waited || c.bytes >= max(r.cfg.SnapshotBytes, 2*c.size) || (mayBeEarly && buffersFull(r.machine))
 	}
 }
 
@@ -112,8 +114,8 @@ func costlyChanges(m Machine) uint64 {
 
 // BufferReporter is a Machine that keeps data in memory until the next snapshot writes it to disk.
 type BufferReporter interface {
-	// BuffersFull reports whether that data needs so much memory that a snapshot should be taken early. The replica still applies a
-	// sixteenth of SnapshotBytes between two snapshots, so that it does not repeat a failing snapshot continuously.
+	// BuffersFull reports whether that data needs so much memory that a snapshot should be taken early. After a failed
+	// snapshot, the replica first applies a sixteenth of SnapshotBytes, so that it does not repeat the failure continuously.
 	BuffersFull() bool
 }
 
@@ -242,7 +244,7 @@ func (c *snapshotter) start(r *Replica, now Now, job SnapshotJob) {
 		done: func(now Now, err error) {
 			size := sizeOf(snapshot.Parts)
 			snapshot.Parts = nil
-			c.running, c.since = false, now.Mono
+			c.running, c.since, c.unsaved = false, now.Mono, !saved
 			if work.erasure != nil {
 				r.eraser.filesErased(r, now, work.obstacle, err)
 			}

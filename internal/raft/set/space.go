@@ -36,6 +36,7 @@ type peerDisk struct {
 	at         time.Duration
 	raftSeenAt time.Duration // time of the peer's latest Raft message; 0 if none
 	space      Space
+	memory     Pressure
 	sync       time.Duration
 }
 
@@ -59,6 +60,7 @@ func (d *disks) recordPeer(from api.NodeID, m *Message, now Now) {
 		d.peers = make(map[api.NodeID]peerDisk)
 	}
 	p := peerDisk{at: now.Mono, raftSeenAt: d.peers[from].raftSeenAt, space: m.Space, sync: time.Duration(m.Sync) * time.Microsecond}
+	p.memory = m.Memory
 	if m.Raft != nil {
 		p.raftSeenAt = now.Mono
 	}
@@ -129,6 +131,7 @@ func (d *disks) tick(r *Replica, now Now) {
 		return
 	}
 	d.quorum.tick(r, now)
+	r.reportPeerPressure(now)
 	if level := d.level(r, now); level != d.reported {
 		d.reported = level
 		r.machine.SetSpace(level)

@@ -256,3 +256,14 @@ func TestFullDiskReclaimsSpaceAtOnce(t *testing.T) {
 		c.has(l)
 	}
 }
+
+func TestLeaderLearnsTheHighestMemoryPressureOfPresentPeers(t *testing.T) {
+	c := newThreeNodeSet(t)
+	l := c.elect(1)
+	c.members[2].m.pressure, c.members[3].m.pressure = MemoryFull, MemoryLow
+	c.tick(4)
+	require.Equal(t, MemoryFull, l.m.peerPressure)
+	c.crash(2)
+	c.tick(int(peerTimeout/TickInterval) + 4)
+	require.Equal(t, MemoryLow, l.m.peerPressure)
+}

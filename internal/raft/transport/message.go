@@ -16,7 +16,7 @@ import (
 // The payload of a message frame, little endian. The parts that are present follow in this order:
 //
 //	+---------+-------+----------+----------+-------+----------+------+---------+----------+--------+
-//	| version | parts | time i64 | wall i64 | space | sync u32 | raft | request | response | digest |
+//	| version | parts | time i64 | wall i64 | memory<<4 + space | sync u32 | raft | request | response | digest |
 //	| u8 = 2  | u8    |          |          | u8    |          |      |         |          |        |
 //	+---------+-------+----------+----------+-------+----------+------+---------+----------+--------+
 //
@@ -142,7 +142,7 @@ func (e *encoder) message(o outgoing) {
 	e.u8(bit(m.Raft != nil, partRaft) | bit(m.Request != nil, partRequest) | bit(m.Response != nil, partResponse) |
 		bit(m.Digest != nil, partDigest) | bit(m.Warm, partWarm))
 	e.u64(uint64(m.Time), uint64(m.Wall))
-	e.u8(uint8(m.Space))
+	e.u8(uint8(m.Memory)<<4 | uint8(m.Space))
 	e.u32(m.Sync)
 	if m.Raft != nil {
 		e.raft(m.Raft, o.snapshot)
@@ -199,8 +199,9 @@ func decodeMessage(payload []byte) (set.Message, error) {
 	}
 	m.Warm = parts&partWarm != 0
 	m.Time, m.Wall = int64(d.Uint64()), int64(d.Uint64())
-	m.Space = set.Space(d.Byte())
-	if m.Space > set.SpaceHard {
+	levels := d.Byte()
+	m.Memory, m.Space = set.Pressure(levels>>4), set.Space(levels&0xf)
+	if m.Space > set.SpaceHard || m.Memory > set.MemoryExhausted {
 		d.Fail()
 	}
 	m.Sync = d.Uint32()

@@ -29,3 +29,15 @@ func limitMemory(log *slog.Logger, goMemLimit string, cgroupLimit func() (uint64
 		log.Info("set the Go runtime's soft memory limit (GOMEMLIMIT) from the memory limit of the cgroup", "cgroup_limit_bytes", limit, "gomemlimit_bytes", soft)
 	}
 }
+
+// UsableMemory returns the bytes that the process may use: the runtime's limit, but at most runtimeMemoryPercent of the
+// memory of its cgroup and of the machine.
+func UsableMemory() int64 {
+	usable := debug.SetMemoryLimit(-1)
+	for _, read := range []memlimit.Provider{memlimit.FromCgroup, memlimit.FromSystem} {
+		if limit, err := read(); err == nil {
+			usable = int64(min(uint64(usable), limit/100*runtimeMemoryPercent))
+		}
+	}
+	return usable
+}

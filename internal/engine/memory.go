@@ -1,0 +1,146 @@
+package engine
+
+import (
+	"math"
+	"slices"
+	"sync/atomic"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/raft/set"
+)
+
+// The shares of Memory.Limit, in percent. The remaining half is for requests, replies, caches and garbage.
+const (
+	lowPercent       = 25 // of the state, for set.MemoryLow
+	fullPercent      = 35
+	exhaustedPercent = 40
+	newRefsPercent   = 10 // of the references that wait for a snapshot
+)
+
+// minInFlight is the number of messages that a shard may always lock, so that every queue can be drained.
+const minInFlight = 1024
+
+// Memory is the budget that all replicas of a node share. It counts records and does not measure the heap, so the same
+// backlog always has the same effect. It is safe for concurrent use.
+type Memory struct {
+	Limit int64 // bytes that the process may use; 0: no limit
+
+	state   atomic.Int64 // sum of broker.Broker.Memory
+	newRefs atomic.Int64 // sum of msgindex.Log.Pending
+}
+
+func (b *Memory) reaches(used *atomic.Int64, percent int64) bool {
+	return b.Limit > 0 && used.Load() >= b.Limit/100*percent
+}
+
+func (b *Memory) pressure() set.Pressure {
+	switch {
+	case !b.reaches(&b.state, lowPercent):
+		return set.MemoryOK
+	case !b.reaches(&b.state, fullPercent):
+		return set.MemoryLow
+	case !b.reaches(&b.state, exhaustedPercent):
+		return set.MemoryFull
+	}
+	return set.MemoryExhausted
+}
+
+// memoryUse is a replica's part of Memory, and what it knows of the other replicas' nodes.
+type memoryUse struct {
+	state, newRefs int64
+	peers          set.Pressure
+	wasShort       bool // the pressure at the previous tick was above set.MemoryOK
+	closed         bool // the replica has returned its part
+}
+
+var _ set.MemoryUser = (*Machine)(nil)
+
+// countMemory brings this replica's part of the budget up to date.
+func (m *Machine) countMemory() {
+	if !m.memory.closed {
+		m.chargeMemory(m.b.Memory(), m.refs.Load().Pending())
+	}
+}
+
+func (m *Machine) chargeMemory(state, newRefs int64) {
+	m.cfg.Memory.state.Add(state - m.memory.state)
+	m.cfg.Memory.newRefs.Add(newRefs - m.memory.newRefs)
+	m.memory.state, m.memory.newRefs = state, newRefs
+}
+
+// pressure returns, on the leader, the highest pressure of the set's nodes.
+func (rs *replicaState) pressure() set.Pressure {
+	return max(rs.cfg.Memory.pressure(), rs.memory.peers)
+}
+
+// ReportedPressure implements set.MemoryUser.
+func (m *Machine) ReportedPressure() set.Pressure {
+	if m.b.Level() < api.FeatureMemoryPressure {
+		return set.MemoryOK
+	}
+	return m.cfg.Memory.pressure()
+}
+
+// SetPeerPressure implements set.MemoryUser.
+func (m *Machine) SetPeerPressure(peers set.Pressure) {
+	m.memory.peers = peers
+	wasShort := m.memory.wasShort
+	m.memory.wasShort = m.pressure() > set.MemoryOK
+	if wasShort || !m.memory.wasShort {
+		return
+	}
+	m.cfg.Logger.Warn("a node of the replica set is short of memory: new message groups are combined, and sends that need "+
+		"memory may soon be refused; consume the backlog, or give the nodes more memory", "set", m.cfg.Set)
+	for _, id := range sortedShards(m.views.byID) {
+		if s := m.views.byID[id]; m.expiry.idsExpireAt(s) != math.MaxInt64 {
+			m.expiry.housekeep(s)
+		}
+	}
+}
+
+// idsExpireAt returns when a sweep must drop the shard's expired ids, or math.MaxInt64. Normally the shard's next operation
+// drops them. But while memory is short, that operation may be refused because of these very ids.
+func (e *expiry) idsExpireAt(s *shard) int64 {
+	if e.pressure() == set.MemoryOK || !e.b.Serves(s.id) || e.shardFenced(s.id) {
+		return math.MaxInt64
+	}
+	return e.b.IDsExpireAt(s.id)
+}
+
+// memoryRefusal returns the refusal of a request for which a node of the set has no memory, or nil. Stored messages still
+// move between queues, as on a full disk.
+func (m *Machine) memoryRefusal(req api.Request) *api.Error {
+	pressure := m.pressure()
+	if pressure < set.MemoryFull {
+		return nil
+	}
+	if takesMemory(req.Call) {
+		return api.ErrMemoryFull
+	}
+	if pressure == set.MemoryExhausted && req.Call.Kind() == api.KindReceive && m.b.Locked(req.Shard, m.now) >= minInFlight {
+		return api.ErrTooMany
+	}
+	return nil
+}
+
+// takesMemory reports whether the call brings new messages that need a record in memory while they wait.
+func takesMemory(call api.Call) bool {
+	hasKeys := func(attributes api.PackedAttributes) bool {
+		keys := attributes.Keys()
+		return keys.GroupID != "" || keys.DedupID != ""
+	}
+	switch call := call.(type) {
+	case *api.Send:
+		return call.Undelayed() < len(call.Bodies) || slices.ContainsFunc(call.Attributes, hasKeys)
+	case *api.Publish:
+		return slices.ContainsFunc(call.Attributes, hasKeys)
+	}
+	return call.Kind() == api.KindPrepare
+}
+
+// awaitsSnapshot reports whether the call's messages must wait until the snapshot that is due has written the new
+// references. The throttle does not bound these, because a published message has one for each subscription.
+func (m *Machine) awaitsSnapshot(call api.Call) bool {
+	budget := m.cfg.Memory
+	return budget.reaches(&budget.newRefs, newRefsPercent) && len(api.BodiesIn(call)) > 0 && m.BuffersFull()
+}

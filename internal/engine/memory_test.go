@@ -1,0 +1,122 @@
+package engine
+
+import (
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/raft/set"
+	"github.com/opencmq/cmq/internal/store/msgindex"
+)
+
+func newRigWithMemory(t *testing.T, budget *Memory, change func(*api.ShardAttributes)) *rig {
+	r := newRig(t)
+	r.m.cfg.Memory = budget
+	r.do(api.Request{Call: &api.RaiseLevel{Level: api.NewestLevel}})
+	r.open(change)
+	return r
+}
+
+// keyedSend has n messages, whose keys are made from the numbers from first on.
+func keyedSend(first, n int, body string, keys func(id string) api.MessageKeys) api.Request {
+	send := &api.Send{Bodies: slices.Repeat([][]byte{[]byte(body)}, n)}
+	for i := range n {
+		send.Attributes = append(send.Attributes, api.PackedAttributes{}.WithKeys(keys(strconv.Itoa(first+i))))
+	}
+	return api.Request{Call: send}
+}
+
+func asGroup(id string) api.MessageKeys   { return api.MessageKeys{GroupID: id} }
+func asDedupID(id string) api.MessageKeys { return api.MessageKeys{DedupID: id} }
+
+func TestLowMemoryCombinesGroupsAndKeepsTheirOrder(t *testing.T) {
+	const groups = 6000
+	budget := &Memory{Limit: 2_000_000}
+	r := newRigWithMemory(t, budget, func(a *api.ShardAttributes) { a.Groups.FIFO = true })
+	for _, body := range []string{"a", "b"} {
+		for first := 0; first < groups; first += 100 {
+			require.Nil(t, r.do(keyedSend(first, 100, body, asGroup)).Err)
+		}
+		require.Equal(t, set.MemoryLow, budget.pressure())
+	}
+	follower := New(r.config())
+	for index := uint64(3); index <= r.index; index++ {
+		follower.Apply(index, r.term, r.log[index])
+	}
+	require.Equal(t, r.m.b.Encode(), follower.b.Encode(), "a replica with ample memory has the same state")
+
+	got := map[string]string{}
+	for messages := r.receive(256); len(messages) > 0; messages = r.receive(256) {
+		var handles []api.Handle
+		for _, m := range messages {
+			got[m.Attributes.Keys().GroupID] += string(m.Body)
+			handles = append(handles, m.Handle)
+		}
+		r.delete(handles...)
+	}
+	for i := range groups {
+		require.Equal(t, "ab", got[strconv.Itoa(i)])
+	}
+	require.Zero(t, budget.state.Load())
+}
+
+func TestLowMemoryChangesNoFormatBelowItsLevel(t *testing.T) {
+	r := newRig(t)
+	r.do(api.Request{Call: &api.RaiseLevel{Level: api.Level5}})
+	r.open(nil)
+	r.m.SetPeerPressure(set.MemoryLow)
+	r.do(keyedSend(0, 3000, "x", asGroup))
+	require.EqualValues(t, 3000*160, r.m.b.Memory())
+	r.m.cfg.Memory.Limit = 1000
+	require.Equal(t, set.MemoryOK, r.m.ReportedPressure())
+}
+
+func TestFullMemoryRefusesOnlyMessagesThatNeedIt(t *testing.T) {
+	relief := map[string]func(*rig){
+		"the ids of an idle queue expire": func(r *rig) { r.pass(time.Minute + time.Second) },
+		"the queue is deleted":            func(r *rig) { r.do(api.Request{Call: &api.DropShard{}}) },
+		"the replica is removed":          func(r *rig) { r.m.Close() },
+	}
+	for name, relieve := range relief {
+		budget := &Memory{Limit: 1_000_000}
+		deduplicate := func(a *api.ShardAttributes) { a.Dedup.Window = time.Minute }
+		filled, r := newRigWithMemory(t, budget, deduplicate), newRigWithMemory(t, budget, deduplicate)
+		require.Nil(t, filled.do(keyedSend(0, 3000, "x", asDedupID)).Err)
+		require.Nil(t, filled.do(keyedSend(3000, 4000, "x", asDedupID)).Err)
+		for _, req := range []api.Request{
+			keyedSend(0, 1, "x", asDedupID), keyedSend(0, 1, "x", asGroup),
+			{Call: &api.Send{Bodies: [][]byte{{1}}, Delay: time.Second}}, {Call: &api.Prepare{Bodies: [][]byte{{1}}}},
+		} {
+			require.Equal(t, api.ErrMemoryFull, r.do(req).Err)
+		}
+		r.send("plain")
+		r.delete(r.receive(1)[0].Handle)
+		relieve(filled)
+		require.Nil(t, r.do(keyedSend(0, 1, "x", asDedupID)).Err, name)
+	}
+}
+
+func TestExhaustedMemoryOfAPeerLimitsLocks(t *testing.T) {
+	r := newRigWithMemory(t, new(Memory), nil)
+	r.m.SetPeerPressure(set.MemoryExhausted)
+	r.send(slices.Repeat([]string{"x"}, 2*minInFlight)...)
+	require.Len(t, r.receive(minInFlight), minInFlight)
+	require.Equal(t, api.ErrTooMany, r.do(api.Request{Call: &api.Receive{Max: 1}}).Err)
+	r.pass(time.Minute)
+	require.Len(t, r.receive(1), 1, "the locks have expired")
+}
+
+func TestSendsWaitWhileNewReferencesFillTheirShareOfMemory(t *testing.T) {
+	r := newRigWithMemory(t, &Memory{Limit: 100 << 20}, nil)
+	for lane := int64(1); !r.m.BuffersFull(); lane++ {
+		r.m.refs.Load().Add(msgindex.Key{Shard: 99, Lane: lane}, 0, 1, 0, 1, start, 1)
+	}
+	r.send("x")
+	refused, _ := r.submit(keyedSend(0, 1, "x", asGroup))
+	require.ErrorIs(t, refused.err, api.ErrBusy)
+	require.Len(t, r.receive(1), 1)
+}
