@@ -3,6 +3,7 @@ package main
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"io/fs"
 	"net"
@@ -48,6 +49,7 @@ func (l *clusters) closeAll() {
 type cluster struct {
 	bin    string
 	dir    string
+	cgroup cgroup // of all nodes
 	nodes  []*process
 	client *client.Client // over HTTP, to the first nodes
 
@@ -163,7 +165,7 @@ func (c *cluster) close() {
 		c.client.Close()
 	}
 	c.kill()
-	if err := os.RemoveAll(c.dir); err != nil {
+	if err := errors.Join(os.RemoveAll(c.dir), c.cgroup.remove()); err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)
 	}
 }
@@ -188,7 +190,7 @@ func (p *process) start() (err error) {
 	if err != nil {
 		return err
 	}
-	p.cmd = exec.Command(p.c.bin, p.args...)
+	p.cmd = p.c.cgroup.command(p.c.bin, p.args...)
 	p.cmd.Stdout, p.cmd.Stderr = p.log, p.log
 	return p.cmd.Start()
 }

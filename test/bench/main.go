@@ -32,6 +32,10 @@ type options struct {
 	haproxy  string
 	queues   string
 	memoryMB int64
+	shapes   string
+	limitMiB int64
+	readers  int
+	pushes   int64
 
 	report   report
 	clusters clusters
@@ -39,7 +43,7 @@ type options struct {
 
 // subjects maps the name of each measurement to its function.
 var subjects = map[string]func(o *options) error{
-	"pairs": pairs, "members": members, "spread": spread, "backup": backup,
+	"pairs": pairs, "members": members, "spread": spread, "backup": backup, "memory": memoryLimit,
 	"sqs": sqsRates, "sqs-polls": sqsPolls, "sns": snsRates, "aws-costs": awsCosts, "idle": idle, "queues": manyQueues, "encryption": encryptionCost,
 	"groups-blocked": blockedGroup, "groups-backlog": groupBacklog, "groups-move": groupMove, "groups-rates": groupRates, "groups-fair": fairShare,
 }
@@ -71,7 +75,11 @@ func run(args []string) error {
 	f.IntVar(&o.groups, "groups", 1_000_000, "message groups")
 	f.StringVar(&o.queues, "queues", "1000,100000", "for queues, the numbers of queues; the goals compare the last with the first")
 	f.Int64Var(&o.memoryMB, "memory-mb", 4000, "for queues, the resident memory of all nodes at which the measurement is given up")
-	f.IntVar(&o.drain, "drain", 3_000_000, "messages that groups-backlog consumes")
+	f.IntVar(&o.drain, "drain", 3_000_000, "messages that groups-backlog and memory consume at most")
+	f.StringVar(&o.shapes, "shapes", allShapes(), "for memory, the kinds of backlog")
+	f.Int64Var(&o.limitMiB, "limit-mib", 1024, "for memory, the kernel's limit on the node's memory")
+	f.IntVar(&o.readers, "readers", 1000, "for memory, the number of slow readers")
+	f.Int64Var(&o.pushes, "pushes", 100_000, "for memory, messages that the paused subscribers consume at most")
 	f.IntVar(&o.rate, "rate", 20_000, "for spread, messages a second that a set may store")
 	f.IntVar(&o.seconds, "seconds", 20, "length of the measurement; for sqs and sns, for how many seconds each protocol sends")
 	f.DurationVar(&o.limit, "limit", 2*time.Hour, "after this time the measurement is given up and its data removed")

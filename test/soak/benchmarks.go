@@ -71,6 +71,13 @@ var benchmarks = []soakTest{
 			goRun("./test/bench groups-rates -messages 700000"), goRun("./test/bench groups-fair -size 100 -seconds 21")),
 	},
 	{
+		name: "memory-limit", shows: "no shape of backlog gets a node of 1 GiB killed; with 200 million plain messages, memory and rate stay flat",
+		needs: needs{root: true, disk: benchDisk(32), quiet: true}, limit: 3 * time.Hour,
+		steps: slices.Concat(goRun("./test/bench memory -size 8 -messages 1000000"),
+			goRun("./test/bench memory -size 8 -messages 10000000 -drain 10000000"),
+			goRun("./test/bench memory -size 8 -messages 200000000 -shapes plain")),
+	},
+	{
 		name: "cancel-bench", shows: "time and memory of cancelling one of 10 million delayed messages, and one of 10,000",
 		needs: needs{disk: testDisk(1, "CMQ_DELAYED_MESSAGES")}, limit: 30 * time.Minute, defaults: []string{"CMQ_DELAYED_MESSAGES=10000000"},
 		steps: []step{goTest{packages: []string{"./internal/engine"}, tests: []string{"TestCancelCostDoesNotGrowWithTheBacklog"}}},

@@ -34,12 +34,21 @@ func Dial(host string) (*Conn, error) {
 // Close closes the connection.
 func (c *Conn) Close() { c.conn.Close() }
 
-// RoundTrip posts a request and reads the body of the response into c.Response. Each line of headers ends with CRLF.
-func (c *Conn) RoundTrip(headers, body []byte) error {
+// Read reads the next bytes of a response to Post.
+func (c *Conn) Read(p []byte) (int, error) { return c.in.Read(p) }
+
+// Post sends a request. Each line of headers ends with CRLF.
+func (c *Conn) Post(headers, body []byte) error {
 	c.request = appendAll(c.request[:0], "POST / HTTP/1.1\r\nHost: ", c.Host, "\r\nContent-Length: ")
 	c.request = append(strconv.AppendInt(c.request, int64(len(body)), 10), "\r\n"...)
 	c.request = append(append(append(c.request, headers...), "\r\n"...), body...)
-	if _, err := c.conn.Write(c.request); err != nil {
+	_, err := c.conn.Write(c.request)
+	return err
+}
+
+// RoundTrip posts a request and reads the body of the response into c.Response.
+func (c *Conn) RoundTrip(headers, body []byte) error {
+	if err := c.Post(headers, body); err != nil {
 		return err
 	}
 	ok, length, err := c.readHead()

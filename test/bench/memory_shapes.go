@@ -1,0 +1,259 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"net/http"
+	"net/http/httptest"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/test/bench/rawhttp"
+)
+
+// backlogShape is a kind of backlog. fill creates it, and returns the function that drains it after the restart.
+type backlogShape struct {
+	name string
+	fill func(*backlog) (drain func() error, err error)
+}
+
+var backlogShapes = []backlogShape{
+	{"plain", (*backlog).plain}, {"groups", (*backlog).grouped}, {"deduplicated", (*backlog).deduplicated},
+	{"delayed", (*backlog).delayed}, {"in-flight", (*backlog).inFlight}, {"dead-letters", (*backlog).deadLetters},
+	{"failed", (*backlog).failed}, {"subscribers", (*backlog).pausedSubscribers}, {"slow-readers", (*backlog).slowReaders},
+}
+
+func allShapes() string {
+	var list []string
+	for _, s := range backlogShapes {
+		list = append(list, s.name)
+	}
+	return strings.Join(list, ",")
+}
+
+// The largest values that a queue accepts.
+const (
+	longestLock  = 12 * time.Hour
+	mostInFlight = 10_000_000
+	mostDedupIDs = 1 << 24
+)
+
+// fillQueue creates the queue "q" and offers it the messages.
+func (b *backlog) fillQueue(s client.Settings, optionsOf func(first, n int) client.SendOptions) error {
+	s.MaxMsgHeapNum, s.MaxInFlight = maxHeapSize(), new(mostInFlight)
+	if err := mustQueue(b.c.client, "q", s); err != nil {
+		return err
+	}
+	q := b.tcp.Queue("q")
+	return b.offer(func(bodies []string, first int) error {
+		_, err := q.BatchSendWith(b.ctx, bodies, optionsOf(first, len(bodies)))
+		return err
+	})
+}
+
+func noOptions(int, int) client.SendOptions { return client.SendOptions{} }
+
+func groupEach(first, n int) (o client.SendOptions) {
+	for i := range n {
+		o.Keys = append(o.Keys, client.MessageKeys{GroupID: strconv.Itoa(first + i)})
+	}
+	return o
+}
+
+func (b *backlog) plain() (func() error, error) {
+	return b.drainer("q"), b.fillQueue(client.Settings{}, noOptions)
+}
+
+func (b *backlog) grouped() (func() error, error) {
+	return b.drainer("q"), b.fillQueue(fifoSettings(), groupEach)
+}
+
+func (b *backlog) deduplicated() (func() error, error) {
+	s := client.Settings{DedupWindow: new(24 * time.Hour), MaxDedupIDs: new(mostDedupIDs)}
+	return b.drainer("q"), b.fillQueue(s, func(first, n int) (o client.SendOptions) {
+		for i := range n {
+			o.Keys = append(o.Keys, client.MessageKeys{DedupID: strconv.Itoa(first + i)})
+		}
+		return o
+	})
+}
+
+// delayed uses delays of up to -seconds. A due time takes memory until its messages are received, even if it has passed.
+func (b *backlog) delayed() (func() error, error) {
+	return b.drainer("q"), b.fillQueue(client.Settings{}, func(first, _ int) client.SendOptions {
+		return client.SendOptions{Delay: time.Duration(1+first/batch%max(b.seconds, 1)) * time.Second}
+	})
+}
+
+// inFlight locks as many messages as the node allows. Their handles must be valid after the restart.
+func (b *backlog) inFlight() (func() error, error) {
+	if err := b.fillQueue(client.Settings{}, noOptions); err != nil {
+		return nil, err
+	}
+	var mu sync.Mutex
+	var held [][]string
+	var locked atomic.Int64
+	err := b.receive("q", longestLock, &locked, b.accepted.Load(), func(handles []string) error {
+		mu.Lock()
+		defer mu.Unlock()
+		held = append(held, handles)
+		return nil
+	})
+	b.report.figure("  %d messages are in flight:", locked.Load())
+	return func() error {
+		err := inParallel(connections, func(i int) (err error) {
+			for ; i < len(held) && err == nil; i += connections {
+				err = b.persist(func() error { return b.tcp.Queue("q").BatchDelete(b.ctx, held[i]) })
+			}
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		b.drained.Store(locked.Load())
+		return b.drainer("q")()
+	}, err
+}
+
+// deadLetters lets the only allowed receive of each message time out.
+func (b *backlog) deadLetters() (func() error, error) {
+	if err := mustQueue(b.c.client, "dead", plainSettings()); err != nil {
+		return nil, err
+	}
+	s := client.Settings{DeadLetter: &client.DeadLetterPolicy{Queue: "dead", MaxReceiveCount: 1}}
+	if err := b.fillQueue(s, noOptions); err != nil {
+		return nil, err
+	}
+	ignore := func([]string) error { return nil }
+	return b.drainer("dead"), b.receive("q", time.Second, new(atomic.Int64), b.accepted.Load(), ignore)
+}
+
+// publish offers the messages to the topic "t", each with a group of its own or without groups.
+func (b *backlog) publish(optionsOf func(first, n int) client.SendOptions) error {
+	topic := b.tcp.Topic("t")
+	return b.offer(func(bodies []string, first int) error {
+		_, err := topic.BatchPublish(b.ctx, bodies, client.PublishOptions{Keys: optionsOf(first, len(bodies)).Keys})
+		return err
+	})
+}
+
+// awaitAccepted waits until a counter of a subscription includes all accepted messages.
+func (b *backlog) awaitAccepted(name string, counter func(*client.SubscriptionAttributes) int64) error {
+	return b.awaitCount("messages in the subscription "+name, b.accepted.Load(), func() (int64, error) {
+		a, err := b.c.client.Topic("t").Subscription(b.ctx, name)
+		if err != nil {
+			return 0, err
+		}
+		return counter(a), nil
+	})
+}
+
+// failed publishes to a subscription whose queue was deleted. The drain creates the queue again, and redrives the messages.
+func (b *backlog) failed() (func() error, error) {
+	cl, topic := b.c.client, b.c.client.Topic("t")
+	_, err := cl.CreateTopic(b.ctx, "t", client.TopicSettings{})
+	if err := errors.Join(err, mustQueue(cl, "q", plainSettings())); err != nil {
+		return nil, err
+	}
+	s := client.Subscription{Protocol: client.ToQueue, Endpoint: "q", NotifyContentFormat: client.FormatSNSRaw}
+	_, err = topic.Subscribe(b.ctx, "s", s)
+	if err := errors.Join(err, cl.DeleteQueue(b.ctx, "q")); err != nil {
+		return nil, err
+	}
+	if err := b.publish(noOptions); err != nil {
+		return nil, err
+	}
+	return func() error {
+		if err := b.persist(func() error { return mustQueue(cl, "q", plainSettings()) }); err != nil {
+			return err
+		}
+		if _, err := topic.RedriveFailed(b.ctx, "s", client.FailedOptions{}); err != nil {
+			return err
+		}
+		return b.drainer("q")()
+	}, b.awaitAccepted("s", func(a *client.SubscriptionAttributes) int64 { return a.FailedMessages })
+}
+
+// pausedSubscribers gives each message a group of its own, in eight subscriptions. A push takes a request for each message,
+// so the drain checks the counts and ends after -pushes.
+func (b *backlog) pausedSubscribers() (func() error, error) {
+	endpoint := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { b.drained.Add(1) }))
+	context.AfterFunc(b.ctx, endpoint.Close)
+	if _, err := b.c.client.CreateTopic(b.ctx, "t", client.TopicSettings{}); err != nil {
+		return nil, err
+	}
+	topic, subscriptions := b.c.client.Topic("t"), names("s", 8)
+	for _, name := range subscriptions {
+		s := client.Subscription{Protocol: client.ToHTTP, Endpoint: endpoint.URL + "/" + name}
+		s.Push.Paused = new(true)
+		if _, err := topic.Subscribe(b.ctx, name, s); err != nil {
+			return nil, err
+		}
+	}
+	return func() error {
+		resume := client.Subscription{Push: client.PushSettings{Paused: new(false)}}
+		for _, name := range subscriptions {
+			err := b.awaitAccepted(name, func(a *client.SubscriptionAttributes) int64 { return a.MsgCount })
+			if err := errors.Join(err, topic.SetSubscription(b.ctx, name, resume)); err != nil {
+				return err
+			}
+		}
+		all := int64(len(subscriptions)) * b.accepted.Load()
+		return b.awaitCount("pushes", min(all, b.pushes), func() (int64, error) { return b.drained.Load(), nil })
+	}, b.publish(groupEach)
+}
+
+// slowReaders lets -readers consumers each ask for ten messages of 1 MiB, and read 8 KiB a second for -seconds. They lock
+// nothing, so ten messages stand for a backlog.
+func (b *backlog) slowReaders() (func() error, error) {
+	const size, messages = 1 << 20, 10
+	if err := mustQueue(b.c.client, "q", client.Settings{MaxMsgSize: new(size)}); err != nil {
+		return nil, err
+	}
+	for range messages {
+		if _, err := b.tcp.Queue("q").Send(b.ctx, strings.Repeat("x", size)); err != nil {
+			return nil, err
+		}
+		b.accepted.Add(1)
+	}
+	conns, err := b.c.dial(b.readers)
+	if err != nil {
+		return nil, err
+	}
+	context.AfterFunc(b.ctx, func() { closeConns(conns) })
+	host := b.c.nodes[0].http
+	headers, body := rawhttp.NewSQS(host, accessKey).Request("ReceiveMessage",
+		`{"QueueUrl":"http://`, host, `/q","MaxNumberOfMessages":10,"VisibilityTimeout":0,"WaitTimeSeconds":20}`)
+	if err := conns[0].RoundTrip(headers, body); err != nil { // the readers ignore refusals
+		return nil, err
+	}
+	var served atomic.Int64
+	for _, conn := range conns {
+		if err := conn.Post(headers, body); err != nil {
+			return nil, err
+		}
+		go readSlowly(b.ctx, conn, sync.OnceFunc(func() { served.Add(1) }))
+	}
+	err = b.awaitCount("readers with a message", 1, func() (int64, error) { return served.Load(), nil })
+	pause(b.ctx, time.Duration(b.seconds)*time.Second)
+	b.report.figure("  %d of %d readers were getting messages:", served.Load(), len(conns))
+	return b.drainer("q"), err
+}
+
+// readSlowly reads until the connection or ctx ends, and calls gotBody for each part of a message.
+func readSlowly(ctx context.Context, conn *rawhttp.Conn, gotBody func()) {
+	for part := make([]byte, 8<<10); pause(ctx, time.Second); {
+		n, err := conn.Read(part)
+		if err != nil {
+			return
+		}
+		if bytes.Contains(part[:n], []byte("xxxxxxxx")) {
+			gotBody()
+		}
+	}
+}
