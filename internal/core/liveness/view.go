@@ -1,0 +1,105 @@
+package liveness
+
+import (
+	"time"
+
+	"github.com/opencmq/cmq/internal/api"
+)
+
+// View says what works for one node at one moment. It is immutable. An unknown peer or set has the zero value.
+type View struct {
+	At    time.Duration
+	Peers map[api.NodeID]Peer
+	Sets  map[api.SetID]Set
+
+	Isolated     bool          // every set is out of reach
+	MetadataLost bool          // set 0 is unavailable, and not just electing a leader
+	MetadataAge  time.Duration // how long this process has run without news from a leader of set 0
+
+	current bool  // the table was synchronized after the latest absence of this node
+	latest  pause // of this process
+}
+
+// Peer is the state of a node. This node is listed too, and is never silent.
+type Peer struct {
+	Silence time.Duration // without the pauses of this process that could explain it
+	Relay   api.NodeID    // a peer that has contact with both nodes; 0 if none is known
+	Hung    bool          // its disk hangs
+	Exited  bool          // its process is known to have ended
+
+	first pause // the first pause since its last answer, unless that is View.latest
+}
+
+// Set is the state of a replica set.
+type Set struct {
+	OutOfReach bool          // no majority answers, even through relays
+	ReachedFor time.Duration // how long a majority has answered
+	NoQuorum   bool          // the local replica cannot commit: its majority has failed, or does not answer directly
+	Exited     bool          // the processes of a majority have ended
+	Failed     []api.NodeID  // the replicas that are out of reach, hung or without data; ascending
+
+	Leader        api.NodeID // the node that has answered the latest probe; 0 if none has, or none is needed
+	Leaderless    bool       // the leader is in doubt, and no node has answered
+	LeaderlessFor time.Duration
+	ServedBy      api.NodeID // if Leaderless: a peer that accepts clients and reaches the leader, or 0
+
+	Unavailable bool // it has been leaderless for longer than an election explains, which decides readiness
+	Lost        bool // new work belongs on other sets, until a leader answers
+	Refuses     bool // it is lost and no election is expected, so requests do not wait for one
+}
+
+// pause is a period in which this process did not run.
+type pause struct{ from, to time.Duration }
+
+// after returns the length of the part of the pause that follows t.
+func (p pause) after(t time.Duration) time.Duration { return max(p.to-max(p.from, t), 0) }
+
+// Silence corrects a peer's measured silence by two pauses of this process: the first since the peer's last answer,
+// because no ping may have been sent before it, and the latest, because an answer may still be unread. A running peer
+// would have answered during any pause between them, so repeated pauses cannot hide a dead peer.
+func (v *View) Silence(id api.NodeID, measured, now time.Duration) time.Duration {
+	return max(measured-v.Peers[id].first.after(now-measured)-v.latest.after(now-measured), 0)
+}
+
+// Resuming reports whether this process has just been paused, even if no observation has shown that yet.
+func (v *View) Resuming(now time.Duration) bool {
+	return now-v.At > PausedAfter || (v.latest.to != 0 && now-v.latest.to < FreshFor)
+}
+
+// WasAway reports whether this node's table may lack what has happened while a set was lost.
+func (v *View) WasAway(now time.Duration) bool { return !v.current || now-v.At >= AwayAfter }
+
+// JustReturned reports whether a set has been in reach of this running process for less than AwayAfter.
+func (v *View) JustReturned(id api.SetID, now time.Duration) bool {
+	return v.Sets[id].ReachedFor < AwayAfter || now-v.At >= AwayAfter
+}
+
+// ServesOtherSet reports whether a set other than the given one has a leader for this node, or may be electing one.
+func (v *View) ServesOtherSet(id api.SetID) bool {
+	for other, s := range v.Sets {
+		if other != id && !s.OutOfReach && !s.Exited && !s.Unavailable {
+			return true
+		}
+	}
+	return false
+}
+
+// ServesWithout reports whether a set is unavailable at all nodes that this node reaches, while this node serves
+// another set. Its clients would then gain nothing at another node.
+func (v *View) ServesWithout(id api.SetID) bool {
+	return v.Sets[id].Unavailable && v.Sets[id].ServedBy == 0 && v.ServesOtherSet(id)
+}
+
+// LacksMajority reports whether the replicas that do not fail are no majority. It is false without replicas.
+func LacksMajority(replicas []api.NodeID, fails func(api.NodeID) bool) bool {
+	failed := 0
+	for _, id := range replicas {
+		if fails(id) {
+			failed++
+		}
+	}
+	return failed > 0 && 2*failed >= len(replicas)
+}
+
+// OutOfReach reports whether requests cannot reach a peer, even through a relay.
+func (p Peer) OutOfReach() bool { return p.Silence >= UnreachableAfter && p.Relay == 0 }
