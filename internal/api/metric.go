@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"strconv"
@@ -32,7 +33,7 @@ type Subject struct {
 func (s Subject) String() string {
 	switch {
 	case s.Scope == ScopeCluster:
-		return "cluster"
+		return cmp.Or(s.Name, "cluster") // the name is that of a lost set
 	case s.Scope == ScopeAccount:
 		return "account " + s.Account
 	case s.Account == "" || s.Account == FirstAccount:

@@ -15,6 +15,9 @@ const (
 	day    = 24 * hour
 )
 
+// SetLost is the rule whose subjects are the lost sets. They have the scope of the cluster, and a name.
+const SetLost = "set-lost"
+
 // builtIn returns the rules that are enabled by default. They are not stored, so a new release can improve any that an operator has
 // not changed.
 func builtIn() []*api.AlarmRule {
@@ -51,6 +54,9 @@ func builtIn() []*api.AlarmRule {
 	}, {
 		Name: "replica-missing", Scopes: nodes, Metric: api.MetricReplicasMissing, ForSeconds: minute, ClearForSeconds: minute, Severity: api.Critical,
 		Advice: "See cmq cluster status. Do not stop another node until this node is back or replaced.",
+	}, {
+		Name: SetLost, Scopes: []api.Scope{api.ScopeCluster}, Metric: api.MetricLeaderless, Severity: api.Critical,
+		Advice: "Start the nodes that cmq cluster status names, with their data. The messages of this set wait until then.",
 	}, {
 		// A daily backup may take half a day.
 		Name: "backup-overdue", Scopes: []api.Scope{api.ScopeCluster}, Metric: api.MetricBackupAge, Threshold: 36 * hour,

@@ -18,7 +18,7 @@ const ReportTag = 0xfc
 // feature level 1, where nothing is sent, so that the first reported rates are correct.
 func (s *Service) reportMetrics(ctx context.Context, measure func(context.Context, Occupancy) *Report) {
 	var sent []api.Pending
-	s.eachInterval(ctx, 0, func(time.Time) {
+	s.eachInterval(ctx, 0, nil, func(time.Time) {
 		for _, p := range sent {
 			p.Cancel() // calls to a hung node must not accumulate
 		}
@@ -75,7 +75,7 @@ func (s *Service) recordHistory(samples <-chan *Sample) {
 
 func (s *Service) backfillHistory(ctx context.Context) {
 	round := 0
-	s.eachInterval(ctx, s.cfg.Interval/2, func(time.Time) {
+	s.eachInterval(ctx, s.cfg.Interval/2, nil, func(time.Time) {
 		if !s.enabled() {
 			return
 		}

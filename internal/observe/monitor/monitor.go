@@ -128,8 +128,8 @@ const maxChangesPerCommand = 500
 func (m *Monitor) Evaluate(ctx context.Context, s *Sample, leading bool) error {
 	table := m.cfg.Meta.Table()
 	c := m.evaluator.Evaluate(&alarm.Input{
-		Now: m.cfg.Clock.Mono(), Rules: evaluatedRules(table), Silences: table.Silences(s.at), Active: table.Alarms(), Sample: s.list,
-		Interval: m.cfg.Interval, Standby: !leading, Partial: s.partial,
+		Now: m.cfg.Clock.Mono(), Rules: evaluatedRules(table), Silences: table.Silences(s.at), Active: table.Alarms(),
+		Sample: append(slices.Clip(s.list), measureSets(table)...), Interval: m.cfg.Interval, Standby: !leading, Partial: s.partial,
 	})
 	if table.LastAlarmEvent() != s.table.LastAlarmEvent() { // the sample may omit the subject of an alarm that has fired since
 		c.Clear = slices.DeleteFunc(c.Clear, func(a api.AlarmClearing) bool { return a.Reason == api.ClearSubjectDeleted })

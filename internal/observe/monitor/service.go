@@ -8,6 +8,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/internal/base/wake"
 	"github.com/opencmq/cmq/internal/observe/alarm/notify"
 )
 
@@ -46,14 +47,20 @@ type ServiceConfig struct {
 // rules and sends notifications.
 type Service struct {
 	*Monitor
-	cfg ServiceConfig
+	cfg    ServiceConfig
+	urgent chan struct{} // capacity 1; see EvaluateNow
 
 	stop    context.CancelFunc // stops the alarm evaluation; nil before Start
 	stopped chan struct{}      // closed after stop, once no notification is in progress
 }
 
 // NewService returns a Service. It answers other nodes immediately, but measures nothing before Start.
-func NewService(cfg ServiceConfig) *Service { return &Service{Monitor: New(cfg.Config), cfg: cfg} }
+func NewService(cfg ServiceConfig) *Service {
+	return &Service{Monitor: New(cfg.Config), cfg: cfg, urgent: make(chan struct{}, 1)}
+}
+
+// EvaluateNow evaluates the rules with the newest sample and metadata, without waiting for the next interval.
+func (s *Service) EvaluateNow() { wake.Signal(s.urgent) }
 
 // Start starts the loops with spawn. They run until ctx ends. measure returns the current measurements of this node.
 func (s *Service) Start(ctx context.Context, spawn func(func()), measure func(context.Context, Occupancy) *Report) {
@@ -75,14 +82,22 @@ func (s *Service) StopAlarms(ctx context.Context) {
 }
 
 // eachInterval calls do at a delay after each multiple of the monitoring interval, so that all nodes work in step. do gets the time
-// of that multiple.
-func (s *Service) eachInterval(ctx context.Context, delay time.Duration, do func(at time.Time)) {
+// of that multiple. A signal on extra causes a further call, with the zero time.
+func (s *Service) eachInterval(ctx context.Context, delay time.Duration, extra <-chan struct{}, do func(at time.Time)) {
 	for interval := s.cfg.Interval; ; {
 		now := s.cfg.Clock.Now().Add(-delay)
 		at := now.Add(interval / 10).Truncate(interval).Add(interval) // the margin avoids repeating a multiple if the clock lags behind the timer
-		clock.Wait(ctx, s.cfg.Clock, at.Sub(now), nil)
-		if ctx.Err() != nil {
-			return
+		timer := s.cfg.Clock.NewTimer(at.Sub(now))
+		for due := false; !due; {
+			select {
+			case <-ctx.Done():
+				timer.Stop()
+				return
+			case <-extra:
+				do(time.Time{})
+			case <-timer.C():
+				due = true
+			}
 		}
 		do(at)
 	}
@@ -96,14 +111,19 @@ func (s *Service) enabled() bool {
 // recording and evaluates the alarm rules, until ctx ends. Notifications in progress continue until sending ends.
 func (s *Service) evaluateMetrics(ctx, sending context.Context, samples chan<- *Sample) {
 	notifier := Notifier{Meta: s.cfg.Meta, Cluster: s.cfg.Cluster, Interval: s.cfg.Interval, Send: s.Notify, Clock: s.cfg.Clock, Logger: s.cfg.Logger}
-	s.eachInterval(ctx, s.cfg.Interval/4, func(at time.Time) {
+	s.eachInterval(ctx, s.cfg.Interval/4, s.urgent, func(at time.Time) {
 		if !s.enabled() || s.cfg.Isolated() { // an isolated node would record that all other nodes are down
 			return
 		}
-		sample, leading := s.Sample(at), s.cfg.Leading()
-		select {
-		case samples <- sample:
-		default: // a hung disk must not delay alarms
+		if !at.IsZero() {
+			select {
+			case samples <- s.Sample(at):
+			default: // a hung disk must not delay alarms
+			}
+		}
+		sample, leading := s.newest.Load(), s.cfg.Leading()
+		if sample == nil {
+			return
 		}
 		ctx, cancel := clock.WithTimeout(ctx, s.cfg.Clock, callTimeout)
 		defer cancel()
