@@ -10,7 +10,7 @@ import (
 // immutable once published.
 type LostSet struct {
 	Set   SetID
-	Nodes []NodeID // the replicas that do not answer; empty if the set has no leader for another reason
+	Nodes []NodeID // the replicas that are silent, hung or without data; empty if the set has no leader for another reason
 	// AddsSpares says that queues get spare shards without an operator. It is cluster.spread of the leader of set 0.
 	AddsSpares bool
 }

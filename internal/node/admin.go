@@ -10,7 +10,6 @@ import (
 	adminserver "github.com/opencmq/cmq/internal/admin/server"
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
-	"github.com/opencmq/cmq/internal/cluster/peers"
 	"github.com/opencmq/cmq/internal/cluster/placement"
 	"github.com/opencmq/cmq/internal/iam/vault"
 	"github.com/opencmq/cmq/internal/observe/health"
@@ -58,7 +57,7 @@ func (n *Node) adminConfig() adminserver.Config {
 			EncryptKey:     func(key *api.AccessKey) string { return n.vault.MaybeEncrypt(key.Secret, vault.OwnerOfKey(key)) },
 		},
 		Membership: adminserver.Membership{
-			Balance: n.opt.Balance, HasSecret: n.opt.Secret != nil, UpWithin: peers.ResponsiveWithin, UsageInterval: placement.ReportInterval,
+			Balance: n.opt.Balance, HasSecret: n.opt.Secret != nil, UsageInterval: placement.ReportInterval,
 			View: n.placer.ClusterView, IsResponsive: n.network.IsResponsive, NodeLevel: n.network.NodeLevel, Dial: n.opt.Dial,
 			IsReady: n.isReadyForClients, HasPublicURL: n.opt.PublicURL != "",
 			SharedSettings: n.sharedSettings, CollectSettings: n.settings.Collect, OtherSiteSettings: n.site.Health.OtherSiteSettings,

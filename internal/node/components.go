@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"time"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/cluster/clockcheck"
@@ -105,6 +106,7 @@ func (n *Node) buildNetwork() (err error) {
 	n.network = peers.New(peers.Config{
 		Self: o.ID, Version: o.Version, Seeds: o.Nodes, Listener: o.Peer, Dial: o.Dial, Secret: o.Secret, Certificate: n.certs.Peer, TLS: o.PeerTLS,
 		Identity: n.identity, Metadata: n.metadataCache, Clock: n.clock, Logger: n.log,
+		WithoutPauses: func(id api.NodeID, d time.Duration) time.Duration { return n.contact.WithoutPauses(id, d) },
 	})
 	return n.checkRestoredCredentials()
 }
@@ -139,7 +141,7 @@ func (n *Node) buildRouter() {
 	for i := range n.opt.Nodes {
 		controllers = append(controllers, n.opt.Nodes[i].ID)
 	}
-	n.returns = &placement.ReturnGuard{Meta: n.meta, Local: n.Start, Clock: n.clock}
+	n.returns = &placement.ReturnGuard{Meta: n.meta, Local: n.Start}
 	n.router = route.New(route.Config{
 		Node: n.opt.ID, Meta: routerMeta{n.meta, n.vault}, Remote: n.network, Site: n.opt.Site, OtherSite: n.site.Forwarder(),
 		StartControl: n.network.StartControl, Exited: n.network.Exited, ChangedResources: changedResources,
@@ -151,10 +153,11 @@ func (n *Node) buildRouter() {
 		GenerateKey:       n.opt.TestServer.GenerateKey,
 		Local:             n.opt.TestServer.wrapSets(n.returns),
 		Withholds:         n.network.Withholds,
-		WasAway:           n.returns.WasAway,
-		DecryptSigningKey: n.vault.SigningKey, Relay: func(to api.NodeID) api.NodeID { return n.contact.Relay(to) },
+		WasAway:           func() bool { return n.contact.WasAway() },
+		Refuses:           func(id api.SetID) bool { return n.contact.View().Sets[id].Refuses },
+		DecryptSigningKey: n.vault.SigningKey,
+		Relay:             func(to api.NodeID) api.NodeID { return n.contact.View().Peers[to].Relay },
 	})
-	n.returns.Reaches = n.router.Reaches
 	n.site.Attach(n.meta, n.router)
 }
 
@@ -228,6 +231,7 @@ func (n *Node) buildMembership() {
 		Metadata: n.metadataCache, Copy: n.metadataCopy,
 		SecondCluster: func() bool { return n.member.SecondCluster() != "" },
 	})
+	n.returns.AwaitsTable = n.contact.AwaitsTable
 	n.clockCheck = clockcheck.New(clockcheck.Config{
 		Self: o.ID, Network: n.network, Nodes: func() []*api.Node { return n.meta.Table().Nodes() },
 		Ready: n.isReadyForClients, AllowedSkew: o.ClockSkew, Now: o.TestServer.SignatureClock, Clock: n.clock, Logger: n.log,
@@ -260,7 +264,7 @@ func (n *Node) buildPlacement() {
 	})
 	n.placer = placement.NewPlacer(placement.Config{
 		Balance: o.Balance, ReplaceAfter: o.ReplaceAfter, Spread: o.Spread, MergeAfter: o.MergeAfter,
-		Reaches: n.router.Reaches, Do: n.router.DoHere,
+		View: n.contact.Observe, ViewChanged: n.contact.Changed, LostSetsChanged: func() { n.monitoring.EvaluateNow() },
 		Usage: n.usage, Replicas: n.sets, Meta: n.meta, Metadata: n.metadataCache, IsResponsive: n.network.IsResponsive, Clock: n.clock, Logger: n.log,
 	})
 	n.relocator = relocate.NewRunner(relocate.RunnerConfig{

@@ -8,6 +8,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/base/wake"
 	"github.com/opencmq/cmq/internal/cluster/hosting"
+	"github.com/opencmq/cmq/internal/core/liveness"
 	"github.com/opencmq/cmq/internal/observe/health"
 )
 
@@ -34,6 +35,7 @@ func (n *Node) readyChecks() []health.Check {
 // startupChecks are the readyChecks for which a starting node waits. It does not wait for its clock to be corrected,
 // because a service manager could then stop a node whose replicas work.
 func (n *Node) startupChecks() []health.Check {
+	view := n.contact.Observe()
 	draining, failed := n.health.Status()
 	checks := []health.Check{{Name: "disk", Err: failed}, {Name: "draining"}, {Name: "metadata"}, {Name: "contact"}}
 	if draining {
@@ -43,7 +45,7 @@ func (n *Node) startupChecks() []health.Check {
 		checks = append(checks, health.Check{Name: "second-cluster", Err: errors.New(why)})
 	} else if n.contact.MetadataStale() && n.contact.HasLease() {
 		checks[3].Err = errors.New("this node waits for the newest keys and permissions")
-	} else if n.contact.MetadataStale() && n.contact.ReachesAnySet() && n.network.AuthProblems() == "" {
+	} else if n.contact.MetadataStale() && len(view.Sets) > 0 && !view.Isolated && n.network.AuthProblems() == "" {
 		checks[3].Err = errors.New("this node may have missed a revocation: no majority of any replica set has confirmed its keys")
 	} else if n.contact.RejectsClients() || (n.contact.MetadataStale() && n.meta.Table().Version() > 0) {
 		checks[3].Err = errors.New("too few other nodes answer this node")
@@ -71,7 +73,7 @@ func (n *Node) startupChecks() []health.Check {
 		switch {
 		case n.sets.Get(s.ID) != nil:
 		case !slices.Contains(s.Replicas, n.opt.ID):
-			if err := n.contact.CheckRoute(s.ID); err != nil {
+			if err := checkRoute(view.Sets[s.ID]); err != nil {
 				checks = append(checks, health.Check{Name: fmt.Sprintf("set-%d-route", s.ID), Err: err})
 			}
 		case len(s.Replicas) == 1: // no other replica can restore it
@@ -86,19 +88,43 @@ func (n *Node) startupChecks() []health.Check {
 		}
 		s := h.Host.Status()
 		checks = append(checks, health.Check{Name: fmt.Sprintf("set-%d-replica", h.ID), Err: hosting.CheckCaughtUp(n.opt.ID, &s)},
-			health.Check{Name: fmt.Sprintf("set-%d-leader", h.ID), Err: n.contact.CheckLeader(h)})
+			health.Check{Name: fmt.Sprintf("set-%d-leader", h.ID), Err: checkLeader(view, h)})
 	}
 	return checks
+}
+
+// checkLeader returns an error if the node is not ready for the clients of a local replica's set. A replica that has
+// never caught up needs a leader of its own, because operators wait for readiness before they restart the next node.
+func checkLeader(view *liveness.View, h *hosting.Replica) error {
+	s, set := h.Host.Status(), view.Sets[h.ID]
+	switch {
+	case !s.Outside && view.ServesWithout(h.ID):
+	case !s.CaughtUp || s.Outside || (set.Exited && !view.ServesOtherSet(h.ID)):
+		return h.CheckLeader(&s, set.Leader)
+	case set.Unavailable:
+		return errors.New("no leader is known")
+	}
+	return nil
+}
+
+// checkRoute returns an error if the clients of a set without a local replica are better served by another node.
+func checkRoute(set liveness.Set) error {
+	if !set.Unavailable || set.ServedBy == 0 {
+		return nil
+	}
+	return fmt.Errorf("this node cannot reach the leader of the set, neither directly nor through another node, "+
+		"but node %d can", set.ServedBy)
 }
 
 // leaderChecks check that each replica knows its leader now. Unlike readyChecks, they fail during every election.
 // They leave out a set that has been lost since the node started.
 func (n *Node) leaderChecks() (checks []health.Check) {
+	view := n.contact.View()
 	for _, h := range n.sets.All() {
 		s := h.Host.Status()
-		lost := !s.CaughtUp && n.contact.ServesWithout(h.ID)
+		lost := !s.CaughtUp && view.ServesWithout(h.ID)
 		if !lost && !hosting.IsMoving(n.meta.Table(), h.ID, n.opt.ID) {
-			checks = append(checks, health.Check{Name: fmt.Sprintf("set-%d-leader", h.ID), Err: h.CheckLeader(&s, n.contact.RemoteLeader(h.ID))})
+			checks = append(checks, health.Check{Name: fmt.Sprintf("set-%d-leader", h.ID), Err: h.CheckLeader(&s, view.Sets[h.ID].Leader)})
 		}
 	}
 	return checks

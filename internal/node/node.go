@@ -234,7 +234,6 @@ func (n *Node) runAsMember() {
 	n.run(n.placer.PlaceReplicas)
 	n.run(n.placer.PlaceQueues)
 	n.run(n.placer.WatchSets)
-	n.run(n.returns.Run)
 	n.run(n.relocator.Run)
 	n.site.StartMember()
 	n.run(n.usage.Run)

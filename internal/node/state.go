@@ -16,7 +16,7 @@ import (
 
 // state collects the node's state for operators. A loop that does not respond before ctx ends is reported as hung.
 func (n *Node) state(ctx context.Context) adminapi.State {
-	table := n.meta.Table()
+	table, view := n.meta.Table(), n.contact.Observe()
 	stopping, _ := n.health.Status()
 	out := adminapi.State{
 		Now: n.clock.Now(), Started: n.started, Version: n.opt.Version, Node: n.opt.ID, Cluster: n.opt.Cluster, Stopping: stopping,
@@ -43,7 +43,7 @@ func (n *Node) state(ctx context.Context) adminapi.State {
 			other.Refusing = n.router.Refusing(o.ID) || (other.Saturated && n.hosting.Refusing())
 			other.Stalled = n.network.Transport().Stalled(o.ID)
 			if !n.network.IsResponsive(o.ID) {
-				other.Via = n.contact.Relay(o.ID)
+				other.Via = view.Peers[o.ID].Relay
 			}
 		}
 		out.Nodes = append(out.Nodes, other)
@@ -54,7 +54,7 @@ func (n *Node) state(ctx context.Context) adminapi.State {
 		out.Shrunk = table.StateOf(id).Removed
 	}
 	for _, h := range n.sets.All() {
-		out.Sets = append(out.Sets, h.State(ctx, table, n.contact.RemoteLeader(h.ID)))
+		out.Sets = append(out.Sets, h.State(ctx, table, view.Sets[h.ID].Leader))
 	}
 	out.Process, out.Peers, out.Site = n.processState(), n.network.State(), n.site.Health.Site(ctx)
 	out.Erasure = n.erasure(out.Site)

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/route/search"
+	"github.com/opencmq/cmq/internal/core/liveness"
 )
 
 func TestQuietNodeIsNotAsked(t *testing.T) {
@@ -18,7 +18,7 @@ func TestQuietNodeIsNotAsked(t *testing.T) {
 		r := c.router(3)
 		_, err := r.Send(t.Context(), "me", "q", bodies("x"), 0)
 		require.NoError(t, err)
-		c.quiet, c.asked = map[api.NodeID]time.Duration{1: search.SuspectAfter}, nil
+		c.quiet, c.asked = map[api.NodeID]time.Duration{1: liveness.SuspectAfter}, nil
 		time.AfterFunc(time.Second, func() { c.lead(1, 2) })
 		_, err = r.Send(t.Context(), "me", "q", bodies("y"), 0)
 		require.NoError(t, err)
@@ -49,17 +49,16 @@ func TestNodeWithoutContactSaysSo(t *testing.T) {
 		c.lead(1, 0)
 		r := c.router(3)
 		began := time.Now()
-		c.quiet = map[api.NodeID]time.Duration{1: search.UnreachableAfter}
-		require.True(t, r.Reaches(1), "two of three are enough")
+		c.quiet = map[api.NodeID]time.Duration{1: liveness.UnreachableAfter}
 		time.AfterFunc(time.Second, func() {
 			c.mu.Lock()
 			defer c.mu.Unlock()
-			c.quiet = map[api.NodeID]time.Duration{1: search.UnreachableAfter, 2: search.UnreachableAfter}
+			c.quiet = map[api.NodeID]time.Duration{1: liveness.UnreachableAfter, 2: liveness.UnreachableAfter}
 		})
 		_, err := r.Send(t.Context(), "me", "q", bodies("x"), 0)
 		require.ErrorIs(t, err, api.ErrNoContact)
 		require.LessOrEqual(t, time.Since(began), 1200*time.Millisecond)
-		require.False(t, r.Reaches(1))
+		require.GreaterOrEqual(t, time.Since(began), time.Second, "two of three are enough")
 	})
 }
 
@@ -148,7 +147,7 @@ func TestOutcomesOfRelayedRequests(t *testing.T) {
 		require.NoError(t, err)
 		require.Len(t, got, 1, "it was sent twice")
 
-		c.quiet = map[api.NodeID]time.Duration{1: search.SuspectAfter} // now no node hears the leader
+		c.quiet = map[api.NodeID]time.Duration{1: liveness.SuspectAfter} // now no node hears the leader
 		time.AfterFunc(time.Second, func() { c.lead(1, 2) })
 		_, err = c.router(3).Send(t.Context(), "me", "q", bodies("y"), 0)
 		require.NoError(t, err)

@@ -77,7 +77,7 @@ func (r *Router) view(set api.SetID) search.View {
 		Self: r.cfg.Node, Replicas: r.replicas(set), Others: r.fallbackNodes(set),
 		Leader: r.cfg.Leader(set), LastLeader: r.LastLeader(set), Quiet: r.cfg.Quiet, Random: rand.Int64N,
 		Relay: r.cfg.Relay, Exited: r.cfg.Exited, Validity: &r.validities[set&api.MaxSetID],
-		Lost: r.cfg.Meta.Table().LostSet(set) != nil,
+		Lost: r.cfg.Meta.Table().LostSet(set) != nil || (r.cfg.Refuses != nil && r.cfg.Refuses(set)),
 	}
 }
 
@@ -99,20 +99,6 @@ func (r *Router) replicas(set api.SetID) []api.NodeID {
 		return r.cfg.Controllers
 	}
 	return nil
-}
-
-// Reaches reports whether this node has contact with a majority of the set's replicas, directly or through relays. Otherwise requests
-// are refused at once, so that clients can try other nodes.
-func (r *Router) Reaches(set api.SetID) bool {
-	v := r.view(set)
-	return v.Reaches()
-}
-
-// ReachesDirectly is like Reaches, but without relays, which carry no Raft messages.
-func (r *Router) ReachesDirectly(set api.SetID) bool {
-	v := r.view(set)
-	v.Relay = nil
-	return v.Reaches()
 }
 
 // LastLeader returns the node that last answered as the leader of a set, or 0 if none did.

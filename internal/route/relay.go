@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/route/search"
+	"github.com/opencmq/cmq/internal/core/liveness"
 )
 
 // A node that cannot reach the leader sends its request through a third node. That node has contact with both. It has named
@@ -40,7 +40,7 @@ func (r *Router) relay(payload []byte, expires time.Time, reply func([]byte, err
 		reply(nil, err)
 		return api.Answered{}
 	}
-	if node == r.cfg.Node || r.cfg.Quiet(node) >= search.MaxRelaySilence {
+	if node == r.cfg.Node || r.cfg.Quiet(node) >= liveness.OverdueAfter {
 		reply(encodeAnswer(request[0], nil, nil, api.ErrDropped), nil)
 		return api.Answered{}
 	}

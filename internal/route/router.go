@@ -11,6 +11,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/base/expiry"
+	"github.com/opencmq/cmq/internal/core/liveness"
 	"github.com/opencmq/cmq/internal/observe/slow"
 )
 
@@ -147,6 +148,8 @@ type Config struct {
 	Withholds func(api.NodeID) bool
 	// Relay is search.View.Relay. It may be nil.
 	Relay func(api.NodeID) api.NodeID
+	// Refuses is liveness.Set.Refuses, which also covers a loss that set 0 cannot record. It may be nil.
+	Refuses func(api.SetID) bool
 	// DecryptSigningKey returns a stored signing key with its private key in plaintext. Nil means that Meta does not encrypt it.
 	DecryptSigningKey func(*api.SigningKey) (*api.SigningKey, error)
 	// GenerateKey replaces rsa.GenerateKey for the signing key in tests. It may be nil.
@@ -216,7 +219,7 @@ func New(cfg Config) *Router {
 	if cfg.OtherSite == nil {
 		cfg.OtherSite = noSite{}
 	}
-	cfg.LeaderWait = cmp.Or(cfg.LeaderWait, 8*time.Second)
+	cfg.LeaderWait = cmp.Or(cfg.LeaderWait, liveness.RequestWait)
 	if cfg.Logger == nil {
 		cfg.Logger = slog.Default()
 	}

@@ -6,7 +6,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/expiry"
-	"github.com/opencmq/cmq/internal/route/search"
+	"github.com/opencmq/cmq/internal/core/liveness"
 )
 
 // stall is the state of the fault "stall": the connections between one node and some of the other nodes and clients deliver nothing
@@ -41,7 +41,7 @@ func (s *stall) affects(a, b api.NodeID, now time.Duration) bool {
 }
 
 // watchForStall makes the client lose the attempt if its request is stuck in a stalled connection. A node gives up on a silent peer
-// after search.UnreachableAfter, and earlier if its own end of the connection is closed or the set has a new leader.
+// after liveness.UnreachableAfter, and earlier if its own end of the connection is closed or the set has a new leader.
 func (a *attempt) watchForStall() {
 	k, w := a.call, a.call.c.w
 	stuck := w.net.stall.affects(k.c.id, a.node.id, w.now)
@@ -51,7 +51,7 @@ func (a *attempt) watchForStall() {
 	if !stuck {
 		return
 	}
-	w.after(k.c.rng.skewedLow(time.Millisecond, search.UnreachableAfter), func() {
+	w.after(k.c.rng.skewedLow(time.Millisecond, liveness.UnreachableAfter), func() {
 		if k.ended || k.current != a || a.lost {
 			return
 		}

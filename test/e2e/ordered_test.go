@@ -19,7 +19,7 @@ import (
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
-	"github.com/opencmq/cmq/internal/route/search"
+	"github.com/opencmq/cmq/internal/core/liveness"
 	"github.com/opencmq/cmq/test/cluster"
 )
 
@@ -56,7 +56,7 @@ func TestOrderedQueueMoves(t *testing.T) {
 	clients.Wait()
 
 	require.Equal(t, s.sends.ids, s.receives.ids)
-	stalled := max(s.sends.longestGap(s.began), s.receives.longestGap(s.began)) >= search.SuspectAfter
+	stalled := max(s.sends.longestGap(s.began), s.receives.longestGap(s.began)) >= liveness.SuspectAfter
 	if soak || !stalled && c.ElectionsSince(terms) == 0 {
 		require.Empty(t, s.failures)
 	}

@@ -25,7 +25,7 @@ var mayUseRealTime = map[string][]string{
 	"implements the real clock": {"base/clock"},
 	"does not run in a node":    {"cli/...", "iam/awscredentials", "delivery/agent", "ops/backup/progress.go", "ops/backup/runtime.go", "ops/backup/s3.go", "ops/kube", "ops/recovery", "site/witness", "base/stdio", "frontend/frontendtest"},
 	"advances the node's clock": {"testserver"},
-	"absence of nodes":          {"cluster/placement/lost_sets.go", "cluster/placement/returning.go"},
+	"absence of nodes":          {"cluster/placement/lost_sets.go"},
 	"waits for a key command":   {"iam/secret/source.go"},
 	"locks a backup's bucket":   {"ops/backup/lease.go"},
 	"socket deadlines and timeouts of network I/O": {
@@ -48,7 +48,7 @@ var mayUseRealTime = map[string][]string{
 	"validity of TLS certificates":                                        {"raft/transport/peerauth"},
 	"lifetime of a cookie, which the browser measures in real time":       {"admin/console/session.go"},
 	"spans, which a collector merges with those of clients":               {"observe/trace/otlp"},
-	"silence of other nodes, which the transport measures at its sockets": {"cluster/contact", "cluster/peers/network.go"},
+	"silence of other nodes, which the transport measures at its sockets": {"cluster/contact"},
 	"leases, which the other site and the witness measure in real time":   {"site/lease/clock_linux.go", "site/lease/clock_other.go"},
 	"garbage collection, which belongs to the process":                    {"base/process/memory.go"},
 }

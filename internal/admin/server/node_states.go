@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/base/httpclient"
+	"github.com/opencmq/cmq/internal/core/liveness"
 	"github.com/opencmq/cmq/internal/core/meta"
 )
 
@@ -22,12 +22,11 @@ type nodeStates struct {
 	byNode  map[api.NodeID]*adminapi.State
 	missing map[api.NodeID]error // why a node has reported no state
 
-	upWithin time.Duration // see Membership.UpWithin
 }
 
 // fetchStates queries all nodes in parallel.
 func (h *membershipHandlers) fetchStates(ctx context.Context, table *meta.Table) *nodeStates {
-	states := &nodeStates{byNode: map[api.NodeID]*adminapi.State{}, missing: map[api.NodeID]error{}, upWithin: h.UpWithin}
+	states := &nodeStates{byNode: map[api.NodeID]*adminapi.State{}, missing: map[api.NodeID]error{}}
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	for _, o := range table.Nodes() {
@@ -202,7 +201,7 @@ func (s *nodeStates) completeReplicas(set api.SetID) (count int) {
 // reaches reports whether one node gets responses from another. Release 0.1.0 does not report this, so it counts as connected.
 func (s *nodeStates) reaches(from, to api.NodeID) bool {
 	return !slices.ContainsFunc(s.byNode[from].Nodes, func(o adminapi.Node) bool {
-		return o.ID == to && o.Quiet != nil && *o.Quiet >= s.upWithin.Milliseconds()
+		return o.ID == to && o.Quiet != nil && *o.Quiet >= liveness.DownAfter.Milliseconds()
 	})
 }
 

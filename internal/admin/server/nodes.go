@@ -19,12 +19,11 @@ type Membership struct {
 	Balance       bool          // the setting cluster.balance
 	HasSecret     bool          // the node has a cluster secret
 	HasPublicURL  bool          // the setting sqs.public_url is set
-	UpWithin      time.Duration // a node that has been silent for this long counts as down
 	UsageInterval time.Duration // how often nodes report their disk space
 
 	// View returns the nodes and replicas as the controller sees them for planning moves.
 	View func(*meta.Table) *controller.ClusterView
-	// IsResponsive reports whether a node has responded within UpWithin.
+	// IsResponsive reports whether a node has responded within liveness.DownAfter.
 	IsResponsive func(api.NodeID) bool
 	// Silence returns how long an unresponsive node has been silent.
 	Silence func(api.NodeID) time.Duration

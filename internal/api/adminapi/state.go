@@ -299,6 +299,6 @@ type Scrub struct {
 // LostSet is a data set that has had no leader for longer than an election takes.
 type LostSet struct {
 	Set        api.SetID    `json:"set"`
-	Nodes      []api.NodeID `json:"nodes,omitempty"` // the replicas that do not answer
+	Nodes      []api.NodeID `json:"nodes,omitempty"` // the replicas that are silent, hung or empty
 	AddsSpares bool         `json:"addsSpares"`      // its standard queues continue on other sets without an operator
 }

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/liveness"
 )
 
 // catchUp is the state of a node that has obtained a lease, and accepts no key yet. A lease proves only that the node
@@ -22,21 +23,21 @@ type catchUp struct {
 // awaitsSetZero reports whether set 0 may soon commit or replay entries that no node has in its table yet, as after a
 // restart of all nodes. The caller must not hold w.mu.
 func (w *Watcher) awaitsSetZero() bool {
-	return !w.wasCurrent.Load() && !w.cfg.Metadata.Leading() && w.cfg.Router.Reaches(api.ControllerSet)
+	return !w.wasCurrent.Load() && !w.cfg.Metadata.Leading() && !w.Observe().Sets[api.ControllerSet].OutOfReach
 }
 
 // hasCaughtUpLocked reports whether a node with a new lease may accept keys. If its metadata makes no progress for
-// lostAfter, it serves with the keys that it has.
+// liveness.AwayAfter, it serves with the keys that it has.
 func (w *Watcher) hasCaughtUpLocked(enforced uint64, awaitsSetZero bool, now time.Duration) bool {
 	c := &w.catchingUp
 	if !c.final {
 		c.target, c.final = w.cfg.Meta.Table().Version(), !awaitsSetZero
 		for _, r := range w.reports {
-			c.target, c.final = max(c.target, r.version), c.final || r.serves
+			c.target, c.final = max(c.target, r.version), c.final || r.Serves
 		}
 	}
 	if enforced != c.enforced {
 		c.enforced, c.progressAt = enforced, now
 	}
-	return (c.final && enforced >= c.target) || now-c.progressAt >= lostAfter
+	return (c.final && enforced >= c.target) || now-c.progressAt >= liveness.AwayAfter
 }

@@ -9,14 +9,11 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/cluster/contact/keylease"
+	"github.com/opencmq/cmq/internal/core/liveness"
 )
 
-const (
-	// resumeGrace is how long a process that was paused may take to renew its lease before it sends its clients away.
-	resumeGrace = time.Second
-	// never is the expiry of a lease that needs no peer.
-	never = math.MaxInt64
-)
+// never is the expiry of a lease that needs no peer.
+const never = math.MaxInt64
 
 // Enforced records that the front ends have checked their connections and long polls against a metadata version.
 func (w *Watcher) Enforced(version uint64) {
@@ -43,13 +40,12 @@ func (w *Watcher) Admits() bool {
 		return true
 	}
 	w.mu.Lock()
-	authorizedBy, now := w.leasedVersion, w.realTime.Mono()
-	resumed := now < w.graceUntil || now-w.checkedAt > clock.WakeInterval+pausedAfter
+	authorizedBy := w.leasedVersion
 	w.mu.Unlock()
-	if !resumed || w.stale.Load() {
+	if !w.View().Resuming(w.realTime.Mono()) || w.stale.Load() {
 		return false
 	}
-	ctx, cancel := clock.WithTimeout(context.Background(), w.realTime, resumeGrace)
+	ctx, cancel := clock.WithTimeout(context.Background(), w.realTime, liveness.FreshFor)
 	defer cancel()
 	for changed := w.Changed(); !w.HasLease(); changed = w.Changed() {
 		select {
@@ -85,7 +81,7 @@ func (w *Watcher) memberships() (sets []keylease.Membership) {
 
 // renewLease extends the lease as far as the reports allow, and publishes it.
 func (w *Watcher) renewLease() {
-	needsSetZero := w.hasOlderPeer() && !w.majorityExited(api.ControllerSet)
+	needsSetZero := w.hasOlderPeer() && !w.Observe().Sets[api.ControllerSet].Exited
 	awaitsSetZero := w.stale.Load() && w.awaitsSetZero()
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -118,19 +114,15 @@ func (w *Watcher) renewLease() {
 	}
 }
 
-// checkLease reports whether the node must send its clients away for lack of a lease. paused says that this process has
-// just resumed.
-func (w *Watcher) checkLease(now time.Duration, paused bool) (expired bool) {
+// checkLease reports whether the node must send its clients away for lack of a lease.
+func (w *Watcher) checkLease(v *liveness.View) (expired bool) {
 	w.renewLease()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.checkedAt = now
 	if w.enforcedVersion() == 0 { // a node without metadata is still starting, and knows no key
-		w.graceUntil = now + keylease.Duration
-	} else if paused && !w.stale.Load() {
-		w.graceUntil = max(w.graceUntil, now+resumeGrace)
+		w.graceUntil = v.At + keylease.Duration
 	}
-	if w.HasLease() || now < w.graceUntil {
+	if w.HasLease() || v.At < w.graceUntil || (v.Resuming(v.At) && !w.stale.Load()) {
 		return false
 	}
 	if !w.stale.Load() {
@@ -161,6 +153,6 @@ func (w *Watcher) renewBySetZeroLocked(enforced uint64, now time.Duration) {
 			return now, true
 		}
 		r, ok := w.reports[id]
-		return r.askedAt, ok && r.version <= enforced
+		return r.AskedAt, ok && r.version <= enforced
 	})
 }

@@ -9,14 +9,9 @@ import (
 	"github.com/opencmq/cmq/internal/cluster/controller"
 )
 
-const (
-	// maxReplicaAge is how long ago the local replica of set 0 may have been current before the node polls instead. An
-	// idle replica gets a heartbeat every 200 ms, and publishes its status up to 200 ms later.
-	maxReplicaAge = 500 * time.Millisecond
-	// lostAfter is how long set 0 may have no leader before it counts as lost, although its nodes answer. It is long
-	// enough to detect and replace a leader that loses large packets.
-	lostAfter = 3 * time.Second
-)
+// maxReplicaAge is how long ago the local replica of set 0 may have been current before the node polls instead. An
+// idle replica gets a heartbeat every 200 ms, and publishes its status up to 200 ms later.
+const maxReplicaAge = 500 * time.Millisecond
 
 // PollMetadata polls for metadata changes while no local replica of set 0 delivers them, until ctx ends. The polls take any route to the
 // leader that a client's request would take.
@@ -65,20 +60,16 @@ func (w *Watcher) noteCurrent(at time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.currentAt = max(w.currentAt, at)
+	if w.View().MetadataLost {
+		w.observeLocked()
+	}
 	if w.cfg.Copy.Forgot() {
 		w.lease.Announce(w.cfg.Meta.Table().Version())
 		w.cfg.Copy.NoteCurrent()
 	}
 }
 
-// sinceCurrent returns how long this process has run without news from a leader of set 0.
-func (w *Watcher) sinceCurrent() time.Duration {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.realTime.Mono() - max(w.currentAt, w.runningSince)
-}
-
 // MetadataLost reports whether the node serves clients although set 0 is unavailable, and not just electing a leader.
 func (w *Watcher) MetadataLost() bool {
-	return w.HasLease() && !w.RejectsClients() && (!w.cfg.Router.Reaches(api.ControllerSet) || w.sinceCurrent() >= lostAfter)
+	return w.HasLease() && !w.RejectsClients() && w.View().MetadataLost
 }

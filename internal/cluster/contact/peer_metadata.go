@@ -55,11 +55,10 @@ func (w *Watcher) catchUp(ctx context.Context) error {
 	w.mu.Lock()
 	needed := max(w.lease.Announced(), w.catchingUp.target)
 	w.mu.Unlock()
-	if w.sinceCurrent() < askPeersAfter && w.fetchFromSetZero(ctx, needed) {
+	if w.View().MetadataAge < askPeersAfter && w.fetchFromSetZero(ctx, needed) {
 		return nil
 	}
-	own := w.cfg.Meta.Table().Version()
-	peer := w.findPeer(func(r *report) bool { return r.node != 0 && r.version > own })
+	peer := w.peerAhead()
 	if peer == 0 {
 		return nil
 	}
@@ -70,6 +69,18 @@ func (w *Watcher) catchUp(ctx context.Context) error {
 		return err
 	}
 	return w.cfg.Metadata.PutSnapshot(snapshot)
+}
+
+// peerAhead returns an answering peer whose fresh report shows newer metadata than this node's, or 0.
+func (w *Watcher) peerAhead() api.NodeID {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, p := range w.observed.Peers {
+		if r := w.reports[p.ID]; p.Report.AskedAt != 0 && r.node != 0 && r.version > w.cfg.Meta.Table().Version() {
+			return p.ID
+		}
+	}
+	return 0
 }
 
 // fetchFromSetZero reports whether the table has reached a version, through the local replica or a poll.

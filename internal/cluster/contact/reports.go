@@ -2,7 +2,6 @@ package contact
 
 import (
 	"encoding/binary"
-	"slices"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -10,7 +9,7 @@ import (
 	"github.com/opencmq/cmq/internal/base/codec"
 	"github.com/opencmq/cmq/internal/base/wake"
 	"github.com/opencmq/cmq/internal/cluster/contact/keylease"
-	"github.com/opencmq/cmq/internal/route/search"
+	"github.com/opencmq/cmq/internal/core/liveness"
 )
 
 // ReportRequestTag marks a peer call in which a node asks what the called node can reach, and for a grant of its lease.
@@ -18,24 +17,19 @@ import (
 //
 //	request:  u8 = 248, in place of the version byte of package route | optional: target node | metadata version
 //	response: serves u8 | metadata version | count | nodes that answer it | count | sets whose leader it does not reach |
-//	          node | grant | acknowledgement
+//	          node | grant | acknowledgement | optional: count, nodes with hung disks, count, sets without a replica
 //	grant:           required version | age | count | each: set, count, voters
 //	acknowledgement: version | uptime | count | each: node, age
 //
 // All numbers are uvarints, and durations are nanoseconds. Further bytes are ignored. Release 0.4.0 ignores the target,
 // and its response ends before the node. Release 0.3.0 answers with an error, and then counts as having no report.
+// Release 0.5.0 neither sends nor reads the optional part of the response.
 const ReportRequestTag = 0xf8
-
-// reportTTL is how long after its request a report is used.
-const reportTTL = time.Second
 
 // report is a peer's view of the cluster.
 type report struct {
-	askedAt   time.Duration // not encoded
-	serves    bool          // it accepts clients
-	version   uint64
-	reached   []api.NodeID
-	unreached []api.SetID
+	liveness.Report // AskedAt is not encoded
+	version         uint64
 
 	node  api.NodeID     // 0 for release 0.4.0, which sends none of these fields
 	grant keylease.Grant // zero in the answer to an announcement
@@ -44,10 +38,10 @@ type report struct {
 
 func (r *report) encode() []byte {
 	b := []byte{0}
-	if r.serves {
+	if r.Serves {
 		b[0] = 1
 	}
-	b = appendIDs(appendIDs(binary.AppendUvarint(b, r.version), r.reached), r.unreached)
+	b = appendIDs(appendIDs(binary.AppendUvarint(b, r.version), r.Reached), r.Unreached)
 	b = appendNumbers(b, uint64(r.node), r.grant.Required, uint64(r.grant.Age), uint64(len(r.grant.Sets)))
 	for _, m := range r.grant.Sets {
 		b = appendIDs(appendNumbers(b, uint64(m.Set)), m.Voters)
@@ -55,6 +49,9 @@ func (r *report) encode() []byte {
 	b = appendNumbers(b, r.ack.Version, uint64(r.ack.Uptime), uint64(len(r.ack.Holders)))
 	for _, h := range r.ack.Holders {
 		b = appendNumbers(b, uint64(h.Node), uint64(h.Age))
+	}
+	if len(r.Hung)+len(r.Empty) > 0 {
+		b = appendIDs(appendIDs(b, r.Hung), r.Empty)
 	}
 	return b
 }
@@ -80,10 +77,10 @@ func appendIDs[T api.NodeID | api.SetID](b []byte, ids []T) []byte {
 
 func decodeReport(b []byte) (r report, ok bool) {
 	in := codec.NewReader(b)
-	r.serves = in.Byte() == 1
+	r.Serves = in.Byte() == 1
 	r.version = in.Uvarint()
-	r.reached = readIDs[api.NodeID](&in)
-	r.unreached = readIDs[api.SetID](&in)
+	r.Reached = readIDs[api.NodeID](&in)
+	r.Unreached = readIDs[api.SetID](&in)
 	if in.Len() == 0 {
 		return r, !in.Bad()
 	}
@@ -95,6 +92,10 @@ func decodeReport(b []byte) (r report, ok bool) {
 	r.ack = keylease.Ack{Version: in.Uvarint(), Uptime: time.Duration(in.Int())}
 	for range in.Count(2) {
 		r.ack.Holders = append(r.ack.Holders, keylease.Holder{Node: api.NodeID(in.Uvarint()), Age: time.Duration(in.Int())})
+	}
+	if in.Len() > 0 {
+		r.Hung = readIDs[api.NodeID](&in)
+		r.Empty = readIDs[api.SetID](&in)
 	}
 	return r, !in.Bad()
 }
@@ -132,16 +133,21 @@ func (w *Watcher) ServeReport(from api.NodeID, request []byte, reply func([]byte
 
 // ownReport returns what this node reaches.
 func (w *Watcher) ownReport() report {
-	r := report{node: w.cfg.Self, serves: !w.RejectsClients() && !w.MetadataStale(), version: w.cfg.Meta.Table().Version()}
+	r := report{node: w.cfg.Self, version: w.cfg.Meta.Table().Version()}
+	r.Serves = !w.RejectsClients() && !w.MetadataStale()
 	for _, id := range w.cfg.Network.Peers() {
 		if w.cfg.Network.IsResponsive(id) && w.answers(id) {
-			r.reached = append(r.reached, id)
+			r.Reached = append(r.Reached, id)
 		}
 	}
 	w.mu.Lock()
-	for id, s := range w.searches {
-		if s.leader == 0 {
-			r.unreached = append(r.unreached, id)
+	if !w.View().Resuming(w.realTime.Mono()) { // a write that spans a pause only seems to hang
+		r.Hung = w.observed.Own.Hung
+	}
+	r.Empty = w.observed.Own.Empty
+	for id, s := range w.View().Sets {
+		if s.Leaderless {
+			r.Unreached = append(r.Unreached, id)
 		}
 	}
 	w.mu.Unlock()
@@ -149,26 +155,23 @@ func (w *Watcher) ownReport() report {
 }
 
 // answers reports whether requests are sent directly to a node.
-func (w *Watcher) answers(id api.NodeID) bool { return w.cfg.Network.Silence(id) < search.SuspectAfter }
+func (w *Watcher) answers(id api.NodeID) bool {
+	return w.cfg.Network.Silence(id) < liveness.SuspectAfter
+}
 
-// askPeers requests a report from each peer that answers, if this node has a use for reports.
+// askPeers requests a report from each peer that answers, unless it has just done so.
 func (w *Watcher) askPeers(now time.Duration) {
-	peers := w.cfg.Network.Peers()
-	overdue := slices.ContainsFunc(peers, func(id api.NodeID) bool { return w.cfg.Network.Silence(id) >= overdueAfter })
-	w.mu.Lock()
-	needed := overdue || len(w.searches) > 0 || w.lease.NeedsGrants(now)
-	w.mu.Unlock()
-	if !needed || now-w.askedAt < clock.WakeInterval*3/4 {
+	if now-w.askedAt < clock.WakeInterval*3/4 {
 		return
 	}
 	w.askedAt = now
-	for _, id := range peers {
+	for _, id := range w.cfg.Network.Peers() {
 		if !w.answers(id) {
 			continue
 		}
 		w.cfg.Network.StartControl(id, []byte{ReportRequestTag}, time.Time{}, func(response []byte, err error) {
 			if r, ok := decodeReport(response); ok && err == nil {
-				r.askedAt = now
+				r.AskedAt = now
 				w.recordReport(id, r)
 			}
 		}, nil)
@@ -178,30 +181,13 @@ func (w *Watcher) askPeers(now time.Duration) {
 func (w *Watcher) recordReport(from api.NodeID, r report) {
 	w.mu.Lock()
 	w.reports[from] = r
+	w.observeLocked()
 	if r.node != 0 {
-		w.lease.Receive(from, r.grant, r.askedAt)
+		w.lease.Receive(from, r.grant, r.AskedAt)
 	}
 	w.mu.Unlock()
 	w.renewLease()
 	if r.version > w.cfg.Meta.Table().Version() || w.cfg.Copy.FromFormerCluster() {
 		wake.Signal(w.behind)
 	}
-}
-
-// findPeer returns the lowest id among the answering peers that have a recent report for which match is true, or 0.
-func (w *Watcher) findPeer(match func(*report) bool) (found api.NodeID) {
-	now := w.realTime.Mono()
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	for id, r := range w.reports {
-		if (found == 0 || id < found) && now-r.askedAt < reportTTL && match(&r) && w.answers(id) {
-			found = id
-		}
-	}
-	return found
-}
-
-// Relay returns a peer that can forward requests to a node which does not answer this one, or 0 if there is none.
-func (w *Watcher) Relay(to api.NodeID) api.NodeID {
-	return w.findPeer(func(r *report) bool { return slices.Contains(r.reached, to) })
 }

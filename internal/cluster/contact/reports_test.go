@@ -6,11 +6,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/cluster/contact/keylease"
+	"github.com/opencmq/cmq/internal/core/liveness"
+	"github.com/opencmq/cmq/internal/raft/set"
 )
 
 func TestReportEncoding(t *testing.T) {
-	r := report{serves: true, version: 300, reached: []api.NodeID{2, 5}, unreached: []api.SetID{3}}
+	r := report{version: 300, Report: liveness.Report{Serves: true, Reached: []api.NodeID{2, 5}, Unreached: []api.SetID{3}}}
 	released := []byte{1, 0xac, 2, 2, 2, 5, 1, 3} // as release 0.4.0 sends it
 	old, ok := decodeReport(released)
 	require.True(t, ok)
@@ -21,11 +24,22 @@ func TestReportEncoding(t *testing.T) {
 	r.ack = keylease.Ack{Version: 9, Uptime: 10, Holders: []keylease.Holder{{Node: 11, Age: 12}}}
 	b := r.encode()
 	require.Equal(t, append(released, 4, 5, 6, 1, 7, 1, 8, 9, 10, 1, 11, 12), b)
+	healthy := b // as release 0.5.0 sends it
+	r.Hung, r.Empty = []api.NodeID{13}, []api.SetID{14}
+	b = r.encode()
+	require.Equal(t, append(healthy, 1, 13, 1, 14), b)
 	decoded, ok := decodeReport(append(b, 99))
 	require.True(t, ok)
 	require.Equal(t, r, decoded)
 	for n := range b {
 		_, ok := decodeReport(b[:n])
-		require.Equal(t, n == len(released), ok, "%d bytes", n)
+		require.Equal(t, n == len(released) || n == len(healthy), ok, "%d bytes", n)
 	}
+}
+
+func TestThresholdsAgreeWithRaftAndTheClock(t *testing.T) {
+	require.Equal(t, clock.WakeInterval, liveness.Ping)
+	require.Equal(t, set.TickInterval, liveness.Tick)
+	require.Equal(t, set.HungAfter, liveness.LostAfter)
+	require.LessOrEqual(t, keylease.RenewAfter, liveness.FreshFor, "healthy nodes get reports with their grants")
 }

@@ -68,7 +68,7 @@ func (w *Watcher) announce(id api.NodeID, version uint64, age time.Duration, don
 	}
 	via := id
 	if !w.answers(id) {
-		via = w.Relay(id)
+		via = w.View().Peers[id].Relay
 	}
 	switch {
 	case via == 0:

@@ -1,16 +1,14 @@
-// Package contact notices when a node has lost contact with its peers, and decides whether it can still serve clients.
+// Package contact connects a node with package liveness, and decides whether the node may serve clients.
 //
-// A Watcher cancels the node's calls to a silent peer, so that the waiting requests can be retried elsewhere. It tells the local
-// replicas when their leader is silent or their quorum is lost. While a peer is silent, it asks the other peers which nodes they reach
-// (reports.go), so that requests and metadata can go through them. It finds out which leaders still answer (leaders.go), which decides
-// readiness. If too few peers respond for the node to serve anything, or it may have missed a revocation (lease.go), the front ends send
-// their clients to other nodes. Package node runs one Watcher.
+// A Watcher collects observations and the peers' reports (reports.go), sends probes, and publishes the view (view.go).
+// It cancels the calls to silent peers, and tells the local replicas when their leader is silent or their quorum is
+// lost. If the node is isolated, or may have missed a revocation (lease.go), the front ends send their clients to other
+// nodes. Package node runs one Watcher.
 package contact
 
 import (
 	"context"
 	"log/slog"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -21,28 +19,17 @@ import (
 	"github.com/opencmq/cmq/internal/cluster/controller"
 	"github.com/opencmq/cmq/internal/cluster/hosting"
 	"github.com/opencmq/cmq/internal/cluster/peers"
+	"github.com/opencmq/cmq/internal/core/liveness"
 	"github.com/opencmq/cmq/internal/raft/set"
 )
 
 // checkInterval is how often a node checks its peers while one of them is overdue. Otherwise it checks every clock.WakeInterval.
-const checkInterval = 100 * time.Millisecond
-
-// overdueAfter is the silence from which a peer is overdue. A healthy peer answers a ping every 200 ms.
-const overdueAfter = 250 * time.Millisecond
-
-// pausedAfter is how late a check must be for this process to count as having been paused.
-const pausedAfter = 200 * time.Millisecond
-
-// silentLeaderTimeout is how long a leader may fail to answer this node before a new election starts, even if the leader's own
-// messages still arrive. It is slightly longer than Raft's election timeout, which covers a leader whose messages do not arrive.
-const silentLeaderTimeout = 14 * set.TickInterval
+const checkInterval = liveness.Ping / 2
 
 // Router is the part of route.Router that a Watcher uses.
 type Router interface {
 	DoHere(ctx context.Context, set api.SetID, req api.Request) (*api.Reply, error)
 	LastLeader(api.SetID) api.NodeID
-	Reaches(api.SetID) bool
-	ReachesDirectly(api.SetID) bool
 }
 
 // Config is what a Watcher needs.
@@ -64,6 +51,7 @@ type Config struct {
 type Watcher struct {
 	cfg            Config
 	realTime       clock.Clock
+	view           atomic.Pointer[liveness.View] // written under mu
 	rejectsClients atomic.Bool
 	stale          atomic.Bool
 	wasCurrent     atomic.Bool                   // noteCurrent has been called
@@ -73,26 +61,26 @@ type Watcher struct {
 	behind         chan struct{}                 // capacity 1; wakes FollowPeers
 
 	askedAt  time.Duration  // when askPeers last sent requests; belongs to Run
-	requests sync.WaitGroup // the running searches
+	requests sync.WaitGroup // the running probes
 
 	mu            sync.Mutex
 	lease         *keylease.Lease
 	catchingUp    catchUp               // zero unless the node has a lease and is stale
 	leasedVersion uint64                // the enforced version when the lease was last seen to be valid
-	graceUntil    time.Duration         // until then, a starting or resumed node without a lease keeps its clients
-	checkedAt     time.Duration         // when Run last checked the lease
+	graceUntil    time.Duration         // until then, a starting node without a lease keeps its clients
 	currentAt     time.Duration         // see noteCurrent
-	runningSince  time.Duration         // when this process started, or resumed after a long pause
 	reports       map[api.NodeID]report // the latest of each peer
-	searches      map[api.SetID]*leaderSearch
+	detector      *liveness.Detector
+	observed      liveness.Input // of the latest view
 }
 
 // New returns a Watcher. A node that was a second cluster before its restart rejects clients from the start.
 func New(cfg Config) *Watcher {
-	w := &Watcher{cfg: cfg, realTime: clock.RealOf(cfg.Clock), reports: map[api.NodeID]report{}, searches: map[api.SetID]*leaderSearch{}}
+	w := &Watcher{cfg: cfg, realTime: clock.RealOf(cfg.Clock), reports: map[api.NodeID]report{}}
 	now := w.realTime.Mono()
 	w.lease, w.behind = keylease.New(cfg.Self, cfg.Metadata.Table().Version(), now), make(chan struct{}, 1)
-	w.currentAt, w.runningSince = now-keylease.Duration, now
+	w.currentAt, w.detector = now-keylease.Duration, liveness.New(cfg.Self, now)
+	w.view.Store(&liveness.View{At: now})
 	w.stale.Store(true)
 	w.rejectsClients.Store(cfg.SecondCluster())
 	w.changed.Store(new(make(chan struct{})))
@@ -105,7 +93,7 @@ func (w *Watcher) RejectsClients() bool { return w.rejectsClients.Load() }
 // MetadataStale reports whether the node accepts no key, because it has no lease, or is still catching up.
 func (w *Watcher) MetadataStale() bool { return w.stale.Load() }
 
-// Changed returns a channel that is closed when RejectsClients, MetadataStale or a RemoteLeader changes.
+// Changed returns a channel that is closed when RejectsClients, MetadataStale or the verdict on a set changes.
 func (w *Watcher) Changed() <-chan struct{} { return *w.changed.Load() }
 
 func (w *Watcher) notify() { close(*w.changed.Swap(new(make(chan struct{})))) }
@@ -119,30 +107,14 @@ func (w *Watcher) Run(ctx context.Context, setUnavailable func(bool)) {
 	w.mu.Lock()
 	w.graceUntil = w.realTime.Mono() + keylease.Duration
 	w.mu.Unlock()
-	for {
-		began, wait := w.realTime.Mono(), w.untilNextCheck(w.realTime)
-		if clock.Sleep(ctx, w.realTime, wait) != nil {
-			return
-		}
-		now, pause := w.realTime.Mono(), time.Duration(0)
-		if now-began > wait+pausedAfter {
-			pause = now - began - wait
-			w.cfg.Network.NoteResumed(pause)
-		}
-		if pause >= resumeGrace {
-			w.mu.Lock()
-			w.runningSince = now
-			w.mu.Unlock()
-		}
-		w.cfg.Network.CancelCallsToSilentPeers()
-		w.askPeers(now)
-		w.searchLeaders(ctx, now)
-		isolated := w.reportLostQuorum()
-		expired := w.checkLease(now, pause > 0)
-		if expired && !isolated && !w.RejectsClients() {
+	for clock.Sleep(ctx, w.realTime, w.untilNextCheck(w.realTime)) == nil {
+		v := w.sendProbes(ctx)
+		w.endWaits(v)
+		expired := w.checkLease(v)
+		if expired && !v.Isolated && !w.RejectsClients() {
 			w.cfg.Logger.Warn("this node rejects clients, because no majority of any replica set confirms its keys and permissions")
 		}
-		rejects := isolated || expired || w.cfg.SecondCluster()
+		rejects := v.Isolated || expired || w.cfg.SecondCluster()
 		if rejects != w.rejectsClients.Load() {
 			w.rejectsClients.Store(rejects)
 			setUnavailable(rejects)
@@ -151,52 +123,39 @@ func (w *Watcher) Run(ctx context.Context, setUnavailable func(bool)) {
 	}
 }
 
-// ReachesAnySet reports whether the node has contact with a majority of some set.
-func (w *Watcher) ReachesAnySet() bool {
-	return slices.ContainsFunc(w.cfg.Meta.Table().Sets(), func(s *api.Set) bool { return w.cfg.Router.Reaches(s.ID) })
-}
-
 // untilNextCheck returns the time until the next check. The timeouts for silence are multiples of checkInterval, so an overdue peer is
 // checked at the moment when its silence reaches each multiple. A peer that is not overdue cannot time out before the next
 // regular check.
 func (w *Watcher) untilNextCheck(realTime clock.Clock) time.Duration {
 	wait := clock.Align(realTime, clock.WakeInterval)
 	for _, id := range w.cfg.Network.Peers() {
-		if silence := w.cfg.Network.Silence(id); silence >= overdueAfter {
+		if silence := w.cfg.Network.Silence(id); silence >= liveness.OverdueAfter {
 			wait = min(wait, checkInterval-silence%checkInterval)
 		}
 	}
 	return wait
 }
 
-// reportLostQuorum tells each local replica if its leader is silent, or if too few of its peers respond to form a quorum. It reports
-// whether all sets are out of reach even through other nodes, so that this node can serve nothing.
-func (w *Watcher) reportLostQuorum() (all bool) {
-	all = !w.cfg.Router.Reaches(api.ControllerSet) && !w.ReachesAnySet()
+// endWaits cancels the calls to silent peers, and tells each local replica if its quorum is lost, its disk hangs or
+// its leader is silent. A follower that knows no leader is told about every silent peer.
+func (w *Watcher) endWaits(v *liveness.View) {
+	for id, p := range v.Peers {
+		if p.Silence >= liveness.UnreachableAfter {
+			w.cfg.Network.Transport().AbortCalls(id)
+		}
+	}
 	for _, h := range w.cfg.Replicas.All() {
-		if t := w.cfg.Meta.Table(); t.Version() > 0 && t.Set(h.ID) == nil { // the set is still being created
+		if v.Sets[h.ID].NoQuorum {
+			h.Host.Exec(func(set.Now) { h.Raft.QuorumLost() })
 			continue
 		}
-		all = all && !w.cfg.Router.Reaches(h.ID)
-		if w.cfg.Router.ReachesDirectly(h.ID) {
-			w.reportSilentPeers(h)
-			continue
+		if v.Peers[w.cfg.Self].Hung {
+			h.Host.Exec(h.Raft.DiskHangs)
 		}
-		h.Host.Exec(func(set.Now) { h.Raft.QuorumLost() })
-	}
-	return all
-}
-
-// reportSilentPeers tells a follower that its leader has been silent for silentLeaderTimeout. If the follower knows no leader, it is
-// told about every silent peer.
-func (w *Watcher) reportSilentPeers(h *hosting.Replica) {
-	t, leader := w.cfg.Network.Transport(), h.Host.Leader()
-	if t == nil || leader == w.cfg.Self {
-		return
-	}
-	for _, id := range t.Peers() {
-		if (leader == 0 || leader == id) && w.cfg.Network.Silence(id) >= silentLeaderTimeout {
-			h.Host.Exec(func(now set.Now) { h.Raft.PeerSilent(now, id) })
+		for id, p := range v.Peers {
+			if leader := h.Host.Leader(); (leader == 0 || leader == id) && p.Silence >= liveness.DeposeAfter {
+				h.Host.Exec(func(now set.Now) { h.Raft.PeerSilent(now, id) })
+			}
 		}
 	}
 }

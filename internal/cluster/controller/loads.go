@@ -25,7 +25,6 @@ type loadReport struct {
 	*api.SetLoad // nil if there is no measurement yet
 
 	leader   api.NodeID
-	lastLed  int64 // when the set was last known to have a leader, or when this node first saw the set
 	ended    int64 // when the measurement ended
 	hotSince int64 // when the set became hot; 0 if it is not hot
 }
@@ -36,7 +35,7 @@ func (h *loadReport) began() int64 { return h.ended - h.Span.Milliseconds() }
 func (l Loads) With(now int64, table *meta.Table, reports []api.Usage) Loads {
 	next := Loads{sets: map[api.SetID]loadReport{}, quietSince: map[api.QueueID]int64{}}
 	for _, set := range table.Sets() {
-		next.sets[set.ID] = loadReport{lastLed: now}
+		next.sets[set.ID] = loadReport{}
 	}
 	maps.Copy(next.sets, l.sets)
 	for i := range reports {
@@ -62,7 +61,6 @@ func (l Loads) With(now int64, table *meta.Table, reports []api.Usage) Loads {
 
 // with returns h updated with the load that a leader reported at the time at. It keeps the existing measurement if that is newer.
 func (h loadReport) with(at int64, leader api.NodeID, load *api.SetLoad) loadReport {
-	h.lastLed = max(h.lastLed, at)
 	if load == nil || at-load.Age.Milliseconds() <= h.ended {
 		return h
 	}

@@ -53,7 +53,9 @@ func (s *ClusterView) RescueSet() *Move {
 	if s.Next == 0 || s.CreatingSet {
 		return nil
 	}
-	free := slices.DeleteFunc(slices.Clone(s.Nodes), func(n NodeView) bool { return !n.Up || n.Full || n.Draining || n.Keyless })
+	free := slices.DeleteFunc(slices.Clone(s.Nodes), func(n NodeView) bool {
+		return !n.Up || n.Full || n.Draining || n.Keyless || s.Liveness.Peers[n.Node].Hung
+	})
 	if len(free) < rescueReplicas {
 		return nil
 	}

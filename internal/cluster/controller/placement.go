@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/liveness"
 )
 
 // ClusterView is the input for replica placement: the sets and the state of the nodes. Its methods decide which nodes should hold
@@ -23,6 +24,7 @@ type ClusterView struct {
 	// ReplicationFactor is how many replicas a data set should have. It is 0 below api.FeatureFiveReplicas, where all
 	// sets have three.
 	ReplicationFactor int
+	Liveness          liveness.View
 }
 
 // NodeView is the state of one node, as far as placement needs it.

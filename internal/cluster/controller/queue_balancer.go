@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/liveness"
 	"github.com/opencmq/cmq/internal/core/meta"
 )
 
@@ -34,8 +35,6 @@ const (
 	linkedAbortCooldown = 24 * time.Hour
 	// orderedAbortCooldown replaces abortCooldown when the order of messages depends on a merge.
 	orderedAbortCooldown = 10 * time.Second
-	// leaderlessTimeout is how long a relocation's target set may have no leader before the relocation is cancelled.
-	leaderlessTimeout = time.Minute
 )
 
 // QueueBalancer decides which sets should hold the queues and topics. Its fields are the input for that decision.
@@ -147,10 +146,10 @@ func (p *planner) byBusy() (list []*projectedSet) {
 func (p *planner) trackRelocation(r *api.Relocation) {
 	p.projectLoad(r)
 	for _, shard := range r.To {
-		if h, ok := p.Loads.sets[shard.Set]; ok && r.Stage == api.Begun && p.since(h.lastLed) >= leaderlessTimeout {
+		if lasts := p.Liveness.Sets[shard.Set].LeaderlessFor; r.Stage == api.Begun && lasts >= liveness.AbsentAfter {
 			p.steps = append(p.steps, Step{
 				Subject: meta.Subject{Owner: r.Owner, Name: r.Name, Topic: r.Topic}, Verb: "cancel", From: setsOf(r.From), To: setsOf(r.To),
-				Why: fmt.Sprintf("set %d has had no leader for %s", shard.Set, seconds(p.since(h.lastLed))),
+				Why: fmt.Sprintf("set %d has had no leader for %s", shard.Set, seconds(lasts)),
 			})
 			return
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/liveness"
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/raft/set"
 )
@@ -372,7 +373,10 @@ func TestRelocationToALostSetIsCancelled(t *testing.T) {
 	m.run(10)
 	m.byHand("q", api.Copying, 2)
 	m.takes, m.silent = 10_000, 2
-	m.run(200)
+	for lasts := time.Second; lasts <= 200*time.Second; lasts += time.Second {
+		m.Liveness.Sets = map[api.SetID]liveness.Set{2: {LeaderlessFor: lasts}}
+		m.run(1)
+	}
 	require.Equal(t, []string{"cancel q [1] [2]"}, m.done)
 	require.Equal(t, []int{70}, m.doneAt)
 }

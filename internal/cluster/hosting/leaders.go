@@ -5,8 +5,8 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/internal/core/liveness"
 	"github.com/opencmq/cmq/internal/raft/set"
-	"github.com/opencmq/cmq/internal/route/search"
 )
 
 // watchLeaders follows the leader changes of a set. It informs the router, cancels the calls to a previous leader that has stopped
@@ -17,7 +17,7 @@ func (m *Manager) watchLeaders(h *Replica) {
 		changed := h.Host.Changed()
 		leader := h.Host.Leader()
 		if leader != 0 && leader != known {
-			if known != 0 && m.cfg.Network.Silence(known) >= search.SuspectAfter {
+			if known != 0 && m.cfg.Network.Silence(known) >= liveness.SuspectAfter {
 				m.cfg.Network.Transport().AbortCalls(known)
 			}
 			known = leader

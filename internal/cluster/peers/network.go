@@ -15,16 +15,13 @@ import (
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/cluster/controller"
+	"github.com/opencmq/cmq/internal/core/liveness"
 	"github.com/opencmq/cmq/internal/iam/secret"
 	"github.com/opencmq/cmq/internal/raft/set"
 	"github.com/opencmq/cmq/internal/raft/transport"
 	"github.com/opencmq/cmq/internal/raft/transport/peerauth"
-	"github.com/opencmq/cmq/internal/route/search"
 	"github.com/opencmq/cmq/internal/store/datadir"
 )
-
-// ResponsiveWithin is how recently a node must have responded to count as up, and so to get a replica.
-const ResponsiveWithin = 2 * time.Second
 
 // Config is what a Network needs.
 type Config struct {
@@ -41,6 +38,8 @@ type Config struct {
 	Metadata    *controller.MetadataCache
 	Clock       clock.Clock
 	Logger      *slog.Logger
+	// WithoutPauses corrects a silence by the pauses of this process; see liveness.View.Silence.
+	WithoutPauses func(id api.NodeID, measured time.Duration) time.Duration
 }
 
 // Network is a node's view of its peers. It is safe for concurrent use.
@@ -56,9 +55,6 @@ type Network struct {
 	peerTLS         atomic.Pointer[string] // the current value of the setting peer.tls
 	tlsPeersChanged chan struct{}          // capacity 1; signals that the list of peers known to use TLS has changed
 
-	started time.Time              // in real time, in which the transport measures the silence of peers
-	pauses  atomic.Pointer[pauses] // never nil
-
 	connecting sync.Mutex                   // held during Connect; guards beforeMove
 	beforeMove map[api.NodeID]string        // Identity.BeforeMove, even if the disk is too full to store it
 	withheld   atomic.Pointer[[]api.NodeID] // the nodes whose stored addresses are not used; never nil
@@ -66,9 +62,8 @@ type Network struct {
 
 // New returns a Network that has no transport yet.
 func New(cfg Config) *Network {
-	n := &Network{cfg: cfg, incarnation: rand.Uint64(), tlsPeersChanged: make(chan struct{}, 1), started: time.Now()}
+	n := &Network{cfg: cfg, incarnation: rand.Uint64(), tlsPeersChanged: make(chan struct{}, 1)}
 	n.peerTLS.Store(&cfg.TLS)
-	n.pauses.Store(&pauses{})
 	n.withheld.Store(new([]api.NodeID))
 	n.beforeMove = map[api.NodeID]string{}
 	maps.Copy(n.beforeMove, cfg.Identity.Load().BeforeMove)
@@ -152,48 +147,27 @@ func (n *Network) Exited(id api.NodeID) bool {
 	return t != nil && t.Exited(id)
 }
 
-// NoteResumed records that this process has just resumed after a pause of the given length; see Silence. Only one
-// goroutine may call it.
-func (n *Network) NoteResumed(length time.Duration) {
-	now := time.Since(n.started)
-	responded := map[api.NodeID]time.Duration{}
-	for _, id := range n.Peers() {
-		responded[id] = now - n.Transport().SilentFor(id)
-	}
-	n.pauses.Store(n.pauses.Load().with(pause{from: now - length, to: now}, responded))
+// Silence is liveness.Peer.Silence at this moment.
+func (n *Network) Silence(id api.NodeID) time.Duration {
+	return n.cfg.WithoutPauses(id, n.MeasuredSilence(id))
 }
 
-// Silence returns how long another node has not responded. It leaves out the pauses of this process that could explain
-// the silence; see pauses.
+// MeasuredSilence returns how long another node has not responded.
 //
 // The result is 0 while the metadata does not list this node. Peers do not talk to such a node, and it can only get listed by
 // continuing to call them.
-func (n *Network) Silence(id api.NodeID) time.Duration {
+func (n *Network) MeasuredSilence(id api.NodeID) time.Duration {
 	t := n.transport.Load()
 	if t == nil || n.cfg.Metadata.Table().Node(n.cfg.Self) == nil {
 		return 0
 	}
-	silent := t.SilentFor(id)
-	return max(silent-n.pauses.Load().excused(id, time.Since(n.started)-silent), 0)
+	return t.SilentFor(id)
 }
 
 // IsResponsive reports whether a node currently responds to this node.
 func (n *Network) IsResponsive(id api.NodeID) bool {
 	t := n.transport.Load()
-	return id == n.cfg.Self || t != nil && t.Connected(id) && n.Silence(id) < ResponsiveWithin
-}
-
-// CancelCallsToSilentPeers fails the pending calls to peers that have stopped responding.
-func (n *Network) CancelCallsToSilentPeers() {
-	t := n.transport.Load()
-	if t == nil {
-		return
-	}
-	for _, id := range t.Peers() {
-		if n.Silence(id) >= search.UnreachableAfter {
-			t.AbortCalls(id)
-		}
-	}
+	return id == n.cfg.Self || t != nil && t.Connected(id) && n.Silence(id) < liveness.DownAfter
 }
 
 // NodeLevel returns the release and the feature level that a node reported when it last connected, and whether it is connected now.

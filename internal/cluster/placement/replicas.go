@@ -10,14 +10,13 @@ import (
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/cluster/controller"
 	"github.com/opencmq/cmq/internal/cluster/hosting"
+	"github.com/opencmq/cmq/internal/core/liveness"
 	"github.com/opencmq/cmq/internal/core/meta"
 )
 
 const (
 	// CheckInterval is the longest time between two placement checks of the leader of set 0.
 	CheckInterval = time.Second
-	// AbsentAfter is how long a node may be unreachable before the pending moves of replicas to it are abandoned.
-	AbsentAfter = time.Minute
 	// sameFailureWindow is the longest time between two node failures that count as having the same cause. It covers the time until
 	// the last battery in a rack runs out.
 	sameFailureWindow = time.Minute
@@ -39,12 +38,13 @@ type Config struct {
 	Metadata *controller.MetadataCache
 	// IsResponsive reports whether a node currently responds to this node.
 	IsResponsive func(api.NodeID) bool
-	// Reaches reports whether this node has contact with a majority of a set.
-	Reaches func(api.SetID) bool
-	// Do executes a request at the leader of a set of this site.
-	Do     controller.Do
-	Clock  clock.Clock
-	Logger *slog.Logger
+	// View and ViewChanged are contact.Watcher's Observe and Changed.
+	View        func() *liveness.View
+	ViewChanged func() <-chan struct{}
+	// LostSetsChanged is called when this node has changed the metadata's list of lost sets.
+	LostSetsChanged func()
+	Clock           clock.Clock
+	Logger          *slog.Logger
 }
 
 // Placer executes the controller's placement decisions. It is safe for concurrent use.
@@ -118,6 +118,7 @@ func (p *Placer) applyPlacement(ctx context.Context, table *meta.Table, s *contr
 // ClusterView collects this node's knowledge of all nodes and sets, as the input for placement decisions.
 func (p *Placer) ClusterView(table *meta.Table) *controller.ClusterView {
 	s := &controller.ClusterView{Balance: p.cfg.Balance, Now: p.cfg.Clock.Now().UnixMilli()}
+	s.Liveness = *p.cfg.View()
 	for _, set := range table.Sets() {
 		s.Sets = append(s.Sets, *set)
 	}
@@ -134,7 +135,7 @@ func (p *Placer) ClusterView(table *meta.Table) *controller.ClusterView {
 		state, usage := table.StateOf(o.ID), p.cfg.Usage.usageReports.of(now, o.ID)
 		silent, waited := p.Outage(o.ID)
 		view := controller.NodeView{
-			Node: o.ID, Up: silent == 0, ReplaceDue: p.cfg.ReplaceAfter > 0 && waited >= p.cfg.ReplaceAfter, Unavailable: silent >= AbsentAfter,
+			Node: o.ID, Up: silent == 0, ReplaceDue: p.cfg.ReplaceAfter > 0 && waited >= p.cfg.ReplaceAfter, Unavailable: silent >= liveness.AbsentAfter,
 			Draining: state.Draining, DrainTarget: state.Target, Force: state.Force, Zone: state.Zone,
 			Keyless:   !state.Storage.Mode.MayStore(encrypts),
 			Directory: usage.Directory, FreeBytes: usage.FreeBytes, Full: usage.FreeBytes == 0 || usage.Age > ReportMaxAge,

@@ -76,6 +76,11 @@ func (t *tables) LostSet(id api.SetID) *api.LostSet {
 // HasHealthySet reports whether some data set is not lost.
 func (t *tables) HasHealthySet() bool { return len(t.lostSets) < sortedmap.Len(t.sets)-1 }
 
+// HasSeparateSets reports whether a loss of nodes can stop a data set while set 0 accepts changes.
+func (t *Table) HasSeparateSets() bool {
+	return slices.ContainsFunc(t.Sets(), func(s *api.Set) bool { return len(s.Replicas) < len(t.Nodes()) })
+}
+
 // OnLostSet reports whether a shard depends on a lost set; see lossOf.
 func (t *tables) OnLostSet(s api.Shard) bool { return t.lossOf(s) != nil }
 

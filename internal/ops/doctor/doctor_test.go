@@ -488,6 +488,9 @@ func TestFindingsOfARunningNode(t *testing.T) {
 		}, "", "", ""},
 		"another clock": {"", "", func(_ *adminapi.State, t *adminapi.Set) { t.Replicas[1].ClockOffset = ptr(-2500) }, Warning, "the clock of node 3 is 2.5s behind this node's", "signatures"},
 		"cluster time":  {"", "", func(_ *adminapi.State, t *adminapi.Set) { t.ClockOffset = ptr(60_000) }, Warning, "cluster time is 1m0s ahead of this node's clock", "never goes backwards"},
+		"after a pause": {"", "", func(_ *adminapi.State, t *adminapi.Set) {
+			t.ClockOffset, t.Replicas[1].ClockOffset, t.Replicas[1].SinceLastMessage = ptr(-900), ptr(-20_000), ptr(1000)
+		}, "", "", ""},
 		"not sealed": {"", "", func(s *adminapi.State, _ *adminapi.Set) {
 			s.Encryption = &adminapi.EncryptionStatus{Key: "k", Plaintext: 2, Without: []api.NodeID{3}}
 		}, Warning, "2 secrets are stored unencrypted in the metadata, because node 3 would not be able to decrypt", "data directory"},

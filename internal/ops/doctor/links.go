@@ -6,6 +6,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/core/liveness"
 )
 
 // judgeLink reports a node that does not answer the reporting node although it is running. Both ends of a link give the same text, so
@@ -64,6 +65,6 @@ func shareKnowledge(nodes []*nodeStatus) {
 // hears reports whether node id is known to answer the reporting node.
 func hears(s *adminapi.State, id api.NodeID) bool {
 	return slices.ContainsFunc(s.Nodes, func(o adminapi.Node) bool {
-		return o.ID == id && o.Quiet != nil && *o.Quiet < maxPingAge.Milliseconds()
+		return o.ID == id && o.Quiet != nil && *o.Quiet < liveness.SuspectAfter.Milliseconds()
 	})
 }

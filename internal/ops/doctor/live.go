@@ -9,6 +9,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/core/liveness"
 	"github.com/opencmq/cmq/internal/observe/alarm"
 )
 
@@ -21,13 +22,6 @@ const (
 	// maxClockOffset is how far clocks may differ. Time synchronization keeps them within a few milliseconds, and signatures are
 	// rejected only at a difference of minutes.
 	maxClockOffset = 500 * time.Millisecond
-	// maxReplicaSilence is the longest time without a message from a healthy replica to its leader. A replica answers every
-	// heartbeat.
-	maxReplicaSilence = 5 * time.Second
-	// maxNodeSilence is the longest time without an answer from another node. A healthy node answers ten times a second.
-	maxNodeSilence = 2 * time.Second
-	// maxPingAge is the longest time since the last answer of a node that counts as running.
-	maxPingAge = 500 * time.Millisecond
 	// maxLagEntries is how many entries a replica may lag under load.
 	maxLagEntries = 10_000
 	// fullSoon is how long before a disk is expected to be full the warning begins.
@@ -410,10 +404,10 @@ func judgeSpeed(subject string, t *adminapi.Set) (list []Finding) {
 	return list
 }
 
-// isSilent reports whether node id has not answered the reporting node for longer than maxNodeSilence.
+// isSilent reports whether node id has not answered the reporting node for longer than liveness.DownAfter.
 func isSilent(s *adminapi.State, id api.NodeID) bool {
 	return slices.ContainsFunc(s.Nodes, func(o adminapi.Node) bool {
-		return o.ID == id && o.Quiet != nil && time.Duration(*o.Quiet)*time.Millisecond > maxNodeSilence
+		return o.ID == id && o.Quiet != nil && time.Duration(*o.Quiet)*time.Millisecond > liveness.DownAfter
 	})
 }
 
@@ -449,7 +443,7 @@ func judgeReplicas(subject string, s *adminapi.State, t *adminapi.Set) (list []F
 		if isSilent(s, r.Node) || !slices.Contains(t.Voters, r.Node) {
 			continue // judgeNodes has reported the node, or the replica is not a voter yet
 		}
-		if r.SinceLastMessage == nil || time.Duration(*r.SinceLastMessage)*time.Millisecond > maxReplicaSilence {
+		if r.SinceLastMessage == nil || time.Duration(*r.SinceLastMessage)*time.Millisecond > liveness.LostAfter {
 			list = append(list, Finding{Error, subject, fmt.Sprintf("the replica on node %d does not answer", r.Node),
 				fmt.Sprintf("The replica set continues with the rest of its %d replicas. If another replica fails, the set may lose its majority and stop.", len(t.Voters)),
 				adviceForLost(s, r.Node)})
@@ -473,7 +467,9 @@ func judgeClocks(node string, s *adminapi.State) (list []Finding) {
 	reported := map[api.NodeID]bool{}
 	for i := range s.Sets {
 		for _, r := range s.Sets[i].Replicas {
-			if far(r.ClockOffset) && !reported[r.Node] && r.SinceLastMessage != nil && time.Duration(*r.SinceLastMessage)*time.Millisecond <= maxReplicaSilence {
+			// An older message may have waited in a socket during a pause, which looks like a slow clock.
+			recent := r.SinceLastMessage != nil && *r.SinceLastMessage < liveness.SuspectAfter.Milliseconds()
+			if far(r.ClockOffset) && !reported[r.Node] && recent {
 				reported[r.Node] = true
 				list = append(list, Finding{Warning, node, fmt.Sprintf("the clock of node %d is %s", r.Node, offset(*r.ClockOffset, "this node's clock")),
 					"Visibility timeouts and delays stay correct, because they use cluster time, which follows the majority of the clocks. Send timestamps and the check of request signatures use each node's own clock.", do})
@@ -484,7 +480,8 @@ func judgeClocks(node string, s *adminapi.State) (list []Finding) {
 		return list
 	}
 	for i := range s.Sets {
-		if t := &s.Sets[i]; far(t.ClockOffset) {
+		// Cluster time falls behind when a leader continues from a delayed heartbeat. No clock is wrong then.
+		if t := &s.Sets[i]; far(t.ClockOffset) && *t.ClockOffset > 0 {
 			return append(list, Finding{Warning, fmt.Sprintf("%s, set %d", node, t.Set), fmt.Sprintf("cluster time is %s", offset(*t.ClockOffset, "this node's clock")),
 				"Cluster time never goes backwards. If a clock was ahead, cluster time waits until the clocks have caught up, and delays and visibility timeouts end late by that amount.", do})
 		}

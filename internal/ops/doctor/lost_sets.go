@@ -12,7 +12,7 @@ func judgeLostSets(s *adminapi.State) (list []Finding) {
 	for _, l := range s.LostSets {
 		what := "the replica set has no leader"
 		if len(l.Nodes) > 0 {
-			what = fmt.Sprintf("the replica set has lost its majority: nodes %v do not answer", l.Nodes)
+			what = fmt.Sprintf("the replica set has lost its majority: nodes %v do not answer, or their disks hang or are empty", l.Nodes)
 		}
 		effect := "Its standard queues accept and deliver new messages on other sets. Their older messages wait, " +
 			"and so do its topics and its ordered, deduplicating and pinned queues."

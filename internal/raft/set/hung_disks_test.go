@@ -23,6 +23,6 @@ func TestLeaderWhoseFirstEntryHangsHandsOver(t *testing.T) {
 	c.tick(20)
 	require.EqualValues(t, 2, old.r.leader)
 	require.False(t, next.m.leading)
-	c.tick(int(firstEntryTimeout / TickInterval))
+	c.tick(int(HungAfter / TickInterval))
 	require.True(t, old.m.leading || c.members[3].m.leading)
 }

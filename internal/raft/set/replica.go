@@ -189,6 +189,7 @@ type Status struct {
 	SnapshotIndex    uint64
 	UnappliedEntries uint64
 	Members          Members
+	Hung             []api.NodeID // the voters whose disks are known to hang
 
 	// CurrentAt is the latest time, by Now.Mono, at which the state is known to have included all committed entries; 0 if there is none.
 	// It is less than two heartbeats old unless the replica lags or has no contact with a leader.
@@ -309,6 +310,7 @@ func (r *Replica) Status(now Now) Status {
 		Fetching: r.download != nil, Repairing: r.repair != nil, Outside: r.outside(), CaughtUp: r.catchUp.done, Space: r.disks.known(r), Scrub: r.scrub.stats, WrongStates: r.digests.fenced,
 		SnapshotIndex: r.storage.snapshot.Index, UnappliedEntries: commit - r.applied, Members: r.membersNow(),
 		CurrentAt: r.currentAt(now), Erasure: r.eraser.overdue, Lagging: r.lagging(now), Messages: r.completeness(),
+		Hung: r.hungVoters(now),
 	}
 }
 

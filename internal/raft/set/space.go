@@ -28,7 +28,7 @@ type disks struct {
 	leaderSince     time.Duration // since when this replica has led; on a follower, the time of the latest tick
 	transferTriedAt time.Duration // latest attempt to transfer leadership to a replica with more space; 0 if none
 	applied         uint64        // the applied index at progressAt
-	progressAt      time.Duration // the latest tick that found a newly applied entry, or no pending proposal
+	progressAt      time.Duration // the latest tick that found a newly applied entry, or none left to apply
 }
 
 // peerDisk is a peer's latest report about its disk.

@@ -19,22 +19,11 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/backoff"
 	"github.com/opencmq/cmq/internal/base/expiry"
+	"github.com/opencmq/cmq/internal/core/liveness"
 	"github.com/opencmq/cmq/internal/route/layout"
 )
 
 const (
-	// SuspectAfter is how long a node may be silent before it gets no more requests, which could get stuck there. Electing a new
-	// leader in its place takes slightly longer.
-	SuspectAfter = 450 * time.Millisecond
-	// UnreachableAfter is how long a node may be silent before it counts as unreachable. It is slightly less than the SDK needs for
-	// two health checks of its server, so the second check tells the SDK that a partitioned server is of no use.
-	UnreachableAfter = 900 * time.Millisecond
-
-	// MaxRelaySilence is how long the leader may have been silent for a node to still relay requests to it. The requesting node has
-	// not heard from the leader for SuspectAfter. If the leader has failed, the relay last heard from it at most one heartbeat
-	// later, and must not send a request that would get stuck there.
-	MaxRelaySilence = SuspectAfter / 2
-
 	// The shortest and longest backoff between two rounds over all replicas.
 	minBackoff = 5 * time.Millisecond
 	maxBackoff = 200 * time.Millisecond
@@ -52,7 +41,7 @@ type View struct {
 	Exited     func(api.NodeID) bool          // reports whether a node's process is known to have ended
 	Validity   *expiry.Validity               // of requests to the set
 
-	// Lost says that the metadata lists the set as lost. Each replica is still asked once, because the set may be back.
+	// Lost says that the set is known to be lost. Each replica is still asked once, because the set may be back.
 	Lost bool
 
 	// Relay returns a responsive node that has contact with the given silent node, or 0 if none is known. It may be nil.
@@ -61,7 +50,7 @@ type View struct {
 
 // responsive reports whether a node may be sent requests.
 func (v *View) responsive(node api.NodeID) bool {
-	return node == v.Self || v.Quiet(node) < SuspectAfter
+	return node == v.Self || v.Quiet(node) < liveness.SuspectAfter
 }
 
 // relay returns the node that must relay requests to a node, or 0 if that node is responsive or no relay is known.
@@ -72,15 +61,9 @@ func (v *View) relay(node api.NodeID) api.NodeID {
 	return v.Relay(node)
 }
 
-// Reaches reports whether a majority of the replicas is reachable, directly or through relays, or no replicas are known.
-func (v *View) Reaches() bool {
-	reached := 0
-	for _, node := range v.Replicas {
-		if node == v.Self || v.Quiet(node) < UnreachableAfter || v.relay(node) != 0 {
-			reached++
-		}
-	}
-	return len(v.Replicas) == 0 || reached > len(v.Replicas)/2
+// outOfReach is liveness.Peer.OutOfReach with the silence of this moment.
+func (v *View) outOfReach(node api.NodeID) bool {
+	return node != v.Self && liveness.Peer{Silence: v.Quiet(node), Relay: v.relay(node)}.OutOfReach()
 }
 
 // Step is what to do next: ask Node, back off, or answer with Err.
@@ -233,7 +216,7 @@ func (s *Search) nextOrBackOff(err error, v *View, now time.Time) Step {
 	switch {
 	case s.req.Expired(func() time.Time { return now }):
 		return Step{Err: s.finalError(api.ErrExpired)}
-	case s.spent >= s.limit || !v.Reaches() && !others:
+	case s.spent >= s.limit || (liveness.LacksMajority(v.Replicas, v.outOfReach) && !others):
 		return Step{Err: s.finalError(&NoLeaderError{s.set, err})}
 	case s.hint != 0 || others || slices.ContainsFunc(v.Replicas, func(n api.NodeID) bool { return s.mayAsk(v, n) }):
 		return s.next(v, now)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/expiry"
+	"github.com/opencmq/cmq/internal/core/liveness"
 )
 
 var start = time.Unix(1_000_000, 0)
@@ -80,10 +81,10 @@ func TestOrderOfNodesAsked(t *testing.T) {
 		{"a receive is", nil, receive, []error{api.ErrUnknownOutcome}, "3 1", nil},
 		{"busy is an answer", nil, receive, []error{api.ErrBusy}, "3", api.ErrBusy},
 		{"but not to an earlier attempt", nil, api.Request{Call: &api.Delete{}}, []error{api.ErrUnknownOutcome, api.ErrBusy}, "3 1", api.ErrUnknownOutcome},
-		{"a quiet node is left out", func(w *world) { w.quiet[1] = SuspectAfter }, send, []error{notLeader(0), notLeader(0)}, "3 2 rest 3", nil},
-		{"through a node that hears the leader", func(w *world) { w.quiet[1] = SuspectAfter }, send, []error{notLeader(0), notLeader(1)}, "3 2 2>1", nil},
-		{"not through two", func(w *world) { w.quiet[1] = SuspectAfter }, send, []error{notLeader(0), notLeader(1), notLeader(1)}, "3 2 2>1 rest 3", nil},
-		{"no majority is in reach", func(w *world) { w.quiet[1], w.quiet[2] = UnreachableAfter, UnreachableAfter }, send, []error{notLeader(0)}, "3", api.ErrNoContact},
+		{"a quiet node is left out", func(w *world) { w.quiet[1] = liveness.SuspectAfter }, send, []error{notLeader(0), notLeader(0)}, "3 2 rest 3", nil},
+		{"through a node that hears the leader", func(w *world) { w.quiet[1] = liveness.SuspectAfter }, send, []error{notLeader(0), notLeader(1)}, "3 2 2>1", nil},
+		{"not through two", func(w *world) { w.quiet[1] = liveness.SuspectAfter }, send, []error{notLeader(0), notLeader(1), notLeader(1)}, "3 2 2>1 rest 3", nil},
+		{"no majority is in reach", func(w *world) { w.quiet[1], w.quiet[2] = liveness.UnreachableAfter, liveness.UnreachableAfter }, send, []error{notLeader(0)}, "3", api.ErrNoContact},
 		{"nodes beside the replicas last", func(w *world) { w.view.Others = []api.NodeID{7} }, send, []error{notLeader(0), notLeader(0), notLeader(0)}, "3 1 2 7", nil},
 	} {
 		t.Run(row.name, func(t *testing.T) {

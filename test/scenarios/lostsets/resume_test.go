@@ -111,7 +111,6 @@ func (c cluster) place(queue, do string, to ...api.SetID) adminapi.Layout {
 // Set 3 loses the disks of both followers, and set 4 those of its leader and one follower. Set 5 loses only its
 // leader's disk, and must not count as lost.
 func TestStandardQueuesSurviveTwoHungDisks(t *testing.T) {
-	const limit = 45 * time.Second
 	nodetest.Run(t, func(t *testing.T) {
 		c := start(t, spreading)
 		queues := []string{c.createOn(3, api.QueueSettings{}), c.createOn(4, api.QueueSettings{})}
@@ -123,7 +122,7 @@ func TestStandardQueuesSurviveTwoHungDisks(t *testing.T) {
 		c.Machine(5).HangDisk()
 		began := time.Now()
 		each(queues, func(_ int, q string) {
-			c.roundTrip(began.Add(limit), q, "new")
+			c.roundTrip(began.Add(resumeLimit), q, "new")
 			t.Logf("%s has delivered after %v", q, time.Since(began))
 		})
 		require.Never(t, func() bool { return len(c.table().LostSets()) != 2 }, 15*time.Second, 200*time.Millisecond)

@@ -14,9 +14,6 @@ import (
 // detection of a stalled link or a hung disk, an election, and a lease from the witness.
 const availabilityLimit = 10 * time.Second
 
-// hungDisksLimit applies instead if hung disks have a part in the loss of the queue's set.
-const hungDisksLimit = 45 * time.Second
-
 const unavailable = "queue unavailable"
 
 // checkAvailable sends to a queue and receives from it, through every node that is connected to its majority.
@@ -27,22 +24,16 @@ func (r *run) checkAvailable(a arguments) error {
 		r.exempt("availability: " + err.Error())
 		return err
 	}
-	diskHangs := slices.ContainsFunc(r.faults, func(f fault) bool { return f.disk && !f.machines[0].down })
 	concurrently(serving, func(m *machine) {
 		c, began := caller{r, res, m, "aws"}, time.Now()
-		limit := availabilityLimit
-		if diskHangs && !r.reachesMajorities(m, res.name) {
-			r.exempt("availability: a set with hung disks has a longer limit")
-			limit = hungDisksLimit
-		}
-		err := within(limit, func() error {
+		err := within(availabilityLimit, func() error {
 			if err := c.send(res.newLabel(1)); err != nil {
 				return err
 			}
 			_, err := c.receive(check.Op{Lock: lock})
 			return err
 		})
-		if took := time.Since(began); err == nil && took > limit {
+		if took := time.Since(began); err == nil && took > availabilityLimit {
 			err = fmt.Errorf("it served only after %v", took)
 		}
 		r.count("checked: availability at a node", 1)

@@ -16,7 +16,6 @@ const maxLatency = 200 * time.Millisecond
 type fault struct {
 	machines, others []*machine
 	slow             bool   // the link still carries everything
-	disk             bool   // the machine still answers
 	clock            bool   // the machine may refuse the timestamps of clients
 	wake             func() // ends a suspension
 }
@@ -93,7 +92,7 @@ func (r *run) silence(a arguments) error {
 
 func (r *run) hangDisk(a arguments) error {
 	r.machine(a[0]).HangDisk()
-	r.faults = append(r.faults, fault{machines: r.machines(a[0]), disk: true})
+	r.faults = append(r.faults, fault{machines: r.machines(a[0])})
 	return nil
 }
 

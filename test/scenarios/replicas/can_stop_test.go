@@ -14,8 +14,8 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/base/vfs"
-	"github.com/opencmq/cmq/internal/cluster/peers"
 	"github.com/opencmq/cmq/internal/cluster/placement"
+	"github.com/opencmq/cmq/internal/core/liveness"
 	"github.com/opencmq/cmq/internal/node"
 	"github.com/opencmq/cmq/test/nodetest"
 	"github.com/opencmq/cmq/test/scenarios/fixture"
@@ -115,7 +115,7 @@ func TestDrainRefusesATargetPartitionedFromAnotherReplica(t *testing.T) {
 		m.AwaitReady()
 		heal := nodetest.Cut(m.Machines(4), m.Machines(2))
 		joinCluster(m, 4, 1)
-		<-time.After(2 * peers.ResponsiveWithin)
+		<-time.After(2 * liveness.DownAfter)
 		status, answer := postNodeChange(m.Node(1), &adminapi.NodeChange{Do: "drain", Node: 3, Successor: 4})
 		require.Equal(t, http.StatusConflict, status)
 		require.Contains(t, answer, "it and node 2, which has a replica of set 0 too, cannot reach each other")

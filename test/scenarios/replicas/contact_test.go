@@ -10,8 +10,8 @@ import (
 
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/liveness"
 	"github.com/opencmq/cmq/internal/node"
-	"github.com/opencmq/cmq/internal/route/search"
 	"github.com/opencmq/cmq/test/nodetest"
 	"github.com/opencmq/cmq/test/scenarios/fixture"
 )
@@ -78,7 +78,7 @@ func TestJoiningNodeKeepsRetrying(t *testing.T) {
 		joins := m.StartNode(4, four, func(o *node.Options) { o.Join = true })
 		require.Eventually(t, func() bool {
 			joined := joins.Network.Transport()
-			return joined != nil && joins.Identity.Load().Member() && joined.SilentFor(3) > 2*search.UnreachableAfter
+			return joined != nil && joins.Identity.Load().Member() && joined.SilentFor(3) > 2*liveness.UnreachableAfter
 		}, nodetest.StepTimeout, time.Millisecond)
 		m.StartNode(1, three)
 		m.StartNode(2, three)

@@ -14,7 +14,7 @@ import (
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/base/vfs"
 	"github.com/opencmq/cmq/internal/cluster/membership"
-	"github.com/opencmq/cmq/internal/cluster/placement"
+	"github.com/opencmq/cmq/internal/core/liveness"
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/node"
 	"github.com/opencmq/cmq/test/nodetest"
@@ -90,7 +90,7 @@ func TestReplicasFollowTheNodes(t *testing.T) {
 		require.NoError(t, m.Node(1).Meta.SetReplicas(m.Context(), &meta.SetReplicas{Set: set.ID, Expected: set.Replicas, Wanted: []api.NodeID{2, 3, 4}}))
 		status, answer := postNodeChange(m.Node(2), &adminapi.NodeChange{Do: "keep", Node: 1})
 		require.Equal(t, http.StatusOK, status, answer)
-		require.Eventually(t, func() bool { return m.Node(2).Meta.Table().Set(set.ID).Wanted == nil }, placement.AbsentAfter/2, nodetest.StepTimeout/1000, "nobody waits for a dead node")
+		require.Eventually(t, func() bool { return m.Node(2).Meta.Table().Set(set.ID).Wanted == nil }, liveness.AbsentAfter/2, nodetest.StepTimeout/1000, "nobody waits for a dead node")
 		require.NoError(t, vfs.MakeDirs(m.Machine(4).Disk.Mount(), "data/set-005")) // as if the node was killed while it created a replica
 		fourth := joinCluster(m, 4, 2, balance)
 		m.AwaitReady()

@@ -16,11 +16,11 @@ import (
 	"github.com/opencmq/cmq/internal/base/vfs"
 	"github.com/opencmq/cmq/internal/cluster/hosting"
 	"github.com/opencmq/cmq/internal/cluster/membership"
+	"github.com/opencmq/cmq/internal/core/liveness"
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/node"
 	"github.com/opencmq/cmq/internal/observe/health"
 	"github.com/opencmq/cmq/internal/ops/recovery"
-	"github.com/opencmq/cmq/internal/route/search"
 	"github.com/opencmq/cmq/test/nodetest"
 	"github.com/opencmq/cmq/test/scenarios/fixture"
 )
@@ -141,7 +141,7 @@ func TestOnlySurvivorServes(t *testing.T) {
 		m.Stop(three...)
 		fixture.RecoverFrom(m, 2)
 		m.StartNode(2, three, fixture.KeepAudit)
-		for n, start := m.Node(2), time.Now(); time.Since(start) < 2*search.UnreachableAfter; <-time.After(time.Millisecond) {
+		for n, start := m.Node(2), time.Now(); time.Since(start) < 2*liveness.UnreachableAfter; <-time.After(time.Millisecond) {
 			require.False(t, n.Contact.RejectsClients())
 		}
 		m.AwaitReady()
