@@ -51,7 +51,7 @@ type Settings struct {
 	DedupIDOptional *bool `param:"dedupIdOptional,confirmed"`
 
 	// Shards is the number of shards, 1 to 32, of a queue that is FIFO, deduplicates or has MaxInFlightPerGroup. Such a queue is not
-	// split automatically. Only CreateQueue accepts it.
+	// split automatically. With a linked site, a standard queue can begin with several shards too. Only CreateQueue accepts it.
 	Shards *int `param:"shards,checked"`
 
 	// Paused stops the queue's deliveries: sends are accepted, receives get no message, and long polls wait. Messages still expire, and

@@ -16,7 +16,8 @@ type Session struct {
 }
 
 // OpenSession opens a producer session with the queue. A queue remembers 1,024 sessions. A session that is not used while others are
-// opened is evicted, and its requests then fail with ErrSession. A queue with several Shards has no sessions, and returns
+// opened is evicted, and its requests then fail with ErrSession. The split of a linked queue can end a session too.
+// A keyed queue with several Shards has no sessions, and returns
 // ErrUnsupportedCombination.
 //
 // It is an extension of cmq. Other services reject it: see Unsupported.

@@ -82,6 +82,8 @@ type ShardAttributes struct {
 	PurgedBefore int64
 	// SpareFloor is Placement.CounterFloor for spare shards. Each retirement of one raises it.
 	SpareFloor uint64
+
+	Assignment Assignment `json:",omitzero"`
 }
 
 // Tagged lists the attributes from level 4 on, with tags below 64. A line here puts an attribute into the log, the snapshots, the
@@ -93,6 +95,9 @@ func (a *ShardAttributes) Tagged(t *Tags) {
 	}
 	if Tag(t, 11, FeatureSpareShards, &a.SpareFloor) {
 		codec.Uint(t.Form, &a.SpareFloor)
+	}
+	if Tag(t, 16, FeatureAssignments, &a.Assignment) {
+		a.Assignment.fields(t.Form)
 	}
 }
 
@@ -242,7 +247,7 @@ func appendQueueSettings(t SettingTable, s *QueueSettings, a *QueueAttributes, l
 		},
 		{
 			Name: "shards", Flag: "shards", Given: new(*int64), Value: new(1), Range: Range{1, MaxActiveShards}, Section: GroupSection, Fixed: true,
-			Usage: "number of shards, 1 to 32, of a queue with --fifo, --dedup-window or --max-in-flight-per-group; cannot be changed later",
+			Usage: "number of shards, 1 to 32, of a linked queue or one with --fifo, --dedup-window or --max-in-flight-per-group; cannot be changed later",
 		},
 		{
 			Name: "deadLetterPolicy", Flag: "dead-letter", Type: CompoundSetting,

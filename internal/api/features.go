@@ -215,6 +215,12 @@ const (
 // FeatureKeptDeadLetters gates Clear.KeepLeaving, ChangeMessage.NoExpiry and DeadLetterFailed.
 const FeatureKeptDeadLetters = SharedLevel(Level6)
 
+// Linked standard queues with several shards.
+const (
+	FeatureAssignments           = SharedLevel(Level6)  // Assignment, Send.RepeatOnly and Transfer.Query
+	FeatureAssignmentsInMetadata = ClusterLevel(Level6) // meta.AssignShards
+)
+
 // FeatureEscapedHandles gates the form of SQS's receipt handles that avoids hyphens. Any node of both sites may get a handle.
 const FeatureEscapedHandles = SharedLevel(Level6)
 

@@ -106,7 +106,7 @@ func (p Placement) Epoch() uint64 { return p.Relocations + 1 }
 // Ordered reports whether the queue delivers its messages in order. Such a queue has one shard, and moves by copying.
 func (q *Queue) Ordered() bool { return q.Attributes.MaxInFlight == 1 }
 
-// Linked reports whether the queue has a mirror at another site. Such a queue is not split or merged, and moves by copying.
+// Linked reports whether the queue has a mirror at another site. Such a queue is split by an Assignment.
 func (q *Queue) Linked() bool { return q.Attributes.Site.Home != 0 }
 
 // ActiveShards lists the shards that accept new messages, by ordinal. The caller must not modify the list.

@@ -49,6 +49,9 @@ type Send struct {
 
 	// Imported, unless it is zero, stores the messages as dead letters. It needs FeatureImportedDeadLetters.
 	Imported ImportedSource
+
+	// RepeatOnly stores nothing. Unless the session has stored this request before, the refusal is ErrSession.
+	RepeatOnly bool `json:",omitempty"`
 }
 
 // ImportedSource is the Source of messages that were dead-lettered in another service.
@@ -271,6 +274,10 @@ type Transfer struct {
 	// Publications is empty, or has one item for each message. A dead letter stores its tags and routing key, so that it
 	// has them when a redrive returns it to its subscription. It needs FeatureDeadLetterTags.
 	Publications []Publication `json:",omitempty"`
+
+	// Query marks a transfer without messages to one of Queue.FormerOwners. It succeeds if the shard has stored the
+	// message Number. Otherwise the refusal is ErrSealed, or ErrMoved if the shard would still accept that message.
+	Query bool `json:",omitempty"`
 }
 
 // RememberedMessage is a message of a Transfer. It has the message's id, which a replica cannot read when it applies the operation.

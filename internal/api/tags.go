@@ -111,6 +111,7 @@ func TaggedFields(t *Tags, call Call) {
 			t.Form.Time(&c.Imported.Sent)
 		}
 		t.Flag(8, FeatureGroupedDelays, &c.GroupedDelay)
+		t.Flag(12, FeatureAssignments, &c.RepeatOnly)
 	case *Receive:
 		t.Flag(1, FirstLevel, &c.Joined)
 		since := FeatureSettleOutcomes
@@ -202,6 +203,7 @@ func TaggedFields(t *Tags, call Call) {
 				t.Form.Text(&c.Publications[i].RoutingKey)
 			}
 		}
+		t.Flag(6, FeatureAssignments, &c.Query)
 	}
 }
 

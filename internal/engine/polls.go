@@ -207,10 +207,10 @@ func (p *polls) endEmpty(s *shard, c *Call) {
 }
 
 // endOutdated refuses the parked calls that were routed by a layout from before the sealing. Their routers do not know the shards
-// that now get new messages, and retry with a newer layout.
+// that now get new messages, and retry with a newer layout. An assignment has no epoch, so a new one ends all such calls.
 func (p *polls) endOutdated(s *shard) {
 	for _, c := range s.calls() {
-		if c.parked && p.b.Outdated(s.id, c.req.Epoch) {
+		if c.parked && (p.b.Outdated(s.id, c.req.Epoch) || (c.req.Epoch != 0 && p.b.Assigned(s.id))) {
 			p.views.unpark(c)
 			c.refuse(api.ErrSealed)
 		}

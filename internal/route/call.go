@@ -2,6 +2,7 @@ package route
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -129,7 +130,8 @@ func (c *call) answered(reply *api.Reply, err error) {
 // shouldRetry reports whether a refusal may be due to a stale table, or whether other shards may store the messages.
 func (c *call) shouldRetry(err error) bool {
 	return missing(err) || layout.Outdated(err) || (c.queue != nil && isLost(err)) ||
-		(c.hasOtherShards && otherShardMayStore(err))
+		(c.hasOtherShards && otherShardMayStore(err)) ||
+		(c.queue != nil && c.queue.Attributes.Assigned() && errors.Is(err, api.ErrSession))
 }
 
 // continueInBackground runs the slow path of the call on a goroutine.

@@ -65,6 +65,8 @@ func (c *call) store(ctx context.Context, t *retrier) (*api.Reply, error) {
 		}
 		reply, err := t.ask(ctx, shard, c.req)
 		switch {
+		case errors.Is(err, api.ErrSession):
+			return c.repeatAtFormerOwners(ctx, t, err)
 		case !otherShardMayStore(err):
 			return reply, err
 		case unreached(err):
@@ -74,6 +76,23 @@ func (c *call) store(ctx context.Context, t *retrier) (*api.Reply, error) {
 		}
 	}
 	return nil, cmp.Or(full, lost)
+}
+
+// repeatAtFormerOwners handles a send whose session is unknown. A new api.Assignment ends the sessions whose keys get
+// another owner, but the shard that has such a session still answers for the requests that it has stored.
+func (c *call) repeatAtFormerOwners(ctx context.Context, t *retrier, refusal error) (*api.Reply, error) {
+	send, ok := c.req.Call.(*api.Send)
+	if !ok {
+		return nil, refusal
+	}
+	req, repetition := c.req, *send
+	req.Call, repetition.RepeatOnly = &repetition, true
+	for _, shard := range t.q.FormerOwners(api.DedupKey(send.Session.ID)) {
+		if reply, err := t.ask(ctx, shard, req); err == nil {
+			return reply, nil
+		}
+	}
+	return nil, refusal
 }
 
 // otherShardMayStore reports whether a shard has stored nothing, for a reason that need not apply to the other shards.

@@ -82,6 +82,10 @@ func (c *relocator) Relocated(ctx context.Context, report *meta.ReportRelocation
 	return c.nodes[1].ReportRelocation(ctx, report)
 }
 
+func (c *relocator) AssignShards(ctx context.Context, command *meta.AssignShards) error {
+	return c.nodes[1].AssignShards(ctx, command)
+}
+
 func (*relocator) Sleep(context.Context, time.Duration) {}
 
 // ways are relocations of a queue that is on set 1.

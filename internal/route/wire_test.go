@@ -55,6 +55,7 @@ var notFilled = []string{
 	"Send.Unordered", "Publish.Unordered",
 	"SetShard.Reopen", "ShardStatus.Partial",
 	"Peek.ByArrival", "Peek.Unwrap", // optional JSON members; TestJSONFormats has them
+	"Send.RepeatOnly", "Transfer.Query", // TestAssignmentsArrive has them
 	"Forget.Cause", "Transfer.Publications", // TestBytesOfFailedMessages has them
 	"OpenShard.SkipTransfers", "SetShard.SkipTransfers", "DeadLetterNow.InOrder", "ChangeMessage.InOrder", // only in the log
 	"Clear.KeepLeaving", "ChangeMessage.NoExpiry", // likewise
@@ -190,6 +191,17 @@ func TestEveryRequestArrives(t *testing.T) {
 			require.EqualValues(t, 77, set)
 			require.Equal(t, want, got)
 		}
+	}
+}
+
+func TestAssignmentsArrive(t *testing.T) {
+	attributes := api.ShardAttributes{Assignment: api.Assignment{Active: "\x00\x20", Homes: "\x20\x02", Created: 3}}
+	for _, call := range []api.Call{
+		&api.Send{RepeatOnly: true}, &api.Transfer{Query: true}, &api.SetShard{Attributes: attributes},
+	} {
+		_, got, err := decodeRequest(encodeRequest(api.Level6, 1, api.Request{Call: call}))
+		require.NoError(t, err)
+		require.Equal(t, call, got.Call)
 	}
 }
 

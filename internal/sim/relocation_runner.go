@@ -126,3 +126,8 @@ func (c *relocationRunner) Relocated(ctx context.Context, report *meta.ReportRel
 	c.node.table = c.node.site.metadata.table()
 	return nil
 }
+
+// AssignShards implements relocate.Cluster.
+func (c *relocationRunner) AssignShards(context.Context, *meta.AssignShards) error {
+	panic("BUG: with two sites, relocator.choose only copies")
+}

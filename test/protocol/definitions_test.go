@@ -218,6 +218,8 @@ var withoutRow = map[string]string{
 		"Subscription.SNS.SNSIdentity.UUID Subscription.SNS.SNSIdentity.BaseURL Subscription.SNS.SNSIdentity.Principal " +
 		"Subscription.SNS.Confirmation.Token Subscription.SNS.Confirmation.Since Subscription.Push.Agents Subscription.Push.Status " +
 		"Queue.ShardAttributes.Site.Home Topic.Site.Home Queue.ShortNumbers " +
+		"Queue.ShardAttributes.Assignment.Active Queue.ShardAttributes.Assignment.Homes " +
+		"Queue.ShardAttributes.Assignment.Created " +
 		"Queue.ShardAttributes.PurgedBefore Queue.ShardAttributes.SpareFloor Subscription.DuplicateOf",
 	"it identifies the resource": "Topic.Name Subscription.Name Subscription.Protocol Subscription.Endpoint",
 	"a compound setting has it": "Queue.ShardAttributes.DeadLetter.Queue Queue.ShardAttributes.DeadLetter.Policy " +

@@ -120,6 +120,9 @@ func (v *inventory) shards(shards []api.Shard) []adminapi.Shard {
 	list := []adminapi.Shard{}
 	for _, shard := range shards {
 		shown := adminapi.Shard{Ordinal: shard.ID.Ordinal(), Set: shard.Set, Sealed: shard.Sealed, Spare: shard.ID.IsSpare()}
+		if q := v.table.QueueByID(shard.ID.Queue()); q != nil {
+			shown.Stays = q.KeepsShard(shard.ID)
+		}
 		if s := v.sets[shard.Set]; s != nil {
 			l := v.load(shard)
 			shown.Leader, shown.Load = s.leader, &adminapi.ShardLoad{Messages: l.Messages(), In: api.PerSecond(l.Recent.Arrived),

@@ -62,6 +62,7 @@ type Shard struct {
 	Set     api.SetID  `json:"set"`
 	Sealed  bool       `json:"sealed"`           // it accepts no new messages, and still serves its stored messages
 	Spare   bool       `json:"spare,omitempty"`  // although sealed, it accepts new messages while another shard's set is lost
+	Stays   bool       `json:"stays,omitempty"`  // it is not retired when it is sealed and empty, because its queue is or was linked
 	Leader  api.NodeID `json:"leader,omitempty"` // the set's leader; 0 if it did not respond or was not asked
 	Load    *ShardLoad `json:"load,omitempty"`   // nil if the leader did not respond or was not asked
 }

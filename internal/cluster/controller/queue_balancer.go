@@ -245,7 +245,7 @@ func (p *planner) retire(q *subject) {
 		return
 	}
 	for _, shard := range q.Shards {
-		if load := p.load(shard); shard.Sealed && load.Drained && !q.Linked() && !p.relocating[q.ID] && load.Epoch+p.retiredSince(q, load.Epoch) == q.Placement.Epoch() {
+		if load := p.load(shard); shard.Sealed && load.Drained && !q.KeepsShard(shard.ID) && !p.relocating[q.ID] && load.Epoch+p.retiredSince(q, load.Epoch) == q.Placement.Epoch() {
 			why := fmt.Sprintf("shard %d is sealed (it accepts no new messages) and is now empty", shard.ID.Ordinal())
 			p.add(q, meta.Relocate{Way: api.Retiring, Ordinal: shard.ID.Ordinal(), Why: why}).Urgent = true
 			return
@@ -272,7 +272,7 @@ func (p *planner) retiredSince(q *subject, epoch uint64) (n uint64) {
 // completed relocation, and aborted is the cooldown after an aborted one.
 func (p *planner) cooldownReason(q *subject, done, aborted time.Duration) string {
 	what, cooldown := "its last relocation ended", done
-	if q.Linked() {
+	if q.Linked() && done == moveCooldown {
 		aborted = linkedAbortCooldown
 	}
 	if slices.ContainsFunc(p.Table.EndedRelocations(), func(r *api.Relocation) bool {

@@ -90,6 +90,9 @@ func (m *model) end(stage api.RelocationStage, seconds int) {
 		if r.Stage == api.Cancelling {
 			m.apply(&meta.ReportRelocation{Of: r.QueueID, Epoch: r.Epoch, Stage: api.Aborted})
 		} else if m.Now-r.Began >= 1000*int64(seconds) {
+			if r.Method == api.Sealing && stage == api.Finished && m.layout(r.Name).SplitsByAssignment() {
+				m.apply(&meta.AssignShards{Queue: r.QueueID, From: api.Ordinals(r.From), To: api.Ordinals(r.To), Home: 1})
+			}
 			m.apply(&meta.ReportRelocation{Of: r.QueueID, Epoch: r.Epoch, Stage: stage})
 		}
 	}
@@ -292,6 +295,10 @@ func TestQueueBalancerDecisions(t *testing.T) {
 			m.create("d", 3, 30, plain)
 		}},
 		{what: "a linked queue alone", waits: "mirrored to the other site", begin: func(m *model) { hotQueue(m); link(m) }},
+		{what: "a linked queue at level 6", done: []string{"split q [1] [1 2]"}, begin: func(m *model) {
+			hotQueue(m)
+			m.apply(&meta.PutSites{Sites: api.Sites{Other: api.Site{Number: 2}, MetadataOwner: 1, PeerLevel: api.Level6}})
+		}},
 		{what: "a linked queue is copied", done: []string{"copy b [1] [2]"},
 			begin: func(m *model) {
 				m.create("a", 1, 25, plain)

@@ -43,6 +43,15 @@ func (m *Meta) revoke(ctx context.Context, c meta.Command) (*api.Reply, error) {
 	return reply, err
 }
 
+// AssignShards executes the command. It needs the link if the other site serves the queue or owns the metadata.
+func (m *Meta) AssignShards(ctx context.Context, c *meta.AssignShards) error {
+	if c.Home != m.Table().Site() && m.cfg.Other.PeerVersion(ctx).Number == 0 {
+		return api.ErrSiteDown
+	}
+	_, err := m.command(ctx, c)
+	return err
+}
+
 // runAtOwner executes a change of the global metadata at the site that owns it.
 func (m *Meta) runAtOwner(ctx context.Context, c meta.Command) (*api.Reply, error) {
 	var steps api.Steps

@@ -22,6 +22,8 @@ type Cluster interface {
 	Table() *meta.Table
 	// Relocated commits a progress report in set 0.
 	Relocated(ctx context.Context, report *meta.ReportRelocation) error
+	// AssignShards executes the command at the site that owns the metadata.
+	AssignShards(ctx context.Context, c *meta.AssignShards) error
 	// Sleep waits for d, or until the context ends.
 	Sleep(ctx context.Context, d time.Duration)
 }
@@ -58,6 +60,9 @@ func Run(ctx context.Context, cluster Cluster, r *api.Relocation) error {
 	c := &driver{Cluster: cluster, Relocation: r, committed: r.Stage == api.Switched}
 	if c.Table().Deleted(r.From[0].ID) {
 		return c.dropAll(ctx)
+	}
+	if q := c.Table().QueueByID(r.QueueID); q != nil && r.Method == api.Sealing && q.SplitsByAssignment() {
+		return c.assign(ctx, q)
 	}
 	err := c.advance(ctx)
 	if why := abortReason(""); errors.As(err, &why) && !c.committed {

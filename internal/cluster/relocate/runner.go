@@ -134,6 +134,13 @@ func (c nodeCluster) Relocated(ctx context.Context, report *meta.ReportRelocatio
 	return c.cfg.Meta.ReportRelocation(ctx, report)
 }
 
+// AssignShards implements Cluster.
+func (c nodeCluster) AssignShards(ctx context.Context, command *meta.AssignShards) error {
+	ctx, cancel := clock.WithTimeout(ctx, c.cfg.Clock, controller.CallTimeout)
+	defer cancel()
+	return c.cfg.Meta.AssignShards(ctx, command)
+}
+
 // Sleep implements Cluster.
 func (c nodeCluster) Sleep(ctx context.Context, d time.Duration) {
 	clock.Wait(ctx, c.cfg.Clock, d, nil)

@@ -165,6 +165,9 @@ func (b *Broker) execute(batch *command.Batch, op *command.Op, r *Result, out *O
 		return nil
 	}
 	b.markShipped(s.ownership, r, out)
+	if c, ok := op.Call.(*api.SetShard); ok && c.Attributes.Assignment != s.Attributes().Assignment {
+		out.Sealed = append(out.Sealed, op.Shard)
+	}
 	known := true
 	b.touch(op.Shard, s, out, func() { known = b.change(s, batch, op, r, out) })
 	b.countRequest(s, op.Call, r)
@@ -187,12 +190,12 @@ func (b *Broker) refusal(id api.ShardID, s *shard, call api.Call) *api.Error {
 	case !b.admits(s.ownership):
 		return s.ownership.notServedError()
 	case s.ownership == nil:
-		return nil
+		return s.refusesMessages(id, call)
 	}
 	if kind := call.Kind(); (s.ownership.role == Shipping || s.ownership.mirrored()) && (kind == api.KindMove || kind == new(command.Fold).Kind()) {
 		return api.ErrMustCopy // these calls refer to locations in this set's log, so a copy or mirror could not apply them
 	}
-	return s.ownership.refuses(call)
+	return s.refusesMessages(id, call)
 }
 
 // raise puts a higher feature level in force for all later operations. A lower level is ignored, because data of the current level

@@ -91,6 +91,10 @@ func (s *shard) arrived(from api.ShardID, next uint64) {
 
 // transfer stores dead messages from another shard, regardless of MaxMsgHeapNum.
 func (b *Broker) transfer(s *shard, op *command.Op, c *api.Transfer, r *Result, out *Output) {
+	if c.Query {
+		r.Number = s.wanted(c.From, c.Base)
+		return
+	}
 	lo, hi, next, err := s.accept(c.From, c.Base, c.Number, op.N, nil)
 	r.Number, r.Err = next, err
 	if err != nil {

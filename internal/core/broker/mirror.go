@@ -216,7 +216,7 @@ func (b *Broker) recordNewestID(t *ownership, op *command.Op) {
 // createdAtOtherSite reports whether this set has nothing of a placement unit whose attributes name the other site as its home. Such
 // a unit starts as an uninitialized mirror, so that a new queue is never active at both sites.
 func (b *Broker) createdAtOtherSite(unit api.ShardID, a *api.ShardAttributes) bool {
-	return a.Site.Home != 0 && a.Site.ForShard(unit).Home != b.set.Site() && b.vacant(unit) && !b.dropped.has(unit)
+	return a.Site.Home != 0 && a.SiteOf(unit).Home != b.set.Site() && b.vacant(unit) && !b.dropped.has(unit)
 }
 
 // vacant reports whether the set has no state of a placement unit. That includes a topic without subscriptions that is not mirrored,

@@ -196,6 +196,9 @@ func (b *Broker) Refuses(id api.ShardID, call api.Call) *api.Error {
 	if !t.serves() && !t.succeedsRetired(call) {
 		return t.notServedError()
 	}
+	if s := b.shards[id]; s != nil {
+		return s.refusesMessages(id, call)
+	}
 	return t.refuses(call)
 }
 

@@ -12,6 +12,10 @@ func (b *Broker) send(s *shard, op *command.Op, c *api.Send, r *Result, out *Out
 		b.recallStored(s, op, r, out)
 		return
 	}
+	if c.RepeatOnly {
+		r.Err = api.ErrSession
+		return
+	}
 	if room := s.Room(op.N); c.Joined && 0 < room && room < op.N {
 		op = new(*op)
 		op.N = room

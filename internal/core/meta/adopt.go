@@ -71,7 +71,7 @@ func (c *ImportRecords) execute(s *State) Result {
 		return Result{Err: api.ErrUpgradePending}
 	}
 	for _, x := range c.Records {
-		s.adoptSpares(x)
+		s.adoptShards(x)
 		a, account := x.Value.(*api.Account)
 		sub, _ := x.Value.(*api.Subscription)
 		switch id := x.ID(); {
@@ -104,7 +104,7 @@ func (s *State) recordForeignID(id api.QueueID, account string) {
 func (s *State) putRecord(x GlobalRecord) bool {
 	switch v := x.Value.(type) {
 	case *api.Queue:
-		s.adoptSpares(x)
+		s.adoptShards(x)
 		return s.adoptQueue(*v)
 	case *api.Topic:
 		return s.adoptTopic(*v)
@@ -235,7 +235,14 @@ func (s *State) adoptQueue(q api.Queue) bool {
 	if !exists {
 		return s.adoptNewQueue(&q)
 	}
+	active := api.Ordinals(q.ActiveShards())
 	q.Shards, q.Placement = old.Shards, old.Placement
+	if q.Attributes.Assignment != old.Attributes.Assignment {
+		q.Shards = withActive(old.Shards, active)
+	}
+	if len(q.ActiveShards()) == 0 {
+		return false
+	}
 	s.remove(old)
 	s.index(&q)
 	s.noteTags(old.Attributes.SQS.Tags, q.Attributes.SQS.Tags)

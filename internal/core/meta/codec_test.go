@@ -72,6 +72,7 @@ func commands() []Command {
 		&Pin{Subject{"o", "n", true}, true},
 		&SetLostSets{[]api.LostSet{{Set: 3, Nodes: []api.NodeID{4, 5}, AddsSpares: true}}},
 		&AddSpare{Subject{"o", "n", true}, 321, 2},
+		&AssignShards{Subject{"o", "n", true}, 321, "\x00", "\x00\x28", 2},
 		&DeferPurge{Subject{"o", "n", true}, 7},
 		&CreateAccount{api.Account{Number: "12", Name: "a", Enabled: true, Quotas: api.AccountQuotas{Queues: 1, Topics: 2, Connections: 3, Requests: 4, QueueRequests: 7, Bytes: 5, Backlog: 6}}},
 		&EnableAccount{"12", true},

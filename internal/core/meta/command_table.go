@@ -462,6 +462,10 @@ var commandTable = []*commandType{
 		tag: 91, level: api.FeatureLostSets, global: true,
 		audit: func(c *AddSpare) (string, string) { return "AddSpareShard", "queue " + c.Owner + "/" + c.Name },
 	}),
+	define(commandRow[AssignShards]{
+		tag: 116, level: api.FeatureAssignmentsInMetadata, global: true,
+		audit: func(c *AssignShards) (string, string) { return "AssignShards", "queue " + c.Owner + "/" + c.Name },
+	}),
 	define(commandRow[DeferPurge]{
 		tag: 92, level: api.FeatureLostSets, global: true,
 		audit: func(c *DeferPurge) (string, string) { return "DeferPurge", "queue " + c.Owner + "/" + c.Name },

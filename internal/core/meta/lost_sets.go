@@ -148,13 +148,13 @@ func (c *AddSpare) execute(s *State) Result {
 	case !c.Shard.IsSpare() || !s.maySpare(q):
 		return Result{Err: api.ErrParameters}
 	}
-	s.addSpare(q.ID, c.Shard, c.Set)
+	s.addShard(q.ID, c.Shard, c.Set)
 	return Result{}
 }
 
-// addSpare adds a shard to an existing queue. The queue keeps its epoch, so a relocation that waits for the lost set
+// addShard adds a sealed shard to an existing queue. The queue keeps its epoch, so a relocation that waits for the lost set
 // can continue later.
-func (s *State) addSpare(to api.QueueID, id api.ShardID, set api.SetID) {
+func (s *State) addShard(to api.QueueID, id api.ShardID, set api.SetID) {
 	q, _ := sortedmap.Get(s.queues, to)
 	if _, has := q.FindShard(id.Ordinal()); has || id.Queue() != to {
 		return
@@ -169,18 +169,6 @@ func (s *State) addSpare(to api.QueueID, id api.ShardID, set api.SetID) {
 	s.addLoad(set, 1)
 	sortedmap.Set(s.tasks, id, task{Kind: OpenShard, Set: set, Version: q.Version})
 	s.changed()
-}
-
-// adoptSpares adds the spare shards that the other site's record of a queue has. A linked queue never loses a shard,
-// so both sites end with the same list.
-func (s *State) adoptSpares(x GlobalRecord) {
-	theirs, isQueue := x.Value.(*api.Queue)
-	if _, exists := sortedmap.Get(s.queues, x.ID()); !isQueue || !exists {
-		return
-	}
-	for _, spare := range theirs.Spares() {
-		s.addSpare(theirs.ID, spare.ID, 0)
-	}
 }
 
 // raiseSpareFloor records the counters of a retired spare shard, so that its ordinal can be used again.

@@ -147,7 +147,8 @@ const maxOwnerChanges = 1000
 // recordOwnerChange increments the version of the global metadata and remembers the command that changed it.
 func (s *State) recordOwnerChange(c Command, r *Result) {
 	s.globalSync.Version = MetadataVersion{s.sites.OwnerSince, s.globalSync.Version.Number + 1}
-	if _, kept := c.(*AddSpare); kept { // a forced failover does not undo it; see adoptSpares
+	switch c.(type) {
+	case *AddSpare, *AssignShards: // a forced failover keeps their shards; see adoptShards
 		return
 	}
 	d := ownerChange{version: s.globalSync.Version}

@@ -156,6 +156,9 @@ func (s *State) planQueue(c *CreateQueue) (*api.Queue, *api.Error) {
 	if q.Shards == nil {
 		return nil, api.ErrInternal
 	}
+	if c.Shards > 1 && q.Linked() && !attributes.Keyed() && s.SharedLevel() >= api.FeatureAssignments {
+		q.Attributes.Assignment = api.Assignment{Active: api.Ordinals(q.Shards), Created: uint8(c.Shards)}
+	}
 	return q, nil
 }
 
@@ -187,7 +190,7 @@ func (s *State) place(id api.QueueID, shards int) []api.Shard {
 		}
 		if set != api.ControllerSet && (s.LostSet(set) == nil || !s.HasHealthySet()) {
 			load, _ := sortedmap.Get(s.load, set)
-			sets = append(sets, candidate{set, load})
+			sets = append(sets, candidate{set, load + s.siblingLoad(present, set)})
 		}
 		return true
 	})

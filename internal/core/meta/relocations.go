@@ -123,10 +123,12 @@ func (t *tables) planRelocation(c *Relocate) (*api.Relocation, *api.Error) {
 		why = planCopy(r, q, c)
 	case c.Topic:
 		why = api.ErrRelocation("a topic is stored on a single set, and can be moved only by copying")
-	case q.Linked():
-		why = api.ErrRelocation("it is mirrored to the other site, so it cannot be split or merged, and can be moved only by copying")
+	case q.Linked() && t.SharedLevel() < api.FeatureAssignments:
+		why = api.ErrRelocation("it is mirrored to the other site, so it cannot be split or merged until both sites have feature level 6")
 	case q.Attributes.Keyed():
 		why = api.ErrRelocation("it is FIFO, deduplicates or has maxInFlightPerGroup, so it cannot be split or merged, and can be moved only by copying")
+	case c.Way == api.Sealing && q.SplitsByAssignment():
+		why = t.planAssignment(r, q, c.Sets)
 	case c.Way == api.Sealing && t.level >= api.FeatureLostSets:
 		why = planSealing(r, q, c.Sets, api.FirstSpare)
 	case c.Way == api.Sealing:
@@ -148,7 +150,7 @@ func (t *tables) relocationBlocker(q *api.Queue, sets []api.SetID) *api.Error {
 		if _, ok := sortedmap.Get(t.sets, set); !ok || set == api.ControllerSet {
 			return api.ErrRelocation("there is no set %d for messages", set)
 		}
-		if slices.Contains(sets[:i], set) {
+		if slices.Contains(sets[:i], set) && !q.Attributes.Assigned() { // see planAssignment
 			return api.ErrRelocation("set %d is named twice", set)
 		}
 		if node := t.KeylessNode(set, q.Shards); node != 0 {
@@ -185,11 +187,8 @@ func planCopy(r *api.Relocation, q *api.Queue, c *Relocate) *api.Error {
 // A queue that is split and merged repeatedly therefore never has more shards than there are sets. Children have ordinals below limit.
 func planSealing(r *api.Relocation, q *api.Queue, sets []api.SetID, limit int) *api.Error {
 	r.From = q.ActiveShards()
-	switch {
-	case len(sets) == 0 || len(sets) > api.MaxActiveShards:
-		return api.ErrRelocation("a queue can have 1 to %d active shards, each on its own set", api.MaxActiveShards)
-	case q.Ordered() && len(sets) >= len(r.From):
-		return api.ErrRelocation("it keeps the order of its messages (maxInFlight is 1), so it must have a single shard, and can be moved only by copying")
+	if err := checkShardCount(q, len(sets)); err != nil {
+		return err
 	}
 	there, free := slices.Concat(r.From, q.Shards), 0
 	for _, set := range sets {
@@ -214,6 +213,17 @@ func planSealing(r *api.Relocation, q *api.Queue, sets []api.SetID, limit int) *
 	return nil
 }
 
+// checkShardCount refuses a number of active shards that the queue cannot get.
+func checkShardCount(q *api.Queue, n int) *api.Error {
+	switch {
+	case n == 0 || n > api.MaxActiveShards:
+		return api.ErrRelocation("a queue can have 1 to %d active shards, each on its own set", api.MaxActiveShards)
+	case q.Ordered() && n >= len(q.ActiveShards()):
+		return api.ErrRelocation("it keeps the order of its messages (maxInFlight is 1), so it must have a single shard, and can be moved only by copying")
+	}
+	return nil
+}
+
 // unusedOrdinal returns the lowest ordinal, starting at from, that no shard of the queue has. It returns api.MaxShards if there is
 // none.
 func unusedOrdinal(q *api.Queue, from int) int {
@@ -229,6 +239,9 @@ func planRetirement(r *api.Relocation, q *api.Queue, ordinal uint8) *api.Error {
 	shard, ok := q.FindShard(ordinal)
 	if !ok || !shard.Sealed {
 		return api.ErrRelocation("it has no sealed shard %d", ordinal)
+	}
+	if q.KeepsShard(shard.ID) {
+		return api.ErrRelocation("it is or was mirrored to another site, so it keeps its sealed shards")
 	}
 	r.From = []api.Shard{shard}
 	return nil
@@ -303,7 +316,7 @@ func (s *State) applyNewLayout(r *api.Relocation) {
 		s.moveTopic(topic, r)
 	}
 	q, ok := sortedmap.Get(s.queues, r.QueueID)
-	if !ok {
+	if !ok || (r.Method == api.Sealing && q.SplitsByAssignment()) { // AssignShards has changed the layout
 		return
 	}
 	after := q.AfterRelocation(r)

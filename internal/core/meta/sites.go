@@ -107,6 +107,7 @@ func (s *State) onLinkChange() {
 		s.bumpVersions(0, func(p *api.SitePolicy) { p.Home = s.Site() })
 		return
 	}
+	s.forgetHomes()
 	// After a restore from a backup, shards may have a newer version than the metadata, or may be missing. So use a higher base
 	// version, and reopen all shards.
 	s.bumpVersions(epochBaseVersion(s.sites.OwnerSince+1), func(p *api.SitePolicy) { p.Home = 0 })
@@ -263,7 +264,7 @@ func (t *Table) UnitsOf(id api.QueueID) []Unit {
 
 func appendQueueUnits(list []Unit, q *api.Queue) []Unit {
 	for _, shard := range q.Shards {
-		list = append(list, Unit{shard.ID, shard.Set, false, false, q.Owner, q.Name, q.Attributes.Site.ForShard(shard.ID)})
+		list = append(list, Unit{shard.ID, shard.Set, false, false, q.Owner, q.Name, q.Attributes.SiteOf(shard.ID)})
 	}
 	return list
 }

@@ -41,9 +41,17 @@ const jobRetention = 3600 * 1000
 // DivideLimit sets the number of active shards among which the queue's MaxMsgHeapNum is divided. It is not part of the snapshot.
 func (s *Shard) DivideLimit(among uint8) { s.activeShards = among }
 
+// Assigned is api.ShardAttributes.Assigned. It copies no attributes for a queue without an assignment.
+func (s *Shard) Assigned() bool {
+	return s.attributes.Value().Assignment.Active != "" && new(s.attributes.Value()).Assigned()
+}
+
 // limit returns the number of messages that the shard may hold; 0: unlimited.
 func (s *Shard) limit() uint64 {
 	n := uint64(max(s.activeShards, 1))
+	if s.Assigned() {
+		n = uint64(len(s.attributes.Value().Assignment.Active))
+	}
 	return (uint64(max(s.attributes.Value().MaxMsgHeapNum, 0)) + n - 1) / n
 }
 

@@ -86,6 +86,9 @@ type Destination struct {
 	IsSubscribed func(api.QueueID) bool
 
 	byGroup *api.Queue // the queue, if it is sharded by key; Set and Shard are then not used
+
+	former  []api.Shard // see api.Queue.FormerOwners
+	version uint64      // of the queue
 }
 
 // DestinationOf returns the queue's shard that receives the messages from source. That shard has the deduplication state for the
@@ -93,6 +96,7 @@ type Destination struct {
 func DestinationOf(q *api.Queue, source api.ShardID) Destination {
 	home := q.ShardForKey(source.DedupKey())
 	to := Destination{Set: home.Set, Shard: home.ID, MaxMsgSize: q.Attributes.MaxMsgSize, Shards: q.Shards, FIFO: q.Attributes.Groups.FIFO}
+	to.former, to.version = q.FormerOwners(source.DedupKey()), q.Version
 	if q.ShardedByKey() {
 		to.byGroup = q
 	}
@@ -118,6 +122,7 @@ type Source struct {
 	alone    bool  // the queue is waiting for its mirror, so a request that it shared would delay other queues
 	unshared bool  // the last offer has ended with ErrUnshared
 	round    round // the requests that bring the listed messages to a queue that is sharded by key
+	inquiry  inquiry
 }
 
 // phase is the kind of request in the last step.
@@ -130,6 +135,7 @@ const (
 	spreading // copying the list of a single outbox
 	dividing  // copying to several shards, one request of the round after another
 	forgetting
+	asking // a former owner of the source's key
 )
 
 // Step is the caller's next action. Exactly one of the first five fields is set.
@@ -174,6 +180,8 @@ func (s *Source) Begin() Step {
 // Answered takes the reply to the last step's request. The caller passes an error in the reply as err.
 func (s *Source) Answered(reply *api.Reply, err error) Step {
 	switch {
+	case s.phase == asking:
+		return s.formerOwnerAnswered(reply, err)
 	case (errors.Is(err, api.ErrQueueNotExist) || errors.Is(err, api.ErrMoved)) && (s.phase == listing || s.phase == forgetting):
 		return Step{Done: true} // the source was deleted with its messages, or has moved to a set that resumes the transfer
 	// a reference is impossible: one of the shards was not on this set when the messages were stored
@@ -215,14 +223,10 @@ func (s *Source) listed(reply *api.Reply) Step {
 	if s.deaths.FIFO && !s.Outbox {
 		dropPriorities(reply.Messages)
 	}
-	switch {
-	case !s.Outbox:
-		return Step{Find: &Target{reply.Destination}}
-	case reply.Overdue > 0:
+	if s.Outbox && reply.Overdue > 0 {
 		reply.Messages = reply.Messages[:reply.Overdue]
-		return Step{Find: &Target{reply.Destination}}
 	}
-	return Step{Find: &Target{}}
+	return s.findTarget()
 }
 
 // Found takes the result of a Find step. ok is false if the destination is unknown or must not get messages now.
@@ -237,6 +241,11 @@ func (s *Source) Found(to Destination, ok bool, now time.Time) Step {
 		return s.giveUp(len(s.list.Messages), &to, errDeleted)
 	case !ok:
 		return s.fail(ErrNoTarget)
+	}
+	query, asks := s.askFormerOwner(&to)
+	switch {
+	case asks:
+		return query
 	case !s.Outbox || s.list.Overdue > 0:
 		return s.copy(to)
 	case s.canShare(&to) && !s.unshared:

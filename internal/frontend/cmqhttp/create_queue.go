@@ -19,7 +19,8 @@ func (c *call) createQueue(ctx context.Context) error {
 	if refusal != nil {
 		return refusal
 	}
-	if settings.Shards > 1 && !attributes.Keyed() {
+	linked := c.otherSite().Number != 0 && c.backend().SharedLevel() >= api.FeatureAssignments
+	if settings.Shards > 1 && !attributes.Keyed() && (!linked || attributes.MaxInFlight == 1) {
 		return api.ErrUnsupported("only a queue that is FIFO, deduplicates or has maxInFlightPerGroup can be created with several shards; " +
 			"other queues are split when their load requires it")
 	}

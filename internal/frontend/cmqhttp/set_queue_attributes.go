@@ -30,7 +30,7 @@ func (c *call) setQueueAttributes(ctx context.Context) error {
 // shownSettings returns the table of a queue, without the settings that say nothing about it.
 func shownSettings(queue *api.Queue) api.SettingTable {
 	a := &queue.Attributes
-	table, shards := a.Table(), 0
+	table, shards := a.Table(), int(a.Assignment.Created)
 	if a.Keyed() {
 		shards = len(queue.ActiveShards())
 	}

@@ -27,11 +27,12 @@ func (c claim) belongsToOtherSite() bool {
 
 func (c claim) serves() bool { return c.Role == broker.Active || c.Role == broker.Shipping }
 
-// isUnlistedSpare reports whether the claim is to a spare shard that q lacks. A spare shard is added without a new epoch,
-// so it may be newer than the metadata.
-func (c claim) isUnlistedSpare(q *api.Queue) bool {
+// isUnlistedAddition reports whether the claim is to a spare or assigned shard that q lacks. Such a shard is added
+// without a new epoch, so it may be newer than the metadata.
+func (c claim) isUnlistedAddition(q *api.Queue) bool {
 	_, listed := q.FindShard(c.Unit.Ordinal())
-	return c.Unit.IsSpare() && c.serves() && !listed
+	assigned := q.SplitsByAssignment() && int(c.Unit.Ordinal()) >= api.FirstAdded
+	return (c.Unit.IsSpare() || assigned) && c.serves() && !listed
 }
 
 // rank orders the states of a placement unit: a later state has a higher rank. Within one relocation, the target's copy lags behind
@@ -84,7 +85,7 @@ func layoutOf(q *api.Queue, epoch uint64, all claims, lost func(api.SetID) bool)
 	children := activeAfter(known, holders)
 	for _, h := range holders {
 		shard, listed := q.FindShard(h.Unit.Ordinal())
-		if !listed && h.Epoch <= known && !h.isUnlistedSpare(q) {
+		if !listed && h.Epoch <= known && !h.isUnlistedAddition(q) {
 			continue // the shard was retired, or created for a relocation that was aborted
 		}
 		shard.Sealed = shard.Sealed || !listed
@@ -101,7 +102,7 @@ func layoutOf(q *api.Queue, epoch uint64, all claims, lost func(api.SetID) bool)
 			continue
 		}
 		shard.Sealed = shard.Sealed || len(children) > 0
-		if !shard.Sealed || lost(shard.Set) {
+		if !shard.Sealed || lost(shard.Set) || q.Attributes.Assigned() {
 			out.Shards = append(out.Shards, shard)
 		}
 	}

@@ -112,7 +112,7 @@ func (h *placementCheck) decide() {
 	if h.moving != nil {
 		known = h.moving.Epoch
 	}
-	ahead := h.claims.epoch() > known || slices.ContainsFunc(h.claims, func(c claim) bool { return c.isUnlistedSpare(h.queue) })
+	ahead := h.claims.epoch() > known || slices.ContainsFunc(h.claims, func(c claim) bool { return c.isUnlistedAddition(h.queue) })
 	allHere := !slices.ContainsFunc(h.Sets, func(s Set) bool { return h.usesRemoteCopy(s.ID) })
 	switch {
 	case known == 1 && !ahead:
@@ -221,7 +221,7 @@ func (h *placementCheck) ensureServed(shard api.Shard) {
 	case h.ownedByRelocation(c) || h.usesRemoteCopy(c.set) || h.lost(c.set) || c.belongsToOtherSite():
 	case h.inherited(c.set):
 		h.makeOwner(shard, c, c.Aborted)
-	case !c.serves() || (c.Sealed != shard.Sealed && !shard.ID.IsSpare()):
+	case !c.serves() || (c.Sealed != shard.Sealed && !shard.ID.IsSpare() && !h.queue.Attributes.Assigned()):
 		h.noteUnresolved("Replica set %d and the metadata disagree on whether the set serves shard %d, or on whether that shard is sealed. This stays unresolved, because cmq recover does not change a set that still has a majority of its replicas.", c.set, shard.ID.Ordinal())
 	}
 }

@@ -55,7 +55,10 @@ func syncWithPeer(ctx context.Context, c Cluster) error {
 	// promote a unit that the sets here have already checked. It also waits for a committed failover of this site.
 	forced := laterSwitch(peer.Failover, was.PeerFailover)
 	if forced.ID() <= was.FailoverAcked || peer.Failover.InProgress() || failoverCommitted(was) {
-		return recordSyncStateKnown(ctx, c, t)
+		if forced.ID() <= was.FailoverAcked && !HasUrgentWork(was) && !peer.Switch.InProgress() {
+			err = handOverAddedShards(ctx, c, t)
+		}
+		return errors.Join(err, recordSyncStateKnown(ctx, c, t))
 	}
 	return ackFailover(ctx, c, t, forced)
 }

@@ -93,6 +93,7 @@ type Table interface {
 	GlobalSync() meta.GlobalSyncState
 	Sets() []*api.Set
 	Units() []meta.Unit
+	SplitQueues() []*api.Queue
 	Relocations() []*api.Relocation
 	EndedRelocations() []*api.Relocation
 }

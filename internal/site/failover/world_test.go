@@ -219,6 +219,7 @@ func (s *site) GlobalSync() meta.GlobalSyncState        { return meta.GlobalSync
 func (s *site) Sets() []*api.Set                        { return []*api.Set{{ID: 0}, {ID: 1}, {ID: 2}} }
 func (t *snapshot) Sites() *api.Sites                   { return &t.sites }
 func (t *snapshot) Relocations() []*api.Relocation      { return t.moving }
+func (t *snapshot) SplitQueues() []*api.Queue           { return nil }
 func (t *snapshot) EndedRelocations() []*api.Relocation { return t.moved }
 
 func (s *site) Units() []meta.Unit {

@@ -2,7 +2,6 @@ package globalmeta
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -16,23 +15,20 @@ import (
 // follows its queue to the new name. A reference to a dead-letter queue that is gone is removed.
 func Offers(local, owner View, site api.SiteID) []meta.GlobalRecord {
 	list := offer(local, owner, site, owner.neverSaw)
-	for _, e := range local.differing(owner, owner.lacksSpare) {
+	for _, e := range local.differing(owner, owner.lacksShard) {
 		list = append(list, e.GlobalRecord)
 	}
 	return list
 }
 
-// lacksSpare reports whether an entry of another view is a queue that v has too, but without one of its spare shards. The
+// lacksShard reports whether an entry of another view is a queue that v has too, but without one of its shards. The
 // owner takes only those shards from such a record.
-func (v View) lacksSpare(e *entry) bool {
+func (v View) lacksShard(e *entry) bool {
 	q, ok := e.Value.(*api.Queue)
 	if !ok || v.get(e.key) == nil {
 		return false
 	}
-	return slices.ContainsFunc(q.Spares(), func(spare api.Shard) bool {
-		_, has := v.get(e.key).Value.(*api.Queue).FindShard(spare.ID.Ordinal())
-		return !has
-	})
+	return len(q.ShardsMissingFrom(v.get(e.key).Value.(*api.Queue))) > 0
 }
 
 // offer returns the wanted entries of the local view, adjusted to fit the owner's metadata.

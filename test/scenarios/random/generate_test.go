@@ -69,6 +69,7 @@ func generate(seed uint64) script {
 	g.strikeDuringTraffic()
 	g.useBatches()
 	g.useApplications(seed)
+	g.splitLinkedQueues()
 	return g.script
 }
 
@@ -418,4 +419,23 @@ func (g *generator) endSiteIncident(old, promoted string) {
 	}
 	g.add("heal")
 	g.maybe(40, "switch", g.site(), g.pick("all units"))
+}
+
+// splitLinkedQueues splits and merges standard queues at either site, just before the events that concern both sites.
+func (g *generator) splitLinkedQueues() {
+	if g.layout == oneCluster || (g.nodes == 1 && g.chance(50)) {
+		return
+	}
+	steps := g.steps
+	g.steps, g.nodes = nil, 3 // a single node has only one set
+	events := strings.Fields("settle lag cut cut-one-way reject link switch failover go-on unlink heal")
+	standard := slices.DeleteFunc(slices.Clone(g.queues), func(q string) bool { return q == "f0" })
+	for _, s := range steps {
+		if slices.Contains(events, s.verb) && g.chance(50) {
+			queue := g.oneOf([]string{"q0", g.oneOf(standard)})
+			g.add("relocate", queue, g.site(), g.pick("split split split merge"))
+			g.maybe(70, "busy", queue, g.site(), g.protocol(), g.pick("10ms 30ms"))
+		}
+		g.steps = append(g.steps, s)
+	}
 }

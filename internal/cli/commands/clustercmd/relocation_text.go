@@ -169,6 +169,9 @@ func shardOutcomes(l *adminapi.Layout) (lines []string) {
 	for _, s := range r.From {
 		switch {
 		case has(r.To, s):
+		case s.Stays:
+			lines = append(lines, fmt.Sprintf("shard %d on set %d is sealed (gets no more sends): it keeps its %s",
+				s.Ordinal, s.Set, messageCountText(s)))
 		case shardsAreEmpty(s):
 			lines = append(lines, fmt.Sprintf("shard %d on set %d is sealed (accepts no more sends); "+
 				"it is empty and will be retired, but %s", s.Ordinal, s.Set, retireAfterJobsNote))
@@ -226,6 +229,9 @@ func sealedShardsText(shards []adminapi.Shard) string {
 	}
 	if _, known := totalLoad(shards...); !known {
 		return who + " may still have messages"
+	}
+	if shards[0].Stays {
+		return fmt.Sprintf("%s %s %s", who, has, messageCountText(shards...))
 	}
 	if shardsAreEmpty(shards...) {
 		return fmt.Sprintf("%s %s empty, and will be retired, but %s", who, is, retireAfterJobsNote)
