@@ -31,3 +31,21 @@ func TestAdvanceMakesAllRetriesOfADay(t *testing.T) {
 	require.EqualValues(t, 177, attempts.Load(), "the first attempt and 176 retries")
 	require.Equal(t, counts{ready: 1}, countsOf(t, dead))
 }
+
+// A client that has lost the response to Subscribe sends it again, and takes ErrSubscribed for success.
+func TestRepeatedSubscribeWithFormatOfSNS(t *testing.T) {
+	t.Parallel()
+	c, ctx := cmqtest.Start(t).Client(), t.Context()
+	_, err := c.CreateQueue(ctx, "invoices", client.Settings{})
+	require.NoError(t, err)
+	_, err = c.CreateTopic(ctx, "orders", client.TopicSettings{})
+	require.NoError(t, err)
+	subscribe := func(name string) error {
+		_, err := c.Topic("orders").Subscribe(ctx, name,
+			client.Subscription{Protocol: client.ToQueue, Endpoint: "invoices", NotifyContentFormat: client.FormatSNSRaw})
+		return err
+	}
+	require.NoError(t, subscribe("billing"))
+	require.ErrorIs(t, subscribe("billing"), client.ErrSubscribed)
+	require.ErrorIs(t, subscribe("second"), client.ErrUnsupportedCombination)
+}

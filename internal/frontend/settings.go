@@ -145,7 +145,7 @@ func (b *Backend) addEnvelope(ctx context.Context, t Target, s *api.Subscription
 	same, _ := findSubscription(ctx, b.unguardedFor(&t), t.owner, t.name, "", func(o *api.Subscription) bool {
 		return o.Format.OfSNS() && o.Protocol == protocol && o.Endpoint == *t.storedEndpoint(s.Endpoint) && (protocol != api.ProtocolMail || o.Format == *s.Format)
 	})
-	if same != nil {
+	if same != nil && api.FoldName(same.Name) != api.FoldName(t.subscription) { // a retry gets ErrSubscriptionExists
 		return api.ErrUnsupported("the topic already has a subscription with a format of SNS for this endpoint")
 	}
 	topic := t.localName
