@@ -38,7 +38,7 @@ SEQUENTIAL := api/adminapi cluster/bootstrap core/command core/converge core/del
 # The tests of these packages only read source code, templates and help texts.
 SEQUENTIAL += admin/console cli core
 # The scenarios without a build tag. Those that measure memory have one.
-SCENARIOS := $(addprefix test/scenarios/,access effects lostsets messages random replicas sites)
+SCENARIOS := $(addprefix test/scenarios/,access backlog effects lostsets messages random replicas sites)
 CONCURRENT = $(addprefix ./,$(SCENARIOS)) $(filter-out $(addprefix %/internal/,$(SEQUENTIAL)),$(shell $(GO) list ./internal/...)) \
   ./client/... ./cmqtest ./test/nodetest ./test/memnet
 # The race detector needs a build of its own. Disabling inlining (-l) halves its time; the busiest packages keep inlining.

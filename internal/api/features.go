@@ -205,6 +205,9 @@ const (
 	FeatureJobRedaction        = SharedLevel(Level5)  // command.SetJobState.Spec
 )
 
+// FeatureNearlyFullSets gates meta.SetNearlyFullSets.
+const FeatureNearlyFullSets = ClusterLevel(Level6)
+
 // Gates for lost sets.
 const (
 	FeatureLostSets        = ClusterLevel(Level5) // the metadata lists the lost sets

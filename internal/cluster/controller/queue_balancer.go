@@ -43,7 +43,7 @@ type QueueBalancer struct {
 	Table *meta.Table
 	Loads Loads
 
-	// ByLoad enables splitting, moving and merging queues because of their load. If it is false, only mandatory steps are planned.
+	// ByLoad enables splitting, moving and merging queues for load or disk space. If it is false, only mandatory steps are planned.
 	ByLoad     bool
 	MergeAfter time.Duration // how long a split queue must have been quiet before it is merged
 }
@@ -75,6 +75,7 @@ func (s *QueueBalancer) Steps() []Step {
 		p.mergeOrdered(&subject{Queue: q})
 	}
 	if s.ByLoad {
+		p.leaveNearlyFullSets()
 		for _, set := range slices.Backward(p.byBusy()) {
 			p.unloadHotSet(set)
 		}
@@ -95,6 +96,8 @@ type planner struct {
 	sets       map[api.SetID]*projectedSet // the data sets that have a valid measurement
 	relocating map[api.QueueID]bool        // the queues and topics that have a relocation in progress or planned
 	steps      []Step
+
+	nearlyFullSets []api.SetID
 }
 
 // projectedSet is a set's expected load after the relocations that are in progress or planned.
@@ -117,6 +120,7 @@ func (o *projectedSet) measuredSinceChange() bool { return o.began() >= o.change
 
 func newPlanner(s *QueueBalancer) *planner {
 	p := &planner{QueueBalancer: s, sets: map[api.SetID]*projectedSet{}, relocating: map[api.QueueID]bool{}}
+	p.nearlyFullSets = s.NearlyFullSets()
 	for _, set := range s.Table.Sets() {
 		if h, ok := s.Loads.of(s.Now, set.ID); ok {
 			p.sets[set.ID] = &projectedSet{loadReport: h, id: set.ID, busy: h.Busy}
@@ -295,6 +299,9 @@ func (p *planner) unhealthyReason(o *projectedSet) string {
 		case node.Full:
 			return fmt.Sprintf("the disk of node %d of set %d is full", id, o.id)
 		}
+	}
+	if slices.Contains(p.nearlyFullSets, o.id) {
+		return nearlyFullReason(o.id)
 	}
 	return ""
 }

@@ -31,6 +31,7 @@ func (p *Placer) PlaceQueues(ctx context.Context) {
 			continue
 		}
 		p.outcomes.record(before.EndedRelocations(), table.EndedRelocations())
+		p.recordNearlyFullSets(ctx, table)
 		informed := p.cfg.Clock.Mono()-lastFollower >= controller.MinHotTime // every node has reported to this leader twice
 		steps := p.PlannedRelocations(table, p.cfg.Spread)
 		for _, step := range steps {
@@ -43,6 +44,21 @@ func (p *Placer) PlaceQueues(ctx context.Context) {
 			retired = changed
 		}
 	}
+}
+
+// recordNearlyFullSets tells the metadata which sets new queues should avoid, if that has changed.
+func (p *Placer) recordNearlyFullSets(ctx context.Context, table *meta.Table) {
+	sets := p.ClusterView(table).NearlyFullSets()
+	if table.Level() < api.FeatureNearlyFullSets || slices.Equal(sets, table.NearlyFullSets()) {
+		return
+	}
+	ctx, cancel := clock.WithTimeout(ctx, p.cfg.Clock, controller.CallTimeout)
+	defer cancel()
+	if _, err := p.cfg.Meta.Commit(ctx, &meta.SetNearlyFullSets{Sets: sets}); err != nil {
+		p.cfg.Logger.Debug("the nearly full replica sets could not be recorded yet", "err", err)
+		return
+	}
+	p.cfg.Logger.Info("the list of nearly full replica sets has changed; new queues avoid them", "sets", sets)
 }
 
 // applyStep starts or cancels a relocation, and reports whether that succeeded.

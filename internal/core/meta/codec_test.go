@@ -70,6 +70,7 @@ func commands() []Command {
 		&ReportRelocation{1, 2, api.Switched, 4, "w", nil},
 		&CancelRelocation{Subject{"o", "n", true}},
 		&Pin{Subject{"o", "n", true}, true},
+		&SetNearlyFullSets{[]api.SetID{2, 3}},
 		&SetLostSets{[]api.LostSet{{Set: 3, Nodes: []api.NodeID{4, 5}, AddsSpares: true}}},
 		&AddSpare{Subject{"o", "n", true}, 321, 2},
 		&AssignShards{Subject{"o", "n", true}, 321, "\x00", "\x00\x28", 2},

@@ -454,6 +454,10 @@ var commandTable = []*commandType{
 	}),
 
 	// Lost sets.
+	define(commandRow[SetNearlyFullSets]{
+		tag: 118, level: api.FeatureNearlyFullSets, unaudited: true,
+		summary: func(c *SetNearlyFullSets) string { return fmt.Sprintf("%d sets are nearly full", len(c.Sets)) },
+	}),
 	define(commandRow[SetLostSets]{
 		tag: 90, level: api.FeatureLostSets, unaudited: true,
 		summary: func(c *SetLostSets) string { return fmt.Sprintf("%d sets are lost", len(c.Sets)) },

@@ -172,7 +172,7 @@ func (s *State) creator(owner string) string {
 }
 
 // place chooses a data set for each shard: the set with the lowest load, and among equals the set with the lowest number. It returns
-// nil if there is no data set. It takes a lost set only if all sets are lost.
+// nil if there is no data set. It takes a lost set only if all sets are lost, and avoids nearly full sets.
 func (s *State) place(id api.QueueID, shards int) []api.Shard {
 	type candidate struct {
 		set  api.SetID
@@ -183,6 +183,7 @@ func (s *State) place(id api.QueueID, shards int) []api.Shard {
 		present = q.Shards
 	}
 	preferred := s.setsFor(present) // may be empty while encryption is being turned on, which must not stop new queues
+	preferred = s.preferRoom(preferred)
 	var sets []candidate
 	sortedmap.Scan(s.sets, func(set api.SetID, _ *api.Set) bool {
 		if len(preferred) > 0 && !slices.Contains(preferred, set) {

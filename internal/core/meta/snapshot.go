@@ -225,6 +225,9 @@ func (t *tables) fields(f *form) {
 	if t.level >= api.FeatureLostSets {
 		lostSets(f, &t.lostSets)
 	}
+	if t.level >= api.FeatureNearlyFullSets {
+		codec.Uints(&f.Form, &t.nearlyFullSets)
+	}
 	if f.readingOK() {
 		f.checkReferences(t)
 	}

@@ -55,6 +55,7 @@ type tables struct {
 	pendingSet      PendingSet                             // from api.FeatureMembershipChanges on
 	abortedSets     []api.SetID                            // see AbortSetCreation, ascending
 	lostSets        []api.LostSet                          // ascending; from api.FeatureLostSets on
+	nearlyFullSets  []api.SetID                            // ascending; from api.FeatureNearlyFullSets on
 	ledgers         []*api.Queue                           // from api.FeatureUsageMetering on
 	deletionRecords outbox.Outbox                          // records for api.UsageLedger, see recordDeletion
 	auditRecords    outbox.Outbox                          // records for api.AuditLedger

@@ -19,7 +19,9 @@ const softMarkWarningFactor = 2
 // judgeSpace reports a shortage of free space or inodes on the disk of a directory.
 func judgeSpace(dir string, r diskSpace) (list []Finding) {
 	what := fmt.Sprintf("%s of %s are free; the soft threshold is %s, and the hard threshold is %s", adminapi.Size(r.free), adminapi.Size(r.total), adminapi.Size(r.soft), adminapi.Size(r.hard))
-	do := "Free up space on the disk, or enlarge the disk. Receiving and deleting messages also frees space, after a few seconds. The node then resumes automatically."
+	do := "Free up space on the disk, or enlarge the disk. Receiving and deleting messages also frees space, after a few seconds. The node then resumes automatically. " +
+		"With cluster.spread on, standard queues continue on a set with room, if there is one. Topics, and queues that are " +
+		"pinned, keep an order, deduplicate or limit their messages in flight, stay: move them with cmq queue move or cmq topic move."
 	switch {
 	case r.free < r.hard:
 		list = append(list, Finding{Error, dir, what, "Below the hard threshold the node counts as full. When a majority of a replica set's nodes are below it, sends and receives are rejected; deletes still work.", do})

@@ -22,6 +22,9 @@ func generate(seed uint64) script {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0)), changed: map[string]bool{}}
 	g.queues, g.topics = []string{"q0", "f0", g.pick("q1 d0")}, []string{"t0", "n0"}
 	switch n := g.IntN(25); {
+	case seed%fullDiskEvery == fullDiskEvery-1:
+		g.layout, g.nodes = oneCluster, 4+g.IntN(3)
+		g.fullDiskBesideEmptyOnes()
 	case n >= 22:
 		g.layout, g.nodes = oneCluster, []int{3, 5, 5}[g.IntN(3)]
 		g.disaster()

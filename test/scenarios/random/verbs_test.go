@@ -45,6 +45,7 @@ var verbs = map[string]verb{
 	"replace-disk":  {params: "NODE", run: (*run).replaceDisk},
 	"replace-node":  {params: "NODE", run: (*run).replaceNode},
 	"await-copies":  {params: "SITE", run: (*run).awaitCopies},
+	"await-leave":   {params: "QUEUE NODE", run: (*run).awaitLeave},
 	"replicas":      {params: "SITE 3|5", run: (*run).setReplicas},
 	"relocate":      {params: "QUEUE|TOPIC SITE move|split|merge", run: (*run).relocate},
 	"revoke":        {params: "KEY NODE", run: (*run).revoke},
