@@ -72,6 +72,9 @@ type Config struct {
 	SharedLevel func() api.SharedLevel
 	// SequenceNumbersFrom returns the time, in Unix milliseconds, before which messages have no api.Message.Order. Nil: all have one.
 	SequenceNumbersFrom func() int64
+	// ListedOnlyAtOtherSite reports whether a subscription's shard has arrived from the other site without its record.
+	// Nil: there is no other site.
+	ListedOnlyAtOtherSite func(api.ShardID) bool
 	// Link connects to the other site. Nil: there is none, and mirrored units behave as if the other site never answered.
 	Link Link
 

@@ -118,6 +118,9 @@ func (m *Machine) admitPublish(c *Call, call *api.Publish) (refusal *api.Error, 
 	}
 	steps, refusal := m.b.MeasurePublish(c.req.Shard, call)
 	m.chargeMeasured(c, steps)
+	if refusal == nil {
+		refusal = m.requireListedSubscription()
+	}
 	m.refusedPublish = refusal != nil
 	return refusal, false
 }

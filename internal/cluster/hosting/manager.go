@@ -149,6 +149,8 @@ func (m *Manager) newMachine(h *Replica) set.Machine {
 		SequenceNumbersFrom: func() int64 { return m.cfg.Metadata.Table().SequenceNumbersFrom() },
 		Traces:              h.Traces,
 		Holders:             func() func(uint64) []api.NodeID { return h.Raft.Holders() },
+
+		ListedOnlyAtOtherSite: func(id api.ShardID) bool { return listedOnlyAtOtherSite(m.cfg.Metadata.Table(), id) },
 	})
 	h.Service = &engine.Service{Machine: machine, Loop: h, Go: h.work.Go, Reading: m.timeReading(h.ID)}
 	return machine

@@ -152,6 +152,21 @@ func (b *Broker) MeasurePublish(id api.ShardID, c *api.Publish) (steps int, refu
 	return steps + budget.Steps() + shares*StepsPerShare, budget.Err()
 }
 
+// MatchedOnly reports whether some message matched subscriptions, and is(id) holds for all of them. It describes the
+// publish of the MeasurePublish that must directly precede it.
+func (b *Broker) MatchedOnly(is func(api.ShardID) bool) bool {
+	for rest := b.shares; len(rest) > 0; {
+		only := true
+		for slot := rest[0].first; len(rest) > 0 && rest[0].first == slot; rest = rest[1:] {
+			only = only && is(rest[0].id)
+		}
+		if only {
+			return true
+		}
+	}
+	return false
+}
+
 // CountSubscriptions returns the number of shards that a publish to the topic may touch.
 func (b *Broker) CountSubscriptions(topic api.ShardID) int { return len(b.topics[topic]) }
 

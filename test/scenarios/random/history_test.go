@@ -89,8 +89,6 @@ func (r *run) lossExemption(res *resource, op *check.Op) string {
 		return "a recovery or restore went back to before the message"
 	case r.unlinked && op.Call < r.activeSince && r.mayBeUndone(res, r.transit(op)):
 		return "the message may have been only at an unlinked site"
-	case r.unlinked && r.mayArriveTwice(op) && r.mayBeUndone(res, r.transit(op)):
-		return "the subscription may have been listed only at an unlinked site"
 	case !known:
 		return "the subscription or its filter was changing"
 	case r.mayBeUnsubscribed(op):

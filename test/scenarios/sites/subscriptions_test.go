@@ -10,6 +10,7 @@ import (
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/site/link"
 	"github.com/opencmq/cmq/test/nodetest"
 	"github.com/opencmq/cmq/test/scenarios/fixture"
 )
@@ -57,5 +58,48 @@ func TestQueueDelayAndSCFFormatApplyAtBothSites(t *testing.T) {
 		for _, m := range page.Messages {
 			require.WithinDuration(t, m.Enqueued.Add(delay), m.NextVisible, time.Second)
 		}
+	})
+}
+
+// A subscription's shard can reach a site without its record, which has the endpoint.
+func TestPublishIsRefusedIfOnlyTheLostSiteListsItsSubscription(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		first, second := nodetest.StartSite(t, 1, 1), nodetest.StartSite(t, 2, 1)
+		ctx, a, b := nodetest.Context(t), first.Node(1), second.Node(1)
+		subscribe := func(c *client.Client, tag string) {
+			_, err := c.Topic("events").Subscribe(ctx, tag,
+				client.Subscription{Protocol: client.ToQueue, Endpoint: "inbox", FilterTags: []string{tag}})
+			require.NoError(t, err)
+		}
+		publish := func(tag string) error {
+			_, err := second.CMQ(1).Topic("events").Publish(ctx, tag, client.PublishOptions{Tags: []string{tag}})
+			return err
+		}
+		nodetest.LinkSites(t, a, b)
+		_, err := first.CMQ(1).CreateQueue(ctx, "inbox", client.Settings{})
+		require.NoError(t, err)
+		_, err = first.CMQ(1).CreateTopic(ctx, "events", client.TopicSettings{})
+		require.NoError(t, err)
+		subscribe(first.CMQ(1), "old")
+		<-time.After(time.Second)
+		nodetest.Lag(first.Machines(1), link.Metadata, time.Hour)
+		subscribe(first.CMQ(1), "new")
+		<-time.After(time.Second)
+		first.Stop(1)
+		require.ErrorIs(t, publish("new"), client.ErrSiteDown)
+
+		b.MustSwitch(t, adminapi.SwitchChange{To: "site-2", Force: true, OperatorConfirmed: true}, b)
+		err = publish("new")
+		require.ErrorContains(t, err, "subscribe again")
+		require.Equal(t, client.NotStored, client.OutcomeOf(err))
+		require.NoError(t, publish("old"))
+		subscribe(second.CMQ(1), "new")
+		require.NoError(t, publish("new"))
+
+		b.MustChangeLink(t, adminapi.LinkChange{Do: adminapi.Unlink, OperatorConfirmed: true})
+		nodetest.Await(t, func() bool {
+			inbox, err := second.CMQ(1).Queue("inbox").Attributes(ctx)
+			return err == nil && inbox.ActiveMsgNum == 2
+		})
 	})
 }
