@@ -8,23 +8,34 @@ import (
 	"github.com/opencmq/cmq/internal/api/adminapi"
 )
 
-const storageKeyVariable = "CMQ_STORAGE_KEY_FILE"
-
 // replacesFiles reports whether the pod that follows a running one gets other files. The node's check of its present
 // files then says nothing about the next start, and would block the rollout that repairs them.
 //
-// A node that has rejected its storage key file may hold the last copy of the key, so then only that file counts.
+// A node whose storage key file or cluster secret is wrong may hold the last good copy, so then that file must change.
 func replacesFiles(running, next *podSpec, state *adminapi.State) bool {
-	before, after := running.fileSources(), next.fileSources()
-	keyFile := before[storageKeyVariable]
-	if e := state.StorageEncryption; e != nil && e.RefusedReload != "" && keyFile != "" {
-		unrelated := func(name, _ string) bool {
-			return name != storageKeyVariable && !strings.HasPrefix(keyFile+"/", name+"/")
-		}
+	for _, variable := range wrongKeyFiles(state) {
+		before, after := running.fileSources(), next.fileSources()
+		file := before[variable]
+		unrelated := func(name, _ string) bool { return name != variable && !strings.HasPrefix(file+"/", name+"/") }
 		maps.DeleteFunc(before, unrelated)
 		maps.DeleteFunc(after, unrelated)
+		if file != "" && maps.Equal(before, after) {
+			return false
+		}
 	}
-	return !maps.Equal(before, after)
+	return !maps.Equal(running.fileSources(), next.fileSources())
+}
+
+// wrongKeyFiles returns the variables of the key files with which a node could not start.
+func wrongKeyFiles(state *adminapi.State) (variables []string) {
+	namesSecret := strings.Contains(strings.Join(state.RestartProblems, " "), "cluster.secret_file")
+	if e := state.StorageEncryption; e != nil && e.RefusedReload != "" {
+		variables = append(variables, "CMQ_STORAGE_KEY_FILE")
+	}
+	if e := state.Encryption; namesSecret || (e != nil && e.RefusedReload != "") {
+		variables = append(variables, "CMQ_CLUSTER_SECRET_FILE")
+	}
+	return variables
 }
 
 // fileSources returns the variables that name the node's files or its key command, and the source of each mounted path.

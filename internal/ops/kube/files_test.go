@@ -36,3 +36,16 @@ func TestRolloutIgnoresOnlyFilesThatItReplaces(t *testing.T) {
 		require.Equal(t, row.replaces, replacesFiles(&running, &next, state), name)
 	}
 }
+
+func TestAnotherCertificateDoesNotRepairTheClusterSecret(t *testing.T) {
+	const spec = `{"containers": [{"name": "cmq", "env": [{"name": "CMQ_CLUSTER_SECRET_FILE", "value": "/etc/cmq/s"}],
+		"volumeMounts": [{"name": "a", "mountPath": "/etc/cmq"}, {"name": "b", "mountPath": "/etc/cmq-tls"}]}],
+		"volumes": [{"name": "a", "secret": {"secretName": "generated"}}, {"name": "b", "secret": {"secretName": "cert"}}]}`
+	state := &adminapi.State{RestartProblems: []string{"cluster.secret_file lacks the line"}}
+	for changed, replaces := range map[string]bool{"generated": true, "cert": false} {
+		var running, next podSpec
+		require.NoError(t, json.Unmarshal([]byte(spec), &running))
+		require.NoError(t, json.Unmarshal([]byte(strings.Replace(spec, changed, "other", 1)), &next))
+		require.Equal(t, replaces, replacesFiles(&running, &next, state), changed)
+	}
+}

@@ -31,6 +31,10 @@ type fakeCluster struct {
 	actions    []string // evictions, deletions, patches and new secrets
 
 	restoreFrom string // the value restore.from of the chart
+
+	template podSpec          // of the StatefulSet
+	state    adminapi.State   // of every node
+	level    api.ProgramLevel // likewise
 }
 
 func (f *fakeCluster) client(t *testing.T) *Client {
@@ -69,7 +73,9 @@ func (f *fakeCluster) answer(r *http.Request) (int, any) {
 				"name": "shop", "generation": generation, "managedFields": []object{{"manager": "helm"}, {"manager": fieldManager}},
 				"annotations": object{restoreAnnotation: f.restoreFrom},
 			},
-			"spec":   object{"replicas": len(f.pods), "updateStrategy": object{"type": f.strategy}},
+			"spec": object{
+				"replicas": len(f.pods), "updateStrategy": object{"type": f.strategy}, "template": object{"spec": f.template},
+			},
 			"status": object{"observedGeneration": 1, "updateRevision": "new"},
 		}
 	case last == "pods":
@@ -77,7 +83,10 @@ func (f *fakeCluster) answer(r *http.Request) (int, any) {
 	case r.URL.Path == adminapi.ListNodes.Path:
 		return http.StatusOK, f.nodes
 	case r.URL.Path == adminapi.GetState.Path:
-		return http.StatusOK, object{"node": 7}
+		f.state.Node = 7
+		return http.StatusOK, f.state
+	case r.URL.Path == adminapi.GetLevels.Path:
+		return http.StatusOK, adminapi.Levels{Nodes: []adminapi.NodeLevel{{Node: 7, Level: f.level}}}
 	case r.URL.RequestURI() != adminapi.CanStop.Path+"?node=7":
 		return http.StatusBadRequest, nil
 	}
@@ -153,6 +162,31 @@ func TestRolloutStep(t *testing.T) {
 			require.Equal(t, row.action, strings.Join(f.actions, ", "))
 			require.Contains(t, progress, row.progress)
 		})
+	}
+}
+
+func TestOldNodesDoNotBlockTheRepair(t *testing.T) {
+	for name, row := range map[string]struct {
+		change func(*fakeCluster)
+		action string
+	}{
+		"the others are healthy": {func(*fakeCluster) {}, "evict 3"},
+		"a replica lags":         {func(f *fakeCluster) { f.state.Sets[0].Lagging = true }, ""},
+		"a disk is full":         {func(f *fakeCluster) { f.state.Disk.Soft = 1 }, ""},
+		"the files stay":         {func(f *fakeCluster) { f.template = podSpec{} }, ""},
+		"no file is wrong":       {func(f *fakeCluster) { f.state.RestartProblems = nil }, ""},
+		"a new node has refused": {func(f *fakeCluster) { f.level = featureIgnoreFiles }, ""},
+	} {
+		f := &fakeCluster{pods: strings.Fields("old old old"), refuse: map[string]int{"can-stop": 409}}
+		f.level = featureIgnoreFiles - 1
+		f.state.RestartProblems = []string{"cluster.secret_file lacks the line"}
+		f.state.Sets = []adminapi.Set{{Leader: 1, Voters: []api.NodeID{1, 2, 7}}}
+		const spec = `{"containers": [{"name": "cmq", "env": [{"name": "CMQ_CLUSTER_SECRET_FILE", "value": "/saved"}]}]}`
+		require.NoError(t, json.Unmarshal([]byte(spec), &f.template))
+		row.change(f)
+		_, _, err := f.client(t).rolloutStep(t.Context(), "shop")
+		require.NoError(t, err)
+		require.Equal(t, row.action, strings.Join(f.actions, ", "), name)
 	}
 }
 

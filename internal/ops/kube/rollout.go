@@ -126,9 +126,9 @@ func (c *Client) canStop(ctx context.Context, set *statefulSet, pods map[string]
 	if err != nil {
 		return err
 	}
-	other := pods[set.podName(1)]
+	other := pods[set.podName(set.Spec.Replicas)] // the first pod to run a new release
 	if other == p {
-		other = pods[set.podName(2)]
+		other = pods[set.podName(1)]
 	}
 	query := url.Values{"node": {fmt.Sprint(state.Node)}}
 	if replacesFiles(&p.Spec, &set.Spec.Template.Spec, &state) {
@@ -137,6 +137,11 @@ func (c *Client) canStop(ctx context.Context, set *statefulSet, pods map[string]
 	_, err = adminapi.CanStop.Call(ctx, c.admin(other), query)
 	if code := adminapi.CodeOf(err); code == adminapi.CodeNotFound || code == adminapi.CodeUnknownEndpoint { // not a member of the cluster, or release 0.1.0
 		return nil
+	}
+	wrongFiles := len(state.RestartProblems) > 0 || len(wrongKeyFiles(&state)) > 0
+	blocksRepair := adminapi.CodeOf(err) == adminapi.CodeConflict && wrongFiles && query.Has(adminapi.IgnoreFiles)
+	if blocksRepair && c.alwaysChecksFiles(ctx, other) {
+		return c.checkOthersHealthy(ctx, set, pods, p)
 	}
 	return err
 }
