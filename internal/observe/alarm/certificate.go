@@ -1,6 +1,12 @@
 package alarm
 
-import "time"
+import (
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/opencmq/cmq/internal/api"
+)
 
 // certificateNotice is how long before the expiry of a long-lived certificate the warnings begin.
 const certificateNotice = 14 * day
@@ -16,4 +22,15 @@ func CertificateCountsDown(begins, expires, now time.Time) bool {
 // CertificateExpiresSoon reports whether a certificate raises the built-in alarm certificate-expiring.
 func CertificateExpiresSoon(begins, expires, now time.Time) bool {
 	return CertificateCountsDown(begins, expires, now) && expires.Sub(now) < certificateNotice*time.Second
+}
+
+// CertificateViolates reports whether a threshold that an operator has chosen applies to the seconds that a node's
+// certificate has left. The certificate then counts even before its last quarter.
+func CertificateViolates(stored []*api.AlarmRule, node api.NodeID, left float64) bool {
+	subject := &api.Subject{Scope: api.ScopeNode, Name: strconv.Itoa(int(node))}
+	return slices.ContainsFunc(stored, func(r *api.AlarmRule) bool {
+		isDefault := IsBuiltIn(r.Name) && r.Threshold == certificateNotice
+		covers := Covers(r, subject) || Covers(r, &api.Subject{Scope: api.ScopeCluster})
+		return r.Metric == api.MetricCertificateExpiresIn && !isDefault && covers && Violated(r, left)
+	})
 }

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/api"
 )
 
 func TestCertificateIsJudgedByItsLifetime(t *testing.T) {
@@ -26,5 +28,23 @@ func TestCertificateIsJudgedByItsLifetime(t *testing.T) {
 		begins := expires.AddDate(0, 0, -row.lifetime)
 		require.Equal(t, row.countsDown, CertificateCountsDown(begins, expires, now), name)
 		require.Equal(t, row.soon, CertificateExpiresSoon(begins, expires, now), name)
+	}
+}
+
+func TestOperatorsThresholdAppliesToAShortLivedCertificate(t *testing.T) {
+	for name, row := range map[string]struct {
+		change   func(*api.AlarmRule)
+		violates bool
+	}{
+		"only another severity": {func(r *api.AlarmRule) { r.Severity = api.Critical }, false},
+		"a threshold, reached":  {func(r *api.AlarmRule) { r.Threshold = 4 * day }, true},
+		"not reached":           {func(r *api.AlarmRule) { r.Threshold = 2 * day }, false},
+		"another rule":          {func(r *api.AlarmRule) { r.Name = "own" }, true},
+		"for another node":      {func(r *api.AlarmRule) { r.Name, r.Match = "own", "2" }, false},
+		"disabled":              {func(r *api.AlarmRule) { r.Name, r.Disabled = "own", true }, false},
+	} {
+		rule := Find(builtIn(), "certificate-expiring")
+		row.change(rule)
+		require.Equal(t, row.violates, CertificateViolates([]*api.AlarmRule{rule}, 1, 3*day), name)
 	}
 }

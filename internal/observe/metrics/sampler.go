@@ -90,7 +90,7 @@ func (m *Sampler) nodeMetrics() (row history.Row) {
 	}
 	var ends []time.Time
 	for _, c := range []Certificate{m.cfg.PeerCertificate, m.cfg.ClientCertificate} {
-		if c != nil && alarm.CertificateCountsDown(c.NotBefore(), c.Expires(), m.cfg.Clock.Now()) {
+		if c != nil && m.countsDown(c) {
 			ends = append(ends, c.Expires())
 		}
 	}
@@ -98,4 +98,11 @@ func (m *Sampler) nodeMetrics() (row history.Row) {
 		row.Values[api.MetricCertificateExpiresIn] = monitor.Countdown(slices.MinFunc(ends, time.Time.Compare).Sub(m.cfg.Clock.Now()))
 	}
 	return row
+}
+
+// countsDown reports whether api.MetricCertificateExpiresIn includes a certificate.
+func (m *Sampler) countsDown(c Certificate) bool {
+	now := m.cfg.Clock.Now()
+	return alarm.CertificateCountsDown(c.NotBefore(), c.Expires(), now) ||
+		alarm.CertificateViolates(m.cfg.Metadata.Table().AlarmRules(), m.cfg.Self, c.Expires().Sub(now).Seconds())
 }
