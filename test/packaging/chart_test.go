@@ -308,6 +308,7 @@ func TestChartRefusesMisspelledProtections(t *testing.T) {
 		assert.ErrorContains(t, err, want, values)
 	}
 	render(t, "1.35.0", "{enabled: true, team: {name: a}, global: {secret: a}, x-tls: {secret: a}}")
+	render(t, "1.35.0", "{backup: false, mail: {from: a}, ingress: {secret: a}, argocd: {destination: a}}")
 }
 
 func TestChartAnnotatesThePodsOfAllJobs(t *testing.T) {

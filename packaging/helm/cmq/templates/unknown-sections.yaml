@@ -1,15 +1,15 @@
 {{- /*
 values.schema.json refuses unknown keys inside the sections that protect data. It admits unknown sections, because released
-values may have some, for a parent chart or for YAML anchors. But such a section must not have a key that turns a protection on.
+values may have some, for a parent chart or for YAML anchors. This refuses only a key that turns a protection on, in a section
+whose name resembles the right one. Each row has the key, its section, and the pattern of such names.
 */}}
-{{- $owners := dict "secret" "tls" "keySecret" "storage or backup" "destination" "backup" "from" "restore" "issuers" "auth" }}
-{{- $known := list "tls" "storage" "backup" "restore" "auth" "global" "env" "nodeSelector" "podAnnotations" "jobPodAnnotations" }}
-{{- range $section, $values := .Values }}
-{{- if and (kindIs "map" $values) (not (has $section $known)) (not (hasPrefix "x-" $section)) }}
-{{- range $key, $owner := $owners }}
-{{- if get $values $key }}
-{{- fail (printf "%s.%s would have no effect; %s belongs in the section %s. Begin a section of your own with x-" $section $key $key $owner) }}
-{{- end }}
+{{- $rows := list (list "secret" "tls" "^(tl|tsl|ssl)") (list "destination" "backup" "^b[ack]{2}") (list "from" "restore" "^re(st|cov)") }}
+{{- $rows = concat $rows (list (list "keySecret" "storage or backup" "^(st|b[ack]{2}|encr|persist)") (list "issuers" "auth" "^(au|oidc)")) }}
+{{- range $section, $values := omit .Values "tls" "storage" "backup" "restore" "auth" }}
+{{- range $rows }}
+{{- $key := first . }}
+{{- if and (kindIs "map" $values) (regexMatch (last .) (lower $section)) (get $values $key) }}
+{{- fail (printf "%s.%s would have no effect; %s belongs in the section %s. If the section is your own, rename it to x-%s" $section $key $key (index . 1) $section) }}
 {{- end }}
 {{- end }}
 {{- end }}
