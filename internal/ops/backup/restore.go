@@ -79,9 +79,16 @@ func (r *Restored) Incomplete() error {
 // Restore creates the data directory of a node from a backup. The node is the only member of a cluster with a new id, and other
 // nodes can join it. Restore refuses a directory that has data. After an error, or a crash at any moment, it can be called again.
 func Restore(ctx context.Context, from Destination, to Target) (*Restored, error) {
-	m, err := Read(ctx, from, to.Generation)
+	c, err := readCatalog(ctx, from)
 	if err != nil {
 		return nil, err
+	}
+	m, err := c.find(ctx, to.Generation)
+	if err != nil {
+		return nil, err
+	}
+	if last := c.last(); to.Generation == Newest && last.partial() && to.Progress != nil {
+		to.Progress(fmt.Sprintf("warning: restoring generation %d, although a newer one exists: %v", m.Generation, last.Incomplete()))
 	}
 	if err := m.restorable(); err != nil {
 		return nil, err

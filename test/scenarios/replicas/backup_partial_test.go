@@ -61,6 +61,25 @@ func TestBackupSavesTheHealthySets(t *testing.T) {
 	})
 }
 
+func TestRestoreNamesANewerPartialGeneration(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		l, place := newTimeline(t, 3), backup.Dir(t.TempDir())
+		whole := fixture.BackupSource(l.Node(1), func() {})
+		for _, source := range []backup.Source{whole, withoutSet{whole, receivingSet}} {
+			_, err := backup.Create(t.Context(), source, place, backup.Options{Partial: true})
+			require.NoError(t, err)
+		}
+		l.stopAll()
+		l.EmptyDisks(1)
+		said := ""
+		_, err := backup.Restore(t.Context(), place, backup.Target{
+			FS: l.Machine(1).Disk.Mount(), Dir: nodetest.DataDir, Node: 1, Progress: func(text string) { said += text },
+		})
+		require.NoError(t, err)
+		require.Contains(t, said, "restoring generation 1, although a newer one exists: generation 2 is partial")
+	})
+}
+
 // Only the sender has been recovered, so its transfer numbers are higher than any log in the backup suggests.
 func TestEmptiedSenderLosesNoNewMessage(t *testing.T) {
 	nodetest.Run(t, func(t *testing.T) {

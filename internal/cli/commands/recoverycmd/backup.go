@@ -30,7 +30,7 @@ func Backup(a *app.App) *cobra.Command {
 			"PLACE is the backup location: a directory, or s3://BUCKET/PREFIX. Each backup run adds one generation to that location.\n\n" +
 			"For S3, the credentials and the region are found as by AWS's tools: in variables such as AWS_ACCESS_KEY_ID and AWS_REGION, in\n" +
 			"the profile AWS_PROFILE, or from the role of the pod, container or instance. To use an S3-compatible service other than\n" +
-			"Amazon's, set --s3-endpoint, AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL or the profile's endpoint_url; the first one counts.\n\n" +
+			"Amazon's, set --s3-endpoint, AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL or the profile's endpoint_url; they take precedence in that order.\n\n" +
 			"With --key-file or --key-command the backup is encrypted. Each line is a key: the first one encrypts, and any one may decrypt.",
 	}
 	cmd.AddCommand(backupCreate(a), backupList(a), backupVerify(a), backupRestore(a), backupMessages(a))
@@ -89,13 +89,22 @@ func backupCreate(a *app.App) *cobra.Command {
 			from.warnAboutSilentNodes(ctx)
 		}
 		err = a.Show(done, nil, withKeyRow(done.Key, [][]string{
-			{"cluster", done.Cluster}, {"generation", fmt.Sprint(done.Generation)}, {"complete up to", done.Began.Local().Format(time.DateTime)},
+			{"cluster", done.Cluster}, {"generation", fmt.Sprint(done.Generation)}, timeRow(done.Manifest),
 			{"replica sets", fmt.Sprint(len(done.Sets))}, {"generations to keep", fmt.Sprint(done.Keep)}, {"size", output.Size(done.Size())},
 			{"copied in this run", output.Size(done.Copied)},
 		}))
 		return errors.Join(err, done.Incomplete())
 	}
 	return cmd
+}
+
+// timeRow says up to when a generation has the data.
+func timeRow(m *backup.Manifest) []string {
+	label := "complete up to"
+	if len(m.MissingSets) > 0 {
+		label = "partial, up to"
+	}
+	return []string{label, m.Began.Local().Format(time.DateTime)}
 }
 
 // withKeyRow adds the fingerprint of the key to the description of a generation, if it is encrypted.

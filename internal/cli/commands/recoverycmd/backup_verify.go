@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -89,7 +88,7 @@ func (v *verification) run(cmd *cobra.Command, args []string) error {
 
 func verifiedRows(v *backup.Verified) [][]string {
 	rows := withKeyRow(v.Key, [][]string{
-		{"cluster", v.Cluster}, {"generation", fmt.Sprint(v.Generation)}, {"complete up to", v.Began.Local().Format(time.DateTime)},
+		{"cluster", v.Cluster}, {"generation", fmt.Sprint(v.Generation)}, timeRow(v.Manifest),
 		{"replica sets", fmt.Sprint(len(v.Sets))}, {"feature level", fmt.Sprint(v.Level)}, {"size", output.Size(v.Size())},
 		{"damaged objects", fmt.Sprint(len(v.Damage))},
 	})
