@@ -1,20 +1,23 @@
 # Alerts for a cluster of cmq 0.6 or later, for rule_files of Prometheus. See monitoring.md.
 # If your targets have further labels that differ between the nodes of a cluster, add them to each "without".
 groups:
-  # One alert for each of cmq's alarm rules that fires. Set thresholds and severities with: cmq alarm rule set
+  # These follow cmq's alarms. Set thresholds and severities with: cmq alarm rule set
+  # Two alerts are always warnings, as in earlier releases. Delete their labels here, and "severity" in their
+  # expressions, to give them the severity of their alarms.
   - name: cmq-alarms
     rules:
       # All rules that have no name of their own below, including yours and those of later releases.
       - alert: CmqAlarm
-        expr: max without (instance, pod, node, zone) (cmq_alarms_firing{rule!~"messages-lost|failed-messages|old-messages|dead-letters|undecided-transactions|disk-filling|replica-missing|restart-blocked|backup-overdue|erasure-overdue|issuer-failing|site-link-down|site-behind|certificate-expiring"}) > 0
+        expr: max without (instance, pod, node, zone) (cmq_alarms_firing{rule!~"messages-lost|failed-messages|old-messages|dead-letters|undecided-transactions|disk-filling|replica-missing|restart-blocked|backup-overdue|erasure-overdue|issuer-failing|site-link-down|site-behind|certificate-expiring|set-lost"}) > 0
         annotations: &alarm
-          summary: "{{ $labels.rule }}: {{ $value }} firing; see cmq alarm list"
+          summary: "{{ $labels.rule }}: {{ $value }} firing{{ with or $labels.queue $labels.instance }} for {{ . }}{{ end }}; see cmq alarm list"
           runbook_url: "{{ $labels.runbook }}"
       - alert: CmqMessagesLost
         expr: max without (instance, pod, node, zone) (cmq_alarms_firing{rule="messages-lost"}) > 0
         annotations: *alarm
       - alert: CmqGivenUp
-        expr: max without (instance, pod, node, zone) (cmq_alarms_firing{rule="failed-messages"}) > 0
+        expr: max without (instance, pod, node, zone, severity) (cmq_alarms_firing{rule="failed-messages"}) > 0
+        labels: {severity: warning}
         annotations: *alarm
       - alert: CmqMessagesWait
         expr: max without (instance, pod, node, zone) (cmq_alarms_firing{rule="old-messages"}) > 0
@@ -26,22 +29,24 @@ groups:
         expr: max without (instance, pod, node, zone) (cmq_alarms_firing{rule="undecided-transactions"}) > 0
         annotations: *alarm
       - alert: CmqDiskFull
-        expr: max without (instance, pod, node, zone) (cmq_alarms_firing{rule="disk-filling"}) > 0
+        expr: cmq_node_alarms_firing{rule="disk-filling"} > 0
         annotations: *alarm
       - alert: CmqReplicaNotWhole
-        expr: max without (instance, pod, node, zone) (cmq_alarms_firing{rule="replica-missing"}) > 0
+        expr: max without (instance, pod, node, zone, severity) (cmq_alarms_firing{rule="replica-missing"}) > 0
+        for: 30m
+        labels: {severity: warning}
         annotations: *alarm
       - alert: CmqRestartBlocked
-        expr: max without (instance, pod, node, zone) (cmq_alarms_firing{rule="restart-blocked"}) > 0
+        expr: cmq_node_alarms_firing{rule="restart-blocked"} > 0
         annotations: *alarm
       - alert: CmqBackupOverdue
         expr: max without (instance, pod, node, zone) (cmq_alarms_firing{rule="backup-overdue"}) > 0
         annotations: *alarm
       - alert: CmqErasureOverdue
-        expr: max without (instance, pod, node, zone) (cmq_alarms_firing{rule="erasure-overdue"}) > 0
+        expr: cmq_node_alarms_firing{rule="erasure-overdue"} > 0
         annotations: *alarm
       - alert: CmqIssuerFailing
-        expr: max without (instance, pod, node, zone) (cmq_alarms_firing{rule="issuer-failing"}) > 0
+        expr: cmq_node_alarms_firing{rule="issuer-failing"} > 0
         annotations: *alarm
       - alert: CmqSiteLinkDown
         expr: max without (instance, pod, node, zone) (cmq_alarms_firing{rule="site-link-down"}) > 0
@@ -51,18 +56,14 @@ groups:
         annotations: *alarm
       # The certificate that expires first decides the name.
       - alert: CmqClientCertificateExpires
-        expr: max without (instance, pod, node, zone) (cmq_alarms_firing{rule="certificate-expiring"}) > 0
+        expr: cmq_node_alarms_firing{rule="certificate-expiring"} > 0
           and ignoring (rule, severity, runbook) (
-            min without (instance, pod, node, zone) (cmq_client_certificate_days_left) unless
-            min without (instance, pod, node, zone) (cmq_client_certificate_days_left) >
-            min without (instance, pod, node, zone) (cmq_peer_certificate_days_left))
+            cmq_client_certificate_days_left unless cmq_client_certificate_days_left > cmq_peer_certificate_days_left)
         annotations: *alarm
       - alert: CmqCertificateExpires
-        expr: max without (instance, pod, node, zone) (cmq_alarms_firing{rule="certificate-expiring"}) > 0
+        expr: cmq_node_alarms_firing{rule="certificate-expiring"} > 0
           unless ignoring (rule, severity, runbook) (
-            min without (instance, pod, node, zone) (cmq_client_certificate_days_left) unless
-            min without (instance, pod, node, zone) (cmq_client_certificate_days_left) >
-            min without (instance, pod, node, zone) (cmq_peer_certificate_days_left))
+            cmq_client_certificate_days_left unless cmq_client_certificate_days_left > cmq_peer_certificate_days_left)
         annotations: *alarm
 
   # What cmq's alarms cannot report.
@@ -75,12 +76,14 @@ groups:
         annotations:
           summary: "no node answers, so cmq reports no alarms"
           runbook_url: https://github.com/opencmq/cmq/blob/main/docs/runbooks/majority-lost.md
+      # The alarm set-lost cannot fire if set 0 is lost too. Both conditions give the same labels, and so one alert.
       - alert: CmqNoLeader
         expr: count without (set) (min without (instance, pod, node, zone) (cmq_set_leader) == 0)
+          or max without (instance, pod, node, zone, rule, severity, runbook) (cmq_alarms_firing{rule="set-lost"}) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "replica sets of which a node knows no leader: {{ $value }}; see cmq cluster status"
+          summary: "replica sets without a known leader: {{ $value }}; see cmq cluster status"
           runbook_url: https://github.com/opencmq/cmq/blob/main/docs/runbooks/majority-lost.md
       - alert: CmqNodeNotReady
         expr: up{job="cmq"} == 0 or cmq_ready == 0

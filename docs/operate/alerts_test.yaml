@@ -27,9 +27,9 @@ tests:
   - name: in each of two clusters, another certificate expires
     interval: 1m
     input_series:
-      - series: 'cmq_alarms_firing{job="cmq", instance="a", rule="certificate-expiring", severity="warning", runbook="page"}'
+      - series: 'cmq_node_alarms_firing{job="cmq", instance="a", rule="certificate-expiring", severity="warning", runbook="page"}'
         values: '1x3'
-      - series: 'cmq_alarms_firing{job="other", instance="a", rule="certificate-expiring", severity="warning", runbook="page"}'
+      - series: 'cmq_node_alarms_firing{job="other", instance="a", rule="certificate-expiring", severity="warning", runbook="page"}'
         values: '1x3'
       - {series: 'cmq_client_certificate_days_left{job="cmq", instance="a"}', values: '1x3'}
       - {series: 'cmq_client_certificate_days_left{job="other", instance="a"}', values: '90x3'}
@@ -38,13 +38,13 @@ tests:
       - eval_time: 3m
         alertname: CmqClientCertificateExpires
         exp_alerts:
-          - exp_labels: {job: cmq, rule: certificate-expiring, severity: warning, runbook: page}
-            exp_annotations: {summary: "certificate-expiring: 1 firing; see cmq alarm list", runbook_url: page}
+          - exp_labels: {job: cmq, instance: a, rule: certificate-expiring, severity: warning, runbook: page}
+            exp_annotations: {summary: "certificate-expiring: 1 firing for a; see cmq alarm list", runbook_url: page}
       - eval_time: 3m
         alertname: CmqCertificateExpires
         exp_alerts:
-          - exp_labels: {job: other, rule: certificate-expiring, severity: warning, runbook: page}
-            exp_annotations: {summary: "certificate-expiring: 1 firing; see cmq alarm list", runbook_url: page}
+          - exp_labels: {job: other, instance: a, rule: certificate-expiring, severity: warning, runbook: page}
+            exp_annotations: {summary: "certificate-expiring: 1 firing for a; see cmq alarm list", runbook_url: page}
 
   - name: the last node stops
     interval: 1m
@@ -81,5 +81,38 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations:
-              summary: "replica sets of which a node knows no leader: 1; see cmq cluster status"
+              summary: "replica sets without a known leader: 1; see cmq cluster status"
               runbook_url: https://github.com/opencmq/cmq/blob/main/docs/runbooks/majority-lost.md
+
+  - name: a lost set raises one critical alert
+    interval: 1m
+    input_series:
+      - {series: 'cmq_set_leader{job="cmq", instance="a", set="1"}', values: '0x40'}
+      - series: 'cmq_alarms_firing{job="cmq", instance="a", rule="set-lost", severity="critical", runbook="page"}'
+        values: '1x40'
+      - series: 'cmq_alarms_firing{job="cmq", instance="a", rule="replica-missing", severity="critical", runbook="page"}'
+        values: '2x40'
+      - {series: 'cmq_ready{job="cmq", instance="a"}', values: '1x40'}
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 35m
+        exp_samples:
+          - {labels: '{alertname="CmqNoLeader", severity="critical"}', value: 1}
+          - {labels: '{alertname="CmqReplicaNotWhole", severity="warning"}', value: 1}
+
+  - name: alerts keep the labels by which users of release 0.5 route them
+    interval: 1m
+    input_series:
+      - series: 'cmq_alarms_firing{instance="a", rule="old-messages", severity="warning", account="shop", queue="orders"}'
+        values: '1x3'
+      - {series: 'cmq_alarms_firing{instance="a", rule="failed-messages", severity="critical"}', values: '20x3'}
+      - {series: 'cmq_node_alarms_firing{instance="a", rule="disk-filling", severity="critical"}', values: '0x3'}
+      - {series: 'cmq_node_alarms_firing{instance="b", rule="disk-filling", severity="critical"}', values: '1x3'}
+      - {series: 'cmq_ready{instance="a"}', values: '1x3'}
+    promql_expr_test:
+      - expr: count without (alertstate, rule) (ALERTS)
+        eval_time: 2m
+        exp_samples:
+          - {labels: '{alertname="CmqMessagesWait", severity="warning", account="shop", queue="orders"}', value: 1}
+          - {labels: '{alertname="CmqGivenUp", severity="warning"}', value: 1}
+          - {labels: '{alertname="CmqDiskFull", severity="critical", instance="b"}', value: 1}

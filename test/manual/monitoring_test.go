@@ -47,19 +47,22 @@ func TestAlerts(t *testing.T) {
 		require.True(t, alarm.IsBuiltIn(rule), r.Expr)
 		named = append(named, rule)
 	}
-	require.Contains(t, derived[0].Expr, fmt.Sprintf("cmq_alarms_firing{rule!~%q}", strings.Join(slices.Compact(named), "|")))
 	for _, r := range separate {
 		names := regexp.MustCompile(`\bcmq_\w+`).FindAllString(r.Expr, -1)
+		if rule := alarmOfAlert(r.Expr); rule != "" { // an alarm for the same cause
+			named, names = append(named, rule), names[:len(names)-1]
+		}
 		require.Len(t, slices.Compact(names), 1, r.Expr) // test/surface checks that nodes export these metrics
 		require.Contains(t, string(page), fmt.Sprintf("| `%s` | `%s` | ", r.Alert, names[0]))
 		require.NotEmpty(t, r.Annotations["summary"])
 	}
+	require.Contains(t, derived[0].Expr, fmt.Sprintf("cmq_alarms_firing{rule!~%q}", strings.Join(slices.Compact(named), "|")))
 	require.Len(t, separate, strings.Count(string(page), "\n| `Cmq"))
 }
 
 // alarmOfAlert returns the alarm rule that an expression selects by name, or "".
 func alarmOfAlert(expr string) string {
-	_, rest, _ := strings.Cut(expr, `cmq_alarms_firing{rule="`)
+	_, rest, _ := strings.Cut(expr, `_alarms_firing{rule="`)
 	rule, _, _ := strings.Cut(rest, `"`)
 	return rule
 }

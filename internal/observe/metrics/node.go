@@ -10,7 +10,6 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/core/meta"
-	"github.com/opencmq/cmq/internal/observe/alarm/runbook"
 	"github.com/opencmq/cmq/internal/observe/monitor"
 	"github.com/opencmq/cmq/internal/observe/slow"
 )
@@ -24,7 +23,8 @@ type collector struct {
 	tcpUnauthenticated, tcpUnauthenticatedOldName *prometheus.Desc
 	tcpRefused, tcpBad, polls                     *prometheus.Desc
 	queues, topics, subscriptions                 *prometheus.Desc
-	tableVersion, failingChannels, alarms         *prometheus.Desc
+	alarms, nodeAlarms                            *prometheus.Desc
+	tableVersion, failingChannels                 *prometheus.Desc
 	leader, term, applied                         *prometheus.Desc
 	logFirst, logLast, dropped                    *prometheus.Desc
 	sent, received, deleted                       *prometheus.Desc
@@ -168,7 +168,9 @@ func newCollector(src *Sources) *collector {
 		backupAge: single("cmq_backup_age_seconds",
 			"Time since the newest complete backup began, or else since a scheduled backup job first started. Absent before both."),
 		alarms: single("cmq_alarms_firing",
-			"Alarms of one of the operators' rules that are firing and were not silenced. All nodes report the same number.",
+			"Unsilenced alarms of each cluster rule; equal on all nodes. Only old-messages names queues, at most 100.",
+			"rule", "severity", "runbook", "account", "queue"),
+		nodeAlarms: single("cmq_node_alarms_firing", "Those alarms that concern this node or the whole cluster.",
 			"rule", "severity", "runbook"),
 		restartProblems: single("cmq_restart_problems", "Reasons why this node could not start again with its present files."),
 		settingsDiffer: single("cmq_settings_differing",
@@ -272,19 +274,6 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		if cert := c.src.PeerCertificate; cert != nil {
 			gauge(c.certificate, cert.Expires().Sub(c.src.Clock.Now()).Hours()/24)
 		}
-	}
-}
-
-// collectAlarms reports one series for each rule, so that a cause that affects many queues raises one alert.
-func (c *collector) collectAlarms(gauge func(*prometheus.Desc, float64, ...string), table *meta.Table) {
-	firing := map[string]float64{}
-	for _, a := range table.Alarms() {
-		if !a.Silenced {
-			firing[a.Rule]++
-		}
-	}
-	for _, r := range monitor.RulesOf(table, "") {
-		gauge(c.alarms, firing[r.Name], r.Name, string(r.Severity), runbook.URL(r.Name))
 	}
 }
 

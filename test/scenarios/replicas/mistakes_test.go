@@ -252,7 +252,7 @@ func TestRestartCheckDoesNotBlockTheRepair(t *testing.T) {
 
 // exportedAlarms returns the value of cmq_alarms_firing for a rule.
 func (c protectedCluster) exportedAlarms(rule string) string {
-	series := regexp.MustCompile(`cmq_alarms_firing\{rule="` + rule + `",runbook="https:.+",severity="\w+"\} (\d+)`)
+	series := regexp.MustCompile(`cmq_alarms_firing\{.*rule="` + rule + `",runbook="https:.+",severity="\w+"\} (\d+)`)
 	found := series.FindAllSubmatch(fixture.MustGet(c.T, c.Admin(1), adminapi.GetMetrics, ""), -1)
 	require.Len(c.T, found, 1)
 	return string(found[0][1])
