@@ -147,16 +147,36 @@ func alarmList(a *app.App) *cobra.Command {
 		}
 		defer alarmNotes(a, &all)
 		return a.Show(all.Active, []string{"ID", "SEVERITY", "RULE", "SUBJECT", "CURRENT VALUE", "VALUE WHEN FIRED", "SINCE", "NOTE"},
-			output.Map(all.Active, func(one api.Alarm) []string {
-				unit, current := one.Metric.Info().Unit, "-"
-				if one.CurrentValue != nil {
-					current = unit.Format(*one.CurrentValue)
-				}
-				return []string{fmt.Sprint(one.ID), string(one.Severity), one.Rule, one.SubjectName(), current, unit.Format(one.Value),
-					output.Time(one.Since), alarmNote(&one)}
-			}))
+			alarmRows(all.Active, !f.Changed("rule") && !f.Changed("match")))
 	}
 	return cmd
+}
+
+// alarmRows returns the table of alarms. With combine, the alarms of one rule for subscriptions with the same
+// destination share a row, unless their notes differ.
+func alarmRows(alarms []api.Alarm, combine bool) (rows [][]string) {
+	causeOf := func(a *api.Alarm) [4]string { return [4]string{a.Rule, a.Account, a.Destination, alarmNote(a)} }
+	counts, shown := map[[4]string]int{}, map[[4]string]bool{}
+	for _, one := range alarms {
+		counts[causeOf(&one)]++
+	}
+	for _, one := range alarms {
+		subject, cause := one.SubjectName(), causeOf(&one)
+		if combine && one.Destination != "" && counts[cause] > 1 {
+			if shown[cause] {
+				continue
+			}
+			shown[cause] = true
+			subject += fmt.Sprintf(" and %d more; see --rule %s", counts[cause]-1, one.Rule)
+		}
+		unit, current := one.Metric.Info().Unit, "-"
+		if one.CurrentValue != nil {
+			current = unit.Format(*one.CurrentValue)
+		}
+		rows = append(rows, []string{fmt.Sprint(one.ID), string(one.Severity), one.Rule, subject, current,
+			unit.Format(one.Value), output.Time(one.Since), alarmNote(&one)})
+	}
+	return rows
 }
 
 // alarmNotes prints what the table of alarms does not show: runbooks, omitted alarms, and missing or failing channels.
