@@ -11,7 +11,7 @@ import (
 
 // States that a trace shows in place of api.StateReady if no consumer can receive the message.
 const (
-	statePaused  api.State = "paused"  // its queue is paused
+	statePaused  api.State = "paused"  // its queue or subscription is paused
 	stateBlocked api.State = "blocked" // its group is blocked; see api.BlockReason
 )
 
@@ -25,6 +25,9 @@ func (b *Backend) explainWaiting(ctx context.Context, owner string, trace *api.T
 	defer cancel()
 	for i := range trace.Copies {
 		c := &trace.Copies[i]
+		if b.waitsInPausedSubscription(owner, c) {
+			c.State, c.Until = statePaused, 0
+		}
 		if c.State != api.StateReady || c.At.Queue == "" {
 			continue
 		}
@@ -54,6 +57,15 @@ func (b *Backend) explainWaiting(ctx context.Context, owner string, trace *api.T
 			c.State = stateBlocked
 		}
 	}
+}
+
+func (b *Backend) waitsInPausedSubscription(owner string, c *api.TraceCopy) bool {
+	waits := c.State == api.StateReady || c.State == api.StateMoving || c.State == api.StateRetrying
+	if !waits || c.At.Subscription == "" {
+		return false
+	}
+	found := b.unguarded.KnownSubscription(owner, c.At.Shard)
+	return len(found) > 0 && found[0].Subscription.Push.Paused
 }
 
 // countCopies returns how many copies of the message a shard still has to deliver.

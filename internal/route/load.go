@@ -54,6 +54,10 @@ func (r *Router) QueueLoads(ctx context.Context, owner string, o api.LoadQuery) 
 				list.Sum.Dead += one.Dead
 			}
 		}
+		if one.Messages() > 0 && !counted[q.ID] && len(table.SubscriptionsUsing(q.ID)) > 0 {
+			counted[q.ID] = true
+			list.Sum.Dead += one.Messages()
+		}
 		if !one.Known {
 			list.Unknown++
 		}
@@ -166,7 +170,7 @@ func (r *Router) TopicLoads(ctx context.Context, topics []*api.Topic) ([]api.Top
 		return nil, api.ErrUpgradePending
 	}
 	backlogs := subscriptionsAsQueues(table, topics)
-	asked := slices.Concat(backlogs, subscribedQueuesWithGroups(table, topics))
+	asked := slices.Concat(backlogs, queuesThatShowProblems(table, topics))
 	loads, list := r.loadsOf(ctx, table, asked, nil), make([]api.TopicLoad, len(topics))
 	agents := map[[2]string]int{} // the connected processes, by account and agent
 	lacksAgent := func(s *api.Subscription) bool {
@@ -192,6 +196,11 @@ func (r *Router) TopicLoads(ctx context.Context, topics []*api.Topic) ([]api.Top
 				queue = &api.QueueLoad{Queue: q, Load: loads.of(table, q).Load}
 			}
 			sum.Problems[s.ID] = s.Problems(&one.Load, queue, s.ByAgent() && one.HasBacklog() && lacksAgent(s))
+			if dead := ownDeadLetterQueue(table, s); dead != nil && one.Tally.Removed[api.RemovalDeadLettered] > 0 {
+				if held := loads.of(table, dead); held.Messages() > 0 {
+					sum.Problems[s.ID] = append(sum.Problems[s.ID], problemDeadLetters)
+				}
+			}
 			if slices.ContainsFunc(sum.Problems[s.ID], api.Problem.IsFailure) {
 				sum.FailingSubscriptions++
 			}
@@ -211,10 +220,26 @@ func subscribedQueue(table Table, s *api.Subscription) *api.Queue {
 	return table.Queue(s.Queue())
 }
 
-// subscribedQueuesWithGroups lists the queues that get messages of the topics, and in which a group can be blocked.
-func subscribedQueuesWithGroups(table Table, topics []*api.Topic) (queues []*api.Queue) {
+// problemDeadLetters says that a subscription has dead-lettered messages under the topic's current leader, and that its
+// dead-letter queue is not empty. The second condition alone would mark every subscription that shares the queue.
+const problemDeadLetters api.Problem = "dead-letters"
+
+// ownDeadLetterQueue returns the subscription's dead-letter queue, or nil. That of another account is private.
+func ownDeadLetterQueue(table Table, s *api.Subscription) *api.Queue {
+	if s.Push.DeadLetter == 0 || s.Account() != s.Owner {
+		return nil
+	}
+	return table.QueueByID(s.Push.DeadLetter)
+}
+
+// queuesThatShowProblems lists the dead-letter queues of the topics' subscriptions, and the subscribed queues in which
+// a group can be blocked.
+func queuesThatShowProblems(table Table, topics []*api.Topic) (queues []*api.Queue) {
 	for _, t := range topics {
 		for _, s := range table.Subscriptions(t.ID) {
+			if dead := ownDeadLetterQueue(table, s); dead != nil {
+				queues = append(queues, dead)
+			}
 			q := subscribedQueue(table, s)
 			if q != nil && (q.Attributes.Groups.FIFO || q.Attributes.Groups.MaxInFlight > 0) {
 				queues = append(queues, q)

@@ -293,3 +293,27 @@ func TestGroupManyDeadLetters(t *testing.T) {
 		require.Less(t, max(inAPI, inConsole), limit)
 	}
 }
+
+func TestOverviewNamesSubscriptionsByDestinationAndCountsTheirDeadLetters(t *testing.T) {
+	t.Parallel()
+	s := open(t, enableMonitoring).signInWithBothKeys()
+	for name, size := range map[string]int{"small": 1024, "dead": 65536} {
+		_, err := s.client.CreateQueue(t.Context(), name, client.Settings{MaxMsgSize: &size})
+		require.NoError(t, err)
+	}
+	generated := "sns-" + strings.Repeat("a", 24)
+	for topic, dead := range map[string]*string{"news": nil, "sales": new("dead")} {
+		s.postAccepted("topics", "name", topic)
+		_, err := s.client.Topic(topic).Subscribe(t.Context(), generated, client.Subscription{
+			Protocol: client.ToQueue, Endpoint: "small", NotifyContentFormat: "SNS",
+			Push: client.PushSettings{DeadLetter: dead},
+		})
+		require.NoError(t, err)
+		s.postAccepted("topic/"+topic+"/publish", "body", strings.Repeat("x", 2000))
+	}
+	page := s.awaitText("topic/sales/subscription/"+generated, "are in the dead-letter queue")
+	require.Contains(t, page, "queue/dead/dead-letters?from=subsc-")
+	page = s.awaitText("", "subscription news → queue small</a>")
+	require.NotContains(t, page, "subscription news/sns-")
+	require.Regexp(t, `sort=dead"[^>]*>1<`, page)
+}

@@ -59,7 +59,16 @@ func (m *Monitor) WithCurrentValue(a api.Alarm) api.Alarm {
 
 // ActiveAlarms lists the alarms of all accounts and of the cluster, in the order of ByUrgency. It reads this node's copy of the
 // metadata, so it does not wait for a leader.
-func (m *Monitor) ActiveAlarms() []*api.Alarm { return ByUrgency(m.cfg.Meta.Table()) }
+func (m *Monitor) ActiveAlarms() []*api.Alarm {
+	table := m.cfg.Meta.Table()
+	list := ByUrgency(table)
+	for i, a := range list {
+		if a.Scope == api.ScopeSubscription { // a stored alarm lacks the destination
+			list[i] = new(ShownTo(table, "", a))
+		}
+	}
+	return list
+}
 
 // IsDeadLetterQueue reports whether a queue or a subscription uses the queue as its dead-letter queue.
 func (m *Monitor) IsDeadLetterQueue(id api.QueueID) bool {

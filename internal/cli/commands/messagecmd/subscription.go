@@ -81,9 +81,7 @@ func (p *peekOptions) showSubscription(ctx context.Context, a *app.App, t *clien
 		}
 		for i := range page.Messages {
 			if table {
-				m := page.Messages[i]
-				m.UUID = cmp.Or(recordOf(&m.Message).PublishedID, m.UUID) // the id that the publisher has got
-				rows = append(rows, m)
+				rows = append(rows, withPublishedID(page.Messages[i]))
 			} else if err := p.print(a, &page.Messages[i], new(originResolver)); err != nil {
 				return err
 			}
@@ -189,7 +187,7 @@ func (r *failedRunner) command(a *app.App, cmd *cobra.Command) *cobra.Command {
 	f := cmd.Flags()
 	r.addSubscriptionFlags(f)
 	f.BoolVar(&r.ungrouped, "no-group", false, "only the messages without a group id")
-	f.BoolVar(&r.dryRun, "dry-run", false, "change nothing; only count the selected messages")
+	f.BoolVar(&r.dryRun, "dry-run", false, "change nothing; only count the selected messages and show a sample")
 	cmd.Args = cmdline.ExactArgs("TOPIC", "NAME")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := r.parseFilters(f, a); err != nil {
@@ -199,6 +197,9 @@ func (r *failedRunner) command(a *app.App, cmd *cobra.Command) *cobra.Command {
 			return err
 		}
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
+			if (r.dryRun || !r.yes) && a.Output != "json" {
+				r.showSample(ctx, a, c.Topic(args[0]), args[1], shownIDs(ctx, a, c, api.MsgID.TopicUUID))
+			}
 			return r.changeAll(ctx, a, c.Topic(args[0]), args[1])
 		})
 	}
@@ -239,6 +240,36 @@ func (r *failedRunner) changeAll(ctx context.Context, a *app.App, t *client.Topi
 		noteDeadLetters(a, &at.Push)
 	}
 	return nil
+}
+
+// showSample shows the first selected messages on standard error, because scripts read the count from standard output.
+// The sample is optional: a key may have the permission to change messages, but not to read them.
+func (r *failedRunner) showSample(ctx context.Context, a *app.App, t *client.Topic, name string, ids idFormat) {
+	look := r.PeekOptions
+	look.State = client.StateFailed
+	var rows []client.PeekedMessage
+	for more := true; more && len(rows) < dryRunSamples; {
+		look.Max = dryRunSamples - len(rows)
+		page, err := t.Peek(ctx, name, look)
+		if err != nil {
+			return
+		}
+		for _, m := range page.Messages {
+			if m.State == client.StateFailed { // a peek for one id finds any state
+				rows = append(rows, withPublishedID(m))
+			}
+		}
+		look.Position, more = page.Next, page.Next != ""
+	}
+	if len(rows) > 0 {
+		_ = writePeekedTable(a.Stderr, rows, new(originResolver), ids)
+	}
+}
+
+// withPublishedID gives a subscription's copy of a message the id that the publisher has got.
+func withPublishedID(m client.PeekedMessage) client.PeekedMessage {
+	m.UUID = cmp.Or(recordOf(&m.Message).PublishedID, m.UUID)
+	return m
 }
 
 // confirm asks whether to delete the messages. It fails if more messages have failed while the user was deciding.

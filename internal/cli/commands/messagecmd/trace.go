@@ -109,6 +109,9 @@ func showTrace(a *app.App, id string, t *client.Trace) error {
 func stateDetails(s *client.TraceState) string {
 	switch s.State {
 	case "paused":
+		if s.Subscription != "" {
+			return "the subscription is paused; resume it with: cmq subscription resume " + s.Name()
+		}
 		return "the queue is paused; resume it with: cmq queue resume " + s.Queue
 	case client.StateFailed:
 		return "deliver it again with: cmq subscription redrive " + s.Topic + " " + s.Subscription

@@ -26,6 +26,7 @@ var problemTexts = map[api.Problem]string{
 	api.ProblemGroupsBlocked: "messages block their groups; see: cmq subscription peek {name} --state in-flight",
 	api.ProblemBacklog:       "messages wait for a slow or full destination, or a retry; see: cmq subscription peek {name}",
 	api.ProblemFailed:        "it has failed messages{error}; see: cmq subscription failed-messages {name}",
+	"dead-letters":           "it has dead letters; see why with: cmq queue dead-letters {dead}",
 	api.ProblemLost:          "it has recently lost messages; see: cmq subscription show {name}",
 	api.ProblemNoMatch:       "no recent message has matched its filter; see: cmq subscription show {name}",
 }
@@ -35,13 +36,18 @@ func explainProblems(ctx context.Context, t *client.Topic, s *client.Subscriptio
 	if s.Problems == "" {
 		return nil
 	}
-	lastError := ""
-	if s.Failing && s.Protocol != string(api.ProtocolQueue) {
-		if at, err := t.Subscription(ctx, s.Name); err == nil && at.Status.LastError != "" { // an optional detail
+	lastError, dead := "", "QUEUE"
+	if (s.Failing && s.Protocol != string(api.ProtocolQueue)) || strings.Contains(s.Problems, "dead-letters") {
+		at, err := t.Subscription(ctx, s.Name) // for optional details
+		if err == nil && at.Status.LastError != "" {
 			lastError = " (last error: " + output.OneLine(at.Status.LastError, output.MaxErrorChars) + ")"
 		}
+		if err == nil && at.Push.DeadLetter != nil {
+			dead = *at.Push.DeadLetter
+		}
 	}
-	values := strings.NewReplacer("{name}", t.Name()+" "+s.Name, "{queue}", s.Endpoint, "{error}", lastError)
+	values := strings.NewReplacer(
+		"{name}", t.Name()+" "+s.Name, "{queue}", s.Endpoint, "{error}", lastError, "{dead}", dead)
 	return output.Map(strings.Split(s.Problems, ","), func(problem string) string {
 		if text, known := problemTexts[api.Problem(problem)]; known {
 			return values.Replace(text)
