@@ -14,6 +14,7 @@ const (
 func SafeQueueAttributes() QueueAttributes {
 	a := DefaultQueueAttributes()
 	a.MaxMsgSize = SafeQueueMsgSize
+	a.MaxMsgHeapNum = DefaultLimits().MaxMsgHeapNum.Max
 	return a
 }
 

@@ -245,7 +245,7 @@ func TestJSONFieldNamesAreConsistent(t *testing.T) {
 func TestOldestMessage(t *testing.T) {
 	url := newHTTPServer(t)
 	mustRun(t, url, "queue", "create", "q", "--max-size", "128K")
-	require.Contains(t, collapseSpaces(mustRun(t, url, "queue", "attributes", "q")), "oldest message none max messages 100000000 max size 131072 bytes ")
+	require.Contains(t, collapseSpaces(mustRun(t, url, "queue", "attributes", "q")), "oldest message none max messages 1000000000 max size 131072 bytes ")
 	mustRun(t, url, "send", "q", "x")
 	require.Contains(t, collapseSpaces(mustRun(t, url, "queue", "attributes", "q")), "oldest message 20")
 }

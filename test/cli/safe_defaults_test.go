@@ -27,7 +27,7 @@ func (r *deadLetterRig) warnings(line string) string {
 
 func TestOnlyNewResourcesGetTheSafeDefaults(t *testing.T) {
 	r := newDeadLetterRig(t)
-	r.run("queue create 1old --max-size 64K")
+	r.run("queue create 1old --max-size 64K --max-messages 100000000")
 	r.run("topic create old --retention 24h")
 	file := fileWith(t, "queues: {1old: {}, 2new: {}}\ntopics: {old: {}, new: {subscriptions: {s: {queue: 1old}}}}")
 	require.Contains(t, r.warnings("apply -f "+file), "queue 1old accepts only 65536")
@@ -37,6 +37,9 @@ func TestOnlyNewResourcesGetTheSafeDefaults(t *testing.T) {
 		"topic show new": "345600", "topic show old": "86400", "topic set new --max-size 256K": "345600",
 	} {
 		require.Contains(t, r.run(line+" -o json"), want, line)
+	}
+	for name, want := range map[string]string{"left": "1000000000", "2new": "1000000000", "1old": "100000000"} {
+		require.Regexp(t, `"maxMessages": ?`+want+`\b`, r.run("queue show "+name+" -o json"), name)
 	}
 	require.Contains(t, r.warnings("subscription create new small --queue 1old"), "accepts only 65536")
 	require.Empty(t, r.warnings("subscription create new large --queue 2new"))

@@ -17,6 +17,7 @@ func TestNewResourcesHaveSafeDefaultsAndRiskyChangesAreExplained(t *testing.T) {
 	at, err := s.client.Queue("1st").Attributes(ctx)
 	require.NoError(t, err)
 	require.Equal(t, 1<<20, at.MaxMsgSize)
+	require.EqualValues(t, 1_000_000_000, at.MaxMsgHeapNum)
 	s.postAccepted("topics", "name", "news")
 	require.Contains(t, s.page("topic/news/settings"), `name="msgRetentionSeconds" value="4d"`)
 

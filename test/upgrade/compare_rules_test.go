@@ -45,7 +45,7 @@ var varyingValues = []struct {
 // selects them by the step and by the text that the test reports. That the changelog announces a change is no reason.
 var permittedDifferences = map[api.Level][]rule{
 	api.Level3: {
-		newerBackup, saferDefaults, escapedHandles,
+		newerBackup, saferDefaults, escapedHandles, largestBacklog,
 		because("programs must ignore new metrics", `api Get\w+History`, `^\.seriesList: "\d+ elements"`),
 		because("the new preset subscriber moves the later presets; cmq policy list compares them by name",
 			`GET /cluster/policies`, `^\.policies(: "11 elements"|\[([2-9]|10)\])`),
@@ -63,7 +63,7 @@ var permittedDifferences = map[api.Level][]rule{
 			`^new: .*receive once --delete`, `^(status: "0" became "1"|: is missing)`),
 	},
 	api.Level4: {
-		newerBackup, saferDefaults, escapedHandles,
+		newerBackup, saferDefaults, escapedHandles, largestBacklog,
 		because("programs must ignore new metrics, here that of failed messages", `api GetSubscriptionHistory`,
 			`^\.seriesList: "14 elements" became "15 elements"`),
 		because("corrected: decimal types cannot hold 39 digits", ``, `SequenceNumber: length 39 became 28`),
@@ -77,7 +77,7 @@ var permittedDifferences = map[api.Level][]rule{
 		prunedOperators,
 	},
 	api.Level5: {
-		newerBackup, prunedOperators, escapedHandles,
+		newerBackup, prunedOperators, escapedHandles, largestBacklog,
 		because("a default limit may be raised: new topics accept SNS's size", `^new: \$ cmq (topic|export) `,
 			`(?i)size: "(65536|64K)" became "(262144|256K)"$`),
 		because("the advice is for people", `alarm rule list`, `^\.restart-blocked\.advice: "`),
@@ -100,6 +100,8 @@ var (
 	saferDefaults = because("a default may become safer: new queues accept SQS's size, and new topics retain for four days",
 		`^new: \$ .*cmq `, // only what the new commands create
 		`(?i)(size: "(65536|64K)" became "(1048576|1M|262144|256K)"|retention\w*: "(86400|24h)" became "(345600|96h)")`)
+	largestBacklog = because("a default limit may be raised: new queues take the largest backlog", `^new: \$ .*cmq `,
+		`(?i)max-?messages: "100000000" became "1000000000"$`)
 	newerBackup = because("a released program cannot decode stored data of a later level; the server's program reads this backup",
 		`^old program, new server: \$ cmq backup (verify|messages) nightly`, `^(status: "0" became "1"|(\.\w+)?: is missing)$`)
 )

@@ -15,6 +15,7 @@ func HasAWSName(name string) bool { return !api.ValidName(name) && !api.HasFIFOS
 // CreateQueue creates a queue with the defaults of QueueTable, and with any name that SQS allows.
 func CreateQueue(ctx context.Context, c *client.Client, name string, s client.Settings) (id string, err error) {
 	s.MaxMsgSize = cmp.Or(s.MaxMsgSize, new(api.SafeQueueMsgSize))
+	s.MaxMsgHeapNum = cmp.Or(s.MaxMsgHeapNum, new(api.SafeQueueAttributes().MaxMsgHeapNum))
 	if HasAWSName(name) {
 		s.AWSRules = new(true)
 	}
