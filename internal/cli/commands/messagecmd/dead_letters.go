@@ -106,7 +106,8 @@ func (p *peekOptions) parseIDs(a *app.App) {
 	ids := strings.Split(p.ID, ",")
 	for _, text := range ids {
 		if id, ok := api.ParseMsgID(text); !ok || id > math.MaxInt64 {
-			a.IfRefused("--id %s is not a message id; an id is the UUID of an SQS client, or a number, shown in the first column of: cmq queue peek", text)
+			a.IfRefused("--id %s is not a message id; an id is the UUID of an SQS client, or a number, "+
+				"shown in the first column of: cmq queue peek", text)
 		}
 	}
 	if len(ids) > api.MaxSelectedIDs {

@@ -42,7 +42,8 @@ func Trace(a *app.App) *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		id := strings.TrimSpace(args[0])
 		if !isKnownID(id) {
-			a.IfRefused("%q is not a message id; an id is the number that cmq send prints and cmq queue peek QUEUE lists, or the UUID of an SQS client", output.OneLine(id, 40))
+			a.IfRefused("%q is not a message id; an id is the number that cmq send prints "+
+				"and cmq queue peek QUEUE lists, or the UUID of an SQS client", output.OneLine(id, 40))
 		}
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 			t, err := c.Trace(ctx, id)

@@ -107,14 +107,17 @@ func explainRewindTime(ctx context.Context, q *client.Queue, err error, now time
 	}
 	first, last := now.Add(-at.Rewind), at.MinMsgTime
 	if last.Before(first) {
-		return advice.Error{Err: err, Advice: fmt.Sprintf("the oldest message, sent at %s, is older than the rewind period; the queue can be rewound only "+
+		return advice.Error{Err: err, Advice: fmt.Sprintf("the oldest message, sent at %s, "+
+			"is older than the rewind period; the queue can be rewound only "+
 			"after that message is deleted", last.UTC().Format(time.RFC3339))}
 	}
 	if isQueueEmpty(at) {
-		return advice.Error{Err: err, Advice: fmt.Sprintf("--to must be between %s (%s ago) and now, because deleted messages are kept only for the rewind period", first.UTC().Format(time.RFC3339),
+		return advice.Error{Err: err, Advice: fmt.Sprintf("--to must be between %s (%s ago) and now, "+
+			"because deleted messages are kept only for the rewind period", first.UTC().Format(time.RFC3339),
 			output.Duration(at.Rewind))}
 	}
-	return advice.Error{Err: err, Advice: fmt.Sprintf("--to must be between %s (%s ago) and %s, the send time of the oldest message that is not deleted. "+
+	return advice.Error{Err: err, Advice: fmt.Sprintf("--to must be between %s (%s ago) and %s, "+
+		"the send time of the oldest message that is not deleted. "+
 		"The first limit is the start of the rewind period. The second limit exists because a rewind can only move the head of the queue back in time",
 		first.UTC().Format(time.RFC3339), output.Duration(at.Rewind), last.UTC().Format(time.RFC3339))}
 }
