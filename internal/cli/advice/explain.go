@@ -61,6 +61,8 @@ func (c *Command) Explain(err error) (problem, do string) {
 		return fmt.Sprintf("%s is available only over HTTP; add --endpoint http://HOST:PORT in addition to the tcp:// endpoint", needs.Action), ""
 	case errors.As(err, &broken) && errors.Is(err, context.Canceled) && readOnlyActions.MatchString(broken.Action):
 		return "interrupted", ""
+	case errors.As(err, &broken) && reason != nil && reason.Reason == api.ReasonSetLost:
+		return err.Error(), lostSetAdvice
 	case errors.As(err, &broken) && reason != nil: // the server has responded
 		return err.Error(), "the server is running, but is waiting for other nodes: a majority of the nodes must run, or all nodes if the cluster is new. " +
 			"An operator can see details with: cmq doctor --admin http://HOST:PORT"

@@ -24,6 +24,7 @@ const (
 	caseInsensitiveNote  = "; names are case-insensitive"
 	unknownOutcomeAdvice = "the request may or may not have taken effect; check before you retry"
 	retryAdvice          = "nothing was done; retry in a moment"
+	lostSetAdvice        = "retry when the replica set has a leader again"
 
 	// HeaderRule states the limits of message headers.
 	HeaderRule = "a message can have up to 16 headers, 4 KiB in total; a name has up to 64 letters, digits, '-', '_' and '.', " +
@@ -59,6 +60,7 @@ var adviceTable = []errorAdvice{
 		advice: "nothing was done; retry over a faster connection, or send less data at once"},
 	{err: api.ErrTryAnotherNode, problem: "this node has no contact with the other nodes",
 		advice: retryAdvice + ", or add the addresses of other nodes with --endpoint"},
+	{err: new(api.LostSet).Refusal(), advice: lostSetAdvice},
 	{err: api.ErrFrequency, problem: "the server is already running too many requests of this kind", advice: retryAdvice},
 	{err: api.ErrUnparsable(""), problem: "the server could not read the request",
 		advice: "nothing was done; the request may be larger than the server's limits.request_bytes, so send less data at once"},
