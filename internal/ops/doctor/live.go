@@ -251,6 +251,7 @@ func judgeSet(subject string, s *adminapi.State, t *adminapi.Set, authFails bool
 		list = append(list, Finding{level, subject, what, means, do})
 	}
 	outside := len(t.Voters) > 0 && !slices.Contains(t.Voters, s.Node)
+	lost := slices.ContainsFunc(s.LostSets, func(l adminapi.LostSet) bool { return l.Set == t.Set })
 	switch {
 	case t.Moving && !t.Hangs: // a replica that is being added or removed is expected to be incomplete
 		return nil
@@ -258,7 +259,9 @@ func judgeSet(subject string, s *adminapi.State, t *adminapi.Set, authFails bool
 		add(Error, "the replica is stuck: its event loop does not respond", "Requests to this replica wait.", "Check the disk. If the disk works, restart the node.")
 	case t.Repair != nil:
 		do := "Wait: the repair is automatic while a majority of the other replicas are running. Until it ends, do not stop another node of this replica set. Check the disk (dmesg, smartctl)."
-		if (t.Repair.Vote || t.Repair.End) && !authFails { // only a leader can end this kind of repair
+		if lost {
+			do = adviceLastCopies // waiting may never end the repair
+		} else if (t.Repair.Vote || t.Repair.End) && !authFails { // only a leader can end this kind of repair
 			do += " " + adviceLastCopies
 		}
 		add(Error, "the replica is in repair: "+describeRepair(t.Repair), "The replica has lost some of its data. It does not vote or acknowledge writes until it has fetched that data from the other replicas.", do)
@@ -273,8 +276,9 @@ func judgeSet(subject string, s *adminapi.State, t *adminapi.Set, authFails bool
 	case t.Leader == 0 && t.RemoteLeader != 0:
 		add(Warning, fmt.Sprintf("the replica has no contact with its leader, node %d", t.RemoteLeader), "The replica set works, but has one replica fewer.",
 			fmt.Sprintf("Run this command again. If the warning stays, check the network between this node and node %d.", t.RemoteLeader))
+	case t.Leader == 0 && lost: // see judgeLostSets
 	case t.Leader == 0:
-		add(Error, "the replica set has no leader", effectOfNoLeader(s, t.Set),
+		add(Error, "the replica set has no leader", "The queues and topics of this replica set are unavailable.",
 			fmt.Sprintf("Start the nodes that have its replicas (%s): more than half of them must be running and reach each other at their peer addresses. %s", api.JoinIDs(t.Voters), adviceLastCopies))
 	case t.Leader == s.Node && !t.Leading:
 		add(Warning, "the replica was elected leader, but does not serve requests yet", "Requests for the queues and topics of this replica set wait.", "Wait a few seconds. If the warning stays, check this node's disk, and that a majority of the replicas can be reached.")

@@ -12,7 +12,8 @@ func judgeLostSets(s *adminapi.State) (list []Finding) {
 	for _, l := range s.LostSets {
 		what := "the replica set has no leader"
 		if len(l.Nodes) > 0 {
-			what = fmt.Sprintf("the replica set has lost its majority: nodes %v do not answer, or their disks hang or are empty", l.Nodes)
+			what = fmt.Sprintf("the replica set has lost its majority: nodes %s do not answer, or their disks hang or are empty",
+				api.JoinIDs(l.Nodes))
 		}
 		effect := "Its standard queues accept and deliver new messages on other sets. Their older messages wait, " +
 			"and so do its topics and its ordered, deduplicating and pinned queues."
@@ -20,19 +21,9 @@ func judgeLostSets(s *adminapi.State) (list []Finding) {
 			effect = "Its queues and topics wait, because cluster.spread is off. A standard queue accepts new " +
 				"messages after: cmq queue move NAME --to SET"
 		}
-		do := "Start the nodes with their data; nothing is lost then. If that is impossible, follow the runbook " +
-			"\"A majority is lost\"."
+		do := "Start the nodes with their data; nothing is lost then. If that is impossible, delete nothing, " +
+			"and follow the runbook \"A majority is lost\"."
 		list = append(list, Finding{Error, fmt.Sprintf("set %d", l.Set), what, effect, do})
 	}
 	return list
-}
-
-// effectOfNoLeader says what a set without a leader means for clients, in agreement with judgeLostSets.
-func effectOfNoLeader(s *adminapi.State, set api.SetID) string {
-	for _, l := range s.LostSets {
-		if l.Set == set && l.AddsSpares {
-			return "The messages stored in this replica set are unavailable."
-		}
-	}
-	return "The queues and topics of this replica set are unavailable."
 }
