@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"time"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/cluster/clockcheck"
@@ -17,6 +16,7 @@ import (
 	"github.com/opencmq/cmq/internal/cluster/relocate"
 	"github.com/opencmq/cmq/internal/cluster/settings"
 	"github.com/opencmq/cmq/internal/cluster/upgrade"
+	"github.com/opencmq/cmq/internal/core/liveness"
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/delivery/alarmpush"
 	"github.com/opencmq/cmq/internal/delivery/destination"
@@ -106,7 +106,7 @@ func (n *Node) buildNetwork() (err error) {
 	n.network = peers.New(peers.Config{
 		Self: o.ID, Version: o.Version, Seeds: o.Nodes, Listener: o.Peer, Dial: o.Dial, Secret: o.Secret, Certificate: n.certs.Peer, TLS: o.PeerTLS,
 		Identity: n.identity, Metadata: n.metadataCache, Clock: n.clock, Logger: n.log,
-		WithoutPauses: func(id api.NodeID, d time.Duration) time.Duration { return n.contact.WithoutPauses(id, d) },
+		Peer: func(id api.NodeID) liveness.Peer { return n.contact.Peer(id) },
 	})
 	return n.checkRestoredCredentials()
 }
@@ -145,7 +145,7 @@ func (n *Node) buildRouter() {
 	n.router = route.New(route.Config{
 		Node: n.opt.ID, Meta: routerMeta{n.meta, n.vault}, Remote: n.network, Site: n.opt.Site, OtherSite: n.site.Forwarder(),
 		StartControl: n.network.StartControl, Exited: n.network.Exited, ChangedResources: changedResources,
-		Leader: n.sets.Leader, Quiet: n.network.Silence, Controllers: controllers, Clock: n.clock, Logger: n.log, Slow: n.slow,
+		Leader: n.sets.Leader, Peer: n.network.Peer, Controllers: controllers, Clock: n.clock, Logger: n.log, Slow: n.slow,
 		LinkState:         n.network.LinkState,
 		MetadataLost:      func() bool { return n.contact.MetadataLost() },
 		LastCounts:        func(shards ...api.Shard) api.Load { return n.monitoring.LastCounts(shards...) },
@@ -156,7 +156,6 @@ func (n *Node) buildRouter() {
 		WasAway:           func() bool { return n.contact.WasAway() },
 		Refuses:           func(id api.SetID) bool { return n.contact.View().Sets[id].Refuses },
 		DecryptSigningKey: n.vault.SigningKey,
-		Relay:             func(to api.NodeID) api.NodeID { return n.contact.View().Peers[to].Relay },
 	})
 	n.site.Attach(n.meta, n.router)
 }
@@ -307,8 +306,11 @@ func (n *Node) buildObservability() (err error) {
 		n.log.Warn("a part of the history of metrics cannot be read", "error", err)
 	}
 	n.monitoring = monitor.NewService(monitor.ServiceConfig{
-		Config: monitor.Config{Meta: n.meta, Store: store, Interval: o.Monitor.Interval, Clock: n.clock, Logger: n.log},
-		Self:   o.ID, Cluster: o.Cluster, Network: n.network, Sender: n.sender,
+		Config: monitor.Config{
+			Meta: n.meta, Store: store, Interval: o.Monitor.Interval, Clock: n.clock, Logger: n.log,
+			Leaderless: func(id api.SetID) bool { return n.contact.View().Sets[id].UnavailableEverywhere() },
+		},
+		Self: o.ID, Cluster: o.Cluster, Network: n.network, Sender: n.sender,
 		DecryptChannel: func(ch *api.AlarmChannel) (string, error) {
 			return n.vault.Decrypt(ch.Secret, vault.OwnerOfChannel(ch.Name))
 		},

@@ -38,7 +38,7 @@ func (n *Node) state(ctx context.Context) adminapi.State {
 			other.HTTP, other.Admin = "", "" // commands would fail over to them
 		}
 		if o.ID != n.opt.ID && n.network.Transport() != nil {
-			other.Quiet = new(n.network.Silence(o.ID).Milliseconds())
+			other.Quiet = new(n.contact.Peer(o.ID).Silence.Milliseconds())
 			other.Saturated = n.router.Saturated(o.ID) || n.network.Transport().Saturated(o.ID)
 			other.Refusing = n.router.Refusing(o.ID) || (other.Saturated && n.hosting.Refusing())
 			other.Stalled = n.network.Transport().Stalled(o.ID)

@@ -15,6 +15,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/cluster/controller"
+	"github.com/opencmq/cmq/internal/core/liveness"
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/frontend/frontendtest"
 	"github.com/opencmq/cmq/internal/route"
@@ -70,7 +71,7 @@ func newCluster() *cluster {
 	c.sets = frontendtest.NewSets(clock.Real(), plan, c.metadataCache, nil, nil)
 	for _, id := range members {
 		n := &node{c: c, id: id, Meta: controller.NewMeta(controller.MetaConfig{MetadataCache: c.metadataCache, Do: c.do, Replica: func() bool { return true }})}
-		n.router = newRouter(route.Config{Node: id, Meta: n, Local: n, Remote: remote{n}, Quiet: n.quietFor, Logger: slog.New(slog.DiscardHandler)})
+		n.router = newRouter(route.Config{Node: id, Meta: n, Local: n, Remote: remote{n}, Peer: n.peer, Logger: slog.New(slog.DiscardHandler)})
 		c.nodes[id] = n
 	}
 	return c
@@ -101,13 +102,13 @@ func (c *cluster) kill(id api.NodeID) {
 	}
 }
 
-func (n *node) quietFor(id api.NodeID) time.Duration {
+func (n *node) peer(id api.NodeID) liveness.Peer {
 	n.c.mu.Lock()
 	defer n.c.mu.Unlock()
 	if n.c.isPartitioned(n.id, id) {
-		return time.Hour
+		return liveness.Peer{Silence: time.Hour}
 	}
-	return n.c.quiet[id]
+	return liveness.Peer{Silence: n.c.quiet[id]}
 }
 
 func (c *cluster) isPartitioned(a, b api.NodeID) bool {

@@ -56,7 +56,7 @@ func (l stalledLink) Start(payload []byte, expires time.Time, done func([]byte, 
 // reconfigure gives a node a new router.
 func (c *cluster) reconfigure(id api.NodeID, change func(*route.Config)) router {
 	n := c.nodes[id]
-	cfg := route.Config{Node: id, Meta: n, Local: n, Remote: remote{n}, Quiet: n.quietFor, Logger: slog.New(slog.DiscardHandler)}
+	cfg := route.Config{Node: id, Meta: n, Local: n, Remote: remote{n}, Peer: n.peer, Logger: slog.New(slog.DiscardHandler)}
 	change(&cfg)
 	n.router = newRouter(cfg)
 	return n.router

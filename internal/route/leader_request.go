@@ -75,8 +75,8 @@ func (q *leaderRequest) view() search.View {
 func (r *Router) view(set api.SetID) search.View {
 	return search.View{
 		Self: r.cfg.Node, Replicas: r.replicas(set), Others: r.fallbackNodes(set),
-		Leader: r.cfg.Leader(set), LastLeader: r.LastLeader(set), Quiet: r.cfg.Quiet, Random: rand.Int64N,
-		Relay: r.cfg.Relay, Exited: r.cfg.Exited, Validity: &r.validities[set&api.MaxSetID],
+		Leader: r.cfg.Leader(set), LastLeader: r.LastLeader(set), Peer: r.cfg.Peer, Random: rand.Int64N,
+		Exited: r.cfg.Exited, Validity: &r.validities[set&api.MaxSetID],
 		Lost: r.cfg.Meta.Table().LostSet(set) != nil || (r.cfg.Refuses != nil && r.cfg.Refuses(set)),
 	}
 }

@@ -6,11 +6,10 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/core/liveness"
 )
 
 // A node that cannot reach the leader sends its request through a third node. That node has contact with both. It has named
-// the leader in a "not the leader" answer, or Config.Relay knows of that contact:
+// the leader in a "not the leader" answer, or Config.Peer knows of that contact:
 //
 //	this node ──relayed request──► third node ──request──► leader
 //
@@ -40,7 +39,7 @@ func (r *Router) relay(payload []byte, expires time.Time, reply func([]byte, err
 		reply(nil, err)
 		return api.Answered{}
 	}
-	if node == r.cfg.Node || r.cfg.Quiet(node) >= liveness.OverdueAfter {
+	if node == r.cfg.Node || r.cfg.Peer(node).Overdue() {
 		reply(encodeAnswer(request[0], nil, nil, api.ErrDropped), nil)
 		return api.Answered{}
 	}

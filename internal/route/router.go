@@ -130,8 +130,8 @@ type Config struct {
 	// replica. Nil means that the leader is never known. Leader must be fast, because it is called for every request. It keeps
 	// requests from going to a former leader that has just stopped responding.
 	Leader func(api.SetID) api.NodeID
-	// Quiet returns how long another node has not answered any request from this node. Nil means that all nodes always answer.
-	Quiet func(api.NodeID) time.Duration
+	// Peer returns the state of another node at this moment. Nil means that all nodes always answer.
+	Peer func(api.NodeID) liveness.Peer
 	// LinkState is transport.Transport.LinkState. Nil means that no link is narrow.
 	LinkState func(api.NodeID) (fast, full bool)
 	// Exited reports whether the process of another node is known to have ended. Nil means that this is never known.
@@ -146,8 +146,6 @@ type Config struct {
 	LastCounts func(...api.Shard) api.Load
 	// Withholds reports whether the stored addresses of a node must not be given to clients. Nil means never.
 	Withholds func(api.NodeID) bool
-	// Relay is search.View.Relay. It may be nil.
-	Relay func(api.NodeID) api.NodeID
 	// Refuses is liveness.Set.Refuses, which also covers a loss that set 0 cannot record. It may be nil.
 	Refuses func(api.SetID) bool
 	// DecryptSigningKey returns a stored signing key with its private key in plaintext. Nil means that Meta does not encrypt it.
@@ -207,8 +205,8 @@ func New(cfg Config) *Router {
 	if cfg.Leader == nil {
 		cfg.Leader = func(api.SetID) api.NodeID { return 0 }
 	}
-	if cfg.Quiet == nil {
-		cfg.Quiet = func(api.NodeID) time.Duration { return 0 }
+	if cfg.Peer == nil {
+		cfg.Peer = func(api.NodeID) liveness.Peer { return liveness.Peer{} }
 	}
 	if cfg.Exited == nil {
 		cfg.Exited = func(api.NodeID) bool { return false }

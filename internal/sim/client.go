@@ -6,6 +6,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/expiry"
+	"github.com/opencmq/cmq/internal/core/liveness"
 	"github.com/opencmq/cmq/internal/engine"
 	"github.com/opencmq/cmq/internal/route/search"
 	"github.com/opencmq/cmq/internal/sim/check"
@@ -123,7 +124,8 @@ func (c *client) time() time.Time { return time.Unix(0, 0).Add(c.w.now) }
 
 // view returns what the client's node knows about a set. A client outside of the nodes has no local replica, and so no leader hint.
 func (c *client) view(id api.SetID) search.View {
-	v := search.View{Self: c.id, LastLeader: c.leaders[id], Random: c.rng.Int64N, Quiet: func(other api.NodeID) time.Duration { return c.w.net.silence(c.id, other) }}
+	v := search.View{Self: c.id, LastLeader: c.leaders[id], Random: c.rng.Int64N}
+	v.Peer = func(other api.NodeID) liveness.Peer { return liveness.Peer{Silence: c.w.net.silence(c.id, other)} }
 	v.Replicas, v.Exited, v.Validity = c.w.holders(id), c.exited, c.validity(id)
 	if n := c.w.node(c.id); n != nil && n.serves() && n.replica(id) != nil {
 		v.Leader = n.replica(id).r.Leader()

@@ -136,7 +136,7 @@ func (w *Watcher) ownReport() report {
 	r := report{node: w.cfg.Self, version: w.cfg.Meta.Table().Version()}
 	r.Serves = !w.RejectsClients() && !w.MetadataStale()
 	for _, id := range w.cfg.Network.Peers() {
-		if w.cfg.Network.IsResponsive(id) && w.answers(id) {
+		if w.cfg.Network.IsResponsive(id) && !w.Peer(id).Suspect() {
 			r.Reached = append(r.Reached, id)
 		}
 	}
@@ -154,11 +154,6 @@ func (w *Watcher) ownReport() report {
 	return r
 }
 
-// answers reports whether requests are sent directly to a node.
-func (w *Watcher) answers(id api.NodeID) bool {
-	return w.cfg.Network.Silence(id) < liveness.SuspectAfter
-}
-
 // askPeers requests a report from each peer that answers, unless it has just done so.
 func (w *Watcher) askPeers(now time.Duration) {
 	if now-w.askedAt < clock.WakeInterval*3/4 {
@@ -166,7 +161,7 @@ func (w *Watcher) askPeers(now time.Duration) {
 	}
 	w.askedAt = now
 	for _, id := range w.cfg.Network.Peers() {
-		if !w.answers(id) {
+		if w.Peer(id).Suspect() {
 			continue
 		}
 		w.cfg.Network.StartControl(id, []byte{ReportRequestTag}, time.Time{}, func(response []byte, err error) {

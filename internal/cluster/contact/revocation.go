@@ -67,8 +67,8 @@ func (w *Watcher) announce(id api.NodeID, version uint64, age time.Duration, don
 		return
 	}
 	via := id
-	if !w.answers(id) {
-		via = w.View().Peers[id].Relay
+	if p := w.Peer(id); p.Suspect() {
+		via = p.Relay
 	}
 	switch {
 	case via == 0:

@@ -4,7 +4,6 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
@@ -107,12 +106,12 @@ func (w *Watcher) findLeader(ctx context.Context, id api.SetID) api.NodeID {
 	return w.cfg.Router.LastLeader(id)
 }
 
-// WithoutPauses is liveness.View.Silence at this moment.
-func (w *Watcher) WithoutPauses(id api.NodeID, measured time.Duration) time.Duration {
-	return w.View().Silence(id, measured, w.realTime.Mono())
+// Peer is liveness.View.PeerAt at this moment.
+func (w *Watcher) Peer(id api.NodeID) liveness.Peer {
+	return w.View().PeerAt(id, w.cfg.Network.MeasuredSilence(id), w.realTime.Mono())
 }
 
-// WasAway reports whether the table may lack what has happened while a set was lost.
+// WasAway is liveness.View.WasAway at this moment. It is false if no set can be lost without set 0.
 func (w *Watcher) WasAway() bool {
 	table := w.cfg.Meta.Table()
 	return w.View().WasAway(w.realTime.Mono()) && (table.Version() == 0 || table.HasSeparateSets())

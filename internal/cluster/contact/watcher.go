@@ -129,8 +129,8 @@ func (w *Watcher) Run(ctx context.Context, setUnavailable func(bool)) {
 func (w *Watcher) untilNextCheck(realTime clock.Clock) time.Duration {
 	wait := clock.Align(realTime, clock.WakeInterval)
 	for _, id := range w.cfg.Network.Peers() {
-		if silence := w.cfg.Network.Silence(id); silence >= liveness.OverdueAfter {
-			wait = min(wait, checkInterval-silence%checkInterval)
+		if p := w.Peer(id); p.Overdue() {
+			wait = min(wait, checkInterval-p.Silence%checkInterval)
 		}
 	}
 	return wait

@@ -5,7 +5,6 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
-	"github.com/opencmq/cmq/internal/core/liveness"
 	"github.com/opencmq/cmq/internal/raft/set"
 )
 
@@ -17,7 +16,7 @@ func (m *Manager) watchLeaders(h *Replica) {
 		changed := h.Host.Changed()
 		leader := h.Host.Leader()
 		if leader != 0 && leader != known {
-			if known != 0 && m.cfg.Network.Silence(known) >= liveness.SuspectAfter {
+			if known != 0 && m.cfg.Network.Peer(known).Suspect() {
 				m.cfg.Network.Transport().AbortCalls(known)
 			}
 			known = leader

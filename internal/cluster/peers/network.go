@@ -38,8 +38,8 @@ type Config struct {
 	Metadata    *controller.MetadataCache
 	Clock       clock.Clock
 	Logger      *slog.Logger
-	// WithoutPauses corrects a silence by the pauses of this process; see liveness.View.Silence.
-	WithoutPauses func(id api.NodeID, measured time.Duration) time.Duration
+	// Peer is contact.Watcher.Peer.
+	Peer func(api.NodeID) liveness.Peer
 }
 
 // Network is a node's view of its peers. It is safe for concurrent use.
@@ -147,10 +147,8 @@ func (n *Network) Exited(id api.NodeID) bool {
 	return t != nil && t.Exited(id)
 }
 
-// Silence is liveness.Peer.Silence at this moment.
-func (n *Network) Silence(id api.NodeID) time.Duration {
-	return n.cfg.WithoutPauses(id, n.MeasuredSilence(id))
-}
+// Peer returns the state of another node at this moment.
+func (n *Network) Peer(id api.NodeID) liveness.Peer { return n.cfg.Peer(id) }
 
 // MeasuredSilence returns how long another node has not responded.
 //
@@ -167,7 +165,7 @@ func (n *Network) MeasuredSilence(id api.NodeID) time.Duration {
 // IsResponsive reports whether a node currently responds to this node.
 func (n *Network) IsResponsive(id api.NodeID) bool {
 	t := n.transport.Load()
-	return id == n.cfg.Self || t != nil && t.Connected(id) && n.Silence(id) < liveness.DownAfter
+	return id == n.cfg.Self || t != nil && t.Connected(id) && n.Peer(id).Silence < liveness.DownAfter
 }
 
 // NodeLevel returns the release and the feature level that a node reported when it last connected, and whether it is connected now.

@@ -69,9 +69,10 @@ type history struct {
 	outOfReachAt, minorityAt, ledAt time.Duration // the latest time at which each was true
 	failedSince                     map[api.NodeID]time.Duration
 
-	doubted, probing bool
-	probeAt          time.Duration // when the next probe is due
-	leader           api.NodeID    // the result of the latest probe of this doubt
+	doubted bool // only a probe can tell whether this node reaches the leader
+	probing bool
+	probeAt time.Duration // when the next probe is due
+	leader  api.NodeID    // the result of the latest probe since doubted was set
 }
 
 // New returns the Detector of a process that starts now.
@@ -116,10 +117,9 @@ func (d *Detector) judgePeers(v *View, in *Input) {
 		if v.latest != d.view.latest && p.first.after(in.Now-o.Silence) == 0 {
 			p.first = d.view.latest
 		}
+		p = v.withSilence(p, o.Silence, in.Now)
 		v.Peers[o.ID] = p
-		p.Silence = v.Silence(o.ID, o.Silence, in.Now)
-		v.Peers[o.ID] = p
-		if p.Silence >= SuspectAfter || in.Now-o.Report.AskedAt >= FreshFor {
+		if p.Suspect() || in.Now-o.Report.AskedAt >= FreshFor {
 			in.Peers[i].Report = Report{}
 		}
 		hung = append(hung, in.Peers[i].Report.Hung...)
@@ -142,6 +142,7 @@ func (in *Input) findPeer(match func(*PeerInput) bool) api.NodeID {
 	return 0
 }
 
+// judgeSet applies rules 1 to 4 of DESIGN.md to a set, and updates its history.
 func (d *Detector) judgeSet(v *View, in *Input, set *SetInput) (s Set) {
 	h := d.sets[set.ID]
 	if h == nil {
@@ -161,7 +162,7 @@ func (d *Detector) judgeSet(v *View, in *Input, set *SetInput) (s Set) {
 	if minority {
 		h.minorityAt = d.ran
 	}
-	// A leader that answers outweighs all other symptoms except hung disks, with which it still gets its heartbeats.
+	// A set whose leader answers is not lost, unless disks hang: such a leader answers, but cannot commit.
 	hangs := minority && slices.ContainsFunc(s.Failed, func(id api.NodeID) bool { return v.Peers[id].Hung })
 	if !h.doubted {
 		h.ledAt, h.probeAt, h.leader = d.ran, d.ran, 0
@@ -201,23 +202,23 @@ func (d *Detector) failedReplicas(v *View, in *Input, set *SetInput) (failed []a
 	return failed
 }
 
-// inDoubt reports whether only a probe can tell if this node reaches the leader of a set. The witness is the leader
-// that the local replica names. Without a local replica, every replica is a witness.
+// inDoubt reports whether only a probe can tell if this node reaches the leader of a set. That is so if a possible
+// leader is silent, or reports no leader itself. Without a local replica to name the leader, every replica is possible.
 func inDoubt(v *View, in *Input, set *SetInput) bool {
-	witnesses, unknown := set.Replicas, set.Recorded
+	candidates, unknown := set.Replicas, set.Recorded
 	if set.Local {
-		witnesses, unknown = []api.NodeID{set.Leader}, set.Leader == 0
+		candidates, unknown = []api.NodeID{set.Leader}, set.Leader == 0
 	}
 	return unknown || in.findPeer(func(o *PeerInput) bool {
-		doubts := v.Peers[o.ID].Silence >= SuspectAfter || slices.Contains(o.Report.Unreached, set.ID)
-		return doubts && slices.Contains(witnesses, o.ID)
+		doubts := v.Peers[o.ID].Suspect() || slices.Contains(o.Report.Unreached, set.ID)
+		return doubts && slices.Contains(candidates, o.ID)
 	}) != 0
 }
 
-// peerServing returns Set.ServedBy. If all replicas answer, a node without a replica has no worse route than any other.
-// Such a node is then no evidence either, because it notices a missing leader late, or never in release 0.5.0.
+// peerServing returns Set.ServedBy. While a replica is silent, any peer may have a better route. Otherwise only replicas
+// compare their routes: a node without a replica notices a missing leader late, or never in release 0.5.0.
 func peerServing(v *View, in *Input, set *SetInput) api.NodeID {
-	silent := slices.ContainsFunc(set.Replicas, func(id api.NodeID) bool { return v.Peers[id].Silence >= SuspectAfter })
+	silent := slices.ContainsFunc(set.Replicas, func(id api.NodeID) bool { return v.Peers[id].Suspect() })
 	return in.findPeer(func(o *PeerInput) bool {
 		knows := silent || (set.Local && slices.Contains(set.Replicas, o.ID))
 		return knows && o.Report.Serves && !slices.Contains(o.Report.Unreached, set.ID)
@@ -227,7 +228,7 @@ func peerServing(v *View, in *Input, set *SetInput) api.NodeID {
 // Due returns the probes that the latest view needs. The caller must send them.
 func (d *Detector) Due() (p Probes) {
 	for _, peer := range d.view.Peers {
-		p.Reports = p.Reports || peer.Silence >= OverdueAfter
+		p.Reports = p.Reports || peer.Overdue()
 	}
 	for id := range d.view.Sets {
 		h := d.sets[id]

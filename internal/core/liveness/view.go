@@ -48,17 +48,26 @@ type Set struct {
 	Refuses     bool // it is lost and no election is expected, so requests do not wait for one
 }
 
+// UnavailableEverywhere reports whether the set is unavailable at this node, and at all nodes that it reaches.
+func (s Set) UnavailableEverywhere() bool { return s.Unavailable && s.ServedBy == 0 }
+
 // pause is a period in which this process did not run.
 type pause struct{ from, to time.Duration }
 
 // after returns the length of the part of the pause that follows t.
 func (p pause) after(t time.Duration) time.Duration { return max(p.to-max(p.from, t), 0) }
 
-// Silence corrects a peer's measured silence by two pauses of this process: the first since the peer's last answer,
-// because no ping may have been sent before it, and the latest, because an answer may still be unread. A running peer
-// would have answered during any pause between them, so repeated pauses cannot hide a dead peer.
-func (v *View) Silence(id api.NodeID, measured, now time.Duration) time.Duration {
-	return max(measured-v.Peers[id].first.after(now-measured)-v.latest.after(now-measured), 0)
+// PeerAt returns the state of a peer with a silence that was measured after the view was made.
+func (v *View) PeerAt(id api.NodeID, measured, now time.Duration) Peer {
+	return v.withSilence(v.Peers[id], measured, now)
+}
+
+// withSilence sets p.Silence to the measured silence, less two pauses of this process. One is the first pause since the
+// peer's last answer, because no ping may have been sent before it. The other is the latest, because an answer may
+// still be unread. A running peer would have answered between them, so repeated pauses cannot hide a dead peer.
+func (v *View) withSilence(p Peer, measured, now time.Duration) Peer {
+	p.Silence = max(measured-p.first.after(now-measured)-v.latest.after(now-measured), 0)
+	return p
 }
 
 // Resuming reports whether this process has just been paused, even if no observation has shown that yet.
@@ -66,7 +75,8 @@ func (v *View) Resuming(now time.Duration) bool {
 	return now-v.At > PausedAfter || (v.latest.to != 0 && now-v.latest.to < FreshFor)
 }
 
-// WasAway reports whether this node's table may lack what has happened while a set was lost.
+// WasAway reports whether this node's table may be outdated, because the node has started, was paused or
+// was cut off from set 0, and has not synchronized since.
 func (v *View) WasAway(now time.Duration) bool { return !v.current || now-v.At >= AwayAfter }
 
 // JustReturned reports whether a set has been in reach of this running process for less than AwayAfter.
@@ -84,10 +94,10 @@ func (v *View) ServesOtherSet(id api.SetID) bool {
 	return false
 }
 
-// ServesWithout reports whether a set is unavailable at all nodes that this node reaches, while this node serves
-// another set. Its clients would then gain nothing at another node.
+// ServesWithout reports whether a set is unavailable everywhere, while this node serves another set.
+// Its clients would then gain nothing at another node.
 func (v *View) ServesWithout(id api.SetID) bool {
-	return v.Sets[id].Unavailable && v.Sets[id].ServedBy == 0 && v.ServesOtherSet(id)
+	return v.Sets[id].UnavailableEverywhere() && v.ServesOtherSet(id)
 }
 
 // LacksMajority reports whether the replicas that do not fail are no majority. It is false without replicas.
@@ -100,6 +110,12 @@ func LacksMajority(replicas []api.NodeID, fails func(api.NodeID) bool) bool {
 	}
 	return failed > 0 && 2*failed >= len(replicas)
 }
+
+// Overdue reports whether a peer has missed a ping.
+func (p Peer) Overdue() bool { return p.Silence >= OverdueAfter }
+
+// Suspect reports whether requests for a peer must go through a relay, or not at all.
+func (p Peer) Suspect() bool { return p.Silence >= SuspectAfter }
 
 // OutOfReach reports whether requests cannot reach a peer, even through a relay.
 func (p Peer) OutOfReach() bool { return p.Silence >= UnreachableAfter && p.Relay == 0 }

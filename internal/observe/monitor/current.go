@@ -35,12 +35,16 @@ func (m *Monitor) LastCounts(shards ...api.Shard) (sum api.Load) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, shard := range shards {
-		rows := m.lastRows[shard.Set]
-		for i := range rows {
-			if v := &rows[i].Values; rows[i].Shard == shard.ID {
+		last := m.lastRows[shard.Set]
+		for i := range last.rows {
+			if v := &last.rows[i].Values; last.rows[i].Shard == shard.ID {
+				oldest := int64(1000 * v[api.MetricOldest])
+				if oldest > 0 { // the message has aged since the report
+					oldest += (m.cfg.Clock.Mono() - last.at).Milliseconds()
+				}
 				sum.Add(&api.Load{
 					Active: int64(v[api.MetricActive]), Inactive: int64(v[api.MetricLocked]),
-					Delayed: int64(v[api.MetricDelayed]), Oldest: int64(1000 * v[api.MetricOldest]),
+					Delayed: int64(v[api.MetricDelayed]), Oldest: oldest,
 				})
 			}
 		}

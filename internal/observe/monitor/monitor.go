@@ -29,6 +29,8 @@ type Config struct {
 	Interval time.Duration // between samples
 	Clock    clock.Clock
 	Logger   *slog.Logger
+	// Leaderless is liveness.Set.UnavailableEverywhere. Nil means that every set has a leader.
+	Leaderless func(api.SetID) bool
 }
 
 // Monitor is one node's view of the cluster's metrics. Sample and Evaluate must be called from one goroutine. Any goroutine may call
@@ -47,12 +49,17 @@ type Monitor struct {
 
 	mu       sync.Mutex
 	latest   map[api.NodeID]receivedReport
-	lastRows map[api.SetID][]ShardRow // unlike latest, they never expire
+	lastRows map[api.SetID]receivedRows // unlike latest, they never expire
 }
 
 type receivedReport struct {
 	*Report
 	at time.Duration
+}
+
+type receivedRows struct {
+	rows []ShardRow
+	at   time.Duration
 }
 
 // reportTTLIntervals is the number of intervals for which a report is valid, so that one late or lost report does not make its node
@@ -61,7 +68,7 @@ const reportTTLIntervals = 3
 
 // New makes a Monitor. It has no goroutines.
 func New(cfg Config) *Monitor {
-	return &Monitor{cfg: cfg, latest: map[api.NodeID]receivedReport{}, lastRows: map[api.SetID][]ShardRow{}}
+	return &Monitor{cfg: cfg, latest: map[api.NodeID]receivedReport{}, lastRows: map[api.SetID]receivedRows{}}
 }
 
 // Receive stores the newest report of a node, which may be this node.
@@ -70,7 +77,7 @@ func (m *Monitor) Receive(from api.NodeID, r *Report) {
 	defer m.mu.Unlock()
 	m.latest[from] = receivedReport{r, m.cfg.Clock.Mono()}
 	for _, set := range r.Sets {
-		m.lastRows[set.Set] = set.Rows
+		m.lastRows[set.Set] = receivedRows{set.Rows, m.cfg.Clock.Mono()}
 	}
 }
 
@@ -104,13 +111,18 @@ func (m *Monitor) Sample(at time.Time) *Sample {
 		}
 	}
 	m.mu.Unlock()
-	if now-m.sampled > reportTTLIntervals*max(m.cfg.Interval, history.Step) { // this node was paused and has no data for that time
+	if now-m.sampled > reportTTLIntervals*max(m.cfg.Interval, history.Step) { // samples are missing, for example after isolation
 		m.samplesSinceGap, m.evaluator, m.shards = 0, alarm.Evaluator{}, nil
 	}
 	m.sampled = now
 	m.samplesSinceGap++
 	m.idleWatch.update(table)
 	sampled := sampleOf(table, reports, m.shards, &m.idleWatch, &m.keyExpiries, at, m.samplesSinceGap < reportTTLIntervals)
+	for _, set := range table.DataSets() {
+		if m.cfg.Leaderless != nil && m.cfg.Leaderless(set) {
+			sampled.row(history.ClusterKey).Values[api.MetricLeaderless]++
+		}
+	}
 	s.list, s.rows, s.table, s.summarized, m.shards = sampled.list, sampled.historyRows(), table, sampled.summarized, sampled.shards
 	s.partial = len(reports) < len(table.Nodes())
 	m.newest.Store(s)

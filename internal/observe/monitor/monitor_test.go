@@ -135,8 +135,20 @@ func TestSample(t *testing.T) {
 	now.Advance(reportTTLIntervals * history.Step)
 	m.Receive(2, &Report{Interval: history.Step})
 	require.Subset(t, shown(m.Sample(noon)), map[string]string{
-		"queue short": "?", "subscription t/s": "?", "account 1": "?", "node 1": "down=1 replicas-missing=2 ?", "cluster": "down=1 replicas-missing=2 leaderless=1 ?",
-	})
+		"queue short": "?", "subscription t/s": "?", "account 1": "?", "node 1": "down=1 replicas-missing=2 ?", "cluster": "down=1 replicas-missing=2 ?",
+	}, "a missing report does not show that the set has no leader")
+
+	m.cfg.Leaderless = func(api.SetID) bool { return true }
+	m.Receive(1, report(t, new(Meter), 2, 0, nil))
+	require.Equal(t, "leaderless=1", shown(m.Sample(noon))["cluster"], "a recent report does not show that it has one")
+}
+
+func TestOldestMessageOfALostSetKeepsAging(t *testing.T) {
+	z, now := newSetZero(t), manualclock.New(noon)
+	m, q := New(Config{Meta: z, Interval: history.Step, Clock: now, Logger: quiet}), z.queue("q", api.QueueSettings{})
+	m.Receive(1, report(t, new(Meter), 1, 0, map[api.ShardID]api.Load{q: {Active: 30, Oldest: 2000}}))
+	now.Advance(time.Minute)
+	require.Equal(t, api.Load{Active: 30, Oldest: 62_000}, m.LastCounts(api.Shard{ID: q, Set: 1}))
 }
 
 func TestSampleOfAQueueThatIsRelocated(t *testing.T) {

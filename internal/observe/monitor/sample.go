@@ -48,7 +48,7 @@ func sampleOf(
 		table: table, leaders: map[api.SetID]api.NodeID{}, shards: shards{}, before: before, watch: watch,
 		rows: map[history.Key]*history.Row{}, idle: new(history.Row), unreported: map[history.Key]bool{},
 	}
-	latest := s.addSets(reports, early)
+	latest := s.addSets(reports)
 	s.addNodes(reports, early)
 	for _, report := range latest { // after the nodes, whose rows the cluster adds up
 		for i := range report.Rows {
@@ -105,7 +105,7 @@ func addUp(whole, part *history.Row) {
 
 // addSets returns each set's report from the leader with the highest term. Nodes measure at slightly different times, so two sets may
 // both report a shard that is being handed over.
-func (s *sampler) addSets(reports map[api.NodeID]*Report, early bool) (list []*SetReport) {
+func (s *sampler) addSets(reports map[api.NodeID]*Report) (list []*SetReport) {
 	latest := map[api.SetID]*SetReport{}
 	for node, report := range reports {
 		for i, set := range report.Sets {
@@ -114,16 +114,9 @@ func (s *sampler) addSets(reports map[api.NodeID]*Report, early bool) (list []*S
 			}
 		}
 	}
-	cluster := s.row(history.ClusterKey)
 	for _, set := range s.table.Sets() {
-		switch report := latest[set.ID]; {
-		case report != nil:
+		if report := latest[set.ID]; report != nil {
 			list = append(list, report)
-		case set.ID == api.ControllerSet:
-		case early:
-			cluster.Unknown |= 1 << api.MetricLeaderless
-		default:
-			cluster.Values[api.MetricLeaderless]++
 		}
 	}
 	return list

@@ -36,34 +36,31 @@ type View struct {
 	Others     []api.NodeID                   // nodes to ask if no replica leads; after a recovery the metadata may be stale
 	Leader     api.NodeID                     // according to this node's replica; 0: unknown, or there is no replica
 	LastLeader api.NodeID                     // the node that last answered as leader; 0: none
-	Quiet      func(api.NodeID) time.Duration // how long a node has been silent
+	Peer       func(api.NodeID) liveness.Peer // the state of another node
 	Random     func(n int64) int64            // [0, n)
 	Exited     func(api.NodeID) bool          // reports whether a node's process is known to have ended
 	Validity   *expiry.Validity               // of requests to the set
 
 	// Lost says that the set is known to be lost. Each replica is still asked once, because the set may be back.
 	Lost bool
-
-	// Relay returns a responsive node that has contact with the given silent node, or 0 if none is known. It may be nil.
-	Relay func(api.NodeID) api.NodeID
 }
 
 // responsive reports whether a node may be sent requests.
 func (v *View) responsive(node api.NodeID) bool {
-	return node == v.Self || v.Quiet(node) < liveness.SuspectAfter
+	return node == v.Self || !v.Peer(node).Suspect()
 }
 
 // relay returns the node that must relay requests to a node, or 0 if that node is responsive or no relay is known.
 func (v *View) relay(node api.NodeID) api.NodeID {
-	if v.Relay == nil || v.responsive(node) {
+	if v.responsive(node) {
 		return 0
 	}
-	return v.Relay(node)
+	return v.Peer(node).Relay
 }
 
-// outOfReach is liveness.Peer.OutOfReach with the silence of this moment.
+// outOfReach reports whether requests cannot reach a node, even through a relay.
 func (v *View) outOfReach(node api.NodeID) bool {
-	return node != v.Self && liveness.Peer{Silence: v.Quiet(node), Relay: v.relay(node)}.OutOfReach()
+	return node != v.Self && v.Peer(node).OutOfReach()
 }
 
 // Step is what to do next: ask Node, back off, or answer with Err.
