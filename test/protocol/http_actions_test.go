@@ -262,7 +262,7 @@ func TestHTTPGroupSettings(t *testing.T) {
 
 		require.Contains(t, r.do("SetQueueAttributes", "queueName=q", "fifo=false"), "cannot be changed")
 		require.Contains(t, r.do("SetQueueAttributes", "queueName=q", "shards=2"), "cannot be set later")
-		require.Contains(t, r.do("CreateQueue", "queueName=r", "shards=2", "maxInFlight=1"), "can be created with several shards")
+		require.Contains(t, r.do("CreateQueue", "queueName=r", "shards=2", "maxInFlight=1"), "must have a single shard")
 		require.Contains(t, r.do("CreateQueue", "queueName=r", "fifo=true", "shards=33"), "(10350)")
 		require.Contains(t, r.do("CreateQueue", "queueName=r", "fifo=yes"), "(10360)")
 		r.ok("CreateQueue", "queueName=r.fifo", "fifo=true")

@@ -143,7 +143,11 @@ func (v *pageRequest) consequences(l *adminapi.Layout) (says []string) {
 			says = append(says, v.t("place.takes", s.Ordinal, s.Set))
 		}
 		for _, s := range r.From {
-			if !slices.ContainsFunc(r.To, func(target adminapi.Shard) bool { return target.Ordinal == s.Ordinal }) {
+			switch {
+			case slices.ContainsFunc(r.To, func(target adminapi.Shard) bool { return target.Ordinal == s.Ordinal }):
+			case s.Stays:
+				says = append(says, v.t("place.keepsLinked", s.Ordinal, s.Set, messages(s)))
+			default:
 				says = append(says, v.t("place.keeps", s.Ordinal, s.Set, messages(s)))
 			}
 		}

@@ -126,7 +126,9 @@ var adviceTable = []errorAdvice{
 		"with: cmq queue set {queue} --max-messages N; an operator can raise the account's quota with: cmq account limit"},
 	{err: api.ErrTooMany, problem: "the queue has its maximum number of messages in flight",
 		advice: "delete the messages that consumers have finished processing, or raise the limit with: cmq queue set {queue} --max-in-flight N"},
-	{err: api.ErrDiskFull, advice: "receiving and deleting messages frees space; an operator can see details with: cmq doctor --admin http://HOST:PORT"},
+	{err: api.ErrMemoryFull, advice: "receiving and deleting such messages frees memory; plain messages are still accepted"},
+	{err: api.ErrDiskFull, anyReason: true,
+		advice: "receiving and deleting messages frees space; an operator can see details with: cmq doctor --admin http://HOST:PORT"},
 	{err: api.ErrHandleInvalid, advice: "the visibility timeout has ended, or the message is already deleted; receive it again to get a new handle"},
 	{err: api.ErrHandleFormat, problem: "this is not a receipt handle", advice: "the handle is in the second column of: cmq receive"},
 

@@ -63,6 +63,11 @@ func definitionsNode(all *Set, withPauses bool) *yaml.Node {
 func (q *queueDefinition) exported(model *deadLetterModel) []settings.Item {
 	complete := *q
 	complete.settings.AWSRules = new(settings.HasAWSName(q.name) || settings.DerefOrZero(q.settings.VisibilityTimeout) == 0 || model.breaksPublishedRules(q.name))
+	keyed := settings.DerefOrZero(q.settings.FIFO) || settings.DerefOrZero(q.settings.DedupWindow) > 0 ||
+		settings.DerefOrZero(q.settings.MaxInFlightPerGroup) > 0
+	if !keyed { // the shards of a standard queue are placement, and a cluster without a link would refuse them
+		complete.settings.Shards = nil
+	}
 	return slices.DeleteFunc(complete.list(), func(s settings.Item) bool { return s.Key == "dedup-id-optional" && s.Empty })
 }
 

@@ -32,6 +32,9 @@ func (s *State) checkKeyedChange(q *api.Queue, a *api.QueueAttributes) *api.Erro
 	case !a.Keyed():
 	case relocating && r.Method == api.Sealing:
 		return api.ErrUnsupported("a queue cannot get deduplication or maxInFlightPerGroup while it is being split, merged or moved by sealing; wait until that ends")
+	case len(q.Shards) > 1 && q.Attributes.Assigned():
+		return api.ErrUnsupported("a queue that got several shards while it was linked keeps them, " +
+			"so it cannot get deduplication or maxInFlightPerGroup; create a new queue")
 	case len(q.Shards) > 1:
 		return api.ErrUnsupported("only a queue with a single shard can get deduplication or maxInFlightPerGroup; merge it, and wait until its sealed shards are retired")
 	}

@@ -20,7 +20,10 @@ func (c *call) createQueue(ctx context.Context) error {
 		return refusal
 	}
 	linked := c.otherSite().Number != 0 && c.backend().SharedLevel() >= api.FeatureAssignments
-	if settings.Shards > 1 && !attributes.Keyed() && (!linked || attributes.MaxInFlight == 1) {
+	if settings.Shards > 1 && !attributes.Keyed() && attributes.MaxInFlight == 1 {
+		return api.ErrUnsupported("a queue that keeps the order of its messages (maxInFlight is 1) must have a single shard")
+	}
+	if settings.Shards > 1 && !attributes.Keyed() && !linked {
 		return api.ErrUnsupported("only a queue that is FIFO, deduplicates or has maxInFlightPerGroup can be created with several shards; " +
 			"other queues are split when their load requires it")
 	}
