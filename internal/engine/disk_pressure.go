@@ -29,6 +29,18 @@ func (m *Machine) SetSpace(level set.Space) {
 	}
 }
 
+// diskRefuses reports whether the disks are too full for a call. A shard that a linked queue has left must still say
+// what it has stored, or its sources and sessions could not continue on the set with room.
+func (m *Machine) diskRefuses(call api.Call) bool {
+	if transfer, ok := call.(*api.Transfer); ok && transfer.Query {
+		return false
+	}
+	if send, ok := call.(*api.Send); ok && send.RepeatOnly { // its bodies enter the log
+		return m.space >= set.SpaceHard
+	}
+	return m.diskTooFullFor(call.Kind())
+}
+
 func (m *Machine) refuseFull(c *Call) {
 	m.stats.Full.Add(1)
 	c.refuse(api.ErrDiskFull)

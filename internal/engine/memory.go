@@ -131,7 +131,7 @@ func takesMemory(call api.Call) bool {
 	}
 	switch call := call.(type) {
 	case *api.Send:
-		return call.Undelayed() < len(call.Bodies) || slices.ContainsFunc(call.Attributes, hasKeys)
+		return !call.RepeatOnly && (call.Undelayed() < len(call.Bodies) || slices.ContainsFunc(call.Attributes, hasKeys))
 	case *api.Publish:
 		return slices.ContainsFunc(call.Attributes, hasKeys)
 	}

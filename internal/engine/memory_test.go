@@ -120,3 +120,17 @@ func TestSendsWaitWhileNewReferencesFillTheirShareOfMemory(t *testing.T) {
 	require.ErrorIs(t, refused.err, api.ErrBusy)
 	require.Len(t, r.receive(1), 1)
 }
+
+func TestFullShardStillSaysWhatItHasStored(t *testing.T) {
+	r := newRigWithMemory(t, new(Memory), func(a *api.ShardAttributes) { a.Assignment.Active = "\x20" })
+	r.m.SetPeerPressure(set.MemoryFull)
+	r.m.SetSpace(set.SpaceSoft)
+	repetition := keyedSend(0, 1, "x", asGroup)
+	send := repetition.Call.(*api.Send)
+	send.Session, send.RepeatOnly = api.Session{ID: 7, Epoch: 1, Number: 1}, true
+	require.ErrorIs(t, r.do(repetition).Err, api.ErrSession)
+
+	r.m.SetSpace(set.SpaceHard)
+	query := &api.Transfer{From: api.QueueID(99).Shard(0), Query: true}
+	require.ErrorIs(t, r.do(api.Request{Call: query}).Err, api.ErrSealed)
+}

@@ -54,7 +54,7 @@ func (m *Machine) submit(now int64, c *Call, req api.Request, done resultHandler
 	if m.b.HasOwnerships() && m.guard.reject(c) {
 		return
 	}
-	if m.diskTooFullFor(req.Call.Kind()) {
+	if m.diskRefuses(req.Call) {
 		m.refuseFull(c)
 		return
 	}

@@ -78,6 +78,10 @@ func (c *call) store(ctx context.Context, t *retrier) (*api.Reply, error) {
 	return nil, cmp.Or(full, lost)
 }
 
+// reasonSessionEnded is the reason of broker.ErrSessionEnded. Clients get api.ReasonSetLost instead, because the SDK,
+// from release 0.5.0 on, then sends the batch again in a new session.
+const reasonSessionEnded = "session_ended"
+
 // repeatAtFormerOwners handles a send whose session is unknown. A new api.Assignment ends the sessions whose keys get
 // another owner, but the shard that has such a session still answers for the requests that it has stored.
 func (c *call) repeatAtFormerOwners(ctx context.Context, t *retrier, refusal error) (*api.Reply, error) {
@@ -88,8 +92,12 @@ func (c *call) repeatAtFormerOwners(ctx context.Context, t *retrier, refusal err
 	req, repetition := c.req, *send
 	req.Call, repetition.RepeatOnly = &repetition, true
 	for _, shard := range t.q.FormerOwners(api.DedupKey(send.Session.ID)) {
-		if reply, err := t.ask(ctx, shard, req); err == nil {
+		reply, err := t.ask(ctx, shard, req)
+		if err == nil {
 			return reply, nil
+		}
+		if answer, ok := errors.AsType[*api.Error](err); ok && answer.Reason == reasonSessionEnded {
+			return nil, answer.Variant(api.ReasonSetLost, answer.Phrase)
 		}
 	}
 	return nil, refusal

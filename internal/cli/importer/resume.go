@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/backoff"
 	"github.com/opencmq/cmq/internal/cli/exit"
 	"github.com/opencmq/cmq/internal/cli/interrupt"
@@ -238,7 +239,8 @@ func (b *bookmark) savePending(requests [][]inputMessage, line int) error {
 			at.Sum = at.Sum.extend(&some[k])
 		}
 	}
-	if at.Number == b.saved.Number && slices.Equal(at.Requests, b.saved.Requests) && bytes.Equal(at.Sum, b.saved.Sum) {
+	sameStart := at.Session == b.saved.Session && at.Number == b.saved.Number
+	if sameStart && slices.Equal(at.Requests, b.saved.Requests) && bytes.Equal(at.Sum, b.saved.Sum) {
 		return nil // the saved checkpoint already describes these requests
 	}
 	return b.write(at)
@@ -285,6 +287,9 @@ func (b *bookmark) send(ctx context.Context, some []inputMessage) (result client
 		if err == nil {
 			break
 		}
+		if needsNewSession(err) {
+			return result, err
+		}
 		if errors.Is(err, client.ErrSession) || errors.Is(err, client.ErrRequestOld) {
 			return result, b.sessionLost(some)
 		}
@@ -309,6 +314,12 @@ func (b *bookmark) send(ctx context.Context, some []inputMessage) (result client
 		b.current.Sum = b.current.Sum.extend(&some[i])
 	}
 	return result, nil
+}
+
+// needsNewSession reports whether a split or merge has ended the session, and no attempt has stored the request.
+func needsNewSession(err error) bool {
+	refusal, ok := errors.AsType[*client.Error](err)
+	return ok && refusal.Is(client.ErrSession) && refusal.Reason == api.ReasonSetLost
 }
 
 // waitBackoff waits after a failed attempt. The wait grows with each attempt, and is at least as long as err demands. It returns

@@ -230,6 +230,12 @@ func (s *sender) sendRequests(ctx context.Context, all [][]inputMessage) error {
 			s.progress.update()
 			continue
 		}
+		if s.bookmark != nil && needsNewSession(err) { // requests are sent one by one, so no later one is stored either
+			if err := s.bookmark.openSession(ctx); err != nil {
+				return s.failureAt(some, err, true)
+			}
+			return s.sendRequests(ctx, all[i:])
+		}
 		if s.repeating && refusedForGood(err) {
 			return s.bookmark.repetitionRefused(some, s.explainSize(ctx, some, err))
 		}

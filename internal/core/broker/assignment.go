@@ -1,6 +1,23 @@
 package broker
 
-import "github.com/opencmq/cmq/internal/api"
+import (
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/queue"
+)
+
+// ErrSessionEnded says that the shard with the session has not stored the request, and never will.
+var ErrSessionEnded = api.ErrSession.Variant("session_ended",
+	api.Phrasef("the queue's shards have changed, and the request was not stored; send it in a new producer session"))
+
+// rejectRequest refuses a send with RepeatOnly that repeats nothing. It records an empty result, so that a delayed
+// attempt is refused too. The producer can then send the messages in another session without a duplicate.
+func (s *shard) rejectRequest(of api.Session) *api.Error {
+	if of.ID == 0 {
+		return api.ErrSession
+	}
+	s.RecordRequest(of, queue.Sent{})
+	return ErrSessionEnded
+}
 
 // Assigned reports whether the shard is here and follows an api.Assignment.
 func (b *Broker) Assigned(id api.ShardID) bool {

@@ -13,7 +13,7 @@ func (b *Broker) send(s *shard, op *command.Op, c *api.Send, r *Result, out *Out
 		return
 	}
 	if c.RepeatOnly {
-		r.Err = api.ErrSession
+		r.Err = s.rejectRequest(c.Session)
 		return
 	}
 	if room := s.Room(op.N); c.Joined && 0 < room && room < op.N {
@@ -79,6 +79,9 @@ func (b *Broker) idOf(slot uint16) api.MsgID {
 // it is.
 func (b *Broker) repeated(s *shard, of api.Session, r *Result) bool {
 	answer, known, err := s.LookupRequest(of)
+	if known && answer == (queue.Sent{}) { // see rejectRequest
+		err = ErrSessionEnded
+	}
 	r.Err = err
 	r.Set, r.Index, r.FirstSlot, r.N = answer.Set, answer.Index, answer.Slot, answer.N
 	return known || err != nil

@@ -218,6 +218,9 @@ func TestRepetitionsAreStoredOnceAcrossTheSplitOfALinkedQueue(t *testing.T) {
 		session.Number++
 		_, err = calls.SendOnce(ctx, "1", "q", body, 0, session)
 		require.ErrorIs(t, err, api.ErrSession)
+		delayed := api.Request{Shard: transfer.Shard, Call: &api.Send{Bodies: body, Session: session}}
+		_, err = api.RefusalToError(p.A.Router.Here(ctx, delayed))
+		require.ErrorIs(t, err, api.ErrSession, "the rejection is permanent")
 
 		_, err = api.RefusalToError(p.A.Router.Here(ctx, transfer))
 		require.ErrorIs(t, err, api.ErrSealed)
