@@ -45,6 +45,7 @@ type link struct {
 	lastReply atomic.Int64 // time of the peer's latest answer, in nanoseconds since Transport.started
 	suspect   atomic.Bool  // AbortCalls was called, and the peer has not answered on this link since; see reconnect.go
 	roundTrip atomic.Int64 // of the latest hello, in nanoseconds
+	pings     atomic.Int64 // control link only: the unanswered pings of the latest connection
 	activity  activity
 
 	saturation saturation                 // bulk link only
@@ -225,6 +226,10 @@ func (l *link) connected(ctx context.Context, w *wire) error {
 		defer l.window.Store(nil)
 		wake.Signal(l.queue.wake) // for the items that the previous connection's window has held back
 	}
+	if l.kind == control {
+		l.pings.Store(0)
+		w.pings = &l.pings
+	}
 	wg.Go(func() { end(l.read(w)) })
 	if l.kind != control && l.t.echoes(l.to) {
 		if err := w.send(typeEcho, padding[:]); err != nil { // the probe that stall.Detector requires
@@ -285,6 +290,9 @@ func (l *link) read(w *wire) error {
 		case err != nil:
 			return err
 		case h.typ == typePong:
+			if l.kind == control {
+				l.pings.Add(-1)
+			}
 			l.markAlive()
 			l.t.stamps.observe(&w.peerClock, payload)
 		case h.typ == typeEcho && w.bulk != nil && len(payload) == markSize:

@@ -148,7 +148,9 @@ func TestIncomingConnectionTriggersRedial(t *testing.T) {
 
 // distantPair connects two nodes with TLS. As in a node, each aborts its calls while the other is silent. impair affects
 // both directions.
-func distantPair(t *testing.T, dials *atomic.Int64) (a, b *transport.Transport, impair func(memnet.Link) (heal func())) {
+func distantPair(t *testing.T, dials *atomic.Int64, options ...func(*transport.Config)) (
+	a, b *transport.Transport, impair func(memnet.Link) (heal func()),
+) {
 	n := &memnet.Network{Buffer: 1 << 20}
 	hosts := []*memnet.Host{n.NewHost(), n.NewHost()}
 	la, err := hosts[0].Listen("a")
@@ -157,6 +159,9 @@ func distantPair(t *testing.T, dials *atomic.Int64) (a, b *transport.Transport, 
 	require.NoError(t, err)
 	a, b, _, _ = pairOn(t, la, lb, func(c *transport.Config) {
 		withSecret("secret")(c)
+		for _, option := range options {
+			option(c)
+		}
 		c.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
 			conn, err := hosts[c.Node-1].Dial(ctx, network, addr)
 			if err == nil {

@@ -13,6 +13,9 @@ import (
 // A peer is stalled if it answers on the control connection while its bulk or call connection delivers nothing; package stall decides
 // that. The transport then behaves as if the link were cut: it drops all messages for the peer, and SilentFor grows. So the mechanisms for
 // a cut link apply. A leader without a majority steps down and gets no votes, and requests go through a third node.
+//
+// A peer is also stalled while its round trip stays above stallDetectionTime. Pings overlap, so its pongs arrive as
+// regularly as those of a healthy peer, but requests expire on their way to it.
 
 // activity collects the stall.Activity of a link. The reader and the writer set the flags, and each check clears them.
 type activity struct{ sent, received, echoed atomic.Bool }
@@ -27,7 +30,13 @@ var padding [stall.ProbeBytes]byte
 // Stalled reports whether a peer answers pings, but larger data does not get through.
 func (t *Transport) Stalled(id api.NodeID) bool {
 	p := (*t.links.Load())[id]
-	return p != nil && p.stalled() && t.controlSilence(p) < t.cfg.IdleTimeout/4
+	return p != nil && p.stalled() && t.controlSilence(p) < t.cfg.IdleTimeout/4 && !t.answersLate(p)
+}
+
+// answersLate reports whether the peer's pongs are more than stallDetectionTime behind. It counts pings instead of
+// reading a clock, so that a pause of this process does not count.
+func (t *Transport) answersLate(p *peer) bool {
+	return time.Duration(p.link[control].pings.Load())*t.cfg.PingInterval > stallDetectionTime
 }
 
 func (p *peer) stalled() bool { return p.stalledSince.Load() != 0 }
@@ -54,11 +63,15 @@ func (t *Transport) watchStalls(ctx context.Context, id api.NodeID, p *peer) {
 	defer ticks.Stop()
 	bulkData, calls := stall.Detector{Periodic: true}, stall.Detector{}
 	var controlCalls stall.Detector
+	lateChecks := 0 // at which the peer has answered late, since it last kept up
 	for tick := 0; ; tick++ {
 		select {
 		case <-ticks.C:
 		case <-ctx.Done():
 			return
+		}
+		if !t.answersLate(p) {
+			lateChecks = 0
 		}
 		switch {
 		case !t.echoes(id):
@@ -66,6 +79,9 @@ func (t *Transport) watchStalls(ctx context.Context, id api.NodeID, p *peer) {
 		case t.controlSilence(p) < 2*t.cfg.PingInterval:
 			if tick%saturatedSlowdown != 0 && (p.inbound.active() || p.link[bulk].saturation.active()) {
 				continue
+			}
+			if t.answersLate(p) {
+				lateChecks++
 			}
 			p.link[bulk].checkStall(&bulkData)
 			p.link[call].checkStall(&calls)
@@ -75,7 +91,7 @@ func (t *Transport) watchStalls(ctx context.Context, id api.NodeID, p *peer) {
 			calls.Interrupt()
 			controlCalls.Interrupt()
 		}
-		t.setStalled(id, p, bulkData.Stalled() || calls.Stalled())
+		t.setStalled(id, p, bulkData.Stalled() || calls.Stalled() || lateChecks >= stall.Checks)
 	}
 }
 
@@ -99,6 +115,11 @@ func (t *Transport) setStalled(id api.NodeID, p *peer, stalled bool) {
 	case stalled == p.stalled():
 	case stalled:
 		p.stalledSince.Store(int64(max(time.Since(t.started)-stallDetectionTime, 1)))
+		if t.answersLate(p) {
+			t.log.Warn("the peer answers too late, so it counts as unreachable; check the latency of the network",
+				"peer", uint64(id), "limit", stallDetectionTime)
+			return
+		}
 		t.log.Warn("the peer answers pings, but larger packets do not get through, so it counts as unreachable; "+
 			"check the MTU of both nodes and of the network between them", "peer", uint64(id))
 	default:

@@ -3,6 +3,7 @@ package transport_test
 import (
 	"context"
 	"net"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -52,6 +53,33 @@ func TestSlowConnectionIsNotStalled(t *testing.T) {
 			}
 			require.Len(t, hb.arrivals, 1)
 			require.Zero(t, a.Counters().Lost.Load())
+		})
+	}
+}
+
+func TestPeerThatKeepsAnsweringLateIsSilent(t *testing.T) {
+	for roundTrip, silent := range map[time.Duration]bool{time.Second: false, 2 * time.Second: true, 3 * time.Second: true} {
+		t.Run(roundTrip.String(), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				newest := func(c *transport.Config) { c.Self.Level = uint16(api.NewestLevel) }
+				a, _, impair := distantPair(t, new(atomic.Int64), newest)
+				// The link is busy and slows down gradually, so that no connection is ever silent.
+				heal := func() {}
+				for step := range time.Duration(100) {
+					heal()
+					heal = impair(memnet.Link{Latency: min(step*50*time.Millisecond, roundTrip/2)})
+					a.Send(2, 1, raftMessage(raftpb.MsgApp, 1, []byte("entry")))
+					<-time.After(300 * time.Millisecond)
+					synctest.Wait()
+					if step >= 40 {
+						require.Equal(t, silent, a.SilentFor(2) > time.Second, "step %d", step)
+						require.False(t, a.Stalled(2), "the MTU is not the cause")
+					}
+				}
+				heal()
+				<-time.After(10 * time.Second)
+				require.Less(t, a.SilentFor(2), 300*time.Millisecond)
+			})
 		})
 	}
 }

@@ -27,6 +27,7 @@ type wire struct {
 	sent      *atomic.Bool     // set when a message or a call is written; may be nil
 	bulk      *bulkOrder       // only at the dialler of a bulk connection
 	terms     *terms           // only at the dialler
+	pings     *atomic.Int64    // incremented for each ping that is written; may be nil
 }
 
 const (
@@ -60,6 +61,7 @@ func (w *wire) write(q *queue, tick <-chan time.Time, stop <-chan struct{}) erro
 				runtime.Gosched() // lets runnable goroutines queue their frames too; with 64 callers that cuts the writes to a third
 			}
 		case <-tick:
+			w.countPing()
 			e.plain(typePing, 0, nil)
 		case <-stop:
 			return net.ErrClosed
@@ -80,6 +82,12 @@ func (w *wire) write(q *queue, tick <-chan time.Time, stop <-chan struct{}) erro
 	}
 }
 
+func (w *wire) countPing() {
+	if w.pings != nil {
+		w.pings.Add(1)
+	}
+}
+
 // writeItems writes the items and returns how many of them may have been sent.
 func (w *wire) writeItems(e *encoder, items []item) (n int, err error) {
 	if w.sent != nil && slices.ContainsFunc(items, func(it item) bool { return it.typ != typePing && it.typ != typeEcho }) {
@@ -89,6 +97,9 @@ func (w *wire) writeItems(e *encoder, items []item) (n int, err error) {
 		if w.terms != nil && w.terms.isStaleAppend(&items[i]) {
 			w.counters.Dropped.Add(1)
 			continue
+		}
+		if items[i].typ == typePing {
+			w.countPing()
 		}
 		if err := e.item(&items[i]); err != nil {
 			return i + 1, err
