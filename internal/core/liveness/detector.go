@@ -84,6 +84,7 @@ func New(self api.NodeID, now time.Duration) *Detector {
 func (d *Detector) Observe(in *Input) *View {
 	old := d.view
 	v := &View{At: in.Now, Peers: map[api.NodeID]Peer{}, Sets: map[api.SetID]Set{}, latest: old.latest}
+	v.peerIDs, v.setIDs = make([]api.NodeID, 0, len(in.Peers)+1), make([]api.SetID, len(in.Sets))
 	ran := in.Now - old.At
 	if ran > PausedAfter {
 		ran, v.latest = Ping, pause{old.At + Ping, in.Now}
@@ -92,6 +93,7 @@ func (d *Detector) Observe(in *Input) *View {
 	d.judgePeers(v, in)
 	v.Isolated = len(in.Sets) > 0
 	for i := range in.Sets {
+		v.setIDs[i] = in.Sets[i].ID
 		s := d.judgeSet(v, in, &in.Sets[i])
 		v.Sets[in.Sets[i].ID], v.Isolated = s, v.Isolated && s.OutOfReach
 	}
@@ -113,6 +115,7 @@ func (d *Detector) judgePeers(v *View, in *Input) {
 		hung = slices.Clone(in.Own.Hung)
 	}
 	for i, o := range in.Peers {
+		v.peerIDs = append(v.peerIDs, o.ID)
 		p := Peer{Exited: o.Exited, first: d.view.Peers[o.ID].first}
 		if v.latest != d.view.latest && p.first.after(in.Now-o.Silence) == 0 {
 			p.first = d.view.latest
@@ -124,8 +127,9 @@ func (d *Detector) judgePeers(v *View, in *Input) {
 		}
 		hung = append(hung, in.Peers[i].Report.Hung...)
 	}
-	v.Peers[d.self] = Peer{}
-	for id, p := range v.Peers {
+	v.peerIDs = append(v.peerIDs, d.self)
+	for _, id := range v.peerIDs {
+		p := v.Peers[id]
 		p.Hung = slices.Contains(hung, id)
 		p.Relay = in.findPeer(func(o *PeerInput) bool { return slices.Contains(o.Report.Reached, id) })
 		v.Peers[id] = p
@@ -227,10 +231,11 @@ func peerServing(v *View, in *Input, set *SetInput) api.NodeID {
 
 // Due returns the probes that the latest view needs. The caller must send them.
 func (d *Detector) Due() (p Probes) {
-	for _, peer := range d.view.Peers {
+	for _, id := range d.view.peerIDs {
+		peer := d.view.Peers[id]
 		p.Reports = p.Reports || peer.Overdue()
 	}
-	for id := range d.view.Sets {
+	for _, id := range d.view.setIDs {
 		h := d.sets[id]
 		p.Reports = p.Reports || h.doubted
 		if h.doubted && !h.probing && d.ran >= h.probeAt {

@@ -16,8 +16,10 @@ type View struct {
 	MetadataLost bool          // set 0 is unavailable, and not just electing a leader
 	MetadataAge  time.Duration // how long this process has run without news from a leader of set 0
 
-	current bool  // the table was synchronized after the latest absence of this node
-	latest  pause // of this process
+	peerIDs []api.NodeID // the keys of Peers
+	setIDs  []api.SetID  // the keys of Sets
+	current bool         // the table was synchronized after the latest absence of this node
+	latest  pause        // of this process
 }
 
 // Peer is the state of a node. This node is listed too, and is never silent.
@@ -86,7 +88,8 @@ func (v *View) JustReturned(id api.SetID, now time.Duration) bool {
 
 // ServesOtherSet reports whether a set other than the given one has a leader for this node, or may be electing one.
 func (v *View) ServesOtherSet(id api.SetID) bool {
-	for other, s := range v.Sets {
+	for _, other := range v.setIDs {
+		s := v.Sets[other]
 		if other != id && !s.OutOfReach && !s.Exited && !s.Unavailable {
 			return true
 		}
