@@ -46,3 +46,23 @@ func TestDeadLetterByIDMayOvertakeButIsNotOvertaken(t *testing.T) {
 		require.Equal(t, violation, violates(st, "G5"))
 	}
 }
+
+func TestDeleteByReceiptDoesNotShowThatAPurgedMessageRemained(t *testing.T) {
+	for name, row := range map[string]struct {
+		purged               time.Duration
+		byReceipt, violation bool
+	}{
+		"purged between the receives":     {30 * ms, true, false},
+		"CMQ refuses a purged handle":     {30 * ms, false, true},
+		"purged before the first receive": {5 * ms, true, true},
+		"purged after the second receive": {55 * ms, true, true},
+	} {
+		st := newBuilder(fifo)
+		first := st.receive(20*ms, st.sendTo(10*ms, "g", "a"), 0, 1)
+		st.clear(row.purged, "q")
+		st.receive(50*ms, st.sendTo(40*ms, "g", "b"), 0, 1)
+		st.delete(60*ms, first)
+		st.Ops[len(st.Ops)-1].ByReceipt = row.byReceipt
+		require.Equal(t, row.violation, violates(st, "G2"), name)
+	}
+}

@@ -185,6 +185,10 @@ func (c *checker) checkGroupOrder(q *queue, list []groupDelivery) {
 			if later == nil || !earlier.precedes(d) || d.followsInReply(earlier.ID) {
 				continue
 			}
+			purged := later.Kind == Delete && later.ByReceipt && q.mayBePurgedBetween(earlier.op, d.op)
+			if c.exempt(purged, "SQS acknowledges the delete of a purged message") {
+				continue
+			}
 			if !c.exempt(q.mayHaveRestored(earlier.message, d.op, later), "a rewind may have restored a message of a group") {
 				c.violation("G2", "%s: receive %d got message %d of group %q, although the earlier message %d was still there for %s %d",
 					q.name, d.op.ID, d.ID, d.sent.keys.GroupID, earlier.ID, later.Kind, later.ID)

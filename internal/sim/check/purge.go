@@ -35,3 +35,13 @@ func (c *checker) storedBy(m *message, queue string) time.Duration {
 	}
 	return first
 }
+
+// mayBePurgedBetween reports whether a purge may have taken effect after one operation and before another.
+func (q *queue) mayBePurgedBetween(first, second *Op) bool {
+	for _, purge := range q.clears {
+		if purge.LatestEffect() >= first.Call && purge.Call <= second.Return {
+			return true
+		}
+	}
+	return false
+}
