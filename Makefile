@@ -57,9 +57,10 @@ race: ## the concurrent packages and the scenarios of whole nodes, with the race
 	@CGO_ENABLED=1 RAPID_CHECKS=20 RAPID_STEPS=15 $(GO) $(GOTEST) -race -p 2 -cpu 1 -parallel 4 $(CONCURRENT)
 
 # go test must not reuse results here: it does not know that these tests depend on the cmq program that they build.
-# The two longest packages are named so that they start first. Each package runs once. make test has run SCENARIOS.
+# One package runs at a time, because the load of one would starve the nodes of another until they lose contact.
+# The two busiest are named so that they run first, beside steps of low priority. make test has run SCENARIOS.
 integration: ## the tests below test/ at the large size: commands, real processes, upgrades and CMQ's SDKs
-	CMQ_TEST_SIZE=large $(GO) $(GOTEST) -tags integration -count 1 -p 4 -parallel 6 ./test/upgrade ./test/e2e \
+	CMQ_TEST_SIZE=large $(GO) $(GOTEST) -tags integration -count 1 -p 1 -parallel 4 ./test/upgrade ./test/e2e \
 	  $(filter-out $(addprefix %/,$(SCENARIOS)),$(shell $(GO) list -tags integration ./test/...))
 
 aws: ## the tests with the AWS SDK for Go

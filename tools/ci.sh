@@ -4,7 +4,7 @@ set -uo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit
 
 # After make test has run alone, two of these steps run at a time, because many tests wait more than they compute.
-steps=(integration lint race aws browser sim)
+steps=(integration lint sim race aws browser)
 logs=.build/ci
 
 # cmq is compiled with the flags of a release, so the tests and the release build of test/packaging share the cache.
