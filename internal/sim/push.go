@@ -329,6 +329,7 @@ func (c *pusher) close() {
 // ask sends a request of the scheduler to the queue, and records it in the history.
 func (c *pusher) ask(of api.Request, then func(*api.Reply, error)) *queueRequest {
 	req, lock := of, time.Duration(0)
+	result, reported := of.By.PushResult()
 	var op *check.Op // nil if the request changes nothing
 	switch call := of.Call.(type) {
 	case *api.Receive:
@@ -338,7 +339,7 @@ func (c *pusher) ask(of api.Request, then func(*api.Reply, error)) *queueRequest
 	case *api.Watch:
 		req = of.WithWait(toClusterTime(call.Wait))
 	case *api.Delete:
-		op = &check.Op{Kind: check.Delete, Handles: call.Handles}
+		op = &check.Op{Kind: check.Delete, Handles: call.Handles, GivesUp: reported && !result.Accepted}
 	case *api.Release:
 		op = &check.Op{Kind: check.Release, Handles: call.Handles}
 	case *api.ChangeVisibility:
@@ -352,7 +353,6 @@ func (c *pusher) ask(of api.Request, then func(*api.Reply, error)) *queueRequest
 	if op != nil {
 		c.invoke(op)
 	}
-	result, reported := of.By.PushResult()
 	if reported {
 		req.By = caller(c.id).Caller().WithPushResult(result)
 	}

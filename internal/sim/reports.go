@@ -161,7 +161,9 @@ func (t *clientView) add(op *check.Op, shard api.ShardID, undone, repeated bool,
 	for i, h := range op.Handles {
 		if m := (messageRef{shard, ids[handleKey{op.Queue, h}]}); op.Kind == check.Delete && doubtful {
 			t.mayDelete[m] = true
-			if undone && op.Done[i] {
+			if undone && op.Done[i] && op.GivesUp {
+				t.received[m] = op // from level 5 it stays, as a failed message, and is reported as delivered
+			} else if undone && op.Done[i] {
 				t.deleted[m] = op
 			}
 		}

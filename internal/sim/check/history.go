@@ -88,7 +88,7 @@ type Op struct {
 	SQSRules  bool            `json:"sqs_rules,omitempty"`  // of a Receive: it has api.AllReceiveOptions
 	ByReceipt bool            `json:"by_receipt,omitempty"` // of a Delete or ChangeVisibility: it may succeed after the lock has ended
 	Late      bool            `json:"late,omitempty"`       // of a Delete ByReceipt: it may succeed while a later delivery holds the lock
-	GivesUp   bool            `json:"gives_up,omitempty"`   // of a ChangeVisibility: the consumer dead-letters the message
+	GivesUp   bool            `json:"gives_up,omitempty"`   // a ChangeVisibility dead-letters; a Delete ends a failed push
 	Max       int             `json:"max,omitempty"`
 	State     api.State       `json:"state,omitempty"`
 	Lock      time.Duration   `json:"lock,omitempty"` // 0 means the queue's default, and then the lock is not checked

@@ -15,7 +15,7 @@ func (c *checker) waitingDeadLetters(q *queue, status *Op) (n int64) {
 		return 0
 	}
 	for _, op := range c.h.Ops {
-		if op.Queue == q.name && op.Outcome != Fail && op.GivesUp {
+		if op.Queue == q.name && op.Outcome != Fail && op.Kind == ChangeVisibility && op.GivesUp {
 			n++
 		}
 	}
