@@ -86,7 +86,7 @@ func (r *Reconciler) keepComparing(ctx context.Context, c *comparison) {
 		if err := r.compare(ctx, c); err != nil {
 			r.cfg.Logger.Debug("a replica set could not be compared with the metadata", "set", c.set, "err", err)
 		}
-		clock.Wait(ctx, r.cfg.Clock, compareInterval, nil)
+		clock.Wait(ctx, r.cfg.Clock, clock.Align(r.cfg.Clock, compareInterval), nil)
 	}
 }
 
