@@ -6,6 +6,7 @@ package cost
 
 import (
 	"cmp"
+	"fmt"
 	"log/slog"
 	"net/http"
 	"strings"
@@ -89,11 +90,14 @@ func workOfLinkedSites(t *testing.T, n int) map[string]uint64 {
 		require.NoError(t, err)
 		require.Less(t, fixture.NextRequest(t, requests).At.Sub(began), time.Second)
 	}
-	publish(a)
-	work["a scrape"] = allocatedBy(func() { require.Contains(t, scrapeText(t, north), `cmq_topic_published_total{topic="`+last+`"} 1`) })
-	work["a scrape without new traffic"] = allocatedBy(func() {
-		require.Contains(t, scrapeText(t, north), `cmq_topic_published_total{topic="`+last+`"} 1`)
-	})
+	// Identical scrapes differ by up to a quarter in what they allocate, so these are sums.
+	for i := range 16 {
+		published := fmt.Sprintf(`cmq_topic_published_total{topic=%q} %d`, last, i+1)
+		scrape := func() { require.Contains(t, scrapeText(t, north), published) }
+		publish(a)
+		work["scrapes"] += allocatedBy(scrape)
+		work["scrapes without new traffic"] += allocatedBy(scrape)
+	}
 
 	// Without the other site, its queues are unknown and not empty.
 	north.Stop(1)
