@@ -58,9 +58,9 @@ func newArchivedFile(f *archive.File) *archivedFile {
 	return &archivedFile{lo: i.Lo, hi: i.Hi, key: archiveKey(i.Name(), i.Number), name: i.Name(), size: i.Size, file: f}
 }
 
-func (p *archivedFile) get(ref Ref, cache *entryCache) (Message, error) {
+func (p *archivedFile) get(ref Ref, cache *entryCache, cursor *archive.Cursor) (Message, error) {
 	if p.file != nil {
-		return p.file.Get(ref)
+		return p.file.Get(ref, cursor)
 	}
 	return cache.message(ref, p.message, p.name, func() (segment.Payload, error) { return p.segment.Payload(ref.Index) })
 }

@@ -302,7 +302,7 @@ func (s *Store) sparseGroups(w *liveEstimate) [][]*archivedFile {
 	for _, p := range s.archiveFiles.all() {
 		n := p.liveBytes(w.weightOf(p))
 		isSparse := p.isSparse(n)
-		isSmall := p.size < limit/minSmallFiles
+		isSmall := p.isSmall(limit)
 		if p.hi > w.upto || !isSparse && !isSmall {
 			end()
 			continue
@@ -318,6 +318,12 @@ func (s *Store) sparseGroups(w *liveEstimate) [][]*archivedFile {
 	}
 	end()
 	return groups
+}
+
+// isSmall reports whether minSmallFiles such files fit into one. Tiny messages fill a file by their number, so a merge of
+// such files would only write the same files again, after every snapshot.
+func (p *archivedFile) isSmall(limit int64) bool {
+	return p.size < limit/minSmallFiles && (p.file == nil || p.file.Info().Messages < archive.MaxMessages/minSmallFiles)
 }
 
 // fileLimit returns the target size of a rewritten file, in bytes of bodies.
@@ -400,6 +406,7 @@ type rewriter struct {
 	s        *Store
 	fetch    func([]Ref) ([]Message, error)
 	throttle func(int) error
+	cursor   archive.Cursor
 	w        *archive.Writer
 	files    []archive.Info
 	seen     RefSet    // messages that were already copied, or found to be lost
@@ -436,7 +443,7 @@ func (c *rewriter) run(group []*archivedFile, run Run) error {
 
 // read reads a message locally and, only if that fails, fetches it from a peer.
 func (c *rewriter) read(ref Ref) (Message, error) {
-	m, err := c.s.Message(ref)
+	m, err := c.s.readMessage(ref, &c.cursor)
 	if err == nil || c.fetch == nil {
 		return m, err
 	}

@@ -14,18 +14,20 @@ const maxReadAttempts = 8
 
 // Message reads a message from the log or the archive and verifies it. The entry must be committed. The error is ErrMessageNotFound
 // if no file has the message, a *segment.DamageError if the files that should have it are damaged, or an I/O error.
-func (s *Store) Message(ref Ref) (Message, error) {
+func (s *Store) Message(ref Ref) (Message, error) { return s.readMessage(ref, new(archive.Cursor)) }
+
+func (s *Store) readMessage(ref Ref, cursor *archive.Cursor) (Message, error) {
 	var m Message
 	var err error
 	for range maxReadAttempts {
-		if m, err = s.message(ref); !closedConcurrently(err) {
+		if m, err = s.message(ref, cursor); !closedConcurrently(err) {
 			break
 		}
 	}
 	return m, err
 }
 
-func (s *Store) message(ref Ref) (Message, error) {
+func (s *Store) message(ref Ref, cursor *archive.Cursor) (Message, error) {
 	m, err := s.fromLog(ref)
 	if err == nil || !mayBeElsewhere(err) {
 		return m, err
@@ -34,7 +36,7 @@ func (s *Store) message(ref Ref) (Message, error) {
 	found := false
 	s.archiveFiles.covering(ref.Index, func(p *archivedFile) bool {
 		s.archiveFiles.touch(p)
-		m, err = p.get(ref, &s.entries)
+		m, err = p.get(ref, &s.entries, cursor)
 		switch {
 		case err == nil:
 			found = true

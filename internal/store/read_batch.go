@@ -1,10 +1,14 @@
 package store
 
-import "github.com/opencmq/cmq/internal/store/segment"
+import (
+	"github.com/opencmq/cmq/internal/store/archive"
+	"github.com/opencmq/cmq/internal/store/segment"
+)
 
 // Messages calls got for each of refs, with its position i in refs and the result as Message would return it. Consecutive refs into
 // the same entry, which are common within a queue, are read together.
 func (s *Store) Messages(refs []Ref, got func(i int, m Message, err error)) {
+	var cursor archive.Cursor
 	for i := 0; i < len(refs); {
 		n := 1
 		for i+n < len(refs) && refs[i+n].Index == refs[i].Index {
@@ -12,7 +16,7 @@ func (s *Store) Messages(refs []Ref, got func(i int, m Message, err error)) {
 		}
 		entry := s.sharedEntry(refs[i], n)
 		for ; n > 0; n-- {
-			m, err := s.readFromEntry(entry, refs[i])
+			m, err := s.readFromEntry(entry, refs[i], &cursor)
 			got(i, m, err)
 			i++
 		}
@@ -54,16 +58,16 @@ func (s *Store) entry(index uint64) (segment.Payload, error) {
 	return data, err
 }
 
-// readFromEntry reads a message from the data of its entry. If entry is nil or the read fails, it falls back on Message, which
+// readFromEntry reads a message from the data of its entry. If entry is nil or the read fails, it falls back on readMessage, which
 // handles all errors.
-func (s *Store) readFromEntry(entry segment.Payload, ref Ref) (Message, error) {
+func (s *Store) readFromEntry(entry segment.Payload, ref Ref, cursor *archive.Cursor) (Message, error) {
 	if entry != nil {
 		if m, err := s.opt.Message(entry, ref.Slot); err == nil {
 			m.Ref = ref
 			return m, nil
 		}
 	}
-	return s.Message(ref)
+	return s.readMessage(ref, cursor)
 }
 
 // window is a read-ahead buffer over an entry's data, so that adjacent messages cost one read. It has three buffers, one for each

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/base/vfs"
 )
 
 // counted counts the reads of a payload.
@@ -71,4 +73,37 @@ func TestMessagesAreReadInBatchesOrOneByOne(t *testing.T) {
 		require.Equal(t, testBody(refs[i]), m.Body)
 	})
 	require.Equal(t, len(refs), seen)
+}
+
+// Concurrent consumers read different index blocks of one archive file. Here the second reads within the first's batch.
+func TestBatchReadsItsIndexBlockOnceBesideAnotherReader(t *testing.T) {
+	const stored, batch = 1000, 100
+	disk := newTestDisk(1)
+	s, err := Create(disk.Mount(), "/store", testOptions(), testSnapshot(10))
+	require.NoError(t, err)
+	defer s.Close()
+	var refs []Ref
+	for slot := range uint16(stored) {
+		refs = append(refs, at(5, slot))
+		require.NoError(t, s.Add([]Message{{Ref: refs[slot], Body: []byte{byte(slot)}}}))
+	}
+	require.NoError(t, s.Flush())
+	readLast := func() {
+		_, err := s.Message(refs[stored-1])
+		require.NoError(t, err)
+	}
+	readLast() // opens the file
+	reads := 0
+	disk.OnOp(func(op vfs.Op) error {
+		if op.Kind == vfs.OpRead {
+			reads++
+		}
+		return nil
+	})
+	s.Messages(refs[:batch], func(i int, m Message, err error) {
+		require.NoError(t, err)
+		require.Equal(t, []byte{byte(i)}, m.Body)
+		readLast()
+	})
+	require.Equal(t, 2*(1+batch), reads, "each reader reads one index block, and its bodies")
 }

@@ -251,7 +251,7 @@ func TestDeadFileIsNotTruncatedWhileRead(t *testing.T) {
 	s.archiveFiles.covering(100, func(p *archivedFile) bool {
 		ref = at(100, 3)
 		require.NotNil(t, p.segment)
-		_, err := p.get(at(100, 0), &s.entries) // loads the segment's offset table
+		_, err := p.get(at(100, 0), &s.entries, nil) // loads the segment's offset table
 		require.NoError(t, err)
 		b.of.Store(&p.name)
 		return false

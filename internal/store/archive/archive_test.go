@@ -65,7 +65,7 @@ func problems(t testing.TB, f *File) (found []error) {
 func requireNoWrongData(t testing.TB, f *File, ms []Message) (unread int) {
 	t.Helper()
 	for _, m := range ms {
-		got, err := f.Get(m.Ref)
+		got, err := f.Get(m.Ref, new(Cursor))
 		if err != nil {
 			unread++
 			continue
@@ -98,14 +98,14 @@ func TestMessagesSurviveACrash(t *testing.T) {
 			has, err := f.Has(r)
 			require.NoError(t, err)
 			require.False(t, has, "%v", r)
-			_, err = f.Get(r)
+			_, err = f.Get(r, new(Cursor))
 			require.ErrorIs(t, err, ErrNotFound)
 		}
 		require.NoError(t, f.Release())
 		require.Zero(t, requireNoWrongData(t, f, ms))
 		require.NoError(t, f.Close())
 		if n > 0 {
-			_, err := f.Get(ms[0].Ref)
+			_, err := f.Get(ms[0].Ref, new(Cursor))
 			require.ErrorIs(t, err, fs.ErrClosed)
 		}
 	}
@@ -443,7 +443,7 @@ func FuzzFile(f *testing.F) {
 		_ = problems(t, file)
 		_ = file.Each(func(Ref) error { return nil })
 		for _, m := range testMessages(3) {
-			if got, err := file.Get(m.Ref); err == nil && got.Ref != m.Ref {
+			if got, err := file.Get(m.Ref, new(Cursor)); err == nil && got.Ref != m.Ref {
 				t.Fatalf("%v for %v", got.Ref, m.Ref)
 			}
 		}

@@ -121,8 +121,16 @@ func (f *File) read(off int64, n int) ([]byte, error) {
 	return p, nil
 }
 
+// Cursor keeps the index block of one reader's last lookup. A File keeps only one block, which concurrent readers would
+// replace at every message. The zero value is ready to use.
+type Cursor struct {
+	file  *File
+	block int
+	items []item
+}
+
 // findLocked looks a message up in the index.
-func (f *File) findLocked(ref Ref) (item, error) {
+func (f *File) findLocked(ref Ref, c *Cursor) (item, error) {
 	if err := f.openLocked(); err != nil {
 		return item{}, err
 	}
@@ -130,14 +138,17 @@ func (f *File) findLocked(ref Ref) (item, error) {
 	if i < 0 {
 		return item{}, ErrNotFound
 	}
-	if err := f.loadLocked(i); err != nil {
-		return item{}, err
+	if c.file != f || c.block != i {
+		if err := f.loadLocked(i); err != nil {
+			return item{}, err
+		}
+		*c = Cursor{file: f, block: i, items: f.items}
 	}
-	j := sort.Search(len(f.items), func(j int) bool { return !f.items[j].before(ref) })
-	if j == len(f.items) || f.items[j].Ref != ref {
+	j := sort.Search(len(c.items), func(j int) bool { return !c.items[j].before(ref) })
+	if j == len(c.items) || c.items[j].Ref != ref {
 		return item{}, ErrNotFound
 	}
-	return f.items[j], nil
+	return c.items[j], nil
 }
 
 // loadLocked reads an index block, unless it is the one read last.
@@ -162,7 +173,7 @@ func (f *File) loadLocked(i int) error {
 func (f *File) Has(ref Ref) (bool, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	_, err := f.findLocked(ref)
+	_, err := f.findLocked(ref, new(Cursor))
 	if errors.Is(err, ErrNotFound) {
 		return false, nil
 	}
@@ -170,9 +181,9 @@ func (f *File) Has(ref Ref) (bool, error) {
 }
 
 // Get reads a message and verifies it. The error is ErrNotFound or one that Check returns.
-func (f *File) Get(ref Ref) (Message, error) {
+func (f *File) Get(ref Ref, c *Cursor) (Message, error) {
 	f.mu.Lock()
-	it, err := f.findLocked(ref)
+	it, err := f.findLocked(ref, c)
 	file := f.file
 	f.mu.Unlock()
 	if err != nil {

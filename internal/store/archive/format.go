@@ -164,6 +164,7 @@ func decodeBlock(p []byte, end int64) (items []item, why string) {
 	if n > blockMessages {
 		return nil, "an index block is too long"
 	}
+	items = make([]item, 0, n)
 	var last item
 	for i := range n {
 		it := item{Ref: Ref{Index: last.Index + r.Uvarint()}}
