@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"time"
 
 	adminserver "github.com/opencmq/cmq/internal/admin/server"
 	"github.com/opencmq/cmq/internal/api"
@@ -61,10 +60,6 @@ func (n *Node) adminConfig() adminserver.Config {
 			View: n.placer.ClusterView, IsResponsive: n.network.IsResponsive, NodeLevel: n.network.NodeLevel, Dial: n.opt.Dial,
 			IsReady: n.isReadyForClients, HasPublicURL: n.opt.PublicURL != "",
 			SharedSettings: n.sharedSettings, CollectSettings: n.settings.Collect, OtherSiteSettings: n.site.Health.OtherSiteSettings,
-			Silence: func(id api.NodeID) time.Duration {
-				silent, _ := n.placer.Outage(id)
-				return silent
-			},
 			HasUsage: func(id api.NodeID) bool {
 				usage := n.usage.Of(id)
 				return usage.Node != 0 && usage.Age <= placement.ReportMaxAge

@@ -307,8 +307,7 @@ func (n *Node) buildObservability() (err error) {
 	}
 	n.monitoring = monitor.NewService(monitor.ServiceConfig{
 		Config: monitor.Config{
-			Meta: n.meta, Store: store, Interval: o.Monitor.Interval, Clock: n.clock, Logger: n.log,
-			Leaderless: func(id api.SetID) bool { return n.contact.View().Sets[id].UnavailableEverywhere() },
+			Meta: n.meta, Store: store, Interval: o.Monitor.Interval, Clock: n.clock, Logger: n.log, View: n.contact.View,
 		},
 		Self: o.ID, Cluster: o.Cluster, Network: n.network, Sender: n.sender,
 		DecryptChannel: func(ch *api.AlarmChannel) (string, error) {

@@ -4,18 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/internal/core/liveness"
 )
 
 // While set 0 is lost, lookups and lists answer from this node's table, so that programs can start. The table does not
 // prove that something does not exist, so the lookup of an unknown name fails with errMetadataLost.
 var errMetadataLost = fmt.Errorf("set 0, which stores the metadata, is unavailable: %w", api.ErrNoContact)
-
-// lossCheckInterval is how often a read that waits for set 0 checks whether that set is lost.
-const lossCheckInterval = 200 * time.Millisecond
 
 func (r *Router) metadataLost() bool { return r.cfg.MetadataLost != nil && r.cfg.MetadataLost() }
 
@@ -23,10 +20,10 @@ func (r *Router) metadataLost() bool { return r.cfg.MetadataLost != nil && r.cfg
 func (r *Router) syncUnlessLost(ctx context.Context) error {
 	syncing, cancel := context.WithCancel(ctx)
 	defer cancel()
-	watch := r.cfg.Clock.AfterFunc(lossCheckInterval, func() {
+	watch := r.cfg.Clock.AfterFunc(liveness.Ping, func() {
 		go func() {
 			for syncing.Err() == nil && !r.metadataLost() {
-				clock.Wait(syncing, r.cfg.Clock, lossCheckInterval, nil)
+				clock.Wait(syncing, r.cfg.Clock, liveness.Ping, nil)
 			}
 			cancel()
 		}()

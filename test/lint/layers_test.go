@@ -131,7 +131,7 @@ var rules = []rule{
 	{
 		reason: "access control and monitoring receive metadata and events, and never read a queue's state or files",
 		from:   "iam/... observe/...",
-		only:   "std modules api/... base/... iam/... observe/... core/meta core/event store/datadir",
+		only:   "std modules api/... base/... iam/... observe/... core/meta core/event core/liveness store/datadir",
 	},
 
 	// The node and the command line.

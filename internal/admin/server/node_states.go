@@ -201,7 +201,7 @@ func (s *nodeStates) completeReplicas(set api.SetID) (count int) {
 // reaches reports whether one node gets responses from another. Release 0.1.0 does not report this, so it counts as connected.
 func (s *nodeStates) reaches(from, to api.NodeID) bool {
 	return !slices.ContainsFunc(s.byNode[from].Nodes, func(o adminapi.Node) bool {
-		return o.ID == to && o.Quiet != nil && *o.Quiet >= liveness.DownAfter.Milliseconds()
+		return o.ID == to && liveness.Reported(o.Quiet).Down()
 	})
 }
 

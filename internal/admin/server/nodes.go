@@ -25,8 +25,6 @@ type Membership struct {
 	View func(*meta.Table) *controller.ClusterView
 	// IsResponsive reports whether a node has responded within liveness.DownAfter.
 	IsResponsive func(api.NodeID) bool
-	// Silence returns how long an unresponsive node has been silent.
-	Silence func(api.NodeID) time.Duration
 	// HasUsage reports whether a recent report of a node's disk space is known.
 	HasUsage func(api.NodeID) bool
 	// NodeLevel returns the release and the newest feature level of a node.
@@ -109,10 +107,7 @@ func (h *membershipHandlers) nodesToAdmin(s *controller.ClusterView) adminapi.No
 	for _, p := range s.Nodes {
 		k := h.NodeLevel(p.Node)
 		m := adminapi.Member{Node: p.Node, Peer: table.Node(p.Node).Peer, Zone: p.Zone, Version: k.Version, Answers: p.Up, Draining: p.Draining,
-			Room: p.FreeBytes, Sets: []api.SetID{}}
-		if !p.Up {
-			m.Quiet = h.Silence(p.Node).Milliseconds()
-		}
+			Room: p.FreeBytes, Sets: []api.SetID{}, Quiet: p.DownFor.Milliseconds()}
 		for _, set := range table.Sets() {
 			if slices.Contains(set.Replicas, p.Node) {
 				m.Sets = append(m.Sets, set.ID)

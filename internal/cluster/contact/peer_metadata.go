@@ -8,17 +8,14 @@ import (
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/cluster/contact/keylease"
 	"github.com/opencmq/cmq/internal/cluster/controller"
+	"github.com/opencmq/cmq/internal/core/liveness"
 )
 
 // MetadataRequestTag marks a peer call for the called node's metadata. The response is a snapshot of meta.State.
 const MetadataRequestTag = 0xf7
 
-const (
-	// replicaWait is how long a node waits for its replica of set 0 to apply a revocation before it polls.
-	replicaWait = 100 * time.Millisecond
-	// askPeersAfter is how long a node tries to get metadata from set 0 before it takes that of a peer.
-	askPeersAfter = time.Second
-)
+// replicaWait is how long a node waits for its replica of set 0 to apply a revocation before it polls.
+const replicaWait = 100 * time.Millisecond
 
 // ServeMetadata answers a call with MetadataRequestTag.
 func (w *Watcher) ServeMetadata(reply func([]byte, error) bool) api.Pending {
@@ -48,6 +45,7 @@ func (w *Watcher) FollowPeers(ctx context.Context) {
 	}
 }
 
+// catchUp fetches metadata from set 0 while its news is fresh, and otherwise from a peer.
 func (w *Watcher) catchUp(ctx context.Context) error {
 	if w.cfg.Copy.FromFormerCluster() {
 		return w.adoptRecoveredMetadata(ctx)
@@ -55,7 +53,7 @@ func (w *Watcher) catchUp(ctx context.Context) error {
 	w.mu.Lock()
 	needed := max(w.lease.Announced(), w.catchingUp.target)
 	w.mu.Unlock()
-	if w.View().MetadataAge < askPeersAfter && w.fetchFromSetZero(ctx, needed) {
+	if w.View().MetadataAge < liveness.FreshFor && w.fetchFromSetZero(ctx, needed) {
 		return nil
 	}
 	peer := w.peerAhead()
@@ -90,7 +88,7 @@ func (w *Watcher) fetchFromSetZero(ctx context.Context, version uint64) bool {
 		defer cancel()
 		_, _ = w.cfg.Metadata.Wait(waiting, version) // checked below
 	}
-	polling, cancel := clock.WithTimeout(ctx, w.realTime, askPeersAfter)
+	polling, cancel := clock.WithTimeout(ctx, w.realTime, liveness.FreshFor)
 	defer cancel()
 	return w.cfg.Meta.Table().Version() >= version || w.cfg.Meta.Poll(polling) == nil
 }

@@ -70,7 +70,7 @@ func (s *ClusterView) leastRoom(set, without *api.Set) (least api.NodeID) {
 
 // acceptsBacklog reports whether a data set has a running majority, and room on all of its running nodes.
 func (s *ClusterView) acceptsBacklog(set *api.Set) bool {
-	if set.ID == api.ControllerSet || slices.Contains(s.Lost, set.ID) || 2*s.up(set.Replicas) <= len(set.Replicas) {
+	if set.ID == api.ControllerSet || slices.Contains(s.Lost, set.ID) || !s.hasMajority(set.Replicas) {
 		return false
 	}
 	return !slices.ContainsFunc(set.Replicas, func(id api.NodeID) bool { return s.node(id).Up && s.node(id).Full })

@@ -19,7 +19,7 @@ type Outage struct {
 	WaitingSince time.Duration // start of the waiting time; later than Since if a node that failed together with it has returned
 }
 
-// Update records which nodes of the cluster respond now.
+// Update records which nodes of the cluster respond now. It does not change earlier copies of the tracker.
 func (a *OutageTracker) Update(now time.Duration, nodes []api.NodeID, answers func(api.NodeID) bool) {
 	missing := make(map[api.NodeID]Outage)
 	var back []time.Duration

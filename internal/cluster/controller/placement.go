@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/liveness"
@@ -37,6 +38,8 @@ type NodeView struct {
 	Force       bool       // the drain removes a replica even if no other node can take it
 	Unavailable bool       // unreachable for so long that it gets no new replicas
 	Zone        string     // its failure domain; empty if it shares a zone with no other node
+
+	DownFor time.Duration // 0 if it is up
 
 	Directory uint64 // id of its data directory; 0 if unknown
 	Keyless   bool   // the cluster encrypts its files, and this node must not get plaintext; see api.EncryptionMode.MayStore

@@ -165,7 +165,7 @@ func (n *Network) MeasuredSilence(id api.NodeID) time.Duration {
 // IsResponsive reports whether a node currently responds to this node.
 func (n *Network) IsResponsive(id api.NodeID) bool {
 	t := n.transport.Load()
-	return id == n.cfg.Self || t != nil && t.Connected(id) && n.Peer(id).Silence < liveness.DownAfter
+	return id == n.cfg.Self || (t != nil && t.Connected(id) && !n.Peer(id).Down())
 }
 
 // NodeLevel returns the release and the feature level that a node reported when it last connected, and whether it is connected now.

@@ -50,7 +50,7 @@ func (p *Placer) recordLostSets(ctx context.Context, table *meta.Table, v *liven
 		p.logLostSets(table, lost)
 		p.cfg.LostSetsChanged()
 	}
-	mayElect := func(l api.LostSet) bool { return 2*len(l.Nodes) < len(table.Set(l.Set).Replicas) }
+	mayElect := func(l api.LostSet) bool { return !v.Sets[l.Set].Minority }
 	if !p.cfg.Spread || slices.ContainsFunc(lost, mayElect) || len(lost) < len(table.DataSets()) {
 		return nil
 	}

@@ -130,16 +130,20 @@ func (p *Placer) ClusterView(table *meta.Table) *controller.ClusterView {
 		s.ReplicationFactor = table.ReplicationFactor()
 	}
 	now, encrypts := p.cfg.Clock.Mono(), table.ExpectsStorageKeys()
-	p.updateOutages() // so that all parts of the view are consistent
+	outages := p.updateOutages() // so that all parts of the view are consistent
 	for _, o := range table.Nodes() {
 		state, usage := table.StateOf(o.ID), p.cfg.Usage.usageReports.of(now, o.ID)
-		silent, waited := p.Outage(o.ID)
+		outage, down := outages.Of(o.ID)
 		view := controller.NodeView{
-			Node: o.ID, Up: silent == 0, ReplaceDue: p.cfg.ReplaceAfter > 0 && waited >= p.cfg.ReplaceAfter, Unavailable: silent >= liveness.AbsentAfter,
-			Draining: state.Draining, DrainTarget: state.Target, Force: state.Force, Zone: state.Zone,
+			Node: o.ID, Up: !down, Draining: state.Draining, DrainTarget: state.Target, Force: state.Force, Zone: state.Zone,
 			Keyless:   !state.Storage.Mode.MayStore(encrypts),
 			Directory: usage.Directory, FreeBytes: usage.FreeBytes, Full: usage.FreeBytes == 0 || usage.Age > ReportMaxAge,
 			Stored: map[api.SetID]uint64{}, Leads: map[api.SetID]uint64{},
+		}
+		if down {
+			view.DownFor = max(now-outage.Since, 0)
+			view.Unavailable = view.DownFor >= liveness.AbsentAfter
+			view.ReplaceDue = p.cfg.ReplaceAfter > 0 && now-outage.WaitingSince >= p.cfg.ReplaceAfter
 		}
 		for _, set := range usage.Sets {
 			view.Stored[set.Set] = set.Bytes
@@ -155,8 +159,8 @@ func (p *Placer) ClusterView(table *meta.Table) *controller.ClusterView {
 	return s
 }
 
-// updateOutages checks which nodes respond.
-func (p *Placer) updateOutages() {
+// updateOutages checks which nodes respond, and returns a copy of the result.
+func (p *Placer) updateOutages() controller.OutageTracker {
 	p.outagesMu.Lock()
 	defer p.outagesMu.Unlock()
 	var nodes []api.NodeID
@@ -164,17 +168,5 @@ func (p *Placer) updateOutages() {
 		nodes = append(nodes, o.ID)
 	}
 	p.outages.Update(p.cfg.Clock.Mono(), nodes, p.cfg.IsResponsive)
-}
-
-// Outage returns how long a node has been unreachable, and how long the cluster has waited for it before replacing its replicas; see
-// controller.OutageTracker. silent is 0 if the node responded at the last check.
-func (p *Placer) Outage(id api.NodeID) (silent, waited time.Duration) {
-	p.outagesMu.Lock()
-	defer p.outagesMu.Unlock()
-	entry, missing := p.outages.Of(id)
-	if !missing {
-		return 0, 0
-	}
-	now := p.cfg.Clock.Mono()
-	return max(now-entry.Since, 1), now - entry.WaitingSince
+	return p.outages
 }

@@ -97,6 +97,10 @@ func (d *Detector) Observe(in *Input) *View {
 		s := d.judgeSet(v, in, &in.Sets[i])
 		v.Sets[in.Sets[i].ID], v.Isolated = s, v.Isolated && s.OutOfReach
 	}
+	v.Listened = old.Listened
+	if !v.Isolated {
+		v.Listened += ran
+	}
 	cutOff := v.Sets[api.ControllerSet].OutOfReach
 	if cutOff || len(in.Sets) == 0 || in.Now-old.At >= AwayAfter {
 		d.awayAt = in.Now
@@ -162,12 +166,12 @@ func (d *Detector) judgeSet(v *View, in *Input, set *SetInput) (s Set) {
 		h.outOfReachAt = d.ran
 	}
 	s.ReachedFor, s.Failed = d.ran-h.outOfReachAt, d.failedReplicas(v, in, set)
-	minority := LacksMajority(set.Replicas, func(id api.NodeID) bool { return slices.Contains(s.Failed, id) })
-	if minority {
+	s.Minority = LacksMajority(set.Replicas, func(id api.NodeID) bool { return slices.Contains(s.Failed, id) })
+	if s.Minority {
 		h.minorityAt = d.ran
 	}
 	// A set whose leader answers is not lost, unless disks hang: such a leader answers, but cannot commit.
-	hangs := minority && slices.ContainsFunc(s.Failed, func(id api.NodeID) bool { return v.Peers[id].Hung })
+	hangs := s.Minority && slices.ContainsFunc(s.Failed, func(id api.NodeID) bool { return v.Peers[id].Hung })
 	if !h.doubted {
 		h.ledAt, h.probeAt, h.leader = d.ran, d.ran, 0
 	}
@@ -181,12 +185,12 @@ func (d *Detector) judgeSet(v *View, in *Input, set *SetInput) (s Set) {
 	}
 	s.Leaderless, s.LeaderlessFor, s.ServedBy = true, d.ran-h.ledAt, peerServing(v, in, set)
 	timedOut := s.LeaderlessFor >= RequestWait
-	s.Unavailable = timedOut || (minority && s.LeaderlessFor >= DownAfter)
+	s.Unavailable = timedOut || (s.Minority && s.LeaderlessFor >= DownAfter)
 	s.Lost = timedOut || set.Recorded || d.view.Sets[set.ID].Lost || LacksMajority(set.Replicas, func(id api.NodeID) bool {
 		return v.Peers[id].Hung || (slices.Contains(s.Failed, id) && d.ran-h.failedSince[id] >= LostAfter)
 	})
-	s.Refuses = (s.Lost && minority) || (timedOut && d.ran-h.minorityAt >= RequestWait)
-	s.NoQuorum = s.NoQuorum || minority || s.Refuses
+	s.Refuses = (s.Lost && s.Minority) || (timedOut && d.ran-h.minorityAt >= RequestWait)
+	s.NoQuorum = s.NoQuorum || s.Minority || s.Refuses
 	return s
 }
 
@@ -232,8 +236,7 @@ func peerServing(v *View, in *Input, set *SetInput) api.NodeID {
 // Due returns the probes that the latest view needs. The caller must send them.
 func (d *Detector) Due() (p Probes) {
 	for _, id := range d.view.peerIDs {
-		peer := d.view.Peers[id]
-		p.Reports = p.Reports || peer.Overdue()
+		p.Reports = p.Reports || d.view.Peers[id].Overdue()
 	}
 	for _, id := range d.view.setIDs {
 		h := d.sets[id]

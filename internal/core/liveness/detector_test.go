@@ -221,3 +221,20 @@ func TestViewFollowsRandomFaults(t *testing.T) {
 		require.False(t, w.Isolated || w.MetadataLost || w.WasAway(w.now), "seed %d", seed)
 	}
 }
+
+func TestOwnAbsenceDoesNotCountAgainstANodesReports(t *testing.T) {
+	const interval = 10 * time.Second
+	w := newWorld()
+	heardAt := w.Listened
+	w.step(time.Hour)
+	require.False(t, w.StoppedReporting(heardAt, interval), "after a pause")
+	w.faults = faults{2: silent, 3: silent, 4: silent, 5: silent}
+	w.run(time.Minute)
+	require.False(t, w.StoppedReporting(heardAt, interval), "after isolation")
+	w.faults = faults{}
+	for range MissedReports {
+		w.run(interval)
+		w.step(time.Hour)
+	}
+	require.True(t, w.StoppedReporting(heardAt, interval), "neither pauses nor answered pings hide a stuck node")
+}

@@ -37,3 +37,6 @@ const (
 	// AbsentAfter is how long a move waits for a node that is down, or for a set without a leader.
 	AbsentAfter = time.Minute
 )
+
+// MissedReports is for how many intervals this node must have listened in vain before another has stopped reporting.
+const MissedReports = 2

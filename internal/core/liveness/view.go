@@ -15,6 +15,7 @@ type View struct {
 	Isolated     bool          // every set is out of reach
 	MetadataLost bool          // set 0 is unavailable, and not just electing a leader
 	MetadataAge  time.Duration // how long this process has run without news from a leader of set 0
+	Listened     time.Duration // how long this process has run in total, without its pauses and while not isolated
 
 	peerIDs []api.NodeID // the keys of Peers
 	setIDs  []api.SetID  // the keys of Sets
@@ -39,6 +40,7 @@ type Set struct {
 	NoQuorum   bool          // the local replica cannot commit: its majority has failed, or does not answer directly
 	Exited     bool          // the processes of a majority have ended
 	Failed     []api.NodeID  // the replicas that are out of reach, hung or without data; ascending
+	Minority   bool          // the other replicas are no majority
 
 	Leader        api.NodeID // the node that has answered the latest probe; 0 if none has, or none is needed
 	Leaderless    bool       // the leader is in doubt, and no node has answered
@@ -86,6 +88,12 @@ func (v *View) JustReturned(id api.SetID, now time.Duration) bool {
 	return v.Sets[id].ReachedFor < AwayAfter || now-v.At >= AwayAfter
 }
 
+// StoppedReporting reports whether a node is dead or stuck, given that its periodic report is missing. A stuck node
+// may still answer pings. heardAt is the value of Listened when its last report arrived.
+func (v *View) StoppedReporting(heardAt, interval time.Duration) bool {
+	return v.Listened-heardAt >= MissedReports*interval
+}
+
 // ServesOtherSet reports whether a set other than the given one has a leader for this node, or may be electing one.
 func (v *View) ServesOtherSet(id api.SetID) bool {
 	for _, other := range v.setIDs {
@@ -114,11 +122,22 @@ func LacksMajority(replicas []api.NodeID, fails func(api.NodeID) bool) bool {
 	return failed > 0 && 2*failed >= len(replicas)
 }
 
+// Reported returns a peer with the silence that a node's status gives, in milliseconds. nil is no silence.
+func Reported(quiet *int64) (p Peer) {
+	if quiet != nil {
+		p.Silence = time.Duration(*quiet) * time.Millisecond
+	}
+	return p
+}
+
 // Overdue reports whether a peer has missed a ping.
 func (p Peer) Overdue() bool { return p.Silence >= OverdueAfter }
 
 // Suspect reports whether requests for a peer must go through a relay, or not at all.
 func (p Peer) Suspect() bool { return p.Silence >= SuspectAfter }
+
+// Down reports whether a peer is shown as not answering, and gets no replicas.
+func (p Peer) Down() bool { return p.Silence >= DownAfter }
 
 // OutOfReach reports whether requests cannot reach a peer, even through a relay.
 func (p Peer) OutOfReach() bool { return p.Silence >= UnreachableAfter && p.Relay == 0 }

@@ -9,6 +9,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/base/vfs"
+	"github.com/opencmq/cmq/internal/core/liveness"
 	"github.com/opencmq/cmq/internal/frontend"
 	"github.com/opencmq/cmq/internal/observe/history"
 	"github.com/opencmq/cmq/internal/observe/monitor"
@@ -24,7 +25,8 @@ type monitoring struct {
 
 func newMonitoring(meta monitor.Meta, c clock.Clock, log *slog.Logger) monitoring {
 	store, _ := history.Open(vfs.NewDisk(rand.New(rand.NewPCG(1, 1))).Mount(), "/history", 10_000) // cannot fail on an empty simulated disk
-	m := monitor.New(monitor.Config{Meta: meta, Store: store, Interval: history.Step, Clock: c, Logger: log})
+	view := func() *liveness.View { return new(liveness.View) }
+	m := monitor.New(monitor.Config{Meta: meta, Store: store, Interval: history.Step, Clock: c, Logger: log, View: view})
 	return monitoring{m, m, map[api.SetID]*monitor.Meter{}, c}
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/internal/core/liveness"
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/observe/alarm"
 	"github.com/opencmq/cmq/internal/observe/history"
@@ -29,8 +30,7 @@ type Config struct {
 	Interval time.Duration // between samples
 	Clock    clock.Clock
 	Logger   *slog.Logger
-	// Leaderless is liveness.Set.UnavailableEverywhere. Nil means that every set has a leader.
-	Leaderless func(api.SetID) bool
+	View     func() *liveness.View // the latest; only Receive and Sample need it
 }
 
 // Monitor is one node's view of the cluster's metrics. Sample and Evaluate must be called from one goroutine. Any goroutine may call
@@ -41,15 +41,14 @@ type Monitor struct {
 	leftOut   atomic.Pointer[alarm.Changes] // only its numbers of omitted alarms are set
 	newest    atomic.Pointer[Sample]
 
-	sampled         time.Duration // when the last sample was taken
-	samplesSinceGap int           // samples since the last gap in sampling
-	shards          shards        // as reported for the last sample
-	idleWatch       idleWatch
-	keyExpiries     keyExpiries
+	shards      shards // as reported for the last sample
+	idleWatch   idleWatch
+	keyExpiries keyExpiries
 
 	mu       sync.Mutex
 	latest   map[api.NodeID]receivedReport
-	lastRows map[api.SetID]receivedRows // unlike latest, they never expire
+	lastRows map[api.SetID]receivedRows   // unlike latest, they never expire
+	heardAt  map[api.NodeID]time.Duration // liveness.View.Listened at the last report, or when one was first missed
 }
 
 type receivedReport struct {
@@ -68,14 +67,17 @@ const reportTTLIntervals = 3
 
 // New makes a Monitor. It has no goroutines.
 func New(cfg Config) *Monitor {
-	return &Monitor{cfg: cfg, latest: map[api.NodeID]receivedReport{}, lastRows: map[api.SetID]receivedRows{}}
+	return &Monitor{
+		cfg: cfg, latest: map[api.NodeID]receivedReport{}, lastRows: map[api.SetID]receivedRows{},
+		heardAt: map[api.NodeID]time.Duration{},
+	}
 }
 
 // Receive stores the newest report of a node, which may be this node.
 func (m *Monitor) Receive(from api.NodeID, r *Report) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.latest[from] = receivedReport{r, m.cfg.Clock.Mono()}
+	m.latest[from], m.heardAt[from] = receivedReport{r, m.cfg.Clock.Mono()}, m.cfg.View().Listened
 	for _, set := range r.Sets {
 		m.lastRows[set.Set] = receivedRows{set.Rows, m.cfg.Clock.Mono()}
 	}
@@ -111,15 +113,13 @@ func (m *Monitor) Sample(at time.Time) *Sample {
 		}
 	}
 	m.mu.Unlock()
-	if now-m.sampled > reportTTLIntervals*max(m.cfg.Interval, history.Step) { // samples are missing, for example after isolation
-		m.samplesSinceGap, m.evaluator, m.shards = 0, alarm.Evaluator{}, nil
+	if last := m.newest.Load(); last != nil && now-last.taken > reportTTLIntervals*max(m.cfg.Interval, history.Step) {
+		m.evaluator, m.shards = alarm.Evaluator{}, nil // an expired sample does not show that a condition has lasted
 	}
-	m.sampled = now
-	m.samplesSinceGap++
 	m.idleWatch.update(table)
-	sampled := sampleOf(table, reports, m.shards, &m.idleWatch, &m.keyExpiries, at, m.samplesSinceGap < reportTTLIntervals)
+	sampled := sampleOf(table, reports, m.shards, &m.idleWatch, &m.keyExpiries, at, m.isDown)
 	for _, set := range table.DataSets() {
-		if m.cfg.Leaderless != nil && m.cfg.Leaderless(set) {
+		if m.cfg.View().Sets[set].UnavailableEverywhere() {
 			sampled.row(history.ClusterKey).Values[api.MetricLeaderless]++
 		}
 	}
@@ -127,6 +127,17 @@ func (m *Monitor) Sample(at time.Time) *Sample {
 	s.partial = len(reports) < len(table.Nodes())
 	m.newest.Store(s)
 	return s
+}
+
+// isDown asks the view about a node without a valid report.
+func (m *Monitor) isDown(node api.NodeID) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	view := m.cfg.View()
+	if _, known := m.heardAt[node]; !known {
+		m.heardAt[node] = view.Listened
+	}
+	return view.StoppedReporting(m.heardAt[node], m.cfg.Interval)
 }
 
 // Record adds a sample to the history.

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/liveness"
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/observe/alarm/notify"
 	"github.com/opencmq/cmq/internal/observe/history"
@@ -82,6 +83,12 @@ func (z *setZero) ChangeAlarms(ctx context.Context, c meta.AlarmCommand) error {
 	return z.Sync(ctx)
 }
 
+// newMonitor returns the Monitor of a node that is never paused or isolated.
+func newMonitor(cfg Config) *Monitor {
+	cfg.View = func() *liveness.View { return &liveness.View{Listened: cfg.Clock.Mono()} }
+	return New(cfg)
+}
+
 // report is what the leader of set 1 would send.
 func report(t testing.TB, m *Meter, term uint64, now time.Duration, loads map[api.ShardID]api.Load) *Report {
 	var answer []uint64
@@ -114,7 +121,7 @@ func shown(s *Sample) map[string]string {
 func TestSample(t *testing.T) {
 	const day = 86_400_000
 	z, now := newSetZero(t), manualclock.New(noon)
-	m := New(Config{Meta: z, Interval: history.Step, Clock: now, Logger: quiet})
+	m := newMonitor(Config{Meta: z, Interval: history.Step, Clock: now, Logger: quiet})
 	dead, dies := z.queue("dead", api.QueueSettings{}), api.QueueSettings{DeadLetter: &api.DeadLetterSettings{Queue: "dead", MaxReceiveCount: 1}}
 	busy, _, short := z.queue("busy", dies), z.queue("idle", dies), z.queue("short", api.QueueSettings{MsgRetentionSeconds: new(int64(600))})
 	z.must(&meta.CreateTopic{Owner: "1", Name: "t"})
@@ -138,14 +145,25 @@ func TestSample(t *testing.T) {
 		"queue short": "?", "subscription t/s": "?", "account 1": "?", "node 1": "down=1 replicas-missing=2 ?", "cluster": "down=1 replicas-missing=2 ?",
 	}, "a missing report does not show that the set has no leader")
 
-	m.cfg.Leaderless = func(api.SetID) bool { return true }
+	m.cfg.View = func() *liveness.View { return &liveness.View{Sets: map[api.SetID]liveness.Set{1: {Unavailable: true}}} }
 	m.Receive(1, report(t, new(Meter), 2, 0, nil))
 	require.Equal(t, "leaderless=1", shown(m.Sample(noon))["cluster"], "a recent report does not show that it has one")
 }
 
+func TestNodeIsDownOnlyAfterThisNodeHasListened(t *testing.T) {
+	z, now, view := newSetZero(t), manualclock.New(noon), new(liveness.View)
+	m := New(Config{Meta: z, Interval: history.Step, Clock: now, View: func() *liveness.View { return view }})
+	m.Receive(2, &Report{Interval: history.Step})
+	for _, want := range []string{"?", "?", "down=1 replicas-missing=2 ?"} {
+		now.Advance(time.Minute) // mostly paused
+		require.Subset(t, shown(m.Sample(noon)), map[string]string{"node 1": want, "node 2": want})
+		view.Listened += history.Step
+	}
+}
+
 func TestOldestMessageOfALostSetKeepsAging(t *testing.T) {
 	z, now := newSetZero(t), manualclock.New(noon)
-	m, q := New(Config{Meta: z, Interval: history.Step, Clock: now, Logger: quiet}), z.queue("q", api.QueueSettings{})
+	m, q := newMonitor(Config{Meta: z, Interval: history.Step, Clock: now, Logger: quiet}), z.queue("q", api.QueueSettings{})
 	m.Receive(1, report(t, new(Meter), 1, 0, map[api.ShardID]api.Load{q: {Active: 30, Oldest: 2000}}))
 	now.Advance(time.Minute)
 	require.Equal(t, api.Load{Active: 30, Oldest: 62_000}, m.LastCounts(api.Shard{ID: q, Set: 1}))
@@ -156,7 +174,7 @@ func TestSampleOfAQueueThatIsRelocated(t *testing.T) {
 	z.state = meta.New()
 	z.must(&meta.Bootstrap{Cluster: 7, MaxQueues: 10, Nodes: []api.Node{{ID: 1}, {ID: 2}}, Sets: []api.Set{{Replicas: both}, {ID: 1, Replicas: both}, {ID: 2, Replicas: both}}})
 	z.must(&meta.RaiseLevel{Level: api.FeatureRelocation})
-	m := New(Config{Meta: z, Interval: history.Step, Clock: manualclock.New(noon), Logger: quiet})
+	m := newMonitor(Config{Meta: z, Interval: history.Step, Clock: manualclock.New(noon), Logger: quiet})
 	first := z.queue("q", api.QueueSettings{})
 	second, q := first.Queue().Shard(1), meta.Subject{Owner: "1", Name: "q"}
 	z.must(&meta.CompleteTask{Shard: first, Version: z.Table().Tasks()[0].Version})
@@ -342,7 +360,7 @@ func TestRetryAfterIsHonored(t *testing.T) {
 // The leader keeps restarting and never acts. This node gets no reports from node 2, and must not report it as down.
 func TestFollowerFiresOverdueAlarms(t *testing.T) {
 	z, now := newSetZero(t), manualclock.New(noon)
-	m, loads := New(Config{Meta: z, Interval: history.Step, Clock: now, Logger: quiet}), manyQueues(z, 1, api.Load{Active: 1})
+	m, loads := newMonitor(Config{Meta: z, Interval: history.Step, Clock: now, Logger: quiet}), manyQueues(z, 1, api.Load{Active: 1})
 	z.must(&meta.PutAlarmRule{Rule: api.AlarmRule{Name: "r", Scopes: []api.Scope{api.ScopeQueue}, Metric: api.MetricActive, ForSeconds: 40}})
 	for i := range 20 {
 		m.Receive(1, report(t, new(Meter), 1, 0, loads))
@@ -363,7 +381,7 @@ func manyQueues(z *setZero, n int, load api.Load) map[api.ShardID]api.Load {
 func TestThousandsFireInOneNotification(t *testing.T) {
 	z := newSetZero(t)
 	var log strings.Builder
-	m := New(Config{Meta: z, Interval: history.Step, Clock: manualclock.New(noon), Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	m := newMonitor(Config{Meta: z, Interval: history.Step, Clock: manualclock.New(noon), Logger: slog.New(slog.NewTextHandler(&log, nil))})
 	in := newInbox(z, api.AlarmChannel{Name: "c"})
 	m.Receive(1, report(t, new(Meter), 1, 0, manyQueues(z, 3000, api.Load{Undecided: 1})))
 	require.NoError(t, m.Evaluate(t.Context(), m.Sample(noon), false))
@@ -383,7 +401,7 @@ func BenchmarkInterval(b *testing.B) {
 	for name, load := range map[string]api.Load{"idle": {}, "busy": {Active: 100, Inactive: 5, Oldest: 900, All: api.Flow{Arrived: 9}}} {
 		b.Run(name, func(b *testing.B) {
 			z, meter := newSetZero(b), new(Meter)
-			m, loads := New(Config{Meta: z, Interval: history.Step, Clock: manualclock.New(noon), Logger: quiet}), manyQueues(z, 10_000, load)
+			m, loads := newMonitor(Config{Meta: z, Interval: history.Step, Clock: manualclock.New(noon), Logger: quiet}), manyQueues(z, 10_000, load)
 			for b.Loop() {
 				m.Receive(1, report(b, meter, 1, 0, loads))
 				require.NoError(b, m.Evaluate(b.Context(), m.Sample(noon), true))

@@ -137,6 +137,6 @@ func ActiveOf(table *meta.Table, owner string) (list []*api.Alarm) {
 
 // AnySubject reports whether fits returns true for any subject in the table.
 func AnySubject(table *meta.Table, fits func(*api.Subject) bool) bool {
-	list := sampleOf(table, nil, nil, new(idleWatch), new(keyExpiries), time.Time{}, true).list // without reports, it has all backlogs
+	list := sampleOf(table, nil, nil, new(idleWatch), new(keyExpiries), time.Time{}, nil).list // without reports, it has all backlogs
 	return slices.ContainsFunc(list, func(m alarm.Measurement) bool { return fits(&m.Subject) })
 }

@@ -40,16 +40,17 @@ type reported struct {
 }
 
 // sampleOf computes the measurements of the cluster, its nodes and accounts, and the backlogs of backlogIDs. A node without a report
-// counts as down, or as unknown if early is set.
+// is unknown, unless isDown says otherwise. isDown may be nil.
 func sampleOf(
-	table *meta.Table, reports map[api.NodeID]*Report, before shards, watch *idleWatch, keys *keyExpiries, now time.Time, early bool,
+	table *meta.Table, reports map[api.NodeID]*Report, before shards, watch *idleWatch, keys *keyExpiries, now time.Time,
+	isDown func(api.NodeID) bool,
 ) *sampler {
 	s := &sampler{
 		table: table, leaders: map[api.SetID]api.NodeID{}, shards: shards{}, before: before, watch: watch,
 		rows: map[history.Key]*history.Row{}, idle: new(history.Row), unreported: map[history.Key]bool{},
 	}
 	latest := s.addSets(reports)
-	s.addNodes(reports, early)
+	s.addNodes(reports, isDown)
 	for _, report := range latest { // after the nodes, whose rows the cluster adds up
 		for i := range report.Rows {
 			s.addReported(&report.Rows[i], report.Set)
@@ -134,14 +135,14 @@ func (s *sampler) addReported(r *ShardRow, set api.SetID) {
 	}
 }
 
-func (s *sampler) addNodes(reports map[api.NodeID]*Report, early bool) {
+func (s *sampler) addNodes(reports map[api.NodeID]*Report, isDown func(api.NodeID) bool) {
 	const presence = 1<<api.MetricDown | 1<<api.MetricReplicasMissing
 	for _, node := range s.table.Nodes() {
 		row := s.row(history.NodeKey(node.ID))
 		switch report := reports[node.ID]; {
 		case report != nil:
 			addUp(row, &report.Node)
-		case early:
+		case isDown == nil || !isDown(node.ID):
 			row.Unknown = history.AllMetrics
 		default:
 			row.Unknown, row.Values[api.MetricDown] = history.AllMetrics&^presence, 1

@@ -32,7 +32,7 @@ func TestSummariesChangeNoTotalAndNoAlarm(t *testing.T) {
 		s := &both[i]
 		s.setZero = newSetZero(t)
 		s.must(&meta.RaiseLevel{Level: api.FeatureLoadSummaries})
-		s.monitor = New(Config{Meta: s.setZero, Interval: history.Step, Clock: now, Logger: quiet})
+		s.monitor = newMonitor(Config{Meta: s.setZero, Interval: history.Step, Clock: now, Logger: quiet})
 		for q := range queues {
 			var settings api.QueueSettings
 			if q%20 == 1 {
@@ -169,7 +169,7 @@ func TestSetsShareTheHistoryByTheirNeed(t *testing.T) {
 				answers[set] = api.AppendLoad(answers[set], s.queue(fmt.Sprint("q", set, "-", q), api.QueueSettings{}), &api.Load{Active: 1})
 			}
 		}
-		m := New(Config{Meta: s, Interval: history.Step, Clock: manualclock.New(noon), Logger: quiet})
+		m := newMonitor(Config{Meta: s, Interval: history.Step, Clock: manualclock.New(noon), Logger: quiet})
 		var meters [3]Meter
 		for step := range 10 {
 			report, summaries := new(Report), Summaries{s.Table(), maxQueues, m.occupancy()}

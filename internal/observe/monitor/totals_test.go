@@ -43,7 +43,7 @@ func TestTotalsCountEachArrivalOnce(t *testing.T) {
 			set := new(Meter).Measure(1, 1, loads, 0, history.Step, Summaries{Table: z.Table(), MaxQueues: c.maxQueues})
 			report, err := ReadReport((&Report{Interval: history.Step, Sets: []SetReport{set}}).Append(nil))
 			require.NoError(t, err)
-			m := New(Config{Meta: z, Interval: history.Step, Clock: manualclock.New(noon), Logger: quiet})
+			m := newMonitor(Config{Meta: z, Interval: history.Step, Clock: manualclock.New(noon), Logger: quiet})
 			m.Receive(1, report)
 			m.Receive(2, &Report{Interval: history.Step})
 			all := shown(m.Sample(noon))

@@ -65,6 +65,6 @@ func shareKnowledge(nodes []*nodeStatus) {
 // hears reports whether node id is known to answer the reporting node.
 func hears(s *adminapi.State, id api.NodeID) bool {
 	return slices.ContainsFunc(s.Nodes, func(o adminapi.Node) bool {
-		return o.ID == id && o.Quiet != nil && *o.Quiet < liveness.SuspectAfter.Milliseconds()
+		return o.ID == id && o.Quiet != nil && !liveness.Reported(o.Quiet).Suspect()
 	})
 }

@@ -408,10 +408,10 @@ func judgeSpeed(subject string, t *adminapi.Set) (list []Finding) {
 	return list
 }
 
-// isSilent reports whether node id has not answered the reporting node for longer than liveness.DownAfter.
+// isSilent reports whether node id is down in the view of the reporting node.
 func isSilent(s *adminapi.State, id api.NodeID) bool {
 	return slices.ContainsFunc(s.Nodes, func(o adminapi.Node) bool {
-		return o.ID == id && o.Quiet != nil && time.Duration(*o.Quiet)*time.Millisecond > liveness.DownAfter
+		return o.ID == id && liveness.Reported(o.Quiet).Down()
 	})
 }
 

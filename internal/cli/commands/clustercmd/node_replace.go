@@ -7,7 +7,6 @@ import (
 	"net/url"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -17,16 +16,12 @@ import (
 	"github.com/opencmq/cmq/internal/cli/cmdline"
 	"github.com/opencmq/cmq/internal/cli/flagvalue"
 	"github.com/opencmq/cmq/internal/cli/interrupt"
+	"github.com/opencmq/cmq/internal/core/liveness"
 )
 
-const (
-	// maxReplacementDowntime is how long the new node may be unreachable, for example for a restart. After that the cluster stops
-	// copying to it.
-	maxReplacementDowntime = time.Minute
-	// maxStuckPolls is the number of consecutive polls that must show a drain with no planned move before the command fails. A new
-	// node needs a moment to report its free space.
-	maxStuckPolls = 6
-)
+// maxStuckPolls is the number of consecutive polls that must show a drain with no planned move before the command fails. A new
+// node needs a moment to report its free space.
+const maxStuckPolls = 6
 
 func nodeReplace(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
@@ -121,7 +116,7 @@ func (r *nodeReplacement) readyToRemove(nodes *adminapi.Nodes) (bool, error) {
 		return false, fmt.Errorf("the drain of node %d was cancelled with cmq node keep, so the node is not replaced", r.old)
 	case target == nil || target.Draining:
 		return false, fmt.Errorf("the new node %d was drained or removed meanwhile; %s", r.new, undo)
-	case !target.Answers && target.Quiet >= maxReplacementDowntime.Milliseconds():
+	case !target.Answers && target.Quiet >= liveness.AbsentAfter.Milliseconds(): // the cluster has stopped copying
 		text := fmt.Sprintf("node %d has not answered for a minute; start it and run this command again. Meanwhile %s", r.new, undo)
 		if len(target.Sets) > 0 {
 			text += fmt.Sprintf("\nnode %d has replicas already (sets: %s). If that node is permanently lost, restore those replicas on other nodes with: cmq node keep %d; cmq node drain %[1]d",

@@ -17,6 +17,7 @@ import (
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/base/httpclient"
 	"github.com/opencmq/cmq/internal/cli/app"
+	"github.com/opencmq/cmq/internal/core/liveness"
 	"github.com/opencmq/cmq/internal/ops/backup"
 	"github.com/opencmq/cmq/internal/store/datadir"
 )
@@ -137,7 +138,7 @@ func (s *backupSource) warnAboutSilentNodes(ctx context.Context) {
 		return
 	}
 	for _, n := range state.Nodes {
-		if n.ID != state.Node && (n.Quiet == nil || *n.Quiet > probeTimeout.Milliseconds()) {
+		if n.ID != state.Node && (n.Quiet == nil || liveness.Reported(n.Quiet).Down()) {
 			s.notify(fmt.Sprintf("node %d does not answer, so it is unknown whether it encrypts its files; "+
 				"this backup is not encrypted", n.ID))
 		}
