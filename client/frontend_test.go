@@ -16,6 +16,7 @@ import (
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/frontend"
 	"github.com/opencmq/cmq/internal/frontend/cmqhttp"
 	"github.com/opencmq/cmq/internal/frontend/cmqtcp"
@@ -48,7 +49,7 @@ func startFrontendsOn(t *testing.T, listen func(addr string) (net.Listener, erro
 	require.NoError(t, err)
 	httpListener, err := listen("127.0.0.1:0")
 	require.NoError(t, err)
-	require.NoError(t, backend.Meta.PutNode(t.Context(), api.Node{ID: frontendtest.Node, TCP: listener.Addr().String()}))
+	require.NoError(t, backend.Meta.Change(t.Context(), &meta.PutNode{Node: api.Node{ID: frontendtest.Node, TCP: listener.Addr().String()}}))
 	log, keys := slog.New(slog.DiscardHandler), frontendtest.OneKey(testID, testKey, "me")
 	producers := frontend.NewProducers(frontendtest.Node, backend, nil, log)
 	tcp := cmqtcp.New(cmqtcp.Config{Backend: frontend.NewBackend(backend), Keys: keys, Quotas: quotas, Producers: producers, Logger: log})

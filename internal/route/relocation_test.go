@@ -37,7 +37,7 @@ var (
 func (c *cluster) begin(t *testing.T, of meta.Subject, way api.RelocationMethod, sets ...api.SetID) *relocator {
 	q, refusal := c.metadataCache.Table().Layout(of)
 	require.Nil(t, refusal)
-	require.NoError(t, c.nodes[1].Relocate(t.Context(), &meta.Relocate{Subject: of, Epoch: q.Placement.Epoch(), Way: way, Sets: sets}))
+	require.NoError(t, c.nodes[1].Change(t.Context(), &meta.Relocate{Subject: of, Epoch: q.Placement.Epoch(), Way: way, Sets: sets}))
 	return &relocator{cluster: c, t: t, r: c.metadataCache.Table().Relocation(q.ID)}
 }
 
@@ -79,7 +79,7 @@ func (c *relocator) Relocated(ctx context.Context, report *meta.ReportRelocation
 	if err := c.hold(report.Stage); err != nil {
 		return err
 	}
-	return c.nodes[1].ReportRelocation(ctx, report)
+	return c.nodes[1].Change(ctx, report)
 }
 
 func (c *relocator) AssignShards(ctx context.Context, command *meta.AssignShards) error {
@@ -278,7 +278,7 @@ func TestWrongGuess(t *testing.T) {
 				c, _ := withQueue(t, 1)
 				first := c.begin(t, theQueue, w.way, w.sets...)
 				c.nodes[3].fallBehind()
-				require.NoError(t, c.nodes[1].CancelRelocation(t.Context(), theQueue))
+				require.NoError(t, c.nodes[1].Change(t.Context(), &meta.CancelRelocation{Subject: theQueue}))
 				first.finish()
 				c.begin(t, theQueue, api.Sealing, 2).finish()
 				c.begin(t, theQueue, api.Copying, 2).finish()
@@ -549,7 +549,7 @@ func TestOnlyAShardOfTheFirstEpochIsOpened(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, _ := withQueue(t, 1)
 		carrier := c.begin(t, theQueue, api.Copying, 2)
-		require.NoError(t, c.nodes[1].ReportRelocation(t.Context(), &meta.ReportRelocation{Of: carrier.r.QueueID, Epoch: carrier.r.Epoch, Stage: api.Finished})) // set 2 has nothing
+		require.NoError(t, c.nodes[1].Change(t.Context(), &meta.ReportRelocation{Of: carrier.r.QueueID, Epoch: carrier.r.Epoch, Stage: api.Finished})) // set 2 has nothing
 		opened := c.count(api.KindOpenShard)
 		_, err := c.router(3).Send(t.Context(), "me", "q", bodies("x"), 0)
 		require.ErrorIs(t, err, api.ErrNoContact)

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/frontend/frontendtest"
 	"github.com/opencmq/cmq/internal/route"
 	"github.com/opencmq/cmq/internal/route/search"
@@ -392,7 +393,7 @@ func TestQueueRouteBeginsWithTheLeader(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []string{"node2:7671", "node1:7671", "node3:7671"}, addrs)
 
-	require.NoError(t, c.nodes[1].PutNode(t.Context(), api.Node{ID: 1, Peer: "10.0.0.1:7672", TCP: "127.0.0.1:7671"}))
+	require.NoError(t, c.nodes[1].Change(t.Context(), &meta.PutNode{Node: api.Node{ID: 1, Peer: "10.0.0.1:7672", TCP: "127.0.0.1:7671"}}))
 	addrs, err = r.QueueRoute(t.Context(), "me", "q")
 	require.NoError(t, err)
 	require.Equal(t, []string{"node2:7671", "node3:7671"}, addrs, "on another machine that is another server")

@@ -123,13 +123,13 @@ func maybeSplit(t *testing.T, n *nodetest.Node, q *api.Queue) {
 		case len(now.ActiveShards()) == 2:
 			return nil
 		}
-		return errors.Join(errSplitting, n.Meta.Relocate(ctx, split))
+		return errors.Join(errSplitting, n.Meta.Change(ctx, split))
 	})
 	retry(t, func(ctx context.Context) error { // otherwise the controller merges an idle queue
 		if n.Meta.Table().QueueByID(q.ID) == nil {
 			return nil
 		}
-		return n.Meta.Pin(ctx, split.Subject, true)
+		return n.Meta.Change(ctx, &meta.Pin{Subject: split.Subject, Pinned: true})
 	})
 }
 

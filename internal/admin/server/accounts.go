@@ -97,23 +97,23 @@ func (h *accessHandlers) changeAccount(ctx context.Context, c *adminapi.AccountC
 	switch c.Do {
 	case "enable", "disable":
 		shown.Enabled = c.Do == "enable"
-		err = h.Meta.ChangeIAM(ctx, &meta.EnableAccount{Number: a.Number, Enabled: shown.Enabled})
+		err = h.Meta.Change(ctx, &meta.EnableAccount{Number: a.Number, Enabled: shown.Enabled})
 	case "limit":
 		quotas, problem := quotasFromAdmin(&c.Quotas)
 		if problem != nil {
 			return shown, problem
 		}
 		shown.Quotas = c.Quotas
-		err = h.Meta.ChangeIAM(ctx, &meta.SetAccountQuotas{Number: a.Number, Quotas: quotas})
+		err = h.Meta.Change(ctx, &meta.SetAccountQuotas{Number: a.Number, Quotas: quotas})
 	case "audit":
 		shown.Audits = c.Audits
-		err = h.Meta.ChangeIAM(ctx, &meta.SetMessageAudit{Number: a.Number, Messages: c.Audits})
+		err = h.Meta.Change(ctx, &meta.SetMessageAudit{Number: a.Number, Messages: c.Audits})
 	case "delete":
 		if a.Number == api.FirstAccount {
 			return shown, adminapi.Errorf(adminapi.CodeConflict,
 				"the first account cannot be deleted, because the access key in the nodes' configuration belongs to it; disable it instead")
 		}
-		if err = h.Meta.ChangeIAM(ctx, &meta.DeleteAccount{Number: a.Number}); errors.Is(err, api.ErrAccountInUse) {
+		if err = h.Meta.Change(ctx, &meta.DeleteAccount{Number: a.Number}); errors.Is(err, api.ErrAccountInUse) {
 			err = adminapi.Errorf(adminapi.CodeConflict, "account %s has %d queues and %d topics; delete them first", a.Name, shown.Queues, shown.Topics)
 		}
 	default:
@@ -152,7 +152,7 @@ func (h *accessHandlers) createAccount(ctx context.Context, c *adminapi.AccountC
 	if err := checkPrincipalName(a.Name, "an account"); err != nil {
 		return shown, err
 	}
-	err = h.Meta.ChangeIAM(ctx, &meta.CreateAccount{Account: a})
+	err = h.Meta.Change(ctx, &meta.CreateAccount{Account: a})
 	switch {
 	case errors.Is(err, api.ErrAccountExists):
 		return shown, adminapi.Errorf(adminapi.CodeConflict, "account %s already exists; use another name. If you have just created it, "+

@@ -26,7 +26,7 @@ func (h *monitoringHandlers) changeAlarms(ctx context.Context, c *adminapi.Alarm
 	if err != nil {
 		return shown, err
 	}
-	err = h.Meta.ChangeAlarms(ctx, command)
+	err = h.Meta.Change(ctx, command)
 	if errors.Is(err, api.ErrParameters) {
 		err = adminapi.Errorf(adminapi.CodeConflict, "another request changed the alarm settings at the same time; check them, and retry if your change is still needed")
 	}

@@ -18,6 +18,6 @@ func (h *maintenanceHandlers) recordBackup(ctx context.Context, r *adminapi.Back
 	}
 	ctx, cancel := withTimeout(ctx, callTimeout)
 	defer cancel()
-	err := h.Meta.RecordBackup(ctx, &meta.RecordBackup{Run: r.Run, Elapsed: r.ElapsedMillis, Scheduled: r.Scheduled})
+	err := h.Meta.Change(ctx, &meta.RecordBackup{Run: r.Run, Elapsed: r.ElapsedMillis, Scheduled: r.Scheduled})
 	return adminapi.LastBackupAt(h.Meta.Table().Backups().Last, h.Clock.Now()), err
 }

@@ -94,7 +94,7 @@ func (h *accessHandlers) storeBlock(ctx context.Context, b api.SubjectBlock) err
 		return adminapi.Errorf(adminapi.CodeConflict, "there are too many blocks; "+
 			"remove those of subjects that their issuer has deleted, with: cmq trust unblock")
 	}
-	return h.Meta.ChangeIAM(ctx, &meta.BlockSubject{SubjectBlock: b})
+	return h.Meta.Change(ctx, &meta.BlockSubject{SubjectBlock: b})
 }
 
 func (h *accessHandlers) unblockSubject(ctx context.Context, c *adminapi.SubjectBlock) (none adminapi.Block, _ error) {
@@ -107,7 +107,7 @@ func (h *accessHandlers) unblockSubject(ctx context.Context, c *adminapi.Subject
 		return none, adminapi.Errorf(adminapi.CodeNotFound, "there is no block with this subject, issuer and account; "+
 			"see: cmq trust blocks")
 	}
-	if err := h.Meta.ChangeIAM(ctx, &meta.UnblockSubject{SubjectBlock: b}); err != nil {
+	if err := h.Meta.Change(ctx, &meta.UnblockSubject{SubjectBlock: b}); err != nil {
 		return none, err
 	}
 	h.Log.Info("a subject was unblocked", "subject", b.Subject, "issuer", b.Issuer, "account", b.Account)

@@ -66,13 +66,13 @@ func (h *accessHandlers) changeKey(ctx context.Context, c *adminapi.KeyChange) (
 	switch c.Do {
 	case "enable", "disable":
 		k.Enabled = c.Do == "enable"
-		err = h.Meta.EnableKey(ctx, c.ID, k.Enabled)
+		err = h.Meta.Change(ctx, &meta.EnableKey{ID: c.ID, Enabled: k.Enabled})
 	case "delete":
 		if used := k.LastUsed; !c.Force && h.Clock.Now().Sub(used) < recentUseWindow {
 			return k, adminapi.Errorf(adminapi.CodeForceRequired, "key %s was last used at %s; deleting it locks out the clients that still use it",
 				c.ID, used.Format(time.RFC3339))
 		}
-		err = h.Meta.DeleteKey(ctx, c.ID)
+		err = h.Meta.Change(ctx, &meta.DeleteKey{ID: c.ID})
 	default:
 		err = adminapi.Errorf(adminapi.CodeInvalidRequest, "unknown action %q for a key; use create, enable, disable or delete", c.Do)
 	}
@@ -183,7 +183,7 @@ func (h *accessHandlers) generateKey(ctx context.Context, owner, user string, ex
 	}
 	stored := key
 	stored.Secret = h.EncryptKey(&key)
-	if err := h.Meta.ChangeIAM(ctx, &meta.AddKey{Key: stored}); err != nil {
+	if err := h.Meta.Change(ctx, &meta.AddKey{Key: stored}); err != nil {
 		return adminapi.Key{}, err
 	}
 	h.Log.Info("an access key was created", "key", key.ID, "account", owner, "user", user)

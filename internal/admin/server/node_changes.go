@@ -249,14 +249,15 @@ func (h *membershipHandlers) applyNodeChange(ctx context.Context, c *adminapi.No
 	case "remove":
 		return h.removeNode(ctx, c.Node)
 	}
-	err := h.Meta.DrainNode(ctx, &meta.DrainNode{Node: c.Node, Draining: c.Do == "drain", Target: c.Successor, Force: c.Force})
+	err := h.Meta.Change(ctx, &meta.DrainNode{Node: c.Node, Draining: c.Do == "drain", Target: c.Successor, Force: c.Force})
 	if err != nil || c.Do == "drain" {
 		return err
 	}
 	for _, s := range h.Meta.Table().Sets() { // cancel the moves away from the node immediately, even if their target node is down
 		if s.Wanted != nil && slices.Contains(s.Replicas, c.Node) && !slices.Contains(s.Wanted, c.Node) {
 			// ErrMembershipChanged means that the move has finished
-			if e := h.Meta.SetReplicas(ctx, &meta.SetReplicas{Set: s.ID, Expected: s.Replicas, Wanted: s.Replicas}); !errors.Is(e, api.ErrMembershipChanged) {
+			e := h.Meta.Change(ctx, &meta.SetReplicas{Set: s.ID, Expected: s.Replicas, Wanted: s.Replicas})
+			if !errors.Is(e, api.ErrMembershipChanged) {
 				err = cmp.Or(err, e)
 			}
 		}
@@ -276,7 +277,7 @@ func (h *membershipHandlers) isLostMetadataReplica(table *meta.Table, id api.Nod
 // removeNode removes a node from the cluster. A lost node whose data has been replaced needs no drain by the operator.
 func (h *membershipHandlers) removeNode(ctx context.Context, id api.NodeID) error {
 	if h.isLostMetadataReplica(h.Meta.Table(), id) {
-		if err := h.Meta.DrainNode(ctx, &meta.DrainNode{Node: id, Draining: true}); err != nil {
+		if err := h.Meta.Change(ctx, &meta.DrainNode{Node: id, Draining: true}); err != nil {
 			return err
 		}
 		for h.Meta.Table().Set(api.ControllerSet).MayVote(id) {
@@ -287,7 +288,7 @@ func (h *membershipHandlers) removeNode(ctx context.Context, id api.NodeID) erro
 			clock.Wait(ctx, h.Clock, 100*time.Millisecond, nil)
 		}
 	}
-	return h.Meta.RemoveNode(ctx, id)
+	return h.Meta.Change(ctx, &meta.RemoveNode{Node: id})
 }
 
 // reserveNodeID picks and reserves a number for a joining node, and stores it in c.Node. A repeated request to this node for the
@@ -314,7 +315,7 @@ func (h *membershipHandlers) reserveNodeID(ctx context.Context, c *adminapi.Node
 		if table.Level() < api.FeatureMembershipChanges { // this feature level cannot reserve a number
 			return nil
 		}
-		err := h.Meta.ReserveNodeID(ctx, c.Node)
+		err := h.Meta.Change(ctx, &meta.ReserveNodeID{Node: c.Node})
 		if !errors.Is(err, api.ErrMembershipChanged) {
 			return err
 		}

@@ -37,7 +37,7 @@ func (h *placementHandlers) changePlacement(ctx context.Context, c *adminapi.Pla
 		l = (&inventory{table: table}).layout(s, q, r)
 		l.Pinned = c.Do == "pin"
 		if !c.DryRun {
-			err = h.Meta.Pin(ctx, s, l.Pinned)
+			err = h.Meta.Change(ctx, &meta.Pin{Subject: s, Pinned: l.Pinned})
 		}
 	case "cancel":
 		if r != nil && r.Method == api.Retiring {
@@ -45,7 +45,7 @@ func (h *placementHandlers) changePlacement(ctx context.Context, c *adminapi.Pla
 		}
 		l = (&inventory{table: table}).layout(s, q, r)
 		if r != nil && !c.DryRun {
-			err = h.Meta.CancelRelocation(ctx, s)
+			err = h.Meta.Change(ctx, &meta.CancelRelocation{Subject: s})
 		}
 	default:
 		err = errUnknownAction(c.Do, "a queue or topic", "move, split, merge, pin, unpin or cancel")
@@ -91,10 +91,10 @@ func (h *placementHandlers) relocateManually(ctx context.Context, table *meta.Ta
 		return l, nil
 	}
 	if c.Pin { // pin first, or the controller might undo the relocation immediately
-		err = h.Meta.Pin(ctx, s, true)
+		err = h.Meta.Change(ctx, &meta.Pin{Subject: s, Pinned: true})
 	}
 	if err == nil && command != nil {
-		err = h.Meta.Relocate(ctx, command)
+		err = h.Meta.Change(ctx, command)
 	}
 	var refusal *api.Error
 	switch {

@@ -89,7 +89,7 @@ func (h *accessHandlers) changePolicy(ctx context.Context, c *adminapi.PolicyCha
 		return shown, errNoPolicy(table, a.Number, c.Name)
 	}
 	shown = policyToAdmin(table, old)
-	err = h.Meta.ChangeIAM(ctx, &meta.DeletePolicy{Account: a.Number, Name: c.Name})
+	err = h.Meta.Change(ctx, &meta.DeletePolicy{Account: a.Number, Name: c.Name})
 	if errors.Is(err, api.ErrPolicyInUse) {
 		err = adminapi.Errorf(adminapi.CodeConflict, "policy %s is attached to %s; detach it first: cmq policy detach %s USER",
 			old.Name, strings.Join(shown.Users, ", "), old.Name)
@@ -125,7 +125,7 @@ func (h *accessHandlers) importPolicy(ctx context.Context, a *api.Account, old *
 	if old != nil && c.Replace {
 		p.Name, p.Version = old.Name, old.Version+1
 	}
-	err = h.Meta.ChangeIAM(ctx, &meta.PutPolicy{Policy: p})
+	err = h.Meta.Change(ctx, &meta.PutPolicy{Policy: p})
 	switch {
 	case errors.Is(err, api.ErrPolicyExists) && !c.Replace:
 		return shown, adminapi.Errorf(adminapi.CodeConflict, "account %s already has a policy %s; use --replace to replace it for all users that it is attached to",

@@ -8,6 +8,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/cluster/controller"
+	"github.com/opencmq/cmq/internal/core/meta"
 )
 
 // setReplicas changes the replication factor, and returns the moves that follow from it.
@@ -35,7 +36,7 @@ func (h *membershipHandlers) setReplicas(ctx context.Context, c *adminapi.Replic
 	if c.DryRun {
 		return h.nodesToAdmin(view), nil
 	}
-	err := h.Meta.SetReplicationFactor(ctx, c.Replicas)
+	err := h.Meta.Change(ctx, &meta.SetReplicationFactor{Replicas: c.Replicas})
 	if errors.Is(err, api.ErrMembershipChanged) {
 		return none, adminapi.Errorf(adminapi.CodeConflict, "five replicas need five nodes, but a node has just been drained")
 	}

@@ -47,7 +47,7 @@ func (h *accessHandlers) offer(ctx context.Context, table *meta.Table, x *api.Sh
 		return nil, adminapi.Errorf(adminapi.CodeConflict, "the account has %d offers that were not accepted, which is the maximum; "+
 			"withdraw one with: cmq share remove", maxOffersOfAccount)
 	}
-	return offer, h.Meta.ChangeIAM(ctx, &meta.PutShare{Share: *offer})
+	return offer, h.Meta.Change(ctx, &meta.PutShare{Share: *offer})
 }
 
 // accept replaces an offer by the share x, and sets the preset of x. It removes the offer first, which fails if the owner has withdrawn it.
@@ -63,7 +63,7 @@ func (h *accessHandlers) accept(ctx context.Context, table *meta.Table, x *api.S
 	if table.Share(x.With, x.Topic, x.As) != nil || x.Topic && table.Topic(x.With, x.As) != nil || !x.Topic && table.Queue(x.With, x.As) != nil {
 		return errShareNameTaken(table, x)
 	}
-	if err := h.Meta.ChangeIAM(ctx, &meta.DropShare{With: offer.With, As: offer.As, Topic: offer.Topic}); err != nil {
+	if err := h.Meta.Change(ctx, &meta.DropShare{With: offer.With, As: offer.As, Topic: offer.Topic}); err != nil {
 		return err
 	}
 	if err := h.share(ctx, table, x); err != nil {

@@ -178,7 +178,7 @@ func (h *accessHandlers) share(ctx context.Context, table *meta.Table, x *api.Sh
 	if err := checkShare(table, x); err != nil {
 		return err
 	}
-	err := h.Meta.ChangeIAM(ctx, &meta.PutShare{Share: *x})
+	err := h.Meta.Change(ctx, &meta.PutShare{Share: *x})
 	if errors.Is(err, api.ErrQueueExists) || errors.Is(err, api.ErrTopicExists) {
 		return errShareNameTaken(table, x)
 	}
@@ -200,7 +200,7 @@ func sharesLike(table *meta.Table, like *api.Sharing) []*api.Sharing {
 // unshare revokes all shares and offers of a queue or topic with one account, under any alias, and returns the last of them.
 func (h *accessHandlers) unshare(ctx context.Context, table *meta.Table, like *api.Sharing) (last *api.Sharing, err error) {
 	for _, x := range sharesLike(table, like) {
-		err = h.Meta.ChangeIAM(ctx, &meta.DropShare{With: x.With, As: x.As, Topic: x.Topic})
+		err = h.Meta.Change(ctx, &meta.DropShare{With: x.With, As: x.As, Topic: x.Topic})
 		if err != nil && !errors.Is(err, controller.ErrNotEnforced) { // the last alias decides whether all are enforced
 			return nil, err
 		}

@@ -31,10 +31,10 @@ func spareFor(table *meta.Table, q *api.Queue, c *adminapi.PlacementChange) (com
 func (h *placementHandlers) moveToSpare(ctx context.Context, s meta.Subject, command *meta.AddSpare,
 	c *adminapi.PlacementChange) (l adminapi.Layout, err error) {
 	if c.Pin && !c.DryRun {
-		err = h.Meta.Pin(ctx, s, true)
+		err = h.Meta.Change(ctx, &meta.Pin{Subject: s, Pinned: true})
 	}
 	if err == nil && command != nil && !c.DryRun {
-		err = h.Meta.AddSpare(ctx, command)
+		err = h.Meta.Change(ctx, command)
 	}
 	if err != nil {
 		return l, err

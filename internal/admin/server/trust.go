@@ -83,9 +83,9 @@ func (h *accessHandlers) changeTrustRule(ctx context.Context, do, id string) (r 
 	switch do {
 	case "enable", "disable":
 		r.Enabled = do == "enable"
-		err = h.Meta.EnableKey(ctx, id, r.Enabled)
+		err = h.Meta.Change(ctx, &meta.EnableKey{ID: id, Enabled: r.Enabled})
 	case "delete":
-		err = h.Meta.DeleteKey(ctx, id)
+		err = h.Meta.Change(ctx, &meta.DeleteKey{ID: id})
 	case "reset":
 		r, err = h.resetTrustRule(ctx, old)
 	}
@@ -99,7 +99,7 @@ func (h *accessHandlers) changeTrustRule(ctx context.Context, do, id string) (r 
 func (h *accessHandlers) resetTrustRule(ctx context.Context, old *api.AccessKey) (adminapi.TrustRule, error) {
 	r, err := h.storeTrustRule(ctx, *old)
 	if err == nil {
-		err = h.Meta.DeleteKey(ctx, old.ID)
+		err = h.Meta.Change(ctx, &meta.DeleteKey{ID: old.ID})
 	}
 	if errors.Is(err, controller.ErrNotEnforced) {
 		return r, fmt.Errorf("the rule is now %s: %w", r.ID, err)
@@ -222,7 +222,7 @@ func (h *accessHandlers) storeTrustRule(ctx context.Context, rule api.AccessKey)
 	replaces := rule.ID
 	rule.ID, rule.Secret = api.RulePrefix+randomHex(8), randomHex(32)
 	rule.Secret = h.EncryptKey(&rule)
-	err = h.Meta.ChangeIAM(ctx, &meta.AddTrustRule{Rule: rule, Replaces: replaces})
+	err = h.Meta.Change(ctx, &meta.AddTrustRule{Rule: rule, Replaces: replaces})
 	if errors.Is(err, api.ErrKeyExists) && h.Meta.Sync(ctx) == nil {
 		table := h.Meta.Table()
 		if equal := table.EqualTrustRule(&rule, replaces); equal != nil {

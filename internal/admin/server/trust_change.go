@@ -41,7 +41,7 @@ func (h *accessHandlers) setTrustRule(ctx context.Context, c *adminapi.TrustRule
 	case !widens:
 		return h.resetTrustRule(ctx, &rule)
 	}
-	err = h.Meta.ChangeIAM(ctx, &meta.SetTrustRule{ID: old.ID, Was: old.Trust, Trust: rule.Trust, MaxDuration: rule.MaxDuration})
+	err = h.Meta.Change(ctx, &meta.SetTrustRule{ID: old.ID, Was: old.Trust, Trust: rule.Trust, MaxDuration: rule.MaxDuration})
 	if err != nil {
 		return r, err
 	}

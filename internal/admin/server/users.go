@@ -97,9 +97,9 @@ func (h *accessHandlers) changeUser(ctx context.Context, c *adminapi.UserChange)
 	}
 	switch c.Do {
 	case "enable", "disable":
-		err = h.Meta.ChangeIAM(ctx, &meta.EnableUser{Number: u.Number, Enabled: c.Do == "enable"})
+		err = h.Meta.Change(ctx, &meta.EnableUser{Number: u.Number, Enabled: c.Do == "enable"})
 	case "delete":
-		err = h.Meta.ChangeIAM(ctx, &meta.DeleteUser{Number: u.Number})
+		err = h.Meta.Change(ctx, &meta.DeleteUser{Number: u.Number})
 	case "grant", "revoke":
 		err = h.grant(ctx, table, u, c.Grant, c.Do == "grant")
 	default:
@@ -133,7 +133,7 @@ func (h *accessHandlers) createUser(ctx context.Context, a *api.Account, c *admi
 		}
 		u.HomeAccount = home.Number
 	}
-	err = h.Meta.ChangeIAM(ctx, &meta.CreateUser{User: u})
+	err = h.Meta.Change(ctx, &meta.CreateUser{User: u})
 	switch {
 	case errors.Is(err, api.ErrUserExists):
 		return shown, adminapi.Errorf(adminapi.CodeConflict, "account %s (%s) already has a user %s; use another name", a.Number, a.Name, u.Name)
@@ -172,7 +172,7 @@ func (h *accessHandlers) grant(ctx context.Context, table *meta.Table, u *api.Us
 	} else if given && table.SharedLevel() < api.FeatureSQS && (policy.NeedsLongNames(g.Queue) || policy.NeedsLongNames(g.Topic)) {
 		return adminapi.Errorf(adminapi.CodeInvalidRequest, "%s", policy.LongNamesAdvice)
 	}
-	err := h.Meta.ChangeIAM(ctx, &meta.SetGrant{User: u.Number, Grant: g, Given: given})
+	err := h.Meta.Change(ctx, &meta.SetGrant{User: u.Number, Grant: g, Given: given})
 	if errors.Is(err, api.ErrPolicyNotExist) && !given {
 		var has []string
 		for _, g := range u.Grants {

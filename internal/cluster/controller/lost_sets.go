@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/core/meta"
 )
 
 // EnsureSpare gives a queue a spare shard if it needs one and may have one; see meta.Table.PlanSpare. Concurrent calls
@@ -31,13 +30,7 @@ func (m *Meta) EnsureSpare(ctx context.Context, id api.QueueID) error {
 	}
 	defer close(done)
 	defer m.addingSpares.Delete(id)
-	return m.AddSpare(ctx, c)
-}
-
-// AddSpare executes a command from meta.Table.PlanSpare.
-func (m *Meta) AddSpare(ctx context.Context, c *meta.AddSpare) error {
-	_, err := m.command(ctx, c)
-	return err
+	return m.Change(ctx, c)
 }
 
 // errDeferredPurge refuses a meta.DeferPurge.

@@ -311,14 +311,7 @@ func (m *Meta) ForceDeleteTopic(ctx context.Context, owner, name string) (*api.T
 
 // CreateSigningKey stores the key that signs SNS envelopes, unless the cluster has one. It requires api.FeatureSNS.
 func (m *Meta) CreateSigningKey(ctx context.Context, key api.SigningKey) error {
-	_, err := m.command(ctx, &meta.CreateSigningKey{Key: key})
-	return err
-}
-
-// DiscardSigningKey removes a signing key that no node can decrypt; see meta.DiscardSigningKey.
-func (m *Meta) DiscardSigningKey(ctx context.Context, privateKey string) error {
-	_, err := m.command(ctx, &meta.DiscardSigningKey{PrivateKey: privateKey})
-	return err
+	return m.Change(ctx, &meta.CreateSigningKey{Key: key})
 }
 
 // Subscribe creates a subscription and returns it with its topic. The caller or the Reconciler must then open its shard on the
@@ -351,166 +344,21 @@ func (m *Meta) Done(ctx context.Context, shard api.ShardID, version uint64) erro
 	return err
 }
 
-// PutNode adds a node or changes its addresses.
-func (m *Meta) PutNode(ctx context.Context, node api.Node) error {
-	_, err := m.command(ctx, &meta.PutNode{Node: node})
-	return err
-}
-
-// Raise activates a feature level. Every node of the cluster must support that level.
-func (m *Meta) Raise(ctx context.Context, level api.ClusterLevel) error {
-	_, err := m.command(ctx, &meta.RaiseLevel{Level: level})
-	return err
-}
-
-// SetQuotas records the limits in a node's configuration. It requires api.FeatureConfiguredLimits.
-func (m *Meta) SetQuotas(ctx context.Context, node api.NodeID, quotas meta.Quotas) error {
-	_, err := m.command(ctx, &meta.SetQuotas{Node: node, Quotas: quotas})
-	return err
-}
-
-// EnableKey enables or disables an access key. It requires api.FeatureKeyManagement.
-func (m *Meta) EnableKey(ctx context.Context, id string, enabled bool) error {
-	_, err := m.command(ctx, &meta.EnableKey{ID: id, Enabled: enabled})
-	return err
-}
-
-// SetEncryptionKeys records the fingerprints of a node's encryption keys. It requires api.FeatureSecretEncryption.
-func (m *Meta) SetEncryptionKeys(ctx context.Context, node api.NodeID, fingerprints []string) error {
-	_, err := m.command(ctx, &meta.SetEncryptionKeys{Node: node, Fingerprints: fingerprints})
-	return err
-}
-
-// Reencrypt replaces a stored secret with another encryption of the same secret. It requires api.FeatureSecretEncryption.
-func (m *Meta) Reencrypt(ctx context.Context, c *meta.ReencryptSecret) error {
-	_, err := m.command(ctx, c)
-	return err
-}
-
-// SetReplicas sets the desired replicas of a set. Like all methods that change nodes or sets, except PutNode, it requires
-// api.FeatureMembershipChanges.
-func (m *Meta) SetReplicas(ctx context.Context, c *meta.SetReplicas) error {
-	_, err := m.command(ctx, c)
-	return err
-}
-
-// ReportVoters reports the current voters of a set.
-func (m *Meta) ReportVoters(ctx context.Context, c *meta.ReportVoters) error {
-	_, err := m.command(ctx, c)
-	return err
-}
-
-// RecordBackup records a backup. It requires api.FeatureBackupAge.
-func (m *Meta) RecordBackup(ctx context.Context, c *meta.RecordBackup) error {
-	_, err := m.command(ctx, c)
-	return err
-}
-
-// SetReplicationFactor sets how many replicas each data set should have.
-func (m *Meta) SetReplicationFactor(ctx context.Context, replicas int) error {
-	_, err := m.command(ctx, &meta.SetReplicationFactor{Replicas: replicas})
-	return err
-}
-
-// SetNodeStorage records how a node encrypts its files.
-func (m *Meta) SetNodeStorage(ctx context.Context, node api.NodeID, storage api.NodeStorage) error {
-	_, err := m.command(ctx, &meta.SetNodeStorage{Node: node, Storage: storage})
-	return err
-}
-
-// SetZone records the zone of a node.
-func (m *Meta) SetZone(ctx context.Context, node api.NodeID, zone string) error {
-	_, err := m.command(ctx, &meta.SetZone{Node: node, Zone: zone})
-	return err
-}
-
-// CreateSet starts creating a replica set; see meta.CreateSet.
-func (m *Meta) CreateSet(ctx context.Context, members []meta.NodeIncarnation) error {
-	_, err := m.command(ctx, &meta.CreateSet{Members: members})
-	return err
-}
-
-// ReportReplicaCreated reports that a node has created its replica of the pending set.
-func (m *Meta) ReportReplicaCreated(ctx context.Context, set api.SetID, member meta.NodeIncarnation) error {
-	_, err := m.command(ctx, &meta.ReportReplicaCreated{Set: set, Member: member})
-	return err
-}
-
-// AbortSetCreation aborts the creation of the pending set.
-func (m *Meta) AbortSetCreation(ctx context.Context, set api.SetID) error {
-	_, err := m.command(ctx, &meta.AbortSetCreation{Set: set})
-	return err
-}
-
-// ReserveNodeID reserves a number for a node that is about to join.
-func (m *Meta) ReserveNodeID(ctx context.Context, node api.NodeID) error {
-	_, err := m.command(ctx, &meta.ReserveNodeID{Node: node})
-	return err
-}
-
-// DrainNode starts or stops moving all replicas off a node.
-func (m *Meta) DrainNode(ctx context.Context, c *meta.DrainNode) error {
-	_, err := m.command(ctx, c)
-	return err
-}
-
-// RemoveNode removes a node that has no replicas from the cluster.
-func (m *Meta) RemoveNode(ctx context.Context, node api.NodeID) error {
-	_, err := m.command(ctx, &meta.RemoveNode{Node: node})
-	return err
-}
-
 // RecordRequests appends audit records for requests that this node has refused or allowed.
 func (m *Meta) RecordRequests(ctx context.Context, list []api.AuditCount) error {
 	withMessages := m.Table().Level() >= api.FeatureAuditedMessages
-	_, err := m.command(ctx, &meta.RecordRequests{List: list, WithMessages: withMessages})
-	return err
+	return m.Change(ctx, &meta.RecordRequests{List: list, WithMessages: withMessages})
 }
 
-// RecordKeyUse updates the last-used time of access keys.
-func (m *Meta) RecordKeyUse(ctx context.Context, ids []string) error {
-	_, err := m.command(ctx, &meta.RecordKeyUse{IDs: ids})
-	return err
-}
-
-// DeleteKey removes an access key.
-func (m *Meta) DeleteKey(ctx context.Context, id string) error {
-	_, err := m.command(ctx, &meta.DeleteKey{ID: id})
-	return err
-}
-
-// ChangeIAM executes a command that changes accounts, users, keys or policies. It requires the feature level of that command.
-func (m *Meta) ChangeIAM(ctx context.Context, c meta.Command) error {
+// Change executes a command whose reply has no result. The cluster must have the feature level of that command.
+func (m *Meta) Change(ctx context.Context, c meta.Command) error {
 	_, err := m.command(ctx, c)
 	return err
 }
 
-// ChangeAlarms executes a command that changes alarms, alarm rules or channels. It requires api.FeatureMonitoring.
-func (m *Meta) ChangeAlarms(ctx context.Context, c meta.AlarmCommand) error {
-	_, err := m.command(ctx, c)
-	return err
-}
-
-// Relocate starts a move, split or merge. It requires api.FeatureRelocation.
-func (m *Meta) Relocate(ctx context.Context, c *meta.Relocate) error {
-	_, err := m.command(ctx, c)
-	return err
-}
-
-// ReportRelocation reports the progress of a relocation.
-func (m *Meta) ReportRelocation(ctx context.Context, c *meta.ReportRelocation) error {
-	_, err := m.command(ctx, c)
-	return err
-}
-
-// CancelRelocation requests that a relocation be aborted.
-func (m *Meta) CancelRelocation(ctx context.Context, of meta.Subject) error {
-	_, err := m.command(ctx, &meta.CancelRelocation{Subject: of})
-	return err
-}
-
-// Pin sets whether a queue or topic is exempt from the controller's load-based relocations. It requires api.FeatureRelocation.
-func (m *Meta) Pin(ctx context.Context, of meta.Subject, pinned bool) error {
-	_, err := m.command(ctx, &meta.Pin{Subject: of, Pinned: pinned})
-	return err
+// TryChange is Change for a background loop, which tries again later. It gives up after CallTimeout.
+func (m *Meta) TryChange(ctx context.Context, c meta.Command) error {
+	ctx, cancel := clock.WithTimeout(ctx, m.cfg.Clock, CallTimeout)
+	defer cancel()
+	return m.Change(ctx, c)
 }

@@ -164,12 +164,12 @@ func checkMeta(t *testing.T, m *Meta) {
 
 	checkTopics(t, m)
 
-	require.NoError(t, m.ChangeIAM(ctx, &meta.PutKey{Key: api.AccessKey{ID: "k", Secret: "s", Owner: "o"}}))
+	require.NoError(t, m.Change(ctx, &meta.PutKey{Key: api.AccessKey{ID: "k", Secret: "s", Owner: "o"}}))
 	require.Equal(t, "s", m.Table().Key("k").Secret)
-	require.NoError(t, m.DeleteKey(ctx, "k"))
+	require.NoError(t, m.Change(ctx, &meta.DeleteKey{ID: "k"}))
 	require.Nil(t, m.Table().Key("k"))
-	require.Equal(t, api.ErrKeyUnknown, m.DeleteKey(ctx, "k"))
-	require.NoError(t, m.PutNode(ctx, api.Node{ID: 3, Peer: "new"}))
+	require.Equal(t, api.ErrKeyUnknown, m.Change(ctx, &meta.DeleteKey{ID: "k"}))
+	require.NoError(t, m.Change(ctx, &meta.PutNode{Node: api.Node{ID: 3, Peer: "new"}}))
 	require.Equal(t, "new", m.Table().Node(3).Peer)
 }
 

@@ -48,8 +48,7 @@ func (m *Meta) AssignShards(ctx context.Context, c *meta.AssignShards) error {
 	if c.Home != m.Table().Site() && m.cfg.Other.PeerVersion(ctx).Number == 0 {
 		return api.ErrSiteDown
 	}
-	_, err := m.command(ctx, c)
-	return err
+	return m.Change(ctx, c)
 }
 
 // runAtOwner executes a change of the global metadata at the site that owns it.

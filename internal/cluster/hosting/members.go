@@ -76,7 +76,7 @@ func (m *Manager) changeMembers(h *Replica) error {
 		return err
 	}
 	m.cfg.Logger.Info("the membership change of a set is complete", "set", h.ID, "nodes", members.Voters)
-	err = m.cfg.Meta.ReportVoters(ctx, &meta.ReportVoters{Set: h.ID, Index: members.Index, Voters: members.Voters})
+	err = m.cfg.Meta.Change(ctx, &meta.ReportVoters{Set: h.ID, Index: members.Index, Voters: members.Voters})
 	if err == nil {
 		m.maybeTransferLeadership(h)
 	}
@@ -93,7 +93,7 @@ func (m *Manager) reportRecovery(h *Replica) error {
 	if err != nil || len(members.Voters) > 1 || len(listed) == 1 {
 		return err
 	}
-	return m.cfg.Meta.SetReplicas(ctx, &meta.SetReplicas{Set: h.ID, Expected: listed, Wanted: members.Voters})
+	return m.cfg.Meta.Change(ctx, &meta.SetReplicas{Set: h.ID, Expected: listed, Wanted: members.Voters})
 }
 
 // readMembers calls first on the loop of a leading replica, and then reads the membership linearizably.

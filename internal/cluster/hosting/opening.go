@@ -364,7 +364,5 @@ func (m *Manager) createNewSetReplica() error {
 			return err
 		}
 	}
-	ctx, cancel := clock.WithTimeout(m.cfg.Context, m.cfg.Clock, controller.CallTimeout)
-	defer cancel()
-	return m.cfg.Meta.ReportReplicaCreated(ctx, pending.Set, self)
+	return m.cfg.Meta.TryChange(m.cfg.Context, &meta.ReportReplicaCreated{Set: pending.Set, Member: self})
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/opencmq/cmq/internal/cluster/controller"
 	"github.com/opencmq/cmq/internal/cluster/hosting"
 	"github.com/opencmq/cmq/internal/cluster/peers"
+	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/observe/health"
 	"github.com/opencmq/cmq/internal/store/datadir"
 )
@@ -98,15 +99,13 @@ func (m *Member) Register(ctx context.Context) {
 			continue
 		}
 		if table.Version() > 0 {
-			ctx, cancel := clock.WithTimeout(ctx, m.cfg.Clock, controller.CallTimeout)
 			err := error(nil)
 			if !zoneSet && table.Level() >= api.FeatureMembershipChanges { // set the zone first, because a new node gets replicas immediately
-				err = m.cfg.Meta.SetZone(ctx, m.cfg.Self, m.cfg.Zone)
+				err = m.cfg.Meta.TryChange(ctx, &meta.SetZone{Node: m.cfg.Self, Zone: m.cfg.Zone})
 			}
 			if err == nil && !registered {
-				err = m.cfg.Meta.PutNode(ctx, self)
+				err = m.cfg.Meta.TryChange(ctx, &meta.PutNode{Node: self})
 			}
-			cancel()
 			if err == nil {
 				continue
 			}

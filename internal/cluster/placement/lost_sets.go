@@ -6,7 +6,6 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
-	"github.com/opencmq/cmq/internal/cluster/controller"
 	"github.com/opencmq/cmq/internal/core/liveness"
 	"github.com/opencmq/cmq/internal/core/meta"
 )
@@ -38,13 +37,11 @@ func (p *Placer) recordLostSets(ctx context.Context, table *meta.Table, v *liven
 	if len(lost)+len(table.LostSets()) == 0 {
 		return nil
 	}
-	ctx, cancel := clock.WithTimeout(ctx, p.cfg.Clock, controller.CallTimeout)
-	defer cancel()
 	unchanged := slices.EqualFunc(lost, table.LostSets(), func(a, b api.LostSet) bool {
 		return a.Set == b.Set && a.AddsSpares == b.AddsSpares && slices.Equal(a.Nodes, b.Nodes)
 	})
 	if !unchanged {
-		if _, err := p.cfg.Meta.Commit(ctx, &meta.SetLostSets{Sets: lost}); err != nil {
+		if err := p.cfg.Meta.TryChange(ctx, &meta.SetLostSets{Sets: lost}); err != nil {
 			return err
 		}
 		p.logLostSets(table, lost)

@@ -52,9 +52,7 @@ func (p *Placer) recordNearlyFullSets(ctx context.Context, table *meta.Table) {
 	if table.Level() < api.FeatureNearlyFullSets || slices.Equal(sets, table.NearlyFullSets()) {
 		return
 	}
-	ctx, cancel := clock.WithTimeout(ctx, p.cfg.Clock, controller.CallTimeout)
-	defer cancel()
-	if _, err := p.cfg.Meta.Commit(ctx, &meta.SetNearlyFullSets{Sets: sets}); err != nil {
+	if err := p.cfg.Meta.TryChange(ctx, &meta.SetNearlyFullSets{Sets: sets}); err != nil {
 		p.cfg.Logger.Debug("the nearly full replica sets could not be recorded yet", "err", err)
 		return
 	}
@@ -63,16 +61,12 @@ func (p *Placer) recordNearlyFullSets(ctx context.Context, table *meta.Table) {
 
 // applyStep starts or cancels a relocation, and reports whether that succeeded.
 func (p *Placer) applyStep(ctx context.Context, step *controller.Step) bool {
-	ctx, cancel := clock.WithTimeout(ctx, p.cfg.Clock, controller.CallTimeout)
-	defer cancel()
-	var err error
-	if step.Relocate != nil {
-		err = p.cfg.Meta.Relocate(ctx, step.Relocate)
-	} else {
-		err = p.cfg.Meta.CancelRelocation(ctx, step.Subject)
+	var command meta.Command = step.Relocate
+	if step.Relocate == nil {
+		command = &meta.CancelRelocation{Subject: step.Subject}
 	}
 	log := p.cfg.Logger.With("verb", step.Verb, "account", step.Owner, "name", step.Name)
-	if err != nil {
+	if err := p.cfg.Meta.TryChange(ctx, command); err != nil {
 		log.Debug("the controller could not start a relocation (a move, split or merge of a queue or topic) yet", "err", err)
 		return false
 	}

@@ -93,12 +93,10 @@ func (p *Placer) PlaceReplicas(ctx context.Context) {
 // applyPlacement proposes the move m, which may be nil, to set 0. If a set that is being created cannot be completed, it abandons
 // that set instead.
 func (p *Placer) applyPlacement(ctx context.Context, table *meta.Table, s *controller.ClusterView, m *controller.Move) error {
-	ctx, cancel := clock.WithTimeout(ctx, p.cfg.Clock, controller.CallTimeout)
-	defer cancel()
 	if making := table.PendingSet(); making.Set != 0 {
 		if why := s.AbortReason(making); why != "" {
 			p.cfg.Logger.Info("the creation of a set is cancelled; another set will be created instead", "set", making.Set, "why", why)
-			return p.cfg.Meta.AbortSetCreation(ctx, making.Set)
+			return p.cfg.Meta.TryChange(ctx, &meta.AbortSetCreation{Set: making.Set})
 		}
 	}
 	if m == nil {
@@ -106,9 +104,9 @@ func (p *Placer) applyPlacement(ctx context.Context, table *meta.Table, s *contr
 	}
 	if m.Current == nil {
 		p.cfg.Logger.Info("creating a new set", "set", m.Set, "nodes", m.Wanted, "why", m.Why)
-		return p.cfg.Meta.CreateSet(ctx, s.Incarnations(m.Wanted))
+		return p.cfg.Meta.TryChange(ctx, &meta.CreateSet{Members: s.Incarnations(m.Wanted)})
 	}
-	err := p.cfg.Meta.SetReplicas(ctx, &meta.SetReplicas{Set: m.Set, Expected: m.Current, Wanted: m.Wanted})
+	err := p.cfg.Meta.TryChange(ctx, &meta.SetReplicas{Set: m.Set, Expected: m.Current, Wanted: m.Wanted})
 	if err == nil {
 		p.cfg.Logger.Info("changing the replicas of a set", "set", m.Set, "from", m.Current, "to", m.Wanted, "why", m.Why)
 	}

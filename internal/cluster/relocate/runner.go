@@ -129,9 +129,7 @@ func (c nodeCluster) Table() *meta.Table { return c.cfg.Meta.Table() }
 
 // Relocated implements Cluster.
 func (c nodeCluster) Relocated(ctx context.Context, report *meta.ReportRelocation) error {
-	ctx, cancel := clock.WithTimeout(ctx, c.cfg.Clock, controller.CallTimeout)
-	defer cancel()
-	return c.cfg.Meta.ReportRelocation(ctx, report)
+	return c.cfg.Meta.TryChange(ctx, report)
 }
 
 // AssignShards implements Cluster.

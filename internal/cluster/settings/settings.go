@@ -109,9 +109,7 @@ func (c *Checker) setQuotas(ctx context.Context, table *meta.Table) error {
 	if c.cfg.Join || table.Level() < api.FeatureConfiguredLimits || table.QuotasOf(c.cfg.Self) == c.cfg.Quotas {
 		return nil
 	}
-	ctx, cancel := clock.WithTimeout(ctx, c.cfg.Clock, controller.CallTimeout)
-	defer cancel()
-	return c.cfg.Meta.SetQuotas(ctx, c.cfg.Self, c.cfg.Quotas)
+	return c.cfg.Meta.TryChange(ctx, &meta.SetQuotas{Node: c.cfg.Self, Quotas: c.cfg.Quotas})
 }
 
 // Unapplied lists the settings of this node's configuration that are not in effect.

@@ -6,7 +6,6 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
-	"github.com/opencmq/cmq/internal/cluster/controller"
 	"github.com/opencmq/cmq/internal/cluster/drift"
 	"github.com/opencmq/cmq/internal/core/meta"
 )
@@ -43,9 +42,7 @@ func (c *Checker) recordOtherSite(ctx context.Context, there drift.Site) {
 		return
 	}
 	sites.PeerEncrypts = there.Encrypts()
-	ctx, cancel := clock.WithTimeout(ctx, c.cfg.Clock, controller.CallTimeout)
-	defer cancel()
-	if _, err := c.cfg.Meta.Commit(ctx, &meta.PutSites{Sites: sites}); err != nil {
+	if err := c.cfg.Meta.TryChange(ctx, &meta.PutSites{Sites: sites}); err != nil {
 		c.cfg.Logger.Debug("the other site's encryption could not be recorded in the cluster's metadata yet", "err", err)
 	}
 }
@@ -60,11 +57,9 @@ func (c *Checker) RecordStorage(ctx context.Context) {
 		table, storage := c.cfg.Meta.Table(), c.cfg.Storage()
 		canRecord := table.Level() >= api.FeatureNodeStorage && table.Node(c.cfg.Self) != nil
 		if canRecord && table.StateOf(c.cfg.Self).Storage != storage {
-			callCtx, cancel := clock.WithTimeout(ctx, c.cfg.Clock, controller.CallTimeout)
-			if err := c.cfg.Meta.SetNodeStorage(callCtx, c.cfg.Self, storage); err != nil {
+			if err := c.cfg.Meta.TryChange(ctx, &meta.SetNodeStorage{Node: c.cfg.Self, Storage: storage}); err != nil {
 				c.cfg.Logger.Debug("this node's encryption could not be recorded in the cluster's metadata yet", "err", err)
 			}
-			cancel()
 		}
 		clock.Wait(ctx, c.cfg.Clock, clock.Align(c.cfg.Clock, recordInterval), changed)
 	}

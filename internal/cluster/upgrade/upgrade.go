@@ -70,7 +70,7 @@ func (m *Manager) Run(ctx context.Context) {
 		if m.FinalizesAutomatically(table) && table.Level() < api.NewestLevel {
 			again = raiseRetryInterval
 			if l := m.Levels(table); l.Next > l.Level {
-				if err := m.raiseLevel(ctx, l.Next); err != nil {
+				if err := m.cfg.Meta.TryChange(ctx, &meta.RaiseLevel{Level: l.Next}); err != nil {
 					m.cfg.Logger.Warn("the newest feature level could not be activated; retrying", "level", l.Next, "err", err)
 				}
 			}
@@ -104,12 +104,6 @@ func (m *Manager) enforceLevel(level api.ClusterLevel) error {
 	}
 	m.cfg.Logger.Info("a new feature level is active; older releases cannot open this data directory", "format_level", level, "needs_release", level.Release())
 	return nil
-}
-
-func (m *Manager) raiseLevel(ctx context.Context, level api.ClusterLevel) error {
-	ctx, cancel := clock.WithTimeout(ctx, m.cfg.Clock, controller.CallTimeout)
-	defer cancel()
-	return m.cfg.Meta.Raise(ctx, level)
 }
 
 // Levels returns the level that each node reported when it last connected, and whether the cluster can be raised.
@@ -214,7 +208,7 @@ func (m *Manager) Finalize(ctx context.Context) (l adminapi.Levels, ok bool, err
 	l = m.Levels(m.cfg.Meta.Table())
 	switch {
 	case l.Next > l.Level:
-		if err := m.cfg.Meta.Raise(ctx, l.Next); err != nil {
+		if err := m.cfg.Meta.Change(ctx, &meta.RaiseLevel{Level: l.Next}); err != nil {
 			return l, false, err
 		}
 	case len(l.Waits) > 0:

@@ -18,8 +18,7 @@ import (
 // Meta is the part of the metadata service that a Store uses.
 type Meta interface {
 	Table() *meta.Table
-	RecordKeyUse(ctx context.Context, ids []string) error
-	ChangeIAM(ctx context.Context, c meta.Command) error
+	Change(ctx context.Context, c meta.Command) error
 }
 
 // Store is a node's view of access keys and permissions. It is safe for concurrent use.
@@ -117,7 +116,7 @@ func (k *Store) EndedSessions(key string) (ended api.EndedSessions, recorded boo
 
 // EndSession implements console.Sessions.
 func (k *Store) EndSession(ctx context.Context, key string, session api.ConsoleSession) error {
-	return k.meta.ChangeIAM(ctx, &meta.EndSession{Key: api.StoredKeyID(key), Session: session})
+	return k.meta.Change(ctx, &meta.EndSession{Key: api.StoredKeyID(key), Session: session})
 }
 
 const (
@@ -150,7 +149,7 @@ func (k *Store) ReportUses(ctx context.Context, used map[string]bool) {
 	}
 	ctx, cancel := clock.WithTimeout(ctx, k.clock, UseCheckInterval)
 	defer cancel()
-	if err := k.meta.RecordKeyUse(ctx, ids); err == nil {
+	if err := k.meta.Change(ctx, &meta.RecordKeyUse{IDs: ids}); err == nil {
 		clear(used)
 	}
 }

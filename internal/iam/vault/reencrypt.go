@@ -63,7 +63,7 @@ func (v *Vault) reportFingerprints(ctx context.Context, table *meta.Table, repor
 	if table.Level() < api.FeatureSecretEncryption || slices.Equal(table.EncryptionKeysOf(v.cfg.Self), reported) {
 		return nil
 	}
-	return v.cfg.Meta.SetEncryptionKeys(ctx, v.cfg.Self, reported)
+	return v.cfg.Meta.Change(ctx, &meta.SetEncryptionKeys{Node: v.cfg.Self, Fingerprints: reported})
 }
 
 // encryptPlaintextSecrets reports this node's fingerprints. On the leader of set 0 it then encrypts the secrets that are in
@@ -80,7 +80,7 @@ func (v *Vault) encryptPlaintextSecrets(ctx context.Context, table *meta.Table, 
 	table = v.cfg.Meta.Table()
 	if signingKeyIsLost(table) {
 		v.cfg.Logger.Warn("no node can decrypt the key that signs SNS envelopes, so it is discarded; the next envelope is signed with a new key")
-		return v.cfg.Meta.DiscardSigningKey(ctx, table.SigningKey().PrivateKey)
+		return v.cfg.Meta.Change(ctx, &meta.DiscardSigningKey{PrivateKey: table.SigningKey().PrivateKey})
 	}
 	if encryptionIsBeingDisabled(table) {
 		return v.decryptAllSecrets(ctx, table)
@@ -220,7 +220,7 @@ func (v *Vault) ReencryptAll(ctx context.Context) error {
 // reencrypt replaces a stored secret by its newly encrypted form, unless the secret has changed meanwhile.
 func (v *Vault) reencrypt(ctx context.Context, h *storedSecret) error {
 	if !slices.Equal(h.owner, OwnerOfPair()) {
-		return v.cfg.Meta.Reencrypt(ctx, &h.ReencryptSecret)
+		return v.cfg.Meta.Change(ctx, &h.ReencryptSecret)
 	}
 	return v.cfg.ChangeSites(ctx, func(s *api.Sites) error {
 		if s.Secret == PackSecret(h.Old) {

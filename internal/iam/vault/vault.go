@@ -18,9 +18,7 @@ import (
 type Meta interface {
 	Table() *meta.Table
 	Sync(ctx context.Context) error
-	SetEncryptionKeys(ctx context.Context, node api.NodeID, fingerprints []string) error
-	Reencrypt(ctx context.Context, c *meta.ReencryptSecret) error
-	DiscardSigningKey(ctx context.Context, privateKey string) error
+	Change(ctx context.Context, c meta.Command) error
 }
 
 // Config is what a Vault needs.

@@ -20,7 +20,7 @@ import (
 type Meta interface {
 	Table() *meta.Table
 	Sync(ctx context.Context) error
-	ChangeAlarms(ctx context.Context, c meta.AlarmCommand) error
+	Change(ctx context.Context, c meta.Command) error
 }
 
 // Config is what a Monitor needs.
@@ -173,7 +173,7 @@ func (m *Monitor) Evaluate(ctx context.Context, s *Sample, leading bool) error {
 		if len(c.Clear) == 0 { // an alarm must not fire before the one that it replaces has cleared
 			update.Fire = takeBatch(&c.Fire)
 		}
-		if err := m.cfg.Meta.ChangeAlarms(ctx, update); err != nil {
+		if err := m.cfg.Meta.Change(ctx, update); err != nil {
 			return err
 		}
 		last += uint64(len(update.Fire) + len(update.Clear) + len(update.Unsilence))

@@ -70,7 +70,7 @@ func (z *setZero) Sync(context.Context) error {
 	return nil
 }
 
-func (z *setZero) ChangeAlarms(ctx context.Context, c meta.AlarmCommand) error {
+func (z *setZero) Change(ctx context.Context, c meta.Command) error {
 	z.mu.Lock()
 	defer z.mu.Unlock()
 	sent, err := meta.Decode(meta.Encode(c))

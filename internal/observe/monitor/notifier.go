@@ -149,7 +149,7 @@ func (n *Notifier) attempt(ctx context.Context, ch *api.AlarmChannel, l *channel
 	}
 	ctx, cancel := clock.WithTimeout(ctx, clock.OrReal(n.Clock), metaTimeout)
 	defer cancel()
-	return n.Meta.ChangeAlarms(ctx, settle)
+	return n.Meta.Change(ctx, settle)
 }
 
 // claim records in set 0 which events the next notification covers, unless a claim is already open. Both paths need a majority, so a
@@ -160,7 +160,7 @@ func (n *Notifier) claim(ctx context.Context, ch *api.AlarmChannel) error {
 	if ch.Kind == api.ChannelHeartbeat || ch.Claimed > ch.Sent {
 		return n.Meta.Sync(ctx)
 	}
-	return n.Meta.ChangeAlarms(ctx, &meta.ClaimNotification{Channel: ch.Name, After: ch.Sent, Upto: n.Meta.Table().LastAlarmEvent()})
+	return n.Meta.Change(ctx, &meta.ClaimNotification{Channel: ch.Name, After: ch.Sent, Upto: n.Meta.Table().LastAlarmEvent()})
 }
 
 func (n *Notifier) send(ctx context.Context, ch *api.AlarmChannel, note *notify.Notification, l *channelState) *meta.SettleNotification {

@@ -38,7 +38,7 @@ type Client interface {
 	Commit(ctx context.Context, c meta.Command) (*api.Reply, error)
 	// Enforce returns nil when all acknowledged changes are in force at all nodes of this site.
 	Enforce(ctx context.Context) error
-	ChangeIAM(ctx context.Context, c meta.Command) error
+	Change(ctx context.Context, c meta.Command) error
 	RecordRequests(ctx context.Context, list []api.AuditCount) error
 }
 
@@ -109,7 +109,7 @@ func (m *Metadata) ChangeSites(ctx context.Context, action string, change func(*
 		} else if sites.LinkedClusterID == 0 {
 			sites.LinkedClusterID = m.clusterID()
 		}
-		err := m.ChangeIAM(ctx, &meta.PutSites{Sites: sites, Action: action})
+		err := m.Change(ctx, &meta.PutSites{Sites: sites, Action: action})
 		if !errors.Is(err, api.ErrSitesChanged) {
 			return err
 		}

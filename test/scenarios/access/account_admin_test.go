@@ -479,7 +479,7 @@ func TestChannelOfAnAccountObeysTheAllowedAddresses(t *testing.T) {
 
 		// The address is checked again for each connection, because push.allow or the address of a host name may have changed.
 		stored := api.AlarmChannel{Name: api.OwnedName(shop.Number, "hook"), Kind: api.ChannelWebhook, Secret: address + "\n"}
-		require.NoError(t, c.Node(1).Meta.ChangeAlarms(t.Context(), &meta.PutAlarmChannel{Channel: stored}))
+		require.NoError(t, c.Node(1).Meta.Change(t.Context(), &meta.PutAlarmChannel{Channel: stored}))
 		test := adminapi.AlarmChange{Do: adminapi.TestChannel, Name: "hook"}
 		mustPost(t, operator, adminapi.ChangeAlarms, test)
 		_, err = adminapi.ChangeAlarms.Call(t.Context(), shop.admin, &test)

@@ -68,7 +68,7 @@ func (s *accessFixture) user(grants ...adminapi.Grant) adminapi.Key {
 // policy stores a policy of one statement.
 func (s *accessFixture) policy(name, effect, action, resource string) adminapi.Grant {
 	text := fmt.Sprintf(`{"version":"2.0","statement":[{"effect":%q,"action":%q,"resource":%q}]}`, effect, action, resource)
-	require.NoError(s.T, s.Node(1).Meta.ChangeIAM(s.ctx, &meta.PutPolicy{Policy: api.Policy{Account: "1", Name: name, Document: text, Version: 1}}))
+	require.NoError(s.T, s.Node(1).Meta.Change(s.ctx, &meta.PutPolicy{Policy: api.Policy{Account: "1", Name: name, Document: text, Version: 1}}))
 	return adminapi.Grant{Policy: name}
 }
 

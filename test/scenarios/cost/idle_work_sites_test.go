@@ -45,9 +45,9 @@ func workOfLinkedSites(t *testing.T, n int) map[string]uint64 {
 		var noUser error
 		if strings.HasSuffix(name, "0") {
 			key.User = "9" + name[1:]
-			noUser = a.Meta.ChangeIAM(ctx, &meta.CreateUser{User: api.User{Number: key.User, Account: "1", Name: name, Enabled: true}})
+			noUser = a.Meta.Change(ctx, &meta.CreateUser{User: api.User{Number: key.User, Account: "1", Name: name, Enabled: true}})
 		}
-		return cmp.Or(noQueue, noTopic, noSubscription, noUser, a.Meta.ChangeIAM(ctx, &meta.AddKey{Key: key}))
+		return cmp.Or(noQueue, noTopic, noSubscription, noUser, a.Meta.Change(ctx, &meta.AddKey{Key: key}))
 	})
 	_, err := a.Calls().Send(ctx, "1", last, [][]byte{[]byte("m")}, 0)
 	require.NoError(t, err)
@@ -56,7 +56,7 @@ func workOfLinkedSites(t *testing.T, n int) map[string]uint64 {
 
 	work := map[string]uint64{"idle": recurringWork(t, n, 3, 60, func(int) {})}
 	work["idle, keys are in use"] = recurringWork(t, n, 3, 60, func(int) {
-		require.NoError(t, cmp.Or(a.Meta.RecordKeyUse(ctx, []string{last}), b.Meta.RecordKeyUse(ctx, []string{last})))
+		require.NoError(t, cmp.Or(a.Meta.Change(ctx, &meta.RecordKeyUse{IDs: []string{last}}), b.Meta.Change(ctx, &meta.RecordKeyUse{IDs: []string{last}})))
 	})
 	work["a subscription changes every second"] = recurringWork(t, n, 4, 10, func(i int) {
 		require.NoError(t, a.Router.SetSubscriptionAttributes(ctx, "1", last, "web", api.SubscriptionSettings{Rate: new(int64(100 + i))}))

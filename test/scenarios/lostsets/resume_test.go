@@ -57,7 +57,7 @@ func TestSetIsCreatedIfAllAreLost(t *testing.T) {
 		c := start(t, spreading)
 		for _, id := range []api.SetID{1, 2, 5} {
 			wanted := &meta.SetReplicas{Set: id, Expected: c.table().Set(id).Replicas, Wanted: []api.NodeID{3, 4, 5}}
-			require.NoError(t, c.Node(1).Meta.SetReplicas(c.Context(), wanted))
+			require.NoError(t, c.Node(1).Meta.Change(c.Context(), wanted))
 			c.await(func() bool { return c.table().Set(id).Wanted == nil })
 		}
 		c.survive(c.createMany(5), 4, 5)

@@ -82,7 +82,7 @@ func (m threeSetCluster) begin(s meta.Subject, way api.RelocationMethod, further
 	for _, n := range further {
 		c.Sets = append(c.Sets, (from.Set-1+n)%3+1)
 	}
-	require.NoError(m.T, m.Node(1).Meta.Relocate(m.Context(), c))
+	require.NoError(m.T, m.Node(1).Meta.Change(m.Context(), c))
 }
 
 func (m threeSetCluster) relocate(s meta.Subject, way api.RelocationMethod, further ...api.SetID) *api.Queue {
@@ -169,7 +169,7 @@ func TestTraceFollowsAMessageFromSetToSet(t *testing.T) {
 
 		m.relocate(work, api.Sealing, 1)
 		q := m.layout(work)
-		_ = m.Node(1).Meta.Relocate(ctx, &meta.Relocate{Subject: work, Epoch: q.Placement.Epoch(), Way: api.Retiring}) // the controller may be quicker
+		_ = m.Node(1).Meta.Change(ctx, &meta.Relocate{Subject: work, Epoch: q.Placement.Epoch(), Way: api.Retiring}) // the controller may be quicker
 		require.Eventually(t, func() bool { return len(m.layout(work).Shards) == 1 }, nodetest.StepTimeout, time.Millisecond)
 		m.traces(id, "work sent", "work received", "work died", "dead arrived", "dead received", "dead deleted", "dead is deleted")
 	})

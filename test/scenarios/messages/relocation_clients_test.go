@@ -71,7 +71,7 @@ func (j relocationTest) relocate(of meta.Subject, way api.RelocationMethod, behi
 		for _, n := range behind {
 			c.Sets = append(c.Sets, (first.Set-1+n)%3+1)
 		}
-		if err := j.nodes[0].Meta.Relocate(j.ctx, c); !errors.Is(err, api.ErrRelocating) { // on ErrRelocating, the controller is retiring a shard
+		if err := j.nodes[0].Meta.Change(j.ctx, c); !errors.Is(err, api.ErrRelocating) { // on ErrRelocating, the controller is retiring a shard
 			require.NoError(j, err)
 			j.awaitLayout(of)
 			return
@@ -287,7 +287,7 @@ func (j relocationTest) push() {
 // noMessageWaits checks that a poll at any node gets a message from any shard within 100 ms.
 func (j relocationTest) noMessageWaits() {
 	q, wait := j.queue("spread", api.QueueSettings{}), 20*time.Second
-	require.NoError(j, j.nodes[0].Meta.Pin(j.ctx, q, true))
+	require.NoError(j, j.nodes[0].Meta.Change(j.ctx, &meta.Pin{Subject: q, Pinned: true}))
 	j.relocate(q, api.Sealing, 0, 1, 2)
 	var waits []time.Duration
 	for i := range j.nodes {

@@ -128,12 +128,12 @@ func TestDeletedKeyIsRefusedBehindACutLink(t *testing.T) {
 				leader := c.Node(1).Sets.Leader(api.ControllerSet)
 				require.NotEqual(t, leader, row.behind)
 				key := api.AccessKey{ID: "AKIDsecond", Secret: "second secret", Owner: "1", Enabled: true}
-				require.NoError(t, c.Node(leader).Meta.ChangeIAM(c.Context(), &meta.PutKey{Key: key}))
+				require.NoError(t, c.Node(leader).Meta.Change(c.Context(), &meta.PutKey{Key: key}))
 				<-time.After(time.Second)
 				require.NoError(t, c.sendAt(row.behind, key, "q1"))
 				c.cut(func(a, b api.NodeID) bool { return a == leader && b == row.behind })
 				c.stayReady(row.wait, c.ids...)
-				require.NoError(t, c.Node(leader).Meta.DeleteKey(c.Context(), key.ID))
+				require.NoError(t, c.Node(leader).Meta.Change(c.Context(), &meta.DeleteKey{ID: key.ID}))
 				require.ErrorContains(t, c.sendAt(row.behind, key, "q1"), "secret id is not existed")
 
 				c.stayReady(3*time.Second, c.ids...)

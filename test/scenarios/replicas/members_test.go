@@ -87,7 +87,7 @@ func TestReplicasFollowTheNodes(t *testing.T) {
 		m.AwaitReady()
 		sets := m.Node(1).Meta.Table().Sets()
 		set := sets[slices.IndexFunc(sets, func(s *api.Set) bool { return slices.Contains(s.Replicas, 1) && !slices.Contains(s.Replicas, 4) })]
-		require.NoError(t, m.Node(1).Meta.SetReplicas(m.Context(), &meta.SetReplicas{Set: set.ID, Expected: set.Replicas, Wanted: []api.NodeID{2, 3, 4}}))
+		require.NoError(t, m.Node(1).Meta.Change(m.Context(), &meta.SetReplicas{Set: set.ID, Expected: set.Replicas, Wanted: []api.NodeID{2, 3, 4}}))
 		status, answer := postNodeChange(m.Node(2), &adminapi.NodeChange{Do: "keep", Node: 1})
 		require.Equal(t, http.StatusOK, status, answer)
 		require.Eventually(t, func() bool { return m.Node(2).Meta.Table().Set(set.ID).Wanted == nil }, liveness.AbsentAfter/2, nodetest.StepTimeout/1000, "nobody waits for a dead node")
@@ -127,11 +127,11 @@ func TestReplicasFollowTheNodes(t *testing.T) {
 
 		set = fourth.Meta.Table().Set(2)
 		first := set.Replicas[1]
-		require.NoError(t, fourth.Meta.SetReplicas(m.Context(), &meta.SetReplicas{Set: 2, Expected: set.Replicas, Wanted: []api.NodeID{first, set.Replicas[0], set.Replicas[2]}}))
+		require.NoError(t, fourth.Meta.Change(m.Context(), &meta.SetReplicas{Set: 2, Expected: set.Replicas, Wanted: []api.NodeID{first, set.Replicas[0], set.Replicas[2]}}))
 		require.Eventually(t, func() bool { return fourth.Sets.Leader(2) == first }, nodetest.StepTimeout, nodetest.StepTimeout/1000, "leadership follows")
 
 		members := []meta.NodeIncarnation{{Node: 2, Directory: uint64(m.Node(2).Identity.Load().Directory)}, {Node: 4, Directory: 1}}
-		require.NoError(t, fourth.Meta.CreateSet(m.Context(), members))
+		require.NoError(t, fourth.Meta.Change(m.Context(), &meta.CreateSet{Members: members}))
 		require.Eventually(t, func() bool { return fourth.Meta.Table().Dropped(5) }, nodetest.StepTimeout, nodetest.StepTimeout/1000, "node 4 has another directory")
 		awaitPlacement(m, fourth, map[api.NodeID]int{2: 5, 3: 5, 4: 5})
 
@@ -139,7 +139,7 @@ func TestReplicasFollowTheNodes(t *testing.T) {
 		require.Contains(t, answer, `"copies":{"0":3,"1":3,`)
 
 		require.False(t, fourth.State(m.Context()).Shrunk)
-		require.NoError(t, fourth.Meta.RemoveNode(m.Context(), 1))
+		require.NoError(t, fourth.Meta.Change(m.Context(), &meta.RemoveNode{Node: 1}))
 		require.True(t, fourth.State(m.Context()).Shrunk)
 		m.Stop(1)
 		m.AwaitReady()

@@ -421,7 +421,7 @@ func TestThreeCopiesAgain(t *testing.T) {
 		last := m.Node(3)
 		for _, s := range last.Meta.Table().Sets() {
 			require.Equal(t, []api.NodeID{3}, s.Replicas)
-			require.NoError(t, last.Meta.SetReplicas(m.Context(), &meta.SetReplicas{Set: s.ID, Expected: s.Replicas, Wanted: []api.NodeID{3, 1, 2}}))
+			require.NoError(t, last.Meta.Change(m.Context(), &meta.SetReplicas{Set: s.ID, Expected: s.Replicas, Wanted: []api.NodeID{3, 1, 2}}))
 		}
 		awaitPlacement(m, last, map[api.NodeID]int{1: 4, 2: 4, 3: 4})
 		m.AwaitReplicated()

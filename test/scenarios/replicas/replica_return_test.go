@@ -54,7 +54,7 @@ func TestReplicaReturnsWhileItIsRemoved(t *testing.T) {
 		set := n.Meta.Table().Queue("1", "orders").Shards[0].Set
 		move := func(to ...api.NodeID) {
 			require.NoError(t, n.Meta.Sync(m.Context()))
-			require.NoError(t, n.Meta.SetReplicas(m.Context(), &meta.SetReplicas{Set: set, Expected: n.Meta.Table().Set(set).Replicas, Wanted: to}))
+			require.NoError(t, n.Meta.Change(m.Context(), &meta.SetReplicas{Set: set, Expected: n.Meta.Table().Set(set).Replicas, Wanted: to}))
 		}
 		move(1, 2, 4)
 		<-removing

@@ -42,9 +42,9 @@ func TestNodeWithoutItsCopyDoesNotReviveARevokedKey(t *testing.T) {
 		key := c.newKey("")
 		c.Stop(5)
 		c.failCopy(4, "", syscall.EIO)
-		require.ErrorIs(t, c.Node(1).Meta.EnableKey(c.Context(), key.ID, false), controller.ErrNotEnforced, "the old copy stays")
+		require.ErrorIs(t, c.Node(1).Meta.Change(c.Context(), &meta.EnableKey{ID: key.ID, Enabled: false}), controller.ErrNotEnforced, "the old copy stays")
 		c.failCopy(4, vfs.TempSuffix, syscall.ENOSPC)
-		require.NoError(t, c.Node(1).Meta.EnableKey(c.Context(), key.ID, false), "a full disk prevents no revocation")
+		require.NoError(t, c.Node(1).Meta.Change(c.Context(), &meta.EnableKey{ID: key.ID, Enabled: false}), "a full disk prevents no revocation")
 
 		c.Crash(4, vfs.LoseAll)
 		c.Machine(4).Disk.OnOp(nil)
@@ -81,7 +81,7 @@ func TestMetadataCopyIsSealedAndReturnsAfterAFullDisk(t *testing.T) {
 		nodetest.Await(t, func() bool { return strings.Contains(stored(), sealed) })
 		require.NotContains(t, stored(), key.Secret)
 		require.NotContains(t, stored(), nodetest.Key().Secret)
-		require.NoError(t, c.Node(1).Meta.DeleteKey(c.Context(), key.ID))
+		require.NoError(t, c.Node(1).Meta.Change(c.Context(), &meta.DeleteKey{ID: key.ID}))
 		require.NotContains(t, stored(), sealed)
 	})
 }
@@ -101,8 +101,8 @@ func TestOnlyRevocationsAndTheirRepetitionsNeedEverySet(t *testing.T) {
 		}
 		attach := func(effect string) error {
 			text := `{"version":"2.0","statement":[{"effect":"` + effect + `","action":"*","resource":"*"}]}`
-			require.NoError(t, metadata.ChangeIAM(ctx, &meta.PutPolicy{Policy: api.Policy{Account: "1", Name: effect, Document: text, Version: 1}}))
-			return metadata.ChangeIAM(ctx, &meta.SetGrant{User: user.Number, Grant: api.Grant{Policy: effect}, Given: true})
+			require.NoError(t, metadata.Change(ctx, &meta.PutPolicy{Policy: api.Policy{Account: "1", Name: effect, Document: text, Version: 1}}))
+			return metadata.Change(ctx, &meta.SetGrant{User: user.Number, Grant: api.Grant{Policy: effect}, Given: true})
 		}
 		deleteKey := func() error {
 			_, err := adminapi.ChangeKey.Call(ctx, admin, &adminapi.KeyChange{Do: "delete", ID: key.ID, Force: true})
@@ -116,7 +116,7 @@ func TestOnlyRevocationsAndTheirRepetitionsNeedEverySet(t *testing.T) {
 		c.stayReady(3*time.Second, c.ids...)
 
 		offered := api.Sharing{Owner: "1", With: shop.Number, Name: "q1", Preset: "consumer"}
-		require.NoError(t, metadata.ChangeIAM(ctx, &meta.PutShare{Share: *offered.Offer()}))
+		require.NoError(t, metadata.Change(ctx, &meta.PutShare{Share: *offered.Offer()}))
 		require.NoError(t, share("accept", ""))
 		require.NoError(t, attach("allow"))
 		require.ErrorIs(t, attach("deny"), controller.ErrNotEnforced)

@@ -59,13 +59,13 @@ func TestEitherSiteRevokesDuringAnOutage(t *testing.T) {
 		require.Contains(t, mustChangeKey(t, b, "disable", atFollower), "site-1 does not have it yet")
 		require.False(t, acceptsKey(a, atLeader) || acceptsKey(b, atFollower))
 		require.Contains(t, warningsOf(t, func(ctx context.Context) error {
-			return a.Meta.ChangeIAM(ctx, &meta.PutPolicy{Policy: api.Policy{Account: "1", Name: "p", Document: "{}", Version: 1}})
+			return a.Meta.Change(ctx, &meta.PutPolicy{Policy: api.Policy{Account: "1", Name: "p", Document: "{}", Version: 1}})
 		}), "A forced failover to site-2 would undo it")
 
 		p.FailOverToSouth(t)
 		require.Contains(t, mustChangeKey(t, a, "disable", forcedOut), "site-2 does not have it yet")
 		require.False(t, acceptsKey(a, forcedOut))
-		err := a.Meta.ChangeIAM(ctx, &meta.DeletePolicy{Account: "1", Name: "p"})
+		err := a.Meta.Change(ctx, &meta.DeletePolicy{Account: "1", Name: "p"})
 		require.ErrorIs(t, err, api.ErrSiteDown)
 		require.ErrorContains(t, err, "the other site has forced a switch")
 
