@@ -193,7 +193,7 @@ func (n *Node) buildHosting() {
 			SegmentSize: s.SegmentSize, CacheBytes: s.CacheBytes, FetchRate: s.FetchRate, ScrubRate: s.ScrubRate, ScrubPause: s.ScrubPause,
 			DirectWrites: s.DirectWrites, EraseDeadline: s.EraseDeadline, TraceBytes: o.Trace.MaxBytes, HasRoom: n.disk.HasRoom,
 		},
-		Replicas: n.sets, Network: n.network, Router: n.router, Meta: n.meta, Metadata: n.metadataCache, QueueName: n.queueName,
+		Replicas: n.sets, Network: n.network, Router: n.router, Meta: n.meta, QueueName: n.queueName,
 		Link: func(h *hosting.Replica) engine.Link {
 			return n.site.Replication.ForSet(h.ID, func(call func(set.Now)) bool { return h.Host.Exec(call) }) // h.Host is set later
 		},
@@ -222,12 +222,12 @@ func (n *Node) buildMembership() {
 		Self: o.ID, Cluster: o.Cluster, Version: o.Version, Seeds: o.Nodes, Join: o.Join, AvoidSecondCluster: o.AvoidSecondCluster && o.Peer != nil,
 		Zone: o.Zone, Site: o.Site, FirstBlock: o.FirstBlock, Key: o.Key, KeyIDAt: o.KeyIDAt, Encryption: o.Storage.encryptionMode(),
 		ReplicationFactor: max(o.Replicas, api.DefaultReplicas),
-		Identity:          n.identity, Network: n.network, Replicas: n.sets, Hosting: n.hosting, Meta: n.meta, Metadata: n.metadataCache,
+		Identity:          n.identity, Network: n.network, Replicas: n.sets, Hosting: n.hosting, Meta: n.meta,
 		Health: &n.health, Fail: n.fail, Clock: n.clock, Logger: n.log,
 	})
 	n.contact = contact.New(contact.Config{
 		Self: o.ID, Network: n.network, Replicas: n.sets, Meta: n.meta, Router: n.router, Clock: n.clock, Logger: n.log,
-		Metadata: n.metadataCache, Copy: n.metadataCopy,
+		Copy:          n.metadataCopy,
 		SecondCluster: func() bool { return n.member.SecondCluster() != "" },
 	})
 	n.returns.AwaitsTable = n.contact.AwaitsTable
@@ -239,7 +239,7 @@ func (n *Node) buildMembership() {
 		MetadataCache: n.metadataCache, Meta: n.meta, Do: n.router.Do, DoHere: n.router.DoHere, Clock: n.clock, Logger: n.log,
 	})
 	n.upgrade = upgrade.New(upgrade.Config{
-		Finalize: o.Finalize, Seeds: o.Nodes, Identity: n.identity, Network: n.network, Meta: n.meta, Metadata: n.metadataCache,
+		Finalize: o.Finalize, Seeds: o.Nodes, Identity: n.identity, Network: n.network, Meta: n.meta,
 		Do: n.router.Do, Raised: n.reconciler.Raised, Clock: n.clock, Logger: n.log,
 	})
 	n.settings = settings.New(settings.Config{
@@ -250,7 +250,7 @@ func (n *Node) buildMembership() {
 		},
 		Shared: n.sharedSettings, SiteName: o.SiteName, Network: n.network, Storage: n.storage,
 		OtherSite: n.site.Health.OtherSiteSettings, Leads: func() bool { return n.sets.Leads(api.ControllerSet) },
-		DecryptKey: n.vault.Key, Meta: n.meta, Metadata: n.metadataCache, Clock: n.clock, Logger: n.log,
+		DecryptKey: n.vault.Key, Meta: n.meta, Clock: n.clock, Logger: n.log,
 	})
 }
 
@@ -264,10 +264,10 @@ func (n *Node) buildPlacement() {
 	n.placer = placement.NewPlacer(placement.Config{
 		Balance: o.Balance, ReplaceAfter: o.ReplaceAfter, Spread: o.Spread, MergeAfter: o.MergeAfter,
 		View: n.contact.Observe, ViewChanged: n.contact.Changed, LostSetsChanged: func() { n.monitoring.EvaluateNow() },
-		Usage: n.usage, Replicas: n.sets, Meta: n.meta, Metadata: n.metadataCache, IsResponsive: n.network.IsResponsive, Clock: n.clock, Logger: n.log,
+		Usage: n.usage, Replicas: n.sets, Meta: n.meta, IsResponsive: n.network.IsResponsive, Clock: n.clock, Logger: n.log,
 	})
 	n.relocator = relocate.NewRunner(relocate.RunnerConfig{
-		Meta: n.meta, Metadata: n.metadataCache, Do: n.router.DoHere, IsLeader: func(id api.SetID) bool { return n.sets.Leader(id) == o.ID },
+		Meta: n.meta, Do: n.router.DoHere, IsLeader: func(id api.SetID) bool { return n.sets.Leader(id) == o.ID },
 		Go: n.wg.Go, Clock: n.clock, Logger: n.log,
 	})
 }

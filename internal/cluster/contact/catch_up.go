@@ -23,7 +23,7 @@ type catchUp struct {
 // awaitsSetZero reports whether set 0 may soon commit or replay entries that no node has in its table yet, as after a
 // restart of all nodes. The caller must not hold w.mu.
 func (w *Watcher) awaitsSetZero() bool {
-	return !w.wasCurrent.Load() && !w.cfg.Metadata.Leading() && !w.Observe().Sets[api.ControllerSet].OutOfReach
+	return !w.wasCurrent.Load() && !w.cfg.Meta.Leading() && !w.Observe().Sets[api.ControllerSet].OutOfReach
 }
 
 // hasCaughtUpLocked reports whether a node with a new lease may accept keys. If its metadata makes no progress for

@@ -66,7 +66,7 @@ func (w *Watcher) catchUp(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return w.cfg.Metadata.PutSnapshot(snapshot)
+	return w.cfg.Meta.PutSnapshot(snapshot)
 }
 
 // peerAhead returns an answering peer whose fresh report shows newer metadata than this node's, or 0.
@@ -86,7 +86,7 @@ func (w *Watcher) fetchFromSetZero(ctx context.Context, version uint64) bool {
 	if w.cfg.Replicas.HasLiveMetadataReplica() {
 		waiting, cancel := clock.WithTimeout(ctx, w.realTime, replicaWait)
 		defer cancel()
-		_, _ = w.cfg.Metadata.Wait(waiting, version) // checked below
+		_, _ = w.cfg.Meta.Wait(waiting, version) // checked below
 	}
 	polling, cancel := clock.WithTimeout(ctx, w.realTime, liveness.FreshFor)
 	defer cancel()

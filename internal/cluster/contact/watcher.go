@@ -38,7 +38,6 @@ type Config struct {
 	Network  *peers.Network
 	Replicas *hosting.Registry
 	Meta     *controller.Meta
-	Metadata *controller.MetadataCache
 	Copy     *DiskCopy // already loaded
 	Router   Router
 	Clock    clock.Clock // the node's clock; the Watcher runs in real time, see clock.RealOf
@@ -78,7 +77,7 @@ type Watcher struct {
 func New(cfg Config) *Watcher {
 	w := &Watcher{cfg: cfg, realTime: clock.RealOf(cfg.Clock), reports: map[api.NodeID]report{}}
 	now := w.realTime.Mono()
-	w.lease, w.behind = keylease.New(cfg.Self, cfg.Metadata.Table().Version(), now), make(chan struct{}, 1)
+	w.lease, w.behind = keylease.New(cfg.Self, cfg.Meta.Table().Version(), now), make(chan struct{}, 1)
 	w.currentAt, w.detector = now-keylease.Duration, liveness.New(cfg.Self, now)
 	w.view.Store(&liveness.View{At: now})
 	w.stale.Store(true)

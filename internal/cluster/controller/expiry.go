@@ -17,7 +17,7 @@ const expiryInterval = time.Minute
 // only while this node leads set 0 at the site that owns the metadata. The Reconciler drops the subscriptions' shards.
 func (m *Meta) ExpireSubscriptions(ctx context.Context, c clock.Clock, log *slog.Logger) {
 	for ctx.Err() == nil {
-		if table := m.Table(); m.cfg.MetadataCache.Leading() && !table.IsMetadataFollower() {
+		if table := m.Table(); m.Leading() && !table.IsMetadataFollower() {
 			for _, command := range table.ExpiredSubscriptions(c.Now()) {
 				call, cancel := clock.WithTimeout(ctx, c, attemptTimeout)
 				_, err := m.command(call, command)

@@ -22,14 +22,14 @@ const (
 
 // fetchedState is the last fetched copy of the metadata, on a node that has no current replica of set 0.
 type fetchedState struct {
-	lock  chan struct{} // holds one token while a goroutine fetches; guards state
+	mu    ctxMutex // held while a goroutine fetches; guards state
 	state *meta.State
 
 	version atomic.Uint64 // of state when the last fetch ended; can be read without the lock
 }
 
 func newFetchedState() fetchedState {
-	return fetchedState{lock: make(chan struct{}, 1), state: meta.New()}
+	return fetchedState{mu: make(ctxMutex, 1), state: meta.New()}
 }
 
 // Poll is like Sync, but does not rely on the local replica of set 0, which may lag or have no contact with the leader.
@@ -56,7 +56,7 @@ func (m *Meta) awaitReplica(ctx context.Context, version uint64) bool {
 	for range maxReplicaWaits {
 		before := m.Table().Version()
 		waiting, cancel := clock.WithTimeout(ctx, m.cfg.Clock, wait)
-		_, err := m.cfg.MetadataCache.Wait(waiting, version)
+		_, err := m.Wait(waiting, version)
 		cancel()
 		if err == nil || m.Table().Version() == before {
 			return err == nil
@@ -71,7 +71,7 @@ func (m *Meta) ReleaseFetched() {
 		return
 	}
 	select {
-	case m.fetched.lock <- struct{}{}:
+	case m.fetched.mu <- struct{}{}:
 		m.fetched.state = meta.New()
 		m.fetched.unlock()
 	default:
@@ -80,16 +80,14 @@ func (m *Meta) ReleaseFetched() {
 
 func (f *fetchedState) unlock() {
 	f.version.Store(f.state.Version())
-	<-f.lock
+	f.mu.unlock()
 }
 
 // fetch brings the metadata cache up to the leader's version. A node's very first table may come from a follower, so that the node
 // learns where the leader is. fetch then asks the leader for a newer table.
 func (m *Meta) fetch(ctx context.Context) error {
-	select {
-	case m.fetched.lock <- struct{}{}:
-	case <-ctx.Done():
-		return ctx.Err()
+	if err := m.fetched.mu.lock(ctx); err != nil {
+		return err
 	}
 	defer m.fetched.unlock()
 	if m.fetched.state.Version() == 0 {
@@ -105,10 +103,8 @@ func (m *Meta) fetch(ctx context.Context) error {
 
 // Refetch replaces the table with that of set 0, even if that has a lower version, as it may after a recovery.
 func (m *Meta) Refetch(ctx context.Context) error {
-	select {
-	case m.fetched.lock <- struct{}{}:
-	case <-ctx.Done():
-		return ctx.Err()
+	if err := m.fetched.mu.lock(ctx); err != nil {
+		return err
 	}
 	defer m.fetched.unlock()
 	m.fetched.state = meta.New()
@@ -117,7 +113,7 @@ func (m *Meta) Refetch(ctx context.Context) error {
 			return err
 		}
 	}
-	m.cfg.MetadataCache.replace(func(n *cacheEntry) bool {
+	m.replace(func(n *cacheEntry) bool {
 		n.table = m.fetched.state.Table()
 		return true
 	})
@@ -140,7 +136,7 @@ func (m *Meta) replaceState(snapshot []byte) error {
 		return fmt.Errorf("metadata from the leader: %w", err)
 	}
 	m.fetched.state = state
-	m.cfg.MetadataCache.put(state.Table())
+	m.put(state.Table())
 	return nil
 }
 
@@ -162,6 +158,6 @@ func (m *Meta) fetchChanges(ctx context.Context) error {
 		m.fetched.state = meta.New()
 		return m.fetchAll(ctx)
 	}
-	m.cfg.MetadataCache.put(state.Table())
+	m.put(state.Table())
 	return nil
 }

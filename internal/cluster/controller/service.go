@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
@@ -35,22 +36,33 @@ type MetaConfig struct {
 //
 // A change is visible in Table when the call that made it returns, unless the context ended first.
 type Meta struct {
+	*MetadataCache // its table may be older than the leader's; see Sync
+
 	addingSpares sync.Map // by api.QueueID, a channel that is closed when the command has ended; see EnsureSpare
 
 	cfg     MetaConfig
 	fetched fetchedState
 
-	mu      sync.Mutex
-	running *syncRound // the round that started last; it may have ended
-	next    *syncRound // the round that waits for running; callers can still join it
+	// A round is one query to the leader. It serves all Sync calls that began before it.
+	rounds  atomic.Uint64 // the number of the round that began last
+	syncing ctxMutex      // held during a round; guards the fields below
+	synced  uint64        // the last round that its caller did not give up
+	syncErr error         // the result of that round
 }
 
-// syncRound is one query to the leader. It serves all Sync calls that began before the query was sent.
-type syncRound struct {
-	previous *syncRound
-	done     chan struct{}
-	err      error // valid when done is closed
+// ctxMutex is a mutex whose callers can give up waiting. Its capacity must be 1.
+type ctxMutex chan struct{}
+
+func (m ctxMutex) lock(ctx context.Context) error {
+	select {
+	case m <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }
+
+func (m ctxMutex) unlock() { <-m }
 
 // NewMeta returns the service. It starts no goroutines.
 func NewMeta(cfg MetaConfig) *Meta {
@@ -58,33 +70,26 @@ func NewMeta(cfg MetaConfig) *Meta {
 		cfg.Replica = func() bool { return false }
 	}
 	cfg.Clock = clock.OrReal(cfg.Clock)
-	return &Meta{cfg: cfg, fetched: newFetchedState()}
+	return &Meta{MetadataCache: cfg.MetadataCache, cfg: cfg, fetched: newFetchedState(), syncing: make(ctxMutex, 1)}
 }
-
-// Table returns this node's newest table. It may be older than the leader's table; see Sync.
-func (m *Meta) Table() *meta.Table { return m.cfg.MetadataCache.Table() }
 
 // Sync returns when Table includes every change that was acknowledged before the call. Concurrent calls share one query to the
 // leader.
 func (m *Meta) Sync(ctx context.Context) error {
-	for {
-		r, mustRun := m.join()
-		if mustRun {
-			return m.run(ctx, r)
-		}
-		select {
-		case <-r.done:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-		if !errors.Is(r.err, context.Canceled) && !errors.Is(r.err, context.DeadlineExceeded) {
-			return r.err
-		}
-		// The context of the caller that ran the round has ended. Try again, unless this caller's context has ended too.
-		if err := ctx.Err(); err != nil {
-			return err
-		}
+	tooEarly := m.rounds.Load()
+	if err := m.syncing.lock(ctx); err != nil {
+		return err
 	}
+	defer m.syncing.unlock()
+	if m.synced > tooEarly {
+		return m.syncErr
+	}
+	round := m.rounds.Add(1)
+	err := m.refresh(ctx)
+	if !errors.Is(err, context.Canceled) && !errors.Is(err, context.DeadlineExceeded) { // else the next caller asks again
+		m.synced, m.syncErr = round, err
+	}
+	return err
 }
 
 // TargetQueue returns the destination of a transfer: the queue with the given id or, if the id is 0, the queue to which the
@@ -125,39 +130,6 @@ func targetQueue(table *meta.Table, queue api.QueueID, source api.ShardID) (q *a
 	}
 }
 
-// join returns the round that has not started yet. If there is none, it creates one, which the caller must run.
-func (m *Meta) join() (r *syncRound, mustRun bool) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.next != nil {
-		return m.next, false
-	}
-	m.next = &syncRound{previous: m.running, done: make(chan struct{})}
-	return m.next, true
-}
-
-// run waits for the previous round to end, closes r to later callers, and then queries the leader.
-func (m *Meta) run(ctx context.Context, r *syncRound) error {
-	defer close(r.done)
-	if r.previous != nil {
-		select {
-		case <-r.previous.done:
-		case <-ctx.Done():
-			r.err = ctx.Err()
-		}
-	}
-	m.mu.Lock()
-	m.next = nil
-	if r.err == nil {
-		m.running, r.previous = r, nil
-	}
-	m.mu.Unlock()
-	if r.err == nil {
-		r.err = m.refresh(ctx)
-	}
-	return r.err
-}
-
 // refresh brings the metadata cache up to the leader's version.
 func (m *Meta) refresh(ctx context.Context) error {
 	if !m.cfg.Replica() {
@@ -167,7 +139,7 @@ func (m *Meta) refresh(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	_, err = m.cfg.MetadataCache.Wait(ctx, reply.MetadataVersion)
+	_, err = m.Wait(ctx, reply.MetadataVersion)
 	return err
 }
 
@@ -209,7 +181,7 @@ func (m *Meta) Commit(ctx context.Context, c meta.Command) (*api.Reply, error) {
 	}
 	// The change is committed. It is not a failure if the context ends before the local table includes it.
 	if m.cfg.Replica() {
-		_, _ = m.cfg.MetadataCache.Wait(ctx, reply.MetadataVersion)
+		_, _ = m.Wait(ctx, reply.MetadataVersion)
 	} else if m.Table().Version() < reply.MetadataVersion {
 		_ = m.fetch(ctx)
 	}

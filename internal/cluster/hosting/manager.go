@@ -76,7 +76,6 @@ type Config struct {
 	Network  *peers.Network
 	Router   Router
 	Meta     *controller.Meta
-	Metadata *controller.MetadataCache
 	// QueueName returns the name of a queue for log lines, or "" if the queue is unknown.
 	QueueName func(api.QueueID) string
 	// Link returns the connection of a data replica with the other site.
@@ -111,7 +110,7 @@ func (m *Manager) newMachine(h *Replica) set.Machine {
 	instant := func() time.Time { return clock.Instant(m.cfg.Clock) }
 	if h.ID == api.ControllerSet {
 		h.meta = controller.NewMachine(controller.MachineConfig{
-			Node: m.cfg.Self, MetadataCache: m.cfg.Metadata, Bootstrap: m.bootstrapCommand(), Read: read, Logger: m.cfg.Logger,
+			Node: m.cfg.Self, MetadataCache: m.cfg.Meta.MetadataCache, Bootstrap: m.bootstrapCommand(), Read: read, Logger: m.cfg.Logger,
 			Instant: instant, InitialLevel: m.cfg.InitialLevel,
 			Leader:    func() api.NodeID { return h.Raft.Leader() },
 			OnRecords: func(outbox api.ShardID) { m.cfg.Events.TransfersPending(h.ID, outbox, 0) },
@@ -145,12 +144,12 @@ func (m *Manager) newMachine(h *Replica) set.Machine {
 		Memory:              m.cfg.Memory,
 		MaxRate:             m.cfg.SetRate,
 		QueueName:           m.cfg.QueueName,
-		SharedLevel:         func() api.SharedLevel { return m.cfg.Metadata.Table().SharedLevel() },
-		SequenceNumbersFrom: func() int64 { return m.cfg.Metadata.Table().SequenceNumbersFrom() },
+		SharedLevel:         func() api.SharedLevel { return m.cfg.Meta.Table().SharedLevel() },
+		SequenceNumbersFrom: func() int64 { return m.cfg.Meta.Table().SequenceNumbersFrom() },
 		Traces:              h.Traces,
 		Holders:             func() func(uint64) []api.NodeID { return h.Raft.Holders() },
 
-		ListedOnlyAtOtherSite: func(id api.ShardID) bool { return listedOnlyAtOtherSite(m.cfg.Metadata.Table(), id) },
+		ListedOnlyAtOtherSite: func(id api.ShardID) bool { return listedOnlyAtOtherSite(m.cfg.Meta.Table(), id) },
 	})
 	h.Service = &engine.Service{Machine: machine, Loop: h, Go: h.work.Go, Reading: m.timeReading(h.ID)}
 	return machine

@@ -24,7 +24,7 @@ const membershipPollInterval = 100 * time.Millisecond
 func (m *Manager) reconcileMembers(h *Replica) {
 	recoveryChecked := false
 	for h.ctx.Err() == nil {
-		news, led, wait := m.cfg.Metadata.Changed(), h.Host.Changed(), time.Hour
+		news, led, wait := m.cfg.Meta.Changed(), h.Host.Changed(), time.Hour
 		switch s := m.cfg.Meta.Table().Set(h.ID); {
 		case s != nil && s.Wanted != nil && h.Host.Status().Leading:
 			wait = membershipPollInterval

@@ -191,7 +191,7 @@ func (m *Manager) prepareSets(held []datadir.HeldReplica) (list []*pendingReplic
 	id := m.cfg.Identity.Load()
 	for _, s := range held {
 		o := &pendingReplica{
-			h:           &Replica{ID: s.Set, node: m.cfg.Self, metadata: m.cfg.Metadata, clock: m.cfg.Clock, replicas: s.Replicas},
+			h:           &Replica{ID: s.Set, node: m.cfg.Self, metadata: m.cfg.Meta.MetadataCache, clock: m.cfg.Clock, replicas: s.Replicas},
 			startsEmpty: id.Promised == id.ID,
 		}
 		o.h.fs = vfs.Counted(m.cfg.FS, &o.h.written)
@@ -298,7 +298,7 @@ func (m *Manager) openStore(o *pendingReplica) (*store.Store, error) {
 // replaced or the set is new to it. The other replicas then fill them.
 func (m *Manager) OpenAssigned() {
 	for m.cfg.Context.Err() == nil {
-		news := []<-chan struct{}{m.cfg.Metadata.Changed(), m.cfg.Replicas.Changed()}
+		news := []<-chan struct{}{m.cfg.Meta.Changed(), m.cfg.Replicas.Changed()}
 		if id, err := m.openMissing(); err != nil {
 			m.cfg.Events.Failed(id, err)
 			return

@@ -41,7 +41,6 @@ type Config struct {
 	Replicas *hosting.Registry
 	Hosting  *hosting.Manager
 	Meta     *controller.Meta
-	Metadata *controller.MetadataCache
 	Health   *health.State
 	// Fail stops the node after an error.
 	Fail   func(error)
@@ -87,7 +86,7 @@ func (m *Member) Register(ctx context.Context) {
 			"http", self.HTTP, "tcp", self.TCP, "peer", self.Peer)
 	}
 	for wait := controller.MinBackoff; ctx.Err() == nil; wait = backoff.Next(wait, controller.MinBackoff, controller.MaxBackoff) {
-		changed := m.cfg.Metadata.Changed()
+		changed := m.cfg.Meta.Changed()
 		table := m.cfg.Meta.Table()
 		known := table.Node(m.cfg.Self)
 		registered, zoneSet := known != nil && *known == self, table.StateOf(m.cfg.Self).Zone == m.cfg.Zone
@@ -126,7 +125,7 @@ const callBackInterval = 250 * time.Millisecond
 // MaintainConnections keeps the transport's peers in line with the metadata and the configuration.
 func (m *Member) MaintainConnections(ctx context.Context) {
 	for ctx.Err() == nil {
-		changed := m.cfg.Metadata.Changed()
+		changed := m.cfg.Meta.Changed()
 		again := time.Hour
 		if m.cfg.Network.Connect() {
 			again = controller.MaxBackoff

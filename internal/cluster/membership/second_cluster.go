@@ -127,7 +127,7 @@ func (m *Member) WatchForFirstCluster(ctx context.Context) {
 		return
 	}
 	for m.listenForCallers(ctx); ctx.Err() == nil; clock.Wait(ctx, m.cfg.Clock, time.Hour, m.callers.added) {
-		for changed := m.cfg.Metadata.Changed(); m.cfg.Meta.Table().Version() == 0 && ctx.Err() == nil; changed = m.cfg.Metadata.Changed() {
+		for changed := m.cfg.Meta.Changed(); m.cfg.Meta.Table().Version() == 0 && ctx.Err() == nil; changed = m.cfg.Meta.Changed() {
 			clock.Wait(ctx, m.cfg.Clock, time.Hour, changed)
 		}
 		var nodes []*api.Node

@@ -23,9 +23,9 @@ func (p *Placer) PlannedRelocations(table *meta.Table, byLoad bool) []controller
 func (p *Placer) PlaceQueues(ctx context.Context) {
 	lastFollower := p.cfg.Clock.Mono() // the last time at which this node did not lead set 0
 	var retired <-chan struct{}        // set during retirements, so that a queue's next sealed shard does not wait for the pause
-	for table := p.cfg.Metadata.Table(); ctx.Err() == nil; clock.Wait(ctx, p.cfg.Clock, clock.Align(p.cfg.Clock, CheckInterval), retired) {
-		before, changed := table, p.cfg.Metadata.Changed()
-		table, retired = p.cfg.Metadata.Table(), nil
+	for table := p.cfg.Meta.Table(); ctx.Err() == nil; clock.Wait(ctx, p.cfg.Clock, clock.Align(p.cfg.Clock, CheckInterval), retired) {
+		before, changed := table, p.cfg.Meta.Changed()
+		table, retired = p.cfg.Meta.Table(), nil
 		if !p.cfg.Replicas.Leads(api.ControllerSet) {
 			lastFollower = p.cfg.Clock.Mono()
 			continue

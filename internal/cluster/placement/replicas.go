@@ -35,7 +35,6 @@ type Config struct {
 	Usage    *Usage
 	Replicas *hosting.Registry
 	Meta     *controller.Meta
-	Metadata *controller.MetadataCache
 	// IsResponsive reports whether a node currently responds to this node.
 	IsResponsive func(api.NodeID) bool
 	// View and ViewChanged are contact.Watcher's Observe and Changed.
@@ -66,11 +65,11 @@ func NewPlacer(cfg Config) *Placer {
 // from drained nodes.
 func (p *Placer) PlaceReplicas(ctx context.Context) {
 	overloadedSince := time.Duration(0) // since when some node has been overloaded; 0 if none is
-	for changed := p.cfg.Metadata.Changed(); ctx.Err() == nil; {
+	for changed := p.cfg.Meta.Changed(); ctx.Err() == nil; {
 		clock.Wait(ctx, p.cfg.Clock, clock.Align(p.cfg.Clock, CheckInterval), changed)
-		changed = p.cfg.Metadata.Changed()
+		changed = p.cfg.Meta.Changed()
 		p.updateOutages() // on every node, so that the next leader knows the outages too
-		table := p.cfg.Metadata.Table()
+		table := p.cfg.Meta.Table()
 		if !p.cfg.Replicas.Leads(api.ControllerSet) || table.Level() < api.FeatureMembershipChanges {
 			overloadedSince = 0
 			continue
@@ -162,7 +161,7 @@ func (p *Placer) updateOutages() controller.OutageTracker {
 	p.outagesMu.Lock()
 	defer p.outagesMu.Unlock()
 	var nodes []api.NodeID
-	for _, o := range p.cfg.Metadata.Table().Nodes() {
+	for _, o := range p.cfg.Meta.Table().Nodes() {
 		nodes = append(nodes, o.ID)
 	}
 	p.outages.Update(p.cfg.Clock.Mono(), nodes, p.cfg.IsResponsive)

@@ -25,8 +25,7 @@ const (
 
 // RunnerConfig is what a Runner needs.
 type RunnerConfig struct {
-	Meta     *controller.Meta
-	Metadata *controller.MetadataCache
+	Meta *controller.Meta
 	// Do executes a request at the leader of a set, and never forwards it to the other site.
 	Do controller.Do
 	// IsLeader reports whether this node is the leader of a set.
@@ -51,7 +50,7 @@ func NewRunner(cfg RunnerConfig) *Runner { return &Runner{cfg: cfg} }
 func (x *Runner) Run(ctx context.Context) {
 	var inProgress sync.Map // keyed by api.QueueID
 	for ctx.Err() == nil {
-		changed, wait := x.cfg.Metadata.Changed(), time.Hour
+		changed, wait := x.cfg.Meta.Changed(), time.Hour
 		for _, r := range x.cfg.Meta.Table().Relocations() {
 			wait = checkInterval
 			if !x.executesRelocation(r) {

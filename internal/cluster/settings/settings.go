@@ -44,7 +44,6 @@ type Config struct {
 	SiteName string
 	Network  Network
 	Meta     *controller.Meta
-	Metadata *controller.MetadataCache
 	Clock    clock.Clock
 	Logger   *slog.Logger
 }
@@ -81,7 +80,7 @@ func (c *Checker) Checked() bool {
 func (c *Checker) Run(ctx context.Context) {
 	var logged []adminapi.UnappliedSetting
 	for wait := controller.MinBackoff; ctx.Err() == nil; wait = backoff.Next(wait, controller.MinBackoff, controller.MaxBackoff) {
-		changed := c.cfg.Metadata.Changed()
+		changed := c.cfg.Meta.Changed()
 		table := c.cfg.Meta.Table()
 		if table.Version() == 0 || len(table.Nodes()) == 1 && table.Level() < api.FeatureConfiguredLimits { // upgrade.Manager is about to raise the level
 			clock.Wait(ctx, c.cfg.Clock, wait, changed)

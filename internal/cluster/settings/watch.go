@@ -53,7 +53,7 @@ func (c *Checker) Differences() int { return int(c.differences.Load()) }
 // RecordStorage keeps this node's api.NodeStorage in the metadata up to date.
 func (c *Checker) RecordStorage(ctx context.Context) {
 	for ctx.Err() == nil {
-		changed := c.cfg.Metadata.Changed()
+		changed := c.cfg.Meta.Changed()
 		table, storage := c.cfg.Meta.Table(), c.cfg.Storage()
 		canRecord := table.Level() >= api.FeatureNodeStorage && table.Node(c.cfg.Self) != nil
 		if canRecord && table.StateOf(c.cfg.Self).Storage != storage {

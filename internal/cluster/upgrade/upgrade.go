@@ -42,7 +42,6 @@ type Config struct {
 	Identity *datadir.IdentityStore
 	Network  *peers.Network
 	Meta     *controller.Meta
-	Metadata *controller.MetadataCache
 	// Do executes a request at the leader of a set.
 	Do controller.Do
 	// Raised returns a channel that is closed when this node's controller.Reconciler next raises a set.
@@ -61,7 +60,7 @@ func New(cfg Config) *Manager { return &Manager{cfg: cfg} }
 // automatically, it also raises the level as soon as all nodes support a newer one.
 func (m *Manager) Run(ctx context.Context) {
 	for ctx.Err() == nil {
-		changed, again := m.cfg.Metadata.Changed(), time.Hour
+		changed, again := m.cfg.Meta.Changed(), time.Hour
 		table := m.cfg.Meta.Table()
 		if err := m.enforceLevel(table.Level()); err != nil {
 			m.cfg.Logger.Warn("the feature level could not be recorded in the data directory; retrying", "level", table.Level(), "err", err)
