@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"time"
 
 	adminserver "github.com/opencmq/cmq/internal/admin/server"
@@ -46,14 +47,18 @@ func (p peerHandler) Receive(from api.NodeID, id api.SetID, m set.Message) {
 
 // Call implements transport.Handler. The first byte of a call selects the component. Any other first byte is a version of package route.
 func (p peerHandler) Call(from api.NodeID, payload []byte, expires time.Time, reply func([]byte, error) bool) api.Pending {
+	inBackground := func(serve func(request []byte) ([]byte, error)) api.Pending { // the connection must not wait
+		return api.Background(func(context.Context) ([]byte, error) { return serve(payload[1:]) },
+			func(response []byte, err error) { reply(response, err) })
+	}
 	switch {
 	case len(payload) == 0:
 	case payload[0] == hosting.TraceRequestTag:
-		return p.n.hosting.ExportTraces(payload[1:], reply)
+		return inBackground(p.n.hosting.ExportTraces)
 	case payload[0] == monitor.ReportTag:
-		return p.n.monitoring.ReceiveReport(from, payload[1:], reply)
+		return inBackground(func(report []byte) ([]byte, error) { return nil, p.n.monitoring.ReceiveReport(from, report) })
 	case payload[0] == monitor.HistoryRequestTag:
-		return p.n.monitoring.ExportHistory(payload[1:], reply)
+		return inBackground(p.n.monitoring.ExportHistory)
 	case payload[0] == adminserver.PeerRequestTag:
 		return p.n.servePeerAdmin(payload[1:], reply)
 	case payload[0] == lease.ViewRequestTag:
@@ -61,11 +66,11 @@ func (p peerHandler) Call(from api.NodeID, payload []byte, expires time.Time, re
 	case payload[0] == contact.ReportRequestTag:
 		return p.n.contact.ServeReport(from, payload, reply)
 	case payload[0] == contact.MetadataRequestTag:
-		return p.n.contact.ServeMetadata(reply)
+		return inBackground(p.n.contact.ServeMetadata)
 	case payload[0] == clockcheck.RequestTag:
 		return p.n.clockCheck.Serve(reply)
 	case payload[0] == settings.RequestTag:
-		return p.n.settings.HandleRequest(reply)
+		return inBackground(p.n.settings.HandleRequest)
 	case payload[0] == quota.ReportTag:
 		return p.n.quotas.ReceiveReport(from, payload[1:], reply)
 	}

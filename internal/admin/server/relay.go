@@ -76,25 +76,18 @@ func (n *Node) callPeer(ctx context.Context, to api.NodeID, target string) (stat
 	if t == nil {
 		return 0, nil, errors.New("this node has no peer address, so it cannot forward the request to another node")
 	}
-	type reply struct {
-		response []byte
-		err      error
-	}
-	replies := make(chan reply, 1)
-	pending := t.Start(to, append([]byte{PeerRequestTag}, target...), func(response []byte, err error) { replies <- reply{response, err} }, nil)
-	select {
-	case r := <-replies:
-		if r.err == nil && len(r.response) < 2 {
-			r.err = fmt.Errorf("node %d sent a malformed response", to)
-		}
-		if r.err != nil {
-			return 0, nil, r.err
-		}
-		return int(binary.LittleEndian.Uint16(r.response)), r.response[2:], nil
-	case <-ctx.Done():
-		pending.Cancel()
+	response, err := api.Await(ctx, func(done func([]byte, error)) api.Pending {
+		return t.Start(to, append([]byte{PeerRequestTag}, target...), done, nil)
+	})
+	switch {
+	case err != nil && ctx.Err() != nil:
 		return 0, nil, api.Errorf("node %d did not answer in time", to)
+	case err != nil:
+		return 0, nil, err
+	case len(response) < 2:
+		return 0, nil, fmt.Errorf("node %d sent a malformed response", to)
 	}
+	return int(binary.LittleEndian.Uint16(response)), response[2:], nil
 }
 
 // ServePeer serves a call of another node. request is the payload after PeerRequestTag.

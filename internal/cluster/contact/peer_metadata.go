@@ -18,13 +18,11 @@ const MetadataRequestTag = 0xf7
 const replicaWait = 100 * time.Millisecond
 
 // ServeMetadata answers a call with MetadataRequestTag.
-func (w *Watcher) ServeMetadata(reply func([]byte, error) bool) api.Pending {
-	return api.Background(func(context.Context) ([]byte, error) {
-		if w.cfg.Copy.FromFormerCluster() {
-			return nil, api.ErrDropped
-		}
-		return w.cfg.Meta.Table().Encode(), nil
-	}, func(snapshot []byte, err error) { reply(snapshot, err) })
+func (w *Watcher) ServeMetadata([]byte) ([]byte, error) {
+	if w.cfg.Copy.FromFormerCluster() {
+		return nil, api.ErrDropped
+	}
+	return w.cfg.Meta.Table().Encode(), nil
 }
 
 // FollowPeers fetches the metadata that announcements and reports show this node to lack, until ctx ends. Every node's

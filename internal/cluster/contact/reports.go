@@ -36,75 +36,44 @@ type report struct {
 	ack   keylease.Ack   // zero in other answers
 }
 
-func (r *report) encode() []byte {
-	b := []byte{0}
-	if r.Serves {
-		b[0] = 1
+// reportFields writes or reads a response.
+func reportFields(f *codec.Form, r *report) {
+	f.Bool(&r.Serves)
+	codec.Uint(f, &r.version)
+	codec.Uints(f, &r.Reached)
+	codec.Uints(f, &r.Unreached)
+	if !f.Writes && f.Len() == 0 {
+		return
 	}
-	b = appendIDs(appendIDs(binary.AppendUvarint(b, r.version), r.Reached), r.Unreached)
-	b = appendNumbers(b, uint64(r.node), r.grant.Required, uint64(r.grant.Age), uint64(len(r.grant.Sets)))
-	for _, m := range r.grant.Sets {
-		b = appendIDs(appendNumbers(b, uint64(m.Set)), m.Voters)
+	codec.Uint(f, &r.node)
+	codec.Uint(f, &r.grant.Required)
+	codec.Int(f, &r.grant.Age)
+	for i := range codec.List(f, &r.grant.Sets, 2) {
+		codec.Uint(f, &r.grant.Sets[i].Set)
+		codec.Uints(f, &r.grant.Sets[i].Voters)
 	}
-	b = appendNumbers(b, r.ack.Version, uint64(r.ack.Uptime), uint64(len(r.ack.Holders)))
-	for _, h := range r.ack.Holders {
-		b = appendNumbers(b, uint64(h.Node), uint64(h.Age))
+	codec.Uint(f, &r.ack.Version)
+	codec.Int(f, &r.ack.Uptime)
+	for i := range codec.List(f, &r.ack.Holders, 2) {
+		codec.Uint(f, &r.ack.Holders[i].Node)
+		codec.Int(f, &r.ack.Holders[i].Age)
 	}
-	if len(r.Hung)+len(r.Empty) > 0 {
-		b = appendIDs(appendIDs(b, r.Hung), r.Empty)
+	if f.Len() > 0 || len(r.Hung)+len(r.Empty) > 0 { // more to read, or more to write
+		codec.Uints(f, &r.Hung)
+		codec.Uints(f, &r.Empty)
 	}
-	return b
 }
+
+func (r *report) encode() []byte { return codec.Append(nil, reportFields, r) }
 
 func encodeAnnouncement(target api.NodeID, version uint64) []byte {
-	return appendNumbers([]byte{ReportRequestTag}, uint64(target), version)
-}
-
-func appendNumbers(b []byte, numbers ...uint64) []byte {
-	for _, n := range numbers {
-		b = binary.AppendUvarint(b, n)
-	}
-	return b
-}
-
-func appendIDs[T api.NodeID | api.SetID](b []byte, ids []T) []byte {
-	b = binary.AppendUvarint(b, uint64(len(ids)))
-	for _, id := range ids {
-		b = binary.AppendUvarint(b, uint64(id))
-	}
-	return b
+	return binary.AppendUvarint(binary.AppendUvarint([]byte{ReportRequestTag}, uint64(target)), version)
 }
 
 func decodeReport(b []byte) (r report, ok bool) {
 	in := codec.NewReader(b)
-	r.Serves = in.Byte() == 1
-	r.version = in.Uvarint()
-	r.Reached = readIDs[api.NodeID](&in)
-	r.Unreached = readIDs[api.SetID](&in)
-	if in.Len() == 0 {
-		return r, !in.Bad()
-	}
-	r.node = api.NodeID(in.Uvarint())
-	r.grant = keylease.Grant{Required: in.Uvarint(), Age: time.Duration(in.Int())}
-	for range in.Count(2) {
-		r.grant.Sets = append(r.grant.Sets, keylease.Membership{Set: api.SetID(in.Uvarint()), Voters: readIDs[api.NodeID](&in)})
-	}
-	r.ack = keylease.Ack{Version: in.Uvarint(), Uptime: time.Duration(in.Int())}
-	for range in.Count(2) {
-		r.ack.Holders = append(r.ack.Holders, keylease.Holder{Node: api.NodeID(in.Uvarint()), Age: time.Duration(in.Int())})
-	}
-	if in.Len() > 0 {
-		r.Hung = readIDs[api.NodeID](&in)
-		r.Empty = readIDs[api.SetID](&in)
-	}
+	r = codec.Read(&in, reportFields)
 	return r, !in.Bad()
-}
-
-func readIDs[T api.NodeID | api.SetID](in *codec.Reader) (ids []T) {
-	for n := in.Uvarint(); n > 0 && !in.Bad(); n-- {
-		ids = append(ids, T(in.Uvarint()))
-	}
-	return ids
 }
 
 // ServeReport answers a call with ReportRequestTag.

@@ -1,7 +1,6 @@
 package hosting
 
 import (
-	"context"
 	"encoding/binary"
 	"errors"
 	"io/fs"
@@ -112,7 +111,7 @@ func (m *Manager) fillGap(h *Replica, gap trace.Span) bool {
 			question = binary.AppendUvarint(question, number)
 		}
 		ctx, cancel := clock.WithTimeout(h.ctx, m.cfg.Clock, traceFetchTimeout)
-		answer, err := api.Await(ctx, func(done func([]byte, error)) api.Pending { return m.cfg.Network.Start(peer, question, done, nil) })
+		answer, err := m.cfg.Network.Call(ctx, peer, question)
 		cancel()
 		if err != nil {
 			continue
@@ -129,13 +128,11 @@ func (m *Manager) fillGap(h *Replica, gap trace.Span) bool {
 }
 
 // ExportTraces serves a peer's fillGap.
-func (m *Manager) ExportTraces(question []byte, reply func([]byte, error) bool) api.Pending {
+func (m *Manager) ExportTraces(question []byte) ([]byte, error) {
 	r := codec.NewReader(question)
 	h, gap := m.cfg.Replicas.Get(api.SetID(r.UpTo(uint64(api.MaxSetID)))), trace.Span{From: r.Uvarint(), To: r.Uvarint()}
-	return api.Background(func(context.Context) ([]byte, error) {
-		if r.End() != nil || h == nil || h.Traces == nil || !h.execAndWait(h.Traces.Seal) {
-			return nil, r.End()
-		}
-		return h.Traces.Export(gap), nil
-	}, func(answer []byte, err error) { reply(answer, err) })
+	if r.End() != nil || h == nil || h.Traces == nil || !h.execAndWait(h.Traces.Seal) {
+		return nil, r.End()
+	}
+	return h.Traces.Export(gap), nil
 }

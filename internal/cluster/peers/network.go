@@ -119,6 +119,11 @@ func (n *Network) Start(node api.NodeID, payload []byte, done func([]byte, error
 	return n.StartExpiring(node, payload, time.Time{}, done, late)
 }
 
+// Call calls another node, and waits for the response.
+func (n *Network) Call(ctx context.Context, node api.NodeID, payload []byte) ([]byte, error) {
+	return api.Await(ctx, func(done func([]byte, error)) api.Pending { return n.Start(node, payload, done, nil) })
+}
+
 // StartExpiring is Start for a call that has an expiry time. It implements route.Remote.
 func (n *Network) StartExpiring(node api.NodeID, payload []byte, expires time.Time, done func([]byte, error), late func([]byte)) api.Pending {
 	t := n.transport.Load()

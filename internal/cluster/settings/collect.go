@@ -2,7 +2,6 @@ package settings
 
 import (
 	"context"
-	"slices"
 	"sync"
 	"time"
 
@@ -24,15 +23,11 @@ const collectTimeout = time.Second
 // Network reaches the other nodes of the cluster.
 type Network interface {
 	IsResponsive(api.NodeID) bool
-	Start(node api.NodeID, payload []byte, done func([]byte, error), late func([]byte)) api.Pending
+	Call(ctx context.Context, node api.NodeID, payload []byte) ([]byte, error)
 }
 
 // HandleRequest serves a call with RequestTag.
-func (c *Checker) HandleRequest(reply func([]byte, error) bool) api.Pending {
-	return api.Background(func(context.Context) ([]byte, error) {
-		return api.Payload(c.cfg.Shared()), nil
-	}, func(response []byte, err error) { reply(response, err) })
-}
+func (c *Checker) HandleRequest([]byte) ([]byte, error) { return api.Payload(c.cfg.Shared()), nil }
 
 // Collect asks all nodes of the cluster for their shared settings, in parallel. It needs no majority.
 func (c *Checker) Collect(ctx context.Context) drift.Site {
@@ -65,20 +60,9 @@ func (c *Checker) ask(ctx context.Context, node api.NodeID) ([]drift.Setting, er
 	if !c.cfg.Network.IsResponsive(node) {
 		return nil, api.ErrNoContact
 	}
-	type reply struct {
-		response []byte
-		err      error
+	response, err := c.cfg.Network.Call(ctx, node, []byte{RequestTag})
+	if err != nil {
+		return nil, err
 	}
-	replies := make(chan reply, 1)
-	pending := c.cfg.Network.Start(node, []byte{RequestTag}, func(response []byte, err error) { replies <- reply{slices.Clone(response), err} }, nil)
-	select {
-	case r := <-replies:
-		if r.err != nil {
-			return nil, r.err
-		}
-		return api.ReadPayload[[]drift.Setting](r.response)
-	case <-ctx.Done():
-		pending.Cancel()
-		return nil, ctx.Err()
-	}
+	return api.ReadPayload[[]drift.Setting](response)
 }

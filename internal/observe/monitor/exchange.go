@@ -35,14 +35,12 @@ func (s *Service) reportMetrics(ctx context.Context, measure func(context.Contex
 }
 
 // ReceiveReport handles the report from a peer's reportMetrics.
-func (s *Service) ReceiveReport(from api.NodeID, payload []byte, reply func([]byte, error) bool) api.Pending {
-	return api.Background(func(context.Context) ([]byte, error) {
-		report, err := ReadReport(payload)
-		if err == nil {
-			s.Receive(from, report)
-		}
-		return nil, err
-	}, func(answer []byte, err error) { reply(answer, err) })
+func (s *Service) ReceiveReport(from api.NodeID, payload []byte) error {
+	report, err := ReadReport(payload)
+	if err == nil {
+		s.Receive(from, report)
+	}
+	return err
 }
 
 // HistoryRequestTag marks a peer call in which a node asks for the parts of the metrics history that it is missing:
@@ -96,7 +94,7 @@ func (s *Service) fetchHistory(ctx context.Context, peer api.NodeID) bool {
 	ctx, cancel := clock.WithTimeout(ctx, s.cfg.Clock, callTimeout)
 	defer cancel()
 	question := append([]byte{HistoryRequestTag}, s.cfg.Store.Inventory(s.cfg.Clock.Now())...)
-	frames, err := api.Await(ctx, func(done func([]byte, error)) api.Pending { return s.cfg.Network.Start(peer, question, done, nil) })
+	frames, err := s.cfg.Network.Call(ctx, peer, question)
 	stored := 0
 	if err == nil {
 		stored, err = s.cfg.Store.Import(frames, s.cfg.Clock.Now())
@@ -108,7 +106,6 @@ func (s *Service) fetchHistory(ctx context.Context, peer api.NodeID) bool {
 }
 
 // ExportHistory serves a peer's fetchHistory.
-func (s *Service) ExportHistory(inventory []byte, reply func([]byte, error) bool) api.Pending {
-	return api.Background(func(context.Context) ([]byte, error) { return s.cfg.Store.Export(inventory) },
-		func(answer []byte, err error) { reply(answer, err) })
+func (s *Service) ExportHistory(inventory []byte) ([]byte, error) {
+	return s.cfg.Store.Export(inventory)
 }

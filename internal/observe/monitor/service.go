@@ -22,6 +22,7 @@ const callTimeout = 10 * time.Second
 // Network sends calls to the other nodes.
 type Network interface {
 	Peers() []api.NodeID
+	Call(ctx context.Context, node api.NodeID, payload []byte) ([]byte, error)
 	Start(node api.NodeID, payload []byte, done func([]byte, error), late func([]byte)) api.Pending
 }
 
