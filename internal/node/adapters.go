@@ -7,8 +7,8 @@ import (
 	"github.com/opencmq/cmq/internal/cluster/contact"
 	"github.com/opencmq/cmq/internal/cluster/controller"
 	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/frontend"
 	"github.com/opencmq/cmq/internal/iam/vault"
-	"github.com/opencmq/cmq/internal/observe/monitor"
 	"github.com/opencmq/cmq/internal/route"
 )
 
@@ -54,8 +54,8 @@ func (m routerMeta) CreateSigningKey(ctx context.Context, key api.SigningKey) er
 // frontend.Backend decides which callers get them.
 type frontendRouter struct {
 	*route.Router
+	frontend.Monitoring
 	vault   *vault.Vault
-	monitor *monitor.Monitor
 	contact *contact.Watcher
 }
 
@@ -99,14 +99,4 @@ func (u frontendRouter) AgentSubscriptions(ctx context.Context, owner, agent str
 		list[i].Subscription = s
 	}
 	return list, connected, err
-}
-
-// History implements frontend.Monitoring.
-func (u frontendRouter) History(ctx context.Context, subjects []api.Subject, q api.HistoryQuery) (*api.History, error) {
-	return u.monitor.History(ctx, subjects, q)
-}
-
-// Alarms implements frontend.Monitoring.
-func (u frontendRouter) Alarms(ctx context.Context, owner string) ([]api.Alarm, error) {
-	return u.monitor.Alarms(ctx, owner)
 }

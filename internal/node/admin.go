@@ -22,7 +22,7 @@ func (n *Node) adminConfig() adminserver.Config {
 	return adminserver.Config{
 		Node: adminserver.Node{
 			ID: n.opt.ID, Cluster: n.opt.Cluster, Meta: n.meta, Clock: n.clock, Log: n.log,
-			Do: n.router.Do, Transport: n.network.Transport, Waiting: n.health.Waiting, ExchangeUsage: n.usage.Exchange,
+			Do: n.router.Do, Transport: n.network.Transport, Waiting: n.health.Waiting.Get, ExchangeUsage: n.usage.Exchange,
 		},
 		Auth: adminserver.Auth{
 			Unsigned: adminserver.UnsignedAdmin(n.opt.UnsignedAdmin), TrustedProxies: n.trustedProxies, Key: n.adminKey,

@@ -207,7 +207,7 @@ func (n *Node) buildHosting() {
 				n.push.LeadershipChanged()
 			},
 			Failed: func(id api.SetID, err error) {
-				n.health.Fail(err)
+				n.health.Failed.Set(err)
 				o.Failed(fmt.Errorf("set %d: %w", id, err))
 			},
 		},
@@ -313,7 +313,7 @@ func (n *Node) buildObservability() (err error) {
 		DecryptChannel: func(ch *api.AlarmChannel) (string, error) {
 			return n.vault.Decrypt(ch.Secret, vault.OwnerOfChannel(ch.Name))
 		},
-		Excluded: func() bool { return n.health.Excluded() != "" },
+		Excluded: func() bool { return n.health.Excluded.Get() != "" },
 		Leading:  n.metadataCache.Leading, Isolated: n.contact.RejectsClients, HasRoom: n.disk.HasRoom,
 	})
 	return nil

@@ -15,8 +15,7 @@ import (
 // liveChecks check that this process can still work: its loops respond and its disk has not failed. They ignore other nodes and
 // quorums, because a restart of this node would not help with those.
 func (n *Node) liveChecks(ctx context.Context) []health.Check {
-	_, failed := n.health.Status()
-	checks := []health.Check{{Name: "disk", Err: failed}}
+	checks := []health.Check{{Name: "disk", Err: n.health.Failed.Get()}}
 	for _, h := range n.sets.All() {
 		checks = append(checks, health.Check{Name: fmt.Sprintf("set-%d-loop", h.ID), Err: h.Ping(ctx)})
 	}
@@ -36,9 +35,8 @@ func (n *Node) readyChecks() []health.Check {
 // because a service manager could then stop a node whose replicas work.
 func (n *Node) startupChecks() []health.Check {
 	view := n.contact.Observe()
-	draining, failed := n.health.Status()
-	checks := []health.Check{{Name: "disk", Err: failed}, {Name: "draining"}, {Name: "metadata"}, {Name: "contact"}}
-	if draining {
+	checks := []health.Check{{Name: "disk", Err: n.health.Failed.Get()}, {Name: "draining"}, {Name: "metadata"}, {Name: "contact"}}
+	if n.health.Draining.Get() {
 		checks[1].Err = fmt.Errorf("the node is stopping")
 	}
 	if why := n.member.SecondCluster(); why != "" {
@@ -55,7 +53,7 @@ func (n *Node) startupChecks() []health.Check {
 			checks[3].Err = fmt.Errorf("%w: %s", checks[3].Err, why)
 		}
 	}
-	if why := n.health.Waiting(); why != "" {
+	if why := n.health.Waiting.Get(); why != "" {
 		checks[2].Err = errors.New("this node waits for a cluster: " + why)
 	} else if len(n.meta.Table().Nodes()) == 0 {
 		checks[2].Err = fmt.Errorf("the cluster is not bootstrapped, or this node has not received its metadata yet")
@@ -66,7 +64,7 @@ func (n *Node) startupChecks() []health.Check {
 	if err := n.vault.MissingSecret(n.meta.Table()); err != nil {
 		checks = append(checks, health.Check{Name: "secrets", Err: err})
 	}
-	if why := n.health.Excluded(); why != "" {
+	if why := n.health.Excluded.Get(); why != "" {
 		checks = append(checks, health.Check{Name: "cluster", Err: errors.New(why)})
 	}
 	for _, s := range n.meta.Table().Sets() {

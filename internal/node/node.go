@@ -257,7 +257,7 @@ func (n *Node) run(loop func(context.Context)) {
 
 // fail reports an error after which the node cannot continue.
 func (n *Node) fail(err error) {
-	n.health.Fail(err)
+	n.health.Failed.Set(err)
 	n.opt.Failed(err)
 }
 
@@ -265,7 +265,7 @@ func (n *Node) fail(err error) {
 // everything else. When ctx ends, the remaining components stop immediately.
 func (n *Node) Stop(ctx context.Context) error {
 	// After a failed start, the components that were not built yet are nil.
-	n.health.Drain()
+	n.health.Draining.Set(true)
 	err := n.stopFrontends(ctx)
 	if n.push != nil {
 		n.push.Stop(ctx)

@@ -17,10 +17,9 @@ import (
 // state collects the node's state for operators. A loop that does not respond before ctx ends is reported as hung.
 func (n *Node) state(ctx context.Context) adminapi.State {
 	table, view := n.meta.Table(), n.contact.Observe()
-	stopping, _ := n.health.Status()
 	out := adminapi.State{
-		Now: n.clock.Now(), Started: n.started, Version: n.opt.Version, Node: n.opt.ID, Cluster: n.opt.Cluster, Stopping: stopping,
-		Waits: n.health.Waiting(), Removed: n.member.Removed(),
+		Now: n.clock.Now(), Started: n.started, Version: n.opt.Version, Node: n.opt.ID, Cluster: n.opt.Cluster,
+		Stopping: n.health.Draining.Get(), Waits: n.health.Waiting.Get(), Removed: n.member.Removed(),
 		Disk: n.disk.State(), StorageEncryption: n.encryption.Status(), RestartProblems: n.restart.Problems(),
 		Metadata: adminapi.Metadata{
 			Version: table.Version(), Queues: table.QueueCount(), Topics: table.TopicCount(), Subscriptions: table.SubscriptionCount(),

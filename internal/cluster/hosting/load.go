@@ -60,9 +60,9 @@ func (m *Manager) measureLoad(h *Replica) *api.SetLoad {
 	measured := controller.Measurement{Set: h.ID, MaxRate: m.cfg.SetRate}
 	var sync time.Duration
 	h.load.term = 0
-	if !h.onLoop(ctx, func(now set.Now) {
+	if h.onLoop(ctx, func(now set.Now) {
 		measured.Strain, measured.Work, sync = h.Host.TakeUtilization(), machine.TakeWork(), h.Raft.Report(now).Sync
-	}) {
+	}) != nil {
 		return nil
 	}
 	if status := h.Host.Status(); status.Leading {
@@ -73,12 +73,12 @@ func (m *Manager) measureLoad(h *Replica) *api.SetLoad {
 	}
 	load := measured.Load(m.cfg.Meta.Table())
 	load.Sync = sync
-	if !h.onLoop(ctx, func(set.Now) {
+	if h.onLoop(ctx, func(set.Now) {
 		for i := range load.Shards {
 			s := &load.Shards[i]
 			s.Backlog, s.Drained = machine.MessageCount(s.Shard), machine.MayRetire(s.Shard)
 		}
-	}) {
+	}) != nil {
 		return nil
 	}
 	return load

@@ -72,7 +72,7 @@ func (m *Manager) changeMembers(h *Replica) error {
 		h.Raft.SetTargetMembers(s.Wanted)
 		h.Raft.SetExpendable(forced)
 	})
-	if err != nil || members.Changing || !sameNodes(members.Voters, s.Wanted) {
+	if err != nil || members.Changing || !slices.Equal(members.Voters, slices.Sorted(slices.Values(s.Wanted))) {
 		return err
 	}
 	m.cfg.Logger.Info("the membership change of a set is complete", "set", h.ID, "nodes", members.Voters)
@@ -116,13 +116,6 @@ func (h *Replica) readMembers(ctx context.Context, first func()) (set.Members, e
 	case <-ctx.Done():
 		return set.Members{}, ctx.Err()
 	}
-}
-
-// sameNodes reports whether both lists contain the same nodes. voters must be sorted.
-func sameNodes(voters, nodes []api.NodeID) bool {
-	nodes = slices.Clone(nodes)
-	slices.Sort(nodes)
-	return slices.Equal(voters, nodes)
 }
 
 // dropReplica removes the replica if the current metadata confirms that the set no longer includes this node. It reports whether it

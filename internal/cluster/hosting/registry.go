@@ -17,26 +17,24 @@ import (
 type Registry struct {
 	mu      sync.Mutex // serializes add and remove
 	current atomic.Pointer[hostedSets]
-
-	changedChan atomic.Pointer[chan struct{}] // closed when replicas are added or removed
 }
 
 // hostedSets is an immutable list of the node's replicas.
 type hostedSets struct {
-	list []*Replica // sorted by set ID
-	byID []*Replica // indexed by set ID, for the lookup in every request and peer message
+	list     []*Replica    // sorted by set ID
+	byID     []*Replica    // indexed by set ID, for the lookup in every request and peer message
+	replaced chan struct{} // closed when a newer list is published
 }
 
 // NewRegistry returns an empty Registry.
 func NewRegistry() *Registry {
 	s := &Registry{}
-	s.current.Store(new(hostedSets))
-	s.changedChan.Store(new(make(chan struct{})))
+	s.current.Store(&hostedSets{replaced: make(chan struct{})})
 	return s
 }
 
 // Changed returns a channel that is closed when a replica is added or removed.
-func (s *Registry) Changed() <-chan struct{} { return *s.changedChan.Load() }
+func (s *Registry) Changed() <-chan struct{} { return s.current.Load().replaced }
 
 // All lists the replicas, sorted by set ID.
 func (s *Registry) All() []*Replica { return s.current.Load().list }
@@ -51,15 +49,14 @@ func (s *Registry) Get(id api.SetID) *Replica {
 
 // publish replaces the list and wakes the waiters of Changed. The caller holds mu.
 func (s *Registry) publish(list []*Replica) {
-	next := &hostedSets{list: list}
+	next := &hostedSets{list: list, replaced: make(chan struct{})}
 	if len(list) > 0 {
 		next.byID = make([]*Replica, list[len(list)-1].ID+1)
 	}
 	for _, h := range list {
 		next.byID[h.ID] = h
 	}
-	s.current.Store(next)
-	close(*s.changedChan.Swap(new(make(chan struct{}))))
+	close(s.current.Swap(next).replaced)
 }
 
 // add registers new replicas.

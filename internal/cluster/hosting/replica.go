@@ -51,31 +51,24 @@ func (h *Replica) ExecForNextEntry(call set.Timed) bool { return h.Host.ExecForN
 
 // execAndWait runs call on the loop and waits for it. It returns false if the loop has stopped.
 func (h *Replica) execAndWait(call func()) bool {
-	done := make(chan struct{})
-	if !h.Host.Exec(func(set.Now) {
-		defer close(done)
-		call()
-	}) {
-		return false
-	}
-	<-done
-	return true
+	return h.onLoop(context.Background(), func(set.Now) { call() }) == nil
 }
 
-// onLoop runs call on the loop, and reports whether it finished before ctx ended. After false, call may still run later.
-func (h *Replica) onLoop(ctx context.Context, call func(set.Now)) bool {
+// onLoop runs call on the loop and waits for it. It fails with api.ErrStopping if the loop has stopped. If ctx ends
+// first, call may still run later, so the caller must not read what call writes.
+func (h *Replica) onLoop(ctx context.Context, call func(set.Now)) error {
 	done := make(chan struct{})
 	if !h.Host.Exec(func(now set.Now) {
 		defer close(done)
 		call(now)
 	}) {
-		return false
+		return api.ErrStopping
 	}
 	select {
 	case <-done:
-		return true
+		return nil
 	case <-ctx.Done():
-		return false
+		return ctx.Err()
 	}
 }
 

@@ -2,6 +2,7 @@ package hosting
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -14,16 +15,13 @@ import (
 
 // Ping waits until the replica's loop has run a function.
 func (h *Replica) Ping(ctx context.Context) error {
-	done := make(chan struct{})
-	if !h.Host.Exec(func(set.Now) { close(done) }) {
-		return fmt.Errorf("stopped")
+	switch err := h.onLoop(ctx, func(set.Now) {}); {
+	case errors.Is(err, api.ErrStopping):
+		return errors.New("stopped")
+	case err != nil:
+		return errors.New("does not respond")
 	}
-	select {
-	case <-done:
-		return nil
-	case <-ctx.Done():
-		return fmt.Errorf("does not respond")
-	}
+	return nil
 }
 
 // CheckCaughtUp returns an error unless the replica on the node self has the state and the log of its set. It ignores
@@ -120,25 +118,18 @@ const maxUndecided = 100
 // Report asks the loop for a report. ok is false if the loop does not respond. It also lists up to undecidedLimit shards with undecided
 // messages, which visits all shards unless the limit is 0.
 func (h *Replica) Report(ctx context.Context, undecidedLimit int) (report set.Report, undecided []engine.Undecided, ok bool) {
-	answered := make(chan struct{})
 	var r set.Report
 	var u []engine.Undecided
-	started := h.Host.Exec(func(now set.Now) {
+	err := h.onLoop(ctx, func(now set.Now) {
 		r = h.Raft.Report(now)
 		if h.Service != nil && undecidedLimit > 0 {
 			u = h.Service.Machine.Undecided(undecidedLimit)
 		}
-		close(answered)
 	})
-	if !started {
+	if err != nil {
 		return report, nil, false
 	}
-	select {
-	case <-answered:
-		return r, u, true
-	case <-ctx.Done():
-		return report, nil, false
-	}
+	return r, u, true
 }
 
 // undecidedToAdmin converts counts of undecided messages by shard to their admin API form, with queue names.

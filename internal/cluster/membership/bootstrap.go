@@ -86,7 +86,7 @@ func (m *Member) JoinOrBootstrap(ctx context.Context) error {
 			}
 			logged, last = d.Reason, now
 			m.cfg.Logger.Log(ctx, level, "waiting for a cluster: "+d.Reason, "cluster", m.cfg.Cluster)
-			m.cfg.Health.SetWaiting(d.Reason)
+			m.cfg.Health.Waiting.Set(d.Reason)
 		}
 		clock.Wait(ctx, m.cfg.Clock, wait, nil)
 		if ctx.Err() != nil {
@@ -156,7 +156,7 @@ func (m *Member) enterCluster(promised datadir.Number, d bootstrap.Decision) (bo
 		attrs = append(attrs, "access_key", m.cfg.Key.ID, "access_key_from", cmp.Or(m.cfg.KeyIDAt, "the configuration"))
 	}
 	m.cfg.Logger.Info("this node belongs to a cluster now", attrs...)
-	m.cfg.Health.SetWaiting("")
+	m.cfg.Health.Waiting.Set("")
 	return true, m.cfg.Hosting.Open()
 }
 
@@ -221,10 +221,8 @@ func (m *Member) askSeeds(ctx context.Context, plan *bootstrap.Plan) (nodes []bo
 			a, err := m.askSeed(ctx, other, question)
 			mu.Lock()
 			defer mu.Unlock()
-			var no *transport.RefusedError
-			var unproven *transport.AuthError
 			switch {
-			case errors.As(err, &no), errors.As(err, &unproven):
+			case errors.As(err, new(*transport.RefusedError)), errors.As(err, new(*transport.AuthError)):
 				refused = append(refused, err.Error())
 			case err != nil: // the seed is unreachable
 			case a.Refused != "":

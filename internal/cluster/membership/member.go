@@ -70,12 +70,12 @@ const AdviceRemoved = "this node was removed from the cluster: stop it; to use t
 func (m *Member) MarkRemoved() {
 	if !m.Removed() {
 		m.cfg.Logger.Warn(AdviceRemoved)
-		m.cfg.Health.SetExcluded(AdviceRemoved)
+		m.cfg.Health.Excluded.Set(AdviceRemoved)
 	}
 }
 
 // Removed reports whether an operator has removed this node from the cluster.
-func (m *Member) Removed() bool { return m.cfg.Health.Excluded() == AdviceRemoved }
+func (m *Member) Removed() bool { return m.cfg.Health.Excluded.Get() == AdviceRemoved }
 
 // Register stores this node's current addresses and zone in the metadata. It retries until it succeeds.
 func (m *Member) Register(ctx context.Context) {

@@ -38,7 +38,7 @@ func (m *Member) WatchForRecovery(ctx context.Context) {
 			m.cfg.Fail(err)
 			return
 		}
-		m.cfg.Health.SetExcluded(why)
+		m.cfg.Health.Excluded.Set(why)
 		if why != "" && why != logged {
 			m.cfg.Logger.Error(why)
 		}

@@ -127,9 +127,7 @@ func (m *Member) WatchForFirstCluster(ctx context.Context) {
 		return
 	}
 	for m.listenForCallers(ctx); ctx.Err() == nil; clock.Wait(ctx, m.cfg.Clock, time.Hour, m.callers.added) {
-		for changed := m.cfg.Meta.Changed(); m.cfg.Meta.Table().Version() == 0 && ctx.Err() == nil; changed = m.cfg.Meta.Changed() {
-			clock.Wait(ctx, m.cfg.Clock, time.Hour, changed)
-		}
+		_, _ = m.cfg.Meta.Wait(ctx, 1) // for the first table; ctx is checked below
 		var nodes []*api.Node
 		if len(m.cfg.Meta.Table().Nodes()) == 1 {
 			nodes = m.formerPeers(ctx)

@@ -129,7 +129,7 @@ func (p *Placer) ClusterView(table *meta.Table) *controller.ClusterView {
 	now, encrypts := p.cfg.Clock.Mono(), table.ExpectsStorageKeys()
 	outages := p.updateOutages() // so that all parts of the view are consistent
 	for _, o := range table.Nodes() {
-		state, usage := table.StateOf(o.ID), p.cfg.Usage.usageReports.of(now, o.ID)
+		state, usage := table.StateOf(o.ID), p.cfg.Usage.Of(o.ID)
 		outage, down := outages.Of(o.ID)
 		view := controller.NodeView{
 			Node: o.ID, Up: !down, Draining: state.Draining, DrainTarget: state.Target, Force: state.Force, Zone: state.Zone,

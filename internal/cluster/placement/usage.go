@@ -43,27 +43,44 @@ type UsageConfig struct {
 
 // Usage reports this node's usage, and holds the latest reports of all nodes. It is safe for concurrent use.
 type Usage struct {
-	cfg          UsageConfig
-	usageReports usageReports
-	loads        loads
-}
+	cfg UsageConfig
 
-// NewUsage returns a Usage without any reports.
-func NewUsage(cfg UsageConfig) *Usage { return &Usage{cfg: cfg} }
+	// These fields are owned by Run.
+	measured time.Duration // when this node last measured its sets, by the monotonic clock
+	cpu      process.CPUTimes
 
-// Of returns a node's latest report. Its Node field is 0 if there is none.
-func (x *Usage) Of(id api.NodeID) api.Usage { return x.usageReports.of(x.cfg.Clock.Mono(), id) }
-
-// usageReports holds the latest usage report of each node.
-type usageReports struct {
 	mu     sync.Mutex
-	byNode map[api.NodeID]timedUsage
-
-	// The counters at this node's last report, from which messageRates computes the next rates. Only Run and admin requests
-	// use them.
+	byNode map[api.NodeID]timedUsage // the latest report of each node
+	// The counters at this node's last report, from which messageRates computes the next rates.
 	at   time.Duration
 	work map[api.SetID]uint64
 	rate map[api.SetID]uint64
+
+	loadsMu sync.Mutex       // taken before mu
+	loads   controller.Loads // of all sets
+}
+
+// NewUsage returns a Usage without any reports.
+func NewUsage(cfg UsageConfig) *Usage { return &Usage{cfg: cfg, byNode: map[api.NodeID]timedUsage{}} }
+
+// Of returns a node's latest report. Its Node field is 0 if there is none.
+func (x *Usage) Of(id api.NodeID) api.Usage {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	report := x.byNode[id]
+	report.Age = x.cfg.Clock.Mono() - report.at
+	return report.Usage
+}
+
+// all returns the latest reports of the cluster's nodes.
+func (x *Usage) all() []api.Usage {
+	list := []api.Usage{}
+	for _, o := range x.cfg.Metadata.Table().Nodes() {
+		if report := x.Of(o.ID); report.Node != 0 {
+			list = append(list, report)
+		}
+	}
+	return list
 }
 
 type timedUsage struct {
@@ -72,26 +89,15 @@ type timedUsage struct {
 }
 
 // record stores each report, unless a newer report of its node is known.
-func (u *usageReports) record(now time.Duration, list ...api.Usage) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if u.byNode == nil {
-		u.byNode = map[api.NodeID]timedUsage{}
-	}
+func (x *Usage) record(list ...api.Usage) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
 	for _, report := range list {
-		if at := now - report.Age; report.Node != 0 && (u.byNode[report.Node].Node == 0 || at >= u.byNode[report.Node].at) {
-			u.byNode[report.Node] = timedUsage{report, at}
+		at := x.cfg.Clock.Mono() - report.Age
+		if old, known := x.byNode[report.Node]; report.Node != 0 && (!known || at >= old.at) {
+			x.byNode[report.Node] = timedUsage{report, at}
 		}
 	}
-}
-
-// of returns a node's latest report. Its Node field is 0 if there is none.
-func (u *usageReports) of(now time.Duration, id api.NodeID) api.Usage {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	report := u.byNode[id]
-	report.Age = now - report.at
-	return report.Usage
 }
 
 // Run periodically measures this node's loads and reports its usage to the leader of set 0.
@@ -126,7 +132,7 @@ func (x *Usage) Exchange(ctx context.Context) error {
 		return err
 	}
 	list, err := api.ReadPayload[[]api.Usage](reply.Payload)
-	x.usageReports.record(x.cfg.Clock.Mono(), list...)
+	x.record(list...)
 	x.updateLoads()
 	return err
 }
@@ -136,15 +142,8 @@ func (x *Usage) Receive(h *hosting.Replica, call *api.ReportUsage) (*api.Reply, 
 	if err := h.RequireLeader(); err != nil {
 		return nil, err
 	}
-	now := x.cfg.Clock.Mono()
-	x.usageReports.record(now, call.Usage)
-	list := []api.Usage{}
-	for _, o := range x.cfg.Metadata.Table().Nodes() {
-		if report := x.usageReports.of(now, o.ID); report.Node != 0 {
-			list = append(list, report)
-		}
-	}
-	return &api.Reply{Payload: api.Payload(list)}, nil
+	x.record(call.Usage)
+	return &api.Reply{Payload: api.Payload(x.all())}, nil
 }
 
 // usage builds this node's usage report.
@@ -164,12 +163,12 @@ func (x *Usage) usage() api.Usage {
 
 // messageRates returns, for each data set, the messages per second that this node stores, delivers and deletes as the leader.
 func (x *Usage) messageRates() map[api.SetID]uint64 {
-	u, now := &x.usageReports, x.cfg.Clock.Mono()
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	passed := now - u.at
-	if passed < fillingReportInterval && u.work != nil { // too short for a meaningful rate
-		return u.rate
+	now := x.cfg.Clock.Mono()
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	passed := now - x.at
+	if passed < fillingReportInterval && x.work != nil { // too short for a meaningful rate
+		return x.rate
 	}
 	work, rate := map[api.SetID]uint64{}, map[api.SetID]uint64{}
 	for _, h := range x.cfg.Replicas.All() {
@@ -178,46 +177,31 @@ func (x *Usage) messageRates() map[api.SetID]uint64 {
 		}
 		k := h.Service.Machine.Stats()
 		work[h.ID] = k.Sent.Load() + k.Received.Load() + k.Deleted.Load()
-		if was, known := u.work[h.ID]; known && work[h.ID] >= was { // a decrease means that the replica was replaced
+		if was, known := x.work[h.ID]; known && work[h.ID] >= was { // a decrease means that the replica was replaced
 			rate[h.ID] = uint64(float64(work[h.ID]-was) / passed.Seconds())
 		}
 	}
-	u.at, u.work, u.rate = now, work, rate
+	x.at, x.work, x.rate = now, work, rate
 	return rate
-}
-
-// loads holds the reported loads of all sets.
-type loads struct {
-	mu       sync.Mutex
-	received controller.Loads
-
-	// These fields are owned by Run.
-	measured time.Duration // when this node last measured its sets, by the monotonic clock
-	cpu      process.CPUTimes
 }
 
 // measureLoads measures the load of the data sets since the previous measurement, unless that was too recent to give a useful
 // result.
 func (x *Usage) measureLoads() {
 	now := x.cfg.Clock.Mono()
-	if x.loads.measured != 0 && now-x.loads.measured < ReportInterval {
+	if x.measured != 0 && now-x.measured < ReportInterval {
 		return
 	}
-	x.loads.measured = now
-	x.cfg.MeasureLoads(x.loads.cpu.Utilization())
+	x.measured = now
+	x.cfg.MeasureLoads(x.cpu.Utilization())
 }
 
 // updateLoads merges the latest usage reports into the known loads, and returns the result.
 func (x *Usage) updateLoads() controller.Loads {
-	x.loads.mu.Lock()
-	defer x.loads.mu.Unlock()
-	table := x.cfg.Metadata.Table()
-	var reports []api.Usage
-	for _, o := range table.Nodes() {
-		reports = append(reports, x.usageReports.of(x.cfg.Clock.Mono(), o.ID))
-	}
-	x.loads.received = x.loads.received.With(x.cfg.Clock.Now().UnixMilli(), table, reports)
-	return x.loads.received
+	x.loadsMu.Lock()
+	defer x.loadsMu.Unlock()
+	x.loads = x.loads.With(x.cfg.Clock.Now().UnixMilli(), x.cfg.Metadata.Table(), x.all())
+	return x.loads
 }
 
 // ShardLoads returns the loads of a queue's shards, omitting shards whose set has no recent report. q may also be a topic as

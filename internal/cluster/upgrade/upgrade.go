@@ -180,15 +180,12 @@ func (m *Manager) SetsBelowLevel(ctx context.Context, table *meta.Table) []api.S
 	defer cancel()
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	for _, s := range table.Sets() {
-		if s.ID == api.ControllerSet {
-			continue
-		}
+	for _, id := range table.DataSets() {
 		wg.Go(func() {
-			reply, err := m.cfg.Do(ctx, s.ID, api.Request{Call: &api.RaiseLevel{}})
+			reply, err := m.cfg.Do(ctx, id, api.Request{Call: &api.RaiseLevel{}})
 			if err != nil || reply.Err != nil || reply.Level < api.SetLevel(table.Level()) {
 				mu.Lock()
-				list = append(list, s.ID)
+				list = append(list, id)
 				mu.Unlock()
 			}
 		})

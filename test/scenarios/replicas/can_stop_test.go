@@ -56,7 +56,7 @@ func TestCanStop(t *testing.T) {
 			awaitCanStop(m, 3, http.StatusOK, "node 3 can stop")
 		},
 		"another node is stopping": func(m *nodetest.Cluster) {
-			m.Node(3).Health.Drain()
+			m.Node(3).Health.Draining.Set(true)
 			awaitCanStop(m, 2, http.StatusConflict, "node 3 is stopping")
 		},
 		"the disk of another node is full": func(m *nodetest.Cluster) {
@@ -86,8 +86,8 @@ func TestCanStop(t *testing.T) {
 			awaitCanStop(m, 2, http.StatusOK, "node 2 can stop")
 		},
 		"no other node is ready": func(m *nodetest.Cluster) {
-			m.Node(1).Health.SetExcluded("it serves no clients")
-			m.Node(3).Health.SetExcluded("it serves no clients")
+			m.Node(1).Health.Excluded.Set("it serves no clients")
+			m.Node(3).Health.Excluded.Set("it serves no clients")
 			awaitCanStop(m, 2, http.StatusConflict, "no other node is ready")
 		},
 		"the node does not exist": func(m *nodetest.Cluster) { awaitCanStop(m, 9, http.StatusNotFound, "the cluster has no node 9") },

@@ -144,7 +144,7 @@ func TestReplicasFollowTheNodes(t *testing.T) {
 		m.Stop(1)
 		m.AwaitReady()
 		back := m.StartNode(1, three, balance) // with its old disk
-		require.Eventually(t, func() bool { return back.Health.Excluded() == membership.AdviceRemoved }, nodetest.StepTimeout, nodetest.StepTimeout/1000)
+		require.Eventually(t, func() bool { return back.Health.Excluded.Get() == membership.AdviceRemoved }, nodetest.StepTimeout, nodetest.StepTimeout/1000)
 		m.Stop(1)
 		for name, bodies := range queues {
 			require.Equal(t, bodies, fixture.ReceiveBodies(m, fourth, name, len(bodies)), name)

@@ -271,7 +271,7 @@ func TestWrongSecretIsNamed(t *testing.T) {
 				m.StartNode(2, three, ours)
 				m.StartNode(3, three, theirs) // before there is a cluster
 				for _, id := range three {
-					require.Eventually(t, func() bool { return strings.Contains(m.Node(id).Health.Waiting(), "cluster.secret_file") }, nodetest.StepTimeout, time.Millisecond)
+					require.Eventually(t, func() bool { return strings.Contains(m.Node(id).Health.Waiting.Get(), "cluster.secret_file") }, nodetest.StepTimeout, time.Millisecond)
 				}
 				m.Stop(3)
 				m.StartNode(3, three, ours)
