@@ -335,7 +335,7 @@ func (r *Router) QueueRoute(ctx context.Context, owner, name string) ([]string, 
 // addresses returns the TCP addresses of the nodes with a replica of the set, starting with the last known leader.
 func (r *Router) addresses(set api.SetID) []string {
 	nodes := slices.Clone(r.replicas(set))
-	if i := slices.Index(nodes, r.believedLeader(set)); i > 0 {
+	if i := slices.Index(nodes, cmp.Or(r.cfg.Leader(set), r.LastLeader(set))); i > 0 {
 		nodes[0], nodes[i] = nodes[i], nodes[0]
 	}
 	var addrs []string
@@ -368,13 +368,6 @@ func (r *Router) Endpoints() (http, tcp []string) {
 		}
 	}
 	return http, tcp
-}
-
-func (r *Router) believedLeader(set api.SetID) api.NodeID {
-	if n := r.cfg.Leader(set); n != 0 {
-		return n
-	}
-	return r.LastLeader(set)
 }
 
 // QueueAttributes returns the queue from up-to-date metadata, with the sum of its shards' counters.

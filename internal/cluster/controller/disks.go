@@ -31,16 +31,9 @@ func (s *ClusterView) Size(set api.SetID) (bytes uint64) {
 
 // HasAll reports whether node has at least one replica, and target already has a replica of every set that node holds.
 func (s *ClusterView) HasAll(node, target api.NodeID) bool {
-	some := false
-	for _, set := range s.Sets {
-		if slices.Contains(set.Replicas, node) {
-			some = true
-			if !slices.Contains(set.Replicas, target) {
-				return false
-			}
-		}
-	}
-	return some
+	return s.holds(node) && !slices.ContainsFunc(s.Sets, func(set api.Set) bool {
+		return slices.Contains(set.Replicas, node) && !slices.Contains(set.Replicas, target)
+	})
 }
 
 // MissingBytes returns how many bytes target must copy to replace node, and how many bytes target has free.

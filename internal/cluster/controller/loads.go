@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -50,10 +51,7 @@ func (l Loads) With(now int64, table *meta.Table, reports []api.Usage) Loads {
 			continue
 		}
 		if busy, known := next.ofShards(now, q.Shards); known && busy <= quietLoad {
-			next.quietSince[q.ID] = l.quietSince[q.ID]
-			if next.quietSince[q.ID] == 0 {
-				next.quietSince[q.ID] = now
-			}
+			next.quietSince[q.ID] = cmp.Or(l.quietSince[q.ID], now)
 		}
 	}
 	return next

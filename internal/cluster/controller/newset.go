@@ -37,12 +37,8 @@ func (s *ClusterView) newSetMove() *Move {
 	if s.sharesZoneAvoidably(m.Wanted) {
 		return nil
 	}
-	first := 0 // the member that leads the fewest sets becomes the preferred leader
-	for i, id := range m.Wanted {
-		if s.leads(id) < s.leads(m.Wanted[first]) {
-			first = i
-		}
-	}
+	leader := slices.MinFunc(m.Wanted, func(a, b api.NodeID) int { return s.leads(a) - s.leads(b) })
+	first := slices.Index(m.Wanted, leader) // the member that leads the fewest sets becomes the preferred leader
 	m.Wanted[0], m.Wanted[first] = m.Wanted[first], m.Wanted[0]
 	return m
 }

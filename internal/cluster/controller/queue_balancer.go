@@ -3,6 +3,7 @@ package controller
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -137,12 +138,10 @@ func newPlanner(s *QueueBalancer) *planner {
 }
 
 // byBusy lists the sets, the least busy first.
-func (p *planner) byBusy() (list []*projectedSet) {
-	for _, o := range p.sets {
-		list = append(list, o)
-	}
-	slices.SortFunc(list, func(a, b *projectedSet) int { return cmp.Or(cmp.Compare(a.busy, b.busy), cmp.Compare(a.id, b.id)) })
-	return list
+func (p *planner) byBusy() []*projectedSet {
+	return slices.SortedFunc(maps.Values(p.sets), func(a, b *projectedSet) int {
+		return cmp.Or(cmp.Compare(a.busy, b.busy), cmp.Compare(a.id, b.id))
+	})
 }
 
 // trackRelocation projects the load of a relocation in progress, and adds a step to cancel it if a target set has had no leader for
@@ -249,7 +248,9 @@ func (p *planner) retire(q *subject) {
 		return
 	}
 	for _, shard := range q.Shards {
-		if load := p.load(shard); shard.Sealed && load.Drained && !q.KeepsShard(shard.ID) && !p.relocating[q.ID] && load.Epoch+p.retiredSince(q, load.Epoch) == q.Placement.Epoch() {
+		load := p.load(shard)
+		unneeded := shard.Sealed && load.Drained && !q.KeepsShard(shard.ID)
+		if unneeded && !p.relocating[q.ID] && load.Epoch+p.retiredSince(q, load.Epoch) == q.Placement.Epoch() {
 			why := fmt.Sprintf("shard %d is sealed (it accepts no new messages) and is now empty", shard.ID.Ordinal())
 			p.add(q, meta.Relocate{Way: api.Retiring, Ordinal: shard.ID.Ordinal(), Why: why}).Urgent = true
 			return
@@ -335,15 +336,7 @@ func setsOf(shards []api.Shard) (sets []api.SetID) {
 	return sets
 }
 
-func falseFirst(a, b bool) int {
-	switch {
-	case a == b:
-		return 0
-	case b:
-		return -1
-	}
-	return 1
-}
+func falseFirst(a, b bool) int { return oneIf(a) - oneIf(b) }
 
 func percent(share float64) string { return fmt.Sprintf("%.0f %%", 100*max(0, share)) }
 

@@ -257,10 +257,7 @@ func (r *Reconciler) work(ctx context.Context, o workerResult, tasks []meta.Task
 }
 
 // refused reports whether err is a refusal (an *api.Error), as opposed to a failure such as a timeout.
-func refused(err error) bool {
-	refusal := (*api.Error)(nil)
-	return errors.As(err, &refusal)
-}
+func refused(err error) bool { return errors.As(err, new(*api.Error)) }
 
 // raise activates a feature level in the set and returns the set's resulting level. The set may have that level already.
 func (r *Reconciler) raise(ctx context.Context, set api.SetID, level api.SetLevel) (api.SetLevel, error) {

@@ -15,7 +15,6 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/core/meta"
-	"github.com/opencmq/cmq/internal/observe/alarm"
 	"github.com/opencmq/cmq/internal/observe/alarm/notify"
 )
 
@@ -31,9 +30,6 @@ const maxRefusals = 5
 
 // maxRetryAfter bounds the pause that a receiver can ask for.
 const maxRetryAfter = 15 * time.Minute
-
-// metaTimeout limits one request to set 0. It is long enough for an election.
-const metaTimeout = 10 * time.Second
 
 // Notifier sends alarm events to their channels. It claims a notification in set 0, sends it, and then records the outcome there
 // (settles it). A change of leader therefore loses no notification. A notification is repeated, with the same id, only if its
@@ -114,7 +110,7 @@ func isDue(table *meta.Table, ch *api.AlarmChannel) bool {
 
 // undeliverable reports whether some rule has channels and all of them fail.
 func undeliverable(table *meta.Table) bool {
-	return slices.ContainsFunc(alarm.Rules(table.AlarmRules(), table.Sites(), table.Level()), func(r *api.AlarmRule) bool {
+	return slices.ContainsFunc(RulesOf(table, ""), func(r *api.AlarmRule) bool {
 		channels := ChannelsOf(table, r)
 		return !r.Disabled && len(channels) > 0 && !slices.ContainsFunc(channels, func(ch *api.AlarmChannel) bool { return ch.Failure == "" })
 	})
@@ -147,7 +143,7 @@ func (n *Notifier) attempt(ctx context.Context, ch *api.AlarmChannel, l *channel
 	default:
 		n.Logger.Warn("an alarm channel cannot be reached; retrying", "channel", ch.Name, "error", settle.Failure)
 	}
-	ctx, cancel := clock.WithTimeout(ctx, clock.OrReal(n.Clock), metaTimeout)
+	ctx, cancel := clock.WithTimeout(ctx, clock.OrReal(n.Clock), callTimeout)
 	defer cancel()
 	return n.Meta.Change(ctx, settle)
 }
@@ -155,7 +151,7 @@ func (n *Notifier) attempt(ctx context.Context, ch *api.AlarmChannel, l *channel
 // claim records in set 0 which events the next notification covers, unless a claim is already open. Both paths need a majority, so a
 // deposed leader sends nothing stale.
 func (n *Notifier) claim(ctx context.Context, ch *api.AlarmChannel) error {
-	ctx, cancel := clock.WithTimeout(ctx, clock.OrReal(n.Clock), metaTimeout)
+	ctx, cancel := clock.WithTimeout(ctx, clock.OrReal(n.Clock), callTimeout)
 	defer cancel()
 	if ch.Kind == api.ChannelHeartbeat || ch.Claimed > ch.Sent {
 		return n.Meta.Sync(ctx)

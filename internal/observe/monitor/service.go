@@ -16,7 +16,7 @@ import (
 // notifications again.
 const notifyStopTimeout = 5 * time.Second
 
-// callTimeout limits one call to another node or to the controller.
+// callTimeout limits one call to another node or to the controller. It is long enough for an election.
 const callTimeout = 10 * time.Second
 
 // Network sends calls to the other nodes.
