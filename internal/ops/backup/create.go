@@ -79,12 +79,12 @@ func Create(ctx context.Context, from Source, to Destination, opt Options) (*Res
 		return nil, err
 	}
 	defer func() {
-		if err := held.Release(); err != nil {
+		if err := held.release(); err != nil {
 			opt.Progress(fmt.Sprintf("the lock on the backup location %s could not be released, so the next backup waits for the lock to expire: %v", to, err))
 		}
 	}()
-	if err := c.copyAll(held.Context()); err != nil {
-		return nil, cmp.Or(context.Cause(held.Context()), err)
+	if err := c.copyAll(held.ctx); err != nil {
+		return nil, cmp.Or(context.Cause(held.ctx), err)
 	}
 	if err := c.commit(held); err != nil {
 		return nil, err
@@ -199,8 +199,8 @@ func (c *backupRun) attempt(ctx context.Context) error {
 }
 
 // commit writes the manifest of the new generation, and deletes the generations that are no longer kept.
-func (c *backupRun) commit(held Lock) error {
-	ctx := held.Context()
+func (c *backupRun) commit(held *Lock) error {
+	ctx := held.ctx
 	c.m.Keep = c.opt.Keep
 	if last := c.catalog.last(); c.m.Keep <= 0 && last != nil {
 		c.m.Keep = last.Keep
@@ -211,7 +211,7 @@ func (c *backupRun) commit(held Lock) error {
 	if err := c.checkAllStored(ctx); err != nil {
 		return err
 	}
-	if err := held.Confirm(); err != nil {
+	if err := held.confirm(); err != nil {
 		return err
 	}
 	if err := c.catalog.add(ctx, c.m); err != nil {
@@ -220,7 +220,7 @@ func (c *backupRun) commit(held Lock) error {
 	for number, damage := range c.catalog.damaged {
 		c.opt.Progress(fmt.Sprintf("deleting backup generation %d, which cannot be restored: %v", number, damage))
 	}
-	err := held.Confirm()
+	err := held.confirm()
 	if err == nil {
 		err = c.catalog.prune(ctx, c.m.Keep)
 	}
@@ -238,12 +238,13 @@ func (c *backupRun) checkAllStored(ctx context.Context) error {
 		return err
 	}
 	slices.Sort(names)
-	c.m.objects(func(o Object) {
+	for _, o := range c.m.objects() {
 		if _, found := slices.BinarySearch(names, o.Name); !found {
-			err = fmt.Errorf("another program has deleted %s from %s during this run, so no generation was added: run the command again", o.Name, c.to)
+			return fmt.Errorf("another program has deleted %s from %s during this run, so no generation was added: "+
+				"run the command again", o.Name, c.to)
 		}
-	})
-	return err
+	}
+	return nil
 }
 
 // loadEarlierBackups reads the catalog and collects the message ranges that the last generation and an interrupted run have stored.

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -227,10 +228,7 @@ func explainDamage(ctx context.Context, from Destination, m *Manifest, err error
 	if !errors.As(err, new(*DamageError)) {
 		return err
 	}
-	if deleted := deletedMeanwhile(ctx, from, m); deleted != nil {
-		return deleted
-	}
-	return err
+	return cmp.Or(deletedMeanwhile(ctx, from, m), err)
 }
 
 // add makes m, all of whose objects are stored, the newest generation. The caller holds the lock.
@@ -273,8 +271,8 @@ func (c *catalog) keeps(i, keep int) bool {
 	return !m.partial() && (len(newer) < keep || (complete(m) && !slices.ContainsFunc(newer, complete)))
 }
 
-// prune deletes the generations that are not kept, and then the objects that no remaining generation needs. In this order an interruption never
-// leaves a manifest without its objects. The caller holds the lock.
+// prune deletes the generations that are not kept, and then the objects that no remaining generation needs.
+// In this order an interruption never leaves a manifest without its objects. The caller holds the lock.
 func (c *catalog) prune(ctx context.Context, keep int) error {
 	var obsolete []string
 	if !c.last().partial() {
@@ -284,7 +282,9 @@ func (c *catalog) prune(ctx context.Context, keep int) error {
 	for i, m := range c.generations {
 		if c.keeps(i, keep) {
 			needed[c.fileOf(m.Generation)] = true
-			m.objects(func(o Object) { needed[o.Name] = true })
+			for _, o := range m.objects() {
+				needed[o.Name] = true
+			}
 		} else {
 			obsolete = append(obsolete, c.fileOf(m.Generation))
 		}

@@ -50,7 +50,7 @@ type lease struct {
 }
 
 // takeLease waits until no other writer holds the lease of a destination, and takes it.
-func takeLease(ctx context.Context, p Destination, progress func(string)) (Lock, error) {
+func takeLease(ctx context.Context, p Destination, progress func(string)) (*Lock, error) {
 	for {
 		if err := awaitNoLease(ctx, p, progress); err != nil {
 			return nil, err
@@ -59,7 +59,7 @@ func takeLease(ctx context.Context, p Destination, progress func(string)) (Lock,
 		acquired, err := l.announce(ctx)
 		if acquired {
 			l.start(ctx)
-			return l, nil
+			return &Lock{ctx: l.ctx, confirm: func() error { return l.renew(leaseValidity) }, release: l.release}, nil
 		}
 		if removeErr := l.remove(ctx); err != nil || removeErr != nil {
 			return nil, cmp.Or(err, removeErr)
@@ -182,14 +182,7 @@ func (l *lease) renew(timeout time.Duration) error {
 	return nil
 }
 
-// Context implements Lock.
-func (l *lease) Context() context.Context { return l.ctx }
-
-// Confirm implements Lock.
-func (l *lease) Confirm() error { return l.renew(leaseValidity) }
-
-// Release implements Lock.
-func (l *lease) Release() error {
+func (l *lease) release() error {
 	l.cancel(nil)
 	<-l.stopped
 	l.expiry.Stop()

@@ -17,26 +17,31 @@ var ErrLocked = errors.New("another cmq backup create is writing to this locatio
 type Locker interface {
 	// Lock takes the writer's lock, or fails with ErrLocked. The lock of a process that was killed does not block it forever. If
 	// Lock has to wait, it reports the reason to progress.
-	Lock(ctx context.Context, progress func(text string)) (Lock, error)
+	Lock(ctx context.Context, progress func(text string)) (*Lock, error)
 }
 
 // Lock is the exclusive right to write to a Destination.
-type Lock interface {
-	// Context is derived from the context that Locker.Lock was given, and also ends when the lock is lost.
-	Context() context.Context
-	// Confirm fails if the lock is lost. It is called before the steps that could harm the work of another writer.
-	Confirm() error
-	Release() error
+type Lock struct {
+	// ctx is derived from the context that Locker.Lock was given, and also ends when the lock is lost.
+	ctx context.Context
+	// confirm fails if the lock is lost. It is called before the steps that could harm the work of another writer.
+	confirm func() error
+	release func() error
+}
+
+// permanentLock returns a Lock that cannot be lost.
+func permanentLock(ctx context.Context, release func() error) *Lock {
+	return &Lock{ctx: ctx, confirm: func() error { return context.Cause(ctx) }, release: release}
 }
 
 // lock takes the lock of a destination. If the destination is not a Locker, it returns a lock that does nothing.
-func lock(ctx context.Context, p Destination, progress func(string)) (Lock, error) {
+func lock(ctx context.Context, p Destination, progress func(string)) (*Lock, error) {
 	if e, ok := p.(*encrypted); ok { // writers with different keys must see each other's locks
 		p = e.Destination
 	}
 	locker, shared := p.(Locker)
 	if !shared {
-		return permanentLock{ctx, func() error { return nil }}, nil
+		return permanentLock(ctx, func() error { return nil }), nil
 	}
 	l, err := locker.Lock(ctx, progress)
 	if err != nil {
@@ -45,26 +50,11 @@ func lock(ctx context.Context, p Destination, progress func(string)) (Lock, erro
 	return l, nil
 }
 
-// permanentLock is a Lock that cannot be lost.
-type permanentLock struct {
-	ctx     context.Context
-	release func() error
-}
-
-// Context implements Lock.
-func (l permanentLock) Context() context.Context { return l.ctx }
-
-// Confirm implements Lock.
-func (l permanentLock) Confirm() error { return context.Cause(l.ctx) }
-
-// Release implements Lock.
-func (l permanentLock) Release() error { return l.release() }
-
 // lockName is the file that a writer of a directory locks. It is never deleted: two writers could then lock two different files.
 const lockName = "backup.lock"
 
 // Lock implements Locker with a file lock, which the kernel releases when the process ends. On a file system without file locks it takes a lease.
-func (d Dir) Lock(ctx context.Context, progress func(string)) (Lock, error) {
+func (d Dir) Lock(ctx context.Context, progress func(string)) (*Lock, error) {
 	if err := d.makeDir(string(d)); err != nil {
 		return nil, err
 	}
@@ -77,11 +67,11 @@ func (d Dir) Lock(ctx context.Context, progress func(string)) (Lock, error) {
 	case err != nil:
 		return nil, err
 	}
-	return permanentLock{ctx, file.Close}, nil
+	return permanentLock(ctx, file.Close), nil
 }
 
 // Lock implements Locker with a lease.
-func (s *S3) Lock(ctx context.Context, progress func(string)) (Lock, error) {
+func (s *S3) Lock(ctx context.Context, progress func(string)) (*Lock, error) {
 	return takeLease(ctx, s, progress)
 }
 

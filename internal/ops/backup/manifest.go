@@ -110,31 +110,22 @@ func (b Blob) size() (n int64) {
 	return n
 }
 
-// objects calls f for every object of the generation.
-func (m *Manifest) objects(f func(Object)) {
-	each := func(b Blob) {
-		for _, o := range b {
-			f(o)
-		}
-	}
-	for i := range m.Sets {
-		s := &m.Sets[i]
-		each(s.Snapshot)
-		each(s.Log)
+// objects lists all objects of the generation.
+func (m *Manifest) objects() (all Blob) {
+	for _, s := range m.Sets {
+		all = append(append(all, s.Snapshot...), s.Log...)
 		for _, r := range s.Refs {
-			each(r.Blob)
+			all = append(all, r.Blob...)
 		}
 		for _, p := range s.Messages {
-			each(p.Blob)
+			all = append(all, p.Blob...)
 		}
 	}
+	return all
 }
 
 // Size returns the total size of the generation's objects, in bytes.
-func (m *Manifest) Size() (n int64) {
-	m.objects(func(o Object) { n += o.Size })
-	return n
-}
+func (m *Manifest) Size() int64 { return m.objects().size() }
 
 // set returns the copy of a set, or nil if the manifest has none.
 func (m *Manifest) set(id api.SetID) *Set {
@@ -208,7 +199,9 @@ func (m *Manifest) check(file string) (err error) {
 			err = &DamageError{file, fmt.Sprintf("%q is not a valid object name in a backup", name)}
 		}
 	}
-	m.objects(func(o Object) { see(o.Name, fs.ValidPath(o.Name)) })
+	for _, o := range m.objects() {
+		see(o.Name, fs.ValidPath(o.Name))
+	}
 	for i := range m.Sets {
 		for _, r := range m.Sets[i].Refs {
 			see(r.Name, fs.ValidPath(r.Name) && path.Base(r.Name) == r.Name)

@@ -202,23 +202,14 @@ func (m *messageCopier) respectsErasure(live store.Live, p MessageRange, stored 
 // storedIn reads and checks the objects of a message range, and returns their messages and how many those are.
 func (m *messageCopier) storedIn(ctx context.Context, b Blob) (stored store.RefSet, count int, err error) {
 	stored = store.RefSet{}
-	for _, o := range b {
-		data, err := get(ctx, m.to, o)
-		if err != nil {
-			return nil, 0, err
+	err = eachResponse(ctx, m.to, b, func(a *fetch.Response) error {
+		for i := range a.Messages {
+			stored.Add(a.Messages[i].Ref)
 		}
-		err = eachResponse(data, func(a *fetch.Response) error {
-			for i := range a.Messages {
-				stored.Add(a.Messages[i].Ref)
-			}
-			count += len(a.Messages)
-			return nil
-		})
-		if err != nil {
-			return nil, 0, &DamageError{o.Name, err.Error()}
-		}
-	}
-	return stored, count, nil
+		count += len(a.Messages)
+		return nil
+	})
+	return stored, count, err
 }
 
 // within returns the part of the span that lies in [lo, hi), with a proportional share of its bytes.

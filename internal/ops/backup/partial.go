@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/broker"
@@ -35,13 +34,7 @@ func (c *catalog) fileOf(number int) string {
 	return generationName(number)
 }
 
-func nameSets(ids []api.SetID) string {
-	var names []string
-	for _, id := range ids {
-		names = append(names, fmt.Sprintf("replica set %d", id))
-	}
-	return strings.Join(names, ", ")
-}
+func nameSets(ids []api.SetID) string { return "replica " + api.NameSets(ids) }
 
 // addEmptySets adds the missing sets for a restore. Their logs begin after the longest known log, which includes the gaps
 // of earlier restores.

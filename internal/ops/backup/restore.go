@@ -363,39 +363,23 @@ func (r *setRestore) restoreRange(ctx context.Context, live store.Live, p Messag
 	if err != nil {
 		return err
 	}
-	for _, o := range p.Blob {
-		data, err := get(ctx, r.from, o)
-		if err != nil {
-			return err
-		}
-		err = eachResponse(data, func(a *fetch.Response) error {
-			return r.store.Add(slices.DeleteFunc(a.Messages, func(m store.Message) bool { return !needed.Remove(m.Ref) }))
-		})
-		if err != nil {
-			return fmt.Errorf("%s: %w", o.Name, err)
-		}
-	}
-	return nil
+	return eachResponse(ctx, r.from, p.Blob, func(a *fetch.Response) error {
+		return r.store.Add(slices.DeleteFunc(a.Messages, func(m store.Message) bool { return !needed.Remove(m.Ref) }))
+	})
 }
 
 // restoreLog appends the entries after the snapshot to the log.
 func (r *setRestore) restoreLog(ctx context.Context) error {
-	for _, o := range r.set.Log {
-		data, err := get(ctx, r.from, o)
-		if err != nil {
-			return err
+	err := eachResponse(ctx, r.from, r.set.Log, func(a *fetch.Response) error {
+		if len(a.Entries) == 0 || a.Entries[0].GetIndex() != r.store.Log().LastIndex()+1 {
+			return errBadResponses
 		}
-		err = eachResponse(data, func(a *fetch.Response) error {
-			if len(a.Entries) == 0 || a.Entries[0].GetIndex() != r.store.Log().LastIndex()+1 {
-				return errBadResponses
-			}
-			entries := fetch.FromRaft(a.Entries)
-			last := entries[len(entries)-1]
-			return r.store.Log().Append(entries, segment.HardState{Term: last.Term, Commit: last.Index}, true)
-		})
-		if err != nil {
-			return fmt.Errorf("%s: %w", o.Name, err)
-		}
+		entries := fetch.FromRaft(a.Entries)
+		last := entries[len(entries)-1]
+		return r.store.Log().Append(entries, segment.HardState{Term: last.Term, Commit: last.Index}, true)
+	})
+	if err != nil {
+		return err
 	}
 	if last := r.store.Log().LastIndex(); last < r.set.End {
 		return fmt.Errorf("the backup is incomplete: its log ends at entry %d, but should end at entry %d", last, r.set.End)

@@ -259,21 +259,27 @@ func appendResponse(to, raw []byte) []byte {
 // errBadResponses reports an object whose checksum is correct but whose content is not a list of responses.
 var errBadResponses = errors.New("its content cannot be parsed: a newer cmq wrote it, or it was written incorrectly")
 
-// eachResponse calls f for each response in the content of an object.
-func eachResponse(data []byte, f func(*fetch.Response) error) error {
-	for len(data) > 0 {
-		if len(data) < 4 || uint64(len(data)-4) < uint64(binary.LittleEndian.Uint32(data)) {
-			return io.ErrUnexpectedEOF
-		}
-		n := 4 + int(binary.LittleEndian.Uint32(data))
-		m, err := transport.Decode(data[4:n])
-		if err != nil || m.Response == nil {
-			return errors.Join(errBadResponses, err)
-		}
-		if err := f(m.Response); err != nil {
+// eachResponse reads and checks the objects of a log or a message range, and calls f for each response in them.
+func eachResponse(ctx context.Context, from Destination, b Blob, f func(*fetch.Response) error) error {
+	for _, o := range b {
+		data, err := get(ctx, from, o)
+		if err != nil {
 			return err
 		}
-		data = data[n:]
+		for len(data) > 0 {
+			if len(data) < 4 || uint64(len(data)-4) < uint64(binary.LittleEndian.Uint32(data)) {
+				return &DamageError{o.Name, io.ErrUnexpectedEOF.Error()}
+			}
+			n := 4 + int(binary.LittleEndian.Uint32(data))
+			m, err := transport.Decode(data[4:n])
+			if err != nil || m.Response == nil {
+				return &DamageError{o.Name, errors.Join(errBadResponses, err).Error()}
+			}
+			if err := f(m.Response); err != nil {
+				return fmt.Errorf("%s: %w", o.Name, err)
+			}
+			data = data[n:]
+		}
 	}
 	return nil
 }

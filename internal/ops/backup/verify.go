@@ -35,22 +35,24 @@ func Verify(ctx context.Context, from Destination, generation int) (*Verified, e
 	if c.damagedHead != nil && m.Generation == c.newest {
 		v.Damage = append(v.Damage, c.damagedHead.Error())
 	}
-	m.objects(func(o Object) {
-		if err != nil {
-			return
+	count := func(a *fetch.Response) error {
+		v.Messages += len(a.Messages)
+		return nil
+	}
+	for _, o := range m.objects() {
+		var err error
+		if strings.Contains(o.Name, "/log-") || strings.Contains(o.Name, "/messages-") {
+			err = eachResponse(ctx, from, Blob{o}, count)
+		} else {
+			_, err = get(ctx, from, o)
 		}
-		var data []byte
-		data, err = get(ctx, from, o)
-		if err == nil && (strings.Contains(o.Name, "/log-") || strings.Contains(o.Name, "/messages-")) {
-			if bad := eachResponse(data, func(a *fetch.Response) error { v.Messages += len(a.Messages); return nil }); bad != nil {
-				err = &DamageError{o.Name, bad.Error()}
-			}
+		if damage, ok := errors.AsType[*DamageError](err); ok {
+			v.Damage = append(v.Damage, damage.Error())
+		} else if err != nil {
+			return v, err
 		}
-		if damage := (*DamageError)(nil); errors.As(err, &damage) {
-			v.Damage, err = append(v.Damage, damage.Error()), nil
-		}
-	})
-	if err == nil && len(v.Damage) > 0 {
+	}
+	if len(v.Damage) > 0 {
 		err = deletedMeanwhile(ctx, from, m)
 	}
 	return v, err

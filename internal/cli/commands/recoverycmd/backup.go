@@ -30,7 +30,8 @@ func Backup(a *app.App) *cobra.Command {
 			"PLACE is the backup location: a directory, or s3://BUCKET/PREFIX. Each backup run adds one generation to that location.\n\n" +
 			"For S3, the credentials and the region are found as by AWS's tools: in variables such as AWS_ACCESS_KEY_ID and AWS_REGION, in\n" +
 			"the profile AWS_PROFILE, or from the role of the pod, container or instance. To use an S3-compatible service other than\n" +
-			"Amazon's, set --s3-endpoint, AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL or the profile's endpoint_url; they take precedence in that order.\n\n" +
+			"Amazon's, set --s3-endpoint, AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL or the profile's endpoint_url;\n" +
+			"they take precedence in that order.\n\n" +
 			"With --key-file or --key-command the backup is encrypted. Each line is a key: the first one encrypts, and any one may decrypt.",
 	}
 	cmd.AddCommand(backupCreate(a), backupList(a), backupVerify(a), backupRestore(a), backupMessages(a))
@@ -170,7 +171,8 @@ func backupList(a *app.App) *cobra.Command {
 
 // generationFlag adds the flag that selects a generation of a backup.
 func generationFlag(cmd *cobra.Command, to *int) {
-	cmd.Flags().IntVar(to, "generation", backup.Newest, "number of the backup generation to use, from cmq backup list; default: the newest with all sets")
+	cmd.Flags().IntVar(to, "generation", backup.Newest,
+		"number of the backup generation to use, from cmq backup list; default: the newest with all sets")
 	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
 		if cmd.Flags().Changed("generation") && *to < 1 {
 			return exit.Usagef("--generation is %d, but generations are numbered from 1; cmq backup list shows them", *to)

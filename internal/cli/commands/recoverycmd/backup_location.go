@@ -19,7 +19,8 @@ import (
 func backupLocationFlags(cmd *cobra.Command) {
 	app.KeyFlags(cmd, "", "an encrypted backup")
 	cmd.Flags().String("s3-endpoint", "",
-		"URL of an S3-compatible service, such as https://s3.example.com, or https://{bucket}.s3.example.com to put the bucket in the host name (or AWS_ENDPOINT_URL_S3)")
+		"URL of an S3-compatible service, such as https://s3.example.com, or https://{bucket}.s3.example.com "+
+			"to put the bucket in the host name (or AWS_ENDPOINT_URL_S3)")
 }
 
 // openBackupLocation returns the destination that the argument PLACE names, which encrypts if the command has a key.
