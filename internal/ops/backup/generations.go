@@ -71,37 +71,30 @@ func (c *catalog) readFolder(ctx context.Context, folder string) error {
 		return err
 	}
 	for _, name := range names {
-		if err := c.readGeneration(ctx, folder, name); err != nil {
+		match := generationPattern.FindStringSubmatch(strings.TrimPrefix(name, folder))
+		if match == nil {
+			continue
+		}
+		number, err := strconv.Atoi(match[1])
+		if err != nil {
 			return err
 		}
-	}
-	return nil
-}
-
-func (c *catalog) readGeneration(ctx context.Context, folder, name string) error {
-	match := generationPattern.FindStringSubmatch(strings.TrimPrefix(name, folder))
-	if match == nil {
-		return nil
-	}
-	number, err := strconv.Atoi(match[1])
-	if err != nil {
-		return err
-	}
-	m, err := read(ctx, c.place, name)
-	var damage *DamageError
-	var locked *KeyError
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-	case errors.As(err, &damage):
-		c.damaged[number] = damage
-	case errors.As(err, &locked):
-		c.locked[number] = locked
-	case err != nil:
-		return err
-	default:
-		m.Generation = number
-		c.generations = append(c.generations, m)
-		c.stored[number] = true
+		m, err := read(ctx, c.place, name)
+		var damage *DamageError
+		var locked *KeyError
+		switch {
+		case errors.Is(err, fs.ErrNotExist):
+		case errors.As(err, &damage):
+			c.damaged[number] = damage
+		case errors.As(err, &locked):
+			c.locked[number] = locked
+		case err != nil:
+			return err
+		default:
+			m.Generation = number
+			c.generations = append(c.generations, m)
+			c.stored[number] = true
+		}
 	}
 	return nil
 }

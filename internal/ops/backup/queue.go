@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/broker"
@@ -159,8 +160,9 @@ func (r *setRestore) messages(
 // serve runs the set's state machine as a leader, without Raft and without other replicas. It serves the given shards
 // even if they are mirrors, and those with the value true even if it has handed them over.
 func (r *setRestore) serve(shards map[api.ShardID]bool, lost store.RefSet) (_ *engine.Service, stop func(), err error) {
-	l := loop{make(chan func(now int64)), make(chan struct{})}
-	stop = func() { close(l.stopped) }
+	l := new(loop)
+	l.mu.Lock() // calls wait until the machine leads
+	defer l.mu.Unlock()
 	cfg := r.cfg
 	cfg.Messages = func(refs []store.Ref, got func(int, store.Message, error)) { r.store.Messages(refs, got) }
 	cfg.Fetch = func(refs []store.Ref, done func([]store.Message, error)) {
@@ -173,18 +175,14 @@ func (r *setRestore) serve(shards map[api.ShardID]bool, lost store.RefSet) (_ *e
 	cfg.Go = func(work, then func()) {
 		go func() {
 			work()
-			l.Exec(set.TimedFunc(func(int64) { then() }))
+			l.run(then)
 		}()
 	}
-	cfg.Exec = func(call func()) bool {
-		called := make(chan struct{})
-		return l.Exec(set.TimedFunc(func(int64) { call(); close(called) })) && l.wait(called)
-	}
+	cfg.Exec = l.run
 	cfg.TransfersPending = func(api.ShardID, api.ShardID) {}
 	m := engine.New(cfg)
 	_, term, err := set.ReplayLog(r.store, m)
 	if err != nil {
-		stop()
 		return nil, nil, err
 	}
 	for shard, handedOver := range shards {
@@ -195,8 +193,8 @@ func (r *setRestore) serve(shards map[api.ShardID]bool, lost store.RefSet) (_ *e
 		}
 	}
 	m.Lead(term + 1)
-	go l.run(m)
-	return &engine.Service{Machine: m, Loop: l, Go: func(read func()) { go read() }}, stop, nil
+	l.machine = m
+	return &engine.Service{Machine: m, Loop: l, Go: func(read func()) { go read() }}, l.stop, nil
 }
 
 // peekAll calls f for each message of a shard that is neither deleted nor uncommitted.
@@ -228,40 +226,28 @@ func peekAll(ctx context.Context, s *engine.Service, shard api.ShardID, f func(*
 
 // loop is the event loop for a state machine that runs without a replica. Its time does not advance.
 type loop struct {
-	calls   chan func(now int64)
-	stopped chan struct{}
+	mu      sync.Mutex      // held during each call
+	machine *engine.Machine // nil if the loop has stopped
 }
 
-func (l loop) run(m *engine.Machine) {
-	for {
-		select {
-		case call := <-l.calls:
-			call(m.Time())
-		case <-l.stopped:
-			return
-		}
+// run runs a call and returns true, unless the loop has stopped.
+func (l *loop) run(call func()) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.machine == nil {
+		return false
 	}
+	call()
+	return true
 }
 
-// Exec implements engine.Loop.
-func (l loop) Exec(call set.Timed) bool {
-	go func() { // Exec may be called from the loop itself, so it must not block
-		select {
-		case l.calls <- call.Run:
-		case <-l.stopped:
-		}
-	}()
+func (l *loop) stop() { l.run(func() { l.machine = nil }) }
+
+// Exec implements engine.Loop. It may be called from the loop itself, so it must not block.
+func (l *loop) Exec(call set.Timed) bool {
+	go l.run(func() { call.Run(l.machine.Time()) })
 	return true
 }
 
 // ExecForNextEntry implements engine.Loop.
-func (l loop) ExecForNextEntry(call set.Timed) bool { return l.Exec(call) }
-
-func (l loop) wait(called chan struct{}) bool {
-	select {
-	case <-called:
-		return true
-	case <-l.stopped:
-		return false
-	}
-}
+func (l *loop) ExecForNextEntry(call set.Timed) bool { return l.Exec(call) }

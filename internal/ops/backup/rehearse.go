@@ -189,10 +189,7 @@ func shardsOn(id api.SetID, queues []placedQueue) map[api.ShardID]bool {
 // readShards reads every message of the queues, and fills counts.
 func (n *restoredNode) readShards(ctx context.Context, queues []placedQueue) error {
 	n.counts = map[shardOnSet]shardCount{}
-	for _, s := range n.manifest.Sets {
-		if s.ID == api.ControllerSet {
-			continue
-		}
+	for _, s := range n.manifest.Sets[1:] { // the first is set 0
 		if err := n.withSet(&s, func(r *setRestore) error { return n.readSet(ctx, r, shardsOn(s.ID, queues)) }); err != nil {
 			return err
 		}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/base/cryptfs"
 	"github.com/opencmq/cmq/internal/base/vfs"
 )
@@ -32,15 +33,10 @@ type systemRuntime string
 func (systemRuntime) Now() time.Time { return time.Now() }
 
 func (systemRuntime) Sleep(ctx context.Context, d time.Duration) error {
-	if d <= 0 {
-		return ctx.Err()
+	if d > 0 {
+		clock.Wait(ctx, clock.Real(), d, nil)
 	}
-	select {
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	case <-time.After(d):
-		return nil
-	}
+	return context.Cause(ctx)
 }
 
 func (systemRuntime) Parallel(n int, f func(i int) error) error {
