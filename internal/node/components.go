@@ -144,12 +144,11 @@ func (n *Node) buildRouter() {
 	n.returns = &placement.ReturnGuard{Meta: n.meta, Local: n.Start}
 	n.router = route.New(route.Config{
 		Node: n.opt.ID, Meta: routerMeta{n.meta, n.vault}, Remote: n.network, Site: n.opt.Site, OtherSite: n.site.Forwarder(),
-		StartControl: n.network.StartControl, Exited: n.network.Exited, ChangedResources: changedResources,
+		StartControl: n.network.StartControl, ChangedResources: changedResources,
 		Leader: n.sets.Leader, Peer: n.network.Peer, Controllers: controllers, Clock: n.clock, Logger: n.log, Slow: n.slow,
 		LinkState:         n.network.LinkState,
 		MetadataLost:      func() bool { return n.contact.MetadataLost() },
 		LastCounts:        func(shards ...api.Shard) api.Load { return n.monitoring.LastCounts(shards...) },
-		KeyRevoked:        func(id string) bool { return n.meta.Table().KeyRevoked(id) },
 		GenerateKey:       n.opt.TestServer.GenerateKey,
 		Local:             n.opt.TestServer.wrapSets(n.returns),
 		Withholds:         n.network.Withholds,

@@ -12,6 +12,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/expiry"
+	"github.com/opencmq/cmq/internal/core/liveness"
 	"github.com/opencmq/cmq/internal/route"
 )
 
@@ -161,7 +162,7 @@ func TestRequestIsNotHeldForALeaderThatHasExited(t *testing.T) {
 		began := time.Now()
 		r := c.reconfigure(3, func(cfg *route.Config) {
 			cfg.Remote, cfg.Leader = stalledRemote{remote{c.nodes[3]}, new(stall)}, func(api.SetID) api.NodeID { return 1 }
-			cfg.Exited = func(api.NodeID) bool { return time.Since(began) > 40*time.Millisecond }
+			cfg.Peer = func(api.NodeID) liveness.Peer { return liveness.Peer{Exited: time.Since(began) > 40*time.Millisecond} }
 		})
 		require.ErrorIs(t, r.ClearQueue(t.Context(), "me", "q"), api.ErrUnknownOutcome)
 		require.Equal(t, 50*time.Millisecond, time.Since(began))

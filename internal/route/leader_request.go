@@ -76,8 +76,8 @@ func (r *Router) view(set api.SetID) search.View {
 	return search.View{
 		Self: r.cfg.Node, Replicas: r.replicas(set), Others: r.fallbackNodes(set),
 		Leader: r.cfg.Leader(set), LastLeader: r.LastLeader(set), Peer: r.cfg.Peer, Random: rand.Int64N,
-		Exited: r.cfg.Exited, Validity: &r.validities[set&api.MaxSetID],
-		Lost: r.cfg.Meta.Table().LostSet(set) != nil || (r.cfg.Refuses != nil && r.cfg.Refuses(set)),
+		Validity: &r.validities[set&api.MaxSetID],
+		Lost:     r.cfg.Meta.Table().LostSet(set) != nil || (r.cfg.Refuses != nil && r.cfg.Refuses(set)),
 	}
 }
 

@@ -161,7 +161,7 @@ func (r *Router) ServeSite(payload []byte, expires time.Time, reply func([]byte,
 
 // hereUnlessRevoked is Here for a client of the other site, which may not know of this site's revocations yet.
 func (r *Router) hereUnlessRevoked(ctx context.Context, req api.Request) (*api.Reply, error) {
-	revoked := func() bool { return r.cfg.KeyRevoked != nil && r.cfg.KeyRevoked(req.By.Info().Key) }
+	revoked := func() bool { return r.cfg.Meta.Table().KeyRevoked(req.By.Info().Key) }
 	if revoked() {
 		return &api.Reply{Err: api.ErrKeyDisabled}, nil
 	}

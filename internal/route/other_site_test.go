@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/route"
 )
 
@@ -259,7 +260,7 @@ func TestSubscriptionIsOpenedAndDroppedAtTheActiveSite(t *testing.T) {
 		require.NoError(t, err)
 		require.NotNil(t, there.ask(id.Shard(), &api.Status{}))
 
-		_, _, err = there.nodes[1].Unsubscribe(ctx, "me", "t", "s") // and of its deletion early
+		_, _, err = there.nodes[1].ChangeTopic(ctx, &meta.Unsubscribe{Owner: "me", Topic: "t", Name: "s"}) // and of its deletion early
 		require.NoError(t, err)
 		require.NoError(t, here.router.Unsubscribe(ctx, "me", "t", "s"))
 		require.Nil(t, there.ask(id.Shard(), &api.Status{}))
@@ -314,7 +315,7 @@ func TestOtherSiteCannotDropAShardThatExistsHere(t *testing.T) {
 func TestUnsubscribeDoesNotWaitForAMirrorThatIsBehind(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		here, there, shard := withSubscription(t)
-		_, _, err := there.nodes[1].Unsubscribe(t.Context(), "me", "t", "s")
+		_, _, err := there.nodes[1].ChangeTopic(t.Context(), &meta.Unsubscribe{Owner: "me", Topic: "t", Name: "s"})
 		require.NoError(t, err)
 		began := time.Now()
 		require.NoError(t, here.router.Unsubscribe(t.Context(), "me", "t", "s"))

@@ -12,6 +12,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/converge"
+	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/route/layout"
 )
 
@@ -185,7 +186,7 @@ func (r *Router) SetQueueAttributes(ctx context.Context, owner, name string, set
 
 // UnbindDeadLetter clears the queue's dead-letter policy.
 func (r *Router) UnbindDeadLetter(ctx context.Context, owner, name string) error {
-	q, err := r.cfg.Meta.Unbind(ctx, owner, name)
+	q, err := r.cfg.Meta.ChangeQueue(ctx, &meta.UnbindDeadLetter{Owner: owner, Name: name})
 	if err != nil {
 		return err
 	}
@@ -195,7 +196,7 @@ func (r *Router) UnbindDeadLetter(ctx context.Context, owner, name string) error
 // DeleteQueue deletes a queue: first its name, then its messages. An error from a shard means that nodes with a stale table may
 // still accept messages for the queue. These are deleted later with the others.
 func (r *Router) DeleteQueue(ctx context.Context, owner, name string) error {
-	q, err := r.cfg.Meta.DeleteQueue(ctx, owner, name)
+	q, err := r.cfg.Meta.ChangeQueue(ctx, &meta.DeleteQueue{Owner: owner, Name: name})
 	if err != nil {
 		return err
 	}
@@ -207,7 +208,7 @@ func (r *Router) DeleteQueue(ctx context.Context, owner, name string) error {
 func (r *Router) ForceDeleteQueue(ctx context.Context, owner, name string) error {
 	_, sources, _ := r.DeadLetterSources(ctx, owner, name, "", 0, math.MaxInt) // the deletion reports a failure
 	before := r.cfg.Meta.Table()
-	q, err := r.cfg.Meta.ForceDeleteQueue(ctx, owner, name)
+	q, err := r.cfg.Meta.ChangeQueue(ctx, &meta.DeleteQueue{Owner: owner, Name: name, Force: true})
 	if err != nil {
 		return err
 	}

@@ -511,7 +511,7 @@ func TestSubscriptionThatEndsWhileItsTopicMoves(t *testing.T) {
 		require.NoError(t, err)
 		carrier := c.begin(t, theTopic, api.Copying, 2).unreported()
 		time.AfterFunc(time.Second, func() {
-			_, _, err := c.nodes[1].Unsubscribe(ctx, "me", "news", "brief")
+			_, _, err := c.nodes[1].ChangeTopic(ctx, &meta.Unsubscribe{Owner: "me", Topic: "news", Name: "brief"})
 			assert.NoError(t, err)
 			carrier.finish()
 		})

@@ -12,6 +12,7 @@ import (
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/base/expiry"
 	"github.com/opencmq/cmq/internal/core/liveness"
+	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/observe/slow"
 )
 
@@ -49,6 +50,7 @@ type Table interface {
 
 	SigningKey() *api.SigningKey // as stored; nil: not created yet
 	SigningCertificates() []string
+	KeyRevoked(id string) bool
 
 	LostSet(api.SetID) *api.LostSet // nil: it is not lost
 	OnLostSet(api.Shard) bool
@@ -71,25 +73,20 @@ type Meta interface {
 	// Sync returns when Table shows every change that was acknowledged before the call.
 	Sync(ctx context.Context) error
 
-	// These methods return the queue after the change. DeleteQueue returns the queue as it was, with the version under which its
+	// These methods return the queue after the change. A deletion returns the queue as it was, with the version under which its
 	// shards must be dropped. The caller must then notify the shards, and call Done for each shard that has applied the changes up
 	// to a version of its queue. The controller later notifies the shards for which Done was not called.
 	CreateQueue(ctx context.Context, owner, name string, settings api.QueueSettings) (*api.Queue, error)
 	SetQueue(ctx context.Context, owner, name string, settings api.QueueSettings) (*api.Queue, error)
-	DeleteQueue(ctx context.Context, owner, name string) (*api.Queue, error)
-	ForceDeleteQueue(ctx context.Context, owner, name string) (*api.Queue, error)
-	Unbind(ctx context.Context, owner, name string) (*api.Queue, error)
+	ChangeQueue(ctx context.Context, c meta.Command) (*api.Queue, error)
 
 	// The methods for topics work in the same way. Those for subscriptions also return the topic, because a subscription's shard is
 	// on the topic's set.
 	CreateTopic(ctx context.Context, owner, name string, settings api.TopicSettings) (*api.Topic, error)
 	SetTopic(ctx context.Context, owner, name string, settings api.TopicSettings) (*api.Topic, error)
-	DeleteTopic(ctx context.Context, owner, name string) error
-	ForceDeleteTopic(ctx context.Context, owner, name string) (*api.Topic, error)
 	Subscribe(ctx context.Context, owner, topic, name string, settings api.SubscriptionSettings) (*api.Topic, *api.Subscription, error)
 	SetSubscription(ctx context.Context, owner, topic, name string, settings api.SubscriptionSettings) (*api.Topic, *api.Subscription, error)
-	Unsubscribe(ctx context.Context, owner, topic, name string) (*api.Topic, *api.Subscription, error)
-	UnsubscribeIf(ctx context.Context, owner, topic, name string, condition api.SubscriptionCondition) (*api.Topic, *api.Subscription, error)
+	ChangeTopic(ctx context.Context, c meta.Command) (*api.Topic, *api.Subscription, error)
 
 	Done(ctx context.Context, shard api.ShardID, version uint64) error
 
@@ -134,12 +131,8 @@ type Config struct {
 	Peer func(api.NodeID) liveness.Peer
 	// LinkState is transport.Transport.LinkState. Nil means that no link is narrow.
 	LinkState func(api.NodeID) (fast, full bool)
-	// Exited reports whether the process of another node is known to have ended. Nil means that this is never known.
-	Exited func(api.NodeID) bool
 	// MetadataLost reports whether reads may use the table as it is, because set 0 is lost. Nil means never.
 	MetadataLost func() bool
-	// KeyRevoked is meta.Table.KeyRevoked. It may be nil.
-	KeyRevoked func(id string) bool
 	// WasAway reports whether this node has been out of contact with set 0, and has not caught up yet. It may be nil.
 	WasAway func() bool
 	// LastCounts is monitor.Monitor.LastCounts. It is required if sets can be lost.
@@ -207,9 +200,6 @@ func New(cfg Config) *Router {
 	}
 	if cfg.Peer == nil {
 		cfg.Peer = func(api.NodeID) liveness.Peer { return liveness.Peer{} }
-	}
-	if cfg.Exited == nil {
-		cfg.Exited = func(api.NodeID) bool { return false }
 	}
 	if cfg.DecryptSigningKey == nil {
 		cfg.DecryptSigningKey = func(key *api.SigningKey) (*api.SigningKey, error) { return key, nil }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/converge"
+	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/route/layout"
 )
 
@@ -130,7 +131,7 @@ func (r *Router) ClearFilterTags(ctx context.Context, owner, topic, name string)
 // Unsubscribe deletes a subscription: first its name, then its undelivered messages. An error from the shard means that the messages
 // are deleted later, together with any that the subscription gets until then.
 func (r *Router) Unsubscribe(ctx context.Context, owner, topic, name string) error {
-	t, s, err := r.cfg.Meta.Unsubscribe(ctx, owner, topic, name)
+	t, s, err := r.cfg.Meta.ChangeTopic(ctx, &meta.Unsubscribe{Owner: owner, Topic: topic, Name: name})
 	if err != nil {
 		return err
 	}
@@ -139,7 +140,7 @@ func (r *Router) Unsubscribe(ctx context.Context, owner, topic, name string) err
 
 // UnsubscribeIf is like Unsubscribe, but fails unless the condition holds.
 func (r *Router) UnsubscribeIf(ctx context.Context, owner, topic, name string, condition api.SubscriptionCondition) error {
-	t, s, err := r.cfg.Meta.UnsubscribeIf(ctx, owner, topic, name, condition)
+	t, s, err := r.cfg.Meta.ChangeTopic(ctx, &meta.Unsubscribe{Owner: owner, Topic: topic, Name: name, If: &condition})
 	if err != nil {
 		return err
 	}

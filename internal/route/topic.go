@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/meta"
 )
 
 // maxConcurrentShards is how many shards of a topic's subscriptions are queried or notified at the same time. It is large enough to
@@ -79,7 +80,8 @@ func eachSubscription(list []*api.Subscription, do func(*api.Subscription) error
 
 // DeleteTopic deletes a topic without subscriptions.
 func (r *Router) DeleteTopic(ctx context.Context, owner, name string) error {
-	return r.cfg.Meta.DeleteTopic(ctx, owner, name)
+	_, _, err := r.cfg.Meta.ChangeTopic(ctx, &meta.DeleteTopic{Owner: owner, Name: name})
+	return err
 }
 
 // ForceDeleteTopic deletes a topic, and its subscriptions with their undelivered messages. An error from a shard means the same as
@@ -89,7 +91,7 @@ func (r *Router) ForceDeleteTopic(ctx context.Context, owner, name string) error
 		return err
 	}
 	before := r.cfg.Meta.Table()
-	t, err := r.cfg.Meta.ForceDeleteTopic(ctx, owner, name)
+	t, _, err := r.cfg.Meta.ChangeTopic(ctx, &meta.DeleteTopic{Owner: owner, Name: name, Force: true})
 	if err != nil {
 		return err
 	}

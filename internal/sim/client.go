@@ -125,8 +125,10 @@ func (c *client) time() time.Time { return time.Unix(0, 0).Add(c.w.now) }
 // view returns what the client's node knows about a set. A client outside of the nodes has no local replica, and so no leader hint.
 func (c *client) view(id api.SetID) search.View {
 	v := search.View{Self: c.id, LastLeader: c.leaders[id], Random: c.rng.Int64N}
-	v.Peer = func(other api.NodeID) liveness.Peer { return liveness.Peer{Silence: c.w.net.silence(c.id, other)} }
-	v.Replicas, v.Exited, v.Validity = c.w.holders(id), c.exited, c.validity(id)
+	v.Peer = func(other api.NodeID) liveness.Peer {
+		return liveness.Peer{Silence: c.w.net.silence(c.id, other), Exited: c.exited(other)}
+	}
+	v.Replicas, v.Validity = c.w.holders(id), c.validity(id)
 	if n := c.w.node(c.id); n != nil && n.serves() && n.replica(id) != nil {
 		v.Leader = n.replica(id).r.Leader()
 	}

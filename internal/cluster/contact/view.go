@@ -108,7 +108,9 @@ func (w *Watcher) findLeader(ctx context.Context, id api.SetID) api.NodeID {
 
 // Peer is liveness.View.PeerAt at this moment.
 func (w *Watcher) Peer(id api.NodeID) liveness.Peer {
-	return w.View().PeerAt(id, w.cfg.Network.MeasuredSilence(id), w.realTime.Mono())
+	p := w.View().PeerAt(id, w.cfg.Network.MeasuredSilence(id), w.realTime.Mono())
+	p.Exited = w.cfg.Network.Exited(id) // the view's value may be from before the peer's restart
+	return p
 }
 
 // WasAway is liveness.View.WasAway at this moment. It is false if no set can be lost without set 0.

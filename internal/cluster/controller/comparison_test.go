@@ -13,6 +13,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/broker"
 	"github.com/opencmq/cmq/internal/core/command"
+	"github.com/opencmq/cmq/internal/core/meta"
 )
 
 // comparedSets has a real state machine for set 1. Set 2 never answers, and the leader of set 3 runs release 0.4.0.
@@ -68,7 +69,7 @@ func TestComparisonRepairsASetAndThenCostsOneCall(t *testing.T) {
 
 		_, err := w.m.SetQueue(t.Context(), owner, queues[0].Name, api.QueueSettings{VisibilityTimeout: ptr(int64(5))})
 		require.NoError(t, err)
-		deleted, err := w.m.DeleteQueue(t.Context(), owner, queues[1].Name)
+		deleted, err := w.m.ChangeQueue(t.Context(), &meta.DeleteQueue{Owner: owner, Name: queues[1].Name})
 		require.NoError(t, err)
 		require.NoError(t, w.m.Done(t.Context(), deleted.Shards[0].ID, deleted.Version))
 		require.Equal(t, 4, callsOfNextComparison(), "the digest, the list, a change and a drop")

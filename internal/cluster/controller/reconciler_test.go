@@ -140,7 +140,7 @@ func TestLeftoverTasksAreExecuted(t *testing.T) {
 		require.NoError(t, err)
 		pass(2 * gracePeriod)
 		require.Equal(t, []string{fmt.Sprintf("set %d/%d v2", shard.Set, shard.ID)}, w.take())
-		_, err = w.m.DeleteQueue(t.Context(), owner, "q")
+		_, err = w.m.ChangeQueue(t.Context(), &meta.DeleteQueue{Owner: owner, Name: "q"})
 		require.NoError(t, err)
 		pass(2 * gracePeriod)
 		require.Equal(t, []string{fmt.Sprintf("drop %d/%d", shard.Set, shard.ID)}, w.take())
@@ -165,7 +165,7 @@ func TestSubscriptionShardsReceiveTheirFilters(t *testing.T) {
 		require.NoError(t, err)
 		pass(2 * gracePeriod)
 		require.Equal(t, []string{fmt.Sprintf("set %s v3 of %d with []", place, topic.ID.Shard())}, w.take())
-		_, _, err = w.m.Unsubscribe(t.Context(), owner, "news", "reader")
+		_, _, err = w.m.ChangeTopic(t.Context(), &meta.Unsubscribe{Owner: owner, Topic: "news", Name: "reader"})
 		require.NoError(t, err)
 		pass(2 * gracePeriod)
 		require.Equal(t, []string{"drop " + place}, w.take())
@@ -279,7 +279,7 @@ func TestDroppedSubscriptionIsReopenedOnlyIfItExists(t *testing.T) {
 				if name != deletedDuring {
 					return reply, nil
 				}
-				if _, _, err := other.Unsubscribe(ctx, owner, "news", "reader"); err != nil {
+				if _, _, err := other.ChangeTopic(ctx, &meta.Unsubscribe{Owner: owner, Topic: "news", Name: "reader"}); err != nil {
 					return nil, err
 				}
 				return reply, other.Done(ctx, req.Shard, math.MaxInt32) // that node has dropped the shard itself
@@ -300,7 +300,7 @@ func TestDroppedSubscriptionIsReopenedOnlyIfItExists(t *testing.T) {
 func TestDropOfAnUnknownShardIsDone(t *testing.T) {
 	withReconciler(t, func(t *testing.T, w *reconcilerFixture) {
 		q := w.create(t, "q")
-		_, err := w.m.DeleteQueue(t.Context(), owner, "q")
+		_, err := w.m.ChangeQueue(t.Context(), &meta.DeleteQueue{Owner: owner, Name: "q"})
 		require.NoError(t, err)
 		w.setBehavior(q.Shards[0].Set, false, api.ErrQueueNotExist)
 		pass(2 * gracePeriod)

@@ -199,8 +199,9 @@ func recordCommand(ctx context.Context, c meta.Command, err error) {
 	}
 }
 
-// changeQueue executes a queue command and returns the resulting queue.
-func (m *Meta) changeQueue(ctx context.Context, c meta.Command) (*api.Queue, error) {
+// ChangeQueue executes a queue command and returns the resulting queue. A deleted queue has the version under which
+// its shards must be dropped.
+func (m *Meta) ChangeQueue(ctx context.Context, c meta.Command) (*api.Queue, error) {
 	reply, err := m.command(ctx, c)
 	if err != nil {
 		return nil, err
@@ -216,32 +217,17 @@ func (m *Meta) changeQueue(ctx context.Context, c meta.Command) (*api.Queue, err
 // reports Done, or the Reconciler does.
 func (m *Meta) CreateQueue(ctx context.Context, owner, name string, settings api.QueueSettings) (*api.Queue, error) {
 	settings.Table().DropZerosAbove(m.Table().SharedLevel())
-	return m.changeQueue(ctx, &meta.CreateQueue{Owner: owner, Name: name, Settings: settings, Shards: max(settings.Shards, 1)})
+	return m.ChangeQueue(ctx, &meta.CreateQueue{Owner: owner, Name: name, Settings: settings, Shards: max(settings.Shards, 1)})
 }
 
 // SetQueue changes a queue's attributes and returns the updated queue. The caller or the Reconciler must then update its shards.
 func (m *Meta) SetQueue(ctx context.Context, owner, name string, settings api.QueueSettings) (*api.Queue, error) {
 	settings.Table().DropZerosAbove(m.Table().SharedLevel())
-	return m.changeQueue(ctx, &meta.SetQueue{Owner: owner, Name: name, Settings: settings})
+	return m.ChangeQueue(ctx, &meta.SetQueue{Owner: owner, Name: name, Settings: settings})
 }
 
-// DeleteQueue deletes a queue. It returns the deleted queue, with the version under which its shards must be dropped.
-func (m *Meta) DeleteQueue(ctx context.Context, owner, name string) (*api.Queue, error) {
-	return m.changeQueue(ctx, &meta.DeleteQueue{Owner: owner, Name: name})
-}
-
-// ForceDeleteQueue is like DeleteQueue, but first removes the dead-letter policies of the queues and subscriptions that name the queue.
-func (m *Meta) ForceDeleteQueue(ctx context.Context, owner, name string) (*api.Queue, error) {
-	return m.changeQueue(ctx, &meta.DeleteQueue{Owner: owner, Name: name, Force: true})
-}
-
-// Unbind removes the queue's dead-letter policy and returns the updated queue.
-func (m *Meta) Unbind(ctx context.Context, owner, name string) (*api.Queue, error) {
-	return m.changeQueue(ctx, &meta.UnbindDeadLetter{Owner: owner, Name: name})
-}
-
-// changeTopic executes a command for a topic or one of its subscriptions.
-func (m *Meta) changeTopic(ctx context.Context, c meta.Command) (*api.Topic, *api.Subscription, error) {
+// ChangeTopic executes a command for a topic or one of its subscriptions, like ChangeQueue.
+func (m *Meta) ChangeTopic(ctx context.Context, c meta.Command) (*api.Topic, *api.Subscription, error) {
 	reply, err := m.command(ctx, c)
 	if err != nil {
 		return nil, nil, err
@@ -256,7 +242,7 @@ func (m *Meta) changeTopic(ctx context.Context, c meta.Command) (*api.Topic, *ap
 // CreateTopic creates a topic.
 func (m *Meta) CreateTopic(ctx context.Context, owner, name string, settings api.TopicSettings) (*api.Topic, error) {
 	settings.Table().DropZerosAbove(m.Table().SharedLevel())
-	topic, _, err := m.changeTopic(ctx, &meta.CreateTopic{Owner: owner, Name: name, Settings: settings})
+	topic, _, err := m.ChangeTopic(ctx, &meta.CreateTopic{Owner: owner, Name: name, Settings: settings})
 	return topic, err
 }
 
@@ -264,20 +250,7 @@ func (m *Meta) CreateTopic(ctx context.Context, owner, name string, settings api
 // has changed, the shards of its subscriptions must be updated, with the subscriptions' new versions.
 func (m *Meta) SetTopic(ctx context.Context, owner, name string, settings api.TopicSettings) (*api.Topic, error) {
 	settings.Table().DropZerosAbove(m.Table().SharedLevel())
-	topic, _, err := m.changeTopic(ctx, &meta.SetTopic{Owner: owner, Name: name, Settings: settings})
-	return topic, err
-}
-
-// DeleteTopic deletes a topic that has no subscriptions.
-func (m *Meta) DeleteTopic(ctx context.Context, owner, name string) error {
-	_, _, err := m.changeTopic(ctx, &meta.DeleteTopic{Owner: owner, Name: name})
-	return err
-}
-
-// ForceDeleteTopic deletes a topic with its subscriptions, and returns the deleted topic. The caller or the Reconciler must then drop
-// the shards of the subscriptions.
-func (m *Meta) ForceDeleteTopic(ctx context.Context, owner, name string) (*api.Topic, error) {
-	topic, _, err := m.changeTopic(ctx, &meta.DeleteTopic{Owner: owner, Name: name, Force: true})
+	topic, _, err := m.ChangeTopic(ctx, &meta.SetTopic{Owner: owner, Name: name, Settings: settings})
 	return topic, err
 }
 
@@ -290,24 +263,14 @@ func (m *Meta) CreateSigningKey(ctx context.Context, key api.SigningKey) error {
 // topic's set.
 func (m *Meta) Subscribe(ctx context.Context, owner, topic, name string, settings api.SubscriptionSettings) (*api.Topic, *api.Subscription, error) {
 	settings.Table().DropZerosAbove(m.Table().SharedLevel())
-	return m.changeTopic(ctx, &meta.Subscribe{Owner: owner, Topic: topic, Name: name, Settings: settings})
+	return m.ChangeTopic(ctx, &meta.Subscribe{Owner: owner, Topic: topic, Name: name, Settings: settings})
 }
 
 // SetSubscription changes a subscription and returns the updated subscription with its topic. The caller or the Reconciler must then
 // update its shard.
 func (m *Meta) SetSubscription(ctx context.Context, owner, topic, name string, settings api.SubscriptionSettings) (*api.Topic, *api.Subscription, error) {
 	settings.Table().DropZerosAbove(m.Table().SharedLevel())
-	return m.changeTopic(ctx, &meta.SetSubscription{Owner: owner, Topic: topic, Name: name, Settings: settings})
-}
-
-// Unsubscribe deletes a subscription. It returns the deleted subscription, with the version under which its shard must be dropped.
-func (m *Meta) Unsubscribe(ctx context.Context, owner, topic, name string) (*api.Topic, *api.Subscription, error) {
-	return m.changeTopic(ctx, &meta.Unsubscribe{Owner: owner, Topic: topic, Name: name})
-}
-
-// UnsubscribeIf is like Unsubscribe, but fails unless the condition holds. It requires api.FeatureSNS.
-func (m *Meta) UnsubscribeIf(ctx context.Context, owner, topic, name string, condition api.SubscriptionCondition) (*api.Topic, *api.Subscription, error) {
-	return m.changeTopic(ctx, &meta.Unsubscribe{Owner: owner, Topic: topic, Name: name, If: &condition})
+	return m.ChangeTopic(ctx, &meta.SetSubscription{Owner: owner, Topic: topic, Name: name, Settings: settings})
 }
 
 // Done reports that the shard's set has executed the shard's task up to this version of the queue or subscription.

@@ -97,7 +97,7 @@ func TestOnlyChangesAreFetched(t *testing.T) {
 		before := fetched
 		_, err := m.CreateQueue(t.Context(), owner, "one-more", api.QueueSettings{})
 		require.NoError(t, err)
-		_, err = m.DeleteQueue(t.Context(), owner, "one-more")
+		_, err = m.ChangeQueue(t.Context(), &meta.DeleteQueue{Owner: owner, Name: "one-more"})
 		require.NoError(t, err)
 		return fetched - before
 	}
@@ -152,12 +152,12 @@ func checkMeta(t *testing.T, m *Meta) {
 	require.NoError(t, m.Sync(ctx))
 	require.Len(t, m.Table().Tasks(), 1, "that of the dead-letter queue")
 
-	_, err = m.DeleteQueue(ctx, owner, "dead")
+	_, err = m.ChangeQueue(ctx, &meta.DeleteQueue{Owner: owner, Name: "dead"})
 	require.Equal(t, api.ErrDeadLetterInUse, err)
-	free, err := m.Unbind(ctx, owner, "q")
+	free, err := m.ChangeQueue(ctx, &meta.UnbindDeadLetter{Owner: owner, Name: "q"})
 	require.NoError(t, err)
 	require.Zero(t, free.Attributes.DeadLetter)
-	deleted, err := m.DeleteQueue(ctx, owner, "dead")
+	deleted, err := m.ChangeQueue(ctx, &meta.DeleteQueue{Owner: owner, Name: "dead"})
 	require.NoError(t, err)
 	require.Equal(t, dead.Shards, deleted.Shards)
 	require.Nil(t, m.Table().Queue(owner, "dead"))
@@ -197,14 +197,14 @@ func checkTopics(t *testing.T, m *Meta) {
 	require.Equal(t, topic, of)
 	require.Empty(t, sub.Tags)
 	require.Equal(t, sub, m.Table().SubscriptionByShard(sub.ID.Shard()))
-	require.Equal(t, api.ErrTopicInUse, m.DeleteTopic(ctx, owner, "news"))
+	require.Equal(t, api.ErrTopicInUse, m.Change(ctx, &meta.DeleteTopic{Owner: owner, Name: "news"}))
 
-	of, deleted, err := m.Unsubscribe(ctx, owner, "news", "reader")
+	of, deleted, err := m.ChangeTopic(ctx, &meta.Unsubscribe{Owner: owner, Topic: "news", Name: "reader"})
 	require.NoError(t, err)
 	require.Equal(t, topic, of)
 	require.Equal(t, sub.Version+1, deleted.Version)
 	require.NoError(t, m.Done(ctx, deleted.ID.Shard(), deleted.Version))
-	require.NoError(t, m.DeleteTopic(ctx, owner, "news"))
+	require.NoError(t, m.Change(ctx, &meta.DeleteTopic{Owner: owner, Name: "news"}))
 	require.Nil(t, m.Table().Topic(owner, "news"))
 	_, err = m.SetTopic(ctx, owner, "news", api.TopicSettings{})
 	require.Equal(t, api.ErrTopicNotExist, err)

@@ -62,13 +62,13 @@ func (s *Search) withExpiry(req api.Request) api.Request {
 }
 
 // Hold returns how long the request must wait before the error of the current attempt is passed to Failed, or before a cancellation
-// is reported to the caller; err is then context.Canceled. The result may drop to 0 early, when View.Exited changes.
+// is reported to the caller; err is then context.Canceled. The result may drop to 0 early, when the node exits.
 func (s *Search) Hold(err error, v *View, now time.Time) time.Duration {
 	left := s.validFor(err, now)
 	if left == 0 {
 		return 0
 	}
-	if s.via == 0 && v.Exited(s.node) { // a relay may have passed the request on before it exited
+	if s.via == 0 && v.Peer(s.node).Exited { // a relay may have passed the request on before it exited
 		return 0
 	}
 	return left

@@ -38,7 +38,6 @@ type View struct {
 	LastLeader api.NodeID                     // the node that last answered as leader; 0: none
 	Peer       func(api.NodeID) liveness.Peer // the state of another node
 	Random     func(n int64) int64            // [0, n)
-	Exited     func(api.NodeID) bool          // reports whether a node's process is known to have ended
 	Validity   *expiry.Validity               // of requests to the set
 
 	// Lost says that the set is known to be lost. Each replica is still asked once, because the set may be back.

@@ -27,7 +27,7 @@ func newWorld() *world {
 	w := &world{now: start, quiet: map[api.NodeID]time.Duration{}}
 	w.view = View{Self: 3, Replicas: []api.NodeID{1, 2, 3}, Random: func(int64) int64 { return 0 }}
 	w.view.Peer = func(id api.NodeID) liveness.Peer { return liveness.Peer{Silence: w.quiet[id]} }
-	w.view.Exited, w.view.Validity = func(api.NodeID) bool { return false }, new(expiry.Validity)
+	w.view.Validity = new(expiry.Validity)
 	return w
 }
 

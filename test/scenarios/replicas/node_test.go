@@ -14,6 +14,7 @@ import (
 
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/node"
 	"github.com/opencmq/cmq/test/nodetest"
 )
@@ -329,7 +330,7 @@ func TestInterruptedQueueChangesAreCompleted(t *testing.T) {
 		five := int64(5)
 		_, err := m.SetQueue(ctx, "1", "changed", api.QueueSettings{VisibilityTimeout: &five})
 		require.NoError(t, err)
-		_, err = m.DeleteQueue(ctx, "1", "gone")
+		_, err = m.ChangeQueue(ctx, &meta.DeleteQueue{Owner: "1", Name: "gone"})
 		require.NoError(t, err)
 		for len(m.Table().Tasks()) > 0 {
 			changed := c.Node(1).MetadataCache.Changed()
