@@ -77,8 +77,7 @@ func (n *Node) adminConfig() adminserver.Config {
 		Placement: adminserver.Placement{
 			Withholds: n.network.Withholds,
 			Spread:    n.opt.Spread, ShardLoads: n.usage.ShardLoads, Plan: n.placer.PlannedRelocations, CopiedBytes: n.relocator.Copied.Bytes,
-			MetadataChanged: n.metadataCache.Changed,
-			Leader:          func(set api.SetID) api.NodeID { return cmp.Or(n.sets.Leader(set), n.router.LastLeader(set)) },
+			Leader: func(set api.SetID) api.NodeID { return cmp.Or(n.sets.Leader(set), n.router.LastLeader(set)) },
 		},
 		Monitoring: adminserver.Monitoring{
 			Monitor: n.monitoring.Monitor, Sender: n.sender, Destination: n.monitoring.Destination,

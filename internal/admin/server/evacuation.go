@@ -34,7 +34,8 @@ func (h *placementHandlers) planEvacuation(ctx context.Context, query url.Values
 	case i >= 0:
 		return none, adminapi.Errorf(adminapi.CodeInvalidRequest, "set %d cannot be both a set to empty and a destination", others[i])
 	case len(emptied) == len(sets):
-		return none, adminapi.Errorf(adminapi.CodeConflict, "the cluster stores messages only on %s, so there is no other set to move them to", setNames(sets))
+		return none, adminapi.Errorf(adminapi.CodeConflict,
+			"the cluster stores messages only on %s, so there is no other set to move them to", api.NameSets(sets))
 	case len(others) == 0:
 		others = slices.DeleteFunc(slices.Clone(sets), isEmptied)
 	}

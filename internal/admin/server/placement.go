@@ -3,10 +3,8 @@ package server
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"net/url"
 	"slices"
-	"strings"
 
 	"github.com/opencmq/cmq/internal/admin/lookup"
 	"github.com/opencmq/cmq/internal/api"
@@ -29,8 +27,6 @@ type Placement struct {
 	Withholds func(api.NodeID) bool
 	// CopiedBytes returns the bytes that this node has sent for each relocation by copying.
 	CopiedBytes func() map[api.QueueID]uint64
-	// MetadataChanged returns a channel that is closed at the next change of the metadata.
-	MetadataChanged func() <-chan struct{}
 }
 
 type placementHandlers struct {
@@ -45,15 +41,6 @@ func setsOf(shards ...[]api.Shard) (sets []api.SetID) {
 	}
 	slices.Sort(sets)
 	return slices.Compact(sets)
-}
-
-// setNames formats sets as "set 1" or "sets 1, 2".
-func setNames(sets []api.SetID) string {
-	numbers := strings.ReplaceAll(strings.Trim(fmt.Sprint(sets), "[]"), " ", ", ")
-	if len(sets) == 1 {
-		return "set " + numbers
-	}
-	return "sets " + numbers
 }
 
 func (h *placementHandlers) getPlacement(ctx context.Context, query url.Values) (none adminapi.Layout, _ error) {

@@ -125,7 +125,8 @@ func (v *inventory) relocationFor(s meta.Subject, q *api.Queue, c *adminapi.Plac
 			"or sealed; to move it to another set: cmq queue move %s --to SET", q.Name, q.Name)
 	}
 	if slices.ContainsFunc(v.table.Tasks(), func(t meta.Task) bool { return t.Kind == meta.OpenShard && t.Shard.Queue() == q.ID }) {
-		return nil, nil, adminapi.Errorf(adminapi.CodeBusy, "%s was just created or restored, and %s has not finished preparing its storage; try again in a moment", q.Name, setNames(setsOf(q.Shards)))
+		return nil, nil, adminapi.Errorf(adminapi.CodeBusy, "%s was just created or restored, and %s has not finished "+
+			"preparing its storage; try again in a moment", q.Name, api.NameSets(setsOf(q.Shards)))
 	}
 	command.Subject, command.Epoch, command.Why = s, q.Placement.Epoch(), byOperator
 	command.Sets = slices.Sorted(slices.Values(command.Sets)) // new shards are numbered in this order, whether the operator or the node chose the sets
@@ -142,7 +143,7 @@ func (v *inventory) checkSameGoal(r *api.Relocation, q *api.Queue, c *adminapi.P
 	case r.Method == api.Retiring:
 		return adminapi.Errorf(adminapi.CodeBusy, "a sealed shard of %s on set %d is empty, and is being removed", q.Name, r.From[0].Set)
 	case r.Stage == api.Cancelling:
-		return adminapi.Errorf(adminapi.CodeBusy, "a %s of %s to %s is being cancelled", r.Verb(), q.Name, setNames(setsOf(r.To)))
+		return adminapi.Errorf(adminapi.CodeBusy, "a %s of %s to %s is being cancelled", r.Verb(), q.Name, api.NameSets(setsOf(r.To)))
 	}
 	more, err := v.command(q.AfterRelocation(r), c)
 	oneOfSeveral := more != nil && more.Way == api.Copying && r.Method == api.Copying && r.To[0].Set == c.To[0] && (c.From == 0 || c.From == r.From[0].Set)
@@ -150,7 +151,7 @@ func (v *inventory) checkSameGoal(r *api.Relocation, q *api.Queue, c *adminapi.P
 		return nil
 	}
 	return adminapi.Errorf(adminapi.CodeConflict, "a %s of %s to %s is in progress (%s); wait until it ends, or cancel it; see: cmq cluster moves",
-		r.Verb(), q.Name, setNames(setsOf(r.To)), r.Reason)
+		r.Verb(), q.Name, api.NameSets(setsOf(r.To)), r.Reason)
 }
 
 // checkPlacementChange rejects changes that are invalid regardless of the queue's current placement.
@@ -188,7 +189,7 @@ func checkPlacementChange(table *meta.Table, q *api.Queue, c *adminapi.Placement
 		return errOneSet(sets[0])
 	case split && c.Shards > len(sets):
 		return adminapi.Errorf(adminapi.CodeConflict, "%d shards need one replica set each, but the cluster has only %d sets for messages: %s",
-			c.Shards, len(sets), setNames(sets))
+			c.Shards, len(sets), api.NameSets(sets))
 	}
 	return nil
 }
@@ -201,7 +202,7 @@ func checkSet(sets []api.SetID, set api.SetID) error {
 	case len(sets) == 1:
 		return errOneSet(sets[0])
 	}
-	return adminapi.Errorf(adminapi.CodeNotFound, "there is no set %d for messages; choose from %s", set, setNames(sets))
+	return adminapi.Errorf(adminapi.CodeNotFound, "there is no set %d for messages; choose from %s", set, api.NameSets(sets))
 }
 
 func errOneSet(set api.SetID) error {
@@ -234,12 +235,12 @@ func moveCommand(q *api.Queue, c *adminapi.PlacementChange) (*meta.Relocate, err
 	active, to := q.ActiveShards(), c.To[0]
 	if c.From == 0 && q.ShardedByKey() {
 		return nil, adminapi.Errorf(adminapi.CodeConflict, "queue %s has %d shards, on %s; choose the shard to move with --from",
-			q.Name, len(active), setNames(setsOf(active)))
+			q.Name, len(active), api.NameSets(setsOf(active)))
 	}
 	if c.From == 0 && len(active) > 1 {
 		return nil, adminapi.Errorf(adminapi.CodeConflict, "queue %s has %d active shards, on %s; choose the shard to move with --from, "+
 			"or merge them: cmq queue merge %s --to %d",
-			q.Name, len(active), setNames(setsOf(active)), q.Name, to)
+			q.Name, len(active), api.NameSets(setsOf(active)), q.Name, to)
 	}
 	from, movable := cmp.Or(c.From, active[0].Set), setsOf(active)
 	if byCopying(q, c) {
@@ -255,7 +256,8 @@ func moveCommand(q *api.Queue, c *adminapi.PlacementChange) (*meta.Relocate, err
 		return nil, adminapi.Errorf(adminapi.CodeConflict, "the shard of %s on set %d is already sealed (it accepts no new messages); use --copy to move its remaining messages",
 			q.Name, from)
 	case !isMovable:
-		return nil, adminapi.Errorf(adminapi.CodeConflict, "%s %s has no shard on set %d; it is on %s", c.Kind(), q.Name, from, setNames(setsOf(q.Shards)))
+		return nil, adminapi.Errorf(adminapi.CodeConflict, "%s %s has no shard on set %d; it is on %s",
+			c.Kind(), q.Name, from, api.NameSets(setsOf(q.Shards)))
 	}
 	others := slices.DeleteFunc(setsOf(active), func(set api.SetID) bool { return set == from || set == to })
 	return &meta.Relocate{Way: api.Sealing, Sets: append(others, to)}, nil

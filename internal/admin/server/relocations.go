@@ -41,7 +41,7 @@ func (h *placementHandlers) awaitRelocation(ctx context.Context, query url.Value
 	waiting, cancel := clock.WithTimeout(ctx, h.Clock, relocationPollTimeout)
 	defer cancel()
 	for {
-		changed, table := h.MetadataChanged(), h.Meta.Table()
+		changed, table := h.Meta.Changed(), h.Meta.Table()
 		r := findRelocation(table, api.QueueID(id), epoch)
 		switch {
 		case r == nil:

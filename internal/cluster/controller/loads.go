@@ -35,13 +35,10 @@ func (h *loadReport) began() int64 { return h.ended - h.Span.Milliseconds() }
 // With returns a copy of l that includes the nodes' reports.
 func (l Loads) With(now int64, table *meta.Table, reports []api.Usage) Loads {
 	next := Loads{sets: map[api.SetID]loadReport{}, quietSince: map[api.QueueID]int64{}}
-	for _, set := range table.Sets() {
-		next.sets[set.ID] = loadReport{}
-	}
 	maps.Copy(next.sets, l.sets)
 	for i := range reports {
 		for _, set := range reports[i].Sets {
-			if h, ok := next.sets[set.Set]; ok && set.Leads {
+			if h := next.sets[set.Set]; set.Leads && table.Set(set.Set) != nil {
 				next.sets[set.Set] = h.with(now-reports[i].Age.Milliseconds(), reports[i].Node, set.Load)
 			}
 		}

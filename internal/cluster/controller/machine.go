@@ -131,7 +131,7 @@ func newWaiter(req api.Request, done func(*api.Reply, error)) (waiter, error) {
 	if !ok {
 		return waiter{}, fmt.Errorf("%w: the controller does not support requests of kind %d", meta.ErrFormat, req.Call.Kind())
 	}
-	if isQuery(call.Payload) {
+	if call.IsQuery() {
 		q, err := decodeQuery(call.Payload)
 		return waiter{query: q, done: done}, err
 	}

@@ -64,13 +64,8 @@ func (s *ClusterView) Incarnations(nodes []api.NodeID) (list []meta.NodeIncarnat
 }
 
 // leads returns the number of data sets that the node will lead.
-func (s *ClusterView) leads(id api.NodeID) (n int) {
-	for i := range s.Sets {
-		if s.Sets[i].ID != api.ControllerSet && s.leader(&s.Sets[i]) == id {
-			n++
-		}
-	}
-	return n
+func (s *ClusterView) leads(id api.NodeID) int {
+	return count(s.Sets, func(o api.Set) bool { return o.ID != api.ControllerSet && s.leader(&o) == id })
 }
 
 // AbortReason returns the reason why the creation of the pending set cannot complete, or "" if it still can.

@@ -217,23 +217,13 @@ func (s *ClusterView) repairMove(set *api.Set) *Move {
 }
 
 // usableNodes returns the number of nodes that may hold replicas.
-func (s *ClusterView) usableNodes() (n int) {
-	for i := range s.Nodes {
-		if p := &s.Nodes[i]; !p.Draining && !s.shouldReplace(p) {
-			n++
-		}
-	}
-	return n
+func (s *ClusterView) usableNodes() int {
+	return count(s.Nodes, func(p NodeView) bool { return !p.Draining && !s.shouldReplace(&p) })
 }
 
 // up returns how many of the nodes respond.
-func (s *ClusterView) up(nodes []api.NodeID) (n int) {
-	for _, id := range nodes {
-		if s.node(id).Up {
-			n++
-		}
-	}
-	return n
+func (s *ClusterView) up(nodes []api.NodeID) int {
+	return count(nodes, func(id api.NodeID) bool { return s.node(id).Up })
 }
 
 // replacementFor chooses the node that takes over p's replica of the set. It prefers p's drain target.
@@ -260,13 +250,8 @@ func (s *ClusterView) bestNode(set *api.Set, others []api.NodeID, not api.NodeID
 }
 
 // replicaCount returns the number of data sets that have a replica on the node.
-func (s *ClusterView) replicaCount(id api.NodeID) (n int) {
-	for i := range s.Sets {
-		if s.Sets[i].ID != api.ControllerSet && slices.Contains(s.Sets[i].Replicas, id) {
-			n++
-		}
-	}
-	return n
+func (s *ClusterView) replicaCount(id api.NodeID) int {
+	return count(s.Sets, func(o api.Set) bool { return o.ID != api.ControllerSet && slices.Contains(o.Replicas, id) })
 }
 
 // balanceMove returns a move of a replica to a node that has at least two replicas fewer, or nil. It picks the pair of nodes with
@@ -311,4 +296,12 @@ func (s *ClusterView) replaceReplica(set *api.Set, at int, to api.NodeID, why st
 	wanted := slices.Clone(set.Replicas)
 	wanted[at] = to
 	return &Move{set.ID, set.Replicas, wanted, why}
+}
+
+// count returns the number of items that match.
+func count[T any](list []T, match func(T) bool) (n int) {
+	for _, item := range list {
+		n += oneIf(match(item))
+	}
+	return n
 }

@@ -54,12 +54,7 @@ func (q query) encode() []byte {
 	return b
 }
 
-// isQuery reports whether a payload is a query and not a command.
-func isQuery(payload []byte) bool {
-	return (&api.Meta{Payload: payload}).IsQuery()
-}
-
-// decodeQuery decodes a payload for which isQuery is true.
+// decodeQuery decodes a payload for which api.Meta.IsQuery is true.
 func decodeQuery(payload []byte) (query, error) {
 	q, r := query{kind: payload[1]}, codec.NewReader(payload[2:])
 	switch q.kind {

@@ -24,13 +24,8 @@ func (s *ClusterView) wantedReplicas(set api.SetID) int {
 }
 
 // NodesInUse returns the number of nodes that are not draining, whether they respond or not.
-func (s *ClusterView) NodesInUse() (n int) {
-	for i := range s.Nodes {
-		if !s.Nodes[i].Draining {
-			n++
-		}
-	}
-	return n
+func (s *ClusterView) NodesInUse() int {
+	return count(s.Nodes, func(p NodeView) bool { return !p.Draining })
 }
 
 // CrowdedZone returns the zone whose loss three replicas survive and five do not, or "" if there is none. That is a

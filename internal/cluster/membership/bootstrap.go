@@ -137,10 +137,7 @@ func (m *Member) proposeBootstrap() (*bootstrap.Plan, error) {
 		plan = bootstrap.Plan{Cluster: id.Promised, Sets: id.Sets}
 		return isNew
 	})
-	if err != nil {
-		return nil, err
-	}
-	return &plan, nil
+	return &plan, err
 }
 
 // enterCluster makes the node a member, and opens the replicas that the bootstrap plan assigns to it. A joining node has none; if it

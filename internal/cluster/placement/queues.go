@@ -76,7 +76,9 @@ func (p *Placer) applyStep(ctx context.Context, step *controller.Step) bool {
 
 // EndedRelocations counts the relocations with a verb, such as "split", that have ended in a stage while this node led set 0.
 func (p *Placer) EndedRelocations(verb string, stage api.RelocationStage) uint64 {
-	return p.outcomes.of(verb, stage)
+	p.outcomes.mu.Lock()
+	defer p.outcomes.mu.Unlock()
+	return p.outcomes.counts[outcome{verb, stage}]
 }
 
 // relocationOutcomes counts the relocations that have ended while this node led set 0.
@@ -102,10 +104,4 @@ func (o *relocationOutcomes) record(before, now []*api.Relocation) {
 			o.counts[outcome{r.Verb(), r.Stage}]++
 		}
 	}
-}
-
-func (o *relocationOutcomes) of(verb string, stage api.RelocationStage) uint64 {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.counts[outcome{verb, stage}]
 }

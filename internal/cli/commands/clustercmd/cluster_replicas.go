@@ -3,7 +3,9 @@ package clustercmd
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -85,7 +87,7 @@ func (r *replicasChange) await(ctx context.Context) error {
 		if nodes.Replicas != r.request.Replicas {
 			return fmt.Errorf("another command has changed the number of replicas to %d", nodes.Replicas)
 		}
-		pending, incomplete := nodes.SetsToResize(), incompleteReplicasText(nodes)
+		pending, incomplete := nodes.SetsToResize(), incompleteReplicasText(nodes, slices.Sorted(maps.Keys(nodes.Copies)))
 		if len(pending) == 0 && len(nodes.Changing) == 0 && incomplete == "" {
 			return showReplicas(r.App, nodes)
 		}

@@ -125,10 +125,10 @@ func nodeStatusCommand(a *app.App) *cobra.Command {
 	return cmd
 }
 
-// incompleteReplicasText names a set with an incomplete replica on a reachable node, or returns "" if there is none.
-func incompleteReplicasText(nodes *adminapi.Nodes) string {
+// incompleteReplicasText names the first of the sets that has an incomplete replica on a reachable node, or returns "".
+func incompleteReplicasText(nodes *adminapi.Nodes, sets []api.SetID) string {
 	holders := nodes.Holders()
-	for _, set := range slices.Sorted(maps.Keys(nodes.Copies)) {
+	for _, set := range sets {
 		reachable := slices.DeleteFunc(holders[set], func(n *adminapi.Member) bool { return !n.Answers })
 		if nodes.Copies[set] < len(reachable) {
 			return fmt.Sprintf("waiting: replica set %d has %d of %d complete replicas", set, nodes.Copies[set], len(reachable))
@@ -147,7 +147,7 @@ func missingCopiesText(nodes *adminapi.Nodes, copies int) string {
 	}
 	// A script that waits for three copies before it replaces the next disk must stay safe with five replicas.
 	if n == copies && copies >= api.DefaultReplicas {
-		return incompleteReplicasText(nodes)
+		return incompleteReplicasText(nodes, slices.Sorted(maps.Keys(nodes.Copies)))
 	}
 	if n == copies {
 		return ""

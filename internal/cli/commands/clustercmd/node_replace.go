@@ -139,17 +139,9 @@ func (r *nodeReplacement) readyToRemove(nodes *adminapi.Nodes) (bool, error) {
 		}
 		return false, fmt.Errorf("the replacement cannot continue: %s", strings.Join(nodes.Waits, "\n"))
 	}
-	for _, set := range target.Sets {
-		answering := 0
-		for _, n := range nodes.Nodes {
-			if n.Answers && slices.Contains(n.Sets, set) {
-				answering++
-			}
-		}
-		if nodes.Copies[set] < answering {
-			r.printStatus(fmt.Sprintf("waiting: replica set %d has %d of %d complete replicas", set, nodes.Copies[set], answering))
-			return false, nil
-		}
+	if incomplete := incompleteReplicasText(nodes, target.Sets); incomplete != "" {
+		r.printStatus(incomplete)
+		return false, nil
 	}
 	return true, nil
 }
