@@ -24,6 +24,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/internal/observe/health"
 )
 
 // RequestTag marks a peer call that asks for the called node's clock. Releases up to 0.4.0 answer with an error, and
@@ -66,9 +67,9 @@ type Config struct {
 // Checker compares the node's clock with those of its peers and clients. It is safe for concurrent use.
 type Checker struct {
 	cfg     Config
-	score   atomic.Int32          // accepted minus refused timestamps, within ±maxScore
-	ready   atomic.Bool           // the result of Config.Ready in the latest round
-	problem atomic.Pointer[error] // nil unless the clock is wrong; written under mu
+	score   atomic.Int32            // accepted minus refused timestamps, within ±maxScore
+	ready   atomic.Bool             // the result of Config.Ready in the latest round
+	problem health.Condition[error] // nil unless the clock is wrong; written under mu
 
 	mu       sync.Mutex
 	readings map[api.NodeID]reading // of the peers whose latest request has succeeded
@@ -84,12 +85,7 @@ func New(cfg Config) *Checker {
 }
 
 // Problem returns an error while the node's clock is wrong and another node can serve its clients.
-func (c *Checker) Problem() error {
-	if err := c.problem.Load(); err != nil {
-		return *err
-	}
-	return nil
-}
+func (c *Checker) Problem() error { return c.problem.Get() }
 
 // Wrong implements auth.ClockCheck.
 func (c *Checker) Wrong() bool { return c.Problem() != nil }
@@ -198,14 +194,12 @@ func (c *Checker) decideLocked() {
 			peers = append(peers, r)
 		}
 	}
-	switch err := judge(c.clients(), peers, len(nodes), c.cfg.AllowedSkew); {
-	case err != nil:
-		if !c.Wrong() {
-			c.cfg.Logger.Warn("this node is not ready for clients; correct its clock", "error", err)
-		}
-		c.problem.Store(&err)
-	case c.Wrong():
+	err := judge(c.clients(), peers, len(nodes), c.cfg.AllowedSkew)
+	switch {
+	case err != nil && !c.Wrong():
+		c.cfg.Logger.Warn("this node is not ready for clients; correct its clock", "error", err)
+	case err == nil && c.Wrong():
 		c.cfg.Logger.Info("this node's clock no longer keeps it from being ready")
-		c.problem.Store(nil)
 	}
+	c.problem.Set(err)
 }

@@ -199,6 +199,5 @@ func (m *Manager) RemoveLeftovers() {
 
 // throttleRemoval pauses between two steps of a deletion.
 func (m *Manager) throttleRemoval() error {
-	clock.Wait(m.cfg.Context, m.cfg.Clock, 4*time.Millisecond, nil)
-	return m.cfg.Context.Err()
+	return clock.Sleep(m.cfg.Context, m.cfg.Clock, 4*time.Millisecond)
 }

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -16,6 +15,7 @@ import (
 	"github.com/opencmq/cmq/internal/base/wake"
 	"github.com/opencmq/cmq/internal/cluster/bootstrap"
 	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/observe/health"
 	"github.com/opencmq/cmq/internal/store/datadir"
 )
 
@@ -42,8 +42,8 @@ type callers struct {
 	mu   sync.Mutex
 	byID map[api.NodeID]caller
 
-	added         chan struct{}          // capacity 1; signals a new caller
-	secondCluster atomic.Pointer[string] // set, with advice, if this node has created a cluster although it belongs to the callers' cluster
+	added         chan struct{}            // capacity 1; signals a new caller
+	secondCluster health.Condition[string] // advice, if this node has created a cluster although it belongs to that of the callers
 }
 
 type caller struct {
@@ -117,7 +117,7 @@ func (m *Member) existingCluster(ctx context.Context) (why string) {
 // checked again.
 func (m *Member) rememberSecondCluster() {
 	if m.cfg.Identity.Load().SecondCluster && m.cfg.AvoidSecondCluster {
-		m.callers.secondCluster.Store(new("this node has created a second cluster, and checks whether the older cluster still runs"))
+		m.callers.secondCluster.Set("this node has created a second cluster, and checks whether the older cluster still runs")
 	}
 }
 
@@ -142,19 +142,20 @@ func (m *Member) WatchForFirstCluster(ctx context.Context) {
 // markSecondCluster records, in memory and in the data directory, whether this node belongs to an older cluster. peers are that
 // cluster's known nodes, or empty.
 func (m *Member) markSecondCluster(nodes []*api.Node) {
-	var why *string
+	var why string
 	if len(nodes) > 0 {
-		why = new(fmt.Sprintf("this node has created a second cluster, and refuses clients: it is already node %d of an older cluster with the same name. "+
+		why = fmt.Sprintf("this node has created a second cluster, and refuses clients: "+
+			"it is already node %d of an older cluster with the same name. "+
 			"To read the messages that it has accepted, restart it with peer.addr: off. Then rejoin the older cluster: restart it with an empty "+
-			"data directory and %s. If the older cluster is obsolete, stop its nodes and restart this node", m.cfg.Self, m.nodesSetting(nodes)))
+			"data directory and %s. If the older cluster is obsolete, stop its nodes and restart this node", m.cfg.Self, m.nodesSetting(nodes))
 	}
-	old := m.callers.secondCluster.Swap(why)
-	if why != nil && (old == nil || *old != *why) {
-		m.cfg.Logger.Error(*why)
+	if why != "" && why != m.SecondCluster() {
+		m.cfg.Logger.Error(why)
 	}
+	m.callers.secondCluster.Set(why)
 	err := m.cfg.Identity.Update(func(id *datadir.Identity) bool {
-		changed := id.SecondCluster != (why != nil)
-		id.SecondCluster = why != nil
+		changed := id.SecondCluster != (why != "")
+		id.SecondCluster = why != ""
 		return changed
 	})
 	if err != nil {
@@ -191,9 +192,4 @@ func (m *Member) nodesSetting(more []*api.Node) string {
 }
 
 // SecondCluster returns advice for the operator if this node has created a second cluster and must reject clients, or else "".
-func (m *Member) SecondCluster() string {
-	if why := m.callers.secondCluster.Load(); why != nil {
-		return *why
-	}
-	return ""
-}
+func (m *Member) SecondCluster() string { return m.callers.secondCluster.Get() }

@@ -82,7 +82,7 @@ func (x *Runner) runRelocation(ctx context.Context, r *api.Relocation) {
 		if r == nil || r.Epoch != epoch || !x.executesRelocation(r) {
 			return
 		}
-		err := Run(ctx, nodeCluster{&x.cfg, &x.Copied}, r)
+		err := Run(ctx, nodeCluster{x}, r)
 		if err == nil {
 			x.logRelocated(r)
 			return
@@ -107,10 +107,7 @@ func (x *Runner) logRelocated(r *api.Relocation) {
 }
 
 // nodeCluster implements Cluster on a real node.
-type nodeCluster struct {
-	cfg    *RunnerConfig
-	copied *CopyProgress
-}
+type nodeCluster struct{ *Runner }
 
 // Do implements Cluster.
 func (c nodeCluster) Do(ctx context.Context, set api.SetID, req api.Request) (*api.Reply, error) {
@@ -118,7 +115,7 @@ func (c nodeCluster) Do(ctx context.Context, set api.SetID, req api.Request) (*a
 	defer cancel()
 	reply, err := c.cfg.Do(ctx, set, req)
 	if err == nil {
-		c.copied.Record(req)
+		c.Copied.Record(req)
 	}
 	return reply, err
 }

@@ -133,10 +133,7 @@ func find(table *meta.Table, q *Queue) (*api.Queue, error) {
 	}
 	var owners []string
 	for _, o := range all {
-		name := o.Owner
-		if a := table.Account(o.Owner); a != nil {
-			name = a.Name
-		}
+		name := cmp.Or(table.AccountName(o.Owner), o.Owner)
 		if q.Owner == o.Owner || strings.EqualFold(q.Owner, name) || q.Owner == "" && len(all) == 1 {
 			return o, nil
 		}
