@@ -161,11 +161,12 @@ func (n *Node) buildRouter() {
 
 func (n *Node) buildDelivery() (err error) {
 	o := &n.opt
-	notifications := notification.NewBuilder(notification.Config{
+	n.notifications = notification.NewBuilder(notification.Config{
 		SigningKey: n.router.SigningKey, IDSalts: n.router.IDSalts, PublicURL: o.PublicURL, UnsignedForQueues: o.UnsignedForQueues,
+		Clock: n.clock,
 	})
 	destinations := &destination.Finder{
-		Meta: n.meta, Notifications: notifications, Decrypt: n.vault.Subscription, Logger: n.log,
+		Meta: n.meta, Notifications: n.notifications, Decrypt: n.vault.Subscription, Logger: n.log,
 		QueuedMessages: n.router.QueuedMessages,
 	}
 	n.site.Reports.SetConverter(destinations.Convert)
@@ -173,7 +174,7 @@ func (n *Node) buildDelivery() (err error) {
 	n.jobs = dispatch.NewJobs(n.router.DoHere, destinations.Find, n.clock, n.log)
 	n.attendance = dispatch.NewPresence(n.clock)
 	n.push, err = service.New(service.Config{
-		Self: o.ID, Allow: o.PushAllow, PerHost: o.PushPerHost, Mail: o.Mail, SMS: o.SMS, Dial: o.DialEndpoint, Notifications: notifications,
+		Self: o.ID, Allow: o.PushAllow, PerHost: o.PushPerHost, Mail: o.Mail, SMS: o.SMS, Dial: o.DialEndpoint, Notifications: n.notifications,
 		Listeners: []net.Listener{o.HTTP, o.TCP, o.Peer, o.Admin, o.Link.Listener},
 		Router:    n.router, Meta: n.meta, MetadataChanged: n.metadataCache.Changed, Leader: n.sets.Leader, Decrypt: n.vault.Subscription,
 		Context: n.ctx, Go: n.wg.Go, Clock: n.clock, Logger: n.log,

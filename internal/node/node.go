@@ -26,6 +26,7 @@ import (
 	"github.com/opencmq/cmq/internal/cluster/upgrade"
 	"github.com/opencmq/cmq/internal/delivery/alarmpush"
 	"github.com/opencmq/cmq/internal/delivery/dispatch"
+	"github.com/opencmq/cmq/internal/delivery/notification"
 	"github.com/opencmq/cmq/internal/delivery/push/service"
 	"github.com/opencmq/cmq/internal/frontend"
 	"github.com/opencmq/cmq/internal/frontend/awscall"
@@ -103,6 +104,8 @@ type Node struct {
 	jobs       *dispatch.Jobs
 	attendance *dispatch.Presence // the connected agents; valid while this node leads set 0
 	push       *service.Service
+
+	notifications *notification.Builder
 
 	// Observability.
 	health     health.State

@@ -64,10 +64,21 @@ func (n *Node) state(ctx context.Context) adminapi.State {
 	out.LastBackup = adminapi.LastBackupAt(table.Backups().Last, out.Now)
 	out.AdminTLS = n.certs.Client != nil
 	out.FailingIssuers = n.failingIssuers()
+	out.BacklogSigning = n.backlogSigning()
 	out.KeyExpires = nextExpiry(table, out.Now)
 	out.Upgrade = n.upgrade.Pending(table)
 	out.NodesWithoutAWS, out.HasAWSClients = n.upgrade.NodesBelow(table, api.ProgramLevel(api.FeatureSQS)), n.awsServer.Used()
 	return out
+}
+
+func (n *Node) backlogSigning() adminapi.BacklogSigning {
+	s := n.notifications.BacklogSigning()
+	capacity := api.LoadSpan * time.Duration(runtime.GOMAXPROCS(0))
+	return adminapi.BacklogSigning{
+		PerSecond:        s.Signatures / int64(api.LoadSpan.Seconds()),
+		ProcessorPercent: min(int64(100*s.Took/capacity), 100), // Took includes the time of preempted goroutines
+		WaitedSeconds:    int64(s.LongestWait.Seconds()),
+	}
 }
 
 // nextExpiry returns the earliest expiry time among the usable access keys, or nil if none expires.

@@ -20,6 +20,13 @@ type FailingIssuer struct {
 	Why     string `json:"why"`
 }
 
+// BacklogSigning is a node's recent work to sign the SNS envelopes of messages that had waited for more than 10 s.
+type BacklogSigning struct {
+	PerSecond        int64 `json:"perSecond"`        // signatures
+	ProcessorPercent int64 `json:"processorPercent"` // of the time of all the node's processors
+	WaitedSeconds    int64 `json:"waitedSeconds"`    // the longest wait of these messages
+}
+
 // CheckRestart is a parameter of GetState. With it, State.RestartProblems comes from a new check.
 const CheckRestart = "restart"
 
@@ -59,6 +66,8 @@ type State struct {
 	FailingChannels []string `json:"failingChannels,omitempty"` // names of alarm channels that cannot be reached
 
 	FailingIssuers []FailingIssuer `json:"failingIssuers,omitempty"`
+
+	BacklogSigning BacklogSigning `json:"backlogSigning,omitzero"` // absent if there was none
 
 	OpenTrustRules []string `json:"openTrustRules,omitempty"` // ids of the enabled rules with TrustRule.Open
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/clock"
 )
 
 // Config configures a Builder.
@@ -23,13 +24,16 @@ type Config struct {
 	PublicURL string
 	// UnsignedForQueues omits the signature from the envelopes of subscriptions that deliver to queues.
 	UnsignedForQueues bool
+	// Clock measures BacklogSigning. If it is nil, the real clock is used.
+	Clock clock.Clock
 }
 
 // Builder creates the Formatter for each subscription. All Formatters of a Builder share one cache of signatures. It is safe for
 // concurrent use.
 type Builder struct {
-	cfg    Config
-	signer atomic.Pointer[signer] // for the key that was used last
+	cfg     Config
+	signer  atomic.Pointer[signer] // for the key that was used last
+	backlog backlogMeter
 }
 
 // NewBuilder returns a Builder. It asks for the key only when an envelope needs a signature.
@@ -38,7 +42,7 @@ func NewBuilder(cfg Config) *Builder {
 	if cfg.IDSalts == nil {
 		cfg.IDSalts = func() api.IDSalts { return nil }
 	}
-	return &Builder{cfg: cfg}
+	return &Builder{cfg: cfg, backlog: backlogMeter{clock: clock.OrReal(cfg.Clock)}}
 }
 
 // Formatter builds the content for one subscription that has a format of SNS. Its methods do no I/O.
@@ -89,7 +93,7 @@ func (b *Builder) currentSigner(ctx context.Context) (*signer, error) {
 		if known != nil && known.certificate == key.Certificate {
 			return known, nil
 		}
-		created, err := newSigner(key)
+		created, err := newSigner(key, &b.backlog)
 		if err != nil {
 			return nil, err
 		}
@@ -123,7 +127,7 @@ func (f *Formatter) Notification(m *api.Message) (*Content, error) {
 		e.SequenceNumber = SequenceNumber(attributes.Sequence)
 	}
 	e.setMessage(c.Body, &attributes)
-	return f.finish(c, &e)
+	return f.finish(c, &e, m.Enqueued)
 }
 
 // Confirmation returns the content for a subscription whose state is not api.Confirmed. It is the same for every attempt, on every node.
@@ -140,13 +144,13 @@ func (f *Formatter) Confirmation() (*Content, error) {
 		e.Message = "You have chosen to deactivate subscription " + sns.ARN() +
 			".\nTo cancel this operation and restore the subscription, visit the SubscribeURL included in this message."
 	}
-	return f.finish(&Content{Type: e.Type, MessageID: e.MessageID, Link: e.SubscribeURL}, &e)
+	return f.finish(&Content{Type: e.Type, MessageID: e.MessageID, Link: e.SubscribeURL}, &e, time.Time{})
 }
 
-// finish signs the envelope, and makes it the body of c.
-func (f *Formatter) finish(c *Content, e *envelope) (*Content, error) {
+// finish signs the envelope, and makes it the body of c. published is zero for a confirmation.
+func (f *Formatter) finish(c *Content, e *envelope, published time.Time) (*Content, error) {
 	if f.signer != nil {
-		if err := f.signer.sign(e, f.certificateBase, f.topic.SNS.SignWithSHA256); err != nil {
+		if err := f.signer.sign(e, published, f.certificateBase, f.topic.SNS.SignWithSHA256); err != nil {
 			return nil, fmt.Errorf("an SNS message cannot be signed: %w", err)
 		}
 	}

@@ -138,7 +138,7 @@ func TestMessageIsSignedOnceForEachKey(t *testing.T) {
 	first := b.signer.Load()
 	require.Len(t, first.recent, 1)
 	for i := range 3 * cacheGeneration {
-		first.signatureOf(crypto.SHA1, fmt.Append(nil, i))
+		first.signatureOf(crypto.SHA1, fmt.Append(nil, i), time.Time{})
 	}
 	require.LessOrEqual(t, len(first.recent)+len(first.older), 2*cacheGeneration)
 

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"sync"
+	"time"
 
 	"github.com/opencmq/cmq/internal/api"
 )
@@ -24,13 +25,14 @@ type signer struct {
 	key             *rsa.PrivateKey
 	certificate     string // PEM
 	certificatePath string
+	backlog         *backlogMeter
 
 	mu sync.Mutex
 	// The keys are digests of signed texts. Each function computes its signature at the first call; concurrent callers wait for that call.
 	recent, older map[string]func() (string, error)
 }
 
-func newSigner(k *api.SigningKey) (*signer, error) {
+func newSigner(k *api.SigningKey, backlog *backlogMeter) (*signer, error) {
 	der, err := base64.StdEncoding.DecodeString(k.PrivateKey)
 	if err != nil {
 		return nil, fmt.Errorf("the signing key is not Base64: %w", err)
@@ -43,11 +45,14 @@ func newSigner(k *api.SigningKey) (*signer, error) {
 	if !ok {
 		return nil, errors.New("the signing key is not an RSA key")
 	}
-	return &signer{key: key, certificate: k.Certificate, certificatePath: CertificatePath(k.Certificate), recent: make(map[string]func() (string, error))}, nil
+	return &signer{
+		key: key, certificate: k.Certificate, certificatePath: CertificatePath(k.Certificate), backlog: backlog,
+		recent: make(map[string]func() (string, error)),
+	}, nil
 }
 
 // sign adds the signature to an envelope that is otherwise complete. base begins the URL of the certificate.
-func (s *signer) sign(e *envelope, base string, withSHA256 bool) (err error) {
+func (s *signer) sign(e *envelope, published time.Time, base string, withSHA256 bool) (err error) {
 	version, hash := "1", crypto.SHA1
 	if withSHA256 {
 		version, hash = "2", crypto.SHA256
@@ -55,7 +60,7 @@ func (s *signer) sign(e *envelope, base string, withSHA256 bool) (err error) {
 	h := hash.New()
 	writeSignedText(h, e)
 	e.SignatureVersion, e.SigningCertURL = version, base+s.certificatePath
-	e.Signature, err = s.signatureOf(hash, h.Sum(nil))()
+	e.Signature, err = s.signatureOf(hash, h.Sum(nil), published)()
 	return err
 }
 
@@ -74,7 +79,7 @@ func writeSignedText(w io.Writer, e *envelope) {
 
 // signatureOf returns the cached function for a digest, and adds it if it is missing. The digests of the two hash functions differ in
 // length, so they cannot be confused.
-func (s *signer) signatureOf(hash crypto.Hash, digest []byte) func() (string, error) {
+func (s *signer) signatureOf(hash crypto.Hash, digest []byte, published time.Time) func() (string, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if cached := s.recent[string(digest)]; cached != nil {
@@ -87,7 +92,9 @@ func (s *signer) signatureOf(hash crypto.Hash, digest []byte) func() (string, er
 		s.older, s.recent = s.recent, make(map[string]func() (string, error))
 	}
 	compute := sync.OnceValues(func() (string, error) {
+		began := s.backlog.clock.Mono()
 		signature, err := rsa.SignPKCS1v15(nil, s.key, hash, digest)
+		s.backlog.record(published, began)
 		return base64.StdEncoding.EncodeToString(signature), err
 	})
 	s.recent[string(digest)] = compute

@@ -90,6 +90,7 @@ func Judge(live, ready Health, s *adminapi.State) (list []Finding) {
 	}
 	list = append(list, judgeOldNodes(s)...)
 	list = append(list, judgeIssuers(node, s.FailingIssuers)...)
+	list = append(list, judgeSigning(node, s.BacklogSigning)...)
 	list = append(list, judgePeers(node, s.Now, s.Peers)...)
 	if end := s.ClientCertificateExpires; certificateExpiresSoon(s.ClientCertificateBegins, end, s.Now) {
 		list = append(list, Finding{Warning, node, fmt.Sprintf("the node's TLS certificate for clients expires at %s UTC", end.UTC().Format(time.DateTime)),

@@ -24,7 +24,7 @@ var problemTexts = map[api.Problem]string{
 	api.ProblemEndpoint:      "the endpoint fails{error}; see: cmq subscription test {name}",
 	api.ProblemNoAgent:       "its agent is not connected; see: cmq agent --help",
 	api.ProblemGroupsBlocked: "messages block their groups; see: cmq subscription peek {name} --state in-flight",
-	api.ProblemBacklog:       "messages wait for a slow or full destination, or a retry; see: cmq subscription peek {name}",
+	api.ProblemBacklog:       "messages wait for a slow or full destination, a retry, or signing; see: cmq doctor, and cmq subscription peek {name}",
 	api.ProblemFailed:        "it has failed messages{error}; see: cmq subscription failed-messages {name}",
 	"dead-letters":           "it has dead letters; see why with: cmq queue dead-letters {dead}",
 	api.ProblemLost:          "it has recently lost messages; see: cmq subscription show {name}",

@@ -1,0 +1,27 @@
+package doctor
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/opencmq/cmq/internal/api/adminapi"
+)
+
+// signingBoundPercent is the share of a node's processors from which signing counts as the limit of its deliveries.
+// Signing never gets all of them, because it yields to requests, and pauses while deliveries are committed.
+const signingBoundPercent = 33
+
+// judgeSigning reports subscriptions whose backlog waits for RSA signatures.
+func judgeSigning(node string, s adminapi.BacklogSigning) []Finding {
+	if s.ProcessorPercent < signingBoundPercent {
+		return nil
+	}
+	what := fmt.Sprintf("signing SNS envelopes limits deliveries: %d signatures a second take %d %% of the node's "+
+		"processors, and their messages have waited for up to %s",
+		s.PerSecond, s.ProcessorPercent, time.Duration(s.WaitedSeconds)*time.Second)
+	return []Finding{{Warning, node, what,
+		"The backlog of subscriptions with envelopes grows while their topics get more messages than the node can sign.",
+		"Find the topics with a backlog: cmq topic list. If no reader of a queue verifies signatures, set " +
+			"push.sign_for_queues to off on all nodes. If subscribers need no envelope, set RawMessageDelivery on their " +
+			"subscriptions. Otherwise add processors, or divide the messages among topics that different nodes lead."}}
+}
