@@ -25,8 +25,8 @@ import (
 )
 
 const (
-	// moveBatch is how many messages are moved at a time. A batch must fit into one entry even if the bodies are large.
-	moveBatch = 16
+	// moveBatch is how many messages are moved at a time. A batch costs two commits in a row, however small it is.
+	moveBatch = 256
 	// forwardBatch is moveBatch for an outbox. The larger it is, the further apart outboxes can be and still share messages.
 	forwardBatch = 64
 	// recordBatch is moveBatch for the records of set 0. They must leave faster than concurrent clients can change the metadata,
