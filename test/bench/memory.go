@@ -170,6 +170,9 @@ func (b *backlog) offer(send func(bodies []string, first int) error) error {
 				if err == nil {
 					b.countAccepted(n)
 				}
+				if errors.Is(err, client.ErrThrottled) { // refusals would take the processor from the snapshot that ends them
+					pause(b.ctx, time.Second)
+				}
 				return err
 			})
 			if err != nil && !full.Swap(true) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/raft/fetch"
+	"github.com/opencmq/cmq/internal/store"
 )
 
 func (c *testSet) elapse(d time.Duration) { c.tick(int(d / TickInterval)) }
@@ -73,6 +74,20 @@ func TestDeletingTheMissingMessagesCompletesAReplica(t *testing.T) {
 	c.propose(c.leader(), "clear")
 	c.elapse(refetchDelay)
 	require.True(t, c.members[3].r.Status(c.clock()).Messages.Complete())
+}
+
+func TestOnlyAnEarlySnapshotSkipsTheScanOfACompleteReplica(t *testing.T) {
+	c := smallSnapshots(t)
+	l := c.elect(1)
+	c.tick(2)
+	l.m.buffersFull, l.r.completer.absent = true, store.RefSet{} // a scan resets absent
+	c.propose(l, "a")
+	c.tick(2)
+	require.Equal(t, l.r.applied, l.r.snapshotter.last)
+	require.NotNil(t, l.r.completer.absent)
+	l.r.snapshotter.request(1)
+	c.tick(2)
+	require.Nil(t, l.r.completer.absent)
 }
 
 // withOnlyCopyOnNode3 returns a set in which node 3 is down, and the others have lost their archive files.

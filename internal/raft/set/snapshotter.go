@@ -42,6 +42,7 @@ type snapshotter struct {
 	sameIndex bool           // the two newest snapshots have the same index
 	requested int            // number of snapshots to take regardless of size and time
 	encoding  bool           // a snapshot is being encoded
+	flushing  bool           // nobody requested the snapshot in progress, and the machine's buffers were full
 	running   bool           // a job is in progress
 	started   bool           // the first job, which creates the ballast, has been started
 	unsaved   bool           // the latest snapshot failed
@@ -134,7 +135,7 @@ func (c *snapshotter) step(r *Replica, now Now) {
 		c.encode(r, now)
 	case c.due(r, now):
 		c.snapshot = store.Snapshot{Snapshot: snapshotfile.Snapshot{Index: r.applied, Term: r.appTerm, Time: r.machine.Time(), ConfState: mustMarshal(r.conf)}}
-		c.conf = r.conf
+		c.conf, c.flushing = r.conf, c.requested == 0 && buffersFull(r.machine)
 		c.requested, c.encoding = max(c.requested-1, 0), true
 		c.bytes, c.released = 0, [2]uint64{c.released[1], released(r.machine)}
 		c.costly = costlyChanges(r.machine)
@@ -199,6 +200,7 @@ type maintenance struct {
 	keepDeleted bool // a backup is running, so deleted data must stay
 	damaged     *damagedFile
 	scan        *missingScan
+	skipScan    bool
 	hasSpace    bool // the disk has space for the ballast
 
 	erasure  *store.Erasure // nil: compact only to free space
@@ -217,6 +219,9 @@ func (c *snapshotter) start(r *Replica, now Now, job SnapshotJob) {
 	if f := r.scrub.first(); f != nil && !f.fetching && !work.keepDeleted {
 		work.damaged = f
 	}
+	// The scan visits the whole backlog, and sends wait for this job while the buffers are full. So with a scan for each
+	// buffer, the cost of a send would grow with the backlog.
+	work.skipScan = c.flushing && work.damaged == nil && r.completeness().Complete()
 	work.erasure = r.eraser.joinSnapshot(r, now)
 	if work.erasure != nil { // a lagging follower must not keep deleted messages on this disk
 		work.keepFrom = max(work.keepFrom, min(work.erasure.Index+1, r.pins.LowestIndex()))
@@ -316,6 +321,9 @@ func (w *maintenance) run(st *store.Store, live store.Live, throttle func(int) e
 		if err := st.EnsureBallast(); err != nil && !isResourceExhausted(err) {
 			return err
 		}
+	}
+	if w.skipScan {
+		return nil
 	}
 	if err := w.scan.run(st, live, throttle); err != nil {
 		return err
