@@ -41,7 +41,7 @@ func (e *expiry) sweep(s *shard) {
 	if s.sweep {
 		return
 	}
-	if !e.b.Dying(s.id, e.now) && !e.b.HasUnlockBacklog(s.id) && e.idsExpireAt(s) > e.now {
+	if !e.b.HasUnlockBacklog(s.id) && !e.b.Dying(s.id, e.now) && e.idsExpireAt(s) > e.now {
 		if s.marksAt > e.now {
 			e.housekeep(s)
 			return

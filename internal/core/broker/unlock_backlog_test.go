@@ -106,6 +106,23 @@ func TestReceiveFindsMessageBehindUnlockBacklog(t *testing.T) {
 	}
 }
 
+// TestReadyDoesNotScanAnUnlockBacklog matters because a leader asks for every receive, while each entry ends only some locks.
+func TestReadyDoesNotScanAnUnlockBacklog(t *testing.T) {
+	s := newScript(t, dies(api.PolicyReceives, 1))
+	for range locks / 1000 {
+		s.send(1000, 0)
+	}
+	s.lock(locks)
+	s.at(1)
+	if got := s.b.Ready(s.id, s.now); got != 1 {
+		t.Fatalf("%d are ready, but the locks that were not examined must count as 1", got)
+	}
+	s.receive(1)
+	if got := s.b.Ready(s.id, s.now); got != 0 {
+		t.Fatalf("%d are ready after an empty receive", got)
+	}
+}
+
 // lock receives all n messages of the shard, with a lock of one second.
 func (s *script) lock(n int) (handles []api.Handle) {
 	s.t.Helper()

@@ -60,22 +60,28 @@ func (s *Shard) countDying(now int64) (dead int) {
 const maxCounted = maxUnlocksPerBatch
 
 // countReturning counts the messages whose lock has expired by now and that can be received again. If the shard has a dead-letter
-// policy, it stops at maxCounted.
+// policy, it examines only maxCounted locks, and assumes that at least one of any further messages returns.
 func (s *Shard) countReturning(now int64) (back int) {
 	if !s.hasDeadLetterQueue() {
 		return s.flights.countExpired(now)
 	}
+	examined := 0
 	s.flights.ended(now, func(f *flight) bool {
+		if examined == maxCounted {
+			back = max(back, 1)
+			return false
+		}
+		examined++
 		if !s.diesOnUnlock(f) {
 			back++
 		}
-		return back < maxCounted
+		return true
 	})
 	return back
 }
 
 // Ready counts the messages that a receive at now could return, ignoring MaxInFlight. If thousands of locks have expired, the count
-// may be too low.
+// may be too low, or 1 instead of 0.
 //
 // For groups the count is an estimate. It is never 0 if a receive would get a message. If it is above 0 and a receive gets nothing,
 // that receive has processed the expired locks and delays that were counted.
