@@ -126,6 +126,11 @@ var ErrDiskFull = entry(6080, 10800, "disk_full", "the disks of the server are f
 var ErrMemoryFull = entry(6080, 10800, "memory_full", "the server has no memory left for messages with a group, "+
 	"a deduplication id, a delay or a transaction; try again later, consume the backlog, or give the nodes more memory")
 
+// ErrInFlightMemory rejects a receive on a node that has no memory left for locks. It has the numbers of ErrTooMany, so
+// that consumers wait alike.
+var ErrInFlightMemory = entry(6070, 10690, "in_flight_memory", "the server has no memory left for more messages in flight; "+
+	"delete the messages that consumers have received, or give the nodes more memory")
+
 // ErrUpgradePending rejects an action that some nodes do not support yet during an upgrade. It has the numbers of ErrAction, which
 // is how the older nodes answer the action.
 var ErrUpgradePending = entry(4000, 10430, "upgrade_pending", "the servers do not all know this action yet; finish the upgrade of the cluster: cmq cluster version --finalize")

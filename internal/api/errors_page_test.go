@@ -116,6 +116,7 @@ var explanations = []explained{
 	{ErrHeapFull, "The queue holds `maxMsgHeapNum` messages, or the account has reached its message quota.", ""},
 	{ErrHandleInvalid, "The message was deleted, or its visibility timeout has ended and it is delivered again.", "[Extend the timeout](messages.md#changemessagevisibility) while you work."},
 	{ErrTooMany, "The queue has ready messages, but `maxInFlight` messages are already in flight.", ""},
+	{ErrInFlightMemory, "", "See [sizing](../../operate/sizing.md#memory)."},
 	{ErrNoMessage, "This is not a failure.", ""},
 	{ErrDiskFull, "", "Receiving and deleting messages frees space."},
 	{ErrMemoryFull, "", "See [sizing](../../operate/sizing.md#memory)."},

@@ -238,6 +238,7 @@ const (
 // Gates for nodes that are short of memory.
 const (
 	FeatureCombinedGroups = SharedLevel(Level6) // GroupKey.Combinable in an operation
+	FeatureReturnedFirst  = SharedLevel(Level6) // Receive.ReturnedFirst
 	FeatureMemoryPressure = SetLevel(Level6)    // replicas report their memory pressure to each other
 )
 

@@ -102,6 +102,9 @@ type Receive struct {
 	// OrderedDeadLetters makes the groups of a FIFO queue dead-letter their messages in order, from this receive on. Only the leader
 	// sets it. It needs FeatureOrderedDeadLetters.
 	OrderedDeadLetters bool
+	// ReturnedFirst delivers a new message only if no message that was received before is ready, regardless of turns and
+	// priorities. Only the leader sets it, while memory is short. It needs FeatureReturnedFirst.
+	ReturnedFirst bool `json:",omitempty"`
 }
 
 // ReceiveOptions change the rules of a Receive. Level 3 has them, and Receive.Attempt, only as AllReceiveOptions.

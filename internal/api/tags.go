@@ -133,6 +133,7 @@ func TaggedFields(t *Tags, call Call) {
 		t.Flag(10, FeatureScheduleOptions, &c.Schedule.RetriesFirst)
 		TagUint(t, 11, FeatureScheduleOptions, &c.Schedule.Prefer)
 		t.Flag(12, FeatureOrderedDeadLetters, &c.OrderedDeadLetters)
+		t.Flag(13, FeatureReturnedFirst, &c.ReturnedFirst)
 	case *Delete:
 		t.Flag(1, FirstLevel, &c.Joined)
 		if TagList(t, 2, FeatureSQS, &c.Receipts) {

@@ -234,7 +234,7 @@ func (m *Machine) Close() {
 	m.Follow()
 	m.Abandon()
 	m.memory.closed = true
-	m.chargeMemory(0, 0)
+	m.chargeMemory(0, 0, 0)
 	for len(m.repairs.active) > 0 {
 		m.repairs.active[0].end(api.ErrStopping)
 	}
@@ -322,7 +322,7 @@ func (m *Machine) NextEntry(now int64, limit int) []byte {
 	}
 	m.entrySteps, m.entryExcess = 0, 0
 	m.builder.Reset(command.Header{Level: m.b.Level(), Proposer: uint64(m.cfg.Node), Number: m.number})
-	if m.pressure() >= set.MemoryLow && m.sharedLevel() >= api.FeatureCombinedGroups {
+	if m.pressure().Has(set.MemoryLow) && m.sharedLevel() >= api.FeatureCombinedGroups {
 		m.builder.CombineGroups()
 	}
 	m.commits.setEntryLimit(limit, m.now)

@@ -9,48 +9,52 @@ import (
 	"github.com/opencmq/cmq/internal/raft/set"
 )
 
-// The shares of Memory.Limit, in percent. The remaining half is for requests, replies, caches and garbage.
+// The shares of Memory.Limit, in percent. The rest is for snapshots, requests, replies, caches and garbage.
 const (
-	lowPercent       = 25 // of the state, for set.MemoryLow
-	fullPercent      = 35
-	exhaustedPercent = 40
-	newRefsPercent   = 10 // of the references that wait for a snapshot
+	lowPercent      = 25 // of the state, for set.MemoryLow
+	fullPercent     = 35
+	receivedPercent = 10 // of the received messages alone, so that no backlog can stop its own consumers
+	newRefsPercent  = 10 // of the references that wait for a snapshot
 )
 
-// minInFlight is the number of messages that a shard may always lock, so that every queue can be drained.
-const minInFlight = 1024
+// shardAllowance is the number of locked, of returned and of ready messages that a shard may have under any pressure, so
+// that every queue keeps flowing.
+const shardAllowance = 1024
 
 // Memory is the budget that all replicas of a node share. It counts records and does not measure the heap, so the same
 // backlog always has the same effect. It is safe for concurrent use.
 type Memory struct {
 	Limit int64 // bytes that the process may use; 0: no limit
 
-	state   atomic.Int64 // sum of broker.Broker.Memory
-	newRefs atomic.Int64 // sum of msgindex.Log.Pending
+	state    atomic.Int64 // sum of queue.Memory.Total
+	received atomic.Int64 // sum of queue.Memory.Received
+	newRefs  atomic.Int64 // sum of msgindex.Log.Pending
 }
 
 func (b *Memory) reaches(used *atomic.Int64, percent int64) bool {
 	return b.Limit > 0 && used.Load() >= b.Limit/100*percent
 }
 
-func (b *Memory) pressure() set.Pressure {
-	switch {
-	case !b.reaches(&b.state, lowPercent):
-		return set.MemoryOK
-	case !b.reaches(&b.state, fullPercent):
-		return set.MemoryLow
-	case !b.reaches(&b.state, exhaustedPercent):
-		return set.MemoryFull
+func (b *Memory) pressure() (p set.Pressure) {
+	if b.reaches(&b.state, lowPercent) {
+		p |= set.MemoryLow
 	}
-	return set.MemoryExhausted
+	if b.reaches(&b.state, fullPercent) {
+		p |= set.MemoryFull
+	}
+	if b.reaches(&b.received, receivedPercent) {
+		p |= set.ReceivedFull
+	}
+	return p
 }
 
 // memoryUse is a replica's part of Memory, and what it knows of the other replicas' nodes.
 type memoryUse struct {
-	state, newRefs int64
-	peers          set.Pressure
-	wasShort       bool // the pressure at the previous tick was above set.MemoryOK
-	closed         bool // the replica has returned its part
+	state, received, newRefs int64
+
+	peers    set.Pressure
+	wasShort bool // the pressure at the previous tick had set.MemoryLow
+	closed   bool // the replica has returned its part
 }
 
 var _ set.MemoryUser = (*Machine)(nil)
@@ -58,19 +62,21 @@ var _ set.MemoryUser = (*Machine)(nil)
 // countMemory brings this replica's part of the budget up to date.
 func (m *Machine) countMemory() {
 	if !m.memory.closed {
-		m.chargeMemory(m.b.Memory(), m.refs.Load().Pending())
+		used := m.b.Memory()
+		m.chargeMemory(used.Total, used.Received, m.refs.Load().Pending())
 	}
 }
 
-func (m *Machine) chargeMemory(state, newRefs int64) {
+func (m *Machine) chargeMemory(state, received, newRefs int64) {
 	m.cfg.Memory.state.Add(state - m.memory.state)
+	m.cfg.Memory.received.Add(received - m.memory.received)
 	m.cfg.Memory.newRefs.Add(newRefs - m.memory.newRefs)
-	m.memory.state, m.memory.newRefs = state, newRefs
+	m.memory.state, m.memory.received, m.memory.newRefs = state, received, newRefs
 }
 
-// pressure returns, on the leader, the highest pressure of the set's nodes.
+// pressure returns, on the leader, the combined pressure of the set's nodes.
 func (rs *replicaState) pressure() set.Pressure {
-	return max(rs.cfg.Memory.pressure(), rs.memory.peers)
+	return rs.cfg.Memory.pressure() | rs.memory.peers
 }
 
 // ReportedPressure implements set.MemoryUser.
@@ -85,7 +91,7 @@ func (m *Machine) ReportedPressure() set.Pressure {
 func (m *Machine) SetPeerPressure(peers set.Pressure) {
 	m.memory.peers = peers
 	wasShort := m.memory.wasShort
-	m.memory.wasShort = m.pressure() > set.MemoryOK
+	m.memory.wasShort = m.pressure().Has(set.MemoryLow)
 	if wasShort || !m.memory.wasShort {
 		return
 	}
@@ -101,7 +107,7 @@ func (m *Machine) SetPeerPressure(peers set.Pressure) {
 // idsExpireAt returns when a sweep must drop the shard's expired ids, or math.MaxInt64. Normally the shard's next operation
 // drops them. But while memory is short, that operation may be refused because of these very ids.
 func (e *expiry) idsExpireAt(s *shard) int64 {
-	if e.pressure() == set.MemoryOK || !e.b.Serves(s.id) || e.shardFenced(s.id) {
+	if !e.pressure().Has(set.MemoryLow) || !e.b.Serves(s.id) || e.shardFenced(s.id) {
 		return math.MaxInt64
 	}
 	return e.b.IDsExpireAt(s.id)
@@ -111,20 +117,30 @@ func (e *expiry) idsExpireAt(s *shard) int64 {
 // move between queues, as on a full disk.
 func (m *Machine) memoryRefusal(req api.Request) *api.Error {
 	pressure := m.pressure()
-	if pressure < set.MemoryFull {
-		return nil
-	}
-	if takesMemory(req.Call) {
+	if pressure.Has(set.MemoryFull) && m.takesMemory(req.Call) {
 		return api.ErrMemoryFull
 	}
-	if pressure == set.MemoryExhausted && req.Call.Kind() == api.KindReceive && m.b.Locked(req.Shard, m.now) >= minInFlight {
-		return api.ErrTooMany
+	if call, ok := req.Call.(*api.Receive); ok && pressure.Has(set.ReceivedFull) {
+		locked, _ := m.b.Received(req.Shard, m.now)
+		if locked >= shardAllowance && !m.b.Repeats(req.Shard, m.now, call.Attempt) {
+			return api.ErrInFlightMemory
+		}
 	}
 	return nil
 }
 
+// needsReturnedFirst reports whether the shard's receives get api.Receive.ReturnedFirst. Normally every second delivery is
+// a new message, so consumers that delete nothing would give the whole backlog records in memory, however few they lock.
+func (m *Machine) needsReturnedFirst(id api.ShardID) bool {
+	if !m.pressure().Has(set.ReceivedFull) || m.sharedLevel() < api.FeatureReturnedFirst {
+		return false
+	}
+	_, returned := m.b.Received(id, m.now)
+	return returned >= shardAllowance
+}
+
 // takesMemory reports whether the call brings new messages that need a record in memory while they wait.
-func takesMemory(call api.Call) bool {
+func (m *Machine) takesMemory(call api.Call) bool {
 	hasKeys := func(attributes api.PackedAttributes) bool {
 		keys := attributes.Keys()
 		return keys.GroupID != "" || keys.DedupID != ""
@@ -134,6 +150,12 @@ func takesMemory(call api.Call) bool {
 		return !call.RepeatOnly && (call.Undelayed() < len(call.Bodies) || slices.ContainsFunc(call.Attributes, hasKeys))
 	case *api.Publish:
 		return slices.ContainsFunc(call.Attributes, hasKeys)
+	case *api.Spread:
+		// Each delayed delivery adds a due time. It can wait in its outbox for free while the queue's consumers have other work.
+		return call.Delay > 0 && slices.ContainsFunc(call.Shares, func(s api.Share) bool {
+			status, _ := m.b.Status(s.Shard, m.now)
+			return status.Active >= shardAllowance
+		})
 	}
 	return call.Kind() == api.KindPrepare
 }

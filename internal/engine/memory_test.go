@@ -70,7 +70,7 @@ func TestLowMemoryChangesNoFormatBelowItsLevel(t *testing.T) {
 	r.open(nil)
 	r.m.SetPeerPressure(set.MemoryLow)
 	r.do(keyedSend(0, 3000, "x", asGroup))
-	require.EqualValues(t, 3000*160, r.m.b.Memory())
+	require.EqualValues(t, 3000*160, r.m.b.Memory().Total)
 	r.m.cfg.Memory.Limit = 1000
 	require.Equal(t, set.MemoryOK, r.m.ReportedPressure())
 }
@@ -100,14 +100,68 @@ func TestFullMemoryRefusesOnlyMessagesThatNeedIt(t *testing.T) {
 	}
 }
 
-func TestExhaustedMemoryOfAPeerLimitsLocks(t *testing.T) {
+func TestOnlyTheMemoryOfReceivedMessagesLimitsReceives(t *testing.T) {
+	budget := &Memory{Limit: 2_000_000} // for 2,000 locks
+	r := newRigWithMemory(t, budget, nil)
+	budget.state.Add(budget.Limit) // the ids of another set
+	r.send(slices.Repeat([]string{"x"}, 3000)...)
+	require.Len(t, r.receive(1999), 1999)
+	last := api.Request{Call: &api.Receive{Max: 1, Attempt: api.DedupHash{1}, ReceiveOptions: api.AllReceiveOptions}}
+	require.Len(t, r.do(last).Messages, 1)
+	require.Equal(t, api.ErrInFlightMemory, r.do(api.Request{Call: &api.Receive{Max: 1}}).Err)
+	repeated := r.do(last).Messages
+	require.Len(t, repeated, 1, "a repetition needs no new lock")
+	r.delete(repeated[0].Handle)
+	require.Len(t, r.receive(1), 1)
+}
+
+func TestReceivedMessagesOfAPeerLimitLocks(t *testing.T) {
 	r := newRigWithMemory(t, new(Memory), nil)
-	r.m.SetPeerPressure(set.MemoryExhausted)
-	r.send(slices.Repeat([]string{"x"}, 2*minInFlight)...)
-	require.Len(t, r.receive(minInFlight), minInFlight)
-	require.Equal(t, api.ErrTooMany, r.do(api.Request{Call: &api.Receive{Max: 1}}).Err)
+	r.m.SetPeerPressure(set.ReceivedFull)
+	require.Nil(t, r.do(keyedSend(0, 2*shardAllowance, "x", asGroup)).Err)
+	require.Len(t, r.receive(shardAllowance), shardAllowance)
+	require.Equal(t, api.ErrInFlightMemory, r.do(api.Request{Call: &api.Receive{Max: 1}}).Err)
 	r.pass(time.Minute)
 	require.Len(t, r.receive(1), 1, "the locks have expired")
+}
+
+func TestConsumerThatDeletesNothingDoesNotReachTheWholeBacklog(t *testing.T) {
+	for _, kind := range []string{"plain", "fair", "FIFO"} {
+		r := newRigWithMemory(t, new(Memory), func(a *api.ShardAttributes) { a.Groups.FIFO = kind == "FIFO" })
+		keys := asGroup
+		if kind == "plain" {
+			keys = func(string) api.MessageKeys { return api.MessageKeys{} }
+		}
+		for range 2 {
+			require.Nil(t, r.do(keyedSend(0, 2*shardAllowance, "x", keys)).Err)
+		}
+		r.m.SetPeerPressure(set.ReceivedFull)
+		for count := 1; count <= 3; count++ {
+			messages := r.receive(shardAllowance)
+			require.Len(t, messages, shardAllowance)
+			for _, m := range messages {
+				require.Equal(t, count, m.DequeueCount, kind)
+			}
+			r.pass(time.Minute)
+		}
+		require.Len(t, r.receive(shardAllowance+1), shardAllowance+1, "new messages follow the returned ones")
+	}
+}
+
+func TestFullMemoryHoldsUpOnlyDelayedDeliveriesBehindABacklog(t *testing.T) {
+	r := newRigWithMemory(t, new(Memory), nil)
+	r.m.SetPeerPressure(set.MemoryFull)
+	deliver := func(number uint64, delay time.Duration) *api.Error {
+		share := api.Share{Shard: testShard, From: api.QueueID(99).Shard(0), Number: number, Indexes: []uint16{0}}
+		call := &api.Spread{IDs: []api.MsgID{1}, Bodies: [][]byte{{1}}, Shares: []api.Share{share}, Delay: delay}
+		return r.do(api.Request{Call: call}).Err
+	}
+	require.Nil(t, deliver(0, time.Minute))
+	r.send(slices.Repeat([]string{"x"}, shardAllowance)...)
+	require.Nil(t, deliver(1, 0))
+	require.Equal(t, api.ErrMemoryFull, deliver(2, time.Minute))
+	r.receive(2)
+	require.Nil(t, deliver(2, time.Minute))
 }
 
 func TestSendsWaitWhileNewReferencesFillTheirShareOfMemory(t *testing.T) {

@@ -242,6 +242,10 @@ func (m *Machine) toLogCommand(c *Call, s *shard) (logged api.Call, refusal *api
 			call = new(*call)
 			call.OrderedDeadLetters = true
 		}
+		if m.needsReturnedFirst(s.id) {
+			call = new(*call)
+			call.ReturnedFirst = true
+		}
 		return call, nil, false
 	case *api.Publish:
 		if call.FIFO {

@@ -55,6 +55,7 @@ var notFilled = []string{
 	"Send.Unordered", "Publish.Unordered",
 	"SetShard.Reopen", "ShardStatus.Partial",
 	"Peek.ByArrival", "Peek.Unwrap", // optional JSON members; TestJSONFormats has them
+	"Receive.ReturnedFirst",             // only the leader sets it
 	"Send.RepeatOnly", "Transfer.Query", // TestAssignmentsArrive has them
 	"Forget.Cause", "Transfer.Publications", // TestBytesOfFailedMessages has them
 	"OpenShard.SkipTransfers", "SetShard.SkipTransfers", "DeadLetterNow.InOrder", "ChangeMessage.InOrder", // only in the log

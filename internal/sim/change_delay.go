@@ -23,6 +23,8 @@ func (a *actor) addSchedule(receive *api.Receive) {
 		return
 	}
 	receive.Schedule.RetriesFirst = true
+	// The leader sets this only for more returned messages than a simulation has.
+	receive.ReturnedFirst = a.w.knobs.lowMemory && a.w.sharesLevel(api.FeatureReturnedFirst)
 	if a.keyRNG.chance(20) {
 		receive.Schedule.Prefer = api.PrioritySet(0).With(api.Priority(a.keyRNG.IntN(api.Priorities)))
 	}

@@ -126,6 +126,7 @@ var adviceTable = []errorAdvice{
 		"with: cmq queue set {queue} --max-messages N; an operator can raise the account's quota with: cmq account limit"},
 	{err: api.ErrTooMany, problem: "the queue has its maximum number of messages in flight",
 		advice: "delete the messages that consumers have finished processing, or raise the limit with: cmq queue set {queue} --max-in-flight N"},
+	{err: api.ErrInFlightMemory, advice: "all queues of a node share this memory; see their messages in flight with: cmq queue list"},
 	{err: api.ErrMemoryFull, advice: "receiving and deleting such messages frees memory; plain messages are still accepted"},
 	{err: api.ErrDiskFull, anyReason: true,
 		advice: "receiving and deleting messages frees space; an operator can see details with: cmq doctor --admin http://HOST:PORT"},

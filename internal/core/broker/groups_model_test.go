@@ -337,6 +337,7 @@ func (m *groupModel) anyDeliverable() bool {
 func (m *groupModel) receive() {
 	call := &api.Receive{Max: rapid.IntRange(1, 5).Draw(m.T, "max"), ReceiveOptions: drawReceiveOptions(m.T)}
 	call.Schedule = api.Schedule{RetriesFirst: rapid.Bool().Draw(m.T, "retries"), Prefer: api.PrioritySet(rapid.IntRange(0, 4).Draw(m.T, "prefer"))}
+	call.ReturnedFirst = rapid.IntRange(0, 3).Draw(m.T, "returned first") == 3
 	deliveries := slices.Clone(m.apply(call).Deliveries)
 	var own []*groupMessage
 	for _, d := range deliveries {

@@ -4,21 +4,24 @@ import (
 	"math"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/queue"
 )
 
 // memoryUse is the sum of queue.Shard.Memory over all shards. It is not replicated.
 type memoryUse struct {
-	byShard map[api.ShardID]int64 // without the shards that take none
-	total   int64
+	byShard map[api.ShardID]queue.Memory // without the shards that take none
+	sum     queue.Memory
 }
 
-func (u *memoryUse) set(id api.ShardID, bytes int64) {
-	u.total += bytes - u.byShard[id]
+func (u *memoryUse) set(id api.ShardID, bytes queue.Memory) {
+	old := u.byShard[id]
+	u.sum.Total += bytes.Total - old.Total
+	u.sum.Received += bytes.Received - old.Received
 	switch {
-	case bytes == 0:
+	case bytes.Total == 0:
 		delete(u.byShard, id)
 	case u.byShard == nil:
-		u.byShard = map[api.ShardID]int64{id: bytes}
+		u.byShard = map[api.ShardID]queue.Memory{id: bytes}
 	default:
 		u.byShard[id] = bytes
 	}
@@ -34,7 +37,7 @@ func (b *Broker) countMemory(touched []api.ShardID) {
 }
 
 // Memory estimates the bytes that the messages of all shards take in memory, including those of copies and mirrors.
-func (b *Broker) Memory() int64 { return b.memory.total }
+func (b *Broker) Memory() queue.Memory { return b.memory.sum }
 
 // IDsExpireAt is queue.Shard.IDsExpireAt, in the set's time.
 func (b *Broker) IDsExpireAt(id api.ShardID) int64 {
@@ -45,10 +48,10 @@ func (b *Broker) IDsExpireAt(id api.ShardID) int64 {
 	return b.ToSetTime(id, s.IDsExpireAt())
 }
 
-// Locked is queue.Shard.Locked.
-func (b *Broker) Locked(id api.ShardID, now int64) int {
+// Received is queue.Shard.Received.
+func (b *Broker) Received(id api.ShardID, now int64) (locked, returned int) {
 	if s := b.shards[id]; s != nil {
-		return s.Locked(b.now(s, now))
+		return s.Received(b.now(s, now))
 	}
-	return 0
+	return 0, 0
 }

@@ -154,7 +154,7 @@ func (b *Broker) unregister(id api.ShardID, s *shard) {
 	b.preparedCount -= s.PreparedCount()
 	b.specDigest -= s.specSum(id)
 	delete(b.shards, id)
-	b.memory.set(id, 0)
+	b.memory.set(id, queue.Memory{})
 	b.unsubscribe(id, s)
 	b.order.Delete(id)
 	b.dead.Delete(id)

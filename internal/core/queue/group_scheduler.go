@@ -205,7 +205,10 @@ func (s *Shard) nextInOrder(g *group, locked uint64) (r run, ok bool) {
 // deliverByTurns delivers up to n messages of a shard that has groups. turns is as for deliverNext.
 func (s *Shard) deliverByTurns(rules receiveRules, turns bool, now, lockEnd int64, n int, out []Delivery) []Delivery {
 	for end := len(out) + n; len(out) < end; {
-		g, found := s.chooseGroup(rules.Schedule)
+		g, found := s.chooseReturned(rules)
+		if !found {
+			g, found = s.chooseGroup(rules.Schedule)
+		}
 		switch {
 		case !found:
 			return out
@@ -215,6 +218,8 @@ func (s *Shard) deliverByTurns(rules receiveRules, turns bool, now, lockEnd int6
 			continue
 		case s.FIFO():
 			out = s.deliverInOrder(g, rules, now, lockEnd, end-len(out), out)
+		case rules.returnedFirst:
+			out = s.deliverFromGroup(g, s.firstReturned(g), rules, now, lockEnd, out)
 		default:
 			out = s.deliverFromGroup(g, s.nextUnordered(g), rules, now, lockEnd, out)
 		}
@@ -242,6 +247,28 @@ func (s *Shard) chooseGroup(options api.Schedule) (g *group, found bool) {
 		}
 	}
 	return nil, false
+}
+
+// chooseReturned is chooseGroup for a receive with returnedFirst. It finds only a group that has a returned message. It
+// passes over few groups, because only a lock or a delay before that message can block one.
+func (s *Shard) chooseReturned(rules receiveRules) (g *group, found bool) {
+	switch {
+	case !rules.returnedFirst || s.returned.n == 0:
+		return nil, false
+	case s.returned.ungrouped() > 0:
+		return nil, true
+	}
+	for lane := int64(0); ; {
+		var r run
+		sorted.AsTree(s.returned.tree).Ascend(run{lane: lane}, func(first run) bool { r = first; return false })
+		if r.n == 0 {
+			return nil, false
+		}
+		if s.available(s.openedGroup(r.lane)) > 0 {
+			return s.openGroup(r.lane), true
+		}
+		lane = r.lane + 1
+	}
 }
 
 // chooseGroupOf is chooseGroup for one priority.

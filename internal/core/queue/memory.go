@@ -6,7 +6,7 @@ import (
 	"github.com/opencmq/cmq/internal/core/sorted"
 )
 
-// The approximate memory of each record, in bytes, with its indexes and its part of a snapshot in progress. Applying an
+// The approximate memory of each record, in bytes, with its indexes. A snapshot in progress takes more. Applying an
 // entry does not depend on these numbers. docs/operate/sizing.md lists them.
 const (
 	groupMemory    = 160
@@ -15,9 +15,15 @@ const (
 	recordMemory   = 100 // a lock, an id, a due time, or a run of returned, dead or failed messages
 )
 
-// Memory estimates the bytes that the shard's messages take in memory. It takes constant time.
-func (s *Shard) Memory() int64 {
-	records, open := s.flights.len()+s.dedupIDs.len()+s.attempts.len(), 0
+// Memory is an estimate of the bytes that messages take in memory.
+type Memory struct {
+	Total    int64
+	Received int64 // the part of Total for locked and returned messages, and for the lanes that they keep open
+}
+
+// Memory takes constant time.
+func (s *Shard) Memory() Memory {
+	received, records, open := s.flights.len(), s.dedupIDs.len()+s.attempts.len(), 0
 	if s.groups != nil {
 		records += s.groups.timers.delays
 		open += sorted.AsMap(&s.groups.open).Len()
@@ -27,7 +33,7 @@ func (s *Shard) Memory() int64 {
 		open += s.delayed.openLaneCount()
 	}
 	if s.returned.tree != nil {
-		records += sorted.AsTree(s.returned.tree).Len()
+		received += sorted.AsTree(s.returned.tree).Len()
 	}
 	if s.dead != nil {
 		records += len(s.dead.runs) + len(s.dead.waiting)
@@ -35,8 +41,11 @@ func (s *Shard) Memory() int64 {
 	if s.failed != nil {
 		records += sorted.AsTree(s.failed.blocks).Len()
 	}
-	return recordMemory*int64(records) + openLaneMemory*int64(open) + groupMemory*int64(s.groups.len()) +
-		preparedMemory*int64(s.prepared.len())
+	return Memory{
+		Total: recordMemory*int64(received+records) + openLaneMemory*int64(open) + groupMemory*int64(s.groups.len()) +
+			preparedMemory*int64(s.prepared.len()),
+		Received: recordMemory*int64(received) + openLaneMemory*int64(min(open, received)),
+	}
 }
 
 // IDsExpireAt returns the time from which AdvanceTime drops all deduplication ids or all receive attempts, or as many as
@@ -52,5 +61,8 @@ func (t *recentIDs) batchExpiresAt(window int64) int64 {
 	return max(t.entry(0).at, t.entry(min(t.n, maxUnlocksPerBatch)-1).at) + window
 }
 
-// Locked counts the messages whose lock or retry delay lasts beyond now.
-func (s *Shard) Locked(now int64) int { return s.flights.len() - s.flights.countExpired(now) }
+// Received counts the messages whose lock or retry delay lasts beyond now, and those for which it has ended.
+func (s *Shard) Received(now int64) (locked, returned int) {
+	expired := s.flights.countExpired(now)
+	return s.flights.len() - expired, int(s.returned.n) + expired
+}

@@ -98,7 +98,7 @@ func (s *Shard) Receive(level api.SetLevel, now int64, call *api.Receive, out []
 		}
 		// The options do not depend on the level in force, so a copy or mirror applies them as its owner did.
 		fair := level >= api.FeatureFairRedelivery || call.ReceiveOptions != api.ReceiveOptions{}
-		out, err = s.receive(receiveRules{call.ReceiveOptions, call.Schedule, fair}, now, call.Max, lock, out)
+		out, err = s.receive(receiveRules{call.ReceiveOptions, call.Schedule, fair, call.ReturnedFirst}, now, call.Max, lock, out)
 	}
 	if call.AllowNoLock && (call.NoLock || s.lockEndFor(now, lock) == now) {
 		s.unlockDelivered(now, out[before:])
@@ -112,7 +112,8 @@ func (s *Shard) Receive(level api.SetLevel, now int64, call *api.Receive, out []
 type receiveRules struct {
 	api.ReceiveOptions
 	api.Schedule
-	fair bool // the rule of api.FeatureFairRedelivery
+	fair          bool // the rule of api.FeatureFairRedelivery
+	returnedFirst bool // see api.Receive
 }
 
 // unlockDelivered ends the locks of a receive with a visibility timeout of 0. It follows the last delivery, so that one receive does not
@@ -173,7 +174,7 @@ func (s *Shard) receive(rules receiveRules, now int64, limit int, lock int64, ou
 	if room <= 0 {
 		return out, api.ErrTooMany
 	}
-	turns := rules.fair && maxInFlight > 1
+	turns := rules.fair && maxInFlight > 1 && !rules.returnedFirst
 	if s.groups != nil {
 		return s.deliverByTurns(rules, turns, now, s.lockEndFor(now, lock), min(limit, room), out), nil
 	}

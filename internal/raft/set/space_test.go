@@ -257,13 +257,13 @@ func TestFullDiskReclaimsSpaceAtOnce(t *testing.T) {
 	}
 }
 
-func TestLeaderLearnsTheHighestMemoryPressureOfPresentPeers(t *testing.T) {
+func TestLeaderLearnsTheMemoryPressureOfPresentPeers(t *testing.T) {
 	c := newThreeNodeSet(t)
 	l := c.elect(1)
-	c.members[2].m.pressure, c.members[3].m.pressure = MemoryFull, MemoryLow
+	c.members[2].m.pressure, c.members[3].m.pressure = MemoryFull, ReceivedFull
 	c.tick(4)
-	require.Equal(t, MemoryFull, l.m.peerPressure)
+	require.Equal(t, MemoryFull|ReceivedFull, l.m.peerPressure)
 	c.crash(2)
 	c.tick(int(peerTimeout/TickInterval) + 4)
-	require.Equal(t, MemoryLow, l.m.peerPressure)
+	require.Equal(t, ReceivedFull, l.m.peerPressure)
 }

@@ -201,7 +201,7 @@ func decodeMessage(payload []byte) (set.Message, error) {
 	m.Time, m.Wall = int64(d.Uint64()), int64(d.Uint64())
 	levels := d.Byte()
 	m.Memory, m.Space = set.Pressure(levels>>4), set.Space(levels&0xf)
-	if m.Space > set.SpaceHard || m.Memory > set.MemoryExhausted {
+	if m.Space > set.SpaceHard || m.Memory > set.MemoryFull|set.ReceivedFull {
 		d.Fail()
 	}
 	m.Sync = d.Uint32()

@@ -92,7 +92,7 @@ func TestEveryPartMayBeMissing(t *testing.T) {
 		"heartbeat":     {Raft: &raftpb.Message{Type: raftpb.MsgHeartbeat.Enum(), To: proto.Uint64(2), From: proto.Uint64(1)}},
 		"request":       {Request: full.Request, Warm: true},
 		"empty request": {Request: &fetch.Request{Kind: fetch.LogEnd}, Space: set.SpaceSoft},
-		"low memory":    {Memory: set.MemoryExhausted, Space: set.SpaceHard},
+		"low memory":    {Memory: set.MemoryFull | set.ReceivedFull, Space: set.SpaceHard},
 		"response":      {Response: &fetch.Response{Kind: fetch.Snapshot, Verdict: fetch.Absent}},
 		"digest":        {Digest: full.Digest, Sync: 1},
 	}
