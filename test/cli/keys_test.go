@@ -103,3 +103,16 @@ func TestGroupSettingsAreShownExportedAndApplied(t *testing.T) {
 		require.Contains(t, out+errs, want)
 	}
 }
+
+func TestSettingsThatImplyALowRateSaySo(t *testing.T) {
+	url := newHTTPServer(t)
+	notices := func(input, command string) string {
+		code, _, errs := call(t, url, input, strings.Fields(command)...)
+		require.Equal(t, exit.OK, code, errs)
+		return errs
+	}
+	require.Contains(t, notices("", "queue create q --dedup-window 24h"), "at 24.3/s")
+	require.NotContains(t, notices("", "queue set q --dedup-window 5m"), "on average")
+	require.Contains(t, notices("", "queue set q --max-dedup-ids 3000"), "at 10/s")
+	require.Contains(t, notices("queues: {r: {dedup-window: 24h}}", "apply -f -"), "at 24.3/s")
+}

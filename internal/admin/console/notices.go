@@ -163,3 +163,25 @@ func expiryPage(reply *api.Reply, failure error) (messages []expiry.Message, nex
 	}
 	return messages, page.Next, err
 }
+
+// rateNotices warns if the settings change a queue's deduplication so that it allows only a low rate.
+func (v *pageRequest) rateNotices(old api.DedupPolicy, s *api.QueueSettings) []string {
+	p := old
+	if s.DedupWindowSeconds != nil {
+		p.Window = time.Duration(*s.DedupWindowSeconds) * time.Second
+	}
+	if s.MaxDedupIDs != nil {
+		p.MaxIDs = int(*s.MaxDedupIDs)
+	}
+	if p == old {
+		return nil
+	}
+	return v.lowRateNotices(p)
+}
+
+func (v *pageRequest) lowRateNotices(p api.DedupPolicy) []string {
+	if rate, low := expiry.DedupRate(p.Window, p.MaxIDs); low {
+		return []string{v.t("expiry.dedupRate", rate)}
+	}
+	return nil
+}

@@ -125,6 +125,9 @@ func (v *pageRequest) queue(q *queueHead) error {
 	if q.Attributes.Delay > 0 {
 		data.Notices = v.queueDelayNotices(q)
 	}
+	if v.formValue("done") == "created" {
+		data.Notices = append(data.Notices, v.lowRateNotices(q.Attributes.Dedup)...)
+	}
 	if data.Groups.Total > 0 {
 		v.Commands = append(v.Commands, "cmq queue groups "+q.Name)
 	}

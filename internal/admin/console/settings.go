@@ -135,7 +135,7 @@ func (v *pageRequest) setQueue(q *queueHead) error {
 		command += formatFlags("dead-letter", d.Queue, "max-receives", f.value("receives"), "max-ttl", f.value("age"))
 	}
 	f.notices = func() []string {
-		notices := v.queueNotices(q, &settings)
+		notices := append(v.queueNotices(q, &settings), v.rateNotices(q.Attributes.Dedup, &settings)...)
 		if settings.DelaySeconds != nil && *settings.DelaySeconds > 0 {
 			notices = append(notices, v.queueDelayNotices(q)...)
 		}

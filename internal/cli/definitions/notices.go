@@ -75,3 +75,19 @@ func (all *Set) sizeLimitOf(queue string) int {
 	}
 	return 0
 }
+
+// warnOfLowRates warns about the queues that the plan limits to a low rate.
+func (p *Plan) warnOfLowRates(want, current *Set) {
+	for _, q := range sortedByName(want.queues) {
+		var oldWindow time.Duration
+		var oldIDs int
+		if old := current.queues[api.FoldName(q.name)]; old != nil {
+			oldWindow = settings.DerefOrZero(old.settings.DedupWindow)
+			oldIDs = settings.DerefOrZero(old.settings.MaxDedupIDs)
+		}
+		window, ids := *cmp.Or(q.settings.DedupWindow, &oldWindow), *cmp.Or(q.settings.MaxDedupIDs, &oldIDs)
+		if window != oldWindow || ids != oldIDs {
+			p.warnings = append(p.warnings, notice.LowRate(q.name, window, ids)...)
+		}
+	}
+}

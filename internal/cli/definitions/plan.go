@@ -138,6 +138,7 @@ func NewPlan(ctx context.Context, want *Set, config Config) (*Plan, error) {
 	}
 	p.warnOfSmallQueues(ctx, want, current)
 	p.warnOfSkippedDelays(ctx, want, current)
+	p.warnOfLowRates(want, current)
 	p.warnOfExpiry(ctx, want)
 	for _, warning := range p.warnings {
 		fmt.Fprintln(config.Stderr, "cmq: "+warning)

@@ -44,6 +44,7 @@ func queueCreate(a *app.App) *cobra.Command {
 				return err
 			}
 			warnAboutSkippedDelay(ctx, a, c, args[0], &values)
+			warnAboutLowRate(ctx, a, c.Queue(args[0]), &values)
 			return a.Show(viewOfQueue(client.QueueInfo{ID: id, Name: args[0]}), nil, [][]string{{"created", args[0], id}})
 		})
 	}
@@ -87,11 +88,22 @@ func queueSet(a *app.App) *cobra.Command {
 				}
 				printNotices(a, notices)
 				warnAboutSkippedDelay(ctx, a, c, args[0], &settings)
+				warnAboutLowRate(ctx, a, q, &settings)
 			}
 			return showAttributes(ctx, a, q, client.AWSAddress{})
 		})
 	}
 	return cmd
+}
+
+// warnAboutLowRate warns if the given settings have limited the queue to a low rate.
+func warnAboutLowRate(ctx context.Context, a *app.App, q *client.Queue, given *client.Settings) {
+	if given.DedupWindow == nil && given.MaxDedupIDs == nil {
+		return
+	}
+	if at, err := q.Attributes(ctx); err == nil { // the warning is optional
+		printNotices(a, notice.LowRate(q.Name(), at.DedupWindow, at.MaxDedupIDs))
+	}
 }
 
 func queueChange(a *app.App, s *client.Settings) notice.Change {
