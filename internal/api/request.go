@@ -127,6 +127,22 @@ const AttemptWindow = 5 * time.Minute
 // could not delete a message that is not locked.
 const MinLock = time.Second
 
+// undoLock is the shortest lock that leaves a busy node the time for a Release.
+const undoLock = 5 * time.Second
+
+// CanUndo reports whether a node may execute the receive and then release its messages for lack of memory. A delivery
+// whose lock has ended stays counted, and could make a dead letter of a message that no consumer has seen.
+func (c *Receive) CanUndo(a *ShardAttributes) bool {
+	lock := c.Lock
+	if lock == 0 {
+		lock = a.VisibilityTimeout
+	}
+	if c.NoLock || (c.AllowNoLock && lock == 0) {
+		return false
+	}
+	return lock >= undoLock || !a.DeadLetter.LimitsReceives()
+}
+
 // Delete deletes messages by their receipt handles. Reply: Errors has one item for each handle, which is nil if the message was
 // deleted; see Receipt for the others.
 //

@@ -32,6 +32,7 @@ type Result struct {
 	readRecall  func(*Result)     // reads the answer to a ReadForReport; nil: the request is not a ReadForReport
 	hasPrepared bool              // the records of Reply.Prepared must be read
 	readEarly   bool              // the messages were read while the reply was held, so ReadBodies only counts them
+	shorten     bool              // many results wait to be read; see longQueue
 	failures    []readFailure     // messages that ReadBodies could not read
 	tries       int               // reference repairs that ReadRepair has attempted
 

@@ -5,6 +5,8 @@ import (
 	"log/slog"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/vfs"
 	"github.com/opencmq/cmq/internal/observe/trace"
@@ -51,6 +53,8 @@ type Config struct {
 
 	// YieldCPU is called between the steps of a search, to leave the processors to other work. It may be nil.
 	YieldCPU func()
+	// Reads limits the bytes that the replicas of a node read at a time; see NewReadLimit. It may be nil.
+	Reads *semaphore.Weighted
 
 	// Read is the barrier for a linearizable read. It calls done on the loop when everything committed before the call is applied,
 	// or with an error.

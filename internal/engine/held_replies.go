@@ -49,17 +49,21 @@ func (p *polls) answer(s *shard, c *Call, result *Result) {
 // message and the later messages of its FIFO group.
 //
 // It reads into a copy, because the reply may be released before the read ends.
+// It skips a reply that exceeds its share of maxReplyBytes, because any number of replies may be held.
 func (p *polls) readEarly(result *Result) {
 	early := *result
 	early.positions, early.Reply.Messages = slices.Clone(result.positions), slices.Clone(result.Reply.Messages)
-	early.readEarly = true
+	share := int64(maxReplyBytes / len(p.held))
 	p.cfg.Go(func() {
 		f := newReadPlan(len(early.positions))
 		p.bodies.plan(&early, &f)
-		p.bodies.read(&f)
+		early.readEarly = f.bytes() <= share
+		if early.readEarly {
+			p.bodies.read(&f)
+		}
 	}, func() {
 		i := slices.IndexFunc(p.held, func(h heldReply) bool { return h.result == result })
-		if i >= 0 && early.Complete() && len(early.Surplus) == 0 {
+		if i >= 0 && early.readEarly && early.Complete() && len(early.Surplus) == 0 {
 			p.held[i].result = &early
 		}
 	})

@@ -2,9 +2,12 @@ package engine
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
+
+	"golang.org/x/sync/semaphore"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/broker"
@@ -137,6 +140,9 @@ func (f *readPlan) truncate(r *Result, first int) {
 	if r.deadList {
 		sure, limit = 1, maxDeadBytes
 	}
+	if r.shorten {
+		sure, limit = 1, maxShortBytes
+	}
 	bytes := uint64(0)
 	for k := first; k < len(f.places); k++ {
 		p := f.places[k]
@@ -157,10 +163,27 @@ func (f *readPlan) truncate(r *Result, first int) {
 	}
 }
 
+// A node reads at most maxReadBytes at a time, however many polls wake together. A read of up to smallRead never waits.
+const maxReadBytes, smallRead = 3 * maxReplyBytes, 256 << 10
+
+// NewReadLimit returns the value of Config.Reads for the replicas of one node.
+func NewReadLimit() *semaphore.Weighted { return semaphore.NewWeighted(maxReadBytes) }
+
+func (f *readPlan) bytes() (sum int64) {
+	for i := range f.places {
+		sum += int64(f.places[i].bytes)
+	}
+	return sum
+}
+
 // read reads the messages of a plan into their replies. It records each error in the failures of its result.
 func (br *bodyReader) read(f *readPlan) {
 	if len(f.refs) == 0 {
 		return
+	}
+	if bytes := min(f.bytes(), maxReadBytes); bytes > smallRead && br.cfg.Reads != nil {
+		_ = br.cfg.Reads.Acquire(context.Background(), bytes) // fails only when the context ends
+		defer br.cfg.Reads.Release(bytes)
 	}
 	br.cfg.Messages(f.refs, func(k int, msg store.Message, err error) {
 		p := &f.places[k]

@@ -35,12 +35,16 @@ const (
 	// shareOf limits a reader to 1/shareOf of the waiting results. It takes at least one result, and further ones only up to
 	// minReplyMessages messages in total, because their replies leave only when all are read.
 	shareOf = 4
+	// Behind longQueue results, a receive gets about maxShortBytes, so that a burst of large batches delays others little.
+	longQueue     = 4 * maxReaders
+	maxShortBytes = 1 << 20
 )
 
-// add queues a result for reading. It never blocks.
+// add queues a result for reading. It runs on the loop, and never blocks.
 func (q *readers) add(start func(func()), u readJob) {
 	q.mu.Lock()
 	q.limit = u.r.readerLimit()
+	u.r.shorten = len(q.waiting) >= longQueue && u.t.mayShorten()
 	q.waiting = append(q.waiting, u)
 	more := q.moreLocked()
 	q.mu.Unlock()

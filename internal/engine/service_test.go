@@ -372,3 +372,25 @@ func TestArrivalsOfALeaderThatIsReplaced(t *testing.T) {
 	r.applyHeld()
 	require.Equal(t, []time.Duration{3, 2, 2}, r.m.TakeArrivals())
 }
+
+func TestLargeBatchesAreShortenedBehindALongQueue(t *testing.T) {
+	var q readers
+	b := newServiceRig(t)
+	surplus := func(call *api.Receive, bytes uint32) int {
+		r, f := newDelivery(10), newReadPlan(10)
+		q.add(func(func()) {}, readJob{&task{s: b.s, req: api.Request{Shard: testShard, Call: call}}, r})
+		f.refs = f.refs[:10]
+		for i := range 10 {
+			f.places = append(f.places, replySlot{r: r, i: i, bytes: bytes})
+		}
+		f.truncate(r, 0)
+		return len(r.Surplus)
+	}
+	for range longQueue {
+		require.Zero(t, surplus(&api.Receive{}, 1<<20))
+	}
+	require.Equal(t, 9, surplus(&api.Receive{}, 1<<20))
+	require.Zero(t, surplus(&api.Receive{}, 64<<10))
+	require.Zero(t, surplus(&api.Receive{NoLock: true}, 1<<20))
+	require.Zero(t, surplus(&api.Receive{Attempt: api.NewDedupHash("a")}, 1<<20))
+}

@@ -77,6 +77,16 @@ func (t *task) onResult(r *Result, err error) {
 	}
 }
 
+// mayShorten reports whether the request is a receive whose last messages may be released. It runs on the loop.
+func (t *task) mayShorten() bool {
+	receive, ok := t.req.Call.(*api.Receive)
+	if !ok || receive.Attempt != (api.DedupHash{}) { // a repeat must get the same messages
+		return false
+	}
+	a, _, _ := t.s.Machine.b.Attributes(t.req.Shard)
+	return receive.CanUndo(&a)
+}
+
 // filled continues with a result whose messages have been read.
 func (t *task) filled(r *Result) {
 	if surplus := r.Surplus; len(surplus) > 0 && api.IsJoined(t.req.Call) { // release the surplus first: the joined requests that get nothing will ask again at once

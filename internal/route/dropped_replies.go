@@ -8,6 +8,17 @@ type servedCall struct {
 	r     *Router
 	set   api.SetID // 0: the set that has the shard at this site
 	shard api.ShardID
+	call  api.Call
+}
+
+// CanUndo lets the transport refuse the call as busy if it has no room for the reply.
+func (c *servedCall) CanUndo() bool {
+	receive, ok := c.call.(*api.Receive)
+	if !ok {
+		return c.call.Kind() == api.KindPeek
+	}
+	q := c.r.cfg.Meta.Table().QueueByID(c.shard.Queue())
+	return q != nil && receive.CanUndo(&q.Attributes.ShardAttributes)
 }
 
 // ReplyDropped implements flow.DropObserver.
@@ -27,5 +38,5 @@ func (r *Router) releasingIfDropped(set api.SetID, req api.Request, p api.Pendin
 	if len(api.BodiesIn(req.Call)) > 0 {
 		return p
 	}
-	return &servedCall{p, r, set, req.Shard}
+	return &servedCall{p, r, set, req.Shard, req.Call}
 }

@@ -5,6 +5,8 @@ import (
 	"log/slog"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/base/flow"
@@ -97,10 +99,13 @@ type Manager struct {
 	// a channel, because it is held while the old replica stops.
 	hostingMu chan struct{}
 	refused   flow.Recent
+	reads     *semaphore.Weighted
 }
 
 // NewManager returns a Manager. It opens no replica until Open is called.
-func NewManager(cfg Config) *Manager { return &Manager{cfg: cfg, hostingMu: make(chan struct{}, 1)} }
+func NewManager(cfg Config) *Manager {
+	return &Manager{cfg: cfg, hostingMu: make(chan struct{}, 1), reads: engine.NewReadLimit()}
+}
 
 // newMachine creates the state machine for the set. The callbacks in its configuration are called only after the host has started.
 func (m *Manager) newMachine(h *Replica) set.Machine {
@@ -144,6 +149,7 @@ func (m *Manager) newMachine(h *Replica) set.Machine {
 		Memory:              m.cfg.Memory,
 		MaxRate:             m.cfg.SetRate,
 		QueueName:           m.cfg.QueueName,
+		Reads:               m.reads,
 		SharedLevel:         func() api.SharedLevel { return m.cfg.Meta.Table().SharedLevel() },
 		SequenceNumbersFrom: func() int64 { return m.cfg.Meta.Table().SequenceNumbersFrom() },
 		Traces:              h.Traces,

@@ -253,7 +253,11 @@ func (s *server) started(id uint64, p api.Pending) {
 	}
 }
 
-// reply queues the reply. It returns false if the caller no longer waits for it.
+// undoable is the api.Pending of a served call. CanUndo reports whether the handler undoes the call if its reply is not
+// accepted. waitForRoom cannot limit the replies of calls that are already running, such as polls that wake together.
+type undoable interface{ CanUndo() bool }
+
+// reply queues the reply. It returns false if the caller no longer waits for it, or if the call must be undone.
 func (s *server) reply(id uint64, reply []byte, err error) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -262,6 +266,10 @@ func (s *server) reply(id uint64, reply []byte, err error) bool {
 		return false
 	}
 	delete(s.running, id)
+	if u, ok := call.(undoable); ok && len(reply) >= flow.MinDroppedReply && s.queue.full(len(reply)) && u.CanUndo() {
+		s.queue.pushAlways(item{typ: typeReply, flags: replyBusy, id: id})
+		return false
+	}
 	it := item{typ: typeReply, flags: replyOK, id: id, payload: reply}
 	switch {
 	case err != nil:

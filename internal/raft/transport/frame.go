@@ -43,7 +43,7 @@ const requestExpires = 1
 const (
 	replyOK     = 0
 	replyFailed = 1 // payload is the error's text
-	replyBusy   = 2 // refused before the handler saw it: too many calls are running
+	replyBusy   = 2 // not executed because too many calls are running, or undone because too many replies wait
 )
 
 // Payload limits. They depend on the kind of connection, and on whether the handshake is complete.

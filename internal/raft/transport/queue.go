@@ -91,6 +91,12 @@ func (q *queue) waitForRoom() {
 	}
 }
 
+func (q *queue) full(size int) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.fullLocked(size)
+}
+
 // fullLocked lets one item of any size into an empty queue.
 func (q *queue) fullLocked(size int) bool {
 	n := len(q.items)

@@ -32,3 +32,18 @@ func TestUnsentRepliesAreReportedWhenTheConnectionEnds(t *testing.T) {
 	s.claim(&items[1])
 	require.Empty(t, items[1].payload, "a reported reply is never written")
 }
+
+type undoableCall struct{ api.Answered }
+
+func (undoableCall) CanUndo() bool { return true }
+
+func TestFullQueueRefusesOnlyRepliesThatCanBeUndone(t *testing.T) {
+	running := map[uint64]api.Pending{1: undoableCall{}, 2: undoableCall{}, 3: undoableCall{}, 4: api.Answered{}}
+	s := &server{queue: newQueue(16, 1<<20), running: running, unsent: map[uint64]*unsentReply{}}
+	large := make([]byte, 1<<20)
+	require.True(t, s.reply(1, large, nil))
+	require.False(t, s.reply(2, large, nil))
+	require.True(t, s.reply(3, []byte("small"), nil))
+	require.True(t, s.reply(4, large, nil))
+	require.EqualValues(t, replyBusy, s.queue.take(nil)[1].flags)
+}
