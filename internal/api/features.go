@@ -194,6 +194,9 @@ const (
 	FeatureKeyDetailsInMetadata = ClusterLevel(Level5) // the commands and snapshot fields of both features
 )
 
+// FeatureRefusalAlarm gates MetricRefusing, and the refusals in the reports of nodes.
+const FeatureRefusalAlarm = ClusterLevel(Level6)
+
 // FeatureBackupAge gates meta.RecordBackup and MetricBackupAge.
 const FeatureBackupAge = ClusterLevel(Level5)
 

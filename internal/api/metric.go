@@ -33,7 +33,7 @@ type Subject struct {
 func (s Subject) String() string {
 	switch {
 	case s.Scope == ScopeCluster:
-		return cmp.Or(s.Name, "cluster") // the name is that of a lost set
+		return cmp.Or(s.Name, "cluster") // the name is that of a lost set, or the cause of refused sends
 	case s.Scope == ScopeAccount:
 		return "account " + s.Account
 	case s.Account == "" || s.Account == FirstAccount:
@@ -127,6 +127,7 @@ const (
 	MetricBackupAge
 	MetricRestartBlocked
 	MetricSettingsDiffer
+	MetricRefusing
 
 	MetricEnd // one more than the last metric
 )
@@ -201,6 +202,7 @@ var metrics = [MetricEnd]MetricInfo{
 	MetricBackupAge:            {"backup-age", UnitSeconds, RollupMax, clusterScopes, "age of the last backup, if backups are regular"},
 	MetricRestartBlocked:       {"restart-blocked", UnitCount, RollupMax, nodeScopes, "reasons why a node could not start again"},
 	MetricSettingsDiffer:       {"settings-differ", UnitCount, RollupMax, clusterScopes, "settings that must agree, and differ"},
+	MetricRefusing:             {"refusing", UnitSeconds, RollupMax, clusterScopes, "time for which a limit has refused sends"},
 }
 
 // Info describes the metric. The caller must not modify the result.
@@ -214,6 +216,8 @@ func (m Metric) Since() ClusterLevel {
 	switch {
 	case m == MetricFailed:
 		return ClusterLevel(FeatureFailedMessages)
+	case m == MetricRefusing:
+		return FeatureRefusalAlarm
 	case m == MetricIssuerFailing:
 		return FeatureIssuerAlarm
 	case m == MetricBackupAge:

@@ -16,7 +16,8 @@ import (
 // of names they take a Target, which proves that the Guard has authorized the request.
 type Backend struct {
 	Guard
-	AWS         AWSRules // must be set before the first request
+	AWS         AWSRules  // must be set before the first request
+	Refusals    *Refusals // likewise; may be nil
 	resendLocks *queueLocks
 }
 

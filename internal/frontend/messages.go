@@ -29,6 +29,7 @@ import (
 //	Queries           The caller must forward the queries to producers, because each one counts against the queue's limit.
 //	Receive           Returns as soon as there is a message. DefaultWait and Lock 0 select the queue's settings. On timeout
 //	                  it returns no messages, or ErrNoMessage. ErrTooMany, ErrDiskFull.
+//	Watch             Waits until a Receive may find a message, and locks nothing. Ready is 0 after a timeout.
 //	Delete            Each entry of Errors is nil or ErrHandleInvalid. With Receipts, that error has one of the forms listed at api.Receipt.
 //	ChangeVisibility  Ends the locks after Lock from now, or at once if Lock is 0. The receive still counts. Errors as for Delete.
 //	DeadLetterNow     Dead-letters the messages now. Errors as for Delete. ErrNoDeadLetters, ErrUpgradePending.

@@ -32,13 +32,14 @@ func (n *Node) startFrontends() {
 	router := frontendRouter{n.router, n.monitoring, n.vault, n.contact}
 	n.producers = frontend.NewProducers(n.opt.Site.GlobalNodeID(n.opt.ID), router, n.clock, n.log)
 	backend := frontend.NewBackendWithClock(n.opt.TestServer.wrap(router), n.clock)
+	backend.Refusals = n.refusals
 	pages := n.newConsole(backend)
 	n.httpServer = cmqhttp.New(cmqhttp.Config{
 		Pages: pages, PagesPath: n.opt.Console, Admin: http.HandlerFunc(n.serveAdminForAccounts), AdminPath: adminapi.ClientPrefix + "/",
 		Polls: n.polls, Quotas: n.quotas.Limiter, Audit: &n.notes, Requests: &n.requests, NodeClock: n.clock, Proxies: n.trustedProxies,
 		Backend: backend, Keys: n.keys.UnlessStale(n.contact.MetadataStale), Limits: n.opt.Limits, Logger: n.log,
 		Hosts: n.opt.HostAliases, Window: n.opt.ClockSkew, Endpoint: n.push.CheckEndpoint, Protocols: n.push.Protocols(),
-		Clock: n.opt.TestServer.SignatureClock, ClockCheck: n.clockCheck,
+		Clock: n.opt.TestServer.SignatureClock, ClockCheck: n.clockCheck, NodeMemory: n.opt.Memory,
 		Producers: n.producers, Unavailable: n.contact.RejectsClients, Ready: n.isReadyForClients,
 		OtherSite: func() api.Site { return n.meta.Table().Sites().Other }, CountLimits: n.countLimits, AnyKey: n.opt.substituteKey(),
 	})
@@ -63,7 +64,8 @@ func (n *Node) startFrontends() {
 		Backend: backend, Keys: n.keys, AnyKey: n.opt.substituteKeyForTCP(), Limits: n.opt.Limits, Logger: n.log,
 		MaxConns: n.opt.TCPLimits.MaxConns, MaxUnauthenticated: n.opt.TCPLimits.MaxUnauthenticated, KeysStale: n.contact.MetadataStale,
 		AuthTimeout: n.opt.TCPLimits.AuthTimeout, IdleTimeout: n.opt.TCPLimits.IdleTimeout, Clock: n.clock,
-		MaxJoined: (n.opt.SetRate + 9) / 10, // a joined call passes the rate limit as a whole and delays other calls in proportion to its size
+		NodeMemory: n.opt.Memory,
+		MaxJoined:  (n.opt.SetRate + 9) / 10, // a joined call passes the rate limit as a whole and delays other calls in proportion to its size
 	})
 	if n.opt.TCP != nil {
 		n.wg.Go(func() { n.serveTCP(n.maybeTLS(n.maybeProxied("tcp", n.opt.TCP), cmqtcp.RefusePlaintext)) })

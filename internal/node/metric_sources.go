@@ -22,6 +22,7 @@ func (n *Node) metricSources() metrics.Sources {
 		SpansDropped: n.spans.Dropped, LinesDropped: n.opt.LinesDropped, EndedRelocations: n.placer.EndedRelocations,
 		IssuerOutages:  n.issuerOutages,
 		ErasureOverdue: n.erasureOverdue, RestartProblems: n.restart.Problems, SettingsDiffer: n.settings.Differences,
+		Refusals:   n.refusals.Current,
 		LastCounts: n.monitoring.LastCounts,
 
 		Replicas:  measuredReplicas{n.sets, n.opt.ID, n.clock},

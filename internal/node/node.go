@@ -115,6 +115,7 @@ type Node struct {
 	sender     *alarmpush.Sender // sends alarm notifications
 	notes      frontend.AuditBuffer
 	requests   frontend.RequestCounts
+	refusals   *frontend.Refusals
 	audit      *audit.Reporter
 
 	// The front ends.
@@ -136,6 +137,7 @@ func Start(opt Options) (*Node, error) {
 	n := &Node{
 		opt: opt, log: opt.Logger.With("node", opt.ID), clock: opt.Clock, started: opt.Clock.Now(),
 		metadataCache: controller.NewMetadataCache(), sets: hosting.NewRegistry(), devOperator: opt.newConsoleOperator(),
+		refusals: frontend.NewRefusals(opt.Clock),
 	}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.slow = slow.NewRecorder(opt.SlowRequest, n.clock.Now, n.log)

@@ -69,6 +69,9 @@ func (r *Router) Start(by api.Caller, owner, name string, op api.Call, done func
 
 // firstShard chooses the shard for the first attempt. It returns the zero Shard if the call needs the slow path, on a goroutine.
 func (c *call) firstShard() (shard api.Shard, refusal error) {
+	if c.req.Call.Kind() == api.KindWatch {
+		return shard, nil
+	}
 	if !c.req.Call.Kind().ForClients() || !api.WellFormed(c.req.Call) {
 		return shard, api.ErrParameters
 	}
@@ -164,7 +167,7 @@ func (c *call) run(ctx context.Context) (reply *api.Reply, err error) {
 		return c.publish(ctx, publish)
 	}
 	err = c.r.onQueue(ctx, c.owner, c.name, func(q *api.Queue) error {
-		if c.r.cfg.Meta.Table().Level() < c.req.Call.Kind().Since() {
+		if kind := c.req.Call.Kind(); c.r.cfg.Meta.Table().Level() < kind.Since() && kind != api.KindWatch {
 			return api.ErrUpgradePending
 		}
 		reply, err = c.runWithRetrier(ctx, c.r.newRetrier(q), c.dispatch)
@@ -198,6 +201,8 @@ func (c *call) dispatch(ctx context.Context, t *retrier) (*api.Reply, error) {
 		return t.orAtSpare(ctx, c.store)
 	case *api.Receive:
 		return t.orAtSpare(ctx, c.receive)
+	case *api.Watch:
+		return c.watch(ctx, t.q)
 	case *api.Queries:
 		return t.repeatForReply(ctx, c.queries)
 	case *api.Peek:

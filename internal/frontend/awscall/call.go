@@ -225,7 +225,7 @@ func (c *Call) send(status int, requestID, headers string, body []byte, flush bo
 	} else if c.isQueryWithJSON() {
 		contentType = "application/json"
 	}
-	return c.Peer.Respond(status, "Content-Type: "+contentType+"\r\nx-amzn-RequestId: "+requestID+"\r\n"+headers, body, flush)
+	return c.WriteResponse(status, "Content-Type: "+contentType+"\r\nx-amzn-RequestId: "+requestID+"\r\n"+headers, body, flush)
 }
 
 // SendFile responds with the content of a file.

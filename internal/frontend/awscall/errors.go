@@ -94,6 +94,7 @@ func (c *Call) Translate(err error) *Error {
 		return e
 	}
 	refusal, internal := frontend.Refusal(c.Action, err)
+	c.RecordRefusal(c.Backend(), refusal)
 	if internal && !c.ClientClosed() {
 		c.LogFailure(err)
 	}

@@ -218,6 +218,7 @@ func (c *Call) checkRequest() error {
 
 // ErrNoMemory returns the error for a request for which Reserve has found no room.
 func (c *Call) ErrNoMemory() error {
+	c.RecordRefusal(c.Backend(), api.ErrThrottled)
 	return c.service.Throttled.With("The server is receiving too many large requests. Try again.")
 }
 

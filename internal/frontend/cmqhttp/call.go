@@ -176,6 +176,7 @@ func (c *call) delayIfOverQuota(err error) error {
 		return err
 	}
 	if c.api3 != nil && e.Rate > 0 {
+		c.RecordRefusal(c.backend(), e.Refusal())
 		return c.DelayRefusal(e.Hold, &api3Error{"RequestLimitExceeded", fmt.Sprintf("Your current request times equals to `%d` in a second, "+
 			"which exceeds the frequency limit `%d` for a second. Please reduce the frequency of calls. (%s)", e.Rate+1, e.Rate, e)})
 	}

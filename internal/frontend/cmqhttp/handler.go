@@ -63,6 +63,7 @@ type Config struct {
 	Producers *frontend.Producers // provides the addresses of producers of prepared messages; may be nil
 
 	CallTimeout   time.Duration // for Backend calls other than polls; default: 8 s, because clients give up after 10 s
+	NodeMemory    int64         // see frontend.ReplyLimits
 	MaxBodyMemory int64         // total bytes of concurrent requests larger than 64 KiB, as read and as decoded; default: 256 MiB, or 11 times Limits.RequestBytes if that is more
 	MaxConns      int           // at this limit, new connections evict unauthenticated ones; default: 20,000
 	MaxConnsPerIP int           // default: MaxConns
@@ -149,6 +150,7 @@ func New(config Config) *Server {
 		Verifier: verifier, Quotas: config.Quotas, Polls: config.Polls, Audit: config.Audit, Requests: config.Requests,
 		Proxies: config.Proxies, Clock: nodeClock, Logger: config.Logger,
 		CallTimeout: config.CallTimeout, MaxPollWait: time.Duration(config.Limits.PollingWaitSeconds.Max) * time.Second,
+		Replies:       frontend.ReplyLimits{NodeMemory: config.NodeMemory, MaxMessage: config.Limits.MaxMsgSize.Max},
 		MaxBodyMemory: config.MaxBodyMemory, MaxConns: config.MaxConns, MaxConnsPerIP: config.MaxConnsPerIP,
 	})}
 }
@@ -350,6 +352,7 @@ func (c *call) refuse(err error) {
 		return
 	}
 	refusal, internal := frontend.Refusal(c.Action, err)
+	c.RecordRefusal(c.backend(), refusal)
 	refusal = frontend.RefusalForName(c.lastName, refusal)
 	if internal && !c.ClientClosed() {
 		c.LogFailure(err)

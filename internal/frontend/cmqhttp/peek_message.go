@@ -35,8 +35,10 @@ func (c *call) peek(queue frontend.Target, do func(*api.Peek) (*api.Reply, error
 	if err != nil {
 		return err
 	}
-	ask.Max = int(limit)
-	reply, err := do(&ask)
+	reply, err := c.Peek(queue, int(limit), func(batch int) (*api.Reply, error) {
+		ask.Max = batch
+		return do(new(ask))
+	})
 	if err != nil {
 		return err
 	}

@@ -140,13 +140,13 @@ func (c *call) send(flush bool) error {
 	c.sent = true
 	c.count()
 	if c.api3 != nil {
-		return c.Peer.Respond(http.StatusOK, "Content-Type: "+api3Type+"\r\n", c.api3.response(c), flush)
+		return c.WriteResponse(http.StatusOK, "Content-Type: "+api3Type+"\r\n", c.api3.response(c), flush)
 	}
 	c.out = append(c.out, '}')
 	if c.unavailable {
 		return c.Peer.Respond(http.StatusServiceUnavailable, "Content-Type: "+contentType+"\r\nRetry-After: 0\r\n", c.out, flush)
 	}
-	return c.Peer.Respond(http.StatusOK, "Content-Type: "+contentType+"\r\n", c.out, flush)
+	return c.WriteResponse(http.StatusOK, "Content-Type: "+contentType+"\r\n", c.out, flush)
 }
 
 // count counts the request with the result that its response has.

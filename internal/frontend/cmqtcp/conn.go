@@ -25,6 +25,7 @@ type conn struct {
 	net            net.Conn
 	reader         *frameReader
 	out            outbox
+	reads          frontend.Reader
 	lastQuerySeqno int64 // sequence number of the last transaction query; guarded by out.mu
 
 	countedAs netip.Addr // its address in connTracker; a PROXY header changes the remote address later
@@ -99,21 +100,22 @@ func (c *conn) serve() {
 	} else {
 		c.net.Close()
 		c.close()
-		c.releaseUndelivered(deliveriesOf(c.out.discard()))
+		c.discardOutbox()
 	}
 	<-written
 	c.uncount()
 	c.net.Close()
 	c.close()
-	c.releaseUndelivered(deliveriesOf(c.out.discard()))
+	c.discardOutbox()
 	c.server.connClosed(c, err)
 }
 
-func deliveriesOf(b *batch) []delivered {
-	if b == nil {
-		return nil
+func (c *conn) discardOutbox() {
+	b := c.out.discard()
+	if b != nil {
+		c.releaseUndelivered(b.deliveries)
+		b.reset()
 	}
-	return b.deliveries
 }
 
 // write runs the writer until the outbox ends. A write error closes the connection.
@@ -313,6 +315,7 @@ func (c *conn) handle(frame []byte, owned bool) error {
 	}
 	if excess := c.takeQuota(len(frame)); excess != nil {
 		if e.oneWay == 0 {
+			c.recordExcess(excess)
 			c.respondLater(c.counted(0, refusal(e.seqno, e.cmd, excess.Refusal())), excess.Hold)
 			return nil
 		}

@@ -103,7 +103,8 @@ func (u joinGroup) start() {
 		}
 		j.start(&api.Delete{Handles: handles, Joined: true}, j.deleted)
 	default:
-		j.start(&api.Receive{Max: len(j.members), Lock: u.first.poll.lock, Probe: true, Joined: true}, j.received)
+		call := api.Receive{Max: len(j.members), Lock: u.first.poll.lock, Probe: true, Joined: true}
+		j.setPending(j.c.startReceive(j.target, call, j))
 	}
 }
 
@@ -155,7 +156,8 @@ func (r *request) startSingle() {
 	case cmdDelete:
 		r.start(&api.Delete{Handles: r.handle[:]}, r.deleted)
 	default:
-		r.start(&api.Receive{Max: r.poll.num, Wait: r.poll.wait, DefaultWait: r.poll.defaultWait, Lock: r.poll.lock}, r.received)
+		call := api.Receive{Max: r.poll.num, Wait: r.poll.wait, DefaultWait: r.poll.defaultWait, Lock: r.poll.lock}
+		r.setPending(r.c.startReceive(r.target, call, r))
 	}
 }
 
@@ -186,7 +188,10 @@ func (u joinGroup) newJoinedCall() *joinedCall {
 }
 
 func (j *joinedCall) start(call api.Call, done func(*api.Reply, error)) {
-	p := j.c.server.config.Backend.Start(j.target, call, done)
+	j.setPending(j.c.server.config.Backend.Start(j.target, call, done))
+}
+
+func (j *joinedCall) setPending(p api.Pending) {
 	j.mu.Lock()
 	j.pending = p
 	unwanted := j.wanted == 0
@@ -249,9 +254,9 @@ func (j *joinedCall) deleted(reply *api.Reply, err error) {
 	j.respondAll(func(b *batch, i int, r *request) { b.empty(r.conclude(reply.Errors[i])) })
 }
 
-// received distributes the messages among the members. The joined call does not wait for messages, so the remaining members are
+// Received distributes the messages among the members. The joined call does not wait for messages, so the remaining members are
 // retried separately, each with its own wait time.
-func (j *joinedCall) received(reply *api.Reply, err error) {
+func (j *joinedCall) Received(reply *api.Reply, err error) {
 	got := 0
 	if err == nil {
 		got = len(reply.Messages)
@@ -259,11 +264,11 @@ func (j *joinedCall) received(reply *api.Reply, err error) {
 	var single api.Reply
 	for i, r := range j.members[:got] {
 		single.Messages = reply.Messages[i : i+1]
-		r.received(&single, nil)
+		r.Received(&single, nil)
 	}
 	for _, r := range j.members[got:] {
 		if err != nil && !r.poll.mayWait() {
-			r.received(nil, err)
+			r.Received(nil, err)
 		}
 	}
 	j.retrySeparately(j.members[got:])

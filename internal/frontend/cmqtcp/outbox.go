@@ -20,6 +20,7 @@ type batch struct {
 	buffers    net.Buffers
 	size       int         // total bytes in buffers
 	deliveries []delivered // ordered by end
+	reads      []*read     // whose responses are in this batch or an earlier one; reset frees them
 }
 
 // delivered identifies the messages of one response in a batch. They must be released if fewer than end bytes of the batch are
@@ -66,7 +67,11 @@ func (b *batch) reset() {
 	}
 	clear(b.buffers[:cap(b.buffers)])
 	clear(b.deliveries)
-	*b = batch{buf: b.buf[:0], buffers: b.buffers[:0], deliveries: b.deliveries[:0]}
+	for _, r := range b.reads {
+		r.Free()
+	}
+	clear(b.reads)
+	*b = batch{buf: b.buf[:0], buffers: b.buffers[:0], deliveries: b.deliveries[:0], reads: b.reads[:0]}
 }
 
 // outbox holds the frames that wait to be written to one connection. Any goroutine may add frames, and one goroutine writes them.
@@ -165,6 +170,7 @@ func (o *outbox) run(conn net.Conn, lost func([]delivered), written func()) erro
 		n, err := w.write(b)
 		if err != nil {
 			lost(b.deliveriesAfter(n))
+			b.reset()
 			return err
 		}
 		b.reset()

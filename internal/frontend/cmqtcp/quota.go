@@ -3,6 +3,7 @@ package cmqtcp
 import (
 	"time"
 
+	"github.com/opencmq/cmq/internal/frontend"
 	"github.com/opencmq/cmq/internal/iam/quota"
 )
 
@@ -35,6 +36,14 @@ func (c *conn) takeQuota(bytes int) *quota.Excess {
 		return quotas.TakeSettlement(account)
 	}
 	return quotas.Take(account, bytes)
+}
+
+// recordExcess records that a quota refuses the current frame, if that is a send.
+func (c *conn) recordExcess(excess *quota.Excess) {
+	switch c.envelope.cmd {
+	case cmdSend, cmdBatchSend, cmdPublish, cmdBatchPublish:
+		c.server.config.Backend.Refusals.Record(frontend.SendMessage, c.caller, frontend.Target{}, excess.Refusal())
+	}
 }
 
 // respondLater delays the refusal of a request that exceeds a quota, so that a client which retries at once does not keep the server

@@ -143,8 +143,8 @@ func (c *conn) takeWaiting(seqno int64) *request {
 	return nil
 }
 
-// received is the Backend's callback for a receive. It releases the messages if the request has already ended.
-func (r *request) received(reply *api.Reply, err error) {
+// Received implements frontend.Receiver. It releases the messages if the request has already ended.
+func (r *request) Received(reply *api.Reply, err error) {
 	if !r.end() {
 		r.c.releaseMessages(r.target, reply.Deliveries())
 		return
@@ -199,4 +199,30 @@ func (r *request) deliver(messages []api.Message) {
 	}
 	b.deliveries = append(b.deliveries, delivered{b.length(), r.target, handles})
 	r.c.unlockOutbox()
+}
+
+// startReceive passes a receive to the Backend. Its reply counts towards the memory of replies until it is written.
+func (c *conn) startReceive(from frontend.Target, call api.Receive, to frontend.Receiver) api.Pending {
+	r := &read{frontend.Read{Memory: c.server.replies, Reader: &c.reads}, call, &c.out, to}
+	return r.Receive(c.server.config.Backend, from, &r.call, r)
+}
+
+// read is the Backend call for one receive, or for joined receives.
+type read struct {
+	frontend.Read
+	call api.Receive // here, to save an allocation
+	out  *outbox
+	to   frontend.Receiver
+}
+
+// Received implements frontend.Receiver.
+func (r *read) Received(reply *api.Reply, err error) {
+	r.to.Received(reply, err)
+	b := r.out.lock()
+	defer r.out.unlock()
+	if b == nil {
+		r.Free()
+		return
+	}
+	b.reads = append(b.reads, r)
 }

@@ -45,6 +45,7 @@ type Config struct {
 	MaxConns           int           // open connections; default: 20,000
 	MaxConnsPerIP      int           // default: MaxConns
 	MaxUnauthenticated int           // connections that have not logged in; default: 1,000
+	NodeMemory         int64         // see frontend.ReplyLimits
 	MaxMemory          int64         // total bytes of messages in progress, beyond which sends fail with 10250; default: 256 MiB
 	MaxJoined          int           // requests that are combined into one call; default and maximum: 256
 
@@ -62,6 +63,7 @@ type Server struct {
 
 	tracker *connTracker
 	memory  *frontend.Memory
+	replies *frontend.ReplyMemory
 	frames  sync.Map       // account number → *semaphore.Weighted; see frameReader.large
 	running sync.WaitGroup // connections
 
@@ -92,10 +94,13 @@ func New(config Config) *Server {
 	config.MaxConnsPerIP = cmp.Or(config.MaxConnsPerIP, config.MaxConns)
 	config.MaxUnauthenticated = cmp.Or(config.MaxUnauthenticated, 1000)
 	config.MaxMemory = cmp.Or(config.MaxMemory, 256<<20)
+	replies := frontend.ReplyLimits{NodeMemory: config.NodeMemory, MaxMessage: config.Limits.MaxMsgSize.Max}
+	memory := frontend.NewMemory(config.MaxMemory)
 	config.MaxJoined = cmp.Or(config.MaxJoined, maxJoined)
 	return &Server{
 		config: config, verifier: auth.NewVerifier(auth.Config{Keys: config.Keys, NodeClock: config.Clock, AnyKey: config.AnyKey}), tracker: newConnTracker(),
-		maxFrame: 16*int(config.Limits.MaxMsgSize.Max) + 64<<10, memory: frontend.NewMemory(config.MaxMemory),
+		maxFrame: 16*int(config.Limits.MaxMsgSize.Max) + 64<<10,
+		memory:   memory, replies: frontend.NewReplyMemory(memory, replies, config.Clock),
 	}
 }
 

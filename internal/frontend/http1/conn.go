@@ -24,6 +24,8 @@ type Conn struct {
 
 	// Authenticated is set by the handler once the client has proved its identity.
 	Authenticated bool
+	// HandlerState is for the Handler, which may keep a value here between requests.
+	HandlerState any
 
 	mu           sync.Mutex
 	reading      bool // a read is in progress, which Wake may interrupt

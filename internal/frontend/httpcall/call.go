@@ -20,6 +20,8 @@ type Call struct {
 
 	port     *Port
 	reserved int64 // see Reserve
+	read     frontend.Read
+	target   frontend.Target // the result of Authorize
 
 	// The state of the backend request that the call has started:
 	done     chan struct{} // signalled when reply and failure are set; empty between requests
@@ -57,6 +59,7 @@ func (c *Call) Begin(port *Port, peer Peer, forwardedFor []byte) {
 // End frees the call's memory and its slot among the long polls. If reuse is true, it also clears the call. reuse must be false if other
 // goroutines may still refer to the call, as after a panic.
 func (c *Call) End(reuse bool) {
+	c.read.Free()
 	c.Unreserve()
 	if c.counted {
 		c.port.Polls.Leave()

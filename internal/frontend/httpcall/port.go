@@ -30,19 +30,21 @@ type Config struct {
 	CallTimeout   time.Duration // for Backend calls other than polls
 	MaxPollWait   time.Duration // the longest wait that a queue can be configured with
 	MaxBodyMemory int64         // total bytes of concurrent large requests
-	MaxConns      int           // at this limit, new connections evict unauthenticated ones
+	Replies       frontend.ReplyLimits
+	MaxConns      int // at this limit, new connections evict unauthenticated ones
 	MaxConnsPerIP int
 }
 
 // Port holds what the protocols on one HTTP port share. It is safe for concurrent use.
 type Port struct {
 	Config
-	*frontend.Memory // of large requests
+	*frontend.Memory // of large requests and replies
 
 	// Gate is for verifying and decoding requests, and for parsing and testing filter policies. With a gate for each kind of work, one
 	// account could occupy all processors.
 	Gate *Gate
 
+	replies     *frontend.ReplyMemory
 	conns       connTracker
 	timers      sync.Pool    // stopped timers
 	lastFailure atomic.Int64 // Unix seconds of the last logged failure, see Call.LogFailure
@@ -50,8 +52,10 @@ type Port struct {
 
 // NewPort creates a Port.
 func NewPort(config Config) *Port {
+	memory := frontend.NewMemory(config.MaxBodyMemory)
 	return &Port{
-		Config: config, Memory: frontend.NewMemory(config.MaxBodyMemory), Gate: newGate(),
+		Config: config, Memory: memory, replies: frontend.NewReplyMemory(memory, config.Replies, config.Clock),
+		Gate:  newGate(),
 		conns: connTracker{quotas: config.Quotas, all: make(map[net.Conn]*trackedConn), perIP: make(map[netip.Addr]int)},
 	}
 }

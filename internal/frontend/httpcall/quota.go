@@ -3,6 +3,7 @@ package httpcall
 import (
 	"time"
 
+	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/frontend"
 )
@@ -41,6 +42,7 @@ func (c *Call) Authorize(b *frontend.Backend, name, subscription string) (fronte
 	if denied != nil {
 		return target, denied
 	}
+	c.target = target
 	if name != "" && !c.Action.Settles() {
 		if e := c.port.Quotas.TakeForQueue(c.Caller.Principal.Account(), name); e != nil {
 			return target, e
@@ -52,6 +54,11 @@ func (c *Call) Authorize(b *frontend.Backend, name, subscription string) (fronte
 		}
 	}
 	return target, nil
+}
+
+// RecordRefusal passes the refusal of the call, or of one of its entries, to b.Refusals.
+func (c *Call) RecordRefusal(b *frontend.Backend, refusal *api.Error) {
+	b.Refusals.Record(c.Action, &c.Caller, c.target, refusal)
 }
 
 // DelayRefusal makes the request fail with refusal after the given time, and returns ErrStarted. It is for requests that exceed a

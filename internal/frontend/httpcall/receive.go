@@ -1,9 +1,11 @@
 package httpcall
 
 import (
+	"context"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/frontend"
 	"github.com/opencmq/cmq/internal/frontend/http1"
 )
@@ -32,7 +34,45 @@ func (c *Call) StartReceive(b *frontend.Backend, from frontend.Target, req *api.
 		wait = c.port.MaxPollWait
 	}
 	c.waitLong(max(wait+pollGrace, c.port.CallTimeout)) // only a safeguard: a healthy Backend ends the wait itself
-	return c.Start(b, from, req, render)
+	c.render = render
+	c.pending = c.newRead().Receive(b, from, req, c)
+	return ErrStarted
+}
+
+// Received implements frontend.Receiver.
+func (c *Call) Received(reply *api.Reply, err error) { c.complete(reply, err) }
+
+// Peek is frontend.Read.Peek. The reply counts towards the port's memory until the call ends.
+func (c *Call) Peek(from frontend.Target, batch int, ask func(batch int) (*api.Reply, error)) (*api.Reply, error) {
+	ctx, cancel := clock.WithTimeout(context.Background(), clock.OrReal(c.port.Clock), c.port.CallTimeout)
+	defer cancel()
+	return c.newRead().Peek(ctx, from, batch, func(batch int) (*api.Reply, error) {
+		reply, err := ask(batch)
+		c.reply = nil // a peek that waits for room must not keep the reply that had none
+		return reply, err
+	})
+}
+
+// WriteResponse is Peer.Respond for a response that may contain the messages of a receive or peek.
+func (c *Call) WriteResponse(status int, headers string, body []byte, flush bool) error {
+	c.read.Encoded(len(body))
+	return c.Peer.Respond(status, headers, body, flush)
+}
+
+func (c *Call) newRead() *frontend.Read {
+	c.read = frontend.Read{Memory: c.port.replies, Reader: readerOf(c.Peer), Text: true}
+	return &c.read
+}
+
+func readerOf(peer Peer) *frontend.Reader {
+	p, ok := peer.(HTTP1Peer)
+	if !ok { // net/http serves one request of a connection at a time
+		return new(frontend.Reader)
+	}
+	if p.HTTP1.HandlerState == nil {
+		p.HTTP1.HandlerState = new(frontend.Reader)
+	}
+	return p.HTTP1.HandlerState.(*frontend.Reader)
 }
 
 // interruption returns the outcome of a receive that ends before its queue has answered. That is normally "no messages". But a

@@ -225,8 +225,8 @@ func Violated(r *api.AlarmRule, value float64) bool { return violates(r, value, 
 
 // Covers reports whether a rule watches the subject.
 func Covers(r *api.AlarmRule, s *api.Subject) bool {
-	watchesSets := r.Name == SetLost && r.Metric == api.MetricLeaderless
-	if s.Scope == api.ScopeCluster && watchesSets != (s.Name != "") {
+	watchesParts := r.Metric == api.MetricRefusing || (r.Name == SetLost && r.Metric == api.MetricLeaderless)
+	if s.Scope == api.ScopeCluster && watchesParts != (s.Name != "") {
 		return false
 	}
 	return !r.Disabled && slices.Contains(r.Scopes, s.Scope) && Selects(r.Account, r.Match, s) && (r.Except == "" || !matches(r.Except, s.Name))

@@ -77,6 +77,10 @@ func builtIn() []*api.AlarmRule {
 		ForSeconds: minute, ClearForSeconds: minute, Severity: api.Warning,
 		Advice: "See the settings with cmq cluster status, and give them the same value on all nodes.",
 	}, {
+		Name: "sends-refused", Scopes: []api.Scope{api.ScopeCluster}, Metric: api.MetricRefusing, Threshold: minute,
+		ClearForSeconds: minute, Severity: api.Warning,
+		Advice: "The alarm names the reason. Consume the backlog, raise that limit, or add disks, memory or nodes.",
+	}, {
 		Name: "key-expiring", Scopes: []api.Scope{api.ScopeAccount}, Metric: api.MetricKeyExpiresIn, Below: true, Threshold: 7 * day, Severity: api.Warning,
 		Advice: "Find the access key with cmq key list, give its clients a new key, and delete the old key.",
 	}, {

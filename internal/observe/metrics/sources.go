@@ -41,6 +41,7 @@ type Sources struct {
 	RestartProblems  func() []string
 	LastCounts       func(...api.Shard) api.Load
 	SettingsDiffer   func() int
+	Refusals         func() map[string]time.Duration // for how long sends have been refused, by cause
 }
 
 // Replicas are the replicas on this node.

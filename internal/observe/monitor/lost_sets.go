@@ -19,7 +19,7 @@ const maxNamed = 10
 // keeps the subject with which it has fired, although queues are deleted meanwhile.
 func measureSets(table *meta.Table) (list []alarm.Measurement) {
 	for _, a := range table.Alarms() {
-		if a.Scope == api.ScopeCluster && a.Name != "" {
+		if a.Metric == api.MetricLeaderless && a.Name != "" {
 			list = append(list, alarm.Measurement{Subject: a.Subject, Row: new(history.Row)})
 		}
 	}

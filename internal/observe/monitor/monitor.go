@@ -124,6 +124,7 @@ func (m *Monitor) Sample(at time.Time) *Sample {
 		}
 	}
 	s.list, s.rows, s.table, s.summarized, m.shards = sampled.list, sampled.historyRows(), table, sampled.summarized, sampled.shards
+	s.list = append(s.list, measureRefusals(table, reports)...)
 	s.partial = len(reports) < len(table.Nodes())
 	m.newest.Store(s)
 	return s

@@ -15,6 +15,7 @@ type Report struct {
 	Interval time.Duration // until its next report
 	Node     history.Row
 	Sets     []SetReport // the sets that the node leads
+	Refusals []Refusal   // none below api.FeatureRefusalAlarm
 }
 
 // SetReport has a row for each shard that a set serves and that is not idle, except for the shards that it summarizes.
@@ -65,8 +66,14 @@ func (r *Report) fields(f *codec.Form) {
 			row(&s.Rows[j].Row)
 		}
 	}
-	if (f.Writes && r.hasMoves()) || (!f.Writes && f.Len() > 0) {
+	if (f.Writes && r.hasMoves()) || len(r.Refusals) > 0 || (!f.Writes && f.Len() > 0) {
 		r.movedFields(f)
+	}
+	if len(r.Refusals) > 0 || (!f.Writes && f.Len() > 0) {
+		for i := range codec.List(f, &r.Refusals, 2) {
+			f.Text(&r.Refusals[i].Cause)
+			codec.Int(f, &r.Refusals[i].For)
+		}
 	}
 }
 
@@ -76,7 +83,7 @@ func (r *Report) hasMoves() bool {
 	})
 }
 
-// movedFields is the optional end of a report: a uvarint for each row of each set.
+// movedFields is an optional part of a report: a uvarint for each row of each set.
 func (r *Report) movedFields(f *codec.Form) {
 	const scale = 1e4 // as for MetricIn, so that equal rates cancel exactly
 	for _, s := range r.Sets {

@@ -25,6 +25,7 @@ var pages = map[string]string{
 	"issuer-failing":         "README.md#an-issuer-is-unavailable",
 	"restart-blocked":        "README.md#a-restart-would-fail",
 	"settings-differ":        "README.md#settings-differ",
+	"sends-refused":          "README.md#sends-are-refused",
 	"key-expiring":           "README.md#an-access-key-expires",
 	"certificate-expiring":   "README.md#a-certificate-expires",
 	"site-link-down":         "site-lost.md",

@@ -1,0 +1,83 @@
+package frontend
+
+import (
+	"cmp"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/clock"
+)
+
+const (
+	// refusalGap is the time without a refusal that ends a series of refusals.
+	refusalGap = time.Minute
+	// maxSeries limits the series that name a queue, topic or account. Further ones are combined by reason.
+	maxSeries = 100
+)
+
+// Refusals measures for how long limits have refused the sends of this node's clients. It is safe for concurrent use,
+// and recording in a nil value does nothing.
+type Refusals struct {
+	clock  clock.Clock
+	mu     sync.Mutex
+	series map[refusalCause]refusalSeries
+}
+
+type refusalCause struct {
+	subject api.Subject // zero for a limit of the nodes
+	reason  string
+}
+
+type refusalSeries struct{ first, last time.Duration }
+
+// NewRefusals returns an empty Refusals.
+func NewRefusals(c clock.Clock) *Refusals {
+	return &Refusals{clock: c, series: map[refusalCause]refusalSeries{}}
+}
+
+// Record notes the refusal of a request, if it is a send that has met a limit. to is zero if it is not known yet.
+// Limits are recognized by their codes, so a new reason needs no change here.
+func (r *Refusals) Record(action Action, by *Caller, to Target, refusal *api.Error) {
+	if r == nil || !action.Sends() || by.Principal == nil {
+		return
+	}
+	cause := refusalCause{reason: cmp.Or(refusal.Reason, api.ErrThrottled.Reason)}
+	switch code := refusal.Code; {
+	case cause.reason == "rate_quota", cause.reason == "connection_quota":
+		cause.subject = api.Subject{Scope: api.ScopeAccount, Account: by.Principal.Account()}
+	case code == api.ErrDiskFull.Code, refusal.Is(api.ErrThrottled):
+	case code == api.ErrHeapFull.Code, code == api.ErrTooMany.Code, code == api.ErrDedupFull.Code:
+		cause.subject = api.Subject{Scope: api.ScopeQueue, Account: to.owner, Name: to.name}
+		if action == PublishMessage || action == BatchPublishMessage {
+			cause.subject.Scope = "topic"
+		}
+	default:
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if _, known := r.series[cause]; !known && len(r.series) >= maxSeries {
+		cause.subject = api.Subject{}
+	}
+	now := r.clock.Mono()
+	series, known := r.series[cause]
+	if !known || now-series.last > refusalGap {
+		series.first = now
+	}
+	r.series[cause] = refusalSeries{series.first, now}
+}
+
+// Current returns the length of each series that has not ended, by a name such as "queue orders (heap_full)".
+func (r *Refusals) Current() map[string]time.Duration {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	now, lengths := r.clock.Mono(), map[string]time.Duration{}
+	maps.DeleteFunc(r.series, func(_ refusalCause, s refusalSeries) bool { return now-s.last > refusalGap })
+	for cause, s := range r.series {
+		subject := cmp.Or(cause.subject, api.Subject{Scope: api.ScopeCluster})
+		lengths[subject.String()+" ("+cause.reason+")"] = s.last - s.first
+	}
+	return lengths
+}

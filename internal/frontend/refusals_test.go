@@ -1,0 +1,33 @@
+package frontend
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/clock"
+)
+
+func TestOnlyLimitsOnSendsCountAsRefusals(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, by, to := NewRefusals(clock.Real()), &Caller{Principal: testPrincipal}, Target{name: "q"}
+		noMemory := api.ErrDiskFull.Variant("memory_full", api.ErrDiskFull.Phrase)
+		for range 3 {
+			<-time.After(30 * time.Second)
+			for _, e := range []*api.Error{api.ErrHeapFull, api.ErrTooManyDelayed, noMemory, errBacklog, api.ErrMsgSize} {
+				r.Record(SendMessage, by, to, e)
+			}
+			r.Record(PublishMessage, by, to, api.ErrDedupFull)
+			r.Record(ReceiveMessage, by, to, api.ErrTooMany)
+		}
+		require.Equal(t, map[string]time.Duration{
+			"queue q (heap_full)": time.Minute, "queue q (too_many_delayed)": time.Minute,
+			"cluster (memory_full)": time.Minute, "cluster (backlog)": time.Minute, "topic q (dedup_full)": time.Minute,
+		}, r.Current())
+		<-time.After(refusalGap + time.Second)
+		require.Empty(t, r.Current())
+	})
+}
