@@ -115,5 +115,8 @@ func (w *catalog) metricName(m api.Metric) string {
 
 // subjectName names the queue, node or other subject on which a metric is measured.
 func (w *catalog) subjectName(s api.Subject) string {
+	if s.Scope == api.ScopeCluster && s.Name != "" { // the name says what it is, such as "queue orders (heap_full)"
+		return s.Name
+	}
 	return strings.TrimSpace(w.text("scope."+string(s.Scope)) + " " + cmp.Or(s.Name, s.Account))
 }
