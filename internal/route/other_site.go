@@ -77,6 +77,20 @@ func (r *Router) locate(ctx context.Context, req api.Request) (api.Shard, *api.Q
 	return shard, q
 }
 
+var errNotAtOtherSite = api.ErrSiteDown.Variant("site_unavailable", api.Phrasef("the other site has not caught up yet"))
+
+// listsAsOwner reports whether this site owns the metadata of two sites, and lists the shard. The shard then exists,
+// even if the other site answers that it does not.
+func (r *Router) listsAsOwner(ctx context.Context, id api.ShardID) bool {
+	sites := r.cfg.Meta.Table().Sites()
+	if !sites.Linked() || sites.MetadataOwner == sites.Other.Number {
+		return false
+	}
+	r.syncBriefly(ctx)
+	_, q := layout.Find(r.cfg.Meta.Table(), id)
+	return q != nil
+}
+
 // There executes req at the other site, through that site's Here. A client's change cannot take effect after
 // There has returned.
 func (r *Router) There(ctx context.Context, req api.Request) (*api.Reply, error) {

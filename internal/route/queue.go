@@ -86,6 +86,9 @@ func (r *Router) reconcile(ctx context.Context, kind api.Kind, set api.SetID, re
 	}
 	read := func(bool) (converge.Record, error) { return record, nil } // without MayReopen, it need not be current
 	_, err := converge.Run(actual, read, func(req api.Request) error { return r.notifySet(ctx, set, req) })
+	if errors.Is(err, api.ErrQueueNotExist) && r.listsAsOwner(ctx, record.Shard) {
+		return errNotAtOtherSite
+	}
 	return err
 }
 

@@ -71,8 +71,8 @@ func TestPublishIsRefusedIfOnlyTheLostSiteListsItsSubscription(t *testing.T) {
 				client.Subscription{Protocol: client.ToQueue, Endpoint: "inbox", FilterTags: []string{tag}})
 			require.NoError(t, err)
 		}
-		publish := func(tag string) error {
-			_, err := second.CMQ(1).Topic("events").Publish(ctx, tag, client.PublishOptions{Tags: []string{tag}})
+		publish := func(tags ...string) error {
+			_, err := second.CMQ(1).Topic("events").Publish(ctx, "m", client.PublishOptions{Tags: tags})
 			return err
 		}
 		nodetest.LinkSites(t, a, b)
@@ -89,16 +89,50 @@ func TestPublishIsRefusedIfOnlyTheLostSiteListsItsSubscription(t *testing.T) {
 		require.ErrorIs(t, publish("new"), client.ErrSiteDown)
 
 		b.MustSwitch(t, adminapi.SwitchChange{To: "site-2", Force: true, OperatorConfirmed: true}, b)
-		err = publish("new")
-		require.ErrorContains(t, err, "subscribe again")
-		require.Equal(t, client.NotStored, client.OutcomeOf(err))
+		for _, err := range []error{publish("old", "new"), publish("new")} {
+			require.ErrorContains(t, err, "has not arrived")
+			require.Equal(t, client.NotStored, client.OutcomeOf(err))
+		}
 		require.NoError(t, publish("old"))
-		subscribe(second.CMQ(1), "new")
-		require.NoError(t, publish("new"))
 
 		b.MustChangeLink(t, adminapi.LinkChange{Do: adminapi.Unlink, OperatorConfirmed: true})
+		subscribe(second.CMQ(1), "new")
+		nodetest.Await(t, func() bool { return publish("old", "new") == nil })
 		nodetest.Await(t, func() bool {
 			inbox, err := second.CMQ(1).Queue("inbox").Attributes(ctx)
+			return err == nil && inbox.ActiveMsgNum == 3
+		})
+	})
+}
+
+func TestNewSubscriptionIsNotReportedMissingWhileTheActiveSiteLags(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		first, second := nodetest.StartSites(t, 1)
+		ctx, a, sdk := nodetest.Context(t), first.Node(1), first.CMQ(1, client.WithRetries(0))
+		subscribe := func(name string) error {
+			_, err := sdk.Topic("events").Subscribe(ctx, name, client.Subscription{Protocol: client.ToQueue, Endpoint: "inbox"})
+			return err
+		}
+		_, err := sdk.CreateQueue(ctx, "inbox", client.Settings{})
+		require.NoError(t, err)
+		_, err = sdk.CreateTopic(ctx, "events", client.TopicSettings{})
+		require.NoError(t, err)
+		require.NoError(t, subscribe("old"))
+		pair := fixture.PartitionablePair{North: first, South: second, A: a, B: second.Node(1)}
+		pair.AwaitHealthy(t)
+		a.MustSwitch(t, adminapi.SwitchChange{To: "site-2", Only: []adminapi.Subject{{Name: "events", Topic: true}}}, a)
+
+		heal := nodetest.Lag(first.Machines(1), link.Metadata, time.Hour)
+		err = subscribe("new")
+		require.Error(t, err)
+		require.NotEqual(t, client.NotStored, client.OutcomeOf(err), "%v", err)
+
+		heal()
+		nodetest.Await(t, func() bool { return len(a.Meta.Table().Tasks()) == 0 })
+		_, err = sdk.Topic("events").Publish(ctx, "m", client.PublishOptions{})
+		require.NoError(t, err)
+		nodetest.Await(t, func() bool {
+			inbox, err := sdk.Queue("inbox").Attributes(ctx)
 			return err == nil && inbox.ActiveMsgNum == 2
 		})
 	})
