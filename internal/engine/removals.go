@@ -54,7 +54,7 @@ func (m *Machine) countRemovals() {
 // retirement would clear the alarm, or prevent it if the loss is what emptied the shard.
 func (m *Machine) MayRetire(id api.ShardID) bool {
 	_, recentlyLost := m.b.Discards(id, m.now)
-	return recentlyLost == 0 && m.b.Drained(id)
+	return recentlyLost == 0 && (m.b.Drained(id) || m.b.DrainedByAssignment(id))
 }
 
 // trafficOf returns the counters of a shard. If the set no longer serves the shard, they are not kept.

@@ -140,3 +140,33 @@ func (p *planner) leave(q *subject, targets []api.SetID) {
 }
 
 func nearlyFullReason(set api.SetID) string { return fmt.Sprintf("set %d is nearly full", set) }
+
+// maxGatheredShards is the number of shards above which a queue's empty shards stay on their sets. A site that has added
+// api.AddedPerSite shards can continue only on sets that have one.
+const maxGatheredShards = api.AddedPerSite / 2
+
+// moveEmptyShard takes the place of a retirement for a queue with an api.Assignment. Transfers need every shard of such a
+// queue. So an empty sealed shard moves to the set of an active shard, and the queue no longer depends on its old set.
+func (p *planner) moveEmptyShard(q *subject) {
+	if !q.Attributes.Assigned() || q.Placement.Pinned || len(q.Shards) > maxGatheredShards {
+		return
+	}
+	if p.relocating[q.ID] || len(p.relocating) >= maxSpaceMoves || slices.ContainsFunc(q.Shards, p.Table.OnLostSet) {
+		return
+	}
+	active := setsOf(q.ActiveShards())
+	from := slices.IndexFunc(q.Shards, func(s api.Shard) bool {
+		return !s.ID.IsSpare() && !slices.Contains(active, s.Set) && p.load(s).Drained
+	})
+	to := slices.IndexFunc(active, func(id api.SetID) bool { return p.sets[id] != nil && p.unhealthyReason(p.sets[id]) == "" })
+	if from < 0 || to < 0 {
+		return
+	}
+	ordinal := q.Shards[from].ID.Ordinal()
+	move := meta.Relocate{Way: api.Copying, Ordinal: ordinal, Sets: []api.SetID{active[to]}, Why: drainedReason(ordinal)}
+	p.add(q, move, p.cooldownReason(q, 0, abortCooldown))
+}
+
+func drainedReason(ordinal uint8) string {
+	return fmt.Sprintf("shard %d is sealed (it accepts no new messages) and is now empty", ordinal)
+}

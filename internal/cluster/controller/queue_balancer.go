@@ -82,6 +82,7 @@ func (s *QueueBalancer) Steps() []Step {
 		}
 		for _, q := range spread {
 			p.merge(&subject{Queue: q})
+			p.moveEmptyShard(&subject{Queue: q})
 		}
 	}
 	for _, q := range spread {
@@ -251,7 +252,7 @@ func (p *planner) retire(q *subject) {
 		load := p.load(shard)
 		unneeded := shard.Sealed && load.Drained && !q.KeepsShard(shard.ID)
 		if unneeded && !p.relocating[q.ID] && load.Epoch+p.retiredSince(q, load.Epoch) == q.Placement.Epoch() {
-			why := fmt.Sprintf("shard %d is sealed (it accepts no new messages) and is now empty", shard.ID.Ordinal())
+			why := drainedReason(shard.ID.Ordinal())
 			p.add(q, meta.Relocate{Way: api.Retiring, Ordinal: shard.ID.Ordinal(), Why: why}).Urgent = true
 			return
 		}

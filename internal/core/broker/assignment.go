@@ -25,6 +25,12 @@ func (b *Broker) Assigned(id api.ShardID) bool {
 	return s != nil && s.Assigned()
 }
 
+// DrainedByAssignment is Drained for a shard that is served here, and that its api.Assignment has sealed.
+func (b *Broker) DrainedByAssignment(id api.ShardID) bool {
+	s := b.shards[id]
+	return b.Assigned(id) && b.Serves(id) && !s.Attributes().Assignment.IsActive(id) && s.Empty(b.now(s, 0))
+}
+
 // refusesMessages returns the error with which a served shard refuses a call because of the layout of its queue.
 //
 // With an api.Assignment, only the owner of a source's key stores its transfers. Any shard stores sends, because the

@@ -1,12 +1,15 @@
 package backlog
 
 import (
+	"slices"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/node"
 	"github.com/opencmq/cmq/test/nodetest"
 	"github.com/opencmq/cmq/test/scenarios/fixture"
 )
@@ -32,6 +35,36 @@ func TestLinkedQueueFillsBothSitesThroughASwitchoverAndAFailover(t *testing.T) {
 		pair.A.MustSwitch(t, adminapi.SwitchChange{To: "site-1", Force: true, OperatorConfirmed: true}, pair.A)
 		b.Cluster = north
 		b.fillTo(80)
+		b.drain()
+	})
+}
+
+func TestTransfersDoNotNeedTheSetThatALinkedQueueHasLeft(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		fixedReplicas := func(o *node.Options) { o.Balance = false }
+		north, south := nodetest.StartSite(t, 1, 5, smallDisks, fixedReplicas), nodetest.StartSite(t, 2, 1)
+		nodetest.LinkSites(t, north.Node(1), south.Node(1))
+		b, table := &backlog{Cluster: north}, north.Node(1).Meta.Table
+		lost := []api.NodeID{4, 5} // set 0 keeps its majority
+		isLost := func(s api.Shard) bool {
+			replicas := table().Set(s.Set).Replicas
+			return slices.Contains(replicas, lost[0]) && slices.Contains(replicas, lost[1])
+		}
+		b.create("first", api.QueueSettings{})
+		b.create("second", api.QueueSettings{})
+		b.create("q", api.QueueSettings{})
+		require.True(t, isLost(b.shards("q")[0]))
+		b.send("q")
+		for _, m := range north.Machines(lost...) {
+			m.Disk.SetBudget(m.Disk.Used() + reserve/2)
+		}
+		nodetest.Await(t, func() bool { return len(b.shards("q")) == 2 })
+		b.drain()
+		<-time.After(15 * time.Second) // for the next load report
+
+		north.StopTogether(lost...)
+		b.transferTwo()
+		nodetest.Await(t, func() bool { return b.heldBy(b.shards("q")[1]) == 2 })
 		b.drain()
 	})
 }
