@@ -97,13 +97,17 @@ func (r *run) beforeStep(s step) {
 
 // use starts an application. The number decides its choices.
 func (r *run) use(args arguments) error {
+	return r.startApp(args[0], args.number(1), applications[args[0]])
+}
+
+func (r *run) startApp(kind string, choice int, program func(*app)) error {
 	table := r.sites[0].table()
 	if table == nil {
 		return errors.New("no node runs")
 	}
 	r.apps.started++
 	a := &app{
-		run: r, choice: rand.New(rand.NewPCG(uint64(args.number(1)), 0)), kind: args[0], home: r.machine("a1"),
+		run: r, choice: rand.New(rand.NewPCG(uint64(choice), 0)), kind: kind, home: r.machine("a1"),
 		prefix: fmt.Sprintf("app%d-", r.apps.started), control: r.admin(r.sites[0]), sets: table.DataSets(),
 	}
 	for _, m := range r.nodes() {
@@ -112,7 +116,7 @@ func (r *run) use(args arguments) error {
 	}
 	r.apps.running.Go(func() {
 		defer a.end()
-		applications[a.kind](a)
+		program(a)
 		r.count("checked: application "+a.kind, 1)
 	})
 	return nil

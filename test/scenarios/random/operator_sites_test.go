@@ -98,6 +98,9 @@ func (r *run) switchTo(a arguments, change adminapi.SwitchChange) error {
 		return err
 	}
 	r.active, r.activeSince = to, r.now()
+	if len(to.setsOf("q0")) > 1 {
+		r.count(fmt.Sprint("checked: switches of q0 with several shards, forced: ", change.Force), 1)
+	}
 	if change.Force {
 		r.forcedUntil = r.now()
 	}

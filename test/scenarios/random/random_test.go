@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -115,6 +116,21 @@ func TestGeneratedScriptsUseEveryStepAndCanBeReadBack(t *testing.T) {
 		}
 	}
 	require.Empty(t, unused)
+}
+
+func TestGeneratedScriptsReachTheLimitsOfABacklog(t *testing.T) {
+	var scripts []string
+	for seed := range uint64(1000) {
+		scripts = append(scripts, generate(mutantSeeds+1+seed).String())
+	}
+	for _, steps := range []string{
+		"await-leave", "nearly-fill-disk", "await-leave.*await-merge", "^sites.*split.*switch ", "^sites.*split.*failover",
+		"await-leave.*switch ", "await-leave.*failover", "fill-memory", "fill-memory.*switch ",
+	} {
+		others := slices.DeleteFunc(slices.Clone(scripts), regexp.MustCompile("(?s)"+steps).MatchString)
+		t.Logf("%4d  %s", len(scripts)-len(others), steps)
+		require.GreaterOrEqual(t, len(scripts)-len(others), 10, steps)
+	}
 }
 
 func TestInvalidScriptsAreRefused(t *testing.T) {

@@ -34,6 +34,8 @@ var verbs = map[string]verb{
 	"heal":        {run: (*run).heal},
 	"settle":      {run: (*run).settle},
 
+	"nearly-fill-disk": {params: "NODE", run: (*run).nearlyFillDisk},
+
 	// The operator.
 	"restart":       {params: "NODE", run: (*run).restart},
 	"encrypt":       {params: "NODE", run: (*run).encrypt},
@@ -46,6 +48,8 @@ var verbs = map[string]verb{
 	"replace-node":  {params: "NODE", run: (*run).replaceNode},
 	"await-copies":  {params: "SITE", run: (*run).awaitCopies},
 	"await-leave":   {params: "QUEUE NODE", run: (*run).awaitLeave},
+	"await-merge":   {params: "QUEUE NODE", run: (*run).awaitMerge},
+	"limit-memory":  {params: "NODE", run: (*run).limitMemory},
 	"replicas":      {params: "SITE 3|5", run: (*run).setReplicas},
 	"relocate":      {params: "QUEUE|TOPIC SITE move|split|merge", run: (*run).relocate},
 	"revoke":        {params: "KEY NODE", run: (*run).revoke},
@@ -77,6 +81,7 @@ var verbs = map[string]verb{
 	"filter":      {params: "TOPIC NODE red|blue", client: caller.filter},
 
 	// Applications.
-	"use":        {params: "APPLICATION COUNT", run: (*run).use},
-	"await-apps": {run: (*run).awaitApps},
+	"use":         {params: "APPLICATION COUNT", run: (*run).use},
+	"fill-memory": {params: "COUNT", run: (*run).fillMemory},
+	"await-apps":  {run: (*run).awaitApps},
 }
