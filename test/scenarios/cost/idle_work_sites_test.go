@@ -29,7 +29,9 @@ import (
 func workOfLinkedSites(t *testing.T, n int) map[string]uint64 {
 	// The watches of idle subscriptions are renewed after almost 6 and after 11 minutes.
 	const page, settle = 50, 7 * time.Minute
+	var rare rareWork
 	options := func(o *node.Options) {
+		rare.observe(o)
 		o.Limits, o.Logger = api.DefaultLimits(), slog.New(slog.DiscardHandler)
 		o.Limits.QueuesPerOwner, o.Limits.TopicsPerOwner = n, n
 	}
@@ -54,11 +56,11 @@ func workOfLinkedSites(t *testing.T, n int) map[string]uint64 {
 	nodetest.LinkSites(t, a, b)
 	<-time.After(settle)
 
-	work := map[string]uint64{"idle": recurringWork(t, n, 3, 60, func(int) {})}
-	work["idle, keys are in use"] = recurringWork(t, n, 3, 60, func(int) {
+	work := map[string]uint64{"idle": rare.recurringWork(t, n, 3, 60, func(int) {})}
+	work["idle, keys are in use"] = rare.recurringWork(t, n, 3, 60, func(int) {
 		require.NoError(t, cmp.Or(a.Meta.Change(ctx, &meta.RecordKeyUse{IDs: []string{last}}), b.Meta.Change(ctx, &meta.RecordKeyUse{IDs: []string{last}})))
 	})
-	work["a subscription changes every second"] = recurringWork(t, n, 4, 10, func(i int) {
+	work["a subscription changes every second"] = rare.recurringWork(t, n, 4, 10, func(i int) {
 		require.NoError(t, a.Router.SetSubscriptionAttributes(ctx, "1", last, "web", api.SubscriptionSettings{Rate: new(int64(100 + i))}))
 	})
 	for site, r := range map[string]nodetest.Calls{"active site": a.Calls(), "mirror": b.Calls()} {

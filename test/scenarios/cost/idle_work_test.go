@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"net/http"
 	"runtime"
-	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -32,32 +31,6 @@ func allocatedBy(f func()) uint64 {
 	f()
 	runtime.ReadMemStats(&after)
 	return after.TotalAlloc - before.TotalAlloc
-}
-
-// maxRareWork limits the bytes per resource of the work that does grow with the resources, in up to three minutes: a
-// snapshot of each set, and a renewal of each subscription's watch. Two sites need about half of it.
-const maxRareWork = 64 << 10
-
-// recurringWork measures several periods, each second of which begins with a change. It accounts for every byte: it
-// returns the work that each period has in the same second, and limits the rest with maxRareWork.
-func recurringWork(t *testing.T, resources, periods, seconds int, change func(i int)) (recurring uint64) {
-	samples, total := make([][]uint64, seconds), uint64(0)
-	for i := range periods * seconds {
-		work := allocatedBy(func() {
-			change(i)
-			<-time.After(time.Second)
-			synctest.Wait()
-		})
-		samples[i%seconds] = append(samples[i%seconds], work)
-		total += work
-	}
-	for _, second := range samples {
-		recurring += slices.Min(second)
-	}
-	rare := int(total-uint64(periods)*recurring) / resources
-	t.Logf("rare work: %d bytes for each of %d resources", rare, resources)
-	assert.LessOrEqual(t, rare, maxRareWork)
-	return recurring
 }
 
 func scrapeText(t *testing.T, c *nodetest.Cluster) string {
@@ -96,7 +69,8 @@ func numberedName(i int) string { return fmt.Sprintf("q%05d", i) }
 // workWithQueues returns the work of an idle node, and of one page of each list, with this many queues.
 func workWithQueues(t *testing.T, queues int) map[string]uint64 {
 	const page, settle, idle = 50, 21 * time.Minute, 10 * time.Minute
-	c := nodetest.Launch(t, 1, measured(t), func(o *node.Options) {
+	var rare rareWork
+	c := nodetest.Launch(t, 1, measured(t), rare.observe, func(o *node.Options) {
 		o.Limits, o.Logger, o.Monitor.MaxQueues = api.DefaultLimits(), slog.New(slog.DiscardHandler), 500
 		o.Limits.QueuesPerOwner = queues
 	})
@@ -154,7 +128,7 @@ func workWithQueues(t *testing.T, queues int) map[string]uint64 {
 
 	limitMessages(t, c.Node(1), 1_000_000)
 	<-time.After(time.Minute)
-	work["a message quota, and one queue in use"] = recurringWork(t, queues, 4, 10, func(int) {
+	work["a message quota, and one queue in use"] = rare.recurringWork(t, queues, 4, 10, func(int) {
 		require.NoError(t, send(last))
 	})
 	<-time.After(5 * time.Second)
