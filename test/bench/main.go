@@ -46,6 +46,7 @@ var subjects = map[string]func(o *options) error{
 	"pairs": pairs, "members": members, "spread": spread, "backup": backup, "memory": memoryLimit,
 	"sqs": sqsRates, "sqs-polls": sqsPolls, "sns": snsRates, "aws-costs": awsCosts, "idle": idle, "queues": manyQueues, "encryption": encryptionCost,
 	"groups-blocked": blockedGroup, "groups-backlog": groupBacklog, "groups-move": groupMove, "groups-rates": groupRates, "groups-fair": fairShare,
+	"availability": availability,
 }
 
 func main() {

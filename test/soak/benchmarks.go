@@ -93,6 +93,12 @@ var benchmarks = []soakTest{
 		needs: needs{disk: benchDisk(25)}, limit: 2 * time.Hour, steps: goRun("./test/bench members -messages 32000 -size 65536"),
 	},
 	{
+		name:  "availability-bench",
+		shows: "the share of sends that succeed during rolling restarts and leader kills, and the time to refill an empty node",
+		needs: needs{disk: benchDisk(16), quiet: true}, takes: "2 min", limit: 30 * time.Minute,
+		steps: goRun("./test/bench availability -messages 64000 -size 16384"),
+	},
+	{
 		name: "queues-bench", shows: "100,000 queues meet their goals for an idle cluster, sends, creation, lists, memory and a restart",
 		needs: needs{disk: benchDisk(12), quiet: true}, takes: "8 min", limit: 30 * time.Minute,
 		steps: goRun("./test/bench queues -settle 30s -seconds 120"),
