@@ -70,8 +70,8 @@ func testBoto3(protocol string) func(*testing.T, *cluster.Cluster, *shell, strin
 
 func testAWSCLI(t *testing.T, _ *cluster.Cluster, s *shell, _ string) {
 	t.Log(s.run("aws --version"))
-	readme := codeBlocks(t, "README.md", "First message", 1)
-	require.Equal(t, readme, codeBlocks(t, "README.zh-CN.md", "发送第一条消息", 1))
+	readme := codeBlocks(t, "README.md", "With the AWS CLI", 1)
+	require.Equal(t, readme, codeBlocks(t, "README.zh-CN.md", "使用 AWS CLI", 1))
 	require.Equal(t, "hello", s.run(readme[0]))
 	s.run(`aws --endpoint-url "$AWS_ENDPOINT_URL" sqs delete-queue --queue-url first`)
 

@@ -18,14 +18,17 @@ import (
 
 const guidePages = "../../docs/guides"
 
-// TestGuides types the commands of each guide and quick start on a separate node, and compares what they print.
+// TestGuides types the commands of each guide, README and quick start on a separate node, and compares what they print.
 func TestGuides(t *testing.T) {
 	t.Parallel()
 	pages, err := filepath.Glob(filepath.Join(guidePages, "*.md"))
 	require.NoError(t, err)
 	require.NotEmpty(t, pages)
 	binary := build(t)
-	for _, name := range append(pages, "../../docs/quick-start.md", "../../docs/zh-CN/quick-start.md") {
+	for _, name := range []string{"README.md", "README.zh-CN.md", "docs/quick-start.md", "docs/zh-CN/quick-start.md"} {
+		pages = append(pages, filepath.Join("../..", name))
+	}
+	for _, name := range pages {
 		data, err := os.ReadFile(name)
 		require.NoError(t, err)
 		if !strings.Contains(string(data), "```console\n") {
