@@ -19,7 +19,6 @@ import (
 const (
 	probeQueue    = "probes"
 	probeInterval = 10 * time.Millisecond // between the sends of each retry policy
-	faultsOfKind  = 9                     // three rolling restarts of three nodes, and as many kills
 	downtime      = 2 * time.Second       // longer than an election, so that a killed leader is really replaced
 	uptime        = 2 * time.Second       // before each fault
 )
@@ -51,7 +50,10 @@ func availability(o *options) error {
 	if err := mustQueue(c.client, probeQueue, plainSettings()); err != nil {
 		return err
 	}
-	p := &prober{cluster: c, report: &o.report, ledger: testcluster.NewLedger()}
+	if o.faults <= 0 {
+		return repairTime(o, c)
+	}
+	p := &prober{cluster: c, faults: o.faults, report: &o.report, ledger: testcluster.NewLedger()}
 	if err := p.during("graceful restarts", c.stopInTurn); err != nil {
 		return err
 	}
@@ -64,6 +66,7 @@ func availability(o *options) error {
 // prober sends messages during faults, and records them in a ledger.
 type prober struct {
 	cluster  *cluster
+	faults   int // of each kind
 	report   *report
 	ledger   *testcluster.Ledger
 	numbered atomic.Int64 // makes the keys of the messages unique
@@ -81,13 +84,13 @@ func (p *prober) during(name string, fault func(round int) (*process, error)) er
 			return err
 		}
 		senders.Go(func() {
-			p.report.figure("%d %s, %s: %s", faultsOfKind, name, policy.name, p.sendSteadily(ctx, clients, policy))
+			p.report.figure("%d %s, %s: %s", p.faults, name, policy.name, p.sendSteadily(ctx, clients, policy))
 			for _, cl := range clients {
 				cl.Close()
 			}
 		})
 	}
-	for round := range faultsOfKind {
+	for round := range p.faults {
 		pause(ctx, uptime)
 		node, err := fault(round)
 		if err != nil {

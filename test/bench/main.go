@@ -23,6 +23,7 @@ type options struct {
 	messages int
 	size     int
 	fanOut   int
+	faults   int
 	groups   int
 	drain    int
 	rate     int
@@ -73,6 +74,7 @@ func run(args []string) error {
 	f.IntVar(&o.messages, "messages", 1_000_000, "messages")
 	f.IntVar(&o.size, "size", 1024, "bytes of a message")
 	f.IntVar(&o.fanOut, "fan-out", 10, "queues that subscribe to each topic of sns")
+	f.IntVar(&o.faults, "faults", 9, "for availability, the restarts and the kills; 0 measures only the repair")
 	f.IntVar(&o.groups, "groups", 1_000_000, "message groups")
 	f.StringVar(&o.queues, "queues", "1000,100000", "for queues, the numbers of queues; the goals compare the last with the first")
 	f.Int64Var(&o.memoryMB, "memory-mb", 4000, "for queues, the resident memory of all nodes at which the measurement is given up")
