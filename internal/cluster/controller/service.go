@@ -46,7 +46,7 @@ type Meta struct {
 	// A round is one query to the leader. It serves all Sync calls that began before it.
 	rounds  atomic.Uint64 // the number of the round that began last
 	syncing ctxMutex      // held during a round; guards the fields below
-	synced  uint64        // the last round that its caller did not give up
+	synced  uint64        // the last round that was not cancelled and did not time out
 	syncErr error         // the result of that round
 }
 
@@ -76,7 +76,7 @@ func NewMeta(cfg MetaConfig) *Meta {
 // Sync returns when Table includes every change that was acknowledged before the call. Concurrent calls share one query to the
 // leader.
 func (m *Meta) Sync(ctx context.Context) error {
-	tooEarly := m.rounds.Load()
+	tooEarly := m.rounds.Load() // this round began before the call, so it may miss an acknowledged change
 	if err := m.syncing.lock(ctx); err != nil {
 		return err
 	}

@@ -365,6 +365,28 @@ func TestSyncRetriesWhenSharedQueryIsCancelled(t *testing.T) {
 	})
 }
 
+func TestSyncSurvivesCancellationOfARunningQuery(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := &blockingLeader{open: make(chan struct{})}
+		m := NewMeta(MetaConfig{MetadataCache: NewMetadataCache(), Do: g.do, Replica: func() bool { return true }})
+		cancellable, cancel := context.WithCancel(t.Context())
+		results := make([]error, 3)
+		var wg sync.WaitGroup
+		for i, ctx := range []context.Context{t.Context(), cancellable, t.Context()} {
+			wg.Go(func() { results[i] = m.Sync(ctx) })
+			synctest.Wait()
+		}
+		g.open <- struct{}{}
+		synctest.Wait() // the second caller has sent a query, which the third shares
+		cancel()
+		synctest.Wait()
+		close(g.open)
+		wg.Wait()
+		require.Equal(t, []error{nil, context.Canceled, nil}, results)
+		require.Equal(t, int32(3), g.asked.Load(), "the third caller sends its own query")
+	})
+}
+
 func TestMetadataCacheKeepsTheNewest(t *testing.T) {
 	state := meta.New()
 	old := state.Table()
