@@ -43,7 +43,7 @@ func (w *Watcher) FollowPeers(ctx context.Context) {
 	}
 }
 
-// catchUp fetches metadata from set 0 while its news is fresh, and otherwise from a peer.
+// catchUp fetches metadata from set 0 if its leader was heard recently. Otherwise, or if that fails, it asks a peer.
 func (w *Watcher) catchUp(ctx context.Context) error {
 	if w.cfg.Copy.FromFormerCluster() {
 		return w.adoptRecoveredMetadata(ctx)

@@ -43,7 +43,7 @@ type callers struct {
 	byID map[api.NodeID]caller
 
 	added         chan struct{}            // capacity 1; signals a new caller
-	secondCluster health.Condition[string] // advice, if this node has created a cluster although it belongs to that of the callers
+	secondCluster health.Condition[string] // see Member.SecondCluster
 }
 
 type caller struct {

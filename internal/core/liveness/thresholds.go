@@ -38,5 +38,5 @@ const (
 	AbsentAfter = time.Minute
 )
 
-// MissedReports is for how many intervals this node must have listened in vain before another has stopped reporting.
+// MissedReports is how many monitoring intervals this node waits for the metrics of a node before that node is down.
 const MissedReports = 2

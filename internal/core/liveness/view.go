@@ -40,7 +40,7 @@ type Set struct {
 	NoQuorum   bool          // the local replica cannot commit: its majority has failed, or does not answer directly
 	Exited     bool          // the processes of a majority have ended
 	Failed     []api.NodeID  // the replicas that are out of reach, hung or without data; ascending
-	Minority   bool          // the other replicas are no majority
+	Minority   bool          // the replicas that have not failed are fewer than a majority
 
 	Leader        api.NodeID // the node that has answered the latest probe; 0 if none has, or none is needed
 	Leaderless    bool       // the leader is in doubt, and no node has answered
@@ -88,8 +88,8 @@ func (v *View) JustReturned(id api.SetID, now time.Duration) bool {
 	return v.Sets[id].ReachedFor < AwayAfter || now-v.At >= AwayAfter
 }
 
-// StoppedReporting reports whether a node is dead or stuck, given that its periodic report is missing. A stuck node
-// may still answer pings. heardAt is the value of Listened when its last report arrived.
+// StoppedReporting reports whether a node whose metrics have expired is down; see rule 7 of DESIGN.md.
+// heardAt is the value of Listened when its metrics last arrived, and interval is how often they are due.
 func (v *View) StoppedReporting(heardAt, interval time.Duration) bool {
 	return v.Listened-heardAt >= MissedReports*interval
 }
@@ -122,7 +122,7 @@ func LacksMajority(replicas []api.NodeID, fails func(api.NodeID) bool) bool {
 	return failed > 0 && 2*failed >= len(replicas)
 }
 
-// Reported returns a peer with the silence that a node's status gives, in milliseconds. nil is no silence.
+// Reported converts the milliseconds of silence in another node's status to a Peer. A nil value counts as 0.
 func Reported(quiet *int64) (p Peer) {
 	if quiet != nil {
 		p.Silence = time.Duration(*quiet) * time.Millisecond
