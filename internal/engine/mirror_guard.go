@@ -207,12 +207,12 @@ func (h *guardedReply) Fail() {
 	h.done.onResult(nil, api.ErrUnknownOutcome)
 }
 
-// requireListedSubscription refuses the publish that was just measured if a message would go to a subscription
-// whose record has not arrived. This site cannot deliver that copy, and an unlink would drop it.
+// requireListedSubscription refuses the publish that was just measured if a message would go only to subscriptions
+// whose records have not arrived. This site cannot deliver such a message, and an unlink would drop it.
 func (m *Machine) requireListedSubscription() *api.Error {
-	if m.cfg.ListedOnlyAtOtherSite == nil || !m.b.MatchedAny(m.cfg.ListedOnlyAtOtherSite) {
+	if m.cfg.ListedOnlyAtOtherSite == nil || !m.b.MatchedOnly(m.cfg.ListedOnlyAtOtherSite) {
 		return nil
 	}
 	return api.ErrSiteDown.Variant("site_unavailable", api.Phrasef(
-		"a matching subscription has not arrived from the other site; try again, or unlink that site if it is lost for good"))
+		"the matching subscription has not arrived from the other site; try again, or subscribe again if that site is lost"))
 }

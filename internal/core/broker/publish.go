@@ -152,11 +152,15 @@ func (b *Broker) MeasurePublish(id api.ShardID, c *api.Publish) (steps int, refu
 	return steps + budget.Steps() + shares*StepsPerShare, budget.Err()
 }
 
-// MatchedAny reports whether is(id) holds for a subscription that a message has matched. It describes the publish of the
-// MeasurePublish that must directly precede it.
-func (b *Broker) MatchedAny(is func(api.ShardID) bool) bool {
-	for i := range b.shares {
-		if is(b.shares[i].id) {
+// MatchedOnly reports whether some message matched subscriptions, and is(id) holds for all of them. It describes the
+// publish of the MeasurePublish that must directly precede it.
+func (b *Broker) MatchedOnly(is func(api.ShardID) bool) bool {
+	for rest := b.shares; len(rest) > 0; {
+		only := true
+		for slot := rest[0].first; len(rest) > 0 && rest[0].first == slot; rest = rest[1:] {
+			only = only && is(rest[0].id)
+		}
+		if only {
 			return true
 		}
 	}

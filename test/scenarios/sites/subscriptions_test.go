@@ -89,15 +89,15 @@ func TestPublishIsRefusedIfOnlyTheLostSiteListsItsSubscription(t *testing.T) {
 		require.ErrorIs(t, publish("new"), client.ErrSiteDown)
 
 		b.MustSwitch(t, adminapi.SwitchChange{To: "site-2", Force: true, OperatorConfirmed: true}, b)
-		for _, err := range []error{publish("old", "new"), publish("new")} {
-			require.ErrorContains(t, err, "has not arrived")
-			require.Equal(t, client.NotStored, client.OutcomeOf(err))
-		}
+		err = publish("new")
+		require.ErrorContains(t, err, "subscribe again")
+		require.Equal(t, client.NotStored, client.OutcomeOf(err))
 		require.NoError(t, publish("old"))
+		require.NoError(t, publish("old", "new"), "the listed subscription does not wait for the lost site")
+		subscribe(second.CMQ(1), "new")
+		require.NoError(t, publish("new"))
 
 		b.MustChangeLink(t, adminapi.LinkChange{Do: adminapi.Unlink, OperatorConfirmed: true})
-		subscribe(second.CMQ(1), "new")
-		nodetest.Await(t, func() bool { return publish("old", "new") == nil })
 		nodetest.Await(t, func() bool {
 			inbox, err := second.CMQ(1).Queue("inbox").Attributes(ctx)
 			return err == nil && inbox.ActiveMsgNum == 3
