@@ -17,19 +17,9 @@ var benchmarks = []soakTest{
 		needs: needs{disk: benchDisk(13), quiet: true}, limit: 15 * time.Minute, steps: goRun("./test/bench encryption -messages 750000"),
 	},
 	{
-		name: "bench-peers", shows: "rates and latencies of cmq, RabbitMQ, NATS and a program that only logs, all on this machine",
-		needs: peerNeeds(20),
-		takes: "45 min", steps: []step{command{"test/bench/peers/scripts/run-all.sh"}},
-	},
-	{
-		name: "bench-workers", shows: "rates of one worker and of single messages over HTTP, and the p99 of sends, beside RabbitMQ, NATS and the goals",
-		needs: peerNeeds(10),
-		takes: "20 min", steps: []step{command{"test/bench/peers/scripts/workers.sh"}},
-	},
-	{
-		name: "bench-speed", shows: "the figures and the chart of docs/speed.md, beside RabbitMQ 4; OLD adds an older program",
-		needs: peerNeeds(10),
-		takes: "15 min", steps: []step{command{"test/bench/peers/scripts/speed.sh"}},
+		name: "bench-speed", shows: "writes the tables and the chart of docs/speed.md, beside RabbitMQ, RocketMQ and Kafka",
+		needs: peerNeeds(40),
+		limit: 3 * time.Hour, steps: []step{command{"test/bench/peers/scripts/speed.sh"}},
 	},
 	{
 		name: "bench-counts", shows: "frames, syncs, system calls and thread switches for one message; OLD adds an older program",

@@ -81,11 +81,12 @@ var (
 	countPrograms = []program{curl, {name: "perf", debian: "linux-perf"}, {name: "objdump", debian: "binutils"}}
 )
 
-// peerNeeds returns the requirements of a comparison with RabbitMQ.
+// peerNeeds returns the requirements of a comparison with other queues.
 func peerNeeds(gigabytes float64) needs {
 	installer := micromamba
 	installer.unless = "RABBITMQ"
-	return needs{programs: []program{curl, installer}, disk: disk{gigabytes: gigabytes, dirFrom: "RUN"}, quiet: true}
+	programs := []program{curl, installer, javac, maven, {name: "ip", debian: "iproute2"}, {name: "unshare", debian: "util-linux"}}
+	return needs{programs: programs, disk: disk{gigabytes: gigabytes, dirFrom: "RUN"}, quiet: true}
 }
 
 // debianFile is a file that shows that a Debian package without programs is installed.

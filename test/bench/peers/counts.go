@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/opencmq/cmq/internal/cli/bench/load"
 	"github.com/opencmq/cmq/test/bench/harness"
 )
 
@@ -59,7 +60,12 @@ var probeCounters = []counter{
 func (b *bench) counts() {
 	for _, c := range countCases {
 		r := Result{Peer: b.name, Work: c.title, Rep: b.rep, Counts: map[string]float64{}}
-		run, stop := b.startSteady(steadyLoad{c.queues, countRate}, c.place, 0)
+		all := clients{Spec: load.Spec{Size: bodySize}}
+		peer := &steady{driver: steadySQS{b.nodes}, workload: everyday(c.queues, countRate), place: c.place}
+		check(peer.Setup())
+		check(peer.Produce(&all, peer.outstanding))
+		check(peer.Consume(&all, peer.outstanding))
+		run, stop := all.start()
 		time.Sleep(b.warm)
 		run.Take()
 		check(b.count(kernelCounters, b.dur, r.Counts))

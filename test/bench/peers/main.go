@@ -14,9 +14,13 @@ import (
 )
 
 const usage = `usage: bench COMMAND [flags]
-  measure: suite, workers, latency, overload, counts, scaling
-  report:  table, workers-table, counts-table, scaling-table
-  prepare: memory, naive-node, scaling-queues, workers-rows`
+  measure: speed, latency, overload, counts, scaling
+  report:  counts-table, scaling-table
+  prepare: memory, naive-node, scaling-queues`
+
+// generatorGCPercent is high because the generator has a small heap and allocates a lot. With the default, the garbage
+// collector would run constantly, and take processor time from the nodes on the same machine.
+const generatorGCPercent = 400
 
 func main() {
 	if len(os.Args) < 2 {
@@ -27,17 +31,13 @@ func main() {
 		naiveMain(args)
 	case "memory":
 		memoryMain(args)
-	case "table":
-		tableMain(args, suiteTable)
+	case "speed":
+		speedMain(args)
 	case "counts-table":
 		tableMain(args, countsTable)
 	case "scaling-table":
 		tableMain(args, scalingTable)
-	case "workers-rows":
-		printRowNames(strings.Join(args, " "))
-	case "workers-table":
-		workersTableMain(args)
-	case "suite", "workers", "latency", "overload", "counts", "scaling-queues", "scaling":
+	case "latency", "overload", "counts", "scaling-queues", "scaling":
 		measureMain(command, args)
 	default:
 		fatal(usage)
@@ -45,38 +45,26 @@ func main() {
 }
 
 func measureMain(command string, args []string) {
-	// The generator has a small heap and allocates a lot. With the default setting the garbage collector would run constantly and
-	// take processor time from the nodes on the same machine. The setting applies to the clients of all systems alike.
-	debug.SetGCPercent(400)
+	debug.SetGCPercent(generatorGCPercent)
 	var b bench
 	fs := flag.NewFlagSet(command, flag.ExitOnError)
-	fs.StringVar(&b.name, "name", "", "name of the system in the results")
+	fs.StringVar(&b.name, "name", cmq, "the system")
 	fs.StringVar(&b.out, "out", "results.jsonl", "results file, appended to")
 	fs.IntVar(&b.rep, "rep", 1, "number of the repetition")
-	fs.IntVar(&b.size, "size", 1024, "bytes of a body")
 	fs.DurationVar(&b.dur, "dur", 15*time.Second, "measured time of a run")
 	fs.DurationVar(&b.warm, "warm", 2*time.Second, "warm-up before it")
-	fs.Int64Var(&b.backlog, "backlog", 200_000, "messages in the queue before a consume run of 15 s; shorter runs and single consumers get fewer")
-	peer := fs.String("peer", "", "the system and its client; see openPeer")
-	addrs := fs.String("addrs", "", "client addresses, separated by commas, node 1 first")
 	pidDir := fs.String("piddir", "", "directory with the *.pid files of the nodes")
-	outstanding := fs.String("outstanding", "1,64,1000", "suite: messages in flight")
-	prime := fs.Int64("prime", 0, "suite: messages to send before anything is measured")
-	rows := fs.String("rows", "", "workers: names of the rows (default: all)")
 	long := fs.Duration("long", time.Minute, "overload: how long it lasts")
 	window := fs.Int("window", 4096, "overload: maximum number of outstanding messages")
 	clientsPerNode := fs.Int("clients", 100, "scaling: clients at each node")
 	share := fs.Float64("share", 100, "scaling: the limit of each node, in per cent of a processor")
 	fs.Parse(args)
-	b.addrs, b.pids = strings.Split(*addrs, ","), pidsIn(*pidDir)
-	var err error
-	b.peer, err = openPeer(*peer, b.addrs)
+	named, err := selectSystems(b.name)
 	check(err)
+	b.pids = pidsIn(*pidDir)
+	b.nodes = named[0].nodes(len(b.pids))
+	b.peer = openPeer(b.name, b.nodes, workload{})
 	switch command {
-	case "suite":
-		b.suite(*outstanding, *prime)
-	case "workers":
-		b.workers(*rows)
 	case "latency":
 		b.latency()
 	case "overload":

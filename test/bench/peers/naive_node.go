@@ -20,18 +20,15 @@ import (
 // The peer naive gives an upper bound for replicated queues: it has no election, no recovery and no indexes. The leader collects the
 // requests that arrive while the previous batch is being written. It appends them to its log with one write and fdatasync, while two
 // followers do the same, and responds when it and one follower have the batch. Receives are served from memory; an ack is 8 bytes in
-// the same log.
+// the same log. Producers use HTTP (naive_http.go) or frames, and consumers use HTTP.
 //
 // Frames in both directions: u32 length, u8 kind, payload.
 const (
 	kPut  = 1 // u64 request, body      -> kDone: u64 request …
-	kAck  = 2 // u64 request, u64 id …  -> kDone
-	kGet  = 3 // u32 max                -> kMsgs: (u64 id, u32 length, body) …
-	kDone = 4
-	kMsgs = 5
-	kLog  = 6 // leader to follower: a batch of the log -> kDone (empty)
-	kLen  = 7 // -> kLen: u64
-	kZero = 8 // forget everything -> kLen
+	kAck  = 2 // u64 request, u64 id; only in the log
+	kDone = 3
+	kLog  = 4 // leader to follower: a batch of the log -> kDone (empty)
+	kZero = 5 // forget everything -> kDone (empty)
 )
 
 func readFrame(r *bufio.Reader) (kind byte, p []byte, err error) {
@@ -67,9 +64,8 @@ type naiveOp struct {
 
 type naiveConn struct {
 	net.Conn
-	mu   sync.Mutex
-	want int // number of messages that the waiting receive asks for
-	out  []byte
+	mu  sync.Mutex
+	out []byte // the response to the waiting HTTP request; nil on a connection with frames
 }
 
 type naiveMsg struct {
@@ -163,12 +159,16 @@ func (n *naiveNode) commitLoop() {
 		for len(n.ready) > 0 && len(n.waiting) > 0 {
 			c := n.waiting[0]
 			n.waiting = n.waiting[1:]
-			c.out = n.take(c.want)
+			c.out = n.take()
 			wake = append(wake, c)
 		}
 		n.mu.Unlock()
 		for c, ids := range conns {
-			c.write(frame(nil, kDone, ids))
+			if c.out != nil {
+				c.write(c.out)
+			} else {
+				c.write(frame(nil, kDone, ids))
+			}
 		}
 		for _, c := range wake {
 			c.write(c.out)
@@ -180,20 +180,6 @@ func (c *naiveConn) write(b []byte) {
 	c.mu.Lock()
 	c.Write(b)
 	c.mu.Unlock()
-}
-
-// take builds the response to a receive. The caller holds n.mu.
-func (n *naiveNode) take(max int) []byte {
-	k := min(max, len(n.ready))
-	var p []byte
-	for _, m := range n.ready[:k] {
-		n.held[m.id] = m.body
-		p = binary.LittleEndian.AppendUint64(p, m.id)
-		p = binary.LittleEndian.AppendUint32(p, uint32(len(m.body)))
-		p = append(p, m.body...)
-	}
-	n.ready = n.ready[k:]
-	return frame(make([]byte, 0, len(p)+5), kMsgs, p)
 }
 
 // followers starts a goroutine for each follower, which sends it the batches in order. The first follower to acknowledge a batch
@@ -252,33 +238,16 @@ func (n *naiveNode) serve(nc net.Conn) {
 			return
 		}
 		switch kind {
-		case kPut, kAck:
+		case kPut:
 			n.propose(naiveOp{c, kind, p})
-		case kGet:
-			n.mu.Lock()
-			var out []byte
-			want := int(binary.LittleEndian.Uint32(p))
-			if len(n.ready) > 0 {
-				out = n.take(want)
-			} else {
-				c.want = want
-				n.waiting = append(n.waiting, c)
-			}
-			n.mu.Unlock()
-			if out != nil {
-				c.write(out)
-			}
 		case kLog:
 			n.append(p)
 			c.write(frame(nil, kDone))
-		case kLen, kZero:
+		case kZero:
 			n.mu.Lock()
-			if kind == kZero {
-				n.ready, n.held, n.waiting = nil, map[uint64][]byte{}, nil
-			}
-			l := len(n.ready) + len(n.held)
+			n.ready, n.held, n.waiting = nil, map[uint64][]byte{}, nil
 			n.mu.Unlock()
-			c.write(frame(nil, kLen, u64(uint64(l))))
+			c.write(frame(nil, kDone))
 		}
 	}
 }
@@ -287,6 +256,8 @@ func (n *naiveNode) serve(nc net.Conn) {
 func naiveMain(args []string) {
 	fs := flag.NewFlagSet("naive-node", flag.ExitOnError)
 	listen := fs.String("listen", "127.0.0.1:7001", "address")
+	http := fs.String("http", "127.0.0.1:7002", "address for HTTP")
+	leader := fs.String("leader", "", "the leader's address for HTTP, to which a follower forwards requests")
 	dir := fs.String("dir", ".", "folder of the log")
 	follow := fs.String("followers", "", "addresses of the followers; makes this node the leader")
 	fs.Parse(args)
@@ -296,15 +267,20 @@ func naiveMain(args []string) {
 		n.followers(strings.Split(*follow, ","))
 	}
 	go n.commitLoop()
-	l, err := net.Listen("tcp", *listen)
-	if err != nil {
-		log.Fatal(err)
+	serveHTTP := n.serveHTTP
+	if *leader != "" {
+		serveHTTP = func(c net.Conn) { forward(c, *leader) }
 	}
+	go acceptAll(*http, serveHTTP)
+	acceptAll(*listen, n.serve)
+}
+
+func acceptAll(addr string, serve func(net.Conn)) {
+	l, err := net.Listen("tcp", addr)
+	check(err)
 	for {
 		c, err := l.Accept()
-		if err != nil {
-			log.Fatal(err)
-		}
-		go n.serve(c)
+		check(err)
+		go serve(c)
 	}
 }

@@ -1,8 +1,7 @@
 package main
 
 import (
-	"context"
-	"net/url"
+	"time"
 
 	"github.com/opencmq/cmq/internal/cli/bench/load"
 	"github.com/opencmq/cmq/test/bench/rawhttp"
@@ -10,96 +9,108 @@ import (
 
 const (
 	fifoGroups = 10_000
-	// maxSignedRate limits the publishes a second with signed envelopes. Publishers are much faster than signing, and would only fill the topic.
-	maxSignedRate = 2000
+	topicName  = "fan-out"
 )
 
-// fanOutQueues are the queues that subscribe to the topic of the workload "fan-out".
+// fanOutQueues are the queues that subscribe to the topic.
 var fanOutQueues = []string{queueName, queueName + "2", queueName + "3"}
 
-// cmqSQSBatch uses SQS with full batches and long polls.
+// dialLeader opens HTTP connections to the leader's node. They do not reconnect.
+func (n nodes) dialLeader(c *clients, r routed, conns int, use func(*rawhttp.Conn)) error {
+	host, err := n.leaderOf(r)
+	if err != nil {
+		return err
+	}
+	for range conns {
+		conn, err := n.dialHTTP(host)
+		if err != nil {
+			return err
+		}
+		c.onClose(conn.Close)
+		use(conn)
+	}
+	return nil
+}
+
+// cmqSQS uses SQS, with a connection for each outstanding message.
+type cmqSQS struct{ cmqQueue }
+
+func (p cmqSQS) dial(c *clients, conns int, use func(*rawhttp.Conn)) error {
+	return p.dialLeader(c, p.admin.Queue(p.name), conns, use)
+}
+
+func (p cmqSQS) Produce(c *clients, outstanding int) error {
+	return p.dial(c, outstanding, func(conn *rawhttp.Conn) {
+		c.Producers = append(c.Producers, conn.Producer(rawhttp.SQSQueue(conn.Host, p.name, accessKey)))
+	})
+}
+
+func (p cmqSQS) Consume(c *clients, outstanding int) error {
+	return p.dial(c, outstanding, func(conn *rawhttp.Conn) {
+		c.Consumers = append(c.Consumers, conn.Consumer(rawhttp.SQSQueue(conn.Host, p.name, accessKey), time.Second))
+	})
+}
+
+// cmqSQSBatch uses SQS with full batches and long polls. It needs a new cluster.
 type cmqSQSBatch struct {
 	cmqSQS
 	groups int // of a FIFO queue; 0 for a standard queue
 }
 
 func (p cmqSQSBatch) Setup() error {
-	if err := p.named(queueName).Setup(); err != nil || p.groups == 0 {
-		return err
+	if p.groups == 0 {
+		return p.cmqSQS.Setup()
 	}
-	conn, err := rawhttp.Dial(p.addrs[0])
+	conn, err := p.dialHTTP(p.addrs[0])
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
-	if err := conn.SQSBatches(p.name, p.groups, accessKey).CreateFIFOQueue(); err != nil {
-		return err
-	}
-	return p.admin.Queue(p.name).Clear(context.Background())
-}
-
-// named returns the client of another queue.
-func (p cmqSQS) named(name string) cmqSQS {
-	p.name = name
-	return p
+	return conn.SQSBatches(p.name, p.groups, accessKey).CreateFIFOQueue()
 }
 
 func (p cmqSQSBatch) Produce(c *clients, outstanding int) error {
 	c.Batch = rawhttp.SQSBatch
-	return p.dial(c, outstanding/rawhttp.SQSBatch, func(conn *rawhttp.Conn, _ rawhttp.Queue) {
+	return p.dial(c, outstanding/rawhttp.SQSBatch, func(conn *rawhttp.Conn) {
 		c.Producers = append(c.Producers, load.SendFunc(conn.SQSBatches(p.name, p.groups, accessKey).Send))
 	})
 }
 
 func (p cmqSQSBatch) Consume(c *clients, outstanding int) error {
-	return p.dial(c, outstanding/rawhttp.SQSBatch, func(conn *rawhttp.Conn, _ rawhttp.Queue) {
+	return p.dial(c, outstanding/rawhttp.SQSBatch, func(conn *rawhttp.Conn) {
 		c.Consumers = append(c.Consumers, conn.SQSBatches(p.name, p.groups, accessKey))
 	})
 }
 
-// cmqSNS publishes single messages to an SNS topic, and consumes fanOutQueues in batches.
+// cmqSNS publishes single messages to an SNS topic, and consumes fanOutQueues in batches. It needs a new cluster.
 type cmqSNS struct {
-	cmqSQS
+	cmqQueue
 	raw bool
 	arn string // Setup sets it
 }
 
-// Setup first deletes the topic of an earlier row, whose remaining deliveries would count in this row.
 func (p *cmqSNS) Setup() error {
-	const topic = "fan-out"
-	conn, err := rawhttp.Dial(p.addrs[0])
+	if err := p.createFanOutQueues(); err != nil {
+		return err
+	}
+	conn, err := p.dialHTTP(p.addrs[0])
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
-	earlier, err := conn.CreateSNSTopic(topic, nil, false, accessKey) // returns the topic if it exists
-	if err != nil {
-		return err
-	}
-	if err := conn.RoundTrip(rawhttp.SNSTopic(conn.Host, "", accessKey).Request("DeleteTopic", "&TopicArn=", url.QueryEscape(earlier))); err != nil {
-		return err
-	}
-	for _, name := range fanOutQueues {
-		if err := p.named(name).Setup(); err != nil {
-			return err
-		}
-	}
-	p.arn, err = conn.CreateSNSTopic(topic, fanOutQueues, p.raw, accessKey)
+	p.arn, err = conn.CreateSNSTopic(topicName, fanOutQueues, p.raw, accessKey)
 	return err
 }
 
 func (p *cmqSNS) Produce(c *clients, outstanding int) error {
-	if !p.raw {
-		c.Rate, c.AtMost = maxSignedRate, true
-	}
-	return p.dial(c, outstanding, func(conn *rawhttp.Conn, _ rawhttp.Queue) {
+	return p.dialLeader(c, p.admin.Topic(topicName), outstanding, func(conn *rawhttp.Conn) {
 		c.Producers = append(c.Producers, conn.Producer(rawhttp.SNSTopic(conn.Host, p.arn, accessKey)))
 	})
 }
 
 func (p *cmqSNS) Consume(c *clients, outstanding int) error {
 	for _, name := range fanOutQueues {
-		if err := (cmqSQSBatch{cmqSQS: p.named(name)}).Consume(c, outstanding); err != nil {
+		if err := (cmqSQSBatch{cmqSQS: cmqSQS{p.named(name)}}).Consume(c, outstanding); err != nil {
 			return err
 		}
 	}

@@ -1,10 +1,8 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/opencmq/cmq/client"
@@ -13,53 +11,63 @@ import (
 	"github.com/opencmq/cmq/test/bench/rawhttp"
 )
 
-// httpConns is the number of HTTP connections on each side. Each has one request at a time.
-const httpConns = 64
-
-var (
-	accessKey = rawhttp.Key{ID: "AKIDbench", Secret: "bench-secret-key"}
-	errNoSQS  = errors.New("this version of cmq does not have the SQS protocol")
-)
+var accessKey = rawhttp.Key{ID: "AKIDbench", Secret: "bench-secret-key"}
 
 // cmqQueue creates and inspects the queue for all kinds of cmq clients.
 type cmqQueue struct {
-	addrs []string
+	nodes
 	admin *client.Client
 	name  string
 }
 
-// newCMQ returns cmq with one of these clients:
-//
-//	cmq             the SDK's asynchronous calls over TCP, with one message in a request
-//	cmq-worker      the same producers, and the SDK's Consumer
-//	cmq-batch       the SDK over TCP, with batches of 16
-//	cmq-http        the SDK over HTTP, with one message in a request
-//	cmq-http-batch  the SDK over HTTP, with batches of up to 16
-//	cmq-sqs         package rawhttp over the JSON protocol of SQS, with one message in a request
-//	cmq-sqs-batch   the same with batches of 10
-//	cmq-sqs-fifo    the same with batches of 10, and a FIFO queue
-//	cmq-sns-raw     package rawhttp with an SNS topic that delivers to fanOutQueues
-//	cmq-sns         the same with signed envelopes
-func newCMQ(name string, addrs []string) (Peer, error) {
-	admin, err := client.New("http://"+addrs[0], accessKey.ID, accessKey.Secret)
-	q := cmqQueue{addrs, admin, queueName}
-	switch name {
-	case "cmq-batch":
-		return cmqBlocking{q, client.MaxBatch, false}, err
-	case "cmq-http":
-		return cmqBlocking{q, 1, true}, err
-	case "cmq-http-batch":
-		return cmqBlocking{q, client.MaxBatch, true}, err
-	case "cmq-sqs":
-		return cmqSQS{q}, err
-	case "cmq-sqs-batch":
-		return cmqSQSBatch{cmqSQS{q}, 0}, err
-	case "cmq-sqs-fifo":
-		return cmqSQSBatch{cmqSQS{q}.named(queueName + ".fifo"), fifoGroups}, err
-	case "cmq-sns-raw", "cmq-sns":
-		return &cmqSNS{cmqSQS: cmqSQS{q}, raw: name == "cmq-sns-raw"}, err
+func newCMQQueue(n nodes, name string) cmqQueue { return cmqQueue{n, n.sdk(n.addrs[0]), name} }
+
+// sdk returns a client of one node. It connects when it is used.
+func (n nodes) sdk(addr string, options ...client.Option) *client.Client {
+	scheme := "http://"
+	if n.tls != nil {
+		scheme, options = "https://", append(options, client.WithTLS(n.tls))
 	}
-	return pipelined{cmqAsync{q, name == "cmq-worker"}}, err
+	c, err := client.New(scheme+addr, accessKey.ID, accessKey.Secret, options...)
+	check(err)
+	return c
+}
+
+// cmqClient is a way to reach cmq at its peak rate.
+type cmqClient int
+
+const (
+	viaTCP        cmqClient = iota // the SDK's asynchronous calls, with one message in a request
+	viaWorker                      // the same producers, and the SDK's Consumer
+	viaTCPTopic                    // the SDK, with batches of 16 through a topic
+	viaSQS                         // package rawhttp, with one message in a request
+	viaSQSBatches                  // the same with batches of 10
+	viaFIFO                        // the same with batches of 10 and a FIFO queue
+	viaRawSNS                      // package rawhttp, with single publishes
+	viaSignedSNS                   // the same with signed envelopes
+)
+
+func newCMQ(via cmqClient, n nodes) Peer {
+	q := newCMQQueue(n, queueName)
+	switch via {
+	case viaTCPTopic:
+		return cmqTopic{q}
+	case viaSQS:
+		return cmqSQS{q}
+	case viaSQSBatches:
+		return cmqSQSBatch{cmqSQS{q}, 0}
+	case viaFIFO:
+		return cmqSQSBatch{cmqSQS{q.named(queueName + ".fifo")}, fifoGroups}
+	case viaRawSNS, viaSignedSNS:
+		return &cmqSNS{cmqQueue: q, raw: via == viaRawSNS}
+	}
+	return pipelined{cmqAsync{q, via == viaWorker}}
+}
+
+// named returns another queue of the same cluster.
+func (p cmqQueue) named(name string) cmqQueue {
+	p.name = name
+	return p
 }
 
 func (p cmqQueue) Setup() error {
@@ -71,40 +79,37 @@ func (p cmqQueue) Setup() error {
 	return err
 }
 
-func (p cmqQueue) Depth() (int64, error) {
-	a, err := p.admin.Queue(p.name).Attributes(context.Background())
-	if err != nil {
-		return 0, err
-	}
-	return a.ActiveMsgNum + a.InactiveMsgNum + a.DelayMsgNum, nil
+// routed is a queue or a topic.
+type routed interface {
+	Route(context.Context) ([]string, error)
 }
 
-// leader returns the HTTP address of the queue's leader. The route begins with its TCP address, whose last digit is the node's id.
-func (p cmqQueue) leader() (string, error) {
-	route, err := p.admin.Queue(p.name).Route(context.Background())
+// leaderOf returns the HTTP address of the leader. A route begins with its TCP address, whose last digit is the node's id.
+func (n nodes) leaderOf(r routed) (string, error) {
+	route, err := r.Route(context.Background())
 	if err != nil {
 		return "", err
 	}
-	return p.addrs[route[0][len(route[0])-1]-'1'], nil
+	return n.addrs[route[0][len(route[0])-1]-'1'], nil
 }
 
-// connect opens a new SDK client of the leader's node.
-func (p cmqQueue) connect(c *clients, http bool) (*client.Queue, error) {
-	addr, err := p.leader()
+// connectTo opens a new SDK client that uses TCP to the leader's node.
+func (n nodes) connectTo(c *clients, r routed) (*client.Client, error) {
+	addr, err := n.leaderOf(r)
 	if err != nil {
 		return nil, err
 	}
-	transport := client.WithTCP()
-	if http {
-		//lint:ignore SA1019 over HTTP nothing else measures the server more than the client
-		transport = client.WithTransport(client.NewLeanTransport())
-	}
-	cl, err := client.New("http://"+addr, accessKey.ID, accessKey.Secret, client.WithTimeout(sendTimeout), transport)
+	sdk := n.sdk(addr, client.WithTimeout(sendTimeout), client.WithTCP())
+	c.onClose(func() { sdk.Close() })
+	return sdk, nil
+}
+
+func (p cmqQueue) connect(c *clients) (*client.Queue, error) {
+	sdk, err := p.connectTo(c, p.admin.Queue(p.name))
 	if err != nil {
 		return nil, err
 	}
-	c.onClose(func() { cl.Close() })
-	return cl.Queue(p.name), nil
+	return sdk.Queue(p.name), nil
 }
 
 type cmqAsync struct {
@@ -113,12 +118,12 @@ type cmqAsync struct {
 }
 
 func (p cmqAsync) producer(c *clients, _ int) (load.Producer, error) {
-	q, err := p.connect(c, false)
+	q, err := p.connect(c)
 	return harness.AsyncSender{Queue: q}, err
 }
 
 func (p cmqAsync) consumer(c *clients, prefetch int) (load.Consumer, error) {
-	q, err := p.connect(c, false)
+	q, err := p.connect(c)
 	if err != nil {
 		return nil, err
 	}
@@ -132,93 +137,60 @@ func (p cmqAsync) consumer(c *clients, prefetch int) (load.Consumer, error) {
 	return r, nil
 }
 
-// cmqBlocking has a worker for each request in flight.
-type cmqBlocking struct {
-	cmqQueue
-	maxBatch int
-	http     bool
-}
+// cmqTopic publishes batches to a topic, and consumes fanOutQueues in batches. It needs a new cluster.
+type cmqTopic struct{ cmqQueue }
 
-// workers returns the queue of each worker, and the number of messages in a request. Over TCP, the workers share a few clients.
-func (p cmqBlocking) workers(c *clients, outstanding int) (queues []*client.Queue, batch int, err error) {
-	conns := min(pipelinedConns, outstanding)
-	if p.http {
-		conns = min(httpConns, outstanding)
-	}
-	batch = min(p.maxBatch, outstanding/conns)
-	each := outstanding / conns / batch
-	if p.http {
-		each = 1
-	}
-	for range conns {
-		q, err := p.connect(c, p.http)
-		if err != nil {
-			return nil, 0, err
-		}
-		queues = append(queues, slices.Repeat([]*client.Queue{q}, each)...)
-	}
-	return queues, batch, nil
-}
-
-func (p cmqBlocking) Produce(c *clients, outstanding int) error {
-	queues, batch, err := p.workers(c, outstanding)
-	c.Batch = batch
-	for _, q := range queues {
-		c.Producers = append(c.Producers, load.Sender(q))
-	}
-	return err
-}
-
-func (p cmqBlocking) Consume(c *clients, outstanding int) error {
-	queues, batch, err := p.workers(c, outstanding)
-	for _, q := range queues {
-		c.Consumers = append(c.Consumers, &load.Receiver{Queue: q, Max: batch, Wait: time.Second})
-	}
-	return err
-}
-
-type cmqSQS struct{ cmqQueue }
-
-// Setup returns errNoSQS if CMQ's HTTP API answers a request of SQS.
-func (p cmqSQS) Setup() error {
-	if err := p.cmqQueue.Setup(); err != nil {
-		return err
-	}
-	var c clients
-	defer c.close()
-	var probe error
-	err := p.dial(&c, 1, func(conn *rawhttp.Conn, q rawhttp.Queue) {
-		_, probe = conn.Consumer(q, 0).Receive(context.Background())
-		if bytes.HasPrefix(conn.Response, []byte(`{"code":`)) {
-			probe = errNoSQS
-		}
-	})
-	return errors.Join(err, probe)
-}
-
-// dial opens a connection to the leader's node for each outstanding message, up to httpConns. They do not reconnect.
-func (p cmqSQS) dial(c *clients, outstanding int, use func(*rawhttp.Conn, rawhttp.Queue)) error {
-	host, err := p.leader()
-	if err != nil {
-		return err
-	}
-	for range min(httpConns, outstanding) {
-		conn, err := rawhttp.Dial(host)
-		if err != nil {
+func (p cmqQueue) createFanOutQueues() error {
+	for _, name := range fanOutQueues {
+		if err := p.named(name).Setup(); err != nil {
 			return err
 		}
-		c.onClose(conn.Close)
-		use(conn, rawhttp.SQSQueue(host, p.name, accessKey))
 	}
 	return nil
 }
 
-func (p cmqSQS) Produce(c *clients, outstanding int) error {
-	return p.dial(c, outstanding, func(conn *rawhttp.Conn, q rawhttp.Queue) { c.Producers = append(c.Producers, conn.Producer(q)) })
+func (p cmqTopic) Setup() error {
+	ctx := context.Background()
+	if err := p.createFanOutQueues(); err != nil {
+		return err
+	}
+	if _, err := p.admin.CreateTopic(ctx, topicName, client.TopicSettings{}); err != nil {
+		return err
+	}
+	for _, name := range fanOutQueues {
+		_, err := p.admin.Topic(topicName).Subscribe(ctx, name, client.Subscription{Protocol: client.ToQueue, Endpoint: name})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
-func (p cmqSQS) Consume(c *clients, outstanding int) error {
-	return p.dial(c, outstanding, func(conn *rawhttp.Conn, q rawhttp.Queue) {
-		c.Consumers = append(c.Consumers, conn.Consumer(q, time.Second))
-	})
+func (p cmqTopic) Produce(c *clients, outstanding int) error {
+	sdk, err := p.connectTo(c, p.admin.Topic(topicName))
+	if err != nil {
+		return err
+	}
+	topic := sdk.Topic(topicName)
+	c.Batch = client.MaxBatch
+	for range outstanding / c.Batch {
+		c.Producers = append(c.Producers, load.SendFunc(func(ctx context.Context, bodies []string) error {
+			_, err := topic.BatchPublish(ctx, bodies, client.PublishOptions{})
+			return err
+		}))
+	}
+	return nil
+}
+
+func (p cmqTopic) Consume(c *clients, outstanding int) error {
+	for _, name := range fanOutQueues {
+		q, err := p.named(name).connect(c)
+		if err != nil {
+			return err
+		}
+		for range outstanding / client.MaxBatch {
+			c.Consumers = append(c.Consumers, &load.Receiver{Queue: q, Max: client.MaxBatch, Wait: time.Second})
+		}
+	}
+	return nil
 }

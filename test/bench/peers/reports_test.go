@@ -1,36 +1,9 @@
 package main
 
 import (
-	"encoding/xml"
-	"slices"
 	"strings"
 	"testing"
 )
-
-func TestChartPlacesMediansOnALogarithmicAxis(t *testing.T) {
-	svg := latencyChart([]string{"cmq", "naive"}, []Result{
-		{Peer: "cmq", Work: "steady-50-200", P50: 1000, P99: 10_000},
-		{Peer: "cmq", Work: "steady-50-2000", P50: 5000, P99: 50_000},
-		{Peer: "cmq", Work: "steady-50-2000", P50: 10_000, P99: 50_000},
-		{Peer: "cmq", Work: "steady-50-2000", P50: 40_000, P99: 50_000},
-	})
-	var drawn struct {
-		Lines []struct {
-			Points string `xml:"points,attr"`
-		} `xml:"g>polyline"`
-	}
-	if err := xml.Unmarshal([]byte(svg), &drawn); err != nil {
-		t.Fatal(err)
-	}
-	var got []string
-	for _, line := range drawn.Lines {
-		got = append(got, line.Points)
-	}
-	// The axis runs from 1 ms at y = 295 to 100 ms at y = 95.
-	if want := []string{"89,295 350,195", "89,195 350,125"}; !slices.Equal(got, want) {
-		t.Errorf("got the lines %q, want %q", got, want)
-	}
-}
 
 func TestUncountedEventIsAnError(t *testing.T) {
 	const output = "7;;readv;1;100.00;;\n12;;read;1;100.00;;\n<not counted>;;write;0;100.00;;\n"

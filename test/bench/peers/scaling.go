@@ -22,7 +22,7 @@ const scalingGoal = 1.7
 
 // scalingQueues is "bench scaling-queues".
 func (b *bench) scalingQueues() {
-	peer := b.steadyCMQ()
+	peer := steadySQS{b.nodes}
 	for queue := range manyQueues {
 		_, err := peer.createQueue(queue)
 		check(err)
@@ -39,7 +39,7 @@ func (b *bench) scaling(clientsPerNode int, share float64) {
 func (b *bench) measureCapacity(work string, queueOf func(client int) string, clientsPerNode int, share float64) {
 	var c clients
 	defer c.close()
-	bodies := []string{strings.Repeat("x", b.size)}
+	bodies := []string{strings.Repeat("x", bodySize)}
 	for i := range clientsPerNode * len(b.addrs) {
 		conn, err := rawhttp.Dial(b.addrs[i/clientsPerNode])
 		check(err)
@@ -97,8 +97,8 @@ func scalingTable(results []Result) string {
 	slices.SortFunc(order, func(a, b resultKey) int { return cmp.Or(strings.Compare(a.Work, b.Work), a.Outstanding-b.Outstanding) })
 	table := tableHead("work", "nodes", "messages a second", "× smallest cluster", fmt.Sprintf("≥ %.1f × half the nodes", scalingGoal),
 		"processor ms a message", "each node's use of its share, %", "client, % of a processor")
-	var row workersRow
-	rate := func(k resultKey) float64 { return harness.Median(figures(runs[k], row.figure)) }
+	consumed := func(r Result) float64 { return r.ConsumeRate }
+	rate := func(k resultKey) float64 { return harness.Median(figures(runs[k], consumed)) }
 	for _, key := range order {
 		median := func(format string, of func(Result) float64) string {
 			return fmt.Sprintf(format, harness.Median(figures(runs[key], of)))
@@ -109,11 +109,12 @@ func scalingTable(results []Result) string {
 		}
 		result := "–"
 		if half := rate(resultKey{key.Peer, key.Work, key.Outstanding / 2}); half > 0 {
-			result = verdict(rate(key) >= scalingGoal*half, runs[key])
+			failed := slices.ContainsFunc(runs[key], func(r Result) bool { return r.Failed > 0 })
+			result = verdict(rate(key) >= scalingGoal*half && !failed)
 		}
 		smallest := order[slices.IndexFunc(order, func(k resultKey) bool { return k.Work == key.Work })]
 		table += tableLine([]string{
-			key.Work, strconv.Itoa(len(used)), row.cell(runs[key]), fmt.Sprintf("%.2f", rate(key)/rate(smallest)), result,
+			key.Work, strconv.Itoa(len(used)), withRange(figures(runs[key], consumed), grouped), fmt.Sprintf("%.2f", rate(key)/rate(smallest)), result,
 			median("%.2f", func(r Result) float64 { return r.BrokerCPU / 1e3 }), strings.Join(used, " "),
 			median("%.0f", func(r Result) float64 { return r.ClientCPU * r.ConsumeRate / 1e4 }),
 		})

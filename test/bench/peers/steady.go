@@ -3,36 +3,20 @@ package main
 import (
 	"context"
 	"fmt"
-	"time"
 
 	"github.com/opencmq/cmq/internal/cli/bench/load"
 )
 
-// This file measures everyday load: sends at a fixed rate far below the peak, to queues whose workers are waiting.
+// This file has everyday load: sends at a fixed rate far below the peak, to queues whose workers are waiting.
 
 const (
 	manyQueues = 50
 	// steadyWindow bounds the unanswered sends. A send that has to wait for the window still counts from its planned time.
 	steadyWindow = 1000
-	// drainTimeout is how long the workers may take for the remaining messages after the last planned send.
-	drainTimeout = 20 * time.Second
 )
 
-// steadyLoad is a number of messages a second, which go to a number of queues in turn.
-type steadyLoad struct{ queues, rate int }
-
-func (l steadyLoad) String() string { return fmt.Sprintf("steady-%d-%d", l.queues, l.rate) }
-
-// workersPerQueue is enough that a message seldom waits for a free worker.
-func (l steadyLoad) workersPerQueue() int {
-	if l.queues == 1 {
-		return 16
-	}
-	return 2
-}
-
-// steadyPeer is a system with numbered queues, and with clients at any node. Queues and nodes are numbered from 0.
-type steadyPeer interface {
+// steadyDriver is a system with numbered queues, and with clients at any node. Queues and nodes are numbered from 0.
+type steadyDriver interface {
 	// createQueue creates the queue unless it exists, and returns the node of its leader.
 	createQueue(queue int) (leader int, err error)
 	// senders returns a producer for each queue. They share their connections to the node, and do not block.
@@ -43,11 +27,14 @@ type steadyPeer interface {
 
 func steadyQueueName(queue int) string { return fmt.Sprint("steady-", queue) }
 
-func (b *bench) steadyPeer() steadyPeer {
-	if isCMQ(b.name) {
-		return b.steadyCMQ()
+func steadyDriverOf(system string, n nodes) steadyDriver {
+	switch system {
+	case rabbitMQ:
+		return steadyRabbit{n.addrs}
+	case naive:
+		return steadyNaive{steadySQS{n}}
 	}
-	return steadyRabbit{b.addrs}
+	return steadySQS{n}
 }
 
 // placement selects the node for the nth send or worker of a leader's queues, as a distance from the leader's node.
@@ -69,29 +56,53 @@ func (t *inTurn) Send(ctx context.Context, bodies []string, done func(error)) {
 	t.sends++
 }
 
-// connectSteady creates the queues, and adds one producer and all workers to c.
-func (b *bench) connectSteady(c *clients, l steadyLoad, place placement) (err error) {
-	peer, nodes := b.steadyPeer(), len(b.addrs)
-	senders := make([][]load.Producer, nodes)
-	for node := range nodes {
-		senders[node], err = peer.senders(c, node, l.queues)
+// steady is the Peer of a workload with a rate.
+type steady struct {
+	workload
+	driver  steadyDriver
+	place   placement
+	leaders []int // the node of each queue's leader; Setup sets it
+}
+
+func (s *steady) Setup() error {
+	for queue := range s.queues {
+		leader, err := s.driver.createQueue(queue)
+		if err != nil {
+			return err
+		}
+		s.leaders = append(s.leaders, leader)
+	}
+	return nil
+}
+
+// Produce adds one producer, which sends to the queues in turn.
+func (s *steady) Produce(c *clients, outstanding int) (err error) {
+	c.Rate, c.Window, c.Stamp, c.StampPlanned = float64(s.rate), outstanding, true, true
+	var senders [clusterSize][]load.Producer
+	for node := range senders {
+		senders[node], err = s.driver.senders(c, node, s.queues)
 		if err != nil {
 			return err
 		}
 	}
-	allQueues, workersOfLeader := &inTurn{}, make([]int, nodes)
-	for queue := range l.queues {
-		leader, err := peer.createQueue(queue)
-		if err != nil {
-			return err
-		}
-		oneQueue := &inTurn{sends: queue / nodes}
-		for n := range nodes {
-			oneQueue.producers = append(oneQueue.producers, senders[(leader+place(n))%nodes][queue])
+	allQueues := &inTurn{}
+	for queue, leader := range s.leaders {
+		oneQueue := &inTurn{sends: queue / clusterSize}
+		for n := range clusterSize {
+			oneQueue.producers = append(oneQueue.producers, senders[(leader+s.place(n))%clusterSize][queue])
 		}
 		allQueues.producers = append(allQueues.producers, oneQueue)
-		for range l.workersPerQueue() {
-			worker, err := peer.worker(c, (leader+place(workersOfLeader[leader]))%nodes, queue)
+	}
+	c.Producers = []load.Producer{allQueues}
+	return nil
+}
+
+func (s *steady) Consume(c *clients, _ int) error {
+	var workersOfLeader [clusterSize]int
+	workers, _ := s.workers()
+	for queue, leader := range s.leaders {
+		for range workers {
+			worker, err := s.driver.worker(c, (leader+s.place(workersOfLeader[leader]))%clusterSize, queue)
 			if err != nil {
 				return err
 			}
@@ -99,42 +110,5 @@ func (b *bench) connectSteady(c *clients, l steadyLoad, place placement) (err er
 			c.Consumers = append(c.Consumers, worker)
 		}
 	}
-	c.Producers = []load.Producer{allQueues}
 	return nil
-}
-
-// startSteady starts a load that ends when this many messages are deleted, or never if messages is 0. The caller must
-// call stop.
-func (b *bench) startSteady(l steadyLoad, place placement, messages int64) (run *load.Run, stop func()) {
-	c := clients{Spec: load.Spec{
-		Size: b.size, Rate: float64(l.rate), Window: steadyWindow, Stamp: true, StampPlanned: true,
-		Sends: messages, Receives: messages,
-	}}
-	check(b.connectSteady(&c, l, place))
-	ctx, cancel := context.WithCancel(context.Background())
-	run = load.Start(ctx, c.Spec)
-	return run, func() {
-		cancel()
-		c.close() // ends the long polls
-		run.Stop()
-	}
-}
-
-// measureSteady waits for every message, so that the slowest ones count too. It sends for twice the time of a peak
-// row, because a low rate gives few samples.
-func (b *bench) measureSteady(l steadyLoad) (Result, error) {
-	dur := 2 * b.dur
-	messages := int64(float64(l.rate) * (b.warm + dur).Seconds())
-	run, stop := b.startSteady(l, atAllNodes, messages)
-	defer stop()
-	time.Sleep(b.warm)
-	warmUp := run.Take()
-	r, p := b.measure(run, dur+drainTimeout)
-	if received := warmUp.Received + p.Received; received < messages {
-		return r, fmt.Errorf("%v: only %d of %d messages arrived within %v", l, received, messages, drainTimeout)
-	}
-	latency := p.EndToEnd.Summary()
-	r.P50, r.P99, r.P999 = float64(latency.P50), float64(latency.P99), float64(latency.P999)
-	r.Failed += warmUp.Failed
-	return r, nil
 }

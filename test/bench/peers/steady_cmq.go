@@ -6,34 +6,30 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/cli/bench/load"
 	"github.com/opencmq/cmq/test/bench/rawhttp"
 )
 
-// steadyCMQ is the steadyPeer of cmq. Its clients use SQS.
-type steadyCMQ struct {
-	addrs []string
-	admin *client.Client
-}
+// steadySQS is the steadyDriver of cmq.
+type steadySQS struct{ nodes }
 
-func (b *bench) steadyCMQ() steadyCMQ {
-	admin, err := client.New("http://"+b.addrs[0], accessKey.ID, accessKey.Secret)
-	check(err)
-	return steadyCMQ{b.addrs, admin}
-}
+// steadyNaive sends the same requests to naive, which has one queue.
+type steadyNaive struct{ steadySQS }
 
-func (p steadyCMQ) createQueue(queue int) (leader int, err error) {
-	q := cmqQueue{p.addrs, p.admin, steadyQueueName(queue)}
+func (steadyNaive) createQueue(int) (leader int, err error) { return 0, nil }
+
+func (p steadySQS) createQueue(queue int) (leader int, err error) {
+	q := newCMQQueue(p.nodes, steadyQueueName(queue))
+	defer q.admin.Close()
 	if err := q.Setup(); err != nil {
 		return 0, err
 	}
-	addr, err := q.leader()
+	addr, err := p.leaderOf(q.admin.Queue(q.name))
 	return slices.Index(p.addrs, addr), err
 }
 
-func (p steadyCMQ) worker(c *clients, node, queue int) (load.Consumer, error) {
-	conn, err := rawhttp.Dial(p.addrs[node])
+func (p steadySQS) worker(c *clients, node, queue int) (load.Consumer, error) {
+	conn, err := p.dialHTTP(p.addrs[node])
 	if err != nil {
 		return nil, err
 	}
@@ -41,8 +37,8 @@ func (p steadyCMQ) worker(c *clients, node, queue int) (load.Consumer, error) {
 	return conn.SQSWorker(steadyQueueName(queue), accessKey), nil
 }
 
-func (p steadyCMQ) senders(c *clients, node, queues int) (senders []load.Producer, _ error) {
-	pool := &connPool{host: p.addrs[node]}
+func (p steadySQS) senders(c *clients, node, queues int) (senders []load.Producer, _ error) {
+	pool := &connPool{nodes: p.nodes, host: p.addrs[node]}
 	c.onClose(pool.close)
 	for queue := range queues {
 		senders = append(senders, pooledSender{pool, steadyQueueName(queue)})
@@ -71,6 +67,7 @@ func (s pooledSender) Send(ctx context.Context, bodies []string, done func(error
 
 // connPool opens a further connection whenever all are in use, as the HTTP client of an SDK does.
 type connPool struct {
+	nodes
 	host string
 
 	mu        sync.Mutex
@@ -79,21 +76,31 @@ type connPool struct {
 }
 
 func (p *connPool) take() (*rawhttp.Conn, error) {
+	if conn := p.takeIdle(); conn != nil {
+		return conn, nil
+	}
+	conn, err := p.dialHTTP(p.host) // without the lock, so that a TLS handshake delays no other send
+	if err != nil {
+		return nil, err
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
+		conn.Close()
 		return nil, net.ErrClosed
 	}
-	if last := len(p.idle) - 1; last >= 0 {
-		conn := p.idle[last]
-		p.idle = p.idle[:last]
-		return conn, nil
+	p.all = append(p.all, conn)
+	return conn, nil
+}
+
+// takeIdle returns the connection that has been idle the longest, so that none reaches the server's idle timeout.
+func (p *connPool) takeIdle() (conn *rawhttp.Conn) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(p.idle) > 0 {
+		conn, p.idle = p.idle[0], p.idle[1:]
 	}
-	conn, err := rawhttp.Dial(p.host)
-	if err == nil {
-		p.all = append(p.all, conn)
-	}
-	return conn, err
+	return conn
 }
 
 func (p *connPool) release(conn *rawhttp.Conn) {

@@ -9,7 +9,7 @@ import (
 	"github.com/opencmq/cmq/test/bench/rawhttp"
 )
 
-// steadyRabbit is the steadyPeer of RabbitMQ. The nodes lead the queues in turn, as cmq's do.
+// steadyRabbit is the steadyDriver of RabbitMQ. The nodes lead the queues in turn, as cmq's do.
 type steadyRabbit struct{ addrs []string }
 
 func (p steadyRabbit) at(node, queue int) rabbitPeer {

@@ -28,7 +28,12 @@ func Dial(host string) (*Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Conn{Host: host, conn: conn, in: bufio.NewReader(conn)}, nil
+	return NewConn(host, conn), nil
+}
+
+// NewConn uses an open connection to host, such as one with TLS.
+func NewConn(host string, conn net.Conn) *Conn {
+	return &Conn{Host: host, conn: conn, in: bufio.NewReader(conn)}
 }
 
 // Close closes the connection.

@@ -1,32 +1,54 @@
 #!/usr/bin/env bash
-# cmq.sh start [NODES] | wipe
+# cmq.sh start [NODES] | wipe | version | program
 # Three cmq servers, or up to nine, on 127.0.0.1: HTTP from port 7711, TCP from 7721, admin from 7741.
+# SYSTEM is cmq (the default), cmq-old or cmq-secure.
 set -euo pipefail
 . "$(dirname "$0")/env.sh"
-D=$RUN/cmq ports=77
-[ -z "${PROGRAM:-}" ] || D=$RUN/cmq-old ports=78 # an older program can run beside the current one
+system=${SYSTEM:-cmq}
+D=$CLUSTERS/$system
+program=${NEW:-$BIN/cmq}
+[ "$system" != cmq-old ] || program=${OLD:-$RELEASE/cmq}
 ids=$(seq "${2:-3}")
-members=$(for i in $ids; do echo "$i=127.0.0.1:${ports}3$i"; done | paste -sd,)
+members=$(for i in $ids; do echo "$i=127.0.0.1:773$i"; done | paste -sd,)
+flags=(${CMQ_FLAGS:-})
+
+# secure requires TLS from clients and between nodes, and encrypts the files.
+secure() {
+  umask 077
+  "$program" cert ca --dir "$D" >/dev/null
+  "$program" cert server 127.0.0.1 --dir "$D" >/dev/null
+  "$program" cluster secret >"$D/cluster.secret"
+  "$program" cluster secret >"$D/storage.key"
+  flags+=(--tls-cert-file "$D/server.pem" --tls-key-file "$D/server-key.pem" --tls-required
+    --cluster-secret-file "$D/cluster.secret" --peer-tls require --storage-key-file "$D/storage.key")
+}
 
 node() {
-  "${PROGRAM:-${NEW:-$BIN/cmq}}" server --node-id "$1" --data-dir "$D/n$1" --cluster-nodes "$members" \
-    --http-addr 127.0.0.1:${ports}1$1 --tcp-addr 127.0.0.1:${ports}2$1 \
-    --peer-addr 127.0.0.1:${ports}3$1 --admin-addr 127.0.0.1:${ports}4$1 \
-    --auth-secret-id AKIDbench --auth-secret-key bench-secret-key --limits-queues-per-owner 10000 --log-level warn ${CMQ_FLAGS:-} >>"$D/n$1.out" 2>&1 </dev/null &
+  "$program" server --node-id "$1" --data-dir "$D/n$1" --cluster-nodes "$members" \
+    --http-addr 127.0.0.1:771$1 --tcp-addr 127.0.0.1:772$1 --peer-addr 127.0.0.1:773$1 --admin-addr 127.0.0.1:774$1 \
+    --auth-secret-id AKIDbench --auth-secret-key bench-secret-key --limits-queues-per-owner 10000 \
+    "${flags[@]}" >>"$D/n$1.out" 2>&1 </dev/null &
   echo $! >"$D/pids/n$1.pid"
 }
 
 # A node is ready when it also leads the set of its own number, so that no leader moves during a measurement.
 ready() {
-  curl -sf "http://127.0.0.1:${ports}4$1/readyz" >/dev/null &&
-    curl -sf "http://127.0.0.1:${ports}4$1/metrics" | grep -xF "cmq_set_leader{set=\"$1\"} $1" >/dev/null
+  curl -sf "http://127.0.0.1:774$1/readyz" >/dev/null &&
+    curl -sf "http://127.0.0.1:774$1/metrics" | grep -xF "cmq_set_leader{set=\"$1\"} $1" >/dev/null
 }
 
 case $1 in
 start)
   mkdir -p "$D/pids"
+  [ "$system" != cmq-secure ] || secure
   for i in $ids; do node "$i"; done
   for i in $ids; do await "$D/pids/n$i.pid" "$D/n$i.out" ready "$i"; done
   ;;
 wipe) stop_pids "$D/pids" KILL; rm -rf "$D" ;;
+version)
+  version=$("$program" version | awk '$1 == "cmq" {print $2}')
+  [ "$system" != cmq-old ] || version=${version%-dev} # a build of a release's sources has this suffix
+  echo "$version" $(cksum <"$program") "${flags[@]}"
+  ;;
+program) echo "$program" ;;
 esac

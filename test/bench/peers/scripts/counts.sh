@@ -21,7 +21,7 @@ clean_up() {
   for event in $(grep -o '^p:cmqbench/[a-z]*' $probes); do echo "-${event#p}" >>$probes; done
 }
 
-"$HERE/scripts/build.sh" cmq
+"$HERE/scripts/build.sh" bench cmq
 out=$RUN/counts.jsonl
 : >"$out"
 trap clean_up EXIT
@@ -29,11 +29,11 @@ for rep in $(seq "${REPS:-1}"); do
   for p in cmq ${OLD:+cmq-old}; do
     clean_up
     peer "$p"
-    program=${PROGRAM:-${NEW:-$BIN/cmq}}
+    program=$("$SH" program)
     add_probe "$program" frame github.com/opencmq/cmq/internal/raft/transport.readFrame
     add_probe "$program" wake runtime.ready
     add_probe "$program" start runtime.newproc1
-    "$SH" $START
+    "$SH" start
     "$BIN/bench" counts $ARGS -rep "$rep" -warm "${WARM:-1s}" -dur "${DUR:-5s}" -out "$out"
   done
 done

@@ -4,9 +4,10 @@
 set -euo pipefail
 . "$(dirname "$0")/env.sh"
 . "$HERE/scripts/peers.sh"
-"$BIN/bench" memory -most "${MEMORY:-8}"
 peer "${1:-cmq}"
+"$HERE/scripts/build.sh" bench "$SYSTEM"
+"$BIN/bench" memory -most "${MEMORY:-8}"
 "$SH" wipe
-"$SH" $START
+"$SH" start
 trap '"$SH" wipe' EXIT
 "$BIN/bench" latency $ARGS -warm 1s -dur "${DUR:-5s}"

@@ -30,7 +30,7 @@ limit() {
     echo $quota_us >"$cgroup/cpu.cfs_quota_us"
     echo 20480 >"$cgroup/cpu.shares"
   fi
-  cat "$RUN/cmq/pids/n$1.pid" >"$cgroup/cgroup.procs"
+  cat "$CLUSTERS/cmq/pids/n$1.pid" >"$cgroup/cgroup.procs"
 }
 
 clean_up() {
@@ -44,7 +44,7 @@ terms() { curl -sf "http://127.0.0.1:774[1-$1]/metrics" | grep '^cmq_set_term' |
 
 # measure NODES REPETITION
 measure() {
-  local before args=(-name cmq -peer cmq -piddir "$RUN/cmq/pids" -addrs "$(seq -s, -f 127.0.0.1:771%g "$1")")
+  local before args=(-name cmq -piddir "$CLUSTERS/cmq/pids")
   "$HERE/scripts/cmq.sh" start "$1"
   "$BIN/bench" scaling-queues "${args[@]}"
   "${NEW:-$BIN/cmq}" queue split mq --shards "$1" --pin --admin http://127.0.0.1:7741 >/dev/null
@@ -55,7 +55,7 @@ measure() {
   [ "$(terms "$1")" = "$before" ] || notes+=("With $1 nodes, a leader changed in repetition $2, which may have lowered the rates.")
 }
 
-"$HERE/scripts/build.sh" cmq
+"$HERE/scripts/build.sh" bench cmq
 out=$RUN/scaling.jsonl notes=()
 : >"$out"
 trap clean_up EXIT

@@ -1,10 +1,22 @@
 #!/usr/bin/env bash
-# speed.sh : prints the figures of docs/speed.md from three alternating runs, and draws its chart.
-# It takes the variables of workers.sh.
+# speed.sh : measures what is still missing for docs/speed.md, and writes its tables and chart.
+# ../README.md explains PEERS, ROWS, DUR, REPS, NEW and OLD.
 set -euo pipefail
 . "$(dirname "$0")/env.sh"
-everyday="steady-1-200 steady-1-1000 steady-50-200 steady-50-500 steady-50-1000 steady-50-2000"
-export ROWS=${ROWS:-$everyday sqs-both sqs batch-both batch fifo-both fifo tcp-both worker worker-both tcp-send tcp-one sns-raw sns}
-export PEERS=${PEERS:-cmq ${OLD:+cmq-old} ${OLD_COMMIT:+cmq-old} rabbit-quorum}
-export REPS=${REPS:-3} WARM=${WARM:-700ms} DUR=${DUR:-2s} MEMORY=${MEMORY:-0}
-exec "$HERE/scripts/workers.sh"
+exec 9>"$RUN/speed.lock"
+flock -n 9 || die "another benchmark is using $RUN"
+# The pid files in this folder are valid only in the namespace, so no other script and no later run may read them.
+export RUN CLUSTERS=$RUN/isolated
+rm -rf "$CLUSTERS"
+trap 'rm -rf "$CLUSTERS"' EXIT
+
+args=(-systems "${PEERS:-}" -rows "${ROWS:-}" -dur "${DUR:-1m}" -reps "${REPS:-1}")
+"$HERE/scripts/build.sh" bench
+systems=$("$BIN/bench" speed -list "${args[@]}")
+"$HERE/scripts/build.sh" $systems
+
+# In these namespaces, the servers have only loopback, and they all end when the benchmark ends.
+isolate=(setpriv --pdeathsig KILL unshare --net --uts --pid --mount-proc --kill-child)
+[ "$EUID" = 0 ] || isolate+=(--map-root-user)
+"${isolate[@]}" bash -ec 'ip link set lo up; hostname localhost; "$@"; exit' - "$BIN/bench" speed "${args[@]}" \
+  -scripts "$HERE/scripts" -clusters "$CLUSTERS" -results "$RUN/results" -docs "$HERE/../../../docs"

@@ -1,0 +1,290 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/opencmq/cmq/test/bench/harness"
+)
+
+// This file writes the parts of docs/speed.md that stand between markers.
+
+var sections = []struct {
+	name  string
+	write func(*draft) string
+}{
+	{"peak", (*draft).peak},
+	{"everyday", func(d *draft) string { return d.table("milliseconds", everydayLines) }},
+	{"long", func(d *draft) string { return d.table("200 messages a second", longLines) }},
+	{"clients", func(d *draft) string { return d.table("messages a second", clientLines) }},
+	{"goals", (*draft).goals},
+}
+
+// metric is one figure of an outcome.
+type metric struct {
+	of      func(outcome) float64
+	format  func(float64) string
+	seconds func(outcome) float64 // for how long a rate was measured; nil for the others, of which less is better
+}
+
+func (m metric) isRate() bool { return m.seconds != nil }
+
+var (
+	sendRate = metric{
+		func(o outcome) float64 { return o.SendRate }, grouped, func(o outcome) float64 { return o.SendSeconds },
+	}
+	receiveRate = metric{
+		func(o outcome) float64 { return o.ReceiveRate }, grouped, func(o outcome) float64 { return o.ReceiveSeconds },
+	}
+	memory        = metric{of: func(o outcome) float64 { return o.MemoryMiB }, format: grouped}
+	processorTime = inMs(func(o outcome) float64 { return o.ProcessorMs })
+	median        = inMs(func(o outcome) float64 { return o.Latency.P50 })
+	p99           = inMs(func(o outcome) float64 { return o.Latency.P99 })
+	slowInPauses  = metric{format: grouped, of: func(o outcome) float64 {
+		return 100 * float64(o.Stalls.SlowInPauses) / float64(max(1, o.Stalls.Slow))
+	}}
+)
+
+func inMs(of func(outcome) float64) metric { return metric{of: of, format: twoDecimals} }
+
+// line is one line of a table.
+type line struct {
+	title, row string
+	metric
+}
+
+var (
+	sendLine     = line{"send", "send-receive", sendRate}
+	receiveLine  = line{"receive and delete", "send-receive", receiveRate}
+	bothLine     = line{"both at once", "both", receiveRate}
+	topicLine    = line{"topic with 3 queues", "topic", receiveRate}
+	snsLine      = line{"topic, 64 single SNS requests", "sns", receiveRate}
+	p999Line     = line{"p99.9, ms", longRow, inMs(func(o outcome) float64 { return o.Latency.P999 })}
+	cost200Line  = line{"200 a second: processor", "steady-200", processorTime}
+	cost1000Line = line{"1,000 a second: processor", "steady-1000", processorTime}
+
+	peakLines = []line{sendLine, receiveLine, bothLine, topicLine, snsLine, {"memory with a backlog, MiB", "send-receive", memory}}
+
+	everydayLines = []line{
+		{"200 a second: median", "steady-200", median},
+		{"200 a second: p99", "steady-200", p99},
+		cost200Line,
+		{"1,000 a second: median", "steady-1000", median},
+		{"1,000 a second: p99", "steady-1000", p99},
+		cost1000Line,
+		{"1,000 over 50 queues: median", "many-queues", median},
+		{"1,000 over 50 queues: p99", "many-queues", p99},
+		{"1,000 over 50 queues: processor", "many-queues", processorTime},
+	}
+	longLines = []line{
+		{"median, ms", longRow, median},
+		{"p99, ms", longRow, p99},
+		p999Line,
+		{"slowest message, ms", longRow, inMs(func(o outcome) float64 { return o.Latency.Max })},
+		{"slowest sync of the loop, ms", longRow, inMs(func(o outcome) float64 { return o.Stalls.LongestSync })},
+		{"slow messages that match a pause, %", longRow, slowInPauses},
+		{"processor ms for a message", longRow, processorTime},
+	}
+	clientLines = []line{
+		{"SQS, 64 connections: both", "sqs-both", receiveRate},
+		{"SQS, 64 connections: receive and delete", "sqs", receiveRate},
+		{"SQS, 64 batches: both", "batch-both", receiveRate},
+		{"SQS, 64 batches: receive and delete", "batch", receiveRate},
+		{"SQS FIFO, 64 batches: both", "fifo-both", receiveRate},
+		{"SQS FIFO, 64 batches: receive and delete", "fifo", receiveRate},
+		{"SNS to 3 queues, signed envelopes", "sns-signed", receiveRate},
+		{"Go SDK, one producer", "worker", sendRate},
+		{"Go SDK, one worker", "worker", receiveRate},
+		{"Go SDK, one producer and one worker", "worker-both", receiveRate},
+	}
+)
+
+// published has the rates that CMQ's designers give for three machines with publishedCores in all.
+var published = []struct {
+	line
+	cmq, rabbitMQ float64
+}{{sendLine, 68_000, 12_500}, {receiveLine, 90_000, 26_000}, {bothLine, 36_000, 8_500}}
+
+const publishedCores = 72
+
+// goal compares cmq with the best of some systems. A rate must reach factor times theirs, and a time must not exceed it.
+type goal struct {
+	line
+	factor  float64
+	against []string
+	name    string // of those systems
+}
+
+var goals = []goal{
+	{sendLine, 2, rivals, "best rival"},
+	{receiveLine, 2, rivals, "best rival"},
+	{bothLine, 2, rivals, "best rival"},
+	{topicLine, 3, []string{rabbitMQ}, "RabbitMQ"},
+	{snsLine, 1.5, []string{rabbitMQ}, "RabbitMQ"},
+	{p999Line, 1, rivals, "best rival"},
+	{cost200Line, 1.3, []string{naive}, "bare log"},
+	{cost1000Line, 1.3, []string{naive}, "bare log"},
+}
+
+// draft writes one section, and notes which runs that has needed.
+type draft struct {
+	outcomes []outcome
+	dur      time.Duration
+
+	used       []outcome
+	incomplete bool
+	chart      string // the SVG that the section shows, if any
+}
+
+func (d *draft) runs(l line, system string) (runs []outcome) {
+	for _, o := range d.outcomes {
+		if o.Row == l.row && o.System == system {
+			runs = append(runs, o)
+		}
+	}
+	d.used = append(d.used, runs...)
+	if runs == nil && rowNamed(l.row).covers(system) {
+		d.incomplete = true
+	}
+	return runs
+}
+
+// value returns the median of a system's runs, or 0.
+func (d *draft) value(l line, system string) float64 {
+	return harness.Median(figures(d.runs(l, system), l.of))
+}
+
+// cell also says if a run was short or had errors.
+func (d *draft) cell(l line, system string) string {
+	runs := d.runs(l, system)
+	if runs == nil {
+		return "–"
+	}
+	text := withRange(figures(runs, l.of), l.format)
+	if l.isRate() {
+		if shortest := slices.Min(figures(runs, l.seconds)); shortest < d.dur.Seconds() {
+			text += fmt.Sprintf(" (%.0f s)", shortest)
+		}
+	}
+	if n := errorsOf(runs); n > 0 {
+		text += fmt.Sprintf(" (%d failed or repeated)", n)
+	}
+	return text
+}
+
+func errorsOf(runs []outcome) (n int64) {
+	for _, o := range runs {
+		n += o.Failed + o.Duplicates
+	}
+	return n
+}
+
+// title names a system, with the version that was measured.
+func (d *draft) title(s system) string {
+	i := slices.IndexFunc(d.outcomes, func(o outcome) bool { return o.System == s.name })
+	if i < 0 || s.name == naive || s.name == cmqSecure {
+		return s.title
+	}
+	product, _, _ := strings.Cut(s.title, ",")
+	version, _, _ := strings.Cut(d.outcomes[i].Version, " ")
+	return product + " " + version
+}
+
+// table has a column for each system that runs one of the lines, and is followed by the method.
+func (d *draft) table(unit string, lines []line) string {
+	head := []string{unit}
+	var columns []string
+	for _, s := range systems {
+		if slices.ContainsFunc(lines, func(l line) bool { return rowNamed(l.row).covers(s.name) }) {
+			head, columns = append(head, d.title(s)), append(columns, s.name)
+		}
+	}
+	text := tableHead(head...)
+	for _, l := range lines {
+		cells := []string{l.title}
+		for _, system := range columns {
+			cells = append(cells, d.cell(l, system))
+		}
+		text += tableLine(cells)
+	}
+	return text + d.method()
+}
+
+func (d *draft) method() string {
+	if len(d.used) == 0 {
+		return ""
+	}
+	first, dur := d.used[0], d.dur
+	if first.Row == longRow {
+		dur *= longFactor
+	}
+	text := fmt.Sprintf("\nEach figure is one run of %.0f s", dur.Seconds())
+	if reps := slices.Max(figures(d.used, func(o outcome) float64 { return float64(o.Rep) })); reps > 1 {
+		text += fmt.Sprintf(", or the median and range of up to %.0f", reps)
+	}
+	return text + fmt.Sprintf(", on %d cores (%s).\n", first.Machine.Cores, first.Machine.Processor)
+}
+
+func (d *draft) peak() string {
+	text := d.table("messages a second", peakLines)
+	if len(d.used) == 0 {
+		return ""
+	}
+	d.chart = d.barChart(sendLine, receiveLine, bothLine, topicLine)
+	text += "\n![The peak rates of the four systems](" + chartFile + ")\n\n"
+	text += tableHead("messages a second for each core", "cmq", "× RabbitMQ", "CMQ, as published", "× RabbitMQ 3.6")
+	for _, p := range published {
+		own := d.value(p.line, cmq)
+		text += tableLine([]string{
+			p.title, grouped(own / float64(d.used[0].Machine.Cores)), ratio(own, d.value(p.line, rabbitMQ)),
+			grouped(p.cmq / publishedCores), ratio(p.cmq, p.rabbitMQ),
+		})
+	}
+	return text
+}
+
+func ratio(a, b float64) string {
+	if a == 0 || b == 0 {
+		return "–"
+	}
+	return twoDecimals(a / b)
+}
+
+// goals also lists each line in which cmq is behind its last release.
+func (d *draft) goals() string {
+	text := tableHead("figure", "goal", "ratio", "result")
+	for _, g := range goals {
+		cells, _ := d.judge(g)
+		text += tableLine(cells)
+	}
+	met, compared := 0, slices.Concat(peakLines, everydayLines)
+	for _, l := range compared {
+		cells, ok := d.judge(goal{l, 1, []string{cmqOld}, "last release"})
+		if ok {
+			met++
+		} else {
+			text += tableLine(cells)
+		}
+	}
+	return text + fmt.Sprintf("\ncmq equals or beats its last release in %d of the %d peak and everyday figures.\n", met, len(compared))
+}
+
+// judge counts a goal as missed if a request to cmq has failed.
+func (d *draft) judge(g goal) (cells []string, met bool) {
+	own := d.value(g.line, cmq)
+	others := figures(g.against, func(system string) float64 { return d.value(g.line, system) })
+	best, sign := slices.Min(others), "≤"
+	met = own <= g.factor*best
+	if g.isRate() {
+		best, sign = slices.Max(others), "≥"
+		met = own >= g.factor*best
+	}
+	cells = []string{g.title, fmt.Sprintf("%s %v × %s", sign, g.factor, g.name)}
+	if own == 0 || slices.Contains(others, 0) {
+		return append(cells, "–", "not measured"), false
+	}
+	met = met && errorsOf(d.runs(g.line, cmq)) == 0
+	return append(cells, ratio(own, best), verdict(met)), met
+}

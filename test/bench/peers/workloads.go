@@ -1,0 +1,180 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/opencmq/cmq/test/bench/rawhttp"
+)
+
+// This file lists what "bench speed" measures.
+
+const (
+	cmq       = "cmq"
+	cmqSecure = "cmq-secure"
+	cmqOld    = "cmq-old"
+	naive     = "naive"
+	rabbitMQ  = "rabbitmq"
+	rocketMQ  = "rocketmq"
+	kafka     = "kafka"
+)
+
+type system struct {
+	name, title string
+	script      string
+	port        int // of node 1, for Go clients
+	java        bool
+}
+
+var systems = []system{
+	{name: cmq, title: "cmq", script: "cmq.sh", port: 7711},
+	{name: cmqOld, title: "cmq, last release", script: "cmq.sh", port: 7711},
+	{name: cmqSecure, title: "cmq, encrypted", script: "cmq.sh", port: 7711},
+	{name: rabbitMQ, title: "RabbitMQ", script: "rabbitmq.sh", port: 5681},
+	{name: rocketMQ, title: "RocketMQ", script: "rocketmq.sh", java: true},
+	{name: kafka, title: "Kafka", script: "kafka.sh", java: true},
+	{name: naive, title: "bare log", script: "naive.sh", port: 7061},
+}
+
+var (
+	rivals          = []string{rabbitMQ, rocketMQ, kafka}
+	allFour         = slices.Concat([]string{cmq}, rivals)
+	allQueueSystems = slices.Concat(allFour, []string{cmqOld, cmqSecure})
+	besideRabbitMQ  = []string{cmq, cmqOld, rabbitMQ}
+)
+
+func (s system) isRival() bool { return slices.Contains(rivals, s.name) }
+
+func (s system) nodes(count int) (n nodes) {
+	for i := range count {
+		n.addrs = append(n.addrs, fmt.Sprint("127.0.0.1:", s.port+i))
+	}
+	return n
+}
+
+// workload says what the clients do.
+type workload struct {
+	client      cmqClient // the other systems have only one
+	queues      int       // to which the producers send in turn; more than one needs a rate
+	topic       bool      // the producers publish to a topic with fanOutQueues
+	outstanding int       // unanswered sends; at the peak, also the messages that a queue's consumers hold
+	rate        int       // messages a second; 0 for the peak
+	backlog     bool      // the consumers start when the producers have stopped
+}
+
+func everyday(queues, rate int) workload {
+	return workload{queues: queues, rate: rate, outstanding: steadyWindow}
+}
+
+func sendThenReceive(via cmqClient, outstanding int) workload {
+	return workload{client: via, queues: 1, outstanding: outstanding, backlog: true}
+}
+
+func both(via cmqClient, outstanding int) workload {
+	return workload{client: via, queues: 1, outstanding: outstanding}
+}
+
+func fanOut(via cmqClient, outstanding int) workload {
+	return workload{client: via, queues: 1, outstanding: outstanding, topic: true}
+}
+
+// copies is how often each message is received.
+func (w workload) copies() int64 {
+	if w.topic {
+		return int64(len(fanOutQueues))
+	}
+	return 1
+}
+
+// workers returns the number of a queue's consumers, and how many messages each holds. At a fixed rate, there are
+// enough that a message seldom waits for one.
+func (w workload) workers() (count, batch int) {
+	switch {
+	case w.rate == 0:
+		return pipelinedConns, w.outstanding / pipelinedConns
+	case w.queues == 1:
+		return 16, rawhttp.SQSBatch
+	}
+	return 2, rawhttp.SQSBatch
+}
+
+// maxBacklog is how far the producers may be ahead of the consumers, or 0 for no limit. Without it, a system that
+// prefers sends would spend its processors on messages that do not count.
+func (w workload) maxBacklog() int64 {
+	if w.backlog || w.rate > 0 {
+		return 0
+	}
+	return 10_000
+}
+
+// row is a workload that some systems run. It gives one or more lines of a table.
+type row struct {
+	name, group string
+	workload
+	systems []string
+}
+
+const (
+	// longRow runs longFactor times as long as the others, and beside a loop of syncs.
+	longRow    = "long"
+	longFactor = 10
+
+	defaultRows = "long everyday peak"
+)
+
+// rows begins with the low rates, because a system may still be compacting its files after a peak.
+var rows = []row{
+	{longRow, longRow, everyday(1, 200), allFour},
+	{"steady-200", "everyday", everyday(1, 200), []string{cmq, cmqOld, cmqSecure, naive}}, // the rivals have longRow
+	{"steady-1000", "everyday", everyday(1, 1000), slices.Concat(allQueueSystems, []string{naive})},
+	{"many-queues", "everyday", everyday(manyQueues, 1000), slices.Concat(allFour, []string{cmqOld})},
+
+	{"both", "peak", both(viaTCP, 1000), allQueueSystems},
+	{"topic", "peak", fanOut(viaTCPTopic, 1000), allQueueSystems},
+	{"sns", "peak", fanOut(viaRawSNS, 64), besideRabbitMQ},
+	{"send-receive", "peak", sendThenReceive(viaTCP, 1000), allQueueSystems},
+
+	{"sqs", "clients", sendThenReceive(viaSQS, 64), besideRabbitMQ},
+	{"sqs-both", "clients", both(viaSQS, 64), besideRabbitMQ},
+	{"batch", "clients", sendThenReceive(viaSQSBatches, 640), besideRabbitMQ},
+	{"batch-both", "clients", both(viaSQSBatches, 640), besideRabbitMQ},
+	{"fifo", "clients", sendThenReceive(viaFIFO, 640), []string{cmq, cmqOld}},
+	{"fifo-both", "clients", both(viaFIFO, 640), []string{cmq, cmqOld}},
+	{"sns-signed", "clients", fanOut(viaSignedSNS, 64), []string{cmq, cmqOld}},
+	{"worker", "clients", sendThenReceive(viaWorker, 1), besideRabbitMQ},
+	{"worker-both", "clients", both(viaWorker, 1), besideRabbitMQ},
+}
+
+func (r row) covers(system string) bool { return slices.Contains(r.systems, system) }
+
+func rowNamed(name string) row {
+	return rows[slices.IndexFunc(rows, func(r row) bool { return r.name == name })]
+}
+
+func selectRows(names string) ([]row, error) {
+	return selectNamed("row", names, rows, func(r row) []string { return []string{"all", r.group, r.name} })
+}
+
+func selectSystems(names string) ([]system, error) {
+	return selectNamed("system", names, systems, func(s system) []string { return []string{"all", s.name} })
+}
+
+// selectNamed returns the items that have one of the names, which are separated by spaces or commas.
+func selectNamed[T any](kind, names string, all []T, namesOf func(T) []string) (selected []T, err error) {
+	wanted := strings.Fields(strings.ReplaceAll(names, ",", " "))
+	var known []string
+	for _, item := range all {
+		known = append(known, namesOf(item)...)
+		if slices.ContainsFunc(namesOf(item), func(name string) bool { return slices.Contains(wanted, name) }) {
+			selected = append(selected, item)
+		}
+	}
+	slices.Sort(known)
+	for _, name := range wanted {
+		if !slices.Contains(known, name) {
+			return nil, fmt.Errorf("there is no %s %q; choose from: %s", kind, name, strings.Join(slices.Compact(known), " "))
+		}
+	}
+	return selected, nil
+}
