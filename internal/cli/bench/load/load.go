@@ -1,8 +1,7 @@
 // Package load is the project's load generator: workers, pacing and statistics. cmq bench, test/bench and test/bench/peers all use it.
 //
 // A Spec lists producers and consumers, which are small drivers for one protocol; sdk.go has those of the Go SDK. Start runs them until
-// they are stopped, and Complete until a number of messages has passed. The package imports nothing of cmq but the SDK, so that
-// test/bench/peers can build it with the SDK of an older release.
+// they are stopped, and Complete until a number of messages has passed.
 package load
 
 import (
