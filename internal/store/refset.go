@@ -1,5 +1,12 @@
 package store
 
+import (
+	"cmp"
+	"maps"
+	"math/bits"
+	"slices"
+)
+
 // RefSet is a set of messages. Live yields a published message once for every queue that refers to it, and a RefSet lets the caller
 // copy or fetch it only once. Messages of one entry share a bitmap, so the live messages of a 64 MiB file take a few megabytes.
 type RefSet map[refWord]uint64
@@ -36,10 +43,24 @@ func (s RefSet) Remove(ref Ref) (removed bool) {
 
 // addRun adds the messages of a run and returns how many of them were new.
 func (s RefSet) addRun(run Run) (n int) {
-	for i := range run.N {
-		if s.Add(Ref{Index: run.Index, Slot: run.Slot + i}) {
-			n++
+	for slot, end := int(run.Slot), int(run.Slot)+int(run.N); slot < end; slot += 64 - slot%64 {
+		w, mask := refWord{run.Index, uint16(slot / 64)}, (uint64(1)<<min(end-slot, 64)-1)<<(slot%64)
+		if added := mask &^ s[w]; added != 0 {
+			s[w] |= added
+			n += bits.OnesCount64(added)
 		}
 	}
 	return n
+}
+
+// ascend visits the messages in the order of the log.
+func (s RefSet) ascend(yield func(Ref) bool) {
+	byPosition := func(a, b refWord) int { return cmp.Or(cmp.Compare(a.index, b.index), cmp.Compare(a.word, b.word)) }
+	for _, w := range slices.SortedFunc(maps.Keys(s), byPosition) {
+		for rest := s[w]; rest != 0; rest &= rest - 1 {
+			if !yield(Ref{Index: w.index, Slot: 64*w.word + uint16(bits.TrailingZeros64(rest))}) {
+				return
+			}
+		}
+	}
 }
