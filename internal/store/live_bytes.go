@@ -20,8 +20,9 @@ import (
 
 // liveCount is the result of the latest count of a file. Only maintenance uses it.
 type liveCount struct {
-	live   int64 // bytes of live messages
-	weight int64 // the file's weight at the time of the count
+	live   int64  // bytes of live messages
+	weight int64  // the file's weight at the time of the count
+	upto   uint64 // liveEstimate.upto at that time
 }
 
 // countBatch is how many files one walk counts. The set of their live messages takes some tens of megabytes.
@@ -29,6 +30,11 @@ const countBatch = 16
 
 // isSparse reports whether the file should be rewritten if it has this many live bytes.
 func (p *archivedFile) isSparse(live int64) bool { return live*100 < p.payload()*sparsePercent }
+
+// countedSparse reports whether a count at the snapshot with this index has shown the file to be sparse.
+func (p *archivedFile) countedSparse(index uint64) bool {
+	return p.liveCount != nil && p.liveCount.upto == index+1 && p.isSparse(p.liveCount.live)
+}
 
 // needsCount reports whether the file, given its current weight, may be sparse although no count has shown that yet.
 func (p *archivedFile) needsCount(weight int64) bool {
@@ -75,7 +81,7 @@ func countBatched(files []*archivedFile, w *liveEstimate, live Live) error {
 		if partial != nil && p.overlaps(partial.Ranges) {
 			continue // the count may be too low; count again later, when the references may be repaired
 		}
-		p.liveCount = &liveCount{live: found[i], weight: int64(w.weightOf(p))}
+		p.liveCount = &liveCount{live: found[i], weight: int64(w.weightOf(p)), upto: w.upto}
 	}
 	return nil
 }

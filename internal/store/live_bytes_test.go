@@ -145,6 +145,15 @@ func TestFileIsCountedWhenItMayBeSparse(t *testing.T) {
 	require.Equal(t, 1, maintain())
 }
 
+func TestFileThatWasJustCountedIsRewrittenWithoutAnotherCount(t *testing.T) {
+	s, _ := archived(t, 1)
+	walks := 0
+	r, err := s.Maintain(counting{referred{at(11, 0): 1}, &walks}, 1<<60, noThrottle)
+	require.NoError(t, err)
+	require.Equal(t, 1, r.Rewritten)
+	require.Equal(t, 2, walks, "one to count, and one to copy")
+}
+
 // TestDiskUsageFollowsLiveBytes varies how many queues refer to a message and the order in which they delete it.
 func TestDiskUsageFollowsLiveBytes(t *testing.T) {
 	for seed := range uint64(20) {

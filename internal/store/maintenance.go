@@ -385,6 +385,9 @@ func covers(group []*archivedFile, index uint64) bool {
 // worthRewriting counts the live bytes of a group exactly and reports whether a rewrite pays off. There may be fewer live bytes than
 // at the last count, and the group may include small files that are not sparse.
 func (s *Store) worthRewriting(group []*archivedFile, live Live) (bool, error) {
+	if !slices.ContainsFunc(group, func(p *archivedFile) bool { return !p.countedSparse(s.NewestIndex()) }) {
+		return true, nil // another walk over the backlog would give the same result
+	}
 	var have, alive int64
 	segments, seen := false, RefSet{}
 	for _, p := range group {

@@ -19,6 +19,13 @@ func (s *Shard) Live(yield func(lane int64, lo, hi uint64) bool) {
 		for n < len(listed) && listed[n].lane <= l.id {
 			n++
 		}
+		if n == 0 && l.holes == nil && s.failed.first(l.id) == noFailed { // a million groups must not each allocate
+			lo := l.cursor
+			if s.rewindEnabled() {
+				lo = l.floor
+			}
+			return lo >= l.tail || yield(l.id, lo, l.tail)
+		}
 		live := s.liveOf(l, listed[:n])
 		listed = listed[n:]
 		for _, p := range live.list {

@@ -19,8 +19,8 @@ func (c *cursor) lane(k Key, skip func(e *entry) bool, f func(runs []Run, e *ent
 		e := &c.lv.blocks[c.i]
 		if skip == nil || !skip(e) {
 			runs, err := c.r.part(c.lv, c.i, k)
-			var damage *DamageError
-			if err != nil && !errors.As(err, &damage) {
+			damage, damaged := errors.AsType[*DamageError](err)
+			if err != nil && !damaged {
 				return err
 			}
 			if len(runs) > 0 || damage != nil {
