@@ -90,6 +90,18 @@ func TestOnlyAnEarlySnapshotSkipsTheScanOfACompleteReplica(t *testing.T) {
 	require.Nil(t, l.r.completer.absent)
 }
 
+func TestReplicaWhoseBuffersAreAlwaysFullStillScans(t *testing.T) {
+	c := smallSnapshots(t)
+	l := c.elect(1)
+	c.tick(2)
+	l.m.buffersFull, l.r.completer.absent = true, store.RefSet{} // a scan resets absent
+	for range maxSkippedScans + 1 {
+		c.propose(l, "a")
+		c.tick(2)
+	}
+	require.Nil(t, l.r.completer.absent)
+}
+
 // withOnlyCopyOnNode3 returns a set in which node 3 is down, and the others have lost their archive files.
 func withOnlyCopyOnNode3(t *testing.T) *testSet {
 	c, _ := withArchive(t)

@@ -662,6 +662,19 @@ func TestFullBuffersCauseAnEarlySnapshot(t *testing.T) {
 	require.Equal(t, l.r.applied, l.r.snapshotter.last)
 }
 
+func TestThrottleCombinesShortPauses(t *testing.T) {
+	pauses := map[time.Duration]int{}
+	r := &Replica{pause: func(d time.Duration) error {
+		pauses[d]++
+		return nil
+	}}
+	throttle := r.throttle(1_000_000, nil)
+	for range 100 {
+		require.NoError(t, throttle(120))
+	}
+	require.Equal(t, map[time.Duration]int{0: 97, minPause: 3}, pauses)
+}
+
 func TestLongAbsentReplicaGetsASnapshot(t *testing.T) {
 	c := newThreeNodeSet(t)
 	c.snapshots = 8 << 10

@@ -25,6 +25,11 @@ const (
 	maxStretch         = 20
 	releasedBytes      = 1 << 10
 	costlyBytes        = 4 << 10
+	// minPause is the shortest sleep of a throttled job. A timer takes a millisecond, and more on a busy machine, so a sleep
+	// for each block of the message index would allow only a tenth of the rate.
+	minPause = 4 * time.Millisecond
+	// maxSkippedScans is how many snapshots in a row may omit the scan for missing messages.
+	maxSkippedScans = 20
 )
 
 // errStop ends a background job early, because the host is stopping or the job's files are about to be replaced.
@@ -41,6 +46,7 @@ type snapshotter struct {
 	costly    uint64         // CostlyChangeCounter.CostlyChanges at the newest snapshot
 	sameIndex bool           // the two newest snapshots have the same index
 	requested int            // number of snapshots to take regardless of size and time
+	unscanned int            // snapshots in a row that have omitted the scan for missing messages
 	encoding  bool           // a snapshot is being encoded
 	flushing  bool           // nobody requested the snapshot in progress, and the machine's buffers were full
 	running   bool           // a job is in progress
@@ -221,7 +227,11 @@ func (c *snapshotter) start(r *Replica, now Now, job SnapshotJob) {
 	}
 	// The scan visits the whole backlog, and sends wait for this job while the buffers are full. So with a scan for each
 	// buffer, the cost of a send would grow with the backlog.
-	work.skipScan = c.flushing && work.damaged == nil && r.completeness().Complete()
+	work.skipScan = c.flushing && work.damaged == nil && r.completeness().Complete() && c.unscanned < maxSkippedScans
+	c.unscanned++
+	if !work.skipScan {
+		c.unscanned = 0
+	}
 	work.erasure = r.eraser.joinSnapshot(r, now)
 	if work.erasure != nil { // a lagging follower must not keep deleted messages on this disk
 		work.keepFrom = max(work.keepFrom, min(work.erasure.Index+1, r.pins.LowestIndex()))
@@ -368,7 +378,7 @@ func (r *Replica) keepFrom() uint64 {
 // throttle returns a function that limits a background job to about rate bytes per second. The function returns errStop once stop is
 // set.
 func (r *Replica) throttle(rate int, stop *atomic.Bool) func(int) error {
-	pause := r.pause
+	pause, owed := r.pause, time.Duration(0)
 	return func(bytes int) error {
 		if stop != nil && stop.Load() {
 			return errStop
@@ -376,6 +386,9 @@ func (r *Replica) throttle(rate int, stop *atomic.Bool) func(int) error {
 		if pause == nil || rate <= 0 {
 			return nil
 		}
-		return pause(time.Duration(bytes) * time.Second / time.Duration(rate))
+		owed += time.Duration(bytes) * time.Second / time.Duration(rate)
+		due := owed.Truncate(minPause)
+		owed -= due
+		return pause(due) // a pause of 0 only checks whether the host is stopping
 	}
 }
