@@ -96,7 +96,11 @@ func (e *expiry) computeMarks(s *shard) (marks []command.LaneWatermarks, next in
 				mark.Floor = young
 			}
 		}
-		if a.DeadLetter.LimitsAge() {
+		switch {
+		case !a.DeadLetter.LimitsAge():
+		case l.Lane != 0 && e.deadListFull(s.id): // the overdue messages of the main lane share one record
+			p.next = min(p.next, now+recheckDelay)
+		default:
 			mark.Age = p.firstUnexpired(l.Lane, a.DeadLetter.MaxTimeToLive.Milliseconds(), max(l.Age, mark.Low), l.Tail, &p.next)
 		}
 		if mark.Low > l.Low || mark.Floor > l.Floor || mark.Age > l.Age {

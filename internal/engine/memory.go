@@ -17,8 +17,8 @@ const (
 	newRefsPercent  = 10 // of the references that wait for a snapshot
 )
 
-// shardAllowance is the number of locked, of returned and of ready messages that a shard may have under any pressure, so
-// that every queue keeps flowing.
+// shardAllowance is the number of locked, of returned, of dead and of ready messages that a shard may have under any
+// pressure, so that every queue keeps flowing.
 const shardAllowance = 1024
 
 // Memory is the budget that all replicas of a node share. It counts records and does not measure the heap, so the same
@@ -120,13 +120,25 @@ func (m *Machine) memoryRefusal(req api.Request) *api.Error {
 	if pressure.Has(set.MemoryFull) && m.takesMemory(req.Call) {
 		return api.ErrMemoryFull
 	}
-	if call, ok := req.Call.(*api.Receive); ok && pressure.Has(set.ReceivedFull) {
-		locked, _ := m.b.Received(req.Shard, m.now)
-		if locked >= shardAllowance && !m.b.Repeats(req.Shard, m.now, call.Attempt) {
-			return api.ErrInFlightMemory
-		}
+	call, ok := req.Call.(*api.Receive)
+	if !ok || !pressure.Has(set.ReceivedFull) || m.b.Repeats(req.Shard, m.now, call.Attempt) {
+		return nil
+	}
+	if m.deadListFull(req.Shard) {
+		return api.ErrInFlightMemory.Variant(api.ErrInFlightMemory.Reason, api.Phrasef(
+			"the server has no memory left for more dead letters of this queue; "+
+				"check why its dead-letter queue does not accept them, or give the nodes more memory"))
+	}
+	if locked, _ := m.b.Received(req.Shard, m.now); locked >= shardAllowance {
+		return api.ErrInFlightMemory
 	}
 	return nil
+}
+
+// deadListFull reports whether the shard must produce no more dead letters, by receives or by age, until some have left.
+// The dead-letter queue has its own allowance, so its consumers can make room for them.
+func (rs *replicaState) deadListFull(id api.ShardID) bool {
+	return rs.pressure().Has(set.ReceivedFull) && rs.b.DeadRuns(id) >= shardAllowance
 }
 
 // needsReturnedFirst reports whether the shard's receives get api.Receive.ReturnedFirst. Normally every second delivery is

@@ -125,6 +125,34 @@ func TestReceivedMessagesOfAPeerLimitLocks(t *testing.T) {
 	require.Len(t, r.receive(1), 1, "the locks have expired")
 }
 
+func TestDeadLettersThatCannotLeaveStopReceives(t *testing.T) {
+	r := newRigWithMemory(t, &Memory{Limit: 4_000_000}, func(a *api.ShardAttributes) {
+		a.DeadLetter = api.DeadLetterPolicy{Queue: 9, MaxReceiveCount: 1}
+	})
+	require.Nil(t, r.do(keyedSend(0, 2*shardAllowance, "x", asGroup)).Err)
+	require.Len(t, r.receive(shardAllowance), shardAllowance)
+	r.pass(time.Minute)
+	refusal := r.do(api.Request{Call: &api.Receive{Max: 1}}).Err
+	require.True(t, refusal.Equal(api.ErrInFlightMemory))
+	require.ErrorContains(t, refusal, "dead-letter queue")
+	require.Nil(t, r.do(api.Request{Call: &api.Forget{Number: 1}}).Err)
+	require.Len(t, r.receive(1), 1)
+}
+
+func TestOverdueGroupsWaitForDeadLettersThatCannotLeave(t *testing.T) {
+	r := newRigWithMemory(t, &Memory{Limit: 4_000_000}, func(a *api.ShardAttributes) {
+		a.DeadLetter = api.DeadLetterPolicy{Queue: 9, Policy: api.PolicyAge, MaxTimeToLive: 5 * time.Second}
+	})
+	for _, first := range []int{0, shardAllowance} {
+		require.Nil(t, r.do(keyedSend(first, shardAllowance, "x", asGroup)).Err)
+		r.pass(10 * time.Second)
+		require.EqualValues(t, shardAllowance, r.m.b.Dead(testShard))
+	}
+	require.Nil(t, r.do(api.Request{Call: &api.Forget{Number: shardAllowance}}).Err)
+	r.pass(2 * time.Second)
+	require.EqualValues(t, shardAllowance, r.m.b.Dead(testShard), "the other groups follow")
+}
+
 func TestConsumerThatDeletesNothingDoesNotReachTheWholeBacklog(t *testing.T) {
 	for _, kind := range []string{"plain", "fair", "FIFO"} {
 		r := newRigWithMemory(t, new(Memory), func(a *api.ShardAttributes) { a.Groups.FIFO = kind == "FIFO" })

@@ -55,3 +55,11 @@ func (b *Broker) Received(id api.ShardID, now int64) (locked, returned int) {
 	}
 	return 0, 0
 }
+
+// DeadRuns is queue.Shard.DeadRuns.
+func (b *Broker) DeadRuns(id api.ShardID) int {
+	if s := b.shards[id]; s != nil {
+		return s.DeadRuns()
+	}
+	return 0
+}

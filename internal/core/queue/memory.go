@@ -18,12 +18,12 @@ const (
 // Memory is an estimate of the bytes that messages take in memory.
 type Memory struct {
 	Total    int64
-	Received int64 // the part of Total for locked and returned messages, and for the lanes that they keep open
+	Received int64 // the part of Total for locked, returned and dead messages, and for the lanes that they keep open
 }
 
 // Memory takes constant time.
 func (s *Shard) Memory() Memory {
-	received, records, open := s.flights.len(), s.dedupIDs.len()+s.attempts.len(), 0
+	received, records, open := s.flights.len()+s.DeadRuns(), s.dedupIDs.len()+s.attempts.len()+s.WaitingDead(), 0
 	if s.groups != nil {
 		records += s.groups.timers.delays
 		open += sorted.AsMap(&s.groups.open).Len()
@@ -35,9 +35,6 @@ func (s *Shard) Memory() Memory {
 	if s.returned.tree != nil {
 		received += sorted.AsTree(s.returned.tree).Len()
 	}
-	if s.dead != nil {
-		records += len(s.dead.runs) + len(s.dead.waiting)
-	}
 	if s.failed != nil {
 		records += sorted.AsTree(s.failed.blocks).Len()
 	}
@@ -47,6 +44,9 @@ func (s *Shard) Memory() Memory {
 		Received: recordMemory*int64(received) + openLaneMemory*int64(min(open, received)),
 	}
 }
+
+// DeadRuns counts the records of the dead list. It omits WaitingDead, because those messages may need a receive to leave.
+func (s *Shard) DeadRuns() int { return len(s.dead.list()) }
 
 // IDsExpireAt returns the time from which AdvanceTime drops all deduplication ids or all receive attempts, or as many as
 // it can drop at once. It returns math.MaxInt64 if the shard has none.
