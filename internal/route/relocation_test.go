@@ -290,6 +290,34 @@ func TestWrongGuess(t *testing.T) {
 	}
 }
 
+func TestCancellationAfterTheCommitPointLosesNothing(t *testing.T) {
+	for name, w := range ways {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c, _ := withQueue(t, 1)
+				interrupted := c.begin(t, theQueue, w.way, w.sets...).unreported()
+				_, err := c.router(3).Send(t.Context(), "me", "q", bodies("x"), 0)
+				require.NoError(t, err)
+				_, err = c.nodes[1].Commit(t.Context(), &meta.CancelRelocation{Subject: theQueue})
+				require.NoError(t, err)
+				interrupted.finish()
+				require.Equal(t, api.Finished, interrupted.Table().EndedRelocations()[0].Stage)
+				require.Equal(t, []string{"x"}, texts(<-c.poll(t, 1, 0)))
+			})
+		})
+	}
+}
+
+func TestSendWithUnknownOutcomeGoesToNoOtherShard(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := withQueue(t, 2)
+		c.after = once(api.ErrUnknownOutcome)
+		_, err := c.router(3).Send(t.Context(), "me", "q", bodies("x"), 0)
+		require.ErrorIs(t, err, api.ErrUnknownOutcome)
+		require.Len(t, append(<-c.poll(t, 3, 0), <-c.poll(t, 3, 0)...), 1)
+	})
+}
+
 // loseAnswer loses the first answer to a request of the kind, and relocates the queue before the request is repeated.
 func (c *cluster) loseAnswer(kind api.Kind, carrier *relocator) {
 	lose := onceOf(kind, api.ErrUnknownOutcome)
