@@ -97,7 +97,7 @@ func (r *run) beforeStep(s step) {
 
 // use starts an application. The number decides its choices.
 func (r *run) use(args arguments) error {
-	return r.startApp(args[0], args.number(1), applications[args[0]])
+	return r.startApp(args[0], args.number(1), application(args[0]))
 }
 
 func (r *run) startApp(kind string, choice int, program func(*app)) error {

@@ -37,6 +37,8 @@
 //     reach their waiting consumers and subscribers within deliveryLimit, without further requests.
 //   - Availability: a queue whose majority is connected serves within availabilityLimit.
 //   - Revocation: no node accepts a deleted key, or the temporary key of a blocked subject or a narrowed rule.
+//   - Fencing: the old site of a forced failover accepts no message when it starts without the link.
+//   - Metadata: the version that a process has never decreases, except in a recovery or a restore.
 //
 // # Exemptions
 //

@@ -37,6 +37,9 @@ func generate(seed uint64) script {
 		g.useBatches()
 		return g.script
 	}
+	if seed%incidentEvery == 0 && seed > mutantSeeds {
+		return g.incident(seed / incidentEvery)
+	}
 	switch n := g.IntN(25); {
 	case seed%fullDiskEvery == fullDiskEvery-1:
 		g.layout, g.nodes = oneCluster, 4+g.IntN(3)

@@ -132,7 +132,7 @@ func changesOnlyLeader(m adminapi.Move) bool {
 	return slices.Equal(slices.Sorted(slices.Values(m.From)), slices.Sorted(slices.Values(m.To)))
 }
 
-// relocate starts a move, split or merge, and does not wait for its end.
+// relocate starts or cancels a move, split or merge, and does not wait for its end.
 func (r *run) relocate(a arguments) error {
 	s, change := r.site(a[1]), adminapi.PlacementChange{Subject: r.resource(a[0]).subjects()[0], Do: a[2]}
 	if sets := s.setsOf(a[0]); change.Do == "move" && len(sets) > 0 {

@@ -74,7 +74,9 @@ func execute(t *testing.T, s script) result {
 		r.startMachines(s)
 		r.createResources(s)
 		subscriptions := r.subscriptionIDs()
+		watched := map[*nodetest.Node]bool{}
 		for _, step := range s.steps {
+			r.watchNewNodes(s, watched)
 			r.execute(step)
 		}
 		r.foreground.Wait()

@@ -144,7 +144,7 @@ func (s script) accepts(param, word string) bool {
 	case "PROTOCOL":
 		return s.accepts("aws|http|tcp", word)
 	case "APPLICATION":
-		return applications[word] != nil
+		return application(word) != nil
 	case "SERVICE":
 		return linkServices[word] != 0
 	case "DURATION":

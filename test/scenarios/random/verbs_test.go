@@ -51,7 +51,7 @@ var verbs = map[string]verb{
 	"await-merge":   {params: "QUEUE NODE", run: (*run).awaitMerge},
 	"limit-memory":  {params: "NODE", run: (*run).limitMemory},
 	"replicas":      {params: "SITE 3|5", run: (*run).setReplicas},
-	"relocate":      {params: "QUEUE|TOPIC SITE move|split|merge", run: (*run).relocate},
+	"relocate":      {params: "QUEUE|TOPIC SITE move|split|merge|cancel", run: (*run).relocate},
 	"revoke":        {params: "KEY NODE", run: (*run).revoke},
 	"block":         {params: "KEY NODE", run: (*run).block},
 	"narrow-rule":   {params: "KEY NODE", run: (*run).narrowRule},
@@ -63,6 +63,7 @@ var verbs = map[string]verb{
 
 	// Rules that apply during faults.
 	"check-available": {params: "QUEUE", run: (*run).checkAvailable},
+	"check-fenced":    {params: "QUEUE", run: (*run).checkFenced},
 	"check-revoked":   {params: "KEY", run: (*run).checkRevoked},
 
 	// Clients.
