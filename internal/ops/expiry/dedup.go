@@ -2,6 +2,7 @@ package expiry
 
 import (
 	"cmp"
+	"fmt"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -17,5 +18,8 @@ func DedupRate(window time.Duration, maxIDs int) (rate string, low bool) {
 		return "", false
 	}
 	perSecond := float64(cmp.Or(maxIDs, api.DefaultMaxDedupIDs)) / window.Seconds()
+	if perSecond < 1 { // a window has at most 24 hours, so this is never 0
+		return fmt.Sprintf("%.0f/d", perSecond*(24*time.Hour).Seconds()), true
+	}
 	return api.UnitPerSecond.Format(perSecond), perSecond < lowRate
 }
