@@ -8,6 +8,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/internal/iam/quota"
 )
 
 const (
@@ -47,6 +48,8 @@ func (r *Refusals) Record(action Action, by *Caller, to Target, refusal *api.Err
 	switch code := refusal.Code; {
 	case cause.reason == "rate_quota", cause.reason == "connection_quota":
 		cause.subject = api.Subject{Scope: api.ScopeAccount, Account: by.Principal.Account()}
+	case quota.IsBacklogQuota(refusal):
+		cause.subject = api.Subject{Scope: api.ScopeAccount, Account: to.owner}
 	case code == api.ErrDiskFull.Code, refusal.Is(api.ErrThrottled):
 	case code == api.ErrHeapFull.Code, code == api.ErrTooMany.Code, code == api.ErrDedupFull.Code:
 		cause.subject = api.Subject{Scope: api.ScopeQueue, Account: to.owner, Name: to.name}

@@ -9,7 +9,20 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/internal/iam/quota"
 )
+
+func TestMessageQuotaIsOneCauseForAllQueuesOfTheAccount(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, quotas := NewRefusals(clock.Real()), quota.NewLimiter(clock.Real())
+		quotas.Set(map[string]*api.AccountQuotas{"7": {Backlog: 1}})
+		quotas.SetBacklog("7", 1)
+		for name, action := range map[string]Action{"a": SendMessage, "b": SendMessage, "t": PublishMessage} {
+			r.Record(action, &Caller{Principal: testPrincipal}, Target{owner: "7", name: name}, quotas.CheckBacklog("7"))
+		}
+		require.Equal(t, map[string]time.Duration{"account 7 (heap_full)": 0}, r.Current())
+	})
+}
 
 func TestOnlyLimitsOnSendsCountAsRefusals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

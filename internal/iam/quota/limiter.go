@@ -223,7 +223,14 @@ func (k *Limiter) CheckBacklog(number string) *api.Error {
 	if limit <= 0 || a.backlog.Load() < limit {
 		return nil
 	}
-	return api.ErrHeapFull.Because("the account's quota is %d messages in all queues and subscriptions", limit)
+	return api.ErrHeapFull.Because(backlogFormat, limit)
+}
+
+const backlogFormat = "the account's quota is %d messages in all queues and subscriptions"
+
+// IsBacklogQuota reports whether a refusal comes from CheckBacklog. It has the numbers and the reason of a full queue.
+func IsBacklogQuota(refusal *api.Error) bool {
+	return len(refusal.Args) == 2 && refusal.Args[1].Format == backlogFormat
 }
 
 // queue returns the bucket of a queue, ignoring the case of its name. Beyond maxQueues, further queues share one bucket.
