@@ -20,6 +20,9 @@ const (
 	releaseTime = time.Second
 )
 
+// ErrNoReplyMemory ends a read whose time was up before it got memory. The answer "no messages" could be wrong.
+var ErrNoReplyMemory = api.ErrThrottled.Because("slow consumers fill this node's memory for replies; try again")
+
 // Reader is what a connection's reads share.
 type Reader struct {
 	uncounted atomic.Int32
@@ -43,6 +46,7 @@ type Read struct {
 
 	uncounted int32
 	claim     claim
+	queued    atomic.Bool // it waits for an allowance
 
 	backend     *Backend
 	from        Target
@@ -122,6 +126,9 @@ func (r *Read) Cancel() {
 	r.first.Cancel()
 }
 
+// WaitsForMemory reports whether the read waits for an allowance, and not for its queue.
+func (r *Read) WaitsForMemory() bool { return r.queued.Load() }
+
 // arrived gets the outcome of the first attempt.
 func (r *Read) arrived(reply *api.Reply, err error) {
 	recalled := r.wait > 0 && r.Memory.polls.remove(r)
@@ -131,12 +138,7 @@ func (r *Read) arrived(reply *api.Reply, err error) {
 	case recalled && errors.Is(err, context.Canceled):
 		r.continueWith(r.receiveWithAllowance)
 	case mustWait:
-		r.continueWith(func(ctx context.Context) (*api.Reply, error) {
-			if err := r.awaitMessages(ctx); err != nil {
-				return nil, err
-			}
-			return r.receiveWithAllowance(ctx)
-		})
+		r.continueWith(r.watchAndReceive)
 	case counted:
 		r.receiver.Received(reply, err)
 	case r.deadLetters && reply.Messages[0].NextVisible.Sub(r.Memory.clock.Now()) < releaseTime:
@@ -172,13 +174,33 @@ func (r *Read) continueWith(attempts func(context.Context) (*api.Reply, error)) 
 }
 
 func (r *Read) receiveWithAllowance(ctx context.Context) (*api.Reply, error) {
+	reply, err := r.receiveOnce(ctx)
+	if r.wait <= 0 || !isEmpty(reply, err) {
+		return reply, err
+	}
+	return r.watchAndReceive(ctx)
+}
+
+func (r *Read) receiveOnce(ctx context.Context) (*api.Reply, error) {
+	return r.withAllowance(ctx, func() (*api.Reply, error) { return r.ask(ctx, r.allowedCall()) })
+}
+
+// watchAndReceive continues a long poll that has found its queue empty.
+func (r *Read) watchAndReceive(ctx context.Context) (*api.Reply, error) {
 	for {
-		reply, err := r.withAllowance(ctx, func() (*api.Reply, error) { return r.ask(ctx, r.allowedCall()) })
-		if r.wait <= 0 || !isEmpty(reply, err) {
-			return reply, err
-		}
 		if err := r.awaitMessages(ctx); err != nil {
 			return nil, err
+		}
+		// A poll whose time is up asks for no message, and so needs no memory. The queue still counts an empty receive.
+		// A repeated receive may have messages although none is ready, and an agent's poll has not been watching.
+		if r.wait <= 0 && r.call.Attempt == (api.DedupHash{}) && r.from.id == 0 {
+			last := r.allowedCall()
+			last.Max = 0
+			return r.ask(ctx, last)
+		}
+		reply, err := r.receiveOnce(ctx)
+		if r.wait <= 0 || !isEmpty(reply, err) {
+			return reply, err
 		}
 	}
 }
@@ -235,9 +257,11 @@ func (r *Read) Peek(ctx context.Context, from Target, batch int, ask func(int) (
 }
 
 func (r *Read) withAllowance(ctx context.Context, ask func() (*api.Reply, error)) (*api.Reply, error) {
+	r.queued.Store(true)
 	allowed := r.Memory.await(ctx, &r.claim)
+	r.queued.Store(false)
 	if !allowed {
-		return nil, api.ErrThrottled // not "no messages", which may be wrong
+		return nil, ErrNoReplyMemory
 	}
 	reply, err := ask()
 	r.tryCount(reply, err)

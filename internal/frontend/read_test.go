@@ -13,7 +13,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 )
 
-// endlessQueue answers each receive with a full batch of messages of 1 MiB.
+// endlessQueue answers each receive with a full batch of messages of 1 MiB, except at the queue "empty".
 type endlessQueue struct {
 	Unguarded
 	body     []byte
@@ -36,9 +36,15 @@ func (q *endlessQueue) batch(n int) (*api.Reply, error) {
 	return reply, nil
 }
 
-func (q *endlessQueue) Start(_ api.Caller, _, _ string, call api.Call, done func(*api.Reply, error)) api.Pending {
+func (q *endlessQueue) Start(_ api.Caller, _, name string, call api.Call, done func(*api.Reply, error)) api.Pending {
 	switch call := call.(type) {
+	case *api.Watch:
+		time.AfterFunc(call.Wait, func() { done(new(api.Reply), nil) })
 	case *api.Receive:
+		if name == "empty" {
+			done(new(api.Reply), nil)
+			break
+		}
 		if call.Wait > 0 { // as if the poll had come before the messages
 			return api.Background(func(ctx context.Context) (*api.Reply, error) {
 				<-ctx.Done()
@@ -147,6 +153,23 @@ func TestReplyWithoutRoomRecallsThePollsOfItsQueue(t *testing.T) {
 		}
 		require.Len(t, sizes, 2)
 		require.Equal(t, 2, <-sizes+<-sizes)
+	})
+}
+
+func TestIdlePollEndsOnTimeBesideStalledConsumers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q, outcome := newEndlessQueue(100<<20), make(chan error, 1)
+		r := &Read{Memory: q.memory, Reader: new(Reader), Text: true}
+		from := Target{caller: &Caller{Principal: testPrincipal}, name: "empty"}
+		call := &api.Receive{Max: 1, Wait: 20 * time.Second, NoLock: true}
+		defer r.Receive(NewBackend(q), from, call, receiverFunc(func(_ *api.Reply, err error) { outcome <- err })).Cancel()
+		for range 20 {
+			go q.consume(t.Context(), "q", new(Reader), time.Hour)
+		}
+		<-time.After(20 * time.Second)
+		synctest.Wait()
+		require.Len(t, outcome, 1)
+		require.NoError(t, <-outcome)
 	})
 }
 

@@ -114,6 +114,28 @@ func TestClientThatDoesNotReadIsClosed(t *testing.T) {
 	})
 }
 
+func TestReceiveThatGetsNoMemoryIsThrottled(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) { c.NodeMemory = 1 }) // each part of the memory holds one reply
+		for range 4 {
+			r.send(strings.Repeat("x", 40<<10))
+		}
+		for range 2 {
+			r.login().send(receiveFrom(1, "jq", 0)) // never read
+			synctest.Wait()
+		}
+		c, throttled := r.login(), result(frontend.ErrNoReplyMemory)
+		require.Equal(t, throttled, text(c.call(batchReceiveFrom(1, "jq", 2, 1))))
+		c.burst(receiveFrom(2, "jq", 1), receiveFrom(3, "jq", 1)) // joined
+		for _, answer := range c.answers(2) {
+			require.Equal(t, throttled, text(answer))
+		}
+		<-time.After(writeTimeout)
+		require.Zero(t, r.server.memory.Reserved())
+		require.Len(t, bodiesOf(c.call(batchReceiveFrom(4, "jq", 4, 0))), 4)
+	})
+}
+
 func TestMemoryLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hung := &stalledBackend{}

@@ -15,6 +15,7 @@ type poll struct {
 	wait        time.Duration
 	defaultWait bool // the queue's setting replaces wait
 	counted     bool // it is a long poll and holds a slot in frontend.Polls
+	noMemory    bool // at its deadline it still waited for memory, so its queue may have messages
 }
 
 func (p *poll) mayWait() bool { return p.wait != 0 || p.defaultWait }
@@ -165,11 +166,24 @@ func (r *request) pollExpired() {
 	switch {
 	case r.caller.Principal.Ended():
 		r.respond(r.caller.Principal.Refusal())
+	case r.poll.noMemory:
+		r.respond(frontend.ErrNoReplyMemory)
 	case r.poll.counted:
 		r.respond(api.ErrNoMessage)
 	default:
 		r.refuse(errTimeout)
 	}
+}
+
+// waitsForMemory reports whether a request's call is a receive that waits for memory for its reply.
+func waitsForMemory(call api.Pending) bool {
+	if j, joined := call.(*joinedCall); joined {
+		j.mu.Lock()
+		call = j.pending
+		j.mu.Unlock()
+	}
+	read, ok := call.(*frontend.Read)
+	return ok && read.WaitsForMemory()
 }
 
 // deliver queues the response with the messages. If the client has disconnected, the messages are released, either now or by the

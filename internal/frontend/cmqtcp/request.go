@@ -164,6 +164,9 @@ func (c *conn) expire() {
 		p.Cancel()
 	}
 	for _, r := range expired {
+		if waitsForMemory(r.pending) {
+			r.poll.noMemory = true
+		}
 		r.expired()
 	}
 }
