@@ -58,6 +58,9 @@ func (c *call) store(ctx context.Context, t *retrier) (*api.Reply, error) {
 	if len(shards) == 0 {
 		return nil, api.ErrSession
 	}
+	if errors.Is(c.refusal, api.ErrSession) && shards[0].ID == c.req.Shard { // the first attempt has asked the owner
+		return c.sendToFormerOwners(ctx, t, c.refusal)
+	}
 	var full, lost error
 	for _, shard := range shards {
 		if shard.ID.IsSpare() && full != nil && lost == nil { // a spare shard does not raise the queue's limit
@@ -66,7 +69,7 @@ func (c *call) store(ctx context.Context, t *retrier) (*api.Reply, error) {
 		reply, err := t.ask(ctx, shard, c.req)
 		switch {
 		case errors.Is(err, api.ErrSession):
-			return c.repeatAtFormerOwners(ctx, t, err)
+			return c.sendToFormerOwners(ctx, t, err)
 		case !otherShardMayStore(err):
 			return reply, err
 		case unreached(err):
@@ -82,25 +85,40 @@ func (c *call) store(ctx context.Context, t *retrier) (*api.Reply, error) {
 // from release 0.5.0 on, then sends the batch again in a new session.
 const reasonSessionEnded = "session_ended"
 
-// repeatAtFormerOwners handles a send whose session is unknown. A new api.Assignment ends the sessions whose keys get
-// another owner, but the shard that has such a session still answers for the requests that it has stored.
-func (c *call) repeatAtFormerOwners(ctx context.Context, t *retrier, refusal error) (*api.Reply, error) {
+// sendToFormerOwners handles a send whose session is unknown to the owner of its key. A session stays in its shard when
+// an api.Assignment gives the key another owner. The other shards refuse its requests, so each is stored once.
+func (c *call) sendToFormerOwners(ctx context.Context, t *retrier, refusal error) (*api.Reply, error) {
 	send, ok := c.req.Call.(*api.Send)
 	if !ok {
 		return nil, refusal
 	}
-	req, repetition := c.req, *send
-	req.Call, repetition.RepeatOnly = &repetition, true
 	for _, shard := range t.q.FormerOwners(api.DedupKey(send.Session.ID)) {
-		reply, err := t.ask(ctx, shard, req)
+		reply, err := c.continueSession(ctx, t, shard, *send)
 		if err == nil {
 			return reply, nil
 		}
 		if answer, ok := errors.AsType[*api.Error](err); ok && answer.Reason == reasonSessionEnded {
 			return nil, answer.Variant(api.ReasonSetLost, answer.Phrase)
 		}
+		if !errors.Is(err, api.ErrSession) { // this shard may have the session, so the client must not give it up
+			refusal = err
+		}
 	}
 	return nil, refusal
+}
+
+// continueSession sends to a former owner of the session's key. It ends the session if new messages must go to another
+// shard, because the queue has become ordered or this shard is full.
+func (c *call) continueSession(ctx context.Context, t *retrier, shard api.Shard, send api.Send) (*api.Reply, error) {
+	req := c.req
+	if !t.q.Ordered() {
+		reply, err := t.ask(ctx, shard, req)
+		if !errors.Is(err, api.ErrHeapFull) && !errors.Is(err, api.ErrDiskFull) && !errors.Is(err, api.ErrMemoryFull) {
+			return reply, err
+		}
+	}
+	req.Call, send.RepeatOnly = &send, true
+	return t.ask(ctx, shard, req)
 }
 
 // otherShardMayStore reports whether a shard has stored nothing, for a reason that need not apply to the other shards.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/node"
@@ -66,5 +67,28 @@ func TestTransfersDoNotNeedTheSetThatALinkedQueueHasLeft(t *testing.T) {
 		b.transferTwo()
 		nodetest.Await(t, func() bool { return b.heldBy(b.shards("q")[1]) == 2 })
 		b.drain()
+	})
+}
+
+func TestProducerFollowsALinkedQueueWhenTheSetOfItsSessionIsFull(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		fixedReplicas := func(o *node.Options) { o.Balance = false }
+		north, south := nodetest.StartSite(t, 1, 5, smallDisks, fixedReplicas), nodetest.StartSite(t, 2, 1)
+		nodetest.LinkSites(t, north.Node(1), south.Node(1))
+		b := &backlog{Cluster: north}
+		b.create("q", api.QueueSettings{})
+		producer := north.CMQ(1).Queue("q").NewProducer(client.ProducerOptions{Once: true})
+		_, err := producer.Send(b.Context(), "before")
+		require.NoError(t, err)
+
+		replicas := north.Node(1).Meta.Table().Set(b.shards("q")[0].Set).Replicas
+		for _, m := range north.Machines(replicas[:2]...) {
+			m.Disk.SetBudget(m.Disk.Used() + reserve*3/4)
+		}
+		nodetest.Await(t, func() bool { return len(b.shards("q")) == 2 })
+		_, err = producer.Send(b.Context(), "after")
+		require.NoError(t, err)
+		require.NoError(t, producer.Close(b.Context()))
+		require.EqualValues(t, 1, b.heldBy(b.shards("q")[1]))
 	})
 }

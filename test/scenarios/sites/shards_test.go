@@ -215,7 +215,20 @@ func TestRepetitionsAreStoredOnceAcrossTheSplitOfALinkedQueue(t *testing.T) {
 		again, err := calls.SendOnce(ctx, "1", "q", body, 0, session)
 		require.NoError(t, err)
 		require.Equal(t, first, again)
+
+		// The session continues in its shard, through either site.
 		session.Number++
+		body = p.body()
+		first, err = calls.SendOnce(ctx, "1", "q", body, 0, session)
+		require.NoError(t, err)
+		again, err = p.B.Calls().SendOnce(ctx, "1", "q", body, 0, session)
+		require.NoError(t, err)
+		require.Equal(t, first, again)
+
+		session.Number++
+		rejected := api.Request{Shard: transfer.Shard, Call: &api.Send{Bodies: body, Session: session, RepeatOnly: true}}
+		_, err = api.RefusalToError(p.A.Router.Here(ctx, rejected))
+		require.ErrorIs(t, err, api.ErrSession)
 		_, err = calls.SendOnce(ctx, "1", "q", body, 0, session)
 		require.ErrorIs(t, err, api.ErrSession)
 		delayed := api.Request{Shard: transfer.Shard, Call: &api.Send{Bodies: body, Session: session}}

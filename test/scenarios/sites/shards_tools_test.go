@@ -51,6 +51,12 @@ func TestProducersAndResumedFilesContinueAfterTheSplitOfALinkedQueue(t *testing.
 		p.leaveSet(p.A)
 		p.awaitServed(p.A, 3)
 		send()
+
+		// An ordered queue stores new messages in one shard, so the sessions end and are opened again.
+		_, err := p.A.Router.SetQueueAttributes(ctx, "1", "q", api.QueueSettings{MaxInFlight: new(int64(1))})
+		require.NoError(t, err)
+		p.AwaitHealthy(t)
+		send()
 		send()
 		for _, producer := range producers {
 			require.NoError(t, producer.Close(ctx))
