@@ -28,6 +28,21 @@ func changedResources(before, after route.Table) []api.QueueID {
 	return after.(*meta.Table).ChangedResources(before.(*meta.Table))
 }
 
+// watchQueues tells the router which queues have changed.
+func (n *Node) watchQueues(ctx context.Context) {
+	var before *meta.Table
+	for ctx.Err() == nil {
+		changed := n.metadataCache.Changed()
+		table := n.meta.Table()
+		n.router.QueuesChanged(table.ChangedResources(before))
+		before = table
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+	}
+}
+
 // Subscribe implements route.Meta. It encrypts secrets before they enter the log.
 func (m routerMeta) Subscribe(ctx context.Context, owner, topic, name string, settings api.SubscriptionSettings) (*api.Topic, *api.Subscription, error) {
 	if err := m.vault.EncryptPushSettings(owner, topic, name, &settings); err != nil {

@@ -204,6 +204,7 @@ func (n *Node) start() error {
 	n.wg.Go(func() { n.contact.Run(n.ctx, n.tcpServer.SetUnavailable) })
 	n.run(n.clockCheck.Run)
 	n.wg.Go(n.watchKeys)
+	n.run(n.watchQueues)
 	n.wg.Go(n.reportKeyUses)
 	n.run(n.quotas.Run)
 	n.run(n.quotas.CountBacklogs)

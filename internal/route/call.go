@@ -29,8 +29,10 @@ type call struct {
 	forTopic       *api.Publish  // the call of the first attempt, as prepared for topic; nil: req.Call
 	refusal        error         // why the first attempt failed
 	hasOtherShards bool          // other shards could take the messages
+	parked         *parkedPoll   // of the first attempt; nil: it is not registered
 
 	background api.Pending // the goroutine; guarded by leaderRequest.mu
+	abandoned  bool        // the whole call is cancelled, not only its first attempt; guarded by leaderRequest.mu
 }
 
 // Start executes a call about messages at the named queue, or at the named topic if the call is a Publish. done gets the answer, see
@@ -108,6 +110,7 @@ func (c *call) firstShard() (shard api.Shard, refusal error) {
 	case *api.Receive:
 		if len(q.Shards) == 1 && !table.OnLostSet(q.Shards[0]) {
 			op.Wait, c.req.Epoch = c.waitAt(q), q.Placement.Epoch()
+			c.parkFirstAttempt()
 			return q.Shards[0], nil
 		}
 	case *api.Delete, *api.ChangeVisibility, *api.Release, *api.DeadLetterNow:
@@ -118,6 +121,7 @@ func (c *call) firstShard() (shard api.Shard, refusal error) {
 
 // answered handles the outcome of the first attempt.
 func (c *call) answered(reply *api.Reply, err error) {
+	err = c.unparkFirstAttempt(err)
 	if reply, err = api.RefusalToError(reply, err); err != nil {
 		if c.shouldRetry(err) {
 			c.refusal = err
@@ -142,19 +146,20 @@ func (c *call) continueInBackground() {
 	background := api.Background(c.run, c.done)
 	c.mu.Lock()
 	c.background = background
-	cancelled := c.cancelled
+	abandoned := c.abandoned
 	c.mu.Unlock()
-	if cancelled {
+	if abandoned {
 		background.Cancel()
 	}
 }
 
 // Cancel implements api.Pending.
 func (c *call) Cancel() {
-	c.leaderRequest.Cancel()
 	c.mu.Lock()
+	c.abandoned = true
 	background := c.background
 	c.mu.Unlock()
+	c.leaderRequest.Cancel()
 	if background != nil {
 		background.Cancel()
 	}

@@ -151,7 +151,7 @@ func (c *call) receive(ctx context.Context, t *retrier) (*api.Reply, error) {
 	case 0:
 		return nil, noShards(t.q)
 	case 1:
-		return t.ask(ctx, t.q.Shards[0], c.req.WithWait(clock.Until(c.r.cfg.Clock, until)))
+		return t.receiveAtOnlyShard(ctx, c.req.WithWait(clock.Until(c.r.cfg.Clock, until)))
 	}
 	if reply, err := c.repeatAttempt(ctx, t); reply != nil || err != nil {
 		return reply, err

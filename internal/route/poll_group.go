@@ -101,11 +101,16 @@ func (vs *pollGroups) leave(v *pollGroup) {
 	}
 }
 
+// find returns the queue's group, or nil.
+func (vs *pollGroups) find(queue api.QueueID) *pollGroup {
+	vs.mu.Lock()
+	defer vs.mu.Unlock()
+	return vs.of[queue]
+}
+
 // hasWaiters reports whether any polls are asleep in the queue's group.
 func (vs *pollGroups) hasWaiters(queue api.QueueID) bool {
-	vs.mu.Lock()
-	v := vs.of[queue]
-	vs.mu.Unlock()
+	v := vs.find(queue)
 	if v == nil {
 		return false
 	}

@@ -171,6 +171,7 @@ type Router struct {
 	priorities shardPriorities
 	pollGroups pollGroups
 	polls      polls
+	parked     parkedPolls
 	backoffs   backoffs
 	count      keptCount
 
