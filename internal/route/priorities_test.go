@@ -3,6 +3,7 @@ package route_test
 import (
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -13,6 +14,10 @@ import (
 )
 
 func TestPrioritiesKeepTheirRatioAcrossShards(t *testing.T) {
+	synctest.Test(t, checkPriorityRatios) // in real time, a slow probe would count as a stall
+}
+
+func checkPriorityRatios(t *testing.T) {
 	const low, normal, high, urgent = api.PriorityLow, api.PriorityNormal, api.PriorityHigh, api.PriorityUrgent
 	for name, row := range map[string]struct {
 		shards [3][]api.Priority
