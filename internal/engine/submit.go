@@ -394,8 +394,11 @@ func (m *Machine) deadList(c *Call, limit int) {
 		c.refuse(api.ErrQueueNotExist)
 		return
 	}
-	number, dead := m.b.DeadHead(c.req.Shard, limit)
 	outbox, overdue := m.isOutbox(c.req.Shard), 0
+	if outbox {
+		limit = min(limit, m.outboxListLimit(c.req.Shard))
+	}
+	number, dead := m.b.DeadHead(c.req.Shard, limit)
 	if outbox {
 		dead, overdue = m.outboxHead(c.req.Shard, a.DeadLetter, dead)
 	}
@@ -414,6 +417,16 @@ func (m *Machine) deadList(c *Call, limit int) {
 		r.Reply.Payload = api.Payload(m.deadLetterReasons(r.shard, moved, a.DeadLetter, dead))
 	}
 	c.finish(r, nil)
+}
+
+// The outboxes of a topic are listed at the same time, and one entry may place all their messages. To bound that memory
+// and work, the subscriptions share topicListLimit messages equally, but each may list minOutboxList.
+const topicListLimit, minOutboxList = 8192, 64
+
+// outboxListLimit returns the maximum number of messages in one listing of an outbox.
+func (m *Machine) outboxListLimit(id api.ShardID) int {
+	subscriptions := max(m.b.CountSubscriptions(m.b.Subscriber(id).Topic), 1)
+	return max(topicListLimit/subscriptions, minOutboxList)
 }
 
 // deadLetterReasons describes why the listed messages leave the shard.

@@ -349,3 +349,19 @@ func TestDeadListReportsItsRange(t *testing.T) {
 	require.Len(t, list(16).Messages, 1)
 	require.NotZero(t, list(16).Upto)
 }
+
+func TestOutboxesOfALargeTopicListFewerMessages(t *testing.T) {
+	for subscriptions, want := range map[api.SubscriptionID]int{3: 600, 16: 512, 200: minOutboxList} {
+		r := newRig(t)
+		for i := range subscriptions {
+			require.Nil(t, r.do(api.Request{Shard: (outbox + i).Shard(), Call: &api.OpenShard{
+				Version: 1, Subscriber: &api.Subscriber{Topic: topic.Shard(), Filter: api.FilterTags, Forward: true},
+				Attributes: api.ShardAttributes{VisibilityTimeout: 30 * time.Second, MsgRetention: retains},
+			}}).Err)
+		}
+		require.Nil(t, r.publish(api.Publication{}, make([]string, 600)...).Err)
+		list := r.do(api.Request{Shard: outbox.Shard(), Call: &api.DeadList{Max: 1024}})
+		require.Len(t, list.Messages, want)
+		require.Equal(t, want == 600, list.Upto != 0, "only a whole list is complete")
+	}
+}

@@ -315,3 +315,22 @@ func TestQueueThatWaitsForItsMirrorDelaysNoOther(t *testing.T) {
 		n.arrived(t)
 	})
 }
+
+// The log stores every body of a request, even if the queue has no room for it.
+func TestFullQueueGetsSmallBatchesAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newFakeCluster(1, everything)
+		defer n.mover.Close()
+		n.outboxes[shardOf(0)].room = 1500
+		n.publish(3000)
+		<-time.After(time.Second)
+		n.mu.Lock()
+		n.spreads, n.bodies = 0, nil
+		n.mu.Unlock()
+		<-time.After(2 * transfer.MaxBackoff)
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		require.NotZero(t, n.spreads)
+		require.Len(t, n.bodies, 64*n.spreads)
+	})
+}

@@ -193,3 +193,24 @@ func TestDeletedQueueIsNotTheSource(t *testing.T) {
 		})
 	}
 }
+
+func TestBacklogMovesInGrowingBatches(t *testing.T) {
+	for _, set := range []api.SetID{2, 7} {
+		synctest.Test(t, func(t *testing.T) {
+			s := &sets{outbox: true, dead: many(3100), set: set}
+			var arrived []int
+			s.after = func(k api.Kind) error {
+				if k == api.KindSpread || k == api.KindMove {
+					arrived = append(arrived, len(s.arrived))
+				}
+				return nil
+			}
+			m := s.mover(always)
+			m.Notify(7, source, s.topic())
+			m.wait(t)
+			m.Close()
+			require.Equal(t, many(3100), s.arrived)
+			require.Equal(t, []int{64, 192, 448, 960, 1984, 3008, 3100}, arrived)
+		})
+	}
+}

@@ -27,7 +27,8 @@ import (
 const (
 	// moveBatch is how many messages are moved at a time. A batch costs two commits in a row, however small it is.
 	moveBatch = 256
-	// forwardBatch is moveBatch for an outbox. The larger it is, the further apart outboxes can be and still share messages.
+	// forwardBatch is the smallest batch of an outbox; see Source.forwarded. The larger it is, the further apart
+	// outboxes can be and still share messages.
 	forwardBatch = 64
 	// recordBatch is moveBatch for the records of set 0. They must leave faster than concurrent clients can change the metadata,
 	// because every snapshot of set 0 has those that wait.
@@ -123,6 +124,11 @@ type Source struct {
 	unshared bool  // the last offer has ended with ErrUnshared
 	round    round // the requests that bring the listed messages to a queue that is sharded by key
 	inquiry  inquiry
+
+	// forwarded is the number of messages that have left since the last listing. An outbox next lists twice as many, up
+	// to maxSpread. A backlog thus needs few entries and syncs, but little is read and written in vain for a queue that
+	// is almost full or refuses messages.
+	forwarded int
 }
 
 // phase is the kind of request in the last step.
@@ -169,11 +175,11 @@ func (s *Source) Begin() Step {
 	batch := moveBatch
 	switch {
 	case s.Outbox:
-		batch = forwardBatch
+		batch = min(max(2*s.forwarded, forwardBatch), maxSpread)
 	case s.Set == api.ControllerSet:
 		batch = recordBatch
 	}
-	s.phase = listing
+	s.phase, s.forwarded = listing, 0
 	return Step{Set: s.Set, Request: api.Request{Shard: s.Shard, Call: &api.DeadList{Max: batch}}}
 }
 
@@ -203,6 +209,8 @@ func (s *Source) Answered(reply *api.Reply, err error) Step {
 		return s.forget(reply.NextTransfers[0])
 	case dividing:
 		return s.continueRound(reply)
+	case moving:
+		s.countForwarded(reply.NextTransfer)
 	}
 	step := s.Begin()
 	step.GivenUp, s.givenUp, s.backoff = s.givenUp, nil, 0
@@ -377,6 +385,7 @@ func (s *Source) Offered(next uint64, err error) Step {
 
 // forget lets the source forget the messages numbered below number.
 func (s *Source) forget(number uint64) Step {
+	s.countForwarded(number)
 	call := &api.Forget{Number: number}
 	if g := s.givenUp; g != nil { // one transfer may not have had room for all of them
 		call.Cause = s.cause
@@ -384,6 +393,12 @@ func (s *Source) forget(number uint64) Step {
 	}
 	s.phase = forgetting
 	return Step{Set: s.Set, Request: api.Request{Shard: s.Shard, Call: call, By: api.Caller("").WithRemoval(s.removal())}}
+}
+
+// countForwarded records that the listed messages numbered below number have left.
+func (s *Source) countForwarded(number uint64) {
+	first := s.list.FirstTransfer
+	s.forwarded = int(min(max(number, first)-first, uint64(len(s.list.Messages))))
 }
 
 // removal returns the way in which the listed messages leave the source.
