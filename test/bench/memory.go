@@ -204,6 +204,11 @@ func (b *backlog) receive(queue string, lock time.Duration, count *atomic.Int64,
 		if errors.Is(err, client.ErrTooMany) && lock == longestLock {
 			refused.Store(true)
 		}
+		if errors.Is(err, client.ErrNoMessage) && lock == shortestLock { // a receive that timed out was not counted
+			if a, err := b.c.client.Queue(queue).Attributes(b.ctx); err == nil && a.ActiveMsgNum == 0 {
+				refused.Store(true)
+			}
+		}
 		if err != nil {
 			return err
 		}

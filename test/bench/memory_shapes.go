@@ -36,8 +36,9 @@ func allShapes() string {
 	return strings.Join(list, ",")
 }
 
-// The largest values that a queue accepts.
+// The extreme values that a queue accepts.
 const (
+	shortestLock = time.Second
 	longestLock  = 12 * time.Hour
 	mostInFlight = 10_000_000
 	mostDedupIDs = 1 << 24
@@ -130,7 +131,10 @@ func (b *backlog) deadLetters() (func() error, error) {
 		return nil, err
 	}
 	ignore := func([]string) error { return nil }
-	return b.drainer("dead"), b.receive("q", time.Second, new(atomic.Int64), b.accepted.Load(), ignore)
+	var received atomic.Int64
+	err := b.receive("q", shortestLock, &received, b.accepted.Load(), ignore)
+	b.report.figure("  %d messages have reached a consumer:", received.Load())
+	return b.drainer("dead"), err
 }
 
 // publish offers the messages to the topic "t", each with a group of its own or without groups.
