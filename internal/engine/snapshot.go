@@ -44,6 +44,11 @@ const maxPendingRefs = 24 << 20
 // BuffersFull implements set.BufferReporter.
 func (m *Machine) BuffersFull() bool { return m.refs.Load().Pending() >= maxPendingRefs }
 
+// BuffersOverflow implements set.BufferReporter.
+func (m *Machine) BuffersOverflow() bool { return refsOverflow(m.refs.Load()) }
+
+func refsOverflow(refs *msgindex.Log) bool { return refs.Pending() >= 2*maxPendingRefs }
+
 // Level implements set.LevelReporter.
 func (m *Machine) Level() api.SetLevel { return m.b.Level() }
 

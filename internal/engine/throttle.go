@@ -58,7 +58,7 @@ func (t *throttle) takes(c *Call) bool {
 // rate returns the limit in messages per second, or 0 if there is none.
 func (t *throttle) rate() float64 {
 	rate := float64(t.cfg.MaxRate)
-	if (rate == 0 || rate > slowedRate) && t.refs.Load().Pending() >= 2*maxPendingRefs {
+	if (rate == 0 || rate > slowedRate) && refsOverflow(t.refs.Load()) {
 		return slowedRate
 	}
 	return rate

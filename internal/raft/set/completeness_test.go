@@ -215,3 +215,28 @@ func TestFollowerLagsByTimeAndNotByEntries(t *testing.T) {
 	c.elapse(time.Second)
 	require.False(t, c.members[3].r.Status(c.clock()).Lagging)
 }
+
+func TestOverflowingBuffersInterruptTheWalksOfASnapshotJob(t *testing.T) {
+	for space, interrupted := range map[Space]bool{SpaceOK: true, SpaceSoft: false} {
+		c := smallSnapshots(t)
+		l := c.elect(1)
+		l.r.SetSpace(space)
+		c.propose(l, "a")
+		c.tick(2)
+		l.m.overflows, l.r.completer.absent = true, store.RefSet{} // a scan resets absent
+		c.hold[1] = true
+		l.r.snapshotter.request(1)
+		c.tick(4)
+		require.True(t, l.r.snapshotter.running)
+		c.hold[1] = false
+		c.tick(2)
+		require.Equal(t, l.r.applied, l.r.snapshotter.last, "the snapshot is saved")
+		require.Equal(t, interrupted, l.r.completer.absent != nil)
+
+		l.m.overflows = false
+		l.r.snapshotter.request(1)
+		c.tick(2)
+		require.Nil(t, l.r.completer.absent)
+		c.requireIntact()
+	}
+}

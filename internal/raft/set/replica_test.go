@@ -43,12 +43,14 @@ type list struct {
 	coding      []byte
 	slices      int
 	buffersFull bool
+	overflows   bool
 
 	pressure, peerPressure Pressure
 	takenAt                uint64 // index at the last TakeDeletions
 }
 
-func (l *list) BuffersFull() bool { return l.buffersFull }
+func (l *list) BuffersFull() bool     { return l.buffersFull }
+func (l *list) BuffersOverflow() bool { return l.overflows }
 
 func (l *list) ReportedPressure() Pressure { return l.pressure }
 func (l *list) SetPeerPressure(p Pressure) { l.peerPressure = p }

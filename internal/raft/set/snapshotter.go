@@ -32,7 +32,7 @@ const (
 	maxSkippedScans = 20
 )
 
-// errStop ends a background job early, because the host is stopping or the job's files are about to be replaced.
+// errStop ends a background job early: the host is stopping, the job's files are about to be replaced, or sends wait.
 var errStop = errors.New("a background task of the replica was stopped, because the replica is stopping or its files are being replaced")
 
 // snapshotter decides when to take a snapshot, which allows the start of the log to be truncated. The state is encoded in slices
@@ -56,6 +56,7 @@ type snapshotter struct {
 	snapshot  store.Snapshot // the snapshot in progress
 	conf      *raftpb.ConfState
 	stop      *atomic.Bool // stops the job in progress
+	overflow  *atomic.Bool // the machine's buffers have overflowed during the latest snapshot's job
 }
 
 // request makes sure that at least n more snapshots are taken. After two, the log before the newest snapshot can be truncated.
@@ -124,6 +125,8 @@ type BufferReporter interface {
 	// BuffersFull reports whether that data needs so much memory that a snapshot should be taken early. After a failed
 	// snapshot, the replica first applies a sixteenth of SnapshotBytes, so that it does not repeat the failure continuously.
 	BuffersFull() bool
+	// BuffersOverflow reports whether there is so much data that sends are slowed until the snapshot's job ends.
+	BuffersOverflow() bool
 }
 
 func buffersFull(m Machine) bool {
@@ -135,6 +138,9 @@ func buffersFull(m Machine) bool {
 func (c *snapshotter) step(r *Replica, now Now) {
 	switch {
 	case c.running:
+		if reporter, ok := r.machine.(BufferReporter); ok && c.overflow != nil && reporter.BuffersOverflow() {
+			c.overflow.Store(true)
+		}
 	case !c.started:
 		c.keepBallast(r)
 	case c.encoding:
@@ -225,8 +231,7 @@ func (c *snapshotter) start(r *Replica, now Now, job SnapshotJob) {
 	if f := r.scrub.first(); f != nil && !f.fetching && !work.keepDeleted {
 		work.damaged = f
 	}
-	// The scan visits the whole backlog, and sends wait for this job while the buffers are full. So with a scan for each
-	// buffer, the cost of a send would grow with the backlog.
+	// The scan visits the whole backlog. With a scan for each full buffer, the cost of a send would grow with the backlog.
 	work.skipScan = c.flushing && work.damaged == nil && r.completeness().Complete() && c.unscanned < maxSkippedScans
 	c.unscanned++
 	if !work.skipScan {
@@ -236,6 +241,9 @@ func (c *snapshotter) start(r *Replica, now Now, job SnapshotJob) {
 	if work.erasure != nil { // a lagging follower must not keep deleted messages on this disk
 		work.keepFrom = max(work.keepFrom, min(work.erasure.Index+1, r.pins.LowestIndex()))
 	}
+	overflow := new(atomic.Bool)
+	c.overflow = overflow
+	canWait := work.hasSpace && work.damaged == nil && work.erasure == nil && r.completeness().Complete()
 	saved := false
 	r.jobs = append(r.jobs, &Job{
 		Class: Maintenance, Bytes: c.bytes,
@@ -249,6 +257,9 @@ func (c *snapshotter) start(r *Replica, now Now, job SnapshotJob) {
 			}
 			if err == nil {
 				saved = true
+				if canWait && live != nil {
+					live = interruptibleLive{live, overflow}
+				}
 				err = work.run(st, live, throttle)
 			}
 			if diskFull(err) {
@@ -280,6 +291,26 @@ func (c *snapshotter) start(r *Replica, now Now, job SnapshotJob) {
 			}
 			c.handleError(r, err)
 		},
+	})
+}
+
+// interruptibleLive ends the walks over the live messages once interrupted is set. With millions of groups they take
+// minutes, and only the end of the job frees the machine's buffers. Removing dead files needs no walk, so it goes on.
+type interruptibleLive struct {
+	store.Live
+	interrupted *atomic.Bool
+}
+
+// Each implements store.Live.
+func (l interruptibleLive) Each(lo, hi uint64, f func(store.Run) error) error {
+	if l.interrupted.Load() {
+		return errStop
+	}
+	return l.Live.Each(lo, hi, func(run store.Run) error {
+		if l.interrupted.Load() {
+			return errStop
+		}
+		return f(run)
 	})
 }
 
