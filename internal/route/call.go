@@ -201,6 +201,11 @@ func (c *call) runWithRetrier(ctx context.Context, t *retrier, do func(context.C
 
 // dispatch runs the handler for the call's kind.
 func (c *call) dispatch(ctx context.Context, t *retrier) (*api.Reply, error) {
+	if changesAllShards(c.req.Call) && c.r.mayLackAddedShards(t.q) {
+		if err := t.coverAddedShards(ctx); err != nil {
+			return nil, err
+		}
+	}
 	switch op := c.req.Call.(type) {
 	case *api.Send, *api.Prepare, *api.OpenSession:
 		return t.orAtSpare(ctx, c.store)

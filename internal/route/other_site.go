@@ -101,6 +101,9 @@ func (r *Router) There(ctx context.Context, req api.Request) (*api.Reply, error)
 }
 
 func (r *Router) there(ctx context.Context, req api.Request, depart departure) (*api.Reply, error) {
+	if req.Epoch != 0 && changesAllShards(req.Call) {
+		req.Epoch = r.addedShards(req.Shard.Queue())
+	}
 	answer, err := api.Await(ctx, func(done func([]byte, error)) api.Pending {
 		payload := encodeRequest(max(api.Level(api.FeatureSites), api.Level(r.SharedLevel())), 0, req)
 		return r.sitePath.send(req, outgoing{payload, depart, done, func(late []byte) {
@@ -142,6 +145,9 @@ func (r *Router) ServeSite(payload []byte, expires time.Time, reply func([]byte,
 	req.Expires = expires
 	pending := api.Background(func(ctx context.Context) (*api.Reply, error) {
 		execute := r.Here
+		if changesAllShards(req.Call) {
+			execute = r.hereIfAllShardsKnown
+		}
 		switch call := req.Call.(type) {
 		case *api.Send, *api.Publish, *api.Prepare, *api.Receive, *api.Peek:
 			execute = r.hereUnlessRevoked

@@ -23,6 +23,8 @@ type retrier struct {
 	q     *api.Queue // the current layout
 	retry layout.Retry
 	steps api.Steps // of all calls to shards; calls that make changes must not be concurrent
+
+	coversAdded bool // see coverAddedShards
 }
 
 func (r *Router) newRetrier(q *api.Queue) *retrier {
@@ -81,6 +83,9 @@ func (t *retrier) eachBy(ctx context.Context, order func(a, b api.Shard) int, vi
 				return err
 			}
 			visited[shard.ID.Ordinal()] = true
+		}
+		if t.coversAdded && len(layout.Current(t.r.cfg.Meta.Table(), t.q).Shards) > len(shards) {
+			return api.ErrSealed // the other site has checked the table, which is newer than t.q
 		}
 		return nil
 	})

@@ -1,0 +1,68 @@
+package route
+
+import (
+	"context"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/route/layout"
+)
+
+// An api.Assignment has no epoch, so a shard cannot refuse a purge from a router that does not know all shards. But a
+// shard stores messages only after its active site has listed it. So the router synchronizes its table first, and the
+// other site refuses a forwarded call if it knows more shards.
+
+// changesAllShards reports whether a call is a purge, a rewind or the start of a job.
+func changesAllShards(call api.Call) bool {
+	switch call := call.(type) {
+	case *api.Clear, *api.Rewind:
+		return true
+	case *api.Job:
+		return call.Spec != nil
+	}
+	return false
+}
+
+// mayLackAddedShards reports whether an assignment can have added shards that q does not show.
+func (r *Router) mayLackAddedShards(q *api.Queue) bool {
+	return q != nil && q.SplitsByAssignment() && r.SharedLevel() >= api.FeatureAssignments
+}
+
+// coverAddedShards makes the retrier visit every shard that this site knows.
+func (t *retrier) coverAddedShards(ctx context.Context) error {
+	if err := t.r.sync(ctx); err != nil {
+		return err
+	}
+	t.q, t.coversAdded = layout.Current(t.r.cfg.Meta.Table(), t.q), true
+	return nil
+}
+
+// addedShards has a bit for each ordinal that an assignment has added to the queue in this node's table. It takes the
+// place of api.Request.Epoch when a call that changesAllShards crosses the link. Bit 0 is always set, because the other
+// site puts in its own epoch only if the field is not 0.
+func (r *Router) addedShards(id api.QueueID) uint64 {
+	const _ = uint(64 - api.FirstAdded - 2*api.AddedPerSite) // the ordinals fit
+	bits := uint64(1)
+	if q := r.cfg.Meta.Table().QueueByID(id); q != nil {
+		for _, shard := range q.Shards {
+			if int(shard.ID.Ordinal()) >= api.FirstAdded && !shard.ID.IsSpare() {
+				bits |= 1 << shard.ID.Ordinal()
+			}
+		}
+	}
+	return bits
+}
+
+// hereIfAllShardsKnown is Here for a call of the other site that changesAllShards. After api.ErrSealed, that site's
+// retrier waits for a newer table.
+func (r *Router) hereIfAllShardsKnown(ctx context.Context, req api.Request) (*api.Reply, error) {
+	id := req.Shard.Queue()
+	if req.Epoch != 0 && r.mayLackAddedShards(r.cfg.Meta.Table().QueueByID(id)) {
+		if err := r.sync(ctx); err != nil {
+			return nil, api.ErrNoContact // whatever err says, the call was not executed
+		}
+		if r.addedShards(id)&^req.Epoch != 0 {
+			return &api.Reply{Err: api.ErrSealed}, nil
+		}
+	}
+	return r.Here(ctx, req)
+}
