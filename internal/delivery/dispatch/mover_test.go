@@ -152,12 +152,12 @@ func many(n int) (out []string) {
 
 func TestMovesEverythingInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &sets{dead: many(100), base: 5, next: 5}
+		s := &sets{dead: many(1000), base: 5, next: 5}
 		m := s.mover(always)
 		defer m.Close()
 		m.Notify(1, source, s.topic())
 		synctest.Wait()
-		require.Equal(t, many(100), s.arrived)
+		require.Equal(t, many(1000), s.arrived)
 		require.Empty(t, s.dead)
 		for i, from := range s.sources {
 			require.Equal(t, api.Source{Queue: source.Queue(), Enqueued: time.Unix(int64(5+i), 0), DequeueCount: 5 + i}, from)
@@ -178,10 +178,11 @@ func TestPublishedMessagesHaveNoDeadLetterSource(t *testing.T) {
 }
 
 func TestEachMessageArrivesOnceWhateverFails(t *testing.T) {
+	const messages = 640 // three batches, so that each kind of request can fail three times
 	for _, kind := range []api.Kind{api.KindDeadList, api.KindTransfer, api.KindForget} {
 		for _, lostAnswer := range []bool{false, true} {
 			synctest.Test(t, func(t *testing.T) {
-				s := &sets{dead: many(40)}
+				s := &sets{dead: many(messages)}
 				failures := 3
 				broken := func(k api.Kind) error {
 					if k == kind && failures > 0 {
@@ -203,7 +204,7 @@ func TestEachMessageArrivesOnceWhateverFails(t *testing.T) {
 				}
 				m.Close()
 				require.Zero(t, failures)
-				require.Equal(t, many(40), s.arrived)
+				require.Equal(t, many(messages), s.arrived)
 				require.Empty(t, s.dead)
 			})
 		}
