@@ -79,10 +79,10 @@ func (c *Call) Finish() {
 }
 
 func (c *Call) release() {
-	c.End(!c.panicked)
+	c.End()
 	if !c.panicked {
 		pool := &c.server.calls
-		*c = Call{Call: c.Call}
+		*c = Call{Call: c.Cleared()}
 		pool.Put(c)
 	}
 }

@@ -136,12 +136,12 @@ func (c *call) recoverPanic(now bool) {
 }
 
 func (c *call) release() {
-	c.End(!c.panicked)
+	c.End()
 	if c.panicked {
 		return
 	}
 	c.ReleaseMemory()
-	*c = call{Call: c.Call, server: c.server, lastName: c.lastName}
+	*c = call{Call: c.Cleared(), server: c.server, lastName: c.lastName}
 	c.server.calls.Put(c)
 }
 

@@ -56,18 +56,18 @@ func (c *Call) Begin(port *Port, peer Peer, forwardedFor []byte) {
 	c.Caller.Plaintext = frontend.IsPlaintext(peer.Conn())
 }
 
-// End frees the call's memory and its slot among the long polls. If reuse is true, it also clears the call. reuse must be false if other
-// goroutines may still refer to the call, as after a panic.
-func (c *Call) End(reuse bool) {
+// End frees the call's memory and its slot among the long polls.
+func (c *Call) End() {
 	c.read.Free()
 	c.Unreserve()
 	if c.counted {
 		c.port.Polls.Leave()
 	}
-	if reuse {
-		*c = Call{done: c.done}
-	}
 }
+
+// Cleared returns the value with which an ended call is reused. A call must not be reused if other goroutines may still
+// refer to it, as after a panic.
+func (c *Call) Cleared() Call { return Call{done: c.done} }
 
 // unreservedBytes is the memory that a call may use without reserving it, so that small requests are served while large ones fill the limit.
 const unreservedBytes = 256 << 10
