@@ -139,7 +139,7 @@ func TestForgedMessagesAreRefused(t *testing.T) {
 		"type that does not exist":  func(m *set.Message) { m.Raft.Type = raftpb.MessageType(99).Enum() },
 		"entry type does not exist": func(m *set.Message) { m.Raft.Entries[0].Type = raftpb.EntryType(3).Enum() },
 		"disk fuller than full":     func(m *set.Message) { m.Space = 3 },
-		"unknown memory pressure":   func(m *set.Message) { m.Memory = 4 },
+		"unknown memory pressure":   func(m *set.Message) { m.Memory = 8 },
 		"question does not exist":   func(m *set.Message) { m.Request.Kind = fetch.Successor + 1 },
 		"no question":               func(m *set.Message) { m.Request.Kind = 0 },
 		"anchor beyond reach":       func(m *set.Message) { m.Request.Anchor = api.MaxIndex + 1 },
