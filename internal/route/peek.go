@@ -21,6 +21,11 @@ func (c *call) peek(ctx context.Context, t *retrier) (*api.Reply, error) {
 	if mergesShards(t.q, &ask) && c.r.cfg.Meta.Table().SharedLevel() >= api.FeatureMergedPeeks {
 		return t.peekNewest(ctx, ask)
 	}
+	if ask.From != nil {
+		if err := t.learnOfShard(ctx, ask.From.Ordinal); err != nil {
+			return nil, err
+		}
+	}
 	shards, first := t.q.Shards, func(ordinal uint8) api.Position { return api.Position{Ordinal: ordinal} }
 	if ask.Back {
 		shards = slices.Clone(shards)
@@ -50,4 +55,13 @@ func (c *call) peek(ctx context.Context, t *retrier) (*api.Reply, error) {
 		reply.Payload = api.Payload(then)
 	}
 	return reply, err
+}
+
+// learnOfShard brings t.q up to date if it lacks the shard. The shard may be retired, but it may also be so new that only
+// the node of the previous page knows it. The shard that was sealed for it then refuses this node's layout.
+func (t *retrier) learnOfShard(ctx context.Context, ordinal uint8) error {
+	if _, known := t.q.FindShard(ordinal); known {
+		return nil
+	}
+	return reachShards(ctx, t)
 }

@@ -73,3 +73,24 @@ func TestNewActionDuringAnUpgrade(t *testing.T) {
 	_, err := frontend.Ask(t.Context(), c.router(1), "me", "q", &api.Peek{Max: 1})
 	require.ErrorIs(t, err, api.ErrUpgradePending)
 }
+
+// The pages of one listing can go to different nodes, so a position can name a shard that the node does not know yet.
+func TestPeekContinuesAtNodeWithStaleTable(t *testing.T) {
+	afterRelocations(t, func(t *testing.T, c *cluster, relocate func()) {
+		relocate()
+		_, err := c.router(2).Send(t.Context(), "me", "q", bodies("first", "second"), 0)
+		require.NoError(t, err)
+		var seen []api.Message
+		for ask, r := (api.Peek{Max: 1}), c.router(2); ; r = c.router(3) {
+			reply, err := frontend.Ask(t.Context(), r, "me", "q", new(ask))
+			require.NoError(t, err)
+			page, err := api.ReadPayload[api.PeekResult](reply.Payload)
+			require.NoError(t, err)
+			seen, ask.From = append(seen, reply.Messages...), page.Next
+			if page.Next == nil {
+				break
+			}
+		}
+		require.Equal(t, []string{"first", "second"}, texts(seen))
+	})
+}
