@@ -11,6 +11,15 @@ import (
 // shard stores messages only after its active site has listed it. So the router synchronizes its table first, and the
 // other site refuses a forwarded call if it knows more shards.
 
+// needsAllShards reports whether a call would give a wrong result if it skipped a shard.
+func needsAllShards(call api.Call) bool {
+	switch call.(type) {
+	case *api.Status, *api.Peek, *api.ListGroups, *api.ListPrepared, *api.ChangeDelay, *api.Job:
+		return true
+	}
+	return changesAllShards(call)
+}
+
 // changesAllShards reports whether a call is a purge, a rewind or the start of a job.
 func changesAllShards(call api.Call) bool {
 	switch call := call.(type) {
@@ -27,17 +36,20 @@ func (r *Router) mayLackAddedShards(q *api.Queue) bool {
 	return q != nil && q.SplitsByAssignment() && r.SharedLevel() >= api.FeatureAssignments
 }
 
-// coverAddedShards makes the retrier visit every shard that this site knows.
-func (t *retrier) coverAddedShards(ctx context.Context) error {
-	if err := t.r.sync(ctx); err != nil {
+// coverAddedShards makes the retrier visit every shard that this site knows. Without set 0, a call that changesAllShards
+// fails, and the others use this node's table.
+func (t *retrier) coverAddedShards(ctx context.Context, call api.Call) error {
+	if !changesAllShards(call) {
+		t.r.syncBriefly(ctx)
+	} else if err := t.r.sync(ctx); err != nil {
 		return err
 	}
-	t.q, t.coversAdded = layout.Current(t.r.cfg.Meta.Table(), t.q), true
+	t.q = layout.Current(t.r.cfg.Meta.Table(), t.q)
 	return nil
 }
 
 // addedShards has a bit for each ordinal that an assignment has added to the queue in this node's table. It takes the
-// place of api.Request.Epoch when a call that changesAllShards crosses the link. Bit 0 is always set, because the other
+// place of api.Request.Epoch when a call that needsAllShards crosses the link. Bit 0 is always set, because the other
 // site puts in its own epoch only if the field is not 0.
 func (r *Router) addedShards(id api.QueueID) uint64 {
 	const _ = uint(64 - api.FirstAdded - 2*api.AddedPerSite) // the ordinals fit
@@ -52,17 +64,16 @@ func (r *Router) addedShards(id api.QueueID) uint64 {
 	return bits
 }
 
-// hereIfAllShardsKnown is Here for a call of the other site that changesAllShards. After api.ErrSealed, that site's
-// retrier waits for a newer table.
-func (r *Router) hereIfAllShardsKnown(ctx context.Context, req api.Request) (*api.Reply, error) {
+// senderLacksShards reports whether a call of the other site needs a shard that only this site knows.
+func (r *Router) senderLacksShards(ctx context.Context, req api.Request) (bool, error) {
 	id := req.Shard.Queue()
-	if req.Epoch != 0 && r.mayLackAddedShards(r.cfg.Meta.Table().QueueByID(id)) {
+	if req.Epoch == 0 || !needsAllShards(req.Call) || !r.mayLackAddedShards(r.cfg.Meta.Table().QueueByID(id)) {
+		return false, nil
+	}
+	if changesAllShards(req.Call) {
 		if err := r.sync(ctx); err != nil {
-			return nil, api.ErrNoContact // whatever err says, the call was not executed
-		}
-		if r.addedShards(id)&^req.Epoch != 0 {
-			return &api.Reply{Err: api.ErrSealed}, nil
+			return false, api.ErrNoContact // whatever err says, the call was not executed
 		}
 	}
-	return r.Here(ctx, req)
+	return r.addedShards(id)&^req.Epoch != 0, nil
 }

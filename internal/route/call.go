@@ -201,8 +201,8 @@ func (c *call) runWithRetrier(ctx context.Context, t *retrier, do func(context.C
 
 // dispatch runs the handler for the call's kind.
 func (c *call) dispatch(ctx context.Context, t *retrier) (*api.Reply, error) {
-	if changesAllShards(c.req.Call) && c.r.mayLackAddedShards(t.q) {
-		if err := t.coverAddedShards(ctx); err != nil {
+	if needsAllShards(c.req.Call) && c.r.mayLackAddedShards(t.q) {
+		if err := t.coverAddedShards(ctx, c.req.Call); err != nil {
 			return nil, err
 		}
 	}

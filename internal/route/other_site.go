@@ -101,7 +101,7 @@ func (r *Router) There(ctx context.Context, req api.Request) (*api.Reply, error)
 }
 
 func (r *Router) there(ctx context.Context, req api.Request, depart departure) (*api.Reply, error) {
-	if req.Epoch != 0 && changesAllShards(req.Call) {
+	if req.Epoch != 0 && needsAllShards(req.Call) {
 		req.Epoch = r.addedShards(req.Shard.Queue())
 	}
 	answer, err := api.Await(ctx, func(done func([]byte, error)) api.Pending {
@@ -144,10 +144,13 @@ func (r *Router) ServeSite(payload []byte, expires time.Time, reply func([]byte,
 	}
 	req.Expires = expires
 	pending := api.Background(func(ctx context.Context) (*api.Reply, error) {
-		execute := r.Here
-		if changesAllShards(req.Call) {
-			execute = r.hereIfAllShardsKnown
+		switch lacks, err := r.senderLacksShards(ctx, req); {
+		case err != nil:
+			return nil, err
+		case lacks:
+			return &api.Reply{Err: api.ErrSealed}, nil // its retrier waits for a newer table
 		}
+		execute := r.Here
 		switch call := req.Call.(type) {
 		case *api.Send, *api.Publish, *api.Prepare, *api.Receive, *api.Peek:
 			execute = r.hereUnlessRevoked

@@ -23,8 +23,6 @@ type retrier struct {
 	q     *api.Queue // the current layout
 	retry layout.Retry
 	steps api.Steps // of all calls to shards; calls that make changes must not be concurrent
-
-	coversAdded bool // see coverAddedShards
 }
 
 func (r *Router) newRetrier(q *api.Queue) *retrier {
@@ -84,7 +82,7 @@ func (t *retrier) eachBy(ctx context.Context, order func(a, b api.Shard) int, vi
 			}
 			visited[shard.ID.Ordinal()] = true
 		}
-		if t.coversAdded && len(layout.Current(t.r.cfg.Meta.Table(), t.q).Shards) > len(shards) {
+		if t.r.mayLackAddedShards(t.q) && len(layout.Current(t.r.cfg.Meta.Table(), t.q).Shards) > len(shards) {
 			return api.ErrSealed // the other site has checked the table, which is newer than t.q
 		}
 		return nil

@@ -12,7 +12,7 @@ import (
 	"github.com/opencmq/cmq/test/nodetest"
 )
 
-func TestPurgeAndRewindAreRefusedWhileTheirSiteLacksAShard(t *testing.T) {
+func TestCallsForWholeQueueAreRefusedWhileTheirSiteLacksAShard(t *testing.T) {
 	nodetest.Run(t, func(t *testing.T) {
 		p := startShardedPair(t, api.QueueSettings{SiteMode: new(api.SiteAsync), RewindSeconds: new(int64(3600))})
 		ctx, began := nodetest.Context(t), time.Now().Add(-time.Minute)
@@ -40,11 +40,17 @@ func TestPurgeAndRewindAreRefusedWhileTheirSiteLacksAShard(t *testing.T) {
 		assert.ErrorIs(t, do(p.B, &api.Rewind{ID: ids[0]}), api.ErrNoContact)
 		assert.ErrorIs(t, do(p.B, &api.Job{ID: 1, Spec: &api.JobSpec{Delete: true}}), api.ErrNoContact)
 		assert.ErrorIs(t, do(p.B, &api.Clear{}), api.ErrNoContact)
+		assert.ErrorIs(t, do(p.B, &api.Peek{Max: 10}), api.ErrNoContact)
+		assert.ErrorIs(t, do(p.B, &api.ListGroups{Max: 10}), api.ErrNoContact)
+		assert.ErrorIs(t, do(p.B, &api.Job{ID: 1, State: api.JobCancelled}), api.ErrNoContact)
+		_, _, err = p.B.Router.QueueAttributes(ctx, "1", "q")
+		assert.ErrorIs(t, err, api.ErrNoContact, "the count would omit the new shard")
 		require.Equal(t, 2, p.awaitBacklog(p.A, 0), "a refused purge deletes nothing")
 
 		heal()
 		p.AwaitHealthy(t)
 		nodetest.Await(t, func() bool { return len(queueAt(p.B).Shards) > 1 })
+		require.Equal(t, 2, p.awaitBacklog(p.B, 0))
 		require.NoError(t, do(p.B, &api.Rewind{Time: began}))
 		require.NoError(t, do(p.B, &api.Clear{}))
 		require.Zero(t, p.awaitBacklog(p.A, 0))
