@@ -10,7 +10,6 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
-	"github.com/opencmq/cmq/internal/base/socket"
 )
 
 // incomingKey identifies an accepted connection. A peer has one connection of each kind. A new connection replaces the old one,
@@ -55,7 +54,7 @@ func (t *Transport) accept() {
 		failures = 0
 		select {
 		case slots <- struct{}{}:
-			t.wg.Go(func() { t.handleConn(socket.WrapStream(conn), func() { <-slots }) })
+			t.wg.Go(func() { t.handleConn(conn, func() { <-slots }) })
 		default:
 			t.refuse(conn.RemoteAddr(), errors.New("too many connections to the peer port have not completed the handshake"))
 			conn.Close()

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/socket"
 	"github.com/opencmq/cmq/internal/raft/transport/peerauth"
 )
 
@@ -213,7 +212,6 @@ func (t *Transport) dialOnce(
 	if err != nil {
 		return err
 	}
-	conn = socket.WrapStream(conn)
 	stop := context.AfterFunc(ctx, func() { conn.Close() }) // interrupts the handshake at any stage
 	upgraded, err := upgrade(ctx, conn)
 	if err == nil {

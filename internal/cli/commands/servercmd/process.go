@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/socket"
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/exit"
 	"github.com/opencmq/cmq/internal/iam/secret"
@@ -100,9 +99,6 @@ func listen(c *config.Config, asked func(listener string) bool) (l listeners, mo
 		if err != nil {
 			l.Close()
 			return l, nil, exit.Usagef("--%s-addr: %v", one.name, err)
-		}
-		if one.to == &l.HTTP {
-			*one.to = socket.Listener{TCPListener: (*one.to).(*net.TCPListener)}
 		}
 	}
 	switch len(taken) {
