@@ -7,14 +7,14 @@ import (
 	"github.com/opencmq/cmq/internal/route/layout"
 )
 
-// An api.Assignment has no epoch, so a shard cannot refuse a purge from a router that does not know all shards. But a
+// An api.Assignment has no epoch, so a shard cannot refuse a call from a router that does not know all shards. But a
 // shard stores messages only after its active site has listed it. So the router synchronizes its table first, and the
 // other site refuses a forwarded call if it knows more shards.
 
 // needsAllShards reports whether a call would give a wrong result if it skipped a shard.
 func needsAllShards(call api.Call) bool {
 	switch call.(type) {
-	case *api.Status, *api.Peek, *api.ListGroups, *api.ListPrepared, *api.ChangeDelay, *api.Job:
+	case *api.Status, *api.Peek, *api.ListGroups, *api.ListPrepared, *api.ChangeDelay, *api.Decide, *api.Job:
 		return true
 	}
 	return changesAllShards(call)
@@ -39,13 +39,22 @@ func (r *Router) mayLackAddedShards(q *api.Queue) bool {
 // coverAddedShards makes the retrier visit every shard that this site knows. Without set 0, a call that changesAllShards
 // fails, and the others use this node's table.
 func (t *retrier) coverAddedShards(ctx context.Context, call api.Call) error {
-	if !changesAllShards(call) {
+	switch {
+	case changesAllShards(call):
+		if err := t.r.sync(ctx); err != nil {
+			return err
+		}
+	case call.Kind() != api.KindDecide: // decisions are as frequent as sends
 		t.r.syncBriefly(ctx)
-	} else if err := t.r.sync(ctx); err != nil {
-		return err
 	}
 	t.q = layout.Current(t.r.cfg.Meta.Table(), t.q)
 	return nil
+}
+
+// lacksAddedShards reports whether this node's table has gained a shard during the call. The other site has then checked
+// that table, and not t.q.
+func (t *retrier) lacksAddedShards() bool {
+	return t.r.mayLackAddedShards(t.q) && len(layout.Current(t.r.cfg.Meta.Table(), t.q).Shards) > len(t.q.Shards)
 }
 
 // addedShards has a bit for each ordinal that an assignment has added to the queue in this node's table. It takes the

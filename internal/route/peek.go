@@ -58,10 +58,16 @@ func (c *call) peek(ctx context.Context, t *retrier) (*api.Reply, error) {
 }
 
 // learnOfShard brings t.q up to date if it lacks the shard. The shard may be retired, but it may also be so new that only
-// the node of the previous page knows it. The shard that was sealed for it then refuses this node's layout.
+// the node of the previous page knows it. So it asks the known shards, which refuse an outdated layout.
 func (t *retrier) learnOfShard(ctx context.Context, ordinal uint8) error {
 	if _, known := t.q.FindShard(ordinal); known {
 		return nil
 	}
-	return reachShards(ctx, t)
+	return t.each(ctx, func(shard api.Shard) error {
+		_, err := t.ask(ctx, shard, api.Request{Call: &api.Status{}})
+		if isLost(err) { // only a page of that shard needs it
+			return nil
+		}
+		return err
+	})
 }

@@ -59,6 +59,16 @@ func TestPeekGoesThroughAllShards(t *testing.T) {
 	list, next = page(api.Peek{From: &api.Position{Ordinal: 3}})
 	require.Empty(t, list)
 	require.Nil(t, next)
+
+	r = c.router(c.leader[q.Shards[0].Set]) // the type of the error does not cross the network
+	c.before = func(_ api.NodeID, req api.Request) error {
+		if req.Shard == q.Shards[0].ID {
+			return &api.LostSetError{Refusal: new(api.LostSet).Refusal()}
+		}
+		return nil
+	}
+	list, _ = page(api.Peek{From: middle})
+	require.Len(t, list, 2, "the page does not need the lost shard")
 }
 
 // ofFirstLevel is the table of a cluster in which there are nodes of release 0.1.0.

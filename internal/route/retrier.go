@@ -82,8 +82,8 @@ func (t *retrier) eachBy(ctx context.Context, order func(a, b api.Shard) int, vi
 			}
 			visited[shard.ID.Ordinal()] = true
 		}
-		if t.r.mayLackAddedShards(t.q) && len(layout.Current(t.r.cfg.Meta.Table(), t.q).Shards) > len(shards) {
-			return api.ErrSealed // the other site has checked the table, which is newer than t.q
+		if t.lacksAddedShards() {
+			return api.ErrSealed
 		}
 		return nil
 	})
@@ -130,6 +130,9 @@ func (t *retrier) ask(ctx context.Context, shard api.Shard, req api.Request) (*a
 	req.Shard, req.Epoch = shard.ID, layout.EpochFor(t.q, req.Call)
 	began := clock.Instant(t.r.cfg.Clock)
 	reply, err := t.do(ctx, shard.Set, req)
+	if err == nil && req.Call.Kind() == api.KindPeek && t.lacksAddedShards() {
+		return nil, api.ErrSealed
+	}
 	if !errors.Is(err, api.ErrQueueNotExist) && !t.r.isUnopenedSpare(shard, err) {
 		return reply, err
 	}

@@ -43,6 +43,7 @@ func TestCallsForWholeQueueAreRefusedWhileTheirSiteLacksAShard(t *testing.T) {
 		assert.ErrorIs(t, do(p.B, &api.Peek{Max: 10}), api.ErrNoContact)
 		assert.ErrorIs(t, do(p.B, &api.ListGroups{Max: 10}), api.ErrNoContact)
 		assert.ErrorIs(t, do(p.B, &api.Job{ID: 1, State: api.JobCancelled}), api.ErrNoContact)
+		assert.ErrorIs(t, do(p.B, &api.Decide{Decisions: []api.Decision{{ID: ids[0]}}}), api.ErrNoContact)
 		_, _, err = p.B.Router.QueueAttributes(ctx, "1", "q")
 		assert.ErrorIs(t, err, api.ErrNoContact, "the count would omit the new shard")
 		require.Equal(t, 2, p.awaitBacklog(p.A, 0), "a refused purge deletes nothing")
