@@ -82,7 +82,7 @@ func run(args []string) error {
 	f.StringVar(&o.shapes, "shapes", allShapes(), "for memory, the kinds of backlog")
 	f.Int64Var(&o.limitMiB, "limit-mib", 1024, "for memory, the kernel's limit on the node's memory")
 	f.IntVar(&o.readers, "readers", 1000, "for memory, the number of slow readers")
-	f.Int64Var(&o.pushes, "pushes", 100_000, "for memory, messages that the paused subscribers consume at most")
+	f.Int64Var(&o.pushes, "pushes", 100_000, "for memory, messages that the shape endpoints pushes at most")
 	f.IntVar(&o.rate, "rate", 20_000, "for spread, messages a second that a set may store")
 	f.IntVar(&o.seconds, "seconds", 20, "length of the measurement; for sqs and sns, for how many seconds each protocol sends")
 	f.DurationVar(&o.limit, "limit", 2*time.Hour, "after this time the measurement is given up and its data removed")

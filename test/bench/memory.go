@@ -230,12 +230,15 @@ func (b *backlog) receive(queue string, lock time.Duration, count *atomic.Int64,
 	})
 }
 
-// drainer returns a function that receives and deletes the accepted messages, up to -drain.
+// drainer returns the drain of a shape that has one queue.
 func (b *backlog) drainer(queue string) func() error {
-	return func() error {
-		remove := func(handles []string) error { return b.tcp.Queue(queue).BatchDelete(b.ctx, handles) }
-		return b.receive(queue, time.Minute, &b.drained, min(b.accepted.Load(), int64(b.drain)), remove)
-	}
+	return func() error { return b.drainQueue(queue, &b.drained) }
+}
+
+// drainQueue receives and deletes the accepted messages, until count reaches their number or -drain.
+func (b *backlog) drainQueue(queue string, count *atomic.Int64) error {
+	remove := func(handles []string) error { return b.tcp.Queue(queue).BatchDelete(b.ctx, handles) }
+	return b.receive(queue, time.Minute, count, min(b.accepted.Load(), int64(b.drain)), remove)
 }
 
 // awaitCount waits until a growing count has reached n.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"strconv"
@@ -25,7 +26,8 @@ type backlogShape struct {
 var backlogShapes = []backlogShape{
 	{"plain", (*backlog).plain}, {"groups", (*backlog).grouped}, {"deduplicated", (*backlog).deduplicated},
 	{"delayed", (*backlog).delayed}, {"in-flight", (*backlog).inFlight}, {"dead-letters", (*backlog).deadLetters},
-	{"failed", (*backlog).failed}, {"subscribers", (*backlog).pausedSubscribers}, {"slow-readers", (*backlog).slowReaders},
+	{"failed", (*backlog).failed}, {"subscribers", (*backlog).pausedQueues}, {"endpoints", (*backlog).pausedEndpoints},
+	{"slow-readers", (*backlog).slowReaders},
 }
 
 func allShapes() string {
@@ -183,31 +185,78 @@ func (b *backlog) failed() (func() error, error) {
 	}, b.awaitAccepted("s", func(a *client.SubscriptionAttributes) int64 { return a.FailedMessages })
 }
 
-// pausedSubscribers gives each message a group of its own, in eight subscriptions. A push takes a request for each message,
-// so the drain checks the counts and ends after -pushes.
-func (b *backlog) pausedSubscribers() (func() error, error) {
-	endpoint := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { b.drained.Add(1) }))
-	context.AfterFunc(b.ctx, endpoint.Close)
+// subscribers are the names of the paused subscriptions, and of their queues.
+var subscribers = names("s", 8)
+
+// subscribePaused creates the topic "t" with the subscribers. to returns the subscription of each.
+func (b *backlog) subscribePaused(to func(name string) client.Subscription) error {
 	if _, err := b.c.client.CreateTopic(b.ctx, "t", client.TopicSettings{}); err != nil {
-		return nil, err
+		return err
 	}
-	topic, subscriptions := b.c.client.Topic("t"), names("s", 8)
-	for _, name := range subscriptions {
-		s := client.Subscription{Protocol: client.ToHTTP, Endpoint: endpoint.URL + "/" + name}
+	for _, name := range subscribers {
+		s := to(name)
 		s.Push.Paused = new(true)
-		if _, err := topic.Subscribe(b.ctx, name, s); err != nil {
+		if _, err := b.c.client.Topic("t").Subscribe(b.ctx, name, s); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// resumeSubscribers checks that each subscription has all accepted messages, and ends its pause.
+func (b *backlog) resumeSubscribers() error {
+	resume := client.Subscription{Push: client.PushSettings{Paused: new(false)}}
+	for _, name := range subscribers {
+		err := b.awaitAccepted(name, func(a *client.SubscriptionAttributes) int64 { return a.MsgCount })
+		if err := errors.Join(err, b.c.client.Topic("t").SetSubscription(b.ctx, name, resume)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// pausedQueues publishes to paused subscriptions of queues. The drain consumes all queues at once, each up to -drain.
+func (b *backlog) pausedQueues() (func() error, error) {
+	for _, name := range subscribers {
+		if err := mustQueue(b.c.client, name, plainSettings()); err != nil {
 			return nil, err
 		}
 	}
+	err := b.subscribePaused(func(name string) client.Subscription {
+		return client.Subscription{Protocol: client.ToQueue, Endpoint: name}
+	})
+	if err != nil {
+		return nil, err
+	}
 	return func() error {
-		resume := client.Subscription{Push: client.PushSettings{Paused: new(false)}}
-		for _, name := range subscriptions {
-			err := b.awaitAccepted(name, func(a *client.SubscriptionAttributes) int64 { return a.MsgCount })
-			if err := errors.Join(err, topic.SetSubscription(b.ctx, name, resume)); err != nil {
-				return err
-			}
+		if err := b.resumeSubscribers(); err != nil {
+			return err
 		}
-		all := int64(len(subscriptions)) * b.accepted.Load()
+		return inParallel(len(subscribers), func(i int) error {
+			var drained atomic.Int64
+			err := b.drainQueue(subscribers[i], &drained)
+			b.drained.Add(drained.Load())
+			return err
+		})
+	}, b.publish(noOptions)
+}
+
+// pausedEndpoints gives each message a group of its own, which takes memory in every subscription. A push takes a request
+// for each message, so the drain ends after -pushes.
+func (b *backlog) pausedEndpoints() (func() error, error) {
+	endpoint := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { b.drained.Add(1) }))
+	context.AfterFunc(b.ctx, endpoint.Close)
+	err := b.subscribePaused(func(name string) client.Subscription {
+		return client.Subscription{Protocol: client.ToHTTP, Endpoint: endpoint.URL + "/" + name}
+	})
+	if err != nil {
+		return nil, err
+	}
+	return func() error {
+		if err := b.resumeSubscribers(); err != nil {
+			return err
+		}
+		all := int64(len(subscribers)) * b.accepted.Load()
 		return b.awaitCount("pushes", min(all, b.pushes), func() (int64, error) { return b.drained.Load(), nil })
 	}, b.publish(groupEach)
 }
@@ -246,8 +295,31 @@ func (b *backlog) slowReaders() (func() error, error) {
 	err = b.awaitCount("readers with a message", 1, func() (int64, error) { return served.Load(), nil })
 	pause(b.ctx, time.Duration(b.seconds)*time.Second)
 	b.report.figure("  %d of %d readers were getting messages:", served.Load(), len(conns))
-	return b.drainer("q"), err
+	return b.drainer("q"), errors.Join(err, b.readFast(headers, body))
 }
+
+// readFast checks that the slow readers do not starve a consumer that connects after them.
+func (b *backlog) readFast(headers, body []byte) error {
+	const receives = 20
+	conns, err := b.c.dial(1)
+	if err != nil {
+		return err
+	}
+	defer closeConns(conns)
+	begin := time.Now()
+	for i := range receives {
+		if err := conns[0].RoundTrip(headers, body); err != nil {
+			return fmt.Errorf("receive %d of the fast consumer: %w", i+1, err)
+		}
+		if !hasBody(conns[0].Response) {
+			return fmt.Errorf("receive %d of the fast consumer got no message", i+1)
+		}
+	}
+	b.report.figure("  a new, fast consumer needed %.1f s for %d receives:", time.Since(begin).Seconds(), receives)
+	return nil
+}
+
+func hasBody(response []byte) bool { return bytes.Contains(response, []byte("xxxxxxxx")) }
 
 // readSlowly reads until the connection or ctx ends, and calls gotBody for each part of a message.
 func readSlowly(ctx context.Context, conn *rawhttp.Conn, gotBody func()) {
@@ -256,7 +328,7 @@ func readSlowly(ctx context.Context, conn *rawhttp.Conn, gotBody func()) {
 		if err != nil {
 			return
 		}
-		if bytes.Contains(part[:n], []byte("xxxxxxxx")) {
+		if hasBody(part[:n]) {
 			gotBody()
 		}
 	}
