@@ -425,6 +425,9 @@ const topicListLimit, minOutboxList = 8192, 64
 
 // outboxListLimit returns the maximum number of messages in one listing of an outbox.
 func (m *Machine) outboxListLimit(id api.ShardID) int {
+	if m.cfg.MaxRate > 0 { // a batch passes the throttle of its destination as a whole, and sends wait behind it
+		return minOutboxList
+	}
 	subscriptions := max(m.b.CountSubscriptions(m.b.Subscriber(id).Topic), 1)
 	return max(topicListLimit/subscriptions, minOutboxList)
 }

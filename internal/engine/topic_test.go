@@ -350,10 +350,15 @@ func TestDeadListReportsItsRange(t *testing.T) {
 	require.NotZero(t, list(16).Upto)
 }
 
-func TestOutboxesOfALargeTopicListFewerMessages(t *testing.T) {
-	for subscriptions, want := range map[api.SubscriptionID]int{3: 600, 16: 512, 200: minOutboxList} {
+func TestOutboxesListFewerMessagesInALargeTopicOrUnderARateLimit(t *testing.T) {
+	type setup struct {
+		subscriptions api.SubscriptionID
+		rate          int
+	}
+	for c, want := range map[setup]int{{3, 0}: 600, {16, 0}: 512, {200, 0}: minOutboxList, {3, 800}: minOutboxList} {
 		r := newRig(t)
-		for i := range subscriptions {
+		r.m.cfg.MaxRate = c.rate
+		for i := range c.subscriptions {
 			require.Nil(t, r.do(api.Request{Shard: (outbox + i).Shard(), Call: &api.OpenShard{
 				Version: 1, Subscriber: &api.Subscriber{Topic: topic.Shard(), Filter: api.FilterTags, Forward: true},
 				Attributes: api.ShardAttributes{VisibilityTimeout: 30 * time.Second, MsgRetention: retains},
