@@ -18,6 +18,8 @@ type Conn struct {
 	clientClosed bool // the client has closed at least its sending half
 	hadRequest   bool // at least one request has been read
 	bounded      bool // see boundUnsent
+	last         bool // no request will be read after those in the pipeline
+	http10       bool // the requests in the pipeline use HTTP/1.0
 
 	lastResponseAt int64 // Unix milliseconds at which the wait for the next request began
 	writeDeadline  int64 // in Unix seconds
@@ -44,7 +46,6 @@ type connState struct {
 
 	pipeline     []Call // the calls that have begun, in request order
 	current      int    // index of the first unfinished call in pipeline
-	last         bool   // no request will be read after those in pipeline
 	mayStillSend bool   // the client may be in the middle of a request
 }
 

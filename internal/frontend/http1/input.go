@@ -21,7 +21,6 @@ type input struct {
 
 	request    Request // the latest request
 	host, path string  // cached, because they rarely change between requests
-	http10     bool    // the requests in the pipeline use HTTP/1.0
 }
 
 // Buffers. Nearly all requests fit the small one, which a connection keeps between them.

@@ -46,7 +46,10 @@ func (s *scriptedConn) Read(b []byte) (int, error) {
 		return n, nil
 	}
 	select {
-	case r := <-s.reads:
+	case r, open := <-s.reads:
+		if !open {
+			return 0, io.EOF
+		}
 		if err, ok := r.(error); ok {
 			return 0, err
 		}
@@ -210,6 +213,28 @@ func TestLongWait(t *testing.T) {
 				t.Errorf("%q", got)
 			}
 		})
+	}
+}
+
+func TestParkingKeepsTheVersionAndTheWishToClose(t *testing.T) {
+	for _, c := range []struct{ version, header, want string }{
+		{"HTTP/1.1", "Connection: close\r\n", "close"},
+		{"HTTP/1.0", "", "close"},
+		{"HTTP/1.0", "Connection: keep-alive\r\n", "keep-alive"},
+	} {
+		k := &echoHandler{polls: make(chan *echoCall, 1)}
+		_, got := serve(k, func(s *scriptedConn) {
+			s.give(strings.Replace(post("wait"), "HTTP/1.1\r\n", c.version+"\r\n"+c.header, 1))
+			e := <-k.polls
+			s.give(os.ErrDeadlineExceeded)
+			<-e.shed
+			close(e.answered)
+			e.c.Wake()
+			close(s.reads)
+		})
+		if !strings.HasPrefix(got, c.version) || !strings.Contains(got, "\r\nConnection: "+c.want) {
+			t.Errorf("%s %q: %q", c.version, c.header, got)
+		}
 	}
 }
 
