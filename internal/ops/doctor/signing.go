@@ -16,11 +16,12 @@ func judgeSigning(node string, s adminapi.BacklogSigning) []Finding {
 	if s.ProcessorPercent < signingBoundPercent {
 		return nil
 	}
-	what := fmt.Sprintf("signing SNS envelopes limits deliveries: %d signatures a second take %d %% of the node's "+
-		"processors, and their messages have waited for up to %s",
+	what := fmt.Sprintf("signing SNS envelopes has limited deliveries in the last 20 s: %d signatures a second took %d %% "+
+		"of the node's available time, and their messages had waited for up to %s",
 		s.PerSecond, s.ProcessorPercent, time.Duration(s.WaitedSeconds)*time.Second)
 	return []Finding{{Warning, node, what,
-		"The backlog of subscriptions with envelopes grows while their topics get more messages than the node can sign.",
+		"This is normal while a subscription catches up. But if topics get more messages than the node can sign, " +
+			"their backlog grows.",
 		"Find the topics with a backlog: cmq topic list. If no reader of a queue verifies signatures, set " +
 			"push.sign_for_queues to off on all nodes. If subscribers need no envelope, set RawMessageDelivery on their " +
 			"subscriptions. Otherwise add processors, or divide the messages among topics that different nodes lead."}}

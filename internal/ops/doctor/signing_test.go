@@ -15,7 +15,7 @@ func TestSigningIsBlamedOnlyIfItOccupiesTheProcessors(t *testing.T) {
 	busy := adminapi.BacklogSigning{PerSecond: 1100, ProcessorPercent: 80, WaitedSeconds: 90}
 	found := judgeSigning("node 2", busy)
 	require.Len(t, found, 1)
-	require.Regexp(t, "1100 signatures a second take 80 % .* up to 1m30s", found[0].What)
+	require.Regexp(t, "1100 signatures a second took 80 % .* up to 1m30s", found[0].What)
 	require.Regexp(t, "push.sign_for_queues.*RawMessageDelivery", found[0].Do)
 	require.Contains(t, Judge(Health{}, Health{}, &adminapi.State{Node: 2, BacklogSigning: busy}), found[0])
 }
