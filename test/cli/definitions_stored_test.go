@@ -23,6 +23,19 @@ func TestApplyAcceptsAShortRetention(t *testing.T) {
 	require.Equal(t, exit.Usage, code)
 }
 
+func TestPaceOfAQueueSubscriptionGivesAWarning(t *testing.T) {
+	endpoint := newHTTPServer(t)
+	file := fileWith(t, "queues: {q: {}}\ntopics: {t: {subscriptions: {a: {queue: q, rate: 5}}}}")
+	warnings := func(args ...string) string {
+		code, _, errs := call(t, endpoint, "", args...)
+		require.Equal(t, exit.OK, code, errs)
+		return errs
+	}
+	require.Contains(t, warnings("apply", "-f", file), "rate and concurrency are ignored")
+	require.Contains(t, warnings("subscription", "set", "t", "a", "--concurrency", "2"), "--concurrency are ignored")
+	require.NotContains(t, warnings("subscription", "set", "t", "a", "--rate", "0"), "ignored")
+}
+
 func TestFormatOfAQueueSubscriptionIsNoDifference(t *testing.T) {
 	endpoint := newHTTPServer(t)
 	file := fileWith(t, "queues: {q: {}}\ntopics: {t: {subscriptions: {a: {queue: q, format: cloudevents}}}}")

@@ -40,6 +40,9 @@ func (p *Plan) warnOfSubscription(s *planStep, t, oldTopic *topicDefinition, d, 
 			warn(fmt.Sprintf("%q is one %s that contains a comma; to give several, write a list: %[2]s: [%s]", value, list.Key, value))
 		}
 	}
+	if text := settings.IgnoredPaceWarning(d.settings.Protocol, &d.settings.Push, ""); text != "" {
+		warn(text)
+	}
 	ofSNS := d.ofSNS() || old != nil && old.ofSNS()
 	if format := d.settings.NotifyContentFormat; d.settings.Protocol == client.ToQueue && format != "" && format != client.FormatSimplified && !ofSNS {
 		warn("format " + settings.FormatName(format) + " is ignored: a destination queue always gets the message body unchanged")

@@ -167,6 +167,16 @@ func IgnoredFilterWarning(by client.Filter, s *client.Subscription, dashes strin
 	return ""
 }
 
+// IgnoredPaceWarning returns a warning if a subscription of a queue has limits that apply only to pushes, or "". dashes
+// is as in IgnoredFilterWarning.
+func IgnoredPaceWarning(protocol string, p *client.PushSettings, dashes string) string {
+	if protocol != client.ToQueue || DerefOrZero(p.Rate) == 0 && DerefOrZero(p.Concurrency) == 0 {
+		return ""
+	}
+	return dashes + "rate and " + dashes + "concurrency are ignored: a queue gets its messages at full speed; " +
+		"limit its consumers instead"
+}
+
 // MissingQueueEffect says what happens to the messages of a subscription with this format while its queue does not exist.
 func MissingQueueEffect(format string) string {
 	if api.Format(format).OfSNS() {

@@ -101,7 +101,9 @@ func subscriptionSet(a *app.App) *cobra.Command {
 			}
 			change := notice.Change{Pause: settings.DerefOrZero(s.Push.Paused), Now: a.Now}
 			printNotices(a, change.OfSubscriptions(ctx, t, args[1]))
-			if len(s.FilterTags)+len(s.BindingKeys)+len(s.FilterHeaders) > 0 || s.NotifyContentFormat != "" || s.Push.QueueDelay != nil {
+			filters := len(s.FilterTags)+len(s.BindingKeys)+len(s.FilterHeaders) > 0
+			timing := s.Push.QueueDelay != nil || s.Push.Rate != nil || s.Push.Concurrency != nil
+			if filters || timing || s.NotifyContentFormat != "" {
 				warnAboutSubscription(ctx, a, c, args[0], args[1], &s)
 			}
 			return showSubscription(ctx, a, t, args[1], client.AWSAddress{})

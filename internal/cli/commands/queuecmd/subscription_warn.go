@@ -32,6 +32,9 @@ func warnAboutSubscription(ctx context.Context, a *app.App, c *client.Client, to
 	settings.WarnAboutCommas(a.Stderr, "tag", s.FilterTags)
 	settings.WarnAboutCommas(a.Stderr, "key", s.BindingKeys)
 	settings.WarnAboutCommas(a.Stderr, "filter-header", s.FilterHeaders)
+	if text := settings.IgnoredPaceWarning(s.Protocol, &given.Push, "--"); text != "" {
+		fmt.Fprintln(a.Stderr, "cmq:", text)
+	}
 	if s.Protocol != client.ToQueue {
 		return
 	}
