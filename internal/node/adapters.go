@@ -72,6 +72,8 @@ type frontendRouter struct {
 	frontend.Monitoring
 	vault   *vault.Vault
 	contact *contact.Watcher
+
+	interrupted *interruptedReceives
 }
 
 // ListSubscriptions implements frontend.Topics.

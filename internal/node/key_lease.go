@@ -57,6 +57,7 @@ func (u frontendRouter) withheldWithoutLease(
 			api.ReleaseDeliveries(reply.Deliveries(), put, func(error) {}) // at worst, their visibility timeout ends
 			reply, err = nil, api.ErrNoContact
 		}
+		u.interrupted.observe(err)
 		done(reply, err)
 	}
 }

@@ -29,7 +29,7 @@ const maxPolls = 100_000
 // startFrontends starts to serve clients and operators.
 func (n *Node) startFrontends() {
 	n.polls = frontend.NewPolls(maxPolls)
-	router := frontendRouter{n.router, n.monitoring, n.vault, n.contact}
+	router := frontendRouter{n.router, n.monitoring, n.vault, n.contact, &n.interrupted}
 	n.producers = frontend.NewProducers(n.opt.Site.GlobalNodeID(n.opt.ID), router, n.clock, n.log)
 	backend := frontend.NewBackendWithClock(n.opt.TestServer.wrap(router), n.clock)
 	backend.Refusals = n.refusals

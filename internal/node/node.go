@@ -121,6 +121,7 @@ type Node struct {
 	// The front ends.
 	trustedProxies proxy.Trusted // opt.Proxies.Trusted, parsed
 	polls          *frontend.Polls
+	interrupted    interruptedReceives
 	producers      *frontend.Producers
 	httpServer     *cmqhttp.Server
 	awsServer      *awscall.Server
@@ -272,7 +273,7 @@ func (n *Node) fail(err error) {
 func (n *Node) Stop(ctx context.Context) error {
 	// After a failed start, the components that were not built yet are nil.
 	n.health.Draining.Set(true)
-	err := n.stopFrontends(ctx)
+	err := n.interrupted.waitAfter(ctx, n.clock, n.stopFrontends)
 	if n.push != nil {
 		n.push.Stop(ctx)
 	}

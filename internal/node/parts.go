@@ -83,6 +83,6 @@ func (n *Node) Parts() Parts {
 		Audit: n.audit, Polls: n.polls, Producers: n.producers, State: n.state, ReadyChecks: n.readyChecks,
 		AdminConfig: n.adminConfig, Protections: n.protections, SharedSettings: n.sharedSettings,
 		ErasureOverdue: n.erasureOverdue, QueueName: n.queueName,
-		Encryption: n.encryption, FrontendRouter: frontendRouter{n.router, n.monitoring, n.vault, n.contact},
+		Encryption: n.encryption, FrontendRouter: frontendRouter{n.router, n.monitoring, n.vault, n.contact, &n.interrupted},
 	}
 }
