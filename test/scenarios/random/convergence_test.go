@@ -44,6 +44,7 @@ func (r *run) reportError(rule string, err error) {
 // awaitHealth runs when all faults are healed.
 func (r *run) awaitHealth() {
 	for _, s := range r.sites {
+		r.mustConverge("no scrub", func() error { return r.damageScrubbed(s) })
 		r.mustConverge("replicas incomplete", func() error { return r.allCopiesCounted(s) })
 	}
 	if len(r.sites) > 1 {

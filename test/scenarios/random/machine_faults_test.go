@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/base/vfs"
 	"github.com/opencmq/cmq/internal/node"
 )
@@ -80,8 +81,27 @@ func (r *run) damageDisk(a arguments) error {
 		}
 	}
 	m.site.Restart(m.Addr.ID, func(o *node.Options) { o.Storage.ScrubRate, o.Storage.ScrubPause = 64<<20, 2*time.Second })
-	m.startedAt, m.emptiedAt = r.now(), r.now()
+	m.startedAt, m.emptiedAt, m.damaged = r.now(), r.now(), true
 	return err
+}
+
+// damageScrubbed fails until each damaged machine has read all its files. A start does not read the segments that a
+// snapshot covers, so until then the node cannot know of their damage.
+func (r *run) damageScrubbed(s *site) error {
+	for _, m := range s.machines {
+		if !m.damaged || m.down {
+			continue
+		}
+		state, err := adminapi.GetState.Call(r.context(), m.admin(), nil)
+		if err != nil {
+			return err
+		}
+		m.damaged = slices.ContainsFunc(state.Sets, func(set adminapi.Set) bool { return set.Scrub.Passes == 0 })
+		if m.damaged {
+			return fmt.Errorf("%v has not scrubbed its files", m)
+		}
+	}
+	return nil
 }
 
 // faultyMachine lets one machine misbehave without failing.

@@ -30,6 +30,7 @@ type machine struct {
 	*nodetest.Machine
 	site      *site // nil for the witness
 	down      bool
+	damaged   bool         // no scrub has read its files since they were damaged
 	keys      *secret.Ring // its storage keys; may be nil
 	startedAt time.Duration
 	emptiedAt time.Duration // when its disk was emptied or damaged; 0 once the cluster counts its replicas again

@@ -98,7 +98,7 @@ func (r *run) replaceNode(a arguments) error {
 // awaitCopies is step 4 of docs/runbooks/node-lost.md. When it succeeds, each new disk must have all older messages.
 func (r *run) awaitCopies(a arguments) error {
 	s := r.site(a[0])
-	if err := within(operatorPatience, func() error { return r.allCopiesCounted(s) }); err != nil {
+	if err := within(operatorPatience, func() error { return errors.Join(r.damageScrubbed(s), r.allCopiesCounted(s)) }); err != nil {
 		return err
 	}
 	for _, m := range s.machines {
