@@ -151,6 +151,6 @@ func (t *task) releaseUnclaimed(deliveries []api.Handle) {
 		t.s.Start(api.Request{Shard: t.req.Shard, Call: call}, done)
 	},
 		func(err error) {
-			t.s.Machine.cfg.Logger.Debug("messages were received for a consumer but never delivered to it, and could not be made ready again; they stay in flight until their visibility timeout ends", "set", t.s.Machine.cfg.Set, "err", err)
+			t.s.Machine.cfg.Logger.Info("messages were received for a consumer but never delivered to it, and could not be made ready again; they stay in flight until their visibility timeout ends", "set", t.s.Machine.cfg.Set, "err", err)
 		})
 }

@@ -14,8 +14,8 @@ import (
 const releaseWait = 200 * time.Millisecond
 
 // interruptedReceives delays a shutdown that has cancelled receives. Such a receive may have locked messages. The leader
-// or the router releases them, but only while this node keeps its leaderships and its connections. The node cannot await
-// that, because another node does not answer a cancelled request.
+// or the router releases them, but only while this node keeps its leaderships and its connections. The wait is fixed,
+// because a leader on another node does not answer a cancelled request.
 type interruptedReceives struct{ seen atomic.Bool }
 
 // observe gets the outcome of each receive.

@@ -167,10 +167,10 @@ func IgnoredFilterWarning(by client.Filter, s *client.Subscription, dashes strin
 	return ""
 }
 
-// IgnoredPaceWarning returns a warning if a subscription of a queue has limits that apply only to pushes, or "". dashes
-// is as in IgnoredFilterWarning.
+// IgnoredPaceWarning returns a warning if a subscription delivers to a queue and has limits that apply only to pushes,
+// or "". dashes is as in IgnoredFilterWarning.
 func IgnoredPaceWarning(protocol string, p *client.PushSettings, dashes string) string {
-	if protocol != client.ToQueue || DerefOrZero(p.Rate) == 0 && DerefOrZero(p.Concurrency) == 0 {
+	if protocol != client.ToQueue || (DerefOrZero(p.Rate) == 0 && DerefOrZero(p.Concurrency) == 0) {
 		return ""
 	}
 	return dashes + "rate and " + dashes + "concurrency are ignored: a queue gets its messages at full speed; " +

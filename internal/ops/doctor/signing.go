@@ -17,7 +17,7 @@ func judgeSigning(node string, s adminapi.BacklogSigning) []Finding {
 		return nil
 	}
 	what := fmt.Sprintf("signing SNS envelopes has limited deliveries in the last 20 s: %d signatures a second took %d %% "+
-		"of the node's available time, and their messages had waited for up to %s",
+		"of the elapsed time on each processor, and messages had waited for up to %s",
 		s.PerSecond, s.ProcessorPercent, time.Duration(s.WaitedSeconds)*time.Second)
 	return []Finding{{Warning, node, what,
 		"This is normal while a subscription catches up. But if topics get more messages than the node can sign, " +

@@ -96,6 +96,7 @@ func (r *run) replaceNode(a arguments) error {
 }
 
 // awaitCopies is step 4 of docs/runbooks/node-lost.md. When it succeeds, each new disk must have all older messages.
+// So must a damaged disk, for which it also awaits a scrub.
 func (r *run) awaitCopies(a arguments) error {
 	s := r.site(a[0])
 	if err := within(operatorPatience, func() error { return errors.Join(r.damageScrubbed(s), r.allCopiesCounted(s)) }); err != nil {
