@@ -30,7 +30,7 @@ func (r *interruptedReceives) waitAfter(ctx context.Context, c clock.Clock, stop
 	r.seen.Store(false)
 	err := stop(ctx)
 	if r.seen.Load() {
-		_ = clock.Sleep(ctx, clock.RealOf(c), releaseWait) // the shutdown continues when ctx ends
+		_ = clock.Sleep(ctx, c, releaseWait) // the shutdown continues when ctx ends
 	}
 	return err
 }
