@@ -181,6 +181,9 @@ func (c *checker) checkRejectedHandle(del *Op, d *delivery) {
 	if !inTime || c.exempt(c.mayBeGone(d, del.Return), "the message of a refused handle may have been purged or expired") {
 		return
 	}
+	if c.uncertain(d.ID) { // the receive may not have reached the other site
+		return
+	}
 	c.violation("I6", "%s: %s %d with the handle of receive %d was refused %v after the receive began; the lock lasts %v",
 		del.Queue, del.Kind, del.ID, d.op.ID, del.Return-d.op.Call, d.heldUntil()-d.op.Call)
 }

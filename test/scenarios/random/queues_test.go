@@ -103,10 +103,20 @@ func (c caller) receiveWithin(wait time.Duration, op check.Op) (messages []clien
 		}
 		return err
 	})
-	if err != nil || time.Since(began) > transitTime || c.events.Load() != events {
+	took := time.Since(began)
+	if err != nil || took > transitTime || c.events.Load() != events || c.mayHaveLeftShard(took) {
 		c.recordLostReceive(called)
 	}
 	return messages, err
+}
+
+// mayHaveLeftShard reports whether a receive may have given up a slow shard during a trouble. That shard releases its
+// messages only after the receive has returned, so a later crash can prevent the release.
+func (c caller) mayHaveLeftShard(took time.Duration) bool {
+	const stallTimeout = 60 * time.Millisecond // as in package route
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return took >= stallTimeout && isOpen(c.troubles)
 }
 
 // recordLostReceive allows for an attempt whose response did not reach the client's node. The router repeats or refuses
