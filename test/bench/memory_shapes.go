@@ -123,7 +123,7 @@ func (b *backlog) inFlight() (func() error, error) {
 	}, err
 }
 
-// deadLetters lets the only allowed receive of each message time out.
+// deadLetters receives each message once, which is its limit, and lets the lock expire.
 func (b *backlog) deadLetters() (func() error, error) {
 	if err := mustQueue(b.c.client, "dead", plainSettings()); err != nil {
 		return nil, err
@@ -262,7 +262,7 @@ func (b *backlog) pausedEndpoints() (func() error, error) {
 }
 
 // slowReaders lets -readers consumers each ask for ten messages of 1 MiB, and read 8 KiB a second for -seconds. They lock
-// nothing, so ten messages stand for a backlog.
+// nothing, so all get the same ten messages.
 func (b *backlog) slowReaders() (func() error, error) {
 	const size, messages = 1 << 20, 10
 	if err := mustQueue(b.c.client, "q", client.Settings{MaxMsgSize: new(size)}); err != nil {
@@ -282,7 +282,7 @@ func (b *backlog) slowReaders() (func() error, error) {
 	host := b.c.nodes[0].http
 	headers, body := rawhttp.NewSQS(host, accessKey).Request("ReceiveMessage",
 		`{"QueueUrl":"http://`, host, `/q","MaxNumberOfMessages":10,"VisibilityTimeout":0,"WaitTimeSeconds":20}`)
-	if err := conns[0].RoundTrip(headers, body); err != nil { // the readers ignore refusals
+	if err := conns[0].RoundTrip(headers, body); err != nil { // checks the request, because the readers do not
 		return nil, err
 	}
 	var served atomic.Int64

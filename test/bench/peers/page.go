@@ -65,7 +65,7 @@ var (
 	cost200Line  = line{"200 a second: processor", "steady-200", processorTime}
 	cost1000Line = line{"1,000 a second: processor", "steady-1000", processorTime}
 
-	peakLines = []line{sendLine, receiveLine, bothLine, topicLine, snsLine, {"memory with a backlog, MiB", "send-receive", memory}}
+	peakLines = []line{sendLine, receiveLine, bothLine, topicLine, snsLine, {"peak memory of all servers, MiB", "send-receive", memory}}
 
 	everydayLines = []line{
 		{"200 a second: median", "steady-200", median},
@@ -234,7 +234,7 @@ func (d *draft) peak() string {
 	}
 	d.chart = d.barChart(sendLine, receiveLine, bothLine, topicLine)
 	text += "\n![The peak rates of the four systems](" + chartFile + ")\n\n"
-	text += tableHead("messages a second for each core", "cmq", "× RabbitMQ", "CMQ, as published", "× RabbitMQ 3.6")
+	text += tableHead("messages a second for each core", "cmq", "× RabbitMQ", "Tencent CMQ", "× RabbitMQ 3.6")
 	for _, p := range published {
 		own := d.value(p.line, cmq)
 		text += tableLine([]string{

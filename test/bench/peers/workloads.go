@@ -41,7 +41,7 @@ var (
 	rivals          = []string{rabbitMQ, rocketMQ, kafka}
 	allFour         = slices.Concat([]string{cmq}, rivals)
 	allQueueSystems = slices.Concat(allFour, []string{cmqOld, cmqSecure})
-	besideRabbitMQ  = []string{cmq, cmqOld, rabbitMQ}
+	besideRabbitMQ  = []string{cmq, rabbitMQ}
 )
 
 func (s system) isRival() bool { return slices.Contains(rivals, s.name) }
@@ -132,16 +132,16 @@ var rows = []row{
 
 	{"both", "peak", both(viaTCP, 1000), allQueueSystems},
 	{"topic", "peak", fanOut(viaTCPTopic, 1000), allQueueSystems},
-	{"sns", "peak", fanOut(viaRawSNS, 64), besideRabbitMQ},
+	{"sns", "peak", fanOut(viaRawSNS, 64), []string{cmq, cmqOld, rabbitMQ}},
 	{"send-receive", "peak", sendThenReceive(viaTCP, 1000), allQueueSystems},
 
 	{"sqs", "clients", sendThenReceive(viaSQS, 64), besideRabbitMQ},
 	{"sqs-both", "clients", both(viaSQS, 64), besideRabbitMQ},
 	{"batch", "clients", sendThenReceive(viaSQSBatches, 640), besideRabbitMQ},
 	{"batch-both", "clients", both(viaSQSBatches, 640), besideRabbitMQ},
-	{"fifo", "clients", sendThenReceive(viaFIFO, 640), []string{cmq, cmqOld}},
-	{"fifo-both", "clients", both(viaFIFO, 640), []string{cmq, cmqOld}},
-	{"sns-signed", "clients", fanOut(viaSignedSNS, 64), []string{cmq, cmqOld}},
+	{"fifo", "clients", sendThenReceive(viaFIFO, 640), []string{cmq}},
+	{"fifo-both", "clients", both(viaFIFO, 640), []string{cmq}},
+	{"sns-signed", "clients", fanOut(viaSignedSNS, 64), []string{cmq}},
 	{"worker", "clients", sendThenReceive(viaWorker, 1), besideRabbitMQ},
 	{"worker-both", "clients", both(viaWorker, 1), besideRabbitMQ},
 }
