@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/test/nodetest"
 )
 
@@ -16,6 +17,12 @@ func TestLastingRefusalRaisesOneAlarmWithItsReason(t *testing.T) {
 		c := nodetest.Start(t, 3, nodetest.Quiet)
 		c.AwaitNewestLevel()
 		ctx, once := t.Context(), client.WithRetries(0)
+		// Each node times its own refusals, and a TCP client follows the leader. So the leaders must stay where they are.
+		require.Eventually(t, func() bool {
+			state, err := adminapi.GetState.Call(ctx, c.Admin(1), nil)
+			willMove := func(s adminapi.Set) bool { return s.Set != 0 && int(s.Leader) != int(s.Set) }
+			return err == nil && !slices.ContainsFunc(state.Sets, willMove)
+		}, time.Minute, 100*time.Millisecond)
 		settings := client.Settings{DedupWindow: new(time.Hour), MaxDedupIDs: new(1), DedupByContent: new(true)}
 		for _, name := range []string{"http", "sqs", "tcp"} {
 			_, err := c.CMQ(1).CreateQueue(ctx, name, settings)
