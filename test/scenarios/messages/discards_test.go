@@ -92,9 +92,9 @@ func TestDeletingAQueueOrSubscriptionIsTracedAsADiscard(t *testing.T) {
 		router := c.Node(1).Router
 		c.subscribeQueue("billing", api.FormatSNSRaw)
 		delivered := c.publish("a", api.MessageAttributes{}).IDs[0]
-		require.Eventually(t, func() bool {
-			trace, err := router.Trace(nodetest.Context(t), "1", delivered)
-			return err == nil && slices.ContainsFunc(trace.Steps, func(s api.Step) bool { return s.Kind == api.StepArrived })
+		require.Eventually(t, func() bool { // the subscription keeps its copy until the queue has confirmed the arrival
+			_, backlog, err := router.SubscriptionAttributes(nodetest.Context(t), "1", "news", "billing")
+			return err == nil && backlog == 0
 		}, time.Minute, 10*time.Millisecond)
 		c.pauseSubscription("billing")
 		waiting := c.publish("b", api.MessageAttributes{}).IDs[0]
