@@ -290,10 +290,10 @@ func refusesRepetition(req api.Request, reply *api.Reply) bool {
 }
 
 // isClientWrite reports whether a client changes a queue or topic with the request. Receive and Queries do not count, because the
-// shard offers their results again.
+// shard offers their results again. Discard counts, because a node sends it for a client that resends or reconciles.
 func isClientWrite(req api.Request) bool {
 	kind := req.Call.Kind()
-	return kind.ForClients() && kind.Logged() && !kind.Waits()
+	return kind == api.KindDiscard || (kind.ForClients() && kind.Logged() && !kind.Waits())
 }
 
 // NoLeaderError means that no leader of a set was found in time. The request was certainly not executed, unless it was a receive:

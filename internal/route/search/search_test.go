@@ -205,6 +205,7 @@ func TestRefusedRepetition(t *testing.T) {
 func TestNoChangeIsReportedAsRefusedAfterALostAnswer(t *testing.T) {
 	for _, kind := range []api.Kind{
 		api.KindSend, api.KindPublish, api.KindDelete, api.KindRelease, api.KindChangeVisibility, api.KindDeadLetterNow, api.KindDecide, api.KindJob,
+		api.KindDiscard,
 	} {
 		for _, refusal := range []*api.Error{api.ErrDiskFull, api.ErrHeapFull, api.ErrQueueNotExist, api.ErrNoSubscription, api.ErrOtherSite} {
 			s := Search{req: api.Request{Call: kind.New()}}
