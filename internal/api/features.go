@@ -227,6 +227,9 @@ const (
 	FeatureAssignmentsInMetadata = ClusterLevel(Level6) // meta.AssignShards
 )
 
+// FeatureArrivalSlots gates the slot in the trace event of a delayed arrival, which older releases would show as a count.
+const FeatureArrivalSlots = SetLevel(Level6)
+
 // FeatureEscapedHandles gates the form of SQS's receipt handles that avoids hyphens. Any node of both sites may get a handle.
 const FeatureEscapedHandles = SharedLevel(Level6)
 

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/observe/trace"
 	"github.com/opencmq/cmq/test/tier"
 )
 
@@ -114,4 +115,36 @@ func TestRewindDuringFold(t *testing.T) {
 	require.Equal(t, 1, rewind.n)
 	require.Nil(t, rewind.got.Reply.Err)
 	require.Len(t, r.consume(), minFoldLanes-1)
+}
+
+// A fold knows messages by where they are stored. The id of a message that was stored again names another place.
+func TestTraceFollowsAMessageWithAnOlderIDThroughAFold(t *testing.T) {
+	r := newRig(t)
+	traces := trace.Open(trace.Config{
+		FS: r.fs, Dir: "traces", Logger: r.m.cfg.Logger, Room: func() (int64, bool) { return 1 << 30, false },
+	})
+	r.m.cfg.Traces = traces
+	r.raise(api.NewestLevel)
+	r.open(func(a *api.ShardAttributes) { a.Rewind = time.Hour })
+	begin, body := time.UnixMilli(r.now), [][]byte{[]byte("x")}
+
+	rescheduled := r.do(api.Request{Call: &api.Send{Bodies: body, Delay: time.Minute}}).IDs[0]
+	require.Nil(t, r.changeDelay(api.ChangeDelay{ID: rescheduled, Delay: time.Second}))
+	published := api.NewMsgID(r.set+1, 7, 0)
+	require.Nil(t, r.do(api.Request{Call: &api.Spread{
+		IDs: []api.MsgID{published}, Bodies: body, Delay: time.Second,
+		Shares: []api.Share{{Shard: testShard, From: api.QueueID(99).Shard(0), Indexes: []uint16{0}}},
+	}}).Err)
+
+	r.pastDelayed(2000)
+	require.Nil(t, r.do(api.Request{Call: &api.Rewind{Time: begin}}).Err)
+	traces.Seal()
+	traces.Save(r.now)
+	for _, id := range []api.MsgID{rescheduled, published} {
+		steps := trace.Build(traces.Find(trace.Query{
+			ID: id, Set: r.set, Applied: r.index, Now: r.now, Nodes: func(uint64) []api.NodeID { return nil },
+		})).Steps
+		require.Equal(t, api.StepRewound, steps[len(steps)-1].Kind)
+		require.Zero(t, steps[0].Count)
+	}
 }

@@ -51,10 +51,16 @@ func (b *Broker) put(how event.Kind, from api.ShardID, p Placed, out *Output) {
 		e.Until = p.due
 		for i := range p.N {
 			e.Seq, e.N, e.ID = p.Seq+uint64(i), 1, b.batch.OriginalID(p.Slot+uint16(i))
+			if api.DueTimeOf(p.Lane) != 0 && b.Level() >= api.FeatureArrivalSlots {
+				e.SetSlot(p.Slot + uint16(i))
+			}
 			events.Add(e)
 		}
 	default:
 		e.ID, e.Until = cmp.Or(p.id, e.ID), p.due
+		if how == event.Requeued && p.due != 0 {
+			e.SetSlot(p.Slot)
+		}
 		events.Add(e)
 	}
 }

@@ -18,8 +18,8 @@ const (
 	Forwarded                 // ID: published to a subscription that delivers to a queue
 	Prepared                  // ID
 	Committed                 // ID
-	Arrived                   // ID, Other; Until if delayed
-	Folded                    // ID: deleted messages got new positions
+	Arrived                   // ID, Other; Until and Count (see SetSlot) if delayed
+	Folded                    // ID, made of the entry and slot that store the message: deleted messages got new positions
 
 	Queried // Count
 	RolledBack
@@ -41,7 +41,7 @@ const (
 
 	Relocated // ID: stored in a copy of its shard, at the same position as at the owner; the copy may never take over
 
-	Requeued    // ID; Until if delayed: a delayed message got a new position, because it joined its group or got another delay
+	Requeued    // as Arrived, without Other: a delayed message got a new position, because it joined its group or got another delay
 	Rescheduled // Until: a delayed message got another delay, and kept its position
 
 	Failed   // Count, Text: its subscription gave it up, and keeps it; Count is the reason, an api.Removal
@@ -79,6 +79,15 @@ type Event struct {
 	By     api.Caller
 	Text   string
 	Epoch  uint64 // orders the sets that have had the shard: each has a higher value than the previous set
+}
+
+// SetSlot records the slot in which the event's entry stores a delayed message that keeps an older id. A Folded event
+// knows the message only by that entry and slot.
+func (e *Event) SetSlot(slot uint16) { e.Count = uint32(slot) + 1 }
+
+// Slot returns what SetSlot has recorded.
+func (e *Event) Slot() (slot uint16, ok bool) {
+	return uint16(e.Count - 1), e.Count > 0 && (e.Kind == Arrived || e.Kind == Requeued)
 }
 
 // List collects the events of one entry. A nil List ignores them.

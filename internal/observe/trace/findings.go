@@ -62,7 +62,8 @@ type filter struct {
 // shardPositions holds the positions that the message has had in one shard.
 type shardPositions struct {
 	list    []position
-	cleared bool // the message's latest event in this shard is that the shard was cleared
+	stored  []api.MsgID // the entries and slots that store it, if its id does not name them; see event.Event.SetSlot
+	cleared bool        // the message's latest event in this shard is that the shard was cleared
 }
 
 func newFilter(q *Query) *filter {
@@ -75,6 +76,13 @@ func (s *filter) add(r *record) {
 	case r.Kind.Places():
 		if i := uint64(s.ID - r.ID); i < r.N {
 			s.place(r, position{r.Shard, r.Lane, r.Seq + i})
+		}
+		if r.Kind == event.Folded && in != nil {
+			for _, id := range in.stored {
+				if i := uint64(id - r.ID); i < r.N {
+					s.place(r, position{r.Shard, r.Lane, r.Seq + i})
+				}
+			}
 		}
 	case in == nil:
 	case r.Kind != event.Cleared:
@@ -98,6 +106,10 @@ func (s *filter) place(r *record, p position) {
 	if !slices.Contains(in.list, p) { // a shard that returns to this set keeps its positions
 		in.list, s.keys = append(in.list, p), p.appendKeys(s.keys)
 	}
+	if slot, ok := r.Slot(); ok {
+		id := api.NewMsgID(s.Set, r.index, slot)
+		in.stored, s.keys = append(in.stored, id), append(s.keys, idKey(id))
+	}
 	if r.Kind != event.Relocated { // a relocation does not change the message, and the copy may never take over
 		s.appendEvent(r, p.seq)
 	}
@@ -107,7 +119,7 @@ func (s *filter) appendEvent(r *record, seq uint64) {
 	f := MessageEvent{Event: r.Event, Time: r.time}
 	f.Seq, f.N = seq, 1
 	if r.Kind.Places() {
-		f.ID, f.Nodes = s.ID, s.Nodes(r.index)
+		f.ID, f.Nodes, f.Count = s.ID, s.Nodes(r.index), 0
 	}
 	if len(s.found.Events) == s.limit {
 		s.thinOut()
