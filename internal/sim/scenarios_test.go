@@ -159,6 +159,12 @@ func TestJobsMoveOnlyTheEnvelopesThatTheySelect(t *testing.T) {
 		w.when(func() bool {
 			return w.stats.hits["jobs that look inside envelopes"] > 0 && w.stats.hits["moved envelopes compared"] > 0
 		}, happened)
-		return w.knobs.raises && w.knobs.level >= api.FeatureUnwrap
+		if w.knobs.level < api.FeatureUnwrap {
+			w.knobs.level = api.FeatureUnwrap
+			for _, s := range w.sites {
+				s.metadata.must(&meta.RaiseLevel{Level: api.ClusterLevel(w.knobs.level)})
+			}
+		}
+		return w.knobs.raises
 	})
 }
