@@ -69,8 +69,14 @@ func (w *world) startBackup(s stream) {
 	c := &backupRun{w: w, rng: s, client: &client{w: w, id: backupClientID, rng: s, leaders: map[api.SetID]api.NodeID{}}, storage: memoryStorage{}, began: w.now}
 	w.backup = c
 	c.resume, c.stop = iter.Pull(func(yield func(backupWait) bool) {
-		work := &backupWorker{backupRun: c, wait: yield}
-		_, err := backup.Create(context.Background(), work, c.storage, backup.Options{Runtime: work})
+		ctx, cancel := context.WithCancel(context.Background())
+		defer cancel()
+		work := &backupWorker{backupRun: c, wait: func(next backupWait) {
+			if !yield(next) { // the run has ended and time stands still, so no retry would ever time out
+				cancel()
+			}
+		}}
+		_, err := backup.Create(ctx, work, c.storage, backup.Options{Runtime: work})
 		c.failed = err
 	})
 	w.trace.logf(w.now, "a backup begins")
@@ -149,7 +155,7 @@ func (p *replica) askReplica(ask *api.AskReplica, done func(*api.Reply, error)) 
 // parallel work sequentially, with random pauses.
 type backupWorker struct {
 	*backupRun
-	wait func(backupWait) bool
+	wait func(backupWait)
 }
 
 // Cluster implements backup.Source.
