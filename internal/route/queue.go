@@ -71,6 +71,11 @@ func (r *Router) onQueue(ctx context.Context, owner, name string, do func(q *api
 
 // notifyShard sends a change of the queue's metadata to a shard's set.
 func (r *Router) notifyShard(ctx context.Context, kind api.Kind, q *api.Queue, shard api.Shard) error {
+	// A split may have added the shard after this change. The older attributes would open it at the wrong site.
+	now := r.cfg.Meta.Table().QueueByID(q.ID)
+	if now != nil && now.Attributes.Assignment.Home(shard.ID) != 0 && q.Attributes.Assignment.Home(shard.ID) == 0 {
+		q = now
+	}
 	record := converge.Record{Shard: shard.ID, Spec: q.ShardSpec(), Owner: q.Owner, Relocated: shard.Epoch > 1}
 	return r.reconcile(ctx, kind, shard.Set, record)
 }

@@ -120,9 +120,14 @@ func Next(table Table, q *api.Queue) *api.Queue {
 }
 
 // Added returns the shards that q lacks: those of the table's layout, and those that the relocation in progress creates. The latter
-// serve requests before the metadata lists them, and may not be open yet.
+// serve requests before the metadata lists them, and may not be open yet. The shards of an api.Assignment do not
+// exist until the metadata lists them.
 func Added(table Table, q *api.Queue) (added []api.Shard) {
-	for _, shard := range Next(table, Current(table, q)).Shards {
+	next := Current(table, q)
+	if !next.SplitsByAssignment() {
+		next = Next(table, next)
+	}
+	for _, shard := range next.Shards {
 		if _, known := q.FindShard(shard.ID.Ordinal()); !known {
 			added = append(added, shard)
 		}

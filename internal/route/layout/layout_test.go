@@ -53,6 +53,13 @@ func TestNextLayout(t *testing.T) {
 	}
 }
 
+func TestPlannedShardsOfALinkedQueueAreNotAddedYet(t *testing.T) {
+	q, split := on(1, 1), &api.Relocation{QueueID: id, Epoch: 2, Method: api.Sealing, To: on(2, 1, 2).Shards}
+	require.Equal(t, split.To[1:], layout.Added(table{queue: q, relocation: split}, q))
+	q.Attributes.Site.Home = api.FirstSite
+	require.Empty(t, layout.Added(table{queue: q, relocation: split}, q))
+}
+
 func TestTopicIsAQueueOfOneShard(t *testing.T) {
 	moving := table{topic: &api.Topic{ID: api.TopicID(id), Set: 1}, relocation: copyTo(2, 2)}
 	q := layout.Of(moving, id)
