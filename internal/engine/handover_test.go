@@ -405,8 +405,9 @@ func TestRetiredOrdinalRepeatsNoNumber(t *testing.T) {
 
 	splitOrMerge(5, floor, there, here)
 	a.send("new")
+	a.send("newer") // the old handle is that of a second delivery
 	a.restart()
-	require.Equal(t, []string{"new"}, bodies(a.receive(1)))
+	require.Equal(t, []string{"new", "newer"}, bodies(a.receive(2)))
 	require.Equal(t, []*api.Error{api.ErrHandleInvalid}, a.delete(old))
 	require.Positive(t, nextDead(), "the dead-letter queue would take number 0 for one that it has")
 }
