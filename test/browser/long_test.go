@@ -31,7 +31,7 @@ func TestAddANodeAndReplaceAnother(t *testing.T) {
 	b.press("Create configuration")
 	b.screenshots("add-node")
 	config := b.read(`document.querySelector('#config span').textContent`)
-	if printed := c.shell("cmq node add " + peer); printed != config {
+	if printed := c.shell("cmq node add " + peer + " 2>/dev/null"); printed != config {
 		t.Fatalf("the console shows\n%s\nand the command prints\n%s", config, printed)
 	}
 	file := filepath.Join(c.dir, "cmq.yaml")
