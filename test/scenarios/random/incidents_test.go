@@ -12,7 +12,7 @@ import (
 // incidents are short scripts for situations that the usual episodes rarely reach. They take turns.
 var incidents = []func(*generator){
 	(*generator).lostReplies, (*generator).staleLayouts, (*generator).cancelledRelocations, (*generator).longOutage,
-	(*generator).lostSynchronousSite, (*generator).earlyReturnOfOldSite,
+	(*generator).lostSynchronousSite, (*generator).earlyReturnOfOldSite, (*generator).undoneSettings,
 }
 
 // incidentEvery is the distance between the seeds that run an incident.
@@ -43,6 +43,24 @@ func (g *generator) lostReplies() {
 		g.add(g.pick("crash silence"), "a1")
 		g.add("wait 4s")
 	}
+}
+
+// undoneSettings lets changes reach the other site only with the mirrors, and their reversals only with the metadata.
+func (g *generator) undoneSettings() {
+	g.layout, g.nodes = sitesWithWitness, 1
+	g.traffic()
+	g.add("lag a metadata 1h")
+	toggle := func() {
+		for _, queue := range g.queues {
+			g.add(g.alternate(queue, "pause", "resume"), queue, "a1")
+		}
+	}
+	toggle()
+	g.add("wait 300ms")
+	g.add(g.pick("cut reject"), "a b")
+	toggle()
+	g.add("failover b units")
+	g.add("wait 3s") // the tasks of the failover end before the records arrive
 }
 
 // staleLayouts uses relocated queues through a node that gets the metadata late.

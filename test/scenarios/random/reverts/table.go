@@ -16,6 +16,9 @@ const (
 	always = "REVERTED || OLD"
 )
 
+// strayShard matches the findings for the shard of a subscription that has no record.
+const strayShard = "task never ends|topic does not serve|unlisted subscription takes messages"
+
 var bugs = []bug{
 	{"slow-copy", "counted replica lacks messages", []edit{
 		{"internal/raft/fetch/fetcher.go", "f.maybeExtend(now, w, send)", never},
@@ -33,17 +36,17 @@ var bugs = []bug{
 	{"subscription-is-reopened", "task never ends|listed subscription delivers nothing", []edit{
 		{"internal/core/converge/next.go", "r.MayReopen", never},
 	}},
-	{"subscription-is-dropped-after-unlink", "unlisted subscription takes messages", []edit{
+	{"subscription-is-dropped-after-unlink", strayShard, []edit{
 		{"internal/core/converge/record.go", "len(sites.Former) > 0", never},
 	}},
-	{"subscription-without-task-is-dropped", "task never ends|unlisted subscription takes messages", []edit{
+	{"subscription-without-task-is-dropped", strayShard, []edit{
 		{"internal/core/converge/next.go", "r.Deleted", never},
 		{"internal/core/converge/next.go", "r.Complete", never},
 	}},
 	{"shard-keeps-old-settings", "setting not in effect", []edit{
 		{"internal/core/converge/digest.go", "sum == command.SpecSum(shard.ID, *spec)", always},
 	}},
-	{"deleted-subscription-stays", "unlisted subscription takes messages", []edit{
+	{"deleted-subscription-stays", strayShard, []edit{
 		{"internal/core/converge/record.go", "peer.Number != 0", never},
 	}},
 }
