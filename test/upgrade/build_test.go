@@ -40,8 +40,8 @@ var scratch string
 var buildThis = sync.OnceValues(func() (string, error) { return cluster.Build(scratch) })
 
 func TestMain(m *testing.M) {
-	// The tests mostly wait, so all run at once, however few processors there are. The flag -parallel on the command line overrides this.
-	err := flag.Set("test.parallel", "16")
+	// The tests often wait, but many more clusters under load would starve each other. The flag -parallel overrides this.
+	err := flag.Set("test.parallel", "4")
 	if err == nil {
 		scratch, err = os.MkdirTemp("", "cmq-upgrade-")
 	}
