@@ -71,7 +71,7 @@ func (r *Router) onQueue(ctx context.Context, owner, name string, do func(q *api
 
 // notifyShard sends a change of the queue's metadata to a shard's set.
 func (r *Router) notifyShard(ctx context.Context, kind api.Kind, q *api.Queue, shard api.Shard) error {
-	// A split may have added the shard after this change. The older attributes would open it at the wrong site.
+	// A split may have added the shard after this change. The older attributes would open it without its home site.
 	now := r.cfg.Meta.Table().QueueByID(q.ID)
 	if now != nil && now.Attributes.Assignment.Home(shard.ID) != 0 && q.Attributes.Assignment.Home(shard.ID) == 0 {
 		q = now

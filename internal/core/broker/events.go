@@ -58,7 +58,7 @@ func (b *Broker) put(how event.Kind, from api.ShardID, p Placed, out *Output) {
 		}
 	default:
 		e.ID, e.Until = cmp.Or(p.id, e.ID), p.due
-		if how == event.Requeued && p.due != 0 {
+		if how == event.Requeued && p.due != 0 { // at any level, because no release shows this event
 			e.SetSlot(p.Slot)
 		}
 		events.Add(e)

@@ -81,8 +81,8 @@ type Event struct {
 	Epoch  uint64 // orders the sets that have had the shard: each has a higher value than the previous set
 }
 
-// SetSlot records the slot in which the event's entry stores a delayed message that keeps an older id. A Folded event
-// knows the message only by that entry and slot.
+// SetSlot records the slot in which the event's entry stores a delayed message that keeps its original id. A Folded event
+// knows the message only by that entry and slot. A Count of 0 means that no slot was recorded.
 func (e *Event) SetSlot(slot uint16) { e.Count = uint32(slot) + 1 }
 
 // Slot returns what SetSlot has recorded.

@@ -120,8 +120,8 @@ func Next(table Table, q *api.Queue) *api.Queue {
 }
 
 // Added returns the shards that q lacks: those of the table's layout, and those that the relocation in progress creates. The latter
-// serve requests before the metadata lists them, and may not be open yet. The shards of an api.Assignment do not
-// exist until the metadata lists them.
+// serve requests before the metadata lists them, and may not be open yet. An api.Assignment is the exception: its
+// shards do not exist until the metadata lists them.
 func Added(table Table, q *api.Queue) (added []api.Shard) {
 	next := Current(table, q)
 	if !next.SplitsByAssignment() {
