@@ -66,9 +66,7 @@ func (o *outage) linked(t *testing.T, n *network, unlinked cost) {
 	await(t, 10*waitTimeout, a.checkReplicated)
 	n.partition(placeA, placeB)
 	down := o.store(j, a, "link down", o.mb)
-	if os.Getenv("CMQ_QUIET_MACHINE") != "" {
-		atMost(t, "time, by that without a link", float64(down.took)/float64(unlinked.took), 1.25)
-	}
+	atMost(t, "time, by that without a link", float64(down.took)/float64(unlinked.took), 1.25)
 	atMost(t, "MB of disk more than without a link", int((down.disk-unlinked.disk)/1e6), 256)
 	atMost(t, "MB of memory more than without a link", int((down.memory-unlinked.memory)/1e6), 256)
 

@@ -126,9 +126,4 @@ var benchmarks = []soakTest{
 		needs: siteNeeds(needs{quiet: true}), takes: "2 min", limit: 90 * time.Minute,
 		defaults: []string{"CMQ_E2E_SECONDS=30", "CMQ_E2E_RATE=1000"}, steps: sites("TestWires", "TestCostOfSync"),
 	},
-	{
-		name: "outage-bench", shows: "while the link between sites is down, sends take at most 1.25 times as long as without a link",
-		needs: siteNeeds(needs{disk: testDisk(15, "CMQ_E2E_OUTAGE_MB"), quiet: true}), limit: time.Hour,
-		defaults: []string{"CMQ_QUIET_MACHINE=1", "CMQ_E2E_OUTAGE_MB=5000"}, steps: sites("TestLongOutage"),
-	},
 }

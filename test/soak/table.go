@@ -235,7 +235,7 @@ var releaseTable = []group{
 		},
 		{
 			name: "two-sites", shows: "two sites keep their guarantees through disasters, switchovers, partitions and a long outage",
-			needs: siteNeeds(needs{disk: testDisk(15, "CMQ_E2E_OUTAGE_MB"), quiet: true}), limit: 3 * time.Hour,
+			needs: siteNeeds(needs{disk: testDisk(15, "CMQ_E2E_OUTAGE_MB")}), limit: 3 * time.Hour,
 			defaults: []string{
 				"CMQ_E2E_DISASTERS=50", "CMQ_E2E_SWITCHES=10", "CMQ_E2E_BACKLOG_MB=400", "CMQ_E2E_PARTINGS=20",
 				"CMQ_E2E_OUTAGE_MB=5000",
