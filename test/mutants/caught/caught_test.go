@@ -95,6 +95,7 @@ func (r *runner) runTest(t *testing.T, m *mutants.Mutant) {
 		cmd.Env = append(os.Environ(), mutantVariable+"="+bug, tier.Variable+"=large")
 		if bug != "" { // the random test stops at its first finding
 			cmd.Env = append(cmd.Env, "CMQ_RANDOM_SEED=1", "CMQ_RANDOM_RUNS=100", "CMQ_RANDOM_SHRINK=0")
+			cmd.Env = append(cmd.Env, "RAPID_NOFAILFILE=1", "RAPID_SHRINKTIME=0s") // an expected failure needs no report
 		}
 		out, err := cmd.CombinedOutput()
 		return string(out), err
