@@ -116,11 +116,12 @@ func (e *evaluation) passes(at testAt) bool {
 func (e *evaluation) compare(t *packedTest, values []*value) bool {
 	present := false
 	steps := stepsPerTest + int64(t.comparisons) + int64(t.steps)
+	conditions := e.tree.conditionsOf(t)
 	for _, v := range values {
-		if !e.spend(int(t.comparisons), steps) || !v.convertNumbers(e.budget) {
+		if !e.spend(int(t.comparisons), steps) || (v.isUnconverted() && !v.convertNumbers(e.budget)) {
 			return false
 		}
-		for _, satisfies := range e.tree.conditionsOf(t) {
+		for _, satisfies := range conditions {
 			if satisfies(v, e.budget) {
 				return true
 			}

@@ -35,9 +35,11 @@ type value struct {
 
 func (v *value) isNull() bool { return v.kind == kindKeyword && v.text == "null" }
 
+func (v *value) isUnconverted() bool { return v.kind == kindNumber && !v.converted }
+
 // convertNumbers sets number in v and in all values inside it. It returns false if the budget is used up.
 func (v *value) convertNumbers(budget *Budget) bool {
-	if v.kind == kindNumber && !v.converted {
+	if v.isUnconverted() {
 		if !budget.spend(stepsToConvert(v.text)) {
 			return false
 		}
