@@ -53,6 +53,8 @@ type Config struct {
 
 	// YieldCPU is called between the steps of a search, to leave the processors to other work. It may be nil.
 	YieldCPU func()
+	// RunSearch calls match, which searches this many bytes of messages, when the node can spare a processor. It may be nil.
+	RunSearch func(bytes int, match func())
 	// Reads limits the bytes that the replicas of a node read at a time; see NewReadLimit. It may be nil.
 	Reads *semaphore.Weighted
 

@@ -126,6 +126,22 @@ func TestPeekByTime(t *testing.T) {
 	}
 }
 
+func TestOnlySearchesWaitForAProcessor(t *testing.T) {
+	r := newRig(t)
+	r.open(nil)
+	searched := 0
+	r.m.cfg.RunSearch = func(bytes int, match func()) {
+		searched += bytes
+		match()
+	}
+	ids := r.send("apple", "pear")
+	require.Len(t, r.seen(api.Peek{}), 2)
+	require.Len(t, r.seen(api.Peek{ID: ids[0]}), 1)
+	require.Zero(t, searched)
+	require.Equal(t, []string{"ready pear"}, r.seen(api.Peek{Word: []byte("pear")}))
+	require.Positive(t, searched)
+}
+
 // A search examines a bounded number of messages per request.
 func TestPeekSearches(t *testing.T) {
 	r := newRig(t)

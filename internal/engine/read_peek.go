@@ -230,7 +230,12 @@ func (br *bodyReader) readNextBatch(r *Result, w *scanCursor) (bytes int) {
 		}
 	}
 	br.read(&f)
-	w.skip(l.take(r, some, &run, arrived[:n]))
+	match := func() { w.skip(l.take(r, some, &run, arrived[:n])) }
+	if l.request.Searches() && r.isSearch() && br.cfg.RunSearch != nil {
+		br.cfg.RunSearch(bytes, match)
+	} else {
+		match()
+	}
 	return bytes
 }
 

@@ -25,6 +25,7 @@ import (
 	"github.com/opencmq/cmq/internal/delivery/push/mail"
 	"github.com/opencmq/cmq/internal/delivery/push/service"
 	"github.com/opencmq/cmq/internal/engine"
+	"github.com/opencmq/cmq/internal/frontend/httpcall"
 	"github.com/opencmq/cmq/internal/iam/keystore"
 	"github.com/opencmq/cmq/internal/iam/quota"
 	"github.com/opencmq/cmq/internal/iam/vault"
@@ -184,6 +185,7 @@ func (n *Node) buildDelivery() (err error) {
 
 func (n *Node) buildHosting() {
 	o, s := &n.opt, &n.opt.Storage
+	n.gate = httpcall.NewGate()
 	n.hosting = hosting.NewManager(hosting.Config{
 		Self: o.ID, Seeds: o.Nodes, Site: o.Site, FirstBlock: o.FirstBlock, Limits: o.Limits, SetRate: o.SetRate,
 		Memory:     &engine.Memory{Limit: o.Memory},
@@ -193,7 +195,7 @@ func (n *Node) buildHosting() {
 			SegmentSize: s.SegmentSize, CacheBytes: s.CacheBytes, FetchRate: s.FetchRate, ScrubRate: s.ScrubRate, ScrubPause: s.ScrubPause,
 			DirectWrites: s.DirectWrites, EraseDeadline: s.EraseDeadline, TraceBytes: o.Trace.MaxBytes, HasRoom: n.disk.HasRoom,
 		},
-		Replicas: n.sets, Network: n.network, Router: n.router, Meta: n.meta, QueueName: n.queueName,
+		Replicas: n.sets, Network: n.network, Router: n.router, Meta: n.meta, QueueName: n.queueName, RunSearch: n.gate.RunSearch,
 		Link: func(h *hosting.Replica) engine.Link {
 			return n.site.Replication.ForSet(h.ID, func(call func(set.Now)) bool { return h.Host.Exec(call) }) // h.Host is set later
 		},

@@ -39,7 +39,7 @@ func (n *Node) startFrontends() {
 		Polls: n.polls, Quotas: n.quotas.Limiter, Audit: &n.notes, Requests: &n.requests, NodeClock: n.clock, Proxies: n.trustedProxies,
 		Backend: backend, Keys: n.keys.UnlessStale(n.contact.MetadataStale), Limits: n.opt.Limits, Logger: n.log,
 		Hosts: n.opt.HostAliases, Window: n.opt.ClockSkew, Endpoint: n.push.CheckEndpoint, Protocols: n.push.Protocols(),
-		Clock: n.opt.TestServer.SignatureClock, ClockCheck: n.clockCheck, NodeMemory: n.opt.Memory,
+		Clock: n.opt.TestServer.SignatureClock, ClockCheck: n.clockCheck, NodeMemory: n.opt.Memory, Gate: n.gate,
 		Producers: n.producers, Unavailable: n.contact.RejectsClients, Ready: n.isReadyForClients,
 		OtherSite: func() api.Site { return n.meta.Table().Sites().Other }, CountLimits: n.countLimits, AnyKey: n.opt.substituteKey(),
 	})

@@ -32,6 +32,7 @@ import (
 	"github.com/opencmq/cmq/internal/frontend/awscall"
 	"github.com/opencmq/cmq/internal/frontend/cmqhttp"
 	"github.com/opencmq/cmq/internal/frontend/cmqtcp"
+	"github.com/opencmq/cmq/internal/frontend/httpcall"
 	"github.com/opencmq/cmq/internal/frontend/proxy"
 	"github.com/opencmq/cmq/internal/iam/keystore"
 	"github.com/opencmq/cmq/internal/iam/quota"
@@ -123,6 +124,7 @@ type Node struct {
 	polls          *frontend.Polls
 	interrupted    interruptedReceives
 	producers      *frontend.Producers
+	gate           *httpcall.Gate
 	httpServer     *cmqhttp.Server
 	awsServer      *awscall.Server
 	tcpServer      *cmqtcp.Server

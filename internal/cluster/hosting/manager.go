@@ -80,6 +80,8 @@ type Config struct {
 	Meta     *controller.Meta
 	// QueueName returns the name of a queue for log lines, or "" if the queue is unknown.
 	QueueName func(api.QueueID) string
+	// RunSearch is engine.Config.RunSearch, which all data replicas share.
+	RunSearch func(bytes int, match func())
 	// Link returns the connection of a data replica with the other site.
 	Link   func(*Replica) engine.Link
 	Events Events
@@ -138,6 +140,7 @@ func (m *Manager) newMachine(h *Replica) set.Machine {
 		Exec: h.execAndWait,
 		// Each step of a search takes about half as long as this pause, so a search uses at most a third of a CPU.
 		YieldCPU:         func() { clock.Wait(m.cfg.Context, m.cfg.Clock, time.Millisecond, nil) },
+		RunSearch:        m.cfg.RunSearch,
 		TransfersPending: func(shard, topic api.ShardID) { m.cfg.Events.TransfersPending(h.ID, shard, topic) },
 		OnJob:            func(shard api.ShardID) { m.cfg.Events.JobStarted(h.ID, shard) },
 		OnBacklogRefusal: func() { m.refused.Note(instant()) },

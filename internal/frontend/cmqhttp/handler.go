@@ -62,6 +62,8 @@ type Config struct {
 	Polls     *frontend.Polls     // shared with other front ends; default: 100,000 open polls
 	Producers *frontend.Producers // provides the addresses of producers of prepared messages; may be nil
 
+	Gate *httpcall.Gate // see httpcall.Config
+
 	CallTimeout   time.Duration // for Backend calls other than polls; default: 8 s, because clients give up after 10 s
 	NodeMemory    int64         // see frontend.ReplyLimits
 	MaxBodyMemory int64         // total bytes of concurrent requests larger than 64 KiB, as read and as decoded; default: 256 MiB, or 11 times Limits.RequestBytes if that is more
@@ -148,7 +150,7 @@ func New(config Config) *Server {
 	})
 	return &Server{config: config, port: httpcall.NewPort(httpcall.Config{
 		Verifier: verifier, Quotas: config.Quotas, Polls: config.Polls, Audit: config.Audit, Requests: config.Requests,
-		Proxies: config.Proxies, Clock: nodeClock, Logger: config.Logger,
+		Proxies: config.Proxies, Clock: nodeClock, Logger: config.Logger, Gate: config.Gate,
 		CallTimeout: config.CallTimeout, MaxPollWait: time.Duration(config.Limits.PollingWaitSeconds.Max) * time.Second,
 		Replies:       frontend.ReplyLimits{NodeMemory: config.NodeMemory, MaxMessage: config.Limits.MaxMsgSize.Max},
 		MaxBodyMemory: config.MaxBodyMemory, MaxConns: config.MaxConns, MaxConnsPerIP: config.MaxConnsPerIP,

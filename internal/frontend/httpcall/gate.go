@@ -16,8 +16,8 @@ type Gate struct {
 	waiting map[string][]chan struct{} // by sender, oldest first
 }
 
-// newGate leaves one processor to other work, unless there is only one.
-func newGate() *Gate {
+// NewGate leaves one processor to other work, unless there is only one.
+func NewGate() *Gate {
 	return &Gate{free: max(1, runtime.GOMAXPROCS(0)-1), waiting: make(map[string][]chan struct{})}
 }
 
@@ -31,6 +31,15 @@ func (g *Gate) Run(c *Call, bytes int, work func() error) error {
 		defer g.leave()
 	}
 	return work()
+}
+
+// RunSearch is like Run, for a step of a search through stored messages. All searches together count as one sender.
+func (g *Gate) RunSearch(bytes int, work func()) {
+	if bytes > smallRequest {
+		<-g.enter("all searches")
+		defer g.leave()
+	}
+	work()
 }
 
 // enter returns a channel that is closed when the request may run.

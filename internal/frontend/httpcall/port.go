@@ -33,16 +33,16 @@ type Config struct {
 	Replies       frontend.ReplyLimits
 	MaxConns      int // at this limit, new connections evict unauthenticated ones
 	MaxConnsPerIP int
+
+	// Gate is for verifying and decoding requests, for parsing and testing filter policies, and for the node's searches.
+	// With a gate for each kind of work, one account could occupy all processors. If it is nil, the port creates one.
+	Gate *Gate
 }
 
 // Port holds what the protocols on one HTTP port share. It is safe for concurrent use.
 type Port struct {
 	Config
 	*frontend.Memory // of large requests and replies
-
-	// Gate is for verifying and decoding requests, and for parsing and testing filter policies. With a gate for each kind of work, one
-	// account could occupy all processors.
-	Gate *Gate
 
 	replies     *frontend.ReplyMemory
 	conns       connTracker
@@ -52,10 +52,12 @@ type Port struct {
 
 // NewPort creates a Port.
 func NewPort(config Config) *Port {
+	if config.Gate == nil {
+		config.Gate = NewGate()
+	}
 	memory := frontend.NewMemory(config.MaxBodyMemory)
 	return &Port{
 		Config: config, Memory: memory, replies: frontend.NewReplyMemory(memory, config.Replies, config.Clock),
-		Gate:  newGate(),
 		conns: connTracker{quotas: config.Quotas, all: make(map[net.Conn]*trackedConn), perIP: make(map[netip.Addr]int)},
 	}
 }

@@ -3,6 +3,7 @@ package httpcall
 import (
 	"net"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
@@ -55,8 +56,27 @@ func TestLargeBodiesOfOneSenderLeaveMemoryForOthers(t *testing.T) {
 	}
 }
 
+func TestLargeSearchWaitsForThePortsRequests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := NewGate()
+		g.free = 1
+		port := NewPort(Config{Gate: g})
+		<-port.Gate.enter("1")
+		searched := make(chan int, 2)
+		for _, bytes := range []int{smallRequest + 1, smallRequest} {
+			go g.RunSearch(bytes, func() { searched <- bytes })
+		}
+		synctest.Wait()
+		require.Equal(t, smallRequest, <-searched)
+		require.Empty(t, searched)
+		port.Gate.leave()
+		require.Equal(t, smallRequest+1, <-searched)
+		<-g.enter("1") // the search has freed its place
+	})
+}
+
 func TestSendersTakeTurnsAtAGate(t *testing.T) {
-	g := newGate()
+	g := NewGate()
 	g.free = 1
 	var flood []<-chan struct{}
 	for range 30 {
