@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
 
 	"github.com/opencmq/cmq/test/cluster"
 )
@@ -30,7 +31,7 @@ const largeSize = 16000
 
 // cost is the resources that a site needed to store the messages. Disk and memory are the peak values of one node.
 type cost struct {
-	took         time.Duration
+	took, cpu    time.Duration
 	disk, memory float64
 }
 
@@ -41,34 +42,44 @@ func TestLongOutage(t *testing.T) {
 		return
 	}
 	n, mb := newNetwork(t, placeA, placeB), cluster.Size(t, "CMQ_E2E_OUTAGE_MB", 200)
+	n.add(placeW) // for the cluster without a link
 	capacity := n.capacity(placeA, placeB, 8, 3*time.Second)
 	t.Logf("the wire carries %s a second over 8 connections, if nothing else runs", megabytes(capacity))
 	for _, o := range []outage{{mb: mb, nodes: nodesOfSite(t, 3), consumed: true}, {mb: mb, nodes: 1}} {
 		o.queues = names(4, asyncQueues)
-		name, unlinked := fmt.Sprintf("consumed=%v,nodes=%d", o.consumed, o.nodes), cost{}
-		t.Run(name+",unlinked", func(t *testing.T) {
-			a := startSite(t, n, placeA, 1, o.nodes)
-			a.create(time.Minute, o.queues...)
-			j := newJournal()
-			o.store(j, a, "first", mb/20)
-			unlinked = o.store(j, a, "then", mb)
-		})
-		t.Run(name+",linked", func(t *testing.T) { o.linked(t, n, unlinked) })
+		t.Run(fmt.Sprintf("consumed=%v,nodes=%d", o.consumed, o.nodes), func(t *testing.T) { o.run(t, n) })
 	}
 }
 
-func (o *outage) linked(t *testing.T, n *network, unlinked cost) {
+func (o *outage) run(t *testing.T, n *network) {
 	a, b := startPair(t, n, o.nodes)
 	a.create(time.Minute, o.queues...)
 	a.awaitInSync(len(o.queues), waitTimeout)
 	j := newJournal()
-	o.store(j, a, "link up", o.mb/20)
+	o.store(j, a, o.mb/20, new(cost))
 	await(t, 10*waitTimeout, a.checkReplicated)
-	n.partition(placeA, placeB)
-	down := o.store(j, a, "link down", o.mb)
-	atMost(t, "time, by that without a link", float64(down.took)/float64(unlinked.took), 1.25)
-	atMost(t, "MB of disk more than without a link", int((down.disk-unlinked.disk)/1e6), 256)
-	atMost(t, "MB of memory more than without a link", int((down.memory-unlinked.memory)/1e6), 256)
+	t.Run("link down", func(t *testing.T) {
+		other, otherJournal := startSite(t, n, placeW, 1, o.nodes), newJournal()
+		other.create(time.Minute, o.queues...)
+		o.store(otherJournal, other, o.mb/20, new(cost))
+		n.partition(placeA, placeB)
+		// The two clusters alternate, so that a change in the machine's speed affects both. Processor time also counts
+		// what a cluster does while it is the other's turn.
+		var down, unlinked cost
+		cpuBefore, otherCPUBefore := cpuOf(t, a), cpuOf(t, other)
+		const parts = 10
+		for range parts {
+			o.store(j, a, o.mb/parts, &down)
+			o.store(otherJournal, other, o.mb/parts, &unlinked)
+			t.Logf("so far %v with the link down, and %v without a link", brief(down.took), brief(unlinked.took))
+		}
+		down.cpu, unlinked.cpu = cpuOf(t, a)-cpuBefore, cpuOf(t, other)-otherCPUBefore
+		t.Logf("%d MB with the link down: %v; without a link: %v", o.mb, down, unlinked)
+		atMost(t, "time, relative to a cluster without a link", float64(down.took)/float64(unlinked.took), 1.25)
+		atMost(t, "processor time, relative to a cluster without a link", float64(down.cpu)/float64(unlinked.cpu), 1.25)
+		atMost(t, "MB of disk more than without a link", int((down.disk-unlinked.disk)/1e6), 256)
+		atMost(t, "MB of memory more than without a link", int((down.memory-unlinked.memory)/1e6), 256)
+	})
 
 	before, peak := n.bytesSent(placeA, placeB), cost{}
 	n.heal(placeA, placeB)
@@ -88,25 +99,30 @@ func (o *outage) linked(t *testing.T, n *network, unlinked cost) {
 	j.exactlyOnce(t)
 }
 
-// store sends mb megabytes as fast as possible, in ten parts, and returns the cost.
-func (o *outage) store(j *journal, s *site, what string, mb int) (c cost) {
-	const parts = 10
+// store sends mb megabytes as fast as possible, and adds the time, disk and memory to c.
+func (o *outage) store(j *journal, s *site, mb int, c *cost) {
 	if o.consumed {
 		defer j.consume(s.t, 0, o.queues, s, s).stop()
 	}
-	var rates []string
-	for range parts {
-		count := mb * 1e6 / parts / largeSize
-		took := timed(func() { j.fill(s.t, count, largeSize, o.queues, s) })
-		if o.consumed {
-			s.awaitEmpty(o.queues, waitTimeout)
-		}
-		c.took += took
-		c.note(s)
-		rates = append(rates, fmt.Sprintf("%.0f", float64(count*largeSize)/1e6/took.Seconds()))
+	c.took += timed(func() { j.fill(s.t, mb*1e6/largeSize, largeSize, o.queues, s) })
+	if o.consumed {
+		s.awaitEmpty(o.queues, waitTimeout)
 	}
-	s.t.Logf("%s: %d MB in %v, at %s MB a second; disk %s, memory %s", what, mb, brief(c.took), strings.Join(rates, " "), megabytes(c.disk), megabytes(c.memory))
-	return c
+	c.note(s)
+}
+
+func (c cost) String() string {
+	return fmt.Sprintf("%v, processor %v, disk %s, memory %s", brief(c.took), brief(c.cpu), megabytes(c.disk), megabytes(c.memory))
+}
+
+// cpuOf returns the processor time that a site's nodes have used.
+func cpuOf(t *testing.T, s *site) (sum time.Duration) {
+	for _, n := range s.Nodes {
+		var used unix.Timespec
+		require.NoError(t, unix.ClockGettime(int32(^n.Pid()<<3|2), &used)) // the id that clock_getcpuclockid(3) returns
+		sum += time.Duration(used.Nano())
+	}
+	return sum
 }
 
 // note samples the disk and memory usage of a site's nodes.
