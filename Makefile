@@ -37,10 +37,10 @@ SEQUENTIAL := api/adminapi cluster/bootstrap core/command core/converge core/del
   delivery/pacing ops/inspect raft/fetch route/layout route/search sim sim/check site/failover site/globalmeta site/reconcile store/archive
 # The tests of these packages only read source code, templates and help texts.
 SEQUENTIAL += admin/console cli core
-# The scenarios without a build tag. Those that measure memory have one.
-SCENARIOS := $(addprefix test/scenarios/,access backlog effects lostsets messages random replicas sites)
+# The scenarios without a build tag. Those that measure memory or fill disks have one.
+SCENARIOS := $(addprefix test/scenarios/,access effects lostsets messages random replicas sites)
 CONCURRENT = $(addprefix ./,$(SCENARIOS)) $(filter-out $(addprefix %/internal/,$(SEQUENTIAL)),$(shell $(GO) list ./internal/...)) \
-  ./client/... ./cmqtest ./test/nodetest ./test/memnet
+  ./client/... ./cmqtest ./test/nodetest ./test/memnet ./test/scenarios/backlog
 # The race detector needs a build of its own. Disabling inlining (-l) halves its time; the busiest packages keep inlining.
 FAST_COMPILE := -dwarf=false -c=1
 INLINED := std go.etcd.io/... $(addprefix github.com/opencmq/cmq/internal/,base/... api iam/auth frontend/http1 frontend/aws... frontend/sqs)
@@ -54,7 +54,7 @@ race: export GOFLAGS := $(shell $(GO) env GOFLAGS) $(RACE_FLAGS)
 # With more than one processor, the race detector sometimes crashes when timers fire in tests that use testing/synctest
 # (golang/go#78156). It finds races with one processor too, because it checks synchronization, not simultaneous execution.
 race: ## the concurrent packages and the scenarios of whole nodes, with the race detector
-	@CGO_ENABLED=1 RAPID_CHECKS=20 RAPID_STEPS=15 $(GO) $(GOTEST) -race -p 2 -cpu 1 -parallel 4 $(CONCURRENT)
+	@CGO_ENABLED=1 RAPID_CHECKS=20 RAPID_STEPS=15 $(GO) $(GOTEST) -race -tags integration -p 2 -cpu 1 -parallel 4 $(CONCURRENT)
 
 # go test must not reuse results here: it does not know that these tests depend on the cmq program that they build.
 # One package runs at a time, because the load of one would starve the nodes of another until they lose contact.

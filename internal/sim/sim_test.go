@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	_ "github.com/opencmq/cmq/test/ballast"
 	"github.com/opencmq/cmq/test/tier"
 )
 

@@ -13,6 +13,8 @@ import (
 	"testing/fstest"
 
 	"github.com/stretchr/testify/require"
+
+	_ "github.com/opencmq/cmq/test/ballast"
 )
 
 // repository is the root of the module. All paths in this package are relative to it.

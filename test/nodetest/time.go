@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	_ "github.com/opencmq/cmq/test/ballast"
 )
 
 // Limits on waits. On virtual time, they do not depend on the load of the machine.

@@ -31,8 +31,11 @@ var releaseTable = []group{
 			steps: []step{
 				goTest{packages: []string{"./..."}, race: true, brief: true},
 				goTest{
-					packages: []string{"./test/scenarios/cost", "./test/cli", "./test/console", "./test/golden", "./test/manual", "./test/surface"},
-					tag:      "integration", race: true, brief: true,
+					packages: []string{
+						"./test/scenarios/backlog", "./test/scenarios/cost", "./test/cli", "./test/console", "./test/golden",
+						"./test/manual", "./test/surface",
+					},
+					tag: "integration", race: true, brief: true,
 				},
 			},
 		},
@@ -235,7 +238,7 @@ var releaseTable = []group{
 		},
 		{
 			name: "two-sites", shows: "two sites keep their guarantees through disasters, switchovers, partitions and a long outage",
-			needs: siteNeeds(needs{disk: testDisk(15, "CMQ_E2E_OUTAGE_MB")}), limit: 3 * time.Hour,
+			needs: siteNeeds(needs{disk: testDisk(15, "CMQ_E2E_OUTAGE_MB"), quiet: true}), limit: 3 * time.Hour,
 			defaults: []string{
 				"CMQ_E2E_DISASTERS=50", "CMQ_E2E_SWITCHES=10", "CMQ_E2E_BACKLOG_MB=400", "CMQ_E2E_PARTINGS=20",
 				"CMQ_E2E_OUTAGE_MB=5000",

@@ -16,6 +16,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/command"
 	"github.com/opencmq/cmq/internal/core/queue"
+	_ "github.com/opencmq/cmq/test/ballast"
 	"github.com/opencmq/cmq/test/tier"
 )
 
