@@ -30,8 +30,6 @@ func newChaos(t *testing.T, seed uint64) *chaos {
 	s := &chaos{testSet: smallSnapshots(t), rng: rand.New(rand.NewPCG(seed, 11))}
 	s.unlucky = api.NodeID(1 + s.rng.IntN(3))
 	s.elect(1)
-	// A leader and a follower that lost the end of its log exchange appends and rejections until the next heartbeat.
-	s.neverSettles = true
 	loss := s.rng.IntN(8)
 	s.lose = func(api.NodeID, Envelope) bool { return s.rng.IntN(100) < loss }
 	return s

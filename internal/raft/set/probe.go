@@ -25,6 +25,18 @@ func (r *Replica) trimProbe(m *raftpb.Message) {
 	})
 }
 
+// rejectsAcknowledged reports whether a follower rejects an append at an index that it has acknowledged to this leader.
+// Either the rejection is outdated, or the follower has lost entries, which it learns from a heartbeat's commit index.
+// Raft never probes below that index, so it would answer each such rejection at once with the same probe.
+func (r *Replica) rejectsAcknowledged(m *raftpb.Message) bool {
+	if m.GetType() != raftpb.MsgAppResp || !m.GetReject() {
+		return false
+	}
+	status := r.rn.Status()
+	p, tracked := status.Progress[m.GetFrom()]
+	return tracked && m.GetTerm() == status.GetTerm() && m.GetIndex() <= p.Match
+}
+
 // dataSize returns the size of the entries' data.
 func dataSize(m *raftpb.Message) (size int) {
 	for _, e := range m.GetEntries() {

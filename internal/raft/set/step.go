@@ -107,7 +107,9 @@ func (r *Replica) stepRaft(now Now, from api.NodeID, m *Message) {
 		return
 	}
 	r.thrifty.onMessage(r, from, rm)
-	r.stepLocal(rm)
+	if !r.rejectsAcknowledged(rm) {
+		r.stepLocal(rm)
+	}
 }
 
 // missingEntry reports whether the log definitely does not have an entry: it is too short, or has another term at that index. A term

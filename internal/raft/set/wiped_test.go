@@ -386,3 +386,23 @@ func TestReplicaThatNeverHadAnEntryVotes(t *testing.T) {
 		})
 	}
 }
+
+func TestLeaderDoesNotKeepProbingAFollowerThatLostAcknowledgedEntries(t *testing.T) {
+	c := newThreeNodeSet(t)
+	l := c.elect(1)
+	c.propose(l, "a")
+	c.rebootstrap(3)
+	l.r.PeerDown(c.clock(), 3)
+	c.boot(3)
+	rejections := 0
+	c.lose = func(_ api.NodeID, e Envelope) bool {
+		if e.Raft.GetReject() {
+			rejections++
+		}
+		return false
+	}
+	c.propose(l, "b")
+	require.Equal(t, 1, rejections)
+	c.tick(100)
+	c.same("a", "b")
+}
