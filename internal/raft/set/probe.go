@@ -26,8 +26,9 @@ func (r *Replica) trimProbe(m *raftpb.Message) {
 }
 
 // rejectsAcknowledged reports whether a follower rejects an append at an index that it has acknowledged to this leader.
-// Either the rejection is outdated, or the follower has lost entries, which it learns from a heartbeat's commit index.
-// Raft never probes below that index, so it would answer each such rejection at once with the same probe.
+// Either the rejection is outdated, or the follower has lost entries and starts a repair when a heartbeat shows the loss.
+// Raft never probes below Match, so it would only repeat the same probe at once. The leader therefore drops the
+// rejection; the next heartbeat response resumes probing and marks the follower as active.
 func (r *Replica) rejectsAcknowledged(m *raftpb.Message) bool {
 	if m.GetType() != raftpb.MsgAppResp || !m.GetReject() {
 		return false
