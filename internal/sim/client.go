@@ -191,9 +191,11 @@ func (a *attempt) continueAfter(err error) {
 	step := k.search.Failed(err, &v, k.c.time())
 	if errors.Is(err, api.ErrUnknownOutcome) && step.Err == nil {
 		k.c.w.stats.hit("requests repeated")
-		if k.onRetry != nil {
-			k.onRetry()
-		}
+	}
+	// The final error of a receive does not mention a lost attempt, so the history must record that attempt here too.
+	hidden := step.Err == nil || failedAnswer(step.Err).outcome == check.Fail
+	if errors.Is(err, api.ErrUnknownOutcome) && hidden && k.onRetry != nil {
+		k.onRetry()
 	}
 	k.runStep(step)
 }

@@ -211,6 +211,8 @@ func (m *metadata) createTopic(name string, set api.SetID) *topic {
 // subscribe creates the metadata record of a subscription. Only its existence, its version and its SNS identity matter.
 func (m *metadata) subscribe(t *topic) api.SubscriptionID {
 	settings := api.SubscriptionSettings{Protocol: new(api.ProtocolHTTP), Endpoint: new("http://nowhere")}
+	// A lagging site can open a transient subscription from this record after the workload has forgotten its filter.
+	settings.Tags = &[]string{"never published"}
 	if m.table().SharedLevel() >= api.FeatureSNS {
 		settings.SNS.Identity = &api.SNSIdentity{UUID: m.newName(), BaseURL: "http://first"}
 	}
