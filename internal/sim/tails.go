@@ -84,7 +84,8 @@ func (p *sitePair) stampArrival(a *attempt, shard, from api.ShardID, ids []api.M
 	if source := p.unitOf(from); source != nil && source.active() != nil && !p.standalone(st.site) {
 		side := source.sides[source.active()]
 		waits := side.Mode == api.SiteWait && !source.q.leftWaitPolicy
-		neverDegraded := side.Mode == api.SiteDegrade && source.degradedAt < st.at && source.active() == st.site
+		linked := st.site.metadata.table().Sites().Linked() // side keeps the status from before an unlink
+		neverDegraded := linked && side.Mode == api.SiteDegrade && source.degradedAt < st.at && source.active() == st.site
 		st.synchronous = st.synchronous || (waits || neverDegraded) && !side.Degraded && a.node.modeOf(from) == side.Mode
 	}
 	if st.position.Number > 0 { // otherwise the unit has no mirror yet

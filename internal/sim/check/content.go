@@ -21,8 +21,8 @@ func (c *checker) checkIdentity(m *message) {
 		case s.op.mayBeRepeated():
 		case s.id == 0:
 			s.id = d.ID
-		case s.id != d.ID && s.op.Session && c.uncertain(d.ID): // it was transferred before a forced failover made the session forget it
-			continue
+		case s.id != d.ID && s.op.Session && (c.uncertain(d.ID) || c.uncertain(s.id)):
+			continue // one of the two was transferred before a forced failover made the session forget it
 		case s.id != d.ID && s.op.Session:
 			c.violation("S1", "%s: receive %d got body %.16q under id %d, but it was stored with id %d", d.op.Queue, d.op.ID, d.Body, d.ID, s.id)
 		case s.id != d.ID:
