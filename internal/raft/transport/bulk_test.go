@@ -80,3 +80,26 @@ func TestBulkWindowFillsTheLinkAndLittleMore(t *testing.T) {
 		}
 	})
 }
+
+// A mark that is sent when a large frame has almost arrived returns quickly, although the link is narrow.
+func TestSmallFrameBehindALargeOneDoesNotEnlargeTheWindow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const rate, large = 100_000, 60_000
+		w := &bulkWindow{size: initialWindow}
+		w.add(large)
+		w.markReturned(new(saturation)) // the round trip
+		<-time.After(large*time.Second/rate - 20*time.Millisecond)
+		w.add(minWindow)
+		<-time.After(20 * time.Millisecond)
+		w.markReturned(new(saturation))
+		<-time.After(minWindow * time.Second / rate)
+		w.markReturned(new(saturation))
+		require.InEpsilon(t, rate*maxSocketWait.Seconds(), w.estimate(), 0.01)
+
+		<-time.After(time.Second)
+		w.add(large)
+		w.markReturned(new(saturation))
+		<-time.After(2 * large * time.Second / rate)
+		require.InEpsilon(t, rate/2*maxSocketWait.Seconds(), w.estimate(), 0.01, "an overdue mark counts, and idle time does not")
+	})
+}

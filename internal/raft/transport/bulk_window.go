@@ -36,6 +36,7 @@ type bulkWindow struct {
 	inFlight  int // bytes written since the latest mark that has returned
 	unmarked  int // bytes written since the latest mark
 	marks     []mark
+	busySince time.Time     // when the delivery of inFlight began: at the latest return, or a write to an idle link
 	markedAt  time.Time     // of the latest mark that followed data
 	sampledAt time.Time     // when the latest such mark returned
 	roundTrip time.Duration // of the latest mark with no data before it, or of a faster one since
@@ -45,9 +46,10 @@ type bulkWindow struct {
 }
 
 type mark struct {
-	sentAt   time.Time
-	bytes    int // since the previous mark; 0 for a mark that measures the round trip
-	inFlight int // at sentAt
+	sentAt    time.Time
+	bytes     int       // since the previous mark; 0 for a mark that measures the round trip
+	inFlight  int       // at sentAt
+	busySince time.Time // that of the window when the mark was sent
 }
 
 var markItem = item{typ: typeEcho, payload: padding[:markSize]}
@@ -74,8 +76,8 @@ func (w *bulkWindow) estimate() int {
 		size = min(size, initialWindow)
 	}
 	if i := slices.IndexFunc(w.marks, func(m mark) bool { return m.bytes > 0 }); i >= 0 {
-		if age := time.Since(w.marks[i].sentAt); age > w.target() {
-			size = min(size, w.fits(w.marks[i], age))
+		if time.Since(w.marks[i].sentAt) > w.target() {
+			size = min(size, w.fits(w.marks[i]))
 		}
 	}
 	return size
@@ -84,8 +86,10 @@ func (w *bulkWindow) estimate() int {
 // target returns how long a mark should take when the window is full.
 func (w *bulkWindow) target() time.Duration { return 2*w.roundTrip + maxSocketWait }
 
-// fits returns the bytes that the link delivers within the target, given the time that a mark took.
-func (w *bulkWindow) fits(m mark, took time.Duration) int {
+// fits returns the bytes that the link delivers within the target, if the mark returns now. It measures from busySince
+// and not from sentAt, because most bytes ahead of the mark may have been transmitted before the mark was sent.
+func (w *bulkWindow) fits(m mark) int {
+	took := max(time.Since(m.busySince), 1)
 	return int(float64(m.inFlight) * min(float64(w.target())/float64(took), maxWindowGrowth))
 }
 
@@ -106,6 +110,9 @@ func (w *bulkWindow) add(bytes int) (before, after bool) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if len(w.marks) == 0 {
+		w.busySince = time.Now()
+	}
 	before = !w.measured && w.inFlight == 0
 	if before {
 		w.marks, w.measured = append(w.marks, mark{sentAt: time.Now()}), true
@@ -116,7 +123,7 @@ func (w *bulkWindow) add(bytes int) (before, after bool) {
 	after = !w.measured || due
 	if after {
 		w.markedAt = time.Now()
-		w.marks, w.unmarked = append(w.marks, mark{w.markedAt, w.unmarked, w.inFlight}), 0
+		w.marks, w.unmarked = append(w.marks, mark{w.markedAt, w.unmarked, w.inFlight, w.busySince}), 0
 	}
 	return before, after
 }
@@ -132,10 +139,10 @@ func (w *bulkWindow) markReturned(s *saturation) {
 		return
 	}
 	m := w.marks[0]
-	w.marks, w.inFlight = w.marks[1:], w.inFlight-m.bytes
+	w.marks, w.inFlight, w.busySince = w.marks[1:], w.inFlight-m.bytes, time.Now()
 	took := max(time.Since(m.sentAt), 1)
 	w.roundTrip = min(w.roundTrip, took)
-	fits := w.fits(m, took)
+	fits := w.fits(m)
 	if m.bytes > 0 {
 		w.sampledAt = time.Now()
 		s.observe(m.sentAt, w.roundTrip)
