@@ -28,11 +28,13 @@ const (
 	freeze = 0xC0045877
 	// maxFreezeSeconds is the time after which a frozen disk always thaws.
 	maxFreezeSeconds = 60
+
+	defaultDiskSize = 256 << 20
 )
 
 // DiskOptions configure a Disk.
 type DiskOptions struct {
-	Size   int64 // bytes; 0: 256 MiB
+	Size   int64 // bytes; 0: defaultDiskSize
 	Inodes int   // 0: the default of mkfs
 	// Device puts a Device below the file system. A power cut then also loses and tears writes that the disk had accepted but not
 	// flushed. Without a Device, all such writes survive.
@@ -57,7 +59,7 @@ type Disk struct {
 func NewDisk(t testing.TB, o DiskOptions) *Disk {
 	t.Helper()
 	if o.Size == 0 {
-		o.Size = 256 << 20
+		o.Size = defaultDiskSize
 	}
 	dir, err := os.MkdirTemp(diskDir(), "disk-")
 	require.NoError(t, err)

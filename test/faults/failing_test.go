@@ -18,9 +18,11 @@ import (
 // After a failed sync, the page cache may differ from the disk. The process must exit at once, and the restarted process must
 // rewrite the data that it reads before it relies on that data. A power cut after the restart must then lose nothing.
 func TestFailedSyncs(t *testing.T) {
-	s := newScene(t, DiskOptions{Device: true}, smallFiles)
+	const perRound = 2 * time.Second // about the time of two restarts
+	rounds := cluster.Size(t, "CMQ_FAILED_SYNCS", 3)
+	s := newScene(t, DiskOptions{Device: true, Size: diskFor(time.Duration(rounds) * perRound)}, smallFiles)
 	var ends []time.Duration
-	for n := range cluster.Size(t, "CMQ_FAILED_SYNCS", 3) {
+	for n := range rounds {
 		moreConfirms(t, s.l, 50+rand.IntN(500))
 		i := rand.IntN(3)
 		node := s.Nodes[i]

@@ -45,22 +45,25 @@ func TestFullDisks(t *testing.T) {
 func TestOneFullDisk(t *testing.T) {
 	for _, where := range []string{"the leader", "a follower"} {
 		t.Run(where, func(t *testing.T) {
-			s := newScene(t, DiskOptions{Size: smallDisk}, smallFiles)
+			const lasts = 5 * time.Second
+			rounds := cluster.Size(t, "CMQ_FULL_DISKS", 1)
+			config := smallFiles + fmt.Sprintf("  soft_free_bytes: %d\n", smallDisk/20) // the thresholds of smallDisk
+			s := newScene(t, DiskOptions{Size: diskFor(time.Duration(rounds) * 2 * lasts)}, config)
 			ctx, cancel := context.WithCancel(t.Context())
 			g, wait := s.watchGaps(ctx, t)
-			for range cluster.Size(t, "CMQ_FULL_DISKS", 1) {
+			for range rounds {
 				i := map[string]int{"the leader": s.Leader(s.set).ID - 1, "a follower": s.Leader(s.set).ID % 3}[where]
 				var free []func()
 				for _, leave := range []int64{5 << 20, 0} {
 					free = append(free, s.disks[i].Fill(leave))
-					s.notRefused(5 * time.Second)
+					s.notRefused(lasts)
 					s.receive(100)
 					require.NoError(t, s.ledByOther(s.Nodes[i]))
 				}
 				for _, f := range free {
 					f()
 				}
-				s.catchesUp(s.Nodes[i])
+				catchesUp(t, s.Cluster, s.set, s.Nodes[i])
 				s.requireRunning()
 			}
 			longest := g.take()
@@ -88,15 +91,15 @@ func (s *scene) notRefused(lasts time.Duration) {
 }
 
 // catchesUp waits until the node has applied what the leader has now.
-func (s *scene) catchesUp(n *cluster.Node) {
-	s.t.Helper()
+func catchesUp(t *testing.T, c *cluster.Cluster, set uint64, n *cluster.Node) {
+	t.Helper()
 	applied := func(n *cluster.Node) float64 {
 		m, err := n.Metrics()
-		require.NoError(s.t, err)
-		return m.Of("cmq_set_applied_index", s.set)
+		require.NoError(t, err)
+		return m.Of("cmq_set_applied_index", set)
 	}
-	want := applied(s.Leader(s.set))
-	require.NoError(s.t, cluster.Eventually(time.Minute, func() error {
+	want := applied(c.Leader(set))
+	require.NoError(t, cluster.Eventually(time.Minute, func() error {
 		if have := applied(n); have < want {
 			return fmt.Errorf("node %d has applied %v entries of %v", n.ID, have, want)
 		}
@@ -205,7 +208,7 @@ func TestSmallerDisk(t *testing.T) {
 	start := time.Now()
 	require.NoError(t, cluster.Eventually(time.Minute, func() error { return s.full(i, false) }), "%d bytes are free", s.disks[i].Free())
 	took := time.Since(start)
-	s.catchesUp(s.Nodes[i])
+	catchesUp(t, s.Cluster, s.set, s.Nodes[i])
 	s.requireRunning()
 	free()
 	t.Logf("more was stored than one disk holds: it had room %v after the queue was empty; %d confirmed, 0 lost", took.Round(100*time.Millisecond), got.Confirmed)
@@ -238,7 +241,7 @@ func TestStartOnAFullDisk(t *testing.T) {
 			s.notRefused(time.Second)
 		}
 		free()
-		s.catchesUp(s.Nodes[i])
+		catchesUp(t, s.Cluster, s.set, s.Nodes[i])
 		awaitHealthy(t, s.Cluster, s.Nodes[i])
 	}
 	s.drain()

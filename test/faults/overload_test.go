@@ -64,11 +64,17 @@ func TestOverloadOfNarrowLinks(t *testing.T) {
 	offer(capacity/2, 10) // half of the link drains the backlog
 	_, slow := offer(capacity/2, 5)
 	sends.Wait()
+	ended := time.Now()
+	for _, n := range c.Nodes { // an acknowledged message may not have reached the slower follower yet
+		catchesUp(t, c, cluster.SetOf(t, id), n)
+	}
+	lag := time.Since(ended)
 	bytes := (sentBytes(t, leader) - sentBefore) / float64(2*size*acknowledged.Load())
 
 	t.Logf("the link has room for %d messages/s: peak %.1f, overloaded %.1f; %d slow sends from 10 s after the overload",
 		capacity, peak, overloaded, slow.Load())
-	t.Logf("bytes x %.2f", bytes)
+	t.Logf("bytes x %.2f; both followers had all messages after %.1f s", bytes, lag.Seconds())
+	assert.Less(t, lag, 10*time.Second, "a follower that got nothing would need over 20 s")
 	assert.InDelta(t, 1.1, bytes, 0.1)
 	assert.Greater(t, overloaded, 0.8*peak)
 	assert.Zero(t, slow.Load())

@@ -29,6 +29,12 @@ type scene struct {
 	sent      int
 }
 
+// diskFor returns the size of a disk that holds all that a scene's clients send in this time.
+func diskFor(d time.Duration) int64 {
+	const bytesPerSecond = 12 << 20 // three times what they send on two cores
+	return defaultDiskSize + int64(d.Seconds())*bytesPerSecond
+}
+
 // newScene starts a scene. No client receives until receive or drain is called.
 func newScene(t *testing.T, o DiskOptions, config string) *scene {
 	t.Helper()

@@ -19,13 +19,14 @@ import (
 func TestHungDisks(t *testing.T) {
 	for _, lasts := range []time.Duration{2 * time.Second, time.Duration(cluster.Size(t, "CMQ_HUNG_SECONDS", 5)) * time.Second} {
 		t.Run(fmt.Sprint(lasts), func(t *testing.T) {
-			s := newScene(t, DiskOptions{}, smallFiles)
+			rounds := cluster.Size(t, "CMQ_HUNG_DISKS", 1)
+			s := newScene(t, DiskOptions{Size: diskFor(time.Duration(rounds) * lasts)}, smallFiles)
 			ctx, cancel := context.WithCancel(t.Context())
 			g, wait := s.watchGaps(ctx, t)
 			defer wait()
 			defer cancel()
 			var worst []time.Duration
-			for range cluster.Size(t, "CMQ_HUNG_DISKS", 1) {
+			for range rounds {
 				moreConfirms(t, s.l, 200)
 				old := s.Leader(s.set)
 				g.take()
