@@ -324,6 +324,9 @@ func (b *Backend) ForceDeleteTopic(ctx context.Context, t Target) error {
 	return b.unguardedFor(&t).ForceDeleteTopic(t.caller.withActor(ctx), t.owner, t.name)
 }
 
+// PrepareSigningKey needs no permission, because it stores nothing, and a repeated call does no work.
+func (b *Backend) PrepareSigningKey() error { return b.unguarded.PrepareSigningKey() }
+
 // SigningCertificates needs no permission, because the certificates are public.
 func (b *Backend) SigningCertificates(ctx context.Context) ([]string, error) {
 	return b.unguarded.SigningCertificates(ctx)

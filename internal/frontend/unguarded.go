@@ -105,6 +105,10 @@ type Unguarded interface {
 	// SigningKey returns the key that signs SNS envelopes, and creates it on first use. It can fail with ErrUpgradePending.
 	SigningKey(ctx context.Context) (*api.SigningKey, error)
 
+	// PrepareSigningKey generates the key that the first SigningKey needs, in memory only. That cannot be interrupted,
+	// and takes seconds on a busy machine, so a request calls it before its timeout starts.
+	PrepareSigningKey() error
+
 	// SigningCertificates returns the certificates, in PEM, of the signing key and of the keys that it has replaced. They are public.
 	// The list is empty until SigningKey has created a key.
 	SigningCertificates(ctx context.Context) ([]string, error)

@@ -177,6 +177,7 @@ type Router struct {
 
 	refreshing  atomic.Bool   // refresh is running
 	creatingKey chan struct{} // full while createSigningKey is running
+	unusedKey   unusedKey
 }
 
 // turns counts the sends and the receives of queues with several shards, so that successive calls start at different shards. With a

@@ -9,6 +9,7 @@ import (
 	"encoding/base64"
 	"encoding/pem"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -19,6 +20,37 @@ const signingKeyBits = 2048
 
 // KeyGenerator returns an RSA key that the cluster has not used before.
 type KeyGenerator func(bits int) (*rsa.PrivateKey, error)
+
+// unusedKey keeps a generated key until this node has proposed it. It is safe for concurrent use.
+type unusedKey struct {
+	mu  sync.Mutex
+	key *rsa.PrivateKey
+}
+
+// get returns the key, and generates it first if there is none.
+func (u *unusedKey) get(generate func() (*rsa.PrivateKey, error)) (_ *rsa.PrivateKey, err error) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.key == nil {
+		u.key, err = generate()
+	}
+	return u.key, err
+}
+
+func (u *unusedKey) forget() {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.key = nil
+}
+
+// PrepareSigningKey generates the key that SigningKey will propose, unless this node's table has a key.
+func (r *Router) PrepareSigningKey() error {
+	if r.cfg.Meta.Table().SigningKey() != nil {
+		return nil
+	}
+	_, err := r.unusedKey.get(r.generateKey)
+	return err
+}
 
 // SigningKey returns the key that signs SNS envelopes, with its private key decrypted. The first call in a cluster creates the key.
 // Later calls answer from this node's table. The result must not be modified.
@@ -55,6 +87,10 @@ func (r *Router) createSigningKey(ctx context.Context) (*api.SigningKey, error) 
 	if err != nil {
 		return nil, fmt.Errorf("generate the key that signs SNS envelopes: %w", err)
 	}
+	if err := ctx.Err(); err != nil {
+		return nil, err // the next attempt uses the generated key
+	}
+	defer r.unusedKey.forget() // even after an error, because the key may have been stored
 	if err := r.cfg.Meta.CreateSigningKey(ctx, key); err != nil {
 		return nil, err
 	}
@@ -64,10 +100,10 @@ func (r *Router) createSigningKey(ctx context.Context) (*api.SigningKey, error) 
 	return nil, fmt.Errorf("the key that signs SNS envelopes is created, but has not reached this node yet: %w", api.ErrUnknownOutcome)
 }
 
-// newSigningKey generates a key with a self-signed certificate. The key is never rotated, so the certificate is valid for 100 years.
+// newSigningKey returns a new key with a self-signed certificate. The key is never rotated, so the certificate is valid for 100 years.
 // Its validity begins long before now, because a subscriber's clock may be behind, as it is by years after a test has advanced the server.
 func (r *Router) newSigningKey(now time.Time) (api.SigningKey, error) {
-	key, err := r.generateKey()
+	key, err := r.unusedKey.get(r.generateKey)
 	if err != nil {
 		return api.SigningKey{}, err
 	}

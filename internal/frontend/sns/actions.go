@@ -40,7 +40,7 @@ func Service(config Config) *awscall.Service {
 		"AddPermission":       blocking(c, frontend.SetTopicAttributes, call.addPermission),
 		"RemovePermission":    blocking(c, frontend.SetTopicAttributes, call.removePermission),
 
-		"Subscribe":                 blocking(c, frontend.Subscribe, call.subscribe),
+		"Subscribe":                 withInput(c, frontend.Subscribe, call.subscribe),
 		"ConfirmSubscription":       unsigned(blocking(c, frontend.Subscribe, call.confirmSubscription)),
 		"Unsubscribe":               unsigned(blocking(c, frontend.Unsubscribe, call.unsubscribe)),
 		"ListSubscriptions":         blocking(c, frontend.ListSubscriptionByTopic, call.listSubscriptions),
@@ -98,11 +98,16 @@ func withInput[In any](config *Config, permission frontend.Action, handle func(c
 // blocking is like withInput for a handler that reads or changes metadata, which needs a context.
 func blocking[In any](config *Config, permission frontend.Action, handle func(call, context.Context, *In) error) awscall.Action {
 	return withInput(config, permission, func(c call, in *In) error {
-		ctx, cancel := c.Context()
-		defer cancel()
-		ctx, failure := api.Track(ctx)
-		return failure(handle(c, ctx, in))
+		return c.withTimeout(func(ctx context.Context) error { return handle(c, ctx, in) })
 	})
+}
+
+// withTimeout runs work that waits for the cluster.
+func (c call) withTimeout(work func(context.Context) error) error {
+	ctx, cancel := c.Context()
+	defer cancel()
+	ctx, failure := api.Track(ctx)
+	return failure(work(ctx))
 }
 
 // unsigned marks an action that the links in messages call.

@@ -27,8 +27,13 @@ type subscriptionInput struct {
 }
 
 // subscribe succeeds for an existing subscription if the given attributes equal its current attributes.
-func (c call) subscribe(ctx context.Context, in *subscribeInput) error {
-	return frontend.RetryAfterConflict(func() error { return c.subscribeOnce(ctx, in) })
+func (c call) subscribe(in *subscribeInput) error {
+	if err := c.Backend().PrepareSigningKey(); err != nil { // NameForEndpoint needs the key
+		return err
+	}
+	return c.withTimeout(func(ctx context.Context) error {
+		return frontend.RetryAfterConflict(func() error { return c.subscribeOnce(ctx, in) })
+	})
 }
 
 func (c call) subscribeOnce(ctx context.Context, in *subscribeInput) error {
