@@ -105,8 +105,7 @@ type Unguarded interface {
 	// SigningKey returns the key that signs SNS envelopes, and creates it on first use. It can fail with ErrUpgradePending.
 	SigningKey(ctx context.Context) (*api.SigningKey, error)
 
-	// PrepareSigningKey generates the key that the first SigningKey needs, in memory only. That cannot be interrupted,
-	// and takes seconds on a busy machine, so a request calls it before its timeout starts.
+	// PrepareSigningKey generates an RSA key in memory, unless the cluster has one. SigningKey stores it.
 	PrepareSigningKey() error
 
 	// SigningCertificates returns the certificates, in PEM, of the signing key and of the keys that it has replaced. They are public.

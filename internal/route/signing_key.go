@@ -21,7 +21,7 @@ const signingKeyBits = 2048
 // KeyGenerator returns an RSA key that the cluster has not used before.
 type KeyGenerator func(bits int) (*rsa.PrivateKey, error)
 
-// unusedKey keeps a generated key until this node has proposed it. It is safe for concurrent use.
+// unusedKey keeps a generated key until this node has proposed it, even if another node's key is stored first.
 type unusedKey struct {
 	mu  sync.Mutex
 	key *rsa.PrivateKey
@@ -48,8 +48,10 @@ func (r *Router) PrepareSigningKey() error {
 	if r.cfg.Meta.Table().SigningKey() != nil {
 		return nil
 	}
-	_, err := r.unusedKey.get(r.generateKey)
-	return err
+	if _, err := r.unusedKey.get(r.generateKey); err != nil {
+		return fmt.Errorf("generate the key that signs SNS envelopes: %w", err)
+	}
+	return nil
 }
 
 // SigningKey returns the key that signs SNS envelopes, with its private key decrypted. The first call in a cluster creates the key.
@@ -90,7 +92,7 @@ func (r *Router) createSigningKey(ctx context.Context) (*api.SigningKey, error) 
 	if err := ctx.Err(); err != nil {
 		return nil, err // the next attempt uses the generated key
 	}
-	defer r.unusedKey.forget() // even after an error, because the key may have been stored
+	defer r.unusedKey.forget() // if the cluster discards the key later, this node must not propose it again
 	if err := r.cfg.Meta.CreateSigningKey(ctx, key); err != nil {
 		return nil, err
 	}
@@ -100,7 +102,7 @@ func (r *Router) createSigningKey(ctx context.Context) (*api.SigningKey, error) 
 	return nil, fmt.Errorf("the key that signs SNS envelopes is created, but has not reached this node yet: %w", api.ErrUnknownOutcome)
 }
 
-// newSigningKey returns a new key with a self-signed certificate. The key is never rotated, so the certificate is valid for 100 years.
+// newSigningKey returns the unused key with a self-signed certificate. The key is never rotated, so the certificate is valid for 100 years.
 // Its validity begins long before now, because a subscriber's clock may be behind, as it is by years after a test has advanced the server.
 func (r *Router) newSigningKey(now time.Time) (api.SigningKey, error) {
 	key, err := r.unusedKey.get(r.generateKey)

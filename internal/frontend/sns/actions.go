@@ -102,7 +102,7 @@ func blocking[In any](config *Config, permission frontend.Action, handle func(ca
 	})
 }
 
-// withTimeout runs work that waits for the cluster.
+// withTimeout runs work with the request's timeout, and tracks whether its steps took effect.
 func (c call) withTimeout(work func(context.Context) error) error {
 	ctx, cancel := c.Context()
 	defer cancel()

@@ -28,7 +28,8 @@ type subscriptionInput struct {
 
 // subscribe succeeds for an existing subscription if the given attributes equal its current attributes.
 func (c call) subscribe(in *subscribeInput) error {
-	if err := c.Backend().PrepareSigningKey(); err != nil { // NameForEndpoint needs the key
+	// Generating the key cannot be interrupted, and takes seconds on a busy machine, so it precedes the timeout.
+	if err := c.Backend().PrepareSigningKey(); err != nil {
 		return err
 	}
 	return c.withTimeout(func(ctx context.Context) error {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/node"
 	"github.com/opencmq/cmq/test/awsclient"
 	"github.com/opencmq/cmq/test/nodetest"
@@ -58,5 +59,17 @@ func TestRetryUsesTheKeyThatWasGeneratedTooLate(t *testing.T) {
 		require.Error(t, attempt())
 		require.NoError(t, attempt())
 		require.EqualValues(t, 1, generated.Load())
+	})
+}
+
+func TestDiscardedSigningKeyIsNotUsedAgain(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		n := nodetest.Start(t, 1).Node(1)
+		first, err := n.Router.SigningKey(t.Context())
+		require.NoError(t, err)
+		require.NoError(t, n.Meta.Change(t.Context(), &meta.DiscardSigningKey{PrivateKey: first.PrivateKey}))
+		second, err := n.Router.SigningKey(t.Context())
+		require.NoError(t, err)
+		require.NotEqual(t, first.PrivateKey, second.PrivateKey)
 	})
 }
