@@ -22,6 +22,21 @@ func (m *Machine) misdirected(req api.Request) *api.Error {
 	return m.b.Refuses(req.Shard, req.Call)
 }
 
+// refuseIfSealed refuses a client's messages if their shard was sealed while they waited for an entry, and reports
+// whether it did. Apply would refuse them too, but replicating them delays the step that reopens the shard.
+func (m *Machine) refuseIfSealed(c *Call, s *shard) bool {
+	if kind := c.req.Call.Kind(); !m.b.HasOwnerships() || (kind != api.KindSend && kind != api.KindPrepare) {
+		return false
+	}
+	refusal := m.b.Refuses(s.id, c.req.Call)
+	if refusal == nil || !refusal.Is(api.ErrSealed) {
+		return false
+	}
+	s.sends -= int64(c.expected)
+	c.refuse(refusal)
+	return true
+}
+
 // handover handles a step of a relocation. A set that is short of disk space accepts no new unit, but continues relocations that
 // have already begun here.
 func (m *Machine) handover(c *Call, call *api.Handover) {

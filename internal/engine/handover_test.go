@@ -457,3 +457,23 @@ func TestWatch(t *testing.T) {
 	r.pass(time.Minute)
 	require.Zero(t, w.got.Reply.Ready)
 }
+
+// The step that reopens the shard waits behind these calls, so the queue would accept nothing while they are replicated.
+func TestMessagesQueuedBehindASealAreNotProposed(t *testing.T) {
+	r, _ := twoSets(t, 0, func(a *api.ShardAttributes) { a.Transaction.On = true })
+	r.step(testShard, api.Handover{Step: api.StepOpen, Epoch: 2})
+	before, _ := r.submit(sendOf(1))
+	r.submit(api.Request{Call: &api.Handover{Step: api.StepSeal, Epoch: 2}})
+	r.propose()
+	late := [][]byte{[]byte("too late")}
+	send, _ := r.submit(api.Request{Call: &api.Send{Bodies: late}})
+	prepare, _ := r.submit(api.Request{Call: &api.Prepare{Bodies: late}})
+	r.applyHeld()
+
+	require.NotContains(t, string(r.propose()), "too late")
+	require.Equal(t, api.ErrSealed, send.got.Reply.Err)
+	require.Equal(t, api.ErrSealed, prepare.got.Reply.Err)
+	require.Zero(t, r.m.views.byID[testShard].sends)
+	require.Nil(t, before.got.Reply.Err)
+	require.Len(t, r.receive(16), 1)
+}
