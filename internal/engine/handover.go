@@ -23,7 +23,7 @@ func (m *Machine) misdirected(req api.Request) *api.Error {
 }
 
 // refuseIfSealed refuses a client's messages if their shard was sealed while they waited for an entry, and reports
-// whether it did. Apply would refuse them too, but replicating them delays the step that reopens the shard.
+// whether it did. Apply would refuse them too, but replicating them delays the next step of the relocation.
 func (m *Machine) refuseIfSealed(c *Call, s *shard) bool {
 	if kind := c.req.Call.Kind(); !m.b.HasOwnerships() || (kind != api.KindSend && kind != api.KindPrepare) {
 		return false

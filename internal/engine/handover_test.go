@@ -458,11 +458,11 @@ func TestWatch(t *testing.T) {
 	require.Zero(t, w.got.Reply.Ready)
 }
 
-// The step that reopens the shard waits behind these calls, so the queue would accept nothing while they are replicated.
+// The next step of a split waits behind the queued sends, so the queue would accept nothing while they are replicated.
 func TestMessagesQueuedBehindASealAreNotProposed(t *testing.T) {
 	r, _ := twoSets(t, 0, func(a *api.ShardAttributes) { a.Transaction.On = true })
 	r.step(testShard, api.Handover{Step: api.StepOpen, Epoch: 2})
-	before, _ := r.submit(sendOf(1))
+	poll, _ := r.submit(api.Request{Epoch: 1, Call: &api.Receive{Max: 1, Wait: time.Minute}})
 	r.submit(api.Request{Call: &api.Handover{Step: api.StepSeal, Epoch: 2}})
 	r.propose()
 	late := [][]byte{[]byte("too late")}
@@ -474,6 +474,7 @@ func TestMessagesQueuedBehindASealAreNotProposed(t *testing.T) {
 	require.Equal(t, api.ErrSealed, send.got.Reply.Err)
 	require.Equal(t, api.ErrSealed, prepare.got.Reply.Err)
 	require.Zero(t, r.m.views.byID[testShard].sends)
-	require.Nil(t, before.got.Reply.Err)
-	require.Len(t, r.receive(16), 1)
+	r.applyHeld()
+	require.Equal(t, api.ErrSealed, poll.got.Reply.Err, "the poll that expected the send must look at the new shards")
+	require.Zero(t, r.m.views.byID[testShard].reserved)
 }
