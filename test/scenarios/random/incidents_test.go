@@ -13,6 +13,7 @@ import (
 var incidents = []func(*generator){
 	(*generator).lostReplies, (*generator).staleLayouts, (*generator).cancelledRelocations, (*generator).longOutage,
 	(*generator).lostSynchronousSite, (*generator).earlyReturnOfOldSite, (*generator).undoneSettings,
+	(*generator).unlinkWithoutRecords, (*generator).latePurges,
 }
 
 // incidentEvery is the distance between the seeds that run an incident.
@@ -61,6 +62,37 @@ func (g *generator) undoneSettings() {
 	toggle()
 	g.add("failover b units")
 	g.add("wait 3s") // the tasks of the failover end before the records arrive
+}
+
+// unlinkWithoutRecords unlinks a site that has the mirrors of new subscriptions, but not their metadata.
+func (g *generator) unlinkWithoutRecords() {
+	g.layout, g.nodes = g.pick(twoSites+" "+sitesWithWitness), 1
+	g.topics = append(g.topics, "t1", "t2")
+	toggle := func() {
+		for _, topic := range g.topics {
+			g.add(g.alternate(topic, "unsubscribe", "subscribe"), topic, "a1")
+		}
+		g.add("wait 300ms")
+	}
+	toggle()
+	g.add("lag a metadata 1h")
+	toggle()
+	g.add("unlink b")
+	g.traffic()
+}
+
+// latePurges lets purges reach the leader after their node has given them up, and after newer messages.
+func (g *generator) latePurges() {
+	g.layout, g.nodes = oneCluster, 3
+	for _, queue := range g.queues {
+		g.add("focus", queue)
+		g.add("send", queue, "a2", g.protocol(), "1 50")
+		g.add("latency a1 a2 2s")
+		g.add("purge", queue, "a2", g.pick("aws http"))
+		g.add("send", queue, "a3", g.protocol(), "3 50")
+		g.add("wait 1s")
+		g.add("settle")
+	}
 }
 
 // staleLayouts uses relocated queues through a node that gets the metadata late.
