@@ -134,14 +134,17 @@ func (p *Pair) ExchangeInfoLoop() {
 }
 
 func (p *Pair) recordLinkAddr(ctx context.Context) error {
-	table := p.meta.Table()
-	if table.Level() < api.FeatureSites || table.Sites().Addrs[p.node.ID] == p.cfg.Advertise {
+	// A linked node without an address may be a trial copy. The stored address keeps it from dialing the other site.
+	keep := func(s *api.Sites) bool {
+		return s.Addrs[p.node.ID] == p.cfg.Advertise || (p.cfg.Advertise == "" && s.Linked())
+	}
+	if table := p.meta.Table(); table.Level() < api.FeatureSites || keep(table.Sites()) {
 		return nil
 	}
-	if p.cfg.Advertise == "" && table.Sites().Linked() {
-		return nil // the node may be a trial copy, and the stored address keeps it from dialing the other site
-	}
 	return p.meta.ChangeSites(ctx, "", func(s *api.Sites) error {
+		if keep(s) { // the table of a starting node may be older than the link
+			return nil
+		}
 		addrs := map[api.NodeID]string{}
 		maps.Copy(addrs, s.Addrs)
 		addrs[p.node.ID] = p.cfg.Advertise
