@@ -78,16 +78,15 @@ func (n *Network) Lose(from int, to ...int) { n.redirect(from, nowhere, to) }
 func (n *Network) Limit(rate string) {
 	for id := range n.homes {
 		if id != Outside {
-			n.homes[id].batch(n.t, "tc", fmt.Sprintf(limitCommand, "cmq", rate))
+			n.LimitSending(id, rate)
 			Here.batch(n.t, "tc", fmt.Sprintf(limitCommand, fmt.Sprint("port", id), rate))
 		}
 	}
 }
 
-// LimitSending limits what one node sends to a few Mbit/s, with a queue of 40 KiB and bursts of one packet. If the host
-// uses BBR congestion control, larger bursts make TCP overestimate the rate and pause for seconds.
+// LimitSending is Limit for the packets that one node sends.
 func (n *Network) LimitSending(id int, rate string) {
-	n.homes[id].batch(n.t, "tc", "qdisc replace dev cmq root tbf rate "+rate+" burst 1600 limit 40kb")
+	n.homes[id].batch(n.t, "tc", fmt.Sprintf(limitCommand, "cmq", rate))
 }
 
 // ConnectDirectly gives one node a separate interface to this process. Limits then apply only to the traffic between nodes.

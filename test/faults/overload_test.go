@@ -30,9 +30,6 @@ func TestOverloadOfNarrowLinks(t *testing.T) {
 	id, err := c.SDK(false).Queue(queue).Send(t.Context(), "first")
 	require.NoError(t, err)
 	cluster.Elapse(11 * time.Second) // the leaders settle
-	// The figures below assume two copies of each message. If the controller split the queue, this node would forward
-	// some messages to another leader instead.
-	c.Run("queue", "pin", queue)
 	leader := c.Leader(cluster.SetOf(t, id))
 	net.ConnectDirectly(leader.ID)
 	net.LimitSending(leader.ID, "2mbit")
