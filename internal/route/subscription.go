@@ -41,6 +41,9 @@ func (r *Router) notifySubscription(ctx context.Context, kind api.Kind, t *api.T
 		again = true
 		return r.reconcile(ctx, kind, retry.q.Shards[0].Set, record)
 	})
+	if err == nil && kind == api.KindDropShard {
+		err = r.dropAtActiveSite(ctx, retry.q.Shards[0].Set, t, s)
+	}
 	switch {
 	case errors.Is(err, api.ErrQueueNotExist):
 		return api.ErrSubscriptionNotExist

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/client"
@@ -135,5 +136,39 @@ func TestNewSubscriptionIsNotReportedMissingWhileTheActiveSiteLags(t *testing.T)
 			inbox, err := sdk.Queue("inbox").Attributes(ctx)
 			return err == nil && inbox.ActiveMsgNum == 2
 		})
+	})
+}
+
+func TestStandbyServesASubscriptionThatItsMirrorLacks(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		active, standby := nodetest.StartSites(t, 1)
+		ctx, c, router := nodetest.Context(t), standby.CMQ(1), standby.Node(1).Router
+		_, err := c.CreateQueue(ctx, "inbox", client.Settings{})
+		require.NoError(t, err)
+		_, err = c.CreateTopic(ctx, "events", client.TopicSettings{})
+		require.NoError(t, err)
+		active.Node(1).MustChangeLink(t, adminapi.LinkChange{Do: adminapi.Pause})
+		id, err := router.Subscribe(ctx, nodetest.Account, "events", "new",
+			api.SubscriptionSettings{Protocol: new(api.ProtocolQueue), Endpoint: new("inbox"), Paused: new(true)})
+		require.NoError(t, err)
+		_, err = c.Topic("events").Publish(ctx, "m", client.PublishOptions{})
+		require.NoError(t, err)
+		status := api.Request{Shard: id.Shard(), Call: new(api.Status)}
+		_, err = api.RefusalToError(router.Here(ctx, status))
+		require.ErrorIs(t, err, api.ErrQueueNotExist, "the pause keeps the shard from the mirror")
+
+		_, backlog, err := router.SubscriptionAttributes(ctx, nodetest.Account, "events", "new")
+		require.NoError(t, err)
+		assert.EqualValues(t, 1, backlog)
+
+		filter := api.SubscriptionSettings{Tags: &[]string{"wanted"}}
+		assert.NoError(t, router.SetSubscriptionAttributes(ctx, nodetest.Account, "events", "new", filter))
+		_, err = c.Topic("events").Publish(ctx, "m", client.PublishOptions{Tags: []string{"other"}})
+		assert.Error(t, err, "the filter is in effect")
+
+		require.NoError(t, router.Unsubscribe(ctx, nodetest.Account, "events", "new"))
+		there := active.Node(1).Router
+		_, err = api.RefusalToError(there.DoHere(ctx, there.KnownTopic(nodetest.Account, "events").Set, status))
+		assert.ErrorIs(t, err, api.ErrQueueNotExist, "the active site has dropped the shard")
 	})
 }
