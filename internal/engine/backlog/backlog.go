@@ -10,7 +10,7 @@ const (
 	slowAfter, congestedAfter = 500, 500
 	// halfLife is about how long a measurement keeps its full weight.
 	halfLife = 1000
-	// A backlog up to minBytes causes no refusal. The rate of such small batches reflects latency, not bandwidth.
+	// A backlog or a measurement of up to minBytes causes no refusal. The rate of so few bytes reflects latency, not bandwidth.
 	minBytes = 64 << 10
 )
 
@@ -19,6 +19,7 @@ type Meter struct {
 	lastDone      int64 // when the latest batch was done
 	slowSince     int64 // when the first of consecutive slow batches was done; 0 if the latest batch was fast
 	bytes, millis int64 // decaying sums over these batches
+	measured      int64 // their bytes, without decay
 }
 
 // Done records that a batch has left the queue. queuedAt is when its first item was added.
@@ -33,6 +34,7 @@ func (m *Meter) Done(now, queuedAt int64, bytes int) {
 		m.bytes, m.millis = m.bytes/2, m.millis/2
 	}
 	m.bytes += int64(bytes)
+	m.measured += int64(bytes)
 	m.millis += now - max(m.lastDone, queuedAt)
 	m.lastDone = now
 }
@@ -53,5 +55,5 @@ func (m *Meter) slowAt(queuedAt int64) bool {
 // Exceeds reports whether the queue is congested, and needs longer than limit for the bytes. queuedAt is when its oldest
 // item was added.
 func (m *Meter) Exceeds(now, queuedAt int64, bytes int, limit int64) bool {
-	return m.Congested(now, queuedAt) && bytes > minBytes && int64(bytes)*m.millis > limit*m.bytes
+	return m.Congested(now, queuedAt) && min(int64(bytes), m.measured) > minBytes && int64(bytes)*m.millis > limit*m.bytes
 }

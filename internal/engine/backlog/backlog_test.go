@@ -23,3 +23,23 @@ func TestOnlyLastingCongestionLimitsTheQueue(t *testing.T) {
 	m.Done(20_100, 20_000, 100)
 	require.False(t, m.Exceeds(21_000, 20_000, 1<<30, 2000), "the congestion has ended")
 }
+
+// On a link of 125 kB/s, a small batch is delayed by other traffic, and a large one follows it.
+func TestOneSmallBatchDoesNotSetTheRate(t *testing.T) {
+	var m Meter
+	m.Reset(1000)
+	m.Done(1320, 670, 10_000)
+	require.False(t, m.Exceeds(2000, 700, 210_000, 4000))
+
+	m.Done(2280, 700, 120_000)
+	require.False(t, m.Exceeds(2280, 800, 210_000, 4000))
+	require.True(t, m.Exceeds(2280, 800, 500_000, 4000))
+}
+
+func TestManySmallBatchesSetTheRate(t *testing.T) {
+	var m Meter
+	for now := int64(3000); now <= 10_000; now += 1000 {
+		m.Done(now, now-2000, 10_000)
+	}
+	require.True(t, m.Exceeds(10_000, 9000, 100_000, 4000))
+}

@@ -110,7 +110,7 @@ func requireYielding(t *testing.T, n *nodetest.Node, queue string, interval time
 	var sends sync.WaitGroup
 	var mu sync.Mutex
 	var slowest time.Duration
-	start, failures := time.Now(), 0
+	start := time.Now()
 	for ; !copied() && time.Since(start) < 8*oneCrossing; <-time.After(interval) {
 		sends.Go(func() {
 			began := time.Now()
@@ -118,16 +118,13 @@ func requireYielding(t *testing.T, n *nodetest.Node, queue string, interval time
 			mu.Lock()
 			defer mu.Unlock()
 			slowest = max(slowest, time.Since(began))
-			if err != nil {
-				failures++
-			}
+			assert.NoError(t, err, "a send from %v to %v", began.Sub(start), time.Since(start))
 		})
 	}
 	assert.True(t, copied())
 	assert.Greater(t, time.Since(start), oneCrossing/2, "the copy must cross the narrow link")
 	sends.Wait()
 	t.Logf("the copy took %v, and the slowest send %v", time.Since(start), slowest)
-	assert.Zero(t, failures)
 	assert.Less(t, slowest, 4*time.Second)
 }
 
