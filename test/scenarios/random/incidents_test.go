@@ -13,7 +13,7 @@ import (
 var incidents = []func(*generator){
 	(*generator).lostReplies, (*generator).staleLayouts, (*generator).cancelledRelocations, (*generator).longOutage,
 	(*generator).lostSynchronousSite, (*generator).earlyReturnOfOldSite, (*generator).undoneSettings,
-	(*generator).unlinkWithoutRecords, (*generator).latePurges,
+	(*generator).unlinkBeforeMetadata, (*generator).latePurges, (*generator).unlinkWithTombstones,
 }
 
 // incidentEvery is the distance between the seeds that run an incident.
@@ -64,8 +64,8 @@ func (g *generator) undoneSettings() {
 	g.add("wait 3s") // the tasks of the failover end before the records arrive
 }
 
-// unlinkWithoutRecords unlinks a site that has the mirrors of new subscriptions, but not their metadata.
-func (g *generator) unlinkWithoutRecords() {
+// unlinkBeforeMetadata unlinks a site that has the mirrors of new subscriptions, but not their metadata.
+func (g *generator) unlinkBeforeMetadata() {
 	g.layout, g.nodes = g.pick(twoSites+" "+sitesWithWitness), 1
 	g.topics = append(g.topics, "t1", "t2")
 	toggle := func() {
@@ -81,7 +81,25 @@ func (g *generator) unlinkWithoutRecords() {
 	g.traffic()
 }
 
-// latePurges lets purges reach the leader after their node has given them up, and after newer messages.
+// unlinkWithTombstones lets a failover restore subscriptions whose shards the old site has dropped. That site then gets the
+// metadata, and is unlinked before it gets the shards.
+func (g *generator) unlinkWithTombstones() {
+	g.layout, g.nodes = sitesWithWitness, 1
+	g.add("lag a metadata 1h")
+	for _, topic := range g.topics {
+		g.add("unsubscribe", topic, "a1")
+	}
+	g.add("wait 300ms")
+	g.add("reject a b")
+	g.add("failover b all")
+	g.add("heal")
+	g.add("lag a replication 1h")
+	g.add("wait 4s")
+	g.add("unlink a")
+	g.traffic()
+}
+
+// latePurges lets purges reach the leader after the forwarding node has timed out, and after newer messages.
 func (g *generator) latePurges() {
 	g.layout, g.nodes = oneCluster, 3
 	for _, queue := range g.queues {
