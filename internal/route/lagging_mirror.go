@@ -7,8 +7,8 @@ import (
 	"github.com/opencmq/cmq/internal/route/search"
 )
 
-// A mirror that has not received a subscription's shard yet cannot tell to which topic the shard's id belongs. It
-// answers as if the shard existed at neither site, so the router asks it where the topic is active.
+// A mirror that has not received a subscription's shard yet cannot tell to which topic the shard's id belongs, and
+// answers that the shard does not exist. The router knows the topic, and asks the set whether the topic is active here.
 
 // activeAtOtherSite reports whether the set refers requests for a topic to the other site.
 func (r *Router) activeAtOtherSite(ctx context.Context, set api.SetID, topic api.TopicID) (bool, error) {
@@ -16,34 +16,53 @@ func (r *Router) activeAtOtherSite(ctx context.Context, set api.SetID, topic api
 	return err == nil && search.Elsewhere(reply), err
 }
 
-// findMissingShard continues a request for a shard that the set does not have. If the shard is a subscription's, and
-// the topic is active at the other site, the request goes there. Otherwise it ends with the set's refusal.
-func (q *leaderRequest) findMissingShard(id api.ShardID, refusal *api.Reply) {
-	table := q.r.cfg.Meta.Table()
-	s := table.SubscriptionByShard(id)
-	if s == nil || !table.Sites().Linked() {
-		q.done(q.search.Settle(refusal))
-		return
+// missingSubscription returns the subscription whose shard a linked site's reply reports as missing, or nil.
+func (r *Router) missingSubscription(req api.Request, reply *api.Reply) *api.Subscription {
+	table := r.cfg.Meta.Table()
+	if reply.Err == nil || !reply.Err.Is(api.ErrQueueNotExist) || !table.Sites().Linked() {
+		return nil
 	}
+	return table.SubscriptionByShard(req.Shard)
+}
+
+// correctMissing returns the set's reply, or api.ErrOtherSite in its place if only a mirror lacks the shard.
+func (r *Router) correctMissing(ctx context.Context, set api.SetID, req api.Request, reply *api.Reply) (*api.Reply, error) {
+	s := r.missingSubscription(req, reply)
+	if s == nil {
+		return reply, nil
+	}
+	switch elsewhere, err := r.activeAtOtherSite(ctx, set, s.Topic); {
+	case err != nil:
+		return nil, err
+	case elsewhere:
+		return &api.Reply{Err: api.ErrOtherSite}, nil
+	}
+	return reply, nil
+}
+
+// findMissingShard continues a request for a subscription's shard that the set lacks. If the topic is known to be
+// active here, the request ends with the set's refusal. Otherwise it goes to the other site.
+func (q *leaderRequest) findMissingShard(req api.Request, refusal *api.Reply) {
 	q.finishInBackground(func(ctx context.Context) (*api.Reply, error) {
-		elsewhere, err := q.r.activeAtOtherSite(ctx, q.set, s.Topic)
-		if err == nil && !elsewhere {
-			return q.search.Settle(refusal)
+		if reply, err := q.r.correctMissing(ctx, q.set, req, refusal); err == nil && !search.Elsewhere(reply) {
+			return q.search.Settle(reply)
 		}
 		return q.r.cross(ctx, q.set, q.search.Cross(nil, &q.r.crossings, q.r.now()))
 	})
 }
 
 // dropAtActiveSite repeats the drop of a subscription's shard at the other site, if the topic is active there.
-// That site refuses if it has dropped the shard already, or if its metadata lacks the deletion. In the second case,
-// its controller drops the shard when the deletion arrives.
+// The refusal api.ErrQueueNotExist means that it has dropped the shard already; see dropHere.
 func (r *Router) dropAtActiveSite(ctx context.Context, set api.SetID, t *api.Topic, s *api.Subscription) error {
 	if !r.cfg.Meta.Table().Sites().Linked() {
 		return nil
 	}
-	elsewhere, err := r.activeAtOtherSite(ctx, set, t.ID)
-	if elsewhere {
-		_, err = r.There(ctx, api.Request{Shard: s.ID.Shard(), Call: new(api.DropShard), By: api.DeletedBy(t.Owner)})
+	if elsewhere, err := r.activeAtOtherSite(ctx, set, t.ID); !elsewhere {
+		return err
+	}
+	reply, err := r.There(ctx, api.Request{Shard: s.ID.Shard(), Call: new(api.DropShard), By: api.DeletedBy(t.Owner)})
+	if err == nil && search.Elsewhere(reply) {
+		return errNotAtOtherSite
 	}
 	return err
 }

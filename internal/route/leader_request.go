@@ -222,8 +222,8 @@ func (q *leaderRequest) replied(reply *api.Reply) {
 	switch req, shares := q.search.Request(clock.Instant(q.r.cfg.Clock)), sharesElsewhere(reply); {
 	case search.Elsewhere(reply) && search.Crosses(req):
 		q.forwardToOtherSite(nil)
-	case reply.Err != nil && reply.Err.Is(api.ErrQueueNotExist) && search.Crosses(req):
-		q.findMissingShard(req.Shard, reply)
+	case q.r.missingSubscription(req, reply) != nil && search.Crosses(req):
+		q.findMissingShard(req, reply)
 	case len(shares) > 0:
 		q.finishInBackground(func(ctx context.Context) (*api.Reply, error) { return q.r.spreadThere(ctx, req, shares, reply), nil })
 	default:

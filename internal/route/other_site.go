@@ -220,7 +220,11 @@ func (r *Router) cross(ctx context.Context, set api.SetID, c *search.Crossing) (
 		if turn.There {
 			reply, err = r.there(ctx, c.Request(clock.Instant(r.cfg.Clock)), c)
 		} else if err = clock.Sleep(ctx, r.cfg.Clock, turn.Backoff); err == nil {
-			reply, err = r.DoHere(ctx, set, c.Request(clock.Instant(r.cfg.Clock)))
+			req := c.Request(clock.Instant(r.cfg.Clock))
+			reply, err = r.DoHere(ctx, set, req)
+			if err == nil {
+				reply, err = r.correctMissing(ctx, set, req, reply)
+			}
 		}
 		if err != nil && ctx.Err() != nil {
 			r.holdCrossing(c, context.Canceled)

@@ -172,3 +172,36 @@ func TestStandbyServesASubscriptionThatItsMirrorLacks(t *testing.T) {
 		assert.ErrorIs(t, err, api.ErrQueueNotExist, "the active site has dropped the shard")
 	})
 }
+
+func TestStandbyDoesNotAnswerForAnUnmirroredSubscriptionWithoutTheActiveSite(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		owner, active := nodetest.StartSites(t, 1)
+		ctx, a, c := nodetest.Context(t), owner.Node(1), owner.CMQ(1)
+		subscribe := func(name string) {
+			_, err := c.Topic("events").Subscribe(ctx, name, client.Subscription{Protocol: client.ToQueue, Endpoint: "inbox"})
+			require.NoError(t, err)
+		}
+		_, err := c.CreateQueue(ctx, "inbox", client.Settings{})
+		require.NoError(t, err)
+		_, err = c.CreateTopic(ctx, "events", client.TopicSettings{})
+		require.NoError(t, err)
+		subscribe("mirrored")
+		pair := fixture.PartitionablePair{North: owner, South: active, A: a, B: active.Node(1)}
+		pair.AwaitHealthy(t)
+		a.MustSwitch(t, adminapi.SwitchChange{To: "site-2", Only: []adminapi.Subject{{Name: "events", Topic: true}}}, a)
+		a.MustChangeLink(t, adminapi.LinkChange{Do: adminapi.Pause})
+		for _, name := range []string{"soon", "late", "kept"} {
+			subscribe(name)
+		}
+
+		heal := nodetest.Lag(owner.Machines(), link.Metadata, 300*time.Millisecond)
+		assert.NoError(t, a.Router.Unsubscribe(ctx, nodetest.Account, "events", "soon"))
+		heal()
+		nodetest.Lag(owner.Machines(), link.Metadata, time.Hour)
+		assert.ErrorContains(t, a.Router.Unsubscribe(ctx, nodetest.Account, "events", "late"), "site-2 has not confirmed")
+
+		active.Stop(1)
+		_, _, err = a.Router.SubscriptionAttributes(ctx, nodetest.Account, "events", "kept")
+		assert.ErrorIs(t, err, api.ErrSiteDown)
+	})
+}
