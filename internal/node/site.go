@@ -66,7 +66,7 @@ func (n *Node) dialOtherSite(ctx context.Context, network, addr string) (net.Con
 	sites := n.metadataCache.Table().Sites()
 	switch {
 	case n.opt.Link.Advertise == "" && sites.Addrs[n.opt.ID] != "":
-		return nil, errors.New("site.addr was turned off, so this node may be a trial copy; if it is not, set site.addr again")
+		return nil, errors.New("site.addr was turned off, so this node may be a test copy; if it is not, set site.addr again")
 	case n.network.AwaitsRegistration():
 		return nil, errors.New("this node has a new peer address, which its own cluster has not accepted yet")
 	case n.opt.Link.Dial != nil:

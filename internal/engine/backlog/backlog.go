@@ -10,7 +10,8 @@ const (
 	slowAfter, congestedAfter = 500, 500
 	// halfLife is about how long a measurement keeps its full weight.
 	halfLife = 1000
-	// A backlog or a measurement of up to minBytes causes no refusal. The rate of so few bytes reflects latency, not bandwidth.
+	// Exceeds is false unless both the backlog and the measured bytes exceed minBytes. The rate of fewer bytes reflects
+	// latency, not bandwidth.
 	minBytes = 64 << 10
 )
 

@@ -134,7 +134,7 @@ func (p *Pair) ExchangeInfoLoop() {
 }
 
 func (p *Pair) recordLinkAddr(ctx context.Context) error {
-	// A linked node without an address may be a trial copy. The stored address keeps it from dialing the other site.
+	// A linked node without site.addr may be a test copy. The stored address keeps it from dialing the other site.
 	keep := func(s *api.Sites) bool {
 		return s.Addrs[p.node.ID] == p.cfg.Advertise || (p.cfg.Advertise == "" && s.Linked())
 	}
