@@ -128,3 +128,19 @@ func TestRelayKeepsARefusedMessageInFlight(t *testing.T) {
 		require.False(r, bad.visible.After(time.Now()), "it is released at the end")
 	})
 }
+
+func TestMessageThatArrivesBetweenAPollAndTheCountIsMoved(t *testing.T) {
+	withRig(t, func(r *rig) {
+		q, polled := r.fill("q", nil, 0), false
+		r.from.before = func(action string) string {
+			polled = polled || action == "ReceiveMessage"
+			if polled && action == "GetQueueAttributes" {
+				r.from.add(q, "late", nil)
+				r.from.before = nil
+			}
+			return ""
+		}
+		require.Empty(r, r.run()["q"].Error)
+		require.Equal(r, []string{"late"}, r.to.queues["q"].bodies())
+	})
+}
