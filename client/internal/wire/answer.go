@@ -75,11 +75,12 @@ type QueryBody struct {
 
 var errNoSeq = errors.New("a frame has no seqno or cmd field")
 
-// Head returns the seqno and cmd of a frame's body, which determine how the rest is read.
+// Head returns the seqno and cmd of a frame's body, which determine how the rest is read. If a field is repeated,
+// its last value counts, as in Decode.
 func Head(body []byte) (seq int64, cmd Cmd, err error) {
 	var hasSeq, hasCmd bool
 	f := fields{b: body}
-	for !(hasSeq && hasCmd) && f.next() {
+	for f.next() {
 		switch {
 		case f.is(1, kindVarint):
 			seq, hasSeq = int64(f.value), true

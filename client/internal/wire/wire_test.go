@@ -235,6 +235,13 @@ func TestHotPathDoesNotAllocate(t *testing.T) {
 	}))
 }
 
+func TestHeadTakesTheLastValueOfARepeatedField(t *testing.T) {
+	seq, cmd, err := Head(fromHex(t, "0801107a08021013"))
+	require.NoError(t, err)
+	require.EqualValues(t, 2, seq)
+	require.EqualValues(t, 19, cmd)
+}
+
 func FuzzReader(f *testing.F) {
 	raw, _ := stream(f)
 	f.Add(raw[:300])
