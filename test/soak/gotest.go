@@ -120,13 +120,15 @@ func (fuzzAll) run(ctx context.Context, r *runner) error {
 	if len(targets) == 0 {
 		return fmt.Errorf("%s has no fuzz target", r.env["PACKAGES"])
 	}
+	var failures error
 	for _, target := range targets {
 		target.flags = []string{"-fuzztime", r.env["FUZZ_TIME"], "-fuzzminimizetime", "1x"}
-		if err := target.run(ctx, r); err != nil {
-			return err
+		failures = errors.Join(failures, target.run(ctx, r)) // one failure must not hide those of later targets
+		if ctx.Err() != nil {
+			return errors.Join(failures, ctx.Err())
 		}
 	}
-	return nil
+	return failures
 }
 
 // fuzzTargets reads the output of go test -list, in which the names of a package's targets precede the line "ok PACKAGE TIME".
