@@ -105,6 +105,7 @@ func FuzzDecodeQuery(f *testing.F) {
 func FuzzText(f *testing.F) {
 	f.Add(`"a\r\n<\ud83d\ude00]]>"`)
 	f.Add(`"\ud83d\\"`)
+	f.Add(`"\ud83d\ude0x"`)
 	f.Fuzz(func(t *testing.T, literal string) {
 		var sent value
 		if DecodeJSON([]byte(`{"Text":`+literal+`}`), &sent) != nil || !ValidText(sent.Text) {

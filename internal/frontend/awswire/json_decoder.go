@@ -224,9 +224,9 @@ func unescape(text []byte) (r rune, size int) {
 	case !utf16.IsSurrogate(first):
 		return first, 6
 	}
-	second, _ := codeUnit(text[6:])
+	second, ok := codeUnit(text[6:])
 	r = utf16.DecodeRune(first, second)
-	if r == utf8.RuneError {
+	if !ok || r == utf8.RuneError {
 		return 0, 0
 	}
 	return r, 12
