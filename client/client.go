@@ -63,6 +63,7 @@ type Client struct {
 	throttleWait time.Duration
 	onThrottle   func(refusal error)
 	dryRun       bool
+	settingsOnly bool
 }
 
 // Option configures a Client in New.
@@ -152,6 +153,13 @@ func WithRetries(n int) Option {
 // Release 0.2.0 and other services reject every call: see Unsupported.
 func WithDryRun() Option {
 	return func(c *Client) error { c.dryRun = true; return nil }
+}
+
+// WithSettingsOnly makes Queue.Attributes, Topic.Attributes and Topic.Subscription skip counts and delivery status, so
+// that they also work while the nodes with the messages are down. Do not use these fields of the results.
+// Releases before 0.6.0 ignore this option.
+func WithSettingsOnly() Option {
+	return func(c *Client) error { c.settingsOnly = true; return nil }
 }
 
 // WithClock replaces the clock that provides the timestamps of signed requests.

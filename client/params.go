@@ -128,6 +128,9 @@ type wireCompound struct {
 
 // readAttributes executes an action, and decodes its response into the tagged fields of the struct to which out points.
 func (c *Client) readAttributes(ctx context.Context, action string, params []Param, out any) (compound wireCompound, err error) {
+	if c.settingsOnly {
+		params = append(params, Param{"settingsOnly", "true"})
+	}
 	var response json.RawMessage
 	if err := c.call(ctx, action, params, always, &response); err != nil {
 		return compound, err

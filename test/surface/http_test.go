@@ -40,6 +40,7 @@ GetQueueHistory queueName=q points=1
 ListAlarm
 ListEndpoint
 GetQueueAttributes queueName=q arnRegion=eu-west-1
+GetQueueAttributes queueName=q settingsOnly=true
 GetQueueAttributes queueName=tx
 GetQueueAttributes queueName=keyed
 SetQueueAttributes queueName=q
@@ -104,6 +105,7 @@ CreateTopic topicName=new
 ListTopic
 ListTopic withLoad=1
 GetTopicAttributes topicName=tags arnRegion=eu-west-1
+GetTopicAttributes topicName=tags settingsOnly=true
 GetTopicAttributes topicName=empty
 SetTopicAttributes topicName=tags
 DeleteTopic topicName=empty
@@ -121,6 +123,7 @@ Subscribe topicName=tags subscriptionName=new protocol=queue endpoint=q filterPo
 ListSubscriptionByTopic topicName=tags
 ListSubscriptionByTopic topicName=tags withLoad=1
 GetSubscriptionAttributes topicName=tags subscriptionName=full arnRegion=eu-west-1
+GetSubscriptionAttributes topicName=tags subscriptionName=full settingsOnly=true
 GetSubscriptionAttributes topicName=tags subscriptionName=other
 GetSubscriptionAttributes topicName=keys subscriptionName=all
 SetSubscriptionAttributes topicName=tags subscriptionName=full

@@ -69,6 +69,8 @@ type Config struct {
 	Client          *client.Client
 	NewDryRunClient func() (*client.Client, error) // returns a client whose requests the server checks and does not carry out
 	Command         *advice.Command                // the running command, for advice on refused steps
+	// Reader fetches the current definitions. If it is nil, Client does.
+	Reader *client.Client
 	// CheckAddress fails unless a queue URL or ARN is of the client's account. If it is nil, the account is ignored.
 	CheckAddress func(address string) error
 	// Complete calls CompleteAtLevel3. It is nil if no older node can answer.
@@ -106,7 +108,8 @@ func NewPlan(ctx context.Context, want *Set, config Config) (*Plan, error) {
 	if config.Prune {
 		wanted = nil
 	}
-	current, err := Fetch(ctx, config.Client, wanted)
+	reader := cmp.Or(config.Reader, config.Client)
+	current, err := Fetch(ctx, reader, wanted)
 	if err != nil {
 		return nil, err
 	}
@@ -117,12 +120,12 @@ func NewPlan(ctx context.Context, want *Set, config Config) (*Plan, error) {
 				"SNS clients: "+err.Error())
 		}
 	}
-	if err := current.fetchSharedIn(ctx, config.Client, want); err != nil {
+	if err := current.fetchSharedIn(ctx, reader, want); err != nil {
 		return nil, err
 	}
 	p.compare(want, current)
 	if p.dependsOnOthers() {
-		if err := current.fetchRemaining(ctx, config.Client); err != nil {
+		if err := current.fetchRemaining(ctx, reader); err != nil {
 			return nil, err
 		}
 	}

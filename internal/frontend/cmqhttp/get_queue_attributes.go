@@ -20,7 +20,7 @@ func (c *call) getQueueAttributes(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	queue, status, err := c.backend().QueueAttributes(ctx, target)
+	queue, status, err := c.queueAndCounts(ctx, target)
 	if err != nil {
 		return err
 	}
@@ -35,6 +35,22 @@ func (c *call) getQueueAttributes(ctx context.Context) error {
 	rest := c.writeNamed(shownSettings(queue), "maxMsgHeapNum", "pollingWaitSeconds", "visibilityTimeout", "maxMsgSize", "msgRetentionSeconds")
 	c.unix("createTime", queue.Created)
 	c.unix("lastModifyTime", queue.Modified)
+	if status == nil {
+		c.writeSettings(c.writeNamed(rest, "rewindSeconds"))
+	} else {
+		c.countsAndSettings(queue, status, rest)
+	}
+	c.deadLetterPolicy(queue)
+	c.sitePolicy(queue.Attributes.Site)
+	if aws != nil {
+		c.text("url", aws.QueueURL())
+		c.text("arn", aws.QueueARN())
+	}
+	return nil
+}
+
+// countsAndSettings writes the counts and the remaining settings, in the order of the published service.
+func (c *call) countsAndSettings(queue *api.Queue, status *api.ShardStatus, rest api.SettingTable) {
 	c.number("activeMsgNum", status.Active)
 	c.number("inactiveMsgNum", status.Inactive)
 	c.number("delayMsgNum", status.Delayed)
@@ -49,13 +65,6 @@ func (c *call) getQueueAttributes(ctx context.Context) error {
 	}
 	c.flagIfSet("partialCounts", status.Partial)
 	c.discards(status.Discards)
-	c.deadLetterPolicy(queue)
-	c.sitePolicy(queue.Attributes.Site)
-	if aws != nil {
-		c.text("url", aws.QueueURL())
-		c.text("arn", aws.QueueARN())
-	}
-	return nil
 }
 
 // discards writes the numbers of messages that a queue or subscription has discarded, if there are any.

@@ -12,7 +12,7 @@ func (c *call) getSubscriptionAttributes(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s, messages, err := c.backend().SubscriptionAttributes(ctx, subscription)
+	s, messages, err := c.subscriptionAndCount(ctx, subscription)
 	if err != nil {
 		return err
 	}
@@ -26,7 +26,9 @@ func (c *call) getSubscriptionAttributes(ctx context.Context) error {
 	}
 	c.envelope(nil)
 	c.text("topicOwner", subscription.Account())
-	c.number("msgCount", messages)
+	if messages != nil {
+		c.number("msgCount", *messages)
+	}
 	c.text("protocol", string(s.Protocol))
 	c.text("protocal", string(s.Protocol))
 	c.text("endpoint", s.Endpoint)

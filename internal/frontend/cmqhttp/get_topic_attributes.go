@@ -11,7 +11,7 @@ func (c *call) getTopicAttributes(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	topic, messages, err := c.backend().TopicAttributes(ctx, target)
+	topic, messages, err := c.topicAndCount(ctx, target)
 	if err != nil {
 		return err
 	}
@@ -20,7 +20,9 @@ func (c *call) getTopicAttributes(ctx context.Context) error {
 		return err
 	}
 	c.envelope(nil)
-	c.number("msgCount", messages)
+	if messages != nil {
+		c.number("msgCount", *messages)
+	}
 	rest := c.writeNamed(api.TopicTable(new(api.TopicSettings), topic, new(api.Limits)), "maxMsgSize", "msgRetentionSeconds")
 	c.unix("createTime", topic.Created)
 	c.unix("lastModifyTime", topic.Modified)

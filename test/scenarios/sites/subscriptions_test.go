@@ -11,6 +11,7 @@ import (
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/cli/definitions"
 	"github.com/opencmq/cmq/internal/site/link"
 	"github.com/opencmq/cmq/test/nodetest"
 	"github.com/opencmq/cmq/test/scenarios/fixture"
@@ -203,5 +204,49 @@ func TestStandbyDoesNotAnswerForAnUnmirroredSubscriptionWithoutTheActiveSite(t *
 		active.Stop(1)
 		_, _, err = a.Router.SubscriptionAttributes(ctx, nodetest.Account, "events", "kept")
 		assert.ErrorIs(t, err, api.ErrSiteDown)
+	})
+}
+
+func TestDefinitionsCanBeReadWhileTheActiveSiteIsDown(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		active, standby := nodetest.StartSites(t, 1)
+		ctx, c := nodetest.Context(t), standby.CMQ(1)
+		subscribe := func(name string) {
+			_, err := c.Topic("events").Subscribe(ctx, name, client.Subscription{Protocol: client.ToQueue, Endpoint: "inbox"})
+			require.NoError(t, err)
+		}
+		export := func(c *client.Client) map[string]any {
+			all, err := definitions.Fetch(ctx, c, nil)
+			require.NoError(t, err)
+			file, err := all.AsMap()
+			require.NoError(t, err)
+			return file
+		}
+		_, err := c.CreateQueue(ctx, "inbox", client.Settings{})
+		require.NoError(t, err)
+		_, err = c.CreateTopic(ctx, "events", client.TopicSettings{})
+		require.NoError(t, err)
+		subscribe("mirrored")
+		pair := fixture.PartitionablePair{North: active, South: standby, A: active.Node(1), B: standby.Node(1)}
+		pair.AwaitHealthy(t)
+		active.Node(1).MustChangeLink(t, adminapi.LinkChange{Do: adminapi.Pause})
+		subscribe("unmirrored")
+		before := export(c)
+
+		active.Stop(1)
+		assert.Equal(t, before, export(standby.CMQ(1, client.WithSettingsOnly())))
+
+		params := []client.Param{
+			{Name: "queueName", Value: "inbox"}, {Name: "topicName", Value: "events"},
+			{Name: "subscriptionName", Value: "mirrored"}, {Name: "settingsOnly", Value: "true"},
+		}
+		for _, action := range []string{"GetQueueAttributes", "GetTopicAttributes", "GetSubscriptionAttributes"} {
+			var response map[string]any
+			require.NoError(t, c.Call(ctx, action, params, &response))
+			assert.Contains(t, response, "createTime")
+			for field := range response {
+				assert.NotRegexp(t, "(?i)msg(Num|Count|Time)$", field, "%s must not report an unknown count as 0", action)
+			}
+		}
 	})
 }

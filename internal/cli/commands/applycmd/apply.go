@@ -71,7 +71,7 @@ func Apply(a *app.App) *cobra.Command {
 
 // Diff builds cmq diff.
 func Diff(a *app.App) *cobra.Command {
-	var f definitionFlags
+	f := definitionFlags{dryRun: true}
 	cmd := &cobra.Command{
 		Use: "diff -f FILE", Short: "show what cmq apply would do",
 		Long: "Prints one line for each change that cmq apply would make with the same flags, and changes nothing. If there is no difference, it\n" +
@@ -100,8 +100,15 @@ func runWithPlan(a *app.App, cmd *cobra.Command, f *definitionFlags, do func(con
 			if err != nil {
 				return err
 			}
+			reader := c
+			if f.dryRun { // a real run should stop before its first change if a queue's nodes are down
+				if reader, err = a.Client(client.WithSettingsOnly()); err != nil {
+					return err
+				}
+				defer reader.Close()
+			}
 			p, err := definitions.NewPlan(ctx, want, definitions.Config{
-				Prune: f.prune, OverwriteSecrets: f.secrets, Trust: trust, Operators: f.operators, Now: a.Now,
+				Prune: f.prune, OverwriteSecrets: f.secrets, Trust: trust, Operators: f.operators, Now: a.Now, Reader: reader,
 				Client: c, NewDryRunClient: func() (*client.Client, error) { return a.Client(client.WithDryRun()) },
 				Command: a.CommandLine(), Stdout: a.Stdout, Stderr: a.Stderr, JSON: a.Output == "json",
 				Complete: func(some *definitions.Set) error { return complete(ctx, a, some) },

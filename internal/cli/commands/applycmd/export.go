@@ -58,7 +58,7 @@ func Export(a *app.App) *cobra.Command {
 			}
 			return fmt.Errorf("the export may lack tags and AWS attributes, which release 0.3.0 shows only to SQS and SNS clients: %w\n"+
 				"correct that, or export again after the upgrade is finalized", incomplete)
-		})
+		}, client.WithSettingsOnly())
 	}
 	return cmd
 }
