@@ -130,17 +130,19 @@ func TestRelayKeepsARefusedMessageInFlight(t *testing.T) {
 }
 
 func TestMessageThatArrivesBetweenAPollAndTheCountIsMoved(t *testing.T) {
-	withRig(t, func(r *rig) {
-		q, polled := r.fill("q", nil, 0), false
-		r.from.before = func(action string) string {
-			polled = polled || action == "ReceiveMessage"
-			if polled && action == "GetQueueAttributes" {
-				r.from.add(q, "late", nil)
-				r.from.before = nil
+	for _, backlog := range []int{0, 1} {
+		withRig(t, func(r *rig) {
+			q, polledEmpty := r.fill("q", nil, backlog), false
+			r.from.before = func(action string) string {
+				polledEmpty = polledEmpty || action == "ReceiveMessage" && len(q.messages) == 0
+				if polledEmpty && action == "GetQueueAttributes" {
+					r.from.add(q, "late", nil)
+					r.from.before = nil
+				}
+				return ""
 			}
-			return ""
-		}
-		require.Empty(r, r.run()["q"].Error)
-		require.Equal(r, []string{"late"}, r.to.queues["q"].bodies())
-	})
+			require.Empty(r, r.run()["q"].Error)
+			require.Equal(r, []string{"late"}, r.to.queues["q"].bodies()[backlog:])
+		})
+	}
 }

@@ -68,6 +68,7 @@ type queue struct {
 
 	held          map[string]*heldMessage // by id
 	accepted      int64                   // the number of messages that were ever held
+	lastAccepted  int64                   // accepted, when the counters were last read
 	firstFailure  error                   // why the first failed message was not moved
 	stoppedGroups map[string]bool         // the ids of the FIFO groups that have a message that could not be sent
 	lostSources   int64                   // moved dead letters that do not know their source queue in cmq

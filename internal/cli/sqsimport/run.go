@@ -187,13 +187,14 @@ func (p *Plan) count(ctx context.Context, q *queue, maySettle bool) error {
 // observe records the counters. They lag behind in both directions, so a single reading proves nothing. The queue is settled if it has
 // returned no message for the time wait, and either still counts messages, or has counted none for that time.
 func (q *queue) observe(counts Counts, wait time.Duration) {
-	refilled := q.Remaining.Ready == 0 && counts.Ready > 0 // possibly after the last poll, so another must follow
-	q.Remaining = counts
+	// A ready message may have arrived after the last poll. So it must be counted twice, with only empty polls between.
+	pollAgain := counts.Ready > 0 && (q.Remaining.Ready == 0 || q.accepted > q.lastAccepted)
+	q.Remaining, q.lastAccepted = counts, q.accepted
 	pending := counts.Total() > q.Failed
 	if pending {
 		q.lastCounted = time.Now()
 	}
-	q.settled = !refilled && time.Since(q.lastMessage) >= wait && (pending || time.Since(q.lastCounted) >= wait)
+	q.settled = !pollAgain && time.Since(q.lastMessage) >= wait && (pending || time.Since(q.lastCounted) >= wait)
 }
 
 // recount counts a queue while no drainer runs. A queue that has gained ready messages must be drained again.
