@@ -42,10 +42,7 @@ func (e *LostSetError) Unwrap() error { return ErrNoContact }
 
 // LossIn returns the refusal for the lost set at which a request has failed, whatever its earlier steps did, or nil.
 func LossIn(err error) *Error {
-	if step, ok := errors.AsType[*stepError](err); ok {
-		return LossIn(step.last)
-	}
-	if lost, ok := errors.AsType[*LostSetError](err); ok {
+	if lost, ok := errors.AsType[*LostSetError](LastStep(err)); ok {
 		return lost.Refusal
 	}
 	return nil

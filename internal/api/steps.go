@@ -75,6 +75,15 @@ func (e *stepError) Is(target error) bool {
 	return (!stated || endsContext(target)) && errors.Is(e.last, target)
 }
 
+// LastStep returns the error of the last step if err comes from Steps.Failure, and otherwise err. It is for messages
+// only: the effect of that step is not the effect of the request.
+func LastStep(err error) error {
+	if step, ok := errors.AsType[*stepError](err); ok {
+		return LastStep(step.last)
+	}
+	return err
+}
+
 // tracker has the Steps of a request whose steps are spread over several packages, and may be concurrent.
 type tracker struct {
 	mu    sync.Mutex

@@ -13,6 +13,9 @@ var (
 	errBacklog   = api.ErrThrottled.Variant("backlog", api.PhraseOf(flow.ErrBacklog))
 )
 
+// restNeedsOtherSite replaces the text of api.ErrSiteDown, which says that nothing was done.
+var restNeedsOtherSite = api.PhraseOf(api.ErrPartial).Then(api.Phrasef("the rest needs the other site; see: cmq site status"))
+
 // Refusal converts err, which the Backend returned for the action, to the API error for the client. internal is true if the failure
 // was not the client's fault and should be logged.
 //
@@ -27,6 +30,8 @@ func Refusal(action Action, err error) (refusal *api.Error, internal bool) {
 		refusal = actions[action].failure
 		if lost != nil {
 			refusal = refusal.Variant(refusal.Reason, refusal.Then(lost.Phrase))
+		} else if api.EffectOf(err) == api.EffectPartial && errors.Is(api.LastStep(err), api.ErrSiteDown) {
+			refusal = refusal.Variant(refusal.Reason, refusal.Then(restNeedsOtherSite))
 		}
 		return refusal, true
 	}

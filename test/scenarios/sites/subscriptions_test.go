@@ -204,6 +204,9 @@ func TestStandbyDoesNotAnswerForAnUnmirroredSubscriptionWithoutTheActiveSite(t *
 		active.Stop(1)
 		_, _, err = a.Router.SubscriptionAttributes(ctx, nodetest.Account, "events", "kept")
 		assert.ErrorIs(t, err, api.ErrSiteDown)
+
+		_, err = c.Topic("events").Subscribe(ctx, "last", client.Subscription{Protocol: client.ToQueue, Endpoint: "inbox"})
+		assert.ErrorContains(t, err, "only a part of the request was carried out: the rest needs the other site")
 	})
 }
 
