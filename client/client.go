@@ -156,8 +156,8 @@ func WithDryRun() Option {
 }
 
 // WithSettingsOnly makes Queue.Attributes, Topic.Attributes and Topic.Subscription skip counts and delivery status, so
-// that they also work while the nodes with the messages are down. Do not use these fields of the results.
-// Releases before 0.6.0 ignore this option.
+// that they also work while the nodes with the messages are down. The count and status fields are then zero.
+// Servers before 0.6.0 ignore this option.
 func WithSettingsOnly() Option {
 	return func(c *Client) error { c.settingsOnly = true; return nil }
 }

@@ -16,7 +16,8 @@ func (r *Router) activeAtOtherSite(ctx context.Context, set api.SetID, topic api
 	return err == nil && search.Elsewhere(reply), err
 }
 
-// missingSubscription returns the subscription whose shard a linked site's reply reports as missing, or nil.
+// missingSubscription returns the subscription whose shard the local set reports as missing, or nil.
+// Without a linked site, it always returns nil.
 func (r *Router) missingSubscription(req api.Request, reply *api.Reply) *api.Subscription {
 	table := r.cfg.Meta.Table()
 	if reply.Err == nil || !reply.Err.Is(api.ErrQueueNotExist) || !table.Sites().Linked() {
@@ -25,7 +26,8 @@ func (r *Router) missingSubscription(req api.Request, reply *api.Reply) *api.Sub
 	return table.SubscriptionByShard(req.Shard)
 }
 
-// correctMissing returns the set's reply, or api.ErrOtherSite in its place if only a mirror lacks the shard.
+// correctMissing returns the set's reply, or api.ErrOtherSite if a subscription's shard is missing here and its topic
+// is active at the other site.
 func (r *Router) correctMissing(ctx context.Context, set api.SetID, req api.Request, reply *api.Reply) (*api.Reply, error) {
 	s := r.missingSubscription(req, reply)
 	if s == nil {

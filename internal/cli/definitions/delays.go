@@ -19,7 +19,7 @@ func (p *Plan) warnOfSkippedDelays(ctx context.Context, want, current *Set) {
 			changed = append(changed, q.name)
 		}
 	}
-	for _, s := range notice.SubscriptionsInto(ctx, p.config.Client, changed...) {
+	for _, s := range notice.SubscriptionsInto(ctx, p.config.Reader, changed...) {
 		if p.leavesAlone(&s, want) {
 			p.warnings = append(p.warnings, s.SkippedDelay(*want.delayOf(s.Endpoint))...)
 		}
@@ -47,7 +47,7 @@ func (p *Plan) warnOfSkippedDelay(ctx context.Context, t *topicDefinition, d *su
 	}
 	delay := cmp.Or(want.delayOf(s.Endpoint), current.delayOf(s.Endpoint))
 	if delay == nil && current.queues[api.FoldName(s.Endpoint)] != nil { // the file does not have the queue
-		if at, err := p.config.Client.Queue(s.Endpoint).Attributes(ctx); err == nil {
+		if at, err := p.config.Reader.Queue(s.Endpoint).Attributes(ctx); err == nil {
 			delay = &at.Delay
 		}
 	}

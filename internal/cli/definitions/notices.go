@@ -57,7 +57,7 @@ func (p *Plan) warnOfSmallQueues(ctx context.Context, want, current *Set) {
 			}
 			limit = cmp.Or(limit, stored)
 			if limit == 0 && current.queues[api.FoldName(queue)] != nil { // the file does not have the queue
-				if at, err := p.config.Client.Queue(queue).Attributes(ctx); err == nil {
+				if at, err := p.config.Reader.Queue(queue).Attributes(ctx); err == nil {
 					limit = at.MaxMsgSize
 				}
 			}

@@ -69,7 +69,7 @@ type Config struct {
 	Client          *client.Client
 	NewDryRunClient func() (*client.Client, error) // returns a client whose requests the server checks and does not carry out
 	Command         *advice.Command                // the running command, for advice on refused steps
-	// Reader fetches the current definitions. If it is nil, Client does.
+	// Reader fetches settings, and may have client.WithSettingsOnly. The default is Client.
 	Reader *client.Client
 	// CheckAddress fails unless a queue URL or ARN is of the client's account. If it is nil, the account is ignored.
 	CheckAddress func(address string) error
@@ -108,8 +108,8 @@ func NewPlan(ctx context.Context, want *Set, config Config) (*Plan, error) {
 	if config.Prune {
 		wanted = nil
 	}
-	reader := cmp.Or(config.Reader, config.Client)
-	current, err := Fetch(ctx, reader, wanted)
+	config.Reader = cmp.Or(config.Reader, config.Client)
+	current, err := Fetch(ctx, config.Reader, wanted)
 	if err != nil {
 		return nil, err
 	}
@@ -120,12 +120,12 @@ func NewPlan(ctx context.Context, want *Set, config Config) (*Plan, error) {
 				"SNS clients: "+err.Error())
 		}
 	}
-	if err := current.fetchSharedIn(ctx, reader, want); err != nil {
+	if err := current.fetchSharedIn(ctx, config.Reader, want); err != nil {
 		return nil, err
 	}
 	p.compare(want, current)
 	if p.dependsOnOthers() {
-		if err := current.fetchRemaining(ctx, reader); err != nil {
+		if err := current.fetchRemaining(ctx, config.Reader); err != nil {
 			return nil, err
 		}
 	}

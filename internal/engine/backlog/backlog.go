@@ -10,7 +10,7 @@ const (
 	slowAfter, congestedAfter = 500, 500
 	// halfLife is about how long a measurement keeps its full weight.
 	halfLife = 1000
-	// Exceeds is false unless both the backlog and the measured bytes exceed minBytes. The rate of fewer bytes reflects
+	// Exceeds is false unless both the backlog and the measured bytes exceed minBytes. A smaller sample measures
 	// latency, not bandwidth.
 	minBytes = 64 << 10
 )

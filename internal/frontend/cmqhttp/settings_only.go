@@ -9,7 +9,7 @@ import (
 )
 
 // With settingsOnly, which is an extension, the actions that get attributes read only the metadata. They then work
-// while a shard cannot be reached. The functions below return nil for the counts in that case.
+// while a shard cannot be reached. The functions below return nil counts if settingsOnly is set.
 
 func (c *call) settingsOnly() (bool, error) {
 	on, err := c.boolean("settingsOnly")

@@ -49,7 +49,7 @@ func Apply(a *app.App) *cobra.Command {
 			"changed, and nothing is deleted without --prune. If the command is interrupted, run it again to apply the rest.",
 	}
 	f.add(cmd)
-	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "only show what would be done")
+	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "only show what would be done; this also works while queues are unreachable")
 	cmd.Flags().BoolVar(&f.yes, "yes", false, "do not ask for confirmation before deleting")
 	runWithPlan(a, cmd, &f, func(ctx context.Context, p *definitions.Plan) error {
 		if f.dryRun {
@@ -76,7 +76,7 @@ func Diff(a *app.App) *cobra.Command {
 		Use: "diff -f FILE", Short: "show what cmq apply would do",
 		Long: "Prints one line for each change that cmq apply would make with the same flags, and changes nothing. If there is no difference, it\n" +
 			"prints nothing and the exit code is 0; otherwise the exit code is 5. It reports the same problems and warnings as cmq apply. For the\n" +
-			"file format, see: cmq apply --help",
+			"file format, see: cmq apply --help\n\nUnlike cmq apply, it works while queues are unreachable.",
 	}
 	f.add(cmd)
 	runWithPlan(a, cmd, &f, func(_ context.Context, p *definitions.Plan) error {
@@ -100,8 +100,9 @@ func runWithPlan(a *app.App, cmd *cobra.Command, f *definitionFlags, do func(con
 			if err != nil {
 				return err
 			}
+			// A real run also reads counts, so that it fails before its first change if a shard is unreachable.
 			reader := c
-			if f.dryRun { // a real run should stop before its first change if a queue's nodes are down
+			if f.dryRun {
 				if reader, err = a.Client(client.WithSettingsOnly()); err != nil {
 					return err
 				}

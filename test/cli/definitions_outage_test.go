@@ -1,0 +1,63 @@
+//go:build integration
+
+package cli_test
+
+import (
+	"bytes"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/cmqtest"
+	"github.com/opencmq/cmq/internal/cli/exit"
+)
+
+// withoutCounts returns the URL of a proxy that refuses to read counts, as a standby does without its active site.
+func (n memoryNode) withoutCounts() string {
+	node, err := url.Parse(n.Endpoint())
+	require.NoError(n.t, err)
+	proxy := httputil.NewSingleHostReverseProxy(node)
+	proxy.Transport = &http.Transport{DisableKeepAlives: true}
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		form, _ := url.ParseQuery(string(body))
+		if strings.HasPrefix(form.Get("Action"), "Get") && !form.Has("settingsOnly") {
+			io.WriteString(w, `{"code":6000,"message":"(11360)this needs the other site"}`)
+			return
+		}
+		r.Body = io.NopCloser(bytes.NewReader(body))
+		proxy.ServeHTTP(w, r)
+	}))
+	n.t.Cleanup(server.Close)
+	return server.URL
+}
+
+func TestOnlyARealApplyNeedsCounts(t *testing.T) {
+	n := memoryNode{cmqtest.Start(t), t}
+	n.run(strings.Fields("queue create pay --max-size 2K")...)
+	n.run(strings.Fields("topic create news")...)
+	n.run(strings.Fields("subscription create news old --http https://127.0.0.1/hook --agent office")...)
+	standby, before := n.withoutCounts(), n.run("export")
+	require.Equal(t, before, n.run("export", "--endpoint", standby))
+
+	const file = "topics:\n  news:\n    subscriptions:\n      new: {queue: pay}\n"
+	for command, want := range map[string]struct {
+		code int
+		errs string
+	}{
+		"diff":                {exit.Differs, "accepts only 2048"},
+		"apply --dry-run":     {exit.OK, "accepts only 2048"},
+		"apply --prune --yes": {exit.Failure, "needs the other site"},
+	} {
+		code, _, errs := n.try(file, append(strings.Fields(command), "-f", "-", "--endpoint", standby)...)
+		require.Equal(t, want.code, code, "%s: %s", command, errs)
+		require.Contains(t, errs, want.errs, command)
+	}
+	require.Equal(t, before, n.run("export"))
+}
