@@ -28,7 +28,7 @@ func (n memoryNode) withoutCounts() string {
 		body, _ := io.ReadAll(r.Body)
 		form, _ := url.ParseQuery(string(body))
 		if strings.HasPrefix(form.Get("Action"), "Get") && !form.Has("settingsOnly") {
-			io.WriteString(w, `{"code":6000,"message":"(11360)this needs the other site"}`)
+			io.WriteString(w, `{"code":6000,"message":"(11360)this needs the other site; nothing was done, try again"}`)
 			return
 		}
 		r.Body = io.NopCloser(bytes.NewReader(body))
@@ -60,4 +60,22 @@ func TestOnlyARealApplyNeedsCounts(t *testing.T) {
 		require.Contains(t, errs, want.errs, command)
 	}
 	require.Equal(t, before, n.run("export"))
+}
+
+func TestSetSaysThatItHasSavedWhatItCannotShow(t *testing.T) {
+	n := memoryNode{cmqtest.Start(t), t}
+	n.run(strings.Fields("queue create pay")...)
+	n.run(strings.Fields("topic create news")...)
+	n.run(strings.Fields("subscription create news s --queue pay")...)
+	standby := n.withoutCounts()
+	for _, command := range []string{
+		"queue set pay --max-size 4K", "topic set news --max-size 4K", "subscription set news s --tag red",
+	} {
+		before := n.run("export")
+		code, _, errs := n.try("", append(strings.Fields(command), "--endpoint", standby)...)
+		require.Equal(t, exit.Failure, code, "a script may need the output")
+		require.Contains(t, errs, "the change is saved", command)
+		require.NotContains(t, errs, "nothing was done", command)
+		require.NotEqual(t, before, n.run("export"), command)
+	}
 }

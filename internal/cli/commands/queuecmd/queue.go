@@ -90,10 +90,19 @@ func queueSet(a *app.App) *cobra.Command {
 				warnAboutSkippedDelay(ctx, a, c, args[0], &settings)
 				warnAboutLowRate(ctx, a, q, &settings)
 			}
-			return showAttributes(ctx, a, q, client.AWSAddress{})
+			return afterSaving(showAttributes(ctx, a, q, client.AWSAddress{}))
 		})
 	}
 	return cmd
+}
+
+// afterSaving rewords a failure to show the result of a change. Its own text may say that nothing was done.
+func afterSaving(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("the change is saved, but its result cannot be shown: %w",
+		advice.Error{Err: err, Problem: "reading it failed", Advice: "use the show command to see the result or the cause"})
 }
 
 // warnAboutLowRate warns if the given settings have limited the queue to a low rate.

@@ -106,7 +106,7 @@ func subscriptionSet(a *app.App) *cobra.Command {
 			if filters || timing || s.NotifyContentFormat != "" {
 				warnAboutSubscription(ctx, a, c, args[0], args[1], &s)
 			}
-			return showSubscription(ctx, a, t, args[1], client.AWSAddress{})
+			return afterSaving(showSubscription(ctx, a, t, args[1], client.AWSAddress{}))
 		})
 	}
 	return cmd

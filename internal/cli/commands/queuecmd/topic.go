@@ -104,7 +104,7 @@ func topicSet(a *app.App) *cobra.Command {
 			if settings.MaxMsgSize > 0 {
 				warnAboutSmallQueues(ctx, a, c, t, settings.MaxMsgSize)
 			}
-			return showTopic(ctx, a, t, client.AWSAddress{})
+			return afterSaving(showTopic(ctx, a, t, client.AWSAddress{}))
 		})
 	}
 	return cmd
