@@ -303,7 +303,10 @@ func (l *Ledger) Lost() (ids []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for key, m := range l.byKey {
-		if m.id != "" && !m.tried && len(ids) < maxWrong {
+		if len(ids) == maxWrong {
+			break // a drain calls Lost repeatedly, and its consumers wait for the lock
+		}
+		if m.id != "" && !m.tried {
 			ids = append(ids, fmt.Sprintf("%s (key %s, seen %v)", m.id, key, m.seen))
 		}
 	}
