@@ -90,3 +90,12 @@ func TestDevLinksTheProgram(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, "the user's file", string(kept))
 }
+
+// The nodes of cmq dev start concurrently, with one list of addresses.
+func TestNodesDoesNotWriteToTheSharedAddresses(t *testing.T) {
+	shared := make([]NodeAddrs, 2)
+	o := NodeOptions{Cluster: shared[:1]}
+	o.Config.Node.ID, o.Config.Cluster.Nodes = 1, []config.Peer{{ID: 1}}
+	require.Len(t, o.Nodes(), 1)
+	require.Zero(t, shared[1])
+}

@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"os/signal"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -288,7 +289,7 @@ func (o *NodeOptions) Nodes() []api.Node {
 	own := o.Listeners.Ports(&o.Config)
 	for _, p := range o.Config.Cluster.Nodes {
 		known := NodeAddrs{Node: p.ID, Peer: p.Addr}
-		for _, other := range append(o.Cluster, own) {
+		for _, other := range append(slices.Clip(o.Cluster), own) { // the nodes of cmq dev share o.Cluster
 			if other.Node == p.ID {
 				known = other
 			}
