@@ -156,6 +156,9 @@ func (a *app) bulk() {
 	a.changePlacement(adminapi.PlacementChange{Subject: adminapi.Subject{Name: queue}, Do: "merge"})
 	err := b.take(a.context(), a.queue(queue), collected)
 	a.expect(err == nil || a.apps.disturbed.Load(), "a batch is deleted", err)
+	if err != nil {
+		a.exempt("the deletion of a batch may fail after a fault")
+	}
 	a.drain(queue, b)
 }
 

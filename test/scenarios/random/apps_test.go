@@ -168,6 +168,9 @@ func (a *app) eventually(rule string, limit time.Duration, attempt func() error)
 	for began := a.now(); ; <-time.After(20*time.Millisecond + (a.now()-began)/10) {
 		err := attempt()
 		if err == nil {
+			if a.apps.disturbed.Load() && a.now() > began+limit {
+				a.exempt("an application may be served late after a fault")
+			}
 			a.log("    %s %s: %s", a.prefix, a.kind, rule)
 			return
 		}

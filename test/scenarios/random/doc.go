@@ -34,7 +34,8 @@
 //   - Convergence: after healing, every queue and subscription behaves as its listed settings say, and the files of
 //     every counted replica have every message.
 //   - Applications: the step "use" starts a program with queues and topics of its own (apps_test.go). Its messages must
-//     reach their waiting consumers and subscribers within deliveryLimit, without further requests.
+//     reach their waiting consumers and subscribers within deliveryLimit, without further requests. After a fault,
+//     they have convergenceLimit from the healing.
 //   - Availability: a queue whose majority is connected serves within availabilityLimit.
 //   - Revocation: no node accepts a deleted key, or the temporary key of a blocked subject or a narrowed rule.
 //   - Fencing: the old site of a forced failover accepts no message when it starts without the link.
@@ -48,4 +49,5 @@
 //
 // TestSeeds prints how often each exemption has applied. A batch of minBatch runs or more fails if over a tenth of its
 // acknowledged messages, including those of applications, were exempt from the rule against loss, even if they arrived.
+// A message whose delete has an unknown outcome counts only if it is missing.
 package random
