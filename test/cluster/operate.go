@@ -14,7 +14,11 @@ import (
 
 // Try runs an operator's command against the first node, and returns its JSON output. The error includes all output of the command.
 func (c *Cluster) Try(ctx context.Context, args ...string) ([]byte, error) {
-	n := c.Nodes[0]
+	return c.TryAt(ctx, c.Nodes[0], args...)
+}
+
+// TryAt is like Try, but uses the given node.
+func (c *Cluster) TryAt(ctx context.Context, n *Node, args ...string) ([]byte, error) {
 	cmd := exec.CommandContext(ctx, n.Binary, slices.Concat(args, []string{"-o", "json", "--admin", n.Admin, "--secret-file", c.secret})...)
 	var said bytes.Buffer
 	cmd.Stderr = &said

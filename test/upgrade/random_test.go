@@ -41,25 +41,39 @@ func TestRandomScriptsInMixedCluster(t *testing.T) {
 	}
 }
 
+const loadQueue = "jobs"
+
 // mixedRun is one execution of a script.
 type mixedRun struct {
 	*cluster.Cluster
 	t         *testing.T
 	this      string
 	suspended map[*cluster.Node]bool
+	keys      map[string]createdKey // by their names in the script
+	revoked   map[string]bool
+	moves     int
 }
 
 func runMixed(t *testing.T, lines []string, released, this string) {
-	const queue = "jobs"
 	size, err := strconv.Atoi(strings.TrimPrefix(lines[0], "cluster "))
 	require.NoError(t, err)
 	c := cluster.Start(t, cluster.Options{Binary: released, Nodes: size, Secret: true})
-	r, ledger := &mixedRun{c, t, this, map[*cluster.Node]bool{}}, cluster.NewLedger()
-	c.CreateQueueWith(t.Context(), queue, client.Settings{VisibilityTimeout: new(2 * time.Second)})
+	r := &mixedRun{
+		Cluster: c, t: t, this: this,
+		suspended: map[*cluster.Node]bool{}, keys: map[string]createdKey{}, revoked: map[string]bool{},
+	}
+	ledger := cluster.NewLedger()
+	c.CreateQueue(t.Context(), keyQueue)
+	c.CreateQueueWith(t.Context(), loadQueue, client.Settings{VisibilityTimeout: new(2 * time.Second)})
 	options := cluster.LoadOptions{Senders: 2, Receivers: 2, Every: 20 * time.Millisecond, Leave: 5}
-	load := c.Load(t.Context(), queue, ledger, options)
+	load := c.Load(t.Context(), loadQueue, ledger, options)
 	for pair := range slices.Chunk(c.Nodes, 2) {
 		r.upgrade(pair[0])
+	}
+	for _, line := range lines[1:] {
+		if words := strings.Fields(line); slices.Contains(revocations, words[0]) {
+			r.createKey(words[1])
+		}
 	}
 	for _, line := range lines[1:] {
 		r.execute(strings.Fields(line))
@@ -68,19 +82,26 @@ func runMixed(t *testing.T, lines []string, released, this string) {
 	confirmed := func() int { return ledger.Totals().Confirmed }
 	require.NoError(t, cluster.Reach(confirmed()+20, confirmed))
 	load.Stop()
-	require.NoError(t, c.Drain(t.Context(), queue, ledger, time.Minute))
+	require.NoError(t, c.Drain(t.Context(), loadQueue, ledger, time.Minute))
 	require.Empty(t, ledger.Wrong())
 	t.Logf("%+v", ledger.Totals())
 }
 
-// execute ignores the steps that signals cannot imitate. A broken link or a hung disk becomes a stopped process.
+// execute ignores the steps that are not listed here. A broken link or a hung disk becomes a stopped process.
 func (r *mixedRun) execute(words []string) {
 	switch words[0] {
 	case "wait":
 		d, err := time.ParseDuration(words[1])
 		require.NoError(r.t, err)
 		cluster.Elapse(d)
-	case "check-available", "check-revoked":
+	case "relocate":
+		r.relocate(words[3])
+	case "revoke", "block", "narrow-rule":
+		r.each(words[2], func(n *cluster.Node) { r.revoke(words[1], n) })
+	case "check-revoked":
+		r.checkRevoked(words[1])
+		fallthrough
+	case "check-available":
 		cluster.Elapse(4 * time.Second) // longer than an election and a lease
 	case "crash":
 		r.each(words[1], r.crash)

@@ -1,0 +1,89 @@
+//go:build soak && unix
+
+package upgrade
+
+import (
+	"context"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/test/cluster"
+)
+
+// keyQueue gets the messages that try a key.
+const keyQueue = "keys"
+
+// createdKey is the output of cmq key create.
+type createdKey struct{ SecretID, SecretKey string }
+
+// revocations are the steps that end a key's access. Here, they all delete a permanent key.
+var revocations = []string{"revoke", "block", "narrow-rule"}
+
+// attempt runs an operator's command at a node. As in the random test, the cluster may refuse it.
+func (r *mixedRun) attempt(n *cluster.Node, args ...string) bool {
+	ctx, cancel := context.WithTimeout(r.t.Context(), 10*time.Second)
+	defer cancel()
+	_, err := r.TryAt(ctx, n, args...)
+	r.t.Logf("cmq %s at node %d: error %v", args, n.ID, err)
+	return err == nil
+}
+
+// relocate starts to move, split or merge the queue of the load. It does not cancel.
+func (r *mixedRun) relocate(do string) {
+	args := []string{"queue", do, loadQueue, "--no-wait"}
+	switch do {
+	case "move":
+		r.moves++
+		args = append(args, "--to", strconv.Itoa(1+r.moves%3))
+	case "cancel":
+		return
+	}
+	for _, n := range r.Nodes {
+		if n.Pid() != 0 && !r.suspended[n] {
+			r.attempt(n, args...)
+			return
+		}
+	}
+}
+
+// createKey creates a key, and waits until every node accepts it.
+func (r *mixedRun) createKey(name string) {
+	r.keys[name] = cluster.Ask[createdKey](r.Cluster, "key", "create")[0]
+	for _, n := range r.Nodes {
+		require.NoError(r.t, cluster.Eventually(time.Minute, func() error { return r.sendWithKey(name, n) }))
+	}
+}
+
+func (r *mixedRun) revoke(name string, n *cluster.Node) {
+	if r.attempt(n, "key", "delete", r.keys[name].SecretID, "--yes") {
+		r.revoked[name] = true
+	}
+}
+
+// checkRevoked tries a deleted key at all nodes at once, so that a resumed process has no time to catch up.
+func (r *mixedRun) checkRevoked(name string) {
+	if !r.revoked[name] {
+		return
+	}
+	var sends sync.WaitGroup
+	for _, n := range r.Nodes {
+		sends.Go(func() { assert.Error(r.t, r.sendWithKey(name, n), "node %d accepts the deleted key %s", n.ID, name) })
+	}
+	sends.Wait()
+}
+
+func (r *mixedRun) sendWithKey(name string, n *cluster.Node) error {
+	key := r.keys[name]
+	c, err := client.New("http://"+n.HTTP, key.SecretID, key.SecretKey, client.WithRetries(0), client.WithTimeout(4*time.Second))
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	_, err = c.Queue(keyQueue).Send(r.t.Context(), name)
+	return err
+}
