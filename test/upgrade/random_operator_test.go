@@ -25,7 +25,7 @@ type createdKey struct{ SecretID, SecretKey string }
 var revocations = []string{"revoke", "block", "narrow-rule"}
 
 // attempt runs an operator's command at a node. As in the random test, the cluster may refuse it.
-func (r *mixedRun) attempt(n *cluster.Node, args ...string) bool {
+func (r *mixedSite) attempt(n *cluster.Node, args ...string) bool {
 	ctx, cancel := context.WithTimeout(r.t.Context(), 10*time.Second)
 	defer cancel()
 	_, err := r.TryAt(ctx, n, args...)
@@ -34,7 +34,7 @@ func (r *mixedRun) attempt(n *cluster.Node, args ...string) bool {
 }
 
 // relocate starts to move, split or merge the queue of the load. It does not cancel.
-func (r *mixedRun) relocate(do string) {
+func (r *mixedSite) relocate(do string) {
 	args := []string{"queue", do, loadQueue, "--no-wait"}
 	switch do {
 	case "move":
@@ -43,6 +43,10 @@ func (r *mixedRun) relocate(do string) {
 	case "cancel":
 		return
 	}
+	r.attemptAtAnyNode(args...)
+}
+
+func (r *mixedSite) attemptAtAnyNode(args ...string) {
 	for _, n := range r.Nodes {
 		if n.Pid() != 0 && !r.suspended[n] {
 			r.attempt(n, args...)
@@ -52,21 +56,24 @@ func (r *mixedRun) relocate(do string) {
 }
 
 // createKey creates a key, and waits until every node accepts it.
-func (r *mixedRun) createKey(name string) {
-	r.keys[name] = cluster.Ask[createdKey](r.Cluster, "key", "create")[0]
-	for _, n := range r.Nodes {
-		require.NoError(r.t, cluster.Eventually(time.Minute, func() error { return r.sendWithKey(name, n) }))
+func (sites mixedRun) createKey(name string) {
+	key := cluster.Ask[createdKey](sites[0].Cluster, "key", "create")[0]
+	for _, s := range sites {
+		s.keys[name] = key
+		for _, n := range s.Nodes {
+			require.NoError(s.t, cluster.Eventually(time.Minute, func() error { return s.sendWithKey(name, n) }))
+		}
 	}
 }
 
-func (r *mixedRun) revoke(name string, n *cluster.Node) {
+func (r *mixedSite) revoke(name string, n *cluster.Node) {
 	if r.attempt(n, "key", "delete", r.keys[name].SecretID, "--yes") {
 		r.revoked[name] = true
 	}
 }
 
 // checkRevoked tries a deleted key at all nodes at once, so that a resumed process has no time to catch up.
-func (r *mixedRun) checkRevoked(name string) {
+func (r *mixedSite) checkRevoked(name string) {
 	if !r.revoked[name] {
 		return
 	}
@@ -77,7 +84,7 @@ func (r *mixedRun) checkRevoked(name string) {
 	sends.Wait()
 }
 
-func (r *mixedRun) sendWithKey(name string, n *cluster.Node) error {
+func (r *mixedSite) sendWithKey(name string, n *cluster.Node) error {
 	key := r.keys[name]
 	c, err := client.New("http://"+n.HTTP, key.SecretID, key.SecretKey, client.WithRetries(0), client.WithTimeout(4*time.Second))
 	if err != nil {
