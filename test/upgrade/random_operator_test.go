@@ -4,6 +4,8 @@ package upgrade
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"strconv"
 	"sync"
 	"time"
@@ -82,6 +84,28 @@ func (r *mixedSite) checkRevoked(name string) {
 		sends.Go(func() { assert.Error(r.t, r.sendWithKey(name, n), "node %d accepts the deleted key %s", n.ID, name) })
 	}
 	sends.Wait()
+}
+
+// requireKeysRefused waits until every node of every site refuses the deleted keys. A timeout is not a refusal.
+func (sites mixedRun) requireKeysRefused() {
+	for _, deleter := range sites {
+		for name := range deleter.revoked {
+			for _, s := range sites {
+				s.each(s.name, func(n *cluster.Node) { s.requireRefused(name, n) })
+			}
+		}
+	}
+}
+
+func (r *mixedSite) requireRefused(name string, n *cluster.Node) {
+	const authenticationFailed = 4100
+	require.NoError(r.t, cluster.Eventually(time.Minute, func() error {
+		err := r.sendWithKey(name, n)
+		if refusal, ok := errors.AsType[*client.Error](err); ok && refusal.Code == authenticationFailed {
+			return nil
+		}
+		return fmt.Errorf("node %s%d does not refuse the deleted key %s: error %v", r.name, n.ID, name, err)
+	}))
 }
 
 func (r *mixedSite) sendWithKey(name string, n *cluster.Node) error {

@@ -21,7 +21,8 @@ import (
 )
 
 // TestRandomScriptsInMixedCluster runs the scripts of test/scenarios/random on real processes.
-// Every second node runs the last release, until the step "finalize". A steady load replaces the clients' steps.
+// Every second node runs the last release, until the step "finalize"; two sites stay mixed.
+// A steady load replaces the clients' steps.
 // CMQ_MIXED_SEEDS is the number of seeds, and CMQ_MIXED_OLD is an argument for chooseProgram.
 func TestRandomScriptsInMixedCluster(t *testing.T) {
 	released, this := chooseProgram(t, cmp.Or(os.Getenv("CMQ_MIXED_OLD"), "last")), chooseProgram(t, "present")
@@ -86,7 +87,7 @@ func runMixed(t *testing.T, lines []string, released, this string) {
 	load := c.Load(t.Context(), loadQueue, ledger, options)
 	for _, s := range sites {
 		for pair := range slices.Chunk(s.Nodes, 2) {
-			if len(sites) == 1 || len(s.Nodes) > 1 || s == c { // of two single nodes, one keeps the release
+			if len(s.Nodes) > 1 || s == c { // if each site has one node, site b stays on the last release
 				s.upgrade(pair[0])
 			}
 		}
@@ -101,6 +102,14 @@ func runMixed(t *testing.T, lines []string, released, this string) {
 		sites.execute(t, strings.Fields(line))
 	}
 	sites.heal()
+	sites.requireKeysRefused()
+	if len(sites) > 1 { // site b must be able to serve the messages, even if the script's switchovers were refused
+		c = sites[1]
+		require.NoError(t, cluster.Eventually(time.Minute, func() error {
+			_, err := c.Try(t.Context(), "site", "switch", "--to", "site-2")
+			return err
+		}))
+	}
 	confirmed := func() int { return ledger.Totals().Confirmed }
 	require.NoError(t, cluster.Reach(confirmed()+20, confirmed))
 	load.Stop()

@@ -49,5 +49,5 @@
 //
 // TestSeeds prints how often each exemption has applied. A batch of minBatch runs or more fails if over a tenth of its
 // acknowledged messages, including those of applications, were exempt from the rule against loss, even if they arrived.
-// A message whose delete has an unknown outcome counts only if it is missing.
+// Exception: if a delete has an unknown outcome, its message counts as exempt only if it is missing.
 package random

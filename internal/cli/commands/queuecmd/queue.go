@@ -96,7 +96,7 @@ func queueSet(a *app.App) *cobra.Command {
 	return cmd
 }
 
-// afterSaving rewords a failure to show the result of a change. Its own text may say that nothing was done.
+// afterSaving rewords a failure to show the result of a change. The read's error may say that nothing was done.
 func afterSaving(err error) error {
 	if err == nil {
 		return nil
