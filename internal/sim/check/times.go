@@ -125,6 +125,8 @@ func (c *checker) checkCounters() {
 			}
 			if n.Inactive != c.waitingDeadLetters(q, op) || n.Delayed != 0 {
 				c.violation("I11", "%s: all locks and delays are over, but status %d shows %d locked and %d delayed", q.name, op.ID, n.Inactive, n.Delayed)
+			} else {
+				c.exempt(n.Inactive > 0, "inactive messages may be dead letters that wait for their group")
 			}
 			if q.drainEnd > 0 && !c.explainsDrain(q, n.Active+c.awaitedDeadLetters(q)+c.movedAfterRewinds(q)) {
 				c.violation("I14", "%s: status %d shows %d active messages, the drain found %d", q.name, op.ID, n.Active, q.drained)
