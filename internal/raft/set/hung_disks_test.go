@@ -19,7 +19,7 @@ func TestLeaderWhoseFirstEntryHangsHandsOver(t *testing.T) {
 		}
 		return time.Millisecond
 	}}
-	require.True(t, old.r.TransferTo(2))
+	require.True(t, old.r.TransferTo(c.clock(), 2))
 	c.tick(20)
 	require.EqualValues(t, 2, old.r.leader)
 	require.False(t, next.m.leading)

@@ -62,10 +62,13 @@ func (r *Replica) handOver(now Now, may func(id uint64) bool) bool {
 	}
 	var best *transferCandidate
 	for id, p := range r.rn.Status().Progress {
-		if id == uint64(r.id) || !may(id) || !p.RecentActive || p.IsLearner || !r.disks.fastEnough(r, now, api.NodeID(id)) {
+		node := api.NodeID(id)
+		if node == r.id || !may(id) || !r.answers(now, node) || p.IsLearner || !r.disks.fastEnough(r, now, node) {
 			continue
 		}
-		if h := (&transferCandidate{id, p.Match, r.caughtUp(p.Match), r.disks.peers[api.NodeID(id)].space}); best == nil || h.before(best) {
+		peer := r.disks.peers[node]
+		h := &transferCandidate{id, p.Match, r.caughtUp(p.Match), peer.space, peer.activeUntil}
+		if best == nil || h.before(best) {
 			best = h
 		}
 	}
@@ -75,11 +78,26 @@ func (r *Replica) handOver(now Now, may func(id uint64) bool) bool {
 	return best != nil
 }
 
+// answers reports whether a follower has answered a heartbeat or an append request within the election timeout. Raft's
+// RecentActive would not do: after each quorum check, it is false for all followers until their next answer.
+func (r *Replica) answers(now Now, node api.NodeID) bool {
+	return now.Mono < r.disks.peers[node].activeUntil
+}
+
+// setActiveUntil sets the time at which answers becomes false for a known peer.
+func (d *disks) setActiveUntil(node api.NodeID, until time.Duration) {
+	if p, ok := d.peers[node]; ok {
+		p.activeUntil = until
+		d.peers[node] = p
+	}
+}
+
 // transferCandidate is a follower that could become the next leader.
 type transferCandidate struct {
-	id, match uint64
-	caughtUp  bool
-	space     Space
+	id, match   uint64
+	caughtUp    bool
+	space       Space
+	activeUntil time.Duration
 }
 
 // before reports whether h is a better candidate than o. Among caught-up followers, the one with more disk space wins, because it
@@ -92,6 +110,8 @@ func (h *transferCandidate) before(o *transferCandidate) bool {
 		return h.space < o.space
 	case h.match != o.match:
 		return h.match > o.match
+	case h.activeUntil != o.activeUntil:
+		return h.activeUntil > o.activeUntil
 	}
 	return h.id < o.id
 }
@@ -107,6 +127,7 @@ func (r *Replica) PeerDown(now Now, id api.NodeID) {
 		return
 	}
 	r.rn.ReportUnreachable(uint64(id))
+	r.disks.setActiveUntil(id, 0)
 	if r.leader != id || id == 0 {
 		return
 	}
@@ -322,12 +343,12 @@ func (r *Replica) propose(now Now) {
 
 // TransferTo transfers leadership to the given node if that node is active, has caught up, and has at least as much disk space as
 // this one. It reports whether it started the transfer.
-func (r *Replica) TransferTo(node api.NodeID) bool {
+func (r *Replica) TransferTo(now Now, node api.NodeID) bool {
 	if !r.leading || r.disks.peers[node].space > r.space() {
 		return false
 	}
 	p, ok := r.rn.Status().Progress[uint64(node)]
-	if !ok || !p.RecentActive || p.IsLearner || !r.caughtUp(p.Match) {
+	if !ok || !r.answers(now, node) || p.IsLearner || !r.caughtUp(p.Match) {
 		return false
 	}
 	r.rn.TransferLeader(uint64(node))

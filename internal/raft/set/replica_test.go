@@ -633,7 +633,7 @@ func TestTransfer(t *testing.T) {
 
 	other := c.leader()
 	c.tick(2)
-	require.True(t, other.r.TransferTo(3))
+	require.True(t, other.r.TransferTo(c.clock(), 3))
 	c.work()
 	require.Equal(t, api.NodeID(3), c.leader().id)
 }
@@ -783,7 +783,7 @@ func TestElectedLeaderSendsItsTimeBeforeItServes(t *testing.T) {
 		}
 		return false
 	}
-	require.True(t, c.members[1].r.TransferTo(2))
+	require.True(t, c.members[1].r.TransferTo(c.clock(), 2))
 	c.tick(2)
 	require.False(t, c.members[2].m.leading)
 	require.NotZero(t, withTime)

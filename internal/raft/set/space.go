@@ -33,11 +33,12 @@ type disks struct {
 
 // peerDisk is a peer's latest report about its disk.
 type peerDisk struct {
-	at         time.Duration
-	raftSeenAt time.Duration // time of the peer's latest Raft message; 0 if none
-	space      Space
-	memory     Pressure
-	sync       time.Duration
+	at          time.Duration
+	raftSeenAt  time.Duration // time of the peer's latest Raft message; 0 if none
+	activeUntil time.Duration // see Replica.answers
+	space       Space
+	memory      Pressure
+	sync        time.Duration
 }
 
 // present reports whether the peer has recently sent a Raft message.
@@ -59,8 +60,8 @@ func (d *disks) recordPeer(from api.NodeID, m *Message, now Now) {
 	if d.peers == nil {
 		d.peers = make(map[api.NodeID]peerDisk)
 	}
-	p := peerDisk{at: now.Mono, raftSeenAt: d.peers[from].raftSeenAt, space: m.Space, sync: time.Duration(m.Sync) * time.Microsecond}
-	p.memory = m.Memory
+	p := d.peers[from]
+	p.at, p.space, p.memory, p.sync = now.Mono, m.Space, m.Memory, time.Duration(m.Sync)*time.Microsecond
 	if m.Raft != nil {
 		p.raftSeenAt = now.Mono
 	}
@@ -157,7 +158,7 @@ func (d *disks) transferIfFull(r *Replica, now Now) {
 		return
 	}
 	for _, id := range r.conf.GetVoters() {
-		if p := d.peers[api.NodeID(id)]; p.present(now) && p.space < r.space() && r.TransferTo(api.NodeID(id)) {
+		if p := d.peers[api.NodeID(id)]; p.present(now) && p.space < r.space() && r.TransferTo(now, api.NodeID(id)) {
 			d.transferTriedAt = now.Mono
 			r.log.Info("this node's disk is full; transferring leadership to a node with more free space", "to", id)
 			return

@@ -114,10 +114,10 @@ func TestFullLeaderHandsOver(t *testing.T) {
 	c.tick(4)
 	require.Equal(t, c.members[2], c.leader())
 	require.Equal(t, SpaceOK, c.leader().m.space)
-	require.False(t, c.leader().r.TransferTo(1))
+	require.False(t, c.leader().r.TransferTo(c.clock(), 1))
 	l.r.SetSpace(SpaceOK)
 	c.tick(4)
-	require.True(t, c.leader().r.TransferTo(1))
+	require.True(t, c.leader().r.TransferTo(c.clock(), 1))
 }
 
 // A full leader that reaches only one peer transfers leadership to it, because that peer may reach both others.
@@ -174,7 +174,7 @@ func TestNewLeaderLearnsTheLevelAgain(t *testing.T) {
 		m.r.SetSpace(SpaceSoft)
 	}
 	c.tick(4)
-	require.True(t, l.r.TransferTo(2))
+	require.True(t, l.r.TransferTo(c.clock(), 2))
 	c.tick(4)
 	require.Equal(t, c.members[2], c.leader())
 	require.Equal(t, SpaceSoft, c.leader().m.space)
@@ -188,14 +188,14 @@ func TestReelectedLeaderLearnsOfFreedSpace(t *testing.T) {
 	}
 	c.tick(4)
 	require.Equal(t, SpaceHard, l.m.space)
-	require.True(t, l.r.TransferTo(2))
+	require.True(t, l.r.TransferTo(c.clock(), 2))
 	c.tick(4)
 	require.Equal(t, c.members[2], c.leader())
 	for _, m := range c.members {
 		m.r.SetSpace(SpaceOK)
 	}
 	c.tick(4)
-	require.True(t, c.leader().r.TransferTo(1))
+	require.True(t, c.leader().r.TransferTo(c.clock(), 1))
 	c.tick(4)
 	require.Equal(t, l, c.leader())
 	require.Equal(t, SpaceOK, l.m.space)

@@ -2,6 +2,7 @@ package set
 
 import (
 	"errors"
+	"time"
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
@@ -18,6 +19,9 @@ func (r *Replica) Step(now Now, from api.NodeID, m Message) {
 	}
 	r.receiveTime(now, from, &m)
 	r.disks.recordPeer(from, &m, now)
+	if t := m.Raft.GetType(); t == raftpb.MsgHeartbeatResp || t == raftpb.MsgAppResp {
+		r.disks.setActiveUntil(from, now.Mono+time.Duration(r.cfg.ElectionTicks)*TickInterval)
+	}
 	r.fetcher.MarkAlive(from)
 	switch {
 	case m.Request != nil:

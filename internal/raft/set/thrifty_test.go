@@ -137,7 +137,7 @@ func TestHeldEntriesSurviveTheLeader(t *testing.T) {
 func TestLeadershipMovesToAFollowerWithHeldEntries(t *testing.T) {
 	c := newLoadedSet(t, 1, 2, 3)
 	c.loadUntilHeld(8)
-	require.True(t, c.leader.r.TransferTo(3))
+	require.True(t, c.leader.r.TransferTo(c.clock(), 3))
 	c.work()
 	require.True(t, c.members[3].r.Leading())
 }

@@ -199,7 +199,7 @@ func TestRebootstrappedSetDoesNotReplaceOldData(t *testing.T) {
 	c := newThreeNodeSet(t)
 	l := c.elect(1)
 	c.tick(2)
-	require.True(t, l.r.TransferTo(2))
+	require.True(t, l.r.TransferTo(c.clock(), 2))
 	c.work()
 	c.fillUp(c.leader(), 10)
 	c.tick(2)

@@ -78,7 +78,7 @@ func TestMetadataDoesNotWaitForACopy(t *testing.T) {
 				<-time.After(15 * time.Second)
 				metadata := b.Node(b.Node(1).Sets.Get(0).Host.Leader()).Sets.Get(0)
 				source := b.Node(1).Sets.Get(b.set()).Host.Leader()
-				metadata.Host.Exec(func(set.Now) { metadata.Raft.TransferTo(source) }) // both sets use one connection
+				metadata.Host.Exec(func(now set.Now) { metadata.Raft.TransferTo(now, source) }) // both sets use one connection
 				for i := range 5 {
 					<-time.After(3 * time.Second)
 					name := fmt.Sprint("queue", i)
