@@ -103,3 +103,19 @@ func TestSmallFrameBehindALargeOneDoesNotEnlargeTheWindow(t *testing.T) {
 		require.InEpsilon(t, rate/2*maxSocketWait.Seconds(), w.estimate(), 0.01, "an overdue mark counts, and idle time does not")
 	})
 }
+
+func TestRetransmittedMarksDoNotEnlargeTheWindow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const rate, frame, retransmission = 100_000, 60_000, 400 * time.Millisecond
+		w := &bulkWindow{size: initialWindow}
+		for _, delay := range []time.Duration{0, retransmission, retransmission, 0} {
+			probed, _ := w.add(frame)
+			require.True(t, probed)
+			<-time.After(delay)
+			w.markReturned(new(saturation))
+			<-time.After(frame*time.Second/rate - delay)
+			w.markReturned(new(saturation))
+			require.InEpsilon(t, rate*maxSocketWait.Seconds(), w.estimate(), 0.01)
+		}
+	})
+}

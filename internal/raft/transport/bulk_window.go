@@ -23,6 +23,9 @@ const (
 	markInterval = 50 * time.Millisecond
 	// sampleAge is the time after which the size of an unused window is out of date.
 	sampleAge = 10 * time.Second
+	// The round trip is the shortest of the latest roundTripProbes measurements. A full link drops packets, and one
+	// retransmitted mark would otherwise multiply the window, which starves the connections to the other peers.
+	roundTripProbes = 4
 )
 
 // bulkWindow limits the bytes in flight on a bulk connection to what the link delivers in a short time. A socket would
@@ -39,10 +42,12 @@ type bulkWindow struct {
 	busySince time.Time     // when the delivery of inFlight began: at the latest return, or a write to an idle link
 	markedAt  time.Time     // of the latest mark that followed data
 	sampledAt time.Time     // when the latest such mark returned
-	roundTrip time.Duration // of the latest mark with no data before it, or of a faster one since
-	measured  bool          // no mark has been late since that measurement began
+	roundTrip time.Duration // the shortest of probes, or of a faster mark since
+	measured  bool          // no mark has been late since the latest probe was sent
 	shrunkAt  time.Time     // when size fell below initialWindow; zero while it is not below
 	narrowAt  time.Time     // when a delayed mark that was sent after shrunkAt last returned
+
+	probes []time.Duration // the round trips of the latest marks with no data before them
 }
 
 type mark struct {
@@ -149,7 +154,8 @@ func (w *bulkWindow) markReturned(s *saturation) {
 	}
 	switch {
 	case m.bytes == 0:
-		w.roundTrip = took
+		w.probes = append(w.probes[max(len(w.probes)+1-roundTripProbes, 0):], took)
+		w.roundTrip = slices.Min(w.probes)
 	case took > w.target():
 		w.size, w.measured = max(fits, minWindow, w.unmarked+1), false
 	default:
