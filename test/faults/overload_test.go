@@ -5,6 +5,7 @@ package faults
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -17,6 +18,17 @@ import (
 	"github.com/opencmq/cmq/test/cluster"
 )
 
+// startOnEqualDisks starts three nodes with their data in memory. On a shared disk, a few slow writes would make the
+// leader hand over to a node whose link is not limited.
+func startOnEqualDisks(t *testing.T) (*Network, *cluster.Cluster) {
+	root, err := os.MkdirTemp(diskDir(), "nodes-")
+	require.NoError(t, err)
+	t.Cleanup(func() { assert.NoError(t, os.RemoveAll(root)) })
+	dir := func(id int) string { return filepath.Join(root, fmt.Sprint(id)) }
+	net := NewNetwork(t, 3)
+	return net, cluster.Start(t, cluster.Options{Binary: cmq, Home: net.Home, Secret: true, Dir: dir})
+}
+
 // TestOverloadOfNarrowLinks repeats one row of test/scenarios/overload with real processes and TCP. The leader
 // replicates over 2 Mbit/s.
 func TestOverloadOfNarrowLinks(t *testing.T) {
@@ -24,8 +36,7 @@ func TestOverloadOfNarrowLinks(t *testing.T) {
 		return
 	}
 	const queue, size, rate = "orders", 12_500, 250_000
-	net := NewNetwork(t, 3)
-	c := cluster.Start(t, cluster.Options{Binary: cmq, Home: net.Home, Secret: true})
+	net, c := startOnEqualDisks(t)
 	c.CreateQueue(t.Context(), queue)
 	id, err := c.SDK(false).Queue(queue).Send(t.Context(), "first")
 	require.NoError(t, err)
@@ -87,8 +98,7 @@ func TestFailoverOverNarrowLinks(t *testing.T) {
 		return
 	}
 	const queue, missing, rate = "orders", 900_000, 250_000
-	net := NewNetwork(t, 3)
-	c := cluster.Start(t, cluster.Options{Binary: cmq, Home: net.Home, Secret: true})
+	net, c := startOnEqualDisks(t)
 	c.CreateQueue(t.Context(), queue)
 	id, err := c.SDK(false).Queue(queue).Send(t.Context(), "first")
 	require.NoError(t, err)
