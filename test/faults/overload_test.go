@@ -50,12 +50,12 @@ func TestOverloadOfNarrowLinks(t *testing.T) {
 	var sends sync.WaitGroup
 	var acknowledged atomic.Int64
 	// offer returns the acknowledgements per second. slow counts its sends that fail or take over a second.
-	offer := func(perSecond, seconds int) (throughput float64, slow *atomic.Int64) {
+	offer := func(perSecond, seconds float64) (throughput float64, slow *atomic.Int64) {
 		before, slow := acknowledged.Load(), new(atomic.Int64)
-		ticks := time.NewTicker(time.Second / time.Duration(perSecond))
+		ticks := time.NewTicker(time.Duration(float64(time.Second) / perSecond))
 		defer ticks.Stop()
 		start := time.Now()
-		for range perSecond * seconds {
+		for range int(perSecond * seconds) {
 			began := <-ticks.C
 			sends.Go(func() {
 				_, err := orders.Send(t.Context(), body)
@@ -72,8 +72,10 @@ func TestOverloadOfNarrowLinks(t *testing.T) {
 	sentBefore := sentBytes(t, leader)
 	peak, _ := offer(capacity, 10)
 	overloaded, _ := offer(3*capacity, 20)
-	offer(capacity/2, 10) // half of the link drains the backlog
-	_, slow := offer(capacity/2, 5)
+	// As in the simulation, half of the peak load continues. Headers, TLS and heartbeats take 12 % of a real link.
+	const half = 0.88 * capacity / 2
+	offer(half, 10)
+	_, slow := offer(half, 5)
 	sends.Wait()
 	ended := time.Now()
 	for _, n := range c.Nodes { // an acknowledged message may not have reached the slower follower yet
@@ -82,6 +84,9 @@ func TestOverloadOfNarrowLinks(t *testing.T) {
 	lag := time.Since(ended)
 	bytes := (sentBytes(t, leader) - sentBefore) / float64(2*size*acknowledged.Load())
 
+	algorithm, err := os.ReadFile("/proc/sys/net/ipv4/tcp_congestion_control")
+	require.NoError(t, err)
+	t.Logf("TCP uses %s", strings.TrimSpace(string(algorithm)))
 	t.Logf("the link has room for %d messages/s: peak %.1f, overloaded %.1f; %d slow sends from 10 s after the overload",
 		capacity, peak, overloaded, slow.Load())
 	t.Logf("bytes x %.2f; both followers had all messages after %.1f s", bytes, lag.Seconds())
