@@ -63,7 +63,7 @@ func (r *Replica) handOver(now Now, may func(id uint64) bool) bool {
 	var best *transferCandidate
 	for id, p := range r.rn.Status().Progress {
 		node := api.NodeID(id)
-		if node == r.id || !may(id) || !r.answers(now, node) || p.IsLearner || !r.disks.fastEnough(r, now, node) {
+		if node == r.id || !may(id) || !r.isActive(now, node) || p.IsLearner || !r.disks.fastEnough(r, now, node) {
 			continue
 		}
 		peer := r.disks.peers[node]
@@ -78,13 +78,13 @@ func (r *Replica) handOver(now Now, may func(id uint64) bool) bool {
 	return best != nil
 }
 
-// answers reports whether a follower has answered a heartbeat or an append request within the election timeout. Raft's
-// RecentActive would not do: after each quorum check, it is false for all followers until their next answer.
-func (r *Replica) answers(now Now, node api.NodeID) bool {
+// isActive reports whether a follower has answered a heartbeat or an append request within the election timeout, and
+// since the latest PeerDown. Raft's RecentActive is false for all followers from each quorum check to their next answer.
+func (r *Replica) isActive(now Now, node api.NodeID) bool {
 	return now.Mono < r.disks.peers[node].activeUntil
 }
 
-// setActiveUntil sets the time at which answers becomes false for a known peer.
+// setActiveUntil sets the time at which isActive becomes false for a known peer.
 func (d *disks) setActiveUntil(node api.NodeID, until time.Duration) {
 	if p, ok := d.peers[node]; ok {
 		p.activeUntil = until
@@ -348,7 +348,7 @@ func (r *Replica) TransferTo(now Now, node api.NodeID) bool {
 		return false
 	}
 	p, ok := r.rn.Status().Progress[uint64(node)]
-	if !ok || !r.answers(now, node) || p.IsLearner || !r.caughtUp(p.Match) {
+	if !ok || !r.isActive(now, node) || p.IsLearner || !r.caughtUp(p.Match) {
 		return false
 	}
 	r.rn.TransferLeader(uint64(node))

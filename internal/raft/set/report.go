@@ -77,7 +77,7 @@ func (r *Replica) peerReports(now Now) []PeerReport {
 			p.Sync, p.Space = d.sync, d.space
 		}
 		if at, ok := progress[id]; ok {
-			p.Active, p.Match, p.State = r.answers(now, id), at.Match, stateNames[at.State]
+			p.Active, p.Match, p.State = r.isActive(now, id), at.Match, stateNames[at.State]
 		}
 		list = append(list, p)
 	}

@@ -35,7 +35,7 @@ type disks struct {
 type peerDisk struct {
 	at          time.Duration
 	raftSeenAt  time.Duration // time of the peer's latest Raft message; 0 if none
-	activeUntil time.Duration // see Replica.answers
+	activeUntil time.Duration // see Replica.isActive
 	space       Space
 	memory      Pressure
 	sync        time.Duration
