@@ -42,7 +42,7 @@ type bulkWindow struct {
 	busySince time.Time     // when the delivery of inFlight began: at the latest return, or a write to an idle link
 	markedAt  time.Time     // of the latest mark that followed data
 	sampledAt time.Time     // when the latest such mark returned
-	roundTrip time.Duration // the shortest of probes, or of a faster mark since
+	roundTrip time.Duration // the minimum of probes and of the marks since the latest probe
 	measured  bool          // no mark has been late since the latest probe was sent
 	shrunkAt  time.Time     // when size fell below initialWindow; zero while it is not below
 	narrowAt  time.Time     // when a delayed mark that was sent after shrunkAt last returned
@@ -70,6 +70,20 @@ func (t *Transport) SendWindow(to api.NodeID) int {
 		return w.estimate()
 	}
 	return maxBulkBytes
+}
+
+// confirmLongRoundTrip records that a peer's pong has taken longer than the ping interval. A slow mark is then no sign
+// of a retransmission, so the next measurement counts alone.
+func (t *Transport) confirmLongRoundTrip(to api.NodeID) {
+	p := (*t.links.Load())[to]
+	if p == nil {
+		return
+	}
+	if w := p.link[bulk].window.Load(); w != nil {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.probes = nil
+	}
 }
 
 // estimate returns the size, unless that is out of date. A mark that is overdue is the first sign of a narrow link.

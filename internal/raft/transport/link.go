@@ -290,8 +290,8 @@ func (l *link) read(w *wire) error {
 		case err != nil:
 			return err
 		case h.typ == typePong:
-			if l.kind == control {
-				l.pings.Add(-1)
+			if l.kind == control && l.pings.Add(-1) > 0 {
+				l.t.confirmLongRoundTrip(l.to)
 			}
 			l.markAlive()
 			l.t.stamps.observe(&w.peerClock, payload)
