@@ -72,16 +72,17 @@ func (t *Transport) SendWindow(to api.NodeID) int {
 	return maxBulkBytes
 }
 
-// confirmLongRoundTrip records that a peer's pong has taken longer than the ping interval. A slow mark is then no sign
-// of a retransmission, so the next measurement counts alone.
-func (t *Transport) confirmLongRoundTrip(to api.NodeID) {
+// pingsOverlap reports whether the round trip of a peer's control connection exceeds the ping interval.
+func (t *Transport) pingsOverlap(to api.NodeID) bool {
 	p := (*t.links.Load())[to]
-	if p == nil {
-		return
-	}
-	if w := p.link[bulk].window.Load(); w != nil {
-		w.mu.Lock()
-		defer w.mu.Unlock()
+	return p != nil && p.link[control].lateAnswer.Load()
+}
+
+// forgetProbes makes the next mark count alone if it is a probe. Call it if a second connection shows a long round trip.
+func (w *bulkWindow) forgetProbes() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if len(w.marks) > 0 && w.marks[0].bytes == 0 {
 		w.probes = nil
 	}
 }

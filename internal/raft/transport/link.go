@@ -48,6 +48,8 @@ type link struct {
 	pings     atomic.Int64 // control link only: the unanswered pings of the latest connection
 	activity  activity
 
+	lateAnswer atomic.Bool // control link only: the latest pong came after the next ping was sent
+
 	saturation saturation                 // bulk link only
 	window     atomic.Pointer[bulkWindow] // of the current connection, if it has one
 
@@ -290,13 +292,16 @@ func (l *link) read(w *wire) error {
 		case err != nil:
 			return err
 		case h.typ == typePong:
-			if l.kind == control && l.pings.Add(-1) > 0 {
-				l.t.confirmLongRoundTrip(l.to)
+			if l.kind == control {
+				l.lateAnswer.Store(l.pings.Add(-1) > 0)
 			}
 			l.markAlive()
 			l.t.stamps.observe(&w.peerClock, payload)
 		case h.typ == typeEcho && w.bulk != nil && len(payload) == markSize:
 			l.markAlive()
+			if l.t.pingsOverlap(l.to) {
+				w.bulk.window.forgetProbes()
+			}
 			w.bulk.window.markReturned(&l.saturation)
 			wake.Signal(l.queue.wake)
 		case h.typ == typeEcho:
