@@ -20,7 +20,7 @@
 //
 // The machines are a1, a2 and so on at the first site, b1 and so on at the second, and the witness w. The names a and b
 // stand for all machines of a site. The queues, topics and keys that a script names exist from its start, and their
-// first letter gives their kind (resources_test.go). verbs_test.go lists the steps.
+// first letter gives their kind (resources.go). verbs.go lists the steps.
 //
 // Client steps on one resource run in order, and different resources run concurrently. Any other step first waits for
 // the earlier client steps that do not end with "&". A step that the cluster refuses is not a failure, so a script stays
@@ -33,7 +33,7 @@
 //     every acknowledged message.
 //   - Convergence: after healing, every queue and subscription behaves as its listed settings say, and the files of
 //     every counted replica have every message.
-//   - Applications: the step "use" starts a program with queues and topics of its own (apps_test.go). Its messages must
+//   - Applications: the step "use" starts a program with queues and topics of its own (apps.go). Its messages must
 //     reach their waiting consumers and subscribers within deliveryLimit, without further requests. After a fault,
 //     they have convergenceLimit from the healing.
 //   - Availability: a queue whose majority is connected serves within availabilityLimit.
@@ -45,7 +45,7 @@
 //
 // A trouble lasts from a fault or an operator's step until the step "settle", or the end of the run, finds the cluster
 // healthy. Outside troubles, a message reaches its queue and all copies within transitTime. So an unsubscribe, a forced
-// failover or a recovery excuses only the messages that may have been on their way (history_test.go).
+// failover or a recovery excuses only the messages that may have been on their way (history.go).
 //
 // TestSeeds prints how often each exemption has applied. A batch of minBatch runs or more fails if over a tenth of its
 // acknowledged messages, including those of applications, were exempt from the rule against loss, even if they arrived.

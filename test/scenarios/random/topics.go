@@ -25,7 +25,7 @@ func (c caller) sns(action string, params ...string) (awsclient.Response, error)
 
 func (c caller) createTopic() error {
 	model := &check.Subscription{Name: subscriptionName, Queue: c.res.queue}
-	if !c.res.changes { // see subscriptions_test.go
+	if !c.res.changes { // see subscriptions.go
 		model.Tags = []string{"red"}
 	}
 	op := check.Op{Kind: check.Subscribe, Queue: c.res.name, Subscription: model}

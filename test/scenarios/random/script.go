@@ -104,7 +104,7 @@ func (s script) parseStep(words []string) (step, error) {
 	parsed := step{verb: words[0], args: words[1:]}
 	v, known := verbs[parsed.verb]
 	if !known {
-		return parsed, fmt.Errorf("unknown step %q; see verbs_test.go", parsed.verb)
+		return parsed, fmt.Errorf("unknown step %q; see verbs.go", parsed.verb)
 	}
 	if last := words[len(words)-1]; last == mustSucceed || (last == inBackground && v.client != nil) {
 		parsed.args, parsed.mark = words[1:len(words)-1], last
