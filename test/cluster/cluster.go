@@ -53,6 +53,8 @@ type Options struct {
 	Secret bool                // the cluster has a secret, even if it is not a site
 	// Encrypt gives each node a storage key of its own.
 	Encrypt bool
+	// SiteRelay returns the address at which the other site reaches a node's link port; nil: it connects directly.
+	SiteRelay func(addr string) string
 
 	Output func(id int) *os.File // destination of a node's output; nil: a file that Log reads
 }
@@ -165,6 +167,9 @@ func (c *Cluster) add(a, enter, seeds []string) *Node {
 		fmt.Sprintf("auth: {secret_id: %s, secret_key: %s}\n%s\n", SecretID, SecretKey, o.Config)
 	if o.Site != 0 {
 		text += fmt.Sprintf("site: {number: %d, addr: %q}\n", o.Site, a[4])
+		if o.SiteRelay != nil {
+			text += fmt.Sprintf("site.advertise: %q\n", o.SiteRelay(a[4]))
+		}
 	}
 	if c.secret != "" {
 		secret, err := os.ReadFile(c.secret)

@@ -48,7 +48,7 @@ var releaseTable = []group{
 			),
 		},
 		{
-			name: "random", shows: "whole nodes keep all guarantees through random faults and everyday use, with new seeds",
+			name: "random", shows: "whole nodes, also of two releases, keep all guarantees through new random faults and everyday use",
 			limit:    2 * time.Hour,
 			defaults: []string{"CMQ_RANDOM_RUNS=1000", "CMQ_EVERYDAY_RUNS=200", "GOGC=400"},
 			steps: []step{

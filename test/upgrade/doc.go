@@ -8,7 +8,7 @@
 // CMQ_COMPARE_OLD and CMQ_COMPARE_NEW each select "last", "present", a release such as 0.3.0, or the absolute path of a program.
 // CMQ_COMPARE_OLD may list several, with commas between them.
 //
-// TestRandomScriptsInMixedCluster, also with the tag soak, strikes a cluster of two releases with random faults.
+// TestRandomScriptsInMixedCluster, also with the tag soak, runs the scripts of test/scenarios/random on two releases.
 //
 // The sources of the releases are in testdata, because a clone or an archive may come without history. They are made by
 //

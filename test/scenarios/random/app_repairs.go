@@ -184,9 +184,10 @@ func (a *app) browse() {
 
 func (a *app) trace(id string) {
 	a.must("a message has a trace", func(ctx context.Context) error {
-		trace, err := a.sdk().Trace(ctx, id)
+		sdk := a.sdk()
+		trace, err := sdk.Trace(ctx, id)
 		if err == nil && len(trace.Events) == 0 {
-			a.expect(!trace.Complete, "an empty trace is not called complete", id)
+			a.expect(!trace.Complete, "an empty trace is not called complete", id, "at", a.reaches[sdk])
 			return fmt.Errorf("the trace is %+v", trace)
 		}
 		return err

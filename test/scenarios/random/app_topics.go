@@ -13,7 +13,6 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/sim/check"
-	"github.com/opencmq/cmq/test/nodetest"
 )
 
 // newTopic creates a topic that is deleted when the application ends.
@@ -151,7 +150,7 @@ func (a *app) fifoTopic() {
 
 // newWebhook returns a new topic whose subscription "hook" pushes to an HTTP endpoint.
 func (a *app) newWebhook(b *book, accepts func() bool, s client.Subscription) string {
-	endpoint := nodetest.NewHTTPServer(a.t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	endpoint := a.platform.newEndpoint(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, err := io.ReadAll(r.Body)
 		if err != nil || !accepts() {
 			w.WriteHeader(http.StatusInternalServerError)

@@ -56,6 +56,7 @@ type app struct {
 	prefix  string   // of its queues and topics
 	home    *machine // for clients with other options
 	sdks    []*client.Client
+	reaches map[*client.Client]*machine // the node of each of sdks
 	amazon  []awsclient.Client
 	control *adminapi.Client
 	sets    []api.SetID
@@ -109,10 +110,14 @@ func (r *run) startApp(kind string, choice int, program func(*app)) error {
 	a := &app{
 		run: r, choice: rand.New(rand.NewPCG(uint64(choice), 0)), kind: kind, home: r.machine("a1"),
 		prefix: fmt.Sprintf("app%d-", r.apps.started), control: r.admin(r.sites[0]), sets: table.DataSets(),
+		reaches: map[*client.Client]*machine{},
 	}
 	for _, m := range r.nodes() {
-		a.sdks = append(a.sdks, caller{at: m}.sdk(), caller{at: m, protocol: "tcp"}.sdk())
-		a.amazon = append(a.amazon, m.site.AWS(m.Addr.ID))
+		for _, protocol := range []string{"http", "tcp"} {
+			sdk := caller{at: m, protocol: protocol}.sdk()
+			a.sdks, a.reaches[sdk] = append(a.sdks, sdk), m
+		}
+		a.amazon = append(a.amazon, m.aws())
 	}
 	r.apps.running.Go(func() {
 		defer a.end()
@@ -145,7 +150,7 @@ func (a *app) queue(name string) *client.Queue { return a.sdk().Queue(name) }
 func (a *app) topic(name string) *client.Topic { return a.sdk().Topic(name) }
 
 func (a *app) connect(options ...client.Option) *client.Client {
-	return a.home.site.CMQ(a.home.Addr.ID, options...)
+	return a.platform.sdkClient(a.home, options...)
 }
 
 // expect reports a finding unless ok is true.
@@ -160,7 +165,7 @@ func (a *app) overdue(began, limit time.Duration) bool {
 		return a.now() > began+limit
 	}
 	healed := time.Duration(a.apps.healedAt.Load())
-	return healed != 0 && a.now() > max(began, healed)+convergenceLimit
+	return healed != 0 && a.now() > max(began, healed)+a.limits.convergence
 }
 
 // eventually repeats an attempt until it succeeds. If that takes too long, it reports a finding and ends the goroutine.

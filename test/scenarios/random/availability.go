@@ -26,14 +26,14 @@ func (r *run) checkAvailable(a arguments) error {
 	}
 	concurrently(serving, func(m *machine) {
 		c, began := caller{r, res, m, "aws"}, time.Now()
-		err := within(availabilityLimit, func() error {
+		err := within(r.limits.availability, func() error {
 			if err := c.send(res.newLabel(1)); err != nil {
 				return err
 			}
 			_, err := c.receive(check.Op{Lock: lock})
 			return err
 		})
-		if took := time.Since(began); err == nil && took > availabilityLimit {
+		if took := time.Since(began); err == nil && took > r.limits.availability {
 			err = fmt.Errorf("it served only after %v", took)
 		}
 		r.count("checked: availability at a node", 1)

@@ -34,7 +34,7 @@ func (c caller) sdk() *client.Client {
 	if c.protocol == "tcp" {
 		options = append(options, client.WithTCP())
 	}
-	return c.at.site.CMQ(c.at.Addr.ID, options...)
+	return c.at.site.platform.sdkClient(c.at, options...)
 }
 
 // errRefused is a response of SQS or SNS other than InternalError, which promises that the request had no effect.
@@ -45,7 +45,7 @@ func hadNoEffect(err error) bool {
 }
 
 func (c caller) aws(service, action string, params ...string) (awsclient.Response, error) {
-	response, err := c.at.site.AWS(c.at.Addr.ID).Call(c.context(), service, action, params...)
+	response, err := c.at.aws().Call(c.context(), service, action, params...)
 	if response.Refused() {
 		return nil, fmt.Errorf("%w: %v", errRefused, response)
 	}

@@ -29,7 +29,7 @@ type mismatch struct {
 }
 
 func (r *run) mustConverge(rule string, condition func() error) {
-	r.reportError(rule, within(convergenceLimit, condition))
+	r.reportError(rule, within(r.limits.convergence, condition))
 }
 
 func (r *run) reportError(rule string, err error) {
@@ -64,7 +64,7 @@ func (r *run) checkConvergence() {
 	r.probesBegan = r.now()
 	concurrently(r.nodes(), func(m *machine) {
 		// A follower or a mirror may be a moment behind.
-		r.reportError(missingCopy, within(5*time.Second, func() error { return r.checkFiles(m, check.Never) }))
+		r.reportError(missingCopy, within(r.limits.copies, func() error { return r.checkFiles(m, check.Never) }))
 	})
 	concurrently(r.resources, func(res *resource) {
 		c := caller{r, res, r.nodes()[slices.Index(r.resources, res)%len(r.nodes())], "http"}
@@ -86,7 +86,7 @@ func (r *run) settled(m *machine) error {
 	if text, err := adminapi.GetReadiness.Call(r.context(), m.admin(), nil); err != nil {
 		return fmt.Errorf("%v: %w: %s", m, err, text)
 	}
-	if tasks := m.node().Meta.Table().Tasks(); len(tasks) > 0 {
+	if tasks := m.table().Tasks(); len(tasks) > 0 {
 		return mismatch{"task never ends", fmt.Errorf("%v has %+v", m, tasks)}
 	}
 	return nil

@@ -42,7 +42,7 @@ func (r *run) checkFiles(m *machine, before time.Duration) error {
 }
 
 func labelsOn(m *machine) (map[string]bool, error) {
-	labels, files := map[string]bool{}, m.Disk.Fork(nil) // a copy, because the node moves messages between its files
+	labels, files := map[string]bool{}, m.site.platform.copyDisk(m) // the node moves messages between its files
 	decrypted, err := encryption.Unlock(files.Mount(), m.keys, "data")
 	if err != nil {
 		return nil, err

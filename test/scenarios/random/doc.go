@@ -50,4 +50,15 @@
 // TestSeeds prints how often each exemption has applied. A batch of minBatch runs or more fails if over a tenth of its
 // acknowledged messages, including those of applications, were exempt from the rule against loss, even if they arrived.
 // Exception: if a delete has an unknown outcome, its message counts as exempt only if it is missing.
+//
+// # Real processes
+//
+// With the build tag soak, RunWithProcesses runs the same scripts, clients and rules on processes of two releases. It
+// adds a steady load, and with two sites a final switchover. process_verbs.go lists the steps that it replaces or skips.
+//
+//	CMQ_MIXED_SEEDS=1 CMQ_RANDOM_SEED=5 go test -v -tags soak -run TestRandomScripts ./test/upgrade
+//
+// The machine may be busy, so the time limits are longer (processLimits), and applications always have those for faults.
+// The rule about the metadata's version is not checked, and a failed script is not shrunk. No rule allows for the faults
+// of the last release. To tell them from new ones, repeat the seed with CMQ_MIXED_OLD=present.
 package random

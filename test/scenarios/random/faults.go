@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/opencmq/cmq/internal/base/vfs"
 	"github.com/opencmq/cmq/internal/site/link"
 	"github.com/opencmq/cmq/test/nodetest"
 )
@@ -105,13 +104,8 @@ func (r *run) crashAll(machines ...*machine) {
 	r.crashing.Store(true)
 	defer r.crashing.Store(false)
 	for _, m := range machines {
-		modes := vfs.CrashModes()
-		switch mode := modes[(int(m.Addr.ID)+len(r.faults))%len(modes)]; {
-		case m.down:
-		case m == r.witness:
-			r.arbiter.Crash(mode)
-		default:
-			m.site.Crash(m.Addr.ID, mode)
+		if !m.down {
+			r.platform.crashMachine(m)
 		}
 		m.down = true
 	}
@@ -127,10 +121,10 @@ func (r *run) startAll(machines ...*machine) {
 		switch {
 		case !m.down:
 		case m == r.witness:
-			r.arbiter.Restart()
+			r.platform.startMachine(m)
 			m.down = false
 		case !m.site.keptStopped:
-			m.site.Restart(m.Addr.ID)
+			r.platform.startMachine(m)
 			m.down, m.startedAt = false, r.now()
 		}
 	}
@@ -147,7 +141,7 @@ func (r *run) healAll() {
 	if r.witness != nil {
 		all = append(all, r.witness)
 	}
-	nodetest.Heal(hardware(all)...)
+	r.platform.endFaults(all)
 	r.faults = nil
 	r.startAll(all...)
 	r.startOldSite()

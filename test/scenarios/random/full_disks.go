@@ -48,7 +48,7 @@ func (g *generator) fullDiskBesideEmptyOnes() {
 // awaitMerge consumes a queue through a node, until only the sets of its active shards have shards of it at that site.
 func (r *run) awaitMerge(a arguments) error {
 	c := caller{r, r.resource(a[0]), r.machine(a[1]), "http"}
-	return within(convergenceLimit, func() error {
+	return within(r.limits.convergence, func() error {
 		if err := c.consume(arguments{c.protocol, "delete"}); err != nil {
 			return err
 		}

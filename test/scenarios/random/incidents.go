@@ -200,7 +200,7 @@ func (r *run) checkFenced(a arguments) error {
 		return errors.New("the operator has stopped no site")
 	}
 	old, res := r.otherSite(r.active), r.resource(a[0])
-	_ = r.reject(arguments{"a", "b"})
+	_ = r.verbs["reject"].run(r, arguments{"a", "b"})
 	old.keptStopped = false
 	r.startAll(old.machines...)
 	<-time.After(availabilityLimit)

@@ -30,12 +30,16 @@ func (r *run) awaitInitialLevel(c *nodetest.Cluster) {
 
 // finalize ends an upgrade. A set without a leader gets the level later, so the history has an unknown outcome.
 func (r *run) finalize(a arguments) error {
-	raise := &check.Op{Kind: check.Raise, Level: int(api.NewestLevel), Call: r.now()}
-	r.mu.Lock()
-	r.history.Invoke(raise)
-	r.mu.Unlock()
+	r.recordRaise()
 	_, err := adminapi.FinalizeUpgrade.Call(r.context(), r.admin(r.site(a[0])), nil)
 	return err
+}
+
+func (r *run) recordRaise() {
+	raise := &check.Op{Kind: check.Raise, Level: int(api.NewestLevel), Call: r.now()}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.history.Invoke(raise)
 }
 
 // finalizeSomewhere makes the script begin with an unfinalized upgrade.

@@ -1,6 +1,7 @@
 package random
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -15,30 +16,41 @@ import (
 	"github.com/opencmq/cmq/internal/iam/oidc"
 	"github.com/opencmq/cmq/internal/iam/secret"
 	"github.com/opencmq/cmq/internal/node"
+	"github.com/opencmq/cmq/test/awsclient"
 	"github.com/opencmq/cmq/test/nodetest"
 )
 
 type site struct {
-	*nodetest.Cluster
-	number      int        // 1 for the site a, and 2 for b
-	machines    []*machine // in the order of their names in the script
-	keptStopped bool       // the operator has confirmed that it is stopped, so it starts only when all is healed
-	backedUp    time.Time  // when the last acknowledged backup was reported
+	*nodetest.Cluster // nil with real processes
+	platform          platform
+	number            int        // 1 for the site a, and 2 for b
+	machines          []*machine // in the order of their names in the script
+	keptStopped       bool       // the operator has confirmed that it is stopped, so it starts only when all is healed
+	backedUp          time.Time  // when the last acknowledged backup was reported
 }
 
 type machine struct {
-	*nodetest.Machine
-	site      *site // nil for the witness
-	down      bool
-	damaged   bool         // no scrub has read its files since they were damaged
-	keys      *secret.Ring // its storage keys; may be nil
-	startedAt time.Duration
-	emptiedAt time.Duration // when its disk was emptied or damaged; 0 once the cluster counts its replicas again
+	*nodetest.Machine       // only its Addr is set with real processes
+	site              *site // nil for the witness
+	down              bool
+	damaged           bool         // no scrub has read its files since they were damaged
+	keys              *secret.Ring // its storage keys; may be nil
+	startedAt         time.Duration
+	emptiedAt         time.Duration // when its disk was emptied or damaged; 0 once the cluster counts its replicas again
 }
 
 func (m *machine) String() string          { return fmt.Sprintf("node %d of site %d", m.Addr.ID, m.site.number) }
 func (m *machine) node() *nodetest.Node    { return m.site.Node(m.Addr.ID) }
-func (m *machine) admin() *adminapi.Client { return m.site.Admin(m.Addr.ID) }
+func (m *machine) admin() *adminapi.Client { return m.site.platform.adminClient(m) }
+func (m *machine) aws() awsclient.Client   { return m.site.platform.awsClient(m) }
+
+// table returns the metadata of a running node, or that of its site if the test cannot read the node's copy.
+func (m *machine) table() *meta.Table {
+	if table := m.site.platform.table(m); table != nil {
+		return table
+	}
+	return cmp.Or(m.site.table(), meta.New().Table())
+}
 
 func (r *run) startMachines(s script) {
 	if s.layout == sitesWithWitness {
@@ -80,7 +92,7 @@ func (r *run) configure(o *node.Options) {
 
 func (r *run) addSite(c *nodetest.Cluster) {
 	r.awaitInitialLevel(c)
-	s := &site{Cluster: c, number: len(r.sites) + 1}
+	s := &site{Cluster: c, platform: r.platform, number: len(r.sites) + 1}
 	for _, m := range c.Machines() {
 		s.machines = append(s.machines, &machine{Machine: m, site: s})
 	}
@@ -112,8 +124,9 @@ func (r *run) nodes() (all []*machine) {
 
 // table returns the newest metadata that a node of the site has, or nil if none runs.
 func (s *site) table() (newest *meta.Table) {
-	for _, n := range s.Nodes() {
-		if table := n.Meta.Table(); table.Set(0) != nil && (newest == nil || table.Version() > newest.Version()) {
+	for _, m := range s.machines {
+		table := s.platform.table(m)
+		if table != nil && table.Set(0) != nil && (newest == nil || table.Version() > newest.Version()) {
 			newest = table
 		}
 	}
@@ -162,10 +175,11 @@ func (r *run) focus(a arguments) error {
 		if len(sets) == 0 {
 			return errors.New("no running node knows the set")
 		}
-		rank := func(m *machine) int {
-			return slices.Index([]bool{!m.down && m.node().Sets.Leads(sets[0].ID), m.holds(sets[0]), true}, true)
+		rank := map[*machine]int{}
+		for _, m := range s.machines {
+			rank[m] = slices.Index([]bool{!m.down && r.platform.leads(m, sets[0].ID), m.holds(sets[0]), true}, true)
 		}
-		slices.SortStableFunc(s.machines, func(x, y *machine) int { return rank(x) - rank(y) })
+		slices.SortStableFunc(s.machines, func(x, y *machine) int { return rank[x] - rank[y] })
 	}
 	return nil
 }

@@ -9,7 +9,6 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
-	"github.com/opencmq/cmq/internal/node"
 )
 
 // The operator follows docs/runbooks with the admin requests that the commands send, and believes their responses.
@@ -36,7 +35,7 @@ func (r *run) restart(a arguments) error {
 	if err := r.canStop(m); err != nil {
 		return err
 	}
-	m.site.Stop(m.Addr.ID)
+	r.platform.stopNode(m)
 	m.down = true
 	r.startAll(m)
 	return nil
@@ -51,7 +50,7 @@ func (r *run) destroyDisk(m *machine) error {
 		return err
 	}
 	r.crashAll(m)
-	m.EmptyDisk()
+	r.platform.emptyDisk(m)
 	m.emptiedAt = r.now()
 	return nil
 }
@@ -71,17 +70,11 @@ func (r *run) replaceNode(a arguments) error {
 	if err := r.destroyDisk(old); err != nil {
 		return err
 	}
-	id := slices.Max(s.IDs()) + 1
-	successor := &machine{Machine: s.Machine(id), site: s, startedAt: r.now(), emptiedAt: r.now()}
+	successor := &machine{site: s, startedAt: r.now(), emptiedAt: r.now()}
 	s.machines[slices.Index(s.machines, old)] = successor
-	successor.AddJitter(r.packetJitter, r.syncJitter)
-	var seeds []api.NodeID
-	for _, m := range s.machines {
-		seeds = append(seeds, m.Addr.ID)
-	}
-	s.StartNode(id, seeds, func(o *node.Options) { o.Join, o.Storage.Decrypt = true, true }) // other nodes may encrypt
+	r.platform.join(successor)
 	for _, change := range []adminapi.NodeChange{
-		{Do: "drain", Node: old.Addr.ID, Successor: id}, {Do: "remove", Node: old.Addr.ID},
+		{Do: "drain", Node: old.Addr.ID, Successor: successor.Addr.ID}, {Do: "remove", Node: old.Addr.ID},
 	} {
 		request := func() error {
 			_, err := adminapi.ChangeNode.Call(r.context(), r.admin(s), &change)
@@ -135,8 +128,12 @@ func changesOnlyLeader(m adminapi.Move) bool {
 
 // relocate starts or cancels a move, split or merge, and does not wait for its end.
 func (r *run) relocate(a arguments) error {
-	s, change := r.site(a[1]), adminapi.PlacementChange{Subject: r.resource(a[0]).subjects()[0], Do: a[2]}
-	if sets := s.setsOf(a[0]); change.Do == "move" && len(sets) > 0 {
+	return r.relocateSubject(a[0], r.resource(a[0]).subjects()[0], r.site(a[1]), a[2])
+}
+
+func (r *run) relocateSubject(name string, subject adminapi.Subject, s *site, do string) error {
+	change := adminapi.PlacementChange{Subject: subject, Do: do}
+	if sets := s.setsOf(name); change.Do == "move" && len(sets) > 0 {
 		all := s.table().DataSets()
 		change.To = []api.SetID{all[(slices.Index(all, sets[0].ID)+1)%len(all)]}
 	}

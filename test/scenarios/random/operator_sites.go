@@ -27,7 +27,9 @@ type sitesState struct {
 func (s *sitesState) forced() bool { return s.forcedUntil != 0 }
 
 // forcedPeriod returns when the mirrors may have been behind before a forced failover. Its trouble is the last one.
-func (r *run) forcedPeriod() period { return period{r.troubleBegan() - transitTime, r.forcedUntil} }
+func (r *run) forcedPeriod() period {
+	return period{r.troubleBegan() - r.limits.transit, r.forcedUntil}
+}
 
 var errUnlinked = errors.New("the sites are no longer linked")
 
@@ -74,6 +76,7 @@ func (r *run) switchTo(a arguments, change adminapi.SwitchChange) error {
 	to := r.site(a[0])
 	change.To = fmt.Sprint("site-", to.number)
 	if a[1] == "units" {
+		change.Only = slices.Clone(r.otherQueues)
 		for _, res := range r.resources {
 			change.Only = append(change.Only, res.subjects()...)
 		}

@@ -8,7 +8,6 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/iam/secret"
-	"github.com/opencmq/cmq/internal/node"
 	"github.com/opencmq/cmq/test/scenarios/fixture"
 )
 
@@ -21,10 +20,10 @@ func (r *run) encrypt(a arguments) error {
 	if err := r.canStop(m); err != nil {
 		return err
 	}
-	keys := fixture.NewRingFile(r.t, secret.New()).Ring
-	m.site.Stop(m.Addr.ID)
-	m.site.Restart(m.Addr.ID, func(o *node.Options) { o.Storage.Keys, o.Storage.Decrypt = keys, false })
-	m.keys, m.startedAt = keys, r.now()
+	keys := fixture.NewRingFile(r.t, secret.New())
+	r.platform.stopNode(m)
+	r.platform.startWithKeys(m, keys)
+	m.keys, m.startedAt = keys.Ring, r.now()
 	return nil
 }
 
@@ -42,7 +41,7 @@ func (r *run) reportBackup(a arguments) error {
 // checkProtections returns an error unless every node knows the last backup of its site, and which nodes encrypt.
 func (r *run) checkProtections() error {
 	for _, m := range r.nodes() {
-		table := m.node().Meta.Table()
+		table := m.table()
 		if last := table.Backups().Last; last.Add(time.Second).Before(m.site.backedUp) {
 			return fmt.Errorf("%v has the backup of %v, but one of %v was acknowledged", m, last, m.site.backedUp)
 		}

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 
@@ -18,51 +17,25 @@ import (
 // defaultRuns is the number of seeds, from 1 on, that run without CMQ_RANDOM_RUNS.
 const defaultRuns = 8
 
-// minBatch is the number of runs from which the share of exempt messages is limited. One recovery can exceed it.
-const minBatch = 30
-
 // TestSeeds runs generated scripts until one fails, or all of them with CMQ_RANDOM_CONTINUE=1. CMQ_RANDOM_SHRINK is how
 // often each shorter script is tried; 0 turns shrinking off. CMQ_RANDOM_SITES=1 runs only the seeds that have two sites.
-// With CMQ_RANDOM_SAVE, it writes the scripts to that directory instead; test/upgrade runs them with real processes.
 func TestSeeds(t *testing.T) {
 	first, runs := uint64(1), numberFromEnv(t, "CMQ_RANDOM_RUNS", defaultRuns)
 	if os.Getenv("CMQ_RANDOM_RUNS") != "" {
 		first = uint64(rand.Uint32())
 	}
-	first = numberFromEnv(t, "CMQ_RANDOM_SEED", first)
-	require.Less(t, first, first+runs, "CMQ_RANDOM_RUNS must be at least 1, and the last seed must fit into 64 bits")
-	total := map[string]int{}
-	started := 0
-	for seed := first; uint64(started) < runs && (!t.Failed() || os.Getenv("CMQ_RANDOM_CONTINUE") != ""); seed++ {
-		s := generate(seed)
-		if s.layout == oneCluster && os.Getenv("CMQ_RANDOM_SITES") != "" {
-			continue
-		}
-		started++
-		if dir := os.Getenv("CMQ_RANDOM_SAVE"); dir != "" {
-			file := filepath.Join(dir, fmt.Sprintf("%d-%s.txt", seed, s.layout))
-			require.NoError(t, os.WriteFile(file, []byte(s.String()), 0o600))
-			continue
-		}
+	total := totals{}
+	for seed, s := range scripts(t, first, runs) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			result := execute(t, s)
-			total["runs"]++
-			for what, n := range result.counts {
-				total[what] += n
-			}
+			total.add(result)
 			if len(result.findings) > 0 {
 				t.Logf("run %d, seed %d found %v", total["runs"], seed, result.findings)
 				t.Fatalf("save this script in testdata:\n%v", shrinkFinding(t, s, result.findings[0]))
 			}
 		})
 	}
-	for _, what := range slices.Sorted(maps.Keys(total)) {
-		fmt.Fprintf(t.Output(), "%8d  %s\n", total[what], what)
-	}
-	if total["runs"] >= minBatch {
-		require.LessOrEqual(t, 10*total[exemptMessages], total[acknowledgedMessages],
-			"more than a tenth of the acknowledged messages were exempt from the rule against loss")
-	}
+	total.printAndCheck(t)
 }
 
 func shrinkFinding(t *testing.T, s script, found finding) script {
@@ -74,15 +47,6 @@ func shrinkFinding(t *testing.T, s script, found finding) script {
 		}
 		return false
 	})
-}
-
-func numberFromEnv(t *testing.T, name string, otherwise uint64) uint64 {
-	if os.Getenv(name) == "" {
-		return otherwise
-	}
-	n, err := strconv.ParseUint(os.Getenv(name), 0, 64)
-	require.NoError(t, err, "%s must be a number", name)
-	return n
 }
 
 func readScript(t *testing.T, file string) script {

@@ -2,17 +2,11 @@ package random
 
 import (
 	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/opencmq/cmq/internal/base/vfs"
-	"github.com/opencmq/cmq/internal/node"
-	"github.com/opencmq/cmq/internal/ops/backup"
 	"github.com/opencmq/cmq/internal/ops/recovery"
-	"github.com/opencmq/cmq/test/nodetest"
-	"github.com/opencmq/cmq/test/scenarios/fixture"
 )
 
 // rollback is a recovery or a restore, which has taken some resources back in time.
@@ -41,11 +35,11 @@ func (r *run) recoverFrom(a arguments) error {
 	}
 	survivors := slices.DeleteFunc(r.nodes(), func(m *machine) bool { return m != last && m.holds(sets[0]) })
 	r.crashAll(r.nodes()...)
-	nodetest.Heal(hardware(r.nodes())...)
-	plan := r.recoverTogether(survivors)
+	r.platform.endFaults(r.nodes())
+	plan := r.platform.recoverTogether(survivors)
 	r.startNewCluster(survivors)
 	affected := slices.DeleteFunc(slices.Clone(r.resources), func(res *resource) bool { return !res.namedIn(plan) })
-	r.rollbacks = append(r.rollbacks, rollback{period{r.troubleBegan() - transitTime, r.now()}, affected})
+	r.rollbacks = append(r.rollbacks, rollback{period{r.troubleBegan() - r.limits.transit, r.now()}, affected})
 	return nil
 }
 
@@ -61,31 +55,10 @@ func (res *resource) namedIn(plan *recovery.Plan) bool {
 	return false
 }
 
-// recoverTogether brings the data directories to one machine, runs "cmq recover --apply", and moves them back.
-func (r *run) recoverTogether(survivors []*machine) *recovery.Plan {
-	copyDir := func(from *vfs.Disk, name string, to *vfs.Disk, as string) {
-		saved, err := from.Save(name)
-		require.NoError(r.t, err)
-		require.NoError(r.t, to.Restore(saved, as))
-	}
-	shared, request := survivors[0].Disk.Fork(nil), recovery.Request{Dial: nodetest.Dial}
-	for i, m := range survivors {
-		request.Dirs = append(request.Dirs, fmt.Sprint("copy", i))
-		copyDir(m.Disk, nodetest.DataDir, shared, request.Dirs[i])
-	}
-	plan, err := recovery.Survey(shared.Mount(), request)
-	require.NoError(r.t, err)
-	require.NoError(r.t, plan.Apply())
-	for i, m := range survivors {
-		copyDir(shared, request.Dirs[i], m.Disk, nodetest.DataDir)
-	}
-	return plan
-}
-
 // startNewCluster starts the nodes that have the data, and then the others with empty disks.
 func (r *run) startNewCluster(survivors []*machine) {
 	start := func(m *machine) {
-		m.site.Restart(m.Addr.ID, func(o *node.Options) { o.Balance = true })
+		r.platform.startWithBalancing(m)
 		m.down, m.startedAt = false, r.now()
 	}
 	r.faults = nil
@@ -94,7 +67,7 @@ func (r *run) startNewCluster(survivors []*machine) {
 	}
 	for _, m := range r.nodes() {
 		if m.down {
-			m.EmptyDisk()
+			r.platform.emptyDisk(m)
 			m.emptiedAt = r.now()
 			start(m)
 		}
@@ -110,8 +83,7 @@ func (r *run) createBackup(a arguments) error {
 	if m.down {
 		return errors.New("the node is down")
 	}
-	source := fixture.BackupSource(m.node(), func() {})
-	if _, err := backup.Create(r.context(), source, backup.Dir(dir), backup.Options{Temp: r.t.TempDir()}); err != nil {
+	if err := r.platform.backUp(m, dir); err != nil {
 		return err
 	}
 	r.backupDir, r.backupBegan = dir, began
@@ -128,11 +100,9 @@ func (r *run) restoreBackup(a arguments) error {
 	}
 	first := r.machine(a[0])
 	r.crashAll(r.nodes()...)
-	nodetest.Heal(hardware(r.nodes())...)
-	first.EmptyDisk()
-	target := backup.Target{FS: first.Disk.Mount(), Dir: nodetest.DataDir, Node: first.Addr.ID}
-	_, err := backup.Restore(r.context(), backup.Dir(r.backupDir), target)
-	require.NoError(r.t, err)
+	r.platform.endFaults(r.nodes())
+	r.platform.emptyDisk(first)
+	require.NoError(r.t, r.platform.restore(first, r.backupDir))
 	r.rollbacks = append(r.rollbacks, rollback{period{r.backupBegan, r.now()}, r.resources})
 	r.startNewCluster([]*machine{first})
 	return nil

@@ -1,6 +1,7 @@
 package random
 
 import (
+	"errors"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -88,10 +89,26 @@ func (r *run) createResources(s script) {
 	}
 }
 
+// setUp sends a request that prepares a run. The errors in repeated say that an earlier attempt has succeeded.
+func (r *run) setUp(request func() error, repeated ...error) error {
+	attempts := 0
+	return within(r.limits.setup, func() error {
+		err := request()
+		attempts++
+		if attempts > 1 && slices.ContainsFunc(repeated, func(e error) bool { return errors.Is(err, e) }) {
+			return nil
+		}
+		return err
+	})
+}
+
 func (c caller) create() (err error) {
 	switch c.res.kind {
 	case accessKey:
-		c.res.key, err = adminapi.ChangeKey.Call(c.context(), c.at.admin(), &adminapi.KeyChange{Do: "create"})
+		err = c.setUp(func() (err error) {
+			c.res.key, err = adminapi.ChangeKey.Call(c.context(), c.at.admin(), &adminapi.KeyChange{Do: "create"})
+			return err
+		})
 		if err != nil {
 			return err
 		}
@@ -124,7 +141,7 @@ func (c caller) createQueue() error {
 		settings.Site = client.SiteSync
 	}
 	return c.record(check.Op{Kind: check.Set, Settings: model}, func(_ *check.Op, sdk *client.Client) error {
-		_, err := sdk.CreateQueue(c.context(), c.res.queue, settings)
-		return err
+		create := func() error { return errorOf(sdk.CreateQueue(c.context(), c.res.queue, settings)) }
+		return c.setUp(create, client.ErrQueueExists)
 	})
 }

@@ -26,28 +26,41 @@ func (r *run) revoke(a arguments) error {
 // makeTemporary gives the resource a temporary key, whose subject is the resource's name.
 func (r *run) makeTemporary(res *resource) {
 	m := r.machine("a1")
-	for _, change := range []adminapi.UserChange{{Do: "create"}, {Do: "grant", Grant: adminapi.Grant{Policy: "producer"}}} {
+	changeUser := func(change adminapi.UserChange) error {
 		change.User = res.name
-		_, err := adminapi.ChangeUser.Call(r.context(), m.admin(), &change)
-		require.NoError(r.t, err)
+		return errorOf(adminapi.ChangeUser.Call(r.context(), m.admin(), &change))
 	}
+	require.NoError(r.t, r.setUp(func() error {
+		_ = changeUser(adminapi.UserChange{Do: "create"}) // the grant fails unless some attempt has created the user
+		return changeUser(adminapi.UserChange{Do: "grant", Grant: adminapi.Grant{Policy: "producer"}})
+	}))
 	trusts := adminapi.TrustConditions{Issuer: r.issuer.Name, Audience: "cmq", Claims: map[string]string{"sub": res.name}}
-	rule, err := adminapi.AddTrustRule.Call(r.context(), m.admin(), &adminapi.NewTrustRule{User: res.name, TrustConditions: trusts})
-	require.NoError(r.t, err)
-	key, issued := m.site.Node(m.Addr.ID).Keys.Issue(api.TemporaryID{Rule: rule.ID, Subject: res.name, Expires: 1 << 31})
-	require.True(r.t, issued)
-	res.key = adminapi.Key{ID: key.ID, Secret: key.Secret}
-	require.True(r.t, r.accepts(m, res))
+	var rule adminapi.TrustRule
+	require.NoError(r.t, r.setUp(func() (err error) {
+		request := &adminapi.NewTrustRule{User: res.name, TrustConditions: trusts}
+		rule, err = adminapi.AddTrustRule.Call(r.context(), m.admin(), request)
+		return err
+	}))
+	res.key = r.platform.issueKey(m, rule, res.name)
+	r.requireAccepted(m, res)
 }
+
+func (r *run) requireAccepted(m *machine, res *resource) {
+	require.NoError(r.t, r.setUp(func() error {
+		if !r.accepts(m, res) {
+			return fmt.Errorf("%v refuses the new key %s", m, res.name)
+		}
+		return nil
+	}))
+}
+
+func signInName(subject string) string { return subject + "@example.com" }
 
 // block blocks a name with which the subject of a key has signed in. If that does not cover the sub, it blocks the sub.
 func (r *run) block(a arguments) error {
 	res, m := r.resource(a[0]), r.machine(a[1])
-	name := res.name + "@example.com"
-	if n := m.site.Node(m.Addr.ID); n != nil {
-		on := fmt.Sprintf("%q (sub %q) of %s", name, res.name, r.issuer.Name)
-		n.Notes.RecordAllowed(api.AuditCount{Action: "AssumeRoleWithWebIdentity", On: on})
-	}
+	name := signInName(res.name)
+	r.platform.recordSignIn(m, res.name)
 	blocked, err := adminapi.BlockSubject.Call(r.context(), m.admin(), &adminapi.SubjectBlock{Subject: name})
 	if err == nil && len(blocked.Subs) == 0 {
 		_, err = adminapi.BlockSubject.Call(r.context(), m.admin(), &adminapi.SubjectBlock{Subject: res.name})
@@ -97,7 +110,7 @@ func (r *run) checkRevoked(a arguments) error {
 
 // accepts reports whether a node stores a message that is signed with the key.
 func (r *run) accepts(m *machine, res *resource) bool {
-	aws := m.site.AWS(m.Addr.ID)
+	aws := m.aws()
 	aws.KeyID, aws.Secret = res.key.ID, res.key.Secret
 	response, _ := aws.Call(r.context(), "sqs", "SendMessage", "QueueUrl", res.queue, "MessageBody", "x")
 	return response["MessageId"] != ""

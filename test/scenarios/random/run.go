@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/iam/oidc"
 	"github.com/opencmq/cmq/internal/iam/oidc/oidctest"
 	"github.com/opencmq/cmq/internal/sim/check"
@@ -23,6 +24,9 @@ const requestTimeout = 8 * time.Second
 // run is one execution of a script. Its fields belong to the goroutine that executes the steps, unless noted.
 type run struct {
 	t         *testing.T
+	platform  platform
+	limits    limits
+	verbs     map[string]verb
 	began     time.Time
 	sites     []*site // without a site that was unlinked
 	witness   *machine
@@ -38,7 +42,8 @@ type run struct {
 
 	initialLevel             api.ClusterLevel
 	packetJitter, syncJitter time.Duration
-	backupDir                string // of the last complete backup
+	backupDir                string             // of the last complete backup
+	otherQueues              []adminapi.Subject // the script does not name them, but they switch sites with its resources
 	backupBegan              time.Duration
 	probesBegan              time.Duration
 	survivors                []string // the topics that have their first subscription at the end
@@ -64,36 +69,48 @@ type finding struct {
 
 func (f finding) String() string { return f.rule + ": " + f.text }
 
-// execute runs a script on new nodes.
+// execute runs a script on new nodes, on virtual time.
 func execute(t *testing.T, s script) result {
-	r := &run{initialLevel: s.initialLevel(), result: result{counts: map[string]int{}}}
+	r := newRun(s.initialLevel(), virtualLimits, verbs)
+	r.platform = virtual{r}
 	synctest.Test(t, func(t *testing.T) {
 		r.t, r.began = t, time.Now()
 		t.Cleanup(func() { <-time.After(time.Minute) }) // a request at a crashed node ends only with its timeout
 		r.issuer = oidctest.New(t).FileConfig("corp")
 		r.startMachines(s)
 		r.createResources(s)
-		subscriptions := r.subscriptionIDs()
 		watched := map[*nodetest.Node]bool{}
-		for _, step := range s.steps {
+		r.executeAndCheck(s, func(next step) {
 			r.watchNewNodes(s, watched)
-			r.execute(step)
-		}
-		r.foreground.Wait()
-		_ = r.awaitApps(nil)
-		r.background.Wait()
-		<-time.After(time.Second) // requests that the faults have held arrive before the queues are emptied
-		r.checkConvergence()
-		r.mustConverge("backup and encryption records", r.checkProtections)
-		r.findSurvivors(subscriptions)
-		r.checkHistory()
+			r.execute(next)
+		})
 		r.count("virtual seconds", int(r.now().Seconds()))
 	})
 	return r.result
 }
 
+func newRun(level api.ClusterLevel, l limits, verbs map[string]verb) *run {
+	return &run{initialLevel: level, limits: l, verbs: verbs, result: result{counts: map[string]int{}}}
+}
+
+// executeAndCheck passes each step to execute, heals all faults, and checks the rules.
+func (r *run) executeAndCheck(s script, execute func(step)) {
+	subscriptions := r.subscriptionIDs()
+	for _, step := range s.steps {
+		execute(step)
+	}
+	r.foreground.Wait()
+	_ = r.awaitApps(nil)
+	r.background.Wait()
+	<-time.After(r.limits.heldRequests) // they arrive before the queues are emptied
+	r.checkConvergence()
+	r.mustConverge("backup and encryption records", r.checkProtections)
+	r.findSurvivors(subscriptions)
+	r.checkHistory()
+}
+
 func (r *run) execute(s step) {
-	v := verbs[s.verb]
+	v := r.verbs[s.verb]
 	if v.client == nil {
 		r.foreground.Wait()
 		r.beforeStep(s)

@@ -58,7 +58,7 @@ func (r *run) editsBefore(publish *check.Op, p period) []*edit {
 	// If the first subscription is still listed at the end, the failover has undone its deletion for good.
 	undone := len(edits) == 1 && edits[0].verb == "unsubscribe" && edits[0].to < r.forcedUntil &&
 		slices.Contains(r.survivors, publish.Queue)
-	if undone && r.forced() && publish.Call-transitTime > r.forcedUntil {
+	if undone && r.forced() && publish.Call-r.limits.transit > r.forcedUntil {
 		return nil
 	}
 	return edits
@@ -66,7 +66,7 @@ func (r *run) editsBefore(publish *check.Op, p period) []*edit {
 
 // mayBeUnsubscribed reports whether a subscription may have ended while it had the message of an acknowledged publish.
 func (r *run) mayBeUnsubscribed(publish *check.Op) bool {
-	held := extended(period{publish.Call, publish.Return + transitTime}, r.troubles)
+	held := extended(period{publish.Call, publish.Return + r.limits.transit}, r.troubles)
 	return slices.ContainsFunc(r.editsBefore(publish, held), func(e *edit) bool {
 		return e.verb == "unsubscribe" && r.effect(e).overlaps(held)
 	})

@@ -29,13 +29,14 @@ func (c caller) createTopic() error {
 		model.Tags = []string{"red"}
 	}
 	op := check.Op{Kind: check.Subscribe, Queue: c.res.name, Subscription: model}
-	return c.record(op, func(_ *check.Op, sdk *client.Client) (err error) {
-		if c.res.kind == snsTopic {
-			_, err = c.aws("sns", "CreateTopic", "Name", c.res.name)
-		} else {
-			_, err = sdk.CreateTopic(c.context(), c.res.name, client.TopicSettings{MaxMsgSize: 1 << 20})
-		}
-		return cmp.Or(err, c.subscribe(nil))
+	return c.record(op, func(_ *check.Op, sdk *client.Client) error {
+		err := c.setUp(func() error {
+			if c.res.kind == snsTopic {
+				return errorOf(c.aws("sns", "CreateTopic", "Name", c.res.name))
+			}
+			return errorOf(sdk.CreateTopic(c.context(), c.res.name, client.TopicSettings{MaxMsgSize: 1 << 20}))
+		}, client.ErrTopicExists)
+		return cmp.Or(err, c.setUp(func() error { return c.subscribe(nil) }, client.ErrSubscribed))
 	})
 }
 
@@ -103,8 +104,12 @@ func (c caller) listedColors() (listed []string, err error) {
 
 // originalOf returns the name of the subscription that takes messages in place of the given one, or "".
 func (c caller) originalOf(name string) string {
-	table := c.at.node().Meta.Table()
-	if duplicate := table.Subscription(table.Topic(api.FirstAccount, c.res.name).ID, name); duplicate != nil {
+	table := c.at.table()
+	topic := table.Topic(api.FirstAccount, c.res.name)
+	if topic == nil {
+		return ""
+	}
+	if duplicate := table.Subscription(topic.ID, name); duplicate != nil {
 		if original := table.SubscriptionByShard(duplicate.DuplicateOf.Shard()); original != nil && original.DuplicateOf == 0 {
 			return original.Name
 		}

@@ -82,7 +82,7 @@ func (r *run) settle(arguments) error {
 	r.expireHeldPurges()
 	r.healAll()
 	r.background.Wait()
-	<-time.After(time.Second) // for the requests that the faults have held
+	<-time.After(r.limits.heldRequests) // for the requests that the faults have held
 	r.awaitHealth()
 	return nil
 }
