@@ -7,7 +7,6 @@ import (
 	"math/rand/v2"
 	"path/filepath"
 	"slices"
-	"sync"
 	"testing"
 	"time"
 
@@ -39,36 +38,37 @@ type processes struct {
 	steady         *steadyLoad
 }
 
-// RunWithProcesses runs a number of generated scripts on real processes, as parallel subtests. Every second node runs
-// the old program until the step "finalize"; two sites stay mixed. The seeds are new, or begin at CMQ_RANDOM_SEED.
+// RunWithProcesses runs a number of generated scripts on real processes. Every second node runs the old program until
+// the step "finalize"; two sites stay mixed. The seeds are new, or begin at CMQ_RANDOM_SEED.
+//
+// The scripts run one at a time. On a small, busy machine, the nodes of four scripts starve until they lose contact.
 func RunWithProcesses(t *testing.T, programs Programs, runs int) {
 	requireVerbsClassified(t)
-	var mu sync.Mutex
 	total := totals{}
-	t.Cleanup(func() { total.printAndCheck(t) })
 	for seed, s := range scripts(t, uint64(rand.Uint32()), uint64(runs)) {
 		t.Run(fmt.Sprintf("%d-%s-%d", seed, s.layout, s.nodes), func(t *testing.T) {
-			t.Parallel()
 			p := newProcesses(t, programs)
-			defer func() { // also after a failed requirement
-				p.mu.Lock()
-				defer p.mu.Unlock()
-				for _, f := range p.findings {
-					t.Error(f)
-				}
-				if t.Failed() {
-					for _, m := range p.nodes() {
-						t.Logf("at the end, %v ran %s", m, filepath.Base(p.servers[m].Binary))
-					}
-					t.Logf("the script was:\n%v", s)
-				}
-				mu.Lock()
-				defer mu.Unlock()
-				total.add(p.result)
-			}()
+			defer p.conclude(s, total) // also after a failed requirement
 			p.runScript(s)
 		})
 	}
+	total.printAndCheck(t)
+}
+
+func (p *processes) conclude(s script, total totals) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	total.add(p.result)
+	for _, f := range p.findings {
+		p.t.Error(f)
+	}
+	if !p.t.Failed() {
+		return
+	}
+	for _, m := range p.nodes() {
+		p.t.Logf("at the end, %v ran %s", m, filepath.Base(p.servers[m].Binary))
+	}
+	p.t.Logf("the script was:\n%v", s)
 }
 
 func newProcesses(t *testing.T, programs Programs) *processes {

@@ -72,7 +72,8 @@ func requireVerbsClassified(t *testing.T) {
 			listed = append(listed, name)
 		}
 	}
-	wanted := slices.DeleteFunc(slices.Collect(maps.Keys(verbs)), func(name string) bool { return verbs[name].client != nil })
+	ofClient := func(name string) bool { return verbs[name].client != nil }
+	wanted := slices.DeleteFunc(slices.Collect(maps.Keys(verbs)), ofClient)
 	require.ElementsMatch(t, wanted, listed, "each verb must be in exactly one table of process_verbs.go")
 }
 
