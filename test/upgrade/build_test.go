@@ -26,14 +26,6 @@ type release struct {
 	build   func() (binary string, err error)
 }
 
-var (
-	release01 = newRelease(api.FirstLevel)
-	release02 = newRelease(api.Level2)
-	release03 = newRelease(api.Level3)
-	release04 = newRelease(api.Level4)
-	release05 = newRelease(api.Level5)
-)
-
 // scratch is a directory that lasts for the run.
 var scratch string
 
@@ -55,17 +47,6 @@ func TestMain(m *testing.M) {
 
 func newRelease(level api.Level) *release {
 	return &release{level.Release(), level, sync.OnceValues(func() (string, error) { return buildRelease(level.Release()) })}
-}
-
-// forEach runs a parallel subtest for each release.
-func forEach(t *testing.T, test func(*testing.T, *release), releases ...*release) {
-	t.Parallel()
-	for _, r := range releases {
-		t.Run(r.version, func(t *testing.T) {
-			t.Parallel()
-			test(t, r)
-		})
-	}
 }
 
 // binaries returns the paths of the release's program and of the present program. Each is built once in a run.

@@ -9,13 +9,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/test/cluster"
 )
 
 // TestFiveReplicasAfterUpgrade takes a cluster of 0.4.0 to five replicas, destroys two disks at once, and goes back to
 // three replicas. Clients work all the time.
 func TestFiveReplicasAfterUpgrade(t *testing.T) {
-	released, this := release04.binaries(t)
+	released, this := newRelease(api.Level4).binaries(t)
 	c := cluster.Start(t, cluster.Options{Binary: released, Nodes: 5})
 	ledgers := map[string]*cluster.Ledger{}
 	var loads []*cluster.Load
