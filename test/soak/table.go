@@ -48,14 +48,18 @@ var releaseTable = []group{
 			),
 		},
 		{
-			name: "random", shows: "whole nodes, also of two releases, keep all guarantees through new random faults and everyday use",
+			name: "random", shows: "whole nodes keep all guarantees through random faults and everyday use, with new seeds",
 			limit:    2 * time.Hour,
 			defaults: []string{"CMQ_RANDOM_RUNS=1000", "CMQ_EVERYDAY_RUNS=200", "GOGC=400"},
 			steps: []step{
 				goTest{packages: []string{"./test/scenarios/random"}, tests: []string{"TestSeeds"}},
-				goTest{packages: []string{"./test/upgrade"}, tag: "soak", tests: []string{"TestRandomScriptsInMixedCluster"}},
 				goTest{packages: []string{"./test/cli"}, tag: "integration", tests: []string{"TestEverydayUseLosesNoMessage"}},
 			},
+		},
+		{
+			name: "random-processes", shows: "real processes of two releases keep the guarantees through the same random scripts",
+			limit: 2 * time.Hour,
+			steps: []step{goTest{packages: []string{"./test/upgrade"}, tag: "soak", tests: []string{"TestRandomScriptsInMixedCluster"}}},
 		},
 		{
 			name: "overload", shows: "throughput, recovery and failover behind full links of 2 to 200 Mbit/s, in a cluster and between sites",

@@ -185,11 +185,16 @@ func (a *app) browse() {
 func (a *app) trace(id string) {
 	a.must("a message has a trace", func(ctx context.Context) error {
 		sdk := a.sdk()
+		hasKnownFault := a.reaches[sdk].runs050.Load() && len(a.sites) > 1
 		trace, err := sdk.Trace(ctx, id)
-		if err == nil && len(trace.Events) == 0 {
+		switch {
+		case err != nil || len(trace.Events) > 0:
+			return err
+		case trace.Complete && hasKnownFault:
+			a.exempt("0.5.0 calls an empty trace complete at a site that does not know the queue yet")
+		default:
 			a.expect(!trace.Complete, "an empty trace is not called complete", id, "at", a.reaches[sdk])
-			return fmt.Errorf("the trace is %+v", trace)
 		}
-		return err
+		return fmt.Errorf("the trace is %+v", trace)
 	})
 }

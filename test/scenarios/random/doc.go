@@ -59,6 +59,6 @@
 //	CMQ_MIXED_SEEDS=1 CMQ_RANDOM_SEED=5 go test -v -tags soak -run TestRandomScripts ./test/upgrade
 //
 // The machine may be busy, so the time limits are longer (processLimits), and applications always have those for faults.
-// The rule about the metadata's version is not checked, and a failed script is not shrunk. No rule allows for the faults
-// of the last release. To tell them from new ones, repeat the seed with CMQ_MIXED_OLD=present.
+// The rule about the metadata's version is not checked, and a failed script is not shrunk. Only app.trace allows for a
+// fault of the last release. To tell its faults from new ones, repeat the seed with CMQ_MIXED_OLD=present.
 package random

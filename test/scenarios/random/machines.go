@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -37,6 +38,8 @@ type machine struct {
 	keys              *secret.Ring // its storage keys; may be nil
 	startedAt         time.Duration
 	emptiedAt         time.Duration // when its disk was emptied or damaged; 0 once the cluster counts its replicas again
+
+	runs050 atomic.Bool // its process is release 0.5.0
 }
 
 func (m *machine) String() string          { return fmt.Sprintf("node %d of site %d", m.Addr.ID, m.site.number) }

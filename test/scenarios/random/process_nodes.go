@@ -58,7 +58,7 @@ func (p *processes) startWithKeys(m *machine, keys *fixture.RingFile) {
 
 func (p *processes) join(m *machine) {
 	p.assign(m, p.clusters[m.site].Prepare())
-	p.servers[m].Binary = p.programs.New
+	p.installNewProgram(m)
 	p.startMachine(m)
 }
 

@@ -128,6 +128,7 @@ func (p *processes) startSite(number, size int) *cluster.Cluster {
 	for _, n := range c.Nodes {
 		require.NoError(p.t, cluster.AwaitNewestLevel("http://"+n.Admin, p.limits.setup))
 		m := &machine{site: s}
+		m.runs050.Store(filepath.Base(n.Binary) == "cmq-0.5.0")
 		p.assign(m, n)
 		s.machines = append(s.machines, m)
 	}
@@ -147,10 +148,15 @@ func (p *processes) upgradeEverySecondNode() {
 	p.awaitHealth()
 }
 
+func (p *processes) installNewProgram(m *machine) {
+	p.servers[m].Binary = p.programs.New
+	m.runs050.Store(false)
+}
+
 func (p *processes) upgrade(m *machine) {
 	if s := p.servers[m]; s.Binary != p.programs.New {
 		p.crashMachine(m)
-		s.Binary = p.programs.New
+		p.installNewProgram(m)
 		p.startMachine(m)
 		s.cluster.WaitReady(s.Node)
 	}
