@@ -78,7 +78,7 @@ func (t *Transport) pingsOverlap(to api.NodeID) bool {
 	return p != nil && p.link[control].lateAnswer.Load()
 }
 
-// forgetProbes makes the next mark count alone if it is a probe. Call it if a second connection shows a long round trip.
+// forgetProbes discards the earlier measurements of the round trip if the oldest mark is about to give a new one.
 func (w *bulkWindow) forgetProbes() {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -230,6 +230,7 @@ func (l *link) connected(ctx context.Context, w *wire) error {
 	}
 	if l.kind == control {
 		l.pings.Store(0)
+		l.lateAnswer.Store(false)
 		w.pings = &l.pings
 	}
 	wg.Go(func() { end(l.read(w)) })
