@@ -191,7 +191,7 @@ func (a *app) trace(id string) {
 		case err != nil || len(trace.Events) > 0:
 			return err
 		case trace.Complete && hasKnownFault:
-			a.exempt("0.5.0 calls an empty trace complete at a site that does not know the queue yet")
+			a.exempt("an attempt got an empty trace from 0.5.0, which does not ask the other site")
 		default:
 			a.expect(!trace.Complete, "an empty trace is not called complete", id, "at", a.reaches[sdk])
 		}

@@ -58,7 +58,8 @@
 //
 //	CMQ_MIXED_SEEDS=1 CMQ_RANDOM_SEED=5 go test -v -tags soak -run TestRandomScripts ./test/upgrade
 //
-// The machine may be busy, so the time limits are longer (processLimits), and applications always have those for faults.
-// The rule about the metadata's version is not checked, and a failed script is not shrunk. Only app.trace allows for a
-// fault of the last release. To tell its faults from new ones, repeat the seed with CMQ_MIXED_OLD=present.
+// The machine may be busy, so the time limits are longer (processLimits). Applications always behave as after a fault:
+// they wait longer, and accept unknown outcomes and expired locks. The rule about the metadata's version is not checked,
+// and a failed script is not shrunk. Only app.trace allows for a bug of the last release. If a failed seed passes with
+// CMQ_MIXED_OLD=present, the bug is probably in that release, or in the mix.
 package random

@@ -12,7 +12,7 @@ import (
 	"github.com/opencmq/cmq/test/loopback"
 )
 
-// siteLink relays all connections between two sites. A script can so separate the sites while both serve clients.
+// siteLink relays all connections between two sites. With it, a script separates them while both serve clients.
 type siteLink struct {
 	t *testing.T
 

@@ -8,7 +8,7 @@ import (
 	"github.com/opencmq/cmq/test/cluster"
 )
 
-// steadyLoad sends and receives on a queue of its own, so that every fault meets traffic.
+// steadyLoad sends and receives on a queue of its own, until the first step of the list undoing.
 type steadyLoad struct {
 	*cluster.Load
 	queue       string
@@ -17,6 +17,12 @@ type steadyLoad struct {
 }
 
 const steadyLoadRule = "steady load"
+
+// The load's messages have their own counts. They are so many that they would hide the exemptions of the scripts.
+const (
+	steadyMessages       = "messages of the steady load: acknowledged"
+	exemptSteadyMessages = "messages of the steady load: exempt, because a recovery, restore or unlink preceded their delete"
+)
 
 // undoing lists the steps that may undo acknowledged requests. A ledger cannot judge their effects; the history does.
 var undoing = []string{"failover", "unlink", "recover", "restore"}
@@ -45,7 +51,9 @@ func (p *processes) finishSteadyLoad() {
 		if !p.unlinked && len(p.rollbacks) == 0 { // reconciliation has restored what a failover has left behind
 			p.drainSteadyLoad()
 		} else {
-			p.exempt("the steady load is not drained after a recovery, a restore or an unlink")
+			sent := p.steady.ledger.Totals()
+			p.count(steadyMessages, sent.Confirmed)
+			p.count(exemptSteadyMessages, max(sent.Confirmed-sent.Deleted, 0))
 		}
 		p.steady = p.startSteadyLoad("steady-again")
 		p.awaitProgress()
@@ -70,7 +78,7 @@ func (p *processes) awaitProgress() {
 func (p *processes) drainSteadyLoad() {
 	c := p.clusters[p.site("b")]
 	p.reportError(steadyLoadRule, c.Drain(p.t.Context(), p.steady.queue, p.steady.ledger, p.limits.convergence))
-	p.count("checked: messages of the steady load", p.steady.ledger.Totals().Confirmed)
+	p.count(steadyMessages, p.steady.ledger.Totals().Confirmed)
 }
 
 func (p *processes) checkLedger() {

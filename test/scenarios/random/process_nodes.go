@@ -62,8 +62,8 @@ func (p *processes) join(m *machine) {
 	p.startMachine(m)
 }
 
-// hasFailed reports whether a node's process has ended by itself, which is a finding.
-func (p *processes) hasFailed(m *machine) bool {
+// reportIfExited records a finding and returns true if a node's process has ended by itself.
+func (p *processes) reportIfExited(m *machine) bool {
 	select {
 	case <-p.servers[m].Exited():
 		p.report(finding{"node failed", m.String()})
@@ -78,14 +78,14 @@ func (p *processes) crashMachine(m *machine) {
 		p.witnessProcess.kill()
 		return
 	}
-	p.hasFailed(m)
+	p.reportIfExited(m)
 	s := p.servers[m]
 	s.cluster.Kill(s.Node)
 	s.frozen = false
 }
 
 func (p *processes) stopNode(m *machine) {
-	if m.down || p.hasFailed(m) {
+	if m.down || p.reportIfExited(m) {
 		return
 	}
 	s := p.servers[m]
@@ -101,7 +101,7 @@ func (p *processes) freeze(m *machine) {
 	case m.down:
 	case m == p.witness:
 		p.witnessProcess.signal(syscall.SIGSTOP)
-	case !s.frozen && !p.hasFailed(m):
+	case !s.frozen && !p.reportIfExited(m):
 		s.cluster.Freeze(s.Node)
 		s.frozen = true
 	}

@@ -53,6 +53,10 @@ func RunWithProcesses(t *testing.T, programs Programs, runs int) {
 		})
 	}
 	total.printAndCheck(t)
+	if total["runs"] >= minBatch {
+		require.LessOrEqual(t, 10*total[exemptSteadyMessages], total[steadyMessages],
+			"more than a tenth of the steady load was exempt from the rule against loss")
+	}
 }
 
 func (p *processes) conclude(s script, total totals) {
@@ -92,7 +96,9 @@ func (p *processes) runScript(s script) {
 	p.forKeysAtNodes(p.checkRefusal)
 	p.finishSteadyLoad()
 	for _, m := range p.nodes() {
-		p.hasFailed(m)
+		p.reportIfExited(m)
+		p.mustConverge("metadata is unreadable", func() error { return errorOf(readMetadata(m, p.servers[m].Dir)) })
+		require.NotNil(p.t, m.site.table(), "without the metadata of a site, several rules check nothing")
 	}
 	p.count("runs of the layout "+s.layout, 1)
 }

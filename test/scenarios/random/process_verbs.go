@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -107,10 +108,14 @@ func (p *processes) executeOrSkip(s step) {
 		p.foreground.Wait()
 		p.interruptSteadyLoad()
 	}
+	began := time.Now()
 	p.execute(s)
+	if name == "check-available" || name == "check-revoked" {
+		cluster.Elapse(4*time.Second - time.Since(began)) // the fault outlasts an election and a lease
+	}
 }
 
-// waitLonger keeps the purpose of a wait that outlasts transitTime: the next step excuses no earlier message.
+// waitLonger extends a wait just above transitTime to the longer limit, so the next step excuses no earlier message.
 func (p *processes) waitLonger(a arguments) error {
 	d := a.duration(0)
 	if d > transitTime && d < 2*transitTime {

@@ -102,7 +102,7 @@ func (r *run) executeAndCheck(s script, execute func(step)) {
 	r.foreground.Wait()
 	_ = r.awaitApps(nil)
 	r.background.Wait()
-	<-time.After(r.limits.heldRequests) // they arrive before the queues are emptied
+	<-time.After(r.limits.heldRequests) // requests that the faults have held arrive before the queues are emptied
 	r.checkConvergence()
 	r.mustConverge("backup and encryption records", r.checkProtections)
 	r.findSurvivors(subscriptions)
