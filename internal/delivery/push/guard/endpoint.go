@@ -43,7 +43,7 @@ func Endpoint(raw string) (*url.URL, error) {
 	return u, checkPort(u.Port())
 }
 
-// checkHost validates the form of the host, and removes the trailing dot of a fully qualified name.
+// checkHost validates the form of the host, and removes the trailing dots of a fully qualified name.
 func checkHost(u *url.URL) error {
 	host := u.Hostname()
 	if strings.HasPrefix(u.Host, "[") {
@@ -52,7 +52,7 @@ func checkHost(u *url.URL) error {
 		}
 		return nil
 	}
-	bare := strings.TrimSuffix(host, ".")
+	bare := strings.TrimRight(host, ".")
 	if bare == "" {
 		return fmt.Errorf("the endpoint has no host")
 	}
