@@ -55,6 +55,11 @@ func FuzzStoredAttributes(f *testing.F) {
 		stored := api.PackedFrom(append([]byte{marker}, entries...))
 		decoded := stored.Unpack()
 		again := decoded.Pack().Unpack() // sorts headers, which only damaged bytes can have out of order
+		for _, list := range [][]api.TypedAttribute{decoded.Typed, again.Typed} {
+			for i := range list {
+				list[i].Value = append([]byte{}, list[i].Value...) // nil and empty are the same value
+			}
+		}
 		require.ElementsMatch(t, decoded.Typed, again.Typed)
 		again.Typed = decoded.Typed
 		require.Equal(t, decoded, again)
