@@ -52,11 +52,11 @@ func checkHost(u *url.URL) error {
 		}
 		return nil
 	}
-	bare := strings.TrimRight(host, ".")
+	bare := strings.TrimSuffix(strings.TrimSuffix(host, "."), ".") // releases have stored hosts with two
 	if bare == "" {
 		return fmt.Errorf("the endpoint has no host")
 	}
-	if strings.ContainsFunc(bare, func(r rune) bool { return !hostRune(r) }) || strings.Contains(bare, "..") || bare[0] == '.' || len(bare) > 253 {
+	if strings.ContainsFunc(bare, func(r rune) bool { return !hostRune(r) }) || strings.Contains(bare+".", "..") || bare[0] == '.' || len(bare) > 253 {
 		return fmt.Errorf("the endpoint's host has characters other than letters, digits, dots, hyphens and underscores")
 	}
 	if endsInNumber(bare) {
