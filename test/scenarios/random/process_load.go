@@ -8,7 +8,7 @@ import (
 	"github.com/opencmq/cmq/test/cluster"
 )
 
-// steadyLoad sends and receives on a queue of its own, until the first step of the list undoing.
+// steadyLoad sends and receives on a queue of its own, until a step may undo acknowledged requests.
 type steadyLoad struct {
 	*cluster.Load
 	queue       string
