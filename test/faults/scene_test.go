@@ -155,7 +155,10 @@ func (s *scene) requireRunning() {
 func (s *scene) drain() cluster.Totals {
 	s.t.Helper()
 	s.load.Stop()
+	// A long scene leaves over half a million messages. Many receivers share each sync, which is slow on these disks.
+	receivers := s.Load(s.t.Context(), "scene", s.l, cluster.LoadOptions{Receivers: 60})
 	err := s.Drain(s.t.Context(), "scene", s.l, 2*time.Minute)
+	receivers.Stop()
 	require.Empty(s.t, s.l.Wrong())
 	require.NoError(s.t, err)
 	noPanics(s.t, s.Cluster)
