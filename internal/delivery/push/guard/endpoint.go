@@ -56,7 +56,8 @@ func checkHost(u *url.URL) error {
 	if bare == "" {
 		return fmt.Errorf("the endpoint has no host")
 	}
-	if strings.ContainsFunc(bare, func(r rune) bool { return !hostRune(r) }) || strings.Contains(bare+".", "..") || bare[0] == '.' || len(bare) > 253 {
+	if strings.ContainsFunc(bare, func(r rune) bool { return !hostRune(r) }) ||
+		strings.Contains(bare+".", "..") || bare[0] == '.' || len(bare) > 253 {
 		return fmt.Errorf("the endpoint's host has characters other than letters, digits, dots, hyphens and underscores")
 	}
 	if endsInNumber(bare) {
