@@ -72,10 +72,8 @@ func TestOverloadOfNarrowLinks(t *testing.T) {
 	sentBefore := sentBytes(t, leader)
 	peak, _ := offer(capacity, 10)
 	overloaded, _ := offer(3*capacity, 20)
-	// As in the simulation, half of the peak load continues. Headers, TLS and heartbeats take 12 % of a real link.
-	const half = 0.88 * capacity / 2
-	offer(half, 10)
-	_, slow := offer(half, 5)
+	offer(capacity/2, 10)
+	_, slow := offer(capacity/2, 5)
 	sends.Wait()
 	ended := time.Now()
 	for _, n := range c.Nodes { // an acknowledged message may not have reached the slower follower yet
