@@ -9,6 +9,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
+
+	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/filterpolicy"
@@ -155,6 +158,14 @@ func (f *costRig) deadLetters() (queue, id string) {
 	return dead, field(f.t, f.must(cmqProtocol, "PeekMessage", "queueName="+dead), "msgId")
 }
 
+// raiseAlarm adds dead letters, and waits for the alarm about them. It returns no parameters.
+func (f *costRig) raiseAlarm() []string {
+	f.deadLetters()
+	firing := func() bool { return strings.Contains(f.must(cmqProtocol, "ListAlarm"), "dead-letters") }
+	require.Eventually(f.t, firing, 5*time.Minute, 5*time.Second)
+	return nil
+}
+
 func (f *costRig) topic() string {
 	name := f.newName()
 	f.must(cmqProtocol, "CreateTopic", "topicName="+name, "maxMsgSize=1048576")
@@ -280,7 +291,7 @@ func (f *costRig) cmqRows() map[string]costRow {
 		"BatchChangeMessageVisibility": built(handles, "visibilityTimeout=60"),
 		"DeadLetterMessage":            built(oneHandle, reason),
 		"BatchDeadLetterMessage":       built(handles, reason),
-		"ListPreparedMessages":         fixed("queueName=prepared", "limit=50"),
+		"ListPreparedMessages":         built("queueName=prepared", func() []string { f.prepare(); return []string{"limit=50"} }),
 		"ConfirmTransaction":           built("queueName=prepared", "state=1", func() []string { return withValues("msgId.#", f.prepare()) }),
 		"OpenSession":                  fixed("queueName=q", "sessionId=1"),
 
@@ -296,7 +307,7 @@ func (f *costRig) cmqRows() map[string]costRow {
 		"ListJob":              fixed().using(listMemory),
 		"ListQueueLoad":        fixed(page).using(listMemory),
 		"GetQueueHistory":      fixed("queueName=q", history).using(listMemory),
-		"ListAlarm":            fixed(),
+		"ListAlarm":            built(f.raiseAlarm),
 		"ListEndpoint":         fixed(),
 
 		"CreateTopic":        built(fresh("topicName"), "maxMsgSize=1048576"),

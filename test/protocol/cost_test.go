@@ -17,7 +17,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -27,6 +27,7 @@ import (
 	"github.com/opencmq/cmq/internal/frontend"
 	"github.com/opencmq/cmq/internal/frontend/sns"
 	"github.com/opencmq/cmq/internal/frontend/sqs"
+	"github.com/opencmq/cmq/test/nodetest"
 	"github.com/opencmq/cmq/test/tier"
 )
 
@@ -83,11 +84,16 @@ type costRig struct {
 // allocates and the steps on the loops of its replica sets. With -v, it lists the costs.
 //
 // It must not run in parallel with other tests, because it measures the allocations of the process. The race detector changes them, so
-// it does not run this test.
+// it does not run this test. Virtual time stands still while the server works, so no periodic job adds to a measurement.
 func TestCostOfEveryAction(t *testing.T) {
 	oversize := tier.Size(96<<10, 1200<<10)
-	inMemory(t, func(s *server) {
-		s.client = &http.Client{Transport: &http.Transport{DisableCompression: true}}
+	onVirtualTime(func(t *testing.T, options ...nodetest.Option) []*nodetest.Node {
+		c := nodetest.Start(t, 1, options...)
+		c.AwaitNewestLevel()
+		return c.Nodes()
+	})(t, func(s *server) {
+		t := s.t
+		s.client = &http.Client{Transport: &http.Transport{DialContext: s.dial, DisableCompression: true}}
 		defer s.client.CloseIdleConnections()
 		f := &costRig{server: s, denied: s.userWith("cmqqueue:ListAlarm"), everyParameter: tier.Size(false, true), maxBytes: tier.Size(64<<10, mib)}
 		f.response.Grow(16 << 20)
@@ -105,11 +111,8 @@ func TestCostOfEveryAction(t *testing.T) {
 
 		t.Logf("%-48s %10s %12s %12s %10s %16s", "action", "bytes", "memory", "allocations", "steps", "worst refusal")
 		for _, name := range slices.Sorted(maps.Keys(rows)) {
-			t.Run(name, func(row *testing.T) {
-				f.t = row
-				c, worstRefusal := f.checkAction(name, rows[name])
-				t.Logf("%-48s %10d %12d %12d %10d %16d", name, c.bytes, c.memory, c.allocations, c.steps, worstRefusal)
-			})
+			c, worstRefusal := f.checkAction(name, rows[name])
+			t.Logf("%-48s %10d %12d %12d %10d %16d", name, c.bytes, c.memory, c.allocations, c.steps, worstRefusal)
 		}
 	})
 }
@@ -124,16 +127,17 @@ func (f *costRig) checkAction(name string, row costRow) (_ cost, worstRefusal in
 	variants := f.oversized(request(f.root, items))
 	variants["no permission"] = request(f.denied, items)
 	for _, about := range slices.Sorted(maps.Keys(variants)) {
-		if c := f.check(about, row, false, func() costRequest { return variants[about] }); !c.accepted {
+		if c := f.check(name+" ("+about+")", row, false, func() costRequest { return variants[about] }); !c.accepted {
 			worstRefusal = max(worstRefusal, c.memory)
 		}
 	}
-	c := f.check("the costliest request", row, !row.refused, func() costRequest { return request(f.root, row.items()) })
-	assert.Equal(f.t, !row.refused, c.accepted, "%.300q", &f.response)
+	c := f.check(name, row, !row.refused, func() costRequest { return request(f.root, row.items()) })
+	assert.Equal(f.t, !row.refused, c.accepted, "%s: %.300q", name, &f.response)
 	return c, worstRefusal
 }
 
-// check measures a request and checks its cost. The server's background work can only add to a measurement, so the least of several counts.
+// check measures a request and checks its cost. The least of several measurements counts, because a request
+// may have to refill buffer pools that the garbage collector has emptied.
 func (f *costRig) check(about string, row costRow, countSteps bool, request func() costRequest) (c cost) {
 	var allowed int
 	for range 3 {
@@ -148,23 +152,11 @@ func (f *costRig) check(about string, row costRow, countSteps bool, request func
 		if c.memory <= allowed && c.allocations <= maxAllocations {
 			break
 		}
-		f.awaitIdle()
 	}
 	assert.LessOrEqual(f.t, c.memory, allowed, "memory of %s, for %d bytes: %.200q", about, c.bytes, &f.response)
 	assert.LessOrEqual(f.t, c.allocations, maxAllocations, "allocations of %s", about)
 	assert.LessOrEqual(f.t, c.steps, maxSteps, "steps of %s", about)
 	return c
-}
-
-// awaitIdle waits until the process has almost stopped allocating. Otherwise one long background job, such as a snapshot after the large
-// requests, would add to every measurement.
-func (f *costRig) awaitIdle() {
-	var before, after runtime.MemStats
-	require.Eventually(f.t, func() bool {
-		before = after
-		runtime.ReadMemStats(&after)
-		return after.TotalAlloc-before.TotalAlloc < baseMemory/4
-	}, time.Minute, 50*time.Millisecond)
 }
 
 func (f *costRig) measure(r costRequest, countSteps bool) (c cost) {
@@ -174,6 +166,7 @@ func (f *costRig) measure(r costRequest, countSteps bool) (c cost) {
 		c.steps = -f.steps()
 	}
 	var before, after runtime.MemStats
+	synctest.Wait() // for the background work that earlier requests have caused
 	runtime.ReadMemStats(&before)
 	c.accepted = f.exchange(conn, r.protocol, wire)
 	runtime.ReadMemStats(&after)
