@@ -1,6 +1,7 @@
 package api
 
 import (
+	"encoding/binary"
 	"maps"
 	"slices"
 
@@ -13,7 +14,11 @@ type TextMap string
 
 // NewTextMap returns a TextMap with the entries of m.
 func NewTextMap(m map[string]string) TextMap {
-	var b []byte
+	size := 0
+	for key, value := range m {
+		size += len(key) + len(value) + 2*binary.MaxVarintLen32
+	}
+	b := make([]byte, 0, size)
 	for _, key := range slices.Sorted(maps.Keys(m)) {
 		b = codec.AppendText(codec.AppendText(b, key), m[key])
 	}
