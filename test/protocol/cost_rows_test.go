@@ -161,8 +161,13 @@ func (f *costRig) deadLetters() (queue, id string) {
 // raiseAlarm adds dead letters, and waits for the alarm about them. It returns no parameters.
 func (f *costRig) raiseAlarm() []string {
 	f.deadLetters()
-	firing := func() bool { return strings.Contains(f.must(cmqProtocol, "ListAlarm"), "dead-letters") }
-	require.Eventually(f.t, firing, 5*time.Minute, 5*time.Second)
+	began := time.Now()
+	for now := range time.Tick(5 * time.Second) {
+		if strings.Contains(f.must(cmqProtocol, "ListAlarm"), "dead-letters") {
+			break
+		}
+		require.Less(f.t, now.Sub(began), 5*time.Minute, "the dead letters raised no alarm")
+	}
 	return nil
 }
 
@@ -291,7 +296,7 @@ func (f *costRig) cmqRows() map[string]costRow {
 		"BatchChangeMessageVisibility": built(handles, "visibilityTimeout=60"),
 		"DeadLetterMessage":            built(oneHandle, reason),
 		"BatchDeadLetterMessage":       built(handles, reason),
-		"ListPreparedMessages":         built("queueName=prepared", func() []string { f.prepare(); return []string{"limit=50"} }),
+		"ListPreparedMessages":         built("queueName=prepared", f.preparePage),
 		"ConfirmTransaction":           built("queueName=prepared", "state=1", func() []string { return withValues("msgId.#", f.prepare()) }),
 		"OpenSession":                  fixed("queueName=q", "sessionId=1"),
 
@@ -357,6 +362,14 @@ func (f *costRig) rewindable(queueParameter, timeParameter string) func() []stri
 		f.must(cmqProtocol, "BatchDeleteMessage", items...)
 		return []string{strings.Replace(items[0], "queueName", queueParameter, 1), fmt.Sprint(timeParameter, "=", f.now().Unix()-300)}
 	}
+}
+
+// preparePage prepares more messages than the largest page lists, and returns the parameter for that page.
+func (f *costRig) preparePage() []string {
+	for range 4 {
+		f.prepare()
+	}
+	return []string{"limit=50"}
 }
 
 // prepare returns the ids of 16 new prepared messages.

@@ -13,11 +13,13 @@ import (
 	"os"
 	"regexp"
 	"runtime"
+	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -27,6 +29,7 @@ import (
 	"github.com/opencmq/cmq/internal/frontend"
 	"github.com/opencmq/cmq/internal/frontend/sns"
 	"github.com/opencmq/cmq/internal/frontend/sqs"
+	"github.com/opencmq/cmq/internal/node"
 	"github.com/opencmq/cmq/test/nodetest"
 	"github.com/opencmq/cmq/test/tier"
 )
@@ -88,7 +91,8 @@ type costRig struct {
 func TestCostOfEveryAction(t *testing.T) {
 	oversize := tier.Size(96<<10, 1200<<10)
 	onVirtualTime(func(t *testing.T, options ...nodetest.Option) []*nodetest.Node {
-		c := nodetest.Start(t, 1, options...)
+		keepRecords := func(o *node.Options) { o.KeepAudit, o.KeepUsage = 90*24*time.Hour, 90*24*time.Hour }
+		c := nodetest.Start(t, 1, append(options, keepRecords)...)
 		c.AwaitNewestLevel()
 		return c.Nodes()
 	})(t, func(s *server) {
@@ -136,9 +140,10 @@ func (f *costRig) checkAction(name string, row costRow) (_ cost, worstRefusal in
 	return c, worstRefusal
 }
 
-// check measures a request and checks its cost. The least of several measurements counts, because a request
-// may have to refill buffer pools that the garbage collector has emptied.
+// check measures a request and checks its cost. Up to two earlier requests may exceed the bounds while they fill
+// the buffer pools. The garbage collector is off meanwhile, because it would empty the pools again.
 func (f *costRig) check(about string, row costRow, countSteps bool, request func() costRequest) (c cost) {
+	defer debug.SetGCPercent(debug.SetGCPercent(-1))
 	var allowed int
 	for range 3 {
 		r := request()
@@ -169,6 +174,7 @@ func (f *costRig) measure(r costRequest, countSteps bool) (c cost) {
 	synctest.Wait() // for the background work that earlier requests have caused
 	runtime.ReadMemStats(&before)
 	c.accepted = f.exchange(conn, r.protocol, wire)
+	synctest.Wait() // the background work of this request counts
 	runtime.ReadMemStats(&after)
 	if countSteps {
 		c.steps += f.steps()
