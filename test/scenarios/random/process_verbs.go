@@ -118,7 +118,7 @@ func (p *processes) executeOrSkip(s step) {
 	}
 }
 
-// nodeForPurge follows docs/upgrade/0.6.md while a set may be lost: it replaces a node of 0.5.0 with an upgraded one.
+// nodeForPurge follows docs/upgrade/0.6.md while a set may be lost: for a node of 0.5.0, it returns an upgraded one.
 // 0.5.0 may acknowledge a purge that it has only deferred, and an upgraded leader drops such a purge.
 func (p *processes) nodeForPurge(name string) string {
 	named := p.machine(name)
@@ -130,7 +130,7 @@ func (p *processes) nodeForPurge(name string) string {
 			upgraded = fmt.Sprint(name[:1], i+1)
 		}
 	}
-	if absent < 2 || !named.runs050.Load() || upgraded == name {
+	if absent < 2 || !named.runs050.Load() || upgraded == name { // a set survives one absent node
 		return name
 	}
 	p.count("replaced the node of a purge: 0.5.0 may defer it while a set is lost", 1)
