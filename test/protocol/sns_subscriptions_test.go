@@ -7,6 +7,14 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+func TestSNSExplainsAURLThatNoSettingAllows(t *testing.T) {
+	withSNS(t, func(t *testing.T, r *snsRig) {
+		message := r.fails(denied, "Subscribe", "TopicArn", topicT, "Protocol", "http", "Endpoint", "http://127.1/")
+		require.Contains(t, message, "not an IPv4 address of four decimal parts")
+		require.NotContains(t, message, "push.allow")
+	})
+}
+
 func TestSNSSubscribeAQueue(t *testing.T) {
 	withSNS(t, func(t *testing.T, r *snsRig) {
 		arn := r.ok("Subscribe", "TopicArn", topicT, "Protocol", "sqs", "Endpoint", queues+"q").Result.SubscriptionARN

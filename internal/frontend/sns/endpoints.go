@@ -1,6 +1,7 @@
 package sns
 
 import (
+	"errors"
 	"regexp"
 	"strings"
 
@@ -80,7 +81,14 @@ func (c call) readEndpoint(name, endpoint string) (*api.Subscription, error) {
 	switch {
 	case frontend.CheckEndpoint(c.Limits(), p.native, s.Endpoint) != nil, !awswire.ValidText(endpoint), isURL && !strings.HasPrefix(endpoint, name+"://"):
 		return nil, invalid("Endpoint", "For the protocol %s, the endpoint must be %s, with at most %d bytes.", name, p.endpoint, c.Limits().EndpointLength)
-	case isURL && c.config.CheckURL(endpoint) != nil: // the reason would reveal details of the server's network
+	case !isURL:
+		return s, nil
+	}
+	err := c.config.CheckURL(endpoint)
+	if refusal, ok := errors.AsType[*api.Error](err); ok && refusal.Is(api.ErrEndpointFormat) {
+		return nil, authorizationError.With("No cluster delivers to this URL (%s).", refusal.Text)
+	}
+	if err != nil { // the reason would reveal details of the server's network
 		return nil, authorizationError.With("This cluster does not deliver to the address of the endpoint. Its operator can allow the address with the setting push.allow. " +
 			"For local development, cmq dev --any-aws-key allows private networks.")
 	}

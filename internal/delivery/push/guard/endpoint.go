@@ -43,7 +43,7 @@ func Endpoint(raw string) (*url.URL, error) {
 	return u, checkPort(u.Port())
 }
 
-// checkHost validates the form of the host, and removes the trailing dots of a fully qualified name.
+// checkHost validates the form of the host, and removes up to two trailing dots.
 func checkHost(u *url.URL) error {
 	host := u.Hostname()
 	if strings.HasPrefix(u.Host, "[") {
@@ -52,13 +52,18 @@ func checkHost(u *url.URL) error {
 		}
 		return nil
 	}
-	bare := strings.TrimSuffix(strings.TrimSuffix(host, "."), ".") // releases have stored hosts with two
+	bare := strings.TrimSuffix(strings.TrimSuffix(host, "."), ".") // earlier releases accepted two trailing dots
 	if bare == "" {
 		return fmt.Errorf("the endpoint has no host")
 	}
-	if strings.ContainsFunc(bare, func(r rune) bool { return !hostRune(r) }) ||
-		strings.Contains(bare+".", "..") || bare[0] == '.' || len(bare) > 253 {
+	if strings.ContainsFunc(bare, func(r rune) bool { return !hostRune(r) }) {
 		return fmt.Errorf("the endpoint's host has characters other than letters, digits, dots, hyphens and underscores")
+	}
+	if slices.Contains(strings.Split(bare, "."), "") {
+		return fmt.Errorf("the endpoint's host begins with a dot, or has consecutive dots")
+	}
+	if len(bare) > 253 {
+		return fmt.Errorf("the endpoint's host has more than 253 characters")
 	}
 	if endsInNumber(bare) {
 		if ip, err := netip.ParseAddr(bare); err != nil || !ip.Is4() || bare != host {

@@ -20,6 +20,7 @@ func TestEndpointForms(t *testing.T) {
 		"http://example.com":                      "http://example.com",
 		"https://example.com/a?b=c#d":             "https://example.com/a?b=c",
 		"http://example.com./x":                   "http://example.com/x",
+		"http://example.com../x":                  "http://example.com/x",
 		"http://example.com.:8080/x":              "http://example.com:8080/x",
 		"http://xn--bcher-kva.example":            "http://xn--bcher-kva.example",
 		"http://93.184.216.34/":                   "http://93.184.216.34/",
@@ -52,6 +53,19 @@ func TestEndpointForms(t *testing.T) {
 	}
 	_, err := Endpoint("http://user:secret@exa mple/")
 	require.NotContains(t, err.Error(), "secret")
+}
+
+func TestEndpointErrorsNameTheFault(t *testing.T) {
+	for host, want := range map[string]string{
+		"example.com...":         "consecutive dots",
+		".example":               "begins with a dot",
+		"0x7f..":                 "is a number",
+		"a!b":                    "characters other than",
+		strings.Repeat("a", 254): "more than 253",
+	} {
+		_, err := Endpoint("http://" + host)
+		require.ErrorContains(t, err, want, host)
+	}
 }
 
 func TestAddresses(t *testing.T) {

@@ -229,8 +229,12 @@ func (p *Service) OwnAddresses() (all []netip.AddrPort) {
 	return all
 }
 
-// CheckEndpoint validates an endpoint URL, as far as that is possible without connecting.
+// CheckEndpoint validates an endpoint URL, as far as that is possible without connecting. The error is
+// api.ErrEndpointFormat if every node and agent refuses the URL, whatever its settings are.
 func (p *Service) CheckEndpoint(url string) error {
+	if _, err := guard.Endpoint(url); err != nil {
+		return api.ErrEndpointFormat.Because("%s", err.Error())
+	}
 	return p.endpoints.Check(url)
 }
 
