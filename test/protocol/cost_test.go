@@ -91,8 +91,10 @@ type costRig struct {
 func TestCostOfEveryAction(t *testing.T) {
 	oversize := tier.Size(96<<10, 1200<<10)
 	onVirtualTime(func(t *testing.T, options ...nodetest.Option) []*nodetest.Node {
-		keepRecords := func(o *node.Options) { o.KeepAudit, o.KeepUsage = 90*24*time.Hour, 90*24*time.Hour }
-		c := nodetest.Start(t, 1, append(options, keepRecords)...)
+		asInProduction := func(o *node.Options) {
+			o.KeepAudit, o.KeepUsage, o.PushPerHost = 90*24*time.Hour, 90*24*time.Hour, 256
+		}
+		c := nodetest.Start(t, 1, append(options, asInProduction)...)
 		c.AwaitNewestLevel()
 		return c.Nodes()
 	})(t, func(s *server) {
@@ -114,7 +116,7 @@ func TestCostOfEveryAction(t *testing.T) {
 		require.ElementsMatch(t, allActions(t), slices.Collect(maps.Keys(rows)), "every action needs a row in cost_rows_test.go")
 
 		t.Logf("%-48s %10s %12s %12s %10s %16s", "action", "bytes", "memory", "allocations", "steps", "worst refusal")
-		for _, name := range slices.Sorted(maps.Keys(rows)) {
+		for _, name := range slices.Sorted(maps.Keys(rows)) { // virtual time allows no subtests
 			c, worstRefusal := f.checkAction(name, rows[name])
 			t.Logf("%-48s %10d %12d %12d %10d %16d", name, c.bytes, c.memory, c.allocations, c.steps, worstRefusal)
 		}
@@ -140,7 +142,7 @@ func (f *costRig) checkAction(name string, row costRow) (_ cost, worstRefusal in
 	return c, worstRefusal
 }
 
-// check measures a request and checks its cost. Up to two earlier requests may exceed the bounds while they fill
+// check measures a request and checks its cost. It makes up to three attempts, because the first ones may fill
 // the buffer pools. The garbage collector is off meanwhile, because it would empty the pools again.
 func (f *costRig) check(about string, row costRow, countSteps bool, request func() costRequest) (c cost) {
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))
