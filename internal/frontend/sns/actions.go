@@ -12,6 +12,7 @@ import (
 // Config says to which endpoints the node can deliver.
 type Config struct {
 	// CheckURL returns an error if the URL itself shows that the node would never deliver to it.
+	// Only the text of an api.ErrEndpointFormat reaches the client.
 	CheckURL func(url string) error
 	// SubscribedUnder returns the accounts whose topic with this name has a subscription with this account number in its ARN. It may
 	// be nil.

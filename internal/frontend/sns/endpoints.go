@@ -86,7 +86,7 @@ func (c call) readEndpoint(name, endpoint string) (*api.Subscription, error) {
 	}
 	err := c.config.CheckURL(endpoint)
 	if refusal, ok := errors.AsType[*api.Error](err); ok && refusal.Is(api.ErrEndpointFormat) {
-		return nil, authorizationError.With("No cluster delivers to this URL (%s).", refusal.Text)
+		return nil, authorizationError.With("Use another URL. No setting allows this one (%s).", refusal.Text)
 	}
 	if err != nil { // the reason would reveal details of the server's network
 		return nil, authorizationError.With("This cluster does not deliver to the address of the endpoint. Its operator can allow the address with the setting push.allow. " +

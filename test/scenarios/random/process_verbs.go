@@ -118,7 +118,7 @@ func (p *processes) executeOrSkip(s step) {
 	}
 }
 
-// nodeForPurge follows docs/upgrade/0.6.md while a set may be lost: for a node of 0.5.0, it returns an upgraded one.
+// nodeForPurge follows docs/upgrade/0.6.md while a set may be lost: it returns an upgraded node for one of 0.5.0.
 // 0.5.0 may acknowledge a purge that it has only deferred, and an upgraded leader drops such a purge.
 func (p *processes) nodeForPurge(name string) string {
 	named := p.machine(name)
