@@ -141,7 +141,8 @@ func TestHTTPErrors(t *testing.T) {
 			{"rewind: no name", "RewindQueue", []string{"startConsumeTime=" + r.unix(0)}, "4000", "(10390)lacked of required parameter queueName"},
 			{"rewind: text", "RewindQueue", []string{"queueName=back", "startConsumeTime=yesterday"}, "4000", "(10360)parameter startConsumeTime error type"},
 			{"rewind: before the window", "RewindQueue", []string{"queueName=back", "startConsumeTime=" + r.unix(-601-margin)}, "4000", "(10680)invalid rewind time, you can get the vaild range of that via GetQueueAttributes"},
-			{"rewind: future", "RewindQueue", []string{"queueName=back", "startConsumeTime=" + r.unix(1+margin)}, "4000", "(10680)invalid rewind time, you can get the vaild range of that via GetQueueAttributes"},
+			// A set's clock can be up to a second behind the client's, so the next second does not count as the future.
+			{"rewind: future", "RewindQueue", []string{"queueName=back", "startConsumeTime=" + r.unix(2+margin)}, "4000", "(10680)invalid rewind time, you can get the vaild range of that via GetQueueAttributes"},
 			{"rewind: milliseconds", "RewindQueue", []string{"queueName=back", "startConsumeTime=" + r.unix(0) + "000"}, "4000", "(10680)invalid rewind time, you can get the vaild range of that via GetQueueAttributes"},
 			{"rewind: negative", "RewindQueue", []string{"queueName=back", "startConsumeTime=-1"}, "4000", "(10680)invalid rewind time, you can get the vaild range of that via GetQueueAttributes"},
 			{"rewind: huge", "RewindQueue", []string{"queueName=back", "startConsumeTime=9223372036854775808"}, "4000", "(10680)invalid rewind time, you can get the vaild range of that via GetQueueAttributes"},
