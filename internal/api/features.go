@@ -284,6 +284,10 @@ const (
 	FeatureMergedPeeks        = SharedLevel(Level5) // Peek.ByArrival
 )
 
+// FeatureMirrorAbortsMove lets a topic without subscriptions become a mirror while it is being moved, which aborts the move.
+// Below this level, its first subscription makes such a topic active, even at the site that is not its home.
+const FeatureMirrorAbortsMove = SetLevel(Level7)
+
 // FeaturePushPace gates PushResult.Pace. An earlier release would read a success that has it as a failure.
 const FeaturePushPace = SharedLevel(Level7)
 

@@ -216,22 +216,28 @@ func (b *Broker) recordNewestID(t *ownership, op *command.Op) {
 // createdAtOtherSite reports whether this set has nothing of a placement unit whose attributes name the other site as its home. Such
 // a unit starts as an uninitialized mirror, so that a new queue is never active at both sites.
 func (b *Broker) createdAtOtherSite(unit api.ShardID, a *api.ShardAttributes) bool {
-	return a.Site.Home != 0 && a.SiteOf(unit).Home != b.set.Site() && b.vacant(unit) && !b.dropped.has(unit)
+	if a.Site.Home == 0 || a.SiteOf(unit).Home == b.set.Site() || b.dropped.has(unit) {
+		return false
+	}
+	return b.vacant(unit) || (b.level >= api.FeatureMirrorAbortsMove && b.vacantIn(Shipping, unit))
 }
 
 // vacant reports whether the set has no state of a placement unit. That includes a topic without subscriptions that is not mirrored,
 // even if it has an ownership record or a deduplication shard.
-func (b *Broker) vacant(unit api.ShardID) bool {
+func (b *Broker) vacant(unit api.ShardID) bool { return b.vacantIn(Active, unit) }
+
+// vacantIn is vacant for a unit whose ownership record, if it has one, has this role.
+func (b *Broker) vacantIn(role Role, unit api.ShardID) bool {
 	t := b.ownershipOf(unit)
-	return (t == nil || t.id == unit && t.role == Active && !t.mirrored()) && b.shards[unit] == nil && !b.hasSubscriptions(unit)
+	return (t == nil || (t.id == unit && t.role == role && !t.mirrored())) && b.shards[unit] == nil && !b.hasSubscriptions(unit)
 }
 
 // createUninitialized creates the ownership record of a mirror that has no state yet. It keeps the relocation epoch of an earlier
-// record, so that late relocation steps are still refused.
+// record, so that late relocation steps are still refused. It aborts a move in progress, because only an active unit can move.
 func (b *Broker) createUninitialized(unit api.ShardID) *ownership {
 	t := &ownership{id: unit, role: Uninitialized, epoch: 1, since: b.index}
 	if old := b.ownershipOf(unit); old != nil {
-		t.epoch, t.aborted = old.epoch, old.aborted
+		t.epoch, t.aborted = old.epoch, old.aborted || old.role == Shipping
 	}
 	sorted.AsMap(&b.ownerships).Set(unit, t)
 	for _, m := range b.members(unit) { // at most a deduplication shard, which the seed or a promotion will remove
