@@ -407,10 +407,25 @@ func (a *attempt) readBodies(p *replica, r *engine.Result) {
 		a.bodiesRead(p, r, nil)
 		return
 	}
+	locked := len(r.Reply.Messages)
 	p.node.exec(func() {
-		a.machine.ReadRepair(r, func(err error) { a.bodiesRead(p, r, err) })
+		a.machine.ReadRepair(r, func(err error) {
+			if err == nil && len(r.Reply.Messages) < locked {
+				a.recordOmission()
+			}
+			a.bodiesRead(p, r, err)
+		})
 		p.drive()
 	})
+}
+
+// recordOmission tells the checker that the reply to a receive omits messages that could not be read.
+func (a *attempt) recordOmission() {
+	w := a.call.c.w
+	q := w.queueByID(a.req.Shard.Queue())
+	if w.exempt(a.req.Call.Kind() == api.KindReceive && q != nil, "a receive has omitted a message that could not be read") {
+		w.history.Omissions = append(w.history.Omissions, check.Omission{Queue: q.name, Call: a.call.began})
+	}
 }
 
 // bodiesRead ends the attempt. Reading an existing message may fail only if too many replicas are unreachable, which the oracle

@@ -125,7 +125,7 @@ type queue struct {
 	settings       []*Op           // the Sets that did not fail, in call order
 	rewinds        []*Op           // that did not fail
 	clears         []*Op           // that did not fail
-	infoReceives   []time.Duration // call times of the receives with an unknown outcome, sorted
+	infoReceives   []time.Duration // call times of the receives with an unknown outcome or an Omission, sorted
 	infoPrepares   int             // number of prepares with an unknown outcome
 	unlocks        bool            // a receive with a visibility timeout of 0 may have taken effect
 	statuses       []*Op
@@ -236,6 +236,10 @@ func (c *checker) index() {
 		}
 	}
 	c.indexRedrives()
+	for _, o := range c.h.Omissions {
+		q := c.queue(o.Queue)
+		q.infoReceives = append(q.infoReceives, o.Call)
+	}
 	for _, q := range c.queues {
 		q.groups = q.guaranteedGroupPolicy()
 		sort.Slice(q.infoReceives, func(i, j int) bool { return q.infoReceives[i] < q.infoReceives[j] })

@@ -214,10 +214,19 @@ type Jump struct {
 	Ahead time.Duration `json:"ahead"`
 }
 
+// Omission is a receive whose reply omits messages that it had locked, because the leader could not read them. Their
+// dequeue counts have risen, as after a lost reply.
+type Omission struct {
+	Queue string
+	Call  time.Duration
+}
+
 // History holds the operations of a run in call order, and the jumps of cluster time.
 type History struct {
 	Ops   []*Op
 	Jumps []Jump
+
+	Omissions []Omission
 
 	// Uncertain holds the messages that were in transit between two queues when one of the queues had a forced failover. Such a
 	// message may be in both queues or in neither.

@@ -224,6 +224,10 @@ func badLocks() []badHistory {
 			st.receive(20*ms, s, 0, 1)
 			st.receive(130*ms, s, 0, 3)
 		}),
+		bad("I8", "an omitted delivery counts twice", func(st *historyBuilder, s *Op) {
+			st.Omissions = []Omission{{Queue: "q", Call: 15 * ms}}
+			st.receive(130*ms, s, 0, 3)
+		}),
 		bad("I8", "first delivery is not the first", func(st *historyBuilder, s *Op) {
 			st.receive(20*ms, s, 0, 2)
 		}),
@@ -372,6 +376,10 @@ func goodHistories() []goodHistory {
 
 func goodLifecycles() []goodHistory {
 	return []goodHistory{
+		good("an omitted delivery counts", Settings{}, func(st *historyBuilder, s *Op) {
+			st.Omissions = []Omission{{Queue: "q", Call: 15 * ms}}
+			st.receive(130*ms, s, 0, 2)
+		}),
 		good("received, deleted, drained empty", Settings{}, func(st *historyBuilder, s *Op) {
 			st.delete(30*ms, st.receive(20*ms, s, 0, 1))
 			st.status(900*ms, 0)
