@@ -38,8 +38,9 @@ func (c *call) clear(ctx context.Context, t *retrier) (*api.Reply, error) {
 	})
 }
 
-// rewind rewinds all shards to a time. It rewinds none if the time is before the rewind window or in the future, or if a
-// shard is out of reach at the start. A whole second is exact, as in CMQ's API, and any other time gets the rewindMargin.
+// rewind rewinds all shards to a time. It rewinds none if the time is before the rewind window or at least the
+// rewindMargin in the future, or if a shard is out of reach at the start.
+// A whole second is exact, as in CMQ's API, and any other time gets the rewindMargin.
 func (c *call) rewind(ctx context.Context, t *retrier, to time.Time) (*api.Reply, error) {
 	c.r.syncBriefly(ctx) // another node may just have changed the window
 	window := cmp.Or(layout.Of(c.r.cfg.Meta.Table(), t.q.ID), t.q).Attributes.Rewind
