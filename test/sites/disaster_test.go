@@ -95,6 +95,7 @@ func (s *disasterScene) round(number int) {
 	s.forcing = append(s.forcing, timed(func() {
 		survivor.Run("site", "switch", "--to", survivor.name(), "--force", "--old-site-is-stopped", "--yes")
 	}))
+	s.n.awaitSilence(old.place)
 	s.n.heal(placeA, placeB)
 	if !withDisks {
 		old.restart()

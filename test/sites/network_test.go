@@ -74,6 +74,8 @@ func (n *network) add(p place) {
 		commands = append(commands, "addr add "+p.addr(host)+"/24 dev lan")
 	}
 	n.spaces[p].IP(n.t, commands...)
+	// With the default, awaitSilence would wait for minutes behind a partition.
+	n.within(p, func() error { return os.WriteFile("/proc/sys/net/ipv4/tcp_orphan_retries", []byte("1"), 0) })
 }
 
 func (n *network) join(a, b place) {
@@ -99,6 +101,22 @@ func both(a, b place, f func(from, to place)) {
 // dpipe, and one filter for both directions, they would soon deadlock.
 const pipeSize = 1 << 20
 
+// wirePipe returns a pipe between two programs of a wire.
+//
+// If a read ends inside the two bytes of a frame's length, wirefilter takes up to 1,521 further bytes for that frame. A
+// quiet wire then fails for seconds, so its pipes keep the boundaries of frames. Such a pipe holds only 256 frames,
+// which is too few for a busy wire.
+func wirePipe(t *testing.T, quiet bool) (r, w *os.File) {
+	ends, flags := make([]int, 2), unix.O_CLOEXEC
+	if quiet {
+		flags |= unix.O_DIRECT
+	}
+	require.NoError(t, unix.Pipe2(ends, flags))
+	_, err := unix.FcntlInt(uintptr(ends[1]), unix.F_SETPIPE_SZ, pipeSize)
+	require.NoError(t, err)
+	return os.NewFile(uintptr(ends[0]), "wire"), os.NewFile(uintptr(ends[1]), "wire")
+}
+
 // wire joins the taps of two places, with a filter for each direction.
 func (n *network) wire(a, b place) {
 	delay := fmt.Sprint(roundTrip(n.t).Seconds() * 1000 / 2)
@@ -112,12 +130,9 @@ func (n *network) wire(a, b place) {
 		cmds = append(cmds, exec.Command(command[0], command[1:]...))
 	}
 	for i, cmd := range cmds {
-		r, w, err := os.Pipe()
-		require.NoError(n.t, err)
+		r, w := wirePipe(n.t, a == placeW || b == placeW)
 		defer r.Close()
 		defer w.Close()
-		_, err = unix.FcntlInt(w.Fd(), unix.F_SETPIPE_SZ, pipeSize)
-		require.NoError(n.t, err)
 		cmd.Stdout, cmds[(i+1)%len(cmds)].Stdin = w, r
 	}
 	for _, cmd := range cmds {
@@ -174,6 +189,24 @@ func (n *network) bytesSent(from, to place) (bytes float64) {
 		}
 	}
 	return bytes
+}
+
+// awaitSilence waits until the sockets of a place have nothing left to send. The kernel retransmits the last data of a
+// killed process, which would otherwise arrive seconds later, when a partition heals.
+func (n *network) awaitSilence(p place) {
+	require.NoError(n.t, cluster.Eventually(waitTimeout, func() error {
+		table, err := os.ReadFile(fmt.Sprintf("/proc/%d/net/tcp", n.spaces[p]))
+		if err != nil {
+			return err
+		}
+		_, sockets, _ := strings.Cut(string(table), "\n")
+		for socket := range strings.Lines(sockets) {
+			if queues := strings.Fields(socket)[4]; !strings.HasPrefix(queues, "00000000:") { // tx_queue:rx_queue
+				return fmt.Errorf("a socket at %v has unacknowledged data: %s", p, socket)
+			}
+		}
+		return nil
+	}))
 }
 
 // within runs f on a thread in the namespace of a place. Sockets that f creates stay in that namespace.
@@ -283,6 +316,14 @@ func TestWires(t *testing.T) {
 	require.ErrorIs(t, arrives(500*time.Millisecond), os.ErrDeadlineExceeded)
 	n.heal(placeA, placeB)
 	require.NoError(t, arrives(10*time.Second))
+
+	n.partition(placeA, placeB)
+	_, err = near.Write([]byte{2})
+	require.NoError(t, err)
+	near.Close()
+	n.awaitSilence(placeA)
+	n.heal(placeA, placeB)
+	require.Error(t, arrives(time.Second), "the data of a closed socket has arrived after awaitSilence")
 
 	for _, connections := range []int{1, 8, 32} {
 		t.Logf("%d connections carry %s a second", connections, megabytes(n.capacity(placeA, placeB, connections, 3*time.Second)))
