@@ -66,6 +66,26 @@ func (m *Machine) diskRefuses(req api.Request) bool {
 	return m.diskTooFullFor(req.Call.Kind())
 }
 
+// refuseIfFull refuses messages if the disks have filled while they waited for an entry, and reports whether it did. The
+// waiting calls can be larger than the reserve, and no delete can overtake an entry that the followers cannot store.
+func (m *Machine) refuseIfFull(c *Call, s *shard) (refused bool) {
+	if m.space == set.SpaceOK {
+		return false
+	}
+	switch call := c.req.Call.(type) {
+	case *api.Send, *api.Prepare, *api.Publish, *api.Transfer:
+		refused = m.diskRefuses(c.req)
+	case *api.Spread: // its source repeats it, and dropLargeShares then admits the shares that fit
+		_, kept := m.judgeShares(call)
+		refused = len(kept) < len(call.Shares)
+	}
+	if refused {
+		s.sends -= int64(c.expected)
+		m.refuseFull(c)
+	}
+	return refused
+}
+
 // refuseReplication answers a request whose messages the mirrors have no space for.
 func (m *Machine) refuseReplication(c *Call, req *incoming.MirrorRequest) {
 	if m.sharedLevel() < api.FeatureFullMirrors {

@@ -389,7 +389,7 @@ func (m *Machine) add(c *Call) (added, full bool) {
 		m.queries.schedule(s)
 		return false, false
 	}
-	if m.dropIfAbandoned(c, s) || m.refuseIfSealed(c, s) {
+	if m.dropIfAbandoned(c, s) || m.refuseIfSealed(c, s) || m.refuseIfFull(c, s) {
 		return false, false
 	}
 	if publish, ok := c.req.Call.(*api.Publish); ok {

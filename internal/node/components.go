@@ -195,6 +195,7 @@ func (n *Node) buildHosting() {
 		Storage: hosting.Storage{
 			SegmentSize: s.SegmentSize, CacheBytes: s.CacheBytes, FetchRate: s.FetchRate, ScrubRate: s.ScrubRate, ScrubPause: s.ScrubPause,
 			DirectWrites: s.DirectWrites, EraseDeadline: s.EraseDeadline, TraceBytes: o.Trace.MaxBytes, HasRoom: n.disk.HasRoom,
+			CheckSpace: n.disk.Check,
 		},
 		Replicas: n.sets, Network: n.network, Router: n.router, Meta: n.meta, QueueName: n.queueName, RunSearch: n.gate.RunSearch,
 		Link: func(h *hosting.Replica) engine.Link {

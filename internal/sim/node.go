@@ -228,13 +228,21 @@ func (n *node) openSets() {
 	n.watchSpace()
 }
 
-// spaceInterval is the interval at which a node checks its free disk space. It is short, so that a node cannot use up the reserve
-// below its watermarks between two checks, just as a real server cannot.
+// spaceInterval is the interval at which a node checks its free disk space. It is short, because the simulated disks are small.
 const spaceInterval = 100 * time.Millisecond
 
-// watchSpace periodically tells the replicas how full the disk is. The watermarks are scaled down like the simulated disks.
+// watchSpace periodically tells the replicas how full the disk is.
 func (n *node) watchSpace() {
-	level := set.SpaceOK
+	level, free := n.checkSpace()
+	for _, p := range n.replicas {
+		p.r.SetSpace(level)
+		p.r.SetFreeBytes(free)
+	}
+	n.after(spaceInterval, n.watchSpace)
+}
+
+// checkSpace returns how full the disk is. The watermarks are scaled down like the simulated disks.
+func (n *node) checkSpace() (level set.Space, free uint64) {
 	space, err := n.fs.Space("/")
 	switch {
 	case err != nil:
@@ -243,11 +251,7 @@ func (n *node) watchSpace() {
 	case space.Free < 128<<10:
 		level = set.SpaceSoft
 	}
-	for _, p := range n.replicas {
-		p.r.SetSpace(level)
-		p.r.SetFreeBytes(space.Free)
-	}
-	n.after(spaceInterval, n.watchSpace)
+	return level, space.Free
 }
 
 func (n *node) open(id api.SetID) error {
@@ -266,7 +270,7 @@ func (n *node) host(id api.SetID, st *store.Store, newcomer bool) (err error) {
 	p.r, err = set.NewReplica(set.Config{
 		Set: id, Node: n.id, Incarnation: uint32(n.incarnation), Machine: p.m, Store: st, Logger: n.logger(),
 		SnapshotBytes: n.w.knobs.snapshotBytes, SnapshotEvery: n.w.knobs.snapshotEvery, ScrubPause: 30 * time.Second, Replicas: n.w.holders(id),
-		Newcomer: newcomer, SavedVote: n.removedVotes[id], EraseDeadline: n.w.cfg.eraseDeadline(),
+		Newcomer: newcomer, SavedVote: n.removedVotes[id], EraseDeadline: n.w.cfg.eraseDeadline(), CheckSpace: n.checkSpace,
 	})
 	if err != nil {
 		return err

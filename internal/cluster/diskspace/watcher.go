@@ -17,8 +17,8 @@ import (
 	"github.com/opencmq/cmq/internal/store/datadir"
 )
 
-// spaceInterval is how often the free space is checked. It must be too short for a fast disk to use up the reserve between two
-// checks.
+// spaceInterval is how often the free space is checked. A fast disk can use up a small reserve sooner, so replicas also
+// call Check as they write.
 const spaceInterval = time.Second
 
 // Config is what a Watcher needs.
@@ -88,6 +88,15 @@ func (w *Watcher) Run(ctx context.Context, report func(level set.Space, usable u
 			return
 		}
 	}
+}
+
+// Check returns what Run would report now. If the free space cannot be read, it returns the level of the last check.
+func (w *Watcher) Check() (level set.Space, usable uint64) {
+	space, err := w.cfg.FS.Space(w.cfg.DataDir)
+	if err != nil {
+		return w.Level(), 0
+	}
+	return spaceLevel(w.cfg.Watermarks, space), usableBytes(space)
 }
 
 // minInodes is the number of free inodes below which a new log segment could leave none for a snapshot.

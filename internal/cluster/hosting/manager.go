@@ -35,6 +35,8 @@ type Storage struct {
 	EraseDeadline time.Duration
 	// HasRoom reports whether the free space of the disk is above the soft watermark.
 	HasRoom func() bool
+	// CheckSpace is set.Config.CheckSpace.
+	CheckSpace func() (level set.Space, free uint64)
 }
 
 // Events are the functions with which the replicas notify other components. They must not block, and none may be nil.

@@ -255,7 +255,7 @@ func (m *Manager) openReplica(o *pendingReplica) error {
 		Newcomer: o.newcomer, SavedVote: m.previousVote(h.ID),
 		FetchRate: int(m.cfg.Storage.FetchRate), ScrubRate: m.scrubRate(), ScrubPause: m.cfg.Storage.ScrubPause, DirectWrites: m.cfg.Storage.DirectWrites,
 		EraseDeadline: m.cfg.Storage.EraseDeadline, ClockJumps: m.clockJumps(), ReceiveTime: m.cfg.Network.ReceiveTime,
-		SendWindow: m.cfg.Network.SendWindow,
+		SendWindow: m.cfg.Network.SendWindow, CheckSpace: m.cfg.Storage.CheckSpace,
 	})
 	if err != nil {
 		return errors.Join(fmt.Errorf("set %d: %w", h.ID, err), st.Close())

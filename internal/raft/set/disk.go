@@ -132,13 +132,23 @@ func (r *Replica) startAppend(now Now) bool {
 func (r *Replica) appendGroup(now Now, g *writeGroup) {
 	log, generation := r.storage.log(), r.generation
 	uncached := r.cfg.DirectWrites && !r.leading // consumers read from the leader, so only the leader needs the page cache
+	check := r.maybeSpaceCheck(g.bytes)
 	r.startDisk(now, &Job{
 		Class: Disk, Bytes: g.bytes,
 		run: func() error {
 			log.SetDirectIO(uncached)
-			return log.Append(g.entries, g.hard, true)
+			err := log.Append(g.entries, g.hard, true)
+			if check != nil {
+				check.level, check.free = r.cfg.CheckSpace()
+			}
+			return err
 		},
 		done: func(now Now, err error) {
+			// The acknowledgement of this write carries the level to the leader. Only the periodic check lowers the level.
+			if check != nil && check.level > r.disks.local {
+				r.SetSpace(check.level)
+				r.SetFreeBytes(check.free)
+			}
 			if err == nil {
 				r.disks.recordSync(r, now)
 			}

@@ -320,6 +320,7 @@ func (r *Replica) propose(now Now) {
 			if waiting == 0 || (busy && waiting < limit) {
 				return
 			}
+			r.disks.report(r, now) // many entries can be written between two ticks
 			r.refused = r.nextEntry(now, limit)
 			if r.refused == nil {
 				return

@@ -68,6 +68,9 @@ type Config struct {
 	ReceiveTime fetch.ReceiveTime
 	// SendWindow returns how many bytes the link to a node delivers in a short time; see EntryLimit. It may be nil.
 	SendWindow func(api.NodeID) int
+	// CheckSpace returns the present arguments for SetSpace and SetFreeBytes. The replica calls it off the loop as its log
+	// grows, because a fast disk can use up its reserve between two periodic checks. It may be nil.
+	CheckSpace func() (level Space, free uint64)
 	// ScrubPause is how long to wait after all files have been checked; 0 means 10 minutes.
 	ScrubPause time.Duration
 	// EraseDeadline is the longest time for which deleted data may stay in the files, if Machine is Erasable; 0 means no limit.

@@ -20,6 +20,7 @@ const (
 type disks struct {
 	local           Space  // by the thresholds, so at most SpaceHard
 	free            uint64 // bytes of the local disk that a new file can take
+	unchecked       int    // bytes given to the log since the last spaceCheck
 	reported        Space  // the level last passed to Machine.SetSpace, possibly in an earlier term
 	peers           map[api.NodeID]peerDisk
 	hint            spaceHint     // from the leader
@@ -59,6 +60,23 @@ func (r *Replica) SetSpace(level Space) {
 
 // SetFreeBytes sets how many bytes of this replica's disk a new file can take.
 func (r *Replica) SetFreeBytes(free uint64) { r.disks.free = free }
+
+// spaceCheck is the result of Config.CheckSpace after a write to the log.
+type spaceCheck struct {
+	level Space
+	free  uint64
+}
+
+// maybeSpaceCheck counts a write to the log. It returns nil unless the free space must be checked after that write,
+// which is once for the size of a full entry.
+func (r *Replica) maybeSpaceCheck(bytes int) *spaceCheck {
+	r.disks.unchecked += bytes
+	if r.cfg.CheckSpace == nil || r.disks.unchecked < min(maxEntryBytes, r.storage.store.WriteLimit()) {
+		return nil
+	}
+	r.disks.unchecked = 0
+	return new(spaceCheck)
+}
 
 // ReserveReporter is a Machine that serves receives at SpaceHard.
 type ReserveReporter interface {
@@ -117,7 +135,7 @@ func (r *Replica) assumeWorst(level Space) Space {
 // messages with each other, so a new leader assumes for peerTimeout that peers without a recent message have space.
 func (d *disks) level(r *Replica, now Now) Space {
 	voters := r.conf.GetVoters()
-	levels := make([]Space, 0, len(voters))
+	levels := make([]Space, 0, 8)
 	for _, id := range voters {
 		p := d.peers[api.NodeID(id)]
 		_, filled := r.seeding[id]
@@ -149,6 +167,14 @@ func (d *disks) known(r *Replica) Space {
 	return r.assumeWorst(Space(min(d.hint.level-1, uint64(SpaceReserve))))
 }
 
+// report passes the set's level to the leader's machine, if it has changed.
+func (d *disks) report(r *Replica, now Now) {
+	if level := r.assumeWorst(d.level(r, now)); level != d.reported {
+		d.reported = level
+		r.machine.SetSpace(level)
+	}
+}
+
 // tick, on the leader, reports the space level to the machine, and transfers leadership if the local disk is full or slow.
 func (d *disks) tick(r *Replica, now Now) {
 	if !r.leading {
@@ -157,10 +183,7 @@ func (d *disks) tick(r *Replica, now Now) {
 	}
 	d.quorum.tick(r, now)
 	r.reportPeerPressure(now)
-	if level := r.assumeWorst(d.level(r, now)); level != d.reported {
-		d.reported = level
-		r.machine.SetSpace(level)
-	}
+	d.report(r, now)
 	d.transferIfFull(r, now)
 	limit, ok := d.slowThreshold(r, now)
 	if !ok || !d.slow.persists(now.Mono, r.writeDuration(now) > limit) || !d.slow.mayTransfer(now.Mono) {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"testing"
 	"time"
 
@@ -213,5 +214,29 @@ func TestStandbyWithFullDisksIsCalledFull(t *testing.T) {
 		disk.SetBudget(disk.Used() + usable)
 		pair.AwaitHealthy(t)
 		b.send("q")
+	})
+}
+
+// The disks here take no time, so these sends would use up the followers' reserve between two periodic checks of the free
+// space. The leader has more space, and must not log what its followers cannot store: no delete could follow that.
+func TestBurstOfSendsStopsAtTheSoftThreshold(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		c := startFullCluster(t, 3)
+		send := c.queue("q", client.Settings{}, client.SendOptions{}, "q")
+		for _, m := range c.Machines() {
+			m.Disk.SetBudget(m.Disk.Used() + 2*reserve)
+		}
+		set := c.Node(1).Meta.Table().Queue(nodetest.Account, "q").Shards[0].Set
+		larger := c.Machine(c.Node(1).Sets.Get(set).Host.Leader()).Disk
+		larger.SetBudget(larger.Used() + 8*reserve)
+
+		var senders sync.WaitGroup
+		for range 4 * reserve / bodySize {
+			senders.Go(func() { _ = send() }) // most are refused
+		}
+		senders.Wait()
+		require.ErrorIs(t, send(), client.ErrDiskFull)
+		require.NotZero(t, c.missing())
+		c.drain([]producer{send}, "q")
 	})
 }
