@@ -474,7 +474,8 @@ func TestTwoShareASubscription(t *testing.T) {
 				require.LessOrEqual(t, at[i]-at[i-1], pause+pacing.MaxPause, "%s, try %d of %v", body, i+1, at)
 			}
 		}
-		require.LessOrEqual(t, tried, 2*(pacing.OpenAfter+21), "for each, at most two in 30 s")
+		const earlyProbes = 5 // after 1, 2, 4, 8 and 16 s
+		require.LessOrEqual(t, tried, 2*(pacing.OpenAfter+earlyProbes+21), "for each, the early probes and then at most two in 30 s")
 
 		other.cancel() // as if it had been killed
 		r.Update(r.outlets)
