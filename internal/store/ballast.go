@@ -20,8 +20,9 @@ const (
 	// ballastFiles is the number of ballast files. Together they are as large as a segment, so with the spare segment there is space
 	// for two segments.
 	ballastFiles = 4
-	// reservedFiles is how many ballast files are reserved for a snapshot. Neither the log nor file maintenance may use them,
-	// because only a snapshot frees space. Startup may use them too, because a node that cannot start gets no help from its peers.
+	// reservedFiles is how many ballast files are reserved for a snapshot, and for the manifest that drops dead files
+	// after it. Neither the log nor a rewrite may use them, because only those two steps are sure to free space.
+	// Startup may use them too, because a node that cannot start gets no help from its peers.
 	reservedFiles = 2
 	// growthMargin is how many segments of the new size must fit on the disk before the segments grow. The larger ballast and the
 	// spare take the space of two.
@@ -71,11 +72,11 @@ func (s *Store) growSegments() {
 	s.log.SetSegmentSize(size)
 }
 
-// ballastSize returns the size of each ballast file. All files together have space for a segment of the wanted size, and for two
+// ballastSize returns the size of each ballast file. All files together have space for a segment of this size, and for two
 // snapshots, however large the state is, plus a margin for the files that accompany a snapshot. The size only doubles, so it seldom
 // changes.
-func (s *Store) ballastSize() int64 {
-	size := max(s.wantedSegmentSize()/ballastFiles, minLogSpace)
+func (s *Store) ballastSize(segmentSize int64) int64 {
+	size := max(segmentSize/ballastFiles, minLogSpace)
 	margin := minLogSpace + 2*s.headerSpace()
 	for m := s.manifest(); len(m.snapshots) > 0 && size*reservedFiles < m.newest().Size+margin; {
 		size *= 2
@@ -98,16 +99,19 @@ func ballastName(i int) string { return fmt.Sprintf("%s%d", ballastPrefix, i) }
 func isBallast(name string) bool { return strings.HasPrefix(name, ballastPrefix) }
 
 // EnsureBallast creates the missing ballast files. After an error, such as lack of space, the files that could be created remain.
-func (s *Store) EnsureBallast() error { return s.ensureBallast(ballastFiles) }
+func (s *Store) EnsureBallast() error { return s.ensureBallast(ballastFiles, s.wantedSegmentSize) }
 
 // EnsureReservedBallast creates only the reserved ballast files, with a smaller size if necessary. On a full disk, a snapshot or a
-// startup calls it to give back the reserved space that it took and did not need.
-func (s *Store) EnsureReservedBallast() error { return s.ensureBallast(reservedFiles) }
+// startup calls it to give back the reserved space that it took and did not need. It reserves nothing for larger segments,
+// because they do not grow on such a disk.
+func (s *Store) EnsureReservedBallast() error {
+	return s.ensureBallast(reservedFiles, s.log.SegmentSize)
+}
 
-func (s *Store) ensureBallast(n int) error {
+func (s *Store) ensureBallast(n int, segmentSize func() int64) error {
 	s.ballast.Lock()
 	defer s.ballast.Unlock()
-	size := s.ballastSize()
+	size := s.ballastSize(min(segmentSize(), s.fileLimit()))
 	for i := range n {
 		name, size := s.path(ballastName(i)), size
 		info, err := s.fs.Stat(name)

@@ -107,13 +107,13 @@ func TestReserveReleasesBallastOnlyIfSufficient(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, s.EnsureBallast())
 	disk.SetBudget(disk.Used() + 1000)
-	require.ErrorIs(t, s.Reserve(ballastFiles*s.ballastSize()), syscall.ENOSPC)
+	require.ErrorIs(t, s.Reserve(ballastFiles*s.ballastSize(s.wantedSegmentSize())), syscall.ENOSPC)
 	require.Len(t, filesWith(disk, ballastName(0)), 1)
 	require.Len(t, filesWith(disk, ballastName(ballastFiles-1)), 1)
-	require.NoError(t, s.Reserve(s.ballastSize()))
+	require.NoError(t, s.Reserve(s.ballastSize(s.wantedSegmentSize())))
 	require.Len(t, filesWith(disk, ballastName(0)), 1, "not all of it was needed")
 	require.Empty(t, filesWith(disk, ballastName(ballastFiles-1)))
-	require.NoError(t, vfs.WriteFile(disk.Mount(), "set/something.tmp", make([]byte, s.ballastSize())))
+	require.NoError(t, vfs.WriteFile(disk.Mount(), "set/something.tmp", make([]byte, s.ballastSize(s.wantedSegmentSize()))))
 }
 
 // The log of a redundant replica waits for space and does not use the ballast.
@@ -305,4 +305,34 @@ func TestLogLeavesReservedBallast(t *testing.T) {
 		_, err = Open(mount(disk), "set", testOptions())
 		require.NoError(t, err)
 	})
+}
+
+// A disk that is low on space needs its free bytes for deletes, and the segments do not grow on it.
+func TestReservedBallastDoesNotOutgrowTheSegments(t *testing.T) {
+	s, err := Create(newTestDisk(1).Mount(), "set", growingOptions(), testSnapshot(10))
+	require.NoError(t, err)
+	require.NoError(t, s.EnsureBallast())
+	before := ballastBytes(s)
+	s.SetLowOnSpace(true)
+	for next := uint64(11); s.wantedSegmentSize() == s.Log().SegmentSize(); next++ {
+		mustAppend(t, s, next, next+1)
+	}
+	require.NoError(t, s.EnsureReservedBallast())
+	require.Equal(t, before, ballastBytes(s))
+}
+
+func TestDeadSegmentsAreDroppedWithOnlyTheReservedBallastLeft(t *testing.T) {
+	disk := newTestDisk(1)
+	s, err := Create(disk.Mount(), "set", testOptions(), testSnapshot(10))
+	require.NoError(t, err)
+	mustAppend(t, s, 11, 400)
+	require.NoError(t, s.SaveSnapshot(testSnapshot(390)))
+	require.NoError(t, s.SaveSnapshot(testSnapshot(395)))
+	require.NoError(t, s.EnsureReservedBallast())
+	s.dropTrash()
+	disk.SetBudget(disk.Used())
+
+	report, err := s.Maintain(nil, 400, func(int) error { return nil })
+	require.NoError(t, err)
+	require.NotZero(t, report.Dropped)
 }

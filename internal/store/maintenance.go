@@ -259,6 +259,9 @@ func (s *Store) detachAndDrop(w *liveEstimate, r *Report) error {
 	if first == 0 && len(dead) == 0 {
 		return nil
 	}
+	if r.Dropped > 0 { // only the new manifest frees these files, so it may use the reserved ballast, as a snapshot does
+		_ = s.Reserve(0) // if the space is still too small, the write reports that
+	}
 	removed := map[uint64]bool{}
 	for _, p := range dead {
 		removed[p.key] = true

@@ -358,10 +358,12 @@ func (w *maintenance) run(st *store.Store, live store.Live, throttle func(int) e
 	if err := w.compact(st, live, throttle); err != nil {
 		return err
 	}
+	restoreBallast := st.EnsureReservedBallast // the compaction may have used it
 	if w.hasSpace {
-		if err := st.EnsureBallast(); err != nil && !isResourceExhausted(err) {
-			return err
-		}
+		restoreBallast = st.EnsureBallast
+	}
+	if err := restoreBallast(); err != nil && !isResourceExhausted(err) {
+		return err
 	}
 	if w.skipScan {
 		return nil
