@@ -40,8 +40,13 @@ func (m *Machine) dropIfAbandoned(c *Call, s *shard) bool {
 	default:
 		return false
 	}
-	if !m.b.Has(s.id) && s.waitState == nil && s.sends == 0 && s.reserved == 0 {
-		delete(m.views.byID, s.id) // for example the view of a topic, which nothing else would drop
-	}
+	m.dropUnusedView(s)
 	return true
+}
+
+// dropUnusedView drops a view that only an ended call has needed, such as that of a topic, which nothing else would drop.
+func (m *Machine) dropUnusedView(s *shard) {
+	if !m.b.Has(s.id) && s.waitState == nil && s.sends == 0 && s.reserved == 0 {
+		delete(m.views.byID, s.id)
+	}
 }

@@ -54,7 +54,7 @@ func (m *Machine) diskRefuses(req api.Request) bool {
 		case req.Shard.Internal(): // records that wait enlarge the snapshots of their source
 			return m.space >= set.SpaceHard
 		}
-		return !m.admitsDelivery(req.Shard, delivery{}, deliveryOf(call.Bodies))
+		return !m.admitsDelivery(req.Shard, call.From, delivery{}, deliveryOf(call.Bodies))
 	case *api.ChangeDelay:
 		switch {
 		case call.Cancel:
@@ -66,8 +66,8 @@ func (m *Machine) diskRefuses(req api.Request) bool {
 	return m.diskTooFullFor(req.Call.Kind())
 }
 
-// refuseIfFull refuses messages if the disks have filled while they waited for an entry, and reports whether it did. The
-// waiting calls can be larger than the reserve, and no delete can overtake an entry that the followers cannot store.
+// refuseIfFull refuses a call's messages if the disks have filled since the call arrived, and reports whether it did.
+// Together, the waiting calls can exceed the reserve, and an entry that a majority cannot store blocks all later deletes.
 func (m *Machine) refuseIfFull(c *Call, s *shard) (refused bool) {
 	if m.space == set.SpaceOK {
 		return false
@@ -82,6 +82,7 @@ func (m *Machine) refuseIfFull(c *Call, s *shard) (refused bool) {
 	if refused {
 		s.sends -= int64(c.expected)
 		m.refuseFull(c)
+		m.dropUnusedView(s)
 	}
 	return refused
 }

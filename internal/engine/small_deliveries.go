@@ -34,9 +34,8 @@ func (d delivery) plus(other delivery) delivery {
 // admitsDelivery reports whether a shard of a set that refuses sends may get a delivery. earlier is what the same request
 // already has for it. Below the hard threshold the shard must also have a consumer, or unread deliveries could take the
 // space that receives need.
-func (m *Machine) admitsDelivery(id api.ShardID, earlier, next delivery) bool {
-	held := m.b.Holding(id, m.now)
-	after := delivery{held.Messages + held.Rewindable, held.Bytes}.plus(earlier).plus(next)
+func (m *Machine) admitsDelivery(id, from api.ShardID, earlier, next delivery) bool {
+	after := m.heldAgainst(id, from).plus(earlier).plus(next)
 	few := after.messages == 1 || (after.messages <= fewMessages && after.bytes <= fewBytes)
 	if few && (m.space == set.SpaceSoft || (m.space == set.SpaceHard && m.hasConsumer(id))) {
 		return true
@@ -48,6 +47,21 @@ func (m *Machine) admitsDelivery(id api.ShardID, earlier, next delivery) bool {
 		m.refusedDeliveries[id] = m.now
 	}
 	return false
+}
+
+// heldAgainst returns the part of a shard's messages that counts against a delivery from another shard.
+//
+// Dead letters that wait for that shard's queue do not count, or they and a redrive would wait for each other. Below the
+// hard threshold they do, because a consumer that keeps failing would collect the whole redrive on this set.
+func (m *Machine) heldAgainst(id, from api.ShardID) delivery {
+	holding := m.b.Holding(id, m.now)
+	held := delivery{holding.Messages + holding.Rewindable, holding.Bytes}
+	waiting := min(m.b.WaitingFor(id, from.Queue()), held.messages)
+	if waiting == 0 || m.space >= set.SpaceHard {
+		return held
+	}
+	rest := held.messages - waiting
+	return delivery{rest, held.bytes / held.messages * rest}
 }
 
 // hasConsumer reports whether a receive waits at the shard, or has ended in about the last api.LoadSpan.
@@ -107,7 +121,7 @@ func (m *Machine) judgeShares(call *api.Spread) (refusals []*api.Error, kept []i
 		case refusals[i] != nil:
 		case !m.b.Serves(share.Shard):
 			refusals[i] = m.b.WhyNotServed(share.Shard)
-		case refused[share.Shard] || !m.admitsDelivery(share.Shard, admitted[share.Shard], next):
+		case refused[share.Shard] || !m.admitsDelivery(share.Shard, share.From, admitted[share.Shard], next):
 			refusals[i] = api.ErrDiskFull
 		default:
 			admitted[share.Shard], kept = admitted[share.Shard].plus(next), append(kept, i)

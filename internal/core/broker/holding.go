@@ -10,6 +10,18 @@ type Holding struct {
 	Bytes      int64 // of Messages and Rewindable; an estimate
 }
 
+// WaitingFor counts the messages of a shard that wait to move to other queues, if the first of them waits for this queue.
+func (b *Broker) WaitingFor(id api.ShardID, queue api.QueueID) int64 {
+	s := b.shards[id]
+	if s == nil {
+		return 0
+	}
+	if target, _ := s.DeadQueue(); target != queue {
+		return 0
+	}
+	return s.Dead()
+}
+
 // Holding returns what a shard keeps on disk at now.
 func (b *Broker) Holding(id api.ShardID, now int64) Holding {
 	s := b.shards[id]
