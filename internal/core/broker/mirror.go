@@ -214,7 +214,8 @@ func (b *Broker) recordNewestID(t *ownership, op *command.Op) {
 }
 
 // createdAtOtherSite reports whether this set has nothing of a placement unit whose attributes name the other site as its home. Such
-// a unit starts as an uninitialized mirror, so that a new queue is never active at both sites.
+// a unit starts as an uninitialized mirror, so that a new queue is never active at both sites. That includes a topic without
+// subscriptions that this set is moving.
 func (b *Broker) createdAtOtherSite(unit api.ShardID, a *api.ShardAttributes) bool {
 	if a.Site.Home == 0 || a.SiteOf(unit).Home == b.set.Site() || b.dropped.has(unit) {
 		return false
@@ -226,7 +227,7 @@ func (b *Broker) createdAtOtherSite(unit api.ShardID, a *api.ShardAttributes) bo
 // even if it has an ownership record or a deduplication shard.
 func (b *Broker) vacant(unit api.ShardID) bool { return b.vacantIn(Active, unit) }
 
-// vacantIn is vacant for a unit whose ownership record, if it has one, has this role.
+// vacantIn is like vacant, but expects this role in the unit's ownership record, if there is one.
 func (b *Broker) vacantIn(role Role, unit api.ShardID) bool {
 	t := b.ownershipOf(unit)
 	return (t == nil || (t.id == unit && t.role == role && !t.mirrored())) && b.shards[unit] == nil && !b.hasSubscriptions(unit)

@@ -68,7 +68,7 @@ type Config struct {
 	ReceiveTime fetch.ReceiveTime
 	// SendWindow returns how many bytes the link to a node delivers in a short time; see EntryLimit. It may be nil.
 	SendWindow func(api.NodeID) int
-	// CheckSpace returns the present arguments for SetSpace and SetFreeBytes. The replica calls it off the loop as its log
+	// CheckSpace returns the disk's present level and free bytes. The replica calls it off the loop as its log
 	// grows, because a fast disk can use up its reserve between two periodic checks. It may be nil.
 	CheckSpace func() (level Space, free uint64)
 	// ScrubPause is how long to wait after all files have been checked; 0 means 10 minutes.

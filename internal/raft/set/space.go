@@ -67,8 +67,8 @@ type spaceCheck struct {
 	free  uint64
 }
 
-// maybeSpaceCheck counts a write to the log. It returns nil unless the free space must be checked after that write,
-// which is once for the size of a full entry.
+// maybeSpaceCheck counts a write to the log. It returns a check to run after that write, or nil if none is due.
+// A check is due after maxEntryBytes, or sooner if the segments are small.
 func (r *Replica) maybeSpaceCheck(bytes int) *spaceCheck {
 	r.disks.unchecked += bytes
 	if r.cfg.CheckSpace == nil || r.disks.unchecked < min(maxEntryBytes, r.storage.store.WriteLimit()) {
