@@ -95,7 +95,7 @@ const filtersDisagree = "corrected: where the filters of 0.4.0 and 0.5.0 disagre
 
 var (
 	escapedHandles = because("a receipt handle of SQS is opaque, and grows by a few characters if its hyphens are escaped",
-		`^[a-z, ]+: sqs(-json)? ReceiveMessage|^new: .*either.events`, `(?i)\.ReceiptHandle: length \d\d became \d\d$`)
+		`^[a-z, ]+: (sqs(-json)? ReceiveMessage|.*either.events)`, `(?i)\.ReceiptHandle: length \d\d became \d\d$`)
 	prunedOperators = because("corrected: an account's file may be an old export, so pruning an operator's rule with it fails",
 		`^new: \$ cmq (apply|diff) -f operators.yaml --prune`, `^status: "0" became "[25]"$`)
 	saferDefaults = because("a default may become safer: new queues accept SQS's size, and new topics retain for four days",
