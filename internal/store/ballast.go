@@ -21,7 +21,7 @@ const (
 	// for two segments.
 	ballastFiles = 4
 	// reservedFiles is how many ballast files are reserved for a snapshot, and for the manifest that drops dead files
-	// after it. Neither the log nor a rewrite may use them, because only those two steps are sure to free space.
+	// after it. Only these two writes are sure to free space, so neither the log nor a rewrite may use the files.
 	// Startup may use them too, because a node that cannot start gets no help from its peers.
 	reservedFiles = 2
 	// growthMargin is how many segments of the new size must fit on the disk before the segments grow. The larger ballast and the
@@ -72,8 +72,8 @@ func (s *Store) growSegments() {
 	s.log.SetSegmentSize(size)
 }
 
-// ballastSize returns the size of each ballast file. All files together have space for a segment of this size, and for two
-// snapshots, however large the state is, plus a margin for the files that accompany a snapshot. The size only doubles, so it seldom
+// ballastSize returns the size of each ballast file. All files together have space for a segment of segmentSize, and for two
+// snapshots, however large the state is, plus a margin for the files that accompany a snapshot. The result only doubles, so it seldom
 // changes.
 func (s *Store) ballastSize(segmentSize int64) int64 {
 	size := max(segmentSize/ballastFiles, minLogSpace)
@@ -102,8 +102,8 @@ func isBallast(name string) bool { return strings.HasPrefix(name, ballastPrefix)
 func (s *Store) EnsureBallast() error { return s.ensureBallast(ballastFiles, s.wantedSegmentSize) }
 
 // EnsureReservedBallast creates only the reserved ballast files, with a smaller size if necessary. On a full disk, a snapshot or a
-// startup calls it to give back the reserved space that it took and did not need. It reserves nothing for larger segments,
-// because they do not grow on such a disk.
+// startup calls it to give back the reserved space that it took and did not need. It goes by the log's present segment size,
+// which does not grow on a full disk.
 func (s *Store) EnsureReservedBallast() error {
 	return s.ensureBallast(reservedFiles, s.log.SegmentSize)
 }

@@ -330,9 +330,11 @@ func TestDeadSegmentsAreDroppedWithOnlyTheReservedBallastLeft(t *testing.T) {
 	require.NoError(t, s.SaveSnapshot(testSnapshot(395)))
 	require.NoError(t, s.EnsureReservedBallast())
 	s.dropTrash()
+	reserved := ballastBytes(s)
 	disk.SetBudget(disk.Used())
 
 	report, err := s.Maintain(nil, 400, func(int) error { return nil })
 	require.NoError(t, err)
 	require.NotZero(t, report.Dropped)
+	require.Equal(t, reserved, ballastBytes(s))
 }

@@ -53,10 +53,7 @@ func (s *Store) Maintain(live Live, keepFrom uint64, throttle func(bytes int) er
 	if err != nil {
 		return r, err
 	}
-	if err := s.detachAndDrop(w, &r); err != nil {
-		return r, err
-	}
-	if err := s.removeTrash(throttle); err != nil {
+	if err := s.dropDeadFiles(w, throttle, &r); err != nil {
 		return r, err
 	}
 	if err := s.countLiveBytes(w, live); err != nil {
@@ -82,6 +79,20 @@ func (s *Store) Maintain(live Live, keepFrom uint64, throttle func(bytes int) er
 		r.Bytes += p.size
 	}
 	return r, nil
+}
+
+// dropDeadFiles calls detachAndDrop, and frees the space of the dead files. If that has used ballast, it recreates the
+// reserved files before a rewrite can take their space, also after an error.
+func (s *Store) dropDeadFiles(w *liveEstimate, throttle func(int) error, r *Report) error {
+	_, ballastBefore := s.free()
+	err := s.detachAndDrop(w, r)
+	if err == nil {
+		err = s.removeTrash(throttle)
+	}
+	if _, ballast := s.free(); ballast < ballastBefore {
+		return errors.Join(err, s.EnsureReservedBallast())
+	}
+	return err
 }
 
 // shrinkEmptiestFirst frees space on a disk that has no room for the rewrite of a group. It rewrites the sparse files one at a time,

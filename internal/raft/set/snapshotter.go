@@ -358,12 +358,10 @@ func (w *maintenance) run(st *store.Store, live store.Live, throttle func(int) e
 	if err := w.compact(st, live, throttle); err != nil {
 		return err
 	}
-	restoreBallast := st.EnsureReservedBallast // the compaction may have used it
 	if w.hasSpace {
-		restoreBallast = st.EnsureBallast
-	}
-	if err := restoreBallast(); err != nil && !isResourceExhausted(err) {
-		return err
+		if err := st.EnsureBallast(); err != nil && !isResourceExhausted(err) {
+			return err
+		}
 	}
 	if w.skipScan {
 		return nil
