@@ -88,14 +88,18 @@ var permittedDifferences = map[api.Level][]rule{
 			`^: "contractors interns platform" became "interns platform"$`),
 		because("corrected: trust rules that 0.4.0 accepted were refused", `client_id`, `^status: "[12]" became "0"$`),
 	},
-	api.Level6: {newerBackup, escapedHandles, senderPreset},
+	api.Level6: {
+		newerBackup, escapedHandles, senderPreset,
+		because("the command of 0.6.0 escapes hyphens too, and their number varies between runs",
+			`^old program, new server: .*either.events`, `^\.receiptHandle: length \d\d became \d\d$`),
+	},
 }
 
 const filtersDisagree = "corrected: where the filters of 0.4.0 and 0.5.0 disagree, the handler gets the message"
 
 var (
 	escapedHandles = because("a receipt handle of SQS is opaque, and grows by a few characters if its hyphens are escaped",
-		`^[a-z, ]+: (sqs(-json)? ReceiveMessage|.*either.events)`, `(?i)\.ReceiptHandle: length \d\d became \d\d$`)
+		`^[a-z, ]+: sqs(-json)? ReceiveMessage|^new: .*either.events`, `(?i)\.ReceiptHandle: length \d\d became \d\d$`)
 	prunedOperators = because("corrected: an account's file may be an old export, so pruning an operator's rule with it fails",
 		`^new: \$ cmq (apply|diff) -f operators.yaml --prune`, `^status: "0" became "[25]"$`)
 	saferDefaults = because("a default may become safer: new queues accept SQS's size, and new topics retain for four days",
