@@ -44,7 +44,7 @@ func (m *Machine) dropIfAbandoned(c *Call, s *shard) bool {
 	return true
 }
 
-// dropUnusedView drops a view that only an ended call has needed, such as that of a topic, which nothing else would drop.
+// dropUnusedView drops a view that has neither a shard nor waiting calls. Nothing else would drop a topic's view.
 func (m *Machine) dropUnusedView(s *shard) {
 	if !m.b.Has(s.id) && s.waitState == nil && s.sends == 0 && s.reserved == 0 {
 		delete(m.views.byID, s.id)

@@ -51,8 +51,8 @@ func (m *Machine) admitsDelivery(id, from api.ShardID, earlier, next delivery) b
 
 // heldAgainst returns the part of a shard's messages that counts against a delivery from another shard.
 //
-// Dead letters that wait for that shard's queue do not count, or they and a redrive would wait for each other. Below the
-// hard threshold they do, because a consumer that keeps failing would collect the whole redrive on this set.
+// Messages that wait to move to the source's queue do not count, or dead letters and their redrive would wait for each
+// other. A consumer that keeps failing then collects the redrive on this set, so from set.SpaceHard on all messages count.
 func (m *Machine) heldAgainst(id, from api.ShardID) delivery {
 	holding := m.b.Holding(id, m.now)
 	held := delivery{holding.Messages + holding.Rewindable, holding.Bytes}

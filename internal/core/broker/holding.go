@@ -10,7 +10,8 @@ type Holding struct {
 	Bytes      int64 // of Messages and Rewindable; an estimate
 }
 
-// WaitingFor counts the messages of a shard that wait to move to other queues, if the first of them waits for this queue.
+// WaitingFor returns the length of a shard's dead list if its first message is bound for the given queue, and otherwise 0.
+// The list moves in order, so all of its messages then wait for that queue.
 func (b *Broker) WaitingFor(id api.ShardID, queue api.QueueID) int64 {
 	s := b.shards[id]
 	if s == nil {
