@@ -79,10 +79,13 @@ func (c *fullCluster) status() string {
 	return text.String()
 }
 
-func (c *fullCluster) awaitAdvice(text string) {
+// awaitAdvice waits until the status has the text. The producer goes on meanwhile, because a compaction can free space
+// after fill, and only full disks get that advice.
+func (c *fullCluster) awaitAdvice(produce producer, text string) {
 	c.T.Helper()
 	c.await("status advises "+text, func() error {
 		if !strings.Contains(c.status(), text) {
+			_ = produce() // refused if the disks are still full
 			return errors.New("it does not")
 		}
 		return nil

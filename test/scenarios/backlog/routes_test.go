@@ -80,14 +80,15 @@ var routesToFullDisks = map[string]func(c *fullCluster, fill func(producer)) []s
 		send := c.queue("q", client.Settings{VisibilityTimeout: new(5 * time.Second)}, client.SendOptions{})
 		stop := c.consume("q", nil)
 		fill(send)
-		c.awaitAdvice("check that they delete what they receive. To give all messages up, run with a key of account first: cmq queue clear q")
+		c.awaitAdvice(send, "check that they delete what they receive. To give all messages up, run with a key of account first: cmq queue clear q")
 		require.NoError(c.T, c.sdk.Queue("q").Clear(c.ctx))
 		stop()
 		return []string{"q"}
 	},
 	"delayed queue": func(c *fullCluster, fill func(producer)) []string {
-		fill(c.queue("q", client.Settings{}, client.SendOptions{Delay: time.Hour}))
-		c.awaitAdvice("not due. To give all messages up, run with a key of account first: cmq queue clear q")
+		send := c.queue("q", client.Settings{}, client.SendOptions{Delay: time.Hour})
+		fill(send)
+		c.awaitAdvice(send, "not due. To give all messages up, run with a key of account first: cmq queue clear q")
 		require.NoError(c.T, c.sdk.Queue("q").Clear(c.ctx))
 		return nil
 	},
@@ -95,7 +96,7 @@ var routesToFullDisks = map[string]func(c *fullCluster, fill func(producer)) []s
 		send := c.queue("q", client.Settings{Rewind: new(time.Hour)}, client.SendOptions{}, "q")
 		c.consume("q", (*client.Queue).BatchDelete)
 		fill(send)
-		c.awaitAdvice("account first: cmq queue set q --rewind 0s")
+		c.awaitAdvice(send, "account first: cmq queue set q --rewind 0s")
 		require.NoError(c.T, c.sdk.Queue("q").SetAttributes(c.ctx, client.Settings{Rewind: new(time.Duration(0))}))
 		return nil
 	},
@@ -105,7 +106,7 @@ var routesToFullDisks = map[string]func(c *fullCluster, fill func(producer)) []s
 		c.subscribeQueues(true, "blue")
 		c.consume("red", (*client.Queue).BatchDelete)
 		fill(publish)
-		c.awaitAdvice("account first: cmq subscription delete-messages news blue --waiting")
+		c.awaitAdvice(publish, "account first: cmq subscription delete-messages news blue --waiting")
 		c.must(c.sdk.Topic("news").DeleteWaiting(c.ctx, "blue", client.WaitingOptions{}))
 		return nil
 	},
@@ -113,7 +114,7 @@ var routesToFullDisks = map[string]func(c *fullCluster, fill func(producer)) []s
 		publish := c.topic()
 		c.subscribeEndpoint("hook")
 		fill(publish)
-		c.awaitAdvice("account first: cmq subscription delete-messages news hook --waiting")
+		c.awaitAdvice(publish, "account first: cmq subscription delete-messages news hook --waiting")
 		c.must(c.sdk.Topic("news").DeleteWaiting(c.ctx, "hook", client.WaitingOptions{}))
 		return nil
 	},
