@@ -171,7 +171,7 @@ func (n *Node) buildDelivery() (err error) {
 		QueuedMessages: n.router.QueuedMessages,
 	}
 	n.site.Reports.SetConverter(destinations.Convert)
-	n.mover = dispatch.NewMover(n.doMove, destinations.Find, n.metadataCache.Changed, n.clock, n.log)
+	n.mover = dispatch.NewMover(n.doMove, destinations.Find, destinations.Paused, n.metadataCache.Changed, n.clock, n.log)
 	n.jobs = dispatch.NewJobs(n.router.DoHere, destinations.Find, n.clock, n.log)
 	n.attendance = dispatch.NewPresence(n.clock)
 	n.push, err = service.New(service.Config{

@@ -39,6 +39,12 @@ func (f *Finder) Find(ctx context.Context, queue api.QueueID, source api.ShardID
 	return to, ok
 }
 
+// Paused is a dispatch.Paused.
+func (f *Finder) Paused(outbox api.ShardID) bool {
+	s := f.Meta.Table().SubscriptionByShard(outbox)
+	return s != nil && s.Push.Paused
+}
+
 func (f *Finder) find(ctx context.Context, queue api.QueueID, source api.ShardID) (transfer.Destination, bool) {
 	q := f.Meta.TargetQueue(ctx, queue, source)
 	switch {

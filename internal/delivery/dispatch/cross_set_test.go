@@ -55,7 +55,7 @@ func newFakeCluster(outboxes int, wants func(outbox int, i uint64) bool) *fakeCl
 	}
 	n.mover = NewMover(n.do, func(_ context.Context, _ api.QueueID, of api.ShardID) (transfer.Destination, bool) {
 		return transfer.Destination{Set: queuesSet, Shard: of + 1, MaxMsgSize: 1 << 20}, true
-	}, nil, clock.Real(), slog.New(slog.DiscardHandler))
+	}, neverPaused, nil, clock.Real(), slog.New(slog.DiscardHandler))
 	return n
 }
 

@@ -164,7 +164,7 @@ func TestOverdueMessagesGoToTheDeadLetterQueue(t *testing.T) {
 			m := NewMover(s.do, func(_ context.Context, queue api.QueueID, _ api.ShardID) (transfer.Destination, bool) {
 				asked = append(asked, queue)
 				return transfer.Destination{Set: set, Shard: target, MaxMsgSize: 10}, true
-			}, nil, clock.Real(), slog.New(slog.DiscardHandler))
+			}, neverPaused, nil, clock.Real(), slog.New(slog.DiscardHandler))
 			m.Notify(7, source, s.topic())
 			m.wait(t)
 			m.Close()
@@ -216,6 +216,26 @@ func TestBacklogMovesInGrowingBatches(t *testing.T) {
 			m.Close()
 			require.Equal(t, many(3100), s.arrived)
 			require.Equal(t, []int{64, 192, 448, 960, 1984, 3008, 3100}, arrived)
+		})
+	}
+}
+
+// While the reply to a listing is on its way, an operator deletes three messages and resumes the subscription.
+func TestMessagesDeletedDuringAPauseAreNotForwarded(t *testing.T) {
+	for _, listing := range []int{1, 3} {
+		synctest.Test(t, func(t *testing.T) {
+			s := &sets{outbox: true, dead: many(5), paused: true}
+			s.after = func(api.Kind) error {
+				if s.calls == listing {
+					s.dead, s.base, s.paused = s.dead[3:], 3, false
+				}
+				return nil
+			}
+			m := s.mover(always)
+			m.Notify(sourceSet, source, s.topic())
+			m.wait(t)
+			m.Close()
+			require.Equal(t, many(5)[3:], s.arrived)
 		})
 	}
 }

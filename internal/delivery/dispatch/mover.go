@@ -41,6 +41,9 @@ type Do func(ctx context.Context, set api.SetID, req api.Request) (*api.Reply, e
 // owns source. It returns false if the destination is unknown or must not get messages now.
 type Target func(ctx context.Context, queue api.QueueID, source api.ShardID) (transfer.Destination, bool)
 
+// Paused reports whether the subscription that owns an outbox is paused. It must use the same metadata as Target.
+type Paused func(outbox api.ShardID) bool
+
 // shardOnSet identifies a shard on a set. The set is part of the key because, after a relocation, the new set may call Notify while
 // this node is still working for the old set.
 type shardOnSet struct {
@@ -52,6 +55,7 @@ type shardOnSet struct {
 type Mover struct {
 	do              Do
 	target          Target
+	paused          Paused
 	metadataChanged func() <-chan struct{}
 	clock           clock.Clock
 	log             *slog.Logger
@@ -70,14 +74,14 @@ type Mover struct {
 
 // NewMover returns a Mover. Close stops it. metadataChanged returns a channel that is closed when the result of target may have
 // changed. It may be nil.
-func NewMover(do Do, target Target, metadataChanged func() <-chan struct{}, c clock.Clock, log *slog.Logger) *Mover {
+func NewMover(do Do, target Target, paused Paused, metadataChanged func() <-chan struct{}, c clock.Clock, log *slog.Logger) *Mover {
 	if metadataChanged == nil {
 		metadataChanged = func() <-chan struct{} { return nil }
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	return &Mover{
 		do: do, target: target, metadataChanged: metadataChanged, clock: c, log: log, ctx: ctx, stop: stop, logLimit: rate.NewLimiter(1, logBurst),
-		slots: make(chan struct{}, maxRequests), active: make(map[shardOnSet]bool), topics: make(map[topicKey]*topic),
+		slots: make(chan struct{}, maxRequests), active: make(map[shardOnSet]bool), topics: make(map[topicKey]*topic), paused: paused,
 	}
 }
 
@@ -118,6 +122,7 @@ type job struct {
 	source          transfer.Source
 	topic           api.ShardID     // the topic that owns the outbox; 0: the shard is not an outbox
 	metadataChanged <-chan struct{} // closed if the metadata has changed since the dead list was read
+	listedInPause   bool            // the subscription was paused when the latest listing began
 }
 
 func (j *job) key() topicKey { return topicKey{j.source.Set, j.topic} }
@@ -155,6 +160,10 @@ func (m *Mover) runStep(j *job, step transfer.Step) transfer.Step {
 		ctx, cancel := clock.WithTimeout(m.ctx, m.clock, callTimeout)
 		defer cancel()
 		to, ok := m.target(ctx, step.Find.Queue, j.source.Shard)
+		// Queue 0 is the subscription's own queue. A lookup finds it, or finds it deleted, only after the pause has ended.
+		if j.listedInPause && step.Find.Queue == 0 && (ok || to.Deleted) {
+			return j.source.Begin() // an operator may have deleted the listed messages before resuming
+		}
 		return j.source.Found(to, ok, clock.Instant(m.clock))
 	case step.Offer != nil:
 		v := m.offer(j.key(), step.Set, &offer{Offer: step.Offer, answered: make(chan offerResult, 1)})
@@ -167,6 +176,7 @@ func (m *Mover) runStep(j *job, step transfer.Step) transfer.Step {
 	switch step.Request.Call.Kind() {
 	case api.KindDeadList:
 		j.metadataChanged = m.metadataChanged()
+		j.listedInPause = j.source.Outbox && m.paused(j.source.Shard)
 		m.markListing(j.key(), j.source.Shard)
 	case api.KindMove, api.KindTransfer, api.KindSpread:
 		m.unmarkListing(j.key(), j.source.Shard)

@@ -26,6 +26,7 @@ const (
 type sets struct {
 	mu              sync.Mutex
 	outbox          bool     // of a subscription; otherwise dead letters of a queue
+	paused          bool     // the subscription is paused
 	dead            []string // numbers from base on
 	base            uint64
 	arrived         []string
@@ -136,12 +137,19 @@ func (s *sets) mover(known func() bool) *Mover {
 	target := func(context.Context, api.QueueID, api.ShardID) (transfer.Destination, bool) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		return transfer.Destination{Set: max(s.set, 2), Shard: target, MaxMsgSize: cmp.Or(s.size, 10)}, known()
+		return transfer.Destination{Set: max(s.set, 2), Shard: target, MaxMsgSize: cmp.Or(s.size, 10)}, known() && !s.paused
 	}
-	return NewMover(s.do, target, func() <-chan struct{} { return s.metadataChanged }, clock.Real(), slog.New(slog.DiscardHandler))
+	paused := func(api.ShardID) bool {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		return s.paused
+	}
+	return NewMover(s.do, target, paused, func() <-chan struct{} { return s.metadataChanged }, clock.Real(), slog.New(slog.DiscardHandler))
 }
 
 func always() bool { return true }
+
+func neverPaused(api.ShardID) bool { return false }
 
 func many(n int) (out []string) {
 	for i := range n {

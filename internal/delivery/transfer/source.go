@@ -125,7 +125,6 @@ type Source struct {
 	cause    string      // api.Forget.Cause for them
 	backoff  time.Duration
 	alone    bool  // the queue is waiting for its mirror, so a request that it shared would delay other queues
-	held     bool  // the last lookup found that the outbox must not deliver, for example because it is paused
 	unshared bool  // the last offer has ended with ErrUnshared
 	round    round // the requests that bring the listed messages to a queue that is sharded by key
 	inquiry  inquiry
@@ -264,11 +263,7 @@ func (s *Source) Found(to Destination, ok bool, now time.Time) Step {
 	case to.Deleted && to.FailFast && s.Outbox && s.list.Overdue == 0:
 		return s.giveUp(len(s.list.Messages), &to, errDeleted)
 	case !ok:
-		s.held = s.Outbox
 		return s.fail(ErrNoTarget)
-	case s.held: // the list may date from the pause, in which an operator can have deleted its messages
-		s.held = false
-		return s.Begin()
 	}
 	query, asks := s.askFormerOwner(&to)
 	switch {

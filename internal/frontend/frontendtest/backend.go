@@ -53,7 +53,7 @@ func New(t interface{ Cleanup(func()) }, c clock.Clock, change ...func(*api.Limi
 			SigningKey: func(ctx context.Context) (*api.SigningKey, error) { return b.Router.SigningKey(ctx) },
 		}),
 	}
-	mover := dispatch.NewMover(do, destinations.Find, metadataCache.Changed, clock.Real(), log)
+	mover := dispatch.NewMover(do, destinations.Find, destinations.Paused, metadataCache.Changed, clock.Real(), log)
 	t.Cleanup(mover.Close)
 	jobs := dispatch.NewJobs(do, destinations.Find, clock.Real(), log)
 	t.Cleanup(jobs.Close)
