@@ -57,13 +57,15 @@ type snapshotter struct {
 	conf      *raftpb.ConfState
 	stop      *atomic.Bool // stops the job in progress
 	overflow  *atomic.Bool // the machine's buffers have overflowed during the latest snapshot's job
+
+	limits compactionLimits // of the compaction after the newest snapshot
 }
 
 // request makes sure that at least n more snapshots are taken. After two, the log before the newest snapshot can be truncated.
 func (c *snapshotter) request(n int) { c.requested = max(c.requested, n) }
 
 // due reports whether it is time for a snapshot. An idle set takes a second snapshot at the same index. Both retained snapshots are
-// then current, and the log before them can be truncated.
+// then current, and the log before them can be truncated. See compactionLimits for its further snapshots.
 func (c *snapshotter) due(r *Replica, now Now) bool {
 	if r.download != nil && r.download.Done || r.repair != nil || r.failed != nil || r.applied == 0 {
 		return false
@@ -77,7 +79,7 @@ func (c *snapshotter) due(r *Replica, now Now) bool {
 	case c.requested > 0:
 		return true
 	case r.applied == c.last:
-		return waited && !c.sameIndex
+		return waited && (!c.sameIndex || c.limits.eased(r))
 	default:
 		mayBeEarly := !c.unsaved || c.bytes >= r.cfg.SnapshotBytes/16
 		return waited || c.bytes >= max(r.cfg.SnapshotBytes, 2*c.size) || (mayBeEarly && buffersFull(r.machine))
@@ -226,6 +228,7 @@ func (c *snapshotter) start(r *Replica, now Now, job SnapshotJob) {
 	if r.disks.local != SpaceOK {
 		r.pins.ReleaseBackups()
 	}
+	limits := r.compactionLimits()
 	work := &maintenance{keepDeleted: r.pins.HasBackup(), keepFrom: r.keepFrom(), hasSpace: r.disks.local == SpaceOK}
 	work.scan = r.completer.newScan()
 	if f := r.scrub.first(); f != nil && !f.fetching && !work.keepDeleted {
@@ -281,7 +284,7 @@ func (c *snapshotter) start(r *Replica, now Now, job SnapshotJob) {
 			}
 			job.Done(nil)
 			c.sameIndex = snapshot.Index == c.last
-			c.last, c.size = snapshot.Index, size
+			c.last, c.size, c.limits = snapshot.Index, size, limits
 			if snapshot.Index >= r.storage.snapshot.Index {
 				r.storage.snapshot, r.storage.conf = snapshot, conf
 			}

@@ -5,6 +5,9 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/raft/fetch"
+	"github.com/opencmq/cmq/internal/raft/serve"
 )
 
 type releasingMachine struct {
@@ -39,4 +42,66 @@ func TestTimedSnapshotOfALargeStateWaitsForEnoughChange(t *testing.T) {
 		require.False(t, s.due(r, Now{Mono: c.want - time.Second}), name)
 		require.True(t, s.due(r, Now{Mono: c.want}), name)
 	}
+}
+
+// A full set accepts no sends, so after a purge no further entry may come to cause a snapshot.
+func TestIdleReplicaFreesWhatItHadToKeep(t *testing.T) {
+	const interval = int(30 * time.Second / TickInterval)
+	pinFor := func(requester serve.RequesterID) func(*testSet, *member) func() {
+		return func(c *testSet, l *member) func() {
+			pin := serve.NewPin(l.st, l.r.storage.snapshot.Index, new(fetch.Response))
+			l.r.pins.Put(requester, pin, Now{Mono: time.Hour}) // as if its requests kept arriving
+			return func() { l.r.pins.Touch(requester, c.clock()) }
+		}
+	}
+	for name, hold := range map[string]func(c *testSet, l *member) (end func()){
+		"for a new replica": pinFor(4),
+		"for a backup":      pinFor(1 << 63),
+		"for a follower that returns": func(c *testSet, _ *member) func() {
+			c.crash(3)
+			return func() { c.boot(3) }
+		},
+		"for a follower, until space is low": func(c *testSet, l *member) func() {
+			c.crash(3)
+			return func() {
+				c.members[2].r.SetSpace(SpaceSoft)
+				c.tick(10) // so that the leader knows of no replica with more space, and stays
+				l.r.SetSpace(SpaceSoft)
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newThreeNodeSet(t)
+			l := c.elect(1)
+			l.r.cfg.KeepLag = 1 << 30
+			settledSize := func() int64 {
+				c.tick(3 * interval)
+				latest := l.r.snapshotter.since
+				c.tick(2 * interval)
+				require.Equal(t, latest, l.r.snapshotter.since, "an idle replica stops taking snapshots")
+				log, archive := l.st.Size()
+				return log + archive
+			}
+			end := hold(c, l)
+			c.fillUp(l, 600)
+			c.propose(l, "clear")
+			kept := settledSize()
+			end()
+			require.Less(t, settledSize(), kept/4)
+		})
+	}
+}
+
+func TestIdleReplicaRestoresItsBallastWhenSpaceReturns(t *testing.T) {
+	c := newSet(t, 1)
+	l := c.leader()
+	l.r.SetSpace(SpaceHard)
+	require.True(t, l.st.MakeRoom(false))
+	require.True(t, l.st.MakeRoom(false))
+	c.tick(int(time.Minute / TickInterval))
+	require.False(t, l.st.MakeRoom(false), "the log has used its ballast")
+
+	l.r.SetSpace(SpaceOK)
+	c.tick(int(time.Minute / TickInterval))
+	require.True(t, l.st.MakeRoom(false))
 }
