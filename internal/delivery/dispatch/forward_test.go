@@ -222,7 +222,7 @@ func TestBacklogMovesInGrowingBatches(t *testing.T) {
 
 // While the reply to a listing is on its way, an operator deletes three messages and resumes the subscription.
 func TestMessagesDeletedDuringAPauseAreNotForwarded(t *testing.T) {
-	for _, listing := range []int{1, 3} {
+	for _, listing := range []int{1, 3} { // before and after a lookup has failed because of the pause
 		synctest.Test(t, func(t *testing.T) {
 			s := &sets{outbox: true, dead: many(5), paused: true}
 			s.after = func(api.Kind) error {
@@ -235,7 +235,7 @@ func TestMessagesDeletedDuringAPauseAreNotForwarded(t *testing.T) {
 			m.Notify(sourceSet, source, s.topic())
 			m.wait(t)
 			m.Close()
-			require.Equal(t, many(5)[3:], s.arrived)
+			require.Equal(t, many(5)[3:], s.arrived, "listing %d", listing)
 		})
 	}
 }

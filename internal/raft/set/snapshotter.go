@@ -65,7 +65,7 @@ type snapshotter struct {
 func (c *snapshotter) request(n int) { c.requested = max(c.requested, n) }
 
 // due reports whether it is time for a snapshot. An idle set takes a second snapshot at the same index. Both retained snapshots are
-// then current, and the log before them can be truncated. See compactionLimits for its further snapshots.
+// then current, and the log before them can be truncated. It takes another when its compactionLimits ease.
 func (c *snapshotter) due(r *Replica, now Now) bool {
 	if r.download != nil && r.download.Done || r.repair != nil || r.failed != nil || r.applied == 0 {
 		return false

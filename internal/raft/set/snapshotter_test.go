@@ -44,14 +44,14 @@ func TestTimedSnapshotOfALargeStateWaitsForEnoughChange(t *testing.T) {
 	}
 }
 
-// A full set accepts no sends, so after a purge no further entry may come to cause a snapshot.
+// A full set accepts no sends, so after a purge there may be no further entry that causes a snapshot.
 func TestIdleReplicaFreesWhatItHadToKeep(t *testing.T) {
 	const interval = int(30 * time.Second / TickInterval)
 	pinFor := func(requester serve.RequesterID) func(*testSet, *member) func() {
 		return func(c *testSet, l *member) func() {
 			pin := serve.NewPin(l.st, l.r.storage.snapshot.Index, new(fetch.Response))
-			l.r.pins.Put(requester, pin, Now{Mono: time.Hour}) // as if its requests kept arriving
-			return func() { l.r.pins.Touch(requester, c.clock()) }
+			l.r.pins.Put(requester, pin, Now{Mono: time.Hour})     // as if its requests kept arriving
+			return func() { l.r.pins.Touch(requester, c.clock()) } // its last request, after which the pin expires
 		}
 	}
 	for name, hold := range map[string]func(c *testSet, l *member) (end func()){
@@ -96,7 +96,7 @@ func TestIdleReplicaRestoresItsBallastWhenSpaceReturns(t *testing.T) {
 	c := newSet(t, 1)
 	l := c.leader()
 	l.r.SetSpace(SpaceHard)
-	require.True(t, l.st.MakeRoom(false))
+	require.True(t, l.st.MakeRoom(false)) // the log may use two ballast files
 	require.True(t, l.st.MakeRoom(false))
 	c.tick(int(time.Minute / TickInterval))
 	require.False(t, l.st.MakeRoom(false), "the log has used its ballast")
