@@ -158,7 +158,8 @@ func (c *backupRun) copyAll(ctx context.Context) error {
 		if !errors.Is(err, set.ErrNotPinned) && !errors.Is(err, errMessagesAbsent) || tries == maxRestarts {
 			return err
 		}
-		c.opt.Progress(fmt.Sprintf("%v; restarting the backup, and reusing the data that is already copied", err))
+		c.opt.Progress(fmt.Sprintf("%v; restarting the backup, and reusing the data that is already copied. "+
+			"The backup will not contain the messages that have been deleted so far", err))
 	}
 }
 

@@ -242,7 +242,7 @@ func (s *backupSource) Ask(ctx context.Context, id api.SetID, q *api.AskReplica)
 	case err == nil:
 		return answer, nil
 	case code == adminapi.CodeDataGone:
-		return nil, fmt.Errorf("set %d: %w", id, backup.ErrNotKept)
+		return nil, fmt.Errorf("set %d: %w (usually the leader has changed, or its disk is nearly full)", id, backup.ErrNotKept)
 	case code != "" && s.level < api.KindAskReplica.Since(): // every node refuses until the upgrade is finalized
 		return nil, err
 	}
