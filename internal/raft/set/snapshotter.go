@@ -52,7 +52,7 @@ type snapshotter struct {
 	running   bool           // a job is in progress
 	started   bool           // the first job, which creates the ballast, has been started
 	unsaved   bool           // the latest snapshot failed
-	noSpace   bool           // the latest snapshot failed for lack of space
+	noSpace   bool           // the latest snapshot or its compaction failed for lack of space
 	snapshot  store.Snapshot // the snapshot in progress
 	conf      *raftpb.ConfState
 	stop      *atomic.Bool // stops the job in progress
@@ -65,7 +65,8 @@ type snapshotter struct {
 func (c *snapshotter) request(n int) { c.requested = max(c.requested, n) }
 
 // due reports whether it is time for a snapshot. An idle set takes a second snapshot at the same index. Both retained snapshots are
-// then current, and the log before them can be truncated. It takes another when its compactionLimits ease.
+// then current, and the log before them can be truncated. It takes another when its compactionLimits ease, or if the last
+// attempt lacked space.
 func (c *snapshotter) due(r *Replica, now Now) bool {
 	if r.download != nil && r.download.Done || r.repair != nil || r.failed != nil || r.applied == 0 {
 		return false
@@ -79,7 +80,9 @@ func (c *snapshotter) due(r *Replica, now Now) bool {
 	case c.requested > 0:
 		return true
 	case r.applied == c.last:
-		return waited && (!c.sameIndex || c.limits.eased(r))
+		// A retry does not use the short interval of a low disk, because each snapshot there restarts a running backup.
+		retry := c.noSpace && now.Mono-c.since >= r.cfg.SnapshotEvery
+		return retry || (waited && (!c.sameIndex || c.limits.eased(r)))
 	default:
 		mayBeEarly := !c.unsaved || c.bytes >= r.cfg.SnapshotBytes/16
 		return waited || c.bytes >= max(r.cfg.SnapshotBytes, 2*c.size) || (mayBeEarly && buffersFull(r.machine))

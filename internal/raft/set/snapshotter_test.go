@@ -1,11 +1,14 @@
 package set
 
 import (
+	"strings"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/opencmq/cmq/internal/base/vfs"
 	"github.com/opencmq/cmq/internal/raft/fetch"
 	"github.com/opencmq/cmq/internal/raft/serve"
 )
@@ -104,4 +107,42 @@ func TestIdleReplicaRestoresItsBallastWhenSpaceReturns(t *testing.T) {
 	l.r.SetSpace(SpaceOK)
 	c.tick(int(time.Minute / TickInterval))
 	require.True(t, l.st.MakeRoom(false))
+}
+
+func TestIdleReplicaRepeatsACompactionThatLackedSpace(t *testing.T) {
+	c := newSet(t, 1)
+	l := c.leader()
+	c.fillUp(l, 600)
+	c.propose(l, "clear")
+	size := func() int64 {
+		log, archive := l.st.Size()
+		return log + archive
+	}
+	full := size()
+
+	// After its image, a snapshot writes one manifest. The next manifest is that of the compaction.
+	manifests := 0
+	l.disk.OnOp(func(op vfs.Op) error {
+		switch {
+		case op.Kind != vfs.OpCreate:
+		case strings.Contains(op.Name, ".image"):
+			manifests = 0
+		case strings.Contains(op.Name, "MANIFEST"):
+			manifests++
+			if manifests > 1 {
+				return syscall.ENOSPC
+			}
+		}
+		return nil
+	})
+	l.r.SetSpace(SpaceHard)
+	c.tick(int(10 * time.Second / TickInterval))
+	require.Greater(t, size(), full/2, "the compaction has failed")
+	failedAt := l.r.snapshotter.since
+	c.tick(int(10 * time.Second / TickInterval))
+	require.Equal(t, failedAt, l.r.snapshotter.since, "the replica waits, because each attempt restarts a backup")
+
+	l.disk.OnOp(func(vfs.Op) error { return nil })
+	c.tick(int(time.Minute / TickInterval))
+	require.Less(t, size(), full/4)
 }
