@@ -214,7 +214,7 @@ func (b *Broker) Outdated(id api.ShardID, epoch uint64) bool {
 // served here, and for a spare shard, which owns none.
 func (b *Broker) HashRange(id api.ShardID) (p api.HashRange, active bool) {
 	s := b.shards[id]
-	if b.isSpare(id) {
+	if id.IsSpare() {
 		return p, false
 	}
 	if s == nil || s.ownership == nil {
