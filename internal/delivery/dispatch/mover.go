@@ -160,7 +160,7 @@ func (m *Mover) runStep(j *job, step transfer.Step) transfer.Step {
 		ctx, cancel := clock.WithTimeout(m.ctx, m.clock, callTimeout)
 		defer cancel()
 		to, ok := m.target(ctx, step.Find.Queue, j.source.Shard)
-		// During a pause, the lookup of the subscription's queue is neither ok nor Deleted. Either result shows its end.
+		// Queue 0 is the subscription's own queue. Its lookup fails during a pause, so ok or Deleted means that the pause has ended.
 		if j.listedInPause && step.Find.Queue == 0 && (ok || to.Deleted) {
 			return j.source.Begin() // an operator may have deleted the listed messages before resuming
 		}

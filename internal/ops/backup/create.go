@@ -159,7 +159,7 @@ func (c *backupRun) copyAll(ctx context.Context) error {
 			return err
 		}
 		c.opt.Progress(fmt.Sprintf("%v; restarting the backup, and reusing the data that is already copied. "+
-			"The backup will not contain the messages that have been deleted so far", err))
+			"Messages that were deleted since this command started will not be in the backup", err))
 	}
 }
 
