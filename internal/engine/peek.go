@@ -78,6 +78,9 @@ func (m *Machine) peek(c *Call, ask api.Peek) {
 		default:
 			a, _, _ := m.b.Attributes(c.req.Shard)
 			l.policy, l.hasForeignMessages, l.now = a.DeadLetter, m.b.Adopts(c.req.Shard), m.timeOf(c.req.Shard)
+			if m.b.Level() < api.FeatureIDIndex { // the index has no id entries yet, so a missing entry proves nothing
+				l.request.WasDelayed = false
+			}
 			shard := c.req.Shard
 			if status := m.pushes[shard]; status != nil {
 				l.failedAnswers = status.failed

@@ -104,6 +104,16 @@ func TestDelayedMessageFromBeforeTheUpgradeIsCancelled(t *testing.T) {
 	require.Zero(t, r.status().Delayed)
 }
 
+// Routers send a cancellation as soon as the metadata has its level, which the set reaches later.
+func TestDelayedMessageIsCancelledBeforeItsSetIsUpgraded(t *testing.T) {
+	r := newRig(t)
+	r.do(api.Request{Call: &api.RaiseLevel{Level: api.Level3}})
+	r.open(nil)
+	id := r.sendKeyedLater(time.Hour, api.MessageKeys{}, "old")[0]
+	require.Nil(t, r.changeDelay(api.ChangeDelay{ID: id, Cancel: true}))
+	require.Zero(t, r.status().Delayed)
+}
+
 func TestJobIsToldWhichMessagesHaveJoinedTheirGroups(t *testing.T) {
 	r := newestRig(t, nil)
 	r.sendKeyedLater(time.Second, api.MessageKeys{GroupID: "g"}, "delayed")
