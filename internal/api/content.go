@@ -124,6 +124,8 @@ func AttributesIn(call Call) []PackedAttributes {
 		return c.Attributes
 	case *ChangeDelay:
 		return c.Attributes
+	case *ReplayPage:
+		return c.Attributes
 	}
 	return nil
 }

@@ -160,6 +160,9 @@ type DeadListInfo struct {
 	PushErrors      map[int]string   `json:"pushErrors,omitempty"` // by index in Messages: the last PushResult.Answer, or the last reported error of a handler
 
 	FIFO bool `json:"fifo,omitempty"` // the messages leave a FIFO queue or subscription
+
+	// Replayed says that the messages are the copies of a replay, so they are not stored where their ids say.
+	Replayed bool `json:"replayed,omitempty"`
 }
 
 // CauseOf returns why message i was dead-lettered, and the consumer's reason or the last error if there is one.

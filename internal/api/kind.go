@@ -53,6 +53,8 @@ const (
 	KindChangeDelay
 	KindChangeMessage
 	KindChangeFailed
+	KindReplay
+	KindReplayPage
 	KindEnd // one more than the last kind
 )
 
@@ -133,6 +135,8 @@ var kinds = [KindEnd]traits{
 	KindRewind:        {name: "Rewind", new: empty[Rewind], clients: true, logged: true},
 	KindChangeDelay:   {name: "ChangeDelay", new: empty[ChangeDelay], clients: true, logged: true, since: ClusterLevel(FeatureGroupedDelays)},
 	KindChangeMessage: {name: "ChangeMessage", new: empty[ChangeMessage], logged: true, since: ClusterLevel(FeatureMessageChanges)},
+	KindReplay:        {name: "Replay", new: empty[Replay], logged: true, since: ClusterLevel(FeatureReplay)},
+	KindReplayPage:    {name: "ReplayPage", new: empty[ReplayPage], logged: true, since: ClusterLevel(FeatureReplay)},
 	KindChangeFailed:  {name: "ChangeFailed", new: empty[ChangeFailed], logged: true, since: ClusterLevel(FeatureFailedMessages)},
 	KindExport:        {name: "Export", new: empty[Export], since: FeatureRelocation},
 	KindMeta:          {name: "Meta", new: empty[Meta]},

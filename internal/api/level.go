@@ -77,6 +77,9 @@ func RequiredLevel(call Call) SharedLevel {
 		if c.Reopen {
 			t.Level = max(t.Level, FeatureReopenedSubscriptions)
 		}
+		if c.Replay != (ReplayStart{}) {
+			t.Level = max(t.Level, FeatureReplay)
+		}
 		if s := c.Subscriber; s != nil && s.DuplicateOf != 0 {
 			t.Level = max(t.Level, FeatureDuplicateSubscriptions)
 		}
@@ -99,6 +102,8 @@ func RequiredLevel(call Call) SharedLevel {
 			return FeatureDeleteWaiting
 		}
 		return FeatureFailedMessages
+	case *Replay, *ReplayPage:
+		return FeatureReplay
 	case *Handover:
 		c.Attributes.Tagged(&t)
 	case *Spread:

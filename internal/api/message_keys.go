@@ -145,6 +145,8 @@ type KeyHashes struct {
 //	bits 0 and 1  the priority
 //	bit 2         set in the key of a lane that several groups share
 //	bits 3 to 63  the hash of the group id; 0: the message has no group id
+//
+// For the lanes of replayed messages, see ForReplay.
 type GroupKey uint64
 
 const (

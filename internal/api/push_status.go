@@ -27,6 +27,8 @@ type PushStatus struct {
 	FailedMessages int64 `json:"failedMessages,omitempty"`
 	// Filtered counts the published messages that the subscription's filters did not accept. The leader adds it too.
 	Filtered int64 `json:"filtered,omitempty"`
+	// Replay describes the latest replay; nil: there was none. The leader adds it too.
+	Replay *ReplayStatus `json:"replay,omitempty"`
 }
 
 // Record adds the result of an attempt.

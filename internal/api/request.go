@@ -257,6 +257,8 @@ type OpenShard struct {
 	// SkipTransfers is how many transfer numbers an earlier shard with the same id may have used in this failover
 	// epoch. The leader sets it when it logs the call.
 	SkipTransfers uint64
+	// Replay starts a replay in a subscription's new shard, before any publish can reach it. Reopen and SetShard ignore it.
+	Replay ReplayStart `json:",omitzero"`
 }
 
 // SetShard changes a shard. Nothing happens if Version is not newer.
@@ -321,6 +323,9 @@ type Spread struct {
 	Attributes []PackedAttributes `json:"Headers"` // empty, or one item for each message
 	Shares     []Share
 	Delay      time.Duration // of all messages; it needs FeatureDelayedDeliveries
+	// Published is empty, or has the publish time of each message in Unix milliseconds, which the queue then shows as its
+	// send time. Only replayed messages have it.
+	Published []int64 `json:",omitempty"`
 }
 
 // Forget tells the source shard that all transfers below Number have arrived, so it can drop them.
@@ -421,6 +426,10 @@ func WellFormed(call Call) bool {
 		return len(c.Delays) == 0 || len(c.Delays) == len(c.Bodies) && !c.Joined
 	case *ChangeDelay:
 		return c.wellFormed()
+	case *ReplayPage:
+		return c.wellFormed()
+	case *Spread:
+		return len(c.Published) == 0 || len(c.Published) == len(c.Bodies)
 	case *ChangeFailed:
 		return c.Action >= RedriveFailed && c.Action <= DeleteWaiting
 	case *ChangeMessage:
@@ -465,6 +474,8 @@ func BodiesIn(call Call) [][]byte {
 	case *Spread:
 		return c.Bodies
 	case *ChangeDelay:
+		return c.Bodies
+	case *ReplayPage:
 		return c.Bodies
 	}
 	return nil

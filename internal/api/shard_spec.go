@@ -7,7 +7,9 @@ func (q *Queue) ShardSpec() *OpenShard {
 
 // ShardSpec returns the version and the settings that the subscription's shard must have.
 func (s *Subscription) ShardSpec(t *Topic) *OpenShard {
-	return &OpenShard{Version: s.Version, Attributes: s.ShardAttributes(t), Subscriber: s.Subscriber(t)}
+	return &OpenShard{
+		Version: s.Version, Attributes: s.ShardAttributes(t), Subscriber: s.Subscriber(t), Replay: ReplayStart{From: s.Push.ReplayFrom},
+	}
 }
 
 // SpecQuery asks a set for a SpecList with up to Max shards, whose ids are at least From.

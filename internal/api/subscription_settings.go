@@ -50,6 +50,10 @@ type PushAttributes struct {
 	// FixedPacing keeps the concurrency constant, and lets only an open circuit pause other messages.
 	FixedPacing bool `json:",omitempty"`
 
+	// ReplayFrom is the publish time, in Unix milliseconds, from which the subscription replayed the topic's history when it
+	// was created; 0: it did not. It is no setting, and never changes.
+	ReplayFrom int64 `json:",omitempty"`
+
 	// DeadLetterName is the name of DeadLetter. The code that reads a subscription for a front end sets it in a copy.
 	DeadLetterName string
 	// Agents is the number of connected agents with the name Agent that have AgentLevel, or negative if that is
@@ -68,6 +72,7 @@ func (a *PushAttributes) Tagged(t *Tags) {
 	t.Flag(2, FeatureWebhooks, &a.StandardWebhooks)
 	t.Flag(3, FeaturePacing, &a.FixedPacing)
 	TagUint(t, 4, FeatureWebhookSalt, &a.WebhookSalt)
+	TagInt(t, 5, FeatureReplay, &a.ReplayFrom)
 }
 
 // TaggedLevel returns the level that the tagged attributes need, or 0 if all of them are zero.
@@ -83,6 +88,7 @@ func (a *PushAttributes) AgentLevel() SharedLevel {
 	needed := *a
 	needed.FixedPacing = false
 	needed.WebhookSalt = 0
+	needed.ReplayFrom = 0 // only the cluster reads it
 	return needed.TaggedLevel()
 }
 
@@ -121,6 +127,8 @@ type SubscriptionSettings struct {
 	PushHeaders      *MapChange
 	StandardWebhooks *bool
 	FixedPacing      *bool
+
+	ReplayFrom *int64 // only when subscribing; see PushAttributes
 
 	If *SubscriptionCondition // for changing a subscription; it is ignored when subscribing
 	// IfVersion makes a change fail with ErrTopicChanged unless the subscription has this Version. The metadata cannot
@@ -189,6 +197,9 @@ func (s *SubscriptionSettings) RequiredLevel() SharedLevel {
 	level := s.Table().RequiredLevel()
 	if s.Format != nil && *s.Format == FormatSCF {
 		level = max(level, FeatureSCFFormat)
+	}
+	if s.ReplayFrom != nil {
+		level = max(level, FeatureReplay)
 	}
 	if s.IfVersion != nil {
 		level = max(level, FeatureWebhooks)

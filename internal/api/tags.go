@@ -185,12 +185,21 @@ func TaggedFields(t *Tags, call Call) {
 	case *OpenShard:
 		t.Flag(1, FeatureReopenedSubscriptions, &c.Reopen)
 		TagUint(t, 2, FeatureSkippedTransfers, &c.SkipTransfers)
+		if Tag(t, 3, FeatureReplay, &c.Replay) {
+			codec.Int(t.Form, &c.Replay.From)
+			codec.Uint(t.Form, &c.Replay.At)
+		}
 	case *Forget:
 		if Tag(t, 1, FeatureFailedMessages, &c.Cause) {
 			t.Form.Text(&c.Cause)
 		}
 	case *Spread:
 		t.Duration(1, FeatureDelayedDeliveries, &c.Delay)
+		if TagList(t, 2, FeatureReplay, &c.Published) {
+			for i := range codec.List(t.Form, &c.Published, 1) {
+				codec.Int(t.Form, &c.Published[i])
+			}
+		}
 	case *Transfer: // the log has Returned under tag 1
 		if TagList(t, 2, FeatureRestoredDedupIDs, &c.Remember) {
 			for i := range codec.List(t.Form, &c.Remember, 2) {

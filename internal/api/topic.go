@@ -62,6 +62,10 @@ type Topic struct {
 	Filter       FilterType
 	MaxMsgSize   int // bytes
 	MsgRetention time.Duration
+	Rewind       time.Duration `json:",omitempty"` // how long the history keeps a message; 0: there is none
+	// HistorySince is when the window, as long as it was at each moment, began to keep every message that it may still have,
+	// in Unix milliseconds. It is 0 only if the topic has never had a window.
+	HistorySince int64 `json:",omitempty"`
 	Trace        bool
 	Site         SitePolicy // also applies to its subscriptions
 	Groups       TopicGroups
@@ -79,6 +83,7 @@ type Topic struct {
 type TopicSettings struct {
 	MaxMsgSize          *int64 // bytes
 	MsgRetentionSeconds *int64
+	RewindSeconds       *int64
 	Filter              *FilterType // at creation only
 	Trace               *bool
 	SiteMode            *SiteMode // as for a queue

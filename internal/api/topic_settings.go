@@ -23,6 +23,11 @@ func TopicTable(s *TopicSettings, t *Topic, l *Limits) SettingTable {
 			Usage: "how long a message is kept for subscriptions that have not yet delivered it, 1m to 15d; at most 24h below feature level 5",
 		},
 		{
+			Name: "rewindSeconds", Flag: "rewind", Type: SecondsSetting, Given: &s.RewindSeconds, Value: &t.Rewind,
+			Range: l.RewindSeconds, AddedIn: FeatureReplay,
+			Usage: "how long every published message is kept so that a subscription can replay it, up to 15d; 0 keeps none",
+		},
+		{
 			Name: "fifo", Flag: "fifo", Type: SwitchSetting, Given: &s.Groups.FIFO, Value: &t.Groups.FIFO,
 			Section: GroupSection, AddedIn: FeatureSNS, Fixed: true,
 			Usage: "keep the order within each message group, drop duplicates for 5 minutes, and deliver only to queues; cannot be changed later",

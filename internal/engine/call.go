@@ -23,6 +23,7 @@ type Result struct {
 	positions   []command.LaneSeq // positions of Reply.Messages
 	requeued    []bool            // for each of them, whether a ChangeDelay has stored it again; nil: not needed
 	deadList    bool              // the messages are the head of the dead list, not deliveries
+	ofHistory   bool              // with deadList: the messages are a page of a history, which must have no gap either
 	mayLackLock bool              // the deliveries may have no lock; see api.ReceiveOptions
 	inOrder     bool              // a delivery must not reach the consumer without the earlier deliveries of its lane
 	groups      *groupListing     // the groups whose ids must be read; nil: the request is not a ListGroups
@@ -171,6 +172,8 @@ func sizeOf(req api.Request) int {
 	case *api.ChangeMessage:
 		n += 48 + len(call.Reason)
 	case *api.ChangeDelay:
+		n += 64 * len(call.Positions)
+	case *api.ReplayPage:
 		n += 64 * len(call.Positions)
 	case *api.Move:
 		n += 12 * len(call.Sizes)

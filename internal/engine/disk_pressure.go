@@ -79,7 +79,7 @@ func (m *Machine) refuseIfFull(c *Call, s *shard) (refused bool) {
 		return false
 	}
 	switch call := c.req.Call.(type) {
-	case *api.Send, *api.Prepare, *api.Publish, *api.Transfer:
+	case *api.Send, *api.Prepare, *api.Publish, *api.Transfer, *api.ReplayPage:
 		refused = m.diskRefuses(c.req)
 	case *api.Spread: // its source repeats it, and dropLargeShares then admits the shares that fit
 		_, kept := m.judgeShares(call)

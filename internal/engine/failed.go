@@ -103,11 +103,11 @@ func (rs *replicaState) isOutbox(id api.ShardID) bool {
 	return sub != nil && sub.Forward
 }
 
-// inPublishOrder returns the first messages of an outbox's dead list, as far as their positions ascend. A redrive puts
-// older messages behind newer ones, but transfer.Pack needs ascending ids.
+// inPublishOrder returns the first messages of an outbox's dead list, as far as their positions ascend within one
+// lane. A redrive puts older messages behind newer ones, but transfer.Pack needs ascending ids.
 func inPublishOrder(dead []broker.Dead) []broker.Dead {
 	for i := 1; i < len(dead); i++ {
-		if dead[i].Seq < dead[i-1].Seq {
+		if dead[i].Seq < dead[i-1].Seq || dead[i].Lane != dead[0].Lane {
 			return dead[:i]
 		}
 	}
@@ -118,13 +118,13 @@ func inPublishOrder(dead []broker.Dead) []broker.Dead {
 // those that are too old or had failed. No dead letter follows a message for the subscription's queue.
 func (m *Machine) outboxHead(id api.ShardID, policy api.DeadLetterPolicy, list []broker.Dead) ([]broker.Dead, int) {
 	list = inPublishOrder(list)
-	if policy.Queue == 0 {
+	if policy.Queue == 0 || len(list) == 0 {
 		return list, 0
 	}
-	main, _ := m.b.Lane(id, 0)
+	lane, _ := m.b.Lane(id, list[0].Lane)
 	deadLetters := 0
 	for i, d := range list {
-		tooOld := policy.LimitsAge() && d.Seq < main.Age
+		tooOld := policy.LimitsAge() && d.Seq < lane.Age
 		if !tooOld && !d.GivenUp {
 			continue
 		}

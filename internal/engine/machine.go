@@ -78,6 +78,7 @@ type Machine struct {
 	metering  metering
 
 	regroupings map[api.ShardID]*regrouping // nil unless this replica leads
+	replays     map[api.ShardID]*replaying  // likewise
 
 	// Reading messages.
 	bodies  bodyReader
@@ -168,6 +169,7 @@ func (m *Machine) Lead(term uint64) {
 	m.now = m.b.Time()
 	m.forks = make(map[api.ShardID]forkHandles)
 	m.regroupings = make(map[api.ShardID]*regrouping)
+	m.replays = make(map[api.ShardID]*replaying)
 	m.b.DiscardFiltered() // earlier leaders have counted those messages
 	m.b.Shards(func(id api.ShardID) bool {
 		if m.b.Serves(id) {
@@ -196,6 +198,7 @@ func (m *Machine) serviceShard(id api.ShardID) {
 	m.queries.watchUndecided(s)
 	m.folds.fold(id)
 	m.regroup(id)
+	m.continueReplay(id)
 }
 
 // Follow implements set.Machine. Calls that were not proposed fail with a NotLeaderError and can be retried. Proposed calls stay
@@ -214,6 +217,7 @@ func (m *Machine) Follow() {
 	m.views.changes.timers.clear()
 	m.views.byID, m.views.changes = make(map[api.ShardID]*shard), loadChanges{}
 	m.folds.byShard, m.regroupings = nil, nil
+	m.replays = nil
 	m.alarms.clear()
 	m.discardLog.endPeriod()
 	m.stats.Undecided.Store(0)

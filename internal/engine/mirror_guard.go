@@ -71,7 +71,7 @@ func (g *mirrorGuard) whyStalled(unit api.ShardID) *api.Error {
 func startsNewWork(kind api.Kind) bool {
 	switch kind {
 	case api.KindSend, api.KindPrepare, api.KindPublish, api.KindOpenSession, api.KindReceive, api.KindWatch, api.KindQueries,
-		api.KindTransfer, api.KindDeadList, api.KindClear, api.KindRewind:
+		api.KindTransfer, api.KindDeadList, api.KindClear, api.KindRewind, api.KindReplay, api.KindReplayPage:
 		return true
 	}
 	return false

@@ -117,6 +117,7 @@ func (m *Machine) statusPayload(id api.ShardID) []byte {
 	status.Discards, _ = m.b.Discards(id, m.now)
 	status.Filtered = m.b.Filtered(id)
 	status.FailedMessages = m.b.Failed(id)
+	status.Replay = m.replayStatus(id)
 	if status == (api.PushStatus{}) {
 		return nil
 	}

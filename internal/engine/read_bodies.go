@@ -213,12 +213,13 @@ func (br *bodyReader) setMessage(r *Result, i int, ref store.Ref, sent int64, ms
 	if out.ID == 0 {
 		out.ID = br.cfg.messageID(ref)
 	}
-	if s := out.Source; s != nil && s.Queue == 0 { // not a dead letter: a job moved it, or it was requeued
+	if s := out.Source; s != nil && s.Queue == 0 { // not a dead letter: a job moved it, or it was requeued or replayed
 		out.Enqueued = s.Enqueued
 		if r.requeued != nil {
 			r.requeued[i] = s.Cause == api.CauseRequeued
 		}
-		if !r.deadList || s.Cause == api.CauseRequeued { // a dead list keeps Source, so that the transfer can mark the message as returned and dead-lettered again
+		// A dead list keeps a job's Source, so that the transfer can mark the message as returned and dead-lettered again.
+		if !r.deadList || s.Cause == api.CauseRequeued || s.Cause == api.CauseReplayed {
 			out.Source = nil
 		}
 	} else if s != nil && !s.Since.IsZero() {
@@ -235,6 +236,9 @@ func (br *bodyReader) setMessage(r *Result, i int, ref store.Ref, sent int64, ms
 	if r.published && !r.deadList {
 		// The message's age decides how long delivery is retried, so a correction of the wall clock must not make it years older.
 		out.NextVisible = out.Enqueued.Add(out.NextVisible.Sub(at(sent)))
+		if s := properties.Source; s != nil && s.Cause == api.CauseReplayed { // its time in the history does not count
+			out.FirstDequeue = out.Enqueued.Add(out.FirstDequeue.Sub(at(r.displayClock.At(sent))))
+		}
 	}
 }
 

@@ -84,7 +84,7 @@ func (w *repair) step() {
 // such a message from all replicas, and the search for it cannot end while any replica is unreachable.
 func (w *repair) dropRemoved() {
 	exists := func(i int) bool { return w.owner.stillExists(w.r, i) }
-	if w.r.peek != nil {
+	if w.r.peek != nil || w.r.ofHistory {
 		stored := w.owner.b.Stores(w.r.shard, w.r.positions)
 		exists = func(i int) bool { return stored[i] }
 	}
@@ -196,13 +196,13 @@ func isTransient(err error) bool {
 }
 
 // quarantine deletes, through the log, a message that no replica has. It returns false if this replica no longer leads. In a dead
-// list only the first message can be removed; the others are removed when they become the first. A peek deletes nothing.
+// list only the first message can be removed; the others are removed when they become the first. A peek or a replay deletes nothing.
 func (rp *repairer) quarantine(r *Result, t *readFailure) bool {
 	req := api.Request{Shard: r.shard, By: api.Caller("").WithRemoval(api.DiscardDamaged)}
 	switch {
 	case !rp.leading:
 		return false
-	case r.peek != nil || !rp.stillExists(r, t.i) || r.deadList && t.i > 0:
+	case r.peek != nil || r.ofHistory || !rp.stillExists(r, t.i) || r.deadList && t.i > 0:
 		return true
 	case r.deadList:
 		req.Call = &api.Forget{Number: r.Reply.FirstTransfer + 1}

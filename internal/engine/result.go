@@ -86,6 +86,8 @@ func (m *Machine) complete(c *Call, index uint64, r *broker.Result) {
 		m.completeSetShard(c, r)
 	case *api.ChangeFailed:
 		c.finish(failedChanged(r), nil)
+	case *api.Replay:
+		c.finish(&Result{Reply: api.Reply{Err: r.Err, Payload: api.Payload(m.replayStatus(c.req.Shard))}}, nil)
 	case *api.ChangeMessage:
 		m.expiry.recheckRewindWindow(s)
 		c.finish(handled(r), nil)

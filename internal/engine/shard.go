@@ -139,6 +139,7 @@ func (m *Machine) dropView(id api.ShardID, why *api.Error) {
 	delete(m.views.byID, id)
 	delete(m.folds.byShard, id)
 	m.dropRegrouping(id)
+	delete(m.replays, id)
 	s.cancelAlarms()
 	m.stats.Undecided.Add(-s.undecided())
 	for _, c := range s.calls() {

@@ -140,6 +140,9 @@ func withShares(call *api.Spread, kept []int) *api.Spread {
 		if at < len(call.Attributes) {
 			part.Attributes = append(part.Attributes, call.Attributes[at])
 		}
+		if at < len(call.Published) {
+			part.Published = append(part.Published, call.Published[at])
+		}
 	}
 	for _, i := range kept {
 		share := call.Shares[i]

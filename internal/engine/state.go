@@ -99,7 +99,7 @@ func (rs *replicaState) oldestInGroups(id api.ShardID, l *lookup, oldest int64) 
 // depend on more than their kind, see diskRefuses.
 func (rs *replicaState) diskTooFullFor(kind api.Kind) bool {
 	switch kind {
-	case api.KindSend, api.KindPrepare, api.KindPublish:
+	case api.KindSend, api.KindPrepare, api.KindPublish, api.KindReplayPage:
 		return rs.space >= set.SpaceSoft
 	case api.KindRewind:
 		return rs.space >= set.SpaceHard

@@ -260,13 +260,18 @@ func (m *Machine) toLogCommand(c *Call, s *shard) (logged api.Call, refusal *api
 		}
 		return call, nil, false
 	case *api.OpenShard:
+		call = new(*call)
 		if m.sharedLevel() >= api.FeatureSkippedTransfers {
-			call = new(*call)
 			call.SkipTransfers = m.usedTransfers(call)
 		}
-		return call, nil, false
+		call.Replay, later = m.locateReplay(c, call.Subscriber, call.Replay)
+		return call, nil, later
+	case *api.Replay:
+		call = new(*call)
+		call.Start, later = m.locateReplay(c, m.b.Subscriber(s.id), call.Start)
+		return call, nil, later
 	case *api.Send, *api.Prepare, *api.Decide, *api.OpenSession, *api.DropShard, *api.ChangeFailed,
-		*api.Discard, *api.ChangeDelay, *api.RaiseLevel, *api.Handover, *command.SetClock:
+		*api.Discard, *api.ChangeDelay, *api.ReplayPage, *api.RaiseLevel, *api.Handover, *command.SetClock:
 		return call, nil, false
 	case *api.Clear:
 		logged, refusal = m.clearCall(s.id)
@@ -422,6 +427,8 @@ func (m *Machine) deadList(c *Call, limit int) {
 	r.Reply.Overdue = overdue
 	if moved || !outbox || r.Reply.Overdue > 0 { // the other messages of an outbox are ordinary deliveries, not dead letters
 		r.Reply.Payload = api.Payload(m.deadLetterReasons(r.shard, moved, a.DeadLetter, dead))
+	} else if len(dead) > 0 && dead[0].Lane != 0 { // an outbox has no other group lane than that of its replays
+		r.Reply.Payload = api.Payload(api.DeadListInfo{Replayed: true})
 	}
 	c.finish(r, nil)
 }

@@ -65,6 +65,12 @@ func (m *Machine) RunTimedWork(now int64, pushed []api.ShardID) TimedWork {
 		}
 		dueAt(r.next.at)
 	}
+	for _, r := range m.replays {
+		work.Busy = work.Busy || (r.busy && !r.failed)
+		if r.failed {
+			dueAt(m.now + recheckDelay)
+		}
+	}
 	for _, id := range pushed {
 		if s := m.views.byID[id]; s != nil && s.hasWaiters() {
 			work.Polled++

@@ -73,6 +73,9 @@ func partOf(all *api.Spread, shares []int) *api.Spread {
 		if i < len(all.Attributes) {
 			part.Attributes = append(part.Attributes, all.Attributes[i])
 		}
+		if i < len(all.Published) {
+			part.Published = append(part.Published, all.Published[i])
+		}
 	}
 	for _, i := range shares {
 		share := all.Shares[i]

@@ -190,14 +190,17 @@ func missing(err error) bool {
 	return errors.Is(err, api.ErrQueueNotExist) || errors.Is(err, api.ErrNoSubscription)
 }
 
-// Follow executes req at its shard, which belongs to a queue or a subscription, on whichever set now has that shard. A refusal is
-// returned as an error; api.ErrQueueNotExist means that the shard no longer exists.
+// Follow executes req at its shard, which belongs to a queue, a subscription or a history, on whichever set now has that shard. A refusal
+// is returned as an error; api.ErrQueueNotExist means that the shard no longer exists.
 func (r *Router) Follow(ctx context.Context, req api.Request) (reply *api.Reply, err error) {
 	table := r.cfg.Meta.Table()
 	if s := table.SubscriptionByShard(req.Shard); s != nil {
 		if topic := table.TopicByID(s.Topic); topic != nil {
 			return r.newRetrier(layout.OfTopic(topic)).atTopic(ctx, req)
 		}
+	}
+	if topic := table.TopicByID(api.TopicID(req.Shard.Queue())); topic != nil && req.Shard == topic.ID.HistoryShard() {
+		return r.newRetrier(layout.OfTopic(topic)).atTopic(ctx, req)
 	}
 	q := table.QueueByID(req.Shard.Queue())
 	if q == nil {

@@ -14,10 +14,6 @@ import (
 // once a second.
 const rewindTries = 3
 
-// rewindMargin is how far the time of a set can be behind the clocks, for minutes after a change of leader. A rewind to a
-// time from another clock goes back that much further, so that it skips no message.
-const rewindMargin = time.Second
-
 // clear drops the messages of every shard. It drops none if a shard is out of reach at the start, or if this node
 // cannot know all shards.
 func (c *call) clear(ctx context.Context, t *retrier) (*api.Reply, error) {
@@ -39,8 +35,8 @@ func (c *call) clear(ctx context.Context, t *retrier) (*api.Reply, error) {
 }
 
 // rewind rewinds all shards to a time. It rewinds none if the time is before the rewind window or at least the
-// rewindMargin in the future, or if a shard is out of reach at the start.
-// A whole second is exact, as in CMQ's API, and any other time gets the rewindMargin.
+// api.RewindMargin in the future, or if a shard is out of reach at the start.
+// A whole second is exact, as in CMQ's API, and any other time gets the api.RewindMargin.
 func (c *call) rewind(ctx context.Context, t *retrier, to time.Time) (*api.Reply, error) {
 	c.r.syncBriefly(ctx) // another node may just have changed the window
 	window := cmp.Or(layout.Of(c.r.cfg.Meta.Table(), t.q.ID), t.q).Attributes.Rewind
@@ -54,12 +50,12 @@ func (c *call) rewind(ctx context.Context, t *retrier, to time.Time) (*api.Reply
 	windowStart := now.Truncate(time.Second).Add(-window)
 	shardsCheck := c.r.SharedLevel() < api.FeatureRewindToMessage
 	switch {
-	case to.Before(windowStart), to.Sub(now) >= rewindMargin:
+	case to.Before(windowStart), to.Sub(now) >= api.RewindMargin:
 		return nil, api.ErrRewindTime
 	case shardsCheck && to.Truncate(time.Second).After(oldestMessage):
 		return nil, api.ErrRewindTime
 	case to.Nanosecond() != 0:
-		to = to.Add(-min(rewindMargin, to.Sub(windowStart)))
+		to = to.Add(-min(api.RewindMargin, to.Sub(windowStart)))
 	}
 	total := &api.Reply{Restored: []uint64{0}}
 	return total, t.each(ctx, func(shard api.Shard) error {
@@ -127,7 +123,7 @@ func (c *call) rewindToValidTime(ctx context.Context, t *retrier, shard api.Shar
 }
 
 // rewindToMessage rewinds the shard of a message to that message, and then the other shards to its time less the
-// rewindMargin. It rewinds none if the message is not found, or if a shard is out of reach at the start.
+// api.RewindMargin. It rewinds none if the message is not found, or if a shard is out of reach at the start.
 func (c *call) rewindToMessage(ctx context.Context, t *retrier, op *api.Rewind) (*api.Reply, error) {
 	var first api.Shard
 	reply, err := t.repeatForReply(ctx, func(ctx context.Context, t *retrier) (*api.Reply, error) {
@@ -156,7 +152,7 @@ func (c *call) rewindToMessage(ctx context.Context, t *retrier, op *api.Rewind) 
 		return nil, err
 	}
 	// The status of each shard has just moved its rewind window, whose start therefore limits the margin.
-	to, total := time.UnixMilli(arrived).Add(-rewindMargin), &api.Reply{Restored: reply.Restored}
+	to, total := time.UnixMilli(arrived).Add(-api.RewindMargin), &api.Reply{Restored: reply.Restored}
 	return total, t.each(ctx, func(shard api.Shard) error {
 		if shard.ID == first.ID {
 			return nil

@@ -31,7 +31,8 @@ func (r *Router) KnownTopic(owner, name string) *api.Topic {
 	return r.cfg.Meta.Table().Topic(owner, name)
 }
 
-// CreateTopic creates a topic. A topic has no shard of its own, so no set has to be notified.
+// CreateTopic creates a topic. Only a topic with a rewind window has a shard of its own, and an error from that shard means
+// that it will be opened later.
 func (r *Router) CreateTopic(ctx context.Context, owner, name string, settings api.TopicSettings) (api.TopicID, error) {
 	if r.existsWithoutSetZero(ctx, r.KnownTopic(owner, name) != nil) {
 		return 0, api.ErrTopicExists
@@ -40,13 +41,16 @@ func (r *Router) CreateTopic(ctx context.Context, owner, name string, settings a
 	if err != nil {
 		return 0, err
 	}
-	return t.ID, nil
+	return t.ID, r.notifyHistory(ctx, api.KindOpenShard, t)
 }
 
 // SetTopicAttributes changes the attributes that settings contains. An error from a shard means that the change is committed and
 // will reach the shard later.
 func (r *Router) SetTopicAttributes(ctx context.Context, owner, name string, settings api.TopicSettings) error {
 	t, err := r.cfg.Meta.SetTopic(ctx, owner, name, settings)
+	if err == nil && settings.RewindSeconds != nil {
+		err = r.notifyHistory(ctx, api.KindSetShard, t)
+	}
 	if err != nil || settings.MsgRetentionSeconds == nil && settings.SNS.Delivery == nil {
 		return err
 	}

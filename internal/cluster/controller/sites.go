@@ -165,6 +165,9 @@ func levelOfSettings(c meta.Command) api.SharedLevel {
 	case *meta.SetSubscription:
 		return levelOfSettings((*meta.Subscribe)(c))
 	case *meta.CreateTopic:
+		if c.Settings.RewindSeconds != nil {
+			return api.FeatureReplay
+		}
 		if meta.HasSNSTopicSettings(&c.Settings) {
 			return api.FeatureSNS
 		}

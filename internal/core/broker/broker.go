@@ -167,7 +167,12 @@ func (b *Broker) execute(batch *command.Batch, op *command.Op, r *Result, out *O
 		out.Sealed = append(out.Sealed, op.Shard)
 	}
 	known, rewound := true, len(out.Rewound)
-	b.touch(op.Shard, s, out, func() { known = b.change(s, batch, op, r, out) })
+	b.touch(op.Shard, s, out, func() {
+		known = b.change(s, batch, op, r, out)
+		if c, opens := op.Call.(*api.OpenShard); opens && created && c.Replay.From != 0 && !c.Reopen && s.sub != nil {
+			b.startReplay(s, c.Replay)
+		}
+	})
 	if len(out.Rewound) > rewound {
 		r.Restored = out.Rewound[rewound].N // only touch can count them, because it settles the groups
 	}

@@ -9,7 +9,7 @@ import (
 
 // eventsOf returns the list that collects the events which a caller causes in a shard, or nil if they are not traced.
 func (b *Broker) eventsOf(id api.ShardID, by api.Caller, out *Output) *event.List {
-	if b.level < api.FeatureTracingInSet || id.Internal() || b.following != nil {
+	if b.level < api.FeatureTracingInSet || id.Internal() || b.following != nil || b.IsHistory(id) {
 		return nil
 	}
 	out.events.Shard, out.events.Epoch, out.events.By = id, b.ownershipOf(id).eventEpoch(), by

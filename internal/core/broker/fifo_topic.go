@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"slices"
+
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/command"
 	"github.com/opencmq/cmq/internal/core/queue"
@@ -17,10 +19,11 @@ func (s *shard) isDedupShard(id api.ShardID) bool {
 	return s.sub != nil && id == dedupShardOf(s.sub.Topic)
 }
 
-// hasSubscriptions reports whether the set has a shard of the topic other than its deduplication shard.
+// hasSubscriptions reports whether the set has a subscription of the topic, or a history that keeps its messages.
 func (b *Broker) hasSubscriptions(topic api.ShardID) bool {
-	t := b.topics[topic].list()
-	return len(t) > 1 || len(t) == 1 && t[0].id != dedupShardOf(topic)
+	return slices.ContainsFunc(b.topics[topic].list(), func(s subscription) bool {
+		return s.id != dedupShardOf(topic) && (s.id != historyShardOf(topic) || !s.shard.sub.Inactive)
+	})
 }
 
 func dedupAttributes(perGroup bool) api.ShardAttributes {

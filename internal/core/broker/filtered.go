@@ -97,7 +97,7 @@ func (b *Broker) recordRejections(topic api.ShardID, out *Output) {
 
 // countOffered counts the messages of a publish for all subscriptions that did not accept them. each is one message.
 func (b *Broker) countOffered(t *topicIndex, each filteredCounts) {
-	for _, shares := range [][]share{b.shares, b.leftToOriginals} {
+	for _, shares := range [][]share{b.shares, b.leftToOriginals, b.kept} {
 		for _, s := range shares {
 			b.saveForSnapshot(s.id, s.shard)
 			s.shard.sub.base.add(each, -int64(s.n))

@@ -212,6 +212,9 @@ func (b *Broker) placeCopies(p Placed, out *Output) {
 
 // relocated emits the event that says where a copy has a message. A copy emits no other events, because the owner has emitted them.
 func (b *Broker) relocated(shard api.ShardID, lane int64, seq uint64, id api.MsgID, out *Output) {
+	if b.IsHistory(shard) {
+		return
+	}
 	out.events.Shard, out.events.Epoch, out.events.By = shard, 0, ""
 	out.events.Add(event.Event{Kind: event.Relocated, Lane: lane, Seq: seq, N: 1, ID: id})
 }

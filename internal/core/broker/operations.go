@@ -53,6 +53,10 @@ func (b *Broker) change(s *shard, batch *command.Batch, op *command.Op, r *Resul
 		b.fail(s, op, c, r, out)
 	case *api.ChangeFailed:
 		b.changeFailed(s, c, r)
+	case *api.Replay:
+		r.Err = b.replay(s, op.Shard, c)
+	case *api.ReplayPage:
+		r.Err = b.continueReplay(s, op, c, out)
 	case *api.Discard:
 		b.discard(s, op.Shard, c, r, out)
 	case *api.OpenSession:

@@ -20,12 +20,13 @@ type filterResult struct {
 	candidates      []candidate
 	shares          []share
 	leftToOriginals []share // accepted by a duplicate subscription, and by its original
+	kept            []share // for the history
 	rejections      []rejection
 	offered         int // messages that are no duplicates
 }
 
 // publish gives the messages to every matching subscription. Without api.Publish.AllowUnmatched, it stores no message if any message
-// matches no subscription, so that every acknowledged message is in some shard.
+// matches no subscription of a topic without a history, so that every acknowledged message is in some shard.
 func (b *Broker) publish(op *command.Op, c *api.Publish, r *Result, out *Output) {
 	ownership := b.ownershipOf(op.Shard)
 	switch {
@@ -50,6 +51,9 @@ func (b *Broker) publish(op *command.Op, c *api.Publish, r *Result, out *Output)
 	for _, s := range b.shares {
 		b.place(s, op, out)
 	}
+	for _, s := range b.kept {
+		b.placeInHistory(s, out)
+	}
 }
 
 // match sets b.filterResult to the messages that each subscription receives, and those that it does not. duplicate is nil, or
@@ -73,7 +77,9 @@ type bodySource func(i int) (body []byte, damaged bool)
 func (b *Broker) applyFilters(op *command.Op, c *api.Publish, duplicate []bool, budget *filterpolicy.Budget, bodies bodySource) *api.Error {
 	t := b.topics[op.Shard]
 	inputs, all := t.inputs(), t.list()
-	b.filterResult = filterResult{t.candidates(&c.Publication, b.candidates), b.shares[:0], b.leftToOriginals[:0], b.rejections[:0], 0}
+	b.filterResult = filterResult{
+		t.candidates(&c.Publication, b.candidates), b.shares[:0], b.leftToOriginals[:0], b.kept[:0], b.rejections[:0], 0,
+	}
 	if len(c.Attributes) == 0 {
 		inputs &^= topic.Headers
 	}
@@ -91,6 +97,8 @@ func (b *Broker) applyFilters(op *command.Op, c *api.Publish, duplicate []bool, 
 		for _, s := range b.candidates {
 			switch sub := s.shard.sub; {
 			case sub.Inactive:
+			case s.shard.isHistory(s.id):
+				b.keep(share{s.subscription, slot, n})
 			case !s.matches || !sub.filter.AcceptsContent(&message):
 				continue
 			case b.originalAccepts(sub, &c.Publication, &message):
@@ -106,7 +114,7 @@ func (b *Broker) applyFilters(op *command.Op, c *api.Publish, duplicate []bool, 
 		if len(b.shares) > before {
 			continue
 		}
-		if !c.AllowUnmatched {
+		if !c.AllowUnmatched && len(b.kept) == 0 {
 			return api.ErrNoMatch
 		}
 		b.rejections = append(b.rejections, rejection{first: slot, n: n})

@@ -46,6 +46,7 @@ func (b *Broker) account(id api.ShardID, s *shard, expected, held int64, out *Ou
 	switch {
 	case left < 0 && b.isCounted(id):
 		out.Rewound = append(out.Rewound, Counted{id, -left})
+	case s.isHistory(id): // every message in it was also offered to the subscriptions, which count their own losses
 	case left <= 0, id.Internal(), b.following != nil && b.level < api.FeatureLastingCounts:
 	case b.evicts():
 		b.recordEviction(id, s, out)
@@ -92,7 +93,7 @@ func removalBy(call api.Call, by api.Caller, s *shard) api.Removal {
 		return api.DiscardExpired
 	case *api.Clear:
 		return api.DiscardPurged
-	case *command.Pick, *api.Discard, *api.ChangeDelay, *api.ChangeMessage, *api.ChangeFailed:
+	case *command.Pick, *api.Discard, *api.ChangeDelay, *api.ChangeMessage, *api.ChangeFailed, *api.Replay:
 		if by.Related() != 0 {
 			return api.RemovalMoved
 		}
@@ -123,7 +124,7 @@ func (b *Broker) recordRemoval(s *shard, r Removed, out *Output) {
 // discardAll accounts for the messages of a shard that is being deleted.
 func (b *Broker) discardAll(id api.ShardID, s *shard, out *Output) {
 	n := s.Backlog() + s.PreparedCount()
-	if n == 0 || !s.ownership.serves() || !b.isCounted(id) {
+	if n == 0 || !s.ownership.serves() || !b.isCounted(id) || s.isHistory(id) {
 		return
 	}
 	out.Removed = append(out.Removed, Removed{Shard: id, How: api.DiscardOwnerDeleted, N: n, Prepared: s.PreparedCount()})

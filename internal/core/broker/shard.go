@@ -17,7 +17,7 @@ type shard struct {
 	meter     *meter.Meter // nil: nothing was counted in this hour or the one before
 	discards  *discards    // nil: none, or the level is below api.FeatureDiscardCounts
 
-	// These share one word, which keeps a shard in the allocator's size class of 320 bytes.
+	// These share one word, which keeps a shard in the allocator's size class of 352 bytes.
 	saved  uint32 // number of the last snapshot that has the shard, or that began before the shard was created
 	adopts bool   // it has received messages that keep their ids from another shard
 	warm   bool   // it is in Broker.warm

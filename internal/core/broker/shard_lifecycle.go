@@ -22,7 +22,9 @@ func (b *Broker) open(id api.ShardID, c *api.OpenShard) *api.Error {
 		*t = ownership{id: id, role: Active, epoch: t.epoch, aborted: true, since: b.index}
 	case !b.admits(t):
 		return t.notServedError()
-	case b.following != nil && id != unit:
+	case id != unit && id == historyShardOf(unit) && b.dropped.has(unit):
+		return api.ErrQueueNotExist
+	case id != unit && (b.following != nil || id == historyShardOf(unit)): // a later history has the same id
 		b.clearTombstone(id)
 	case c.Reopen && id != unit && b.dropped.has(id) && !b.dropped.has(unit):
 		b.clearTombstone(id)
@@ -100,6 +102,7 @@ func (b *Broker) adjust(id api.ShardID, s *shard, to *api.SetShard) {
 		s.Set(to.Attributes)
 	}
 	s.parsePolicy()
+	b.closeReplay(s)
 	b.specDigest += s.specSum(id) - before
 }
 
@@ -136,8 +139,10 @@ func (b *Broker) drop(id api.ShardID, r *Result, out *Output) {
 			b.remove(m.id, m.shard, out)
 		}
 	}
-	if i, found := b.topics[id].list().find(dedupShardOf(id)); found {
-		b.remove(dedupShardOf(id), b.topics[id].all[i].shard, out)
+	for _, hidden := range []api.ShardID{dedupShardOf(id), historyShardOf(id)} {
+		if i, found := b.topics[id].list().find(hidden); found {
+			b.remove(hidden, b.topics[id].all[i].shard, out)
+		}
 	}
 }
 

@@ -195,6 +195,10 @@ func callFields(f *codec.Form, call api.Call, op *Op) {
 		changeFailed(f, c)
 	case *api.ChangeDelay:
 		changeDelay(f, c, op)
+	case *api.Replay:
+		replay(f, c)
+	case *api.ReplayPage:
+		replayPage(f, c, op)
 	case *api.ChangeMessage:
 		codec.Int(f, &c.At.Lane)
 		codec.Uint(f, &c.At.Seq)

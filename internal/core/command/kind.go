@@ -68,6 +68,8 @@ var kinds = [...]kind{
 	51: {"change message", api.KindChangeMessage.New},
 	52: {"fail", func() api.Call { return new(Fail) }},
 	53: {"change failed", api.KindChangeFailed.New},
+	54: {"replay", api.KindReplay.New},
+	55: {"replay page", api.KindReplayPage.New},
 }
 
 // numbers maps an api.Kind to its number in the log, ignoring the variants.

@@ -186,6 +186,13 @@ func propertiesOf(call api.Call, i int) (p Properties) {
 		p.Publication = &c.Publication
 	case *api.Spread:
 		p.ID = c.IDs[i]
+		if len(c.Published) > 0 {
+			p.Source = api.ReplayedSource(c.Published[i])
+		}
+	case *api.ReplayPage:
+		p.ID = c.IDs[i]
+		p.Source = api.ReplayedSource(c.Published[i])
+		p.Publication = &c.Publications[i]
 	case *api.ChangeDelay:
 		p.ID, p.Source = c.IDs[i], &c.Sources[i]
 	case *api.Transfer:

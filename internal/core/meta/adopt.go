@@ -314,6 +314,7 @@ func (s *State) adoptTopic(topic api.Topic) bool {
 		s.recordForeignID(id, topic.Owner)
 	}
 	s.addTopic(&topic)
+	s.changeHistory(&topic, old)
 	return true
 }
 

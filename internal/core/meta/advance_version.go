@@ -5,7 +5,7 @@ import (
 	"github.com/opencmq/cmq/internal/core/meta/sortedmap"
 )
 
-// AdvanceVersion gives a queue or subscription a version above that of one of its shards, unless it has one. The
+// AdvanceVersion gives a queue, topic or subscription a version above that of one of its shards, unless it has one. The
 // shard has applied a change that the metadata has lost, in a forced failover or a recovery, and ignores lower versions.
 type AdvanceVersion struct {
 	Shard api.ShardID
@@ -29,6 +29,12 @@ func (c *AdvanceVersion) execute(s *State) Result {
 		sub = new(*sub)
 		sub.Version, shards = c.Above+1, []api.Shard{{ID: sub.ID.Shard(), Set: topic.Set}}
 		sortedmap.Set(s.subscriptions, sub.ID, sub)
+	}
+	if topic := s.TopicOfHistory(c.Shard); topic != nil && topic.Version <= c.Above {
+		topic = new(*topic)
+		topic.Version = c.Above + 1
+		shards = []api.Shard{{ID: c.Shard, Set: topic.Set}}
+		sortedmap.Set(s.topics, topic.ID, topic)
 	}
 	for _, shard := range shards {
 		s.changeShard(shard, c.Above+1)

@@ -34,13 +34,18 @@ func (s *State) raiseCounterFloors(by uint64) {
 	}
 }
 
-// highestVersion returns the highest version of any queue or subscription.
+// highestVersion returns the highest version of any queue, subscription or history shard.
 func (s *State) highestVersion() (version uint64) {
 	for _, q := range sortedmap.Values(s.queues) {
 		version = max(version, q.Version)
 	}
 	for _, sub := range sortedmap.Values(s.subscriptions) {
 		version = max(version, sub.Version)
+	}
+	for _, topic := range sortedmap.Values(s.topics) {
+		if topic.HasHistoryShard() {
+			version = max(version, topic.Version)
+		}
 	}
 	return version
 }

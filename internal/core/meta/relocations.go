@@ -347,7 +347,8 @@ func (s *State) moveTopic(topic *api.Topic, r *api.Relocation) {
 		if g, deleted := sortedmap.Get(s.tombstones, shard.Queue()); deleted && g.Topic == topic.ID {
 			pending.Version++ // the old set reports success for dropping a shard that it no longer has; that report must not complete this task
 			shards++
-		} else if sub, ok := sortedmap.Get(s.subscriptions, api.SubscriptionID(shard.Queue())); !ok || sub.Topic != topic.ID {
+		} else if sub, ok := sortedmap.Get(s.subscriptions, api.SubscriptionID(shard.Queue())); (!ok || sub.Topic != topic.ID) &&
+			shard != topic.ID.HistoryShard() {
 			continue
 		}
 		pending.Set = to

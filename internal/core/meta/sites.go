@@ -136,6 +136,7 @@ func (s *State) bumpVersions(minVersion uint64, change func(*api.SitePolicy)) {
 		change(&topic.Site)
 		sortedmap.Set(s.topics, topic.ID, topic)
 		s.changeSubscriptions(topic, minVersion)
+		s.changeHistory(topic, old)
 	}
 }
 
@@ -154,6 +155,11 @@ func (s *State) reopenShards(forced *api.Switch) {
 	for _, sub := range sortedmap.Values(s.subscriptions) {
 		if topic, _ := sortedmap.Get(s.topics, sub.Topic); forced.Covers(api.QueueID(topic.ID)) {
 			sortedmap.Set(s.tasks, sub.ID.Shard(), task{Kind: OpenShard, Set: topic.Set, Version: sub.Version})
+		}
+	}
+	for _, topic := range sortedmap.Values(s.topics) {
+		if forced.Covers(api.QueueID(topic.ID)) {
+			s.changeHistory(topic, nil)
 		}
 	}
 }
@@ -196,7 +202,7 @@ type Unit struct {
 	Shard           api.ShardID
 	Set             api.SetID // the unit's set at this site
 	Topic           bool
-	NoSubscriptions bool `json:"Bare"` // a topic without subscriptions, of which its set may have no state
+	NoSubscriptions bool `json:"Bare"` // a topic without subscriptions and history, of which its set may have no state
 	Owner, Name     string
 	Policy          api.SitePolicy
 }
@@ -270,7 +276,8 @@ func appendQueueUnits(list []Unit, q *api.Queue) []Unit {
 }
 
 func (t *Table) topicUnit(topic *api.Topic) Unit {
-	return Unit{topic.ID.Shard(), topic.Set, true, lenOf(t.subscribed, topic.ID) == 0, topic.Owner, topic.Name, topic.Site}
+	bare := lenOf(t.subscribed, topic.ID) == 0 && !topic.HasHistoryShard()
+	return Unit{topic.ID.Shard(), topic.Set, true, bare, topic.Owner, topic.Name, topic.Site}
 }
 
 // IsMetadataFollower reports whether the other site owns the global metadata.

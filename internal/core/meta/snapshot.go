@@ -357,10 +357,13 @@ func (f *form) loadTask(t *tables, shard api.ShardID, pending task) {
 	}
 }
 
-// shard returns the set that holds a shard of an existing queue or subscription.
+// shard returns the set that holds a shard of an existing queue, topic or subscription.
 func (t *tables) shard(shard api.ShardID) (api.SetID, bool) {
 	if sub, ok := sortedmap.Get(t.subscriptions, api.SubscriptionID(shard.Queue())); ok && sub.ID.Shard() == shard {
 		topic, _ := sortedmap.Get(t.topics, sub.Topic)
+		return topic.Set, true
+	}
+	if topic := t.TopicOfHistory(shard); topic != nil {
 		return topic.Set, true
 	}
 	if q := t.byID(shard.Queue()); q != nil {

@@ -9,7 +9,15 @@ import (
 // of them is used, so that all other values are encoded as in the earlier releases.
 
 func snsTopic(f *form, t *api.Topic) {
-	f.Bool(&t.Groups.FIFO)
+	history := t.HasHistoryShard() // from api.FeatureReplay on
+	f.BoolWithFlag(&t.Groups.FIFO, &history)
+	if history {
+		signed(f, &t.Rewind)
+		signed(f, &t.HistorySince)
+		if t.Rewind < 0 || t.HistorySince <= 0 {
+			f.fail("invalid rewind window of a topic")
+		}
+	}
 	f.Bool(&t.Groups.DedupByContent)
 	f.Bool(&t.Groups.DedupPerGroup)
 	textMap(f, &t.SNS.Tags)

@@ -3,6 +3,7 @@ package meta
 import (
 	"cmp"
 	"encoding/binary"
+	"time"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/meta/sortedmap"
@@ -123,6 +124,12 @@ func (s *State) planSubscription(topic *api.Topic, c *Subscribe) (*api.Subscript
 	if err := s.checkSubscriber(topic, sub); err != nil {
 		return nil, err
 	}
+	if from := c.Settings.ReplayFrom; from != nil {
+		if err := topic.CheckReplay(sub.Protocol, time.UnixMilli(*from), s.nowTime()); err != nil {
+			return nil, err
+		}
+		sub.Push.ReplayFrom = *from
+	}
 	return s.changeSubscription(topic, sub, &c.Settings)
 }
 
@@ -202,6 +209,9 @@ func (c *SetSubscription) execute(s *State) Result {
 	}
 	if version := c.Settings.IfVersion; version != nil && *version != old.Version {
 		return Result{Err: api.ErrTopicChanged}
+	}
+	if c.Settings.ReplayFrom != nil {
+		return Result{Err: api.ErrUnsupported("only a new subscription has a time to start from; rewind an existing one")}
 	}
 	sub, err := s.changeSubscription(topic, old, &c.Settings)
 	if err != nil {

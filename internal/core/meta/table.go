@@ -215,8 +215,8 @@ func (t *Table) Tasks() []Task {
 	return list
 }
 
-// WantedShards returns the shards of a queue, ledger or subscription, and what they must have. Both are nil for any
-// other id.
+// WantedShards returns the shards of a queue, ledger or subscription, or the history shard of a topic, and what they
+// must have. Both are nil for any other id.
 func (t *Table) WantedShards(id api.QueueID) (*api.OpenShard, []api.Shard) {
 	if q := t.byID(id); q != nil {
 		return q.ShardSpec(), q.Shards
@@ -224,6 +224,9 @@ func (t *Table) WantedShards(id api.QueueID) (*api.OpenShard, []api.Shard) {
 	if sub, ok := sortedmap.Get(t.subscriptions, api.SubscriptionID(id)); ok {
 		topic := t.TopicByID(sub.Topic)
 		return sub.ShardSpec(topic), []api.Shard{{ID: sub.ID.Shard(), Set: topic.Set}}
+	}
+	if topic := t.TopicByID(api.TopicID(id)); topic != nil && topic.HasHistoryShard() {
+		return topic.HistorySpec(), []api.Shard{{ID: topic.ID.HistoryShard(), Set: topic.Set}}
 	}
 	return nil, nil
 }

@@ -91,6 +91,9 @@ func (s *State) repeatTasks() {
 		topic, _ := sortedmap.Get(s.topics, sub.Topic)
 		sortedmap.Set(s.tasks, sub.ID.Shard(), task{Kind: OpenShard, Set: topic.Set, Version: sub.Version})
 	}
+	for _, topic := range sortedmap.Values(s.topics) {
+		s.changeHistory(topic, nil)
+	}
 }
 
 // execute completes the shard's task. A report for an older version only proves that the shard exists, so it turns an OpenShard task

@@ -14,7 +14,7 @@ func topic(f *form, t *api.Topic) {
 	intField(f, &t.Filter)
 	intField(f, &t.MaxMsgSize)
 	signed(f, &t.MsgRetention)
-	sns := t.Groups != api.TopicGroups{} || t.SNS != api.SNSTopic{}
+	sns := t.Groups != api.TopicGroups{} || t.SNS != api.SNSTopic{} || t.HasHistoryShard()
 	f.BoolWithFlag(&t.Trace, &sns)
 	if sns {
 		snsTopic(f, t)

@@ -45,6 +45,7 @@ func (c *CreateTopic) execute(s *State) Result {
 	}
 	s.useID(c.Owner)
 	s.addTopic(topic)
+	s.changeHistory(topic, nil)
 	s.changed()
 	return Result{Topic: topic}
 }
@@ -83,12 +84,17 @@ func (s *State) planTopic(c *CreateTopic) (*api.Topic, *api.Error) {
 	if api.HasFIFOSuffix(c.Name) && !topic.Groups.FIFO {
 		return nil, api.ErrTopicName
 	}
-	return topic, applyTopicSettings(topic, &c.Settings)
+	err := applyTopicSettings(topic, &c.Settings)
+	s.noteWindow(topic, new(api.Topic))
+	return topic, err
 }
 
 // checkTopicSettings refuses settings that are out of range, or that need a higher feature level.
 func (s *State) checkTopicSettings(settings *api.TopicSettings) *api.Error {
 	if HasSNSTopicSettings(settings) && s.SharedLevel() < api.FeatureSNS {
+		return api.ErrUpgradePending
+	}
+	if settings.RewindSeconds != nil && s.SharedLevel() < api.FeatureReplay {
 		return api.ErrUpgradePending
 	}
 	return cmp.Or(checkTopicRanges(settings), s.checkMode(settings.SiteMode))
@@ -114,12 +120,14 @@ func (c *SetTopic) execute(s *State) Result {
 	if err := applyTopicSettings(&topic, &c.Settings); err != nil {
 		return Result{Err: err}
 	}
+	s.noteWindow(&topic, old)
 	if topic != *old {
 		topic.Version++
 	}
 	topic.Modified = s.nowTime()
 	sortedmap.Set(s.topics, topic.ID, &topic)
 	s.noteTags(old.SNS.Tags, topic.SNS.Tags)
+	s.changeHistory(&topic, old)
 	if topic.MsgRetention != old.MsgRetention || topic.Site != old.Site || topic.SNS.Delivery != old.SNS.Delivery {
 		s.changeSubscriptions(&topic, 0)
 	}
@@ -163,7 +171,9 @@ func (c *DeleteTopic) execute(s *State) Result {
 
 func (s *State) dropTopic(topic *api.Topic) {
 	s.removeTopic(topic)
-	if topic.Placed.Relocations > 0 || topic.Site.Home != 0 || topic.Groups.FIFO { // the topic's set holds its ownership or deduplication state
+	sortedmap.Delete(s.tasks, topic.ID.HistoryShard())
+	// In these cases the topic's set holds its ownership, its deduplication ids or its history.
+	if topic.Placed.Relocations > 0 || topic.Site.Home != 0 || topic.Groups.FIFO || topic.HasHistoryShard() {
 		id := api.QueueID(topic.ID)
 		sortedmap.Set(s.tombstones, id, &Tombstone{Queue: id, Owner: topic.Owner, Name: topic.Name, Deleted: s.nowTime(), Shards: 1})
 		sortedmap.Set(s.tasks, topic.ID.Shard(), task{Kind: DropShard, Set: topic.Set, Version: topic.Version})

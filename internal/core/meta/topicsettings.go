@@ -16,6 +16,7 @@ func topicSettings(f *form, s *api.TopicSettings) {
 	if o.present(HasSNSTopicSettings(s)) {
 		snsTopicSettings(f, s)
 	}
+	option(&o, &s.RewindSeconds, signed)
 }
 
 func subscriptionSettings(f *form, s *api.SubscriptionSettings) {
@@ -36,7 +37,7 @@ func subscriptionSettings(f *form, s *api.SubscriptionSettings) {
 	option(&o, &s.Agent, text)
 	option(&o, &s.Headers, texts)
 	added := s.Added()
-	later := s.QueueDelay != nil || added.AnyGiven() || s.IfVersion != nil
+	later := s.QueueDelay != nil || added.AnyGiven() || s.IfVersion != nil || s.ReplayFrom != nil
 	if o.present(HasGroupSettings(s) || HasSNSSubscriptionSettings(s) || later) {
 		level3SubscriptionSettings(f, s, added)
 	}
@@ -60,6 +61,7 @@ func level3SubscriptionSettings(f *form, s *api.SubscriptionSettings, added api.
 		addedSettings(f, added)
 	}
 	option(&o, &s.IfVersion, unsigned)
+	option(&o, &s.ReplayFrom, signed)
 	o.failIfEmptyOrUnknown("setting of a subscription")
 }
 

@@ -14,6 +14,9 @@ func (s *Shard) DeleteWaiting(positions []api.Span, outbox bool) (n uint64) {
 	if outbox {
 		for _, p := range positions {
 			n += s.deleteForwarded(p)
+			if p.Lane == 0 && s.holdsForQueue() {
+				n += s.takeOut(command.LaneSeq{Seq: p.Seq}, p.N, event.Deleted, deadRun{})
+			}
 		}
 		return n
 	}

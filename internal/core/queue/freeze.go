@@ -29,7 +29,7 @@ func (s *Shard) Freeze() Shard {
 	c := Shard{
 		ordinal: s.ordinal, attributes: s.attributes, counter: s.counter, sent: s.sent, now: s.now, main: s.main,
 		delayed: s.delayed.copy(), flights: s.flights.copy(), returned: s.returned, prepared: s.prepared.freeze(),
-		sessions: s.sessions.freeze(), kept: s.kept.copy(), epochBase: s.epochBase,
+		sessions: s.sessions.freeze(), kept: s.kept.copy(), epochBase: s.epochBase, replay: s.replay,
 		groups: s.groups.copy(), dedupIDs: s.dedupIDs.copy(), attempts: s.attempts.copy(), failed: s.failed.copy(),
 	}
 	if s.job != nil {

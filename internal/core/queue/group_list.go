@@ -91,12 +91,18 @@ func (s *Shard) BlockedGroups(now int64) (blocked int64) {
 	return blocked
 }
 
-// lanesOfGroup lists the lanes that may have messages with this group id: for each priority the group's own lane or a shared lane.
+// lanesOfGroup lists the lanes that may have messages with this group id: for each priority the group's own lane or a shared lane,
+// and the lanes of a replay.
 func (s *Shard) lanesOfGroup(groupID string) (lanes []int64) {
 	if s.groups == nil {
 		return nil
 	}
 	index, hash := s.groupIndex(), api.NewGroupKey(groupID, api.PriorityNormal)
+	for _, key := range slices.Compact([]api.GroupKey{hash.ForReplay(), api.GroupKey(0).ForReplay()}) {
+		if lane, found := index.lanes[key]; found {
+			lanes = append(lanes, lane)
+		}
+	}
 	for p := range api.GroupKey(api.Priorities) {
 		if lane, found := index.lanes[hash+p]; found {
 			lanes = append(lanes, lane)

@@ -33,6 +33,7 @@ type groupIndex struct {
 	shared int // number of shared lanes
 
 	ready, retries readyLists
+	replayed       readyLists // the part of ready that has replayed messages
 }
 
 // readyLists holds, for each priority, groups in the order of their ranks.
@@ -56,7 +57,7 @@ func (s *Shard) groupIndex() *groupIndex {
 	gs.index = &groupIndex{lanes: make(map[api.GroupKey]int64, gs.table.n)}
 	s.groupsFrom(0, func(g *group) bool {
 		gs.index.add(&groupRecord{lane: g.id, key: g.key})
-		gs.index.ready.move(g, 0, g.rank)
+		gs.index.moveReady(g, 0, g.rank)
 		gs.index.retries.move(g, 0, g.retry)
 		return true
 	})
@@ -78,6 +79,14 @@ func (x *groupIndex) remove(r *groupRecord) {
 	delete(x.lanes, r.key)
 	if r.key.Shared() {
 		x.shared--
+	}
+}
+
+// moveReady is readyLists.move for the lists of ready groups.
+func (x *groupIndex) moveReady(g *group, from, to uint64) {
+	x.ready.move(g, from, to)
+	if g.key.Replayed() {
+		x.replayed.move(g, from, to)
 	}
 }
 
@@ -123,7 +132,7 @@ func (s *Shard) updateRank(g *group) {
 		retry = rank
 	}
 	if index := s.groups.index; index != nil {
-		index.ready.move(g, g.rank, rank)
+		index.moveReady(g, g.rank, rank)
 		index.retries.move(g, g.retry, retry)
 	}
 	g.rank, g.retry = rank, retry
@@ -205,10 +214,7 @@ func (s *Shard) nextInOrder(g *group, locked uint64) (r run, ok bool) {
 // deliverByTurns delivers up to n messages of a shard that has groups. turns is as for deliverNext.
 func (s *Shard) deliverByTurns(rules receiveRules, turns bool, now, lockEnd int64, n int, out []Delivery) []Delivery {
 	for end := len(out) + n; len(out) < end; {
-		g, found := s.chooseReturned(rules)
-		if !found {
-			g, found = s.chooseGroup(rules.Schedule)
-		}
+		g, found := s.chooseNext(rules)
 		switch {
 		case !found:
 			return out
@@ -218,7 +224,7 @@ func (s *Shard) deliverByTurns(rules receiveRules, turns bool, now, lockEnd int6
 			continue
 		case s.FIFO():
 			out = s.deliverInOrder(g, rules, now, lockEnd, end-len(out), out)
-		case rules.returnedFirst:
+		case rules.returnedFirst, g.key.Replayed() && s.attributes.Value().MaxInFlight == 1:
 			out = s.deliverFromGroup(g, s.firstReturned(g), rules, now, lockEnd, out)
 		default:
 			out = s.deliverFromGroup(g, s.nextUnordered(g), rules, now, lockEnd, out)
@@ -229,7 +235,18 @@ func (s *Shard) deliverByTurns(rules receiveRules, turns bool, now, lockEnd int6
 	return out
 }
 
-// chooseGroup opens the group that is served next. It returns nil and true if it is the turn of the messages outside groups.
+// chooseNext opens the group that is served next. It returns nil and true if it is the turn of the messages outside groups.
+func (s *Shard) chooseNext(rules receiveRules) (g *group, found bool) {
+	if s.holdsForReplay() {
+		return s.chooseReplayed()
+	}
+	if g, found := s.chooseReturned(rules); found {
+		return g, true
+	}
+	return s.chooseGroup(rules.Schedule)
+}
+
+// chooseGroup is chooseNext by turns and priorities.
 func (s *Shard) chooseGroup(options api.Schedule) (g *group, found bool) {
 	for p := range api.Priority(api.Priorities) {
 		if !options.Prefer.Has(p) {

@@ -67,6 +67,8 @@ type groupCounts struct {
 	delayed   uint64 // pending messages that wait for a groupDelay
 	deleted   uint64 // as lane.deleted, if rewinding is on
 	available uint64 // a lower bound of the messages that can be delivered now, which is 0 only if there is none
+
+	replay replayCounts // zero unless the lane has replayed messages
 }
 
 // replace exchanges one part of a sum for another.
@@ -75,6 +77,7 @@ func (c *groupCounts) replace(old, now groupCounts) {
 	c.delayed += now.delayed - old.delayed
 	c.deleted += now.deleted - old.deleted
 	c.available += now.available - old.available
+	c.replay.replace(old.replay, now.replay)
 }
 
 // totals returns the counts of all groups. gs may be nil.
@@ -118,10 +121,15 @@ func (s *Shard) placeInGroup(key api.GroupKey, now, wait int64, exact bool, n ui
 		due = dueTime(now, wait)
 	}
 	s.delayGroup(g, due, exact)
+	return g.id, s.appendToGroup(g, n)
+}
+
+// appendToGroup appends n messages to the lane of an open group.
+func (s *Shard) appendToGroup(g *group, n uint64) (seq uint64) {
 	seq = g.tail
 	g.tail += n
 	s.sent += n
-	return g.id, seq
+	return seq
 }
 
 // groupFor opens the group that gets the next message with this key, and creates it if necessary.
@@ -150,6 +158,12 @@ func (s *Shard) groupFor(key api.GroupKey, now int64) *group {
 	if gs.table.n-index.shared >= limit {
 		key = shared
 	}
+	return s.addGroup(key, now)
+}
+
+// addGroup creates and opens the lane for a key that has none. s.groups must not be nil.
+func (s *Shard) addGroup(key api.GroupKey, now int64) *group {
+	gs, index := s.groups, s.groupIndex()
 	r := groupRecord{lane: api.FirstGroupLane + int64(s.sent), key: key, since: now, floor: s.sent, cursor: s.sent, tail: s.sent}
 	gs.table.set(r)
 	index.add(&r)
@@ -230,6 +244,7 @@ func (s *Shard) Settle() {
 	}
 	s.settleWaiting()
 	s.settleMarked()
+	s.settleReplay()
 }
 
 // settleMarked is the part of Settle that changes no message.
@@ -284,6 +299,9 @@ func (s *Shard) countGroup(g *group) groupCounts {
 	}
 	if s.rewindEnabled() {
 		c.deleted = g.deleted()
+	}
+	if g.key.Replayed() {
+		c.replay = replayCounts{c.pending, g.live, uint64(g.inFlight), c.available}
 	}
 	return c
 }

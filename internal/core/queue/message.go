@@ -37,13 +37,20 @@ func (s *Shard) Arrive(key api.GroupKey, n int) (lane int64, seq uint64) {
 }
 
 // Forward stores n messages in the main lane, regardless of MaxMsgHeapNum, and then puts all pending messages of the main lane on the dead list, where they wait
-// for transfer to another queue.
+// for transfer to another queue. Behind a replay they stay pending.
 func (s *Shard) Forward(n int) (seq uint64) {
 	seq = s.appendToLane(0, uint64(n))
+	if !s.holdsForQueue() {
+		s.forwardPending(&s.main)
+	}
+	return seq
+}
+
+// forwardPending puts the pending messages of a lane of an outbox on the dead list.
+func (s *Shard) forwardPending(l *lane) {
 	defer s.ReportTo(s.events)
 	s.ReportTo(nil) // they are not dead letters, so emit no such events
-	s.moveToDeadList(&s.main, s.main.tail)
-	return seq
+	s.moveToDeadList(l, l.tail)
 }
 
 // appendToLane appends n messages to a lane, and creates the lane if necessary.
@@ -190,7 +197,12 @@ func (s *Shard) lockEndFor(now, lock int64) int64 {
 }
 
 // ready counts the messages that can be delivered now. For groups the count is a lower bound; see groupCounts.available.
-func (s *Shard) ready() uint64 { return s.readyUngrouped() + s.groups.totals().available }
+func (s *Shard) ready() uint64 {
+	if s.holdsForReplay() {
+		return s.readyReplayed()
+	}
+	return s.readyUngrouped() + s.groups.totals().available
+}
 
 // readyUngrouped counts the messages of the main lane and the delayed lanes that can be delivered now.
 func (s *Shard) readyUngrouped() uint64 { return s.returned.ungrouped() + s.readyNew() }

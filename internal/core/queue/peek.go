@@ -26,6 +26,7 @@ type View struct {
 	delays   map[int64][]groupDelay // of those lanes that belong to groups, as far as they are not due
 	only     []int64                // those of the main lane and the group lanes that the view includes; nil: all
 	rewinds  bool
+	held     bool // the pending messages wait for a queue, like those of the dead list; see Shard.holdsForQueue
 	flights  *flights
 	dying    map[uint64]bool // counters of the flights whose lock has expired and that will become dead letters
 	returned returned
@@ -59,7 +60,7 @@ const lanesAhead = 1024
 // View returns a view of the messages that are in the given state at now, beginning at from. If from is nil, it begins at the head
 // or, if back is true, at the tail.
 func (s *Shard) View(now int64, state api.State, from *command.LaneSeq, back bool) *View {
-	v := &View{now: now, state: state, back: back, rewinds: s.rewindEnabled()}
+	v := &View{now: now, state: state, back: back, rewinds: s.rewindEnabled(), held: s.holdsForQueue()}
 	switch {
 	case from != nil:
 		v.from = *from
@@ -72,7 +73,7 @@ func (s *Shard) View(now int64, state api.State, from *command.LaneSeq, back boo
 	if v.has(api.StatePrepared) {
 		v.prepared = s.prepared.freeze()
 	}
-	if v.has(api.StateReady) || v.has(api.StateDelayed) || v.has(api.StateDeleted) {
+	if v.has(api.StateReady) || v.has(api.StateDelayed) || v.has(api.StateDeleted) || v.held {
 		v.lanes = s.nextLanes(v)
 		s.addGroupsAhead(v)
 	}
@@ -503,6 +504,8 @@ func (w *viewPage) addPending(l *lane, pending spans, due int64) {
 	state := api.StateReady
 	if due != 0 {
 		state = api.StateDelayed
+	} else if w.v.held {
+		state = api.StateDead
 	}
 	if w.v.has(state) {
 		w.addSpans(l, pending, ViewRun{State: state, Until: due})

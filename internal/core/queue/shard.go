@@ -30,6 +30,7 @@ type Shard struct {
 	prepared *prepared  // nil: nothing is prepared
 	sessions *sessions  // nil: no session was ever opened
 	job      *Job       // the newest; nil: there was none
+	replay   *Replay    // the newest; nil: there was none
 
 	dedupIDs *recentIDs // nil: none; the value of an entry is a Stored
 	attempts *recentIDs // nil: none; see attempts.go

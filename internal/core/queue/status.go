@@ -89,6 +89,9 @@ func (s *Shard) Ready(now int64) int64 {
 	if s.Paused() {
 		return 0
 	}
+	if s.holdsForReplay() {
+		return int64(s.readyReplayed()) + int64(min(s.flights.countExpired(now), 1))
+	}
 	n := int64(s.main.pending()+s.returned.ungrouped()+s.delayed.ready(now)) + int64(s.countReturning(now))
 	if s.groups == nil {
 		return n

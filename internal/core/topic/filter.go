@@ -1,6 +1,7 @@
 package topic
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -64,6 +65,21 @@ func (f *Filter) Inputs() (inputs Inputs) {
 // Accepts reports whether the subscription gets a message: it is active, and the message passes all its filters.
 func (f *Filter) Accepts(p *api.Publication, m *Message) bool {
 	return f.AcceptsPublication(p) && f.AcceptsContent(m)
+}
+
+// AcceptsStored is Accepts for a message that was read from a subscription's shard or from a history.
+func (f *Filter) AcceptsStored(stored *api.Message) bool {
+	if !f.AcceptsPublication(cmp.Or(stored.Publication, new(api.Publication))) {
+		return false
+	}
+	var m Message
+	if len(f.headers) > 0 {
+		m.Headers = stored.Attributes.HeadersByLowerName()
+	}
+	if f.policy != nil {
+		m.Content = filterpolicy.NewMessage(stored.Attributes, stored.Body, new(filterpolicy.Budget))
+	}
+	return f.AcceptsContent(&m)
 }
 
 // AcceptsPublication is the part of Accepts that is the same for all messages of a publish.

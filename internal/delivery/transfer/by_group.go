@@ -75,6 +75,7 @@ func (s *Source) spreadsByGroup(q *api.Queue) round {
 			share.Indexes = append(share.Indexes, uint16(len(call.IDs)))
 			call.IDs, call.Bodies, call.Attributes = append(call.IDs, msg.ID), append(call.Bodies, msg.Body), append(call.Attributes, msg.Attributes)
 		}
+		s.addPublishTimes(call, s.list.Messages[run.lo:run.hi])
 		call.Shares = append(call.Shares, share)
 	}
 	return r

@@ -303,8 +303,11 @@ func (s *Source) Found(to Destination, ok bool, now time.Time) Step {
 }
 
 // canOffer reports whether the listed messages may share a request with those of other outboxes. A request has only one delay. After a
-// move of the topic, the ids are not ascending as Pack requires.
+// move of the topic, the ids are not ascending as Pack requires. Replayed messages can be neither shared nor referred to.
 func (s *Source) canOffer(to *Destination) bool {
+	if s.deaths.Replayed {
+		return false
+	}
 	return !s.alone && to.Delay == 0 && !slices.ContainsFunc(s.list.Messages, func(m api.Message) bool { return m.ID.Set() != s.Set })
 }
 
@@ -321,8 +324,17 @@ func (s *Source) offer() *Offer {
 func (s *Source) spread() Step {
 	s.phase = spreading
 	request := singleOfferBatch(s.offer()).Request()
-	request.Call.(*api.Spread).Delay = s.to.Delay
+	call := request.Call.(*api.Spread)
+	call.Delay = s.to.Delay
+	s.addPublishTimes(call, s.list.Messages)
 	return Step{Set: s.to.Set, Request: request}
+}
+
+// addPublishTimes completes a Spread to which these messages were just added, if they are replayed.
+func (s *Source) addPublishTimes(call *api.Spread, messages []api.Message) {
+	for i := 0; s.deaths.Replayed && i < len(messages); i++ {
+		call.Published = append(call.Published, messages[i].Enqueued.UnixMilli())
+	}
 }
 
 // copy transfers dead letters.

@@ -54,11 +54,13 @@ func Of(table Table, id api.QueueID) *api.Queue {
 	return nil
 }
 
-// Find returns the location of a shard of a queue, topic or subscription, and the layout that contains it. For a subscription it
-// returns the location of the topic. Both results are zero if the table does not have the shard.
+// Find returns the location of a shard of a queue, topic or subscription, and the layout that contains it. For a subscription or a
+// history it returns the location of the topic. Both results are zero if the table does not have the shard.
 func Find(table Table, id api.ShardID) (api.Shard, *api.Queue) {
 	if s := table.SubscriptionByShard(id); s != nil {
 		id = s.Topic.Shard()
+	} else if t := table.TopicByID(api.TopicID(id.Queue())); t != nil && id == t.ID.HistoryShard() {
+		id = t.ID.Shard()
 	}
 	if q := Of(table, id.Queue()); q != nil {
 		if shard, there := q.FindShard(id.Ordinal()); there {

@@ -1,0 +1,182 @@
+package api
+
+import (
+	"math"
+	"time"
+)
+
+// A topic with a rewind window keeps every publish in its history, a shard that has the form of a subscription but never
+// delivers. A replay copies a part of the history into one subscription. internal/core/DESIGN.md has the design.
+
+// FeatureReplay gates Topic.Rewind, PushAttributes.ReplayFrom, Replay, ReplayPage and Spread.Published.
+const FeatureReplay = SharedLevel(Level8)
+
+// HistoryShard returns the id of the shard that has the topic's history.
+func (t TopicID) HistoryShard() ShardID { return QueueID(t).Shard(2) }
+
+// HasHistoryShard reports whether the topic has ever had a rewind window. The shard outlasts the window, so that its
+// versions and positions never start again.
+func (t *Topic) HasHistoryShard() bool { return t.HistorySince != 0 }
+
+// HistorySpec returns the version and the settings that the topic's history shard must have.
+func (t *Topic) HistorySpec() *OpenShard {
+	return &OpenShard{
+		Version:    t.Version,
+		Attributes: ShardAttributes{MsgRetention: t.Rewind, MaxInFlight: DefaultMaxInFlight, Site: t.Site},
+		Subscriber: &Subscriber{Topic: t.ID.Shard(), Filter: FilterTags, Inactive: t.Rewind == 0},
+	}
+}
+
+// EarliestReplay returns the start of the rewind window. As for a queue, it is a whole second.
+func (t *Topic) EarliestReplay(now time.Time) time.Time {
+	return now.Truncate(time.Second).Add(-t.Rewind)
+}
+
+// HistoryLacks reports whether the history may lack messages that were published at from or later, because the window was
+// shorter then, or off. It is complete from HistorySince on.
+func (t *Topic) HistoryLacks(from time.Time) bool {
+	return t.HistorySince > max(from.UnixMilli(), t.Created.UnixMilli())
+}
+
+// RewindMargin is how far the time of a set can be behind the clocks, for minutes after a change of leader. A rewind to a
+// time from another clock goes back that much further, so that it skips no message. A whole second is exact.
+const RewindMargin = time.Second
+
+// CheckReplay refuses a replay from this time for a subscription with this protocol.
+func (t *Topic) CheckReplay(p Protocol, from, now time.Time) *Error {
+	earliest := t.EarliestReplay(now)
+	switch {
+	case p == ProtocolMail || p == ProtocolSMS:
+		return ErrUnsupported("a subscription that sends mail or SMS cannot replay, because people would get every message again")
+	case t.Rewind == 0:
+		return ErrNoHistory
+	case from.Before(earliest) || from.Sub(now) >= RewindMargin:
+		return ErrReplayTime(earliest)
+	}
+	return nil
+}
+
+// Errors about replays.
+var (
+	ErrNoHistory = ErrNotRewindable.Variant("no_history",
+		Phrasef("the topic has no rewind window, so it keeps no history; set its rewindSeconds for later messages"))
+	ErrReplayRunning = ErrJobRunning.Variant("replay_running",
+		Phrasef("the subscription is replaying; wait until the replay has finished, or cancel it"))
+	ErrNoReplay = ErrUnsupported("the subscription is not replaying")
+)
+
+// ErrReplayTime refuses a time outside a topic's rewind window.
+func ErrReplayTime(earliest time.Time) *Error {
+	return ErrRewindTime.Variant("replay_time",
+		Phrasef("a replay must start within the topic's rewind window, between %s and now", earliest.UTC().Format(time.RFC3339)))
+}
+
+// ReplayStart says where a replay begins. The zero value means no replay.
+type ReplayStart struct {
+	From int64  // a publish time as clients see it, in Unix milliseconds
+	At   uint64 // the position of that time in the history; the leader sets it when it logs the call
+}
+
+// Replay starts or cancels the replay of a subscription. Reply: Payload is the ReplayStatus.
+type Replay struct {
+	Start  ReplayStart
+	Cancel bool
+}
+
+// ReplayPage continues a replay with the messages that the leader has read from the history. Only a leader makes it.
+type ReplayPage struct {
+	Number     uint64 // of the replay
+	From, Next uint64 // the page covers these positions of the history; it applies only to a replay that is at From
+	Reached    int64  // the publish time of the page's last message; 0: it has none
+	Lost       bool   // no replica can read the messages of the page
+
+	// These have one item for each message that the subscription's filters accept.
+	Positions    []uint64
+	IDs          []MsgID
+	Published    []int64 // as clients see the times, in Unix milliseconds
+	Publications []Publication
+	Bodies       [][]byte
+	Attributes   []PackedAttributes
+}
+
+// Kind implements Call.
+func (*Replay) Kind() Kind     { return KindReplay }
+func (*ReplayPage) Kind() Kind { return KindReplayPage }
+
+// Add adds the message at a position of the history.
+func (p *ReplayPage) Add(position uint64, m *Message) {
+	var publication Publication
+	if m.Publication != nil {
+		publication = *m.Publication
+	}
+	p.Positions = append(p.Positions, position)
+	p.IDs = append(p.IDs, m.ID)
+	p.Published = append(p.Published, m.Enqueued.UnixMilli())
+	p.Publications = append(p.Publications, publication)
+	p.Bodies = append(p.Bodies, m.Body)
+	p.Attributes = append(p.Attributes, m.Attributes)
+}
+
+func (p *ReplayPage) wellFormed() bool {
+	n := len(p.Bodies)
+	return len(p.Positions) == n && len(p.IDs) == n && len(p.Published) == n && len(p.Publications) == n
+}
+
+// CauseReplayed marks the Source that keeps the publish time of a replayed message. Clients never see it.
+const CauseReplayed Cause = "replay"
+
+// ReplayedSource returns the Source with which a replayed message is stored.
+func ReplayedSource(published int64) *Source {
+	return &Source{Enqueued: time.UnixMilli(published), Cause: CauseReplayed}
+}
+
+// replayBits are set in the key of a lane with replayed messages. The key of no other lane has both, because the key of a
+// shared lane is a small number.
+const replayBits = 1<<63 | sharedBit
+
+// ForReplay returns the key of the lane for the replayed messages of a group.
+func (k GroupKey) ForReplay() GroupKey { return k.WithoutPriority() | replayBits }
+
+// Replayed reports whether the key of a lane is a result of ForReplay.
+func (k GroupKey) Replayed() bool { return k&replayBits == replayBits }
+
+// OpenEnd is the end of a replay whose subscription is not confirmed yet, and so gets no new messages.
+const OpenEnd = math.MaxUint64
+
+// ReplayState is the state of a subscription's latest replay.
+type ReplayState string
+
+// The states.
+const (
+	ReplayRunning   ReplayState = "running"
+	ReplayFinished  ReplayState = "finished"
+	ReplayCancelled ReplayState = "cancelled"
+)
+
+// What a running replay can wait for, apart from its deliveries.
+const (
+	ReplayAwaitsConfirmation = "confirmation"
+	ReplayAwaitsDiskSpace    = "disk space"
+)
+
+// ReplayStatus describes a subscription's latest replay.
+type ReplayStatus struct {
+	State    ReplayState `json:"state"`
+	From     time.Time   `json:"from"`
+	Began    time.Time   `json:"began"`
+	Position time.Time   `json:"position,omitzero"` // the publish time up to which the history has been read
+	WaitsFor string      `json:"waitsFor,omitempty"`
+
+	// Total counts the messages of the history that the replay goes through, whether or not the filters accept them.
+	Total int64 `json:"total"`
+	// Remaining counts those that are not read yet, or wait for their delivery. A cancelled replay has skipped them.
+	Remaining int64 `json:"remaining"`
+	Accepted  int64 `json:"accepted"` // by the subscription's filters, so far
+	Missed    int64 `json:"missed"`   // they had expired or were unreadable when the replay reached them
+}
+
+// HistoryStatus describes what a topic's history has.
+type HistoryStatus struct {
+	Messages int64
+	Oldest   time.Time // zero if it has no message
+}
