@@ -174,46 +174,58 @@ type snapshotState struct {
 	set   api.SetID
 	parts [][]byte
 
-	// Maintenance asks several times for the stored messages. With many small shards, decoding the snapshot again is most of its
-	// work, so the first walk remembers their positions. With many lanes that would take too much memory.
-	spans  []msgindex.Span
-	shards []storedShard
-	known  bool // spans and shards are complete
+	// Maintenance asks for the stored messages once or more for each file that it rewrites. Decoding the snapshot again
+	// would be most of its work, so the first walk remembers them. Holes, listed messages and prepared messages need
+	// about as much memory here as in the state. Lanes are packed there, so many lanes would take too much.
+	spans    []msgindex.Span
+	prepared []broker.PreparedMessage
+	shards   []storedShard
+	known    bool // spans, prepared and shards are complete
 }
 
-// storedShard is a shard with stored messages. Its spans end at index end of snapshotState.spans.
+// storedShard is a shard with stored messages. Its parts of the lists of snapshotState end at these indexes.
 type storedShard struct {
-	id  api.ShardID
-	end int
+	id                    api.ShardID
+	spansEnd, preparedEnd int
 }
 
-// snapshotState.spans is limited to minSpans, plus maxSpansPerShard for each shard. A span takes 24 bytes.
-const minSpans, maxSpansPerShard = 16 << 10, 4
+// snapshotState.spans is limited to minLanes lanes, plus maxLanesPerShard for each shard. A span takes 24 bytes.
+const minLanes, maxLanesPerShard = 16 << 10, 4
 
-// walkAndRemember is broker.WalkSnapshot. It also fills in spans and shards, unless there are many spans or any prepared messages.
+// walkAndRemember is broker.WalkSnapshot. It also remembers the stored messages, unless they are in many lanes.
 func (st *snapshotState) walkAndRemember(f func(api.ShardID, *queue.Shard) error) error {
-	fits, room := true, minSpans
-	st.spans, st.shards = nil, nil
+	fits, room := true, minLanes
+	st.spans, st.prepared, st.shards = nil, nil, nil
 	err := broker.WalkSnapshot(st.set, st.parts, func(id api.ShardID, s *queue.Shard) error {
-		room += maxSpansPerShard
-		s.StoredPrepared(func(broker.PreparedMessage) bool { // it also visits those of an unfinished seed, which PreparedCount omits
-			fits = false
-			return false
-		})
-		if first := len(st.spans); fits {
-			s.Stored(func(lane int64, lo, hi uint64) bool {
-				st.spans = append(st.spans, msgindex.Span{Lane: lane, Lo: lo, Hi: hi})
-				fits = len(st.spans) <= room
-				return fits
-			})
-			if len(st.spans) > first {
-				st.shards = append(st.shards, storedShard{id, len(st.spans)})
-			}
+		if fits {
+			room += maxLanesPerShard
+			room -= st.remember(id, s, room)
+			fits = room >= 0
 		}
 		return f(id, s)
 	})
 	st.known = fits && err == nil
+	if !st.known {
+		st.spans, st.prepared, st.shards = nil, nil, nil
+	}
 	return err
+}
+
+// remember adds the stored messages of a shard, and returns the number of their lanes. It stops above maxLanes.
+func (st *snapshotState) remember(id api.ShardID, s *queue.Shard, maxLanes int) (lanes int) {
+	preparedBefore := len(st.prepared)
+	st.prepared = slices.AppendSeq(st.prepared, s.StoredPrepared)
+	s.Stored(func(lane int64, lo, hi uint64) bool {
+		if lanes == 0 || st.spans[len(st.spans)-1].Lane != lane {
+			lanes++
+		}
+		st.spans = append(st.spans, msgindex.Span{Lane: lane, Lo: lo, Hi: hi})
+		return lanes <= maxLanes
+	})
+	if lanes > 0 || len(st.prepared) > preparedBefore {
+		st.shards = append(st.shards, storedShard{id, len(st.spans), len(st.prepared)})
+	}
+	return lanes
 }
 
 // neededRefs tells the reference index which positions can still be looked up: those of stored messages, and those needed to compute
@@ -235,16 +247,9 @@ type snapshotLive struct {
 }
 
 // Shards implements msgindex.Live.
-func (l snapshotLive) Shards(f func(shard uint64, spans iter.Seq[msgindex.Span]) error) error {
+func (l snapshotLive) Shards(f func(shard uint64, lanes iter.Seq[[]msgindex.Span]) error) error {
 	if l.known {
-		first := 0
-		for _, s := range l.shards {
-			if err := f(uint64(s.id), slices.Values(l.spans[first:s.end])); err != nil {
-				return err
-			}
-			first = s.end
-		}
-		return nil
+		return l.rememberedShards(f)
 	}
 	return broker.WalkSnapshot(l.set, l.parts, func(shard api.ShardID, s *queue.Shard) (err error) {
 		s.StoredPrepared(func(h broker.PreparedMessage) bool {
@@ -254,10 +259,43 @@ func (l snapshotLive) Shards(f func(shard uint64, spans iter.Seq[msgindex.Span])
 		if err != nil {
 			return err
 		}
-		return f(uint64(shard), func(yield func(msgindex.Span) bool) {
-			s.Stored(func(lane int64, lo, hi uint64) bool { return yield(msgindex.Span{Lane: lane, Lo: lo, Hi: hi}) })
-		})
+		return f(uint64(shard), storedLanes(s))
 	})
+}
+
+func (l snapshotLive) rememberedShards(f func(shard uint64, lanes iter.Seq[[]msgindex.Span]) error) error {
+	var before storedShard
+	for _, s := range l.shards {
+		for _, h := range l.prepared[before.preparedEnd:s.preparedEnd] {
+			if err := l.onPrepared(s.id, h); err != nil {
+				return err
+			}
+		}
+		if err := f(uint64(s.id), msgindex.ByLane(l.spans[before.spansEnd:s.spansEnd])); err != nil {
+			return err
+		}
+		before = s
+	}
+	return nil
+}
+
+// storedLanes lists the spans of a shard's stored messages, one lane at a time.
+func storedLanes(s *queue.Shard) iter.Seq[[]msgindex.Span] {
+	return func(yield func([]msgindex.Span) bool) {
+		var spans []msgindex.Span
+		more := true
+		s.Stored(func(lane int64, lo, hi uint64) bool {
+			if len(spans) > 0 && spans[0].Lane != lane {
+				more = yield(spans)
+				spans = spans[:0]
+			}
+			spans = append(spans, msgindex.Span{Lane: lane, Lo: lo, Hi: hi})
+			return more
+		})
+		if more && len(spans) > 0 {
+			yield(spans)
+		}
+	}
 }
 
 // frozenLive tells the store which stored messages a snapshot still needs.

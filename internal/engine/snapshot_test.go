@@ -3,6 +3,8 @@ package engine
 import (
 	"bytes"
 	"fmt"
+	"runtime"
+	"slices"
 	"testing"
 	"time"
 
@@ -118,6 +120,54 @@ func TestLiveListsReachableMessages(t *testing.T) {
 	}))
 	require.GreaterOrEqual(t, bytes, uint64(7+len("later")))
 	job.Done(nil)
+}
+
+// A compaction walks once or more for each file. The test is not parallel, because it counts the process's allocations.
+func TestWalkOfAFewEntriesDoesNotDecodeAllHoles(t *testing.T) {
+	const holes = 2 * minLanes
+	r := newRig(t)
+	r.open(func(a *api.ShardAttributes) { a.VisibilityTimeout, a.Transaction.On = time.Hour, true })
+	require.Nil(t, r.do(api.Request{Call: &api.Prepare{Bodies: [][]byte{[]byte("prepared")}}}).Err)
+	first := r.index
+	for range holes / 8 {
+		r.send(slices.Repeat([]string{"deleted", "kept"}, 8)...)
+		var handles []api.Handle
+		for pair := range slices.Chunk(r.receive(16), 2) {
+			handles = append(handles, pair[0].Handle)
+		}
+		r.delete(handles...)
+	}
+	job := r.beginSnapshot()
+	_, _, live, err := job.Run(nil)
+	require.NoError(t, err)
+	defer job.Done(nil)
+
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	found := r.alive(live, first, first+2)
+	runtime.ReadMemStats(&after)
+	require.Equal(t, append([]string{"prepared"}, slices.Repeat([]string{"kept"}, 8)...), found)
+	require.Less(t, after.TotalAlloc-before.TotalAlloc, uint64(8*holes), "bytes, a third of a list of the spans")
+}
+
+func TestLiveListsMoreLanesThanItRemembers(t *testing.T) {
+	r := newRig(t)
+	r.open(nil)
+	want := numbered(minLanes + 100)
+	for i, body := range want {
+		delay := time.Duration(i) * time.Millisecond
+		r.submit(api.Request{Call: &api.Send{Bodies: [][]byte{[]byte(body)}, Delay: delay}})
+		if i%1000 == 0 {
+			r.settle()
+		}
+	}
+	r.settle()
+	job := r.beginSnapshot()
+	_, _, live, err := job.Run(nil)
+	require.NoError(t, err)
+	defer job.Done(nil)
+	require.False(t, live.(*frozenLive).known)
+	require.Equal(t, want, r.alive(live, 0, 1<<62))
 }
 
 func TestFailedSnapshotLosesNothing(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/opencmq/cmq/internal/base/vfs"
 )
@@ -26,6 +27,8 @@ type Log struct {
 
 	fetching fetching
 	salvaged salvaged
+
+	visitedSpans atomic.Uint64 // how often walks have compared a span with runs
 
 	// mu guards view, tables, patches, last and frozen. It is never held during disk access.
 	mu      sync.RWMutex

@@ -62,8 +62,9 @@ type Span struct {
 	Lo, Hi uint64
 }
 
-// Live describes the positions of the messages that may still be delivered. It lists the shards in ascending order and, for each shard,
-// disjoint spans sorted by lane and position.
+// Live describes the positions of the messages that may still be delivered. It lists the shards in ascending order and,
+// for each shard, its lanes in ascending order. A lane is a sorted list of disjoint spans that is not empty, so a walk
+// can search it. The list is valid until the next one is yielded.
 type Live interface {
-	Shards(f func(shard uint64, spans iter.Seq[Span]) error) error
+	Shards(f func(shard uint64, lanes iter.Seq[[]Span]) error) error
 }

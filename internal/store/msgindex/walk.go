@@ -23,9 +23,16 @@ func (l *Log) FrozenView() *Frozen { return &Frozen{l: l, merged: l.current()} }
 // Merge.
 func (f *Frozen) Weigh(live Live, throttle func(bytes int) error, out func(lo, hi, bytes uint64)) error {
 	r := f.walker(throttle)
-	err := live.Shards(func(shard uint64, spans iter.Seq[Span]) error {
-		if m := f.merged.lane(shard); m != nil {
-			return weighLane(r, m, mainSpans(spans), out)
+	err := live.Shards(func(shard uint64, lanes iter.Seq[[]Span]) error {
+		m := f.merged.lane(shard)
+		if m == nil {
+			return nil
+		}
+		for spans := range lanes {
+			if spans[0].Lane != 0 { // the main lane comes first
+				break
+			}
+			return weighLane(r, m, spans, out)
 		}
 		return nil
 	})
@@ -51,32 +58,19 @@ func share(bytes, part, whole uint64) uint64 {
 	return max(1, uint64(float64(bytes)*float64(part)/float64(whole)))
 }
 
-// mainSpans returns the spans of the main lane, which come first.
-func mainSpans(spans iter.Seq[Span]) (main []Span) {
-	for s := range spans {
-		if s.Lane != 0 {
-			break
-		}
-		main = append(main, s)
-	}
-	return main
-}
-
 // weighLane is Weigh for one main lane. It treats an unreadable chunk as entirely live.
-func weighLane(r *reader, m *mainLane, spans []Span, out func(lo, hi, bytes uint64)) error {
-	for i := 0; i < len(m.chunks) && len(spans) > 0; i++ {
+func weighLane(r *reader, m *mainLane, all []Span, out func(lo, hi, bytes uint64)) error {
+	for i := range m.chunks {
 		c := &m.chunks[i]
-		for len(spans) > 0 && spans[0].Hi <= c.seq {
-			spans = spans[1:]
-		}
-		if len(spans) == 0 || spans[0].Lo >= c.end() {
+		spans := overlapping(all, c.seq, c.end())
+		if len(spans) == 0 {
 			continue
 		}
 		whole := spans[0].Lo <= c.seq && spans[0].Hi >= c.end()
 		if !whole {
 			runs, err := r.chunk(m, i)
 			if err == nil {
-				weighRuns(runs, spans, out)
+				weighRuns(r, runs, spans, out)
 				continue
 			}
 			if !isDamage(err) {
@@ -88,9 +82,9 @@ func weighLane(r *reader, m *mainLane, spans []Span, out func(lo, hi, bytes uint
 	return nil
 }
 
-func weighRuns(runs []Run, spans []Span, out func(lo, hi, bytes uint64)) {
+func weighRuns(in *reader, runs []Run, spans []Span, out func(lo, hi, bytes uint64)) {
 	var lo, hi, bytes uint64
-	clip(runs, spans, func(r Run) error {
+	in.clip(runs, spans, func(r Run) error {
 		if hi == 0 {
 			lo = r.Index
 		}
@@ -103,8 +97,14 @@ func weighRuns(runs []Run, spans []Span, out func(lo, hi, bytes uint64)) {
 	}
 }
 
-// clip calls f for the parts of the runs that lie in the spans.
-func clip(runs []Run, spans []Span, f func(Run) error) error {
+// clip calls f for the parts of the runs that lie in the spans. It visits only the spans near the runs, because a lane
+// may have millions.
+func (r *reader) clip(runs []Run, spans []Span, f func(Run) error) error {
+	if len(runs) == 0 {
+		return nil
+	}
+	spans = overlapping(spans, runs[0].Seq, runs[len(runs)-1].end())
+	r.l.visitedSpans.Add(uint64(len(spans)))
 	for _, s := range spans {
 		for runs = from(runs, s.Lo); len(runs) > 0 && runs[0].Seq < s.Hi; runs = runs[1:] {
 			if err := f(runs[0].slice(s.Lo, s.Hi)); err != nil {
@@ -126,19 +126,13 @@ func (f *Frozen) Each(live Live, lo, hi uint64, throttle func(bytes int) error, 
 	for _, lv := range f.merged.levels {
 		e.cursors = append(e.cursors, &cursor{r: r.scanner(), lv: lv})
 	}
-	err := live.Shards(func(shard uint64, spans iter.Seq[Span]) error {
-		k := Key{Shard: shard}
-		var of []Span // of the lane k
-		for s := range spans {
-			if s.Lane != k.Lane {
-				if err := e.lane(k, of); err != nil {
-					return err
-				}
-				k.Lane, of = s.Lane, of[:0]
+	err := live.Shards(func(shard uint64, lanes iter.Seq[[]Span]) error {
+		for spans := range lanes {
+			if err := e.lane(Key{Shard: shard, Lane: spans[0].Lane}, spans); err != nil {
+				return err
 			}
-			of = append(of, s)
 		}
-		return e.lane(k, of)
+		return nil
 	})
 	if err == nil && len(e.partial.Damage) > 0 {
 		err = &e.partial
@@ -155,9 +149,6 @@ type liveWalker struct {
 }
 
 func (e *liveWalker) lane(k Key, spans []Span) error {
-	if len(spans) == 0 {
-		return nil
-	}
 	if k.Lane == 0 {
 		return e.main(k, spans)
 	}
@@ -167,7 +158,7 @@ func (e *liveWalker) lane(k Key, spans []Span) error {
 			if damage == nil {
 				return e.emit(k, runs, spans)
 			}
-			if overlapsAny(spans, damage.Lo, damage.Hi) {
+			if len(overlapping(spans, damage.Lo, damage.Hi)) > 0 {
 				e.partial.add(damage, b.index, b.last()+1)
 			}
 			return nil
@@ -186,16 +177,7 @@ func (e *liveWalker) main(k Key, spans []Span) error {
 	}
 	for i := m.at(spans[0].Lo); i < len(m.chunks); i++ {
 		c := &m.chunks[i]
-		if c.index >= e.hi || c.last() < e.lo {
-			continue
-		}
-		for len(spans) > 0 && spans[0].Hi <= c.seq {
-			spans = spans[1:]
-		}
-		if len(spans) == 0 {
-			return nil
-		}
-		if spans[0].Lo >= c.end() {
+		if c.index >= e.hi || c.last() < e.lo || len(overlapping(spans, c.seq, c.end())) == 0 {
 			continue
 		}
 		runs, err := e.r.chunk(m, i)
@@ -213,17 +195,30 @@ func (e *liveWalker) main(k Key, spans []Span) error {
 	return nil
 }
 
-// overlapsAny reports whether any of the spans has a position in [lo, hi).
-func overlapsAny(spans []Span, lo, hi uint64) bool {
-	i := sort.Search(len(spans), func(i int) bool { return spans[i].Hi > lo })
-	return i < len(spans) && spans[i].Lo < hi
+// overlapping returns the spans that have a position in [lo, hi).
+func overlapping(spans []Span, lo, hi uint64) []Span {
+	spans = spans[sort.Search(len(spans), func(i int) bool { return spans[i].Hi > lo }):]
+	return spans[:sort.Search(len(spans), func(i int) bool { return spans[i].Lo >= hi })]
 }
 
 func (e *liveWalker) emit(k Key, runs []Run, spans []Span) error {
-	return clip(runs, spans, func(r Run) error {
+	return e.r.clip(runs, spans, func(r Run) error {
 		if r.Index < e.lo || r.Index >= e.hi {
 			return nil
 		}
 		return e.out(k, r)
 	})
+}
+
+// ByLane divides the sorted spans of one shard into its lanes, as Live lists them.
+func ByLane(spans []Span) iter.Seq[[]Span] {
+	return func(yield func([]Span) bool) {
+		for rest := spans; len(rest) > 0; {
+			n := sort.Search(len(rest), func(i int) bool { return rest[i].Lane != rest[0].Lane })
+			if !yield(rest[:n]) {
+				return
+			}
+			rest = rest[n:]
+		}
+	}
 }

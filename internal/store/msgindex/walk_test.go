@@ -34,6 +34,38 @@ func TestWalksFindLiveMessages(t *testing.T) {
 	})
 }
 
+// A selective job leaves a hole after every message.
+func TestWalksVisitOnlyTheSpansOfTheBlocksThatTheyRead(t *testing.T) {
+	const holes = 1000
+	for name, k := range map[string]Key{"main lane": {Shard: 1}, "other lane": {Shard: 1, Lane: 5}} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(testOptions())
+			spans := live{}
+			for i := range uint64(holes) {
+				w.entry()
+				w.send(k, 2, 1, 100)
+				spans[1] = append(spans[1], Span{Lane: k.Lane, Lo: 2 * i, Hi: 2*i + 1})
+			}
+			w.freeze()
+			require.NoError(t, w.merge(nil))
+			visited := &w.frozen.l.visitedSpans
+			each := func(lo, hi uint64) (runs uint64) {
+				require.NoError(t, w.frozen.Each(spans, lo, hi, nil, func(Key, Run) error {
+					runs++
+					return nil
+				}))
+				return runs
+			}
+			require.EqualValues(t, holes, each(0, w.index+1))
+			require.EqualValues(t, holes, visited.Swap(0))
+			require.InDelta(t, 10, each(w.index/2, w.index/2+10), 2) // the world stores some messages in older entries
+			require.Less(t, visited.Swap(0), uint64(holes/20))
+			require.NoError(t, w.frozen.Weigh(spans, nil, func(_, _, _ uint64) {}))
+			require.LessOrEqual(t, visited.Load(), uint64(holes))
+		})
+	}
+}
+
 func drawSpans(t *rapid.T, w *world) live {
 	spans := live{}
 	for _, shard := range w.low.shards() {

@@ -59,9 +59,9 @@ func (n needed) lanes(shard uint64) (all []Key) {
 // live is a Live with spans by shard.
 type live map[uint64][]Span
 
-func (l live) Shards(f func(shard uint64, spans iter.Seq[Span]) error) error {
+func (l live) Shards(f func(shard uint64, lanes iter.Seq[[]Span]) error) error {
 	for _, shard := range sortedKeys(l) {
-		if err := f(shard, slices.Values(l[shard])); err != nil {
+		if err := f(shard, ByLane(l[shard])); err != nil {
 			return err
 		}
 	}

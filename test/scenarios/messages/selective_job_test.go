@@ -136,9 +136,8 @@ func TestRedriveOfEverySecondDeadLetterIsSteadyAndDelaysNoOtherQueue(t *testing.
 		}
 		t.Logf("each tenth took %v, and the processor %v; the slowest round of the other queue took %v", took, used, slowest)
 		require.Less(t, slices.Max(took), 2*slices.Min(took))
-		require.Less(t, slowest, 50*time.Millisecond)                                                       // a search may wait for one page of the job, with 39 pauses
-		median := func(five []time.Duration) time.Duration { return slices.Sorted(slices.Values(five))[2] } // a compaction adds to one
-		goal.AtMost(t, "median processor time of the last five tenths", median(used[5:]), median(used[:5])*3/2)
+		require.Less(t, slowest, 50*time.Millisecond) // a search may wait for one page of the job, with 39 pauses
+		goal.AtMost(t, "processor time of the last three tenths", used[7]+used[8]+used[9], (used[0]+used[1]+used[2])*3/2)
 		goal.AtMost(t, "processor time during one round of the other queue", costliest, 250*time.Millisecond)
 
 		for queue, next := range map[string]int{"dead": 0, "orders": 1} {
