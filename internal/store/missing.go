@@ -156,7 +156,9 @@ func (s *Store) missingIn(live Live, lo, hi uint64, throttle func(bytes int) err
 		visited += uint64(run.N)
 		sinceCollected++
 		if !inSegments.contains(run.Index) {
-			unchecked.addRun(run)
+			for w, slots := range wordsOf(run) {
+				unchecked[w] |= slots
+			}
 			sinceCollected = 0
 		}
 		if len(unchecked) >= maxUnchecked || sinceCollected == maxUnchecked {

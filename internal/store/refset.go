@@ -2,6 +2,7 @@ package store
 
 import (
 	"cmp"
+	"iter"
 	"maps"
 	"math/bits"
 	"slices"
@@ -43,14 +44,24 @@ func (s RefSet) Remove(ref Ref) (removed bool) {
 
 // addRun adds the messages of a run and returns how many of them were new.
 func (s RefSet) addRun(run Run) (n int) {
-	for slot, end := int(run.Slot), int(run.Slot)+int(run.N); slot < end; slot += 64 - slot%64 {
-		w, mask := refWord{run.Index, uint16(slot / 64)}, (uint64(1)<<min(end-slot, 64)-1)<<(slot%64)
+	for w, mask := range wordsOf(run) {
 		if added := mask &^ s[w]; added != 0 {
 			s[w] |= added
 			n += bits.OnesCount64(added)
 		}
 	}
 	return n
+}
+
+// wordsOf returns the messages of a run as bitmaps.
+func wordsOf(run Run) iter.Seq2[refWord, uint64] {
+	return func(yield func(refWord, uint64) bool) {
+		for slot, end := int(run.Slot), int(run.Slot)+int(run.N); slot < end; slot += 64 - slot%64 {
+			if !yield(refWord{run.Index, uint16(slot / 64)}, (uint64(1)<<min(end-slot, 64)-1)<<(slot%64)) {
+				return
+			}
+		}
+	}
 }
 
 // sortedWords returns the keys of the set in the order of the log.

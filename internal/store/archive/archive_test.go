@@ -2,6 +2,7 @@ package archive
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"io/fs"
 	"math/rand/v2"
@@ -146,16 +147,87 @@ func TestBlockKeepsEveryField(t *testing.T) {
 		{Ref: Ref{1<<64 - 1, 0}, off: headSize + 3, length: 6, time: 1<<63 - 1},
 	}
 	p := appendBlock([]byte("before"), items)[6:]
-	got, why := decodeBlock(p, headSize+9)
+	got, why := decodeBlock(nil, p, headSize+9)
 	require.Empty(t, why)
 	require.Equal(t, items, got)
-	allFlipsFound(t, p, func() bool { _, why := decodeBlock(p, headSize+9); return why != "" })
-	_, why = decodeBlock(p, headSize+8)
+	allFlipsFound(t, p, func() bool { _, why := decodeBlock(nil, p, headSize+9); return why != "" })
+	_, why = decodeBlock(nil, p, headSize+8)
 	require.Equal(t, "an index block is inconsistent", why, "a body behind the bodies")
-	_, why = decodeBlock(appendBlock(nil, []item{items[1], items[0]}), headSize+9)
+	_, why = decodeBlock(nil, appendBlock(nil, []item{items[1], items[0]}), headSize+9)
 	require.NotEmpty(t, why, "not ascending")
-	_, why = decodeBlock(appendBlock(nil, make([]item, blockMessages+1)), headSize+9)
+	_, why = decodeBlock(nil, appendBlock(nil, make([]item, blockMessages+1)), headSize+9)
 	require.NotEmpty(t, why, "too many")
+}
+
+func TestBlockWithAValidChecksumMustHaveItsExactLength(t *testing.T) {
+	whole := appendBlock(nil, []item{{Ref: Ref{300, 200}, off: headSize, origin: 1 << 63, time: 1 << 40}})
+	whole = append(whole[:len(whole)-sumSize], 0)
+	for n := range len(whole) + 1 {
+		_, why := decodeBlock(nil, codec.AppendChecksum(slices.Clone(whole[:n]), 0), headSize)
+		require.Equal(t, n == len(whole)-1, why == "", "%d bytes: %s", n, why)
+	}
+}
+
+func TestReadVarintsAgreesWithTheStandardLibrary(t *testing.T) {
+	for continued := range binary.MaxVarintLen64 + 2 {
+		for last := range 256 {
+			for _, filler := range []byte{0xd5, 0xaa} {
+				varint := append(bytes.Repeat([]byte{filler}, continued), byte(last), 1)
+				want, n := binary.Uvarint(varint)
+				if n > 0 {
+					varint = varint[:n]
+				}
+				p := append(bytes.Repeat(varint, 6), 0xff, 0xff, 0xff, 0xff)
+				var got [6]uint64
+				next := readVarints(p, 0, &got)
+				if n <= 0 {
+					require.Equal(t, len(p), next, "%x", varint)
+					continue
+				}
+				require.Equal(t, 6*n, next, "%x", varint)
+				require.Equal(t, slices.Repeat([]uint64{want}, 6), got[:], "%x", varint)
+			}
+		}
+	}
+}
+
+// listedOf returns the messages that Unlisted finds in the index.
+func listedOf(f *File, ms []Message) (listed []Ref) {
+	for _, m := range ms {
+		if f.Unlisted(m.Ref, 1) == 0 {
+			listed = append(listed, m.Ref)
+		}
+	}
+	return listed
+}
+
+func TestUnlistedAgreesWithHasIfAnIndexBlockIsDamaged(t *testing.T) {
+	disk, ms := newTestDisk(1), testMessages(3*blockMessages)
+	info := write(t, disk.Mount(), testID, 12, ms)
+	f := Open(disk.Mount(), "/", testID, info)
+	require.Len(t, listedOf(f, ms), len(ms))
+
+	require.NoError(t, disk.Flip("/"+info.Name(), f.blocks[1].off+9, 3))
+	require.NoError(t, f.Release())
+	var want []Ref
+	for _, m := range ms {
+		if has, _ := f.Has(m.Ref); has {
+			want = append(want, m.Ref)
+		}
+	}
+	require.Len(t, want, 2*blockMessages)
+	require.Equal(t, want, listedOf(f, ms))
+}
+
+func TestUnlistedAllocatesNothingForABlock(t *testing.T) {
+	disk, ms := newTestDisk(1), testMessages(3*blockMessages)
+	f := Open(disk.Mount(), "/", testID, write(t, disk.Mount(), testID, 12, ms))
+	require.NoError(t, f.Check())
+	require.Zero(t, testing.AllocsPerRun(3, func() {
+		for _, b := range f.blocks {
+			f.Unlisted(b.first, 1)
+		}
+	}))
 }
 
 func TestDirectoryKeepsEveryField(t *testing.T) {
@@ -373,7 +445,7 @@ func FuzzDecodeBlock(f *testing.F) {
 		if len(p) >= sumSize { // fix the checksum so that the fuzzer reaches the parser
 			codec.PutChecksum(p)
 		}
-		items, why := decodeBlock(p, end)
+		items, why := decodeBlock(nil, p, end)
 		if why != "" {
 			return
 		}
@@ -385,7 +457,7 @@ func FuzzDecodeBlock(f *testing.F) {
 				t.Fatalf("%v does not follow %v", it.Ref, items[i-1].Ref)
 			}
 		}
-		again, why := decodeBlock(appendBlock(nil, items), end)
+		again, why := decodeBlock(nil, appendBlock(nil, items), end)
 		if why != "" || !slices.Equal(again, items) {
 			t.Fatalf("%+v became %+v, %s", items, again, why)
 		}

@@ -8,6 +8,7 @@ import (
 	"math/bits"
 	"os"
 	"path/filepath"
+	"slices"
 	"sort"
 	"sync"
 	"syscall"
@@ -33,7 +34,15 @@ type File struct {
 	end    int64 // offset at which the bodies end
 	last   int   // the index block that items was read from; -1: none
 	items  []item
+	listed listedBlock
 	closed bool
+}
+
+// listedBlock is the index block that Unlisted has read last. No Cursor refers to it, so its memory is reused.
+type listedBlock struct {
+	block int
+	data  []byte
+	items []item // empty: there is no such block
 }
 
 // Open returns a reader for the file that info describes. It does not access the disk.
@@ -111,9 +120,10 @@ func (f *File) readEnds() error {
 	return nil
 }
 
-func (f *File) read(off int64, n int) ([]byte, error) {
-	p := make([]byte, n)
-	if got, err := f.file.ReadAt(p, off); got < n {
+func (f *File) read(off int64, n int) ([]byte, error) { return f.readInto(make([]byte, n), off) }
+
+func (f *File) readInto(p []byte, off int64) ([]byte, error) {
+	if got, err := f.file.ReadAt(p, off); got < len(p) {
 		if err == nil || errors.Is(err, io.EOF) {
 			return nil, damage(f.path, off, "the file is truncated")
 		}
@@ -135,7 +145,7 @@ func (f *File) findLocked(ref Ref, c *Cursor) ([]item, error) {
 	if err := f.openLocked(); err != nil {
 		return nil, err
 	}
-	i := sort.Search(len(f.blocks), func(i int) bool { return ref.before(f.blocks[i].first) }) - 1
+	i := f.blockOfLocked(ref)
 	if i < 0 {
 		return nil, ErrNotFound
 	}
@@ -145,11 +155,21 @@ func (f *File) findLocked(ref Ref, c *Cursor) ([]item, error) {
 		}
 		*c = Cursor{file: f, block: i, items: f.items}
 	}
-	j := sort.Search(len(c.items), func(j int) bool { return !c.items[j].before(ref) })
-	if j == len(c.items) || c.items[j].Ref != ref {
+	return findItem(c.items, ref)
+}
+
+// blockOfLocked returns the only index block that can list a message, or -1.
+func (f *File) blockOfLocked(ref Ref) int {
+	return sort.Search(len(f.blocks), func(i int) bool { return ref.before(f.blocks[i].first) }) - 1
+}
+
+// findItem returns the item of a message, followed by the later items.
+func findItem(items []item, ref Ref) ([]item, error) {
+	i := sort.Search(len(items), func(i int) bool { return !items[i].before(ref) })
+	if i == len(items) || items[i].Ref != ref {
 		return nil, ErrNotFound
 	}
-	return c.items[j:], nil
+	return items[i:], nil
 }
 
 // loadLocked reads an index block, unless it is the one read last.
@@ -162,7 +182,7 @@ func (f *File) loadLocked(i int) error {
 	if err != nil {
 		return err
 	}
-	items, why := decodeBlock(p, f.end)
+	items, why := decodeBlock(nil, p, f.end)
 	if why != "" {
 		return damage(f.path, b.off, "%s", why)
 	}
@@ -186,15 +206,37 @@ func (f *File) Has(ref Ref) (bool, error) {
 func (f *File) Unlisted(first Ref, slots uint64) uint64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	var c Cursor
 	for rest := slots; rest != 0; rest &= (rest - 1) & slots {
 		ref := Ref{Index: first.Index, Slot: first.Slot + uint16(bits.TrailingZeros64(rest))}
-		items, _ := f.findLocked(ref, &c)
+		items, _ := findItem(f.listedBlockLocked(ref), ref)
 		for i := 0; i < len(items) && items[i].Index == first.Index && items[i].Slot-first.Slot < 64; i++ {
 			slots &^= 1 << (items[i].Slot - first.Slot)
 		}
 	}
 	return slots
+}
+
+// listedBlockLocked returns the items of the block that can list a message, or none if that block is unreadable. They
+// are valid while the lock is held.
+func (f *File) listedBlockLocked(ref Ref) []item {
+	if f.openLocked() != nil {
+		return nil
+	}
+	i, l := f.blockOfLocked(ref), &f.listed
+	if i < 0 {
+		return nil
+	}
+	if l.block == i && len(l.items) > 0 {
+		return l.items
+	}
+	b := f.blocks[i]
+	l.data = slices.Grow(l.data[:0], b.length)[:b.length]
+	if _, err := f.readInto(l.data, b.off); err != nil {
+		return nil
+	}
+	l.block = i
+	l.items, _ = decodeBlock(l.items, l.data, f.end)
+	return l.items
 }
 
 // Get reads a message and verifies it. The error is ErrNotFound or one that Check returns.
@@ -300,6 +342,7 @@ func (f *File) Release() error {
 	defer f.mu.Unlock()
 	file := f.file
 	f.file, f.blocks, f.items, f.last = nil, nil, nil, -1
+	f.listed = listedBlock{}
 	if file == nil {
 		return nil
 	}

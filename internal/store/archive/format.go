@@ -3,6 +3,8 @@ package archive
 import (
 	"encoding/binary"
 	"fmt"
+	"math"
+	"slices"
 
 	"github.com/opencmq/cmq/internal/base/codec"
 	"github.com/opencmq/cmq/internal/store/segment"
@@ -154,34 +156,77 @@ func appendBlock(b []byte, items []item) []byte {
 	return codec.AppendChecksum(b, at)
 }
 
-// decodeBlock parses an index block whose bodies must lie within [headSize, end). If the block is invalid, why gives the reason.
-func decodeBlock(p []byte, end int64) (items []item, why string) {
+// decodeBlock parses an index block whose bodies must lie within [headSize, end). It uses the memory of buffer, which
+// may be nil. If the block is invalid, why gives the reason.
+func decodeBlock(buffer []item, p []byte, end int64) (items []item, why string) {
 	if !codec.HasChecksum(p) {
 		return nil, "the checksum of an index block is wrong"
 	}
-	r := codec.NewReader(p[:len(p)-sumSize])
-	n := r.Uvarint()
+	const inconsistent = "an index block is inconsistent"
+	p = p[:len(p)-sumSize]
+	n, at := binary.Uvarint(p)
+	if at <= 0 {
+		return nil, inconsistent
+	}
 	if n > blockMessages {
 		return nil, "an index block is too long"
 	}
-	items = make([]item, 0, n)
-	var last item
-	for i := range n {
-		it := item{Ref: Ref{Index: last.Index + r.Uvarint()}}
-		slot := r.Uvarint()
-		it.Slot, it.off, it.length = uint16(slot), int64(r.Uvarint()), int(r.Uvarint())
-		it.time, it.origin, it.sum = last.time+r.Varint(), r.Uvarint(), r.Uint32()
-		if r.Bad() || slot > 1<<16-1 || it.off < headSize || it.length < 0 || it.off > end || int64(it.length) > end-it.off ||
-			i > 0 && !last.before(it.Ref) {
-			return nil, "an index block is inconsistent"
+	items = slices.Grow(buffer[:0], int(n))[:n]
+	last := new(item)
+	var fields [6]uint64
+	for i := range items {
+		at = readVarints(p, at, &fields)
+		if at+sumSize > len(p) {
+			return nil, inconsistent
 		}
-		items = append(items, it)
+		it := &items[i]
+		it.Index, it.Slot = last.Index+fields[0], uint16(fields[1])
+		it.off, it.length = int64(fields[2]), int(fields[3])
+		it.time = last.time + (int64(fields[4]>>1) ^ -int64(fields[4]&1))
+		it.origin, it.sum = fields[5], le.Uint32(p[at:])
+		inBodies := it.off >= headSize && it.off <= end && it.length >= 0 && int64(it.length) <= end-it.off
+		if fields[1] > math.MaxUint16 || !inBodies || (i > 0 && !last.before(it.Ref)) {
+			return nil, inconsistent
+		}
+		at += sumSize
 		last = it
 	}
-	if r.Len() > 0 {
+	if at < len(p) {
 		return nil, "an index block has extra bytes at its end"
 	}
 	return items, ""
+}
+
+// readVarints reads the varints of an item at an offset. It returns the next offset, or len(p) if one is malformed.
+// The check after a restart spends much of its time here, so varints of up to four bytes are read without a loop.
+func readVarints(p []byte, at int, fields *[6]uint64) int {
+	for i := range fields {
+		if at+4 > len(p) { // the item's checksum must follow
+			return len(p)
+		}
+		switch w := uint64(le.Uint32(p[at : at+4])); {
+		case w&0x80 == 0:
+			fields[i] = w & 0x7f
+			at++
+		case w&0x8000 == 0:
+			fields[i] = w&0x7f | w>>1&0x3f80
+			at += 2
+		case w&0x800000 == 0:
+			fields[i] = w&0x7f | w>>1&0x3f80 | w>>2&0x1fc000
+			at += 3
+		case w&0x80000000 == 0:
+			fields[i] = w&0x7f | w>>1&0x3f80 | w>>2&0x1fc000 | w>>3&0xfe00000
+			at += 4
+		default:
+			v, n := binary.Uvarint(p[at:])
+			if n <= 0 {
+				return len(p)
+			}
+			fields[i] = v
+			at += n
+		}
+	}
+	return at
 }
 
 // block is the location of an index block. Its encoding in the directory is:
