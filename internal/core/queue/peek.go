@@ -252,11 +252,12 @@ func (v *View) begin(s *ViewRun) command.LaneSeq {
 
 // Messages returns up to maxCount runs of messages in the view's state, in scan order, and the position at which to continue, or nil
 // at the end. The list may be short or empty even if more messages follow. The cost is linear in maxCount, and in the number of
-// in-flight, dead and prepared messages, if the state needs them.
+// in-flight and dead messages, if the state needs them.
 func (v *View) Messages(maxCount int) (list []ViewRun, next *command.LaneSeq) {
 	w := viewPage{v: v, maxCount: maxCount}
 	w.lanes()
 	v.listed(w.add)
+	v.nextPrepared(maxCount+1, w.add)
 	w.addReturned()
 	w.addFailed()
 	w.shorten()
@@ -343,7 +344,7 @@ func (w *viewPage) shorten() {
 	}
 }
 
-// listed visits the in-flight, dead and prepared messages, whose state does not follow from their lane's watermarks. If
+// listed visits the in-flight and dead messages, whose state does not follow from their lane's watermarks. If
 // the view includes deleted messages, it visits them in every state, because the deleted messages are those in no list.
 func (v *View) listed(add func(ViewRun)) {
 	visit := func(s ViewRun) {
@@ -368,11 +369,29 @@ func (v *View) listed(add func(ViewRun)) {
 		s.To, s.GivenUp, s.Why = r.to, r.givenUp, r.why
 		visit(s)
 	}
-	if v.prepared != nil {
-		sorted.AsTree(v.prepared.all).Scan(func(h preparedEntry) bool {
-			visit(ViewRun{LaneSeq: command.LaneSeq{Lane: PreparedLane, Seq: uint64(h.id)}, N: 1, State: api.StatePrepared, Prepared: h.public()})
-			return true
-		})
+}
+
+// nextPrepared visits the n prepared messages that come next in scan order.
+func (v *View) nextPrepared(n int, add func(ViewRun)) {
+	if v.prepared == nil {
+		return
+	}
+	visit := func(h preparedEntry) bool {
+		at := command.LaneSeq{Lane: PreparedLane, Seq: uint64(h.id)}
+		add(ViewRun{LaneSeq: at, N: 1, State: api.StatePrepared, Prepared: h.public()})
+		n--
+		return n > 0
+	}
+	tree, from := sorted.AsTree(v.prepared.all), preparedEntry{id: api.MsgID(v.from.Seq)}
+	switch within := v.from.Lane == PreparedLane; {
+	case within && v.back:
+		tree.Descend(from, visit)
+	case within:
+		tree.Ascend(from, visit)
+	case v.back:
+		tree.Reverse(visit)
+	default:
+		tree.Scan(visit)
 	}
 }
 
