@@ -51,7 +51,8 @@ type completer struct {
 	partial bool         // damaged references have hidden messages from a scan, and no full scan has seen all since
 	daily   dailyScan
 
-	rescan  bool // a fetch has outdated the latest scan
+	rescan  bool   // a fetch has outdated the latest scan
+	resume  uint64 // the entry at which the fetched list was cut off by maxMissing; 0: it was not
 	fetch   *bulkFetch
 	retryAt time.Duration
 }
@@ -96,7 +97,8 @@ func (c *completer) maybeScanNewestSnapshot(r *Replica) {
 		return
 	}
 	s.running, s.stop = true, new(atomic.Bool)
-	scan, throttle := c.newScan(), r.throttle(r.cfg.MaintainRate, s.stop)
+	scan, throttle := c.newScan(r), r.throttle(r.cfg.MaintainRate, s.stop)
+	scan.resume = c.resume
 	st, machine, index := r.storage.store, r.machine, r.storage.snapshot.Index
 	r.jobs = append(r.jobs, &Job{
 		Class: Maintenance,
@@ -144,6 +146,7 @@ func (c *completer) record(r *Replica, scan *missingScan) {
 		c.absent = nil
 	}
 	c.scanned, c.missing = true, scan.missing
+	c.resume = 0
 	c.partial, c.daily = scan.partial, dailyScan{}
 	c.rescan = slices.ContainsFunc(scan.missing, c.absent.Has) // a fetch has ended during the scan
 }
@@ -152,8 +155,13 @@ func (c *completer) startFetch(r *Replica, now Now) {
 	knowsPeers := r.catchUp.done // a lagging replica may not know of a new member that has the messages
 	refs := slices.Concat(c.missing, c.recheck)
 	c.recheck = nil
+	resume := uint64(0)
+	if len(c.missing) == r.maxMissing {
+		resume = c.missing[len(c.missing)-1].Index
+	}
 	c.fetch = &bulkFetch{r: r, refs: refs, take: r.storeMessages, done: func(now Now, f *bulkFetch) {
 		c.fetch, c.rescan = nil, c.rescan || f.found > 0
+		c.resume = resume
 		if knowsPeers {
 			c.addAbsent(r, f.absent)
 		}
@@ -196,9 +204,13 @@ type missingScan struct {
 	missing, recheck []store.Ref
 	partial          bool
 	finished         bool
+	limit            int    // of missing, and of recheck
+	resume           uint64 // see completer
 }
 
-func (c *completer) newScan() *missingScan { return &missingScan{absent: c.absent} }
+func (c *completer) newScan(r *Replica) *missingScan {
+	return &missingScan{absent: c.absent, limit: r.maxMissing}
+}
 
 var errEnough = errors.New("enough was found")
 
@@ -209,7 +221,7 @@ func (s *missingScan) run(st *store.Store, live store.Live, throttle func(int) e
 		s.finished = true
 		return nil
 	}
-	err := st.Missing(live, throttle, s.add)
+	err := s.find(st, live, throttle)
 	if errors.Is(err, errEnough) {
 		err = nil
 	}
@@ -218,13 +230,26 @@ func (s *missingScan) run(st *store.Store, live store.Live, throttle func(int) e
 	return err
 }
 
+// find first checks the files from the entry resume on, so that a large loss does not cost a full scan for each list of
+// missing messages. That is enough only if it fills the list. So only a full scan can make a replica complete.
+func (s *missingScan) find(st *store.Store, live store.Live, throttle func(int) error) error {
+	if s.resume > 0 {
+		_, err := st.MissingFrom(s.resume, live, throttle, s.add)
+		if err != nil && !errors.As(err, new(*msgindex.PartialError)) {
+			return err
+		}
+		s.missing, s.recheck = nil, nil
+	}
+	return st.Missing(live, throttle, s.add)
+}
+
 func (s *missingScan) add(ref store.Ref) error {
 	switch {
-	case len(s.missing) == maxMissing:
+	case len(s.missing) == s.limit:
 		return errEnough
 	case !s.absent.Has(ref):
 		s.missing = append(s.missing, ref)
-	case len(s.recheck) < maxMissing:
+	case len(s.recheck) < s.limit:
 		s.recheck = append(s.recheck, ref)
 	}
 	return nil

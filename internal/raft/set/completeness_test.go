@@ -1,6 +1,8 @@
 package set
 
 import (
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -67,6 +69,27 @@ func TestSkippedMessagesAreFoundAndFetched(t *testing.T) {
 	c.elapse(2 * refetchDelay)
 	require.True(t, m.r.Status(c.clock()).Messages.Complete())
 	c.requireIntact()
+}
+
+func TestLargeLossDoesNotCostAFullScanForEachFetch(t *testing.T) {
+	c, _ := withManyFiles(t)
+	m := c.members[2]
+	segments := slices.DeleteFunc(m.disk.Files(), func(name string) bool { return !strings.HasSuffix(name, ".seg") })
+	slices.Sort(segments)
+	c.removeFiles(2, segments[0]) // far from the others
+	c.removeFiles(2, segments[len(segments)-8:len(segments)-2]...)
+	c.lose, m.r.maxMissing = carriesMessages, 2
+	c.snapshotOn(m)
+	require.Equal(t, 2, m.r.Status(c.clock()).Messages.Missing)
+
+	before := m.st.CheckedRefs()
+	c.lose = nil
+	c.elapse(2 * refetchDelay)
+	require.True(t, m.r.Status(c.clock()).Messages.Complete())
+	scans := float64(m.st.CheckedRefs()-before) / float64(len(m.m.living()))
+	require.Less(t, scans, 9.0, "for 17 fetches")
+	c.restart(2) // closes the deleted files
+	c.has(m)
 }
 
 func TestDeletingTheMissingMessagesCompletesAReplica(t *testing.T) {
@@ -217,7 +240,7 @@ func TestScanIsRepeatedIfAFetchHasOutdatedIt(t *testing.T) {
 	c.tick(1)
 	m.r.completer.fetch.cancel()
 	m.r.completer.fetch = nil
-	scan := m.r.completer.newScan()
+	scan := m.r.completer.newScan(m.r)
 	require.NoError(t, scan.run(m.st, m.m.living(), func(int) error { return nil }))
 	m.r.completer.addAbsent(m.r, m.lost())
 	m.r.completer.record(m.r, scan)

@@ -149,6 +149,7 @@ type Replica struct {
 	generation    int // incremented whenever rn is discarded
 	scrub         scrubber
 	completer     completer
+	maxMissing    int // the constant of that name, except in tests
 	eraser        eraser
 	digests       digests
 	disks         disks
@@ -218,6 +219,7 @@ func NewReplica(cfg Config) (*Replica, error) {
 	r := &Replica{
 		set: cfg.Set, id: cfg.Node, cfg: cfg, log: cfg.Logger.With("set", cfg.Set), storage: st, machine: cfg.Machine,
 		fetcher: fetch.New(cfg.FetchRate, cfg.Incarnation, cfg.ReceiveTime), eraser: newEraser(&cfg),
+		maxMissing: maxMissing,
 	}
 	if !lost {
 		r.conf, r.applied, r.appTerm = st.conf, snapshot.Index, snapshot.Term

@@ -239,7 +239,7 @@ func (c *snapshotter) start(r *Replica, now Now, job SnapshotJob) {
 	}
 	limits := r.compactionLimits()
 	work := &maintenance{keepDeleted: r.pins.HasBackup(), keepFrom: r.keepFrom(), hasSpace: r.disks.local == SpaceOK}
-	work.scan = r.completer.newScan()
+	work.scan = r.completer.newScan(r)
 	if f := r.scrub.first(); f != nil && !f.fetching && !work.keepDeleted {
 		work.damaged = f
 	}
