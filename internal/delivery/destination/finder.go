@@ -78,10 +78,12 @@ func (f *Finder) find(ctx context.Context, queue api.QueueID, source api.ShardID
 	if s.UsesQueueDelay() && table.SharedLevel() >= api.FeatureDelayedDeliveries {
 		to.Delay = q.Attributes.Delay
 	}
-	c := f.converter(ctx, table.TopicByID(s.Topic), s, q)
+	topic := table.TopicByID(s.Topic)
+	c := f.converter(ctx, topic, s, q)
 	if c == nil {
 		return to, false
 	}
+	to.Linked = to.Linked || topic.Site.Home != 0
 	to.Convert = c.convert
 	if c.formatter != nil && c.formatter.Signs() {
 		to.Parallel = onAllProcessors

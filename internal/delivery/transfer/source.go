@@ -12,7 +12,7 @@
 // outbox then copies those separately. Messages that belong to groups are always copied, and if the queue is sharded by key, each
 // goes to the shard of its group (by_group.go). A subscriber may get a message in another form than it was published in, such as the
 // envelope of SNS. The outboxes then share the converted message if they can (shared.go), and otherwise send their own copies
-// (convert.go).
+// (convert.go). At linked sites, the queues on the outbox's own set share one copy, like those on another set.
 package transfer
 
 import (
@@ -67,6 +67,7 @@ type Destination struct {
 	MaxMsgSize int         // of the queue, in bytes
 	Shards     []api.Shard // all shards of the queue
 	FIFO       bool
+	Linked     bool // the queue or the source's topic has a mirror, which cannot apply a reference
 
 	// Convert is set if the source is the shard of a subscription. It also applies to the subscription's dead letters.
 	Convert Converter
@@ -101,6 +102,7 @@ func DestinationOf(q *api.Queue, source api.ShardID) Destination {
 	home := q.ShardForKey(source.DedupKey())
 	to := Destination{Set: home.Set, Shard: home.ID, MaxMsgSize: q.Attributes.MaxMsgSize, Shards: q.Shards, FIFO: q.Attributes.Groups.FIFO}
 	to.former, to.version = q.FormerOwners(source.DedupKey()), q.Version
+	to.Linked = q.Linked()
 	if q.ShardedByKey() {
 		to.byGroup = q
 	}
@@ -124,7 +126,7 @@ type Source struct {
 	givenUp  *GivenUp    // the messages that are being given up
 	cause    string      // api.Forget.Cause for them
 	backoff  time.Duration
-	alone    bool  // the queue is waiting for its mirror, so a request that it shared would delay other queues
+	alone    bool  // the queue is fenced or waits for its mirror, so a request that it shared would delay other queues
 	unshared bool  // the last offer has ended with ErrUnshared
 	round    round // the requests that bring the listed messages to a queue that is sharded by key
 	inquiry  inquiry
@@ -293,7 +295,7 @@ func (s *Source) Found(to Destination, ok bool, now time.Time) Step {
 	// an Offer would be combined with those of other outboxes, which have other bodies under the same ids
 	case changed == rewritten, !s.canOffer(&to):
 		return s.spread()
-	case to.Set != s.Set || s.grouped() || changed == marked:
+	case to.Set != s.Set || to.Linked || s.grouped() || changed == marked:
 		offer := s.offer()
 		offer.Marked = changed == marked
 		return Step{Set: to.Set, Offer: offer}
@@ -408,7 +410,9 @@ func (s *Source) giveUp(n int, to *Destination, reason error) Step {
 
 // Offered takes the result of an offer. next is the next transfer number that the queue expects.
 func (s *Source) Offered(next uint64, err error) Step {
-	s.alone, s.unshared = errors.Is(err, api.ErrSiteDown), errors.Is(err, ErrUnshared)
+	// One fenced queue makes its set refuse the whole request. All its outboxes then try alone, until they succeed.
+	s.alone = errors.Is(err, api.ErrSiteDown) || errors.Is(err, api.ErrOtherSite)
+	s.unshared = errors.Is(err, ErrUnshared)
 	switch {
 	case s.unshared:
 		return s.Begin()

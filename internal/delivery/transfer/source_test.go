@@ -107,6 +107,7 @@ func TestOutboxes(t *testing.T) {
 		then string
 	}{
 		{"own set", deadList(9, 1, 1), Destination{Set: 1, MaxMsgSize: 9}, "find 0", "move 7 at 1"},
+		{"linked", deadList(9, 1, 1), Destination{Set: 1, MaxMsgSize: 9, Linked: true}, "find 0", "offer 2 to set 1"},
 		{"another set", deadList(9, 1, 1), Destination{Set: 2, MaxMsgSize: 9}, "find 0", "offer 2 to set 2"},
 		{"the second is too long", deadList(9, 1, 10, 1), Destination{Set: 2, MaxMsgSize: 9}, "find 0", "offer 1 to set 2"},
 		{"the first is", deadList(0, 10, 1), Destination{Set: 2, MaxMsgSize: 9}, "find 0", "rest 50ms news true"},
@@ -274,4 +275,20 @@ func fitting(t *testing.T, messages []api.Message, limit int) []api.Message {
 	fit, _, _, err := deliverable(messages, &Destination{MaxMsgSize: limit})
 	require.NoError(t, err)
 	return fit
+}
+
+func TestOutboxCopiesAloneWhileItsQueueMayHoldUpOthers(t *testing.T) {
+	for _, refusal := range []error{api.ErrOtherSite, api.ErrSiteDown} {
+		s, to := listed(deadList(0, 1)), Destination{Set: 1, MaxMsgSize: 9, Linked: true}
+		next := func() string {
+			s.Begin()
+			s.Answered(deadList(0, 1), nil)
+			return describe(s.Found(to, true, start))
+		}
+		require.Equal(t, "offer 1 to set 1", next())
+		s.Offered(0, refusal)
+		require.Equal(t, "spread [0] of 7 at 1", next(), "after %v", refusal)
+		s.Answered(&api.Reply{Errors: []*api.Error{nil}, NextTransfers: []uint64{8}}, nil)
+		require.Equal(t, "offer 1 to set 1", next())
+	}
 }
