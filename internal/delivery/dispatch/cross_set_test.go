@@ -17,7 +17,7 @@ import (
 	"github.com/opencmq/cmq/internal/delivery/transfer"
 )
 
-// These tests use one topic on set 1. Each of its outboxes delivers to a separate queue on set 2.
+// These tests use one topic on set 1. Each of its outboxes delivers to a separate queue, by default on set 2.
 const (
 	newsSet   = api.SetID(1)
 	queuesSet = api.SetID(2)
@@ -31,8 +31,9 @@ type fakeCluster struct {
 	mover    *Mover
 	outboxes map[api.ShardID]*box
 	index    uint64 // of the newest message
+	first    uint64 // arrived checks the messages with higher indexes
 	spreads  int
-	bodies   []api.MsgID // that were written on set 2
+	bodies   []api.MsgID // that were written on the sets of the queues
 	slow     map[api.ShardID]time.Duration
 }
 
@@ -46,15 +47,23 @@ type box struct {
 	room  int  // capacity of the queue; 0: unlimited
 	held  bool // the queue waits for a mirror that does not answer
 	none  bool // the queue has not been created on its set yet
+
+	set     api.SetID     // of the queue
+	paused  bool          // the queue cannot be looked up
+	fenced  bool          // the queue makes its set refuse the whole request
+	forgets time.Duration // how much longer than a commit the outbox needs to forget messages
 }
 
 func newFakeCluster(outboxes int, wants func(outbox int, i uint64) bool) *fakeCluster {
 	n := &fakeCluster{outboxes: map[api.ShardID]*box{}, slow: map[api.ShardID]time.Duration{}}
 	for i := range outboxes {
-		n.outboxes[shardOf(i)] = &box{wants: func(k uint64) bool { return wants(i, k) }}
+		n.outboxes[shardOf(i)] = &box{set: queuesSet, wants: func(k uint64) bool { return wants(i, k) }}
 	}
 	n.mover = NewMover(n.do, func(_ context.Context, _ api.QueueID, of api.ShardID) (transfer.Destination, bool) {
-		return transfer.Destination{Set: queuesSet, Shard: of + 1, MaxMsgSize: 1 << 20}, true
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		b := n.outboxes[of]
+		return transfer.Destination{Set: b.set, Shard: of + 1, MaxMsgSize: 1 << 20}, !b.paused
 	}, neverPaused, nil, clock.Real(), slog.New(slog.DiscardHandler))
 	return n
 }
@@ -86,6 +95,9 @@ func (n *fakeCluster) do(ctx context.Context, _ api.SetID, req api.Request) (*ap
 	n.mu.Unlock()
 	if req.Call.Kind() != api.KindDeadList {
 		wait = commits + n.holdTime(req.Call)
+	}
+	if req.Call.Kind() == api.KindForget {
+		wait += n.outboxes[req.Shard].forgets
 	}
 	select {
 	case <-time.After(wait):
@@ -131,6 +143,10 @@ func (n *fakeCluster) holdTime(call api.Call) time.Duration {
 }
 
 func (n *fakeCluster) spread(call *api.Spread) *api.Reply {
+	if slices.ContainsFunc(call.Shares, func(s api.Share) bool { return n.outboxes[s.From].fenced }) {
+		refusals := slices.Repeat([]*api.Error{received(api.ErrOtherSite)}, len(call.Shares))
+		return &api.Reply{Errors: refusals, NextTransfers: make([]uint64, len(refusals))}
+	}
 	n.spreads++
 	n.bodies = append(n.bodies, call.IDs...)
 	r := &api.Reply{}
@@ -179,7 +195,7 @@ func (n *fakeCluster) arrived(t *testing.T, but ...api.ShardID) {
 			continue
 		}
 		var want []api.MsgID
-		for i := uint64(1); i <= n.index; i++ {
+		for i := n.first + 1; i <= n.index; i++ {
 			if b.wants(i) {
 				want = append(want, api.NewMsgID(newsSet, i, 0))
 			}
@@ -333,4 +349,83 @@ func TestFullQueueGetsSmallBatchesAgain(t *testing.T) {
 		require.NotZero(t, n.spreads)
 		require.Len(t, n.bodies, 64*n.spreads)
 	})
+}
+
+// newNineQueues has three queues on each of three sets. The outboxes of a set need 0, 1 and 2 times apart longer than a
+// commit to forget their messages, as when their requests enter different entries of a busy log.
+func newNineQueues(apart time.Duration) *fakeCluster {
+	n := newFakeCluster(9, everything)
+	for i := range 9 {
+		b := n.outboxes[shardOf(i)]
+		b.set = queuesSet + api.SetID(i%3)
+		b.forgets = time.Duration(i/3) * apart
+	}
+	return n
+}
+
+func TestOutboxesThatForgetAtDifferentTimesShareOneBody(t *testing.T) {
+	for _, apart := range []time.Duration{0, linger / 4, 2 * linger} {
+		synctest.Test(t, func(t *testing.T) {
+			n := newNineQueues(apart)
+			defer n.mover.Close()
+			for range 1000 {
+				n.publish(1)
+				<-time.After(1100 * time.Microsecond)
+			}
+			<-time.After(time.Second)
+			n.arrived(t)
+			require.Equal(t, 3*1000, len(n.bodies), "bodies written, %v apart", apart)
+		})
+	}
+}
+
+func TestTrickleWaitsForOneCommit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNineQueues(2 * linger)
+		defer n.mover.Close()
+		for range 20 {
+			n.publish(1)
+			<-time.After(commits)
+			synctest.Wait()
+			n.arrived(t)
+			<-time.After(5 * linger)
+		}
+	})
+}
+
+func TestOneTroubledOutboxDelaysNoneOfEightOthers(t *testing.T) {
+	for name, trouble := range map[string]func(*box){
+		"paused":         func(b *box) { b.paused = true },
+		"full":           func(b *box) { b.room = 1 },
+		"fenced":         func(b *box) { b.fenced = true },
+		"on a lost set":  func(b *box) { b.set, b.held = 9, true },
+		"slow to forget": func(b *box) { b.forgets = 5 * time.Second },
+		"far behind": func(b *box) {
+			for i := range 200_000 {
+				b.list = append(b.list, api.NewMsgID(newsSet, uint64(1+i), 0))
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				n, troubled := newNineQueues(0), shardOf(4)
+				defer n.mover.Close()
+				trouble(n.outboxes[troubled])
+				n.index = uint64(len(n.outboxes[troubled].list))
+				n.first = n.index
+				for range 2 { // the trouble may delay the others once
+					n.publish(1)
+					<-time.After(heldAfter + linger)
+				}
+				for range 10 {
+					n.publish(1)
+					<-time.After(5 * commits)
+					n.arrived(t, troubled)
+				}
+				n.mu.Lock()
+				defer n.mu.Unlock()
+				require.NotEmpty(t, n.outboxes[troubled].list, "the trouble has ended too early")
+			})
+		})
+	}
 }

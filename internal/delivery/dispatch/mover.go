@@ -101,7 +101,7 @@ func (m *Mover) Notify(set api.SetID, shard, topic api.ShardID) {
 	m.active[at] = false
 	j := &job{task: clock.StartTask(m.clock), topic: topic, source: transfer.Source{Set: set, Shard: shard, Outbox: topic != 0, OversizeTimeout: transfer.OversizeTimeout}}
 	if topic != 0 {
-		m.topicOf(j.key()).listing[shard] = true
+		m.topicOf(j.key()).expected[shard] = expectation{}
 	}
 	m.wg.Add(1)
 	go m.work(j)
@@ -123,6 +123,7 @@ type job struct {
 	topic           api.ShardID     // the topic that owns the outbox; 0: the shard is not an outbox
 	metadataChanged <-chan struct{} // closed if the metadata has changed since the dead list was read
 	listedInPause   bool            // the subscription was paused when the latest listing began
+	lastOffer       batcherKey      // where the outbox made its last offer; zero: it has made none
 }
 
 func (j *job) key() topicKey { return topicKey{j.source.Set, j.topic} }
@@ -136,10 +137,10 @@ func (m *Mover) work(j *job) {
 		for step := j.source.Begin(); !step.Done && m.ctx.Err() == nil; {
 			step = m.runStep(j, step)
 		}
-		m.unmarkListing(j.key(), at.shard)
 		m.mu.Lock()
 		again := m.active[at] && m.ctx.Err() == nil
 		if !again {
+			m.expectNothingLocked(j.key(), at.shard)
 			delete(m.active, at)
 			m.mu.Unlock()
 			return
@@ -166,10 +167,11 @@ func (m *Mover) runStep(j *job, step transfer.Step) transfer.Step {
 		}
 		return j.source.Found(to, ok, clock.Instant(m.clock))
 	case step.Offer != nil:
-		v := m.offer(j.key(), step.Set, &offer{Offer: step.Offer, answered: make(chan offerResult, 1)})
+		j.lastOffer = batcherKey{step.Set, step.Offer.Form}
+		v := m.offer(j.key(), j.lastOffer, &offer{Offer: step.Offer, answered: make(chan offerResult, 1)})
 		return j.source.Offered(v.next, v.err)
 	case step.Backoff > 0:
-		m.unmarkListing(j.key(), j.source.Shard)
+		m.expectNothing(j.key(), j.source.Shard)
 		m.log.Debug("messages could not be moved to their dead-letter queue; retrying", "set", j.source.Set, "shard", j.source.Shard, "error", step.Err)
 		return j.source.AfterBackoff(m.backOff(j, step))
 	}
@@ -177,9 +179,9 @@ func (m *Mover) runStep(j *job, step transfer.Step) transfer.Step {
 	case api.KindDeadList:
 		j.metadataChanged = m.metadataChanged()
 		j.listedInPause = j.source.Outbox && m.paused(j.source.Shard)
-		m.markListing(j.key(), j.source.Shard)
+		m.expect(j.key(), j.source.Shard, expectation{at: j.lastOffer})
 	case api.KindMove, api.KindTransfer, api.KindSpread:
-		m.unmarkListing(j.key(), j.source.Shard)
+		m.expectNothing(j.key(), j.source.Shard)
 	}
 	select {
 	case m.slots <- struct{}{}:

@@ -2,6 +2,7 @@ package dispatch
 
 import (
 	"context"
+	"maps"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -18,13 +19,16 @@ import (
 //	outbox 3 ── list …           │        │
 //	                     forget, list … ◄─┘ a result for each
 //
-// Before it sends, the batcher waits for the topic's outboxes that are being listed, because they most likely have the same
-// messages. It waits for at most linger. It does not wait for a late outbox again until that outbox has made an offer. The batcher
-// does not handle full or deleted queues: it returns the error to the outbox, which retries by itself. An outbox whose queue waits for
-// its mirror retries without the batcher.
+// Before it sends, the batcher waits for the outboxes that most likely have the same messages. First, those that it has
+// just served must have forgotten their messages. That is a commit of the topic's own set, which no queue can delay.
+// Without this wait, outboxes that miss each other once take turns from then on, and each sends its own copy. Then the
+// batcher waits for the outboxes that are being listed, for at most linger. It does not wait for a late outbox again
+// until that outbox is listed again, and never for one whose last offer was to another batcher.
+//
+// The batcher does not handle full or deleted queues: it returns the error to the outbox, which retries by itself. An
+// outbox whose queue waits for its mirror, or is fenced, retries without the batcher.
 
-// linger is how long a batcher waits for outboxes that are being listed. Forgetting one batch and listing the next takes as long as
-// a commit.
+// linger is how long a batcher waits for outboxes that are being listed. A listing reads at most 1 MiB.
 const linger = 20 * time.Millisecond
 
 // topicKey identifies a topic on the set that it is published to.
@@ -35,8 +39,14 @@ type topicKey struct {
 
 // topic is the Mover's state for the outboxes of one topic. Mover.mu guards it.
 type topic struct {
-	listing  map[api.ShardID]bool // outboxes that are being listed, and so are expected to make an offer
+	expected map[api.ShardID]expectation // the outboxes that will probably make an offer soon
 	batchers map[batcherKey]*batcher
+}
+
+// expectation describes the next offer of an outbox.
+type expectation struct {
+	at         batcherKey // where the outbox made its last offer; zero if it has made none, so every batcher waits
+	forgetting bool       // the outbox still forgets the messages of that offer; otherwise it is being listed
 }
 
 // batcherKey identifies the offers of a topic that may share a request.
@@ -52,7 +62,7 @@ type batcher struct {
 	key    topicKey
 	offers []*offer // oldest first; Mover.mu guards it
 	bodies map[api.MsgID][]byte
-	wake   chan struct{} // signals that an outbox is no longer being listed
+	wake   chan struct{} // signals a change of topic.expected
 }
 
 // offer is one outbox's messages for a queue, waiting for a batcher.
@@ -67,20 +77,28 @@ type offerResult struct {
 	err  error
 }
 
-// markListing records that the outbox is being listed, so batchers should wait for its offer.
-func (m *Mover) markListing(key topicKey, shard api.ShardID) {
+// expect records that batchers should wait for the outbox's next offer.
+func (m *Mover) expect(key topicKey, shard api.ShardID, e expectation) {
 	if key.topic == 0 {
 		return
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.topicOf(key).listing[shard] = true
+	t := m.topicOf(key)
+	if t.expected[shard].forgetting {
+		t.wakeBatchers()
+	}
+	t.expected[shard] = e
 }
 
-// unmarkListing records that the outbox has nothing to offer now.
-func (m *Mover) unmarkListing(key topicKey, shard api.ShardID) {
+// expectNothing records that the outbox has nothing to offer now.
+func (m *Mover) expectNothing(key topicKey, shard api.ShardID) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	m.expectNothingLocked(key, shard)
+}
+
+func (m *Mover) expectNothingLocked(key topicKey, shard api.ShardID) {
 	if t := m.topics[key]; t != nil {
 		t.stopWaitingFor(shard)
 		m.dropIfIdle(key, t)
@@ -91,32 +109,35 @@ func (m *Mover) unmarkListing(key topicKey, shard api.ShardID) {
 func (m *Mover) topicOf(key topicKey) *topic {
 	t := m.topics[key]
 	if t == nil {
-		t = &topic{listing: make(map[api.ShardID]bool), batchers: make(map[batcherKey]*batcher)}
+		t = &topic{expected: make(map[api.ShardID]expectation), batchers: make(map[batcherKey]*batcher)}
 		m.topics[key] = t
 	}
 	return t
 }
 
-// dropIfIdle removes the state of a topic that has no batcher and no outbox being listed.
+// dropIfIdle removes the state of a topic that has no batcher and expects no offer.
 func (m *Mover) dropIfIdle(key topicKey, t *topic) {
-	if len(t.listing)+len(t.batchers) == 0 {
+	if len(t.expected)+len(t.batchers) == 0 {
 		delete(m.topics, key)
 	}
 }
 
 // stopWaitingFor tells the topic's batchers not to wait for the outbox.
 func (t *topic) stopWaitingFor(shard api.ShardID) {
-	delete(t.listing, shard)
+	delete(t.expected, shard)
+	t.wakeBatchers()
+}
+
+func (t *topic) wakeBatchers() {
 	for _, c := range t.batchers {
 		wake.Signal(c.wake)
 	}
 }
 
-// offer passes an outbox's offer to the batcher for the set, and waits for the result.
-func (m *Mover) offer(key topicKey, to api.SetID, o *offer) offerResult {
+// offer passes an outbox's offer to a batcher, and waits for the result.
+func (m *Mover) offer(key topicKey, which batcherKey, o *offer) offerResult {
 	m.mu.Lock()
 	t := m.topicOf(key)
-	which := batcherKey{to, o.Form}
 	c := t.batchers[which]
 	if c == nil {
 		c = &batcher{m: m, key: key, batcherKey: which, bodies: make(map[api.MsgID][]byte), wake: make(chan struct{}, 1)}
@@ -151,11 +172,13 @@ func (c *batcher) enqueue(o *offer) {
 // run sends offers until none are left.
 func (c *batcher) run() {
 	defer c.m.wg.Done()
-	for {
-		offers := c.gather()
-		if len(offers) == 0 {
+	for !c.maybeEnd() {
+		c.await(heldAfter, c.forgets)
+		c.await(linger, c.mayOffer)
+		if c.m.ctx.Err() != nil {
 			return
 		}
+		offers := c.takeOffers()
 		all, of := make([]*transfer.Offer, len(offers)), make(map[*transfer.Offer]*offer, len(offers))
 		for i, o := range offers {
 			all[i], of[o.Offer] = o.Offer, o
@@ -187,47 +210,74 @@ func (c *batcher) send(l *transfer.Batch, of map[*transfer.Offer]*offer) {
 	clock.Wait(context.Background(), c.m.clock, heldAfter, answered)
 }
 
-// gather waits for the expected offers and then takes all offers. An empty result means that the batcher has ended.
-func (c *batcher) gather() []*offer {
-	late := c.m.clock.NewTimer(linger)
+// maybeEnd unregisters the batcher if it has no offers, and reports whether it did.
+func (c *batcher) maybeEnd() bool {
+	c.m.mu.Lock()
+	defer c.m.mu.Unlock()
+	if len(c.offers) > 0 {
+		return false
+	}
+	t := c.m.topics[c.key]
+	delete(t.batchers, c.batcherKey)
+	c.m.dropIfIdle(c.key, t)
+	return true
+}
+
+// forgets reports whether an outbox still forgets messages that this batcher has sent.
+func (c *batcher) forgets(_ api.ShardID, e expectation) bool {
+	return e.forgetting && e.at == c.batcherKey
+}
+
+// mayOffer reports whether an outbox's next offer may be for this batcher.
+func (c *batcher) mayOffer(_ api.ShardID, e expectation) bool {
+	return e.at == c.batcherKey || e.at == batcherKey{}
+}
+
+// await waits until no expected outbox matches. Those that still match after limit are no longer expected.
+func (c *batcher) await(limit time.Duration, matches func(api.ShardID, expectation) bool) {
+	if !c.expects(matches) {
+		return
+	}
+	late := c.m.clock.NewTimer(limit)
 	defer late.Stop()
-	for {
-		if offers, done := c.ready(); done {
-			return offers
-		}
+	for c.expects(matches) {
 		select {
 		case <-c.wake:
 		case <-late.C():
-			c.stopWaiting()
+			c.stopWaiting(matches)
+			return
 		case <-c.m.ctx.Done():
-			return nil
+			return
 		}
 	}
 }
 
-// ready takes the offers if no more are expected. If there are no offers, it unregisters the batcher.
-func (c *batcher) ready() (offers []*offer, done bool) {
+func (c *batcher) expects(matches func(api.ShardID, expectation) bool) bool {
+	c.m.mu.Lock()
+	defer c.m.mu.Unlock()
+	for shard, e := range c.m.topics[c.key].expected {
+		if matches(shard, e) {
+			return true
+		}
+	}
+	return false
+}
+
+func (c *batcher) stopWaiting(matches func(api.ShardID, expectation) bool) {
 	c.m.mu.Lock()
 	defer c.m.mu.Unlock()
 	t := c.m.topics[c.key]
-	if len(c.offers) == 0 {
-		delete(t.batchers, c.batcherKey)
-		c.m.dropIfIdle(c.key, t)
-		return nil, true
-	}
-	if len(t.listing) > 0 {
-		return nil, false
-	}
-	offers, c.offers = c.offers, nil
-	clear(c.bodies)
-	return offers, true
+	maps.DeleteFunc(t.expected, matches)
+	t.wakeBatchers()
 }
 
-// stopWaiting stops waiting for the late outboxes. Each is waited for again after its next offer.
-func (c *batcher) stopWaiting() {
+func (c *batcher) takeOffers() []*offer {
 	c.m.mu.Lock()
 	defer c.m.mu.Unlock()
-	clear(c.m.topics[c.key].listing)
+	offers := c.offers
+	c.offers = nil
+	clear(c.bodies)
+	return offers
 }
 
 // requeue puts deferred offers back for the next request, ahead of those that arrived in the meantime.
@@ -241,8 +291,8 @@ func (c *batcher) requeue(rest []*offer) {
 	}
 }
 
-// answer sends each outbox its result. It first marks all successful outboxes as being listed, so that the batcher waits for all of
-// them when the first one makes its next offer.
+// answer sends each outbox its result. It first marks all successful outboxes as expected, so that the batcher waits
+// for all of them when the first one makes its next offer.
 func (c *batcher) answer(l *transfer.Batch, of map[*transfer.Offer]*offer, reply *api.Reply, err error) {
 	results := make([]offerResult, len(l.Parts))
 	for i := range l.Parts {
@@ -252,7 +302,7 @@ func (c *batcher) answer(l *transfer.Batch, of map[*transfer.Offer]*offer, reply
 			v.err = err
 		case reply.Errors[i] == nil:
 			v.next = reply.NextTransfers[i]
-			c.m.markListing(c.key, l.Parts[i].Offer.From)
+			c.m.expect(c.key, l.Parts[i].Offer.From, expectation{at: c.batcherKey, forgetting: true})
 		case reply.Errors[i].Is(api.ErrQueueNotExist):
 			v.err = transfer.ErrNoTarget // the target is missing, which must not be mistaken for a deleted source
 		default:
