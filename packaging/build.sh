@@ -23,10 +23,9 @@ for shell in bash zsh fish; do
   GOFLAGS=-trimpath go run ./cmd/cmq completion "$shell" >"$out/completion/$shell"
 done
 
-# The manual keeps the layout of the repository, so that the links between its pages work. nfpm.yaml reads it from here
-# too, and copies its modes and times, so they must not depend on the umask or the checkout.
-mkdir "$out/manual"
-git ls-files -z docs README.md README.zh-CN.md CHANGELOG.md SECURITY.md LICENSE | xargs -0 tar -cf - | tar -xf - -C "$out/manual"
+# nfpm.yaml reads the manual from here too, and copies its modes and times, so they must not depend on the umask or
+# the checkout.
+git ls-files -z | GOFLAGS=-trimpath go run ./packaging/manual "$out/manual"
 chmod -R u=rwX,go=rX "$out/manual"
 find "$out/manual" -exec touch -d "@$SOURCE_DATE_EPOCH" {} +
 

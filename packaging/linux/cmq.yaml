@@ -1,6 +1,6 @@
 # One node of cmq. Upgrades of the package leave this file as it is.
 # Try a change with: cmq server --config /etc/cmq/cmq.yaml --check-config
-# All settings: https://github.com/opencmq/cmq/blob/main/docs
+# All settings: /usr/share/doc/cmq/docs/reference/configuration.md
 
 data_dir: /var/lib/cmq
 

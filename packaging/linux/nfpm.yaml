@@ -5,8 +5,7 @@ platform: linux
 version: ${VERSION}
 section: net
 priority: optional
-maintainer: CMQ <https://github.com/opencmq/cmq>
-homepage: https://github.com/opencmq/cmq
+maintainer: The cmq project
 license: Apache-2.0
 description: |
   distributed message queue for work that must not be lost

@@ -4,6 +4,5 @@ description: A distributed message queue for work that must not be lost
 type: application
 version: 0.8.0-dev
 appVersion: 0.8.0-dev
-home: https://github.com/opencmq/cmq
 # 1.30 has the action sleep, which preStop uses: the image has no shell.
 kubeVersion: ">=1.30.0-0"
