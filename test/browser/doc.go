@@ -7,7 +7,8 @@
 // CMQ_BINARY names a cmq that is already built. With CMQ_SHOTS=DIRECTORY the tests save screenshots of the pages there for review:
 // at desktop and phone width, in the light and the dark theme.
 //
-// To replace the screenshot of the README, docs/console.png, run this in the root of the repository:
+// To replace the screenshot of the README, docs/console.png, install fonts-noto-cjk, and run this in the root of the
+// repository:
 //
 //	go test -C test/browser -run TestReadmeScreenshot . -update
 package browser

@@ -17,6 +17,9 @@ func TestReadmeScreenshot(t *testing.T) {
 	b.goTo("queue/cmq-demo-orders.fifo")
 	b.awaitText("cmq-demo-checkout.fifo")
 	b.wait(`document.querySelector('.flow dd.warn') !== null`)
+	if *update { // a line in the charts takes about a minute
+		b.wait(`document.querySelector('.chart path.s0')?.getAttribute('d').split('L').length > 5`)
+	}
 	b.run(`document.documentElement.dataset.theme = 'light'`)
 	b.do(chromedp.EmulateViewport(1366, 800))
 	png, err := chromedp.Run(b.ctx, chromedp.CaptureScreenshot())
