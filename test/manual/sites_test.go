@@ -37,9 +37,11 @@ func sitesRecipe(t *testing.T, heading string) string {
 }
 
 // TestTwoSitesOnOneLaptop gives the recipe to a shell on its standard input, as a paste does. Only the ports are replaced.
+// The two sites then run the recipe for accepting messages at both.
 func TestTwoSitesOnOneLaptop(t *testing.T) {
 	t.Parallel()
-	recipe := sitesRecipe(t, "On one laptop")
+	recipe := sitesRecipe(t, "On one laptop") + "cmq site return\n" + sitesRecipe(t, "Accepting messages at both sites") +
+		"cmq topic publish orders-south forwarded\ncmq receive orders --wait 30s --delete --body\n"
 	var places []string
 	for _, addr := range regexp.MustCompile(`127\.0\.0\.1:\d+`).FindAllString(recipe, -1) {
 		if !slices.Contains(places, addr) {
@@ -58,7 +60,8 @@ func TestTwoSitesOnOneLaptop(t *testing.T) {
 	sh.Stdin = strings.NewReader("trap 'kill $(jobs -p); wait' EXIT\n" + s.places.Replace(recipe))
 	out, err := sh.CombinedOutput()
 	require.NoError(t, err, "%s", out)
-	require.True(t, strings.HasSuffix(string(out), "\nhello\n"), "%s", out)
+	require.Contains(t, string(out), "\nhello\n")
+	require.True(t, strings.HasSuffix(string(out), "\nforwarded\n"), "%s", out)
 }
 
 // rebuildCommands are the commands of docs/runbooks/site-rebuild.md without the previews, and the failover before them.
