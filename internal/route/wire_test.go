@@ -59,6 +59,7 @@ var notFilled = []string{
 	"Message.Salt",                      // set after the reply has arrived
 	"Receive.ReturnedFirst",             // only the leader sets it
 	"Send.RepeatOnly", "Transfer.Query", // TestAssignmentsArrive has them
+	"OpenShard.Replay", "SetShard.Replay", "Spread.Published", // TestReplaysArrive has them
 	"Forget.Cause", "Transfer.Publications", // TestBytesOfFailedMessages has them
 	"OpenShard.SkipTransfers", "SetShard.SkipTransfers", "DeadLetterNow.InOrder", "ChangeMessage.InOrder", // only in the log
 	"Clear.KeepLeaving", "ChangeMessage.NoExpiry", // likewise
@@ -203,6 +204,14 @@ func TestAssignmentsArrive(t *testing.T) {
 		&api.Send{RepeatOnly: true}, &api.Transfer{Query: true}, &api.SetShard{Attributes: attributes},
 	} {
 		_, got, err := decodeRequest(encodeRequest(api.Level6, 1, api.Request{Call: call}))
+		require.NoError(t, err)
+		require.Equal(t, call, got.Call)
+	}
+}
+
+func TestReplaysArrive(t *testing.T) {
+	for _, call := range []api.Call{&api.OpenShard{Replay: api.ReplayStart{From: 5}}, &api.Spread{Published: []int64{6, 7}}} {
+		_, got, err := decodeRequest(encodeRequest(api.Level8, 1, api.Request{Call: call}))
 		require.NoError(t, err)
 		require.Equal(t, call, got.Call)
 	}

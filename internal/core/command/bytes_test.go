@@ -116,6 +116,13 @@ func TestBytesOfFailedMessages(t *testing.T) {
 	golden.Bytes(t, "batch with operations on failed messages", version+api.FeatureFailedMessages, batch)
 }
 
+func TestBytesOfReplays(t *testing.T) {
+	open := &api.OpenShard{Version: 1, Subscriber: &api.Subscriber{Topic: 2}, Replay: api.ReplayStart{From: 3, At: 4}}
+	spread := &api.Spread{IDs: []api.MsgID{5}, Bodies: [][]byte{{6}}, Published: []int64{7}}
+	batch := encodeAt(api.Level8, append(replayOps(), Op{Shard: 1, Call: open}, Op{Call: spread})...)
+	golden.Bytes(t, "batch with the operations of a replay", version+api.FeatureReplay, batch)
+}
+
 func TestBytesOfARedactedJob(t *testing.T) {
 	batch := encodeAt(api.Level5, Op{Shard: 1, Call: &SetJobState{ID: 2, State: api.JobDone, Spec: "{}"}})
 	golden.Bytes(t, "batch with the redaction of a job", version+api.FeatureJobRedaction, batch)

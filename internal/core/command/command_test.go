@@ -102,6 +102,12 @@ func failedOps() []Op {
 	}
 }
 
+func replayOps() []Op {
+	page := &api.ReplayPage{Number: 72, From: 73, Next: 80, Reached: 75, Lost: true}
+	page.Add(76, &api.Message{ID: 77, Body: []byte("b"), Enqueued: time.UnixMilli(78), Publication: &api.Publication{RoutingKey: "k"}})
+	return []Op{{Shard: 47, Call: &api.Replay{Start: api.ReplayStart{From: 70, At: 71}, Cancel: true}}, {Shard: 47, Call: page}}
+}
+
 func changeMessageOp() Op {
 	return Op{Shard: 47, Call: &api.ChangeMessage{At: api.ShardPosition{Lane: 59, Seq: 60}, Change: api.ChangeMove, Force: true, To: 61, Reason: "why"}}
 }
@@ -144,7 +150,7 @@ func TestSubscriberRoundTripsItsOptionalFields(t *testing.T) {
 }
 
 func TestBatchRoundTripsEveryOperation(t *testing.T) {
-	ops := slices.Concat(everyOp(), joinedOps(), sqsOps(), []Op{wallOffsetOp(), discardsOp(), changeDelayOp(), changeMessageOp()}, failedOps())
+	ops := slices.Concat(everyOp(), joinedOps(), sqsOps(), []Op{wallOffsetOp(), discardsOp(), changeDelayOp(), changeMessageOp()}, failedOps(), replayOps())
 	if len(ops) != len(kinds)-1 {
 		t.Fatalf("%d operations for %d kinds", len(ops), len(kinds)-1)
 	}
@@ -152,7 +158,7 @@ func TestBatchRoundTripsEveryOperation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if b.Header != (Header{api.Level2, 31, 32, 33}) || b.Count != len(ops) || b.Slots != 15 {
+	if b.Header != (Header{api.Level2, 31, 32, 33}) || b.Count != len(ops) || b.Slots != 16 {
 		t.Fatalf("%+v", b)
 	}
 	it, slot := b.Ops(), 0
@@ -174,6 +180,8 @@ func TestBatchRoundTripsEveryOperation(t *testing.T) {
 			c.IDs, c.Sources, c.Bodies = nil, nil, nil
 		case *api.Spread:
 			c.IDs, c.Bodies = nil, nil
+		case *api.ReplayPage:
+			*c = api.ReplayPage{Number: c.Number, From: c.From, Next: c.Next, Reached: c.Reached, Lost: c.Lost, Positions: c.Positions}
 		}
 		if !reflect.DeepEqual(got, want) || got.Number() != byte(i+1) || got.Name() == "" {
 			t.Errorf("%+v with %+v, want %+v", got, got.Call, want.Call)

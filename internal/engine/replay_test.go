@@ -1,0 +1,78 @@
+package engine
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/raft/set"
+	"github.com/opencmq/cmq/internal/store"
+)
+
+// historyRig has a topic with a rewind window, and no subscription yet.
+func historyRig(t *testing.T) *rig {
+	r := newestRig(t, nil)
+	spec := (&api.Topic{ID: topic, Version: 1, Rewind: 24 * time.Hour}).HistorySpec()
+	require.Nil(t, r.do(api.Request{Shard: topic.HistoryShard(), Call: spec}).Err)
+	return r
+}
+
+func (r *rig) replayFrom(from int64) {
+	r.subscribe()
+	require.Nil(r.t, r.do(api.Request{Shard: pushed.Shard(), Call: &api.Replay{Start: api.ReplayStart{From: from}}}).Err)
+	r.pass(time.Second)
+}
+
+func TestReplaySkipsOnlyAMessageThatNoReplicaHas(t *testing.T) {
+	r := historyRig(t)
+	id := r.publish(api.Publication{}, "before", "damaged", "after").IDs[1]
+	ref := store.Ref{Index: id.Index(), Slot: id.Slot()}
+	r.lost[ref] = errors.New("damaged")
+	r.replayFrom(start)
+	require.Equal(t, []string{"before"}, bodies(r.receiveFrom(pushed, 10)), "another replica may still have it")
+	r.peers[ref] = nobody
+	r.pass(2 * time.Second)
+	require.Equal(t, []string{"after"}, bodies(r.receiveFrom(pushed, 10)))
+	require.EqualValues(t, 1, r.m.replayStatus(pushed.Shard()).Missed)
+}
+
+func TestReplayWaitsForDiskSpace(t *testing.T) {
+	r := historyRig(t)
+	r.publish(api.Publication{}, "old")
+	r.m.SetSpace(set.SpaceSoft)
+	r.replayFrom(start)
+	require.Empty(t, r.receiveFrom(pushed, 10))
+	require.Equal(t, api.ReplayAwaitsDiskSpace, r.m.replayStatus(pushed.Shard()).WaitsFor)
+	r.m.SetSpace(set.SpaceOK)
+	r.pass(2 * time.Second)
+	require.Equal(t, []string{"old"}, bodies(r.receiveFrom(pushed, 10)))
+}
+
+// After a restart, the start of a replay is in a part of the message index that is not in memory.
+func TestReplayStartsAtItsTimeAndRunsOnlyAFewPagesAhead(t *testing.T) {
+	r := historyRig(t)
+	const all, first = 6000, 1500
+	var from int64
+	for i := range all {
+		if i == first {
+			r.pass(time.Duration(2000-r.now%1000) * time.Millisecond)
+			from = r.now
+		}
+		r.publish(api.Publication{}, fmt.Sprint(i))
+	}
+	r.restart()
+	r.pass(time.Hour)
+	r.replayFrom(from)
+	status := r.m.replayStatus(pushed.Shard())
+	require.Equal(t, []int64{all - first, replayAhead}, []int64{status.Total, status.Accepted})
+
+	m := r.receiveFrom(pushed, 1)[0]
+	require.Equal(t, fmt.Sprint(first), string(m.Body))
+	require.Equal(t, from, m.Enqueued.UnixMilli())
+	require.Less(t, m.FirstDequeue.Sub(m.Enqueued), 2*time.Second, "retries go by the age since the copy")
+	require.Less(t, m.NextVisible.Sub(m.Enqueued), time.Minute)
+}
