@@ -172,7 +172,7 @@ func TestHeldMessagesKeepTheirDeadLetterRule(t *testing.T) {
 		shop.settings.ReplayFrom = new(from.UnixMilli())
 		w.subscribe("shop", shop.settings)
 		fresh := w.publish(3)
-		time.Sleep(90 * time.Second)
+		<-time.After(90 * time.Second)
 		require.Equal(t, api.ReplayRunning, w.status("shop").Replay.State)
 		w.setSubscription("shop", api.SubscriptionSettings{Paused: new(false)})
 		_, err := w.router().CancelReplay(w.Context(), "", owner, topic, "shop")
@@ -187,7 +187,7 @@ func TestRetriesStartAnewAndHoldNoUnorderedMessage(t *testing.T) {
 		w.setTopic(api.TopicSettings{MsgRetentionSeconds: seconds(time.Minute)})
 		from := mark()
 		old := w.publish(3)
-		time.Sleep(2 * time.Minute)
+		<-time.After(2 * time.Minute)
 		shop := w.endpoint(nil)
 		shop.refuseIf(func(d delivery) bool { return d.Body == old[0] })
 		shop.settings.ReplayFrom = new(from.UnixMilli())
@@ -212,10 +212,10 @@ func TestWindowKeepsAndFreesUnmatchedMessages(t *testing.T) {
 			return status.Messages
 		}
 		w.publish(3)
-		time.Sleep(40 * time.Second)
+		<-time.After(40 * time.Second)
 		w.publish(2)
 		require.EqualValues(t, 5, kept())
-		time.Sleep(30 * time.Second)
+		<-time.After(30 * time.Second)
 		require.EqualValues(t, 2, kept())
 
 		w.setTopic(api.TopicSettings{RewindSeconds: seconds(0)})

@@ -72,7 +72,7 @@ func (w *world) call(call api.Call) error {
 // mark lets a whole second begin, and returns it.
 func mark() time.Time {
 	at := time.Now().Truncate(time.Second).Add(2 * time.Second)
-	time.Sleep(time.Until(at.Add(100 * time.Millisecond)))
+	<-time.After(time.Until(at.Add(100 * time.Millisecond)))
 	return at
 }
 
@@ -148,7 +148,7 @@ func (s *sink) all() []delivery {
 func (s *sink) await(n int) []delivery {
 	s.t.Helper()
 	assert.Eventually(s.t, func() bool { return len(s.all()) >= n }, 20*time.Minute, time.Second)
-	time.Sleep(3 * time.Second)
+	<-time.After(3 * time.Second)
 	require.Equal(s.t, n, len(s.all()))
 	return s.all()
 }
@@ -196,7 +196,7 @@ func (w *world) consume(name string, earlier []delivery) *sink {
 		for ctx.Err() == nil {
 			messages, err := calls.Receive(ctx, owner, name, 16, new(20*time.Second), 0)
 			if err != nil || len(messages) == 0 {
-				time.Sleep(time.Second)
+				<-time.After(time.Second)
 				continue
 			}
 			for _, m := range messages {
