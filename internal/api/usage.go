@@ -68,7 +68,20 @@ type ShardLoad struct {
 
 	Backlog int64 `json:"Held"` // ready, locked and delayed messages
 	Drained bool  // the shard is sealed and empty, and has lost no message for LossMemory
+
+	// Topic is a topic on this set that feeds the queue, or else the topic that sends it most of its messages. It is 0
+	// if there is none, and in the reports of releases up to 0.7.0. The next fields are set only with it.
+	Topic      TopicID `json:",omitempty"`
+	TopicBytes int64   `json:",omitempty"` // per second, from that topic
+	HeldBytes  int64   `json:",omitempty"` // of all messages in the shard, including prepared ones and dead letters
 }
+
+// Forwarding is the way from the shard of a subscription to a shard of its queue.
+type Forwarding struct{ From, To ShardID }
+
+// FeatureGathering lets the controller move queues to the set of their topic. It changes no format, but a controller or
+// a leader of an earlier release would not recognize such a queue, and relieve its set by sealing.
+const FeatureGathering = ClusterLevel(Level8)
 
 // Work counts the requests that a leader received for a shard.
 type Work struct {

@@ -75,3 +75,39 @@ func TestWorkIsCountedByShard(t *testing.T) {
 	c := &Call{req: sendOf(1)}
 	require.Zero(t, testing.AllocsPerRun(100, func() { r.m.work.count(c) }))
 }
+
+func TestForwardedMessagesCountIfTheyCanBeReferences(t *testing.T) {
+	const outbox, other = api.ShardID(1 << 20), api.ShardID(2 << 20)
+	spread := func(delay time.Duration, attributes ...api.PackedAttributes) *api.Spread {
+		body := make([]byte, 10)
+		return &api.Spread{Bodies: [][]byte{body, body}, Attributes: attributes, Delay: delay, Shares: []api.Share{
+			{Shard: testShard, From: outbox, Indexes: []uint16{0, 1}},
+			{Shard: testShard, From: other, Indexes: []uint16{1}},
+		}}
+	}
+	type counts = map[api.Forwarding]api.Work
+	both := counts{
+		{From: outbox, To: testShard}: {Stored: 2, Bytes: 20},
+		{From: other, To: testShard}:  {Stored: 1, Bytes: 10},
+	}
+	var none api.PackedAttributes
+	for name, row := range map[string]struct {
+		call api.Call
+		want counts
+	}{
+		"references": {
+			&api.Move{From: outbox, IDs: []api.MsgID{1, 2}, Sizes: []uint32{3, 4}},
+			counts{{From: outbox, To: testShard}: {Stored: 2, Bytes: 7}},
+		},
+		"copies":       {spread(0), both},
+		"no group":     {spread(0, none, none.WithKeys(api.MessageKeys{DedupID: "d"})), both},
+		"a group":      {spread(0, none, none.WithKeys(api.MessageKeys{GroupID: "g"})), nil},
+		"a delay":      {spread(time.Second), nil},
+		"dead letters": {&api.Transfer{From: outbox, Bodies: [][]byte{{1}}}, nil},
+	} {
+		m := newRig(t).m
+		m.work.count(&Call{req: api.Request{Shard: testShard, Call: row.call}})
+		require.Equal(t, row.want, m.TakeForwarded(), name)
+		require.Empty(t, m.TakeForwarded(), name)
+	}
+}

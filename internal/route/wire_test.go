@@ -67,6 +67,7 @@ var notFilled = []string{
 	"Delete.AnyDelivery", "Subscriber.DuplicateOf", // of level 5; encoded as in the log
 	"Rewind.ID", "Rewind.Copies", "Rewind.At", "Rewind.AnyTime", // TestBytesOfRewinds in package command has them
 	"ListLoads.Specs", "AgentHeartbeat.Level", // optional JSON members
+	"ShardLoad.Topic", "ShardLoad.TopicBytes", "ShardLoad.HeldBytes", // likewise; TestJSONFormats has them
 }
 
 // send is the call of the replies in these tests. otherNumbers are the fields that the replies to other calls have in place of Duplicates.

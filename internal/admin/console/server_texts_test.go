@@ -94,7 +94,9 @@ func TestTranslateServerTexts(t *testing.T) {
 		"a disk write has been running for 1m30s and has not finished": "一次磁盘写入已持续 1 分钟 30 秒，仍未完成",
 		"queue orders has an unknown problem":                          "queue orders has an unknown problem",
 		"":                                                             "",
-		nested:                                                         nested,
+		"set 1 is 90 % busy (loop), 30 % by this one with 7 requests, 8 messages and 9 KiB a second; it leaves the set of its topic": "" +
+			"副本组 1 的繁忙度为 90 %（loop），其中 30 % 来自它：每秒 7 个请求、8 条消息、9 KiB；它将离开其主题所在的副本组",
+		nested: nested,
 	} {
 		assert.Equal(t, want, zh.translate(text))
 		assert.Equal(t, text, en.translate(text))

@@ -18,12 +18,18 @@ const (
 	slowerBy = 5
 )
 
-// hotShard is an active shard on a hot set.
-type hotShard struct {
+// loadedShard is an active shard that its set has listed in a report.
+type loadedShard struct {
 	*subject
 	shard api.Shard
 	load  api.ShardLoad
+
+	gathered bool // see planner.isGathered
 }
+
+// movesByCopying is also true for a gathered queue. The controller has put it on this set, so it must not lose its
+// order when it leaves.
+func (t loadedShard) movesByCopying() bool { return t.gathered || t.subject.movesByCopying() }
 
 // hotSetSearch is the state of the search for a step that takes load off one hot set.
 type hotSetSearch struct {
@@ -34,10 +40,10 @@ type hotSetSearch struct {
 	waits   string          // non-empty until the set has been measured as hot for long enough
 }
 
-// unloadHotSet plans a step for a hot set: it splits the queue that causes the load. If no single queue does, or that queue cannot
-// be split, it moves a shard to another set.
+// unloadHotSet plans steps for a hot set. Gathered queues leave first. Otherwise it splits the queue that causes the
+// load. If no single queue does, or that queue cannot be split, it moves a shard to another set.
 func (p *planner) unloadHotSet(from *projectedSet) {
-	hotShards := p.hotShards(from)
+	hotShards := p.loadedShards(from)
 	if from.hotSince == 0 || from.busy < hotLoad || len(hotShards) == 0 {
 		return
 	}
@@ -46,6 +52,9 @@ func (p *planner) unloadHotSet(from *projectedSet) {
 		r.waits = notYet("hot", time.Duration(from.ended-max(from.hotSince, from.changed))*time.Millisecond, MinHotTime)
 	}
 	r.findTargets()
+	if r.releaseGathered(hotShards) {
+		return
+	}
 	busiest := hotShards[0]
 	whyNot := r.split(busiest)
 	if whyNot == "" || r.move(hotShards) {
@@ -59,18 +68,18 @@ func (p *planner) unloadHotSet(from *projectedSet) {
 	p.steps = append(p.steps, Step{Subject: busiest.name(), Verb: "stay", From: setsOf(busiest.ActiveShards()), Why: r.why(busiest), Waits: whyNot})
 }
 
-// hotShards returns the set's active shards whose queue or topic is not being relocated, busiest first.
-func (p *planner) hotShards(o *projectedSet) (list []hotShard) {
+// loadedShards returns the set's active shards whose queue or topic is not being relocated, busiest first.
+func (p *planner) loadedShards(o *projectedSet) (list []loadedShard) {
 	for _, load := range o.Shards {
 		q := subjectOf(p.Table, load.Shard.Queue())
 		if q == nil || p.relocating[q.ID] {
 			continue
 		}
 		if shard, ok := q.FindShard(load.Shard.Ordinal()); ok && shard.Set == o.id && !shard.Sealed {
-			list = append(list, hotShard{q, shard, load})
+			list = append(list, loadedShard{q, shard, load, p.isGathered(q, load)})
 		}
 	}
-	slices.SortStableFunc(list, func(a, b hotShard) int { return cmp.Compare(b.load.Busy, a.load.Busy) })
+	slices.SortStableFunc(list, func(a, b loadedShard) int { return cmp.Compare(b.load.Busy, a.load.Busy) })
 	return list
 }
 
@@ -97,8 +106,8 @@ func (r *hotSetSearch) noGainReason(to *projectedSet) string {
 		return notMeasuredReason(to)
 	case to.peakLoad() > maxTargetLoad:
 		return fmt.Sprintf("set %d is %s busy", to.id, percent(to.peakLoad()))
-	case to.Sync >= slowSync && to.Sync >= slowerBy*from.Sync:
-		return fmt.Sprintf("a disk write on set %d takes %d ms", to.id, to.Sync.Milliseconds())
+	case slowDiskReason(from, to) != "":
+		return slowDiskReason(from, to)
 	case from.Bottleneck == api.ByLimit: // the rate limit applies to each set separately
 		return ""
 	case to.Processors >= maxProcessorLoad:
@@ -111,8 +120,16 @@ func (r *hotSetSearch) noGainReason(to *projectedSet) string {
 	return ""
 }
 
+// slowDiskReason returns a message if the target's disks are much slower than those of the source, and otherwise "".
+func slowDiskReason(from, to *projectedSet) string {
+	if to.Sync < slowSync || to.Sync < slowerBy*from.Sync {
+		return ""
+	}
+	return fmt.Sprintf("a disk write on set %d takes %d ms", to.id, to.Sync.Milliseconds())
+}
+
 // unusedTargets returns the target sets on which the queue has no active shard, and which may store it.
-func (r *hotSetSearch) unusedTargets(t hotShard) []*projectedSet {
+func (r *hotSetSearch) unusedTargets(t loadedShard) []*projectedSet {
 	has := setsOf(t.ActiveShards())
 	return slices.DeleteFunc(slices.Clone(r.targets), func(o *projectedSet) bool {
 		return slices.Contains(has, o.id) || r.Table.KeylessNode(o.id, t.Shards) != 0
@@ -121,7 +138,7 @@ func (r *hotSetSearch) unusedTargets(t hotShard) []*projectedSet {
 
 // split plans to give the queue up to twice as many active shards. It doubles because the demand beyond the set's capacity cannot be
 // measured. It returns the reason why the queue cannot be split, or "" if it has added a step.
-func (r *hotSetSearch) split(t hotShard) (whyNot string) {
+func (r *hotSetSearch) split(t loadedShard) (whyNot string) {
 	active, free := t.ActiveShards(), r.unusedTargets(t)
 	free = free[:min(len(free), len(active), max(0, api.MaxActiveShards-len(active)))]
 	sets := setsOf(active)
@@ -161,9 +178,9 @@ func (r *hotSetSearch) split(t hotShard) (whyNot string) {
 
 // move plans the move of a shard to another set that lowers the highest load most. It chooses a shard in its cooldown only if there
 // is no alternative. It reports whether it has found a move.
-func (r *hotSetSearch) move(hotShards []hotShard) bool {
+func (r *hotSetSearch) move(hotShards []loadedShard) bool {
 	type choice struct {
-		hotShard
+		loadedShard
 		to       *projectedSet
 		highest  float64
 		cooldown string
@@ -188,14 +205,14 @@ func (r *hotSetSearch) move(hotShards []hotShard) bool {
 		c = meta.Relocate{Way: api.Sealing, Sets: setsOf(best.ActiveShards())}
 		c.Sets[slices.Index(c.Sets, r.from.id)] = best.to.id
 	}
-	c.Why = fmt.Sprintf("%s; set %d is %s busy", r.why(best.hotShard), best.to.id, percent(best.to.busy))
+	c.Why = fmt.Sprintf("%s; set %d is %s busy", r.why(best.loadedShard), best.to.id, percent(best.to.busy))
 	r.add(best.subject, c, r.waits, best.cooldown)
 	return true
 }
 
 // movable reports whether a shard may move to a set. A copy needs disk space for the shard's messages, which is at most the size of
 // the whole source set.
-func (r *hotSetSearch) movable(t hotShard, to *projectedSet) bool {
+func (r *hotSetSearch) movable(t loadedShard, to *projectedSet) bool {
 	if t.Placement.Pinned {
 		return false
 	}
@@ -211,11 +228,11 @@ func (r *hotSetSearch) movable(t hotShard, to *projectedSet) bool {
 
 // nearlyFull reports whether any active shard of the queue would be more than half full if maxMsgHeapNum were divided among the
 // given number of shards.
-func (r *hotSetSearch) nearlyFull(t hotShard, shards int) bool {
+func (r *hotSetSearch) nearlyFull(t loadedShard, shards int) bool {
 	return slices.ContainsFunc(t.ActiveShards(), func(s api.Shard) bool { return 2*r.load(s).Backlog > t.Attributes.MaxMsgHeapNum/int64(shards) })
 }
 
-func (r *hotSetSearch) why(t hotShard) string {
+func (r *hotSetSearch) why(t loadedShard) string {
 	return fmt.Sprintf("set %d is %s busy (%s), %s by this one with %d requests, %d messages and %d KiB a second",
 		r.from.id, percent(r.from.busy), r.from.Bottleneck, percent(t.load.Busy), t.load.Requests, t.load.Messages, t.load.Bytes>>10)
 }

@@ -19,6 +19,13 @@ const loadTTL = 15 * time.Second
 type Loads struct {
 	sets       map[api.SetID]loadReport
 	quietSince map[api.QueueID]int64 // when the shards of a split queue last became quiet
+	fedSince   map[fedQueue]int64    // since when each report has shown at least busyTopicBytes from the topic
+}
+
+// fedQueue is a queue and a topic that sends messages to it.
+type fedQueue struct {
+	queue api.QueueID
+	topic api.TopicID
 }
 
 // loadReport is the newest information about one set.
@@ -51,7 +58,25 @@ func (l Loads) With(now int64, table *meta.Table, reports []api.Usage) Loads {
 			next.quietSince[q.ID] = cmp.Or(l.quietSince[q.ID], now)
 		}
 	}
+	next.fedSince = next.fedQueues(now, l.fedSince)
 	return next
+}
+
+// fedQueues returns the value for l.fedSince, given the one before the newest reports.
+func (l Loads) fedQueues(now int64, before map[fedQueue]int64) map[fedQueue]int64 {
+	since := map[fedQueue]int64{}
+	for set := range l.sets {
+		h, valid := l.of(now, set)
+		if !valid {
+			continue
+		}
+		for _, load := range h.Shards {
+			if key := (fedQueue{load.Shard.Queue(), load.Topic}); load.TopicBytes >= busyTopicBytes {
+				since[key] = cmp.Or(before[key], h.began())
+			}
+		}
+	}
+	return since
 }
 
 // with returns h updated with the load that a leader reported at the time at. It keeps the existing measurement if that is newer.

@@ -26,6 +26,8 @@ type Measurement struct {
 	Strain  set.Utilization
 	Work    map[api.ShardID]api.Work
 	MaxRate int // messages per second that the set may store; 0 means unlimited
+
+	Forwarded map[api.Forwarding]api.Work // the messages and bytes that subscriptions have delivered to queues
 }
 
 // Load computes how busy the set was, and divides that load among the shards in proportion to their work. It does not fill in how
@@ -49,11 +51,13 @@ func (m *Measurement) Load(table *meta.Table) *api.SetLoad {
 	ids := slices.SortedFunc(maps.Keys(busy), func(a, b api.ShardID) int { return cmp.Or(cmp.Compare(busy[b], busy[a]), cmp.Compare(a, b)) })
 	ids = append(ids[:min(len(ids), busiestShards)], m.shardsOfSplitQueues(table)...)
 	slices.Sort(ids)
+	sources := m.topicSources(table)
 	for _, id := range slices.Compact(ids) {
 		w := work[id]
 		load.Shards = append(load.Shards, api.ShardLoad{
 			Shard: id, Epoch: subjectOf(table, id.Queue()).Placement.Epoch(), Busy: busy[id], Loop: m.loop(w, total),
 			Requests: m.rate(w.Requests), Messages: m.rate(w.Stored), Bytes: m.rate(w.Bytes),
+			Topic: sources[id].topic, TopicBytes: m.rate(sources[id].bytes),
 		})
 	}
 	return load

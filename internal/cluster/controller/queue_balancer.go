@@ -88,6 +88,9 @@ func (s *QueueBalancer) Steps() []Step {
 	for _, q := range spread {
 		p.retire(&subject{Queue: q})
 	}
+	if s.ByLoad {
+		p.gatherQueues()
+	}
 	return p.steps
 }
 

@@ -25,6 +25,9 @@ type model struct {
 	offers map[string]int64 // messages per second, by queue or topic name
 	work   map[api.SetID]map[api.ShardID]api.Work
 
+	// feeds has, by queue and topic, the percentage of the queue's offer that the topic sends; see model.subscribe.
+	feeds map[[2]string]int64
+
 	takes   int                           // duration of a relocation in seconds
 	outcome api.RelocationStage           // the stage in which relocations end
 	silent  api.SetID                     // a set that has no leader
@@ -33,7 +36,9 @@ type model struct {
 	doneAt  []int                         // the second in which each step was taken
 }
 
-func newModel(t *testing.T, nodes int) *model {
+func newModel(t *testing.T, nodes int) *model { return newModelAt(t, nodes, api.NewestLevel) }
+
+func newModelAt(t *testing.T, nodes int, level api.ClusterLevel) *model {
 	m := &model{t: t, state: meta.New(), offers: map[string]int64{}, takes: 1, outcome: api.Finished}
 	m.QueueBalancer = QueueBalancer{ClusterView: newClusterView(nodes, nodes), ByLoad: true, MergeAfter: 10 * time.Minute}
 	boot := plan()
@@ -42,7 +47,7 @@ func newModel(t *testing.T, nodes int) *model {
 		boot.Nodes = append(boot.Nodes, api.Node{ID: p.Node, Peer: fmt.Sprint(p.Node)})
 	}
 	m.apply(boot)
-	m.apply(&meta.RaiseLevel{Level: api.NewestLevel})
+	m.apply(&meta.RaiseLevel{Level: level})
 	return m
 }
 
@@ -138,6 +143,7 @@ func (m *model) report() {
 	var reports []api.Usage
 	for _, s := range m.Sets[1:] {
 		measured := Measurement{Set: s.ID, Strain: set.Utilization{Span: 5 * time.Second}, Work: m.work[s.ID], MaxRate: 100}
+		measured.Forwarded = m.forwarded(m.work[s.ID])
 		load := measured.Load(m.Table)
 		for i := range load.Shards {
 			shard := load.Shards[i].Shard

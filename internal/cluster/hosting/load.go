@@ -62,6 +62,7 @@ func (m *Manager) measureLoad(h *Replica) *api.SetLoad {
 	h.load.term = 0
 	if h.onLoop(ctx, func(now set.Now) {
 		measured.Strain, measured.Work, sync = h.Host.TakeUtilization(), machine.TakeWork(), h.Raft.Report(now).Sync
+		measured.Forwarded = machine.TakeForwarded()
 	}) != nil {
 		return nil
 	}
@@ -77,6 +78,9 @@ func (m *Manager) measureLoad(h *Replica) *api.SetLoad {
 		for i := range load.Shards {
 			s := &load.Shards[i]
 			s.Backlog, s.Drained = machine.MessageCount(s.Shard), machine.MayRetire(s.Shard)
+			if s.Topic != 0 {
+				s.HeldBytes = machine.HeldBytes(s.Shard)
+			}
 		}
 	}) != nil {
 		return nil

@@ -70,7 +70,7 @@ type Cluster struct {
 	Balance      string        `koanf:"balance" doc:"on: the cluster spreads replicas over all nodes, moves leaders to the least busy nodes, and replaces the replicas of a node that has been unreachable for cluster.replace_after. off: replicas move only with cmq node drain." oneof:"on off"`
 	ReplaceAfter time.Duration `koanf:"replace_after" doc:"How long a node may be unreachable before its replicas are rebuilt on other nodes. This needs four or more nodes, and never happens while a whole zone is unreachable, or more nodes than a replica set tolerates. 0s: never replace a node."`
 
-	Spread     string        `koanf:"spread" doc:"on: the cluster splits a queue that overloads its replica set over several sets, moves queues off a busy or nearly full set, and merges split queues when their load is low. off, or with cluster.balance off: only cmq queue move, split and merge relocate queues." oneof:"on off"`
+	Spread     string        `koanf:"spread" doc:"on: the cluster splits a queue that overloads its replica set over several sets, moves queues off a busy or nearly full set and to the set of their busy topic, and merges split queues when their load is low. off, or with cluster.balance off: only cmq queue move, split and merge relocate queues." oneof:"on off"`
 	MergeAfter time.Duration `koanf:"merge_after" doc:"How long the load of a split queue must stay low before its shards are merged. The minimum is 10s."`
 
 	SecretFile string `koanf:"secret_file" doc:"File with the cluster secret, with which nodes authenticate each other. It is the same on every node; cmq cluster secret creates it. The file must be readable only by the node's user, and must be outside data_dir."`
