@@ -8,9 +8,10 @@ import (
 	"github.com/opencmq/cmq/client"
 )
 
-// longApplications need much time or data, so only the incident longOutage uses them.
+// longApplications need much time or data, so only incidents use them.
 var longApplications = map[string]func(*app){
 	"slow-endpoint": (*app).slowEndpoint, "attachments": (*app).attachments, "long-term": (*app).longTerm,
+	"busy-topic": (*app).busyTopic,
 }
 
 func application(name string) func(*app) {

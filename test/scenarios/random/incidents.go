@@ -14,6 +14,7 @@ var incidents = []func(*generator){
 	(*generator).lostReplies, (*generator).staleLayouts, (*generator).cancelledRelocations, (*generator).longOutage,
 	(*generator).lostSynchronousSite, (*generator).earlyReturnOfOldSite, (*generator).undoneSettings,
 	(*generator).unlinkBeforeMetadata, (*generator).latePurges, (*generator).unlinkWithTombstones,
+	(*generator).interruptedGathering,
 }
 
 // incidentEvery is the distance between the seeds that run an incident.

@@ -64,6 +64,8 @@ var limitations = map[string]limitation{
 	"starve-memory":    {reason: needsMemory},
 	"fill-memory":      {reason: needsMemory},
 	"fill-due-times":   {reason: needsMemory},
+	"await-move":       {reason: "the application busy-topic does not run"},
+	"use busy-topic":   {reason: "a cluster with the last release gathers no queues"},
 	"use expiry":       {reason: "no setting allows a retention of two seconds"},
 }
 

@@ -49,6 +49,7 @@ var verbs = map[string]verb{
 	"await-copies":  {params: "SITE", run: (*run).awaitCopies},
 	"await-leave":   {params: "QUEUE NODE", run: (*run).awaitLeave},
 	"await-merge":   {params: "QUEUE NODE", run: (*run).awaitMerge},
+	"await-move":    {params: "SITE", run: (*run).awaitMove},
 	"limit-memory":  {params: "NODE", run: (*run).limitMemory},
 	"starve-memory": {params: "NODE", run: (*run).starveMemory},
 	"replicas":      {params: "SITE 3|5", run: (*run).setReplicas},
