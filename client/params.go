@@ -59,6 +59,8 @@ func (p param) encode(field reflect.Value) []Param {
 	switch v := reflect.Indirect(field).Interface().(type) {
 	case SiteMode:
 		return v.params()
+	case time.Time:
+		return rewindTimeParams(v)
 	case []string:
 		if len(v) == 0 && p.name == "filterHeader" { // an empty value removes the filter
 			v = []string{""}

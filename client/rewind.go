@@ -63,12 +63,16 @@ func (q *Queue) RewindFrom(ctx context.Context, start RewindStart) (*Rewound, er
 }
 
 func (q *Queue) rewindToTime(ctx context.Context, start time.Time) (*Rewound, error) {
+	return q.rewind(ctx, rewindTimeParams(start)...)
+}
+
+func rewindTimeParams(start time.Time) []Param {
 	params := []Param{{"startConsumeTime", strconv.FormatInt(start.Unix(), 10)}}
 	if start.Nanosecond() != 0 {
 		fraction := max(int64(start.Nanosecond())/1e6, 1) // the server must not take a smaller one for a whole second
 		params = append(params, Param{"startConsumeTimeMs", strconv.FormatInt(start.Unix()*1000+fraction, 10)})
 	}
-	return q.rewind(ctx, params...)
+	return params
 }
 
 // rewindTo sends no time, so a server that does not know the parameter refuses the request.

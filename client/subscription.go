@@ -72,6 +72,10 @@ type Subscription struct {
 	// another scheme, host or port, the same call must set or remove Push.Secret and each hidden value of Push.Headers.
 	// The caller needs the permission to subscribe. An extension of cmq.
 	NewEndpoint string `param:"newEndpoint,confirmed"`
+
+	// From is only for Subscribe. The subscription first gets the messages that were published since then, as after
+	// Topic.RewindSubscription. An extension of cmq.
+	From time.Time `param:"startConsumeTime,confirmed"`
 }
 
 // SNSSettings are for a subscription with FormatSNS or FormatSNSRaw. Only AWSAttributes can be changed later.
@@ -138,6 +142,8 @@ type SubscriptionAttributes struct {
 	Filtered       int64 `param:"filteredMsgNum"` // published messages that the filters did not accept
 	// AwaitedDeadLetter is the name of a deleted dead-letter queue. The subscription uses it again when it is created.
 	AwaitedDeadLetter string `param:"awaitedDeadLetterQueueName"`
+
+	Replay Replay
 }
 
 // PushStatus describes the latest attempts to deliver to a subscription's endpoint. A time is zero if no such attempt is known.

@@ -51,6 +51,10 @@ type TopicSettings struct {
 	Tags          *Entries `param:"tags,confirmed"`
 	AWSAttributes *Entries `param:"awsAttributes,confirmed"`
 	AWSRules      *bool    `param:"awsRules"`
+
+	// Rewind is how long the topic keeps every published message for Topic.RewindSubscription, up to 15 days. A shorter time
+	// deletes the older messages, and 0 all of them. With it, a publish succeeds even if no subscription matches.
+	Rewind *time.Duration `param:"rewindSeconds,confirmed"`
 }
 
 // TopicAttributes holds the settings and the message count of a topic.
@@ -70,6 +74,13 @@ type TopicAttributes struct {
 	Trace         bool     `param:"trace"`
 	Tags          *Entries `param:"tags"`          // nil: none
 	AWSAttributes *Entries `param:"awsAttributes"` // nil: none
+
+	Rewind       time.Duration `param:"rewindSeconds"`
+	RewindMsgNum int64         `param:"rewindMsgNum"`        // messages in the rewind window
+	OldestRewind time.Time     `param:"oldestRewindMsgTime"` // the publish time of the first of them
+	// RewindComplete is the time before which messages may be missing, because the window was shorter then, or off. It is zero
+	// if the topic has had its window from the start.
+	RewindComplete time.Time `param:"rewindCompleteTime"`
 }
 
 // TopicInfo is one entry in a list of topics.
@@ -187,8 +198,8 @@ func (o *PublishOptions) params(p []Param) []Param {
 // Publish stores one message for all matching subscriptions and returns its id.
 //
 // The service rejects it with ErrTopicNotExist, with ErrNobody if the topic has no subscription, or with ErrNoMatch if no
-// subscription matches. The message is then not stored. The failure of a node fails some publishes, unless the Client has
-// WithRepeatUnknown.
+// subscription matches. The message is then not stored. A topic with TopicSettings.Rewind accepts it in both cases. The
+// failure of a node fails some publishes, unless the Client has WithRepeatUnknown.
 func (t *Topic) Publish(ctx context.Context, body string, o PublishOptions) (string, error) {
 	return t.publish(ctx, body, &o, o.request())
 }

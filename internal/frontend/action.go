@@ -64,6 +64,7 @@ const (
 	GetSubscriptionHistory      // extension
 	PeekSubscriptionMessage     // extension
 	SetSubscriptionMessageState // extension
+	RewindSubscription          // extension
 	ListSubscriptionByAgent     // this action and the next three are extensions for agents
 	ReceiveSubscriptionMessage
 	DeleteSubscriptionMessage
@@ -135,6 +136,7 @@ var actions = [ActionEnd]struct {
 	GetSubscriptionHistory:              {"GetSubscriptionHistory", api.ErrInternal},
 	PeekSubscriptionMessage:             {"PeekSubscriptionMessage", api.ErrInternal},
 	SetSubscriptionMessageState:         {"SetSubscriptionMessageState", api.ErrInternal},
+	RewindSubscription:                  {"RewindSubscription", api.ErrInternal},
 	ListSubscriptionByAgent:             {"ListSubscriptionByAgent", api.ErrInternal},
 	ReceiveSubscriptionMessage:          {"ReceiveSubscriptionMessage", api.ErrReceive},
 	DeleteSubscriptionMessage:           {"DeleteSubscriptionMessage", api.ErrDelete},

@@ -102,7 +102,7 @@ func (n *AuditBuffer) recordCall(t *Target, call api.Call, done func(*api.Reply,
 		return done // the server itself releases messages that did not reach the client
 	}
 	record := api.AuditCount{Actor: t.caller.actor(), Action: t.action.String(), On: t.resourceName()}
-	if _, changesBacklog := call.(*api.ChangeFailed); changesBacklog {
+	if _, changesBacklog := call.(*api.ChangeFailed); changesBacklog || t.subscription == HistoryName {
 		record.Subscription = t.subscription // On names only the topic
 	}
 	if manages {
@@ -156,6 +156,16 @@ func (n *AuditBuffer) recordResend(t *Target, id api.MsgID, outcome error) {
 	}
 	record := api.AuditCount{Actor: t.caller.actor(), Action: ResendMessage.String(), On: t.resourceName()}
 	n.recordOutcome(record, t.auditedMessages([]api.MsgID{id}), func(*api.Reply, error) {})(nil, outcome)
+}
+
+// recordReplay records the outcome of starting or cancelling a replay, which changes no metadata.
+func (n *AuditBuffer) recordReplay(t *Target, action string, outcome error) {
+	if n == nil {
+		return
+	}
+	record := api.AuditCount{Actor: t.caller.actor(), Action: action, On: t.resourceName()}
+	record.Subscription = t.subscription
+	n.recordOutcome(record, nil, func(*api.Reply, error) {})(nil, outcome)
 }
 
 // recordByID adds a record for each message. It returns false if there is no message, or no room for all.

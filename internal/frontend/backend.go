@@ -356,6 +356,9 @@ func (b *Backend) Subscribe(ctx context.Context, t Target, settings api.Subscrip
 		}
 	}
 	settings.Endpoint = t.storedEndpoint(settings.Endpoint)
+	if settings.ReplayFrom != nil {
+		return b.subscribeFrom(ctx, &t, settings)
+	}
 	return b.unguardedFor(&t).Subscribe(t.caller.withActor(ctx), t.owner, t.name, t.subscription, settings)
 }
 

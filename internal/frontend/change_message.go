@@ -91,6 +91,8 @@ func (b *Backend) checkMessageChange(t *Target, c *MessageChange) error {
 		receive, remove = ReceiveSubscriptionMessage, DeleteSubscriptionMessage
 	}
 	switch {
+	case t.subscription == HistoryName && c.Change != api.ChangeDelete:
+		return errOnlyDeletion
 	case c.Change == api.ChangeRelease:
 		return nil
 	case c.Change != api.ChangeMove:
@@ -116,14 +118,9 @@ func (b *Backend) shardsOf(ctx context.Context, t *Target) ([]api.ShardID, error
 			return nil, err
 		}
 		return api.ShardIDs(q.Shards), nil
-	case t.isForeign():
-		return nil, errSharedMessages
 	}
-	s, _, err := to.SubscriptionAttributes(ctx, t.owner, t.name, t.subscription)
-	if err != nil {
-		return nil, err
-	}
-	return []api.ShardID{s.ID.Shard()}, nil
+	shard, _, err := b.messageShard(ctx, t)
+	return []api.ShardID{shard}, err
 }
 
 // applyChange sends the call that changes a message in the state in which it was found.

@@ -21,13 +21,10 @@ func (b *Backend) DeleteWaiting(ctx context.Context, t Target, d *WaitingDeletio
 	if err := b.checkMessageChange(&t, &MessageChange{Change: api.ChangeDelete}); err != nil {
 		return 0, err
 	}
-	if t.isForeign() {
-		return 0, errSharedMessages
-	}
 	if b.SharedLevel() < api.FeatureDeleteWaiting {
 		return 0, api.ErrUpgradePending
 	}
-	sub, _, err := b.unguardedFor(&t).SubscriptionAttributes(ctx, t.owner, t.name, t.subscription)
+	shard, onlyReady, err := b.messageShard(ctx, &t)
 	if err != nil {
 		return 0, err
 	}
@@ -35,10 +32,10 @@ func (b *Backend) DeleteWaiting(ctx context.Context, t Target, d *WaitingDeletio
 		d.Until = end
 	}
 	look := &api.Peek{State: api.StateAll, Remaining: true, Max: api.MaxRemaining, Until: d.Until, From: d.From}
-	if sub.Protocol == api.ProtocolQueue {
+	if onlyReady {
 		look.State = api.StateReady
 	}
-	page, err := followForPayload[api.PeekResult](ctx, b, api.Request{Shard: sub.ID.Shard(), Call: look})
+	page, err := followForPayload[api.PeekResult](ctx, b, api.Request{Shard: shard, Call: look})
 	if err != nil {
 		return 0, err
 	}
@@ -48,7 +45,7 @@ func (b *Backend) DeleteWaiting(ctx context.Context, t Target, d *WaitingDeletio
 	}
 	call := &api.ChangeFailed{Action: api.DeleteWaiting, Spans: spansOf(page.Messages)}
 	audit := t.caller.Audit.recordCall(&t, call, func(*api.Reply, error) {})
-	req := api.Request{Shard: sub.ID.Shard(), Call: call, By: t.caller.traceCaller()}
+	req := api.Request{Shard: shard, Call: call, By: t.caller.traceCaller()}
 	deleted, err := followForPayload[api.FailedChanged](ctx, b, req)
 	audit(nil, err)
 	return deleted.Messages, err

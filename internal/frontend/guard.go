@@ -194,5 +194,6 @@ var permissions = func() (all [ActionEnd]policy.Action) {
 	all[ListDeadLetterGroups] = all[PeekMessage]
 	all[ResendMessage] = all[PeekMessage] // Backend.Resend checks the other permissions
 	all[PeekSubscriptionMessage] = all[SetSubscriptionMessageState]
+	all[RewindSubscription] = policy.ActionNamed("RewindTopic")
 	return all
 }()

@@ -3,6 +3,7 @@ package frontend
 import (
 	"context"
 	"iter"
+	"time"
 
 	"github.com/opencmq/cmq/internal/api"
 )
@@ -61,6 +62,14 @@ type Topics interface {
 	// TestSubscription delivers the body to the subscription's endpoint at once and returns the result; nothing is stored. It waits
 	// for the endpoint for up to 20 s. It fails with ErrFrequency if there are too many tests.
 	TestSubscription(ctx context.Context, owner, topic, name string, body []byte) (*api.DeliveryTestResult, error)
+
+	// RewindSubscription starts a replay of the topic's history. It can fail like api.Topic.CheckReplay, and with ErrReplayRunning.
+	RewindSubscription(ctx context.Context, by api.Caller, owner, topic, name string, from time.Time) (*api.ReplayStatus, error)
+
+	// CancelReplay fails with ErrNoReplay unless a replay is running.
+	CancelReplay(ctx context.Context, by api.Caller, owner, topic, name string) (*api.ReplayStatus, error)
+
+	HistoryStatus(ctx context.Context, topic *api.Topic) (api.HistoryStatus, error)
 
 	// TopicLoads returns the backlog and traffic of each topic. It can fail with ErrUpgradePending.
 	TopicLoads(ctx context.Context, topics []*api.Topic) ([]api.TopicLoad, error)

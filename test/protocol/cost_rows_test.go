@@ -338,6 +338,7 @@ func (f *costRig) cmqRows() map[string]costRow {
 		"GetSubscriptionHistory":              fixed("topicName=wide", "subscriptionName=s1", history).using(listMemory),
 		"PeekSubscriptionMessage":             built(undelivered, "state=all").using(listMemory),
 		"SetSubscriptionMessageState":         built(undelivered, "state=moved", "targetQueueName=q", "force=true").using(moveMemory),
+		"RewindSubscription":                  built(f.replayable),
 		"ListSubscriptionByAgent":             fixed("agent=a", "instance=1", "version=x").using(listMemory),
 		"ReceiveSubscriptionMessage":          built(func() []string { return forAgent(16, f.batchBody()) }, "numOfMsg=16"),
 		"DeleteSubscriptionMessage":           built(lockedByAgent),
@@ -379,6 +380,14 @@ func (f *costRig) prepare() []string {
 	m.TcpBatchSendMsg.IsTransaction = new(int32(1))
 	ids := f.loginTCP().call(m).GetMsgids()
 	return each(16, func(i int) string { return fmt.Sprint(ids[i]) })
+}
+
+// replayable creates a subscription of a topic with a rewind window, and returns the parameters to rewind it.
+func (f *costRig) replayable() []string {
+	topic := "topicName=" + f.topic()
+	f.must(cmqProtocol, "SetTopicAttributes", topic, "rewindSeconds=600")
+	f.must(cmqProtocol, "Subscribe", topic, "subscriptionName=s", "protocol=http", "endpoint="+f.hook)
+	return []string{topic, "subscriptionName=s", fmt.Sprint("startConsumeTime=", f.now().Unix()-300)}
 }
 
 // pushed creates a subscription whose endpoint accepts every message.

@@ -221,7 +221,7 @@ var withoutRow = map[string]string{
 		"Subscription.ID Subscription.Topic Subscription.Owner Subscription.Version Subscription.Created Subscription.Modified " +
 		"Subscription.SNS.SNSIdentity.UUID Subscription.SNS.SNSIdentity.BaseURL Subscription.SNS.SNSIdentity.Principal " +
 		"Subscription.SNS.Confirmation.Token Subscription.SNS.Confirmation.Since Subscription.Push.Agents Subscription.Push.Status " +
-		"Subscription.Push.WebhookSalt " +
+		"Subscription.Push.WebhookSalt Topic.HistorySince " +
 		"Queue.ShardAttributes.Site.Home Topic.Site.Home Queue.ShortNumbers " +
 		"Queue.ShardAttributes.Assignment.Active Queue.ShardAttributes.Assignment.Homes " +
 		"Queue.ShardAttributes.Assignment.Created " +

@@ -107,6 +107,7 @@ ListTopic withLoad=1
 GetTopicAttributes topicName=tags arnRegion=eu-west-1 withPostUrl=true
 GetTopicAttributes topicName=tags settingsOnly=true
 GetTopicAttributes topicName=empty
+GetTopicAttributes topicName=keys
 SetTopicAttributes topicName=tags
 DeleteTopic topicName=empty
 QueryTopicRoute topicName=tags
@@ -120,6 +121,7 @@ BatchPublishMessage topicName=tags msgBody.1=x groupId=g
 BatchPublishMessage topicName=keys msgBody.1=x routingKey=a
 Subscribe topicName=tags subscriptionName=new protocol=queue endpoint=q
 Subscribe topicName=tags subscriptionName=new protocol=queue endpoint=q filterPolicy={"a":[1]}
+Subscribe topicName=keys subscriptionName=new protocol=queue endpoint=q bindingKey.1=# startConsumeTime=1699999999
 ListSubscriptionByTopic topicName=tags
 ListSubscriptionByTopic topicName=tags withLoad=1
 GetSubscriptionAttributes topicName=tags subscriptionName=full arnRegion=eu-west-1
@@ -138,6 +140,7 @@ PeekSubscriptionMessage topicName=tags subscriptionName=full groupFailed=true
 SetSubscriptionMessageState topicName=tags subscriptionName=full msgId=U state=deadLettered
 SetSubscriptionMessageState topicName=tags subscriptionName=full failedMessages=count state=ready
 SetSubscriptionMessageState topicName=tags subscriptionName=full waitingMessages=count state=deleted publishedBeforeMs=1
+RewindSubscription topicName=keys subscriptionName=all startConsumeTime=R
 TestFilterPolicy filterPolicy={"a":[1]} msgAttributes={"a":2}
 TestFilterPolicy filterPolicy={"a":[1]} filterPolicyScope=MessageBody msgBody={"a":1}
 ListSubscriptionByAgent agent=plant instance=7
@@ -166,7 +169,8 @@ CreateQueue queueName=urgent
 SendMessage queueName=urgent msgBody=x priority=urgent
 CreateTopic topicName=empty fifo=1 dedupByContent=1 dedupPerGroup=1
 CreateTopic topicName=tags
-CreateTopic topicName=keys filterType=2
+CreateTopic topicName=keys filterType=2 rewindSeconds=86400
+PublishMessage topicName=keys msgBody=x routingKey=a
 Subscribe topicName=keys subscriptionName=all protocol=queue endpoint=q bindingKey.1=#
 Subscribe topicName=tags subscriptionName=full protocol=http endpoint=http://127.0.0.1/ agent=plant pushSecret=0123456789abcdef rateLimit=1000 concurrency=9 pacing=fixed paused=1 deadLetterQueueName=dead
 Subscribe topicName=tags subscriptionName=other protocol=http endpoint=http://127.0.0.1/ agent=plant ordered=1 filterTag.1=t filterPolicy={"a":[{"exists":false}]}
@@ -181,8 +185,11 @@ type service struct {
 	c     *client.Client
 	now   func() time.Time
 	ids   *strings.Replacer // fills in run-time values: E a session's epoch, H a handle, P a prepared message, S a subscription, A a handle of S,
-	// D a delayed message, U an undelivered message
+	// D a delayed message, U an undelivered message, R replayStart
 }
+
+// replayStart is within a rewind window by the router's clock, which is the real one.
+var replayStart = fmt.Sprint(time.Now().Unix())
 
 var keys = frontendtest.OneKey("i", "k", "1")
 
@@ -220,7 +227,7 @@ func newServiceFor(t *testing.T, keys auth.Keys) *service {
 	delayed := in(s.do([]string{"PeekMessage", "queueName=blocked", "state=delayed"}), "msgId")
 	later := in(s.do([]string{"PeekMessage", "queueName=later", "state=delayed"}), "msgId")
 	undelivered := in(s.do([]string{"PeekSubscriptionMessage", "topicName=tags", "subscriptionName=full"}), "msgId")
-	s.ids = strings.NewReplacer("=D", "="+delayed, "=L", "="+later, "=U", "="+undelivered, "=E", "="+epoch, "=H", "="+handle, "=P", "="+fmt.Sprint(uint64(prepared[0])), "=S", "="+sub, "=A", "="+other)
+	s.ids = strings.NewReplacer("=R", "="+replayStart, "=D", "="+delayed, "=L", "="+later, "=U", "="+undelivered, "=E", "="+epoch, "=H", "="+handle, "=P", "="+fmt.Sprint(uint64(prepared[0])), "=S", "="+sub, "=A", "="+other)
 	return s
 }
 

@@ -110,7 +110,7 @@ func (h *accessHandlers) importPolicy(ctx context.Context, a *api.Account, old *
 	level := h.Meta.Table().SharedLevel()
 	document, err := policy.Parse(c.Document, policy.Options{
 		Account: a.Number, Lenient: c.Lenient, ShortNames: level < api.FeatureSQS, Level3: level < api.FeatureMessageChanges,
-		Level4: level < api.FeatureAWSActionKey,
+		Level4: level < api.FeatureAWSActionKey, Level7: level < api.FeatureReplay,
 	})
 	if err != nil {
 		return shown, badRequest(err)

@@ -3,6 +3,7 @@ package advice
 import (
 	"fmt"
 	"regexp"
+	"time"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/flow"
@@ -93,6 +94,12 @@ var adviceTable = []errorAdvice{
 	{err: api.ErrRewindTime, problem: "the queue cannot be rewound to that time",
 		advice: "the time must be within the rewind period, and not in the future; see that period with: " +
 			"cmq queue show {queue}", flags: "to"},
+	{err: api.ErrNoHistory, problem: "the topic has no rewind window",
+		advice: "to keep the messages that are published from now on, set one with: cmq topic set {topic} --rewind 24h"},
+	{err: api.ErrReplayTime(time.Time{}), advice: "see the rewind window with: cmq topic show {topic}"},
+	{err: api.ErrReplayRunning, problem: "the subscription is already replaying",
+		advice: "see its progress with: cmq subscription show {topic} {subscription}\n" +
+			"cancel it with: cmq subscription rewind {topic} {subscription} --cancel"},
 
 	{err: api.ErrDeadLetterParams, problem: "the dead-letter policy is not valid", flags: "max-receives max-ttl retention"}, // see deadLetterAdvice
 	{err: api.ErrDeadLetterNotExist, problem: "there is no such dead-letter queue", advice: "create it first with: cmq queue create {dead-letter}"},

@@ -56,6 +56,7 @@ var managementActions = [frontend.ActionEnd]func(*call, context.Context) error{
 	frontend.GetSubscriptionHistory:      (*call).getSubscriptionHistory,
 	frontend.PeekSubscriptionMessage:     (*call).peekSubscriptionMessage,
 	frontend.SetSubscriptionMessageState: (*call).setSubscriptionMessageState,
+	frontend.RewindSubscription:          (*call).rewindSubscription,
 	frontend.ListAlarm:                   (*call).listAlarm,
 	frontend.ListEndpoint:                (*call).listEndpoint,
 	frontend.CreateTopic:                 (*call).createTopic,

@@ -89,6 +89,7 @@ func (c *call) pushStatus(s *api.PushStatus) {
 	if s.Filtered > 0 {
 		c.number("filteredMsgNum", s.Filtered)
 	}
+	c.replayStatus(s.Replay)
 }
 
 // pushWriter returns a function that writes the delivery settings of a subscription. A list shares one, because the table is costly to build.

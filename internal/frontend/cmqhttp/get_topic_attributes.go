@@ -15,6 +15,14 @@ func (c *call) getTopicAttributes(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	var history *api.HistoryStatus
+	if messages != nil {
+		status, err := c.backend().HistoryStatus(ctx, target, topic)
+		if err != nil {
+			return err
+		}
+		history = &status
+	}
 	aws, err := c.awsNames(target, topic.Name)
 	if err != nil {
 		return err
@@ -32,6 +40,7 @@ func (c *call) getTopicAttributes(ctx context.Context) error {
 	c.unix("lastModifyTime", topic.Modified)
 	c.writeSettings(rest)
 	c.sitePolicy(topic.Site)
+	c.historyStatus(topic, history)
 	if aws != nil {
 		c.text("arn", aws.TopicARN())
 	}

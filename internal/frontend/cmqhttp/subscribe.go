@@ -21,6 +21,9 @@ func (c *call) subscribe(ctx context.Context) error {
 	if err := c.subscriptionSettings(ctx, subscription, &settings); err != nil {
 		return err
 	}
+	if err := c.readReplayFrom(&settings); err != nil {
+		return err
+	}
 	if err := c.checkTarget(protocol, endpoint, &settings); err != nil {
 		return err
 	}

@@ -20,10 +20,16 @@ func (c *call) subscription() (frontend.Target, error) {
 	if err != nil {
 		return frontend.Target{}, err
 	}
-	name, err := c.name("subscriptionName", api.ErrSubscriptionName)
+	name, err := c.nameBy(c.validSubscriptionName, "subscriptionName", api.ErrSubscriptionName)
 	if err != nil {
 		return frontend.Target{}, err
 	}
 	c.lastName = topic // for frontend.RefusalForName
 	return c.authorize(topic, name)
+}
+
+// validSubscriptionName also accepts frontend.HistoryName, in the actions on the messages of a subscription.
+func (c *call) validSubscriptionName(name []byte) bool {
+	onMessages := c.Action == frontend.PeekSubscriptionMessage || c.Action == frontend.SetSubscriptionMessageState
+	return api.ValidName(name) || (onMessages && string(name) == frontend.HistoryName)
 }

@@ -119,6 +119,9 @@ func TestTopicFailures(t *testing.T) {
 		if a == frontend.SetSubscriptionMessageState {
 			state = "state=deleted"
 		}
+		if a == frontend.RewindSubscription {
+			state = "cancel=true"
+		}
 		if a == frontend.PublishMessage || a == frontend.BatchPublishMessage {
 			want = refusal("6000", "(10090)send message failed")
 		}

@@ -97,6 +97,7 @@ var actionTable = [...]actionInfo{
 	51: {"SetMessageState", "", Queue, Manage},
 	52: {"SetMessageDelay", "", Queue, Manage},
 	53: {"SetSubscriptionMessageState", "", Subscription, Manage},
+	54: {"RewindTopic", "", Topic, Manage}, // its name must not match a pattern for the actions on subscriptions, such as *Subscri*
 }
 
 // withoutPermission lists the actions that a policy cannot name, with the reason.
@@ -107,6 +108,7 @@ var withoutPermission = map[string]string{
 	"ListMessageGroups":       "shows parts of messages, and needs the permission PeekMessage",
 	"OpenSession":             "is a part of sending, and needs the permission SendMessage or PublishMessage",
 	"PeekSubscriptionMessage": "needs the permission SetSubscriptionMessageState",
+	"RewindSubscription":      "needs the permissions RewindTopic and SetSubscriptionAttributes",
 	"TestFilterPolicy":        "needs no permission: it uses only the data in the request",
 }
 
@@ -230,3 +232,6 @@ const allActions = actionSet(1<<len(actionTable) - 2)
 
 // level3Actions are the actions that release 0.3.0 knows.
 const level3Actions = actionSet(1<<51 - 2)
+
+// level7Actions are the actions that release 0.7.0 knows.
+const level7Actions = actionSet(1<<54 - 2)

@@ -35,6 +35,9 @@ type Options struct {
 
 	// Level4 likewise refuses AWSActionKey, which release 0.4.0 does not know.
 	Level4 bool
+
+	// Level7 is Level3 for release 0.7.0.
+	Level7 bool
 }
 
 // Document is a parsed policy.
@@ -278,6 +281,8 @@ func (p *parser) action(n *node) actionSet {
 	}
 	found, names := matchActions(service, strings.ToLower(name))
 	switch {
+	case found != 0 && found&level7Actions == 0 && p.options.Level7:
+		p.refuse(n.at, badAction, "%s needs feature level 8; run cmq cluster version --finalize, also at a linked site", quote(name))
 	case found != 0 && found&level3Actions == 0 && p.options.Level3:
 		p.refuse(n.at, badAction, "%s needs feature level 4; run cmq cluster version --finalize, also at a linked site", quote(name))
 	case found != 0:

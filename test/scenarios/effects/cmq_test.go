@@ -55,6 +55,14 @@ func (w *world) deadLetters() (dead *client.Queue, id string) {
 	return dead, must(dead.Peek(w.ctx, client.PeekOptions{})).Messages[0].ID
 }
 
+// topicWithHistory returns a topic that has a message in its rewind window.
+func (w *world) topicWithHistory() *client.Topic {
+	t, _ := w.topic()
+	require.NoError(w.t, t.SetAttributes(w.ctx, client.TopicSettings{Rewind: new(time.Hour)}))
+	must(t.Publish(w.ctx, "m", tagged))
+	return t
+}
+
 // slowJob returns a request that starts a job which outlasts the row.
 func (w *world) slowJob() (*client.Queue, func() (*client.Job, error)) {
 	q := w.filled(16)
@@ -245,6 +253,18 @@ var cmqRows = map[string]row{
 		id, change := must(t.Publish(w.ctx, "m", tagged)), client.MessageChange{State: client.ChangeDelete}
 		return func() error { return errorOf(t.SetMessageState(w.ctx, "one", id, change)) }
 	},
+	"RewindSubscription": func(w *world) request {
+		t := w.topicWithHistory()
+		return func() error { return errorOf(t.RewindSubscription(w.ctx, "one", time.Now().Add(-time.Minute))) }
+	},
+	"RewindSubscription, cancel": func(w *world) request {
+		t := w.topicWithHistory()
+		must(t.RewindSubscription(w.ctx, "one", time.Now().Add(-time.Minute)))
+		return func() error { return errorOf(t.CancelReplay(w.ctx, "one")) }
+	},
+	"SetTopicAttributes, rewind": onTopic(func(w *world, t *client.Topic) error {
+		return t.SetAttributes(w.ctx, client.TopicSettings{Rewind: new(time.Hour)})
+	}),
 	"DeleteSubscriptionMessage": onDelivery(func(w *world, a *client.Agent, id, handle string) error {
 		return a.Delete(w.ctx, id, handle)
 	}),
