@@ -5,6 +5,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/pflag"
 
@@ -110,7 +111,7 @@ func clearUnchanged(want, current reflect.Value) {
 		switch w := want.Field(i); {
 		case entries != nil:
 			w.Set(reflect.ValueOf(changeOfEntries(entries, current.Field(i).Interface().(*client.Entries))))
-		case w.Kind() == reflect.Struct:
+		case w.Kind() == reflect.Struct && w.Type() != reflect.TypeFor[time.Time]():
 			clearUnchanged(w, current.Field(i))
 		case reflect.DeepEqual(w.Interface(), current.Field(i).Interface()):
 			w.SetZero()
