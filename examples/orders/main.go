@@ -1,6 +1,7 @@
 // Program orders fans a shop's orders out to several systems. The shop publishes each order once to a topic. Four branches
 // subscribe, each with its own queue: loyalty points, coupons, analysis and gifts. The gift branch is dead: its system is switched
-// off and its queue is deleted.
+// off and its queue is deleted. The analysis service is late: it subscribes after half of the orders, and gets those from the topic's
+// rewind window.
 //
 // A coupon is issued long after its order, so its queue has a delay, which the subscription asks for. The delay is seconds here,
 // and would be months in a real shop. The dead branch does not delay the others, and its messages wait in its subscription. In the
@@ -64,7 +65,7 @@ func (b *branch) count() (int, error) {
 func main() { demo.Main(scenario) }
 
 func scenario(ctx context.Context, d *demo.Demo) error {
-	topic, err := d.MakeTopic(ctx, "orders", client.TopicSettings{})
+	topic, err := d.MakeTopic(ctx, "orders", client.TopicSettings{Rewind: new(24 * time.Hour)})
 	if err != nil {
 		return err
 	}
@@ -75,8 +76,8 @@ func scenario(ctx context.Context, d *demo.Demo) error {
 	defer stop(nil)
 
 	branches := map[string]*branch{}
-	for name, delay := range map[string]time.Duration{"points": 0, "analysis": 0, "coupon": couponDelay} {
-		q, err := subscribe(ctx, d, topic, name, delay)
+	start := func(name string, delay time.Duration, from time.Time) error {
+		q, err := subscribe(ctx, d, topic, name, delay, from)
 		if err != nil {
 			return err
 		}
@@ -99,11 +100,23 @@ func scenario(ctx context.Context, d *demo.Demo) error {
 				stop(err)
 			}
 		})
+		return nil
+	}
+	for name, delay := range map[string]time.Duration{"points": 0, "coupon": couponDelay} {
+		if err := start(name, delay, time.Time{}); err != nil {
+			return err
+		}
 	}
 	if err := deadBranch(ctx, d, topic); err != nil {
 		return err
 	}
-	if err := shop(ctx, topic); err != nil {
+	if err := shop(ctx, topic, 0, orders/2); err != nil {
+		return err
+	}
+	if err := start("analysis", 0, time.Now().Add(-time.Hour)); err != nil {
+		return err
+	}
+	if err := shop(ctx, topic, orders/2, orders); err != nil {
 		return err
 	}
 	if err := wait(ctx, branches); err != nil {
@@ -117,31 +130,34 @@ func read(m *client.Message) (o order, err error) {
 	return o, err
 }
 
-// subscribe creates a queue in which a branch gets each order after the delay.
-func subscribe(ctx context.Context, d *demo.Demo, topic *client.Topic, name string, delay time.Duration) (*client.Queue, error) {
+// subscribe creates a queue in which a branch gets each order after the delay. Unless from is zero, the branch first gets the
+// orders that were published since then.
+func subscribe(
+	ctx context.Context, d *demo.Demo, topic *client.Topic, name string, delay time.Duration, from time.Time,
+) (*client.Queue, error) {
 	q, err := d.MakeQueue(ctx, "orders-"+name, client.Settings{Delay: &delay})
 	if err != nil {
 		return nil, err
 	}
 	_, err = topic.Subscribe(ctx, name, client.Subscription{
-		Protocol: client.ToQueue, Endpoint: q.Name(), Push: client.PushSettings{QueueDelay: new(delay > 0)},
+		Protocol: client.ToQueue, Endpoint: q.Name(), From: from, Push: client.PushSettings{QueueDelay: new(delay > 0)},
 	})
 	return q, err
 }
 
 // deadBranch subscribes a branch and then deletes its queue.
 func deadBranch(ctx context.Context, d *demo.Demo, topic *client.Topic) error {
-	q, err := subscribe(ctx, d, topic, "gift", 0)
+	q, err := subscribe(ctx, d, topic, "gift", 0, time.Time{})
 	if err != nil {
 		return err
 	}
 	return d.DeleteQueue(ctx, q.Name())
 }
 
-// shop publishes the orders.
-func shop(ctx context.Context, topic *client.Topic) error {
+// shop publishes the orders [first, end).
+func shop(ctx context.Context, topic *client.Topic, first, end int) error {
 	p := topic.NewProducer(client.ProducerOptions{}, client.PublishOptions{})
-	for id := range orders {
+	for id := first; id < end; id++ {
 		body, err := json.Marshal(order{ID: id, Amount: int64(100 + id), At: time.Now()})
 		if err != nil {
 			return err
@@ -153,7 +169,7 @@ func shop(ctx context.Context, topic *client.Topic) error {
 	if err := p.Close(ctx); err != nil {
 		return err
 	}
-	demo.Logf("%d orders are published", orders)
+	demo.Logf("%d orders are published", end)
 	return nil
 }
 

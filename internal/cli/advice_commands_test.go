@@ -26,7 +26,7 @@ func TestEveryServiceErrorHasAdvice(t *testing.T) {
 	t.Parallel()
 	page, err := os.ReadFile("../../docs/reference/cmq/errors.md")
 	require.NoError(t, err)
-	rows := regexp.MustCompile("(?m)^\\| (\\d+) \\| `\\((\\d+)\\)` (.*?) \\|").FindAllStringSubmatch(string(page), -1)
+	rows := regexp.MustCompile("(?m)^\\| (\\d+) \\| `\\((\\d+)\\)` (.*?) \\| `(\\w*)`").FindAllStringSubmatch(string(page), -1)
 	require.Greater(t, len(rows), 80)
 	// Errors of requests that no command sends, errors whose text has the advice, and batch errors, whose items have their own errors.
 	elsewhere := strings.Fields("4000/10110 4000/10280 4000/10310 4000/10330 4000/10350 4000/10360 4000/10370 4000/10380 4000/10390 4000/10410 " +
@@ -39,6 +39,9 @@ func TestEveryServiceErrorHasAdvice(t *testing.T) {
 		code, _ := strconv.Atoi(r[1])
 		module, _ := strconv.Atoi(r[2])
 		e := &client.Error{Code: code, Module: module, Message: strings.ReplaceAll(r[3], " NAME ", " Foo ")}
+		if r[4] == "replay_time" { // its text varies, and every server that returns it gives the reason
+			e.Reason = r[4]
+		}
 		says, do := a.Explain(fmt.Errorf("a part: %w", e))
 		if do == "" {
 			require.Contains(t, elsewhere, r[1]+"/"+r[2], r[0])

@@ -38,9 +38,11 @@ var commandSuggestions = map[string]map[string]string{
 	"cmq message": {"queue peek": "peek list show search find", "queue redrive": "redrive"},
 	"cmq topic": {
 		"topic delete": "rm remove drop del", "topic publish": "send pub", "subscription create": "subscribe",
+		"subscription rewind": "rewind replay",
 	},
 	"cmq subscription": {
 		"subscription delete": "rm remove del unsubscribe", "subscription pause": "stop", "subscription resume": "start",
+		"subscription rewind": "replay seek",
 	},
 	"cmq context": {"context remove": "rm delete del"},
 	"cmq key":     {"key delete": "rm remove del", "key disable": "revoke"},

@@ -60,7 +60,7 @@ const commands = `
 0 queue rewind q --to 1m
 0 topic create t
 0 topic list
-0 topic set t --retention 1h --site-policy sync
+0 topic set t --retention 1h --rewind 1h --site-policy sync
 0 topic show t
 0 subscription create t s --http {receiver} --rate 5
 0 subscription list t
@@ -70,6 +70,8 @@ const commands = `
 0 subscription test t s
 0 topic publish t three
 0 subscription pause t s
+0 subscription rewind t s --to 1m
+0 subscription rewind t s --cancel
 0 subscription resume t s
 0 subscription clear-tags t s
 0 subscription redrive t s --dry-run

@@ -82,8 +82,16 @@ func countSubscription(ctx context.Context, t *client.Topic, name string) (messa
 	return messageCount{Waiting: at.MsgCount, Failed: at.FailedMessages}, nil
 }
 
+func countHistory(ctx context.Context, t *client.Topic) (messageCount, error) {
+	at, err := t.Attributes(ctx)
+	if err != nil {
+		return messageCount{}, err
+	}
+	return messageCount{Rewindable: at.RewindMsgNum}, nil
+}
+
 // countMessages sets messages or uncounted in each step that deletes a queue, a subscription or a topic. A topic gets
-// the sum of its subscriptions.
+// the sum of its rewind window and its subscriptions.
 func (p *Plan) countMessages(ctx context.Context) error {
 	patient, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -101,6 +109,7 @@ func (p *Plan) countMessages(ctx context.Context) error {
 		}
 		work.Go(func() error {
 			n, err := s.count(patient, p.config.Client)
+			s.messages = nil
 			switch {
 			case err == nil:
 				stalled.Reset(countPatience)
@@ -134,7 +143,7 @@ func (s *planStep) preview() string {
 		return fmt.Sprintf("%s (its messages cannot be counted: %s)", s, s.uncounted)
 	case s.messages == nil:
 		return s.String()
-	case s.kind == "topic":
+	case s.kind == "topic" && s.messages.Rewindable == 0:
 		return fmt.Sprintf("%s (its subscriptions have %s)", s, s.messages)
 	}
 	return fmt.Sprintf("%s (%s)", s, s.messages)

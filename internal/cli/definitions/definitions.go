@@ -53,6 +53,7 @@ type subscriptionDefinition struct {
 	definition
 	settings client.Subscription // complete if it comes from the cluster, except for the secret
 	signed   *bool
+	start    *settings.Start // nil unless the file has "from"
 }
 
 // ofSNS reports whether the subscription has a format of SNS.

@@ -71,14 +71,17 @@ func (q *queueDefinition) exported(model *deadLetterModel) []settings.Item {
 	return slices.DeleteFunc(complete.list(), func(s settings.Item) bool { return s.Key == "dedup-id-optional" && s.Empty })
 }
 
-// exported is like queueDefinition.exported. It omits the settings of FIFO topics for a standard topic.
+// exported is like queueDefinition.exported. It omits the settings of FIFO topics for a standard topic. It also
+// omits a rewind window that is off, so that earlier releases can read the file.
 func (t *topicDefinition) exported() []settings.Item {
 	if t.shared {
 		return []settings.Item{{Key: "shared", Value: true}}
 	}
 	complete := *t
 	complete.settings.AWSRules = new(settings.HasAWSName(t.name))
-	return slices.DeleteFunc(complete.list(), func(s settings.Item) bool { return s.Row.Section == api.GroupSection && !*t.settings.FIFO })
+	return slices.DeleteFunc(complete.list(), func(s settings.Item) bool {
+		return (s.Row.Section == api.GroupSection && !*t.settings.FIFO) || (s.Key == "rewind" && s.Empty)
+	})
 }
 
 // exported returns the settings for a file. It omits those that are not in use and would have no effect, given the topic's filter type and

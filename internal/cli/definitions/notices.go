@@ -14,14 +14,11 @@ import (
 // warnOfExpiry warns about the steps that make messages expire, and about those that end a pause.
 func (p *Plan) warnOfExpiry(ctx context.Context, want *Set) {
 	c, now := p.config.Client, p.config.Now
-	if now == nil {
-		now = time.Now
-	}
 	for _, s := range p.steps() {
 		if s.verb != "change" || s.blocker != "" {
 			continue
 		}
-		change := notice.Change{Pause: settings.DerefOrZero(s.paused), Retention: s.retention, Now: now}
+		change := notice.Change{Pause: settings.DerefOrZero(s.paused), Retention: s.retention, Window: s.window, Now: now}
 		switch {
 		case s.paused != nil && !change.Pause:
 			p.warnings = append(p.warnings, positionPrefix(s.def)+s.subject()+": paused: false ends its pause; "+
@@ -35,6 +32,7 @@ func (p *Plan) warnOfExpiry(ctx context.Context, want *Set) {
 			p.warnings = append(p.warnings, change.OfQueue(ctx, c.Queue(s.def.name))...)
 		case "topic":
 			p.warnings = append(p.warnings, change.OfSubscriptions(ctx, c.Topic(s.def.name))...)
+			p.warnings = append(p.warnings, change.OfWindow(ctx, c.Topic(s.def.name))...)
 		}
 	}
 }

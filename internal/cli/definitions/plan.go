@@ -35,9 +35,11 @@ type planStep struct {
 	// The changes that can make messages expire.
 	paused     *bool
 	retention  time.Duration
+	window     *time.Duration
 	storedName string // of a subscription, which the file may name differently
 
-	move *client.Subscription // the change, if it gives a subscription another URL
+	move       *client.Subscription // the change, if it gives a subscription another URL
+	replayFrom time.Time            // the start of a new subscription; zero if it has none
 
 	// The messages that the step deletes. See countMessages.
 	count     func(ctx context.Context, c *client.Client) (messageCount, error)
@@ -117,6 +119,9 @@ func NewPlan(ctx context.Context, want *Set, config Config) (*Plan, error) {
 		wanted = nil
 	}
 	config.Reader = cmp.Or(config.Reader, config.Client)
+	if config.Now == nil {
+		config.Now = time.Now
+	}
 	current, err := Fetch(ctx, config.Reader, wanted)
 	if err != nil {
 		return nil, err
@@ -152,6 +157,7 @@ func NewPlan(ctx context.Context, want *Set, config Config) (*Plan, error) {
 	p.warnOfLowRates(want, current)
 	p.warnOfExpiry(ctx, want)
 	p.warnOfNewURLs(ctx)
+	p.warnOfReplays(ctx, want)
 	p.warnOfIgnoredPauses(want, current)
 	for _, warning := range p.warnings {
 		fmt.Fprintln(config.Stderr, "cmq: "+warning)
@@ -395,7 +401,7 @@ func (p *Plan) topic(t, old *topicDefinition) *planStep {
 		s.blocker = "the filter type of a topic cannot be changed; give the new topic another name"
 	}
 	s.verb, s.changes = "change", differences(change.list(), old.list())
-	s.retention = change.settings.MsgRetention
+	s.retention, s.window = change.settings.MsgRetention, change.settings.Rewind
 	s.run = func(ctx context.Context, c *client.Client) error {
 		return c.Topic(old.name).SetAttributes(ctx, change.settings)
 	}
@@ -440,6 +446,9 @@ func (p *Plan) subscription(t *topicDefinition, d *subscriptionDefinition, topic
 		s.run = func(ctx context.Context, c *client.Client) error {
 			_, err := c.Topic(t.name).Subscribe(ctx, d.name, change.settings)
 			return err
+		}
+		if d.start != nil {
+			p.startWithReplay(s, change.settings, d.start, t, topic)
 		}
 		return s
 	}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/cli/settings"
 )
 
 // pruneSteps returns the stages that delete the cluster's objects that are not in the file, for the kinds that the file has a
@@ -27,8 +28,14 @@ func pruneSteps(want, current *Set) (stages [][]*planStep) {
 			}
 		}
 		if wanted == nil {
-			topics = append(topics, &planStep{verb: "delete", kind: "topic", def: &t.definition,
-				run: func(ctx context.Context, c *client.Client) error { return c.DeleteTopic(ctx, t.name) }})
+			s := &planStep{verb: "delete", kind: "topic", def: &t.definition,
+				run: func(ctx context.Context, c *client.Client) error { return c.DeleteTopic(ctx, t.name) }}
+			if settings.DerefOrZero(t.settings.Rewind) > 0 {
+				s.count = func(ctx context.Context, c *client.Client) (messageCount, error) {
+					return countHistory(ctx, c.Topic(t.name))
+				}
+			}
+			topics = append(topics, s)
 		}
 	}
 	for _, q := range sortedByName(current.queues) {

@@ -159,6 +159,7 @@ func (r *definitionReader) subscriptions(path string, t *topicDefinition, sectio
 		t.subscriptions[api.FoldName(name)] = d
 		var (
 			f      settings.Subscription
+			start  settings.Start
 			signed bool
 			err    error
 		)
@@ -166,6 +167,7 @@ func (r *definitionReader) subscriptions(path string, t *topicDefinition, sectio
 		table := settings.SubscriptionTable().Initial()
 		f.AddFlags(d.flags, table)
 		f.AddTargetFlags(d.flags)
+		start.AddFrom(d.flags)
 		unlessExported := d.addPausedAtExport()
 		d.flags.BoolVar(&signed, "signed", false, "whether deliveries are signed")
 		given := r.setFlags(path, "subscription", section, &d.definition, table, nil)
@@ -173,6 +175,10 @@ func (r *definitionReader) subscriptions(path string, t *topicDefinition, sectio
 		d.settings.Push.Paused = unlessExported(d.settings.Push.Paused)
 		if err == nil {
 			d.settings.Protocol, d.settings.Endpoint, err = f.Target()
+		}
+		if err == nil && given(start.Flag) {
+			d.start = &start
+			_, err = start.Time(time.Now())
 		}
 		if err != nil {
 			r.AddProblem(at, "%s: %s", name, strings.ReplaceAll(err.Error(), "--", ""))

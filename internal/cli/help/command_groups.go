@@ -35,6 +35,7 @@ var commandGroups = map[string][]group{
 	"cmq subscription": {
 		{"Manage subscriptions", "create list show set clear-tags pause resume delete"},
 		{"Handle undelivered messages", "peek failed-messages redrive delete-messages"},
+		{"Replay", "rewind"},
 		{"Test", "test test-policy"},
 	},
 	"cmq cluster": {

@@ -34,11 +34,12 @@ func flagGroups(path string) []group {
 			sites, metadata,
 		}
 	case "cmq topic create", "cmq topic set":
-		return []group{{"Messages", "filter retention max-size"}, {"Order and deduplication", "fifo dedup-*"}, sites, metadata}
+		return []group{{"Messages", "filter retention rewind max-size"}, {"Order and deduplication", "fifo dedup-*"}, sites, metadata}
 	case "cmq subscription create", "cmq subscription set":
 		return []group{
 			{"Destination", "queue queue-delay http function url mail sms format agent"},
 			{"Filters", "filter-policy* filter-header tag key"},
+			{"Replay", "from"},
 			{"Retries and dead letters", "strategy dead-letter awaited-dead-letter"},
 			{"Rate and order", "rate concurrency pacing fifo ordered max-in-flight-per-group paused"},
 			{"Security of pushes", "push-secret standard-webhooks push-header ca-file ca"},

@@ -16,7 +16,8 @@ import (
 // Change is the part of a change that can make messages expire. Its notices must be made before a new retention is set.
 type Change struct {
 	Pause     bool
-	Retention time.Duration // 0: it stays as it is
+	Retention time.Duration  // 0: it stays as it is
+	Window    *time.Duration // the rewind window of a topic; nil: it stays as it is
 	Now       func() time.Time
 }
 

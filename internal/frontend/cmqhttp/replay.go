@@ -76,7 +76,7 @@ func (c *call) historyStatus(topic *api.Topic, s *api.HistoryStatus) {
 		return
 	}
 	if topic.HistoryLacks(topic.Created) {
-		c.unix("rewindCompleteTime", time.UnixMilli(topic.HistorySince))
+		c.unix("rewindCompleteTime", time.UnixMilli(topic.HistorySince+999)) // rounded up
 	}
 	if s == nil {
 		return

@@ -33,7 +33,8 @@ func Message(a *app.App) *cobra.Command {
 		}),
 		changeCommand(a, client.ChangeDelete, "deleted", &cobra.Command{
 			Use: "delete SOURCE ID...", Short: "delete messages",
-			Long: "Deletes messages. If rewind is on for the queue, cmq queue rewind can restore those that were not delayed.",
+			Long: "Deletes messages. If rewind is on for the queue, cmq queue rewind can restore those that were not delayed.\n" +
+				"The SOURCE TOPIC/" + client.TopicHistory + " means the messages in a topic's rewind window.",
 		}),
 		changeCommand(a, client.ChangeDeadLetter, "dead-lettered", &cobra.Command{
 			Use: "dead-letter SOURCE ID...", Short: "send messages to the dead-letter queue",
@@ -71,6 +72,9 @@ func changeCommand(a *app.App, state, done string, cmd *cobra.Command) *cobra.Co
 		return forEachID(a, cmd, args[1:], done, func(ctx context.Context, c *client.Client, id string) (was string, err error) {
 			if topic, subscription, is := strings.Cut(args[0], "/"); is {
 				was, err = c.Topic(topic).SetMessageState(ctx, subscription, id, change)
+				if err == nil && state == client.ChangeDelete && (subscription != client.TopicHistory || id == args[1]) {
+					noteHistory(ctx, a, c.Topic(topic), subscription, id)
+				}
 			} else {
 				was, err = c.Queue(args[0]).SetMessageState(ctx, id, change)
 			}

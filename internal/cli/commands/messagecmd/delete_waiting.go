@@ -27,6 +27,10 @@ type waitingView struct {
 func (r *failedRunner) deleteWaiting(a *app.App, cmd *cobra.Command, topic, name string) error {
 	for _, flag := range slices.Concat(filterFlagNames, []string{"group", "no-group", "unwrap"}) {
 		if flag != "until" && cmd.Flags().Changed(flag) {
+			if name == client.TopicHistory {
+				return exit.Usagef("--%s cannot be used for %s, so nothing was done; find the messages with cmq subscription peek, "+
+					"and then run: cmq message delete %s/%[2]s ID...", flag, name, topic)
+			}
 			return exit.Usagef("--waiting selects messages only by --until, so --%s cannot be used; nothing was done", flag)
 		}
 	}
@@ -35,6 +39,10 @@ func (r *failedRunner) deleteWaiting(a *app.App, cmd *cobra.Command, topic, name
 	}
 	if r.until != "" && r.Until.IsZero() { // the SDK would read that as no limit
 		r.Until = time.Unix(0, 0)
+	}
+	messages, thing, confirmed := "waiting messages", "subscription", name
+	if name == client.TopicHistory {
+		messages, thing, confirmed = "rewindable messages", "topic", topic
 	}
 	return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 		t, which := c.Topic(topic), client.WaitingOptions{Until: r.Until}
@@ -45,10 +53,10 @@ func (r *failedRunner) deleteWaiting(a *app.App, cmd *cobra.Command, topic, name
 			}
 			noteSiblings(ctx, a, t, name)
 			if r.dryRun {
-				return showWaiting(a, "waiting messages that would be deleted", found, true)
+				return showWaiting(a, messages+" that would be deleted", found, true)
 			}
-			what := fmt.Sprintf("delete %d waiting messages, published before %s, from", found.Messages, formatCutoff(found))
-			if err := a.Confirm(ctx, "subscription", name, what); err != nil {
+			what := fmt.Sprintf("delete %d %s, published before %s, from", found.Messages, messages, formatCutoff(found))
+			if err := a.Confirm(ctx, thing, confirmed, what); err != nil {
 				return err
 			}
 			which.Until = found.Until
@@ -60,7 +68,8 @@ func (r *failedRunner) deleteWaiting(a *app.App, cmd *cobra.Command, topic, name
 			}
 			return explainOldServer(err)
 		}
-		return showWaiting(a, "waiting messages deleted", deleted, false)
+		defer noteHistory(ctx, a, t, name, "")
+		return showWaiting(a, messages+" deleted", deleted, false)
 	})
 }
 

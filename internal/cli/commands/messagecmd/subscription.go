@@ -44,7 +44,7 @@ func subscriptionPeek(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "peek TOPIC NAME", Short: "show the messages that a subscription has not delivered yet", Args: cmdline.ExactArgs("TOPIC", "NAME"),
 		Long: "Shows the messages that wait for their first attempt or for a retry, are being pushed, or have failed. To release, delete,\n" +
-			"dead-letter or move one, see: cmq message",
+			"dead-letter or move one, see: cmq message" + historyHelp,
 	}
 	f := cmd.Flags()
 	f.IntVar(&p.max, "limit", client.MaxBatch, "maximum number of messages to show")
@@ -199,13 +199,13 @@ func subscriptionDeleteMessages(a *app.App) *cobra.Command {
 	cmd := r.command(a, &cobra.Command{
 		Use: "delete-messages TOPIC NAME", Short: "delete failed or waiting messages of a subscription",
 		Long: "Deletes failed messages permanently. With --waiting, it deletes the messages that the subscription has yet to deliver instead:\n" +
-			"all that wait when the command begins, or those before --until. Other subscriptions keep their messages." + failedHelp,
+			"all that wait when the command begins, or those before --until. Other subscriptions keep their messages." + historyHelp + failedHelp,
 	})
 	cmd.Flags().BoolVar(&r.yes, "yes", false, "do not ask for confirmation")
 	waiting := cmd.Flags().Bool("waiting", false, "delete the messages that wait for delivery, and not the failed ones")
 	deleteFailed := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if *waiting {
+		if *waiting || args[1] == client.TopicHistory {
 			return r.deleteWaiting(a, cmd, args[0], args[1])
 		}
 		return deleteFailed(cmd, args)
@@ -262,6 +262,9 @@ func (r *failedRunner) changeAll(ctx context.Context, a *app.App, t *client.Topi
 	}
 	if err := a.Show(failedView{r.verb, n, r.dryRun}, nil, [][]string{{label, fmt.Sprint(n)}}); err != nil {
 		return err
+	}
+	if r.verb == "deleted" && !r.dryRun && n > 0 {
+		noteHistory(ctx, a, t, name, "")
 	}
 	if named := int64(len(r.namedIDs())); n < named {
 		return fmt.Errorf("only %d of the %d ids select a failed message; see what has happened to a message with: cmq trace ID", n, named)

@@ -34,7 +34,8 @@ func Subscription(a *app.App) *cobra.Command {
 	}
 	cmd.AddCommand(subscriptionCreate(a), subscriptionList(a), subscriptionShow(a), subscriptionSet(a), subscriptionDelete(a),
 		subscriptionPause(a, "pause", "pause a subscription's deliveries; its messages are kept until the topic's retention ends", "paused", true),
-		subscriptionPause(a, "resume", "resume delivery after a pause", "resumed", false), subscriptionClearTags(a), subscriptionTest(a), subscriptionTestPolicy(a))
+		subscriptionPause(a, "resume", "resume delivery after a pause", "resumed", false), subscriptionClearTags(a), subscriptionTest(a), subscriptionTestPolicy(a),
+		subscriptionRewind(a))
 	a.TargetFlags(cmd.Commands()...)
 	return cmdline.Group(cmd)
 }
@@ -49,6 +50,8 @@ func subscriptionCreate(a *app.App) *cobra.Command {
 	}
 	f.AddFlags(cmd.Flags(), settings.SubscriptionTable().Initial())
 	f.AddTargetFlags(cmd.Flags())
+	var start settings.Start
+	start.AddFrom(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		s, err := f.Values(cmd.Flags())
 		if err != nil {
@@ -62,8 +65,17 @@ func subscriptionCreate(a *app.App) *cobra.Command {
 		if s.Push.Agent != nil && *s.Push.Agent != "" && !api.Protocol(s.Protocol).SupportsAgents() {
 			return exit.Usagef("--agent applies only to --http and --function; the cluster makes the other deliveries itself")
 		}
-		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-			id, err := c.Topic(args[0]).Subscribe(ctx, args[1], s)
+		replays := cmd.Flags().Changed(start.Flag)
+		if _, err := start.Time(a.Now()); err != nil && replays {
+			return err
+		}
+		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) (err error) {
+			var id string
+			if replays {
+				id, err = subscribeFrom(ctx, a, c.Topic(args[0]), args[1], s, &start)
+			} else {
+				id, err = c.Topic(args[0]).Subscribe(ctx, args[1], s)
+			}
 			if err != nil {
 				return err
 			}
@@ -213,7 +225,8 @@ type subscriptionView struct {
 	Filtered          int64  `json:"filtered,omitempty"`
 	AwaitedDeadLetter string `json:"awaitedDeadLetter,omitempty"`
 
-	Problems string `json:"problems,omitempty"`
+	Problems string      `json:"problems,omitempty"`
+	Replay   *replayView `json:"replay,omitempty"`
 
 	LastSuccess  time.Time `json:"lastSuccess,omitzero"`
 	LastFailure  time.Time `json:"lastErrorTime,omitzero"`
@@ -260,6 +273,7 @@ func showSubscription(ctx context.Context, a *app.App, t *client.Topic, name str
 	v.Filtered, v.CurrentConcurrency = at.Filtered, at.Status.Concurrency
 	v.ThrottledUntil, v.Oldest = at.Status.ThrottledUntil.UTC(), at.Status.Oldest.UTC()
 	v.Slowdown = at.Status.Slowdown
+	v.Replay = viewOfReplay(&at.Replay)
 	rows := [][]string{
 		{"topic", v.Topic}, {"name", v.Name}, {"protocol", v.Protocol}, {"endpoint", v.Endpoint},
 		{"tags", strings.Join(v.Tags, ", ")}, {"keys", strings.Join(v.Keys, ", ")},
@@ -277,7 +291,7 @@ func showSubscription(ctx context.Context, a *app.App, t *client.Topic, name str
 	rest := settings.Rows(list, nil, "tag", "key", "strategy", "format", "filter-header", "filter-policy", "confirmation",
 		"paused", "rate", "pacing", "dead-letter", "awaited-dead-letter", "ca", "agent")
 	before, after := v.pushRows()
-	rows = slices.Concat(rows, v.discardRows(), v.statusRows(), before, rest, after)
+	rows = slices.Concat(rows, v.Replay.rows(), v.discardRows(), v.statusRows(), before, rest, after)
 	rows = append(rows, []string{"created", v.Created.Format(time.RFC3339)}, []string{"modified", v.Modified.Format(time.RFC3339)})
 	for _, s := range subscriptionsWithLoad(ctx, t, name) {
 		if strings.EqualFold(s.Name, name) {

@@ -2,6 +2,8 @@ package queuecmd
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"slices"
 	"strconv"
 	"time"
@@ -96,7 +98,8 @@ func topicSet(a *app.App) *cobra.Command {
 		}
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 			t := c.Topic(args[0])
-			notices := notice.Change{Retention: settings.MsgRetention, Now: a.Now}.OfSubscriptions(ctx, t)
+			change := notice.Change{Retention: settings.MsgRetention, Window: settings.Rewind, Now: a.Now}
+			notices := append(change.OfSubscriptions(ctx, t), change.OfWindow(ctx, t)...)
 			if err := t.SetAttributes(ctx, settings); err != nil {
 				return err
 			}
@@ -139,6 +142,10 @@ type topicView struct {
 	FIFO             bool      `json:"fifo,omitempty"`
 	DedupByContent   bool      `json:"dedupByContent,omitempty"`
 	DedupPerGroup    bool      `json:"dedupPerGroup,omitempty"`
+	RewindSeconds    int64     `json:"rewindSeconds,omitempty"`
+	Rewindable       int64     `json:"rewindable,omitempty"`
+	OldestRewindable time.Time `json:"oldestRewindable,omitzero"`
+	RewindComplete   time.Time `json:"rewindComplete,omitzero"` // earlier messages may be missing from the window
 	addresses
 	settings.SitePolicy
 	Settings map[string]any `json:"settings"` // all settings, as in a definition file
@@ -155,11 +162,19 @@ func showTopic(ctx context.Context, a *app.App, t *client.Topic, address address
 		RetentionSeconds: int64(at.MsgRetention / time.Second), Created: at.Created.UTC(), Modified: at.Modified.UTC(), SitePolicy: settings.SitePolicies[at.Site],
 		FIFO: at.FIFO, DedupByContent: at.DedupByContent, DedupPerGroup: at.DedupPerGroup, Settings: settings.Values(list),
 		addresses: address}
+	v.RewindSeconds, v.Rewindable = int64(at.Rewind/time.Second), at.RewindMsgNum
+	v.OldestRewindable = at.OldestRewind.UTC()
+	if at.RewindComplete.After(a.Now().Add(-at.Rewind)) {
+		v.RewindComplete = at.RewindComplete.UTC()
+	}
 	subscriptions := subscriptionsWithLoad(ctx, t, "")
 	for _, s := range subscriptions {
 		v.Failed += s.FailedMessages
 	}
 	state := [][]string{{"filter", v.Filter}, {"undelivered", undeliveredText(v.Waiting, v.Failed)}}
+	if at.Rewind > 0 {
+		state = append(state, []string{"rewindable", v.rewindableText()})
+	}
 	for _, text := range problemsOfAll(ctx, t, subscriptions) {
 		state = append(state, []string{"problem", text})
 	}
@@ -169,10 +184,31 @@ func showTopic(ctx context.Context, a *app.App, t *client.Topic, address address
 		[][]string{{"created", v.Created.Format(time.RFC3339)}, {"modified", v.Modified.Format(time.RFC3339)}}, v.Rows()))
 }
 
+// rewindableText describes the messages in the rewind window.
+func (v *topicView) rewindableText() string {
+	text := strconv.FormatInt(v.Rewindable, 10)
+	if !v.OldestRewindable.IsZero() {
+		text += "; the oldest is from " + v.OldestRewindable.Format(time.RFC3339)
+	}
+	if !v.RewindComplete.IsZero() {
+		text += "; complete from " + v.RewindComplete.Format(time.RFC3339) + " on"
+	}
+	return text
+}
+
 func topicDelete(a *app.App) *cobra.Command {
-	cmd := &cobra.Command{Use: "delete NAME", Short: "delete a topic that has no subscriptions", Args: cmdline.ExactArgs("NAME")}
-	loss := func(context.Context, *client.Client, []string) string {
-		return "No waiting or failed messages will be deleted: the command fails if the topic still has subscriptions."
+	cmd := &cobra.Command{Use: "delete NAME", Short: "delete a topic that has no subscriptions, with the messages in its rewind window",
+		Args: cmdline.ExactArgs("NAME")}
+	loss := func(ctx context.Context, c *client.Client, args []string) string {
+		text := "No waiting or failed messages will be deleted: the command fails if the topic still has subscriptions."
+		switch at, err := c.Topic(args[0]).Attributes(ctx); {
+		case errors.Is(err, client.ErrTopicNotExist):
+		case err != nil: // a key may have the permission to delete, but not to read
+			text += fmt.Sprintf("\nAny messages in its rewind window will be deleted, and cannot be counted: %v", err)
+		case at.Rewind > 0:
+			text += fmt.Sprintf("\nThe %d message(s) in its rewind window will be deleted.", at.RewindMsgNum)
+		}
+		return text
 	}
 	runAfterConfirmation(a, cmd, "topic", "delete", "deleted", loss, func(ctx context.Context, c *client.Client, args []string) error {
 		return c.DeleteTopic(ctx, args[0])

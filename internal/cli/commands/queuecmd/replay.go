@@ -1,0 +1,154 @@
+package queuecmd
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/cli/advice"
+	"github.com/opencmq/cmq/internal/cli/app"
+	"github.com/opencmq/cmq/internal/cli/cmdline"
+	"github.com/opencmq/cmq/internal/cli/exit"
+	"github.com/opencmq/cmq/internal/cli/notice"
+	"github.com/opencmq/cmq/internal/cli/output"
+	"github.com/opencmq/cmq/internal/cli/settings"
+)
+
+// replayView is the JSON form of a client.Replay.
+type replayView struct {
+	State    string    `json:"state"`
+	From     time.Time `json:"from"`
+	Began    time.Time `json:"began"`
+	Position time.Time `json:"position,omitzero"`
+	WaitsFor string    `json:"waitsFor,omitempty"`
+
+	Total     int64 `json:"total"`
+	Remaining int64 `json:"remaining"`
+	Accepted  int64 `json:"accepted"`
+	Missed    int64 `json:"missed"`
+}
+
+// viewOfReplay returns nil if the subscription has had no replay.
+func viewOfReplay(r *client.Replay) *replayView {
+	if r.State == "" {
+		return nil
+	}
+	v := replayView(*r)
+	v.From, v.Began, v.Position = r.From.UTC(), r.Began.UTC(), r.Position.UTC()
+	return &v
+}
+
+func (v *replayView) rows() [][]string {
+	if v == nil {
+		return nil
+	}
+	rest := "remain"
+	if v.State == client.ReplayCancelled {
+		rest = "were skipped"
+	}
+	rows := [][]string{
+		{"replay", fmt.Sprintf("%s; from %s, ordered at %s", v.State, v.From.Format(time.RFC3339), v.Began.Format(time.RFC3339))},
+		{"replay messages", fmt.Sprintf("%d of %d %s; the filters have accepted %d", v.Remaining, v.Total, rest, v.Accepted)},
+	}
+	if !v.Position.IsZero() && v.State != client.ReplayFinished {
+		rows = append(rows, []string{"replay position", "read up to " + v.Position.Format(time.RFC3339)})
+	}
+	if v.Missed > 0 {
+		rows = append(rows, []string{"replay missed", fmt.Sprintf("%d (expired or unreadable when the replay reached them)", v.Missed)})
+	}
+	if v.WaitsFor != "" {
+		rows = append(rows, []string{"replay waits for", output.OneLine(v.WaitsFor, output.MaxErrorChars)})
+	}
+	return rows
+}
+
+func subscriptionRewind(a *app.App) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "rewind TOPIC NAME", Short: "deliver a topic's messages again from a time on, or cancel that", Args: cmdline.ExactArgs("TOPIC", "NAME"),
+		Long: "Replays the messages that were published since --to, and that the subscription's filters accept. The topic needs a\n" +
+			"rewind window (see --rewind in cmq topic set). Other subscriptions are not affected.\n" +
+			"New messages wait behind the replay, and expire with the topic's retention. cmq subscription show has the progress.\n" +
+			"Publish times can be a second late, so a time with a fraction of a second goes back one more second.",
+	}
+	start := settings.Start{Flag: "to"}
+	cmd.Flags().StringVar(&start.Text, start.Flag, "", "earliest publish `TIME` to replay: "+settings.StartUsage)
+	cancel := cmd.Flags().Bool("cancel", false, "skip the rest of the running replay, and deliver the messages that wait behind it")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if *cancel == cmd.Flags().Changed(start.Flag) {
+			return exit.Usagef("give exactly one of --to TIME and --cancel")
+		}
+		if _, err := start.Time(a.Now()); err != nil && !*cancel {
+			return err
+		}
+		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
+			if *cancel {
+				return cancelReplay(ctx, a, c.Topic(args[0]), args[1])
+			}
+			return startReplay(ctx, a, c.Topic(args[0]), args[1], &start)
+		})
+	}
+	return cmd
+}
+
+func startReplay(ctx context.Context, a *app.App, t *client.Topic, name string, start *settings.Start) error {
+	var replay *client.Replay
+	from, err := start.Use(a.Now, func(from time.Time) (err error) {
+		replay, err = t.RewindSubscription(ctx, name, from)
+		return err
+	})
+	if err != nil {
+		return explainMissingReplay(err)
+	}
+	err = a.Show(viewOfReplay(replay), nil, [][]string{{"rewound", name, from.UTC().Format(time.RFC3339Nano)}})
+	describeReplay(ctx, a, t, replay, from)
+	return err
+}
+
+func cancelReplay(ctx context.Context, a *app.App, t *client.Topic, name string) error {
+	replay, err := t.CancelReplay(ctx, name)
+	if err != nil {
+		return explainMissingReplay(err)
+	}
+	err = a.Show(viewOfReplay(replay), nil, [][]string{{"cancelled", name}})
+	fmt.Fprintf(a.Stderr, "messages skipped: %d; deliveries that have begun may still arrive\n", replay.Remaining)
+	return err
+}
+
+// subscribeFrom creates a subscription that begins with a replay.
+func subscribeFrom(
+	ctx context.Context, a *app.App, t *client.Topic, name string, s client.Subscription, start *settings.Start,
+) (id string, err error) {
+	from, err := start.Use(a.Now, func(from time.Time) (err error) {
+		s.From = from
+		id, err = t.Subscribe(ctx, name, s)
+		return err
+	})
+	if err != nil {
+		return id, explainMissingReplay(err)
+	}
+	var replay client.Replay
+	if at, err := t.Subscription(ctx, name); err == nil { // the key may not be allowed to read it
+		replay = at.Replay
+	}
+	describeReplay(ctx, a, t, &replay, from)
+	return id, nil
+}
+
+// describeReplay says what a replay that has just begun will do.
+func describeReplay(ctx context.Context, a *app.App, t *client.Topic, replay *client.Replay, from time.Time) {
+	if replay.State != "" {
+		fmt.Fprintf(a.Stderr, "messages to replay: %d, before the subscription's filters\n", replay.Total)
+	}
+	at, _ := t.Attributes(ctx) // the key may not be allowed to read them
+	printNotices(a, notice.Replay(at, from))
+}
+
+func explainMissingReplay(err error) error {
+	if client.Unsupported(err) {
+		return advice.Error{Err: err, Advice: "a replay needs release 0.8.0; " + advice.Finalize}
+	}
+	return err
+}

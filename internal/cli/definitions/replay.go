@@ -1,0 +1,55 @@
+package definitions
+
+import (
+	"cmp"
+	"context"
+	"strings"
+	"time"
+
+	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/cli/notice"
+	"github.com/opencmq/cmq/internal/cli/settings"
+)
+
+// The key "from" of a subscription applies only to its creation. It is no setting, so it is never compared or exported.
+
+// startWithReplay makes the step, which creates a subscription with these settings, begin at start. t is the topic in the
+// file, and old that in the cluster, or nil.
+func (p *Plan) startWithReplay(s *planStep, sub client.Subscription, start *settings.Start, t, old *topicDefinition) {
+	old = cmp.Or(old, new(topicDefinition))
+	now := p.config.Now()
+	s.replayFrom, _ = start.Time(now) // the reader has checked it
+	s.changes = append(s.changes, difference{Setting: start.Flag, Value: start.Text})
+	planned := api.Topic{Rewind: settings.DerefOrZero(cmp.Or(t.settings.Rewind, old.settings.Rewind))}
+	if refusal := planned.CheckReplay(api.Protocol(sub.Protocol), s.replayFrom, now); refusal != nil { // a dry run ignores the topic
+		s.blocker = "from: " + strings.Replace(refusal.Text, "rewindSeconds", "rewind", 1)
+	}
+	s.run = func(ctx context.Context, c *client.Client) error {
+		_, err := start.Use(p.config.Now, func(from time.Time) error {
+			sub.From = from
+			_, err := c.Topic(t.name).Subscribe(ctx, s.def.name, sub)
+			return err
+		})
+		return err
+	}
+}
+
+// warnOfReplays adds the notices of each step that starts a replay.
+func (p *Plan) warnOfReplays(ctx context.Context, want *Set) {
+	for _, s := range p.steps() {
+		if s.replayFrom.IsZero() || s.blocker != "" {
+			continue
+		}
+		at, _ := p.config.Reader.Topic(s.topic).Attributes(ctx) // nil if the plan creates the topic
+		if at != nil {
+			at.MsgRetention = cmp.Or(want.topics[api.FoldName(s.topic)].settings.MsgRetention, at.MsgRetention)
+			if kept := p.config.Now().Add(-at.Rewind); s.replayFrom.Before(kept.Truncate(time.Second)) && kept.After(at.RewindComplete) {
+				at.RewindComplete = kept // the plan lengthens the window
+			}
+		}
+		for _, text := range notice.Replay(at, s.replayFrom) {
+			p.warnings = append(p.warnings, positionPrefix(s.def)+s.subject()+": "+text)
+		}
+	}
+}
