@@ -31,7 +31,7 @@ var applications = map[string]func(*app){
 	"redrive": (*app).redrive, "rewind": (*app).rewind, "expiry": (*app).expiry, "cleanup": (*app).cleanup,
 	"browse": (*app).browse, "fan-out": (*app).fanOut, "fifo-topic": (*app).fifoTopic, "push": (*app).push,
 	"agent": (*app).agent, "bulk": (*app).bulk, "failed": (*app).failed, "coupons": (*app).coupons,
-	"new-secret": (*app).newSecret, "give-up-backlog": (*app).giveUpBacklog,
+	"new-secret": (*app).newSecret, "give-up-backlog": (*app).giveUpBacklog, "replay": (*app).replay,
 }
 
 func applicationNames() []string { return slices.Sorted(maps.Keys(applications)) }
@@ -295,6 +295,10 @@ func (a *app) maybeMove(subject adminapi.Subject) {
 // changePlacement may be refused, like an operator's step.
 func (a *app) changePlacement(change adminapi.PlacementChange) {
 	_, err := adminapi.ChangePlacement.Call(a.context(), a.control, &change)
+	for tries := 0; err != nil && adminapi.CodeOf(err) == adminapi.CodeBusy && tries < 30; tries++ {
+		<-time.After(100 * time.Millisecond) // a new queue or topic cannot move until its shards are open
+		_, err = adminapi.ChangePlacement.Call(a.context(), a.control, &change)
+	}
 	a.log("    %s %s: %v", change.Do, change.Name, err)
 	<-time.After(rand.N(200 * time.Millisecond))
 }
