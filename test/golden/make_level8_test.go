@@ -2,7 +2,11 @@
 
 package golden
 
-import "github.com/opencmq/cmq/client"
+import (
+	"time"
+
+	"github.com/opencmq/cmq/client"
+)
 
 // level8 runs one server with everything that level 8 stores on a single node without shortages, and kills it.
 func (m *maker) level8() {
@@ -11,6 +15,7 @@ func (m *maker) level8() {
 		f.fixedPacing()
 		f.reportedSlowdown()
 		f.webhookSalt()
+		f.replays()
 	})
 	m.killSingleServer(f)
 }
@@ -62,4 +67,30 @@ func (f *features) webhookSalt() {
 		Params: params("agent", topic, "subscriptionId", id, "agentLevel", "8", "pollingWaitSeconds", "20"),
 	}
 	f.use(receive.ignoring("receiptHandle", "firstDequeueTimeMs", "nextVisibleTimeMs"), `"msgUuid":"c2`)
+}
+
+// replays leaves a topic with a rewind window and two replays that have not delivered their copies: one for an agent, and
+// one for a queue. A later message waits behind each.
+func (f *features) replays() {
+	topic, _ := f.agentTopic("history", client.PushSettings{Ordered: new(true)})
+	handle := f.c.Topic(topic)
+	f.ok(handle.SetAttributes(f.ctx, client.TopicSettings{Rewind: new(15 * 24 * time.Hour)}))
+	from := time.Now().Add(-time.Minute)
+	f.publish(topic, "earlier", client.PublishOptions{})
+	_, err := handle.RewindSubscription(f.ctx, "copy", from)
+	f.ok(err)
+	queue := f.createQueue("late", client.Settings{})
+	late := client.Subscription{Protocol: client.ToQueue, Endpoint: queue, From: from, Push: client.PushSettings{Paused: new(true)}}
+	_, err = handle.Subscribe(f.ctx, "late", late)
+	f.ok(err)
+	f.publish(topic, "later", client.PublishOptions{})
+
+	for _, name := range []string{"copy", "late"} {
+		status := subscriptionQuery("GetSubscriptionAttributes", topic)
+		status.Params = params("topicName", topic, "subscriptionName", name)
+		f.awaitOnly(status, `"replayAcceptedMsgNum":1`)
+		f.add(status, `"replayState":"running"`)
+	}
+	f.add(query{Action: "GetTopicAttributes", Params: params("topicName", topic)}, `"rewindMsgNum":2`)
+	f.use(subscriptionQuery("PeekSubscriptionMessage", topic), "earlier", "later")
 }
