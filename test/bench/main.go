@@ -51,7 +51,7 @@ type options struct {
 var subjects = map[string]func(o *options) error{
 	"pairs": pairs, "members": members, "spread": spread, "backup": backup, "memory": memoryLimit,
 	"idle": idle, "queues": manyQueues, "availability": availability,
-	"flashsale": flashSale, "payments": payments, "recharge": recharge, "push": push,
+	"flashsale": flashSale, "payments": payments, "recharge": recharge, "push": push, "replay": replay, "window": window,
 }
 
 func main() {
@@ -81,7 +81,7 @@ func run(args []string) error {
 	f.StringVar(&o.shapes, "shapes", allShapes(), "for memory, the kinds of backlog")
 	f.Int64Var(&o.limitMiB, "limit-mib", 1024, "for memory, the kernel's limit on the node's memory")
 	f.IntVar(&o.readers, "readers", 1000, "for memory, the number of slow readers")
-	f.Int64Var(&o.pushes, "pushes", 100_000, "messages that push delivers; for memory, that the shape endpoints pushes at most")
+	f.Int64Var(&o.pushes, "pushes", 100_000, "messages that push and window deliver; for memory, that the shape endpoints pushes at most")
 	f.IntVar(&o.buyers, "buyers", 100_000, "for flashsale, the number of buyers")
 	f.IntVar(&o.merchants, "merchants", 1000, "for payments, the number of merchants")
 	f.IntVar(&o.rate, "rate", 20_000, "for spread, messages a second that a set may store")

@@ -35,29 +35,37 @@ func push(o *options) error {
 	}))
 	defer endpoint.Close()
 	ctx, topic := context.Background(), c.client.Topic("news")
-	total, err := publishToPaused(ctx, o, c.client, endpoint.URL)
+	total, err := publishToPaused(ctx, o, c.client, endpoint.URL, client.TopicSettings{})
 	if err != nil {
 		return err
 	}
 	before, begin := c.cpu(), time.Now()
-	if err := topic.SetSubscription(ctx, "web", client.Subscription{Push: client.PushSettings{Paused: new(false)}}); err != nil {
+	if err := resumeAndAwait(ctx, topic, &pushed, total); err != nil {
 		return err
-	}
-	for last, progress := int64(0), begin; last < total; pause(ctx, 10*time.Millisecond) {
-		if now := pushed.Load(); now > last {
-			last, progress = now, time.Now()
-		} else if time.Since(progress) > maxMessageWait {
-			return fmt.Errorf("only %d of %d messages were pushed", last, total)
-		}
 	}
 	o.report.figure("%.0f messages a second pushed by one subscription, %.0f µs of processor a message, of all nodes",
 		float64(total)/time.Since(begin).Seconds(), float64((c.cpu()-before).Microseconds())/float64(total))
 	return nil
 }
 
+// resumeAndAwait resumes the subscription "web", and waits until its endpoint has counted all messages.
+func resumeAndAwait(ctx context.Context, topic *client.Topic, pushed *atomic.Int64, total int64) error {
+	if err := topic.SetSubscription(ctx, "web", client.Subscription{Push: client.PushSettings{Paused: new(false)}}); err != nil {
+		return err
+	}
+	for last, progress := int64(0), time.Now(); last < total; pause(ctx, 10*time.Millisecond) {
+		if now := pushed.Load(); now > last {
+			last, progress = now, time.Now()
+		} else if time.Since(progress) > maxMessageWait {
+			return fmt.Errorf("only %d of %d messages were pushed", last, total)
+		}
+	}
+	return nil
+}
+
 // publishToPaused creates the topic "news" with the paused subscription "web", and returns the size of its backlog.
-func publishToPaused(ctx context.Context, o *options, cl *client.Client, url string) (int64, error) {
-	if _, err := cl.CreateTopic(ctx, "news", client.TopicSettings{}); err != nil {
+func publishToPaused(ctx context.Context, o *options, cl *client.Client, url string, s client.TopicSettings) (int64, error) {
+	if _, err := cl.CreateTopic(ctx, "news", s); err != nil {
 		return 0, err
 	}
 	topic, settings := cl.Topic("news"), client.PushSettings{Paused: new(true), Concurrency: new(pushConcurrency)}

@@ -20,7 +20,7 @@ const (
 	steadyShare = 0.9
 )
 
-// peak is a run of the subject "recharge".
+// peak is a run of the subject "recharge" or "replay".
 type peak struct {
 	*options
 	c     *cluster
@@ -69,7 +69,9 @@ func listenOnTCP(c *cluster) error {
 
 func (p *peak) run() error {
 	sent := p.c.startTenths("messages are sent", int64(p.messages))
-	err := p.fill(sent)
+	err := p.fill(sent, func(ctx context.Context, bodies []string) ([]string, error) {
+		return p.queue.BatchSend(ctx, bodies, 0)
+	})
 	sent.report(&p.report)
 	if err != nil {
 		return fmt.Errorf("filling: %w", err)
@@ -119,7 +121,7 @@ func (p *peak) persist(n int, request func(context.Context) error) error {
 	}
 }
 
-func (p *peak) fill(sent *tenths) error {
+func (p *peak) fill(sent *tenths, send func(context.Context, []string) ([]string, error)) error {
 	var next atomic.Int64
 	padding := strings.Repeat("x", p.size-numberDigits)
 	return inParallel(256, func(int) error {
@@ -133,7 +135,7 @@ func (p *peak) fill(sent *tenths) error {
 				bodies[i] = fmt.Sprintf("%0*d%s", numberDigits, first+i, padding)
 			}
 			err := p.persist(len(bodies), func(ctx context.Context) error {
-				_, err := p.queue.BatchSend(ctx, bodies, 0)
+				_, err := send(ctx, bodies)
 				return err
 			})
 			if err != nil {

@@ -22,10 +22,11 @@ type mark struct {
 	done int64
 	at   time.Time
 	cpu  time.Duration // of all nodes
+	rss  int64         // likewise
 }
 
 func (c *cluster) startTenths(what string, total int64) *tenths {
-	return &tenths{c: c, what: what, total: total, marks: []mark{{0, time.Now(), c.cpu()}}}
+	return &tenths{c: c, what: what, total: total, marks: []mark{{0, time.Now(), c.cpu(), c.rss()}}}
 }
 
 // add counts n steps. It prints each tenth at once, so that a long run shows its progress.
@@ -34,7 +35,7 @@ func (t *tenths) add(n int64) {
 	defer t.mu.Unlock()
 	t.done += n
 	if t.done*10/t.total >= int64(len(t.marks)) {
-		t.marks = append(t.marks, mark{t.done, time.Now(), t.c.cpu()})
+		t.marks = append(t.marks, mark{t.done, time.Now(), t.c.cpu(), t.c.rss()})
 		fmt.Printf("%d of %d %s\n", t.done, t.total, t.what)
 	}
 }

@@ -52,6 +52,12 @@ var benchmarks = []soakTest{
 		steps: goRun("./test/bench recharge -messages 100000000 -size 100"),
 	},
 	{
+		name:  "replay-bench",
+		shows: "a replay of ten million messages keeps memory flat and others on time; a rewind window writes at most a tenth more",
+		needs: needs{disk: benchDisk(20), quiet: true}, limit: 30 * time.Minute,
+		steps: slices.Concat(goRun("./test/bench replay -messages 10000000 -size 100"), goRun("./test/bench window -settle 65s")),
+	},
+	{
 		name: "flashsale-bench", shows: "ten million buyers get their codes within 30 minutes",
 		needs: needs{disk: benchDisk(17), quiet: true}, limit: 45 * time.Minute,
 		steps: goRun("./test/bench flashsale -buyers 10000000"),
