@@ -26,8 +26,8 @@ func (c *cluster) command(verb string) *exec.Cmd {
 	return cmd
 }
 
-// start starts the cluster for runs that last dur. The caller must call stop, also after an error.
-func (c *cluster) start(dur time.Duration) (err error) {
+// start starts the cluster and gives a JVM three runs of jvmWarm. The caller must call stop, also after an error.
+func (c *cluster) start(jvmWarm time.Duration) (err error) {
 	if err := c.command("start").Run(); err != nil {
 		return fmt.Errorf("%s start: %w", c.script, err)
 	}
@@ -36,7 +36,7 @@ func (c *cluster) start(dur time.Duration) (err error) {
 		if err != nil {
 			return err
 		}
-		return c.warmUp(dur)
+		return c.warmUp(jvmWarm)
 	}
 	n := c.nodes(clusterSize)
 	if c.name == cmqSecure {

@@ -14,9 +14,9 @@ import (
 )
 
 const usage = `usage: bench COMMAND [flags]
-  measure: speed, latency, overload, counts, scaling
-  report:  counts-table, scaling-table
-  prepare: memory, naive-node, scaling-queues`
+  measure: speed, latency, overload, counts, scaling, scaling-topics
+  report:  counts-table, scaling-table, topics-table
+  prepare: memory, naive-node, scaling-queues, scaling-settle`
 
 // generatorGCPercent is high because the generator has a small heap and allocates a lot. With the default, the garbage
 // collector would run constantly, and take processor time from the nodes on the same machine.
@@ -37,7 +37,9 @@ func main() {
 		tableMain(args, countsTable)
 	case "scaling-table":
 		tableMain(args, scalingTable)
-	case "latency", "overload", "counts", "scaling-queues", "scaling":
+	case "topics-table":
+		tableMain(args, topicsTable)
+	case "latency", "overload", "counts", "scaling-queues", "scaling", "scaling-settle", "scaling-topics":
 		measureMain(command, args)
 	default:
 		fatal(usage)
@@ -75,6 +77,10 @@ func measureMain(command string, args []string) {
 		b.scalingQueues()
 	case "scaling":
 		b.scaling(*clientsPerNode, *share)
+	case "scaling-settle":
+		b.scalingSettle()
+	case "scaling-topics":
+		b.scalingTopics(*share)
 	}
 }
 

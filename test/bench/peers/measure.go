@@ -24,6 +24,7 @@ type Result struct {
 
 	Counts    map[string]float64 `json:",omitempty"` // of "bench counts", by the title of the counter
 	ShareUsed []float64          `json:",omitempty"` // of "bench scaling": the fraction of its share that each node has used
+	Gathered  int                `json:",omitempty"` // of "bench scaling-topics": see topicPlacement
 }
 
 // bench runs the commands other than "speed", against a cluster that a script has started.

@@ -78,7 +78,9 @@ var (
 		sendLine, receiveLine, bothLine,
 		{"both, one message in a request", "single", receiveRate},
 		{"both, the SDK's defaults (HTTP)", "defaults", receiveRate},
-		topicLine, snsLine,
+		topicLine,
+		{"topic, before placement has settled", newTopicRow, receiveRate},
+		snsLine,
 		{"highest memory of all servers, MiB", "peak", memory},
 	}
 
@@ -285,6 +287,7 @@ func (d *draft) goals() string {
 		text += tableLine(cells)
 	}
 	met, compared := 0, slices.Concat(peakLines, everydayLines)
+	compared = slices.DeleteFunc(compared, func(l line) bool { return len(l.rowsOf(cmqOld)) == 0 })
 	for _, l := range compared {
 		cells, ok := d.judge(goal{l, 1, []string{cmqOld}, "last release"})
 		if ok {

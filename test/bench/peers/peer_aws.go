@@ -90,7 +90,7 @@ type cmqSNS struct {
 }
 
 func (p *cmqSNS) Setup() error {
-	if err := p.createFanOutQueues(); err != nil {
+	if err := p.createQueues(fanOutQueues); err != nil {
 		return err
 	}
 	conn, err := p.dialHTTP(p.addrs[0])

@@ -51,11 +51,11 @@ func newCMQ(w workload, n nodes) Peer {
 	q := newCMQQueue(n, queueName)
 	switch w.client {
 	case viaSDK:
-		return cmqSDK{q, peakOptions, w.topic}
+		return cmqSDK{q, peakOptions, w.fanOut, w.settled}
 	case viaDefaults:
-		return cmqSDK{q, sdkOptions{}, w.topic}
+		return cmqSDK{q, sdkOptions{}, w.fanOut, w.settled}
 	case viaWorker:
-		return cmqSDK{q, oneAtATime, w.topic}
+		return cmqSDK{q, oneAtATime, w.fanOut, w.settled}
 	case viaSQS:
 		return cmqSQS{q}
 	case viaSQSBatches:
@@ -133,8 +133,8 @@ func (p cmqAsync) consumer(c *clients, prefetch int) (load.Consumer, error) {
 	return r, nil
 }
 
-func (p cmqQueue) createFanOutQueues() error {
-	for _, name := range fanOutQueues {
+func (p cmqQueue) createQueues(names []string) error {
+	for _, name := range names {
 		if err := p.named(name).Setup(); err != nil {
 			return err
 		}

@@ -42,31 +42,49 @@ func literal(options any) string {
 	return fmt.Sprintf("%s{%s}", value.Type().Name(), strings.Join(set, ", "))
 }
 
-// cmqSDK has one Producer, and one Consumer for each queue. With a topic, it needs a new cluster.
+// cmqSDK has one Producer, and one Consumer for each queue.
 type cmqSDK struct {
 	cmqQueue
 	options sdkOptions
-	topic   bool
+	fanOut  int  // as in workload
+	settled bool // as in workload
 }
 
+func (p cmqSDK) topicName() string { return fmt.Sprint(topicName, "-", p.fanOut) }
+
+func (p cmqSDK) queueNames() (names []string) {
+	if p.fanOut == 0 {
+		return []string{p.name}
+	}
+	for i := range p.fanOut {
+		names = append(names, fmt.Sprint(p.topicName(), "-", i+1))
+	}
+	return names
+}
+
+// Setup keeps a topic that exists, with its placement.
 func (p cmqSDK) Setup() error {
-	if !p.topic {
-		return p.cmqQueue.Setup()
+	if err := p.createQueues(p.queueNames()); err != nil || p.fanOut == 0 {
+		return err
 	}
 	ctx := context.Background()
-	if err := p.createFanOutQueues(); err != nil {
+	_, err := p.admin.CreateTopic(ctx, p.topicName(), client.TopicSettings{})
+	if errors.Is(err, client.ErrTopicExists) {
+		return nil
+	}
+	if err != nil {
 		return err
 	}
-	if _, err := p.admin.CreateTopic(ctx, topicName, client.TopicSettings{}); err != nil {
-		return err
-	}
-	for _, name := range fanOutQueues {
-		_, err := p.admin.Topic(topicName).Subscribe(ctx, name, client.Subscription{Protocol: client.ToQueue, Endpoint: name})
-		if err != nil {
+	for _, name := range p.queueNames() {
+		subscription := client.Subscription{Protocol: client.ToQueue, Endpoint: name}
+		if _, err := p.admin.Topic(p.topicName()).Subscribe(ctx, name, subscription); err != nil {
 			return err
 		}
 	}
-	return nil
+	if !p.settled {
+		return nil
+	}
+	return p.settle()
 }
 
 // open returns a new client of the leader's node.
@@ -79,12 +97,12 @@ func (p cmqSDK) open(c *clients, r routed) (*client.Client, error) {
 }
 
 func (p cmqSDK) newProducer(c *clients) (*client.Producer, error) {
-	if p.topic {
-		sdk, err := p.open(c, p.admin.Topic(topicName))
+	if p.fanOut > 0 {
+		sdk, err := p.open(c, p.admin.Topic(p.topicName()))
 		if err != nil {
 			return nil, err
 		}
-		return sdk.Topic(topicName).NewProducer(p.options.producer, client.PublishOptions{}), nil
+		return sdk.Topic(p.topicName()).NewProducer(p.options.producer, client.PublishOptions{}), nil
 	}
 	sdk, err := p.open(c, p.admin.Queue(p.name))
 	if err != nil {
@@ -156,15 +174,11 @@ func (s sdkSender) await() {
 // Consume counts a message in its handler, because a Consumer does not report a successful delete. It stops receiving
 // while too many deletes are unanswered, so the count cannot run ahead of them, and it logs a delete that fails.
 func (p cmqSDK) Consume(c *clients, _ int) error {
-	names := []string{p.name}
-	if p.topic {
-		names = fanOutQueues
-	}
 	count := func(context.Context, *client.Message) error {
 		c.handled.Add(1)
 		return nil
 	}
-	for _, name := range names {
+	for _, name := range p.queueNames() {
 		sdk, err := p.open(c, p.admin.Queue(name))
 		if err != nil {
 			return err

@@ -26,3 +26,12 @@ func TestScalingComparesWithHalfTheNodes(t *testing.T) {
 		}
 	}
 }
+
+func TestTopicsAreComparedWithTheLastRelease(t *testing.T) {
+	run := func(system, work string, rate float64) Result {
+		return Result{Peer: system, Work: work, ConsumeRate: rate}
+	}
+	got := topicsTable([]Result{run(cmq, "a", 120), run(cmq, "b", 90), run(cmqOld, "a", 100), run(cmqOld, "b", 100)})
+	wantIn(t, got, "| a | cmq | 0 | 120 | 1.20 | met |", "| b | cmq | 0 | 90 | 0.90 | missed |",
+		"| b | cmq-old | 0 | 100 | 1.00 | – |")
+}

@@ -34,6 +34,8 @@ type outcome struct {
 
 	Latency quantiles `json:",omitzero"`
 	Stalls  stalls    `json:",omitzero"`
+
+	Placement topicPlacement `json:",omitzero"` // of a topic of cmq's SDK, at the end
 }
 
 // resources are what the servers have used, and what the disk has left.
@@ -75,7 +77,18 @@ func (r *run) execute() error {
 			return err
 		}
 	}
-	return nil
+	return r.recordPlacement()
+}
+
+func (r *run) recordPlacement() (err error) {
+	g, inGo := r.clients.(*goGenerator)
+	if !inGo || r.fanOut == 0 {
+		return nil
+	}
+	if sdk, ok := g.peer.(cmqSDK); ok {
+		r.outcome.Placement, err = sdk.placement()
+	}
+	return err
 }
 
 // watch takes readings until done is true, or until the counts stop changing.
@@ -169,6 +182,9 @@ func (o outcome) String() string {
 		o.Sent, o.Received, o.Failed, o.SendRate, o.ReceiveRate, o.ProcessorMs, o.MemoryMiB)
 	if l := o.Latency; l.Max > 0 {
 		text += fmt.Sprintf("; median %.2f, p99 %.1f, p99.9 %.1f ms", l.P50, l.P99, l.P999)
+	}
+	if o.Placement.Queues > 0 {
+		text += fmt.Sprint("; ", o.Placement)
 	}
 	return text
 }

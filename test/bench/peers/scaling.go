@@ -103,10 +103,7 @@ func scalingTable(results []Result) string {
 		median := func(format string, of func(Result) float64) string {
 			return fmt.Sprintf(format, harness.Median(figures(runs[key], of)))
 		}
-		var used []string
-		for node := range runs[key][0].ShareUsed {
-			used = append(used, median("%.0f", func(r Result) float64 { return 100 * r.ShareUsed[node] }))
-		}
+		size := len(runs[key][0].ShareUsed)
 		result := "–"
 		if half := rate(resultKey{key.Peer, key.Work, key.Outstanding / 2}); half > 0 {
 			failed := slices.ContainsFunc(runs[key], func(r Result) bool { return r.Failed > 0 })
@@ -114,10 +111,21 @@ func scalingTable(results []Result) string {
 		}
 		smallest := order[slices.IndexFunc(order, func(k resultKey) bool { return k.Work == key.Work })]
 		table += tableLine([]string{
-			key.Work, strconv.Itoa(len(used)), withRange(figures(runs[key], consumed), grouped), fmt.Sprintf("%.2f", rate(key)/rate(smallest)), result,
-			median("%.2f", func(r Result) float64 { return r.BrokerCPU / 1e3 }), strings.Join(used, " "),
+			key.Work, strconv.Itoa(size), withRange(figures(runs[key], consumed), grouped),
+			fmt.Sprintf("%.2f", rate(key)/rate(smallest)), result,
+			median("%.2f", func(r Result) float64 { return r.BrokerCPU / 1e3 }), sharesUsed(runs[key]),
 			median("%.0f", func(r Result) float64 { return r.ClientCPU * r.ConsumeRate / 1e4 }),
 		})
 	}
 	return table
+}
+
+// sharesUsed lists the median of each node's use of its share, in per cent.
+func sharesUsed(runs []Result) string {
+	var used []string
+	for node := range runs[0].ShareUsed {
+		shares := figures(runs, func(r Result) float64 { return 100 * r.ShareUsed[node] })
+		used = append(used, fmt.Sprintf("%.0f", harness.Median(shares)))
+	}
+	return strings.Join(used, " ")
 }

@@ -20,6 +20,7 @@ const minPublishedDur = time.Minute
 // speed is "bench speed", which scripts/speed.sh calls.
 type speed struct {
 	dur      time.Duration
+	jvmWarm  time.Duration       // of each of the runs that warm up a JVM
 	dir      string              // of the results, which all have this dur
 	clusters map[string]*cluster // by the system's name
 	versions map[string]string
@@ -40,6 +41,7 @@ func speedMain(args []string) {
 	s := speed{clusters: map[string]*cluster{}, versions: map[string]string{}}
 	fs := flag.NewFlagSet("speed", flag.ExitOnError)
 	fs.DurationVar(&s.dur, "dur", minPublishedDur, "measured time of a run")
+	fs.DurationVar(&s.jvmWarm, "jvm-warm", minPublishedDur, "time of each of the three runs that warm up a JVM")
 	systemNames := fs.String("systems", "", "names of systems (default: all)")
 	rowNames := fs.String("rows", "", "names of rows or their groups (default: "+defaultRows+")")
 	reps := fs.Int("reps", 1, "runs of each system in each row")
@@ -141,7 +143,7 @@ func (s *speed) runAll(jobs []job) (failures error) {
 		check(os.MkdirAll(logs, 0o755))
 		var err error
 		if c.clients == nil {
-			err = c.start(s.dur)
+			err = c.start(s.jvmWarm)
 		}
 		if err == nil {
 			err = s.measure(c, j, logs)
@@ -154,12 +156,18 @@ func (s *speed) runAll(jobs []job) (failures error) {
 			progress("%v", err)
 			failures = errors.Join(failures, err)
 		}
-		keep := err == nil && c.isRival() && len(jobs) > 0 && jobs[0].system == j.system
-		if !keep {
+		if err != nil || !keepsCluster(j.system, jobs) {
 			check(c.stop())
 		}
 	}
 	return failures
+}
+
+// keepsCluster reports whether a system's cluster stays for the remaining jobs. A rival's does until another rival
+// runs, which saves its warm-up. It is idle during cmq's runs, and what it uses then counts against cmq.
+func keepsCluster(s system, remaining []job) bool {
+	next := slices.IndexFunc(remaining, func(j job) bool { return j.system.isRival() })
+	return next >= 0 && remaining[next].system == s
 }
 
 func (s *speed) measure(c *cluster, j job, logs string) (err error) {
@@ -168,6 +176,9 @@ func (s *speed) measure(c *cluster, j job, logs string) (err error) {
 	}
 	r := c.newRun(j.row.workload, s.dur/warmUpDivisor, s.dur)
 	r.outcome = outcome{System: c.name, Row: j.row.name, Rep: j.rep, Version: s.versions[c.name], Machine: thisMachine()}
+	if j.row.name == newTopicRow {
+		r.dur = min(r.dur, newTopicDur)
+	}
 	if j.row.name == longRow {
 		r.dur *= longFactor
 		err = c.executeBesideSyncs(r, filepath.Join(logs, "timeline.txt"))

@@ -106,6 +106,21 @@ func TestPlanKeepsARivalsRunsTogether(t *testing.T) {
 		"[cmq.both.1 cmq-old.both.1 cmq.topic.1 cmq-old.topic.1 kafka.both.1 kafka.topic.1 cmq-old.both.2 cmq.both.2 ")
 }
 
+func TestRivalKeepsItsClusterUntilAnotherRivalRuns(t *testing.T) {
+	for systemNames, want := range map[string]string{
+		"cmq kafka":          "[false true false false]",
+		"cmq rabbitmq kafka": "[false false true false false false]",
+	} {
+		jobs, err := plan(systemNames, "topic", 2)
+		must(t, err)
+		var kept []bool
+		for i, j := range jobs {
+			kept = append(kept, keepsCluster(j.system, jobs[i+1:]))
+		}
+		wantIn(t, fmt.Sprint(kept), want)
+	}
+}
+
 func TestBadSelectionIsRefused(t *testing.T) {
 	_, unknown := plan("kafak", "both wroker", 1)
 	_, empty := plan("kafka", "sns", 1)

@@ -1,9 +1,11 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/opencmq/cmq/test/bench/rawhttp"
 )
@@ -57,10 +59,13 @@ func (s system) nodes(count int) (n nodes) {
 type workload struct {
 	client      cmqClient // the other systems have only one
 	queues      int       // to which the producers send in turn; more than one needs a rate
-	topic       bool      // the producers publish to a topic with fanOutQueues
+	fanOut      int       // the producers publish to a topic with this many queues; 0: they send to the queues
+	settled     bool      // cmq's balancer first gets the time to place the topic's queues
 	outstanding int       // unanswered sends; at the peak, also the messages that a queue's consumers hold
 	rate        int       // messages a second; 0 for the peak
 	backlog     bool      // the consumers start when the producers have stopped
+
+	backlogLimit int64 // replaces the default of maxBacklog
 }
 
 func everyday(queues, rate int) workload {
@@ -76,16 +81,16 @@ func both(via cmqClient, outstanding int) workload {
 }
 
 func fanOut(via cmqClient, outstanding int) workload {
-	return workload{client: via, queues: 1, outstanding: outstanding, topic: true}
+	return workload{client: via, queues: 1, outstanding: outstanding, fanOut: len(fanOutQueues)}
+}
+
+func settled(w workload) workload {
+	w.settled = true
+	return w
 }
 
 // copies is how often each message is received.
-func (w workload) copies() int64 {
-	if w.topic {
-		return int64(len(fanOutQueues))
-	}
-	return 1
-}
+func (w workload) copies() int64 { return int64(max(w.fanOut, 1)) }
 
 // workers returns the number of a queue's consumers, and how many messages each holds. At a fixed rate, there are
 // enough that a message seldom waits for one.
@@ -105,7 +110,7 @@ func (w workload) maxBacklog() int64 {
 	if w.backlog || w.rate > 0 {
 		return 0
 	}
-	return 10_000
+	return cmp.Or(w.backlogLimit, 10_000)
 }
 
 // row is a workload that some systems run. It gives one or more lines of a table.
@@ -119,6 +124,10 @@ const (
 	// longRow runs longFactor times as long as the others, and beside a loop of syncs.
 	longRow    = "long"
 	longFactor = 10
+
+	// newTopicRow lasts at most newTopicDur, so that it ends before the balancer may move a queue.
+	newTopicRow = "new-topic"
+	newTopicDur = 20 * time.Second
 
 	defaultRows = "long everyday peak"
 
@@ -136,7 +145,8 @@ var rows = []row{
 	{"both", "peak", both(viaSDK, peakOutstanding), allQueueSystems},
 	{"single", "peak", both(viaTCP, peakOutstanding), []string{cmq, cmqOld}},
 	{"defaults", "peak", both(viaDefaults, peakOutstanding), []string{cmq, cmqOld}},
-	{"topic", "peak", fanOut(viaSDK, peakOutstanding), allQueueSystems},
+	{"topic", "peak", settled(fanOut(viaSDK, peakOutstanding)), allQueueSystems},
+	{newTopicRow, "peak", fanOut(viaSDK, peakOutstanding), []string{cmq, cmqSecure}},
 	{"sns", "peak", fanOut(viaRawSNS, 64), []string{cmq, cmqOld, rabbitMQ}},
 	{"send-receive", "peak", sendThenReceive(viaSDK, peakOutstanding), allQueueSystems},
 

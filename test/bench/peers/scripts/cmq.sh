@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# cmq.sh start [NODES] | wipe | version | program
+# cmq.sh start [NODES] | stop | wipe | version | program
 # Three cmq servers, or up to nine, on 127.0.0.1: HTTP from port 7711, TCP from 7721, admin from 7741.
 # SYSTEM is cmq (the default), cmq-old or cmq-secure.
 set -euo pipefail
@@ -44,6 +44,7 @@ start)
   for i in $ids; do node "$i"; done
   for i in $ids; do await "$D/pids/n$i.pid" "$D/n$i.out" ready "$i"; done
   ;;
+stop) stop_pids "$D/pids" KILL; rm -rf "$D/pids" ;; # the next start continues with the data
 wipe) stop_pids "$D/pids" KILL; rm -rf "$D" ;;
 version)
   version=$("$program" version | awk '$1 == "cmq" {print $2}')
