@@ -431,9 +431,10 @@ func (i *SNSIdentity) QueueARN(name string) string {
 }
 
 // currentStored returns SNS.Stored without the ARNs that add nothing, or that name another queue than the settings show. The queue may
-// have been replaced since, or the caller may not see its name.
+// have been replaced since, or the caller may not see its name. It omits ReplayPolicy too, which is no setting.
 func (s *Subscription) currentStored() TextMap {
 	stored := s.SNS.Stored.Map()
+	delete(stored, ReplayPolicyAttribute)
 	if arn := stored["Endpoint"]; arn == s.SNS.QueueARN(s.Endpoint) || !strings.HasSuffix(arn, ":"+s.Endpoint) {
 		delete(stored, "Endpoint")
 	}

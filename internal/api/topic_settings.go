@@ -1,5 +1,7 @@
 package api
 
+import "strings"
+
 // DefaultTopic returns a topic with the default settings.
 func DefaultTopic() Topic {
 	return Topic{Filter: FilterTags, MaxMsgSize: DefaultQueueAttributes().MaxMsgSize, MsgRetention: DefaultTopicRetention}
@@ -42,7 +44,24 @@ func TopicTable(s *TopicSettings, t *Topic, l *Limits) SettingTable {
 			Section: GroupSection, AddedIn: FeatureSNS,
 			Usage: "for a FIFO topic: treat equal deduplication ids in different groups as different messages",
 		},
-	}, &s.Trace, &t.Trace, &s.SNS.Tags, &s.SNS.Stored, &t.SNS.Tags, &t.SNS.Stored)
+	}, &s.Trace, &t.Trace, &s.SNS.Tags, &s.SNS.Stored, &t.SNS.Tags, new(t.currentStored()))
+}
+
+// SNS clients set the rewind window and start a replay with these attributes. Their texts are stored, but the setting
+// awsAttributes does not have them.
+const (
+	ArchivePolicyAttribute = "ArchivePolicy"
+	ReplayPolicyAttribute  = "ReplayPolicy"
+)
+
+// currentStored returns SNS.Stored without ArchivePolicy, for which the topic has the setting rewindSeconds.
+func (t *Topic) currentStored() TextMap {
+	if !strings.Contains(string(t.SNS.Stored), ArchivePolicyAttribute) {
+		return t.SNS.Stored
+	}
+	stored := t.SNS.Stored.Map()
+	delete(stored, ArchivePolicyAttribute)
+	return NewTextMap(stored)
 }
 
 // Table returns the table of the change, without attributes and ranges.

@@ -227,10 +227,11 @@ var withoutRow = map[string]string{
 		"Queue.ShardAttributes.Assignment.Created " +
 		"Queue.ShardAttributes.PurgedBefore Queue.ShardAttributes.SpareFloor Subscription.DuplicateOf",
 	"it identifies the resource": "Topic.Name Subscription.Name Subscription.Protocol Subscription.Endpoint",
+	"it orders one replay, which a copy of the definitions must not repeat": "Subscription.Push.ReplayFrom",
 	"a compound setting has it": "Queue.ShardAttributes.DeadLetter.Queue Queue.ShardAttributes.DeadLetter.Policy " +
 		"Queue.ShardAttributes.DeadLetter.MaxReceiveCount Queue.ShardAttributes.DeadLetter.MaxTimeToLive Queue.ShardAttributes.Site.Mode Topic.Site.Mode " +
 		"Queue.SQS.Awaited.Queue Queue.SQS.Awaited.MaxReceiveCount",
-	"a row has a copy of it": "Subscription.Push.DeadLetter Subscription.Push.DeadLetterName Subscription.SNS.Stored " +
+	"a row has a copy of it": "Subscription.Push.DeadLetter Subscription.Push.DeadLetterName Subscription.SNS.Stored Topic.SNS.Stored " +
 		"Subscription.SNS.SNSIdentity.TopicARN Subscription.SNS.Confirmation.State Subscription.SNS.Confirmation.Authenticated",
 	"it is the effect of an AWS attribute": "Queue.SQS.RequireTLS Queue.SQS.Sources Topic.SNS.RequireTLS Topic.SNS.SignWithSHA256 Topic.SNS.Delivery " +
 		"Subscription.SNS.Delivery",

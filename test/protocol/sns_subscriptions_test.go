@@ -74,7 +74,7 @@ func TestSNSSetSubscriptionAttributes(t *testing.T) {
 
 		for _, c := range [][2]string{
 			{"Unknown", "a"}, {"Endpoint", queues + "dead"}, {"RawMessageDelivery", "yes"}, {"FilterPolicy", "{"}, {"FilterPolicy", `{"a":"b"}`}, {"FilterPolicyScope", "Body"},
-			{"RedrivePolicy", "{"}, {"RedrivePolicy", `{"deadLetterTargetArn":"dead"}`}, {"RedrivePolicy", `{"deadLetterTargetArn":"` + queues + `none"}`}, {"ReplayPolicy", "{}"},
+			{"RedrivePolicy", "{"}, {"RedrivePolicy", `{"deadLetterTargetArn":"dead"}`}, {"RedrivePolicy", `{"deadLetterTargetArn":"` + queues + `none"}`}, {"ReplayPolicy", "{"},
 		} {
 			r.fails(badParameter, "SetSubscriptionAttributes", setting(arn, c[0], c[1])...)
 			r.fails(badParameter, "Subscribe", to(topicT, "sqs", queues+"dead", c[0], c[1])...)

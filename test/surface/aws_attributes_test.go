@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -139,7 +140,7 @@ func (s *awsServer) topics() {
 		delete(attributes, "FifoTopic")
 		s.setEach("SNS SetTopicAttributes", attributes, "TopicArn", arn)
 	}
-	s.setEach("SNS SetTopicAttributes", awsclient.Attributes{"ArchivePolicy": "{}"}, "TopicArn", awsclient.ARN("sns", "t.fifo")) // no other value is valid
+	s.setEach("SNS SetTopicAttributes", awsclient.Attributes{"ArchivePolicy": "{}"}, "TopicArn", awsclient.ARN("sns", "t.fifo"))
 	s.requireExamples("SNS SetTopicAttributes", func(name string) []string {
 		return []string{"TopicArn", awsclient.ARN("sns", "t.fifo"), "AttributeName", name, "AttributeValue", "~"}
 	}, "FifoTopic")
@@ -164,7 +165,20 @@ func (s *awsServer) subscriptions() {
 		s.get("SNS GetSubscriptionAttributes", "Attributes.entry.", attributes, "SubscriptionArn", arn)
 		s.setEach("SNS SetSubscriptionAttributes", attributes, "SubscriptionArn", arn)
 	}
+	s.replays()
 	s.requireExamples("SNS SetSubscriptionAttributes", func(name string) []string {
 		return []string{"SubscriptionArn", arn, "AttributeName", name, "AttributeValue", "~"}
-	}, "SubscriptionRoleArn", "ReplayPolicy")
+	}, "SubscriptionRoleArn")
+}
+
+// replays has its own examples, because older releases, which test/golden runs, refuse these attributes.
+func (s *awsServer) replays() {
+	archive := awsclient.Attributes{"ArchivePolicy": `{"MessageRetentionPeriod":"1"}`}
+	topic := s.set("SNS CreateTopic", archive, "Name", "archived")["TopicArn"]
+	s.get("SNS GetTopicAttributes", "Attributes.entry.", archive, "TopicArn", topic)
+	start := s.client.Now().Add(-time.Hour).UTC().Format(time.RFC3339)
+	replay := awsclient.Attributes{"ReplayPolicy": `{"PointType":"Timestamp","StartingPoint":"` + start + `"}`}
+	arn := s.set("SNS Subscribe", replay, "TopicArn", topic, "Protocol", "sqs", "Endpoint", awsclient.ARN("sqs", "q"))["SubscriptionArn"]
+	s.get("SNS GetSubscriptionAttributes", "Attributes.entry.", replay, "SubscriptionArn", arn)
+	s.setEach("SNS SetSubscriptionAttributes", replay, "SubscriptionArn", arn)
 }

@@ -52,6 +52,9 @@ var translations = []awscall.Translation{
 	{From: api.ErrTopicChanged, To: awscall.Unavailable},
 	{From: api.ErrSubscriptionExists, To: awscall.Unavailable, Message: "Another request has changed the subscription meanwhile. Try again."},
 	{From: api.ErrQueueNameBusy, To: awscall.Unavailable, Message: "A topic or subscription with this name is still being deleted. Try again in a moment."},
+	{From: api.ErrNoHistory, To: invalidParameter, Message: "The topic keeps no messages for a replay. Set its ArchivePolicy first."},
+	{From: api.ErrReplayRunning, To: invalidParameter, Message: "The subscription is replaying. Wait until that has ended, or cancel it " +
+		"with the ReplayPolicy {} or the command that has started it."},
 	{From: api.ErrUpgradePending, To: awscall.InvalidAction},
 	{From: api.ErrDeadLetterNotExist, To: invalidParameter, Message: "The dead-letter queue in RedrivePolicy does not exist."},
 	{From: api.ErrDeadLetterParams, To: invalidParameter, Message: "The dead-letter queue in RedrivePolicy must not be a transactional queue."},

@@ -23,7 +23,7 @@ func ReadTopicAttributes(s *api.TopicSettings, fifo bool) error {
 	}
 	stored := cmp.Or(change.SNS.Stored, new(api.MapChange)).Values()
 	for _, name := range slices.Sorted(maps.Keys(values)) {
-		if _, isStored := stored[name]; !isStored {
+		if text, isStored := stored[name]; !isStored || (name == archiveAttribute && text != "") {
 			return invalid(name, "The topic has a setting of its own for this attribute.")
 		}
 		if values[name] == "" {

@@ -65,8 +65,12 @@ func (c call) readSubscriptionAttributes(given map[string]string, s *api.Subscri
 		case certificateHostAttribute:
 			change.stored[name] = value
 			err = checkCertificateHost(value, s)
-		case "SubscriptionRoleArn", "ReplayPolicy":
-			err = invalid(name, "cmq does not support Amazon Data Firehose, or replaying the messages of a topic.")
+		case replayAttribute:
+			value = withoutEmptyObject(value)
+			change.stored[name] = value
+			change.ReplayFrom, err = parseReplayPolicy(value)
+		case "SubscriptionRoleArn":
+			err = invalid(name, "cmq does not support Amazon Data Firehose.")
 		default:
 			err = invalid("AttributeName", "A subscription has no attribute %s that can be set.", awswire.Quote(name))
 		}
@@ -174,6 +178,7 @@ func (c call) subscriptionAttributes(t *topic, s *api.Subscription) map[string]s
 	all := map[string]string{
 		filterAttribute: s.Policy.Text, redriveAttribute: c.showRedrivePolicy(s),
 		deliveryAttribute: stored[deliveryAttribute], certificateHostAttribute: stored[certificateHostAttribute],
+		replayAttribute: stored[replayAttribute],
 	}
 	maps.DeleteFunc(all, func(_, value string) bool { return value == "" })
 	maps.Copy(all, map[string]string{
@@ -206,7 +211,15 @@ func (c call) getSubscriptionAttributes(ctx context.Context, in *subscriptionInp
 	if err != nil {
 		return err
 	}
-	c.Result = &attributesResult{c.subscriptionAttributes(t, s)}
+	all := c.subscriptionAttributes(t, s)
+	if all[replayAttribute] != "" { // other subscriptions are shown even while the topic's set is unavailable
+		latest, err := c.latestReplay(ctx, t)
+		if err != nil {
+			return err
+		}
+		all["ReplayStatus"] = showReplayStatus(latest)
+	}
+	c.Result = &attributesResult{all}
 	return nil
 }
 
@@ -223,6 +236,12 @@ func (c call) setSubscriptionAttributes(ctx context.Context, in *setSubscription
 	change, err := c.readSubscriptionAttributes(map[string]string{in.AttributeName: in.AttributeValue}, s)
 	if err != nil {
 		return err
+	}
+	if in.AttributeName == replayAttribute {
+		if err := c.setReplayPolicy(ctx, t, s, change.ReplayFrom); err != nil {
+			return err
+		}
+		change.ReplayFrom = nil // only a new subscription has this setting
 	}
 	if s.Format.OfSNS() {
 		change.SNS.Stored = awscall.ChangeOfAttributes(change.stored)

@@ -140,6 +140,9 @@ func (c call) subscribeAgain(ctx context.Context, t *topic, s *api.Subscription,
 	current := c.subscriptionAttributes(t, s)
 	current[scopeAttribute] = scopeOf(s)
 	current[deliveryAttribute] = WithSubscriptionDefaults(current[deliveryAttribute])
+	if sameStart(change.ReplayFrom, storedReplayStart(s)) {
+		current[replayAttribute] = change.values[replayAttribute]
+	}
 	// Below api.FeatureAwaitingSubscriptions, a subscription loses its dead-letter queue when that is deleted, but keeps the text.
 	// The same Subscribe then restores the policy.
 	redrive := change.values[redriveAttribute]

@@ -116,11 +116,8 @@ func (s *topicChange) read(name, text string, fifo bool) (string, error) {
 		}
 		s.Groups.DedupPerGroup = new(text == "MessageGroup")
 		return text, oneOf(name, text, "Topic", "MessageGroup")
-	case "ArchivePolicy":
-		if withoutEmptyObject(text) != "" {
-			return "", invalid(name, "cmq does not support archiving and replaying the messages of a topic.")
-		}
-		return "", nil
+	case archiveAttribute:
+		return s.readArchivePolicy(text)
 	}
 	return text, checkStoredOnly(name, text)
 }
@@ -178,6 +175,7 @@ func (c call) topicAttributes(t *topic) map[string]string {
 		"EffectiveDeliveryPolicy": showTopicDeliveryPolicy(t.SNS.Delivery),
 	}
 	maps.Copy(all, t.SNS.Stored.Map())
+	c.showArchive(t.Topic, all)
 	if all[sizeAttribute] != "" || t.MaxMsgSize != maxMessageSize { // a CMQ client may have changed the size
 		all[sizeAttribute] = strconv.Itoa(t.MaxMsgSize)
 	}
@@ -238,6 +236,9 @@ func (c call) setTopicAttributes(ctx context.Context, in *setTopicAttributesInpu
 	change, err := readTopicAttributes(map[string]string{in.AttributeName: in.AttributeValue}, t.Groups.FIFO)
 	if err != nil {
 		return err
+	}
+	if in.AttributeName == archiveAttribute && change.RewindSeconds == nil && hasArchivePolicy(t.Topic) {
+		change.RewindSeconds = new(int64(0))
 	}
 	return c.Backend().SetTopicAttributes(ctx, t.target, change.TopicSettings)
 }

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/frontend"
@@ -87,6 +88,10 @@ func (c call) compareTopic(t *topic, in *createTopicInput, change *topicChange) 
 	}
 	current := c.topicAttributes(t)
 	current[deliveryAttribute] = WithTopicDefaults(current[deliveryAttribute])
+	if seconds := change.RewindSeconds; seconds != nil && time.Duration(*seconds)*time.Second != t.Rewind {
+		return invalid("Attributes", "Topic already exists with different attributes: %s differs.", archiveAttribute)
+	}
+	current[archiveAttribute] = change.values[archiveAttribute] // an empty policy fits every window; see hasArchivePolicy
 	for _, name := range slices.Sorted(maps.Keys(change.values)) {
 		if value := change.values[name]; !awscall.SameValue(value, current[name]) && (current[name] != "" || value != topicDefaults[name]) {
 			return invalid("Attributes", "Topic already exists with different attributes: %s differs.", name)
