@@ -19,6 +19,7 @@ const (
 	policyAttribute  = "Policy"
 	redriveAttribute = "RedrivePolicy"
 	sizeAttribute    = "MaximumMessageSize"
+	archiveAttribute = "ArchivePolicy"
 
 	skipAdvice = "to import it without an attribute, use --skip-attribute NAME"
 )
@@ -28,7 +29,7 @@ type kind struct {
 	name      string
 	fifo      string   // the attribute that chooses the type; it cannot be skipped
 	effective []string // must be equal on both sides
-	stored    []string // have no effect in cmq, so they are copied only if that is possible
+	stored    []string // do not change what consumers get, so they are copied only if that is possible
 	readOnly  []string
 }
 
@@ -48,7 +49,7 @@ var (
 	topicKind = kind{
 		name: "topic", fifo: "FifoTopic",
 		effective: []string{"ContentBasedDeduplication", "DeliveryPolicy", "FifoThroughputScope", sizeAttribute, policyAttribute, "SignatureVersion"},
-		stored:    append(feedbackAttributes(), "DisplayName", "KmsMasterKeyId", "TracingConfig"),
+		stored:    append(feedbackAttributes(), archiveAttribute, "DisplayName", "KmsMasterKeyId", "TracingConfig"),
 		readOnly: []string{
 			"TopicArn", "Owner", "EffectiveDeliveryPolicy", "BeginningArchiveTime", "SubscriptionsConfirmed", "SubscriptionsPending", "SubscriptionsDeleted",
 		},
@@ -131,6 +132,10 @@ func (p *Plan) translate(k *kind, arn string, source map[string]string) (definit
 			}
 		case name == policyAttribute || strings.HasPrefix(name, "Redrive"):
 			d.attributes[name] = arns.Replace(value)
+		case name == archiveAttribute:
+			d.readArchivePolicy(value)
+		case name == "ReplayPolicy" && value != "{}":
+			d.notef("its ReplayPolicy is not copied, because an import starts no replay")
 		case slices.Contains(k.effective, name) || slices.Contains(k.stored, name):
 			d.attributes[name] = value
 		case value != "{}":
@@ -150,6 +155,17 @@ func (p *Plan) translate(k *kind, arn string, source map[string]string) (definit
 		return d, fmt.Errorf("cmq would refuse its Policy: %w (%s)", err, skipAdvice)
 	}
 	return d, d.readRedrivePolicy(p.arnPrefix)
+}
+
+func (d *definition) readArchivePolicy(text string) {
+	switch window, err := sns.ParseArchivePolicy(text); {
+	case err != nil:
+		d.notef("its ArchivePolicy %s and its archived messages are not copied; cmq keeps messages for up to 15 days, "+
+			"with: cmq topic set NAME --rewind 15d", text)
+	case window > 0:
+		d.attributes[archiveAttribute] = text
+		d.notef("its archived messages are not copied, so a replay in cmq has only what is published to cmq")
+	}
 }
 
 func (d *definition) readRedrivePolicy(arnPrefix string) error {
@@ -233,6 +249,8 @@ func (p *Plan) compare(d *definition, attributes, tags map[string]string) error 
 	for _, name := range names {
 		switch want, have := d.attributes[name], attributes[name]; {
 		case d.kind.equalValues(name, want, have):
+		case name == archiveAttribute:
+			d.notef("cmq keeps its own %s", name)
 		case !d.hasEffect(name) || name == policyAttribute && hasTLS:
 			d.notef("cmq keeps its own %s; the difference has no effect", name)
 		case p.config.Follow:
@@ -258,6 +276,11 @@ func (k *kind) equalValues(name, want, have string) bool {
 	want, have = cmp.Or(want, defaults[name]), cmp.Or(have, defaults[name])
 	if want == have {
 		return true
+	}
+	if name == archiveAttribute { // the days may be a number or a string
+		wanted, _ := sns.ParseArchivePolicy(want)
+		window, _ := sns.ParseArchivePolicy(have)
+		return wanted == window
 	}
 	if name == "DeliveryPolicy" && k == &topicKind {
 		have = sns.WithTopicDefaults(have)

@@ -131,7 +131,7 @@ func TestTopicsAndSubscriptionsAreCopiedOrListed(t *testing.T) {
 			require.Equal(r, []TopicReport{{Name: "orders", Definition: want}}, r.report.Topics)
 			require.Equal(r, []SubscriptionReport{{"orders", "sqs", "billing", want, ""}, {"orders", "https", "https://hook.test/a", want, ""}}, r.report.Subscriptions)
 			for name, reason := range map[string]string{
-				"orders":                        "no attribute ArchivePolicy",
+				"orders":                        "cmq keeps messages for up to 15 days",
 				"orders -> https://hook.test/b": "hides the credentials",
 				"orders -> arn:aws:lambda:r:1:function:f":     "the protocol lambda",
 				"orders -> a@b.test":                          "not confirmed",
@@ -153,6 +153,28 @@ func TestTopicsAndSubscriptionsAreCopiedOrListed(t *testing.T) {
 		require.Len(r, copied.subscriptions, 3)
 		require.Len(r, r.report.Problems(), 1)
 		require.Contains(r, r.report.Problems()[0], `FilterPolicy is {"a":[1]} instead of not set`)
+	})
+}
+
+func TestImportCopiesAnArchivePolicyAndStartsNoReplay(t *testing.T) {
+	withRig(t, func(r *rig) {
+		const week = `{"MessageRetentionPeriod":"7"}`
+		r.fill("billing", nil, 0)
+		r.from.topics = map[string]*fakeTopic{"orders": {attributes: map[string]string{"ArchivePolicy": week}}}
+		r.from.subscribe("orders", "sqs", r.from.arn("billing"), map[string]string{
+			"ReplayPolicy": `{"PointType":"Timestamp","StartingPoint":"2027-01-01T00:00:00Z"}`, "ReplayStatus": "Completed",
+		})
+		r.run()
+		copied := r.to.topics["orders"]
+		require.Equal(r, week, copied.attributes["ArchivePolicy"])
+		require.NotContains(r, copied.subscriptions[0], "ReplayPolicy")
+		require.Contains(r, r.leftBehind()["orders"], "archived messages are not copied")
+		require.Contains(r, r.leftBehind()["orders -> billing"], "an import starts no replay")
+
+		delete(copied.attributes, "ArchivePolicy") // as after an import by release 0.7.0
+		r.run()
+		require.Empty(r, r.report.Problems())
+		require.NotContains(r, copied.attributes, "ArchivePolicy")
 	})
 }
 
