@@ -48,6 +48,7 @@ func TestCatalogsAreComplete(t *testing.T) {
 	}
 	for prefix, table := range map[string]api.SettingTable{
 		"setting": new(api.QueueSettings).Table(), "subscriptionSetting": new(api.SubscriptionSettings).Table(),
+		"topicSetting": new(api.TopicSettings).Table(),
 	} {
 		for _, row := range table {
 			used[prefix+"."+row.Name], used[prefix+"Hint."+row.Name] = true, true

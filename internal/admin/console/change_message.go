@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -57,6 +58,9 @@ func (v *pageRequest) changeMessage(action frontend.Action, in, id string) (err 
 			return v.localizedError("bad.target")
 		}
 		c.Title, c.Command = c.Title+" → "+change.Target, c.Command+formatFlags("to", change.Target)
+	}
+	if strings.HasSuffix(in, "/"+frontend.HistoryName) {
+		c.Says = []string{v.t("window.deleteOne"), v.t("window.copiesStay")}
 	}
 	if change.Force {
 		c.Says, c.Command = append(c.Says, v.t("changeAbout.force")), c.Command+" --force"

@@ -8,7 +8,8 @@ import (
 	"github.com/opencmq/cmq/internal/frontend"
 )
 
-// deleteWaiting deletes the messages that a subscription has yet to deliver: all, or those before the time in the form.
+// deleteWaiting deletes the messages that a subscription has yet to deliver, or those of a rewind window: all, or those
+// before the time in the form.
 func (v *pageRequest) deleteWaiting(t *topicHead) error {
 	name, deletion := t.SubscriptionPath(), frontend.WaitingDeletion{CountOnly: true}
 	if text := v.formValue("until"); text != "" {
@@ -28,6 +29,10 @@ func (v *pageRequest) deleteWaiting(t *topicHead) error {
 		Title: t.subscriptionTitle() + " · " + v.t("waiting.delete"), Button: v.t("waiting.delete"), Type: t.Sub.Name,
 		Says:    []string{v.t("waiting.confirm", n, until), v.t("waiting.shared")},
 		Command: t.command("delete-messages") + " --waiting" + formatFlags("until", until),
+	}
+	if t.IsWindow() {
+		c.Title, c.Button, c.Type = t.Name+" · "+v.t("window.delete"), v.t("window.delete"), t.Name
+		c.Says = []string{v.t("window.confirm", n, until), v.t("window.copiesStay")}
 	}
 	if !v.confirmed(c) {
 		return nil

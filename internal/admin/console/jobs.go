@@ -370,14 +370,20 @@ func (v *pageRequest) readRewind() (call *api.Rewind, flag, value string, err er
 		}
 		return &api.Rewind{ID: id, Copies: api.CopyUUIDs(text)}, "id", text, nil
 	}
+	to, err := v.readRewindTime()
+	return &api.Rewind{Time: to}, "to", formatTimestamp(to), err
+}
+
+// readRewindTime reads the time to which a queue or a subscription is rewound.
+func (v *pageRequest) readRewindTime() (time.Time, error) {
 	to, ok := v.parseTime(v.formValue("back"))
 	if !ok {
-		return nil, "", "", v.localizedError("bad.moment")
+		return to, v.localizedError("bad.moment")
 	}
 	if _, relative := parseDuration(v.formValue("back")); relative {
 		to = to.Truncate(time.Second)
 	}
-	return &api.Rewind{Time: to}, "to", formatTimestamp(to), nil
+	return to, nil
 }
 
 func (v *pageRequest) rewind(q *queueHead) error {

@@ -287,7 +287,7 @@ func (v *pageRequest) messages(q *queueHead) error {
 // subscriptionMessages is the message browser of a subscription.
 func (v *pageRequest) subscriptionMessages(t *topicHead) error {
 	name, state := t.SubscriptionPath(), api.State(v.formValue("state"))
-	if state == api.StateFailed {
+	if state == api.StateFailed && !t.IsWindow() {
 		v.redirect(string(link(pagePath(name)+"/failed-messages", "search", v.r.FormValue("search"))))
 		return nil
 	}

@@ -118,8 +118,9 @@ func (v *pageRequest) queueDelayNotices(q *queueHead) (notices []string) {
 	return notices
 }
 
-func (v *pageRequest) subscriptionExpiry(ctx context.Context, t *topicHead, s subscriptionRow, retention time.Duration) string {
-	name, b := t.Name+"/"+s.Name, &expiry.Backlog{Messages: s.stored(), OfSubscription: true}
+// subscriptionBacklog returns the backlog of TOPIC/SUBSCRIPTION, which has this number of messages.
+func (v *pageRequest) subscriptionBacklog(name string, messages int64) *expiry.Backlog {
+	b := &expiry.Backlog{Messages: messages, OfSubscription: true}
 	b.Peek = func(ctx context.Context, look api.Peek) ([]expiry.Message, *api.Position, error) {
 		var reply *api.Reply
 		look.Max = v.config.Limits.BatchEntries
@@ -129,6 +130,12 @@ func (v *pageRequest) subscriptionExpiry(ctx context.Context, t *topicHead, s su
 		})
 		return expiryPage(reply, err)
 	}
+	return b
+}
+
+func (v *pageRequest) subscriptionExpiry(ctx context.Context, t *topicHead, s subscriptionRow, retention time.Duration) string {
+	name := t.Name + "/" + s.Name
+	b := v.subscriptionBacklog(name, s.stored())
 	text := v.expiryText(ctx, subscriptionLabel(name, s.Destination()), b, retention, retention < t.MsgRetention)
 	if s.Push.DeadLetter != 0 {
 		text += " " + v.t("expiry.deadLetters")

@@ -46,6 +46,8 @@ var routes = []route{
 	subscriptionRoute("/messages", (*pageRequest).subscriptionMessages, (*pageRequest).deleteWaiting),
 	subscriptionRoute("/message/{id}", (*pageRequest).subscriptionMessage, (*pageRequest).changeSubscriptionMessage),
 	subscriptionRoute("/failed-messages", (*pageRequest).failedMessages, (*pageRequest).changeFailed),
+	windowRoute("/messages", (*pageRequest).subscriptionMessages, (*pageRequest).deleteWaiting),
+	windowRoute("/message/{id}", (*pageRequest).subscriptionMessage, (*pageRequest).changeSubscriptionMessage),
 	topicRoute("/test-policy", (*pageRequest).policyTestPage, (*pageRequest).testPolicy),
 	topicRoute("/settings", (*pageRequest).topicSettings, (*pageRequest).setTopic),
 	topicRoute("/delete", (*pageRequest).deleteTopic, (*pageRequest).deleteTopic),
@@ -91,6 +93,11 @@ func topicRoute(path string, show, change func(*pageRequest, *topicHead) error) 
 func subscriptionRoute(path string, show, change func(*pageRequest, *topicHead) error) route {
 	path, find := "topic/{name}/subscription/{subscription}"+path, (*pageRequest).subscriptionHead
 	return route{path, "topics", requireAccountKey, withSubject(find, show), withSubject(find, change)}
+}
+
+func windowRoute(path string, show, change func(*pageRequest, *topicHead) error) route {
+	find := (*pageRequest).windowHead
+	return route{"topic/{name}" + path, "topics", requireAccountKey, withSubject(find, show), withSubject(find, change)}
 }
 
 func placementRoute(kind string) route {

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/frontend"
 )
 
 // subscriptionHead is topicHead with the subscription that the URL names. A user may see the messages of a
@@ -37,6 +38,9 @@ func problemsOf(s *api.Subscription, topic *api.TopicLoad) []api.Problem {
 func (t *topicHead) SubscriptionPath() string { return t.Name + "/" + t.Sub.Name }
 
 func (t *topicHead) subscriptionTitle() string {
+	if t.IsWindow() {
+		return t.Name
+	}
 	return subscriptionLabel(t.SubscriptionPath(), t.Sub.Destination())
 }
 
@@ -65,8 +69,11 @@ func subscriptionLabel(path, destination string) string {
 // isSubscription reports whether name is TOPIC/SUBSCRIPTION, and not the name of a queue.
 func isSubscription(name string) bool { return strings.Contains(name, "/") }
 
-// pagePath returns the path of the page of a queue, or of TOPIC/SUBSCRIPTION.
+// pagePath returns the path of the page of a queue, or of TOPIC/SUBSCRIPTION. A rewind window has its topic's page.
 func pagePath(name string) string {
+	if topic, isWindow := strings.CutSuffix(name, "/"+frontend.HistoryName); isWindow {
+		return "topic/" + topic
+	}
 	if isSubscription(name) {
 		return "topic/" + strings.Replace(name, "/", "/subscription/", 1)
 	}

@@ -234,7 +234,14 @@ func (v *pageRequest) subscription(t *topicHead) error {
 	return v.renderPage("subscription", t.subscriptionTitle(), data)
 }
 
+// setSubscription handles the forms on the page of a subscription.
 func (v *pageRequest) setSubscription(t *topicHead) error {
+	switch v.formValue("do") {
+	case "rewind":
+		return v.rewindSubscription(t)
+	case "cancel-replay":
+		return v.cancelReplay(t)
+	}
 	s, err := v.subscriptionNamed(t, v.r.PathValue("subscription"))
 	if err != nil {
 		return err

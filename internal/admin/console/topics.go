@@ -96,6 +96,7 @@ type topicPage struct {
 	Paging
 	Subscriptions []subscriptionRow
 	Load          *api.TopicLoad
+	Window        *api.HistoryStatus // nil if it is unknown
 	Neighbours    *neighbours
 	Trial         *api.DeliveryTestResult // the result of the test delivery that was just made, if any
 	Unencrypted   []string                // see unencryptedNodes
@@ -115,6 +116,7 @@ func (v *pageRequest) showTopic(t *topicHead, data *topicPage) error {
 		return err
 	}
 	data.Load = &v.topicLoads(t.Topic)[0]
+	data.Window = v.windowStatus(t)
 	for _, s := range list {
 		if v.Denied("GetSubscriptionAttributes", t.Name+"/"+s.Name) != "" {
 			delete(data.Load.Subscriptions, s.ID)
@@ -180,7 +182,7 @@ func byUrgency(list []*api.Subscription, load *api.TopicLoad) []*api.Subscriptio
 
 func (v *pageRequest) topicForm(t *topicHead) *form {
 	table := api.TopicTable(new(api.TopicSettings), t.Topic, &v.config.Limits).Changeable()
-	fields := v.settingFields(table.In(api.GeneralSection))
+	fields := v.settingFields(table.In(api.GeneralSection), "topicSetting")
 	if t.Groups.FIFO {
 		fields = append(fields, v.settingFields(table.In(api.GroupSection))...)
 	}
@@ -206,7 +208,7 @@ func (v *pageRequest) setTopic(t *topicHead) error {
 	if err := v.caller.SetRequestTags(table.Find("tags")); err != nil {
 		return err
 	}
-	f.notices = func() []string { return v.topicNotices(t, &settings) }
+	f.notices = func() []string { return append(v.windowNotices(t, &settings), v.topicNotices(t, &settings)...) }
 	return f.review(t.Name, "cmq topic set "+t.Name+siteFlags(settings.SiteMode), func() error {
 		return v.authorizedCall(frontend.SetTopicAttributes, t.Name, func(ctx context.Context, to frontend.Target) error {
 			if err := v.config.Backend.CompleteTopic(to, &settings); err != nil {
@@ -222,6 +224,9 @@ func (v *pageRequest) setTopic(t *topicHead) error {
 
 func (v *pageRequest) deleteTopic(t *topicHead) error {
 	c := v.deletion(t.Name, v.t("topic.deleteAbout"), "cmq topic delete "+t.Name)
+	if t.Rewind > 0 {
+		c.Says = append(c.Says, v.t("window.messages", v.windowCount(t))+" "+v.t("window.deletedWithTopic"))
+	}
 	c.Type, c.Back, c.Why = t.Name, "topic/"+t.Name, v.Denied("DeleteTopic", t.Name)
 	if !v.confirmed(c) {
 		return nil

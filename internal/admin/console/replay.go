@@ -1,0 +1,135 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/internal/frontend"
+	"github.com/opencmq/cmq/internal/ops/expiry"
+)
+
+// windowHead is subscriptionHead for the messages in a topic's rewind window, which have the pages of a subscription's.
+func (v *pageRequest) windowHead() (*topicHead, error) {
+	t, err := v.topicHead()
+	if err == nil {
+		t.Sub.Subscription = &api.Subscription{Name: frontend.HistoryName}
+	}
+	return t, err
+}
+
+// IsWindow reports whether Sub stands for the topic's rewind window.
+func (t *topicHead) IsWindow() bool {
+	return t.Sub.Subscription != nil && t.Sub.Name == frontend.HistoryName
+}
+
+// PeeksWindow reports whether the topic has a rewind window whose messages the user may see.
+func (v *pageRequest) PeeksWindow(t *topicHead) bool {
+	return t.Rewind > 0 && !t.Shared &&
+		cmp.Or(v.Denied("RewindSubscription", t.Name), v.Denied("PeekSubscriptionMessage", t.Name+"/"+frontend.HistoryName)) == ""
+}
+
+// windowStatus returns what the topic's rewind window has, or nil if that is unknown.
+func (v *pageRequest) windowStatus(t *topicHead) (status *api.HistoryStatus) {
+	v.callIfAllowed(frontend.GetTopicAttributes, t.Name, func(ctx context.Context, to frontend.Target) {
+		if found, err := v.config.Backend.HistoryStatus(ctx, to, t.Topic); err == nil {
+			status = &found
+		}
+	})
+	return status
+}
+
+// windowCount returns the number of messages in the topic's rewind window as text.
+func (v *pageRequest) windowCount(t *topicHead) string {
+	if status := v.windowStatus(t); status != nil {
+		return formatNumber(status.Messages)
+	}
+	return "?"
+}
+
+// windowNotices says how many messages a shorter rewind window deletes.
+func (v *pageRequest) windowNotices(t *topicHead, s *api.TopicSettings) []string {
+	window, shorter := retentionAfter(t.Rewind, s.RewindSeconds)
+	if !shorter {
+		return nil
+	}
+	status := v.windowStatus(t)
+	switch {
+	case status == nil:
+		return []string{v.t("window.unknown")}
+	case status.Messages == 0:
+		return nil
+	}
+	f := expiry.Forecast{Messages: status.Messages, AtOnce: status.Messages}
+	if window > 0 {
+		search, cancel := clock.WithTimeout(v.r.Context(), v.config.Clock, expiry.SearchTime)
+		defer cancel()
+		b := v.subscriptionBacklog(t.Name+"/"+frontend.HistoryName, status.Messages)
+		b.Oldest = status.Oldest
+		f = b.Forecast(search, v.config.Clock.Now(), window)
+	}
+	lost := v.t("expiry.atOnce", formatNumber(f.AtOnce))
+	if f.Partial {
+		lost = v.t("expiry.between", formatNumber(f.AtOnce), formatNumber(f.Messages))
+	}
+	return []string{v.t("window.messages", formatNumber(f.Messages)) + " " + lost + " " + v.t("window.shorter")}
+}
+
+// CannotReplay is about starting and cancelling the replay of the subscription t.Sub.
+func (v *pageRequest) CannotReplay(t *topicHead) string {
+	if t.Sub.Protocol == api.ProtocolMail || t.Sub.Protocol == api.ProtocolSMS {
+		return v.t("replay.notForPeople")
+	}
+	return cmp.Or(v.Denied("RewindSubscription", t.Name), v.Denied("SetSubscriptionAttributes", t.SubscriptionPath()))
+}
+
+// rewindSubscription starts a replay from the time in the form, after a confirmation.
+func (v *pageRequest) rewindSubscription(t *topicHead) error {
+	from, err := v.readRewindTime()
+	if err != nil {
+		return err
+	}
+	if refusal := t.CheckReplay(t.Sub.Protocol, from, v.config.Clock.Now()); refusal != nil {
+		return refusal
+	}
+	v.r.PostForm.Set("back", from.UTC().Format(time.RFC3339Nano)) // the replay begins at the time that the confirmation names
+	says := []string{v.t("replay.says", formatTimestamp(from), v.windowCount(t)), v.t("replay.othersWait")}
+	if t.HistoryLacks(from) {
+		says = append(says, v.t("window.completeSince", formatTimestamp(time.UnixMilli(t.HistorySince))))
+	}
+	return v.changeReplay(t, &confirmation{
+		Title: t.subscriptionTitle() + " · " + v.t("jobs.rewind"), Button: v.t("jobs.rewind"), Says: says,
+		Command: t.command("rewind") + " --to " + formatTimestamp(from),
+	}, func(ctx context.Context, to frontend.Target) (*api.ReplayStatus, error) {
+		return v.config.Backend.RewindSubscription(ctx, to, from)
+	})
+}
+
+func (v *pageRequest) cancelReplay(t *topicHead) error {
+	running := t.Sub.Push.Status.Replay
+	if running == nil || running.State != api.ReplayRunning {
+		return api.ErrNoReplay
+	}
+	return v.changeReplay(t, &confirmation{
+		Title: t.subscriptionTitle() + " · " + v.t("replay.cancel"), Button: v.t("replay.cancel"),
+		Says: []string{v.t("replay.cancelSays", formatNumber(running.Remaining))}, Command: t.command("rewind") + " --cancel",
+	}, v.config.Backend.CancelReplay)
+}
+
+func (v *pageRequest) changeReplay(
+	t *topicHead, c *confirmation, change func(context.Context, frontend.Target) (*api.ReplayStatus, error),
+) error {
+	c.Why = v.CannotReplay(t)
+	if !v.confirmed(c) {
+		return nil
+	}
+	name := t.SubscriptionPath()
+	return v.authorizedCall(frontend.SetSubscriptionAttributes, name, func(ctx context.Context, to frontend.Target) error {
+		if _, err := change(ctx, to); err != nil {
+			return err
+		}
+		return v.redirectDone("access", pagePath(name))
+	})
+}
