@@ -255,6 +255,28 @@ func TestGatheringWaitsForSteadyLoadAndMovesFewQueuesAtOnce(t *testing.T) {
 	require.Equal(t, append(slices.Repeat([]int{150}, maxSpaceMoves), 160), m.doneAt, "the sets are measured in between")
 }
 
+func TestReportPrefersTheTopicOnTheQueuesSet(t *testing.T) {
+	m := newModel(t, 3)
+	m.createOn("t", 1, 0, plain)
+	m.createOn("t2", 2, 0, plain)
+	m.createOn("q", 2, 0, plain)
+	m.subscribe("t", "q", 90, api.SubscriptionSettings{})
+	m.subscribe("t2", "q", 10, api.SubscriptionSettings{})
+	work := map[api.ShardID]api.Work{m.layout("q").Shards[0].ID: {Stored: 100}}
+	for range 100 { // in any order of the map
+		measured := Measurement{Set: 2, Work: work, Forwarded: m.forwarded(work)}
+		require.Equal(t, m.Table.Topic(owner, "t2").ID, measured.Load(m.Table).Shards[0].Topic)
+	}
+}
+
+func TestQueueThatWasCreatedOnItsTopicsSetIsSplitAsUsual(t *testing.T) {
+	m := newModel(t, 3)
+	m.createOn("t", 1, 20, plain)
+	m.createFed("q", 1, 60)
+	m.run(60)
+	require.Equal(t, []string{"split q [1] [1 2]"}, m.done)
+}
+
 func TestGatheringWaitsForTheUpgrade(t *testing.T) {
 	m := newModelAt(t, 3, api.FeatureGathering-1)
 	m.createOn("t", 1, 10, plain)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"time"
@@ -17,6 +18,8 @@ const (
 	// A message of busyMessageSize after each busyPause is a little more than the controller needs to gather queues.
 	busyMessageSize = 160_000
 	busyPause       = 500 * time.Millisecond
+	// readerPause is the longest pause of a consumer. So a queue has messages when it moves.
+	readerPause = 3 * time.Second
 	// gatheringLimit is how long the controller may take to gather queues, from their creation or from the healing.
 	gatheringLimit = 2 * time.Minute
 )
@@ -55,7 +58,7 @@ func (a *app) busyTopic() {
 	if a.initialLevel < api.FeatureGathering || len(a.sets) < 2 || len(a.sites) > 1 {
 		return
 	}
-	topic := a.newTopic("busy", client.TopicSettings{MaxMsgSize: 1 << 20})
+	topic := a.newTopic("busy", client.TopicSettings{MaxMsgSize: 1 << 20, Trace: new(true)})
 	var readers []*orderedReader
 	var books []*book
 	for i := range 3 {
@@ -124,35 +127,65 @@ type orderedReader struct {
 	*book
 	queue string
 	stop  func()
-	first []string // the bodies of first deliveries; owned by the consumer until stop returns
+	first []client.Message // those with a receive count of 1; owned by the consumer until stop returns
 }
 
 func (a *app) newOrderedReader(topic, name string) *orderedReader {
-	queue := a.newQueueWithShards(name, client.Settings{MaxMsgSize: new(1 << 20)}, 1)
+	queue := a.newQueueWithShards(name, client.Settings{MaxMsgSize: new(1 << 20), Trace: new(true)}, 1)
 	r := &orderedReader{book: a.newBook(), queue: queue}
 	a.subscribe(topic, name, client.Subscription{Protocol: client.ToQueue, Endpoint: r.queue})
-	r.stop = a.consume(r.queue, func(ctx context.Context, q *client.Queue, messages []client.Message) error {
+	r.stop = a.inBackground(func(ctx context.Context) error {
+		q := a.queue(queue)
+		messages, err := q.ReceiveWith(ctx, client.ReceiveOptions{Max: 16, Wait: longPoll})
+		if err != nil {
+			return err
+		}
 		for _, m := range messages {
 			if m.DequeueCount == 1 {
-				r.first = append(r.first, strings.TrimSpace(m.Body))
+				r.first = append(r.first, client.Message{ID: m.ID, Body: strings.Clone(strings.TrimSpace(m.Body))})
 			}
 		}
-		return r.takeLarge(ctx, q, messages)
+		err = r.takeLarge(ctx, q, messages)
+		<-time.After(rand.N(readerPause))
+		return err
 	})
 	return r
 }
 
 // check waits for the acknowledged messages, and compares the order of their first deliveries with that of published.
 func (r *orderedReader) check(published []string) {
-	r.await(0)
+	r.await(10 * readerPause)
 	r.app.awaitEmpty(r.queue)
 	r.stop()
 	last := -1
-	for _, body := range r.first {
-		if at := slices.Index(published, body); at >= 0 {
-			r.app.expect(at > last, "a single consumer gets the order of publication", r.queue, body)
+	for _, m := range r.first {
+		switch at := slices.Index(published, m.Body); {
+		case at > last:
 			r.app.count("checked: order of a subscribed queue", 1)
 			last = at
+		case at >= 0:
+			r.app.expect(r.wasReleased(m.ID), "a single consumer gets the order of publication", r.queue, m.Body)
+			r.app.exempt("a message is overtaken after its delivery was undone")
+			r.app.log("    %s: %s was overtaken", r.queue, m.Body)
 		}
 	}
+}
+
+// wasReleased reports whether a delivery of the message was undone, because its response could not reach the consumer.
+// The next delivery is then a redelivery, although its count is 1.
+func (r *orderedReader) wasReleased(id string) (released bool) {
+	r.app.must("a trace is complete", func(ctx context.Context) error {
+		trace, err := r.app.sdk().Trace(ctx, id)
+		if err != nil {
+			return err
+		}
+		released = slices.ContainsFunc(trace.Events, func(e client.TraceEvent) bool {
+			return e.Event == "released" && e.Queue == r.queue
+		})
+		if !released && !trace.Complete {
+			return errors.New("a set has not answered")
+		}
+		return nil
+	})
+	return released
 }
