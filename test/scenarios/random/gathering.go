@@ -105,6 +105,7 @@ func (a *app) gatheredQueues(topic string, readers []*orderedReader) (moved int)
 		if q == nil || q.Shards[0].Set != table.Topic(api.FirstAccount, topic).Set {
 			return 0
 		}
+		a.expect(len(q.Shards) == 1 && q.Shards[0].ID.Ordinal() == 0, "a gathered queue keeps its only shard", q.Shards)
 		if q.Shards[0].Epoch > 1 {
 			moved++
 		}
