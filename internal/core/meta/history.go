@@ -1,6 +1,8 @@
 package meta
 
 import (
+	"iter"
+
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/meta/sortedmap"
 )
@@ -35,5 +37,19 @@ func (s *State) changeHistory(topic, old *api.Topic) {
 		sortedmap.Set(s.tasks, shard.ID, task{Kind: OpenShard, Set: shard.Set, Version: topic.Version})
 	case topic.Version != old.Version:
 		s.changeShard(shard, topic.Version)
+	}
+}
+
+// ShardsOfTopic lists the shards that the metadata wants for a topic, and what each must have.
+func (t *Table) ShardsOfTopic(topic *api.Topic) iter.Seq2[api.ShardID, *api.OpenShard] {
+	return func(yield func(api.ShardID, *api.OpenShard) bool) {
+		if topic.HasHistoryShard() && !yield(topic.ID.HistoryShard(), topic.HistorySpec()) {
+			return
+		}
+		for _, s := range t.Subscriptions(topic.ID) {
+			if !yield(s.ID.Shard(), s.ShardSpec(topic)) {
+				return
+			}
+		}
 	}
 }

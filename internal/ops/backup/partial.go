@@ -117,9 +117,8 @@ func emptyUnit(table *meta.Table, unit meta.Unit, skipped uint64) (o broker.Owne
 	if !unit.Topic {
 		return o, []broker.Member{{ID: shard.ID, OpenShard: *q.ShardSpec(), Floor: floor}}
 	}
-	topic := table.TopicByID(api.TopicID(q.ID))
-	for _, sub := range table.Subscriptions(topic.ID) {
-		members = append(members, broker.Member{ID: sub.ID.Shard(), OpenShard: *sub.ShardSpec(topic), Floor: floor})
+	for id, spec := range table.ShardsOfTopic(table.TopicByID(api.TopicID(q.ID))) {
+		members = append(members, broker.Member{ID: id, OpenShard: *spec, Floor: floor})
 	}
 	return o, members
 }

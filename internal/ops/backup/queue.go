@@ -170,10 +170,10 @@ func (r *setRestore) serve(shards map[api.ShardID]bool, lost store.RefSet) (_ *e
 	}
 	cfg.Read = func(done func(error)) { done(nil) }
 	cfg.Go = func(work, then func()) {
-		go func() {
+		l.background.Go(func() {
 			work()
 			l.run(then)
-		}()
+		})
 	}
 	cfg.Exec = l.run
 	cfg.TransfersPending = func(api.ShardID, api.ShardID) {}
@@ -225,6 +225,8 @@ func peekAll(ctx context.Context, s *engine.Service, shard api.ShardID, f func(*
 type loop struct {
 	mu      sync.Mutex      // held during each call
 	machine *engine.Machine // nil if the loop has stopped
+
+	background sync.WaitGroup // the machine's own reads, such as those of a replay
 }
 
 // run runs a call and returns true, unless the loop has stopped.
@@ -238,7 +240,11 @@ func (l *loop) run(call func()) bool {
 	return true
 }
 
-func (l *loop) stop() { l.run(func() { l.machine = nil }) }
+// stop returns when the store may be closed.
+func (l *loop) stop() {
+	l.run(func() { l.machine = nil })
+	l.background.Wait()
+}
 
 // Exec implements engine.Loop. It may be called from the loop itself, so it must not block.
 func (l *loop) Exec(call set.Timed) bool {

@@ -29,8 +29,8 @@ type Rehearsal struct {
 
 // Rehearsed is the result of Rehearse.
 type Rehearsed struct {
-	Secrets       int       `json:"secrets"` // the stored secrets that the cluster secret has decrypted
-	Messages      int       `json:"messages"`
+	Secrets       int       `json:"secrets"`  // the stored secrets that the cluster secret has decrypted
+	Messages      int       `json:"messages"` // also those in the rewind windows of topics
 	Queues        []Backlog `json:"queues"`
 	Subscriptions []Backlog `json:"subscriptions"`
 }
@@ -111,8 +111,8 @@ func (n *restoredNode) check(ctx context.Context, ring *secret.Ring) (*Rehearsed
 			"--secret-file must have the cluster secret from the time of the backup as one of its lines",
 			failed, decrypted+failed, strings.Join(secrets.MissingKeys(n.table), ", "))
 	}
-	queues, subscriptions := n.backlogs()
-	if err := n.readShards(ctx, slices.Concat(queues, subscriptions)); err != nil {
+	queues, subscriptions, histories := n.backlogs()
+	if err := n.readShards(ctx, slices.Concat(queues, subscriptions, histories)); err != nil {
 		return nil, err
 	}
 	result := &Rehearsed{Secrets: decrypted}
@@ -124,7 +124,11 @@ func (n *restoredNode) check(ctx context.Context, ring *secret.Ring) (*Rehearsed
 	if err != nil {
 		return nil, err
 	}
-	for _, b := range slices.Concat(result.Queues, result.Subscriptions) {
+	kept, err := n.sum(histories)
+	if err != nil {
+		return nil, err
+	}
+	for _, b := range slices.Concat(result.Queues, result.Subscriptions, kept) {
 		result.Messages += b.Messages
 	}
 	return result, nil
@@ -143,27 +147,35 @@ func (n *restoredNode) withSet(s *Set, f func(*setRestore) error) (err error) {
 	return nil
 }
 
-// placedQueue is a queue, or a subscription in the form of one.
+// placedQueue is a queue, or a subscription or a topic's history in the form of one.
 type placedQueue struct {
 	*api.Queue
 	relocation *api.Relocation // nil if there is none
 }
 
-func (n *restoredNode) backlogs() (queues, subscriptions []placedQueue) {
+func (n *restoredNode) backlogs() (queues, subscriptions, histories []placedQueue) {
 	for _, q := range n.table.AllQueues() {
 		queues = append(queues, placedQueue{q, n.table.Relocation(q.ID)})
 	}
 	for _, t := range n.table.AllTopics() {
 		for _, s := range n.table.Subscriptions(t.ID) {
-			on := func(id api.SetID) []api.Shard { return []api.Shard{{ID: s.ID.Shard(), Set: id}} }
-			q := placedQueue{Queue: &api.Queue{Owner: s.Owner, Name: t.Name + "/" + s.Name, Shards: on(t.Set)}}
-			if r := n.table.Relocation(api.QueueID(t.ID)); r != nil {
-				q.relocation = &api.Relocation{Method: api.Copying, From: on(r.From[0].Set), To: on(r.To[0].Set)}
-			}
-			subscriptions = append(subscriptions, q)
+			subscriptions = append(subscriptions, n.inTopic(t, s.ID.Shard(), t.Name+"/"+s.Name))
+		}
+		if t.HasHistoryShard() {
+			histories = append(histories, n.inTopic(t, t.ID.HistoryShard(), "the rewind window of topic "+t.Name))
 		}
 	}
-	return queues, subscriptions
+	return queues, subscriptions, histories
+}
+
+// inTopic describes a shard of a topic as a queue.
+func (n *restoredNode) inTopic(t *api.Topic, shard api.ShardID, name string) placedQueue {
+	on := func(id api.SetID) []api.Shard { return []api.Shard{{ID: shard, Set: id}} }
+	q := placedQueue{Queue: &api.Queue{Owner: t.Owner, Name: name, Shards: on(t.Set)}}
+	if r := n.table.Relocation(api.QueueID(t.ID)); r != nil {
+		q.relocation = &api.Relocation{Method: api.Copying, From: on(r.From[0].Set), To: on(r.To[0].Set)}
+	}
+	return q
 }
 
 // shardsOn returns the shards that a set may have, in the form that setRestore.serve takes.

@@ -33,6 +33,9 @@ type Queue struct {
 	Dead int64 `json:"dead"`
 }
 
+// IsHistory reports whether the shard has the rewind window of a topic. ID is then the topic's id.
+func (q *Queue) IsHistory() bool { return q.Topic != 0 && q.Shard == q.Topic.HistoryShard() }
+
 // DescribeOwnership describes how a relocation or two-site replication affects the shard on this set. It returns "" if the shard is
 // served normally or was deleted.
 func (q *Queue) DescribeOwnership() string {
@@ -84,12 +87,16 @@ func (s *Set) Queues(names *Names) ([]Queue, *Census, error) {
 		q.Role, q.Sealed = ownership.Role.String(), ownership.Sealed
 		if sub := state.Subscriber(id); sub != nil {
 			q.Topic = api.TopicID(sub.Topic.Queue())
-			if _, known := names.subscription(id); known == nil {
+			if _, known := names.subscription(id); known == nil && !q.IsHistory() {
 				q.Name = api.SubscriptionID(id.Queue()).String()
 			}
 		}
 		if st, ok := state.Status(id, state.Time()); ok {
 			q.Active, q.Inactive, q.Delayed, q.Rewind = st.Active, st.Inactive, st.Delayed, st.Rewindable
+		}
+		if q.IsHistory() {
+			q.Rewind = q.Active
+			q.Active = 0
 		}
 		list = append(list, q)
 		return true
@@ -135,7 +142,7 @@ func addStored(sums map[api.ShardID]int64, data []byte) {
 	var op command.Op
 	for ops := b.Ops(); ops.Next(&op); {
 		switch op.Call.(type) {
-		case *api.Send, *api.Transfer, *api.ChangeDelay, *command.Stage:
+		case *api.Send, *api.Transfer, *api.ReplayPage, *api.ChangeDelay, *command.Stage:
 			sums[op.Shard] += int64(b.BodyBytes(op.First, op.N))
 		}
 	}
@@ -198,15 +205,26 @@ func (n *Names) subscription(id api.ShardID) (*api.Topic, *api.Subscription) {
 	return n.table.TopicByID(sub.Topic), sub
 }
 
-// Of returns the name of the queue that a shard belongs to, or "topic/subscription" for the shard of a subscription. For the shard
-// id of a publish operation it returns the topic's name. If the metadata knows none of these, it returns the id, formatted as a
-// queue id.
+// topicOfHistory returns the topic whose history a shard is, or nil.
+func (n *Names) topicOfHistory(id api.ShardID) *api.Topic {
+	if n == nil || n.table == nil {
+		return nil
+	}
+	return n.table.TopicOfHistory(id)
+}
+
+// Of returns the name of the queue that a shard belongs to, "topic/subscription" for the shard of a subscription, or
+// "topic/(rewind)" for a history. For the shard id of a publish operation it returns the topic's name. If the metadata
+// knows none of these, it returns the id, formatted as a queue id.
 func (n *Names) Of(id api.ShardID) string {
 	if q := n.queue(id); q != nil {
 		return q.Name
 	}
 	if topic, sub := n.subscription(id); sub != nil {
 		return topic.Name + "/" + sub.Name
+	}
+	if topic := n.topicOfHistory(id); topic != nil {
+		return topic.Name + "/(rewind)"
 	}
 	if n != nil && n.table != nil {
 		if topic := n.table.TopicByID(api.TopicID(id.Queue())); topic != nil {
@@ -222,6 +240,9 @@ func (n *Names) owner(id api.ShardID) string {
 	}
 	if _, sub := n.subscription(id); sub != nil {
 		return sub.Owner
+	}
+	if topic := n.topicOfHistory(id); topic != nil {
+		return topic.Owner
 	}
 	return ""
 }

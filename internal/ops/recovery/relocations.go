@@ -260,8 +260,8 @@ func (h *placementCheck) members(shard api.Shard) (list []broker.Member) {
 	if topic == nil {
 		return []broker.Member{{ID: shard.ID, OpenShard: *h.queue.ShardSpec(), Floor: floor}}
 	}
-	for _, s := range h.table.Subscriptions(topic.ID) {
-		list = append(list, broker.Member{ID: s.ID.Shard(), OpenShard: *s.ShardSpec(topic), Floor: floor})
+	for id, spec := range h.table.ShardsOfTopic(topic) {
+		list = append(list, broker.Member{ID: id, OpenShard: *spec, Floor: floor})
 	}
 	return list
 }

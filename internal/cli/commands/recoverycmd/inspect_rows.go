@@ -267,8 +267,11 @@ func (in *inspector) archive(_ *inspect.Node, s *inspect.Set, sec *inspectSectio
 	return nil
 }
 
-// idText returns the id of a queue or subscription in the form that the API uses.
+// idText returns the id of a queue, subscription or topic in the form that the API uses.
 func idText(q *inspect.Queue) string {
+	if q.IsHistory() {
+		return q.Topic.String()
+	}
 	if q.Topic != 0 {
 		return api.SubscriptionID(q.ID).String()
 	}
@@ -278,7 +281,7 @@ func idText(q *inspect.Queue) string {
 const queuesHelp = `Shows the queues of every replica set as of the last log entry. Subscriptions are shown as TOPIC/SUBSCRIPTION. NEEDED is the
 size of the messages that the queue still stores. RECLAIMABLE is the space in segment files that its deleted and expired messages
 still use. Compacted archive files (see "archive") do not record the queue of such a message, so their reclaimable space is shown
-as one total below the table. The command reads all segment files.`
+as one total below the table. TOPIC/(rewind) is the rewind window of a topic. The command reads all segment files.`
 
 func (in *inspector) queues(n *inspect.Node, s *inspect.Set, sec *inspectSection) error {
 	names, err := n.Names()
