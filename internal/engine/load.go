@@ -188,7 +188,9 @@ func (ll *loadLister) continueLoads(l *loadListing) {
 		l.list = slices.Grow(l.list, len(l.list))
 	}
 	for i, id := range ids {
-		if l.call.Changed || l.call.Recent || ll.hasLoad(id) {
+		switch {
+		case l.call.Changed && ll.b.IsHistory(id): // this listing feeds the alarms, and a history is no backlog
+		case l.call.Changed, l.call.Recent, ll.hasLoad(id):
 			l.list = api.AppendLoad(l.list, id, &loads[i])
 		}
 		if l.call.Changed && len(times.misses) == 0 {
@@ -204,7 +206,7 @@ func (ll *loadLister) continueLoads(l *loadListing) {
 	l.c.finish(&Result{Reply: api.Reply{Loads: l.list}}, nil)
 }
 
-// hasLoad reports whether a shard belongs to a queue or subscription, and is served here.
+// hasLoad reports whether a shard belongs to a queue or subscription, or is a topic's history, and is served here.
 func (ll *loadLister) hasLoad(id api.ShardID) bool {
 	return !id.Internal() && ll.b.Serves(id) && !ll.b.IsDedupShard(id)
 }
@@ -251,6 +253,9 @@ func (m *Machine) ChangedCounters(visit func(api.ShardID, api.Load)) {
 // countersOf returns the load of a shard without Oldest, which may need reads from disk.
 func (ll *loadLister) countersOf(id api.ShardID) api.Load {
 	st, _ := ll.b.Status(id, ll.now)
+	if ll.b.IsHistory(id) { // the quota needs its size, and its traffic is that of the topic
+		return api.Load{Active: st.Active}
+	}
 	s := ll.views.shard(id)
 	load := api.Load{
 		Active: st.Active, Inactive: st.Inactive, Delayed: st.Delayed, Prepared: st.Prepared,

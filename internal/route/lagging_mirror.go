@@ -16,24 +16,30 @@ func (r *Router) activeAtOtherSite(ctx context.Context, set api.SetID, topic api
 	return err == nil && search.Elsewhere(reply), err
 }
 
-// missingSubscription returns the subscription whose shard the local set reports as missing, or nil.
-// Without a linked site, it always returns nil.
-func (r *Router) missingSubscription(req api.Request, reply *api.Reply) *api.Subscription {
+// topicOfMissing returns the topic of the subscription or history whose shard the local set reports as missing, or 0.
+// Without a linked site, it always returns 0.
+func (r *Router) topicOfMissing(req api.Request, reply *api.Reply) api.TopicID {
 	table := r.cfg.Meta.Table()
 	if reply.Err == nil || !reply.Err.Is(api.ErrQueueNotExist) || !table.Sites().Linked() {
-		return nil
+		return 0
 	}
-	return table.SubscriptionByShard(req.Shard)
+	if s := table.SubscriptionByShard(req.Shard); s != nil {
+		return s.Topic
+	}
+	if t := table.TopicOfHistory(req.Shard); t != nil {
+		return t.ID
+	}
+	return 0
 }
 
 // correctMissing returns the set's reply, or api.ErrOtherSite if a subscription's shard is missing here and its topic
 // is active at the other site.
 func (r *Router) correctMissing(ctx context.Context, set api.SetID, req api.Request, reply *api.Reply) (*api.Reply, error) {
-	s := r.missingSubscription(req, reply)
-	if s == nil {
+	topic := r.topicOfMissing(req, reply)
+	if topic == 0 {
 		return reply, nil
 	}
-	switch elsewhere, err := r.activeAtOtherSite(ctx, set, s.Topic); {
+	switch elsewhere, err := r.activeAtOtherSite(ctx, set, topic); {
 	case err != nil:
 		return nil, err
 	case elsewhere:

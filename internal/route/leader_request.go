@@ -222,7 +222,7 @@ func (q *leaderRequest) replied(reply *api.Reply) {
 	switch req, shares := q.search.Request(clock.Instant(q.r.cfg.Clock)), sharesElsewhere(reply); {
 	case search.Elsewhere(reply) && search.Crosses(req):
 		q.forwardToOtherSite(nil)
-	case q.r.missingSubscription(req, reply) != nil && search.Crosses(req):
+	case q.r.topicOfMissing(req, reply) != 0 && search.Crosses(req):
 		q.findMissingShard(req, reply)
 	case len(shares) > 0:
 		q.finishInBackground(func(ctx context.Context) (*api.Reply, error) { return q.r.spreadThere(ctx, req, shares, reply), nil })

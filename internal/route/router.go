@@ -29,6 +29,7 @@ type Table interface {
 	Subscriptions(topic api.TopicID) []*api.Subscription           // by creation time, then name
 	TopicByID(api.TopicID) *api.Topic                              // nil: not found
 	Deleted(api.ShardID) bool                                      // false also if the table does not know the id yet
+	TopicOfHistory(api.ShardID) *api.Topic                         // nil: the shard is no history
 	SubscriptionByShard(api.ShardID) *api.Subscription             // nil: not found
 
 	// These lists cost what they return; see meta.Table.

@@ -36,7 +36,7 @@ type messageCount struct {
 type backlogCount struct {
 	owner    string
 	messages int64
-	queued   int64 // equals messages for a queue, and is 0 for a subscription
+	queued   int64 // equals messages for a queue, and is 0 for a subscription or a history
 	unknown  int   // 1 if a set of the backlog has not answered
 }
 
@@ -57,9 +57,9 @@ func (r *Router) QueuedMessages(owner string) int64 {
 	return 0
 }
 
-// StoredMessages counts the messages in the queues and subscriptions of each owner, including prepared messages. An owner is in
-// incomplete if a set has not answered, so that it may have more. If it is called every few seconds with the same owners, its work is
-// proportional to the queues and subscriptions that have changed.
+// StoredMessages counts the messages in the queues, subscriptions and topic histories of each owner, including prepared
+// messages. An owner is in incomplete if a set has not answered, so that it may have more. If it is called every few
+// seconds with the same owners, its work is proportional to those that have changed.
 func (r *Router) StoredMessages(ctx context.Context, owners []string) (messages map[string]int64, incomplete map[string]bool) {
 	count, current := new(messageCount), false
 	r.count.mu.Lock()
@@ -112,6 +112,7 @@ func (r *Router) countMessages(ctx context.Context, table Table, owners []string
 	for _, owner := range owners {
 		backlogs = append(backlogs, table.Queues(owner)...)
 		backlogs = append(backlogs, subscriptionsAsQueues(table, table.Topics(owner))...)
+		backlogs = append(backlogs, historiesAsQueues(table.Topics(owner))...)
 		backlogs = append(backlogs, subscribedElsewhere(table, owner)...)
 	}
 	slices.SortFunc(backlogs, func(a, b *api.Queue) int { return cmp.Compare(a.ID, b.ID) })
@@ -171,10 +172,29 @@ func (r *Router) updateCount(ctx context.Context, table Table, count *messageCou
 	return true
 }
 
-// backlogByID returns a queue, a subscription described as a queue, or nil.
+// historiesAsQueues describes as queues the histories of those topics that have one.
+func historiesAsQueues(topics []*api.Topic) (queues []*api.Queue) {
+	for _, t := range topics {
+		if t.HasHistoryShard() {
+			queues = append(queues, historyAsQueue(t))
+		}
+	}
+	return queues
+}
+
+func historyAsQueue(t *api.Topic) *api.Queue {
+	q := &api.Queue{ID: api.QueueID(t.ID), Owner: t.Owner, Shards: []api.Shard{{ID: t.ID.HistoryShard(), Set: t.Set}}}
+	q.Attributes.Site = t.Site
+	return q
+}
+
+// backlogByID returns a queue, a subscription or a topic's history described as a queue, or nil.
 func backlogByID(table Table, id api.QueueID) *api.Queue {
 	if s := table.SubscriptionByShard(api.SubscriptionID(id).Shard()); s != nil {
 		return subscriptionAsQueue(table.TopicByID(s.Topic), s)
+	}
+	if t := table.TopicOfHistory(api.TopicID(id).HistoryShard()); t != nil {
+		return historyAsQueue(t)
 	}
 	return table.QueueByID(id)
 }

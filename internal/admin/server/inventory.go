@@ -128,6 +128,10 @@ func (v *inventory) shards(shards []api.Shard) []adminapi.Shard {
 			shown.Leader, shown.Load = s.leader, &adminapi.ShardLoad{Messages: l.Messages(), In: api.PerSecond(l.Recent.Arrived),
 				Out: api.PerSecond(l.Recent.Deleted)}
 			shown.Load.Prepared, shown.Load.Rewindable = v.counters[shard.ID].Prepared, v.counters[shard.ID].Rewindable
+			history := api.TopicID(shard.ID.Queue()).HistoryShard()
+			if kept := s.shards[history]; kept != nil && v.table.TopicOfHistory(history) != nil {
+				shown.Load.Rewindable = kept.Messages()
+			}
 		}
 		list = append(list, shown)
 	}

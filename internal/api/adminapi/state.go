@@ -269,7 +269,7 @@ type Set struct {
 	Refused     uint64 `json:"refused"`     // requests rejected because too many were queued
 }
 
-// DiskUser is a queue or a subscription that keeps messages in one set. It has either Queue, or Topic and Subscription.
+// DiskUser keeps messages in one set. It has Queue, or Topic and Subscription, or for a rewind window only Topic.
 type DiskUser struct {
 	Account      string `json:"account"`
 	Queue        string `json:"queue,omitempty"`

@@ -37,6 +37,8 @@ func (m *Measurement) Load(table *meta.Table) *api.SetLoad {
 	for id, w := range m.Work {
 		if sub := table.SubscriptionByShard(id); sub != nil {
 			id = sub.Topic.Shard()
+		} else if topic := table.TopicOfHistory(id); topic != nil {
+			id = topic.ID.Shard()
 		}
 		work[id], total = work[id].Plus(w), total.Plus(w)
 	}

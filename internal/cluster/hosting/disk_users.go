@@ -29,9 +29,12 @@ func (h *Replica) diskUsers(ctx context.Context, table *meta.Table, state *admin
 			DeliveriesWait: u.DeliveriesWait,
 		}
 		q, sub := table.QueueByID(u.Shard.Queue()), table.SubscriptionByShard(u.Shard)
-		switch {
+		switch ofHistory := table.TopicOfHistory(u.Shard); {
 		case q != nil:
 			named.Account, named.Queue = q.Owner, q.Name
+		case ofHistory != nil:
+			named.Account = ofHistory.Owner
+			named.Topic = ofHistory.Name
 		case sub != nil && table.TopicByID(sub.Topic) != nil:
 			topic := table.TopicByID(sub.Topic)
 			named.Account, named.Topic, named.Subscription = topic.Owner, topic.Name, sub.Name

@@ -19,6 +19,9 @@ func (b *Broker) Holding(id api.ShardID, now int64) Holding {
 		return Holding{}
 	}
 	status := s.Status(b.now(s, now))
+	if s.isHistory(id) {
+		return Holding{Rewindable: s.Backlog(), Bytes: int64(s.meter.StoredBytes(0))}
+	}
 	return Holding{
 		Messages: s.Backlog(), Delayed: status.Delayed, Rewindable: status.Rewindable, Prepared: s.PreparedCount(),
 		Failed: s.Failed(), Bytes: int64(s.meter.StoredBytes(uint64(status.Rewindable))),

@@ -161,6 +161,10 @@ func (b *Broker) measure(id api.ShardID, s *shard, out *Output, change func()) {
 		}
 	}
 	m.Change(before, s.Stock(), came, size, uint64(len(out.deliveries)-given))
+	if s.isHistory(id) { // its usage has the topic's id, under which countPublish counts the traffic
+		m.In = 0
+		m.InBytes = 0
+	}
 }
 
 // countRequest counts a request that has changed something.

@@ -187,6 +187,9 @@ func (e *Exporter) fetchLoads(table *meta.Table, selected selection) (all map[ap
 				return
 			}
 			for id, l := range loads {
+				if table.TopicOfHistory(id) != nil { // it is no backlog
+					continue
+				}
 				e.queueCounters.count(shardCounts{h.Set(), id, term, countsOf(l)})
 				if sum := all[id.Queue()]; sum != nil {
 					sum.Add(l)

@@ -60,6 +60,17 @@ func judgeDiskUsers(subject string, users []adminapi.DiskUser) (list []Finding) 
 	for _, u := range users {
 		f := Finding{Level: Warning, Subject: subject}
 		size := adminapi.Size(uint64(u.Bytes))
+		if u.Topic != "" && u.Subscription == "" {
+			f.What = fmt.Sprintf("the rewind window of topic %s (account %s) keeps about %s on a full disk; "+
+				"messages: %d", u.Topic, u.Account, size, u.Rewindable)
+			f.Means = "Deliveries do not free these messages. A message's space is freed " +
+				"when it has left the window, and no subscription has it."
+			f.Do = fmt.Sprintf("Shorten the window. To give all its messages up, "+
+				"also those that a replay has yet to read, run with a key of account %s: cmq topic set %s --rewind 0s",
+				u.Account, u.Topic)
+			list = append(list, f)
+			continue
+		}
 		if u.Subscription != "" {
 			f.What = fmt.Sprintf("subscription %s of topic %s (account %s) keeps about %s on a full disk; messages: %d",
 				u.Subscription, u.Topic, u.Account, size, u.Messages)

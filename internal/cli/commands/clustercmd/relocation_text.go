@@ -75,6 +75,16 @@ func messageCountText(shards ...adminapi.Shard) string {
 	return cmp.Or(strings.Join(parts, " and "), "0 messages")
 }
 
+// copiedText is messageCountText for the shard that a relocation copies. It omits the rewind window of a topic, whose
+// messages are not deleted ones.
+func copiedText(r *adminapi.Relocation) string {
+	shard := r.From[0]
+	if r.Topic && shard.Load != nil {
+		shard.Load = &adminapi.ShardLoad{Messages: shard.Load.Messages}
+	}
+	return messageCountText(shard)
+}
+
 // retireAfterJobsNote explains why an empty sealed shard may not be retired yet.
 const retireAfterJobsNote = "not earlier than one hour after the queue's last job (such as a redrive) began"
 
@@ -104,7 +114,12 @@ func relocationPreview(l *adminapi.Layout, c *adminapi.PlacementChange) []string
 	add := func(format string, args ...any) { lines = append(lines, "  "+fmt.Sprintf(format, args...)) }
 	switch {
 	case r.Topic:
-		add("the topic stays in use, and is copied with its subscriptions and the %s that they have to deliver", messageCountText(r.From[0]))
+		add("the topic stays in use, and is copied with its subscriptions and the %s that they have to deliver",
+			copiedText(r))
+		if sum, _ := totalLoad(r.From[0]); sum.Rewindable > 0 {
+			add("its rewind window is copied too, and needs disk space of its own on set %d; messages in it: %d",
+				r.To[0].Set, sum.Rewindable)
+		}
 		if l.Subscriptions > 1 {
 			add("a message is stored once for each subscription that has to deliver it: "+
 				"on set %d the backlog may need up to %d times the disk space", r.To[0].Set, l.Subscriptions)
@@ -249,9 +264,9 @@ func relocationProgress(r *adminapi.Relocation) string {
 	case r.Stage == api.Switched.String():
 		return fmt.Sprintf("the new replica set has taken over; deleting the old copy on %s", setNames(r.From))
 	case r.Copied > 0:
-		return fmt.Sprintf("copying %s, %s so far", messageCountText(r.From[0]), adminapi.Size(r.Copied))
+		return fmt.Sprintf("copying %s, %s so far", copiedText(r), adminapi.Size(r.Copied))
 	case r.Copies():
-		return "copying " + messageCountText(r.From[0])
+		return "copying " + copiedText(r)
 	}
 	return r.Method
 }
