@@ -233,7 +233,7 @@ func (br *bodyReader) setMessage(r *Result, i int, ref store.Ref, sent int64, ms
 		out.Substitute(r.shard.Queue())
 		out.Attributes = out.Attributes.InQueue(r.shard.Queue())
 	}
-	if r.published && !r.deadList {
+	if r.published && !r.deadList && !out.NextVisible.IsZero() {
 		// The message's age decides how long delivery is retried, so a correction of the wall clock must not make it years older.
 		out.NextVisible = out.Enqueued.Add(out.NextVisible.Sub(at(sent)))
 		if s := properties.Source; s != nil && s.Cause == api.CauseReplayed { // its time in the history does not count

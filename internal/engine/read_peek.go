@@ -245,6 +245,7 @@ func (br *bodyReader) readNextBatch(r *Result, w *scanCursor) (bytes int) {
 	}
 	some := &Result{shard: r.shard, displayClock: r.displayClock, positions: make([]command.LaneSeq, n), Reply: api.Reply{Messages: make([]api.Message, n)}}
 	some.requeued = make([]bool, n)
+	some.published = r.published
 	f, arrived := newReadPlan(n), make([]int64, n)
 	for i := 0; i < n; i++ {
 		some.positions[i] = w.position(i)

@@ -51,6 +51,10 @@ func (m *Machine) recallTraces(id api.ShardID, ask *api.ReadForReport) *Result {
 	}
 	m.cfg.Traces.Seal()
 	applied := m.tracer.lastTraced()
+	var history api.ShardID // the report omits the copies of replays
+	if sub := m.b.Subscriber(id); sub != nil {
+		history = historyOf(sub)
+	}
 	return &Result{readRecall: func(r *Result) {
 		if ask.After == nil {
 			r.Reply.Payload = api.Payload(m.cfg.Traces.Positions(id, ask.IDs))
@@ -62,7 +66,7 @@ func (m *Machine) recallTraces(id api.ShardID, ask *api.ReadForReport) *Result {
 				entries.From = max(entries.From, known.Index())
 			}
 		}
-		events, next := m.cfg.Traces.Scan(id, entries)
+		events, next := m.cfg.Traces.Scan(id, history, entries)
 		r.Reply.Payload, r.Reply.NextIndex = api.Payload(events), next
 	}}
 }
@@ -74,7 +78,9 @@ func (m *Machine) recallMessages(id api.ShardID, ask *api.ReadForReport) *Result
 	if ask.From != nil && m.b.Has(id) {
 		l.view = m.b.View(id, m.now, api.StateAll, new(toLaneSeq(*ask.From)), false)
 	}
-	return &Result{shard: id, peek: l, displayClock: m.displayClockOf(id), readRecall: func(r *Result) {
+	history := m.b.IsHistory(id) // its messages are restored as they were published
+	clock := m.displayClockOf(id)
+	return &Result{shard: id, peek: l, published: history, displayClock: clock, readRecall: func(r *Result) {
 		if l.view != nil {
 			w.runs, w.next = l.view.Messages(recallMessages)
 		}

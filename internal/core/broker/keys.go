@@ -63,7 +63,7 @@ func (b *Broker) arrive(s *shard, op *command.Op, how event.Kind, from api.Shard
 	for {
 		p, first := all, int(all.Slot-op.First)
 		var key api.GroupKey
-		if len(op.Keys) > 0 && all.N > 0 && !all.Shard.Internal() {
+		if len(op.Keys) > 0 && all.N > 0 && !all.Shard.Internal() && !s.isHistory(all.Shard) {
 			key, p.N = op.Keys[first].Group, 1
 			for p.N < all.N && op.Keys[first+p.N].Group == key {
 				p.N++

@@ -178,3 +178,29 @@ func appendOfLane(list []api.Span, due int64, s spans) []api.Span {
 	}
 	return list
 }
+
+// WithoutCopies removes the copies of replays from the result of s.Since(base). If a replay was cancelled, or several
+// have run since the base, Placed may still count some of them.
+func (s *Shard) WithoutCopies(d Difference, base *Shard) Difference {
+	keep := func(list []api.Span, of *Shard) []api.Span {
+		return slices.DeleteFunc(list, func(p api.Span) bool {
+			if !api.IsGroupLane(p.Lane) {
+				return false
+			}
+			g := of.findGroup(p.Lane)
+			return g != nil && g.key.Replayed()
+		})
+	}
+	d.New = keep(d.New, s)
+	for _, list := range []*[]api.Span{&d.Left, &d.Dying, &d.Delivered, &d.Overtaken} {
+		*list = keep(*list, base)
+	}
+	if s.replay != nil {
+		copied := s.replay.Accepted
+		if base.replay != nil && base.replay.Number == s.replay.Number {
+			copied -= min(base.replay.Accepted, copied)
+		}
+		d.Placed -= min(copied, d.Placed)
+	}
+	return d
+}

@@ -15,8 +15,9 @@ const (
 )
 
 // Scan returns the events in a span by which messages entered or left a shard. next is the entry after which to continue, or 0 at
-// the end. Entries that are missing from the index or unreadable are skipped.
-func (x *Index) Scan(shard api.ShardID, within Span) (events []event.Timed, next uint64) {
+// the end. Entries that are missing from the index or unreadable are skipped. So are the arrivals from history, if
+// that is not 0.
+func (x *Index) Scan(shard, history api.ShardID, within Span) (events []event.Timed, next uint64) {
 	blocks := 0
 	for _, p := range x.list() {
 		entries := Span{max(p.From, within.From), min(p.To, within.To)}
@@ -27,7 +28,8 @@ func (x *Index) Scan(shard api.ShardID, within Span) (events []event.Timed, next
 			last := uint64(0)
 			_ = decode(block, func(r *record) { // its checksum has been verified
 				last = r.index
-				if r.Shard == shard && addsOrRemoves(r.Kind) && entries.has(r.index) {
+				replayed := history != 0 && r.Other == history
+				if r.Shard == shard && addsOrRemoves(r.Kind) && entries.has(r.index) && !replayed {
 					events = append(events, event.Timed{Kind: r.Kind, Lane: r.Lane, Seq: r.Seq, N: r.N, ID: r.ID, Time: r.time})
 				}
 			})

@@ -18,7 +18,7 @@ func TestScanGivesEachEventOnceFromFilesAndMemory(t *testing.T) {
 		next := from + 1
 		for after, more := from, true; more; more = after != 0 {
 			var events []event.Timed
-			events, after = r.Scan(128, Span{after, r.applied})
+			events, after = r.Scan(128, 0, Span{after, r.applied})
 			for _, e := range events {
 				if e.Kind == event.Sent {
 					require.Equal(t, api.NewMsgID(1, next, 0), e.ID)

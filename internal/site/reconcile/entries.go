@@ -19,6 +19,8 @@ type shardReporter struct {
 	last         *queue.Shard
 	predatesLink bool   // the fork snapshot is empty, and traces cannot tell messages removed before the link from those to report
 	hidden       uint64 // see hiddenByRewind
+	// inSubscriptions is set only for the history of a topic. It has the ids of the messages that need no entry there.
+	inSubscriptions positions
 	queue.Difference
 	traceSummary
 }
@@ -26,9 +28,6 @@ type shardReporter struct {
 // shard reports the difference between a shard's state at the fork point and its last state at the old site.
 func (l *unitReporter) shard(ctx context.Context, id api.ShardID, fork, last *queue.Shard) error {
 	s := &shardReporter{unitReporter: l, id: id, place: l.Describe(id), fork: fork, last: last, Difference: last.Since(fork)}
-	if len(s.Overtaken) > 0 {
-		l.overtaken = append(l.overtaken, s)
-	}
 	s.Placed %= 1 << failoverEpochShift
 	if id == l.base.PlacementUnit { // the positions of a new subscription begin at the base of its failover epoch
 		s.hidden = s.hiddenByRewind(l.placed)
@@ -36,13 +35,22 @@ func (l *unitReporter) shard(ctx context.Context, id api.ShardID, fork, last *qu
 	}
 	s.Placed = max(s.Placed, count(s.New))
 	l.placed -= min(s.Placed, l.placed)
+	s.Difference = last.WithoutCopies(s.Difference, fork)
+	s.Placed = max(s.Placed, count(s.New))
+	if l.isHistory(id) { // it delivers nothing, and its messages expire at the new site too
+		s.Left = nil
+	}
+	if len(s.Overtaken) > 0 {
+		l.overtaken = append(l.overtaken, s)
+	}
 	entries := s.Placed + count(s.Left) + count(s.Dying) + count(s.Delivered) + uint64(len(s.Prepared)+len(s.Decided))
 	if end := l.number + entries + 1; entries == 0 || end <= l.ledger.next { // the extra number is for the count entry, see reportDone
 		l.number = end
 		return nil
 	}
 	for _, part := range []func(context.Context) error{
-		s.readTraces, s.findRequeuedAtFork, s.reportOnlyAtOldSite, s.reportPrepared, s.reportChangedSinceFork, s.reportDecided, s.reportDone,
+		s.readTraces, s.findRequeuedAtFork, s.findInSubscriptions,
+		s.reportOnlyAtOldSite, s.reportPrepared, s.reportChangedSinceFork, s.reportDecided, s.reportDone,
 	} {
 		if err := part(ctx); err != nil {
 			return err
@@ -89,7 +97,7 @@ func (s *shardReporter) reportOnlyAtOldSite(ctx context.Context) error {
 			return false
 		}
 		l.Kind = api.OnlyAtOldSite
-		return !s.followToOldSite(l)
+		return !s.followToOldSite(l) && !s.inSubscriptions.has(0, uint64(l.ID))
 	})
 }
 

@@ -93,6 +93,9 @@ func (w *writer) add(ctx context.Context, number uint64, msg *api.Message) error
 	}
 	b.IDs, b.Bodies, b.Attributes = append(b.IDs, msg.ID), append(b.Bodies, msg.Body), append(b.Attributes, msg.Attributes)
 	w.bytes += len(msg.Body) + msg.Attributes.Len()
+	if msg.Publication != nil { // either all messages of a writer have one, or none
+		b.Publications = append(b.Publications, *msg.Publication)
+	}
 	if msg.Source != nil {
 		b.Sources, w.bytes = append(b.Sources, *msg.Source), w.bytes+len(msg.Source.Why)
 	}

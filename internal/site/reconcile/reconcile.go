@@ -50,6 +50,10 @@ type Resource struct {
 	// ByGroup is the queue of the Destinations, if it is sharded by key. Each message must then be restored to the shard of its group.
 	ByGroup *api.Queue
 
+	// History is set for a topic's history, which is its own destination. A message keeps its publish time, tags and
+	// routing key there.
+	History bool
+
 	FIFO  bool            // the Destinations keep the order of each group
 	Dedup api.DedupPolicy // of the queue, or of the subscription's topic
 	// DedupShard has the deduplication ids of the subscription's topic. If it is 0, the Destinations have the ids.

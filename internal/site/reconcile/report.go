@@ -72,8 +72,9 @@ func writeReport(ctx context.Context, sites Sites, demoted *api.MirrorStatus) er
 		Sites: sites, base: base, placed: demoted.Position.Messages - min(base.ForkPoint.Messages, demoted.Position.Messages), number: firstEntryNumber(demoted),
 		confirmed: last.Degraded() || last.InSyncSince() > base.ForkPoint.Number,
 		ledger:    writer{at: sites.There, to: api.ReportLedger.Shard(0), from: demoted.PlacementUnit},
+		forkState: fork, lastState: last,
 	}
-	return l.unit(ctx, fork, last)
+	return l.unit(ctx)
 }
 
 // forkBase identifies the site whose fork snapshot is the last state on which both sites agree.
@@ -136,6 +137,8 @@ type unitReporter struct {
 	placed    uint64           // messages stored since the fork point, in shards that are not reported yet
 	number    uint64           // number of the first entry of the next section
 	overtaken []*shardReporter // the shards that have overtaken dead letters
+
+	forkState, lastState *broker.UnitSnapshot
 }
 
 // mayBeConfirmed returns api.ReportEntry.Confirmed. Even a unit that stays in sync acknowledges receives, deletes and purges
@@ -146,32 +149,12 @@ func (l *unitReporter) mayBeConfirmed(kind api.DiscrepancyKind) bool {
 }
 
 // unit reports one shard after the other. Subscriptions may have been created or deleted since the fork point.
-func (l *unitReporter) unit(ctx context.Context, fork, last *broker.UnitSnapshot) error {
+func (l *unitReporter) unit(ctx context.Context) error {
 	if err := l.ledger.begin(ctx, l.number); err != nil {
 		return err
 	}
-	none := new(queue.New(0, api.ShardAttributes{}))
-	before := make(map[api.ShardID]*queue.Shard)
-	for id, s := range fork.Shards {
-		before[id] = s
-	}
-	for id, s := range last.Shards {
-		was := before[id]
-		delete(before, id)
-		if was == nil {
-			was = none
-		}
-		if err := l.shard(ctx, id, was, s); err != nil {
-			return err
-		}
-	}
-	for id, was := range fork.Shards {
-		if before[id] == nil {
-			continue
-		}
-		if err := l.shard(ctx, id, was, none); err != nil {
-			return err
-		}
+	if err := l.eachShard(ctx, l.shard); err != nil {
+		return err
 	}
 	if l.placed > 0 { // these were published to subscriptions that have been deleted
 		remainder := &Entry{ReportEntry: api.ReportEntry{Kind: api.DoneAtOldSite, Count: l.placed}, Shard: l.base.PlacementUnit}
@@ -190,4 +173,35 @@ func (l *unitReporter) unit(ctx context.Context, fork, last *broker.UnitSnapshot
 		}
 	}
 	return l.ledger.flush(ctx)
+}
+
+// eachShard visits the shards of either state, in an order that is the same for all attempts. A state that lacks a
+// shard has an empty one.
+func (l *unitReporter) eachShard(
+	ctx context.Context, visit func(ctx context.Context, id api.ShardID, fork, last *queue.Shard) error,
+) error {
+	none := new(queue.New(0, api.ShardAttributes{}))
+	before := make(map[api.ShardID]*queue.Shard)
+	for id, s := range l.forkState.Shards {
+		before[id] = s
+	}
+	for id, s := range l.lastState.Shards {
+		was := before[id]
+		delete(before, id)
+		if was == nil {
+			was = none
+		}
+		if err := visit(ctx, id, was, s); err != nil {
+			return err
+		}
+	}
+	for id, was := range l.forkState.Shards {
+		if before[id] == nil {
+			continue
+		}
+		if err := visit(ctx, id, was, none); err != nil {
+			return err
+		}
+	}
+	return nil
 }

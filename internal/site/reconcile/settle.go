@@ -299,7 +299,7 @@ func (s Settler) restore(ctx context.Context, number uint64, run []*Entry) error
 	}
 	set, _ := s.Site.SetRange()
 	place := s.Describe(run[0].Shard)
-	messages, err := messagesToRestore(ctx, run, place.Convert)
+	messages, err := messagesToRestore(ctx, run, &place)
 	if err != nil {
 		return err
 	}
@@ -322,18 +322,22 @@ func (s Settler) restore(ctx context.Context, number uint64, run []*Entry) error
 	return err
 }
 
-// messagesToRestore returns the message of each entry, or nil if this site has already received it. convert may be nil.
-func messagesToRestore(ctx context.Context, run []*Entry, convert Converter) ([]*api.Message, error) {
+// messagesToRestore returns the message of each entry, or nil if this site has already received it.
+func messagesToRestore(ctx context.Context, run []*Entry, place *Resource) ([]*api.Message, error) {
 	messages := make([]*api.Message, len(run))
 	for i, l := range run {
 		if l.NewSite != api.NewSiteNeverReceived {
 			continue
 		}
 		messages[i] = &api.Message{ID: l.ID, Body: l.body, Attributes: l.attributes, Source: l.Source, Enqueued: l.Sent}
-		if convert == nil {
+		if place.History {
+			messages[i].Source = api.ReplayedSource(l.Sent.UnixMilli())
+			messages[i].Publication = cmp.Or(l.Publication, new(api.Publication))
+		}
+		if place.Convert == nil {
 			continue
 		}
-		if err := convert(ctx, l.Shard, messages[i]); err != nil {
+		if err := place.Convert(ctx, l.Shard, messages[i]); err != nil {
 			return nil, err
 		}
 	}

@@ -53,6 +53,11 @@ func (s sites) Describe(shard api.ShardID) reconcile.Resource {
 			FIFO: q.Attributes.Groups.FIFO, Dedup: q.Attributes.Dedup, RemembersRestored: table.SharedLevel() >= api.FeatureRestoredDedupIDs,
 		}
 	}
+	if t := table.TopicOfHistory(shard); t != nil {
+		p := s.inTopic(t, shard)
+		p.History = true
+		return p
+	}
 	if t := table.TopicByID(api.TopicID(shard.Queue())); t != nil {
 		return reconcile.Resource{Account: t.Owner, Topic: t.Name, Mode: t.Site.Mode}
 	}
@@ -60,13 +65,21 @@ func (s sites) Describe(shard api.ShardID) reconcile.Resource {
 	if sub == nil {
 		return reconcile.Resource{}
 	}
-	t := table.TopicByID(sub.Topic)
-	p := reconcile.Resource{Account: t.Owner, Topic: t.Name, Subscription: sub.Name, Destinations: []api.ShardID{shard}, FirstBlock: s.node.FirstBlock}
+	p := s.inTopic(table.TopicByID(sub.Topic), shard)
+	p.Subscription = sub.Name
 	p.SNSDestination = sub.Destination()
 	if sub.Protocol == api.ProtocolQueue {
 		q := table.QueueOf(sub)
 		p.Destinations, p.ByGroup, p.Convert = shardsOf(q), ifShardedByKey(q), s.convert
 		p.FIFO = q != nil && q.Attributes.Groups.FIFO
+	}
+	return p
+}
+
+// inTopic describes what the shards of a topic have in common.
+func (s sites) inTopic(t *api.Topic, shard api.ShardID) reconcile.Resource {
+	p := reconcile.Resource{
+		Account: t.Owner, Topic: t.Name, Destinations: []api.ShardID{shard}, FirstBlock: s.node.FirstBlock,
 	}
 	if t.Groups.FIFO {
 		p.Dedup, p.DedupShard = api.DedupPolicy{Window: api.TopicDedupWindow, PerGroup: t.Groups.DedupPerGroup}, t.ID.DedupShard()
