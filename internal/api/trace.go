@@ -99,7 +99,12 @@ const (
 
 	StepFiltered  StepKind = "filtered"  // the subscription's filters did not accept it
 	StepUnmatched StepKind = "unmatched" // By: it was published to the topic At, and no subscription got it
+
+	StepReplayed StepKind = "replayed" // Nodes: a replay has copied it from its topic's history to the subscription At
 )
+
+// CauseRewindWindow is the Cause of a StepUnmatched whose message the topic has kept in its history.
+const CauseRewindWindow Cause = "rewindWindow"
 
 // TraceCopy is the state of a message in one queue or subscription.
 type TraceCopy struct {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/event"
 	"github.com/opencmq/cmq/internal/observe/trace"
 )
 
@@ -35,7 +36,7 @@ func (r *Router) Trace(ctx context.Context, owner string, id api.MsgID, copyUUID
 	}
 	sets := setsOf(table, owner)
 	parts, unanswered := r.readTraces(ctx, sets, id)
-	all := buildTrace(parts)
+	all := buildTrace(table, parts)
 	if unanswered == nil && mayEndInDeleted(table, all) {
 		more, _ := r.readTraces(ctx, otherSets(table, sets), id) // without them, the trace is as complete as before
 		for _, part := range more {
@@ -43,13 +44,13 @@ func (r *Router) Trace(ctx context.Context, owner string, id api.MsgID, copyUUID
 				parts = append(parts, part)
 			}
 		}
-		all = buildTrace(parts)
+		all = buildTrace(table, parts)
 	}
 	asking.Wait()
 	table = r.cfg.Meta.Table() // it may have learned of more queues meanwhile
 	if linked {
 		parts = there.mergeWith(table, parts)
-		all = buildTrace(parts)
+		all = buildTrace(table, parts)
 	}
 	if len(copyUUID) > 0 {
 		all = new(trace.BuildCopy(originOfCopy(id, copyUUID[0]), parts...))
@@ -58,6 +59,12 @@ func (r *Router) Trace(ctx context.Context, owner string, id api.MsgID, copyUUID
 	all.Unrecorded = all.Unrecorded || hasUnknownPlace(table, all)
 	all.OtherSiteMissing = linked && !there.Answered
 	all.Incomplete = all.Incomplete || all.Unrecorded || all.OtherSiteMissing || unanswered != nil || hasGap(all)
+	for i := range all.Steps {
+		if s := &all.Steps[i]; s.Kind == api.StepPublished && s.Other.Shard != 0 { // see markReplays
+			s.Kind = api.StepReplayed
+			s.Other = api.TraceLocation{}
+		}
+	}
 	all.Steps = expandFiltered(table, all.Steps)
 	deleted := keepDiscardsOfDeleted(all, owner)
 	all.Filter(func(p *api.TraceLocation) bool {
@@ -81,7 +88,26 @@ func (r *Router) Trace(ctx context.Context, owner string, id api.MsgID, copyUUID
 	return all, nil
 }
 
-func buildTrace(parts []trace.Findings) *api.Trace {
+// markReplays changes the arrivals from a topic's history to publishes, because the same things happen to the copy of a
+// replay as to a published message, and because a history records no departures. Such a publish keeps its Other.
+func markReplays(table Table, parts []trace.Findings) {
+	for _, part := range parts {
+		for i := range part.Events {
+			e := &part.Events[i]
+			if e.Kind != event.Arrived || table.TopicOfHistory(e.Other) == nil {
+				continue
+			}
+			e.Kind = event.Published
+			if s := table.SubscriptionByShard(e.Shard); s != nil && s.Protocol == api.ProtocolQueue {
+				e.Kind = event.Forwarded
+			}
+		}
+	}
+}
+
+// buildTrace also applies markReplays to parts.
+func buildTrace(table Table, parts []trace.Findings) *api.Trace {
+	markReplays(table, parts)
 	t := new(trace.Build(parts...))
 	t.Steps = inOrder(t.Steps)
 	return t

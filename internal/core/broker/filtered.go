@@ -78,6 +78,8 @@ func (b *Broker) recordRejections(topic api.ShardID, out *Output) {
 		e.ID = api.NewMsgID(b.set, b.index, r.first)
 		if r.lo < r.hi {
 			e.Kind, e.Lane, e.Other = event.Filtered, int64(all[r.lo].id), all[r.hi-1].id
+		} else if len(b.kept) > 0 {
+			e.Other = historyShardOf(topic)
 		}
 		b.eventsOf(topic, b.caller, out).Add(e)
 	}

@@ -52,7 +52,7 @@ const (
 	// The Shard of these two is a topic, and Seq is the message's slot. A Filtered names a range of subscriptions, so
 	// that the size of a trace grows with the subscriptions that get a message, and not with those that do not.
 	Filtered  // ID: the subscriptions with the shards from Lane up to and including Other did not accept it
-	Unmatched // ID: no subscription got it
+	Unmatched // ID: no subscription got it; Other is the history that has kept it, if any
 
 	KindEnd // one more than the last kind
 )

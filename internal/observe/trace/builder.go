@@ -154,6 +154,11 @@ func (s *builder) apply(p *placement, f *MessageEvent, now int64) {
 	case event.Filtered:
 		step.Rejecting = [2]api.ShardID{api.ShardID(f.Lane), f.Other}
 		step.By, step.Other = api.CallerInfo{}, api.TraceLocation{}
+	case event.Unmatched:
+		if f.Other != 0 {
+			step.Cause = api.CauseRewindWindow
+			step.Other = api.TraceLocation{}
+		}
 	case event.Cleared:
 		step.Count = 0
 	case event.Exhausted, event.Outdated:

@@ -204,6 +204,11 @@ func eventDetails(e *client.TraceEvent) string {
 	switch e.Event {
 	case "unmatched":
 		reason = "published, but no filter of a confirmed subscription matched"
+		if e.Reason == string(api.CauseRewindWindow) {
+			reason += "; kept for the topic's rewind window"
+		}
+	case "replayed":
+		reason = "copied from the topic's rewind window"
 	case "filtered":
 		reason = "its filter did not match; see it with: cmq subscription show " + e.Topic + " " + e.Subscription
 	}
