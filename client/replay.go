@@ -6,8 +6,9 @@ import (
 	"time"
 )
 
-// TopicHistory stands for the messages in a topic's rewind window. Topic.Peek, Topic.SetMessageState with ChangeDelete, and
-// Topic.DeleteWaiting take it in place of the name of a subscription. They then also need the permission RewindTopic.
+// TopicHistory stands for the messages in a topic's rewind window. Topic.Peek, Topic.SetMessageState with ChangeDelete,
+// and Topic.DeleteWaiting take it in place of the name of a subscription. They then also need the permission
+// RewindTopic.
 const TopicHistory = ".history"
 
 // Values for Replay.State.
@@ -22,20 +23,21 @@ type Replay struct {
 	State    string    `param:"replayState"` // such as ReplayRunning; empty if the subscription has had no replay
 	From     time.Time `param:"replayFromTime"`
 	Began    time.Time `param:"replayBeginTime"`
-	Position time.Time `param:"replayPositionTime"` // the publish time up to which the history has been read; zero at first
-	WaitsFor string    `param:"replayWaitsFor"`     // "confirmation", "disk space", or empty; later releases may add others
+	Position time.Time `param:"replayPositionTime"` // the publish time up to which it has read; zero at first
+	WaitsFor string    `param:"replayWaitsFor"`     // "confirmation", "disk space", another reason, or empty
 
-	Total     int64 `param:"replayMsgNum"`          // messages that it goes through, whether or not the filters accept them
-	Remaining int64 `param:"replayRemainingMsgNum"` // not read or not delivered yet; a cancelled replay has skipped them
+	Total     int64 `param:"replayMsgNum"`          // messages that it goes through, before the filters
+	Remaining int64 `param:"replayRemainingMsgNum"` // not read or not delivered yet; a cancel skips them
 	Accepted  int64 `param:"replayAcceptedMsgNum"`  // by the subscription's filters, so far
 	Missed    int64 `param:"replayMissedMsgNum"`    // they had expired or were unreadable when the replay reached them
 }
 
-// RewindSubscription delivers the messages that were published at or after start again, to this subscription alone. start
-// must be within TopicSettings.Rewind, and is as exact as in Queue.Rewind. The subscription's other messages wait behind
-// the replay, and still expire with the topic's retention. The call fails while an earlier replay is running.
+// RewindSubscription delivers the messages that were published at or after start again, to this subscription alone.
+// start must be within TopicSettings.Rewind, and is as exact as in Queue.Rewind. The subscription's other messages wait
+// behind the replay, and still expire with the topic's retention. The call fails while an earlier replay is running.
 //
-// It is an extension of cmq from release 0.8.0 on, and needs HTTP and the permission RewindTopic. See also Subscription.From.
+// It is an extension of cmq from release 0.8.0 on, and needs HTTP and the permission RewindTopic. See also
+// Subscription.From.
 func (t *Topic) RewindSubscription(ctx context.Context, name string, start time.Time) (*Replay, error) {
 	return t.changeReplay(ctx, name, rewindTimeParams(start)...)
 }

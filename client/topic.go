@@ -52,8 +52,8 @@ type TopicSettings struct {
 	AWSAttributes *Entries `param:"awsAttributes,confirmed"`
 	AWSRules      *bool    `param:"awsRules"`
 
-	// Rewind is how long the topic keeps every published message for Topic.RewindSubscription, up to 15 days. A shorter time
-	// deletes the older messages, and 0 all of them. With it, a publish succeeds even if no subscription matches.
+	// Rewind is how long the topic keeps every published message for Topic.RewindSubscription, up to 15 days. A shorter
+	// time deletes the older messages, and 0 all of them. With it, a publish succeeds even if no subscription matches.
 	Rewind *time.Duration `param:"rewindSeconds,confirmed"`
 }
 
@@ -78,8 +78,8 @@ type TopicAttributes struct {
 	Rewind       time.Duration `param:"rewindSeconds"`
 	RewindMsgNum int64         `param:"rewindMsgNum"`        // messages in the rewind window
 	OldestRewind time.Time     `param:"oldestRewindMsgTime"` // the publish time of the first of them
-	// RewindComplete is the time before which messages may be missing, because the window was shorter then, or off. It is zero
-	// if the topic has had its window from the start.
+	// RewindComplete is the time before which messages may be missing, because the window was shorter then, or off. It
+	// is zero if the topic has had its window from the start.
 	RewindComplete time.Time `param:"rewindCompleteTime"`
 }
 

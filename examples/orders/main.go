@@ -1,7 +1,7 @@
-// Program orders fans a shop's orders out to several systems. The shop publishes each order once to a topic. Four branches
-// subscribe, each with its own queue: loyalty points, coupons, analysis and gifts. The gift branch is dead: its system is switched
-// off and its queue is deleted. The analysis service is late: it subscribes after half of the orders, and gets those from the topic's
-// rewind window.
+// Program orders fans a shop's orders out to several systems. The shop publishes each order once to a topic. Four
+// branches subscribe, each with its own queue: loyalty points, coupons, analysis and gifts. The gift branch is dead:
+// its system is switched off and its queue is deleted. The analysis service is late: it subscribes after half of the
+// orders, and gets those from the topic's rewind window.
 //
 // A coupon is issued long after its order, so its queue has a delay, which the subscription asks for. The delay is seconds here,
 // and would be months in a real shop. The dead branch does not delay the others, and its messages wait in its subscription. In the
@@ -130,8 +130,8 @@ func read(m *client.Message) (o order, err error) {
 	return o, err
 }
 
-// subscribe creates a queue in which a branch gets each order after the delay. Unless from is zero, the branch first gets the
-// orders that were published since then.
+// subscribe creates a queue in which a branch gets each order after the delay. Unless from is zero, the branch first
+// gets the orders that were published since then.
 func subscribe(
 	ctx context.Context, d *demo.Demo, topic *client.Topic, name string, delay time.Duration, from time.Time,
 ) (*client.Queue, error) {

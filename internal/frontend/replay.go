@@ -9,11 +9,12 @@ import (
 
 // A topic's history is the data of the topic's owner. A permission on subscriptions alone gives no access to it.
 
-// HistoryName stands for a topic's history in place of the name of a subscription, in PeekSubscription, ChangeMessage and
-// DeleteWaiting. No subscription can have this name, so earlier releases refuse it.
+// HistoryName stands for a topic's history in place of the name of a subscription, in PeekSubscription, ChangeMessage
+// and DeleteWaiting. No subscription can have this name, so earlier releases refuse it.
 const HistoryName = ".history"
 
-var errOnlyDeletion = api.ErrUnsupported("a message in a topic's history can only be deleted; to deliver it again, rewind a subscription")
+var errOnlyDeletion = api.ErrUnsupported("a message in a topic's history can only be deleted; " +
+	"to deliver it again, rewind a subscription")
 
 // checkHistoryAccess checks that the caller has the permission RewindTopic on the target's topic. No share gives that
 // permission. Every way to the history passes here. The result is the target for audit records.
@@ -26,7 +27,8 @@ func (g *Guard) checkHistoryAccess(t *Target) (Target, error) {
 	return allowed, nil
 }
 
-// RewindSubscription starts a replay; see Topics. The target may be of any action, because this method checks all permissions.
+// RewindSubscription starts a replay; see Topics. The target may be of any action, because this method checks all
+// permissions.
 func (b *Backend) RewindSubscription(ctx context.Context, t Target, from time.Time) (*api.ReplayStatus, error) {
 	return b.changeReplay(t, RewindSubscription.String(), func() (*api.ReplayStatus, error) {
 		return b.unguardedFor(&t).RewindSubscription(ctx, t.caller.traceCaller(), t.owner, t.name, t.subscription, from)
@@ -40,9 +42,11 @@ func (b *Backend) CancelReplay(ctx context.Context, t Target) (*api.ReplayStatus
 	})
 }
 
-// changeReplay checks the permissions for change, calls it, and records it in the audit log under this name. The topic's
-// account may rewind the subscriptions of other accounts, because no share lets these do it.
-func (b *Backend) changeReplay(t Target, name string, change func() (*api.ReplayStatus, error)) (*api.ReplayStatus, error) {
+// changeReplay checks the permissions for change, calls it, and records it in the audit log under this name. The
+// topic's account may rewind the subscriptions of other accounts, because no share lets these do it.
+func (b *Backend) changeReplay(
+	t Target, name string, change func() (*api.ReplayStatus, error),
+) (*api.ReplayStatus, error) {
 	audited, err := b.checkHistoryAccess(&t)
 	if err != nil {
 		return nil, err
@@ -56,7 +60,9 @@ func (b *Backend) changeReplay(t Target, name string, change func() (*api.Replay
 }
 
 // subscribeFrom creates a subscription whose settings have ReplayFrom.
-func (b *Backend) subscribeFrom(ctx context.Context, t *Target, settings api.SubscriptionSettings) (api.SubscriptionID, error) {
+func (b *Backend) subscribeFrom(
+	ctx context.Context, t *Target, settings api.SubscriptionSettings,
+) (api.SubscriptionID, error) {
 	audited, err := b.checkHistoryAccess(t)
 	if err != nil {
 		return 0, err
@@ -71,8 +77,8 @@ func (b *Backend) HistoryStatus(ctx context.Context, t Target, topic *api.Topic)
 	return b.unguardedFor(&t).HistoryStatus(ctx, topic)
 }
 
-// messageShard returns the shard with the messages of the target, which is a subscription or HistoryName. onlyReady says
-// that its waiting messages are those in the state ready.
+// messageShard returns the shard with the messages of the target, which is a subscription or HistoryName. onlyReady
+// says that its waiting messages are those in the state ready.
 func (b *Backend) messageShard(ctx context.Context, t *Target) (shard api.ShardID, onlyReady bool, err error) {
 	if t.isForeign() {
 		return 0, false, errSharedMessages

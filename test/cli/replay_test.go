@@ -60,7 +60,8 @@ func TestMerchantReplaysADayThroughAnAgent(t *testing.T) {
 	require.Contains(t, out, "messages to replay: 2,")
 	require.Contains(t, out, "new messages wait behind the replay, and expire with the topic's retention of 96h")
 	require.NotContains(t, out, "complete only from")
-	require.Contains(t, n.said(exit.Failure, "", "subscription rewind events shop --to 1d"), "cmq subscription rewind events shop --cancel")
+	require.Contains(t, n.said(exit.Failure, "", "subscription rewind events shop --to 1d"),
+		"cmq subscription rewind events shop --cancel")
 	require.Regexp(t, `replay +running; from .*\nreplay messages +2 of 2 remain`, n.says("subscription show events shop"))
 	n.says("topic publish events new")
 
@@ -84,7 +85,8 @@ func TestNewQueueStartsFromYesterday(t *testing.T) {
 	t.Parallel()
 	n, _ := withHistory(t)
 	n.says("queue create analysis")
-	require.Contains(t, n.said(exit.Failure, "", "subscription create events late --queue analysis --from 8d"), "rewind window, between ")
+	require.Contains(t, n.said(exit.Failure, "", "subscription create events late --queue analysis --from 8d"),
+		"rewind window, between ")
 	require.Contains(t, n.says("subscription create events late --queue analysis --from 1d"), "messages to replay: 2,")
 	for _, want := range []string{"one\n", "two\n"} {
 		require.Equal(t, want, n.says("receive analysis --wait 20s --delete --body"))
@@ -100,7 +102,8 @@ func TestRewindOfASubscriptionIsCancelledOrRefused(t *testing.T) {
 		n.said(exit.Usage, "", "subscription rewind events shop "+flags)
 	}
 	n.said(exit.Usage, "", "subscription create events late --queue q --from=")
-	require.Contains(t, n.said(exit.Failure, "", "subscription rewind events shop --to 1h"), "cmq topic set events --rewind 24h")
+	require.Contains(t, n.said(exit.Failure, "", "subscription rewind events shop --to 1h"),
+		"cmq topic set events --rewind 24h")
 	require.Contains(t, n.said(exit.Failure, "", "subscription rewind events shop --cancel"), "not replaying")
 
 	n.Advance(time.Hour)
@@ -117,19 +120,24 @@ func TestCommandsNameWhatTheyDeleteFromARewindWindow(t *testing.T) {
 	t.Parallel()
 	n, ids := withHistory(t)
 	require.Regexp(t, `rewindable +3; the oldest is from`, n.says("topic show events"))
-	require.Contains(t, n.said(exit.Usage, "", "topic delete events"), "The 3 message(s) in its rewind window will be deleted.")
-	require.Contains(t, n.said(exit.OK, "topics: {}", "apply -f - --prune --dry-run"), "delete topic events (3 messages: 3 kept for a rewind)")
-	require.Contains(t, n.says("topic set events --rewind 1d"), "has 3 message(s) in its rewind window; a window of 24h deletes 1 at once")
+	require.Contains(t, n.said(exit.Usage, "", "topic delete events"),
+		"The 3 message(s) in its rewind window will be deleted.")
+	require.Contains(t, n.said(exit.OK, "topics: {}", "apply -f - --prune --dry-run"),
+		"delete topic events (3 messages: 3 kept for a rewind)")
+	require.Contains(t, n.says("topic set events --rewind 1d"),
+		"has 3 message(s) in its rewind window; a window of 24h deletes 1 at once")
 	require.Equal(t, "one\ntwo\n", n.says("subscription peek events .history --body"))
 
 	n.says("subscription create events shop --agent plant --http http://127.0.0.1/")
 	third := strings.TrimSpace(n.says("topic publish events three"))
-	require.Contains(t, n.says("message delete events/shop "+third), "still has the message; delete it there with: cmq message delete events/.history "+third)
+	require.Contains(t, n.says("message delete events/shop "+third),
+		"still has the message; delete it there with: cmq message delete events/.history "+third)
 	n.says("message delete events/.history " + third + " " + ids[0])
 	require.Equal(t, "two\n", n.says("subscription peek events .history --body"))
 
 	n.said(exit.Usage, "", "subscription delete-messages events .history --search two --yes")
-	require.Regexp(t, `rewindable messages deleted +1\n`, n.said(exit.OK, "events\n", "subscription delete-messages events .history"))
+	require.Regexp(t, `rewindable messages deleted +1\n`,
+		n.said(exit.OK, "events\n", "subscription delete-messages events .history"))
 	require.Empty(t, n.says("subscription peek events .history --body"))
 }
 
@@ -137,12 +145,14 @@ func TestApplyStartsOnlyANewSubscriptionWithAReplay(t *testing.T) {
 	t.Parallel()
 	n, _ := withHistory(t)
 	file := func(topic, from string) string {
-		return "topics: {events: {" + topic + " subscriptions: {late: {http: 'http://127.0.0.1/', agent: plant, from: " + from + "}}}}"
+		return "topics: {events: {" + topic +
+			" subscriptions: {late: {http: 'http://127.0.0.1/', agent: plant, from: " + from + "}}}}"
 	}
 	require.Contains(t, n.said(exit.Usage, file("", "soon"), "apply -f -"), `from "soon" is not a valid time`)
 	require.Contains(t, n.said(exit.Usage, file("", "8d"), "apply -f -"), "rewind window, between ")
 	require.Contains(t, n.said(exit.Usage, file("rewind: 0s,", "1d"), "apply -f -"), "has no rewind window")
-	require.Contains(t, n.said(exit.OK, file("rewind: 9d,", "8d"), "apply -f - --dry-run"), "new messages wait behind the replay")
+	require.Contains(t, n.said(exit.OK, file("rewind: 9d,", "8d"), "apply -f - --dry-run"),
+		"new messages wait behind the replay")
 
 	n.said(exit.OK, file("", "1d"), "apply -f -")
 	require.Contains(t, n.says("subscription rewind events late --cancel"), "messages skipped: 2;")

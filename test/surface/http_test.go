@@ -227,7 +227,8 @@ func newServiceFor(t *testing.T, keys auth.Keys) *service {
 	delayed := in(s.do([]string{"PeekMessage", "queueName=blocked", "state=delayed"}), "msgId")
 	later := in(s.do([]string{"PeekMessage", "queueName=later", "state=delayed"}), "msgId")
 	undelivered := in(s.do([]string{"PeekSubscriptionMessage", "topicName=tags", "subscriptionName=full"}), "msgId")
-	s.ids = strings.NewReplacer("=R", "="+replayStart, "=D", "="+delayed, "=L", "="+later, "=U", "="+undelivered, "=E", "="+epoch, "=H", "="+handle, "=P", "="+fmt.Sprint(uint64(prepared[0])), "=S", "="+sub, "=A", "="+other)
+	s.ids = strings.NewReplacer("=R", "="+replayStart,
+		"=D", "="+delayed, "=L", "="+later, "=U", "="+undelivered, "=E", "="+epoch, "=H", "="+handle, "=P", "="+fmt.Sprint(uint64(prepared[0])), "=S", "="+sub, "=A", "="+other)
 	return s
 }
 

@@ -14,15 +14,16 @@ import (
 
 // The key "from" of a subscription applies only to its creation. It is no setting, so it is never compared or exported.
 
-// startWithReplay makes the step, which creates a subscription with these settings, begin at start. t is the topic in the
-// file, and old that in the cluster, or nil.
+// startWithReplay makes the step, which creates a subscription with these settings, begin at start. t is the topic in
+// the file, and old that in the cluster, or nil.
 func (p *Plan) startWithReplay(s *planStep, sub client.Subscription, start *settings.Start, t, old *topicDefinition) {
 	old = cmp.Or(old, new(topicDefinition))
 	now := p.config.Now()
 	s.replayFrom, _ = start.Time(now) // the reader has checked it
 	s.changes = append(s.changes, difference{Setting: start.Flag, Value: start.Text})
 	planned := api.Topic{Rewind: settings.DerefOrZero(cmp.Or(t.settings.Rewind, old.settings.Rewind))}
-	if refusal := planned.CheckReplay(api.Protocol(sub.Protocol), s.replayFrom, now); refusal != nil { // a dry run ignores the topic
+	// A dry run ignores the topic.
+	if refusal := planned.CheckReplay(api.Protocol(sub.Protocol), s.replayFrom, now); refusal != nil {
 		s.blocker = "from: " + strings.Replace(refusal.Text, "rewindSeconds", "rewind", 1)
 	}
 	s.run = func(ctx context.Context, c *client.Client) error {
@@ -44,7 +45,8 @@ func (p *Plan) warnOfReplays(ctx context.Context, want *Set) {
 		at, _ := p.config.Reader.Topic(s.topic).Attributes(ctx) // nil if the plan creates the topic
 		if at != nil {
 			at.MsgRetention = cmp.Or(want.topics[api.FoldName(s.topic)].settings.MsgRetention, at.MsgRetention)
-			if kept := p.config.Now().Add(-at.Rewind); s.replayFrom.Before(kept.Truncate(time.Second)) && kept.After(at.RewindComplete) {
+			kept := p.config.Now().Add(-at.Rewind)
+			if s.replayFrom.Before(kept.Truncate(time.Second)) && kept.After(at.RewindComplete) {
 				at.RewindComplete = kept // the plan lengthens the window
 			}
 		}

@@ -34,7 +34,8 @@ func flagGroups(path string) []group {
 			sites, metadata,
 		}
 	case "cmq topic create", "cmq topic set":
-		return []group{{"Messages", "filter retention rewind max-size"}, {"Order and deduplication", "fifo dedup-*"}, sites, metadata}
+		return []group{{"Messages", "filter retention rewind max-size"},
+			{"Order and deduplication", "fifo dedup-*"}, sites, metadata}
 	case "cmq subscription create", "cmq subscription set":
 		return []group{
 			{"Destination", "queue queue-delay http function url mail sms format agent"},

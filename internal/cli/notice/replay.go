@@ -10,8 +10,8 @@ import (
 	"github.com/opencmq/cmq/internal/ops/expiry"
 )
 
-// Replay says what a replay from this time means for the subscription's other messages, and whether the history begins later.
-// at is nil if the topic's attributes are not known.
+// Replay says what a replay from this time means for the subscription's other messages, and whether the history begins
+// later. at is nil if the topic's attributes are not known.
 func Replay(at *client.TopicAttributes, from time.Time) []string {
 	const behind = "new messages wait behind the replay, and expire with the topic's retention"
 	if at == nil {
@@ -19,7 +19,8 @@ func Replay(at *client.TopicAttributes, from time.Time) []string {
 	}
 	notices := []string{behind + " of " + output.Duration(at.MsgRetention)}
 	if from.Before(at.RewindComplete) {
-		notices = append(notices, fmt.Sprintf("the history is complete only from %s on, because the rewind window was shorter or off before",
+		notices = append(notices, fmt.Sprintf("the history is complete only from %s on, "+
+			"because the rewind window was shorter or off before",
 			at.RewindComplete.UTC().Format(time.RFC3339)))
 	}
 	return notices
@@ -34,7 +35,8 @@ func (c Change) OfWindow(ctx context.Context, t *client.Topic) []string {
 	at, err := t.Attributes(ctx)
 	switch {
 	case err != nil:
-		return []string{fmt.Sprintf("%s: a shorter rewind window deletes messages, but they cannot be counted: %v", subject, err)}
+		return []string{fmt.Sprintf("%s: a shorter rewind window deletes messages, but they cannot be counted: %v",
+			subject, err)}
 	case at.Rewind == 0 && window > 0:
 		return []string{subject + ": with a rewind window, a publish succeeds even if no subscription matches it"}
 	case window >= at.Rewind || at.RewindMsgNum == 0:

@@ -28,7 +28,8 @@ func (r *failedRunner) deleteWaiting(a *app.App, cmd *cobra.Command, topic, name
 	for _, flag := range slices.Concat(filterFlagNames, []string{"group", "no-group", "unwrap"}) {
 		if flag != "until" && cmd.Flags().Changed(flag) {
 			if name == client.TopicHistory {
-				return exit.Usagef("--%s cannot be used for %s, so nothing was done; find the messages with cmq subscription peek, "+
+				return exit.Usagef("--%s cannot be used for %s, so nothing was done; "+
+					"find the messages with cmq subscription peek, "+
 					"and then run: cmq message delete %s/%[2]s ID...", flag, name, topic)
 			}
 			return exit.Usagef("--waiting selects messages only by --until, so --%s cannot be used; nothing was done", flag)
@@ -55,7 +56,8 @@ func (r *failedRunner) deleteWaiting(a *app.App, cmd *cobra.Command, topic, name
 			if r.dryRun {
 				return showWaiting(a, messages+" that would be deleted", found, true)
 			}
-			what := fmt.Sprintf("delete %d %s, published before %s, from", found.Messages, messages, formatCutoff(found))
+			what := fmt.Sprintf("delete %d %s, published before %s, from",
+				found.Messages, messages, formatCutoff(found))
 			if err := a.Confirm(ctx, thing, confirmed, what); err != nil {
 				return err
 			}

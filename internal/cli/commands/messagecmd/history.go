@@ -8,13 +8,15 @@ import (
 	"github.com/opencmq/cmq/internal/cli/app"
 )
 
-const historyHelp = "\nIn place of a subscription's name, " + client.TopicHistory + " means the messages in the topic's rewind window."
+const historyHelp = "\nIn place of a subscription's name, " + client.TopicHistory +
+	" means the messages in the topic's rewind window."
 
-// noteHistory follows a deletion from the named subscription or from the history. It says where the messages can still be.
-// id is empty if many were deleted. The note is optional, because the key may not be allowed to read the topic.
+// noteHistory follows a deletion from the named subscription or from the history. It says where the messages can still
+// be. id is empty if many were deleted. The note is optional, because the key may not be allowed to read the topic.
 func noteHistory(ctx context.Context, a *app.App, t *client.Topic, name, id string) {
 	if name == client.TopicHistory {
-		fmt.Fprintln(a.Stderr, "cmq: copies in subscriptions and queues are not deleted, also those that a running replay has read")
+		fmt.Fprintln(a.Stderr, "cmq: copies in subscriptions and queues are not deleted, "+
+			"also those that a running replay has read")
 		return
 	}
 	at, err := t.Attributes(ctx)
@@ -22,7 +24,8 @@ func noteHistory(ctx context.Context, a *app.App, t *client.Topic, name, id stri
 		return
 	}
 	if id == "" {
-		fmt.Fprintf(a.Stderr, "cmq: the topic's rewind window keeps its copies; see them with: cmq subscription peek %s %s\n",
+		fmt.Fprintf(a.Stderr, "cmq: the topic's rewind window keeps its copies; "+
+			"see them with: cmq subscription peek %s %s\n",
 			t.Name(), client.TopicHistory)
 		return
 	}
@@ -35,6 +38,7 @@ func noteHistory(ctx context.Context, a *app.App, t *client.Topic, name, id stri
 	case page.Next == "":
 		return
 	}
-	fmt.Fprintf(a.Stderr, "cmq: the topic's rewind window %s the message; delete it there with: cmq message delete %s/%s %s\n",
+	fmt.Fprintf(a.Stderr, "cmq: the topic's rewind window %s the message; "+
+		"delete it there with: cmq message delete %s/%s %s\n",
 		has, t.Name(), client.TopicHistory, id)
 }

@@ -199,7 +199,8 @@ func subscriptionDeleteMessages(a *app.App) *cobra.Command {
 	cmd := r.command(a, &cobra.Command{
 		Use: "delete-messages TOPIC NAME", Short: "delete failed or waiting messages of a subscription",
 		Long: "Deletes failed messages permanently. With --waiting, it deletes the messages that the subscription has yet to deliver instead:\n" +
-			"all that wait when the command begins, or those before --until. Other subscriptions keep their messages." + historyHelp + failedHelp,
+			"all that wait when the command begins, or those before --until. Other subscriptions keep their messages." +
+			historyHelp + failedHelp,
 	})
 	cmd.Flags().BoolVar(&r.yes, "yes", false, "do not ask for confirmation")
 	waiting := cmd.Flags().Bool("waiting", false, "delete the messages that wait for delivery, and not the failed ones")

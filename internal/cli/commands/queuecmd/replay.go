@@ -50,14 +50,17 @@ func (v *replayView) rows() [][]string {
 		rest = "were skipped"
 	}
 	rows := [][]string{
-		{"replay", fmt.Sprintf("%s; from %s, ordered at %s", v.State, v.From.Format(time.RFC3339), v.Began.Format(time.RFC3339))},
-		{"replay messages", fmt.Sprintf("%d of %d %s; the filters have accepted %d", v.Remaining, v.Total, rest, v.Accepted)},
+		{"replay", fmt.Sprintf("%s; from %s, ordered at %s",
+			v.State, v.From.Format(time.RFC3339), v.Began.Format(time.RFC3339))},
+		{"replay messages", fmt.Sprintf("%d of %d %s; the filters have accepted %d",
+			v.Remaining, v.Total, rest, v.Accepted)},
 	}
 	if !v.Position.IsZero() && v.State != client.ReplayFinished {
 		rows = append(rows, []string{"replay position", "read up to " + v.Position.Format(time.RFC3339)})
 	}
 	if v.Missed > 0 {
-		rows = append(rows, []string{"replay missed", fmt.Sprintf("%d (expired or unreadable when the replay reached them)", v.Missed)})
+		rows = append(rows, []string{"replay missed",
+			fmt.Sprintf("%d (expired or unreadable when the replay reached them)", v.Missed)})
 	}
 	if v.WaitsFor != "" {
 		rows = append(rows, []string{"replay waits for", output.OneLine(v.WaitsFor, output.MaxErrorChars)})
@@ -67,15 +70,18 @@ func (v *replayView) rows() [][]string {
 
 func subscriptionRewind(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "rewind TOPIC NAME", Short: "deliver a topic's messages again from a time on, or cancel that", Args: cmdline.ExactArgs("TOPIC", "NAME"),
-		Long: "Replays the messages that were published since --to, and that the subscription's filters accept. The topic needs a\n" +
-			"rewind window (see --rewind in cmq topic set). Other subscriptions are not affected.\n" +
-			"New messages wait behind the replay, and expire with the topic's retention. cmq subscription show has the progress.\n" +
+		Use: "rewind TOPIC NAME", Short: "deliver a topic's messages again from a time on, or cancel that",
+		Args: cmdline.ExactArgs("TOPIC", "NAME"),
+		Long: "Replays the messages that were published since --to, and that the subscription's filters accept.\n" +
+			"The topic needs a rewind window (see --rewind in cmq topic set). Other subscriptions are not affected.\n" +
+			"New messages wait behind the replay, and expire with the topic's retention.\n" +
+			"cmq subscription show has the progress.\n" +
 			"Publish times can be a second late, so a time with a fraction of a second goes back one more second.",
 	}
 	start := settings.Start{Flag: "to"}
 	cmd.Flags().StringVar(&start.Text, start.Flag, "", "earliest publish `TIME` to replay: "+settings.StartUsage)
-	cancel := cmd.Flags().Bool("cancel", false, "skip the rest of the running replay, and deliver the messages that wait behind it")
+	cancel := cmd.Flags().Bool("cancel", false,
+		"skip the rest of the running replay, and deliver the messages that wait behind it")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if *cancel == cmd.Flags().Changed(start.Flag) {
 			return exit.Usagef("give exactly one of --to TIME and --cancel")

@@ -197,8 +197,9 @@ func (v *topicView) rewindableText() string {
 }
 
 func topicDelete(a *app.App) *cobra.Command {
-	cmd := &cobra.Command{Use: "delete NAME", Short: "delete a topic that has no subscriptions, with the messages in its rewind window",
-		Args: cmdline.ExactArgs("NAME")}
+	cmd := &cobra.Command{Use: "delete NAME",
+		Short: "delete a topic that has no subscriptions, with the messages in its rewind window",
+		Args:  cmdline.ExactArgs("NAME")}
 	loss := func(ctx context.Context, c *client.Client, args []string) string {
 		text := "No waiting or failed messages will be deleted: the command fails if the topic still has subscriptions."
 		switch at, err := c.Topic(args[0]).Attributes(ctx); {
