@@ -29,7 +29,7 @@ type Replay struct {
 	Total     int64 `param:"replayMsgNum"`          // messages that it goes through, before the filters
 	Remaining int64 `param:"replayRemainingMsgNum"` // not read or not delivered yet; a cancel skips them
 	Accepted  int64 `param:"replayAcceptedMsgNum"`  // by the subscription's filters, so far
-	Missed    int64 `param:"replayMissedMsgNum"`    // they had expired or were unreadable when the replay reached them
+	Missed    int64 `param:"replayMissedMsgNum"`    // they expired before their delivery, or were unreadable
 }
 
 // RewindSubscription delivers the messages that were published at or after start again, to this subscription alone.

@@ -172,8 +172,11 @@ func (k GroupKey) WithoutPriority() GroupKey { return k - k%Priorities }
 // Hash returns the hash of the group id, or 0 if the key has no group id.
 func (k GroupKey) Hash() uint64 { return uint64(k) >> hashShift }
 
-// Shared reports whether the key is a result of SharedKey.
-func (k GroupKey) Shared() bool { return k&sharedBit != 0 }
+// OfGroup reports whether the messages of a lane with this key are treated as a group.
+func (k GroupKey) OfGroup() bool { return k.Hash() != 0 && k != GroupKey(0).ForReplay() }
+
+// Shared reports whether the key of a lane is a result of SharedKey.
+func (k GroupKey) Shared() bool { return k&sharedBit != 0 && !k.Replayed() }
 
 // Combinable returns the key with a mark, by which an operation tells a shard that memory is short. The mark is the bit
 // of Shared, which the key of a message never has. A key without a group id gets no mark.
@@ -185,7 +188,9 @@ func (k GroupKey) Combinable() GroupKey {
 }
 
 // CutCombinable removes the mark of Combinable from the key of a message, and reports whether the key had it.
-func (k GroupKey) CutCombinable() (key GroupKey, marked bool) { return k &^ sharedBit, k.Shared() }
+func (k GroupKey) CutCombinable() (key GroupKey, marked bool) {
+	return k &^ sharedBit, k&sharedBit != 0
+}
 
 // SharedKey returns the key of the lane that the group shares with others, if there are 2^bits such lanes for each priority. It uses
 // the high bits of the hash, because the low bits choose the shard.

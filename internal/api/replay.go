@@ -172,7 +172,7 @@ type ReplayStatus struct {
 	// Remaining counts those that are not read yet, or wait for their delivery. A cancelled replay has skipped them.
 	Remaining int64 `json:"remaining"`
 	Accepted  int64 `json:"accepted"` // by the subscription's filters, so far
-	Missed    int64 `json:"missed"`   // they had expired or were unreadable when the replay reached them
+	Missed    int64 `json:"missed"`   // they expired before their delivery, or were unreadable
 }
 
 // HistoryStatus describes what a topic's history has.

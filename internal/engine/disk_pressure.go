@@ -61,6 +61,10 @@ func (m *Machine) diskRefuses(req api.Request) bool {
 			return false
 		}
 		return !m.admitsDelivery(req.Shard, delivery{}, deliveryOf(call.Bodies))
+	case *api.ReplayPage:
+		if len(call.Bodies) == 0 { // it may end the replay, and so release the messages that fill the disk
+			return false
+		}
 	case *api.ChangeDelay:
 		switch {
 		case call.Cancel:

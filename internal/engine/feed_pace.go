@@ -74,6 +74,9 @@ func (ex *exporter) feedsOf(req api.Request) (feeds []*feed) {
 		}
 	}
 	add(req.Shard)
+	if sub := ex.b.Subscriber(req.Shard); sub != nil && req.Call.Kind() == api.KindReplayPage {
+		add(sub.Topic)
+	}
 	if spread, ok := req.Call.(*api.Spread); ok {
 		for i := range spread.Shares {
 			add(spread.Shares[i].Shard)

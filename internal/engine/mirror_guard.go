@@ -87,6 +87,10 @@ func onlyConsumes(call api.Call) bool {
 		return !call.DeadLetter
 	case *api.ChangeFailed:
 		return call.Action == api.DeleteFailed || call.Action == api.DeleteWaiting
+	case *api.Replay:
+		return call.Cancel
+	case *api.ReplayPage:
+		return len(call.Bodies) == 0
 	}
 	return false
 }

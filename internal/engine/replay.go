@@ -11,18 +11,32 @@ import (
 const (
 	// replayPage is the most messages that a replay reads at a time. A page also has at most maxDeadBytes.
 	replayPage = 1024
-	// replayAhead is the number of waiting copies from which a replay reads no further page. Their retention has begun, so
-	// a replay must not run far ahead of its deliveries.
-	replayAhead = 2 * replayPage
+	// The retention of a copy begins when it is made, so a replay must not run far ahead of its deliveries. It reads a page
+	// only while fewer copies wait than the subscription has taken in the present replayPeriod, within these limits.
+	minReplayAhead = 16
+	maxReplayAhead = 2 * replayPage
+	replayPeriod   = 10_000 // milliseconds; far below the shortest retention
 )
 
 // replaying is the leader's state for a subscription that reads its topic's history. The leader reads a page, proposes it,
 // and continues when it is applied. A next leader finds the position in the state.
 type replaying struct {
-	busy    bool          // a page is being read, its call is in flight, or it has failed
-	failed  bool          // the leader waits for recheckDelay
+	busy    bool           // a page is being read, its call is in flight, or it has failed
+	failed  bool           // the leader waits for recheckDelay
 	filter  *broker.Filter // for the reading goroutine
-	version uint64        // of the shard, when filter was made
+	version uint64         // of the shard, when filter was made
+
+	periodEnd   int64
+	takenBefore uint64 // the copies that the subscription had taken when the period began
+}
+
+// ahead returns how many copies may wait, if the subscription has taken so many since the replay began.
+func (r *replaying) ahead(now int64, taken uint64) uint64 {
+	if now >= r.periodEnd || taken < r.takenBefore {
+		r.periodEnd = now + replayPeriod
+		r.takenBefore = taken
+	}
+	return min(max(taken-r.takenBefore, minReplayAhead), maxReplayAhead)
 }
 
 // continueReplay starts the next page of a subscription's replay, if it needs one.
@@ -38,12 +52,12 @@ func (m *Machine) continueReplay(id api.ShardID) {
 		r = new(replaying)
 		m.replays[id] = r
 	}
-	plan, needed := m.b.PlanReplay(id, replayPage, replayAhead)
+	plan, needed := m.b.PlanReplay(id, replayPage, r.ahead(m.now, m.b.TakenCopies(id)))
 	if !needed {
 		return
 	}
 	r.busy = true
-	if m.diskTooFullFor(api.KindReplayPage) {
+	if len(plan.Positions) > 0 && m.diskTooFullFor(api.KindReplayPage) { // an empty page ends the replay
 		m.endPage(id, r, api.ErrDiskFull)
 		return
 	}
@@ -104,9 +118,9 @@ func fillPage(plan *broker.ReplayPlan, read []api.Message, filter *broker.Filter
 		page.Lost = true
 		return
 	}
-	page.Next = plan.Positions[len(read)-1].Seq + 1
-	page.Reached = read[len(read)-1].Enqueued.UnixMilli()
-	for i := range read {
+	for i := 0; i < len(read) && uint64(len(page.Positions)) < plan.MaxCopies; i++ {
+		page.Next = plan.Positions[i].Seq + 1
+		page.Reached = read[i].Enqueued.UnixMilli()
 		if filter.AcceptsStored(&read[i]) {
 			page.Add(plan.Positions[i].Seq, &read[i])
 		}

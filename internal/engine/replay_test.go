@@ -52,6 +52,37 @@ func TestReplayWaitsForDiskSpace(t *testing.T) {
 	require.Equal(t, []string{"old"}, bodies(r.receiveFrom(pushed, 10)))
 }
 
+func TestReplayEndsOnAFullDiskWhenTheHistoryIsGone(t *testing.T) {
+	r := historyRig(t)
+	r.publish(api.Publication{}, "old")
+	r.m.SetSpace(set.SpaceSoft)
+	r.replayFrom(start)
+	r.m.SetSpace(set.SpaceOK)
+	r.publish(api.Publication{}, "new")
+	r.m.SetSpace(set.SpaceSoft)
+	spec := (&api.Topic{ID: topic, Version: 2}).HistorySpec()
+	off := &api.SetShard{Version: spec.Version, Attributes: spec.Attributes, Subscriber: spec.Subscriber}
+	require.Nil(t, r.do(api.Request{Shard: topic.HistoryShard(), Call: off}).Err)
+	r.pass(3 * time.Second)
+	require.Equal(t, []string{"new"}, bodies(r.receiveFrom(pushed, 10)))
+	require.EqualValues(t, 1, r.m.replayStatus(pushed.Shard()).Missed)
+}
+
+func TestEndOfAReplayPassesAFullMirror(t *testing.T) {
+	require.True(t, onlyConsumes(&api.Replay{Cancel: true}))
+	require.True(t, onlyConsumes(&api.ReplayPage{}))
+	require.False(t, onlyConsumes(&api.Replay{}))
+	require.False(t, onlyConsumes(&api.ReplayPage{Bodies: [][]byte{{}}}))
+}
+
+func TestReplayPagesCountForTheMoveOfTheirTopic(t *testing.T) {
+	r := historyRig(t)
+	r.subscribe()
+	moving := new(feed)
+	ex := exporter{replicaState: &r.m.replicaState, byUnit: map[api.ShardID]*feed{topic.Shard(): moving}}
+	require.Equal(t, []*feed{moving}, ex.feedsOf(api.Request{Shard: pushed.Shard(), Call: &api.ReplayPage{}}))
+}
+
 // After a restart, the start of a replay is in a part of the message index that is not in memory.
 func TestReplayStartsAtItsTimeAndRunsOnlyAFewPagesAhead(t *testing.T) {
 	r := historyRig(t)
@@ -68,7 +99,7 @@ func TestReplayStartsAtItsTimeAndRunsOnlyAFewPagesAhead(t *testing.T) {
 	r.pass(time.Hour)
 	r.replayFrom(from)
 	status := r.m.replayStatus(pushed.Shard())
-	require.Equal(t, []int64{all - first, replayAhead}, []int64{status.Total, status.Accepted})
+	require.Equal(t, []int64{all - first, minReplayAhead}, []int64{status.Total, status.Accepted})
 
 	m := r.receiveFrom(pushed, 1)[0]
 	require.Equal(t, fmt.Sprint(first), string(m.Body))

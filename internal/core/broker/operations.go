@@ -56,7 +56,7 @@ func (b *Broker) change(s *shard, batch *command.Batch, op *command.Op, r *Resul
 	case *api.Replay:
 		r.Err = b.replay(s, op.Shard, c)
 	case *api.ReplayPage:
-		r.Err = b.continueReplay(s, op, c, out)
+		r.Err = b.applyReplayPage(s, op, c, out)
 	case *api.Discard:
 		b.discard(s, op.Shard, c, r, out)
 	case *api.OpenSession:

@@ -133,20 +133,21 @@ func (b *Broker) progress(s *shard) queue.Replay {
 	return r
 }
 
-// continueReplay applies a ReplayPage. It skips the messages that have left the history since the leader read them.
-func (b *Broker) continueReplay(s *shard, op *command.Op, c *api.ReplayPage, out *Output) *api.Error {
+// applyReplayPage applies a ReplayPage. It skips the messages that have left the history since the leader read them.
+func (b *Broker) applyReplayPage(s *shard, op *command.Op, c *api.ReplayPage, out *Output) *api.Error {
 	if r := s.Replay(); !r.Reads() || r.Number != c.Number || r.Next != c.From || c.Next < c.From || c.Next > r.End {
 		return api.ErrNoReplay
 	}
 	r, history := b.progress(s), b.historyOf(s)
 	var run Placed
-	unplaced := history.CountPending(c.From, c.Next)
+	inHistory := history.CountPending(c.From, c.Next)
 	if c.Lost {
-		r.Missed += unplaced
+		r.Missed += inHistory
 	} else {
-		r.Read += unplaced
+		r.Read += inHistory
 	}
 	for i, position := range c.Positions {
+		// The second condition holds only for a malformed page, and keeps Accepted ≤ Read.
 		if history.CountPending(position, position+1) == 0 || r.Accepted == r.Read {
 			continue
 		}
@@ -172,6 +173,7 @@ type ReplayPlan struct {
 	Page      api.ReplayPage    // with Number and From
 	Positions []command.LaneSeq // of the history; none if all that was left has expired or was deleted
 	End       uint64
+	MaxCopies uint64 // the page ends when the filters have accepted so many messages
 	Version   uint64 // of the subscription's filters
 }
 
@@ -188,8 +190,15 @@ func (b *Broker) PlanReplay(id api.ShardID, limit int, ahead uint64) (plan Repla
 	r := s.Replay()
 	return ReplayPlan{
 		Page: api.ReplayPage{Number: r.Number, From: r.Next}, Positions: b.historyOf(s).NextPending(r.Next, r.End, limit),
-		End: r.End, Version: s.version,
+		End: r.End, MaxCopies: ahead, Version: s.version,
 	}, true
+}
+
+// TakenCopies counts the copies of a subscription's replay that no longer wait. The shard must have a replay.
+func (b *Broker) TakenCopies(id api.ShardID) uint64 {
+	s := b.shards[id]
+	waiting, _ := s.ReplayBacklog()
+	return s.Replay().Accepted - min(waiting, s.Replay().Accepted)
 }
 
 // Filter is the compiled filter of a subscription.

@@ -305,6 +305,21 @@ func TestUnreadableMessagesCountAsMissed(t *testing.T) {
 	require.Equal(t, []int64{3, 2, 1}, []int64{status.Total, status.Missed, status.Remaining})
 }
 
+func TestDeadLettersBehindCopiesDoNotExpire(t *testing.T) {
+	r := newReplayRig(t, t, "outbox")
+	attributes, _, _ := r.b.Attributes(replayer)
+	attributes.DeadLetter = api.DeadLetterPolicy{Queue: 99, Policy: api.PolicyAge, MaxTimeToLive: time.Hour}
+	r.do(replayer, &api.SetShard{Version: 2, Attributes: attributes, Subscriber: r.b.Subscriber(replayer)})
+	r.publishSome(4)
+	r.attempt(4)
+	r.startAt(0)
+	r.nextPage(2)()
+	r.publishSome(3)
+	r.do(replayer, &command.Expire{Watermarks: []command.LaneWatermarks{{Age: 7}}})
+	r.do(replayer, &command.Expire{Watermarks: []command.LaneWatermarks{{Low: 7}}})
+	require.EqualValues(t, 2+3, r.b.Dead(replayer))
+}
+
 // TestBytesOfReplays pins a history, and a replay with a message in flight and a later message behind it.
 func TestBytesOfReplays(t *testing.T) {
 	for _, kind := range []string{"FIFO", "outbox"} {

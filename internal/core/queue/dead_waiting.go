@@ -60,13 +60,14 @@ func (d *deadList) addWaiting(r deadRun) {
 // keeps returns keepsGivenUp. d may be nil.
 func (d *deadList) keeps() bool { return d != nil && d.keepsGivenUp }
 
-// firstKept returns the position of the lane's first dead letter that must not expire, or limit if that is lower. d may be nil.
-func (d *deadList) firstKept(lane int64, limit uint64) uint64 {
-	if !d.keeps() {
+// firstKept returns the position of the lane's first dead letter that must not expire, or limit if that is lower.
+// Without all, only explicit dead letters can be kept. d may be nil.
+func (d *deadList) firstKept(lane int64, limit uint64, all bool) uint64 {
+	if !all && !d.keeps() {
 		return limit
 	}
-	for _, r := range d.runs {
-		if r.lane == lane && r.givenUp && r.to == 0 {
+	for _, r := range d.list() {
+		if r.lane == lane && (all || r.givenUp) && r.to == 0 {
 			limit = min(limit, r.seq)
 		}
 	}

@@ -174,7 +174,7 @@ func (s *Shard) available(g *group) uint64 {
 		return 0
 	}
 	n := g.pending() + s.firstReturned(g).n
-	if limit := s.attributes.Value().Groups.MaxInFlight; limit > 0 && g.key.Hash() != 0 {
+	if limit := s.attributes.Value().Groups.MaxInFlight; limit > 0 && g.key.OfGroup() {
 		return min(n, uint64(max(limit-g.inFlight, 0)))
 	}
 	return n

@@ -103,6 +103,27 @@ func (s *Shard) CancelReplay(r Replay) {
 	s.SetReplay(r)
 }
 
+// countExpiredCopies counts n undelivered messages that have expired in a lane as missed, if they are copies.
+func (s *Shard) countExpiredCopies(lane int64, n uint64) {
+	if n == 0 || !s.replay.runs() {
+		return
+	}
+	if g := s.openedGroup(lane); g != nil && g.key.Replayed() {
+		r := *s.replay
+		n = min(n, r.Accepted)
+		r.Accepted -= n
+		r.Read -= n
+		r.Missed += n
+		s.replay = &r
+	}
+}
+
+// mayWaitBehindCopies reports whether the lane's dead letters may be behind younger copies on the dead list, whose head
+// alone can leave. They must not expire there. That stays so after the replay, because the mover has yet to reach them.
+func (s *Shard) mayWaitBehindCopies(l *lane) bool {
+	return s.replay != nil && s.replay.Outbox && l == &s.main
+}
+
 // ReplayBacklog counts the copies that wait for their first attempt or for their queue, and all that are not delivered yet.
 func (s *Shard) ReplayBacklog() (waiting, undelivered uint64) {
 	c := s.groups.totals().replay

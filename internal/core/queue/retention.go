@@ -101,7 +101,9 @@ func (s *Shard) Expire(level api.SetLevel, marks []command.LaneWatermarks) {
 			l = s.openDelayedLane(m.Lane)
 		}
 		before := l.pending()
+		undelivered := before + l.live
 		s.raiseLow(l, min(m.Low, l.tail))
+		s.countExpiredCopies(l.id, undelivered-l.pending()-l.live)
 		if s.rewindEnabled() {
 			s.raiseFloor(l, min(m.Floor, l.cursor))
 			if level >= api.FeatureRewindWindowBeyondCursorInSet {
@@ -156,7 +158,7 @@ func (s *Shard) expireLive(l *lane, low uint64) {
 	if l.live > 0 {
 		s.dead.endWaiting(l.id, low)
 		if s.hasDeadLetterQueue() { // without one, an outbox forwards its former dead letters like other messages
-			l.low = s.dead.firstKept(l.id, low)
+			l.low = s.dead.firstKept(l.id, low, s.mayWaitBehindCopies(l))
 		}
 		s.dead.below(l.id, l.low, expire)
 	}

@@ -181,6 +181,52 @@ func TestHeldMessagesKeepTheirDeadLetterRule(t *testing.T) {
 	})
 }
 
+func TestSlowEndpointGetsAHistoryThatOutlastsTheRetention(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		w := start(t, 1, time.Hour)
+		w.setTopic(api.TopicSettings{MsgRetentionSeconds: seconds(time.Minute)})
+		from := mark()
+		old := w.publish(1500)
+		shop := w.endpoint(func(s *api.SubscriptionSettings) { s.Ordered = new(true) })
+		shop.takes = 100 * time.Millisecond
+		shop.settings.ReplayFrom = new(from.UnixMilli())
+		w.subscribe("shop", shop.settings)
+		require.Zero(t, w.awaitFinished("shop").Missed)
+		require.Equal(t, old, bodiesOf(shop.all()))
+	})
+}
+
+func TestCopiesThatExpireCountAsMissed(t *testing.T) {
+	forEachSubscriber(t, func(t *testing.T, kind subscriber) {
+		w := start(t, 1, time.Hour)
+		w.setTopic(api.TopicSettings{MsgRetentionSeconds: seconds(time.Minute)})
+		from := mark()
+		w.publish(100)
+		shop := kind.newSink(w, "shop")
+		shop.settings.Paused = new(true)
+		shop.settings.ReplayFrom = new(from.UnixMilli())
+		w.subscribe("shop", shop.settings)
+		<-time.After(90 * time.Second)
+		w.setSubscription("shop", api.SubscriptionSettings{Paused: new(false)})
+		missed := w.awaitFinished("shop").Missed
+		require.EqualValues(t, 16, missed)
+		shop.await(100 - 16)
+	})
+}
+
+func TestLimitForEachGroupSparesCopiesWithoutAGroup(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		w := start(t, 1, time.Hour)
+		from := mark()
+		require.NoError(t, w.call(&api.Publish{Bodies: [][]byte{[]byte("one"), []byte("two")}}))
+		shop := w.endpoint(func(s *api.SubscriptionSettings) { s.MaxInFlightPerGroup = new(int64(1)) })
+		shop.takes = 2 * time.Second
+		shop.settings.ReplayFrom = new(from.UnixMilli())
+		w.subscribe("shop", shop.settings)
+		require.Eventually(t, func() bool { return len(shop.all()) == 2 }, 3500*time.Millisecond, 100*time.Millisecond)
+	})
+}
+
 func TestRetriesStartAnewAndHoldNoUnorderedMessage(t *testing.T) {
 	nodetest.Run(t, func(t *testing.T) {
 		w := start(t, 1, time.Hour)

@@ -116,6 +116,7 @@ type delivery struct {
 type sink struct {
 	t        testing.TB
 	settings api.SubscriptionSettings
+	takes    time.Duration // how long an endpoint needs for a call
 
 	mu     sync.Mutex
 	got    []delivery
@@ -166,6 +167,7 @@ func (w *world) endpoint(change func(*api.SubscriptionSettings)) *sink {
 		var d delivery
 		body, _ := io.ReadAll(r.Body)
 		assert.NoError(w.T, json.Unmarshal(body, &d))
+		<-time.After(s.takes)
 		if !s.add(d) {
 			reply.WriteHeader(http.StatusUnprocessableEntity)
 		}

@@ -60,7 +60,7 @@ func (v *replayView) rows() [][]string {
 	}
 	if v.Missed > 0 {
 		rows = append(rows, []string{"replay missed",
-			fmt.Sprintf("%d (expired or unreadable when the replay reached them)", v.Missed)})
+			fmt.Sprintf("%d (expired before their delivery, or unreadable)", v.Missed)})
 	}
 	if v.WaitsFor != "" {
 		rows = append(rows, []string{"replay waits for", output.OneLine(v.WaitsFor, output.MaxErrorChars)})
