@@ -27,6 +27,9 @@ const (
 	// gatherBacklogSeconds limits the backlog of a queue to what arrives in that time. Its consumers keep up, and the
 	// copy is short.
 	gatherBacklogSeconds = 5
+	// maxGatheredSubscriptions limits the subscriptions of the topic. With many more, receives and deletes cost more
+	// than the copies, and one leader would have to serve them all at a peak.
+	maxGatheredSubscriptions = 10
 )
 
 // gatherQueues plans to copy queues to the sets of their topics. It must be called last, because every other step goes
@@ -40,7 +43,7 @@ func (p *planner) gatherQueues() {
 		for _, s := range p.loadedShards(from) {
 			topic := p.Table.TopicByID(s.load.Topic)
 			busy := topic != nil && s.load.TopicBytes >= busyTopicBytes
-			if !busy || topic.Set == from.id || !mayGather(s.subject, topic) {
+			if !busy || topic.Set == from.id || !p.mayGather(s.subject, topic) {
 				continue
 			}
 			why := fmt.Sprintf("topic %s sends it %d KiB a second, which set %d would store only once",
@@ -54,13 +57,14 @@ func (t loadedShard) copyTo(set api.SetID, why string) meta.Relocate {
 	return meta.Relocate{Way: api.Copying, Ordinal: t.shard.ID.Ordinal(), Sets: []api.SetID{set}, Why: why}
 }
 
-// mayGather reports whether a queue may ever be moved to the set of the topic.
-func mayGather(q *subject, topic *api.Topic) bool {
+// mayGather reports whether a queue may be moved to the set of the topic, whatever the loads are.
+func (p *planner) mayGather(q *subject, topic *api.Topic) bool {
 	unmoved := q.Placement.Since == 0 && topic.Placed.Since < q.Created.UnixMilli()
 	// A queue that moves only by copying could not leave the set when that is nearly full, and a rewind window makes
 	// each copy long. With a mirror, there are no references.
 	ordinary := !q.movesByCopying() && topic.Site.Home == 0 && q.Attributes.Rewind == 0
-	return unmoved && ordinary && len(q.Shards) == 1 && !q.Placement.Pinned
+	few := p.Table.CountSubscriptions(topic.ID) <= maxGatheredSubscriptions
+	return unmoved && ordinary && few && len(q.Shards) == 1 && !q.Placement.Pinned
 }
 
 // postponedGatheringReason returns the reason why no queue may be gathered now, or "". Gathering would take the

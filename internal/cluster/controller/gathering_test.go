@@ -95,6 +95,13 @@ func TestGatheringGuards(t *testing.T) {
 	replaceBy := func(q api.QueueSettings, s api.SubscriptionSettings) func(*model) {
 		return replace(func(m *model) { m.createOn("r", 4, 10, q) }, s)
 	}
+	subscriptions := func(n int) func(*model) {
+		return func(m *model) {
+			for i := range n - 1 {
+				m.createFed(fmt.Sprint("idle", i), 2, 0)
+			}
+		}
+	}
 	ofSNS := func(f api.Format) api.SubscriptionSettings {
 		identity := &api.SNSIdentity{UUID: "u"}
 		return api.SubscriptionSettings{Format: &f, SNS: api.SNSSubscriptionSettings{Identity: identity}}
@@ -125,6 +132,9 @@ func TestGatheringGuards(t *testing.T) {
 				m.createOn(fmt.Sprint("b", i), 4, 3, plain)
 			}
 		}},
+
+		"ten subscriptions":    {change: subscriptions(10), done: gathered},
+		"eleven subscriptions": {change: subscriptions(11)},
 
 		"a small backlog": {
 			change: reports(func(s *api.ShardLoad) { s.Backlog, s.HeldBytes = 50, 50*fedMessageSize }), done: gathered,
@@ -331,7 +341,7 @@ func TestGatheredQueuesComeToRestInADailyRhythm(t *testing.T) {
 	}{
 		"the set copes with the peak": {nodes: 3, queues: 3, night: 2, peak: 17},
 		"three large queues":          {nodes: 3, queues: 3, night: 2, peak: 30, released: true},
-		"thirty small queues":         {nodes: 6, queues: 30, night: 1, peak: 6, released: true},
+		"ten small queues":            {nodes: 6, queues: 10, night: 2, peak: 12, released: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := newModel(t, row.nodes)

@@ -129,6 +129,9 @@ func (t *Table) CountResources(owner string, limit int) int {
 	return n
 }
 
+// CountSubscriptions returns the number of a topic's subscriptions.
+func (t *Table) CountSubscriptions(topic api.TopicID) int { return lenOf(t.subscribed, topic) }
+
 // SubscriptionsUsing lists, by id, the subscriptions whose dead letters go to the queue dlq.
 func (t *Table) SubscriptionsUsing(dlq api.QueueID) []*api.Subscription {
 	return valuesByKey(t.deadLetterUsers, dlq, t.subscriptions)
