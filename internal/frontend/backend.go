@@ -400,6 +400,9 @@ func (b *Backend) SetSubscriptionAttributes(ctx context.Context, t Target, setti
 		}
 	}
 	settings.Endpoint = t.storedEndpoint(settings.Endpoint)
+	if err := b.checkChangeDuringReplay(ctx, &t, &settings); err != nil {
+		return err
+	}
 	for attempt := 1; ; attempt++ {
 		checked := settings
 		if err := b.checkWebhookChange(ctx, &t, &checked); err != nil {
@@ -417,6 +420,9 @@ func (b *Backend) ClearFilterTags(ctx context.Context, t Target) error {
 		return err
 	}
 	if err := b.checkFilterChange(ctx, &t); err != nil {
+		return err
+	}
+	if err := b.checkChangeDuringReplay(ctx, &t, &api.SubscriptionSettings{Tags: new([]string)}); err != nil {
 		return err
 	}
 	return b.unguardedFor(&t).ClearFilterTags(t.caller.withActor(ctx), t.owner, t.name, t.subscription)

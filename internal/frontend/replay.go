@@ -1,7 +1,10 @@
 package frontend
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"slices"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -101,4 +104,58 @@ func (b *Backend) messageShard(ctx context.Context, t *Target) (shard api.ShardI
 		return 0, false, api.ErrNoHistory
 	}
 	return topic.ID.HistoryShard(), true, nil
+}
+
+// checkChangeDuringReplay checks the access to the history if the settings change which messages the running replay of
+// the target delivers, or where they go. This node's copy of the metadata must be up to date; see ownSubscription.
+func (b *Backend) checkChangeDuringReplay(ctx context.Context, t *Target, settings *api.SubscriptionSettings) error {
+	if topic := b.KnownTopic(*t); topic == nil || !topic.HasHistoryShard() {
+		return nil
+	}
+	if !t.isForeign() && b.isAllowed(t.caller, RewindSubscription, t.localName, "") {
+		return nil
+	}
+	s, err := b.subscriptionOf(ctx, t)
+	if _, isDryRun := b.unguarded.(dryRun); isDryRun && errors.Is(err, api.ErrSubscriptionNotExist) {
+		return nil // an earlier step of the client may create it
+	}
+	if err != nil || !changesRouting(s, settings) {
+		return err
+	}
+	s, _, err = b.unguardedFor(t).SubscriptionAttributes(ctx, t.owner, t.name, t.subscription)
+	if err != nil || !isReplaying(s) {
+		return err
+	}
+	_, err = b.checkHistoryAccess(t)
+	if denied, ok := errors.AsType[*Denied](err); ok {
+		return api.ErrDenied("the subscription is replaying; change its filters or destinations when the replay has "+
+			"ended, because %s", denied.Wording())
+	}
+	return err
+}
+
+// isReplaying takes a result of SubscriptionAttributes.
+func isReplaying(s *api.Subscription) bool {
+	if latest := s.Push.Status.Replay; latest != nil {
+		return latest.State == api.ReplayRunning
+	}
+	return s.Push.ReplayFrom != 0 // the replay begins when the set opens the shard
+}
+
+// changesRouting reports whether the settings change which messages the subscription gets, or where they go.
+func changesRouting(old *api.Subscription, settings *api.SubscriptionSettings) bool {
+	changed := new(*old)
+	settings.Apply(changed, 0)
+	if settings.DeadLetter != nil {
+		changed.Push.DeadLetterName = *settings.DeadLetter
+	}
+	same := func(a, b []string) bool {
+		return slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
+	}
+	deadLetter := func(s *api.Subscription) string {
+		return api.FoldName(cmp.Or(s.Push.AwaitedDeadLetter, s.Push.DeadLetterName))
+	}
+	return !same(old.Tags, changed.Tags) || !same(old.Keys, changed.Keys) || !same(old.Headers, changed.Headers) ||
+		old.Policy != changed.Policy || old.Endpoint != changed.Endpoint || old.Push.Agent != changed.Push.Agent ||
+		deadLetter(old) != deadLetter(changed)
 }

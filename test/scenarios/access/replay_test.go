@@ -73,6 +73,39 @@ func TestOnlyThePermissionRewindTopicReachesTheHistory(t *testing.T) {
 	})
 }
 
+func TestOnlyThePermissionRewindTopicWidensOrDivertsAReplay(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		s, from := newHistoryFixture(t)
+		const shop = " topicName=news subscriptionName=shop "
+		const set = "SetSubscriptionAttributes" + shop
+		subscriber := s.user(adminapi.Grant{Policy: "subscriber"}, adminapi.Grant{Policy: "producer"})
+		s.must(s.root, "CreateQueue queueName=failed", "CreateQueue queueName=mine")
+		unchanged := set + "filterTag.1=b filterTag.2=a newEndpoint=http://127.0.0.1/ agent=plant deadLetterQueueName=failed"
+		changes := []string{
+			set + "filterTag.1=a filterTag.2=c",
+			"ClearSubscriptionFilterTags" + shop,
+			set + "filterHeader.1=region",
+			set + `filterPolicy={"region":["north"]}`,
+			set + "filterPolicyScope=MessageBody",
+			set + "newEndpoint=http://127.0.0.1/mine",
+			set + "agent=mine",
+			set + "deadLetterQueueName=mine",
+			set + "awaitedDeadLetterQueueName=later",
+		}
+		s.must(subscriber, unchanged)
+		s.must(s.root, "PublishMessage topicName=news msgBody=a msgTag.1=a", "RewindSubscription"+shop+from)
+
+		for _, request := range slices.Concat(changes, []string{set + "bindingKey.1=#", "Check" + changes[0]}) {
+			require.Regexp(t, "is replaying.*lacks the permission cmqtopic:RewindTopic", s.call(subscriber, request), request)
+		}
+		s.must(subscriber, unchanged, set+"paused=true rateLimit=5")
+		s.must(s.user(adminapi.Grant{Policy: "manager"}), set+"filterTag.1=d")
+
+		s.must(s.root, "RewindSubscription"+shop+"cancel=true")
+		s.must(subscriber, changes...)
+	})
+}
+
 func TestReplaysAndCancelsAreAudited(t *testing.T) {
 	nodetest.Run(t, func(t *testing.T) {
 		s, from := newHistoryFixture(t)
@@ -127,9 +160,13 @@ func TestHistoryOfASharedTopicStaysWithItsOwner(t *testing.T) {
 			require.ErrorIs(t, bus.SetAttributes(ctx, client.TopicSettings{Rewind: new(2 * time.Hour)}), client.ErrNoRights, presets)
 		}
 
+		require.NoError(t, bus.SetSubscription(ctx, "feed", client.Subscription{Push: client.PushSettings{Paused: new(true)}}))
 		replay, err := events.RewindSubscription(ctx, "feed", from)
 		require.NoError(t, err)
 		require.EqualValues(t, 1, replay.Total)
+		err = bus.SetSubscription(ctx, "feed", client.Subscription{FilterTags: []string{"a"}})
+		require.ErrorIs(t, err, client.ErrNoRights)
+		require.NoError(t, bus.SetSubscription(ctx, "feed", client.Subscription{Push: client.PushSettings{Paused: new(false)}}))
 		got, err := partner.sdk.Queue("inbox").Receive(ctx, 20*time.Second)
 		require.NoError(t, err)
 		require.Equal(t, "earlier", got.Body)
