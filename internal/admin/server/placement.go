@@ -74,11 +74,28 @@ func (h *placementHandlers) getPlan(ctx context.Context, _ url.Values) (none adm
 	if err := h.ExchangeUsage(ctx); err != nil {
 		return none, err
 	}
-	for _, s := range h.Plan(h.Meta.Table(), true) {
+	for _, s := range h.plannedSteps(h.Meta.Table()) {
 		plan.Steps = append(plan.Steps, adminapi.Step{
 			Subject: adminapi.Subject{Account: s.Owner, Name: s.Name, Topic: s.Topic}, AccountName: h.Meta.Table().AccountName(s.Owner),
 			Verb: s.Verb, From: append([]api.SetID{}, s.From...), To: append([]api.SetID{}, s.To...), Why: s.Why, Waits: s.Waits,
 		})
 	}
 	return plan, nil
+}
+
+// plannedSteps returns the steps that the controller plans with cluster.spread: on. If the setting is off, a step that
+// only the setting prevents says so.
+func (p *Placement) plannedSteps(table *meta.Table) []controller.Step {
+	steps := p.Plan(table, true)
+	if p.Spread {
+		return steps
+	}
+	mandatory := p.Plan(table, false)
+	for i, s := range steps {
+		same := func(m controller.Step) bool { return m.Subject == s.Subject && m.Verb == s.Verb }
+		if s.Waits == "" && !slices.ContainsFunc(mandatory, same) {
+			steps[i].Waits = "cluster.spread or cluster.balance is off"
+		}
+	}
+	return steps
 }
