@@ -20,6 +20,7 @@ type peekState struct {
 	merge              *arrivalMerge                       // set while the peek reads in order of time
 	now                int64
 	hasForeignMessages bool // the shard may hold messages that were first stored elsewhere
+	repeatsIDs         bool // a replay may have given the shard several messages with one id
 	policy             api.DeadLetterPolicy
 	brief              bool           // return body lengths instead of bodies, see api.ReadForReport
 	showsRetries       bool           // set api.PeekedMessage.Retrying
@@ -38,6 +39,9 @@ func (l *peekState) timesInBodies() bool {
 	return l.hasForeignMessages && (l.request.Since != 0 || l.request.Until != 0)
 }
 
+// findsOne reports whether the peek ends at the first message with the requested id.
+func (l *peekState) findsOne() bool { return l.request.ID != 0 && !l.repeatsIDs }
+
 // maxClockSkew is how far, in milliseconds, the time that a moved message shows may be after its arrival. Another set has stamped it.
 const maxClockSkew = 60_000
 
@@ -52,7 +56,7 @@ func (l *peekState) arrivalFilter() api.Peek {
 // peek handles a Peek. It limits the number of messages so that the reply always fits.
 func (m *Machine) peek(c *Call, ask api.Peek) {
 	ask.State = cmp.Or(ask.State, api.StateReady)
-	if ask.ID != 0 {
+	if listsFailed := ask.Remaining && ask.State == api.StateFailed; ask.ID != 0 && !listsFailed {
 		ask.State = api.StateAll
 	}
 	l := &peekState{request: ask, maxMessages: min(max(ask.Max, 0), minReplyMessages), settled: c.settled}
@@ -87,6 +91,7 @@ func (m *Machine) peek(c *Call, ask api.Peek) {
 			if status := m.pushes[shard]; status != nil {
 				l.failedAnswers = status.failed
 			}
+			l.repeatsIDs = m.b.HasReplayed(shard)
 			l.outbox = m.isOutbox(shard)
 			if l.outbox {
 				l.request.State = outboxState(l.request.State)

@@ -25,7 +25,7 @@ const (
 // readPeek scans the view of a peek until the reply is full or a limit on the work is reached.
 func (br *bodyReader) readPeek(r *Result) {
 	l := r.peek
-	if l.request.ID != 0 && l.request.From == nil && br.readByID(r) {
+	if l.findsOne() && l.request.From == nil && br.readByID(r) {
 		l.end(r)
 		return
 	}
@@ -66,7 +66,7 @@ func (br *bodyReader) readPeek(r *Result) {
 			bytes += br.readNextBatch(r, &w)
 		}
 	}
-	if at := w.at(); at != nil && (l.request.ID == 0 || len(r.positions) == 0) {
+	if at := w.at(); at != nil && (!l.findsOne() || len(r.positions) == 0) {
 		l.summary.Next = &api.Position{Ordinal: r.shard.Ordinal(), Lane: at.Lane, Seq: at.Seq}
 	}
 	l.end(r)

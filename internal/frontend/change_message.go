@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"strings"
 
@@ -65,8 +66,11 @@ func (b *Backend) ChangeMessage(ctx context.Context, t Target, c MessageChange) 
 		}
 		call.To = target.ID
 	}
+	if t.subscription != "" && c.Change == api.ChangeDelete && c.At == nil {
+		return b.deleteCopies(ctx, &t, shards[0], &c)
+	}
 	for range maxLookups {
-		was, err = b.findMessage(ctx, shards, &c)
+		was, err = b.findMessage(ctx, &t, shards, &c)
 		if err != nil {
 			return was, err
 		}
@@ -79,6 +83,35 @@ func (b *Backend) ChangeMessage(ctx context.Context, t Target, c MessageChange) 
 		err = api.ErrUnsupported("the message waits for the delay of an earlier message of its group; release that message")
 	}
 	return was, err
+}
+
+// deleteCopies deletes every message with an id from a subscription, where each replay may have left one. It returns the
+// state of the first.
+func (b *Backend) deleteCopies(
+	ctx context.Context, t *Target, shard api.ShardID, c *MessageChange,
+) (first api.PeekedMessage, err error) {
+	_, found, err := b.search(ctx, []api.ShardID{shard}, api.Peek{ID: c.ID, Copies: c.Copies, Max: math.MaxInt32})
+	if err != nil {
+		return first, err
+	}
+	deleted := false
+	for _, was := range found {
+		err := b.applyChange(ctx, t, shard, c.ID, was, api.ChangeMessage{Change: api.ChangeDelete, Force: c.Force})
+		switch {
+		case errors.Is(err, api.ErrNoSuchMessage): // it has just left
+		case err != nil && deleted:
+			return first, api.AfterChange(err)
+		case err != nil:
+			return first, err
+		case !deleted:
+			first = was
+			deleted = true
+		}
+	}
+	if !deleted {
+		return first, api.ErrNoSuchMessage
+	}
+	return first, nil
 }
 
 // checkMessageChange checks the permissions that a change needs beside that of its action. They are those of a job.
@@ -172,8 +205,13 @@ func (b *Backend) mayFreeGroup(ctx context.Context, t *Target, shard api.ShardID
 //
 // A lookup by id is fast, but finds only one message. Several subscriptions can give a queue dead letters with the same id, and a deleted
 // message may hide another. In those cases, findMessage searches the whole queue.
-func (b *Backend) findMessage(ctx context.Context, shards []api.ShardID, c *MessageChange) (none api.PeekedMessage, err error) {
+func (b *Backend) findMessage(
+	ctx context.Context, t *Target, shards []api.ShardID, c *MessageChange,
+) (none api.PeekedMessage, err error) {
 	look := api.Peek{ID: c.ID, Copies: c.Copies, Max: 1}
+	if t.subscription != "" { // after a replay, the lookup finds every copy
+		look.Max = maxNamedCopies
+	}
 	if c.At != nil {
 		shards = slices.DeleteFunc(slices.Clone(shards), func(id api.ShardID) bool { return id.Ordinal() != c.At.Ordinal })
 		look = api.Peek{State: api.StateAll, Copies: c.Copies, From: c.At, Max: 1}

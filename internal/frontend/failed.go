@@ -69,7 +69,9 @@ func (b *Backend) findFailed(ctx context.Context, t *Target, shard api.ShardID, 
 	page, err := api.ReadPayload[api.PeekResult](reply.Payload)
 	var spans []api.Span
 	for _, m := range page.Messages {
-		spans = append(spans, api.Span{Lane: m.At.Lane, Seq: m.At.Seq, N: 1})
+		if m.State == api.StateFailed { // a peek for one id finds any state
+			spans = append(spans, api.Span{Lane: m.At.Lane, Seq: m.At.Seq, N: 1})
+		}
 	}
 	return spans, page.Next, err
 }

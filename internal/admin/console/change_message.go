@@ -47,6 +47,9 @@ func (v *pageRequest) changeMessage(action frontend.Action, in, id string) (err 
 	if err != nil {
 		return err
 	}
+	if isSubscription(in) && change.Change == api.ChangeDelete {
+		change.At = nil // so that the copies of replays are deleted too
+	}
 	what := v.t("change." + verb)
 	c := &confirmation{
 		Title: v.t("title.message", id) + " · " + what, Button: what, Says: []string{v.t("changeAbout." + verb)},

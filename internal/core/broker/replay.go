@@ -213,6 +213,12 @@ func (b *Broker) ReadsHistory(id api.ShardID) bool {
 	return s != nil && s.Replay().Reads()
 }
 
+// HasReplayed reports whether a shard has ever had a replay.
+func (b *Broker) HasReplayed(id api.ShardID) bool {
+	s := b.shards[id]
+	return s != nil && s.Replay() != nil
+}
+
 // ReplayStatus describes a subscription's latest replay, or returns nil if it has had none.
 func (b *Broker) ReplayStatus(id api.ShardID) *api.ReplayStatus {
 	s := b.shards[id]

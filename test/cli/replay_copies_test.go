@@ -1,0 +1,70 @@
+//go:build integration
+
+package cli_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/cmqtest"
+	"github.com/opencmq/cmq/internal/cli/exit"
+)
+
+// awaitOutput waits until a command line prints want.
+func (n memoryNode) awaitOutput(want, line string) {
+	n.t.Helper()
+	require.Eventually(n.t, func() bool { return n.says(line) == want }, time.Minute, 5*time.Millisecond, line)
+}
+
+// withFailedCopies gives events/shop three failed copies of one message.
+func withFailedCopies(t *testing.T) (n memoryNode, id, body string) {
+	n = memoryNode{cmqtest.Start(t), t}
+	n.says("topic create events --rewind 1h")
+	n.says("queue create small --max-size 1K")
+	n.says("subscription create events shop --queue small --format sns-raw")
+	body = strings.Repeat("secret", 200)
+	id = strings.TrimSpace(n.says("topic publish events " + body))
+	for copies := 1; ; copies++ {
+		n.awaitOutput(strings.Repeat(body+"\n", copies), "subscription peek events shop --state failed --body")
+		if copies == 3 {
+			return n, id, body
+		}
+		n.says("subscription rewind events shop --to 5m")
+	}
+}
+
+func TestEveryFailedCopyIsFoundByItsID(t *testing.T) {
+	t.Parallel()
+	n, id, body := withFailedCopies(t)
+	require.Equal(t, strings.Repeat(body+"\n", 3), n.says("subscription peek events shop --body --id "+id))
+	require.Regexp(t, `\n3 +rejected`, n.says("subscription failed-messages events shop --id "+id))
+	require.Regexp(t, `would be redriven +3\n`, n.says("subscription redrive events shop --dry-run --id "+id))
+	require.Contains(t, n.said(exit.Failure, "", "message release events/shop "+id), "choose one with --position")
+}
+
+func TestDeletionByIDLeavesNoFailedCopy(t *testing.T) {
+	t.Parallel()
+	for _, line := range []string{"message delete events/shop ", "subscription delete-messages events shop --yes --id "} {
+		n, id, _ := withFailedCopies(t)
+		n.says(line + id)
+		require.Empty(t, n.says("subscription peek events shop --body"), line)
+	}
+}
+
+func TestDeletionByIDLeavesNoCopyOfARunningReplay(t *testing.T) {
+	t.Parallel()
+	n, old := withHistory(t)
+	n.says("subscription create events shop --agent plant --http http://127.0.0.1/")
+	id := strings.TrimSpace(n.says("topic publish events secret"))
+	n.says("subscription rewind events shop --to 1d")
+	n.awaitOutput("secret\nsecret\n", "subscription peek events shop --body --id "+id)
+	require.Contains(t, n.said(exit.Failure, "", "subscription delete-messages events shop --dry-run --id "+id),
+		"only 0 of the 1 ids select a failed message")
+
+	n.says("message delete events/shop " + id + " " + old[0])
+	require.Equal(t, "two\n", n.says("subscription peek events shop --body"))
+	require.Contains(t, n.said(exit.Failure, "", "message delete events/shop "+id), "there is no message with this id")
+}

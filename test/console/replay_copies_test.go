@@ -1,0 +1,36 @@
+//go:build integration
+
+package console_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/client"
+)
+
+func TestDeletionOfAMessageTakesItsReplayedCopy(t *testing.T) {
+	t.Parallel()
+	s := open(t).signInWithBothKeys()
+	s.withRewindWindow()
+	s.subscribeAbsentAgent()
+	id, err := s.client.Topic("t1").Publish(t.Context(), "poison", client.PublishOptions{})
+	require.NoError(t, err)
+	_, err = s.client.Topic("t1").Publish(t.Context(), "coupon", client.PublishOptions{})
+	require.NoError(t, err)
+	const path = "topic/t1/subscription/s1"
+	s.confirm("", path, "do", "rewind", "back", "1h")
+	var copies []client.PeekedMessage
+	require.Eventually(t, func() bool {
+		if page, err := s.client.Topic("t1").Peek(t.Context(), "s1", client.PeekOptions{Word: "poison"}); err == nil {
+			copies = page.Messages
+		}
+		return len(copies) == 2
+	}, waitTimeout, 10*time.Millisecond)
+
+	s.confirm("", path+"/message/"+id, "change", "delete", "position", copies[0].Position)
+	require.NotContains(t, s.page(path+"/messages"), "poison")
+	require.Contains(t, s.page(path+"/messages"), "coupon")
+}
