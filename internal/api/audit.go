@@ -118,12 +118,17 @@ type AuditCount struct {
 	Refusal string // why the requests were refused; empty if they were allowed
 	Times   uint64
 	AuditedMessage
+
+	ReplayFrom string // the start time of a replay; it is recorded from FeatureAuditedReplays on
 }
 
 // Compare defines a sort order. It ignores Times.
 func (r AuditCount) Compare(other AuditCount) int {
-	a := [...]string{r.Account, r.User, r.Key, r.Address, r.Request, r.Action, r.On, r.Refusal}
-	b := [...]string{other.Account, other.User, other.Key, other.Address, other.Request, other.Action, other.On, other.Refusal}
+	a := [...]string{r.Account, r.User, r.Key, r.Address, r.Request, r.Action, r.On, r.Refusal, r.ReplayFrom}
+	b := [...]string{
+		other.Account, other.User, other.Key, other.Address, other.Request, other.Action, other.On, other.Refusal,
+		other.ReplayFrom,
+	}
 	byMessage := cmp.Or(cmp.Compare(r.Subscription, other.Subscription), cmp.Compare(r.MsgID, other.MsgID))
 	return cmp.Or(slices.Compare(a[:], b[:]), byMessage)
 }

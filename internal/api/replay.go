@@ -11,6 +11,9 @@ import (
 // FeatureReplay gates Topic.Rewind, PushAttributes.ReplayFrom, Replay, ReplayPage and Spread.Published.
 const FeatureReplay = SharedLevel(Level8)
 
+// FeatureAuditedReplays gates AuditCount.ReplayFrom.
+const FeatureAuditedReplays = ClusterLevel(Level8)
+
 // HistoryShard returns the id of the shard that has the topic's history.
 func (t TopicID) HistoryShard() ShardID { return QueueID(t).Shard(2) }
 

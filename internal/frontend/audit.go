@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/iam/policy"
@@ -158,13 +159,17 @@ func (n *AuditBuffer) recordResend(t *Target, id api.MsgID, outcome error) {
 	n.recordOutcome(record, t.auditedMessages([]api.MsgID{id}), func(*api.Reply, error) {})(nil, outcome)
 }
 
-// recordReplay records the outcome of starting or cancelling a replay, which changes no metadata.
-func (n *AuditBuffer) recordReplay(t *Target, action string, outcome error) {
+// recordReplay records the outcome of starting or cancelling a replay, which changes no metadata. from is zero for a
+// cancel.
+func (n *AuditBuffer) recordReplay(t *Target, action string, from time.Time, outcome error) {
 	if n == nil {
 		return
 	}
 	record := api.AuditCount{Actor: t.caller.actor(), Action: action, On: t.resourceName()}
 	record.Subscription = t.subscription
+	if !from.IsZero() {
+		record.ReplayFrom = from.UTC().Format(time.RFC3339Nano)
+	}
 	n.recordOutcome(record, nil, func(*api.Reply, error) {})(nil, outcome)
 }
 

@@ -33,14 +33,14 @@ func (g *Guard) checkHistoryAccess(t *Target) (Target, error) {
 // RewindSubscription starts a replay; see Topics. The target may be of any action, because this method checks all
 // permissions.
 func (b *Backend) RewindSubscription(ctx context.Context, t Target, from time.Time) (*api.ReplayStatus, error) {
-	return b.changeReplay(t, RewindSubscription.String(), func() (*api.ReplayStatus, error) {
+	return b.changeReplay(t, RewindSubscription.String(), from, func() (*api.ReplayStatus, error) {
 		return b.unguardedFor(&t).RewindSubscription(ctx, t.caller.traceCaller(), t.owner, t.name, t.subscription, from)
 	})
 }
 
 // CancelReplay needs the same permissions as RewindSubscription.
 func (b *Backend) CancelReplay(ctx context.Context, t Target) (*api.ReplayStatus, error) {
-	return b.changeReplay(t, "CancelReplay", func() (*api.ReplayStatus, error) {
+	return b.changeReplay(t, "CancelReplay", time.Time{}, func() (*api.ReplayStatus, error) {
 		return b.unguardedFor(&t).CancelReplay(ctx, t.caller.traceCaller(), t.owner, t.name, t.subscription)
 	})
 }
@@ -48,7 +48,7 @@ func (b *Backend) CancelReplay(ctx context.Context, t Target) (*api.ReplayStatus
 // changeReplay checks the permissions for change, calls it, and records it in the audit log under this name. The
 // topic's account may rewind the subscriptions of other accounts, because no share lets these do it.
 func (b *Backend) changeReplay(
-	t Target, name string, change func() (*api.ReplayStatus, error),
+	t Target, name string, from time.Time, change func() (*api.ReplayStatus, error),
 ) (*api.ReplayStatus, error) {
 	audited, err := b.checkHistoryAccess(&t)
 	if err != nil {
@@ -58,7 +58,7 @@ func (b *Backend) changeReplay(
 		return nil, denied
 	}
 	status, err := change()
-	t.caller.Audit.recordReplay(&audited, name, err)
+	t.caller.Audit.recordReplay(&audited, name, from, err)
 	return status, err
 }
 
@@ -71,7 +71,7 @@ func (b *Backend) subscribeFrom(
 		return 0, err
 	}
 	id, err := b.unguardedFor(t).Subscribe(t.caller.withActor(ctx), t.owner, t.name, t.subscription, settings)
-	t.caller.Audit.recordReplay(&audited, RewindSubscription.String(), err)
+	t.caller.Audit.recordReplay(&audited, RewindSubscription.String(), time.UnixMilli(*settings.ReplayFrom), err)
 	return id, err
 }
 

@@ -281,8 +281,10 @@ func (m *Meta) Done(ctx context.Context, shard api.ShardID, version uint64) erro
 
 // RecordRequests appends audit records for requests that this node has refused or allowed.
 func (m *Meta) RecordRequests(ctx context.Context, list []api.AuditCount) error {
-	withMessages := m.Table().Level() >= api.FeatureAuditedMessages
-	return m.Change(ctx, &meta.RecordRequests{List: list, WithMessages: withMessages})
+	level := m.Table().Level()
+	return m.Change(ctx, &meta.RecordRequests{
+		List: list, WithMessages: level >= api.FeatureAuditedMessages, WithReplays: level >= api.FeatureAuditedReplays,
+	})
 }
 
 // Change executes a command whose reply has no result. The cluster must have the feature level of that command.

@@ -36,6 +36,7 @@ func (c *WithActor) fields(f *form) {
 type RecordRequests struct {
 	List         []api.AuditCount
 	WithMessages bool // the encoding includes each api.AuditedMessage
+	WithReplays  bool // it also includes each ReplayFrom; this needs WithMessages
 }
 
 func (c *RecordRequests) fields(f *form) {
@@ -46,16 +47,23 @@ func (c *RecordRequests) fields(f *form) {
 		if c.WithMessages {
 			names(f, &r.MsgID, &r.Subscription)
 		}
+		if c.WithReplays {
+			names(f, &r.ReplayFrom)
+		}
 	}
 }
 
 func (c *RecordRequests) execute(s *State) Result {
 	for i := range c.List {
 		r := &c.List[i]
-		s.appendAudit(api.Audited{
+		record := api.Audited{
 			Actor: r.Actor, Action: r.Action, On: r.On, Refused: r.Refusal, Times: r.Times, Owner: s.ownerOfRequested(r),
 			AuditedMessage: r.AuditedMessage,
-		})
+		}
+		if r.ReplayFrom != "" {
+			record.Changes = []api.ValueChange{{Field: "replayFrom", New: r.ReplayFrom}}
+		}
+		s.appendAudit(record)
 	}
 	return Result{}
 }

@@ -101,7 +101,8 @@ func commands() []Command {
 		&RecordRequests{List: []api.AuditCount{
 			{Actor: api.Actor{Account: "12", User: "13", Key: "k", Address: "a", Request: "r"}, Action: "b", On: "o", Refusal: "w", Times: 3},
 		}},
-		&RecordRequests{[]api.AuditCount{{Action: "b", AuditedMessage: api.AuditedMessage{MsgID: "7", Subscription: "s"}}}, true},
+		&RecordRequests{[]api.AuditCount{{Action: "b", AuditedMessage: api.AuditedMessage{MsgID: "7", Subscription: "s"}}}, true, false},
+		&RecordRequests{[]api.AuditCount{{Action: "b", ReplayFrom: "t"}}, true, true},
 		&WithActor{api.Actor{Account: "12", User: "13", Key: "k", Address: "a", Request: "r"}, &UnbindDeadLetter{"o", "n"}},
 	}, alarmCommands()...)
 }

@@ -363,7 +363,13 @@ var commandTable = []*commandType{
 	define(commandRow[RecordRequests]{
 		tag: 98, level: api.FeatureAuditedMessages, unaudited: true,
 		initial: RecordRequests{WithMessages: true},
-		matches: func(c *RecordRequests) bool { return c.WithMessages },
+		matches: func(c *RecordRequests) bool { return c.WithMessages && !c.WithReplays },
+		summary: func(c *RecordRequests) string { return fmt.Sprintf("%d audit records of requests", len(c.List)) },
+	}),
+	define(commandRow[RecordRequests]{
+		tag: 119, level: api.FeatureAuditedReplays, unaudited: true,
+		initial: RecordRequests{WithMessages: true, WithReplays: true},
+		matches: func(c *RecordRequests) bool { return c.WithMessages && c.WithReplays },
 		summary: func(c *RecordRequests) string { return fmt.Sprintf("%d audit records of requests", len(c.List)) },
 	}),
 

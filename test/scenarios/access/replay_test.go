@@ -109,20 +109,24 @@ func TestOnlyThePermissionRewindTopicWidensOrDivertsAReplay(t *testing.T) {
 func TestReplaysAndCancelsAreAudited(t *testing.T) {
 	nodetest.Run(t, func(t *testing.T) {
 		s, from := newHistoryFixture(t)
+		start := " replayFrom: " + time.Now().Add(-time.Minute).UTC().Format(time.RFC3339)
 		manager := s.user(adminapi.Grant{Policy: "manager"})
 		s.must(manager, "RewindSubscription topicName=news subscriptionName=shop"+from,
 			"RewindSubscription topicName=news subscriptionName=shop cancel=true",
 			"Subscribe topicName=news subscriptionName=late"+forAgent+from,
 			"PeekSubscriptionMessage topicName=news subscriptionName=.history")
-		want := []string{"CancelReplay shop", "PeekSubscriptionMessage .history", "RewindSubscription late", "RewindSubscription shop"}
+		want := []string{
+			"CancelReplay shop ", "PeekSubscriptionMessage .history ",
+			"RewindSubscription late" + start, "RewindSubscription shop" + start,
+		}
 		var got []string
 		require.Eventually(t, func() bool {
 			got = nil
 			lines, _ := fixture.AuditLines(t.Context(), s.Node(1)) // the ledger may not exist yet
 			for _, line := range lines {
-				record, err := api.ReadPayload[api.Audited](line)
+				record, err := api.ReadPayload[adminapi.AuditRecord](line)
 				if err == nil && record.Key == manager.ID && record.Action != "Subscribe" && record.Refused == "" {
-					got = append(got, record.Action+" "+record.Subscription)
+					got = append(got, record.Action+" "+record.Subscription+" "+record.DescribeChanges())
 				}
 			}
 			return len(got) >= len(want)
