@@ -106,12 +106,14 @@ type Config struct {
 }
 
 // queueName returns the name of a queue, or else its id, in the form that CLI commands accept.
-func (c *Config) queueName(id api.QueueID) string {
-	name := ""
-	if c.QueueName != nil {
-		name = c.QueueName(id)
+func (c *Config) queueName(id api.QueueID) string { return cmp.Or(c.knownName(id), id.String()) }
+
+// knownName returns the name of a queue or subscription, or "" if it is unknown.
+func (c *Config) knownName(id api.QueueID) string {
+	if c.QueueName == nil {
+		return ""
 	}
-	return cmp.Or(name, id.String())
+	return c.QueueName(id)
 }
 
 // messageID returns the id of a message that was first stored on this set.

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"slices"
@@ -108,8 +109,8 @@ func (l *discardLog) add(r broker.Removed) {
 	case i >= 0:
 		l.logged[i].N += r.N
 	case len(l.logged) < maxLoggedDiscards:
-		l.logged = append(l.logged, broker.Removed{Shard: r.Shard, How: r.How})
-		l.write(l.cfg.queueName(r.Shard.Queue()), r.How, r.N)
+		l.logged = append(l.logged, broker.Removed{Shard: r.Shard, How: r.How, OfSubscription: r.OfSubscription})
+		l.write(l.nameOf(r), r.How, r.N)
 	default:
 		l.others[r.How] += r.N
 	}
@@ -118,12 +119,21 @@ func (l *discardLog) add(r broker.Removed) {
 // endPeriod logs the discards that no line has reported yet.
 func (l *discardLog) endPeriod() {
 	for _, r := range l.logged {
-		l.write(l.cfg.queueName(r.Shard.Queue()), r.How, r.N)
+		l.write(l.nameOf(r), r.How, r.N)
 	}
 	for how := range api.RemovalEnd {
 		l.write("(others)", how, l.others[how])
 	}
 	l.logged, l.others = l.logged[:0], api.RemovalCounts{}
+}
+
+// nameOf returns the name of the queue or subscription, or its id if the metadata no longer has it.
+func (l *discardLog) nameOf(r broker.Removed) string {
+	id := r.Shard.Queue()
+	if r.OfSubscription {
+		return cmp.Or(l.cfg.knownName(id), api.SubscriptionID(id).String())
+	}
+	return l.cfg.queueName(id)
 }
 
 func (l *discardLog) write(name string, how api.Removal, n int64) {

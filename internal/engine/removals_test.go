@@ -55,7 +55,7 @@ func TestDiscardsAreCountedAndLogged(t *testing.T) {
 			require.Equal(t, want, load.Tally.Removed)
 			require.Zero(t, load.All.Deleted)
 			require.Equal(t, how.IsLoss(), load.RecentlyLost == 1)
-			require.Contains(t, log.String(), "from="+api.QueueID(pushed).String()+" reason="+how.String()+" messages=1")
+			require.Contains(t, log.String(), "from="+pushed.String()+" reason="+how.String()+" messages=1")
 
 			r.restart()
 			require.Equal(t, want, r.discardsOf(pushed).Counts)
@@ -70,7 +70,7 @@ func TestDeletingASubscriptionDiscardsItsMessages(t *testing.T) {
 	require.EqualValues(t, 2, r.loadsNow()[picky.Shard()].Tally.Filtered)
 	r.do(api.Request{Shard: pushed.Shard(), Call: &api.DropShard{}})
 	require.EqualValues(t, 2, r.m.stats.Removed[api.DiscardOwnerDeleted].Load())
-	require.Contains(t, log.String(), "reason=owner-deleted messages=2")
+	require.Contains(t, log.String(), "from="+pushed.String()+" reason=owner-deleted messages=2")
 }
 
 func TestDiscardLogHasARateLimit(t *testing.T) {
@@ -82,7 +82,7 @@ func TestDiscardLogHasARateLimit(t *testing.T) {
 	require.Equal(t, 1, strings.Count(log.String(), "reason=undeliverable"))
 	r.pass(discardLogPeriod * time.Millisecond)
 	require.Equal(t, 2, strings.Count(log.String(), "reason=undeliverable"))
-	require.Contains(t, log.String(), "reason=undeliverable messages=29")
+	require.Contains(t, log.String(), "from="+pushed.String()+" reason=undeliverable messages=29")
 }
 
 func TestLossesAreRecentForAnHour(t *testing.T) {

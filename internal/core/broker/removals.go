@@ -22,6 +22,8 @@ type Removed struct {
 
 	Prepared int64 // how many of the N messages were not committed yet
 	Evicted  bool  // they were failed messages, and How is their reason
+
+	OfSubscription bool // the shard belongs to a subscription; it may be gone after the operation
 }
 
 // Counted says that something happened to N messages of a shard that this set serves.
@@ -105,6 +107,7 @@ func removalBy(call api.Call, by api.Caller, s *shard) api.Removal {
 func (b *Broker) recordRemoval(s *shard, r Removed, out *Output) {
 	how, n := r.How, r.N
 	if b.isCounted(r.Shard) {
+		r.OfSubscription = s.sub != nil
 		out.Removed = append(out.Removed, r)
 	}
 	if !how.IsDiscard() || b.level < api.FeatureDiscardCountsInSet {
@@ -127,7 +130,9 @@ func (b *Broker) discardAll(id api.ShardID, s *shard, out *Output) {
 	if n == 0 || !s.ownership.serves() || !b.isCounted(id) || s.isHistory(id) {
 		return
 	}
-	out.Removed = append(out.Removed, Removed{Shard: id, How: api.DiscardOwnerDeleted, N: n, Prepared: s.PreparedCount()})
+	out.Removed = append(out.Removed, Removed{
+		Shard: id, How: api.DiscardOwnerDeleted, N: n, Prepared: s.PreparedCount(), OfSubscription: s.sub != nil,
+	})
 	events := b.eventsOf(id, b.caller.WithRemoval(api.DiscardOwnerDeleted), out)
 	if events != nil && b.level >= api.FeatureDiscardCountsInSet {
 		events.Epoch = s.ownership.eventEpoch() // the broker may have forgotten the ownership already

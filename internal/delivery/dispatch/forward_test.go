@@ -109,6 +109,19 @@ func TestForwardOversizedMessage(t *testing.T) {
 	}
 }
 
+func TestUndeliveredMessageIsLoggedWithItsSubscription(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log strings.Builder
+		s := &sets{outbox: true, dead: []string{strings.Repeat("x", 11)}}
+		m := s.mover(always)
+		m.log = slog.New(slog.NewTextHandler(&log, nil))
+		m.Notify(7, source, s.topic())
+		m.wait(t)
+		m.Close()
+		require.Contains(t, log.String(), "subscription=subsc-0000000b ")
+	})
+}
+
 // TestRaisedSizeLimitResumesForwarding checks that the queue gets the rejected message at once.
 func TestRaisedSizeLimitResumesForwarding(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

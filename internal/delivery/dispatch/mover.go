@@ -213,7 +213,8 @@ func (m *Mover) maybeSync(find *transfer.Target) {
 func (m *Mover) reportGivenUp(j *job, g *transfer.GivenUp) {
 	m.givenUp.Add(uint64(len(g.Messages)))
 	for i := 0; i < len(g.Messages) && m.logLimit.AllowN(clock.Instant(m.clock), 1); i++ {
-		m.log.Warn("a message was not delivered to a subscription's queue", "set", j.source.Set, "subscription", j.source.Shard.Queue(),
+		m.log.Warn("a message was not delivered to a subscription's queue", "set", j.source.Set,
+			"subscription", api.SubscriptionID(j.source.Shard.Queue()),
 			"msg_id", g.Messages[i].ID, "bytes", len(g.Messages[i].Body), "dead_lettered", g.DeadLettered, "error", g.Reason)
 	}
 }

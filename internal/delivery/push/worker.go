@@ -79,7 +79,8 @@ var errPaused = errors.New("the subscription is paused")
 // release returns messages to the shard without counting an attempt. If that fails, they return when their locks expire.
 func (c *worker) release(shard api.ShardID, messages []api.Message) {
 	if _, err := c.d.call(c.d.ctx, c.set, api.Request{Shard: shard, Call: &api.Release{Handles: api.HandlesOf(messages)}}); err != nil {
-		c.d.cfg.Logger.Info("messages of a paused subscription stay locked until their visibility timeout ends", "subscription", shard.Queue(), "error", err)
+		c.d.cfg.Logger.Info("messages of a paused subscription stay locked until their visibility timeout ends",
+			"subscription", api.SubscriptionID(shard.Queue()), "error", err)
 	}
 }
 

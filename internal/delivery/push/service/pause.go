@@ -31,7 +31,8 @@ func (p *Service) AwaitMetadata(shard api.ShardID, version uint64, done func(*ap
 			ctx, cancel := clock.WithTimeout(p.cfg.Context, p.cfg.Clock, syncTimeout)
 			defer cancel()
 			if err := p.cfg.Meta.Sync(ctx); err != nil {
-				p.cfg.Logger.Info("deliveries use the earlier settings of a subscription until this node gets the metadata", "subscription", shard.Queue(), "error", err)
+				p.cfg.Logger.Info("deliveries use the earlier settings of a subscription until this node gets the metadata",
+					"subscription", api.SubscriptionID(shard.Queue()), "error", err)
 			}
 			done(reply, nil)
 		})
