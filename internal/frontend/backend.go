@@ -66,6 +66,7 @@ func (b *Backend) Start(t Target, call api.Call, done func(*api.Reply, error)) a
 		}
 		done = b.redactingJob(t, done)
 	}
+	call = b.forEveryCopy(&t, call)
 	done = t.caller.Audit.recordCall(&t, call, done)
 	if t.id != 0 {
 		return to.StartForAgent(t.caller.traceCaller(), t.owner, t.name, t.id, call, done)

@@ -203,8 +203,8 @@ func (b *Backend) mayFreeGroup(ctx context.Context, t *Target, shard api.ShardID
 
 // findMessage returns the state and the position of the message that a change names.
 //
-// A lookup by id is fast, but finds only one message. Several subscriptions can give a queue dead letters with the same id, and a deleted
-// message may hide another. In those cases, findMessage searches the whole queue.
+// A lookup by id is fast, but finds only one message. Several subscriptions can give a queue dead letters with the same
+// id, a replay repeats ids, and a deleted message may hide another. In those cases, findMessage searches the whole queue.
 func (b *Backend) findMessage(
 	ctx context.Context, t *Target, shards []api.ShardID, c *MessageChange,
 ) (none api.PeekedMessage, err error) {
@@ -221,7 +221,7 @@ func (b *Backend) findMessage(
 	case len(found) == 0:
 	case c.At != nil && (found[0].At != *c.At || messages[0].ID != c.ID):
 		found = nil
-	case c.At == nil && (messages[0].Source != nil || found[0].State == api.StateDeleted):
+	case c.At == nil && (messages[0].Source != nil || found[0].State == api.StateDeleted || b.getsReplays(t)):
 		_, found, err = b.search(ctx, shards, api.Peek{IDs: []api.MsgID{c.ID}, Copies: c.Copies, State: api.StateAll, Max: maxNamedCopies})
 	}
 	found = slices.DeleteFunc(found, func(m api.PeekedMessage) bool { return m.State == api.StateDeleted })

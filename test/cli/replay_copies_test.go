@@ -68,3 +68,22 @@ func TestDeletionByIDLeavesNoCopyOfARunningReplay(t *testing.T) {
 	require.Equal(t, "two\n", n.says("subscription peek events shop --body"))
 	require.Contains(t, n.said(exit.Failure, "", "message delete events/shop "+id), "there is no message with this id")
 }
+
+func TestDeletionByIDLeavesNoReplayedCopyInAQueue(t *testing.T) {
+	t.Parallel()
+	for _, format := range []string{"", "--format sns-raw"} {
+		n := memoryNode{cmqtest.Start(t), t}
+		n.says("topic create events --rewind 1h")
+		n.says("queue create orders")
+		n.says("subscription create events shop --queue orders " + format)
+		id := strings.TrimSpace(n.says("topic publish events secret"))
+		n.says("subscription rewind events shop --to 5m")
+		n.awaitOutput("secret\nsecret\n", "queue peek orders --body")
+
+		require.Contains(t, n.said(exit.Failure, "", "message delete orders "+id), "choose one with --position")
+		require.Equal(t, "secret\nsecret\n", n.says("queue peek orders --body --id "+id))
+		require.Contains(t, n.says("queue delete-messages orders --dry-run --id "+id), "would be deleted: 2")
+		n.says("queue delete-messages orders --yes --id " + id)
+		require.Empty(t, n.says("queue peek orders --body --state all"))
+	}
+}
