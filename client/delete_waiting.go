@@ -23,6 +23,7 @@ type WaitingResult struct {
 // DeleteWaiting permanently deletes the messages that a subscription has yet to deliver. Its failed messages and dead
 // letters stay, and so do the messages of other subscriptions. A delivery that has begun may still arrive.
 // It may need many requests: after an error, at least Messages were deleted, and another call takes the rest.
+// It is refused while the subscription replays; see CancelReplay.
 //
 // It is an extension of cmq from release 0.7.0 on, and needs HTTP. An earlier release refuses it.
 func (t *Topic) DeleteWaiting(ctx context.Context, subscription string, o WaitingOptions) (WaitingResult, error) {

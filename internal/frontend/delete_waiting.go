@@ -16,7 +16,7 @@ type WaitingDeletion struct {
 }
 
 // DeleteWaiting executes the next part of a deletion, and returns its number of messages. It updates d for the next part;
-// d.From is nil after the last.
+// d.From is nil after the last. It can fail with ErrReplayRunning.
 func (b *Backend) DeleteWaiting(ctx context.Context, t Target, d *WaitingDeletion) (int64, error) {
 	if err := b.checkMessageChange(&t, &MessageChange{Change: api.ChangeDelete}); err != nil {
 		return 0, err
@@ -26,6 +26,9 @@ func (b *Backend) DeleteWaiting(ctx context.Context, t Target, d *WaitingDeletio
 	}
 	shard, onlyReady, err := b.messageShard(ctx, &t)
 	if err != nil {
+		return 0, err
+	}
+	if err := b.checkNotReplaying(ctx, &t); err != nil {
 		return 0, err
 	}
 	if end := b.clock.Now().UnixMilli() + 1; d.Until == 0 || d.Until > end {
@@ -49,6 +52,19 @@ func (b *Backend) DeleteWaiting(ctx context.Context, t Target, d *WaitingDeletio
 	deleted, err := followForPayload[api.FailedChanged](ctx, b, req)
 	audit(nil, err)
 	return deleted.Messages, err
+}
+
+// checkNotReplaying refuses a subscription that replays. The replay would replace the deleted copies with further ones,
+// so a deletion would take more than its preview has counted.
+func (b *Backend) checkNotReplaying(ctx context.Context, t *Target) error {
+	if t.subscription == HistoryName {
+		return nil
+	}
+	s, _, err := b.unguardedFor(t).SubscriptionAttributes(ctx, t.owner, t.name, t.subscription)
+	if err == nil && isReplaying(s) {
+		return api.ErrReplayRunning
+	}
+	return err
 }
 
 // spansOf returns the positions of the messages, with one span for adjacent ones.

@@ -87,3 +87,31 @@ func TestDeletionByIDLeavesNoReplayedCopyInAQueue(t *testing.T) {
 		require.Empty(t, n.says("queue peek orders --body --state all"))
 	}
 }
+
+// withLongReplay has a replay to events/shop that cannot reach the message with the returned id.
+func withLongReplay(t *testing.T) (n memoryNode, id string) {
+	n = memoryNode{cmqtest.Start(t), t}
+	n.says("topic create events --rewind 1h")
+	for range 4 {
+		n.says("topic publish events" + strings.Repeat(" old", 16))
+	}
+	id = strings.TrimSpace(n.says("topic publish events last"))
+	n.says("subscription create events shop --agent plant --http http://127.0.0.1/ --from 5m")
+	return n, id
+}
+
+func TestWaitingMessagesAreNotDeletedDuringAReplay(t *testing.T) {
+	t.Parallel()
+	n, _ := withLongReplay(t)
+	fresh := strings.Fields(n.says("topic publish events one two"))
+	const deletion = "subscription delete-messages events shop --waiting "
+	for _, flag := range []string{"--dry-run", "--yes"} {
+		require.Contains(t, n.said(exit.Failure, "", deletion+flag), "cmq subscription rewind events shop --cancel")
+	}
+	n.says("message delete events/shop " + fresh[0])
+	n.says("subscription delete-messages events .history --dry-run")
+
+	n.says("subscription rewind events shop --cancel")
+	require.Regexp(t, `would be deleted +1\n`, n.says(deletion+"--dry-run"))
+	require.Regexp(t, `messages deleted +1\n`, n.says(deletion+"--yes"))
+}
