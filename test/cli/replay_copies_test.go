@@ -115,3 +115,22 @@ func TestWaitingMessagesAreNotDeletedDuringAReplay(t *testing.T) {
 	require.Regexp(t, `would be deleted +1\n`, n.says(deletion+"--dry-run"))
 	require.Regexp(t, `messages deleted +1\n`, n.says(deletion+"--yes"))
 }
+
+func TestSearchWithoutResultNamesTheRunningReplay(t *testing.T) {
+	t.Parallel()
+	n, id := withLongReplay(t)
+	all := func() []string {
+		return []string{
+			n.said(exit.Failure, "", "message delete events/shop "+id),
+			n.says("subscription peek events shop --id " + id),
+			n.says("subscription peek events shop --search last"),
+		}
+	}
+	for _, out := range all() {
+		require.Contains(t, out, "cmq subscription peek events .history")
+	}
+	n.says("subscription rewind events shop --cancel")
+	for _, out := range all() {
+		require.NotContains(t, out, ".history")
+	}
+}

@@ -2,6 +2,7 @@ package messagecmd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -74,6 +75,9 @@ func changeCommand(a *app.App, state, done string, cmd *cobra.Command) *cobra.Co
 				was, err = c.Topic(topic).SetMessageState(ctx, subscription, id, change)
 				if err == nil && state == client.ChangeDelete && (subscription != client.TopicHistory || id == args[1]) {
 					noteHistory(ctx, a, c.Topic(topic), subscription, id)
+				}
+				if errors.Is(err, client.ErrNoSuchMessage) {
+					noteRunningReplay(ctx, a, c.Topic(topic), subscription)
 				}
 			} else {
 				was, err = c.Queue(args[0]).SetMessageState(ctx, id, change)

@@ -42,3 +42,15 @@ func noteHistory(ctx context.Context, a *app.App, t *client.Topic, name, id stri
 		"delete it there with: cmq message delete %s/%s %s\n",
 		has, t.Name(), client.TopicHistory, id)
 }
+
+// noteRunningReplay follows a search of the named subscription that has found nothing. The note is optional, because
+// the key may not be allowed to read the subscription.
+func noteRunningReplay(ctx context.Context, a *app.App, t *client.Topic, name string) {
+	if name == client.TopicHistory {
+		return
+	}
+	if at, err := t.Subscription(ctx, name); err == nil && at.Replay.State == client.ReplayRunning {
+		fmt.Fprintf(a.Stderr, "cmq: the subscription's replay may still copy the message from the rewind window; "+
+			"search there with: cmq subscription peek %s %s\n", t.Name(), client.TopicHistory)
+	}
+}

@@ -73,7 +73,8 @@ func subscriptionPeek(a *app.App) *cobra.Command {
 func (p *peekOptions) showSubscription(ctx context.Context, a *app.App, t *client.Topic, name string, ids idFormat) error {
 	var rows []client.PeekedMessage
 	table := a.Output != "json" && !p.bodies
-	for left, more := p.max, true; more && left > 0; {
+	left := p.max
+	for more := true; more && left > 0; {
 		p.Max = min(left, client.MaxBatch)
 		page, err := t.Peek(ctx, name, p.PeekOptions)
 		if err != nil {
@@ -87,6 +88,9 @@ func (p *peekOptions) showSubscription(ctx context.Context, a *app.App, t *clien
 			}
 		}
 		left, p.Position, more = left-len(page.Messages), page.Next, page.Next != ""
+	}
+	if left == p.max && p.isSearch() {
+		defer noteRunningReplay(ctx, a, t, name)
 	}
 	if p.Position != "" {
 		defer fmt.Fprintln(a.Stderr, "there may be more messages; see them with --all, or continue with: --position", p.Position)
