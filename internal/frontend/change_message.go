@@ -204,7 +204,7 @@ func (b *Backend) mayFreeGroup(ctx context.Context, t *Target, shard api.ShardID
 // findMessage returns the state and the position of the message that a change names.
 //
 // A lookup by id is fast, but finds only one message. Several subscriptions can give a queue dead letters with the same
-// id, a replay repeats ids, and a deleted message may hide another. In those cases, findMessage searches the whole queue.
+// id, a replay repeats ids, and a deleted message may hide another. Then findMessage searches the whole queue.
 func (b *Backend) findMessage(
 	ctx context.Context, t *Target, shards []api.ShardID, c *MessageChange,
 ) (none api.PeekedMessage, err error) {
