@@ -23,7 +23,7 @@ type AccountQuotas struct {
 	Requests      int64 // per second
 	QueueRequests int64 // per second, for each queue or topic
 	Bytes         int64 // per second
-	Backlog       int64 // messages in all queues and subscriptions
+	Backlog       int64 // messages in all queues and subscriptions, and in the rewind windows of topics
 }
 
 // User is an identity that signs requests. An account's root user is not stored: it has the account's number, and all permissions in

@@ -34,7 +34,7 @@ type Quotas struct {
 	Requests      int64 `json:"maxRequests,omitempty"`      // per second
 	QueueRequests int64 `json:"maxQueueRequests,omitempty"` // per second, for each queue or topic
 	Bytes         int64 `json:"maxBytes,omitempty"`         // request bytes per second
-	Messages      int64 `json:"maxMessages,omitempty"`      // in all queues and subscriptions
+	Messages      int64 `json:"maxMessages,omitempty"`      // in all queues and subscriptions, and in the rewind windows of topics
 }
 
 // Users lists the users of an account, sorted by name, without the root user.

@@ -226,7 +226,8 @@ func (k *Limiter) CheckBacklog(number string) *api.Error {
 	return api.ErrHeapFull.Because(backlogFormat, limit)
 }
 
-const backlogFormat = "the account's quota is %d messages in all queues and subscriptions"
+const backlogFormat = "the account's quota is %d messages in all queues and subscriptions, " +
+	"and in the rewind windows of topics"
 
 // IsBacklogQuota reports whether a refusal comes from CheckBacklog. It has the numbers and the reason of a full queue.
 func IsBacklogQuota(refusal *api.Error) bool {

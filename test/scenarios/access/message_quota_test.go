@@ -19,7 +19,7 @@ import (
 
 func TestMessageQuotaCountsSubscriptions(t *testing.T) {
 	nodetest.Run(t, func(t *testing.T) {
-		const full = "3 messages in all queues and subscriptions"
+		const full = "3 messages in all queues and subscriptions, and in the rewind windows of topics"
 		s := newAccessFixture(t)
 		down, _ := fixture.NewEndpoint(t, func(string) int { return http.StatusServiceUnavailable })
 		s.must(s.root, "CreateQueue queueName=failed", "CreateQueue queueName=orders"+deadLettersTo("failed"), "CreateTopic topicName=news",

@@ -23,7 +23,8 @@ func quotaFlags(cmd *cobra.Command) func(q *adminapi.Quotas) {
 	f.IntVar(&given.Connections, "max-connections", 0, "maximum number of client connections (0: unlimited)")
 	f.Int64Var(&given.Requests, "max-requests", 0, "maximum requests per second (0: unlimited)")
 	f.Int64Var(&given.QueueRequests, "max-queue-requests", 0, "maximum requests per second to each queue or topic (0: unlimited)")
-	f.Int64Var(&given.Messages, "max-messages", 0, "maximum number of messages in all queues and subscriptions together (0: unlimited)")
+	f.Int64Var(&given.Messages, "max-messages", 0,
+		"maximum number of messages in all queues, subscriptions and topics' rewind windows together (0: unlimited)")
 	flagvalue.SizeVar(f, &bytes, "max-bytes", 0, "maximum request bytes per second, such as 10M (0: unlimited)")
 	return func(q *adminapi.Quotas) {
 		given.Bytes = int64(bytes)
