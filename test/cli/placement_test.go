@@ -82,7 +82,7 @@ func TestManualPlacement(t *testing.T) {
 		p.succeeds("queue create wide")
 		p.succeeds("cluster plan", "replicas: no replica moves", "queues and topics: no split, move or merge is planned")
 		p.succeeds("queue split wide --to 2,3")
-		p.succeeds("topic create events")
+		p.succeeds("topic create events --rewind 1h")
 		p.succeeds("subscription create events all --queue nowhere")
 		p.succeeds("topic publish events a b")
 		p.succeeds("send orders a b c")
@@ -175,14 +175,15 @@ func checkManualSealing(p *devShell) {
 func checkManualCopying(p *devShell) {
 	p.succeeds("queue move steps --to 3", "by copying, because the queue keeps the order", "copied with its 2 messages", "queue steps is on set 3")
 	require.Equal(p.t, "3", p.shards("steps"))
-	p.succeeds("topic move events --to 3", "the 2 messages that they have to deliver", "topic events is on set 3")
+	p.succeeds("topic move events --to 3", "the 2 messages that they have to deliver", "topic events is on set 3",
+		"its rewind window is copied too, and needs disk space of its own on set 3; messages in it: 2")
 	var l adminapi.Layout
 	require.NoError(p.t, json.Unmarshal([]byte(p.succeeds("topic move events --to 1 -o json")), &l))
 	require.Equal(p.t, "finished", l.Relocation.Stage)
 	require.EqualValues(p.t, 1, l.Shards[0].Set)
 	require.EqualValues(p.t, 2, l.Shards[0].Load.Messages)
 	p.succeeds("topic pin events", "topic events is on set 1, and pinned")
-	p.succeeds("topic shards events", "pinned")
+	require.Regexp(p.t, `active +2 +0 +2 `, p.succeeds("topic shards events", "pinned"), "2 are waiting, and 2 rewindable")
 	require.NotContains(p.t, p.succeeds("topic unpin events"), "pinned")
 }
 

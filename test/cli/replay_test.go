@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"strings"
 	"sync"
 	"testing"
@@ -110,7 +111,10 @@ func TestRewindOfASubscriptionIsCancelledOrRefused(t *testing.T) {
 	require.Contains(t, n.says("topic set events --rewind 1d"), "even if no subscription matches")
 	n.says("topic publish events one")
 	require.Contains(t, n.says("subscription rewind events/shop --to 1d"), "the history is complete only from ")
-	require.Contains(t, n.says("subscription rewind events shop --cancel"), "messages skipped: 1;")
+	require.Contains(t, n.says("subscription rewind events shop --cancel"),
+		"messages skipped: 1; the subscription still gets those that were waiting for it")
+	require.Contains(t, n.says("subscription show events shop"),
+		"1 of 1 were skipped; of the others, the filters have accepted 0")
 	var shown struct{ Replay struct{ State string } }
 	require.NoError(t, json.Unmarshal([]byte(n.says("subscription show events shop -o json")), &shown))
 	require.Equal(t, "cancelled", shown.Replay.State)
@@ -125,7 +129,7 @@ func TestCommandsNameWhatTheyDeleteFromARewindWindow(t *testing.T) {
 	require.Contains(t, n.said(exit.OK, "topics: {}", "apply -f - --prune --dry-run"),
 		"delete topic events (3 messages: 3 kept for a rewind)")
 	require.Contains(t, n.says("topic set events --rewind 1d"),
-		"has 3 message(s) in its rewind window; a window of 24h deletes 1 at once")
+		"has 3 message(s) in its rewind window; a window of 24h deletes 1 at once, and a running replay misses those")
 	require.Equal(t, "one\ntwo\n", n.says("subscription peek events .history --body"))
 
 	n.says("subscription create events shop --agent plant --http http://127.0.0.1/")
@@ -167,4 +171,12 @@ func TestApplyStartsOnlyANewSubscriptionWithAReplay(t *testing.T) {
 	require.NotContains(t, exported, "from:")
 	require.Contains(t, n.said(exit.OK, file("rewind: 0s,", "1d"), "apply -f -"), "a window of 0s deletes 3 at once")
 	require.NotContains(t, n.says("export"), "rewind:")
+}
+
+func TestOlderServerIsNamedAsTheReasonForNoRewindWindow(t *testing.T) {
+	f, server := newFakeService(t)
+	f.intercept = func(url.Values) object { return refuse(4000, 10430, "action name is not existed") }
+	for _, verb := range []string{"create", "set"} {
+		requireFailure(t, server, "needs release 0.8.0", "topic", verb, "events", "--rewind", "1h")
+	}
 }

@@ -81,6 +81,7 @@ func TestReplayIsStartedWatchedAndCancelled(t *testing.T) {
 	page := s.confirm("", path, "do", "cancel-replay")
 	require.Contains(t, page, "<dt>Skipped</dt><dd>2 of 2</dd>")
 	require.NotContains(t, page, `value="cancel-replay"`)
+	require.Contains(t, page, "Matched the filter, and not skipped")
 	require.NotContains(t, s.page(path+"/messages"), ">m2<")
 }
 

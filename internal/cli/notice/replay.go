@@ -56,6 +56,7 @@ func (c Change) OfWindow(ctx context.Context, t *client.Topic) []string {
 			deleted = fmt.Sprintf("between %d and %d", f.AtOnce, f.Messages)
 		}
 	}
-	return []string{fmt.Sprintf("%s has %d message(s) in its rewind window; a window of %s deletes %s at once",
+	return []string{fmt.Sprintf("%s has %d message(s) in its rewind window; a window of %s deletes %s at once, "+
+		"and a running replay misses those that it has not read yet",
 		subject, at.RewindMsgNum, output.Duration(window), deleted)}
 }

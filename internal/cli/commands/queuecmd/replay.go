@@ -45,14 +45,14 @@ func (v *replayView) rows() [][]string {
 	if v == nil {
 		return nil
 	}
-	rest := "remain"
+	rest := "remain;"
 	if v.State == client.ReplayCancelled {
-		rest = "were skipped"
+		rest = "were skipped; of the others,"
 	}
 	rows := [][]string{
 		{"replay", fmt.Sprintf("%s; from %s, ordered at %s",
 			v.State, v.From.Format(time.RFC3339), v.Began.Format(time.RFC3339))},
-		{"replay messages", fmt.Sprintf("%d of %d %s; the filters have accepted %d",
+		{"replay messages", fmt.Sprintf("%d of %d %s the filters have accepted %d",
 			v.Remaining, v.Total, rest, v.Accepted)},
 	}
 	if !v.Position.IsZero() && v.State != client.ReplayFinished {
@@ -119,7 +119,8 @@ func cancelReplay(ctx context.Context, a *app.App, t *client.Topic, name string)
 		return explainMissingReplay(err)
 	}
 	err = a.Show(viewOfReplay(replay), nil, [][]string{{"cancelled", name}})
-	fmt.Fprintf(a.Stderr, "messages skipped: %d; deliveries that have begun may still arrive\n", replay.Remaining)
+	fmt.Fprintf(a.Stderr, "messages skipped: %d; the subscription still gets those that were waiting for it apart from "+
+		"the replay, and deliveries that have begun may still arrive\n", replay.Remaining)
 	return err
 }
 
@@ -154,7 +155,15 @@ func describeReplay(ctx context.Context, a *app.App, t *client.Topic, replay *cl
 
 func explainMissingReplay(err error) error {
 	if client.Unsupported(err) {
-		return advice.Error{Err: err, Advice: "a replay needs release 0.8.0; " + advice.Finalize}
+		return advice.Error{Err: err, Advice: "a topic's rewind window or replay needs release 0.8.0; " + advice.Finalize}
 	}
 	return err
+}
+
+// explainMissingWindow explains why a server has refused a topic's settings, if they have a rewind window.
+func explainMissingWindow(err error, s client.TopicSettings) error {
+	if s.Rewind == nil || *s.Rewind == 0 {
+		return err
+	}
+	return explainMissingReplay(err)
 }
