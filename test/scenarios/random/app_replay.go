@@ -88,8 +88,7 @@ func (a *app) replay() {
 	subscription.Push.Paused = new(true)
 	late := a.transcribe(topic, "late", subscription)
 	publish(5)
-	to := []api.SetID{a.sets[a.choice.IntN(len(a.sets))]}
-	a.changePlacement(adminapi.PlacementChange{Subject: adminapi.Subject{Name: topic, Topic: true}, Do: "move", To: to})
+	a.copyToNextSet(adminapi.Subject{Name: topic, Topic: true}, topic)
 	for range 5 {
 		<-time.After(time.Duration(a.choice.IntN(3000)) * time.Millisecond)
 		publish(1)
