@@ -291,11 +291,21 @@ func (q *query) withoutAgentCredentials() *query {
 	return &corrected
 }
 
-// newPresetActions matches the actions that release 0.4.0 has added, and that a preset therefore has in addition.
-var newPresetActions = regexp.MustCompile(`,\\"(cmqqueue:SetMessage(State|Delay)|cmqtopic:SetSubscriptionMessageState)\\"`)
+// newPresetActions match the actions that releases 0.4.0 and 0.8.0 have added, and that a preset therefore has in addition.
+var newPresetActions = []*regexp.Regexp{
+	regexp.MustCompile(`,\\"(cmqqueue:SetMessage(State|Delay)|cmqtopic:SetSubscriptionMessageState)\\"`),
+	regexp.MustCompile(`,\\"cmqtopic:RewindTopic\\"`),
+}
 
-func withoutNewPresetActions(policies any) (older any) {
-	if err := json.Unmarshal(newPresetActions.ReplaceAll(toJSON(policies), nil), &older); err != nil {
+// withoutNewPresetActions removes the actions that the release of the recorded policies did not have.
+func withoutNewPresetActions(policies, recorded any) (older any) {
+	text := toJSON(policies)
+	for _, added := range newPresetActions {
+		if !added.Match(toJSON(recorded)) {
+			text = added.ReplaceAll(text, nil)
+		}
+	}
+	if err := json.Unmarshal(text, &older); err != nil {
 		panic(err)
 	}
 	return older
@@ -335,8 +345,8 @@ func (q *query) check(ctx context.Context, t testing.TB, at addresses) {
 		}
 		return nil
 	}), "%v", q)
-	if strings.HasPrefix(q.Path, "/cluster/policies") && !newPresetActions.Match(toJSON(q.Response)) {
-		now = withoutNewPresetActions(now)
+	if strings.HasPrefix(q.Path, "/cluster/policies") {
+		now = withoutNewPresetActions(now, q.Response)
 	}
 	assert.Equal(t, memberOf(q.Response, "Error.Code"), memberOf(now, "Error.Code"), "%v", q) // onlyKnown would drop a new error of SQS or SNS
 	if !q.Grows {
