@@ -49,7 +49,8 @@ func TestInterruptEndsCommandsThatWaitForTyping(t *testing.T) {
 			require.Equal(t, exit.Interrupted, cli.Run(t.Context(), a, cli.StartNode, strings.Fields(line)), line)
 			require.Contains(t, errs.String(), prompt, line)
 			require.NotContains(t, errs.String(), "may or may not", line)
-			require.Nil(t, f.last, "%s: nothing is done with what was half typed", line)
+			reads := []string{"", "GetTopicAttributes"} // the question says how many messages a rewind window has
+			require.Contains(t, reads, f.last.Get("Action"), "%s: nothing is done with what was half typed", line)
 		}
 	}
 }
