@@ -56,7 +56,8 @@ func (l *peekState) arrivalFilter() api.Peek {
 // peek handles a Peek. It limits the number of messages so that the reply always fits.
 func (m *Machine) peek(c *Call, ask api.Peek) {
 	ask.State = cmp.Or(ask.State, api.StateReady)
-	if listsFailed := ask.Remaining && ask.State == api.StateFailed; ask.ID != 0 && !listsFailed {
+	listsFailedCopies := ask.Remaining && ask.State == api.StateFailed && m.b.HasReplayed(c.req.Shard)
+	if ask.ID != 0 && !listsFailedCopies {
 		ask.State = api.StateAll
 	}
 	l := &peekState{request: ask, maxMessages: min(max(ask.Max, 0), minReplyMessages), settled: c.settled}
