@@ -13,7 +13,7 @@ import (
 // Replay says what a replay from this time means for the subscription's other messages, and whether the history begins
 // later. at is nil if the topic's attributes are not known.
 func Replay(at *client.TopicAttributes, from time.Time) []string {
-	const behind = "new messages wait behind the replay, and expire with the topic's retention"
+	const behind = "new messages wait behind the replay, and can expire with the topic's retention"
 	if at == nil {
 		return []string{behind}
 	}

@@ -50,7 +50,7 @@ func (v *replayView) rows() [][]string {
 		rest = "were skipped; of the others,"
 	}
 	rows := [][]string{
-		{"replay", fmt.Sprintf("%s; from %s, ordered at %s",
+		{"replay", fmt.Sprintf("%s; from %s, started at %s",
 			v.State, v.From.Format(time.RFC3339), v.Began.Format(time.RFC3339))},
 		{"replay messages", fmt.Sprintf("%d of %d %s the filters have accepted %d",
 			v.Remaining, v.Total, rest, v.Accepted)},
@@ -70,11 +70,11 @@ func (v *replayView) rows() [][]string {
 
 func subscriptionRewind(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "rewind TOPIC NAME", Short: "deliver a topic's messages again from a time on, or cancel that",
+		Use: "rewind TOPIC NAME", Short: "replay a topic's messages to a subscription, or cancel a replay",
 		Args: cmdline.ExactArgs("TOPIC", "NAME"),
 		Long: "Replays the messages that were published since --to, and that the subscription's filters accept.\n" +
 			"The topic needs a rewind window (see --rewind in cmq topic set). Other subscriptions are not affected.\n" +
-			"New messages wait behind the replay, and expire with the topic's retention.\n" +
+			"New messages wait behind the replay, and can expire with the topic's retention.\n" +
 			"cmq subscription show has the progress.\n" +
 			"Publish times can be a second late, so a time with a fraction of a second goes back one more second.",
 	}
