@@ -11,8 +11,9 @@ import (
 
 // This file compares the rates of topics with those of the last release, on nodes that are limited as in scaling.go.
 
-// scalingFanOuts are the numbers of queues of the topics.
-var scalingFanOuts = []int{3, 30}
+// scalingFanOuts are the numbers of queues of the topics. The large topic is created first, so that its queues have the
+// same sets in each release. Later, they would avoid the set on which the small topic's queues are gathered.
+var scalingFanOuts = []int{30, 3}
 
 // limitedTopic is the row "topic" for slow nodes. Their producers may be only a second or two ahead of the consumers.
 func limitedTopic(queues int) workload {
