@@ -58,8 +58,9 @@ func (b *batch) flush() {
 // length returns the number of encoded bytes.
 func (b *batch) length() int { return b.size + len(b.buf) - b.flushed }
 
-// maxRetainedBuf is the largest buffer that is kept for reuse. It holds the responses for the messages of one log entry.
-const maxRetainedBuf = 1 << 20
+// maxRetainedBuf is the largest buffer that is kept for reuse. It holds the responses for the messages of one log
+// entry, which can answer the receives of several queues that share their bodies.
+const maxRetainedBuf = 4 << 20
 
 func (b *batch) reset() {
 	if cap(b.buf) > maxRetainedBuf {
