@@ -170,6 +170,9 @@ func (s *Shard) DeadHead(max int) (number uint64, at []Dead) {
 	}
 	number = s.dead.runs[0].number
 	next, to := number, s.dead.runs[0].to
+	if max > 0 {
+		at = make([]Dead, 0, min(uint64(max), s.dead.n))
+	}
 	for _, r := range s.dead.runs {
 		if r.number != next || r.to != to || len(at) >= max {
 			break

@@ -546,8 +546,11 @@ func sourceAfterMove(msg *api.Message, to api.QueueID) api.Source {
 // move returns the request that moves messages by reference to a queue on the same set.
 func move(from, to api.ShardID, number uint64, messages []api.Message) api.Request {
 	call := &api.Move{From: from, Number: number}
+	call.IDs = make([]api.MsgID, len(messages))
+	call.Sizes = make([]uint32, len(messages))
 	for i := range messages {
-		call.IDs, call.Sizes = append(call.IDs, messages[i].ID), append(call.Sizes, uint32(len(messages[i].Body)))
+		call.IDs[i] = messages[i].ID
+		call.Sizes[i] = uint32(len(messages[i].Body))
 	}
 	return api.Request{Shard: to, Call: call}
 }
