@@ -39,7 +39,7 @@ func (d *draft) barChart(lines ...line) string {
 			}
 			add(`<text y="%d">%s</text>`, y, d.title(s))
 			add(`<rect x="%d" y="%d" width="%.0f" height="16" fill="%s"/>`, labelWidth, y-13, length, colour)
-			add(`<text x="%.0f" y="%d">%s</text>`, labelWidth+length+6, y, grouped(values[j]))
+			add(`<text x="%.0f" y="%d">%s</text>`, labelWidth+length+6, y, twoDigits(values[j]))
 		}
 		add(`</g>`)
 	}

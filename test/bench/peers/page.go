@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -16,7 +17,7 @@ var sections = []struct {
 	write func(*draft) string
 }{
 	{"peak", (*draft).peak},
-	{"everyday", func(d *draft) string { return d.table("milliseconds", everydayLines) }},
+	{"everyday", func(d *draft) string { return d.table("1,000 messages a second, ms", everydayLines) }},
 	{"long", func(d *draft) string { return d.table("200 messages a second", longLines) }},
 	{"clients", func(d *draft) string { return d.table("messages a second", clientLines) }},
 }
@@ -24,7 +25,6 @@ var sections = []struct {
 // metric is one figure of an outcome.
 type metric struct {
 	of      func(outcome) float64
-	format  func(float64) string
 	seconds func(outcome) float64 // for how long a rate was measured; nil for the others, of which less is better
 	highest bool                  // the figure of several runs is their maximum, not their median
 }
@@ -34,24 +34,37 @@ func (m metric) isRate() bool { return m.seconds != nil }
 var (
 	sendRate = metric{
 		of:      func(o outcome) float64 { return o.SendRate },
-		format:  grouped,
 		seconds: func(o outcome) float64 { return o.SendSeconds },
 	}
 	receiveRate = metric{
 		of:      func(o outcome) float64 { return o.ReceiveRate },
-		format:  grouped,
 		seconds: func(o outcome) float64 { return o.ReceiveSeconds },
 	}
-	memory        = metric{of: func(o outcome) float64 { return o.MemoryMiB }, format: grouped, highest: true}
-	processorTime = inMs(func(o outcome) float64 { return o.ProcessorMs })
-	median        = inMs(func(o outcome) float64 { return o.Latency.P50 })
-	p99           = inMs(func(o outcome) float64 { return o.Latency.P99 })
-	slowInPauses  = metric{format: grouped, of: func(o outcome) float64 {
-		return 100 * float64(o.Stalls.SlowInPauses) / float64(max(1, o.Stalls.Slow))
-	}}
+	memory        = metric{of: func(o outcome) float64 { return o.MemoryMiB }, highest: true}
+	processorTime = metric{of: func(o outcome) float64 { return o.ProcessorMs }}
+	median        = latency(func(q quantiles) float64 { return q.P50 })
+	p99           = latency(func(q quantiles) float64 { return q.P99 })
 )
 
-func inMs(of func(outcome) float64) metric { return metric{of: of, format: twoDecimals} }
+// backlogMs is the median latency above which a system has fallen behind the producers.
+const backlogMs = 1000
+
+// latency is infinite for a run that fell behind, because its messages wait the longer, the longer the run lasts.
+func latency(of func(quantiles) float64) metric {
+	return metric{of: func(o outcome) float64 {
+		if o.Latency.P50 > backlogMs {
+			return math.Inf(1)
+		}
+		return of(o.Latency)
+	}}
+}
+
+func formatFigure(value float64) string {
+	if math.IsInf(value, 1) {
+		return "fell behind"
+	}
+	return twoDigits(value)
+}
 
 // line is one line of a table.
 type line struct {
@@ -69,62 +82,45 @@ var (
 	receiveLine  = line{"receive and delete", "send-receive", receiveRate}
 	bothLine     = line{"both at once", "both", receiveRate}
 	topicLine    = line{"topic with 3 queues", "topic", receiveRate}
-	snsLine      = line{"topic, 64 single SNS requests", "sns", receiveRate}
-	p999Line     = line{"p99.9, ms", longRow, inMs(func(o outcome) float64 { return o.Latency.P999 })}
+	snsLine      = line{"SNS to 3 queues, 64 connections: both", "sns", receiveRate}
+	p999Line     = line{"p99.9, ms", longRow, latency(func(q quantiles) float64 { return q.P999 })}
 	cost200Line  = line{"200 a second: processor", "steady-200", processorTime}
-	cost1000Line = line{"1,000 a second: processor", "steady-1000", processorTime}
+	cost1000Line = line{"one queue: processor", "steady-1000", processorTime}
 
 	peakLines = []line{
-		sendLine, receiveLine, bothLine,
-		{"both, one message in a request", "single", receiveRate},
-		{"both, the SDK's defaults (HTTP)", "defaults", receiveRate},
-		topicLine,
-		{"topic, before placement has settled", newTopicRow, receiveRate},
-		snsLine,
+		sendLine, receiveLine, bothLine, topicLine,
+		{"topic, before its queues have moved", newTopicRow, receiveRate},
 		{"highest memory of all servers, MiB", "peak", memory},
 	}
-
 	everydayLines = []line{
-		{"200 a second: median", "steady-200", median},
-		{"200 a second: p99", "steady-200", p99},
-		cost200Line,
-		{"1,000 a second: median", "steady-1000", median},
-		{"1,000 a second: p99", "steady-1000", p99},
+		{"one queue: median", "steady-1000", median},
+		{"one queue: p99", "steady-1000", p99},
 		cost1000Line,
-		{"1,000 over 50 queues: median", "many-queues", median},
-		{"1,000 over 50 queues: p99", "many-queues", p99},
-		{"1,000 over 50 queues: processor", "many-queues", processorTime},
+		{"50 queues: median", "many-queues", median},
+		{"50 queues: p99", "many-queues", p99},
+		{"50 queues: processor", "many-queues", processorTime},
 	}
 	longLines = []line{
 		{"median, ms", longRow, median},
 		{"p99, ms", longRow, p99},
 		p999Line,
-		{"slowest message, ms", longRow, inMs(func(o outcome) float64 { return o.Latency.Max })},
-		{"slowest sync of the loop, ms", longRow, inMs(func(o outcome) float64 { return o.Stalls.LongestSync })},
-		{"slow messages that match a pause, %", longRow, slowInPauses},
+		{"slowest message, ms", longRow, latency(func(q quantiles) float64 { return q.Max })},
 		{"processor ms for a message", longRow, processorTime},
 	}
 	clientLines = []line{
-		{"SQS, 64 connections: both", "sqs-both", receiveRate},
+		{"Go SDK over TCP, 1,000 single requests: both", "single", receiveRate},
+		{"Go SDK with its defaults, over HTTP: both", "defaults", receiveRate},
+		{"Go SDK, one message at a time: send", "worker", sendRate},
+		{"Go SDK, one message at a time: receive and delete", "worker", receiveRate},
+		{"Go SDK, one message at a time: both", "worker-both", receiveRate},
 		{"SQS, 64 connections: receive and delete", "sqs", receiveRate},
+		{"SQS, 64 connections: both", "sqs-both", receiveRate},
 		{"SQS, 64 batches: both", "batch-both", receiveRate},
-		{"SQS, 64 batches: receive and delete", "batch", receiveRate},
 		{"SQS FIFO, 64 batches: both", "fifo-both", receiveRate},
-		{"SQS FIFO, 64 batches: receive and delete", "fifo", receiveRate},
-		{"SNS to 3 queues, signed envelopes", "sns-signed", receiveRate},
-		{"Go SDK, one producer", "worker", sendRate},
-		{"Go SDK, one worker", "worker", receiveRate},
-		{"Go SDK, one producer and one worker", "worker-both", receiveRate},
+		snsLine,
+		{"SNS, the same with signed envelopes", "sns-signed", receiveRate},
 	}
 )
-
-// published has the rates that CMQ's designers give for three machines with publishedCores in all.
-var published = []struct {
-	line
-	cmq, rabbitMQ float64
-}{{sendLine, 68_000, 12_500}, {receiveLine, 90_000, 26_000}, {bothLine, 36_000, 8_500}}
-
-const publishedCores = 72
 
 // goal compares cmq with the best of some systems. A rate must reach factor times theirs, and a time must not exceed it.
 type goal struct {
@@ -149,7 +145,7 @@ var goals = []goal{
 type draft struct {
 	outcomes  []outcome
 	dur       time.Duration
-	forManual bool // omits the last release, because the manual describes only this one
+	forManual bool // omits the ranges, and the columns that are for developers
 
 	used       []outcome
 	incomplete bool
@@ -159,7 +155,7 @@ type draft struct {
 func (d *draft) runs(l line, system string) (runs []outcome) {
 	for _, r := range l.rowsOf(system) {
 		ofRow := slices.DeleteFunc(slices.Clone(d.outcomes), func(o outcome) bool { return o.Row != r.name || o.System != system })
-		d.incomplete = d.incomplete || len(ofRow) == 0
+		d.incomplete = d.incomplete || len(ofRow) < r.runs(minPublishedReps)
 		runs = append(runs, ofRow...)
 	}
 	d.used = append(d.used, runs...)
@@ -181,10 +177,13 @@ func (d *draft) cell(l line, system string) string {
 	if runs == nil {
 		return "–"
 	}
+	text := formatFigure(d.value(l, system))
 	if l.highest {
-		return l.format(d.value(l, system))
+		return text
 	}
-	text := withRange(figures(runs, l.of), l.format)
+	if !d.forManual {
+		text = withRange(figures(runs, l.of), formatFigure)
+	}
 	if l.isRate() {
 		if shortest := slices.Min(figures(runs, l.seconds)); shortest < d.dur.Seconds() {
 			text += fmt.Sprintf(" (%.0f s)", shortest)
@@ -219,7 +218,7 @@ func (d *draft) table(unit string, lines []line) string {
 	head := []string{unit}
 	var columns []string
 	for _, s := range systems {
-		if d.forManual && s.name == cmqOld {
+		if d.forManual && !slices.Contains(allFour, s.name) {
 			continue
 		}
 		if slices.ContainsFunc(lines, func(l line) bool { return len(l.rowsOf(s.name)) > 0 }) {
@@ -247,7 +246,7 @@ func (d *draft) method() string {
 	}
 	text := fmt.Sprintf("\nEach figure is one run of %.0f s", dur.Seconds())
 	if reps := slices.Max(figures(d.used, func(o outcome) float64 { return float64(o.Rep) })); reps > 1 {
-		text += fmt.Sprintf(", or the median and range of up to %.0f", reps)
+		text = fmt.Sprintf("\nEach figure is the median of %.0f runs of %.0f s", reps, dur.Seconds())
 	}
 	return text + fmt.Sprintf(", on %d cores (%s).\n", first.Machine.Cores, first.Machine.Processor)
 }
@@ -257,19 +256,12 @@ func (d *draft) peak() string {
 	if len(d.used) == 0 {
 		return ""
 	}
-	text += fmt.Sprintf("Unless a row names another client, cmq's clients use TCP, `%s` and `%s`.\n",
+	text += fmt.Sprintf("cmq's clients use TCP, `%s` and `%s`.\n",
 		literal(peakOptions.producer), literal(peakOptions.consumer))
+	text += fmt.Sprintf("With TLS on all connections and encrypted files, cmq does both at once at %s a second.\n",
+		d.cell(bothLine, cmqSecure))
 	d.chart = d.barChart(sendLine, receiveLine, bothLine, topicLine)
-	text += "\n![The peak rates of the four systems](" + chartFile + ")\n\n"
-	text += tableHead("messages a second for each core", "cmq", "× RabbitMQ", "Tencent CMQ", "× RabbitMQ 3.6")
-	for _, p := range published {
-		own := d.value(p.line, cmq)
-		text += tableLine([]string{
-			p.title, grouped(own / float64(d.used[0].Machine.Cores)), ratio(own, d.value(p.line, rabbitMQ)),
-			grouped(p.cmq / publishedCores), ratio(p.cmq, p.rabbitMQ),
-		})
-	}
-	return text
+	return text + "\n![The peak rates of the four systems](" + chartFile + ")\n"
 }
 
 func ratio(a, b float64) string {
@@ -286,7 +278,7 @@ func (d *draft) goals() string {
 		cells, _ := d.judge(g)
 		text += tableLine(cells)
 	}
-	met, compared := 0, slices.Concat(peakLines, everydayLines)
+	met, compared := 0, slices.Concat(peakLines, clientLines, everydayLines)
 	compared = slices.DeleteFunc(compared, func(l line) bool { return len(l.rowsOf(cmqOld)) == 0 })
 	for _, l := range compared {
 		cells, ok := d.judge(goal{l, 1, []string{cmqOld}, "last release"})
@@ -296,7 +288,7 @@ func (d *draft) goals() string {
 			text += tableLine(cells)
 		}
 	}
-	return text + fmt.Sprintf("\ncmq equals or beats its last release in %d of the %d peak and everyday figures.\n", met, len(compared))
+	return text + fmt.Sprintf("\ncmq equals or beats its last release in %d of %d figures.\n", met, len(compared))
 }
 
 // judge counts a goal as missed if a request to cmq has failed.

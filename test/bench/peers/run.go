@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// warmUpDivisor makes the warm-up of a one-minute run last five seconds.
-	warmUpDivisor = 12
+	// fullWarmUp precedes the measured time of each run. A shorter trial warms up for as long as it measures.
+	fullWarmUp = 5 * time.Second
 	// stuckTimeout is how long a run waits for a missing message. It exceeds the systems' visibility timeouts of 30 s.
 	stuckTimeout = 45 * time.Second
 )

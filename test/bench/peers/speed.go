@@ -14,13 +14,15 @@ import (
 	"time"
 )
 
-// minPublishedDur is the length of the shortest runs that may enter the manual.
-const minPublishedDur = time.Minute
+// Results may enter the manual only with at least these settings, which are also the defaults.
+const (
+	minPublishedDur  = 20 * time.Second
+	minPublishedReps = 3
+)
 
 // speed is "bench speed", which scripts/speed.sh calls.
 type speed struct {
 	dur      time.Duration
-	jvmWarm  time.Duration       // of each of the runs that warm up a JVM
 	dir      string              // of the results, which all have this dur
 	clusters map[string]*cluster // by the system's name
 	versions map[string]string
@@ -41,10 +43,9 @@ func speedMain(args []string) {
 	s := speed{clusters: map[string]*cluster{}, versions: map[string]string{}}
 	fs := flag.NewFlagSet("speed", flag.ExitOnError)
 	fs.DurationVar(&s.dur, "dur", minPublishedDur, "measured time of a run")
-	fs.DurationVar(&s.jvmWarm, "jvm-warm", minPublishedDur, "time of each of the three runs that warm up a JVM")
-	systemNames := fs.String("systems", "", "names of systems (default: all)")
-	rowNames := fs.String("rows", "", "names of rows or their groups (default: "+defaultRows+")")
-	reps := fs.Int("reps", 1, "runs of each system in each row")
+	systemNames := fs.String("systems", "", "names of systems (default: "+manualSystems+")")
+	rowNames := fs.String("rows", "", "names of rows or their groups (default: "+manualRows+")")
+	reps := fs.Int("reps", minPublishedReps, "runs of each system in each row")
 	list := fs.Bool("list", false, "only print the systems that must be installed")
 	scripts := fs.String("scripts", "", "folder of the launch scripts")
 	clusters := fs.String("clusters", "", "folder in which the scripts keep the clusters")
@@ -54,7 +55,7 @@ func speedMain(args []string) {
 	if s.dur < time.Second || *reps < 1 {
 		fatal("DUR must be at least 1s, and REPS at least 1")
 	}
-	jobs, err := plan(cmp.Or(*systemNames, "all"), cmp.Or(*rowNames, defaultRows), *reps)
+	jobs, err := plan(cmp.Or(*systemNames, manualSystems), cmp.Or(*rowNames, manualRows), *reps)
 	check(err)
 	for _, j := range jobs {
 		s.clusters[j.system.name] = &cluster{system: j.system, scripts: *scripts, dir: filepath.Join(*clusters, j.system.name)}
@@ -73,35 +74,48 @@ func speedMain(args []string) {
 }
 
 // plan lets the variants of cmq and naive take turns in each row, because they differ by less than the machine's speed
-// drifts. Each rival runs its rows one after another, so that it has to warm up only once.
+// drifts. Each rival does all its runs together, so that it has to warm up only once. The rivals come between cmq's
+// repetitions, which spreads those over the whole time.
 func plan(systemNames, rowNames string, reps int) (jobs []job, err error) {
 	systems, systemsErr := selectSystems(systemNames)
 	rows, err := selectRows(rowNames)
 	if err := errors.Join(systemsErr, err); err != nil {
 		return nil, err
 	}
-	add := func(rep int, systems ...system) {
+	add := func(s system, r row, rep int) {
+		if r.covers(s.name) && rep <= r.runs(reps) {
+			jobs = append(jobs, job{s, r, rep})
+		}
+	}
+	own := slices.DeleteFunc(slices.Clone(systems), system.isRival)
+	others := slices.DeleteFunc(systems, func(s system) bool { return !s.isRival() })
+	for turn := range max(reps, len(others)) {
 		for _, r := range rows {
-			for _, s := range systems {
-				if r.covers(s.name) {
-					jobs = append(jobs, job{s, r, rep})
+			for _, s := range own {
+				add(s, r, turn+1)
+			}
+		}
+		slices.Reverse(own)
+		if turn < len(others) {
+			for _, r := range rows {
+				for rep := range reps {
+					add(others[turn], r, rep+1)
 				}
 			}
 		}
-	}
-	for rep := 1; rep <= reps; rep++ {
-		add(rep, slices.DeleteFunc(slices.Clone(systems), system.isRival)...)
-		for _, s := range systems {
-			if s.isRival() {
-				add(rep, s)
-			}
-		}
-		slices.Reverse(systems)
 	}
 	if len(jobs) == 0 {
 		return nil, fmt.Errorf("none of the systems %q runs one of the rows %q; see README.md", systemNames, rowNames)
 	}
 	return jobs, nil
+}
+
+// jvmWarmUp returns the time of each of the three runs that warm up a JVM. Only a trial gets less than a minute.
+func (s *speed) jvmWarmUp() time.Duration {
+	if s.dur < minPublishedDur {
+		return s.dur
+	}
+	return time.Minute
 }
 
 func (s *speed) resultsFile() string { return filepath.Join(s.dir, "results.jsonl") }
@@ -143,7 +157,7 @@ func (s *speed) runAll(jobs []job) (failures error) {
 		check(os.MkdirAll(logs, 0o755))
 		var err error
 		if c.clients == nil {
-			err = c.start(s.jvmWarm)
+			err = c.start(s.jvmWarmUp())
 		}
 		if err == nil {
 			err = s.measure(c, j, logs)
@@ -156,25 +170,19 @@ func (s *speed) runAll(jobs []job) (failures error) {
 			progress("%v", err)
 			failures = errors.Join(failures, err)
 		}
-		if err != nil || !keepsCluster(j.system, jobs) {
+		keepsCluster := j.system.isRival() && len(jobs) > 0 && jobs[0].system == j.system
+		if err != nil || !keepsCluster {
 			check(c.stop())
 		}
 	}
 	return failures
 }
 
-// keepsCluster reports whether a system's cluster stays for the remaining jobs. A rival's does until another rival
-// runs, which saves its warm-up. It is idle during cmq's runs, and what it uses then counts against cmq.
-func keepsCluster(s system, remaining []job) bool {
-	next := slices.IndexFunc(remaining, func(j job) bool { return j.system.isRival() })
-	return next >= 0 && remaining[next].system == s
-}
-
 func (s *speed) measure(c *cluster, j job, logs string) (err error) {
 	if s.dur >= minPublishedDur && !awaitQuiet(20*time.Second) {
 		progress("warning: the machine is not idle before %v", j)
 	}
-	r := c.newRun(j.row.workload, s.dur/warmUpDivisor, s.dur)
+	r := c.newRun(j.row.workload, min(fullWarmUp, s.dur), s.dur)
 	r.outcome = outcome{System: c.name, Row: j.row.name, Rep: j.rep, Version: s.versions[c.name], Machine: thisMachine()}
 	if j.row.name == newTopicRow {
 		r.dur = min(r.dur, newTopicDur)
@@ -224,7 +232,8 @@ func (s *speed) report(docs string) error {
 		}
 		chartDir := s.dir
 		if d.incomplete || s.dur < minPublishedDur {
-			progress("the manual keeps its section %q, which needs all its runs, and DUR=1m or more", section.name)
+			progress("the manual keeps its section %q, which needs all its runs with REPS=%d and DUR=%v or more",
+				section.name, minPublishedReps, minPublishedDur)
 		} else {
 			chartDir = docs
 			page, err = replaceSection(page, section.name, text)

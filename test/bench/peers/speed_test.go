@@ -99,26 +99,11 @@ func TestSlowMessagesAreMatchedToPauses(t *testing.T) {
 	wantIn(t, timeline, "90.0 ms pause\n1970-01-01T00:00:00.100Z    100.0 ms message, 80.0 ms in pauses\n")
 }
 
-func TestPlanKeepsARivalsRunsTogether(t *testing.T) {
-	jobs, err := plan("kafka,cmq cmq-old", "both topic", 2)
+func TestPlanPutsEachRivalsRunsBetweenThoseOfCMQ(t *testing.T) {
+	jobs, err := plan("kafka,cmq cmq-old rabbitmq", "long both", 2)
 	must(t, err)
-	wantIn(t, fmt.Sprint(jobs),
-		"[cmq.both.1 cmq-old.both.1 cmq.topic.1 cmq-old.topic.1 kafka.both.1 kafka.topic.1 cmq-old.both.2 cmq.both.2 ")
-}
-
-func TestRivalKeepsItsClusterUntilAnotherRivalRuns(t *testing.T) {
-	for systemNames, want := range map[string]string{
-		"cmq kafka":          "[false true false false]",
-		"cmq rabbitmq kafka": "[false false true false false false]",
-	} {
-		jobs, err := plan(systemNames, "topic", 2)
-		must(t, err)
-		var kept []bool
-		for i, j := range jobs {
-			kept = append(kept, keepsCluster(j.system, jobs[i+1:]))
-		}
-		wantIn(t, fmt.Sprint(kept), want)
-	}
+	wantIn(t, fmt.Sprint(jobs), "[cmq.long.1 cmq.both.1 cmq-old.both.1 rabbitmq.long.1 rabbitmq.both.1 rabbitmq.both.2 "+
+		"cmq-old.both.2 cmq.both.2 kafka.long.1 kafka.both.1 kafka.both.2]")
 }
 
 func TestBadSelectionIsRefused(t *testing.T) {
@@ -127,29 +112,34 @@ func TestBadSelectionIsRefused(t *testing.T) {
 	wantIn(t, fmt.Sprint(unknown, empty), `no system "kafak"`, `no row "wroker"`, "none of the systems")
 }
 
-func inventedRuns(t *testing.T, systemNames string, dur time.Duration) *speed {
-	jobs, err := plan(systemNames, "all", 1)
+// inventedRuns have rates whose median is that of the second run, and Kafka falls behind in two runs with 50 queues.
+func inventedRuns(t *testing.T, systemNames string, dur time.Duration, reps int) *speed {
+	jobs, err := plan(systemNames, "all", reps)
 	must(t, err)
 	s := speed{dur: dur, dir: t.TempDir()}
-	rates := map[string]float64{cmq: 6000, cmqOld: 8000, cmqSecure: 5000, rabbitMQ: 1000, rocketMQ: 2000, kafka: 4000}
+	rates := map[string]float64{cmq: 6000, cmqOld: 8000, cmqSecure: 5000, rabbitMQ: 1000, rocketMQ: 2040, kafka: 4000}
 	for _, j := range jobs {
-		rate := rates[j.system.name]
+		rate := rates[j.system.name] + 200*float64(j.rep-2)
+		latency := quantiles{P50: 2.04, P99: 0.996, P999: 1e4 - rates[j.system.name]}
+		if j.system.name == kafka && j.row.name == "many-queues" && j.rep > 1 {
+			latency.P50 = 5000
+		}
 		s.outcomes = append(s.outcomes, outcome{
-			System: j.system.name, Row: j.row.name, Rep: 1, Version: "1.2 build", Machine: machine{2, "invented"},
-			MemoryMiB: map[string]float64{"send-receive": 300, "topic": 750, "fifo": 900}[j.row.name],
-			SendRate:  rate, SendSeconds: 60, ReceiveRate: rate, ReceiveSeconds: 20, Latency: quantiles{P999: 1e4 - rate},
+			System: j.system.name, Row: j.row.name, Rep: j.rep, Version: "1.2 build", Machine: machine{2, "invented"},
+			MemoryMiB: map[string]float64{"send-receive": 300, "topic": 750, "fifo-both": 900}[j.row.name],
+			SendRate:  rate, SendSeconds: 20, ReceiveRate: rate, ReceiveSeconds: 12, Latency: latency,
 		})
 	}
 	return &s
 }
 
-// pageAfter returns a copy of the manual's page after invented runs of some systems, and the chart if there is one.
-func pageAfter(t *testing.T, systemNames string, dur time.Duration) (page string, chart []byte) {
+// pageAfter returns a copy of the manual's page after the runs, and the chart if there is one.
+func pageAfter(t *testing.T, runs *speed) (page string, chart []byte) {
 	docs := t.TempDir()
 	text, err := os.ReadFile("../../../docs/speed.md")
 	must(t, err)
 	must(t, os.WriteFile(filepath.Join(docs, "speed.md"), text, 0o644))
-	must(t, inventedRuns(t, systemNames, dur).report(docs))
+	must(t, runs.report(docs))
 	text, err = os.ReadFile(filepath.Join(docs, "speed.md"))
 	must(t, err)
 	chart, _ = os.ReadFile(filepath.Join(docs, chartFile))
@@ -157,21 +147,23 @@ func pageAfter(t *testing.T, systemNames string, dur time.Duration) (page string
 }
 
 func TestCompleteResultsEnterTheManual(t *testing.T) {
-	page, chart := pageAfter(t, "all", time.Minute)
+	page, chart := pageAfter(t, inventedRuns(t, manualSystems, minPublishedDur, minPublishedReps))
 	must(t, xml.Unmarshal(chart, new(struct{})))
-	wantIn(t, page, "| Kafka 1.2 |", "one run of 600 s", "## More nodes",
-		"| send | 6,000 | 5,000 | 1,000 | 2,000 | 4,000 |",
-		"| receive and delete | 6,000 (20 s) |",
-		"| highest memory of all servers, MiB | 750 | 750 | 750 | 750 | 750 |",
+	wantIn(t, page, "| Kafka 1.2 |", "one run of 600 s", "the median of 3 runs of 20 s", "## More nodes",
+		"| send | 6,000 | 1,000 | 2,000 | 4,000 |",
+		"| receive and delete | 6,000 (12 s) |",
+		"| highest memory of all servers, MiB | 750 | 750 | 750 | 750 |",
+		"both at once at 5,000",
 		"`ProducerOptions{InFlight: 64, MaxMessages: 1000}`",
-		"| send | 3,000 | 6.00 | 944 | 5.44 |")
+		"| 50 queues: median | 2.0 | 2.0 | 2.0 | fell behind |",
+		"| 50 queues: p99 | 1.0 | 1.0 | 1.0 | fell behind |")
 }
 
-func TestGoalsAndTheLastReleaseArePrinted(t *testing.T) {
+func TestGoalsRangesAndTheLastReleaseArePrinted(t *testing.T) {
 	var printed strings.Builder
-	inventedRuns(t, "all", time.Minute).print(&printed)
+	inventedRuns(t, "all", minPublishedDur, minPublishedReps).print(&printed)
 	wantIn(t, printed.String(),
-		"| send | 6,000 | 8,000 | 5,000 | 1,000 | 2,000 | 4,000 |",
+		"| send | 6,000 (5,800–6,200) | 8,000 (7,800–8,200) |",
 		"| send | ≥ 3 × Kafka | 1.50 | missed |",
 		"| topic with 3 queues | ≥ 1.5 × Kafka | 1.50 | met |",
 		"| p99.9, ms | ≤ 1 × best rival | 0.67 | met |",
@@ -179,9 +171,16 @@ func TestGoalsAndTheLastReleaseArePrinted(t *testing.T) {
 }
 
 func TestShortOrIncompleteResultsStayOutOfTheManual(t *testing.T) {
-	for systemNames, dur := range map[string]time.Duration{"all": time.Second, "cmq kafka": time.Minute} {
-		if page, chart := pageAfter(t, systemNames, dur); strings.Contains(page, "invented") || chart != nil {
-			t.Errorf("runs of %v with %s have changed the manual", dur, systemNames)
+	for name, runs := range map[string]*speed{
+		"short runs": inventedRuns(t, "all", time.Second, minPublishedReps),
+		"one rival":  inventedRuns(t, "cmq kafka", minPublishedDur, minPublishedReps),
+		"two runs":   inventedRuns(t, "all", minPublishedDur, 2),
+	} {
+		page, chart := pageAfter(t, runs)
+		// The long row needs only one run.
+		page = strings.Replace(page, "one run of 600 s, on 2 cores (invented)", "", 1)
+		if strings.Contains(page, "invented") || chart != nil {
+			t.Errorf("%s have changed the manual", name)
 		}
 	}
 }

@@ -42,7 +42,7 @@ var systems = []system{
 var (
 	rivals          = []string{rabbitMQ, rocketMQ, kafka}
 	allFour         = slices.Concat([]string{cmq}, rivals)
-	allQueueSystems = slices.Concat(allFour, []string{cmqOld, cmqSecure})
+	allQueueSystems = slices.Concat(allFour, []string{cmqOld})
 	besideRabbitMQ  = []string{cmq, rabbitMQ}
 )
 
@@ -121,15 +121,17 @@ type row struct {
 }
 
 const (
-	// longRow runs longFactor times as long as the others, and beside a loop of syncs.
+	// longRow runs only once, longFactor times as long as the others, and beside a loop of syncs.
 	longRow    = "long"
-	longFactor = 10
+	longFactor = 30
 
 	// newTopicRow lasts at most newTopicDur, so that it ends before the balancer may move a queue.
 	newTopicRow = "new-topic"
 	newTopicDur = 20 * time.Second
 
-	defaultRows = "long everyday peak"
+	// The manual needs these.
+	manualSystems = "cmq cmq-secure rabbitmq rocketmq kafka"
+	manualRows    = "long everyday peak clients"
 
 	// peakOutstanding is the same for the clients of all systems.
 	peakOutstanding = 1000
@@ -138,23 +140,21 @@ const (
 // rows begins with the low rates, because a system may still be compacting its files after a peak.
 var rows = []row{
 	{longRow, longRow, everyday(1, 200), allFour},
-	{"steady-200", "everyday", everyday(1, 200), []string{cmq, cmqOld, cmqSecure, naive}}, // the rivals have longRow
+	{"steady-200", "cost", everyday(1, 200), []string{cmq, cmqOld, naive}},
 	{"steady-1000", "everyday", everyday(1, 1000), slices.Concat(allQueueSystems, []string{naive})},
-	{"many-queues", "everyday", everyday(manyQueues, 1000), slices.Concat(allFour, []string{cmqOld})},
+	{"many-queues", "everyday", everyday(manyQueues, 1000), allQueueSystems},
 
-	{"both", "peak", both(viaSDK, peakOutstanding), allQueueSystems},
-	{"single", "peak", both(viaTCP, peakOutstanding), []string{cmq, cmqOld}},
-	{"defaults", "peak", both(viaDefaults, peakOutstanding), []string{cmq, cmqOld}},
+	{"both", "peak", both(viaSDK, peakOutstanding), slices.Concat(allQueueSystems, []string{cmqSecure})},
 	{"topic", "peak", settled(fanOut(viaSDK, peakOutstanding)), allQueueSystems},
-	{newTopicRow, "peak", fanOut(viaSDK, peakOutstanding), []string{cmq, cmqSecure}},
-	{"sns", "peak", fanOut(viaRawSNS, 64), []string{cmq, cmqOld, rabbitMQ}},
+	{newTopicRow, "peak", fanOut(viaSDK, peakOutstanding), []string{cmq}},
 	{"send-receive", "peak", sendThenReceive(viaSDK, peakOutstanding), allQueueSystems},
 
+	{"single", "clients", both(viaTCP, peakOutstanding), []string{cmq, cmqOld}},
+	{"defaults", "clients", both(viaDefaults, peakOutstanding), []string{cmq, cmqOld}},
+	{"sns", "clients", fanOut(viaRawSNS, 64), []string{cmq, cmqOld, rabbitMQ}},
 	{"sqs", "clients", sendThenReceive(viaSQS, 64), besideRabbitMQ},
 	{"sqs-both", "clients", both(viaSQS, 64), besideRabbitMQ},
-	{"batch", "clients", sendThenReceive(viaSQSBatches, 640), besideRabbitMQ},
 	{"batch-both", "clients", both(viaSQSBatches, 640), besideRabbitMQ},
-	{"fifo", "clients", sendThenReceive(viaFIFO, 640), []string{cmq}},
 	{"fifo-both", "clients", both(viaFIFO, 640), []string{cmq}},
 	{"sns-signed", "clients", fanOut(viaSignedSNS, 64), []string{cmq}},
 	{"worker", "clients", sendThenReceive(viaWorker, 1), besideRabbitMQ},
@@ -162,6 +162,14 @@ var rows = []row{
 }
 
 func (r row) covers(system string) bool { return slices.Contains(r.systems, system) }
+
+// runs returns how often the row runs if the others run reps times.
+func (r row) runs(reps int) int {
+	if r.name == longRow {
+		return 1
+	}
+	return reps
+}
 
 func (r row) isOrBelongsTo(name string) bool { return r.name == name || r.group == name }
 

@@ -62,7 +62,7 @@ measure() {
   before=$(terms "$1")
   for i in $(seq "$1"); do limit "$i"; done
   "$BIN/bench" scaling "${args[@]}" -share "$share" -clients "${CLIENTS:-100}" -rep "$2" \
-    -warm "${WARM:-2s}" -dur "${DUR:-10s}" -out "$out" >&2
+    -warm "${WARM:-5s}" -dur "${DUR:-20s}" -out "$out" >&2
   [ "$(terms "$1")" = "$before" ] || notes+=("With $1 nodes, a leader changed in repetition $2, which may have lowered the rates.")
 }
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # speed.sh : measures what is still missing for docs/speed.md, and writes its tables and chart.
-# ../README.md explains PEERS, ROWS, DUR, JVM_WARM, REPS, NEW and OLD.
+# ../README.md explains PEERS, ROWS, DUR, REPS, NEW and OLD.
 set -euo pipefail
 . "$(dirname "$0")/env.sh"
 exec 9>"$RUN/speed.lock"
@@ -10,8 +10,7 @@ export RUN CLUSTERS=$RUN/isolated
 rm -rf "$CLUSTERS"
 trap 'rm -rf "$CLUSTERS"' EXIT
 
-args=(-systems "${PEERS:-}" -rows "${ROWS:-}" -dur "${DUR:-1m}" -jvm-warm "${JVM_WARM:-${DUR:-1m}}"
-  -reps "${REPS:-1}")
+args=(-systems "${PEERS:-}" -rows "${ROWS:-}" -dur "${DUR:-20s}" -reps "${REPS:-3}")
 "$HERE/scripts/build.sh" bench
 systems=$("$BIN/bench" speed -list "${args[@]}")
 "$HERE/scripts/build.sh" $systems
