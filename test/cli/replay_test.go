@@ -145,6 +145,21 @@ func TestCommandsNameWhatTheyDeleteFromARewindWindow(t *testing.T) {
 	require.Empty(t, n.says("subscription peek events .history --body"))
 }
 
+func TestApplySaysThatFromStartsNoReplayOfAnExistingSubscription(t *testing.T) {
+	t.Parallel()
+	n, _ := withHistory(t)
+	file := func(keys string) string {
+		return "topics: {events: {subscriptions: {late: {http: 'http://127.0.0.1/', agent: plant" + keys + "}}}}"
+	}
+	n.said(exit.OK, file(""), "apply -f -")
+	said := n.said(exit.OK, file(", from: 1d"), "apply -f -")
+	require.Contains(t, said, "subscription events late: from is ignored, because the subscription exists")
+	require.Contains(t, said, "cmq subscription rewind events late --to 1d")
+
+	n.says("subscription rewind events late --to 1d")
+	require.Equal(t, "nothing to change\n", n.said(exit.OK, file(", from: 1d"), "apply -f -"))
+}
+
 func TestApplyStartsOnlyANewSubscriptionWithAReplay(t *testing.T) {
 	t.Parallel()
 	n, _ := withHistory(t)

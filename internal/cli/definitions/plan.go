@@ -158,6 +158,7 @@ func NewPlan(ctx context.Context, want *Set, config Config) (*Plan, error) {
 	p.warnOfExpiry(ctx, want)
 	p.warnOfNewURLs(ctx)
 	p.warnOfReplays(ctx, want)
+	p.warnOfIgnoredStarts(ctx, want, current)
 	p.warnOfIgnoredPauses(want, current)
 	for _, warning := range p.warnings {
 		fmt.Fprintln(config.Stderr, "cmq: "+warning)
@@ -401,7 +402,8 @@ func (p *Plan) topic(t, old *topicDefinition) *planStep {
 		s.blocker = "the filter type of a topic cannot be changed; give the new topic another name"
 	}
 	s.verb, s.changes = "change", differences(change.list(), old.list())
-	s.retention, s.window = change.settings.MsgRetention, change.settings.Rewind
+	s.retention = change.settings.MsgRetention
+	s.window = change.settings.Rewind
 	s.run = func(ctx context.Context, c *client.Client) error {
 		return c.Topic(old.name).SetAttributes(ctx, change.settings)
 	}

@@ -3,6 +3,7 @@ package definitions
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"strings"
 	"time"
 
@@ -52,6 +53,26 @@ func (p *Plan) warnOfReplays(ctx context.Context, want *Set) {
 		}
 		for _, text := range notice.Replay(at, s.replayFrom) {
 			p.warnings = append(p.warnings, positionPrefix(s.def)+s.subject()+": "+text)
+		}
+	}
+}
+
+// warnOfIgnoredStarts names each existing subscription that has "from" in its file, and has never had a replay.
+func (p *Plan) warnOfIgnoredStarts(ctx context.Context, want, current *Set) {
+	for _, t := range sortedByName(want.topics) {
+		topic := cmp.Or(current.topics[api.FoldName(t.name)], new(topicDefinition))
+		for _, d := range sortedByName(t.subscriptions) {
+			old := cmp.Or(topic.subscriptions[api.FoldName(d.name)], topic.subscribedBySNS(d))
+			if old == nil || d.start == nil {
+				continue
+			}
+			if at, err := p.config.Client.Topic(t.name).Subscription(ctx, old.name); err == nil && at.Replay.State != "" {
+				continue
+			}
+			p.warnings = append(p.warnings, fmt.Sprintf(
+				"%ssubscription %s %s: from is ignored, because the subscription exists; "+
+					"to replay, run: cmq subscription rewind %[2]s %[4]s --to %s",
+				positionPrefix(&d.definition), t.name, d.name, old.name, d.start.Text))
 		}
 	}
 }
