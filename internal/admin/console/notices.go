@@ -133,7 +133,9 @@ func (v *pageRequest) subscriptionBacklog(name string, messages int64) *expiry.B
 	return b
 }
 
-func (v *pageRequest) subscriptionExpiry(ctx context.Context, t *topicHead, s subscriptionRow, retention time.Duration) string {
+func (v *pageRequest) subscriptionExpiry(
+	ctx context.Context, t *topicHead, s subscriptionRow, retention time.Duration,
+) string {
 	name := t.Name + "/" + s.Name
 	b := v.subscriptionBacklog(name, s.stored())
 	text := v.expiryText(ctx, subscriptionLabel(name, s.Destination()), b, retention, retention < t.MsgRetention)

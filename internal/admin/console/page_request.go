@@ -157,7 +157,8 @@ func (v *pageRequest) Denied(action, on string) string {
 // empty, the action applies to the account.
 func (v *pageRequest) authorizedCall(do frontend.Action, on string, run func(context.Context, frontend.Target) error) error {
 	name, subscription, both := strings.Cut(on, "/")
-	if (on != "" && !api.ValidTopicName(name)) || (both && !api.ValidName(subscription) && subscription != frontend.HistoryName) {
+	validSubscription := api.ValidName(subscription) || subscription == frontend.HistoryName
+	if (on != "" && !api.ValidTopicName(name)) || (both && !validSubscription) {
 		return v.localizedError("bad.name")
 	}
 	to, denied := v.config.Backend.Authorize(v.caller, do, name, subscription)

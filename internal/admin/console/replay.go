@@ -28,7 +28,8 @@ func (t *topicHead) IsWindow() bool {
 // PeeksWindow reports whether the topic has a rewind window whose messages the user may see.
 func (v *pageRequest) PeeksWindow(t *topicHead) bool {
 	return t.Rewind > 0 && !t.Shared &&
-		cmp.Or(v.Denied("RewindSubscription", t.Name), v.Denied("PeekSubscriptionMessage", t.Name+"/"+frontend.HistoryName)) == ""
+		v.Denied("RewindSubscription", t.Name) == "" &&
+		v.Denied("PeekSubscriptionMessage", t.Name+"/"+frontend.HistoryName) == ""
 }
 
 // windowStatus returns what the topic's rewind window has, or nil if that is unknown.
@@ -94,7 +95,8 @@ func (v *pageRequest) rewindSubscription(t *topicHead) error {
 	if refusal := t.CheckReplay(t.Sub.Protocol, from, v.config.Clock.Now()); refusal != nil {
 		return refusal
 	}
-	v.r.PostForm.Set("back", from.UTC().Format(time.RFC3339Nano)) // the replay begins at the time that the confirmation names
+	// The replay begins at the time that the confirmation names.
+	v.r.PostForm.Set("back", from.UTC().Format(time.RFC3339Nano))
 	says := []string{v.t("replay.says", formatTimestamp(from), v.windowCount(t)), v.t("replay.othersWait")}
 	if t.HistoryLacks(from) {
 		says = append(says, v.t("window.completeSince", formatTimestamp(time.UnixMilli(t.HistorySince))))
