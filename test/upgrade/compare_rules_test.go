@@ -45,12 +45,10 @@ var varyingValues = []struct {
 // selects them by the step and by the text that the test reports. That the changelog announces a change is no reason.
 var permittedDifferences = map[api.Level][]rule{
 	api.Level3: {
-		newerBackup, saferDefaults, escapedHandles, largestBacklog, senderPreset,
+		newerBackup, saferDefaults, escapedHandles, largestBacklog, senderPreset, newActions,
 		because("programs must ignore new metrics", `api Get\w+History`, `^\.seriesList: "\d+ elements"`),
 		because("the new preset subscriber moves the later presets; cmq policy list compares them by name",
 			`GET /cluster/policies`, `^\.policies(: "11 elements"|\[([2-9]|10)\])`),
-		because("the presets that allow everything also allow new actions", `cmq policy list`,
-			`^\.(manager|account-admin)\..*action: "49 elements" became "5\d elements"`),
 		because("the order of the settings of one subscription has no meaning", `cmq (diff|apply)`,
 			`setting: "(agent|ca)" became "(agent|ca)"`),
 		because("the text is for people, and the error code is the same", `AttributeName=FilterPolicy`, `^\.Error\.Message: "`),
@@ -63,7 +61,7 @@ var permittedDifferences = map[api.Level][]rule{
 			`^new: .*receive once --delete`, `^(status: "0" became "1"|: is missing)`),
 	},
 	api.Level4: {
-		newerBackup, saferDefaults, escapedHandles, largestBacklog, senderPreset,
+		newerBackup, saferDefaults, escapedHandles, largestBacklog, senderPreset, newActions,
 		because("programs must ignore new metrics, here that of failed messages", `api GetSubscriptionHistory`,
 			`^\.seriesList: "14 elements" became "15 elements"`),
 		because("corrected: decimal types cannot hold 39 digits", ``, `SequenceNumber: length 39 became 28`),
@@ -77,7 +75,7 @@ var permittedDifferences = map[api.Level][]rule{
 		prunedOperators,
 	},
 	api.Level5: {
-		newerBackup, prunedOperators, escapedHandles, largestBacklog, senderPreset,
+		newerBackup, prunedOperators, escapedHandles, largestBacklog, senderPreset, newActions,
 		because("a default limit may be raised: new topics accept SNS's size", `^new: \$ cmq (topic|export) `,
 			`(?i)size: "(65536|64K)" became "(262144|256K)"$`),
 		because("the advice is for people", `alarm rule list`, `^\.restart-blocked\.advice: "`),
@@ -89,9 +87,9 @@ var permittedDifferences = map[api.Level][]rule{
 		because("corrected: trust rules that 0.4.0 accepted were refused", `client_id`, `^status: "[12]" became "0"$`),
 	},
 	api.Level6: {
-		newerBackup, escapedHandles, escapedByOldCommand, senderPreset,
+		newerBackup, escapedHandles, escapedByOldCommand, senderPreset, newActions,
 	},
-	api.Level7: {newerBackup, escapedHandles, escapedByOldCommand},
+	api.Level7: {newerBackup, escapedHandles, escapedByOldCommand, newActions},
 }
 
 const filtersDisagree = "corrected: where the filters of 0.4.0 and 0.5.0 disagree, the handler gets the message"
@@ -110,6 +108,9 @@ var (
 		`(?i)max-?messages: "100000000" became "1000000000"$`)
 	senderPreset = because("programs must ignore a new preset, which comes last", `GET /cluster/policies`,
 		`^\.policies: "\d+ elements" became "\d+ elements"$`)
+	newActions = because("the presets manager and account-admin allow everything, and so also new actions",
+		`cmq policy list|GET /cluster/policies`,
+		`^\.(manager|account-admin|policies\[[35]\])\..*action: "(49|52) elements" became "53 elements"$`)
 	newerBackup = because("a released program cannot decode stored data of a later level; the server's program reads this backup",
 		`^old program, new server: \$ cmq backup (verify|messages) nightly`, `^(status: "0" became "1"|(\.\w+)?: is missing)$`)
 )
