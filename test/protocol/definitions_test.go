@@ -52,6 +52,7 @@ func (s *server) api3(action string, items ...string) string {
 }
 
 func (s *server) sdk(options ...client.Option) *client.Client {
+	options = append(options, client.WithHTTPClient(s.client)) // it knows the network of the deployment
 	c, err := client.New("http://"+s.host, s.root.ID, s.root.Secret, options...)
 	require.NoError(s.t, err)
 	s.t.Cleanup(func() { c.Close() })
