@@ -14,11 +14,11 @@ var releaseTable = []group{
 	{"Test suites and simulation", []soakTest{
 		{
 			name: "large", shows: "the tests of go test ./... pass at their large sizes and with new seeds; protocols also on one and three nodes",
-			minutes: 12, steps: withFreshSeeds("./..."),
+			minutes: 10, steps: withFreshSeeds("./..."),
 		},
 		{
 			name: "integration", shows: "the integration tests pass at their large sizes",
-			needs: needs{programs: integrationTools}, minutes: 12, steps: []step{command{"make", "integration"}},
+			needs: needs{programs: integrationTools}, minutes: 10, steps: []step{command{"make", "integration"}},
 		},
 		{
 			name:    "deployments",
@@ -33,9 +33,14 @@ var releaseTable = []group{
 			}},
 		},
 		{
-			name: "race-all", shows: "the race detector finds nothing in any concurrent package, or in the scenarios of whole nodes",
-			needs: needs{programs: compiler}, minutes: 15,
-			steps: []step{command{"make", "race-all", "CMQ_TEST_SIZE=small"}},
+			name: "race-packages", shows: "the race detector finds nothing in any concurrent package",
+			needs: needs{programs: compiler}, minutes: 7,
+			steps: []step{command{"make", "race-packages", "CMQ_TEST_SIZE=small"}},
+		},
+		{
+			name: "race-scenarios", shows: "the race detector finds nothing in the scenarios of whole nodes",
+			needs: needs{programs: compiler}, minutes: 7,
+			steps: []step{command{"make", "race-scenarios", "CMQ_TEST_SIZE=small"}},
 		},
 		{
 			name: "sim", shows: "simulated clusters and pairs of sites keep all guarantees through faults, with new seeds",
@@ -51,7 +56,7 @@ var releaseTable = []group{
 		},
 		{
 			name: "full-cluster", shows: "consumers empty three and five nodes, by every route to full disks, and in a sample of circumstances",
-			minutes: 6, steps: []step{goTest{packages: []string{"./test/scenarios/backlog"}, tests: fullDiskTables, tag: "integration"}},
+			minutes: 3, steps: []step{goTest{packages: []string{"./test/scenarios/backlog"}, tests: fullDiskTables, tag: "integration"}},
 		},
 		{
 			name: "overload", shows: "throughput, recovery and failover behind full links of 2 to 200 Mbit/s, in a cluster and between sites",
@@ -163,12 +168,12 @@ var releaseTable = []group{
 				},
 				disk: disk{gigabytes: 4, dirFrom: "CMQ_SQS_CLIENTS"},
 			},
-			minutes:  9,
+			minutes:  6,
 			defaults: []string{sqsClientsDir}, steps: sqsClients("TestClients", "TestInMemoryServerWithClients", "TestScriptForLocalStackRunsUnchanged"),
 		},
 		{
 			name:  "aws-apps",
-			shows: "the first hour, the move from SQS, Celery, Java, Lambda handlers and Kubernetes tokens work, also through kills",
+			shows: "the first hour, the move from SQS, Celery, Java and Lambda handlers work, also through kills",
 			needs: needs{
 				programs: []program{
 					micromamba, javac, maven, {name: "/usr/sbin/haproxy", debian: "haproxy"},
@@ -176,7 +181,7 @@ var releaseTable = []group{
 				},
 				disk: disk{gigabytes: 4, dirFrom: "CMQ_SQS_CLIENTS"},
 			},
-			minutes:  12,
+			minutes:  8,
 			defaults: []string{sqsClientsDir, "CMQ_CELERY_TASKS=2000", "CMQ_CONSUMER_MESSAGES=4000"},
 			steps: slices.Concat(
 				sqsClients("TestFirstHour"),
@@ -186,15 +191,22 @@ var releaseTable = []group{
 				sqsClients("TestExtendedClientFor"),
 				sqsClients("TestLambdaHandlersIn"),
 				sqsClients("TestConsumersThroughKills"),
-				sqsClients("TestKubernetesTokensWithDefaultCredentialChains"),
 			),
+		},
+		{
+			name:  "aws-tokens",
+			shows: "four clients sign in with Kubernetes tokens, and keep working when their credentials expire",
+			needs: needs{programs: []program{micromamba}, disk: disk{gigabytes: 4, dirFrom: "CMQ_SQS_CLIENTS"}},
+			// The shortest credentials last 15 minutes.
+			minutes:  17,
+			defaults: []string{sqsClientsDir}, steps: sqsClients("TestKubernetesTokensWithDefaultCredentialChains"),
 		},
 	}},
 
 	{"Faults of disks, networks and sites", []soakTest{
 		{
 			name: "powercuts", shows: "power cuts of one node and of all nodes lose no acknowledged message, with and without torn sectors",
-			needs: faultNeeds(needs{}), minutes: 3,
+			needs: faultNeeds(needs{}), minutes: 2,
 			defaults: []string{"CMQ_POWERCUTS=30", "CMQ_POWERCUTS_ALL=10"}, steps: faults("PowerCuts"),
 		},
 		{
