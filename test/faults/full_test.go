@@ -18,7 +18,7 @@ import (
 	"github.com/opencmq/cmq/test/support/goal"
 )
 
-// smallDisk is a disk size whose soft and hard free-space thresholds are 6.4 MiB and 0.4 MiB.
+// smallDisk is a disk size whose soft and hard free-space thresholds are 6.4 MiB and 3.2 MiB.
 const smallDisk = 128 << 20
 
 // The disks of a majority of nodes fill up. Sends are rejected with a specific error code, while receives and deletes keep working.

@@ -37,6 +37,8 @@ type quorumSpace struct {
 	sampledAt time.Duration
 	newest    uint64 // last log index at sampledAt
 	required  uint64 // the previous sample, at least peerTimeout old; a replica without this entry is not keeping up
+
+	behind []api.NodeID // the other replicas that were not keeping up at the latest tick
 }
 
 func (s *quorumSpace) tick(r *Replica, now Now) {
@@ -44,10 +46,13 @@ func (s *quorumSpace) tick(r *Replica, now Now) {
 		s.sampledAt, s.newest, s.required = now.Mono, r.last, s.newest
 	}
 	n := 0
+	s.behind = s.behind[:0]
 	r.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
 		p := r.disks.peers[api.NodeID(id)]
 		if id == uint64(r.id) {
 			p = peerDisk{raftSeenAt: now.Mono, space: r.space()}
+		} else if pr.Match < s.required {
+			s.behind = append(s.behind, api.NodeID(id))
 		}
 		if p.space == SpaceOK && p.present(now) && pr.Match >= s.required && slices.Contains(r.conf.GetVoters(), id) {
 			n++

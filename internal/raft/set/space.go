@@ -144,7 +144,22 @@ func (r *Replica) assumeWorst(level Space) Space {
 //
 // Absent and seeding replicas acknowledge nothing, so the majority is formed from the other replicas. Followers exchange few
 // messages with each other, so a new leader assumes for peerTimeout that peers without a recent message have space.
+//
+// A replica that is behind counts too, but not if that would make the others store messages beyond their hard threshold.
+// It may lack the space to catch up, and the set would then have no majority for its deletes.
 func (d *disks) level(r *Replica, now Now) Space {
+	level, _ := d.levelWithout(r, now, nil)
+	if len(d.quorum.behind) > 0 {
+		if others, isMajority := d.levelWithout(r, now, d.quorum.behind); isMajority && others >= SpaceHard {
+			return others
+		}
+	}
+	return level
+}
+
+// levelWithout is the level of the best majority without the ignored replicas. If there is no such majority, it is that
+// of the fullest remaining disk.
+func (d *disks) levelWithout(r *Replica, now Now, ignored []api.NodeID) (level Space, isMajority bool) {
 	voters := r.conf.GetVoters()
 	levels := make([]Space, 0, 8)
 	for _, id := range voters {
@@ -153,7 +168,7 @@ func (d *disks) level(r *Replica, now Now) Space {
 		switch {
 		case id == uint64(r.id):
 			levels = append(levels, r.space())
-		case filled:
+		case filled || slices.Contains(ignored, api.NodeID(id)):
 		case p.present(now):
 			levels = append(levels, p.space)
 		case now.Mono-d.leaderSince <= peerTimeout:
@@ -161,10 +176,10 @@ func (d *disks) level(r *Replica, now Now) Space {
 		}
 	}
 	if len(levels) == 0 {
-		return SpaceOK
+		return SpaceOK, false
 	}
 	slices.Sort(levels)
-	return levels[min(len(voters)/2, len(levels)-1)]
+	return levels[min(len(voters)/2, len(levels)-1)], len(levels) > len(voters)/2
 }
 
 // fullByReports reports whether so many voters report low space themselves that the others are no majority. Unlike

@@ -13,6 +13,9 @@ const (
 	softShare      = 20
 	maxDefaultSoft = 2 << 30
 	hardShare      = 16
+	// minDefaultHard raises the default Hard of a small disk, to at most half of Soft. Moved messages are admitted down
+	// to Hard, so it must exceed the entries that all of a node's sets then have in flight, about 2 MiB for a set.
+	minDefaultHard = 32 << 20
 	// SoftInodes and HardInodes are the corresponding thresholds for free inodes. They leave enough for the files that receives and
 	// deletes still need.
 	SoftInodes = 256
@@ -25,7 +28,7 @@ func (m Thresholds) For(total uint64) Thresholds {
 		m.Soft = min(total/softShare, maxDefaultSoft)
 	}
 	if m.Hard == 0 {
-		m.Hard = m.Soft / hardShare
+		m.Hard = max(m.Soft/hardShare, min(m.Soft/2, minDefaultHard))
 	}
 	return m
 }

@@ -45,10 +45,10 @@ const (
 	smallerNode   api.NodeID = 3
 )
 
-func startWithSmallerDisk(t *testing.T, size int) *fullCluster {
-	c := startFullCluster(t, size)
+func startWithSmallerDisk(t *testing.T, size int, margin int64) *fullCluster {
+	c := startFullCluster(t, size, margin)
 	disk := c.Machine(smallerNode).Disk
-	disk.SetBudget(disk.Used() + usableBytes()/3 + reserve)
+	disk.SetBudget(disk.Used() + usableBytes()/3 + reserve + margin)
 	return c
 }
 

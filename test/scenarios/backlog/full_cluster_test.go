@@ -31,6 +31,7 @@ type fullCluster struct {
 	sdk *client.Client
 
 	standby *nodetest.Cluster // the other site; nil if there is none
+	margin  int64             // bytes by which the disks and both thresholds of this site are larger; see marginOf
 
 	failed       int64      // the messages that failMessages has published
 	backupResult chan error // of startBackup
@@ -49,28 +50,32 @@ const (
 // usableBytes returns the space of each disk above the soft threshold.
 func usableBytes() int64 { return tier.Size[int64](6<<20, usable) }
 
-var fullClusterOptions = []nodetest.Option{
-	smallDisks, nodetest.AllowLoopback, nodetest.Quiet, func(o *node.Options) { o.Storage.HardFree = hardFree },
+func fullClusterOptions(margin int64) []nodetest.Option {
+	return []nodetest.Option{smallDisks, nodetest.AllowLoopback, nodetest.Quiet, func(o *node.Options) {
+		o.Storage.SoftFree = reserve + uint64(margin)
+		o.Storage.HardFree = hardFree + uint64(margin)
+	}}
 }
 
-func startFullCluster(t *testing.T, size int) *fullCluster {
-	return newFullCluster(nodetest.Start(t, size, fullClusterOptions...))
+func startFullCluster(t *testing.T, size int, margin int64) *fullCluster {
+	return newFullCluster(nodetest.Start(t, size, fullClusterOptions(margin)...), margin)
 }
 
 // newFullCluster limits the disks of a cluster.
-func newFullCluster(c *nodetest.Cluster) *fullCluster {
+func newFullCluster(c *nodetest.Cluster, margin int64) *fullCluster {
 	c.AwaitNewestLevel()
 	for _, m := range c.Machines() {
-		m.Disk.SetBudget(m.Disk.Used() + usableBytes() + reserve)
+		m.Disk.SetBudget(m.Disk.Used() + usableBytes() + reserve + margin)
 	}
 	sdk := c.CMQ(1, client.WithRetries(0))
-	return &fullCluster{Cluster: c, ctx: c.T.Context(), sdk: sdk, owed: make(map[string]map[string]bool)}
+	return &fullCluster{Cluster: c, ctx: c.T.Context(), sdk: sdk, margin: margin, owed: map[string]map[string]bool{}}
 }
 
-func (c *fullCluster) freeBytes(id api.NodeID) uint64 {
+// freeBytes does not count the margin.
+func (c *fullCluster) freeBytes(id api.NodeID) int64 {
 	space, err := c.Machine(id).Disk.Mount().Space(nodetest.DataDir)
 	require.NoError(c.T, err)
-	return space.Free
+	return int64(space.Free) - c.margin
 }
 
 func (c *fullCluster) must(_ any, err error) {

@@ -222,7 +222,7 @@ func (c *fullCluster) evicted() (lost int64) {
 // has, and then leave the reserve to a purge.
 func TestReceivesLeaveTheReserveForAPurge(t *testing.T) {
 	nodetest.Run(t, func(t *testing.T) {
-		c := startFullCluster(t, 1)
+		c := startFullCluster(t, 1, 0)
 		c.must(c.sdk.CreateQueue(c.ctx, "small", client.Settings{VisibilityTimeout: new(time.Second)}))
 		small, disk := c.sdk.Queue("small"), c.Machine(1).Disk
 		for range 500 {
@@ -253,7 +253,7 @@ func TestReceivesLeaveTheReserveForAPurge(t *testing.T) {
 // A disk can fill between the controller's assignment of a replica and its creation.
 func TestNodeCreatesAReplicaWhenItsDiskHasSpaceAgain(t *testing.T) {
 	nodetest.Run(t, func(t *testing.T) {
-		c := startFullCluster(t, 3)
+		c := startFullCluster(t, 3, 0)
 		c.Stop(3)
 		c.EmptyDisks(3)
 		var refusals atomic.Int32
@@ -303,7 +303,7 @@ func TestStandbyWithFullDisksIsCalledFull(t *testing.T) {
 // space. The leader has more space, and must not log what its followers cannot store: no delete could follow that.
 func TestBurstOfSendsStopsAtTheSoftThreshold(t *testing.T) {
 	nodetest.Run(t, func(t *testing.T) {
-		c := startFullCluster(t, 3)
+		c := startFullCluster(t, 3, 0)
 		send := c.queue("q", client.Settings{}, client.SendOptions{}, "q")
 		for _, m := range c.Machines() {
 			m.Disk.SetBudget(m.Disk.Used() + 2*reserve)

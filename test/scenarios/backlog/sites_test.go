@@ -59,7 +59,7 @@ func TestTransfersDoNotNeedTheSetThatALinkedQueueHasLeft(t *testing.T) {
 		require.True(t, isLost(b.shards("q")[0]))
 		b.send("q")
 		for _, m := range north.Machines(lost...) {
-			m.Disk.SetBudget(m.Disk.Used() + reserve/2)
+			m.Disk.SetBudget(m.Disk.Used() + reserve*3/4)
 		}
 		nodetest.Await(t, func() bool { return len(b.shards("q")) == 2 })
 		b.drain()

@@ -62,15 +62,15 @@ func smallerStandby(name string, policy client.SiteMode) circumstance {
 
 // startWithSmallerStandby links a cluster with one node, which reaches its hard threshold after half as many bytes as the
 // others need for their soft one.
-func startWithSmallerStandby(t *testing.T, size int) *fullCluster {
-	north := nodetest.StartSite(t, 1, size, fullClusterOptions...)
-	south := nodetest.StartSite(t, 2, 1, append(fullClusterOptions, func(o *node.Options) {
+func startWithSmallerStandby(t *testing.T, size int, margin int64) *fullCluster {
+	north := nodetest.StartSite(t, 1, size, fullClusterOptions(margin)...)
+	south := nodetest.StartSite(t, 2, 1, append(fullClusterOptions(0), func(o *node.Options) {
 		o.Storage.HardFree = standbyHardFree
 		o.Storage.SoftFree = standbyHardFree + hardFree
 	})...)
 	nodetest.LinkSites(t, north.Node(1), south.Node(1))
 	south.AwaitNewestLevel()
-	c := newFullCluster(north)
+	c := newFullCluster(north, margin)
 	c.standby = south
 	disk := south.Machine(1).Disk
 	disk.SetBudget(disk.Used() + usableBytes()/2 + standbyHardFree)

@@ -9,6 +9,7 @@ import (
 	"os"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -20,7 +21,7 @@ import (
 type circumstance struct {
 	name string
 	// start replaces startFullCluster.
-	start func(t *testing.T, size int) *fullCluster
+	start func(t *testing.T, size int, margin int64) *fullCluster
 	// whileFilling runs when the route has created its queues. It may use the route's producer, which comes first, and
 	// those of the other queues.
 	whileFilling func(c *fullCluster, producers []producer)
@@ -57,6 +58,16 @@ func crossWithRoutes(t *testing.T, list ...circumstance) {
 	}
 }
 
+// marginOf returns by how much a route needs the thresholds to be higher. Dead letters and redrives are admitted down to
+// the hard threshold, so that must exceed what is then in flight: two entries of 1 MiB for each of a node's three sets.
+// The default threshold has that room. The other routes keep the low threshold, which makes their logs run out of space.
+func marginOf(route string) int64 {
+	if route == "redrive" || strings.HasPrefix(route, "dead letters") {
+		return 6 << 20
+	}
+	return 0
+}
+
 // runCell fills the disks by a route, and lets consumers empty them. Every acknowledged message must arrive, sends must
 // resume, and all nodes must become ready without a restart.
 func runCell(t *testing.T, name string, route route, when circumstance, size int) {
@@ -65,7 +76,7 @@ func runCell(t *testing.T, name string, route route, when circumstance, size int
 	}
 	t.Run(fmt.Sprintf("%s/%s/%d nodes", name, when.name, size), func(t *testing.T) {
 		nodetest.Run(t, func(t *testing.T) {
-			c := when.start(t, size)
+			c := when.start(t, size, marginOf(name))
 			// Among five nodes, these sends go on beside a full set, and push its nodes past the hard threshold.
 			others := []string{"other-1", "other-2", "other-3"}
 			var producers []producer
