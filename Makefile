@@ -7,7 +7,7 @@ CONTAINER ?= docker
 SIM_SEEDS ?= 100
 
 # Releases are built without cgo, and so are the programs that these tests start. Only the race detector needs it.
-TEST_TARGETS := lint race race-packages race-scenarios integration aws browser sim mutants
+TEST_TARGETS := lint race race-packages race-scenarios race-faults integration aws browser sim mutants
 $(TEST_TARGETS): export CGO_ENABLED := 0
 
 # With the default GOGC, the tests and the analyzers spend much of their time collecting garbage.
@@ -17,7 +17,7 @@ lint: export GOMEMLIMIT ?= 4GiB
 # go test would run a part of go vet; make lint runs all of it.
 GOTEST := test -vet=off -timeout 30m
 
-.PHONY: help test ci lint race race-packages race-scenarios integration aws browser sim mutants
+.PHONY: help test ci lint race race-packages race-scenarios race-faults integration aws browser sim mutants
 .PHONY: soak release-check search benchmarks bench fmt build release freeze image clean
 
 help: ## show this list
@@ -40,8 +40,8 @@ SEQUENTIAL := api/adminapi cluster/bootstrap core/command core/converge core/del
 SEQUENTIAL += admin/console cli core
 CONCURRENT = $(filter-out $(addprefix %/internal/,$(SEQUENTIAL)),$(shell $(GO) list ./internal/...)) \
   ./client/... ./cmqtest ./test/support/nodetest ./test/support/memnet
-# The scenarios without a build tag, and those that fill disks.
-SCENARIOS := $(addprefix ./test/scenarios/,access effects lostsets messages random replay replicas sites backlog)
+SCENARIOS := $(addprefix ./test/scenarios/,access effects lostsets messages random replay)
+FAULT_SCENARIOS := $(addprefix ./test/scenarios/,replicas sites backlog)
 # The race detector needs a build of its own. Disabling inlining (-l) halves its time; the busiest packages keep inlining.
 FAST_COMPILE := -dwarf=false -c=1
 INLINED := std go.etcd.io/... $(addprefix github.com/opencmq/cmq/internal/,base/... api iam/auth frontend/http1 frontend/aws... frontend/sqs)
@@ -50,7 +50,7 @@ ARITHMETIC := $(addprefix crypto/internal/fips140/,bigmod edwards25519/... mlkem
 RACE_FLAGS := '-gcflags=all=$(FAST_COMPILE) -l' $(foreach pattern,$(INLINED),'-gcflags=$(pattern)=$(FAST_COMPILE)') \
   $(foreach pattern,$(ARITHMETIC),'-gcflags=$(pattern)=$(FAST_COMPILE) -race=false')
 # In GOFLAGS, the flags also reach the go commands that tests start.
-race race-packages race-scenarios: export GOFLAGS := $(shell $(GO) env GOFLAGS) $(RACE_FLAGS)
+race race-packages race-scenarios race-faults: export GOFLAGS := $(shell $(GO) env GOFLAGS) $(RACE_FLAGS)
 
 # With more than one processor, the race detector sometimes crashes when timers fire in tests that use testing/synctest
 # (golang/go#78156). It finds races with one processor too, because it checks synchronization, not simultaneous execution.
@@ -67,8 +67,11 @@ race: ## ten concurrent packages and eight seeds of the random test, with the ra
 race-packages: ## all concurrent packages, with the race detector
 	@$(RACE_TEST) -tags integration $(CONCURRENT)
 
-race-scenarios: ## the scenarios of whole nodes, with the race detector
+race-scenarios: ## the scenarios of whole nodes, except those of race-faults, with the race detector
 	@$(RACE_TEST) -tags integration $(SCENARIOS)
+
+race-faults: ## the scenarios of failing replicas, sites and full disks, with the race detector
+	@$(RACE_TEST) -tags integration $(FAULT_SCENARIOS)
 
 # The folders whose tests have the tag integration. test/aws is another module.
 INTEGRATION = $(sort $(dir $(shell grep -rl --include='*_test.go' --exclude-dir=aws '^//go:build integration' ./test)))

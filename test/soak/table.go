@@ -14,7 +14,7 @@ var releaseTable = []group{
 	{"Test suites and simulation", []soakTest{
 		{
 			name: "large", shows: "the tests of go test ./... pass at their large sizes and with new seeds; protocols also on one and three nodes",
-			minutes: 10, steps: withFreshSeeds("./..."),
+			minutes: 8, steps: withFreshSeeds("./..."),
 		},
 		{
 			name: "integration", shows: "the integration tests pass at their large sizes",
@@ -38,17 +38,22 @@ var releaseTable = []group{
 			steps: []step{command{"make", "race-packages", "CMQ_TEST_SIZE=small"}},
 		},
 		{
-			name: "race-scenarios", shows: "the race detector finds nothing in the scenarios of whole nodes",
+			name: "race-scenarios", shows: "the race detector finds nothing in the scenarios of access, messages and topics",
 			needs: needs{programs: compiler}, minutes: 7,
 			steps: []step{command{"make", "race-scenarios", "CMQ_TEST_SIZE=small"}},
 		},
 		{
+			name: "race-faults", shows: "the race detector finds nothing in the scenarios of failing replicas, sites and full disks",
+			needs: needs{programs: compiler}, minutes: 7,
+			steps: []step{command{"make", "race-faults", "CMQ_TEST_SIZE=small"}},
+		},
+		{
 			name: "sim", shows: "simulated clusters and pairs of sites keep all guarantees through faults, with new seeds",
-			minutes: 2, defaults: []string{"SIM_SEED=$RANDOM", "SIM_CLUSTERS=250", "SIM_SITES=125", "GOGC=400"}, steps: simulations,
+			minutes: 1, defaults: []string{"SIM_SEED=$RANDOM", "SIM_CLUSTERS=250", "SIM_SITES=125", "GOGC=400"}, steps: simulations,
 		},
 		{
 			name: "random", shows: "whole nodes keep all guarantees through random faults and everyday use, with new seeds",
-			minutes: 3, defaults: []string{"CMQ_RANDOM_RUNS=30", "CMQ_EVERYDAY_RUNS=6", "GOGC=400"}, steps: randomNodes,
+			minutes: 2, defaults: []string{"CMQ_RANDOM_RUNS=30", "CMQ_EVERYDAY_RUNS=6", "GOGC=400"}, steps: randomNodes,
 		},
 		{
 			name: "random-processes", shows: "real processes of two releases keep the guarantees through the same random scripts",
@@ -198,7 +203,7 @@ var releaseTable = []group{
 			shows: "four clients sign in with Kubernetes tokens, and keep working when their credentials expire",
 			needs: needs{programs: []program{micromamba}, disk: disk{gigabytes: 4, dirFrom: "CMQ_SQS_CLIENTS"}},
 			// The shortest credentials last 15 minutes.
-			minutes:  17,
+			minutes:  16,
 			defaults: []string{sqsClientsDir}, steps: sqsClients("TestKubernetesTokensWithDefaultCredentialChains"),
 		},
 	}},
@@ -267,7 +272,7 @@ var releaseTable = []group{
 		{
 			name: "containers", shows: "both images, compose.yaml and the manual's examples work with Podman and a real kubelet",
 			needs:   needs{root: true, programs: slices.Concat(containerPrograms, kubeletPrograms), disk: disk{gigabytes: 2, dir: "/tmp"}},
-			minutes: 16,
+			minutes: 14,
 			steps: []step{
 				command{"docker-compose", "config"},
 				command{"test/containers/run.sh", "compose"},
