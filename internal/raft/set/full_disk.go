@@ -45,7 +45,7 @@ func (s *quorumSpace) tick(r *Replica, now Now) {
 	if s.sampledAt == 0 || now.Mono-s.sampledAt >= peerTimeout {
 		s.sampledAt, s.newest, s.required = now.Mono, r.last, s.newest
 	}
-	n := 0
+	able := make([]uint64, 0, 8)
 	s.behind = s.behind[:0]
 	r.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
 		p := r.disks.peers[api.NodeID(id)]
@@ -54,11 +54,23 @@ func (s *quorumSpace) tick(r *Replica, now Now) {
 		} else if pr.Match < s.required {
 			s.behind = append(s.behind, api.NodeID(id))
 		}
-		if p.space == SpaceOK && p.present(now) && pr.Match >= s.required && slices.Contains(r.conf.GetVoters(), id) {
-			n++
+		if p.space == SpaceOK && p.present(now) && pr.Match >= s.required {
+			able = append(able, id)
 		}
 	})
-	s.ok = n > len(r.conf.GetVoters())/2
+	outgoing := r.conf.GetVotersOutgoing()
+	s.ok = hasMajority(able, r.conf.GetVoters()) && (len(outgoing) == 0 || hasMajority(able, outgoing))
+}
+
+// hasMajority reports whether nodes includes most of the voters.
+func hasMajority(nodes, voters []uint64) bool {
+	n := 0
+	for _, id := range voters {
+		if slices.Contains(nodes, id) {
+			n++
+		}
+	}
+	return n > len(voters)/2
 }
 
 // spaceHint is the set's disk-space level as the leader sends it in heartbeats, encoded as level+1. The value 0 means no hint: the

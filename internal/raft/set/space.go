@@ -147,20 +147,19 @@ func (r *Replica) assumeWorst(level Space) Space {
 //
 // A replica that is behind counts too, but not if that would make the others store messages beyond their hard threshold.
 // It may lack the space to catch up, and the set would then have no majority for its deletes.
-func (d *disks) level(r *Replica, now Now) Space {
-	level, _ := d.levelWithout(r, now, nil)
+func (d *disks) level(r *Replica, now Now, voters []uint64) Space {
+	level, _ := d.levelWithout(r, now, voters, nil)
 	if len(d.quorum.behind) > 0 {
-		if others, isMajority := d.levelWithout(r, now, d.quorum.behind); isMajority && others >= SpaceHard {
+		if others, isMajority := d.levelWithout(r, now, voters, d.quorum.behind); isMajority && others >= SpaceHard {
 			return others
 		}
 	}
 	return level
 }
 
-// levelWithout is the level of the best majority without the ignored replicas. If there is no such majority, it is that
-// of the fullest remaining disk.
-func (d *disks) levelWithout(r *Replica, now Now, ignored []api.NodeID) (level Space, isMajority bool) {
-	voters := r.conf.GetVoters()
+// levelWithout returns the level of the best majority without the ignored replicas, and true. If there is no such majority,
+// it is the level of the fullest remaining disk, and false.
+func (d *disks) levelWithout(r *Replica, now Now, voters []uint64, ignored []api.NodeID) (Space, bool) {
 	levels := make([]Space, 0, 8)
 	for _, id := range voters {
 		p := d.peers[api.NodeID(id)]
@@ -211,7 +210,9 @@ func (d *disks) known(r *Replica) Space {
 
 // report passes the set's level and fullByReports to the leader's machine, if they have changed.
 func (d *disks) report(r *Replica, now Now) {
-	if level := r.assumeWorst(d.level(r, now)); level != d.reported {
+	// While the members change, an entry needs a majority of the old voters too.
+	level := r.assumeWorst(max(d.level(r, now, r.conf.GetVoters()), d.level(r, now, r.conf.GetVotersOutgoing())))
+	if level != d.reported {
 		d.reported = level
 		r.machine.SetSpace(level)
 	}

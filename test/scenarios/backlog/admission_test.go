@@ -3,8 +3,10 @@
 package backlog
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -13,6 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/node"
 	"github.com/opencmq/cmq/test/support/nodetest"
 )
@@ -103,5 +107,26 @@ func TestSendsStopBeforeTheyFillTheOnlyFollowerThatKeepsUp(t *testing.T) {
 		heal()
 		require.Eventually(t, func() bool { return send() == nil }, 10*time.Second, pause, "sends resume")
 		c.drain(nil, "q")
+	})
+}
+
+// While a set replaces a member, its entries need a majority of the old members too. Two of those are full, although a
+// majority of the new members has space.
+func TestSetWithTwoFullReplicasReplacesOne(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		c := newFullCluster(nodetest.Start(t, 4, smallDisks, func(o *node.Options) { o.Balance = false }), 0)
+		send := c.queue("q", client.Settings{FIFO: new(true)}, client.SendOptions{}, "q")
+		require.NoError(t, send())
+		set := c.Node(1).Meta.Table().Queue(account, "q").Shards[0].Set
+		replicas := func() []api.NodeID { return c.Node(1).Meta.Table().Set(set).Replicas }
+		full := slices.DeleteFunc(slices.Clone(replicas()), func(id api.NodeID) bool { return id == 1 })[:2]
+		for _, m := range c.Machines(full...) {
+			m.Disk.SetBudget(m.Disk.Used() + reserve/8)
+		}
+		nodetest.Await(t, func() bool { return errors.Is(send(), client.ErrDiskFull) })
+
+		c.must(adminapi.ChangeNode.Call(c.ctx, c.Admin(1), &adminapi.NodeChange{Do: "drain", Node: full[0]}))
+		nodetest.Await(t, func() bool { return !slices.Contains(replicas(), full[0]) })
+		c.drain([]producer{send}, "q")
 	})
 }
