@@ -66,12 +66,13 @@ func (p *Plan) warnOfIgnoredStarts(ctx context.Context, want, current *Set) {
 			if old == nil || d.start == nil {
 				continue
 			}
-			if at, err := p.config.Client.Topic(t.name).Subscription(ctx, old.name); err == nil && at.Replay.State != "" {
+			at, err := p.config.Client.Topic(t.name).Subscription(ctx, old.name)
+			if err != nil || at.Replay.State != "" { // advice to repeat a replay would lead to duplicates
 				continue
 			}
 			p.warnings = append(p.warnings, fmt.Sprintf(
 				"%ssubscription %s %s: from is ignored, because the subscription exists; "+
-					"to replay, run: cmq subscription rewind %[2]s %[4]s --to %s",
+					"remove from, or replay with: cmq subscription rewind %[2]s %[4]s --to %s",
 				positionPrefix(&d.definition), t.name, d.name, old.name, d.start.Text))
 		}
 	}
