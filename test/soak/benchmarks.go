@@ -26,7 +26,7 @@ var benchmarks = []soakTest{
 	{
 		name: "bench-scaling", shows: "rates of 3, 6 and 9 nodes that each have the same share of a processor",
 		needs: needs{root: true, programs: []program{curl}, disk: disk{gigabytes: 3, dirFrom: "RUN"}, quiet: true},
-		takes: "6 min", steps: []step{command{"test/bench/peers/scripts/scaling.sh"}},
+		takes: "12 min", steps: []step{command{"test/bench/peers/scripts/scaling.sh"}},
 	},
 	{
 		name: "roles-bench", shows: "a send with temporary credentials costs at most 1.1 times one with a static key; 100,000 exchanges leave memory bounded",
