@@ -173,7 +173,7 @@ type Storage struct {
 	SegmentSize int64         // size of one log file in bytes; 64 MiB if zero
 	CacheBytes  int64         // newest part of each set's log kept in memory; 32 MiB if zero
 	SoftFree    uint64        // below this many free bytes, sends are rejected; 0 means a twentieth of the disk, at most 2 GiB
-	HardFree    uint64        // below this many free bytes, the replicas store only what their sets need; 0 means the default
+	HardFree    uint64        // with fewer free bytes, replicas store only what their sets need; 0 means the default
 	FetchRate   int64         // bytes per second fetched from other replicas; 64 MiB if zero
 	ScrubRate   int64         // bytes per second that scrubbing reads for each set; 0 disables scrubbing
 	ScrubPause  time.Duration // between two scrub passes; 10 minutes if zero

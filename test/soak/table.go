@@ -38,12 +38,12 @@ var releaseTable = []group{
 			steps: []step{command{"make", "race-packages", "CMQ_TEST_SIZE=small"}},
 		},
 		{
-			name: "race-scenarios", shows: "the race detector finds nothing in the scenarios of access, messages and topics",
+			name: "race-scenarios", shows: "the race detector finds nothing in scenarios of access and messages",
 			needs: needs{programs: compiler}, minutes: 7,
 			steps: []step{command{"make", "race-scenarios", "CMQ_TEST_SIZE=small"}},
 		},
 		{
-			name: "race-faults", shows: "the race detector finds nothing in the scenarios of failing replicas, sites and full disks",
+			name: "race-faults", shows: "the race detector finds nothing in scenarios of replicas, sites and full disks",
 			needs: needs{programs: compiler}, minutes: 7,
 			steps: []step{command{"make", "race-faults", "CMQ_TEST_SIZE=small"}},
 		},

@@ -296,7 +296,8 @@ func judgeSet(subject string, s *adminapi.State, t *adminapi.Set, authFails bool
 	}
 	if t.Full > 0 && t.Set != api.ControllerSet { // the metadata set takes no sends
 		what := [...]string{"", "sends are rejected: a majority of the replica set's nodes have less free disk space than storage.soft_free_bytes", "sends and receives are rejected: a majority of the replica set's nodes have only the disk space left that is reserved for deletes and purges"}[min(t.Full, 2)]
-		add(Error, what, "A replica that is unreachable, lags, has a disk that hangs, or is still copying its data, also counts as full.", adviceForFullSet)
+		const others = "A replica also counts as full if it is unreachable, lags, hangs, or is still copying its data."
+		add(Error, what, others, adviceForFullSet)
 	}
 	if t.BackupHoldsSpace {
 		list = append(list, backupHoldsSpace(subject))

@@ -145,8 +145,8 @@ func (r *Replica) assumeWorst(level Space) Space {
 // Absent and seeding replicas acknowledge nothing, so the majority is formed from the other replicas. Followers exchange few
 // messages with each other, so a new leader assumes for peerTimeout that peers without a recent message have space.
 //
-// A replica that is behind counts too, but not if that would make the others store messages beyond their hard threshold.
-// It may lack the space to catch up, and the set would then have no majority for its deletes.
+// A replica that is behind counts too, but not if that would make the others store messages beyond their hard
+// threshold. It may lack the space to catch up, and the set would then have no majority for its deletes.
 func (d *disks) level(r *Replica, now Now, voters []uint64) Space {
 	level, _ := d.levelWithout(r, now, voters, nil)
 	if len(d.quorum.behind) > 0 {
@@ -157,8 +157,8 @@ func (d *disks) level(r *Replica, now Now, voters []uint64) Space {
 	return level
 }
 
-// levelWithout returns the level of the best majority without the ignored replicas, and true. If there is no such majority,
-// it is the level of the fullest remaining disk, and false.
+// levelWithout returns the level of the best majority without the ignored replicas, and true. If there is no such
+// majority, it is the level of the fullest remaining disk, and false.
 func (d *disks) levelWithout(r *Replica, now Now, voters []uint64, ignored []api.NodeID) (Space, bool) {
 	levels := make([]Space, 0, 8)
 	for _, id := range voters {

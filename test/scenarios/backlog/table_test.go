@@ -58,9 +58,9 @@ func crossWithRoutes(t *testing.T, list ...circumstance) {
 	}
 }
 
-// marginOf returns by how much a route needs the thresholds to be higher. Dead letters and redrives are admitted down to
-// the hard threshold, so that must exceed what is then in flight: two entries of 1 MiB for each of a node's three sets.
-// The default threshold has that room. The other routes keep the low threshold, which makes their logs run out of space.
+// marginOf returns by how much a route needs the thresholds to be higher. Dead letters and redrives are admitted down
+// to the hard threshold, so that must exceed what is then in flight: two entries of 1 MiB for each of a node's three
+// sets. The other routes keep the low threshold, which makes their logs run out of space.
 func marginOf(route string) int64 {
 	if route == "redrive" || strings.HasPrefix(route, "dead letters") {
 		return 6 << 20
