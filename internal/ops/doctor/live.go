@@ -296,7 +296,8 @@ func judgeSet(subject string, s *adminapi.State, t *adminapi.Set, authFails bool
 	}
 	if t.Full > 0 && t.Set != api.ControllerSet { // the metadata set takes no sends
 		what := [...]string{"", "sends are rejected: a majority of the replica set's nodes have less free disk space than storage.soft_free_bytes", "sends and receives are rejected: a majority of the replica set's nodes have only the disk space left that is reserved for deletes and purges"}[min(t.Full, 2)]
-		const others = "A replica also counts as full if it is unreachable, lags, hangs, or is still copying its data."
+		const others = "A replica that is unreachable, or is still copying its data, also counts as full. " +
+			"So does one that lags or whose disk hangs, once another has less than storage.hard_free_bytes free."
 		add(Error, what, others, adviceForFullSet)
 	}
 	if t.BackupHoldsSpace {

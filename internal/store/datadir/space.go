@@ -14,7 +14,7 @@ const (
 	maxDefaultSoft = 2 << 30
 	hardShare      = 16
 	// minDefaultHard raises the default Hard of a small disk, to at most half of Soft. Moved messages are admitted down
-	// to Hard, so it must exceed the entries that all of a node's sets then have in flight, about 2 MiB for a set.
+	// to Hard, which must therefore exceed the bytes that a node's sets have in flight, about 2 MiB for each.
 	minDefaultHard = 32 << 20
 	// SoftInodes and HardInodes are the corresponding thresholds for free inodes. They leave enough for the files that receives and
 	// deletes still need.

@@ -90,7 +90,7 @@ var (
 	peakLines = []line{
 		sendLine, receiveLine, bothLine, topicLine,
 		{"topic, before its queues have moved", newTopicRow, receiveRate},
-		{"highest memory of all servers, MiB", "peak", memory},
+		{"peak memory of the servers together, MiB", "peak", memory},
 	}
 	everydayLines = []line{
 		{"one queue: median", "steady-1000", median},

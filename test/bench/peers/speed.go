@@ -74,7 +74,7 @@ func speedMain(args []string) {
 }
 
 // plan lets the variants of cmq and naive take turns in each row, because they differ by less than the machine's speed
-// drifts. Each rival does all its runs together, so that it has to warm up only once. The rivals come between cmq's
+// drifts. Each rival does all its runs together, so that it has to warm up only once. One rival follows each of cmq's
 // repetitions, which spreads those over the whole time.
 func plan(systemNames, rowNames string, reps int) (jobs []job, err error) {
 	systems, systemsErr := selectSystems(systemNames)

@@ -152,7 +152,7 @@ func TestCompleteResultsEnterTheManual(t *testing.T) {
 	wantIn(t, page, "| Kafka 1.2 |", "one run of 600 s", "the median of 3 runs of 20 s", "## More nodes",
 		"| send | 6,000 | 1,000 | 2,000 | 4,000 |",
 		"| receive and delete | 6,000 (12 s) |",
-		"| highest memory of all servers, MiB | 750 | 750 | 750 | 750 |",
+		"| peak memory of the servers together, MiB | 750 | 750 | 750 | 750 |",
 		"both at once at 5,000",
 		"`ProducerOptions{InFlight: 64, MaxMessages: 1000}`",
 		"| 50 queues: median | 2.0 | 2.0 | 2.0 | fell behind |",
