@@ -44,7 +44,7 @@ var releaseTable = []group{
 		},
 		{
 			name: "race-faults", shows: "the race detector finds nothing in scenarios of replicas, sites and full disks",
-			needs: needs{programs: compiler}, minutes: 7,
+			needs: needs{programs: compiler}, minutes: 12,
 			steps: []step{command{"make", "race-faults", "CMQ_TEST_SIZE=small"}},
 		},
 		{
@@ -79,7 +79,7 @@ var releaseTable = []group{
 		{
 			name:    "failover",
 			shows:   "sends, consumers, pushes, redrives, traces and filtered topics lose nothing while leaders are killed",
-			minutes: 5,
+			minutes: 4,
 			defaults: []string{
 				"CMQ_E2E_MESSAGES=50000", "CMQ_E2E_FAILOVERS=6", "CMQ_E2E_CONSUMER_KILLS=3", "CMQ_E2E_CONSUMER_PAUSE=20",
 				"CMQ_E2E_PUSHES=30000", "CMQ_E2E_PUSH_PAUSE=10", "CMQ_E2E_PUSH_KILLS=1000",
@@ -99,7 +99,7 @@ var releaseTable = []group{
 		{
 			name:    "relocations",
 			shows:   "moves, splits and merges under load and kills lose, duplicate and reorder nothing",
-			minutes: 2,
+			minutes: 1,
 			defaults: []string{
 				"CMQ_E2E_RELOCATIONS=200", "CMQ_E2E_RELOCATION_NODES=4", "CMQ_E2E_ORDERED_MOVES=10", "CMQ_E2E_GROUP_MOVES=10",
 			},
@@ -216,7 +216,7 @@ var releaseTable = []group{
 		},
 		{
 			name: "powercuts-encrypted", shows: "the same with encrypted disks, and no key and nonce are used twice",
-			needs: faultNeeds(needs{}), minutes: 2,
+			needs: faultNeeds(needs{}), minutes: 1,
 			defaults: []string{"CMQ_ENCRYPT=1", "CMQ_POWERCUTS=15", "CMQ_POWERCUTS_ALL=5"}, steps: faults("PowerCuts"),
 		},
 		{
@@ -262,7 +262,7 @@ var releaseTable = []group{
 				helm, {name: "etcd", debian: "etcd-server"},
 				kubernetesServer("kube-apiserver"), kubernetesServer("kube-controller-manager"), kubernetesServer("kube-scheduler"),
 			}},
-			minutes: 6, defaults: []string{"CMQ_HELM=helm"},
+			minutes: 5, defaults: []string{"CMQ_HELM=helm"},
 			steps: []step{
 				command{"packaging/helm/check.sh"},
 				goTest{packages: []string{"./test/packaging"}, tag: "integration", tests: []string{"^TestChart"}},
@@ -272,7 +272,7 @@ var releaseTable = []group{
 		{
 			name: "containers", shows: "both images, compose.yaml and the manual's examples work with Podman and a real kubelet",
 			needs:   needs{root: true, programs: slices.Concat(containerPrograms, kubeletPrograms), disk: disk{gigabytes: 2, dir: "/tmp"}},
-			minutes: 14,
+			minutes: 13,
 			steps: []step{
 				command{"docker-compose", "config"},
 				command{"test/containers/run.sh", "compose"},
