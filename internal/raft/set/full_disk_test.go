@@ -157,13 +157,14 @@ func TestFullReplicaIsNeededWhileAnotherLags(t *testing.T) {
 	c.propose(l, "b")
 	c.tick(3 * int(peerTimeout/TickInterval))
 	require.Equal(t, []string{"a", "b"}, l.m.entries)
-	require.Equal(t, SpaceOK, l.m.space, "no request is refused for that")
+	require.Equal(t, SpaceHard, l.m.space, "its remaining space is for receives and deletes")
 	c.hold[2] = false
 	c.tick(10)
 	c.propose(l, "c")
 	c.tick(10)
 	require.Equal(t, []string{"a", "b", "c"}, c.members[2].m.entries)
 	require.Equal(t, []string{"a", "b"}, c.members[3].m.entries, "it is spared again")
+	require.Equal(t, SpaceOK, l.m.space)
 }
 
 // A full replica that is up to date requests nothing, and work that needs no space is not deferred.
