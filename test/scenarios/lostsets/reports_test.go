@@ -33,7 +33,7 @@ func TestQueueOnALostSetNeverLooksEmpty(t *testing.T) {
 			require.NoError(t, c.send(q, "old"))
 			require.NoError(t, c.send(ordered, "old"))
 		}
-		<-time.After(15 * time.Second)
+		<-time.After(25 * time.Second) // two reports, because the set misses one if its leader is just changing
 		require.NoError(t, c.send(unreported, "old"))
 		c.unplug(4, 5)
 		c.awaitLoss()
