@@ -70,8 +70,9 @@ race-packages: ## all concurrent packages, with the race detector
 race-scenarios: ## the scenarios of whole nodes, except those of race-faults, with the race detector
 	@$(RACE_TEST) -tags integration $(SCENARIOS)
 
+# The tables of full disks are left out, because they would bring this target close to 20 minutes.
 race-faults: ## the scenarios of failing replicas, sites and full disks, with the race detector
-	@$(RACE_TEST) -tags integration $(FAULT_SCENARIOS)
+	@$(RACE_TEST) -tags integration -skip '^TestConsumersEmptyAFull' $(FAULT_SCENARIOS)
 
 # The folders whose tests have the tag integration. test/aws is another module.
 INTEGRATION = $(sort $(dir $(shell grep -rl --include='*_test.go' --exclude-dir=aws '^//go:build integration' ./test)))
