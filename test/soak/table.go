@@ -49,7 +49,8 @@ var releaseTable = []group{
 		},
 		{
 			name: "sim", shows: "simulated clusters and pairs of sites keep all guarantees through faults, with new seeds",
-			minutes: 1, defaults: []string{"SIM_SEED=$RANDOM", "SIM_CLUSTERS=250", "SIM_SITES=125", "GOGC=400"}, steps: simulations,
+			minutes: 1, steps: simulations,
+			defaults: []string{"SIM_SEED=$RANDOM", "SIM_CLUSTERS=250", "SIM_SITES=125", "GOGC=400"},
 		},
 		{
 			name: "random", shows: "whole nodes keep all guarantees through random faults and everyday use, with new seeds",
@@ -61,7 +62,9 @@ var releaseTable = []group{
 		},
 		{
 			name: "full-cluster", shows: "consumers empty three and five nodes, by every route to full disks, and in a sample of circumstances",
-			minutes: 3, steps: []step{goTest{packages: []string{"./test/scenarios/backlog"}, tests: fullDiskTables, tag: "integration"}},
+			minutes: 3, steps: []step{goTest{
+				packages: []string{"./test/scenarios/backlog"}, tests: fullDiskTables, tag: "integration",
+			}},
 		},
 		{
 			name: "overload", shows: "throughput, recovery and failover behind full links of 2 to 200 Mbit/s, in a cluster and between sites",
