@@ -87,15 +87,22 @@ func (r *Replica) reconfigure(now Now) {
 	step := m.next(r.conf, r.id, func(newcomers, leavers []uint64) bool {
 		return r.newcomersCaughtUp(now, newcomers) && r.canSpare(now, leavers, newcomers)
 	})
+	maySucceed := func(id uint64) bool { return slices.Contains(step.successors, id) && !r.wouldReturnLeadership(id) }
 	switch {
 	case step == nil:
 		return
-	case len(step.successors) > 0 && r.handOver(now, func(id uint64) bool { return slices.Contains(step.successors, id) }):
+	case len(step.successors) > 0 && r.handOver(now, maySucceed):
 	default:
 		r.log.Info("changing the members of the replica set: "+step.description, "voters", r.conf.GetVoters(), "wanted", m.wanted)
 		_ = r.rn.ProposeConfChange(step.change) // a failed proposal is retried after stepInterval
 	}
 	m.tried = now.Mono
+}
+
+// wouldReturnLeadership reports whether transferIfFull on another replica may choose this one. It chooses no voter that
+// a joint configuration removes.
+func (r *Replica) wouldReturnLeadership(id uint64) bool {
+	return r.disks.peers[api.NodeID(id)].space > r.space() && slices.Contains(r.conf.GetVoters(), uint64(r.id))
 }
 
 // step is the next membership change. successors is set if this replica is leaving. It then first tries to transfer leadership to

@@ -114,19 +114,34 @@ func TestSendsStopBeforeTheyFillTheOnlyFollowerThatKeepsUp(t *testing.T) {
 // majority of the new members has space.
 func TestSetWithTwoFullReplicasReplacesOne(t *testing.T) {
 	nodetest.Run(t, func(t *testing.T) {
-		c := newFullCluster(nodetest.Start(t, 4, smallDisks, func(o *node.Options) { o.Balance = false }), 0)
-		send := c.queue("q", client.Settings{FIFO: new(true)}, client.SendOptions{}, "q")
-		require.NoError(t, send())
-		set := c.Node(1).Meta.Table().Queue(account, "q").Shards[0].Set
-		replicas := func() []api.NodeID { return c.Node(1).Meta.Table().Set(set).Replicas }
-		full := slices.DeleteFunc(slices.Clone(replicas()), func(id api.NodeID) bool { return id == 1 })[:2]
-		for _, m := range c.Machines(full...) {
-			m.Disk.SetBudget(m.Disk.Used() + reserve/8)
-		}
-		nodetest.Await(t, func() bool { return errors.Is(send(), client.ErrDiskFull) })
-
-		c.must(adminapi.ChangeNode.Call(c.ctx, c.Admin(1), &adminapi.NodeChange{Do: "drain", Node: full[0]}))
-		nodetest.Await(t, func() bool { return !slices.Contains(replicas(), full[0]) })
+		c, send := replaceBesideTwoFullReplicas(t, 0)
 		c.drain([]producer{send}, "q")
 	})
+}
+
+// The leaving leader can hand over only to full replicas, and those would return the leadership to it.
+func TestSetWithTwoFullReplicasReplacesTheThird(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		c, _ := replaceBesideTwoFullReplicas(t, 2)
+		c.drain(nil, "q") // both full replicas remain, so sends do not resume
+	})
+}
+
+// replaceBesideTwoFullReplicas fills the disks of a set's replicas 0 and 1, and drains the node of replica leaving.
+func replaceBesideTwoFullReplicas(t *testing.T, leaving int) (*fullCluster, producer) {
+	c := newFullCluster(nodetest.Start(t, 4, smallDisks, func(o *node.Options) { o.Balance = false }), 0)
+	send := c.queue("q", client.Settings{FIFO: new(true)}, client.SendOptions{}, "q")
+	require.NoError(t, send())
+	set := c.Node(1).Meta.Table().Queue(account, "q").Shards[0].Set
+	replicas := func() []api.NodeID { return c.Node(1).Meta.Table().Set(set).Replicas }
+	old := slices.Sorted(slices.Values(replicas()))
+	slices.Reverse(old) // node 1, which serves the test's requests, keeps its space
+	for _, m := range c.Machines(old[:2]...) {
+		m.Disk.SetBudget(m.Disk.Used() + reserve/8)
+	}
+	nodetest.Await(t, func() bool { return errors.Is(send(), client.ErrDiskFull) })
+
+	c.must(adminapi.ChangeNode.Call(c.ctx, c.Admin(1), &adminapi.NodeChange{Do: "drain", Node: old[leaving]}))
+	nodetest.Await(t, func() bool { return !slices.Contains(replicas(), old[leaving]) })
+	return c, send
 }
