@@ -15,7 +15,7 @@ var benchmarks = []soakTest{
 	},
 	{
 		name: "bench-speed", shows: "writes the tables and the chart of docs/speed.md, beside RabbitMQ, RocketMQ and Kafka",
-		needs: peerNeeds(40),
+		needs: peerNeeds(40), takes: "125 min",
 		limit: 3 * time.Hour, steps: []step{command{"test/bench/peers/scripts/speed.sh"}},
 	},
 	{
@@ -26,7 +26,7 @@ var benchmarks = []soakTest{
 	{
 		name: "bench-scaling", shows: "rates of 3, 6 and 9 nodes that each have the same share of a processor",
 		needs: needs{root: true, programs: []program{curl}, disk: disk{gigabytes: 3, dirFrom: "RUN"}, quiet: true},
-		takes: "12 min", steps: []step{command{"test/bench/peers/scripts/scaling.sh"}},
+		takes: "9 min", steps: []step{command{"test/bench/peers/scripts/scaling.sh"}},
 	},
 	{
 		name: "roles-bench", shows: "a send with temporary credentials costs at most 1.1 times one with a static key; 100,000 exchanges leave memory bounded",
