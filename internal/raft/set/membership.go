@@ -99,8 +99,8 @@ func (r *Replica) reconfigure(now Now) {
 	m.tried = now.Mono
 }
 
-// wouldReturnLeadership reports whether transferIfFull on another replica may choose this one. It chooses no voter that
-// a joint configuration removes.
+// wouldReturnLeadership reports whether replica id, as leader, might transfer leadership back because its disk is
+// fuller. transferIfFull never chooses a voter that a joint configuration removes.
 func (r *Replica) wouldReturnLeadership(id uint64) bool {
 	return r.disks.peers[api.NodeID(id)].space > r.space() && slices.Contains(r.conf.GetVoters(), uint64(r.id))
 }

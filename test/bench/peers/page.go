@@ -17,7 +17,7 @@ var sections = []struct {
 	write func(*draft) string
 }{
 	{"peak", (*draft).peak},
-	{"everyday", func(d *draft) string { return d.table("1,000 messages a second, ms", everydayLines) }},
+	{"everyday", func(d *draft) string { return d.table("ms, at 1,000 messages a second", everydayLines) }},
 	{"long", func(d *draft) string { return d.table("200 messages a second", longLines) }},
 	{"clients", func(d *draft) string { return d.table("messages a second", clientLines) }},
 }
@@ -108,15 +108,15 @@ var (
 		{"processor ms for a message", longRow, processorTime},
 	}
 	clientLines = []line{
-		{"Go SDK over TCP, 1,000 single requests: both", "single", receiveRate},
+		{"Go SDK over TCP, 1,000 concurrent requests, no batches: both", "single", receiveRate},
 		{"Go SDK with its defaults, over HTTP: both", "defaults", receiveRate},
 		{"Go SDK, one message at a time: send", "worker", sendRate},
 		{"Go SDK, one message at a time: receive and delete", "worker", receiveRate},
 		{"Go SDK, one message at a time: both", "worker-both", receiveRate},
 		{"SQS, 64 connections: receive and delete", "sqs", receiveRate},
 		{"SQS, 64 connections: both", "sqs-both", receiveRate},
-		{"SQS, 64 batches: both", "batch-both", receiveRate},
-		{"SQS FIFO, 64 batches: both", "fifo-both", receiveRate},
+		{"SQS, 64 concurrent batches: both", "batch-both", receiveRate},
+		{"SQS FIFO, 64 concurrent batches: both", "fifo-both", receiveRate},
 		snsLine,
 		{"SNS, the same with signed envelopes", "sns-signed", receiveRate},
 	}

@@ -127,7 +127,7 @@ func TestSetWithTwoFullReplicasReplacesTheThird(t *testing.T) {
 	})
 }
 
-// replaceBesideTwoFullReplicas fills the disks of a set's replicas 0 and 1, and drains the node of replica leaving.
+// replaceBesideTwoFullReplicas fills the disks of a set's replicas 0 and 1, and drains the one at index leaving.
 func replaceBesideTwoFullReplicas(t *testing.T, leaving int) (*fullCluster, producer) {
 	c := newFullCluster(nodetest.Start(t, 4, smallDisks, func(o *node.Options) { o.Balance = false }), 0)
 	send := c.queue("q", client.Settings{FIFO: new(true)}, client.SendOptions{}, "q")
