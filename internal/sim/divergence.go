@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/vfs"
@@ -66,6 +67,10 @@ func (p *replica) watchFence() bool {
 	}
 	first := marked && !p.fenced
 	p.fenced = marked
+	n.fencedSets = slices.DeleteFunc(n.fencedSets, func(id api.SetID) bool { return id == p.set })
+	if marked {
+		n.fencedSets = append(n.fencedSets, p.set)
+	}
 	if !first {
 		return true
 	}

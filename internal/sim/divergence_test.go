@@ -3,6 +3,9 @@ package sim
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
+	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/test/support/tier"
 )
 
@@ -18,4 +21,15 @@ func TestDivergedStatesAreReplaced(t *testing.T) {
 			t.Errorf("never came about: %s", name)
 		}
 	}
+}
+
+// A fenced replica does not vote, so a majority that includes it cannot serve.
+func TestMajorityThatMustServeHasNoFencedReplica(t *testing.T) {
+	first, diverged, third := &node{id: 1}, &node{id: 2, damage: &nodeDamage{}}, &node{id: 3}
+	s := &site{nodes: []*node{first, diverged, third}}
+	order := []int{0, 1, 2}
+	assert.Equal(t, []*node{first, third}, s.healthyMajority(order))
+
+	first.fencedSets = []api.SetID{1}
+	assert.Equal(t, []*node{third, diverged}, s.healthyMajority(order), "the diverged state has reached the third")
 }

@@ -354,15 +354,35 @@ func (w *world) majority() map[api.NodeID]bool {
 		return inside
 	}
 	for _, s := range w.sites {
-		wanted := len(s.nodes)/2 + 1
-		for _, i := range newStream(w.cfg.Seed, "core").Perm(len(s.nodes)) {
-			if n := s.nodes[i]; n.damage == nil && wanted > 0 && !s.lost {
-				inside[n.id] = true
-				wanted--
-			}
+		if s.lost {
+			continue
+		}
+		for _, n := range s.healthyMajority(newStream(w.cfg.Seed, "core").Perm(len(s.nodes))) {
+			inside[n.id] = true
 		}
 	}
 	return inside
+}
+
+// healthyMajority takes nodes in the given order. If a diverged replica has filled others, and they have become the
+// majority, their state counts as correct. The damaged node then replaces the one whose replica they have fenced.
+func (s *site) healthyMajority(order []int) []*node {
+	var healthy, damaged []*node
+	outvoted := false
+	for _, i := range order {
+		switch n := s.nodes[i]; {
+		case len(n.fencedSets) > 0:
+			outvoted = outvoted || n.damage == nil
+		case n.damage == nil:
+			healthy = append(healthy, n)
+		default:
+			damaged = append(damaged, n)
+		}
+	}
+	if outvoted {
+		healthy = append(healthy, damaged...)
+	}
+	return healthy[:min(len(healthy), len(s.nodes)/2+1)]
 }
 
 // probeSet opens a new queue on the set, and sends, receives and deletes a message. It retries each request until it is

@@ -80,6 +80,8 @@ type node struct {
 	removedVotes             map[api.SetID]segment.HardState // the votes of removed replicas, until they are created again
 	resourceFaults           int                             // number of active faults that deny the process a resource
 	resourceFaultIncarnation int                             // the last incarnation that was exposed to such a fault
+
+	fencedSets []api.SetID // the sets whose state the disk marks as wrong; kept while the node is down
 }
 
 func newNode(s *site, id api.NodeID) *node {
