@@ -25,7 +25,9 @@ func TestDivergedStatesAreReplaced(t *testing.T) {
 
 // A fenced replica does not vote, so a majority that includes it cannot serve.
 func TestMajorityThatMustServeHasNoFencedReplica(t *testing.T) {
-	first, diverged, third := &node{id: 1}, &node{id: 2, damage: &nodeDamage{}}, &node{id: 3}
+	first := &node{id: 1}
+	diverged := &node{id: 2, damage: &nodeDamage{}}
+	third := &node{id: 3}
 	s := &site{nodes: []*node{first, diverged, third}}
 	order := []int{0, 1, 2}
 	assert.Equal(t, []*node{first, third}, s.healthyMajority(order))
