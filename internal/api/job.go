@@ -151,8 +151,8 @@ func (s JobState) combine(o JobState) JobState {
 	return s
 }
 
-// DeadListInfo is the JSON Payload of the reply to a DeadList. It says why the listed messages leave the queue.
-type DeadListInfo struct {
+// TransferListInfo is the JSON Payload of the reply to a TransferList. It says why the listed messages leave the queue.
+type TransferListInfo struct {
 	Moved           bool             `json:"moved,omitempty"`      // a job is moving the messages; they are not dead letters
 	Policy          DeadLetterPolicy `json:"policy,omitzero"`      // the policy under which the messages were dead-lettered
 	Now             time.Time        `json:"now,omitzero"`         // the time for computing their age
@@ -166,7 +166,7 @@ type DeadListInfo struct {
 }
 
 // CauseOf returns why message i was dead-lettered, and the consumer's reason or the last error if there is one.
-func (d *DeadListInfo) CauseOf(i int, m *Message) (Cause, string) {
+func (d *TransferListInfo) CauseOf(i int, m *Message) (Cause, string) {
 	if why, ok := d.ConsumerReasons[i]; ok {
 		return CauseConsumer, why
 	}

@@ -15,7 +15,7 @@ const (
 	KindOpenShard
 	KindSetShard
 	KindDropShard
-	KindDeadList
+	KindTransferList
 	KindTransfer
 	KindForget
 	KindMeta
@@ -84,7 +84,7 @@ type traits struct {
 var kinds = [KindEnd]traits{
 	// These only read.
 	KindStatus:        {name: "Status", new: empty[Status], repeatable: true},
-	KindDeadList:      {name: "DeadList", new: empty[DeadList], repeatable: true},
+	KindTransferList:  {name: "DeadList", new: empty[TransferList], repeatable: true},
 	KindListPrepared:  {name: "ListPrepared", new: empty[ListPrepared], clients: true, repeatable: true},
 	KindPeek:          {name: "Peek", new: empty[Peek], clients: true, repeatable: true, since: Level2},
 	KindListLoads:     {name: "ListLoads", new: empty[ListLoads], repeatable: true, since: FeatureQueueMetrics},
@@ -213,7 +213,7 @@ func (*Status) Kind() Kind           { return KindStatus }
 func (*OpenShard) Kind() Kind        { return KindOpenShard }
 func (*SetShard) Kind() Kind         { return KindSetShard }
 func (*DropShard) Kind() Kind        { return KindDropShard }
-func (*DeadList) Kind() Kind         { return KindDeadList }
+func (*TransferList) Kind() Kind     { return KindTransferList }
 func (*Transfer) Kind() Kind         { return KindTransfer }
 func (*Forget) Kind() Kind           { return KindForget }
 func (*Meta) Kind() Kind             { return KindMeta }

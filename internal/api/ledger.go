@@ -6,7 +6,7 @@ import "time"
 // request can address them. Each set transfers its records to a ledger in the same way as dead letters: the records are numbered,
 // and each is accepted once.
 //
-//	set ──► outbox, a shard that only has a dead list ──Transfer──► ledger
+//	set ──► outbox, a shard that only has a transfer list ──Transfer──► ledger
 
 // firstLedgerID is the start of the id range of ledgers and their outboxes. The ids of ordinary queues never reach it.
 const firstLedgerID QueueID = 1 << 56

@@ -9,7 +9,7 @@ import "errors"
 // Deliveries returns the handles of the messages that were locked for the reply. r may be nil. No other effect of an abandoned reply
 // has to be undone: stored messages stay, and transaction queries are repeated.
 func (r *Reply) Deliveries() []Handle {
-	if r == nil || len(r.Messages) == 0 || r.Messages[0].Handle == 0 { // Peek and DeadList lock no messages
+	if r == nil || len(r.Messages) == 0 || r.Messages[0].Handle == 0 { // Peek and TransferList lock no messages
 		return nil
 	}
 	return HandlesOf(r.Messages)

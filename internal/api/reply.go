@@ -12,16 +12,16 @@ type Reply struct {
 	Errors   []*Error // the rejection of each item of the call; nil for an item that succeeded
 	Status   ShardStatus
 
-	Destination  QueueID // DeadList: the dead-letter queue; 0: there is none
+	Destination  QueueID // TransferList: the dead-letter queue; 0: there is none
 	ChangedQueue QueueID // Meta: the queue that the command has created or changed
 
-	CompleteBelow   uint64 // DeadList: all transfers with lower numbers are complete
+	CompleteBelow   uint64 // TransferList: all transfers with lower numbers are complete
 	Floor           uint64 // StepRetire: a number above all of the shard's counters
 	Copy            uint64 // StepPrepareCopy: identifies the copy
 	MembersComplete bool   // AgentHeartbeat: the leader has led long enough to know all Members
 
 	Duplicates      uint64   // Send, Publish: how many messages were dropped as duplicates
-	FirstTransfer   uint64   // DeadList, ReadMeters: the transfer number of the first item
+	FirstTransfer   uint64   // TransferList, ReadMeters: the transfer number of the first item
 	NextTransfer    uint64   // Transfer, Move: the first transfer number that has not arrived
 	SessionEpoch    uint64   // OpenSession
 	MetadataVersion uint64   // Meta: the version after the command, or at the query
@@ -48,8 +48,8 @@ type Reply struct {
 	Feed          Feed     // Export: the stream that the changes belong to
 
 	Orders   []uint64 // Send to a FIFO queue: the Message.Order of each message
-	Upto     MsgID    // DeadList: the list has no other message with an id up to this one; 0 if it continues after Messages
-	Overdue  int      // DeadList of an outbox: this many of the first messages are too old for delivery, and go to Destination
+	Upto     MsgID    // TransferList: the list has no other message with an id up to this one; 0 if it continues after Messages
+	Overdue  int      // TransferList of an outbox: this many of the first messages are too old for delivery, and go to Destination
 	Payload  []byte   // the encoded result, in the format that the call names; routers do not look into it
 	Queries  []Query
 	Prepared []Prepared

@@ -42,7 +42,7 @@ type RememberedIDs struct {
 // Reply: Removed.
 type Discard struct {
 	Spans []Span
-	To    QueueID // only for a ledger: put the messages on its dead list with this destination, instead of deleting them
+	To    QueueID // only for a ledger: put the messages on its transfer list with this destination, instead of deleting them
 }
 
 // Span is N consecutive positions of a lane.

@@ -270,13 +270,13 @@ type DropShard struct{}
 // DeletedBy returns the caller for a DropShard. It names the owner, because the trace of a message outlives the metadata of its queue.
 func DeletedBy(owner string) Caller { return CallerInfo{Account: owner}.Caller() }
 
-// DeadList reads a shard's dead list: the messages that wait to be transferred to the dead-letter queue, to the destination of a
+// TransferList reads a shard's transfer list: the messages that wait to be transferred to the dead-letter queue, to the destination of a
 // job, or from an outbox.
 //
-// Reply: Messages and FirstTransfer; Destination, CompleteBelow, Upto and Overdue; Payload is a DeadListInfo.
-type DeadList struct{ Max int }
+// Reply: Messages and FirstTransfer; Destination, CompleteBelow, Upto and Overdue; Payload is a TransferListInfo.
+type TransferList struct{ Max int }
 
-// Transfer stores messages from the dead list of the shard From. They are numbered, so each is stored once. Reply: NextTransfer.
+// Transfer stores messages from the transfer list of the shard From. They are numbered, so each is stored once. Reply: NextTransfer.
 type Transfer struct {
 	From       ShardID
 	Base       uint64 // From has completed all transfers with lower numbers

@@ -216,7 +216,7 @@ type Subscriber struct {
 	Policy  FilterPolicy
 	// Inactive is set while the subscription is not confirmed. It then matches no message. It needs FeatureSNS.
 	Inactive bool
-	// Forward is set if the subscription delivers to a queue. Its messages cannot be received. As soon as they are stored, DeadList
+	// Forward is set if the subscription delivers to a queue. Its messages cannot be received. As soon as they are stored, TransferList
 	// returns them with transfer numbers, so that each arrives once.
 	Forward bool
 	// DuplicateOf needs FeatureDuplicateSubscriptions; see Subscription.DuplicateOf.

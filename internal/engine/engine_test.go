@@ -729,7 +729,7 @@ func TestDeadLettersAreAnnouncedWithoutTraffic(t *testing.T) {
 	require.Len(t, r.receive(1), 1)
 	r.pass(31 * time.Second)
 	require.Contains(t, r.dead, testShard)
-	reply := r.do(api.Request{Call: &api.DeadList{Max: 10}})
+	reply := r.do(api.Request{Call: &api.TransferList{Max: 10}})
 	require.Equal(t, []string{"poison"}, bodies(reply.Messages))
 	require.Equal(t, ids[0], reply.Messages[0].ID)
 	require.EqualValues(t, 9, reply.Destination)
@@ -746,7 +746,7 @@ func TestDeadLettersAreAnnouncedWithoutTraffic(t *testing.T) {
 		require.Equal(t, reply.FirstTransfer+1, tr.NextTransfer)
 	}
 	require.Nil(t, r.do(api.Request{Call: &api.Forget{Number: reply.FirstTransfer + 1}}).Err)
-	require.Empty(t, r.do(api.Request{Call: &api.DeadList{Max: 10}}).Messages)
+	require.Empty(t, r.do(api.Request{Call: &api.TransferList{Max: 10}}).Messages)
 	r.restart()
 	got := r.do(api.Request{Shard: other, Call: &api.Receive{Max: 16}}).Messages
 	require.Len(t, got, 1)
@@ -755,12 +755,12 @@ func TestDeadLettersAreAnnouncedWithoutTraffic(t *testing.T) {
 	require.Equal(t, 1, got[0].DequeueCount)
 	require.Equal(t, &source, got[0].Source)
 
-	// A job moves the message back, and it is dead-lettered again. The dead list reports that, but a consumer does not see it.
+	// A job moves the message back, and it is dead-lettered again. The transfer list reports that, but a consumer does not see it.
 	home := api.Source{Enqueued: time.UnixMilli(sent.UnixMilli())}
 	require.Nil(t, r.do(api.Request{Call: &api.Transfer{From: other, IDs: ids, Sources: []api.Source{home}, Bodies: [][]byte{[]byte("poison")}}}).Err)
 	require.Nil(t, r.receive(1)[0].Source)
 	r.pass(31 * time.Second)
-	require.Equal(t, &home, r.do(api.Request{Call: &api.DeadList{Max: 10}}).Messages[0].Source)
+	require.Equal(t, &home, r.do(api.Request{Call: &api.TransferList{Max: 10}}).Messages[0].Source)
 	require.Nil(t, r.do(api.Request{Call: &api.RaiseLevel{Level: api.NewestLevel}}).Err)
 	require.Nil(t, r.do(api.Request{Shard: other, Call: &api.Job{ID: 5, Spec: &api.JobSpec{}}}).Err)
 	for number, returned := range []int{0, 1} {

@@ -98,7 +98,7 @@ func (e *expiry) computeMarks(s *shard) (marks []command.LaneWatermarks, next in
 		}
 		switch {
 		case !a.DeadLetter.LimitsAge():
-		case l.Lane != 0 && e.deadListFull(s.id): // the overdue messages of the main lane share one record
+		case l.Lane != 0 && e.transferListFull(s.id): // the overdue messages of the main lane share one record
 			p.next = min(p.next, now+recheckDelay)
 		default:
 			mark.Age = p.firstUnexpired(l.Lane, a.DeadLetter.MaxTimeToLive.Milliseconds(), max(l.Age, mark.Low), l.Tail, &p.next)

@@ -37,9 +37,9 @@ func failedChanged(r *broker.Result) *Result {
 const (
 	// failedInterval is the time between two parts of a shard's failed messages that leave, in milliseconds.
 	failedInterval = 100
-	// shortDeadList is the length of a dead list from which no more failed messages join it, because they take more
+	// shortTransferList is the length of a transfer list from which no more failed messages join it, because they take more
 	// memory there.
-	shortDeadList = 1024
+	shortTransferList = 1024
 )
 
 // SetFullByReports implements set.Evictor.
@@ -87,7 +87,7 @@ func (m *Machine) failedAction(s *shard) (action api.FailedAction, pending bool)
 	a, _, _ := m.b.Attributes(s.id)
 	switch {
 	case a.DeadLetter.Queue != 0 && m.sharedLevel() >= api.FeatureKeptDeadLetters:
-		if !m.isOutbox(s.id) && m.b.Dead(s.id) >= shortDeadList { // an outbox has its whole backlog on that list
+		if !m.isOutbox(s.id) && m.b.TransferCount(s.id) >= shortTransferList { // an outbox has its whole backlog on that list
 			return 0, false
 		}
 		return api.DeadLetterFailed, true
@@ -103,9 +103,9 @@ func (rs *replicaState) isOutbox(id api.ShardID) bool {
 	return sub != nil && sub.Forward
 }
 
-// inPublishOrder returns the first messages of an outbox's dead list, as far as their positions ascend within one
+// inPublishOrder returns the first messages of an outbox's transfer list, as far as their positions ascend within one
 // lane. A redrive puts older messages behind newer ones, but transfer.Pack needs ascending ids.
-func inPublishOrder(dead []broker.Dead) []broker.Dead {
+func inPublishOrder(dead []broker.InTransit) []broker.InTransit {
 	for i := 1; i < len(dead); i++ {
 		if dead[i].Seq < dead[i-1].Seq || dead[i].Lane != dead[0].Lane {
 			return dead[:i]
@@ -114,9 +114,9 @@ func inPublishOrder(dead []broker.Dead) []broker.Dead {
 	return dead
 }
 
-// outboxHead returns the first messages of an outbox's dead list, and how many of them go to the dead-letter queue:
+// outboxHead returns the first messages of an outbox's transfer list, and how many of them go to the dead-letter queue:
 // those that are too old or had failed. No dead letter follows a message for the subscription's queue.
-func (m *Machine) outboxHead(id api.ShardID, policy api.DeadLetterPolicy, list []broker.Dead) ([]broker.Dead, int) {
+func (m *Machine) outboxHead(id api.ShardID, policy api.DeadLetterPolicy, list []broker.InTransit) ([]broker.InTransit, int) {
 	list = inPublishOrder(list)
 	if policy.Queue == 0 || len(list) == 0 {
 		return list, 0

@@ -68,7 +68,7 @@ func TestOutboxListsRedrivenMessagesApartFromNewerOnes(t *testing.T) {
 	r := rigWithFailed(t)
 	r.do(api.Request{Shard: outbox.Shard(), Call: &api.ChangeFailed{Action: api.RedriveFailed}})
 	for _, want := range []string{"b", "a"} {
-		list := r.do(api.Request{Shard: outbox.Shard(), Call: &api.DeadList{Max: 9}})
+		list := r.do(api.Request{Shard: outbox.Shard(), Call: &api.TransferList{Max: 9}})
 		require.Len(t, list.Messages, 1)
 		require.Equal(t, want, string(list.Messages[0].Body))
 		r.do(api.Request{Shard: outbox.Shard(), Call: &api.Forget{Number: list.FirstTransfer + 1}})
@@ -78,7 +78,7 @@ func TestOutboxListsRedrivenMessagesApartFromNewerOnes(t *testing.T) {
 func TestFailedMessagesBecomeDeadLettersFromLevel6(t *testing.T) {
 	r := rigWithFailed(t)
 	list := func(id api.SubscriptionID) *api.Reply {
-		return r.do(api.Request{Shard: id.Shard(), Call: &api.DeadList{Max: 9}})
+		return r.do(api.Request{Shard: id.Shard(), Call: &api.TransferList{Max: 9}})
 	}
 	for _, id := range []api.SubscriptionID{pushed, outbox} {
 		r.changeAttributes(id.Shard(), func(a *api.ShardAttributes) {

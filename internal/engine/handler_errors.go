@@ -13,7 +13,7 @@ import (
 const maxHandlerErrors = 10_000
 
 // handlerErrors remembers the latest errors that consumers have reported for messages which may become dead letters
-// without another receive. A report comes before the lock ends, so the message is not on the dead list yet.
+// without another receive. A report comes before the lock ends, so the message is not on the transfer list yet.
 //
 // Every replica derives it from the log, so it survives a change of leader. It is not part of a snapshot. The zero
 // value is empty.
@@ -72,8 +72,8 @@ func (h *handlerErrors) add(id api.ShardID, at command.LaneSeq, text string) {
 	}
 }
 
-// errorsOf returns api.DeadListInfo.PushErrors for a shard of a queue.
-func (h *handlerErrors) errorsOf(id api.ShardID, dead []broker.Dead) map[int]string {
+// errorsOf returns api.TransferListInfo.PushErrors for a shard of a queue.
+func (h *handlerErrors) errorsOf(id api.ShardID, dead []broker.InTransit) map[int]string {
 	texts := h.texts[id]
 	if texts == nil {
 		return nil

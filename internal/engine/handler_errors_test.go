@@ -23,10 +23,10 @@ func (r *rig) reportFailure(m api.Message, text string) {
 	require.Nil(r.t, reply.Err)
 }
 
-// deadCauses returns the cause and the error of each message on the dead list, by its body.
+// deadCauses returns the cause and the error of each message on the transfer list, by its body.
 func (r *rig) deadCauses() map[string]string {
-	reply := r.do(api.Request{Call: &api.DeadList{Max: 10}})
-	info, err := api.ReadPayload[api.DeadListInfo](reply.Payload)
+	reply := r.do(api.Request{Call: &api.TransferList{Max: 10}})
+	info, err := api.ReadPayload[api.TransferListInfo](reply.Payload)
 	require.NoError(r.t, err)
 	causes := map[string]string{}
 	for i := range reply.Messages {
@@ -82,6 +82,6 @@ func TestOldestHandlerErrorsAreForgotten(t *testing.T) {
 	}
 	require.NotContains(t, h.texts, other)
 	require.Len(t, h.texts[testShard], maxHandlerErrors)
-	dead := []broker.Dead{{LaneSeq: command.LaneSeq{Seq: 0}}, {LaneSeq: command.LaneSeq{Seq: maxHandlerErrors}}}
+	dead := []broker.InTransit{{LaneSeq: command.LaneSeq{Seq: 0}}, {LaneSeq: command.LaneSeq{Seq: maxHandlerErrors}}}
 	require.Equal(t, map[int]string{1: "handler failed: x"}, h.errorsOf(testShard, dead))
 }

@@ -388,7 +388,7 @@ func TestMergeKeepsTheSessionsThatAreInUse(t *testing.T) {
 
 func TestRetiredOrdinalRepeatsNoNumber(t *testing.T) {
 	a, b := twoSets(t, 0, func(a *api.ShardAttributes) { a.DeadLetter = api.DeadLetterPolicy{Queue: 8, MaxReceiveCount: 5} })
-	nextDead := func() uint64 { return a.do(api.Request{Call: &api.DeadList{Max: 1}}).FirstTransfer }
+	nextDead := func() uint64 { return a.do(api.Request{Call: &api.TransferList{Max: 1}}).FirstTransfer }
 	a.send("dies")
 	a.do(api.Request{Call: &api.DeadLetterNow{Handles: api.HandlesOf(a.receive(1))}})
 	a.do(api.Request{Call: &api.Forget{Number: 1}})

@@ -23,16 +23,16 @@ type heldReply struct {
 // answer finishes a receive, now or when the shard's dead letters have arrived.
 func (p *polls) answer(s *shard, c *Call, result *Result) {
 	id := c.req.Shard
-	if !c.req.Call.(*api.Receive).DeadLetterExhausted || s == nil || !p.leading || p.cfg.TransfersPending == nil || p.b.Dead(id) == 0 {
+	if !c.req.Call.(*api.Receive).DeadLetterExhausted || s == nil || !p.leading || p.cfg.TransfersPending == nil || p.b.TransferCount(id) == 0 {
 		c.finish(result, nil)
 		return
 	}
-	head, _ := p.b.DeadHead(id, 1)
-	if _, byJob := p.b.DeadQueue(id); byJob || s.stalledBelow == head+1 {
+	head, _ := p.b.TransferHead(id, 1)
+	if _, byJob := p.b.TransferTarget(id); byJob || s.stalledBelow == head+1 {
 		c.finish(result, nil)
 		return
 	}
-	p.held = append(p.held, heldReply{c, result, head + uint64(p.b.Dead(id))})
+	p.held = append(p.held, heldReply{c, result, head + uint64(p.b.TransferCount(id))})
 	if result.Unread() {
 		p.readEarly(result)
 	}
@@ -75,8 +75,8 @@ func (p *polls) releaseArrived(id api.ShardID) {
 		if h.call.req.Shard != id {
 			return false
 		}
-		head, _ := p.b.DeadHead(id, 1)
-		return head >= h.below || p.b.Dead(id) == 0
+		head, _ := p.b.TransferHead(id, 1)
+		return head >= h.below || p.b.TransferCount(id) == 0
 	})
 }
 

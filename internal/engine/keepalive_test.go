@@ -75,7 +75,7 @@ func TestMessageAgedDuringDowntimeIsDeadLettered(t *testing.T) {
 		r.pass(15 * time.Second)
 		r.shutDownFor(away)
 		r.pass(time.Hour)
-		require.EqualValues(t, 1, r.m.b.Dead(testShard), "after %v", away)
-		require.Equal(t, []string{"a"}, bodies(r.do(api.Request{Call: &api.DeadList{Max: 9}}).Messages))
+		require.EqualValues(t, 1, r.m.b.TransferCount(testShard), "after %v", away)
+		require.Equal(t, []string{"a"}, bodies(r.do(api.Request{Call: &api.TransferList{Max: 9}}).Messages))
 	}
 }

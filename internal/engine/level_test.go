@@ -93,7 +93,7 @@ func TestAgeOfDelayedMessagesCountsFromWhenTheyAreDue(t *testing.T) {
 	require.EqualValues(t, 1, r.status().Active)
 	r.pass(time.Minute + 2*time.Second)
 	require.Zero(t, r.status().Active)
-	require.EqualValues(t, 1, r.m.b.Dead(testShard))
+	require.EqualValues(t, 1, r.m.b.TransferCount(testShard))
 }
 
 // A consumer can dead-letter a message at once. Where that is not possible, the message is delivered again after the requested wait.
@@ -114,7 +114,7 @@ func TestDeadLetterNow(t *testing.T) {
 			require.Equal(t, []*api.Error{nil}, r.do(api.Request{Call: &api.ChangeVisibility{Handles: api.HandlesOf(r.receive(1)), Lock: 5 * time.Second, DeadLetter: true}}).Errors)
 			r.pass(4 * time.Second)
 			require.Empty(t, r.receive(1))
-			require.Equal(t, c.dead, r.m.b.Dead(testShard))
+			require.Equal(t, c.dead, r.m.b.TransferCount(testShard))
 			r.pass(time.Second)
 			require.Len(t, r.receive(1), int(1-c.dead))
 		})
@@ -139,5 +139,5 @@ func TestFeaturesRefusedAtFirstLevel(t *testing.T) {
 	for _, m := range r.receive(9) {
 		require.Equal(t, headers[0], m.Attributes)
 	}
-	require.EqualValues(t, 1, r.m.b.Dead(testShard))
+	require.EqualValues(t, 1, r.m.b.TransferCount(testShard))
 }

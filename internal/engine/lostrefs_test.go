@@ -131,7 +131,7 @@ func TestReferencesThatMayComeBackAreWaitedFor(t *testing.T) {
 	require.ElementsMatch(t, numbers(100), r.drain())
 }
 
-// A dead letter without a reference is removed when it becomes the first of the dead list.
+// A dead letter without a reference is removed when it becomes the first of the transfer list.
 func TestDeadLettersWithoutReferencesAreForgotten(t *testing.T) {
 	r, file := chunked(t, 70, func(a *api.ShardAttributes) {
 		a.DeadLetter = api.DeadLetterPolicy{Queue: 9, Policy: api.PolicyReceives, MaxReceiveCount: 1}
@@ -143,7 +143,7 @@ func TestDeadLettersWithoutReferencesAreForgotten(t *testing.T) {
 	r.change(file, 100)
 	r.repairs(set.ErrLost)
 	for range 3 {
-		require.Empty(t, r.do(api.Request{Call: &api.DeadList{Max: 10}}).Messages)
+		require.Empty(t, r.do(api.Request{Call: &api.TransferList{Max: 10}}).Messages)
 		r.settle()
 	}
 	require.EqualValues(t, 3, r.m.Stats().Quarantined.Load())

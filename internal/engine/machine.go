@@ -190,7 +190,7 @@ func (m *Machine) serviceShard(id api.ShardID) {
 	m.polls.wake(s)
 	m.queries.schedule(s)
 	m.expiry.housekeep(s)
-	m.announceDead(s)
+	m.announceTransfers(s)
 	m.polls.releaseArrived(s.id)
 	m.announceJob(id)
 	m.maybeRedactJob(s)

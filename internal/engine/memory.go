@@ -167,7 +167,7 @@ func (m *Machine) memoryRefusal(req api.Request) *api.Error {
 	if !ok || !pressure.Has(set.ReceivedFull) || m.b.Repeats(req.Shard, m.now, call.Attempt) {
 		return nil
 	}
-	if m.deadListFull(req.Shard) {
+	if m.transferListFull(req.Shard) {
 		return api.ErrInFlightMemory.Variant(api.ErrInFlightMemory.Reason, api.Phrasef(
 			"the server has no memory left for more dead letters of this queue; "+
 				"check why its dead-letter queue does not accept them, or give the nodes more memory"))
@@ -195,10 +195,10 @@ func (m *Machine) memoryFullError(unit api.ShardID, topic bool) *api.Error {
 	return api.ErrMemoryFullOfOthers()
 }
 
-// deadListFull reports whether the shard must produce no more dead letters, by receives or by age, until some have left.
+// transferListFull reports whether the shard must produce no more dead letters, by receives or by age, until some have left.
 // The dead-letter queue has its own allowance, so its consumers can make room for them.
-func (rs *replicaState) deadListFull(id api.ShardID) bool {
-	return rs.pressure().Has(set.ReceivedFull) && rs.b.DeadRuns(id) >= shardAllowance
+func (rs *replicaState) transferListFull(id api.ShardID) bool {
+	return rs.pressure().Has(set.ReceivedFull) && rs.b.TransferRuns(id) >= shardAllowance
 }
 
 // needsReturnedFirst reports whether the shard's receives get api.Receive.ReturnedFirst. Normally every second delivery is

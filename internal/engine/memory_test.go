@@ -147,11 +147,11 @@ func TestOverdueGroupsWaitForDeadLettersThatCannotLeave(t *testing.T) {
 	for _, first := range []int{0, shardAllowance} {
 		require.Nil(t, r.do(keyedSend(first, shardAllowance, "x", asGroup)).Err)
 		r.pass(10 * time.Second)
-		require.EqualValues(t, shardAllowance, r.m.b.Dead(testShard))
+		require.EqualValues(t, shardAllowance, r.m.b.TransferCount(testShard))
 	}
 	require.Nil(t, r.do(api.Request{Call: &api.Forget{Number: shardAllowance}}).Err)
 	r.pass(2 * time.Second)
-	require.EqualValues(t, shardAllowance, r.m.b.Dead(testShard), "the other groups follow")
+	require.EqualValues(t, shardAllowance, r.m.b.TransferCount(testShard), "the other groups follow")
 }
 
 func TestConsumerThatDeletesNothingDoesNotReachTheWholeBacklog(t *testing.T) {

@@ -44,7 +44,7 @@ func (mt *metering) announceRecords() {
 	}
 }
 
-// listRecords answers a DeadList call for the ledger's outbox. Usage records are transferred like dead letters.
+// listRecords answers a TransferList call for the ledger's outbox. Usage records are transferred like dead letters.
 func (mt *metering) listRecords(c *Call, limit int) {
 	number, list := mt.b.Records(limit)
 	r := &Result{Reply: api.Reply{Destination: api.UsageLedger, FirstTransfer: number, CompleteBelow: number}}

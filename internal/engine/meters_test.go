@@ -35,7 +35,7 @@ func TestHourGoesToTheLedger(t *testing.T) {
 	ledger, set := outbox.Outbox()
 	require.Equal(t, api.UsageLedger, ledger)
 	require.Equal(t, r.m.cfg.Set, set)
-	head := func() *api.Reply { return r.do(api.Request{Shard: outbox, Call: &api.DeadList{Max: 9}}) }
+	head := func() *api.Reply { return r.do(api.Request{Shard: outbox, Call: &api.TransferList{Max: 9}}) }
 	require.Empty(t, head().Messages)
 	r.pass(time.Hour)
 	dead := head()

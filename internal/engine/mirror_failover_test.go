@@ -47,7 +47,7 @@ func TestTransferNumbersOfALaterFailoverEpochAreHigher(t *testing.T) {
 		r.send("dies")
 		r.receive(1)
 		r.pass(2 * time.Second)
-		list := r.do(api.Request{Call: &api.DeadList{Max: 16}})
+		list := r.do(api.Request{Call: &api.TransferList{Max: 16}})
 		require.Len(t, list.Messages, 1)
 		return list.FirstTransfer
 	}

@@ -44,11 +44,11 @@ func TestFencedQueueExpiresNothingUntilTheFenceEnds(t *testing.T) {
 		r.wire.fenced = true
 		r.pass(11*time.Minute + 500*time.Millisecond)
 		require.Len(t, r.live(), 1)
-		require.Zero(t, r.m.b.Dead(testShard))
+		require.Zero(t, r.m.b.TransferCount(testShard))
 		r.wire.fenced = false
 		require.Empty(t, r.receive(1), "it is too old to be delivered")
 		require.Len(t, r.live(), deadLetters)
-		require.EqualValues(t, deadLetters, r.m.b.Dead(testShard))
+		require.EqualValues(t, deadLetters, r.m.b.TransferCount(testShard))
 	}
 }
 

@@ -67,7 +67,7 @@ func TestOtherCallsWaitForAFullMirror(t *testing.T) {
 		a.DeadLetter = api.DeadLetterPolicy{Queue: 99, MaxReceiveCount: 100}
 	})
 	require.Equal(t, errMirrorFull, p.a.do(api.Request{Call: message("no")}).Err)
-	require.Equal(t, errMirrorFull, p.a.do(api.Request{Call: &api.DeadList{Max: 1}}).Err)
+	require.Equal(t, errMirrorFull, p.a.do(api.Request{Call: &api.TransferList{Max: 1}}).Err)
 	handles := api.HandlesOf(p.served(&api.Receive{Max: 2}).Messages)
 	p.requireUnanswered(&api.DeadLetterNow{Handles: handles[:1]})
 	p.requireUnanswered(&api.ChangeVisibility{Handles: handles[1:], DeadLetter: true})

@@ -71,7 +71,7 @@ func (g *mirrorGuard) whyStalled(unit api.ShardID) *api.Error {
 func startsNewWork(kind api.Kind) bool {
 	switch kind {
 	case api.KindSend, api.KindPrepare, api.KindPublish, api.KindOpenSession, api.KindReceive, api.KindWatch, api.KindQueries,
-		api.KindTransfer, api.KindDeadList, api.KindClear, api.KindRewind, api.KindReplay, api.KindReplayPage:
+		api.KindTransfer, api.KindTransferList, api.KindClear, api.KindRewind, api.KindReplay, api.KindReplayPage:
 		return true
 	}
 	return false
@@ -169,7 +169,7 @@ func failIfDropped(c *Call, dropped []api.ShardID) {
 // needsNoAck reports whether a result promises nothing that must still be true after a forced failover.
 func needsNoAck(call api.Call, r *Result) bool {
 	switch call.(type) {
-	case *api.Receive, *api.DeadList:
+	case *api.Receive, *api.TransferList:
 		return len(r.Reply.Messages) == 0
 	case *api.Queries:
 		return len(r.Reply.Queries) == 0

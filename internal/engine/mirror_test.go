@@ -354,7 +354,7 @@ func TestUnitThatOverrulesNumbersItsDeadLettersHigher(t *testing.T) {
 	p := twoSites(t, api.SiteAsync, nil)
 	p.partition(true)
 	next := func(r *rig, order api.SwitchID) uint64 {
-		number, _ := r.m.b.DeadHead(r.mirror(api.MirrorControl{Step: api.MirrorPromote, SwitchID: order}).PlacementUnit, 0)
+		number, _ := r.m.b.TransferHead(r.mirror(api.MirrorControl{Step: api.MirrorPromote, SwitchID: order}).PlacementUnit, 0)
 		return number
 	}
 	there := next(p.b, 18)

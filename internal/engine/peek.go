@@ -108,7 +108,7 @@ func (m *Machine) peek(c *Call, ask api.Peek) {
 }
 
 // outboxState converts between the state of a message in an outbox and the state that users see, in either direction.
-// The messages that wait for their queue are on the dead list, but they are no dead letters.
+// The messages that wait for their queue are on the transfer list, but they are no dead letters.
 func outboxState(s api.State) api.State {
 	switch s {
 	case api.StateDead:

@@ -56,7 +56,7 @@ func TestDeadLetterByIDIsListedAtOnceAndOutlivesRetentionAndPurge(t *testing.T) 
 			r.pass(2 * time.Hour)
 		}
 		r.restart()
-		listed := ask(&api.DeadList{Max: 9}).Messages
+		listed := ask(&api.TransferList{Max: 9}).Messages
 		require.Len(t, listed, 1)
 		require.Equal(t, "c", string(listed[0].Body))
 	}

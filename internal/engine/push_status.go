@@ -13,7 +13,7 @@ type pushStatuses map[api.ShardID]*pushStatus
 
 type pushStatus struct {
 	api.PushStatus
-	fatal map[command.LaneSeq]string // the errors of the last attempts of messages that are on the dead list
+	fatal map[command.LaneSeq]string // the errors of the last attempts of messages that are on the transfer list
 
 	failed *failedAnswers // nil if the subscription has no failed message
 }
@@ -36,7 +36,7 @@ func (p pushStatuses) record(now int64, b *broker.Broker, out *broker.Output) {
 		p.recordFailed(out.Events())
 	}
 	for _, r := range out.Removed {
-		if status := p[r.Shard]; status != nil && status.fatal != nil && b.Dead(r.Shard) == 0 {
+		if status := p[r.Shard]; status != nil && status.fatal != nil && b.TransferCount(r.Shard) == 0 {
 			status.fatal = nil
 		}
 		if status := p[r.Shard]; status != nil && status.failed != nil && b.Failed(r.Shard) == 0 {
@@ -48,7 +48,7 @@ func (p pushStatuses) record(now int64, b *broker.Broker, out *broker.Output) {
 	}
 }
 
-// recordFatal remembers the errors of the attempts that put their messages on the dead list.
+// recordFatal remembers the errors of the attempts that put their messages on the transfer list.
 func (p pushStatuses) recordFatal(events []event.Event) {
 	for i := range events {
 		e := &events[i]
@@ -87,9 +87,9 @@ func (p pushStatuses) recordFailed(events []event.Event) {
 	}
 }
 
-// errorsOf returns api.DeadListInfo.PushErrors. A message that became too old while it waited gets the endpoint's latest error, unless
+// errorsOf returns api.TransferListInfo.PushErrors. A message that became too old while it waited gets the endpoint's latest error, unless
 // the endpoint works again.
-func (p pushStatuses) errorsOf(id api.ShardID, dead []broker.Dead) map[int]string {
+func (p pushStatuses) errorsOf(id api.ShardID, dead []broker.InTransit) map[int]string {
 	status := p[id]
 	if status == nil {
 		return nil

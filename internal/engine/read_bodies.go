@@ -84,9 +84,9 @@ func (br *bodyReader) readAll(results []*Result) {
 const (
 	maxReplyBytes    = 16 << 20
 	minReplyMessages = 16
-	// maxDeadBytes is the limit for messages that wait for another queue. One transfer takes no more, and the rest is requested
+	// maxTransferBytes is the limit for messages that wait for another queue. One transfer takes no more, and the rest is requested
 	// again.
-	maxDeadBytes = 1 << 20
+	maxTransferBytes = 1 << 20
 )
 
 // readPlan lists the stored messages to read. refs[k] belongs in places[k].
@@ -137,8 +137,8 @@ func (f *readPlan) add(ref store.Ref, p replySlot) {
 // the plan.
 func (f *readPlan) truncate(r *Result, first int) {
 	sure, limit := minReplyMessages, uint64(maxReplyBytes)
-	if r.deadList {
-		sure, limit = 1, maxDeadBytes
+	if r.transferList {
+		sure, limit = 1, maxTransferBytes
 	}
 	if r.shorten {
 		sure, limit = 1, maxShortBytes
@@ -151,7 +151,7 @@ func (f *readPlan) truncate(r *Result, first int) {
 			continue
 		}
 		r.Reply.Upto, r.Reply.Overdue = 0, min(r.Reply.Overdue, p.i)
-		if !r.deadList {
+		if !r.transferList {
 			for _, msg := range r.Reply.Messages[p.i:] {
 				r.Surplus = append(r.Surplus, msg.Handle)
 			}
@@ -218,22 +218,22 @@ func (br *bodyReader) setMessage(r *Result, i int, ref store.Ref, sent int64, ms
 		if r.requeued != nil {
 			r.requeued[i] = s.Cause == api.CauseRequeued
 		}
-		// A dead list keeps a job's Source, so that the transfer can mark the message as returned and dead-lettered again.
-		if !r.deadList || s.Cause == api.CauseRequeued || s.Cause == api.CauseReplayed {
+		// A transfer list keeps a job's Source, so that the transfer can mark the message as returned and dead-lettered again.
+		if !r.transferList || s.Cause == api.CauseRequeued || s.Cause == api.CauseReplayed {
 			out.Source = nil
 		}
 	} else if s != nil && !s.Since.IsZero() {
 		out.Enqueued = s.Since
 	}
 	out.Attributes = properties.Attributes
-	if r.published || (r.deadList && properties.Source != nil) {
+	if r.published || (r.transferList && properties.Source != nil) {
 		out.Publication = properties.Publication
 	}
 	if !r.published && !r.shard.Internal() {
 		out.Substitute(r.shard.Queue())
 		out.Attributes = out.Attributes.InQueue(r.shard.Queue())
 	}
-	if r.published && !r.deadList && !out.NextVisible.IsZero() {
+	if r.published && !r.transferList && !out.NextVisible.IsZero() {
 		// The message's age decides how long delivery is retried, so a correction of the wall clock must not make it years older.
 		out.NextVisible = out.Enqueued.Add(out.NextVisible.Sub(at(sent)))
 		if s := properties.Source; s != nil && s.Cause == api.CauseReplayed { // its time in the history does not count

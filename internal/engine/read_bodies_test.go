@@ -118,7 +118,7 @@ func TestMessageDeletedBeforeItIsReadIsLeftOut(t *testing.T) {
 	}
 }
 
-// poisoned returns a rig with three messages in the dead list.
+// poisoned returns a rig with three messages in the transfer list.
 func poisoned(t *testing.T) (*rig, []api.MsgID) {
 	r := newRig(t)
 	r.open(func(a *api.ShardAttributes) {
@@ -133,7 +133,7 @@ func poisoned(t *testing.T) (*rig, []api.MsgID) {
 func TestDeadLettersAreMovedUpToTheDamagedOne(t *testing.T) {
 	r, ids := poisoned(t)
 	r.damage(ids[1], nobody)
-	list := func() *api.Reply { return r.do(api.Request{Call: &api.DeadList{Max: 10}}) }
+	list := func() *api.Reply { return r.do(api.Request{Call: &api.TransferList{Max: 10}}) }
 	first := list()
 	require.Equal(t, []string{"a"}, bodies(first.Messages))
 	require.Zero(t, r.m.Stats().Quarantined.Load())
@@ -151,11 +151,11 @@ func TestDeadLettersAreMovedUpToTheDamagedOne(t *testing.T) {
 func TestDeadLetterThatCannotBeReadNowWaits(t *testing.T) {
 	r, ids := poisoned(t)
 	r.damage(ids[0], 0)
-	list, _ := r.submit(api.Request{Call: &api.DeadList{Max: 10}})
+	list, _ := r.submit(api.Request{Call: &api.TransferList{Max: 10}})
 	r.settle()
 	require.ErrorIs(t, list.err, errDamaged)
 	r.damage(ids[0], here)
-	require.Equal(t, []string{"a", "b", "c"}, bodies(r.do(api.Request{Call: &api.DeadList{Max: 10}}).Messages))
+	require.Equal(t, []string{"a", "b", "c"}, bodies(r.do(api.Request{Call: &api.TransferList{Max: 10}}).Messages))
 }
 
 func TestCloseEndsReadRepair(t *testing.T) {

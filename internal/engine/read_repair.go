@@ -26,7 +26,7 @@ type repairer struct {
 //
 // An unreadable message is not necessarily damaged. It may have been deleted or expired between its delivery and the read, and
 // compaction may have removed it. The state distinguishes the cases: a message must exist only if it is still locked by this
-// delivery, or still at its place in the dead list. Such a message is fetched from the other replicas. If no replica has the message
+// delivery, or still at its place in the transfer list. Such a message is fetched from the other replicas. If no replica has the message
 // or its reference, it can never be read, and the leader deletes it through the log, so that all replicas agree.
 type repair struct {
 	owner   *repairer
@@ -110,14 +110,14 @@ func (w *repair) drop(t *readFailure) bool {
 // leftOut marks a message to be left out of the reply. No real position is that high.
 const leftOut = 1<<64 - 1
 
-// stillExists reports whether the state still needs message i of a receive or a dead list.
+// stillExists reports whether the state still needs message i of a receive or a transfer list.
 func (rp *repairer) stillExists(r *Result, i int) bool {
-	if !r.deadList {
+	if !r.transferList {
 		m := &r.Reply.Messages[i]
 		handle := m.Handle.Inward(r.shard.Queue())
 		return rp.b.Holds(r.shard, handle) || r.mayLackLock && rp.b.IsReturned(r.shard, handle, m.Receipt)
 	}
-	number, at := rp.b.DeadHead(r.shard, len(r.positions))
+	number, at := rp.b.TransferHead(r.shard, len(r.positions))
 	return number == r.Reply.FirstTransfer && i < len(at) && at[i].LaneSeq == r.positions[i]
 }
 
@@ -195,16 +195,16 @@ func isTransient(err error) bool {
 	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) || errors.Is(err, syscall.ENOMEM)
 }
 
-// quarantine deletes, through the log, a message that no replica has. It returns false if this replica no longer leads. In a dead
+// quarantine deletes, through the log, a message that no replica has. It returns false if this replica no longer leads. In a transfer
 // list only the first message can be removed; the others are removed when they become the first. A peek or a replay deletes nothing.
 func (rp *repairer) quarantine(r *Result, t *readFailure) bool {
 	req := api.Request{Shard: r.shard, By: api.Caller("").WithRemoval(api.DiscardDamaged)}
 	switch {
 	case !rp.leading:
 		return false
-	case r.peek != nil || r.ofHistory || !rp.stillExists(r, t.i) || r.deadList && t.i > 0:
+	case r.peek != nil || r.ofHistory || !rp.stillExists(r, t.i) || r.transferList && t.i > 0:
 		return true
-	case r.deadList:
+	case r.transferList:
 		req.Call = &api.Forget{Number: r.Reply.FirstTransfer + 1}
 	case r.mayLackLock:
 		m := &r.Reply.Messages[t.i]
@@ -274,7 +274,7 @@ func (w *repair) finish() error {
 		}
 		if r.positions[i].Seq != leftOut {
 			messages = append(messages, r.Reply.Messages[i])
-		} else if r.deadList {
+		} else if r.transferList {
 			r.Reply.Upto = 0
 			break // dead letters are numbered consecutively, so the list must have no gap
 		}

@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// replayPage is the most messages that a replay reads at a time. A page also has at most maxDeadBytes.
+	// replayPage is the most messages that a replay reads at a time. A page also has at most maxTransferBytes.
 	replayPage = 1024
 	// The retention of a copy begins when it is made, so a replay must not run far ahead of its deliveries. It reads a page
 	// only while fewer copies wait than the subscription has taken in the present replayPeriod, within these limits.
@@ -72,7 +72,7 @@ func (m *Machine) continueReplay(id api.ShardID) {
 func (m *Machine) readPage(id api.ShardID, r *replaying, plan *broker.ReplayPlan) {
 	history := historyOf(m.b.Subscriber(id))
 	read := &Result{
-		shard: history, displayClock: m.displayClockOf(history), published: true, deadList: true, ofHistory: true,
+		shard: history, displayClock: m.displayClockOf(history), published: true, transferList: true, ofHistory: true,
 		positions: slices.Clone(plan.Positions),
 	}
 	read.Reply.Messages = make([]api.Message, len(plan.Positions))

@@ -46,7 +46,7 @@ func TestSequenceNumbersOfAFIFOTopic(t *testing.T) {
 	require.EqualValues(t, 5, r.m.Stats().Published.Load())
 	require.Equal(t, []uint64{n + 7}, r.do(fifoPublish("f")).Sequences)
 
-	list := r.do(api.Request{Shard: outbox.Shard(), Call: &api.DeadList{Max: 16}}).Messages
+	list := r.do(api.Request{Shard: outbox.Shard(), Call: &api.TransferList{Max: 16}}).Messages
 	require.Equal(t, []string{"a", "b", "c", "d", "e", "f"}, bodies(list))
 	var numbers []uint64
 	for i := range list {

@@ -196,12 +196,12 @@ func (v *shardViews) unpark(c *Call) {
 	}
 }
 
-// announceDead calls Config.TransfersPending if the shard has messages waiting to be transferred to another queue.
-func (m *Machine) announceDead(s *shard) {
+// announceTransfers calls Config.TransfersPending if the shard has messages waiting to be transferred to another queue.
+func (m *Machine) announceTransfers(s *shard) {
 	if m.cfg.TransfersPending == nil {
 		return
 	}
-	if m.b.Dead(s.id) == 0 || s.id.Queue() == api.ReportLedger { // reconciliation transfers the messages of that ledger itself
+	if m.b.TransferCount(s.id) == 0 || s.id.Queue() == api.ReportLedger { // reconciliation transfers the messages of that ledger itself
 		return
 	}
 	topic := api.ShardID(0)

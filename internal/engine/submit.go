@@ -125,12 +125,12 @@ func (m *Machine) submit(now int64, c *Call, req api.Request, done resultHandler
 		m.peek(c, *call)
 	case *api.ListGroups:
 		m.listGroups(c, call)
-	case *api.DeadList:
+	case *api.TransferList:
 		if ledger, _ := req.Shard.Outbox(); ledger != 0 {
 			m.metering.listRecords(c, call.Max)
 		} else {
 			m.guard.guardReply(c)
-			m.deadList(c, call.Max)
+			m.transferList(c, call.Max)
 		}
 	case *api.ReadTrace:
 		m.tracer.readTrace(c, call.ID)
@@ -398,9 +398,9 @@ func (m *Machine) counters(id api.ShardID, l *lookup) (api.ShardStatus, *api.Err
 	return st, nil
 }
 
-// deadList answers the dispatcher's request for the messages that wait to be transferred to another queue, such as the dead-letter
+// transferList answers the dispatcher's request for the messages that wait to be transferred to another queue, such as the dead-letter
 // queue.
-func (m *Machine) deadList(c *Call, limit int) {
+func (m *Machine) transferList(c *Call, limit int) {
 	a, _, ok := m.b.Attributes(c.req.Shard)
 	if !ok {
 		c.refuse(api.ErrQueueNotExist)
@@ -410,13 +410,13 @@ func (m *Machine) deadList(c *Call, limit int) {
 	if outbox {
 		limit = min(limit, m.outboxListLimit(c.req.Shard))
 	}
-	number, dead := m.b.DeadHead(c.req.Shard, limit)
+	number, dead := m.b.TransferHead(c.req.Shard, limit)
 	if outbox {
 		dead, overdue = m.outboxHead(c.req.Shard, a.DeadLetter, dead)
 	}
-	to, moved := m.b.DeadQueue(c.req.Shard)
-	r := &Result{Reply: api.Reply{Destination: to, FirstTransfer: number, CompleteBelow: number}, shard: c.req.Shard, deadList: true, displayClock: m.displayClockOf(c.req.Shard)}
-	if m.b.Dead(r.shard) == int64(len(dead)) {
+	to, moved := m.b.TransferTarget(c.req.Shard)
+	r := &Result{Reply: api.Reply{Destination: to, FirstTransfer: number, CompleteBelow: number}, shard: c.req.Shard, transferList: true, displayClock: m.displayClockOf(c.req.Shard)}
+	if m.b.TransferCount(r.shard) == int64(len(dead)) {
 		r.Reply.Upto = api.NewMsgID(m.cfg.Set, m.b.Index(), api.MaxSlots-1)
 	}
 	r.published = m.b.Subscriber(r.shard) != nil
@@ -428,7 +428,7 @@ func (m *Machine) deadList(c *Call, limit int) {
 	if moved || !outbox || r.Reply.Overdue > 0 { // the other messages of an outbox are ordinary deliveries, not dead letters
 		r.Reply.Payload = api.Payload(m.deadLetterReasons(r.shard, moved, a.DeadLetter, dead))
 	} else if len(dead) > 0 && dead[0].Lane != 0 { // an outbox has no other group lane than that of its replays
-		r.Reply.Payload = api.Payload(api.DeadListInfo{Replayed: true})
+		r.Reply.Payload = api.Payload(api.TransferListInfo{Replayed: true})
 	}
 	c.finish(r, nil)
 }
@@ -447,11 +447,11 @@ func (m *Machine) outboxListLimit(id api.ShardID) int {
 }
 
 // deadLetterReasons describes why the listed messages leave the shard.
-func (m *Machine) deadLetterReasons(id api.ShardID, moved bool, policy api.DeadLetterPolicy, dead []broker.Dead) api.DeadListInfo {
+func (m *Machine) deadLetterReasons(id api.ShardID, moved bool, policy api.DeadLetterPolicy, dead []broker.InTransit) api.TransferListInfo {
 	if moved {
-		return api.DeadListInfo{Moved: true, FIFO: m.b.GroupPolicy(id).FIFO}
+		return api.TransferListInfo{Moved: true, FIFO: m.b.GroupPolicy(id).FIFO}
 	}
-	list := api.DeadListInfo{Policy: policy, Now: at(m.displayClockOf(id).At(m.timeOf(id))), PushErrors: m.pushes.errorsOf(id, dead)}
+	list := api.TransferListInfo{Policy: policy, Now: at(m.displayClockOf(id).At(m.timeOf(id))), PushErrors: m.pushes.errorsOf(id, dead)}
 	if m.b.Subscriber(id) == nil {
 		list.PushErrors = m.handlerErrors.errorsOf(id, dead)
 	}

@@ -64,7 +64,7 @@ func TestPublish(t *testing.T) {
 	require.Empty(t, r.receiveFrom(picky, 16))
 	require.Empty(t, r.receiveFrom(outbox, 16))
 	require.Contains(t, r.dead, outbox.Shard(), "what is to be forwarded is announced")
-	list := r.do(api.Request{Shard: outbox.Shard(), Call: &api.DeadList{Max: 16}})
+	list := r.do(api.Request{Shard: outbox.Shard(), Call: &api.TransferList{Max: 16}})
 	require.Equal(t, []string{"one", ""}, bodies(list.Messages))
 	require.Equal(t, reply.IDs[1], list.Messages[1].ID)
 	require.Zero(t, list.Destination, "its endpoint is looked up elsewhere")
@@ -136,7 +136,7 @@ func TestUnconsumedPublishedMessagesExpire(t *testing.T) {
 	require.NotEmpty(t, r.live())
 	r.pass(2 * time.Second)
 	require.Empty(t, r.live())
-	require.Empty(t, r.do(api.Request{Shard: outbox.Shard(), Call: &api.DeadList{Max: 1}}).Messages)
+	require.Empty(t, r.do(api.Request{Shard: outbox.Shard(), Call: &api.TransferList{Max: 1}}).Messages)
 	require.Empty(t, r.receiveFrom(picky, 1))
 }
 
@@ -155,7 +155,7 @@ func TestDeadLetterOfASubscriptionIsABody(t *testing.T) {
 	ids := r.publish(api.Publication{Tags: []string{"a"}}, "a").IDs
 	require.Len(t, r.receiveFrom(pushed, 1), 1)
 	r.pass(2 * time.Second)
-	list := r.do(api.Request{Shard: pushed.Shard(), Call: &api.DeadList{Max: 1}})
+	list := r.do(api.Request{Shard: pushed.Shard(), Call: &api.TransferList{Max: 1}})
 	require.Equal(t, testShard.Queue(), list.Destination)
 	require.Nil(t, r.do(api.Request{Call: &api.Transfer{
 		From: pushed.Shard(), Base: list.CompleteBelow, Number: list.FirstTransfer,
@@ -178,7 +178,7 @@ func TestMessageUndeliveredForADayIsDeadLettered(t *testing.T) {
 	r := newRig(t)
 	r.do(api.Request{Shard: pushed.Shard(), Call: &api.OpenShard{Version: 1, Attributes: deadLetterAttributes, Subscriber: &api.Subscriber{Topic: topic.Shard(), Filter: api.FilterTags}}})
 	dead := func() []string {
-		return bodies(r.do(api.Request{Shard: pushed.Shard(), Call: &api.DeadList{Max: 16}}).Messages)
+		return bodies(r.do(api.Request{Shard: pushed.Shard(), Call: &api.TransferList{Max: 16}}).Messages)
 	}
 	r.publish(api.Publication{}, "tried too often", "locked", "never tried")
 	for range 2 {
@@ -205,7 +205,7 @@ func TestMessageInOutboxForADayIsOverdue(t *testing.T) {
 		Subscriber: &api.Subscriber{Topic: topic.Shard(), Filter: api.FilterTags, Forward: true},
 	}})
 	list := func(max int) *api.Reply {
-		return r.do(api.Request{Shard: outbox.Shard(), Call: &api.DeadList{Max: max}})
+		return r.do(api.Request{Shard: outbox.Shard(), Call: &api.TransferList{Max: max}})
 	}
 	r.publish(api.Publication{}, "one", "two")
 	r.pass(time.Hour)
@@ -239,7 +239,7 @@ func TestMoveWithinASet(t *testing.T) {
 	for index := before + 1; index <= r.index; index++ {
 		require.Less(t, len(r.log[index]), 200, "no body is written again")
 	}
-	require.Empty(t, r.do(api.Request{Shard: outbox.Shard(), Call: &api.DeadList{Max: 16}}).Messages)
+	require.Empty(t, r.do(api.Request{Shard: outbox.Shard(), Call: &api.TransferList{Max: 16}}).Messages)
 	r.do(api.Request{Shard: outbox.Shard(), Call: &api.DropShard{}})
 	r.do(api.Request{Shard: pushed.Shard(), Call: &api.DropShard{}})
 	r.restart()
@@ -328,13 +328,13 @@ func TestRetentionMakesRoomForShares(t *testing.T) {
 	require.Equal(t, []string{"new"}, bodies(r.receive(16)))
 }
 
-// A dead list reports up to which message it is complete, so that the lists of several outboxes can be compared. Its size is
+// A transfer list reports up to which message it is complete, so that the lists of several outboxes can be compared. Its size is
 // limited.
-func TestDeadListReportsItsRange(t *testing.T) {
+func TestTransferListReportsItsRange(t *testing.T) {
 	r := newRig(t)
 	r.subscribe()
 	list := func(max int) *api.Reply {
-		return r.do(api.Request{Shard: outbox.Shard(), Call: &api.DeadList{Max: max}})
+		return r.do(api.Request{Shard: outbox.Shard(), Call: &api.TransferList{Max: max}})
 	}
 	big := string(make([]byte, 400<<10))
 	ids := r.publish(api.Publication{}, "a", "b").IDs
@@ -365,7 +365,7 @@ func TestOutboxesListFewerMessagesInALargeTopicOrUnderARateLimit(t *testing.T) {
 			}}).Err)
 		}
 		require.Nil(t, r.publish(api.Publication{}, make([]string, 600)...).Err)
-		list := r.do(api.Request{Shard: outbox.Shard(), Call: &api.DeadList{Max: 1024}})
+		list := r.do(api.Request{Shard: outbox.Shard(), Call: &api.TransferList{Max: 1024}})
 		require.Len(t, list.Messages, want)
 		require.Equal(t, want == 600, list.Upto != 0, "only a whole list is complete")
 	}

@@ -22,7 +22,7 @@ func TestJSONFormats(t *testing.T) {
 		"job status from another node":           new(api.JobStatus),
 		"peek request to another node":           new(api.Peek),
 		"peek result from another node":          new(api.PeekResult),
-		"causes of dead letters":                 new(api.DeadListInfo),
+		"causes of dead letters":                 new(api.TransferListInfo),
 		"disk usage from another node":           new(api.Usage),
 		"result of a test delivery":              new(api.DeliveryTestResult),
 		"trace events from another node":         new(trace.Findings),

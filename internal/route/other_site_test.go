@@ -206,7 +206,7 @@ func TestWorkOfALeaderStaysAtItsSite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		here, _ := twoSites(t, 1)
 		shard := here.q.Shards[0]
-		for _, call := range []api.Call{&api.MirrorControl{Step: api.MirrorGetStatus}, &api.DeadList{}, &api.Forget{}, &api.Move{}, &api.Handover{}} {
+		for _, call := range []api.Call{&api.MirrorControl{Step: api.MirrorGetStatus}, &api.TransferList{}, &api.Forget{}, &api.Move{}, &api.Handover{}} {
 			reply, err := here.router.Do(t.Context(), shard.Set, api.Request{Shard: shard.ID, Call: call})
 			require.NoError(t, err)
 			require.ErrorIs(t, reply.Err, api.ErrOtherSite)

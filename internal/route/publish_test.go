@@ -251,7 +251,7 @@ func TestPublishToAFIFOTopic(t *testing.T) {
 		c.after = onceOf(api.KindPublish, api.ErrUnknownOutcome)
 		retried, err := publish("orders.fifo", "z", api.MessageKeys{GroupID: "g"})
 		require.NoError(t, err, "the router repeats a publish whose answer was lost")
-		waiting := c.ask(s.Shard(), &api.DeadList{Max: 16}).Messages
+		waiting := c.ask(s.Shard(), &api.TransferList{Max: 16}).Messages
 		require.Len(t, waiting, 1)
 		require.Equal(t, retried.IDs[0], waiting[0].ID)
 		require.Equal(t, retried.Sequences[0], waiting[0].TopicSequence())

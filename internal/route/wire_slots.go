@@ -14,7 +14,7 @@ func replyNumber(f *codec.Form, call api.Call, p *api.Reply) {
 	switch c := call.(type) {
 	case *api.Send, *api.Publish:
 		codec.Uint(f, &p.Duplicates)
-	case *api.DeadList, *api.ReadMeters:
+	case *api.TransferList, *api.ReadMeters:
 		codec.Uint(f, &p.FirstTransfer)
 	case *api.Transfer, *api.Move:
 		codec.Uint(f, &p.NextTransfer)

@@ -74,7 +74,7 @@ var notFilled = []string{
 var (
 	send         = new(api.Send)
 	otherNumbers = map[string][]api.Call{
-		"Reply.FirstTransfer": {new(api.DeadList), new(api.ReadMeters)}, "Reply.NextTransfer": {new(api.Transfer), new(api.Move)},
+		"Reply.FirstTransfer": {new(api.TransferList), new(api.ReadMeters)}, "Reply.NextTransfer": {new(api.Transfer), new(api.Move)},
 		"Reply.SessionEpoch": {new(api.OpenSession)}, "Reply.MetadataVersion": {new(api.Meta)}, "Reply.Progress": {new(api.Handover), new(api.Follow)},
 		"Reply.NextUnit": {&api.MirrorControl{Step: api.MirrorList}}, "Reply.StateSize": {&api.MirrorControl{Step: api.MirrorReadForkSnapshot}},
 		"Reply.NextIndex": {new(api.ReadForReport)}, "Reply.Ready": {new(api.Watch)}, "Reply.Members": {new(api.AgentHeartbeat)},

@@ -96,7 +96,7 @@ func (l *messageLedger) update() {
 	p := l.o.p
 	for _, st := range p.stamps {
 		for _, id := range st.transferred {
-			if m := l.byID[id]; m != nil && st.kind != api.KindDeadList {
+			if m := l.byID[id]; m != nil && st.kind != api.KindTransferList {
 				m.stamps = append(m.stamps, st)
 			}
 		}

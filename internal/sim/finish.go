@@ -164,7 +164,7 @@ func (a *actor) drainAfterSources(patience time.Duration) {
 			continue
 		}
 		if source.drained {
-			if patience <= 0 || !a.w.hasDeadInTransit(source) {
+			if patience <= 0 || !a.w.hasTransfers(source) {
 				continue
 			}
 			patience -= poll
@@ -175,11 +175,11 @@ func (a *actor) drainAfterSources(patience time.Duration) {
 	a.drain()
 }
 
-// hasDeadInTransit reports whether some replica of the queue has messages in its dead list.
-func (w *world) hasDeadInTransit(q *queue) bool {
+// hasTransfers reports whether some replica of the queue has messages in its transfer list.
+func (w *world) hasTransfers(q *queue) bool {
 	for _, n := range w.nodes {
 		for _, p := range n.replicas {
-			for shard := range p.m.Broker().WithDead {
+			for shard := range p.m.Broker().WithTransfers {
 				if shard.Queue() == q.id {
 					return true
 				}

@@ -54,7 +54,7 @@ type mover struct {
 // runStep carries out the step that the transfer.Source has chosen.
 func (m *mover) runStep(step transfer.Step) {
 	if step.Err != nil && m.v.w.cfg.Verbose {
-		m.v.w.trace.logf(m.v.w.now, "node %d rests with the dead list of %d: %v", m.key.node, m.key.shard, step.Err)
+		m.v.w.trace.logf(m.v.w.now, "node %d rests with the transfer list of %d: %v", m.key.node, m.key.shard, step.Err)
 	}
 	if step.GivenUp != nil {
 		m.v.w.stats.hit("too long in an outbox")
@@ -80,7 +80,7 @@ func (m *mover) runStep(step transfer.Step) {
 			reply, err := a.result()
 			if err == nil {
 				m.v.w.stats.hit(map[api.Kind]string{
-					api.KindDeadList: "dead lists", api.KindTransfer: "dead-letter transfers", api.KindMove: "forwarded by reference", api.KindForget: "dead lists shortened",
+					api.KindTransferList: "transfer lists", api.KindTransfer: "dead-letter transfers", api.KindMove: "forwarded by reference", api.KindForget: "transfer lists shortened",
 					api.KindSpread: "forwarded after a relocation",
 				}[step.Request.Call.Kind()])
 			}

@@ -59,7 +59,7 @@ func (o *oracle) checkOwners(p *replica) {
 // checkTransferNumbers checks that the transfer numbers of a shard ordinal never decrease. The target would discard lower numbers as
 // duplicates.
 func (o *oracle) checkTransferNumbers(shard api.ShardID, b *broker.Broker) {
-	number, _ := b.DeadHead(shard, 0)
+	number, _ := b.TransferHead(shard, 0)
 	if before := o.nextTransferNumbers[shard]; number < before {
 		o.w.violation("counters grow", "shard %d of %d numbers its dead letters from %d, after %d", shard.Ordinal(), shard.Queue(), number, before)
 	}

@@ -28,7 +28,7 @@ type replyStamp struct {
 
 	shard       api.ShardID
 	transferred []api.MsgID // messages that the operation transfers between queues
-	firstNumber uint64      // the transfer number of transferred[0], if the reply is a dead list
+	firstNumber uint64      // the transfer number of transferred[0], if the reply is a transfer list
 	op          *check.Op   // nil if no client has received the reply
 }
 
@@ -53,7 +53,7 @@ func (p *sitePair) observeReply(a *attempt, r *api.Reply) {
 			a.stamp = p.stampReply(a, a.req.Shard, false)
 		}
 	default:
-		if kind := c.Kind(); kind.ForClients() || kind == api.KindChangeMessage || kind == api.KindDeadList {
+		if kind := c.Kind(); kind.ForClients() || kind == api.KindChangeMessage || kind == api.KindTransferList {
 			a.stamp = p.stampReply(a, a.req.Shard, acknowledges(kind, r))
 		}
 	}
@@ -100,7 +100,7 @@ func (p *replica) recordFullMirrors(request, answer []byte) {
 
 // recordTransferred records the messages of a dead-letter list, once their bodies are read.
 func (st *replyStamp) recordTransferred(r *api.Reply) {
-	if st != nil && st.kind == api.KindDeadList {
+	if st != nil && st.kind == api.KindTransferList {
 		st.firstNumber = r.FirstTransfer
 		for i := range r.Messages {
 			st.transferred = append(st.transferred, r.Messages[i].ID)
@@ -283,7 +283,7 @@ func (p *sitePair) markRenumberedUncertain() {
 	}
 	first := map[deadLetter]listing{}
 	for _, st := range p.stamps {
-		if st.kind != api.KindDeadList {
+		if st.kind != api.KindTransferList {
 			continue
 		}
 		for i, id := range st.transferred {

@@ -50,7 +50,7 @@ func (h *ledgerHandlers) auditLines(ctx context.Context, from time.Time) (lines 
 
 // pendingAuditRecords returns the records in the outbox of set 0. Reply.FirstTransfer is the number of the first.
 func (h *ledgerHandlers) pendingAuditRecords(ctx context.Context) (*api.Reply, error) {
-	return h.Do(ctx, api.ControllerSet, api.Request{Shard: api.AuditLedger.Outbox(api.ControllerSet), Call: &api.DeadList{Max: 1 << 30}})
+	return h.Do(ctx, api.ControllerSet, api.Request{Shard: api.AuditLedger.Outbox(api.ControllerSet), Call: &api.TransferList{Max: 1 << 30}})
 }
 
 // auditTime formats a time like api.Audited.Time, so that the texts can be compared.

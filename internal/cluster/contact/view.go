@@ -98,7 +98,7 @@ func (w *Watcher) findLeader(ctx context.Context, id api.SetID) api.NodeID {
 	if id == api.ControllerSet {
 		err = w.cfg.Meta.Poll(ctx)
 	} else { // the leaders of all releases reject this request immediately, and only a leader answers it
-		_, err = w.cfg.Router.DoHere(ctx, id, api.Request{Call: &api.DeadList{}})
+		_, err = w.cfg.Router.DoHere(ctx, id, api.Request{Call: &api.TransferList{}})
 	}
 	if err != nil {
 		return 0

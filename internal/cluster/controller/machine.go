@@ -82,7 +82,7 @@ func NewMachine(cfg MachineConfig) *Machine {
 }
 
 // Submit accepts a request whose call is an api.Meta, with an encoded meta.Command or a query as its payload. It also accepts
-// api.DeadList and api.Forget for the ledger outboxes.
+// api.TransferList and api.Forget for the ledger outboxes.
 //
 // done is called exactly once, by the set's goroutine, possibly before Submit returns, and must not block. Its error is one of:
 //
@@ -123,7 +123,7 @@ func newWaiter(req api.Request, done func(*api.Reply, error)) (waiter, error) {
 	ledger, _ := req.Shard.Outbox()
 	call, ok := req.Call.(*api.Meta)
 	switch other := req.Call.(type) {
-	case *api.DeadList:
+	case *api.TransferList:
 		return waiter{query: query{kind: queryRecords, ledger: ledger, limit: other.Max}, done: done}, nil
 	case *api.Forget:
 		return waiter{command: meta.Encode(&meta.TrimOutbox{Ledger: ledger, Number: other.Number}), done: done}, nil

@@ -36,7 +36,7 @@ const (
 	// empty if the caller has that version. It requires feature level 2.
 	queryChanges = 0x82
 
-	// queryRecords represents an api.DeadList call, with which the mover reads a ledger's outbox. It is never encoded.
+	// queryRecords represents an api.TransferList call, with which the mover reads a ledger's outbox. It is never encoded.
 	queryRecords = 0xff
 
 	replySnapshot = 0 // a snapshot follows, as for queryTable

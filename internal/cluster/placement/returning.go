@@ -22,7 +22,7 @@ type ReturnGuard struct {
 // Start implements route.Local.
 func (g *ReturnGuard) Start(set api.SetID, req api.Request, done func(*api.Reply, error)) api.Pending {
 	kind := req.Call.Kind()
-	delivers := kind == api.KindReceive || kind == api.KindPeek || kind == api.KindDeadList
+	delivers := kind == api.KindReceive || kind == api.KindPeek || kind == api.KindTransferList
 	if !delivers || req.Shard == 0 || req.Shard.Internal() {
 		return g.Local(set, req, done)
 	}

@@ -25,7 +25,7 @@ type Broker struct {
 	order          ShardSet               // the keys of shards, for ordered iteration
 	dropped        dropped
 	topics         map[api.ShardID]*topicIndex // subscriptions by topic; derived from shards
-	dead           ShardSet                    // shards with messages to dead-letter or forward; derived from shards
+	withTransfers  ShardSet                    // shards with messages to dead-letter or forward; derived from shards
 	jobs           ShardSet                    // shards that have a job, finished or not; derived from shards
 	demoted        ShardSet                    // includes the units that are demoted and not reported; derived from ownerships
 	preparedCount  int64                       // prepared messages in all shards; derived from shards

@@ -203,16 +203,16 @@ func (m *deadOrderModel) checkFirstMessages() {
 	}
 }
 
-// transferDead empties the dead list, and checks that no earlier message of its group is left when a message leaves.
+// transferDead empties the transfer list, and checks that no earlier message of its group is left when a message leaves.
 func (m *deadOrderModel) transferDead() {
-	for m.a.Dead(groupShard) > 0 {
-		number, dead := m.a.DeadHead(groupShard, math.MaxInt32)
+	for m.a.TransferCount(groupShard) > 0 {
+		number, dead := m.a.TransferHead(groupShard, math.MaxInt32)
 		for _, d := range dead {
 			left := m.find(d.LaneSeq)
 			require.Equal(m, left.state == api.StateDead, d.Why != "")
 			left.state = ""
 			earlier := m.remaining()
-			if _, moved := m.a.shards[groupShard].DeadQueue(); moved { // a job does not select dead letters
+			if _, moved := m.a.shards[groupShard].TransferTarget(); moved { // a job does not select dead letters
 				earlier = m.in(api.StateReady)
 			}
 			for _, x := range earlier {
@@ -261,10 +261,10 @@ func TestWaitingDeadLetterFollowsChangesOfItsQueue(t *testing.T) {
 			})
 			r.send("g", "a", "b", "c")
 			require.Nil(t, r.change("b", api.ChangeMessage{Change: api.ChangeDeadLetter, InOrder: true}))
-			require.Zero(t, r.b.Dead(groupShard))
+			require.Zero(t, r.b.TransferCount(groupShard))
 			require.Nil(t, r.do(row.call).Err)
 			r.restore()
-			require.Equal(t, row.dead, r.b.Dead(groupShard))
+			require.Equal(t, row.dead, r.b.TransferCount(groupShard))
 			require.Equal(t, row.ready, r.receive(&api.Receive{Max: 3, ReceiveOptions: api.AllReceiveOptions}))
 		})
 	}

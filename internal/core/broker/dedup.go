@@ -18,7 +18,7 @@ type arrival struct {
 	next uint64 // next expected transfer number
 }
 
-// arrivalReach is the distance within which a transfer number belongs to an arrival. It is larger than any dead list, and smaller
+// arrivalReach is the distance within which a transfer number belongs to an arrival. It is larger than any transfer list, and smaller
 // than the advance at a failover.
 const arrivalReach = minAdvance / 2
 

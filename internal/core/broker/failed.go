@@ -29,9 +29,9 @@ func (b *Broker) fail(s *shard, op *command.Op, c *command.Fail, r *Result, out 
 	if result, reported := op.By.PushResult(); reported {
 		out.Pushes = append(out.Pushes, Push{op.Shard, result})
 	}
-	waiting := s.Dead()
+	waiting := s.TransferCount()
 	s.FailTransfers(c)
-	if n := waiting - s.Dead(); n > 0 && b.isCounted(op.Shard) {
+	if n := waiting - s.TransferCount(); n > 0 && b.isCounted(op.Shard) {
 		out.FailedTransfers = append(out.FailedTransfers, Counted{op.Shard, n})
 	}
 }

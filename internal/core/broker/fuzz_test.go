@@ -134,7 +134,7 @@ func ask(t *testing.T, b *Broker) {
 			b.Lane(id, l.Lane)
 			return true
 		})
-		b.DeadHead(id, 10)
+		b.TransferHead(id, 10)
 		return true
 	})
 }

@@ -296,7 +296,7 @@ func TestJobDoesNotMoveMessagesPastALockedOne(t *testing.T) {
 		return true
 	})
 	require.Nil(t, r.do(pick).Err)
-	_, leaving := r.b.DeadHead(groupShard, 10)
+	_, leaving := r.b.TransferHead(groupShard, 10)
 	require.Len(t, leaving, 2)
 	require.Equal(t, "b1", r.names[leaving[0].LaneSeq])
 }

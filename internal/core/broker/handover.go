@@ -126,7 +126,7 @@ func (b *Broker) suspend(t *ownership, out *Output) {
 	for _, m := range b.members(t.id) {
 		b.saveForSnapshot(m.id, m.shard)
 		b.endMeter(m.id, m.shard)
-		b.dead.Delete(m.id)
+		b.withTransfers.Delete(m.id)
 		out.Departed = append(out.Departed, m.id)
 	}
 }

@@ -333,7 +333,7 @@ func (h *history) spread(op *command.Op) api.Call {
 
 func (h *history) move(*command.Op) api.Call {
 	c := &api.Move{From: rapid.SampledFrom([]api.ShardID{shardIDs[4], shardIDs[4], shardIDs[4], shardIDs[3], 99}).Draw(h.T, "from")}
-	c.Number, _ = h.a.DeadHead(c.From, 1)
+	c.Number, _ = h.a.TransferHead(c.From, 1)
 	c.Number += rapid.SampledFrom([]uint64{0, 0, 0, 1, 1<<64 - 1}).Draw(h.T, "off")
 	for i := range rapid.Uint64Range(0, 4).Draw(h.T, "n") {
 		c.IDs, c.Sizes = append(c.IDs, api.NewMsgID(3, 1+h.number("index"), uint16(i))), append(c.Sizes, uint32(h.number("size")))
@@ -705,15 +705,15 @@ func (h *history) compareSnapshot() {
 
 func (h *history) compareDead(asked *Broker, id api.ShardID, s *modelShard) {
 	limit := rapid.IntRange(1, 5).Draw(h.T, "limit")
-	number, at := asked.DeadHead(id, limit)
-	wantNumber, first, want := s.deadHead(limit)
-	to, moved := asked.DeadQueue(id)
+	number, at := asked.TransferHead(id, limit)
+	wantNumber, first, want := s.transferHead(limit)
+	to, moved := asked.TransferTarget(id)
 	h.same("dead (-model +broker)", want, at)
 	if number != wantNumber || moved != (first.to != 0) || moved && to != first.to || !moved && to != s.a.DeadLetter.Queue {
 		h.Fatalf("dead from %d, for queue %d, model %d, %d", number, to, wantNumber, first.to)
 	}
 	listed := false
-	asked.WithDead(func(with api.ShardID) bool {
+	asked.WithTransfers(func(with api.ShardID) bool {
 		listed = listed || with == id
 		return true
 	})

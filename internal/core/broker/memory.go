@@ -86,10 +86,10 @@ func (b *Broker) Received(id api.ShardID, now int64) (locked, returned int) {
 	return 0, 0
 }
 
-// DeadRuns is queue.Shard.DeadRuns.
-func (b *Broker) DeadRuns(id api.ShardID) int {
+// TransferRuns is queue.Shard.TransferRuns.
+func (b *Broker) TransferRuns(id api.ShardID) int {
 	if s := b.shards[id]; s != nil {
-		return s.DeadRuns()
+		return s.TransferRuns()
 	}
 	return 0
 }

@@ -709,7 +709,7 @@ func (s *modelShard) look(now int64, of api.State, back bool) (list []ViewRun) {
 	return slices.DeleteFunc(list, func(p ViewRun) bool { return of != api.StateAll && p.State != of })
 }
 
-// dying reports whether a message is dead at now but no operation has put it on the dead list yet.
+// dying reports whether a message is dead at now but no operation has put it on the transfer list yet.
 func (s *modelShard) dying(now int64) bool { return s.settled(now).numbers > s.numbers }
 
 func (s *modelShard) wake(now int64) (at int64) {
@@ -725,8 +725,8 @@ func (s *modelShard) wake(now int64) (at int64) {
 	return at
 }
 
-// deadHead lists the first messages in the dead list whose numbers have no gap.
-func (s *modelShard) deadHead(limit int) (number uint64, first *message, at []Dead) {
+// transferHead lists the first messages in the transfer list whose numbers have no gap.
+func (s *modelShard) transferHead(limit int) (number uint64, first *message, at []InTransit) {
 	var list []*message
 	s.each(func(m *message) {
 		if m.state == dead {
@@ -741,7 +741,7 @@ func (s *modelShard) deadHead(limit int) (number uint64, first *message, at []De
 		if m.number != list[0].number+uint64(i) || m.to != list[0].to || len(at) == limit {
 			break
 		}
-		at = append(at, Dead{LaneSeq: command.LaneSeq{Lane: m.lane, Seq: m.seq}, Count: m.count, GivenUp: m.given, Why: m.why})
+		at = append(at, InTransit{LaneSeq: command.LaneSeq{Lane: m.lane, Seq: m.seq}, Count: m.count, GivenUp: m.given, Why: m.why})
 	}
 	return list[0].number, list[0], at
 }

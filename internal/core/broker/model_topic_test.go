@@ -95,7 +95,7 @@ func (m *model) move(s *modelShard, c *api.Move, r Result) (Result, []Placed) {
 		r.Err = api.ErrParameters
 		return r, nil
 	}
-	if head, _, _ := from.deadHead(1); head < c.Number {
+	if head, _, _ := from.transferHead(1); head < c.Number {
 		r.Err, r.Number = api.ErrParameters, head
 		return r, nil
 	}

@@ -22,7 +22,7 @@ func (b *Broker) move(s *shard, id api.ShardID, c *api.Move, r *Result, out *Out
 		r.Err = api.ErrMustCopy
 		return
 	}
-	if head, _ := from.DeadHead(1); head < c.Number {
+	if head, _ := from.TransferHead(1); head < c.Number {
 		r.Number, r.Err = head, api.ErrParameters // the earlier messages would be lost
 		return
 	}

@@ -20,7 +20,7 @@ func (b *Broker) SkipNumbers(gap api.NumberGap) {
 		// An outbox numbers its messages when they are published, so both histories agree on the acknowledged ones.
 		// Those that a replay has yet to copy, or holds back, get numbers after the gap, and may arrive twice.
 		if gap.OthersAhead && !s.forwards() && !id.Internal() {
-			s.RenumberDeadList()
+			s.RenumberTransferList()
 		}
 		return true
 	})

@@ -25,7 +25,7 @@ func TestSkippedNumbersAreInTheSnapshotOfEveryLevel(t *testing.T) {
 			require.NoError(t, err)
 			require.Greater(t, b.shards[id].HighestCounter(), gap.Counters())
 			require.Greater(t, b.shards[id].OpenSession(1), gap.Counters())
-			number, dead := b.DeadHead(id, 2)
+			number, dead := b.TransferHead(id, 2)
 			require.Len(t, dead, 1)
 			require.Equal(t, othersAhead, number >= gap.Counters(), "a restore must not duplicate a dead letter")
 			number, _ = b.Records(0)

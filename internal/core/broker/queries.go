@@ -9,8 +9,8 @@ import (
 // LaneInfo describes one lane of a shard, for the code that stores its messages.
 type LaneInfo = queue.LaneInfo
 
-// Dead is a message on its way to the dead-letter queue.
-type Dead = queue.Dead
+// InTransit is a message on a transfer list.
+type InTransit = queue.InTransit
 
 // Job moves or deletes messages.
 type Job = queue.Job
@@ -92,7 +92,7 @@ func (b *Broker) HasDueGroups(id api.ShardID, now int64) bool {
 }
 
 // Dying reports whether the shard has locks that have expired by now and whose messages go to the dead-letter queue. They enter the
-// dead list only with the next operation on the shard; an Expire without watermarks is enough.
+// transfer list only with the next operation on the shard; an Expire without watermarks is enough.
 func (b *Broker) Dying(id api.ShardID, now int64) bool {
 	s := b.shards[id]
 	return s != nil && s.Dying(b.now(s, now))
@@ -144,10 +144,10 @@ func (b *Broker) JobRunning(id api.ShardID) bool {
 	return s != nil && s.JobRunning()
 }
 
-// DeadQueue returns the target queue of the messages that DeadHead returns, and whether a job is moving them.
-func (b *Broker) DeadQueue(id api.ShardID) (to api.QueueID, moved bool) {
+// TransferTarget returns the target queue of the messages that TransferHead returns, and whether a job is moving them.
+func (b *Broker) TransferTarget(id api.ShardID) (to api.QueueID, moved bool) {
 	if s := b.shards[id]; s != nil {
-		return s.DeadQueue()
+		return s.TransferTarget()
 	}
 	return 0, false
 }
@@ -245,13 +245,13 @@ func (b *Broker) NextUndecided(id api.ShardID, now int64) int64 {
 	return 0
 }
 
-// WithDead visits the shards with messages waiting for a dead-letter queue, until yield returns false.
-func (b *Broker) WithDead(yield func(api.ShardID) bool) { b.dead.Scan(yield) }
+// WithTransfers visits the shards with messages on their transfer list, until yield returns false.
+func (b *Broker) WithTransfers(yield func(api.ShardID) bool) { b.withTransfers.Scan(yield) }
 
-// Dead counts the messages of a shard that wait for a dead-letter queue or to be forwarded.
-func (b *Broker) Dead(id api.ShardID) int64 {
+// TransferCount counts the messages of a shard that wait for a dead-letter queue or to be forwarded.
+func (b *Broker) TransferCount(id api.ShardID) int64 {
 	if s := b.shards[id]; s != nil {
-		return s.Dead()
+		return s.TransferCount()
 	}
 	return 0
 }
@@ -264,11 +264,11 @@ func (b *Broker) WaitingDead(id api.ShardID) int {
 	return 0
 }
 
-// DeadHead returns the transfer number of the shard's first dead message, and up to max messages numbered consecutively from it. No
+// TransferHead returns the transfer number of the head of the transfer list, and up to max messages numbered consecutively from it. No
 // message with a lower number remains, so the number is the Base of the transfer.
-func (b *Broker) DeadHead(id api.ShardID, max int) (number uint64, at []Dead) {
+func (b *Broker) TransferHead(id api.ShardID, max int) (number uint64, at []InTransit) {
 	if s := b.shards[id]; s != nil {
-		return s.DeadHead(max)
+		return s.TransferHead(max)
 	}
 	return 0, nil
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/opencmq/cmq/internal/core/command"
 )
 
-// discard removes messages from a shard by position. Only an internal shard (a ledger) may put them on its dead list; from any other
+// discard removes messages from a shard by position. Only an internal shard (a ledger) may put them on its transfer list; from any other
 // shard, the mover would transfer them to another queue.
 func (b *Broker) discard(s *shard, id api.ShardID, c *api.Discard, r *Result, out *Output) {
 	switch {

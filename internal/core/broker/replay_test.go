@@ -202,7 +202,7 @@ func (r *replayRig) delivered(m replayMessage) {
 // attempt receives messages, or forwards them.
 func (r *replayRig) attempt(limit int) {
 	if r.kind == "outbox" {
-		number, list := r.b.DeadHead(replayer, limit)
+		number, list := r.b.TransferHead(replayer, limit)
 		for _, d := range list {
 			if r.b.ReplayStatus(replayer) != nil {
 				r.requireDue(r.at[d.LaneSeq])
@@ -317,7 +317,7 @@ func TestDeadLettersBehindCopiesDoNotExpire(t *testing.T) {
 	r.publishSome(3)
 	r.do(replayer, &command.Expire{Watermarks: []command.LaneWatermarks{{Age: 7}}})
 	r.do(replayer, &command.Expire{Watermarks: []command.LaneWatermarks{{Low: 7}}})
-	require.EqualValues(t, 2+3, r.b.Dead(replayer))
+	require.EqualValues(t, 2+3, r.b.TransferCount(replayer))
 }
 
 // TestBytesOfReplays pins a history, and a replay with a message in flight and a later message behind it.

@@ -150,7 +150,7 @@ func TestRules(t *testing.T) {
 				return
 			}
 			s.receive(1)
-			if _, dead := s.b.DeadHead(s.id, 9); len(dead) != 1 || dead[0].Seq != 0 || dead[0].Count != 1 {
+			if _, dead := s.b.TransferHead(s.id, 9); len(dead) != 1 || dead[0].Seq != 0 || dead[0].Count != 1 {
 				s.t.Fatalf("%+v are dead", dead)
 			}
 			s.invalid(s.delete(h))
@@ -164,7 +164,7 @@ func TestRules(t *testing.T) {
 			s.send(1, 0)
 			s.refused(s.setVisibility(s.receive(1, 0)[0], 0), nil)
 			s.receive(1)
-			if s.b.shards[s.id].Dead() != 1 {
+			if s.b.shards[s.id].TransferCount() != 1 {
 				s.t.Fatal("not dead")
 			}
 		}},
@@ -233,7 +233,7 @@ func TestRules(t *testing.T) {
 			s.receive(2, 0, 1)
 			s.at(30).expire(command.LaneWatermarks{Low: 1})
 			s.counts(0, 1, 0, 0)
-			if n, at := s.b.DeadHead(s.id, 9); n != 1 || len(at) != 1 || at[0].Seq != 1 || at[0].Count == 0 {
+			if n, at := s.b.TransferHead(s.id, 9); n != 1 || len(at) != 1 || at[0].Seq != 1 || at[0].Count == 0 {
 				s.t.Fatal(n, at)
 			}
 		}},
@@ -381,7 +381,7 @@ func TestRules(t *testing.T) {
 				s.t.Fatal("the message should be about to die")
 			}
 			s.expire(command.LaneWatermarks{})
-			if n, at := s.b.DeadHead(s.id, 9); n != 0 || len(at) != 1 || s.b.Dying(s.id, s.now) {
+			if n, at := s.b.TransferHead(s.id, 9); n != 0 || len(at) != 1 || s.b.Dying(s.id, s.now) {
 				s.t.Fatal(n, at)
 			}
 			s.receive(1)
@@ -410,7 +410,7 @@ func TestRules(t *testing.T) {
 			s.deleted(h[0])
 			s.at(80).counts(1, 2, 0, 0)
 			s.receive(9, 3)
-			if n, at := s.b.DeadHead(s.id, 9); n != 0 || len(at) != 2 || at[0].Seq != 2 || at[1].Seq != 1 {
+			if n, at := s.b.TransferHead(s.id, 9); n != 0 || len(at) != 2 || at[0].Seq != 2 || at[1].Seq != 1 {
 				s.t.Fatal(n, at)
 			}
 		}},
@@ -438,7 +438,7 @@ func TestRules(t *testing.T) {
 				s.t.Fatalf("the snapshot has %d bytes", size)
 			}
 			s.op(&api.Forget{Number: 999_999})
-			if n, at := s.b.DeadHead(s.id, 9); n != 999_999 || len(at) != 1 || at[0].Seq != 999_999 {
+			if n, at := s.b.TransferHead(s.id, 9); n != 999_999 || len(at) != 1 || at[0].Seq != 999_999 {
 				s.t.Fatal(n, at)
 			}
 		}},
@@ -449,11 +449,11 @@ func TestRules(t *testing.T) {
 			}
 			s.at(2).expire(command.LaneWatermarks{Low: 1})
 			s.at(3).expire(command.LaneWatermarks{})
-			if n, at := s.b.DeadHead(s.id, 9); n != 0 || len(at) != 1 || at[0].Seq != 1 {
+			if n, at := s.b.TransferHead(s.id, 9); n != 0 || len(at) != 1 || at[0].Seq != 1 {
 				s.t.Fatal(n, at)
 			}
 			s.op(&api.Forget{Number: 1})
-			if n, at := s.b.DeadHead(s.id, 9); n != 2 || len(at) != 1 || at[0].Seq != 2 {
+			if n, at := s.b.TransferHead(s.id, 9); n != 2 || len(at) != 1 || at[0].Seq != 2 {
 				s.t.Fatal(n, at)
 			}
 		}},
@@ -466,7 +466,7 @@ func TestRules(t *testing.T) {
 			if d := s.op(&api.Receive{Max: 1}).Deliveries; len(d) != 1 || d[0].Count != 2 || d[0].First != start {
 				s.t.Fatalf("%+v", d)
 			}
-			if n, at := s.b.DeadHead(s.id, 9); n != 1 || at != nil {
+			if n, at := s.b.TransferHead(s.id, 9); n != 1 || at != nil {
 				s.t.Fatal(n, at)
 			}
 		}},
@@ -726,8 +726,8 @@ func TestJob(t *testing.T) {
 	}
 	leaving := func(number uint64, to api.QueueID, want ...uint64) {
 		t.Helper()
-		got, at := s.b.DeadHead(s.id, 9)
-		queue, moved := s.b.DeadQueue(s.id)
+		got, at := s.b.TransferHead(s.id, 9)
+		queue, moved := s.b.TransferTarget(s.id)
 		if got != number || len(at) != len(want) || queue != to || !moved {
 			t.Fatalf("from %d: %+v for queue %d", got, at, queue)
 		}

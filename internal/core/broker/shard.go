@@ -27,7 +27,7 @@ type shard struct {
 // settles it. Afterwards, it accounts for the messages that left, and updates the meter and the broker's derived lists.
 func (b *Broker) touch(id api.ShardID, s *shard, out *Output, change func()) {
 	b.saveForSnapshot(id, s)
-	hadDead := s.Dead() > 0
+	hadTransfers := s.TransferCount() > 0
 	if s.touched != b.index {
 		s.touched = b.index
 		out.Touched = append(out.Touched, id)
@@ -47,8 +47,8 @@ func (b *Broker) touch(id api.ShardID, s *shard, out *Output, change func()) {
 	s.ReportTo(nil)
 	b.account(id, s, stored+arrivedIn(id, out.Placed[placed:]), held, out)
 	s.ownership.convertEventTimes(id, out.events.Events[reported:])
-	if hasDead := s.Dead() > 0; hasDead != hadDead && s.ownership.serves() {
-		b.setHasDead(id, hasDead)
+	if hasTransfers := s.TransferCount() > 0; hasTransfers != hadTransfers && s.ownership.serves() {
+		b.setHasTransfers(id, hasTransfers)
 	}
 	b.preparedCount += s.PreparedCount() - held
 }
@@ -70,11 +70,11 @@ func (b *Broker) warmUp(id api.ShardID, s *shard) {
 	b.warmed = (b.warmed + 1) % warmShards
 }
 
-// setHasDead adds a shard to the set of shards with dead messages, or removes it.
-func (b *Broker) setHasDead(id api.ShardID, dead bool) {
-	if dead {
-		b.dead.Insert(id)
+// setHasTransfers adds a shard to the set of shards with messages on their transfer list, or removes it.
+func (b *Broker) setHasTransfers(id api.ShardID, has bool) {
+	if has {
+		b.withTransfers.Insert(id)
 	} else {
-		b.dead.Delete(id)
+		b.withTransfers.Delete(id)
 	}
 }

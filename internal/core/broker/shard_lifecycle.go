@@ -82,7 +82,7 @@ func (b *Broker) insert(id api.ShardID, s *shard) {
 
 // registerWork adds a served shard to the lists of background work: dead messages and meters.
 func (b *Broker) registerWork(id api.ShardID, s *shard) {
-	b.setHasDead(id, s.Dead() > 0)
+	b.setHasTransfers(id, s.TransferCount() > 0)
 	if s.meter != nil {
 		b.meters.open.Insert(id)
 	}
@@ -162,6 +162,6 @@ func (b *Broker) unregister(id api.ShardID, s *shard) {
 	b.memory.set(id, s.unit(id), queue.Memory{})
 	b.unsubscribe(id, s)
 	b.order.Delete(id)
-	b.dead.Delete(id)
+	b.withTransfers.Delete(id)
 	b.jobs.Delete(id)
 }

@@ -181,7 +181,7 @@ func TestForwardWaitsForAnotherQueueFromTheStart(t *testing.T) {
 	}
 	dead := func(first uint64, want ...uint64) {
 		t.Helper()
-		number, at := r.b.DeadHead(id, 10)
+		number, at := r.b.TransferHead(id, 10)
 		var got []uint64
 		for _, p := range at {
 			got = append(got, p.Seq)
@@ -192,14 +192,14 @@ func TestForwardWaitsForAnotherQueueFromTheStart(t *testing.T) {
 	}
 	dead(0, 0, 1, 2)
 	r.one(start, command.Op{Shard: id, Call: &api.SetShard{Version: 2, Subscriber: &api.Subscriber{}}})
-	dead(0, 0, 1, 2) // they wait on the dead list even without a dead-letter policy
+	dead(0, 0, 1, 2) // they wait on the transfer list even without a dead-letter policy
 	r.published(1, nil, id)
 	r.one(start, command.Op{Shard: id, Call: &api.Forget{Number: 2}})
 	dead(2, 2, 3)
 	r.one(start, command.Op{Shard: id, Call: &command.Expire{Watermarks: []command.LaneWatermarks{{Low: 3}}}})
 	dead(3, 3)
 	listed := 0
-	r.b.WithDead(func(api.ShardID) bool { listed++; return true })
+	r.b.WithTransfers(func(api.ShardID) bool { listed++; return true })
 	if listed != 1 {
 		t.Errorf("%d shards have something to forward", listed)
 	}
@@ -223,7 +223,7 @@ func TestSubscriptionsSurviveASnapshot(t *testing.T) {
 	if got := *r.b.Subscriber(a); got.Topic != theTopic.Shard() || got.Filter != api.FilterTags || !slices.Equal(got.Tags, []string{"x"}) || got.Forward {
 		t.Errorf("%+v", got)
 	}
-	if _, at := r.b.DeadHead(b, 1); len(at) != 1 {
+	if _, at := r.b.TransferHead(b, 1); len(at) != 1 {
 		t.Error("it does not forward any more")
 	}
 }
@@ -281,7 +281,7 @@ func TestMoveRefersToStoredBodies(t *testing.T) {
 	if n := len(r.receive(queue, 16)); n != 3 {
 		t.Errorf("%d messages in the queue, want 3", n)
 	}
-	if _, at := r.b.DeadHead(outbox, 10); len(at) > 0 {
+	if _, at := r.b.TransferHead(outbox, 10); len(at) > 0 {
 		t.Errorf("%v is still in the outbox", at)
 	}
 }
@@ -294,7 +294,7 @@ func TestMoveStopsWhereTheQueueIsFull(t *testing.T) {
 	if res := r.move(queue, outbox, 2, ids[2]); res.Err != api.ErrHeapFull || res.Number != 2 || len(r.out.Placed) > 0 {
 		t.Fatalf("%+v", res)
 	}
-	if number, at := r.b.DeadHead(outbox, 10); number != 2 || len(at) != 1 {
+	if number, at := r.b.TransferHead(outbox, 10); number != 2 || len(at) != 1 {
 		t.Errorf("from %d: %v", number, at)
 	}
 }
@@ -342,7 +342,7 @@ func TestMoveIsRefused(t *testing.T) {
 	if res := r.move(12345, outbox, 0, ids[0]); res.Err != api.ErrQueueNotExist {
 		t.Errorf("to no queue: %+v", res)
 	}
-	if _, at := r.b.DeadHead(outbox, 10); len(at) != 3 {
+	if _, at := r.b.TransferHead(outbox, 10); len(at) != 3 {
 		t.Errorf("%v is in the outbox", at)
 	}
 }

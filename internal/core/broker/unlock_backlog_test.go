@@ -101,7 +101,7 @@ func TestReceiveFindsMessageBehindUnlockBacklog(t *testing.T) {
 	s.receive(5, locks)
 	s.unlockAll()
 	s.counts(0, locks+1, 0, 0)
-	if _, dead := s.b.DeadHead(s.id, 2*locks); len(dead) != locks {
+	if _, dead := s.b.TransferHead(s.id, 2*locks); len(dead) != locks {
 		t.Fatalf("%d are dead", len(dead))
 	}
 }

@@ -129,7 +129,7 @@ func callFields(f *codec.Form, call api.Call, op *Op) {
 		Subscriber(f, &c.Subscriber)
 	case *api.SetShard:
 		callFields(f, (*api.OpenShard)(c), op)
-	case *api.DeadList:
+	case *api.TransferList:
 		maxCount(f, &c.Max)
 	case *api.Transfer:
 		codec.Uint(f, &c.From)

@@ -33,7 +33,7 @@ const (
 	Outdated  // Other: dead, because it is too old
 	GivenUp   // Other, Text: dead, because its consumer gave it up
 	Picked    // Other: a job moves it
-	Kept      // taken off the dead list, and receivable again
+	Kept      // taken off the transfer list, and receivable again
 	Left      // it got another position, in this shard or another
 	Rewound   // the deleted messages among these positions can be received again
 	Expired

@@ -32,10 +32,10 @@ func (s *Shard) ChangeMessage(c *api.ChangeMessage) *api.Error {
 		s.endDelayInGroup(at, c.FreeGroup)
 	}
 	if c.Change == api.ChangeDelete {
-		s.takeOut(at, 1, event.Deleted, deadRun{})
+		s.takeOut(at, 1, event.Deleted, transferRun{})
 	} else {
-		s.takeOut(at, 1, 0, deadRun{to: c.To, givenUp: true, why: c.Reason, waits: c.InOrder && c.To == 0})
-		s.dead.keepsGivenUp = s.dead.keepsGivenUp || c.NoExpiry
+		s.takeOut(at, 1, 0, transferRun{to: c.To, givenUp: true, why: c.Reason, waits: c.InOrder && c.To == 0})
+		s.transfers.keepsGivenUp = s.transfers.keepsGivenUp || c.NoExpiry
 	}
 	return nil
 }
@@ -81,7 +81,7 @@ func (s *Shard) release(f *flight) {
 	s.unlock(removed)
 }
 
-// MovesByID reports whether the dead list has a message that a ChangeMessage moves.
+// MovesByID reports whether the transfer list has a message that a ChangeMessage moves.
 func (s *Shard) MovesByID() bool {
-	return slices.ContainsFunc(s.dead.list(), func(r deadRun) bool { return r.to != 0 && r.givenUp })
+	return slices.ContainsFunc(s.transfers.list(), func(r transferRun) bool { return r.to != 0 && r.givenUp })
 }

@@ -13,14 +13,14 @@ func NewAtFloor(ordinal uint8, a api.ShardAttributes, floor uint64) Shard {
 	s.counter, s.sent = min(floor, maxHandleFloor), floor
 	s.main = lane{low: floor, floor: floor, age: floor, cursor: floor, tail: floor}
 	if floor > 0 {
-		s.dead = &deadList{next: floor}
+		s.transfers = &transferList{next: floor}
 	}
 	return s
 }
 
 // HighestCounter returns a value at or above all counters of the shard. A later shard with the same ordinal uses it as its floor,
 // and so repeats no handle or transfer number.
-func (s *Shard) HighestCounter() uint64 { return max(s.counter, s.sent, s.dead.number()) }
+func (s *Shard) HighestCounter() uint64 { return max(s.counter, s.sent, s.transfers.number()) }
 
 // Placed returns a value above all positions that the shard has assigned.
 func (s *Shard) Placed() uint64 { return s.sent }

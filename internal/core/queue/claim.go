@@ -126,17 +126,17 @@ func (s *Shard) laterFlight(receipt api.Receipt) *flight {
 }
 
 // OutlivesLock reports whether the position of a receipt has a message that was not deleted during one of its locks:
-// it is returned, in flight again, on the dead list, or has recently left through that list. That includes a message
+// it is returned, in flight again, on the transfer list, or has recently left through that list. That includes a message
 // that an operator has released.
 func (s *Shard) OutlivesLock(receipt api.Receipt) bool {
 	has := func(r run) bool { return r.lane == receipt.Lane && receipt.Seq-r.seq < r.n }
 	if s.returned.n > 0 && has(s.returned.firstFrom(receipt.Lane, receipt.Seq)) {
 		return true
 	}
-	if s.dead != nil && slices.ContainsFunc(s.dead.departed, has) {
+	if s.transfers != nil && slices.ContainsFunc(s.transfers.departed, has) {
 		return true
 	}
-	for r := range s.dead.all {
+	for r := range s.transfers.all {
 		if has(r.run) {
 			return true
 		}

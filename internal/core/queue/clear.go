@@ -7,7 +7,7 @@ import (
 )
 
 // Clear removes every message, including rewindable and prepared messages, and forgets the deduplication ids. With
-// keepLeaving, the dead list stays. Transfer numbers continue from where they were.
+// keepLeaving, the transfer list stays. Transfer numbers continue from where they were.
 func (s *Shard) Clear(keepLeaving bool) {
 	old, t := *s, s.main.tail
 	s.main = lane{low: t, floor: t, age: t, cursor: t, tail: t}
@@ -15,19 +15,19 @@ func (s *Shard) Clear(keepLeaving bool) {
 	s.groups, s.dedupIDs, s.attempts, s.failed = nil, nil, nil, nil
 	cleared := event.Event{Kind: event.Cleared}
 	switch {
-	case keepLeaving && s.dead.total() > 0:
+	case keepLeaving && s.transfers.total() > 0:
 		cleared.Count = event.ExceptLeaving
 		s.restoreLeaving(&old)
-	case s.dead != nil:
-		s.dead = &deadList{next: s.dead.next}
+	case s.transfers != nil:
+		s.transfers = &transferList{next: s.transfers.next}
 	}
 	s.events.Add(cleared)
 }
 
-// restoreLeaving gives the messages of the dead list their lanes again. old is the shard before it was cleared. Settle
+// restoreLeaving gives the messages of the transfer list their lanes again. old is the shard before it was cleared. Settle
 // then ends the wait of the dead letters, because their groups have no other message.
 func (s *Shard) restoreLeaving(old *Shard) {
-	for r := range s.dead.all {
+	for r := range s.transfers.all {
 		l := s.lane(r.lane)
 		if l == nil {
 			l = s.restoreLane(old, r.lane)

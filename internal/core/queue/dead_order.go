@@ -4,7 +4,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 )
 
-// With groups.orderedDeadLetters, a message of a FIFO group enters the dead list only when no earlier message of the group is left.
+// With groups.orderedDeadLetters, a message of a FIFO group enters the transfer list only when no earlier message of the group is left.
 // Until then it stays returned or pending. Settle dead-letters it at the end of the operation that removes the earlier message.
 //
 // After a receive with a visibility timeout of 0, the consumer may still delete a message that has reached its receive count. So only
@@ -59,7 +59,7 @@ func (s *Shard) deadLetterHead(g *group, byCount bool) {
 			if g.cursor >= end {
 				return
 			}
-			s.moveToDeadList(&g.lane, end)
+			s.moveToTransferList(&g.lane, end)
 		case byCount && s.exceedsReceives(r.count):
 			s.returned.within(g.id, r.seq, r.seq+r.n, s.deadLetter)
 		case r.seq < age:

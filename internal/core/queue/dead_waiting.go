@@ -15,11 +15,11 @@ import (
 //
 // A message that an operator dead-letters by id does not wait, and takes the earlier waiting messages of its group along.
 
-// hasWaiting is set in the delivery counter of a snapshot if deadList.keepsGivenUp is true.
+// hasWaiting is set in the delivery counter of a snapshot if transferList.keepsGivenUp is true.
 const hasWaiting = 1 << 59
 
 // listWaiting returns the waiting dead letters. d may be nil.
-func (d *deadList) listWaiting() []deadRun {
+func (d *transferList) listWaiting() []transferRun {
 	if d == nil {
 		return nil
 	}
@@ -27,14 +27,14 @@ func (d *deadList) listWaiting() []deadRun {
 }
 
 // WaitingDead counts the dead letters that wait for earlier messages of their groups.
-func (s *Shard) WaitingDead() int { return len(s.dead.listWaiting()) }
+func (s *Shard) WaitingDead() int { return len(s.transfers.listWaiting()) }
 
 // total counts the messages, including the waiting ones. d may be nil.
-func (d *deadList) total() uint64 { return d.len() + uint64(len(d.listWaiting())) }
+func (d *transferList) total() uint64 { return d.len() + uint64(len(d.listWaiting())) }
 
 // all visits the runs and the waiting dead letters. d may be nil.
-func (d *deadList) all(yield func(deadRun) bool) {
-	for _, list := range [...][]deadRun{d.list(), d.listWaiting()} {
+func (d *transferList) all(yield func(transferRun) bool) {
+	for _, list := range [...][]transferRun{d.list(), d.listWaiting()} {
 		for _, r := range list {
 			if !yield(r) {
 				return
@@ -44,12 +44,12 @@ func (d *deadList) all(yield func(deadRun) bool) {
 }
 
 // waitingFrom returns the index of the first waiting dead letter at or after a position.
-func (d *deadList) waitingFrom(lane int64, seq uint64) int {
-	i, _ := slices.BinarySearchFunc(d.waiting, run{lane: lane, seq: seq}, deadRun.compare)
+func (d *transferList) waitingFrom(lane int64, seq uint64) int {
+	i, _ := slices.BinarySearchFunc(d.waiting, run{lane: lane, seq: seq}, transferRun.compare)
 	return i
 }
 
-func (d *deadList) addWaiting(r deadRun) {
+func (d *transferList) addWaiting(r transferRun) {
 	if len(d.waiting) >= maxExplained {
 		r.why = ""
 	}
@@ -58,11 +58,11 @@ func (d *deadList) addWaiting(r deadRun) {
 }
 
 // keeps returns keepsGivenUp. d may be nil.
-func (d *deadList) keeps() bool { return d != nil && d.keepsGivenUp }
+func (d *transferList) keeps() bool { return d != nil && d.keepsGivenUp }
 
 // firstKept returns the position of the lane's first dead letter that must not expire, or limit if that is lower.
 // Without all, only explicit dead letters can be kept. d may be nil.
-func (d *deadList) firstKept(lane int64, limit uint64, all bool) uint64 {
+func (d *transferList) firstKept(lane int64, limit uint64, all bool) uint64 {
 	if !all && !d.keeps() {
 		return limit
 	}
@@ -75,7 +75,7 @@ func (d *deadList) firstKept(lane int64, limit uint64, all bool) uint64 {
 }
 
 // endWaiting gives transfer numbers to the lane's waiting dead letters below limit. d may be nil.
-func (d *deadList) endWaiting(lane int64, limit uint64) {
+func (d *transferList) endWaiting(lane int64, limit uint64) {
 	if len(d.listWaiting()) == 0 {
 		return
 	}
@@ -88,7 +88,7 @@ func (d *deadList) endWaiting(lane int64, limit uint64) {
 
 // settleWaiting ends the wait of the dead letters that the operation has made the first messages of their groups.
 func (s *Shard) settleWaiting() {
-	if len(s.dead.listWaiting()) == 0 {
+	if len(s.transfers.listWaiting()) == 0 {
 		return
 	}
 	for _, g := range s.groups.marked {
@@ -96,14 +96,14 @@ func (s *Shard) settleWaiting() {
 		if r := s.firstReturned(g); r.n > 0 {
 			first = min(first, r.seq)
 		}
-		s.dead.endWaiting(g.id, first)
+		s.transfers.endWaiting(g.id, first)
 	}
 }
 
 // appendWaiting appends the waiting dead letters to a snapshot that has the flag hasWaiting.
 func (s *Shard) appendWaiting(b []byte) []byte {
-	waiting := s.dead.listWaiting()
-	if s.dead.keeps() {
+	waiting := s.transfers.listWaiting()
+	if s.transfers.keeps() {
 		b = appendNumbers(b, uint64(len(waiting)))
 	}
 	for _, r := range waiting {
@@ -114,10 +114,10 @@ func (s *Shard) appendWaiting(b []byte) []byte {
 
 // readWaiting reads what appendWaiting wrote.
 func (s *Shard) readWaiting(r *codec.Reader) {
-	if s.dead == nil {
-		s.dead = new(deadList)
+	if s.transfers == nil {
+		s.transfers = new(transferList)
 	}
-	s.dead.keepsGivenUp = true
+	s.transfers.keepsGivenUp = true
 	n := r.Count(6)
 	for previous := (run{}); n > 0; n-- {
 		v := s.readRun(r)
@@ -125,7 +125,7 @@ func (s *Shard) readWaiting(r *codec.Reader) {
 			r.Fail()
 			return
 		}
-		s.dead.waiting = append(s.dead.waiting, deadRun{run: v, givenUp: true, waits: true, why: r.Text()})
+		s.transfers.waiting = append(s.transfers.waiting, transferRun{run: v, givenUp: true, waits: true, why: r.Text()})
 		previous = v
 	}
 }

@@ -15,14 +15,14 @@ func (s *Shard) DeleteWaiting(positions []api.Span, outbox bool) (n uint64) {
 		for _, p := range positions {
 			n += s.deleteForwarded(p)
 			if p.Lane == 0 && s.holdsForQueue() {
-				n += s.takeOut(command.LaneSeq{Seq: p.Seq}, p.N, event.Deleted, deadRun{})
+				n += s.takeOut(command.LaneSeq{Seq: p.Seq}, p.N, event.Deleted, transferRun{})
 			}
 		}
 		return n
 	}
 	s.returnFlightsAt(positions)
 	for _, p := range positions {
-		n += s.takeOut(command.LaneSeq{Lane: p.Lane, Seq: p.Seq}, p.N, event.Deleted, deadRun{})
+		n += s.takeOut(command.LaneSeq{Lane: p.Lane, Seq: p.Seq}, p.N, event.Deleted, transferRun{})
 	}
 	return n
 }
@@ -47,15 +47,15 @@ func (s *Shard) returnFlightsAt(positions []api.Span) {
 	}
 }
 
-// deleteForwarded deletes the messages of a span from an outbox's dead list. Their transfer numbers remain unused, as
+// deleteForwarded deletes the messages of a span from an outbox's transfer list. Their transfer numbers remain unused, as
 // after an expiry, so the queue still stores each other message once.
 func (s *Shard) deleteForwarded(p api.Span) (n uint64) {
-	if s.dead.len() == 0 {
+	if s.transfers.len() == 0 {
 		return 0
 	}
-	var kept []deadRun
+	var kept []transferRun
 	var deleted []run
-	for _, r := range s.dead.runs {
+	for _, r := range s.transfers.runs {
 		if r.lane != p.Lane || r.givenUp || r.to != 0 {
 			kept = append(kept, r)
 			continue
@@ -63,18 +63,18 @@ func (s *Shard) deleteForwarded(p api.Span) (n uint64) {
 		before, rest := r.split(p.Seq)
 		within, after := rest.split(p.Seq + min(p.N, maxPosition))
 		if before.n > 0 {
-			kept = append(kept, deadRun{number: r.number, run: before})
+			kept = append(kept, transferRun{number: r.number, run: before})
 		}
 		if within.n > 0 {
 			deleted = append(deleted, within)
 		}
 		if after.n > 0 {
-			kept = append(kept, deadRun{number: r.number + before.n + within.n, run: after})
+			kept = append(kept, transferRun{number: r.number + before.n + within.n, run: after})
 		}
 	}
-	s.dead.runs = kept
+	s.transfers.runs = kept
 	for _, r := range deleted {
-		s.dead.n -= r.n
+		s.transfers.n -= r.n
 		n += r.n
 		s.finishDelete(r)
 	}

@@ -17,7 +17,7 @@ type Difference struct {
 
 	// The next three lists hold messages that were not deleted in the base.
 	Left      []api.Span // now deleted or gone
-	Dying     []api.Span // now on the dead list
+	Dying     []api.Span // now on the transfer list
 	Delivered []api.Span // delivered since the base, and in neither Left nor Dying
 
 	// Overtaken were dead letters in transit in the base. The removal of the dead-letter policy has returned them to the shard, which still has
@@ -40,7 +40,7 @@ func (s *Shard) Since(base *Shard) Difference {
 		info, _ := base.Lane(l.id)
 		d.New = appendOfLane(d.New, l.id, l.all.from(info.Tail))
 	}
-	next, overtaken := base.dead.number(), s.mayHaveOvertaken(base)
+	next, overtaken := base.transfers.number(), s.mayHaveOvertaken(base)
 	for _, old := range was {
 		var now laneState
 		if i, found := slices.BinarySearchFunc(is, old.id, func(l laneState, due int64) int { return cmp.Compare(l.id, due) }); found {
@@ -60,8 +60,8 @@ func (s *Shard) Since(base *Shard) Difference {
 // mayHaveOvertaken reports whether the shard can have transferred anything after it returned the dead letters of the base: a message that got
 // its number later, or a message that a job was moving, since those are not returned.
 func (s *Shard) mayHaveOvertaken(base *Shard) bool {
-	movedByJob := func(r deadRun) bool { return r.to != 0 }
-	return s.dead.number() > base.dead.number() || slices.ContainsFunc(base.dead.list(), movedByJob)
+	movedByJob := func(r transferRun) bool { return r.to != 0 }
+	return s.transfers.number() > base.transfers.number() || slices.ContainsFunc(base.transfers.list(), movedByJob)
 }
 
 // Knows reports whether a position was assigned in a lane that the shard still has.
@@ -119,7 +119,7 @@ func (s *Shard) handledRuns() (list []handled) {
 		list = append(list, handled{run: run{lane: f.lane, seq: f.seq, n: 1, count: f.count, first: f.first}, counter: f.counter})
 	})
 	s.returned.each(func(r run) { list = append(list, handled{run: r}) })
-	for r := range s.dead.all {
+	for r := range s.transfers.all {
 		list = append(list, handled{run: r.run, dead: true, letter: r.to == 0 && !r.waits, number: r.number})
 	}
 	slices.SortFunc(list, func(a, b handled) int { return a.compare(b.run) })

@@ -23,19 +23,19 @@ const (
 	handleAdvance  = 1 << 39
 )
 
-// AdvanceTransferNumbers is like AdvanceToEpochBase, but only for transfer numbers. Messages on the dead list keep their numbers.
+// AdvanceTransferNumbers is like AdvanceToEpochBase, but only for transfer numbers. Messages on the transfer list keep their numbers.
 func (s *Shard) AdvanceTransferNumbers(floor uint64) {
-	if s.dead == nil {
-		s.dead = new(deadList)
+	if s.transfers == nil {
+		s.transfers = new(transferList)
 	}
-	s.dead.next = max(s.dead.next, floor)
+	s.transfers.next = max(s.transfers.next, floor)
 }
 
 // SkipNumbers leaves n handles, transfer numbers and session epochs unused. Unlike AdvanceToEpochBase, it needs no
 // feature level and keeps the positions, which only a mirror would compare.
 func (s *Shard) SkipNumbers(n uint64) {
 	s.counter += n
-	s.AdvanceTransferNumbers(s.dead.number() + n)
+	s.AdvanceTransferNumbers(s.transfers.number() + n)
 	s.advanceSessionEpoch(n)
 }
 
@@ -46,21 +46,21 @@ func (s *Shard) SkipNumbers(n uint64) {
 // Messages that a job is moving do not need new numbers, because the shard takes them back only if the job's target queue was deleted.
 // They get new numbers only if they are behind a dead letter, so that the list keeps its order.
 func (s *Shard) RenumberDeadLetters() {
-	runs := s.dead.list()
-	first := slices.IndexFunc(runs, func(r deadRun) bool { return r.to == 0 })
+	runs := s.transfers.list()
+	first := slices.IndexFunc(runs, func(r transferRun) bool { return r.to == 0 })
 	if first >= 0 {
 		s.renumber(runs[first:])
 	}
 }
 
-// RenumberDeadList is like RenumberDeadLetters, but includes the messages of jobs. It follows SkipNumbers in a recovery,
+// RenumberTransferList is like RenumberDeadLetters, but includes the messages of jobs. It follows SkipNumbers in a recovery,
 // which applies uncommitted entries: the lost majority may have given their numbers to other messages.
-func (s *Shard) RenumberDeadList() { s.renumber(s.dead.list()) }
+func (s *Shard) RenumberTransferList() { s.renumber(s.transfers.list()) }
 
-func (s *Shard) renumber(runs []deadRun) {
+func (s *Shard) renumber(runs []transferRun) {
 	for i := range runs {
-		runs[i].number = s.dead.next
-		s.dead.next += runs[i].n
+		runs[i].number = s.transfers.next
+		s.transfers.next += runs[i].n
 	}
 }
 

@@ -27,8 +27,8 @@ func (s *Shard) reportLock(kind event.Kind, f *flight, until int64) {
 	s.events.Add(event.Event{Kind: kind, Lane: f.lane, Seq: f.seq, N: 1, Count: f.count, Until: until})
 }
 
-// reportLeaving reports the target of messages that enter the dead list, and the cause.
-func (s *Shard) reportLeaving(r *deadRun) {
+// reportLeaving reports the target of messages that enter the transfer list, and the cause.
+func (s *Shard) reportLeaving(r *transferRun) {
 	if s.events == nil {
 		return
 	}

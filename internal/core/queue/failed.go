@@ -24,9 +24,9 @@ func (s *Shard) FailDelivery(h api.Handle, c *command.Fail) *api.Error {
 	return nil
 }
 
-// FailTransfers makes the messages of the dead list that are numbered below c.Number failed messages.
+// FailTransfers makes the messages of the transfer list that are numbered below c.Number failed messages.
 func (s *Shard) FailTransfers(c *command.Fail) {
-	s.dead.forget(c.Number, func(r run) { s.fail(r, c) })
+	s.transfers.forget(c.Number, func(r run) { s.fail(r, c) })
 }
 
 func (s *Shard) fail(r run, c *command.Fail) {
@@ -85,8 +85,8 @@ func (s *Shard) ChangeFailed(c *api.ChangeFailed, outbox bool) (changed api.Remo
 			s.redrive(r.run, outbox)
 		case api.DeadLetterFailed:
 			s.revive(r.run)
-			s.addToDeadList(deadRun{run: r.run, givenUp: true, why: r.reason.String()})
-			s.dead.keepsGivenUp = true // in an outbox, they may wait behind messages that are days younger
+			s.addToTransferList(transferRun{run: r.run, givenUp: true, why: r.reason.String()})
+			s.transfers.keepsGivenUp = true // in an outbox, they may wait behind messages that are days younger
 		case api.DeleteFailed:
 			s.report(event.Deleted, r.run)
 		case api.EvictFailed:
@@ -116,10 +116,10 @@ func (s *Shard) redrive(r run, outbox bool) {
 	switch {
 	case outbox:
 		s.revive(r)
-		if s.dead == nil {
-			s.dead = new(deadList)
+		if s.transfers == nil {
+			s.transfers = new(transferList)
 		}
-		s.dead.add(deadRun{run: r})
+		s.transfers.add(transferRun{run: r})
 	case endsGroup && l.live == 0 && l.holes == nil: // the group stays closed, which matters if there are a million
 		l.cursor = r.seq
 	default:

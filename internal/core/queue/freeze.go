@@ -8,7 +8,7 @@ import (
 
 // Weight returns the approximate number of entries in the shard's snapshot. The cost of AppendSnapshot grows with it.
 func (s *Shard) Weight() int {
-	n := s.flights.len() + len(s.dead.list()) + s.prepared.len() + s.sessions.weight() + s.groups.len() + s.dedupIDs.len() + s.attempts.len()
+	n := s.flights.len() + len(s.transfers.list()) + s.prepared.len() + s.sessions.weight() + s.groups.len() + s.dedupIDs.len() + s.attempts.len()
 	n += s.main.skip().weight() + s.main.purged().weight()
 	if s.delayed != nil {
 		n += sorted.AsMap(&s.delayed.lanes).Len() + s.delayed.spent.n + s.delayed.Len()
@@ -19,7 +19,7 @@ func (s *Shard) Weight() int {
 	if s.returned.tree != nil {
 		n += sorted.AsTree(s.returned.tree).Len()
 	}
-	return n + s.failed.weight() + len(s.dead.listWaiting())
+	return n + s.failed.weight() + len(s.transfers.listWaiting())
 }
 
 // Freeze returns a read-only copy of the shard for a snapshot: another goroutine may call AppendSnapshot on it while the shard keeps
@@ -36,10 +36,10 @@ func (s *Shard) Freeze() Shard {
 		job := *s.job
 		c.job = &job
 	}
-	if s.dead != nil {
-		dead := *s.dead
+	if s.transfers != nil {
+		dead := *s.transfers
 		dead.runs, dead.waiting = slices.Clone(dead.runs), slices.Clone(dead.waiting)
-		c.dead = &dead
+		c.transfers = &dead
 	}
 	if s.returned.tree != nil {
 		c.returned.tree = sorted.CopyTree(s.returned.tree)

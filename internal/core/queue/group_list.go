@@ -153,7 +153,7 @@ func (s *Shard) findFirstMessages(scan *GroupScan) {
 			scan.flights = s.flights.copy()
 		}
 	}
-	for _, r := range s.dead.list() {
+	for _, r := range s.transfers.list() {
 		see(r.run)
 	}
 }

@@ -33,7 +33,7 @@ func (s *Shard) Job() (j Job, leaving uint64) {
 	if s.job == nil {
 		return Job{}, 0
 	}
-	for _, r := range s.dead.list() {
+	for _, r := range s.transfers.list() {
 		if r.ofJob() {
 			leaving += r.n
 		}
@@ -131,17 +131,17 @@ func (s *Shard) endRetryWaits(p command.Picked) {
 	}
 }
 
-// pick puts the receivable messages of p on the dead list for p.To, or deletes them if p.To is 0.
+// pick puts the receivable messages of p on the transfer list for p.To, or deletes them if p.To is 0.
 func (s *Shard) pick(p command.Picked) (n uint64) {
 	if p.To == 0 {
-		return s.takeOut(p.LaneSeq, p.N, event.Discarded, deadRun{})
+		return s.takeOut(p.LaneSeq, p.N, event.Discarded, transferRun{})
 	}
-	return s.takeOut(p.LaneSeq, p.N, 0, deadRun{to: p.To})
+	return s.takeOut(p.LaneSeq, p.N, 0, transferRun{to: p.To})
 }
 
 // takeOut takes the receivable and the delayed messages among count positions from p on, and returns their number. It deletes them with
-// the event deletion or, if that is 0, puts them on the dead list with the target and the reason of leaving.
-func (s *Shard) takeOut(p command.LaneSeq, count uint64, deletion event.Kind, leaving deadRun) (n uint64) {
+// the event deletion or, if that is 0, puts them on the transfer list with the target and the reason of leaving.
+func (s *Shard) takeOut(p command.LaneSeq, count uint64, deletion event.Kind, leaving transferRun) (n uint64) {
 	hi := p.Seq + min(count, maxPosition)
 	s.returned.within(p.Lane, p.Seq, hi, func(r run) {
 		n += r.n
@@ -150,7 +150,7 @@ func (s *Shard) takeOut(p command.LaneSeq, count uint64, deletion event.Kind, le
 			s.removeLive(r)
 		} else {
 			leaving.run = r
-			s.addToDeadList(leaving)
+			s.addToTransferList(leaving)
 		}
 	})
 	s.markGroup(p.Lane)
@@ -173,7 +173,7 @@ func (s *Shard) takeOut(p command.LaneSeq, count uint64, deletion event.Kind, le
 		for _, f := range fresh.list {
 			l.addLive(f.lo, f.hi-f.lo)
 			leaving.run = run{lane: l.id, seq: f.lo, n: f.hi - f.lo}
-			s.addToDeadList(leaving)
+			s.addToTransferList(leaving)
 		}
 	}
 	l.seek(l.cursor)
@@ -187,7 +187,7 @@ func (s *Shard) takeOut(p command.LaneSeq, count uint64, deletion event.Kind, le
 // The job gets the given state, unless that is 0 or the job has ended in a state other than JobDone.
 func (s *Shard) Reclaim(number uint64, state api.JobState) (n int) {
 	_, before := s.Job()
-	s.dead.reclaim(number, func(to api.QueueID) bool { return to != 0 }, func(r run) {
+	s.transfers.reclaim(number, func(to api.QueueID) bool { return to != 0 }, func(r run) {
 		s.returnToQueue(r)
 		n += int(r.n)
 	})
@@ -210,19 +210,19 @@ func (s *Shard) CountReturned(n int) {
 
 // AppendJob appends the snapshot section for jobs, written from api.FeatureJobs on:
 //
-//	n, n × (index in the dead list, queue)   runs that a job moves
+//	n, n × (index in the transfer list, queue)   runs that a job moves
 //	state; unless that is 0: id, spec, created, tail, next, scanned, taken, returned
 //
 // If the state has the flag jobHasGroups, the job's GroupsEnd follows it.
 func (s *Shard) AppendJob(b []byte) []byte {
 	moved := 0
-	for _, r := range s.dead.list() {
+	for _, r := range s.transfers.list() {
 		if r.to != 0 {
 			moved++
 		}
 	}
 	b = appendNumbers(b, uint64(moved))
-	for i, r := range s.dead.list() {
+	for i, r := range s.transfers.list() {
 		if r.to != 0 {
 			b = appendNumbers(b, uint64(i), uint64(r.to))
 		}
@@ -245,7 +245,7 @@ const jobHasGroups = 0x80
 
 // ReadJob reads what AppendJob wrote.
 func (s *Shard) ReadJob(r *codec.Reader) {
-	next, runs := uint64(0), s.dead.list()
+	next, runs := uint64(0), s.transfers.list()
 	for n := r.Count(2); n > 0; n-- {
 		i, to := r.Uvarint(), api.QueueID(r.Uvarint())
 		if i < next || i >= uint64(len(runs)) || to == 0 {

@@ -52,10 +52,10 @@ func (s *Shard) liveOf(l *lane, listed []run) spans {
 
 // liveRuns returns the in-flight, returned and dead messages, sorted by lane.
 func (s *Shard) liveRuns() []run {
-	list := make([]run, 0, s.flights.len()+len(s.dead.list()))
+	list := make([]run, 0, s.flights.len()+len(s.transfers.list()))
 	s.flights.each(func(f *flight) { list = append(list, run{lane: f.lane, seq: f.seq, n: 1}) })
 	s.returned.each(func(r run) { list = append(list, r) })
-	for r := range s.dead.all {
+	for r := range s.transfers.all {
 		list = append(list, r.run)
 	}
 	slices.SortFunc(list, func(a, b run) int { return cmp.Compare(a.lane, b.lane) })
@@ -84,7 +84,7 @@ func (s *Shard) Numbers() [16]uint64 {
 	opened, uses := s.sessions.numbers()
 	return [...]uint64{
 		l.low, l.floor, l.age, l.cursor, l.tail, l.skip().n + l.purged().n<<32, s.sent, s.counter,
-		uint64(s.flights.len()), s.returned.n + s.failed.len()<<32, s.dead.total() + s.dead.number()<<32, s.pending() - l.pending(),
+		uint64(s.flights.len()), s.returned.n + s.failed.len()<<32, s.transfers.total() + s.transfers.number()<<32, s.pending() - l.pending(),
 		uint64(s.PreparedCount()) + s.replay.number(), uint64(s.NextQuery()), opened + uint64(s.groups.len())<<32, uses + uint64(s.dedupIDs.len())<<32,
 	}
 }

@@ -44,7 +44,7 @@ func (s *Shard) Memory() (m Memory) {
 		m.ByKind[kind] += int64(records) * each
 		m.Total += int64(records) * each
 	}
-	received, openGroups, openDelayed := s.flights.len()+s.DeadRuns(), 0, 0
+	received, openGroups, openDelayed := s.flights.len()+s.TransferRuns(), 0, 0
 	if s.groups != nil {
 		openGroups = sorted.AsMap(&s.groups.open).Len()
 		count(api.MemoryOfDueTimes, s.groups.timers.delays, recordMemory)
@@ -69,8 +69,8 @@ func (s *Shard) Memory() (m Memory) {
 	return m
 }
 
-// DeadRuns counts the records of the dead list. It omits WaitingDead, because those messages may need a receive to leave.
-func (s *Shard) DeadRuns() int { return len(s.dead.list()) }
+// TransferRuns counts the records of the transfer list. It omits WaitingDead, because those messages may need a receive to leave.
+func (s *Shard) TransferRuns() int { return len(s.transfers.list()) }
 
 // IDsExpireAt returns the time from which AdvanceTime drops all deduplication ids or all receive attempts, or as many as
 // it can drop at once. It returns math.MaxInt64 if the shard has none.

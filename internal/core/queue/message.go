@@ -36,7 +36,7 @@ func (s *Shard) Arrive(key api.GroupKey, n int) (lane int64, seq uint64) {
 	return 0, s.appendToLane(0, uint64(n))
 }
 
-// Forward stores n messages in the main lane, regardless of MaxMsgHeapNum, and then puts all pending messages of the main lane on the dead list, where they wait
+// Forward stores n messages in the main lane, regardless of MaxMsgHeapNum, and then puts all pending messages of the main lane on the transfer list, where they wait
 // for transfer to another queue. Behind a replay they stay pending.
 func (s *Shard) Forward(n int) (seq uint64) {
 	seq = s.appendToLane(0, uint64(n))
@@ -46,11 +46,11 @@ func (s *Shard) Forward(n int) (seq uint64) {
 	return seq
 }
 
-// forwardPending puts the pending messages of a lane of an outbox on the dead list.
+// forwardPending puts the pending messages of a lane of an outbox on the transfer list.
 func (s *Shard) forwardPending(l *lane) {
 	defer s.ReportTo(s.events)
 	s.ReportTo(nil) // they are not dead letters, so emit no such events
-	s.moveToDeadList(l, l.tail)
+	s.moveToTransferList(l, l.tail)
 }
 
 // appendToLane appends n messages to a lane, and creates the lane if necessary.
@@ -364,7 +364,7 @@ func (s *Shard) GiveUp(h api.Handle, why string, inOrder bool) *api.Error {
 	if !ok {
 		return api.ErrHandleInvalid
 	}
-	s.addToDeadList(deadRun{run: f.run(), givenUp: true, why: why, waits: inOrder})
+	s.addToTransferList(transferRun{run: f.run(), givenUp: true, why: why, waits: inOrder})
 	return nil
 }
 
@@ -393,10 +393,10 @@ func (s *Shard) removeIfLocked(h api.Handle) (flight, bool) {
 	return s.removeFlight(s.counterOf(h)), true
 }
 
-// Waits reports whether the message with this transfer number is on the dead list, and whether it is overdue: too old for any target
+// Waits reports whether the message with this transfer number is on the transfer list, and whether it is overdue: too old for any target
 // but a dead-letter queue.
 func (s *Shard) Waits(number uint64) (waits, overdue bool) {
-	lane, seq, waits := s.dead.find(number)
+	lane, seq, waits := s.transfers.find(number)
 	return waits, waits && s.exceedsAge(s.lane(lane), seq)
 }
 
@@ -404,10 +404,10 @@ func (s *Shard) Waits(number uint64) (waits, overdue bool) {
 // rewind restores them here.
 func (s *Shard) Forget(number uint64) {
 	var arrived []run
-	s.dead.forget(number, func(r run) {
+	s.transfers.forget(number, func(r run) {
 		arrived = append(arrived, r)
 		if s.FIFO() {
-			s.dead.rememberDeparted(r)
+			s.transfers.rememberDeparted(r)
 		}
 	})
 	if s.rewindEnabled() {

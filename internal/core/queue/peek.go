@@ -26,11 +26,11 @@ type View struct {
 	delays   map[int64][]groupDelay // of those lanes that belong to groups, as far as they are not due
 	only     []int64                // those of the main lane and the group lanes that the view includes; nil: all
 	rewinds  bool
-	held     bool // the pending messages wait for a queue, like those of the dead list; see Shard.holdsForQueue
+	held     bool // the pending messages wait for a queue, like those of the transfer list; see Shard.holdsForQueue
 	flights  *flights
 	dying    map[uint64]bool // counters of the flights whose lock has expired and that will become dead letters
 	returned returned
-	dead     []deadRun
+	dead     []transferRun
 	failed   *failedSet
 	prepared *prepared
 }
@@ -96,7 +96,7 @@ func (s *Shard) View(now int64, state api.State, from *command.LaneSeq, back boo
 		}
 	}
 	if v.has(api.StateDead) || v.has(api.StateDeleted) {
-		v.dead = slices.Concat(s.dead.list(), s.dead.listWaiting())
+		v.dead = slices.Concat(s.transfers.list(), s.transfers.listWaiting())
 	}
 	return v
 }

@@ -7,7 +7,7 @@ import (
 )
 
 // States returns the states of the messages at the given positions at now. The state is empty for a message that is deleted or gone.
-// It scans the in-flight messages once, and the dead list once per position.
+// It scans the in-flight messages once, and the transfer list once per position.
 func (s *Shard) States(now int64, at []command.LaneSeq) []api.State {
 	locked := make(map[command.LaneSeq]api.State, len(at))
 	for _, p := range at {
@@ -40,7 +40,7 @@ func (s *Shard) state(now int64, at command.LaneSeq) api.State {
 	if s.returned.n > 0 && has(s.returned.firstFrom(at.Lane, at.Seq)) {
 		return api.StateReady
 	}
-	for r := range s.dead.all {
+	for r := range s.transfers.all {
 		if has(r.run) {
 			return api.StateDead
 		}

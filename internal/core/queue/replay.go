@@ -54,7 +54,7 @@ func (c *replayCounts) replace(old, now replayCounts) {
 func (s *Shard) Replay() *Replay { return s.replay }
 
 // SetReplay starts or advances a replay. An outbox forwards the messages that it has held as soon as the last page is on
-// its dead list, which keeps the order.
+// its transfer list, which keeps the order.
 func (s *Shard) SetReplay(r Replay) {
 	s.replay = &r
 	if r.Outbox && !r.Reads() {
@@ -118,7 +118,7 @@ func (s *Shard) countExpiredCopies(lane int64, n uint64) {
 	}
 }
 
-// mayWaitBehindCopies reports whether the lane's dead letters may be behind younger copies on the dead list, whose head
+// mayWaitBehindCopies reports whether the lane's dead letters may be behind younger copies on the transfer list, whose head
 // alone can leave. They must not expire there. That stays so after the replay, because the mover has yet to reach them.
 func (s *Shard) mayWaitBehindCopies(l *lane) bool {
 	return s.replay != nil && s.replay.Outbox && l == &s.main
@@ -143,7 +143,7 @@ func (s *Shard) holdsForReplay() bool {
 	return ordered || s.replay.Reads() || s.groups.totals().replay.pending > 0
 }
 
-// holdsForQueue reports whether the shard is an outbox whose new messages stay off the dead list.
+// holdsForQueue reports whether the shard is an outbox whose new messages stay off the transfer list.
 func (s *Shard) holdsForQueue() bool { return s.replay.Reads() && s.replay.Outbox }
 
 // readyReplayed is ready while holdsForReplay is true. A group has two lanes then, so a FIFO subscription first lets its

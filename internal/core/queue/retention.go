@@ -156,11 +156,11 @@ func (s *Shard) expireLive(l *lane, low uint64) {
 	}
 	s.returned.below(l.id, low, expire)
 	if l.live > 0 {
-		s.dead.endWaiting(l.id, low)
+		s.transfers.endWaiting(l.id, low)
 		if s.hasDeadLetterQueue() { // without one, an outbox forwards its former dead letters like other messages
-			l.low = s.dead.firstKept(l.id, low, s.mayWaitBehindCopies(l))
+			l.low = s.transfers.firstKept(l.id, low, s.mayWaitBehindCopies(l))
 		}
-		s.dead.below(l.id, l.low, expire)
+		s.transfers.below(l.id, l.low, expire)
 	}
 	l.oldest = l.low
 }
@@ -211,7 +211,7 @@ func (s *Shard) Skipped(lane int64) (lo, hi uint64) {
 	return l.skipped()
 }
 
-// moveOverdue moves the unlocked messages below the lane's age watermark to the dead list.
+// moveOverdue moves the unlocked messages below the lane's age watermark to the transfer list.
 func (s *Shard) moveOverdue(l *lane) {
 	if s.ordersDeadLetters(l.id) {
 		s.markGroup(l.id) // Settle does it
@@ -219,12 +219,12 @@ func (s *Shard) moveOverdue(l *lane) {
 	}
 	s.returned.below(l.id, l.age, s.deadLetter)
 	before := l.pending()
-	s.moveToDeadList(l, l.age)
+	s.moveToTransferList(l, l.age)
 	s.updatePending(l, before)
 }
 
-// moveToDeadList moves the lane's pending messages below limit to the dead list.
-func (s *Shard) moveToDeadList(l *lane, limit uint64) {
+// moveToTransferList moves the lane's pending messages below limit to the transfer list.
+func (s *Shard) moveToTransferList(l *lane, limit uint64) {
 	for l.cursor < limit {
 		upto := limit
 		if l.skip().n > 0 {
@@ -246,7 +246,7 @@ func (s *Shard) Set(a api.ShardAttributes) {
 	}
 }
 
-// Adjust is like Set, but leaves the dead list unchanged. It is for outboxes, whose messages wait there without a dead-letter
+// Adjust is like Set, but leaves the transfer list unchanged. It is for outboxes, whose messages wait there without a dead-letter
 // policy; see Forward.
 func (s *Shard) Adjust(a api.ShardAttributes) {
 	old := s.Attributes()
@@ -283,14 +283,14 @@ func (s *Shard) Adjust(a api.ShardAttributes) {
 	}
 }
 
-// returnDead makes all waiting dead letters receivable again. Messages that a job is moving stay on the dead list.
+// returnDead makes all waiting dead letters receivable again. Messages that a job is moving stay on the transfer list.
 func (s *Shard) returnDead() {
-	if s.dead == nil {
+	if s.transfers == nil {
 		return
 	}
-	for _, r := range s.dead.waiting {
+	for _, r := range s.transfers.waiting {
 		s.returnToQueue(r.run)
 	}
-	s.dead.waiting = nil
-	s.dead.reclaim(s.dead.number(), func(to api.QueueID) bool { return to == 0 }, s.returnToQueue)
+	s.transfers.waiting = nil
+	s.transfers.reclaim(s.transfers.number(), func(to api.QueueID) bool { return to == 0 }, s.returnToQueue)
 }

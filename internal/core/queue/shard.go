@@ -20,17 +20,17 @@ type Shard struct {
 	sent       uint64 // messages ever sent or folded; a new lane's positions begin here, so none is reused
 	now        int64  // of the last AdvanceTime
 
-	main     lane
-	delayed  *delayed // nil: there are no delayed lanes
-	groups   *groups  // nil: there are no groups
-	flights  *flights // nil: nothing is in flight
-	returned returned
-	dead     *deadList  // nil: nothing ever died
-	failed   *failedSet // nil: there are no failed messages
-	prepared *prepared  // nil: nothing is prepared
-	sessions *sessions  // nil: no session was ever opened
-	job      *Job       // the newest; nil: there was none
-	replay   *Replay    // the newest; nil: there was none
+	main      lane
+	delayed   *delayed // nil: there are no delayed lanes
+	groups    *groups  // nil: there are no groups
+	flights   *flights // nil: nothing is in flight
+	returned  returned
+	transfers *transferList // nil: no message was ever on it
+	failed    *failedSet    // nil: there are no failed messages
+	prepared  *prepared     // nil: nothing is prepared
+	sessions  *sessions     // nil: no session was ever opened
+	job       *Job          // the newest; nil: there was none
+	replay    *Replay       // the newest; nil: there was none
 
 	dedupIDs *recentIDs // nil: none; the value of an entry is a Stored
 	attempts *recentIDs // nil: none; see attempts.go
@@ -84,7 +84,7 @@ func (s *Shard) pending() uint64 {
 
 // messageCount counts the messages that are neither deleted nor failed.
 func (s *Shard) messageCount() uint64 {
-	return s.pending() + s.returned.n + uint64(s.flights.len()) + s.dead.total() + uint64(s.prepared.len())
+	return s.pending() + s.returned.n + uint64(s.flights.len()) + s.transfers.total() + uint64(s.prepared.len())
 }
 
 // exceedsLimit reports whether n more messages would exceed the shard's share of MaxMsgHeapNum.
@@ -158,7 +158,7 @@ func (s *Shard) ReleaseMemory() {
 	}
 }
 
-// unlock makes a message whose lock has ended receivable again, or puts it on the dead list.
+// unlock makes a message whose lock has ended receivable again, or puts it on the transfer list.
 func (s *Shard) unlock(f flight) {
 	r := f.afterLock()
 	if s.diesOnUnlock(&f) {
@@ -168,28 +168,28 @@ func (s *Shard) unlock(f flight) {
 	}
 }
 
-// deadLetter puts messages on the dead list.
-func (s *Shard) deadLetter(r run) { s.addToDeadList(deadRun{run: r}) }
+// deadLetter puts messages on the transfer list.
+func (s *Shard) deadLetter(r run) { s.addToTransferList(transferRun{run: r}) }
 
-// addToDeadList puts messages on the dead list, with their target and reason.
-func (s *Shard) addToDeadList(r deadRun) {
-	if s.dead == nil {
-		s.dead = &deadList{}
+// addToTransferList puts messages on the transfer list, with their target and reason.
+func (s *Shard) addToTransferList(r transferRun) {
+	if s.transfers == nil {
+		s.transfers = &transferList{}
 	}
 	s.reportLeaving(&r)
 	switch {
 	case r.waits && s.FIFO() && api.IsGroupLane(r.lane):
-		s.dead.addWaiting(r)
+		s.transfers.addWaiting(r)
 	case r.to == 0:
-		s.dead.endWaiting(r.lane, r.seq) // Settle would be too late: one operation can dead-letter the messages on both sides
+		s.transfers.endWaiting(r.lane, r.seq) // Settle would be too late: one operation can dead-letter the messages on both sides
 		fallthrough
 	default:
-		s.dead.add(r)
+		s.transfers.add(r)
 	}
 	s.markGroup(r.lane)
 }
 
-// returnToQueue makes messages that were taken off the dead list receivable again.
+// returnToQueue makes messages that were taken off the transfer list receivable again.
 func (s *Shard) returnToQueue(r run) {
 	s.report(event.Kept, r)
 	s.returned.add(r)
@@ -336,7 +336,7 @@ func (s *Shard) eachLive(l *lane, flightsOf flightFinder, visit func(span)) {
 	}
 	flightsOf(l, func(f *flight) { see(f.run()) })
 	s.returned.eachOf(l.id, see)
-	for r := range s.dead.all {
+	for r := range s.transfers.all {
 		if left == 0 {
 			break
 		}

@@ -55,7 +55,7 @@ func (s *Shard) AppendSnapshot(b []byte) []byte {
 	if s.needsExtension() {
 		counter |= hasExtension
 	}
-	if s.dead.keeps() {
+	if s.transfers.keeps() {
 		counter |= hasWaiting
 	}
 	if s.replay != nil {
@@ -105,8 +105,8 @@ func (s *Shard) appendRuns(b []byte) []byte {
 	s.returned.each(func(run) { n++ })
 	b = appendNumbers(b, uint64(n))
 	s.returned.each(func(r run) { b = appendRun(b, r) })
-	dead := s.dead.list()
-	b = appendNumbers(b, s.dead.number(), uint64(len(dead)))
+	dead := s.transfers.list()
+	b = appendNumbers(b, s.transfers.number(), uint64(len(dead)))
 	for _, r := range dead {
 		b = appendRun(appendNumbers(b, r.number), r.run)
 	}
@@ -296,11 +296,11 @@ func (s *Shard) readRuns(r *codec.Reader) {
 		last = v
 		s.returned.add(v)
 	}
-	s.readDead(r)
+	s.readTransferList(r)
 }
 
-func (s *Shard) readDead(r *codec.Reader) {
-	dead := deadList{next: r.Uvarint()}
+func (s *Shard) readTransferList(r *codec.Reader) {
+	dead := transferList{next: r.Uvarint()}
 	end := uint64(0)
 	for n := r.Count(6); n > 0; n-- {
 		number := sum(r, 0)
@@ -310,11 +310,11 @@ func (s *Shard) readDead(r *codec.Reader) {
 			return
 		}
 		end = number + v.n
-		dead.runs = append(dead.runs, deadRun{number: number, run: v})
+		dead.runs = append(dead.runs, transferRun{number: number, run: v})
 		dead.n += v.n
 	}
 	if dead.next > 0 {
-		s.dead = new(dead)
+		s.transfers = new(dead)
 	}
 }
 
@@ -350,7 +350,7 @@ func (s *Shard) consistent() bool {
 	}
 	s.flights.each(func(f *flight) { see(f.lane, span{f.seq, f.seq + 1}) })
 	s.returned.each(func(r run) { see(r.lane, span{r.seq, r.seq + r.n}) })
-	for r := range s.dead.all {
+	for r := range s.transfers.all {
 		see(r.lane, span{r.seq, r.seq + r.n})
 	}
 	for i, l := range lanes {

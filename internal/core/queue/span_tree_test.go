@@ -62,7 +62,7 @@ func take(s *Shard, to api.QueueID, lo, hi uint64, selects func(seq uint64) bool
 	for seq := lo; seq < hi; seq++ {
 		if selects(seq) {
 			s.pick(command.Picked{To: to, LaneSeq: command.LaneSeq{Seq: seq}, N: 1})
-			s.Forget(s.dead.number())
+			s.Forget(s.transfers.number())
 		}
 	}
 }

@@ -18,7 +18,7 @@ func (s *Shard) Status(now int64) api.ShardStatus {
 	delayed := int64(s.delayed.total()+s.delayedInGroups(now)) - due
 	st := api.ShardStatus{
 		Active:   int64(s.pending()+s.returned.n) - delayed + back,
-		Inactive: int64(s.flights.len()) + int64(s.dead.total()) - back,
+		Inactive: int64(s.flights.len()) + int64(s.transfers.total()) - back,
 		Delayed:  delayed,
 	}
 	st.Prepared, st.Undecided = s.Prepared(now)
@@ -106,7 +106,7 @@ func (s *Shard) Ready(now int64) int64 {
 // maxCountedGroups limits the groups with due delays that Ready counts.
 const maxCountedGroups = 256
 
-// Dying reports whether locks have expired by now whose messages will enter the dead list with a later operation of any kind on the
+// Dying reports whether locks have expired by now whose messages will enter the transfer list with a later operation of any kind on the
 // shard.
 func (s *Shard) Dying(now int64) (dying bool) {
 	if s.hasDeadLetterQueue() {
@@ -143,43 +143,43 @@ func (s *Shard) NextWake(now int64) int64 {
 	return wake
 }
 
-// Dead counts the messages that wait for the dead-letter queue or for a job's target.
-func (s *Shard) Dead() int64 { return int64(s.dead.len()) }
+// TransferCount counts the messages on the transfer list.
+func (s *Shard) TransferCount() int64 { return int64(s.transfers.len()) }
 
-// DeadQueue returns the target of the first message on the dead list, and whether a job is moving it.
-func (s *Shard) DeadQueue() (to api.QueueID, moved bool) {
-	if s.dead.len() > 0 && s.dead.runs[0].to != 0 {
-		return s.dead.runs[0].to, true
+// TransferTarget returns the target of the first message on the transfer list, and whether a job is moving it.
+func (s *Shard) TransferTarget() (to api.QueueID, moved bool) {
+	if s.transfers.len() > 0 && s.transfers.runs[0].to != 0 {
+		return s.transfers.runs[0].to, true
 	}
 	return s.attributes.Value().DeadLetter.Queue, false
 }
 
-// Dead is a message in transit to another queue.
-type Dead struct {
+// InTransit is a message in transit to another queue.
+type InTransit struct {
 	command.LaneSeq
 	Count   int    // deliveries
 	GivenUp bool   // the consumer gave it up
 	Why     string // the consumer's reason
 }
 
-// DeadHead returns the transfer number of the first message on the dead list, and up to max messages from there that have
+// TransferHead returns the transfer number of the first message on the transfer list, and up to max messages from there that have
 // consecutive numbers and the same target. No message with a lower number remains.
-func (s *Shard) DeadHead(max int) (number uint64, at []Dead) {
-	if s.dead.len() == 0 {
-		return s.dead.number(), nil
+func (s *Shard) TransferHead(max int) (number uint64, at []InTransit) {
+	if s.transfers.len() == 0 {
+		return s.transfers.number(), nil
 	}
-	number = s.dead.runs[0].number
-	next, to := number, s.dead.runs[0].to
+	number = s.transfers.runs[0].number
+	next, to := number, s.transfers.runs[0].to
 	if max > 0 {
-		at = make([]Dead, 0, min(uint64(max), s.dead.n))
+		at = make([]InTransit, 0, min(uint64(max), s.transfers.n))
 	}
-	for _, r := range s.dead.runs {
+	for _, r := range s.transfers.runs {
 		if r.number != next || r.to != to || len(at) >= max {
 			break
 		}
 		k := min(r.n, uint64(max-len(at)))
 		for i := range k {
-			at = append(at, Dead{command.LaneSeq{Lane: r.lane, Seq: r.seq + i}, int(r.count), r.givenUp, r.why})
+			at = append(at, InTransit{command.LaneSeq{Lane: r.lane, Seq: r.seq + i}, int(r.count), r.givenUp, r.why})
 		}
 		next += r.n
 	}
@@ -335,7 +335,7 @@ func (s *Shard) refreshOldest() {
 	}
 	s.flights.each(func(f *flight) { see(f.lane, f.seq) })
 	s.returned.each(func(r run) { see(r.lane, r.seq) })
-	for r := range s.dead.all {
+	for r := range s.transfers.all {
 		see(r.lane, r.seq)
 	}
 }

@@ -93,7 +93,7 @@ func (n *fakeCluster) do(ctx context.Context, _ api.SetID, req api.Request) (*ap
 	n.mu.Lock()
 	wait := n.slow[req.Shard]
 	n.mu.Unlock()
-	if req.Call.Kind() != api.KindDeadList {
+	if req.Call.Kind() != api.KindTransferList {
 		wait = commits + n.holdTime(req.Call)
 	}
 	if req.Call.Kind() == api.KindForget {
@@ -108,7 +108,7 @@ func (n *fakeCluster) do(ctx context.Context, _ api.SetID, req api.Request) (*ap
 	defer n.mu.Unlock()
 	b := n.outboxes[req.Shard]
 	switch call := req.Call.(type) {
-	case *api.DeadList:
+	case *api.TransferList:
 		r := &api.Reply{CompleteBelow: b.base, FirstTransfer: b.base}
 		for _, id := range b.list[:min(len(b.list), call.Max)] {
 			r.Messages = append(r.Messages, api.Message{ID: id, Body: fmt.Append(nil, id)})

@@ -51,7 +51,7 @@ type shardOnSet struct {
 	shard api.ShardID
 }
 
-// Mover moves messages from the dead lists of shards to their target queues. Any goroutine may call Notify.
+// Mover moves messages from the transfer lists of shards to their target queues. Any goroutine may call Notify.
 type Mover struct {
 	do              Do
 	target          Target
@@ -121,14 +121,14 @@ type job struct {
 	task            *clock.Task
 	source          transfer.Source
 	topic           api.ShardID     // the topic that owns the outbox; 0: the shard is not an outbox
-	metadataChanged <-chan struct{} // closed if the metadata has changed since the dead list was read
+	metadataChanged <-chan struct{} // closed if the metadata has changed since the transfer list was read
 	listedInPause   bool            // the subscription was paused when the latest listing began
 	lastOffer       batcherKey      // where the outbox made its last offer; zero: it has made none
 }
 
 func (j *job) key() topicKey { return topicKey{j.source.Set, j.topic} }
 
-// work moves the shard's dead list until it is empty and there was no further Notify.
+// work moves the shard's transfer list until it is empty and there was no further Notify.
 func (m *Mover) work(j *job) {
 	defer m.wg.Done()
 	defer j.task.End()
@@ -176,7 +176,7 @@ func (m *Mover) runStep(j *job, step transfer.Step) transfer.Step {
 		return j.source.AfterBackoff(m.backOff(j, step))
 	}
 	switch step.Request.Call.Kind() {
-	case api.KindDeadList:
+	case api.KindTransferList:
 		j.metadataChanged = m.metadataChanged()
 		j.listedInPause = j.source.Outbox && m.paused(j.source.Shard)
 		m.expect(j.key(), j.source.Shard, expectation{at: j.lastOffer})

@@ -22,7 +22,7 @@ const (
 	target = api.ShardID(22 << 7)
 )
 
-// sets is a minimal fake of both ends of a move: a dead list, and a queue that accepts each transfer number once.
+// sets is a minimal fake of both ends of a move: a transfer list, and a queue that accepts each transfer number once.
 type sets struct {
 	mu              sync.Mutex
 	outbox          bool     // of a subscription; otherwise dead letters of a queue
@@ -67,7 +67,7 @@ func (s *sets) do(_ context.Context, set api.SetID, req api.Request) (*api.Reply
 
 func (s *sets) carryOut(set api.SetID, req api.Request) *api.Reply {
 	switch call := req.Call.(type) {
-	case *api.DeadList:
+	case *api.TransferList:
 		r := &api.Reply{Destination: 22, FirstTransfer: s.base, CompleteBelow: s.base}
 		if s.none {
 			r.Destination = 0
@@ -187,7 +187,7 @@ func TestPublishedMessagesHaveNoDeadLetterSource(t *testing.T) {
 
 func TestEachMessageArrivesOnceWhateverFails(t *testing.T) {
 	const messages = 640 // three batches, so that each kind of request can fail three times
-	for _, kind := range []api.Kind{api.KindDeadList, api.KindTransfer, api.KindForget} {
+	for _, kind := range []api.Kind{api.KindTransferList, api.KindTransfer, api.KindForget} {
 		for _, lostAnswer := range []bool{false, true} {
 			synctest.Test(t, func(t *testing.T) {
 				s := &sets{dead: many(messages)}
@@ -236,7 +236,7 @@ func TestNoticeDuringAMoveIsNotLost(t *testing.T) {
 		m := s.mover(always)
 		again := true
 		s.after = func(k api.Kind) error {
-			if k == api.KindDeadList && len(s.dead) == 0 && again { // the mover has seen an empty list, and would end
+			if k == api.KindTransferList && len(s.dead) == 0 && again { // the mover has seen an empty list, and would end
 				again = false
 				s.dead = append(s.dead, "late")
 				m.Notify(1, source, s.topic())

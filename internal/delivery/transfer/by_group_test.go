@@ -17,9 +17,9 @@ func twoShards() *api.Queue {
 	return q
 }
 
-// listFor returns a dead list from number 7 on, whose messages belong to the shards of twoShards with these ordinals.
+// listFor returns a transfer list from number 7 on, whose messages belong to the shards of twoShards with these ordinals.
 func listFor(ordinals ...uint8) *api.Reply {
-	list := deadList(9, make([]int, len(ordinals))...)
+	list := transferList(9, make([]int, len(ordinals))...)
 	for i, ordinal := range ordinals {
 		n := 0
 		for twoShards().ShardForGroup(api.NewGroupKey(fmt.Sprint(n), 0)).ID.Ordinal() != ordinal {
@@ -82,12 +82,12 @@ func TestOutboxForgetsOnlyBeforeTheFirstMessageThatHasNotArrived(t *testing.T) {
 }
 
 func TestGroupedMessagesAreCopiedWithinASet(t *testing.T) {
-	s, urgent := &Source{Set: 1, Shard: 5, Outbox: true}, deadList(9, 1)
+	s, urgent := &Source{Set: 1, Shard: 5, Outbox: true}, transferList(9, 1)
 	urgent.Messages[0].Attributes = api.PackedAttributes{}.WithKeys(api.MessageKeys{Priority: api.PriorityUrgent})
 	for _, step := range []Step{
 		firstCopyStep(s, listFor(0), Destination{Set: 1, MaxMsgSize: 9}),
 		firstCopyStep(s, urgent, Destination{Set: 1, MaxMsgSize: 9}),
-		firstCopyStep(s, deadList(9, 1), Destination{Set: 1, MaxMsgSize: 9, FIFO: true}),
+		firstCopyStep(s, transferList(9, 1), Destination{Set: 1, MaxMsgSize: 9, FIFO: true}),
 	} {
 		require.Equal(t, "offer 1 to set 1", describe(step))
 		require.True(t, step.Offer.Grouped)

@@ -32,7 +32,7 @@ func (w *wrapper) destination(queue api.QueueID) Destination {
 func found(to Destination, sizes ...int) (*Source, Step) {
 	s := &Source{Set: 1, Shard: 5, Outbox: true}
 	s.Begin()
-	s.Answered(deadList(0, sizes...), nil)
+	s.Answered(transferList(0, sizes...), nil)
 	return s, s.Found(to, true, start)
 }
 
@@ -79,10 +79,10 @@ func TestRefusedMessageReturnsToItsOutbox(t *testing.T) {
 	require.Empty(t, l.Parts)
 	require.Equal(t, []*Offer{step.Offer}, l.Unshared)
 	require.Equal(t, "list 0 at 1", describe(s.Offered(0, ErrUnshared)))
-	s.Answered(deadList(0, 11, 1), nil)
+	s.Answered(transferList(0, 11, 1), nil)
 	require.Equal(t, "forget 8 at 1", describe(s.Found(to, true, start)), "the outbox gives the message up")
 	s.Answered(&api.Reply{}, nil)
-	s.Answered(deadList(0, 1), nil)
+	s.Answered(transferList(0, 1), nil)
 	require.Equal(t, "offer 1 to set 1", describe(s.Found(to, true, start)))
 }
 

@@ -1,12 +1,12 @@
-// Package transfer decides the steps that move messages from a shard's dead list to a queue exactly once. The dead list is the
+// Package transfer decides the steps that move messages from a shard's transfer list to a queue exactly once. The transfer list is the
 // numbered list of messages that must leave the shard. A Source returns the next request to make and interprets its reply. It has no
 // goroutines, clocks or connections: package dispatch and the simulator execute its steps.
 //
 //	source                                                          queue
-//	dead list, numbered ─────► read from number n ────────────────► accept n, n+1, …; skip duplicates
+//	transfer list, numbered ─► read from number n ────────────────► accept n, n+1, …; skip duplicates
 //	forget below m      ◄───── arrived below m    ◄──────────────── next expected number: m
 //
-// The shard of a subscription that delivers to a queue is an outbox: all its messages are on its dead list from the start. A queue
+// The shard of a subscription that delivers to a queue is an outbox: all its messages are on its transfer list from the start. A queue
 // on the outbox's own set gets a reference to the stored message instead of a copy, in one step. The messages of several outboxes of
 // a topic for another set are sent in one request (spread.go). After a relocation, neither may be possible for older messages. Each
 // outbox then copies those separately. Messages that belong to groups are always copied, and if the queue is sharded by key, each
@@ -109,7 +109,7 @@ func DestinationOf(q *api.Queue, source api.ShardID) Destination {
 	return to
 }
 
-// Source is the state of moving one shard's dead list. It is not safe for concurrent use.
+// Source is the state of moving one shard's transfer list. It is not safe for concurrent use.
 type Source struct {
 	Set             api.SetID
 	Shard           api.ShardID
@@ -117,12 +117,12 @@ type Source struct {
 	OversizeTimeout time.Duration
 
 	phase    phase
-	list     *api.Reply // the head of the dead list
-	deaths   api.DeadListInfo
+	list     *api.Reply // the head of the transfer list
+	deaths   api.TransferListInfo
 	to       Destination // the destination of an outbox's messages
 	refused  uint64      // transfer number of the message that is too large for the queue
 	since    time.Time   // when that message was first found to be too large; zero: there was none
-	synced   bool        // the metadata was synchronized after the dead list was read
+	synced   bool        // the metadata was synchronized after the transfer list was read
 	givenUp  *GivenUp    // the messages that are being given up
 	cause    string      // api.Forget.Cause for them
 	backoff  time.Duration
@@ -183,7 +183,7 @@ type Target struct {
 	Sync  func(context.Context) error // if it is set, call it before the lookup
 }
 
-// Begin returns the step that reads the head of the dead list.
+// Begin returns the step that reads the head of the transfer list.
 func (s *Source) Begin() Step {
 	batch := moveBatch
 	switch {
@@ -196,7 +196,7 @@ func (s *Source) Begin() Step {
 		batch = min(batch, s.limit)
 	}
 	s.phase, s.forwarded, s.synced = listing, 0, false
-	return Step{Set: s.Set, Request: api.Request{Shard: s.Shard, Call: &api.DeadList{Max: batch}}}
+	return Step{Set: s.Set, Request: api.Request{Shard: s.Shard, Call: &api.TransferList{Max: batch}}}
 }
 
 // Answered takes the reply to the last step's request. The caller passes an error in the reply as err.
@@ -234,14 +234,14 @@ func (s *Source) Answered(reply *api.Reply, err error) Step {
 	return step
 }
 
-// listed processes the head of the dead list.
+// listed processes the head of the transfer list.
 func (s *Source) listed(reply *api.Reply) Step {
 	if len(reply.Messages) == 0 {
 		return Step{Done: true}
 	}
 	s.list = reply
 	var err error
-	s.deaths, err = api.ReadPayload[api.DeadListInfo](reply.Payload)
+	s.deaths, err = api.ReadPayload[api.TransferListInfo](reply.Payload)
 	if err != nil {
 		return s.fail(err)
 	}
@@ -486,7 +486,7 @@ func (s *Source) AfterBackoff(changed bool) Step {
 }
 
 // transfer returns the request that copies the listed dead letters or job's messages with the indexes [lo, hi), up to moveBytes.
-func transfer(from, to api.ShardID, dead *api.Reply, listed *api.DeadListInfo, lo, hi int) api.Request {
+func transfer(from, to api.ShardID, dead *api.Reply, listed *api.TransferListInfo, lo, hi int) api.Request {
 	call := &api.Transfer{From: from, Base: dead.CompleteBelow + uint64(lo), Number: dead.FirstTransfer + uint64(lo)}
 	headers := api.ListAttributes(dead.Messages[lo:hi])
 	size := 0

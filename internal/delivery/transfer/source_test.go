@@ -14,7 +14,7 @@ import (
 
 var start = time.Unix(1_000_000, 0)
 
-func deadList(queue api.QueueID, sizes ...int) *api.Reply {
+func transferList(queue api.QueueID, sizes ...int) *api.Reply {
 	r := &api.Reply{Destination: queue, FirstTransfer: 7, CompleteBelow: 7}
 	for i, n := range sizes {
 		r.Messages = append(r.Messages, api.Message{ID: api.NewMsgID(1, uint64(i+1), 0), Body: make([]byte, n)})
@@ -50,7 +50,7 @@ func describe(step Step) string {
 func TestDeadLettersAreCopiedThenForgotten(t *testing.T) {
 	s := Source{Set: 1, Shard: 5}
 	require.Equal(t, "list 0 at 1", describe(s.Begin()))
-	require.Equal(t, "find 9", describe(s.Answered(deadList(9, 1, 1), nil)))
+	require.Equal(t, "find 9", describe(s.Answered(transferList(9, 1, 1), nil)))
 	require.Equal(t, "transfer 7 at 2", describe(s.Found(Destination{Set: 2, Shard: 6}, true, start)))
 	require.Equal(t, "forget 9 at 1", describe(s.Answered(&api.Reply{NextTransfer: 9}, nil)))
 	require.Equal(t, "list 0 at 1", describe(s.Answered(&api.Reply{}, nil)))
@@ -59,8 +59,8 @@ func TestDeadLettersAreCopiedThenForgotten(t *testing.T) {
 
 func TestRecordsOfTheControllerLeaveInLargeBatches(t *testing.T) {
 	s := Source{Set: api.ControllerSet, Shard: api.AuditLedger.Outbox(api.ControllerSet)}
-	listed := s.Begin().Request.Call.(*api.DeadList).Max
-	s.Answered(deadList(api.AuditLedger, make([]int, listed)...), nil)
+	listed := s.Begin().Request.Call.(*api.TransferList).Max
+	s.Answered(transferList(api.AuditLedger, make([]int, listed)...), nil)
 	step := s.Found(Destination{Set: 2, Shard: api.AuditLedger.Shard(0)}, true, start)
 	require.Len(t, step.Request.Call.(*api.Transfer).Bodies, 256)
 }
@@ -68,8 +68,8 @@ func TestRecordsOfTheControllerLeaveInLargeBatches(t *testing.T) {
 // TestMoved checks that a message that a job moves keeps its send time, and its dead-letter source unless it returns there. If the
 // target queue is deleted, the message stays in its shard.
 func TestMoved(t *testing.T) {
-	list := deadList(9, 1, 1, 1)
-	list.Payload = api.Payload(api.DeadListInfo{Moved: true})
+	list := transferList(9, 1, 1, 1)
+	list.Payload = api.Payload(api.TransferListInfo{Moved: true})
 	died := start.Add(-time.Hour)
 	list.Messages[0].Enqueued = start
 	list.Messages[1].Source = &api.Source{Queue: 9, Enqueued: died, DequeueCount: 3}
@@ -89,7 +89,7 @@ func TestMoved(t *testing.T) {
 
 // TestReturned checks that a transfer of dead letters reports how many of them a job had moved to the queue in which they died.
 func TestReturned(t *testing.T) {
-	list := deadList(9, 1, 1, 1)
+	list := transferList(9, 1, 1, 1)
 	list.Messages[0].Source = &api.Source{Enqueued: start}
 	list.Messages[2].Source = &api.Source{Queue: 8, Enqueued: start, DequeueCount: 3}
 	s := Source{Set: 1, Shard: 5}
@@ -106,12 +106,12 @@ func TestOutboxes(t *testing.T) {
 		find string
 		then string
 	}{
-		{"own set", deadList(9, 1, 1), Destination{Set: 1, MaxMsgSize: 9}, "find 0", "move 7 at 1"},
-		{"linked", deadList(9, 1, 1), Destination{Set: 1, MaxMsgSize: 9, Linked: true}, "find 0", "offer 2 to set 1"},
-		{"another set", deadList(9, 1, 1), Destination{Set: 2, MaxMsgSize: 9}, "find 0", "offer 2 to set 2"},
-		{"the second is too long", deadList(9, 1, 10, 1), Destination{Set: 2, MaxMsgSize: 9}, "find 0", "offer 1 to set 2"},
-		{"the first is", deadList(0, 10, 1), Destination{Set: 2, MaxMsgSize: 9}, "find 0", "rest 50ms news true"},
-		{"overdue", &api.Reply{Destination: 9, FirstTransfer: 7, Overdue: 1, Messages: deadList(9, 1, 1).Messages}, Destination{Set: 2}, "find 9", "transfer 7 at 2"},
+		{"own set", transferList(9, 1, 1), Destination{Set: 1, MaxMsgSize: 9}, "find 0", "move 7 at 1"},
+		{"linked", transferList(9, 1, 1), Destination{Set: 1, MaxMsgSize: 9, Linked: true}, "find 0", "offer 2 to set 1"},
+		{"another set", transferList(9, 1, 1), Destination{Set: 2, MaxMsgSize: 9}, "find 0", "offer 2 to set 2"},
+		{"the second is too long", transferList(9, 1, 10, 1), Destination{Set: 2, MaxMsgSize: 9}, "find 0", "offer 1 to set 2"},
+		{"the first is", transferList(0, 10, 1), Destination{Set: 2, MaxMsgSize: 9}, "find 0", "rest 50ms news true"},
+		{"overdue", &api.Reply{Destination: 9, FirstTransfer: 7, Overdue: 1, Messages: transferList(9, 1, 1).Messages}, Destination{Set: 2}, "find 9", "transfer 7 at 2"},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			s := Source{Set: 1, Shard: 5, Outbox: true, OversizeTimeout: time.Minute}
@@ -123,25 +123,25 @@ func TestOutboxes(t *testing.T) {
 }
 
 func TestOversizedMessageWaitsOnlyIfItWouldBeDeleted(t *testing.T) {
-	s, to := listed(deadList(0, 10, 1)), Destination{Set: 2, MaxMsgSize: 9, Level: api.FeatureFailedMessages - 1}
+	s, to := listed(transferList(0, 10, 1)), Destination{Set: 2, MaxMsgSize: 9, Level: api.FeatureFailedMessages - 1}
 	s.Found(to, true, start)
 	require.Equal(t, "rest 100ms news true", describe(s.Found(to, true, start.Add(OversizeTimeout-1))))
 	require.Equal(t, "forget 8 at 1", describe(s.Found(to, true, start.Add(OversizeTimeout))))
 	require.Equal(t, api.NewMsgID(1, 1, 0), s.Answered(&api.Reply{}, nil).GivenUp.Messages[0].ID)
 
-	s = listed(deadList(9, 10, 1))
+	s = listed(transferList(9, 10, 1))
 	require.Equal(t, "find 9", describe(s.Found(to, true, start)))
 	require.Equal(t, "transfer 7 at 2", describe(s.Found(to, true, start)))
 	require.Equal(t, "forget 8 at 1", describe(s.Answered(&api.Reply{NextTransfer: 8}, nil)))
 
 	to.Level = api.FeatureFailedMessages
-	require.Equal(t, "forget 8 at 1", describe(listed(deadList(0, 10, 1)).Found(to, true, start)))
+	require.Equal(t, "forget 8 at 1", describe(listed(transferList(0, 10, 1)).Found(to, true, start)))
 }
 
 func TestOversizedMessageIsCheckedAgainstCurrentMetadata(t *testing.T) {
 	for limit, want := range map[int]string{9: "forget 8 at 1", 10: "offer 2 to set 2"} {
 		to := Destination{Set: 2, MaxMsgSize: 9, Level: api.FeatureFailedMessages, Sync: func(context.Context) error { return nil }}
-		s := listed(deadList(0, 10, 1))
+		s := listed(transferList(0, 10, 1))
 		require.NotNil(t, s.Found(to, true, start).Find.Sync)
 		to.MaxMsgSize = limit
 		require.Equal(t, want, describe(s.Found(to, true, start)))
@@ -162,7 +162,7 @@ func TestBackoffGrows(t *testing.T) {
 	s.AfterBackoff(false)
 	require.Equal(t, "done", describe(s.Answered(nil, api.ErrQueueNotExist)), "the source is gone")
 	s.Begin()
-	s.Answered(deadList(9, 1), nil)
+	s.Answered(transferList(9, 1), nil)
 	s.Found(Destination{Set: 2}, true, start)
 	step := s.Answered(nil, api.ErrQueueNotExist)
 	require.ErrorIs(t, step.Err, ErrNoTarget, "the queue is, or its set was not told yet")
@@ -192,7 +192,7 @@ func TestFitting(t *testing.T) {
 
 func TestTransferStaysSmall(t *testing.T) {
 	big := make([]byte, 700<<10)
-	call := transfer(1, 2, &api.Reply{Messages: []api.Message{{Body: big}, {Body: big}, {Body: big}}, FirstTransfer: 7, CompleteBelow: 7}, new(api.DeadListInfo), 0, 3).Call.(*api.Transfer)
+	call := transfer(1, 2, &api.Reply{Messages: []api.Message{{Body: big}, {Body: big}, {Body: big}}, FirstTransfer: 7, CompleteBelow: 7}, new(api.TransferListInfo), 0, 3).Call.(*api.Transfer)
 	require.Len(t, call.Bodies, 1)
 	require.EqualValues(t, 7, call.Number)
 }
@@ -201,7 +201,7 @@ func TestTransferStaysSmall(t *testing.T) {
 func TestOlderThanTheShard(t *testing.T) {
 	s := Source{Set: 1, Shard: 5, Outbox: true}
 	s.Begin()
-	s.Answered(deadList(0, 1, 1), nil)
+	s.Answered(transferList(0, 1, 1), nil)
 	require.Equal(t, "move 7 at 1", describe(s.Found(Destination{Set: 1, Shard: 6, MaxMsgSize: 1}, true, start)))
 	require.Equal(t, "spread [0 1] of 7 at 1", describe(s.Answered(nil, api.ErrMustCopy)))
 	require.Equal(t, "forget 9 at 1", describe(s.Answered(&api.Reply{NextTransfers: []uint64{9}, Errors: []*api.Error{nil}}, nil)))
@@ -210,7 +210,7 @@ func TestOlderThanTheShard(t *testing.T) {
 // TestIDsOfAnotherSet checks that messages with unordered ids from another set are sent in the order of the list.
 func TestIDsOfAnotherSet(t *testing.T) {
 	for to := api.SetID(1); to <= 2; to++ {
-		list := deadList(0, 1, 1, 1)
+		list := transferList(0, 1, 1, 1)
 		list.Messages[0].ID = api.NewMsgID(3, 1, 0)
 		s := Source{Set: 1, Shard: 5, Outbox: true}
 		s.Begin()
@@ -227,7 +227,7 @@ func TestMarkedMessagesAreOfferedEvenOnTheSameSet(t *testing.T) {
 	for onlyMarked, want := range map[bool]string{true: "offer 2 to set 1", false: "spread [0 1] of 7 at 1"} {
 		s := Source{Set: 1, Shard: 5, Outbox: true}
 		s.Begin()
-		s.Answered(deadList(0, 1, 1), nil)
+		s.Answered(transferList(0, 1, 1), nil)
 		convert := func(m *api.Message) (Converted, error) {
 			return Converted{Body: m.Body, Changed: true, Marked: onlyMarked}, nil
 		}
@@ -243,7 +243,7 @@ func TestRelocations(t *testing.T) {
 	s := Source{Set: 1, Shard: 5}
 	transfer := func() {
 		s.Begin()
-		s.Answered(deadList(9, 1), nil)
+		s.Answered(transferList(9, 1), nil)
 		s.Found(Destination{Set: 2, Shard: 6}, true, start)
 	}
 	transfer()
@@ -279,10 +279,10 @@ func fitting(t *testing.T, messages []api.Message, limit int) []api.Message {
 
 func TestOutboxCopiesAloneWhileItsQueueMayHoldUpOthers(t *testing.T) {
 	for _, refusal := range []error{api.ErrOtherSite, api.ErrSiteDown} {
-		s, to := listed(deadList(0, 1)), Destination{Set: 1, MaxMsgSize: 9, Linked: true}
+		s, to := listed(transferList(0, 1)), Destination{Set: 1, MaxMsgSize: 9, Linked: true}
 		next := func() string {
 			s.Begin()
-			s.Answered(deadList(0, 1), nil)
+			s.Answered(transferList(0, 1), nil)
 			return describe(s.Found(to, true, start))
 		}
 		require.Equal(t, "offer 1 to set 1", next())

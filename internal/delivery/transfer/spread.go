@@ -15,7 +15,7 @@ const maxSpread = 1024
 type Offer struct {
 	From api.ShardID // the outbox
 	To   api.ShardID
-	List *api.Reply // the reply to a KindDeadList request
+	List *api.Reply // the reply to a KindTransferList request
 
 	Grouped bool // the queue stores some of the messages in the lanes of groups
 	Marked  bool // some of the messages have other attributes than in offers without Marked; see Converted.Marked

@@ -24,14 +24,14 @@ func (r *testSite) deadLetter(shard api.ShardID, body string) {
 	}
 }
 
-// transfer moves the head of a dead list to its target, as the mover does.
+// transfer moves the head of a transfer list to its target, as the mover does.
 func (r *testSite) transfer(from, to api.ShardID) {
 	r.do(from, &api.Forget{Number: r.copyDeadLetters(from, to)})
 }
 
 // copyDeadLetters is the first half of a transfer. It returns the next transfer number that the target expects.
 func (r *testSite) copyDeadLetters(from, to api.ShardID) uint64 {
-	dead := r.do(from, &api.DeadList{Max: 16})
+	dead := r.do(from, &api.TransferList{Max: 16})
 	call := &api.Transfer{From: from, Base: dead.CompleteBelow, Number: dead.FirstTransfer}
 	for _, m := range dead.Messages {
 		call.IDs, call.Bodies = append(call.IDs, m.ID), append(call.Bodies, m.Body)
@@ -73,7 +73,7 @@ func TestDeadLetterArrivesAlthoughTheOldSiteSkippedItsNumber(t *testing.T) {
 		old.transfer(source, letters)
 		dest.transfer(source, letters)
 		require.Equal(t, []string{"second", "first"}, dest.consume(letters, 16))
-		require.Empty(t, dest.do(source, &api.DeadList{Max: 16}).Messages)
+		require.Empty(t, dest.do(source, &api.TransferList{Max: 16}).Messages)
 	}
 }
 
@@ -123,7 +123,7 @@ func TestSkippedDeadLetterIsReportedWithItsBody(t *testing.T) {
 func TestDeadLetterThatIsStillHereIsNotRestored(t *testing.T) {
 	old, dest := policySetAgain(t, pay, api.NewestLevel)
 	old.comeBack()
-	first := api.Reconcile{Kinds: onlyAtOldSite, IDs: []api.MsgID{dest.do(pay, &api.DeadList{Max: 1}).Messages[0].ID}}
+	first := api.Reconcile{Kinds: onlyAtOldSite, IDs: []api.MsgID{dest.do(pay, &api.TransferList{Max: 1}).Messages[0].ID}}
 	require.Equal(t, []string{"only-there pay leaving"}, summarize(dest.pages(first).Entries))
 	dest.transfer(pay, letters)
 	require.Equal(t, []string{"only-there pay waiting"}, summarize(dest.pages(first).Entries))

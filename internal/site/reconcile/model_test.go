@@ -49,7 +49,7 @@ func (h *history) run(steps int) {
 		case 16, 17:
 			r.pass(time.Duration(h.IntN(1500)) * time.Millisecond)
 		case 18:
-			dead := r.do(pay, &api.DeadList{Max: 2})
+			dead := r.do(pay, &api.TransferList{Max: 2})
 			r.do(pay, &api.Forget{Number: dead.FirstTransfer + uint64(len(dead.Messages))})
 		case 19:
 			if h.IntN(8) == 0 {

@@ -4,7 +4,7 @@
 //	old site                                 new site
 //	demoted state ──┐                   ┌──── fork snapshot
 //	                └──► difference ◄───┘
-//	traces, bodies ─────► entries ──Transfer──► ReportLedger ──Discard──► its dead list ──Transfer──► the queue
+//	traces, bodies ─────► entries ──Transfer──► ReportLedger ──Discard──► transfer list ──Transfer──► the queue
 //	                                                                            └────────Transfer──► SettledLedger
 //
 // The two states alone determine which messages are uncertain. Traces add the ids of messages that were both stored and removed

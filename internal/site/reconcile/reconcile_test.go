@@ -190,7 +190,7 @@ func (r *testSite) publish(texts ...string) { r.do(topic, &api.Publish{Bodies: b
 
 // forward moves the messages of the subscription that feeds the queue, as the mover does.
 func (r *testSite) forward() {
-	dead := r.do(feeds, &api.DeadList{Max: 16})
+	dead := r.do(feeds, &api.TransferList{Max: 16})
 	call := &api.Transfer{From: feeds, Base: dead.CompleteBelow, Number: dead.FirstTransfer}
 	for _, m := range dead.Messages {
 		call.IDs, call.Bodies = append(call.IDs, m.ID), append(call.Bodies, m.Body)
@@ -378,7 +378,7 @@ func TestDropKeepsMessagesBoundForAnotherQueue(t *testing.T) {
 	old.receive(pay, 2)
 	old.pass(2 * time.Second)
 	old.do(pay, &api.Delete{}) // an empty operation applies the timeouts that are due
-	old.do(pay, &api.Forget{Number: old.do(pay, &api.DeadList{Max: 1}).FirstTransfer + 1})
+	old.do(pay, &api.Forget{Number: old.do(pay, &api.TransferList{Max: 1}).FirstTransfer + 1})
 	dest.promote(18, pay)
 	old.comeBack()
 	require.Equal(t, []string{"gone-there pay moved waiting", "gone-there pay leaving waiting"}, summarize(dest.entries()))

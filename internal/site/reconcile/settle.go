@@ -17,7 +17,7 @@ type Settler struct {
 	Now  time.Time
 }
 
-// To settle an entry, one operation moves it to the ledger's dead list and gives it a transfer number. The action is stored in the
+// To settle an entry, one operation moves it to the ledger's transfer list and gives it a transfer number. The action is stored in the
 // field that normally names the target queue. So a message is restored exactly once, however many operators request it and however
 // many nodes complete it.
 const (
@@ -222,7 +222,7 @@ func discard(ctx context.Context, at site, shard api.ShardID, to api.QueueID, en
 // entries.
 func (s Settler) CompletePending(ctx context.Context) error {
 	for {
-		head, err := site(s.Here).ask(ctx, api.ReportLedger.Shard(0), &api.DeadList{Max: maxTransferMessages})
+		head, err := site(s.Here).ask(ctx, api.ReportLedger.Shard(0), &api.TransferList{Max: maxTransferMessages})
 		if err != nil || len(head.Messages) == 0 {
 			return err
 		}
@@ -240,7 +240,7 @@ func (s Settler) CompletePending(ctx context.Context) error {
 	}
 }
 
-// complete finishes entries from the head of the dead list, the first of which has the given transfer number. It stops after a run
+// complete finishes entries from the head of the transfer list, the first of which has the given transfer number. It stops after a run
 // whose queue has been deleted, and returns that run to the open report.
 func (s Settler) complete(ctx context.Context, to api.QueueID, number uint64, entries []*Entry) error {
 	if to != toRestore {
@@ -261,7 +261,7 @@ func (s Settler) complete(ctx context.Context, to api.QueueID, number uint64, en
 	return err
 }
 
-// recordSettled moves entries from the head of the dead list to the ledger of settled entries.
+// recordSettled moves entries from the head of the transfer list to the ledger of settled entries.
 func (s Settler) recordSettled(ctx context.Context, to api.QueueID, number uint64, run []*Entry) error {
 	if len(run) == 0 {
 		return nil

@@ -32,7 +32,7 @@ func TestAuditPages(t *testing.T) {
 		}
 		record(3000)
 		require.Eventually(t, func() bool {
-			pending, err := n.Router.Do(t.Context(), api.ControllerSet, api.Request{Shard: api.AuditLedger.Outbox(api.ControllerSet), Call: &api.DeadList{Max: 1}})
+			pending, err := n.Router.Do(t.Context(), api.ControllerSet, api.Request{Shard: api.AuditLedger.Outbox(api.ControllerSet), Call: &api.TransferList{Max: 1}})
 			return err == nil && len(pending.Messages) == 0
 		}, nodetest.StepTimeout, 10*time.Millisecond)
 

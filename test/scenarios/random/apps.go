@@ -79,7 +79,7 @@ func configureForApps(o *node.Options) {
 type slowWorkers struct{ route.Local }
 
 func (s slowWorkers) Start(set api.SetID, req api.Request, done func(*api.Reply, error)) api.Pending {
-	if kind := req.Call.Kind(); kind != api.KindDeadList && kind != api.KindWatch {
+	if kind := req.Call.Kind(); kind != api.KindTransferList && kind != api.KindWatch {
 		return s.Local.Start(set, req, done)
 	}
 	return s.Local.Start(set, req, func(reply *api.Reply, err error) {

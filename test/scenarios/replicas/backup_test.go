@@ -56,7 +56,7 @@ func TestBackupWhileMessagesChangeSets(t *testing.T) {
 			defer stop()
 			for _, q := range work {
 				for dead := 1; dead > 0; {
-					reply, err := n.Router.Do(wait, q.Shards[0].Set, api.Request{Shard: q.Shards[0].ID, Call: &api.DeadList{Max: 1}})
+					reply, err := n.Router.Do(wait, q.Shards[0].Set, api.Request{Shard: q.Shards[0].ID, Call: &api.TransferList{Max: 1}})
 					if wait.Err() != nil {
 						return false
 					}

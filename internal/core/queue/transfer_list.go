@@ -5,31 +5,32 @@ import (
 	"github.com/opencmq/cmq/internal/base/codec"
 )
 
-// deadRun is a run of messages in transit to one queue, with consecutive transfer numbers.
-type deadRun struct {
+// transferRun is a run of messages in transit to one queue, with consecutive transfer numbers.
+type transferRun struct {
 	number  uint64      // of the first message
 	to      api.QueueID // the target of the job that moves them; 0: they go to the shard's dead-letter queue
 	givenUp bool        // a consumer gave them up, or a ChangeMessage took them; they do not count for the job
-	waits   bool        // it belongs in deadList.waiting, and has no number yet
+	waits   bool        // it belongs in transferList.waiting, and has no number yet
 	why     string      // the consumer's reason
 	run
 }
 
-// maxExplained is the length of the dead list from which consumers' reasons are no longer kept. It limits memory, because the target
+// maxExplained is the length of the transfer list from which consumers' reasons are no longer kept. It limits memory, because the target
 // queue may be unreachable for days.
 const maxExplained = 10_000
 
-// deadList holds the messages that must move to another queue, in the order in which they died or a job picked them. Each has a
-// transfer number that is never reused, so the mover may repeat a transfer and the target recognizes the duplicates.
+// transferList holds the messages that must move to another queue, in the order in which they joined it: dead
+// letters, the messages that a job moves, and the deliveries of an outbox. Each has a transfer number that is never
+// reused, so the mover may repeat a transfer and the target recognizes the duplicates.
 //
 // A million messages that die of age at once form one run.
-type deadList struct {
-	runs []deadRun // by number
-	n    uint64    // messages
-	next uint64    // transfer number for the next message
+type transferList struct {
+	runs []transferRun // by number
+	n    uint64        // messages
+	next uint64        // transfer number for the next message
 
 	// waiting has single messages, by position, that runs and n do not include yet; see dead_waiting.go.
-	waiting []deadRun
+	waiting []transferRun
 	// keepsGivenUp exempts explicit dead letters from retention. The first operation that needs it sets it, so logs of
 	// earlier levels replay unchanged, and a mirror changes its rules together with the active shard.
 	keepsGivenUp bool
@@ -39,11 +40,11 @@ type deadList struct {
 	departed []run
 }
 
-// maxDeparted limits deadList.departed to about 160 KB.
+// maxDeparted limits transferList.departed to about 160 KB.
 const maxDeparted = 4096
 
 // rememberDeparted records messages that have arrived at their target, if a consumer can have a receipt for them.
-func (d *deadList) rememberDeparted(r run) {
+func (d *transferList) rememberDeparted(r run) {
 	if r.count == 0 {
 		return
 	}
@@ -54,7 +55,7 @@ func (d *deadList) rememberDeparted(r run) {
 }
 
 // len counts the messages. d may be nil.
-func (d *deadList) len() uint64 {
+func (d *transferList) len() uint64 {
 	if d == nil {
 		return 0
 	}
@@ -62,7 +63,7 @@ func (d *deadList) len() uint64 {
 }
 
 // list returns the runs. d may be nil.
-func (d *deadList) list() []deadRun {
+func (d *transferList) list() []transferRun {
 	if d == nil {
 		return nil
 	}
@@ -70,7 +71,7 @@ func (d *deadList) list() []deadRun {
 }
 
 // number returns the transfer number for the next message. d may be nil.
-func (d *deadList) number() uint64 {
+func (d *transferList) number() uint64 {
 	if d == nil {
 		return 0
 	}
@@ -78,7 +79,7 @@ func (d *deadList) number() uint64 {
 }
 
 // add appends messages and assigns their transfer numbers.
-func (d *deadList) add(r deadRun) {
+func (d *transferList) add(r transferRun) {
 	if r.n == 0 {
 		return
 	}
@@ -96,13 +97,13 @@ func (d *deadList) add(r deadRun) {
 }
 
 // extendedBy reports whether r can be appended to the run.
-func (d *deadRun) extendedBy(r *deadRun) bool {
+func (d *transferRun) extendedBy(r *transferRun) bool {
 	return d.number+d.n == r.number && d.to == r.to && d.givenUp == r.givenUp && d.why == r.why &&
 		d.lane == r.lane && d.seq+d.n == r.seq && d.count == r.count && d.first == r.first
 }
 
 // find returns the position of the message with this transfer number, if it is still in the list.
-func (d *deadList) find(number uint64) (lane int64, seq uint64, ok bool) {
+func (d *transferList) find(number uint64) (lane int64, seq uint64, ok bool) {
 	for _, r := range d.list() {
 		if r.number > number {
 			break
@@ -115,7 +116,7 @@ func (d *deadList) find(number uint64) (lane int64, seq uint64, ok bool) {
 }
 
 // forget removes and visits the messages numbered below number.
-func (d *deadList) forget(number uint64, visit func(run)) {
+func (d *transferList) forget(number uint64, visit func(run)) {
 	if d == nil {
 		return
 	}
@@ -142,7 +143,7 @@ func (d *deadList) forget(number uint64, visit func(run)) {
 }
 
 // below removes and visits the lane's messages whose positions are below limit. Their numbers remain unused.
-func (d *deadList) below(lane int64, limit uint64, visit func(run)) {
+func (d *transferList) below(lane int64, limit uint64, visit func(run)) {
 	if d.len() == 0 {
 		return
 	}
@@ -162,14 +163,14 @@ func (d *deadList) below(lane int64, limit uint64, visit func(run)) {
 }
 
 // ofJob reports whether the shard's job moves the messages.
-func (d *deadRun) ofJob() bool { return d.to != 0 && !d.givenUp }
+func (d *transferRun) ofJob() bool { return d.to != 0 && !d.givenUp }
 
 // reclaim removes and visits the messages numbered below number for whose target asked returns true. Their numbers remain unused.
-func (d *deadList) reclaim(number uint64, asked func(to api.QueueID) bool, visit func(run)) {
+func (d *transferList) reclaim(number uint64, asked func(to api.QueueID) bool, visit func(run)) {
 	if d.len() == 0 {
 		return
 	}
-	var kept []deadRun
+	var kept []transferRun
 	for _, r := range d.runs {
 		if r.number < number && asked(r.to) {
 			back, rest := r.split(r.seq + min(r.n, number-r.number))
@@ -186,16 +187,16 @@ func (d *deadList) reclaim(number uint64, asked func(to api.QueueID) bool, visit
 
 // AppendDeaths appends the snapshot section, written from api.FeatureDeadLetterReason on, for messages that consumers gave up:
 //
-//	n, n × (index in the dead list, reason)
+//	n, n × (index in the transfer list, reason)
 func (s *Shard) AppendDeaths(b []byte) []byte {
 	given := 0
-	for _, r := range s.dead.list() {
+	for _, r := range s.transfers.list() {
 		if r.givenUp {
 			given++
 		}
 	}
 	b = appendNumbers(b, uint64(given))
-	for i, r := range s.dead.list() {
+	for i, r := range s.transfers.list() {
 		if r.givenUp {
 			b = codec.AppendText(appendNumbers(b, uint64(i)), r.why)
 		}
@@ -205,7 +206,7 @@ func (s *Shard) AppendDeaths(b []byte) []byte {
 
 // ReadDeaths reads what AppendDeaths wrote.
 func (s *Shard) ReadDeaths(r *codec.Reader) {
-	next, runs := uint64(0), s.dead.list()
+	next, runs := uint64(0), s.transfers.list()
 	for n := r.Count(2); n > 0; n-- {
 		i := r.Uvarint()
 		if i < next || i >= uint64(len(runs)) {
