@@ -19,23 +19,22 @@ type Result struct {
 	Reply   api.Reply
 	Surplus []api.Handle // messages that were locked but did not fit into the reply; the caller must release them
 
-	shard        api.ShardID
-	positions    []command.LaneSeq // positions of Reply.Messages
-	requeued     []bool            // for each of them, whether a ChangeDelay has stored it again; nil: not needed
-	transferList bool              // the messages are the head of the transfer list, not deliveries
-	ofHistory    bool              // with transferList: the messages are a page of a history, which must have no gap either
-	mayLackLock  bool              // the deliveries may have no lock; see api.ReceiveOptions
-	inOrder      bool              // a delivery must not reach the consumer without the earlier deliveries of its lane
-	groups       *groupListing     // the groups whose ids must be read; nil: the request is not a ListGroups
-	jobs         []storedJob       // the list of jobs to encode; nil: none
-	peek         *peekState        // the peek to carry out; nil: none
-	trace        *trace.Query      // the trace query to answer; nil: none
-	readRecall   func(*Result)     // reads the answer to a ReadForReport; nil: the request is not a ReadForReport
-	hasPrepared  bool              // the records of Reply.Prepared must be read
-	readEarly    bool              // the messages were read while the reply was held, so ReadBodies only counts them
-	shorten      bool              // many results wait to be read; see longQueue
-	failures     []readFailure     // messages that ReadBodies could not read
-	tries        int               // reference repairs that ReadRepair has attempted
+	shard       api.ShardID
+	positions   []command.LaneSeq // positions of Reply.Messages
+	requeued    []bool            // for each of them, whether a ChangeDelay has stored it again; nil: not needed
+	purpose     readPurpose       // why the messages are read
+	mayLackLock bool              // the deliveries may have no lock; see api.ReceiveOptions
+	inOrder     bool              // a delivery must not reach the consumer without the earlier deliveries of its lane
+	groups      *groupListing     // the groups whose ids must be read; nil: the request is not a ListGroups
+	jobs        []storedJob       // the list of jobs to encode; nil: none
+	peek        *peekState        // the peek to carry out; nil: none
+	trace       *trace.Query      // the trace query to answer; nil: none
+	readRecall  func(*Result)     // reads the answer to a ReadForReport; nil: the request is not a ReadForReport
+	hasPrepared bool              // the records of Reply.Prepared must be read
+	readEarly   bool              // the messages were read while the reply was held, so ReadBodies only counts them
+	shorten     bool              // many results wait to be read; see longQueue
+	failures    []readFailure     // messages that ReadBodies could not read
+	tries       int               // reference repairs that ReadRepair has attempted
 
 	published    bool                // the messages belong to a subscription
 	displayClock broker.DisplayClock // converts the shard's times to the times that clients see
@@ -44,6 +43,20 @@ type Result struct {
 	firstDeliveries, waited int64          // not yet added to traffic.first and traffic.waited
 	sizeCorrection          meter.Estimate // real size of the messages minus the size that the broker estimated
 }
+
+// readPurpose says what the messages of a result are read for. It decides what happens to a message that is damaged on
+// every replica.
+type readPurpose uint8
+
+const (
+	forListing  readPurpose = iota // a peek or a report omits the message, and deletes nothing
+	forDelivery                    // a receive omits the message and deletes it
+	forTransfer                    // the head of a transfer list ends before the message, and deletes it if it is the first
+	forReplay                      // a page of a history ends before the message, and deletes nothing
+)
+
+// copies reports whether the messages will be stored in another shard. Their list must then have no gap.
+func (p readPurpose) copies() bool { return p == forTransfer || p == forReplay }
 
 // readFailure is a message that this replica could not read.
 type readFailure struct {

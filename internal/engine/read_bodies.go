@@ -137,7 +137,7 @@ func (f *readPlan) add(ref store.Ref, p replySlot) {
 // the plan.
 func (f *readPlan) truncate(r *Result, first int) {
 	sure, limit := minReplyMessages, uint64(maxReplyBytes)
-	if r.transferList {
+	if r.purpose.copies() {
 		sure, limit = 1, maxTransferBytes
 	}
 	if r.shorten {
@@ -151,7 +151,7 @@ func (f *readPlan) truncate(r *Result, first int) {
 			continue
 		}
 		r.Reply.Upto, r.Reply.Overdue = 0, min(r.Reply.Overdue, p.i)
-		if !r.transferList {
+		if r.purpose == forDelivery {
 			for _, msg := range r.Reply.Messages[p.i:] {
 				r.Surplus = append(r.Surplus, msg.Handle)
 			}
@@ -219,21 +219,21 @@ func (br *bodyReader) setMessage(r *Result, i int, ref store.Ref, sent int64, ms
 			r.requeued[i] = s.Cause == api.CauseRequeued
 		}
 		// A transfer list keeps a job's Source, so that the transfer can mark the message as returned and dead-lettered again.
-		if !r.transferList || s.Cause == api.CauseRequeued || s.Cause == api.CauseReplayed {
+		if !r.purpose.copies() || s.Cause == api.CauseRequeued || s.Cause == api.CauseReplayed {
 			out.Source = nil
 		}
 	} else if s != nil && !s.Since.IsZero() {
 		out.Enqueued = s.Since
 	}
 	out.Attributes = properties.Attributes
-	if r.published || (r.transferList && properties.Source != nil) {
+	if r.published || (r.purpose.copies() && properties.Source != nil) {
 		out.Publication = properties.Publication
 	}
 	if !r.published && !r.shard.Internal() {
 		out.Substitute(r.shard.Queue())
 		out.Attributes = out.Attributes.InQueue(r.shard.Queue())
 	}
-	if r.published && !r.transferList && !out.NextVisible.IsZero() {
+	if r.published && !r.purpose.copies() && !out.NextVisible.IsZero() {
 		// The message's age decides how long delivery is retried, so a correction of the wall clock must not make it years older.
 		out.NextVisible = out.Enqueued.Add(out.NextVisible.Sub(at(sent)))
 		if s := properties.Source; s != nil && s.Cause == api.CauseReplayed { // its time in the history does not count

@@ -84,7 +84,7 @@ func (w *repair) step() {
 // such a message from all replicas, and the search for it cannot end while any replica is unreachable.
 func (w *repair) dropRemoved() {
 	exists := func(i int) bool { return w.owner.stillExists(w.r, i) }
-	if w.r.peek != nil || w.r.ofHistory {
+	if w.r.purpose == forListing || w.r.purpose == forReplay {
 		stored := w.owner.b.Stores(w.r.shard, w.r.positions)
 		exists = func(i int) bool { return stored[i] }
 	}
@@ -112,7 +112,7 @@ const leftOut = 1<<64 - 1
 
 // stillExists reports whether the state still needs message i of a receive or a transfer list.
 func (rp *repairer) stillExists(r *Result, i int) bool {
-	if !r.transferList {
+	if r.purpose == forDelivery {
 		m := &r.Reply.Messages[i]
 		handle := m.Handle.Inward(r.shard.Queue())
 		return rp.b.Holds(r.shard, handle) || r.mayLackLock && rp.b.IsReturned(r.shard, handle, m.Receipt)
@@ -195,16 +195,18 @@ func isTransient(err error) bool {
 	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) || errors.Is(err, syscall.ENOMEM)
 }
 
-// quarantine deletes, through the log, a message that no replica has. It returns false if this replica no longer leads. In a transfer
-// list only the first message can be removed; the others are removed when they become the first. A peek or a replay deletes nothing.
+// quarantine deletes, through the log, a message that no replica has, if the purpose of the read allows that. It returns
+// false if this replica no longer leads.
 func (rp *repairer) quarantine(r *Result, t *readFailure) bool {
 	req := api.Request{Shard: r.shard, By: api.Caller("").WithRemoval(api.DiscardDamaged)}
 	switch {
 	case !rp.leading:
 		return false
-	case r.peek != nil || r.ofHistory || !rp.stillExists(r, t.i) || r.transferList && t.i > 0:
+	case r.purpose == forListing, r.purpose == forReplay, !rp.stillExists(r, t.i):
 		return true
-	case r.transferList:
+	case r.purpose == forTransfer && t.i > 0:
+		return true
+	case r.purpose == forTransfer:
 		req.Call = &api.Forget{Number: r.Reply.FirstTransfer + 1}
 	case r.mayLackLock:
 		m := &r.Reply.Messages[t.i]
@@ -274,9 +276,9 @@ func (w *repair) finish() error {
 		}
 		if r.positions[i].Seq != leftOut {
 			messages = append(messages, r.Reply.Messages[i])
-		} else if r.transferList {
+		} else if r.purpose.copies() {
 			r.Reply.Upto = 0
-			break // dead letters are numbered consecutively, so the list must have no gap
+			break
 		}
 	}
 	r.Reply.Messages, r.positions, r.failures = messages, nil, nil

@@ -72,7 +72,7 @@ func (m *Machine) continueReplay(id api.ShardID) {
 func (m *Machine) readPage(id api.ShardID, r *replaying, plan *broker.ReplayPlan) {
 	history := historyOf(m.b.Subscriber(id))
 	read := &Result{
-		shard: history, displayClock: m.displayClockOf(history), published: true, transferList: true, ofHistory: true,
+		shard: history, displayClock: m.displayClockOf(history), published: true, purpose: forReplay,
 		positions: slices.Clone(plan.Positions),
 	}
 	read.Reply.Messages = make([]api.Message, len(plan.Positions))

@@ -228,10 +228,12 @@ type oneDelivery struct {
 func newDelivery(n int) *Result {
 	if n == 1 {
 		one := new(oneDelivery)
+		one.purpose = forDelivery
 		one.Result.positions, one.Reply.Messages = one.at[:], one.messages[:]
 		return &one.Result
 	}
-	return &Result{positions: make([]command.LaneSeq, n), Reply: api.Reply{Messages: make([]api.Message, n)}}
+	reply := api.Reply{Messages: make([]api.Message, n)}
+	return &Result{Reply: reply, purpose: forDelivery, positions: make([]command.LaneSeq, n)}
 }
 
 func (m *Machine) deliver(s *shard, c *Call, r *broker.Result) {

@@ -415,7 +415,8 @@ func (m *Machine) transferList(c *Call, limit int) {
 		dead, overdue = m.outboxHead(c.req.Shard, a.DeadLetter, dead)
 	}
 	to, moved := m.b.TransferTarget(c.req.Shard)
-	r := &Result{Reply: api.Reply{Destination: to, FirstTransfer: number, CompleteBelow: number}, shard: c.req.Shard, transferList: true, displayClock: m.displayClockOf(c.req.Shard)}
+	r := &Result{shard: c.req.Shard, purpose: forTransfer, displayClock: m.displayClockOf(c.req.Shard)}
+	r.Reply = api.Reply{Destination: to, FirstTransfer: number, CompleteBelow: number}
 	if m.b.TransferCount(r.shard) == int64(len(dead)) {
 		r.Reply.Upto = api.NewMsgID(m.cfg.Set, m.b.Index(), api.MaxSlots-1)
 	}
