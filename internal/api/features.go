@@ -305,3 +305,42 @@ const FeatureAllowFiltered = SharedLevel(Level8)
 
 // FeatureWebhookSalt gates PushAttributes.WebhookSalt. Below it, a subscription gets Standard Webhooks without a salt.
 const FeatureWebhookSalt = SharedLevel(Level8)
+
+// FeatureMovedRates is the level from which the reports of the monitor have the rates of Flow.Moved.
+const FeatureMovedRates = ClusterLevel(Level5)
+
+// FeatureErrorReasons stands for Error.ReasonFields between nodes. Errors also go to the other site, so code must
+// compare this constant with Sites.SharedLevel.
+const FeatureErrorReasons = SharedLevel(Level5)
+
+// FeatureReplay gates Topic.Rewind, PushAttributes.ReplayFrom, Replay, ReplayPage and Spread.Published.
+const FeatureReplay = SharedLevel(Level8)
+
+// FeatureAuditedReplays gates AuditCount.ReplayFrom.
+const FeatureAuditedReplays = ClusterLevel(Level8)
+
+// FeatureIndexedPublish lets a leader fill an entry with publishes according to the subscriptions that they visit. A
+// replica of an earlier release visits all subscriptions of the topic for each, and would take too long for that entry.
+const FeatureIndexedPublish = SetLevel(Level8)
+
+// FeatureGathering lets the controller move queues to the set of their topic. It changes no format, but a controller or
+// a leader of an earlier release would not recognize such a queue, and relieve its set by sealing.
+const FeatureGathering = ClusterLevel(Level8)
+
+// FeatureConsumersPassFullMirror lets consumers go on while a synchronous mirror is full. An earlier release would list
+// their changes in a reconciliation report as never acknowledged, and its command.AckFull says nothing about a promotion.
+const FeatureConsumersPassFullMirror = SharedLevel(Level8)
+
+// FeatureIgnoreFiles is the level of the programs that know adminapi.IgnoreFiles. Earlier ones refuse to stop a node
+// with a wrong file, and then do not say whether the cluster needs that node.
+const FeatureIgnoreFiles = ProgramLevel(Level6)
+
+// FeatureCopyLists is the level from which every leader serves a backup the lists and stand-in snapshots of package
+// copylist.
+const FeatureCopyLists = SetLevel(Level5)
+
+// FeatureControlCalls is the level of the programs that accept a connection for control calls.
+const FeatureControlCalls = ProgramLevel(Level5)
+
+// FeatureBusyCauses is the level from which nodes can decode the cause of ErrBusy.
+const FeatureBusyCauses = SharedLevel(Level5)

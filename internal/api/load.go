@@ -77,9 +77,6 @@ type Flow struct {
 	Moved         int64 // the part of Arrived that came as dead letters or by jobs; a leader before release 0.5.0 reports 0
 }
 
-// FeatureMovedRates is the level from which the reports of the monitor have the rates of Flow.Moved.
-const FeatureMovedRates = ClusterLevel(Level5)
-
 // LoadSpan is the period that Load.Recent covers.
 const LoadSpan = 10 * time.Second
 

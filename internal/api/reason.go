@@ -22,10 +22,6 @@ type Error struct {
 	Effect     Effect
 }
 
-// FeatureErrorReasons stands for Error.ReasonFields between nodes. Errors also go to the other site, so code must
-// compare this constant with Sites.SharedLevel.
-const FeatureErrorReasons = SharedLevel(Level5)
-
 func entry(code, module int, reason, format string, args ...any) *Error {
 	effect := EffectOfNumbers(code, module)
 	return &Error{Code: code, Module: module, Reason: reason, Phrase: Phrasef(format, args...), Effect: effect}

@@ -8,12 +8,6 @@ import (
 // A topic with a rewind window keeps every publish in its history, a shard that has the form of a subscription but never
 // delivers. A replay copies a part of the history into one subscription. internal/core/DESIGN.md has the design.
 
-// FeatureReplay gates Topic.Rewind, PushAttributes.ReplayFrom, Replay, ReplayPage and Spread.Published.
-const FeatureReplay = SharedLevel(Level8)
-
-// FeatureAuditedReplays gates AuditCount.ReplayFrom.
-const FeatureAuditedReplays = ClusterLevel(Level8)
-
 // HistoryShard returns the id of the shard that has the topic's history.
 func (t TopicID) HistoryShard() ShardID { return QueueID(t).Shard(2) }
 

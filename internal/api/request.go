@@ -626,7 +626,3 @@ type ShardStatus struct {
 
 	Receives ReceiveActivity `json:"-"` // travels and is set like Discards
 }
-
-// FeatureIndexedPublish lets a leader fill an entry with publishes according to the subscriptions that they visit. A
-// replica of an earlier release visits all subscriptions of the topic for each, and would take too long for that entry.
-const FeatureIndexedPublish = SetLevel(Level8)

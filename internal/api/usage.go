@@ -79,10 +79,6 @@ type ShardLoad struct {
 // Forwarding is the way from the shard of a subscription to a shard of its queue.
 type Forwarding struct{ From, To ShardID }
 
-// FeatureGathering lets the controller move queues to the set of their topic. It changes no format, but a controller or
-// a leader of an earlier release would not recognize such a queue, and relieve its set by sealing.
-const FeatureGathering = ClusterLevel(Level8)
-
 // Work counts the requests that a leader received for a shard.
 type Work struct {
 	Requests int64

@@ -53,23 +53,20 @@ const (
 	outcomeStopping
 	outcomeFailed
 	outcomeExpired // only for a request with an expiry time, so releases without request expiry never get it
-	// These are outcomeBusy with a cause, from busyCauseLevel on.
+	// These are outcomeBusy with a cause, from api.FeatureBusyCauses on.
 	outcomeSaturated
 	outcomeBacklog
 	outcomePartial // from the same level on
 )
 
-// busyCauseLevel is the level of the first release that can decode the cause of api.ErrBusy.
-const busyCauseLevel = api.SharedLevel(api.Level5)
-
 // errorForPeer removes the cause from api.ErrBusy, and reports a partial effect as unknown, while a node of either
 // site may be unable to decode these.
 func errorForPeer(err error, sharedLevel func() api.SharedLevel) error {
 	hasCause := errors.Is(err, flow.ErrSaturated) || errors.Is(err, flow.ErrBacklog)
-	if hasCause && sharedLevel() < busyCauseLevel {
+	if hasCause && sharedLevel() < api.FeatureBusyCauses {
 		return api.ErrBusy
 	}
-	if errors.Is(err, api.ErrPartial) && sharedLevel() < busyCauseLevel {
+	if errors.Is(err, api.ErrPartial) && sharedLevel() < api.FeatureBusyCauses {
 		return api.ErrUnknownOutcome
 	}
 	return err

@@ -35,3 +35,34 @@ func TestFeatureGatesHaveAScope(t *testing.T) {
 	sample := samples(t, map[string]string{"a.go": "package a\nconst bad, good = api.Level5, api.SetLevel(api.Level5)"})
 	require.Equal(t, []string{"a.go: bad"}, untypedGates(sample))
 }
+
+const gatesFile = "internal/api/features.go"
+
+var gateValue = regexp.MustCompile(`^(api\.)?\w*Level\((api\.)?Level\d+\)$`)
+
+// strayGates lists the gates that are declared outside gatesFile.
+func strayGates(all []source) (names []string) {
+	for _, s := range all {
+		if s.test || s.name == gatesFile {
+			continue
+		}
+		for node := range ast.Preorder(s.file) {
+			spec, ok := node.(*ast.ValueSpec)
+			if !ok {
+				continue
+			}
+			for i, value := range spec.Values {
+				if gateValue.MatchString(types.ExprString(value)) {
+					names = append(names, s.name+": "+spec.Names[i].Name)
+				}
+			}
+		}
+	}
+	return names
+}
+
+func TestFeatureGatesAreInOneFile(t *testing.T) {
+	require.Empty(t, strayGates(sources(t)), "move each gate to "+gatesFile)
+	sample := samples(t, map[string]string{"a.go": "package a\nconst since = api.SetLevel(api.Level5)"})
+	require.Equal(t, []string{"a.go: since"}, strayGates(sample))
+}

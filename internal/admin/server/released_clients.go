@@ -8,7 +8,6 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
-	"github.com/opencmq/cmq/internal/raft/serve/copylist"
 )
 
 // levelOfClient returns the feature level of the command line that may have sent a request. Release 0.2.0 sends the default User-Agent of
@@ -25,16 +24,16 @@ func levelOfClient(r *http.Request) api.ProgramLevel {
 }
 
 // checkBackupProgram refuses the first request of a backup that the command line of an earlier level could not
-// complete. That program parses the snapshots of the data sets, and gets stand-ins for them only from copylist.Since
+// complete. That program parses the snapshots of the data sets, and gets stand-ins for them only from api.FeatureCopyLists
 // on. Release 0.2.0 is not refused, because it cannot be told from other programs in Go.
 func checkBackupProgram(info adminapi.BackupInfo, level api.ProgramLevel) error {
 	switch {
 	case level <= api.Level2:
 		return nil
-	case level < api.ProgramLevel(info.Level) && info.Level < api.ClusterLevel(copylist.Since):
+	case level < api.ProgramLevel(info.Level) && info.Level < api.ClusterLevel(api.FeatureCopyLists):
 		return adminapi.Errorf(adminapi.CodeConflict, "the cluster has feature level %d, and this program can back up only levels up to %d: "+
 			"use cmq %s or later for the backup, or finalize the upgrade to %s",
-			info.Level, level, info.Level.Release(), api.Level(copylist.Since).Release())
+			info.Level, level, info.Level.Release(), api.Level(api.FeatureCopyLists).Release())
 	case level < api.FeatureStorageEncryption && info.Encrypted:
 		return errPlaintextBackup
 	}

@@ -13,10 +13,6 @@ import (
 // after that change. The unit therefore still acknowledges nothing without the other site, on which a failover without a
 // witness relies. The price is that a failover undoes these changes.
 
-// consumersPassSince is the level of this rule. An earlier release would list such changes in a reconciliation report as
-// never acknowledged, and its command.AckFull says nothing about a promotion.
-const consumersPassSince = api.SharedLevel(api.Level8)
-
 // probeGeneration is the generation of no stream, so the ack of such a probe does not decide what is sent next.
 const probeGeneration = -1
 
@@ -29,7 +25,7 @@ func (sd *Sender) mirrorFull(s *stream) bool { return s != nil && s.refusedAsFul
 func (sd *Sender) ConsumersPass(unit api.ShardID) bool { return sd.consumersPass(sd.streamOf(unit)) }
 
 func (sd *Sender) consumersPass(s *stream) bool {
-	return sd.mirrorFull(s) && sd.cfg.SharedLevel() >= consumersPassSince
+	return sd.mirrorFull(s) && sd.cfg.SharedLevel() >= api.FeatureConsumersPassFullMirror
 }
 
 // RequiredOfConsumer is Required for an operation that only hands out, returns or deletes messages.

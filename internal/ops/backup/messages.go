@@ -38,7 +38,7 @@ type messageCopier struct {
 	*backupRun
 	set *Set
 
-	// Below the feature level copylist.Since, the leader may not serve lists, so the snapshot is parsed here.
+	// Below the feature level api.FeatureCopyLists, the leader may not serve lists, so the snapshot is parsed here.
 	parses bool
 	state  []byte
 	fs     vfs.FS
@@ -48,7 +48,7 @@ type messageCopier struct {
 }
 
 func newMessageCopier(c *backupRun, s *Set, state []byte) (*messageCopier, error) {
-	m := &messageCopier{backupRun: c, set: s, state: state, parses: c.m.Level < api.ClusterLevel(copylist.Since), close: func() {}}
+	m := &messageCopier{backupRun: c, set: s, state: state, parses: c.m.Level < api.ClusterLevel(api.FeatureCopyLists), close: func() {}}
 	if !m.parses {
 		return m, nil
 	}

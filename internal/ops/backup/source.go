@@ -211,7 +211,7 @@ func (a *replicaClient) renewPins(ctx context.Context) {
 // The snapshot has at least the index minIndex. level is the cluster's feature level.
 func (a *replicaClient) pinSnapshot(ctx context.Context, id api.SetID, minIndex uint64, level api.ClusterLevel) (*fetch.Response, error) {
 	q := fetch.Request{Kind: fetch.Manifest, Lo: minIndex}
-	if level >= api.ClusterLevel(copylist.Since) {
+	if level >= api.ClusterLevel(api.FeatureCopyLists) {
 		q.Name = copylist.Wanted
 	}
 	snapshot, _, err := a.ask(ctx, id, q)

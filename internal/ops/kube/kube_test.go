@@ -175,10 +175,10 @@ func TestOldNodesDoNotBlockTheRepair(t *testing.T) {
 		"a disk is full":         {func(f *fakeCluster) { f.state.Disk.Soft = 1 }, ""},
 		"the files stay":         {func(f *fakeCluster) { f.template = podSpec{} }, ""},
 		"no file is wrong":       {func(f *fakeCluster) { f.state.RestartProblems = nil }, ""},
-		"a new node has refused": {func(f *fakeCluster) { f.level = featureIgnoreFiles }, ""},
+		"a new node has refused": {func(f *fakeCluster) { f.level = api.FeatureIgnoreFiles }, ""},
 	} {
 		f := &fakeCluster{pods: strings.Fields("old old old"), refuse: map[string]int{"can-stop": 409}}
-		f.level = featureIgnoreFiles - 1
+		f.level = api.FeatureIgnoreFiles - 1
 		f.state.RestartProblems = []string{"cluster.secret_file lacks the line"}
 		f.state.Sets = []adminapi.Set{{Leader: 1, Voters: []api.NodeID{1, 2, 7}}}
 		const spec = `{"containers": [{"name": "cmq", "env": [{"name": "CMQ_CLUSTER_SECRET_FILE", "value": "/saved"}]}]}`

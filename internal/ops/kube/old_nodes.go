@@ -9,11 +9,7 @@ import (
 	"github.com/opencmq/cmq/internal/api/adminapi"
 )
 
-// featureIgnoreFiles is the level of the programs that know adminapi.IgnoreFiles. Earlier ones refuse to stop a node
-// with a wrong file, and then do not say whether the cluster needs that node.
-const featureIgnoreFiles = api.ProgramLevel(api.Level6)
-
-// alwaysChecksFiles reports whether a pod is known to run a program below featureIgnoreFiles.
+// alwaysChecksFiles reports whether a pod is known to run a program below api.FeatureIgnoreFiles.
 func (c *Client) alwaysChecksFiles(ctx context.Context, p *pod) bool {
 	state, err := adminapi.GetState.Call(ctx, c.admin(p), nil)
 	if err != nil {
@@ -21,7 +17,7 @@ func (c *Client) alwaysChecksFiles(ctx context.Context, p *pod) bool {
 	}
 	levels, err := adminapi.GetLevels.Call(ctx, c.admin(p), nil)
 	return err == nil && slices.ContainsFunc(levels.Nodes, func(n adminapi.NodeLevel) bool {
-		return n.Node == state.Node && n.Level < featureIgnoreFiles
+		return n.Node == state.Node && n.Level < api.FeatureIgnoreFiles
 	})
 }
 

@@ -17,7 +17,7 @@ type LevelReporter interface {
 // before the upgrade is finalized: until then, the previous release must be able to restore the backup.
 func (r *Replica) pinForBackup(from serve.RequesterID, q *fetch.Request, a *fetch.Response, reply func(Now)) {
 	m, parsed := r.machine.(LevelReporter)
-	if !parsed || m.Level() < copylist.Since || q.Name == copylist.Wanted {
+	if !parsed || m.Level() < api.FeatureCopyLists || q.Name == copylist.Wanted {
 		r.read(from, q, a, reply)
 		return
 	}

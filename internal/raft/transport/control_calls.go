@@ -12,9 +12,6 @@ import (
 // They cannot share the control connection, because a reply with all metadata would delay the heartbeats. The first
 // control call to a peer opens the connection. While it is not open, they use the call connection.
 
-// controlCallLevel is the level of the first release that accepts a connection for control calls.
-const controlCallLevel = api.ProgramLevel(api.Level5)
-
 // StartControl is StartExpiring for a control call. Such calls may overtake each other.
 func (t *Transport) StartControl(
 	to api.NodeID, payload []byte, expires time.Time, done func([]byte, error), late func([]byte),
@@ -42,7 +39,7 @@ func (p *peer) runOnDemand(ctx context.Context, l *link) {
 
 func (t *Transport) acceptsControlCalls(id api.NodeID) bool {
 	info, _ := t.PeerInfo(id)
-	return info.level() >= controlCallLevel
+	return info.level() >= api.FeatureControlCalls
 }
 
 // dropIfStalled closes a stalled connection for control calls. The other connections decide whether the peer is stalled.

@@ -11,13 +11,9 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/codec"
 	"github.com/opencmq/cmq/internal/store"
 )
-
-// Since is the feature level from which every leader serves lists and stand-in snapshots.
-const Since = api.SetLevel(api.Level5)
 
 // Wanted is the Name in the fetch.Manifest request of a backup that reads lists. Other backups get a stand-in snapshot.
 const Wanted = "lists"
