@@ -5,10 +5,10 @@ import (
 	"github.com/opencmq/cmq/internal/core/command"
 )
 
-// Ahead implements set.Clocked.
+// Ahead implements set.ClockOffsetKeeper.
 func (m *Machine) Ahead() int64 { return m.b.DisplayClock().Ahead() }
 
-// SetAhead implements set.Clocked.
+// SetAhead implements set.ClockOffsetKeeper.
 func (m *Machine) SetAhead(ms int64) {
 	if m.leading && m.b.Level() >= api.FeatureWallClockTimesInSet {
 		req := api.Request{Call: &command.SetClock{Ahead: ms}}

@@ -8,8 +8,6 @@ import (
 	"github.com/opencmq/cmq/internal/raft/set"
 )
 
-var _ set.Erasable = (*Machine)(nil)
-
 // TakeDeletions implements set.Erasable.
 func (m *Machine) TakeDeletions() set.Deletions {
 	d := m.deletions

@@ -100,6 +100,23 @@ type Machine struct {
 	redactsJobs bool // redactEarlierJobs has run
 }
 
+// The Raft driver finds its optional interfaces by type assertion, so only this list detects a changed method.
+var (
+	_ set.Machine           = (*Machine)(nil)
+	_ set.ClockOffsetKeeper = (*Machine)(nil)
+	_ set.WallOffsetKeeper  = (*Machine)(nil)
+	_ set.ReserveReporter   = (*Machine)(nil)
+	_ set.Evictor           = (*Machine)(nil)
+	_ set.MemoryUser        = (*Machine)(nil)
+	_ set.BufferReporter    = (*Machine)(nil)
+	_ set.ReleaseCounter    = (*Machine)(nil)
+	_ set.References        = (*Machine)(nil)
+	_ set.Erasable          = (*Machine)(nil)
+	_ set.LevelReporter     = (*Machine)(nil)
+	_ set.RequestCounter    = (*Machine)(nil)
+	_ set.ArrivalReporter   = (*Machine)(nil)
+)
+
 // New returns the machine of an empty set.
 func New(cfg Config) *Machine {
 	if cfg.FS != nil {
@@ -274,7 +291,7 @@ func (m *Machine) Waiting() int {
 	return max(all-m.turns.deferredBytes, min(all, 1)) // deferred sends do not count towards filling an entry
 }
 
-// TakeArrivals implements set.Watched.
+// TakeArrivals implements set.ArrivalReporter.
 func (m *Machine) TakeArrivals() []time.Duration {
 	list := m.arrivals
 	m.arrivals = list[:0]
@@ -297,7 +314,7 @@ func (m *Machine) noteArrivals(calls ...*Call) {
 	}
 }
 
-// Requests implements set.Counted.
+// Requests implements set.RequestCounter.
 func (m *Machine) Requests() (given, answered uint64) { return m.submitted, m.answered }
 
 // ServesIdleConsumers implements set.RequestCounter.

@@ -75,8 +75,6 @@ type memoryUse struct {
 	closed     bool  // the replica has returned its part
 }
 
-var _ set.MemoryUser = (*Machine)(nil)
-
 // countMemory brings this replica's part of the budget up to date.
 func (m *Machine) countMemory() {
 	if !m.memory.closed {

@@ -27,17 +27,6 @@ const snapshotVersion = 2
 
 var errSnapshot = errors.New("the snapshot of the queues is damaged, or has a format that this version of cmq does not support")
 
-var (
-	_ set.Machine           = (*Machine)(nil)
-	_ set.Evictor           = (*Machine)(nil)
-	_ set.References        = (*Machine)(nil)
-	_ set.ClockOffsetKeeper = (*Machine)(nil)
-	_ set.WallOffsetKeeper  = (*Machine)(nil)
-	_ set.BufferReporter    = (*Machine)(nil)
-	_ set.LevelReporter     = (*Machine)(nil)
-	_ set.ReleaseCounter    = (*Machine)(nil)
-)
-
 // maxPendingRefs is the memory for new references from which a snapshot is due. Small messages that go to many groups or due times
 // reach it long before the log has its size for a snapshot.
 const maxPendingRefs = 24 << 20

@@ -151,6 +151,22 @@ type machine struct {
 	listed    map[api.ShardID]api.Load // likewise; see checkChangedLoads
 }
 
+// A method of the wrapper hides the engine's, so one with another signature would remove an optional interface.
+var (
+	_ set.ClockOffsetKeeper = (*machine)(nil)
+	_ set.WallOffsetKeeper  = (*machine)(nil)
+	_ set.ReserveReporter   = (*machine)(nil)
+	_ set.Evictor           = (*machine)(nil)
+	_ set.MemoryUser        = (*machine)(nil)
+	_ set.BufferReporter    = (*machine)(nil)
+	_ set.ReleaseCounter    = (*machine)(nil)
+	_ set.References        = (*machine)(nil)
+	_ set.Erasable          = (*machine)(nil)
+	_ set.LevelReporter     = (*machine)(nil)
+	_ set.RequestCounter    = (*machine)(nil)
+	_ set.ArrivalReporter   = (*machine)(nil)
+)
+
 // Apply implements set.Machine.
 func (m *machine) Apply(index, term uint64, data []byte) {
 	m.p.node.w.pair.stampHeldReplies(m.p)

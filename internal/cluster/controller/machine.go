@@ -57,6 +57,13 @@ type Machine struct {
 	inFlight []proposal // proposed and not applied yet, oldest first
 }
 
+// The Raft driver finds its optional interfaces by type assertion, so only this list detects a changed method.
+var (
+	_ set.Machine             = (*Machine)(nil)
+	_ set.ClockOffsetKeeper   = (*Machine)(nil)
+	_ set.CostlyChangeCounter = (*Machine)(nil)
+)
+
 // waiter is a request that waits for its reply. command is nil for a query.
 type waiter struct {
 	command []byte
@@ -285,10 +292,10 @@ func (m *Machine) Due(int64) {}
 // Time returns the time of the newest batch in Unix milliseconds.
 func (m *Machine) Time() int64 { return m.state.Time() }
 
-// Ahead implements set.Clocked.
+// Ahead implements set.ClockOffsetKeeper.
 func (m *Machine) Ahead() int64 { return m.state.Ahead() }
 
-// SetAhead implements set.Clocked.
+// SetAhead implements set.ClockOffsetKeeper.
 func (m *Machine) SetAhead(ms int64) {
 	if m.leading && m.state.Level() >= api.FeatureWallClockTimes {
 		m.enqueue(waiter{command: meta.Encode(&meta.SetClock{Ahead: ms}), done: func(*api.Reply, error) {}})
@@ -382,8 +389,6 @@ func (m *Machine) Apply(index, term uint64, data []byte) {
 	m.answer(waiters, replies)
 	m.announceRecords()
 }
-
-var _ set.CostlyChangeCounter = (*Machine)(nil)
 
 // CostlyChanges implements set.CostlyChangeCounter. Every change of the metadata counts, because it is validated and audited.
 func (m *Machine) CostlyChanges() uint64 { return m.changes }

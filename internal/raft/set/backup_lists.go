@@ -1,17 +1,10 @@
 package set
 
 import (
-	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/raft/fetch"
 	"github.com/opencmq/cmq/internal/raft/serve"
 	"github.com/opencmq/cmq/internal/raft/serve/copylist"
 )
-
-// LevelReporter is implemented by a Machine whose snapshots the backup commands up to release 0.4.0 parse.
-type LevelReporter interface {
-	// Level returns the feature level in force.
-	Level() api.SetLevel
-}
 
 // pinForBackup answers the Manifest request of a backup. A backup that reads no lists gets a stand-in snapshot, but not
 // before the upgrade is finalized: until then, the previous release must be able to restore the backup.

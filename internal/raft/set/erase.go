@@ -17,16 +17,6 @@ import (
 //
 // Each replica erases on its own, and proposes nothing. A replica that starts does not know what its files hold, so it erases at once.
 
-// Erasable is a Machine with data that must leave the disk after it was deleted.
-type Erasable interface {
-	// TakeDeletions describes the data that may have become unnecessary since the last call, or since the machine was created.
-	TakeDeletions() Deletions
-	// ErasureHold says why the state itself may still need deleted messages, or returns "".
-	ErasureHold() string
-	// EraseTraces erases users' data from the machine's own files, up to a log index that a snapshot includes. Any goroutine may call it.
-	EraseTraces(index uint64, throttle func(bytes int) error) error
-}
-
 // Deletions describes data that may have become unnecessary. The zero value means that there is none.
 type Deletions struct {
 	Any bool

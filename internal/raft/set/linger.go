@@ -31,14 +31,6 @@ const (
 	maxLingerSkip = 512
 )
 
-// RequestCounter is a Machine that counts its requests, which enables lingering.
-type RequestCounter interface {
-	// Requests returns the total number of requests submitted, and how many of them applied entries have answered.
-	Requests() (given, answered uint64)
-	// ServesIdleConsumers reports whether a recent entry has delivered a message to a consumer that was idle.
-	ServesIdleConsumers() bool
-}
-
 // linger decides whether the next entry waits for more requests.
 type linger struct {
 	proposedAt time.Duration // when the latest entry was proposed

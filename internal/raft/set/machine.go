@@ -6,7 +6,7 @@ import (
 )
 
 // Machine is the state machine that a set replicates, together with the leader's request handling. All methods except Live are
-// called by the goroutine that drives the Replica.
+// called by the goroutine that drives the Replica. optional.go has the interfaces that a Machine may implement too.
 type Machine interface {
 	// Apply applies the committed entry. Calls come in log order without gaps; data is nil for the empty entry
 	// with which raft begins a term. The machine may keep data and must not change it.
@@ -64,41 +64,4 @@ type SnapshotJob interface {
 	// Done is called on the goroutine that drives the Replica, with the error from Run or from saving the snapshot. After an error
 	// the machine must behave as if the snapshot had never been started.
 	Done(err error)
-}
-
-// ClockOffsetKeeper is a Machine that shows times to users. Cluster time does not follow jumps of the wall clocks, so the machine
-// stores the offset to add.
-type ClockOffsetKeeper interface {
-	// Ahead returns how many milliseconds the wall clocks are ahead of cluster time, according to the replicated state.
-	Ahead() int64
-	// SetAhead makes the leader replicate a new offset. It may be called again before that offset is applied.
-	SetAhead(ms int64)
-}
-
-// WallOffsetKeeper is a Machine whose timers must not end early when all replicas restart. Cluster time falls behind the wall clocks,
-// for example at a change of leader, so the machine replicates the difference with its entries.
-type WallOffsetKeeper interface {
-	// WallOffset returns the wall clock minus cluster time, in milliseconds, as of the last applied entry.
-	WallOffset() int64
-	// ObserveWallOffset gives the leader the current offset. It is called before every NextEntry.
-	ObserveWallOffset(ms int64)
-}
-
-// References is implemented by a Machine that keeps references to messages on disk. It lets replicas repair each other's references.
-type References interface {
-	// Runs reads at most limit runs of the positions [lo, hi). If some are unreadable, it returns the readable ones and a
-	// *msgindex.DamageError. Any goroutine may call it.
-	Runs(key msgindex.Key, lo, hi uint64, limit int) ([]msgindex.Run, error)
-	// WreckRefs returns at most about limit raw bytes of the unreadable parts of [lo, hi), as input for SalvageRefs on another
-	// replica. Any goroutine may call it.
-	WreckRefs(key msgindex.Key, lo, hi uint64, limit int) []byte
-	// VerifyRefs reads all references on disk and reports the unreadable positions. A report with lo == hi means that a file is
-	// damaged in an unused place; the next snapshot replaces that file. Any goroutine may call it.
-	VerifyRefs(throttle func(bytes int) error, report func(key msgindex.Key, lo, hi uint64)) error
-	// RepairRefs replaces the references of positions [lo, hi) with runs. The next snapshot makes the repair durable.
-	RepairRefs(key msgindex.Key, lo, hi uint64, runs []msgindex.Run)
-	// SalvageRefs reconstructs positions [lo, hi) from the runs that other replicas could read, the damaged bytes that they could
-	// not read, and the local remains. The result is used at once, and the next snapshot makes it durable. A *msgindex.DamageError
-	// describes the positions that are still missing. Any goroutine may call it.
-	SalvageRefs(key msgindex.Key, lo, hi uint64, runs []msgindex.Run, wrecks [][]byte) error
 }

@@ -27,15 +27,6 @@ func SmallerBudget(a, b int64) int64 {
 	return min(a, b)
 }
 
-// MemoryUser is a Machine whose leader limits the growth of its state.
-type MemoryUser interface {
-	// ReportedPressure returns the pressure of this node, for the other replicas. See Message.Budget.
-	ReportedPressure() (p Pressure, budget int64)
-	// SetPeerPressure is called on the leader at each tick, with the combined pressure of the other replicas and the
-	// smallest budget that they report.
-	SetPeerPressure(p Pressure, budget int64)
-}
-
 // reportPeerPressure passes the combined pressure of the present peers to the machine. Unlike with disks, a majority with
 // room is not enough, because every replica applies every entry.
 func (r *Replica) reportPeerPressure(now Now) {

@@ -98,12 +98,6 @@ func (c *snapshotter) stretch(r *Replica) int {
 	return min(max(c.size/max(changed, cheapSnapshotBytes), 1), maxStretch)
 }
 
-// ReleaseCounter is a Machine in which a small entry can free much disk space.
-type ReleaseCounter interface {
-	// Released counts the stored messages that the state has stopped needing. It never decreases.
-	Released() uint64
-}
-
 func released(m Machine) uint64 {
 	if counter, ok := m.(ReleaseCounter); ok {
 		return counter.Released()
@@ -111,26 +105,11 @@ func released(m Machine) uint64 {
 	return 0
 }
 
-// CostlyChangeCounter is a Machine in which a small entry takes long to apply, so that a short log can slow down a restart.
-type CostlyChangeCounter interface {
-	// CostlyChanges counts such changes since the machine was created.
-	CostlyChanges() uint64
-}
-
 func costlyChanges(m Machine) uint64 {
 	if counter, ok := m.(CostlyChangeCounter); ok {
 		return counter.CostlyChanges()
 	}
 	return 0
-}
-
-// BufferReporter is a Machine that keeps data in memory until the next snapshot writes it to disk.
-type BufferReporter interface {
-	// BuffersFull reports whether that data needs so much memory that a snapshot should be taken early. After a failed
-	// snapshot, the replica first applies a sixteenth of SnapshotBytes, so that it does not repeat the failure continuously.
-	BuffersFull() bool
-	// BuffersOverflow reports whether there is so much data that sends are slowed until the snapshot's job ends.
-	BuffersOverflow() bool
 }
 
 func buffersFull(m Machine) bool {

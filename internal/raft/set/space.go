@@ -82,19 +82,6 @@ func (r *Replica) maybeSpaceCheck(bytes int) *spaceCheck {
 	return new(spaceCheck)
 }
 
-// ReserveReporter is a Machine that serves receives at SpaceHard.
-type ReserveReporter interface {
-	// ReportsReserve reports whether all replicas know SpaceReserve.
-	ReportsReserve() bool
-}
-
-// Evictor is a Machine that deletes data to make room.
-type Evictor interface {
-	// SetFullByReports tells the leader's machine whether the set would refuse sends even if all absent replicas
-	// returned with space. It is called when that changes.
-	SetFullByReports(full bool)
-}
-
 // recordPeer records the disk status in a peer's message.
 func (d *disks) recordPeer(from api.NodeID, m *Message, now Now) {
 	if d.peers == nil {

@@ -7,13 +7,6 @@ import (
 	"github.com/opencmq/cmq/internal/observe/slow"
 )
 
-// ArrivalReporter is a Machine that reports when its answered requests arrived, so that slow requests can be recorded.
-type ArrivalReporter interface {
-	// TakeArrivals returns Link.Arrival of the requests that were answered since the previous call, or were pending when the replica
-	// lost leadership. The slice is valid until the next entry is applied.
-	TakeArrivals() []time.Duration
-}
-
 const (
 	// samplesKept is the minimum number of samples that a full timeline retains. samplesPerThreshold is the maximum number of
 	// samples within one slow-request threshold. A request's waits are thus known to a sixteenth of the threshold, for requests that
