@@ -1,6 +1,7 @@
 package set
 
 import (
+	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/raft/fetch"
 	"github.com/opencmq/cmq/internal/raft/serve"
 	"github.com/opencmq/cmq/internal/raft/serve/copylist"
