@@ -29,6 +29,7 @@ import (
 // messages, waiting dead letters, and a subscription that both created while they were apart. From level 6 on,
 // they have queues with several shards, transfers that a merge has interrupted, and counts that came to site 2 in a seed.
 // From level 7 on, they have senders, the settings of webhooks, and a deleted backlog.
+// From level 8 on, they have fixed pacing, a webhook salt, histories, replays, and queues that share a copy.
 func (m *maker) sites() {
 	m.r.Program, m.r.Ended, m.r.Cluster, m.r.Nodes = "server", "killed", "e2e", 1
 	dirA, dirB := filepath.Join(m.dir, "site1"), filepath.Join(m.dir, "site2")
@@ -174,6 +175,9 @@ func (f *features) mirrored() {
 	if levelOf(f.r.Release) >= api.Level7 {
 		f.r.Pair.Mirrored = append(f.r.Pair.Mirrored, adminapi.Subject{Name: f.senders()},
 			adminapi.Subject{Name: f.webhookSettings(), Topic: true}, adminapi.Subject{Name: f.deletedBacklog(), Topic: true})
+	}
+	if levelOf(f.r.Release) >= api.Level8 {
+		f.r.Pair.Mirrored = append(f.r.Pair.Mirrored, f.mirroredLevel8()...)
 	}
 }
 
