@@ -90,6 +90,7 @@ var permittedDifferences = map[api.Level][]rule{
 		newerBackup, escapedHandles, escapedByOldCommand, senderPreset, newActions,
 	},
 	api.Level7: {newerBackup, escapedHandles, escapedByOldCommand, newActions},
+	api.Level8: {newerBackup, escapedHandles, escapedByOldCommand},
 }
 
 const filtersDisagree = "corrected: where the filters of 0.4.0 and 0.5.0 disagree, the handler gets the message"
