@@ -39,11 +39,12 @@ const (
 	Level5     = 5 // release 0.5.0
 	Level6     = 6 // release 0.6.0
 	Level7     = 7 // release 0.7.0
-	Level8     = 8 // release 0.8.0, in development
+	Level8     = 8 // release 0.8.0
+	Level9     = 9 // release 0.9.0, in development
 
 	// NewestLevel is the highest level that this program reads and writes. It never decides whether a feature is available: a cluster
 	// that is not finalized runs at a lower level. A feature compares the level in force with its gate in features.go.
-	NewestLevel = Level8
+	NewestLevel = Level9
 )
 
 // ForReplication returns the level at which a set that runs at level l encodes the state and the operations of a queue or topic for

@@ -23,6 +23,7 @@ var releasedExamples = map[string]string{
 	"0.5.0": "e8a069a33308887ded3b22f13d49d56d3bccff2bfc2da225e2a2be0eeb03bda0",
 	"0.6.0": "a39d02dd958b2209b2b068e27e6c5922dbd60b43030a154102079fef8e639dfb",
 	"0.7.0": "72a9a281c166217bb9550e3bca28970495e6399ca0a1ab56d874fb81e65a2f99",
+	"0.8.0": "c97c6017def74731f4ef6edc354f6c101d97110a5422757eb0d02fded2a0985d",
 }
 
 // TestEveryReleaseIsHere requires each release in the changelog to have data directories, and examples of formats that nobody has edited since.
