@@ -84,7 +84,8 @@ func (b *Breaker) Record(now time.Time, o Outcome) {
 	}
 }
 
-// postponeProbes sets the times of the next probes after a refusal.
+// postponeProbes sets the times of the next probes after a refusal. A retry's Retry-After may be meant for one tenant,
+// so it delays only other retries, unless the slow pace applies to all messages.
 func (b *Breaker) postponeProbes(now time.Time, o Outcome) {
 	requested := min(max(o.After, MinPause), MaxPause)
 	slow := max(b.pause, requested)
@@ -94,9 +95,6 @@ func (b *Breaker) postponeProbes(now time.Time, o Outcome) {
 		b.probeAt = later(b.probeAt, now.Add(slow))
 	case !o.Retry: // as in Throttle, a message that is refused again may be the cause, and does not delay new ones
 		b.probeAt = later(b.probeAt, now.Add(requested))
-	case o.After > 0: // Retry-After binds new messages too, but they then get their turn before the next retry
-		b.probeAt = later(b.probeAt, now.Add(requested))
-		b.retryAt = later(b.retryAt, now.Add(requested+MinPause))
 	}
 }
 

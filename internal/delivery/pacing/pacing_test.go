@@ -152,7 +152,7 @@ func TestTimesOfTheNextProbes(t *testing.T) {
 		"retries that get 502":  {Outcome{Result: BadGateway, Retry: true}, 3, 1, 8},
 		"Retry-After":           {Outcome{Result: Unavailable, After: 7 * time.Second}, 1, 7, 7},
 		"a long Retry-After":    {Outcome{Result: Throttled, After: time.Hour}, 1, 30, 30},
-		"a retry's Retry-After": {Outcome{Result: Throttled, After: 7 * time.Second, Retry: true}, 1, 7, 8},
+		"a retry's Retry-After": {Outcome{Result: Throttled, After: 7 * time.Second, Retry: true}, 1, 1, 7},
 		"only one attempt":      {Outcome{Result: Unavailable, SlowProbes: true}, 3, 8, 8},
 		"an unreached handler":  {Outcome{Result: Unreached}, 3, 8, 8},
 	} {

@@ -63,10 +63,16 @@ func (r *row) compare(t *testing.T, got, before cell) {
 	assert.LessOrEqual(t, got.givenUp, before.givenUp*11/10, "given up")
 	// Frequent failures come in runs, which depend on the order of simultaneous events. So these cells vary by more than
 	// a tenth between two runs of one release. A run of refusals also opens the circuit, which holds the retries.
+	// The cells with Retry-After vary less.
 	least := 0.7
-	if r.oneIn > 10 {
+	if r.oneIn > 10 || r.retryAfter > 0 {
 		least = 0.9
-		assert.LessOrEqual(t, got.recovery, before.recovery*11/10+time.Second, "recovery") // the file has whole seconds
+		recovery := before.recovery*11/10 + time.Second // the file has whole seconds
+		if r.retryAfter > 0 && r.failsOneIn == 10 && r.latency == fast && before.speed > 0 {
+			// The longest wait of this backlog is one pause or two, depending on the consumer, also in release 0.7.0.
+			recovery += time.Duration(r.retryAfter) * time.Second
+		}
+		assert.LessOrEqual(t, got.recovery, recovery, "recovery")
 	}
 	if before.speed == 0 {
 		assert.GreaterOrEqual(t, float64(got.share), least*float64(before.share), "share")
