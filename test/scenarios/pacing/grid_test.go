@@ -63,9 +63,9 @@ func (r *row) compare(t *testing.T, got, before cell) {
 	assert.LessOrEqual(t, got.givenUp, before.givenUp*11/10, "given up")
 	// Frequent failures come in runs, which depend on the order of simultaneous events. So these cells vary by more than
 	// a tenth between two runs of one release. A run of refusals also opens the circuit, which holds the retries.
-	// The cells with Retry-After vary less.
+	// The cells with Retry-After, status 500 or a reset vary less.
 	least := 0.7
-	if r.oneIn > 10 || r.retryAfter > 0 {
+	if r.oneIn > 10 || r.retryAfter > 0 || r.badAnswer == 500 || r.badAnswer == resets {
 		least = 0.9
 		recovery := before.recovery*11/10 + time.Second // the file has whole seconds
 		if r.retryAfter > 0 && r.failsOneIn == 10 && r.latency == fast && before.speed > 0 {
