@@ -331,6 +331,12 @@ const FeatureGathering = ClusterLevel(Level8)
 // their changes in a reconciliation report as never acknowledged, and its command.AckFull says nothing about a promotion.
 const FeatureConsumersPassFullMirror = SharedLevel(Level8)
 
+// Gates for command.StageShared, with which a seed brings each body of a topic once.
+const (
+	FeatureSharedBodiesInSeeds = SharedLevel(Level9) // for a mirror
+	FeatureSharedBodiesInMoves = SetLevel(Level9)    // for a copy on another set, whatever the other site supports
+)
+
 // FeatureIgnoreFiles is the level of the programs that know adminapi.IgnoreFiles. Earlier ones refuse to stop a node
 // with a wrong file, and then do not say whether the cluster needs that node.
 const FeatureIgnoreFiles = ProgramLevel(Level6)

@@ -106,6 +106,7 @@ func (ex *exporter) export(c *Call, ask *api.Export) {
 	// missing takes time proportional to the size of the unit.
 	if f.seed == nil && f.needsSeed {
 		f.seed, f.backlog, f.bytes, f.needsSeed = seed.Freeze(ex.b, unit, ex.now), nil, 0, false
+		f.seed.SharesBodies = ex.b.Level() >= api.FeatureSharedBodiesInMoves
 	}
 	f.adaptPartSize(ex.now, ex.cfg.exportBytes())
 	l := &seed.Buffer{Limit: f.partBytes}

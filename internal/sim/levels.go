@@ -159,6 +159,9 @@ func levelOf(batch *command.Batch) api.SetLevel {
 	level, ops := batch.Level, batch.Ops()
 	for op := (command.Op{}); ops.Next(&op); {
 		level = max(level, api.SetLevel(api.RequiredLevel(op.Call)))
+		if _, shares := op.Call.(*command.StageShared); shares {
+			level = max(level, api.SetLevel(api.FeatureSharedBodiesInSeeds))
+		}
 	}
 	return level
 }
@@ -182,5 +185,17 @@ func (o *oracle) checkLevel(t *setHistory, p *replica, index uint64, data []byte
 		if _, folds := op.Call.(*command.Fold); folds {
 			o.w.stats.hit("moments put into one")
 		}
+		if c, ok := op.Call.(*command.StageShared); ok && sharesABody(c, op.N) {
+			o.w.stats.hit("parts of seeds with shared bodies")
+		}
 	}
+}
+
+// sharesABody reports whether an operation has more positions than bodies.
+func sharesABody(c *command.StageShared, bodies int) bool {
+	positions := 0
+	for _, run := range c.Runs {
+		positions += int(run.N)
+	}
+	return positions > bodies
 }

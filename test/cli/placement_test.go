@@ -176,7 +176,7 @@ func checkManualCopying(p *devShell) {
 	p.succeeds("queue move steps --to 3", "by copying, because the queue keeps the order", "copied with its 2 messages", "queue steps is on set 3")
 	require.Equal(p.t, "3", p.shards("steps"))
 	p.succeeds("topic move events --to 3", "the 2 messages that they have to deliver", "topic events is on set 3",
-		"its rewind window is copied too, and needs disk space of its own on set 3; messages in it: 2")
+		"its rewind window is copied too; messages in it: 2")
 	var l adminapi.Layout
 	require.NoError(p.t, json.Unmarshal([]byte(p.succeeds("topic move events --to 1 -o json")), &l))
 	require.Equal(p.t, "finished", l.Relocation.Stage)

@@ -30,6 +30,7 @@ import (
 // they have queues with several shards, transfers that a merge has interrupted, and counts that came to site 2 in a seed.
 // From level 7 on, they have senders, the settings of webhooks, and a deleted backlog.
 // From level 8 on, they have fixed pacing, a webhook salt, histories, replays, and queues that share a copy.
+// From level 9 on, they have subscriptions whose shared bodies came to site 2 in a seed.
 func (m *maker) sites() {
 	m.r.Program, m.r.Ended, m.r.Cluster, m.r.Nodes = "server", "killed", "e2e", 1
 	dirA, dirB := filepath.Join(m.dir, "site1"), filepath.Join(m.dir, "site2")
@@ -66,6 +67,9 @@ func (m *maker) sites() {
 	s.send("logs", 2, 0)
 	if levelOf(m.r.Release) >= api.Level6 {
 		(&features{scene: s, servers: a}).filteredMessage("seeded")
+	}
+	if levelOf(m.r.Release) >= api.Level9 {
+		(&features{scene: s, servers: a}).seededSharedBodies()
 	}
 	a.Link(b)
 	traffic("linked")

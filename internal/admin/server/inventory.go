@@ -171,6 +171,7 @@ func (v *inventory) layout(s meta.Subject, q *api.Queue, r *api.Relocation) admi
 	}
 	if s.Topic {
 		l.Subscriptions = len(v.table.Subscriptions(api.TopicID(q.ID)))
+		l.SharesBodies = api.SetLevel(v.table.Level()) >= api.FeatureSharedBodiesInMoves // a move raises its sets first
 	}
 	if q.Attributes.MaxInFlight < api.DefaultMaxInFlight {
 		l.MaxInFlight = q.Attributes.MaxInFlight

@@ -41,6 +41,9 @@ type Layout struct {
 	Subscriptions   int     `json:"subscriptions,omitempty"`   // of a topic
 	SeveralAccounts bool    `json:"severalAccounts,omitempty"` // the cluster has several accounts, so the name may be ambiguous
 
+	// SharesBodies means that a move of the topic stores a message once for all its subscriptions and its rewind window.
+	SharesBodies bool `json:"sharesBodies,omitempty"`
+
 	// SpareOn is the set of the spare shard that a move adds in place of a relocation, because the queue's set is lost.
 	SpareOn api.SetID `json:"spareOn,omitempty"`
 

@@ -135,7 +135,7 @@ func (b *Broker) execute(batch *command.Batch, op *command.Op, r *Result, out *O
 	case *command.MirrorHeader:
 		b.beginMirrorChange(op.Shard, c, r, out)
 		return nil
-	case *command.Stage, *command.Install, *command.SetDiscards, *command.TakeOver:
+	case *command.Stage, *command.StageShared, *command.Install, *command.SetDiscards, *command.TakeOver:
 		r.Err = api.ErrParameters
 		return nil
 	case *api.Publish:

@@ -52,6 +52,8 @@ func (b *Broker) follow(batch *command.Batch, op *command.Op, r *Result, out *Ou
 	switch c := op.Call.(type) {
 	case *command.Stage:
 		fits = b.stage(t, op, c, out)
+	case *command.StageShared:
+		fits = stageShared(t, op, c, b.stage, out)
 	case *command.Install:
 		fits = b.install(t, c, out)
 	case *command.SetDiscards:
@@ -178,6 +180,24 @@ func (b *Broker) stage(t *ownership, op *command.Op, c *command.Stage, out *Outp
 	held := s.PreparedCount()
 	b.placeStaged(op, c, s.Stage, s.StagePrepared, out)
 	b.preparedCount += s.PreparedCount() - held
+	return true
+}
+
+// stageFunc is Broker.stage for a copy, and Broker.keepStaged for a mirror.
+type stageFunc func(t *ownership, op *command.Op, c *command.Stage, out *Output) (fits bool)
+
+// stageShared applies each run of a StageShared as a Stage of the slots that the run names. Several shards then refer to
+// one stored body, as they do after a publish.
+func stageShared(t *ownership, op *command.Op, c *command.StageShared, stage stageFunc, out *Output) bool {
+	one := command.Stage{Runs: make([]command.Staged, 1)}
+	var part command.Op
+	for _, run := range c.Runs {
+		one.Runs[0] = run.Staged
+		part = command.Op{Shard: run.Shard, First: op.First + run.Slot, N: int(run.N)}
+		if !stage(t, &part, &one, out) {
+			return false
+		}
+	}
 	return true
 }
 

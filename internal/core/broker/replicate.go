@@ -102,6 +102,8 @@ func (b *Broker) replicate(batch *command.Batch, op *command.Op, r *Result, out 
 	switch c := op.Call.(type) {
 	case *command.Stage:
 		fits = seeds && b.keepStaged(t, op, c, out)
+	case *command.StageShared:
+		fits = seeds && stageShared(t, op, c, b.keepStaged, out)
 	case *command.SetDiscards:
 		fits = seeds && b.setDiscards(t, op.Shard, b.shardOfCopy(t, op.Shard), c)
 	case *command.Install:

@@ -123,6 +123,41 @@ func TestBytesOfReplays(t *testing.T) {
 	golden.Bytes(t, "batch with the operations of a replay", version+api.FeatureReplay, batch)
 }
 
+// encodeSharedStage returns a batch with a StageShared of three messages.
+func encodeSharedStage(runs ...SharedRun) []byte {
+	b := NewBuilder()
+	b.Reset(Header{Level: api.Level2})
+	b.AddStored(Op{Shard: 1, Call: &StageShared{Runs: runs}}, []Stored{{Body: []byte("a")}, {}, {Origin: 2}})
+	return b.Finish(3)
+}
+
+func TestBytesOfSharedBodies(t *testing.T) {
+	runs := []SharedRun{
+		{Shard: 1 << 50, Staged: Staged{LaneSeq{1 << 62, 1 << 61}, 2, 1 << 41}, Slot: 1},
+		{Shard: 4, Staged: Staged{LaneSeq{0, 5}, 3, 6}},
+	}
+	data := encodeSharedStage(runs...)
+	golden.Bytes(t, "batch with the shared bodies of a seed", version+api.FeatureSharedBodiesInSeeds, data)
+
+	batch, err := Parse(data)
+	require.NoError(t, err)
+	op, ops := Op{}, batch.Ops()
+	require.True(t, ops.Next(&op))
+	require.Equal(t, Op{Shard: 1, Call: &StageShared{Runs: runs}, N: 3}, op)
+}
+
+func TestInvalidSharedRunsAreRefused(t *testing.T) {
+	for name, run := range map[string]SharedRun{
+		"beyond the operation's slots": {Staged: Staged{N: 2}, Slot: 2},
+		"empty":                        {},
+		"negative lane":                {Staged: Staged{LaneSeq: LaneSeq{Lane: -1}, N: 1}},
+		"prepared":                     {Staged: Staged{LaneSeq: LaneSeq{Lane: api.PreparedLane}, N: 1}},
+	} {
+		_, err := Parse(encodeSharedStage(run))
+		require.ErrorIs(t, err, ErrDamaged, name)
+	}
+}
+
 func TestBytesOfARedactedJob(t *testing.T) {
 	batch := encodeAt(api.Level5, Op{Shard: 1, Call: &SetJobState{ID: 2, State: api.JobDone, Spec: "{}"}})
 	golden.Bytes(t, "batch with the redaction of a job", version+api.FeatureJobRedaction, batch)

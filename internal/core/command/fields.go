@@ -74,6 +74,8 @@ func (op *Op) fields(f *codec.Form) {
 		c.fields(f)
 	case *Stage:
 		c.fields(f, op)
+	case *StageShared:
+		c.fields(f, op)
 	case *Install:
 		codec.Uint(f, &c.Offset)
 		f.Bool(&c.Last)

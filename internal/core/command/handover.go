@@ -67,6 +67,20 @@ type Staged struct {
 	Sent int64
 }
 
+// StageShared is a Stage for all shards of a topic, whose positions may refer to the same slots. They refer only to the
+// messages of this operation, so it depends on no earlier part of a seed. It exists from api.FeatureSharedBodiesInMoves
+// and api.FeatureSharedBodiesInSeeds on. The encoding has the differences from the previous run as signed numbers:
+//
+//	messages, n, n × (shard - previous, lane - previous, seq - previous, slot, n, sent - previous)
+type StageShared struct{ Runs []SharedRun }
+
+// SharedRun gives positions of one shard to messages of a StageShared. The runs of a lane must ascend.
+type SharedRun struct {
+	Shard api.ShardID
+	Staged
+	Slot uint16 // of the first message, counted from the operation's first slot
+}
+
 // Install carries one part of an encoded placement unit (broker.UnitSnapshot), whose messages were staged before. The last part
 // installs the state, and the receiver then applies the owner's later changes. It is valid only after a FeedHeader or a
 // MirrorHeader.
@@ -124,6 +138,36 @@ func (c *Stage) fields(f *codec.Form, op *Op) {
 	op.N = n
 	if n > api.MaxSlots {
 		f.Fail()
+	}
+}
+
+func (c *StageShared) fields(f *codec.Form, op *Op) {
+	codec.Int(f, &op.N)
+	if op.N < 0 || op.N > api.MaxSlots {
+		f.Fail()
+	}
+	var previous SharedRun
+	for i := range codec.List(f, &c.Runs, 6) {
+		r := &c.Runs[i]
+		signedDelta(f, &r.Shard, previous.Shard)
+		signedDelta(f, &r.Lane, previous.Lane)
+		signedDelta(f, &r.Seq, previous.Seq)
+		codec.Uint(f, &r.Slot)
+		codec.Uint(f, &r.N)
+		signedDelta(f, &r.Sent, previous.Sent)
+		if r.N == 0 || r.Lane < 0 || r.Lane == api.PreparedLane || int(r.Slot)+int(r.N) > op.N {
+			f.Fail()
+		}
+		previous = *r
+	}
+}
+
+// signedDelta encodes or decodes *v as its difference from previous. Unlike with delta, a small decrease is short too.
+func signedDelta[T ~int64 | ~uint64](f *codec.Form, v *T, previous T) {
+	d := int64(*v - previous)
+	codec.Varint(f, &d)
+	if !f.Writes {
+		*v = previous + T(d)
 	}
 }
 

@@ -70,6 +70,7 @@ var kinds = [...]kind{
 	53: {"change failed", api.KindChangeFailed.New},
 	54: {"replay", api.KindReplay.New},
 	55: {"replay page", api.KindReplayPage.New},
+	56: {"stage shared", func() api.Call { return new(StageShared) }},
 }
 
 // numbers maps an api.Kind to its number in the log, ignoring the variants.
@@ -104,6 +105,7 @@ const (
 	kindSetWallOffset
 	kindSetDiscards
 	kindFail
+	kindStageShared
 )
 
 // Kind implements api.Call.
@@ -120,6 +122,7 @@ func (*Reclaim) Kind() api.Kind       { return kindReclaim }
 func (*CorrectUsage) Kind() api.Kind  { return kindCorrectUsage }
 func (*FeedHeader) Kind() api.Kind    { return kindFeedHeader }
 func (*Stage) Kind() api.Kind         { return kindStage }
+func (*StageShared) Kind() api.Kind   { return kindStageShared }
 func (*Install) Kind() api.Kind       { return kindInstall }
 func (*MirrorHeader) Kind() api.Kind  { return kindMirrorHeader }
 func (*TakeOver) Kind() api.Kind      { return kindTakeOver }

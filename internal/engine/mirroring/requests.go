@@ -141,7 +141,7 @@ func (sd *Sender) pack(s *stream, h *replicationRequest) bool {
 		s.generation++
 		p.Purpose, p.Position, s.awaitsHoldings, s.seeding = s.seedRequest, s.Position, true, nil
 	case z != nil && !z.fullySent:
-		if !h.tryReserve(z.ready.Bytes, z.ready.Slots) {
+		if !h.tryReserve(z.ready.Cost(), z.ready.Slots) {
 			return false
 		}
 		last, s.maxSent = sd.packSeed(s, &p), max(s.maxSent, z.mark.Number)

@@ -49,6 +49,7 @@ func (sd *Sender) beginSeed(s *stream, r *command.Ack) {
 		seed: seed.Freeze(sd.cfg.Broker(), s.Unit, sd.cfg.Now()),
 	}
 	s.seeding.seed.WithCounts = sd.cfg.SharedLevel() >= api.FeatureCountsInSeeds
+	s.seeding.seed.SharesBodies = sd.cfg.SharedLevel() >= api.FeatureSharedBodiesInSeeds
 	sd.queueSeedRead(s)
 }
 
@@ -103,7 +104,7 @@ func (sd *Sender) readSeeds(l *modeQueue) {
 		for bytes := 0; len(loads) < len(list) && bytes < limit; {
 			w, part := list[len(loads)], &seed.Buffer{Limit: limit}
 			sd.cfg.Seeds.ReadPart(w.seed, &w.holdings, false, part)
-			loads, bytes = append(loads, part), bytes+part.Bytes
+			loads, bytes = append(loads, part), bytes+part.Cost()
 		}
 	}, func() {
 		if sd.leadership != leadership {

@@ -10,12 +10,21 @@ import (
 type Buffer struct {
 	Batches      [][]byte
 	Bytes, Slots int
-	Limit        int // in bytes
+	Limit        int // of Cost
+
+	positions int // in operations that share bodies
 }
+
+// positionCost is the bytes that count for a position that shares its body. Such a position adds almost nothing to the size
+// of a part, but the receiver indexes and traces it on its loop. A part of 1 MiB thus has about 16,000 positions at most.
+const positionCost = 64
+
+// Cost returns the size of the changes, plus the receiver's work for shared bodies converted to bytes.
+func (buf *Buffer) Cost() int { return buf.Bytes + buf.positions*positionCost }
 
 // TryAdd adds a change and reports whether there was room. The first change always fits.
 func (buf *Buffer) TryAdd(p broker.Change) bool {
-	if len(buf.Batches) > 0 && (buf.Bytes+len(p.Data) > buf.Limit || buf.Slots+p.Slots > api.MaxSlots) {
+	if len(buf.Batches) > 0 && (buf.Cost()+len(p.Data) > buf.Limit || buf.Slots+p.Slots > api.MaxSlots) {
 		return false
 	}
 	buf.Batches, buf.Bytes, buf.Slots = append(buf.Batches, p.Data), buf.Bytes+len(p.Data), buf.Slots+p.Slots

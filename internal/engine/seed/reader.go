@@ -39,15 +39,21 @@ var (
 func (r *Reader) ReadPart(s *Seed, has *Holdings, outdated bool, buf *Buffer) {
 	if !s.planned {
 		s.plan(has)
+		if !s.NeedsReplace && s.mayShareBodies() {
+			s.Failed = s.merge.begin(r.Refs(), s.missing)
+			s.missing = nil
+		}
 	}
 	if s.NeedsReplace || s.Failed != nil {
 		return
 	}
 	if len(s.missing) > 0 {
 		r.stage(s, has, buf)
+	} else if len(s.merge.lanes) > 0 {
+		r.stageShared(s, has, buf)
 	}
 	switch {
-	case len(s.missing) > 0 || s.Failed != nil:
+	case s.hasMessagesLeft() || s.Failed != nil:
 	case outdated:
 		s.Done = true
 	default:
@@ -70,7 +76,7 @@ func (r *Reader) stage(s *Seed, has *Holdings, buf *Buffer) {
 	list, refs := s.locate(r.Refs(), buf.Limit)
 	r.Messages(refs, func(i int, msg store.Message, err error) {
 		one := &list[i]
-		one.Stored = command.Stored{Origin: msg.Origin, Body: msg.Body}.WithID(api.NewMsgID(r.Set, refs[i].Index, refs[i].Slot))
+		one.Stored = r.withID(msg, refs[i])
 		one.sent, one.err = cmp.Or(one.sent, msg.Time), err
 	})
 	if i := slices.IndexFunc(list, func(one seedMessage) bool { return one.err != nil }); i >= 0 {
@@ -84,6 +90,11 @@ func (r *Reader) stage(s *Seed, has *Holdings, buf *Buffer) {
 		list = addStage(b, list, has)
 	}
 	buf.TryAdd(broker.Change{Data: b.Finish(0), Slots: b.Slots()})
+}
+
+// withID returns the message at ref in the form that a seed carries, which keeps its id at the receiver.
+func (r *Reader) withID(msg store.Message, ref store.Ref) command.Stored {
+	return command.Stored{Origin: msg.Origin, Body: msg.Body}.WithID(api.NewMsgID(r.Set, ref.Index, ref.Slot))
 }
 
 // addStage adds the messages of the first shard in list as one Stage operation, records them in has, and returns the remaining

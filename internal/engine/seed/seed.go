@@ -21,12 +21,15 @@ import (
 // refers to a message it does not have. A seed is read off the loop.
 type Seed struct {
 	state *broker.UnitSnapshot
+	unit  api.ShardID
 	level api.SetLevel
 
-	WithCounts bool // the last part brings the counts of discarded and filtered messages
+	WithCounts   bool // the last part brings the counts of discarded and filtered messages
+	SharesBodies bool // the receiver knows command.StageShared
 
 	planned bool       // missing has been computed
-	missing []posRange // messages still to send, in order
+	missing []posRange // messages still to send, in order; empty if merge has them
+	merge   laneMerge  // the lanes with messages still to send, if these may share bodies
 	encoded []byte     // the encoded state
 	offset  int        // start of the part of encoded that is not sent yet
 
@@ -38,7 +41,7 @@ type Seed struct {
 
 // Freeze begins a seed with the current state of a unit. It must be called on the loop.
 func Freeze(b *broker.Broker, unit api.ShardID, now int64) *Seed {
-	return &Seed{state: b.Freeze(unit, now), level: b.Level()}
+	return &Seed{state: b.Freeze(unit, now), unit: unit, level: b.Level()}
 }
 
 // posRange is the positions [lo, hi) of a lane, or one prepared message.
@@ -82,6 +85,17 @@ func (s *Seed) plan(has *Holdings) {
 	}
 	s.NeedsReplace = s.NeedsReplace || slices.ContainsFunc(s.missing, func(at posRange) bool { return at.prepared == nil && at.lo < has.floor[at.key.Shard] })
 }
+
+// mayShareBodies reports whether the missing messages can be sent with command.StageShared, and are of several shards.
+func (s *Seed) mayShareBodies() bool {
+	if !s.SharesBodies || len(s.missing) == 0 || s.missing[0].key.Shard == s.missing[len(s.missing)-1].key.Shard {
+		return false
+	}
+	return !slices.ContainsFunc(s.missing, func(at posRange) bool { return at.prepared != nil })
+}
+
+// hasMessagesLeft reports whether messages remain to be sent.
+func (s *Seed) hasMessagesLeft() bool { return len(s.missing) > 0 || len(s.merge.lanes) > 0 }
 
 // install adds the next part of the encoded state to the buffer, if there is room.
 func (s *Seed) install(buf *Buffer) {

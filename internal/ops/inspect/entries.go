@@ -370,7 +370,7 @@ func (o *Operation) text() string {
 // countOf returns the number of messages, handles or positions that an operation covers, or 0 if no count applies.
 func countOf(op *command.Op) int {
 	switch c := op.Call.(type) {
-	case *api.Send, *api.Transfer, *api.Prepare, *api.Publish, *api.ReplayPage, *command.Stage:
+	case *api.Send, *api.Transfer, *api.Prepare, *api.Publish, *api.ReplayPage, *command.Stage, *command.StageShared:
 		return op.N
 	case *api.ChangeDelay:
 		return len(c.Positions)

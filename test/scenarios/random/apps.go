@@ -32,6 +32,7 @@ var applications = map[string]func(*app){
 	"browse": (*app).browse, "fan-out": (*app).fanOut, "fifo-topic": (*app).fifoTopic, "push": (*app).push,
 	"agent": (*app).agent, "bulk": (*app).bulk, "failed": (*app).failed, "coupons": (*app).coupons,
 	"new-secret": (*app).newSecret, "give-up-backlog": (*app).giveUpBacklog, "replay": (*app).replay,
+	"uneven-backlogs": (*app).unevenBacklogs,
 }
 
 func applicationNames() []string { return slices.Sorted(maps.Keys(applications)) }
