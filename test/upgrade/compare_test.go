@@ -23,7 +23,7 @@ import (
 // with the old program against the new server. It fails for each difference that compare_rules_test.go does not explain.
 func TestProgramsGetTheSameResults(t *testing.T) {
 	newer, scripts := chooseProgram(t, cmp.Or(os.Getenv("CMQ_COMPARE_NEW"), "present")), readScripts(t)
-	for old := range strings.SplitSeq(cmp.Or(os.Getenv("CMQ_COMPARE_OLD"), "0.4.0,0.5.0,0.6.0,last"), ",") {
+	for old := range strings.SplitSeq(cmp.Or(os.Getenv("CMQ_COMPARE_OLD"), "0.4.0,0.5.0,0.6.0,0.7.0,last"), ",") {
 		t.Run(filepath.Base(old), func(t *testing.T) {
 			c := comparison{old: chooseProgram(t, old), new: newer}
 			c.level = c.oldLevel(t)
