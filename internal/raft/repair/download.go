@@ -20,8 +20,6 @@ const (
 	manifestRounds, partRounds = 30, 10
 	// messageRounds is how often the peers are asked for missing messages; see fetchMessages.
 	messageRounds = 4
-	// windowBytes is the approximate amount of message data that is checked for missing messages in one step.
-	windowBytes = 32 << 20
 	// messageOverhead is the approximate disk space of a fetched message in addition to its body.
 	messageOverhead = 64
 )
@@ -58,11 +56,11 @@ type Download struct {
 	files         []msgindex.File // with the owner's names
 	todo          []part          // snapshot and files still to fetch; the first is in progress
 	data          []byte          // received bytes of todo[0] that are not written yet
-	spans         []span          // index ranges still to check for missing messages, ascending
+	windows       []span          // index ranges still to check for missing messages, ascending
 	live          store.Live
-	spansKnown    bool        // spans and live are set
+	windowsKnown  bool        // windows and live are set
 	spaceReserved bool        // there is enough disk space for the missing messages
-	missing       []store.Run // messages still to fetch from the window before spans[0]
+	missing       []store.Run // messages still to fetch from the window before windows[0]
 	found         []store.Message
 	unanswered    bool // no peer has answered for some messages, so the download must fail
 	flushed       bool
@@ -73,9 +71,6 @@ type part struct {
 	msgindex.File
 	received int64
 }
-
-// span is the entries [lo, hi) with the approximate size of their messages.
-type span struct{ lo, hi, bytes uint64 }
 
 // Complete reports whether the snapshot and the reference files have arrived, so that only messages can be missing.
 func (d *Download) Complete() bool { return d.Staging != nil && len(d.todo) == 0 }
@@ -104,8 +99,8 @@ func (d *Download) Next(committed uint64, full bool) *Step {
 		d.request(q, partRounds, d.onPart)
 	case d.Files == nil:
 		d.verifyFiles()
-	case !d.spansKnown:
-		d.findSpans()
+	case !d.windowsKnown:
+		d.findWindows()
 	case full && !d.spaceReserved:
 		d.reserve()
 	case len(d.found) > 0:
@@ -114,7 +109,7 @@ func (d *Download) Next(committed uint64, full bool) *Step {
 		d.scheduleWrite(d.Store.Flush, func() { d.Failed = true })
 	case len(d.missing) > 0:
 		d.fetchMessages()
-	case len(d.spans) > 0:
+	case len(d.windows) > 0:
 		d.scanWindow()
 	case !d.flushed:
 		d.scheduleWrite(d.Store.Flush, func() { d.flushed = true })
@@ -214,96 +209,93 @@ func (d *Download) verifyFiles() {
 	}, func() { d.Snapshot, d.Files = snapshot, append([]msgindex.File{}, files...) })
 }
 
-// findSpans determines the index ranges that hold the snapshot's live messages.
-func (d *Download) findSpans() {
-	var spans []span
+// findWindows determines the index ranges that hold the snapshot's live messages.
+func (d *Download) findWindows() {
+	var windows []span
 	var live store.Live
 	d.scheduleRead(func() (err error) {
 		if live, err = d.Live(d.Snapshot, d.Files); err != nil || live == nil {
 			return err
 		}
-		return live.Weigh(func(lo, hi, bytes uint64) { spans = append(spans, span{lo, hi, bytes}) })
-	}, func() { d.spans, d.live, d.spansKnown = disjoint(spans), live, true })
-}
-
-// disjoint merges overlapping spans.
-func disjoint(spans []span) []span {
-	slices.SortFunc(spans, func(a, b span) int { return cmp.Compare(a.lo, b.lo) })
-	var out []span
-	for _, s := range spans {
-		if n := len(out); n > 0 && s.lo < out[n-1].hi {
-			out[n-1].hi = max(out[n-1].hi, s.hi)
-			out[n-1].bytes += s.bytes
-			continue
-		}
-		out = append(out, s)
-	}
-	return out
+		var spans []span
+		err = live.Weigh(func(lo, hi, bytes uint64) { spans = append(spans, span{lo, hi, bytes}) })
+		windows = windowsOf(spans, windowBytes(len(d.Snapshot)))
+		return err
+	}, func() {
+		d.windows = windows
+		d.live = live
+		d.windowsKnown = true
+	})
 }
 
 // reserve checks that the missing messages fit on a nearly full disk, so that a download which cannot finish does not use up the
 // remaining space.
 func (d *Download) reserve() {
-	findMissing := d.missingFinder(d.spans)
+	d.Committed = max(d.Committed, d.committed)
+	windows, committed := d.windows, d.Committed
 	d.scheduleRead(func() error {
 		need := d.Size
-		err := findMissing(func(m store.Run) { need += int64(m.Bytes) + int64(m.N)*messageOverhead })
-		if err != nil {
-			return err
+		add := func(m store.Run) { need += int64(m.Bytes) + int64(m.N)*messageOverhead }
+		for _, w := range windows {
+			if err := d.eachMissing(w, committed, add); err != nil {
+				return err
+			}
 		}
 		return d.Store.ReserveState(need)
 	}, func() { d.spaceReserved = true })
 }
 
-// scanWindow finds the missing messages in the next windowBytes of spans.
+// scanWindow finds the missing messages of the next window.
 func (d *Download) scanWindow() {
-	n, bytes := 1, d.spans[0].bytes
-	for n < len(d.spans) && bytes+d.spans[n].bytes <= windowBytes {
-		bytes += d.spans[n].bytes
-		n++
-	}
-	var want []store.Run
-	findMissing := d.missingFinder(d.spans[:n])
-	d.scheduleRead(func() error { return findMissing(func(m store.Run) { want = append(want, m) }) }, func() { d.spans, d.missing = d.spans[n:], want })
-}
-
-// missingFinder returns a function that visits the live messages in spans that no local file has.
-func (d *Download) missingFinder(spans []span) func(each func(store.Run)) error {
 	d.Committed = max(d.Committed, d.committed)
-	committed, seen := d.Committed, store.RefSet{}
-	return func(each func(store.Run)) error {
-		for _, s := range spans {
-			err := d.live.Each(s.lo, s.hi, func(run store.Run) error {
-				for _, m := range missingRuns(d.Store, run, committed, seen) {
-					each(m)
-				}
-				return nil
-			})
-			if err != nil {
-				return err
-			}
-		}
-		return nil
-	}
+	w, committed := d.windows[0], d.Committed
+	var want []store.Run
+	d.scheduleRead(func() error {
+		return d.eachMissing(w, committed, func(m store.Run) { want = append(want, m) })
+	}, func() {
+		d.windows = d.windows[1:]
+		d.missing = want
+	})
 }
 
-// missingRuns returns the parts of a run that no local file has and that are not in seen yet. It adds them to seen.
-func missingRuns(st *store.Store, run store.Run, committed uint64, seen store.RefSet) (out []store.Run) {
+// eachMissing visits the live messages of a window that no local file has.
+//
+// Live yields the messages by queue and group. In that order, each lookup would read another block of an archive
+// file's index, here and on the peer that serves the message. So eachMissing sorts them in the order of the log.
+func (d *Download) eachMissing(w span, committed uint64, each func(store.Run)) error {
+	var runs []store.Run
+	listed := store.RefSet{} // a published message comes once for each subscription
+	err := d.live.Each(w.lo, w.hi, func(run store.Run) error {
+		eachPart(run, listed.Add, func(part store.Run) { runs = append(runs, part) })
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	slices.SortFunc(runs, func(a, b store.Run) int {
+		return cmp.Or(cmp.Compare(a.Index, b.Index), cmp.Compare(a.Slot, b.Slot))
+	})
+	for _, run := range runs {
+		eachPart(run, func(ref store.Ref) bool { return !d.Store.Has(ref, committed) }, each)
+	}
+	return nil
+}
+
+// eachPart visits the maximal parts of a run whose messages satisfy keep.
+func eachPart(run store.Run, keep func(store.Ref) bool, visit func(store.Run)) {
 	each := run.Bytes / uint32(max(run.N, 1))
 	begin := -1
 	for i := range int(run.N) + 1 {
-		ref := store.Ref{Index: run.Index, Slot: run.Slot + uint16(i)}
-		missing := i < int(run.N) && !st.Has(ref, committed) && seen.Add(ref)
-		if missing && begin < 0 {
+		kept := i < int(run.N) && keep(store.Ref{Index: run.Index, Slot: run.Slot + uint16(i)})
+		if kept && begin < 0 {
 			begin = i
 		}
-		if !missing && begin >= 0 {
+		if !kept && begin >= 0 {
 			n := uint16(i - begin)
-			out = append(out, store.Run{Index: run.Index, Slot: run.Slot + uint16(begin), N: n, Bytes: each * uint32(n)})
+			visit(store.Run{Index: run.Index, Slot: run.Slot + uint16(begin), N: n, Bytes: each * uint32(n)})
 			begin = -1
 		}
 	}
-	return out
 }
 
 // fetchMessages requests about one response's worth of missing messages.
