@@ -6,7 +6,8 @@ import (
 )
 
 // completeSetShard answers a change of a shard's attributes. If stored messages are past the new retention, rewind window or time to
-// live, the reply waits until the new watermarks are in the log too. No later request then sees these messages in their old state.
+// live, the reply waits until the new watermarks are in the log too. No later request then sees these messages in their old state,
+// except in the lanes beyond scanLimit, for which a round begins at once.
 func (m *Machine) completeSetShard(c *Call, r *broker.Result) {
 	done := &Result{Reply: api.Reply{Err: r.Err}}
 	s := m.views.byID[c.req.Shard]
@@ -14,6 +15,7 @@ func (m *Machine) completeSetShard(c *Call, r *broker.Result) {
 		c.finish(done, nil)
 		return
 	}
+	m.expiry.restartRound(s)
 	marks, next, complete := m.expiry.computeMarks(s) // the earlier watermarks were computed from the old attributes
 	if len(marks) == 0 && complete {
 		s.marksAt = next

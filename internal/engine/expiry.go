@@ -9,19 +9,19 @@ import (
 	"github.com/opencmq/cmq/internal/store/msgindex"
 )
 
-// A shard may have a million lanes, so one scan visits only some: the firstLanes that are due or were created first, whose messages a
-// consumer could notice, and nextLanes of the others in rotation. Such a scan takes about half a millisecond.
-const (
-	firstLanes = 2048
-	nextLanes  = 2048
-)
+// scanLimit is the number of lanes that one scan visits. A shard may have a million, so only the first ones are scanned before
+// its operations, and rounds check the others (expiry_round.go).
+const scanLimit = 2048
+
+// lookupEffort is the effort of a lane that needs lookups in the references. Any other lane counts as 1.
+const lookupEffort = 8
 
 // recheckDelay is the time, in milliseconds, after which a shard is checked again when the check is not urgent.
 const recheckDelay = 1000
 
 // expiry brings the passing of time into the log. It computes the watermarks for retention, the rewind window and the time to live,
 // adds them before a shard's next operation, and queues a sweep for a shard that has no operations (sweep.go). It owns the fields
-// marksAt, nextSweep, swept and sweep of a shard's view; other code only reschedules marksAt or reports that a sweep was applied.
+// marksAt, nextSweep, swept, sweep and round of a shard's view; other code only reschedules marksAt or reports that a sweep was applied.
 type expiry struct {
 	*replicaState
 	views       *shardViews
@@ -30,6 +30,7 @@ type expiry struct {
 	enqueue     func(*Call)
 	shardFenced func(api.ShardID) bool
 	loadMarks   func(*shard, lookup) // reads the references that a lookup missed, and then calls housekeep
+	lastStep    int64                // the latest time that scheduleStep has given to a step without a pause
 }
 
 // addMarksOfShares calls addMarks for each target shard of a Spread, so that expired messages do not take up the quota of the
@@ -59,15 +60,51 @@ func (e *expiry) addMarks(s *shard) (complete bool) {
 	return complete
 }
 
-// computeMarks derives from the send times how far retention, the rewind window and the time to live have advanced in each lane, and
-// when they will advance next. The watermarks are never too high. If complete is false, they may be too low for now.
+// computeMarks returns the watermarks of the shard's first lanes, and when they will advance next. If complete is false, they
+// may be too low for now.
+func (e *expiry) computeMarks(s *shard) (marks []command.LaneWatermarks, next int64, complete bool) {
+	scan := e.scanLanes(s, 0, false)
+	next = min(scan.expires, scan.window)
+	if scan.resume != 0 {
+		e.maybeStartRounds(s)
+		next = min(next, e.now+recheckDelay)
+	}
+	if len(scan.misses) > 0 {
+		e.loadMarks(s, scan.lookup)
+		next = e.now + recheckDelay
+	}
+	if scan.fenced {
+		return nil, e.now, true
+	}
+	// Scanning thousands of lanes for every entry would cost more than it gains.
+	return scan.marks, max(next, e.now+scan.lanes/16), scan.exact
+}
+
+// laneScan is the result of scanLanes. Its times are those of the set.
+type laneScan struct {
+	lookup
+	marks   []command.LaneWatermarks
+	expires int64 // when retention or the time to live advances next
+	window  int64 // when the rewind window is to be checked again
+	resume  int64 // the lane at which the next scan continues; 0: none is left
+	lanes   int64 // how many were visited
+	wasted  int64 // the effort for the lanes that got no watermarks
+
+	skipped          bool // young lanes were left out
+	fenced           bool // watermarks are due, but must not be logged
+	changesTransfers bool // the watermarks may add messages to the transfer list, or remove some
+}
+
+// scanLanes derives from the send times how far retention, the rewind window and the time to live have advanced in up to
+// scanLimit lanes. The watermarks are never too high. Delayed lanes and groups are each ordered by time, so with skipYoung
+// the scan leaves either kind at its first lane that is too young for any watermark.
 //
 // A fenced shard gets no watermarks. The other site may have promoted its mirror, and then the messages that only this site has must
 // be kept for the reconciliation report. The watermarks stay due, so that they precede the first operation after the fence ends.
-func (e *expiry) computeMarks(s *shard) (marks []command.LaneWatermarks, next int64, complete bool) {
+func (e *expiry) scanLanes(s *shard, from int64, skipYoung bool) (scan laneScan) {
 	a, _, ok := e.b.Attributes(s.id)
 	if !ok || !e.b.Serves(s.id) {
-		return nil, math.MaxInt64, true
+		return laneScan{lookup: e.refs.lookup(), expires: math.MaxInt64, window: math.MaxInt64}
 	}
 	now := e.timeOf(s.id)
 	p := ageScan{lookup: e.refs.lookup(), shard: s.id, level: e.b.Level(), now: e.b.TimeOf(s.id, e.now)}
@@ -80,11 +117,25 @@ func (e *expiry) computeMarks(s *shard) (marks []command.LaneWatermarks, next in
 	since, changes := downtimes.Since(now, a.MaxLifetime().Milliseconds())
 	retention := now - since
 	p.next = changes
-	lanes, window := int64(0), int64(math.MaxInt64)
-	rotation := s.rotation()
-	all := e.eachLane(s, func(l broker.LaneInfo) {
-		lanes++
-		p.soon, p.since = lanes > firstLanes, l.Since
+	window := int64(math.MaxInt64)
+	shortest := retention
+	if a.DeadLetter.LimitsAge() {
+		shortest = min(shortest, a.DeadLetter.MaxTimeToLive.Milliseconds())
+	}
+	if a.Rewind > 0 {
+		shortest = min(shortest, a.Rewind.Milliseconds())
+	}
+	// The rewind window counts from the send times, which the number of a delayed lane does not tell.
+	agesFromDueTime := a.Rewind <= 0 && p.level >= api.FeatureRetentionFromDueTime
+	youngLane := int64(0)
+	visit := func(l broker.LaneInfo) bool {
+		if scan.lanes == scanLimit {
+			scan.resume = l.Lane
+			return false
+		}
+		scan.lanes++
+		p.since = l.Since
+		p.effort = 1
 		mark := command.LaneWatermarks{Lane: l.Lane, Low: l.Low, Floor: l.Floor, Age: l.Age}
 		mark.Low = p.firstUnexpired(l.Lane, retention, l.Low, l.Tail, &p.next)
 		if a.Rewind > 0 {
@@ -104,76 +155,51 @@ func (e *expiry) computeMarks(s *shard) (marks []command.LaneWatermarks, next in
 			mark.Age = p.firstUnexpired(l.Lane, a.DeadLetter.MaxTimeToLive.Milliseconds(), max(l.Age, mark.Low), l.Tail, &p.next)
 		}
 		if mark.Low > l.Low || mark.Floor > l.Floor || mark.Age > l.Age {
-			marks = append(marks, mark)
+			scan.marks = append(scan.marks, mark)
+			deadLetters := mark.Age > max(l.Age, mark.Low)
+			expiresLive := mark.Low > l.Low && l.Oldest < min(l.Cursor, mark.Low)
+			scan.changesTransfers = scan.changesTransfers || deadLetters || expiresLive
+		} else {
+			scan.wasted += p.effort
 		}
-	})
-	// No delivery depends on the rewind window, so one check per second is enough. Scanning thousands of lanes for every entry would
-	// also cost more than it gains.
-	if window != math.MaxInt64 {
-		p.next = min(p.next, max(window, now+recheckDelay))
+		begins := l.Since
+		if agesFromDueTime {
+			begins = max(begins, api.DueTimeOf(l.Lane))
+		}
+		if skipYoung && begins > p.now-shortest {
+			youngLane = l.Lane
+			scan.skipped = true
+			return false
+		}
+		return true
 	}
-	if !all {
-		p.next = min(p.next, now+recheckDelay)
+	e.b.LanesFrom(s.id, from, visit)
+	if api.DueTimeOf(youngLane) != 0 {
+		e.b.LanesFrom(s.id, api.FirstGroupLane, visit)
 	}
 	if len(p.misses) > 0 {
-		e.loadMarks(s, p.lookup)
-		p.next = now + recheckDelay
+		p.next = min(p.next, now+recheckDelay)
 	}
-	if b := s.waitState; b != nil { // the same lanes are scanned again when their references have been read
-		b.repeats++
-		if !all && len(p.misses) > 0 && b.repeats <= maxLoads {
-			b.lane = rotation
-		} else {
-			b.repeats = 0
-		}
+	scan.lookup = p.lookup
+	scan.expires = e.b.ToSetTime(s.id, p.next)
+	// No delivery depends on the rewind window, so one check per second is enough.
+	scan.window = e.b.ToSetTime(s.id, max(window, now+recheckDelay))
+	if len(scan.marks) > 0 && e.shardFenced(s.id) {
+		scan.marks = nil
+		scan.fenced = true
 	}
-	if len(marks) > 0 && e.shardFenced(s.id) {
-		return nil, e.now, true
-	}
-	return marks, max(e.b.ToSetTime(s.id, p.next), e.now+lanes/16), p.exact
-}
-
-// eachLane visits the lanes of a shard, or a selection if there are very many (see firstLanes). It reports whether it visited all
-// lanes.
-func (e *expiry) eachLane(s *shard, visit func(broker.LaneInfo)) (all bool) {
-	n, last := 0, int64(0)
-	e.b.LanesFrom(s.id, 0, func(l broker.LaneInfo) bool {
-		n++
-		if n > firstLanes {
-			return false
-		}
-		last = l.Lane
-		visit(l)
-		return true
-	})
-	if n <= firstLanes {
-		return true
-	}
-	n = 0
-	b := s.ensureWaitState()
-	from := max(b.lane, last+1)
-	b.lane = 0
-	e.b.LanesFrom(s.id, from, func(l broker.LaneInfo) bool {
-		n++
-		if n > nextLanes {
-			b.lane = l.Lane
-			return false
-		}
-		visit(l)
-		return true
-	})
-	return false
+	return scan
 }
 
 // ageScan finds, for the lanes of one shard, the positions up to which messages have reached a given age.
 type ageScan struct {
 	lookup
-	shard api.ShardID
-	level api.SetLevel
-	now   int64
-	next  int64
-	soon  bool  // the lane will be scanned again soon anyway, so it need not lower next
-	since int64 // the Since of the lane
+	shard  api.ShardID
+	level  api.SetLevel
+	now    int64
+	next   int64
+	since  int64 // the Since of the lane
+	effort int64 // for the lane
 }
 
 // firstUnexpired returns the first position in [from, to) whose message has been receivable for less than age. It lowers *next to
@@ -185,7 +211,7 @@ func (p *ageScan) firstUnexpired(lane, age int64, from, to uint64, next *int64) 
 	if lane <= p.now-age {
 		return to
 	}
-	if !p.soon && lane < math.MaxInt64-age {
+	if lane < math.MaxInt64-age {
 		*next = min(*next, lane+age)
 	}
 	return from
@@ -198,20 +224,17 @@ func (p *ageScan) firstYounger(lane, age int64, from, to uint64, next *int64) ui
 		return from
 	}
 	if p.since > p.now-age { // this saves the lookups for almost all groups
-		if !p.soon {
-			*next = min(*next, p.since+age)
-		}
+		*next = min(*next, p.since+age)
 		return from
 	}
 	k := msgindex.Key{Shard: uint64(p.shard), Lane: lane}
+	p.effort = lookupEffort
 	exact := p.exact
 	seq := min(max(p.seqAt(k, p.now-age+1, to), from), to)
-	// No receive has to wait for the watermarks of messages that are not due. Nor does it wait for the groups that are scanned in
-	// rotation, whose watermarks are late anyway.
-	if api.DueTimeOf(lane) > p.now || api.IsGroupLane(lane) && p.soon {
+	if api.DueTimeOf(lane) > p.now { // no receive has to wait for the watermarks of messages that are not due
 		p.exact = exact
 	}
-	if seq < to && !p.soon {
+	if seq < to {
 		if sent, ok := p.timeAt(k, seq); ok {
 			*next = min(*next, max(sent+age, p.now+1))
 		}

@@ -37,10 +37,10 @@ func TestSendsAreSlowedWhileTheIndexBufferIsTooLarge(t *testing.T) {
 	require.EqualValues(t, 4*slowedRate/5, r.status().Active)
 }
 
-// The leader scans the groups in rotation. A sweep that finds expired messages must log the watermarks of those groups, and not of the
+// The leader scans the groups in steps. A sweep that finds expired messages must log the watermarks of those groups, and not of the
 // groups that come next.
 func TestIdleQueueExpiresMessagesInOnePartOfItsGroups(t *testing.T) {
-	const groups, old = firstLanes + 2*nextLanes, firstLanes + nextLanes
+	const groups, old = 3 * scanLimit, 2 * scanLimit
 	r := newRig(t)
 	r.do(api.Request{Call: &api.RaiseLevel{Level: api.NewestLevel}})
 	r.open(func(a *api.ShardAttributes) { a.MsgRetention = 25 * time.Second })
@@ -49,7 +49,7 @@ func TestIdleQueueExpiresMessagesInOnePartOfItsGroups(t *testing.T) {
 	r.sendToGroups(0, groups)
 	r.pass(4 * time.Second)
 	var handles []api.Handle
-	for _, m := range append(r.receive(firstLanes), r.receive(old-firstLanes)...) {
+	for _, m := range append(r.receive(scanLimit), r.receive(old-scanLimit)...) {
 		handles = append(handles, m.Handle)
 	}
 	r.delete(handles...) // only the last groups still have a message of the first round

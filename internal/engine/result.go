@@ -102,9 +102,10 @@ func (m *Machine) complete(c *Call, index uint64, r *broker.Result) {
 	case *command.Fold:
 		m.completeFold(c.req.Shard)
 	case *command.Expire:
-		if s != nil {
+		if s != nil && !s.round.isStep(c) {
 			s.sweep = false
 		}
+		c.finish(&Result{}, nil)
 	default:
 		m.expiry.recheckRewindWindow(s)
 		if ledger, _ := c.req.Shard.Outbox(); ledger != 0 {

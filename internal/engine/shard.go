@@ -18,8 +18,9 @@ type shard struct {
 
 	marksAt   int64 // when the watermarks for retention, rewind window or time to live advance next; math.MaxInt64: never
 	nextSweep alarm
-	swept     int64 // when the newest sweep was queued, or found the shard fenced
-	sweep     bool  // a sweep is queued or proposed
+	swept     int64  // when the newest sweep was queued, or found the shard fenced
+	sweep     bool   // a sweep is queued or proposed
+	round     *round // nil: one scan covers all lanes
 
 	removingFailed bool // a step of maybeRemoveFailed is scheduled or in progress
 
@@ -40,8 +41,6 @@ type waitState struct {
 	wakeup  alarm // wakes polls and watches
 	gather  int64 // until this time, due messages may wait to be batched with others, see shouldGather; 0: no batching
 
-	lane         int64   // the lane at which the next partial scan of the lanes continues
-	repeats      int     // how often that scan has begun at this lane, because references were not in memory
 	loading      bool    // references are being read
 	marksUnknown bool    // the due watermarks are unknown until that read ends
 	awaitingRefs []*Call // calls that wait for references
@@ -57,17 +56,9 @@ func (s *shard) ensureWaitState() *waitState {
 	return s.waitState
 }
 
-// rotation returns the lane at which the next partial scan of the lanes continues.
-func (s *shard) rotation() int64 {
-	if s.waitState == nil {
-		return 0
-	}
-	return s.waitState.lane
-}
-
 // freeIfIdle drops the shard's waitState if it holds nothing.
 func (s *shard) freeIfIdle() {
-	if b := s.waitState; b != nil && len(b.parked)+len(b.watches)+len(b.awaitingRefs) == 0 && b.wakeup.at == 0 && b.lane == 0 && b.repeats == 0 && !b.loading && !b.marksUnknown && b.queries.idle() {
+	if b := s.waitState; b != nil && len(b.parked)+len(b.watches)+len(b.awaitingRefs) == 0 && b.wakeup.at == 0 && !b.loading && !b.marksUnknown && b.queries.idle() {
 		s.waitState = nil
 	}
 }
@@ -150,6 +141,9 @@ func (m *Machine) dropView(id api.ShardID, why *api.Error) {
 func (s *shard) cancelAlarms() {
 	s.nextSweep.cancel()
 	s.nextChange.cancel()
+	if s.round != nil {
+		s.round.step.cancel()
+	}
 	if s.waitState != nil {
 		s.waitState.wakeup.cancel()
 	}

@@ -297,7 +297,7 @@ func TestCallsWaitingForReferencesEndWithLeadership(t *testing.T) {
 func TestRetentionOfThousandsOfDelayedLanes(t *testing.T) {
 	r := newRig(t)
 	r.open(func(a *api.ShardAttributes) { a.MsgRetention = 4 * time.Hour })
-	const lanes = firstLanes + 2*nextLanes + 100
+	const lanes = 3*scanLimit + 100
 	for i := range time.Duration(lanes) {
 		r.submit(api.Request{Call: &api.Send{Bodies: [][]byte{[]byte("x")}, Delay: time.Hour + i*time.Second}})
 	}

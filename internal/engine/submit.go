@@ -333,6 +333,9 @@ func (m *Machine) toLogCommand(c *Call, s *shard) (logged api.Call, refusal *api
 	case *api.Rewind:
 		return m.rewind(c, call, s)
 	case *api.Status, *command.Expire:
+		if s.round.isStep(c) {
+			return m.expiry.stepCommand(s), nil, false
+		}
 		marks, next, complete := m.expiry.computeMarks(s)
 		s.marksAt = next
 		if _, asked := call.(*api.Status); asked && !complete && m.mayWaitForRefs(c) {

@@ -13,6 +13,7 @@ const sweepInterval = 1000
 // housekeep sets the alarm for the next time at which the shard changes without a request: a message reaches its retention or time
 // to live, a message leaves the rewind window, or a lock expires and may send its message to the dead-letter queue.
 func (e *expiry) housekeep(s *shard) {
+	e.maybeContinueRound(s)
 	idsExpireAt := e.idsExpireAt(s)
 	at, soonest := min(s.marksAt, idsExpireAt), max(e.now+1, s.swept+sweepInterval)
 	if e.b.HasUnlockBacklog(s.id) || idsExpireAt <= e.now {
@@ -46,7 +47,6 @@ func (e *expiry) sweep(s *shard) {
 			e.housekeep(s)
 			return
 		}
-		rotation := s.rotation()
 		marks, next, _ := e.computeMarks(s)
 		if len(marks) == 0 {
 			s.marksAt = next
@@ -55,9 +55,6 @@ func (e *expiry) sweep(s *shard) {
 			}
 			e.housekeep(s)
 			return
-		}
-		if s.waitState != nil {
-			s.waitState.lane = rotation // the command computes the watermarks again, and must scan the same lanes
 		}
 	}
 	e.queueSweep(s)

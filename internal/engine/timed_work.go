@@ -49,6 +49,10 @@ func (m *Machine) RunTimedWork(now int64, pushed []api.ShardID) TimedWork {
 		}
 		work.Busy = work.Busy || s.sweep || s.waitState != nil && s.waitState.loading
 		dueAt(s.nextSweep.at)
+		if s.round != nil {
+			work.Busy = work.Busy || s.round.busy
+			dueAt(s.round.step.at)
+		}
 		if action, _ := m.failedAction(s); action != 0 {
 			dueAt(m.now + failedInterval)
 		}
