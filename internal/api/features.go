@@ -316,6 +316,10 @@ const FeatureErrorReasons = SharedLevel(Level5)
 // FeatureReplay gates Topic.Rewind, PushAttributes.ReplayFrom, Replay, ReplayPage and Spread.Published.
 const FeatureReplay = SharedLevel(Level8)
 
+// FeatureForkRelease gates MirrorReleaseForkMessages. It is a level of the set, because a site that is lost cannot
+// raise the shared level.
+const FeatureForkRelease = SetLevel(Level9)
+
 // FeatureAuditedReplays gates AuditCount.ReplayFrom.
 const FeatureAuditedReplays = ClusterLevel(Level8)
 

@@ -73,7 +73,7 @@ const (
 	MirrorRecordLag     // record for later leaders how far the mirror had replicated when it fell behind
 	MirrorDropForkPoint // the mirror has reached the current failover epoch, so the fork snapshot can go
 
-	// MirrorGetStatus only returns the status. It and the steps below are not written to the log.
+	// MirrorGetStatus only returns the status. It and the steps up to MirrorReadForkSnapshot are not written to the log.
 	MirrorGetStatus
 	// MirrorList lists the set's placement units from Request.Shard on. Reply: Payload has the MirrorStatus of as many units as fit;
 	// NextUnit is the unit at which to continue, or 0 at the end.
@@ -88,11 +88,25 @@ const (
 	// if no fork snapshot is kept.
 	MirrorReadForkSnapshot
 
+	// MirrorReleaseForkMessages makes an active unit stop keeping the messages of its fork point, Position, once they have
+	// left their queue. The fork snapshot stays. The leader of a full set proposes it, from FeatureForkRelease on.
+	MirrorReleaseForkMessages
+
 	MirrorStepEnd // one more than the last step
 )
 
 // Logged reports whether the step is written to the log, and so may change a placement unit.
-func (s MirrorStep) Logged() bool { return s >= MirrorHandOver && s < MirrorGetStatus }
+func (s MirrorStep) Logged() bool {
+	return (s >= MirrorHandOver && s < MirrorGetStatus) || s == MirrorReleaseForkMessages
+}
+
+// Level returns the first level of a set that has the step.
+func (s MirrorStep) Level() SetLevel {
+	if s == MirrorReleaseForkMessages {
+		return FeatureForkRelease
+	}
+	return FeatureSitesInSet
+}
 
 // MirrorRole is the role of a placement unit at one site.
 type MirrorRole string

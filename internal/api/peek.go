@@ -186,6 +186,10 @@ type PeekResult struct {
 	Messages []PeekedMessage `json:"each,omitempty"`     // one for each of Reply.Messages, in the same order
 
 	Summary *DeadLetterSummary `json:"summary,omitempty"` // of the examined messages, if Peek.Summarize is set
+
+	// Released, for ReadForReport.Spans, lists the requested positions that the set will never read again, in the order
+	// of the request. See MirrorReleaseForkMessages.
+	Released []Span `json:"released,omitempty"`
 }
 
 // PeekedMessage is the position and state of one message.

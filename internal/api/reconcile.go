@@ -33,6 +33,18 @@ type ReportEntry struct {
 // Messages returns the number of messages that the entry covers.
 func (u *ReportEntry) Messages() uint64 { return max(u.Count, 1) }
 
+// LacksID reports whether the entry is of a message that both sites had at the fork point, and that neither could read
+// when the report was written. Such an entry has no id, send time or size.
+func (u *ReportEntry) LacksID() bool { return u.ID == 0 && !u.Kind.StoredAfterFork() }
+
+// Lacks returns the value of the field "lacks" in a listing or an export.
+func (u *ReportEntry) Lacks() string {
+	if u.LacksID() {
+		return "id"
+	}
+	return ""
+}
+
 // Resource returns the name of the queue or topic, or TOPIC/SUBSCRIPTION.
 func (u *ReportEntry) Resource() string {
 	if u.Subscription == "" {
@@ -143,6 +155,23 @@ type ReportPage struct {
 	Next    *Position                             `json:"next,omitempty"`    // From of the next page; nil on the last page
 	// Unverified counts the restored messages that may repeat, or be older than, a message that consumers have deleted at the new site.
 	Unverified uint64 `json:"unverified,omitempty"`
+	// MissingIDs counts the page's entries without a message id in the selected queues, even if the filters for kinds
+	// and ids exclude them.
+	MissingIDs MissingIDs `json:"missing_ids,omitzero"`
+}
+
+// MissingIDs counts the report entries whose messages neither site stored any more when the report was written. After
+// a forced failover, a site whose disks are full stops keeping the messages that have left their queue.
+type MissingIDs struct {
+	Entries uint64 `json:"entries"`
+	// Delayed counts those of delayed messages. The report may also list each of these messages as only-there, although
+	// the new site has delivered it.
+	Delayed uint64 `json:"delayed"`
+}
+
+// Plus returns the sum of both.
+func (m MissingIDs) Plus(o MissingIDs) MissingIDs {
+	return MissingIDs{m.Entries + o.Entries, m.Delayed + o.Delayed}
 }
 
 // ReportEntryWithMessage is a report entry with its message. The message is included if it was requested and is still stored.

@@ -18,6 +18,7 @@ func (m *Machine) SetSpace(level set.Space) {
 		m.refusedDeliveries = nil
 	}
 	m.cancelReplicationIfFull()
+	m.scheduleForkRelease()
 	for _, id := range sortedShards(m.views.byID) {
 		if !m.b.Serves(id) { // at most a watch waits there, for the shard to arrive
 			continue
@@ -53,6 +54,10 @@ func (m *Machine) diskRefuses(req api.Request) bool {
 		switch {
 		case len(call.Bodies) == 0: // a shard must still say what it has stored, or its sources could not continue
 			return false
+		case req.Shard.Queue() == api.ReportLedger && m.reportTakesRoomOfRestore(req.Shard, call):
+			return true
+		case req.Shard.Queue() == api.SettledLedger: // these records have no bodies, and replace entries that may have one
+			return m.space >= set.SpaceReserve
 		case req.Shard.Internal(): // records that wait enlarge the snapshots of their source
 			return m.space >= set.SpaceHard
 		case m.space == set.SpaceSoft && m.ReportsReserve():
@@ -74,6 +79,13 @@ func (m *Machine) diskRefuses(req api.Request) bool {
 		}
 	}
 	return m.diskTooFullFor(req.Call.Kind())
+}
+
+// reportTakesRoomOfRestore reports whether entries of the reconciliation report must wait at a set that refuses
+// sends. A restore copies a message before it frees the entry, and beyond the hard threshold it needs a running
+// consumer. The old site keeps the messages, and continues when there is space or few entries are open.
+func (m *Machine) reportTakesRoomOfRestore(ledger api.ShardID, entries *api.Transfer) bool {
+	return deliveryOf(entries.Bodies).bytes > 0 && m.b.Holding(ledger, m.now).Messages > fewMessages
 }
 
 // refuseIfFull refuses a call's messages if the disks have filled since the call arrived, and reports whether it did.

@@ -90,6 +90,8 @@ type Machine struct {
 	guard   mirrorGuard
 	forks   map[api.ShardID]forkHandles // see mayBeUndone
 
+	forkRelease forkRelease
+
 	// Measuring the load.
 	submitted, answered uint64          // request counts, see Requests
 	arrivals            []time.Duration // see TakeArrivals
@@ -195,6 +197,8 @@ func (m *Machine) Lead(term uint64) {
 		return true
 	})
 	m.mirrors.Start()
+	m.forkRelease = forkRelease{}
+	m.scheduleForkRelease()
 	m.metering.announceRecords()
 	m.keepalive.watchLog()
 }

@@ -43,7 +43,7 @@ func (m *Machine) proposeMirrorStep(unit api.ShardID, step *api.MirrorControl, d
 // mirror handles a step of a switchover or failover, or a query about mirrors.
 func (m *Machine) mirror(c *Call, call *api.MirrorControl) {
 	switch {
-	case m.b.Level() < api.FeatureSitesInSet:
+	case m.b.Level() < call.Step.Level():
 		c.refuse(api.ErrUpgradePending)
 	case call.Step == 0 || call.Step >= api.MirrorStepEnd:
 		c.refuse(api.ErrParameters)

@@ -74,7 +74,11 @@ func (m *Machine) recallTraces(id api.ShardID, ask *api.ReadForReport) *Result {
 // recallMessages returns a result that reads messages off the loop, in the same way as a peek.
 func (m *Machine) recallMessages(id api.ShardID, ask *api.ReadForReport) *Result {
 	l := &peekState{maxMessages: recallMessages, matches: func(*api.Message) bool { return true }, brief: ask.WithoutBodies}
-	w := scanCursor{runs: m.runsOf(id, ask.Spans)}
+	spans := ask.Spans
+	if ask.WithoutBodies && m.b.ForkMessagesReleased(id) {
+		spans, l.summary.Released = m.withoutReleased(id, spans)
+	}
+	w := scanCursor{runs: m.runsOf(id, spans)}
 	if ask.From != nil && m.b.Has(id) {
 		l.view = m.b.View(id, m.now, api.StateAll, new(toLaneSeq(*ask.From)), false)
 	}

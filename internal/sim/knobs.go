@@ -48,6 +48,8 @@ type knobs struct {
 
 	operations bool // the two sites run the operations workload
 	secondSite int  // the site.number setting of the second site in that workload
+
+	releasesForks bool // a promoted unit stops keeping the messages of its fork point before the old site reports
 }
 
 func newKnobs(cfg Config) knobs {
@@ -69,6 +71,7 @@ func newKnobs(cfg Config) knobs {
 	k.tailBytes = pick(s, []int64{0, 1})
 	k.minFoldLanes = pick(newStream(cfg.Seed, "folds"), []int{2, 5})
 	k.turnThreshold = pick(newStream(cfg.Seed, "turns"), []int64{1, 1, 0})
+	k.releasesForks = cfg.Seed%5 == 0
 	k.headers = newStream(cfg.Seed, "headers").chance(50)
 	k.sqs = newStream(cfg.Seed, "sqs").chance(70)
 	k.deadLettersExplicitly = newStream(cfg.Seed, "given up").chance(50)

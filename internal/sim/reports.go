@@ -28,6 +28,9 @@ func (c *siteTask) reportDemoted(ctx context.Context) {
 	for _, set := range c.site.setIDs() {
 		demoted, _ := reconcile.Unreported(ctx, func(ctx context.Context, req api.Request) (*api.Reply, error) { return c.do(ctx, set, req) })
 		for _, status := range demoted {
+			if c.w.knobs.releasesForks {
+				c.releaseForkMessages(ctx, status.PlacementUnit)
+			}
 			if err := reconcile.Report(ctx, c, status); err != nil && ctx.Err() == nil {
 				c.w.trace.logf(c.w.now, "node %d fails to list %d: %v", c.node.id, status.PlacementUnit, err)
 				c.w.stats.hit("lists begun again")
@@ -35,6 +38,21 @@ func (c *siteTask) reportDemoted(ctx context.Context) {
 			}
 			c.w.settleSoon(c.site.other)
 		}
+	}
+}
+
+// releaseForkMessages logs the step of a full set at the other site. A simulated unit is too small for its leader to
+// do that.
+func (c *siteTask) releaseForkMessages(ctx context.Context, unit api.ShardID) {
+	step := func(call *api.MirrorControl) *api.MirrorStatus {
+		return api.MirrorStatusIn(c.There(ctx, api.Request{Shard: unit, Call: call}))
+	}
+	status := step(&api.MirrorControl{Step: api.MirrorGetStatus})
+	if status == nil || status.ForkPoint == nil {
+		return
+	}
+	if step(&api.MirrorControl{Step: api.MirrorReleaseForkMessages, Position: *status.ForkPoint}) != nil {
+		c.w.stats.hit("releases of the messages of a fork point")
 	}
 }
 
@@ -189,10 +207,12 @@ func (t *clientView) add(op *check.Op, shard api.ShardID, undone, repeated bool,
 // entry.
 func (p *sitePair) checkReports() {
 	t, kinds, counted := p.clientView(), map[messageRef][]api.DiscrepancyKind{}, map[api.ShardID]bool{}
+	lacksIDs := map[api.ShardID]bool{}
 	for _, s := range p.w.sites {
 		for _, l := range p.reportEntries[s] {
 			m := messageRef{l.Shard, l.ID}
-			kinds[m], counted[l.Shard] = append(kinds[m], l.Kind), counted[l.Shard] || l.ID == 0
+			kinds[m], counted[l.Shard] = append(kinds[m], l.Kind), counted[l.Shard] || (l.ID == 0 && !l.LacksID())
+			lacksIDs[l.Shard] = lacksIDs[l.Shard] || l.LacksID()
 			p.w.stats.hit("lines, " + string(l.Kind))
 			p.checkReportEntry(t, l)
 		}
@@ -210,6 +230,7 @@ func (p *sitePair) checkReports() {
 			switch {
 			case listed:
 			case p.w.exempt(inTotal, "a report has a total instead of an undone operation"):
+			case p.w.exempt(lacksIDs[m.shard] && t.sent[m] == nil, "a report lacks the id of a message that both sites had"):
 			case p.w.exempt(excused(m), "a transaction, rewind or release may hide an undone operation from a report"):
 			case p.w.exempt(t.early[op], "an unreported operation preceded the link or its failover epoch"):
 			case first == nil || op.ID < first.ID || (op == first && m.id < of.id):

@@ -47,6 +47,7 @@ func runReconcile(t *testing.T, stdin, line string) (code int, out string, asked
 				Kinds: map[api.DiscrepancyKind]api.DiscrepancyCounts{l.Kind: {Open: l.Messages()}}, Done: 1}
 			if ask.Entries.From.Seq == 0 {
 				answer.Page.Next = &api.Position{Seq: 1}
+				answer.Page.MissingIDs = api.MissingIDs{Entries: 3, Delayed: 2}
 			}
 		}
 		_ = json.NewEncoder(w).Encode(answer)
@@ -106,5 +107,19 @@ func TestReconcileSettlesOnlySelectedEntries(t *testing.T) {
 		code, out, asked := runReconcile(t, "", line)
 		require.Equal(t, exit.Usage, code, "%s: %s", line, out)
 		require.Empty(t, asked, line)
+	}
+}
+
+func TestEveryFormOfTheReportSaysThatIDsAreMissing(t *testing.T) {
+	lines := []string{"", "-o csv", "-o json", "--summary", "--export -", "--restore", "--restore --dry-run", "--match -"}
+	for _, line := range lines {
+		code, out, _ := runReconcile(t, "4503599627378688\n", line)
+		require.Zero(t, code, out)
+		require.Contains(t, out, "3 entries of the report have no message id", line)
+		require.Contains(t, out, "2 of these messages were delayed", line)
+	}
+	for _, line := range []string{"--summary -o json", "--restore -o json"} {
+		_, out, _ := runReconcile(t, "", line)
+		require.Contains(t, out, `"missing_ids"`, line)
 	}
 }

@@ -21,22 +21,25 @@ type uncertainPage struct {
 	Gaps      int    // the number of queues and topics for which the old site has not returned yet
 	Silent    string // the name of the other site, if it does not respond
 	Truncated bool   // the report has more entries than were read
+
+	MissingIDs api.MissingIDs
 }
 
 // reportRow is an entry with the id that an SQS or SNS client got if it sent the message. A report does not know the sender's protocol.
 type reportRow struct {
 	api.ReportEntry
-	UUID string `json:"msg_uuid,omitempty"`
+	UUID    string `json:"msg_uuid,omitempty"`
+	Lacking string `json:"lacks,omitempty"`
 }
 
 func newReportRow(entry api.ReportEntry, salt api.IDSalt) reportRow {
 	switch {
 	case entry.ID == 0:
-		return reportRow{entry, ""}
+		return reportRow{ReportEntry: entry, Lacking: entry.Lacks()}
 	case entry.Topic != "":
-		return reportRow{entry, entry.ID.TopicUUID(salt)}
+		return reportRow{ReportEntry: entry, UUID: entry.ID.TopicUUID(salt)}
 	}
-	return reportRow{entry, entry.ID.UUID(salt)}
+	return reportRow{ReportEntry: entry, UUID: entry.ID.UUID(salt)}
 }
 
 func (v *pageRequest) uncertain() error {
@@ -99,6 +102,7 @@ func (v *pageRequest) readReport(data *uncertainPage, there bool) (other string,
 
 // add adds the totals of one page of the report, and keeps its entries of the kind only, or all entries if only is empty.
 func (p *uncertainPage) add(page *api.ReportPage, only api.DiscrepancyKind) {
+	p.MissingIDs = p.MissingIDs.Plus(page.MissingIDs)
 	var all uint64
 	for kind, t := range page.Kinds {
 		p.Tallies[kind] = p.Tallies[kind].Plus(t)
@@ -121,9 +125,11 @@ func uncertainRows(entries []reportRow) [][]any {
 		}
 		return t.UTC().Format(time.RFC3339Nano)
 	}
-	rows := [][]any{{"kind", "account", "queue", "topic", "subscription", "msg_id", "sent", "confirmed", "bytes", "count", "there", "here", "settled", "msg_uuid"}}
+	rows := [][]any{{"kind", "account", "queue", "topic", "subscription", "msg_id", "sent", "confirmed", "bytes", "count", "there", "here", "settled", "msg_uuid",
+		"lacks"}}
 	for _, u := range entries {
-		rows = append(rows, []any{u.Kind, u.Account, u.Queue, u.Topic, u.Subscription, u.ID, at(u.Sent), u.Confirmed, u.Bytes, u.Messages(), u.OldSite, u.NewSite, u.Settled, u.UUID})
+		rows = append(rows, []any{u.Kind, u.Account, u.Queue, u.Topic, u.Subscription, u.ID, at(u.Sent), u.Confirmed, u.Bytes, u.Messages(), u.OldSite, u.NewSite, u.Settled, u.UUID,
+			u.Lacking})
 	}
 	return rows
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/codec"
+	"github.com/opencmq/cmq/internal/core/sorted"
 	"github.com/opencmq/cmq/test/golden"
 )
 
@@ -22,6 +23,17 @@ func TestBytesOfSites(t *testing.T) {
 	f := codec.Writer(nil)
 	s.fields(&f)
 	golden.Bytes(t, "replication state of a queue or topic", api.FeatureSites, f.Out)
+}
+
+func TestBytesOfForkReleases(t *testing.T) {
+	all := new(ownerships)
+	states := []localMirrorState{{forkSnapshot: []byte{1}, forkReleased: true}, {}, {forkSnapshot: []byte{1}}}
+	for i, local := range states {
+		one := &ownership{id: api.ShardID(i + 1), role: Active, local: local}
+		one.mirror.position.Number = 1
+		sorted.AsMap(all).Set(one.id, one)
+	}
+	golden.Bytes(t, "released fork points", api.FeatureForkRelease, codec.Append(nil, fieldsOfForkReleases, all))
 }
 
 func TestBytesOfUsage(t *testing.T) {

@@ -18,7 +18,12 @@ func (b *Broker) Holding(id api.ShardID, now int64) Holding {
 	if s == nil {
 		return Holding{}
 	}
-	status := s.Status(b.now(s, now))
+	return s.holding(id, b.now(s, now))
+}
+
+// holding is Holding at a time of the shard's own clock.
+func (s *shard) holding(id api.ShardID, now int64) Holding {
+	status := s.Status(now)
 	if s.isHistory(id) {
 		return Holding{Rewindable: s.Backlog(), Bytes: int64(s.meter.StoredBytes(0))}
 	}

@@ -74,6 +74,9 @@ type localMirrorState struct {
 	forkSnapshot []byte
 	forkPosition api.ReplicationPosition // position at the fork point
 	forkLast     newestIDs               // mirrorState.last at the fork point
+	// forkReleased is true if the shards no longer keep the messages of the fork snapshot; see fork_messages.go.
+	// Invariant: it is false if forkSnapshot is nil.
+	forkReleased bool
 
 	// lagPosition is how far the mirror had come when it fell behind, and lagSince is the time of the oldest change that it was
 	// missing. The leader records them for later leaders; see api.MirrorRecordLag.
@@ -294,10 +297,8 @@ func (b *Broker) dropForkPoint(t *ownership) {
 		return
 	}
 	t.local.forkSnapshot, t.local.forkPosition, t.local.forkLast = nil, api.ReplicationPosition{}, newestIDs{}
-	for _, m := range b.members(t.id) {
-		b.saveForSnapshot(m.id, m.shard)
-		m.shard.ReleaseKept()
-	}
+	t.local.forkReleased = false
+	b.releaseKept(t)
 }
 
 func (w *mirrorState) fields(f *codec.Form) {

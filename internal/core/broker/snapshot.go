@@ -34,6 +34,7 @@ import (
 // records. All other levels write version 6. From api.FeatureWallOffset on, the wall offset follows the display clock.
 // The shards have their discards from api.FeatureDiscardCounts on. From level 6 on, a subscription's shard ends with
 // its count of filtered messages, and the ownership records are followed by the optional discards of each that is Gone.
+// From api.FeatureForkRelease on, a flag follows for each record that has a fork snapshot.
 //
 // The file that holds a snapshot has its own checksum. Replicas that applied the same batches write the same bytes, so the digest of
 // the state is the SHA-256 of the snapshot.
@@ -117,6 +118,9 @@ func (h *head) append(buf []byte) []byte {
 	}
 	if h.level >= api.FeatureLastingCounts {
 		buf = codec.Append(buf, fieldsOfRetiredDiscards, h.ownerships)
+	}
+	if h.level >= api.FeatureForkRelease {
+		buf = codec.Append(buf, fieldsOfForkReleases, h.ownerships)
 	}
 	return binary.AppendUvarint(buf, uint64(h.shards))
 }
@@ -278,6 +282,9 @@ func readHead(r *codec.Reader, set api.SetID) (head, error) {
 	if h.level >= api.FeatureLastingCounts {
 		f := codec.Form{Reader: *r}
 		fieldsOfRetiredDiscards(&f, h.ownerships)
+		if h.level >= api.FeatureForkRelease {
+			fieldsOfForkReleases(&f, h.ownerships)
+		}
 		*r = f.Reader
 	}
 	// The shards may be in other parts, so their number cannot be checked against the bytes that remain in this part.

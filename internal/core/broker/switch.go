@@ -44,6 +44,8 @@ func (b *Broker) mirrorStep(unit api.ShardID, c *api.MirrorControl, r *Result, o
 		t.local.lagPosition, t.local.lagSince = c.Position, c.OldestMissing
 	case api.MirrorDropForkPoint:
 		b.mirrorReached(t, c.Position)
+	case api.MirrorReleaseForkMessages:
+		b.releaseForkMessages(t, c.Position)
 	}
 	out.Mirrors = append(out.Mirrors, t.id)
 	b.sum = mix(mix(b.sum, uint64(t.role), uint64(t.mirror.position.FailoverEpoch)), t.mirror.position.Number, uint64(t.mirror.lastSwitch))
@@ -55,7 +57,7 @@ func (b *Broker) ownershipForMirrorStep(unit api.ShardID, c *api.MirrorControl) 
 	t := b.ownershipOf(unit)
 	switches := c.Step == api.MirrorHandOver || c.Step == api.MirrorPromote || c.Step == api.MirrorDemote
 	switch absent := b.vacant(unit); {
-	case b.level < api.FeatureSitesInSet:
+	case b.level < c.Step.Level():
 		return nil, api.ErrUpgradePending
 	case !c.Step.Logged() || t != nil && t.id != unit:
 		return nil, api.ErrParameters
@@ -244,6 +246,9 @@ func (b *Broker) recordForkPoint(t *ownership, out *Output) {
 	if t.role == Uninitialized {
 		t.time, t.local.offset, t.clock = b.time, 0, &unitClock{display: b.display}
 	}
+	if t.local.forkReleased { // an unfinished seed may have left messages, which no later step would release
+		b.releaseKept(t)
+	}
 	if t.local.forkSnapshot != nil {
 		return
 	}
@@ -265,7 +270,10 @@ func (b *Broker) activate(t *ownership, unserved int64, out *Output) {
 	from := max(own-unserved, away.end())
 	t.clock = &unitClock{skew: skew, from: b.time, display: t.clock.display.with(own, b.display.Ahead()-skew), downtimes: away.with(max(from, 1), own)}
 	t.role, t.since, t.state, t.next, t.mirror.handedOver = Active, b.index, nil, 0, false
-	t.local = localMirrorState{forkSnapshot: t.local.forkSnapshot, forkPosition: t.local.forkPosition, forkLast: t.local.forkLast}
+	t.local = localMirrorState{
+		forkSnapshot: t.local.forkSnapshot, forkPosition: t.local.forkPosition, forkLast: t.local.forkLast,
+		forkReleased: t.local.forkReleased,
+	}
 	b.startServing(t, out)
 	out.Mirrors = append(out.Mirrors, t.id)
 }

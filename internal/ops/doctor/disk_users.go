@@ -38,10 +38,10 @@ func judgeFullSetOfSite(subject string, site *adminapi.SiteHealth, t *adminapi.S
 	switch {
 	case site.Seeding > 0:
 		f.What = fmt.Sprintf("the disks are full, and some queues or topics have no complete mirror at %s", other)
-		f.Means = fmt.Sprintf("After a forced failover, deletes and purges do not free the messages that this site took "+
-			"over, until %s has caught up. That needs more than storage.hard_free_bytes free at this site.", other)
-		f.Do = fmt.Sprintf("After a forced failover, add disk space at this site. "+
-			"If %s is lost for good, unlink it; see docs/runbooks/site-rebuild.md.", other)
+		f.Means = fmt.Sprintf("After a forced failover, the messages that only %s has also need space here. "+
+			"Until an upgrade to 0.9 is finalized, deletes and purges do not free the messages that this site took over.", other)
+		f.Do = fmt.Sprintf("After a forced failover, run consumers and repeat cmq site reconcile --restore, "+
+			"or add disk space. If %s is lost for good, unlink it; see docs/runbooks/site-rebuild.md.", other)
 	case site.Active == 0:
 		f.What = fmt.Sprintf("the full disks hold mirrors, whose messages may already be consumed at %s", other)
 		f.Means = "With less than storage.hard_free_bytes free, a mirror frees nothing while its queue has a message " +

@@ -58,6 +58,7 @@ func Page(ctx context.Context, here Settler, ask *api.Reconcile) (page api.Repor
 	if restores {
 		all, next = here.limitGroups(all, next)
 	}
+	page.MissingIDs = countMissingIDs(ask, all)
 	entries := slices.DeleteFunc(slices.Clone(all), func(l *Entry) bool { return !ask.Matches(&l.ReportEntry) })
 	switch {
 	case restores:
@@ -80,6 +81,22 @@ func Page(ctx context.Context, here Settler, ask *api.Reconcile) (page api.Repor
 		}
 	}
 	return page, nil
+}
+
+// countMissingIDs counts the entries without an id in the queues that a request selects. They matter whichever kinds
+// and ids it selects: such an entry may be of any id, and may duplicate one of the kind only-there.
+func countMissingIDs(ask *api.Reconcile, entries []*Entry) (missing api.MissingIDs) {
+	queues := api.Reconcile{Account: ask.Account, Resources: ask.Resources}
+	for _, l := range entries {
+		if !l.LacksID() || !queues.Matches(&l.ReportEntry) {
+			continue
+		}
+		missing.Entries++
+		if api.DueTimeOf(l.At.Lane) != 0 {
+			missing.Delayed++
+		}
+	}
+	return missing
 }
 
 func (l *Entry) message(whole bool) api.ReportEntryWithMessage {

@@ -31,32 +31,54 @@ func (r reader) read(ctx context.Context, spans []api.Span, visit func(*Entry) e
 
 // readFirst visits a prefix of the positions, at least one, and returns how many. A reply leaves out messages that cannot be read at
 // the moment, and is an error only if that applies to all of them. So a message counts as lost only when a successful reply is
-// empty.
+// empty, or lists its position as released.
 func (r reader) readFirst(ctx context.Context, spans []api.Span, visit func(*Entry) error) (uint64, error) {
-	entries, err := r.recall(ctx, spans)
+	entries, released, err := r.recall(ctx, spans)
 	if err != nil {
 		return 0, err
 	}
 	if len(entries) == 0 {
 		return count(spans), r.readMissing(ctx, spans, visit)
 	}
-	n := uint64(0)
+	prefix, missing := answeredPrefix(spans, entries, released)
+	if len(prefix) == 0 {
+		return r.readFirst(ctx, takeFirst(spans, max(count(spans)/2, 1)), visit)
+	}
+	next := 0
+	err = r.readMissing(ctx, missing, func(l *Entry) error {
+		for prefix[next] != nil {
+			next++
+		}
+		prefix[next] = l
+		return nil
+	})
+	for i := 0; err == nil && i < len(prefix); i++ {
+		err = visit(prefix[i])
+	}
+	return uint64(len(prefix)), err
+}
+
+// answeredPrefix returns an element for each position up to the first one that a reply says nothing about. The
+// element of a released position is nil, and missing lists these positions.
+func answeredPrefix(spans []api.Span, entries []Entry, released []api.Span) (prefix []*Entry, missing []api.Span) {
 	for _, p := range spans {
-		for seq := p.Seq; seq < p.End() && len(entries) > 0; seq++ {
-			switch found := entries[0].At.Lane == p.Lane && entries[0].At.Seq == seq; {
-			case found:
-				if err := visit(&entries[0]); err != nil {
-					return 0, err
+		for seq := p.Seq; seq < p.End(); seq++ {
+			switch {
+			case len(entries) > 0 && entries[0].At.Lane == p.Lane && entries[0].At.Seq == seq:
+				prefix = append(prefix, &entries[0])
+				entries = entries[1:]
+			case len(released) > 0 && released[0].Lane == p.Lane && released[0].Seq <= seq && seq < released[0].End():
+				prefix = append(prefix, nil)
+				missing = append(missing, api.Span{Lane: p.Lane, Seq: seq, N: 1})
+				if seq+1 == released[0].End() {
+					released = released[1:]
 				}
-				entries, n = entries[1:], n+1
-			case n > 0:
-				return n, nil
 			default:
-				return r.readFirst(ctx, takeFirst(spans, max(count(spans)/2, 1)), visit)
+				return prefix, missing
 			}
 		}
 	}
-	return n, nil
+	return prefix, missing
 }
 
 func (r reader) readMissing(ctx context.Context, spans []api.Span, visit func(*Entry) error) error {
@@ -74,10 +96,10 @@ func (r reader) readMissing(ctx context.Context, spans []api.Span, visit func(*E
 	return nil
 }
 
-func (r reader) recall(ctx context.Context, spans []api.Span) ([]Entry, error) {
+func (r reader) recall(ctx context.Context, spans []api.Span) (_ []Entry, released []api.Span, _ error) {
 	seen, reply, err := payload[api.PeekResult](ctx, r.at, r.unit, &api.ReadForReport{Shard: r.shard, Spans: spans, WithoutBodies: r.brief})
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	entries := make([]Entry, len(reply.Messages))
 	for i := range entries {
@@ -91,7 +113,7 @@ func (r reader) recall(ctx context.Context, spans []api.Span) ([]Entry, error) {
 		}
 		entries[i] = l
 	}
-	return entries, nil
+	return entries, seen.Released, nil
 }
 
 // takeFirst returns the first n positions of spans.

@@ -312,6 +312,9 @@ func (s Settler) restore(ctx context.Context, number uint64, run []*Entry) error
 	for _, dest := range place.Destinations {
 		w := writer{at: active(s), to: dest, from: api.ReportLedger.Outbox(set), remembers: remembers}
 		err = w.restore(ctx, number, messages, place.ByGroup)
+		if errors.Is(err, api.ErrDiskFull) {
+			err = w.restoreSingly(ctx, number, messages, place.ByGroup)
+		}
 		if err == nil && place.ByGroup != nil {
 			continue
 		}
@@ -355,4 +358,16 @@ func (w *writer) restore(ctx context.Context, number uint64, messages []*api.Mes
 		}
 	}
 	return w.flush(ctx)
+}
+
+// restoreSingly is restore for a set at its hard threshold, which gives a queue only a few messages at a time. The
+// report itself may fill that disk, and only restoring its entries frees the space.
+func (w *writer) restoreSingly(ctx context.Context, number uint64, messages []*api.Message, byGroup *api.Queue) error {
+	w.batch = api.Transfer{}
+	w.bytes = 0
+	err := w.begin(ctx, number)
+	for i := 0; err == nil && i < len(messages); i++ {
+		err = w.restore(ctx, number+uint64(i), messages[i:i+1], byGroup)
+	}
+	return err
 }

@@ -55,6 +55,8 @@ type testSite struct {
 	untraced bool      // trace queries find no events
 	missing  api.MsgID // trace queries miss the event that begins with this message, as if its queue had been on another set
 	unknown  bool      // Describe returns the zero value
+	// compacted has the bodies of deleted messages that the site can no longer read.
+	compacted map[string]bool
 	// fault is called twice for each request of a procedure: to decide whether the request is lost, and whether its reply is lost.
 	fault func() bool
 }
@@ -116,6 +118,9 @@ func (r *testSite) commit(entry []byte) {
 func (r *testSite) messages(refs []store.Ref, got func(int, store.Message, error)) {
 	for i, ref := range refs {
 		m, err := command.ReadMessage(r.log[ref.Index-1], ref.Slot)
+		if r.compacted[string(m.Body)] {
+			err = errors.New("compaction has removed the message")
+		}
 		got(i, store.Message{Ref: ref, Origin: m.Origin, Time: m.Time, Body: m.Body}, err)
 	}
 }

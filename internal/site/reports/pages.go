@@ -68,7 +68,7 @@ func (r *Reporter) pageOfEitherSite(ctx context.Context, account string, ask api
 		if err != nil || page.Next != nil || !sites.Linked() || sites.Failover != nil && !peerHasFailedOver(sites) {
 			return page, err
 		}
-		if len(page.Kinds)+len(page.Skipped) > 0 || page.Done > 0 {
+		if len(page.Kinds)+len(page.Skipped) > 0 || page.Done > 0 || page.MissingIDs.Entries > 0 {
 			page.Next = &api.Position{Lane: peerLane}
 			return page, nil
 		}

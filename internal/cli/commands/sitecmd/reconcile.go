@@ -27,6 +27,8 @@ type reconciler struct {
 	query api.Reconcile
 	sites []reportSite // the sites that respond, the local site first
 
+	missingIDs api.MissingIDs // of the pages that eachPage has visited
+
 	kinds, ids             []string
 	restore, drop, dismiss bool
 	all                    bool
@@ -150,6 +152,7 @@ func (r *reconciler) readSettlement() error {
 }
 
 func (r *reconciler) run() error {
+	defer r.warnOfMissingIDs()
 	if r.match != "" {
 		return r.matchFile()
 	}
@@ -218,6 +221,7 @@ func (r *reconciler) eachPage(ask api.Reconcile, settled bool, visit func(*api.R
 				if err != nil {
 					return err
 				}
+				r.missingIDs = r.missingIDs.Plus(answer.Page.MissingIDs)
 				if err := visit(&answer.Page); err != nil {
 					return err
 				}
@@ -236,6 +240,8 @@ type settlement struct {
 	DryRun   bool              `json:"dry_run"`
 
 	Unverified uint64 `json:"unverified,omitempty"` // see api.ReportPage
+
+	MissingIDs api.MissingIDs `json:"missing_ids,omitzero"`
 }
 
 func (r *reconciler) settle() error {
@@ -257,6 +263,10 @@ func (r *reconciler) settle() error {
 	if s.Unverified > 0 {
 		fmt.Fprintf(r.App.Stderr, "cmq: for %d messages, the order of groups and the deduplication ids were checked only against what the new site "+
 			"still has; its consumers may already have deleted a newer message of the same group, or a repetition\n", s.Unverified)
+	}
+	s.MissingIDs = r.missingIDs
+	if s.Settled == api.Restored {
+		_ = r.warnOfGaps() // the messages are restored, even if this query fails
 	}
 	return r.showSettlement(&s)
 }

@@ -54,6 +54,18 @@ func (r *reconciler) warnOfGaps() error {
 	return err
 }
 
+// warnOfMissingIDs says what the report lacks for good, if the command has read such entries.
+func (r *reconciler) warnOfMissingIDs() {
+	if n := r.missingIDs.Entries; n > 0 {
+		fmt.Fprintf(r.App.Stderr, "cmq: %d entries of the report have no message id, because neither site still stored "+
+			"their messages; both sites may have processed them. A new site with full disks stops keeping deleted messages\n", n)
+	}
+	if n := r.missingIDs.Delayed; n > 0 {
+		fmt.Fprintf(r.App.Stderr, "cmq: %d of these messages were delayed, and may also be listed as only-there; "+
+			"--restore delivers such a message again\n", n)
+	}
+}
+
 // gapReason says why the old site has not reported its entries yet.
 func (r *reconciler) gapReason() string {
 	switch {
@@ -150,6 +162,8 @@ func entryRow(u api.ReportEntryWithMessage) []string {
 	id := formatNonZero(uint64(u.ID))
 	if u.Count > 0 {
 		id = fmt.Sprintf("(up to %d)", u.Count)
+	} else if u.LacksID() {
+		id = "(unknown)"
 	}
 	row := []string{
 		string(u.Kind), cmp.Or(u.AccountName, u.Account), api.WithDestination(u.Resource(), u.Destination), id, formatTimeMillis(u.Sent),
@@ -164,6 +178,8 @@ type reportSummary struct {
 	Kinds map[api.DiscrepancyKind]api.DiscrepancyCounts `json:"kinds"`
 	Gaps  []gapView                                     `json:"gaps"`
 	Notes []string                                      `json:"notes"`
+
+	MissingIDs api.MissingIDs `json:"missing_ids,omitzero"`
 
 	entries []api.ReportEntryWithMessage // the first maxEntriesShown entries
 	more    bool
@@ -189,6 +205,7 @@ func (r *reconciler) summarize() error {
 	if err != nil {
 		return err
 	}
+	o.MissingIDs = r.missingIDs
 	o.Gaps = append(o.Gaps, output.Map(gaps, viewOfGap)...)
 	for _, s := range r.sites {
 		o.Notes = append(o.Notes, s.Notes...)
@@ -393,6 +410,7 @@ type exportedEntry struct {
 	*api.ReportEntry
 	AccountName string `json:"accountName,omitempty"`
 	EntryUUID   string `json:"msg_uuid,omitempty"`
+	Lacking     string `json:"lacks,omitempty"`
 
 	*api.MessageRecord
 	Tags       []string `json:"msgTag,omitempty"`
@@ -401,6 +419,7 @@ type exportedEntry struct {
 
 func exportOf(m *api.ReportEntryWithMessage) exportedEntry {
 	e := exportedEntry{ReportEntry: &m.ReportEntry, AccountName: m.AccountName, EntryUUID: uuidOf(m.ID, m.IDSalt, m.Topic)}
+	e.Lacking = m.Lacks()
 	if len(m.Body) > 0 {
 		message := api.Message{ID: m.ID, Body: m.Body, Attributes: m.Attributes, Publication: m.Publication}
 		e.MessageRecord = new(message.Record(m.IDSalt))

@@ -1,0 +1,174 @@
+package reconcile
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/broker"
+	"github.com/opencmq/cmq/internal/raft/set"
+)
+
+var largeBody = strings.Repeat("x", 60_000)
+
+// setSpace tells the site how full its disks are, and lets its leader react.
+func (r *testSite) setSpace(level set.Space) {
+	r.Exec(set.TimedFunc(func(int64) { r.service.Machine.SetSpace(level) }))
+	r.pass(3 * time.Second)
+}
+
+func (r *testSite) released(unit api.ShardID) bool {
+	return r.service.Machine.Broker().ForkMessagesReleased(unit)
+}
+
+// releaseFork logs the step of a full set, however little it frees.
+func (r *testSite) releaseFork() {
+	fork := r.service.Machine.Broker().MirrorStatus(pay).ForkPoint
+	r.do(pay, &api.MirrorControl{Step: api.MirrorReleaseForkMessages, Position: *fork})
+}
+
+// failOverWithBacklog promotes pay with 20 large messages, and letters with a small one.
+func failOverWithBacklog(t *testing.T, level api.ClusterLevel) (old, dest *testSite) {
+	old, dest = twoSitesAtLevel(t, level)
+	old.open(pay, attributes())
+	old.open(letters, attributes())
+	for range 20 {
+		old.send(largeBody)
+	}
+	old.do(letters, &api.Send{Bodies: bodies("small")})
+	old.partition(true)
+	dest.promote(18, pay, letters)
+	return old, dest
+}
+
+func (r *testSite) consumeBacklog() {
+	require.Len(r.t, slices.Concat(r.consume(pay, 10), r.consume(pay, 10), r.consume(letters, 1)), 21)
+}
+
+func TestFullSetReleasesOnlyTheForkPointsThatFreeSpace(t *testing.T) {
+	_, dest := failOverWithBacklog(t, api.NewestLevel)
+	dest.setSpace(set.SpaceSoft)
+	require.False(t, dest.released(pay), "no message has left")
+	dest.setSpace(set.SpaceOK)
+	dest.consumeBacklog()
+	dest.pass(3 * time.Second)
+	require.False(t, dest.released(pay), "the disks have room")
+	dest.setSpace(set.SpaceSoft)
+	require.True(t, dest.released(pay))
+	require.False(t, dest.released(letters))
+
+	restarted, err := broker.Decode(dest.id, dest.service.Machine.Broker().Encode())
+	require.NoError(t, err)
+	require.True(t, restarted.ForkMessagesReleased(pay))
+	require.False(t, restarted.ForkMessagesReleased(letters))
+}
+
+func TestForkMessagesAreKeptBelowTheFeatureLevel(t *testing.T) {
+	_, dest := failOverWithBacklog(t, api.ClusterLevel(api.FeatureForkRelease-1))
+	dest.consumeBacklog()
+	dest.setSpace(set.SpaceSoft)
+	require.False(t, dest.released(pay))
+	require.Equal(t, api.ErrUpgradePending, dest.try(pay, &api.MirrorControl{Step: api.MirrorReleaseForkMessages}).Err)
+}
+
+func TestReportAfterAReleaseHasEveryMissingMessageAndCountsTheLostIDs(t *testing.T) {
+	old, dest := twoSites(t)
+	old.open(pay, attributes())
+	ids := old.send("consumed twice", "received there", "consumed there")
+	old.do(pay, &api.Send{Bodies: bodies("delayed"), Delay: time.Second})
+	old.partition(true)
+	dest.promote(18, pay)
+	dest.releaseFork()
+	there := old.receive(pay, 3)
+	old.do(pay, &api.Delete{Handles: []api.Handle{there[0].Handle, there[2].Handle}})
+	here := dest.receive(pay, 3)
+	dest.do(pay, &api.Delete{Handles: api.HandlesOf(here[:2])})
+	old.pass(2 * time.Second)
+	require.Equal(t, []string{"delayed"}, old.consume(pay, 1))
+	require.Equal(t, []string{"delayed"}, dest.consume(pay, 1))
+	missing := old.send("only there")[0]
+	old.compacted = map[string]bool{"consumed twice": true, "delayed": true, "consumed there": true}
+	old.comeBack()
+
+	var listed []api.MsgID
+	for _, l := range dest.entries() {
+		listed = append(listed, l.ID)
+	}
+	require.Equal(t, []api.MsgID{missing, 0, ids[2], 0, ids[1]}, listed)
+	restore := &api.Reconcile{Settle: api.Restored, Kinds: []api.DiscrepancyKind{api.OnlyAtOldSite}}
+	page, err := Page(t.Context(), dest.settler(), restore)
+	require.NoError(t, err)
+	require.Equal(t, api.MissingIDs{Entries: 2, Delayed: 1}, page.MissingIDs)
+	require.Equal(t, []string{"only there"}, dest.consume(pay, 10))
+}
+
+func TestReleasedPositionsNeedNoRequestsOfTheirOwn(t *testing.T) {
+	old, dest := twoSites(t)
+	old.open(pay, attributes())
+	const rounds = 20
+	for range rounds {
+		old.send(slices.Repeat([]string{"m"}, 10)...)
+	}
+	old.partition(true)
+	dest.promote(18, pay)
+	dest.releaseFork()
+	for range rounds {
+		old.consume(pay, 10)
+		got := dest.receive(pay, 10)
+		dest.do(pay, &api.Delete{Handles: api.HandlesOf([]api.Message{got[0], got[2], got[4], got[6], got[8]})})
+	}
+	steps := 0
+	old.fault = func() bool {
+		steps++
+		return false
+	}
+	old.comeBack()
+	require.Len(t, dest.entries(), 10*rounds)
+	require.Less(t, steps, 2*rounds)
+}
+
+func TestReportLeavesRoomForRestoringIt(t *testing.T) {
+	old, dest := twoSites(t)
+	old.open(pay, attributes())
+	old.partition(true)
+	const n = 2 * maxTransferMessages
+	for range n / 16 {
+		old.send(slices.Repeat([]string{"m"}, 16)...)
+	}
+	dest.promote(18, pay)
+	dest.setSpace(set.SpaceSoft)
+	old.demote()
+	require.ErrorIs(t, old.tryReport(), api.ErrDiskFull)
+	require.EqualValues(t, n/2, dest.pages(api.Reconcile{Settle: api.Restored}).Done)
+	require.NoError(t, old.tryReport())
+	require.EqualValues(t, n/2, dest.pages(api.Reconcile{Settle: api.Restored}).Done)
+}
+
+func TestRestoreKeepsPaceWithAConsumerAtTheHardThreshold(t *testing.T) {
+	old, dest := twoSites(t)
+	old.open(pay, attributes())
+	old.partition(true)
+	const n = 10
+	for range n {
+		old.send(largeBody)
+	}
+	dest.promote(18, pay)
+	old.comeBack()
+	dest.setSpace(set.SpaceHard)
+	dest.try(pay, &api.Receive{Max: 1}) // shows that the queue has a consumer
+	_, err := dest.tryPages(api.Reconcile{Settle: api.Restored})
+	require.ErrorIs(t, err, api.ErrDiskFull)
+	got := 0
+	for range n {
+		got += len(dest.consume(pay, n))
+		if dest.settler().CompletePending(t.Context()) == nil {
+			break
+		}
+	}
+	require.Equal(t, n, got+len(dest.consume(pay, n)))
+	require.Len(t, dest.pages(api.Reconcile{Settled: true}).Entries, n)
+}
