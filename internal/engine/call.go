@@ -95,12 +95,12 @@ func (r *Result) isSearch() bool {
 	return r.trace != nil || r.readRecall != nil || len(r.jobs) > maxQuickJobs || r.groups != nil && r.groups.more != nil
 }
 
-// readerLimit returns how many goroutines may read results of this kind at the same time.
-func (r *Result) readerLimit() int {
+// readerLimits returns how many goroutines may read results of this kind at the same time.
+func (r *Result) readerLimits() readerLimits {
 	if r.isSearch() {
-		return maxSearchers
+		return readerLimits{unserved: maxSearchers, served: maxSearchers}
 	}
-	return maxReaders
+	return readerLimits{unserved: maxShardsRead, served: maxReaders}
 }
 
 // Call is one request on its way through the engine.

@@ -276,12 +276,11 @@ func TestBurstIsReadInOneBatch(t *testing.T) {
 // A reader reads at most minReplyMessages messages before it completes the first result.
 func TestShareOfAReader(t *testing.T) {
 	of := func(results, messages int) int {
-		var q readers
+		var line readLine
 		for range results {
-			q.waiting = append(q.waiting, readJob{&task{}, newDelivery(messages)})
+			line.waiting = append(line.waiting, readJob{&task{}, newDelivery(messages)})
 		}
-		share, _ := q.take(nil)
-		return len(share)
+		return line.share()
 	}
 	require.Equal(t, 1, of(1, 1))
 	require.Equal(t, 1, of(7, 1))
