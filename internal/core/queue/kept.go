@@ -2,6 +2,7 @@ package queue
 
 import (
 	"math"
+	"slices"
 
 	"github.com/tidwall/btree"
 
@@ -14,7 +15,7 @@ import (
 // kept lists messages that must stay on disk although the shard's state may not need them: those that a seed has delivered to a
 // mirror ahead of their state, and those of a fork point. They have no effect on the results of queue operations.
 type kept struct {
-	lanes    sorted.Map[int64, spans]
+	lanes    sorted.Map[int64, keptLane]
 	prepared sorted.Map[api.MsgID, PreparedMessage]
 }
 
@@ -56,14 +57,11 @@ func (s *Shard) makeKept() *kept {
 func (s *Shard) Keep(due int64, seq, n uint64) (had uint64) {
 	l, _ := s.Lane(due)
 	old, _ := sorted.AsMap(&s.makeKept().lanes).Get(due)
-	from := max(seq, l.Tail)
-	if len(old.list) > 0 {
-		from = max(from, old.list[len(old.list)-1].hi)
-	}
+	from := max(seq, l.Tail, old.last.hi)
 	if from >= seq+n || seq > maxPosition-n {
 		return n
 	}
-	sorted.AsMap(&s.kept.lanes).Set(due, old.with(spans{[]span{{from, seq + n}}, seq + n - from}))
+	sorted.AsMap(&s.kept.lanes).Set(due, old.extended(span{from, seq + n}))
 	return from - seq
 }
 
@@ -85,41 +83,50 @@ func (s *Shard) locationOf(id api.MsgID) (PreparedMessage, bool) {
 }
 
 // KeepLive replaces the kept messages with the positions that Live visits now.
-func (s *Shard) KeepLive() { s.kept = &kept{lanes: *s.liveLanes()} }
-
-func (s *Shard) liveLanes() *sorted.Map[int64, spans] {
-	lanes := new(sorted.Map[int64, spans])
+func (s *Shard) KeepLive() {
+	k := new(kept)
+	var id int64
+	var positions keptLane
+	finishLane := func() {
+		if positions.len() > 0 {
+			sorted.AsMap(&k.lanes).Load(id, positions)
+		}
+		positions = keptLane{}
+	}
 	s.Live(func(lane int64, lo, hi uint64) bool {
-		old, _ := sorted.AsMap(lanes).Get(lane)
-		sorted.AsMap(lanes).Set(lane, old.with(spans{[]span{{lo, hi}}, hi - lo}))
+		if lane != id {
+			finishLane()
+			id = lane
+		}
+		positions = positions.extended(span{lo, hi})
 		return true
 	})
-	return lanes
+	finishLane()
+	s.kept = k
 }
 
 // ReleaseKept forgets all kept messages.
 func (s *Shard) ReleaseKept() { s.kept = nil }
 
-// Stored is like Live, but includes the kept messages.
+// Stored is like Live, but includes the kept messages. It copies none of them.
 func (s *Shard) Stored(yield func(lane int64, lo, hi uint64) bool) {
 	if s.kept == nil {
 		s.Live(yield)
 		return
 	}
-	all := sorted.AsMap(&s.kept.lanes).Copy()
-	sorted.AsMap(s.liveLanes()).Scan(func(lane int64, live spans) bool {
-		old, _ := all.Get(lane)
-		all.Set(lane, union(old, live))
-		return true
-	})
-	all.Scan(func(lane int64, of spans) bool {
-		for _, p := range of.list {
-			if !yield(lane, p.lo, p.hi) {
-				return false
-			}
+	out := spanJoiner{yield: yield}
+	next := newKeptCursor(s.kept)
+	s.Live(func(lane int64, lo, hi uint64) bool {
+		for ; next.valid && next.before(lane, lo) && !out.stopped; next.advance() {
+			out.add(next.lane(), next.span())
 		}
-		return true
+		out.add(lane, span{lo, hi})
+		return !out.stopped
 	})
+	for ; next.valid && !out.stopped; next.advance() {
+		out.add(next.lane(), next.span())
+	}
+	out.flush()
 }
 
 // Stores reports for each position whether Stored or StoredPrepared visits it. Compaction may have removed every other message. It
@@ -156,8 +163,8 @@ func (s *Shard) StoredPrepared(yield func(PreparedMessage) bool) {
 // neededWithKept implements Needed for a shard that has kept messages.
 func (s *Shard) neededWithKept(yield func(lane int64, from uint64) bool) {
 	var first btree.Map[int64, uint64]
-	sorted.AsMap(&s.kept.lanes).Scan(func(lane int64, of spans) bool {
-		first.Load(lane, of.list[0].lo)
+	sorted.AsMap(&s.kept.lanes).Scan(func(lane int64, of keptLane) bool {
+		first.Load(lane, of.at(0).lo)
 		return true
 	})
 	s.Lanes(func(l LaneInfo) bool {
@@ -178,8 +185,8 @@ func (s *Shard) AppendKept(b []byte) []byte {
 		return append(b, 0, 0)
 	}
 	b = appendNumbers(b, uint64(sorted.AsMap(&s.kept.lanes).Len()))
-	sorted.AsMap(&s.kept.lanes).Scan(func(lane int64, of spans) bool {
-		b = appendSpans(appendNumbers(b, uint64(lane)), of)
+	sorted.AsMap(&s.kept.lanes).Scan(func(lane int64, of keptLane) bool {
+		b = appendSpans(appendNumbers(b, uint64(lane)), spans{list: append(slices.Clip(of.earlier), of.last)})
 		return true
 	})
 	b = appendNumbers(b, uint64(sorted.AsMap(&s.kept.prepared).Len()))
@@ -199,7 +206,8 @@ func (s *Shard) ReadKept(r *codec.Reader) {
 			r.Fail()
 			return
 		}
-		sorted.AsMap(&s.makeKept().lanes).Set(lane, of)
+		last := len(of.list) - 1
+		sorted.AsMap(&s.makeKept().lanes).Set(lane, keptLane{earlier: of.list[:last], last: of.list[last]})
 	}
 	for n := r.Count(5); n > 0; n-- {
 		h := PreparedMessage{ID: api.MsgID(r.Uvarint()), Index: r.Uvarint(), Slot: readUint16(r), Bytes: uint32(r.UpTo(math.MaxUint32)), Sent: r.Int()}
