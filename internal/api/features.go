@@ -341,6 +341,12 @@ const (
 	FeatureSharedBodiesInMoves = SetLevel(Level9)    // for a copy on another set, whatever the other site supports
 )
 
+// Gates for the pages in which the receiver of a seed lists the messages that it has.
+const (
+	FeaturePagedRanges   = SharedLevel(Level9) // command.Ack.Unlisted and command.PurposeListRanges
+	FeaturePagedLaneEnds = SetLevel(Level9)    // Handover.FromShard, and LaneEnds in the later Exports of a feed
+)
+
 // FeatureIgnoreFiles is the level of the programs that know adminapi.IgnoreFiles. Earlier ones refuse to stop a node
 // with a wrong file, and then do not say whether the cluster needs that node.
 const FeatureIgnoreFiles = ProgramLevel(Level6)

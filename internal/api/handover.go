@@ -19,6 +19,10 @@ type Handover struct {
 	Attributes   ShardAttributes
 	CounterFloor uint64 // see Placement
 
+	// For StepPrepareCopy: the lane with which the reply's page of LaneEnds begins. Zero: the first page.
+	FromShard ShardID
+	FromLane  int64
+
 	// For StepInherit:
 	ChildRange  HashRange // hash range of the child shard
 	ParentRange HashRange // hash range of the sealed shard that DedupState comes from
@@ -39,7 +43,8 @@ const (
 	// StepRetire drops a sealed shard if it is empty. Reply: Floor, and its Discards in Payload if it has any.
 	StepRetire
 	// StepPrepareCopy prepares the destination set to receive a copy. Reply: Copy; LaneEnds describes what the
-	// copy already has, as shard, lane and end of each lane.
+	// copy already has, as shard, lane and end of each lane. From FeaturePagedLaneEnds on, it is one page of that
+	// list, and an empty page ends the list.
 	StepPrepareCopy
 	// StepAllowExport allows Export calls at the set that owns the unit.
 	StepAllowExport
@@ -75,7 +80,8 @@ type Export struct {
 	Epoch uint64
 	Feed  Feed // zero: start a new feed
 
-	// For a new feed: the Copy and the LaneEnds that StepPrepareCopy returned.
+	// For a new feed: the Copy and the LaneEnds that StepPrepareCopy returned. From FeaturePagedLaneEnds on, an
+	// Export with LaneEnds returns no changes, so that the next Export can bring a further page.
 	Copy     uint64
 	LaneEnds []uint64
 }

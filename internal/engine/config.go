@@ -98,6 +98,8 @@ type Config struct {
 	MaxRate int
 	// ExportBytes is the approximate size of one Export reply or replication request. 0 means exportBytes.
 	ExportBytes int
+	// PageRanges is the number of ranges or lanes on one page of what a mirror or a copy has. 0 means pageRanges.
+	PageRanges int
 	// NoDowntime makes gaps in the log count for retention, so that the leader also needs no keepalive entries. It is for a test server,
 	// whose clock jumps.
 	NoDowntime bool
@@ -122,5 +124,7 @@ func (c *Config) messageID(ref store.Ref) api.MsgID { return api.NewMsgID(c.Set,
 func (c *Config) minFoldLanes() int { return cmp.Or(c.MinFoldLanes, minFoldLanes) }
 
 func (c *Config) turnThreshold() int64 { return cmp.Or(c.TurnThreshold, turnThreshold) }
+
+func (c *Config) pageRanges() int { return cmp.Or(c.PageRanges, pageRanges) }
 
 func (c *Config) exportBytes() int { return cmp.Or(c.ExportBytes, exportBytes) }

@@ -74,7 +74,7 @@ func newRigOf(t *testing.T, set api.SetID, now int64) *rig {
 
 func (r *rig) config() Config {
 	return Config{
-		Set: r.set, ExportBytes: 256, Node: 1, Logger: slog.New(slog.NewTextHandler(&r.logged, nil)),
+		Set: r.set, ExportBytes: 256, PageRanges: 3, Node: 1, Logger: slog.New(slog.NewTextHandler(&r.logged, nil)),
 		FS: r.fs, Dir: r.dir, Messages: r.messages, Fetch: r.fetch,
 		Go: func(work, then func()) {
 			r.loads++

@@ -86,7 +86,7 @@ func (ex *exporter) export(c *Call, ask *api.Export) {
 		previous := f
 		f = &feed{
 			id: api.Feed{Term: ex.term, Number: ex.started}, unit: unit, epoch: ask.Epoch, copy: ask.Copy, next: 1,
-			holdings: seed.OfCopy(ask.LaneEnds), needsSeed: true,
+			needsSeed: true,
 		}
 		if previous != nil {
 			f.pace = previous.pace // the overload may be what ended that feed
@@ -101,6 +101,13 @@ func (ex *exporter) export(c *Call, ask *api.Export) {
 		return
 	default:
 		f.pace.partCopied(f.exported, ex.now)
+	}
+	if len(ask.LaneEnds) > 0 && f.seed == nil && f.next == 1 {
+		f.holdings.AddLaneEnds(ask.LaneEnds)
+		if ex.b.Level() >= api.FeaturePagedLaneEnds { // a further page may follow
+			ex.finishExport(c, f, new(seed.Buffer))
+			return
+		}
 	}
 	// A seed in progress continues even if its state is outdated. Its messages are still useful, and finding out which messages are
 	// missing takes time proportional to the size of the unit.

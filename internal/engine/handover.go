@@ -42,7 +42,7 @@ func (m *Machine) refuseIfSealed(c *Call, s *shard) bool {
 func (m *Machine) handover(c *Call, call *api.Handover) {
 	arrives := call.Step == api.StepOpen || call.Step == api.StepPrepareCopy
 	switch {
-	case m.b.Level() < api.FeatureRelocationInSet:
+	case m.b.Level() < api.FeatureRelocationInSet, call.FromShard != 0 && m.b.Level() < api.FeaturePagedLaneEnds:
 		c.refuse(api.ErrUpgradePending)
 	case call.Step == 0 || call.Step >= api.StepEnd:
 		c.refuse(api.ErrParameters)
@@ -71,7 +71,7 @@ func (m *Machine) completeHandover(c *Call, call *api.Handover, r *broker.Result
 		case api.StepPrepareCopy:
 			reply.Copy = m.b.Since(id)
 			if !m.b.Serves(id) {
-				reply.LaneEnds = m.b.LaneEnds(id)
+				reply.LaneEnds = m.b.LaneEnds(id, call.FromShard, call.FromLane, m.cfg.pageRanges())
 			}
 		}
 	}

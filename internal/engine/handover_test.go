@@ -222,6 +222,9 @@ func TestDivergedCopyRestarts(t *testing.T) {
 	a.m.feeds.byUnit[testShard].backlog = nil
 	a.progress(api.StepHandOver, 2)
 	for _, stale := range []*copying{c, late} {
+		if len(stale.next.LaneEnds) > 0 {
+			stale.export() // returns no changes
+		}
 		require.Equal(t, api.ErrParameters, b.do(api.Request{Call: stale.export()}).Err)
 		require.False(t, b.m.Broker().Has(testShard))
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/opencmq/cmq/internal/core/broker"
 	"github.com/opencmq/cmq/internal/core/command"
 	"github.com/opencmq/cmq/internal/core/queue"
+	"github.com/opencmq/cmq/internal/engine/incoming"
 	"github.com/opencmq/cmq/internal/engine/mirroring"
 	"github.com/opencmq/cmq/internal/engine/seed"
 	"github.com/opencmq/cmq/internal/raft/set"
@@ -98,6 +99,7 @@ type Machine struct {
 	work                workCounter
 	loads               loadLister
 	discardLog          discardLog
+	listings            mirrorListings
 
 	redactsJobs bool // redactEarlierJobs has run
 }
@@ -145,6 +147,7 @@ func (m *Machine) connectParts() {
 		Broker: m.Broker, Now: func() int64 { return m.now }, Go: cfg.Go, Read: cfg.Read, SetAlarm: alarms.set, Propose: m.proposeMirrorStep,
 		SharedLevel: state.sharedLevel,
 	})
+	m.listings = mirrorListings{replicaState: state, alarms: alarms, open: make(incoming.Listings)}
 	m.guard = mirrorGuard{replicaState: state, mirrors: m.mirrors, enqueue: enqueue}
 
 	m.views = shardViews{replicaState: state, byID: make(map[api.ShardID]*shard)}
@@ -239,6 +242,7 @@ func (m *Machine) Follow() {
 	m.views.byID, m.views.changes = make(map[api.ShardID]*shard), loadChanges{}
 	m.folds.byShard, m.regroupings = nil, nil
 	m.replays = nil
+	clear(m.listings.open)
 	m.alarms.clear()
 	m.discardLog.endPeriod()
 	m.stats.Undecided.Store(0)

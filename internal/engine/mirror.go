@@ -107,7 +107,7 @@ func (m *Machine) listMirrors(from api.ShardID) (payload []byte, next api.ShardI
 }
 
 // replicate handles a replication request for the mirrors on this set. The acks are sent only after the changes are committed and
-// applied here, so an ack means that a majority of this set has them on disk. A request that holds only probes needs no log entry
+// applied here, so an ack means that a majority of this set has them on disk. A request that only reads needs no log entry
 // and is answered after a linearizable read.
 func (m *Machine) replicate(c *Call, call *api.Replicate) {
 	req, ok := incoming.ParseMirrorRequest(call.Batches)
@@ -124,7 +124,7 @@ func (m *Machine) replicate(c *Call, call *api.Replicate) {
 		c.refuse(api.ErrUpgradePending)
 	case full:
 		m.refuseFull(c)
-	case !req.OnlyProbes():
+	case !req.OnlyReads():
 		c.replicate = req
 		m.enqueue(c)
 	default:
@@ -144,5 +144,5 @@ func (m *Machine) mirrorIsFull(unit api.ShardID) bool {
 // completeReplicate answers a replication request with the acks of its mirrors.
 func (m *Machine) completeReplicate(c *Call, req *incoming.MirrorRequest) {
 	acks := req.Acks(m.b, m.out.Results, m.narrowLimit())
-	c.finish(&Result{Reply: api.Reply{Payload: acks.Encode()}}, nil)
+	m.listings.addRanges(req, acks, func() { c.finish(&Result{Reply: api.Reply{Payload: acks.Encode()}}, nil) })
 }

@@ -27,6 +27,7 @@ type fakeLink struct {
 	waiting            []func(lost bool)
 	bytes              int
 	batches            int
+	pages              int // delivered requests for a further page of ranges
 	rolledBack         bool
 	seedSent           bool // the last part of a seed was passed to Send
 }
@@ -58,6 +59,9 @@ func (w *fakeLink) Send(_ api.LinkMode, changeBatches []byte, done func([]byte, 
 		list, _ := command.ReadReplicationRequest(changeBatches)
 		w.batches += len(list)
 		for _, batch := range list {
+			if batch.Purpose == command.PurposeListRanges {
+				w.pages++
+			}
 			for _, change := range batch.Changes {
 				batch, err := command.Parse(change.Batch)
 				require.NoError(w.to.t, err)

@@ -144,7 +144,20 @@ func (m *topicMove) carry() (caughtUp bool) {
 	return reply.CaughtUp
 }
 
+// relayLaneEnds passes all pages of the copy's lane ends to the source.
+func (m *topicMove) relayLaneEnds() {
+	for page := m.next.LaneEnds; len(page) > 0; page = m.next.LaneEnds {
+		m.carry()
+		last := page[len(page)-3:]
+		next := api.Handover{Step: api.StepPrepareCopy, Epoch: m.next.Epoch}
+		next.FromShard = api.ShardID(last[0])
+		next.FromLane = int64(last[1]) + 1
+		m.next.LaneEnds = m.to.step(topic.Shard(), next).LaneEnds
+	}
+}
+
 func (m *topicMove) finish() {
+	m.relayLaneEnds()
 	for !m.carry() {
 	}
 	m.from.step(topic.Shard(), api.Handover{Step: api.StepHandOver, Epoch: m.next.Epoch})
@@ -169,7 +182,9 @@ func TestMovedTopicHasEachBodyOnce(t *testing.T) {
 		subs.fill(a)
 		want, _ := subs.counts()
 		for range 4 { // each new feed continues from what the copy has
-			beginTopicMove(a, b, 2).carry()
+			m := beginTopicMove(a, b, 2)
+			m.relayLaneEnds()
+			m.carry()
 			b.restart()
 		}
 		beginTopicMove(a, b, 2).finish()

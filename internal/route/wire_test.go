@@ -66,6 +66,7 @@ var notFilled = []string{
 	"ChangeVisibility.Pin", "ChangeVisibility.UnlessPinned", "ChangeVisibility.Failure", "ChangeVisibility.Uncounted",
 	"Delete.AnyDelivery", "Subscriber.DuplicateOf", // of level 5; encoded as in the log
 	"Rewind.ID", "Rewind.Copies", "Rewind.At", "Rewind.AnyTime", // TestBytesOfRewinds in package command has them
+	"Handover.FromShard", "Handover.FromLane", // TestLaterPageOfLaneEndsArrives has them
 	"ListLoads.Specs", "AgentHeartbeat.Level", // optional JSON members
 	"ShardLoad.Topic", "ShardLoad.TopicBytes", "ShardLoad.HeldBytes", // likewise; TestJSONFormats has them
 }
@@ -297,6 +298,13 @@ func TestCauseOfBusyArrivesOnceAllNodesCanDecodeIt(t *testing.T) {
 		require.ErrorIs(t, err, api.ErrBusy)
 		require.ErrorIs(t, err, cause)
 	}
+}
+
+func TestLaterPageOfLaneEndsArrives(t *testing.T) {
+	call := &api.Handover{Step: api.StepPrepareCopy, Epoch: 2, FromShard: 3, FromLane: 4}
+	_, got, err := decodeRequest(encodeRequest(api.NewestLevel, 1, api.Request{Call: call}))
+	require.NoError(t, err)
+	require.Equal(t, call, got.Call)
 }
 
 func TestTruncatedAndForeignPayloads(t *testing.T) {

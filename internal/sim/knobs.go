@@ -42,6 +42,7 @@ type knobs struct {
 	level              api.SharedLevel // the level to which they are raised, and at which the metadata starts
 	relocates          bool            // queues and topics are moved, split and merged
 	skewed             bool            // the sets start with cluster times that are hours apart
+	pageRanges         int             // ranges on a page of what a mirror or a copy has; 0 means the default, which no run reaches
 	exportBytes        int             // bytes of a placement unit sent to its copy at a time; 0 means the default, which no run reaches
 	relocationInterval time.Duration   // average pause between two relocations
 	metadataLag        time.Duration   // longest delay until a node learns of a metadata change
@@ -113,6 +114,7 @@ func newKnobs(cfg Config) knobs {
 	if cfg.Sites && cfg.Mode == Safety && newStream(cfg.Seed, "workload").chance(50) {
 		k.forOperations(cfg.Seed)
 	}
+	k.pageRanges = pick(newStream(cfg.Seed, "pages"), []int{0, 1, 3})
 	k.groups = k.raises && !k.operations && newStream(cfg.Seed, "groups").chance(50)
 	if k.deletesMost {
 		k.snapshotBytes, k.segmentSize = min(k.snapshotBytes, 4<<10), min(k.segmentSize, 16<<10)

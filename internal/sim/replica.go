@@ -226,6 +226,7 @@ func (w *world) engineConfig(p *replica) engine.Config {
 		SharedLevel:   w.sharedLevel,
 		Traces:        p.traces,
 		ExportBytes:   w.knobs.exportBytes,
+		PageRanges:    w.knobs.pageRanges,
 		TurnThreshold: w.knobs.turnThreshold,
 		MinFoldLanes:  w.knobs.minFoldLanes,
 		Exec:          func(call func()) bool { call(); return true },

@@ -12,6 +12,7 @@ import (
 // nearly caught up, it tells the source to hand over, and continues to relay until the copy has taken over.
 func (c *driver) copy(ctx context.Context) error {
 	from, to := c.From[0], c.To[0]
+	paged := api.SetLevel(c.Table().Level()) >= api.FeaturePagedLaneEnds // ensureLevel raises both sets at least so far
 	if err := errors.Join(c.ensureLevel(ctx, from.Set), c.ensureLevel(ctx, to.Set)); err != nil {
 		return err
 	}
@@ -32,11 +33,31 @@ func (c *driver) copy(ctx context.Context) error {
 		if changes.Feed == (api.Feed{}) {
 			return fmt.Errorf("export: the response of replica set %d does not identify the stream of changes to copy", from.Set)
 		}
+		page := export.LaneEnds
 		export = &api.Export{Epoch: c.Epoch, Feed: changes.Feed}
+		if paged && len(page) >= 3 { // the source has exported nothing yet
+			export.LaneEnds, err = c.laneEndsAfter(ctx, page)
+			if err != nil {
+				return err
+			}
+			continue
+		}
 		if done, err := c.deliver(ctx, changes); done || err != nil {
 			return err
 		}
 	}
+}
+
+// laneEndsAfter returns the page of the copy's lane ends that follows the given one. If the copy was begun anew
+// meanwhile, the pages do not fit together. But that copy then refuses the feed, which names the copy of the first page.
+func (c *driver) laneEndsAfter(ctx context.Context, page []uint64) ([]uint64, error) {
+	last := page[len(page)-3:]
+	next := api.Handover{Step: api.StepPrepareCopy, FromShard: api.ShardID(last[0]), FromLane: int64(last[1]) + 1}
+	reply, err := c.step(ctx, c.To[0], next)
+	if err != nil {
+		return nil, err
+	}
+	return reply.LaneEnds, nil
 }
 
 // deliver sends exported changes to the copy, and reports whether the copy has taken over. If the source has reported that the copy

@@ -340,22 +340,6 @@ func (b *Broker) Followed(unit api.ShardID, epoch uint64, feed api.Feed, number 
 	return api.ProgressCommitted, true
 }
 
-// maxLaneEnds limits the lanes that LaneEnds lists; main lanes are always listed. The messages of further lanes are sent again, and
-// the copy skips them.
-const maxLaneEnds = 1 << 16
-
-// LaneEnds lists (shard, lane, end) for the lanes of a unit. A copy already has every message below those ends that it can need, so
-// a new feed omits them.
-func (b *Broker) LaneEnds(unit api.ShardID) (list []uint64) {
-	for _, m := range b.members(unit) {
-		m.shard.LanesFrom(0, func(l LaneInfo) bool {
-			list = append(list, uint64(m.id), uint64(l.Lane), l.Tail)
-			return len(list) < 3*maxLaneEnds
-		})
-	}
-	return list
-}
-
 // Since returns the log index at which a unit came to this set or its copy was begun, or 0 if the unit has always been here.
 func (b *Broker) Since(id api.ShardID) uint64 {
 	if t := b.ownershipOf(id); t != nil {

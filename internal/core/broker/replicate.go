@@ -3,7 +3,6 @@ package broker
 import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/command"
-	"github.com/opencmq/cmq/internal/core/queue"
 )
 
 // beginMirrorChange applies a MirrorHeader. It decides whether the mirror accepts the operations that follow; if not, replicate
@@ -17,7 +16,7 @@ import (
 // For PurposeBeginSeed and PurposeReplace, the result's Number is the id of the new seed, or 0 if the seed was refused.
 func (b *Broker) beginMirrorChange(unit api.ShardID, c *command.MirrorHeader, r *Result, out *Output) {
 	b.current = currentChange{left: c.Ops, time: c.Time, forMirror: true, header: *c}
-	if c.Purpose == command.PurposeBeginSeed || c.Purpose == command.PurposeReplace {
+	if c.Purpose.BeginsSeed() {
 		r.Number = b.beginSeed(unit, c, out)
 		return
 	}
@@ -217,24 +216,4 @@ func (b *Broker) Ack(unit api.ShardID) command.Ack {
 		}
 	}
 	return r
-}
-
-// maxStoredRanges limits the ranges that StoredRanges lists. The messages of any further ranges are sent again.
-const maxStoredRanges = 1 << 16
-
-// StoredRanges lists the messages that a mirror has, so that a seed can omit them; see command.Ack. floors is set only for a demoted
-// unit: the references in a lane are only ever appended, so it cannot be given a message again that it has deleted.
-func (b *Broker) StoredRanges(unit api.ShardID) (holds, floors []uint64) {
-	for _, m := range b.members(unit) {
-		add := func(lane int64, lo, hi uint64) bool {
-			holds = append(holds, uint64(m.id), uint64(lane), lo, hi)
-			return len(holds) < 4*maxStoredRanges
-		}
-		m.shard.Stored(add)
-		m.shard.StoredPrepared(func(h queue.PreparedMessage) bool { return add(PreparedLane, uint64(h.ID), uint64(h.ID)+1) })
-		if m.shard.ownership.role == Demoted {
-			floors = append(floors, uint64(m.id), m.shard.Placed())
-		}
-	}
-	return holds, floors
 }

@@ -73,6 +73,20 @@ func TestBytesBetweenMirrors(t *testing.T) {
 	golden.Bytes(t, "parcels for twins", api.FeatureSites, ReplicationRequest{batch}.Encode())
 	ack := Ack{State: AckUnreported, Position: mark, Seed: 5, Next: 6, StoredRanges: []uint64{7, 8, 9, 10}, Floors: []uint64{11, 12}}
 	golden.Bytes(t, "receipts of twins", api.FeatureSites, Acks{ack}.Encode())
+
+	page := ReplicationRequest{{Unit: 5, Purpose: PurposeListRanges, Seed: 6, First: 7}}
+	golden.Bytes(t, "request for a page of a mirror's ranges", api.FeaturePagedRanges, page.Encode())
+	ack.Unlisted = 13
+	golden.Bytes(t, "acks with a page of a mirror's ranges", api.FeaturePagedRanges, Acks{{}, ack}.Encode())
+	got, err := ReadAcks(Acks{{}, ack}.Encode())
+	require.NoError(t, err)
+	require.Equal(t, ack, got[1])
+}
+
+func TestBytesOfALaterPageOfLaneEnds(t *testing.T) {
+	step := &api.Handover{Step: api.StepPrepareCopy, Epoch: 2, Topic: true, FromShard: 3, FromLane: 4}
+	batch := encodeAt(api.Level9, Op{Shard: 1, Call: step})
+	golden.Bytes(t, "batch that asks for a page of lane ends", version+api.FeaturePagedLaneEnds, batch)
 }
 
 func TestCallersAreLoggedFromTheirLevelOn(t *testing.T) {

@@ -14,7 +14,15 @@ func handover(f *codec.Form, c *api.Handover) {
 		f.Fail()
 	}
 	codec.Uint(f, &c.Epoch)
-	f.Bool(&c.Topic)
+	laterPage := c.FromShard != 0
+	f.BoolWithFlag(&c.Topic, &laterPage)
+	if laterPage {
+		codec.Uint(f, &c.FromShard)
+		codec.Int(f, &c.FromLane)
+		if c.FromShard == 0 {
+			f.Fail()
+		}
+	}
 	switch c.Step {
 	case api.StepOpen:
 		codec.Uint(f, &c.Version)

@@ -1,6 +1,8 @@
 package command
 
 import (
+	"slices"
+
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/codec"
 )
@@ -40,6 +42,12 @@ const (
 	PurposeReplicate                // changes that the active unit has applied
 )
 
+// PurposeListRanges asks for the next page of Ack.StoredRanges. It is never written to the log.
+const PurposeListRanges = PurposeReplicate + 1
+
+// BeginsSeed reports whether the purpose is PurposeBeginSeed or PurposeReplace.
+func (p Purpose) BeginsSeed() bool { return p == PurposeBeginSeed || p == PurposeReplace }
+
 // MirrorHeader begins one change in the log of the mirror's set: the next Ops operations of the batch are for the mirror of a
 // placement unit. It exists from api.FeatureSites on.
 type MirrorHeader struct {
@@ -68,15 +76,15 @@ func (s *SenderClock) fields(f *codec.Form) {
 	codec.Int(f, &s.PrevDowntimeEnd)
 }
 
-func purpose(f *codec.Form, p *Purpose) {
+func purpose(f *codec.Form, p *Purpose, last Purpose) {
 	codec.Uint(f, p)
-	if *p > PurposeReplicate {
+	if *p > last {
 		f.Fail()
 	}
 }
 
 func (c *MirrorHeader) fields(f *codec.Form) {
-	purpose(f, &c.Purpose)
+	purpose(f, &c.Purpose, PurposeReplicate)
 	ReplicationPosition(f, &c.Position)
 	codec.Uint(f, &c.Sum)
 	codec.Int(f, &c.Time)
@@ -94,8 +102,8 @@ type ChangeBatch struct {
 	Unit     api.ShardID
 	Purpose  Purpose
 	Position api.ReplicationPosition // PurposeBeginSeed, PurposeReplace, PurposeSeed: the position of the seed's state
-	Seed     uint64                  // PurposeSeed: id of the seed
-	First    uint64                  // PurposeSeed: number of the first change
+	Seed     uint64                  // PurposeSeed, PurposeListRanges: id of the seed
+	First    uint64                  // PurposeSeed: number of the first change; PurposeListRanges: ranges so far
 	SenderClock
 	Changes []Change
 }
@@ -133,7 +141,7 @@ func fieldsOfChangeBatches(f *codec.Form, list *[]ChangeBatch) {
 	for i := range codec.List(f, list, 12) {
 		p := &(*list)[i]
 		codec.Uint(f, &p.Unit)
-		purpose(f, &p.Purpose)
+		purpose(f, &p.Purpose, PurposeListRanges)
 		ReplicationPosition(f, &p.Position)
 		codec.Uint(f, &p.Seed)
 		codec.Uint(f, &p.First)
@@ -172,9 +180,10 @@ type Ack struct {
 	// It only answers PurposeReplicate.
 	EntryLimit uint64
 
-	// The remaining fields answer PurposeBeginSeed and PurposeReplace.
+	// The remaining fields answer PurposeBeginSeed and PurposeReplace. All but Floors also answer PurposeListRanges.
 	StoredRanges []uint64 // (shard, lane, first position, end) of its messages; a prepared message's id serves as its position
 	Floors       []uint64 // (shard, position): the shard cannot be given messages below that position
+	Unlisted     uint64   // ranges that follow on later pages; 0 below api.FeaturePagedRanges
 }
 
 // Acks is the answer to a ReplicationRequest, with one Ack per change batch.
@@ -199,6 +208,13 @@ func fieldsOfAcks(f *codec.Form, list *[]Ack) {
 		codec.Uint(f, &r.Next)
 		codec.Uints(f, &r.StoredRanges)
 		floorsOrEntryLimit(f, r)
+	}
+	// Earlier releases accept no further field, so Unlisted follows the list, and only if some ack needs it.
+	paged := slices.ContainsFunc(*list, func(r Ack) bool { return r.Unlisted != 0 })
+	if paged || (!f.Writes && f.Len() > 0) {
+		for i := range *list {
+			codec.Uint(f, &(*list)[i].Unlisted)
+		}
 	}
 }
 

@@ -68,9 +68,11 @@ func (req *MirrorRequest) RefuseMessages(full func(unit api.ShardID) bool) {
 	req.hasMessages = rest.hasMessages
 }
 
-// OnlyProbes reports whether the request only asks for positions, and so needs no log entry.
-func (req *MirrorRequest) OnlyProbes() bool {
-	return !slices.ContainsFunc(req.changeBatches, func(p command.ChangeBatch) bool { return p.Purpose != command.PurposeProbe })
+// OnlyReads reports whether the request only asks for positions and pages, and so needs no log entry.
+func (req *MirrorRequest) OnlyReads() bool {
+	return !slices.ContainsFunc(req.changeBatches, func(p command.ChangeBatch) bool {
+		return p.Purpose != command.PurposeProbe && p.Purpose != command.PurposeListRanges
+	})
 }
 
 // AddTo adds all change batches to the entry, or none if they do not fit. Each change gets a header operation, from which the broker
@@ -84,7 +86,7 @@ func (req *MirrorRequest) AddTo(entry *command.Builder) (fit bool) {
 		p := &req.changeBatches[i]
 		req.ops = append(req.ops, entry.Ops())
 		head := command.MirrorHeader{Purpose: p.Purpose, Position: p.Position, Seed: p.Seed, SenderClock: p.SenderClock}
-		if p.Purpose == command.PurposeBeginSeed || p.Purpose == command.PurposeReplace {
+		if p.Purpose.BeginsSeed() {
 			entry.Add(command.Op{Shard: p.Unit, Call: &head})
 		}
 		for k := range p.Changes {
@@ -100,9 +102,9 @@ func (req *MirrorRequest) AddTo(entry *command.Builder) (fit bool) {
 	return true
 }
 
-// Acks returns one ack per change batch, which reports the mirror's current position. The ack for an accepted seed
-// request also lists the messages that the mirror holds. results are those of the entry that AddTo filled; they are not used if the
-// request has only probes. For entryLimit, see command.Ack.
+// Acks returns one ack per change batch, which reports the mirror's current position. The acks have no ranges yet; see
+// Listings. results are those of the entry that AddTo filled; they are not used if the request only reads.
+// For entryLimit, see command.Ack.
 func (req *MirrorRequest) Acks(b *broker.Broker, results []broker.Result, entryLimit int) command.Acks {
 	list := make(command.Acks, len(req.changeBatches))
 	for i := range list {
@@ -114,12 +116,8 @@ func (req *MirrorRequest) Acks(b *broker.Broker, results []broker.Result, entryL
 		if p.Purpose == command.PurposeReplicate {
 			r.EntryLimit = uint64(entryLimit)
 		}
-		if p.Purpose != command.PurposeBeginSeed && p.Purpose != command.PurposeReplace {
-			continue
-		}
-		r.Seed = results[req.ops[i]].Number
-		if r.Seed != 0 {
-			r.StoredRanges, r.Floors = b.StoredRanges(p.Unit)
+		if p.Purpose.BeginsSeed() {
+			r.Seed = results[req.ops[i]].Number
 		}
 	}
 	return list

@@ -176,11 +176,8 @@ func (sd *Sender) advanceStream(p *sentBatch, r *command.Ack) bool {
 	s := p.stream
 	replicating := r.Position.FailoverEpoch == s.Position.FailoverEpoch && (r.State == command.AckReplicating || r.State == command.AckActive)
 	switch {
-	case p.purpose == command.PurposeBeginSeed || p.purpose == command.PurposeReplace:
-		if r.Seed != 0 {
-			sd.beginSeed(s, r)
-		}
-		return r.Seed != 0
+	case p.purpose.BeginsSeed() || p.purpose == command.PurposeListRanges:
+		return sd.addPage(p, r)
 	case p.purpose == command.PurposeSeed:
 		return s.seeding == nil || r.Seed == s.seeding.token && r.Next > p.last
 	case s.seeding != nil: // the ack is for a probe from before the seed or for changes that overtook it; only the seed's own acks decide

@@ -140,6 +140,10 @@ func (sd *Sender) pack(s *stream, h *replicationRequest) bool {
 	case s.seedRequest != command.PurposeProbe:
 		s.generation++
 		p.Purpose, p.Position, s.awaitsHoldings, s.seeding = s.seedRequest, s.Position, true, nil
+		if p.Purpose == command.PurposeListRanges {
+			p.Seed = s.listing.token
+			p.First = s.listing.ranges
+		}
 	case z != nil && !z.fullySent:
 		if !h.tryReserve(z.ready.Cost(), z.ready.Slots) {
 			return false

@@ -19,7 +19,8 @@ const repairDelay = 1000
 
 // seeding is the state of a seed that is being sent to a mirror. Seeding has three steps:
 //
-//  1. The stream sends a seed request. The mirror answers with a token and the messages that it holds.
+//  1. The stream sends a seed request. The mirror answers with a token and the messages that it holds. If these
+//     need several pages, the stream asks for one after the other.
 //  2. The leader freezes the unit's state, and sends the missing messages followed by that state. It buffers later changes
 //     meanwhile.
 //  3. The mirror installs the state, and the stream continues with the buffered changes.
@@ -39,15 +40,46 @@ type seeding struct {
 	overtaken bool         // some later changes arrived before the seed and were refused; they must be resent
 }
 
+// listing is what a mirror has reported so far about the messages that it holds.
+type listing struct {
+	token    uint64 // see seeding
+	ranges   uint64 // how many have arrived
+	holdings seed.Holdings
+}
+
+// addPage handles the ack for a seed request or for a further page, and reports whether the mirror has accepted the
+// request. The seed begins only after the last page: it would take an unlisted message for a missing one, and the
+// changes that are buffered from its beginning on must not wait for the pages.
+func (sd *Sender) addPage(p *sentBatch, r *command.Ack) bool {
+	s := p.stream
+	if p.purpose.BeginsSeed() {
+		s.listing = &listing{token: r.Seed}
+	}
+	l := s.listing
+	if r.Seed == 0 || r.Seed != l.token {
+		return false
+	}
+	l.holdings.AddAck(r)
+	l.ranges += uint64(len(r.StoredRanges) / 4)
+	s.awaitsHoldings = false
+	if r.Unlisted > 0 {
+		s.seedRequest = command.PurposeListRanges
+	} else {
+		sd.beginSeed(s)
+	}
+	return true
+}
+
 // beginSeed freezes the state of a unit for a mirror that has reported which messages it holds. Freezing and restarting the buffer
 // happen in one step on the loop, so the buffered changes follow the frozen state without a gap.
-func (sd *Sender) beginSeed(s *stream, r *command.Ack) {
+func (sd *Sender) beginSeed(s *stream) {
 	sd.dropChanges(s)
-	s.awaitsHoldings, s.seedRequest, s.needsSeed = false, command.PurposeProbe, false
+	s.seedRequest, s.needsSeed = command.PurposeProbe, false
 	s.seeding = &seeding{
-		token: r.Seed, mark: s.Position, at: sd.cfg.Now(), next: 1, holdings: seed.OfMirror(r),
+		token: s.listing.token, mark: s.Position, at: sd.cfg.Now(), next: 1, holdings: s.listing.holdings,
 		seed: seed.Freeze(sd.cfg.Broker(), s.Unit, sd.cfg.Now()),
 	}
+	s.listing = nil
 	s.seeding.seed.WithCounts = sd.cfg.SharedLevel() >= api.FeatureCountsInSeeds
 	s.seeding.seed.SharesBodies = sd.cfg.SharedLevel() >= api.FeatureSharedBodiesInSeeds
 	sd.queueSeedRead(s)

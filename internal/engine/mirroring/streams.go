@@ -71,8 +71,9 @@ type stream struct {
 	sent           uint64           // number of the last change sent; moves back when the stream restarts
 	generation     int              // counts restarts; an ack from an earlier generation can report progress, but does not decide what is sent next
 	probeDue       bool             // a change batch must be sent even if it is empty, to learn the mirror's position
-	seedRequest    command.Purpose  // the kind of seed to request from the mirror; the zero value means none
+	seedRequest    command.Purpose  // the kind of seed, or the next page, to request from the mirror; the zero value means none
 	awaitsHoldings bool             // the seed request has been sent and is not answered yet
+	listing        *listing         // the pages so far; not nil while seedRequest is PurposeListRanges
 	seeding        *seeding         // the seed in progress; nil: none
 	failed         *seed.Unreadable // the message that the last seed could not read
 	backoff        retryPause       // after the mirror has refused a change batch
@@ -258,6 +259,7 @@ func (sd *Sender) trim(s *stream) {
 func (s *stream) restart(number uint64) {
 	s.generation++
 	s.sent, s.probeDue, s.seedRequest, s.awaitsHoldings, s.seeding = number, true, command.PurposeProbe, false, nil
+	s.listing = nil
 }
 
 // CheckChanged checks the streams of the units that the last entry changed, and sends what is due.

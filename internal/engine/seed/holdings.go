@@ -9,38 +9,48 @@ import (
 
 // Holdings are the messages that the receiver of a seed has, or will have once it gets everything sent so far.
 type Holdings struct {
-	reportedEnds []uint64                // triples of shard, lane and end from a relocation's copy; consumed by parse
+	reportedEnds [][]uint64              // pages of shard, lane and end from a relocation's copy; consumed by parse
 	ends         map[msgindex.Key]uint64 // the receiver has all messages of the lane below this position
 	prepared     map[api.MsgID]bool
 	failed       *Unreadable // the message that the previous seed could not read
 
-	holds, floors []uint64                    // from a mirror's ack; consumed by parse
-	spans         map[msgindex.Key][]posRange // ranges that the mirror holds, ascending
-	floor         map[uint64]uint64           // by shard: the mirror cannot accept positions below this, because references only ascend
+	holds  [][]uint64                  // pages from a mirror's acks; consumed by parse
+	floors []uint64                    // likewise
+	spans  map[msgindex.Key][]posRange // ranges that the mirror holds, ascending
+	floor  map[uint64]uint64           // by shard: the mirror cannot accept positions below this, because references only ascend
 }
 
-// OfCopy returns the holdings of a relocation's copy, from the lane ends that it has reported.
-func OfCopy(laneEnds []uint64) Holdings { return Holdings{reportedEnds: laneEnds} }
+// AddLaneEnds adds a page of the lane ends that a relocation's copy has reported. All pages must be added before the
+// first part of a seed is read.
+func (h *Holdings) AddLaneEnds(page []uint64) { h.reportedEnds = append(h.reportedEnds, page) }
 
-// OfMirror returns the holdings of a mirror, from its ack for a seed request.
-func OfMirror(ack *command.Ack) Holdings {
-	return Holdings{holds: ack.StoredRanges, floors: ack.Floors}
+// AddAck adds a mirror's ack for a seed request or for a further page. All pages must be added, in order, before the
+// first part of a seed is read.
+func (h *Holdings) AddAck(ack *command.Ack) {
+	h.holds = append(h.holds, ack.StoredRanges)
+	h.floors = append(h.floors, ack.Floors...)
 }
 
 // parse converts the lists that the receiver has reported into maps.
 func (h *Holdings) parse() {
 	h.ends, h.prepared = make(map[msgindex.Key]uint64), make(map[api.MsgID]bool)
-	for ; len(h.reportedEnds) >= 3; h.reportedEnds = h.reportedEnds[3:] {
-		h.ends[msgindex.Key{Shard: h.reportedEnds[0], Lane: int64(h.reportedEnds[1])}] = h.reportedEnds[2]
-	}
-	h.spans, h.floor = make(map[msgindex.Key][]posRange), make(map[uint64]uint64)
-	for ; len(h.holds) >= 4; h.holds = h.holds[4:] {
-		if key := (msgindex.Key{Shard: h.holds[0], Lane: int64(h.holds[1])}); key.Lane == broker.PreparedLane {
-			h.prepared[api.MsgID(h.holds[2])] = true
-		} else {
-			h.spans[key] = append(h.spans[key], posRange{lo: h.holds[2], hi: h.holds[3]})
+	for _, page := range h.reportedEnds {
+		for ; len(page) >= 3; page = page[3:] {
+			h.ends[msgindex.Key{Shard: page[0], Lane: int64(page[1])}] = page[2]
 		}
 	}
+	h.reportedEnds = nil
+	h.spans, h.floor = make(map[msgindex.Key][]posRange), make(map[uint64]uint64)
+	for _, page := range h.holds {
+		for ; len(page) >= 4; page = page[4:] {
+			if key := (msgindex.Key{Shard: page[0], Lane: int64(page[1])}); key.Lane == broker.PreparedLane {
+				h.prepared[api.MsgID(page[2])] = true
+			} else {
+				h.spans[key] = append(h.spans[key], posRange{lo: page[2], hi: page[3]})
+			}
+		}
+	}
+	h.holds = nil
 	for ; len(h.floors) >= 2; h.floors = h.floors[2:] {
 		h.floor[h.floors[0]] = h.floors[1]
 	}
