@@ -56,6 +56,12 @@ type PeekOptions struct {
 	// attributes and its "Subject". From release 0.6, Word needs it only for binary messages and attributes.
 	// Bodies are returned as they are stored. A release before 0.5 gives ErrCannotUnwrap.
 	Unwrap bool
+
+	// SkipDeleted makes a peek with StateAll faster, because it passes over the messages that are kept for a rewind.
+	// A server of a release before 0.9 still returns them.
+	SkipDeleted bool
+
+	checkpoint string // see Listing
 }
 
 // ErrCannotUnwrap means that the server has refused PeekOptions.Unwrap, and has changed nothing.
@@ -77,7 +83,7 @@ type PeekedMessage struct {
 	State            string // StateReady and so on; later releases may add states
 	DeadLetterReason string // set if State is StateDead; later releases may add reasons
 	DeadLetterError  string // the text that the consumer passed to DeadLetter, if State is StateDead
-	Position         string // its position in the queue, which does not change
+	Position         string // its position in the queue; that of a delayed message can change, see Listing
 	Size             int    // size of the whole body in bytes; Body may be truncated
 	WaitsForRetry    bool   // State is StateLocked, but no consumer has the message: it is delivered again at NextVisible
 
@@ -85,6 +91,8 @@ type PeekedMessage struct {
 	Attributes MessageAttributes
 
 	FailureReason string // set if State is StateFailed: "undeliverable", "rejected" or "queue-missing"
+
+	mayMove bool // see Listing
 }
 
 // PeekPage is one page of a queue's messages. A page may have few or no messages even if it is not the last.
@@ -92,6 +100,9 @@ type PeekPage struct {
 	Messages []PeekedMessage
 	Next     string // Position of the next page; empty: this is the last
 	Searched int    // number of messages examined for ID, Word, JSONPath, Header or GroupID
+
+	checkpoint string // see Listing
+	mayOmit    bool
 }
 
 // Peek returns messages without receiving them: it locks nothing, counts no receive and does not change the order. Messages without
@@ -99,6 +110,7 @@ type PeekPage struct {
 // messages of groups, group by group. Prepared messages come last. NewestFirst orders the other messages by time.
 //
 // One call examines at most about 10,000 messages. To search a whole queue, continue with Next until it is empty.
+// A Listing does that, and removes the delayed messages that come a second time.
 //
 // It is an extension of cmq and needs HTTP. Other services reject it: see Unsupported.
 func (q *Queue) Peek(ctx context.Context, o PeekOptions) (*PeekPage, error) {
@@ -111,6 +123,9 @@ func (c *Client) peek(ctx context.Context, action string, o *PeekOptions, params
 		Next     string       `json:"nextPosition"`
 		Searched int          `json:"searchedMsgNum"`
 		Accepted bool         `json:"filtersAccepted"`
+
+		Checkpoint string `json:"checkpoint"`
+		MayOmit    bool   `json:"mayOmitDueMessages"`
 	}
 	if err := c.call(ctx, action, params, always, &out); err != nil {
 		return nil, o.explain(err)
@@ -119,6 +134,7 @@ func (c *Client) peek(ctx context.Context, action string, o *PeekOptions, params
 		return nil, ErrFiltersIgnored
 	}
 	page := &PeekPage{Messages: make([]PeekedMessage, len(out.List)), Next: out.Next, Searched: out.Searched}
+	page.checkpoint, page.mayOmit = out.Checkpoint, out.MayOmit
 	for i := range out.List {
 		page.Messages[i] = PeekedMessage(out.List[i])
 	}
@@ -155,6 +171,8 @@ func (o *PeekOptions) appendTo(params []Param) []Param {
 		add(true, "groupId", *o.GroupID)
 	}
 	add(o.IDs != "", "msgIds", o.IDs)
+	add(o.SkipDeleted, "skipDeleted", "true")
+	add(o.checkpoint != "", "checkpoint", o.checkpoint)
 	return o.Dead.appendTo(params)
 }
 
@@ -172,6 +190,7 @@ func (w *wirePeeked) UnmarshalJSON(data []byte) error {
 		Size     int    `json:"msgSize"`
 		Retry    bool   `json:"waitsForRetry"`
 		Failure  string `json:"failureReason"`
+		MayMove  bool   `json:"mayMove"`
 		wireSource
 	}
 	m, err := decodeMessage(data, &rest)
@@ -181,6 +200,6 @@ func (w *wirePeeked) UnmarshalJSON(data []byte) error {
 	if m.Origin != nil {
 		m.Origin.Source = rest.place()
 	}
-	*w = wirePeeked{m, rest.State, rest.Reason, rest.Error, rest.Position, rest.Size, rest.Retry, m.Attributes, rest.Failure}
+	*w = wirePeeked{m, rest.State, rest.Reason, rest.Error, rest.Position, rest.Size, rest.Retry, m.Attributes, rest.Failure, rest.MayMove}
 	return err
 }

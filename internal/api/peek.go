@@ -54,6 +54,13 @@ type Peek struct {
 	// ByArrival asks, with Back, for the positions that a router needs to merge the pages of several shards: PeekResult.Next is an
 	// ArrivalPosition, and each message has its Arrival. It needs FeatureMergedPeeks.
 	ByArrival bool `json:"byArrival,omitempty"`
+
+	// Checkpoint asks for PeekResult.Checkpoint, PeekResult.MayOmit and PeekedMessage.MayMove. It is FirstCheckpoint, or
+	// that of the previous page. A node of a release before 0.9 ignores it, and the result then has no checkpoint.
+	Checkpoint Checkpoint `json:"checkpoint,omitempty"`
+
+	// SkipDeleted omits the messages in StateDeleted without examining them. A node of a release before 0.9 ignores it.
+	SkipDeleted bool `json:"skipDeleted,omitempty"`
 }
 
 // MaxRemaining is the highest Peek.Max with Peek.Remaining.
@@ -190,6 +197,9 @@ type PeekResult struct {
 	// Released, for ReadForReport.Spans, lists the requested positions that the set will never read again, in the order
 	// of the request. See MirrorReleaseForkMessages.
 	Released []Span `json:"released,omitempty"`
+
+	Checkpoint Checkpoint `json:"checkpoint,omitempty"` // for the next Peek; empty: the page has not been checked
+	MayOmit    bool       `json:"mayOmit,omitempty"`    // delayed messages have become due, and the listing may miss them
 }
 
 // PeekedMessage is the position and state of one message.
@@ -210,6 +220,9 @@ type PeekedMessage struct {
 	Arrived int64 `json:"arrived,omitempty"`
 
 	Arrival Position `json:"arrival,omitzero"` // see Peek.ByArrival
+
+	// MayMove is set, with Peek.Checkpoint, if a later page may have the message again, at a new position.
+	MayMove bool `json:"mayMove,omitempty"`
 }
 
 // Cause is why a message leaves the queue.
@@ -223,7 +236,8 @@ const (
 	CauseJob      Cause = "job"             // a job moves it
 )
 
-// Position is the place of a message in a queue. It never changes, whatever happens to this or other messages.
+// Position is the place of a message in a queue. It stays valid whatever happens to this or other messages. Only a
+// delayed message can get a new position: when its delay is changed, or when it is due and its lane is held.
 //
 // Messages without a delay come first, in send order. Delayed messages follow, ordered by due time, then the messages of groups, by group, and
 // prepared messages come last.

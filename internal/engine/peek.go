@@ -28,6 +28,9 @@ type peekState struct {
 	failedAnswers      *failedAnswers // may be nil
 	settled            *atomic.Bool   // see Call.settled
 
+	// recheck waits for the loop to check the page's mark again. It is nil without a checkpoint or a held lane.
+	recheck func(from int64) (next api.HeldMark, mayOmit, exists bool)
+
 	details []api.PeekedMessage // one per message of the reply
 	unread  []int               // reply indexes of the messages that could not be read at first
 	summary api.PeekResult
@@ -101,6 +104,9 @@ func (m *Machine) peek(c *Call, ask api.Peek) {
 			l.viewFrom = func(from *command.LaneSeq) (view *broker.View) {
 				m.cfg.Exec(func() { view = m.viewOfPeek(shard, &l.request, from) })
 				return view
+			}
+			if ask.Checkpoint != "" {
+				m.beginPage(shard, l)
 			}
 			c.finish(&Result{shard: c.req.Shard, peek: l, displayClock: m.displayClockOf(c.req.Shard)}, nil)
 		}

@@ -44,6 +44,8 @@ type arrivalMerge struct {
 	runs  []mergedRun
 	floor arrival // the runs that end before it have been dropped
 	taken int     // calls of takeNewest; from maxMergedRuns on, a dropped run may have the next message
+
+	firstHeld int64 // the first held lane with a message that is not newer than from; 0: there is none
 }
 
 type mergedRun struct {
@@ -97,6 +99,9 @@ func (m *arrivalMerge) add(runs []broker.ViewRun) {
 				continue
 			}
 			last = m.arrivalOf(run, run.N-1)
+		}
+		if run.InHeldLane && (m.firstHeld == 0 || run.Lane < m.firstHeld) {
+			m.firstHeld = run.Lane
 		}
 		if last.compare(m.floor) >= 0 {
 			m.runs = append(m.runs, mergedRun{new(*run), last})

@@ -69,6 +69,10 @@ func (br *bodyReader) readPeek(r *Result) {
 	if at := w.at(); at != nil && (!l.findsOne() || len(r.positions) == 0) {
 		l.summary.Next = &api.Position{Ordinal: r.shard.Ordinal(), Lane: at.Lane, Seq: at.Seq}
 	}
+	r.Reply.Err = l.endPage()
+	if r.Reply.Err != nil {
+		return
+	}
 	l.end(r)
 }
 
@@ -94,6 +98,9 @@ func (br *bodyReader) yield(l *peekState) *api.Error {
 // runsOf returns the first runs of a view, at most limit, and the position after them.
 func (l *peekState) runsOf(view *broker.View, limit int) (runs []broker.ViewRun, next *command.LaneSeq) {
 	runs, next = view.Messages(limit)
+	if l.request.SkipDeleted {
+		runs = slices.DeleteFunc(runs, func(run broker.ViewRun) bool { return run.State == api.StateDeleted })
+	}
 	switch {
 	case !l.request.Remaining || l.request.State == api.StateFailed:
 	case l.outbox && l.request.State == outboxState(api.StateReady):
@@ -328,6 +335,9 @@ func (l *peekState) take(r, some *Result, run *broker.ViewRun, arrived []int64) 
 		}
 		if l.request.ByArrival && l.merge != nil {
 			sight.Arrival = l.merge.positionOf(run, place.Seq)
+		}
+		if l.request.Checkpoint != "" {
+			sight.MayMove = run.InHeldLane || (run.State == api.StateDelayed && !api.IsGroupLane(place.Lane))
 		}
 		if l.outbox {
 			sight.State = outboxState(run.State)

@@ -39,7 +39,7 @@ func (c *call) peek(ctx context.Context, t *retrier) (*api.Reply, error) {
 		})
 	}
 	if i < 0 {
-		return &api.Reply{}, nil
+		return &api.Reply{Payload: api.Payload(api.PeekResult{Checkpoint: ask.Checkpoint})}, nil
 	}
 	if ask.From != nil && shards[i].ID.Ordinal() != ask.From.Ordinal {
 		ask.From = nil

@@ -56,6 +56,9 @@ type newestPage struct {
 	messages []peekedMessage // newest first; all are newer than next
 	next     *api.Position   // the newest position that a shard has not examined, or whose message did not fit
 	searched int
+
+	checkpoints []api.Checkpoint // one for each shard that was asked
+	mayOmit     bool
 }
 
 type peekedMessage struct {
@@ -65,6 +68,8 @@ type peekedMessage struct {
 
 func (p *newestPage) add(messages []api.Message, page api.PeekResult) {
 	p.searched += page.Searched
+	p.checkpoints = append(p.checkpoints, page.Checkpoint)
+	p.mayOmit = p.mayOmit || page.MayOmit
 	for i, details := range page.Messages {
 		p.messages = append(p.messages, peekedMessage{messages[i], details})
 	}
@@ -86,7 +91,8 @@ func (p *newestPage) includes(at api.Position) bool {
 }
 
 func (p *newestPage) reply() *api.Reply {
-	reply, result := new(api.Reply), api.PeekResult{Next: p.next, Searched: p.searched}
+	reply, result := new(api.Reply), api.PeekResult{Next: p.next, Searched: p.searched, MayOmit: p.mayOmit}
+	result.Checkpoint = api.JoinCheckpoints(p.checkpoints)
 	for _, m := range p.messages {
 		reply.Messages, result.Messages = append(reply.Messages, m.message), append(result.Messages, m.details)
 	}

@@ -236,8 +236,10 @@ func (v *pageRequest) dryRun(q *queueHead, order *api.JobSpec, filters []api.Pee
 	for _, look := range filters {
 		blocks, failed := v.findBlocks(q, order, look, takes)
 		err = cmp.Or(err, failed)
-		for _, look.State = range []api.State{api.StateLocked, api.StateReady} {
-			part, others, blocked, failed := v.countMatches(q, look, takes, blocks)
+		retrying, failed := v.findRetrying(q, look)
+		err = cmp.Or(err, failed)
+		for _, look.State = range []api.State{api.StateReady, api.StateLocked} {
+			part, others, blocked, failed := v.countMatches(q, look, takes, blocks, retrying)
 			behind += blocked
 			f.Count, f.Searched, f.Next = f.Count+part.Count, max(f.Searched, part.Searched), cmp.Or(f.Next, part.Next)
 			f.Messages, skipped, err = append(f.Messages, part.Messages...), skipped+others, cmp.Or(err, failed)
@@ -266,12 +268,31 @@ func (v *pageRequest) dryRun(q *queueHead, order *api.JobSpec, filters []api.Pee
 	}
 }
 
+// findRetrying returns the receive counts of the matching messages that wait for a retry. A message that still waits
+// with the same count after the ready messages were counted has not been among them, so no message counts twice.
+func (v *pageRequest) findRetrying(q *queueHead, look api.Peek) (map[api.Position]int, error) {
+	look.State = api.StateLocked
+	receives := map[api.Position]int{}
+	_, err := v.scan(q.Name, look, math.MaxInt, func(m *peekedMessage) bool {
+		if m.Retrying {
+			receives[m.At] = m.DequeueCount
+		}
+		return false
+	})
+	return receives, err
+}
+
 // countMatches counts the ready or retrying messages that match look and whose source the job takes, and returns the first of them. others counts the
 // matches with other sources. The source of a message that is not a dead letter is 0. blocked counts the matches that blocks covers.
-func (v *pageRequest) countMatches(q *queueHead, look api.Peek, takes func(source api.QueueID) bool, blocks api.JobBlocks) (f scanResult, others, blocked int, err error) {
+// retrying is the result of findRetrying.
+func (v *pageRequest) countMatches(
+	q *queueHead, look api.Peek, takes func(source api.QueueID) bool, blocks api.JobBlocks, retrying map[api.Position]int,
+) (f scanResult, others, blocked int, err error) {
 	keep := func(m *peekedMessage) bool {
+		receives, waited := retrying[m.At]
+		stillWaits := m.Retrying && waited && receives == m.DequeueCount
 		switch {
-		case m.State != look.State, m.State == api.StateLocked && !m.Retrying:
+		case m.State != look.State, m.State == api.StateLocked && !stillWaits:
 		case !takes(cmp.Or(m.Source, new(api.Source)).Queue):
 			others++
 		case blocks.Covers(m.At):

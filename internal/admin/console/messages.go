@@ -126,6 +126,8 @@ func (v *pageRequest) peek(name string, look api.Peek) (reply *api.Reply, err er
 
 // scan finds up to limit messages that match look, without changing any. If keep is not nil, it filters the matches further.
 func (v *pageRequest) scan(queue string, look api.Peek, limit int, keep func(*peekedMessage) bool) (f scanResult, err error) {
+	repeats := api.Repeats{}
+	look.Checkpoint = api.FirstCheckpoint
 	for begun := clock.Instant(v.config.Clock); ; {
 		look.Max = min(v.config.Limits.BatchEntries, limit-f.Count)
 		reply, err := v.peek(queue, look)
@@ -137,6 +139,9 @@ func (v *pageRequest) scan(queue string, look api.Peek, limit int, keep func(*pe
 			return f, err
 		}
 		for i := range reply.Messages {
+			if repeats.Visit(reply.Messages[i].ID, then.MayMove(i)) {
+				continue
+			}
 			m := v.newPeekedMessage(reply.Messages[i], then.Messages[i], queue)
 			if isSubscription(queue) { // a dead letter that was redriven is none any more
 				m.Source = nil
@@ -154,6 +159,7 @@ func (v *pageRequest) scan(queue string, look api.Peek, limit int, keep func(*pe
 				}
 			}
 		}
+		look.Checkpoint = cmp.Or(then.Checkpoint, look.Checkpoint)
 		f.Searched += max(then.Searched, len(reply.Messages))
 		look.From, f.next, f.Next = then.Next, then.Next, positionText(then.Next)
 		if then.Next == nil || f.Count >= limit || clock.Since(v.config.Clock, begun) > searchTimeout && f.Searched >= minSearched {

@@ -168,7 +168,7 @@ func expiryPage(reply *api.Reply, failure error) (messages []expiry.Message, nex
 	}
 	page, err := api.ReadPayload[api.PeekResult](reply.Payload)
 	for i, m := range page.Messages {
-		messages = append(messages, expiry.Message{Sent: reply.Messages[i].Enqueued, At: m.At})
+		messages = append(messages, expiry.Message{Sent: reply.Messages[i].Enqueued, At: m.At, ID: reply.Messages[i].ID})
 	}
 	return messages, page.Next, err
 }

@@ -131,6 +131,7 @@ func peekWith(
 		messages := make([]expiry.Message, len(page.Messages))
 		for i, m := range page.Messages {
 			messages[i].Sent = m.Enqueued
+			messages[i].ID, _ = api.ParseMsgID(m.ID) // a server that has positions has ids in this form
 			err = cmp.Or(err, messages[i].At.UnmarshalText([]byte(m.Position)))
 		}
 		if err != nil || page.Next == "" {

@@ -108,6 +108,15 @@ func (s *Set) FirstHeld() int64 {
 	return due
 }
 
+// HeldFrom returns the due time of the first held lane that is due at or after from, or 0 if there is none.
+func (s *Set) HeldFrom(from int64) (first int64) {
+	sorted.AsMap(&s.held).Ascend(from, func(due int64, _ struct{}) bool {
+		first = due
+		return false
+	})
+	return first
+}
+
 // Held visits the due times of the held lanes in ascending order, until yield returns false.
 func (s *Set) Held(yield func(due int64) bool) {
 	sorted.AsMap(&s.held).Scan(func(due int64, _ struct{}) bool { return yield(due) })

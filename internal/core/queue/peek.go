@@ -33,6 +33,8 @@ type View struct {
 	dead     []transferRun
 	failed   *failedSet
 	prepared *prepared
+
+	heldLanes map[int64]bool // those of lanes whose messages move when they are due; see holdForGroup
 }
 
 // ViewRun is a run of messages in consecutive positions that have the same state.
@@ -49,6 +51,7 @@ type ViewRun struct {
 	Prepared        PreparedMessage // set for a prepared message
 	Retrying        bool            // a locked message only waits for its retry
 	Failure         api.Removal     // the reason of failed messages
+	InHeldLane      bool            // the messages get new positions when they are due
 }
 
 // PreparedLane is the lane of prepared messages. They have no positions, so their ids are used instead.
@@ -75,6 +78,7 @@ func (s *Shard) View(now int64, state api.State, from *command.LaneSeq, back boo
 	}
 	if v.has(api.StateReady) || v.has(api.StateDelayed) || v.has(api.StateDeleted) || v.held {
 		v.lanes = s.nextLanes(v)
+		s.findHeldLanes(v)
 		s.addGroupsAhead(v)
 	}
 	if hasExpired := s.flights.countExpired(now) > 0; hasExpired || v.has(api.StateLocked) || v.has(api.StateDeleted) {
@@ -527,7 +531,7 @@ func (w *viewPage) addPending(l *lane, pending spans, due int64) {
 		state = api.StateDead
 	}
 	if w.v.has(state) {
-		w.addSpans(l, pending, ViewRun{State: state, Until: due})
+		w.addSpans(l, pending, ViewRun{State: state, Until: due, InHeldLane: w.v.heldLanes[l.id]})
 	}
 }
 

@@ -35,6 +35,9 @@ func (c *call) peek(queue frontend.Target, do func(*api.Peek) (*api.Reply, error
 	if err != nil {
 		return err
 	}
+	if err := c.readListing(&ask); err != nil {
+		return err
+	}
 	reply, err := c.Peek(queue, int(limit), func(batch int) (*api.Reply, error) {
 		ask.Max = batch
 		return do(new(ask))
@@ -57,7 +60,26 @@ func (c *call) peek(queue frontend.Target, do func(*api.Peek) (*api.Reply, error
 	if peeked.Next != nil {
 		c.position("nextPosition", *peeked.Next)
 	}
+	if peeked.Checkpoint != "" {
+		c.text("checkpoint", string(peeked.Checkpoint))
+	}
+	c.flagIfSet("mayOmitDueMessages", peeked.MayOmit)
 	return nil
+}
+
+// readListing reads the parameters that only a peek has, and not the actions that select messages in the same way.
+func (c *call) readListing(ask *api.Peek) error {
+	skipDeleted, err := c.boolean("skipDeleted")
+	if err != nil {
+		return err
+	}
+	ask.SkipDeleted = skipDeleted != nil && *skipDeleted
+	checkpoint, err := c.find("checkpoint")
+	ask.Checkpoint = api.Checkpoint(checkpoint)
+	if ask.Checkpoint != "" && !ask.Checkpoint.Valid() {
+		return api.ErrParameterRange("checkpoint")
+	}
+	return err
 }
 
 // readPeek reads the filter, state, direction and start position of a peek.
@@ -191,6 +213,7 @@ func (c *call) appendPeeked(queue frontend.Target, m *api.Message, details *api.
 	c.out = append(c.out, `{"state":`...)
 	c.out = appendString(c.out, string(details.State))
 	c.flagIfSet("waitsForRetry", details.Retrying)
+	c.flagIfSet("mayMove", details.MayMove)
 	if details.Failure.IsFailure() {
 		c.text("failureReason", details.Failure.String())
 	}

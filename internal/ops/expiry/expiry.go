@@ -22,6 +22,7 @@ const (
 type Message struct {
 	Sent time.Time
 	At   api.Position
+	ID   api.MsgID
 }
 
 // retainedFrom returns when the message's retention begins. That of a delayed message begins when it is due.
@@ -74,7 +75,10 @@ func (b *Backlog) Forecast(ctx context.Context, now time.Time, retention time.Du
 
 // search visits up to maxPages pages for each state, or all if that is 0. It reports whether it has seen every match.
 func (b *Backlog) search(ctx context.Context, look api.Peek, maxPages int, visit func(Message)) (complete bool) {
-	states := []api.State{api.StateReady, api.StateLocked, api.StateDelayed, api.StatePrepared}
+	// No message is visited twice. A delayed or prepared message never returns to its state, so those states come last.
+	// The search remembers the locked messages, and those in delayed lanes, which may get new positions.
+	states := []api.State{api.StateLocked, api.StateReady, api.StateDelayed, api.StatePrepared}
+	locked, repeats := map[api.Position]bool{}, api.Repeats{}
 	if b.OfSubscription { // it keeps no deleted messages
 		states = []api.State{api.StateAll}
 	}
@@ -87,7 +91,12 @@ func (b *Backlog) search(ctx context.Context, look api.Peek, maxPages int, visit
 				return false
 			}
 			for _, m := range messages {
-				visit(m)
+				if !locked[m.At] && !repeats.Visit(m.ID, api.DueTimeOf(m.At.Lane) != 0) {
+					visit(m)
+				}
+				if state == api.StateLocked {
+					locked[m.At] = true
+				}
 			}
 			look.From = next
 			if next == nil || pages == maxPages {

@@ -33,6 +33,7 @@ type jobRunner struct {
 	flagsWithoutFrom    []string // the flags that the user has typed, except --from
 	verb                string   // "moved" or "deleted"
 	idsUnchecked        bool     // the search for the messages of --id has failed, for example because the key may not peek
+	mayOmit             bool     // the last search may have missed delayed messages that became due
 	redrive             bool     // messages return to the queues that dead-lettered them
 	begin               func(context.Context, *client.Queue, []string, client.JobOptions) (*client.Job, error)
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -22,36 +23,43 @@ var waitingStates = []string{client.StateReady, client.StateLocked, client.State
 // eachMatch visits the messages that match the job's filters, until visit returns false. source is the queue or subscription that
 // dead-lettered the message, if it still exists.
 func (m *jobRunner) eachMatch(ctx context.Context, c *client.Client, q *client.Queue, visit func(msg client.PeekedMessage, source string) bool) error {
-	return m.eachMatchIn(ctx, c, q, waitingStates, visit)
+	return m.eachMatchIn(ctx, c, q, client.StateAll, visit)
 }
 
-// eachMatchIn is eachMatch for the messages in these states.
-func (m *jobRunner) eachMatchIn(ctx context.Context, c *client.Client, q *client.Queue, states []string, visit func(client.PeekedMessage, string) bool) error {
+// eachMatchIn is eachMatch for the messages in one state, or in waitingStates for client.StateAll. It makes one pass,
+// because a message that changes its state between two passes would count twice or not at all.
+func (m *jobRunner) eachMatchIn(ctx context.Context, c *client.Client, q *client.Queue, state string, visit func(client.PeekedMessage, string) bool) error {
 	names, err := m.sourceQueueNames(ctx, c)
 	if err != nil {
 		return err
 	}
-	for _, state := range states {
-		o := m.PeekOptions
-		o.State, o.MaxBody, o.Max = state, (maxBodyChars+1)*utf8.UTFMax, client.MaxBatch
-		for more := true; more; {
-			page, err := q.Peek(ctx, o)
-			if err != nil {
-				return err
+	states := []string{state}
+	if state == client.StateAll {
+		states = waitingStates
+	}
+	o := m.PeekOptions
+	o.State, o.MaxBody, o.Max = state, (maxBodyChars+1)*utf8.UTFMax, client.MaxBatch
+	o.SkipDeleted = true
+	listing := client.NewListing(&o)
+	for more := true; more; {
+		page, err := q.Peek(ctx, o)
+		if err != nil {
+			return err
+		}
+		more = listing.Advance(page)
+		m.mayOmit = listing.MayOmit()
+		for _, msg := range page.Messages {
+			source := ""
+			if msg.Origin != nil {
+				source = cmp.Or(names[msg.Origin.QueueID], msg.Origin.Source.Name())
 			}
-			for _, msg := range page.Messages {
-				source := ""
-				if msg.Origin != nil {
-					source = cmp.Or(names[msg.Origin.QueueID], msg.Origin.Source.Name())
-				}
-				if msg.State != state || m.Source != "" && source != m.Source { // --id finds a message in any state
-					continue
-				}
-				if !visit(msg, source) {
-					return nil
-				}
+			// --id finds a message in any state.
+			if !slices.Contains(states, msg.State) || (m.Source != "" && source != m.Source) {
+				continue
 			}
-			o.Position, more = page.Next, page.Next != ""
+			if !visit(msg, source) {
+				return nil
+			}
 		}
 	}
 	return nil
@@ -102,6 +110,9 @@ func (m *jobRunner) preview(ctx context.Context, a *app.App, c *client.Client, q
 	if err != nil {
 		return err
 	}
+	if m.mayOmit {
+		fmt.Fprintln(a.Stderr, "cmq: delayed messages became due during the preview, so its numbers may be too low")
+	}
 	if a.Output == "json" && m.dryRun {
 		return output.JSONLine(a.Stdout, map[string]any{"queue": q.Name(), "messages": n, "skipped": noSource + locked + behind + delayed})
 	}
@@ -150,15 +161,15 @@ func (m *jobRunner) findBlocks(ctx context.Context, a *app.App, c *client.Client
 	if inOrder { // every message in flight counts, whether the job selects it or not
 		search = jobRunner{}
 	}
-	locked, taken := []string{client.StateLocked}, map[string]bool{}
-	err := m.eachMatchIn(ctx, c, q, locked, func(msg client.PeekedMessage, source string) bool {
+	taken := map[string]bool{}
+	err := m.eachMatchIn(ctx, c, q, client.StateLocked, func(msg client.PeekedMessage, source string) bool {
 		taken[msg.Position] = msg.WaitsForRetry && (!m.redrive || source != "")
 		return true
 	})
 	if err != nil {
 		return nil, err
 	}
-	err = search.eachMatchIn(ctx, c, q, locked, func(msg client.PeekedMessage, source string) bool {
+	err = search.eachMatchIn(ctx, c, q, client.StateLocked, func(msg client.PeekedMessage, source string) bool {
 		if !taken[msg.Position] && (inOrder || isFIFO(cmp.Or(m.target, source))) {
 			blocks.Add(parsePosition(msg.Position))
 		}

@@ -4,11 +4,9 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"io"
 	"math"
-	"slices"
-	"strconv"
 	"strings"
+	"sync"
 	"time"
 	"unicode/utf8"
 
@@ -56,6 +54,7 @@ func queuePeek(a *app.App) *cobra.Command {
 			"--id, --search and --json-path search the whole queue, in all states. That takes some seconds for a million messages; Ctrl-C stops\n" +
 			"it. Tables show only the beginning of each body; -o json (one object per line) and --body print whole bodies. If there may be more\n" +
 			"messages, a line on standard error says how to continue. The exit code is 0 even if no message is found.\n" +
+			"No message is printed twice. If delayed messages became due meanwhile and may be missing, --all says so and exits with 1.\n\n" +
 			"A table shows the message inside an SNS envelope, and --json-path and --header apply to that message. With -o json\n" +
 			"or --body, they do so only with --unwrap, or with a path such as Message.order.id.\n" +
 			"TIME is a time such as 2026-01-31T12:00:00Z, Unix seconds, or a duration before now, such as 2h.",
@@ -212,7 +211,11 @@ func (p *peekOptions) run(ctx context.Context, a *app.App, c *client.Client, q *
 	}
 	s := searchProgress{a: a, fetchTotal: func() int64 { return p.countOf(ctx, q) }}
 	died := originResolver{c: c, dead: q}
-	var rows []client.PeekedMessage
+	rows := peekTable{w: a.Stdout, from: &died}
+	rows.ids = sync.OnceValue(func() idFormat { return shownIDs(ctx, a, c, api.MsgID.UUID) })
+	listing := client.NewListing(&p.PeekOptions)
+	mayMove := sync.OnceValue(func() bool { return p.mayHaveMovingMessages(ctx, q) })
+	unchecked := false // an earlier release has served the listing, and the queue had delayed messages
 	var failed error
 	var advice string
 	p.Unwrap = p.Unwrap || p.mayNeedUnwrap()
@@ -237,10 +240,9 @@ func (p *peekOptions) run(ctx context.Context, a *app.App, c *client.Client, q *
 			p.Unwrap, advice = false, unwrapForScripts
 			continue // read this page again; Unwrap has added nothing to the earlier ones
 		}
+		more := listing.Advance(page)
+		unchecked = unchecked || (p.all && more && listing.Unchecked() && mayMove())
 		left -= len(page.Messages)
-		if table {
-			rows = append(rows, page.Messages...)
-		}
 		for _, m := range page.Messages {
 			shards[shardOf(m.Position)] = true
 		}
@@ -248,25 +250,24 @@ func (p *peekOptions) run(ctx context.Context, a *app.App, c *client.Client, q *
 		if !p.bodies {
 			died.resolve(ctx, page.Messages)
 		}
-		for i := range page.Messages {
-			if table {
-				break
-			}
+		if len(page.Messages) > 0 && (!table || len(rows.pending)+len(page.Messages) >= tableBlockRows) {
 			s.clear()
-			if err := p.print(a, &page.Messages[i], &died); err != nil {
-				return err
-			}
 		}
-		p.Position = page.Next
-		if page.Next == "" {
+		if err := p.printPage(a, page.Messages, &rows); err != nil {
+			return err
+		}
+		if !more {
 			break
 		}
 	}
 	s.clear()
-	if rows != nil {
-		if err := writePeekedTable(a.Stdout, rows, &died, shownIDs(ctx, a, c, api.MsgID.UUID)); err != nil {
+	if len(rows.pending) > 0 {
+		if err := rows.flush(); err != nil {
 			return err
 		}
+	}
+	if unchecked {
+		fmt.Fprintln(a.Stderr, serverCannotCheck)
 	}
 	if advice != "" {
 		fmt.Fprintln(a.Stderr, advice)
@@ -277,11 +278,11 @@ func (p *peekOptions) run(ctx context.Context, a *app.App, c *client.Client, q *
 	if failed != nil && !begun {
 		return failed
 	}
-	if p.ID != "" && failed == nil && p.Position == "" && s.found == 0 {
+	if p.ID != "" && failed == nil && p.Position == "" && s.found == 0 && !listing.MayOmit() {
 		fmt.Fprintln(a.Stderr, "the queue has no message with this id; it may have been deleted or have expired")
 		return nil
 	}
-	if p.isSearch() && (p.Position != "" || rows == nil && s.found == 0) {
+	if p.isSearch() && (p.Position != "" || s.found == 0) {
 		fmt.Fprintf(a.Stderr, "searched %d messages, found %d\n", s.searched, s.found)
 	}
 	if failed == nil && s.found == 0 && p.Position == "" && p.isSearch() {
@@ -299,7 +300,23 @@ func (p *peekOptions) run(ctx context.Context, a *app.App, c *client.Client, q *
 	if ctx.Err() != nil {
 		return exit.Silent(exit.Interrupted)
 	}
-	return failed
+	if failed != nil {
+		return failed
+	}
+	return p.reportOmissions(a.Stderr, listing, s.found)
+}
+
+// printPage prints messages, or adds them to the table if the output is one.
+func (p *peekOptions) printPage(a *app.App, messages []client.PeekedMessage, table *peekTable) error {
+	if a.Output != "json" && !p.bodies {
+		return table.add(messages...)
+	}
+	for i := range messages {
+		if err := p.print(a, &messages[i], table.from); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // shardOf returns the shard ordinal in a position, or 0 if the position is invalid.
@@ -394,43 +411,6 @@ func (s *searchProgress) clear() {
 	}
 }
 
-// writePeekedTable writes messages as a table. The columns for the dead-letter source, the keys and the attributes appear only if a message has them.
-func writePeekedTable(w io.Writer, list []client.PeekedMessage, from *originResolver, ids idFormat) error {
-	died := slices.ContainsFunc(list, func(m client.PeekedMessage) bool { return m.Origin != nil })
-	header := []string{"id", "state", "receives", "sent", "hidden until", "bytes", "body"}
-	if died {
-		header = slices.Insert(header, 5, "dead-lettered from")
-	}
-	fields := fieldColumnsFor(output.Map(list, func(m client.PeekedMessage) client.Message { return m.Message }))
-	header = slices.Insert(header, len(header)-1, fields.titles()...)
-	var rows [][]string
-	for i := range list {
-		m := &list[i]
-		state := output.MessageState(m.State)
-		if m.WaitsForRetry {
-			state = "waits for retry"
-		}
-		state += withLabel(": ", m.FailureReason)
-		if m.DeadLetterReason != "" {
-			state += ": " + m.DeadLetterReason
-			if m.DeadLetterError != "" {
-				state += ": " + output.OneLine(m.DeadLetterError, output.MaxErrorChars)
-			}
-		}
-		receives := strconv.Itoa(m.DequeueCount)
-		if m.State == client.StateDeleted || m.State == client.StateFailed { // their counts are not kept
-			receives = "-"
-		}
-		row := []string{ids.of(&m.Message), state, receives, m.Enqueued.Format(time.RFC3339), nextVisibleText(m), strconv.Itoa(m.Size), bodyCell(m.Body)}
-		if died {
-			row = slices.Insert(row, 5, from.describe(m))
-		}
-		row = slices.Insert(row, len(row)-1, fields.cells(&m.Message)...)
-		rows = append(rows, row)
-	}
-	return output.Table(w, header, rows)
-}
-
 // peekedView is the JSON form of a peeked message. Its members have the same names as those of a received message.
 type peekedView struct {
 	api.MessageRecord
@@ -463,14 +443,6 @@ func (p *peekOptions) print(a *app.App, m *client.PeekedMessage, from *originRes
 		v.NextVisible = m.NextVisible.UTC()
 	}
 	return output.JSONLine(a.Stdout, v)
-}
-
-// nextVisibleText formats the time at which a locked or delayed message becomes visible, or returns "-".
-func nextVisibleText(m *client.PeekedMessage) string {
-	if m.NextVisible.IsZero() {
-		return "-"
-	}
-	return m.NextVisible.Format(time.RFC3339)
 }
 
 // QueueSubcommands returns the subcommands of cmq queue that show, move, delete or decide about single messages.

@@ -71,8 +71,9 @@ func subscriptionPeek(a *app.App) *cobra.Command {
 }
 
 func (p *peekOptions) showSubscription(ctx context.Context, a *app.App, t *client.Topic, name string, ids idFormat) error {
-	var rows []client.PeekedMessage
+	rows := peekTable{w: a.Stdout, from: new(originResolver), ids: func() idFormat { return ids }}
 	table := a.Output != "json" && !p.bodies
+	listing := client.NewListing(&p.PeekOptions)
 	left := p.max
 	for more := true; more && left > 0; {
 		p.Max = min(left, client.MaxBatch)
@@ -80,14 +81,14 @@ func (p *peekOptions) showSubscription(ctx context.Context, a *app.App, t *clien
 		if err != nil {
 			return err
 		}
-		for i := range page.Messages {
-			if table {
-				rows = append(rows, withPublishedID(page.Messages[i]))
-			} else if err := p.print(a, &page.Messages[i], new(originResolver)); err != nil {
-				return err
-			}
+		more = listing.Advance(page)
+		left -= len(page.Messages)
+		if table {
+			page.Messages = output.Map(page.Messages, withPublishedID)
 		}
-		left, p.Position, more = left-len(page.Messages), page.Next, page.Next != ""
+		if err := p.printPage(a, page.Messages, &rows); err != nil {
+			return err
+		}
 	}
 	if left == p.max && p.isSearch() {
 		defer noteRunningReplay(ctx, a, t, name)
@@ -95,10 +96,12 @@ func (p *peekOptions) showSubscription(ctx context.Context, a *app.App, t *clien
 	if p.Position != "" {
 		defer fmt.Fprintln(a.Stderr, "there may be more messages; see them with --all, or continue with: --position", p.Position)
 	}
-	if !table {
-		return nil
+	if table {
+		if err := rows.flush(); err != nil {
+			return err
+		}
 	}
-	return writePeekedTable(a.Stdout, rows, new(originResolver), ids)
+	return p.reportOmissions(a.Stderr, listing, p.max-left)
 }
 
 // failedGroupView is the JSON form of the failed messages with one reason.
