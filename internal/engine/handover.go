@@ -144,5 +144,5 @@ func (m *Machine) completeFollow(c *Call) {
 		c.refuse(api.ErrParameters)
 		return
 	}
-	c.finish(&Result{Reply: api.Reply{Progress: progress}}, nil)
+	m.decodings.answer(c, &Result{Reply: api.Reply{Progress: progress}}, m.decodings.started)
 }

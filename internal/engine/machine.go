@@ -93,6 +93,9 @@ type Machine struct {
 
 	forkRelease forkRelease
 
+	// Receiving placement units.
+	decodings decodings
+
 	// Measuring the load.
 	submitted, answered uint64          // request counts, see Requests
 	arrivals            []time.Duration // see TakeArrivals
@@ -142,6 +145,7 @@ func (m *Machine) connectParts() {
 
 	seeds := &seed.Reader{Set: cfg.Set, Refs: m.refs.Load, Messages: cfg.Messages, Fetch: cfg.Fetch, RepairRefs: m.refs.repair}
 	m.feeds = exporter{replicaState: state, seeds: seeds}
+	m.decodings = decodings{replicaState: state}
 	m.mirrors = mirroring.NewSender(mirroring.Config{
 		Set: cfg.Set, Logger: cfg.Logger, QueueName: cfg.queueName, Link: cfg.Link, Seeds: seeds, RequestBytes: cfg.exportBytes(),
 		Broker: m.Broker, Now: func() int64 { return m.now }, Go: cfg.Go, Read: cfg.Read, SetAlarm: alarms.set, Propose: m.proposeMirrorStep,
@@ -229,6 +233,7 @@ func (m *Machine) serviceShard(id api.ShardID) {
 // pending, because the next leader may still commit their entries.
 func (m *Machine) Follow() {
 	m.polls.release(func(heldReply) bool { return true })
+	m.decodings.release()
 	m.leading, m.transferHold, m.metering.hourEntryPending = false, nil, false
 	waiting := slices.Concat(m.queue.priority.calls, m.queue.regular.calls, m.throttle.clear())
 	m.queue = callQueue{}
@@ -512,6 +517,7 @@ func (m *Machine) Apply(index, term uint64, data []byte) {
 	if m.leading {
 		m.countRemovals() // before the replies, so that a client finds its request in the counters
 	}
+	m.decodings.start(m.out.Collected)
 	m.completeProposal(index, term, batch.Header)
 	if m.leading {
 		m.afterApply()

@@ -144,5 +144,8 @@ func (m *Machine) mirrorIsFull(unit api.ShardID) bool {
 // completeReplicate answers a replication request with the acks of its mirrors.
 func (m *Machine) completeReplicate(c *Call, req *incoming.MirrorRequest) {
 	acks := req.Acks(m.b, m.out.Results, m.narrowLimit())
-	m.listings.addRanges(req, acks, func() { c.finish(&Result{Reply: api.Reply{Payload: acks.Encode()}}, nil) })
+	decodes := m.decodings.started && c.replicate != nil // otherwise the request had no entry
+	m.listings.addRanges(req, acks, func() {
+		m.decodings.answer(c, &Result{Reply: api.Reply{Payload: acks.Encode()}}, decodes)
+	})
 }

@@ -147,6 +147,7 @@ func (b *Broker) beginUnitChange(t *ownership, out *Output) bool {
 
 // shardOfCopy finds or creates a shard of a copy or mirror. It returns nil if the id belongs to another unit.
 func (b *Broker) shardOfCopy(t *ownership, id api.ShardID) *shard {
+	t.dropDecoded()
 	if s := b.shards[id]; s != nil {
 		if s.ownership != t {
 			return nil
@@ -243,33 +244,11 @@ func (b *Broker) relocated(shard api.ShardID, lane int64, seq uint64, id api.Msg
 // follow.
 func (b *Broker) install(t *ownership, c *command.Install, out *Output) bool {
 	t.role = Seeding
-	f, whole, ok := b.collect(t, c)
+	f, whole, ok := b.collect(t, c, out)
 	if ok && whole {
 		b.replace(t, Following, f, out)
 	}
 	return ok
-}
-
-// collect appends one part of a unit's state to the earlier parts. When the state is whole, it decodes the state and points its
-// prepared messages to their locations in this set. ok is false if a part is out of order, the state is invalid, or a prepared
-// message is missing.
-func (b *Broker) collect(t *ownership, c *command.Install) (_ *UnitSnapshot, whole, ok bool) {
-	if c.Offset == 0 {
-		t.state = nil
-	}
-	if c.Offset != uint64(len(t.state)) {
-		return nil, false, false
-	}
-	t.state = append(t.state, c.Bytes...)
-	if !c.Last {
-		return nil, false, true
-	}
-	f, ok := readUnit(t.state, t.id)
-	for _, m := range f.members {
-		staged := b.shardOfCopy(t, m.id)
-		ok = ok && staged != nil && m.shard.AdoptStaged(&staged.Shard, f.set)
-	}
-	return &f, true, ok
 }
 
 // replace replaces the state and the shards of a unit with those of f, and sets its role.

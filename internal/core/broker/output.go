@@ -81,6 +81,8 @@ type Output struct {
 	Mirrors []api.ShardID
 	// Diverged lists the placement units whose copy or mirror on this set could not apply a change, and was wiped.
 	Diverged []api.ShardID
+	// Collected lists the copies and mirrors that have received all bytes of a large state; see Broker.DecodeAhead.
+	Collected []api.ShardID
 	// Pushes lists the delivery attempts whose results the batch recorded.
 	Pushes []Push
 	// Removed lists all messages that left a shard. Rewound lists the deleted messages that came back, and Filtered, by topic, the
@@ -115,6 +117,7 @@ func (o *Output) reset() {
 	o.Departed, o.Arrived, o.Sealed, o.Diverged = o.Departed[:0], o.Arrived[:0], o.Sealed[:0], o.Diverged[:0]
 	o.Removed, o.Rewound, o.Filtered, o.MovedIn = o.Removed[:0], o.Rewound[:0], o.Filtered[:0], o.MovedIn[:0]
 	o.FailedTransfers = o.FailedTransfers[:0]
+	o.Collected = o.Collected[:0]
 	o.Mirrors, o.Pushes, o.stored = o.Mirrors[:0], o.Pushes[:0], o.stored[:0]
 	o.deliveries, o.errors, o.queries, o.numbers = o.deliveries[:0], o.errors[:0], o.queries[:0], o.numbers[:0]
 }

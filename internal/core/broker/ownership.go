@@ -68,6 +68,9 @@ type ownership struct {
 	feed  api.Feed
 	next  uint64 // number of the next expected change
 	state []byte // the parts of the unit's state received so far; only appended to, so snapshots may share it
+	// decoded is not replicated; see DecodeAhead. Invariant: it is nil, or neither state nor a shard of the unit has
+	// changed since it was set.
+	decoded StateDecoder
 
 	local localMirrorState
 }

@@ -72,6 +72,7 @@ func (b *Broker) beginSeed(unit api.ShardID, c *command.MirrorHeader, out *Outpu
 	if c.Purpose == command.PurposeReplace && t.role == Demoted {
 		b.wipe(t, out)
 	}
+	t.dropDecoded()
 	t.local.promised, t.local.seed, t.next, t.state = c.Position, b.index<<20+uint64(len(out.Results)), 1, nil
 	return t.local.seed
 }
@@ -160,7 +161,7 @@ func (b *Broker) keepStaged(t *ownership, op *command.Op, c *command.Stage, out 
 // installSeed collects the parts of a seed's state. With the last part, it replaces the mirror's state in one step and makes the
 // mirror a standby. It returns false if the state is invalid or is not at the announced position.
 func (b *Broker) installSeed(t *ownership, c *command.Install, out *Output) bool {
-	f, whole, ok := b.collect(t, c)
+	f, whole, ok := b.collect(t, c, out)
 	if !ok || !whole {
 		return ok
 	}

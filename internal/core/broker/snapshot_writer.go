@@ -53,8 +53,9 @@ func (b *Broker) BeginSnapshot() *SnapshotWriter {
 }
 
 // saveForSnapshot gives the shard's current state to the running snapshot, if that still needs it. It must be called before the
-// shard changes.
+// shard changes, so it also discards what DecodeAhead has derived from the shard.
 func (b *Broker) saveForSnapshot(id api.ShardID, s *shard) {
+	s.ownership.dropDecoded()
 	n := b.writer
 	if n == nil || s.saved == n.number {
 		return

@@ -269,6 +269,7 @@ func (b *Broker) activate(t *ownership, unserved int64, out *Output) {
 	skew, away := own-b.time, t.clock.downtimes
 	from := max(own-unserved, away.end())
 	t.clock = &unitClock{skew: skew, from: b.time, display: t.clock.display.with(own, b.display.Ahead()-skew), downtimes: away.with(max(from, 1), own)}
+	t.dropDecoded()
 	t.role, t.since, t.state, t.next, t.mirror.handedOver = Active, b.index, nil, 0, false
 	t.local = localMirrorState{
 		forkSnapshot: t.local.forkSnapshot, forkPosition: t.local.forkPosition, forkLast: t.local.forkLast,

@@ -92,6 +92,9 @@ type SharedRun struct {
 // Install carries one part of an encoded placement unit (broker.UnitSnapshot), whose messages were staged before. The last part
 // installs the state, and the receiver then applies the owner's later changes. It is valid only after a FeedHeader or a
 // MirrorHeader.
+//
+// An empty part that is not the last says that all bytes have been sent, so the receiver may begin to decode them. It
+// does not change the replicated state.
 type Install struct {
 	Offset uint64
 	Last   bool
@@ -103,7 +106,7 @@ type Install struct {
 type TakeOver struct{ Sum uint64 }
 
 // SetDiscards gives a shard the owner's counts of discarded and filtered messages: in a copy just before the TakeOver,
-// and in a mirror just before the last Install of a seed. No shard has such counts below api.FeatureDiscardCounts.
+// and in a mirror with the Installs of a seed. No shard has such counts below api.FeatureDiscardCounts.
 type SetDiscards struct {
 	Counts       api.RemovalCounts // only discards are counted
 	RecentlyLost int64             // messages lost since the last api.LossMemory without a loss, as of the last loss; 0: there was none

@@ -179,7 +179,7 @@ func (sd *Sender) advanceStream(p *sentBatch, r *command.Ack) bool {
 	case p.purpose.BeginsSeed() || p.purpose == command.PurposeListRanges:
 		return sd.addPage(p, r)
 	case p.purpose == command.PurposeSeed:
-		return s.seeding == nil || r.Seed == s.seeding.token && r.Next > p.last
+		return s.seeding == nil || sd.onSeedAck(s, p.last, r)
 	case s.seeding != nil: // the ack is for a probe from before the seed or for changes that overtook it; only the seed's own acks decide
 		s.seeding.overtaken = s.seeding.overtaken || p.purpose == command.PurposeReplicate
 	case !replicating:

@@ -36,6 +36,7 @@ type seeding struct {
 	seed      *seed.Seed              // the reading goroutine owns seed and holdings until ready is set
 	holdings  seed.Holdings
 	ready     *seed.Buffer // the next part to send; nil: it has not been read yet
+	decoding  bool         // the last part waits for the ack of the one before it; see seed.Seed.Announced
 	fullySent bool         // the whole seed is sent, so the later changes may follow
 	overtaken bool         // some later changes arrived before the seed and were refused; they must be resent
 }
@@ -195,10 +196,25 @@ func (sd *Sender) packSeed(s *stream, p *command.ChangeBatch) (last uint64) {
 	}
 	z.next, z.ready = z.next+uint64(len(p.Changes)), nil
 	z.fullySent = z.seed.Done
+	z.decoding = z.seed.Announced
 	if z.fullySent {
 		s.sent, z.seed, z.holdings = z.mark.Number, nil, seed.Holdings{}
-	} else {
+	} else if !z.decoding {
 		sd.queueSeedRead(s)
 	}
 	return z.next - 1
+}
+
+// onSeedAck handles the ack for the part of a seed that ends with the change last, and reports whether the mirror has
+// accepted the part.
+func (sd *Sender) onSeedAck(s *stream, last uint64, r *command.Ack) bool {
+	z := s.seeding
+	if r.Seed != z.token || r.Next <= last {
+		return false
+	}
+	if z.decoding && last == z.next-1 {
+		z.decoding = false
+		sd.queueSeedRead(s)
+	}
+	return true
 }

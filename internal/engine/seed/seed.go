@@ -24,7 +24,7 @@ type Seed struct {
 	unit  api.ShardID
 	level api.SetLevel
 
-	WithCounts   bool // the last part brings the counts of discarded and filtered messages
+	WithCounts   bool // the state's parts bring the counts of discarded and filtered messages
 	SharesBodies bool // the receiver knows command.StageShared
 
 	planned bool       // missing has been computed
@@ -32,9 +32,11 @@ type Seed struct {
 	merge   laneMerge  // the lanes with messages still to send, if these may share bodies
 	encoded []byte     // the encoded state
 	offset  int        // start of the part of encoded that is not sent yet
+	large   bool       // the receiver should decode the state off its loop
 
 	// The outcome of the last Reader.ReadPart.
 	Done         bool        // nothing is left to read
+	Announced    bool        // only the last part is left; it should wait until the receiver has answered this one
 	Failed       *Unreadable // the seed cannot continue
 	NeedsReplace bool        // the mirror would need messages below its floor, so it must drop its data and be copied whole
 }
@@ -97,18 +99,28 @@ func (s *Seed) mayShareBodies() bool {
 // hasMessagesLeft reports whether messages remain to be sent.
 func (s *Seed) hasMessagesLeft() bool { return len(s.missing) > 0 || len(s.merge.lanes) > 0 }
 
-// install adds the next part of the encoded state to the buffer, if there is room.
+// maxInlineState is the size in bytes of the largest state that a receiver decodes on its loop.
+const maxInlineState = 16 << 10
+
+// install adds the next part of the encoded state to the buffer, if there is room. The bytes of a large state are
+// followed by two empty parts, in different buffers: the receiver decodes the state after the first, and installs it
+// with the second.
 func (s *Seed) install(buf *Buffer) {
 	if s.encoded == nil {
 		s.encoded = s.state.Encode()
+		s.large = len(s.encoded) > min(maxInlineState, buf.Limit)
 	}
 	end := min(s.offset+buf.Limit, len(s.encoded))
+	announces := s.large && s.offset == len(s.encoded) && !s.Announced
+	last := s.Announced || (!s.large && end == len(s.encoded))
 	b := NewChangeBuilder(s.level)
-	if s.WithCounts && end == len(s.encoded) {
+	if s.WithCounts && (announces || (last && !s.large)) { // later counts would make the receiver decode again
 		s.state.AddCounts(b)
 	}
-	b.Add(command.Op{Call: &command.Install{Offset: uint64(s.offset), Last: end == len(s.encoded), Bytes: s.encoded[s.offset:end]}})
+	b.Add(command.Op{Call: &command.Install{Offset: uint64(s.offset), Last: last, Bytes: s.encoded[s.offset:end]}})
 	if buf.TryAdd(broker.Change{Data: b.Finish(0)}) {
-		s.offset, s.Done = end, end == len(s.encoded)
+		s.offset = end
+		s.Announced = announces
+		s.Done = last
 	}
 }
