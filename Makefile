@@ -81,7 +81,8 @@ LONG := Test(CostlyTenant|DisksReplaced|OrderedQueueMoves|TwoEmptiedDisksOfThree
 LONG := $(LONG)|Test(Consumers|Push|Traces)ThroughFailover|Test(FilteredTopicsThrough|RelocationsThrough|GroupsThroughMovesAnd)Kills
 ifneq ($(CMQ_TEST_SIZE),large)
 SKIP_LONG := -skip '^($(LONG))$$'
-# The tests of this folder create many queues each, and run one at a time.
+# The tests of this folder create many queues each, and run one at a time. The small size runs only a sample of one.
+COST_SAMPLE := $(GO) $(GOTEST) -tags integration -count 1 -run '^TestWorkOfAnIncident' ./test/scenarios/cost
 INTEGRATION := $(filter-out ./test/scenarios/cost/,$(INTEGRATION))
 endif
 
@@ -89,6 +90,7 @@ endif
 # One package runs at a time, because the load of one would starve the nodes of another until they lose contact.
 integration: ## the tests with the tag integration: commands, real processes, an upgrade and CMQ's SDKs
 	$(GO) $(GOTEST) -tags integration -count 1 -p 1 -parallel 4 $(SKIP_LONG) $(INTEGRATION)
+	$(COST_SAMPLE)
 
 aws: ## the tests with the AWS SDK for Go
 	$(GO) -C test/aws $(GOTEST) -tags integration -count 1 ./...
