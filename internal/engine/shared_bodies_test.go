@@ -13,6 +13,7 @@ import (
 	"github.com/opencmq/cmq/internal/core/broker"
 	"github.com/opencmq/cmq/internal/core/command"
 	"github.com/opencmq/cmq/internal/store"
+	"github.com/opencmq/cmq/test/support/tier"
 )
 
 // backlogs is a topic whose subscriptions have different backlogs. The n-th subscription wants the tag n.
@@ -196,6 +197,44 @@ func TestMovedTopicHasEachBodyOnce(t *testing.T) {
 		a.restart()
 		subs.check(a)
 	}
+}
+
+// A subscription has a lane for each group, and the history has one lane for all.
+func TestGroupsShareBodiesWithTheHistory(t *testing.T) {
+	const perGroup = 2
+	subscriptions, groups := 3, tier.Size(50, 10_000)
+	a, b := setsAt(t, api.NewestLevel, exportBytes)
+	history := (&api.Topic{ID: topic, Version: 1, Rewind: 24 * time.Hour}).HistorySpec()
+	require.Nil(t, a.do(api.Request{Shard: topic.HistoryShard(), Call: history}).Err)
+	subs := newBacklogs(a, subscriptions, api.SitePolicy{})
+	for round := range perGroup {
+		for first := 0; first < groups; first += 10 {
+			publish := &api.Publish{Publication: api.Publication{Tags: []string{"all"}}}
+			for group := first; group < first+10; group++ {
+				keys := api.MessageKeys{GroupID: fmt.Sprint(group)}
+				publish.Bodies = append(publish.Bodies, fmt.Append(nil, group, " ", round))
+				publish.Attributes = append(publish.Attributes, api.PackedAttributes{}.WithKeys(keys))
+			}
+			for i, id := range a.do(api.Request{Shard: topic.Shard(), Call: publish}).IDs {
+				subs.ids[string(publish.Bodies[i])] = id
+				subs.want[0] = append(subs.want[0], string(publish.Bodies[i]))
+			}
+		}
+	}
+	beginTopicMove(a, b, 2).finish()
+	require.Equal(t, groups*perGroup, b.storedBodies())
+	subs.want = [][]string{subs.want[0], subs.want[0]}
+	subs.check(b)
+
+	late := api.SubscriptionID(99)
+	open := &api.OpenShard{
+		Version: 1, Subscriber: &api.Subscriber{Topic: topic.Shard(), Filter: api.FilterTags},
+		Attributes: api.ShardAttributes{VisibilityTimeout: time.Hour, MsgRetention: retains},
+		Replay:     api.ReplayStart{From: start},
+	}
+	require.Nil(t, b.do(api.Request{Shard: late.Shard(), Call: open}).Err)
+	b.pass(time.Second)
+	require.Equal(t, subs.want[0][:10], bodies(b.receiveFrom(late, 10)))
 }
 
 // Below the level, the bodies are in the order of the subscriptions. Each lane of a later seed must still ascend.

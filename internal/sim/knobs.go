@@ -40,6 +40,7 @@ type knobs struct {
 	raises             bool            // the sets leave feature level 1
 	lowMemory          bool            // see machine.SetPeerPressure
 	level              api.SharedLevel // the level to which they are raised, and at which the metadata starts
+	topicBacklogs      bool            // topics get more messages, and their subscriptions deliver late
 	relocates          bool            // queues and topics are moved, split and merged
 	skewed             bool            // the sets start with cluster times that are hours apart
 	pageRanges         int             // ranges on a page of what a mirror or a copy has; 0 means the default, which no run reaches
@@ -115,6 +116,12 @@ func newKnobs(cfg Config) knobs {
 		k.forOperations(cfg.Seed)
 	}
 	k.pageRanges = pick(newStream(cfg.Seed, "pages"), []int{0, 1, 3})
+	if s := newStream(cfg.Seed, "topic backlogs"); (k.relocates || cfg.Sites) && !k.operations && s.chance(35) {
+		k.topicBacklogs = true
+		if s.chance(70) { // seeds share bodies only at this level
+			k.level = max(k.level, api.FeatureSharedBodiesInSeeds)
+		}
+	}
 	k.groups = k.raises && !k.operations && newStream(cfg.Seed, "groups").chance(50)
 	if k.deletesMost {
 		k.snapshotBytes, k.segmentSize = min(k.snapshotBytes, 4<<10), min(k.segmentSize, 16<<10)

@@ -39,7 +39,11 @@ func (v *movers) notify(p *replica, shard api.ShardID) {
 	n := p.node
 	m := &mover{v: v, key: key, outbox: v.w.outbox(shard), client: n.newClient(fmt.Sprint("mover ", key))}
 	m.source = transfer.Source{Set: p.set, Shard: shard, Outbox: m.outbox != nil}
-	n.after(max(0, v.heldUntil-v.w.now), func() { m.runStep(m.source.Begin()) })
+	wait := max(0, v.heldUntil-v.w.now)
+	if m.outbox != nil && v.w.phase == loading {
+		wait = max(wait, m.outbox.lag)
+	}
+	n.after(wait, func() { m.runStep(m.source.Begin()) })
 }
 
 // mover transfers the messages of one shard.

@@ -32,6 +32,7 @@ type subscription struct {
 	subscribed bool // its set has opened it
 
 	maxAge time.Duration // after this time a message goes to the dead-letter queue; 0 means there is none
+	lag    time.Duration // its mover starts this late during the load, so that moves and seeds meet different backlogs
 }
 
 // makeTopics creates a topic that keeps at least two of its three subscriptions, and a topic that may lose its only subscription.
@@ -51,6 +52,9 @@ func (w *world) newTopic(s stream, name string, add func(name string) *queue, su
 		sub.Queue = sub.to.name
 		if s.chance(50) {
 			sub.maxAge = s.between(20*time.Millisecond, time.Second).Truncate(time.Millisecond)
+		}
+		if w.knobs.topicBacklogs {
+			sub.lag = newStream(w.cfg.Seed, "lag of "+of.Name).between(0, 4*time.Second)
 		}
 		t.subscriptions = append(t.subscriptions, sub)
 	}
@@ -146,7 +150,11 @@ func (s *subscription) attributes() api.ShardAttributes {
 
 // begin starts the publishers, and the client that ends a subscription. It returns the last client number that it has used.
 func (t *topic) begin(number int) int {
-	for range t.w.knobs.producers {
+	publishers := t.w.knobs.producers
+	if t.w.knobs.topicBacklogs && len(t.subscriptions) > 1 {
+		publishers += 4
+	}
+	for range publishers {
 		number++
 		a := t.w.newActor(t.asQueue, number)
 		a.afterThinkTime(func() { a.publish(t) })
