@@ -11,19 +11,19 @@ import (
 // so site 2 gets them in a seed.
 func (f *features) seededSharedBodies() {
 	topic, firstID := f.agentTopic("sharers", client.PushSettings{})
-	f.publish(topic, "only for the first", client.PublishOptions{})
+	early := f.publish(topic, "only for the first", client.PublishOptions{})
 	second := client.Subscription{
 		Protocol: client.ToHTTP, Endpoint: "http://127.0.0.1:9/second", Push: client.PushSettings{Agent: new(topic)},
 	}
 	secondID, err := f.c.Topic(topic).Subscribe(f.ctx, "second", second)
 	f.ok(err)
-	f.publish(topic, "for both", client.PublishOptions{})
+	shared := f.publish(topic, "for both", client.PublishOptions{})
 
 	f.add(subscriptionQuery("GetSubscriptionAttributes", topic), `"msgCount":2`)
 	receive := func(id string) query {
 		return agentReceive(topic, id).ignoring("receiptHandle", "firstDequeueTimeMs", "nextVisibleTimeMs")
 	}
-	f.use(receive(firstID), "only for the first")
-	f.use(receive(secondID), "for both")
+	f.use(receive(firstID), early)
+	f.use(receive(secondID), shared)
 	f.r.Pair.Mirrored = append(f.r.Pair.Mirrored, adminapi.Subject{Name: topic, Topic: true})
 }
