@@ -27,14 +27,16 @@ func subscriptionNumber(n int) api.SubscriptionID { return api.SubscriptionID(10
 
 func newBacklogs(r *rig, subscriptions int, site api.SitePolicy) *backlogs {
 	for n := range subscriptions {
+		tags := []string{"all", fmt.Sprint(n)}
 		open := &api.OpenShard{
 			Version:    1,
-			Subscriber: &api.Subscriber{Topic: topic.Shard(), Filter: api.FilterTags, Tags: []string{"all", fmt.Sprint(n)}},
+			Subscriber: &api.Subscriber{Topic: topic.Shard(), Filter: api.FilterTags, Tags: tags},
 			Attributes: api.ShardAttributes{VisibilityTimeout: time.Hour, MsgRetention: retains, Site: site},
 		}
 		require.Nil(r.t, r.do(api.Request{Shard: subscriptionNumber(n).Shard(), Call: open}).Err)
 	}
-	return &backlogs{rng: rand.New(rand.NewPCG(1, 2)), want: make([][]string, subscriptions), ids: map[string]api.MsgID{}}
+	rng := rand.New(rand.NewPCG(1, 2))
+	return &backlogs{rng: rng, want: make([][]string, subscriptions), ids: map[string]api.MsgID{}}
 }
 
 // publish publishes n messages at once, to these subscriptions or else to all.
@@ -105,7 +107,8 @@ func (b *backlogs) counts() (bodies, positions int) {
 func (b *backlogs) check(r *rig) {
 	for s, want := range b.want {
 		var all []string
-		for got := r.receiveFrom(subscriptionNumber(s), 16); len(got) > 0; got = r.receiveFrom(subscriptionNumber(s), 16) {
+		id := subscriptionNumber(s)
+		for got := r.receiveFrom(id, 16); len(got) > 0; got = r.receiveFrom(id, 16) {
 			for _, m := range got {
 				require.Equal(r.t, b.ids[string(m.Body)], m.ID)
 			}

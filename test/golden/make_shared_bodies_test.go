@@ -7,8 +7,8 @@ import (
 	"github.com/opencmq/cmq/internal/api/adminapi"
 )
 
-// seededSharedBodies leaves two subscriptions with different backlogs of the same messages. The sites are linked afterwards,
-// so site 2 gets them in a seed.
+// seededSharedBodies leaves two subscriptions with different backlogs of the same messages. The sites are linked
+// afterwards, so site 2 gets them in a seed.
 func (f *features) seededSharedBodies() {
 	topic, firstID := f.agentTopic("sharers", client.PushSettings{})
 	early := f.publish(topic, "only for the first", client.PublishOptions{})

@@ -187,8 +187,8 @@ func (b *Broker) stage(t *ownership, op *command.Op, c *command.Stage, out *Outp
 // stageFunc is Broker.stage for a copy, and Broker.keepStaged for a mirror.
 type stageFunc func(t *ownership, op *command.Op, c *command.Stage, out *Output) (fits bool)
 
-// stageShared applies each run of a StageShared as a Stage of the slots that the run names. Several shards then refer to
-// one stored body, as they do after a publish.
+// stageShared applies each run of a StageShared as a Stage of the slots that the run names. Several shards then refer
+// to one stored body, as they do after a publish.
 func stageShared(t *ownership, op *command.Op, c *command.StageShared, stage stageFunc, out *Output) bool {
 	one := command.Stage{Runs: make([]command.Staged, 1)}
 	var part command.Op

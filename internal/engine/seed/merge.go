@@ -18,9 +18,9 @@ const (
 // laneMerge visits the missing positions of a topic in the order of their bodies in the log, so that all positions that
 // refer to one stored body come together.
 //
-// It only ever takes the first position of a lane, because the receiver skips a position below one that it has. If a lane
-// refers to an older body after a newer one, that body is therefore visited again. Bodies are compared by location and not
-// by id: a replayed copy has the id of its original, but other properties.
+// It only ever takes the first position of a lane, because the receiver skips a position below one that it has. If a
+// lane refers to an older body after a newer one, that body is therefore visited again. Bodies are compared by location
+// and not by id: a replayed copy has the id of its original, but other properties.
 type laneMerge struct {
 	lanes       laneHeap // Invariant: each has a run
 	runsPerLane int

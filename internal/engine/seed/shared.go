@@ -11,8 +11,8 @@ import (
 	"github.com/opencmq/cmq/internal/store/msgindex"
 )
 
-// sharedPart is a part of a topic's seed. It has each of its bodies with all the missing positions that refer to that body
-// next, so a seed that is interrupted after any part does not need those bodies again.
+// sharedPart is a part of a topic's seed. It has each of its bodies with all the missing positions that refer to that
+// body next, so a seed that is interrupted after any part does not need those bodies again.
 type sharedPart struct {
 	bodies []store.Ref
 	runs   []command.SharedRun // in the order of their slots, which index bodies; so those of a lane ascend
@@ -63,7 +63,8 @@ func (p *sharedPart) fill(m *laneMerge, index *msgindex.Log, limit int) *Unreada
 		for _, l := range lanes {
 			at := command.LaneSeq{Lane: l.key.Lane, Seq: l.runs[0].Seq}
 			staged := command.Staged{LaneSeq: at, N: n, Sent: l.runs[0].Time}
-			p.runs = append(p.runs, command.SharedRun{Shard: api.ShardID(l.key.Shard), Staged: staged, Slot: uint16(len(p.bodies))})
+			run := command.SharedRun{Shard: api.ShardID(l.key.Shard), Staged: staged, Slot: uint16(len(p.bodies))}
+			p.runs = append(p.runs, run)
 		}
 		for i := range n {
 			p.bodies = append(p.bodies, lanes[0].ref(i))

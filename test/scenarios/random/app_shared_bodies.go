@@ -9,9 +9,9 @@ import (
 	"github.com/opencmq/cmq/internal/api/adminapi"
 )
 
-// unevenBacklogs pauses the subscriptions of a topic one after another, so that each has another part of the same stored
-// messages. The topic is then moved, and the other site may have to be seeded. Each subscription must get exactly its
-// messages when it is resumed.
+// unevenBacklogs pauses the subscriptions of a topic one after another, so that each has another part of the same
+// stored messages. The topic is then moved, and the other site may have to be seeded. Each subscription must get
+// exactly its messages when it is resumed.
 func (a *app) unevenBacklogs() {
 	topic := a.newTopic("prices", client.TopicSettings{})
 	filters := [][]string{nil, {"red"}, {"blue"}, nil}
