@@ -51,8 +51,8 @@ type readPurpose uint8
 const (
 	forListing  readPurpose = iota // a peek or a report omits the message, and deletes nothing
 	forDelivery                    // a receive omits the message and deletes it
-	forTransfer                    // the head of a transfer list ends before the message, and deletes it if it is the first
-	forReplay                      // a page of a history ends before the message, and deletes nothing
+	forTransfer                    // a transfer stops before the message, and deletes it if it is first on the list
+	forReplay                      // a replay's page stops before the message; nothing is deleted
 )
 
 // copies reports whether the messages will be stored in another shard. Their list must then have no gap.

@@ -165,7 +165,8 @@ func (d *transferList) below(lane int64, limit uint64, visit func(run)) {
 // ofJob reports whether the shard's job moves the messages.
 func (d *transferRun) ofJob() bool { return d.to != 0 && !d.givenUp }
 
-// reclaim removes and visits the messages numbered below number for whose target asked returns true. Their numbers remain unused.
+// reclaim removes and visits the messages below number, if asked returns true for their target. Their numbers remain
+// unused.
 func (d *transferList) reclaim(number uint64, asked func(to api.QueueID) bool, visit func(run)) {
 	if d.len() == 0 {
 		return

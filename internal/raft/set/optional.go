@@ -28,26 +28,27 @@ type ClockOffsetKeeper interface {
 // WallOffsetKeeper is a Machine whose timers must not end early when all replicas restart. Cluster time falls behind
 // the wall clocks, for example at a change of leader, so the machine replicates the difference with its entries.
 //
-// Without it, a new leader takes the offset of ClockOffsetKeeper for that difference (leadership.go).
+// Without it, a new leader uses ClockOffsetKeeper.Ahead instead (leadership.go).
 type WallOffsetKeeper interface {
 	// WallOffset returns the wall clock minus cluster time, in milliseconds, as of the last applied entry.
 	WallOffset() int64
-	// ObserveWallOffset gives the leader the current offset. It is called before every NextEntry.
+	// ObserveWallOffset gives the leader the current offset. It is called before every NextEntry, unless
+	// Config.ClockJumps is set.
 	ObserveWallOffset(ms int64)
 }
 
 // ReserveReporter is a Machine that serves receives at SpaceHard.
 //
-// Without it, the replica never reports SpaceReserve, and the leader does not assume that level at SpaceHard. So
+// Without it, the replica never reports SpaceReserve, and the leader never treats SpaceHard as SpaceReserve. So
 // receives could use up the space that deletes need (space.go).
 type ReserveReporter interface {
-	// ReportsReserve reports whether all replicas know SpaceReserve.
+	// ReportsReserve reports whether all replicas run a release that can report SpaceReserve.
 	ReportsReserve() bool
 }
 
 // Evictor is a Machine that deletes data to make room.
 //
-// Without it, the machine learns only the space level, which an absent replica can raise too (space.go).
+// Without it, the machine cannot tell whether the set is full or a replica is merely absent (space.go).
 type Evictor interface {
 	// SetFullByReports tells the leader's machine whether the set would refuse sends even if all absent replicas
 	// returned with space. It is called when that changes.
@@ -79,7 +80,7 @@ type BufferReporter interface {
 
 // ReleaseCounter is a Machine in which a small entry can free much disk space.
 //
-// Without it, such an entry counts only with its size towards the next snapshot, so a large state frees the space later
+// Without it, only the entry's size counts towards the next snapshot, so a large state frees the space later
 // (snapshotter.go).
 type ReleaseCounter interface {
 	// Released counts the stored messages that the state has stopped needing. It never decreases.
@@ -89,7 +90,7 @@ type ReleaseCounter interface {
 // CostlyChangeCounter is a Machine in which a small entry takes long to apply, so that a short log can slow down a
 // restart.
 //
-// Without it, such an entry counts only with its size towards the next snapshot (snapshotter.go).
+// Without it, only the entry's size counts towards the next snapshot (snapshotter.go).
 type CostlyChangeCounter interface {
 	// CostlyChanges counts such changes since the machine was created.
 	CostlyChanges() uint64
@@ -117,7 +118,7 @@ type References interface {
 	SalvageRefs(key msgindex.Key, lo, hi uint64, runs []msgindex.Run, wrecks [][]byte) error
 }
 
-// Replica.read asserts only the methods that package serve needs.
+// Replica.read looks for serve.References. This checks that References includes its methods.
 var _ serve.References = References(nil)
 
 // Erasable is a Machine with data that must leave the disk after it was deleted.
@@ -134,7 +135,8 @@ type Erasable interface {
 	EraseTraces(index uint64, throttle func(bytes int) error) error
 }
 
-// LevelReporter is a Machine whose snapshots the backup commands up to release 0.4.0 parse.
+// LevelReporter is a Machine that reports its feature level. The driver needs it to decide whether an old backup
+// command (up to release 0.4.0) gets a stand-in snapshot.
 //
 // Without it, every backup gets the real snapshot, and never a stand-in (backup_lists.go).
 type LevelReporter interface {
@@ -147,7 +149,7 @@ type LevelReporter interface {
 // Without it, the leader does not linger, holds no entries for thrifty replication, and sends each new commit index to
 // the followers at once (linger.go, thrifty.go).
 type RequestCounter interface {
-	// Requests returns the total number of requests submitted, and how many of them applied entries have answered.
+	// Requests returns the total number of requests submitted, and how many of them have been answered.
 	Requests() (given, answered uint64)
 	// ServesIdleConsumers reports whether a recent entry has delivered a message to a consumer that was idle.
 	ServesIdleConsumers() bool
