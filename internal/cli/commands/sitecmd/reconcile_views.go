@@ -62,7 +62,7 @@ func (r *reconciler) warnOfMissingIDs() {
 	}
 	if n := r.missingIDs.Delayed; n > 0 {
 		fmt.Fprintf(r.App.Stderr, "cmq: %d of these messages were delayed, and may also be listed as only-there; "+
-			"--restore delivers such a message again\n", n)
+			"--restore may deliver such a message again\n", n)
 	}
 }
 
