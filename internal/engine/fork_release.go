@@ -24,6 +24,7 @@ const (
 // forkRelease is the leader's state for these checks.
 type forkRelease struct {
 	scheduled bool                     // the alarm of the next check is set
+	measuring bool                     // a check waits for the sizes of fork snapshots
 	proposed  int                      // steps that are on their way into the log
 	sizes     map[api.ShardID]forkSize // of the units of the last check, because decoding a snapshot is expensive
 }
@@ -42,11 +43,53 @@ func (m *Machine) scheduleForkRelease() {
 	m.forkRelease.scheduled = true
 	m.alarms.set(m.now+forkReleaseInterval, func(int64) {
 		m.forkRelease.scheduled = false
-		if m.space != set.SpaceOK && m.forkRelease.proposed == 0 && m.b.Level() >= api.FeatureForkRelease {
-			m.releaseLargestForks()
+		busy := m.forkRelease.measuring || m.forkRelease.proposed > 0
+		if m.space != set.SpaceOK && !busy && m.b.Level() >= api.FeatureForkRelease {
+			m.checkForks()
 		}
 		m.scheduleForkRelease()
 	})
+}
+
+// checkForks updates forkRelease.sizes, and then releases messages. It decodes new fork snapshots off the loop, because
+// one with many groups would delay the set's other queues. The broker never modifies the bytes of a fork snapshot.
+func (m *Machine) checkForks() {
+	sizes := make(map[api.ShardID]forkSize)
+	unmeasured := make(map[api.ShardID][]byte)
+	for unit, fork := range m.b.KeptForks {
+		if size, known := m.forkRelease.sizes[unit]; known && size.at == fork {
+			sizes[unit] = size
+		} else if len(unmeasured) < maxForksPerCheck {
+			sizes[unit] = forkSize{at: fork}
+			unmeasured[unit] = m.b.ForkSnapshot(unit)
+		}
+	}
+	term := m.term
+	finish := func() {
+		if !m.leading || m.term != term {
+			return
+		}
+		m.forkRelease.measuring = false
+		m.forkRelease.sizes = sizes
+		if m.space != set.SpaceOK {
+			m.releaseLargestForks()
+		}
+	}
+	if len(unmeasured) == 0 {
+		finish()
+		return
+	}
+	m.forkRelease.measuring = true
+	m.cfg.Go(func() { measureForks(unmeasured, sizes) }, finish)
+}
+
+// measureForks fills in the bytes of each unit that has one of the snapshots.
+func measureForks(snapshots map[api.ShardID][]byte, sizes map[api.ShardID]forkSize) {
+	for unit, data := range snapshots {
+		if snapshot, err := broker.ReadUnit(data); err == nil {
+			sizes[unit] = forkSize{at: sizes[unit].at, bytes: snapshot.Bytes()}
+		}
+	}
 }
 
 func (m *Machine) releaseLargestForks() {
@@ -56,8 +99,11 @@ func (m *Machine) releaseLargestForks() {
 	}
 	var list []candidate
 	var total int64
-	m.measureForks()
-	for unit, size := range m.forkRelease.sizes {
+	for unit, fork := range m.b.KeptForks { // units may have changed while they were measured
+		size, known := m.forkRelease.sizes[unit]
+		if !known || size.at != fork {
+			continue
+		}
 		// Old messages usually leave first. If newer ones have left instead, the estimate is too high, never too low.
 		frees := min(size.bytes, m.b.BytesRemovedSinceFork(unit, size.bytes, m.now))
 		list = append(list, candidate{unit, frees})
@@ -70,28 +116,6 @@ func (m *Machine) releaseLargestForks() {
 		m.proposeForkRelease(list[i].unit)
 		total -= list[i].frees
 	}
-}
-
-// measureForks updates forkRelease.sizes.
-func (m *Machine) measureForks() {
-	sizes := make(map[api.ShardID]forkSize)
-	decoded := 0
-	for unit, fork := range m.b.KeptForks {
-		if size, known := m.forkRelease.sizes[unit]; known && size.at == fork {
-			sizes[unit] = size
-			continue
-		}
-		if decoded == maxForksPerCheck {
-			continue
-		}
-		decoded++
-		size := forkSize{at: fork}
-		if snapshot, err := broker.ReadUnit(m.b.ForkSnapshot(unit)); err == nil {
-			size.bytes = snapshot.Bytes()
-		}
-		sizes[unit] = size
-	}
-	m.forkRelease.sizes = sizes
 }
 
 func (m *Machine) proposeForkRelease(unit api.ShardID) {

@@ -67,6 +67,31 @@ func TestFullSetReleasesOnlyTheForkPointsThatFreeSpace(t *testing.T) {
 	require.False(t, restarted.ForkMessagesReleased(letters))
 }
 
+func TestForkSnapshotsAreMeasuredOffTheLoop(t *testing.T) {
+	for name, c := range map[string]struct {
+		meanwhile func(dest *testSite)
+		released  bool
+	}{
+		"nothing changes":      {func(*testSite) {}, true},
+		"the disks have room":  {func(r *testSite) { r.setSpace(set.SpaceOK) }, false},
+		"the leader changes":   {func(r *testSite) { r.service.Machine.Follow() }, false},
+		"the queue is deleted": {func(r *testSite) { r.do(pay, &api.DropShard{}) }, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			_, dest := failOverWithBacklog(t, api.NewestLevel)
+			dest.consumeBacklog()
+			dest.holdsWork = true
+			dest.setSpace(set.SpaceSoft)
+			dest.holdsWork = false
+			require.False(t, dest.released(pay))
+			require.Len(t, dest.heldWork, 1, "later checks wait for the first")
+			c.meanwhile(dest)
+			dest.heldWork[0]()
+			require.Equal(t, c.released, dest.released(pay))
+		})
+	}
+}
+
 func TestForkMessagesAreKeptBelowTheFeatureLevel(t *testing.T) {
 	_, dest := failOverWithBacklog(t, api.ClusterLevel(api.FeatureForkRelease-1))
 	dest.consumeBacklog()
@@ -104,6 +129,50 @@ func TestReportAfterAReleaseHasEveryMissingMessageAndCountsTheLostIDs(t *testing
 	require.NoError(t, err)
 	require.Equal(t, api.MissingIDs{Entries: 2, Delayed: 1}, page.MissingIDs)
 	require.Equal(t, []string{"only there"}, dest.consume(pay, 10))
+}
+
+// A delayed message gets a new position when it joins its group or gets another delay. Only its id shows that both
+// positions are one message. A restore skips it only if the new site has also given it a new position.
+func TestDelayedMessageWithoutAnIDIsListedTwiceAndCounted(t *testing.T) {
+	for name, c := range map[string]struct {
+		group    string
+		restored []string
+	}{
+		"it joins its group at both sites": {group: "a"},
+		"the old site changes its delay":   {restored: []string{"delayed"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			old, dest := twoSites(t)
+			old.open(pay, attributes())
+			keys := []api.PackedAttributes{api.PackedAttributes{}.WithKeys(api.MessageKeys{GroupID: c.group})}
+			send := &api.Send{Bodies: bodies("delayed"), Attributes: keys, Delay: time.Second, GroupedDelay: true}
+			id := old.do(pay, send).IDs[0]
+			old.partition(true)
+			dest.promote(18, pay)
+			dest.releaseFork()
+			atFork := uint64(len(old.log))
+			if c.group == "" {
+				all := &api.ReadForReport{From: new(api.Position)}
+				seen, reply, err := payload[api.PeekResult](t.Context(), old.Here, pay, all)
+				require.NoError(t, err)
+				old.do(pay, new(api.ChangeDelay).At(seen.Messages, reply.Messages))
+			}
+			old.pass(3 * time.Second)
+			old.compactedUpTo = atFork
+			require.Equal(t, []string{"delayed"}, dest.consume(pay, 1))
+			old.comeBack()
+
+			page, err := Page(t.Context(), dest.settler(), new(api.Reconcile))
+			require.NoError(t, err)
+			require.Len(t, page.Entries, 2)
+			require.Equal(t, api.OnlyAtOldSite, page.Entries[0].Kind)
+			require.Equal(t, id, page.Entries[0].ID)
+			require.True(t, page.Entries[1].LacksID())
+			require.Equal(t, api.MissingIDs{Entries: 1, Delayed: 1}, page.MissingIDs)
+			dest.pages(api.Reconcile{Settle: api.Restored})
+			require.Equal(t, c.restored, dest.consume(pay, 10))
+		})
+	}
 }
 
 func TestReleasedPositionsNeedNoRequestsOfTheirOwn(t *testing.T) {

@@ -51,12 +51,17 @@ type testSite struct {
 	requests []func()
 	dropAcks func() bool // decides whether the acks of a delivered replication request are lost; nil: never
 
+	holdsWork bool     // work off the loop waits in heldWork
+	heldWork  []func() // each does the work and its continuation on the loop
+
 	keyed    Resource  // how pay treats keys
 	untraced bool      // trace queries find no events
 	missing  api.MsgID // trace queries miss the event that begins with this message, as if its queue had been on another set
 	unknown  bool      // Describe returns the zero value
 	// compacted has the bodies of deleted messages that the site can no longer read.
 	compacted map[string]bool
+	// compactedUpTo is the log index up to which the site can read no message.
+	compactedUpTo uint64
 	// fault is called twice for each request of a procedure: to decide whether the request is lost, and whether its reply is lost.
 	fault func() bool
 }
@@ -75,7 +80,7 @@ func newTestSite(t *testing.T, id api.SetID, level api.ClusterLevel) *testSite {
 	r.traces = trace.Open(trace.Config{FS: vfs.NewDisk(rand.New(rand.NewPCG(1, 1))).Mount(), Dir: "traces"})
 	r.service = &engine.Service{Loop: r, Go: func(f func()) { f() }, Machine: engine.New(engine.Config{
 		Set: id, Node: 1, Logger: slog.New(slog.DiscardHandler), Messages: r.messages, Link: r, Traces: r.traces,
-		Go:   func(work, then func()) { work(); r.Exec(set.TimedFunc(func(int64) { then() })) },
+		Go:   r.offLoop,
 		Exec: func(call func()) bool { call(); return true },
 		Read: func(done func(error)) { done(nil) },
 	})}
@@ -108,6 +113,18 @@ func (r *testSite) Exec(call set.Timed) bool {
 	return true
 }
 
+func (r *testSite) offLoop(work, then func()) {
+	run := func() {
+		work()
+		r.Exec(set.TimedFunc(func(int64) { then() }))
+	}
+	if r.holdsWork {
+		r.heldWork = append(r.heldWork, run)
+		return
+	}
+	run()
+}
+
 func (r *testSite) ExecForNextEntry(call set.Timed) bool { return r.Exec(call) }
 
 func (r *testSite) commit(entry []byte) {
@@ -118,7 +135,7 @@ func (r *testSite) commit(entry []byte) {
 func (r *testSite) messages(refs []store.Ref, got func(int, store.Message, error)) {
 	for i, ref := range refs {
 		m, err := command.ReadMessage(r.log[ref.Index-1], ref.Slot)
-		if r.compacted[string(m.Body)] {
+		if r.compacted[string(m.Body)] || ref.Index <= r.compactedUpTo {
 			err = errors.New("compaction has removed the message")
 		}
 		got(i, store.Message{Ref: ref, Origin: m.Origin, Time: m.Time, Body: m.Body}, err)
