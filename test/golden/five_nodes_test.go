@@ -55,11 +55,14 @@ func (f *features) replicaAt(n *cluster.Node, set api.SetID) *adminapi.Set {
 	return nil
 }
 
-func (f *features) awaitMetadataSnapshot() {
-	want := f.replicaAt(f.servers.Nodes[0], api.ControllerSet).Committed
+func (f *features) awaitMetadataSnapshot() { f.awaitSnapshotOf(api.ControllerSet) }
+
+// awaitSnapshotOf waits until the first node has a snapshot with all that the set has committed by now.
+func (f *features) awaitSnapshotOf(set api.SetID) {
+	want := f.replicaAt(f.servers.Nodes[0], set).Committed
 	f.ok(cluster.Eventually(3*time.Minute, func() error {
-		if have := f.replicaAt(f.servers.Nodes[0], api.ControllerSet).Snapshot; have < want {
-			return fmt.Errorf("the newest snapshot of the metadata is of entry %d, not of %d", have, want)
+		if have := f.replicaAt(f.servers.Nodes[0], set).Snapshot; have < want {
+			return fmt.Errorf("the newest snapshot of set %d is of entry %d, not of %d", set, have, want)
 		}
 		return nil
 	}))
@@ -144,9 +147,7 @@ func (m *maker) fullDisk() {
 	f.awaitMetadataSnapshot()
 	full := f.servers.Nodes[4]
 	f.servers.Kill(full)
-	f.servers.Edit(full, func(yaml string) string {
-		return strings.Replace(yaml, "storage: {", fmt.Sprintf("storage: {soft_free_bytes: %d, hard_free_bytes: 1, ", 1<<50), 1)
-	})
+	f.servers.Edit(full, withFullDisk)
 	f.servers.Start(full)
 	f.servers.WaitReady(full)
 	f.ok(cluster.Eventually(3*time.Minute, func() error {
@@ -163,6 +164,12 @@ func (m *maker) fullDisk() {
 		require.Nil(m.t, f.replicaAt(full, api.SetID(cluster.SetOf(m.t, sent[0].ID))), "a new queue avoids the full disk")
 	}
 	m.killAfterSnapshot(f, f.servers.Nodes)
+}
+
+// withFullDisk changes a node's configuration so that any disk is beyond the soft threshold.
+func withFullDisk(yaml string) string {
+	thresholds := fmt.Sprintf("storage: {soft_free_bytes: %d, hard_free_bytes: 1, ", 1<<50)
+	return strings.Replace(yaml, "storage: {", thresholds, 1)
 }
 
 // visitFiveNodes checks the data of maker.fiveReplicas, maker.lostSet and maker.fullDisk.

@@ -41,8 +41,7 @@ func (m *maker) sites() {
 	}
 	a, b := m.startSite(dirA, 1, 1, configA), m.startSite(dirB, 1, 2, configB)
 	admins := []string{a.Nodes[0].Admin, b.Nodes[0].Admin}
-	const linkAddr = `site: .* addr: "(.*)"`
-	m.r.Pair = &pair{Links: [2]string{setting(a, linkAddr), setting(b, linkAddr)}}
+	m.r.Pair = &pair{Links: linkAddresses(a, b)}
 	s := newScene(m.t, m.ctx, a.SDK(false), nil, m.r)
 	for name, mode := range map[string]client.SiteMode{"logs": client.SiteAsync, "pay": client.SiteSync} {
 		_, err := s.c.CreateQueue(m.ctx, name, client.Settings{Site: mode})
@@ -150,6 +149,11 @@ func (m *maker) sites() {
 		s.ok(awaitReplicated(m.ctx, addressesOf(a)))
 		return [2]addresses{addressesOf(a), addressesOf(b)}
 	}
+}
+
+func linkAddresses(a, b *cluster.Cluster) [2]string {
+	const linkAddr = `site: .* addr: "(.*)"`
+	return [2]string{setting(a, linkAddr), setting(b, linkAddr)}
 }
 
 // mirrored creates queues and topics with state of the levels from 3 on, which the visitor uses after it has switched them to their mirrors.

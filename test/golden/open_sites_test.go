@@ -29,11 +29,8 @@ func (v *visitor) visitSites() {
 	other := newVisitor(v.t, v.r, filepath.Join(v.dir, "site2"))
 	v.dir, other.clock = filepath.Join(v.dir, "site1"), v.clock
 	for i, site := range []*visitor{v, other} {
-		l, err := between.Listen(v.r.Pair.Links[i])
-		require.NoError(v.t, err)
-		site.site, site.link = api.SiteID(i+1), node.Link{Listener: l, Advertise: v.r.Pair.Links[i], Dial: between.Dial}
 		site.checkReplay()
-		site.startNodes(v.r.Time + 1000)
+		site.startSite(api.SiteID(i+1), &between)
 	}
 	other.connect()
 	v.connect()
@@ -70,6 +67,16 @@ func (v *visitor) visitSites() {
 	v.unlockAll()
 	v.receive(0)
 	require.Empty(v.t, v.r.Messages)
+}
+
+// startSite starts the nodes as one of two linked sites, and does not wait for them.
+func (v *visitor) startSite(site api.SiteID, between *memnet.Network) {
+	addr := v.r.Pair.Links[site-1]
+	l, err := between.Listen(addr)
+	require.NoError(v.t, err)
+	v.site = site
+	v.link = node.Link{Listener: l, Advertise: addr, Dial: between.Dial}
+	v.startNodes(v.r.Time + 1000)
 }
 
 func allAt(site string, subjects []adminapi.Subject) map[string]string {

@@ -49,6 +49,8 @@ func TestStoredDataOpens(t *testing.T) {
 			})
 		}
 		switch r := load(t, name+".json"); {
+		case r.Pair != nil && r.Pair.Diverged:
+			run("", (*visitor).visitFullSite)
 		case r.Pair != nil:
 			run("", (*visitor).visitSites)
 		case r.Nodes == 5:

@@ -79,6 +79,9 @@ type pair struct {
 	Links   [2]string `json:"links"` // where each site is called by the other
 	Witness string    `json:"witness"`
 
+	// Diverged says that site 1 has not returned since a forced failover. Such sites have no witness.
+	Diverged bool `json:"diverged,omitempty"`
+
 	// Mirrored are the queues and topics of the record's uses. They are active at site 2.
 	Mirrored []adminapi.Subject `json:"mirrored,omitempty"`
 }
