@@ -13,6 +13,10 @@ import (
 // its operations, and rounds check the others (expiry_round.go).
 const scanLimit = 2048
 
+// holesPerStep is the number of holes in a lane that one operation expires. The messages between two holes are an event
+// of their own for the traces.
+const holesPerStep = 2048
+
 // lookupEffort is the effort of a lane that needs lookups in the references. Any other lane counts as 1.
 const lookupEffort = 8
 
@@ -47,6 +51,7 @@ func (e *expiry) addMarksOfShares(shares []api.Share) {
 // be too low because the references that they depend on are still being read.
 func (e *expiry) addMarks(s *shard) (complete bool) {
 	if s.marksAt > e.now {
+		s.expiresInSteps = false
 		return s.waitState == nil || !s.waitState.marksUnknown
 	}
 	marks, next, complete := e.computeMarks(s)
@@ -73,8 +78,12 @@ func (e *expiry) computeMarks(s *shard) (marks []command.LaneWatermarks, next in
 		e.loadMarks(s, scan.lookup)
 		next = e.now + recheckDelay
 	}
+	s.expiresInSteps = scan.partial && !scan.fenced
 	if scan.fenced {
 		return nil, e.now, true
+	}
+	if scan.partial {
+		return scan.marks, e.now, scan.exact
 	}
 	// Scanning thousands of lanes for every entry would cost more than it gains.
 	return scan.marks, max(next, e.now+scan.lanes/16), scan.exact
@@ -91,6 +100,7 @@ type laneScan struct {
 	wasted  int64 // the effort for the lanes that got no watermarks
 
 	skipped          bool // young lanes were left out
+	partial          bool // a watermark stops at holesPerStep
 	fenced           bool // watermarks are due, but must not be logged
 	changesTransfers bool // the watermarks may add messages to the transfer list, or remove some
 }
@@ -138,6 +148,15 @@ func (e *expiry) scanLanes(s *shard, from int64, skipYoung bool) (scan laneScan)
 		p.effort = 1
 		mark := command.LaneWatermarks{Lane: l.Lane, Low: l.Low, Floor: l.Floor, Age: l.Age}
 		mark.Low = p.firstUnexpired(l.Lane, retention, l.Low, l.Tail, &p.next)
+		if from == 0 && l.Skips && mark.Low > l.Cursor {
+			if step := e.b.AfterHoles(s.id, l.Lane, holesPerStep, mark.Low); step < mark.Low {
+				mark.Low = step // the other watermarks wait, or they would dead-letter expired messages
+				scan.marks = append(scan.marks, mark)
+				scan.partial = true
+				scan.changesTransfers = scan.changesTransfers || l.Oldest < l.Cursor
+				return true
+			}
+		}
 		if a.Rewind > 0 {
 			mark.Floor = p.firstYounger(l.Lane, a.Rewind.Milliseconds(), max(l.Floor, mark.Low), l.Cursor, &window)
 		}

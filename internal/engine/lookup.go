@@ -124,6 +124,7 @@ func (m *Machine) resume(s *shard, err error) {
 	b := s.ensureWaitState()
 	waiting := b.awaitingRefs
 	b.awaitingRefs = nil
+	b.awaitsStep = false
 	s.freeIfIdle()
 	for _, c := range waiting {
 		c.skipIndex = err != nil

@@ -215,6 +215,9 @@ func (m *Machine) Lead(term uint64) {
 func (m *Machine) serviceShard(id api.ShardID) {
 	s := m.views.shard(id)
 	m.views.markChanged(s)
+	if b := s.waitState; b != nil && b.awaitsStep {
+		m.resume(s, nil)
+	}
 	m.polls.wake(s)
 	m.queries.schedule(s)
 	m.expiry.housekeep(s)
@@ -460,6 +463,10 @@ func (m *Machine) add(c *Call) (added, full bool) {
 		}
 		m.addWeight(s)
 		complete := m.expiry.addMarks(s)
+		if _, receives := call.(*api.Receive); receives && s.expiresInSteps {
+			m.expiry.awaitStep(s, c)
+			return false, false
+		}
 		if _, receives := call.(*api.Receive); receives && !complete && m.mayWaitForRefs(c) {
 			// Wait for the watermarks, so that no expired message is delivered.
 			s.awaitRefs(c)

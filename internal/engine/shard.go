@@ -22,6 +22,10 @@ type shard struct {
 	sweep     bool   // a sweep is queued or proposed
 	round     *round // nil: one scan covers all lanes
 
+	// expiresInSteps says that the latest watermarks stopped at holesPerStep. Sweeps then follow without a pause, and
+	// receives and status requests wait for the last one.
+	expiresInSteps bool
+
 	removingFailed bool // a step of maybeRemoveFailed is scheduled or in progress
 
 	checkedJobSpec string // of the ended job that maybeRedactJob has examined last
@@ -44,6 +48,7 @@ type waitState struct {
 	loading      bool    // references are being read
 	marksUnknown bool    // the due watermarks are unknown until that read ends
 	awaitingRefs []*Call // calls that wait for references
+	awaitsStep   bool    // some of them wait for a sweep instead; see expiry.awaitStep
 
 	queries *queryState // nil: no call waits for queries, and no message is undecided
 }

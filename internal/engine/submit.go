@@ -338,6 +338,10 @@ func (m *Machine) toLogCommand(c *Call, s *shard) (logged api.Call, refusal *api
 		}
 		marks, next, complete := m.expiry.computeMarks(s)
 		s.marksAt = next
+		if _, asked := call.(*api.Status); asked && s.expiresInSteps {
+			m.expiry.awaitStep(s, c)
+			return nil, nil, true
+		}
 		if _, asked := call.(*api.Status); asked && !complete && m.mayWaitForRefs(c) {
 			s.awaitRefs(c)
 			return nil, nil, true

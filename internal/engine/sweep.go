@@ -16,7 +16,7 @@ func (e *expiry) housekeep(s *shard) {
 	e.maybeContinueRound(s)
 	idsExpireAt := e.idsExpireAt(s)
 	at, soonest := min(s.marksAt, idsExpireAt), max(e.now+1, s.swept+sweepInterval)
-	if e.b.HasUnlockBacklog(s.id) || idsExpireAt <= e.now {
+	if e.b.HasUnlockBacklog(s.id) || idsExpireAt <= e.now || s.expiresInSteps {
 		at, soonest = e.now, e.now+1 // the broker processes expired locks a part per entry, so keep entries coming until it is done
 	} else if a, _, ok := e.b.Attributes(s.id); ok && a.DeadLetter.Queue != 0 {
 		if e.b.Dying(s.id, e.now) {
@@ -42,7 +42,7 @@ func (e *expiry) sweep(s *shard) {
 	if s.sweep {
 		return
 	}
-	if !e.b.HasUnlockBacklog(s.id) && !e.b.Dying(s.id, e.now) && e.idsExpireAt(s) > e.now {
+	if !s.expiresInSteps && !e.b.HasUnlockBacklog(s.id) && !e.b.Dying(s.id, e.now) && e.idsExpireAt(s) > e.now {
 		if s.marksAt > e.now {
 			e.housekeep(s)
 			return
@@ -58,6 +58,14 @@ func (e *expiry) sweep(s *shard) {
 		}
 	}
 	e.queueSweep(s)
+}
+
+// awaitStep makes a call wait for the shard's next sweep, after which serviceShard resumes it.
+func (e *expiry) awaitStep(s *shard, c *Call) {
+	b := s.ensureWaitState()
+	b.awaitingRefs = append(b.awaitingRefs, c)
+	b.awaitsStep = true
+	e.housekeep(s)
 }
 
 // queueSweep queues a housekeeping command unconditionally.

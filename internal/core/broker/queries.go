@@ -198,6 +198,11 @@ func (b *Broker) Skipped(id api.ShardID, lane int64) (lo, hi uint64) {
 	return b.shards[id].Skipped(lane)
 }
 
+// AfterHoles is queue.Shard.AfterHoles. The shard must exist.
+func (b *Broker) AfterHoles(id api.ShardID, lane int64, n int, limit uint64) uint64 {
+	return b.shards[id].AfterHoles(lane, n, limit)
+}
+
 // PreparedCount counts the prepared messages of all shards.
 func (b *Broker) PreparedCount() int64 { return b.preparedCount }
 

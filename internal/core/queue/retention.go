@@ -211,6 +211,21 @@ func (s *Shard) Skipped(lane int64) (lo, hi uint64) {
 	return l.skipped()
 }
 
+// AfterHoles returns the position that follows the first n holes ahead of a lane's cursor, or limit if that is lower.
+func (s *Shard) AfterHoles(lane int64, n int, limit uint64) uint64 {
+	l := s.findLane(lane)
+	if l == nil {
+		return limit
+	}
+	for hole := range l.skip().walk(l.cursor, limit, false) {
+		n--
+		if n == 0 {
+			return hole.hi
+		}
+	}
+	return limit
+}
+
 // moveOverdue moves the unlocked messages below the lane's age watermark to the transfer list.
 func (s *Shard) moveOverdue(l *lane) {
 	if s.ordersDeadLetters(l.id) {
