@@ -23,15 +23,17 @@ type event struct {
 	expires  bool // the backlog has a short retention
 	needsDue bool // the event affects only messages that are due, so delays are short
 	copies   bool // the event copies the backlog in parts; see copiedItems
-	elects   bool // every set elects a leader again, whatever the size of the backlog
 	// prepare may be nil. Its work is not measured.
 	prepare func(*scene)
 	// run returns when the work is done, and checks that it was done.
 	run func(*scene)
+	// elections, unless it is nil, waits for elections in all sets that follow the work. Their bytes are not counted,
+	// because a change of leader has its own column.
+	elections func(*scene)
 }
 
 var events = []event{
-	{name: "emptied node", nodes: 3, elects: true, prepare: emptyNode, run: refillNode},
+	{name: "emptied node", nodes: 3, prepare: emptyNode, run: refillNode, elections: awaitElections},
 	{name: "move, split", nodes: 3, copies: true, run: moveAndSplit},
 	{name: "seeding", nodes: 1, copies: true, prepare: startStandby, run: seedStandby},
 	{name: "backup", nodes: 1, run: takeBackup},
@@ -80,17 +82,26 @@ func (s *scene) awaitTruncatedLog() {
 
 func refillNode(s *scene) {
 	s.Restart(3)
-	s.AwaitReady()
-	s.await(func() bool {
-		for _, id := range s.Node(1).Meta.Table().DataSets() {
-			host, _ := s.replica(s.Node(3), id)
-			if host == nil || !host.Status().CaughtUp {
-				return false
-			}
-		}
-		return true
+	s.awaitReplicas(func(status set.Status) bool {
+		return status.SnapshotIndex > 0 && !status.Fetching && !status.Repairing
 	})
+}
+
+// awaitElections waits until the refilled node takes part again. How often a leader changes meanwhile is random.
+func awaitElections(s *scene) {
+	s.AwaitReady()
+	s.awaitReplicas(func(status set.Status) bool { return status.CaughtUp })
 	s.AwaitReplicated()
+}
+
+// awaitReplicas waits until the condition holds for all data sets on the emptied node.
+func (s *scene) awaitReplicas(condition func(set.Status) bool) {
+	for _, id := range s.Node(1).Meta.Table().DataSets() {
+		s.await(func() bool {
+			host, _ := s.replica(s.Node(3), id)
+			return host != nil && condition(host.Status())
+		})
+	}
 }
 
 // moveAndSplit copies the backlog to the next set. It then splits a queue; a topic cannot be split.

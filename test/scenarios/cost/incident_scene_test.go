@@ -73,7 +73,12 @@ func measure(t *testing.T, sh shape, e event, items int) (w work) {
 		e.prepare(s)
 	}
 	w.turn = turns.largestDuring(func() {
-		w.bytes = allocatedBy(func() { w.slowestSend = s.slowestSendDuring(func() { e.run(s) }) })
+		w.slowestSend = s.slowestSendDuring(func() {
+			w.bytes = allocatedBy(func() { e.run(s) })
+			if e.elections != nil {
+				e.elections(s)
+			}
+		})
 	})
 	require.NotZero(t, turns.count, "the turnMeter does not recognize the loop")
 	w.overdue = s.overdue
