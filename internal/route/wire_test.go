@@ -54,7 +54,7 @@ var notFilled = []string{
 	"ShardStatus.Discards", "Receive.NoLock", "ChangeVisibility.DeadLetter", "Receive.DefaultWait", "Send.IgnoreQueueDelay", "Send.Oversized",
 	"Send.Unordered", "Publish.Unordered",
 	"SetShard.Reopen", "ShardStatus.Partial", "ShardStatus.Receives",
-	"Peek.ByArrival", "Peek.Unwrap", // optional JSON members; TestJSONFormats has them
+	"Peek.ByArrival", "Peek.Unwrap", "Peek.Checkpoint", "Peek.SkipDeleted", // optional JSON members; TestJSONFormats has them
 	"Publish.AllowFiltered",             // only the router reads it
 	"Message.Salt",                      // set after the reply has arrived
 	"Receive.ReturnedFirst",             // only the leader sets it
