@@ -48,6 +48,7 @@ func (n *Node) adminConfig() adminserver.Config {
 			},
 			Metrics: exporter.Handler().ServeHTTP, QueueMetrics: exporter.ServeQueues,
 			Slow: n.slow, State: n.state, CheckRestart: n.restart.CheckNow, Profiles: n.opt.Profiles,
+			CheckFiles: n.checkFiles,
 		},
 		Access: adminserver.Access{
 			DefaultAccount: n.opt.Key.Owner, Permissions: n.keys.PermissionsOf, Creator: n.router.Creator, AccountNumbers: n.opt.AccountNumbers,

@@ -5,6 +5,8 @@ import (
 	"os"
 	"runtime"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -71,6 +73,21 @@ func (n *Node) state(ctx context.Context) adminapi.State {
 	out.Upgrade = n.upgrade.Pending(table)
 	out.NodesWithoutAWS, out.HasAWSClients = n.upgrade.NodesBelow(table, api.ProgramLevel(api.FeatureSQS)), n.awsServer.Used()
 	return out
+}
+
+// checkFiles makes all replicas check that their files exist, and reports whether all have done so.
+func (n *Node) checkFiles(ctx context.Context) bool {
+	var failed atomic.Bool
+	var wg sync.WaitGroup
+	for _, h := range n.sets.All() {
+		wg.Go(func() {
+			if h.Host.CheckFiles(ctx) != nil {
+				failed.Store(true)
+			}
+		})
+	}
+	wg.Wait()
+	return !failed.Load()
 }
 
 func (n *Node) backlogSigning() adminapi.BacklogSigning {

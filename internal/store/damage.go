@@ -1,17 +1,12 @@
 package store
 
 import (
-	"bytes"
-	"cmp"
 	"errors"
 	"fmt"
-	"io/fs"
 	"slices"
 
-	"github.com/opencmq/cmq/internal/base/vfs"
 	"github.com/opencmq/cmq/internal/store/msgindex"
 	"github.com/opencmq/cmq/internal/store/segment"
-	"github.com/opencmq/cmq/internal/store/snapshotfile"
 )
 
 // Kind is the type of a damaged file. It determines how the file is repaired.
@@ -43,6 +38,8 @@ type Damage struct {
 	// AwaitingRestore is set if the set's only replica has lost the whole file. The operator may still restore the file, so it must
 	// not be rewritten.
 	AwaitingRestore bool
+	// Absent is set if the file does not exist. A scrub sets it only for KindLog.
+	Absent bool
 }
 
 func (d Damage) String() string {
@@ -62,154 +59,6 @@ func (s *Store) noteDamage(d Damage) {
 	if !slices.ContainsFunc(s.damage, func(o Damage) bool { return o.File == d.File }) {
 		s.damage = append(s.damage, d)
 	}
-}
-
-// Scrub rereads every file of the store from disk, except the reference files in use, and reports damage. It calls throttle with the
-// number of bytes read, and stops if throttle returns an error. A reported file may have been removed in the meantime.
-//
-// An I/O error, such as a lack of file descriptors, is no damage. Scrub continues with the next file, and returns the first such error.
-// Unreadable sectors are damage: see Readable.
-func (s *Store) Scrub(throttle func(bytes int) error, report func(Damage)) error {
-	var stop error
-	pace := func(bytes int) error {
-		if stop == nil {
-			stop = throttle(bytes)
-		}
-		return stop
-	}
-	m := s.manifest()
-	why, unread := s.manifestDamage()
-	if why != "" {
-		report(Damage{File: s.path(manifestName), Kind: KindManifest, Why: why})
-	}
-	for i := 0; i < len(m.snapshots) && stop == nil; i++ {
-		img := &m.snapshots[i]
-		unread = cmp.Or(unread, s.scrubSnapshot(img, pace, report), s.scrubOldRefs(img, m.newest(), pace, report))
-	}
-	for _, p := range s.archiveFiles.all() {
-		if stop != nil {
-			break
-		}
-		if err := s.scrubArchivedFile(p, s.whileArchived(p, pace), report); !errors.Is(err, errDiscarded) {
-			unread = cmp.Or(unread, err)
-		}
-	}
-	if stop != nil {
-		return stop
-	}
-	return cmp.Or(s.scrubLog(pace, report), unread)
-}
-
-func (s *Store) scrubSnapshot(img *snapshot, throttle func(int) error, report func(Damage)) error {
-	err := segment.ForeignAsDamage(snapshotfile.Verify(s.fs, s.dir, identityOf(&s.opt), img.Info, throttle))
-	switch {
-	case err == nil || !s.hasSnapshot(img.Number):
-	case IsDamage(err) || errors.Is(err, fs.ErrNotExist):
-		report(damageOf(err, Damage{File: s.path(img.Name()), Kind: KindSnapshot, Number: img.Number}))
-	default:
-		return err
-	}
-	return nil
-}
-
-// scrubOldRefs verifies the reference files that only the older snapshot uses. Nothing else reads them until the replica has to fall
-// back on that snapshot.
-func (s *Store) scrubOldRefs(img, newest *snapshot, throttle func(int) error, report func(Damage)) error {
-	for _, f := range img.refs {
-		if slices.Contains(newest.refs, f) {
-			continue
-		}
-		good, err := msgindex.VerifyFile(s.fs, s.dir, f, throttle)
-		if err != nil {
-			return err
-		}
-		if !good && s.hasSnapshot(img.Number) {
-			report(Damage{File: s.path(f.Name), Kind: KindSnapshot, Number: img.Number, Why: "a message index file of an older snapshot differs from what was written"})
-		}
-	}
-	return nil
-}
-
-// manifestDamage describes how the manifest on disk differs from the one in memory. It returns "" if they are equal.
-func (s *Store) manifestDamage() (why string, err error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	p, err := vfs.ReadStart(s.fs, s.path(manifestName), maxManifest)
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		return err.Error(), nil
-	case err != nil:
-		return "", err
-	case !bytes.Equal(p, s.man.encode(identityOf(&s.opt))):
-		return "the file differs from the manifest (the replica's list of files) that was last written", nil
-	}
-	return "", nil
-}
-
-// hasSnapshot reports whether the manifest still lists the snapshot.
-func (s *Store) hasSnapshot(number uint64) bool {
-	m := s.manifest()
-	return slices.ContainsFunc(m.snapshots, func(i snapshot) bool { return i.Number == number })
-}
-
-// errDiscarded ends the scrub of a file that has left the archive. An open file cannot be removed gradually, see trash.go.
-var errDiscarded = errors.New("the archive file was removed while it was being checked for damage")
-
-// whileArchived wraps throttle so that it returns errDiscarded once the file has left the archive.
-func (s *Store) whileArchived(p *archivedFile, throttle func(int) error) func(int) error {
-	return func(bytes int) error {
-		archived := false
-		s.archiveFiles.covering(p.lo, func(q *archivedFile) bool {
-			archived = q == p
-			return !archived
-		})
-		if !archived && p.lo < p.hi {
-			return errDiscarded
-		}
-		return throttle(bytes)
-	}
-}
-
-func (s *Store) scrubArchivedFile(p *archivedFile, throttle func(int) error, report func(Damage)) error {
-	note := func(err error) {
-		if slices.Contains(s.archiveFiles.all(), p) && !closedConcurrently(err) {
-			report(damageOf(err, Damage{File: s.path(p.name), Kind: KindArchive, Number: p.key, Lo: p.lo, Hi: p.hi, AwaitingRestore: s.awaitingRestore(p)}))
-		}
-	}
-	if p.file != nil {
-		return p.file.Verify(throttle, note)
-	}
-	holes, err := p.segment.Verify(throttle)
-	for _, h := range holes {
-		note(&segment.DamageError{File: h.File, Offset: h.Offset, Why: h.Why})
-	}
-	return err
-}
-
-func (s *Store) scrubLog(throttle func(int) error, report func(Damage)) error {
-	first, last := s.log.Numbers()
-	for number := first; number <= last; number++ {
-		holes, err := s.log.Verify(number, throttle)
-		for _, h := range holes {
-			report(Damage{File: h.File, Offset: h.Offset, Why: h.Why, Kind: KindLog, Number: number, Lo: h.Lo, Hi: h.Hi})
-		}
-		if err != nil {
-			return err
-		}
-	}
-	holes, err := s.log.VerifySpare()
-	for _, h := range holes {
-		report(Damage{File: h.File, Offset: h.Offset, Why: h.Why, Kind: KindSpare, Number: last + 1})
-	}
-	return err
-}
-
-func damageOf(err error, d Damage) Damage {
-	d.Why = err.Error()
-	if damage, ok := errors.AsType[*segment.DamageError](err); ok {
-		d.Offset, d.Why = damage.Offset, damage.Why
-	}
-	return d
 }
 
 // Rewrite replaces the archived file that d names with a file of its live messages. It gets the messages that it cannot read locally

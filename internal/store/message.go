@@ -71,7 +71,7 @@ func (s *Store) fromLog(ref Ref) (Message, error) {
 		return extract(s.opt.Message, data, ref, anySegment)
 	}
 	m, err := s.entries.message(ref, s.opt.Message, anySegment, func() (segment.Payload, error) { return s.log.Payload(ref.Index) })
-	if closedConcurrently(err) {
+	if closedConcurrently(err) && ref.Index < s.log.FirstIndex() { // otherwise it was rewritten, and the caller retries
 		err = segment.ErrCompacted // the segment was detached from the log
 	}
 	return m, err

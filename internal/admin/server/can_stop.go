@@ -29,7 +29,7 @@ func (h *membershipHandlers) canStop(ctx context.Context, query url.Values) ([]b
 	if table.Node(id) == nil {
 		return nil, adminapi.Errorf(adminapi.CodeNotFound, "the cluster has no node %d", id)
 	}
-	states := h.statesWithLeaders(ctx, retryCtx, table, id)
+	states, uncheckedNodes := h.statesWithLeaders(ctx, retryCtx, table, id)
 	var why api.Phrase
 	var unchecked []string
 	if !query.Has(adminapi.IgnoreFiles) {
@@ -46,6 +46,12 @@ func (h *membershipHandlers) canStop(ctx context.Context, query url.Values) ([]b
 		answer = fmt.Appendf(answer, "not checked: %s. The node sees only systemd's copy of a credential, and the next start "+
 			"reads the original. Compare the original with the copy under /run/credentials before you stop the node.\n",
 			strings.Join(unchecked, ", "))
+	}
+	for _, other := range uncheckedNodes {
+		if states.byNode[other] != nil {
+			answer = fmt.Appendf(answer, "not checked: whether the data files of node %d exist. "+
+				"It runs release 0.8.0 or older, or could not list its files in time.\n", other)
+		}
 	}
 	return answer, nil
 }
@@ -124,15 +130,27 @@ func (h *membershipHandlers) isReady(ctx context.Context, id api.NodeID) bool {
 }
 
 // statesWithLeaders fetches the states of all nodes. While a set has no leader or a replica is settling, it
-// retries until retryCtx ends.
-func (h *membershipHandlers) statesWithLeaders(ctx, retryCtx context.Context, table *meta.Table, stopping api.NodeID) *nodeStates {
+// retries until retryCtx ends. The nodes that share a set with the stopping node check their files once; unchecked
+// lists those that have not done so.
+func (h *membershipHandlers) statesWithLeaders(
+	ctx, retryCtx context.Context, table *meta.Table, stopping api.NodeID,
+) (states *nodeStates, unchecked []api.NodeID) {
+	for _, o := range table.Nodes() {
+		shared := func(s *api.Set) bool { return s.MayVote(stopping) && s.MayVote(o.ID) }
+		if o.ID != stopping && slices.ContainsFunc(table.Sets(), shared) {
+			unchecked = append(unchecked, o.ID)
+		}
+	}
 	for {
 		attemptCtx, cancel := withTimeout(ctx, stateTimeout)
-		states := h.fetchStates(attemptCtx, table)
+		states = h.fetchStates(attemptCtx, table, unchecked...)
 		cancel()
+		unchecked = slices.DeleteFunc(unchecked, func(id api.NodeID) bool {
+			return states.byNode[id] != nil && states.byNode[id].FilesChecked
+		})
 		leaderless := slices.ContainsFunc(table.Sets(), func(s *api.Set) bool { return states.leader(s.ID) == nil })
 		if retryCtx.Err() != nil || (!leaderless && !states.settling(stopping)) {
-			return states
+			return states, unchecked
 		}
 		pause(retryCtx, 200*time.Millisecond)
 	}

@@ -26,6 +26,24 @@ type Diagnostics struct {
 	State func(context.Context) adminapi.State
 	// CheckRestart returns State.RestartProblems and State.RestartUnchecked after a new check.
 	CheckRestart func(context.Context) (problems, unchecked []string)
+	// CheckFiles makes all replicas check that their files exist, and reports whether all have done so.
+	CheckFiles func(context.Context) bool
+}
+
+// fileCheckTimeout leaves a part of stateTimeout for collecting the state.
+const fileCheckTimeout = stateTimeout - setCallTimeout
+
+// collectState is State, after CheckFiles if checkFiles is set.
+func (d *Diagnostics) collectState(ctx context.Context, checkFiles bool) adminapi.State {
+	checked := false
+	if checkFiles {
+		checkCtx, cancel := withTimeout(ctx, fileCheckTimeout)
+		defer cancel()
+		checked = d.CheckFiles(checkCtx)
+	}
+	state := d.State(ctx)
+	state.FilesChecked = checked
+	return state
 }
 
 // Profiles has the handlers of net/http/pprof. This package does not import them, because that would add them to http.DefaultServeMux in
@@ -50,7 +68,7 @@ func (h *diagnosticsHandlers) serveLiveness(w http.ResponseWriter, r *http.Reque
 func (h *diagnosticsHandlers) serveState(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := withTimeout(r.Context(), stateTimeout)
 	defer cancel()
-	state := h.State(ctx)
+	state := h.collectState(ctx, r.URL.Query().Has(adminapi.CheckFiles))
 	for _, lost := range h.Meta.Table().LostSets() {
 		state.LostSets = append(state.LostSets, adminapi.LostSet(lost))
 	}

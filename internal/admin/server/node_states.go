@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"fmt"
+	"net/url"
 	"slices"
 	"sync"
 
@@ -24,14 +25,14 @@ type nodeStates struct {
 
 }
 
-// fetchStates queries all nodes in parallel.
-func (h *membershipHandlers) fetchStates(ctx context.Context, table *meta.Table) *nodeStates {
+// fetchStates queries all nodes in parallel. The nodes in checkFiles first check that their replicas' files exist.
+func (h *membershipHandlers) fetchStates(ctx context.Context, table *meta.Table, checkFiles ...api.NodeID) *nodeStates {
 	states := &nodeStates{byNode: map[api.NodeID]*adminapi.State{}, missing: map[api.NodeID]error{}}
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	for _, o := range table.Nodes() {
 		wg.Go(func() {
-			state, err := h.fetchState(ctx, o)
+			state, err := h.fetchState(ctx, o, slices.Contains(checkFiles, o.ID))
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {
@@ -45,15 +46,19 @@ func (h *membershipHandlers) fetchStates(ctx context.Context, table *meta.Table)
 	return states
 }
 
-func (h *membershipHandlers) fetchState(ctx context.Context, o *api.Node) (*adminapi.State, error) {
+func (h *membershipHandlers) fetchState(ctx context.Context, o *api.Node, checkFiles bool) (*adminapi.State, error) {
+	query := url.Values{}
+	if checkFiles {
+		query.Set(adminapi.CheckFiles, "")
+	}
 	switch {
 	case o.ID == h.ID:
-		return new(h.localState(ctx)), nil
+		return new(h.localState(ctx, checkFiles)), nil
 	case !h.IsResponsive(o.ID):
 	case h.NodeLevel(o.ID).Level == api.FirstLevel:
 		return h.fetchStateOverHTTP(ctx, o)
 	default:
-		if state, err := adminapi.GetState.Call(ctx, h.peerClient(o.ID), nil); err == nil {
+		if state, err := adminapi.GetState.Call(ctx, h.peerClient(o.ID), query); err == nil {
 			return &state, nil
 		}
 	}
@@ -110,6 +115,8 @@ func (s *nodeStates) whyIncomplete(node api.NodeID, leader *adminapi.Set) api.Ph
 		return api.PhraseOf(s.missing[node])
 	case r != nil && r.Missing > 0:
 		return api.Phrasef("the replica on node %d lacks messages (at least %d), and is fetching them from the other replicas", node, r.Missing)
+	case r != nil && r.LostFiles > 0:
+		return api.Phrasef("the replica on node %d has lost files (%d), and is repairing them", node, r.LostFiles)
 	case r != nil && isChecking(r):
 		return api.Phrasef("the replica on node %d is still checking that it has all messages", node)
 	case r == leader:

@@ -43,7 +43,7 @@ type Membership struct {
 type membershipHandlers struct {
 	*Node
 	Membership
-	localState   func(context.Context) adminapi.State
+	localState   func(ctx context.Context, checkFiles bool) adminapi.State
 	checkRestart func(context.Context) (problems, unchecked []string)
 
 	reservedMu  chan struct{}         // guards reservedIDs; a channel, because it is held during a call to set 0 and waiting must be cancellable

@@ -61,7 +61,7 @@ func (s *Server) bindEndpoints(cfg *Config) {
 	bindPost(s, adminapi.ResolveAddress, synced(n, access.resolveAddress))
 
 	membership := &membershipHandlers{
-		Node: n, Membership: cfg.Membership, localState: cfg.Diagnostics.State, reservedMu: make(chan struct{}, 1), reservedIDs: map[string]api.NodeID{},
+		Node: n, Membership: cfg.Membership, localState: cfg.Diagnostics.collectState, reservedMu: make(chan struct{}, 1), reservedIDs: map[string]api.NodeID{},
 		checkRestart: cfg.Diagnostics.CheckRestart,
 	}
 	bindGet(s, adminapi.ListNodes, membership.listNodes)

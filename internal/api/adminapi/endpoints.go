@@ -74,6 +74,7 @@ var (
 		Params: []Param{
 			{CompareSettings, FlagParam, "Also ask all nodes of both sites for the settings that must agree, and list the differences."},
 			{CheckRestart, FlagParam, "Check now that the node could start again with its present files."},
+			{CheckFiles, FlagParam, "Check now that the files of the node's replicas exist."},
 		},
 	})
 	GetSlowRequests = get[Slow](Route{

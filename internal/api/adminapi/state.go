@@ -30,6 +30,10 @@ type BacklogSigning struct {
 // CheckRestart is a parameter of GetState. With it, State.RestartProblems comes from a new check.
 const CheckRestart = "restart"
 
+// CheckFiles is a parameter of GetState. With it, each replica first checks that its files exist; see
+// State.FilesChecked. Releases up to 0.8.0 ignore it.
+const CheckFiles = "checkFiles"
+
 // IgnoreFiles is a parameter of CanStop, for a node whose next start reads other files than the node can see.
 const IgnoreFiles = "ignoreFiles"
 
@@ -94,6 +98,8 @@ type State struct {
 	RestartProblems []string `json:"restartProblems,omitempty"`
 	// RestartUnchecked names the settings whose files a requested check has left out, because they are systemd's copies.
 	RestartUnchecked []string `json:"restartUnchecked,omitempty"`
+	// FilesChecked is set if every replica has just checked that its files exist, as the parameter checkFiles requests.
+	FilesChecked bool `json:"filesChecked,omitempty"`
 
 	NodesWithoutAWS []api.NodeID `json:"nodesWithoutAws,omitempty"` // they run a release that has neither SQS nor SNS
 	HasAWSClients   bool         `json:"hasAwsClients,omitempty"`   // an AWS client has used this node since it started
@@ -230,6 +236,8 @@ type Set struct {
 	Missing  int  `json:"missingMessages,omitempty"` // it lacks at least this many messages, so it does not count as a copy
 	Checking bool `json:"checking,omitempty"`        // it does not know yet whether it lacks messages
 	Lagging  bool `json:"lagging,omitempty"`         // it has not caught up, or is seconds behind the leader
+
+	LostFiles int `json:"lostFiles,omitempty"` // files of the replica that were deleted and are not repaired yet
 
 	// RemoteLeader is the leader that answers this node's requests, possibly through a third node, while the replica itself knows none.
 	RemoteLeader api.NodeID `json:"remoteLeader,omitempty"`

@@ -89,7 +89,7 @@ func (h *Replica) State(ctx context.Context, table *meta.Table, remoteLeader api
 		Term: s.Term, First: s.First, Last: s.Last, Committed: s.Committed, Applied: s.Applied, Snapshot: s.SnapshotIndex,
 		LogBytes: logBytes, ArchiveBytes: archiveBytes, Full: s.Space.Refusals(), Replicas: []adminapi.Replica{},
 		Scrub: adminapi.Scrub{Passes: s.Scrub.Passes, Damaged: s.Scrub.Damaged}, WrongStates: s.WrongStates,
-		BackupHoldsSpace: s.BackupHoldsSpace,
+		BackupHoldsSpace: s.BackupHoldsSpace, LostFiles: s.Messages.LostFiles,
 	}
 	if out.Leader == 0 {
 		out.RemoteLeader = remoteLeader

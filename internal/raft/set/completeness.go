@@ -29,6 +29,8 @@ type Completeness struct {
 	Checking bool
 	// Missing counts the messages that the replica lacks and another replica may have. There may be more.
 	Missing int
+	// LostFiles counts the files that are absent and not repaired yet. Invariant: if it is not 0, Checking is true.
+	LostFiles int
 }
 
 // Complete reports whether the replica is known to have every message that any replica can supply.
@@ -36,7 +38,9 @@ func (c Completeness) Complete() bool { return !c.Checking && c.Missing == 0 }
 
 func (r *Replica) completeness() Completeness {
 	c := r.scrub.completeness()
-	c.Checking = c.Checking || !r.completer.scanned
+	c.LostFiles = r.files.lost
+	logInDoubt := r.pendingRepair != nil || len(r.scrub.suspects) > 0 || r.scrub.checking
+	c.Checking = c.Checking || !r.completer.scanned || logInDoubt || c.LostFiles > 0
 	c.Missing = max(c.Missing, len(r.completer.missing)) // both count the messages of a file that is gone
 	return c
 }

@@ -127,6 +127,7 @@ func TestDeletedFileIsNoticedWithoutScrubbing(t *testing.T) {
 			m.removeOldest(t, suffix)
 			require.InDelta(t, (c.now + dailyScanPause).Minutes(), m.r.completer.daily.at.Minutes(), 5)
 			m.r.completer.daily.at = c.now + time.Minute
+			m.r.files.next = c.now + time.Hour // the check of the files would be first
 			c.elapse(time.Minute - time.Second)
 			require.True(t, m.r.Status(c.clock()).Messages.Complete())
 			c.elapse(2 * time.Second)

@@ -30,7 +30,8 @@ func (s *scrubber) handleDamagedRefs(r *Replica, now Now, lanes []laneDamage) {
 		r.FetchRefs(d.key, d.lo, d.hi, func(err error) {
 			s.refsFetches--
 			if errors.Is(err, ErrUnsure) && len(r.others()) > 0 { // the next pass finds the damage again
-				s.unlisted, s.next = true, min(s.next, now.Mono+unlistedPause)
+				s.setUnlisted()
+				s.next = min(s.next, now.Mono+unlistedPause)
 			}
 		})
 	}

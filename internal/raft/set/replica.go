@@ -148,6 +148,7 @@ type Replica struct {
 	pendingRepair *pendingRepair
 	generation    int // incremented whenever rn is discarded
 	scrub         scrubber
+	files         fileChecker
 	completer     completer
 	maxMissing    int // the constant of that name, except in tests
 	eraser        eraser
@@ -432,6 +433,7 @@ func (r *Replica) turn(now Now) {
 		}
 	}
 	r.scrub.check(r, now)
+	r.files.step(r, now)
 	r.snapshotter.step(r, now)
 	r.stepRepair(now)
 	r.catchUp.step(r)

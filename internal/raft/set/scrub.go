@@ -25,10 +25,11 @@ const (
 // scrubber periodically reads all files at a limited rate, and repairs corrupted log entries, archived messages, references and
 // snapshots, using the replicas that still have the data.
 type scrubber struct {
-	running  bool
-	next     time.Duration  // start time of the next pass
-	early    bool           // damage is suspected, so the next pass starts at once
-	damaged  []*damagedFile // archive files to rewrite in the next snapshot jobs
+	pass     *store.ScrubPass // nil between passes
+	running  bool             // a job is working on pass
+	next     time.Duration    // start time of the next pass
+	early    bool             // damage is suspected, so the next pass starts at once
+	damaged  []*damagedFile   // archive files to rewrite in the next snapshot jobs
 	suspects map[uint64]bool
 	checking bool
 	retired  uint64 // last index of the segments that must leave the log; 0 if none
@@ -36,6 +37,7 @@ type scrubber struct {
 
 	refsFetches int  // damaged ranges of references that are being fetched
 	unlisted    bool // there may be damage that no repair is working on; the next pass finds it
+	unlistedNow bool // unlisted was set during the current pass, so the end of that pass does not clear it
 	marked      bool // the store has, or is getting, the damage marker; see store.MarkDamaged
 }
 
@@ -72,9 +74,15 @@ func (s *scrubber) completeness() Completeness {
 // distrust makes the replica count as incomplete until a pass, which starts soon, has listed its damage.
 func (s *scrubber) distrust(r *Replica) {
 	if r.cfg.ScrubRate > 0 && len(r.others()) > 0 {
-		s.unlisted = true
+		s.setUnlisted()
 		s.startSoon()
 	}
+}
+
+// setUnlisted records damage that only a pass that starts after this call is sure to find.
+func (s *scrubber) setUnlisted() {
+	s.unlisted = true
+	s.unlistedNow = true
 }
 
 // updateMarker records on disk whether damage awaits its repair.
@@ -99,44 +107,70 @@ func (s *scrubber) tick(r *Replica, now Now) {
 	s.awaitRetired(r, now)
 	s.repairArchive(r, now)
 	s.updateMarker(r)
-	if s.running || r.cfg.ScrubRate < 0 || r.download != nil || now.Mono < s.next && !s.early {
+	if s.running || r.cfg.ScrubRate < 0 || r.download != nil {
 		return
 	}
-	s.running, s.early = true, false
-	st, throttle := r.storage.store, r.throttle(r.cfg.ScrubRate, nil)
+	if s.pass == nil && (now.Mono >= s.next || s.early) {
+		s.pass = r.storage.store.NewScrubPass()
+		s.early = false
+		s.unlistedNow = false
+	}
+	if s.pass != nil {
+		s.continuePass(r)
+	}
+}
+
+// continuePass starts a job that reads files until one is damaged. The message index comes last, as one unit, because
+// its lanes are spread over its files.
+func (s *scrubber) continuePass(r *Replica) {
+	s.running = true
+	pass, throttle := s.pass, r.throttle(r.cfg.ScrubRate, nil)
 	refs, _ := r.machine.(References)
 	var found []store.Damage
 	var lanes []laneDamage
 	r.jobs = append(r.jobs, &Job{
 		Class: Scrub, Bytes: fetch.PartBytes,
 		run: func() error {
-			if err := st.Scrub(throttle, func(d store.Damage) { found = append(found, d) }); err != nil || refs == nil {
-				return err
+			found = pass.Continue(throttle)
+			if len(found) > 0 || pass.Err() != nil || refs == nil {
+				return pass.Err()
 			}
 			return refs.VerifyRefs(throttle, func(key msgindex.Key, lo, hi uint64) { lanes = append(lanes, laneDamage{key, lo, hi}) })
 		},
 		done: func(now Now, err error) {
-			s.running, s.next = false, now.Mono+r.cfg.ScrubPause
-			s.stats.Passes++
-			s.unlisted = s.unlisted && err != nil
-			s.handleDamage(r, now, found)
-			s.handleDamagedRefs(r, now, lanes)
-			if s.unlisted {
-				s.next = min(s.next, now.Mono+unlistedPause)
-			}
-			if err != nil && !errors.Is(err, errStop) {
-				r.log.Warn("the background check for damaged files could not read all files; retrying later", "error", err)
+			s.running = false
+			if len(found) > 0 {
+				s.handleDamage(r, now, found)
+			} else {
+				s.endPass(r, now, lanes, err)
 			}
 		},
 	})
+}
+
+func (s *scrubber) endPass(r *Replica, now Now, lanes []laneDamage, err error) {
+	s.pass = nil
+	s.next = now.Mono + r.cfg.ScrubPause
+	s.stats.Passes++
+	s.unlisted = s.unlistedNow || (s.unlisted && err != nil)
+	s.handleDamagedRefs(r, now, lanes)
+	if s.unlisted {
+		s.next = min(s.next, now.Mono+unlistedPause)
+	}
+	if err != nil && !errors.Is(err, errStop) {
+		r.log.Warn("the background check for damaged files could not read all files; retrying later", "error", err)
+	}
 }
 
 // handleDamage starts the appropriate repair for each damaged file.
 func (s *scrubber) handleDamage(r *Replica, now Now, found []store.Damage) {
 	var segments []uint64
 	for _, d := range found {
-		s.stats.Damaged++
-		r.log.Error("a file is damaged", "file", d.File, "offset", d.Offset, "why", d.Why)
+		if d.Absent {
+			r.files.checkSoon()
+			continue
+		}
+		s.logDamage(r, d)
 		switch d.Kind {
 		case store.KindLog:
 			if !slices.Contains(segments, d.Number) {
@@ -144,10 +178,12 @@ func (s *scrubber) handleDamage(r *Replica, now Now, found []store.Damage) {
 			}
 		case store.KindArchive:
 			if d.AwaitingRestore {
-				r.log.Error("a whole file is lost and this is the only replica: the file's messages cannot be received until you put the file back; when the node next starts, it prints how to continue without the file", "file", d.File)
 				continue
 			}
-			s.enqueue(r, d)
+			queued := s.enqueue(d)
+			if !queued && r.cfg.ScrubRate > 0 {
+				s.setUnlisted()
+			}
 		case store.KindSnapshot, store.KindManifest:
 			r.snapshotter.request(1)
 		case store.KindSpare:
@@ -159,16 +195,25 @@ func (s *scrubber) handleDamage(r *Replica, now Now, found []store.Damage) {
 	}
 }
 
-// enqueue queues an archive file for repair.
-func (s *scrubber) enqueue(r *Replica, d store.Damage) {
-	known := slices.ContainsFunc(s.damaged, func(f *damagedFile) bool { return f.Number == d.Number })
-	switch {
-	case known:
-	case len(s.damaged) < maxDamaged:
-		s.damaged = append(s.damaged, &damagedFile{Damage: d})
-	case r.cfg.ScrubRate > 0:
-		s.unlisted = true
+// logDamage logs and counts a damaged place.
+func (s *scrubber) logDamage(r *Replica, d store.Damage) {
+	s.stats.Damaged++
+	r.log.Error("a file is damaged", "file", d.File, "offset", d.Offset, "why", d.Why)
+	if d.AwaitingRestore {
+		r.log.Error("a whole file is lost and this is the only replica: the file's messages cannot be received until you put the file back; when the node next starts, it prints how to continue without the file", "file", d.File)
 	}
+}
+
+// enqueue queues an archive file for repair. It returns false if the queue has no room for the file.
+func (s *scrubber) enqueue(d store.Damage) bool {
+	if slices.ContainsFunc(s.damaged, func(f *damagedFile) bool { return f.Number == d.Number }) {
+		return true
+	}
+	if len(s.damaged) == maxDamaged {
+		return false
+	}
+	s.damaged = append(s.damaged, &damagedFile{Damage: d})
+	return true
 }
 
 // awaitRetired requests snapshots until the retired segments have left the log. Lagging or seeding replicas may keep them there for
@@ -282,15 +327,21 @@ func (r *Replica) suspect(index uint64) {
 		s.startSoon()
 		return
 	}
+	s.addSuspects(r.storage.segmentWith(index))
+}
+
+func (s *scrubber) addSuspects(segments ...uint64) {
 	if s.suspects == nil {
 		s.suspects = make(map[uint64]bool)
 	}
-	s.suspects[r.storage.segmentWith(index)] = true
+	for _, number := range segments {
+		s.suspects[number] = true
+	}
 }
 
 // check verifies the suspected segments.
 func (s *scrubber) check(r *Replica, _ Now) {
-	if s.checking || len(s.suspects) == 0 || r.rn == nil {
+	if s.checking || len(s.suspects) == 0 || r.rn == nil || r.pendingRepair != nil {
 		return
 	}
 	numbers := slices.Sorted(maps.Keys(s.suspects))
@@ -342,10 +393,12 @@ type pendingRepair struct {
 	why      error
 }
 
-// scheduleRepair starts a repair of log segments. A leader first transfers leadership.
+// scheduleRepair starts a repair of log segments. A leader first transfers leadership. If another repair is under way,
+// the segments are verified again after it.
 func (r *Replica) scheduleRepair(now Now, segments []uint64, why error) {
 	switch {
-	case r.rn == nil:
+	case r.rn == nil || r.pendingRepair != nil:
+		r.scrub.addSuspects(segments...)
 		return
 	case len(r.others()) == 0:
 		// The state already includes the effect of these entries, so a snapshot makes them unnecessary. The segments are then
@@ -353,10 +406,9 @@ func (r *Replica) scheduleRepair(now Now, segments []uint64, why error) {
 		r.log.Error("the log of the only replica is damaged; it is replaced by a snapshot, and unreadable messages are reported when they are received", "error", why)
 		r.PurgeLog()
 		return
-	case r.pendingRepair == nil:
-		r.pendingRepair = &pendingRepair{since: now.Mono, segments: segments, why: why}
-		r.Transfer(now)
 	}
+	r.pendingRepair = &pendingRepair{since: now.Mono, segments: segments, why: why}
+	r.Transfer(now)
 	r.startPendingRepair(now)
 }
 

@@ -123,8 +123,8 @@ func (l *Log) takeSpare(need int64, n int) (*segment, error) {
 	return s, nil
 }
 
-// checkSpare discards the spare if its header has become corrupt, because entries written after a bad header would be lost. The next
-// spare replaces its file.
+// checkSpare discards the spare if its header has become corrupt or its file was deleted, because entries written to
+// it would be lost. The next spare replaces its file.
 func (l *Log) checkSpare() error {
 	s := l.spare
 	if s == nil {
@@ -132,6 +132,9 @@ func (l *Log) checkSpare() error {
 	}
 	probe := &segment{path: s.path, file: s.file}
 	err := probe.readHead(s.head.number, l.opt.identity())
+	if _, statErr := l.fs.Stat(s.path); errors.Is(statErr, fs.ErrNotExist) {
+		err = statErr
+	}
 	if err == nil && probe.head == s.head {
 		return nil
 	}

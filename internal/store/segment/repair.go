@@ -240,6 +240,17 @@ func (l *Log) Rebuild(number uint64, get func(lo, hi uint64) ([]Entry, error)) e
 	return l.noSpaceOrFail(err)
 }
 
+// Recreate writes a segment again whose file was deleted. The log keeps its segments open, so it can still read them.
+// The error is a *DamageError if an entry is unreadable. Only the appending goroutine may call Recreate.
+func (l *Log) Recreate(number uint64) error {
+	if _, last := l.Numbers(); number == last {
+		if err := l.Roll(); err != nil {
+			return err
+		}
+	}
+	return l.Rebuild(number, func(uint64, uint64) ([]Entry, error) { return nil, nil })
+}
+
 // restore rewrites the i-th segment, and the following segments if their begin blocks no longer match. It calls get for unreadable
 // entries. A concurrent reader finds the old file closed and retries with the new one.
 func (l *Log) restore(i int, get func(s *segment, index uint64) (Entry, error)) error {

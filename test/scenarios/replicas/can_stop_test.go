@@ -6,6 +6,8 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -104,6 +106,62 @@ func TestCanStop(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestCanStopChecksTheFilesOfTheOtherNodes(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		m, three := nodetest.New(t), []api.NodeID{1, 2, 3}
+		for _, id := range three {
+			m.StartNode(id, three, func(o *node.Options) { o.Finalize = true })
+		}
+		m.AwaitReady()
+		awaitCanStop(m, 2, http.StatusOK, "node 2 can stop")
+		ask := func(id string) string {
+			query := url.Values{"node": {id}, adminapi.IgnoreFiles: {""}}
+			_, body := fixture.StatusAndBody(adminapi.CanStop.Call(t.Context(), m.Node(1).AdminClient(), query))
+			return body
+		}
+		for _, id := range []api.NodeID{3, 1} { // node 1 checks itself without a request
+			disk := m.Machine(id).Disk
+			var allowed atomic.Bool
+			disk.OnOp(func(op vfs.Op) error {
+				if op.Kind == vfs.OpRename && strings.HasSuffix(op.To, ".seg") && !allowed.Load() {
+					return syscall.EMFILE
+				}
+				return nil
+			})
+			for _, name := range disk.Files() {
+				if strings.HasSuffix(name, ".seg") {
+					require.NoError(t, disk.RemoveExternally(name))
+				}
+			}
+			require.Contains(t, ask("2"), fmt.Sprintf("the replica on node %d has lost files", id))
+			require.Equal(t, fmt.Sprintf("node %d can stop\n", id), ask(fmt.Sprint(id)))
+			allowed.Store(true)
+			<-time.After(time.Minute + 5*time.Second)
+			require.Equal(t, "node 2 can stop\n", ask("2"))
+		}
+
+		var unlistable atomic.Bool
+		m.Stop(3)
+		m.StartNode(3, three, func(o *node.Options) { o.FS = unlistableDirs{o.FS, &unlistable} })
+		awaitCanStop(m, 2, http.StatusOK, "node 2 can stop")
+		unlistable.Store(true)
+		require.Contains(t, ask("2"), "node 2 can stop\nnot checked: whether the data files of node 3 exist")
+	})
+}
+
+// unlistableDirs is a disk whose directories cannot be listed while failing is set.
+type unlistableDirs struct {
+	vfs.FS
+	failing *atomic.Bool
+}
+
+func (d unlistableDirs) ReadDir(dir string) ([]string, error) {
+	if d.failing.Load() {
+		return nil, syscall.EMFILE
+	}
+	return d.FS.ReadDir(dir)
 }
 
 func TestDrainRefusesATargetPartitionedFromAnotherReplica(t *testing.T) {

@@ -366,6 +366,7 @@ func nodeCanStop(a *app.App) *cobra.Command {
 		Long: "Checks that each replica set of the node keeps a majority of its replicas without that node. A replica counts if its node answers,\n" +
 			"is not stopping, has all data and free disk space, and can reach the other nodes. In addition, another node must be ready for\n" +
 			"clients, and NODE must be able to start again with its present configuration, keys, secret and certificates.\n" +
+			"The other replicas first check that their files exist. A warning names each node that could not check.\n" +
 			"The exit code is 0 if the node can stop. Otherwise it is 1, and the command prints the reason.\n\n" +
 			"The check also works during an upgrade. It reserves nothing, so stop only one node at a time. A pre-stop hook can get the same\n" +
 			"result from the admin address, as HTTP status 200 or 409 of " + adminapi.CanStop.Path + "?node=NODE.",
@@ -386,7 +387,7 @@ func nodeCanStop(a *app.App) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if _, note, found := strings.Cut(strings.TrimSpace(string(answer)), "\n"); found {
+		for _, note := range strings.Split(strings.TrimSpace(string(answer)), "\n")[1:] {
 			a.PrintProgress("warning: " + note)
 		}
 		return a.Show(map[string]api.NodeID{"canStop": id}, nil, [][]string{{"can stop", fmt.Sprint(id)}})

@@ -1,0 +1,199 @@
+package set
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/raft/repair"
+	"github.com/opencmq/cmq/internal/store"
+	"github.com/opencmq/cmq/internal/store/archive"
+	"github.com/opencmq/cmq/internal/store/msgindex"
+)
+
+// checkFiles runs one check on the replica, and none of the jobs that follow from it.
+func (c *testSet) checkFiles(m *member) Completeness {
+	check := m.r.files.request()
+	for _, j := range m.r.Ready(c.clock()).Jobs {
+		j.Run()
+		m.r.Done(c.clock(), j)
+	}
+	<-check.done
+	require.NoError(c.t, check.err)
+	return m.r.completeness()
+}
+
+// requireRepaired requires that the replica is complete, and also has everything after a power cut.
+func (c *testSet) requireRepaired(m *member) {
+	c.t.Helper()
+	require.NoError(c.t, m.err)
+	require.Equal(c.t, Completeness{}, m.r.completeness())
+	lost, err := m.st.LostFiles()
+	require.NoError(c.t, err)
+	require.Empty(c.t, lost)
+	c.crash(m.id)
+	c.boot(m.id)
+	require.Nil(c.t, m.r.repair)
+	require.Empty(c.t, m.lost())
+}
+
+func TestReplicaWithALostFileIsIncompleteUntilItIsRepaired(t *testing.T) {
+	for _, ending := range []string{".seg", archive.Suffix, ".image", store.ManifestFile} {
+		t.Run(ending, func(t *testing.T) {
+			c, _ := withSettledArchive(t)
+			m := c.members[2]
+			require.True(t, c.checkFiles(m).Complete())
+			c.removeFiles(2, ending)
+			found := c.checkFiles(m)
+			require.False(t, found.Complete())
+			require.NotZero(t, found.LostFiles)
+			c.elapse(10 * time.Second)
+			require.EqualValues(t, found.LostFiles, m.r.scrub.stats.Damaged, "each file counts once")
+			c.requireRepaired(m)
+		})
+	}
+}
+
+func TestLostFilesAreFoundWithoutARequestOrAScrub(t *testing.T) {
+	c, _ := withManyFiles(t) // more than maxDamaged
+	c.removeFiles(2, ".seg")
+	c.elapse(2 * fileCheckPause)
+	c.requireRepaired(c.members[2])
+}
+
+func TestLogThatIsDeletedOnAllReplicasIsCopiedFromTheOpenFiles(t *testing.T) {
+	for name, c := range map[string]*testSet{"three replicas": newThreeNodeSet(t), "one replica": newSet(t, 1)} {
+		l := c.elect(1)
+		c.fillUp(l, 100)
+		for !hasSpare(l) {
+			c.fillUp(l, 1)
+		}
+		for id, m := range c.members {
+			c.removeFiles(id, ".seg")
+			m.r.files.checkSoon()
+		}
+		c.work()
+		c.fillUp(l, 10)
+		want := l.m.entries
+		for _, m := range c.members {
+			require.Zero(t, m.r.generation, "%s: no replica has left Raft", name)
+		}
+		for _, m := range c.members {
+			c.requireRepaired(m)
+		}
+		c.leader()
+		c.tick(5)
+		c.same(want...)
+		c.requireIntact()
+	}
+}
+
+func filesEndingIn(m *member, ending string) []string {
+	names := slices.DeleteFunc(m.disk.Files(), func(name string) bool { return !strings.HasSuffix(name, ending) })
+	slices.Sort(names)
+	return names
+}
+
+func TestLostSegmentThatIsAlsoCorruptIsFetched(t *testing.T) {
+	c := newThreeNodeSet(t)
+	c.fillUp(c.elect(1), 100)
+	m := c.members[2]
+	m.corruptFile(t, filesEndingIn(m, ".seg")[0], 50)
+	c.removeFiles(2, ".seg")
+	c.checkFiles(m)
+	c.elapse(3 * time.Second)
+	require.Equal(t, 1, m.r.generation)
+	c.requireRepaired(m)
+}
+
+// lostIndexMachine reports damage until its references have been repaired.
+type lostIndexMachine struct{ *refsMachine }
+
+func (m lostIndexMachine) VerifyRefs(_ func(int) error, report func(msgindex.Key, uint64, uint64)) error {
+	if m.broken != nil {
+		report(msgindex.Key{Shard: 1}, 5, 7)
+	}
+	return nil
+}
+
+func TestReferencesOfALostIndexFileAreFetched(t *testing.T) {
+	c, _ := withSettledArchive(t)
+	m, machines := c.members[2], c.refer()
+	machines[1].broken = nil
+	m.r.machine = lostIndexMachine{machines[2]}
+	snapshot, err := m.st.LatestSnapshot()
+	require.NoError(t, err)
+	snapshot.Refs = []msgindex.File{{Name: "refs-0000000001.chunk"}}
+	require.NoError(t, m.st.SaveSnapshot(snapshot))
+	require.Equal(t, 1, c.checkFiles(m).LostFiles)
+	c.elapse(10 * time.Second)
+	require.Equal(t, machines[1].runs, machines[2].repaired)
+	c.requireRepaired(m)
+}
+
+func TestOnlyReplicaReportsALostArchiveFileOnce(t *testing.T) {
+	c := newSet(t, 1)
+	c.fillUp(c.elect(1), 200)
+	c.settle()
+	c.restart(1) // closes the files
+	m := c.members[1]
+	m.r.cfg.ScrubRate = -1
+	name := strings.TrimPrefix(m.archived()[0], "/")
+	require.NoError(t, m.fs.Rename(name, "set/away"))
+	for range 3 {
+		require.Zero(t, c.checkFiles(m).LostFiles)
+	}
+	require.EqualValues(t, 1, m.r.scrub.stats.Damaged)
+	require.Empty(t, m.r.scrub.damaged, "the operator may put the file back")
+}
+
+func TestScrubberStartsARepairBeforeItsPassEnds(t *testing.T) {
+	c, _ := withManyFiles(t)
+	m := c.members[2]
+	damaged := filesEndingIn(m, ".seg")[1 : maxDamaged+4]
+	for _, name := range damaged {
+		m.corruptFile(t, name, 50)
+	}
+	c.lose = carriesMessages
+	m.r.cfg.ScrubRate = 1 << 20
+	m.r.scrub.startSoon()
+	passes := m.r.scrub.stats.Passes
+	for len(m.r.scrub.damaged) == 0 {
+		c.tick(1)
+	}
+	require.Equal(t, passes, m.r.scrub.stats.Passes)
+	require.False(t, m.r.completeness().Complete())
+
+	for m.r.scrub.stats.Passes == passes {
+		c.tick(1)
+	}
+	require.True(t, m.r.scrub.unlisted, "the end of the pass must not forget the files beyond maxDamaged")
+}
+
+func TestSegmentsReportedDuringARepairAreRepairedToo(t *testing.T) {
+	c := newThreeNodeSet(t)
+	c.fillUp(c.elect(1), 200)
+	c.tick(2)
+	m := c.members[1]
+	m.r.cfg.ScrubRate = -1
+	for _, name := range filesEndingIn(m, ".seg")[:3] {
+		m.corruptFile(t, name, 50)
+	}
+	m.r.scheduleRepair(c.clock(), []uint64{1}, errUnreadable)
+	require.NotNil(t, m.r.pendingRepair)
+	m.r.scheduleRepair(c.clock(), []uint64{2}, errUnreadable)
+	require.False(t, m.r.completeness().Complete())
+	m.r.enterRepair(errUnreadable, &repair.Repair{Segments: []uint64{1}})
+	m.r.scheduleRepair(c.clock(), []uint64{3}, errUnreadable)
+	c.elapse(5 * time.Second)
+	require.NoError(t, m.st.Scrub(func(int) error { return nil }, func(d store.Damage) { t.Errorf("left: %v", d) }))
+	c.requireRepaired(m)
+}
+
+func hasSpare(m *member) bool {
+	first, last := m.st.Log().Numbers()
+	return len(filesEndingIn(m, ".seg")) > int(last-first+1)
+}
