@@ -59,12 +59,12 @@ func TestUnknownLevelIsRefusedAtTheStart(t *testing.T) {
 		data, err := vfs.ReadFile(disk, name)
 		require.NoError(t, err)
 		require.NoError(t, json.Unmarshal(data, &id))
-		id["level"], id["release"] = 9, "0.9.0"
+		id["level"], id["release"] = 99, "0.99.0"
 		data, err = json.Marshal(id)
 		require.NoError(t, err)
 		require.NoError(t, vfs.WriteFile(disk, name, data))
 		_, err = c.TryRestart(1)
-		require.ErrorContains(t, err, "start cmq 0.9.0 or newer; nothing was changed")
+		require.ErrorContains(t, err, "start cmq 0.99.0 or newer; nothing was changed")
 		after, err := vfs.ReadFile(disk, name)
 		require.NoError(t, err)
 		require.Equal(t, data, after)
