@@ -61,8 +61,8 @@ func (l *Listing) Advance(page *PeekPage) (more bool) {
 	return page.Next != ""
 }
 
-// MayOmit reports whether delayed messages became due before the listing had reached them, and may be missing from it.
-// Messages that were sent, received, deleted or given another delay meanwhile do not count.
+// MayOmit reports whether delayed messages became due or got another delay before the listing had reached them, and
+// may be missing from it. Messages that were sent, received or deleted meanwhile do not count.
 func (l *Listing) MayOmit() bool { return l.mayOmit }
 
 // Unchecked reports whether a server of a release before 0.9 has handled a page. MayOmit does not cover such a page.

@@ -6,9 +6,10 @@ import (
 	"strings"
 )
 
-// A Checkpoint lets the pages of one listing find out whether they may have omitted a message. A delayed message in a
-// held lane gets a new position when it is due, and the listing may have passed that position already. Each page
-// returns a checkpoint, and the next request sends it back, so no node keeps any state for a listing.
+// A Checkpoint lets the pages of one listing find out whether they may have omitted a message. A delayed message gets
+// a new position when its delay is changed, or when it is due in a held lane, and the listing may have passed that
+// position already. Each page returns a checkpoint, and the next request sends it back, so no node keeps any state for
+// a listing.
 //
 // It is FirstCheckpoint, or the HeldMarks of one or more shards, separated by commas. Clients treat it as opaque.
 type Checkpoint string
@@ -16,25 +17,26 @@ type Checkpoint string
 // FirstCheckpoint is the checkpoint for the first page of a listing.
 const FirstCheckpoint Checkpoint = "start"
 
-// HeldMark names the message of a shard that would move first, among those that a listing has not reached yet.
+// HeldMark describes the delayed messages of a shard that a listing has not reached yet.
 type HeldMark struct {
 	Ordinal uint8  // of the shard
 	Last    int64  // the messages of later lanes are too new to belong to the listing
-	Lane    int64  // the held lane of the message; 0: there is no such message
+	Lane    int64  // the held lane of the message that would move first; 0: there is no such message
 	Seq     uint64 // its position in that lane
-	Tail    uint64 // the tail of the main lane when the mark was taken
+	Waiting int64  // the first lane, held or not, whose messages can still move; 0: there is none
+	Placed  uint64 // the number of positions that the shard had given out when the mark was taken
 }
 
-const heldMarkFormat = "%d-%d-%d-%d-%d"
+const heldMarkFormat = "%d-%d-%d-%d-%d-%d"
 
 // Checkpoint returns the checkpoint that has only this mark.
 func (m HeldMark) Checkpoint() Checkpoint {
-	return Checkpoint(fmt.Sprintf(heldMarkFormat, m.Ordinal, m.Last, m.Lane, m.Seq, m.Tail))
+	return Checkpoint(fmt.Sprintf(heldMarkFormat, m.Ordinal, m.Last, m.Lane, m.Seq, m.Waiting, m.Placed))
 }
 
 func parseHeldMark(text string) (m HeldMark, ok bool) {
-	_, err := fmt.Sscanf(text, heldMarkFormat, &m.Ordinal, &m.Last, &m.Lane, &m.Seq, &m.Tail)
-	inRange := m.Ordinal < MaxShards && m.Last >= 0 && m.Lane >= 0 && m.Lane < FirstGroupLane
+	_, err := fmt.Sscanf(text, heldMarkFormat, &m.Ordinal, &m.Last, &m.Lane, &m.Seq, &m.Waiting, &m.Placed)
+	inRange := m.Ordinal < MaxShards && min(m.Last, m.Lane, m.Waiting) >= 0 && max(m.Lane, m.Waiting) < FirstGroupLane
 	return m, err == nil && inRange && string(m.Checkpoint()) == text
 }
 

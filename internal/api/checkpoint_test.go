@@ -7,7 +7,7 @@ import (
 )
 
 func TestCheckpointKeepsTheMarkOfEachShard(t *testing.T) {
-	marks := []HeldMark{{Ordinal: 12, Last: 9, Lane: 8, Seq: 7, Tail: 6}, {Ordinal: 1, Last: 5}}
+	marks := []HeldMark{{Ordinal: 12, Last: 9, Lane: 8, Seq: 7, Waiting: 4, Placed: 6}, {Ordinal: 1, Last: 5}}
 	joined := JoinCheckpoints([]Checkpoint{marks[0].Checkpoint(), marks[1].Checkpoint()})
 	require.True(t, joined.Valid())
 	for _, want := range marks {
@@ -18,7 +18,7 @@ func TestCheckpointKeepsTheMarkOfEachShard(t *testing.T) {
 	_, found := joined.MarkOf(2)
 	require.False(t, found)
 	require.Empty(t, JoinCheckpoints([]Checkpoint{joined, ""}), "one leader has not checked its page")
-	for _, wrong := range []Checkpoint{"x", "0-1-2-3", "0-1--2-3-4", "200-0-0-0-0", joined + ","} {
+	for _, wrong := range []Checkpoint{"x", "0-1-2-3", "0-1--2-3-4-5", "200-0-0-0-0-0", joined + ","} {
 		require.False(t, wrong.Valid(), wrong)
 	}
 }

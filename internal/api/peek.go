@@ -199,7 +199,7 @@ type PeekResult struct {
 	Released []Span `json:"released,omitempty"`
 
 	Checkpoint Checkpoint `json:"checkpoint,omitempty"` // for the next Peek; empty: the page has not been checked
-	MayOmit    bool       `json:"mayOmit,omitempty"`    // delayed messages have become due, and the listing may miss them
+	MayOmit    bool       `json:"mayOmit,omitempty"`    // delayed messages have moved, and the listing may miss them
 }
 
 // PeekedMessage is the position and state of one message.

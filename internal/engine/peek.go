@@ -28,8 +28,8 @@ type peekState struct {
 	failedAnswers      *failedAnswers // may be nil
 	settled            *atomic.Bool   // see Call.settled
 
-	// recheck waits for the loop to check the page's mark again. It is nil without a checkpoint or a held lane.
-	recheck func(from int64) (next api.HeldMark, mayOmit, exists bool)
+	// recheck waits for the loop to check the page's mark again. It is nil without a checkpoint, or if nothing can move.
+	recheck func(from broker.Unlisted) (next api.HeldMark, mayOmit, exists bool)
 
 	details []api.PeekedMessage // one per message of the reply
 	unread  []int               // reply indexes of the messages that could not be read at first

@@ -98,3 +98,96 @@ func TestPeekSkipsDeletedMessagesWithoutExaminingThem(t *testing.T) {
 	require.Equal(t, []string{"ready"}, bodies(messages))
 	require.Equal(t, 1, page.Searched)
 }
+
+func TestListingReportsChangedDelayOnlyIfMessageMayBeMissing(t *testing.T) {
+	forward, back := api.Peek{State: api.StateAll}, api.Peek{State: api.StateAll, Back: true}
+	delayed := api.Peek{State: api.StateDelayed}
+	group := api.MessageKeys{GroupID: "g"}
+	shorten, extend := api.ChangeDelay{Delay: time.Second}, api.ChangeDelay{Delay: time.Hour}
+	for name, c := range map[string]struct {
+		ask    api.Peek
+		keys   api.MessageKeys
+		change api.ChangeDelay // of the delayed message that the listing reaches last
+		pause  int
+		listed int // of 4 ready and 8 delayed messages
+		omits  bool
+	}{
+		"ended":                    {ask: forward, pause: 3, listed: 11, omits: true},
+		"shortened":                {ask: forward, change: shorten, pause: 3, listed: 11, omits: true},
+		"extended":                 {ask: forward, change: extend, pause: 3, listed: 12},
+		"cancelled":                {ask: forward, change: api.ChangeDelay{Cancel: true}, pause: 3, listed: 11},
+		"main lane is still ahead": {ask: forward, pause: 1, listed: 12},
+		"group is still ahead":     {ask: forward, keys: group, pause: 3, listed: 12},
+		"no longer delayed":        {ask: delayed, keys: group, pause: 1, listed: 7, omits: true},
+		"not ready at first":       {ask: api.Peek{Back: true}, pause: 1, listed: 4},
+		"backward":                 {ask: back, pause: 1, listed: 11, omits: true},
+		"backward, extended":       {ask: back, change: extend, pause: 1, listed: 11, omits: true},
+		"backward, already listed": {ask: back, pause: 5, listed: 12},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newestRig(t, nil)
+			r.send(numbered(4)...)
+			r.now++
+			ids := r.sendKeyedLater(time.Minute, c.keys, numbered(8)...)
+			c.change.ID = ids[7]
+			if c.ask.Back {
+				c.change.ID = ids[0]
+			}
+			list, mayOmit := r.list(c.ask, c.pause, func() {
+				r.now++
+				require.Nil(t, r.changeDelay(c.change))
+			})
+			require.Len(t, list, c.listed)
+			require.Equal(t, c.omits, mayOmit)
+		})
+	}
+}
+
+func TestListingReportsDueTimeThatGainsItsFirstGroupBetweenPages(t *testing.T) {
+	for _, back := range []bool{false, true} {
+		r := newestRig(t, nil)
+		r.sendKeyedLater(time.Minute, api.MessageKeys{}, numbered(6)...)
+		list, mayOmit := r.list(api.Peek{State: api.StateAll, Back: back}, 1, func() {
+			r.sendKeyedLater(time.Minute, api.MessageKeys{GroupID: "g"}, "grouped")
+			r.pass(2 * time.Minute)
+		})
+		require.Less(t, len(list), 6)
+		require.True(t, mayOmit)
+	}
+}
+
+func TestForwardListingIgnoresPlainSendsWhileGroupsBecomeDue(t *testing.T) {
+	r := newestRig(t, nil)
+	r.sendKeyedLater(time.Minute, api.MessageKeys{GroupID: "g"}, numbered(6)...)
+	list, mayOmit := r.list(api.Peek{State: api.StateAll}, 1, func() {
+		r.send("later")
+		r.pass(2 * time.Minute)
+	})
+	require.Equal(t, numbered(6), list)
+	require.False(t, mayOmit)
+}
+
+func TestListingWatchesShardWhoseLastPageTheRouterHasCut(t *testing.T) {
+	r := newestRig(t, nil)
+	r.sendKeyedLater(time.Minute, api.MessageKeys{GroupID: "g"}, "cut")
+	ask := api.Peek{State: api.StateAll, Back: true, ByArrival: true, Checkpoint: api.FirstCheckpoint}
+	_, page := r.peek(ask, 2)
+	require.Nil(t, page.Next)
+	r.pass(2 * time.Minute)
+	ask.From = &page.Messages[0].Arrival
+	ask.Checkpoint = page.Checkpoint
+	messages, page := r.peek(ask, 2)
+	require.Empty(t, messages)
+	require.True(t, page.MayOmit)
+}
+
+func TestListingReportsChangedDelayThatOnlyASnapshotHas(t *testing.T) {
+	r := newestRig(t, nil)
+	ids := r.sendKeyedLater(time.Minute, api.MessageKeys{}, numbered(4)...)
+	list, mayOmit := r.list(api.Peek{State: api.StateAll}, 1, func() {
+		require.Nil(t, r.changeDelay(api.ChangeDelay{ID: ids[3]}))
+		r.restart()
+	})
+	require.Len(t, list, 3)
+	require.True(t, mayOmit)
+}

@@ -45,7 +45,7 @@ type arrivalMerge struct {
 	floor arrival // the runs that end before it have been dropped
 	taken int     // calls of takeNewest; from maxMergedRuns on, a dropped run may have the next message
 
-	firstHeld int64 // the first held lane with a message that is not newer than from; 0: there is none
+	unlisted broker.Unlisted // of the messages that are not newer than from
 }
 
 type mergedRun struct {
@@ -100,8 +100,11 @@ func (m *arrivalMerge) add(runs []broker.ViewRun) {
 			}
 			last = m.arrivalOf(run, run.N-1)
 		}
-		if run.InHeldLane && (m.firstHeld == 0 || run.Lane < m.firstHeld) {
-			m.firstHeld = run.Lane
+		if run.InHeldLane {
+			m.unlisted.Held = min(cmp.Or(m.unlisted.Held, run.Lane), run.Lane)
+		}
+		if mayMove(run) {
+			m.unlisted.Waiting = min(cmp.Or(m.unlisted.Waiting, run.Lane), run.Lane)
 		}
 		if last.compare(m.floor) >= 0 {
 			m.runs = append(m.runs, mergedRun{new(*run), last})

@@ -337,7 +337,7 @@ func (l *peekState) take(r, some *Result, run *broker.ViewRun, arrived []int64) 
 			sight.Arrival = l.merge.positionOf(run, place.Seq)
 		}
 		if l.request.Checkpoint != "" {
-			sight.MayMove = run.InHeldLane || (run.State == api.StateDelayed && !api.IsGroupLane(place.Lane))
+			sight.MayMove = mayMove(run)
 		}
 		if l.outbox {
 			sight.State = outboxState(run.State)

@@ -131,11 +131,12 @@ func (s *Shard) Requeue(at command.LaneSeq, key api.GroupKey, wait int64) (to co
 	s.removePending(at, event.Left)
 	if wait <= 0 {
 		to.Lane, to.Seq = s.Arrive(key, 1)
-		return to, true
+	} else {
+		to.Lane = dueTime(s.now, wait)
+		to.Seq = s.appendToLane(to.Lane, 1)
+		s.holdForGroup(to.Lane, key)
 	}
-	to.Lane = dueTime(s.now, wait)
-	to.Seq = s.appendToLane(to.Lane, 1)
-	s.holdForGroup(to.Lane, key)
+	s.recordMove(at.Lane, to.Lane)
 	return to, true
 }
 

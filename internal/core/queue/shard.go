@@ -35,6 +35,9 @@ type Shard struct {
 	dedupIDs *recentIDs // nil: none; the value of an entry is a Stored
 	attempts *recentIDs // nil: none; see attempts.go
 
+	moves          *delayedMoves // nil: none since the shard was created or read; see knownMoves
+	sentAtSnapshot uint64        // sent in the snapshot that the shard was read from
+
 	kept         *kept       // nil: no messages are kept
 	epochBase    uint64      // see AdvanceToEpochBase; 0: never advanced
 	events       *event.List // see ReportTo

@@ -160,6 +160,7 @@ func (s *Shard) ReadSnapshot(r *codec.Reader, ordinal uint8, now int64, inPlace 
 	*r = f.Reader
 	s.storeAttributes(a)
 	s.counter, s.sent = r.Uvarint(), r.Uvarint()
+	s.sentAtSnapshot = s.sent
 	held, waiting := s.counter&hasHeldLanes != 0, s.counter&hasWaiting != 0
 	replayed := s.counter&hasReplay != 0
 	s.counter &^= hasHeldLanes | hasWaiting | hasReplay

@@ -111,7 +111,7 @@ func (m *jobRunner) preview(ctx context.Context, a *app.App, c *client.Client, q
 		return err
 	}
 	if m.mayOmit {
-		fmt.Fprintln(a.Stderr, "cmq: delayed messages became due during the preview, so its numbers may be too low")
+		fmt.Fprintln(a.Stderr, "cmq: delayed messages became due or got another delay, so the numbers may be too low")
 	}
 	if a.Output == "json" && m.dryRun {
 		return output.JSONLine(a.Stdout, map[string]any{"queue": q.Name(), "messages": n, "skipped": noSource + locked + behind + delayed})

@@ -54,7 +54,8 @@ func queuePeek(a *app.App) *cobra.Command {
 			"--id, --search and --json-path search the whole queue, in all states. That takes some seconds for a million messages; Ctrl-C stops\n" +
 			"it. Tables show only the beginning of each body; -o json (one object per line) and --body print whole bodies. If there may be more\n" +
 			"messages, a line on standard error says how to continue. The exit code is 0 even if no message is found.\n" +
-			"No message is printed twice. If delayed messages became due meanwhile and may be missing, --all says so and exits with 1.\n\n" +
+			"No message is printed twice. If delayed messages became due or got another delay meanwhile, " +
+			"and may be missing,\n--all says so and exits with 1.\n\n" +
 			"A table shows the message inside an SNS envelope, and --json-path and --header apply to that message. With -o json\n" +
 			"or --body, they do so only with --unwrap, or with a path such as Message.order.id.\n" +
 			"TIME is a time such as 2026-01-31T12:00:00Z, Unix seconds, or a duration before now, such as 2h.",
