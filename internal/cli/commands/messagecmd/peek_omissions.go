@@ -12,7 +12,7 @@ import (
 const (
 	dueMessagesMayBeMissing = "delayed messages became due or got another delay during the listing, " +
 		"so some may be missing"
-	serverCannotCheck       = "cmq: this server cannot tell whether delayed messages became due during the listing; " +
+	serverCannotCheck = "cmq: this server cannot tell whether delayed messages became due during the listing; " +
 		"if they did, some may be missing. Release 0.9 checks that"
 )
 
