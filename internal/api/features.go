@@ -347,6 +347,10 @@ const (
 	FeaturePagedLaneEnds = SetLevel(Level9)    // Handover.FromShard, and LaneEnds in the later Exports of a feed
 )
 
+// FeatureHolesPressure lets a replica report that holes fill their share of its node's memory. An earlier release
+// rejects a message with that flag.
+const FeatureHolesPressure = SetLevel(Level9)
+
 // FeatureIgnoreFiles is the level of the programs that know adminapi.IgnoreFiles. Earlier ones refuse to stop a node
 // with a wrong file, and then do not say whether the cluster needs that node.
 const FeatureIgnoreFiles = ProgramLevel(Level6)

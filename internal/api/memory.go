@@ -47,6 +47,14 @@ func ErrMemoryFullOfOthers() *Error {
 	return errMemoryFull(Phrasef("ask an operator to free the memory that other queues and topics use"))
 }
 
+// ErrMemoryFullOfHoles is ErrMemoryFull for a step of a job that would add holes. Users see it as the job's WaitReason.
+func ErrMemoryFullOfHoles() *Error {
+	return ErrMemoryFull.Variant(ErrMemoryFull.Reason, Phrasef("holes, the gaps that jobs leave between waiting "+
+		"messages, take a fifth of a node's memory budget, and this job would add more; consume the queues that have "+
+		"holes (see: cmq cluster status), or give the nodes more memory, or cancel the job and move all messages to "+
+		"another queue"))
+}
+
 func errMemoryFull(remedy Phrase) *Error {
 	return ErrMemoryFull.Variant(ErrMemoryFull.Reason, Phrasef("the server has no memory left for messages with a group, "+
 		"a deduplication id, a delay or a transaction; %s, or give the nodes more memory", remedy))

@@ -38,6 +38,9 @@ func (m *Machine) jobCall(shard api.ShardID, call *api.Job) (api.Call, *api.Erro
 		for _, picked := range call.Batch.Ranges {
 			p.Picked = append(p.Picked, command.Picked{To: picked.To, LaneSeq: toLaneSeq(picked.At), N: picked.N})
 		}
+		if m.waitsForHoles(shard, p) {
+			return nil, api.ErrMemoryFullOfHoles()
+		}
 		return p, nil
 	case call.State.Valid():
 		c := &command.SetJobState{ID: call.ID, State: call.State}

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/command"
 	"github.com/opencmq/cmq/internal/core/queue"
 	"github.com/opencmq/cmq/internal/raft/set"
 )
@@ -20,11 +21,16 @@ const (
 	largePercent     = 1  // of one placement unit; see replicaState.isLarge
 	receivedPercent  = 10 // of the received messages alone, so that no backlog can stop its own consumers
 	newRefsPercent   = 10 // of the references that wait for a snapshot
+	holesPercent     = 20 // of the holes alone, for set.HolesFull; they count for no other share
 )
 
 // shardAllowance is the number of locked, of returned, of dead and of ready messages that a shard may have under any
 // pressure, so that every queue keeps flowing.
 const shardAllowance = 1024
+
+// holesAllowance is the memory that the holes of a shard may take under set.HolesFull, so that a small job does not wait
+// for another queue. It is enough for 10,000 holes, or for one in each of 500 groups.
+const holesAllowance = 256 << 10
 
 // Memory is the budget that all replicas of a node share. It counts records and does not measure the heap, so the same
 // backlog always has the same effect. It is safe for concurrent use.
@@ -34,12 +40,17 @@ type Memory struct {
 	state    atomic.Int64 // sum of queue.Memory.Total
 	received atomic.Int64 // sum of queue.Memory.Received
 	dueTimes atomic.Int64 // sum of the memory of api.MemoryOfDueTimes
+	holes    atomic.Int64 // sum of queue.Memory.Holes
 	newRefs  atomic.Int64 // sum of msgindex.Log.Pending
 }
 
 // State returns the bytes that the state of messages takes, and the bytes from which large shards refuse sends that need
 // more. The limit is 0 if there is none.
 func (b *Memory) State() (used, limit int64) { return b.state.Load(), b.Limit / 100 * fullPercent }
+
+// Holes returns the bytes that holes take in addition to State, and the bytes from which jobs wait before they add more.
+// The limit is 0 if there is none.
+func (b *Memory) Holes() (used, limit int64) { return b.holes.Load(), b.Limit / 100 * holesPercent }
 
 func (b *Memory) reaches(used *atomic.Int64, percent int64) bool {
 	return b.Limit > 0 && used.Load() >= b.Limit/100*percent
@@ -60,6 +71,9 @@ func (b *Memory) pressure() (p set.Pressure) {
 	}
 	if b.reaches(&b.received, receivedPercent) {
 		p |= set.ReceivedFull
+	}
+	if b.reaches(&b.holes, holesPercent) {
+		p |= set.HolesFull
 	}
 	return p
 }
@@ -88,6 +102,7 @@ func (m *Machine) chargeMemory(state queue.Memory, newRefs int64) {
 	m.cfg.Memory.state.Add(change.Total)
 	m.cfg.Memory.received.Add(change.Received)
 	m.cfg.Memory.dueTimes.Add(change.ByKind[api.MemoryOfDueTimes])
+	m.cfg.Memory.holes.Add(change.Holes)
 	m.cfg.Memory.newRefs.Add(newRefs - m.memory.newRefs)
 	m.memory.state, m.memory.newRefs = state, newRefs
 }
@@ -96,7 +111,7 @@ func (m *Machine) chargeMemory(state queue.Memory, newRefs int64) {
 func (rs *replicaState) ownPressure() (p set.Pressure, budget int64) {
 	p = rs.cfg.Memory.pressure()
 	if rs.b.Level() < api.FeatureMemoryShares {
-		return p & (set.MemoryFull | set.ReceivedFull), 0
+		return p & (set.MemoryFull | set.ReceivedFull | set.HolesFull), 0
 	}
 	if p.Has(set.MemoryFull) || p.Has(set.DueTimesFull) {
 		budget = rs.cfg.Memory.Limit
@@ -123,7 +138,11 @@ func (m *Machine) ReportedPressure() (p set.Pressure, budget int64) {
 	if m.b.Level() < api.FeatureMemoryPressure {
 		return set.MemoryOK, 0
 	}
-	return m.ownPressure()
+	p, budget = m.ownPressure()
+	if m.b.Level() < api.FeatureHolesPressure {
+		p &^= set.HolesFull
+	}
+	return p, budget
 }
 
 // SetPeerPressure implements set.MemoryUser.
@@ -193,6 +212,12 @@ func (m *Machine) memoryFullError(unit api.ShardID, topic bool) *api.Error {
 	return api.ErrMemoryFullOfOthers()
 }
 
+// waitsForHoles reports whether a step of a job must wait until holes take less memory. A step that adds none never
+// waits, so a job that takes all messages can always free that memory.
+func (m *Machine) waitsForHoles(id api.ShardID, step *command.Pick) bool {
+	return m.pressure().Has(set.HolesFull) && m.b.MemoryOf(id).Holes >= holesAllowance && m.b.AddsHoles(id, step.Picked)
+}
+
 // transferListFull reports whether the shard must produce no more dead letters, by receives or by age, until some have left.
 // The dead-letter queue has its own allowance, so its consumers can make room for them.
 func (rs *replicaState) transferListFull(id api.ShardID) bool {
@@ -247,9 +272,12 @@ type MemoryUser struct {
 	queue.Memory
 }
 
-// LargestMemoryUsers returns the n placement units that take the most memory in this replica, the largest first.
+// LargestMemoryUsers returns the n placement units that take the most memory in this replica, holes included, the
+// largest first.
 func (m *Machine) LargestMemoryUsers(n int) (list []MemoryUser) {
-	largestFirst := func(a, b MemoryUser) int { return cmp.Or(cmp.Compare(b.Total, a.Total), cmp.Compare(a.Unit, b.Unit)) }
+	largestFirst := func(a, b MemoryUser) int {
+		return cmp.Or(cmp.Compare(b.WithHoles(), a.WithHoles()), cmp.Compare(a.Unit, b.Unit))
+	}
 	for unit, used := range m.b.MemoryByUnit {
 		user := MemoryUser{unit, used}
 		if i, _ := slices.BinarySearchFunc(list, user, largestFirst); i < n {

@@ -33,7 +33,10 @@ func LargestMemoryUsers(ctx context.Context, table *meta.Table, replicas []*Repl
 		}
 	}
 	for id, sum := range sums {
-		user := adminapi.MemoryUser{Name: id.String(), Bytes: uint64(sum.Total), Mostly: sum.Mostly().String()}
+		user := adminapi.MemoryUser{Name: id.String(), Bytes: uint64(sum.WithHoles()), Mostly: sum.Mostly().String()}
+		if sum.Holes > sum.ByKind[sum.Mostly()] {
+			user.Mostly = adminapi.MostlyHoles
+		}
 		if q := table.QueueByID(id); q != nil {
 			user.Account, user.Name = q.Owner, q.Name
 		} else if t := table.TopicByID(api.TopicID(id)); t != nil {

@@ -32,6 +32,12 @@ func (b *Broker) job(s *shard, op *command.Op, r *Result) {
 	}
 }
 
+// AddsHoles is queue.Shard.AddsHoles.
+func (b *Broker) AddsHoles(id api.ShardID, step []command.Picked) bool {
+	s := b.shards[id]
+	return s != nil && s.AddsHoles(step)
+}
+
 // EndedJob returns the newest job of a shard if it has ended.
 func (b *Broker) EndedJob(id api.ShardID) (Job, bool) {
 	if s := b.shards[id]; s != nil {

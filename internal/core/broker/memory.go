@@ -31,7 +31,7 @@ func (u *memoryUse) set(id, unit api.ShardID, bytes queue.Memory) {
 
 func setMemory(in *map[api.ShardID]queue.Memory, id api.ShardID, bytes queue.Memory) {
 	switch {
-	case bytes.Total == 0:
+	case bytes.WithHoles() == 0:
 		delete(*in, id)
 	case *in == nil:
 		*in = map[api.ShardID]queue.Memory{id: bytes}

@@ -14,7 +14,7 @@ func requireMemoryAddsUp(t require.TestingT, b *Broker) {
 	var sum queue.Memory
 	byUnit := map[api.ShardID]queue.Memory{}
 	for id, s := range b.shards {
-		if used := s.Memory(); used.Total > 0 {
+		if used := s.Memory(); used.WithHoles() > 0 {
 			unit := byUnit[s.unit(id)]
 			unit.Add(used, 1)
 			byUnit[s.unit(id)] = unit

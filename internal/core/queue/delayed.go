@@ -11,6 +11,7 @@ type delayed struct {
 	delay.Set                          // pending messages of all lanes; a lane that was only sent to exists only here
 	lanes     sorted.Map[int64, *lane] // lanes that need a state of their own
 	spent     spent                    // lanes whose messages are all deleted and can be rewound
+	holes     holeSizes                // see Shard.countHoles
 
 	// Shard.flightsOf uses the following fields during an operation, and addFlight and Settle reset them. They are not replicated.
 

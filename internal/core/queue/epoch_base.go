@@ -78,6 +78,7 @@ func (s *Shard) skipToEpochBase(due int64) {
 	l.tail = s.epochBase
 	l.setHoles(l.skip().with(hole), l.purged().with(hole))
 	l.seek(l.cursor)
+	s.countHoles(l)
 }
 
 // HandleRange is the deliveries whose counters are in (after, last].

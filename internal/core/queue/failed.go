@@ -136,6 +136,7 @@ func (s *Shard) revive(r run) {
 	l.under += below.n
 	if revived := l.purged().within(r.seq, r.seq+r.n); revived.n > 0 {
 		l.setPurged(newSpanTree(l.purged().all().minus(revived)))
+		s.countHoles(l)
 	}
 }
 

@@ -19,6 +19,7 @@ type groups struct {
 	open   sorted.Map[int64, *group] // the groups that a groupRecord cannot describe, and the marked groups
 	marked []*group
 	total  groupCounts // sum of all groups, as of their last settling
+	holes  holeSizes   // likewise
 
 	inFlight   int   // locked messages of all groups
 	sharedBits uint8 // there may be 2^sharedBits shared lanes for each priority; it changes only while there is none
@@ -279,11 +280,13 @@ func (s *Shard) settleGroup(g *group) {
 	counts := s.countGroup(g)
 	gs.total.replace(g.counted, counts)
 	g.counted = counts
+	gs.holes.set(g.id, g.holesMemory())
 	s.updateTimer(g)
 	s.updateRank(g)
 	switch r, complete := g.pack(); {
 	case g.live == 0 && counts.pending+counts.deleted == 0 && firstFailed == noFailed:
 		sorted.AsMap(&gs.open).Delete(g.id)
+		gs.holes.set(g.id, 0)
 		gs.table.delete(g.id)
 		gs.index.remove(&r)
 	case complete:

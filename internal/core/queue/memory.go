@@ -15,6 +15,9 @@ const (
 	openLaneMemory = 300 // in addition, for a group or a due time with a state of its own
 	preparedMemory = 200
 	recordMemory   = 100 // a lock, an id, a due time, or a run of returned, dead or failed messages
+
+	spanMemory      = 24  // a hole of any length
+	laneHolesMemory = 160 // in addition, for a lane that has holes
 )
 
 // Memory is an estimate of the bytes that messages take in memory.
@@ -22,18 +25,26 @@ type Memory struct {
 	Total    int64
 	Received int64                  // the part of Total for locked, returned and dead messages, and for the lanes that they keep open
 	ByKind   [api.MemoryKinds]int64 // adds up to Total
+
+	// Holes is not a part of Total, because holes must not make sends fail or groups combine. For the same reason it
+	// includes the openLaneMemory of the lanes that have holes.
+	Holes int64
 }
+
+// WithHoles returns all the memory.
+func (m Memory) WithHoles() int64 { return m.Total + m.Holes }
 
 // Add adds other to m if sign is 1, and subtracts it if sign is -1.
 func (m *Memory) Add(other Memory, sign int64) {
 	m.Total += sign * other.Total
+	m.Holes += sign * other.Holes
 	m.Received += sign * other.Received
 	for kind, bytes := range other.ByKind {
 		m.ByKind[kind] += sign * bytes
 	}
 }
 
-// Mostly returns the kind that takes the most memory.
+// Mostly returns the kind that has the largest part of Total.
 func (m Memory) Mostly() api.MemoryKind {
 	return api.MemoryKind(slices.Index(m.ByKind[:], slices.Max(m.ByKind[:])))
 }
@@ -44,13 +55,18 @@ func (s *Shard) Memory() (m Memory) {
 		m.ByKind[kind] += int64(records) * each
 		m.Total += int64(records) * each
 	}
+	m.Holes = s.main.holesMemory()
+	countHoles := func(h *holeSizes) (lanes int) {
+		m.Holes += h.sum + int64(len(h.byLane))*openLaneMemory
+		return len(h.byLane)
+	}
 	received, openGroups, openDelayed := s.flights.len()+s.TransferRuns(), 0, 0
 	if s.groups != nil {
-		openGroups = sorted.AsMap(&s.groups.open).Len()
+		openGroups = sorted.AsMap(&s.groups.open).Len() - countHoles(&s.groups.holes)
 		count(api.MemoryOfDueTimes, s.groups.timers.delays, recordMemory)
 	}
 	if s.delayed != nil {
-		openDelayed = s.delayed.openLaneCount()
+		openDelayed = s.delayed.openLaneCount() - countHoles(&s.delayed.holes)
 		count(api.MemoryOfDueTimes, s.delayed.Len(), recordMemory)
 	}
 	if s.returned.tree != nil {

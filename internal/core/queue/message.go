@@ -255,6 +255,7 @@ func (s *Shard) deliverNew(turns bool, now, deadline int64, n uint64, out []Deli
 	}
 	if l.id != 0 {
 		s.delayed.Take(l.id, k)
+		s.countHoles(l)
 	}
 	return out
 }

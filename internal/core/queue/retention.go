@@ -284,6 +284,7 @@ func (s *Shard) Adjust(a api.ShardAttributes) {
 		for _, l := range s.openLanes() {
 			s.purgeSkippedIn(l, l.cursor, l.tail)
 			s.raiseFloor(l, l.cursor)
+			s.countHoles(l)
 		}
 	case old.Rewind > 0 && a.Rewind <= 0:
 		for _, l := range s.openLanes() {

@@ -275,6 +275,7 @@ func (s *Shard) updatePending(l *lane, before uint64) {
 		s.markGroup(l.id)
 		return
 	}
+	s.countHoles(l)
 	if after := l.pending(); after > before {
 		s.delayed.Add(l.id, 0, after-before)
 	} else {
@@ -290,8 +291,10 @@ func (s *Shard) compactLane(l *lane) {
 	}
 	if l.id != 0 && l.cursor == l.tail && l.live == 0 && (!s.rewindEnabled() || l.deleted() == 0) {
 		sorted.AsMap(&s.delayed.lanes).Delete(l.id)
+		s.delayed.holes.set(l.id, 0)
 		return
 	}
+	s.countHoles(l)
 	s.packIfSpent(l)
 }
 

@@ -216,6 +216,7 @@ func (s *Shard) adoptLane(l lane) {
 		d.spent.add(&l)
 	} else if l.cursor != l.low || l.age != l.low || l.holes != nil || l.pending() == 0 {
 		sorted.AsMap(&d.lanes).Set(l.id, &l)
+		s.countHoles(&l)
 	}
 }
 

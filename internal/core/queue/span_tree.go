@@ -21,13 +21,14 @@ type spanNode struct {
 	spans    // n includes the positions of the children
 	children []*spanNode
 	end      uint64 // of the last span
+	count    int    // number of spans, including those of the children
 }
 
 // spanFanout is the maximum number of spans or children of a node. A change then copies 1 to 2 KB.
 const spanFanout = 32
 
 func newLeaf(list []span) *spanNode {
-	node := &spanNode{spans: spans{list: list}, end: list[len(list)-1].hi}
+	node := &spanNode{spans: spans{list: list}, end: list[len(list)-1].hi, count: len(list)}
 	for _, p := range list {
 		node.n += p.hi - p.lo
 	}
@@ -38,6 +39,7 @@ func newInnerNode(children []*spanNode) *spanNode {
 	node := &spanNode{children: children, end: children[len(children)-1].end}
 	for _, child := range children {
 		node.n += child.n
+		node.count += child.count
 	}
 	return node
 }
@@ -224,14 +226,10 @@ func (t spanTree) gaps(lo, hi uint64) spans {
 // all returns the whole set. Its cost is linear in the set, so work that repeats must not call it.
 func (t spanTree) all() spans { return t.within(0, math.MaxUint64) }
 
-// weight estimates the number of spans.
+// weight counts the spans that the tree keeps in memory, which include those below start.
 func (t spanTree) weight() int {
 	if t.n == 0 {
 		return 0
 	}
-	n, node := 1, t.root
-	for ; node.children != nil; node = node.children[0] {
-		n *= len(node.children)
-	}
-	return n * len(node.list)
+	return t.root.count
 }

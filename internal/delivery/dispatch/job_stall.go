@@ -40,7 +40,7 @@ func (j *Jobs) watch(s *stall, r *jobplan.Run, step jobplan.Step) {
 	if now.Sub(s.since) < stallAfter {
 		return
 	}
-	j.setWaitReason(r, step.Err.Error())
+	j.setWaitReason(r, api.ErrorText(step.Err))
 	if s.logged.IsZero() || now.Sub(s.logged) >= stallLogPeriod {
 		s.logged = now
 		j.log.Warn("a job makes no progress, and keeps trying", "set", r.Set, "shard", r.Shard,

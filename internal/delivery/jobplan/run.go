@@ -136,6 +136,9 @@ func (r *Run) Answered(reply *api.Reply, err error) Step {
 	if r.phase == peeking || r.phase == counting {
 		return r.peeked(reply)
 	}
+	if r.phase == updating { // a page that is read again after each refused batch is no progress
+		r.backoff = 0
+	}
 	previous := r.status.ID
 	r.status, err = api.ReadPayload[api.JobStatus](reply.Payload)
 	if err != nil {
@@ -241,7 +244,7 @@ func (r *Run) peeked(reply *api.Reply) (step Step) {
 	if err != nil || len(r.seen.Messages) != len(reply.Messages) {
 		return r.fail(errors.Join(errAnswer, err))
 	}
-	r.page, r.backoff, r.targets = reply, 0, make(map[api.QueueID]target)
+	r.page, r.targets = reply, make(map[api.QueueID]target)
 	return r.checkQueues()
 }
 

@@ -70,6 +70,27 @@ func messages(from uint64, next *api.Position, died ...api.QueueID) *api.Reply {
 	return reply
 }
 
+func TestRefusedBatchIsRetriedLessAndLessOften(t *testing.T) {
+	r := newRun(1)
+	status := answer(api.JobStatus{ID: 5, State: api.JobRunning, Created: 100, Tail: 7, Spec: api.JobSpec{Delete: true}})
+	refuseBatch := func() Step {
+		r.Begin()
+		r.Answered(status, nil)
+		require.Contains(t, describe(r.Answered(messages(0, nil, 0), nil)), "pick")
+		return r.Answered(nil, api.ErrMemoryFullOfHoles())
+	}
+	for range 10 {
+		refuseBatch()
+	}
+	require.Equal(t, Step{Wait: maxBackoff, Err: api.ErrMemoryFullOfHoles()}, refuseBatch())
+
+	r.Begin()
+	r.Answered(status, nil)
+	r.Answered(messages(0, nil, 0), nil)
+	r.Answered(status, nil) // the shard accepts the batch
+	require.Equal(t, minBackoff, refuseBatch().Wait)
+}
+
 func TestDeadLettersReturnToTheirSource(t *testing.T) {
 	r := newRun(1)
 	status := api.JobStatus{ID: 5, State: api.JobRunning, Created: 100, Tail: 7}

@@ -11,8 +11,8 @@ import (
 
 // memoryCollector exports the node's memory for the state of messages.
 type memoryCollector struct {
-	src                  *Sources
-	used, limit, largest *prometheus.Desc
+	src                         *Sources
+	used, holes, limit, largest *prometheus.Desc
 }
 
 func newMemoryCollector(src *Sources) *memoryCollector {
@@ -20,8 +20,11 @@ func newMemoryCollector(src *Sources) *memoryCollector {
 		return prometheus.NewDesc(name, help, labels, nil)
 	}
 	return &memoryCollector{
-		src:  src,
-		used: single("cmq_state_memory_bytes", "Estimated memory of groups, ids, due times and other state of messages."),
+		src: src,
+		used: single("cmq_state_memory_bytes",
+			"Estimated memory of groups, ids, due times, holes and other state of messages."),
+		holes: single("cmq_state_memory_holes_bytes",
+			"The part of that memory for holes. It does not count towards the limit, so the whole may exceed it."),
 		limit: single("cmq_state_memory_limit_bytes",
 			"That memory from which large users refuse sends that need more: 35 % of the node's budget. Absent without a limit."),
 		largest: single("cmq_state_memory_user_bytes",
@@ -33,6 +36,7 @@ func newMemoryCollector(src *Sources) *memoryCollector {
 // Describe implements prometheus.Collector.
 func (c *memoryCollector) Describe(ch chan<- *prometheus.Desc) {
 	ch <- c.used
+	ch <- c.holes
 	ch <- c.limit
 	ch <- c.largest
 }
@@ -43,7 +47,8 @@ func (c *memoryCollector) Collect(ch chan<- prometheus.Metric) {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(bytes), labels...)
 	}
 	budget := c.src.Memory()
-	gauge(c.used, budget.Used)
+	gauge(c.used, budget.Used+budget.Holes)
+	gauge(c.holes, budget.Holes)
 	if budget.Limit > 0 {
 		gauge(c.limit, budget.Limit)
 	}

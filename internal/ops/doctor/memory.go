@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
@@ -36,8 +37,9 @@ func memoryFinding(level Level, node string, b *adminapi.MemoryBudget) Finding {
 			"If the use keeps growing, all queues and topics do.",
 		Do: "Give the node more memory.",
 	}
-	if len(b.Largest) > 0 {
-		f.Do = memoryAdvice(b.Largest[0])
+	countsTowardsLimit := func(u adminapi.MemoryUser) bool { return u.Mostly != adminapi.MostlyHoles }
+	if i := slices.IndexFunc(b.Largest, countsTowardsLimit); i >= 0 {
+		f.Do = memoryAdvice(b.Largest[i])
 	}
 	return f
 }

@@ -14,6 +14,10 @@ const (
 
 	MemoryExhausted Pressure = 8 | MemoryFull // small shards refuse those messages too
 	DueTimesFull    Pressure = 16             // large shards round long delays
+
+	// This needs api.FeatureHolesPressure. It adds no budget, because holes must not change which shards are large.
+
+	HolesFull Pressure = 32 // jobs add no holes
 )
 
 // Has reports whether p includes all flags of q.

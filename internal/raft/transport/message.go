@@ -23,6 +23,7 @@ import (
 // memory has the lowest three bits of set.Pressure. The formats of the parts, of which budget precedes the others:
 //
 //	budget: the higher bits of the pressure u8 | bytes i64; from api.FeatureMemoryShares on
+//	        bytes is 0 if set.HolesFull is the only higher bit and the pressure lacks set.MemoryFull
 //	raft:   type u8 | flags u8 (1 reject, 2 snapshot) | to, from, term, logTerm, index, commit, vote, rejectHint u64
 //	        | entries | bytes context | bytes snapshot (the raftpb.Snapshot of a MsgSnap, only with flag 2)
 //	digest: index, sum u64
@@ -44,6 +45,12 @@ const (
 
 // basicPressure is the flags that a message without partBudget can have.
 const basicPressure = set.MemoryFull | set.ReceivedFull
+
+// knownPressure is all flags.
+const knownPressure = basicPressure | set.MemoryExhausted | set.DueTimesFull | set.HolesFull
+
+// hasBudgetPart reports whether a message needs partBudget.
+func hasBudgetPart(m *set.Message) bool { return m.Budget != 0 || m.Memory.Has(set.HolesFull) }
 
 // Sizes of the fixed parts above.
 const (
@@ -122,7 +129,7 @@ func Decode(payload []byte) (set.Message, error) { return decodeMessage(payload)
 func (o outgoing) sizes() (payload, copies int) {
 	var n measure
 	n.fixed(messageHead)
-	if o.m.Budget != 0 {
+	if hasBudgetPart(o.m) {
 		n.fixed(budgetSize)
 	}
 	if r := o.m.Raft; r != nil {
@@ -149,11 +156,11 @@ func (e *encoder) message(o outgoing) {
 	m := o.m
 	e.u8(messageVersion)
 	e.u8(bit(m.Raft != nil, partRaft) | bit(m.Request != nil, partRequest) | bit(m.Response != nil, partResponse) |
-		bit(m.Digest != nil, partDigest) | bit(m.Warm, partWarm) | bit(m.Budget != 0, partBudget))
+		bit(m.Digest != nil, partDigest) | bit(m.Warm, partWarm) | bit(hasBudgetPart(m), partBudget))
 	e.u64(uint64(m.Time), uint64(m.Wall))
 	e.u8(uint8(m.Memory&basicPressure)<<4 | uint8(m.Space))
 	e.u32(m.Sync)
-	if m.Budget != 0 {
+	if hasBudgetPart(m) {
 		e.u8(uint8(m.Memory &^ basicPressure))
 		e.u64(uint64(m.Budget))
 	}
@@ -221,7 +228,8 @@ func decodeMessage(payload []byte) (set.Message, error) {
 	if parts&partBudget != 0 {
 		higher := set.Pressure(d.Byte())
 		m.Memory, m.Budget = m.Memory|higher, int64(d.Uint64())
-		if higher&basicPressure != 0 || m.Memory > basicPressure|set.MemoryExhausted|set.DueTimesFull || m.Budget <= 0 {
+		lacksBudget := m.Budget == 0 && higher != set.HolesFull
+		if higher&basicPressure != 0 || m.Memory > knownPressure || m.Budget < 0 || lacksBudget {
 			d.Fail()
 		}
 	}

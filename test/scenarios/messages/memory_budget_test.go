@@ -54,7 +54,7 @@ func TestOperatorsSeeTheMemoryFillAndOnlyItsUsersAreRefused(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, &adminapi.MemoryBudget{Budget: 200_000, Limit: 70_000, Used: 50_000, Largest: []adminapi.MemoryUser{
 			{Account: api.FirstAccount, Name: "ids", Bytes: 50_000, Mostly: "deduplication ids"},
-		}}, state.Memory)
+		}, HolesLimit: 40_000}, state.Memory)
 		status := func() *doctor.ClusterView {
 			view, err := doctor.Cluster(ctx, c.Admin(3))
 			require.NoError(t, err)

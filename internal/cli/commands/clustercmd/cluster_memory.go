@@ -12,14 +12,15 @@ import (
 // memoryText shows each node's memory for the state of messages, and the largest users on the fullest node. It is empty if
 // no node reports any such state.
 func memoryText(nodes []nodeStatus) string {
-	if !slices.ContainsFunc(nodes, func(n nodeStatus) bool { return n.Memory != nil && n.Memory.Used > 0 }) {
+	usesMemory := func(n nodeStatus) bool { return n.Memory != nil && n.Memory.Used+n.Memory.Holes > 0 }
+	if !slices.ContainsFunc(nodes, usesMemory) {
 		return ""
 	}
 	var b strings.Builder
 	b.WriteString("\nmemory for groups, ids and other state of messages:\n")
 	fullest := nodeStatus{Memory: new(adminapi.MemoryBudget)}
 	for _, n := range nodes {
-		fmt.Fprintf(&b, "  node %d: %s\n", n.Node, memoryUseText(n.Memory))
+		fmt.Fprintf(&b, "  node %d: %s%s\n", n.Node, memoryUseText(n.Memory), holesText(n.Memory))
 		if n.Memory != nil && isFuller(n.Memory, fullest.Memory) {
 			fullest = n
 		}
@@ -37,7 +38,22 @@ func isFuller(a, b *adminapi.MemoryBudget) bool {
 	if a.Percent() != b.Percent() {
 		return a.Percent() > b.Percent()
 	}
-	return a.Used > b.Used
+	return a.Used+a.Holes > b.Used+b.Holes
+}
+
+// holesText continues memoryUseText. It is empty if the node has no holes.
+func holesText(m *adminapi.MemoryBudget) string {
+	if m == nil || m.Holes == 0 {
+		return ""
+	}
+	text := "; holes between waiting messages: " + output.Size(int64(m.Holes))
+	if m.HolesLimit > 0 {
+		text += " of " + output.Size(int64(m.HolesLimit))
+	}
+	if m.HolesFull() {
+		text += ", so jobs that add holes wait"
+	}
+	return text
 }
 
 func memoryUseText(m *adminapi.MemoryBudget) string {

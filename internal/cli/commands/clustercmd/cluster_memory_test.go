@@ -25,3 +25,16 @@ largest users on node 3:
 		}}},
 	}))
 }
+
+func TestStatusShowsHolesApartFromTheLimit(t *testing.T) {
+	require.Equal(t, `
+memory for groups, ids and other state of messages:
+  node 1: 0 B, without a limit; holes between waiting messages: 400 B
+  node 2: 0 B of 875 B (0 %); holes between waiting messages: 400 B of 500 B
+  node 3: 0 B of 700 B (0 %); holes between waiting messages: 400 B of 400 B, so jobs that add holes wait
+`, memoryText([]nodeStatus{
+		{Node: 1, Memory: &adminapi.MemoryBudget{Holes: 400}},
+		{Node: 2, Memory: &adminapi.MemoryBudget{Limit: 875, Holes: 400, HolesLimit: 500}},
+		{Node: 3, Memory: &adminapi.MemoryBudget{Limit: 700, Holes: 400, HolesLimit: 400}},
+	}))
+}
