@@ -13,7 +13,7 @@ const (
 	dueMessagesMayBeMissing = "delayed messages became due or got another delay during the listing, " +
 		"so some may be missing"
 	serverCannotCheck = "cmq: this server cannot tell whether delayed messages became due during the listing; " +
-		"if they did, some may be missing. Release 0.9 checks that"
+		"if they did, some may be missing. Upgrade the servers to 0.9 to detect that"
 )
 
 // reportOmissions returns an error if --all may have missed messages. A listing with a limit only gets a warning.
@@ -28,7 +28,7 @@ func (p *peekOptions) reportOmissions(w io.Writer, listing *client.Listing, foun
 	again := "run the command again"
 	switch {
 	case p.NewestFirst:
-		again += " without --tail, which misses such messages most often"
+		again += " without --tail, because --tail misses such messages most often"
 	case p.State == client.StateDelayed:
 		again += " with --state all"
 	}

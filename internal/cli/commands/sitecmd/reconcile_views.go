@@ -57,8 +57,8 @@ func (r *reconciler) warnOfGaps() error {
 // warnOfMissingIDs says what the report lacks for good, if the command has read such entries.
 func (r *reconciler) warnOfMissingIDs() {
 	if n := r.missingIDs.Entries; n > 0 {
-		fmt.Fprintf(r.App.Stderr, "cmq: %d entries of the report have no message id, because neither site still stored "+
-			"their messages; both sites may have processed them. A new site with full disks stops keeping deleted messages\n", n)
+		fmt.Fprintf(r.App.Stderr, "cmq: %d entries of the report have no message id; both sites may have processed "+
+			"these messages. When its disks are full, the new site frees deleted messages, and loses their ids\n", n)
 	}
 	if n := r.missingIDs.Delayed; n > 0 {
 		fmt.Fprintf(r.App.Stderr, "cmq: %d of these messages were delayed, and may also be listed as only-there; "+
