@@ -47,14 +47,18 @@ func (s *Shard) countHoles(l *lane) {
 // AddsHoles reports whether the cursors would have more holes to skip after a step of a job. Messages that leave at a
 // cursor or beside a hole add none, so a job that takes all messages never does. It changes nothing.
 func (s *Shard) AddsHoles(step []command.Picked) bool {
+	var lanes []int64
 	byLane := map[int64][]span{}
 	for _, p := range step {
+		if byLane[p.Lane] == nil {
+			lanes = append(lanes, p.Lane)
+		}
 		byLane[p.Lane] = append(byLane[p.Lane], span{p.Seq, p.Seq + min(p.N, maxPosition)})
 	}
 	added := 0
-	for id, list := range byLane {
+	for _, id := range lanes {
 		if l := s.findLane(id); l != nil {
-			added += l.holesAddedBy(newSpans(list))
+			added += l.holesAddedBy(newSpans(byLane[id]))
 		}
 	}
 	return added > 0
