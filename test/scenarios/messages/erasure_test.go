@@ -98,6 +98,9 @@ func TestDeletedDataLeavesBothSitesByTheDeadline(t *testing.T) {
 		mustCreateQueue(t, a, "dead", api.QueueSettings{})
 		mustCreateQueue(t, a, "orders", api.QueueSettings{DeadLetter: &api.DeadLetterSettings{Queue: "dead", Policy: api.PolicyReceives, MaxReceiveCount: 9}})
 		mustCreateQueue(t, a, "dropped", api.QueueSettings{})
+		for _, queue := range []string{"dead", "orders", "dropped"} { // a later seed would not bring the deleted data
+			nodetest.Await(t, func() bool { return b.MirrorOf(nodetest.Context(t), queue).Role == api.MirrorStandby })
+		}
 		gone := map[string]string{"deleted": sendMarker(t, a, "orders"), "dead letter": sendMarker(t, a, "orders"), "deleted queue": sendMarker(t, a, "dropped")}
 		last := sendMarker(t, a, "orders")
 		var kept []string
