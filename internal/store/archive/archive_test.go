@@ -207,7 +207,7 @@ func TestUnlistedAgreesWithHasIfAnIndexBlockIsDamaged(t *testing.T) {
 	f := Open(disk.Mount(), "/", testID, info)
 	require.Len(t, listedOf(f, ms), len(ms))
 
-	require.NoError(t, disk.Flip("/"+info.Name(), f.blocks[1].off+9, 3))
+	require.NoError(t, disk.Flip("/"+info.Name(), f.open.blocks[1].off+9, 3))
 	require.NoError(t, f.Release())
 	var want []Ref
 	for _, m := range ms {
@@ -224,7 +224,7 @@ func TestUnlistedAllocatesNothingForABlock(t *testing.T) {
 	f := Open(disk.Mount(), "/", testID, write(t, disk.Mount(), testID, 12, ms))
 	require.NoError(t, f.Check())
 	require.Zero(t, testing.AllocsPerRun(3, func() {
-		for _, b := range f.blocks {
+		for _, b := range f.open.blocks {
 			f.Unlisted(b.first, 1)
 		}
 	}))

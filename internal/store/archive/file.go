@@ -11,6 +11,7 @@ import (
 	"slices"
 	"sort"
 	"sync"
+	"sync/atomic"
 	"syscall"
 
 	"github.com/opencmq/cmq/internal/base/codec"
@@ -28,14 +29,28 @@ type File struct {
 	id   ID
 	info Info
 
+	// mu is held during disk access only to open the file. So a message in the page cache does not wait for another read.
 	mu     sync.Mutex
-	file   vfs.File // nil: not open
+	open   *openFile // nil: not open
+	closed bool
+}
+
+// openFile is an open archive file. Its reads fail with os.ErrClosed once the File has released it.
+type openFile struct {
+	path   string
+	file   vfs.File
 	blocks []block
 	end    int64 // offset at which the bodies end
-	last   int   // the index block that items was read from; -1: none
+
+	last     atomic.Pointer[indexBlock] // the block that was loaded last; nil: none
+	listedMu sync.Mutex                 // guards listed
+	listed   listedBlock
+}
+
+// indexBlock is a decoded block of the index. It is immutable.
+type indexBlock struct {
+	number int
 	items  []item
-	listed listedBlock
-	closed bool
 }
 
 // listedBlock is the index block that Unlisted has read last. No Cursor refers to it, so its memory is reused.
@@ -47,7 +62,7 @@ type listedBlock struct {
 
 // Open returns a reader for the file that info describes. It does not access the disk.
 func Open(fsys vfs.FS, dir string, id ID, info Info) *File {
-	return &File{fs: fsys, path: filepath.Join(dir, info.Name()), id: id, info: info, last: -1}
+	return &File{fs: fsys, path: filepath.Join(dir, info.Name()), id: id, info: info}
 }
 
 // Info returns the file's description from the manifest.
@@ -56,44 +71,46 @@ func (f *File) Info() Info { return f.info }
 // Check opens the file if necessary and compares it with its Info. The error is a *segment.DamageError, fs.ErrNotExist or an I/O
 // error.
 func (f *File) Check() error {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.openLocked()
+	_, err := f.opened()
+	return err
 }
 
-func (f *File) openLocked() error {
+// opened opens the file and reads its directory if that has not been done yet.
+func (f *File) opened() (*openFile, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	switch {
 	case f.closed:
-		return os.ErrClosed
-	case f.file != nil:
-		return nil
+		return nil, os.ErrClosed
+	case f.open != nil:
+		return f.open, nil
 	}
 	file, err := f.fs.OpenFile(f.path, os.O_RDONLY, 0)
 	if err != nil {
-		return fmt.Errorf("open archive file: %w", err)
+		return nil, fmt.Errorf("open archive file: %w", err)
 	}
-	f.file = file
-	if err := f.readEnds(); err != nil {
-		f.file = nil
-		return errors.Join(segment.ForeignAsDamage(err), file.Close())
+	open := &openFile{path: f.path, file: file}
+	if err := open.readEnds(f.id, f.info); err != nil {
+		return nil, errors.Join(segment.ForeignAsDamage(err), file.Close())
 	}
-	return nil
+	f.open = open
+	return open, nil
 }
 
 // readEnds reads the header, the tail and the directory.
-func (f *File) readEnds() error {
+func (f *openFile) readEnds(id ID, info Info) error {
 	size, err := f.file.Size()
 	if err != nil {
 		return fmt.Errorf("open %s: %w", f.path, err)
 	}
-	if size != f.info.Size || size < headSize+tailSize {
-		return damage(f.path, size, "the file has %d bytes, but %d bytes were written", size, f.info.Size)
+	if size != info.Size || size < headSize+tailSize {
+		return damage(f.path, size, "the file has %d bytes, but %d bytes were written", size, info.Size)
 	}
 	head, err := f.read(0, headSize)
 	if err != nil {
 		return err
 	}
-	if err := checkHead(f.path, head, f.id, f.info.Number); err != nil {
+	if err := checkHead(f.path, head, id, info.Number); err != nil {
 		return err
 	}
 	p, err := f.read(size-tailSize, tailSize)
@@ -101,7 +118,7 @@ func (f *File) readEnds() error {
 		return err
 	}
 	t, ok := decodeTail(p, size)
-	if !ok || le.Uint32(p[60:]) != f.info.Sum {
+	if !ok || le.Uint32(p[60:]) != info.Sum {
 		return damage(f.path, size-tailSize, "the file's footer differs from what was written")
 	}
 	dir, err := f.read(t.dir, int(size-tailSize-t.dir))
@@ -120,9 +137,9 @@ func (f *File) readEnds() error {
 	return nil
 }
 
-func (f *File) read(off int64, n int) ([]byte, error) { return f.readInto(make([]byte, n), off) }
+func (f *openFile) read(off int64, n int) ([]byte, error) { return f.readInto(make([]byte, n), off) }
 
-func (f *File) readInto(p []byte, off int64) ([]byte, error) {
+func (f *openFile) readInto(p []byte, off int64) ([]byte, error) {
 	if got, err := f.file.ReadAt(p, off); got < len(p) {
 		if err == nil || errors.Is(err, io.EOF) {
 			return nil, damage(f.path, off, "the file is truncated")
@@ -135,31 +152,28 @@ func (f *File) readInto(p []byte, off int64) ([]byte, error) {
 // Cursor keeps the index block of one reader's last lookup. A File keeps only one block, which concurrent readers would
 // replace at every message. The zero value is ready to use.
 type Cursor struct {
-	file  *File
-	block int
-	items []item
+	file  *openFile
+	block *indexBlock
 }
 
-// findLocked looks a message up in the index. It returns the message's item, followed by the rest of its block.
-func (f *File) findLocked(ref Ref, c *Cursor) ([]item, error) {
-	if err := f.openLocked(); err != nil {
-		return nil, err
-	}
-	i := f.blockOfLocked(ref)
+// find looks a message up in the index. It returns the message's item, followed by the rest of its block.
+func (f *openFile) find(ref Ref, c *Cursor) ([]item, error) {
+	i := f.blockOf(ref)
 	if i < 0 {
 		return nil, ErrNotFound
 	}
-	if c.file != f || c.block != i {
-		if err := f.loadLocked(i); err != nil {
+	if c.file != f || c.block.number != i {
+		loaded, err := f.load(i)
+		if err != nil {
 			return nil, err
 		}
-		*c = Cursor{file: f, block: i, items: f.items}
+		*c = Cursor{file: f, block: loaded}
 	}
-	return findItem(c.items, ref)
+	return findItem(c.block.items, ref)
 }
 
-// blockOfLocked returns the only index block that can list a message, or -1.
-func (f *File) blockOfLocked(ref Ref) int {
+// blockOf returns the only index block that can list a message, or -1.
+func (f *openFile) blockOf(ref Ref) int {
 	return sort.Search(len(f.blocks), func(i int) bool { return ref.before(f.blocks[i].first) }) - 1
 }
 
@@ -172,29 +186,50 @@ func findItem(items []item, ref Ref) ([]item, error) {
 	return items[i:], nil
 }
 
-// loadLocked reads an index block, unless it is the one read last.
-func (f *File) loadLocked(i int) error {
-	if f.last == i {
-		return nil
+// load reads an index block, unless it is the one read last.
+func (f *openFile) load(i int) (*indexBlock, error) {
+	if last := f.last.Load(); last != nil && last.number == i {
+		return last, nil
 	}
 	b := f.blocks[i]
 	p, err := f.read(b.off, b.length)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	items, why := decodeBlock(nil, p, f.end)
 	if why != "" {
-		return damage(f.path, b.off, "%s", why)
+		return nil, damage(f.path, b.off, "%s", why)
 	}
-	f.items, f.last = items, i
-	return nil
+	loaded := &indexBlock{number: i, items: items}
+	f.last.Store(loaded)
+	return loaded, nil
+}
+
+// whileOpen calls read with the open file. It repeats the call if the file was released meanwhile.
+func (f *File) whileOpen(read func(*openFile) error) error {
+	for {
+		open, err := f.opened()
+		if err != nil {
+			return err
+		}
+		if err := read(open); !errors.Is(err, os.ErrClosed) || f.stillHas(open) {
+			return err
+		}
+	}
+}
+
+func (f *File) stillHas(open *openFile) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.open == open
 }
 
 // Has reports whether the file's index lists the message.
 func (f *File) Has(ref Ref) (bool, error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	_, err := f.findLocked(ref, new(Cursor))
+	err := f.whileOpen(func(open *openFile) error {
+		_, err := open.find(ref, new(Cursor))
+		return err
+	})
 	if errors.Is(err, ErrNotFound) {
 		return false, nil
 	}
@@ -204,56 +239,65 @@ func (f *File) Has(ref Ref) (bool, error) {
 // Unlisted is Has for up to 64 messages of one entry. Bit i of slots stands for the slot first.Slot + i. Unlisted
 // clears the bits of the messages that the index lists. An unreadable part of the index lists nothing.
 func (f *File) Unlisted(first Ref, slots uint64) uint64 {
-	f.mu.Lock()
-	defer f.mu.Unlock()
+	_ = f.whileOpen(func(open *openFile) (err error) {
+		slots, err = open.unlisted(first, slots)
+		return err
+	})
+	return slots
+}
+
+// unlisted does the work of File.Unlisted. It also returns the last error with which a block could not be read.
+func (f *openFile) unlisted(first Ref, slots uint64) (_ uint64, failed error) {
+	f.listedMu.Lock()
+	defer f.listedMu.Unlock()
 	for rest := slots; rest != 0; rest &= (rest - 1) & slots {
 		ref := Ref{Index: first.Index, Slot: first.Slot + uint16(bits.TrailingZeros64(rest))}
-		items, _ := findItem(f.listedBlockLocked(ref), ref)
+		items, err := f.listedBlockLocked(ref)
+		failed = cmp.Or(err, failed)
+		items, _ = findItem(items, ref)
 		for i := 0; i < len(items) && items[i].Index == first.Index && items[i].Slot-first.Slot < 64; i++ {
 			slots &^= 1 << (items[i].Slot - first.Slot)
 		}
 	}
-	return slots
+	return slots, failed
 }
 
 // listedBlockLocked returns the items of the block that can list a message, or none if that block is unreadable. They
-// are valid while the lock is held.
-func (f *File) listedBlockLocked(ref Ref) []item {
-	if f.openLocked() != nil {
-		return nil
-	}
-	i, l := f.blockOfLocked(ref), &f.listed
+// are valid while listedMu is held.
+func (f *openFile) listedBlockLocked(ref Ref) ([]item, error) {
+	i, l := f.blockOf(ref), &f.listed
 	if i < 0 {
-		return nil
+		return nil, nil
 	}
 	if l.block == i && len(l.items) > 0 {
-		return l.items
+		return l.items, nil
 	}
 	b := f.blocks[i]
 	l.data = slices.Grow(l.data[:0], b.length)[:b.length]
 	if _, err := f.readInto(l.data, b.off); err != nil {
-		return nil
+		return nil, err
 	}
 	l.block = i
 	l.items, _ = decodeBlock(l.items, l.data, f.end)
-	return l.items
+	return l.items, nil
 }
 
 // Get reads a message and verifies it. The error is ErrNotFound or one that Check returns.
 func (f *File) Get(ref Ref, c *Cursor) (Message, error) {
-	f.mu.Lock()
-	items, err := f.findLocked(ref, c)
-	file := f.file
-	f.mu.Unlock()
+	open, err := f.opened()
 	if err != nil {
 		return Message{}, err
 	}
-	return f.message(file, items[0])
+	items, err := open.find(ref, c)
+	if err != nil {
+		return Message{}, err
+	}
+	return open.message(items[0])
 }
 
-func (f *File) message(file vfs.File, it item) (Message, error) {
+func (f *openFile) message(it item) (Message, error) {
 	m := Message{Ref: it.Ref, Origin: it.origin, Time: it.time, Body: make([]byte, it.length)}
-	if n, err := file.ReadAt(m.Body, it.off); n < it.length {
+	if n, err := f.file.ReadAt(m.Body, it.off); n < it.length {
 		if err == nil || errors.Is(err, io.EOF) {
 			return Message{}, damage(f.path, it.off, "the file is truncated within a message")
 		}
@@ -273,8 +317,8 @@ func (f *File) Verify(throttle func(bytes int) error, report func(error)) error 
 	if ok, err := check(fresh.Check, report); !ok {
 		return err
 	}
-	for i := range fresh.blocks {
-		if err := fresh.verifyBlock(i, throttle, report); err != nil {
+	for i := range fresh.open.blocks {
+		if err := fresh.open.verifyBlock(i, throttle, report); err != nil {
 			return err
 		}
 	}
@@ -295,17 +339,19 @@ func check(read func() error, report func(error)) (ok bool, err error) {
 	return err == nil, err
 }
 
-func (f *File) verifyBlock(i int, throttle func(int) error, report func(error)) error {
-	f.mu.Lock()
-	ok, err := check(func() error { return f.loadLocked(i) }, report)
-	items, file, n := f.items, f.file, f.blocks[i].length
-	f.mu.Unlock()
+func (f *openFile) verifyBlock(i int, throttle func(int) error, report func(error)) error {
+	var loaded *indexBlock
+	ok, err := check(func() (err error) {
+		loaded, err = f.load(i)
+		return err
+	}, report)
+	n := f.blocks[i].length
 	if !ok {
 		return cmp.Or(err, throttle(n))
 	}
-	for _, it := range items {
+	for _, it := range loaded.items {
 		read := func() error {
-			_, err := f.message(file, it)
+			_, err := f.message(it)
 			return err
 		}
 		if _, err := check(read, report); err != nil {
@@ -318,35 +364,33 @@ func (f *File) verifyBlock(i int, throttle func(int) error, report func(error)) 
 
 // Each calls visit for every message in the index, in the order of (index, slot).
 func (f *File) Each(visit func(Ref) error) error {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if err := f.openLocked(); err != nil {
-		return err
-	}
-	for i := range f.blocks {
-		if err := f.loadLocked(i); err != nil {
-			return err
-		}
-		for _, it := range f.items {
-			if err := visit(it.Ref); err != nil {
+	next := 0 // the first block that has not been visited
+	return f.whileOpen(func(open *openFile) error {
+		for ; next < len(open.blocks); next++ {
+			loaded, err := open.load(next)
+			if err != nil {
 				return err
 			}
+			for _, it := range loaded.items {
+				if err := visit(it.Ref); err != nil {
+					return err
+				}
+			}
 		}
-	}
-	return nil
+		return nil
+	})
 }
 
 // Release closes the file until it is needed again.
 func (f *File) Release() error {
 	f.mu.Lock()
-	defer f.mu.Unlock()
-	file := f.file
-	f.file, f.blocks, f.items, f.last = nil, nil, nil, -1
-	f.listed = listedBlock{}
-	if file == nil {
+	open := f.open
+	f.open = nil
+	f.mu.Unlock()
+	if open == nil {
 		return nil
 	}
-	return file.Close()
+	return open.file.Close()
 }
 
 // Close closes the reader for good. Reads in progress fail with os.ErrClosed.

@@ -17,12 +17,12 @@ func Identify(fsys vfs.FS, dir string, id ID, number uint64) (Info, error) {
 	if err != nil {
 		return info, err
 	}
-	f := &File{fs: fsys, path: filepath.Join(dir, info.Name()), id: id, file: file}
-	err = f.identify(&info)
+	f := &openFile{path: filepath.Join(dir, info.Name()), file: file}
+	err = f.identify(id, &info)
 	return info, errors.Join(err, file.Close())
 }
 
-func (f *File) identify(info *Info) error {
+func (f *openFile) identify(id ID, info *Info) error {
 	size, err := f.file.Size()
 	if err != nil {
 		return err
@@ -34,7 +34,7 @@ func (f *File) identify(info *Info) error {
 	if err != nil {
 		return err
 	}
-	if err := checkHead(f.path, head, f.id, info.Number); err != nil {
+	if err := checkHead(f.path, head, id, info.Number); err != nil {
 		return err
 	}
 	p, err := f.read(size-tailSize, tailSize)
@@ -46,6 +46,5 @@ func (f *File) identify(info *Info) error {
 		return damage(f.path, size-tailSize, "the file's footer differs from what was written")
 	}
 	*info = Info{Number: info.Number, Lo: t.lo, Hi: t.hi, Messages: t.messages, Bytes: t.bytes, Size: size, Sum: le.Uint32(p[60:])}
-	f.info = *info
-	return f.readEnds()
+	return f.readEnds(id, *info)
 }
