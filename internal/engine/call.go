@@ -32,7 +32,8 @@ type Result struct {
 	readRecall  func(*Result)     // reads the answer to a ReadForReport; nil: the request is not a ReadForReport
 	hasPrepared bool              // the records of Reply.Prepared must be read
 	readEarly   bool              // the messages were read while the reply was held, so ReadBodies only counts them
-	shorten     bool              // many results wait to be read; see longQueue
+	mayShorten  bool              // the result is a receive whose last messages may be released
+	shorten     bool              // it gets about maxShortBytes, because many results wait or Config.Reads is used up
 	failures    []readFailure     // messages that ReadBodies could not read
 	tries       int               // reference repairs that ReadRepair has attempted
 
@@ -98,7 +99,7 @@ func (r *Result) isSearch() bool {
 // readerLimits returns how many goroutines may read results of this kind at the same time.
 func (r *Result) readerLimits() readerLimits {
 	if r.isSearch() {
-		return readerLimits{unserved: maxSearchers, served: maxSearchers}
+		return readerLimits{unserved: maxShardsSearched, served: 1}
 	}
 	return readerLimits{unserved: maxShardsRead, served: maxReaders}
 }

@@ -22,7 +22,11 @@ import (
 //
 // A reply that would be too long is truncated. The handles of the omitted messages are then in Surplus, and the caller must release
 // them.
-func (m *Machine) ReadBodies(results ...*Result) { m.bodies.readAll(results) }
+func (m *Machine) ReadBodies(results ...*Result) {
+	for len(results) > 0 {
+		results = results[m.bodies.readFirst(results):]
+	}
+}
 
 // bodyReader reads the messages of results off the loop. It has no access to the broker or to any other state of the loop, and no
 // mutable state of its own, so any number of goroutines may use it.
@@ -33,14 +37,19 @@ type bodyReader struct {
 	viewAt func(shard api.ShardID, at command.LaneSeq) *broker.View
 }
 
-// readAll does the work of Machine.ReadBodies.
-func (br *bodyReader) readAll(results []*Result) {
+// readFirst does the work of Machine.ReadBodies for the first results, until they have readTogetherBytes.
+// It returns the number of these results.
+func (br *bodyReader) readFirst(results []*Result) int {
 	n := 0
 	for _, r := range results {
 		n += len(r.positions)
 	}
 	f := newReadPlan(n)
-	for _, r := range results {
+	for i, r := range results {
+		if f.bytes() >= readTogetherBytes {
+			results = results[:i]
+			break
+		}
 		if r.readRecall != nil {
 			r.readRecall(r)
 			continue
@@ -77,6 +86,7 @@ func (br *bodyReader) readAll(results []*Result) {
 			r.positions = nil
 		}
 	}
+	return len(results)
 }
 
 // The bodies of one reply total at most maxReplyBytes, but a reply always has room for minReplyMessages, the batch size of the
@@ -87,12 +97,15 @@ const (
 	// maxTransferBytes is the limit for messages that wait for another queue. One transfer takes no more, and the rest is requested
 	// again.
 	maxTransferBytes = 1 << 20
+	// readTogetherBytes is the size at which no further result joins a read.
+	readTogetherBytes = 256 << 10
 )
 
 // readPlan lists the stored messages to read. refs[k] belongs in places[k].
 type readPlan struct {
-	refs   []store.Ref
-	places []replySlot
+	refs     []store.Ref
+	places   []replySlot
+	reserved bool // the plan holds its limitedBytes, and is too large for another result to join it
 }
 
 // replySlot is the place of one message in a reply.
@@ -104,7 +117,9 @@ type replySlot struct {
 }
 
 // newReadPlan returns a plan with capacity for n messages.
-func newReadPlan(n int) readPlan { return readPlan{make([]store.Ref, 0, n), make([]replySlot, 0, n)} }
+func newReadPlan(n int) readPlan {
+	return readPlan{refs: make([]store.Ref, 0, n), places: make([]replySlot, 0, n)}
+}
 
 // plan adds the messages of a reply to the plan, as far as they fit into the reply.
 func (br *bodyReader) plan(r *Result, f *readPlan) {
@@ -113,6 +128,10 @@ func (br *bodyReader) plan(r *Result, f *readPlan) {
 		br.resolve(r, i, f)
 	}
 	f.truncate(r, first)
+	if r.mayShorten && !br.reserve(f) {
+		r.shorten = true
+		f.truncate(r, first)
+	}
 }
 
 // resolve looks up where message i of a reply is stored and adds it to the plan. It records an error in r.failures.
@@ -163,8 +182,9 @@ func (f *readPlan) truncate(r *Result, first int) {
 	}
 }
 
-// A node reads at most maxReadBytes at a time, however many polls wake together. A read of up to smallRead never waits.
-const maxReadBytes, smallRead = 3 * maxReplyBytes, 256 << 10
+// Reads of more than smallRead share maxReadBytes on a node, however many polls wake together. Reads from a slow disk
+// may hold all of them. A receive is then shortened to a small read, if that is allowed, and otherwise waits.
+const maxReadBytes, smallRead = 3 * maxReplyBytes, 2 * maxShortBytes
 
 // NewReadLimit returns the value of Config.Reads for the replicas of one node.
 func NewReadLimit() *semaphore.Weighted { return semaphore.NewWeighted(maxReadBytes) }
@@ -176,13 +196,34 @@ func (f *readPlan) bytes() (sum int64) {
 	return sum
 }
 
+// limitedBytes returns how many bytes of Config.Reads a plan needs.
+func (br *bodyReader) limitedBytes(f *readPlan) int64 {
+	bytes := f.bytes()
+	if bytes <= smallRead || br.cfg.Reads == nil {
+		return 0
+	}
+	return min(bytes, maxReadBytes)
+}
+
+// reserve reports whether a plan can be read without waiting for Config.Reads.
+func (br *bodyReader) reserve(f *readPlan) bool {
+	bytes := br.limitedBytes(f)
+	if bytes > 0 && !br.cfg.Reads.TryAcquire(bytes) {
+		return false
+	}
+	f.reserved = bytes > 0
+	return true
+}
+
 // read reads the messages of a plan into their replies. It records each error in the failures of its result.
 func (br *bodyReader) read(f *readPlan) {
 	if len(f.refs) == 0 {
 		return
 	}
-	if bytes := min(f.bytes(), maxReadBytes); bytes > smallRead && br.cfg.Reads != nil {
-		_ = br.cfg.Reads.Acquire(context.Background(), bytes) // fails only when the context ends
+	if bytes := br.limitedBytes(f); bytes > 0 {
+		if !f.reserved {
+			_ = br.cfg.Reads.Acquire(context.Background(), bytes) // fails only when the context ends
+		}
 		defer br.cfg.Reads.Release(bytes)
 	}
 	br.cfg.Messages(f.refs, func(k int, msg store.Message, err error) {

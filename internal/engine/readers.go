@@ -58,7 +58,8 @@ const (
 	maxReaders = 16 // a disk gains nothing from more concurrent reads
 	// maxShardsRead is how many shards get a reader at the same time. Each reader that waits for the disk takes a thread.
 	maxShardsRead = 128
-	maxSearchers  = 1 // searches must leave the processors to other work
+	// maxShardsSearched is the same for searches. A shard has one at a time; Config.RunSearch limits their processors.
+	maxShardsSearched = 16
 	// shareOf limits a reader to 1/shareOf of a line's results. It takes at least one result, and further ones only up to
 	// minReplyMessages messages in total, because their replies leave only when all are read.
 	shareOf = 4
@@ -69,9 +70,10 @@ const (
 
 // add queues a result for reading. It runs on the loop, and never blocks.
 func (q *readers) add(start func(func()), u readJob) {
+	u.r.mayShorten = u.t.mayShorten()
 	q.mu.Lock()
 	q.limits = u.r.readerLimits()
-	u.r.shorten = q.waiting >= longQueue && u.t.mayShorten()
+	u.r.shorten = q.waiting >= longQueue && u.r.mayShorten
 	line := q.lineLocked(u.t.req.Shard)
 	line.waiting = append(line.waiting, u)
 	q.waiting++
@@ -236,15 +238,16 @@ func fill(share []readJob) {
 	if len(results) == 0 {
 		return
 	}
-	wanted[0].t.s.read(results, receives)
-	for _, u := range wanted {
-		u.t.filled(u.r)
-	}
-}
-
-func (s *Service) read(results []*Result, receives int) {
+	s := wanted[0].t.s
 	if receives > 0 && s.Reading != nil {
 		defer s.Reading(receives)()
 	}
-	s.Machine.ReadBodies(results...)
+	for len(results) > 0 { // replies leave as they are read, so that a reader holds little memory
+		n := s.Machine.bodies.readFirst(results)
+		for _, u := range wanted[:n] {
+			u.t.filled(u.r)
+		}
+		wanted = wanted[n:]
+		results = results[n:]
+	}
 }

@@ -1,6 +1,8 @@
 package engine
 
 import (
+	"bytes"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -17,6 +19,8 @@ type blockedReads struct {
 	wg      sync.WaitGroup
 	began   chan api.ShardID
 	end     chan struct{}
+
+	searches bool // the results are searches
 }
 
 func withBlockedReads(t *testing.T, test func(*testing.T, *blockedReads)) {
@@ -42,6 +46,9 @@ func (b *blockedReads) add(shard api.ShardID, n int, read func()) {
 		abandoned.settled.Store(true)
 		r := newDelivery(minReplyMessages)
 		r.Reply.Messages = []api.Message{{Handle: 1}}
+		if b.searches {
+			r.readRecall = func(*Result) {}
+		}
 		b.pool.add(b.wg.Go, readJob{abandoned, r})
 	}
 	synctest.Wait()
@@ -94,4 +101,53 @@ func TestReadersOfVeryManyShardsAreLimited(t *testing.T) {
 		}
 		require.Len(t, b.began, maxShardsRead)
 	})
+}
+
+func TestSearchPassesTheDiskReadOfAnotherShardsSearch(t *testing.T) {
+	withBlockedReads(t, func(t *testing.T, b *blockedReads) {
+		b.searches = true
+		b.addFromDisk(1, 20)
+		require.Len(t, b.began, 1, "a shard has one search at a time")
+		read := 0
+		b.add(2, 5, func() { read++ })
+		require.Equal(t, 5, read)
+	})
+}
+
+// largeMessages returns a rig with n messages of 1 MiB, whose node has a limit for reads.
+func largeMessages(t *testing.T, n int) *serviceRig {
+	b := newServiceRig(t)
+	b.m.cfg.Reads = NewReadLimit()
+	for range n {
+		b.start(api.Request{Call: &api.Send{Bodies: [][]byte{bytes.Repeat([]byte{1}, 1<<20)}}})
+		b.turn()
+	}
+	return b
+}
+
+// Reads from a slow disk can hold the node's whole limit. A test that waits for it here fails with a deadlock.
+func TestReceiveDoesNotWaitForTheReadLimit(t *testing.T) {
+	b := largeMessages(t, 4)
+	require.True(t, b.m.cfg.Reads.TryAcquire(maxReadBytes))
+	short := b.start(api.Request{Call: &api.Receive{Max: 4}})
+	b.turn()
+	require.Len(t, short.reply.Messages, 1)
+
+	b.m.cfg.Reads.Release(maxReadBytes)
+	rest := b.start(api.Request{Call: &api.Receive{Max: 4}})
+	b.turn()
+	require.Len(t, rest.reply.Messages, 3)
+	require.EqualValues(t, 1, rest.reply.Messages[0].DequeueCount, "a released message was not delivered")
+	require.True(t, b.m.cfg.Reads.TryAcquire(maxReadBytes), "the read has returned what it took")
+}
+
+func TestLargeMessagesOfSeveralReceivesAreReadSeparately(t *testing.T) {
+	b := largeMessages(t, 4*shareOf)
+	require.True(t, b.m.cfg.Reads.TryAcquire(maxReadBytes))
+	var receives []*started
+	for range 4 * shareOf {
+		receives = append(receives, b.start(api.Request{Call: &api.Receive{Max: 1}}))
+	}
+	b.turn()
+	require.False(t, slices.ContainsFunc(receives, func(r *started) bool { return len(r.reply.Messages) != 1 }))
 }
