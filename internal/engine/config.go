@@ -55,6 +55,8 @@ type Config struct {
 	YieldCPU func()
 	// RunSearch calls match, which searches this many bytes of messages, when the node can spare a processor. It may be nil.
 	RunSearch func(bytes int, match func())
+	// ReplayReaders is how many pages of replays the set reads at a time. It is raised to minReplayReaders.
+	ReplayReaders int
 	// Reads limits the bytes that the replicas of a node read at a time; see NewReadLimit. It may be nil.
 	Reads *semaphore.Weighted
 

@@ -80,6 +80,7 @@ type Machine struct {
 
 	regroupings map[api.ShardID]*regrouping // nil unless this replica leads
 	replays     map[api.ShardID]*replaying  // likewise
+	replayTurns replayTurns
 
 	// Reading messages.
 	bodies  bodyReader
@@ -157,6 +158,7 @@ func (m *Machine) connectParts() {
 	m.views = shardViews{replicaState: state, byID: make(map[api.ShardID]*shard)}
 	m.throttle = throttle{replicaState: state, alarms: alarms, submit: m.submit}
 	m.batchLimits = batchLimits{}
+	m.replayTurns = newReplayTurns(cfg.ReplayReaders)
 	m.turns = turns{replicaState: state, views: views}
 	m.polls = polls{replicaState: state, views: views, alarms: alarms, queue: &m.queue, bodies: &m.bodies}
 	m.queries = queryScheduler{replicaState: state, views: views, alarms: alarms, enqueue: enqueue}
@@ -250,6 +252,7 @@ func (m *Machine) Follow() {
 	m.views.byID, m.views.changes = make(map[api.ShardID]*shard), loadChanges{}
 	m.folds.byShard, m.regroupings = nil, nil
 	m.replays = nil
+	m.replayTurns.dropWaiting()
 	clear(m.listings.open)
 	m.alarms.clear()
 	m.discardLog.endPeriod()

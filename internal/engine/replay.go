@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"math"
 	"slices"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -18,20 +19,32 @@ const (
 	replayPeriod   = 10_000 // milliseconds; far below the shortest retention
 )
 
-// replaying is the leader's state for a subscription that reads its topic's history. The leader reads a page, proposes it,
-// and continues when it is applied. A next leader finds the position in the state.
+// replaying is the leader's state for a subscription that reads its topic's history. The replay waits for its turn, reads
+// a page, proposes it, and continues when it is applied. A next leader finds the position in the state.
 type replaying struct {
+	id, topic api.ShardID
+
+	inLine  bool           // it waits for a turn; only replayTurns assigns this
 	busy    bool           // a page is being read, its call is in flight, or it has failed
 	failed  bool           // the leader waits for recheckDelay
+	page    *openPage      // nil if there is none, or if it has nothing to read
 	filter  *broker.Filter // for the reading goroutine
 	version uint64         // of the shard, when filter was made
 
+	readPerCopy int // the messages of the last page for each that the filters accepted; 0: they accepted none
+
 	periodEnd   int64
 	takenBefore uint64 // the copies that the subscription had taken when the period began
+	idleSince   int64  // since when it has waited for a turn without a copy to deliver; 0: it does not
 }
 
-// ahead returns how many copies may wait, if the subscription has taken so many since the replay began.
+// ahead returns how many copies may wait, if the subscription has taken so many since the replay began. The period
+// stands still while the subscription is idle for lack of a turn, or rare turns would also be small ones.
 func (r *replaying) ahead(now int64, taken uint64) uint64 {
+	if r.idleSince != 0 {
+		r.periodEnd += now - r.idleSince
+		r.idleSince = now
+	}
 	if now >= r.periodEnd || taken < r.takenBefore {
 		r.periodEnd = now + replayPeriod
 		r.takenBefore = taken
@@ -39,38 +52,92 @@ func (r *replaying) ahead(now int64, taken uint64) uint64 {
 	return min(max(taken-r.takenBefore, minReplayAhead), maxReplayAhead)
 }
 
-// continueReplay starts the next page of a subscription's replay, if it needs one.
+// worthReading returns how many messages to read for so many copies: twice what the last page would have needed.
+func (r *replaying) worthReading(copies uint64) int {
+	if r.readPerCopy == 0 {
+		return replayPage
+	}
+	return min(2*r.readPerCopy*int(copies), replayPage)
+}
+
+// continueReplay lets a subscription's replay wait for a turn, if it needs another page.
 func (m *Machine) continueReplay(id api.ShardID) {
 	r := m.replays[id]
 	switch {
 	case r != nil && r.busy:
+		m.noteAppliedPage(r)
 		return
 	case !m.b.ReadsHistory(id) || !m.b.Serves(id):
 		delete(m.replays, id)
 		return
 	case r == nil:
-		r = new(replaying)
+		r = &replaying{id: id, topic: m.b.Subscriber(id).Topic}
 		m.replays[id] = r
 	}
-	plan, needed := m.b.PlanReplay(id, replayPage, r.ahead(m.now, m.b.TakenCopies(id)))
+	plan, needed := m.b.PlanReplay(id, 1, r.ahead(m.now, m.b.TakenCopies(id)))
+	switch {
+	case !needed:
+	case len(plan.Positions) == 0: // an empty page ends the replay
+		r.busy = true
+		fillPage(&plan, nil, nil)
+		m.proposePage(r, &plan.Page)
+	default:
+		if m.noCopyWaits(id) {
+			r.idleSince = m.now
+		}
+		m.replayTurns.wait(r)
+		m.grantReplayTurns()
+	}
+}
+
+func (m *Machine) noCopyWaits(id api.ShardID) bool {
+	_, needed := m.b.PlanReplay(id, 0, 1)
+	return needed
+}
+
+// noteAppliedPage stops counting a page as proposed once it is applied, because its reply may wait for a mirror.
+func (m *Machine) noteAppliedPage(r *replaying) {
+	if r.page == nil || r.page.proposed == 0 {
+		return
+	}
+	if plan, reads := m.b.PlanReplay(r.id, 0, math.MaxUint64); !reads || plan.Page.From != r.page.from {
+		m.replayTurns.setProposed(r.page, 0)
+		m.grantReplayTurns()
+	}
+}
+
+func (m *Machine) grantReplayTurns() {
+	for m.replayTurns.maybeGrant(m.takeTurn) {
+	}
+}
+
+// takeTurn plans and reads a page, if the replay still needs one.
+func (m *Machine) takeTurn(r *replaying) {
+	if m.replays[r.id] != r || r.busy || !m.b.ReadsHistory(r.id) || !m.b.Serves(r.id) {
+		return
+	}
+	ahead := r.ahead(m.now, m.b.TakenCopies(r.id))
+	r.idleSince = 0
+	plan, needed := m.b.PlanReplay(r.id, r.worthReading(ahead), ahead)
 	if !needed {
 		return
 	}
 	r.busy = true
-	if len(plan.Positions) > 0 && m.diskTooFullFor(api.KindReplayPage) { // an empty page ends the replay
-		m.endPage(id, r, api.ErrDiskFull)
+	if len(plan.Positions) > 0 && m.diskTooFullFor(api.KindReplayPage) {
+		m.retryReplay(r, api.ErrDiskFull)
 		return
 	}
 	if r.filter == nil || r.version != plan.Version {
-		r.filter = m.b.CopyFilter(id)
+		r.filter = m.b.CopyFilter(r.id)
 		r.version = plan.Version
 	}
-	m.readPage(id, r, &plan)
+	r.page = m.replayTurns.open(r, plan.Page.From)
+	m.readPage(r, &plan)
 }
 
-// readPage reads and filters the messages of a plan off the loop, and then proposes them.
-func (m *Machine) readPage(id api.ShardID, r *replaying, plan *broker.ReplayPlan) {
-	history := historyOf(m.b.Subscriber(id))
+// readPage reads and filters the messages of a plan off the loop, and then proposes them. Every path ends in endPage.
+func (m *Machine) readPage(r *replaying, plan *broker.ReplayPlan) {
+	history := historyOf(m.b.Subscriber(r.id))
 	read := &Result{
 		shard: history, displayClock: m.displayClockOf(history), published: true, purpose: forReplay,
 		positions: slices.Clone(plan.Positions),
@@ -82,27 +149,53 @@ func (m *Machine) readPage(id api.ShardID, r *replaying, plan *broker.ReplayPlan
 			m.cfg.YieldCPU()
 		}
 	}
-	propose := func() { m.proposePage(id, r, &plan.Page) }
-	m.cfg.Go(func() {
+	propose := func() {
+		r.readPerCopy = readPerCopy(plan)
+		m.proposePage(r, new(plan.Page)) // a pointer into the plan would keep the plan in memory
+	}
+	m.goInTurn(func() {
 		m.ReadBodies(read)
 		if read.Complete() {
 			filter()
 		}
 	}, func() {
 		switch {
-		case m.replays[id] != r: // the shard has left, or this replica no longer leads
+		case m.replays[r.id] != r: // the shard has left, or this replica no longer leads
+			m.endPage(r, nil)
 		case read.Complete():
 			propose()
 		default: // the repair ends the list before the first message that it cannot get
 			m.ReadRepair(read, func(err error) {
 				if err != nil {
-					m.endPage(id, r, err)
+					m.endPage(r, err)
 					return
 				}
-				m.cfg.Go(filter, propose)
+				m.goInTurn(filter, propose)
 			})
 		}
 	})
+}
+
+// goInTurn is Config.Go for work that counts as the reading of a page.
+func (m *Machine) goInTurn(work, then func()) {
+	m.replayTurns.reading++
+	m.cfg.Go(work, func() {
+		then() // first, so that the page counts as proposed before the next turn
+		m.replayTurns.reading--
+		m.grantReplayTurns()
+	})
+}
+
+// readPerCopy returns replaying.readPerCopy for a plan whose page is complete.
+func readPerCopy(plan *broker.ReplayPlan) int {
+	if len(plan.Page.Positions) == 0 {
+		return 0
+	}
+	used := 0
+	for used < len(plan.Positions) && plan.Positions[used].Seq < plan.Page.Next {
+		used++
+	}
+	return used / len(plan.Page.Positions)
 }
 
 // fillPage completes the page of a plan with the messages that were read, which are the first of the plan. If there are
@@ -127,32 +220,48 @@ func fillPage(plan *broker.ReplayPlan, read []api.Message, filter *broker.Filter
 	}
 }
 
-func (m *Machine) proposePage(id api.ShardID, r *replaying, page *api.ReplayPage) {
-	if m.replays[id] != r {
+func (m *Machine) proposePage(r *replaying, page *api.ReplayPage) {
+	if m.replays[r.id] != r {
+		m.endPage(r, nil)
 		return
 	}
-	m.Submit(m.now, api.Request{Shard: id, Call: page}, func(result *Result, err error) {
+	req := api.Request{Shard: r.id, Call: page}
+	if r.page != nil {
+		m.replayTurns.setProposed(r.page, sizeOf(req))
+	}
+	m.Submit(m.now, req, func(result *Result, err error) {
 		if err == nil && result.Reply.Err != nil && !result.Reply.Err.Is(api.ErrNoReplay) { // that one follows a cancel
 			err = result.Reply.Err
 		}
-		m.endPage(id, r, err)
+		m.endPage(r, err)
 	})
 }
 
-func (m *Machine) endPage(id api.ShardID, r *replaying, err error) {
+// endPage releases what the replay's page holds, even if the replay is no longer this leader's, and continues.
+func (m *Machine) endPage(r *replaying, err error) {
+	if r.page != nil {
+		m.replayTurns.close(r.page)
+		r.page = nil
+	}
 	switch {
-	case m.replays[id] != r:
+	case m.replays[r.id] != r:
 	case err == nil:
 		r.busy = false
-		m.continueReplay(id)
+		m.continueReplay(r.id)
 	default:
-		m.cfg.Logger.Debug("a replay could not continue; trying again", "set", m.cfg.Set, "shard", id, "err", err)
-		r.failed = true
-		m.alarms.set(m.now+recheckDelay, func(int64) {
-			r.failed = false
-			m.endPage(id, r, nil)
-		})
+		m.retryReplay(r, err)
 	}
+	m.grantReplayTurns()
+}
+
+// retryReplay continues a busy replay after recheckDelay.
+func (m *Machine) retryReplay(r *replaying, err error) {
+	m.cfg.Logger.Debug("a replay could not continue; trying again", "set", m.cfg.Set, "shard", r.id, "err", err)
+	r.failed = true
+	m.alarms.set(m.now+recheckDelay, func(int64) {
+		r.failed = false
+		m.endPage(r, nil)
+	})
 }
 
 func historyOf(s *api.Subscriber) api.ShardID {

@@ -70,7 +70,7 @@ func (m *Machine) RunTimedWork(now int64, pushed []api.ShardID) TimedWork {
 		dueAt(r.next.at)
 	}
 	for _, r := range m.replays {
-		work.Busy = work.Busy || (r.busy && !r.failed)
+		work.Busy = work.Busy || r.inLine || (r.busy && !r.failed)
 		if r.failed {
 			dueAt(m.now + recheckDelay)
 		}

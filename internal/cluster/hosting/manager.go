@@ -3,6 +3,7 @@ package hosting
 import (
 	"context"
 	"log/slog"
+	"runtime"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -158,6 +159,7 @@ func (m *Manager) newMachine(h *Replica) set.Machine {
 		MaxRate:             m.cfg.SetRate,
 		QueueName:           m.cfg.QueueName,
 		Reads:               m.reads,
+		ReplayReaders:       runtime.GOMAXPROCS(0) / 2,
 		SharedLevel:         func() api.SharedLevel { return m.cfg.Meta.Table().SharedLevel() },
 		SequenceNumbersFrom: func() int64 { return m.cfg.Meta.Table().SequenceNumbersFrom() },
 		Traces:              h.Traces,
