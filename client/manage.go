@@ -58,6 +58,10 @@ type Settings struct {
 	// consumers can delete those that they have. An extension of cmq.
 	Paused *bool `param:"paused,confirmed"`
 
+	// SQSExtensions lets SQS clients use what AWS does not have: delays above 15 minutes, deduplication ids in a
+	// standard queue with a DedupWindow, and a priority in the message attribute cmq.priority.
+	SQSExtensions *bool `param:"sqsExtensions,confirmed"`
+
 	// AwaitedDeadLetter replaces DeadLetter by a policy whose queue need not exist, and which has no effect until that queue is created.
 	// An SQS client leaves such a policy when it deletes a dead-letter queue. ByAge must be false. An extension of cmq.
 	AwaitedDeadLetter *DeadLetterPolicy `param:"awaitedDeadLetterPolicy,confirmed"`
@@ -117,6 +121,7 @@ type Attributes struct {
 	MaxRetryDelay       time.Duration `param:"maxRetryDelaySeconds"`
 	Shards              int           `param:"shards"` // 0: the service chooses the number
 	Paused              bool          `param:"paused"`
+	SQSExtensions       bool          `param:"sqsExtensions"`
 
 	// AwaitedDeadLetter is nil unless the queue has a policy that waits for its dead-letter queue; DeadLetter is nil then. See Settings.
 	AwaitedDeadLetter *DeadLetterPolicy `param:"awaitedDeadLetterPolicy"`

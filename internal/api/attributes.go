@@ -60,6 +60,10 @@ type QueueAttributes struct {
 
 	// ShortNumbers exempts a FIFO queue from Sites.LongNumbers, because it was created after level 4. It never changes.
 	ShortNumbers bool
+
+	// SQSExtensions lets SQS clients use long delays, priorities, and deduplication ids in a standard queue. It is not
+	// in SQS, because those clients can neither see nor change it. Only their front end reads it.
+	SQSExtensions bool `json:",omitzero"`
 }
 
 // ShardAttributes are the attributes of a queue that the replicated state of its shards needs.
@@ -110,6 +114,7 @@ func (a *QueueAttributes) Tagged(t *Tags) {
 		t.Form.Text(&a.SQS.Awaited.Queue)
 		codec.Int(t.Form, &a.SQS.Awaited.MaxReceiveCount)
 	}
+	t.Flag(81, FeatureSQSExtensions, &a.SQSExtensions)
 }
 
 // TaggedLevel returns the level that the tagged attributes need, or 0 if all of them are zero.
@@ -171,6 +176,7 @@ type QueueSettings struct {
 	RetryDelaySeconds    *int64
 	MaxRetryDelaySeconds *int64
 	Paused               *bool
+	SQSExtensions        *bool
 
 	// Shards is the number of shards of a new queue, up to MaxActiveShards; 0 means 1. It is not an attribute: the controller passes it
 	// beside the settings, and ignores it when a queue is changed.
@@ -327,6 +333,12 @@ func appendAddedSettings(t SettingTable, s *QueueSettings, a *QueueAttributes, l
 		{
 			Name: "paused", Flag: "paused", Type: SwitchSetting, Given: &s.Paused, Value: &a.Paused, AddedIn: FeaturePause,
 			Usage: "deliver nothing until the queue is resumed; sends are accepted, and the retention still applies",
+		},
+		{
+			Name: "sqsExtensions", Flag: "sqs-extensions", Type: SwitchSetting, Given: &s.SQSExtensions,
+			Value: &a.SQSExtensions, AddedIn: FeatureSQSExtensions,
+			Usage: "let SQS clients use what AWS does not have: delays above 15m, deduplication ids in a standard " +
+				"queue with --dedup-window, and a priority in the message attribute cmq.priority",
 		},
 	}...)
 }

@@ -347,6 +347,9 @@ const (
 	FeaturePagedLaneEnds = SetLevel(Level9)    // Handover.FromShard, and LaneEnds in the later Exports of a feed
 )
 
+// FeatureSQSExtensions gates QueueAttributes.SQSExtensions.
+const FeatureSQSExtensions = SharedLevel(Level9)
+
 // FeatureHolesPressure lets a replica report that holes fill their share of its node's memory. An earlier release
 // rejects a message with that flag.
 const FeatureHolesPressure = SetLevel(Level9)

@@ -68,7 +68,9 @@ func (q *queueDefinition) exported(model *deadLetterModel) []settings.Item {
 	if !keyed { // the shards of a standard queue are placement, and a cluster without a link would refuse them
 		complete.settings.Shards = nil
 	}
-	return slices.DeleteFunc(complete.list(), func(s settings.Item) bool { return s.Key == "dedup-id-optional" && s.Empty })
+	return slices.DeleteFunc(complete.list(), func(s settings.Item) bool { // earlier releases can then read the file
+		return s.Empty && (s.Key == "dedup-id-optional" || s.Key == "sqs-extensions")
+	})
 }
 
 // exported is like queueDefinition.exported. It omits the settings of FIFO topics for a standard topic. It also

@@ -47,8 +47,10 @@ func (in *messageInput) keys(a *api.QueueAttributes) (keys api.MessageKeys, _ er
 	if err := in.missingKey(a); err != nil {
 		return keys, err
 	}
-	if in.DeduplicationID != nil && !a.Groups.FIFO {
-		return keys, invalidParameter.With("The parameter MessageDeduplicationId is valid only for FIFO queues.")
+	if in.DeduplicationID != nil {
+		if err := checkDeduplicationID(a); err != nil {
+			return keys, err
+		}
 	}
 	if in.GroupID != nil {
 		keys.GroupID = *in.GroupID

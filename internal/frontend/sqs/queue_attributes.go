@@ -23,6 +23,8 @@ var (
 	waitRange       = api.Range{Min: 0, Max: 20}
 )
 
+const delayAttribute = "DelaySeconds"
+
 // numericAttributes maps the numeric attributes of SQS to cmq's settings; see api.QueueTable.
 var numericAttributes = map[string]struct {
 	setting string
@@ -32,7 +34,7 @@ var numericAttributes = map[string]struct {
 	"MaximumMessageSize":            {"maxMsgSize", api.Range{Min: 1024, Max: maxMessageSize}},
 	"MessageRetentionPeriod":        {"msgRetentionSeconds", api.Range{Min: 60, Max: 1_209_600}},
 	"ReceiveMessageWaitTimeSeconds": {"pollingWaitSeconds", waitRange},
-	"DelaySeconds":                  {"delaySeconds", delayRange},
+	delayAttribute:                  {"delaySeconds", delayRange},
 }
 
 // attributeChange is the meaning of the attributes in CreateQueue or SetQueueAttributes.
@@ -51,6 +53,8 @@ func (c call) readAttributes(ctx context.Context, given map[string]string, curre
 		text := given[name]
 		var err error
 		switch numeric, isNumeric := numericAttributes[name]; {
+		case name == delayAttribute:
+			err = readSetting(name, text, c.delayRangeOf(current), settings.Find(numeric.setting))
 		case isNumeric:
 			err = readSetting(name, text, numeric.allowed, settings.Find(numeric.setting))
 		case slices.Contains(fifoAttributes, name):

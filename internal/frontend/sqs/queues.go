@@ -53,6 +53,8 @@ func (c call) createQueue(ctx context.Context, in *createQueueInput) error {
 	}
 	var initial api.QueueAttributes
 	initial.Groups.FIFO = api.HasFIFOSuffix(in.QueueName)
+	// A program may call CreateQueue at each start, with the delay that its queue has.
+	initial.SQSExtensions = hasLongDelay(in.Attributes) && c.hasExtensions(ctx, target)
 	change, err := c.readAttributes(ctx, in.Attributes, &initial)
 	if err != nil {
 		return err
@@ -244,6 +246,8 @@ func (c call) setQueueAttributes(ctx context.Context, in *setAttributesInput) er
 		if err != nil {
 			return err
 		}
+	} else if !q.Attributes.SQSExtensions && hasLongDelay(in.Attributes) {
+		c.refresh(q)
 	}
 	change, err := c.readAttributes(ctx, in.Attributes, &q.Attributes)
 	if err != nil {

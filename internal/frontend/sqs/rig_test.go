@@ -49,11 +49,19 @@ func newRig(t *testing.T, change ...func(*cmqhttp.Config, *awscall.Config)) *rig
 }
 
 func newRigWithLimits(t *testing.T, limits func(*api.Limits), change ...func(*cmqhttp.Config, *awscall.Config)) *rig {
+	return newRigWithBackend(t, limits, func(b frontend.Unguarded) frontend.Unguarded { return b }, change...)
+}
+
+// newRigWithBackend gives the front end the result of wrap as its backend.
+func newRigWithBackend(t *testing.T, limits func(*api.Limits), wrap func(frontend.Unguarded) frontend.Unguarded,
+	change ...func(*cmqhttp.Config, *awscall.Config),
+) *rig {
 	c := manualclock.New(testTime())
 	r := &rig{t: t, clock: c, fake: frontendtest.New(t, c, limits), users: new(frontendtest.Users), scheme: "http", user: "1", client: &http.Client{Transport: new(http.Transport)}}
 	r.users.Grant("1", "1")
 	r.users.Grant("2", "2")
-	portConfig := cmqhttp.Config{Backend: frontend.NewBackend(forcedLevel{r.fake, &r.level}), Keys: r.users, Logger: slog.New(slog.DiscardHandler)}
+	backend := frontend.NewBackend(wrap(forcedLevel{r.fake, &r.level}))
+	portConfig := cmqhttp.Config{Backend: backend, Keys: r.users, Logger: slog.New(slog.DiscardHandler)}
 	config := awscall.Config{Backend: portConfig.Backend, Clock: c}
 	for _, f := range change {
 		f(&portConfig, &config)

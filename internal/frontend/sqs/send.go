@@ -71,7 +71,12 @@ func (in *messageInput) validate(c call, q *queue) (*message, error) {
 		return nil, err
 	}
 	keys, err := in.keys(&q.Attributes)
-	err = cmp.Or(err, inRange("DelaySeconds", in.DelaySeconds, delayRange), in.MessageAttributes.check(), in.MessageSystemAttributes.checkSystem())
+	err = cmp.Or(err, inRange("DelaySeconds", in.DelaySeconds, c.delayRangeOf(&q.Attributes)),
+		in.MessageAttributes.check(), in.MessageSystemAttributes.checkSystem())
+	if err != nil {
+		return nil, err
+	}
+	keys.Priority, err = in.MessageAttributes.priority(&q.Attributes)
 	if err != nil {
 		return nil, err
 	}
@@ -138,6 +143,9 @@ func (c call) sendMessage(in *sendInput) error {
 	if err != nil {
 		return err
 	}
+	if in.lacksSetting(&q.Attributes) {
+		c.refresh(q)
+	}
 	m, err := in.validate(c, q)
 	if err != nil {
 		return err
@@ -177,6 +185,9 @@ func (c call) sendMessageBatch(in *sendBatchInput) error {
 	b, err := newBatch(in.Entries)
 	if err != nil {
 		return err
+	}
+	if slices.ContainsFunc(in.Entries, func(e sendEntry) bool { return e.lacksSetting(&q.Attributes) }) {
+		c.refresh(q)
 	}
 	total := 0
 	messages := make([]*message, len(in.Entries))

@@ -1,0 +1,89 @@
+package sqs
+
+import (
+	"context"
+	"strconv"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/frontend"
+	"github.com/opencmq/cmq/internal/frontend/awswire"
+)
+
+// This file has what api.QueueAttributes.SQSExtensions changes. Without that setting, a request gets the response that
+// it would get from SQS, so no error mentions the setting then.
+
+// priorityAttribute is the message attribute that sets the priority. It is stored and returned like any other.
+const priorityAttribute = "cmq.priority"
+
+// delayRangeOf returns the allowed values of DelaySeconds, as a parameter and as an attribute of the queue.
+func (c call) delayRangeOf(a *api.QueueAttributes) api.Range {
+	if a.SQSExtensions {
+		return c.Limits().DelaySeconds
+	}
+	return delayRange
+}
+
+// checkDeduplicationID refuses a message's id if the queue would not deduplicate by it. A FIFO queue refuses no id.
+func checkDeduplicationID(a *api.QueueAttributes) error {
+	switch {
+	case a.Groups.FIFO:
+	case !a.SQSExtensions:
+		return invalidParameter.With("The parameter MessageDeduplicationId is valid only for FIFO queues.")
+	case a.Dedup.Window == 0:
+		return invalidParameter.With("The message has a MessageDeduplicationId, but the queue has no deduplication " +
+			"window. Set one with: cmq queue set NAME --dedup-window 5m")
+	}
+	return nil
+}
+
+// priority returns the priority that valid attributes give to a message for the queue.
+func (all messageAttributes) priority(a *api.QueueAttributes) (api.Priority, error) {
+	value, given := all[priorityAttribute]
+	if !given || !a.SQSExtensions {
+		return api.PriorityNormal, nil
+	}
+	const rule = "The queue has the setting sqs-extensions, so the message attribute " + priorityAttribute +
+		" sets the priority."
+	name := string(value.StringValue) // empty in a Binary attribute
+	priority, refusal := api.ParsePriority(name)
+	if refusal != nil || name == "" {
+		return priority, invalidParameter.With("%s It must be the String urgent, high, normal or low, but is the %s %s.",
+			rule, value.DataType, awswire.Quote(name))
+	}
+	if a.CheckMessage(api.MessageKeys{Priority: priority}, 0) != nil {
+		return priority, unsupported.With("%s A queue that delivers in order (FIFO, or maxInFlight 1) accepts only "+
+			"the priority normal, not %s.", rule, priority)
+	}
+	return priority, nil
+}
+
+// lacksSetting reports whether a change of the queue's settings could make it accept a message that it refuses now.
+func (in *messageInput) lacksSetting(a *api.QueueAttributes) bool {
+	if in.DeduplicationID != nil && checkDeduplicationID(a) != nil {
+		return true
+	}
+	return !a.SQSExtensions && !a.Groups.FIFO && in.DelaySeconds != nil && *in.DelaySeconds > delayRange.Max
+}
+
+// hasLongDelay reports whether the attributes of a queue have a DelaySeconds above the limit of SQS.
+func hasLongDelay(given map[string]string) bool {
+	seconds, err := strconv.ParseInt(given[delayAttribute], 10, 64)
+	return err == nil && seconds > delayRange.Max
+}
+
+// refresh replaces the node's copy of a queue by the current one. It precedes a refusal for lack of a setting, because
+// another node may just have changed that setting, and SDKs do not retry the refusal. If it fails, the copy decides.
+func (c call) refresh(q *queue) {
+	ctx, cancel := c.Context()
+	defer cancel()
+	current, err := c.Backend().FindQueue(ctx, q.target)
+	if err == nil {
+		q.Queue = current
+	}
+}
+
+// hasExtensions reports whether the queue is known to exist and to have the setting.
+func (c call) hasExtensions(ctx context.Context, target frontend.Target) bool {
+	q, err := c.Backend().FindQueue(ctx, target)
+	return err == nil && q.Attributes.SQSExtensions
+}
