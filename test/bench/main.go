@@ -40,6 +40,9 @@ type options struct {
 
 	buyers, merchants int
 
+	backlogMB int64
+	idleFor   time.Duration
+
 	awsSender string                          // for availability; set only in its own network namespace
 	home      func(node int) testcluster.Home // nil: the nodes listen on the loopback interface
 
@@ -50,7 +53,7 @@ type options struct {
 // subjects maps the name of each measurement to its function.
 var subjects = map[string]func(o *options) error{
 	"pairs": pairs, "members": members, "spread": spread, "backup": backup, "memory": memoryLimit,
-	"idle": idle, "queues": manyQueues, "availability": availability,
+	"idle": idle, "queues": manyQueues, "availability": availability, "disk": slowDisk,
 	"flashsale": flashSale, "payments": payments, "recharge": recharge, "push": push, "replay": replay, "window": window,
 }
 
@@ -69,7 +72,7 @@ func run(args []string) error {
 	var o options
 	f := flag.NewFlagSet(args[0], flag.ContinueOnError)
 	f.StringVar(&o.bin, "bin", "", "the cmq binary; default: it is built")
-	f.StringVar(&o.old, "old", "", "what pairs compares with: a revision or a binary; default: where this branch left main")
+	f.StringVar(&o.old, "old", "", "a revision or a binary to compare with; default: for pairs, where this branch left main")
 	f.IntVar(&o.nodes, "nodes", goalQueuesNodes, "for queues and push, nodes of the cluster")
 	f.IntVar(&o.messages, "messages", 1_000_000, "messages")
 	f.IntVar(&o.size, "size", 1024, "bytes of a message")
@@ -84,6 +87,8 @@ func run(args []string) error {
 	f.Int64Var(&o.pushes, "pushes", 100_000, "messages that push and window deliver; for memory, that the shape endpoints pushes at most")
 	f.IntVar(&o.buyers, "buyers", 100_000, "for flashsale, the number of buyers")
 	f.IntVar(&o.merchants, "merchants", 1000, "for payments, the number of merchants")
+	f.Int64Var(&o.backlogMB, "backlog-mb", 2000, "for disk, the backlog, which is four times the node's memory")
+	f.DurationVar(&o.idleFor, "idle", 35*time.Second, "for disk, the time without writes that ends the quiet period")
 	f.IntVar(&o.rate, "rate", 20_000, "for spread, messages a second that a set may store")
 	f.IntVar(&o.seconds, "seconds", 20, "length of the measurement")
 	f.DurationVar(&o.limit, "limit", 2*time.Hour, "after this time the measurement is given up and its data removed")
@@ -117,19 +122,14 @@ func run(args []string) error {
 func (o *options) watch(begin time.Time) func() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	ctx, cancel := context.WithTimeout(ctx, o.limit)
-	done := make(chan struct{})
-	go func() {
-		select {
-		case <-done:
-		case <-ctx.Done():
-			o.cleanups.run()
-			o.report.print("given up", time.Since(begin))
-			fmt.Fprintln(os.Stderr, "bench: given up: interrupted, or longer than -limit")
-			os.Exit(1)
-		}
-	}()
+	disarm := context.AfterFunc(ctx, func() {
+		o.cleanups.run()
+		o.report.print("given up", time.Since(begin))
+		fmt.Fprintln(os.Stderr, "bench: given up: interrupted, or longer than -limit")
+		os.Exit(1)
+	})
 	return func() {
-		close(done)
+		disarm()
 		cancel()
 		stop()
 	}

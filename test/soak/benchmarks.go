@@ -46,6 +46,12 @@ var benchmarks = []soakTest{
 			goRun("./test/bench memory -size 8 -messages 200000000 -shapes plain")),
 	},
 	{
+		name:  "disk-bench",
+		shows: "one of twenty backlogs drains at half of a cloud disk's limit; OLD adds an older program",
+		needs: needs{root: true, disk: benchDisk(16), quiet: true}, limit: 30 * time.Minute,
+		defaults: []string{"OLD="}, steps: goRun("./test/bench disk -old $OLD"),
+	},
+	{
 		name:  "recharge-bench",
 		shows: "with 100 million messages in one queue, sends and receives keep 0.9 of their speed, and none is lost",
 		needs: needs{disk: benchDisk(53), quiet: true}, limit: 2 * time.Hour,
