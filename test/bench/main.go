@@ -72,7 +72,7 @@ func run(args []string) error {
 	var o options
 	f := flag.NewFlagSet(args[0], flag.ContinueOnError)
 	f.StringVar(&o.bin, "bin", "", "the cmq binary; default: it is built")
-	f.StringVar(&o.old, "old", "", "a revision or a binary to compare with; default: for pairs, where this branch left main")
+	f.StringVar(&o.old, "old", "", "a revision or binary to compare with; default for pairs: where the branch left main")
 	f.IntVar(&o.nodes, "nodes", goalQueuesNodes, "for queues and push, nodes of the cluster")
 	f.IntVar(&o.messages, "messages", 1_000_000, "messages")
 	f.IntVar(&o.size, "size", 1024, "bytes of a message")

@@ -46,7 +46,7 @@ func slowDisk(o *options) error {
 		return err
 	}
 	now := &diskRun{options: o, name: "new", bin: o.bin}
-	o.report.figure("%d MB in messages of %d bytes; %s of memory; %s and %d operations a second, for reads and writes each",
+	o.report.figure("%d MB in messages of %d bytes; %s of memory; %s and %d operations a second, each way",
 		o.backlogMB, o.size, mb(now.memory()), mb(diskBytesPerSecond), diskOpsPerSecond)
 	if o.old == "" {
 		if err := now.run(); err != nil {
