@@ -32,6 +32,8 @@ type Storage struct {
 	ScrubPause   time.Duration // between two scrub passes
 	DirectWrites bool          // followers bypass the page cache when they write their logs
 	TraceBytes   int64         // disk space for the traces of all replicas together; 0 means a tenth of the disk
+	// LeaderDirectWrites is DirectWrites for leaders.
+	LeaderDirectWrites bool
 	// EraseDeadline is the longest time for which deleted messages stay in the files; 0 means no limit.
 	EraseDeadline time.Duration
 	// HasRoom reports whether the free space of the disk is above the soft watermark.

@@ -255,7 +255,8 @@ func (m *Manager) openReplica(o *pendingReplica) error {
 		Set: h.ID, Node: m.cfg.Self, Incarnation: rand.Uint32(), Machine: machine, Store: st, Logger: m.cfg.Logger, Replicas: h.replicas,
 		Newcomer: o.newcomer, SavedVote: m.previousVote(h.ID),
 		FetchRate: int(m.cfg.Storage.FetchRate), ScrubRate: m.scrubRate(), ScrubPause: m.cfg.Storage.ScrubPause, DirectWrites: m.cfg.Storage.DirectWrites,
-		EraseDeadline: m.cfg.Storage.EraseDeadline, ClockJumps: m.clockJumps(), ReceiveTime: m.cfg.Network.ReceiveTime,
+		LeaderDirectWrites: m.cfg.Storage.LeaderDirectWrites,
+		EraseDeadline:      m.cfg.Storage.EraseDeadline, ClockJumps: m.clockJumps(), ReceiveTime: m.cfg.Network.ReceiveTime,
 		SendWindow: m.cfg.Network.SendWindow, CheckSpace: m.cfg.Storage.CheckSpace,
 	})
 	if err != nil {

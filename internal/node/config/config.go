@@ -191,7 +191,7 @@ type Storage struct {
 	ScrubPause    time.Duration `koanf:"scrub_pause" doc:"Pause between two complete scrubs of a replica's files."`
 	EraseDeadline time.Duration `koanf:"erase_deadline" doc:"Longest time for which a deleted, purged or expired message stays in the files after its rewind window, from 1m to 720h. A shorter time rewrites files more often. 0: no limit."`
 
-	DirectWrites string `koanf:"direct_writes" doc:"on: followers write their logs with direct I/O, bypassing the page cache (Linux with ext4 or XFS). That uses less CPU and leaves the cache to leaders, but a new leader must read its backlog from disk. Acknowledged messages are equally safe with either value." oneof:"on off"`
+	DirectWrites string `koanf:"direct_writes" doc:"on: followers write their logs with direct I/O, bypassing the page cache (Linux with ext4 or XFS). That uses less CPU and leaves the cache to leaders, but a new leader must read its backlog from disk. all: leaders do too, which makes sends faster. Choose it only for a fast local disk, because a consumer that lags then reads from disk. Acknowledged messages are equally safe with every value." oneof:"on off all"`
 
 	KeyFile    string `koanf:"key_file" doc:"File with the keys that encrypt the data directory, one per line; cmq cluster secret prints a new key. The first key encrypts, and all keys decrypt. It must be readable only by the node's user, and be outside data_dir. The node reads it again every 10 seconds."`
 	KeyCommand string `koanf:"key_command" doc:"Shell command that prints the keys, instead of storage.key_file. It runs at startup, until it succeeds; then every 15 minutes, every minute while it fails, on SIGHUP, and for cmq node can-stop."`

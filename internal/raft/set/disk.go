@@ -131,7 +131,10 @@ func (r *Replica) startAppend(now Now) bool {
 
 func (r *Replica) appendGroup(now Now, g *writeGroup) {
 	log, generation := r.storage.log(), r.generation
-	uncached := r.cfg.DirectWrites && !r.leading // consumers read from the leader, so only the leader needs the page cache
+	uncached := r.cfg.DirectWrites
+	if r.leading { // consumers read from the leader, so only the leader gains from the page cache
+		uncached = r.cfg.LeaderDirectWrites
+	}
 	check := r.maybeSpaceCheck(g.bytes)
 	r.startDisk(now, &Job{
 		Class: Disk, Bytes: g.bytes,

@@ -77,6 +77,8 @@ type Config struct {
 	EraseDeadline time.Duration
 	// DirectWrites lets a follower bypass the page cache when it writes its log.
 	DirectWrites bool
+	// LeaderDirectWrites lets a leader do that too. Consumers that lag then read from the disk.
+	LeaderDirectWrites bool
 	// DiskStall is how long one disk write may last before a leader hands over; 0 means 1 s.
 	DiskStall time.Duration
 	// ClockJumps is set on a test server, whose clock can be advanced. A disk write then never counts as stalled. Nor is cluster time
