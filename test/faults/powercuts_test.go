@@ -3,6 +3,7 @@
 package faults
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -58,9 +59,9 @@ func moreConfirms(t *testing.T, l *cluster.Ledger, n int) {
 }
 
 // powerCuts repeatedly cuts the power of the nodes that pick returns, under load, and checks the ledger at the end. Every fourth
-// time it cuts the power again while the nodes are starting.
+// time it cuts the power again while the nodes are starting. CMQ_DIRECT_WRITES sets storage.direct_writes.
 func powerCuts(t *testing.T, o DiskOptions, cuts int, what string, pick func() []int) {
-	c, disks := onDisks(t, o, smallFiles)
+	c, disks := onDisks(t, o, smallFiles+"  direct_writes: "+cmp.Or(os.Getenv("CMQ_DIRECT_WRITES"), `"on"`)+"\n")
 	if o.Device {
 		for _, d := range disks {
 			d.Device.Slow(0, 2*time.Millisecond) // slow flushes, as on real disks, so that there are usually pending sectors to tear

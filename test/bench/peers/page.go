@@ -125,20 +125,25 @@ var (
 // goal compares cmq with the best of some systems. A rate must reach factor times theirs, and a time must not exceed it.
 type goal struct {
 	line
+	of      string // the variant of cmq
 	factor  float64
 	against []string
 	name    string // of those systems
 }
 
 var goals = []goal{
-	{sendLine, 3, []string{kafka}, "Kafka"}, // the fastest rival that syncs its consumers' acknowledgements
-	{receiveLine, 2, []string{kafka}, "Kafka"},
-	{bothLine, 3, []string{kafka}, "Kafka"},
-	{topicLine, 1.5, []string{kafka}, "Kafka"},
-	{snsLine, 1.5, []string{rabbitMQ}, "RabbitMQ"},
-	{p999Line, 1, rivals, "best rival"},
-	{cost200Line, 1.3, []string{naive}, "bare log"},
-	{cost1000Line, 1.3, []string{naive}, "bare log"},
+	{sendLine, cmq, 3, []string{kafka}, "Kafka"}, // the fastest rival that syncs its consumers' acknowledgements
+	{receiveLine, cmq, 2, []string{kafka}, "Kafka"},
+	{bothLine, cmq, 3, []string{kafka}, "Kafka"},
+	{topicLine, cmq, 1.5, []string{kafka}, "Kafka"},
+	{sendLine, cmqDirect, 3, []string{kafka}, "Kafka"},
+	{receiveLine, cmqDirect, 0.9, []string{cmq}, "default settings"},
+	{bothLine, cmqDirect, 3, []string{kafka}, "Kafka"},
+	{topicLine, cmqDirect, 2, []string{kafka}, "Kafka"},
+	{snsLine, cmq, 1.5, []string{rabbitMQ}, "RabbitMQ"},
+	{p999Line, cmq, 1, rivals, "best rival"},
+	{cost200Line, cmq, 1.3, []string{naive}, "bare log"},
+	{cost1000Line, cmq, 1.3, []string{naive}, "bare log"},
 }
 
 // draft writes one section, and notes which runs that has needed.
@@ -205,7 +210,7 @@ func errorsOf(runs []outcome) (n int64) {
 // title names a system, with the version that was measured.
 func (d *draft) title(s system) string {
 	i := slices.IndexFunc(d.outcomes, func(o outcome) bool { return o.System == s.name })
-	if i < 0 || s.name == naive || s.name == cmqSecure {
+	if i < 0 || s.name == naive || s.name == cmqSecure || s.name == cmqDirect {
 		return s.title
 	}
 	product, _, _ := strings.Cut(s.title, ",")
@@ -260,6 +265,8 @@ func (d *draft) peak() string {
 		literal(peakOptions.producer), literal(peakOptions.consumer))
 	text += fmt.Sprintf("With TLS on all connections and encrypted files, cmq does both at once at %s a second.\n",
 		d.cell(bothLine, cmqSecure))
+	text += fmt.Sprintf("With `storage.direct_writes: all`, the first four rows are %s, %s, %s and %s.\n",
+		d.cell(sendLine, cmqDirect), d.cell(receiveLine, cmqDirect), d.cell(bothLine, cmqDirect), d.cell(topicLine, cmqDirect))
 	d.chart = d.barChart(sendLine, receiveLine, bothLine, topicLine)
 	return text + "\n![The peak rates of the four systems](" + chartFile + ")\n"
 }
@@ -281,7 +288,7 @@ func (d *draft) goals() string {
 	met, compared := 0, slices.Concat(peakLines, clientLines, everydayLines)
 	compared = slices.DeleteFunc(compared, func(l line) bool { return len(l.rowsOf(cmqOld)) == 0 })
 	for _, l := range compared {
-		cells, ok := d.judge(goal{l, 1, []string{cmqOld}, "last release"})
+		cells, ok := d.judge(goal{l, cmq, 1, []string{cmqOld}, "last release"})
 		if ok {
 			met++
 		} else {
@@ -293,7 +300,7 @@ func (d *draft) goals() string {
 
 // judge counts a goal as missed if a request to cmq has failed.
 func (d *draft) judge(g goal) (cells []string, met bool) {
-	own := d.value(g.line, cmq)
+	own := d.value(g.line, g.of)
 	others := figures(g.against, func(system string) float64 { return d.value(g.line, system) })
 	best, sign := slices.Min(others), "≤"
 	met = own <= g.factor*best
@@ -302,9 +309,12 @@ func (d *draft) judge(g goal) (cells []string, met bool) {
 		met = own >= g.factor*best
 	}
 	cells = []string{g.title, fmt.Sprintf("%s %v × %s", sign, g.factor, g.name)}
+	if g.of != cmq {
+		cells[0] += ", " + g.of
+	}
 	if own == 0 || slices.Contains(others, 0) {
 		return append(cells, "–", "not measured"), false
 	}
-	met = met && errorsOf(d.runs(g.line, cmq)) == 0
+	met = met && errorsOf(d.runs(g.line, g.of)) == 0
 	return append(cells, ratio(own, best), verdict(met)), met
 }

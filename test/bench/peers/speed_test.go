@@ -118,6 +118,7 @@ func inventedRuns(t *testing.T, systemNames string, dur time.Duration, reps int)
 	must(t, err)
 	s := speed{dur: dur, dir: t.TempDir()}
 	rates := map[string]float64{cmq: 6000, cmqOld: 8000, cmqSecure: 5000, rabbitMQ: 1000, rocketMQ: 2040, kafka: 4000}
+	rates[cmqDirect] = 12000
 	for _, j := range jobs {
 		rate := rates[j.system.name] + 200*float64(j.rep-2)
 		latency := quantiles{P50: 2.04, P99: 0.996, P999: 1e4 - rates[j.system.name]}
@@ -154,6 +155,7 @@ func TestCompleteResultsEnterTheManual(t *testing.T) {
 		"| receive and delete | 6,000 (12 s) |",
 		"| peak memory of the servers together, MiB | 750 | 750 | 750 | 750 |",
 		"both at once at 5,000",
+		"the first four rows are 12,000, 12,000 (12 s),",
 		"`ProducerOptions{InFlight: 64, MaxMessages: 1000}`",
 		"| 50 queues: median | 2.0 | 2.0 | 2.0 | fell behind |",
 		"| 50 queues: p99 | 1.0 | 1.0 | 1.0 | fell behind |")
@@ -166,6 +168,7 @@ func TestGoalsRangesAndTheLastReleaseArePrinted(t *testing.T) {
 		"| send | 6,000 (5,800–6,200) | 8,000 (7,800–8,200) |",
 		"| send | ≥ 3 × Kafka | 1.50 | missed |",
 		"| topic with 3 queues | ≥ 1.5 × Kafka | 1.50 | met |",
+		"| send, cmq-direct | ≥ 3 × Kafka | 3.00 | met |",
 		"| p99.9, ms | ≤ 1 × best rival | 0.67 | met |",
 		"| send | ≥ 1 × last release | 0.75 | missed |")
 }

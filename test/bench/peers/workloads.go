@@ -15,6 +15,7 @@ import (
 const (
 	cmq       = "cmq"
 	cmqSecure = "cmq-secure"
+	cmqDirect = "cmq-direct"
 	cmqOld    = "cmq-old"
 	naive     = "naive"
 	rabbitMQ  = "rabbitmq"
@@ -33,6 +34,7 @@ var systems = []system{
 	{name: cmq, title: "cmq", script: "cmq.sh", port: 7711},
 	{name: cmqOld, title: "cmq, last release", script: "cmq.sh", port: 7711},
 	{name: cmqSecure, title: "cmq, encrypted", script: "cmq.sh", port: 7711},
+	{name: cmqDirect, title: "cmq, all writes direct", script: "cmq.sh", port: 7711},
 	{name: rabbitMQ, title: "RabbitMQ", script: "rabbitmq.sh", port: 5681},
 	{name: rocketMQ, title: "RocketMQ", script: "rocketmq.sh", java: true},
 	{name: kafka, title: "Kafka", script: "kafka.sh", java: true},
@@ -43,6 +45,7 @@ var (
 	rivals          = []string{rabbitMQ, rocketMQ, kafka}
 	allFour         = slices.Concat([]string{cmq}, rivals)
 	allQueueSystems = slices.Concat(allFour, []string{cmqOld})
+	peakSystems     = slices.Concat(allQueueSystems, []string{cmqDirect})
 	besideRabbitMQ  = []string{cmq, rabbitMQ}
 )
 
@@ -130,7 +133,7 @@ const (
 	newTopicDur = 20 * time.Second
 
 	// The manual needs these.
-	manualSystems = "cmq cmq-secure rabbitmq rocketmq kafka"
+	manualSystems = "cmq cmq-secure cmq-direct rabbitmq rocketmq kafka"
 	manualRows    = "long everyday peak clients"
 
 	// peakOutstanding is the same for the clients of all systems.
@@ -144,10 +147,10 @@ var rows = []row{
 	{"steady-1000", "everyday", everyday(1, 1000), slices.Concat(allQueueSystems, []string{naive})},
 	{"many-queues", "everyday", everyday(manyQueues, 1000), allQueueSystems},
 
-	{"both", "peak", both(viaSDK, peakOutstanding), slices.Concat(allQueueSystems, []string{cmqSecure})},
-	{"topic", "peak", settled(fanOut(viaSDK, peakOutstanding)), allQueueSystems},
+	{"both", "peak", both(viaSDK, peakOutstanding), slices.Concat(peakSystems, []string{cmqSecure})},
+	{"topic", "peak", settled(fanOut(viaSDK, peakOutstanding)), peakSystems},
 	{newTopicRow, "peak", fanOut(viaSDK, peakOutstanding), []string{cmq}},
-	{"send-receive", "peak", sendThenReceive(viaSDK, peakOutstanding), allQueueSystems},
+	{"send-receive", "peak", sendThenReceive(viaSDK, peakOutstanding), peakSystems},
 
 	{"single", "clients", both(viaTCP, peakOutstanding), []string{cmq, cmqOld}},
 	{"defaults", "clients", both(viaDefaults, peakOutstanding), []string{cmq, cmqOld}},
