@@ -30,7 +30,7 @@ func (m *Machine) Census(f func(key msgindex.Key, r msgindex.Run) error, lost fu
 	l := live.(*frozenLive)
 	all := snapshotLive{l.snapshotState, func(shard api.ShardID, h broker.PreparedMessage) error {
 		return f(msgindex.Key{Shard: uint64(shard)}, msgindex.Run{Index: h.Index, Slot: h.Slot, N: 1, Bytes: h.Bytes})
-	}}
+	}, nil}
 	err = l.frozen.Each(all, 0, math.MaxUint64, free, f)
 	var partial *msgindex.PartialError
 	if !errors.As(err, &partial) {

@@ -4,7 +4,9 @@ import (
 	"encoding/binary"
 	"errors"
 	"iter"
+	"math"
 	"slices"
+	"sort"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/codec"
@@ -166,10 +168,11 @@ type snapshotState struct {
 	// Maintenance asks for the stored messages once or more for each file that it rewrites. Decoding the snapshot again
 	// would be most of its work, so the first walk remembers them. Holes, listed messages and prepared messages need
 	// about as much memory here as in the state. Lanes are packed there, so many lanes would take too much.
-	spans    []msgindex.Span
-	prepared []broker.PreparedMessage
-	shards   []storedShard
-	known    bool // spans, prepared and shards are complete
+	spans     []msgindex.Span
+	waitsFrom []uint64 // for each span, the firstWaiting of its lane
+	prepared  []broker.PreparedMessage
+	shards    []storedShard
+	known     bool // spans, prepared and shards are complete
 }
 
 // storedShard is a shard with stored messages. Its parts of the lists of snapshotState end at these indexes.
@@ -178,36 +181,51 @@ type storedShard struct {
 	spansEnd, preparedEnd int
 }
 
-// snapshotState.spans is limited to minLanes lanes, plus maxLanesPerShard for each shard. A span takes 24 bytes.
+// snapshotState.spans is limited to minLanes lanes, plus maxLanesPerShard for each shard. A span takes 32 bytes.
 const minLanes, maxLanesPerShard = 16 << 10, 4
 
 // walkAndRemember is broker.WalkSnapshot. It also remembers the stored messages, unless they are in many lanes.
 func (st *snapshotState) walkAndRemember(f func(api.ShardID, *queue.Shard) error) error {
 	fits, room := true, minLanes
-	st.spans, st.prepared, st.shards = nil, nil, nil
-	err := broker.WalkSnapshot(st.set, st.parts, func(id api.ShardID, s *queue.Shard) error {
+	st.forget()
+	err := broker.WalkSnapshotWithHistories(st.set, st.parts, func(id api.ShardID, s *queue.Shard, history bool) error {
 		if fits {
 			room += maxLanesPerShard
-			room -= st.remember(id, s, room)
+			room -= st.remember(id, s, history, room)
 			fits = room >= 0
 		}
 		return f(id, s)
 	})
 	st.known = fits && err == nil
 	if !st.known {
-		st.spans, st.prepared, st.shards = nil, nil, nil
+		st.forget()
 	}
 	return err
 }
 
+func (st *snapshotState) forget() {
+	st.spans, st.waitsFrom, st.prepared, st.shards = nil, nil, nil, nil
+}
+
+// firstWaiting returns the position from which the stored messages of a lane wait for consumers. A history has none.
+func firstWaiting(s *queue.Shard, history bool, lane int64) uint64 {
+	if history {
+		return math.MaxUint64
+	}
+	return s.FirstWaiting(lane)
+}
+
 // remember adds the stored messages of a shard, and returns the number of their lanes. It stops above maxLanes.
-func (st *snapshotState) remember(id api.ShardID, s *queue.Shard, maxLanes int) (lanes int) {
+func (st *snapshotState) remember(id api.ShardID, s *queue.Shard, history bool, maxLanes int) (lanes int) {
 	preparedBefore := len(st.prepared)
 	st.prepared = slices.AppendSeq(st.prepared, s.StoredPrepared)
+	var waiting uint64
 	s.Stored(func(lane int64, lo, hi uint64) bool {
 		if lanes == 0 || st.spans[len(st.spans)-1].Lane != lane {
 			lanes++
+			waiting = firstWaiting(s, history, lane)
 		}
+		st.waitsFrom = append(st.waitsFrom, waiting)
 		st.spans = append(st.spans, msgindex.Span{Lane: lane, Lo: lo, Hi: hi})
 		return lanes <= maxLanes
 	})
@@ -233,6 +251,8 @@ func (n neededRefs) Shards(f func(shard uint64, lanes iter.Seq2[int64, uint64]) 
 type snapshotLive struct {
 	*snapshotState
 	onPrepared func(shard api.ShardID, h broker.PreparedMessage) error
+	// waiting may be nil. Otherwise Shards sets it to the firstWaiting of the shard that it is visiting.
+	waiting *func(lane int64) uint64
 }
 
 // Shards implements msgindex.Live.
@@ -240,7 +260,7 @@ func (l snapshotLive) Shards(f func(shard uint64, lanes iter.Seq[[]msgindex.Span
 	if l.known {
 		return l.rememberedShards(f)
 	}
-	return broker.WalkSnapshot(l.set, l.parts, func(shard api.ShardID, s *queue.Shard) (err error) {
+	visit := func(shard api.ShardID, s *queue.Shard, history bool) (err error) {
 		s.StoredPrepared(func(h broker.PreparedMessage) bool {
 			err = l.onPrepared(shard, h)
 			return err == nil
@@ -248,13 +268,23 @@ func (l snapshotLive) Shards(f func(shard uint64, lanes iter.Seq[[]msgindex.Span
 		if err != nil {
 			return err
 		}
+		if l.waiting != nil {
+			*l.waiting = func(lane int64) uint64 { return firstWaiting(s, history, lane) }
+		}
 		return f(uint64(shard), storedLanes(s))
-	})
+	}
+	return broker.WalkSnapshotWithHistories(l.set, l.parts, visit)
 }
 
 func (l snapshotLive) rememberedShards(f func(shard uint64, lanes iter.Seq[[]msgindex.Span]) error) error {
-	var before storedShard
-	for _, s := range l.shards {
+	var before, s storedShard
+	if l.waiting != nil {
+		*l.waiting = func(lane int64) uint64 {
+			spans := l.spans[before.spansEnd:s.spansEnd]
+			return l.waitsFrom[before.spansEnd+sort.Search(len(spans), func(i int) bool { return spans[i].Lane >= lane })]
+		}
+	}
+	for _, s = range l.shards {
 		for _, h := range l.prepared[before.preparedEnd:s.preparedEnd] {
 			if err := l.onPrepared(s.id, h); err != nil {
 				return err
@@ -296,7 +326,7 @@ type frozenLive struct {
 
 // Weigh implements store.Live.
 func (l *frozenLive) Weigh(f func(lo, hi, bytes uint64)) error {
-	live := snapshotLive{l.snapshotState, func(_ api.ShardID, h broker.PreparedMessage) error {
+	live := snapshotLive{snapshotState: l.snapshotState, onPrepared: func(_ api.ShardID, h broker.PreparedMessage) error {
 		f(h.Index, h.Index+1, max(uint64(h.Bytes), 1))
 		return nil
 	}}
@@ -305,14 +335,23 @@ func (l *frozenLive) Weigh(f func(lo, hi, bytes uint64)) error {
 
 // Each implements store.Live.
 func (l *frozenLive) Each(lo, hi uint64, f func(store.Run) error) error {
-	live := snapshotLive{l.snapshotState, func(_ api.ShardID, h broker.PreparedMessage) error {
+	var waiting func(lane int64) uint64
+	live := snapshotLive{l.snapshotState, func(shard api.ShardID, h broker.PreparedMessage) error {
 		if h.Index < lo || h.Index >= hi {
 			return nil
 		}
-		return f(store.Run{Index: h.Index, Slot: h.Slot, N: 1, Bytes: h.Bytes})
-	}}
-	return l.frozen.Each(live, lo, hi, l.throttle, func(_ msgindex.Key, r msgindex.Run) error {
-		return f(store.Run{Index: r.Index, Slot: r.Slot, N: r.N, Bytes: r.Bytes})
+		return f(store.Run{Index: h.Index, Slot: h.Slot, N: 1, Bytes: h.Bytes, Queue: uint64(shard.Queue())})
+	}, &waiting}
+	lane, from := msgindex.Key{Lane: -1}, uint64(0) // the lane of the previous run, and its firstWaiting
+	return l.frozen.Each(live, lo, hi, l.throttle, func(k msgindex.Key, r msgindex.Run) error {
+		if k != lane {
+			lane = k
+			from = waiting(k.Lane)
+		}
+		return f(store.Run{
+			Index: r.Index, Slot: r.Slot, N: r.N, Bytes: r.Bytes,
+			Queue: uint64(api.ShardID(k.Shard).Queue()), Waiting: r.Seq+uint64(r.N) > from,
+		})
 	})
 }
 

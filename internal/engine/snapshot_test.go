@@ -122,6 +122,30 @@ func TestLiveListsReachableMessages(t *testing.T) {
 	job.Done(nil)
 }
 
+func TestLiveTellsWhichMessagesWaitForConsumers(t *testing.T) {
+	r := newRig(t)
+	r.open(func(a *api.ShardAttributes) { a.Rewind = time.Hour })
+	r.send("deleted")
+	r.send("ready")
+	r.do(api.Request{Call: &api.Send{Bodies: [][]byte{[]byte("later")}, Delay: time.Hour}})
+	require.Nil(t, r.delete(r.receive(1)[0].Handle)[0])
+	job := r.beginSnapshot()
+	parts, files, remembered, err := job.Run(nil)
+	require.NoError(t, err)
+	defer job.Done(nil)
+	decoded, err := r.m.Live(bytes.Join(parts, nil), files)
+	require.NoError(t, err)
+	for _, live := range []store.Live{remembered, decoded} {
+		waiting := map[string]bool{}
+		require.NoError(t, live.Each(0, 1<<62, func(run store.Run) error {
+			require.NotZero(t, run.Queue)
+			waiting[string(r.message(store.Ref{Index: run.Index, Slot: run.Slot}).Body)] = run.Waiting
+			return nil
+		}))
+		require.Equal(t, map[string]bool{"deleted": false, "ready": true, "later": false}, waiting)
+	}
+}
+
 // A compaction walks once or more for each file. The test is not parallel, because it counts the process's allocations.
 func TestWalkOfAFewEntriesDoesNotDecodeAllHoles(t *testing.T) {
 	const holes = 2 * minLanes

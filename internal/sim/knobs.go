@@ -51,6 +51,7 @@ type knobs struct {
 	operations bool // the two sites run the operations workload
 	secondSite int  // the site.number setting of the second site in that workload
 
+	backlogs      bool // see backlogs.go
 	releasesForks bool // a promoted unit stops keeping the messages of its fork point before the old site reports
 }
 
@@ -86,6 +87,9 @@ func newKnobs(cfg Config) knobs {
 	}
 	if cfg.Nodes > replicationFactor {
 		k.extraSets = newStream(cfg.Seed, "more sets").IntN(3)
+	}
+	if !cfg.Sites && k.firstVoter == 0 && newStream(cfg.Seed, "backlogs").chance(10) {
+		k.forBacklogs()
 	}
 	k.raises = newStream(cfg.Seed, "raises").chance(75)
 	k.trustRules = newStream(cfg.Seed, "trust rules").chance(50)
@@ -180,6 +184,7 @@ type queue struct {
 	hasProducers    bool
 	fed             bool              // a subscription delivers to it
 	fedByFIFOTopic  bool              // the topic of that subscription deduplicates
+	backlog         bool              // see backlogs.go
 	noConsumers     bool              // no client receives its messages before the final drain
 	job             uint64            // id of the newest job
 	movedByJobs     bool              // jobs move its messages to deadLetterQueue; it has no dead letters
@@ -279,6 +284,7 @@ func (w *world) makeQueues() {
 		q.ordered, q.attrs.MaxInFlight = true, 1
 	}
 	w.chooseGroupPolicies()
+	w.makeBacklogs()
 	for _, q := range w.queues {
 		if q.push == nil {
 			w.metadata.patchRecord(q)

@@ -267,7 +267,7 @@ const bodyPrefix = "c"
 func (a *actor) body() string {
 	a.counter++
 	name := fmt.Sprintf("%s%d.%d.", bodyPrefix, a.number, a.counter)
-	n := max(1, a.rng.IntN(a.w.knobs.maxBody)/len(name))
+	n := max(1, a.bodySize()/len(name))
 	body := strings.Repeat(name, n)
 	if a.q != nil && a.q.hasEnvelopes() {
 		return a.wrap(body)

@@ -34,6 +34,7 @@ type node struct {
 	incarnation int  // incremented when the process starts and when it ends
 	oldRelease  bool // it runs the previous release, which matters only to the patches in test/mutants
 	booted      time.Duration
+	diskLoad    *set.DiskLoad
 	ticks       int64 // the number of the latest Raft tick
 	replicas    []*replica
 	attempts    []*attempt // client requests that may still be open at this node
@@ -175,6 +176,7 @@ func (n *node) start() {
 		n.resourceFaultIncarnation = n.incarnation
 	}
 	n.booted, n.ppm = n.w.now, n.nextPPM
+	n.diskLoad = new(set.DiskLoad)
 	n.w.trace.logf(n.w.now, "node %d starts", n.id)
 	n.w.trace.mix(1, uint64(n.id))
 	if n.recoveryCrash > 0 {
@@ -273,6 +275,7 @@ func (n *node) host(id api.SetID, st *store.Store, newcomer bool) (err error) {
 		Set: id, Node: n.id, Incarnation: uint32(n.incarnation), Machine: p.m, Store: st, Logger: n.logger(),
 		SnapshotBytes: n.w.knobs.snapshotBytes, SnapshotEvery: n.w.knobs.snapshotEvery, ScrubPause: 30 * time.Second, Replicas: n.w.holders(id),
 		Newcomer: newcomer, SavedVote: n.removedVotes[id], EraseDeadline: n.w.cfg.eraseDeadline(), CheckSpace: n.checkSpace,
+		DiskLoad: n.diskLoad,
 	})
 	if err != nil {
 		return err

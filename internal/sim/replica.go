@@ -29,6 +29,7 @@ type replica struct {
 	divergeNext     bool          // one of the next entries makes its state diverge
 	fenced          bool          // its disk was last seen to mark its state as wrong
 	lastMembersPoll time.Duration // by the monotonic clock
+	sorted          int64         // see noticeSorting
 	removed         bool          // the node has removed it
 
 	wasLeader bool // it was the leader at the last check
@@ -138,6 +139,9 @@ func (p *replica) finish(j *set.Job) {
 		return
 	}
 	p.r.Done(p.node.now(), j)
+	if j.Class == set.Maintenance {
+		p.noticeSorting()
+	}
 	p.drive()
 }
 

@@ -76,6 +76,7 @@ func neverHappened(sum *Summary) (names []string) {
 		"converted for a subscriber", "converted for several subscribers", "SNS links moved", "pushed", "push retries", "circuits opened", "locks kept", "subscriptions changed",
 		"moments put into one", "duplicated messages", "reordered messages", "lost replies", "receives undone",
 		"new sets", "replicas moved", "replicas given up", "backups", "messages restored",
+		"backlogs sorted",
 		"relocations: move by copying", "relocations: move by sealing", "relocations: split by sealing", "relocations: merge by sealing", "relocations: topic moved",
 		"relocations: retire by retiring", "ordinals used again", "shards back in a set", "changes beside a relocation", "polls overtaken by a relocation",
 		"watches answered", "late steps", "steps of deposed carriers",

@@ -23,6 +23,8 @@ type archiveFiles struct {
 	clock atomic.Int64 // counts uses, to find the least recently used file
 	open  atomic.Int64 // approximate number of open files
 	limit int
+
+	readBytes atomic.Int64 // see Store.ArchiveReads
 }
 
 // fileList is an immutable list of archived files, sorted by lo.
@@ -43,6 +45,7 @@ type archivedFile struct {
 	message   messageReader
 	used      atomic.Int64 // value of archiveFiles.clock at the last use; 0: not open
 	liveCount *liveCount   // nil: not counted yet
+	mixed     atomic.Bool  // it is a segment, and its latest count has shown that sorting pays off
 }
 
 // messageReader extracts a message from the data of its entry.

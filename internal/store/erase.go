@@ -35,17 +35,24 @@ func (s *Store) BeginErasure() (Erasure, error) {
 	if err := s.Flush(); err != nil { // an abandoned download may have left messages in an unfinished file
 		return Erasure{}, err
 	}
+	if err := s.SealLog(); err != nil {
+		return Erasure{}, err
+	}
+	_, active := s.log.Numbers()
+	return Erasure{Index: s.log.LastIndex(), segment: active}, nil
+}
+
+// SealLog seals the active segment if it has entries, so that they can leave the log after two snapshots. Only the
+// appending goroutine may call it.
+func (s *Store) SealLog() error {
 	unsealed := s.log.FirstIndex()
 	if sealed := s.log.Sealed(); len(sealed) > 0 {
 		unsealed = sealed[len(sealed)-1].Last + 1
 	}
-	if unsealed <= s.log.LastIndex() {
-		if err := s.log.Roll(); err != nil {
-			return Erasure{}, err
-		}
+	if unsealed > s.log.LastIndex() {
+		return nil
 	}
-	_, active := s.log.Numbers()
-	return Erasure{Index: s.log.LastIndex(), segment: active}, nil
+	return s.log.Roll()
 }
 
 // Erase is like Maintain, but also rewrites the files that have only a few dead messages. obstacle is empty if all data that was dead at

@@ -59,7 +59,7 @@ func (s *Store) countLiveBytes(w *liveEstimate, live Live) error {
 }
 
 func countBatched(files []*archivedFile, w *liveEstimate, live Live) error {
-	found, seen := make([]int64, len(files)), RefSet{}
+	found, seen := make([]mixture, len(files)), RefSet{}
 	lo, hi := bounds(files)
 	err := live.Each(lo, hi, func(run Run) error {
 		if !covers(files, run.Index) {
@@ -68,7 +68,7 @@ func countBatched(files []*archivedFile, w *liveEstimate, live Live) error {
 		bytes := int64(run.Bytes) * int64(seen.addRun(run)) / int64(run.N)
 		for i, p := range files {
 			if p.lo <= run.Index && run.Index < p.hi {
-				found[i] += bytes
+				found[i].add(run, bytes)
 			}
 		}
 		return nil
@@ -81,7 +81,8 @@ func countBatched(files []*archivedFile, w *liveEstimate, live Live) error {
 		if partial != nil && p.overlaps(partial.Ranges) {
 			continue // the count may be too low; count again later, when the references may be repaired
 		}
-		p.liveCount = &liveCount{live: found[i], weight: int64(w.weightOf(p)), upto: w.upto}
+		p.liveCount = &liveCount{live: found[i].live, weight: int64(w.weightOf(p)), upto: w.upto}
+		p.mixed.Store(p.segment != nil && found[i].worthSorting(p.hi-p.lo))
 	}
 	return nil
 }

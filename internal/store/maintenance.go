@@ -478,7 +478,21 @@ func (c *rewriter) read(ref Ref) (Message, error) {
 // errNoReplica means that no replica has the message.
 var errNoReplica = errors.New("no replica has the message")
 
+// add writes a message under the throttle.
 func (c *rewriter) add(m Message) error {
+	if err := c.write(m); err != nil {
+		return err
+	}
+	c.pending += 2 * len(m.Body)
+	if c.pending < rewriteStep {
+		return nil
+	}
+	n := c.pending
+	c.pending = 0
+	return c.throttle(n)
+}
+
+func (c *rewriter) write(m Message) error {
 	if c.w != nil && c.w.Full(len(m.Body), c.s.fileLimit()) {
 		if err := c.end(); err != nil {
 			return err
@@ -491,16 +505,7 @@ func (c *rewriter) add(m Message) error {
 		}
 		c.w = w
 	}
-	if err := c.w.Add(m); err != nil {
-		return err
-	}
-	c.pending += 2 * len(m.Body)
-	if c.pending < rewriteStep {
-		return nil
-	}
-	n := c.pending
-	c.pending = 0
-	return c.throttle(n)
+	return c.w.Add(m)
 }
 
 func (c *rewriter) end() error {

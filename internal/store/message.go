@@ -40,6 +40,7 @@ func (s *Store) message(ref Ref, cursor *archive.Cursor) (Message, error) {
 		switch {
 		case err == nil:
 			found = true
+			s.archiveFiles.readBytes.Add(int64(len(m.Body)))
 			return false
 		case !mayBeElsewhere(failed): // keep an earlier file's transient error: that file may have the message
 		case errors.Is(err, fs.ErrNotExist): // the whole file is missing

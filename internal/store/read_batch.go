@@ -53,6 +53,9 @@ func (s *Store) entry(index uint64) (segment.Payload, error) {
 		}
 		s.archiveFiles.touch(p)
 		data, err = p.segment.Payload(index)
+		if err == nil {
+			s.archiveFiles.readBytes.Add(data.Size())
+		}
 		return err != nil
 	})
 	return data, err

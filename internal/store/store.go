@@ -34,7 +34,7 @@
 //
 // Any goroutine may call Log, Message, Has and the other read-only methods. Only the goroutine that appends to the log may call
 // Stage, Install and the methods that change the log. One background goroutine at a time may call SaveSnapshot, Maintain, Erase,
-// Scrub, Rewrite, Add and Flush, concurrently with the others. These methods change the log only through Options.Serial.
+// Sort, Scrub, Rewrite, Add and Flush, concurrently with the others. These methods change the log only through Options.Serial.
 package store
 
 import (
@@ -79,6 +79,10 @@ type Run struct {
 	Index   uint64
 	Slot, N uint16
 	Bytes   uint32
+
+	// Only sorting uses these. They are zero in the Live of another replica's snapshot.
+	Queue   uint64 // the queue that refers to the messages
+	Waiting bool   // consumers will read the messages: they are neither delayed nor kept only for a rewind or a replay
 }
 
 // Live is the set of stored messages that are still needed. It is used by one goroutine at a time.

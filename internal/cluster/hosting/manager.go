@@ -38,6 +38,8 @@ type Storage struct {
 	EraseDeadline time.Duration
 	// HasRoom reports whether the free space of the disk is above the soft watermark.
 	HasRoom func() bool
+	// Room is set.Config.Room.
+	Room func() uint64
 	// CheckSpace is set.Config.CheckSpace.
 	CheckSpace func() (level set.Space, free uint64)
 }
@@ -109,6 +111,7 @@ type Manager struct {
 	hostingMu chan struct{}
 	refused   flow.Recent
 	reads     *semaphore.Weighted
+	diskLoad  set.DiskLoad
 }
 
 // NewManager returns a Manager. It opens no replica until Open is called.

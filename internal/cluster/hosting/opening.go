@@ -258,6 +258,7 @@ func (m *Manager) openReplica(o *pendingReplica) error {
 		LeaderDirectWrites: m.cfg.Storage.LeaderDirectWrites,
 		EraseDeadline:      m.cfg.Storage.EraseDeadline, ClockJumps: m.clockJumps(), ReceiveTime: m.cfg.Network.ReceiveTime,
 		SendWindow: m.cfg.Network.SendWindow, CheckSpace: m.cfg.Storage.CheckSpace,
+		Room: m.cfg.Storage.Room, DiskLoad: &m.diskLoad,
 	})
 	if err != nil {
 		return errors.Join(fmt.Errorf("set %d: %w", h.ID, err), st.Close())

@@ -212,6 +212,12 @@ func WalkSnapshot(set api.SetID, parts [][]byte, f func(api.ShardID, *queue.Shar
 	return err
 }
 
+// WalkSnapshotWithHistories is WalkSnapshot, and also tells f whether a shard is the history of a topic.
+func WalkSnapshotWithHistories(set api.SetID, parts [][]byte, f func(api.ShardID, *queue.Shard, bool) error) error {
+	_, err := walk(set, parts, true, func(id api.ShardID, s *shard) error { return f(id, &s.Shard, s.isHistory(id)) })
+	return err
+}
+
 // walk decodes a snapshot. inPlace is as for queue.ReadSnapshot, and also decodes all shards into the same memory. Otherwise each
 // walk would leave as much garbage as the state is large.
 func walk(set api.SetID, parts [][]byte, inPlace bool, f func(api.ShardID, *shard) error) (head, error) {

@@ -2,6 +2,7 @@ package queue
 
 import (
 	"cmp"
+	"math"
 	"slices"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -70,6 +71,21 @@ func (s *Shard) Needed(yield func(lane int64, from uint64) bool) {
 		return
 	}
 	s.Lanes(func(l LaneInfo) bool { return l.Needed == l.Tail || yield(l.Lane, l.Needed) })
+}
+
+// FirstWaiting returns the position from which the live messages of a lane wait for consumers, or math.MaxUint64 if the
+// lane is not due yet. With a rewind window, the messages before it have been delivered, and most of them are deleted.
+func (s *Shard) FirstWaiting(lane int64) uint64 {
+	if api.DueTimeOf(lane) > s.now {
+		return math.MaxUint64
+	}
+	if !s.rewindEnabled() {
+		return 0
+	}
+	if l := s.findLane(lane); l != nil {
+		return l.cursor
+	}
+	return math.MaxUint64
 }
 
 // Holds reports whether the delivery with this handle is still the message's newest and its lock has not ended.

@@ -38,7 +38,7 @@ type collector struct {
 	forwarded, pushedBySet, deadLettered          *prometheus.Desc
 	discarded, requests                           *prometheus.Desc
 	free, diskFull, space, snapshot               *prometheus.Desc
-	logBytes, archiveBytes                        *prometheus.Desc
+	logBytes, archiveBytes, unsorted, sorted      *prometheus.Desc
 	traceBytes, traceGaps, spansDropped           *prometheus.Desc
 	written                                       *prometheus.Desc
 	damage, scrubs                                *prometheus.Desc
@@ -124,6 +124,10 @@ func newCollector(src *Sources) *collector {
 		logBytes:     perSet("cmq_set_log_bytes", "Bytes of this replica's log files."),
 		archiveBytes: perSet("cmq_set_archive_bytes", "Bytes of this replica's archive files, which hold messages that were moved out of the log."),
 		written:      perSet("cmq_set_written_bytes_total", "Bytes this replica has written to its files since the process started."),
+		unsorted: perSet("cmq_set_unsorted_bytes", "Bytes of this replica's archive files that mix the backlogs of "+
+			"several queues, and will be sorted by queue while the node's disk is not busy."),
+		sorted: perSet("cmq_set_sorted_bytes_total",
+			"Bytes of archive files that this replica has sorted by queue since the process started."),
 		traceBytes:   perSet("cmq_set_trace_bytes", "Bytes of this replica's message trace files."),
 		traceGaps:    perSet("cmq_set_trace_gaps", "Ranges of the log for which this replica lacks message traces and is requesting them from other replicas."),
 		spansDropped: single("cmq_spans_dropped_total", "Spans that could not be exported to the OpenTelemetry collector since the process started."),
@@ -255,6 +259,8 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		counter(c.wrong, s.WrongStates, label)
 		gauge(c.logBytes, float64(s.LogBytes), label)
 		gauge(c.archiveBytes, float64(s.ArchiveBytes), label)
+		gauge(c.unsorted, float64(s.UnsortedBytes), label)
+		counter(c.sorted, uint64(s.SortedBytes), label)
 		if s.Traces != nil {
 			gauge(c.traceBytes, float64(s.Traces.Bytes), label)
 			gauge(c.traceGaps, float64(s.Traces.Gaps), label)

@@ -121,7 +121,7 @@ type ReplicaStats struct {
 	Fetching, Repairing                       bool
 
 	Damaged, Scrubs, WrongStates, InboxDropped, WrittenBytes uint64
-	LogBytes, ArchiveBytes                                   int64
+	LogBytes, ArchiveBytes, UnsortedBytes, SortedBytes       int64
 
 	Traces   *TraceStats   // nil if the replica keeps no traces
 	Messages *MessageStats // nil for set 0

@@ -154,6 +154,7 @@ func (r *Replica) appendGroup(now Now, g *writeGroup) {
 			}
 			if err == nil {
 				r.disks.recordSync(r, now)
+				r.sorter.recordWrite(now, g.bytes, now.Mono-r.diskSince)
 			}
 			if generation != r.generation {
 				g.responses = nil // these acknowledgements belong to a RawNode that a repair has discarded

@@ -71,6 +71,11 @@ type Config struct {
 	// CheckSpace returns the disk's present level and free bytes. The replica calls it off the loop as its log
 	// grows, because a fast disk can use up its reserve between two periodic checks. It may be nil.
 	CheckSpace func() (level Space, free uint64)
+	// Room returns how many bytes the disk can take until it reaches the soft threshold. The replica calls it off the
+	// loop. If it is nil, any disk above that threshold has room.
+	Room func() uint64
+	// DiskLoad is shared by the replicas on one disk. If it is nil, the replica has the disk to itself.
+	DiskLoad *DiskLoad
 	// ScrubPause is how long to wait after all files have been checked; 0 means 10 minutes.
 	ScrubPause time.Duration
 	// EraseDeadline is the longest time for which deleted data may stay in the files, if Machine is Erasable; 0 means no limit.
@@ -154,6 +159,7 @@ type Replica struct {
 	completer     completer
 	maxMissing    int // the constant of that name, except in tests
 	eraser        eraser
+	sorter        sorter
 	digests       digests
 	disks         disks
 	members       membership
@@ -195,6 +201,7 @@ type Status struct {
 	BackupHoldsSpace bool   // the local disk is full, and a backup keeps the deleted data on it
 	Scrub            ScrubStats
 	Erasure          Overdue
+	Sort             SortStats
 	WrongStates      uint64 // how often the state has differed from the majority's since startup
 	SnapshotIndex    uint64
 	UnappliedEntries uint64
@@ -294,6 +301,7 @@ func withDefaults(cfg Config) Config {
 	cfg.MaintainRate = cmp.Or(cfg.MaintainRate, 64<<20)
 	cfg.ScrubRate = cmp.Or(cfg.ScrubRate, 8<<20)
 	cfg.ScrubPause = cmp.Or(cfg.ScrubPause, 10*time.Minute)
+	cfg.DiskLoad = cmp.Or(cfg.DiskLoad, new(DiskLoad))
 	cfg.DiskStall = cmp.Or(cfg.DiskStall, time.Second)
 	return cfg
 }
@@ -321,7 +329,7 @@ func (r *Replica) Status(now Now) Status {
 		Fetching: r.download != nil, Repairing: r.repair != nil, Outside: r.outside(), CaughtUp: r.catchUp.done, Space: r.disks.known(r), Scrub: r.scrub.stats, WrongStates: r.digests.fenced,
 		SnapshotIndex: r.storage.snapshot.Index, UnappliedEntries: commit - r.applied, Members: r.membersNow(),
 		CurrentAt: r.currentAt(now), Erasure: r.eraser.overdue, Lagging: r.lagging(now), Messages: r.completeness(),
-		Hung: r.hungVoters(now), CheckedRefs: r.storage.store.CheckedRefs(),
+		Hung: r.hungVoters(now), CheckedRefs: r.storage.store.CheckedRefs(), Sort: r.sorter.stats,
 		BackupHoldsSpace: r.disks.local != SpaceOK && r.backupStopsCompaction(),
 	}
 }
@@ -371,6 +379,7 @@ func (r *Replica) Tick(now Now) {
 	r.digests.tick(r, now)
 	r.scrub.tick(r, now)
 	r.eraser.tick(r, now)
+	r.sorter.tick(r, now)
 	r.startPendingRepair(now)
 	if r.rn == nil {
 		return

@@ -1,6 +1,7 @@
 package set
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -45,6 +46,7 @@ type list struct {
 	slices      int
 	buffersFull bool
 	overflows   bool
+	mixed       bool // the messages wait in mixedQueues queues
 	weightless  bool // a bug makes compaction drop files with live messages
 
 	pressure, peerPressure Pressure
@@ -144,7 +146,7 @@ func (l *list) Restore(index uint64, snapshot []byte, _ []msgindex.File) error {
 }
 
 func (l *list) Live(snapshot []byte, _ []msgindex.File) (store.Live, error) {
-	var other list
+	other := list{mixed: l.mixed}
 	err := other.Restore(1, snapshot, nil)
 	return other.living(), err
 }
@@ -155,6 +157,13 @@ func (l *list) living() listLive {
 		if !strings.HasPrefix(e, "dead") {
 			live = append(live, store.Run{Index: l.indexes[i], N: 1, Bytes: uint32(len(e))})
 		}
+	}
+	if l.mixed {
+		for i := range live {
+			live[i].Queue = live[i].Index % mixedQueues
+			live[i].Waiting = true
+		}
+		slices.SortStableFunc(live, func(a, b store.Run) int { return cmp.Compare(a.Queue, b.Queue) })
 	}
 	return live
 }

@@ -271,6 +271,7 @@ func (c *snapshotter) start(r *Replica, now Now, job SnapshotJob) {
 				return
 			}
 			job.Done(nil)
+			r.sorter.stats.Unsorted = st.Unsorted()
 			c.sameIndex = snapshot.Index == c.last
 			c.last, c.size, c.limits = snapshot.Index, size, limits
 			if snapshot.Index >= r.storage.snapshot.Index {

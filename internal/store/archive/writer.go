@@ -68,6 +68,17 @@ func (w *Writer) flush() error {
 	return nil
 }
 
+// Sync writes the added bodies to the disk, so that Finish has little left to write.
+func (w *Writer) Sync() error {
+	if err := w.flush(); err != nil {
+		return err
+	}
+	if err := w.file.Sync(); err != nil {
+		return fmt.Errorf("sync %s: %w", w.temp, err)
+	}
+	return nil
+}
+
 // Finish makes the file durable under its final name. The Writer must not be used afterwards. After an error the file does not
 // exist.
 func (w *Writer) Finish() (Info, error) {

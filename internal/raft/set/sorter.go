@@ -1,0 +1,227 @@
+package set
+
+import (
+	"cmp"
+	"errors"
+	"io/fs"
+	"sync/atomic"
+	"time"
+
+	"github.com/opencmq/cmq/internal/store"
+	"github.com/opencmq/cmq/internal/store/msgindex"
+)
+
+// The sorter decides when the store sorts the archived segments that mix the backlogs of several queues. It uses only
+// the time that nothing else needs: it runs as the snapshotter's job between snapshots, while the node's disk is not
+// busy. Each replica sorts on its own, and proposes nothing. See "Sorting" in the store's DESIGN.md.
+
+const (
+	// A sort waits for a busy disk in pauses of sortPause. After maxSortPauses it gives up its segment, to free the memory.
+	sortPause     = 100 * time.Millisecond
+	maxSortPauses = 100
+	// sortRetry is the time after a job that has sorted nothing, and failedSortRetry after one that has failed.
+	sortRetry       = 10 * time.Second
+	failedSortRetry = 5 * time.Minute
+	// sortRoom is how many times its size a segment needs above the soft threshold: for its sorted copy, and for the
+	// segments that logs allocate meanwhile. So sorting does not cause sends to be refused.
+	sortRoom = 4
+	// A set has stopped filling if its log has grown by less than calmBytes in calmFor.
+	calmBytes = 1 << 20
+	calmFor   = 10 * time.Second
+)
+
+// SortStats describe the sorting of a replica, in bytes of segments.
+type SortStats struct {
+	Unsorted int64 // still to be sorted
+	Sorted   int64 // since startup
+}
+
+// sorter is the state of a replica's sorting.
+type sorter struct {
+	stats   SortStats
+	job     *sortJob // nil if none is running
+	retryAt time.Duration
+
+	// The load that this replica has caused since the last tick.
+	written          int
+	slowWrite        bool
+	reads, readBytes int64 // Store.ArchiveReads at that tick
+
+	grown     int           // bytes written to the log since grownAt; less than calmBytes
+	grownAt   time.Duration // when the log had last grown by calmBytes
+	inLog     bool          // the newest segment of the archive was sorted, so the backlog probably continues in the log
+	sealedEnd uint64        // the entry after the segment that sealLog has sealed last
+}
+
+// sortJob has the signals from the loop to a running job.
+type sortJob struct {
+	busy   atomic.Bool // the node's disk is busy
+	yield  atomic.Bool // a snapshot is due, so the job ends after the current segment
+	cancel atomic.Bool // the job ends at once
+}
+
+// recordWrite records a write to the log.
+func (s *sorter) recordWrite(now Now, bytes int, took time.Duration) {
+	s.written += bytes
+	s.slowWrite = s.slowWrite || took > busyWrite
+	s.grown += bytes
+	if s.grown >= calmBytes {
+		s.grown = 0
+		s.grownAt = now.Mono
+	}
+}
+
+// reportLoad tells the node's DiskLoad what this replica has done since the last tick.
+func (s *sorter) reportLoad(r *Replica, now Now) {
+	reads, readBytes := r.storage.store.ArchiveReads()
+	bytes := int64(s.written) + (reads-s.reads)*readCost + readBytes - s.readBytes
+	slow := s.slowWrite || r.writeDuration(now) > busyWrite
+	if bytes > 0 || slow {
+		r.cfg.DiskLoad.record(now.Mono, bytes, slow)
+	}
+	s.written = 0
+	s.slowWrite = false
+	s.reads = reads
+	s.readBytes = readBytes
+}
+
+func (s *sorter) tick(r *Replica, now Now) {
+	s.reportLoad(r, now)
+	c, load := &r.snapshotter, r.cfg.DiskLoad
+	switch {
+	case s.job != nil:
+		s.steer(r, now)
+	case s.stats.Unsorted == 0 && !s.inLog:
+	case c.running || c.encoding || now.Mono < s.retryAt || !r.maySort(now) || c.due(r, now) || load.busy(now.Mono):
+	case s.stats.Unsorted == 0:
+		if now.Mono-s.grownAt >= calmFor {
+			s.sealLog(r)
+		}
+	case load.takeTurn(now.Mono, r.set):
+		s.start(r)
+	}
+}
+
+// maySort reports whether the replica has nothing more important to do with its files, and has the space and the memory.
+// Sorting drops deleted messages, which a backup still needs.
+func (r *Replica) maySort(now Now) bool {
+	if user, ok := r.machine.(MemoryUser); ok {
+		if pressure, _ := user.ReportedPressure(); pressure.Has(MemoryFull) {
+			return false
+		}
+	}
+	healthy := r.mayRepairFiles() && r.completeness().Complete() && r.scrub.retired == 0 && !r.lagging(now)
+	return healthy && r.space() == SpaceOK && !r.pins.HasBackup() && r.eraser.running == nil
+}
+
+// steer updates the signals of the running job. A snapshot that is only due by time or size waits for one segment, or
+// frequent snapshots would prevent all sorting.
+func (s *sorter) steer(r *Replica, now Now) {
+	c, load := &r.snapshotter, r.cfg.DiskLoad
+	due := c.due(r, now)
+	urgent := due && (c.requested > 0 || buffersFull(r.machine))
+	s.job.busy.Store(load.busy(now.Mono))
+	s.job.yield.Store(due)
+	if urgent || !r.maySort(now) || !load.takeTurn(now.Mono, r.set) {
+		s.job.cancel.Store(true)
+	}
+}
+
+// start starts a job that sorts some segments, and then checks that no message is missing, as a compaction does.
+func (s *sorter) start(r *Replica) {
+	c, job := &r.snapshotter, new(sortJob)
+	s.job = job
+	c.running = true
+	c.stop = new(atomic.Bool)
+	pace := job.pace(r, c.stop)
+	st, machine, index := r.storage.store, r.machine, r.storage.snapshot.Index
+	scan := r.completer.newRangeScan()
+	var report store.SortReport
+	sortAndCheck := func(live store.Live) (err error) {
+		live = interruptibleLive{live, &job.cancel}
+		report, err = st.Sort(live, pace)
+		if report.Bytes == 0 || job.yield.Load() { // the snapshot's job does the check
+			return err
+		}
+		return cmp.Or(scan.ended(st.MissingAfterChanges(live, pace.Throttle, scan.add)), err)
+	}
+	r.jobs = append(r.jobs, &Job{
+		Class: Maintenance,
+		run: func() error {
+			if !pace.Begin(st.NextUnsorted()) { // loading a large snapshot is expensive
+				return nil
+			}
+			return withLiveOf(st, machine, index, sortAndCheck)
+		},
+		done: func(now Now, err error) {
+			c.running = false
+			r.completer.recordRange(scan)
+			s.finished(r, now, report, err)
+		},
+	})
+}
+
+// pace returns the functions with which the store follows the job's signals. They run on the job's goroutine.
+func (j *sortJob) pace(r *Replica, stop *atomic.Bool) store.SortPace {
+	pause, room := r.pause, r.cfg.Room
+	return store.SortPace{
+		Throttle: r.throttle(r.cfg.MaintainRate, stop),
+		Begin: func(size int64) bool {
+			interrupted := j.busy.Load() || j.yield.Load() || j.cancel.Load()
+			return !interrupted && (room == nil || room() >= sortRoom*uint64(size))
+		},
+		Step: func() error {
+			for pauses := 0; !j.cancel.Load() && !stop.Load(); pauses++ {
+				if !j.busy.Load() {
+					return nil
+				}
+				if j.yield.Load() || pause == nil || pauses == maxSortPauses || pause(sortPause) != nil {
+					break
+				}
+			}
+			return errStop
+		},
+	}
+}
+
+// finished handles the result of a job. Sorting is optional, so a lack of space only postpones it.
+func (s *sorter) finished(r *Replica, now Now, report store.SortReport, err error) {
+	s.job = nil
+	r.cfg.DiskLoad.endTurn(r.set)
+	s.stats = SortStats{Unsorted: r.storage.store.Unsorted(), Sorted: s.stats.Sorted + report.Bytes}
+	if report.End == r.storage.log().FirstIndex() && report.End > s.sealedEnd {
+		s.inLog = true
+	}
+	if err == nil || errors.Is(err, errStop) {
+		if report.Bytes == 0 {
+			s.retryAt = now.Mono + sortRetry
+		}
+		return
+	}
+	s.retryAt = now.Mono + failedSortRetry
+	missing := errors.Is(err, store.ErrNoSnapshot) || errors.Is(err, fs.ErrNotExist)
+	switch {
+	case isResourceExhausted(err):
+	case missing || store.IsDamage(err) || errors.As(err, new(*msgindex.PartialError)):
+		r.log.Warn("damaged data was found in this replica's files while a backlog was sorted; the files will be checked",
+			"error", err)
+		r.scrub.startSoon()
+	default:
+		r.fail(err)
+	}
+}
+
+// sealLog moves the end of a backlog into the archive, where it can be sorted. Without new entries it would stay in the
+// active segment for ever, and in the sealed segments until two more snapshots are due.
+func (s *sorter) sealLog(r *Replica) {
+	s.inLog = false
+	st, end := r.storage.store, uint64(0)
+	seal := func() error {
+		end = st.Log().LastIndex() + 1
+		return st.SealLog()
+	}
+	r.onDisk(seal, func(Now) {
+		s.sealedEnd = end
+		r.snapshotter.request(keptSnapshots)
+	})
+}

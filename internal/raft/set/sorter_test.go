@@ -1,0 +1,208 @@
+package set
+
+import (
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/raft/serve"
+	"github.com/opencmq/cmq/internal/store"
+)
+
+// mixedQueues is the number of queues among which a list with mixed set distributes its messages.
+const mixedQueues = 4
+
+// sortScene is a set whose archive has mixed backlogs, and whose disks are busy until the test ends that.
+type sortScene struct {
+	*testSet
+	l *member
+}
+
+func newSortScene(t *testing.T, c *testSet) *sortScene {
+	s := &sortScene{testSet: c}
+	c.segment = map[api.NodeID]int64{1: 64 << 10, 2: 64 << 10, 3: 64 << 10}
+	for id, m := range c.members {
+		c.restart(id)
+		m.m.mixed = true
+		m.r.cfg.DiskLoad.busyUntil = time.Hour
+	}
+	s.l = c.leader()
+	for i := range 200 {
+		text := fmt.Sprintf("live %01000d", i)
+		c.propose(s.l, text+sumOf(text))
+	}
+	c.settle()
+	require.Positive(t, s.stats(s.l).Unsorted)
+	return s
+}
+
+func (s *sortScene) stats(m *member) SortStats { return m.r.Status(s.clock()).Sort }
+
+func (s *sortScene) freeDisks() {
+	for _, m := range s.members {
+		m.r.cfg.DiskLoad.busyUntil = 0
+	}
+}
+
+func TestIdleSetSortsItsWholeBacklogOnce(t *testing.T) {
+	s := newSortScene(t, newThreeNodeSet(t))
+	s.freeDisks()
+	s.elapse(calmFor + 2*time.Second)
+	files := map[*member][]string{}
+	for _, m := range s.members {
+		require.Zero(t, s.stats(m).Unsorted)
+		require.GreaterOrEqual(t, s.stats(m).Sorted, int64(200*1000), "the active segment is sorted too")
+		require.Greater(t, m.st.Log().FirstIndex(), m.r.applied)
+		require.True(t, m.r.Status(s.clock()).Messages.Complete())
+		s.has(m)
+		files[m] = m.disk.Files()
+	}
+	s.elapse(2 * time.Minute)
+	for _, m := range s.members {
+		require.Equal(t, files[m], m.disk.Files())
+	}
+}
+
+func TestSortingWaits(t *testing.T) {
+	for name, hinder := range map[string]func(s *sortScene) (end func()){
+		"on a full disk": func(s *sortScene) func() {
+			s.l.r.SetSpace(SpaceSoft)
+			return func() { s.l.r.SetSpace(SpaceOK) }
+		},
+		"on a nearly full disk": func(s *sortScene) func() {
+			s.l.r.cfg.Room = func() uint64 { return 100 << 10 }
+			return func() { s.l.r.cfg.Room = func() uint64 { return 1 << 20 } }
+		},
+		"without memory": func(s *sortScene) func() {
+			s.l.m.pressure = MemoryFull
+			return func() { s.l.m.pressure = MemoryOK }
+		},
+		"for a backup": func(s *sortScene) func() {
+			(&backupScene{testSet: s.testSet, l: s.l}).pin()
+			return func() { s.elapse(serve.PinExpiry) }
+		},
+		"for another set": func(s *sortScene) func() {
+			require.True(s.t, s.l.r.cfg.DiskLoad.takeTurn(s.now, 99))
+			return func() {} // that set has stopped without ending its turn
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newSortScene(t, newSet(t, 1))
+			end := hinder(s)
+			s.freeDisks()
+			s.elapse(turnLease - time.Second)
+			require.Zero(t, s.stats(s.l).Sorted)
+			end()
+			s.elapse(sortRetry)
+			require.Positive(t, s.stats(s.l).Sorted)
+		})
+	}
+}
+
+func TestSortingYieldsOnlyToHeavyUseOfTheDisk(t *testing.T) {
+	read := func(n int) func(*sortScene) {
+		return func(s *sortScene) {
+			for range n {
+				_, err := s.l.st.Message(store.Ref{Index: s.l.m.indexes[0]})
+				require.NoError(s.t, err)
+			}
+		}
+	}
+	write := func(took time.Duration) func(*sortScene) {
+		return func(s *sortScene) {
+			s.disks = map[api.NodeID]func() time.Duration{1: func() time.Duration { return took }}
+			s.propose(s.l, "dead")
+		}
+	}
+	for _, row := range []struct {
+		name     string
+		eachTick func(*sortScene)
+		yields   bool
+	}{
+		{"a slow consumer", read(5), false},
+		{"fast consumers", read(300), true},
+		{"fast writes", write(0), false},
+		{"slow writes", write(4 * busyWrite), true},
+		{"another set that fills", func(s *sortScene) { s.l.r.cfg.DiskLoad.record(s.now, 2<<20, false) }, true},
+	} {
+		t.Run(row.name, func(t *testing.T) {
+			s := newSortScene(t, newSet(t, 1))
+			s.l.r.sorter.retryAt = s.now + time.Second // the load is there first
+			s.freeDisks()
+			for range 2 * busyFor / TickInterval {
+				row.eachTick(s)
+				s.tick(1)
+			}
+			require.Equal(t, row.yields, s.stats(s.l).Sorted == 0)
+			s.disks = nil
+			s.elapse(2 * calmFor)
+			require.Zero(t, s.stats(s.l).Unsorted)
+		})
+	}
+}
+
+func TestSnapshotDoesNotWaitForTheSortOfABacklog(t *testing.T) {
+	for name, due := range map[string]func(*snapshotter){
+		"requested": func(c *snapshotter) { c.request(1) },
+		"by time":   func(c *snapshotter) { c.since, c.sameIndex = -time.Hour, false },
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newSortScene(t, newSet(t, 1))
+			s.hold[1] = true
+			s.freeDisks()
+			s.elapse(time.Second)
+			require.NotNil(t, s.l.r.sorter.job)
+			due(&s.l.r.snapshotter)
+			s.elapse(time.Second)
+			s.hold[1] = false
+			s.work()
+			require.Zero(t, s.stats(s.l).Sorted)
+			require.Equal(t, s.now, s.l.r.snapshotter.since, "the snapshot has ended")
+			s.elapse(sortRetry + time.Second)
+			require.Zero(t, s.stats(s.l).Unsorted)
+		})
+	}
+}
+
+func TestStepOfASortWaitsForABusyDisk(t *testing.T) {
+	for _, row := range []struct {
+		name    string
+		atThird func(*sortJob) // what happens during the third pause
+		pauses  int
+		err     error
+	}{
+		{"the disk becomes free", func(j *sortJob) { j.busy.Store(false) }, 3, nil},
+		{"a snapshot becomes due", func(j *sortJob) { j.yield.Store(true) }, 3, errStop},
+		{"the job is cancelled", func(j *sortJob) { j.cancel.Store(true) }, 3, errStop},
+		{"the disk stays busy", func(*sortJob) {}, maxSortPauses, errStop},
+	} {
+		job, pauses := new(sortJob), 0
+		job.busy.Store(true)
+		r := &Replica{pause: func(time.Duration) error {
+			pauses++
+			if pauses == 3 {
+				row.atThird(job)
+			}
+			return nil
+		}}
+		require.Equal(t, row.err, job.pace(r, new(atomic.Bool)).Step(), row.name)
+		require.Equal(t, row.pauses, pauses, row.name)
+	}
+}
+
+func TestSortWithoutSpaceIsOnlyPostponed(t *testing.T) {
+	s := newSortScene(t, newSet(t, 1))
+	s.l.disk.SetBudget(s.l.disk.Used())
+	s.freeDisks()
+	s.elapse(time.Second)
+	require.Zero(t, s.stats(s.l).Sorted)
+	require.NoError(t, s.l.err)
+	require.False(t, s.l.r.snapshotter.noSpace)
+	s.l.disk.SetBudget(-1)
+	s.elapse(failedSortRetry)
+	require.Zero(t, s.stats(s.l).Unsorted)
+}

@@ -1,0 +1,260 @@
+package store
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"slices"
+
+	"github.com/opencmq/cmq/internal/store/archive"
+	"github.com/opencmq/cmq/internal/store/msgindex"
+	"github.com/opencmq/cmq/internal/store/segment"
+)
+
+// A segment has the messages of all queues in the order of their arrival, so a consumer of one backlog among twenty reads
+// all twenty. Sorting replaces such an archived segment with a file that has each queue's messages together. Maintain
+// finds these segments when it counts their live bytes (mixture.go). Only segments are sorted, so nothing is sorted twice.
+
+const (
+	// sortMemory limits the entries that a sort holds in memory. A larger segment is sorted in parts, each into its own file.
+	sortMemory = 64 << 20
+	// sortStep is how many bytes a sort reads or writes at a time. It syncs after each write, because the log's next sync
+	// would otherwise wait for a whole file: half a second on a disk of 125 MB/s, instead of 4 ms.
+	sortStep = 512 << 10
+)
+
+// SortPace lets the caller of Sort decide how fast it works, and when it ends.
+type SortPace struct {
+	// Throttle is as for Maintain.
+	Throttle func(bytes int) error
+	// Begin is called before each segment, with its size. If it returns false, Sort ends.
+	Begin func(size int64) bool
+	// Step is called after each sortStep, and may block. An error ends Sort, and leaves the current segment as it was.
+	Step func() error
+}
+
+// SortReport describes what Sort did.
+type SortReport struct {
+	Bytes int64  // size of the segments that were sorted
+	End   uint64 // the entry after the last of them; 0 if there is none
+}
+
+// Unsorted returns the total size of the segments that Sort would sort. It does not access the disk.
+func (s *Store) Unsorted() (bytes int64) {
+	for _, p := range s.archiveFiles.all() {
+		if p.mixed.Load() {
+			bytes += p.size
+		}
+	}
+	return bytes
+}
+
+// NextUnsorted returns the size of the segment with which Sort would begin, or 0. It does not access the disk.
+func (s *Store) NextUnsorted() int64 {
+	for _, p := range s.archiveFiles.all() {
+		if p.mixed.Load() {
+			return p.size
+		}
+	}
+	return 0
+}
+
+// Sort sorts up to countBatch segments, the oldest first, because consumers need those first. live is as for Maintain,
+// and dead messages are dropped as they are there. Damage ends the call, and later calls skip the segment concerned.
+func (s *Store) Sort(live Live, pace SortPace) (SortReport, error) {
+	var r SortReport
+	mixed := without(s.archiveFiles.all(), func(p *archivedFile) bool { return !p.mixed.Load() })
+	c := &segmentSorter{s: s, pace: pace}
+	for _, p := range mixed[:min(len(mixed), countBatch)] {
+		if !pace.Begin(p.size) {
+			break
+		}
+		sorted, err := c.maybeSort(p, live)
+		if err == nil || IsDamage(err) || errors.As(err, new(*msgindex.PartialError)) {
+			p.mixed.Store(false)
+		}
+		if err != nil {
+			return r, err
+		}
+		if sorted {
+			r = SortReport{Bytes: r.Bytes + p.size, End: p.hi}
+		}
+		if err := s.removeTrash(pace.Throttle); err != nil {
+			return r, err
+		}
+	}
+	return r, nil
+}
+
+// segmentSorter sorts one segment after the other. It reads a segment once, from its start to its end.
+type segmentSorter struct {
+	s    *Store
+	pace SortPace
+
+	entries  []byte          // the data of the entries of the current part; its capacity does not change within a part
+	messages []queuedMessage // of the current part, in the order of the log; their bodies may refer to entries
+	unpaced  int             // bytes read or written since the last step
+}
+
+// queuedMessage is a message with the queue among whose messages it is stored.
+type queuedMessage struct {
+	Message
+	queue uint64
+}
+
+// maybeSort sorts a segment, unless that no longer pays off because consumers have read from it since it was counted.
+func (c *segmentSorter) maybeSort(p *archivedFile, live Live) (sorted bool, err error) {
+	var runs []Run
+	var mix mixture
+	seen := RefSet{}
+	err = live.Each(p.lo, p.hi, func(run Run) error {
+		added := seen.addRun(run)
+		mix.add(run, int64(run.Bytes)*int64(added)/int64(run.N))
+		if added > 0 {
+			runs = append(runs, run)
+		}
+		return nil
+	})
+	if err != nil || !mix.worthSorting(p.hi-p.lo) {
+		return false, err
+	}
+	slices.SortFunc(runs, func(a, b Run) int { return cmp.Or(cmp.Compare(a.Index, b.Index), cmp.Compare(a.Slot, b.Slot)) })
+	out := &rewriter{s: c.s}
+	defer out.abort()
+	if err := c.copy(p, runs, out); err != nil {
+		return false, err
+	}
+	files, err := out.finish()
+	if err != nil {
+		return false, err
+	}
+	return true, c.s.replaceArchived([]*archivedFile{p}, files)
+}
+
+// copy writes the messages of the runs, which are in the order of the log. A part ends between two entries, so the
+// ranges of the new files do not overlap, and a read needs the index of only one.
+func (c *segmentSorter) copy(p *archivedFile, runs []Run, out *rewriter) error {
+	c.entries = slices.Grow(c.entries[:0], int(min(p.size, sortMemory)))
+	c.s.archiveFiles.touch(p)
+	copied := RefSet{} // the runs of queues that share messages may overlap
+	for len(runs) > 0 {
+		n, messages := 0, 0
+		for ; n < len(runs) && runs[n].Index == runs[0].Index; n++ {
+			messages += int(runs[n].N)
+		}
+		entry, err := c.readEntry(p, runs[0].Index, messages, out)
+		if err != nil {
+			return err
+		}
+		for _, run := range runs[:n] {
+			if err := c.take(p, entry, run, copied); err != nil {
+				return err
+			}
+		}
+		runs = runs[n:]
+	}
+	return c.writePart(out)
+}
+
+// readEntry reads the data of an entry with this many live messages. It first writes the part if that is full.
+func (c *segmentSorter) readEntry(p *archivedFile, index uint64, messages int, out *rewriter) (segment.Data, error) {
+	var data segment.Data
+	read := func() error {
+		entry, err := p.segment.Payload(index)
+		if err != nil {
+			return err
+		}
+		size := int(entry.Size())
+		if len(c.entries)+size > cap(c.entries) || len(c.messages)+messages > archive.MaxMessages {
+			if err := c.writePart(out); err != nil {
+				return err
+			}
+			c.entries = slices.Grow(c.entries, size)
+		}
+		data = c.entries[len(c.entries):][:size]
+		if n, err := entry.ReadAt(data, 0); n < size {
+			return fmt.Errorf("read entry %d of %s: %w", index, c.s.path(p.name), err)
+		}
+		return nil
+	}
+	err := read()
+	for attempts := 1; closedConcurrently(err) && attempts < maxReadAttempts; attempts++ {
+		c.s.archiveFiles.touch(p)
+		err = read()
+	}
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, io.EOF) {
+		err = &segment.DamageError{File: c.s.path(p.name), Why: "the file is missing or truncated", Fix: fixMessage}
+	}
+	if err != nil {
+		return nil, err
+	}
+	c.entries = c.entries[:len(c.entries)+len(data)]
+	c.unpaced += len(data)
+	return data, c.maybeStep()
+}
+
+// take verifies the messages of a run, and adds them to the part unless they are in copied.
+func (c *segmentSorter) take(p *archivedFile, entry segment.Data, run Run, copied RefSet) error {
+	for i := range run.N {
+		ref := Ref{Index: run.Index, Slot: run.Slot + i}
+		if !copied.Add(ref) {
+			continue
+		}
+		m, err := extract(p.message, entry, ref, p.name)
+		if err != nil {
+			return err
+		}
+		c.messages = append(c.messages, queuedMessage{m, run.Queue})
+	}
+	return nil
+}
+
+// writePart writes the part to a new file, and begins the next part. A queue's messages keep the order of the log.
+// Consumers take turns among groups, so that order is closer to theirs than one group after the other.
+func (c *segmentSorter) writePart(out *rewriter) error {
+	slices.SortFunc(c.messages, func(a, b queuedMessage) int {
+		return cmp.Or(cmp.Compare(a.queue, b.queue), cmp.Compare(a.Index, b.Index), cmp.Compare(a.Slot, b.Slot))
+	})
+	for _, m := range c.messages {
+		if err := out.write(m.Message); err != nil {
+			return err
+		}
+		c.unpaced += len(m.Body)
+		if c.unpaced < sortStep {
+			continue
+		}
+		if err := out.w.Sync(); err != nil {
+			return err
+		}
+		if err := c.maybeStep(); err != nil {
+			return err
+		}
+	}
+	c.entries = c.entries[:0]
+	c.messages = c.messages[:0]
+	if out.w == nil {
+		return nil
+	}
+	return out.end()
+}
+
+// maybeStep calls the functions of the SortPace if a step is complete.
+func (c *segmentSorter) maybeStep() error {
+	bytes := c.unpaced
+	if bytes < sortStep {
+		return nil
+	}
+	c.unpaced = 0
+	if err := c.pace.Throttle(bytes); err != nil {
+		return err
+	}
+	return c.pace.Step()
+}
+
+// ArchiveReads returns how often the archive's files were used since the store was opened, and about how many bytes of
+// messages were read from them. That includes reads from the page cache and by compaction, but not those of Sort.
+func (s *Store) ArchiveReads() (uses, bytes int64) {
+	return s.archiveFiles.clock.Load(), s.archiveFiles.readBytes.Load()
+}
