@@ -3,13 +3,16 @@
 package cli_test
 
 import (
+	"net/url"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/cmqtest"
+	"github.com/opencmq/cmq/internal/api"
 )
 
 func TestRewindPassesAStuckMessageAndCountsWhatItRestores(t *testing.T) {
@@ -27,4 +30,24 @@ func TestRewindPassesAStuckMessageAndCountsWhatItRestores(t *testing.T) {
 		require.Len(t, strings.Fields(out), 3, errs)
 		require.Contains(t, errs, want)
 	}
+}
+
+func TestRewindOfTheWholeWindowIsRepeatedIfASecondHasBegun(t *testing.T) {
+	f, server := newFakeService(t)
+	var starts []string
+	f.intercept = func(form url.Values) object {
+		if form.Get("Action") != "RewindQueue" {
+			return nil
+		}
+		starts = append(starts, form.Get("startConsumeTime"))
+		if len(starts) > 1 {
+			return object{}
+		}
+		arrived := time.Now().Unix()
+		assert.Eventually(t, func() bool { return time.Now().Unix() > arrived }, time.Minute, 20*time.Millisecond)
+		return refuse(4000, 10680, api.ErrRewindTime.Text)
+	}
+	mustRun(t, server, "queue", "rewind", "q", "--to", "24h")
+	require.Len(t, starts, 2)
+	require.Less(t, starts[0], starts[1])
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/opencmq/cmq/internal/cli/flagvalue"
 )
 
-// Start is a flag with the time at which a replay starts.
+// Start is a flag with the time at which a replay or a rewind starts.
 type Start struct {
 	Flag, Text string
 }
@@ -32,7 +32,7 @@ func (s *Start) Use(now func() time.Time, replay func(time.Time) error) (time.Ti
 	}
 	err = replay(from)
 	later, _ := s.Time(now())
-	if later.After(from) && advice.HasReason(err, api.ErrReplayTime(from)) {
+	if later.After(from) && advice.IsServiceError(err, api.ErrRewindTime) {
 		return later, replay(later)
 	}
 	return from, err

@@ -16,8 +16,8 @@ import (
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/cmdline"
 	"github.com/opencmq/cmq/internal/cli/exit"
-	"github.com/opencmq/cmq/internal/cli/flagvalue"
 	"github.com/opencmq/cmq/internal/cli/output"
+	"github.com/opencmq/cmq/internal/cli/settings"
 )
 
 // rewoundView is the JSON form of the result.
@@ -74,12 +74,17 @@ func rewindToMessage(a *app.App, cmd *cobra.Command, queue string, start client.
 }
 
 func rewindToTime(a *app.App, cmd *cobra.Command, queue, text string) error {
-	at, err := flagvalue.ParseTime("to", text, a.Now().Truncate(time.Second))
-	if err != nil {
+	start := settings.Start{Flag: "to", Text: text}
+	if _, err := start.Time(a.Now()); err != nil {
 		return err
 	}
 	return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-		used, result, err := rewindExactly(ctx, c, queue, at)
+		var used time.Time
+		var result *client.Rewound
+		at, err := start.Use(a.Now, func(at time.Time) (err error) {
+			used, result, err = rewindExactly(ctx, c, queue, at)
+			return err
+		})
 		if err != nil {
 			return explainRewindTime(ctx, c.Queue(queue), err, at, a.Now())
 		}
