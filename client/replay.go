@@ -26,6 +26,10 @@ type Replay struct {
 	Position time.Time `param:"replayPositionTime"` // the publish time up to which it has read; zero at first
 	WaitsFor string    `param:"replayWaitsFor"`     // "confirmation", "disk space", another reason, or empty
 
+	// HistoryBegins is set if the topic's history began after From, because its rewind window was shorter or off
+	// before. The replay lacks the messages in between, and does not count them. It needs release 0.9.0.
+	HistoryBegins time.Time `param:"replayHistoryBeginTime"`
+
 	Total     int64 `param:"replayMsgNum"`          // messages that it goes through, before the filters
 	Remaining int64 `param:"replayRemainingMsgNum"` // not read or not delivered yet; a cancel skips them
 	Accepted  int64 `param:"replayAcceptedMsgNum"`  // by the subscription's filters, so far

@@ -316,6 +316,9 @@ const FeatureErrorReasons = SharedLevel(Level5)
 // FeatureReplay gates Topic.Rewind, PushAttributes.ReplayFrom, Replay, ReplayPage and Spread.Published.
 const FeatureReplay = SharedLevel(Level8)
 
+// FeatureHistoryBegins gates ReplayStart.HistoryBegins. The leader drops that field below it, and refuses no replay.
+const FeatureHistoryBegins = SharedLevel(Level9)
+
 // FeatureForkRelease gates MirrorReleaseForkMessages. It is a level of the set, because a site that is lost cannot
 // raise the shared level.
 const FeatureForkRelease = SetLevel(Level9)

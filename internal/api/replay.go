@@ -72,6 +72,19 @@ func ErrReplayTime(earliest time.Time) *Error {
 type ReplayStart struct {
 	From int64  // a publish time as clients see it, in Unix milliseconds
 	At   uint64 // the position of that time in the history; the leader sets it when it logs the call
+
+	// HistoryBegins is Topic.HistorySince if the history may lack messages from From on, and otherwise 0. The replay
+	// keeps it, because a later change of the window overwrites the topic's value.
+	HistoryBegins int64 `json:",omitempty"`
+}
+
+// ReplayStart returns the start of a replay from this time, in Unix milliseconds. It is the zero value for 0.
+func (t *Topic) ReplayStart(from int64, level SharedLevel) ReplayStart {
+	start := ReplayStart{From: from}
+	if from != 0 && level >= FeatureHistoryBegins && t.HistoryLacks(time.UnixMilli(from)) {
+		start.HistoryBegins = t.HistorySince
+	}
+	return start
 }
 
 // Replay starts or cancels the replay of a subscription. Reply: Payload is the ReplayStatus.
@@ -163,6 +176,10 @@ type ReplayStatus struct {
 	Began    time.Time   `json:"began"`
 	Position time.Time   `json:"position,omitzero"` // the publish time up to which the history has been read
 	WaitsFor string      `json:"waitsFor,omitempty"`
+
+	// HistoryBegins is set if the history began after From when the replay started. The replay lacks the messages in
+	// between, and does not count them. It is rounded up to a whole second.
+	HistoryBegins time.Time `json:"historyBegins,omitzero"`
 
 	// Total counts the messages of the history that the replay goes through, whether or not the filters accept them.
 	Total int64 `json:"total"`

@@ -6,9 +6,10 @@ func (q *Queue) ShardSpec() *OpenShard {
 }
 
 // ShardSpec returns the version and the settings that the subscription's shard must have.
-func (s *Subscription) ShardSpec(t *Topic) *OpenShard {
+func (s *Subscription) ShardSpec(t *Topic, level SharedLevel) *OpenShard {
 	return &OpenShard{
-		Version: s.Version, Attributes: s.ShardAttributes(t), Subscriber: s.Subscriber(t), Replay: ReplayStart{From: s.Push.ReplayFrom},
+		Version: s.Version, Attributes: s.ShardAttributes(t), Subscriber: s.Subscriber(t),
+		Replay: t.ReplayStart(s.Push.ReplayFrom, level),
 	}
 }
 

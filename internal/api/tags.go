@@ -189,6 +189,9 @@ func TaggedFields(t *Tags, call Call) {
 			codec.Int(t.Form, &c.Replay.From)
 			codec.Uint(t.Form, &c.Replay.At)
 		}
+		TagInt(t, 4, FeatureHistoryBegins, &c.Replay.HistoryBegins)
+	case *Replay:
+		TagInt(t, 1, FeatureHistoryBegins, &c.Start.HistoryBegins)
 	case *Forget:
 		if Tag(t, 1, FeatureFailedMessages, &c.Cause) {
 			t.Form.Text(&c.Cause)

@@ -21,7 +21,7 @@ func (r *Router) RewindSubscription(
 	if refusal := t.CheckReplay(s.Protocol, from, r.cfg.Clock.Now()); refusal != nil {
 		return nil, refusal
 	}
-	return r.changeReplay(ctx, by, t, s, &api.Replay{Start: api.ReplayStart{From: from.UnixMilli()}})
+	return r.changeReplay(ctx, by, t, s, &api.Replay{Start: t.ReplayStart(from.UnixMilli(), r.SharedLevel())})
 }
 
 // CancelReplay ends a subscription's replay. The messages that were published since it began are then delivered.

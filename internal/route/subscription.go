@@ -31,7 +31,7 @@ func (r *Router) findSubscription(ctx context.Context, owner, topic, name string
 // retries unreported changes. A set that has dropped the shard knows that the subscription is deleted, even if this node's table
 // does not. If a shard to be changed is not open, it is opened with the new attributes.
 func (r *Router) notifySubscription(ctx context.Context, kind api.Kind, t *api.Topic, s *api.Subscription) error {
-	record := converge.Record{Shard: s.ID.Shard(), Spec: s.ShardSpec(t), Owner: t.Owner}
+	record := converge.Record{Shard: s.ID.Shard(), Spec: s.ShardSpec(t, r.SharedLevel()), Owner: t.Owner}
 	retry, again := r.metadataRetrier(layout.OfTopic(t)), false
 	err := retry.repeat(ctx, func() error {
 		// The subscription may have been deleted since the first attempt, and dropped at the old set. The new set would then open a

@@ -60,6 +60,7 @@ var notFilled = []string{
 	"Receive.ReturnedFirst",             // only the leader sets it
 	"Send.RepeatOnly", "Transfer.Query", // TestAssignmentsArrive has them
 	"OpenShard.Replay", "SetShard.Replay", "Spread.Published", // TestReplaysArrive has them
+	"ReplayStart.HistoryBegins",             // TestBeginningOfAHistoryIsSentOnlyAtItsLevel has it
 	"Forget.Cause", "Transfer.Publications", // TestBytesOfFailedMessages has them
 	"OpenShard.SkipTransfers", "SetShard.SkipTransfers", "DeadLetterNow.InOrder", "ChangeMessage.InOrder", // only in the log
 	"Clear.KeepLeaving", "ChangeMessage.NoExpiry", // likewise
@@ -214,6 +215,18 @@ func TestAssignmentsArrive(t *testing.T) {
 func TestReplaysArrive(t *testing.T) {
 	for _, call := range []api.Call{&api.OpenShard{Replay: api.ReplayStart{From: 5}}, &api.Spread{Published: []int64{6, 7}}} {
 		_, got, err := decodeRequest(encodeRequest(api.Level8, 1, api.Request{Call: call}))
+		require.NoError(t, err)
+		require.Equal(t, call, got.Call)
+	}
+}
+
+func TestBeginningOfAHistoryIsSentOnlyAtItsLevel(t *testing.T) {
+	topic := &api.Topic{HistorySince: 6}
+	require.Equal(t, api.ReplayStart{From: 5}, topic.ReplayStart(5, api.FeatureHistoryBegins-1))
+	start := topic.ReplayStart(5, api.FeatureHistoryBegins)
+	require.EqualValues(t, 6, start.HistoryBegins)
+	for _, call := range []api.Call{&api.OpenShard{Replay: start}, &api.Replay{Start: start}} {
+		_, got, err := decodeRequest(encodeRequest(api.Level9, 1, api.Request{Call: call}))
 		require.NoError(t, err)
 		require.Equal(t, call, got.Call)
 	}

@@ -120,6 +120,28 @@ func TestRewindOfASubscriptionIsCancelledOrRefused(t *testing.T) {
 	require.Equal(t, "cancelled", shown.Replay.State)
 }
 
+func TestReplayShowsWhereTheHistoryBegan(t *testing.T) {
+	t.Parallel()
+	n, _ := withHistory(t)
+	n.says("subscription create events whole --agent plant --http http://127.0.0.1/ --from 7d")
+	n.Advance(7 * 24 * time.Hour)
+	n.says("topic set events --rewind 9d")
+	var shown struct {
+		Replay struct{ HistoryBegins time.Time }
+	}
+	said := n.says("subscription create events part --agent plant --http http://127.0.0.1/ --from 9d")
+	n.Advance(time.Hour)
+	n.says("topic set events --rewind 10d")
+
+	require.NoError(t, json.Unmarshal([]byte(n.says("subscription show events part -o json")), &shown))
+	require.WithinDuration(t, n.Now().Add(-7*24*time.Hour-time.Hour), shown.Replay.HistoryBegins, time.Minute)
+	begins := shown.Replay.HistoryBegins.Format(time.RFC3339)
+	require.Contains(t, said, "the history is complete only from "+begins)
+	require.Regexp(t, "replay history begins +"+begins, n.says("subscription show events part"))
+	require.NotContains(t, n.says("subscription show events whole"), "history begins")
+	require.NotContains(t, n.says("subscription show events whole -o json"), "historyBegins")
+}
+
 func TestCommandsNameWhatTheyDeleteFromARewindWindow(t *testing.T) {
 	t.Parallel()
 	n, ids := withHistory(t)

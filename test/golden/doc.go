@@ -33,7 +33,7 @@
 // From 0.6.0 on, sites-killed has linked queues with several shards.
 // From 0.7.0 on, low-memory-killed also has an alarm for its memory.
 // From 0.8.0 on, sites-killed also has histories and replays.
-// From 0.9.0 on, sites-killed also has a topic that was seeded with shared bodies.
+// From 0.9.0 on, sites-killed also has a topic that was seeded with shared bodies, and replays from before a history.
 // From 0.3.0 on, sites-killed and most scenes after it also have uses: requests that change the data, such as a receive or a repeated send.
 // The release answered them after it had opened the same directory, and the present program must give the same answers.
 //

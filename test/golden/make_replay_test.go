@@ -84,6 +84,26 @@ func (f *features) finishedReplay() (topic, queue string) {
 	return topic, queue
 }
 
+// replaysFromBeforeTheHistory leaves a new and a rewound subscription whose replays start before the topic got its
+// window. It needs level 9.
+func (f *features) replaysFromBeforeTheHistory() adminapi.Subject {
+	topic, _ := f.agentTopic("short-history", client.PushSettings{})
+	handle, from := f.c.Topic(topic), time.Now().Add(-time.Minute)
+	f.ok(handle.SetAttributes(f.ctx, client.TopicSettings{Rewind: new(15 * 24 * time.Hour)}))
+	_, err := handle.RewindSubscription(f.ctx, "copy", from)
+	f.ok(err)
+	f.subscribe(topic, "late", client.Subscription{
+		Protocol: client.ToHTTP, Endpoint: "http://127.0.0.1:9/late", From: from,
+		Push: client.PushSettings{Agent: &topic},
+	})
+	for _, name := range []string{"copy", "late"} {
+		status := subscriptionQuery("GetSubscriptionAttributes", topic)
+		status.Params = params("topicName", topic, "subscriptionName", name)
+		f.add(status, "replayHistoryBeginTime")
+	}
+	return adminapi.Subject{Name: topic, Topic: true}
+}
+
 // replayToAgent leaves a running replay of one message, which the subscription has read from the history.
 func (f *features) replayToAgent(base string, push client.PushSettings) (topic, subscriptionID, messageID string) {
 	topic, from := f.topicWithWindow(base)

@@ -187,6 +187,9 @@ func (f *features) mirrored() {
 	if levelOf(f.r.Release) >= api.Level8 {
 		f.r.Pair.Mirrored = append(f.r.Pair.Mirrored, f.mirroredLevel8()...)
 	}
+	if levelOf(f.r.Release) >= api.Level9 {
+		f.r.Pair.Mirrored = append(f.r.Pair.Mirrored, f.replaysFromBeforeTheHistory())
+	}
 }
 
 // runWitness starts the process of the witness.

@@ -161,6 +161,28 @@ func TestSNSReplayFromTheBeginningOfAFullArchive(t *testing.T) {
 	})
 }
 
+func TestSNSReplayFromBeforeTheArchiveShowsItsBeginning(t *testing.T) {
+	withSNS(t, func(t *testing.T, r *snsRig) {
+		const attribute = "CmqReplayHistoryBeginTime"
+		r.advance(2 * time.Hour)
+		policy := r.archive("1")
+		beginning, err := time.Parse(time.RFC3339, r.topic(topicT)["BeginningArchiveTime"])
+		require.NoError(t, err)
+		arn := r.subscribe(topicT, "sqs", queues+"q", "ReplayPolicy", policy)
+		r.receive("q", 1)
+		r.advance(time.Minute)
+		shown := r.subscription(arn)
+		require.Subset(t, shown, map[string]string{"ReplayPolicy": policy, "ReplayStatus": "Completed"})
+		begins, err := time.Parse(time.RFC3339, shown[attribute])
+		require.NoError(t, err)
+		require.WithinRange(t, begins, beginning, beginning.Add(time.Second))
+		require.Equal(t, arn, r.subscribe(topicT, "sqs", queues+"q", "ReplayPolicy", policy))
+
+		r.ok("SetSubscriptionAttributes", setting(arn, "ReplayPolicy", replayPolicy(begins))...)
+		require.NotContains(t, r.subscription(arn), attribute)
+	})
+}
+
 func TestSNSReplayNeedsThePermissionOnTheTopic(t *testing.T) {
 	withSNS(t, func(t *testing.T, owner *snsRig) {
 		policy := owner.archive("secret")

@@ -181,4 +181,11 @@ func (s *awsServer) replays() {
 	arn := s.set("SNS Subscribe", replay, "TopicArn", topic, "Protocol", "sqs", "Endpoint", awsclient.ARN("sqs", "q"))["SubscriptionArn"]
 	s.get("SNS GetSubscriptionAttributes", "Attributes.entry.", replay, "SubscriptionArn", arn)
 	s.setEach("SNS SetSubscriptionAttributes", replay, "SubscriptionArn", arn)
+
+	late := awsclient.ARN("sns", "t") // it gets its archive after the start of the replay
+	s.setEach("SNS SetTopicAttributes", archive, "TopicArn", late)
+	s.set("SQS CreateQueue", nil, "QueueName", "late")
+	subscribed := s.set("SNS Subscribe", replay, "TopicArn", late,
+		"Protocol", "sqs", "Endpoint", awsclient.ARN("sqs", "late"))
+	s.get("SNS GetSubscriptionAttributes", "Attributes.entry.", replay, "SubscriptionArn", subscribed["SubscriptionArn"])
 }

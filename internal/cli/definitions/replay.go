@@ -51,7 +51,7 @@ func (p *Plan) warnOfReplays(ctx context.Context, want *Set) {
 				at.RewindComplete = kept // the plan lengthens the window
 			}
 		}
-		for _, text := range notice.Replay(at, s.replayFrom) {
+		for _, text := range notice.Replay(at, s.replayFrom, time.Time{}) {
 			p.warnings = append(p.warnings, positionPrefix(s.def)+s.subject()+": "+text)
 		}
 	}

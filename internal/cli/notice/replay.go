@@ -1,6 +1,7 @@
 package notice
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -11,17 +12,17 @@ import (
 )
 
 // Replay says what a replay from this time means for the subscription's other messages, and whether the history begins
-// later. at is nil if the topic's attributes are not known.
-func Replay(at *client.TopicAttributes, from time.Time) []string {
-	const behind = "new messages wait behind the replay, and can expire with the topic's retention"
-	if at == nil {
-		return []string{behind}
+// later. at is nil if the topic's attributes are not known. historyBegins is zero unless the replay has reported it.
+func Replay(at *client.TopicAttributes, from, historyBegins time.Time) []string {
+	notices := []string{"new messages wait behind the replay, and can expire with the topic's retention"}
+	if at != nil {
+		notices[0] += " of " + output.Duration(at.MsgRetention)
+		historyBegins = cmp.Or(historyBegins, at.RewindComplete)
 	}
-	notices := []string{behind + " of " + output.Duration(at.MsgRetention)}
-	if from.Before(at.RewindComplete) {
+	if from.Before(historyBegins) {
 		notices = append(notices, fmt.Sprintf("the history is complete only from %s on, "+
 			"because the rewind window was shorter or off before",
-			at.RewindComplete.UTC().Format(time.RFC3339)))
+			historyBegins.UTC().Format(time.RFC3339)))
 	}
 	return notices
 }

@@ -59,7 +59,7 @@ var (
 		effective: []string{"DeliveryPolicy", "FilterPolicy", "FilterPolicyScope", "RawMessageDelivery", redriveAttribute},
 		readOnly: []string{
 			"SubscriptionArn", "TopicArn", "Owner", "Protocol", "Endpoint", "SubscriptionPrincipal", "PendingConfirmation",
-			"ConfirmationWasAuthenticated", "EffectiveDeliveryPolicy", "ReplayStatus",
+			"ConfirmationWasAuthenticated", "EffectiveDeliveryPolicy", "ReplayStatus", "CmqReplayHistoryBeginTime",
 		},
 	}
 )

@@ -86,7 +86,7 @@ func (b *Broker) startReplay(s *shard, start api.ReplayStart) {
 	low, tail := b.historyOf(s).Bounds()
 	r := queue.Replay{
 		Number: 1, State: api.ReplayRunning, Outbox: s.forwards(), From: start.From, Began: b.now(s, 0),
-		Next: min(max(start.At, low), tail), End: tail,
+		Next: min(max(start.At, low), tail), End: tail, HistoryBegins: start.HistoryBegins,
 	}
 	if last := s.Replay(); last != nil {
 		r.Number += last.Number
@@ -229,6 +229,9 @@ func (b *Broker) ReplayStatus(id api.ShardID) *api.ReplayStatus {
 	status := &api.ReplayStatus{
 		State: r.State, From: time.UnixMilli(r.From), Began: time.UnixMilli(b.DisplayClockOf(id).At(r.Began)),
 		Total: int64(r.Read + r.Left + r.Missed), Remaining: int64(r.Left), Accepted: int64(r.Accepted), Missed: int64(r.Missed),
+	}
+	if r.HistoryBegins != 0 {
+		status.HistoryBegins = time.UnixMilli(r.HistoryBegins + 999).Truncate(time.Second)
 	}
 	if r.Reached != 0 {
 		status.Position = time.UnixMilli(r.Reached)

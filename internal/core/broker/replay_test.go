@@ -332,3 +332,10 @@ func TestBytesOfReplays(t *testing.T) {
 		golden.Bytes(t, "image of a replay to a subscription of the kind "+kind, api.FeatureReplay, r.b.Encode())
 	}
 }
+
+func TestBytesOfAReplayFromBeforeTheHistory(t *testing.T) {
+	r := newReplayRig(t, t, "outbox")
+	require.Nil(t, r.do(replayer, &api.Replay{Start: api.ReplayStart{From: 1000, HistoryBegins: 2001}}).Err)
+	require.EqualValues(t, 3000, r.b.ReplayStatus(replayer).HistoryBegins.UnixMilli())
+	golden.Bytes(t, "image of a replay from before the history", api.FeatureHistoryBegins, r.b.Encode())
+}

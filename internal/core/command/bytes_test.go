@@ -137,6 +137,13 @@ func TestBytesOfReplays(t *testing.T) {
 	golden.Bytes(t, "batch with the operations of a replay", version+api.FeatureReplay, batch)
 }
 
+func TestBytesOfTheBeginningOfAHistory(t *testing.T) {
+	start := api.ReplayStart{From: 3, At: 4, HistoryBegins: 5}
+	open := &api.OpenShard{Version: 1, Subscriber: &api.Subscriber{Topic: 2}, Replay: start}
+	batch := encodeAt(api.Level9, Op{Shard: 1, Call: open}, Op{Shard: 1, Call: &api.Replay{Start: start}})
+	golden.Bytes(t, "batch with replays from before the history", version+api.FeatureHistoryBegins, batch)
+}
+
 // encodeSharedStage returns a batch with a StageShared of three messages.
 func encodeSharedStage(runs ...SharedRun) []byte {
 	b := NewBuilder()

@@ -47,7 +47,7 @@ func (t *Table) ShardsOfTopic(topic *api.Topic) iter.Seq2[api.ShardID, *api.Open
 			return
 		}
 		for _, s := range t.Subscriptions(topic.ID) {
-			if !yield(s.ID.Shard(), s.ShardSpec(topic)) {
+			if !yield(s.ID.Shard(), s.ShardSpec(topic, t.SharedLevel())) {
 				return
 			}
 		}

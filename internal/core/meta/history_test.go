@@ -33,7 +33,7 @@ func TestBytesOfARewindWindow(t *testing.T) {
 	topic, sub, err := DecodeTopic(encoded)
 	require.NoError(t, err)
 	require.Equal(t, made.Topic.HistorySpec(), topic.HistorySpec())
-	require.EqualValues(t, start-1000, sub.ShardSpec(topic).Replay.From)
+	require.EqualValues(t, start-1000, sub.ShardSpec(topic, api.NewestLevel).Replay.From)
 }
 
 func TestHistoryShardFollowsItsTopic(t *testing.T) {

@@ -223,7 +223,7 @@ func (t *Table) WantedShards(id api.QueueID) (*api.OpenShard, []api.Shard) {
 	}
 	if sub, ok := sortedmap.Get(t.subscriptions, api.SubscriptionID(id)); ok {
 		topic := t.TopicByID(sub.Topic)
-		return sub.ShardSpec(topic), []api.Shard{{ID: sub.ID.Shard(), Set: topic.Set}}
+		return sub.ShardSpec(topic, t.SharedLevel()), []api.Shard{{ID: sub.ID.Shard(), Set: topic.Set}}
 	}
 	if topic := t.TopicByID(api.TopicID(id)); topic != nil && topic.HasHistoryShard() {
 		return topic.HistorySpec(), []api.Shard{{ID: topic.ID.HistoryShard(), Set: topic.Set}}

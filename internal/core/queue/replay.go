@@ -24,6 +24,8 @@ type Replay struct {
 	Began   int64 // on the shard's clock
 	Reached int64 // api.ReplayPage.Reached of the last page that had a message
 
+	HistoryBegins int64 // api.ReplayStart.HistoryBegins
+
 	Next, End uint64 // the positions of the history that are still to be read
 
 	// These count messages of the history. Left was counted when Next last changed.
@@ -203,8 +205,16 @@ func (s *Shard) Bounds() (low, tail uint64) { return s.main.low, s.main.tail }
 
 // hasReplay is the flag in a snapshot's delivery counter that announces this section, which ends the shard's snapshot:
 //
-//	number, state, outbox, from, began, reached, next, end - next, read, left, missed, accepted
+//	number, state, flags, from, began, reached, next, end - next, read, left, missed, accepted
+//	history begins    only with the flag replayHistoryBegins
 const hasReplay = 1 << 60
+
+// The flags of that section.
+const (
+	replayOutbox        = 1 << iota
+	replayHistoryBegins // from api.FeatureHistoryBegins on
+	allReplayFlags      = 1<<iota - 1
+)
 
 // replayStates has the states by their numbers in a snapshot.
 var replayStates = []api.ReplayState{api.ReplayRunning, api.ReplayFinished, api.ReplayCancelled}
@@ -215,16 +225,32 @@ func (r *Replay) append(b []byte) []byte {
 		return b
 	}
 	b = appendNumbers(b, r.Number, uint64(slices.Index(replayStates, r.State)))
-	b = codec.Append(b, (*codec.Form).Bool, new(r.Outbox))
-	b = appendNumbers(b, uint64(r.From), uint64(r.Began), uint64(r.Reached), r.Next, r.End-r.Next)
-	return appendNumbers(b, r.Read, r.Left, r.Missed, r.Accepted)
+	var flags uint64
+	if r.Outbox {
+		flags |= replayOutbox
+	}
+	if r.HistoryBegins != 0 {
+		flags |= replayHistoryBegins
+	}
+	b = appendNumbers(b, flags, uint64(r.From), uint64(r.Began), uint64(r.Reached), r.Next, r.End-r.Next)
+	b = appendNumbers(b, r.Read, r.Left, r.Missed, r.Accepted)
+	if r.HistoryBegins != 0 {
+		b = appendNumbers(b, uint64(r.HistoryBegins))
+	}
+	return b
 }
 
 func readReplay(in *codec.Reader) *Replay {
+	number := in.Uvarint()
+	state := replayStates[in.UpTo(uint64(len(replayStates)-1))]
+	flags := in.UpTo(allReplayFlags)
 	r := &Replay{
-		Number: in.Uvarint(), State: replayStates[in.UpTo(uint64(len(replayStates)-1))], Outbox: in.Bool(),
+		Number: number, State: state, Outbox: flags&replayOutbox != 0,
 		From: in.Int(), Began: in.Int(), Reached: in.Int(), Next: in.Uvarint(), End: in.Uvarint(),
 		Read: in.Uvarint(), Left: in.Uvarint(), Missed: in.Uvarint(), Accepted: in.Uvarint(),
+	}
+	if flags&replayHistoryBegins != 0 {
+		r.HistoryBegins = in.Int()
 	}
 	r.End += r.Next
 	if r.End < r.Next || r.Accepted > r.Read {

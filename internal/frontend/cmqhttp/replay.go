@@ -59,6 +59,9 @@ func (c *call) replayStatus(s *api.ReplayStatus) {
 	c.text("replayState", string(s.State))
 	c.unix("replayFromTime", s.From)
 	c.unix("replayBeginTime", s.Began)
+	if !s.HistoryBegins.IsZero() {
+		c.unix("replayHistoryBeginTime", s.HistoryBegins)
+	}
 	if !s.Position.IsZero() {
 		c.unix("replayPositionTime", s.Position)
 	}

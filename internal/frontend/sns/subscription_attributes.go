@@ -218,6 +218,9 @@ func (c call) getSubscriptionAttributes(ctx context.Context, in *subscriptionInp
 			return err
 		}
 		all["ReplayStatus"] = showReplayStatus(latest)
+		if latest != nil && !latest.HistoryBegins.IsZero() {
+			all["CmqReplayHistoryBeginTime"] = latest.HistoryBegins.UTC().Format(timeLayout)
+		}
 	}
 	c.Result = &attributesResult{all}
 	return nil

@@ -114,4 +114,5 @@ func (a *app) replay() {
 		return a.topic(topic).Subscription(ctx, "late")
 	}).Replay
 	a.expect(replay.State == client.ReplayFinished && replay.Missed == 0, "a replay finishes whole", replay)
+	a.expect(replay.HistoryBegins.IsZero(), "a topic that was created with its window has a complete history", replay)
 }

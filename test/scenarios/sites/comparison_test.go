@@ -62,7 +62,7 @@ func TestShardWithoutRecordIsKeptAndReportedUntilTheOldSiteReturns(t *testing.T)
 		topic := p.B.Meta.Table().Topic("1", "news")
 		hook := p.B.Meta.Table().Subscriptions(topic.ID)[0]
 		unknown := (hook.ID + 1).Shard()
-		mustCallShard(t, p.B, topic.Set, unknown, hook.ShardSpec(topic))
+		mustCallShard(t, p.B, topic.Set, unknown, hook.ShardSpec(topic, api.NewestLevel))
 		differences := func() []string {
 			state, err := adminapi.GetState.Call(t.Context(), p.B.AdminClient(), nil)
 			require.NoError(t, err)
@@ -88,7 +88,7 @@ func TestFormerlyLinkedSiteKeepsAShardThatIsNewerThanItsMetadata(t *testing.T) {
 		topic := p.A.Meta.Table().Topic("1", "news")
 		hook := p.A.Meta.Table().Subscriptions(topic.ID)[0]
 		newer := (hook.ID + 1).Shard()
-		mustCallShard(t, p.A, topic.Set, newer, hook.ShardSpec(topic))
+		mustCallShard(t, p.A, topic.Set, newer, hook.ShardSpec(topic, api.NewestLevel))
 		<-time.After(15 * time.Second)
 		require.True(t, fixture.HasShard(t, p.A, topic.Set, newer))
 	})

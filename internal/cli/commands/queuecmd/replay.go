@@ -25,6 +25,8 @@ type replayView struct {
 	Position time.Time `json:"position,omitzero"`
 	WaitsFor string    `json:"waitsFor,omitempty"`
 
+	HistoryBegins time.Time `json:"historyBegins,omitzero"`
+
 	Total     int64 `json:"total"`
 	Remaining int64 `json:"remaining"`
 	Accepted  int64 `json:"accepted"`
@@ -38,6 +40,7 @@ func viewOfReplay(r *client.Replay) *replayView {
 	}
 	v := replayView(*r)
 	v.From, v.Began, v.Position = r.From.UTC(), r.Began.UTC(), r.Position.UTC()
+	v.HistoryBegins = r.HistoryBegins.UTC()
 	return &v
 }
 
@@ -54,6 +57,10 @@ func (v *replayView) rows() [][]string {
 			v.State, v.From.Format(time.RFC3339), v.Began.Format(time.RFC3339))},
 		{"replay messages", fmt.Sprintf("%d of %d %s the filters have accepted %d",
 			v.Remaining, v.Total, rest, v.Accepted)},
+	}
+	if !v.HistoryBegins.IsZero() {
+		rows = append(rows, []string{"replay history begins",
+			v.HistoryBegins.Format(time.RFC3339) + " (the replay lacks earlier messages)"})
 	}
 	if !v.Position.IsZero() && v.State != client.ReplayFinished {
 		rows = append(rows, []string{"replay position", "read up to " + v.Position.Format(time.RFC3339)})
@@ -150,7 +157,7 @@ func describeReplay(ctx context.Context, a *app.App, t *client.Topic, replay *cl
 		fmt.Fprintf(a.Stderr, "messages to replay: %d, before the subscription's filters\n", replay.Total)
 	}
 	at, _ := t.Attributes(ctx) // the key may not be allowed to read them
-	printNotices(a, notice.Replay(at, from))
+	printNotices(a, notice.Replay(at, from, replay.HistoryBegins))
 }
 
 func explainMissingReplay(err error) error {
