@@ -6,6 +6,7 @@ import (
 	"html"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -85,6 +86,70 @@ func TestReplayIsStartedWatchedAndCancelled(t *testing.T) {
 	require.NotContains(t, s.page(path+"/messages"), ">m2<")
 }
 
+func TestWholeWindowIsRewoundAfterASlowConfirmation(t *testing.T) {
+	t.Parallel()
+	s := open(t).signInWithBothKeys()
+	s.withRewindWindow("m1", "m2")
+	s.subscribeAbsentAgent()
+	_, err := s.client.CreateQueue(t.Context(), "q", client.Settings{Rewind: new(24 * time.Hour)})
+	require.NoError(t, err)
+	const subscription, queue = "topic/t1/subscription/s1", "queue/q/jobs"
+	whole := s.postAccepted(subscription, "do", "rewind", "back", "1d")
+	ofQueue := s.postAccepted(queue, "do", "rewind", "back", "1d")
+	asked := time.Now().Unix()
+	require.Eventually(t, func() bool { return time.Now().Unix() > asked }, waitTimeout, 20*time.Millisecond)
+
+	status, page := s.submit(whole, subscription, "confirm", "")
+	require.Equal(t, 200, status, errorMessagePattern.FindString(page))
+	require.Contains(t, page, "<dt>Remaining</dt><dd>2 of 2</dd>")
+	status, page = s.submit(ofQueue, queue, "confirm", "")
+	require.Equal(t, 200, status, errorMessagePattern.FindString(page))
+	require.Contains(t, whole, "cmq subscription rewind t1 s1 --to 1d")
+	require.Contains(t, ofQueue, "cmq queue rewind q --to 1d")
+}
+
+func TestQueueIsRewoundToTheTimeThatTheConfirmationHasNamed(t *testing.T) {
+	t.Parallel()
+	s := open(t).signInWithBothKeys()
+	_, err := s.client.CreateQueue(t.Context(), "q", client.Settings{Rewind: new(time.Hour)})
+	require.NoError(t, err)
+	q := s.client.Queue("q")
+	question := s.postAccepted("queue/q/jobs", "do", "rewind", "back", "1s")
+	_, err = q.Send(t.Context(), "m1")
+	require.NoError(t, err)
+	m, err := q.Receive(t.Context(), 0)
+	require.NoError(t, err)
+	require.NoError(t, q.Delete(t.Context(), m.Handle))
+	sent := time.Now().Unix()
+	require.Eventually(t, func() bool { return time.Now().Unix() > sent+1 }, waitTimeout, 20*time.Millisecond)
+
+	status, _ := s.submit(question, "queue/q/jobs", "confirm", "")
+	require.Equal(t, 200, status)
+	require.Contains(t, s.page("queue/q/messages"), ">m1<")
+}
+
+// subscribeFrom returns the fields of the form for a new subscription that begins with a replay.
+func subscribeFrom(back string) []string {
+	return []string{"subscription", "late", "protocol", "queue", "endpoint", "q", "back", back}
+}
+
+func TestNewSubscriptionBeginsWithAReplay(t *testing.T) {
+	t.Parallel()
+	s := open(t).signInWithBothKeys()
+	s.postAccepted("topics", "name", "plain")
+	require.NotContains(t, s.page("topic/plain/subscribe"), `name="back"`)
+	s.withRewindWindow("m1")
+	s.postAccepted("new-queue", "name", "q")
+	const path = "topic/t1/subscribe"
+	require.Contains(t, s.page(path), `name="back"`)
+	require.Contains(t, s.postRefused(path, subscribeFrom("2d")...), "within the topic")
+	s.postRefused(path, subscribeFrom("soon")...)
+
+	page := s.postAccepted(path, subscribeFrom("1d")...)
+	require.Contains(t, page, "<dt>History begins at</dt>", "the topic was created without a window")
+	s.awaitText("queue/q/messages", ">m1<")
+}
+
 func TestChinesePagesAboutReplaysHaveNoEnglish(t *testing.T) {
 	t.Parallel()
 	s := open(t, enableMonitoring).signInWithBothKeys()
@@ -97,6 +162,7 @@ func TestChinesePagesAboutReplaysHaveNoEnglish(t *testing.T) {
 		s.postAccepted("topic/t1/settings", "was.rewindSeconds", "1d", "rewindSeconds", "0s"),
 		s.postRefused(path, "do", "rewind", "back", "2d"), s.postAccepted(path, "do", "rewind", "back", "1h"),
 		s.confirm("", path, "do", "rewind", "back", "1h"), s.postAccepted(path, "do", "cancel-replay"),
+		s.page("topic/t1/subscribe"),
 	} {
 		require.Empty(t, slices.DeleteFunc(englishWords(page), isFixedName), html.UnescapeString(page))
 	}

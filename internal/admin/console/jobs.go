@@ -379,49 +379,46 @@ func (v *pageRequest) jobFilterFlags() string {
 	return v.filterFlags() + formatFlags("group", v.formValue("group"))
 }
 
-// readRewind reads where a rewind starts. It also returns the flag of cmq queue rewind for that start, and its value.
-func (v *pageRequest) readRewind() (call *api.Rewind, flag, value string, err error) {
-	if text := v.formValue("start"); text != "" {
-		if at := new(api.Position); at.UnmarshalText([]byte(text)) == nil {
-			return &api.Rewind{At: at}, "position", text, nil
-		}
-		id, ok := v.parseLocalID(text)
-		if !ok {
-			return nil, "", "", v.localizedError("bad.rewindStart")
-		}
-		return &api.Rewind{ID: id, Copies: api.CopyUUIDs(text)}, "id", text, nil
-	}
-	to, err := v.readRewindTime()
-	return &api.Rewind{Time: to}, "to", formatTimestamp(to), err
-}
-
-// readRewindTime reads the time to which a queue or a subscription is rewound.
-func (v *pageRequest) readRewindTime() (time.Time, error) {
-	to, ok := v.parseTime(v.formValue("back"))
-	if !ok {
-		return to, v.localizedError("bad.moment")
-	}
-	if _, relative := parseDuration(v.formValue("back")); relative {
-		to = to.Truncate(time.Second)
-	}
-	return to, nil
-}
-
 func (v *pageRequest) rewind(q *queueHead) error {
-	call, flag, value, err := v.readRewind()
+	if text := v.formValue("start"); text != "" {
+		return v.rewindToMessage(q, text)
+	}
+	start, err := v.readRewindStart(q.Attributes.Rewind)
 	if err != nil {
 		return err
 	}
-	says := v.t("jobs.rewindSays", value, formatNumber(q.Status.Rewindable))
-	if flag != "to" {
-		says = v.t("jobs.rewindSaysMessage", value, formatNumber(q.Status.Rewindable))
-	}
-	if !v.confirmed(&confirmation{
-		Title: v.t("jobs.rewind") + ": " + q.Name, Button: v.t("jobs.rewind"), Says: []string{says, v.t("jobs.rewindMargin")},
-		Command: "cmq queue rewind " + q.Name + " --" + flag + " " + value,
-	}) {
+	says := []string{v.t("jobs.rewindSays", formatTimestamp(start.asked), formatNumber(q.Status.Rewindable))}
+	if !v.confirmedRewind(q, "--to "+start.flagValue(), append(says, v.rewindStartNotices(start)...)...) {
 		return nil
 	}
+	return start.use(v.config.Clock.Now, func(to time.Time) error { return v.callRewind(q, &api.Rewind{Time: to}) })
+}
+
+// rewindToMessage rewinds to the message whose position or id is text.
+func (v *pageRequest) rewindToMessage(q *queueHead, text string) error {
+	call, flag := &api.Rewind{At: new(api.Position)}, "--position "
+	if call.At.UnmarshalText([]byte(text)) != nil {
+		id, ok := v.parseLocalID(text)
+		if !ok {
+			return v.localizedError("bad.rewindStart")
+		}
+		call = &api.Rewind{ID: id, Copies: api.CopyUUIDs(text)}
+		flag = "--id "
+	}
+	if !v.confirmedRewind(q, flag+text, v.t("jobs.rewindSaysMessage", text, formatNumber(q.Status.Rewindable))) {
+		return nil
+	}
+	return v.callRewind(q, call)
+}
+
+func (v *pageRequest) confirmedRewind(q *queueHead, flag string, says ...string) bool {
+	return v.confirmed(&confirmation{
+		Title: v.t("jobs.rewind") + ": " + q.Name, Button: v.t("jobs.rewind"),
+		Says: append(says, v.t("jobs.rewindMargin")), Command: "cmq queue rewind " + q.Name + " " + flag,
+	})
+}
+
+func (v *pageRequest) callRewind(q *queueHead, call *api.Rewind) error {
 	reply, err := v.callAndWait(frontend.RewindQueue, q.Name, call)
 	if err != nil {
 		return err

@@ -88,24 +88,47 @@ func (v *pageRequest) CannotReplay(t *topicHead) string {
 
 // rewindSubscription starts a replay from the time in the form, after a confirmation.
 func (v *pageRequest) rewindSubscription(t *topicHead) error {
-	from, err := v.readRewindTime()
+	start, err := v.readRewindStart(t.Rewind)
 	if err != nil {
 		return err
 	}
-	if refusal := t.CheckReplay(t.Sub.Protocol, from, v.config.Clock.Now()); refusal != nil {
+	now := v.config.Clock.Now()
+	from := start.at(now)
+	if refusal := t.CheckReplay(t.Sub.Protocol, from, now); refusal != nil {
 		return refusal
 	}
-	// The replay begins at the time that the confirmation names.
-	v.r.PostForm.Set("back", from.UTC().Format(time.RFC3339Nano))
-	says := []string{v.t("replay.says", formatTimestamp(from), v.windowCount(t)), v.t("replay.othersWait")}
+	says := []string{v.t("replay.says", formatTimestamp(from), v.windowCount(t))}
+	says = append(says, v.rewindStartNotices(start)...)
+	says = append(says, v.t("replay.othersWait"))
 	if t.HistoryLacks(from) {
 		says = append(says, v.t("window.completeSince", formatTimestamp(time.UnixMilli(t.HistorySince))))
 	}
 	return v.changeReplay(t, &confirmation{
 		Title: t.subscriptionTitle() + " · " + v.t("jobs.rewind"), Button: v.t("jobs.rewind"), Says: says,
-		Command: t.command("rewind") + " --to " + formatTimestamp(from),
-	}, func(ctx context.Context, to frontend.Target) (*api.ReplayStatus, error) {
-		return v.config.Backend.RewindSubscription(ctx, to, from)
+		Command: t.command("rewind") + " --to " + start.flagValue(),
+	}, func(ctx context.Context, to frontend.Target) (status *api.ReplayStatus, err error) {
+		err = start.use(v.config.Clock.Now, func(from time.Time) (err error) {
+			status, err = v.config.Backend.RewindSubscription(ctx, to, from)
+			return err
+		})
+		return status, err
+	})
+}
+
+// subscribeFrom creates a subscription that begins with a replay, and opens its page, which shows the replay.
+func (v *pageRequest) subscribeFrom(
+	ctx context.Context, t *topicHead, to frontend.Target, s api.SubscriptionSettings,
+) error {
+	start, err := v.readRewindStart(t.Rewind)
+	if err != nil {
+		return err
+	}
+	return start.use(v.config.Clock.Now, func(from time.Time) error {
+		s.ReplayFrom = new(from.UnixMilli())
+		if _, err := v.config.Backend.Subscribe(ctx, to, s); err != nil {
+			return err
+		}
+		return v.redirectDone("subscribed", pagePath(t.Name+"/"+v.formValue("subscription")))
 	})
 }
 

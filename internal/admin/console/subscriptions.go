@@ -206,6 +206,9 @@ func (v *pageRequest) subscribe(t *topicHead) error {
 		if err := v.config.Backend.CompleteSubscription(ctx, to, &s, s.Table(), v.r.Host); err != nil {
 			return err
 		}
+		if v.formValue("back") != "" {
+			return v.subscribeFrom(ctx, t, to, s)
+		}
 		if _, err := v.config.Backend.Subscribe(ctx, to, s); err != nil {
 			return err
 		}
