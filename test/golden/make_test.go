@@ -55,6 +55,7 @@ var scenes = map[string]struct {
 	"full-disk-killed":  {(*maker).fullDisk, api.Level6},
 	"level7-killed":     {(*maker).level7, api.Level7},
 	"level8-killed":     {(*maker).level8, api.Level8},
+	"level9-killed":     {(*maker).level9, api.Level9},
 	"full-site-killed":  {(*maker).fullSite, api.Level9},
 }
 

@@ -76,13 +76,25 @@ func upgradeLinkedSites(t *testing.T, from *release) {
 	if from.level < api.Level(api.FeatureSQS) {
 		requireSQSIsRestricted(t, first.Nodes[0])
 	}
+	extensions := client.Settings{SQSExtensions: new(true)}
+	if from.level < api.Level(api.FeatureSQSExtensions) {
+		require.ErrorContains(t, first.SDK(false).Queue("logs").SetAttributes(t.Context(), extensions), "--finalize")
+	}
 	bothWays("the first site is finalized, and the second runs the release", api.NewestLevel, from.level)
 	restart(second, this, second.Nodes...)
 	bothWays("the second site is upgraded", api.NewestLevel, from.level)
 	finalize(t, second)
 	storeSQS(t, second.Nodes[0])
+	eventually(t, func() error { return first.SDK(false).Queue("logs").SetAttributes(t.Context(), extensions) })
 	bothWays("both sites are finalized", api.NewestLevel, api.NewestLevel)
 	p.replicatesTo(second)
+	eventually(t, func() error {
+		a, err := second.SDK(false).Queue("logs").Attributes(t.Context())
+		if err == nil && !a.SQSExtensions {
+			return errors.New("the second site lacks the setting sqs-extensions")
+		}
+		return err
+	})
 	consumeSQS(t, first.Nodes[0])
 	p.replicatesTo(first)
 

@@ -268,12 +268,14 @@ func (a *app) sqsJSON() {
 		return a.callJSON(ctx, "ListQueues", object{"QueueNamePrefix": a.prefix})
 	})
 	a.expect(len(list.QueueURLs) == 1, "a queue is listed", list)
+	a.sqsExtensions()
 }
 
 type jsonResponse struct {
-	Messages  []struct{ MessageID, ReceiptHandle, Body string }
-	Failed    []object
-	QueueURLs []string
+	Messages   []struct{ MessageID, ReceiptHandle, Body string }
+	Successful []struct{ MessageID string }
+	Failed     []object
+	QueueURLs  []string
 }
 
 func (a *app) callJSON(ctx context.Context, action string, params object) (result jsonResponse, _ error) {
