@@ -92,7 +92,7 @@ Each protocol keeps the limits of its original service, although all work on the
 | Size of a batch | 1 MiB | 256 KiB, or the topic's limit if it is higher | 1 MiB |
 | Failure of a batch | each entry separately | each entry separately | all entries or none |
 | Attributes of a message | 10 | 10 for raw delivery to a queue | 16 headers, or 512 typed attributes |
-| Delay | 15 minutes | none | 10 years |
+| Delay | 15 minutes; 10 years with [SQS extensions](sqs/README.md#extensions) | none | 10 years |
 | Rewind window | none | 15 days | 15 days, for a queue or a topic |
 | Retention | 1 minute to 14 days | 4 days by default | 30 s to 15 days; in API 2.0, less than 1 minute needs the parameter shortRetention |
 | Visibility timeout | 0 s to 12 hours | none | 1 s to 12 hours |
