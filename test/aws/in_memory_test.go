@@ -57,7 +57,7 @@ func TestInMemoryCommandsAndCalls(t *testing.T) {
 	rows := commandAndCall.FindAllStringSubmatch(string(page), -1)
 	require.Len(t, rows, 8)
 
-	byCommand, byCall := startInMemory(s), startInMemory(s)
+	byCommand, byCall := startInMemory(s).Admin, startInMemory(s).Admin
 	for _, row := range rows {
 		s.run("CMQ_ADMIN=" + byCommand + " " + row[1])
 		want, got := callDev(t, row[2], byCall+row[3], row[4]), callDev(t, http.MethodGet, byCommand+"/v1/dev", "")
@@ -65,14 +65,17 @@ func TestInMemoryCommandsAndCalls(t *testing.T) {
 	}
 }
 
-// startInMemory starts a server with the queues of queues.yaml, and returns its admin URL.
-func startInMemory(s *shell) string {
+// inMemoryServer has the URLs and the key of an in-memory server.
+type inMemoryServer struct{ Admin, Endpoint, SecretID, SecretKey string }
+
+// startInMemory starts a server with the queues of queues.yaml.
+func startInMemory(s *shell) inMemoryServer {
 	p := s.start("cmq dev --in-memory --apply queues.yaml -o json --http-addr 127.0.0.1:0 --tcp-addr 127.0.0.1:0 --admin-addr 127.0.0.1:0")
 	require.NoError(s.t, p.awaitOutput("}\n"))
-	var ready struct{ Admin string }
+	var ready inMemoryServer
 	output := p.output() // it includes standard error
 	require.NoError(s.t, json.NewDecoder(strings.NewReader(output[strings.Index(output, `{"`):])).Decode(&ready), output)
-	return ready.Admin
+	return ready
 }
 
 // devState is the part of an in-memory server's status that does not change with real time.
