@@ -17,7 +17,7 @@ func (m *maker) level9() {
 	m.killSingleServer(f)
 }
 
-// sqsExtensions leaves a standard queue to which an SQS client has sent a long delay, a deduplication id and a priority.
+// sqsExtensions leaves a standard queue whose SQS messages have a long delay, a deduplication id and a priority.
 func (f *features) sqsExtensions() (queue string) {
 	queue = f.createQueue("extended", client.Settings{SQSExtensions: new(true), DedupWindow: new(24 * time.Hour)})
 	coupon := []string{

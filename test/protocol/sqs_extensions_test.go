@@ -25,7 +25,7 @@ func priorityOf(name string) string {
 	return fmt.Sprintf(`"MessageAttributes":{"cmq.priority":{"DataType":"String","StringValue":%q}}`, name)
 }
 
-// sendEach sends a batch to q, and returns its outcomes. The n-th entry has the id and the body n, and the n-th members.
+// sendEach sends a batch to q, and returns its outcomes. Entry n has n as its id and body, and the n-th members.
 func (r *sqsRig) sendEach(members ...string) string {
 	var entries []string
 	for i, m := range members {
@@ -102,7 +102,8 @@ func TestSQSExtensionsAllowALongDelayOfTheQueue(t *testing.T) {
 func TestSQSExtensionsDeduplicateInAStandardQueue(t *testing.T) {
 	withSQS(t, func(t *testing.T, r *sqsRig) {
 		r.extend("q")
-		require.Contains(t, r.fails("400 InvalidParameterValue", "SendMessage", sendWith, "q", sameID), "--dedup-window")
+		refusal := r.fails("400 InvalidParameterValue", "SendMessage", sendWith, "q", sameID)
+		require.Contains(t, refusal, "--dedup-window")
 
 		r.cmq().ok("CreateQueue", "queueName=once", "sqsExtensions=true", "dedupWindowSeconds=60", "shards=2")
 		first := r.ok("SendMessage", sendWith, "once", sameID)
@@ -133,8 +134,8 @@ func TestSQSExtensionsGiveNoPriorityToAFIFOQueue(t *testing.T) {
 	withFIFO(t, func(t *testing.T, r *sqsRig) {
 		r.sendTo(fifo, "g", "before", priorityOf("urgent"))
 		r.extend(fifo)
-		text := r.fails("400 UnsupportedOperation", "SendMessage", sendWith, fifo, `"MessageGroupId":"g",`+priorityOf("low"))
-		require.Contains(t, text, "sqs-extensions")
+		low := `"MessageGroupId":"g",` + priorityOf("low")
+		require.Contains(t, r.fails("400 UnsupportedOperation", "SendMessage", sendWith, fifo, low), "sqs-extensions")
 		r.sendTo(fifo, "g", "after", priorityOf("normal"))
 		require.Equal(t, "before after", bodies(r.take(10)))
 	})

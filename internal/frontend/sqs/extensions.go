@@ -47,8 +47,8 @@ func (all messageAttributes) priority(a *api.QueueAttributes) (api.Priority, err
 	name := string(value.StringValue) // empty in a Binary attribute
 	priority, refusal := api.ParsePriority(name)
 	if refusal != nil || name == "" {
-		return priority, invalidParameter.With("%s It must be the String urgent, high, normal or low, but is the %s %s.",
-			rule, value.DataType, awswire.Quote(name))
+		return priority, invalidParameter.With("%s It must be the String urgent, high, normal or low, "+
+			"but is the %s %s.", rule, value.DataType, awswire.Quote(name))
 	}
 	if a.CheckMessage(api.MessageKeys{Priority: priority}, 0) != nil {
 		return priority, unsupported.With("%s A queue that delivers in order (FIFO, or maxInFlight 1) accepts only "+
