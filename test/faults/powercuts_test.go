@@ -3,11 +3,11 @@
 package faults
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"strings"
 	"strings"
 	"testing"
 	"time"
@@ -59,9 +59,12 @@ func moreConfirms(t *testing.T, l *cluster.Ledger, n int) {
 }
 
 // powerCuts repeatedly cuts the power of the nodes that pick returns, under load, and checks the ledger at the end. Every fourth
-// time it cuts the power again while the nodes are starting. CMQ_DIRECT_WRITES sets storage.direct_writes.
+// time it cuts the power again while the nodes are starting.
 func powerCuts(t *testing.T, o DiskOptions, cuts int, what string, pick func() []int) {
-	c, disks := onDisks(t, o, smallFiles+"  direct_writes: "+cmp.Or(os.Getenv("CMQ_DIRECT_WRITES"), `"on"`)+"\n")
+	c, disks := onDisks(t, o, smallFiles)
+	c.Edit(c.Nodes[0], func(yaml string) string { // from its first cut on, this node also writes directly as a leader
+		return strings.Replace(yaml, smallFiles, smallFiles+"  direct_writes: all\n", 1)
+	})
 	if o.Device {
 		for _, d := range disks {
 			d.Device.Slow(0, 2*time.Millisecond) // slow flushes, as on real disks, so that there are usually pending sectors to tear

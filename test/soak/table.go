@@ -225,11 +225,6 @@ var releaseTable = []group{
 			defaults: []string{"CMQ_ENCRYPT=1", "CMQ_POWERCUTS=15", "CMQ_POWERCUTS_ALL=5"}, steps: faults("PowerCuts"),
 		},
 		{
-			name: "powercuts-direct", shows: "the same with storage.direct_writes: all",
-			needs: faultNeeds(needs{}), minutes: 1,
-			defaults: []string{"CMQ_DIRECT_WRITES=all", "CMQ_POWERCUTS=15", "CMQ_POWERCUTS_ALL=5"}, steps: faults("PowerCuts"),
-		},
-		{
 			name: "disk-faults", shows: "no message is lost with changed bytes, failed syncs, and full, read-only, slow or hung disks",
 			needs: faultNeeds(needs{}), minutes: 7,
 			defaults: []string{
