@@ -429,6 +429,7 @@ type rewriter struct {
 	files    []archive.Info
 	seen     RefSet    // messages that were already copied, or found to be lost
 	lost     func(Ref) // called for messages that no replica has; nil: such a message fails the rewrite
+	minLimit int64     // raises Store.fileLimit
 	pending  int       // bytes copied since the last call of throttle
 }
 
@@ -493,7 +494,7 @@ func (c *rewriter) add(m Message) error {
 }
 
 func (c *rewriter) write(m Message) error {
-	if c.w != nil && c.w.Full(len(m.Body), c.s.fileLimit()) {
+	if c.w != nil && c.w.Full(len(m.Body), max(c.s.fileLimit(), c.minLimit)) {
 		if err := c.end(); err != nil {
 			return err
 		}

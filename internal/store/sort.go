@@ -29,9 +29,9 @@ const (
 type SortPace struct {
 	// Throttle is as for Maintain.
 	Throttle func(bytes int) error
-	// Begin is called before each segment, with its size. If it returns false, Sort ends.
+	// Begin is called before each group of segments, with its size. If it returns false, Sort ends.
 	Begin func(size int64) bool
-	// Step is called after each sortStep, and may block. An error ends Sort, and leaves the current segment as it was.
+	// Step is called after each sortStep, and may block. An error ends Sort, and leaves the current group as it was.
 	Step func() error
 }
 
@@ -51,35 +51,57 @@ func (s *Store) Unsorted() (bytes int64) {
 	return bytes
 }
 
-// NextUnsorted returns the size of the segment with which Sort would begin, or 0. It does not access the disk.
+// NextUnsorted returns the size of the segments with which Sort would begin, or 0. It does not access the disk.
 func (s *Store) NextUnsorted() int64 {
-	for _, p := range s.archiveFiles.all() {
-		if p.mixed.Load() {
-			return p.size
-		}
+	if groups := s.mixedGroups(); len(groups) > 0 {
+		return totalSize(groups[0])
 	}
 	return 0
 }
 
-// Sort sorts up to countBatch segments, the oldest first, because consumers need those first. live is as for Maintain,
-// and dead messages are dropped as they are there. Damage ends the call, and later calls skip the segment concerned.
+// mixedGroups returns the countBatch oldest mixed segments, because consumers need those first. Adjacent segments that
+// fit into sortMemory form a group, which becomes one file. A queue's part of one small segment would be less than the
+// kernel reads ahead.
+func (s *Store) mixedGroups() (groups [][]*archivedFile) {
+	mixed := without(s.archiveFiles.all(), func(p *archivedFile) bool { return !p.mixed.Load() })
+	for i, p := range mixed[:min(len(mixed), countBatch)] {
+		last := len(groups) - 1
+		if i > 0 && mixed[i-1].hi == p.lo && totalSize(groups[last])+p.size <= sortMemory {
+			groups[last] = append(groups[last], p)
+			continue
+		}
+		groups = append(groups, []*archivedFile{p})
+	}
+	return groups
+}
+
+func totalSize(files []*archivedFile) (bytes int64) {
+	for _, p := range files {
+		bytes += p.size
+	}
+	return bytes
+}
+
+// Sort sorts some of the mixed segments. live is as for Maintain, and dead messages are dropped as they are there.
+// Damage ends the call, and later calls skip the group concerned.
 func (s *Store) Sort(live Live, pace SortPace) (SortReport, error) {
 	var r SortReport
-	mixed := without(s.archiveFiles.all(), func(p *archivedFile) bool { return !p.mixed.Load() })
 	c := &segmentSorter{s: s, pace: pace}
-	for _, p := range mixed[:min(len(mixed), countBatch)] {
-		if !pace.Begin(p.size) {
+	for _, group := range s.mixedGroups() {
+		if !pace.Begin(totalSize(group)) {
 			break
 		}
-		sorted, err := c.maybeSort(p, live)
+		sorted, err := c.maybeSort(group, live)
 		if err == nil || IsDamage(err) || errors.As(err, new(*msgindex.PartialError)) {
-			p.mixed.Store(false)
+			for _, p := range group {
+				p.mixed.Store(false)
+			}
 		}
 		if err != nil {
 			return r, err
 		}
 		if sorted {
-			r = SortReport{Bytes: r.Bytes + p.size, End: p.hi}
+			r = SortReport{Bytes: r.Bytes + totalSize(group), End: group[len(group)-1].hi}
 		}
 		if err := s.removeTrash(pace.Throttle); err != nil {
 			return r, err
@@ -88,7 +110,7 @@ func (s *Store) Sort(live Live, pace SortPace) (SortReport, error) {
 	return r, nil
 }
 
-// segmentSorter sorts one segment after the other. It reads a segment once, from its start to its end.
+// segmentSorter sorts one group after the other. It reads a segment once, from its start to its end.
 type segmentSorter struct {
 	s    *Store
 	pace SortPace
@@ -104,12 +126,13 @@ type queuedMessage struct {
 	queue uint64
 }
 
-// maybeSort sorts a segment, unless that no longer pays off because consumers have read from it since it was counted.
-func (c *segmentSorter) maybeSort(p *archivedFile, live Live) (sorted bool, err error) {
+// maybeSort sorts a group, unless that no longer pays off because consumers have read from it since it was counted.
+func (c *segmentSorter) maybeSort(group []*archivedFile, live Live) (sorted bool, err error) {
+	lo, hi := bounds(group)
 	var runs []Run
 	var mix mixture
 	seen := RefSet{}
-	err = live.Each(p.lo, p.hi, func(run Run) error {
+	err = live.Each(lo, hi, func(run Run) error {
 		added := seen.addRun(run)
 		mix.add(run, int64(run.Bytes)*int64(added)/int64(run.N))
 		if added > 0 {
@@ -117,29 +140,33 @@ func (c *segmentSorter) maybeSort(p *archivedFile, live Live) (sorted bool, err 
 		}
 		return nil
 	})
-	if err != nil || !mix.worthSorting(p.hi-p.lo) {
+	if err != nil || !mix.worthSorting(hi-lo) {
 		return false, err
 	}
 	slices.SortFunc(runs, func(a, b Run) int { return cmp.Or(cmp.Compare(a.Index, b.Index), cmp.Compare(a.Slot, b.Slot)) })
-	out := &rewriter{s: c.s}
+	out := &rewriter{s: c.s, minLimit: sortMemory}
 	defer out.abort()
-	if err := c.copy(p, runs, out); err != nil {
+	if err := c.copy(group, runs, out); err != nil {
 		return false, err
 	}
 	files, err := out.finish()
 	if err != nil {
 		return false, err
 	}
-	return true, c.s.replaceArchived([]*archivedFile{p}, files)
+	return true, c.s.replaceArchived(group, files)
 }
 
 // copy writes the messages of the runs, which are in the order of the log. A part ends between two entries, so the
 // ranges of the new files do not overlap, and a read needs the index of only one.
-func (c *segmentSorter) copy(p *archivedFile, runs []Run, out *rewriter) error {
-	c.entries = slices.Grow(c.entries[:0], int(min(p.size, sortMemory)))
-	c.s.archiveFiles.touch(p)
-	copied := RefSet{} // the runs of queues that share messages may overlap
+func (c *segmentSorter) copy(group []*archivedFile, runs []Run, out *rewriter) error {
+	c.entries = slices.Grow(c.entries[:0], int(min(totalSize(group), sortMemory)))
+	var p *archivedFile // the segment that is being read
+	copied := RefSet{}  // the runs of queues that share messages may overlap
 	for len(runs) > 0 {
+		for p == nil || runs[0].Index >= p.hi {
+			p, group = group[0], group[1:]
+			c.s.archiveFiles.touch(p)
+		}
 		n, messages := 0, 0
 		for ; n < len(runs) && runs[n].Index == runs[0].Index; n++ {
 			messages += int(runs[n].N)

@@ -234,18 +234,15 @@ func TestOnlyMixedBacklogsAreSorted(t *testing.T) {
 }
 
 func TestSegmentIsSortedOnce(t *testing.T) {
-	live := interleaved(20, 600)
+	live := interleaved(4, 3200)
 	c := newSortScene(t, live, 64<<10)
-	pace, begun := fullPace(), 0
-	pace.Begin = func(int64) bool {
-		begun++
-		return begun <= 2
-	}
-	unsorted := c.Unsorted()
-	first, err := c.Sort(live, pace)
+	unsorted, next := c.Unsorted(), c.NextUnsorted()
+	first, err := c.Sort(live, fullPace())
 	require.NoError(t, err)
-	require.Len(t, filesWith(c.disk, archive.Suffix), 2)
-	require.Equal(t, c.archiveFiles.all()[2].lo, first.End, "the oldest segments are first")
+	require.Len(t, filesWith(c.disk, archive.Suffix), 1, "small segments are sorted together")
+	require.Equal(t, next, first.Bytes)
+	require.Less(t, first.Bytes, unsorted)
+	require.Equal(t, c.archiveFiles.all()[1].lo, first.End, "the oldest segments are first")
 
 	c.restart(t, vfs.LoseAll)
 	c.maintain(t, live)
@@ -285,7 +282,7 @@ func TestInterruptedSortLeavesItsSegment(t *testing.T) {
 }
 
 func TestSortSkipsDamagedSegment(t *testing.T) {
-	live := interleaved(20, 600)
+	live := interleaved(4, 3200)
 	for name, damage := range map[string]func(c *sortScene, file string) (Live, error){
 		"body": func(c *sortScene, file string) (Live, error) {
 			return live, c.disk.Corrupt(file, 8<<10, 512, func(p []byte) { clear(p) })
@@ -307,7 +304,7 @@ func TestSortSkipsDamagedSegment(t *testing.T) {
 			require.NoError(t, err)
 			require.Zero(t, c.Unsorted())
 			require.Same(t, damaged, c.archiveFiles.all()[0])
-			require.NotNil(t, c.archiveFiles.all()[1].file)
+			require.NotNil(t, c.archiveFiles.all()[countBatch].file)
 		})
 	}
 }
@@ -322,7 +319,7 @@ func (l partlyKnown) Each(lo, hi uint64, f func(Run) error) error {
 }
 
 func TestSortSurvivesAPowerCutAtEveryStep(t *testing.T) {
-	live := interleaved(4, 110)
+	live := interleaved(4, 250)
 	all := live.all()
 	for _, mode := range vfs.CrashModes() {
 		for steps, crashed := 0, true; crashed; steps++ {

@@ -16,13 +16,13 @@ import (
 // busy. Each replica sorts on its own, and proposes nothing. See "Sorting" in the store's DESIGN.md.
 
 const (
-	// A sort waits for a busy disk in pauses of sortPause. After maxSortPauses it gives up its segment, to free the memory.
+	// A sort waits for a busy disk in pauses of sortPause. After maxSortPauses it gives up its file, to free the memory.
 	sortPause     = 100 * time.Millisecond
 	maxSortPauses = 100
 	// sortRetry is the time after a job that has sorted nothing, and failedSortRetry after one that has failed.
 	sortRetry       = 10 * time.Second
 	failedSortRetry = 5 * time.Minute
-	// sortRoom is how many times its size a segment needs above the soft threshold: for its sorted copy, and for the
+	// sortRoom is how many times their size segments need above the soft threshold: for their sorted copy, and for the
 	// segments that logs allocate meanwhile. So sorting does not cause sends to be refused.
 	sortRoom = 4
 	// A set has stopped filling if its log has grown by less than calmBytes in calmFor.
@@ -56,7 +56,7 @@ type sorter struct {
 // sortJob has the signals from the loop to a running job.
 type sortJob struct {
 	busy   atomic.Bool // the node's disk is busy
-	yield  atomic.Bool // a snapshot is due, so the job ends after the current segment
+	yield  atomic.Bool // a snapshot is due, so the job ends after the current file
 	cancel atomic.Bool // the job ends at once
 }
 
@@ -114,7 +114,7 @@ func (r *Replica) maySort(now Now) bool {
 	return healthy && r.space() == SpaceOK && !r.pins.HasBackup() && r.eraser.running == nil
 }
 
-// steer updates the signals of the running job. A snapshot that is only due by time or size waits for one segment, or
+// steer updates the signals of the running job. A snapshot that is only due by time or size waits for one file, or
 // frequent snapshots would prevent all sorting.
 func (s *sorter) steer(r *Replica, now Now) {
 	c, load := &r.snapshotter, r.cfg.DiskLoad
