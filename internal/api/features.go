@@ -334,6 +334,10 @@ const FeatureIndexedPublish = SetLevel(Level8)
 // a leader of an earlier release would not recognize such a queue, and relieve its set by sealing.
 const FeatureGathering = ClusterLevel(Level8)
 
+// FeatureRawGathering extends FeatureGathering to subscriptions of FormatSNSRaw. Leaders report their topics only
+// from this level, because a controller of an earlier release would act on the reports, in the middle of an upgrade.
+const FeatureRawGathering = ClusterLevel(Level9)
+
 // FeatureConsumersPassFullMirror lets consumers go on while a synchronous mirror is full. An earlier release would list
 // their changes in a reconciliation report as never acknowledged, and its command.AckFull says nothing about a promotion.
 const FeatureConsumersPassFullMirror = SharedLevel(Level8)

@@ -74,6 +74,9 @@ type ShardLoad struct {
 	Topic      TopicID `json:",omitempty"`
 	TopicBytes int64   `json:",omitempty"` // per second, from that topic
 	HeldBytes  int64   `json:",omitempty"` // of all messages in the shard, including prepared ones and dead letters
+
+	// Unchanged is Work.Unchanged per second. Only the shard of a topic has it, and not in releases up to 0.8.0.
+	Unchanged int64 `json:",omitempty"`
 }
 
 // Forwarding is the way from the shard of a subscription to a shard of its queue.
@@ -85,9 +88,16 @@ type Work struct {
 	Stored   int64 // messages
 	Handles  int64 // receipt handles that were deleted, released or changed
 	Bytes    int64 // approximate bytes written to the log
+
+	// Unchanged counts the published messages that a subscription of FormatSNSRaw need not convert, so that a queue on
+	// the topic's set can refer to them.
+	Unchanged int64
 }
 
 // Plus is the sum of both.
 func (w Work) Plus(o Work) Work {
-	return Work{w.Requests + o.Requests, w.Stored + o.Stored, w.Handles + o.Handles, w.Bytes + o.Bytes}
+	return Work{
+		Requests: w.Requests + o.Requests, Stored: w.Stored + o.Stored, Handles: w.Handles + o.Handles,
+		Bytes: w.Bytes + o.Bytes, Unchanged: w.Unchanged + o.Unchanged,
+	}
 }

@@ -76,6 +76,29 @@ func TestWorkIsCountedByShard(t *testing.T) {
 	require.Zero(t, testing.AllocsPerRun(100, func() { r.m.work.count(c) }))
 }
 
+func TestPublishedMessagesCountAsUnchangedIfRawSubscriptionsNeedNoConversion(t *testing.T) {
+	plain := api.MessageAttributes{Copy: api.SharedCopy}
+	structured := plain
+	structured.Structure = api.JSONStructure
+	for name, row := range map[string]struct {
+		second api.MessageAttributes
+		fifo   bool
+		want   int64
+	}{
+		"plain messages":           {second: plain, want: 2},
+		"a text for each protocol": {second: structured, want: 1},
+		"a CMQ client's message":   {want: 1},
+		"a FIFO topic":             {second: plain, fifo: true},
+	} {
+		publish := &api.Publish{FIFO: row.fifo}
+		publish.Add(api.Content{Body: []byte("a"), MessageAttributes: plain})
+		publish.Add(api.Content{Body: []byte("b"), MessageAttributes: row.second})
+		m := newRig(t).m
+		m.work.count(&Call{req: api.Request{Shard: testShard, Call: publish}})
+		require.Equal(t, row.want, m.TakeWork()[testShard].Unchanged, name)
+	}
+}
+
 func TestForwardedMessagesCountIfTheyCanBeReferences(t *testing.T) {
 	const outbox, other = api.ShardID(1 << 20), api.ShardID(2 << 20)
 	spread := func(delay time.Duration, attributes ...api.PackedAttributes) *api.Spread {

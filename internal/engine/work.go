@@ -26,7 +26,24 @@ func (wc *workCounter) count(c *Call) {
 	if handles := api.HandlesIn(c.req.Call); handles != nil {
 		w.Handles = int64(len(*handles))
 	}
+	if publish, ok := c.req.Call.(*api.Publish); ok {
+		w.Unchanged = countUnchanged(publish)
+	}
 	wc.add(c.req.Shard, w)
+}
+
+// countUnchanged returns api.Work.Unchanged. Package destination converts a message for a raw subscription if it has a
+// text for each protocol, if it lacks api.SharedCopy, or if it must lose the keys of a FIFO topic.
+func countUnchanged(publish *api.Publish) (n int64) {
+	if publish.FIFO {
+		return 0
+	}
+	for _, attributes := range publish.Attributes {
+		if _, structured, isCopy := attributes.Scan(); isCopy && !structured {
+			n++
+		}
+	}
+	return n
 }
 
 func (wc *workCounter) add(id api.ShardID, w api.Work) {

@@ -70,6 +70,7 @@ var notFilled = []string{
 	"Handover.FromShard", "Handover.FromLane", // TestLaterPageOfLaneEndsArrives has them
 	"ListLoads.Specs", "AgentHeartbeat.Level", // optional JSON members
 	"ShardLoad.Topic", "ShardLoad.TopicBytes", "ShardLoad.HeldBytes", // likewise; TestJSONFormats has them
+	"ShardLoad.Unchanged", // likewise
 }
 
 // send is the call of the replies in these tests. otherNumbers are the fields that the replies to other calls have in place of Duplicates.

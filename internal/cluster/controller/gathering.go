@@ -43,7 +43,7 @@ func (p *planner) gatherQueues() {
 		for _, s := range p.loadedShards(from) {
 			topic := p.Table.TopicByID(s.load.Topic)
 			busy := topic != nil && s.load.TopicBytes >= busyTopicBytes
-			if !busy || topic.Set == from.id || !p.mayGather(s.subject, topic) {
+			if !busy || topic.Set == from.id || !p.mayGather(s.subject, topic) || !p.wouldRefer(s.ID, topic) {
 				continue
 			}
 			why := fmt.Sprintf("topic %s sends it %d KiB a second, which set %d would store only once",
@@ -65,6 +65,18 @@ func (p *planner) mayGather(q *subject, topic *api.Topic) bool {
 	ordinary := !q.movesByCopying() && topic.Site.Home == 0 && q.Attributes.Rewind == 0
 	few := p.Table.CountSubscriptions(topic.ID) <= maxGatheredSubscriptions
 	return unmoved && ordinary && few && len(q.Shards) == 1 && !q.Placement.Pinned
+}
+
+// wouldRefer reports whether the queue would refer to the topic's messages if it were on the topic's set. A raw
+// subscription copies a whole batch if it must convert one message, so the topic's last report must show none.
+func (p *planner) wouldRefer(queue api.QueueID, topic *api.Topic) bool {
+	for _, sub := range p.Table.Subscriptions(topic.ID) {
+		if q := p.Table.QueueOf(sub); q != nil && q.ID == queue && !sub.Format.OfSNS() {
+			return true
+		}
+	}
+	load, _ := p.Loads.Shard(p.Now, api.Shard{ID: topic.ID.Shard(), Set: topic.Set})
+	return load.Messages > 0 && load.Unchanged == load.Messages
 }
 
 // postponedGatheringReason returns the reason why no queue may be gathered now, or "". Gathering would take the
@@ -173,13 +185,13 @@ func (r *hotSetSearch) releaseGathered(shards []loadedShard) (added bool) {
 }
 
 // topicSources returns, for each queue that a topic feeds, the topic for api.ShardLoad.Topic and what it has sent. Only
-// deliveries that can be references count, which excludes subscriptions of SNS.
+// deliveries that can be references count, which excludes the envelopes of SNS.
 func (m *Measurement) topicSources(table *meta.Table) map[api.ShardID]topicSource {
 	sources := map[api.ShardID]topicSource{}
 	byTopic := map[fedQueue]api.Work{} // a queue may have several subscriptions to one topic
 	for route, w := range m.Forwarded {
 		sub := table.SubscriptionByShard(route.From)
-		if sub == nil || sub.Format.OfSNS() || table.TopicByID(sub.Topic) == nil {
+		if sub == nil || !isGatheredFormat(sub.Format, table.Level()) || table.TopicByID(sub.Topic) == nil {
 			continue
 		}
 		key := fedQueue{route.To.Queue(), sub.Topic}
@@ -191,6 +203,14 @@ func (m *Measurement) topicSources(table *meta.Table) map[api.ShardID]topicSourc
 		}
 	}
 	return sources
+}
+
+// isGatheredFormat reports whether subscriptions with this format can cause a move.
+func isGatheredFormat(f api.Format, level api.ClusterLevel) bool {
+	if f == api.FormatSNSRaw {
+		return level >= api.FeatureRawGathering
+	}
+	return !f.OfSNS()
 }
 
 // topicSource is a topic that has sent messages to a queue.

@@ -36,6 +36,11 @@ func (m *model) subscribe(topic, queue string, percent int64, settings api.Subsc
 	m.feeds[[2]string{queue, topic}] = percent
 }
 
+func ofSNS(f api.Format) api.SubscriptionSettings {
+	identity := &api.SNSIdentity{UUID: "u"}
+	return api.SubscriptionSettings{Format: &f, SNS: api.SNSSubscriptionSettings{Identity: identity}}
+}
+
 // createFed adds a queue that gets all its messages from the topic t.
 func (m *model) createFed(name string, on api.SetID, offer int64) {
 	m.createOn(name, on, offer, plain)
@@ -102,9 +107,12 @@ func TestGatheringGuards(t *testing.T) {
 			}
 		}
 	}
-	ofSNS := func(f api.Format) api.SubscriptionSettings {
-		identity := &api.SNSIdentity{UUID: "u"}
-		return api.SubscriptionSettings{Format: &f, SNS: api.SNSSubscriptionSettings{Identity: identity}}
+	raw := replaceBy(plain, ofSNS(api.FormatSNSRaw))
+	converted := func(n int64, change func(*model)) func(*model) {
+		return func(m *model) {
+			change(m)
+			m.converted = n
+		}
 	}
 	fifo := api.QueueSettings{Groups: api.GroupSettings{FIFO: new(true)}}
 	for name, row := range map[string]struct {
@@ -158,7 +166,18 @@ func TestGatheringGuards(t *testing.T) {
 		},
 		"FIFO":                {change: replaceBy(fifo, api.SubscriptionSettings{})},
 		"envelopes of SNS":    {change: replaceBy(plain, ofSNS(api.FormatSNS))},
-		"raw messages of SNS": {change: replaceBy(plain, ofSNS(api.FormatSNSRaw))},
+		"raw messages of SNS": {change: raw, done: []string{"copy r [4] [1]"}},
+
+		"a few raw messages are converted":   {change: converted(1, raw)},
+		"no conversion for a queue of CMQ's": {change: converted(10, func(*model) {}), done: gathered},
+		"raw messages of a topic that is not among the busiest of its set": {change: func(m *model) {
+			raw(m)
+			m.offers["t"] = 1
+			for i := range busiestShards {
+				m.createOn(fmt.Sprint("b", i), 1, 2, plain)
+			}
+		}},
+
 		"FIFO dead letters": {change: func(m *model) {
 			source := fifo
 			source.DeadLetter = &api.DeadLetterSettings{Queue: "q", Policy: api.PolicyReceives, MaxReceiveCount: 3}
@@ -296,6 +315,26 @@ func TestGatheringWaitsForTheUpgrade(t *testing.T) {
 	m.apply(&meta.RaiseLevel{Level: api.FeatureGathering})
 	m.run(1)
 	require.Equal(t, []string{"copy q [2] [1]"}, m.done)
+}
+
+func TestRawSubscriptionIsGatheredOnlyAfterTheUpgrade(t *testing.T) {
+	m := newModelAt(t, 3, api.FeatureRawGathering-1)
+	m.createOn("t", 1, 10, plain)
+	m.createOn("q", 2, 10, plain)
+	m.subscribe("t", "q", 100, ofSNS(api.FormatSNSRaw))
+	m.run(60)
+	load, _ := m.Loads.Shard(m.Now, m.layout("q").Shards[0])
+	require.NotZero(t, load.Messages)
+	require.Zero(t, load.Topic, "a controller of release 0.8.0 would move the queue")
+	require.Empty(t, m.done)
+
+	m.apply(&meta.RaiseLevel{Level: api.FeatureRawGathering})
+	m.run(60)
+	require.Equal(t, []string{"copy q [2] [1]"}, m.done)
+
+	m.offers["q"] = 65
+	m.run(400)
+	require.Equal(t, []string{"copy q [2] [1]", "copy q [1] [2]"}, m.done, "it leaves the hot set without a split")
 }
 
 func TestHotSetReleasesGatheredQueuesByCopying(t *testing.T) {

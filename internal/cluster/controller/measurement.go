@@ -59,7 +59,7 @@ func (m *Measurement) Load(table *meta.Table) *api.SetLoad {
 		load.Shards = append(load.Shards, api.ShardLoad{
 			Shard: id, Epoch: subjectOf(table, id.Queue()).Placement.Epoch(), Busy: busy[id], Loop: m.loop(w, total),
 			Requests: m.rate(w.Requests), Messages: m.rate(w.Stored), Bytes: m.rate(w.Bytes),
-			Topic: sources[id].topic, TopicBytes: m.rate(sources[id].bytes),
+			Topic: sources[id].topic, TopicBytes: m.rate(sources[id].bytes), Unchanged: m.rate(w.Unchanged),
 		})
 	}
 	return load

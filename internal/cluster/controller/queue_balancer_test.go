@@ -27,6 +27,8 @@ type model struct {
 
 	// feeds has, by queue and topic, the percentage of the queue's offer that the topic sends; see model.subscribe.
 	feeds map[[2]string]int64
+	// converted is how many messages of each topic a raw subscription must convert in a second.
+	converted int64
 
 	takes   int                           // duration of a relocation in seconds
 	outcome api.RelocationStage           // the stage in which relocations end
@@ -135,7 +137,11 @@ func (m *model) carry() {
 			m.work[shard.Set] = map[api.ShardID]api.Work{}
 		}
 		n = n * 100 / max(100, total[shard.Set])
-		m.work[shard.Set][shard.ID] = m.work[shard.Set][shard.ID].Plus(api.Work{Requests: n, Stored: n, Bytes: n << 10})
+		w := api.Work{Requests: n, Stored: n, Bytes: n << 10}
+		if subjectOf(m.Table, shard.ID.Queue()).topic {
+			w.Unchanged = max(0, n-m.converted)
+		}
+		m.work[shard.Set][shard.ID] = m.work[shard.Set][shard.ID].Plus(w)
 	}
 }
 

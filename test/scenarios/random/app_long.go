@@ -11,7 +11,7 @@ import (
 // longApplications need much time or data, so only incidents use them.
 var longApplications = map[string]func(*app){
 	"slow-endpoint": (*app).slowEndpoint, "attachments": (*app).attachments, "long-term": (*app).longTerm,
-	"busy-topic": (*app).busyTopic,
+	"busy-topic": (*app).busyTopic, "busy-sns-topic": (*app).busySNSTopic,
 }
 
 func application(name string) func(*app) {

@@ -45,7 +45,11 @@ func hadNoEffect(err error) bool {
 }
 
 func (c caller) aws(service, action string, params ...string) (awsclient.Response, error) {
-	response, err := c.at.aws().Call(c.context(), service, action, params...)
+	return markRefusal(c.at.aws().Call(c.context(), service, action, params...))
+}
+
+// markRefusal returns errRefused for a request to SQS or SNS that had no effect.
+func markRefusal(response awsclient.Response, err error) (awsclient.Response, error) {
 	if response.Refused() {
 		return nil, fmt.Errorf("%w: %v", errRefused, response)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/test/support/awsclient"
 )
 
 const (
@@ -28,7 +29,7 @@ const (
 func (g *generator) interruptedGathering() {
 	g.layout, g.nodes = oneCluster, 3+g.IntN(2)
 	g.add("latency a a 25ms")
-	g.add("use busy-topic", 1+g.IntN(1000))
+	g.add("use", g.pick("busy-topic busy-sns-topic"), 1+g.IntN(1000))
 	for range 3 {
 		g.add("await-move a")
 		g.add("wait", fmt.Sprint(1+g.IntN(700), "ms"))
@@ -52,17 +53,33 @@ func (r *run) awaitMove(a arguments) error {
 	return errors.New("no relocation has begun")
 }
 
-// busyTopic publishes to three queues until the controller has gathered them, and then moves a queue and the topic. The
-// only consumer of each queue must get the messages in the order of publication, except for redeliveries.
 func (a *app) busyTopic() {
-	if a.initialLevel < api.FeatureGathering || len(a.sets) < 2 || len(a.sites) > 1 {
+	a.gatherQueues(api.FeatureGathering, "", func(ctx context.Context, topic, body string) error {
+		return errorOf(a.topic(topic).Publish(ctx, body, client.PublishOptions{}))
+	})
+}
+
+func (a *app) busySNSTopic() {
+	a.gatherQueues(api.FeatureRawGathering, client.FormatSNSRaw, func(ctx context.Context, topic, body string) error {
+		c := a.amazon[rand.N(len(a.amazon))]
+		params := []string{"TopicArn", awsclient.ARN("sns", topic), "Message", body}
+		return errorOf(markRefusal(c.Call(ctx, "sns", "Publish", params...)))
+	})
+}
+
+type publishFunc func(ctx context.Context, topic, body string) error
+
+// gatherQueues publishes to three queues until the controller has gathered them, and then moves a queue and the topic.
+// The only consumer of each queue must get the messages in the order of publication, except for redeliveries.
+func (a *app) gatherQueues(level api.ClusterLevel, format string, publish publishFunc) {
+	if a.initialLevel < level || len(a.sets) < 2 || len(a.sites) > 1 {
 		return
 	}
 	topic := a.newTopic("busy", client.TopicSettings{MaxMsgSize: 1 << 20, Trace: new(true)})
 	var readers []*orderedReader
 	var books []*book
 	for i := range 3 {
-		reader := a.newOrderedReader(topic, fmt.Sprint("reader", i))
+		reader := a.newOrderedReader(topic, fmt.Sprint("reader", i), format)
 		readers, books = append(readers, reader), append(books, reader.book)
 	}
 	var published []string
@@ -71,7 +88,7 @@ func (a *app) busyTopic() {
 		for range d / busyPause {
 			next := time.After(busyPause)
 			published = append(published, a.produce(1, "", func(ctx context.Context, bodies []string) error {
-				return errorOf(a.topic(topic).Publish(ctx, bodies[0]+padding, client.PublishOptions{}))
+				return publish(ctx, topic, bodies[0]+padding)
 			}, books...)...)
 			<-next
 		}
@@ -131,10 +148,10 @@ type orderedReader struct {
 	first []client.Message // those with a receive count of 1; owned by the consumer until stop returns
 }
 
-func (a *app) newOrderedReader(topic, name string) *orderedReader {
+func (a *app) newOrderedReader(topic, name, format string) *orderedReader {
 	queue := a.newQueueWithShards(name, client.Settings{MaxMsgSize: new(1 << 20), Trace: new(true)}, 1)
 	r := &orderedReader{book: a.newBook(), queue: queue}
-	a.subscribe(topic, name, client.Subscription{Protocol: client.ToQueue, Endpoint: r.queue})
+	a.subscribe(topic, name, client.Subscription{Protocol: client.ToQueue, Endpoint: r.queue, NotifyContentFormat: format})
 	r.stop = a.inBackground(func(ctx context.Context) error {
 		q := a.queue(queue)
 		messages, err := q.ReceiveWith(ctx, client.ReceiveOptions{Max: 16, Wait: longPoll})

@@ -67,6 +67,8 @@ var limitations = map[string]limitation{
 	"await-move":       {reason: "the application busy-topic does not run"},
 	"use busy-topic":   {reason: "a cluster with the last release gathers no queues"},
 	"use expiry":       {reason: "no setting allows a retention of two seconds"},
+
+	"use busy-sns-topic": {reason: "a cluster with the last release gathers no queues of SNS"},
 }
 
 // requireVerbsClassified fails for a new verb, even if no script of this batch has it.
