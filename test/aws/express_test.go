@@ -51,11 +51,16 @@ func testExpress(t *testing.T, c *cluster.Cluster, s *shell, prefix string) {
 	t.Log(s.run(`node -p 'JSON.stringify(require("./package.json").dependencies)'`), merchant.output())
 }
 
-// testWebhookGuide runs the receiver of the guide, with the subscription that the guide's first commands create.
+// testWebhookGuide runs the receiver of the guide, with the subscription that the guide's first commands create, and
+// the oldest version of standardwebhooks that the guide allows.
 func testWebhookGuide(t *testing.T, c *cluster.Cluster, s *shell, prefix string) {
 	blocks := codeBlocks(t, "docs/guides/webhooks.md", "Send webhooks", 3)
 	require.NoError(t, os.Symlink(installNPM(t, prefix, "express"), filepath.Join(s.dir, "node_modules")))
-	s.write("receiver.cjs", `const express = require("express"), { Webhook } = require("standardwebhooks");
+	guide, err := os.ReadFile("docs/guides/webhooks.md")
+	require.NoError(t, err)
+	oldest := s.run(`node -p 'require("./node_modules/oldest-standardwebhooks/package.json").version'`)
+	require.Contains(t, string(guide), "`standardwebhooks` "+strings.TrimSpace(oldest)+" or later")
+	s.write("receiver.cjs", `const express = require("express"), { Webhook } = require("oldest-standardwebhooks");
 const app = express(), secret = require("node:fs").readFileSync("merchant.secret", "utf8").trim();
 const handle = (id, body) => console.log("handled " + body);
 `+blocks[1]+`const server = app.listen(0, "127.0.0.1", () => console.log("127.0.0.1:" + server.address().port));`)
@@ -73,6 +78,9 @@ const handle = (id, body) => console.log("handled " + body);
 		cmq("cmq topic publish payments '" + body + "'")
 		require.NoError(t, receiver.awaitOutput("handled "+body))
 	}
+	_, err = c.Client(0, true).Topic("payments").Publish(t.Context(), "no UTF-8 \xff", client.PublishOptions{})
+	require.NoError(t, err)
+	require.NoError(t, receiver.awaitOutput("handled no UTF-8"))
 
 	s.run(commands[0][1]) // the receiver keeps the first secret
 	cmq(`cmq subscription set payments merchant --push-secret "$(cat merchant.secret)"`)

@@ -85,3 +85,21 @@ func TestAgentAndNodeGiveANoticeTheSameID(t *testing.T) {
 		require.Equal(t, "application/json", byAgent.Get("Content-Type"))
 	})
 }
+
+func TestStatus410IsRetriedAndLeavesTheSubscriptionActive(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		c := nodetest.Start(t, 1, nodetest.AllowLoopback, nodetest.Quiet)
+		c.AwaitNewestLevel()
+		topic := c.CMQ(1).Topic("t")
+		requests := subscribeSigned(t, c, "t", http.StatusGone, client.Subscription{})
+		nextID := func() string { return fixture.NextRequest(t, requests).Header.Get("x-cmq-message-id") }
+		first, err := topic.Publish(t.Context(), "first", client.PublishOptions{})
+		require.NoError(t, err)
+		for range 4 {
+			require.Equal(t, first, nextID())
+		}
+		second, err := topic.Publish(t.Context(), "second", client.PublishOptions{})
+		require.NoError(t, err)
+		require.Equal(t, second, nextID())
+	})
+}
