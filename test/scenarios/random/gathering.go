@@ -151,7 +151,8 @@ type orderedReader struct {
 func (a *app) newOrderedReader(topic, name, format string) *orderedReader {
 	queue := a.newQueueWithShards(name, client.Settings{MaxMsgSize: new(1 << 20), Trace: new(true)}, 1)
 	r := &orderedReader{book: a.newBook(), queue: queue}
-	a.subscribe(topic, name, client.Subscription{Protocol: client.ToQueue, Endpoint: r.queue, NotifyContentFormat: format})
+	subscription := client.Subscription{Protocol: client.ToQueue, Endpoint: r.queue, NotifyContentFormat: format}
+	a.subscribe(topic, name, subscription)
 	r.stop = a.inBackground(func(ctx context.Context) error {
 		q := a.queue(queue)
 		messages, err := q.ReceiveWith(ctx, client.ReceiveOptions{Max: 16, Wait: longPoll})
