@@ -20,6 +20,7 @@ const serviceTime = 200 * time.Millisecond
 // sustain keeps a small backlog for some seconds, and returns the deliveries per second.
 func (r *rig) sustain(id api.SubscriptionID, seconds int) int {
 	r.Update(r.outlets)
+	r.pass(0) // the worker's first receive writes to the shard
 	s := r.shard(id)
 	before := len(s.deleted)
 	for range 10 * seconds {
@@ -38,6 +39,8 @@ func TestConcurrencyGrowsForAHealthyEndpoint(t *testing.T) {
 			id, _ := r.subscribe(api.ExponentialRetry, func(_ context.Context, body string, _ int) error {
 				n, _ := strconv.ParseUint(body, 10, 64)
 				after(time.Duration(float64(serviceTime) * (1 - spread + spread*rand.New(rand.NewPCG(n, 1)).ExpFloat64())))
+				// If all attempts ended in the same nanosecond, the order of the goroutines would decide the growth.
+				after(time.Duration(n))
 				return nil
 			})
 			r.sustain(id, 7)
