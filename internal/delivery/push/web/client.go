@@ -12,11 +12,9 @@ import (
 	"maps"
 	"net"
 	"net/http"
-	"net/http/httptrace"
 	"net/netip"
 	"net/url"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/opencmq/cmq/internal/base/httpclient"
@@ -175,7 +173,8 @@ func (c *Client) Do(ctx context.Context, r *Request) error {
 		return err
 	}
 	defer cancel()
-	if resp.StatusCode != http.StatusSwitchingProtocols { // after status 101 the body is the raw connection, and reading it could block forever
+	// After status 101 the body is the raw connection, and reading it could block forever.
+	if resp.Body != http.NoBody && resp.StatusCode != http.StatusSwitchingProtocols {
 		stop := time.AfterFunc(drainTime, cancel)
 		defer stop.Stop()
 		io.CopyN(cmp.Or(r.Response, io.Discard), resp.Body, maxResponseBytes)
@@ -200,14 +199,10 @@ func (c *Client) exchange(ctx context.Context, u *url.URL, r *Request) (*http.Re
 		return nil, nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
-	var connecting atomic.Bool // stays true after a failed TLS handshake, or a timeout while connecting
-	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
-		GetConn: func(string) { connecting.Store(true) },
-		GotConn: func(httptrace.GotConnInfo) { connecting.Store(false) },
-	})
+	var state requestState
 	method := r.Method
 	method = cmp.Or(method, http.MethodPost)
-	req, err := http.NewRequestWithContext(resetIfUnanswered(ctx), method, u.String(), bytes.NewReader(r.Body))
+	req, err := http.NewRequestWithContext(state.follow(ctx), method, u.String(), bytes.NewReader(r.Body))
 	if err != nil {
 		cancel()
 		return nil, nil, &push.Failure{Reason: push.Invalid, Err: errors.New("the endpoint is not a URL")}
@@ -226,33 +221,10 @@ func (c *Client) exchange(ctx context.Context, u *url.URL, r *Request) (*http.Re
 	if err != nil {
 		cancel()
 		f := failure(u, err)
-		f.NoConnection = connecting.Load()
+		f.NoConnection = state.connecting.Load()
 		return nil, nil, f
 	}
 	return resp, cancel, nil
-}
-
-// resetIfUnanswered makes the operating system drop the unsent part of a request that is given up. It would otherwise keep
-// retransmitting it, and the endpoint could get the message minutes later, after the following ones. After a response, the connection
-// closes normally.
-func resetIfUnanswered(ctx context.Context) context.Context {
-	var socket atomic.Pointer[net.TCPConn]
-	return httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
-		GotConn: func(got httptrace.GotConnInfo) {
-			conn := got.Conn
-			if secure, ok := conn.(*tls.Conn); ok {
-				conn = secure.NetConn()
-			}
-			if tcp, ok := conn.(*net.TCPConn); ok && tcp.SetLinger(0) == nil {
-				socket.Store(tcp)
-			}
-		},
-		GotFirstResponseByte: func() {
-			if tcp := socket.Load(); tcp != nil {
-				_ = tcp.SetLinger(-1) // fails only if the connection is closed already
-			}
-		},
-	})
 }
 
 // failure converts an error to a *push.Failure that names only the endpoint's host.
