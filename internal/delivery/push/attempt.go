@@ -3,8 +3,8 @@ package push
 import (
 	"context"
 	"errors"
-	"fmt"
 	"math/rand/v2"
+	"strconv"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
@@ -14,7 +14,6 @@ import (
 
 // attempt delivers one message and records the outcome in its shard.
 func (c *worker) attempt(task *clock.Task, topic *api.Topic, t *scheduler.Attempt) {
-	defer c.d.attempts.Done()
 	defer task.End()
 	if t.Held {
 		c.writeOutcome(topic, t, t.Release(), nil)
@@ -32,7 +31,7 @@ func (c *worker) attempt(task *clock.Task, topic *api.Topic, t *scheduler.Attemp
 		c.d.stats.Delivered.Add(1)
 		o.Accepted = true
 		if status != 0 {
-			o.Answer = fmt.Sprint(Answered, " ", status)
+			o.Answer = string(Answered) + " " + strconv.Itoa(status)
 		}
 	} else {
 		c.d.stats.Failed.Add(1)
@@ -124,24 +123,36 @@ func (c *worker) report(topic *api.Topic, t *scheduler.Attempt, v scheduler.Verd
 	c.d.stats.GivenUp.Add(1)
 }
 
-// keepLock extends the message's lock periodically until the returned function is called.
+// keepLock extends the message's lock periodically until the returned function is called. Most attempts end before the
+// first extension, and need only a timer.
 func (c *worker) keepLock(t *scheduler.Attempt) (stop func()) {
+	started := make(chan func(), 1)
+	timer := c.d.cfg.Clock.AfterFunc(scheduler.ExtendEvery, func() { started <- c.startExtending(t) })
+	return func() {
+		if !timer.Stop() {
+			stopExtending := <-started
+			stopExtending()
+		}
+	}
+}
+
+// startExtending extends the message's lock now and then periodically, until the returned function is called.
+func (c *worker) startExtending(t *scheduler.Attempt) (stop func()) {
 	ctx, cancel := context.WithCancel(c.d.ctx)
+	ticker := clock.NewTicker(c.d.cfg.Clock, scheduler.ExtendEvery)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		ticker := clock.NewTicker(c.d.cfg.Clock, scheduler.ExtendEvery)
 		defer ticker.Stop()
-		for {
+		for ctx.Err() == nil {
+			at := clock.Instant(c.d.cfg.Clock)
+			reply, err := c.d.call(ctx, c.set, t.Extend())
+			c.mu.Lock()
+			t.OnExtendReply(at, reply, err)
+			c.mu.Unlock()
 			select {
 			case <-ctx.Done():
-				return
 			case <-ticker.C:
-				at := clock.Instant(c.d.cfg.Clock)
-				reply, err := c.d.call(ctx, c.set, t.Extend())
-				c.mu.Lock()
-				t.OnExtendReply(at, reply, err)
-				c.mu.Unlock()
 			}
 		}
 	}()

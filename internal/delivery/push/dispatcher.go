@@ -142,6 +142,7 @@ func (d *Dispatcher) replace(former []api.ShardID, outlets []Outlet) {
 
 func (d *Dispatcher) open(shard api.ShardID, o Outlet) {
 	c := &worker{d: d, set: o.Set, task: clock.StartTask(d.cfg.Clock), wake: make(chan struct{}, 1), scheduler: scheduler.New(o.Topic, o.Subscription), outlet: o}
+	c.runners.group = &d.attempts
 	c.scheduler.SetMayWatch(o.MayWatch)
 	c.ctx, c.stop = context.WithCancel(d.ctx)
 	d.byShard[shard] = c

@@ -15,7 +15,8 @@
 // one. A message is delivered twice only if a node fails after the endpoint has accepted it and before the node has recorded that.
 //
 // Package scheduler makes all decisions, with one Scheduler for each worker. This package has the goroutines, the clock and the
-// calls.
+// calls. During a backlog, attempts reuse the goroutines of earlier attempts (see runners), and an attempt starts a
+// goroutine for its lock only when the first extension is due.
 //
 // # Isolation of endpoints
 //

@@ -3,6 +3,7 @@ package push
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"sync"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -11,7 +12,7 @@ import (
 )
 
 // worker executes the decisions of one subscription's scheduler. One goroutine receives messages, and each delivery attempt has its
-// own goroutine.
+// own goroutine while it is in flight.
 type worker struct {
 	d    *Dispatcher
 	set  api.SetID
@@ -19,6 +20,8 @@ type worker struct {
 	ctx  context.Context // for the receives; attempts continue after it ends
 	stop context.CancelFunc
 	wake chan struct{} // capacity 1; signals that the scheduler's next step may have changed
+
+	runners runners
 
 	mu        sync.Mutex
 	scheduler *scheduler.Scheduler // mu also guards all its attempts
@@ -88,9 +91,10 @@ func (c *worker) release(shard api.ShardID, messages []api.Message) {
 func (c *worker) startAttempts(reply *api.Reply, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	topic := c.outlet.Topic
 	for _, t := range c.scheduler.Answered(clock.Instant(c.d.cfg.Clock), reply, err) {
-		c.d.attempts.Add(1)
-		go c.attempt(clock.StartTask(c.d.cfg.Clock), c.outlet.Topic, t)
+		task := clock.StartTask(c.d.cfg.Clock)
+		c.runners.start(func() { c.attempt(task, topic, t) })
 	}
 }
 
@@ -109,12 +113,13 @@ func (c *worker) pause(step scheduler.Step) {
 // ended logs and counts the effects of a finished attempt. tried is the delivery's error, and err is the error from recording the
 // outcome.
 func (c *worker) ended(e scheduler.End, topic *api.Topic, t *scheduler.Attempt, tried, err error) {
-	log := c.d.cfg.Logger.With("topic", topic.Name, "subscription", t.Subscription.Name)
 	if e.Lost {
 		c.d.stats.Unsettled.Add(1)
+		log := c.logger(topic, t)
 		log.Info("a message was delivered, but its visibility timeout ended before the delivery was recorded; it may be delivered again", "msg_id", t.Message.ID, "error", err)
 	}
 	if e.Blocked {
+		log := c.logger(topic, t)
 		log.Warn("this node's configuration prevents deliveries: the messages wait and use no attempts", "error", failureOf(tried))
 	}
 	c.changed()
@@ -129,7 +134,7 @@ func (c *worker) decide(topic *api.Topic, t *scheduler.Attempt, o scheduler.Outc
 	if c.closed || c.scheduler.CircuitOpen() == wasOpen {
 		return v
 	}
-	log := c.d.cfg.Logger.With("topic", topic.Name, "subscription", t.Subscription.Name)
+	log := c.logger(topic, t)
 	if wasOpen {
 		c.d.stats.Open.Add(-1)
 		log.Info("an endpoint accepts messages again")
@@ -138,6 +143,11 @@ func (c *worker) decide(topic *api.Topic, t *scheduler.Attempt, o scheduler.Outc
 		log.Warn("an endpoint is failing: its backlog waits until it is available", "error", failureOf(tried))
 	}
 	return v
+}
+
+// logger returns a logger that names the attempt's subscription. That is too expensive to do for every attempt.
+func (c *worker) logger(topic *api.Topic, t *scheduler.Attempt) *slog.Logger {
+	return c.d.cfg.Logger.With("topic", topic.Name, "subscription", t.Subscription.Name)
 }
 
 // close stops receiving. Attempts in flight continue.
