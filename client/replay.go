@@ -24,7 +24,7 @@ type Replay struct {
 	From     time.Time `param:"replayFromTime"`
 	Began    time.Time `param:"replayBeginTime"`
 	Position time.Time `param:"replayPositionTime"` // the publish time up to which it has read; zero at first
-	WaitsFor string    `param:"replayWaitsFor"`     // "confirmation", "disk space", another reason, or empty
+	WaitsFor string    `param:"replayWaitsFor"`     // such as "confirmation", "disk space", "message quota"; or empty
 
 	// HistoryBegins is set if the topic's history began after From, because its rewind window was shorter or off
 	// before. The replay lacks the messages in between, and does not count them. It needs release 0.9.0.

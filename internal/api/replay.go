@@ -166,6 +166,7 @@ const (
 // What a running replay can wait for, apart from its deliveries.
 const (
 	ReplayAwaitsConfirmation = "confirmation"
+	ReplayAwaitsQuota        = "message quota"
 	ReplayAwaitsDiskSpace    = "disk space"
 )
 

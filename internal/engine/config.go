@@ -57,6 +57,8 @@ type Config struct {
 	RunSearch func(bytes int, match func())
 	// ReplayReaders is how many pages of replays the set reads at a time. It is raised to minReplayReaders.
 	ReplayReaders int
+	// ReplayBudget limits the replays into queues. Nil: they stop only at a full disk.
+	ReplayBudget ReplayBudget
 	// Reads limits the bytes that the replicas of a node read at a time; see NewReadLimit. It may be nil.
 	Reads *semaphore.Weighted
 

@@ -25,12 +25,13 @@ type replaying struct {
 	id, topic api.ShardID
 
 	inLine  bool           // it waits for a turn; only replayTurns assigns this
-	busy    bool           // a page is being read, its call is in flight, or it has failed
-	failed  bool           // the leader waits for recheckDelay
+	busy    bool           // it reads or proposes a page, asks for its queue's backlog, or has failed
+	failed  bool           // it waits for an alarm
 	page    *openPage      // nil if there is none, or if it has nothing to read
 	filter  *broker.Filter // for the reading goroutine
 	version uint64         // of the shard, when filter was made
 
+	pace        pace
 	readPerCopy int // the messages of the last page for each that the filters accepted; 0: they accepted none
 
 	periodEnd   int64
@@ -118,25 +119,31 @@ func (m *Machine) takeTurn(r *replaying) {
 	}
 	ahead := r.ahead(m.now, m.b.TakenCopies(r.id))
 	r.idleSince = 0
-	plan, needed := m.b.PlanReplay(r.id, r.worthReading(ahead), ahead)
-	if !needed {
+	if _, needed := m.b.PlanReplay(r.id, 0, ahead); !needed {
 		return
 	}
-	r.busy = true
-	if len(plan.Positions) > 0 && m.diskTooFullFor(api.KindReplayPage) {
+	if m.diskTooFullFor(api.KindReplayPage) {
 		m.retryReplay(r, api.ErrDiskFull)
 		return
 	}
+	limit := m.limitPage(r, ahead)
+	if limit.copies == 0 {
+		return
+	}
+	plan, _ := m.b.PlanReplay(r.id, r.worthReading(limit.copies), ahead)
+	plan.MaxCopies = min(plan.MaxCopies, limit.copies)
+	r.busy = true
 	if r.filter == nil || r.version != plan.Version {
 		r.filter = m.b.CopyFilter(r.id)
 		r.version = plan.Version
 	}
 	r.page = m.replayTurns.open(r, plan.Page.From)
-	m.readPage(r, &plan)
+	m.readPage(r, &plan, limit.until)
 }
 
 // readPage reads and filters the messages of a plan off the loop, and then proposes them. Every path ends in endPage.
-func (m *Machine) readPage(r *replaying, plan *broker.ReplayPlan) {
+func (m *Machine) readPage(r *replaying, plan *broker.ReplayPlan, until int64) {
+	settle := m.reserveRoom(r, min(plan.MaxCopies, uint64(len(plan.Positions))))
 	history := historyOf(m.b.Subscriber(r.id))
 	read := &Result{
 		shard: history, displayClock: m.displayClockOf(history), published: true, purpose: forReplay,
@@ -144,13 +151,14 @@ func (m *Machine) readPage(r *replaying, plan *broker.ReplayPlan) {
 	}
 	read.Reply.Messages = make([]api.Message, len(plan.Positions))
 	filter := func() {
-		fillPage(plan, read.Reply.Messages, r.filter)
+		fillPage(plan, publishedUntil(read.Reply.Messages, until), r.filter)
 		if m.cfg.YieldCPU != nil {
 			m.cfg.YieldCPU()
 		}
 	}
 	propose := func() {
 		r.readPerCopy = readPerCopy(plan)
+		settle(&plan.Page)
 		m.proposePage(r, new(plan.Page)) // a pointer into the plan would keep the plan in memory
 	}
 	m.goInTurn(func() {
@@ -184,6 +192,17 @@ func (m *Machine) goInTurn(work, then func()) {
 		m.replayTurns.reading--
 		m.grantReplayTurns()
 	})
+}
+
+// publishedUntil cuts the list after the first message that was published later than until. That message tells the
+// replay how old the rest of the history is.
+func publishedUntil(read []api.Message, until int64) []api.Message {
+	for i := range read {
+		if read[i].Enqueued.UnixMilli() > until {
+			return read[:i+1]
+		}
+	}
+	return read
 }
 
 // readPerCopy returns replaying.readPerCopy for a plan whose page is complete.
@@ -254,11 +273,16 @@ func (m *Machine) endPage(r *replaying, err error) {
 	m.grantReplayTurns()
 }
 
-// retryReplay continues a busy replay after recheckDelay.
+// retryReplay continues a replay after recheckDelay.
 func (m *Machine) retryReplay(r *replaying, err error) {
 	m.cfg.Logger.Debug("a replay could not continue; trying again", "set", m.cfg.Set, "shard", r.id, "err", err)
+	m.pauseReplay(r, recheckDelay)
+}
+
+func (m *Machine) pauseReplay(r *replaying, milliseconds int64) {
+	r.busy = true
 	r.failed = true
-	m.alarms.set(m.now+recheckDelay, func(int64) {
+	m.alarms.set(m.now+milliseconds, func(int64) {
 		r.failed = false
 		m.endPage(r, nil)
 	})
@@ -295,6 +319,9 @@ func (m *Machine) locateReplay(c *Call, s *api.Subscriber, start api.ReplayStart
 // replayStatus describes a subscription's latest replay, or returns nil.
 func (m *Machine) replayStatus(id api.ShardID) *api.ReplayStatus {
 	status := m.b.ReplayStatus(id)
+	if m.b.ReadsHistory(id) && status.WaitsFor == "" && m.usesBudget(id) {
+		status.WaitsFor = m.cfg.ReplayBudget.Room(id).WaitsFor
+	}
 	if m.b.ReadsHistory(id) && m.diskTooFullFor(api.KindReplayPage) {
 		status.WaitsFor = api.ReplayAwaitsDiskSpace
 	}

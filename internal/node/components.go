@@ -198,6 +198,7 @@ func (n *Node) buildHosting() {
 			CheckSpace: n.disk.Check, Room: n.disk.UsableBytes, LeaderDirectWrites: s.LeaderDirectWrites,
 		},
 		Replicas: n.sets, Network: n.network, Router: n.router, Meta: n.meta, QueueName: n.queueName, RunSearch: n.gate.RunSearch,
+		ReplayBudget:  n.newReplayBudget(),
 		JobWaitReason: func(id api.SetID, shard api.ShardID) string { return n.jobs.WaitReason(id, shard) },
 		Link: func(h *hosting.Replica) engine.Link {
 			return n.site.Replication.ForSet(h.ID, func(call func(set.Now)) bool { return h.Host.Exec(call) }) // h.Host is set later

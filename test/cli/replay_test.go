@@ -217,3 +217,22 @@ func TestOlderServerIsNamedAsTheReasonForNoRewindWindow(t *testing.T) {
 		requireFailure(t, server, "needs release 0.8.0", "topic", verb, "events", "--rewind", "1h")
 	}
 }
+
+func TestCommandsSayThatAReplayWaitsForTheQuota(t *testing.T) {
+	t.Parallel()
+	n, _ := withHistory(t)
+	n.says("account limit 1 --max-messages 3")
+	n.says("queue create late")
+	n.says("subscription create events late --queue late --from 3d")
+	status := func() string { return n.says("cluster status") }
+	const reason = "message quota: the queue's account has used nearly all of it"
+	require.Eventually(t, func() bool {
+		return strings.Contains(n.says("subscription show events late"), reason)
+	}, time.Minute, 50*time.Millisecond)
+	require.Contains(t, n.says("subscription show events late -o json"), `"message quota"`)
+	require.Regexp(t, `replay of subscription late of topic events \(account .+\) waits for `+reason, status())
+
+	n.says("subscription rewind events late --cancel")
+	require.NotContains(t, status(), "replay")
+	require.Contains(t, n.says("subscription rewind events late --to 3d"), "the replay waits for "+reason)
+}

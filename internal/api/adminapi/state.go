@@ -267,6 +267,8 @@ type Set struct {
 	// DiskUsers lists the queues and subscriptions that use the most space, and the queues whose deliveries wait for space.
 	// Only the leader has it, and only while a replica's disk is full.
 	DiskUsers []DiskUser `json:"diskUsers,omitempty"`
+	// WaitingReplays lists the first 20 replays that wait, except for a confirmation. Only the leader has it.
+	WaitingReplays []WaitingReplay `json:"waitingReplays,omitempty"`
 	// BackupHoldsSpace is set while this replica's disk is full, and a backup keeps deleted messages on it.
 	BackupHoldsSpace bool `json:"backupHoldsSpace,omitempty"`
 
@@ -275,6 +277,14 @@ type Set struct {
 	Repaired    uint64 `json:"mended"`      // unreadable messages that were fetched from another replica
 	Quarantined uint64 `json:"quarantined"` // messages deleted because no replica could supply them
 	Refused     uint64 `json:"refused"`     // requests rejected because too many were queued
+}
+
+// WaitingReplay is the replay of a subscription that waits for something other than its deliveries.
+type WaitingReplay struct {
+	Account      string `json:"account"` // of the topic
+	Topic        string `json:"topic"`
+	Subscription string `json:"subscription"`
+	WaitsFor     string `json:"waitsFor"` // as in the response of RewindSubscription
 }
 
 // DiskUser keeps messages in one set. It has Queue, or Topic and Subscription, or for a rewind window only Topic.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/cli/output"
 	"github.com/opencmq/cmq/internal/ops/expiry"
 )
@@ -25,6 +26,17 @@ func Replay(at *client.TopicAttributes, from, historyBegins time.Time) []string 
 			historyBegins.UTC().Format(time.RFC3339)))
 	}
 	return notices
+}
+
+// ReplayWait completes "the replay waits for" with a reason, and with what ends the wait.
+func ReplayWait(reason string) string {
+	switch reason {
+	case api.ReplayAwaitsDiskSpace:
+		return reason + ": disks are full or nearly full; free some space, or consume the subscription's queue"
+	case api.ReplayAwaitsQuota:
+		return reason + ": the queue's account has used nearly all of it; consume the queue, or raise the quota"
+	}
+	return output.OneLine(reason, output.MaxErrorChars)
 }
 
 // OfWindow says what the topic's new rewind window deletes, or changes for publishers.

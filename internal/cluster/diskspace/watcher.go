@@ -17,9 +17,9 @@ import (
 	"github.com/opencmq/cmq/internal/store/datadir"
 )
 
-// spaceInterval is how often the free space is checked. A fast disk can use up a small reserve sooner, so replicas also
+// CheckInterval is how often the free space is checked. A fast disk can use up a small reserve sooner, so replicas also
 // call Check as they write.
-const spaceInterval = time.Second
+const CheckInterval = time.Second
 
 // Config is what a Watcher needs.
 type Config struct {
@@ -35,9 +35,16 @@ type Config struct {
 // Watcher tracks how full the disk of the data directory is. It is safe for concurrent use.
 type Watcher struct {
 	cfg      Config
-	free     atomic.Uint64 // bytes, at the last check
-	level    atomic.Int32  // a set.Space, at the last check
+	free     atomic.Uint64        // bytes, at the last check
+	level    atomic.Int32         // a set.Space, at the last check
+	room     atomic.Pointer[Room] // at the last check
 	forecast diskForecast
+}
+
+// Room is the free space of a disk, divided at the soft watermark.
+type Room struct {
+	Usable uint64 // see UsableBytes
+	Soft   uint64
 }
 
 // New returns a Watcher. It reports a disk with room until Run has checked the disk.
@@ -54,12 +61,20 @@ func (w *Watcher) HasRoom() bool { return w.Level() == set.SpaceOK }
 // FreeBytes returns the free space at the last check.
 func (w *Watcher) FreeBytes() uint64 { return w.free.Load() }
 
+// LastRoom returns the room at the last check. It is unlimited until a check has succeeded.
+func (w *Watcher) LastRoom() Room {
+	if room := w.room.Load(); room != nil {
+		return *room
+	}
+	return Room{Usable: math.MaxInt64, Soft: math.MaxInt32}
+}
+
 // HasForecast reports whether there are enough samples to forecast when the disk will be full.
 func (w *Watcher) HasForecast() bool { return w.forecast.known() }
 
 // Run checks the disk until ctx ends, and calls report with the result of every check. usable is what a new file can take.
 func (w *Watcher) Run(ctx context.Context, report func(level set.Space, usable uint64)) {
-	ticker := clock.NewAlignedTicker(w.cfg.Clock, spaceInterval)
+	ticker := clock.NewAlignedTicker(w.cfg.Clock, CheckInterval)
 	defer ticker.Stop()
 	last := set.SpaceOK
 	for {
@@ -79,6 +94,7 @@ func (w *Watcher) Run(ctx context.Context, report func(level set.Space, usable u
 		w.free.Store(space.Free)
 		if err == nil {
 			w.forecast.record(w.cfg.Clock.Now(), space.Free)
+			w.room.Store(new(w.roomOf(space)))
 		}
 		w.level.Store(int32(level))
 		report(level, usableBytes(space))
@@ -138,12 +154,19 @@ func (w *Watcher) State() adminapi.Disk {
 // UsableBytes returns how many more bytes the disk can take before it counts as full.
 func (w *Watcher) UsableBytes() uint64 {
 	space, err := w.cfg.FS.Space(w.cfg.DataDir)
-	watermarks := w.cfg.Watermarks
 	switch {
 	case errors.Is(err, errors.ErrUnsupported):
 		return math.MaxInt64
-	case err != nil || watermarks.Fullness(space) != datadir.NotFull:
+	case err != nil:
 		return 0
 	}
-	return space.Free - watermarks.For(space.Total).Soft
+	return w.roomOf(space).Usable
+}
+
+func (w *Watcher) roomOf(space vfs.Space) Room {
+	room := Room{Soft: w.cfg.Watermarks.For(space.Total).Soft}
+	if w.cfg.Watermarks.Fullness(space) == datadir.NotFull {
+		room.Usable = space.Free - room.Soft
+	}
+	return room
 }

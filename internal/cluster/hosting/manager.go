@@ -71,6 +71,8 @@ type Config struct {
 	SetRate    int // limit on the messages per second that a set stores while this node leads it; 0 means no limit
 	// Memory is the budget that the data replicas share.
 	Memory *engine.Memory
+	// ReplayBudget is engine.Config.ReplayBudget.
+	ReplayBudget engine.ReplayBudget
 	// InitialKey returns the first access key of a new cluster, in the form in which the metadata stores it.
 	InitialKey func() api.AccessKey
 	// InitialLevel is the feature level of a new cluster; 0 means the newest.
@@ -164,6 +166,7 @@ func (m *Manager) newMachine(h *Replica) set.Machine {
 		MaxRate:             m.cfg.SetRate,
 		QueueName:           m.cfg.QueueName,
 		Reads:               m.reads,
+		ReplayBudget:        m.cfg.ReplayBudget,
 		ReplayReaders:       runtime.GOMAXPROCS(0) / 2,
 		SharedLevel:         func() api.SharedLevel { return m.cfg.Meta.Table().SharedLevel() },
 		SequenceNumbersFrom: func() int64 { return m.cfg.Meta.Table().SequenceNumbersFrom() },

@@ -107,6 +107,7 @@ func (h *Replica) State(ctx context.Context, table *meta.Table, remoteLeader api
 		addReport(&out, &report)
 		out.Undecided = undecidedToAdmin(table, undecided)
 		out.DiskUsers = h.diskUsers(ctx, table, &out)
+		out.WaitingReplays = h.waitingReplays(ctx, table, &out)
 	}
 	if s.Repairing {
 		out.Repair = &adminapi.Repair{Vote: report.VoteUnknown, End: report.TailUnknown, Snapshot: report.SnapshotLost, State: report.WrongState, Lost: report.Lost}

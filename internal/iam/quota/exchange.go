@@ -2,6 +2,7 @@ package quota
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -50,6 +51,9 @@ type Exchange struct {
 	// EvictFailed reduces an account's failed messages to room. StoredMessages does not count them, so they never cause
 	// a refusal. They may only use the part of the quota that other messages leave.
 	EvictFailed func(ctx context.Context, account string, room int64)
+
+	// countedAt has, for each account of the last count, the monotonic time at which its last complete count began.
+	countedAt atomic.Pointer[map[string]time.Duration]
 }
 
 // Run applies the accounts' quotas from the metadata, and reports the accounts' activity on this node to all peers.
@@ -88,18 +92,37 @@ func (e *Exchange) CountBacklogs(ctx context.Context) {
 			}
 		}
 		ctx, cancel := clock.WithTimeout(ctx, e.Clock, backlogTimeout)
+		began := e.Clock.Mono()
 		counts, incomplete := e.StoredMessages(ctx, limited)
+		countedAt := make(map[string]time.Duration, len(counts))
 		for account, messages := range counts {
+			countedAt[account] = began
 			if incomplete[account] {
+				countedAt[account], _ = e.lastCompleteCount(account)
 				messages = max(messages, e.Limiter.Backlog(account))
 			}
 			e.Limiter.SetBacklog(account, messages)
 		}
+		e.countedAt.Store(&countedAt)
 		for account, messages := range counts {
 			e.EvictFailed(ctx, account, max(quotas[account]-messages, 0))
 		}
 		cancel()
 	}
+}
+
+// LastCount returns the stored messages of an account with a backlog quota. Those that were stored in the last age may
+// be missing. counted is false until CountBacklogs has seen the quota.
+func (e *Exchange) LastCount(account string) (messages int64, age time.Duration, counted bool) {
+	began, counted := e.lastCompleteCount(account) // first, so that messages is at least as new
+	return e.Limiter.Backlog(account), e.Clock.Mono() - began, counted
+}
+
+func (e *Exchange) lastCompleteCount(account string) (began time.Duration, counted bool) {
+	if all := e.countedAt.Load(); all != nil {
+		began, counted = (*all)[account]
+	}
+	return began, counted
 }
 
 // ReceiveReport handles the report from a peer's Run.

@@ -17,6 +17,7 @@ import (
 	"github.com/opencmq/cmq/internal/cli/cmdline"
 	"github.com/opencmq/cmq/internal/cli/exit"
 	"github.com/opencmq/cmq/internal/cli/interrupt"
+	"github.com/opencmq/cmq/internal/cli/notice"
 	"github.com/opencmq/cmq/internal/cli/output"
 	"github.com/opencmq/cmq/internal/ops/doctor"
 )
@@ -32,6 +33,8 @@ type clusterView struct {
 	Alarms   []adminapi.Firing `json:"alarms,omitempty"`
 
 	Replicas int `json:"replicas,omitempty"` // how many replicas each data set should have
+
+	WaitingReplays []adminapi.WaitingReplay `json:"waitingReplays,omitempty"` // at most 20 of each replica set
 
 	LastBackup    *adminapi.LastBackup `json:"lastBackup,omitempty"`
 	KeysElsewhere []adminapi.KeyUse    `json:"keysElsewhere,omitempty"` // storage keys of silent nodes and of the other site
@@ -148,6 +151,7 @@ func buildClusterView(l *doctor.ClusterView) *clusterView {
 		}
 		for j := range n.State.Sets {
 			t := &n.State.Sets[j]
+			v.WaitingReplays = append(v.WaitingReplays, t.WaitingReplays...)
 			if s, known := sets[t.Set]; !known || t.Leading || s.Leader == 0 {
 				sets[t.Set] = setStatusOf(t)
 			}
@@ -306,6 +310,10 @@ func (v *clusterView) print(a *app.App, sets bool) error {
 	}
 	if n := len(v.Planned); n > 0 {
 		fmt.Fprintf(&b, "\nplanned moves of replica sets: %d; see: cmq node status\n", n)
+	}
+	for _, r := range v.WaitingReplays {
+		fmt.Fprintf(&b, "\nthe replay of subscription %s of topic %s (account %s) waits for %s\n",
+			r.Subscription, r.Topic, r.Account, notice.ReplayWait(r.WaitsFor))
 	}
 	for _, f := range v.Alarms {
 		fmt.Fprintf(&b, "\nalarm %s (%s): %d firing; see: cmq alarm list\n", f.Rule, f.Severity, f.Alarms)

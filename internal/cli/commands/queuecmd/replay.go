@@ -13,7 +13,6 @@ import (
 	"github.com/opencmq/cmq/internal/cli/cmdline"
 	"github.com/opencmq/cmq/internal/cli/exit"
 	"github.com/opencmq/cmq/internal/cli/notice"
-	"github.com/opencmq/cmq/internal/cli/output"
 	"github.com/opencmq/cmq/internal/cli/settings"
 )
 
@@ -70,7 +69,7 @@ func (v *replayView) rows() [][]string {
 			fmt.Sprintf("%d (expired before their delivery, or unreadable)", v.Missed)})
 	}
 	if v.WaitsFor != "" {
-		rows = append(rows, []string{"replay waits for", output.OneLine(v.WaitsFor, output.MaxErrorChars)})
+		rows = append(rows, []string{"replay waits for", notice.ReplayWait(v.WaitsFor)})
 	}
 	return rows
 }
@@ -155,6 +154,9 @@ func subscribeFrom(
 func describeReplay(ctx context.Context, a *app.App, t *client.Topic, replay *client.Replay, from time.Time) {
 	if replay.State != "" {
 		fmt.Fprintf(a.Stderr, "messages to replay: %d, before the subscription's filters\n", replay.Total)
+	}
+	if replay.WaitsFor != "" {
+		printNotices(a, []string{"the replay waits for " + notice.ReplayWait(replay.WaitsFor)})
 	}
 	at, _ := t.Attributes(ctx) // the key may not be allowed to read them
 	printNotices(a, notice.Replay(at, from, replay.HistoryBegins))
