@@ -23,7 +23,7 @@ type Limits struct {
 	CALength              int // bytes of certificates of a subscription
 
 	BatchEntries   int // messages or handles in one batch call
-	ReceiveEntries int // messages of one receive, for a protocol that has no limit of its own
+	ReceiveEntries int // messages or handles in one call, for a protocol that has no limit of its own
 	BatchBytes     int // sum of the bodies of one batch
 	RequestBytes   int // one HTTP request's body or query, still url-encoded
 	Parameters     int // in one HTTP request

@@ -35,9 +35,10 @@ var limitRows = []struct {
 }{
 	{"Messages", []limitRow{
 		{"MaxMsgSize", "`maxMsgSize`: maximum message size of a queue or topic", sizes, "4400 `(10230)`"},
-		{"BatchEntries", "Messages or receipt handles per batch or receive", count, "4000 `(10370)`"},
+		{"BatchEntries", "Messages or receipt handles per batch or receive over HTTP", count, "4000 `(10370)`"},
 		{"BatchBytes", "Total size of the bodies in a batch", sizes, "4470 `(10300)`"},
-		{"ReceiveEntries", "Messages per receive over the TCP protocol", count, "The receive returns at most the maximum."},
+		{"ReceiveEntries", "Messages or receipt handles per request over the TCP protocol", count,
+			"4000 `(10370)`. A receive returns at most the maximum."},
 		{"DelaySeconds", "`delaySeconds`", seconds, "4000 `(10692)`"},
 		{"PollingWaitSeconds", "`pollingWaitSeconds`", seconds, "A receive waits for the maximum."},
 		{"VisibilityTimeout", "`visibilityTimeout` (ChangeMessageVisibility also accepts 0)", seconds, ""},

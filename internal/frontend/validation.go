@@ -22,9 +22,9 @@ func CheckBody(l *api.Limits, body []byte) error {
 }
 
 // CheckBatch checks the bodies of a batch and returns their total size. It fails, in this order, with ErrParameterBatch if there are no
-// bodies or too many, like CheckBody for the first invalid body, and with ErrBatchSize.
-func CheckBatch(l *api.Limits, bodies [][]byte) (size int, err error) {
-	if len(bodies) == 0 || len(bodies) > l.BatchEntries {
+// bodies or more than maxEntries, like CheckBody for the first invalid body, and with ErrBatchSize.
+func CheckBatch(l *api.Limits, bodies [][]byte, maxEntries int) (size int, err error) {
+	if len(bodies) == 0 || len(bodies) > maxEntries {
 		return 0, api.ErrParameterBatch("msgBody")
 	}
 	for _, body := range bodies {

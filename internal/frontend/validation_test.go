@@ -11,7 +11,7 @@ import (
 )
 
 func TestCheckBatch(t *testing.T) {
-	limits := &api.Limits{BatchEntries: 3, BatchBytes: 6, MaxMsgSize: api.Range{Max: 4}}
+	limits := &api.Limits{BatchBytes: 6, MaxMsgSize: api.Range{Max: 4}}
 	for name, row := range map[string]struct {
 		sizes []int
 		total int
@@ -28,7 +28,7 @@ func TestCheckBatch(t *testing.T) {
 		for _, size := range row.sizes {
 			bodies = append(bodies, make([]byte, size))
 		}
-		total, err := CheckBatch(limits, bodies)
+		total, err := CheckBatch(limits, bodies, 3)
 		require.Equal(t, row.err, err, name)
 		require.Equal(t, row.total, total, name)
 	}
@@ -48,7 +48,7 @@ func TestReadDelay(t *testing.T) {
 func TestValidMessageIsCheckedWithoutAllocation(t *testing.T) {
 	limits, bodies := api.DefaultLimits(), [][]byte{[]byte("a"), []byte("b")}
 	require.Zero(t, testing.AllocsPerRun(100, func() {
-		_, err := CheckBatch(&limits, bodies)
+		_, err := CheckBatch(&limits, bodies, limits.BatchEntries)
 		_, badDelay := ReadDelay(&limits, 1)
 		_, badHeaders := new(Backend).ReadAttributes(&limits, new(FieldLists), bodies)
 		if err != nil || badDelay != nil || badHeaders != nil {

@@ -87,7 +87,7 @@ func (c *call) firstShard() (shard api.Shard, refusal error) {
 			return shard, nil
 		}
 		c.forTopic, refusal = prepareForTopic(t, publish)
-		if refusal != nil || checkFilterLimits(table, t, publish) != nil { // the table may be stale
+		if refusal != nil || checkPublishWork(table, t, publish) != nil { // the table may be stale
 			return shard, nil
 		}
 		c.topic = t

@@ -5,6 +5,27 @@ import (
 	"github.com/opencmq/cmq/internal/core/filterpolicy"
 )
 
+// A set serves no other request while it matches each message of a publish against each subscription. So a publish with
+// more messages than every protocol allows must not cost more than such a batch costs at a topic with the default
+// maximum of 500 subscriptions.
+const (
+	maxUsualPublish   = 16
+	maxPublishMatches = maxUsualPublish * 500
+)
+
+// checkPublishWork refuses a publish that would take too long to apply. The router checks the number of messages,
+// because a leader of an earlier release does not.
+func checkPublishWork(table Table, t *api.Topic, publish *api.Publish) error {
+	if n := len(publish.Bodies); n > maxUsualPublish {
+		subscriptions := table.CountSubscriptions(t.ID)
+		if n*subscriptions > maxPublishMatches {
+			return api.ErrUnsupported("the publish has %d messages; publish at most %d at once to a topic with %d subscriptions",
+				n, max(maxUsualPublish, maxPublishMatches/subscriptions), subscriptions)
+		}
+	}
+	return checkFilterLimits(table, t, publish)
+}
+
 // checkFilterLimits refuses a publish if the topic's body policies cannot be applied to its messages within the limits. Leaders do that
 // themselves, but those of releases before api.FeatureFilterBudget do not. They would treat a body that exceeds a limit as a mismatch.
 func checkFilterLimits(table Table, t *api.Topic, publish *api.Publish) error {

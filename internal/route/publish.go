@@ -30,7 +30,7 @@ func (c *call) publish(ctx context.Context, publish *api.Publish) (*api.Reply, e
 		err = unpublishable(t, publish)
 	}
 	if err == nil {
-		err = checkFilterLimits(c.r.cfg.Meta.Table(), t, publish)
+		err = checkPublishWork(c.r.cfg.Meta.Table(), t, publish)
 	}
 	if err == nil {
 		publish, err = prepareForTopic(t, publish)

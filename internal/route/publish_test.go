@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -255,5 +256,22 @@ func TestPublishToAFIFOTopic(t *testing.T) {
 		require.Len(t, waiting, 1)
 		require.Equal(t, retried.IDs[0], waiting[0].ID)
 		require.Equal(t, retried.Sequences[0], waiting[0].TopicSequence())
+	})
+}
+
+func TestWidePublishIsLimitedByTheNumberOfSubscriptions(t *testing.T) {
+	onCluster(t, func(t *testing.T, c *cluster) {
+		publish := func(n int) error {
+			_, err := c.start(3, "news", &api.Publish{Bodies: slices.Repeat(bodies("x"), n)})
+			return err
+		}
+		topicWith(t, c, "news")
+		require.NoError(t, publish(256))
+		for i := range 39 {
+			_, err := c.router(1).Subscribe(t.Context(), "me", "news", fmt.Sprint("s", i), toURL())
+			require.NoError(t, err)
+		}
+		require.NoError(t, publish(200))
+		require.ErrorContains(t, publish(201), "publish at most 200 at once to a topic with 40 subscriptions")
 	})
 }

@@ -38,6 +38,7 @@ type Table interface {
 	QueueNames(owner, from string, yield func(string) bool)
 	TopicNames(owner, from string, yield func(string) bool)
 	FirstQueuesByName(owner string, n int) []*api.Queue
+	CountSubscriptions(topic api.TopicID) int
 	CountResources(owner string, limit int) int
 	AgentSubscriptions() []*api.Subscription
 	SubscriptionsUsing(dlq api.QueueID) []*api.Subscription

@@ -156,7 +156,8 @@ func (c *call) batchBodies() ([][]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	total, err := frontend.CheckBatch(&c.server.config.Limits, bodies)
+	limits := &c.server.config.Limits
+	total, err := frontend.CheckBatch(limits, bodies, limits.BatchEntries)
 	if err != nil {
 		return nil, err
 	}

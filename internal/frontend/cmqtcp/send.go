@@ -100,7 +100,11 @@ func (c *conn) checkSend(r *request, v *sendView) (delay time.Duration, refused 
 	if refused != nil {
 		return 0, refused
 	}
-	r.size, refused = c.checkBodies(v.bodies, v.batch)
+	maxEntries := c.server.config.Limits.ReceiveEntries
+	if v.transaction != 0 { // prepared messages keep the published limit
+		maxEntries = c.server.config.Limits.BatchEntries
+	}
+	r.size, refused = c.checkBodies(v.bodies, v.batch, maxEntries)
 	if refused != nil {
 		return 0, refused
 	}
@@ -120,11 +124,11 @@ func (c *conn) checkSend(r *request, v *sendView) (delay time.Duration, refused 
 
 // checkBodies checks the bodies of a send or publish request, and returns their total size. A request that is not a batch has at most
 // one body.
-func (c *conn) checkBodies(bodies [][]byte, batch bool) (size int, refused *api.Error) {
+func (c *conn) checkBodies(bodies [][]byte, batch bool, maxEntries int) (size int, refused *api.Error) {
 	var err error
 	switch limits := &c.server.config.Limits; {
 	case batch:
-		size, err = frontend.CheckBatch(limits, bodies)
+		size, err = frontend.CheckBatch(limits, bodies, maxEntries)
 	case len(bodies) == 0:
 		err = api.ErrBodyEmpty
 	default:
