@@ -135,6 +135,7 @@ type Consumer struct {
 	locks   locks
 	reports reporter
 	tasks   sync.WaitGroup // the goroutines that receive, run handlers and settle
+	buffers sync.Pool      // of *[]Message, empty and zeroed; a receive's messages are copied into their deliveries
 
 	reachedMaxInFlight atomic.Bool // the service has refused a receive, because the queue had too many locked messages
 	narrow             atomic.Bool // the service has refused a request for more than MaxBatch messages

@@ -15,8 +15,8 @@ func (endlessQueue) delete(context.Context, string, string) error        { retur
 func (endlessQueue) batchDelete(context.Context, string, []string) error { return nil }
 func (endlessQueue) release(context.Context, string, []string) error     { return nil }
 
-func (endlessQueue) receive(_ context.Context, _ string, o ReceiveOptions) ([]Message, error) {
-	return make([]Message, o.Max), nil
+func (endlessQueue) receive(_ context.Context, _ string, o ReceiveOptions, buffer []Message) ([]Message, error) {
+	return append(buffer, make([]Message, o.Max)...), nil
 }
 
 // BenchmarkConsumer measures the Consumer's own cost for a message.

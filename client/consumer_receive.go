@@ -198,7 +198,12 @@ func (c *Consumer) replace(taken claim) {
 // if the next receive may follow at once.
 func (c *Consumer) receive(ctx context.Context, taken claim, wait time.Duration) error {
 	begun := time.Now()
-	messages, err := c.q.ReceiveWith(ctx, ReceiveOptions{Max: taken.n, Wait: wait, Visibility: c.visibility})
+	buffer, _ := c.buffers.Get().(*[]Message)
+	if buffer == nil {
+		buffer = new([]Message)
+	}
+	messages, err := c.q.receive(ctx, ReceiveOptions{Max: taken.n, Wait: wait, Visibility: c.visibility}, *buffer)
+	defer c.recycle(buffer, messages)
 	if c.maybeNarrow(taken.n, err) {
 		err = nil
 	}
@@ -213,4 +218,13 @@ func (c *Consumer) receive(ctx context.Context, taken claim, wait time.Duration)
 	c.arrived = append(c.arrived, some...)
 	c.advanceLocked()
 	return err
+}
+
+// recycle returns a buffer to the pool. It keeps the memory of the messages if that is larger, but not their bodies.
+func (c *Consumer) recycle(buffer *[]Message, messages []Message) {
+	clear(messages)
+	if cap(messages) > cap(*buffer) {
+		*buffer = messages[:0]
+	}
+	c.buffers.Put(buffer)
 }

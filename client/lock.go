@@ -153,7 +153,8 @@ func (l *locks) unseen(d *delivery) bool {
 func (l *locks) ended(d *delivery) (lost error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if d.lost == nil && d.isOverdue(time.Now()) { // a handler that watches its deadline can be quicker than run
+	// A handler that watches its deadline can be quicker than run. Without a deadline, the clock is not read.
+	if d.lost == nil && !d.handlerDeadline.IsZero() && d.isOverdue(time.Now()) {
 		l.loseLocked(d, ErrHandlerTimeout)
 	}
 	d.cancel, d.handlerDeadline = nil, time.Time{}

@@ -15,7 +15,8 @@ import (
 type carrier interface {
 	send(ctx context.Context, queue, body string, o *sendOptions) (string, error)
 	batchSend(ctx context.Context, queue string, bodies []string, o *sendOptions) ([]string, error)
-	receive(ctx context.Context, queue string, o ReceiveOptions) ([]Message, error)
+	// receive may return its messages in the memory of buffer, which is empty and may be nil.
+	receive(ctx context.Context, queue string, o ReceiveOptions, buffer []Message) ([]Message, error)
 	delete(ctx context.Context, queue, handle string) error
 	batchDelete(ctx context.Context, queue string, handles []string) error
 	changeVisibility(ctx context.Context, queue string, handles []string, d time.Duration) error
@@ -104,7 +105,7 @@ func (h httpCarrier) store(ctx context.Context, action string, params []Param, o
 	return r, o.conclude(action, r.confirmation, err, bodies...)
 }
 
-func (h httpCarrier) receive(ctx context.Context, queue string, o ReceiveOptions) ([]Message, error) {
+func (h httpCarrier) receive(ctx context.Context, queue string, o ReceiveOptions, _ []Message) ([]Message, error) {
 	params, action := []Param{{"queueName", queue}}, "ReceiveMessage"
 	if o.Max > 0 {
 		action = "BatchReceiveMessage"

@@ -91,8 +91,13 @@ func (q *Queue) BatchReceive(ctx context.Context, max int, wait time.Duration) (
 // ReceiveWith receives messages with the given options. It returns at least one message, or an error: ErrNoMessage if none arrived
 // in time, or ErrTooMany if the queue already has too many locked messages.
 func (q *Queue) ReceiveWith(ctx context.Context, o ReceiveOptions) ([]Message, error) {
+	return q.receive(ctx, o, nil)
+}
+
+// receive is ReceiveWith with an empty buffer, whose memory the result may use.
+func (q *Queue) receive(ctx context.Context, o ReceiveOptions, buffer []Message) ([]Message, error) {
 	ctx, op := q.begin(ctx, OpReceive, 0)
-	messages, err := q.c.carrier.receive(ctx, q.name, o)
+	messages, err := q.c.carrier.receive(ctx, q.name, o, buffer)
 	op.received(ctx, messages, err)
 	return messages, err
 }

@@ -166,7 +166,7 @@ func (s *asyncCall) end(err error) {
 		done(id, err)
 	case s.received != nil:
 		done := s.received
-		messages, err := s.t.received(ctx, s.action, s.call, err)
+		messages, err := s.t.received(ctx, s.action, s.call, nil, err)
 		s.put()
 		op.received(ctx, messages, err)
 		done(messages, err)

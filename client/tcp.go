@@ -422,12 +422,12 @@ func (t *tcpCarrier) allIDs(ctx context.Context, action string, call *link.Call,
 	return ids, nil
 }
 
-func (t *tcpCarrier) receive(ctx context.Context, queue string, o ReceiveOptions) ([]Message, error) {
+func (t *tcpCarrier) receive(ctx context.Context, queue string, o ReceiveOptions, buffer []Message) ([]Message, error) {
 	cmd, action := receiveCommand(o)
 	call := t.call(cmd, queue)
 	defer t.put(call)
 	receiving(&call.Request, o)
-	return t.received(ctx, action, call, t.do(ctx, action, call, extraTimeout(o.Wait), onlyUnsent))
+	return t.received(ctx, action, call, buffer, t.do(ctx, action, call, extraTimeout(o.Wait), onlyUnsent))
 }
 
 // receiveCommand returns the command and action name for a single or a batch receive.
@@ -445,8 +445,10 @@ func receiving(r *wire.Request, o ReceiveOptions) {
 	}
 }
 
-// received extracts the messages from the response to a receive.
-func (t *tcpCarrier) received(ctx context.Context, action string, call *link.Call, err error) ([]Message, error) {
+// received appends the messages from the response to a receive to an empty buffer.
+func (t *tcpCarrier) received(
+	ctx context.Context, action string, call *link.Call, buffer []Message, err error,
+) ([]Message, error) {
 	switch {
 	case err != nil && ctx.Err() != nil && errors.Is(err, ErrNoMessage): // the receive was cancelled
 		return nil, &TransportError{Endpoint: t.url(t.address()), Action: action, Err: ctx.Err()}
@@ -455,12 +457,12 @@ func (t *tcpCarrier) received(ctx context.Context, action string, call *link.Cal
 	case len(call.Answer.Messages) == 0:
 		return nil, errors.New(action + ": answer has no message")
 	}
-	return deliveries(call.Answer.Messages), nil
+	return deliveries(call.Answer.Messages, buffer), nil
 }
 
-// deliveries converts wire messages to Messages.
-func deliveries(from []wire.Message) []Message {
-	messages := make([]Message, len(from))
+// deliveries converts wire messages to Messages, in the memory of an empty buffer if that is large enough.
+func deliveries(from []wire.Message, buffer []Message) []Message {
+	messages := slices.Grow(buffer, len(from))[:len(from)]
 	var text [40]byte // id and handle share one string
 	for i := range from {
 		m := &from[i]

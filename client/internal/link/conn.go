@@ -16,8 +16,8 @@ import (
 const (
 	// maxPending limits the bytes of frames that wait to be written. Above it, Do blocks and Start returns false.
 	maxPending = 4 << 20
-	// maxKeptBuffer is the largest write buffer that is kept for reuse.
-	maxKeptBuffer = 1 << 20
+	// maxKeptBuffer is the largest write buffer that is kept for reuse. It fits 1,000 messages of up to 2 KiB.
+	maxKeptBuffer = 2 << 20
 	// checkInterval is how often deadlines are checked while calls are in flight. A call may exceed its timeout by this much.
 	checkInterval = 100 * time.Millisecond
 	// cancelGrace is how long the client waits for the response to a receive after it has sent StopWaiting.

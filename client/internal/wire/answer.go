@@ -21,6 +21,8 @@ type Answer struct {
 	KeysAccepted     bool     // 10006: the server knows the keys of a send or publish
 	Duplicates       int      // 10007: the number of messages that were not stored, because they were duplicates
 	DuplicateIndexes []uint64 // 10008
+
+	bodies [][]byte // one for each of Messages; they point into the frame, and exist only during Decode
 }
 
 // Cause is what servers from release 0.5.0 on add to the number and the text of an error.
@@ -100,7 +102,8 @@ func Head(body []byte) (seq int64, cmd Cmd, err error) {
 // Reset empties the answer. It keeps the capacity of its slices, but no reference to a message body.
 func (a *Answer) Reset() {
 	clear(a.Messages)
-	*a = Answer{IDs: a.IDs[:0], Messages: a.Messages[:0], Failed: a.Failed[:0], Decisions: a.Decisions[:0]}
+	*a = Answer{IDs: a.IDs[:0], Messages: a.Messages[:0], Failed: a.Failed[:0], Decisions: a.Decisions[:0],
+		bodies: a.bodies[:0]}
 }
 
 // Decode parses a frame's body. The answer does not alias body.
@@ -139,6 +142,8 @@ func (a *Answer) Decode(body []byte) error {
 			a.Cause.read(&f)
 		}
 	}
+	copyBodies(a.Messages, a.bodies)
+	clear(a.bodies)
 	if f.err != nil {
 		return fmt.Errorf("answer to command %d: %w", a.Cmd, f.err)
 	}
@@ -159,13 +164,14 @@ func each(data []byte, field uint64, read func([]byte) error) error {
 // message reads a cmq_pull_msg_rsp.
 func (a *Answer) message(data []byte) error {
 	a.Messages = append(a.Messages, Message{})
+	a.bodies = append(a.bodies, nil)
 	m := &a.Messages[len(a.Messages)-1]
 	f := fields{b: data}
 	for f.next() {
 		if f.kind == kindBytes {
 			switch f.number {
 			case 4:
-				m.Body = string(f.data)
+				a.bodies[len(a.bodies)-1] = f.data
 			case 9:
 				m.OriginQueue = string(f.data)
 			case 10000:

@@ -104,6 +104,7 @@ func Append(dst []byte, r *Request) []byte {
 	if field := bodyField(r.Cmd); field != 0 {
 		size := encoder{counting: true}
 		size.body(r)
+		e.reserve(size.n + 2*binary.MaxVarintLen32)
 		e.head(field, size.n)
 		e.body(r)
 	}
@@ -233,6 +234,14 @@ type encoder struct {
 	b        []byte
 	n        int
 	counting bool
+}
+
+// reserve makes room for n more bytes. It grows the buffer to a power of two, because append would grow a large buffer
+// in many small steps, and copy it each time.
+func (e *encoder) reserve(n int) {
+	if need := len(e.b) + n; need > cap(e.b) {
+		e.b = append(make([]byte, 0, 1<<bits.Len(uint(need-1))), e.b...)
+	}
 }
 
 // tagged writes a tag followed by a varint.

@@ -10,6 +10,7 @@ import (
 	"errors"
 	"hash"
 	"io"
+	"slices"
 	"strings"
 	"testing"
 	"testing/iotest"
@@ -134,6 +135,7 @@ func TestAnswers(t *testing.T) {
 			c.want.Messages = append([]Message{}, c.want.Messages...)
 			c.want.Failed = append([]Failure{}, c.want.Failed...)
 			c.want.Decisions = append([]Decision{}, c.want.Decisions...)
+			a.bodies = nil // only its capacity remains
 			require.Equal(t, c.want, a)
 		})
 	}
@@ -246,6 +248,30 @@ func TestHotPathDoesNotAllocate(t *testing.T) {
 			t.Error("not decoded")
 		}
 	}))
+}
+
+func TestBufferOfManyLargeRequestsIsSeldomCopied(t *testing.T) {
+	r := Request{Cmd: BatchSend, Name: "q", Bodies: slices.Repeat([]string{strings.Repeat("x", 1024)}, 250)}
+	allocations := testing.AllocsPerRun(1, func() {
+		var buf []byte
+		for range 4 {
+			buf = Append(buf, &r)
+		}
+	})
+	require.LessOrEqual(t, allocations, 6.0)
+}
+
+func TestSmallBodiesShareAllocations(t *testing.T) {
+	sizes := []int{1024, 1024, 0, 1024, 1024, 1, 5000, 2048, 2048}
+	var bodies [][]byte
+	for i, size := range sizes {
+		bodies = append(bodies, bytes.Repeat([]byte{byte('a' + i)}, size))
+	}
+	messages := make([]Message, len(bodies))
+	require.EqualValues(t, 4, testing.AllocsPerRun(10, func() { copyBodies(messages, bodies) }))
+	for i, body := range bodies {
+		require.Equal(t, string(body), messages[i].Body)
+	}
 }
 
 func TestHeadTakesTheLastValueOfARepeatedField(t *testing.T) {
