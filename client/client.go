@@ -23,8 +23,8 @@ const (
 
 	// MaxBatch is the maximum number of messages or handles in one batch request.
 	MaxBatch = 16
-	// MaxWide is the maximum number of messages in one receive, and of handles in one request, when the service is cmq and the
-	// protocol is TCP.
+	// MaxWide is the maximum number of messages or handles in one request, when the service is cmq and the protocol is
+	// TCP. For sends and publishes, it needs release 0.9.0; see ProducerOptions.Batch.
 	MaxWide = 256
 
 	// DefaultTimeout limits one attempt of a request. A receive gets its wait time in addition.

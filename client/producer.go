@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/opencmq/cmq/client/internal/wire"
@@ -12,7 +13,11 @@ import (
 
 // ProducerOptions configures a Producer. Zero values select the defaults.
 type ProducerOptions struct {
-	Batch       int           // maximum messages per request, 1 to MaxBatch; default MaxBatch
+	// Batch is the maximum number of messages per request; default MaxBatch. Over TCP it may be up to MaxWide, which
+	// saves processor time; raise BatchBytes with it. A higher value counts as the protocol's maximum. If the service
+	// accepts only MaxBatch, as cmq did up to release 0.8.0, the Producer falls back to that.
+	Batch int
+
 	BatchBytes  int           // maximum bytes of bodies and attributes per request; default 64 KiB, which every service accepts
 	Linger      time.Duration // how long an incomplete batch waits for more messages; default 0: sent as soon as InFlight allows
 	InFlight    int           // maximum concurrent requests; default 8. With 1, messages are stored in the order of the calls
@@ -72,6 +77,7 @@ type Producer struct {
 	session  *session        // nil: none
 	ctx      context.Context // cancelled when Close stops waiting
 	cancel   context.CancelFunc
+	narrow   atomic.Bool // the service has refused a wide request, and accepted all its messages in parts
 
 	mu            sync.Mutex
 	queues        []*batchQueue             // the first is for messages without a group; up to InFlight ordered queues follow
@@ -282,7 +288,7 @@ func (p *Producer) accept(ctx context.Context, m *outgoing, delay time.Duration)
 	b.bytes += size
 	p.messages++
 	p.bytes += size
-	if len(b.messages) == p.o.Batch || b.bytes >= p.o.BatchBytes {
+	if len(b.messages) >= p.batchLimit() || b.bytes >= p.o.BatchBytes {
 		q.closeBatch()
 	}
 	p.workLocked(q)
@@ -314,6 +320,7 @@ func (p *Producer) batchLocked(q *batchQueue, size int, kind batchKind) *batch {
 		p.number++
 		p.batches++
 		q.open = &batch{number: p.number, queue: q, kind: kind, done: make(chan struct{})}
+		q.open.messages = make([]outgoing, 0, q.lastLen)
 		if p.o.Linger > 0 {
 			b := q.open
 			q.linger = time.AfterFunc(p.o.Linger, func() { p.lingerExpired(b) })
@@ -370,8 +377,7 @@ func (p *Producer) next() *batch {
 	return oldest
 }
 
-// deliver sends a batch until its outcome is final. If the service rejects the batch with a permanent error, deliver sends its
-// messages one by one.
+// deliver sends a batch until the outcomes of its messages are final.
 func (p *Producer) deliver(b *batch) {
 	some := make([]*outgoing, 0, len(b.messages))
 	for i := range b.messages {
@@ -379,20 +385,28 @@ func (p *Producer) deliver(b *batch) {
 			some = append(some, m)
 		}
 	}
-	if len(some) == 0 {
+	if len(some) > MaxBatch && len(some) <= p.batchLimit() {
+		p.deliverWide(some, b.kind.delay)
 		return
 	}
-	ids, err := p.try(some, b.kind.delay)
+	p.deliverParts(some, b.kind.delay, NotStored)
+}
+
+// deliverPart sends 1 to MaxBatch messages in one request, and reports whether that has succeeded. If the service
+// rejects the request with a permanent error, deliverPart sends the messages one by one. For earlier, see attempts.
+func (p *Producer) deliverPart(some []*outgoing, delay time.Duration, earlier Outcome) (accepted bool) {
+	ids, err := p.try(some, delay, earlier)
 	if err == nil || len(some) == 1 || OutcomeOf(err) != NotStored || Temporary(err) || p.ctx.Err() != nil {
 		p.record(some, ids, err)
-		return
+		return err == nil
 	}
 	for i, m := range some {
 		if !p.failIfStopped(m) {
-			ids, err := p.try(some[i:i+1], b.kind.delay)
+			ids, err := p.try(some[i:i+1], delay, NotStored)
 			p.record(some[i:i+1], ids, err)
 		}
 	}
+	return false
 }
 
 // record sets the final result of the messages of one request.
@@ -408,24 +422,36 @@ func (p *Producer) record(some []*outgoing, ids []string, err error) {
 }
 
 // try sends messages in one request, and retries as far as the options allow.
-func (p *Producer) try(some []*outgoing, delay time.Duration) ([]string, error) {
+func (p *Producer) try(some []*outgoing, delay time.Duration, earlier Outcome) ([]string, error) {
+	bodies, o := requestFor(some, delay)
+	ids, err := p.attempts(bodies, o, earlier)
+	return ids, p.endRequest(some, o, err)
+}
+
+func requestFor(some []*outgoing, delay time.Duration) ([]string, *sendOptions) {
 	bodies, each := make([]string, len(some)), make([]wire.SentFields, len(some))
 	for i, m := range some {
 		bodies[i], each[i] = m.body, m.fields
 	}
-	o := &sendOptions{delay: delay, fields: listFields(each), ofProducer: true}
-	ids, err := p.attempts(bodies, o)
+	return bodies, &sendOptions{delay: delay, fields: listFields(each), ofProducer: true}
+}
+
+// endRequest records that a request will not be retried again, and returns its error with advice.
+func (p *Producer) endRequest(some []*outgoing, o *sendOptions, err error) error {
 	for i, m := range some {
 		m.duplicate = slices.Contains(o.confirmed.duplicateIndexes, i)
 	}
 	if o.session != nil {
 		p.session.done(o.session, err)
 	}
-	return ids, withAdvice(err, sendAdvice(err, p.o.Once || p.o.RepeatUnknown))
+	return withAdvice(err, sendAdvice(err, p.o.Once || p.o.RepeatUnknown))
 }
 
-func (p *Producer) attempts(bodies []string, o *sendOptions) ([]string, error) {
-	begun, outcome := time.Now(), NotStored
+// attempts makes the attempts of one request. earlier is Unknown if a wide request may have stored its messages, and
+// otherwise NotStored.
+func (p *Producer) attempts(bodies []string, o *sendOptions, earlier Outcome) ([]string, error) {
+	begun := time.Now()
+	outcome := earlier
 	for attempt := 0; ; attempt++ {
 		ids, err := p.send(bodies, o)
 		if err == nil {
@@ -438,15 +464,23 @@ func (p *Producer) attempts(bodies []string, o *sendOptions) ([]string, error) {
 		} else if last := OutcomeOf(err); last != NotStored {
 			outcome = last
 		}
-		may := (renews || Temporary(err)) && (outcome == NotStored || p.o.RepeatUnknown || o.idempotent())
+		may := (renews || Temporary(err)) && p.mayRepeat(o, outcome)
+		if len(bodies) > MaxBatch && lacksRoom(err) { // deliverWide tries the parts instead
+			may = false
+		}
 		if !may || time.Since(begun)+RetryAfter(err) >= p.o.RetryFor || !pause(p.ctx, attempt, err) {
-			if attempt > 0 {
+			if attempt > 0 || earlier == Unknown {
 				err = &DeliveryError{Attempts: attempt + 1, Outcome: outcome, Err: err}
 			}
 			return nil, err
 		}
 		p.c.log.Info("retrying a batch", "to", p.name, "messages", len(bodies), "attempt", attempt+2, "error", err)
 	}
+}
+
+// mayRepeat reports whether the options allow another attempt, after attempts that together have this outcome.
+func (p *Producer) mayRepeat(o *sendOptions, outcome Outcome) bool {
+	return outcome == NotStored || p.o.RepeatUnknown || o.idempotent()
 }
 
 // send makes one attempt. In a session, the first attempt gets a request number, which all retries reuse.

@@ -41,6 +41,7 @@ type batchQueue struct {
 	ready   []*batch    // closed batches that wait for a worker
 	open    *batch      // the batch that accepts messages; nil: the next message creates one
 	linger  *time.Timer // closes the open batch; nil if not running
+	lastLen int         // messages of the batch that was closed last; a new batch gets this capacity
 }
 
 // closeBatch moves the open batch, if there is one, to the ready list.
@@ -49,6 +50,7 @@ func (q *batchQueue) closeBatch() {
 		return
 	}
 	q.ready = append(q.ready, q.open)
+	q.lastLen = len(q.open.messages)
 	q.open = nil
 	if q.linger != nil {
 		q.linger.Stop()

@@ -39,6 +39,7 @@ type sendOptions struct {
 	firstQuery time.Duration
 	session    *wire.Session // nil: none
 	ofProducer bool          // a Producer repeats the send and explains its failure
+	wideCount  int           // messages of the wide request that had the same number in the session; 0: there was none
 
 	confirmed confirmation // the carrier sets it from the response
 }

@@ -39,8 +39,8 @@ func TestRetainedMessageKeepsAtMost4KiBOfOtherBodies(t *testing.T) {
 					retained = m
 				} else {
 					others = append(others, weak.Make(unsafe.StringData(m.Body)))
+					m.Body += "must not reach the next body"
 				}
-				m.Body += "must not reach the next body"
 				handled++
 				if handled == count {
 					stop()

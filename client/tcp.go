@@ -412,7 +412,7 @@ func (t *tcpCarrier) allIDs(ctx context.Context, action string, call *link.Call,
 	if err := t.store(ctx, action, call, o, safe, call.Request.Bodies...); err != nil {
 		return nil, err
 	}
-	if got, want := len(call.Answer.IDs), len(call.Request.Bodies); got != want {
+	if got, want := len(call.Answer.IDs), len(call.Request.Bodies); got != want && (got == 0 || got != o.wideCount) {
 		return nil, fmt.Errorf("%s: the response has %d ids for %d messages", action, got, want)
 	}
 	ids := make([]string, len(call.Answer.IDs))

@@ -46,6 +46,7 @@ var furtherScenarios = []scenario{
 	{"features say that they wait for finalization", askForGatedFeatures, api.FirstLevel, api.FirstLevel},
 	{"sequence numbers of linked sites rise", requireRisingNumbers, api.Level3, api.Level4},
 	{"a new site shows long sequence numbers", requireLongNumbersAtNewSite, api.Level4, api.Level4},
+	{"wide sends work in a mixed cluster", sendWideInMixedCluster, api.Level8, api.Level8},
 	{"a released command makes backups", backUpWithRelease, api.Level2, lastLevel},
 	{"a released command makes encrypted backups", backUpEncryptedWithRelease, api.Level4, lastLevel},
 	{"a released server is backed up", backUpReleasedServer, api.Level3, lastLevel},
