@@ -42,8 +42,8 @@ func (o *Options) Check() error {
 		return exit.Usagef("--mode must be send, receive or both")
 	case o.Size < load.StampSize || o.Size > 1<<20:
 		return exit.Usagef("--size must be between %d and %d bytes", load.StampSize, 1<<20)
-	case o.Batch < 1 || o.Batch > client.MaxBatch:
-		return exit.Usagef("--batch-size must be between 1 and %d", client.MaxBatch)
+	case o.Batch < 1 || o.Batch > client.MaxWide:
+		return exit.Usagef("--batch-size must be between 1 and %d", client.MaxWide)
 	case o.Outstanding < 1 || o.Outstanding > 100_000:
 		return exit.Usagef("--outstanding must be between 1 and 100000")
 	case o.Queues < 1 || o.Queues > 1000:
@@ -105,6 +105,10 @@ func (b *benchmark) connect(t connection.Target) error {
 	b.options.protocol = "tcp"
 	if len(groups) == 0 {
 		b.options.protocol, groups = "http", singletonGroups(http)
+	}
+	if b.options.protocol == "http" && b.options.Batch > client.MaxBatch {
+		return exit.Usagef("over HTTP, --batch-size must be between 1 and %d; add --tcp for up to %d",
+			client.MaxBatch, client.MaxWide)
 	}
 	for _, g := range groups {
 		c, err := t.Client(g, b.clientOptions(g[0])...)

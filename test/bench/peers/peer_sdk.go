@@ -22,7 +22,16 @@ type sdkOptions struct {
 
 var (
 	// peakOptions keep peakOutstanding messages outstanding on each side. A Consumer also prefetches Concurrency.
+	// BatchBytes is the batch size of Kafka's producer.
 	peakOptions = sdkOptions{
+		tcp: true,
+		producer: client.ProducerOptions{
+			Batch: client.MaxWide, BatchBytes: 256 << 10, InFlight: 4, MaxMessages: peakOutstanding,
+		},
+		consumer: narrowOptions.consumer,
+	}
+	// narrowOptions do the same for release 0.8.0, which accepts only 16 messages in a send.
+	narrowOptions = sdkOptions{
 		tcp:      true,
 		producer: client.ProducerOptions{InFlight: 64, MaxMessages: peakOutstanding},
 		consumer: client.ConsumerOptions{Concurrency: peakOutstanding / 2},
