@@ -319,6 +319,10 @@ const FeatureReplay = SharedLevel(Level8)
 // FeatureHistoryBegins gates ReplayStart.HistoryBegins. The leader drops that field below it, and refuses no replay.
 const FeatureHistoryBegins = SharedLevel(Level9)
 
+// FeatureReplayByGroup gates ReplayStart.MaxBlocked, and the optional fields of ReplayPage. A replay that began below
+// this level keeps the earlier rules: its copies go before all other messages, and a failing group stops it.
+const FeatureReplayByGroup = SharedLevel(Level9)
+
 // FeatureForkRelease gates MirrorReleaseForkMessages. It is a level of the set, because a site that is lost cannot
 // raise the shared level.
 const FeatureForkRelease = SetLevel(Level9)

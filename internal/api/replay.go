@@ -3,6 +3,8 @@ package api
 import (
 	"math"
 	"time"
+
+	"github.com/opencmq/cmq/internal/base/codec"
 )
 
 // A topic with a rewind window keeps every publish in its history, a shard that has the form of a subscription but never
@@ -76,6 +78,9 @@ type ReplayStart struct {
 	// HistoryBegins is Topic.HistorySince if the history may lack messages from From on, and otherwise 0. The replay
 	// keeps it, because a later change of the window overwrites the topic's value.
 	HistoryBegins int64 `json:",omitempty"`
+
+	// MaxBlocked turns on the rules of FeatureReplayByGroup for this replay. The leader sets it when it logs the call.
+	MaxBlocked CopyCount `json:",omitzero"`
 }
 
 // ReplayStart returns the start of a replay from this time, in Unix milliseconds. It is the zero value for 0.
@@ -86,6 +91,13 @@ func (t *Topic) ReplayStart(from int64, level SharedLevel) ReplayStart {
 	}
 	return start
 }
+
+// CopyCount is an amount of replayed messages.
+type CopyCount struct{ Messages, Bytes uint64 }
+
+// MaxBlockedCopies is how far a replay reads beyond copies that wait for a failing group or for earlier messages. The
+// copies take disk space and count towards a quota, and each may keep two groups open in memory.
+func MaxBlockedCopies() CopyCount { return CopyCount{Messages: 10_000, Bytes: 64 << 20} }
 
 // Replay starts or cancels the replay of a subscription. Reply: Payload is the ReplayStatus.
 type Replay struct {
@@ -107,6 +119,11 @@ type ReplayPage struct {
 	Publications []Publication
 	Bodies       [][]byte
 	Attributes   []PackedAttributes
+
+	// These are set only for a replay with ReplayStart.MaxBlocked.
+	Sizes   []uint64        // in bytes, for each of Positions
+	First   int64           // the publish time of the replay's first copy, as in Published
+	Earlier []ShardPosition // in lanes of the subscription, the messages below these were published before First
 }
 
 // Kind implements Call.
@@ -127,9 +144,39 @@ func (p *ReplayPage) Add(position uint64, m *Message) {
 	p.Attributes = append(p.Attributes, m.Attributes)
 }
 
+// SizeAt returns an item of Sizes, or 0 if the page has none.
+func (p *ReplayPage) SizeAt(i int) uint64 {
+	if i >= len(p.Sizes) {
+		return 0
+	}
+	return p.Sizes[i]
+}
+
 func (p *ReplayPage) wellFormed() bool {
 	n := len(p.Bodies)
 	return len(p.Positions) == n && len(p.IDs) == n && len(p.Published) == n && len(p.Publications) == n
+}
+
+// tagged is the part of TaggedFields for a ReplayPage.
+func (p *ReplayPage) tagged(t *Tags) {
+	if TagList(t, 1, FeatureReplayByGroup, &p.Sizes) {
+		codec.Uints(t.Form, &p.Sizes)
+	}
+	TagInt(t, 2, FeatureReplayByGroup, &p.First)
+	if TagList(t, 3, FeatureReplayByGroup, &p.Earlier) {
+		for i := range codec.List(t.Form, &p.Earlier, 2) {
+			codec.Int(t.Form, &p.Earlier[i].Lane)
+			codec.Uint(t.Form, &p.Earlier[i].Seq)
+		}
+	}
+}
+
+// tagMaxBlocked visits the optional field MaxBlocked.
+func (s *ReplayStart) tagMaxBlocked(t *Tags, tag uint64) {
+	if Tag(t, tag, FeatureReplayByGroup, &s.MaxBlocked) {
+		codec.Uint(t.Form, &s.MaxBlocked.Messages)
+		codec.Uint(t.Form, &s.MaxBlocked.Bytes)
+	}
 }
 
 // CauseReplayed marks the Source that keeps the publish time of a replayed message. Clients never see it.
@@ -146,6 +193,10 @@ const replayBits = 1<<63 | sharedBit
 
 // ForReplay returns the key of the lane for the replayed messages of a group.
 func (k GroupKey) ForReplay() GroupKey { return k.WithoutPriority() | replayBits }
+
+// Originals returns the keys, at the normal priority, for which ForReplay returns k. There are two, because ForReplay
+// overwrites one bit of the hash.
+func (k GroupKey) Originals() [2]GroupKey { return [2]GroupKey{k &^ replayBits, k &^ sharedBit} }
 
 // Replayed reports whether the key of a lane is a result of ForReplay.
 func (k GroupKey) Replayed() bool { return k&replayBits == replayBits }
@@ -168,6 +219,9 @@ const (
 	ReplayAwaitsConfirmation = "confirmation"
 	ReplayAwaitsQuota        = "message quota"
 	ReplayAwaitsDiskSpace    = "disk space"
+
+	ReplayAwaitsEarlierMessages = "earlier messages" // no copy may be delivered before them
+	ReplayAwaitsBlockedGroups   = "blocked groups"   // their copies have reached ReplayStart.MaxBlocked
 )
 
 // ReplayStatus describes a subscription's latest replay.

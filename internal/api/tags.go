@@ -190,8 +190,12 @@ func TaggedFields(t *Tags, call Call) {
 			codec.Uint(t.Form, &c.Replay.At)
 		}
 		TagInt(t, 4, FeatureHistoryBegins, &c.Replay.HistoryBegins)
+		c.Replay.tagMaxBlocked(t, 5)
 	case *Replay:
 		TagInt(t, 1, FeatureHistoryBegins, &c.Start.HistoryBegins)
+		c.Start.tagMaxBlocked(t, 2)
+	case *ReplayPage:
+		c.tagged(t)
 	case *Forget:
 		if Tag(t, 1, FeatureFailedMessages, &c.Cause) {
 			t.Form.Text(&c.Cause)

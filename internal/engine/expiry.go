@@ -147,7 +147,8 @@ func (e *expiry) scanLanes(s *shard, from int64, skipYoung bool) (scan laneScan)
 		p.since = l.Since
 		p.effort = 1
 		mark := command.LaneWatermarks{Lane: l.Lane, Low: l.Low, Floor: l.Floor, Age: l.Age}
-		mark.Low = p.firstUnexpired(l.Lane, retention, l.Low, l.Tail, &p.next)
+		extra := e.extraLifetime(s.id, l)
+		mark.Low = p.firstUnexpired(l.Lane, retention+extra, l.Low, l.Tail, &p.next)
 		if from == 0 && l.Skips && mark.Low > l.Cursor {
 			if step := e.b.AfterHoles(s.id, l.Lane, holesPerStep, mark.Low); step < mark.Low {
 				mark.Low = step // the other watermarks wait, or they would dead-letter expired messages
@@ -171,7 +172,8 @@ func (e *expiry) scanLanes(s *shard, from int64, skipYoung bool) (scan laneScan)
 		case l.Lane != 0 && e.transferListFull(s.id): // the overdue messages of the main lane share one record
 			p.next = min(p.next, now+recheckDelay)
 		default:
-			mark.Age = p.firstUnexpired(l.Lane, a.DeadLetter.MaxTimeToLive.Milliseconds(), max(l.Age, mark.Low), l.Tail, &p.next)
+			timeToLive := a.DeadLetter.MaxTimeToLive.Milliseconds() + extra
+			mark.Age = p.firstUnexpired(l.Lane, timeToLive, max(l.Age, mark.Low), l.Tail, &p.next)
 		}
 		if mark.Low > l.Low || mark.Floor > l.Floor || mark.Age > l.Age {
 			scan.marks = append(scan.marks, mark)

@@ -159,7 +159,8 @@ func (m *Machine) readPage(r *replaying, plan *broker.ReplayPlan, until int64) {
 	propose := func() {
 		r.readPerCopy = readPerCopy(plan)
 		settle(&plan.Page)
-		m.proposePage(r, new(plan.Page)) // a pointer into the plan would keep the plan in memory
+		page := new(plan.Page) // a pointer into the plan would keep the plan in memory
+		m.describeCopies(r.id, page, func() { m.proposePage(r, page) })
 	}
 	m.goInTurn(func() {
 		m.ReadBodies(read)
@@ -299,6 +300,7 @@ func (m *Machine) locateReplay(c *Call, s *api.Subscriber, start api.ReplayStart
 	if m.sharedLevel() < api.FeatureHistoryBegins { // the set's level can rise after that of the metadata
 		start.HistoryBegins = 0
 	}
+	start.MaxBlocked = m.maxBlockedCopies(s, start)
 	if s == nil || start.From == 0 || !m.b.Serves(historyOf(s)) {
 		return start, false
 	}

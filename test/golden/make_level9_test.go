@@ -13,6 +13,7 @@ func (m *maker) level9() {
 	f := m.singleServer("")
 	m.playParts(f, func() {
 		f.sqsExtensions()
+		f.replaysBehindBacklogs()
 	})
 	m.killSingleServer(f)
 }

@@ -117,6 +117,27 @@ func (f *features) replayToAgent(base string, push client.PushSettings) (topic, 
 	return topic, subscriptionID, messageID
 }
 
+// replaysBehindBacklogs leaves replays of level 9, to an ordered and a FIFO subscription. The copy of each waits for a
+// message from before the rewind window, which the use receives.
+func (f *features) replaysBehindBacklogs() (topics []adminapi.Subject) {
+	for i, push := range []client.PushSettings{{Ordered: new(true)}, {FIFO: new(true)}} {
+		topic, id := f.agentTopic(fmt.Sprint("backlog", i), push)
+		inGroup := client.PublishOptions{GroupID: "g"}
+		earlier := f.publish(topic, "earlier", inGroup)
+		f.ok(f.c.Topic(topic).SetAttributes(f.ctx, client.TopicSettings{Rewind: new(15 * 24 * time.Hour)}))
+		f.publish(topic, "replayed", inGroup)
+		_, err := f.c.Topic(topic).RewindSubscription(f.ctx, "copy", time.Now().Add(-time.Minute))
+		f.ok(err)
+
+		status := subscriptionQuery("GetSubscriptionAttributes", topic)
+		f.awaitOnly(status, `"replayAcceptedMsgNum":1`)
+		f.add(status, `"replayState":"running"`)
+		f.use(agentReceive(topic, id).ignoring("receiptHandle", "firstDequeueTimeMs", "nextVisibleTimeMs"), earlier)
+		topics = append(topics, adminapi.Subject{Name: topic, Topic: true})
+	}
+	return topics
+}
+
 // cancelledReplay leaves a cancelled replay, and the message that has waited behind it.
 func (f *features) cancelledReplay() {
 	topic, id, _ := f.replayToAgent("cancelled", client.PushSettings{})

@@ -190,6 +190,7 @@ func (f *features) mirrored() {
 	if levelOf(f.r.Release) >= api.Level9 {
 		f.r.Pair.Mirrored = append(f.r.Pair.Mirrored, f.replaysFromBeforeTheHistory())
 		f.r.Pair.Mirrored = append(f.r.Pair.Mirrored, adminapi.Subject{Name: f.sqsExtensions()})
+		f.r.Pair.Mirrored = append(f.r.Pair.Mirrored, f.replaysBehindBacklogs()...)
 	}
 }
 

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -90,6 +91,10 @@ func (b *Broker) startReplay(s *shard, start api.ReplayStart) {
 	}
 	if last := s.Replay(); last != nil {
 		r.Number += last.Number
+		r.MaxBlocked = last.MaxBlocked // its groups may still have state that only these rules maintain
+	}
+	if !r.Outbox {
+		r.MaxBlocked = cmp.Or(start.MaxBlocked, r.MaxBlocked)
 	}
 	if s.sub.Inactive {
 		r.End = api.OpenEnd
@@ -139,6 +144,9 @@ func (b *Broker) applyReplayPage(s *shard, op *command.Op, c *api.ReplayPage, ou
 		return api.ErrNoReplay
 	}
 	r, history := b.progress(s), b.historyOf(s)
+	if r.ByGroup() { // before the copies arrive
+		s.MarkEarlier(&r, c)
+	}
 	var run Placed
 	inHistory := history.CountPending(c.From, c.Next)
 	if c.Lost {
@@ -153,7 +161,7 @@ func (b *Broker) applyReplayPage(s *shard, op *command.Op, c *api.ReplayPage, ou
 		}
 		r.Accepted++
 		slot := op.First + uint16(i)
-		lane, seq := s.ArriveReplayed(op.KeysAt(i).Group)
+		lane, seq := s.ArriveReplayed(op.KeysAt(i).Group, c.SizeAt(i))
 		if run.N > 0 && lane == run.Lane && slot == run.Slot+uint16(run.N) {
 			run.N++
 			continue
@@ -177,8 +185,8 @@ type ReplayPlan struct {
 	Version   uint64 // of the subscription's filters
 }
 
-// PlanReplay returns the next page of a subscription's replay, with up to limit messages. ok is false if there is none, or
-// if as many as ahead copies wait.
+// PlanReplay returns the next page of a subscription's replay, with up to limit messages. ok is false if there is none,
+// if as many as ahead copies wait that are not blocked, or if the blocked ones have reached their limit.
 func (b *Broker) PlanReplay(id api.ShardID, limit int, ahead uint64) (plan ReplayPlan, ok bool) {
 	s := b.shards[id]
 	if s == nil || !s.Replay().Reads() || s.sub.Inactive {
@@ -188,13 +196,33 @@ func (b *Broker) PlanReplay(id api.ShardID, limit int, ahead uint64) (plan Repla
 		return plan, false
 	}
 	r := s.Replay()
+	if s.BlockedAtLimit() && b.historyOf(s).CountPending(r.Next, r.End) > 0 { // an empty page ends the reading
+		return plan, false
+	}
 	return ReplayPlan{
 		Page: api.ReplayPage{Number: r.Number, From: r.Next}, Positions: b.historyOf(s).NextPending(r.Next, r.End, limit),
 		End: r.End, MaxCopies: ahead, Version: s.version,
 	}, true
 }
 
-// TakenCopies counts the copies of a subscription's replay that no longer wait. The shard must have a replay.
+// DescribeCopies sets Sizes and First of a page with copies, if the subscription's replay needs them. It returns the
+// lanes for which the leader must look up Earlier, each with its tail, and First on the shard's clock.
+func (b *Broker) DescribeCopies(id api.ShardID, page *api.ReplayPage) (lanes []api.ShardPosition, first int64) {
+	s := b.shards[id]
+	if s == nil || !s.Replay().ByGroup() || len(page.Bodies) == 0 {
+		return nil, 0
+	}
+	page.Sizes = make([]uint64, len(page.Bodies))
+	for i, body := range page.Bodies {
+		page.Sizes[i] = uint64(len(body) + page.Attributes[i].Len())
+	}
+	page.First = cmp.Or(s.Replay().First, page.Published[0])
+	first = b.DisplayClockOf(id).Since(page.First)
+	return s.MayHaveEarlier(page.Attributes, first), first
+}
+
+// TakenCopies counts the copies of a subscription's replay that no longer wait, or are blocked. The shard must have a
+// replay.
 func (b *Broker) TakenCopies(id api.ShardID) uint64 {
 	s := b.shards[id]
 	waiting, _ := s.ReplayBacklog()
@@ -239,6 +267,7 @@ func (b *Broker) ReplayStatus(id api.ShardID) *api.ReplayStatus {
 	if r.State == api.ReplayRunning {
 		_, undelivered := s.ReplayBacklog()
 		status.Remaining += int64(undelivered)
+		status.WaitsFor = s.ReplayWaitsFor()
 	}
 	if r.Reads() && s.sub.Inactive {
 		status.WaitsFor = api.ReplayAwaitsConfirmation

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"testing"
 	"time"
@@ -27,12 +28,18 @@ type replayMessage struct {
 
 func (m replayMessage) group() string { return fmt.Sprint(m.number % 3) }
 
+// published is later than the creation of every lane, so that the leader has to look at all of them.
+func (m replayMessage) published() time.Time { return time.UnixMilli(start + 1 + int64(m.number)) }
+
 // replayRig has a topic with a history and one subscription, on two replicas. It acts as their leader.
 type replayRig struct {
 	topicRig
 	t        require.TestingT
 	restored *rig // is replaced by its snapshot after each operation
 	kind     string
+
+	maxBlocked api.CopyCount // zero: its replays have the rules of level 8
+	wasAtLimit bool          // the blocked copies had reached maxBlocked before the last receive
 
 	published uint64
 	removed   map[uint64]bool // from the history
@@ -47,6 +54,11 @@ var replayKinds = map[string]func(*api.Subscriber, *api.ShardAttributes){
 	"ordered":   func(_ *api.Subscriber, a *api.ShardAttributes) { a.MaxInFlight = 1 },
 	"FIFO":      func(_ *api.Subscriber, a *api.ShardAttributes) { a.Groups.FIFO = true },
 	"outbox":    forward,
+
+	"limited": func(_ *api.Subscriber, a *api.ShardAttributes) { a.Groups.MaxInFlight = replayGroupLimit },
+	"FIFO with shared lanes": func(_ *api.Subscriber, a *api.ShardAttributes) {
+		a.Groups = api.GroupPolicy{FIFO: true, MaxGroups: 1}
+	},
 }
 
 func newReplayRig(t *testing.T, failures require.TestingT, kind string) *replayRig {
@@ -112,7 +124,7 @@ func (r *replayRig) running() bool {
 
 func (r *replayRig) startAt(position uint64) {
 	running := r.running()
-	err := r.do(replayer, &api.Replay{Start: api.ReplayStart{From: 1000, At: position}}).Err
+	err := r.do(replayer, &api.Replay{Start: api.ReplayStart{From: 1000, At: position, MaxBlocked: r.maxBlocked}}).Err
 	if running {
 		require.Equal(r.t, api.ErrReplayRunning, err)
 		return
@@ -142,8 +154,13 @@ func (r *replayRig) nextPage(limit int) (apply func()) {
 		m := replayMessage{at.Seq, true}
 		messages = append(messages, m)
 		page.Next = at.Seq + 1
-		page.Add(at.Seq, &api.Message{ID: api.MsgID(1 + at.Seq), Attributes: keysOf(m), Enqueued: time.UnixMilli(start)})
+		published := time.UnixMilli(start) // as in the bytes of level 8
+		if r.maxBlocked != (api.CopyCount{}) {
+			published = m.published()
+		}
+		page.Add(at.Seq, &api.Message{ID: api.MsgID(1 + at.Seq), Attributes: keysOf(m), Enqueued: published})
 	}
+	r.describeCopies(&page)
 	return func() { r.do(replayer, &page, messages...) }
 }
 
@@ -180,10 +197,14 @@ func (r *replayRig) requireDue(m replayMessage) {
 	for _, other := range r.owed {
 		earlier := other.replayed == m.replayed && other.number < m.number
 		behindReplay := other.replayed && !m.replayed
+		if r.b.shards[replayer].Replay().ByGroup() {
+			require.False(r.t, r.goesBefore(other, m), "%v overtakes %v", m, other)
+			continue
+		}
 		switch r.kind {
-		case "unordered":
+		case "unordered", "limited":
 			require.False(r.t, behindReplay && !r.tried[other], "%v overtakes %v", m, other)
-		case "FIFO":
+		case "FIFO", "FIFO with shared lanes":
 			require.False(r.t, behindReplay || (earlier && other.group() == m.group()), "%v overtakes %v", m, other)
 		case "ordered":
 			require.False(r.t, behindReplay || earlier, "%v overtakes %v", m, other)
@@ -213,13 +234,14 @@ func (r *replayRig) attempt(limit int) {
 		return
 	}
 	ready := r.b.Ready(replayer, start)
+	r.wasAtLimit = r.atLimit()
 	result := r.do(replayer, &api.Receive{Max: limit})
 	require.Equal(r.t, ready > 0, len(result.Deliveries) > 0 || result.Err != nil, "a poll must wake if, and only if, it gets a message")
 	for _, d := range result.Deliveries {
 		m := r.messageOf(d)
 		r.requireDue(m)
 		sameGroup := func(other Delivery) bool { return r.messageOf(other).group() == m.group() }
-		require.False(r.t, r.kind == "FIFO" && slices.ContainsFunc(r.inFlight, sameGroup))
+		require.False(r.t, r.fifo() && slices.ContainsFunc(r.inFlight, sameGroup))
 		r.inFlight = append(r.inFlight, d)
 	}
 }
@@ -237,7 +259,9 @@ func (r *replayRig) endAttempt(i int, accepted bool) {
 
 func TestReplayAgainstModel(t *testing.T) {
 	checkHistories(t, 2000, func(rt *rapid.T) {
-		r := newReplayRig(t, rt, rapid.SampledFrom([]string{"unordered", "ordered", "FIFO", "outbox"}).Draw(rt, "kind"))
+		r := newReplayRig(t, rt, rapid.SampledFrom(slices.Sorted(maps.Keys(replayKinds))).Draw(rt, "kind"))
+		limits := []api.CopyCount{{}, {Messages: 2, Bytes: 1000}, {Messages: 1000, Bytes: 30}, api.MaxBlockedCopies()}
+		r.maxBlocked = rapid.SampledFrom(limits).Draw(rt, "maxBlocked")
 		r.publishSome(4)
 		pending := func() {} // a page that was read earlier, and may be applied late or twice
 		for range 60 {
@@ -261,6 +285,9 @@ func TestReplayAgainstModel(t *testing.T) {
 			case few == 1:
 				r.cancel()
 			}
+		}
+		if r.running() && r.b.shards[replayer].Replay().ByGroup() && (r.kind == "FIFO" || r.kind == "limited") {
+			r.drainBesideFailingGroup()
 		}
 		for range 3*len(r.owed) + 1 {
 			r.nextPage(3)()

@@ -144,6 +144,18 @@ func TestBytesOfTheBeginningOfAHistory(t *testing.T) {
 	golden.Bytes(t, "batch with replays from before the history", version+api.FeatureHistoryBegins, batch)
 }
 
+func TestBytesOfReplaysByGroup(t *testing.T) {
+	start := api.ReplayStart{From: 3, At: 4, MaxBlocked: api.CopyCount{Messages: 5, Bytes: 6}}
+	page := replayOps()[1].Call.(*api.ReplayPage)
+	page.Sizes = []uint64{7}
+	page.First = 8
+	page.Earlier = []api.ShardPosition{{Lane: 9, Seq: 10}}
+	open := &api.OpenShard{Version: 1, Subscriber: &api.Subscriber{Topic: 2}, Replay: start}
+	ops := []Op{{Shard: 1, Call: &api.Replay{Start: start}}, {Shard: 1, Call: page}, {Shard: 1, Call: open}}
+	batch := encodeAt(api.Level9, ops...)
+	golden.Bytes(t, "batch with the operations of a replay by group", version+api.FeatureReplayByGroup, batch)
+}
+
 // encodeSharedStage returns a batch with a StageShared of three messages.
 func encodeSharedStage(runs ...SharedRun) []byte {
 	b := NewBuilder()

@@ -64,6 +64,8 @@ func (op *Op) decodedListsMatch() bool {
 		return len(c.Attributes) == op.N && (!c.FIFO || len(op.Keys) == op.N) || len(c.Attributes) == 0 && !c.FIFO
 	case *api.Send:
 		return len(c.Delays) == 0 || len(c.Delays) == op.N
+	case *api.ReplayPage:
+		return len(c.Sizes) == 0 || len(c.Sizes) == op.N
 	case *api.Delete, *api.ChangeVisibility:
 		return api.WellFormed(op.Call)
 	}

@@ -34,6 +34,7 @@ type groupIndex struct {
 
 	ready, retries readyLists
 	replayed       readyLists // the part of ready that has replayed messages
+	earlier        readyLists // the part of ready that has earlier messages; see replayLink.earlierEnd
 }
 
 // readyLists holds, for each priority, groups in the order of their ranks.
@@ -59,6 +60,9 @@ func (s *Shard) groupIndex() *groupIndex {
 		gs.index.add(&groupRecord{lane: g.id, key: g.key})
 		gs.index.moveReady(g, 0, g.rank)
 		gs.index.retries.move(g, 0, g.retry)
+		if g.link != nil {
+			gs.index.earlier.move(g, 0, g.link.earlierRank)
+		}
 		return true
 	})
 	return gs.index
@@ -173,6 +177,9 @@ func (s *Shard) available(g *group) uint64 {
 		}
 		return 0
 	}
+	if g.link.holds(g.cursor) {
+		return 0
+	}
 	n := g.pending() + s.firstReturned(g).n
 	if limit := s.attributes.Value().Groups.MaxInFlight; limit > 0 && g.key.OfGroup() {
 		return min(n, uint64(max(limit-g.inFlight, 0)))
@@ -206,9 +213,9 @@ func (g *group) firstLocked() uint64 {
 // waits for all locks, which matters after a rewind.
 func (s *Shard) nextInOrder(g *group, locked uint64) (r run, ok bool) {
 	if r := s.firstReturned(g); r.n > 0 && r.seq < g.cursor {
-		return r, r.seq < locked
+		return r, r.seq < locked && !g.link.holds(r.seq)
 	}
-	return run{}, locked == noLock && g.cursor < g.dueEnd()
+	return run{}, locked == noLock && g.cursor < g.dueEnd() && !g.link.holds(g.cursor)
 }
 
 // deliverByTurns delivers up to n messages of a shard that has groups. turns is as for deliverNext.

@@ -20,6 +20,9 @@ type groups struct {
 	marked []*group
 	total  groupCounts // sum of all groups, as of their last settling
 	holes  holeSizes   // likewise
+	links  linkCounts  // likewise
+
+	sharedInFlight int // the part of inFlight in shared lanes
 
 	inFlight   int   // locked messages of all groups
 	sharedBits uint8 // there may be 2^sharedBits shared lanes for each priority; it changes only while there is none
@@ -42,11 +45,13 @@ type group struct {
 	inFlight int
 	locks    []flightRef  // only in a FIFO queue: the locked messages, by position
 	delays   []groupDelay // only in a FIFO queue; never modified in place
+	link     *replayLink  // nil: no rule of a replay applies to the group
 
 	counted groupCounts // its part of groups.total
 	rank    uint64      // its place in the ready list; 0: it is not in the list
 	retry   uint64      // its place in the list of retries; 0: it is not in the list
 	timer   int64       // its entry in groups.timers; 0: it has none
+	failing int32       // the part of inFlight that has had a failed attempt
 	marked  bool
 	spared  bool // Shard.beginsExhausted was true at the last settling, or a receive without a lock has just returned its messages
 }
@@ -233,7 +238,8 @@ func (r *groupRecord) unpack() group {
 // pack returns the group's record, and whether the record describes the group completely.
 func (g *group) pack() (r groupRecord, complete bool) {
 	r = groupRecord{lane: g.id, key: g.key, since: g.since, turn: g.turn, floor: g.floor, cursor: g.cursor, tail: g.tail}
-	return r, g.live == 0 && g.holes == nil && len(g.delays) == 0 && g.low == g.floor && g.age == g.floor
+	plain := g.live == 0 && g.holes == nil && len(g.delays) == 0 && g.link == nil
+	return r, plain && g.low == g.floor && g.age == g.floor
 }
 
 // Settle completes an operation. The caller must call it after each change of the shard, before any query or snapshot.
@@ -244,6 +250,7 @@ func (s *Shard) Settle() {
 		}
 	}
 	s.settleWaiting()
+	s.linkMarked()
 	s.settleMarked()
 	s.settleReplay()
 }
@@ -283,6 +290,7 @@ func (s *Shard) settleGroup(g *group) {
 	gs.holes.set(g.id, g.holesMemory())
 	s.updateTimer(g)
 	s.updateRank(g)
+	s.countLink(g)
 	switch r, complete := g.pack(); {
 	case g.live == 0 && counts.pending+counts.deleted == 0 && firstFailed == noFailed:
 		sorted.AsMap(&gs.open).Delete(g.id)
@@ -367,6 +375,7 @@ func (s *Shard) groupLocked(f *flight) {
 	g := s.openGroup(f.lane)
 	g.inFlight++
 	s.groups.inFlight++
+	s.countFlight(g, f, 1)
 	s.groups.locked = nil
 	if s.FIFO() {
 		ref := flightRef{f.lane, f.seq, f.counter}
@@ -380,6 +389,7 @@ func (s *Shard) groupUnlocked(f *flight) {
 	g := s.openGroup(f.lane)
 	g.inFlight--
 	s.groups.inFlight--
+	s.countFlight(g, f, -1)
 	if i, found := slices.BinarySearchFunc(g.locks, flightRef{lane: f.lane, seq: f.seq}, flightRef.compare); found {
 		g.locks = slices.Delete(g.locks, i, i+1)
 	}
@@ -392,9 +402,14 @@ func (gs *groups) copy() *groups {
 	}
 	c := &groups{table: gs.table.copy(), total: gs.total, inFlight: gs.inFlight, sharedBits: gs.sharedBits, schedule: gs.schedule, timers: gs.timers.copy()}
 	c.orderedDeadLetters = gs.orderedDeadLetters
+	c.links = gs.links
+	c.sharedInFlight = gs.sharedInFlight
 	sorted.AsMap(&gs.open).Scan(func(lane int64, g *group) bool {
 		own := *g
 		own.locks = slices.Clone(g.locks)
+		if g.link != nil {
+			own.link = new(*g.link)
+		}
 		sorted.AsMap(&c.open).Load(lane, &own)
 		return true
 	})

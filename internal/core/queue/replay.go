@@ -4,12 +4,12 @@ import (
 	"slices"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/codec"
 	"github.com/opencmq/cmq/internal/core/command"
 )
 
 // The replayed messages of a subscription are copies, in group lanes whose keys are api.GroupKey.Replayed. All other
 // messages stay in their usual lanes, with their usual retention, but they are held until the replay lets them pass.
+// replay_order.go decides that for the shard, and replay_link.go for each group.
 
 // Replay is the progress of a subscription through its topic's history. A stored value is never modified, so snapshots
 // may share it.
@@ -31,7 +31,14 @@ type Replay struct {
 	// These count messages of the history. Left was counted when Next last changed.
 	Read, Left, Missed uint64
 	Accepted           uint64 // the part of Read that was copied
+
+	MaxBlocked api.CopyCount // api.ReplayStart.MaxBlocked; if it is zero, so are the next two
+	First      int64         // api.ReplayPage.First; 0: there was no copy yet
+	EarlierEnd uint64        // the messages of the main lane below this position were published before First
 }
+
+// ByGroup reports whether the rules of api.FeatureReplayByGroup apply. It is false for nil.
+func (r *Replay) ByGroup() bool { return r != nil && r.MaxBlocked != api.CopyCount{} }
 
 // Reads reports whether the replay has yet to read a part of the history.
 func (r *Replay) Reads() bool { return r.runs() && r.Next < r.End }
@@ -64,9 +71,9 @@ func (s *Shard) SetReplay(r Replay) {
 	}
 }
 
-// ArriveReplayed stores the copy of a message with this key. The copies share one lane, and so keep the order of the
-// history, unless the subscription has rules for each group.
-func (s *Shard) ArriveReplayed(key api.GroupKey) (lane int64, seq uint64) {
+// ArriveReplayed stores the copy of a message with this key and size. The copies share one lane, and so keep the order
+// of the history, unless the subscription has rules for each group.
+func (s *Shard) ArriveReplayed(key api.GroupKey, bytes uint64) (lane int64, seq uint64) {
 	if s.attributes.Value().Groups == (api.GroupPolicy{}) {
 		key = 0
 	}
@@ -80,6 +87,9 @@ func (s *Shard) ArriveReplayed(key api.GroupKey) (lane int64, seq uint64) {
 	}
 	if s.epochBase != 0 {
 		s.skipToEpochBase(g.id)
+	}
+	if s.replay.ByGroup() {
+		g.addCopyBytes(bytes)
 	}
 	seq = s.appendToGroup(g, 1)
 	if s.replay.Outbox {
@@ -126,46 +136,18 @@ func (s *Shard) mayWaitBehindCopies(l *lane) bool {
 	return s.replay != nil && s.replay.Outbox && l == &s.main
 }
 
-// ReplayBacklog counts the copies that wait for their first attempt or for their queue, and all that are not delivered yet.
+// ReplayBacklog counts the copies that wait for their first attempt or for their queue, except the blocked ones, and
+// all that are not delivered yet.
 func (s *Shard) ReplayBacklog() (waiting, undelivered uint64) {
 	c := s.groups.totals().replay
 	if s.replay.Outbox {
 		return c.live, c.live
 	}
-	return c.pending, c.pending + c.live
-}
-
-// holdsForReplay reports whether only replayed messages may be delivered. Without an order to keep, the other messages
-// need not wait for the retries of replayed ones.
-func (s *Shard) holdsForReplay() bool {
-	if !s.replay.runs() {
-		return false
-	}
-	ordered := s.FIFO() || s.attributes.Value().MaxInFlight == 1
-	return ordered || s.replay.Reads() || s.groups.totals().replay.pending > 0
+	return c.pending - s.blockedCopies().Messages, c.pending + c.live
 }
 
 // holdsForQueue reports whether the shard is an outbox whose new messages stay off the transfer list.
 func (s *Shard) holdsForQueue() bool { return s.replay.Reads() && s.replay.Outbox }
-
-// readyReplayed is ready while holdsForReplay is true. A group has two lanes then, so a FIFO subscription first lets its
-// earlier attempts end.
-func (s *Shard) readyReplayed() uint64 {
-	c := s.groups.totals().replay
-	if s.FIFO() && uint64(s.flights.len()) > c.inFlight {
-		return 0
-	}
-	return c.available
-}
-
-// chooseReplayed is chooseGroup while holdsForReplay is true.
-func (s *Shard) chooseReplayed() (g *group, found bool) {
-	next, found := s.groupIndex().replayed.first(api.PriorityNormal)
-	if !found {
-		return nil, false
-	}
-	return s.openGroup(next.lane), true
-}
 
 // settleReplay finishes a replay that has nothing left. The groups must be settled.
 func (s *Shard) settleReplay() {
@@ -202,62 +184,6 @@ func (s *Shard) NextPending(from, end uint64, limit int) (list []command.LaneSeq
 
 // Bounds returns the position below which all messages have expired, and that of the next message.
 func (s *Shard) Bounds() (low, tail uint64) { return s.main.low, s.main.tail }
-
-// hasReplay is the flag in a snapshot's delivery counter that announces this section, which ends the shard's snapshot:
-//
-//	number, state, flags, from, began, reached, next, end - next, read, left, missed, accepted
-//	history begins    only with the flag replayHistoryBegins
-const hasReplay = 1 << 60
-
-// The flags of that section.
-const (
-	replayOutbox        = 1 << iota
-	replayHistoryBegins // from api.FeatureHistoryBegins on
-	allReplayFlags      = 1<<iota - 1
-)
-
-// replayStates has the states by their numbers in a snapshot.
-var replayStates = []api.ReplayState{api.ReplayRunning, api.ReplayFinished, api.ReplayCancelled}
-
-// append appends the section of a snapshot. r may be nil.
-func (r *Replay) append(b []byte) []byte {
-	if r == nil {
-		return b
-	}
-	b = appendNumbers(b, r.Number, uint64(slices.Index(replayStates, r.State)))
-	var flags uint64
-	if r.Outbox {
-		flags |= replayOutbox
-	}
-	if r.HistoryBegins != 0 {
-		flags |= replayHistoryBegins
-	}
-	b = appendNumbers(b, flags, uint64(r.From), uint64(r.Began), uint64(r.Reached), r.Next, r.End-r.Next)
-	b = appendNumbers(b, r.Read, r.Left, r.Missed, r.Accepted)
-	if r.HistoryBegins != 0 {
-		b = appendNumbers(b, uint64(r.HistoryBegins))
-	}
-	return b
-}
-
-func readReplay(in *codec.Reader) *Replay {
-	number := in.Uvarint()
-	state := replayStates[in.UpTo(uint64(len(replayStates)-1))]
-	flags := in.UpTo(allReplayFlags)
-	r := &Replay{
-		Number: number, State: state, Outbox: flags&replayOutbox != 0,
-		From: in.Int(), Began: in.Int(), Reached: in.Int(), Next: in.Uvarint(), End: in.Uvarint(),
-		Read: in.Uvarint(), Left: in.Uvarint(), Missed: in.Uvarint(), Accepted: in.Uvarint(),
-	}
-	if flags&replayHistoryBegins != 0 {
-		r.HistoryBegins = in.Int()
-	}
-	r.End += r.Next
-	if r.End < r.Next || r.Accepted > r.Read {
-		in.Fail()
-	}
-	return r
-}
 
 // number summarizes the replay for Shard.Numbers. It is 0 for nil.
 func (r *Replay) number() uint64 {

@@ -28,7 +28,7 @@ import (
 //	n, n × (run, reason)          waiting dead letters, by position; only if the counter has the flag hasWaiting
 //	n, n × prepared               by id
 //	opened, uses, n, n × session  by id; only 0 if no session was ever opened
-//	replay                        only if the counter has the flag hasReplay; see replay.go
+//	replay                        only if the counter has the flag hasReplay; see replay_snapshot.go
 //
 //	lane      due, low, floor-low, age-low (two's complement), cursor-floor, tail-cursor, skip, purged
 //	spans     n, n × (lo - previous end, length)
@@ -78,7 +78,7 @@ func (s *Shard) AppendSnapshot(b []byte) []byte {
 	s.flights.ascending(func(f *flight) {
 		b = appendNumbers(b, f.counter, uint64(f.lane), f.seq, uint64(f.deadline), uint64(f.first), uint64(f.count)|uint64(f.pause)<<32)
 	})
-	return s.replay.append(s.appendSessions(s.appendPrepared(s.appendWaiting(s.appendRuns(b)))))
+	return s.appendReplay(s.appendSessions(s.appendPrepared(s.appendWaiting(s.appendRuns(b)))))
 }
 
 func (s *Shard) appendLanes(b []byte) []byte {
@@ -198,7 +198,7 @@ func (s *Shard) ReadSnapshot(r *codec.Reader, ordinal uint8, now int64, inPlace 
 	s.readPrepared(r)
 	s.readSessions(r)
 	if replayed {
-		s.replay = readReplay(r)
+		s.readReplay(r)
 	}
 	s.now = 0 // the time of the last operation is unknown
 	if r.Bad() || !s.consistent() || !s.failedAreConsistent() {

@@ -199,6 +199,8 @@ type LaneInfo struct {
 	Passed uint64 // messages that are in flight, returned, dead, or deleted and can be rewound
 	Since  int64  // for the lane of a group: a lower bound of the send times of its messages
 	Skips  bool   // the cursor has positions to skip; see Shard.Skipped
+
+	BlockedCopies bool // the lane has copies that a replay has made ahead of their turn; see replayLink.wasBlocked
 }
 
 // Lanes visits all lanes, in ascending order, until yield returns false. A lane that it does not
@@ -359,6 +361,7 @@ func (s *Shard) info(l *lane) LaneInfo {
 func (s *Shard) groupInfo(g *group) LaneInfo {
 	i := s.info(&g.lane)
 	i.Since = g.since
+	i.BlockedCopies = g.link != nil && g.link.wasBlocked
 	return i
 }
 

@@ -41,9 +41,7 @@ var subscribers = map[string]subscriber{
 }
 
 func forEachSubscriber(t *testing.T, test func(*testing.T, subscriber)) {
-	for name, kind := range subscribers {
-		t.Run(name, func(t *testing.T) { nodetest.Run(t, func(t *testing.T) { test(t, kind) }) })
-	}
+	forEach(t, subscribers, test)
 }
 
 // requireOrder compares two lists of bodies, in the order that the subscriber keeps.
