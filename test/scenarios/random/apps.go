@@ -32,7 +32,7 @@ var applications = map[string]func(*app){
 	"browse": (*app).browse, "fan-out": (*app).fanOut, "fifo-topic": (*app).fifoTopic, "push": (*app).push,
 	"agent": (*app).agent, "bulk": (*app).bulk, "failed": (*app).failed, "coupons": (*app).coupons,
 	"new-secret": (*app).newSecret, "give-up-backlog": (*app).giveUpBacklog, "replay": (*app).replay,
-	"uneven-backlogs": (*app).unevenBacklogs,
+	"uneven-backlogs": (*app).unevenBacklogs, "held-replays": (*app).heldReplays,
 }
 
 func applicationNames() []string { return slices.Sorted(maps.Keys(applications)) }
@@ -67,11 +67,12 @@ type app struct {
 	atEnd   []func()     // run in reverse order
 }
 
-// configureForApps allows endpoints on the network in memory, and retentions of a few seconds.
+// configureForApps allows endpoints on the network in memory, retentions of a few seconds, and small queues.
 func configureForApps(o *node.Options) {
 	nodetest.AllowLoopback(o)
 	o.Limits = api.DefaultLimits()
 	o.Limits.MsgRetentionSeconds.Min, o.Limits.MaxTimeToLive.Min = 1, 1
+	o.Limits.MaxMsgHeapNum.Min = 1
 	o.TestServer.InterceptSets = func(sets route.Local) route.Local { return slowWorkers{sets} }
 }
 
