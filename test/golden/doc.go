@@ -25,7 +25,7 @@
 //	full-disk-killed five nodes whose metadata lists nearly full sets
 //	level7-killed    one server, restored from a copy, with senders, a new URL, push headers, Standard Webhooks, a pace and a deleted backlog
 //	level8-killed    one server with fixed pacing, a slowdown, a webhook salt, replays, a handler's error, indexed publishes and shared copies
-//	level9-killed    one server with SQS extensions
+//	level9-killed    one server with SQS extensions, and replays that wait for earlier messages
 //	full-site-killed two linked sites after a forced failover to a full one, which has released the messages of two fork points
 //
 // features-killed and sites-killed exist from release 0.2.0 on, level3-killed from 0.3.0 on, the next two from 0.4.0 on,
@@ -35,7 +35,7 @@
 // From 0.7.0 on, low-memory-killed also has an alarm for its memory.
 // From 0.8.0 on, sites-killed also has histories and replays.
 // From 0.9.0 on, sites-killed also has a topic that was seeded with shared bodies, and replays from before a history.
-// It then also has a queue with SQS extensions.
+// It then also has a queue with SQS extensions, and replays that wait for earlier messages.
 // From 0.3.0 on, sites-killed and most scenes after it also have uses: requests that change the data, such as a receive or a repeated send.
 // The release answered them after it had opened the same directory, and the present program must give the same answers.
 //
