@@ -151,7 +151,8 @@ func WithRetries(n int) Option {
 
 // WithDryRun makes a Client that changes nothing. For calls that create, change or delete queues, topics and
 // subscriptions, or start jobs, cmq checks the parameters and the permissions, but not which queues and topics exist;
-// ids in the results are empty. cmq rejects all other calls.
+// ids in the results are empty. cmq rejects all other calls. A setting that the server's release does not have fails
+// as it does without this option.
 // Release 0.2.0 and other services reject every call: see Unsupported.
 func WithDryRun() Option {
 	return func(c *Client) error { c.dryRun = true; return nil }

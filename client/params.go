@@ -216,8 +216,9 @@ func (c *Client) storeSettings(ctx context.Context, action string, params []Para
 	if err := c.call(ctx, action, params, safe, &out); err != nil {
 		return out, err
 	}
-	if err := out.ignored(action, confirmed); err != nil && !c.dryRun { // the request has reached an older node than the dry run
+	err = out.ignored(action, confirmed)
+	if err != nil && !c.dryRun { // the request has reached an older node than the dry run
 		return out, fmt.Errorf("only the other settings were stored: %w", err)
 	}
-	return out, nil
+	return out, err
 }

@@ -14,8 +14,8 @@ import (
 )
 
 // checkAtServer runs the steps as dry runs, and sets the blocker of each step that the server would refuse: because of an invalid
-// value, an address that the server does not deliver to, a missing permission, or a limit of the account. It changes nothing in the
-// cluster.
+// value, a setting that its release lacks, an address that the server does not deliver to, a missing permission, or a
+// limit of the account. It changes nothing in the cluster.
 func (p *Plan) checkAtServer(ctx context.Context, current *Set) error {
 	steps := slices.DeleteFunc(p.steps(), func(s *planStep) bool { return s.blocker != "" })
 	if len(steps) == 0 {
@@ -40,6 +40,8 @@ func (p *Plan) checkAtServer(ctx context.Context, current *Set) error {
 			switch {
 			case err == nil:
 				some[i].accepted = true
+			case advice.IsServiceError(err, api.ErrNoAction): // the SDK's error for a setting that the server ignored
+				some[i].blocker = p.refusalText(some[i], err) + "\nupgrade the cluster, or remove the setting"
 			case client.Unsupported(err) && !advice.HasReason(err, api.ErrUpgradePending): // another node may run an older release
 			case errors.As(err, new(*client.Error)) && !client.Temporary(err):
 				some[i].blocker = p.refusalText(some[i], err)
