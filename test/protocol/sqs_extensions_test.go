@@ -130,6 +130,32 @@ func TestSQSExtensionsRefuseOnlyTheWrongEntriesOfABatch(t *testing.T) {
 	})
 }
 
+func TestSQSPriorityOfAnotherTypeIsRefusedForItsType(t *testing.T) {
+	withSQS(t, func(t *testing.T, r *sqsRig) {
+		r.extend("q")
+		high := `"MessageAttributes":{"cmq.priority":{"DataType":"Binary","BinaryValue":"aGlnaA=="}}`
+		refusal := r.fails("400 InvalidParameterValue", "SendMessage", sendWith, "q", high)
+		require.Contains(t, refusal, "DataType must be String, not Binary")
+		r.fails("400 InvalidParameterValue", "SendMessage", sendWith, "q", priorityOf(""))
+	})
+}
+
+func TestSQSExtensionsRefuseAnIDThatAFIFOQueueWouldIgnore(t *testing.T) {
+	withSQS(t, func(t *testing.T, r *sqsRig) {
+		const group = `"MessageGroupId":"g"`
+		r.cmq().ok("CreateQueue", "queueName=ordered", "fifo=true")
+		r.ok("SendMessage", sendWith, "ordered", group+","+sameID)
+		r.extend("ordered")
+		refusal := r.fails("400 InvalidParameterValue", "SendMessage", sendWith, "ordered", group+","+sameID)
+		require.Contains(t, refusal, "--dedup-window")
+		r.ok("SendMessage", sendWith, "ordered", group)
+		r.extend("ordered", "dedupWindowSeconds=60")
+		r.ok("SendMessage", sendWith, "ordered", group+","+sameID)
+		r.ok("SendMessage", sendWith, "ordered", group+","+sameID)
+		require.Equal(t, "3 0 0", r.counts("ordered"))
+	})
+}
+
 func TestSQSExtensionsGiveNoPriorityToAFIFOQueue(t *testing.T) {
 	withFIFO(t, func(t *testing.T, r *sqsRig) {
 		r.sendTo(fifo, "g", "before", priorityOf("urgent"))

@@ -3,6 +3,7 @@ package sqs
 import (
 	"context"
 	"strconv"
+	"strings"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/frontend"
@@ -23,10 +24,11 @@ func (c call) delayRangeOf(a *api.QueueAttributes) api.Range {
 	return delayRange
 }
 
-// checkDeduplicationID refuses a message's id if the queue would not deduplicate by it. A FIFO queue refuses no id.
+// checkDeduplicationID refuses a message's id if the queue would not deduplicate by it. The exception is a FIFO queue
+// without the setting, which ignores the id if it has no window.
 func checkDeduplicationID(a *api.QueueAttributes) error {
 	switch {
-	case a.Groups.FIFO:
+	case a.Groups.FIFO && !a.SQSExtensions:
 	case !a.SQSExtensions:
 		return invalidParameter.With("The parameter MessageDeduplicationId is valid only for FIFO queues.")
 	case a.Dedup.Window == 0:
@@ -44,11 +46,14 @@ func (all messageAttributes) priority(a *api.QueueAttributes) (api.Priority, err
 	}
 	const rule = "The queue has the setting sqs-extensions, so the message attribute " + priorityAttribute +
 		" sets the priority."
-	name := string(value.StringValue) // empty in a Binary attribute
+	if !strings.HasPrefix(string(value.DataType), "String") {
+		return 0, invalidParameter.With("%s Its DataType must be String, not %s.", rule, value.DataType)
+	}
+	name := string(value.StringValue)
 	priority, refusal := api.ParsePriority(name)
 	if refusal != nil || name == "" {
-		return priority, invalidParameter.With("%s It must be the String urgent, high, normal or low, "+
-			"but is the %s %s.", rule, value.DataType, awswire.Quote(name))
+		return priority, invalidParameter.With("%s It must be urgent, high, normal or low, not %s.",
+			rule, awswire.Quote(name))
 	}
 	if a.CheckMessage(api.MessageKeys{Priority: priority}, 0) != nil {
 		return priority, unsupported.With("%s A queue that delivers in order (FIFO, or maxInFlight 1) accepts only "+
