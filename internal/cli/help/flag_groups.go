@@ -25,7 +25,7 @@ func flagGroups(path string) []group {
 	switch path {
 	case "cmq queue create", "cmq queue set":
 		return []group{
-			{"Delivery", "visibility-timeout delay polling-wait retry-delay max-retry-delay paused"},
+			{"Delivery", "visibility-timeout delay polling-wait retry-delay max-retry-delay paused sqs-extensions"},
 			{"Dead letters", "dead-letter max-receives max-ttl awaited-dead-letter no-dead-letter"},
 			{"Retention and limits", "retention rewind max-size max-messages max-in-flight"},
 			{"Order and groups", "fifo max-in-flight-per-group max-groups shards"},

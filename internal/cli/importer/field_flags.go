@@ -3,6 +3,9 @@ package importer
 import (
 	"cmp"
 	"encoding/base64"
+	"fmt"
+	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -55,6 +58,18 @@ func (v *FieldFlags) Fields(bodies []string, in *Input) (fields api.MessageField
 	default:
 		flags := map[inputField]string{groupField: "group", dedupField: "dedup-id", priorityField: "priority", attributesField: "attribute", systemField: "system-attribute"}
 		return fields, exit.Usagef("--%s is not valid: %s", flags[name], refusal.Text)
+	}
+}
+
+// NoteIgnoredPriority prints a note if the flags give the attribute by which SQS clients set a priority, and no
+// priority. From this command, it is an ordinary attribute or header.
+func (v *FieldFlags) NoteIgnoredPriority(stderr io.Writer) {
+	const name = "cmq.priority"
+	isPriority := func(given string) bool {
+		return strings.HasPrefix(given, name+"=") || strings.HasPrefix(given, name+":")
+	}
+	if v.keys.Priority == "" && slices.ContainsFunc(slices.Concat(v.attributes, v.headers), isPriority) {
+		fmt.Fprintln(stderr, "cmq: "+name+" sets a priority only if an SQS client sends it; to set one, add --priority")
 	}
 }
 

@@ -57,6 +57,7 @@ func Publish(a *app.App) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		flags.NoteIgnoredPriority(a.Stderr)
 		defaults := importer.Defaults{Tags: o.Tags, Key: o.RoutingKey, Fields: fields}
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 			t := c.Topic(args[0])

@@ -52,6 +52,7 @@ func Send(a *app.App) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		flags.NoteIgnoredPriority(a.Stderr)
 		defaults := importer.Defaults{Delay: delay, HasDelay: cmd.Flags().Changed("delay"), Fields: fields}
 		if err := in.CheckNotPartlySent(args[0]); err != nil {
 			return err
