@@ -203,8 +203,9 @@ func (st *snapshotState) walkAndRemember(f func(api.ShardID, *queue.Shard) error
 	return err
 }
 
+// forget drops what a walk has remembered.
 func (st *snapshotState) forget() {
-	st.spans, st.waitsFrom, st.prepared, st.shards = nil, nil, nil, nil
+	*st = snapshotState{set: st.set, parts: st.parts}
 }
 
 // firstWaiting returns the position from which the stored messages of a lane wait for consumers. A history has none.
