@@ -146,6 +146,21 @@ func TestLiveTellsWhichMessagesWaitForConsumers(t *testing.T) {
 	}
 }
 
+func TestMessagesOfAHistoryDoNotWaitForConsumers(t *testing.T) {
+	r := historyRig(t)
+	r.publish(api.Publication{}, "kept")
+	job := r.beginSnapshot()
+	_, _, live, err := job.Run(nil)
+	require.NoError(t, err)
+	defer job.Done(nil)
+	var waiting []bool
+	require.NoError(t, live.Each(0, 1<<62, func(run store.Run) error {
+		waiting = append(waiting, run.Waiting)
+		return nil
+	}))
+	require.Equal(t, []bool{false}, waiting)
+}
+
 // A compaction walks once or more for each file. The test is not parallel, because it counts the process's allocations.
 func TestWalkOfAFewEntriesDoesNotDecodeAllHoles(t *testing.T) {
 	const holes = 2 * minLanes

@@ -12,6 +12,7 @@ import (
 	"github.com/opencmq/cmq/internal/store/archive"
 	"github.com/opencmq/cmq/internal/store/msgindex"
 	"github.com/opencmq/cmq/internal/store/segment"
+	"github.com/opencmq/cmq/test/support/tier"
 )
 
 // backlogs is a Live of queues that have messages in the entries [firstEntry, end).
@@ -321,7 +322,8 @@ func (l partlyKnown) Each(lo, hi uint64, f func(Run) error) error {
 func TestSortSurvivesAPowerCutAtEveryStep(t *testing.T) {
 	live := interleaved(4, 250)
 	all := live.all()
-	for _, mode := range vfs.CrashModes() {
+	modes := vfs.CrashModes()
+	for _, mode := range modes[:tier.Size(2, len(modes))] {
 		for steps, crashed := 0, true; crashed; steps++ {
 			c := newSortScene(t, live, 64<<10)
 			crashed = false
