@@ -282,7 +282,8 @@ func (l snapshotLive) rememberedShards(f func(shard uint64, lanes iter.Seq[[]msg
 	if l.waiting != nil {
 		*l.waiting = func(lane int64) uint64 {
 			spans := l.spans[before.spansEnd:s.spansEnd]
-			return l.waitsFrom[before.spansEnd+sort.Search(len(spans), func(i int) bool { return spans[i].Lane >= lane })]
+			i := sort.Search(len(spans), func(i int) bool { return spans[i].Lane >= lane })
+			return l.waitsFrom[before.spansEnd+i]
 		}
 	}
 	for _, s = range l.shards {
@@ -327,10 +328,10 @@ type frozenLive struct {
 
 // Weigh implements store.Live.
 func (l *frozenLive) Weigh(f func(lo, hi, bytes uint64)) error {
-	live := snapshotLive{snapshotState: l.snapshotState, onPrepared: func(_ api.ShardID, h broker.PreparedMessage) error {
+	live := snapshotLive{l.snapshotState, func(_ api.ShardID, h broker.PreparedMessage) error {
 		f(h.Index, h.Index+1, max(uint64(h.Bytes), 1))
 		return nil
-	}}
+	}, nil}
 	return l.frozen.Weigh(live, l.throttle, f)
 }
 

@@ -3,7 +3,8 @@ package sim
 // In some seeds, several queues of one set have no consumers until the final drain. Their messages fill the segments
 // together, so the replicas sort those segments while the faults strike.
 
-// backlogQueues is the number of such queues. They need most of the set's bytes, or compaction rewrites the segments first.
+// backlogQueues is the number of such queues. They need most of the set's bytes, or compaction rewrites the segments
+// first.
 const backlogQueues = 6
 
 // forBacklogs chooses the knobs with which live messages fill most of each segment.

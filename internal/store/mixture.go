@@ -1,7 +1,7 @@
 package store
 
-// gapCost is what it costs to skip other messages between two runs of a queue, in bytes read. It is the usual read-ahead
-// of Linux, and about the time of three reads on a disk that allows 3,000 reads or 125 MB a second.
+// gapCost is what it costs to skip other messages between two runs of a queue, in bytes read. It is the usual
+// read-ahead of Linux, and about the time of three reads on a disk that allows 3,000 reads or 125 MB a second.
 const gapCost = 128 << 10
 
 // mixture estimates how much of a segment consumers must read if each queue is drained at a different time. It gets the
@@ -42,8 +42,8 @@ func (m *mixture) add(run Run, newBytes int64) {
 	total.bytes += int64(run.Bytes)
 }
 
-// worthSorting reports whether at least half of the live bytes wait for consumers, and sorting would save more than half
-// of their reading. entries is the number of the segment's entries.
+// worthSorting reports whether at least half of the live bytes wait for consumers, and sorting would save more than
+// half of their reading. entries is the number of the segment's entries.
 func (m *mixture) worthSorting(entries uint64) bool {
 	var waiting, unsorted, sorted int64
 	for _, q := range m.queues {

@@ -13,15 +13,17 @@ import (
 	"github.com/opencmq/cmq/internal/store/segment"
 )
 
-// A segment has the messages of all queues in the order of their arrival, so a consumer of one backlog among twenty reads
-// all twenty. Sorting replaces such an archived segment with a file that has each queue's messages together. Maintain
-// finds these segments when it counts their live bytes (mixture.go). Only segments are sorted, so nothing is sorted twice.
+// A segment has the messages of all queues in the order of their arrival, so a consumer of one backlog among twenty
+// reads all twenty. Sorting replaces such an archived segment with a file that has each queue's messages together.
+// Maintain finds these segments when it counts their live bytes (mixture.go). Only segments are sorted, so nothing is
+// sorted twice.
 
 const (
-	// sortMemory limits the entries that a sort holds in memory. A larger segment is sorted in parts, each into its own file.
+	// sortMemory limits the entries that a sort holds in memory. A larger segment is sorted in parts, each into its own
+	// file.
 	sortMemory = 64 << 20
-	// sortStep is how many bytes a sort reads or writes at a time. It syncs after each write, because the log's next sync
-	// would otherwise wait for a whole file: half a second on a disk of 125 MB/s, instead of 4 ms.
+	// sortStep is how many bytes a sort reads or writes at a time. It syncs after each write, because the log's next
+	// sync would otherwise wait for a whole file: half a second on a disk of 125 MB/s, instead of 4 ms.
 	sortStep = 512 << 10
 )
 
@@ -143,7 +145,9 @@ func (c *segmentSorter) maybeSort(group []*archivedFile, live Live) (sorted bool
 	if err != nil || !mix.worthSorting(hi-lo) {
 		return false, err
 	}
-	slices.SortFunc(runs, func(a, b Run) int { return cmp.Or(cmp.Compare(a.Index, b.Index), cmp.Compare(a.Slot, b.Slot)) })
+	slices.SortFunc(runs, func(a, b Run) int {
+		return cmp.Or(cmp.Compare(a.Index, b.Index), cmp.Compare(a.Slot, b.Slot))
+	})
 	out := &rewriter{s: c.s, minLimit: sortMemory}
 	defer out.abort()
 	if err := c.copy(group, runs, out); err != nil {

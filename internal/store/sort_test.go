@@ -163,7 +163,7 @@ func TestSortedQueueReadsItsOwnMessagesInSequence(t *testing.T) {
 	report, err := c.Sort(live, fullPace())
 	require.NoError(t, err)
 	require.Equal(t, SortReport{Bytes: unsorted, End: live.end}, report)
-	require.Less(t, 4*c.pagesRead(t, live, 7), before, "most of the remaining pages are the index of these tiny messages")
+	require.Less(t, 4*c.pagesRead(t, live, 7), before, "most remaining pages are the index of these tiny messages")
 
 	var bodies [][2]int64
 	for _, r := range c.reads.byName["set/"+c.archiveFiles.all()[0].name] {
@@ -219,7 +219,8 @@ func TestOnlyMixedBacklogsAreSorted(t *testing.T) {
 		{name: "the queues of two topics", queues: 20, has: func(queue, n uint64) bool { return queue%2 == n%2 }},
 		{name: "twenty queues and one message of a topic", queues: 20,
 			has: func(queue, n uint64) bool { return n == 77 || n%20 == queue }, sorted: true},
-		{name: "rewind windows", queues: 20, has: interleaved(20, end).has, kept: func(n uint64) bool { return n%7 > 1 }},
+		{name: "rewind windows", queues: 20, has: interleaved(20, end).has,
+			kept: func(n uint64) bool { return n%7 > 1 }},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			live := backlogs{end: end, queues: row.queues, has: row.has, kept: row.kept}
@@ -255,6 +256,18 @@ func TestSegmentIsSortedOnce(t *testing.T) {
 	c.maintain(t, live)
 	require.Zero(t, c.Unsorted())
 	require.Equal(t, files, filesWith(c.disk, archive.Suffix))
+}
+
+func TestTooManyMessagesForOneFileAreSortedInPartsThatDoNotOverlap(t *testing.T) {
+	live := interleaved(4, firstEntry+archive.MaxMessages/slots+100)
+	c := newSortScene(t, live, 32<<20)
+	_, err := c.Sort(live, fullPace())
+	require.NoError(t, err)
+	files := c.archiveFiles.all()
+	require.Len(t, files, 2)
+	require.Equal(t, files[0].hi, files[1].lo)
+	require.Equal(t, (live.end-firstEntry)*slots, files[0].file.Info().Messages+files[1].file.Info().Messages)
+	alive{at(firstEntry, 0): true, at(files[0].hi-1, 4): true, at(files[1].lo, 0): true}.mustHave(t, c.Store)
 }
 
 func TestSegmentThatWasDrainedMeanwhileIsNotSorted(t *testing.T) {
@@ -323,7 +336,7 @@ func TestSortSurvivesAPowerCutAtEveryStep(t *testing.T) {
 	live := interleaved(4, 250)
 	all := live.all()
 	modes := vfs.CrashModes()
-	for _, mode := range modes[:tier.Size(2, len(modes))] {
+	for _, mode := range modes[tier.Size(len(modes)-2, 0):] {
 		for steps, crashed := 0, true; crashed; steps++ {
 			c := newSortScene(t, live, 64<<10)
 			crashed = false

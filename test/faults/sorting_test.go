@@ -31,7 +31,8 @@ func awaitSorting(t *testing.T, n *cluster.Node) (sorted float64) {
 	return sorted
 }
 
-// All nodes lose their power, and any subset of their unflushed sectors, while they sort the backlogs of several queues.
+// All nodes lose their power, and any subset of their unflushed sectors, while they sort the backlogs of several
+// queues.
 func TestSortingSurvivesPowerFailures(t *testing.T) {
 	const (
 		queues = 8

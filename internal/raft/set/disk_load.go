@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// The disk is busy if the replicas use more than busyRate bytes a second, apart from bursts of busyBurst. That is an
-	// eighth of a small cloud disk, and sorting takes up to half of such a disk.
+	// The disk is busy if the replicas use more than busyRate bytes a second, apart from bursts of busyBurst. That is
+	// an eighth of a small cloud disk, and sorting takes up to half of such a disk.
 	busyRate  = 16 << 20
 	busyBurst = 4 << 20
 	// readCost is added for each read from the archive, because a disk also limits the number of reads. So consumers
@@ -24,8 +24,8 @@ const (
 	turnLease = 5 * time.Second
 )
 
-// DiskLoad is shared by the replicas of a node. It tells them whether the node's disk is busy with requests, and lets one
-// of them sort at a time. A follower needs it most: it has no consumers, but a leader on its disk may have many.
+// DiskLoad is shared by the replicas of a node. It tells them whether the node's disk is busy with requests, and lets
+// one of them sort at a time. A follower needs it most: it has no consumers, but a leader on its disk may have many.
 //
 // The zero value is an idle disk. It is safe for concurrent use.
 type DiskLoad struct {

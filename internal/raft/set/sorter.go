@@ -16,7 +16,8 @@ import (
 // busy. Each replica sorts on its own, and proposes nothing. See "Sorting" in the store's DESIGN.md.
 
 const (
-	// A sort waits for a busy disk in pauses of sortPause. After maxSortPauses it gives up its file, to free the memory.
+	// A sort waits for a busy disk in pauses of sortPause. After maxSortPauses it gives up its file, to free the
+	// memory.
 	sortPause     = 100 * time.Millisecond
 	maxSortPauses = 100
 	// sortRetry is the time after a job that has sorted nothing, and failedSortRetry after one that has failed.
@@ -102,7 +103,8 @@ func (s *sorter) tick(r *Replica, now Now) {
 	}
 }
 
-// maySort reports whether the replica has nothing more important to do with its files, and has the space and the memory.
+// maySort reports whether the replica has nothing more important to do with its files, and has the space and the
+// memory.
 // Sorting drops deleted messages, which a backup still needs.
 func (r *Replica) maySort(now Now) bool {
 	if user, ok := r.machine.(MemoryUser); ok {
@@ -203,8 +205,7 @@ func (s *sorter) finished(r *Replica, now Now, report store.SortReport, err erro
 	switch {
 	case isResourceExhausted(err):
 	case missing || store.IsDamage(err) || errors.As(err, new(*msgindex.PartialError)):
-		r.log.Warn("damaged data was found in this replica's files while a backlog was sorted; the files will be checked",
-			"error", err)
+		r.log.Warn("damaged data was found while a backlog was sorted; the files will be checked", "error", err)
 		r.scrub.startSoon()
 	default:
 		r.fail(err)
