@@ -35,6 +35,11 @@ func ReplayWait(reason string) string {
 		return reason + ": disks are full or nearly full; free some space, or consume the subscription's queue"
 	case api.ReplayAwaitsQuota:
 		return reason + ": the queue's account has used nearly all of it; consume the queue, or raise the quota"
+	case api.ReplayAwaitsEarlierMessages:
+		return reason + ": the subscription delivers them first, to keep its order"
+	case api.ReplayAwaitsBlockedGroups:
+		return reason + ": too many replayed messages wait for failed or earlier ones; find those with: " +
+			"cmq subscription peek"
 	}
 	return output.OneLine(reason, output.MaxErrorChars)
 }
