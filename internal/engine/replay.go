@@ -19,20 +19,20 @@ const (
 	replayPeriod   = 10_000 // milliseconds; far below the shortest retention
 )
 
-// replaying is the leader's state for a subscription that reads its topic's history. The replay waits for its turn, reads
-// a page, proposes it, and continues when it is applied. A next leader finds the position in the state.
+// replaying is the leader's state for a subscription that reads its topic's history. The replay waits for its turn,
+// reads a page, proposes it, and continues when it is applied. A new leader finds the position in the state.
 type replaying struct {
 	id, topic api.ShardID
 
 	inLine  bool           // it waits for a turn; only replayTurns assigns this
-	busy    bool           // it reads or proposes a page, asks for its queue's backlog, or has failed
-	failed  bool           // it waits for an alarm
+	busy    bool           // it reads or proposes a page, asks for its queue's backlog, or pauses
+	failed  bool           // it pauses until an alarm, after an error or for lack of room
 	page    *openPage      // nil if there is none, or if it has nothing to read
 	filter  *broker.Filter // for the reading goroutine
 	version uint64         // of the shard, when filter was made
 
 	pace        pace
-	readPerCopy int // the messages of the last page for each that the filters accepted; 0: they accepted none
+	readPerCopy int // in the last page, the messages read for each one accepted; 0: the filters accepted none
 
 	periodEnd   int64
 	takenBefore uint64 // the copies that the subscription had taken when the period began
@@ -40,7 +40,8 @@ type replaying struct {
 }
 
 // ahead returns how many copies may wait, if the subscription has taken so many since the replay began. The period
-// stands still while the subscription is idle for lack of a turn, or rare turns would also be small ones.
+// stands still while the subscription is idle for lack of a turn, or a replay with few turns would also get small
+// pages.
 func (r *replaying) ahead(now int64, taken uint64) uint64 {
 	if r.idleSince != 0 {
 		r.periodEnd += now - r.idleSince

@@ -29,7 +29,7 @@ func (m *Machine) describeCopies(id api.ShardID, page *api.ReplayPage, done func
 // later. If the references stay unreadable, it uses a lower bound: copies may then overtake, but the replay goes on.
 func (m *Machine) locateEarlier(id api.ShardID, ends []api.ShardPosition, first int64, loads int, done func()) {
 	l := m.refs.lookup()
-	read := 0 // counts the misses that were read; the loop gets it back with the end of the goroutine
+	read := 0 // the misses that were read; the loop uses it only after the reading goroutine has ended
 	for i := range ends {
 		end := &ends[i]
 		key := msgindex.Key{Shard: uint64(id), Lane: end.Lane}

@@ -17,7 +17,7 @@ type ReplayBudget interface {
 }
 
 const (
-	// minBacklogPause is the first pause after a queue has had no place for a copy. It doubles up to recheckDelay.
+	// minBacklogPause is the first pause after a queue has had no room for a copy. It doubles up to recheckDelay.
 	minBacklogPause = 5 * time.Millisecond
 
 	// A replay stops waiting this long before messages would expire: the rewind window or the retention divided by its
@@ -39,7 +39,7 @@ type pace struct {
 	credit   uint64 // the copies that the next page may make
 	usedUp   bool   // the last page has made all the copies of its credit, and window has not grown since
 
-	pause time.Duration // the last one, since the queue had a place
+	pause time.Duration // the last pause; 0 once the queue has had room again
 }
 
 // observe sets the credit from the backlog of the queue, in which all copies have arrived.
@@ -88,7 +88,7 @@ func (m *Machine) limitPage(r *replaying, wanted uint64) pageLimit {
 	if room.WaitsFor != r.pace.waitsFor {
 		r.pace = pace{waitsFor: room.WaitsFor}
 	}
-	if !m.noCopyWaits(r.id) { // the change of the shard continues the replay, when they have left
+	if !m.noCopyWaits(r.id) { // the replay continues when the waiting copies have left the shard
 		return pageLimit{}
 	}
 	until, expires := m.expiringHistory(r.id)
@@ -126,7 +126,7 @@ func (m *Machine) expiringHistory(id api.ShardID) (until int64, expires bool) {
 	return until, reached.UnixMilli() <= until
 }
 
-// askForBacklog finds out whether the consumers of the queue have made a place for copies, and continues the replay.
+// askForBacklog finds out whether the consumers of the queue have made room for copies, and continues the replay.
 func (m *Machine) askForBacklog(r *replaying, maxWindow int64) {
 	var backlog api.QueueBacklog
 	var err error

@@ -17,7 +17,7 @@ const (
 //
 // The counts outlast a leadership, because the goroutines and proposals of its pages do.
 type replayTurns struct {
-	readers  int // the limit of reading
+	readers  int // the maximum of the field reading
 	reading  int // pages that are being read or filtered
 	proposed int // bytes of the pages that are proposed, and neither applied nor answered
 

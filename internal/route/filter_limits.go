@@ -5,8 +5,8 @@ import (
 	"github.com/opencmq/cmq/internal/core/filterpolicy"
 )
 
-// A set serves no other request while it matches each message of a publish against each subscription. So a publish with
-// more messages than every protocol allows must not cost more than such a batch costs at a topic with the default
+// A set serves no other request while it matches each message of a publish against each subscription. So a publish of
+// more than 16 messages, which only TCP allows, must not cost more than 16 messages cost at a topic with the default
 // maximum of 500 subscriptions.
 const (
 	maxUsualPublish   = 16

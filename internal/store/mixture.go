@@ -18,8 +18,8 @@ type queueShare struct {
 	own, shared runTotal
 }
 
-// runTotal sums up runs. Sorting places a message with the first queue that refers to it, so it is own for that queue
-// and shared for all later ones.
+// runTotal sums up runs. Sorting places a message with the first queue that refers to it, so it counts as own for that
+// queue, and as shared for all later ones.
 type runTotal struct{ runs, bytes int64 }
 
 // add counts a run. newBytes is the size of its messages that no earlier run has had.

@@ -34,7 +34,8 @@
 //
 // Any goroutine may call Log, Message, Has and the other read-only methods. Only the goroutine that appends to the log may call
 // Stage, Install and the methods that change the log. One background goroutine at a time may call SaveSnapshot, Maintain, Erase,
-// Sort, Scrub, Rewrite, Add and Flush, concurrently with the others. These methods change the log only through Options.Serial.
+// Sort, Scrub, Rewrite, Add and Flush, concurrently with the others. These methods change the log only through
+// Options.Serial.
 package store
 
 import (

@@ -57,7 +57,8 @@ func (s rewindStart) use(now func() time.Time, rewind func(time.Time) error) err
 	return err
 }
 
-// flagValue returns the start for a command. The start of the window would be invalid before the user can run that.
+// flagValue returns the start for a command. If that is the start of the window, it returns a duration, because the
+// time would have left the window before the user can run the command.
 func (s rewindStart) flagValue() string {
 	if s.followsWindow() && s.back == s.window {
 		return formatShortDuration(int64(s.back / time.Second))

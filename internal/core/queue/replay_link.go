@@ -161,7 +161,7 @@ func (s *Shard) linkGroup(key api.GroupKey) {
 	if hasCopies {
 		l := copies.makeLink()
 		l.held = s.FIFO() && usualGoesFirst
-		// The totals are not settled yet, so copiesWait would take a copy that was just received for another message.
+		// The totals are not settled yet, so copiesWait would count a just received copy as another message.
 		l.wasBlocked = l.wasBlocked || s.isBlocked(copies) || (copies.inFlight == 0 && s.copiesWait())
 	}
 }

@@ -20,8 +20,9 @@ import (
 )
 
 const (
-	// The margins are the quota of messages and the disk's soft threshold, divided by these numbers. They are small,
-	// because a replay whose queue has no consumers cannot end inside them.
+	// A margin is the room that replays leave to other sends. The margins are the quota of messages and the disk's soft
+	// threshold, divided by these numbers. They are small, because a replay whose queue has no consumers cannot end
+	// inside them.
 	quotaMarginShare = 10
 	diskMarginShare  = 2
 	// copyOverhead estimates the bytes that a stored copy needs beside its body and attributes.
@@ -150,8 +151,8 @@ func (b *Budget) roomInQuota(to *target, shares int64) (messages int64, counted 
 	return share - b.accounts[account].unmeasured(b.cfg.Clock.Mono(), stored.Age), counted
 }
 
-// roomOnDisks returns the room on the fullest disk of the majority that has the most. That disk decides when the set
-// refuses sends. Absent nodes are left out, unless all seem absent, as when set 0 collects no reports.
+// roomOnDisks returns the room that a majority of the set's disks still have, because the set refuses sends only when
+// no majority has room. Absent nodes are left out, unless all seem absent, as when set 0 collects no reports.
 func (b *Budget) roomOnDisks(set *api.Set, margin, shares int64) (bytes int64, measured bool) {
 	var present, all []int64
 	for _, node := range set.Replicas {
@@ -176,7 +177,7 @@ func (b *Budget) roomOnDisks(set *api.Set, margin, shares int64) (bytes int64, m
 	return present[max(len(present)-majority, 0)], true
 }
 
-// Reserve charges the copies that a page may make. The caller passes what the page really has to settle.
+// Reserve charges the copies that a page may make. The caller then calls settle with the page's real size.
 func (b *Budget) Reserve(outbox api.ShardID, reserved int) (settle func(copies, bytes int)) {
 	to, _ := targetOf(b.cfg.Table(), outbox)
 	b.mu.Lock()

@@ -111,8 +111,8 @@ func (e *Exchange) CountBacklogs(ctx context.Context) {
 	}
 }
 
-// LastCount returns the stored messages of an account with a backlog quota. Those that were stored in the last age may
-// be missing. counted is false until CountBacklogs has seen the quota.
+// LastCount returns the stored messages of an account with a backlog quota. The count is as old as age, so it may lack
+// newer messages. counted is false until CountBacklogs has seen the quota.
 func (e *Exchange) LastCount(account string) (messages int64, age time.Duration, counted bool) {
 	began, counted := e.lastCompleteCount(account) // first, so that messages is at least as new
 	return e.Limiter.Backlog(account), e.Clock.Mono() - began, counted

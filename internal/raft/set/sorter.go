@@ -20,10 +20,10 @@ const (
 	// memory.
 	sortPause     = 100 * time.Millisecond
 	maxSortPauses = 100
-	// sortRetry is the time after a job that has sorted nothing, and failedSortRetry after one that has failed.
+	// sortRetry is the pause after a job that has sorted nothing, and failedSortRetry after a job that has failed.
 	sortRetry       = 10 * time.Second
 	failedSortRetry = 5 * time.Minute
-	// sortRoom is how many times their size segments need above the soft threshold: for their sorted copy, and for the
+	// Sorting needs sortRoom times the segments' size above the soft threshold: for their sorted copy, and for the
 	// segments that logs allocate meanwhile. So sorting does not cause sends to be refused.
 	sortRoom = 4
 	// A set has stopped filling if its log has grown by less than calmBytes in calmFor.
@@ -104,8 +104,7 @@ func (s *sorter) tick(r *Replica, now Now) {
 }
 
 // maySort reports whether the replica has nothing more important to do with its files, and has the space and the
-// memory.
-// Sorting drops deleted messages, which a backup still needs.
+// memory. Sorting drops deleted messages, which a backup still needs.
 func (r *Replica) maySort(now Now) bool {
 	if user, ok := r.machine.(MemoryUser); ok {
 		if pressure, _ := user.ReportedPressure(); pressure.Has(MemoryFull) {

@@ -266,7 +266,8 @@ func (d *draft) peak() string {
 	text += fmt.Sprintf("With TLS on all connections and encrypted files, cmq does both at once at %s a second.\n",
 		d.cell(bothLine, cmqSecure))
 	text += fmt.Sprintf("With `storage.direct_writes: all`, the first four rows are %s, %s, %s and %s.\n",
-		d.cell(sendLine, cmqDirect), d.cell(receiveLine, cmqDirect), d.cell(bothLine, cmqDirect), d.cell(topicLine, cmqDirect))
+		d.cell(sendLine, cmqDirect), d.cell(receiveLine, cmqDirect),
+		d.cell(bothLine, cmqDirect), d.cell(topicLine, cmqDirect))
 	d.chart = d.barChart(sendLine, receiveLine, bothLine, topicLine)
 	return text + "\n![The peak rates of the four systems](" + chartFile + ")\n"
 }
