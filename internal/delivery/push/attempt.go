@@ -166,7 +166,7 @@ func (c *worker) startExtending(t *scheduler.Attempt) (stop func()) {
 // or nil if the endpoint accepted the message or was not called.
 func (c *worker) writeOutcome(topic *api.Topic, t *scheduler.Attempt, req api.Request, tried error) {
 	for {
-		reply, err := c.d.call(c.d.ctx, c.set, req)
+		reply, err := c.write(req, tried)
 		if err != nil && c.d.ctx.Err() != nil {
 			c.abort(topic, t, err)
 			return
@@ -180,6 +180,17 @@ func (c *worker) writeOutcome(topic *api.Topic, t *scheduler.Attempt, req api.Re
 		}
 		clock.Wait(c.d.ctx, c.d.cfg.Clock, pause, nil)
 	}
+}
+
+// write sends the request that records an outcome. Only the deletes of delivered messages are joined, because the shard
+// counts one failure for each call. An agent reports each message with its own request.
+func (c *worker) write(req api.Request, tried error) (*api.Reply, error) {
+	call := func(req api.Request) (*api.Reply, error) { return c.d.call(c.d.ctx, c.set, req) }
+	delivered := tried == nil && req.Call.Kind() == api.KindDelete
+	if !delivered || c.d.cfg.Agent != "" || c.runners.inFlight() == 1 {
+		return call(req)
+	}
+	return c.deletes.do(req, call)
 }
 
 // abort ends an attempt because the Dispatcher is shutting down.

@@ -25,6 +25,7 @@ const logBurst = 20
 
 // Do executes a request at the leader of a set, on whichever node that is. A request that records a delivery must follow the topic
 // if it has moved to another set, or the message is delivered again. Do sets api.Message.Salt in its replies.
+// A request has several handles only if it is a joined delete, which an agent never gets.
 type Do func(ctx context.Context, set api.SetID, req api.Request) (*api.Reply, error)
 
 // Outlet is a subscription that this Dispatcher delivers, with its topic and set.

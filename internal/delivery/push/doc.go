@@ -16,7 +16,8 @@
 //
 // Package scheduler makes all decisions, with one Scheduler for each worker. This package has the goroutines, the clock and the
 // calls. During a backlog, attempts reuse the goroutines of earlier attempts (see runners), and an attempt starts a
-// goroutine for its lock only when the first extension is due.
+// goroutine for its lock only when the first extension is due. Messages that are delivered at the same moment are
+// deleted with one call (see deleteJoiner).
 //
 // # Isolation of endpoints
 //

@@ -31,6 +31,13 @@ func (r *runners) start(attempt func()) {
 	r.takeSpareLocked() <- attempt
 }
 
+// inFlight returns the number of attempts in flight.
+func (r *runners) inFlight() int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.busy
+}
+
 // run is one goroutine. It runs attempts until it is no longer needed.
 func (r *runners) run(attempt func()) {
 	next := make(chan func(), 1)

@@ -22,6 +22,7 @@ type worker struct {
 	wake chan struct{} // capacity 1; signals that the scheduler's next step may have changed
 
 	runners runners
+	deletes deleteJoiner
 
 	mu        sync.Mutex
 	scheduler *scheduler.Scheduler // mu also guards all its attempts

@@ -91,7 +91,10 @@ func (q *queue) do(ctx context.Context, _ api.SetID, req api.Request) (*api.Repl
 		}
 	case *api.Delete:
 		result, _ := req.By.PushResult()
-		q.remove(int(call.Handles[0]), result.Accepted)
+		reply.Errors = make([]*api.Error, len(call.Handles))
+		for _, h := range call.Handles {
+			q.remove(int(h), result.Accepted)
+		}
 	case *api.ChangeVisibility:
 		q.changeLock(int(call.Handles[0]), call.Lock, false)
 	case *api.Release:
