@@ -175,6 +175,20 @@ func TestOnlyBlockedCopiesGetALongerRetention(t *testing.T) {
 	}
 }
 
+func TestSharedLaneForgetsTheEarlierMessagesOfTheLastReplay(t *testing.T) {
+	r := newReplayRig(t, t, "FIFO with shared lanes")
+	r.maxBlocked = api.MaxBlockedCopies()
+	r.publishSome(6)
+	r.startAt(3)
+	r.nextPage(3)()
+	r.cancel()
+	r.startAt(0)
+	r.nextPage(1)()
+	r.attempt(3)
+	require.Len(t, r.inFlight, 1)
+	require.Equal(t, replayMessage{0, true}, r.messageOf(r.inFlight[0]))
+}
+
 func TestReplayOfLevel8StopsAtAFailingGroup(t *testing.T) {
 	r := newRigWithHistory(t, "limited", 30, api.CopyCount{})
 	r.serveAllButFailingGroup()

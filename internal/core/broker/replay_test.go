@@ -263,6 +263,10 @@ func TestReplayAgainstModel(t *testing.T) {
 		limits := []api.CopyCount{{}, {Messages: 2, Bytes: 1000}, {Messages: 1000, Bytes: 30}, api.MaxBlockedCopies()}
 		r.maxBlocked = rapid.SampledFrom(limits).Draw(rt, "maxBlocked")
 		r.publishSome(4)
+		if early := rapid.Uint64Range(0, 5).Draw(rt, "early start"); early < r.published { // else only a step starts one
+			r.attempt(1)
+			r.startAt(early)
+		}
 		pending := func() {} // a page that was read earlier, and may be applied late or twice
 		for range 60 {
 			few := rapid.IntRange(1, 3).Draw(rt, "few")

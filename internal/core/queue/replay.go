@@ -65,6 +65,9 @@ func (s *Shard) Replay() *Replay { return s.replay }
 // SetReplay starts or advances a replay. An outbox forwards the messages that it has held as soon as the last page is on
 // its transfer list, which keeps the order.
 func (s *Shard) SetReplay(r Replay) {
+	if s.replay != nil && s.replay.Number != r.Number {
+		s.forgetSharedEarlier()
+	}
 	s.replay = &r
 	if r.Outbox && !r.Reads() {
 		s.forwardPending(&s.main)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/sorted"
 )
 
 // During a replay a group has a lane of copies beside its usual lanes, of which there is one for each priority. If
@@ -215,6 +216,33 @@ func (s *Shard) countLink(g *group) {
 		index.earlier.move(g, l.earlierRank, earlierRank)
 	}
 	l.earlierRank = earlierRank
+}
+
+// forgetSharedEarlier ends the marks that the last replay has left in shared lanes, because the next one has another
+// start. Any other lane loses its mark with its copies.
+func (s *Shard) forgetSharedEarlier() {
+	if s.groups.linkTotals().sharedEarlier == 0 {
+		return
+	}
+	for _, g := range s.linkedGroups() {
+		if g.key.Shared() {
+			s.openGroup(g.id).link.earlierEnd = 0
+		}
+	}
+}
+
+// linkedGroups lists the groups that have a link, by lane. It visits only the open groups.
+func (s *Shard) linkedGroups() (linked []*group) {
+	if s.groups == nil {
+		return nil
+	}
+	sorted.AsMap(&s.groups.open).Scan(func(_ int64, g *group) bool {
+		if g.link != nil {
+			linked = append(linked, g)
+		}
+		return true
+	})
+	return linked
 }
 
 // MayHaveEarlier lists the lanes whose earlier messages must go before copies with these attributes, each with its

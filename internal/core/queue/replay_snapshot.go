@@ -5,7 +5,6 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/codec"
-	"github.com/opencmq/cmq/internal/core/sorted"
 )
 
 // hasReplay is the flag in a snapshot's delivery counter that announces this section, which ends the shard's snapshot:
@@ -59,15 +58,7 @@ func (s *Shard) appendReplay(b []byte) []byte {
 func appendBool(b []byte, v bool) []byte { return codec.Append(b, (*codec.Form).Bool, &v) }
 
 func (s *Shard) appendLinks(b []byte) []byte {
-	var linked []*group
-	if s.groups != nil {
-		sorted.AsMap(&s.groups.open).Scan(func(_ int64, g *group) bool {
-			if g.link != nil {
-				linked = append(linked, g)
-			}
-			return true
-		})
-	}
+	linked := s.linkedGroups()
 	b = appendNumbers(b, uint64(len(linked)))
 	previous := int64(api.FirstGroupLane - 1)
 	for _, g := range linked {
