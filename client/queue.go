@@ -43,7 +43,8 @@ func (q *Queue) send(ctx context.Context, body string, o *sendOptions) (string, 
 }
 
 // BatchSend stores 1 to MaxBatch messages atomically, and returns their ids in the same order. The bodies may have 1 MiB in total.
-// Over TCP, cmq accepts up to MaxWide messages from release 0.9.0 on. The errors are those of Send.
+// Over TCP, cmq accepts up to MaxWide messages from release 0.9.0 on, unless a low rate limit or quota applies.
+// The errors are those of Send.
 func (q *Queue) BatchSend(ctx context.Context, bodies []string, delay time.Duration) ([]string, error) {
 	return q.batchSend(ctx, bodies, &sendOptions{delay: delay})
 }

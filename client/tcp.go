@@ -409,6 +409,7 @@ func onlyID(action string, call *link.Call, err error) (string, error) {
 }
 
 func (t *tcpCarrier) allIDs(ctx context.Context, action string, call *link.Call, o *sendOptions, safe retrySafety) ([]string, error) {
+	call.Request.Wide = len(call.Request.Bodies) > MaxBatch
 	if err := t.store(ctx, action, call, o, safe, call.Request.Bodies...); err != nil {
 		return nil, err
 	}

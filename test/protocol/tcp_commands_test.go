@@ -52,7 +52,7 @@ func TestTCPCommands(t *testing.T) {
 		c := r.loginTCP()
 		var received handles
 		big := strings.Repeat("x", 1<<20)
-		full := make([]string, 257)
+		full := make([]string, 17)
 		for i := range full {
 			full[i] = "x"
 		}
@@ -110,8 +110,9 @@ func TestTCPCommands(t *testing.T) {
 			{"send, nothing", ask(2, pb.CmdSend), result(api.ErrParameterMissing("tcp_send_msg"))},
 			{"send, another body", with(receiveFrom(2, "jq", 0), func(m *pb.CMQProto) { m.Cmd = proto.Int32(pb.CmdSend) }), result(api.ErrParameterMissing("tcp_send_msg"))},
 			{"batch send, none", batchSendTo(2, "jq", 0), result(api.ErrParameterBatch("msgBody"))},
-			{"batch send, 257", batchSendTo(2, "jq", 0, full...), result(api.ErrParameterBatch("msgBody"))},
-			{"batch send, 17 prepared", with(batchSendTo(2, "jq", 0, full[:17]...), func(m *pb.CMQProto) {
+			{"batch send, 17", batchSendTo(2, "jq", 0, full...), result(api.ErrParameterBatch("msgBody"))},
+			{"batch send, 17 prepared", with(batchSendTo(2, "jq", 0, full...), func(m *pb.CMQProto) {
+				m.Wide = proto.Bool(true)
 				m.TcpBatchSendMsg.IsTransaction = proto.Int32(1)
 			}), result(api.ErrParameterBatch("msgBody"))},
 			{"batch send, one empty", batchSendTo(2, "jq", 0, "a", ""), result(api.ErrBodyEmpty)},
@@ -268,7 +269,7 @@ func TestTCPPublish(t *testing.T) {
 		r.ok("CreateTopic", "topicName=alone")
 		c := r.loginTCP()
 		big := strings.Repeat("x", 1<<20)
-		full := strings.Split(strings.Repeat("x", 257), "")
+		full := strings.Split(strings.Repeat("x", 17), "")
 		one := func(change func(*pb.PublishMsg)) *pb.CMQProto {
 			m := publishTo(9, "jt", "x")
 			change(m.TcpPublishMsg)
@@ -300,7 +301,7 @@ func TestTCPPublish(t *testing.T) {
 			{"batch publish", publishTo(9, "keys", "x", "y"), tcpOK + " msgids:#3 msgids:#4"},
 			{"batch publish, no match", publishTo(9, "jt", "x", "y"), result(api.ErrNoMatch)},
 			{"batch publish, one empty", publishTo(9, "keys", "x", ""), result(api.ErrBodyEmpty)},
-			{"batch publish, 257", publishTo(9, "keys", full...), result(api.ErrParameterBatch("msgBody"))},
+			{"batch publish, 17", publishTo(9, "keys", full...), result(api.ErrParameterBatch("msgBody"))},
 			{"batch publish, too large", publishTo(9, "keys", big, "y"), result(api.ErrBatchSize)},
 			{"batch publish, nothing", ask(9, pb.CmdBatchPublish), result(api.ErrParameterMissing("tcp_batch_publish_msg"))},
 			{"batch receive of what was published", batchReceiveFrom(9, "sub", 9, 0), tcpOK + ` batch_pull_rsp:{` +

@@ -4,6 +4,8 @@ package upgrade
 
 import (
 	"context"
+	"net"
+	"slices"
 	"strconv"
 	"testing"
 	"time"
@@ -11,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/frontend/cmqtcp/tcppb"
 	"github.com/opencmq/cmq/test/support/cluster"
 )
 
@@ -33,6 +36,7 @@ func sendWideInMixedCluster(t *testing.T, r *release) {
 
 	o := client.ProducerOptions{Batch: client.MaxWide, Once: true, InFlight: 1, Linger: time.Hour}
 	for node, want := range map[*cluster.Node]int{c.Nodes[0]: client.MaxBatch, upgraded: client.MaxWide} {
+		requireRefusalWithoutWide(t, node)
 		widest := new(widestSend)
 		sdk, err := client.New("tcp://"+node.TCP, cluster.SecretID, cluster.SecretKey, client.WithObserver(widest))
 		require.NoError(t, err)
@@ -46,6 +50,24 @@ func sendWideInMixedCluster(t *testing.T, r *release) {
 				require.Equal(t, want, widest.count, "node %d, destination %s", node.ID, name)
 			}
 		}
+	}
+}
+
+// requireRefusalWithoutWide sends and publishes 17 messages as a released SDK does.
+func requireRefusalWithoutWide(t *testing.T, node *cluster.Node) {
+	conn, err := net.Dial("tcp", node.TCP)
+	require.NoError(t, err)
+	defer conn.Close()
+	answer, err := tcppb.Call(conn, tcppb.AuthFrame(1, cluster.SecretID, cluster.SecretKey))
+	require.NoError(t, err)
+	require.Zero(t, answer.GetResult())
+	bodies := slices.Repeat([]string{"x"}, client.MaxBatch+1)
+	requests := []*tcppb.CMQProto{tcppb.BatchSendTo(2, "a", 0, bodies...), tcppb.PublishTo(3, "a", bodies...)}
+	for _, request := range requests {
+		answer, err = tcppb.Call(conn, request)
+		require.NoError(t, err)
+		require.EqualValues(t, 10370, answer.GetResult())
+		require.Equal(t, "msgBody parameter batch size is out of range", answer.GetError())
 	}
 }
 

@@ -10,6 +10,7 @@ type Request struct {
 	Seq       int64  // 1: chosen by the client, repeated by the answer
 	Cmd       Cmd    // 2
 	RequestID uint64 // 10: of sends, the same in each attempt; 0: none
+	Wide      bool   // 10012: BatchSend, BatchPublish: asks the server to accept more than 16 bodies
 
 	Name        string     // queue or topic
 	Body        string     // Send, Publish
@@ -100,6 +101,9 @@ func Append(dst []byte, r *Request) []byte {
 	e.number(2, uint64(r.Cmd))
 	if r.RequestID != 0 {
 		e.number(10, r.RequestID)
+	}
+	if r.Wide {
+		e.number(10012, 1)
 	}
 	if field := bodyField(r.Cmd); field != 0 {
 		size := encoder{counting: true}

@@ -313,7 +313,7 @@ func (c *conn) handle(frame []byte, owned bool) error {
 		c.respond(head{seqno: e.seqno, cmd: e.cmd})
 		return nil
 	}
-	if excess := c.takeQuota(len(frame)); excess != nil {
+	if excess := c.takeQuota(); excess != nil {
 		if e.oneWay == 0 {
 			c.recordExcess(excess)
 			c.respondLater(c.counted(0, refusal(e.seqno, e.cmd, excess.Refusal())), excess.Hold)

@@ -60,6 +60,7 @@ const (
 	fieldReason           = 10009 // this and the next two are also in the result for one handle or message
 	fieldReasonArgs       = 10010
 	fieldRetryAfter       = 10011
+	fieldWide             = 10012
 
 	fieldSession = 10000 // within the body of a send
 	// Within the body of a send or publish: the first of frontend.FieldLists, which have consecutive numbers, and the second number of msgBody.
@@ -74,6 +75,9 @@ type envelope struct {
 	seqno  int64
 	cmd    int32
 	oneWay int32
+	wide   bool
+
+	exceedsShare bool // the frame was counted only in part against the quota of bytes, so it must be refused
 
 	body   []byte           // the last body
 	num    protowire.Number // the field number of body
@@ -93,6 +97,8 @@ func (e *envelope) parse(frame []byte) error {
 			e.cmd, hasCmd = int32(f.int), true
 		case f.isInt(fieldOneWay):
 			e.oneWay = int32(f.int)
+		case f.isInt(fieldWide):
+			e.wide = f.int != 0
 		case f.num >= firstBody && f.typ == protowire.BytesType:
 			e.body, e.num = f.data, f.num
 			e.bodies++

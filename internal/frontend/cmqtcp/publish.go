@@ -51,7 +51,7 @@ func (c *conn) checkPublish(r *request, v *publishView) (p api.Publication, refu
 	if refused != nil {
 		return p, refused
 	}
-	r.size, refused = c.checkBodies(v.bodies, v.batch, c.server.config.Limits.ReceiveEntries)
+	r.size, refused = c.checkBodies(v.bodies, v.batch, false)
 	if refused != nil {
 		return p, refused
 	}

@@ -29,13 +29,13 @@ func (c *conn) uncount() {
 }
 
 // takeQuota counts the current frame against the quotas of the account.
-func (c *conn) takeQuota(bytes int) *quota.Excess {
+func (c *conn) takeQuota() *quota.Excess {
 	quotas, account := c.server.config.Quotas, c.caller.Principal.Account()
 	switch c.envelope.cmd {
 	case cmdDelete, cmdBatchDelete, cmdChangeVisibility, cmdDeadLetter, cmdConfirm, cmdStopWaiting:
 		return quotas.TakeSettlement(account)
 	}
-	return quotas.Take(account, bytes)
+	return quotas.Take(account, c.bytesToCount(account))
 }
 
 // recordExcess records that a quota refuses the current frame, if that is a send.

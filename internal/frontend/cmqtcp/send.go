@@ -100,11 +100,7 @@ func (c *conn) checkSend(r *request, v *sendView) (delay time.Duration, refused 
 	if refused != nil {
 		return 0, refused
 	}
-	maxEntries := c.server.config.Limits.ReceiveEntries
-	if v.transaction != 0 { // prepared messages keep the published limit
-		maxEntries = c.server.config.Limits.BatchEntries
-	}
-	r.size, refused = c.checkBodies(v.bodies, v.batch, maxEntries)
+	r.size, refused = c.checkBodies(v.bodies, v.batch, v.transaction != 0)
 	if refused != nil {
 		return 0, refused
 	}
@@ -124,7 +120,11 @@ func (c *conn) checkSend(r *request, v *sendView) (delay time.Duration, refused 
 
 // checkBodies checks the bodies of a send or publish request, and returns their total size. A request that is not a batch has at most
 // one body.
-func (c *conn) checkBodies(bodies [][]byte, batch bool, maxEntries int) (size int, refused *api.Error) {
+func (c *conn) checkBodies(bodies [][]byte, batch, prepared bool) (size int, refused *api.Error) {
+	maxEntries, refused := c.checkWidth(len(bodies), prepared)
+	if refused != nil {
+		return 0, refused
+	}
 	var err error
 	switch limits := &c.server.config.Limits; {
 	case batch:

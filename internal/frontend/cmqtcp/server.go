@@ -47,7 +47,7 @@ type Config struct {
 	MaxUnauthenticated int           // connections that have not logged in; default: 1,000
 	NodeMemory         int64         // see frontend.ReplyLimits
 	MaxMemory          int64         // total bytes of messages in progress, beyond which sends fail with 10250; default: 256 MiB
-	MaxJoined          int           // requests that are combined into one call; default and maximum: 256
+	MaxJoined          int           // messages of a joined call or wide request; default and maximum: 256
 
 	Audit    *frontend.AuditBuffer   // nil disables auditing
 	Requests *frontend.RequestCounts // may be nil

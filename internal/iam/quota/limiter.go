@@ -152,6 +152,14 @@ func (k *Limiter) Take(number string, bytes int) *Excess {
 	return nil
 }
 
+// ByteRate returns the account's quota of bytes per second. It is not positive if there is none.
+func (k *Limiter) ByteRate(number string) int64 {
+	if !k.enabled.Load() {
+		return 0
+	}
+	return k.account(number).quotas.Load().Bytes
+}
+
 // TakeSettlement replaces Take and TakeForQueue for a request that finishes work already begun, such as a delete or a lock
 // extension. If such a request were refused, the lock would end and the work would be done twice. Settlements therefore have their
 // own allowance, which other requests do not use, and which only stops a flood.

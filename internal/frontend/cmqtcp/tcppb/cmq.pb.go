@@ -62,6 +62,7 @@ type CMQProto struct {
 	Reason                  *string                  `protobuf:"bytes,10009,opt,name=reason" json:"reason,omitempty"`
 	ReasonArgs              []string                 `protobuf:"bytes,10010,rep,name=reason_args,json=reasonArgs" json:"reason_args,omitempty"`
 	RetryAfterMs            *uint32                  `protobuf:"varint,10011,opt,name=retry_after_ms,json=retryAfterMs" json:"retry_after_ms,omitempty"`
+	Wide                    *bool                    `protobuf:"varint,10012,opt,name=wide" json:"wide,omitempty"`
 	unknownFields           protoimpl.UnknownFields
 	sizeCache               protoimpl.SizeCache
 }
@@ -332,6 +333,13 @@ func (x *CMQProto) GetRetryAfterMs() uint32 {
 		return *x.RetryAfterMs
 	}
 	return 0
+}
+
+func (x *CMQProto) GetWide() bool {
+	if x != nil && x.Wide != nil {
+		return *x.Wide
+	}
+	return false
 }
 
 // Envelope is CMQProto without its bodies, for the comparison with a reader that only looks for them.
@@ -2151,7 +2159,7 @@ var File_cmq_proto protoreflect.FileDescriptor
 
 const file_cmq_proto_rawDesc = "" +
 	"\n" +
-	"\tcmq.proto\x12\acmq.tcp\"\x9e\r\n" +
+	"\tcmq.proto\x12\acmq.tcp\"\xb3\r\n" +
 	"\bCMQProto\x12\x14\n" +
 	"\x05seqno\x18\x01 \x02(\x03R\x05seqno\x12\x10\n" +
 	"\x03cmd\x18\x02 \x02(\x05R\x03cmd\x12\x16\n" +
@@ -2193,7 +2201,8 @@ const file_cmq_proto_rawDesc = "" +
 	"\x06reason\x18\x99N \x01(\tR\x06reason\x12 \n" +
 	"\vreason_args\x18\x9aN \x03(\tR\n" +
 	"reasonArgs\x12%\n" +
-	"\x0eretry_after_ms\x18\x9bN \x01(\rR\fretryAfterMs\"O\n" +
+	"\x0eretry_after_ms\x18\x9bN \x01(\rR\fretryAfterMs\x12\x13\n" +
+	"\x04wide\x18\x9cN \x01(\bR\x04wide\"O\n" +
 	"\bEnvelope\x12\x14\n" +
 	"\x05seqno\x18\x01 \x02(\x03R\x05seqno\x12\x10\n" +
 	"\x03cmd\x18\x02 \x02(\x05R\x03cmd\x12\x1b\n" +
