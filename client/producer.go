@@ -15,7 +15,8 @@ import (
 type ProducerOptions struct {
 	// Batch is the maximum number of messages per request; default MaxBatch. Over TCP it may be up to MaxWide, which
 	// saves processor time; raise BatchBytes with it. A higher value counts as the protocol's maximum. If the service
-	// accepts only MaxBatch, as cmq did up to release 0.8.0, the Producer falls back to that.
+	// accepts only MaxBatch, as cmq did up to release 0.8.0, the Producer falls back to that. With a Batch
+	// above MaxBatch, RetryFor starts again for a throttled request whenever another request succeeds.
 	Batch int
 
 	BatchBytes  int           // maximum bytes of bodies and attributes per request; default 64 KiB, which every service accepts
@@ -77,7 +78,8 @@ type Producer struct {
 	session  *session        // nil: none
 	ctx      context.Context // cancelled when Close stops waiting
 	cancel   context.CancelFunc
-	narrow   atomic.Bool // the service has refused a wide request, and accepted all its messages in parts
+	narrow   atomic.Bool   // the service has refused a wide request, and accepted all its messages in parts
+	accepted atomic.Uint64 // number of requests that have succeeded
 
 	mu            sync.Mutex
 	queues        []*batchQueue             // the first is for messages without a group; up to InFlight ordered queues follow
@@ -451,10 +453,12 @@ func (p *Producer) endRequest(some []*outgoing, o *sendOptions, err error) error
 // otherwise NotStored.
 func (p *Producer) attempts(bodies []string, o *sendOptions, earlier Outcome) ([]string, error) {
 	begun := time.Now()
+	accepted := p.accepted.Load()
 	outcome := earlier
 	for attempt := 0; ; attempt++ {
 		ids, err := p.send(bodies, o)
 		if err == nil {
+			p.accepted.Add(1)
 			return ids, nil
 		}
 		renews := outcome == NotStored && o.session != nil && needsOtherShard(o.session, err)
@@ -465,8 +469,12 @@ func (p *Producer) attempts(bodies []string, o *sendOptions, earlier Outcome) ([
 			outcome = last
 		}
 		may := (renews || Temporary(err)) && p.mayRepeat(o, outcome)
-		if len(bodies) > MaxBatch && lacksRoom(err) { // deliverWide tries the parts instead
-			may = false
+		if len(bodies) > MaxBatch && (lacksRoom(err) || onlyThrottled(err, outcome)) {
+			may = false // deliverWide tries the parts instead
+		}
+		if p.o.Batch > MaxBatch && onlyThrottled(err, outcome) && p.accepted.Load() != accepted {
+			begun = time.Now() // the Producer's other requests have used the rate
+			accepted = p.accepted.Load()
 		}
 		if !may || time.Since(begun)+RetryAfter(err) >= p.o.RetryFor || !pause(p.ctx, attempt, err) {
 			if attempt > 0 || earlier == Unknown {

@@ -42,7 +42,16 @@ func (p *Producer) deliverWide(some []*outgoing, delay time.Duration) {
 // not apply to its parts. Any permanent refusal counts, because other services have their own error codes.
 func partsMaySucceed(err error) bool {
 	refused, ok := errors.AsType[*Error](err)
-	return ok && OutcomeOf(refused) == NotStored && (!Temporary(refused) || lacksRoom(refused))
+	if !ok || OutcomeOf(refused) != NotStored {
+		return false
+	}
+	return !Temporary(refused) || lacksRoom(refused) || onlyThrottled(refused, OutcomeOf(err))
+}
+
+// onlyThrottled reports whether the last attempt of a request was throttled, and no attempt may have stored it. Only
+// then may its messages be retried beyond RetryFor; otherwise the queue could forget their deduplication ids meanwhile.
+func onlyThrottled(last error, outcome Outcome) bool {
+	return outcome == NotStored && errors.Is(last, ErrThrottled)
 }
 
 // lacksRoom reports whether a queue has refused a request because it has no room for all its messages. A queue with a

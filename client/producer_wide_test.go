@@ -17,6 +17,8 @@ import (
 // tooWide is how release 0.8.0 refuses a request with more than MaxBatch messages.
 var tooWide = &tcptest.Answer{Result: 10370, Error: "msgBody parameter batch size is out of range"}
 
+var throttledSend = &tcptest.Answer{Result: 10250, Error: "request throttled"}
+
 // refusingWide returns a server that gives this answer to wide requests.
 func refusingWide(answer *tcptest.Answer) *sends {
 	return &sends{answer: func(bodies []string) *tcptest.Answer {
@@ -55,6 +57,7 @@ func TestSizesOfAProducersRequests(t *testing.T) {
 		"an older server":   {20, refusingWide(tooWide), 40, []int{20, 16, 4, 16, 4, 16, 16, 8}},
 		"another service":   {20, refusingWide(invalid), 20, []int{20, 16, 4, 16, 4}},
 		"room for parts":    {20, refusingWide(full), 20, []int{20, 16, 4, 20, 16, 4}},
+		"throttled":         {20, refusingWide(throttledSend), 20, []int{20, 16, 4, 20, 16, 4}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			row.server.gated = true // so that all batches of the first round are formed before the first answer
@@ -70,18 +73,54 @@ func TestSizesOfAProducersRequests(t *testing.T) {
 	}
 }
 
-func TestThrottledWideRequestIsRepeatedWhole(t *testing.T) {
+func TestThrottledWideRequestWithAnUnknownOutcomeIsRepeatedWhole(t *testing.T) {
 	server := &sends{}
 	server.answer = func([]string) *tcptest.Answer {
-		if len(server.batches) <= 2 {
-			return &tcptest.Answer{Result: 10250, Error: "request throttled"}
+		if len(server.batches) == 1 {
+			return &tcptest.Answer{Result: 10050, Error: "server internal error"}
 		}
-		return nil
+		return throttledSend
 	}
-	producing(t, client.ProducerOptions{Batch: 40, Linger: time.Hour}, server, func(t *testing.T, p *client.Producer) {
-		requireStored(t, p, accept(t, p, numbered(40)...))
-		require.Equal(t, []int{40, 40, 40}, server.sizes())
+	o := client.ProducerOptions{Batch: 40, RepeatUnknown: true, Linger: time.Hour}
+	producing(t, o, server, func(t *testing.T, p *client.Producer) {
+		_, err := accept(t, p, numbered(40)...)[39].Wait(t.Context())
+		require.Equal(t, client.Unknown, client.OutcomeOf(err), err)
+		require.Greater(t, len(server.sizes()), 2)
+		require.Equal(t, []int{40}, slices.Compact(server.sizes()))
 	})
+}
+
+// The service throttles the first message for a minute, and meanwhile may accept another one each second.
+func TestRetryForOfAThrottledRequestRestartsWhenAnotherSucceeds(t *testing.T) {
+	for name, row := range map[string]struct {
+		batch, others int
+		want          error
+	}{
+		"others succeed": {40, 60, nil},
+		"others stop":    {40, 10, client.ErrThrottled},
+		"not wide":       {16, 60, client.ErrThrottled},
+	} {
+		t.Run(name, func(t *testing.T) {
+			server := &sends{}
+			producing(t, client.ProducerOptions{Batch: row.batch}, server, func(t *testing.T, p *client.Producer) {
+				end := time.Now().Add(time.Minute)
+				server.answer = func(bodies []string) *tcptest.Answer {
+					if bodies[0] == "first" && time.Now().Before(end) {
+						return throttledSend
+					}
+					return nil
+				}
+				first := accept(t, p, "first")[0]
+				for range row.others {
+					<-time.After(time.Second) // virtual time
+					_, err := p.Send(t.Context(), "other")
+					require.NoError(t, err)
+				}
+				_, err := first.Wait(t.Context())
+				require.ErrorIs(t, err, row.want)
+			})
+		})
+	}
 }
 
 // acceptInTwoGroups sends the messages 0 to n-1, the even ones in one group and the odd ones in another.
@@ -188,6 +227,8 @@ func TestWideProducersWithRealFrontends(t *testing.T) {
 			c := newClient(t, startFrontends(t), opts...)
 			_, err := c.CreateQueue(t.Context(), "q", client.Settings{DedupWindow: new(time.Minute)})
 			require.NoError(t, err)
+			_, err = c.Queue("q").BatchSend(t.Context(), numbered(client.MaxBatch+1), 0)
+			require.Equal(t, name == "TCP", err == nil, err)
 			p := c.Queue("q").NewProducer(client.ProducerOptions{Batch: client.MaxWide, InFlight: 1, Linger: time.Hour})
 			var futures []client.Future
 			for i, body := range numbered(client.MaxWide) {
