@@ -163,6 +163,10 @@ func (m *Machine) readPage(r *replaying, plan *broker.ReplayPlan, until int64) {
 		page := new(plan.Page) // a pointer into the plan would keep the plan in memory
 		m.describeCopies(r.id, page, func() { m.proposePage(r, page) })
 	}
+	abandon := func(err error) {
+		settle(new(api.ReplayPage))
+		m.endPage(r, err)
+	}
 	m.goInTurn(func() {
 		m.ReadBodies(read)
 		if read.Complete() {
@@ -171,13 +175,13 @@ func (m *Machine) readPage(r *replaying, plan *broker.ReplayPlan, until int64) {
 	}, func() {
 		switch {
 		case m.replays[r.id] != r: // the shard has left, or this replica no longer leads
-			m.endPage(r, nil)
+			abandon(nil)
 		case read.Complete():
 			propose()
 		default: // the repair ends the list before the first message that it cannot get
 			m.ReadRepair(read, func(err error) {
 				if err != nil {
-					m.endPage(r, err)
+					abandon(err)
 					return
 				}
 				m.goInTurn(filter, propose)
@@ -323,7 +327,7 @@ func (m *Machine) locateReplay(c *Call, s *api.Subscriber, start api.ReplayStart
 func (m *Machine) replayStatus(id api.ShardID) *api.ReplayStatus {
 	status := m.b.ReplayStatus(id)
 	if m.b.ReadsHistory(id) && status.WaitsFor == "" && m.usesBudget(id) {
-		status.WaitsFor = m.cfg.ReplayBudget.Room(id).WaitsFor
+		status.WaitsFor = m.roomFor(id).WaitsFor
 	}
 	if m.b.ReadsHistory(id) && m.diskTooFullFor(api.KindReplayPage) {
 		status.WaitsFor = api.ReplayAwaitsDiskSpace

@@ -11,7 +11,7 @@ import (
 // ReplayBudget knows the disks and the quota that a replay into a queue uses; see package headroom.
 type ReplayBudget interface {
 	// Room and Reserve do not block.
-	Room(outbox api.ShardID) api.ReplayRoom
+	Room(outbox api.ShardID, restCopies, restBytes int64) api.ReplayRoom
 	Reserve(outbox api.ShardID, reserved int) (settle func(copies, bytes int))
 	Backlog(outbox api.ShardID) (api.QueueBacklog, error)
 }
@@ -72,6 +72,20 @@ func (m *Machine) usesBudget(id api.ShardID) bool {
 	return m.cfg.ReplayBudget != nil && m.b.Subscriber(id).Forward
 }
 
+// roomFor returns the room of a replay that reads its history. It estimates the copies that are still to be made from
+// the share of the messages that the filters have accepted so far, and from the average size in the history. A wrong
+// estimate cannot fill a disk or a quota, because the budget measures what is really stored.
+func (m *Machine) roomFor(id api.ShardID) api.ReplayRoom {
+	replay := m.b.ReplayStatus(id)
+	waiting := replay.Accepted - int64(m.b.TakenCopies(id))
+	unread := max(replay.Remaining-waiting, 0)
+	read := max(replay.Total-replay.Missed-unread, replay.Accepted)
+	copies := math.Ceil(float64(unread) * float64(replay.Accepted+1) / float64(read+1))
+	history := m.b.Holding(historyOf(m.b.Subscriber(id)), m.now)
+	size := history.Bytes / max(history.Rewindable, 1)
+	return m.cfg.ReplayBudget.Room(id, int64(copies), int64(copies)*size)
+}
+
 // limitPage returns the limit for the page of a replay that wants to make so many copies. If it allows none, the replay
 // continues by itself later.
 func (m *Machine) limitPage(r *replaying, wanted uint64) pageLimit {
@@ -79,7 +93,7 @@ func (m *Machine) limitPage(r *replaying, wanted uint64) pageLimit {
 	if !m.usesBudget(r.id) {
 		return limit
 	}
-	room := m.cfg.ReplayBudget.Room(r.id)
+	room := m.roomFor(r.id)
 	if room.Copies > 0 {
 		r.pace = pace{}
 		limit.copies = min(wanted, room.Copies)
@@ -148,7 +162,8 @@ func (m *Machine) askForBacklog(r *replaying, maxWindow int64) {
 	})
 }
 
-// reserveRoom charges a page that is about to be read. The caller passes the complete page to the result.
+// reserveRoom charges a page that is about to be read. The caller passes the complete page to the result, or an
+// empty one if the reading has failed.
 func (m *Machine) reserveRoom(r *replaying, copies uint64) (settle func(*api.ReplayPage)) {
 	if !m.usesBudget(r.id) {
 		return func(*api.ReplayPage) {}

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/store"
 )
 
 // fakeBudget has room for a number of copies, and stands for the subscription's queue.
@@ -17,9 +18,11 @@ type fakeBudget struct {
 	backlog  api.QueueBacklog
 	err      error
 	queries  int
+	rests    [][2]int64 // the copies and bytes of each call of Room
 }
 
-func (b *fakeBudget) Room(api.ShardID) api.ReplayRoom {
+func (b *fakeBudget) Room(_ api.ShardID, copies, bytes int64) api.ReplayRoom {
+	b.rests = append(b.rests, [2]int64{copies, bytes})
 	if b.room > 0 {
 		return api.ReplayRoom{Copies: uint64(b.room)}
 	}
@@ -178,6 +181,27 @@ func TestWaitingReplayEndsBeforeNewMessagesExpire(t *testing.T) {
 		r.wait(20)
 		require.Equal(t, want, r.delivered)
 	}
+}
+
+func TestReplayTellsTheBudgetWhatItHasYetToCopy(t *testing.T) {
+	r := newRoomRig(t, 1000, 100)
+	r.begin(time.Hour)
+	r.wait(3)
+	first, last := r.budget.rests[0], r.budget.rests[len(r.budget.rests)-1]
+	require.EqualValues(t, 1000, first[0])
+	require.EqualValues(t, 1000-r.delivered, last[0])
+	require.GreaterOrEqual(t, last[1], last[0], "each body has one byte")
+}
+
+func TestFailedReadReturnsItsRoom(t *testing.T) {
+	r := newRoomRig(t, 1, 100)
+	id := r.publish(api.Publication{}, "damaged").IDs[0]
+	r.lost[store.Ref{Index: id.Index(), Slot: id.Slot()}] = errors.New("damaged")
+	r.begin(time.Hour)
+	r.wait(30)
+	require.Nil(t, r.do(api.Request{Shard: outbox.Shard(), Call: &api.Replay{Cancel: true}}).Err)
+	r.wait(30)
+	require.Equal(t, 100-r.delivered, r.budget.room)
 }
 
 func TestCancelEndsTheWaitForRoom(t *testing.T) {

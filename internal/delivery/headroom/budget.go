@@ -21,10 +21,15 @@ import (
 
 const (
 	// A margin is the room that replays leave to other sends. The margins are the quota of messages and the disk's soft
-	// threshold, divided by these numbers. They are small, because a replay whose queue has no consumers cannot end
-	// inside them.
+	// threshold, divided by these numbers. They are small, because a large replay whose queue has no consumers cannot
+	// end inside them.
 	quotaMarginShare = 10
 	diskMarginShare  = 2
+	// A replay that can end by using a part of the margins leaves only the margins divided by this number. Scripts wait
+	// for the end of a replay before they start consumers.
+	finalMarginShare = 4
+	// timesStored is how often one disk can have a copy: in the subscription, and in the queue.
+	timesStored = 2
 	// copyOverhead estimates the bytes that a stored copy needs beside its body and attributes.
 	copyOverhead = 100
 	// maxWindow bounds api.ReplayRoom.MaxWindow. It is one receive of the largest size.
@@ -97,8 +102,15 @@ func targetOf(table *meta.Table, outbox api.ShardID) (to target, known bool) {
 	return to, true
 }
 
-// Room returns what the replay of a subscription that forwards to a queue may copy now.
-func (b *Budget) Room(outbox api.ShardID) api.ReplayRoom {
+// margins is the room that a replay must leave.
+type margins struct {
+	messages int64 // of the quota
+	bytes    int64 // on each disk, above its soft threshold
+}
+
+// Room returns what the replay of a subscription that forwards to a queue may copy now. The replay expects to make
+// restCopies more copies, with restBytes in all.
+func (b *Budget) Room(outbox api.ShardID, restCopies, restBytes int64) api.ReplayRoom {
 	table := b.cfg.Table()
 	to, known := targetOf(table, outbox)
 	switch {
@@ -109,44 +121,69 @@ func (b *Budget) Room(outbox api.ShardID) api.ReplayRoom {
 	}
 	// Even a single node takes only half, because a copy can need more space than it is charged.
 	shares := max(int64(len(table.Nodes())), 2)
-	diskMargin := b.cfg.SoftThreshold() / diskMarginShare
+	leave := margins{messages: to.quota / quotaMarginShare, bytes: b.cfg.SoftThreshold() / diskMarginShare}
+	final := margins{messages: leave.messages / finalMarginShare, bytes: leave.bytes / finalMarginShare}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	copies, counted := b.roomInQuota(&to, shares)
-	room := api.ReplayRoom{MaxWindow: to.maxWindow(diskMargin)}
+	if b.fits(&to, final, restCopies, restBytes) {
+		leave = final
+	}
+	room := b.roomOutside(&to, leave, shares)
+	room.MaxWindow = to.maxWindow(final)
+	if to.sub.Push.Paused { // room would not let it continue
+		room.WaitsFor = ""
+	}
+	return room
+}
+
+// fits reports whether the rest of a replay fits outside these margins. It reserves nothing, so replays that fit only
+// one at a time all proceed, and each stops when the others have left too little for its rest.
+func (b *Budget) fits(to *target, leave margins, copies, bytes int64) bool {
 	for _, set := range to.sets {
-		bytes, measured := b.roomOnDisks(set, diskMargin, shares)
+		if room, _ := b.roomOnDisks(set, leave.bytes, 1); room < timesStored*(bytes+copies*copyOverhead) {
+			return false
+		}
+	}
+	room, _ := b.roomInQuota(to, leave.messages, 1)
+	return room >= copies
+}
+
+// roomOutside returns this node's share of the room outside these margins, without MaxWindow.
+func (b *Budget) roomOutside(to *target, leave margins, shares int64) api.ReplayRoom {
+	copies, counted := b.roomInQuota(to, leave.messages, shares)
+	known := counted
+	for _, set := range to.sets {
+		bytes, measured := b.roomOnDisks(set, leave.bytes, shares)
 		if measured && bytes <= 0 {
-			room.WaitsFor = api.ReplayAwaitsDiskSpace
-			return room
+			return api.ReplayRoom{WaitsFor: api.ReplayAwaitsDiskSpace}
 		}
 		known = known && measured
 	}
 	switch {
 	case counted && copies <= 0:
-		room.WaitsFor = api.ReplayAwaitsQuota
-	case counted && known:
-		room.Copies = uint64(copies)
+		return api.ReplayRoom{WaitsFor: api.ReplayAwaitsQuota}
+	case known:
+		return api.ReplayRoom{Copies: uint64(copies)}
 	}
-	return room
+	return api.ReplayRoom{}
 }
 
-// maxWindow returns api.ReplayRoom.MaxWindow, which takes at most half of each margin.
-func (to *target) maxWindow(diskMargin int64) int64 {
-	window := min(maxWindow, diskMargin/2/int64(to.queue.Attributes.MaxMsgSize+copyOverhead))
+// maxWindow returns api.ReplayRoom.MaxWindow, which takes at most half of each of these margins.
+func (to *target) maxWindow(final margins) int64 {
+	window := min(maxWindow, final.bytes/2/int64(to.queue.Attributes.MaxMsgSize+copyOverhead))
 	if to.quota > 0 {
-		window = min(window, to.quota/quotaMarginShare/2)
+		window = min(window, final.messages/2)
 	}
 	return max(window, 1)
 }
 
-func (b *Budget) roomInQuota(to *target, shares int64) (messages int64, counted bool) {
+func (b *Budget) roomInQuota(to *target, margin, shares int64) (messages int64, counted bool) {
 	if to.quota <= 0 {
 		return math.MaxInt64, true
 	}
 	account := to.sub.Account()
 	stored, counted := b.cfg.Messages(account)
-	room := to.quota - to.quota/quotaMarginShare - stored.Value
+	room := to.quota - margin - stored.Value
 	share := (room + shares - 1) / shares // rounded up, so that a replay can use all of the room
 	return share - b.accounts[account].unmeasured(b.cfg.Clock.Mono(), stored.Age), counted
 }

@@ -122,3 +122,63 @@ func TestReplayLeavesRoomOnTheDisksOfItsQueue(t *testing.T) {
 		require.Zero(t, w.awaitFinished("late").Missed)
 	})
 }
+
+func TestReplayThatFitsIntoTheQuotaEndsWithoutConsumers(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		const history = 480 // the copies take the account from far below the margin to 96 % of its quota
+		w := start(t, 3, time.Hour)
+		w.setQuota(1000)
+		from := mark()
+		w.publish(history)
+		w.subscribeQueue("late", api.SubscriptionSettings{ReplayFrom: new(from.UnixMilli())})
+		<-time.After(2 * time.Minute)
+		require.Equal(t, api.ReplayFinished, w.status("late").Replay.State)
+		require.EqualValues(t, 2*history, w.storedMessages())
+	})
+}
+
+func TestSmallReplaysShareThreeQuartersOfTheMargin(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		const history, queues = 20, 8
+		w := start(t, 3, time.Hour)
+		w.setQuota(1000)
+		w.publish(890)
+		from := mark()
+		w.publish(history)
+		<-time.After(10 * time.Second)
+		for i := range queues {
+			w.subscribeQueue(fmt.Sprint("late", i), api.SubscriptionSettings{ReplayFrom: new(from.UnixMilli())})
+		}
+		<-time.After(2 * time.Minute)
+		var waiting []string
+		for i := range queues {
+			if name := fmt.Sprint("late", i); w.status(name).Replay.State != api.ReplayFinished {
+				require.Equal(t, api.ReplayAwaitsQuota, w.status(name).Replay.WaitsFor)
+				waiting = append(waiting, name)
+			}
+		}
+		require.Less(t, len(waiting), queues)
+		require.LessOrEqual(t, w.storedMessages(), int64(975+queues), "each waiting replay may have made one copy")
+		require.Nil(t, w.Node(1).Quotas.Limiter.CheckBacklog(owner))
+	})
+}
+
+func TestSmallReplayEndsInsideTheMarginOfTheDisks(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		const soft = 16 << 20
+		w := start(t, 3, time.Hour, func(o *node.Options) {
+			o.Storage.SoftFree = soft
+			o.Storage.HardFree = soft / 4
+		})
+		from := mark()
+		w.publish(300)
+		for id := api.NodeID(1); id <= 3; id++ {
+			disk := w.Machine(id).Disk
+			disk.SetBudget(disk.Used() + soft + soft*3/8)
+		}
+		<-time.After(15 * time.Second)
+		w.subscribeQueue("late", api.SubscriptionSettings{ReplayFrom: new(from.UnixMilli())})
+		<-time.After(5 * time.Second)
+		require.Equal(t, api.ReplayFinished, w.status("late").Replay.State)
+	})
+}
