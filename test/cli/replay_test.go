@@ -230,7 +230,14 @@ func TestCommandsSayThatAReplayWaitsForTheQuota(t *testing.T) {
 		return strings.Contains(n.says("subscription show events late"), reason)
 	}, time.Minute, 50*time.Millisecond)
 	require.Contains(t, n.says("subscription show events late -o json"), `"message quota"`)
-	require.Regexp(t, `replay of subscription late of topic events \(account .+\) waits for `+reason, status())
+	require.Contains(t, status(), "replays that wait for "+reason+"\n  subscription late of topic events")
+	require.Contains(t, n.says("subscription show events late"), "other sends can then be refused")
+	require.Contains(t, n.said(exit.Failure, "", "subscription delete-messages events late --waiting --yes"),
+		"cannot be deleted while the subscription replays")
+
+	n.says("subscription pause events late")
+	require.NotContains(t, n.says("subscription show events late"), "quota")
+	n.says("subscription resume events late")
 
 	n.says("subscription rewind events late --cancel")
 	require.NotContains(t, status(), "replay")

@@ -25,6 +25,7 @@ func TestReplaySaysThatItWaitsForTheQuota(t *testing.T) {
 
 	const path = "topic/t1/subscription/s1"
 	s.awaitText(path, "the account of the queue has used nearly all of its message quota")
+	require.Contains(t, s.page(path), "other sends can then be refused")
 	s.postAccepted("look", "lang", "zh")
 	require.Contains(t, s.page(path), "队列所属账号的消息配额即将用尽")
 }

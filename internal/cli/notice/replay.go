@@ -28,20 +28,35 @@ func Replay(at *client.TopicAttributes, from, historyBegins time.Time) []string 
 	return notices
 }
 
-// ReplayWait completes "the replay waits for" with a reason, and with what ends the wait.
-func ReplayWait(reason string) string {
+// ReplayWait completes "the replay waits for" with a reason. advice has lines that say what ends the wait.
+func ReplayWait(reason string) (text string, advice []string) {
+	const (
+		consume    = "start the consumers of the subscription's queue"
+		regardless = "before messages would expire, the replay goes on regardless, and other sends can then be refused"
+	)
 	switch reason {
 	case api.ReplayAwaitsDiskSpace:
-		return reason + ": disks are full or nearly full; free some space, or consume the subscription's queue"
+		return reason + ": disks are full or nearly full", []string{
+			"free some space, or " + consume + ", if it has one",
+			"if that queue has a rewind window, the window keeps consumed messages on the disks; " +
+				"shorten it with: cmq queue set QUEUE --rewind DURATION",
+			regardless + "; only a full disk stops it",
+		}
 	case api.ReplayAwaitsQuota:
-		return reason + ": the queue's account has used nearly all of it; consume the queue, or raise the quota"
+		return reason + ": the queue's account has used nearly all of it", []string{
+			consume + ", or raise the quota of the queue's account, which may not be the topic's",
+			regardless,
+		}
 	case api.ReplayAwaitsEarlierMessages:
-		return reason + ": the subscription delivers them first, to keep its order"
+		return reason + ": the subscription delivers them first, to keep its order", []string{
+			"if they fail, repair the endpoint; find them with: cmq subscription peek",
+		}
 	case api.ReplayAwaitsBlockedGroups:
-		return reason + ": too many replayed messages wait for failed or earlier ones; find those with: " +
-			"cmq subscription peek"
+		return reason + ": too many replayed messages wait for failed or earlier ones", []string{
+			"repair the endpoint for those messages, or cancel the replay; find them with: cmq subscription peek",
+		}
 	}
-	return output.OneLine(reason, output.MaxErrorChars)
+	return output.OneLine(reason, output.MaxErrorChars), nil
 }
 
 // OfWindow says what the topic's new rewind window deletes, or changes for publishers.

@@ -17,7 +17,6 @@ import (
 	"github.com/opencmq/cmq/internal/cli/cmdline"
 	"github.com/opencmq/cmq/internal/cli/exit"
 	"github.com/opencmq/cmq/internal/cli/interrupt"
-	"github.com/opencmq/cmq/internal/cli/notice"
 	"github.com/opencmq/cmq/internal/cli/output"
 	"github.com/opencmq/cmq/internal/ops/doctor"
 )
@@ -311,10 +310,7 @@ func (v *clusterView) print(a *app.App, sets bool) error {
 	if n := len(v.Planned); n > 0 {
 		fmt.Fprintf(&b, "\nplanned moves of replica sets: %d; see: cmq node status\n", n)
 	}
-	for _, r := range v.WaitingReplays {
-		fmt.Fprintf(&b, "\nthe replay of subscription %s of topic %s (account %s) waits for %s\n",
-			r.Subscription, r.Topic, r.Account, notice.ReplayWait(r.WaitsFor))
-	}
+	b.WriteString(waitingReplaysText(v.WaitingReplays))
 	for _, f := range v.Alarms {
 		fmt.Fprintf(&b, "\nalarm %s (%s): %d firing; see: cmq alarm list\n", f.Rule, f.Severity, f.Alarms)
 	}

@@ -50,7 +50,7 @@ func (r *failedRunner) deleteWaiting(a *app.App, cmd *cobra.Command, topic, name
 		if r.dryRun || !r.yes {
 			found, err := t.DeleteWaiting(ctx, name, client.WaitingOptions{Until: r.Until, DryRun: true})
 			if err != nil {
-				return explainOldServer(err)
+				return explainWaitingRefusal(err, topic, name)
 			}
 			noteSiblings(ctx, a, t, name)
 			if r.dryRun {
@@ -68,11 +68,23 @@ func (r *failedRunner) deleteWaiting(a *app.App, cmd *cobra.Command, topic, name
 			if deleted.Messages > 0 {
 				fmt.Fprintf(a.Stderr, "cmq: at least %d messages were deleted; run the command again for the others\n", deleted.Messages)
 			}
-			return explainOldServer(err)
+			return explainWaitingRefusal(err, topic, name)
 		}
 		defer noteHistory(ctx, a, t, name, "")
 		return showWaiting(a, messages+" deleted", deleted, false)
 	})
+}
+
+// explainWaitingRefusal adds advice to an error of DeleteWaiting.
+func explainWaitingRefusal(err error, topic, name string) error {
+	if !advice.HasReason(err, api.ErrReplayRunning) {
+		return explainOldServer(err)
+	}
+	return advice.Error{
+		Err: err, Problem: "waiting messages cannot be deleted while the subscription replays",
+		Advice: fmt.Sprintf("wait until the replay has finished, or skip its rest with: "+
+			"cmq subscription rewind %s %s --cancel\nthen run this command again", topic, name),
+	}
 }
 
 // explainOldServer adds advice to the answer of an earlier release, which takes the request for one about a single message.

@@ -3,6 +3,7 @@ package queuecmd
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -37,6 +38,12 @@ func explainProblems(ctx context.Context, t *client.Topic, s *client.Subscriptio
 	if s.Problems == "" {
 		return nil
 	}
+	texts := problemTexts
+	if reason := replayBehindBacklog(ctx, t, s); reason != "" {
+		texts = maps.Clone(texts)
+		texts[api.ProblemBacklog] = "messages wait behind a replay, which waits for " + reason +
+			"; see: cmq subscription show {name}"
+	}
 	lastError, dead := "", "QUEUE"
 	if (s.Failing && s.Protocol != string(api.ProtocolQueue)) || strings.Contains(s.Problems, "dead-letters") {
 		at, err := t.Subscription(ctx, s.Name) // for optional details
@@ -50,11 +57,23 @@ func explainProblems(ctx context.Context, t *client.Topic, s *client.Subscriptio
 	values := strings.NewReplacer(
 		"{name}", t.Name()+" "+s.Name, "{queue}", s.Endpoint, "{error}", lastError, "{dead}", dead)
 	return output.Map(strings.Split(s.Problems, ","), func(problem string) string {
-		if text, known := problemTexts[api.Problem(problem)]; known {
+		if text, known := texts[api.Problem(problem)]; known {
 			return values.Replace(text)
 		}
 		return problem
 	})
+}
+
+// replayBehindBacklog returns what the replay of a subscription with api.ProblemBacklog waits for, or "".
+func replayBehindBacklog(ctx context.Context, t *client.Topic, s *client.SubscriptionInfo) string {
+	if !slices.Contains(strings.Split(s.Problems, ","), string(api.ProblemBacklog)) {
+		return ""
+	}
+	at, err := t.Subscription(ctx, s.Name)
+	if err != nil { // the key may not be allowed to read it
+		return ""
+	}
+	return output.OneLine(at.Replay.WaitsFor, output.MaxErrorChars)
 }
 
 // maxExplained is the number of subscriptions whose problems a command explains. Each may need a request.

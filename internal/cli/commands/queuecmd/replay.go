@@ -69,7 +69,11 @@ func (v *replayView) rows() [][]string {
 			fmt.Sprintf("%d (expired before their delivery, or unreadable)", v.Missed)})
 	}
 	if v.WaitsFor != "" {
-		rows = append(rows, []string{"replay waits for", notice.ReplayWait(v.WaitsFor)})
+		reason, lines := notice.ReplayWait(v.WaitsFor)
+		rows = append(rows, []string{"replay waits for", reason})
+		for _, line := range lines {
+			rows = append(rows, []string{"", line})
+		}
 	}
 	return rows
 }
@@ -156,7 +160,8 @@ func describeReplay(ctx context.Context, a *app.App, t *client.Topic, replay *cl
 		fmt.Fprintf(a.Stderr, "messages to replay: %d, before the subscription's filters\n", replay.Total)
 	}
 	if replay.WaitsFor != "" {
-		printNotices(a, []string{"the replay waits for " + notice.ReplayWait(replay.WaitsFor)})
+		reason, lines := notice.ReplayWait(replay.WaitsFor)
+		printNotices(a, append([]string{"the replay waits for " + reason}, lines...))
 	}
 	at, _ := t.Attributes(ctx) // the key may not be allowed to read them
 	printNotices(a, notice.Replay(at, from, replay.HistoryBegins))
