@@ -352,7 +352,7 @@ func (l *frozenLive) Each(lo, hi uint64, f func(store.Run) error) error {
 		}
 		return f(store.Run{
 			Index: r.Index, Slot: r.Slot, N: r.N, Bytes: r.Bytes,
-			Queue: uint64(api.ShardID(k.Shard).Queue()), Waiting: r.Seq+uint64(r.N) > from,
+			Queue: uint64(api.ShardID(k.Shard).Queue()), Waiting: r.Seq+uint64(r.N) > from, Due: api.DueTimeOf(k.Lane),
 		})
 	})
 }

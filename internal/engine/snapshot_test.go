@@ -136,13 +136,16 @@ func TestLiveTellsWhichMessagesWaitForConsumers(t *testing.T) {
 	decoded, err := r.m.Live(bytes.Join(parts, nil), files)
 	require.NoError(t, err)
 	for _, live := range []store.Live{remembered, decoded} {
-		waiting := map[string]bool{}
+		waiting, delayed := map[string]bool{}, map[string]bool{}
 		require.NoError(t, live.Each(0, 1<<62, func(run store.Run) error {
 			require.NotZero(t, run.Queue)
-			waiting[string(r.message(store.Ref{Index: run.Index, Slot: run.Slot}).Body)] = run.Waiting
+			m := r.message(store.Ref{Index: run.Index, Slot: run.Slot})
+			waiting[string(m.Body)] = run.Waiting
+			delayed[string(m.Body)] = run.Due >= r.m.Time()+time.Minute.Milliseconds()
 			return nil
 		}))
-		require.Equal(t, map[string]bool{"deleted": false, "ready": true, "later": false}, waiting)
+		require.Equal(t, map[string]bool{"deleted": false, "ready": true, "later": true}, waiting)
+		require.Equal(t, map[string]bool{"deleted": false, "ready": false, "later": true}, delayed)
 	}
 }
 

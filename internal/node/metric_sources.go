@@ -114,7 +114,7 @@ func (r measuredReplica) Stats() metrics.ReplicaStats {
 		Space: status.Space.Refusals(), Fetching: status.Fetching || status.Messages.Missing > 0, Repairing: status.Repairing,
 		Damaged: status.Scrub.Damaged, Scrubs: status.Scrub.Passes, WrongStates: status.WrongStates,
 		InboxDropped: r.Host.Dropped(), WrittenBytes: r.WrittenBytes(),
-		UnsortedBytes: status.Sort.Unsorted, SortedBytes: status.Sort.Sorted,
+		UnsortedBytes: status.Sort.Unsorted, UnsortedKnown: status.Sort.Counted, SortedBytes: status.Sort.Sorted,
 	}
 	s.LogBytes, s.ArchiveBytes = r.Store.Size()
 	if r.Traces != nil {

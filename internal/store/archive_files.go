@@ -45,7 +45,10 @@ type archivedFile struct {
 	message   messageReader
 	used      atomic.Int64 // value of archiveFiles.clock at the last use; 0: not open
 	liveCount *liveCount   // nil: not counted yet
-	mixed     atomic.Bool  // it is a segment, and its latest count has shown that sorting pays off
+
+	// sortFrom is the result of mixture.sortFrom for a segment, or never if sorting it has failed. It is nil for other
+	// files, and until the segment is counted.
+	sortFrom atomic.Pointer[int64]
 }
 
 // messageReader extracts a message from the data of its entry.

@@ -82,7 +82,10 @@ func countBatched(files []*archivedFile, w *liveEstimate, live Live) error {
 			continue // the count may be too low; count again later, when the references may be repaired
 		}
 		p.liveCount = &liveCount{live: found[i].live, weight: int64(w.weightOf(p)), upto: w.upto}
-		p.mixed.Store(p.segment != nil && found[i].worthSorting(p.hi-p.lo))
+		if p.segment != nil {
+			from := found[i].sortFrom(p.hi - p.lo)
+			p.sortFrom.Store(&from)
+		}
 	}
 	return nil
 }

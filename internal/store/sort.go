@@ -17,6 +17,8 @@ import (
 // reads all twenty. Sorting replaces such an archived segment with a file that has each queue's messages together.
 // Maintain finds these segments when it counts their live bytes (mixture.go). Only segments are sorted, so nothing is
 // sorted twice.
+//
+// The parameter now is a cluster time. Delayed messages count as a backlog only if they are due by then.
 
 const (
 	// sortMemory limits the entries that a sort holds in memory. A larger segment is sorted in parts, each into its own
@@ -43,19 +45,36 @@ type SortReport struct {
 	End   uint64 // the entry after the last of them; 0 if there is none
 }
 
-// Unsorted returns the total size of the segments that Sort would sort. It does not access the disk.
-func (s *Store) Unsorted() (bytes int64) {
+// Unsorted returns the total size of the segments that Sort would sort. It does not access the disk. counted is false
+// if there may be more, because Maintain has not counted every segment since the store was opened.
+func (s *Store) Unsorted(now int64) (bytes int64, counted bool) {
+	counted = true
 	for _, p := range s.archiveFiles.all() {
-		if p.mixed.Load() {
+		if p.segment != nil && p.sortFrom.Load() == nil {
+			counted = false
+		}
+		if p.isMixed(now) {
 			bytes += p.size
 		}
 	}
-	return bytes
+	return bytes, counted
+}
+
+func (p *archivedFile) isMixed(now int64) bool {
+	from := p.sortFrom.Load()
+	return from != nil && *from <= now
+}
+
+// postponeSort keeps Sort away from the segments until the given time.
+func postponeSort(group []*archivedFile, until int64) {
+	for _, p := range group {
+		p.sortFrom.Store(&until)
+	}
 }
 
 // NextUnsorted returns the size of the segments with which Sort would begin, or 0. It does not access the disk.
-func (s *Store) NextUnsorted() int64 {
-	if groups := s.mixedGroups(); len(groups) > 0 {
+func (s *Store) NextUnsorted(now int64) int64 {
+	if groups := s.mixedGroups(now); len(groups) > 0 {
 		return totalSize(groups[0])
 	}
 	return 0
@@ -64,8 +83,8 @@ func (s *Store) NextUnsorted() int64 {
 // mixedGroups returns the countBatch oldest mixed segments, because consumers need those first. Adjacent segments that
 // fit into sortMemory form a group, which becomes one file. A queue's part of one small segment would be less than the
 // kernel reads ahead.
-func (s *Store) mixedGroups() (groups [][]*archivedFile) {
-	mixed := without(s.archiveFiles.all(), func(p *archivedFile) bool { return !p.mixed.Load() })
+func (s *Store) mixedGroups(now int64) (groups [][]*archivedFile) {
+	mixed := without(s.archiveFiles.all(), func(p *archivedFile) bool { return !p.isMixed(now) })
 	for i, p := range mixed[:min(len(mixed), countBatch)] {
 		last := len(groups) - 1
 		if i > 0 && mixed[i-1].hi == p.lo && totalSize(groups[last])+p.size <= sortMemory {
@@ -86,18 +105,16 @@ func totalSize(files []*archivedFile) (bytes int64) {
 
 // Sort sorts some of the mixed segments. live is as for Maintain, and dead messages are dropped as they are there.
 // Damage ends the call, and later calls skip the group concerned.
-func (s *Store) Sort(live Live, pace SortPace) (SortReport, error) {
+func (s *Store) Sort(live Live, now int64, pace SortPace) (SortReport, error) {
 	var r SortReport
 	c := &segmentSorter{s: s, pace: pace}
-	for _, group := range s.mixedGroups() {
+	for _, group := range s.mixedGroups(now) {
 		if !pace.Begin(totalSize(group)) {
 			break
 		}
-		sorted, err := c.maybeSort(group, live)
-		if err == nil || IsDamage(err) || errors.As(err, new(*msgindex.PartialError)) {
-			for _, p := range group {
-				p.mixed.Store(false)
-			}
+		sorted, err := c.maybeSort(group, live, now)
+		if IsDamage(err) || errors.As(err, new(*msgindex.PartialError)) {
+			postponeSort(group, never)
 		}
 		if err != nil {
 			return r, err
@@ -117,6 +134,7 @@ type segmentSorter struct {
 	s    *Store
 	pace SortPace
 
+	mix      mixture         // of the current group
 	entries  []byte          // the data of the entries of the current part; its capacity does not change within a part
 	messages []queuedMessage // of the current part, in the order of the log; their bodies may refer to entries
 	unpaced  int             // bytes read or written since the last step
@@ -128,22 +146,27 @@ type queuedMessage struct {
 	queue uint64
 }
 
-// maybeSort sorts a group, unless that no longer pays off because consumers have read from it since it was counted.
-func (c *segmentSorter) maybeSort(group []*archivedFile, live Live) (sorted bool, err error) {
+// maybeSort sorts a group, unless that does not pay off: consumers have read from it since it was counted, or too many
+// of its messages are still delayed.
+func (c *segmentSorter) maybeSort(group []*archivedFile, live Live, now int64) (sorted bool, err error) {
 	lo, hi := bounds(group)
 	var runs []Run
-	var mix mixture
+	c.mix = mixture{now: now}
 	seen := RefSet{}
 	err = live.Each(lo, hi, func(run Run) error {
 		added := seen.addRun(run)
-		mix.add(run, int64(run.Bytes)*int64(added)/int64(run.N))
+		c.mix.add(run, int64(run.Bytes)*int64(added)/int64(run.N))
 		if added > 0 {
 			runs = append(runs, run)
 		}
 		return nil
 	})
-	if err != nil || !mix.worthSorting(hi-lo) {
+	if err != nil {
 		return false, err
+	}
+	if from := c.mix.sortFrom(hi - lo); from > now {
+		postponeSort(group, from)
+		return false, nil
 	}
 	slices.SortFunc(runs, func(a, b Run) int {
 		return cmp.Or(cmp.Compare(a.Index, b.Index), cmp.Compare(a.Slot, b.Slot))
@@ -237,7 +260,7 @@ func (c *segmentSorter) take(p *archivedFile, entry segment.Data, run Run, copie
 		if err != nil {
 			return err
 		}
-		c.messages = append(c.messages, queuedMessage{m, run.Queue})
+		c.messages = append(c.messages, queuedMessage{m, c.mix.ownerOf(ref, run.Queue)})
 	}
 	return nil
 }

@@ -21,6 +21,9 @@ type backlogs struct {
 	queues uint64
 	has    func(queue, n uint64) bool // whether the queue refers to the nth message of the log
 	kept   func(n uint64) bool        // the messages that do not wait for a consumer; nil: none
+
+	history func(queue uint64) bool // the queues that have no consumers; nil: none
+	due     func(n uint64) int64    // nil: no message is delayed
 }
 
 const firstEntry = 11
@@ -44,8 +47,11 @@ func (b backlogs) Each(lo, hi uint64, f func(Run) error) error {
 			if !b.has(queue, n-firstEntry*slots) {
 				continue
 			}
-			waiting := b.kept == nil || !b.kept(n)
+			waiting := (b.kept == nil || !b.kept(n)) && (b.history == nil || !b.history(queue))
 			run := Run{Index: n / slots, Slot: uint16(n % slots), N: 1, Bytes: bodySize, Queue: queue, Waiting: waiting}
+			if b.due != nil {
+				run.Due = b.due(n - firstEntry*slots)
+			}
 			if err := f(run); err != nil {
 				return err
 			}
@@ -127,6 +133,11 @@ func (c *sortScene) restart(t *testing.T, mode vfs.CrashMode) {
 	require.NoError(t, err)
 }
 
+func (c *sortScene) unsorted(now int64) int64 {
+	bytes, _ := c.Unsorted(now)
+	return bytes
+}
+
 func fullPace() SortPace {
 	return SortPace{Throttle: noThrottle, Begin: func(int64) bool { return true }, Step: func() error { return nil }}
 }
@@ -159,8 +170,8 @@ func (c *sortScene) pagesRead(t *testing.T, live backlogs, queue uint64) (pages 
 func TestSortedQueueReadsItsOwnMessagesInSequence(t *testing.T) {
 	live := interleaved(20, 2000)
 	c := newSortScene(t, live, 1<<20)
-	before, unsorted := c.pagesRead(t, live, 7), c.Unsorted()
-	report, err := c.Sort(live, fullPace())
+	before, unsorted := c.pagesRead(t, live, 7), c.unsorted(0)
+	report, err := c.Sort(live, 0, fullPace())
 	require.NoError(t, err)
 	require.Equal(t, SortReport{Bytes: unsorted, End: live.end}, report)
 	require.Less(t, 4*c.pagesRead(t, live, 7), before, "most remaining pages are the index of these tiny messages")
@@ -189,7 +200,7 @@ func TestSortReadsItsSegmentOnceAndInSequence(t *testing.T) {
 		steps++
 		return nil
 	}
-	_, err := c.Sort(live, pace)
+	_, err := c.Sort(live, 0, pace)
 	require.NoError(t, err)
 	reads := c.reads.byName["set/"+source.name]
 	require.NotEmpty(t, reads)
@@ -207,6 +218,8 @@ func TestOnlyMixedBacklogsAreSorted(t *testing.T) {
 		has    func(queue, n uint64) bool
 		kept   func(n uint64) bool
 		sorted bool
+
+		history func(queue uint64) bool
 	}{
 		{name: "one queue", queues: 1, has: interleaved(1, end).has},
 		{name: "two queues", queues: 2, has: interleaved(2, end).has},
@@ -219,14 +232,25 @@ func TestOnlyMixedBacklogsAreSorted(t *testing.T) {
 		{name: "the queues of two topics", queues: 20, has: func(queue, n uint64) bool { return queue%2 == n%2 }},
 		{name: "twenty queues and one message of a topic", queues: 20,
 			has: func(queue, n uint64) bool { return n == 77 || n%20 == queue }, sorted: true},
+		{name: "ten topics with two queues each", queues: 20, sorted: true,
+			has: func(queue, n uint64) bool { return queue%10 == n%10 }},
+		{name: "ten topics with a history and a queue each", queues: 20, sorted: true,
+			has:     func(queue, n uint64) bool { return queue%10 == n%10 },
+			history: func(queue uint64) bool { return queue < 10 }},
+		{name: "one topic with a history", queues: 20, has: func(_, _ uint64) bool { return true },
+			history: func(queue uint64) bool { return queue == 0 }},
+		{name: "one topic whose first queue has no filter", queues: 11,
+			has: func(queue, n uint64) bool { return queue == 0 || n%10 == queue-1 }},
+		{name: "one topic with overlapping filters", queues: 6,
+			has: func(queue, n uint64) bool { return n>>queue&1 == 1 || (queue == 0 && n%64 == 0) }},
 		{name: "rewind windows", queues: 20, has: interleaved(20, end).has,
 			kept: func(n uint64) bool { return n%7 > 1 }},
 	} {
 		t.Run(row.name, func(t *testing.T) {
-			live := backlogs{end: end, queues: row.queues, has: row.has, kept: row.kept}
+			live := backlogs{end: end, queues: row.queues, has: row.has, kept: row.kept, history: row.history}
 			c := newSortScene(t, live, 64<<10)
-			require.Equal(t, row.sorted, c.Unsorted() > 0)
-			report, err := c.Sort(live, fullPace())
+			require.Equal(t, row.sorted, c.unsorted(0) > 0)
+			report, err := c.Sort(live, 0, fullPace())
 			require.NoError(t, err)
 			require.Equal(t, row.sorted, report.Bytes > 0)
 			require.Equal(t, row.sorted, len(filesWith(c.disk, archive.Suffix)) > 0)
@@ -235,11 +259,70 @@ func TestOnlyMixedBacklogsAreSorted(t *testing.T) {
 	}
 }
 
+func TestSharedMessageIsStoredWithTheFirstQueueInWhichItWaits(t *testing.T) {
+	live := backlogs{end: 2000, queues: 21}
+	live.has = func(queue, n uint64) bool { return queue == 0 || n%20 == queue-1 }
+	live.history = func(queue uint64) bool { return queue == 0 }
+	c := newSortScene(t, live, 1<<20)
+	before := c.pagesRead(t, live, 7)
+	_, err := c.Sort(live, 0, fullPace())
+	require.NoError(t, err)
+	require.Less(t, 4*c.pagesRead(t, live, 7), before)
+	live.all().mustHave(t, c.Store)
+}
+
+func TestDelayedMessagesAreSortedWhenTheyAreDue(t *testing.T) {
+	const soon, late = 1000, 1_000_000
+	for name, row := range map[string]struct {
+		dues []int64 // of consecutive messages; it repeats
+		want int64
+	}{
+		"one delay":             {[]int64{soon}, soon},
+		"a few long delays":     {[]int64{soon, soon, late}, soon},
+		"mostly long delays":    {[]int64{soon, late, late}, late},
+		"ready and soon enough": {[]int64{0, 0, soon, soon, late, late, late}, soon},
+		"one ready queue":       {[]int64{0, 0, 0, 0, 0, 0, late, late, late, late}, late},
+	} {
+		t.Run(name, func(t *testing.T) {
+			live := interleaved(10, 110)
+			live.due = func(n uint64) int64 { return row.dues[n%uint64(len(row.dues))] }
+			if name == "one ready queue" {
+				live.has = func(queue, n uint64) bool { return queue == max(n%10, 5) }
+			}
+			c := newSortScene(t, live, 64<<10)
+			require.Zero(t, c.unsorted(row.want-1))
+			report, err := c.Sort(live, row.want-1, fullPace())
+			require.NoError(t, err)
+			require.Zero(t, report)
+
+			unsorted := c.unsorted(row.want)
+			require.Positive(t, unsorted)
+			report, err = c.Sort(live, row.want, fullPace())
+			require.NoError(t, err)
+			require.Equal(t, unsorted, report.Bytes)
+			live.all().mustHave(t, c.Store)
+		})
+	}
+}
+
+func TestSegmentWhoseDueMessagesWereConsumedWaitsForTheOthers(t *testing.T) {
+	live := interleaved(10, 110)
+	live.due = func(n uint64) int64 { return 1000 + int64(n%3/2)*1000 }
+	c := newSortScene(t, live, 64<<10)
+	require.Positive(t, c.unsorted(1000))
+	live.has = func(queue, n uint64) bool { return n%10 == queue && n%3 == 2 }
+	report, err := c.Sort(live, 1000, fullPace())
+	require.NoError(t, err)
+	require.Zero(t, report)
+	require.Zero(t, c.unsorted(1999))
+	require.Positive(t, c.unsorted(2000))
+}
+
 func TestSegmentIsSortedOnce(t *testing.T) {
 	live := interleaved(4, 3200)
 	c := newSortScene(t, live, 64<<10)
-	unsorted, next := c.Unsorted(), c.NextUnsorted()
-	first, err := c.Sort(live, fullPace())
+	unsorted, next := c.unsorted(0), c.NextUnsorted(0)
+	first, err := c.Sort(live, 0, fullPace())
 	require.NoError(t, err)
 	require.Len(t, filesWith(c.disk, archive.Suffix), 1, "small segments are sorted together")
 	require.Equal(t, next, first.Bytes)
@@ -247,21 +330,25 @@ func TestSegmentIsSortedOnce(t *testing.T) {
 	require.Equal(t, c.archiveFiles.all()[1].lo, first.End, "the oldest segments are first")
 
 	c.restart(t, vfs.LoseAll)
+	_, counted := c.Unsorted(0)
+	require.False(t, counted)
 	c.maintain(t, live)
-	require.Equal(t, unsorted-first.Bytes, c.Unsorted())
-	_, err = c.Sort(live, fullPace())
+	_, counted = c.Unsorted(0)
+	require.True(t, counted)
+	require.Equal(t, unsorted-first.Bytes, c.unsorted(0))
+	_, err = c.Sort(live, 0, fullPace())
 	require.NoError(t, err)
 	files := filesWith(c.disk, archive.Suffix)
 	c.restart(t, vfs.LoseAll)
 	c.maintain(t, live)
-	require.Zero(t, c.Unsorted())
+	require.Zero(t, c.unsorted(0))
 	require.Equal(t, files, filesWith(c.disk, archive.Suffix))
 }
 
 func TestTooManyMessagesForOneFileAreSortedInPartsThatDoNotOverlap(t *testing.T) {
 	live := interleaved(4, firstEntry+archive.MaxMessages/slots+100)
 	c := newSortScene(t, live, 32<<20)
-	_, err := c.Sort(live, fullPace())
+	_, err := c.Sort(live, 0, fullPace())
 	require.NoError(t, err)
 	files := c.archiveFiles.all()
 	require.Len(t, files, 2)
@@ -272,16 +359,16 @@ func TestTooManyMessagesForOneFileAreSortedInPartsThatDoNotOverlap(t *testing.T)
 
 func TestSegmentThatWasDrainedMeanwhileIsNotSorted(t *testing.T) {
 	c := newSortScene(t, interleaved(3, 110), 64<<10)
-	report, err := c.Sort(backlogs{end: 110, queues: 1, has: interleaved(3, 110).has}, fullPace())
+	report, err := c.Sort(backlogs{end: 110, queues: 1, has: interleaved(3, 110).has}, 0, fullPace())
 	require.NoError(t, err)
 	require.Zero(t, report)
-	require.Zero(t, c.Unsorted())
+	require.Zero(t, c.unsorted(0))
 }
 
 func TestInterruptedSortLeavesItsSegment(t *testing.T) {
 	live := interleaved(20, 2000)
 	c := newSortScene(t, live, 1<<20)
-	files, unsorted, errBusy := c.disk.Files(), c.Unsorted(), errors.New("busy")
+	files, unsorted, errBusy := c.disk.Files(), c.unsorted(0), errors.New("busy")
 	pace := fullPace()
 	pace.Step = func() error {
 		if strings.Contains(strings.Join(c.disk.Files(), " "), archive.Suffix) {
@@ -289,10 +376,10 @@ func TestInterruptedSortLeavesItsSegment(t *testing.T) {
 		}
 		return nil
 	}
-	_, err := c.Sort(live, pace)
+	_, err := c.Sort(live, 0, pace)
 	require.ErrorIs(t, err, errBusy)
 	require.Equal(t, files, c.disk.Files())
-	require.Equal(t, unsorted, c.Unsorted())
+	require.Equal(t, unsorted, c.unsorted(0))
 }
 
 func TestSortSkipsDamagedSegment(t *testing.T) {
@@ -312,11 +399,11 @@ func TestSortSkipsDamagedSegment(t *testing.T) {
 			damaged := c.archiveFiles.all()[0]
 			first, err := damage(c, "set/"+damaged.name)
 			require.NoError(t, err)
-			_, err = c.Sort(first, fullPace())
+			_, err = c.Sort(first, 0, fullPace())
 			require.True(t, IsDamage(err) || errors.As(err, new(*msgindex.PartialError)), "%v", err)
-			_, err = c.Sort(live, fullPace())
+			_, err = c.Sort(live, 0, fullPace())
 			require.NoError(t, err)
-			require.Zero(t, c.Unsorted())
+			require.Zero(t, c.unsorted(0))
 			require.Same(t, damaged, c.archiveFiles.all()[0])
 			require.NotNil(t, c.archiveFiles.all()[countBatch].file)
 		})
@@ -352,7 +439,7 @@ func TestSortSurvivesAPowerCutAtEveryStep(t *testing.T) {
 				}
 				return nil
 			})
-			report, err := c.Sort(live, fullPace())
+			report, err := c.Sort(live, 0, fullPace())
 			c.disk.OnOp(nil)
 			if !crashed {
 				require.NoError(t, err)

@@ -83,7 +83,8 @@ type Run struct {
 
 	// Only sorting uses these. They are zero in the Live of another replica's snapshot.
 	Queue   uint64 // the queue that refers to the messages
-	Waiting bool   // consumers will read the messages: they are neither delayed nor kept only for a rewind or a replay
+	Waiting bool   // consumers will read the messages: they are not kept only for a rewind or a replay
+	Due     int64  // the cluster time at which their delay ends; 0 if they were sent without one
 }
 
 // Live is the set of stored messages that are still needed. It is used by one goroutine at a time.

@@ -73,12 +73,9 @@ func (s *Shard) Needed(yield func(lane int64, from uint64) bool) {
 	s.Lanes(func(l LaneInfo) bool { return l.Needed == l.Tail || yield(l.Lane, l.Needed) })
 }
 
-// FirstWaiting returns the position from which the live messages of a lane wait for consumers, or math.MaxUint64 if the
-// lane is not due yet. With a rewind window, the messages before it have been delivered, and most of them are deleted.
+// FirstWaiting returns the position from which the live messages of a lane wait for consumers, or will when the lane is
+// due. With a rewind window, the messages before it have been delivered, and most of them are deleted.
 func (s *Shard) FirstWaiting(lane int64) uint64 {
-	if api.DueTimeOf(lane) > s.now {
-		return math.MaxUint64
-	}
 	if !s.rewindEnabled() {
 		return 0
 	}

@@ -125,7 +125,8 @@ func newCollector(src *Sources) *collector {
 		archiveBytes: perSet("cmq_set_archive_bytes", "Bytes of this replica's archive files, which hold messages that were moved out of the log."),
 		written:      perSet("cmq_set_written_bytes_total", "Bytes this replica has written to its files since the process started."),
 		unsorted: perSet("cmq_set_unsorted_bytes", "Bytes of this replica's archive files that mix the backlogs of "+
-			"several queues, and will be sorted by queue while the node's disk is not busy."),
+			"several queues, and will be sorted by queue while the node's disk is not busy. It does not include "+
+			"the log. Absent after a restart, until the replica has examined its files."),
 		sorted: perSet("cmq_set_sorted_bytes_total",
 			"Bytes of archive files that this replica has sorted by queue since the process started."),
 		traceBytes:   perSet("cmq_set_trace_bytes", "Bytes of this replica's message trace files."),
@@ -259,7 +260,9 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		counter(c.wrong, s.WrongStates, label)
 		gauge(c.logBytes, float64(s.LogBytes), label)
 		gauge(c.archiveBytes, float64(s.ArchiveBytes), label)
-		gauge(c.unsorted, float64(s.UnsortedBytes), label)
+		if s.UnsortedKnown {
+			gauge(c.unsorted, float64(s.UnsortedBytes), label)
+		}
 		counter(c.sorted, uint64(s.SortedBytes), label)
 		if s.Traces != nil {
 			gauge(c.traceBytes, float64(s.Traces.Bytes), label)

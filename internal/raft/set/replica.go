@@ -238,6 +238,7 @@ func NewReplica(cfg Config) (*Replica, error) {
 		}
 	}
 	r.snapshotter.last, r.snapshotter.size = snapshot.Index, len(snapshot.Data())
+	r.sorter.refresh(r, Now{})
 	r.last = max(st.log().LastIndex(), r.applied)
 	r.hard = st.log().HardState()
 	if p := repair.Diagnose(st.log(), !lost); p != nil {

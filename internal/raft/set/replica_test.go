@@ -46,8 +46,9 @@ type list struct {
 	slices      int
 	buffersFull bool
 	overflows   bool
-	mixed       bool // the messages wait in mixedQueues queues
-	weightless  bool // a bug makes compaction drop files with live messages
+	mixed       bool  // the messages wait in mixedQueues queues
+	due         int64 // when the mixed messages are due
+	weightless  bool  // a bug makes compaction drop files with live messages
 
 	pressure, peerPressure Pressure
 	budget, peerBudget     int64
@@ -146,7 +147,7 @@ func (l *list) Restore(index uint64, snapshot []byte, _ []msgindex.File) error {
 }
 
 func (l *list) Live(snapshot []byte, _ []msgindex.File) (store.Live, error) {
-	other := list{mixed: l.mixed}
+	other := list{mixed: l.mixed, due: l.due}
 	err := other.Restore(1, snapshot, nil)
 	return other.living(), err
 }
@@ -162,6 +163,7 @@ func (l *list) living() listLive {
 		for i := range live {
 			live[i].Queue = live[i].Index % mixedQueues
 			live[i].Waiting = true
+			live[i].Due = l.due
 		}
 		slices.SortStableFunc(live, func(a, b store.Run) int { return cmp.Compare(a.Queue, b.Queue) })
 	}

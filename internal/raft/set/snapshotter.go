@@ -89,9 +89,10 @@ func (c *snapshotter) due(r *Replica, now Now) bool {
 }
 
 // stretch returns the factor by which the time between snapshots is extended. Only a message that is in neither of the two retained
-// snapshots leaves the disk, so releases count since the older one.
+// snapshots leaves the disk, so releases count since the older one. After a restart, sorting waits for the count that
+// follows a snapshot, so that snapshot is not postponed.
 func (c *snapshotter) stretch(r *Replica) int {
-	if c.size <= cheapSnapshotBytes {
+	if c.size <= cheapSnapshotBytes || !r.sorter.stats.Counted {
 		return 1
 	}
 	changed := c.bytes + releasedBytes*int(released(r.machine)-c.released[0]) + costlyBytes*int(costlyChanges(r.machine)-c.costly)
@@ -271,12 +272,12 @@ func (c *snapshotter) start(r *Replica, now Now, job SnapshotJob) {
 				return
 			}
 			job.Done(nil)
-			r.sorter.stats.Unsorted = st.Unsorted()
 			c.sameIndex = snapshot.Index == c.last
 			c.last, c.size, c.limits = snapshot.Index, size, limits
 			if snapshot.Index >= r.storage.snapshot.Index {
 				r.storage.snapshot, r.storage.conf = snapshot, conf
 			}
+			r.sorter.refresh(r, now)
 			r.completer.record(r, work.scan)
 			if work.changes != nil {
 				r.completer.recordRange(work.changes)

@@ -29,11 +29,13 @@ func TestTimedSnapshotOfALargeStateWaitsForEnoughChange(t *testing.T) {
 		released     uint64
 		costly       uint64
 		space        Space
+		uncounted    bool
 		want         time.Duration
 	}{
 		"small state":            {size: 100 << 10, logged: 30, want: every},
 		"only keepalive entries": {size: 1 << 20, logged: 30, want: 8 * every},
 		"huge state":             {size: 1 << 30, logged: 30, want: maxStretch * every},
+		"sorting waits for it":   {size: 1 << 30, logged: 30, uncounted: true, want: every},
 		"half has changed":       {size: 4 << 20, logged: 2 << 20, want: 2 * every},
 		"a purge":                {size: 4 << 20, logged: 30, released: 5000, want: every},
 		"many created queues":    {size: 4 << 20, logged: 200 << 10, costly: 2000, want: every},
@@ -41,6 +43,7 @@ func TestTimedSnapshotOfALargeStateWaitsForEnoughChange(t *testing.T) {
 	} {
 		r := &Replica{machine: releasingMachine{released: c.released, costly: c.costly}, applied: 2}
 		r.cfg.SnapshotEvery, r.cfg.SnapshotBytes, r.disks.local = every, 64<<20, c.space
+		r.sorter.stats.Counted = !c.uncounted
 		s := snapshotter{size: c.size, bytes: c.logged, last: 1}
 		require.False(t, s.due(r, Now{Mono: c.want - time.Second}), name)
 		require.True(t, s.due(r, Now{Mono: c.want}), name)

@@ -23,6 +23,8 @@ const (
 	// sortRetry is the pause after a job that has sorted nothing, and failedSortRetry after a job that has failed.
 	sortRetry       = 10 * time.Second
 	failedSortRetry = 5 * time.Minute
+	// unsortedRefresh is how often the sorter looks for segments whose delayed messages have become due.
+	unsortedRefresh = time.Second
 	// Sorting needs sortRoom times the segments' size above the soft threshold: for their sorted copy, and for the
 	// segments that logs allocate meanwhile. So sorting does not cause sends to be refused.
 	sortRoom = 4
@@ -33,7 +35,8 @@ const (
 
 // SortStats describe the sorting of a replica, in bytes of segments.
 type SortStats struct {
-	Unsorted int64 // still to be sorted
+	Unsorted int64 // in the archive, and still to be sorted
+	Counted  bool  // all archived segments are counted; otherwise Unsorted may be too low
 	Sorted   int64 // since startup
 }
 
@@ -42,6 +45,11 @@ type sorter struct {
 	stats   SortStats
 	job     *sortJob // nil if none is running
 	retryAt time.Duration
+
+	refreshAt time.Duration
+	// dueBy is the latest cluster time at which the newest snapshot was the current state. Messages that became due
+	// later are in that snapshot even if consumers took them at once, so they do not count as a backlog yet.
+	dueBy int64
 
 	// The load that this replica has caused since the last tick.
 	written          int
@@ -86,9 +94,22 @@ func (s *sorter) reportLoad(r *Replica, now Now) {
 	s.readBytes = readBytes
 }
 
+// refresh updates what remains to be sorted. It does not access the disk.
+func (s *sorter) refresh(r *Replica, now Now) {
+	s.refreshAt = now.Mono + unsortedRefresh
+	s.dueBy = max(s.dueBy, r.storage.snapshot.Time)
+	if r.applied == r.storage.snapshot.Index {
+		s.dueBy = max(s.dueBy, r.Time(now))
+	}
+	s.stats.Unsorted, s.stats.Counted = r.storage.store.Unsorted(s.dueBy)
+}
+
 func (s *sorter) tick(r *Replica, now Now) {
 	s.reportLoad(r, now)
 	c, load := &r.snapshotter, r.cfg.DiskLoad
+	if !c.running && now.Mono >= s.refreshAt { // a running compaction has segments that it is about to count
+		s.refresh(r, now)
+	}
 	switch {
 	case s.job != nil:
 		s.steer(r, now)
@@ -136,11 +157,11 @@ func (s *sorter) start(r *Replica) {
 	c.stop = new(atomic.Bool)
 	pace := job.pace(r, c.stop)
 	st, machine, index := r.storage.store, r.machine, r.storage.snapshot.Index
-	scan := r.completer.newRangeScan()
+	scan, dueBy := r.completer.newRangeScan(), s.dueBy
 	var report store.SortReport
 	sortAndCheck := func(live store.Live) (err error) {
 		live = interruptibleLive{live, &job.cancel}
-		report, err = st.Sort(live, pace)
+		report, err = st.Sort(live, dueBy, pace)
 		if report.Bytes == 0 || job.yield.Load() { // the snapshot's job does the check
 			return err
 		}
@@ -149,7 +170,7 @@ func (s *sorter) start(r *Replica) {
 	r.jobs = append(r.jobs, &Job{
 		Class: Maintenance,
 		run: func() error {
-			if !pace.Begin(st.NextUnsorted()) { // loading a large snapshot is expensive
+			if !pace.Begin(st.NextUnsorted(dueBy)) { // loading a large snapshot is expensive
 				return nil
 			}
 			return withLiveOf(st, machine, index, sortAndCheck)
@@ -189,7 +210,8 @@ func (j *sortJob) pace(r *Replica, stop *atomic.Bool) store.SortPace {
 func (s *sorter) finished(r *Replica, now Now, report store.SortReport, err error) {
 	s.job = nil
 	r.cfg.DiskLoad.endTurn(r.set)
-	s.stats = SortStats{Unsorted: r.storage.store.Unsorted(), Sorted: s.stats.Sorted + report.Bytes}
+	s.stats.Sorted += report.Bytes
+	s.refresh(r, now)
 	if report.End == r.storage.log().FirstIndex() && report.End > s.sealedEnd {
 		s.inLog = true
 	}

@@ -67,6 +67,39 @@ func TestIdleSetSortsItsWholeBacklogOnce(t *testing.T) {
 	}
 }
 
+// restartMixed restarts the set's only replica. Its messages are due at the given time.
+func (s *sortScene) restartMixed(due int64) {
+	s.restart(s.l.r.id)
+	s.l = s.members[s.l.r.id]
+	s.l.m.mixed = true
+	s.l.m.due = due
+}
+
+func TestRestartedReplicaCountsItsArchiveAndResumesSorting(t *testing.T) {
+	s := newSortScene(t, newSet(t, 1))
+	s.restartMixed(0)
+	s.freeDisks()
+	s.l.r.snapshotter.size = 1 << 30 // the timed snapshots of such a state are far apart
+	s.l.r.snapshotter.since = s.now
+	s.elapse(2 * time.Second)
+	require.False(t, s.stats(s.l).Counted)
+	s.elapse(s.l.r.cfg.SnapshotEvery)
+	require.True(t, s.stats(s.l).Counted)
+	require.Positive(t, s.stats(s.l).Sorted)
+}
+
+func TestIdleSetSortsDelayedMessagesWhenTheyAreDue(t *testing.T) {
+	const delay = 3 * time.Minute
+	s := newSortScene(t, newSet(t, 1))
+	s.restartMixed(s.clock().Wall + delay.Milliseconds())
+	s.freeDisks()
+	s.elapse(delay - 5*time.Second)
+	require.Equal(t, SortStats{Counted: true}, s.stats(s.l))
+	s.elapse(10 * time.Second)
+	require.Positive(t, s.stats(s.l).Sorted)
+	s.has(s.l)
+}
+
 func TestSortingWaits(t *testing.T) {
 	for name, hinder := range map[string]func(s *sortScene) (end func()){
 		"on a full disk": func(s *sortScene) func() {
