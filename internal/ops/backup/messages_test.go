@@ -193,7 +193,7 @@ func TestStandInHasTheMessagesOfTheRealSnapshot(t *testing.T) {
 		var all span
 		require.NoError(t, live.Weigh(func(lo, hi, _ uint64) { all = span{lo: min(cmp.Or(all.lo, lo), lo), hi: max(all.hi, hi)} }))
 		require.NoError(t, live.Each(all.lo, all.hi, func(r store.Run) error {
-			got = append(got, r)
+			got = append(got, store.Run{Index: r.Index, Slot: r.Slot, N: r.N, Bytes: r.Bytes}) // the rest only guides sorting
 			return nil
 		}))
 		require.Equal(t, sorted(want), sorted(got))
