@@ -3,17 +3,21 @@
 package golden
 
 import (
+	"errors"
 	"fmt"
 	"net/http/httptest"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/cluster/hosting"
 	"github.com/opencmq/cmq/test/support/cluster"
 )
 
@@ -47,6 +51,7 @@ func (m *maker) singleServer(config string) *features {
 
 // playParts plays three parts with snapshots between them, like maker.features. A generation of the backup follows each.
 func (m *maker) playParts(f *features, play func(), backupFlags ...string) {
+	f.awaitMetadataPurge()
 	for _, part := range []string{"first", "second", "third"} {
 		if part != "first" {
 			m.awaitSnapshots([]string{f.at().admin})
@@ -58,6 +63,21 @@ func (m *maker) playParts(f *features, play func(), backupFlags ...string) {
 		f.ok(err)
 		m.r.Generations = append(m.r.Generations, generation{Queues: queues.Total, Queries: len(m.r.Queries), Uses: len(m.r.Uses)})
 	}
+}
+
+// awaitMetadataPurge waits until set 0 has purged its log, as it does about a second after the server starts. The two
+// snapshots of the purge must not follow the first part. They would displace a snapshot that the first backup pins, and
+// the later backups would not pin the snapshots of their own parts. The server could then be killed with a third one.
+func (f *features) awaitMetadataPurge() {
+	admin := &adminapi.Client{URL: "http://" + f.at().admin}
+	purged := func(s adminapi.Set) bool { return s.Set == api.ControllerSet && s.First > hosting.BootIndex+1 }
+	f.ok(cluster.Eventually(time.Minute, func() error {
+		state, err := adminapi.GetState.Call(f.ctx, admin, nil)
+		if err == nil && !slices.ContainsFunc(state.Sets, purged) {
+			err = errors.New("set 0 has not purged its log")
+		}
+		return err
+	}))
 }
 
 // killSingleServer records the responses to the queries, and kills the server.
