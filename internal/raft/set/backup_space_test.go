@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/raft/fetch"
+	"github.com/opencmq/cmq/internal/raft/serve"
 )
 
 // backupScene is a single replica with 600 entries, and a backup that talks to it.
@@ -97,4 +98,38 @@ func TestDeletedDataIsFreedBeforeABackupRestarts(t *testing.T) {
 	s.pin()
 	require.Less(t, s.size(), full/4)
 	require.True(t, s.staysPinned())
+}
+
+// A backup's pin stops all compaction, so snapshots for a purge would be repeated in vain until the backup ends.
+func TestPurgeOfTheLogWaitsForABackupWithoutSnapshots(t *testing.T) {
+	s := newBackupScene(t)
+	r := s.l.r
+	s.pin()
+	r.PurgeLog()
+	s.tick(10)
+	s.pin() // a snapshot that covers the purged entries
+	latest := r.snapshotter.since
+	s.tick(int(3 * lowSpaceSnapshotInterval / TickInterval))
+	require.NotZero(t, r.scrub.retired)
+	require.Equal(t, latest, r.snapshotter.since, "no further snapshot")
+
+	s.tick(int(serve.PinExpiry / TickInterval))
+	require.Zero(t, r.scrub.retired, "the purge ends after the backup")
+}
+
+func TestRepairOfAnArchiveFileWaitsForABackupWithoutSnapshots(t *testing.T) {
+	c, l := withArchive(t)
+	s := &backupScene{testSet: c, l: l}
+	s.pin()
+	l.corruptFile(t, l.archived()[0], 50)
+	l.r.scrub.startSoon()
+	s.tick(10)
+	latest := l.r.snapshotter.since
+	s.tick(10)
+	require.NotEmpty(t, l.r.scrub.damaged)
+	require.Equal(t, latest, l.r.snapshotter.since, "no further snapshot")
+
+	s.tick(int(serve.PinExpiry / TickInterval))
+	require.Empty(t, l.r.scrub.damaged, "the repair ends after the backup")
+	require.Empty(t, l.lost())
 }

@@ -224,6 +224,7 @@ func (s *scrubber) awaitRetired(r *Replica, now Now) {
 	case r.storage.log().FirstIndex() > s.retired:
 		s.retired = 0
 		s.startSoon()
+	case r.backupStopsCompaction(): // no snapshot would shorten the log
 	case r.applied >= s.retired && now.Mono-r.snapshotter.since >= lowSpaceSnapshotInterval && r.keepFrom() > s.retired:
 		r.snapshotter.request(keptSnapshots)
 	}
@@ -249,7 +250,9 @@ func (s *scrubber) repairArchive(r *Replica, now Now) {
 	switch {
 	case f == nil || now.Mono < f.retryAt:
 	case !f.scanned || f.ready:
-		r.snapshotter.request(1)
+		if !r.backupStopsCompaction() { // during a backup, the snapshot's job leaves the file alone
+			r.snapshotter.request(1)
+		}
 	case !f.fetching:
 		s.fetchUnreadable(r, now, f)
 	}
