@@ -21,7 +21,7 @@ const (
 
 // flagGroups arranges the flags of the commands that have many, by purpose.
 func flagGroups(path string) []group {
-	sites, metadata := group{"Two sites", "site-*"}, group{"Tags and compatibility", "tag aws-* sqs-extensions trace"}
+	sites, metadata := group{"Two sites", "site-*"}, group{"Tags and compatibility", "tag aws-* trace"}
 	switch path {
 	case "cmq queue create", "cmq queue set":
 		return []group{
