@@ -147,6 +147,7 @@ func (n *Node) buildRouter() {
 		Node: n.opt.ID, Meta: routerMeta{n.meta, n.vault}, Remote: n.network, Site: n.opt.Site, OtherSite: n.site.Forwarder(),
 		StartControl: n.network.StartControl, ChangedResources: changedResources,
 		Leader: n.sets.Leader, Peer: n.network.Peer, Controllers: controllers, Clock: n.clock, Logger: n.log, Slow: n.slow,
+		Context:           n.ctx,
 		LinkState:         n.network.LinkState,
 		MetadataLost:      func() bool { return n.contact.MetadataLost() },
 		LastCounts:        func(shards ...api.Shard) api.Load { return n.monitoring.LastCounts(shards...) },

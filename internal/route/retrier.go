@@ -224,7 +224,7 @@ func (r *Router) refresh() {
 	if r.refreshing.CompareAndSwap(false, true) {
 		go func() {
 			defer r.refreshing.Store(false)
-			r.syncBriefly(context.Background())
+			r.syncBriefly(r.cfg.Context)
 		}()
 	}
 }

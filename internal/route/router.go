@@ -151,6 +151,8 @@ type Config struct {
 	ChangedResources func(before, after Table) []api.QueueID
 	// Controllers are the nodes to ask for set 0 while the table does not name them yet.
 	Controllers []api.NodeID
+	// Context ends when the node stops, and with it a refresh of the table in the background. It may be nil.
+	Context context.Context
 	// LeaderWait bounds the search for a set's leader: 8 s if zero.
 	LeaderWait time.Duration
 	Clock      clock.Clock    // the real clock if nil
@@ -216,6 +218,9 @@ func New(cfg Config) *Router {
 		cfg.Logger = slog.Default()
 	}
 	cfg.Clock = clock.OrReal(cfg.Clock)
+	if cfg.Context == nil {
+		cfg.Context = context.Background()
+	}
 	r := &Router{
 		cfg: cfg, log: cfg.Logger, creatingKey: make(chan struct{}, 1),
 		empty: emptyShards{clock: cfg.Clock, began: cfg.Clock.Mono()}, pollGroups: pollGroups{of: make(map[api.QueueID]*pollGroup)},
