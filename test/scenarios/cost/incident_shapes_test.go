@@ -188,7 +188,10 @@ func fillHistory(s *scene) {
 func fillSubscriptions(s *scene) {
 	const backlog = 100
 	s.createTopic(api.TopicSettings{}, s.items/backlog, true)
-	s.publish(backlog)
+	const batch = 10 // a topic with many subscriptions takes no more than 16 messages at once
+	for range backlog / batch {
+		s.publish(batch)
+	}
 }
 
 // fillFailed publishes to a subscription whose queue was deleted.
