@@ -81,6 +81,8 @@ func (h *handle) Truncate(size int64) error {
 	return h.change(Op{Kind: OpResize, Off: size}, change{size: size})
 }
 
+func (h *handle) Consumed(off, n int64) {}
+
 func (h *handle) Preallocate(size int64) error {
 	if old, err := h.Size(); err != nil || old >= size {
 		return err

@@ -10,14 +10,22 @@ import (
 // OS is the real file system.
 func OS() FS { return osFS{} }
 
-type osFS struct{}
+// OSDropBehind is OS for a fast disk, where the page cache costs more than a second read. The kernel still reads
+// ahead of a sequential reader, but File.Consumed drops the pages behind it. So the reader of a large file reuses a few
+// megabytes of memory, and does not pay for a new page with each page that it reads.
+func OSDropBehind() FS { return osFS{dropBehind: true} }
 
-func (osFS) OpenFile(name string, flag int, perm os.FileMode) (File, error) {
+// dropUnit is the unit in which OSDropBehind drops pages, and the least distance from the read that drops them.
+const dropUnit = 2 << 20
+
+type osFS struct{ dropBehind bool }
+
+func (fsys osFS) OpenFile(name string, flag int, perm os.FileMode) (File, error) {
 	f, err := os.OpenFile(name, flag, perm)
 	if err != nil {
 		return nil, err
 	}
-	return &osFile{File: f}, nil
+	return &osFile{File: f, dropBehind: fsys.dropBehind}, nil
 }
 
 func (osFS) Remove(name string) error                    { return os.Remove(name) }
@@ -56,7 +64,18 @@ func (osFS) SyncDir(dir string) error {
 // let another file reuse the descriptor during a call.
 type osFile struct {
 	*os.File
-	direct *direct // nil: WriteEnd was not used
+	direct     *direct // nil: WriteEnd was not used
+	dropBehind bool
+}
+
+// Consumed drops pages only if the bytes reach the end of a dropUnit. So a reader that needs few of a file's bytes
+// seldom drops the pages that other readers need.
+func (f *osFile) Consumed(off, n int64) {
+	from := max(off/dropUnit-1, 0)
+	to := (off+n)/dropUnit - 1
+	if f.dropBehind && from < to {
+		f.dropCached(from*dropUnit, (to-from)*dropUnit)
+	}
 }
 
 func (f *osFile) WriteAt(p []byte, off int64) (int, error) {

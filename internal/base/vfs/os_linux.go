@@ -42,6 +42,11 @@ func advance(bufs [][]byte, n int) [][]byte {
 	return bufs
 }
 
+// dropCached removes n bytes at off from the page cache. If that fails, they only stay there longer.
+func (f *osFile) dropCached(off, n int64) {
+	_ = f.control("fadvise", func(fd int) error { return unix.Fadvise(fd, off, n, unix.FADV_DONTNEED) })
+}
+
 // Sync is fdatasync: the size is made durable too, the times are not.
 func (f *osFile) Sync() error { return f.control("fdatasync", unix.Fdatasync) }
 

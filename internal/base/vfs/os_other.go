@@ -16,6 +16,9 @@ func (f *osFile) WritevAt(bufs [][]byte, off int64) error {
 // WriteEnd uses the page cache on this system.
 func (f *osFile) WriteEnd(bufs [][]byte, off int64) error { return f.WritevAt(bufs, off) }
 
+// dropCached leaves the page cache to the system.
+func (f *osFile) dropCached(off, n int64) {}
+
 // direct is a stub; direct I/O is used only on Linux.
 type direct struct{}
 

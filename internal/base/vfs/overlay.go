@@ -415,6 +415,9 @@ func (f *overlayFile) Truncate(size int64) error {
 	return nil
 }
 
+// Consumed implements File.
+func (f *overlayFile) Consumed(off, n int64) {}
+
 // Preallocate implements File.
 func (f *overlayFile) Preallocate(size int64) error {
 	if have, _ := f.node.sizeNow(); size > have {

@@ -73,6 +73,9 @@ type File interface {
 	// WriteEnd is WritevAt for the end of a log that will not be read soon. It may bypass the page cache, and may overwrite up to 4
 	// KiB after the written bytes with zeros. It must not run concurrently with Close or with another change of the file.
 	WriteEnd(bufs [][]byte, off int64) error
+	// Consumed says that a reader, which moves forward through the file, has read n bytes at off. Earlier bytes may
+	// then leave the page cache. It changes no contents.
+	Consumed(off, n int64)
 	// Sync makes the bytes and the size durable (fdatasync), but not the name. After an error the contents on disk are unknown, and
 	// the file must not be trusted or written again.
 	Sync() error

@@ -175,6 +175,7 @@ func (f *filePayload) ReadAt(p []byte, off int64) (int, error) {
 	if f.log != nil && errors.Is(err, os.ErrClosed) {
 		return f.readAgain(p, off)
 	}
+	f.file.Consumed(f.off+off, int64(got))
 	if err == nil && n < int64(len(p)) {
 		err = io.EOF
 	}
