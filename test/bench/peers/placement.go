@@ -20,10 +20,9 @@ const (
 	adminAddr = "127.0.0.1:7741"
 	// settleRate is the publishes a second while placement settles. It makes a topic busy, but not its set.
 	settleRate = 400
-	// Placement has settled if no queue has moved for idleFor, which spans three reports of the sets' load. While the
-	// balancer plans a step, that time is waitingFor, because a step may wait for ever, as for a set that is too busy.
-	idleFor     = 15 * time.Second
-	waitingFor  = time.Minute
+	// Placement has also settled if no queue has moved for idleFor, which is twice the time that the balancer needs.
+	// An empty plan proves nothing, because the plan appears only after several reports of the sets' load.
+	idleFor     = time.Minute
 	settleLimit = 10 * time.Minute
 )
 
@@ -116,14 +115,7 @@ func awaitSettled(read func() (topicPlacement, error), balancerIsBusy func() (bo
 			changed = time.Now()
 		}
 		last = now
-		patience := idleFor
-		switch {
-		case busy:
-			patience = waitingFor
-		case now.Gathered == now.Queues:
-			patience = 0
-		}
-		if time.Since(changed) >= patience {
+		if now.Gathered == now.Queues && !busy || time.Since(changed) >= idleFor {
 			return now, nil
 		}
 	}

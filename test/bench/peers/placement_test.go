@@ -13,7 +13,8 @@ func TestWaitForPlacementEndsWhenTheBalancerRests(t *testing.T) {
 		busyUntil time.Duration
 		want      string
 	}{
-		"nothing is planned":    {nil, 0, "15s: 1 of 3 queues on the topic's set, <nil>"},
+		"nothing is planned":    {nil, 0, "1m0s: 1 of 3 queues on the topic's set, <nil>"},
+		"the plan is not seen":  {[]time.Duration{35 * time.Second, 35 * time.Second}, 0, "35s: 3 of 3"},
 		"all queues arrive":     {[]time.Duration{35 * time.Second, 45 * time.Second}, 45 * time.Second, "45s: 3 of 3"},
 		"a step waits for ever": {[]time.Duration{35 * time.Second}, time.Hour, "1m35s: 2 of 3"},
 	} {
