@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"text/tabwriter"
 	"time"
@@ -66,14 +67,43 @@ func (c releaseCheck) run(ctx context.Context, only []string) error {
 	if err != nil {
 		return err
 	}
-	var stopped error
+	c.out = &lockedWriter{w: c.out}
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	var waiting sync.WaitGroup
 	for _, row := range rows {
 		selected := len(only) == 0 || slices.Contains(only, row.runner.soakTest.name)
-		if stopped == nil && selected && !row.Passed && row.unmet == nil {
-			stopped = c.runRow(ctx, row)
+		run := func() {
+			if err := c.runRow(ctx, row); err != nil {
+				stop(err)
+			}
+		}
+		switch {
+		case ctx.Err() != nil || !selected || row.Passed || row.unmet != nil:
+		case row.runner.soakTest.waits:
+			waiting.Go(run)
+		default:
+			run()
 		}
 	}
+	waiting.Wait()
+	stopped := context.Cause(ctx)
+	if errors.Is(stopped, context.Canceled) {
+		stopped = errors.New("interrupted; run the same command to continue")
+	}
 	return errors.Join(stopped, c.summarize(rows))
+}
+
+// lockedWriter lets concurrent rows write to one output.
+type lockedWriter struct {
+	mu sync.Mutex
+	w  io.Writer
+}
+
+func (l *lockedWriter) Write(p []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.w.Write(p)
 }
 
 // neutralVariables choose directories or tune the runtime. They do not change what a row tests.
@@ -155,7 +185,7 @@ func (c releaseCheck) runRow(ctx context.Context, row *checkedRow) error {
 		fmt.Fprintln(io.MultiWriter(log, c.out), failure)
 	}
 	if ctx.Err() != nil {
-		return errors.New("interrupted; run the same command to continue")
+		return ctx.Err()
 	}
 	after, err := c.commit()
 	if err != nil {
@@ -199,7 +229,9 @@ func (c releaseCheck) summarize(rows []*checkedRow) error {
 		result, commit, took, failures := "NOT RUN", "-", "-", "0"
 		if row.Commit != "" {
 			result, commit, took = "FAILED", row.Commit, row.Took.String()
-			total += row.Took
+			if !row.runner.soakTest.waits {
+				total += row.Took
+			}
 		}
 		switch {
 		case row.Passed:

@@ -80,6 +80,17 @@ func TestFailureStopsNothingAndStaysVisible(t *testing.T) {
 	require.Regexp(t, `(?s)\nnext step\n.*exit status 3`, string(log))
 }
 
+func TestLaterRowsRunBesideARowThatWaits(t *testing.T) {
+	f := newFakeCheck(t)
+	lastRan := make(chan struct{})
+	f.rows[0].waits = true
+	f.rows[0].steps = []step{stepFunc(func() error { <-lastRan; return errors.New("a late failure") })}
+	f.rows[2].steps = append(f.rows[2].steps, stepFunc(func() error { close(lastRan); return nil }))
+	require.Regexp(t, `(?s)\na +FAILED .*\nc +passed .*\ntotal +4m `, f.expect(t.Context(), "bc", "only 2 of 3 rows"))
+	f.rows[0].minutes = 9
+	require.Equal(t, 9, plannedMinutes(f.rows))
+}
+
 func TestRowThatCannotRunIsNoPass(t *testing.T) {
 	f := newFakeCheck(t)
 	f.rows[1].needs.programs = []program{{name: "/missing", source: "its makers"}}

@@ -23,6 +23,8 @@ type soakTest struct {
 	// minutes is the planned time on two cores with the default sizes. Every row of the release check and of the search
 	// has one. It is no time limit.
 	minutes int
+	// waits marks a row that is idle for nearly all its time. The release check runs the following rows beside it.
+	waits bool
 	// takes describes the duration of a row without planned minutes. It is empty if nobody has recorded one.
 	takes string
 	// limit is the time limit of each command, or 0 for none. With planned minutes, it is hangLimit by default.
@@ -52,12 +54,16 @@ func releaseRows() (all []soakTest) {
 	return all
 }
 
-// plannedMinutes returns the sum of the rows' planned minutes.
-func plannedMinutes(rows []soakTest) (sum int) {
+// plannedMinutes returns the planned time until the last of the rows has ended.
+func plannedMinutes(rows []soakTest) (end int) {
+	start := 0
 	for _, p := range rows {
-		sum += p.minutes
+		end = max(end, start+p.minutes)
+		if !p.waits {
+			start += p.minutes
+		}
 	}
-	return sum
+	return end
 }
 
 // checkNames returns an error unless each name is that of a row.

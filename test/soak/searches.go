@@ -4,11 +4,6 @@ package main
 // budget is used, so the short ones come first.
 var searches = []soakTest{
 	{
-		name: "powercuts-sorting", shows: "power cuts lose no message while the nodes sort mixed backlogs",
-		needs: faultNeeds(needs{}), minutes: 5,
-		defaults: []string{"CMQ_POWERCUTS_SORTING=5"}, steps: faults("SortingSurvivesPowerFailures"),
-	},
-	{
 		name: "sim-long", shows: "1,000 simulated clusters and 500 pairs of sites, with new seeds",
 		minutes: 8, defaults: []string{"SIM_SEED=$RANDOM", "SIM_CLUSTERS=1000", "SIM_SITES=500", "GOGC=400"}, steps: simulations,
 	},

@@ -208,7 +208,7 @@ var releaseTable = []group{
 			shows: "four clients sign in with Kubernetes tokens, and keep working when their credentials expire",
 			needs: needs{programs: []program{micromamba}, disk: disk{gigabytes: 4, dirFrom: "CMQ_SQS_CLIENTS"}},
 			// The shortest credentials last 15 minutes.
-			minutes:  16,
+			minutes: 16, waits: true,
 			defaults: []string{sqsClientsDir}, steps: sqsClients("TestKubernetesTokensWithDefaultCredentialChains"),
 		},
 	}},
@@ -223,6 +223,11 @@ var releaseTable = []group{
 			name: "powercuts-encrypted", shows: "the same with encrypted disks, and no key and nonce are used twice",
 			needs: faultNeeds(needs{}), minutes: 1,
 			defaults: []string{"CMQ_ENCRYPT=1", "CMQ_POWERCUTS=15", "CMQ_POWERCUTS_ALL=5"}, steps: faults("PowerCuts"),
+		},
+		{
+			name: "powercuts-sorting", shows: "power cuts lose no message while the nodes sort mixed backlogs",
+			needs: faultNeeds(needs{}), minutes: 5,
+			defaults: []string{"CMQ_POWERCUTS_SORTING=5"}, steps: faults("SortingSurvivesPowerFailures"),
 		},
 		{
 			name: "disk-faults", shows: "no message is lost with changed bytes, failed syncs, and full, read-only, slow or hung disks",
