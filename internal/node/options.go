@@ -181,7 +181,7 @@ type Storage struct {
 	EraseDeadline time.Duration // the longest time for which deleted messages stay in the files; 0 means no limit
 
 	DirectWrites       bool // followers bypass the page cache when they write their logs
-	LeaderDirectWrites bool // the same for leaders; also, the log leaves the cache again behind its consumers
+	LeaderDirectWrites bool // the same for leaders; also drops log pages from the cache once they have been read
 
 	Keys    *secret.Ring // encrypt the files of the data directory; nil if there are none
 	Decrypt bool         // Keys only decrypt, and the files are converted to plaintext

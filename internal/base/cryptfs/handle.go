@@ -72,7 +72,7 @@ func (h *handle) ReadAt(p []byte, off int64) (n int, err error) {
 	return n, err
 }
 
-// Consumed implements vfs.File. The offset of the header is too small to matter.
+// Consumed implements vfs.File. It ignores the header, which shifts offsets too little to matter.
 func (h *handle) Consumed(off, n int64) { h.view.Load().raw.Consumed(off, n) }
 
 func (v *view) readAt(p []byte, off int64) (int, error) {

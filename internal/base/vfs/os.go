@@ -10,12 +10,11 @@ import (
 // OS is the real file system.
 func OS() FS { return osFS{} }
 
-// OSDropBehind is OS for a fast disk, where the page cache costs more than a second read. The kernel still reads
-// ahead of a sequential reader, but File.Consumed drops the pages behind it. So the reader of a large file reuses a few
-// megabytes of memory, and does not pay for a new page with each page that it reads.
+// OSDropBehind is like OS, but File.Consumed drops the pages behind a sequential reader, which then reuses a few
+// megabytes of cache. Use it on a fast disk, where reading again is cheaper than caching.
 func OSDropBehind() FS { return osFS{dropBehind: true} }
 
-// dropUnit is the unit in which OSDropBehind drops pages, and the least distance from the read that drops them.
+// dropUnit is the unit in which OSDropBehind drops pages. It keeps at least one unit before the end of a read.
 const dropUnit = 2 << 20
 
 type osFS struct{ dropBehind bool }
@@ -68,7 +67,7 @@ type osFile struct {
 	dropBehind bool
 }
 
-// Consumed drops pages only if the bytes reach the end of a dropUnit. So a reader that needs few of a file's bytes
+// Consumed drops pages only if the read reaches a multiple of dropUnit. So a reader that needs few of a file's bytes
 // seldom drops the pages that other readers need.
 func (f *osFile) Consumed(off, n int64) {
 	from := max(off/dropUnit-1, 0)

@@ -265,7 +265,8 @@ func (d *draft) peak() string {
 		literal(peakOptions.producer), literal(peakOptions.consumer))
 	text += fmt.Sprintf("With TLS on all connections and encrypted files, cmq does both at once at %s a second.\n",
 		d.cell(bothLine, cmqSecure))
-	text += fmt.Sprintf("With `storage.direct_writes: all`, the first four rows are %s, %s, %s and %s.\n",
+	text += fmt.Sprintf("With `storage.direct_writes: all`, "+
+		"cmq sends %s, receives and deletes %s, does both at %s, and publishes %s.\n",
 		d.cell(sendLine, cmqDirect), d.cell(receiveLine, cmqDirect),
 		d.cell(bothLine, cmqDirect), d.cell(topicLine, cmqDirect))
 	d.chart = d.barChart(sendLine, receiveLine, bothLine, topicLine)

@@ -155,7 +155,7 @@ func TestCompleteResultsEnterTheManual(t *testing.T) {
 		"| receive and delete | 6,000 (12 s) |",
 		"| peak memory of the servers together, MiB | 750 | 750 | 750 | 750 |",
 		"both at once at 5,000",
-		"the first four rows are 12,000, 12,000 (12 s),",
+		"cmq sends 12,000, receives and deletes 12,000 (12 s),",
 		"`ProducerOptions{Batch: 256, BatchBytes: 262144, InFlight: 4, MaxMessages: 1000}`",
 		"| 50 queues: median | 2.0 | 2.0 | 2.0 | fell behind |",
 		"| 50 queues: p99 | 1.0 | 1.0 | 1.0 | fell behind |")
