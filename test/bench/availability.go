@@ -246,15 +246,3 @@ func (p *process) rejoin() error {
 	}
 	return p.awaitReplicas()
 }
-
-func (p *process) awaitReplicas() error {
-	if err := p.ready(time.Hour); err != nil {
-		return err
-	}
-	status := p.command("node", "status", "--replicas", "3", "--admin", "http://127.0.0.1:"+adminPort)
-	out, err := status.CombinedOutput()
-	if err != nil {
-		return fmt.Errorf("waiting for the replicas of node %d: %w: %s", p.id, err, out)
-	}
-	return nil
-}

@@ -235,6 +235,22 @@ func (p *process) ready(limit time.Duration) error {
 	}
 }
 
+// awaitReplicas waits until the node is ready, and every set has three complete replicas.
+func (p *process) awaitReplicas() error {
+	if err := p.ready(time.Hour); err != nil {
+		return err
+	}
+	admin := p.admin
+	if p.enter != nil {
+		admin = "127.0.0.1:" + adminPort
+	}
+	out, err := p.command("node", "status", "--replicas", "3", "--admin", "http://"+admin).CombinedOutput()
+	if err != nil {
+		return fmt.Errorf("waiting for the replicas of node %d: %w: %s", p.id, err, out)
+	}
+	return nil
+}
+
 // pause waits for d. It returns false if ctx ends first.
 func pause(ctx context.Context, d time.Duration) bool {
 	t := time.NewTimer(d)

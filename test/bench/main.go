@@ -43,6 +43,9 @@ type options struct {
 	backlogMB int64
 	idleFor   time.Duration
 
+	period time.Duration
+	chart  string
+
 	awsSender string                          // for availability; set only in its own network namespace
 	home      func(node int) testcluster.Home // nil: the nodes listen on the loopback interface
 
@@ -53,7 +56,7 @@ type options struct {
 // subjects maps the name of each measurement to its function.
 var subjects = map[string]func(o *options) error{
 	"pairs": pairs, "members": members, "spread": spread, "backup": backup, "memory": memoryLimit,
-	"idle": idle, "queues": manyQueues, "availability": availability, "disk": slowDisk,
+	"idle": idle, "queues": manyQueues, "availability": availability, "disk": slowDisk, "endurance": endurance,
 	"flashsale": flashSale, "payments": payments, "recharge": recharge, "push": push, "replay": replay, "window": window,
 }
 
@@ -89,6 +92,8 @@ func run(args []string) error {
 	f.IntVar(&o.merchants, "merchants", 1000, "for payments, the number of merchants")
 	f.Int64Var(&o.backlogMB, "backlog-mb", 2000, "for disk, the backlog, which is four times the node's memory")
 	f.DurationVar(&o.idleFor, "idle", 35*time.Second, "for disk, the time without writes that ends the quiet period")
+	f.DurationVar(&o.period, "period", 5*time.Minute, "for endurance, the time between faults, and the topic's history")
+	f.StringVar(&o.chart, "chart", "", "for endurance, the SVG file to write")
 	f.IntVar(&o.rate, "rate", 20_000, "for spread, messages a second that a set may store")
 	f.IntVar(&o.seconds, "seconds", 20, "length of the measurement")
 	f.DurationVar(&o.limit, "limit", 2*time.Hour, "after this time the measurement is given up and its data removed")

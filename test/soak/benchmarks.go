@@ -58,6 +58,12 @@ var benchmarks = []soakTest{
 		steps: goRun("./test/bench recharge -messages 100000000 -size 100"),
 	},
 	{
+		name:  "endurance-bench",
+		shows: "a billion messages, or two hours, with failing nodes: none is lost, and memory and disk use stay level",
+		needs: needs{disk: benchDisk(29), quiet: true}, limit: 3 * time.Hour,
+		steps: goRun("./test/bench endurance -messages 1000000000 -size 100 -seconds 7200 -limit 150m"),
+	},
+	{
 		name:  "replay-bench",
 		shows: "a replay of ten million messages keeps memory flat and others on time; a rewind window writes at most a tenth more",
 		needs: needs{disk: benchDisk(20), quiet: true}, limit: 30 * time.Minute,
