@@ -7,7 +7,7 @@ CONTAINER ?= docker
 SIM_SEEDS ?= 100
 
 # Releases are built without cgo, and so are the programs that these tests start. Only the race detector needs it.
-TEST_TARGETS := lint race race-packages race-scenarios race-faults integration aws browser sim mutants
+TEST_TARGETS := lint race race-packages race-scenarios race-faults programs storage aws browser sim mutants
 $(TEST_TARGETS): export CGO_ENABLED := 0
 
 # With the default GOGC, the tests and the analyzers spend much of their time collecting garbage.
@@ -17,7 +17,7 @@ lint: export GOMEMLIMIT ?= 4GiB
 # go test would run a part of go vet; make lint runs all of it.
 GOTEST := test -vet=off -timeout 30m
 
-.PHONY: help test ci lint race race-packages race-scenarios race-faults integration aws browser sim mutants
+.PHONY: help test ci lint race race-packages race-scenarios race-faults integration programs storage aws browser sim mutants
 .PHONY: soak release-check search benchmarks bench fmt build release freeze image clean
 
 help: ## show this list
@@ -85,12 +85,21 @@ SKIP_LONG := -skip '^($(LONG))$$'
 COST_SAMPLE := $(GO) $(GOTEST) -tags integration -count 1 -run '^TestWorkOfAnIncident' ./test/scenarios/cost
 INTEGRATION := $(filter-out ./test/scenarios/cost/,$(INTEGRATION))
 endif
+# make ci runs these folders beside the others.
+STORAGE := ./test/golden/ ./test/scenarios/backlog/ ./test/upgrade/
 
 # go test must not reuse results here: it does not know that these tests depend on the cmq program that they build.
 # One package runs at a time, because the load of one would starve the nodes of another until they lose contact.
-integration: ## the tests with the tag integration: commands, real processes, an upgrade and CMQ's SDKs
-	$(GO) $(GOTEST) -tags integration -count 1 -p 1 -parallel 4 $(SKIP_LONG) $(INTEGRATION)
+INTEGRATION_TEST := $(GO) $(GOTEST) -tags integration -count 1 -p 1 -parallel 4 $(SKIP_LONG)
+
+integration: programs storage ## the tests with the tag integration
+
+programs: ## the integration tests of commands, real processes and CMQ's SDKs
+	$(INTEGRATION_TEST) $(filter-out $(STORAGE),$(INTEGRATION))
 	$(COST_SAMPLE)
+
+storage: ## the integration tests of stored data: the directories of all releases, full disks and an upgrade
+	$(INTEGRATION_TEST) $(STORAGE)
 
 aws: ## the tests with the AWS SDK for Go
 	$(GO) -C test/aws $(GOTEST) -tags integration -count 1 ./...

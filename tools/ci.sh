@@ -6,7 +6,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit
 # These steps only compute. They run beside the others at the lowest priority, so they use idle processor time.
 background=(lint sim)
 # After make test, two of these steps run at a time. Then a background step that has not started yet takes a free place.
-foreground=(integration race aws browser)
+foreground=(programs race aws browser storage)
 logs=.build/ci
 
 # cmq is compiled with the flags of a release, so the tests and the release build of test/packaging share the cache.
