@@ -28,7 +28,10 @@ func TestProgramsGetTheSameResults(t *testing.T) {
 			c := comparison{old: chooseProgram(t, old), new: newer}
 			c.level = c.oldLevel(t)
 			for _, name := range slices.Sorted(maps.Keys(scripts)) {
-				t.Run(name, func(t *testing.T) { c.compare(t, scripts[name]) })
+				t.Run(name, func(t *testing.T) {
+					t.Parallel() // A script mostly waits for its servers.
+					c.compare(t, scripts[name])
+				})
 			}
 		})
 	}
