@@ -7,7 +7,7 @@ CONTAINER ?= docker
 SIM_SEEDS ?= 100
 
 # Releases are built without cgo, and so are the programs that these tests start. Only the race detector needs it.
-TEST_TARGETS := lint race race-packages race-scenarios race-faults programs storage aws browser sim mutants
+TEST_TARGETS := lint race race-packages race-scenarios race-faults integration programs storage aws browser sim mutants
 $(TEST_TARGETS): export CGO_ENABLED := 0
 
 # With the default GOGC, the tests and the analyzers spend much of their time collecting garbage.
@@ -85,14 +85,16 @@ SKIP_LONG := -skip '^($(LONG))$$'
 COST_SAMPLE := $(GO) $(GOTEST) -tags integration -count 1 -run '^TestWorkOfAnIncident' ./test/scenarios/cost
 INTEGRATION := $(filter-out ./test/scenarios/cost/,$(INTEGRATION))
 endif
-# make ci runs these folders beside the others.
+# make ci runs these folders beside the others. Their tests wait long for results, or use a virtual clock.
 STORAGE := ./test/golden/ ./test/scenarios/backlog/ ./test/upgrade/
 
 # go test must not reuse results here: it does not know that these tests depend on the cmq program that they build.
-# One package runs at a time, because the load of one would starve the nodes of another until they lose contact.
+# Each target runs one package at a time, because the load of several would starve the nodes until they lose contact.
 INTEGRATION_TEST := $(GO) $(GOTEST) -tags integration -count 1 -p 1 -parallel 4 $(SKIP_LONG)
 
-integration: programs storage ## the tests with the tag integration
+integration: ## the tests with the tag integration; make ci runs them in the following two parts
+	$(INTEGRATION_TEST) $(INTEGRATION)
+	$(COST_SAMPLE)
 
 programs: ## the integration tests of commands, real processes and CMQ's SDKs
 	$(INTEGRATION_TEST) $(filter-out $(STORAGE),$(INTEGRATION))

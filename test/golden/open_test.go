@@ -35,7 +35,7 @@ func TestStoredDataOpens(t *testing.T) {
 	require.NotEmpty(t, names)
 	var all sync.WaitGroup // The subtests mostly wait. t.Parallel would run only as many as there are processors.
 	defer all.Wait()
-	running := make(chan struct{}, 8) // All clusters share this process. With all at once, their requests time out.
+	running := make(chan struct{}, 8) // All clusters share this process. With all at once, requests time out while other packages run.
 	for _, name := range names {
 		name = strings.TrimSuffix(name, ".json")
 		run := func(suffix string, visit func(*visitor)) {
