@@ -34,7 +34,7 @@ func TestClusterKeepsItsGuarantees(t *testing.T) {
 	sum := NewSummary()
 	// A code change moves rare events to other seeds, so the large size continues until it has seen all of them. The small size stops
 	// earlier.
-	minSeeds, maxSeeds := tier.Size[uint64](10, 50), tier.Size[uint64](10, 200)
+	minSeeds, maxSeeds := tier.Size[uint64](10, 50), tier.Size[uint64](10, 1000)
 	for seed := uint64(0); seed < minSeeds || seed < maxSeeds && len(neverHappened(sum)) > 0; seed++ {
 		c := Config{Seed: 510_000 + seed, Steps: 4000}
 		if seed%5 == 0 { // the fault "stale" restores its copy only after a while
@@ -131,7 +131,8 @@ func TestSitesStaySafeUnderOperations(t *testing.T) {
 	}
 	sum := NewSummary()
 	unseen := func(name string) bool { return sum.Hits[name] == 0 }
-	for seed := uint64(530_000); sum.Seeds < 4 || sum.Seeds < 200 && slices.ContainsFunc(wanted, unseen); seed++ {
+	const maxSeeds = 3000 // only about one seed in 500 drops a line
+	for seed := uint64(530_000); sum.Seeds < 4 || sum.Seeds < maxSeeds && slices.ContainsFunc(wanted, unseen); seed++ {
 		c := Config{Seed: seed, Sites: true, Nodes: 1, Steps: 8000}
 		if sum.Seeds%4 == 3 {
 			c.Nodes = 3
