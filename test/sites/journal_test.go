@@ -31,6 +31,7 @@ type message struct {
 	key, queue string
 	size       int
 	asked      time.Time // when the send was due
+	started    time.Time // when the send began; later than asked if the producer is behind
 	answered   time.Time // zero while the send is in flight
 	err        error
 	id         string // "": it was not confirmed
@@ -59,7 +60,7 @@ func body(key string, size int) string {
 
 // begin records a send that is due at this time.
 func (j *journal) begin(queue string, size int, due time.Time) *message {
-	m := &message{key: strconv.FormatInt(keys.Add(1), 36), queue: queue, size: size, asked: due}
+	m := &message{key: strconv.FormatInt(keys.Add(1), 36), queue: queue, size: size, asked: due, started: time.Now()}
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.messages, j.byKey[m.key] = append(j.messages, m), m

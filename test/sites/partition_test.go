@@ -5,11 +5,11 @@ package sites
 import (
 	"context"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/test/support/cluster"
 )
 
@@ -58,6 +59,7 @@ type partitionScene struct {
 
 // TestNeverTwoOwners has producers at both sites for all queues. A message's id shows which site acknowledged it. In the order of a
 // queue's acknowledgements, the site may change only to a site that has forced a failover, and at most once to each.
+// The order leaves out replies that a freeze has delayed: see freeze.delayed.
 func TestNeverTwoOwners(t *testing.T) {
 	if !isolated(t) {
 		return
@@ -73,7 +75,9 @@ func TestNeverTwoOwners(t *testing.T) {
 	first, twice := cluster.Size(t, "CMQ_E2E_FIRST_PARTING", 0), 0
 	for i := range cluster.Size(t, "CMQ_E2E_PARTINGS", 3) {
 		found := p.runCase(t, partitionCases[(first+i)%len(partitionCases)])
-		assert.Empty(t, found, "the numbers of the sites that have confirmed, one after the other")
+		for queue, history := range found {
+			t.Errorf("%s had two owners at a time: %s", queue, history)
+		}
 		twice += len(found)
 	}
 	atMost(t, "queues with two owners at a time", twice, 0)
@@ -91,19 +95,19 @@ func startWitness(t *testing.T, n *network, of *site) {
 	})
 }
 
-// runCase runs one case, and returns the sequence of owners for each queue that had two owners at a time.
-func (p *partitionScene) runCase(t *testing.T, how partitionCase) map[string][]int {
-	a, b, twice := p.sites[placeA], p.sites[placeB], map[string][]int{}
+// runCase runs one case, and describes the changes of owner for each queue that had two owners at a time.
+func (p *partitionScene) runCase(t *testing.T, how partitionCase) map[string]string {
+	a, b, twice := p.sites[placeA], p.sites[placeB], map[string]string{}
 	p.share()
 	began, producers := time.Now(), p.j.produce(t, 50*len(p.all), 256, p.all, a, b)
 	cluster.Elapse(time.Second)
 	p.wires(how, p.n.partition)
-	p.signal(how.frozen, syscall.SIGSTOP)
+	frozen := p.freeze(how.frozen)
 	var took []place
 	waited := timed(func() { took = p.forceFailover(t, how) })
 	forced := time.Now()
 	cluster.Elapse(time.Second)
-	p.signal(how.frozen, syscall.SIGCONT)
+	frozen.resume()
 	cluster.Elapse(3 * time.Second)
 	afterFailover := p.j.since(forced).filter((*message).confirmed)
 	p.wires(how, p.n.heal)
@@ -112,18 +116,25 @@ func (p *partitionScene) runCase(t *testing.T, how partitionCase) map[string][]i
 	producers.stop()
 
 	confirmed, pauses := p.j.since(began).filter((*message).confirmed), []time.Duration(nil)
+	delayed, ordered := confirmed.filter(frozen.delayed), slices.DeleteFunc(slices.Clone(confirmed), frozen.delayed)
 	for home, queues := range p.queues {
 		for _, queue := range queues {
 			of := func(m *message) bool { return m.queue == queue }
-			owners, between := ownersOf(confirmed.filter(of))
+			history := ordered.filter(of)
+			owners, between := ownersOf(history)
 			pauses = append(pauses, between...)
 			if !p.mayOwn(owners, home, took) {
-				twice[queue] = owners
+				twice[queue] = fmt.Sprintf("sites %v in the case %q%v%s", owners, how.name, frozen, changesOf(history))
 			}
 			if len(took) == 1 && queue != p.queues[took[0]][1] { // that queue waits for the other site
 				assert.NotEmpty(t, afterFailover.filter(of), "%s: %s is not served after the switch", how.name, queue)
 			}
 		}
+	}
+	if len(delayed) > 0 {
+		t.Logf("%s: the freeze has delayed %d acknowledgements", how.name, len(delayed))
+		missing := delayed.filter((*message).sync, onlyAtOldSite(a))
+		requireNone(t, "acknowledged by a synchronous queue, but missing at the new site", missing)
 	}
 	brought := cluster.Ask[struct{ Messages int }](a.Cluster, "site", "reconcile", "--bring")[0].Messages
 	t.Logf("%s: %v took over, after %v; %d changes of owner, with at least %v between two; in step %v after the healing; %d confirmed, %d brought",
@@ -153,10 +164,61 @@ func (p *partitionScene) wires(how partitionCase, do func(a, b place)) {
 	}
 }
 
-func (p *partitionScene) signal(at place, s os.Signal) {
-	if at != 0 {
-		p.sites[at].signal(s)
+// freeze is a period in which no process of a site runs.
+type freeze struct {
+	site     *site     // nil: the case freezes no site
+	from, to time.Time // all threads have stopped at from, and none resumes before to
+}
+
+// freeze stops the processes at a place, if there is one, and waits until they have stopped.
+func (p *partitionScene) freeze(at place) *freeze {
+	if at == 0 {
+		return &freeze{}
 	}
+	s := p.sites[at]
+	s.signal(syscall.SIGSTOP) // all nodes at once, because Freeze waits for one node
+	for _, n := range s.Nodes {
+		s.Freeze(n)
+	}
+	return &freeze{site: s, from: time.Now()}
+}
+
+func (f *freeze) resume() {
+	if f.site != nil {
+		f.to = time.Now()
+		f.site.signal(syscall.SIGCONT)
+	}
+}
+
+// delayed reports whether the frozen site acknowledged a send that began before the freeze, and the reply arrived after
+// it. A node can be frozen between the last check of its fence and the write to the socket, so the arrival of such a
+// reply does not show when the site was the owner (invariant 1 in internal/site/DESIGN.md).
+//
+// A client cannot tell this from a reply that has skipped the last check. TestFenceAppliesToRequestsInFlight in package
+// engine tests that check.
+func (f *freeze) delayed(m *message) bool {
+	return f.site != nil && m.site() == f.site.number && m.started.Before(f.from) && m.answered.After(f.to)
+}
+
+func (f *freeze) String() string {
+	if f.site == nil {
+		return ""
+	}
+	return fmt.Sprintf(", with %s frozen from %s to %s", f.site.name(), f.from.Format(micros), f.to.Format(micros))
+}
+
+// micros is a time format that shows the order of replies.
+const micros = "15:04:05.000000"
+
+// onlyAtOldSite returns a predicate that tells from the reconciliation report whether the new site lacks a message.
+func onlyAtOldSite(s *site) func(*message) bool {
+	ids := map[string]bool{}
+	for _, entry := range exported(s) {
+		if entry.Kind == api.OnlyAtOldSite {
+			ids[entry.ID.String()] = true
+		}
+	}
+	return func(m *message) bool { return ids[m.id] }
 }
 
 // refusal matches the error message of a failed command.
@@ -202,6 +264,22 @@ func ownersOf(confirmed messages) (owners []int, between []time.Duration) {
 		}
 	}
 	return owners, between
+}
+
+// changesOf prints the messages before and after the first changes of owner. ownersOf must have sorted the messages.
+func changesOf(confirmed messages) string {
+	const maxChanges = 10
+	describe := func(m *message) string {
+		return fmt.Sprintf("site %d acknowledged %s as %s: sent %s, answered %s",
+			m.site(), m.key, m.id, m.started.Format(micros), m.answered.Format(micros))
+	}
+	var changes []string
+	for i := 1; i < len(confirmed) && len(changes) < maxChanges; i++ {
+		if before, m := confirmed[i-1], confirmed[i]; m.site() != before.site() {
+			changes = append(changes, fmt.Sprintf("\n%s\n  then %s", describe(before), describe(m)))
+		}
+	}
+	return strings.Join(changes, "")
 }
 
 // mayOwn reports whether a sequence of owners is allowed for a queue: first its home site, and then each site that failed over, at
