@@ -48,14 +48,7 @@ func startNodes(t *testing.T, start startFunc) *server {
 	s := &server{
 		t: t, host: last.HTTP, tcp: last.TCP, adminURL: "http://" + last.Admin, root: adminapi.Key{ID: key.ID, Secret: key.Secret},
 		dial: nodetest.Dial, listen: nodetest.Listen, now: offset.Now,
-	}
-	s.jump = func(d time.Duration) {
-		require.NoError(t, testserver.Advance(t.Context(), offset, d, nodes...))
-		if d > 10*time.Minute {
-			// A node allows for its peers' clocks to have drifted during the jump, by more than a forwarded request is
-			// valid. Their answers to its pings, which it sends every 2 s of virtual time, tell it their times.
-			time.Sleep(3 * time.Second)
-		}
+		jump: func(d time.Duration) { require.NoError(t, testserver.Advance(t.Context(), offset, d, nodes...)) },
 	}
 	// Timestamps in seconds are exact if a test starts just after a whole second. The time of a replica set may be milliseconds behind.
 	s.jump(1100*time.Millisecond - time.Duration(s.now().Nanosecond()))

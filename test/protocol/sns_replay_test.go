@@ -2,6 +2,7 @@ package protocol
 
 import (
 	"regexp"
+	"strconv"
 	"testing"
 	"time"
 
@@ -21,6 +22,15 @@ func (r *snsRig) archive(bodies ...string) string {
 		r.ok("Publish", "TopicArn", topicT, "Message", body)
 	}
 	return replayPolicy(r.now().Add(-time.Hour))
+}
+
+// receiveReplayed is receive for a replay that has just started. If the topic's leader has not applied the new
+// subscription to its metadata yet, the replay pauses for a few milliseconds, and the server is idle meanwhile.
+func (r *snsRig) receiveReplayed(queue string, n int) []receivedMessage {
+	r.t.Helper()
+	arrived := func() bool { return r.sqs.attributes(queue)["ApproximateNumberOfMessages"] == strconv.Itoa(n) }
+	require.Eventually(r.t, arrived, 30*time.Second, time.Millisecond, "%s does not get %d messages", queue, n)
+	return r.receive(queue, n)
 }
 
 func TestSNSArchivePolicyIsTheRewindWindow(t *testing.T) {
@@ -58,7 +68,7 @@ func TestSNSEmptyArchivePolicyKeepsAWindowOfOtherClients(t *testing.T) {
 			require.Equal(t, `{"MessageRetentionPeriod":"1"}`, r.topic(topicT)["ArchivePolicy"])
 		}
 		r.subscribe(topicT, "sqs", queues+"q", "ReplayPolicy", policy)
-		r.receive("q", 1)
+		r.receiveReplayed("q", 1)
 	})
 }
 
@@ -86,7 +96,7 @@ func TestSNSRepeatedSubscribeReplaysOnce(t *testing.T) {
 		arn := subscribe()
 		require.Equal(t, arn, subscribe())
 		r.ok("Publish", "TopicArn", topicT, "Message", "3")
-		require.Equal(t, "1 2 3", bodies(r.receive("q", 3)))
+		require.Equal(t, "1 2 3", bodies(r.receiveReplayed("q", 3)))
 		require.Subset(t, r.subscription(arn), map[string]string{"ReplayPolicy": policy, "ReplayStatus": "Completed"})
 
 		require.Equal(t, arn, subscribe())
@@ -135,7 +145,7 @@ func TestSNSReplayPolicyStartsAndCancelsAReplay(t *testing.T) {
 		r.receive("late", 1) // the original
 
 		r.ok("SetSubscriptionAttributes", set(policy)...)
-		require.Equal(t, "1", bodies(r.receive("late", 1)))
+		require.Equal(t, "1", bodies(r.receiveReplayed("late", 1)))
 	})
 }
 
@@ -157,19 +167,20 @@ func TestSNSReplayFromTheBeginningOfAFullArchive(t *testing.T) {
 		policy := `{"PointType":"Timestamp","StartingPoint":"` + r.topic(topicT)["BeginningArchiveTime"] + `"}`
 		r.advance(5 * time.Second)
 		r.subscribe(topicT, "sqs", queues+"q", "ReplayPolicy", policy)
-		r.receive("q", 1)
+		r.receiveReplayed("q", 1)
 	})
 }
 
 func TestSNSReplayFromBeforeTheArchiveShowsItsBeginning(t *testing.T) {
 	withSNS(t, func(t *testing.T, r *snsRig) {
 		const attribute = "CmqReplayHistoryBeginTime"
-		r.advance(2 * time.Hour)
-		policy := r.archive("1")
+		r.advance(2 * time.Minute)
+		policy := replayPolicy(r.now().Add(-time.Minute)) // after the topic's creation, and before its archive
+		r.archive("1")
 		beginning, err := time.Parse(time.RFC3339, r.topic(topicT)["BeginningArchiveTime"])
 		require.NoError(t, err)
 		arn := r.subscribe(topicT, "sqs", queues+"q", "ReplayPolicy", policy)
-		r.receive("q", 1)
+		r.receiveReplayed("q", 1)
 		r.advance(time.Minute)
 		shown := r.subscription(arn)
 		require.Subset(t, shown, map[string]string{"ReplayPolicy": policy, "ReplayStatus": "Completed"})
@@ -201,6 +212,6 @@ func TestSNSReplayNeedsThePermissionOnTheTopic(t *testing.T) {
 		arn := refused(owner, topicT, queues+"q")
 		owner.key = owner.userWith("cmqtopic:SetSubscriptionAttributes", "cmqtopic:RewindTopic")
 		owner.ok("SetSubscriptionAttributes", setting(arn, "ReplayPolicy", policy)...)
-		owner.receive("q", 1)
+		owner.receiveReplayed("q", 1)
 	})
 }
