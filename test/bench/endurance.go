@@ -3,15 +3,18 @@ package main
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/api"
 )
 
 const (
@@ -32,6 +35,7 @@ const (
 	backupShare     = 0.2
 	replayShare     = 0.3
 	resumeShare     = 0.4 // the consumer of one queue is stopped until here, and has caught up at 0.6
+	limitShare      = 0.6 // the bulk queues get at most -rate messages a second from here on
 	sampleShare     = 0.7 // the sizes are sampled from here on
 )
 
@@ -62,8 +66,9 @@ type longRun struct {
 
 // endurance uses many features at once for a long time, while nodes fail, and looks for anything that grows.
 func endurance(o *options) error {
-	if o.size < numberDigits+10 || o.seconds < 10 || o.period < 30*time.Second {
-		return fmt.Errorf("-size must be at least %d, -seconds at least 10, and -period at least 30s", numberDigits+10)
+	if o.size < numberDigits+10 || o.seconds < 10 || o.period < 30*time.Second || o.rate < 1000 {
+		return fmt.Errorf("-size must be at least %d, -seconds at least 10, -period at least 30s, and -rate at least 1000",
+			numberDigits+10)
 	}
 	// The largest backlog is a hundredth of all messages. It has three replicas and two backups.
 	if err := checkDiskSpace(10<<30 + 5*int64(o.messages/100)*int64(o.size+40)); err != nil {
@@ -126,6 +131,11 @@ type task func() error
 type workload struct{ senders, receivers []task }
 
 func (r *longRun) run() error {
+	// Each stop of a consumer could fire this alarm, as all nodes fill one disk. The alarm history would then outgrow
+	// the rest of the metadata, which must stay level.
+	if err := r.administer("alarm", "rule", "set", "disk-filling", "--disabled"); err != nil {
+		return err
+	}
 	workloads := []workload{{senders: []task{r.measureTenths, r.failNodes, r.backUp}}}
 	for _, prepare := range []func() (workload, error){
 		r.prepareBulk, r.prepareSQS, r.prepareFIFO, r.prepareDelays, r.prepareTopic, r.prepareDeadLetters,
@@ -157,7 +167,9 @@ func (r *longRun) run() error {
 	if err := context.Cause(r.ctx); err != nil {
 		return err
 	}
-	return errors.Join(undelivered, r.reportMessages(took), r.judgeGrowth(), r.awaitEmptyDisks(), r.writeChart())
+	return errors.Join(
+		undelivered, r.reportMessages(took), r.judgeGrowth(), r.awaitEmptyDisks(), r.reportRecords(), r.writeChart(),
+	)
 }
 
 func (r *longRun) start(group *sync.WaitGroup, tasks []task) {
@@ -272,12 +284,47 @@ func (r *longRun) awaitEmptyDisks() error {
 	for begin := time.Now(); ; pause(r.ctx, time.Second) {
 		files := r.c.files()
 		limit := files.replicas * emptyReplica
-		empty := files.withoutTraces() <= limit && files.bytes["arc"]+files.bytes["chunk"] <= emptyMessages
+		messages := files.bytes["arc"] + files.bytes["chunk"]
+		empty := files.withoutTraces() <= limit && messages <= emptyMessages
 		if empty || time.Since(begin) > emptyWithin {
-			return r.report.bound(empty, "%v after the drain, the disks hold %s and the traces (%s for %d replicas): %v",
-				time.Since(begin).Round(time.Second), mb(files.withoutTraces()), mb(limit), files.replicas, files)
+			r.report.figure("files: %v", files)
+			return r.report.bound(empty,
+				"%v after the drain, the disks hold %s and the traces (%s for %d replicas), with %s of messages (%s)",
+				time.Since(begin).Round(time.Second), mb(files.withoutTraces()), mb(limit), files.replicas,
+				mb(messages), mb(emptyMessages))
 		}
 	}
+}
+
+// reportRecords shows how much of the files of messages is the audit log and the usage records, in all replicas.
+func (r *longRun) reportRecords() error {
+	live := map[api.QueueID]int64{}
+	for _, node := range r.c.nodes {
+		var sets []struct {
+			Rows []struct {
+				ID   api.QueueID
+				Live int64
+			}
+		}
+		err := r.persist(func() error { // the node may remove a file while it is being read
+			out, err := exec.CommandContext(r.ctx, r.c.bin, "inspect", "queues", "-o", "json", node.dir()).Output()
+			if err != nil {
+				return err
+			}
+			return json.Unmarshal(out, &sets)
+		})
+		if err != nil {
+			return fmt.Errorf("cmq inspect queues, node %d: %w", node.id, err)
+		}
+		for _, set := range sets {
+			for _, queue := range set.Rows {
+				live[queue.ID] += queue.Live
+			}
+		}
+	}
+	r.report.figure("the audit log holds %s, and the usage records %s",
+		mb(live[api.AuditLedger]), mb(live[api.UsageLedger]))
+	return nil
 }
 
 func (r *longRun) writeChart() error {

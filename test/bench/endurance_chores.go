@@ -34,20 +34,27 @@ func (r *longRun) redrive() error {
 	return nil
 }
 
+// runCommand runs the cmq program.
+func (r *longRun) runCommand(args ...string) error {
+	if out, err := exec.CommandContext(r.ctx, r.c.bin, args...).CombinedOutput(); err != nil {
+		return fmt.Errorf("cmq %v: %w: %s", args, err, out)
+	}
+	return nil
+}
+
+// administer runs a command on the node that never fails.
+func (r *longRun) administer(args ...string) error {
+	return r.runCommand(append(args, "--admin", "http://"+r.c.nodes[0].admin)...)
+}
+
 // backUp takes a backup in each tenth, while a backlog grows.
 func (r *longRun) backUp() error {
 	place := filepath.Join(r.c.dir, "backup")
-	run := func(args ...string) error {
-		if out, err := exec.CommandContext(r.ctx, r.c.bin, args...).CombinedOutput(); err != nil {
-			return fmt.Errorf("cmq %v: %w: %s", args, err, out)
-		}
-		return nil
-	}
 	err := r.inEachTenth(backupShare, func(int) error {
 		r.chores.backingUp.Store(true)
 		defer r.chores.backingUp.Store(false)
 		begin := time.Now()
-		err := run("backup", "create", place, "--keep", "1", "--admin", "http://"+r.c.nodes[0].admin)
+		err := r.administer("backup", "create", place, "--keep", "1")
 		if err == nil {
 			r.chores.backups.Add(1)
 			fmt.Printf("%.2f tenths: a backup took %v\n", r.position(), time.Since(begin).Round(100*time.Millisecond))
@@ -57,7 +64,7 @@ func (r *longRun) backUp() error {
 	if err != nil {
 		return err
 	}
-	return run("backup", "verify", place)
+	return r.runCommand("backup", "verify", place)
 }
 
 // withQueue creates a queue for the time of f.

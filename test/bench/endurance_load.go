@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
@@ -18,7 +19,7 @@ import (
 
 // This file has the streams that the subject "endurance" sends with the Go SDK.
 
-// The rates are in messages a second. The bulk queues get as many as the cluster can carry.
+// The rates are in messages a second. For the bulk queues, see sendBulk.
 const (
 	fifoRate       = 500
 	delayRate      = 500
@@ -128,12 +129,18 @@ func (r *longRun) prepareBulk() (workload, error) {
 	return w, nil
 }
 
-// sendBulk gives each bulk queue the same number of messages.
+// sendBulk gives each bulk queue the same number of messages, and as many as the cluster can carry. It slows down to a
+// fixed rate before the sizes are sampled, because the Raft logs hold the last minute of traffic.
 func (r *longRun) sendBulk() error {
 	for _, q := range r.bulk {
 		defer q.finish(r.ctx)
 	}
+	rounds := time.NewTicker(time.Duration(len(r.bulk)) * client.MaxWide * time.Second / time.Duration(r.rate))
+	defer rounds.Stop()
 	for r.running() {
+		if _, share := math.Modf(r.position()); share >= limitShare {
+			<-rounds.C
+		}
 		for _, q := range r.bulk {
 			if err := q.awaitRoom(r.ctx, client.MaxWide); err != nil {
 				return err

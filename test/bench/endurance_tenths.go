@@ -60,6 +60,8 @@ type tenth struct {
 	restart  time.Duration // the slowest; 0 if there was none
 	sqsP99   time.Duration
 	samples  []sample // see longRun.sample
+
+	sampledRate float64 // messages a second while the samples were taken
 }
 
 // median returns 0 if the tenth has no samples.
@@ -83,6 +85,7 @@ func (r *longRun) measureTenths() error {
 	var earlier tenth // the sums of the finished tenths
 	return r.inEachTenth(sampleShare, func(i int) error {
 		var t tenth
+		begin, issued := time.Now(), r.issued()
 		for r.position() < float64(i+1) && pause(r.ctx, time.Second) {
 			s, ok, err := r.sample()
 			if err != nil {
@@ -92,6 +95,7 @@ func (r *longRun) measureTenths() error {
 				t.samples = append(t.samples, s)
 			}
 		}
+		t.sampledRate = float64(r.issued()-issued) / time.Since(begin).Seconds()
 		sums := tenth{took: time.Since(r.began), messages: r.issued(), cpu: r.cpu()}
 		t.took = sums.took - earlier.took
 		t.messages = sums.messages - earlier.messages
@@ -205,7 +209,7 @@ func (f fileSizes) String() string {
 }
 
 func tableHead() string {
-	cells := []string{"tenth", "messages a second", "backlog"}
+	cells := []string{"tenth", "messages a second", "while sampling", "backlog"}
 	for _, s := range sizes {
 		cells = append(cells, s.name)
 	}
@@ -224,6 +228,7 @@ func (t tenth) row(index int) string {
 		}
 	}
 	add(0, float64(t.messages)/t.took.Seconds())
+	add(0, t.sampledRate)
 	add(0, t.median(func(s sample) float64 { return float64(s.backlog) }))
 	for _, s := range sizes {
 		add(0, t.median(s.of))

@@ -94,7 +94,7 @@ func run(args []string) error {
 	f.DurationVar(&o.idleFor, "idle", 35*time.Second, "for disk, the time without writes that ends the quiet period")
 	f.DurationVar(&o.period, "period", 5*time.Minute, "for endurance, the time between faults, and the topic's history")
 	f.StringVar(&o.chart, "chart", "", "for endurance, the SVG file to write")
-	f.IntVar(&o.rate, "rate", 20_000, "for spread, messages a second that a set may store")
+	f.IntVar(&o.rate, "rate", 20_000, "messages a second: for spread, of a set; for endurance, while sampling")
 	f.IntVar(&o.seconds, "seconds", 20, "length of the measurement")
 	f.DurationVar(&o.limit, "limit", 2*time.Hour, "after this time the measurement is given up and its data removed")
 	f.DurationVar(&o.settle, "settle", 2*time.Minute, "how long to wait before a node counts as idle, so that it can take and merge snapshots and release memory")
