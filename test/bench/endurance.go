@@ -66,9 +66,8 @@ type longRun struct {
 
 // endurance uses many features at once for a long time, while nodes fail, and looks for anything that grows.
 func endurance(o *options) error {
-	if o.size < numberDigits+10 || o.seconds < 10 || o.period < 30*time.Second || o.rate < 1000 {
-		return fmt.Errorf("-size must be at least %d, -seconds at least 10, -period at least 30s, and -rate at least 1000",
-			numberDigits+10)
+	if err := checkEnduranceFlags(o); err != nil {
+		return err
 	}
 	// The largest backlog is a hundredth of all messages. It has three replicas and two backups.
 	if err := checkDiskSpace(10<<30 + 5*int64(o.messages/100)*int64(o.size+40)); err != nil {
@@ -96,6 +95,29 @@ func endurance(o *options) error {
 		r.saveLogs()
 	}
 	return err
+}
+
+func checkEnduranceFlags(o *options) error {
+	const minSize, maxSize = numberDigits + 10, 64 << 10
+	switch {
+	case o.size < minSize || o.size > maxSize:
+		return fmt.Errorf("-size must be from %d to %d", minSize, maxSize)
+	case o.messages < 1:
+		return errors.New("-messages must be at least 1")
+	case o.seconds < 10:
+		return errors.New("-seconds must be at least 10")
+	case o.period < 30*time.Second:
+		return errors.New("-period must be at least 30s")
+	case o.rate < 1000:
+		return errors.New("-rate must be at least 1000")
+	case o.chart == "":
+		return nil
+	}
+	chart, err := os.OpenFile(o.chart, os.O_WRONLY|os.O_CREATE, 0o644) // an earlier chart stays until the run has ended
+	if err != nil {
+		return fmt.Errorf("-chart: %w", err)
+	}
+	return chart.Close()
 }
 
 // saveLogs keeps the nodes' logs, which would be removed with their data.
@@ -267,7 +289,8 @@ func (r *longRun) reportMessages(took time.Duration) (wrong error) {
 	r.report.figure("%d SQS sends needed more than one attempt", r.sqsRetried.Load())
 	r.report.figure("%v", &r.chores)
 	givenUp, redriven := r.chores.givenUp.Load(), r.chores.redriven.Load()
-	wrong = errors.Join(wrong, r.report.bound(len(r.faults.repairs) == len(diskLosses), "%v", &r.faults),
+	wrong = errors.Join(wrong,
+		r.report.bound(len(r.faults.repairs) == len(diskLosses), "%v (%d disks)", &r.faults, len(diskLosses)),
 		r.report.bound(redriven > givenUp*9/10, "%d of %d messages that were given up came back by a redrive",
 			redriven, givenUp))
 	return errors.Join(wrong, r.report.bound(missing+misplaced == 0,
@@ -289,8 +312,8 @@ func (r *longRun) awaitEmptyDisks() error {
 		if empty || time.Since(begin) > emptyWithin {
 			r.report.figure("files: %v", files)
 			return r.report.bound(empty,
-				"%v after the drain, the disks hold %s and the traces (%s for %d replicas), with %s of messages (%s)",
-				time.Since(begin).Round(time.Second), mb(files.withoutTraces()), mb(limit), files.replicas,
+				"%v after the drain, the disks hold %s without traces (at most %s), with %s of messages (at most %s)",
+				time.Since(begin).Round(time.Second), mb(files.withoutTraces()), mb(limit),
 				mb(messages), mb(emptyMessages))
 		}
 	}
@@ -322,8 +345,8 @@ func (r *longRun) reportRecords() error {
 			}
 		}
 	}
-	r.report.figure("the audit log holds %s, and the usage records %s",
-		mb(live[api.AuditLedger]), mb(live[api.UsageLedger]))
+	r.report.figure("the audit log holds %d kB, and the usage records %d kB",
+		live[api.AuditLedger]/1e3, live[api.UsageLedger]/1e3)
 	return nil
 }
 

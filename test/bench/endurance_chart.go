@@ -37,8 +37,12 @@ func growthChart(tenths []tenth) string {
 		add(`<g transform="translate(%d %d)">`, chartMargin+column*panelWidth, chartTop+row*panelHeight)
 		add(`<text font-weight="bold">%s</text>`, s.name)
 		for j, value := range values {
-			add(`<rect x="%d" y="%.1f" width="%d" height="%.1f" fill="#0969da"/>`,
-				j*step, base-value*scale, step-4, value*scale)
+			if len(tenths[j].samples) == 0 {
+				add(`<text x="%d" y="%d" text-anchor="middle">?</text>`, j*step+step/2-2, base-4)
+			} else {
+				add(`<rect x="%d" y="%.1f" width="%d" height="%.1f" fill="#0969da"/>`,
+					j*step, base-value*scale, step-4, value*scale)
+			}
 			add(`<text x="%d" y="%d" font-size="11" text-anchor="middle">%d</text>`, j*step+step/2-2, base+14, j+1)
 		}
 		add(`<path d="M0 %.1f h%d" stroke="#8c959f" stroke-dasharray="4 3"/>`, base-goal*scale, plotWidth)

@@ -61,7 +61,7 @@ type tenth struct {
 	sqsP99   time.Duration
 	samples  []sample // see longRun.sample
 
-	sampledRate float64 // messages a second while the samples were taken
+	sampledRate float64 // messages a second, of all streams, while the samples were taken
 }
 
 // median returns 0 if the tenth has no samples.
@@ -86,7 +86,8 @@ func (r *longRun) measureTenths() error {
 	return r.inEachTenth(sampleShare, func(i int) error {
 		var t tenth
 		begin, issued := time.Now(), r.issued()
-		for r.position() < float64(i+1) && pause(r.ctx, time.Second) {
+		for pause(r.ctx, time.Second) && r.position() < float64(i+1) { // the next tenth begins at full speed
+			t.sampledRate = float64(r.issued()-issued) / time.Since(begin).Seconds()
 			s, ok, err := r.sample()
 			if err != nil {
 				return err
@@ -95,7 +96,6 @@ func (r *longRun) measureTenths() error {
 				t.samples = append(t.samples, s)
 			}
 		}
-		t.sampledRate = float64(r.issued()-issued) / time.Since(begin).Seconds()
 		sums := tenth{took: time.Since(r.began), messages: r.issued(), cpu: r.cpu()}
 		t.took = sums.took - earlier.took
 		t.messages = sums.messages - earlier.messages

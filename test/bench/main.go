@@ -125,7 +125,14 @@ func run(args []string) error {
 // watch runs the measurement's cleanups and exits if the time limit passes or a signal arrives. The returned function stops
 // watching.
 func (o *options) watch(begin time.Time) func() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	signals := []os.Signal{os.Interrupt, syscall.SIGTERM}
+	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores it
+		signals = append(signals, syscall.SIGHUP)
+	}
+	// A closed output must not end the program before its cleanups. A closed socket sends the same signal, so the
+	// measurement continues.
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
+	ctx, stop := signal.NotifyContext(context.Background(), signals...)
 	ctx, cancel := context.WithTimeout(ctx, o.limit)
 	disarm := context.AfterFunc(ctx, func() {
 		o.cleanups.run()
