@@ -131,7 +131,7 @@ func TestSitesStaySafeUnderOperations(t *testing.T) {
 	}
 	sum := NewSummary()
 	unseen := func(name string) bool { return sum.Hits[name] == 0 }
-	const maxSeeds = 3000 // only about one seed in 500 drops a line
+	const maxSeeds = 3000 // only about one seed in 500 drops a line of a reconciliation report
 	for seed := uint64(530_000); sum.Seeds < 4 || sum.Seeds < maxSeeds && slices.ContainsFunc(wanted, unseen); seed++ {
 		c := Config{Seed: seed, Sites: true, Nodes: 1, Steps: 8000}
 		if sum.Seeds%4 == 3 {

@@ -153,8 +153,8 @@ type task func() error
 type workload struct{ senders, receivers []task }
 
 func (r *longRun) run() error {
-	// Each stop of a consumer could fire this alarm, as all nodes fill one disk. The alarm history would then outgrow
-	// the rest of the metadata, which must stay level.
+	// The nodes share one disk, so a growing backlog can make this rule predict a full disk. Its events would enlarge
+	// the snapshots of the metadata, which must stay level.
 	if err := r.administer("alarm", "rule", "set", "disk-filling", "--disabled"); err != nil {
 		return err
 	}
@@ -312,7 +312,7 @@ func (r *longRun) awaitEmptyDisks() error {
 		if empty || time.Since(begin) > emptyWithin {
 			r.report.figure("files: %v", files)
 			return r.report.bound(empty,
-				"%v after the drain, the disks hold %s without traces (at most %s), with %s of messages (at most %s)",
+				"%v after the drain, the disks hold %s without traces (at most %s), with %s of message files (%s)",
 				time.Since(begin).Round(time.Second), mb(files.withoutTraces()), mb(limit),
 				mb(messages), mb(emptyMessages))
 		}

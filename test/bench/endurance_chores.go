@@ -42,7 +42,7 @@ func (r *longRun) runCommand(args ...string) error {
 	return nil
 }
 
-// administer runs a command on the node that never fails.
+// administer runs a command on node 1, which failNodes spares.
 func (r *longRun) administer(args ...string) error {
 	return r.runCommand(append(args, "--admin", "http://"+r.c.nodes[0].admin)...)
 }

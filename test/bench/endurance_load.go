@@ -129,8 +129,8 @@ func (r *longRun) prepareBulk() (workload, error) {
 	return w, nil
 }
 
-// sendBulk gives each bulk queue the same number of messages, and as many as the cluster can carry. It slows down to a
-// fixed rate before the sizes are sampled, because the Raft logs hold the last minute of traffic.
+// sendBulk gives each bulk queue the same number of messages: at full speed until limitShare, and then at most -rate.
+// The Raft logs hold the last minute of traffic, so their sizes are comparable only at equal rates.
 func (r *longRun) sendBulk() error {
 	for _, q := range r.bulk {
 		defer q.finish(r.ctx)

@@ -86,7 +86,8 @@ func (r *longRun) measureTenths() error {
 	return r.inEachTenth(sampleShare, func(i int) error {
 		var t tenth
 		begin, issued := time.Now(), r.issued()
-		for pause(r.ctx, time.Second) && r.position() < float64(i+1) { // the next tenth begins at full speed
+		// The check follows the pause, so that the next tenth's full speed is not sampled.
+		for pause(r.ctx, time.Second) && r.position() < float64(i+1) {
 			t.sampledRate = float64(r.issued()-issued) / time.Since(begin).Seconds()
 			s, ok, err := r.sample()
 			if err != nil {

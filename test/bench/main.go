@@ -94,7 +94,8 @@ func run(args []string) error {
 	f.DurationVar(&o.idleFor, "idle", 35*time.Second, "for disk, the time without writes that ends the quiet period")
 	f.DurationVar(&o.period, "period", 5*time.Minute, "for endurance, the time between faults, and the topic's history")
 	f.StringVar(&o.chart, "chart", "", "for endurance, the SVG file to write")
-	f.IntVar(&o.rate, "rate", 20_000, "messages a second: for spread, of a set; for endurance, while sampling")
+	f.IntVar(&o.rate, "rate", 20_000,
+		"messages a second: for spread, of a set; for endurance, of the four queues in the last 40 % of each tenth")
 	f.IntVar(&o.seconds, "seconds", 20, "length of the measurement")
 	f.DurationVar(&o.limit, "limit", 2*time.Hour, "after this time the measurement is given up and its data removed")
 	f.DurationVar(&o.settle, "settle", 2*time.Minute, "how long to wait before a node counts as idle, so that it can take and merge snapshots and release memory")
@@ -129,8 +130,8 @@ func (o *options) watch(begin time.Time) func() {
 	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores it
 		signals = append(signals, syscall.SIGHUP)
 	}
-	// A closed output must not end the program before its cleanups. A closed socket sends the same signal, so the
-	// measurement continues.
+	// Catch SIGPIPE, so that a closed output cannot skip the cleanups. It must not stop the run, because a closed
+	// socket raises it too.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 	ctx, stop := signal.NotifyContext(context.Background(), signals...)
 	ctx, cancel := context.WithTimeout(ctx, o.limit)

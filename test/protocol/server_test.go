@@ -88,7 +88,7 @@ const anyPort = "127.0.0.1:0"
 // advance moves the server's clock ahead, and waits for the work that becomes due.
 //
 // Keep d below an hour. A node allows for its peers' clocks to have drifted by d/500, and no ping corrects that before
-// the next request. A forwarded request then expires if that is more than its longest validity.
+// the next request. A forwarded request then expires if d/500 exceeds expiry.MaxValidity.
 func (s *server) advance(d time.Duration) {
 	s.t.Helper()
 	s.jump(d)

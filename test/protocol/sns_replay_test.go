@@ -25,7 +25,7 @@ func (r *snsRig) archive(bodies ...string) string {
 }
 
 // receiveReplayed is receive for a replay that has just started. If the topic's leader has not applied the new
-// subscription to its metadata yet, the replay pauses for a few milliseconds, and the server is idle meanwhile.
+// subscription to its metadata yet, the replay pauses for a few milliseconds, and awaitIdle does not wait for that.
 func (r *snsRig) receiveReplayed(queue string, n int) []receivedMessage {
 	r.t.Helper()
 	arrived := func() bool { return r.sqs.attributes(queue)["ApproximateNumberOfMessages"] == strconv.Itoa(n) }

@@ -31,7 +31,7 @@ type message struct {
 	key, queue string
 	size       int
 	asked      time.Time // when the send was due
-	started    time.Time // when the send began; later than asked if the producer is behind
+	started    time.Time // when the send began; after its due time if the producer is behind
 	answered   time.Time // zero while the send is in flight
 	err        error
 	id         string // "": it was not confirmed

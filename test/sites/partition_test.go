@@ -167,7 +167,7 @@ func (p *partitionScene) wires(how partitionCase, do func(a, b place)) {
 // freeze is a period in which no process of a site runs.
 type freeze struct {
 	site     *site     // nil: the case freezes no site
-	from, to time.Time // all threads have stopped at from, and none resumes before to
+	from, to time.Time // no thread runs between these times
 }
 
 // freeze stops the processes at a place, if there is one, and waits until they have stopped.
@@ -176,7 +176,7 @@ func (p *partitionScene) freeze(at place) *freeze {
 		return &freeze{}
 	}
 	s := p.sites[at]
-	s.signal(syscall.SIGSTOP) // all nodes at once, because Freeze waits for one node
+	s.signal(syscall.SIGSTOP) // first, because Freeze would stop the nodes one by one
 	for _, n := range s.Nodes {
 		s.Freeze(n)
 	}

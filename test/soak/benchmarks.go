@@ -59,7 +59,7 @@ var benchmarks = []soakTest{
 	},
 	{
 		name:  "endurance-bench",
-		shows: "a billion messages, or two hours, with failing nodes: none is lost, and memory and disk use stay level",
+		shows: "two hours of messages with failing nodes: none is lost, and memory and disk use stay level",
 		needs: needs{disk: benchDisk(29), quiet: true}, limit: 3 * time.Hour,
 		steps: goRun("./test/bench endurance -messages 1000000000 -size 100 -seconds 7200 -rate 60000 -limit 150m"),
 	},
