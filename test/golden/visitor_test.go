@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -118,7 +119,7 @@ func (v *visitor) start(at int64) {
 // startNodes starts all nodes and does not wait for them.
 func (v *visitor) startNodes(at int64) {
 	v.clock.goTo(at)
-	v.nodes = nodetest.Launch(v.t, v.r.Nodes, nodetest.OnSockets(v.t), nodetest.AllowLoopback, func(o *node.Options) {
+	v.nodes = nodetest.Launch(v.t, v.r.Nodes, v.onSockets, nodetest.AllowLoopback, func(o *node.Options) {
 		o.FS, o.DataDir, o.Cluster, o.Clock = vfs.OS(), v.dirOf(int(o.ID)), v.r.Cluster, v.clock
 		o.Key.ID, o.Key.Secret, o.Issuers = cluster.SecretID, cluster.SecretKey, v.issuers()
 		o.Secret, o.Storage.Keys = v.keys(secretFile), v.keys(storageKeyFile)
@@ -128,6 +129,22 @@ func (v *visitor) startNodes(at int64) {
 	first := v.nodes.Node(1).Options
 	v.at = addresses{
 		http: first.HTTP.Addr().String(), admin: first.Admin.Addr().String(), now: v.clock.Now, subscriber: &v.subscriber,
+	}
+}
+
+// onSockets is nodetest.OnSockets without the subscriber's address. The kernel may hand out that port, because the
+// subscriber listens only in memory, and a node refuses to push to an address of its own.
+func (v *visitor) onSockets(o *node.Options) {
+	isSubscriber := func(l net.Listener) bool { return l.Addr().String() == v.r.Subscriber }
+	for {
+		nodetest.OnSockets(v.t)(o)
+		listeners := []net.Listener{o.HTTP, o.TCP, o.Admin}
+		if !slices.ContainsFunc(listeners, isSubscriber) {
+			return
+		}
+		for _, l := range listeners {
+			require.NoError(v.t, l.Close())
+		}
 	}
 }
 
