@@ -84,7 +84,8 @@ func (c *backupRun) readEndsUnderBarrier(ctx context.Context, controller *Set, s
 	defer func() {
 		if err != nil { // lift the barrier; at a leader that cannot be reached, it times out
 			_ = c.Parallel(len(sets), func(i int) error {
-				_, _, err := c.askOnce(ctx, sets[i].ID, fetch.Request{Kind: fetch.Status, Index: sets[i].Index}, -1)
+				q := fetch.Request{Kind: fetch.Status, Index: sets[i].Index}
+				_, _, err := c.askOnce(ctx, sets[i].ID, request{Request: q, hold: -1})
 				return err
 			})
 		}

@@ -350,7 +350,8 @@ func (c *backupRun) copyLog(ctx context.Context, s *Set) error {
 	var data []byte
 	first := s.Index + 1
 	for next := first; next <= s.End; {
-		a, raw, err := c.ask(ctx, s.ID, fetch.Request{Kind: fetch.Entries, Index: s.Index, Lo: next, Hi: s.End + 1})
+		q := fetch.Request{Kind: fetch.Entries, Index: s.Index, Lo: next, Hi: s.End + 1}
+		a, raw, err := c.ask(ctx, s.ID, request{Request: q})
 		if err != nil {
 			return err
 		}
@@ -438,7 +439,7 @@ func (c *backupRun) copyPart(ctx context.Context, s *Set, prefix string, q fetch
 	all := make([]byte, 0, size)
 	for int64(len(all)) < size {
 		q.Offset = uint64(len(all))
-		a, _, err := c.ask(ctx, s.ID, q)
+		a, _, err := c.ask(ctx, s.ID, request{Request: q})
 		if err != nil {
 			return nil, err
 		}

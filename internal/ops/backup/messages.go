@@ -22,6 +22,8 @@ import (
 const (
 	// maxRefs limits the number of messages in one request, which must fit the size limit of an admin request.
 	maxRefs = 6000
+	// messageOverhead is what a message takes in a response besides its body: messageItem of package transport.
+	messageOverhead = 30
 	// checkpointInterval is how often the stored message ranges are written to unfinished.json. If the run is interrupted, the next
 	// run copies the messages since the last checkpoint again.
 	checkpointInterval = 5 * time.Second
@@ -257,11 +259,13 @@ func windows(spans []span, have []MessageRange) (list []span) {
 func (m *messageCopier) fill(ctx context.Context, live store.Live, copied MessageRange, seen store.RefSet) (MessageRange, error) {
 	missingBefore := m.m.Missing
 	var refs []store.Ref
+	var sizes []int // one for each of refs
 	var data []byte
 	bytes := 0
 	flush := func(last bool) error {
 		for len(refs) > 0 {
-			a, raw, err := m.ask(ctx, m.set.ID, fetch.Request{Kind: fetch.Messages, Index: m.set.Index, Refs: refs[:min(len(refs), maxRefs)]})
+			q := fetch.Request{Kind: fetch.Messages, Index: m.set.Index, Refs: refs[:min(len(refs), maxRefs)]}
+			a, raw, err := m.ask(ctx, m.set.ID, request{Request: q, sizes: sizes})
 			if err != nil {
 				return err
 			}
@@ -271,6 +275,7 @@ func (m *messageCopier) fill(ctx context.Context, live store.Live, copied Messag
 			checked := min(int(a.Checked), len(refs))
 			m.noteAbsent(refs[:checked], a.Messages)
 			refs = refs[checked:]
+			sizes = sizes[checked:]
 		}
 		bytes = 0
 		if len(data) == 0 || !last && len(data) < objectBytes {
@@ -284,6 +289,7 @@ func (m *messageCopier) fill(ctx context.Context, live store.Live, copied Messag
 		for i := range r.N {
 			if ref := (store.Ref{Index: r.Index, Slot: r.Slot + i}); seen.Add(ref) {
 				refs = append(refs, ref)
+				sizes = append(sizes, int(r.Bytes)/int(r.N)+messageOverhead)
 			}
 		}
 		bytes += int(r.Bytes)

@@ -53,6 +53,7 @@ type futureCluster struct {
 	deleted bool   // because it was deleted after the leader's snapshot
 	erased  uint64 // the entry whose message was deleted before the leader's snapshot
 	rate    int    // between the node and the leader, in bytes per second; 0: unlimited
+	largest *int   // receives the size of the largest response with messages; may be nil
 }
 
 func (futureCluster) Cluster(context.Context) (*Cluster, error) {
@@ -70,6 +71,9 @@ func (c futureCluster) Ask(ctx context.Context, id api.SetID, question *api.AskR
 	}
 	a.Data = a.Data[:min(len(a.Data), m.Request.Limit())]
 	raw := transport.Encode(&set.Message{Response: a})
+	if c.largest != nil && a.Kind == fetch.Messages {
+		*c.largest = max(*c.largest, len(raw))
+	}
 	if c.rate == 0 {
 		return raw, nil
 	}
@@ -130,6 +134,22 @@ func TestClusterOfALaterReleaseIsBackedUp(t *testing.T) {
 			require.Equal(t, futureMessages, messages, name)
 		})
 	}
+}
+
+// The replies to clients wait behind a response. The last messages of a batch make a short response, which is fast on
+// any link, and so must not enlarge the next one.
+func TestResponsesWithMessagesFitTheLink(t *testing.T) {
+	largestAt := func(rate int) (largest int) {
+		synctest.Test(t, func(t *testing.T) {
+			_, messages := futureCluster{rate: rate, largest: &largest}.backUp(t, Dir(t.TempDir()))
+			require.Equal(t, futureMessages, messages)
+		})
+		return largest
+	}
+	for rate := 100_000; rate <= 500_000; rate += 50_000 {
+		require.Less(t, largestAt(rate), 2*rate, "bytes in one response, at %d bytes per second", rate)
+	}
+	require.GreaterOrEqual(t, largestAt(10_000_000), fetch.PartBytes)
 }
 
 func TestLostMessageIsReportedUntilItIsAdded(t *testing.T) {

@@ -62,13 +62,32 @@ const (
 	pinRenewalInterval = 5 * time.Second
 
 	// Replies to clients wait behind a response on the link from the leader, so over a slow link the responses must be
-	// small. Their size is halved after a request that took slowRequest, and doubled after one within fastRequest. Both
-	// times are in addition to the fastest request, because latency is no reason for small responses.
+	// small. Their size is halved after a request that took slowRequest, and doubled after a response of at least half
+	// that size has arrived within fastRequest. Both times are in addition to the fastest request, because latency is no
+	// reason for small responses.
 	slowRequest     = time.Second
 	fastRequest     = 400 * time.Millisecond
 	initialHalvings = 3 // 128 KiB
 	maxHalvings     = 6 // 16 KiB
 )
+
+// request is a request to the leader of a set.
+type request struct {
+	fetch.Request
+	hold  time.Duration // see api.AskReplica.HoldTransfers
+	sizes []int         // for each of Refs, the expected bytes in the response
+}
+
+// limitTo asks for a response of about that many bytes. It also drops the references beyond that size, because a leader
+// does not limit the messages that it fetches from other replicas, and releases before 0.5.0 ignore the limit.
+func (q *request) limitTo(bytes int) {
+	q.SetLimit(bytes)
+	n := 0
+	for ; n < len(q.Refs) && bytes > 0; n++ {
+		bytes -= q.sizes[n]
+	}
+	q.Refs = q.Refs[:n]
+}
 
 // replicaClient sends requests to the leaders of sets, with retries and a rate limit.
 type replicaClient struct {
@@ -109,15 +128,15 @@ func (a *replicaClient) cluster(ctx context.Context) (*Cluster, error) {
 }
 
 // ask sends a request to a set and returns the response, both decoded and as received. It retries for up to responseTimeout while
-// the set is busy or cannot provide the data. For hold, see api.AskReplica.HoldTransfers.
-func (a *replicaClient) ask(ctx context.Context, id api.SetID, q fetch.Request, hold ...time.Duration) (*fetch.Response, []byte, error) {
+// the set is busy or cannot provide the data.
+func (a *replicaClient) ask(ctx context.Context, id api.SetID, q request) (*fetch.Response, []byte, error) {
 	busy := errors.New("the set's leader does not have the data that the backup requested")
 	if q.Kind == fetch.Messages {
 		busy = errors.New("the set's leader cannot read some messages, and a replica that may have them does not answer; start that replica's node, or run the backup again")
 	}
 	var failingSince time.Time // the end of the first attempt, which may have made progress for a long time
 	for {
-		answer, raw, err := a.askOnce(ctx, id, q, hold...)
+		answer, raw, err := a.askOnce(ctx, id, q)
 		switch {
 		case ctx.Err() != nil:
 			return nil, nil, context.Cause(ctx)
@@ -146,22 +165,20 @@ func (a *replicaClient) ask(ctx context.Context, id api.SetID, q fetch.Request, 
 	}
 }
 
-func (a *replicaClient) askOnce(ctx context.Context, id api.SetID, q fetch.Request, hold ...time.Duration) (*fetch.Response, []byte, error) {
+func (a *replicaClient) askOnce(ctx context.Context, id api.SetID, q request) (*fetch.Response, []byte, error) {
 	a.mu.Lock()
 	a.lastRequestID++
 	q.ID = a.lastRequestID
 	if a.halvings > 0 {
-		q.SetLimit(fetch.PartBytes >> a.halvings)
-		q.Refs = q.Refs[:min(len(q.Refs), len(q.Refs)>>a.halvings+1)]
+		q.limitTo(fetch.PartBytes >> a.halvings)
 	}
 	a.mu.Unlock()
 	began := a.Now()
-	question := &api.AskReplica{RequesterID: a.requesterID, Message: transport.Encode(&set.Message{Request: &q})}
-	for _, d := range hold {
-		question.HoldTransfers = d
+	question := &api.AskReplica{
+		RequesterID: a.requesterID, Message: transport.Encode(&set.Message{Request: &q.Request}), HoldTransfers: q.hold,
 	}
 	raw, err := a.source.Ask(ctx, id, question)
-	a.adaptSize(&q, len(raw), a.Now().Sub(began), err)
+	a.adaptSize(&q.Request, len(raw), a.Now().Sub(began), err)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -185,7 +202,7 @@ func (a *replicaClient) adaptSize(q *fetch.Request, size int, took time.Duration
 		a.fastest = min(a.fastest, took)
 		took -= a.fastest
 	}
-	limited := size >= q.Limit()/2 || len(q.Refs) > 0 // other responses say nothing about the bandwidth
+	limited := size >= q.Limit()/2 // a shorter response does not show that the link can carry a larger one
 	switch {
 	case q.Kind == fetch.Status:
 	case took >= slowRequest:
@@ -202,7 +219,8 @@ func (a *replicaClient) renewPins(ctx context.Context) {
 		pinned := maps.Clone(a.pinned)
 		a.mu.Unlock()
 		for id, index := range pinned {
-			_, _, _ = a.askOnce(ctx, id, fetch.Request{Kind: fetch.Status, Index: index}) // a failure shows up when the set is copied
+			q := fetch.Request{Kind: fetch.Status, Index: index}
+			_, _, _ = a.askOnce(ctx, id, request{Request: q}) // a failure shows up when the set is copied
 		}
 	}
 }
@@ -214,7 +232,7 @@ func (a *replicaClient) pinSnapshot(ctx context.Context, id api.SetID, minIndex 
 	if level >= api.ClusterLevel(api.FeatureCopyLists) {
 		q.Name = copylist.Wanted
 	}
-	snapshot, _, err := a.ask(ctx, id, q)
+	snapshot, _, err := a.ask(ctx, id, request{Request: q})
 	if err == nil {
 		a.mu.Lock()
 		a.pinned[id] = snapshot.Index
@@ -234,7 +252,7 @@ func (a *replicaClient) unpin(id api.SetID) {
 func (a *replicaClient) list(ctx context.Context, s *Set, name string) (list []byte, err error) {
 	for {
 		q := fetch.Request{Kind: fetch.File, Index: s.Index, Name: name, Offset: uint64(len(list))}
-		part, _, err := a.ask(ctx, s.ID, q)
+		part, _, err := a.ask(ctx, s.ID, request{Request: q})
 		if err != nil {
 			return nil, err
 		}
@@ -251,7 +269,7 @@ func (a *replicaClient) list(ctx context.Context, s *Set, name string) (list []b
 // logEnd returns the index of the set's last entry, at this moment or a later one, and the leader's term. For hold, see
 // api.AskReplica.HoldTransfers.
 func (a *replicaClient) logEnd(ctx context.Context, id api.SetID, hold time.Duration) (index, term uint64, err error) {
-	end, _, err := a.ask(ctx, id, fetch.Request{Kind: fetch.LogEnd}, hold)
+	end, _, err := a.ask(ctx, id, request{Request: fetch.Request{Kind: fetch.LogEnd}, hold: hold})
 	if err != nil {
 		return 0, 0, err
 	}
