@@ -1,6 +1,6 @@
 module github.com/opencmq/cmq/test/bench/peers
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/opencmq/cmq v0.0.0
