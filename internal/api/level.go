@@ -32,19 +32,20 @@ type (
 // The levels. The formats and rules of a released level never change. The constants have no type, because they are values of
 // every scope.
 const (
-	FirstLevel = 1 // release 0.1.0
-	Level2     = 2 // release 0.2.0
-	Level3     = 3 // release 0.3.0
-	Level4     = 4 // release 0.4.0
-	Level5     = 5 // release 0.5.0
-	Level6     = 6 // release 0.6.0
-	Level7     = 7 // release 0.7.0
-	Level8     = 8 // release 0.8.0
-	Level9     = 9 // release 0.9.0, in development
+	FirstLevel = 1  // release 0.1.0
+	Level2     = 2  // release 0.2.0
+	Level3     = 3  // release 0.3.0
+	Level4     = 4  // release 0.4.0
+	Level5     = 5  // release 0.5.0
+	Level6     = 6  // release 0.6.0
+	Level7     = 7  // release 0.7.0
+	Level8     = 8  // release 0.8.0
+	Level9     = 9  // release 0.9.0
+	Level10    = 10 // release 0.10.0, in development
 
 	// NewestLevel is the highest level that this program reads and writes. It never decides whether a feature is available: a cluster
 	// that is not finalized runs at a lower level. A feature compares the level in force with its gate in features.go.
-	NewestLevel = Level9
+	NewestLevel = Level10
 )
 
 // ForReplication returns the level at which a set that runs at level l encodes the state and the operations of a queue or topic for

@@ -24,6 +24,7 @@ var releasedExamples = map[string]string{
 	"0.6.0": "a39d02dd958b2209b2b068e27e6c5922dbd60b43030a154102079fef8e639dfb",
 	"0.7.0": "72a9a281c166217bb9550e3bca28970495e6399ca0a1ab56d874fb81e65a2f99",
 	"0.8.0": "c97c6017def74731f4ef6edc354f6c101d97110a5422757eb0d02fded2a0985d",
+	"0.9.0": "a4a11ae7dcc53fb21368803bd6d9898ffd7a96d8699d67e358b657ce70a30f0f",
 }
 
 // TestEveryReleaseIsHere requires each release in the changelog to have data directories, and examples of formats that nobody has edited since.
