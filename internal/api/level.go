@@ -46,7 +46,15 @@ const (
 	// NewestLevel is the highest level that this program reads and writes. It never decides whether a feature is available: a cluster
 	// that is not finalized runs at a lower level. A feature compares the level in force with its gate in features.go.
 	NewestLevel = Level10
+
+	// FloorLevel is the lowest level at which this program serves. Older data is raised to it by the first entry of each leader.
+	// A release may raise it to the level of the release before.
+	FloorLevel = Level9
 )
+
+// AdviceBelowFloor names the two ways in which a cluster below FloorLevel gets this release.
+const AdviceBelowFloor = "either upgrade to release 0.9.0 first and run cmq cluster version --finalize, " +
+	"or stop all nodes and then start the new release on them"
 
 // ForReplication returns the level at which a set that runs at level l encodes the state and the operations of a queue or topic for
 // a copy in another set or for a mirror at the other site.
