@@ -115,6 +115,9 @@ func growFor(out []byte, text string) []byte { return slices.Grow(out, len(text)
 // appendCharacter appends the first character of text, which is not printable ASCII, and returns its size.
 func appendCharacter(out []byte, text string) (_ []byte, size int) {
 	r, size := utf8.DecodeRuneInString(text)
+	if r == utf8.RuneError {
+		return utf8.AppendRune(out, r), size
+	}
 	if size > 1 && r != '\u2028' && r != '\u2029' {
 		return append(out, text[:size]...), size
 	}

@@ -114,7 +114,8 @@ func TestJSONBytes(t *testing.T) {
 	d.Message.Publication = nil
 	d.Message.Body = []byte("<\"hé&\\\n\xff>")
 	d.Message.Attributes = api.PackedFrom([]byte(`{"a":"\u003c"}`))
-	body := `{"TopicOwner":1,"topicName":"paid","subscriptionName":"shop","msgId":"6942316962","msgBody":"<\"hé&\\\n\ufffd>","publishTime":1700000000,"msgBodyBase64":"PCJow6kmXAr/Pg==","msgHeaders":{"a":"\u003c"}}`
+	body := `{"TopicOwner":1,"topicName":"paid","subscriptionName":"shop","msgId":"6942316962","msgBody":"<\"hé&\\\n` +
+		"\ufffd" + `>","publishTime":1700000000,"msgBodyBase64":"PCJow6kmXAr/Pg==","msgHeaders":{"a":"\u003c"}}`
 	require.Equal(t, lines("POST /cgi?x=1 HTTP/1.1", "Host: test.com", "User-Agent: Qcloud Notification Service Agent", fmt.Sprint("Content-Length: ", len(body)),
 		"Content-Type: text/plain", "x-cmq-message-headers: "+`{"a":"\u003c"}`, "x-cmq-message-id: 6942316962", "x-cmq-request-id: 2394928734", "", body), deliver(t, d))
 }
