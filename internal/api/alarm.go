@@ -39,7 +39,7 @@ func AlarmLimitsOf(owner string) AlarmLimits {
 
 // OwnedName returns the name under which a rule or a channel of an account is stored: "ACCOUNT/NAME". The cluster's own rules and
 // channels have an empty owner and a plain name, which cannot contain a slash. An alarm or a silence belongs to the owner of its rule;
-// a silence for all rules of an account has the rule "ACCOUNT/". Owners need FeatureAccountAdmin.
+// a silence for all rules of an account has the rule "ACCOUNT/".
 func OwnedName(owner, name string) string {
 	if owner == "" {
 		return name

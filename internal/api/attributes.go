@@ -93,14 +93,14 @@ type ShardAttributes struct {
 // Tagged lists the attributes from level 4 on, with tags below 64. A line here puts an attribute into the log, the snapshots, the
 // requests between nodes and sites, and the metadata.
 func (a *ShardAttributes) Tagged(t *Tags) {
-	t.Flag(1, FeaturePause, &a.Paused)
-	if Tag(t, 10, FeatureSpareShards, &a.PurgedBefore) {
+	t.Flag(1, TagOnly, &a.Paused)
+	if Tag(t, 10, TagOnly, &a.PurgedBefore) {
 		codec.Int(t.Form, &a.PurgedBefore)
 	}
-	if Tag(t, 11, FeatureSpareShards, &a.SpareFloor) {
+	if Tag(t, 11, TagOnly, &a.SpareFloor) {
 		codec.Uint(t.Form, &a.SpareFloor)
 	}
-	if Tag(t, 16, FeatureAssignments, &a.Assignment) {
+	if Tag(t, 16, TagOnly, &a.Assignment) {
 		a.Assignment.fields(t.Form)
 	}
 }
@@ -108,13 +108,13 @@ func (a *ShardAttributes) Tagged(t *Tags) {
 // Tagged lists the attributes from level 4 on. Those that shards do not need have tags from 64.
 func (a *QueueAttributes) Tagged(t *Tags) {
 	a.ShardAttributes.Tagged(t)
-	t.Flag(64, FeatureOptionalDedupID, &a.DedupIDOptional)
-	t.Flag(65, FeatureShortNumbers, &a.ShortNumbers)
-	if Tag(t, 80, FeatureAwaitedDeadLetter, &a.SQS.Awaited) {
+	t.Flag(64, TagOnly, &a.DedupIDOptional)
+	t.Flag(65, TagOnly, &a.ShortNumbers)
+	if Tag(t, 80, TagOnly, &a.SQS.Awaited) {
 		t.Form.Text(&a.SQS.Awaited.Queue)
 		codec.Int(t.Form, &a.SQS.Awaited.MaxReceiveCount)
 	}
-	t.Flag(81, FeatureSQSExtensions, &a.SQSExtensions)
+	t.Flag(81, TagOnly, &a.SQSExtensions)
 }
 
 // TaggedLevel returns the level that the tagged attributes need, or 0 if all of them are zero.
@@ -164,7 +164,7 @@ type QueueSettings struct {
 	MaxInFlight         *int64 // messages locked at a time, in each shard
 	DelaySeconds        *int64
 	DeadLetter          *DeadLetterSettings
-	SiteMode            *SiteMode // needs FeatureSites; has an effect only while the cluster is linked
+	SiteMode            *SiteMode // has an effect only while the cluster is linked
 	SQS                 SQSSettings
 
 	Groups               GroupSettings
@@ -238,18 +238,18 @@ func appendQueueSettings(t SettingTable, s *QueueSettings, a *QueueAttributes, l
 	t = append(t, SettingTable{
 		{
 			Name: "fifo", Flag: "fifo", Type: SwitchSetting, Given: &s.Groups.FIFO, Value: &a.Groups.FIFO,
-			Section: GroupSection, AddedIn: FeatureGroups, Fixed: true,
+			Section: GroupSection, Fixed: true,
 			Usage: "deliver the messages of each group in order, one at a time; cannot be changed later",
 		},
 		{
 			Name: "dedupByContent", Flag: "dedup-by-content", Type: SwitchSetting, Given: &s.Groups.DedupByContent, Value: &a.Dedup.ByContent,
-			Section: GroupSection, AddedIn: FeatureGroups,
-			Usage: "use the SHA-256 of the body for messages without a deduplication id; needs --dedup-window",
+			Section: GroupSection,
+			Usage:   "use the SHA-256 of the body for messages without a deduplication id; needs --dedup-window",
 		},
 		{
 			Name: "dedupPerGroup", Flag: "dedup-per-group", Type: SwitchSetting, Given: &s.Groups.DedupPerGroup, Value: &a.Dedup.PerGroup,
-			Section: GroupSection, AddedIn: FeatureGroups,
-			Usage: "treat equal deduplication ids in different groups as different messages; needs --dedup-window",
+			Section: GroupSection,
+			Usage:   "treat equal deduplication ids in different groups as different messages; needs --dedup-window",
 		},
 		{
 			Name: "shards", Flag: "shards", Given: new(*int64), Value: new(1), Range: Range{1, MaxActiveShards}, Section: GroupSection, Fixed: true,
@@ -260,7 +260,7 @@ func appendQueueSettings(t SettingTable, s *QueueSettings, a *QueueAttributes, l
 			Usage: "dead-letter queue, for messages that reach --max-receives or --max-ttl without being deleted",
 		},
 		{
-			Name: "awaitedDeadLetterPolicy", Flag: "awaited-dead-letter", Type: CompoundSetting, Section: MetadataSection, AddedIn: FeatureAwaitedDeadLetter,
+			Name: "awaitedDeadLetterPolicy", Flag: "awaited-dead-letter", Type: CompoundSetting, Section: MetadataSection, Confirmed: true,
 			Usage: "like --dead-letter with --max-receives, for a queue that need not exist; the policy has no effect until that queue is created",
 		},
 		{
@@ -291,52 +291,52 @@ func AddedQueueSettings(s *QueueSettings, a *QueueAttributes, l *Limits) Setting
 func appendAddedSettings(t SettingTable, s *QueueSettings, a *QueueAttributes, l *Limits) SettingTable {
 	return append(t, SettingTable{
 		{
-			Name: "delaySeconds", Flag: "delay", Type: SecondsSetting, Given: &s.DelaySeconds, Value: &a.Delay, Range: l.DelaySeconds, AddedIn: FeatureSQS,
+			Name: "delaySeconds", Flag: "delay", Type: SecondsSetting, Given: &s.DelaySeconds, Value: &a.Delay, Range: l.DelaySeconds,
 			Usage: "delay of messages that are sent without a delay of their own, up to 87600h",
 		},
 		{
 			Name: "maxInFlightPerGroup", Flag: "max-in-flight-per-group", Given: &s.MaxInFlightPerGroup, Value: &a.Groups.MaxInFlight,
-			Range: l.MaxInFlightPerGroup, Section: GroupSection, AddedIn: FeatureGroups,
+			Range: l.MaxInFlightPerGroup, Section: GroupSection,
 			Usage: "maximum number of messages in flight for each group of a queue that is not FIFO, up to 10000000; 0: no limit",
 		},
 		{
 			Name: "maxGroups", Flag: "max-groups", Given: &s.MaxGroups, Value: &a.Groups.MaxGroups,
-			Range: l.MaxGroups, Section: GroupSection, AddedIn: FeatureGroups,
+			Range: l.MaxGroups, Section: GroupSection,
 			Usage: "number of groups that each shard schedules separately, up to 2097152; further groups are combined; 0: 1048576",
 		},
 		{
 			Name: "dedupWindowSeconds", Flag: "dedup-window", Type: SecondsSetting, Given: &s.DedupWindowSeconds, Value: &a.Dedup.Window,
-			Range: l.DedupWindowSeconds, Section: GroupSection, AddedIn: FeatureGroups,
+			Range: l.DedupWindowSeconds, Section: GroupSection,
 			Usage: "time after a send in which a message with the same deduplication id is not stored again, up to 24h; 0s turns deduplication off, " +
 				"or means 5m if the queue's name ends with .fifo",
 		},
 		{
 			Name: "maxDedupIds", Flag: "max-dedup-ids", Given: &s.MaxDedupIDs, Value: &a.Dedup.MaxIDs,
-			Range: l.MaxDedupIDs, Section: GroupSection, AddedIn: FeatureGroups,
+			Range: l.MaxDedupIDs, Section: GroupSection,
 			Usage: "maximum number of deduplication ids that each shard remembers, up to 16777216; 0: 2097152",
 		},
 		{
 			Name: "retryDelaySeconds", Flag: "retry-delay", Type: SecondsSetting, Given: &s.RetryDelaySeconds, Value: &a.Backoff.Delay,
-			Range: l.RetryDelaySeconds, AddedIn: FeatureGroups,
+			Range: l.RetryDelaySeconds,
 			Usage: "pause before a message that was received and not deleted is delivered again, doubled with each delivery, up to 12h; 0s: no pause",
 		},
 		{
 			Name: "maxRetryDelaySeconds", Flag: "max-retry-delay", Type: SecondsSetting, Given: &s.MaxRetryDelaySeconds, Value: &a.Backoff.MaxDelay,
-			Range: l.RetryDelaySeconds, AddedIn: FeatureGroups,
+			Range: l.RetryDelaySeconds,
 			Usage: "longest pause of --retry-delay, up to 12h; 0s: 15m, or --retry-delay if that is longer",
 		},
 		{
 			Name: "dedupIdOptional", Flag: "dedup-id-optional", Type: SwitchSetting, Given: &s.DedupIDOptional, Value: &a.DedupIDOptional,
-			Section: GroupSection, AddedIn: FeatureOptionalDedupID,
+			Section: GroupSection, Confirmed: true,
 			Usage: "let SQS clients omit the deduplication id in a FIFO queue with --dedup-window; it is turned on if only the name NAME.fifo gives the window",
 		},
 		{
-			Name: "paused", Flag: "paused", Type: SwitchSetting, Given: &s.Paused, Value: &a.Paused, AddedIn: FeaturePause,
+			Name: "paused", Flag: "paused", Type: SwitchSetting, Given: &s.Paused, Value: &a.Paused, Confirmed: true,
 			Usage: "deliver nothing until the queue is resumed; sends are accepted, and the retention still applies",
 		},
 		{
 			Name: "sqsExtensions", Flag: "sqs-extensions", Type: SwitchSetting, Given: &s.SQSExtensions,
-			Value: &a.SQSExtensions, AddedIn: FeatureSQSExtensions,
+			Value: &a.SQSExtensions, Confirmed: true,
 			Usage: "let SQS clients use what AWS does not have: delays above 15m, deduplication ids in a standard " +
 				"queue with --dedup-window, and a priority in the message attribute cmq.priority",
 		},
@@ -349,20 +349,8 @@ func (s *QueueSettings) Table() SettingTable { return QueueTable(s, new(QueueAtt
 // Table returns the table of the attributes, without a change and ranges.
 func (a *QueueAttributes) Table() SettingTable { return QueueTable(new(QueueSettings), a, new(Limits)) }
 
-// RequiredLevel returns the lowest feature level at which every replica can decode and apply the given settings.
-func (s *QueueSettings) RequiredLevel() SharedLevel {
-	level := s.Table().RequiredLevel()
-	if s.SiteMode != nil {
-		level = max(level, SharedLevel(FeatureSites))
-	}
-	if s.SQS != (SQSSettings{}) || s.VisibilityTimeout != nil && *s.VisibilityTimeout == 0 {
-		level = max(level, FeatureSQS)
-	}
-	if s.SQS.AwaitDeadLetter {
-		level = max(level, FeatureAwaitedDeadLetter)
-	}
-	return level
-}
+// RequiredLevel returns the lowest feature level that has the given settings, or 0 if FloorLevel has them.
+func (s *QueueSettings) RequiredLevel() SharedLevel { return s.Table().RequiredLevel() }
 
 // Apply returns the attributes that a queue has after the change. deadLetter is the id of the queue that s.DeadLetter names, or 0 if
 // that queue is awaited. It is ignored if s.DeadLetter is nil. Apply fails with ErrRewindRetention if messages would be rewindable for longer

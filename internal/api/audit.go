@@ -43,7 +43,7 @@ type Audited struct {
 	Refused string `json:"refused,omitempty"` // the reason if the request was refused; then nothing was changed
 	Times   uint64 `json:"times,omitempty"`   // number of such requests in ten seconds (see AuditCount); 0 for a change
 
-	// The following fields exist from FeatureAuditDetails on. Names are those at the time of the record.
+	// The following fields are stored from level 3 on. Names are those at the time of the record.
 	AccountName string `json:"accountName,omitempty"` // of the caller's account
 	UserName    string `json:"userName,omitempty"`    // of the caller
 	Owner       string `json:"owner,omitempty"`       // number of the account that the resource belongs to; empty for the cluster's resources
@@ -75,7 +75,7 @@ func (r *Audited) DeriveSubject() string {
 	return subject
 }
 
-// AuditedMessage is the message that a request has named by its id. It is recorded from FeatureAuditedMessages on.
+// AuditedMessage is the message that a request has named by its id. It is recorded from level 5 on.
 type AuditedMessage struct {
 	MsgID        string `json:"msgId,omitempty"`
 	Subscription string `json:"subscription,omitempty"` // the subscription that has the message, if On is a topic
@@ -119,7 +119,7 @@ type AuditCount struct {
 	Times   uint64
 	AuditedMessage
 
-	ReplayFrom string // the start time of a replay; it is recorded from FeatureAuditedReplays on
+	ReplayFrom string // the start time of a replay; it is recorded from level 8 on
 }
 
 // Compare defines a sort order. It ignores Times.

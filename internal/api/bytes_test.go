@@ -10,7 +10,7 @@ import (
 // TestBytesOfDerivedValues pins the values that are computed from others and then stored, or kept by clients.
 func TestBytesOfDerivedValues(t *testing.T) {
 	key := NewGroupKey("group", PriorityHigh)
-	golden.Bytes(t, "hashes of the keys of a message", FeatureGroups,
+	golden.Bytes(t, "hashes of the keys of a message", Level3,
 		fmt.Appendf(nil, "%x %x %x %s", key, key.SharedKey(5), NewDedupHash("id"), ContentDedupID([]byte("body"))))
 
 	job := JobStatus{Created: 1 << 40}
@@ -18,14 +18,14 @@ func TestBytesOfDerivedValues(t *testing.T) {
 	golden.Bytes(t, "final positions of a job", Level3, fmt.Appendf(nil, "%x %x %x %x", scanned.Lane, scanned.Seq, counted.Lane, counted.Seq))
 
 	const id MsgID = 0x0102030405060708
-	golden.Bytes(t, "message ids of SQS and SNS", FeatureSQS, []byte(id.UUID(0)+" "+id.TopicUUID(0)))
+	golden.Bytes(t, "message ids of SQS and SNS", Level3, []byte(id.UUID(0)+" "+id.TopicUUID(0)))
 
 	var sites []byte
 	for _, number := range []int{9, 10, 16, 17, MaxSiteNumber} {
 		site, block := SiteOfNumber(number)
 		sites = fmt.Appendf(sites, "%d:%x ", site, block.Start())
 	}
-	golden.Bytes(t, "site numbers above 9", FeatureIndexBlocks, sites)
+	golden.Bytes(t, "site numbers above 9", Level3, sites)
 }
 
 func TestBytesOfMessageAttributes(t *testing.T) {
@@ -34,5 +34,5 @@ func TestBytesOfMessageAttributes(t *testing.T) {
 		Sender: "3", SystemAttributes: SystemAttributes{TraceHeader: "4", Subject: "5", Structure: JSONStructure}, Sequence: 6,
 		MessageKeys: MessageKeys{GroupID: "7", DedupID: "8", Priority: PriorityUrgent},
 	}
-	golden.Bytes(t, "attributes of a message with every field", FeatureSNS, all.Pack().Bytes())
+	golden.Bytes(t, "attributes of a message with every field", Level3, all.Pack().Bytes())
 }

@@ -34,14 +34,14 @@ type PushResult struct {
 	CircuitOpen bool // the attempt failed, and the circuit breaker is open after it
 	Blocked     bool // the cluster's own configuration prevented the attempt, so it does not count
 
-	Pace Pace // zero if it is not reported; it needs FeaturePushPace
+	Pace Pace // zero if it is not reported
 }
 
 // Pace describes how fast a subscription is delivered after an attempt.
 type Pace struct {
 	Concurrency int           // how many attempts may run at once
 	Throttled   time.Duration // for how long no attempt begins, because the endpoint has answered 429
-	Slowdown    string        // why adaptive pacing holds messages back, or ""; it needs FeaturePacing
+	Slowdown    string        // why adaptive pacing holds messages back, or ""
 }
 
 // The values of Pace.Slowdown.
@@ -51,15 +51,7 @@ const (
 )
 
 // AtLevel returns the part of the pace that the replicas of a cluster at this level can read.
-func (p Pace) AtLevel(level SharedLevel) Pace {
-	switch {
-	case level < FeaturePushPace:
-		return Pace{}
-	case level < FeaturePacing:
-		p.Slowdown = ""
-	}
-	return p
-}
+func (p Pace) AtLevel(SharedLevel) Pace { return p }
 
 // MaxPushAnswer is the maximum length of PushResult.Answer in bytes.
 const MaxPushAnswer = 200

@@ -7,10 +7,13 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestCallerCarriesThePaceThatItsLevelAllows(t *testing.T) {
-	pace := Pace{Concurrency: 3, Throttled: 2 * time.Second, Slowdown: SlowedByRefusals}
-	for level, want := range map[SharedLevel]string{Level6: "true", Level7: "true 3 2000", Level8: "true 3 2000 refusals"} {
-		result := PushResult{Accepted: true, Answer: "200", Pace: pace.AtLevel(level)}
+func TestCallerCarriesThePace(t *testing.T) {
+	for want, pace := range map[string]Pace{
+		"true":                 {},
+		"true 3 2000":          {Concurrency: 3, Throttled: 2 * time.Second},
+		"true 3 2000 refusals": {Concurrency: 3, Throttled: 2 * time.Second, Slowdown: SlowedByRefusals},
+	} {
+		result := PushResult{Accepted: true, Answer: "200", Pace: pace}
 		by := Caller("").WithPushResult(result)
 		require.EqualValues(t, "\n\n\n\n\n"+want+"\n200", by)
 		read, _ := by.PushResult()

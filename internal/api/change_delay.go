@@ -4,7 +4,7 @@ import "time"
 
 // ChangeDelay cancels a delayed message, or gives it another delay. The message keeps its id, its send time and its attributes, and in a
 // FIFO queue its place in its group. The error is ErrNotDelayed if the queue has no message with this id that waits for the end of its
-// delay. The call needs FeatureGroupedDelays.
+// delay.
 type ChangeDelay struct {
 	ID     MsgID
 	Cancel bool          // delete the message
@@ -25,7 +25,6 @@ type ChangeDelay struct {
 
 	// FreeGroup also ends the delay of a cancelled FIFO message that was sent without Send.GroupedDelay. The shard has not
 	// recorded shorter or equal delays of the messages behind it, so those end too; see MayFreeGroup.
-	// It needs FeatureFreedGroups.
 	FreeGroup bool
 }
 
@@ -93,29 +92,13 @@ func (c *ChangeDelay) wellFormed() bool {
 		(n == 0 && len(c.Positions) <= 1 || n == len(c.Positions) && n <= MaxSlots)
 }
 
-// UseGroupedDelay sets GroupedDelay if the level of both sites has it, and it makes a difference for one of the messages.
-func (s *Send) UseGroupedDelay(shared SharedLevel, fifo bool) {
-	s.GroupedDelay = shared >= FeatureGroupedDelays && s.Undelayed() < len(s.Bodies) && (fifo || len(s.Attributes) > 0)
+// SetGroupedDelay sets GroupedDelay if it makes a difference for one of the messages.
+func (s *Send) SetGroupedDelay(fifo bool) {
+	s.GroupedDelay = s.Undelayed() < len(s.Bodies) && (fifo || len(s.Attributes) > 0)
 }
 
-// CheckDelayAt refuses a delayed message that needs FeatureGroupedDelays, if the level of both sites is lower.
-func (a *QueueAttributes) CheckDelayAt(shared SharedLevel, keys MessageKeys, delay time.Duration) *Error {
-	switch {
-	case shared >= FeatureGroupedDelays || delay <= 0:
-	case keys.Priority != PriorityNormal:
-		return ErrUnsupported("a delayed message cannot have a priority" + untilLevel4)
-	case keys.GroupID != "" && a.Groups.MaxInFlight > 0:
-		return ErrUnsupported("a queue with maxInFlightPerGroup does not accept a delayed message with a group id" + untilLevel4)
-	}
-	return nil
-}
+// UseGroupedDelay is SetGroupedDelay.
+func (s *Send) UseGroupedDelay(_ SharedLevel, fifo bool) { s.SetGroupedDelay(fifo) }
 
-// CheckDefaultDelayAt is CheckDelayAt for the queue's own delay.
-func (a *QueueAttributes) CheckDefaultDelayAt(shared SharedLevel) *Error {
-	if shared < FeatureGroupedDelays && a.Groups.MaxInFlight > 0 && a.Delay > 0 {
-		return ErrUnsupported("a queue cannot have both delaySeconds and maxInFlightPerGroup" + untilLevel4)
-	}
-	return nil
-}
-
-const untilLevel4 = " until the upgrade to feature level 4 is finalized; run cmq cluster version --finalize, also at a linked site"
+// CheckDelayAt accepts every delay.
+func (a *QueueAttributes) CheckDelayAt(SharedLevel, MessageKeys, time.Duration) *Error { return nil }

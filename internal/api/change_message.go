@@ -2,7 +2,7 @@ package api
 
 // ChangeMessage releases, deletes, dead-letters or moves the message at a position of a queue or a push subscription, without its receipt
 // handle. The message may be ready, delayed, waiting for a retry or, with Force, in flight. The errors are ErrNoSuchMessage, ErrInFlight,
-// ErrInTransit and ErrNoDeadLetters. The call needs FeatureMessageChanges.
+// ErrInTransit and ErrNoDeadLetters.
 type ChangeMessage struct {
 	At     ShardPosition
 	Change Change

@@ -61,8 +61,8 @@ func (c Checkpoint) MarkOf(ordinal uint8) (HeldMark, bool) {
 	return HeldMark{}, false
 }
 
-// JoinCheckpoints combines the checkpoints of several shards. The result is empty if one of them is: the leader of
-// that shard runs an earlier release, so nobody knows whether the listing is complete.
+// JoinCheckpoints combines the checkpoints of several shards. The result is empty if one of them is,
+// because nobody knows then whether the listing is complete.
 func JoinCheckpoints(list []Checkpoint) Checkpoint {
 	texts := make([]string, len(list))
 	for i, c := range list {

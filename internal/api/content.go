@@ -166,8 +166,7 @@ func LargestMessage(call Call) (size int) {
 	return size
 }
 
-// DuplicateIndexes returns the indexes of the messages that a Send or a Publish did not store, because they were duplicates. Leaders of
-// release 0.3.0 only count them, so the list lacks those of such a leader that has stored a part of its messages.
+// DuplicateIndexes returns the indexes of the messages that a Send or a Publish did not store, because they were duplicates.
 func (r *Reply) DuplicateIndexes() (indexes []int) {
 	switch int(r.Duplicates) {
 	case 0:

@@ -33,7 +33,9 @@ func (f *DeadLetterFilter) Matches(m *Message) bool {
 		return false
 	}
 	if f.Error != nil && *f.Error == "" && s.Cause != CauseConsumer && strings.HasPrefix(s.Why, HandlerErrorPrefix) {
-		return true // these had no error before release 0.8.0, and an unchanged script must still select them
+		// The empty error selects the messages that no consumer has given a reason for. A handler's last error is kept
+		// only in memory, so it is chance whether such a message has one.
+		return true
 	}
 	return f.Error == nil || *f.Error == s.Why || *f.Error == ErrorPattern(s.Why)
 }

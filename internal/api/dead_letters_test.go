@@ -27,7 +27,7 @@ func TestErrorPattern(t *testing.T) {
 	require.False(t, new(DeadLetterFilter).Matches(&Message{}))
 }
 
-func TestEmptyErrorSelectsWhatEarlierReleasesDid(t *testing.T) {
+func TestEmptyErrorAlsoSelectsErrorsOfHandlers(t *testing.T) {
 	selects := func(cause Cause, why string) bool {
 		return (&DeadLetterFilter{Error: new("")}).Matches(&Message{Source: &Source{Queue: 1, Cause: cause, Why: why}})
 	}

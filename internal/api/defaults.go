@@ -7,7 +7,7 @@ import "time"
 const (
 	SafeQueueMsgSize   = 1 << 20            // as in SQS
 	SafeTopicMsgSize   = 256 << 10          // as in SNS
-	SafeTopicRetention = 4 * 24 * time.Hour // as for a queue; it needs FeatureLongTopicRetention
+	SafeTopicRetention = 4 * 24 * time.Hour // as for a queue
 )
 
 // SafeQueueAttributes returns the attributes of a queue that a command or the console creates.
@@ -18,18 +18,10 @@ func SafeQueueAttributes() QueueAttributes {
 	return a
 }
 
-// UseSafeRetention gives a new topic SafeTopicRetention, if the level of both sites allows that.
-func (s *TopicSettings) UseSafeRetention(shared SharedLevel) {
-	if shared >= FeatureLongTopicRetention {
-		s.MsgRetentionSeconds = new(int64(SafeTopicRetention / time.Second))
-	}
+// UseSafeRetention gives a new topic SafeTopicRetention.
+func (s *TopicSettings) UseSafeRetention(SharedLevel) {
+	s.MsgRetentionSeconds = new(int64(SafeTopicRetention / time.Second))
 }
 
-// CheckRetentionAt refuses a retention that needs FeatureLongTopicRetention, if the level of both sites is lower.
-func (s *TopicSettings) CheckRetentionAt(shared SharedLevel) *Error {
-	isLong := s.MsgRetentionSeconds != nil && *s.MsgRetentionSeconds > int64(DefaultTopicRetention/time.Second)
-	if isLong && shared < FeatureLongTopicRetention {
-		return ErrUpgradePending
-	}
-	return nil
-}
+// CheckRetentionAt accepts every retention.
+func (s *TopicSettings) CheckRetentionAt(SharedLevel) *Error { return nil }

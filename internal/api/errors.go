@@ -122,7 +122,7 @@ var (
 var ErrDiskFull = entry(6080, 10800, "disk_full", "the disks of the server are full, please try later")
 
 // ErrMemoryFull rejects messages that would take memory on a node that has none left for them. It has the numbers of
-// ErrDiskFull, so that clients retry it alike. From FeatureMemoryShares on, its advice is that of ErrMemoryFullOf.
+// ErrDiskFull, so that clients retry it alike. ErrMemoryFullOf is its form with advice for one queue.
 var ErrMemoryFull = entry(6080, 10800, "memory_full", "the server has no memory left for messages with a group, "+
 	"a deduplication id, a delay or a transaction; try again later, consume the backlog, or give the nodes more memory")
 

@@ -1,6 +1,6 @@
 package api
 
-// A subscription without a dead-letter queue keeps the messages that it gives up, from FeatureFailedMessages on. Such a
+// A subscription without a dead-letter queue keeps the messages that it gives up. Such a
 // failed message has StateFailed, and stays at its position until a ChangeFailed takes it, or it expires.
 
 // IsFailure reports whether r is a reason for which a subscription gives a message up.

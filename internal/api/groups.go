@@ -6,7 +6,7 @@ import (
 )
 
 // GroupPolicy says how a queue delivers messages that have a group id. The zero value is a fair queue: its groups share the
-// consumers, and have no order and no limit. Any other value needs FeatureGroups.
+// consumers, and have no order and no limit.
 type GroupPolicy struct {
 	// FIFO delivers each group in send order, and locks no further message of a group while an earlier message is locked. Messages
 	// without a group id form one group. FIFO is chosen when the queue is created.
@@ -17,7 +17,7 @@ type GroupPolicy struct {
 	MaxGroups int
 }
 
-// DedupPolicy says how a queue recognizes a repeated send. Any value but the zero value needs FeatureGroups.
+// DedupPolicy says how a queue recognizes a repeated send.
 type DedupPolicy struct {
 	Window    time.Duration // for how long a deduplication id is remembered after its first send; 0: no deduplication
 	ByContent bool          // a message without a deduplication id gets the SHA-256 of its body as its id
@@ -25,7 +25,7 @@ type DedupPolicy struct {
 	MaxIDs    int           // ids that a shard remembers; DefaultMaxDedupIDs if 0. A send that needs more gets ErrDedupFull.
 }
 
-// Backoff is the pause between the end of a message's lock and its next delivery. Any value but the zero value needs FeatureGroups.
+// Backoff is the pause between the end of a message's lock and its next delivery.
 type Backoff struct {
 	Delay    time.Duration // after the first delivery; it doubles with each further delivery. 0: no pause
 	MaxDelay time.Duration // 0: DefaultMaxRetryDelay, or Delay if that is longer
@@ -34,7 +34,7 @@ type Backoff struct {
 // Limit returns the longest pause.
 func (b Backoff) Limit() time.Duration { return max(cmp.Or(b.MaxDelay, DefaultMaxRetryDelay), b.Delay) }
 
-// The defaults of the policies. Replicas apply them, so they are part of the rules of FeatureGroups and must not change.
+// The defaults of the policies. Replicas apply them, so they must not change.
 const (
 	DefaultMaxGroups     = 1 << 20
 	DefaultMaxDedupIDs   = 1 << 21
@@ -47,13 +47,15 @@ const FIFONameDedupWindow = 5 * time.Minute
 
 // KeepDeduplication gives a queue whose name ends with FIFOSuffix its default window, if the settings would leave it without one.
 // Its owner has not asked for a window, so its producers need not send ids.
-func (s *QueueSettings) KeepDeduplication(name string, isNew bool, level SharedLevel) {
+func (s *QueueSettings) KeepDeduplication(name string, isNew bool, _ ...SharedLevel) {
 	window := s.DedupWindowSeconds
-	if !HasFIFOSuffix(name) || window == nil && !isNew || window != nil && *window > 0 || !isNew && level < FeatureOptionalDedupID {
+	keepsWindow := window == nil && !isNew
+	getsWindow := window != nil && *window > 0
+	if !HasFIFOSuffix(name) || keepsWindow || getsWindow {
 		return
 	}
 	s.DedupWindowSeconds = new(int64(FIFONameDedupWindow / time.Second))
-	if s.DedupIDOptional == nil && level >= FeatureOptionalDedupID {
+	if s.DedupIDOptional == nil {
 		s.DedupIDOptional = new(true)
 	}
 	if s.Shards > 1 { // the group decides the shard, so no shard can compare the ids of different groups
@@ -126,7 +128,7 @@ func (a *QueueAttributes) CheckDelayAgainstAge(delay time.Duration) *Error {
 	return nil
 }
 
-// ListGroups describes groups of a shard (a linearizable read). It needs FeatureGroups. Reply: Payload is a GroupList.
+// ListGroups describes groups of a shard (a linearizable read). Reply: Payload is a GroupList.
 type ListGroups struct {
 	Max     int     `json:"max,omitempty"`     // at most MaxListedGroups
 	Blocked bool    `json:"blocked,omitempty"` // only groups that have a message to deliver and may not deliver it now

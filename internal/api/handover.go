@@ -43,7 +43,7 @@ const (
 	// StepRetire drops a sealed shard if it is empty. Reply: Floor, and its Discards in Payload if it has any.
 	StepRetire
 	// StepPrepareCopy prepares the destination set to receive a copy. Reply: Copy; LaneEnds describes what the
-	// copy already has, as shard, lane and end of each lane. From FeaturePagedLaneEnds on, it is one page of that
+	// copy already has, as shard, lane and end of each lane. It is one page of that
 	// list, and an empty page ends the list.
 	StepPrepareCopy
 	// StepAllowExport allows Export calls at the set that owns the unit.
@@ -80,7 +80,7 @@ type Export struct {
 	Epoch uint64
 	Feed  Feed // zero: start a new feed
 
-	// For a new feed: the Copy and the LaneEnds that StepPrepareCopy returned. From FeaturePagedLaneEnds on, an
+	// For a new feed: the Copy and the LaneEnds that StepPrepareCopy returned. An
 	// Export with LaneEnds returns no changes, so that the next Export can bring a further page.
 	Copy     uint64
 	LaneEnds []uint64

@@ -36,17 +36,19 @@ type JobSpec struct {
 	Expected int64 `json:"expected,omitempty"`
 
 	// Permitted are the queues and subscriptions to which a redrive without From may return messages: those to which the user who started
-	// it may send. A node of release 0.2.0 leaves it out.
+	// it may send. Jobs that release 0.2.0 has stored lack it.
 	Permitted *QueueSet `json:"permitted,omitempty"`
 
-	// The router fills these in, as it does To and From. A node of release 0.2.0 leaves them out.
+	// The router fills these in, as it does To and From. Jobs that release 0.2.0 has stored lack them.
 	Shards        []ShardID `json:"shards,omitempty"`        // of the queue, when the job was started in this shard
 	Subscriptions []QueueID `json:"subscriptions,omitempty"` // with From: the subscriptions whose dead letters go to the queue
 
-	// ToSubscriptions makes a redrive return the dead letters of subscriptions too. The router sets it from FeatureDeadLetterTools on.
+	// ToSubscriptions makes a redrive return the dead letters of subscriptions too. The router sets it.
+	// Jobs that were stored below level 3 lack it.
 	ToSubscriptions bool `json:"toSubscriptions,omitempty"`
 
-	// TakesRetries makes the job treat a message that waits for its retry as ready. The router sets it from FeatureMessageChanges on.
+	// TakesRetries makes the job treat a message that waits for its retry as ready. The router sets it.
+	// Jobs that were stored below level 4 lack it.
 	TakesRetries bool `json:"takesRetries,omitempty"`
 }
 
@@ -109,7 +111,7 @@ type JobStatus struct {
 	Returned  uint64   `json:"back,omitempty"`    // messages that a job had moved and that came back as dead letters during this job
 	Leaving   uint64   `json:"leaving,omitempty"` // messages in transit to their destination
 
-	Began   int64   `json:"began,omitempty"`   // Created on the clock of messages' send times; 0 from a leader of release 0.2.0
+	Began   int64   `json:"began,omitempty"`   // Created on the clock of messages' send times
 	Standby bool    `json:"standby,omitempty"` // the set does not serve the shard, so this status may be out of date
 	Skipped Skipped `json:"skipped,omitzero"`  // set only by Add; complete when State is JobDone
 
@@ -170,7 +172,7 @@ func (d *TransferListInfo) CauseOf(i int, m *Message) (Cause, string) {
 	if why, ok := d.ConsumerReasons[i]; ok {
 		return CauseConsumer, why
 	}
-	if d.Policy.Queue == 0 { // a leader of release 0.1.0 does not report the policy
+	if d.Policy.Queue == 0 {
 		return "", ""
 	}
 	return d.Policy.Cause(m.DequeueCount, d.Now.Sub(m.Enqueued)), d.PushErrors[i]

@@ -8,7 +8,7 @@ package api
 //	Receive   each message answers one request; the call does not wait
 //	Delete    each handle is one request
 //
-// Below FeatureJoinedRequests the log records the call as one request, and a Send stores all messages or none.
+// A log of the first level has the call as one request, and such a Send stores all messages or none.
 func Joined(call Call) *bool {
 	switch c := call.(type) {
 	case *Send:

@@ -76,8 +76,8 @@ type traits struct {
 	repeatable bool
 	// failsIfRepeated is set if the action can succeed only once, so a retry may be rejected because the first attempt succeeded.
 	failsIfRepeated bool
-	// since is the first level at which every node supports the kind, or 0 if all levels do. Callers must check it, because a node
-	// of release 0.1.0 replies only that it cannot decode the request.
+	// since is the gate of a kind that is newer than FloorLevel, and otherwise 0. Callers must check it, because a node
+	// that does not know a kind replies only that it cannot decode the request.
 	since ClusterLevel
 }
 
@@ -86,15 +86,15 @@ var kinds = [KindEnd]traits{
 	KindStatus:        {name: "Status", new: empty[Status], repeatable: true},
 	KindTransferList:  {name: "DeadList", new: empty[TransferList], repeatable: true},
 	KindListPrepared:  {name: "ListPrepared", new: empty[ListPrepared], clients: true, repeatable: true},
-	KindPeek:          {name: "Peek", new: empty[Peek], clients: true, repeatable: true, since: Level2},
-	KindListLoads:     {name: "ListLoads", new: empty[ListLoads], repeatable: true, since: FeatureQueueMetrics},
-	KindListReplicas:  {name: "ListReplicas", new: empty[ListReplicas], repeatable: true, since: FeatureMembershipChanges},
-	KindAskReplica:    {name: "AskReplica", new: empty[AskReplica], repeatable: true, since: FeatureMembershipChanges},
-	KindReadMeters:    {name: "ReadMeters", new: empty[ReadMeters], repeatable: true, since: FeatureUsageMetering},
-	KindWatch:         {name: "Watch", new: empty[Watch], waits: true, repeatable: true, since: FeatureRelocation},
-	KindReadTrace:     {name: "ReadTrace", new: empty[ReadTrace], repeatable: true, since: FeatureTracing},
-	KindReadForReport: {name: "Recall", new: empty[ReadForReport], repeatable: true, since: FeatureSites},
-	KindListGroups:    {name: "ListGroups", new: empty[ListGroups], clients: true, repeatable: true, since: ClusterLevel(FeatureGroups)},
+	KindPeek:          {name: "Peek", new: empty[Peek], clients: true, repeatable: true},
+	KindListLoads:     {name: "ListLoads", new: empty[ListLoads], repeatable: true},
+	KindListReplicas:  {name: "ListReplicas", new: empty[ListReplicas], repeatable: true},
+	KindAskReplica:    {name: "AskReplica", new: empty[AskReplica], repeatable: true},
+	KindReadMeters:    {name: "ReadMeters", new: empty[ReadMeters], repeatable: true},
+	KindWatch:         {name: "Watch", new: empty[Watch], waits: true, repeatable: true},
+	KindReadTrace:     {name: "ReadTrace", new: empty[ReadTrace], repeatable: true},
+	KindReadForReport: {name: "Recall", new: empty[ReadForReport], repeatable: true},
+	KindListGroups:    {name: "ListGroups", new: empty[ListGroups], clients: true, repeatable: true},
 	// These carry versions, ids or numbers that are never reused, so the leader recognizes a duplicate.
 	KindOpenShard:     {name: "OpenShard", new: empty[OpenShard], logged: true, repeatable: true},
 	KindSetShard:      {name: "SetShard", new: empty[SetShard], logged: true, repeatable: true},
@@ -103,19 +103,19 @@ var kinds = [KindEnd]traits{
 	KindMove:          {name: "Move", new: empty[Move], logged: true, repeatable: true},
 	KindSpread:        {name: "Spread", new: empty[Spread], logged: true, repeatable: true},
 	KindForget:        {name: "Forget", new: empty[Forget], logged: true, repeatable: true},
-	KindHandover:      {name: "Handover", new: empty[Handover], logged: true, repeatable: true, since: FeatureRelocation},
-	KindFollow:        {name: "Follow", new: empty[Follow], logged: true, repeatable: true, since: FeatureRelocation},
-	KindMirrorControl: {name: "Twin", new: empty[MirrorControl], logged: true, repeatable: true, since: FeatureSites},
-	KindReplicate:     {name: "Trail", new: empty[Replicate], logged: true, repeatable: true, since: FeatureSites},
-	KindDiscard:       {name: "Discard", new: empty[Discard], logged: true, repeatable: true, since: FeatureSites},
+	KindHandover:      {name: "Handover", new: empty[Handover], logged: true, repeatable: true},
+	KindFollow:        {name: "Follow", new: empty[Follow], logged: true, repeatable: true},
+	KindMirrorControl: {name: "Twin", new: empty[MirrorControl], logged: true, repeatable: true},
+	KindReplicate:     {name: "Trail", new: empty[Replicate], logged: true, repeatable: true},
+	KindDiscard:       {name: "Discard", new: empty[Discard], logged: true, repeatable: true},
 	KindRaiseLevel:    {name: "Raise", new: empty[RaiseLevel], logged: true, repeatable: true},
-	KindJob:           {name: "Job", new: empty[Job], clients: true, logged: true, repeatable: true, since: FeatureJobs},
+	KindJob:           {name: "Job", new: empty[Job], clients: true, logged: true, repeatable: true},
 	// A handle or a decision is valid only once, so a late duplicate has no effect. If a late duplicate changes a lock, the same
 	// consumer still holds that lock.
 	KindDelete:           {name: "Delete", new: empty[Delete], clients: true, logged: true, repeatable: true, failsIfRepeated: true},
 	KindRelease:          {name: "Release", new: empty[Release], clients: true, logged: true, repeatable: true, failsIfRepeated: true},
 	KindChangeVisibility: {name: "ChangeVisibility", new: empty[ChangeVisibility], clients: true, logged: true, repeatable: true, failsIfRepeated: true},
-	KindDeadLetterNow:    {name: "GiveUp", new: empty[DeadLetterNow], clients: true, logged: true, repeatable: true, failsIfRepeated: true, since: ClusterLevel(FeatureDeadLetterReason)},
+	KindDeadLetterNow:    {name: "GiveUp", new: empty[DeadLetterNow], clients: true, logged: true, repeatable: true, failsIfRepeated: true},
 	KindDecide:           {name: "Decide", new: empty[Decide], clients: true, logged: true, repeatable: true, failsIfRepeated: true},
 	// Messages of a lost reply stay hidden until their locks expire, as if the client had missed the reply. Queries of a lost reply
 	// are counted, and are asked again after their interval.
@@ -123,7 +123,7 @@ var kinds = [KindEnd]traits{
 	KindQueries: {name: "Queries", new: empty[Queries], clients: true, logged: true, waits: true, repeatable: true},
 	// These are periodic reports, which the next report replaces.
 	KindAgentHeartbeat: {name: "Attend", new: empty[AgentHeartbeat], repeatable: true},
-	KindReportUsage:    {name: "ReportUsage", new: empty[ReportUsage], repeatable: true, since: FeatureMembershipChanges},
+	KindReportUsage:    {name: "ReportUsage", new: empty[ReportUsage], repeatable: true},
 	// These are not repeatable. A retry would store messages twice (Send without a session, Prepare, Publish), fence the session
 	// that the first attempt opened, or undo changes made after the first attempt (Clear, Rewind, ChangeMessage). A controller command may be
 	// rejected because of its own first attempt. The feed of an Export has already advanced.
@@ -133,12 +133,12 @@ var kinds = [KindEnd]traits{
 	KindOpenSession:   {name: "OpenSession", new: empty[OpenSession], clients: true, logged: true},
 	KindClear:         {name: "Clear", new: empty[Clear], clients: true, logged: true},
 	KindRewind:        {name: "Rewind", new: empty[Rewind], clients: true, logged: true},
-	KindChangeDelay:   {name: "ChangeDelay", new: empty[ChangeDelay], clients: true, logged: true, since: ClusterLevel(FeatureGroupedDelays)},
-	KindChangeMessage: {name: "ChangeMessage", new: empty[ChangeMessage], logged: true, since: ClusterLevel(FeatureMessageChanges)},
-	KindReplay:        {name: "Replay", new: empty[Replay], logged: true, since: ClusterLevel(FeatureReplay)},
-	KindReplayPage:    {name: "ReplayPage", new: empty[ReplayPage], logged: true, since: ClusterLevel(FeatureReplay)},
-	KindChangeFailed:  {name: "ChangeFailed", new: empty[ChangeFailed], logged: true, since: ClusterLevel(FeatureFailedMessages)},
-	KindExport:        {name: "Export", new: empty[Export], since: FeatureRelocation},
+	KindChangeDelay:   {name: "ChangeDelay", new: empty[ChangeDelay], clients: true, logged: true},
+	KindChangeMessage: {name: "ChangeMessage", new: empty[ChangeMessage], logged: true},
+	KindReplay:        {name: "Replay", new: empty[Replay], logged: true},
+	KindReplayPage:    {name: "ReplayPage", new: empty[ReplayPage], logged: true},
+	KindChangeFailed:  {name: "ChangeFailed", new: empty[ChangeFailed], logged: true},
+	KindExport:        {name: "Export", new: empty[Export]},
 	KindMeta:          {name: "Meta", new: empty[Meta]},
 	KindTestDelivery:  {name: "TestDelivery", new: empty[TestDelivery]},
 }
@@ -200,6 +200,7 @@ func (r Request) FailsIfRepeated() bool {
 }
 
 // Since returns the level that must be in force before the call is sent, so that any leader understands it.
+// It is 0 if FloorLevel has the kind.
 func (k Kind) Since() ClusterLevel { return kinds[k].since }
 
 // Kind implements Call.

@@ -6,7 +6,7 @@ import "math"
 //
 //	0                    the main lane: messages without a delay and without a group
 //	below FirstGroupLane delayed messages; the number is their due time in Unix milliseconds
-//	from FirstGroupLane  the messages of one group (FeatureGroups); the number is FirstGroupLane plus the lane's first position
+//	from FirstGroupLane  the messages of one group; the number is FirstGroupLane plus the lane's first position
 //	PreparedLane         prepared messages, which have their ids in place of positions
 const (
 	FirstGroupLane = 1 << 62

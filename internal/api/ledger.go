@@ -34,7 +34,7 @@ type DeletedResource struct {
 	Queue        string  `json:"queue,omitempty"`
 	Topic        string  `json:"topic,omitempty"` // also set for a subscription
 	Subscription string  `json:"subscription,omitempty"`
-	Destination  string  `json:"destination,omitempty"` // of an SNS subscription; from FeatureDiscardCounts on
+	Destination  string  `json:"destination,omitempty"` // of an SNS subscription; stored from level 4 on
 }
 
 // Outbox returns the shard in which a set keeps its records until they are transferred to the ledger q.

@@ -2,7 +2,6 @@ package api
 
 import (
 	"fmt"
-	"slices"
 	"time"
 )
 
@@ -10,8 +9,12 @@ import (
 // files sent between replicas are encoded, and how a replica applies an entry. Replicas that followed different rules would diverge,
 // so the level is part of a set's replicated state. A log entry raises it, and all replicas switch at the same index.
 //
-// A program reads data of every level up to NewestLevel, and writes at the level in force. So the nodes of a cluster can be upgraded
-// one by one, and each can be downgraded again until the operator finalizes the upgrade.
+// A program reads and applies data of every level up to NewestLevel, but serves only from FloorLevel on. It writes at
+// the level in force. So the nodes of a cluster can be upgraded one by one from the release of FloorLevel, and each can
+// be downgraded again until the operator finalizes the upgrade.
+//
+// Code that serves requests may assume every feature up to FloorLevel, even while a node's table still shows a lower
+// level. Code that applies entries, or works on stopped data, may not: its gates are in files named old_levels.go.
 //
 // Level itself is only a number, as in an encoding or a status report. A level that decides about features has one of the types below.
 type Level uint16
@@ -30,7 +33,7 @@ type (
 )
 
 // The levels. The formats and rules of a released level never change. The constants have no type, because they are values of
-// every scope.
+// every scope. Those from Level2 to FloorLevel may be named only in files named old_levels.go, and in tests.
 const (
 	FirstLevel = 1  // release 0.1.0
 	Level2     = 2  // release 0.2.0
@@ -48,24 +51,14 @@ const (
 	NewestLevel = Level10
 
 	// FloorLevel is the lowest level at which this program serves. Older data is raised to it by the first entry of each leader.
-	// A release may raise it to the level of the release before.
+	// A new set and a new cluster still begin at FirstLevel, and are raised in the same way. A release may raise the floor to
+	// the level of the release before.
 	FloorLevel = Level9
 )
 
 // AdviceBelowFloor names the two ways in which a cluster below FloorLevel gets this release.
 const AdviceBelowFloor = "either upgrade to release 0.9.0 first and run cmq cluster version --finalize, " +
 	"or stop all nodes and then start the new release on them"
-
-// ForReplication returns the level at which a set that runs at level l encodes the state and the operations of a queue or topic for
-// a copy in another set or for a mirror at the other site.
-//
-// It is at most level 2, because linked sites are upgraded and finalized independently. Release 0.2.0 rejects a batch or a state of
-// a higher level, so replication to it would stop.
-//
-// This is correct only while higher levels store a queue as level 2 does, and apply the operations of level 2 by the same rules. A
-// higher level may add kinds of operations, tagged fields, and state that a flag in the snapshot announces, if no node uses them
-// before both sites have that level: see Sites.SharedLevel.
-func (l SetLevel) ForReplication() SetLevel { return min(l, Level2) }
 
 // Release returns the first release that supports the level, or "" if this program does not know the level.
 func (l Level) Release() string {
@@ -78,63 +71,30 @@ func (l Level) Release() string {
 // Release returns the first release that can run in a cluster of this level; see Level.Release.
 func (l ClusterLevel) Release() string { return Level(l).Release() }
 
-// RequiredLevel returns the lowest level at which the fields and the messages of a call may be used. For its kind, see Kind.Since.
+// RequiredLevel returns the lowest level at which the fields of a call may be used, or 0 if FloorLevel has them all.
+// For its kind, see Kind.Since. A new value of an existing field needs a case here.
 func RequiredLevel(call Call) SharedLevel {
-	t := Tags{Level: FirstLevel}
+	var ofCall, ofAttributes Tags
 	switch c := call.(type) {
-	case *OpenShard:
-		c.Attributes.Tagged(&t)
-		if c.Reopen {
-			t.Level = max(t.Level, FeatureReopenedSubscriptions)
-		}
-		if c.Replay != (ReplayStart{}) {
-			t.Level = max(t.Level, FeatureReplay)
-		}
-		if s := c.Subscriber; s != nil && s.DuplicateOf != 0 {
-			t.Level = max(t.Level, FeatureDuplicateSubscriptions)
-		}
-		if s := c.Subscriber; s != nil && (s.Policy != FilterPolicy{} || s.Inactive) {
-			return max(t.Level, FeatureSNS)
-		}
 	case *SetShard:
 		return RequiredLevel((*OpenShard)(c))
-	case *ChangeDelay:
-		TaggedFields(&t, call)
-		return max(t.Level, FeatureGroupedDelays)
-	case *ChangeMessage:
-		TaggedFields(&t, call)
-		return max(t.Level, FeatureMessageChanges)
-	case *ChangeFailed:
-		switch c.Action {
-		case DeadLetterFailed:
-			return FeatureKeptDeadLetters
-		case DeleteWaiting:
-			return FeatureDeleteWaiting
-		}
-		return FeatureFailedMessages
-	case *Replay, *ReplayPage:
-		return FeatureReplay
+	case *OpenShard:
+		c.Attributes.Tagged(&ofAttributes)
 	case *Handover:
-		c.Attributes.Tagged(&t)
-	case *Spread:
-		TaggedFields(&t, call)
-		if slices.ContainsFunc(c.Attributes, func(p PackedAttributes) bool { return p.SubstitutionBytes() > 0 }) {
-			t.Level = max(t.Level, FeatureSubstitutions)
-		}
-	default:
-		TaggedFields(&t, call)
+		c.Attributes.Tagged(&ofAttributes)
 	}
-	beyondHeaders := func(p PackedAttributes) bool { return !p.OnlyHeaders() }
-	switch attributes := AttributesIn(call); {
-	case slices.ContainsFunc(attributes, beyondHeaders):
-		return max(t.Level, FeatureSQS)
-	case len(attributes) > 0:
-		return max(t.Level, SharedLevel(FeatureHeaders))
-	}
-	return t.Level
+	TaggedFields(&ofCall, call)
+	return aboveFloor(max(ofCall.Level, ofAttributes.Level))
 }
 
-// ExpiresBeforeDue reports whether, at this level, a message with this delay would expire before it can be received.
-func (l SetLevel) ExpiresBeforeDue(delay, retention time.Duration) bool {
-	return l < FeatureRetentionFromDueTime && delay > 0 && delay >= retention
+// aboveFloor returns 0 for a level that every running node has. A node's table may show a lower level for a moment,
+// and that must not make it refuse a request.
+func aboveFloor(level SharedLevel) SharedLevel {
+	if level <= FloorLevel {
+		return 0
+	}
+	return level
 }
+
+// ExpiresBeforeDue is false, because the retention of a delayed message counts from its due time.
+func (l SetLevel) ExpiresBeforeDue(delay, retention time.Duration) bool { return false }

@@ -8,8 +8,7 @@ import (
 )
 
 // ListLoads asks a set for the Load of its queues and subscriptions (a linearizable read). Request.Shard is not used. Reply:
-// Loads; see ReadLoads. The zero value lists every shard that the set serves. At most one field may be set. A node of release
-// 0.3.0 or earlier ignores the fields.
+// Loads; see ReadLoads. The zero value lists every shard that the set serves. At most one field may be set.
 type ListLoads struct {
 	// Shards limits the list to these shards. It is sorted, and has at most MaxSelectedShards.
 	Shards []ShardID `json:",omitempty"`
@@ -48,13 +47,13 @@ type Load struct {
 	Recent, All Flow
 	// Undecided counts prepared messages whose producers are no longer asked.
 	Undecided int64
-	// Failing is PushStatus.Failing in milliseconds. It is 0 below FeatureFailingMetric.
+	// Failing is PushStatus.Failing in milliseconds.
 	Failing int64
-	// Prepared counts all prepared messages. A leader of release 0.3.0 or earlier reports 0.
+	// Prepared counts all prepared messages.
 	Prepared int64
-	// Blocked is Failing if the cluster's own configuration prevented the last attempt. It is 0 below FeatureDiscardCounts.
+	// Blocked is Failing if the cluster's own configuration prevented the last attempt.
 	Blocked int64
-	// Discarded is Discards.Total. RecentlyLost is the value of MetricLost. Both are 0 below FeatureDiscardCounts.
+	// Discarded is Discards.Total. RecentlyLost is the value of MetricLost.
 	Discarded, RecentlyLost int64
 	// BlockedGroups is like GroupList.Blocked, but it is a lower bound if very many groups have messages in flight.
 	BlockedGroups int64
@@ -74,7 +73,7 @@ type Flow struct {
 	Empty         int64 // receives that ended without a message
 	FirstReceived int64 // messages that were received for the first time
 	Waited        int64 // total milliseconds that those messages waited between becoming ready and their first receive
-	Moved         int64 // the part of Arrived that came as dead letters or by jobs; a leader before release 0.5.0 reports 0
+	Moved         int64 // the part of Arrived that came as dead letters or by jobs
 }
 
 // LoadSpan is the period that Load.Recent covers.

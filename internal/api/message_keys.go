@@ -10,7 +10,7 @@ import (
 )
 
 // MessageKeys are the values with which a sender controls the order and the deduplication of a message. They are stored in the
-// message's MessageAttributes, so they follow it into other queues. Any value but the zero value needs FeatureGroups.
+// message's MessageAttributes, so they follow it into other queues.
 type MessageKeys struct {
 	GroupID  string
 	DedupID  string
@@ -96,7 +96,7 @@ func (s PrioritySet) With(p Priority) PrioritySet { return s | 1<<p }
 // Has reports whether p is in the set.
 func (s PrioritySet) Has(p Priority) bool { return s>>p&1 != 0 }
 
-// Schedule holds the options of a receive that decide which group is served. A router sets them, from FeatureScheduleOptions on. They
+// Schedule holds the options of a receive that decide which group is served. A router sets them. They
 // are in the operation because a mirror, whose set may have another level, must apply it by the same rules.
 type Schedule struct {
 	// RetriesFirst gives half of the deliveries to groups that wait only for a retry, if there are any.

@@ -213,30 +213,11 @@ func (m Metric) Info() *MetricInfo { return &metrics[m] }
 // NeedsSites reports whether only a linked cluster has the metric.
 func (m Metric) NeedsSites() bool { return m >= MetricSiteSilent && m <= MetricWitnessDown }
 
-// Since returns the first level at which all nodes of a cluster know the metric.
-func (m Metric) Since() ClusterLevel {
-	switch {
-	case m == MetricFailed:
-		return ClusterLevel(FeatureFailedMessages)
-	case m == MetricMemoryPercent:
-		return FeatureMemoryAlarm
-	case m == MetricRefusing:
-		return FeatureRefusalAlarm
-	case m == MetricIssuerFailing:
-		return FeatureIssuerAlarm
-	case m == MetricBackupAge:
-		return FeatureBackupAge
-	case m == MetricRestartBlocked, m == MetricSettingsDiffer:
-		return FeatureConfigurationAlarms
-	case m == MetricErasureOverdue:
-		return FeatureErasureAlarm
-	case m >= MetricLost:
-		return FeatureDiscardCounts
-	case m == MetricFailing:
-		return FeatureFailingMetric
-	}
-	return FirstLevel
-}
+// metricLevels has the gate of each metric that is newer than FloorLevel.
+var metricLevels = [MetricEnd]ClusterLevel{}
+
+// Since returns the first level at which all nodes of a cluster know the metric, or 0 if FloorLevel has it.
+func (m Metric) Since() ClusterLevel { return metricLevels[m] }
 
 // AvailableAt reports whether all nodes of a cluster at this level know the metric.
 func (m Metric) AvailableAt(l ClusterLevel) bool { return l >= m.Since() }

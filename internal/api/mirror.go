@@ -89,7 +89,7 @@ const (
 	MirrorReadForkSnapshot
 
 	// MirrorReleaseForkMessages makes an active unit stop keeping the messages of its fork point, Position, once they have
-	// left their queue. The fork snapshot stays. The leader of a full set proposes it, from FeatureForkRelease on.
+	// left their queue. The fork snapshot stays. The leader of a full set proposes it.
 	MirrorReleaseForkMessages
 
 	MirrorStepEnd // one more than the last step
@@ -100,12 +100,9 @@ func (s MirrorStep) Logged() bool {
 	return (s >= MirrorHandOver && s < MirrorGetStatus) || s == MirrorReleaseForkMessages
 }
 
-// Level returns the first level of a set that has the step.
+// Level returns a level of a set that has the step.
 func (s MirrorStep) Level() SetLevel {
-	if s == MirrorReleaseForkMessages {
-		return FeatureForkRelease
-	}
-	return FeatureSitesInSet
+	return FloorLevel
 }
 
 // MirrorRole is the role of a placement unit at one site.

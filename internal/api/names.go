@@ -16,12 +16,12 @@ func ValidName[T ~string | ~[]byte](name T) bool {
 }
 
 // ValidQueueName reports whether a queue can have this name: letters, digits, '-' and '_', optionally followed by FIFOSuffix, and
-// 1 to 80 characters in all. Creating a queue whose name fails ValidName needs FeatureSQS.
+// 1 to 80 characters in all.
 func ValidQueueName[T ~string | ~[]byte](name T) bool {
 	return len(name) <= MaxQueueNameLength && ValidTopicName(name)
 }
 
-// ValidTopicName is like ValidQueueName, but allows 256 characters. Creating a topic whose name fails ValidName needs FeatureSNS.
+// ValidTopicName is like ValidQueueName, but allows 256 characters.
 func ValidTopicName[T ~string | ~[]byte](name T) bool {
 	base := name
 	if HasFIFOSuffix(name) {

@@ -11,8 +11,8 @@ import (
 // PackedAttributes is MessageAttributes in its stored form, which only this file knows. Code that stores or moves a message carries it
 // without decoding it, and so cannot lose a part of it. It is immutable. The zero value is a message without attributes.
 //
-// There are two forms. Attributes that are nothing but headers are an ASCII-only JSON object, sorted by name (FeatureHeaders). All others
-// are the byte entriesMarker, with which no JSON text begins, and then any number of entries (FeatureSQS):
+// There are two forms. Attributes that are nothing but headers are an ASCII-only JSON object, sorted by name. All others
+// are the byte entriesMarker, with which no JSON text begins, and then any number of entries:
 //
 //	name, type, value   each with its length as a varint
 //
@@ -72,7 +72,7 @@ func (p PackedAttributes) Len() int { return len(p.b) }
 // IsZero reports whether the message has no attributes.
 func (p PackedAttributes) IsZero() bool { return len(p.b) == 0 }
 
-// OnlyHeaders reports whether the attributes are known to be nothing but headers, which is all that a cluster below FeatureSQS can store.
+// OnlyHeaders reports whether the attributes are known to be nothing but headers.
 func (p PackedAttributes) OnlyHeaders() bool { return len(p.b) == 0 || p.b[0] != entriesMarker }
 
 // packHeaders returns the stored form of valid headers.

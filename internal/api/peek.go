@@ -25,17 +25,16 @@ type Peek struct {
 	HeaderValue *string `json:"headerValue,omitempty"` // that header has this value; nil: any
 
 	// Unwrap also applies JSON and Header to the published message, if the body is an Envelope, and lets Word find bytes that
-	// the envelope has in Base64. It needs FeatureUnwrap.
+	// the envelope has in Base64.
 	Unwrap bool `json:"unwrap,omitempty"`
 
 	// GroupID restricts the peek to one group, at all priorities. The empty id is the group of the messages without an id in a FIFO
-	// queue. It needs FeatureGroups.
+	// queue.
 	GroupID *string `json:"groupId,omitempty"`
 
 	// Copies narrows ID and IDs: of a message that it names, only the named copies match. See CopyUUIDs.
 	Copies []string `json:"copies,omitempty"`
 
-	// These need FeatureDeadLetterTools.
 	IDs  []MsgID           `json:"ids,omitempty"`  // has one of these ids; at most MaxSelectedIDs
 	Dead *DeadLetterFilter `json:"dead,omitempty"` // is a dead letter that matches this filter
 	// Summarize returns PeekResult.Summary in place of the messages. Dead must be set.
@@ -46,20 +45,20 @@ type Peek struct {
 	WasDelayed bool `json:"wasDelayed,omitempty"`
 
 	// Remaining asks, with StateAll, only for messages whose state Remains. They come without bodies and headers, so Max may be as
-	// high as MaxRemaining. A leader of release 0.3.0 always uses that maximum, and a leader of release 0.2.0 ignores the field.
+	// high as MaxRemaining.
 	// With StateFailed, it asks for the failed messages in that form. With StateReady, it asks a subscription that delivers to
-	// a queue for the messages that wait for that queue; this needs FeatureDeleteWaiting.
+	// a queue for the messages that wait for that queue.
 	Remaining bool `json:"remaining,omitempty"`
 
 	// ByArrival asks, with Back, for the positions that a router needs to merge the pages of several shards: PeekResult.Next is an
-	// ArrivalPosition, and each message has its Arrival. It needs FeatureMergedPeeks.
+	// ArrivalPosition, and each message has its Arrival.
 	ByArrival bool `json:"byArrival,omitempty"`
 
 	// Checkpoint asks for PeekResult.Checkpoint, PeekResult.MayOmit and PeekedMessage.MayMove. It is FirstCheckpoint, or
-	// that of the previous page. A node of a release before 0.9 ignores it, and the result then has no checkpoint.
+	// that of the previous page.
 	Checkpoint Checkpoint `json:"checkpoint,omitempty"`
 
-	// SkipDeleted omits the messages in StateDeleted without examining them. A node of a release before 0.9 ignores it.
+	// SkipDeleted omits the messages in StateDeleted without examining them.
 	SkipDeleted bool `json:"skipDeleted,omitempty"`
 }
 
@@ -94,7 +93,7 @@ func (p *Peek) Searches() bool {
 	return len(p.Word)+len(p.JSON)+len(p.Header) > 0 || p.ID != 0 || p.GroupID != nil || p.UsesDeadLetterTools()
 }
 
-// UsesDeadLetterTools reports whether the peek needs FeatureDeadLetterTools.
+// UsesDeadLetterTools reports whether the peek has the filter IDs or Dead.
 func (p *Peek) UsesDeadLetterTools() bool { return len(p.IDs) > 0 || p.Dead != nil }
 
 // InTimeRange reports whether a send time passes the filters Since and Until.
@@ -212,7 +211,7 @@ type PeekedMessage struct {
 	Failure Removal `json:"failure,omitempty"` // the reason for StateFailed
 	Answer  string  `json:"answer,omitempty"`  // for StateFailed: PushResult.Answer of the last attempt, if it is known
 
-	// Retrying is set, from FeatureMessageChanges on, if a message in StateLocked only waits for its retry: no consumer has it.
+	// Retrying is set if a message in StateLocked only waits for its retry: no consumer has it.
 	Retrying bool `json:"retrying,omitempty"`
 
 	// Arrived is when the message entered the shard, in Unix milliseconds as clients see them. It is set only in the lane of a group. For

@@ -15,7 +15,7 @@ import (
 // by its format, as gettext does, and programs read its arguments. A Phrase is never modified.
 type Phrase struct {
 	Text   string
-	Format string   // empty: Text is a value, such as a name, or comes from an older release
+	Format string   // empty: Text is a value, such as a name, or came without PartsFields
 	Args   []Phrase // one for each verb of Format
 }
 
@@ -150,7 +150,7 @@ func CutVerb(format string) (before, verb, after string) {
 // maxPhraseDepth bounds the recursion of the decoder. A phrase that is nested more deeply is sent as its text.
 const maxPhraseDepth = 8
 
-// PartsFields encodes or decodes all but the Text, which the formats of older releases already have:
+// PartsFields encodes or decodes all but the Text, which the caller encodes:
 //
 //	fixed bool | unless fixed: format | n × (text, parts)
 func (p *Phrase) PartsFields(f *codec.Form) { p.partsFields(f, maxPhraseDepth) }

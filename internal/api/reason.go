@@ -16,7 +16,7 @@ import (
 type Error struct {
 	Code       int           // the JSON field "code"
 	Module     int           // the number in parentheses at the start of "message"; over TCP this is the result
-	Reason     string        // tells entries with the same numbers apart; empty if a node sent the error below level 5
+	Reason     string        // tells entries with the same numbers apart; empty if it came without ReasonFields
 	Phrase                   // the text, without the number, and its arguments
 	RetryAfter time.Duration // how long the client should wait before it retries; 0: not known
 	Effect     Effect
@@ -41,7 +41,7 @@ func (e *Error) Equal(form *Error) bool {
 	if e == nil || !e.Is(form) {
 		return false
 	}
-	if e.Reason == "" { // below level 5, only the text tells
+	if e.Reason == "" { // only the text tells
 		details, same := strings.CutPrefix(e.Text, strings.TrimSuffix(form.Text, ": "))
 		return same && (details == "" || strings.HasPrefix(details, ": "))
 	}
@@ -64,7 +64,7 @@ func (e *Error) Variant(reason string, text Phrase) *Error {
 	return &variant
 }
 
-// ReasonFields encodes or decodes what follows the numbers and the text of an error from FeatureErrorReasons on:
+// ReasonFields encodes or decodes what follows the numbers and the text of an error:
 //
 //	reason | see Phrase.PartsFields | retry time in ns | effect
 func (e *Error) ReasonFields(f *codec.Form) {

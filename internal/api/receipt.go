@@ -3,7 +3,7 @@ package api
 import "github.com/opencmq/cmq/internal/base/codec"
 
 // Receipt identifies the message of a delivery independently of its lock. A Handle is valid only while the lock is held. With the
-// Receipt as well, a consumer can still delete the message, or lock it again, after the lock has ended. It needs FeatureSQS.
+// Receipt as well, a consumer can still delete the message, or lock it again, after the lock has ended.
 type Receipt struct {
 	Lane  int64 // the message's position in its shard
 	Seq   uint64
@@ -12,7 +12,7 @@ type Receipt struct {
 }
 
 // The outcomes of a handle with a Receipt, if nothing was changed. They are forms of ErrHandleInvalid, which a handle without a
-// Receipt gets in all these cases, as does any handle from a leader of release 0.3.0. Compare them with Error.Equal.
+// Receipt gets in all these cases. Compare them with Error.Equal.
 var (
 	// ErrLockExpired means that the lock has ended and the message was not deleted.
 	ErrLockExpired = ErrHandleInvalid.Variant("lock_expired", Fixed("the visibility timeout has ended"))

@@ -5,7 +5,7 @@ import "time"
 // ReceiveActivity tells whether a queue has consumers, also while it has no messages. It is not replicated: a leader
 // knows only the receives that it has got itself.
 type ReceiveActivity struct {
-	Known bool `json:"known,omitempty"` // false if a leader has release 0.7.0 or older; the other fields are zero then
+	Known bool `json:"known,omitempty"` // false if a leader has not reported; the other fields are zero then
 
 	// Waiting counts the long polls that wait for a message. It is only a lower bound if AtLeast is set: in a queue
 	// with several shards, all polls at one node wait through one Watch.
@@ -28,8 +28,7 @@ func (a *ReceiveActivity) Add(other ReceiveActivity) {
 	}
 }
 
-// QueueShardDetails is the Payload of the reply to a Status for a shard of a queue. Nodes of release 0.7.0 and older
-// write and read it as a PushStatus.
+// QueueShardDetails is the Payload of the reply to a Status for a shard of a queue.
 type QueueShardDetails struct {
 	Discards Discards        `json:"discards,omitzero"`
 	Receives ReceiveActivity `json:"receives,omitzero"`

@@ -11,8 +11,8 @@ func TestReceiveActivityOfSeveralShards(t *testing.T) {
 	early, late := time.Unix(1, 0), time.Unix(2, 0)
 	idle := ReceiveActivity{Known: true}
 	for name, c := range map[string]struct{ a, b, want ReceiveActivity }{
-		"no consumer":     {idle, idle, idle},
-		"an older leader": {ReceiveActivity{Known: true, Waiting: 1, Last: late}, ReceiveActivity{}, ReceiveActivity{}},
+		"no consumer": {idle, idle, idle},
+		"no report":   {ReceiveActivity{Known: true, Waiting: 1, Last: late}, ReceiveActivity{}, ReceiveActivity{}},
 		"polls wait at both shards": {
 			ReceiveActivity{Known: true, Waiting: 2, Last: early}, ReceiveActivity{Known: true, Waiting: 1, Last: late},
 			ReceiveActivity{Known: true, Waiting: 2, AtLeast: true, Last: late},

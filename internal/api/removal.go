@@ -117,8 +117,8 @@ func (t *Tally) Since(before *Tally) Tally {
 // LossMemory is how long a queue or subscription has MetricLost after its last loss.
 const LossMemory = time.Hour
 
-// Discards counts the messages that a queue or subscription has discarded, from FeatureDiscardCounts on. The counts are replicated
-// state of a set. They move with a shard to another set, and from FeatureLastingCounts on its mirror has them too.
+// Discards counts the messages that a queue or subscription has discarded. The counts are replicated
+// state of a set. They move with a shard to another set, and its mirror has them too.
 type Discards struct {
 	Counts   RemovalCounts `json:"counts"`            // only discards are counted
 	LastLoss time.Time     `json:"lastLoss,omitzero"` // see Removal.IsLoss

@@ -79,14 +79,15 @@ type ReplayStart struct {
 	// keeps it, because a later change of the window overwrites the topic's value.
 	HistoryBegins int64 `json:",omitempty"`
 
-	// MaxBlocked turns on the rules of FeatureReplayByGroup for this replay. The leader sets it when it logs the call.
+	// MaxBlocked makes the replay go by group. The leader sets it when it logs the call. A replay that began below
+	// level 9 lacks it: its copies go before all other messages, and a failing group stops it.
 	MaxBlocked CopyCount `json:",omitzero"`
 }
 
 // ReplayStart returns the start of a replay from this time, in Unix milliseconds. It is the zero value for 0.
 func (t *Topic) ReplayStart(from int64, level SharedLevel) ReplayStart {
 	start := ReplayStart{From: from}
-	if from != 0 && level >= FeatureHistoryBegins && t.HistoryLacks(time.UnixMilli(from)) {
+	if from != 0 && level >= featureHistoryBegins && t.HistoryLacks(time.UnixMilli(from)) {
 		start.HistoryBegins = t.HistorySince
 	}
 	return start
@@ -159,11 +160,11 @@ func (p *ReplayPage) wellFormed() bool {
 
 // tagged is the part of TaggedFields for a ReplayPage.
 func (p *ReplayPage) tagged(t *Tags) {
-	if TagList(t, 1, FeatureReplayByGroup, &p.Sizes) {
+	if TagList(t, 1, TagOnly, &p.Sizes) {
 		codec.Uints(t.Form, &p.Sizes)
 	}
-	TagInt(t, 2, FeatureReplayByGroup, &p.First)
-	if TagList(t, 3, FeatureReplayByGroup, &p.Earlier) {
+	TagInt(t, 2, TagOnly, &p.First)
+	if TagList(t, 3, TagOnly, &p.Earlier) {
 		for i := range codec.List(t.Form, &p.Earlier, 2) {
 			codec.Int(t.Form, &p.Earlier[i].Lane)
 			codec.Uint(t.Form, &p.Earlier[i].Seq)
@@ -173,7 +174,7 @@ func (p *ReplayPage) tagged(t *Tags) {
 
 // tagMaxBlocked visits the optional field MaxBlocked.
 func (s *ReplayStart) tagMaxBlocked(t *Tags, tag uint64) {
-	if Tag(t, tag, FeatureReplayByGroup, &s.MaxBlocked) {
+	if Tag(t, tag, TagOnly, &s.MaxBlocked) {
 		codec.Uint(t.Form, &s.MaxBlocked.Messages)
 		codec.Uint(t.Form, &s.MaxBlocked.Bytes)
 	}

@@ -31,7 +31,7 @@ type ReadForReport struct {
 	Keys []KeyHashes `json:"keys,omitempty"`
 }
 
-// RememberedIDs is the reply to ReadForReport.Keys. It is empty if the leader runs release 0.3.0.
+// RememberedIDs is the reply to ReadForReport.Keys.
 type RememberedIDs struct {
 	Ages []*time.Duration `json:"ages"` // for each id, how long ago its message was stored; nil if the id is not remembered
 }

@@ -32,7 +32,7 @@ type Send struct {
 	Bodies     [][]byte
 	Attributes []PackedAttributes `json:"Headers"` // empty, or one item for each message
 	Delay      time.Duration      // of all messages
-	Delays     []time.Duration    // empty, or in place of Delay one item for each message; needs FeatureSQS
+	Delays     []time.Duration    // empty, or in place of Delay one item for each message
 	Session    Session
 	Joined     bool // see Joined; excludes Delays
 	// Oversized exempts the bodies from the queue's MaxMsgSize, because the queue has accepted them before. Only the router reads it.
@@ -44,10 +44,10 @@ type Send struct {
 	// IgnoreQueueDelay keeps a delay of 0, which the router otherwise replaces with the queue's delay. Only the router reads it.
 	IgnoreQueueDelay bool
 	// GroupedDelay makes a delayed message join its group and priority when it is due, and records the delay of each message of a FIFO
-	// group. The router sets it with UseGroupedDelay.
+	// group. The router sets it with SetGroupedDelay.
 	GroupedDelay bool
 
-	// Imported, unless it is zero, stores the messages as dead letters. It needs FeatureImportedDeadLetters.
+	// Imported, unless it is zero, stores the messages as dead letters.
 	Imported ImportedSource
 
 	// RepeatOnly stores nothing. Unless the session has stored this request before, the refusal is ErrSession.
@@ -96,14 +96,14 @@ type Receive struct {
 	Schedule Schedule
 
 	// At, unless its N is 0, makes the receive lock the message at this position if it is ready, regardless of any order and any limit
-	// on messages in flight. Such a receive does not wait. It needs FeatureReceiveAt.
+	// on messages in flight. Such a receive does not wait.
 	At Span
 
 	// OrderedDeadLetters makes the groups of a FIFO queue dead-letter their messages in order, from this receive on. Only the leader
-	// sets it. It needs FeatureOrderedDeadLetters.
+	// sets it.
 	OrderedDeadLetters bool
 	// ReturnedFirst delivers a new message only if no message that was received before is ready, regardless of turns and
-	// priorities. Only the leader sets it, while memory is short. It needs FeatureReturnedFirst.
+	// priorities. Only the leader sets it, while memory is short.
 	ReturnedFirst bool `json:",omitempty"`
 }
 
@@ -157,7 +157,7 @@ type Delete struct {
 }
 
 // Release undoes deliveries that no consumer received or looked at: it unlocks the messages and restores their receive counts.
-// Reply: Errors as for Delete; a leader of release 0.1.0 sends none.
+// Reply: Errors as for Delete.
 type Release struct{ Handles []Handle }
 
 // ChangeVisibility makes locks expire after Lock, counted from now. 0 unlocks at once. Reply: Errors as for Delete.
@@ -171,19 +171,19 @@ type ChangeVisibility struct {
 	RequireLock bool      // as in Delete
 
 	// DeadLetter moves the messages to the dead-letter queue at once, whatever their receive counts. Lock applies only if the queue has
-	// no dead-letter queue, or the level is below FeatureImmediateDeadLetter. It is not for calls with Receipts.
+	// no dead-letter queue, or in an entry of the first level. It is not for calls with Receipts.
 	DeadLetter bool
 
 	// UntilRetry says that an attempt to push the messages has failed, so the lock only lets them wait for the next attempt. Only the
-	// leader sets it. It needs FeatureMessageChanges.
+	// leader sets it.
 	UntilRetry bool
 
 	// Two parties share the delivery of a Lambda event: the handler, which uses SQS, and the command that keeps the lock for it.
-	// The handler's timeout must hold. These fields need FeatureHandlerLocks.
+	// The handler's timeout must hold.
 	Pin          bool // the lock is pinned for the rest of its delivery; the leader sets it for calls with Receipts
 	UnlessPinned bool // a pinned lock is not changed; its error is ErrHandleInvalid
 
-	// Uncounted undoes the receive when the lock ends, as Release would. It needs FeatureHandlerLocks.
+	// Uncounted undoes the receive when the lock ends, as Release would.
 	Uncounted bool
 
 	// Failure, unless it is empty, is a handler's error for the traces of the messages. The call then changes no lock.
@@ -200,7 +200,6 @@ type DeadLetterNow struct {
 	Reason  string // what went wrong; see TruncateReason
 
 	// InOrder makes a dead letter of a FIFO group wait until the earlier messages of its group have left. Only the leader sets it.
-	// It needs FeatureWaitingDeadLetters.
 	InOrder bool
 }
 
@@ -228,7 +227,6 @@ func TruncateReason(text string) string {
 type Rewind struct {
 	Time time.Time
 
-	// These need FeatureRewindToMessage.
 	ID      MsgID    // the router replaces it by At
 	Copies  []string // see Peek
 	At      *Position
@@ -289,11 +287,10 @@ type Transfer struct {
 	Returned int // how many of the messages a job had moved into From before they were dead-lettered there
 
 	// Remember lists the messages whose deduplication ids the shard remembers as if they had just been sent. They are stored in any case.
-	// It needs FeatureRestoredDedupIDs.
 	Remember []RememberedMessage
 
 	// Publications is empty, or has one item for each message. A dead letter stores its tags and routing key, so that it
-	// has them when a redrive returns it to its subscription. It needs FeatureDeadLetterTags.
+	// has them when a redrive returns it to its subscription.
 	Publications []Publication `json:",omitempty"`
 
 	// Query marks a transfer without messages to one of Queue.FormerOwners. It succeeds if the shard has stored the
@@ -322,7 +319,7 @@ type Spread struct {
 	Bodies     [][]byte
 	Attributes []PackedAttributes `json:"Headers"` // empty, or one item for each message
 	Shares     []Share
-	Delay      time.Duration // of all messages; it needs FeatureDelayedDeliveries
+	Delay      time.Duration // of all messages
 	// Published is empty, or has the publish time of each message in Unix milliseconds, which the queue then shows as its
 	// send time. Only replayed messages have it.
 	Published []int64 `json:",omitempty"`
@@ -331,7 +328,7 @@ type Spread struct {
 // Forget tells the source shard that all transfers below Number have arrived, so it can drop them.
 type Forget struct {
 	Number uint64
-	Cause  string `json:",omitempty"` // why an outbox gives the messages up, for their traces; it needs FeatureFailedMessages
+	Cause  string `json:",omitempty"` // why an outbox gives the messages up, for their traces
 }
 
 // Meta is a command or a query for the controller. Reply: Payload and MetadataVersion.
@@ -373,13 +370,13 @@ type Publish struct {
 	Bodies      [][]byte
 	Attributes  []PackedAttributes `json:"Headers"` // empty, or one item for each message
 	Publication Publication
-	// AllowUnmatched lets the call succeed for messages that match no subscription. They get ids, and are not kept. It needs FeatureSNS.
+	// AllowUnmatched lets the call succeed for messages that match no subscription. They get ids, and are not kept.
 	AllowUnmatched bool `json:",omitempty"`
 	Unordered      bool `json:"-"` // as in Send
 	// AllowFiltered is AllowUnmatched only for a topic with a confirmed subscription. Only the router reads it.
 	AllowFiltered bool `json:"-"`
 
-	// The router sets the following fields from the topic's metadata. They need FeatureSNS.
+	// The router sets the following fields from the topic's metadata.
 
 	// AllowNoSubscription extends AllowUnmatched to a topic without subscriptions. A set cannot tell such a topic from a topic that was
 	// deleted or has moved away, so the router sets this field only after it has synchronized its table.
@@ -575,8 +572,8 @@ type Message struct {
 	Publication  *Publication     // set if the message is delivered by a subscription's shard; nil for a queue
 	Source       *Source          // set for a dead letter; otherwise nil
 	Attributes   PackedAttributes `json:"Headers"`
-	Receipt      Receipt          // of a receive; may be zero below FeatureSQS
-	Order        uint64           // of a receive from a group: see OrderOf; may be zero below FeatureSequenceNumbers
+	Receipt      Receipt          // of a receive
+	Order        uint64           // of a receive from a group: see OrderOf
 	Salt         IDSalt           `json:"-"` // IDSalts.Of(ID); a set does not know it, and only push.Do sets it
 }
 
@@ -602,7 +599,7 @@ type Source struct {
 	Queue        QueueID
 	Enqueued     time.Time // in whole milliseconds
 	DequeueCount int
-	Cause        Cause  // why it was dead-lettered; empty below FeatureDeadLetterReason
+	Cause        Cause  // why it was dead-lettered; empty if it was stored at the first level
 	Why          string // the reason given by the consumer that dead-lettered it
 
 	// Since is when the message arrived in the queue from which a job has moved it, in whole milliseconds. It is zero if no job has

@@ -28,15 +28,17 @@ type Setting struct {
 	Invalid *Error              // the error for a value that is not among Choices; default: ErrParameterRange
 	Check   func(string) *Error // validates a text that is not empty
 
-	// AddedIn is the feature level that introduced the setting, or 0. Below that level, only the zero value is accepted.
+	// AddedIn is the gate of a setting that is newer than FloorLevel, and otherwise 0. Below that level, only the zero
+	// value is accepted. When the floor reaches the gate, the level moves to the table in core/meta/old_levels.go, and
+	// the row gets Confirmed.
 	AddedIn SharedLevel
 	Section Section
 
 	Published bool // Tencent's API has it: API 3.0 accepts it with a capital letter, and responses have a number even if it is 0
 	Fixed     bool // it is chosen at creation
 	Secret    bool // responses do not have it
-	// Confirmed makes a response name the setting if the request has it, because older releases ignore it without an error. It is
-	// implied from level 4.
+	// Confirmed makes a response name the setting if the request has it. Clients check that, because a server that does
+	// not know a setting ignores it without an error. AddedIn implies it.
 	Confirmed bool
 }
 
@@ -65,8 +67,7 @@ const (
 	TransactionSection
 	FilterSection
 	DeliverySection
-	// MetadataSection has tags, and what else AWS clients can set. Releases before 0.4.0 do not report these settings, so an exported
-	// file omits their zero values.
+	// MetadataSection has tags, and what else AWS clients can set.
 	MetadataSection
 	// EndpointSection has the new URL of a subscription. Only changes have it: a new subscription, a response and a
 	// definition file have the endpoint instead.
@@ -110,9 +111,8 @@ func (t SettingTable) AnyGiven() bool {
 	return slices.ContainsFunc(t, func(s Setting) bool { return s.IsGiven() })
 }
 
-// RequiredLevel returns the lowest feature level that has all given settings.
-func (t SettingTable) RequiredLevel() SharedLevel {
-	level := SharedLevel(FirstLevel)
+// RequiredLevel returns the lowest feature level that has all given settings, or 0 if FloorLevel has them.
+func (t SettingTable) RequiredLevel() (level SharedLevel) {
 	for i := range t {
 		if t[i].IsGiven() {
 			level = max(level, t[i].AddedIn)
@@ -167,7 +167,7 @@ func (s *Setting) IsNumber() bool {
 func (s *Setting) IsBoolean() bool { return s.Value != nil && s.value().Kind() == reflect.Bool }
 
 // NeedsConfirmation reports whether the setting is Confirmed, explicitly or by its level.
-func (s *Setting) NeedsConfirmation() bool { return s.Confirmed || s.AddedIn >= Level4 }
+func (s *Setting) NeedsConfirmation() bool { return s.Confirmed || s.AddedIn != 0 }
 
 // Label returns the name of the setting for people.
 func (s *Setting) Label() string { return strings.ReplaceAll(s.Flag, "-", " ") }
@@ -336,7 +336,7 @@ func appendSharedSettings(t SettingTable, trace **bool, traced *bool, tags, stor
 			Usage: "stored for CMQ clients, without an effect: every message has a trace",
 		},
 		{
-			Name: "tags", Flag: "tag", Type: MapSetting, Given: tags, Value: hasTags, Section: MetadataSection, AddedIn: FeatureSQS, Confirmed: true,
+			Name: "tags", Flag: "tag", Type: MapSetting, Given: tags, Value: hasTags, Section: MetadataSection, Confirmed: true,
 			Usage: "tag, up to 50; policies can depend on tags",
 		},
 		awsAttributesSetting(stored, hasStored, "attribute that only AWS clients use, such as Policy or KmsMasterKeyId"),
@@ -351,6 +351,6 @@ func appendSharedSettings(t SettingTable, trace **bool, traced *bool, tags, stor
 func awsAttributesSetting(given **MapChange, value *TextMap, usage string) Setting {
 	return Setting{
 		Name: "awsAttributes", Flag: "aws-attribute", Type: MapSetting, Given: given, Value: value, Section: MetadataSection,
-		AddedIn: FeatureSQS, Confirmed: true, Usage: usage,
+		Confirmed: true, Usage: usage,
 	}
 }

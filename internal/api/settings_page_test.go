@@ -15,12 +15,12 @@ This page lists the settings of queues, topics and subscriptions. It is generate
 
 Each setting is a parameter of [the HTTP API](README.md), a flag of the ~create~ and ~set~ commands, and a key in a
 [definition file](../../guides/definitions.md). The API takes durations in seconds and sizes in bytes, and a boolean as ~true~, ~false~, ~1~ or ~0~.
-The descriptions use the notation of the command line. A level is the [feature level](../../operate/upgrade.md) that a value other than zero needs.
+The descriptions use the notation of the command line.
 Unless a default is given, it is 0, ~false~ or empty.
 
 A parameter of the type map is a JSON object that changes only the entries that it names: ~{"team":"shop","old":null}~ sets one and removes one.
-Responses have the whole map, and omit an empty one. Older releases ignore maps without an error, so a response lists those of its request in
-~acceptedSettings~.
+Responses have the whole map, and omit an empty one. A server ignores a parameter that it does not know, so a response lists the maps and
+some other settings of its request in ~acceptedSettings~.
 `
 
 func TestSettingsPageIsCurrent(t *testing.T) {
@@ -76,7 +76,7 @@ func settingCells(s *Setting) []string {
 		values += "; default `" + s.Text() + "`"
 	}
 	if s.AddedIn != 0 {
-		values += fmt.Sprintf("; level %d", s.AddedIn)
+		values += fmt.Sprintf("; [feature level](../../operate/upgrade.md) %d", s.AddedIn)
 	}
 	return []string{name + ", `--" + s.Flag + "`", values, description}
 }

@@ -86,14 +86,14 @@ type Sites struct {
 	LinkedClusterID uint64 `json:"self,omitempty,string"`
 
 	History SiteHistory `json:"history,omitzero"`
-	// PeerLevel is the highest feature level that the other site has reported, or 0. Release 0.2.0 reports none.
+	// PeerLevel is the highest feature level that the other site has reported, or 0.
 	PeerLevel ClusterLevel `json:"peerLevel,omitempty"`
 	// LongNumbers says that the shared level has been exactly 4, here or at a linked site. FIFO queues may then have
-	// issued sequence numbers of 39 digits. It is stored from FeatureShortNumbers on, also without a link.
+	// issued sequence numbers of 39 digits. It is stored from level 5 on, also without a link.
 	LongNumbers bool `json:"longNumbers,omitempty"`
-	// PeerEncrypts says that a node of the other site encrypts its files. It is stored from FeatureNodeStorage on.
+	// PeerEncrypts says that a node of the other site encrypts its files. It is stored from level 5 on.
 	PeerEncrypts bool `json:"peerEncrypts,omitempty"`
-	// IDSalts is stored from FeatureIDSalts on, also without a link. Linked sites have the same list: they agree on it
+	// IDSalts is stored from level 5 on, also without a link. Linked sites have the same list: they agree on it
 	// when they are linked, and a restored cluster must be unlinked before it serves.
 	IDSalts IDSalts `json:"idSalts,omitempty"`
 
@@ -147,7 +147,7 @@ func (s *Sites) SharedLevel(own ClusterLevel) SharedLevel {
 	if !s.Linked() {
 		return SharedLevel(own)
 	}
-	return SharedLevel(min(own, max(s.PeerLevel, FeatureSites)))
+	return SharedLevel(min(own, max(s.PeerLevel, featureSites)))
 }
 
 // SiteHistory lets two sites notice that one of them has started from an older copy of its data. Package failover describes the
@@ -157,8 +157,7 @@ type SiteHistory struct {
 	Seen  uint64 `json:"seen,omitempty"`  // the highest Count that the other site has reported
 }
 
-// noCluster is the LinkedClusterID of a site that went back in time. Release 0.2.0 concludes from this value that the cluster was
-// restored, and so stops serving too.
+// noCluster is the LinkedClusterID of a site that went back in time. It is stored, and differs from every cluster's id.
 const noCluster = math.MaxUint64
 
 // WentBack reports whether this site is known to have lost changes that the other site has seen. It stays true until the sites are
@@ -222,7 +221,7 @@ type Switch struct {
 }
 
 // UnlinkSwitch returns the forced failover with which an unlinking site fences the other site. It is marked by Failback, which no
-// other forced failover has. A new field could not be used, because a witness or a site of release 0.2.0 would drop it.
+// other forced failover has. Sites and witnesses have stored it in this form.
 func UnlinkSwitch(order SwitchID, to SiteID, stopped bool, now int64) *Switch {
 	return &Switch{SwitchID: order, To: to, Forced: true, Failback: true, OperatorConfirmed: stopped, Began: now}
 }

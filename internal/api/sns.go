@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// SNSTopic has the attributes of a topic that only SNS clients can set. Any value but the zero value needs FeatureSNS.
+// SNSTopic has the attributes of a topic that only SNS clients can set.
 type SNSTopic struct {
 	Tags TextMap
 	// Stored has the attributes that cmq returns as they were given, such as Policy. The effects of these texts are in the other fields.
@@ -17,7 +17,7 @@ type SNSTopic struct {
 	Delivery       TopicDeliveryPolicy
 }
 
-// SNSTopicSettings changes an SNSTopic. A nil field was not given. Any value but the zero value needs FeatureSNS.
+// SNSTopicSettings changes an SNSTopic. A nil field was not given.
 type SNSTopicSettings struct {
 	Tags           *MapChange
 	Stored         *MapChange
@@ -42,8 +42,7 @@ func (s *SNSTopicSettings) Apply(a *SNSTopic) *Error {
 	return nil
 }
 
-// SNSSubscription has the attributes of a subscription that an SNS client has created. Other subscriptions have the zero value. Any
-// other value needs FeatureSNS.
+// SNSSubscription has the attributes of a subscription that an SNS client has created. Other subscriptions have the zero value.
 type SNSSubscription struct {
 	SNSIdentity
 	Confirmation Confirmation
@@ -52,7 +51,7 @@ type SNSSubscription struct {
 }
 
 // SNSIdentity has the values that name a subscription in envelopes. They are fixed when the subscription is created, except
-// that BaseURL can be changed with FeatureMovableLinks.
+// that BaseURL can be changed.
 type SNSIdentity struct {
 	// UUID ends the subscription's ARN. It is random and secret, because an unsigned request with the ARN can unsubscribe.
 	UUID      string
@@ -64,7 +63,7 @@ type SNSIdentity struct {
 // ARN returns the subscription's ARN.
 func (i *SNSIdentity) ARN() string { return i.TopicARN + ":" + i.UUID }
 
-// SNSSubscriptionSettings changes an SNSSubscription. A nil field was not given. Any value but the zero value needs FeatureSNS.
+// SNSSubscriptionSettings changes an SNSSubscription. A nil field was not given.
 type SNSSubscriptionSettings struct {
 	Identity     *SNSIdentity // after the creation, only its BaseURL may differ
 	Confirmation *Confirmation
@@ -100,7 +99,7 @@ type Confirmation struct {
 	Since int64
 }
 
-// SubscriptionCondition makes a change or a deletion depend on what the caller has read before. It needs FeatureSNS.
+// SubscriptionCondition makes a change or a deletion depend on what the caller has read before.
 type SubscriptionCondition struct {
 	ID           SubscriptionID // another subscription may have taken the name
 	Confirmation *Confirmation  // nil: any. Since is not compared
@@ -186,7 +185,7 @@ func (s *Subscription) EffectiveDeliveryPolicy(t *Topic) DeliveryPolicy {
 }
 
 // FilterPolicy is a filter on the attributes or the JSON body of a message, in the language of SNS. Package filterpolicy implements
-// it. The zero value matches every message. Any other value needs FeatureSNS.
+// it. The zero value matches every message.
 type FilterPolicy struct {
 	Text   string // JSON
 	OnBody bool   // the policy applies to the body instead of the attributes
@@ -199,7 +198,7 @@ const (
 	MaxFilterPoliciesPerAccount = 10_000
 )
 
-// TopicGroups says how a topic treats the keys of messages. Any value but the zero value needs FeatureSNS.
+// TopicGroups says how a topic treats the keys of messages.
 type TopicGroups struct {
 	// FIFO topics keep the order within each message group, deduplicate, and deliver only to queues. It is fixed at creation.
 	FIFO           bool

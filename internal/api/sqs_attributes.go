@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// SQSAttributes are the attributes of a queue that only SQS clients can set. Any value but the zero value needs FeatureSQS.
+// SQSAttributes are the attributes of a queue that only SQS clients can set.
 type SQSAttributes struct {
 	Tags TextMap
 	// Stored has the attributes that cmq returns as they were given, such as Policy. The effects of these texts are in the other fields.
@@ -18,13 +18,13 @@ type SQSAttributes struct {
 }
 
 // AwaitedDeadLetter is a dead-letter policy by receive count whose queue an SQS client has deleted, or a copy of such a policy. As in SQS,
-// it applies again when a queue with that name is created. It is zero if the queue has a dead-letter queue, and needs FeatureAwaitedDeadLetter.
+// it applies again when a queue with that name is created. It is zero if the queue has a dead-letter queue.
 type AwaitedDeadLetter struct {
 	Queue           string
 	MaxReceiveCount int
 }
 
-// SQSSettings changes SQSAttributes. A nil field was not given. Any value but the zero value needs FeatureSQS.
+// SQSSettings changes SQSAttributes. A nil field was not given.
 type SQSSettings struct {
 	Tags       *MapChange
 	Stored     *MapChange
@@ -35,7 +35,7 @@ type SQSSettings struct {
 	// has the maximum number of source queues. CMQ's API publishes errors for both. A cycle is never allowed.
 	UnrestrictedDeadLetter bool
 	// AwaitDeadLetter makes QueueSettings.DeadLetter an AwaitedDeadLetter if its queue does not exist, or if an SQS client could not
-	// choose that queue. It implies UnrestrictedDeadLetter, and needs PolicyReceives and FeatureAwaitedDeadLetter.
+	// choose that queue. It implies UnrestrictedDeadLetter, and needs PolicyReceives.
 	AwaitDeadLetter bool
 }
 

@@ -43,7 +43,7 @@ func (s Steps) Uncertain() bool { return s.uncertain }
 // Failure returns the error of the whole request, which has ended with err. It returns nil for nil.
 //
 // If the recorded steps contradict the effect of err, the result has the text of err, but does not match it. So no
-// caller can take it for a refusal. It matches ErrUnknownOutcome instead, which is also what older nodes are told.
+// caller can take it for a refusal. It matches ErrUnknownOutcome instead.
 func (s Steps) Failure(err error) error {
 	if err == nil {
 		return nil

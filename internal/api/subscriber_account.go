@@ -4,7 +4,7 @@ import "strings"
 
 // An account with which a topic is shared as SubscriberPreset can subscribe its own queues. Such a subscription belongs to the topic's
 // account like any other, so Subscription.Owner is that account. Its Endpoint has the form ACCOUNT/QUEUE, which is no valid name of a
-// queue, and its dead-letter queue is in ACCOUNT too. It needs FeatureSharedSubscribers.
+// queue, and its dead-letter queue is in ACCOUNT too.
 
 // SubscriberPreset is the name of the preset that allows subscribing.
 const SubscriberPreset = "subscriber"

@@ -23,18 +23,17 @@ type PushAttributes struct {
 	Agent       string  // name of the agent that delivers from within its own network; empty: the server does
 
 	// FIFO delivers the messages of each group one at a time, in publish order; a failing delivery blocks only its own group. It is
-	// chosen when the subscription is created. It needs FeatureGroups.
+	// chosen when the subscription is created.
 	FIFO bool
-	// MaxInFlightPerGroup limits the messages of each group that are being delivered or await a retry; 0: no limit. It needs
-	// FeatureGroups.
+	// MaxInFlightPerGroup limits the messages of each group that are being delivered or await a retry; 0: no limit.
 	MaxInFlightPerGroup int
 
 	// AwaitedDeadLetter is the name of a dead-letter queue that an SQS client has deleted. A queue that is created with
-	// this name becomes DeadLetter. It is empty if DeadLetter is set, and needs FeatureAwaitingSubscriptions.
+	// this name becomes DeadLetter. It is empty if DeadLetter is set.
 	AwaitedDeadLetter string `json:",omitempty"`
 
 	// QueueDelay gives each message the delay of the queue that gets it; see Subscription.UsesQueueDelay. It needs
-	// ProtocolQueue and FeatureQueueDelay.
+	// ProtocolQueue.
 	QueueDelay bool `json:",omitempty"`
 
 	// Headers are added to each HTTP request. The names are canonical. Each value but the content type is a secret; see
@@ -43,8 +42,8 @@ type PushAttributes struct {
 	// StandardWebhooks adds the signature of the Standard Webhooks specification; see StandardWebhooksKey.
 	StandardWebhooks bool `json:",omitempty"`
 	// WebhookSalt is part of each webhook-id, so that no other cluster repeats the ids. With a salt, a JSON body also
-	// has JSON's content type. It is no setting: the metadata sets it when StandardWebhooks is first turned on at
-	// FeatureWebhookSalt, and never changes it, because the retries of a message must keep their id.
+	// has JSON's content type. It is no setting: the metadata sets it when StandardWebhooks is first turned on, and
+	// never changes it, because the retries of a message must keep their id. Below level 8 it set none.
 	WebhookSalt uint64 `json:",omitempty"`
 
 	// FixedPacing keeps the concurrency constant, and lets only an open circuit pause other messages.
@@ -66,13 +65,13 @@ type PushAttributes struct {
 // Tagged lists the attributes from level 7 on. A line here puts an attribute into the metadata, and into the records
 // for the other site.
 func (a *PushAttributes) Tagged(t *Tags) {
-	if Tag(t, 1, FeatureWebhooks, &a.Headers) {
+	if Tag(t, 1, TagOnly, &a.Headers) {
 		t.Form.Text((*string)(&a.Headers))
 	}
-	t.Flag(2, FeatureWebhooks, &a.StandardWebhooks)
-	t.Flag(3, FeaturePacing, &a.FixedPacing)
-	TagUint(t, 4, FeatureWebhookSalt, &a.WebhookSalt)
-	TagInt(t, 5, FeatureReplay, &a.ReplayFrom)
+	t.Flag(2, TagOnly, &a.StandardWebhooks)
+	t.Flag(3, TagOnly, &a.FixedPacing)
+	TagUint(t, 4, TagOnly, &a.WebhookSalt)
+	TagInt(t, 5, TagOnly, &a.ReplayFrom)
 }
 
 // TaggedLevel returns the level that the tagged attributes need, or 0 if all of them are zero.
@@ -82,14 +81,14 @@ func (a *PushAttributes) TaggedLevel() SharedLevel {
 	return t.Level
 }
 
-// AgentLevel returns the level that an agent needs to get the subscription, or 0. An earlier agent would ignore tagged
-// attributes. Without FixedPacing or WebhookSalt it still sends valid requests, which is better than sending none.
+// AgentLevel returns the level that an agent must declare to get the subscription, or 0. Any other agent would ignore
+// tagged attributes. Without FixedPacing or WebhookSalt it still sends valid requests, so those need no level.
 func (a *PushAttributes) AgentLevel() SharedLevel {
-	needed := *a
-	needed.FixedPacing = false
-	needed.WebhookSalt = 0
-	needed.ReplayFrom = 0 // only the cluster reads it
-	return needed.TaggedLevel()
+	level := aboveFloor(a.TaggedLevel())
+	if a.Headers != "" || a.StandardWebhooks {
+		level = max(level, agentLevelOfWebhooks)
+	}
+	return level
 }
 
 // SubscriptionSettings are the attributes that a client passes when it creates or changes a subscription. A nil field was not given.
@@ -118,7 +117,7 @@ type SubscriptionSettings struct {
 	SNS          SNSSubscriptionSettings
 
 	// AwaitedDeadLetter is like DeadLetter, but the subscription awaits a queue that is missing or that it cannot use.
-	// "" only ends the wait. It needs FeatureAwaitingSubscriptions.
+	// "" only ends the wait.
 	AwaitedDeadLetter *string
 
 	QueueDelay *bool
@@ -132,8 +131,7 @@ type SubscriptionSettings struct {
 
 	If *SubscriptionCondition // for changing a subscription; it is ignored when subscribing
 	// IfVersion makes a change fail with ErrTopicChanged unless the subscription has this Version. The metadata cannot
-	// read encrypted values, so a front end checks the rules about them, and names the version that it has checked. It
-	// needs FeatureWebhooks.
+	// read encrypted values, so a front end checks the rules about them, and names the version that it has checked.
 	IfVersion *uint64
 }
 
@@ -150,7 +148,7 @@ func AddedSubscriptionSettings(s *SubscriptionSettings, p *Subscription, l *Limi
 	return SettingTable{
 		{
 			Name: "newEndpoint", Flag: "url", Type: TextSetting, Given: &s.NewEndpoint, Value: &p.Endpoint,
-			Section: EndpointSection, AddedIn: FeatureWebhooks,
+			Section: EndpointSection, Confirmed: true,
 			Check: func(url string) *Error {
 				if len(url) > l.EndpointLength {
 					return ErrParameterRange("newEndpoint")
@@ -162,20 +160,20 @@ func AddedSubscriptionSettings(s *SubscriptionSettings, p *Subscription, l *Limi
 		},
 		{
 			Name: "pushHeaders", Flag: "push-header", Type: MapSetting, Given: &s.PushHeaders, Value: &p.Push.Headers,
-			Section: DeliverySection, AddedIn: FeatureWebhooks,
+			Section: DeliverySection, Confirmed: true,
 			Usage: "HTTP header of each push, such as Authorization, up to 16; only the value of Content-Type can be " +
 				"read back",
 		},
 		{
 			Name: "standardWebhooks", Flag: "standard-webhooks", Type: SwitchSetting, Given: &s.StandardWebhooks,
-			Value: &p.Push.StandardWebhooks, Section: DeliverySection, AddedIn: FeatureWebhooks,
+			Value: &p.Push.StandardWebhooks, Section: DeliverySection, Confirmed: true,
 			Usage: "also sign pushes by the Standard Webhooks specification; the push secret must be whsec_ and 24 to " +
 				"64 bytes in base64",
 		},
 		{
 			Name: "pacing", Flag: "pacing", Type: TextSetting, Given: &s.FixedPacing, Value: &p.Push.FixedPacing,
 			Choices: []Choice{{"adaptive", "adaptive"}, {"fixed", "fixed"}},
-			Section: DeliverySection, AddedIn: FeaturePacing,
+			Section: DeliverySection, Confirmed: true,
 			Usage: "adaptive slows all pushes down when the endpoint fails; fixed, for an endpoint whose errors do not " +
 				"mean overload, keeps the concurrency (16 unless it is set) and pauses only while the circuit is open",
 		},
@@ -192,20 +190,8 @@ func (s *SubscriptionSettings) Table() SettingTable {
 	return SubscriptionTable(s, new(Subscription), new(Limits))
 }
 
-// RequiredLevel returns the lowest feature level that has the given rows of the table, with their values.
-func (s *SubscriptionSettings) RequiredLevel() SharedLevel {
-	level := s.Table().RequiredLevel()
-	if s.Format != nil && *s.Format == FormatSCF {
-		level = max(level, FeatureSCFFormat)
-	}
-	if s.ReplayFrom != nil {
-		level = max(level, FeatureReplay)
-	}
-	if s.IfVersion != nil {
-		level = max(level, FeatureWebhooks)
-	}
-	return level
-}
+// RequiredLevel returns the lowest feature level that has the given settings, or 0 if FloorLevel has them.
+func (s *SubscriptionSettings) RequiredLevel() SharedLevel { return s.Table().RequiredLevel() }
 
 // CheckProtocol refuses the settings that need another protocol than the subscription has.
 func (s *SubscriptionSettings) CheckProtocol(p Protocol) *Error {
@@ -257,12 +243,12 @@ func filterSettings(s *SubscriptionSettings, p *Subscription) SettingTable {
 		},
 		{
 			Name: "filterPolicy", Flag: "filter-policy", Type: TextSetting, Given: &s.FilterPolicy, Value: &p.Policy.Text,
-			Section: FilterSection, AddedIn: FeatureSNS,
-			Usage: "deliver only messages that match this filter policy, which is `JSON` in the language of Amazon SNS; an empty value removes it",
+			Section: FilterSection,
+			Usage:   "deliver only messages that match this filter policy, which is `JSON` in the language of Amazon SNS; an empty value removes it",
 		},
 		{
 			Name: "filterPolicyScope", Flag: "filter-policy-scope", Type: TextSetting, Given: &s.FilterOnBody, Value: &p.Policy.OnBody,
-			Choices: []Choice{{"MessageAttributes", "attributes"}, {"MessageBody", "body"}}, Section: FilterSection, AddedIn: FeatureSNS,
+			Choices: []Choice{{"MessageAttributes", "attributes"}, {"MessageBody", "body"}}, Section: FilterSection,
 			Usage: "the part of a message to which the filter policy applies: attributes (the headers, or the attributes of SNS) or body (a JSON object)",
 		},
 		{
@@ -282,8 +268,8 @@ func filterSettings(s *SubscriptionSettings, p *Subscription) SettingTable {
 		},
 		{
 			Name: "queueDelay", Flag: "queue-delay", Type: SwitchSetting, Given: &s.QueueDelay, Value: &p.Push.QueueDelay,
-			AddedIn: FeatureQueueDelay,
-			Usage:   "give messages the delay of the subscribed queue, as the formats sns and sns-raw always do",
+			Confirmed: true,
+			Usage:     "give messages the delay of the subscribed queue, as the formats sns and sns-raw always do",
 		},
 	}
 }
@@ -316,13 +302,13 @@ func deliverySettings(s *SubscriptionSettings, a *PushAttributes, l *Limits) Set
 			Usage: "deliver one message at a time, in order of publishing; a failing message blocks the later ones",
 		},
 		{
-			Name: "fifo", Flag: "fifo", Type: SwitchSetting, Given: &s.FIFO, Value: &a.FIFO, AddedIn: FeatureGroups, Fixed: true,
+			Name: "fifo", Flag: "fifo", Type: SwitchSetting, Given: &s.FIFO, Value: &a.FIFO, Fixed: true,
 			Usage: "push the messages of each group one at a time, in order of publishing; a failing message blocks only its own group; " +
 				"cannot be changed later",
 		},
 		{
 			Name: "maxInFlightPerGroup", Flag: "max-in-flight-per-group", Given: &s.MaxInFlightPerGroup, Value: &a.MaxInFlightPerGroup,
-			Range: l.MaxInFlightPerGroup, AddedIn: FeatureGroups,
+			Range: l.MaxInFlightPerGroup,
 			Usage: "maximum messages of one group that are being pushed or wait for a retry; 0 means no limit",
 		},
 		{
@@ -350,7 +336,7 @@ func deliverySettings(s *SubscriptionSettings, a *PushAttributes, l *Limits) Set
 	}
 	return append(table, Setting{ // not in DeliverySection, because agents and the console's forms do not need it
 		Name: "awaitedDeadLetterQueueName", Flag: "awaited-dead-letter", Type: TextSetting, Given: &s.AwaitedDeadLetter,
-		Value: &a.AwaitedDeadLetter, Check: check(ErrQueueName, ValidQueueName[string]), AddedIn: FeatureAwaitingSubscriptions,
+		Value: &a.AwaitedDeadLetter, Check: check(ErrQueueName, ValidQueueName[string]), Confirmed: true,
 		Usage: "dead-letter queue that need not exist; it has no effect until it is created",
 	})
 }

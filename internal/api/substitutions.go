@@ -7,8 +7,8 @@ import (
 	"github.com/opencmq/cmq/internal/base/codec"
 )
 
-// The queues of a topic may get bodies that differ only in one short text, such as a link that names the subscription. With
-// FeatureSubstitutions they still share one stored message. Its body has a placeholder, and its attributes end with the entry substitutionsEntry,
+// The queues of a topic may get bodies that differ only in one short text, such as a link that names the subscription. They
+// still share one stored message. Its body has a placeholder, and its attributes end with the entry substitutionsEntry,
 // whose value is, with numbers little endian:
 //
 //	0  offset  4  of the placeholder in the body

@@ -12,7 +12,7 @@ func TestEachQueueReadsOnlyItsOwnSubstitution(t *testing.T) {
 	} {
 		stored := Message{Body: []byte("(..)"), Attributes: attributes.WithSubstitutions(1, []Substitution{{7, "ab"}, {8, "cd"}})}
 		require.Equal(t, attributes.Hashes(), stored.Attributes.Hashes())
-		require.Equal(t, FeatureSubstitutions, RequiredLevel(&Spread{Attributes: []PackedAttributes{stored.Attributes}}))
+		require.Positive(t, stored.Attributes.SubstitutionBytes())
 		for queue, want := range map[QueueID]string{7: "(ab)", 8: "(cd)", 9: "(..)"} {
 			m := stored
 			m.Substitute(queue)

@@ -6,14 +6,16 @@ import (
 	"github.com/opencmq/cmq/internal/base/codec"
 )
 
-// Tags visits the optional fields of a value. From FeatureTaggedFields on, they are stored and sent in this form, in which a field
-// with the zero value takes no space:
+// Tags visits the optional fields of a value. They are stored and sent in this form, in which a field with the zero
+// value takes no space:
 //
 //	n × (tag, value), 0
 //
 // One function lists the fields of a value, each with its tag and the first level that has it. That function encodes, decodes and
 // finds the level that the value needs, so a new field is one line. Tags ascend within a list and are never reused, and the zero value
 // of a new field must keep the earlier behavior. A decoder rejects an unknown tag, because a replica that skipped a field would diverge.
+//
+// A new field passes its gate as the level. Fields up to FloorLevel pass TagOnly or TagOrVariant.
 //
 // The zero Tags neither encodes nor decodes; it only finds the level.
 type Tags struct {
@@ -102,21 +104,21 @@ func (t *Tags) Flag(tag uint64, since SharedLevel, v *bool) {
 func TaggedFields(t *Tags, call Call) {
 	switch c := call.(type) {
 	case *Send:
-		t.Flag(1, FirstLevel, &c.Joined) // a level without joined calls drops the flag
-		if TagList(t, 2, FeatureSQS, &c.Delays) {
+		t.Flag(1, TagOrVariant, &c.Joined) // the first level drops the flag
+		if TagList(t, 2, TagOrVariant, &c.Delays) {
 			DelayFields(t.Form, &c.Delays)
 		}
-		if Tag(t, 4, FeatureImportedDeadLetters, &c.Imported) {
+		if Tag(t, 4, TagOnly, &c.Imported) {
 			codec.Uint(t.Form, &c.Imported.Queue)
 			t.Form.Time(&c.Imported.Sent)
 		}
-		t.Flag(8, FeatureGroupedDelays, &c.GroupedDelay)
-		t.Flag(12, FeatureAssignments, &c.RepeatOnly)
+		t.Flag(8, TagOnly, &c.GroupedDelay)
+		t.Flag(12, TagOnly, &c.RepeatOnly)
 	case *Receive:
-		t.Flag(1, FirstLevel, &c.Joined)
-		since := FeatureSettleOutcomes
+		t.Flag(1, TagOrVariant, &c.Joined)
+		since := TagOnly
 		if c.ReceiveOptions == AllReceiveOptions {
-			since = Level3
+			since = TagOrVariant
 		}
 		t.Flag(2, since, &c.AllowNoLock)
 		t.Flag(3, since, &c.DeadLetterExhausted)
@@ -125,51 +127,51 @@ func TaggedFields(t *Tags, call Call) {
 			codec.Uint(t.Form, &c.Attempt[0])
 			codec.Uint(t.Form, &c.Attempt[1])
 		}
-		if Tag(t, 9, FeatureReceiveAt, &c.At) {
+		if Tag(t, 9, TagOnly, &c.At) {
 			codec.Int(t.Form, &c.At.Lane)
 			codec.Uint(t.Form, &c.At.Seq)
 			codec.Uint(t.Form, &c.At.N)
 		}
-		t.Flag(10, FeatureScheduleOptions, &c.Schedule.RetriesFirst)
-		TagUint(t, 11, FeatureScheduleOptions, &c.Schedule.Prefer)
-		t.Flag(12, FeatureOrderedDeadLetters, &c.OrderedDeadLetters)
-		t.Flag(13, FeatureReturnedFirst, &c.ReturnedFirst)
+		t.Flag(10, TagOnly, &c.Schedule.RetriesFirst)
+		TagUint(t, 11, TagOnly, &c.Schedule.Prefer)
+		t.Flag(12, TagOnly, &c.OrderedDeadLetters)
+		t.Flag(13, TagOnly, &c.ReturnedFirst)
 	case *Delete:
-		t.Flag(1, FirstLevel, &c.Joined)
-		if TagList(t, 2, FeatureSQS, &c.Receipts) {
+		t.Flag(1, TagOrVariant, &c.Joined)
+		if TagList(t, 2, TagOrVariant, &c.Receipts) {
 			ReceiptFields(t.Form, &c.Receipts)
 		}
-		t.Flag(3, FeatureSettleOutcomes, &c.RequireLock)
-		t.Flag(4, FeatureLateDeletes, &c.AnyDelivery)
+		t.Flag(3, TagOnly, &c.RequireLock)
+		t.Flag(4, TagOnly, &c.AnyDelivery)
 	case *ChangeVisibility:
-		if TagList(t, 2, FeatureSQS, &c.Receipts) {
+		if TagList(t, 2, TagOrVariant, &c.Receipts) {
 			ReceiptFields(t.Form, &c.Receipts)
 		}
-		t.Flag(3, FeatureSettleOutcomes, &c.RequireLock)
-		t.Flag(4, FeatureMessageChanges, &c.UntilRetry)
-		t.Flag(5, FeatureHandlerLocks, &c.Pin)
-		t.Flag(6, FeatureHandlerLocks, &c.UnlessPinned)
-		if Tag(t, 7, FeatureHandlerLocks, &c.Failure) {
+		t.Flag(3, TagOnly, &c.RequireLock)
+		t.Flag(4, TagOnly, &c.UntilRetry)
+		t.Flag(5, TagOnly, &c.Pin)
+		t.Flag(6, TagOnly, &c.UnlessPinned)
+		if Tag(t, 7, TagOnly, &c.Failure) {
 			t.Form.Text(&c.Failure)
 		}
-		t.Flag(8, FeatureHandlerLocks, &c.Uncounted)
+		t.Flag(8, TagOnly, &c.Uncounted)
 	case *Publish: // the log has the headers under tag 1
-		t.Flag(2, FeatureSNS, &c.AllowUnmatched)
-		t.Flag(3, FeatureSNS, &c.AllowNoSubscription)
-		t.Flag(4, FeatureSNS, &c.FIFO)
-		t.Flag(5, FeatureSNS, &c.DedupPerGroup)
+		t.Flag(2, TagOrVariant, &c.AllowUnmatched)
+		t.Flag(3, TagOrVariant, &c.AllowNoSubscription)
+		t.Flag(4, TagOrVariant, &c.FIFO)
+		t.Flag(5, TagOrVariant, &c.DedupPerGroup)
 	case *ChangeDelay:
-		t.Flag(1, FeatureFreedGroups, &c.FreeGroup)
+		t.Flag(1, TagOnly, &c.FreeGroup)
 	case *ChangeMessage:
-		t.Flag(1, FeatureFreedGroups, &c.FreeGroup)
-		t.Flag(2, FeatureWaitingDeadLetters, &c.InOrder)
-		t.Flag(3, FeatureKeptDeadLetters, &c.NoExpiry)
+		t.Flag(1, TagOnly, &c.FreeGroup)
+		t.Flag(2, TagOnly, &c.InOrder)
+		t.Flag(3, TagOnly, &c.NoExpiry)
 	case *Rewind:
-		TagUint(t, 1, FeatureRewindToMessage, &c.ID)
-		if TagList(t, 2, FeatureRewindToMessage, &c.Copies) {
+		TagUint(t, 1, TagOnly, &c.ID)
+		if TagList(t, 2, TagOnly, &c.Copies) {
 			t.Form.Texts(&c.Copies)
 		}
-		if Tag(t, 3, FeatureRewindToMessage, &c.At) {
+		if Tag(t, 3, TagOnly, &c.At) {
 			if t.decodes() {
 				c.At = new(Position)
 			}
@@ -177,50 +179,50 @@ func TaggedFields(t *Tags, call Call) {
 			codec.Int(t.Form, &c.At.Lane)
 			codec.Uint(t.Form, &c.At.Seq)
 		}
-		t.Flag(4, FeatureRewindToMessage, &c.AnyTime)
+		t.Flag(4, TagOnly, &c.AnyTime)
 	case *Clear:
-		t.Flag(1, FeatureKeptDeadLetters, &c.KeepLeaving)
+		t.Flag(1, TagOnly, &c.KeepLeaving)
 	case *DeadLetterNow:
-		t.Flag(1, FeatureWaitingDeadLetters, &c.InOrder)
+		t.Flag(1, TagOnly, &c.InOrder)
 	case *OpenShard:
-		t.Flag(1, FeatureReopenedSubscriptions, &c.Reopen)
-		TagUint(t, 2, FeatureSkippedTransfers, &c.SkipTransfers)
-		if Tag(t, 3, FeatureReplay, &c.Replay) {
+		t.Flag(1, TagOnly, &c.Reopen)
+		TagUint(t, 2, TagOnly, &c.SkipTransfers)
+		if Tag(t, 3, TagOnly, &c.Replay) {
 			codec.Int(t.Form, &c.Replay.From)
 			codec.Uint(t.Form, &c.Replay.At)
 		}
-		TagInt(t, 4, FeatureHistoryBegins, &c.Replay.HistoryBegins)
+		TagInt(t, 4, TagOnly, &c.Replay.HistoryBegins)
 		c.Replay.tagMaxBlocked(t, 5)
 	case *Replay:
-		TagInt(t, 1, FeatureHistoryBegins, &c.Start.HistoryBegins)
+		TagInt(t, 1, TagOnly, &c.Start.HistoryBegins)
 		c.Start.tagMaxBlocked(t, 2)
 	case *ReplayPage:
 		c.tagged(t)
 	case *Forget:
-		if Tag(t, 1, FeatureFailedMessages, &c.Cause) {
+		if Tag(t, 1, TagOnly, &c.Cause) {
 			t.Form.Text(&c.Cause)
 		}
 	case *Spread:
-		t.Duration(1, FeatureDelayedDeliveries, &c.Delay)
-		if TagList(t, 2, FeatureReplay, &c.Published) {
+		t.Duration(1, TagOnly, &c.Delay)
+		if TagList(t, 2, TagOnly, &c.Published) {
 			for i := range codec.List(t.Form, &c.Published, 1) {
 				codec.Int(t.Form, &c.Published[i])
 			}
 		}
 	case *Transfer: // the log has Returned under tag 1
-		if TagList(t, 2, FeatureRestoredDedupIDs, &c.Remember) {
+		if TagList(t, 2, TagOnly, &c.Remember) {
 			for i := range codec.List(t.Form, &c.Remember, 2) {
 				codec.Uint(t.Form, &c.Remember[i].Index)
 				codec.Uint(t.Form, &c.Remember[i].ID)
 			}
 		}
-		if TagList(t, 3, FeatureDeadLetterTags, &c.Publications) {
+		if TagList(t, 3, TagOnly, &c.Publications) {
 			for i := range codec.List(t.Form, &c.Publications, 2) {
 				t.Form.Texts(&c.Publications[i].Tags)
 				t.Form.Text(&c.Publications[i].RoutingKey)
 			}
 		}
-		t.Flag(6, FeatureAssignments, &c.Query)
+		t.Flag(6, TagOnly, &c.Query)
 	}
 }
 

@@ -127,10 +127,10 @@ const (
 	FormatCloudEvents Format = "CLOUDEVENTS" // version 1.0, HTTP binary content mode
 
 	// FormatSCF is the event with which a CMQ topic triggers a Serverless Cloud Function of Tencent. It needs
-	// ProtocolFunction and FeatureSCFFormat.
+	// ProtocolFunction.
 	FormatSCF Format = "SCF"
 
-	// These two need FeatureSNS, and a subscription with an SNSIdentity.
+	// These two need a subscription with an SNSIdentity.
 	FormatSNS    Format = "SNS"     // the JSON envelope of Amazon SNS
 	FormatSNSRaw Format = "SNS_RAW" // the message itself, with the HTTP headers of Amazon SNS
 )
@@ -202,7 +202,7 @@ func AgentGroup(owner, agent string) string { return owner + "/" + FoldName(agen
 type Presence struct {
 	Member uint64        // chosen at random by each process; not 0
 	TTL    time.Duration // how long it counts as connected; 0: it disconnects
-	Level  SharedLevel   // the latest level whose settings it applies; 0 for agents before FeatureWebhooks
+	Level  SharedLevel   // the latest level whose settings it applies
 }
 
 // Subscriber has the settings that the replicated state of a subscription's shard needs.
@@ -211,15 +211,15 @@ type Subscriber struct {
 	Filter FilterType
 	Tags   []string
 	Keys   []string
-	// Headers needs FeatureHeaders; see CheckHeaderFilter.
+	// For Headers, see CheckHeaderFilter.
 	Headers []string
 	Policy  FilterPolicy
-	// Inactive is set while the subscription is not confirmed. It then matches no message. It needs FeatureSNS.
+	// Inactive is set while the subscription is not confirmed. It then matches no message.
 	Inactive bool
 	// Forward is set if the subscription delivers to a queue. Its messages cannot be received. As soon as they are stored, TransferList
 	// returns them with transfer numbers, so that each arrives once.
 	Forward bool
-	// DuplicateOf needs FeatureDuplicateSubscriptions; see Subscription.DuplicateOf.
+	// DuplicateOf is Subscription.DuplicateOf.
 	DuplicateOf SubscriptionID `json:",omitempty"`
 }
 

@@ -22,27 +22,27 @@ func TopicTable(s *TopicSettings, t *Topic, l *Limits) SettingTable {
 		{
 			Name: "msgRetentionSeconds", Flag: "retention", Type: SecondsSetting, Given: &s.MsgRetentionSeconds, Value: &t.MsgRetention,
 			Range: l.TopicRetention, Published: true,
-			Usage: "how long a message is kept for subscriptions that have not yet delivered it, 1m to 15d; at most 24h below feature level 5",
+			Usage: "how long a message is kept for subscriptions that have not yet delivered it, 1m to 15d",
 		},
 		{
 			Name: "rewindSeconds", Flag: "rewind", Type: SecondsSetting, Given: &s.RewindSeconds, Value: &t.Rewind,
-			Range: l.RewindSeconds, AddedIn: FeatureReplay,
+			Range: l.RewindSeconds, Confirmed: true,
 			Usage: "how long every published message is kept so that a subscription can replay it, up to 15d; 0 keeps none",
 		},
 		{
 			Name: "fifo", Flag: "fifo", Type: SwitchSetting, Given: &s.Groups.FIFO, Value: &t.Groups.FIFO,
-			Section: GroupSection, AddedIn: FeatureSNS, Fixed: true,
+			Section: GroupSection, Fixed: true,
 			Usage: "keep the order within each message group, drop duplicates for 5 minutes, and deliver only to queues; cannot be changed later",
 		},
 		{
 			Name: "dedupByContent", Flag: "dedup-by-content", Type: SwitchSetting, Given: &s.Groups.DedupByContent, Value: &t.Groups.DedupByContent,
-			Section: GroupSection, AddedIn: FeatureSNS,
-			Usage: "for a FIFO topic: use the SHA-256 of the body for messages without a deduplication id",
+			Section: GroupSection,
+			Usage:   "for a FIFO topic: use the SHA-256 of the body for messages without a deduplication id",
 		},
 		{
 			Name: "dedupPerGroup", Flag: "dedup-per-group", Type: SwitchSetting, Given: &s.Groups.DedupPerGroup, Value: &t.Groups.DedupPerGroup,
-			Section: GroupSection, AddedIn: FeatureSNS,
-			Usage: "for a FIFO topic: treat equal deduplication ids in different groups as different messages",
+			Section: GroupSection,
+			Usage:   "for a FIFO topic: treat equal deduplication ids in different groups as different messages",
 		},
 	}, &s.Trace, &t.Trace, &s.SNS.Tags, &s.SNS.Stored, &t.SNS.Tags, new(t.currentStored()))
 }

@@ -62,7 +62,7 @@ type TemporaryID struct {
 	Sources []string
 	Subject string // shortened in the middle if the id would be longer than MaxTemporaryID
 
-	// These need FeatureSubjectBlocks, and a chain of roles that began with a token.
+	// These need a chain of roles that began with a token.
 	Fingerprint string // SubjectFingerprint of the claim sub; may be empty if that claim is the Subject and Generation is 0
 	Generation  uint64 // grows with each block of the subject that was removed before the key was issued
 }

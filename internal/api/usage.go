@@ -70,12 +70,12 @@ type ShardLoad struct {
 	Drained bool  // the shard is sealed and empty, and has lost no message for LossMemory
 
 	// Topic is a topic on this set that feeds the queue, or else the topic that sends it most of its messages. It is 0
-	// if there is none, and in the reports of releases up to 0.7.0. The next fields are set only with it.
+	// if there is none. The next fields are set only with it.
 	Topic      TopicID `json:",omitempty"`
 	TopicBytes int64   `json:",omitempty"` // per second, from that topic
 	HeldBytes  int64   `json:",omitempty"` // of all messages in the shard, including prepared ones and dead letters
 
-	// Unchanged is Work.Unchanged per second. Only the shard of a topic has it, and not in releases up to 0.8.0.
+	// Unchanged is Work.Unchanged per second. Only the shard of a topic has it.
 	Unchanged int64 `json:",omitempty"`
 }
 

@@ -19,7 +19,7 @@ type Broker struct {
 
 	downtimes  Downtimes
 	display    DisplayClock
-	wallOffset int64 // see WallOffset; 0 below api.FeatureWallOffset
+	wallOffset int64 // see WallOffset; 0 below featureWallOffset
 
 	shards         map[api.ShardID]*shard // for lookups
 	order          ShardSet               // the keys of shards, for ordered iteration
@@ -78,7 +78,7 @@ func (b *Broker) Apply(index uint64, batch command.Batch, out *Output) error {
 	out.reset()
 	b.downtimes = b.Downtimes(batch.Time)
 	b.index, b.time = index, max(b.time, batch.Time)
-	if b.level >= api.FeatureTombstoneCleanup {
+	if b.level >= featureTombstoneCleanup {
 		if b.dropped.rotate(b.time) {
 			b.forgetGone()
 		}

@@ -16,7 +16,7 @@ import (
 func TestBytesOfGroups(t *testing.T) {
 	for kind, groups := range map[string]api.GroupPolicy{"FIFO": {FIFO: true}, "fair": {MaxInFlight: 2, MaxGroups: 8}} {
 		r := &groupRig{rig: newRig(t), now: 1_000_000}
-		r.do(&api.RaiseLevel{Level: api.SetLevel(api.FeatureGroups)})
+		r.do(&api.RaiseLevel{Level: featureGroups})
 		require.Nil(t, r.do(&api.OpenShard{Version: 1, Attributes: api.ShardAttributes{
 			VisibilityTimeout: 30 * time.Second, MsgRetention: time.Hour, Groups: groups,
 			Dedup:   api.DedupPolicy{Window: time.Minute, PerGroup: groups.FIFO},
@@ -26,7 +26,7 @@ func TestBytesOfGroups(t *testing.T) {
 		for range 400 {
 			r.randomStep(random, groups.FIFO)
 		}
-		golden.Bytes(t, "image of a "+kind+" queue after 400 steps", api.FeatureGroups, r.b.Encode())
+		golden.Bytes(t, "image of a "+kind+" queue after 400 steps", featureGroups, r.b.Encode())
 	}
 }
 
@@ -39,7 +39,7 @@ func TestBytesOfDelaysInGroups(t *testing.T) {
 			require.Nil(t, r.do(&api.Send{Bodies: bodies(1), Attributes: keys, Delay: delay, GroupedDelay: true}).Err)
 		}
 		require.Len(t, r.receive(&api.Receive{Max: 1, OrderedDeadLetters: true}), 1)
-		golden.Bytes(t, "image of a "+kind+" queue with delayed messages in a group", api.FeatureGroupedDelays, r.b.Encode())
+		golden.Bytes(t, "image of a "+kind+" queue with delayed messages in a group", featureGroupedDelays, r.b.Encode())
 	}
 }
 
@@ -53,7 +53,7 @@ func TestBytesOfChangedMessages(t *testing.T) {
 	attributes, version, _ := r.b.Attributes(groupShard)
 	attributes.Paused = true
 	require.Nil(t, r.do(&api.SetShard{Version: version + 1, Attributes: attributes}).Err)
-	golden.Bytes(t, "image of a paused queue with changed messages", api.FeatureMessageChanges, r.b.Encode())
+	golden.Bytes(t, "image of a paused queue with changed messages", featureMessageChanges, r.b.Encode())
 }
 
 func TestBytesOfWaitingDeadLetters(t *testing.T) {
@@ -63,7 +63,7 @@ func TestBytesOfWaitingDeadLetters(t *testing.T) {
 	r.send("g", "a", "b")
 	r.receive(&api.Receive{Max: 2, ReceiveOptions: api.AllReceiveOptions})
 	require.Nil(t, r.do(&api.DeadLetterNow{Handles: []api.Handle{r.handles["b"]}, Reason: "bad", InOrder: true}).Errors[0])
-	golden.Bytes(t, "image of a queue with a waiting dead letter", api.FeatureWaitingDeadLetters, r.b.Encode())
+	golden.Bytes(t, "image of a queue with a waiting dead letter", featureWaitingDeadLetters, r.b.Encode())
 }
 
 // randomStep sends a message with keys, or receives messages and deletes or releases some of them.

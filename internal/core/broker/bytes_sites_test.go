@@ -22,7 +22,7 @@ func TestBytesOfSites(t *testing.T) {
 	}
 	f := codec.Writer(nil)
 	s.fields(&f)
-	golden.Bytes(t, "replication state of a queue or topic", api.FeatureSites, f.Out)
+	golden.Bytes(t, "replication state of a queue or topic", featureSites, f.Out)
 }
 
 func TestBytesOfForkReleases(t *testing.T) {
@@ -33,10 +33,10 @@ func TestBytesOfForkReleases(t *testing.T) {
 		one.mirror.position.Number = 1
 		sorted.AsMap(all).Set(one.id, one)
 	}
-	golden.Bytes(t, "released fork points", api.FeatureForkRelease, codec.Append(nil, fieldsOfForkReleases, all))
+	golden.Bytes(t, "released fork points", featureForkRelease, codec.Append(nil, fieldsOfForkReleases, all))
 }
 
 func TestBytesOfUsage(t *testing.T) {
 	counts := api.Counts{Requests: 4, In: 5, InBytes: 6, Out: 7, OutBytes: 8, Deleted: 9, ByteSeconds: 10}
-	golden.Bytes(t, "usage record", api.FeatureUsageMetering, encodeMetered(1, api.AppendMetered(nil, &api.Metered{Shard: 2, Hour: 3, Counts: counts})))
+	golden.Bytes(t, "usage record", featureUsageMetering, encodeMetered(1, api.AppendMetered(nil, &api.Metered{Shard: 2, Hour: 3, Counts: counts})))
 }

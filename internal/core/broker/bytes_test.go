@@ -22,10 +22,10 @@ func TestBytes(t *testing.T) {
 		for range 3000 {
 			l.step()
 		}
-		if level >= api.FeatureJobsInSet {
+		if level >= featureJobs {
 			l.work(shardIDs[0])
 		}
-		if level >= api.FeatureWallOffset {
+		if level >= featureWallOffset {
 			l.one(l.now, command.Op{Call: &command.SetWallOffset{Offset: -4001}})
 		}
 		golden.Bytes(t, "image of queues after 3000 entries", level, l.b.Encode())
@@ -36,7 +36,7 @@ func TestBytes(t *testing.T) {
 // several roles.
 func TestBytesOfRelocations(t *testing.T) {
 	l := workload{rig: newRig(t), Rand: rand.New(rand.NewPCG(3, 4)), epochs: []uint64{0}, now: 1_000_000}
-	l.one(l.now, command.Op{Call: &api.RaiseLevel{Level: api.FeatureRelocationInSet}})
+	l.one(l.now, command.Op{Call: &api.RaiseLevel{Level: featureRelocation}})
 	l.open()
 	for range 1000 {
 		l.step()
@@ -53,13 +53,13 @@ func TestBytesOfRelocations(t *testing.T) {
 	old, child := shardIDs[0], shardIDs[0].Queue().Shard(9)
 	step(child, api.Handover{Step: api.StepOpen, Version: 1, Attributes: api.DefaultQueueAttributes().ShardAttributes, CounterFloor: 500})
 	step(old, api.Handover{Step: api.StepSeal})
-	golden.Bytes(t, "legacy of a sealed shard", api.FeatureRelocation, l.b.DedupState(old))
+	golden.Bytes(t, "legacy of a sealed shard", featureRelocation, l.b.DedupState(old))
 	step(child, api.Handover{Step: api.StepInherit, ChildRange: api.HashRange{Index: 1, Count: 2}, ParentRange: api.HashRange{Count: 1}, DedupState: l.b.DedupState(old)})
 
 	step(shardIDs[1], api.Handover{Step: api.StepAllowExport})
 	step(topicID.Shard(), api.Handover{Step: api.StepAllowExport})
 	step(topicID.Shard(), api.Handover{Step: api.StepHandOver})
-	golden.Bytes(t, "state of a topic that has yielded", api.FeatureRelocation, l.b.Freeze(topicID.Shard(), l.now+5).Encode())
+	golden.Bytes(t, "state of a topic that has yielded", featureRelocation, l.b.Freeze(topicID.Shard(), l.now+5).Encode())
 
 	roles := map[api.ShardID]Role{old: Active, child: Active, shardIDs[1]: Shipping, topicID.Shard(): HandedOver}
 	for i, role := range []Role{Seeding, Gone} {
@@ -75,7 +75,7 @@ func TestBytesOfRelocations(t *testing.T) {
 			t.Errorf("unit %d is %v, want %v", unit, got, want)
 		}
 	}
-	golden.Bytes(t, "image of queues amid relocations", api.FeatureRelocation, l.b.Encode())
+	golden.Bytes(t, "image of queues amid relocations", featureRelocation, l.b.Encode())
 }
 
 // workload is a pseudo-random sequence of operations that is the same in every run.

@@ -5,7 +5,6 @@ import (
 	"math"
 	"slices"
 
-	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/codec"
 )
 
@@ -75,7 +74,7 @@ func (b *Broker) DisplayClock() DisplayClock { return b.display }
 
 // setClock records how far the machines' clocks are ahead of cluster time.
 func (b *Broker) setClock(ahead int64) {
-	if b.level >= api.FeatureWallClockTimesInSet {
+	if b.level >= featureWallClockTimes {
 		b.display = b.display.with(b.time, ahead)
 	}
 }
@@ -84,14 +83,14 @@ func (b *Broker) setClock(ahead int64) {
 // is exact. A set whose replicas have all restarted subtracts it from the wall clocks, so that cluster time advances by no more than
 // the time that has passed.
 func (b *Broker) WallOffset() int64 {
-	if b.level < api.FeatureWallOffset {
+	if b.level < featureWallOffset {
 		return b.display.Ahead()
 	}
 	return b.wallOffset
 }
 
 func (b *Broker) setWallOffset(offset int64) {
-	if b.level >= api.FeatureWallOffset {
+	if b.level >= featureWallOffset {
 		b.wallOffset = offset
 	}
 }

@@ -43,14 +43,14 @@ func TestManyJumpsOfClocks(t *testing.T) {
 	}
 }
 
-// TestClockIsPartOfTheState checks that the display clock is replicated state from api.FeatureWallClockTimes on.
+// TestClockIsPartOfTheState checks that the display clock is replicated state from featureWallClockTimes on.
 func TestClockIsPartOfTheState(t *testing.T) {
 	r := newRig(t)
 	r.one(start, command.Op{Call: &command.SetClock{Ahead: -5}})
 	if r.b.DisplayClock().Ahead() != 0 {
 		t.Fatal("at level 1")
 	}
-	r.one(start+1, command.Op{Call: &api.RaiseLevel{Level: api.FeatureWallClockTimesInSet}})
+	r.one(start+1, command.Op{Call: &api.RaiseLevel{Level: featureWallClockTimes}})
 	r.one(start+2, command.Op{Call: &command.SetClock{Ahead: 7}})
 	r.one(start+2, command.Op{Call: &command.SetClock{Ahead: -5}})
 	r.one(start+9, command.Op{Call: &command.SetClock{Ahead: -5}})

@@ -5,7 +5,6 @@ import (
 	"math"
 	"slices"
 
-	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/codec"
 )
 
@@ -71,7 +70,7 @@ func (a Downtimes) Since(now, long int64) (since, changes int64) {
 
 // Downtimes returns the set's downtimes as they will be if the next batch has the time now.
 func (b *Broker) Downtimes(now int64) Downtimes {
-	if b.level < api.FeatureDowntimeExclusion {
+	if b.level < featureDowntimeExclusion {
 		return nil
 	}
 	return b.downtimes.with(b.time, now)

@@ -39,7 +39,7 @@ func TestSinceExcludesDowntime(t *testing.T) {
 	}
 }
 
-// TestGapInTheLogIsDowntime checks that a gap counts as downtime from api.FeatureDowntimeExclusion on, and that snapshots keep it.
+// TestGapInTheLogIsDowntime checks that a gap counts as downtime from featureDowntimeExclusion on, and that snapshots keep it.
 func TestGapInTheLogIsDowntime(t *testing.T) {
 	r := newRig(t)
 	touch := func(at int64) { r.one(at, command.Op{Shard: 1, Call: &command.Expire{}}) }
@@ -48,7 +48,7 @@ func TestGapInTheLogIsDowntime(t *testing.T) {
 	if len(r.b.downtimes) != 0 {
 		t.Fatal("at level 1")
 	}
-	r.one(start+2*day, command.Op{Call: &api.RaiseLevel{Level: api.FeatureDowntimeExclusion}})
+	r.one(start+2*day, command.Op{Call: &api.RaiseLevel{Level: featureDowntimeExclusion}})
 	now := start + 2*day
 	for range 100 {
 		now += minDowntime - 1

@@ -10,7 +10,7 @@ import (
 // dropped holds the tombstones of dropped shards. A late OpenShard, from a partitioned node or a retry, must not recreate a shard,
 // or a queue that the metadata does not know would accept messages.
 //
-// Such a request is late by seconds, or by as long as a machine was frozen. From api.FeatureTombstoneCleanup on, a tombstone is
+// Such a request is late by seconds, or by as long as a machine was frozen. From featureTombstoneCleanup on, a tombstone is
 // therefore forgotten after one to two tombstonePeriods. All tombstones of a period are dropped together, without a scan.
 type dropped struct {
 	recent  ShardSet
@@ -47,7 +47,7 @@ func (d *dropped) copy() *dropped { return &dropped{*d.recent.Copy(), *d.earlier
 // append encodes the tombstones. Feature levels that keep them forever have no periods.
 func (d *dropped) append(buf []byte, level api.SetLevel) []byte {
 	buf = appendIDs(buf, &d.recent)
-	if level < api.FeatureTombstoneCleanup {
+	if level < featureTombstoneCleanup {
 		return buf
 	}
 	return appendIDs(codec.AppendInt(buf, d.since), &d.earlier)
@@ -56,7 +56,7 @@ func (d *dropped) append(buf []byte, level api.SetLevel) []byte {
 func readDropped(r *codec.Reader, level api.SetLevel) *dropped {
 	d := &dropped{}
 	readIDs(r, &d.recent)
-	if level >= api.FeatureTombstoneCleanup {
+	if level >= featureTombstoneCleanup {
 		d.since = r.Int()
 		readIDs(r, &d.earlier)
 	}

@@ -12,7 +12,7 @@ import (
 // TestDroppedShardsAreForgotten checks that a tombstone is removed, but not while a late OpenShard can arrive, and never at feature
 // level 1.
 func TestDroppedShardsAreForgotten(t *testing.T) {
-	for _, level := range []api.SetLevel{api.FirstLevel, api.FeatureTombstoneCleanup} {
+	for _, level := range []api.SetLevel{api.FirstLevel, featureTombstoneCleanup} {
 		r, now := newRig(t), start
 		r.one(now, command.Op{Call: &api.RaiseLevel{Level: level}})
 		queues := api.ShardID(0)
@@ -30,7 +30,7 @@ func TestDroppedShardsAreForgotten(t *testing.T) {
 			return len(r.b.Encode())
 		}
 		weeks, months := size(14), size(60)
-		if forgets := months < 2*weeks; forgets != (level >= api.FeatureTombstoneCleanup) {
+		if forgets := months < 2*weeks; forgets != (level >= featureTombstoneCleanup) {
 			t.Errorf("level %d: the snapshot has %d bytes after two weeks, %d after two months", level, weeks, months)
 		}
 		restored, err := Decode(7, r.b.Encode())
@@ -51,7 +51,7 @@ func TestRetirementOutlastsDowntime(t *testing.T) {
 		r.one(now, command.Op{Shard: id, Call: &api.Handover{Step: step, Epoch: epoch}})
 		return r.out.Results[0]
 	}
-	r.one(start, command.Op{Call: &api.RaiseLevel{Level: api.FeatureRelocationInSet}})
+	r.one(start, command.Op{Call: &api.RaiseLevel{Level: featureRelocation}})
 	r.one(start, command.Op{Shard: id, Call: &api.OpenShard{}})
 	step(start, api.StepSeal, 2)
 	step(start, api.StepRetire, 3)
@@ -69,7 +69,7 @@ func TestRetirementOutlastsDowntime(t *testing.T) {
 
 func TestReopenedSubscription(t *testing.T) {
 	r := newTopicRig(t)
-	r.one(start, command.Op{Call: &api.RaiseLevel{Level: api.FeatureReopenedSubscriptionsInSet}})
+	r.one(start, command.Op{Call: &api.RaiseLevel{Level: featureReopenedSubscriptions}})
 	id := r.subscribe(51, forward)
 	r.one(start, command.Op{Shard: id, Call: &api.DropShard{}})
 	const lastEpoch = 18
@@ -97,7 +97,7 @@ func TestReopenedSubscription(t *testing.T) {
 
 func TestRetiredShardKeepsItsDiscardsThroughASnapshot(t *testing.T) {
 	r, id := newRig(t), api.QueueID(1).Shard(0)
-	r.one(start, command.Op{Call: &api.RaiseLevel{Level: api.FeatureLastingCounts}})
+	r.one(start, command.Op{Call: &api.RaiseLevel{Level: featureLastingCounts}})
 	retire := &api.Handover{Step: api.StepRetire, Epoch: 3}
 	for _, call := range []api.Call{
 		&api.OpenShard{}, &api.Send{Bodies: [][]byte{{1}}}, &api.Handover{Step: api.StepSeal, Epoch: 2}, &api.Clear{},

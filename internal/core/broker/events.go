@@ -9,7 +9,7 @@ import (
 
 // eventsOf returns the list that collects the events which a caller causes in a shard, or nil if they are not traced.
 func (b *Broker) eventsOf(id api.ShardID, by api.Caller, out *Output) *event.List {
-	if b.level < api.FeatureTracingInSet || id.Internal() || b.following != nil || b.IsHistory(id) {
+	if b.level < featureTracing || id.Internal() || b.following != nil || b.IsHistory(id) {
 		return nil
 	}
 	out.events.Shard, out.events.Epoch, out.events.By = id, b.ownershipOf(id).eventEpoch(), by
@@ -51,7 +51,7 @@ func (b *Broker) put(how event.Kind, from api.ShardID, p Placed, out *Output) {
 		e.Until = p.due
 		for i := range p.N {
 			e.Seq, e.N, e.ID = p.Seq+uint64(i), 1, b.batch.OriginalID(p.Slot+uint16(i))
-			if api.DueTimeOf(p.Lane) != 0 && b.Level() >= api.FeatureArrivalSlots {
+			if api.DueTimeOf(p.Lane) != 0 && b.Level() >= featureArrivalSlots {
 				e.SetSlot(p.Slot + uint16(i))
 			}
 			events.Add(e)

@@ -20,7 +20,7 @@ func TestRedrivenMessagesPrecedeTheRestOfTheirGroup(t *testing.T) {
 	r.do(&command.Fail{Handles: next("1"), Reason: api.DiscardUndeliverable})
 	r.do(&api.Delete{Handles: next("2")})
 	r.do(&command.Fail{Handles: next("3"), Reason: api.DiscardRejected})
-	golden.Bytes(t, "image of a shard with failed messages", api.FeatureFailedMessages, r.b.Encode())
+	golden.Bytes(t, "image of a shard with failed messages", featureFailedMessages, r.b.Encode())
 	r.restore()
 	require.Equal(t, 2, r.do(&api.ChangeFailed{Action: api.RedriveFailed}).N)
 	for _, name := range []string{"1", "3", "4"} {

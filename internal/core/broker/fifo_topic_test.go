@@ -32,7 +32,7 @@ func TestFIFOTopicAgainstModel(t *testing.T) {
 	}), 1, 4)
 	checkHistories(t, 100, func(rt *rapid.T) {
 		r, now, known := newTopicRig(t), int64(start), make(map[api.MessageKeys]first)
-		r.one(now, command.Op{Call: &api.RaiseLevel{Level: api.SetLevel(api.FeatureSNS)}})
+		r.one(now, command.Op{Call: &api.RaiseLevel{Level: featureSNS}})
 		queue, perGroup := r.subscribe(1, forward), rapid.Bool().Draw(rt, "per group")
 		var last uint64
 		for range 20 {
@@ -71,7 +71,7 @@ func TestDedupShard(t *testing.T) {
 	a, b := api.MessageKeys{GroupID: "g", DedupID: "a"}, api.MessageKeys{GroupID: "g", DedupID: "b"}
 	newTopic := func(t *testing.T) topicRig {
 		r := newTopicRig(t)
-		r.one(start, command.Op{Call: &api.RaiseLevel{Level: api.SetLevel(api.FeatureSNS)}})
+		r.one(start, command.Op{Call: &api.RaiseLevel{Level: featureSNS}})
 		require.Nil(t, r.one(start, toTheTopic(fifoPublish(0, a))).Err)
 		require.True(t, r.b.IsDedupShard(theTopic.DedupShard()))
 		return r

@@ -14,7 +14,7 @@ import (
 
 // filteredCounts counts messages that filters did not accept.
 type filteredCounts struct {
-	total      int64 // see Broker.Filtered; 0 below api.FeatureFilteredCounts
+	total      int64 // see Broker.Filtered; 0 below featureFilteredCounts
 	unreported int64 // see Broker.TakeFiltered; not replicated
 }
 
@@ -71,7 +71,7 @@ func (b *Broker) recordRejections(topic api.ShardID, out *Output) {
 	all, filtered := b.topics[topic].list(), int64(0)
 	for _, r := range b.rejections {
 		filtered += int64(r.hi-r.lo) * int64(r.n)
-		if b.level < api.FeatureFilteredCounts {
+		if b.level < featureFilteredCounts {
 			continue
 		}
 		e := event.Event{Kind: event.Unmatched, Seq: uint64(r.first), N: uint64(r.n)}
@@ -87,7 +87,7 @@ func (b *Broker) recordRejections(topic api.ShardID, out *Output) {
 		return
 	}
 	var each filteredCounts
-	if b.level >= api.FeatureFilteredCounts {
+	if b.level >= featureFilteredCounts {
 		each.total = 1
 	}
 	if b.isCounted(topic) {

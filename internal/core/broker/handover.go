@@ -49,7 +49,7 @@ func (b *Broker) relocationStep(id api.ShardID, c *api.Handover, r *Result, out 
 // that is here, or as Gone for a unit that the step may bring here.
 func (b *Broker) ownershipForStep(id api.ShardID, c *api.Handover) (*ownership, *api.Error) {
 	switch s := b.shards[id]; {
-	case b.level < api.FeatureRelocationInSet:
+	case b.level < featureRelocation:
 		return nil, api.ErrUpgradePending
 	case b.dropped.has(id):
 		return nil, api.ErrQueueNotExist

@@ -321,7 +321,7 @@ func (h *history) spread(op *command.Op) api.Call {
 	op.Shard = 0
 	c := &api.Spread{Bodies: h.bodies(1, 4), Delay: h.period("delay", 0, 0, 0, 2000)}
 	c.IDs = make([]api.MsgID, len(c.Bodies))
-	if h.a.Level() >= api.SetLevel(api.FeatureSubstitutions) && rapid.Bool().Draw(h.T, "substitutions") {
+	if h.a.Level() >= featureSubstitutions && rapid.Bool().Draw(h.T, "substitutions") {
 		own := api.PackedAttributes{}.WithSubstitutions(0, []api.Substitution{{Queue: shardIDs[0].Queue(), Text: "a"}, {Queue: shardIDs[1].Queue(), Text: "b"}})
 		c.Attributes = slices.Repeat([]api.PackedAttributes{own}, len(c.Bodies))
 	}
@@ -419,7 +419,7 @@ func (h *history) step(ops []command.Op) {
 	h.builder.Reset(command.Header{Level: h.a.Level(), Proposer: 1, Number: h.a.Index() + 1})
 	var want []Result
 	var placed []Placed
-	before, traced := h.m.conditions(), h.a.Level() >= api.FeatureTracingInSet
+	before, traced := h.m.conditions(), h.a.Level() >= featureTracing
 	h.m.begin(h.a.Index()+1, h.now)
 	for _, op := range ops {
 		first := h.builder.Add(op)

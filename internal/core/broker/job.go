@@ -9,11 +9,7 @@ import (
 // endpoint. They need only Reclaim, for the messages that a ChangeMessage moves.
 func (b *Broker) job(s *shard, op *command.Op, r *Result) {
 	_, reclaims := op.Call.(*command.Reclaim)
-	switch {
-	case b.level < api.FeatureJobsInSet:
-		r.Err = api.ErrUpgradePending
-		return
-	case s.sub != nil && !(reclaims && s.MovesByID()):
+	if s.sub != nil && !(reclaims && s.MovesByID()) {
 		r.Err = api.ErrParameters
 		return
 	}

@@ -46,7 +46,7 @@ func TestUnknownLevelIsRefusedAndNamed(t *testing.T) {
 // see api.SetLevel.ForReplication.
 func TestCopiesAreTheSameAtEveryLevelWithSites(t *testing.T) {
 	var want [][]byte
-	for level := api.FeatureSitesInSet; level <= api.NewestLevel; level++ {
+	for level := featureSites; level <= api.NewestLevel; level++ {
 		l := workload{rig: newRig(t), Rand: rand.New(rand.NewPCG(5, 6)), epochs: []uint64{0}, now: 1_000_000}
 		l.one(l.now, command.Op{Call: &api.RaiseLevel{Level: level}})
 		l.open()
@@ -60,11 +60,11 @@ func TestCopiesAreTheSameAtEveryLevelWithSites(t *testing.T) {
 		unit := shardIDs[0]
 		l.one(l.now, command.Op{Shard: unit, Call: &api.Handover{Step: api.StepAllowExport, Epoch: 2}})
 		got = append(got, l.b.Freeze(unit, l.now).Encode())
-		if level == api.FeatureSitesInSet {
+		if level == featureSites {
 			want = got
 		}
 		if !slices.EqualFunc(got, want, bytes.Equal) {
-			t.Errorf("the state of a queue at level %d differs from its state at level %d", level, api.FeatureSites)
+			t.Errorf("the state of a queue at level %d differs from its state at level %d", level, featureSites)
 		}
 	}
 }
@@ -77,8 +77,8 @@ func TestReturnedAndNewMessagesAlternate(t *testing.T) {
 		want     []uint64
 	}{
 		{"first level", api.FirstLevel, 0, []uint64{0, 1, 2, 3, 4, 5, 6}},
-		{"turns", api.FeatureFairRedelivery, 0, []uint64{0, 3, 1, 4, 2, 5, 6}},
-		{"in order", api.FeatureFairRedelivery, 1, []uint64{0, 1, 2, 3, 4, 5, 6}},
+		{"turns", featureFairRedelivery, 0, []uint64{0, 3, 1, 4, 2, 5, 6}},
+		{"in order", featureFairRedelivery, 1, []uint64{0, 1, 2, 3, 4, 5, 6}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := newScript(t, nil)

@@ -11,7 +11,7 @@ import (
 	"github.com/opencmq/cmq/internal/core/outbox"
 )
 
-// meters counts the usage of the set's shards per hour of the display clock, from api.FeatureUsageMetering on.
+// meters counts the usage of the set's shards per hour of the display clock, from featureUsageMetering on.
 //
 //	shard's meter ──end of the hour, or of the shard──► closed ──► record in the outbox ──► api.UsageLedger
 //
@@ -42,7 +42,7 @@ const (
 
 // rollHour begins a new hour when it is due, and continues closing the previous hour.
 func (b *Broker) rollHour() {
-	if b.level < api.FeatureUsageMeteringInSet {
+	if b.level < featureUsageMetering {
 		return
 	}
 	m, shown := &b.meters, b.display.At(b.time)
@@ -78,7 +78,7 @@ func (b *Broker) rollHour() {
 
 // metered returns the shard's meter for the current hour, or nil if the shard is not metered.
 func (b *Broker) metered(id api.ShardID, s *shard) *meter.Meter {
-	if b.level < api.FeatureUsageMeteringInSet || id.Internal() || s.isDedupShard(id) {
+	if b.level < featureUsageMetering || id.Internal() || s.isDedupShard(id) {
 		return nil
 	}
 	switch m := &b.meters; {
@@ -200,7 +200,7 @@ func (b *Broker) countRequest(s *shard, call api.Call, r *Result) {
 
 // countPublish counts a publish to a topic.
 func (b *Broker) countPublish(op *command.Op) {
-	if b.level < api.FeatureUsageMeteringInSet || b.following != nil {
+	if b.level < featureUsageMetering || b.following != nil {
 		return
 	}
 	m := &b.meters

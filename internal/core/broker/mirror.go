@@ -223,7 +223,7 @@ func (b *Broker) createdAtOtherSite(unit api.ShardID, a *api.ShardAttributes) bo
 	if a.Site.Home == 0 || a.SiteOf(unit).Home == b.set.Site() || b.dropped.has(unit) {
 		return false
 	}
-	return b.vacant(unit) || (b.level >= api.FeatureMirrorAbortsMove && b.vacantIn(Shipping, unit))
+	return b.vacant(unit) || (b.level >= featureMirrorAbortsMove && b.vacantIn(Shipping, unit))
 }
 
 // vacant reports whether the set has no state of a placement unit. That includes a topic without subscriptions that is not mirrored,

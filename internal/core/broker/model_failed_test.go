@@ -30,7 +30,7 @@ func (h *history) changeFailed(op *command.Op) api.Call {
 		op.Shard = shardIDs[i]
 	}
 	c := &api.ChangeFailed{Action: failedActions.Draw(h.T, "action"), Leave: h.number("leave") / 12}
-	if c.Action == api.DeadLetterFailed && h.a.Level() < api.SetLevel(api.FeatureKeptDeadLetters) {
+	if c.Action == api.DeadLetterFailed && h.a.Level() < featureKeptDeadLetters {
 		c.Action = api.RedriveFailed // no leader proposes the action earlier, and a snapshot of level 1 has no reasons
 	}
 	c.From.Seq = h.number("from") / 5

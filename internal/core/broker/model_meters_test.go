@@ -11,7 +11,7 @@ import (
 
 // meter adds an operation's messages and requests to the totals, which include shards that no longer exist.
 func (m *model) meter(call api.Call, r *Result, placed []Placed) {
-	if m.level < api.FeatureUsageMeteringInSet {
+	if m.level < featureUsageMetering {
 		return
 	}
 	add := func(id api.ShardID, more api.Counts) {

@@ -557,7 +557,7 @@ func (s *modelShard) expire(mark command.LaneWatermarks) {
 	if s.a.Rewind > 0 {
 		l.floor = max(l.floor, min(mark.Floor, s.cursor(mark.Lane)))
 		s.removeForGood(mark.Lane, func(m *message) bool { return m.state == deleted && m.seq < l.floor })
-		if s.level >= api.FeatureRewindWindowBeyondCursorInSet {
+		if s.level >= featureRewindWindowBeyondCursor {
 			s.removeForGood(mark.Lane, func(m *message) bool { return m.state == deleted && m.seq < mark.Floor })
 		}
 	}

@@ -69,7 +69,7 @@ func (m *model) publishTogether(topic api.ShardID, c *api.Publish, first uint16)
 			continue
 		}
 		if !wants(s.sub, c) {
-			if !s.sub.Inactive && m.level >= api.FeatureFilteredCounts {
+			if !s.sub.Inactive && m.level >= featureFilteredCounts {
 				s.filtered += int64(len(c.Bodies))
 			}
 			continue
@@ -109,7 +109,7 @@ func (m *model) move(s *modelShard, c *api.Move, r Result) (Result, []Placed) {
 				moved = msg
 			}
 		})
-		if m.level >= api.FeatureRelocationInSet && r.Number < s.arrived[c.From] {
+		if m.level >= featureRelocation && r.Number < s.arrived[c.From] {
 			moved = nil
 		}
 		if moved != nil && from.old(moved) {
@@ -130,7 +130,7 @@ func (m *model) move(s *modelShard, c *api.Move, r Result) (Result, []Placed) {
 		}
 	}
 	if r.Number > c.Number {
-		if m.level >= api.FeatureRelocationInSet {
+		if m.level >= featureRelocation {
 			s.arrived[c.From] = max(s.arrived[c.From], r.Number)
 		}
 		from.each(func(msg *message) {

@@ -31,7 +31,7 @@ func (b *Broker) move(s *shard, id api.ShardID, c *api.Move, r *Result, out *Out
 		if r.Number > c.Number {
 			from.ReportTo(b.eventsOf(c.From, b.caller, out)) // adopt has directed the events to the queue
 			from.Forget(r.Number)
-			if b.level >= api.FeatureRelocationInSet { // after a relocation, a transfer may bring the same messages again
+			if b.level >= featureRelocation { // after a relocation, a transfer may bring the same messages again
 				s.arrived(c.From, r.Number)
 			}
 		}
@@ -50,7 +50,7 @@ func (b *Broker) adopt(s, from *shard, to api.ShardID, c *api.Move, r *Result, o
 	for i, id := range c.IDs {
 		number := c.Number + uint64(i)
 		waits, overdue := from.Waits(number)
-		if !waits || b.level >= api.FeatureRelocationInSet && number < s.wanted(c.From, number) {
+		if !waits || b.level >= featureRelocation && number < s.wanted(c.From, number) {
 			continue
 		}
 		if overdue {

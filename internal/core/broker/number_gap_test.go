@@ -29,7 +29,7 @@ func TestSkippedNumbersAreInTheSnapshotOfEveryLevel(t *testing.T) {
 			require.Len(t, dead, 1)
 			require.Equal(t, othersAhead, number >= gap.Counters(), "a restore must not duplicate a dead letter")
 			number, _ = b.Records(0)
-			require.Equal(t, othersAhead && level >= api.FeatureUsageMeteringInSet, number >= gap.Counters())
+			require.Equal(t, othersAhead && level >= featureUsageMetering, number >= gap.Counters())
 		}
 	}
 }

@@ -8,6 +8,10 @@ import (
 
 // change applies an operation to an existing shard. It returns false if the kind of operation is unknown.
 func (b *Broker) change(s *shard, batch *command.Batch, op *command.Op, r *Result, out *Output) bool {
+	if err := b.checkOldLevel(op.Call); err != nil {
+		r.Err = err
+		return true
+	}
 	switch c := op.Call.(type) {
 	case *api.OpenShard: // execute has already opened the shard
 		s.parsePolicy()
@@ -81,10 +85,6 @@ func (b *Broker) change(s *shard, batch *command.Batch, op *command.Op, r *Resul
 
 // applyToHandles applies Delete, Release, ChangeVisibility and GiveUp. Each handle gets its own result.
 func (b *Broker) applyToHandles(s *shard, call api.Call, r *Result, out *Output) {
-	if _, gives := call.(*api.DeadLetterNow); gives && b.level < api.FeatureDeadLetterReason {
-		r.Err = api.ErrUpgradePending
-		return
-	}
 	at := len(out.errors)
 	for i, h := range *api.HandlesIn(call) {
 		err := (*api.Error)(nil)
@@ -120,7 +120,7 @@ func (b *Broker) changeVisibility(s *shard, c *api.ChangeVisibility, delivery qu
 	if c.DeadLetter { // the leader saw a dead-letter queue; if that is gone, the lock ends now
 		lock = 0
 	}
-	deadLetter := c.DeadLetter && len(c.Receipts) == 0 && b.level >= api.FeatureImmediateDeadLetter
+	deadLetter := c.DeadLetter && len(c.Receipts) == 0 && b.level >= featureImmediateDeadLetter
 	err := s.ChangeVisibility(delivery, b.now(s, 0), lock, deadLetter)
 	if c.UntilRetry && err == nil {
 		s.MarkRetry(delivery.Handle, lock)

@@ -122,5 +122,5 @@ func (o *Output) reset() {
 	o.deliveries, o.errors, o.queries, o.numbers = o.deliveries[:0], o.errors[:0], o.queries[:0], o.numbers[:0]
 }
 
-// Events returns what happened to messages, in order. There are none before api.FeatureTracing.
+// Events returns what happened to messages, in order. There are none before featureTracing.
 func (o *Output) Events() []event.Event { return o.events.Events }

@@ -10,11 +10,7 @@ import (
 // discard removes messages from a shard by position. Only an internal shard (a ledger) may put them on its transfer list; from any other
 // shard, the mover would transfer them to another queue.
 func (b *Broker) discard(s *shard, id api.ShardID, c *api.Discard, r *Result, out *Output) {
-	switch {
-	case b.level < api.FeatureSitesInSet:
-		r.Err = api.ErrUpgradePending
-		return
-	case c.To != 0 && !id.Internal():
+	if c.To != 0 && !id.Internal() {
 		r.Err = api.ErrParameters
 		return
 	}

@@ -49,7 +49,7 @@ func (b *Broker) account(id api.ShardID, s *shard, expected, held int64, out *Ou
 	case left < 0 && b.isCounted(id):
 		out.Rewound = append(out.Rewound, Counted{id, -left})
 	case s.isHistory(id): // every message in it was also offered to the subscriptions, which count their own losses
-	case left <= 0, id.Internal(), b.following != nil && b.level < api.FeatureLastingCounts:
+	case left <= 0, id.Internal(), b.following != nil && b.level < featureLastingCounts:
 	case b.evicts():
 		b.recordEviction(id, s, out)
 	default:
@@ -110,7 +110,7 @@ func (b *Broker) recordRemoval(s *shard, r Removed, out *Output) {
 		r.OfSubscription = s.sub != nil
 		out.Removed = append(out.Removed, r)
 	}
-	if !how.IsDiscard() || b.level < api.FeatureDiscardCountsInSet {
+	if !how.IsDiscard() || b.level < featureDiscardCounts {
 		return
 	}
 	d := new(discards)
@@ -134,7 +134,7 @@ func (b *Broker) discardAll(id api.ShardID, s *shard, out *Output) {
 		Shard: id, How: api.DiscardOwnerDeleted, N: n, Prepared: s.PreparedCount(), OfSubscription: s.sub != nil,
 	})
 	events := b.eventsOf(id, b.caller.WithRemoval(api.DiscardOwnerDeleted), out)
-	if events != nil && b.level >= api.FeatureDiscardCountsInSet {
+	if events != nil && b.level >= featureDiscardCounts {
 		events.Epoch = s.ownership.eventEpoch() // the broker may have forgotten the ownership already
 		events.Add(event.Event{Kind: event.Cleared})
 	}
@@ -174,11 +174,11 @@ func (b *Broker) setDiscards(t *ownership, id api.ShardID, s *shard, c *command.
 	if s == nil || s.ownership != t {
 		return false
 	}
-	if b.level < api.FeatureDiscardCountsInSet {
+	if b.level < featureDiscardCounts {
 		return true
 	}
 	b.saveForSnapshot(id, s)
-	if b.level >= api.FeatureFilteredCounts {
+	if b.level >= featureFilteredCounts {
 		s.setFiltered(c.Filtered)
 	}
 	d := &discards{counts: c.Counts, recentlyLost: c.RecentlyLost}

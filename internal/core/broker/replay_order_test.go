@@ -13,7 +13,7 @@ import (
 	"github.com/opencmq/cmq/test/golden"
 )
 
-// This file has the part of the model of replays for api.FeatureReplayByGroup.
+// This file has the part of the model of replays that goes by group.
 
 const (
 	replayGroupLimit = 2
@@ -213,6 +213,6 @@ func TestBytesOfReplaysByGroup(t *testing.T) {
 		r.startAt(2)
 		r.nextPage(3)()
 		r.attempt(1)
-		golden.Bytes(t, "image of a replay by group, of the kind "+kind, api.FeatureReplayByGroup, r.b.Encode())
+		golden.Bytes(t, "image of a replay by group, of the kind "+kind, featureReplayByGroup, r.b.Encode())
 	}
 }

@@ -66,7 +66,7 @@ func newReplayRig(t *testing.T, failures require.TestingT, kind string) *replayR
 		topicRig: newTopicRig(t), t: failures, kind: kind,
 		removed: map[uint64]bool{}, at: map[command.LaneSeq]replayMessage{}, tried: map[replayMessage]bool{},
 	}
-	r.one(start, command.Op{Call: &api.RaiseLevel{Level: api.SetLevel(api.FeatureReplay)}})
+	r.one(start, command.Op{Call: &api.RaiseLevel{Level: featureReplay}})
 	r.one(start, command.Op{Shard: theHistory, Call: (&api.Topic{ID: theTopic, Version: 1, Rewind: time.Hour}).HistorySpec()})
 	r.subscribe(51, replayKinds[kind])
 	r.restored = &rig{t: t, b: r.b, builder: command.NewBuilder()}
@@ -360,7 +360,7 @@ func TestBytesOfReplays(t *testing.T) {
 		r.nextPage(3)()
 		r.publishSome(1)
 		r.attempt(1)
-		golden.Bytes(t, "image of a replay to a subscription of the kind "+kind, api.FeatureReplay, r.b.Encode())
+		golden.Bytes(t, "image of a replay to a subscription of the kind "+kind, featureReplay, r.b.Encode())
 	}
 }
 
@@ -368,5 +368,5 @@ func TestBytesOfAReplayFromBeforeTheHistory(t *testing.T) {
 	r := newReplayRig(t, t, "outbox")
 	require.Nil(t, r.do(replayer, &api.Replay{Start: api.ReplayStart{From: 1000, HistoryBegins: 2001}}).Err)
 	require.EqualValues(t, 3000, r.b.ReplayStatus(replayer).HistoryBegins.UnixMilli())
-	golden.Bytes(t, "image of a replay from before the history", api.FeatureHistoryBegins, r.b.Encode())
+	golden.Bytes(t, "image of a replay from before the history", featureHistoryBegins, r.b.Encode())
 }

@@ -169,7 +169,7 @@ func (b *Broker) installSeed(t *ownership, c *command.Install, out *Output) bool
 		return false
 	}
 	t.local = localMirrorState{promised: f.mirror.position}
-	if b.level >= api.FeatureLastingCounts {
+	if b.level >= featureLastingCounts {
 		for _, m := range f.members { // the encoded state has no counts
 			old := b.shards[m.id]
 			m.shard.discards = old.discards

@@ -145,7 +145,7 @@ func TestRules(t *testing.T) {
 			s.send(1, 0)
 			h := s.receive(1, 0)[0]
 			s.refused(s.setVisibility(h, -time.Second), nil)
-			if s.b.Level() < api.FeatureImmediateDeadLetter {
+			if s.b.Level() < featureImmediateDeadLetter {
 				s.receive(1, 0)
 				return
 			}

@@ -125,7 +125,7 @@ func (b *Broker) retire(t *ownership, epoch uint64, out *Output) api.Progress {
 	s := b.shards[t.id]
 	t.floor = s.HighestCounter()
 	b.vacate(t, out)
-	if b.level >= api.FeatureLastingCounts {
+	if b.level >= featureLastingCounts {
 		t.discards = s.discards
 	}
 	return api.ProgressCommitted

@@ -15,7 +15,7 @@ type shard struct {
 	settled   uint64       // the round in which it was last settled; see Broker.round
 	touched   uint64       // index of the last batch that listed it in Output.Touched
 	meter     *meter.Meter // nil: nothing was counted in this hour or the one before
-	discards  *discards    // nil: none, or the level is below api.FeatureDiscardCounts
+	discards  *discards    // nil: none, or the level is below featureDiscardCounts
 
 	// These share one word, which keeps a shard in the allocator's size class of 352 bytes.
 	saved  uint32 // number of the last snapshot that has the shard, or that began before the shard was created

@@ -42,7 +42,7 @@ func (b *Broker) newShard(id api.ShardID, c *api.OpenShard, t *ownership) *shard
 	// A subscription's shard may have existed before, here or at the other site, and its queue would discard transfers that repeated
 	// earlier numbers. After an unlink the topic has no failover epoch, but the upper half of the version is above every epoch so far
 	// (see meta.epochBaseVersion). The rule leaves out mirrored topics, because the mirror may have a lower level.
-	unlinked := c.Subscriber != nil && !t.mirrored() && b.level >= api.FeatureReopenedSubscriptionsInSet
+	unlinked := c.Subscriber != nil && !t.mirrored() && b.level >= featureReopenedSubscriptions
 	if nextEpoch := c.Version >> 32; (c.Reopen || unlinked) && nextEpoch > 0 {
 		floor = max(floor, nextEpoch<<failoverEpochBits-minAdvance)
 	}
@@ -119,7 +119,7 @@ func (b *Broker) drop(id api.ShardID, r *Result, out *Output) {
 	}
 	// A mirror may apply the drop of a subscription before its site's metadata has the deletion. A forced failover then keeps the
 	// subscription, and must be able to open its shard again. So the mirror keeps no tombstone, as if it had been seeded after the drop.
-	mayReopen := s != nil && s.sub != nil && b.following.mirrored() && b.level >= api.FeatureReopenedSubscriptionsInSet
+	mayReopen := s != nil && s.sub != nil && b.following.mirrored() && b.level >= featureReopenedSubscriptions
 	if !mayReopen {
 		b.dropped.add(id)
 	}

@@ -31,10 +31,10 @@ import (
 //	       adopts, package queue's lists of copied and of kept messages, optional discards
 //
 // Feature level 1 writes version 5, which has no level, downtimes, display clock, tombstone periods, jobs, meters or ownership
-// records. All other levels write version 6. From api.FeatureWallOffset on, the wall offset follows the display clock.
-// The shards have their discards from api.FeatureDiscardCounts on. From level 6 on, a subscription's shard ends with
+// records. All other levels write version 6. From featureWallOffset on, the wall offset follows the display clock.
+// The shards have their discards from featureDiscardCounts on. From level 6 on, a subscription's shard ends with
 // its count of filtered messages, and the ownership records are followed by the optional discards of each that is Gone.
-// From api.FeatureForkRelease on, a flag follows for each record that has a fork snapshot.
+// From featureForkRelease on, a flag follows for each record that has a fork snapshot.
 //
 // The file that holds a snapshot has its own checksum. Replicas that applied the same batches write the same bytes, so the digest of
 // the state is the SHA-256 of the snapshot.
@@ -102,7 +102,7 @@ func (h *head) append(buf []byte) []byte {
 		buf = binary.AppendUvarint(buf, snapshotVersion)
 		buf = h.display.append(h.downtimes.append(binary.AppendUvarint(buf, uint64(h.level))))
 	}
-	if h.level >= api.FeatureWallOffset {
+	if h.level >= featureWallOffset {
 		buf = codec.Append(buf, codec.Varint[int64], &h.wallOffset)
 	}
 	buf = binary.AppendUvarint(buf, uint64(h.set))
@@ -110,16 +110,16 @@ func (h *head) append(buf []byte) []byte {
 	buf = codec.AppendInt(buf, h.time)
 	buf = binary.LittleEndian.AppendUint64(buf, h.sum)
 	buf = h.dropped.append(buf, h.level)
-	if h.level >= api.FeatureUsageMeteringInSet {
+	if h.level >= featureUsageMetering {
 		buf = codec.Append(buf, fieldsOfMeters, h.meters)
 	}
-	if h.level >= api.FeatureRelocationInSet {
+	if h.level >= featureRelocation {
 		buf = codec.Append(buf, fieldsOfOwnerships, h.ownerships)
 	}
-	if h.level >= api.FeatureLastingCounts {
+	if h.level >= featureLastingCounts {
 		buf = codec.Append(buf, fieldsOfRetiredDiscards, h.ownerships)
 	}
-	if h.level >= api.FeatureForkRelease {
+	if h.level >= featureForkRelease {
 		buf = codec.Append(buf, fieldsOfForkReleases, h.ownerships)
 	}
 	return binary.AppendUvarint(buf, uint64(h.shards))
@@ -135,22 +135,22 @@ func (s *shard) appendSnapshot(buf []byte, level api.SetLevel) []byte {
 // appendSnapshotWith is appendSnapshot with the given count of filtered messages.
 func (s *shard) appendSnapshotWith(buf []byte, level api.SetLevel, filtered int64) []byte {
 	buf = s.AppendSnapshot(s.appendBrokerState(buf))
-	if level >= api.FeatureJobsInSet {
+	if level >= featureJobs {
 		buf = s.AppendDeaths(s.AppendJob(buf))
 	}
-	if level >= api.FeatureUsageMeteringInSet {
+	if level >= featureUsageMetering {
 		buf = codec.Append(buf, fieldsOfMeter, &s.meter)
 	}
-	if level >= api.FeatureRelocationInSet {
+	if level >= featureRelocation {
 		buf = s.AppendCopied(codec.Append(buf, (*codec.Form).Bool, &s.adopts))
 	}
-	if level >= api.FeatureSitesInSet {
+	if level >= featureSites {
 		buf = s.AppendKept(buf)
 	}
-	if level >= api.FeatureDiscardCountsInSet {
+	if level >= featureDiscardCounts {
 		buf = codec.Append(buf, fieldsOfDiscards, &s.discards)
 	}
-	if level >= api.FeatureFilteredCounts && s.sub != nil {
+	if level >= featureFilteredCounts && s.sub != nil {
 		buf = codec.AppendInt(buf, filtered)
 	}
 	return buf
@@ -270,7 +270,7 @@ func readHead(r *codec.Reader, set api.SetID) (head, error) {
 	default:
 		return h, fmt.Errorf("%w: version %d is not known", errSnapshot, v)
 	}
-	if h.level >= api.FeatureWallOffset {
+	if h.level >= featureWallOffset {
 		h.wallOffset = codec.Read(r, codec.Varint[int64])
 	}
 	if from := api.SetID(r.Uvarint()); from != set {
@@ -278,17 +278,17 @@ func readHead(r *codec.Reader, set api.SetID) (head, error) {
 	}
 	h.index, h.time, h.sum = r.Uvarint(), r.Int(), r.Uint64()
 	h.dropped, h.meters = readDropped(r, h.level), new(meters)
-	if h.level >= api.FeatureUsageMeteringInSet {
+	if h.level >= featureUsageMetering {
 		*h.meters = codec.Read(r, fieldsOfMeters)
 	}
 	h.ownerships = new(ownerships)
-	if h.level >= api.FeatureRelocationInSet {
+	if h.level >= featureRelocation {
 		*h.ownerships = codec.Read(r, fieldsOfOwnerships)
 	}
-	if h.level >= api.FeatureLastingCounts {
+	if h.level >= featureLastingCounts {
 		f := codec.Form{Reader: *r}
 		fieldsOfRetiredDiscards(&f, h.ownerships)
-		if h.level >= api.FeatureForkRelease {
+		if h.level >= featureForkRelease {
 			fieldsOfForkReleases(&f, h.ownerships)
 		}
 		*r = f.Reader
@@ -340,28 +340,28 @@ func (s *shard) read(r *codec.Reader, id api.ShardID, level api.SetLevel, inPlac
 	if err := s.ReadSnapshot(r, id.Ordinal(), timeOf(s.unit(id)), inPlace); err != nil {
 		return fmt.Errorf("%w: shard %d: %w", errSnapshot, id, err)
 	}
-	if level >= api.FeatureJobsInSet {
+	if level >= featureJobs {
 		s.ReadJob(r)
 		s.ReadDeaths(r)
 	}
-	if level >= api.FeatureUsageMeteringInSet {
+	if level >= featureUsageMetering {
 		f.Reader = *r
 		fieldsOfMeter(&f, &s.meter)
 		*r = f.Reader
 	}
-	if level >= api.FeatureRelocationInSet {
+	if level >= featureRelocation {
 		s.adopts = r.Bool()
 		s.ReadCopied(r)
 	}
-	if level >= api.FeatureSitesInSet {
+	if level >= featureSites {
 		s.ReadKept(r)
 	}
-	if level >= api.FeatureDiscardCountsInSet {
+	if level >= featureDiscardCounts {
 		f.Reader = *r
 		fieldsOfDiscards(&f, &s.discards)
 		*r = f.Reader
 	}
-	if level >= api.FeatureFilteredCounts && s.sub != nil {
+	if level >= featureFilteredCounts && s.sub != nil {
 		s.setFiltered(r.Int())
 	}
 	return nil

@@ -7,7 +7,7 @@ import "github.com/opencmq/cmq/internal/api"
 
 // isSpare reports whether the rules for spare shards apply to a shard.
 func (b *Broker) isSpare(id api.ShardID) bool {
-	return id.IsSpare() && b.level >= api.FeatureSpareRetirement
+	return id.IsSpare() && b.level >= featureSpareRetirement
 }
 
 // succeedsRetired reports whether a call opens a new spare shard in the place of one that has left this set. A late

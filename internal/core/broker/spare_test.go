@@ -12,7 +12,7 @@ import (
 // The metadata reaches a feature level before the sets do, so a spare shard can be opened on a set that lacks its level.
 func TestSpareShardOwnsNoHashRangeAtAnyLevel(t *testing.T) {
 	id := api.QueueID(9).Shard(api.SpareOrdinal(api.FirstSite, 0))
-	for _, level := range []api.SetLevel{api.FeatureSpareRetirement - 1, api.NewestLevel} {
+	for _, level := range []api.SetLevel{featureSpareRetirement - 1, api.NewestLevel} {
 		r := newRig(t)
 		require.Nil(t, r.one(start, command.Op{Call: &api.RaiseLevel{Level: level}}).Err)
 		open := &api.OpenShard{Version: 1, Attributes: api.DefaultQueueAttributes().ShardAttributes}

@@ -43,20 +43,12 @@ func (s *StoredMessages) Ranges() (list []uint64) {
 	return list
 }
 
-// maxUnpagedLaneEnds limits the lanes that LaneEnds lists below api.FeaturePagedLaneEnds; main lanes are always listed.
-// The messages of further lanes are sent again, and the copy skips them.
-const maxUnpagedLaneEnds = 1 << 16
-
 // LaneEnds lists (shard, lane, end) for at most pageSize lanes of a unit, from the given lane on. A copy already has
 // every message below those ends that it can need, so a new feed omits them. That stays true as long as the copy keeps
 // its identity, so pages of different moments can be combined.
 func (b *Broker) LaneEnds(unit, fromShard api.ShardID, fromLane int64, pageSize int) (list []uint64) {
-	paged := b.level >= api.FeaturePagedLaneEnds
-	if !paged {
-		pageSize = maxUnpagedLaneEnds
-	}
 	for _, m := range b.members(unit) {
-		if m.id < fromShard || (paged && len(list) >= 3*pageSize) {
+		if m.id < fromShard || len(list) >= 3*pageSize {
 			continue
 		}
 		first := int64(0)

@@ -57,7 +57,7 @@ func (b *Broker) ownershipForMirrorStep(unit api.ShardID, c *api.MirrorControl) 
 	t := b.ownershipOf(unit)
 	switches := c.Step == api.MirrorHandOver || c.Step == api.MirrorPromote || c.Step == api.MirrorDemote
 	switch absent := b.vacant(unit); {
-	case b.level < c.Step.Level():
+	case b.level < levelOfMirrorStep(c.Step):
 		return nil, api.ErrUpgradePending
 	case !c.Step.Logged() || t != nil && t.id != unit:
 		return nil, api.ErrParameters
@@ -178,7 +178,7 @@ func (b *Broker) promote(t *ownership, c *api.MirrorControl, out *Output) {
 	forks := t.role != Active
 	// In mode api.SiteWait, the old site transfers nothing before an in-sync mirror has all earlier changes, so dead letters keep their
 	// numbers and arrive once. Outboxes also keep theirs, because the removal of a dead-letter policy does not change an outbox.
-	renumbers := t.promotionUnsafe() && b.level >= api.FeatureRenumberOnFailover
+	renumbers := t.promotionUnsafe() && b.level >= featureRenumberOnFailover
 	if forks {
 		b.recordForkPoint(t, out)
 	}

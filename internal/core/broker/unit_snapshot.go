@@ -96,7 +96,7 @@ func ReadUnit(data []byte) (*UnitSnapshot, error) {
 func readUnit(data []byte, id api.ShardID) (f UnitSnapshot, ok bool) {
 	r := codec.FormOf(data)
 	f.fields(&r)
-	if f.level < api.FeatureRelocationInSet || f.level > api.NewestLevel {
+	if f.level < featureRelocation || f.level > api.NewestLevel {
 		return f, false
 	}
 	for n, last := r.Count(2), api.ShardID(0); n > 0; n-- {

@@ -29,14 +29,14 @@ func TestBytesOfGroups(t *testing.T) {
 		}},
 	} {
 		b := NewBuilder()
-		b.Reset(Header{Level: api.SetLevel(api.FeatureGroups), Proposer: 31, Number: 32})
+		b.Reset(Header{Level: featureGroups, Proposer: 31, Number: 32})
 		b.Add(Op{Shard: 47, Call: call})
-		golden.Bytes(t, "batch with "+name, version+api.FeatureGroups, b.Finish(33))
+		golden.Bytes(t, "batch with "+name, version+featureGroups, b.Finish(33))
 	}
 }
 
 func TestBytesOfDelayChanges(t *testing.T) {
-	const level = api.FeatureGroupedDelays
+	const level = featureGroupedDelays
 	golden.Bytes(t, "batch with an operation of kind 50", version+level, encodeAt(api.SetLevel(level), changeDelayOp()))
 
 	found := []api.PeekedMessage{{At: api.Position{Lane: 2, Seq: 3}}}
@@ -60,7 +60,7 @@ func TestBytesOfKeptDeadLetters(t *testing.T) {
 		&api.ChangeMessage{Change: api.ChangeDeadLetter, NoExpiry: true}, &api.ChangeMessage{Change: api.ChangeDeadLetter},
 	}
 	data := encodeAt(api.Level6, Op{Call: calls[0]}, Op{Call: calls[1]}, Op{Call: calls[2]}, Op{Call: calls[3]})
-	golden.Bytes(t, "batch that keeps dead letters", version+api.FeatureKeptDeadLetters, data)
+	golden.Bytes(t, "batch that keeps dead letters", version+featureKeptDeadLetters, data)
 	b, err := Parse(data)
 	require.NoError(t, err)
 	op, ops := Op{}, b.Ops()
@@ -73,7 +73,7 @@ func TestBytesOfKeptDeadLetters(t *testing.T) {
 func TestBytesOfRewinds(t *testing.T) {
 	calls := []api.Call{&Rewind{To: []LaneSeq{{1, 2}}, InFlight: true}, &Rewind{To: []LaneSeq{{3, 4}}}}
 	data := encodeAt(api.Level6, Op{Call: calls[0]}, Op{Call: calls[1]})
-	golden.Bytes(t, "batch that rewinds messages in flight", version+api.FeatureRewindInFlight, data)
+	golden.Bytes(t, "batch that rewinds messages in flight", version+featureRewindInFlight, data)
 	b, err := Parse(data)
 	require.NoError(t, err)
 	op, ops := Op{}, b.Ops()

@@ -26,5 +26,5 @@ func TestBytesOfFeedBatch(t *testing.T) {
 	changes := FeedBatch{Epoch: 1, Copy: 2, Feed: api.Feed{Term: 3, Number: 4}, First: 5, Final: true, Batches: [][]byte{{6}, {7, 8}}}
 	f := codec.Writer(nil)
 	changes.Fields(&f)
-	golden.Bytes(t, "pieces of a copied queue or topic", api.FeatureRelocation, f.Out)
+	golden.Bytes(t, "pieces of a copied queue or topic", featureRelocation, f.Out)
 }

@@ -13,8 +13,8 @@ import (
 func TestSubstitutionsAreStoredButNotMetered(t *testing.T) {
 	attributes := api.PackedAttributes{}.WithSubstitutions(1, []api.Substitution{{Queue: 2, Text: "ab"}, {Queue: 3, Text: "cd"}})
 	call := &api.Spread{IDs: []api.MsgID{4}, Bodies: [][]byte{[]byte("(..)")}, Attributes: []api.PackedAttributes{attributes}}
-	data := encodeAt(api.SetLevel(api.FeatureSubstitutions), Op{Call: call})
-	golden.Bytes(t, "batch with a message that has substitutions", version+api.FeatureSubstitutions, data)
+	data := encodeAt(featureSubstitutions, Op{Call: call})
+	golden.Bytes(t, "batch with a message that has substitutions", version+featureSubstitutions, data)
 
 	b, err := Parse(data)
 	require.NoError(t, err)
@@ -31,7 +31,7 @@ func TestSubstitutionsAreStoredButNotMetered(t *testing.T) {
 func TestUsageDoesNotDependOnTheQueuesThatShareAMessage(t *testing.T) {
 	metered := func(attributes api.PackedAttributes) uint32 {
 		call := &api.Spread{IDs: []api.MsgID{4}, Bodies: [][]byte{[]byte("(..)")}, Attributes: []api.PackedAttributes{attributes}}
-		b, err := Parse(encodeAt(api.SetLevel(api.FeatureSubstitutions), Op{Call: call}))
+		b, err := Parse(encodeAt(featureSubstitutions, Op{Call: call}))
 		require.NoError(t, err)
 		return b.MeteredBytes(0, 1)
 	}

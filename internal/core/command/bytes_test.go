@@ -25,59 +25,59 @@ func TestBytes(t *testing.T) {
 func TestBytesOfJoinedCalls(t *testing.T) {
 	for _, op := range joinedOps() {
 		b := NewBuilder()
-		b.Reset(Header{Level: api.FeatureJoinedRequests, Proposer: 31, Number: 32})
+		b.Reset(Header{Level: featureJoinedRequests, Proposer: 31, Number: 32})
 		b.Add(op)
-		golden.Bytes(t, fmt.Sprintf("batch with an operation of kind %d", op.Number()), version+api.FeatureJoinedRequests, b.Finish(33))
+		golden.Bytes(t, fmt.Sprintf("batch with an operation of kind %d", op.Number()), version+featureJoinedRequests, b.Finish(33))
 	}
 }
 
 func TestBytesOfWallOffset(t *testing.T) {
 	b, op := NewBuilder(), wallOffsetOp()
-	b.Reset(Header{Level: api.FeatureWallOffset, Proposer: 31, Number: 32})
+	b.Reset(Header{Level: featureWallOffset, Proposer: 31, Number: 32})
 	b.Add(op)
-	golden.Bytes(t, fmt.Sprintf("batch with an operation of kind %d", op.Number()), version+api.FeatureWallOffset, b.Finish(33))
+	golden.Bytes(t, fmt.Sprintf("batch with an operation of kind %d", op.Number()), version+featureWallOffset, b.Finish(33))
 }
 
 func TestBytesOfDiscards(t *testing.T) {
 	b, op := NewBuilder(), discardsOp()
-	b.Reset(Header{Level: api.FeatureDiscardCountsInSet, Proposer: 31, Number: 32})
+	b.Reset(Header{Level: featureDiscardCounts, Proposer: 31, Number: 32})
 	b.Add(op)
-	golden.Bytes(t, fmt.Sprintf("batch with an operation of kind %d", op.Number()), version+api.FeatureDiscardCounts, b.Finish(33))
+	golden.Bytes(t, fmt.Sprintf("batch with an operation of kind %d", op.Number()), version+featureDiscardCounts, b.Finish(33))
 }
 
 func TestBytesOfSQSCalls(t *testing.T) {
 	for _, op := range sqsOps() {
 		b := NewBuilder()
-		b.Reset(Header{Level: api.SetLevel(api.FeatureSQS), Proposer: 31, Number: 32})
+		b.Reset(Header{Level: featureSQS, Proposer: 31, Number: 32})
 		b.Add(op)
-		golden.Bytes(t, fmt.Sprintf("batch with an operation of kind %d", op.Number()), version+api.FeatureSQS, b.Finish(33))
+		golden.Bytes(t, fmt.Sprintf("batch with an operation of kind %d", op.Number()), version+featureSQS, b.Finish(33))
 	}
 	attributes := api.MessageAttributes{Typed: []api.TypedAttribute{{Name: "n", Type: "Binary", Value: []byte{0}}}, Sender: "1", MessageKeys: api.MessageKeys{GroupID: "g"}, SystemAttributes: api.SystemAttributes{TraceHeader: "t"}}
-	golden.Bytes(t, "attributes of a message", api.FeatureSQS, attributes.Pack().Bytes())
+	golden.Bytes(t, "attributes of a message", featureSQS, attributes.Pack().Bytes())
 	require.Equal(t, attributes, attributes.Pack().Unpack())
 
 	numbered := attributes.Pack().WithSequence(7).WithSequence(1 << 60)
 	attributes.Sequence = 1 << 60
-	golden.Bytes(t, "attributes of a message of a FIFO topic", api.FeatureSNS, numbered.Bytes())
+	golden.Bytes(t, "attributes of a message of a FIFO topic", featureSNS, numbered.Bytes())
 	require.Equal(t, attributes.Pack(), numbered)
 	require.Equal(t, attributes, numbered.Unpack())
 	require.Equal(t, attributes.MessageKeys, numbered.Keys())
 
 	subscriber := &api.Subscriber{Topic: 1, Policy: api.FilterPolicy{Text: "{}", OnBody: true}, Inactive: true}
-	golden.Bytes(t, "subscriber with a filter policy", api.FeatureSNS, codec.Append(nil, Subscriber, &subscriber))
+	golden.Bytes(t, "subscriber with a filter policy", featureSNS, codec.Append(nil, Subscriber, &subscriber))
 }
 
 func TestBytesBetweenMirrors(t *testing.T) {
 	mark := api.ReplicationPosition{FailoverEpoch: 1, Number: 2, Messages: 3, Bytes: 4}
 	batch := ChangeBatch{Unit: 5, Purpose: PurposeReplicate, Position: mark, Seed: 6, First: 7, SenderClock: SenderClock{8, 9, 10, 4}, Changes: []Change{{mark, 11, []byte{12}}}}
-	golden.Bytes(t, "parcels for twins", api.FeatureSites, ReplicationRequest{batch}.Encode())
+	golden.Bytes(t, "parcels for twins", featureSites, ReplicationRequest{batch}.Encode())
 	ack := Ack{State: AckUnreported, Position: mark, Seed: 5, Next: 6, StoredRanges: []uint64{7, 8, 9, 10}, Floors: []uint64{11, 12}}
-	golden.Bytes(t, "receipts of twins", api.FeatureSites, Acks{ack}.Encode())
+	golden.Bytes(t, "receipts of twins", featureSites, Acks{ack}.Encode())
 
 	page := ReplicationRequest{{Unit: 5, Purpose: PurposeListRanges, Seed: 6, First: 7}}
-	golden.Bytes(t, "request for a page of a mirror's ranges", api.FeaturePagedRanges, page.Encode())
+	golden.Bytes(t, "request for a page of a mirror's ranges", featurePagedRanges, page.Encode())
 	ack.Unlisted = 13
-	golden.Bytes(t, "acks with a page of a mirror's ranges", api.FeaturePagedRanges, Acks{{}, ack}.Encode())
+	golden.Bytes(t, "acks with a page of a mirror's ranges", featurePagedRanges, Acks{{}, ack}.Encode())
 	got, err := ReadAcks(Acks{{}, ack}.Encode())
 	require.NoError(t, err)
 	require.Equal(t, ack, got[1])
@@ -86,12 +86,12 @@ func TestBytesBetweenMirrors(t *testing.T) {
 func TestBytesOfALaterPageOfLaneEnds(t *testing.T) {
 	step := &api.Handover{Step: api.StepPrepareCopy, Epoch: 2, Topic: true, FromShard: 3, FromLane: 4}
 	batch := encodeAt(api.Level9, Op{Shard: 1, Call: step})
-	golden.Bytes(t, "batch that asks for a page of lane ends", version+api.FeaturePagedLaneEnds, batch)
+	golden.Bytes(t, "batch that asks for a page of lane ends", version+featurePagedLaneEnds, batch)
 }
 
 func TestCallersAreLoggedFromTheirLevelOn(t *testing.T) {
 	var r Reader
-	for _, level := range []api.SetLevel{api.FeatureTracingInSet, api.FirstLevel} {
+	for _, level := range []api.SetLevel{featureTracing, api.FirstLevel} {
 		for _, callers := range []int{3, 2 * recentCallers, 1} {
 			b := NewBuilder()
 			b.Reset(Header{Level: level})
@@ -100,7 +100,7 @@ func TestCallersAreLoggedFromTheirLevelOn(t *testing.T) {
 				by := api.CallerInfo{Account: "1", User: "2", Key: fmt.Sprint(callers + i%callers), Address: "::1", Node: 3}.Caller().WithPushResult(api.PushResult{Answer: "no"})
 				b.Add(Op{Call: &api.Clear{}, By: by})
 				b.Add(Op{Call: &api.Clear{}})
-				if level < api.FeatureTracingInSet {
+				if level < featureTracing {
 					by = ""
 				}
 				want = append(want, by, "")
@@ -120,28 +120,28 @@ func TestCallersAreLoggedFromTheirLevelOn(t *testing.T) {
 
 func TestBytesOfChangeMessage(t *testing.T) {
 	b, op := NewBuilder(), changeMessageOp()
-	b.Reset(Header{Level: api.SetLevel(api.FeatureMessageChanges), Proposer: 31, Number: 32})
+	b.Reset(Header{Level: featureMessageChanges, Proposer: 31, Number: 32})
 	b.Add(op)
-	golden.Bytes(t, fmt.Sprintf("batch with an operation of kind %d", op.Number()), version+api.FeatureMessageChanges, b.Finish(33))
+	golden.Bytes(t, fmt.Sprintf("batch with an operation of kind %d", op.Number()), version+featureMessageChanges, b.Finish(33))
 }
 
 func TestBytesOfFailedMessages(t *testing.T) {
 	batch := encodeAt(api.Level5, append(failedOps(), Op{Shard: 1, Call: &api.Forget{Number: 2, Cause: "why"}})...)
-	golden.Bytes(t, "batch with operations on failed messages", version+api.FeatureFailedMessages, batch)
+	golden.Bytes(t, "batch with operations on failed messages", version+featureFailedMessages, batch)
 }
 
 func TestBytesOfReplays(t *testing.T) {
 	open := &api.OpenShard{Version: 1, Subscriber: &api.Subscriber{Topic: 2}, Replay: api.ReplayStart{From: 3, At: 4}}
 	spread := &api.Spread{IDs: []api.MsgID{5}, Bodies: [][]byte{{6}}, Published: []int64{7}}
 	batch := encodeAt(api.Level8, append(replayOps(), Op{Shard: 1, Call: open}, Op{Call: spread})...)
-	golden.Bytes(t, "batch with the operations of a replay", version+api.FeatureReplay, batch)
+	golden.Bytes(t, "batch with the operations of a replay", version+featureReplay, batch)
 }
 
 func TestBytesOfTheBeginningOfAHistory(t *testing.T) {
 	start := api.ReplayStart{From: 3, At: 4, HistoryBegins: 5}
 	open := &api.OpenShard{Version: 1, Subscriber: &api.Subscriber{Topic: 2}, Replay: start}
 	batch := encodeAt(api.Level9, Op{Shard: 1, Call: open}, Op{Shard: 1, Call: &api.Replay{Start: start}})
-	golden.Bytes(t, "batch with replays from before the history", version+api.FeatureHistoryBegins, batch)
+	golden.Bytes(t, "batch with replays from before the history", version+featureHistoryBegins, batch)
 }
 
 func TestBytesOfReplaysByGroup(t *testing.T) {
@@ -153,7 +153,7 @@ func TestBytesOfReplaysByGroup(t *testing.T) {
 	open := &api.OpenShard{Version: 1, Subscriber: &api.Subscriber{Topic: 2}, Replay: start}
 	ops := []Op{{Shard: 1, Call: &api.Replay{Start: start}}, {Shard: 1, Call: page}, {Shard: 1, Call: open}}
 	batch := encodeAt(api.Level9, ops...)
-	golden.Bytes(t, "batch with the operations of a replay by group", version+api.FeatureReplayByGroup, batch)
+	golden.Bytes(t, "batch with the operations of a replay by group", version+featureReplayByGroup, batch)
 }
 
 // encodeSharedStage returns a batch with a StageShared of three messages.
@@ -170,7 +170,7 @@ func TestBytesOfSharedBodies(t *testing.T) {
 		{Shard: 4, Staged: Staged{LaneSeq{0, 5}, 3, 6}},
 	}
 	data := encodeSharedStage(runs...)
-	golden.Bytes(t, "batch with the shared bodies of a seed", version+api.FeatureSharedBodiesInSeeds, data)
+	golden.Bytes(t, "batch with the shared bodies of a seed", version+featureSharedBodiesInSeeds, data)
 
 	batch, err := Parse(data)
 	require.NoError(t, err)
@@ -193,7 +193,7 @@ func TestInvalidSharedRunsAreRefused(t *testing.T) {
 
 func TestBytesOfARedactedJob(t *testing.T) {
 	batch := encodeAt(api.Level5, Op{Shard: 1, Call: &SetJobState{ID: 2, State: api.JobDone, Spec: "{}"}})
-	golden.Bytes(t, "batch with the redaction of a job", version+api.FeatureJobRedaction, batch)
+	golden.Bytes(t, "batch with the redaction of a job", version+featureJobRedaction, batch)
 }
 
 func TestBytesOfTagsForMessageChanges(t *testing.T) {

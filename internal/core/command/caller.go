@@ -7,7 +7,7 @@ import (
 	"github.com/opencmq/cmq/internal/base/codec"
 )
 
-// hasCaller is set in the kind byte of an operation that names its caller (from api.FeatureTracing on). The kind is then followed by
+// hasCaller is set in the kind byte of an operation that names its caller (from featureTracing on). The kind is then followed by
 // the caller's number within the batch, counted from 0. The first use of a number is followed by the caller's text.
 const hasCaller = 0x80
 
@@ -16,7 +16,7 @@ const recentCallers = 32
 
 // writeKind writes the beginning of an operation: its kind and, if there is one, its caller.
 func (b *Builder) writeKind(f *codec.Form, number byte, by api.Caller) {
-	if by == "" || b.header.Level < api.FeatureTracingInSet {
+	if by == "" || b.header.Level < featureTracing {
 		f.Out = append(f.Out, number)
 		return
 	}

@@ -81,7 +81,7 @@ func joinedOps() []Op {
 	}
 }
 
-// sqsOps returns the kinds of api.FeatureSQS and api.FeatureSNS, whose numbers follow those of joinedOps.
+// sqsOps returns the kinds of SQS and SNS, whose numbers follow those of joinedOps.
 func sqsOps() []Op {
 	receipts := []api.Receipt{{Lane: 1 << 41, Seq: 48, First: 1<<41 + 49, Count: 50}}
 	return []Op{

@@ -5,7 +5,7 @@ import (
 	"github.com/opencmq/cmq/internal/base/codec"
 )
 
-// Fail makes a subscription keep messages that it gives up. From api.FeatureFailedMessages on, the leader logs it in
+// Fail makes a subscription keep messages that it gives up. The leader logs it in
 // place of the Delete or Forget that would discard them. So a mirror needs no level to follow the active shard.
 type Fail struct {
 	Handles []api.Handle // as in a Delete

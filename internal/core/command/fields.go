@@ -389,8 +389,8 @@ func Attributes(f *codec.Form, a *api.ShardAttributes) {
 // The flags among the attributes of a shard. Attributes that later levels have added are omitted while they are zero.
 const (
 	transactional       = 1 << iota
-	hasSitePolicy       // from api.FeatureSites on
-	hasGroupPolicies    // from api.FeatureGroups on
+	hasSitePolicy       // from level 2 on
+	hasGroupPolicies    // from level 3 on
 	hasTaggedAttributes // all later attributes; see api.ShardAttributes.Tagged
 	attributeFlagsEnd
 )
@@ -466,11 +466,11 @@ func Subscriber(f *codec.Form, s **api.Subscriber) {
 // The flags of a subscriber.
 const (
 	forwards        = 1 << iota
-	hasHeaderFilter // from api.FeatureHeaders on
+	hasHeaderFilter // from level 2 on
 	hasPolicy       // from level 3 on, like the next two
 	policyOnBody
 	inactive
-	isDuplicate // from api.FeatureDuplicateSubscriptions on
+	isDuplicate // from level 5 on
 	subscriberFlagsEnd
 )
 

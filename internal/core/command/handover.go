@@ -53,7 +53,7 @@ func Feed(f *codec.Form, feed *api.Feed) {
 // FeedHeader begins one change of a feed. The next Ops operations of the batch are for the copy of a placement unit that is being
 // relocated. The copy applies them as the owner did, at the owner's Time, or skips all of them.
 //
-// The operations in this file exist from api.FeatureRelocation on.
+// The operations in this file exist from level 2 on.
 type FeedHeader struct {
 	Epoch  uint64 // of the relocation
 	Copy   uint64 // identifies the copy for which the feed was begun; see api.Export
@@ -76,8 +76,8 @@ type Staged struct {
 }
 
 // StageShared is a Stage for all shards of a topic, whose positions may refer to the same slots. They refer only to the
-// messages of this operation, so it depends on no earlier part of a seed. It exists from api.FeatureSharedBodiesInMoves
-// and api.FeatureSharedBodiesInSeeds on. The encoding has the differences from the previous run as signed numbers:
+// messages of this operation, so it depends on no earlier part of a seed. It exists from level 9 on.
+// The encoding has the differences from the previous run as signed numbers:
 //
 //	messages, n, n × (shard - previous, lane - previous, seq - previous, slot, n, sent - previous)
 type StageShared struct{ Runs []SharedRun }
@@ -106,7 +106,7 @@ type Install struct {
 type TakeOver struct{ Sum uint64 }
 
 // SetDiscards gives a shard the owner's counts of discarded and filtered messages: in a copy just before the TakeOver,
-// and in a mirror with the Installs of a seed. No shard has such counts below api.FeatureDiscardCounts.
+// and in a mirror with the Installs of a seed. No shard has such counts below level 4.
 type SetDiscards struct {
 	Counts       api.RemovalCounts // only discards are counted
 	RecentlyLost int64             // messages lost since the last api.LossMemory without a loss, as of the last loss; 0: there was none

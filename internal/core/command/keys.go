@@ -7,7 +7,7 @@ import (
 	"github.com/opencmq/cmq/internal/base/codec"
 )
 
-// keysPrefix precedes the kind of an operation whose messages have keys, from api.FeatureGroups on. No kind has this number. A prefix
+// keysPrefix precedes the kind of an operation whose messages have keys, from level 3 on. No kind has this number. A prefix
 // serves all kinds that store messages, and their variants:
 //
 //	keysPrefix, n, n × (flags, group key (8 bytes) if flag 1 is set, deduplication hash (16 bytes) if flag 2 is set)

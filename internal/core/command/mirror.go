@@ -49,7 +49,7 @@ const PurposeListRanges = PurposeReplicate + 1
 func (p Purpose) BeginsSeed() bool { return p == PurposeBeginSeed || p == PurposeReplace }
 
 // MirrorHeader begins one change in the log of the mirror's set: the next Ops operations of the batch are for the mirror of a
-// placement unit. It exists from api.FeatureSites on.
+// placement unit. It exists from level 2 on.
 type MirrorHeader struct {
 	Purpose  Purpose
 	Position api.ReplicationPosition // PurposeReplicate: the position after these operations; otherwise as in the ChangeBatch
@@ -166,7 +166,7 @@ const (
 	AckUnreported                  // the mirror was demoted, and accepts nothing until its reconciliation report is written
 	AckActive                      // the placement unit is active at the site that answers
 	AckAbsent                      // the answering site, or its set, does not know the placement unit
-	AckFull                        // like AckUnknown, because the mirror's disks are full; it needs api.FeatureFullMirrors
+	AckFull                        // like AckUnknown, because the mirror's disks are full
 )
 
 // Ack is a mirror's answer to a ChangeBatch. The zero value says that nothing is known.
@@ -183,7 +183,7 @@ type Ack struct {
 	// The remaining fields answer PurposeBeginSeed and PurposeReplace. All but Floors also answer PurposeListRanges.
 	StoredRanges []uint64 // (shard, lane, first position, end) of its messages; a prepared message's id serves as its position
 	Floors       []uint64 // (shard, position): the shard cannot be given messages below that position
-	Unlisted     uint64   // ranges that follow on later pages; 0 below api.FeaturePagedRanges
+	Unlisted     uint64   // ranges that follow on later pages
 }
 
 // Acks is the answer to a ReplicationRequest, with one Ack per change batch.

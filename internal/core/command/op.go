@@ -9,7 +9,7 @@ type Op struct {
 	// A decoded Call has no messages and no per-message data, except the headers that filters read. It is valid until the next
 	// operation is decoded.
 	Call api.Call
-	By   api.Caller // not written before api.FeatureTracing
+	By   api.Caller // not written before featureTracing
 
 	First uint16 // slot of the operation's first message
 	N     int    // number of its messages, which are in consecutive slots
@@ -42,16 +42,16 @@ type RecordQueries struct{ IDs []api.MsgID }
 // SetClock records how far the machines' clocks are ahead of cluster time, in milliseconds.
 type SetClock struct{ Ahead int64 }
 
-// SetWallOffset records the leader's wall clock minus cluster time, in milliseconds. It exists from api.FeatureWallOffset on.
+// SetWallOffset records the leader's wall clock minus cluster time, in milliseconds. It exists from level 4 on.
 type SetWallOffset struct{ Offset int64 }
 
-// Fold merges many delayed lanes whose messages are all deleted into one lane. It exists from api.FeatureLaneFolding on.
+// Fold merges many delayed lanes whose messages are all deleted into one lane. It exists from level 2 on.
 type Fold struct {
 	Folded []Folded // ascending
 	Runs   []Run    // the messages of all these lanes, in the order in which they were stored
 }
 
-// StartJob begins a job. It exists from api.FeatureJobs on, as do SetJobState, Pick and Reclaim.
+// StartJob begins a job. It exists from level 2 on, as do SetJobState, Pick and Reclaim.
 type StartJob struct {
 	ID   uint64
 	Spec []byte // the job's request, which only leaders interpret

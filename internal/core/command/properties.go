@@ -20,14 +20,14 @@ type Properties struct {
 //
 //	0         the message was first stored here, and the slot holds only its body
 //	2^64-1-n  the slot holds properties followed by the body; no message has such an id. n is at most maxUnmetered, and is the size
-//	          that substitutions add to the properties (api.FeatureSubstitutions). It is in the slot table, because usage must not depend on
+//	          that substitutions add to the properties (level 4). It is in the slot table, because usage must not depend on
 //	          a body that may be damaged.
 //	other     the message's original id; the slot holds only its body
 //
 // The format of properties, with numbers little endian:
 //
-//	0  flags        1  bit 0: id; bit 1: source; bit 2: publication; bit 3: death cause (api.FeatureDeadLetterReason);
-//	                   bit 4: headers (api.FeatureHeaders); bit 5: since (api.FeatureJobs)
+//	0  flags        1  bit 0: id; bit 1: source; bit 2: publication; bit 3: death cause (featureDeadLetterReason);
+//	                   bit 4: headers (level 2); bit 5: since (level 2)
 //	…  id           8
 //	…  source          queue 8, time sent to that queue (Unix milliseconds) 8, deliveries there 4
 //	…  publication     as in an operation, see fields.go
@@ -87,7 +87,7 @@ func (p *Properties) encode(level api.SetLevel) (origin uint64, head []byte) {
 		publication(&f, p.Publication)
 		head = f.Out
 	}
-	if p.Source != nil && p.Source.Cause != "" && level >= api.FeatureDeadLetterReason {
+	if p.Source != nil && p.Source.Cause != "" && level >= featureDeadLetterReason {
 		flags |= hasDeath
 		f := codec.Writer(head)
 		deathCause(&f, p.Source)

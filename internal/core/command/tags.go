@@ -12,23 +12,23 @@ const hasTags = 0x40
 func (op *Op) taggedFields(t *api.Tags) {
 	switch c := op.Call.(type) {
 	case *api.Publish:
-		if api.TagList(t, 1, api.SharedLevel(api.FeatureHeaders), &c.Attributes) {
+		if api.TagList(t, 1, api.TagOrVariant, &c.Attributes) {
 			attributeList(t.Form, &c.Attributes)
 		}
 	case *Rewind:
-		t.Flag(1, api.FeatureRewindInFlight, &c.InFlight)
+		t.Flag(1, api.TagOnly, &c.InFlight)
 	case *SetDiscards:
-		if api.Tag(t, 1, api.SharedLevel(api.FeatureFilteredCounts), &c.Filtered) {
+		if api.Tag(t, 1, api.TagOnly, &c.Filtered) {
 			codec.Int(t.Form, &c.Filtered)
 		}
 	case *Pick:
-		t.Flag(1, api.FeatureMessageChanges, &c.Retries)
+		t.Flag(1, api.TagOnly, &c.Retries)
 	case *SetJobState:
-		if api.Tag(t, 1, api.FeatureJobRedaction, &c.Spec) {
+		if api.Tag(t, 1, api.TagOnly, &c.Spec) {
 			t.Form.Text(&c.Spec)
 		}
 	case *api.Transfer:
-		if api.Tag(t, 1, api.SharedLevel(api.FeatureJobs), &c.Returned) {
+		if api.Tag(t, 1, api.TagOrVariant, &c.Returned) {
 			maxCount(t.Form, &c.Returned)
 		}
 	}
@@ -40,7 +40,7 @@ func (op *Op) taggedFields(t *api.Tags) {
 func (op *Op) kindAt(level api.SetLevel) byte {
 	var t api.Tags
 	op.taggedFields(&t)
-	if t.Level != 0 && max(api.Level(level), api.Level(t.Level)) >= api.FeatureTaggedFields {
+	if t.UsedAt(api.Level(level)) {
 		return numbers[op.Call.Kind()] | hasTags
 	}
 	return op.Number()

@@ -25,7 +25,7 @@ func TestTaggedOperationsDecodeLikeTheirVariants(t *testing.T) {
 	ops := slices.Concat(joinedOps(), sqsOps(), everyOp(), joinedOps()) // a reused call must not keep the fields of an earlier one
 	old, err := Parse(encodeAt(api.Level3, ops...))
 	require.NoError(t, err)
-	tagged, err := Parse(encodeAt(api.SetLevel(api.FeatureTaggedFields), ops...))
+	tagged, err := Parse(encodeAt(featureTaggedFields, ops...))
 	require.NoError(t, err)
 	variants, all := old.Ops(), tagged.Ops()
 	for range ops {
@@ -34,7 +34,7 @@ func TestTaggedOperationsDecodeLikeTheirVariants(t *testing.T) {
 		require.Equal(t, numbers[got.Call.Kind()], all.kind, "level 4 has no variants")
 		require.Equal(t, encodeStored(want), encodeStored(got))
 	}
-	golden.Bytes(t, "batch with tagged fields", version+api.FeatureTaggedFields, encodeAt(api.SetLevel(api.FeatureTaggedFields), slices.Concat(joinedOps(), sqsOps())...))
+	golden.Bytes(t, "batch with tagged fields", version+featureTaggedFields, encodeAt(featureTaggedFields, slices.Concat(joinedOps(), sqsOps())...))
 }
 
 // encodeStored encodes a decoded operation again, as for a mirror.

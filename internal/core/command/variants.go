@@ -10,10 +10,10 @@ import (
 
 // Kinds that are variants of a kind with a lower number.
 const (
-	transferWithReturned = 29 // a Transfer with Returned, from api.FeatureJobs on
-	publishWithHeaders   = 30 // a Publish with Headers, which filters read, from api.FeatureHeaders on
+	transferWithReturned = 29 // a Transfer with Returned, from level 2 on
+	publishWithHeaders   = 30 // a Publish with Headers, which filters read, from level 2 on
 
-	joinedSend, joinedReceive, joinedDelete = 40, 41, 42 // calls that are Joined, from api.FeatureJoinedRequests on
+	joinedSend, joinedReceive, joinedDelete = 40, 41, 42 // calls that are Joined, from level 2 on
 
 	sendWithDelays, receiveWithOptions, deleteWithReceipts, changeWithReceipts = 43, 44, 45, 46 // from level 3 on; see Level3Fields
 

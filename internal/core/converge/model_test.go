@@ -61,9 +61,7 @@ type site struct {
 	ownerSince, peerFailover uint8
 }
 
-func (s site) IsMetadataFollower() bool   { return s.follower }
-func (site) Level() api.ClusterLevel      { return api.ClusterLevel(api.Level5) }
-func (site) SharedLevel() api.SharedLevel { return api.SharedLevel(api.Level5) }
+func (s site) IsMetadataFollower() bool { return s.follower }
 
 func (s site) Sites() *api.Sites {
 	failover := &api.Switch{SwitchID: api.SwitchID(s.peerFailover)}

@@ -25,7 +25,7 @@ type Knowledge struct {
 	Complete    bool // no record can arrive from another site for a shard that was seen before
 	MayBeUndone bool // a forced failover to the other site may have undone this site's deletions
 	MayAdvance  bool // no site has a newer version of a record
-	MayReopen   bool // all replicas and mirrors support api.OpenShard.Reopen
+	MayReopen   bool // the record is from a table that Run can synchronize, not from a request
 }
 
 // Site is the part of a meta.Table that KnowledgeOf needs.
@@ -33,8 +33,6 @@ type Site interface {
 	Sites() *api.Sites
 	GlobalSync() meta.GlobalSyncState
 	IsMetadataFollower() bool
-	Level() api.ClusterLevel
-	SharedLevel() api.SharedLevel
 }
 
 // KnowledgeOf judges a site's metadata. peer is the version of the other site's metadata, or zero if it is unknown.
@@ -45,17 +43,15 @@ type Site interface {
 func KnowledgeOf(t Site, peer meta.MetadataVersion) Knowledge {
 	sites, own := t.Sites(), t.GlobalSync().Version
 	sameOwner := peer.Number != 0 && peer.OwnerSince == sites.OwnerSince && own.OwnerSince == sites.OwnerSince
-	// A node of release 0.4.0 may report an outdated version, which could hide the lag of a follower.
-	reliable := !t.IsMetadataFollower() || t.SharedLevel() >= api.FeatureCurrentPeerVersion
-	upToDate := !sites.Linked() || (sameOwner && reliable && !own.Before(peer))
+	upToDate := !sites.Linked() || (sameOwner && !own.Before(peer))
 	// The peer's last failover may hide an earlier one, so an owner is in doubt even if it covered only some queues.
 	superseded := sites.OwnerSince > own.OwnerSince || (!t.IsMetadataFollower() && sites.PeerFailover.ID() > own.OwnerSince)
 	return Knowledge{
 		// Without a second site, only cmq recover leaves shards with unknown ids. They stay for the operator.
 		Complete:    upToDate && (sites.Linked() || len(sites.Former) > 0),
 		MayBeUndone: !upToDate && superseded,
-		MayAdvance:  upToDate && !t.IsMetadataFollower() && t.Level() >= api.FeatureAdvanceVersion,
-		MayReopen:   t.SharedLevel() >= api.FeatureReopenedSubscriptions,
+		MayAdvance:  upToDate && !t.IsMetadataFollower(),
+		MayReopen:   true,
 	}
 }
 

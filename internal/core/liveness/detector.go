@@ -224,7 +224,7 @@ func inDoubt(v *View, in *Input, set *SetInput) bool {
 }
 
 // peerServing returns Set.ServedBy. While a replica is silent, any peer may have a better route. Otherwise only replicas
-// compare their routes: a node without a replica notices a missing leader late, or never in release 0.5.0.
+// compare their routes: a node without a replica notices a missing leader late.
 func peerServing(v *View, in *Input, set *SetInput) api.NodeID {
 	silent := slices.ContainsFunc(set.Replicas, func(id api.NodeID) bool { return v.Peers[id].Suspect() })
 	return in.findPeer(func(o *PeerInput) bool {

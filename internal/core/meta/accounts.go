@@ -80,7 +80,7 @@ func validQuotas(q *api.AccountQuotas) bool {
 // changedPermissions records a change of accounts, users, keys, policies or shares. It increments the permissions revision as well
 // as the state's version.
 func (s *State) changedPermissions() {
-	if s.level >= api.FeatureUsers {
+	if s.level >= featureUsers {
 		s.permissions++
 	}
 	s.changed()
@@ -88,7 +88,7 @@ func (s *State) changedPermissions() {
 
 // noteTags raises the permissions revision if the tags of a queue or topic have changed, because policies may depend on them.
 func (s *State) noteTags(before, after api.TextMap) {
-	if before != after && s.level >= api.FeatureTagRevision {
+	if before != after && s.level >= featureTagRevision {
 		s.permissions++
 	}
 }

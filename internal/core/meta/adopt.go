@@ -26,7 +26,7 @@ type AdoptRecords struct {
 type ImportRecords struct {
 	Records []GlobalRecord
 	// Restore also imports records that were deleted at this site, because the other site has continued to serve them. It requires
-	// api.FeatureRevocationRecords.
+	// featureRevocationRecords.
 	Restore bool
 }
 
@@ -67,7 +67,7 @@ func (c *ImportRecords) execute(s *State) Result {
 	if !s.sites.Linked() {
 		return Result{Err: api.ErrSitesChanged}
 	}
-	if c.Restore && s.level < api.FeatureRevocationRecords {
+	if c.Restore && s.level < featureRevocationRecords {
 		return Result{Err: api.ErrUpgradePending}
 	}
 	for _, x := range c.Records {
@@ -129,10 +129,10 @@ func (s *State) putRecord(x GlobalRecord) bool {
 	case *api.Policy:
 		sortedmap.Set(s.policies, nameKey(v.Account, v.Name), v)
 	case *api.AccessKey:
-		if v.IsRule() && s.level < api.FeatureTrustRulesInMetadata { // a snapshot would turn it into a key
+		if v.IsRule() && s.level < featureTrustRulesInMetadata { // a snapshot would turn it into a key
 			return false
 		}
-		if hasDetails(v) && s.level < api.FeatureKeyDetailsInMetadata {
+		if hasDetails(v) && s.level < featureKeyDetailsInMetadata {
 			return false
 		}
 		if known := sortedmap.Set(s.keys, v.ID, v); !known {

@@ -12,7 +12,7 @@ import (
 // cluster.
 
 func (s *State) mayOwnAlarms(owner string) bool {
-	return owner == "" || s.level >= api.FeatureAccountAdminInMetadata && s.Account(owner) != nil
+	return owner == "" || s.level >= featureAccountAdminInMetadata && s.Account(owner) != nil
 }
 
 // ownedBy returns the values of an owner, ordered by name.

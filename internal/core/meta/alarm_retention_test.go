@@ -11,7 +11,7 @@ import (
 
 func TestFlappingRulesDeleteOnlyTheEventsOfTheLargestAccount(t *testing.T) {
 	s := cluster(t)
-	require.Nil(t, s.Apply(&RaiseLevel{api.FeatureAccountAdminInMetadata}, start).Err)
+	require.Nil(t, s.Apply(&RaiseLevel{featureAccountAdminInMetadata}, start).Err)
 	fire := func(owner string, n int) map[string]int {
 		list := slices.Repeat([]api.Alarm{{Rule: api.OwnedName(owner, "r")}}, n)
 		require.Nil(t, s.Apply(&UpdateAlarms{After: s.LastAlarmEvent(), Fire: list}, start).Err)

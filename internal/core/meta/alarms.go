@@ -10,7 +10,7 @@ import (
 	"github.com/opencmq/cmq/internal/core/meta/sortedmap"
 )
 
-// alarms is the replicated state of alarms; it requires api.FeatureMonitoring. Package alarm, not this package, decides whether a
+// alarms is the replicated state of alarms; it requires featureMonitoring. Package alarm, not this package, decides whether a
 // rule fires.
 type alarms struct {
 	rules    *sortedmap.Map[string, *api.AlarmRule] // excludes built-in rules that were never changed
@@ -271,7 +271,7 @@ func (s *State) wallTime() time.Time { return time.UnixMilli(s.now + s.clockOffs
 
 // actorName returns the value for api.Alarm.AcknowledgedBy and api.Silence.By.
 func (s *State) actorName() string {
-	if s.level >= api.FeatureAccountAdminInMetadata && s.actor.User != "" {
+	if s.level >= featureAccountAdminInMetadata && s.actor.User != "" {
 		return s.AccountName(s.actor.Account) + "/" + s.UserName(s.actor.User)
 	}
 	return cmp.Or(s.actor.Key, s.actor.Address)

@@ -33,7 +33,7 @@ func alarmCommands() []Command {
 
 func TestAlarmsRequireFeatureLevel(t *testing.T) {
 	old, s := cluster(t), cluster(t)
-	s.Apply(&RaiseLevel{api.FeatureMonitoring}, start)
+	s.Apply(&RaiseLevel{featureMonitoring}, start)
 	for _, c := range alarmCommands() {
 		require.NotNil(t, old.Apply(c, start).Err, "%T", c)
 		require.Nil(t, s.Apply(c, start).Err, "%T", c)
@@ -105,7 +105,7 @@ func (m *alarmModel) step(rng *rand.Rand) (c Command, ok bool) {
 
 func TestAlarmsFollowTheModel(t *testing.T) {
 	s, m, rng := cluster(t), alarmModel{active: map[uint64]bool{}}, rand.New(rand.NewPCG(1, 2))
-	s.Apply(&RaiseLevel{api.FeatureMonitoring}, start)
+	s.Apply(&RaiseLevel{featureMonitoring}, start)
 	for i := range 1000 {
 		published := s.Table()
 		before := published.Digest()
@@ -132,7 +132,7 @@ func TestAlarmsFollowTheModel(t *testing.T) {
 
 func TestEventsAndSilencesAreBounded(t *testing.T) {
 	s := cluster(t)
-	s.Apply(&RaiseLevel{api.FeatureMonitoring}, start)
+	s.Apply(&RaiseLevel{featureMonitoring}, start)
 	s.Apply(&UpdateAlarms{Fire: make([]api.Alarm, api.MaxAlarmEvents+5)}, start)
 	require.Equal(t, api.MaxAlarmEvents, len(slices.Collect(s.AlarmEvents(0, s.LastAlarmEvent()))))
 	require.NotNil(t, s.Alarm(1), "it outlives its event")
@@ -145,7 +145,7 @@ func TestEventsAndSilencesAreBounded(t *testing.T) {
 
 func TestSecondAcknowledgementKeepsTheComment(t *testing.T) {
 	s := cluster(t)
-	for _, c := range []Command{&RaiseLevel{api.FeatureMonitoring}, &UpdateAlarms{Fire: make([]api.Alarm, 1)}, &AcknowledgeAlarm{1, "mine"}, &AcknowledgeAlarm{ID: 1}} {
+	for _, c := range []Command{&RaiseLevel{featureMonitoring}, &UpdateAlarms{Fire: make([]api.Alarm, 1)}, &AcknowledgeAlarm{1, "mine"}, &AcknowledgeAlarm{ID: 1}} {
 		require.Nil(t, s.Apply(c, start).Err)
 	}
 	require.Equal(t, "mine", s.Alarm(1).Comment)

@@ -42,7 +42,7 @@ func (c *AssignShards) execute(s *State) Result {
 		return Result{Err: api.ErrParameters}
 	case api.Ordinals(q.ActiveShards()) == c.To:
 		return Result{Queue: q}
-	case s.SharedLevel() < api.FeatureAssignments:
+	case s.SharedLevel() < featureAssignments:
 		return Result{Err: api.ErrUpgradePending}
 	case api.Ordinals(q.ActiveShards()) != c.From, !q.SplitsByAssignment(), q.Attributes.Keyed():
 		return Result{Err: api.ErrRelocating}
@@ -172,7 +172,7 @@ func (t *tables) shardToActivate(q *api.Queue, planned []api.Shard, set api.SetI
 func (t *tables) siblingLoad(shards []api.Shard, set api.SetID) (load int) {
 	const outweighsOtherQueues = 1 << 22
 	for _, shard := range shards {
-		if shard.Set == set && t.level >= api.FeatureAssignmentsInMetadata {
+		if shard.Set == set && t.level >= featureAssignmentsInMetadata {
 			load += outweighsOtherQueues
 		}
 	}

@@ -70,10 +70,10 @@ func (c *RecordRequests) execute(s *State) Result {
 
 // ownerOfRequested returns the account that the requests concern, for Audited.Owner. For a wrong signature, it is the account of the key.
 func (s *State) ownerOfRequested(r *api.AuditCount) string {
-	if s.level < api.FeatureAuditDetails {
+	if s.level < featureAuditDetails {
 		return ""
 	}
-	id := choose(s.level >= api.FeatureTrustRulesInMetadata, api.StoredKeyID(r.Key), r.Key)
+	id := choose(s.level >= featureTrustRulesInMetadata, api.StoredKeyID(r.Key), r.Key)
 	if key, known := sortedmap.Get(s.keys, id); known && r.Account == "" {
 		return accountOfKey(key)
 	}
@@ -119,10 +119,10 @@ func (s *State) appendAudit(r api.Audited) {
 		return
 	}
 	r.Time = s.wallTime().Format("2006-01-02T15:04:05.000Z")
-	if s.level >= api.FeatureAuditDetails {
+	if s.level >= featureAuditDetails {
 		r.AccountName, r.UserName, r.OwnerName = s.AccountName(r.Account), s.UserName(r.User), s.AccountName(r.Owner)
 	}
-	if s.level >= api.FeatureAuditedSubjects {
+	if s.level >= featureAuditedSubjects {
 		r.Subject = r.DeriveSubject()
 	}
 	s.chainAudit(s.now, &r)

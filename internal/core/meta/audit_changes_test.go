@@ -32,7 +32,7 @@ func recordOf(t *testing.T, s *State, c Command) (record api.Audited, line strin
 }
 
 func TestAuditRecordsHaveOldAndNewValues(t *testing.T) {
-	s := audited(t, api.FeatureAuditDetails)
+	s := audited(t, featureAuditDetails)
 	recordOf(t, s, &CreateQueue{Owner: "20", Name: "orders", Shards: 1})
 	for _, row := range []struct {
 		command Command
@@ -57,7 +57,7 @@ func TestAuditRecordsHaveOldAndNewValues(t *testing.T) {
 }
 
 func TestAuditRecordsOfRelocationsHaveOldAndNewValues(t *testing.T) {
-	s := audited(t, api.FeatureAuditDetails)
+	s := audited(t, featureAuditDetails)
 	q := s.Apply(&CreateQueue{Owner: "20", Name: "orders", Shards: 1}, start).Queue
 	require.Nil(t, s.Apply(&CompleteTask{Shard: q.Shards[0].ID, Version: q.Version}, start).Err)
 	orders, from := Subject{Owner: "20", Name: "orders"}, q.Shards[0].Set
@@ -75,7 +75,7 @@ func TestAuditRecordsOfRelocationsHaveOldAndNewValues(t *testing.T) {
 }
 
 func TestAuditRecordsOfSiteLinksHaveOldAndNewValues(t *testing.T) {
-	s := audited(t, api.FeatureAuditDetails)
+	s := audited(t, featureAuditDetails)
 	change := func(sites api.Sites) []api.ValueChange {
 		sites.Revision = s.sites.Revision
 		r, line := recordOf(t, s, &PutSites{Sites: sites, Action: "Change"})
@@ -90,7 +90,7 @@ func TestAuditRecordsOfSiteLinksHaveOldAndNewValues(t *testing.T) {
 }
 
 func TestAuditRecordsHaveNoSecrets(t *testing.T) {
-	s := audited(t, api.FeatureAuditDetails)
+	s := audited(t, featureAuditDetails)
 	recordOf(t, s, &CreateTopic{Owner: "20", Name: "news"})
 	subscription := func(endpoint string) api.SubscriptionSettings {
 		return api.SubscriptionSettings{Protocol: new(api.ProtocolHTTP), Endpoint: &endpoint}
@@ -119,7 +119,7 @@ func TestAuditRecordsOfLevel2AreUnchanged(t *testing.T) {
 }
 
 func TestAuditRecordsAreBounded(t *testing.T) {
-	s := audited(t, api.FeatureAuditDetails)
+	s := audited(t, featureAuditDetails)
 	r, line := recordOf(t, s, &PutPolicy{api.Policy{Account: "20", Name: "long", Document: strings.Repeat("<é", maxDocument/3), Version: 1}})
 	require.LessOrEqual(t, len(line), maxAuditRecord)
 	require.True(t, strings.HasSuffix(r.Changes[0].New, "…"))

@@ -14,7 +14,7 @@ import (
 // auditedResource returns the current state of the resource that a command changes. It returns nil if the resource does not exist, if
 // the command's record has no values, or if no values are recorded at this feature level.
 func (s *State) auditedResource(c Command) *auditedResource {
-	if s.level < api.FeatureAuditDetails || s.ledger(api.AuditLedger) == nil {
+	if s.level < featureAuditDetails || s.ledger(api.AuditLedger) == nil {
 		return nil
 	}
 	switch c := c.(type) {
@@ -112,7 +112,7 @@ func (s *State) auditedQueue(owner, name string) *auditedResource {
 	r.entries("tag", a.SQS.Tags)
 	r.entries("attribute", a.SQS.Stored)
 	for _, n := range api.AddedQueueSettings(new(api.QueueSettings), a, new(api.Limits)) {
-		if n.AddedIn > api.Level3 { // the earlier settings have the names above
+		if isAfterLevel3(n) { // the earlier settings have the names above
 			r.text(n.Name, n.Text())
 		}
 	}
@@ -288,7 +288,7 @@ func (s *State) auditedKey(id string) *auditedResource {
 	if k.IsRule() {
 		r.addTrust(&k.Trust)
 	}
-	if k.IsRule() && s.level >= api.FeatureKeyDetailsInMetadata {
+	if k.IsRule() && s.level >= featureKeyDetailsInMetadata {
 		r.seconds("maxDuration", k.MaxDuration)
 	}
 	return r

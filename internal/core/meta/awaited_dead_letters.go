@@ -36,7 +36,7 @@ func awaitedKey(owner, name string) api.QueueID {
 // awaitDeadLetter removes the dead-letter policy of source, because its dead-letter queue is being deleted.
 func (s *State) awaitDeadLetter(source, deleted *api.Queue) {
 	a := source.Attributes
-	if a.DeadLetter.LimitsReceives() && s.SharedLevel() >= api.FeatureAwaitedDeadLetter {
+	if a.DeadLetter.LimitsReceives() && s.SharedLevel() >= featureAwaitedDeadLetter {
 		a.SQS.Awaited = api.AwaitedDeadLetter{Queue: deleted.Name, MaxReceiveCount: a.DeadLetter.MaxReceiveCount}
 	}
 	a.DeadLetter = api.DeadLetterPolicy{}

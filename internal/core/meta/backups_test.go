@@ -5,8 +5,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/opencmq/cmq/internal/api"
 )
 
 func TestBackupsAreExpectedOnceTheyAreRegular(t *testing.T) {
@@ -23,7 +21,7 @@ func TestBackupsAreExpectedOnceTheyAreRegular(t *testing.T) {
 		"a job that succeeded once":  {[]RecordBackup{{Scheduled: true}, {Run: 1}, {Scheduled: true}}, 2 * time.Hour},
 	} {
 		s := New()
-		s.level, s.now = api.FeatureBackupAge, 100*hour
+		s.level, s.now = featureBackupAge, 100*hour
 		for _, c := range row.hourly {
 			require.Nil(t, c.execute(s).Err, name)
 			s.now += hour

@@ -14,7 +14,7 @@ import (
 // The block of a subject is stored only as a revocation record, with the id ACCOUNT/ISSUER/SUBJECT. So either site can
 // add it at any time, and no failover undoes it. Unlike other records, it is never discarded while it is in force.
 //
-// A token may lack the name, or have a new one. So from api.FeatureBlockedSubs on, a block has another record for each
+// A token may lack the name, or have a new one. So from featureBlockedSubs on, a block has another record for each
 // claim sub with which its subject has signed in. These records are listed and removed as parts of the block:
 //
 //	ACCOUNT "/" ISSUER "/" SUBJECT "\n" ISSUER OF THE SUB "/" SUB
@@ -80,8 +80,6 @@ func describeBlock(b api.SubjectBlock) string {
 func (c *BlockSubject) execute(s *State) Result {
 	r := s.revocation(credentialOfBlock(c.SubjectBlock), false)
 	switch {
-	case s.SharedLevel() < api.FeatureSubjectBlocks, isOfSub(c.Subject) && s.SharedLevel() < api.FeatureBlockedSubs:
-		return Result{Err: api.ErrUpgradePending}
 	case c.Subject == "" || len(r.ID) > maxString/2 || r.block() != c.SubjectBlock:
 		return Result{Err: api.ErrParameters}
 	case !s.HasRoomForBlock(c.SubjectBlock, r.By):
@@ -236,7 +234,7 @@ func (t *tables) EndedByBlock(id *api.TemporaryID) bool {
 
 // withCreator returns a new key with the creator that follows from the command's actor.
 func (s *State) withCreator(key api.AccessKey) api.AccessKey {
-	if s.SharedLevel() < api.FeatureSubjectBlocks {
+	if s.SharedLevel() < featureSubjectBlocks {
 		return key
 	}
 	origin := s.actor.Key

@@ -38,5 +38,5 @@ func TestBytesOfLevel3(t *testing.T) {
 	golden.Bytes(t, "image of the controller with all tables", api.Level3, s.Encode())
 	golden.Bytes(t, "facts for the other site", api.Level3, EncodeGlobalRecords(table.GlobalRecords()))
 	require.NotZero(t, table.RevocationSum())
-	golden.Bytes(t, "checksum of the revocations", api.FeatureRevocationRecords, fmt.Appendf(nil, "%x", table.RevocationSum()))
+	golden.Bytes(t, "checksum of the revocations", featureRevocationRecords, fmt.Appendf(nil, "%x", table.RevocationSum()))
 }

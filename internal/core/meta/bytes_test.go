@@ -55,7 +55,7 @@ func TestBytes(t *testing.T) {
 	news := s.Table().Topic(owner, "news")
 	topic := EncodeTopic(news, s.Table().Subscription(news.ID, "reader"))
 	golden.Bytes(t, "settings of a topic", topic[0], topic)
-	golden.Bytes(t, "facts for the other site", api.FeatureSites, EncodeGlobalRecords(s.Table().GlobalRecords()))
+	golden.Bytes(t, "facts for the other site", featureSites, EncodeGlobalRecords(s.Table().GlobalRecords()))
 
 	moving := relocated(t).Table()
 	snapshot, queue, topic = moving.Encode(), EncodeQueue(moving.Queue(owner, "q")), EncodeTopic(moving.Topic(owner, "t"), nil)

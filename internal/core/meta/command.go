@@ -50,7 +50,7 @@ type SetQueue struct {
 type DeleteQueue struct {
 	Owner, Name string
 	// Force deletes the queue even if it is the dead-letter queue of other queues or of subscriptions, and removes their dead-letter
-	// policies. It requires api.FeatureSQS.
+	// policies. It requires featureSQS.
 	Force bool
 }
 
@@ -75,7 +75,7 @@ type SetTopic struct {
 // holds state for it: that is, if the topic was relocated, is mirrored or is FIFO.
 type DeleteTopic struct {
 	Owner, Name string
-	// Force also deletes the topic's subscriptions, as Unsubscribe does. It requires api.FeatureSNS.
+	// Force also deletes the topic's subscriptions, as Unsubscribe does. It requires featureSNS.
 	Force bool
 }
 
@@ -99,9 +99,9 @@ type SetSubscription struct {
 type Unsubscribe struct {
 	Owner, Topic, Name string
 	// IfExpired refuses the command with api.ErrTopicChanged unless the subscription has been unconfirmed for api.ConfirmationTimeout.
-	// It requires api.FeatureSNS.
+	// It requires featureSNS.
 	IfExpired bool
-	// If refuses the command unless the condition holds. It requires api.FeatureSNS, and cannot be combined with IfExpired.
+	// If refuses the command unless the condition holds. It requires featureSNS, and cannot be combined with IfExpired.
 	If *api.SubscriptionCondition
 }
 
@@ -124,7 +124,7 @@ const MaxCommand = 1 << 20
 // MaxCommandAt returns the size of the largest command that every replica can decode at a feature level. The limit of the earlier
 // releases is large enough for the Bootstrap of a large cluster.
 func MaxCommandAt(level api.ClusterLevel) int {
-	if level < api.FeatureSNSInMetadata {
+	if level < featureSNSInMetadata {
 		return 256 << 10
 	}
 	return MaxCommand

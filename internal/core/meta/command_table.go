@@ -31,7 +31,7 @@ var commandTable = []*commandType{
 		summary: func(c *CompleteTask) string { return fmt.Sprintf("shard %d is done", c.Shard) },
 	}),
 	define(commandRow[AdvanceVersion]{
-		tag: 97, level: api.FeatureAdvanceVersion, global: true,
+		tag: 97, level: featureAdvanceVersion, global: true,
 		audit: func(c *AdvanceVersion) (string, string) { return "RepairShard", fmt.Sprintf("shard %d", c.Shard) },
 	}),
 	define(commandRow[RaiseLevel]{
@@ -40,16 +40,16 @@ var commandTable = []*commandType{
 		summary: func(c *RaiseLevel) string { return fmt.Sprintf("put level %d in force", c.Level) },
 	}),
 	define(commandRow[SetQuotas]{
-		tag: 17, level: api.FeatureConfiguredLimits,
+		tag: 17, level: featureConfiguredLimits,
 		audit:   func(c *SetQuotas) (string, string) { return "SetLimits", fmt.Sprintf("node %d", c.Node) },
 		summary: func(c *SetQuotas) string { return fmt.Sprintf("limits of node %d", c.Node) },
 	}),
 	define(commandRow[RecordBackup]{ // the audit log has the backup's first read
-		tag: 110, level: api.FeatureBackupAge, belowLevel: api.ErrUpgradePending, unaudited: true,
+		tag: 110, level: featureBackupAge, belowLevel: api.ErrUpgradePending, unaudited: true,
 		summary: func(*RecordBackup) string { return "record a backup" },
 	}),
 	define(commandRow[SetClock]{
-		tag: 22, level: api.FeatureWallClockTimes, unaudited: true,
+		tag: 22, level: featureWallClockTimes, unaudited: true,
 		summary: func(c *SetClock) string {
 			return fmt.Sprintf("set the offset from cluster time to displayed times to %v", time.Duration(c.Ahead)*time.Millisecond)
 		},
@@ -73,7 +73,7 @@ var commandTable = []*commandType{
 		summary: func(c *DeleteQueue) string { return "delete queue " + c.Name },
 	}),
 	define(commandRow[DeleteQueue]{
-		tag: 73, level: api.FeatureSQSInMetadata, belowLevel: api.ErrUpgradePending, global: true,
+		tag: 73, level: featureSQSInMetadata, belowLevel: api.ErrUpgradePending, global: true,
 		initial: DeleteQueue{Force: true},
 		matches: func(c *DeleteQueue) bool { return c.Force },
 		audit:   func(c *DeleteQueue) (string, string) { return "DeleteQueue", "queue " + c.Owner + "/" + c.Name },
@@ -103,7 +103,7 @@ var commandTable = []*commandType{
 		summary: func(c *DeleteTopic) string { return "delete topic " + c.Name },
 	}),
 	define(commandRow[DeleteTopic]{
-		tag: 74, level: api.FeatureSNSInMetadata, belowLevel: api.ErrUpgradePending, global: true,
+		tag: 74, level: featureSNSInMetadata, belowLevel: api.ErrUpgradePending, global: true,
 		initial: DeleteTopic{Force: true},
 		matches: func(c *DeleteTopic) bool { return c.Force },
 		audit:   func(c *DeleteTopic) (string, string) { return "DeleteTopic", "topic " + c.Owner + "/" + c.Name },
@@ -132,7 +132,7 @@ var commandTable = []*commandType{
 		summary: func(c *Unsubscribe) string { return "unsubscribe " + c.Topic + "/" + c.Name },
 	}),
 	define(commandRow[Unsubscribe]{
-		tag: 75, level: api.FeatureSNSInMetadata, belowLevel: api.ErrUpgradePending, global: true,
+		tag: 75, level: featureSNSInMetadata, belowLevel: api.ErrUpgradePending, global: true,
 		initial: Unsubscribe{IfExpired: true},
 		matches: func(c *Unsubscribe) bool { return c.IfExpired },
 		audit: func(c *Unsubscribe) (string, string) {
@@ -143,7 +143,7 @@ var commandTable = []*commandType{
 		},
 	}),
 	define(commandRow[Unsubscribe]{
-		tag: 78, level: api.FeatureSNSInMetadata, belowLevel: api.ErrUpgradePending, global: true,
+		tag: 78, level: featureSNSInMetadata, belowLevel: api.ErrUpgradePending, global: true,
 		initial: Unsubscribe{If: new(api.SubscriptionCondition)},
 		matches: func(c *Unsubscribe) bool { return c.If != nil },
 		audit: func(c *Unsubscribe) (string, string) {
@@ -156,11 +156,11 @@ var commandTable = []*commandType{
 
 	// The key that signs SNS envelopes.
 	define(commandRow[CreateSigningKey]{
-		tag: 76, level: api.FeatureSNSInMetadata, belowLevel: api.ErrUpgradePending, global: true,
+		tag: 76, level: featureSNSInMetadata, belowLevel: api.ErrUpgradePending, global: true,
 		audit: func(*CreateSigningKey) (string, string) { return "CreateSigningKey", "the cluster" },
 	}),
 	define(commandRow[DiscardSigningKey]{
-		tag: 77, level: api.FeatureSNSInMetadata, belowLevel: api.ErrUpgradePending,
+		tag: 77, level: featureSNSInMetadata, belowLevel: api.ErrUpgradePending,
 		audit: func(*DiscardSigningKey) (string, string) { return "DiscardSigningKey", "the cluster" },
 	}),
 
@@ -171,32 +171,32 @@ var commandTable = []*commandType{
 		summary: func(c *PutKey) string { return "put access key " + c.Key.ID },
 	}),
 	define(commandRow[AddKey]{
-		tag: 38, level: api.FeatureUsers, global: true,
+		tag: 38, level: featureUsers, global: true,
 		audit: func(c *AddKey) (string, string) {
 			return "CreateKey", "key " + c.Key.ID + " of " + choose(c.Key.User == "", c.Key.Owner, "user "+c.Key.User)
 		},
 	}),
 	define(commandRow[AddTrustRule]{
-		tag: 79, level: api.FeatureTrustRulesInMetadata, belowLevel: api.ErrUpgradePending, global: true,
+		tag: 79, level: featureTrustRulesInMetadata, belowLevel: api.ErrUpgradePending, global: true,
 		audit:   (*AddTrustRule).describe,
 		matches: func(c *AddTrustRule) bool { return c.Rule.MaxDuration == 0 },
 	}),
 	define(commandRow[AddTrustRule]{
-		tag: 100, level: api.FeatureKeyDetailsInMetadata, belowLevel: api.ErrUpgradePending, global: true,
+		tag: 100, level: featureKeyDetailsInMetadata, belowLevel: api.ErrUpgradePending, global: true,
 		audit:   (*AddTrustRule).describe,
 		initial: AddTrustRule{Rule: api.AccessKey{MaxDuration: 1}},
 		matches: func(c *AddTrustRule) bool { return c.Rule.MaxDuration != 0 },
 	}),
 	define(commandRow[SetTrustRule]{
-		tag: 101, level: api.FeatureKeyDetailsInMetadata, belowLevel: api.ErrUpgradePending, global: true,
+		tag: 101, level: featureKeyDetailsInMetadata, belowLevel: api.ErrUpgradePending, global: true,
 		audit: func(c *SetTrustRule) (string, string) { return "SetTrustRule", "key " + c.ID },
 	}),
 	define(commandRow[BlockSubject]{
-		tag: 102, level: api.FeatureKeyDetailsInMetadata, belowLevel: api.ErrUpgradePending, global: true,
+		tag: 102, level: featureKeyDetailsInMetadata, belowLevel: api.ErrUpgradePending, global: true,
 		audit: func(c *BlockSubject) (string, string) { return "BlockSubject", describeBlock(c.SubjectBlock) },
 	}),
 	define(commandRow[UnblockSubject]{
-		tag: 103, level: api.FeatureKeyDetailsInMetadata, belowLevel: api.ErrUpgradePending, global: true,
+		tag: 103, level: featureKeyDetailsInMetadata, belowLevel: api.ErrUpgradePending, global: true,
 		audit: func(c *UnblockSubject) (string, string) { return "UnblockSubject", describeBlock(c.SubjectBlock) },
 	}),
 	define(commandRow[DeleteKey]{
@@ -205,64 +205,64 @@ var commandTable = []*commandType{
 		summary: func(c *DeleteKey) string { return "delete access key " + c.ID },
 	}),
 	define(commandRow[EnableKey]{
-		tag: 18, level: api.FeatureKeyManagement, global: true,
+		tag: 18, level: featureKeyManagement, global: true,
 		audit: func(c *EnableKey) (string, string) {
 			return choose(c.Enabled, "EnableKey", "DisableKey"), "key " + c.ID
 		},
 		summary: func(c *EnableKey) string { return choose(c.Enabled, "enable", "disable") + " access key " + c.ID },
 	}),
 	define(commandRow[RecordKeyUse]{
-		tag: 19, level: api.FeatureKeyManagement, unaudited: true,
+		tag: 19, level: featureKeyManagement, unaudited: true,
 		summary: func(c *RecordKeyUse) string { return "used access keys " + strings.Join(c.IDs, ", ") },
 	}),
 	define(commandRow[EndSession]{
-		tag: 70, level: api.FeatureSessionRevocation, unaudited: true,
+		tag: 70, level: featureSessionRevocation, unaudited: true,
 		summary: func(c *EndSession) string { return "end a console session of access key " + c.Key },
 	}),
 	define(commandRow[SetEncryptionKeys]{
-		tag: 20, level: api.FeatureSecretEncryption, unaudited: true,
+		tag: 20, level: featureSecretEncryption, unaudited: true,
 		summary: func(c *SetEncryptionKeys) string { return fmt.Sprintf("sealing keys of node %d", c.Node) },
 	}),
 	define(commandRow[ReencryptSecret]{
-		tag: 21, level: api.FeatureSecretEncryption, unaudited: true,
+		tag: 21, level: featureSecretEncryption, unaudited: true,
 		summary: func(*ReencryptSecret) string { return "seal a secret" },
 	}),
 
 	// Nodes and replica sets.
 	define(commandRow[SetReplicas]{
-		tag: 23, level: api.FeatureMembershipChanges,
+		tag: 23, level: featureMembershipChanges,
 		audit: func(c *SetReplicas) (string, string) { return "MoveReplicas", fmt.Sprintf("set %d", c.Set) },
 	}),
 	define(commandRow[ReportVoters]{
-		tag: 24, level: api.FeatureMembershipChanges, unaudited: true,
+		tag: 24, level: featureMembershipChanges, unaudited: true,
 		summary: func(c *ReportVoters) string { return fmt.Sprintf("set %d has the voters %v", c.Set, c.Voters) },
 	}),
 	define(commandRow[DrainNode]{
-		tag: 25, level: api.FeatureMembershipChanges,
+		tag: 25, level: featureMembershipChanges,
 		audit: func(c *DrainNode) (string, string) {
 			return choose(c.Draining, "DrainNode", "KeepNode"), fmt.Sprintf("node %d", c.Node)
 		},
 	}),
 	define(commandRow[SetReplicationFactor]{
-		tag: 85, level: api.FeatureFiveReplicas, belowLevel: api.ErrUpgradePending,
+		tag: 85, level: featureFiveReplicas, belowLevel: api.ErrUpgradePending,
 		audit: func(*SetReplicationFactor) (string, string) { return "SetReplicas", "cluster" },
 	}),
 	define(commandRow[RemoveNode]{
-		tag: 26, level: api.FeatureMembershipChanges,
+		tag: 26, level: featureMembershipChanges,
 		audit: func(c *RemoveNode) (string, string) { return "RemoveNode", fmt.Sprintf("node %d", c.Node) },
 	}),
 	define(commandRow[SetZone]{
-		tag: 27, level: api.FeatureMembershipChanges,
+		tag: 27, level: featureMembershipChanges,
 		audit: func(c *SetZone) (string, string) { return "SetZone", fmt.Sprintf("node %d", c.Node) },
 	}),
 	define(commandRow[SetNodeStorage]{
-		tag: 105, level: api.FeatureNodeStorage, unaudited: true,
+		tag: 105, level: featureNodeStorage, unaudited: true,
 		summary: func(c *SetNodeStorage) string {
 			return fmt.Sprintf("node %d has the storage keys [%s]", c.Node, c.Storage.Keys)
 		},
 	}),
 	define(commandRow[CreateSet]{
-		tag: 28, level: api.FeatureMembershipChanges,
+		tag: 28, level: featureMembershipChanges,
 		audit: func(*CreateSet) (string, string) { return "MakeSet", "" },
 	}),
 	define(commandRow[ReportReplicaCreated]{
@@ -276,98 +276,98 @@ var commandTable = []*commandType{
 		audit: func(c *AbortSetCreation) (string, string) { return "DropSet", fmt.Sprintf("set %d", c.Set) },
 	}),
 	define(commandRow[ReserveNodeID]{
-		tag: 31, level: api.FeatureMembershipChanges,
+		tag: 31, level: featureMembershipChanges,
 		audit: func(c *ReserveNodeID) (string, string) { return "AddNode", fmt.Sprintf("node %d", c.Node) },
 	}),
 
 	// Accounts, users and permissions.
 	define(commandRow[CreateAccount]{
-		tag: 32, level: api.FeatureUsers, global: true,
+		tag: 32, level: featureUsers, global: true,
 		audit: func(c *CreateAccount) (string, string) { return "CreateAccount", "account " + c.Account.Number },
 	}),
 	define(commandRow[EnableAccount]{
-		tag: 33, level: api.FeatureUsers, global: true,
+		tag: 33, level: featureUsers, global: true,
 		audit: func(c *EnableAccount) (string, string) {
 			return choose(c.Enabled, "EnableAccount", "DisableAccount"), "account " + c.Number
 		},
 	}),
 	define(commandRow[DeleteAccount]{
-		tag: 34, level: api.FeatureUsers, global: true,
+		tag: 34, level: featureUsers, global: true,
 		audit: func(c *DeleteAccount) (string, string) { return "DeleteAccount", "account " + c.Number },
 	}),
 	define(commandRow[SetAccountQuotas]{
-		tag: 42, level: api.FeatureUsers, global: true,
+		tag: 42, level: featureUsers, global: true,
 		audit: func(c *SetAccountQuotas) (string, string) { return "LimitAccount", "account " + c.Number },
 	}),
 	define(commandRow[SetMessageAudit]{
-		tag: 51, level: api.FeatureUsers, global: true,
+		tag: 51, level: featureUsers, global: true,
 		audit: func(c *SetMessageAudit) (string, string) {
 			return choose(c.Messages, "EnableMessageAudit", "DisableMessageAudit"), "account " + c.Number
 		},
 	}),
 	define(commandRow[CreateUser]{
-		tag: 35, level: api.FeatureUsers, global: true,
+		tag: 35, level: featureUsers, global: true,
 		audit: func(c *CreateUser) (string, string) {
 			return "CreateUser", "user " + c.User.Number + " of " + c.User.Account
 		},
 	}),
 	define(commandRow[EnableUser]{
-		tag: 36, level: api.FeatureUsers, global: true,
+		tag: 36, level: featureUsers, global: true,
 		audit: func(c *EnableUser) (string, string) {
 			return choose(c.Enabled, "EnableUser", "DisableUser"), "user " + c.Number
 		},
 	}),
 	define(commandRow[DeleteUser]{
-		tag: 37, level: api.FeatureUsers, global: true,
+		tag: 37, level: featureUsers, global: true,
 		audit: func(c *DeleteUser) (string, string) { return "DeleteUser", "user " + c.Number },
 	}),
 	define(commandRow[SetGrant]{
-		tag: 39, level: api.FeatureUsers, global: true,
+		tag: 39, level: featureUsers, global: true,
 		audit: func(c *SetGrant) (string, string) {
 			return choose(c.Given, "AttachPolicy", "DetachPolicy"), "user " + c.User + " policy " + c.Grant.Policy
 		},
 	}),
 	define(commandRow[PutPolicy]{
-		tag: 40, level: api.FeatureUsers, global: true,
+		tag: 40, level: featureUsers, global: true,
 		audit: func(c *PutPolicy) (string, string) {
 			return "PutPolicy", "policy " + c.Policy.Account + "/" + c.Policy.Name
 		},
 	}),
 	define(commandRow[DeletePolicy]{
-		tag: 41, level: api.FeatureUsers, global: true,
+		tag: 41, level: featureUsers, global: true,
 		audit: func(c *DeletePolicy) (string, string) { return "DeletePolicy", "policy " + c.Account + "/" + c.Name },
 	}),
 	define(commandRow[PutShare]{
-		tag: 43, level: api.FeatureUsers, global: true,
+		tag: 43, level: featureUsers, global: true,
 		audit: func(c *PutShare) (string, string) {
 			x := &c.Share
 			return choose(x.IsOffer(), "OfferShare", "Share"), resourcePrefix(x.Topic) + x.Owner + "/" + x.Name + " with " + x.With + " as " + x.GrantedPreset()
 		},
 	}),
 	define(commandRow[DropShare]{
-		tag: 44, level: api.FeatureUsers, global: true,
+		tag: 44, level: featureUsers, global: true,
 		audit: func(c *DropShare) (string, string) { return "Unshare", resourcePrefix(c.Topic) + c.With + "/" + c.As },
 	}),
 
 	// Usage and audit records.
 	define(commandRow[TrimOutbox]{
-		tag: 48, level: api.FeatureUsageMetering, unaudited: true,
+		tag: 48, level: featureUsageMetering, unaudited: true,
 		summary: func(*TrimOutbox) string { return "records have arrived in a ledger" },
 	}),
-	define(commandRow[WithActor]{tag: 49, level: api.FeatureAuditLog, unaudited: true}), // the wrapped command is audited and summarized
+	define(commandRow[WithActor]{tag: 49, level: featureAuditLog, unaudited: true}), // the wrapped command is audited and summarized
 	define(commandRow[RecordRequests]{
-		tag: 50, level: api.FeatureAuditLog, unaudited: true,
+		tag: 50, level: featureAuditLog, unaudited: true,
 		matches: func(c *RecordRequests) bool { return !c.WithMessages },
 		summary: func(c *RecordRequests) string { return fmt.Sprintf("%d audit records of requests", len(c.List)) },
 	}),
 	define(commandRow[RecordRequests]{
-		tag: 98, level: api.FeatureAuditedMessages, unaudited: true,
+		tag: 98, level: featureAuditedMessages, unaudited: true,
 		initial: RecordRequests{WithMessages: true},
 		matches: func(c *RecordRequests) bool { return c.WithMessages && !c.WithReplays },
 		summary: func(c *RecordRequests) string { return fmt.Sprintf("%d audit records of requests", len(c.List)) },
 	}),
 	define(commandRow[RecordRequests]{
-		tag: 119, level: api.FeatureAuditedReplays, unaudited: true,
+		tag: 119, level: featureAuditedReplays, unaudited: true,
 		initial: RecordRequests{WithMessages: true, WithReplays: true},
 		matches: func(c *RecordRequests) bool { return c.WithMessages && c.WithReplays },
 		summary: func(c *RecordRequests) string { return fmt.Sprintf("%d audit records of requests", len(c.List)) },
@@ -375,27 +375,27 @@ var commandTable = []*commandType{
 
 	// Alarms.
 	define(commandRow[PutAlarmRule]{
-		tag: 52, level: api.FeatureMonitoring,
+		tag: 52, level: featureMonitoring,
 		audit:   func(c *PutAlarmRule) (string, string) { return "PutAlarmRule", describeRuleForAudit(&c.Rule) },
 		summary: func(c *PutAlarmRule) string { return "put alarm rule " + c.Rule.Name },
 	}),
 	define(commandRow[DeleteAlarmRule]{
-		tag: 53, level: api.FeatureMonitoring,
+		tag: 53, level: featureMonitoring,
 		audit: func(c *DeleteAlarmRule) (string, string) { return "DeleteAlarmRule", "rule " + c.Name },
 	}),
 	define(commandRow[PutAlarmChannel]{
-		tag: 54, level: api.FeatureMonitoring,
+		tag: 54, level: featureMonitoring,
 		audit: func(c *PutAlarmChannel) (string, string) {
 			return "PutAlarmChannel", "channel " + c.Channel.Name + " to " + c.Channel.Target
 		},
 		summary: func(c *PutAlarmChannel) string { return "put alarm channel " + c.Channel.Name },
 	}),
 	define(commandRow[DeleteAlarmChannel]{
-		tag: 55, level: api.FeatureMonitoring,
+		tag: 55, level: featureMonitoring,
 		audit: func(c *DeleteAlarmChannel) (string, string) { return "DeleteAlarmChannel", "channel " + c.Name },
 	}),
 	define(commandRow[PutSilence]{
-		tag: 56, level: api.FeatureMonitoring,
+		tag: 56, level: featureMonitoring,
 		audit: func(c *PutSilence) (string, string) {
 			s := &c.Silence
 			return "SilenceAlarms", "rule " + cmp.Or(s.Rule, "*") + " for " + cmp.Or(s.Account, "*") + "/" + cmp.Or(s.Match, "*") +
@@ -403,31 +403,31 @@ var commandTable = []*commandType{
 		},
 	}),
 	define(commandRow[DeleteSilence]{
-		tag: 57, level: api.FeatureMonitoring,
+		tag: 57, level: featureMonitoring,
 		audit: func(c *DeleteSilence) (string, string) { return "EndSilence", fmt.Sprintf("silence %d", c.ID) },
 	}),
 	define(commandRow[AcknowledgeAlarm]{
-		tag: 58, level: api.FeatureMonitoring,
+		tag: 58, level: featureMonitoring,
 		audit: func(c *AcknowledgeAlarm) (string, string) { return "AcknowledgeAlarm", fmt.Sprintf("alarm %d", c.ID) },
 	}),
 	define(commandRow[UpdateAlarms]{
-		tag: 59, level: api.FeatureMonitoring, unaudited: true,
+		tag: 59, level: featureMonitoring, unaudited: true,
 		summary: func(c *UpdateAlarms) string {
 			return fmt.Sprintf("fire %d alarms and clear %d", len(c.Fire), len(c.Clear))
 		},
 	}),
 	define(commandRow[ClaimNotification]{
-		tag: 60, level: api.FeatureMonitoring, unaudited: true,
+		tag: 60, level: featureMonitoring, unaudited: true,
 		summary: func(c *ClaimNotification) string { return "start a notification of channel " + c.Channel },
 	}),
 	define(commandRow[SettleNotification]{
-		tag: 61, level: api.FeatureMonitoring, unaudited: true,
+		tag: 61, level: featureMonitoring, unaudited: true,
 		summary: func(c *SettleNotification) string { return "finish a notification of channel " + c.Channel },
 	}),
 
 	// Relocations.
 	define(commandRow[Relocate]{
-		tag: 62, level: api.FeatureRelocation, belowLevel: api.ErrUpgradePending,
+		tag: 62, level: featureRelocation, belowLevel: api.ErrUpgradePending,
 		audit: func(c *Relocate) (string, string) {
 			if c.Way == api.Retiring {
 				return "", ""
@@ -452,7 +452,7 @@ var commandTable = []*commandType{
 		summary: func(c *CancelRelocation) string { return "cancel the relocation of " + c.Name },
 	}),
 	define(commandRow[Pin]{
-		tag: 65, level: api.FeatureRelocation, belowLevel: api.ErrUpgradePending,
+		tag: 65, level: featureRelocation, belowLevel: api.ErrUpgradePending,
 		audit: func(c *Pin) (string, string) {
 			return choose(c.Pinned, "Pin", "Unpin"), resourcePrefix(c.Topic) + c.Owner + "/" + c.Name
 		},
@@ -461,29 +461,29 @@ var commandTable = []*commandType{
 
 	// Lost sets.
 	define(commandRow[SetNearlyFullSets]{
-		tag: 118, level: api.FeatureNearlyFullSets, unaudited: true,
+		tag: 118, level: featureNearlyFullSets, unaudited: true,
 		summary: func(c *SetNearlyFullSets) string { return fmt.Sprintf("%d sets are nearly full", len(c.Sets)) },
 	}),
 	define(commandRow[SetLostSets]{
-		tag: 90, level: api.FeatureLostSets, unaudited: true,
+		tag: 90, level: featureLostSets, unaudited: true,
 		summary: func(c *SetLostSets) string { return fmt.Sprintf("%d sets are lost", len(c.Sets)) },
 	}),
 	define(commandRow[AddSpare]{
-		tag: 91, level: api.FeatureLostSets, global: true,
+		tag: 91, level: featureLostSets, global: true,
 		audit: func(c *AddSpare) (string, string) { return "AddSpareShard", "queue " + c.Owner + "/" + c.Name },
 	}),
 	define(commandRow[AssignShards]{
-		tag: 116, level: api.FeatureAssignmentsInMetadata, global: true,
+		tag: 116, level: featureAssignmentsInMetadata, global: true,
 		audit: func(c *AssignShards) (string, string) { return "AssignShards", "queue " + c.Owner + "/" + c.Name },
 	}),
 	define(commandRow[DeferPurge]{
-		tag: 92, level: api.FeatureLostSets, global: true,
+		tag: 92, level: featureLostSets, global: true,
 		audit: func(c *DeferPurge) (string, string) { return "DeferPurge", "queue " + c.Owner + "/" + c.Name },
 	}),
 
 	// Two sites.
 	define(commandRow[PutSites]{
-		tag: 66, level: api.FeatureSites, belowLevel: api.ErrUpgradePending,
+		tag: 66, level: featureSites, belowLevel: api.ErrUpgradePending,
 		audit: func(c *PutSites) (string, string) {
 			return c.Action, choose(c.Action == "", "", "site "+c.Sites.Other.Name)
 		},
@@ -519,14 +519,14 @@ var commandTable = []*commandType{
 	}),
 	// Each revocation that changes something writes its own audit record.
 	define(commandRow[MergeRevocations]{
-		tag: 71, level: api.FeatureRevocationRecords, belowLevel: api.ErrUpgradePending, unaudited: true,
+		tag: 71, level: featureRevocationRecords, belowLevel: api.ErrUpgradePending, unaudited: true,
 		summary: func(c *MergeRevocations) string {
 			return fmt.Sprintf("merge %d revocations of the other site", len(c.Records))
 		},
 	}),
 }
 
-func choose(condition bool, ifTrue, ifFalse string) string {
+func choose[T any](condition bool, ifTrue, ifFalse T) T {
 	if condition {
 		return ifTrue
 	}

@@ -12,7 +12,7 @@ import (
 // The offering site has appended "-site" and its number to a name that is in use here, and has shortened a long name.
 func (s *State) markDuplicate(offered *api.Subscription) *api.Subscription {
 	end := strings.LastIndex(offered.Name, "-site")
-	if end < 0 || s.SharedLevel() < api.FeatureDuplicateSubscriptions {
+	if end < 0 || s.SharedLevel() < featureDuplicateSubscriptions {
 		return offered
 	}
 	name, shortened := api.FoldName(offered.Name[:end]), len(offered.Name) == api.MaxNameLength

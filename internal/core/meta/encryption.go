@@ -16,7 +16,7 @@ type SetEncryptionKeys struct {
 
 // ReencryptSecret re-encrypts the secret of an access key, a subscription or an alarm channel: it replaces Old with New, another encryption
 // of the same secret. If the stored value is no longer Old, the secret was changed concurrently and the command has no effect. Old
-// may also be a hidden header value of the subscription or, from api.FeatureEndpointEncryption on, its endpoint. Only the first value
+// may also be a hidden header value of the subscription or, from featureEndpointEncryption on, its endpoint. Only the first value
 // in this order is replaced. A command that names none of the three concerns
 // the private signing key.
 type ReencryptSecret struct {
@@ -85,7 +85,7 @@ func (c *ReencryptSecret) execute(s *State) Result {
 		})
 		sortedmap.Set(s.subscriptions, sub.ID, &sub)
 		s.changed()
-	} else if ok && old.Endpoint == c.Old && s.level >= api.FeatureEndpointEncryption {
+	} else if ok && old.Endpoint == c.Old && s.level >= featureEndpointEncryption {
 		sub := *old
 		sub.Endpoint = c.New
 		sortedmap.Set(s.subscriptions, sub.ID, &sub)

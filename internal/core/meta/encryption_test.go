@@ -17,7 +17,7 @@ func TestSecretsAreReencrypted(t *testing.T) {
 	do := func(c Command) *api.Error { return s.Apply(c, start).Err }
 	require.Equal(t, api.ErrParameters, do(&ReencryptSecret{Key: "AKID", Old: "s", New: "sealed"}), "before its level")
 	require.Equal(t, api.ErrParameters, do(&SetEncryptionKeys{1, []string{"a"}}))
-	require.Nil(t, do(&RaiseLevel{api.FeatureSecretEncryption}))
+	require.Nil(t, do(&RaiseLevel{featureSecretEncryption}))
 	require.Nil(t, do(&ReencryptSecret{Key: "AKID", Old: "another", New: "sealed"}))
 	require.Equal(t, "s", s.Table().Key("AKID").Secret, "somebody has changed it meanwhile")
 	require.Nil(t, do(&ReencryptSecret{Key: "AKID", Old: "s", New: "sealed"}))

@@ -20,7 +20,7 @@ type formerName struct {
 }
 
 func (s *State) keepName(number string, name formerName) {
-	if s.level < api.FeatureAuditDetails {
+	if s.level < featureAuditDetails {
 		return
 	}
 	name.Deleted = s.now

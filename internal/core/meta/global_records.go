@@ -32,7 +32,7 @@ const (
 	recordSubscription
 	recordShare
 	recordCounter
-	recordSigningKey  // from api.FeatureSNS on
+	recordSigningKey  // from featureSNS on
 	recordTrustRule   // replaces recordKey in the encoding of a rule, but not in its Key
 	recordDetailedKey // likewise, for a key or rule for which hasDetails is true
 	recordSubject     // only in revocation records; see blocks.go

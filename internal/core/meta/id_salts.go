@@ -20,7 +20,7 @@ func (s *State) saltIDsOfNewCluster() {
 // AddIDRange gives this site's future message ids a new salt, if the level allows it. Apart from a command, only a
 // restore may call it.
 func (s *State) AddIDRange(r api.IDRange) {
-	if s.level >= api.FeatureIDSalts {
+	if s.level >= featureIDSalts {
 		r.Site = s.Site()
 		s.sites.IDSalts = s.sites.IDSalts.With(r)
 	}

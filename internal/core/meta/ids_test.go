@@ -11,7 +11,7 @@ import (
 
 func TestIDsOfOneAccountDoNotDependOnOthers(t *testing.T) {
 	s := cluster(t)
-	require.Nil(t, s.Apply(&RaiseLevel{api.FeatureUsers}, start).Err)
+	require.Nil(t, s.Apply(&RaiseLevel{featureUsers}, start).Err)
 	addSecondAccount(t, s)
 	queue := func(owner, name string) api.QueueID {
 		r := s.Apply(&CreateQueue{Owner: owner, Name: name, Shards: 1}, start+30)

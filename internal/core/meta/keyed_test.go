@@ -18,7 +18,7 @@ var (
 
 func newKeyedFixture(t *testing.T) relocationFixture {
 	m := newRelocationFixture(t)
-	m.must(&RaiseLevel{api.ClusterLevel(api.FeatureGroups)})
+	m.must(&RaiseLevel{api.ClusterLevel(featureGroups)})
 	return m
 }
 

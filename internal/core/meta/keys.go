@@ -10,10 +10,10 @@ import (
 // MaxKeys is the maximum number of access keys in a cluster.
 const MaxKeys = 10_000
 
-// PutKey adds an access key that does not expire. Below api.FeatureKeyManagement it also replaces a key with the same id.
+// PutKey adds an access key that does not expire. Below featureKeyManagement it also replaces a key with the same id.
 type PutKey struct{ Key api.AccessKey }
 
-// DeleteKey removes an access key. From api.FeatureKeyManagement on, it refuses to remove the last usable key of an account's root
+// DeleteKey removes an access key. From featureKeyManagement on, it refuses to remove the last usable key of an account's root
 // user.
 type DeleteKey struct{ ID string }
 
@@ -32,7 +32,7 @@ type KeyHistory struct {
 	Created time.Time
 	Used    time.Time // the last reported use
 
-	Sessions api.EndedSessions // from api.FeatureSessionRevocation on
+	Sessions api.EndedSessions // from featureSessionRevocation on
 }
 
 func (c *EnableKey) fields(f *form) {
@@ -42,7 +42,7 @@ func (c *EnableKey) fields(f *form) {
 
 func (c *RecordKeyUse) fields(f *form) { texts(f, &c.IDs) }
 
-// keyDetails encodes or decodes the fields of api.FeatureKeyDetailsInMetadata.
+// keyDetails encodes or decodes the fields of featureKeyDetailsInMetadata.
 func keyDetails(f *form, k *api.AccessKey) {
 	signed(f, &k.MaxDuration)
 	names(f, &k.Creator.Issuer, &k.Creator.Key)
@@ -66,7 +66,7 @@ func (c *PutKey) execute(s *State) Result {
 	switch {
 	case known && isSameKey(*old, c.Key):
 		return Result{}
-	case s.level < api.FeatureKeyManagement:
+	case s.level < featureKeyManagement:
 	case known:
 		return Result{Err: api.ErrKeyExists}
 	case sortedmap.Len(s.keys) >= MaxKeys:
@@ -91,7 +91,7 @@ func (c *DeleteKey) execute(s *State) Result {
 	if !ok {
 		return Result{Err: api.ErrKeyUnknown}
 	}
-	if s.level >= api.FeatureKeyManagement && s.isLastUsableKey(key) {
+	if s.level >= featureKeyManagement && s.isLastUsableKey(key) {
 		return Result{Err: api.ErrLastKey}
 	}
 	s.dropKey(c.ID)

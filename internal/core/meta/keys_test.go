@@ -15,7 +15,7 @@ func TestKeyChangesRequireFeatureLevel(t *testing.T) {
 	do := func(c Command) *api.Error { return s.Apply(c, start+1000).Err }
 	require.Equal(t, api.ErrParameters, do(&EnableKey{"AKID", false}))
 	require.Equal(t, api.ErrParameters, do(&RecordKeyUse{[]string{"AKID"}}))
-	require.Nil(t, do(&RaiseLevel{api.FeatureKeyManagement}))
+	require.Nil(t, do(&RaiseLevel{featureKeyManagement}))
 
 	require.Equal(t, api.ErrLastKey, do(&EnableKey{"AKID", false}))
 	require.Equal(t, api.ErrLastKey, do(&DeleteKey{"AKID"}))

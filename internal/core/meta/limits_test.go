@@ -16,7 +16,7 @@ func TestLargestQuotaOfAnyNodeApplies(t *testing.T) {
 		return s.Apply(&SetQuotas{node, Quotas{queues, 10, 10, 0, 0}}, start).Err
 	}
 	require.Equal(t, api.ErrParameters, set(1, 2), "before the level that knows it")
-	require.Nil(t, s.Apply(&RaiseLevel{api.FeatureConfiguredLimits}, start).Err)
+	require.Nil(t, s.Apply(&RaiseLevel{featureConfiguredLimits}, start).Err)
 	require.Equal(t, 1000, s.Table().Quotas().Queues, "the bootstrap limit applies until a node reports its own")
 	require.Nil(t, set(1, 2))
 	create(t, s, "a", api.QueueSettings{})
@@ -42,7 +42,7 @@ func TestLargestQuotaOfAnyNodeApplies(t *testing.T) {
 // TestLedgerHasNoName checks that a ledger is opened and changed like a queue, is found only by id, and counts towards no limit.
 func TestLedgerHasNoName(t *testing.T) {
 	s := cluster(t)
-	require.Nil(t, s.Apply(&RaiseLevel{api.FeatureUsageMetering}, start).Err)
+	require.Nil(t, s.Apply(&RaiseLevel{featureUsageMetering}, start).Err)
 	require.Nil(t, s.Apply(&SetQuotas{Node: 1, Quotas: Quotas{Queues: 1, Topics: 1, Subscriptions: 1, Usage: time.Hour}}, 5).Err)
 	l := s.Table().QueueByID(api.UsageLedger)
 	require.Equal(t, time.Hour, l.Attributes.MsgRetention)

@@ -137,7 +137,7 @@ func (t *Table) PlanSpare(q *api.Queue, byOperator bool) *AddSpare {
 }
 
 func (t *tables) maySpare(q *api.Queue) bool {
-	return q.Standard() && !q.ID.Shard(0).Internal() && t.SharedLevel() >= api.FeatureSpareShards
+	return q.Standard() && !q.ID.Shard(0).Internal() && t.SharedLevel() >= featureSpareShards
 }
 
 func (c *AddSpare) execute(s *State) Result {
@@ -190,7 +190,7 @@ func (c *DeferPurge) execute(s *State) Result {
 	switch {
 	case !exists:
 		return Result{Err: api.ErrQueueNotExist}
-	case s.SharedLevel() < api.FeatureSpareShards:
+	case s.SharedLevel() < featureSpareShards:
 		return Result{Err: api.ErrUpgradePending}
 	}
 	a := q.Attributes

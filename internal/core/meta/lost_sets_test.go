@@ -10,7 +10,7 @@ import (
 
 func TestSpareOnALostSetGetsASuccessorAndSnapshotsKeepBoth(t *testing.T) {
 	m := relocationFixture{cluster(t), t}
-	m.must(&RaiseLevel{Level: api.FeatureLostSets})
+	m.must(&RaiseLevel{Level: featureLostSets})
 	id := m.must(&CreateQueue{Owner: owner, Name: "spared", Shards: 1}).Queue.ID
 	queue := func() *api.Queue { return m.Table().QueueByID(id) }
 	var lost []api.LostSet

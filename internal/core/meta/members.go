@@ -58,7 +58,7 @@ type NodeState struct {
 	Removed  bool
 	Zone     string // empty if the node shares a zone with no other node
 
-	Storage api.NodeStorage // from api.FeatureNodeStorage on
+	Storage api.NodeStorage // from featureNodeStorage on
 }
 
 func (c *SetReplicas) fields(f *form) {

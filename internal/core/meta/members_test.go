@@ -17,7 +17,7 @@ func TestReplicasMove(t *testing.T) {
 	require.GreaterOrEqual(t, len(old.Replicas), 2)
 	leaves, wanted := old.Replicas[0], append([]api.NodeID{9}, old.Replicas[1:]...)
 	require.Equal(t, api.ErrParameters, tell(&DrainNode{leaves, true, 0, false}), "before the level that knows it")
-	require.Nil(t, tell(&RaiseLevel{api.FeatureMembershipChanges}))
+	require.Nil(t, tell(&RaiseLevel{featureMembershipChanges}))
 	require.Equal(t, api.ErrParameters, tell(&SetReplicas{old.ID, old.Replicas, wanted}), "there is no node 9")
 	require.Nil(t, tell(&PutNode{api.Node{ID: 9, Peer: "p"}}))
 	require.Equal(t, api.ErrParameters, tell(&SetReplicas{old.ID, old.Replicas, []api.NodeID{9, 9}}))

@@ -266,7 +266,7 @@ func (t *tables) globalSyncFields(f *form) {
 		unsigned(f, n)
 		gaps(f, list)
 	})
-	if t.level >= api.FeatureRevocationRecords {
+	if t.level >= featureRevocationRecords {
 		t.revocations.fields(f)
 	}
 }

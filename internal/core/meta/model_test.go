@@ -98,7 +98,7 @@ func (m *model) apply(q modelQueue, self *modelQueue, s *api.QueueSettings) (mod
 	}
 	if d := s.DeadLetter; s.SQS.AwaitDeadLetter {
 		switch {
-		case m.level < api.ClusterLevel(api.FeatureAwaitedDeadLetter):
+		case m.level < api.ClusterLevel(featureAwaitedDeadLetter):
 			return q, api.ErrUpgradePending
 		case strings.EqualFold(d.Queue, q.name):
 			return q, api.ErrDeadLetterNest
@@ -279,7 +279,7 @@ func (m *model) forceDelete(owner, name string, now int64) *api.Error {
 		for _, source := range m.sources(q) {
 			policy, count := source.policy, source.count
 			m.unbind(source.owner, source.name)
-			if policy == api.PolicyReceives && m.level >= api.ClusterLevel(api.FeatureAwaitedDeadLetter) {
+			if policy == api.PolicyReceives && m.level >= api.ClusterLevel(featureAwaitedDeadLetter) {
 				source.awaited = api.AwaitedDeadLetter{Queue: q.name, MaxReceiveCount: int(count)}
 			}
 		}

@@ -11,7 +11,7 @@ import (
 
 func TestQueuesStayOffAKeylessNode(t *testing.T) {
 	m := relocationFixture{cluster(t), t}
-	m.must(&RaiseLevel{Level: api.FeatureNodeStorage})
+	m.must(&RaiseLevel{Level: featureNodeStorage})
 	sortedmap.Set(m.sets, 2, &api.Set{ID: 2, Replicas: []api.NodeID{1, 2, 4}})
 	record := func(node api.NodeID, mode api.EncryptionMode) {
 		m.must(&SetNodeStorage{node, api.NodeStorage{Mode: mode}})

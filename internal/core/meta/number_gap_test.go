@@ -32,9 +32,9 @@ func TestRecoveredMetadataSkipsNumbersAtEveryLevel(t *testing.T) {
 
 		old := s.Table().Queue(owner, "old")
 		require.Greater(t, old.Version, uint64(lostChanges))
-		require.Equal(t, level >= api.FeatureRelocation, old.Placement.CounterFloor > api.IndexIncrement)
-		require.Equal(t, level >= api.FeatureLostSets, old.Attributes.SpareFloor > api.IndexIncrement)
-		if level >= api.FeatureSites { // the snapshots of level 1 have no gaps
+		require.Equal(t, level >= featureRelocation, old.Placement.CounterFloor > api.IndexIncrement)
+		require.Equal(t, level >= featureLostSets, old.Attributes.SpareFloor > api.IndexIncrement)
+		if level >= featureSites { // the snapshots of level 1 have no gaps
 			require.False(t, s.Table().Deleted(forgotten.Shard(0)))
 			require.True(t, s.Table().MayHaveLost(forgotten.Shard(0)))
 		}

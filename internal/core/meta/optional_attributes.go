@@ -17,7 +17,7 @@ func optionalAttributes(f *form, a *api.QueueAttributes) {
 	var flags uint8
 	switch {
 	case used.Level == 0:
-	case max(api.Level(f.level), api.Level(used.Level)) >= api.FeatureTaggedFields:
+	case used.UsedAt(api.Level(f.level)):
 		flags = taggedAttributesFollow
 	default:
 		flags = level3AttributesFollow
@@ -45,17 +45,17 @@ func optionalAttributes(f *form, a *api.QueueAttributes) {
 // taggedAttributes lists the attributes of level 4 and later, and then those of level 3, whose tags begin at 1000.
 func taggedAttributes(f *form, t *api.Tags, a *api.QueueAttributes) {
 	a.Tagged(t)
-	t.Flag(1000, api.FeatureGroups, &a.Groups.FIFO)
-	t.Flag(1001, api.FeatureGroups, &a.Dedup.ByContent)
-	t.Flag(1002, api.FeatureGroups, &a.Dedup.PerGroup)
-	t.Flag(1003, api.FeatureSQS, &a.SQS.RequireTLS)
-	if api.Tag(t, 1004, api.FeatureSQS, &a.SQS.Tags) {
+	t.Flag(1000, api.TagOrVariant, &a.Groups.FIFO)
+	t.Flag(1001, api.TagOrVariant, &a.Dedup.ByContent)
+	t.Flag(1002, api.TagOrVariant, &a.Dedup.PerGroup)
+	t.Flag(1003, api.TagOrVariant, &a.SQS.RequireTLS)
+	if api.Tag(t, 1004, api.TagOrVariant, &a.SQS.Tags) {
 		textMap(f, &a.SQS.Tags)
 	}
-	if api.Tag(t, 1005, api.FeatureSQS, &a.SQS.Stored) {
+	if api.Tag(t, 1005, api.TagOrVariant, &a.SQS.Stored) {
 		textMap(f, &a.SQS.Stored)
 	}
-	if api.Tag(t, 1006, api.FeatureSQS, &a.SQS.Sources) {
+	if api.Tag(t, 1006, api.TagOrVariant, &a.SQS.Sources) {
 		text(f, &a.SQS.Sources)
 	}
 }

@@ -17,7 +17,7 @@ func TestSetCreation(t *testing.T) {
 	a, b := NodeIncarnation{nodes[0].ID, 50}, NodeIncarnation{nodes[1].ID, 60}
 	both := &CreateSet{[]NodeIncarnation{b, a}}
 	require.Equal(t, api.ErrParameters, tell(both), "before the level that knows it")
-	require.Nil(t, tell(&RaiseLevel{api.FeatureMembershipChanges}))
+	require.Nil(t, tell(&RaiseLevel{featureMembershipChanges}))
 	require.Equal(t, api.ErrParameters, tell(&CreateSet{[]NodeIncarnation{a, a}}))
 	require.Equal(t, api.ErrParameters, tell(&CreateSet{[]NodeIncarnation{a, {99, 1}}}), "there is no such node")
 	require.Equal(t, api.ErrParameters, tell(&CreateSet{[]NodeIncarnation{{a.Node, 0}}}), "its directory is not known")

@@ -39,7 +39,7 @@ func TestAccountsAndUsers(t *testing.T) {
 		require.Equal(t, api.ErrParameters, do(c), "%T before its level", c)
 	}
 	require.Equal(t, before, s.Version())
-	require.Nil(t, do(&RaiseLevel{api.FeatureUsers}))
+	require.Nil(t, do(&RaiseLevel{featureUsers}))
 	require.Equal(t, []*api.Account{{Number: "1", Name: "first", Enabled: true}}, s.Table().Accounts(), "what a release before had")
 	addSecondAccount(t, s)
 	restored, err := DecodeState(s.Encode())
@@ -175,7 +175,7 @@ func TestPermissionsAgainstModel(t *testing.T) {
 		boot.Key.Owner = "1"
 		for _, s := range []*State{state, replica} {
 			s.Apply(boot, start)
-			s.Apply(&RaiseLevel{api.FeatureUsers}, start)
+			s.Apply(&RaiseLevel{featureUsers}, start)
 		}
 		m := &permissionsModel{accounts: []string{"1"}, keys: []string{"1  AKID"}}
 		accounts := rapid.SampledFrom([]string{"1", "20", "30"})

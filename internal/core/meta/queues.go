@@ -127,7 +127,7 @@ func (c *CreateQueue) execute(s *State) Result {
 // planQueue validates the command and returns the new queue, without changing the state.
 func (s *State) planQueue(c *CreateQueue) (*api.Queue, *api.Error) {
 	switch {
-	case !api.ValidName(c.Name) && (!api.ValidQueueName(c.Name) || s.SharedLevel() < api.FeatureSQS):
+	case !api.ValidName(c.Name) && (!api.ValidQueueName(c.Name) || s.SharedLevel() < featureSQS):
 		return nil, api.ErrQueueName
 	case !validOwner(c.Owner) || c.Shards < 1 || c.Shards > api.MaxShards:
 		return nil, api.ErrParameters
@@ -156,7 +156,7 @@ func (s *State) planQueue(c *CreateQueue) (*api.Queue, *api.Error) {
 	if q.Shards == nil {
 		return nil, api.ErrInternal
 	}
-	if c.Shards > 1 && q.Linked() && !attributes.Keyed() && s.SharedLevel() >= api.FeatureAssignments {
+	if c.Shards > 1 && q.Linked() && !attributes.Keyed() && s.SharedLevel() >= featureAssignments {
 		q.Attributes.Assignment = api.Assignment{Active: api.Ordinals(q.Shards), Created: uint8(c.Shards)}
 	}
 	return q, nil
@@ -219,7 +219,7 @@ func (s *State) applyQueueSettings(q *api.Queue, settings *api.QueueSettings) (a
 	if err := cmp.Or(checkSettings(settings), s.checkMode(settings.SiteMode)); err != nil {
 		return a, err
 	}
-	if s.SharedLevel() < settings.RequiredLevel() {
+	if s.SharedLevel() < levelOfQueueSettings(settings) {
 		return a, api.ErrUpgradePending
 	}
 	if fifo := settings.Groups.FIFO; fifo != nil && q.ID != 0 && *fifo != a.Groups.FIFO {
@@ -230,13 +230,13 @@ func (s *State) applyQueueSettings(q *api.Queue, settings *api.QueueSettings) (a
 		return a, err
 	}
 	a, err = settings.Apply(a, dlq)
-	err = cmp.Or(err, a.CheckDefaultDelayAt(s.SharedLevel()))
+	err = cmp.Or(err, s.checkGroupedDelay(&a))
 	switch {
 	case err != nil:
 		return a, err
 	case a.Transaction.On && s.isDeadLetter(q.ID):
 		return a, api.ErrNotAllowed
-	case s.SharedLevel() >= api.FeatureOrderedDeadLetters && a.Delay > 0 && (settings.DelaySeconds != nil || settings.DeadLetter != nil):
+	case s.SharedLevel() >= featureOrderedDeadLetters && a.Delay > 0 && (settings.DelaySeconds != nil || settings.DeadLetter != nil):
 		return a, a.CheckDelayAgainstAge(a.Delay)
 	}
 	return a, nil
@@ -262,7 +262,7 @@ func (s *State) resolveDeadLetter(q *api.Queue, settings *api.QueueSettings) (ap
 // limited number of queues.
 func (s *State) checkDeadLetterBinding(q, target *api.Queue, unrestricted bool) *api.Error {
 	switch sources, _ := sortedmap.Get(s.sources, target.ID); {
-	case q.Attributes.DeadLetter.Queue == target.ID && s.level >= api.FeatureSQSInMetadata: // the existing binding may be unrestricted
+	case q.Attributes.DeadLetter.Queue == target.ID && s.level >= featureSQSInMetadata: // the existing binding may be unrestricted
 		return nil
 	case !target.Attributes.SQS.Sources.Allows(q.Name):
 		return api.ErrSourceNotAllowed
@@ -374,7 +374,7 @@ func (c *DeleteQueue) execute(s *State) Result {
 	for _, old := range valuesByKey(s.deadLetterUsers, q.ID, s.subscriptions) {
 		sub := new(*old)
 		sub.Push.DeadLetter = 0
-		if s.SharedLevel() >= api.FeatureAwaitingSubscriptions {
+		if s.SharedLevel() >= featureAwaitingSubscriptions {
 			sub.Push.AwaitedDeadLetter = q.Name
 		}
 		topic, _ := sortedmap.Get(s.topics, sub.Topic)

@@ -49,7 +49,7 @@ func placement(f *form, p *api.Placement) {
 	f.Bool(&p.Pinned)
 }
 
-// layout encodes or decodes the fields that a queue has from api.FeatureRelocation on.
+// layout encodes or decodes the fields that a queue has from featureRelocation on.
 func layout(f *form, q *api.Queue) {
 	placement(f, &q.Placement)
 	for i := range q.Shards {

@@ -96,7 +96,7 @@ func TestRelocationsAgainstModel(t *testing.T) {
 	property.Check(t, func(t *rapid.T) {
 		s, layouts := New(), map[Subject]*modelLayout{}
 		s.Apply(threeNodes(), start)
-		s.Apply(&RaiseLevel{api.FeatureRelocation}, start)
+		s.Apply(&RaiseLevel{featureRelocation}, start)
 		var begun []*api.Relocation
 		create := func(subject Subject) {
 			if subject.Topic {

@@ -40,7 +40,7 @@ type ReportRelocation struct {
 	Floor uint64 // higher than every counter of the retired shard
 	Why   string // the reason for an abort
 
-	// Discards are those of the retired shard, or nil. No set reports them below api.FeatureRetiredDiscards.
+	// Discards are those of the retired shard, or nil. No set reports them below featureRetiredDiscards.
 	Discards *api.Discards
 }
 
@@ -123,13 +123,13 @@ func (t *tables) planRelocation(c *Relocate) (*api.Relocation, *api.Error) {
 		why = planCopy(r, q, c)
 	case c.Topic:
 		why = api.ErrRelocation("a topic is stored on a single set, and can be moved only by copying")
-	case q.Linked() && t.SharedLevel() < api.FeatureAssignments:
+	case q.Linked() && t.SharedLevel() < featureAssignments:
 		why = api.ErrRelocation("it is mirrored to the other site, so it cannot be split or merged until both sites have feature level 6")
 	case q.Attributes.Keyed():
 		why = api.ErrRelocation("it is FIFO, deduplicates or has maxInFlightPerGroup, so it cannot be split or merged, and can be moved only by copying")
 	case c.Way == api.Sealing && q.SplitsByAssignment():
 		why = t.planAssignment(r, q, c.Sets)
-	case c.Way == api.Sealing && t.level >= api.FeatureLostSets:
+	case c.Way == api.Sealing && t.level >= featureLostSets:
 		why = planSealing(r, q, c.Sets, api.FirstSpare)
 	case c.Way == api.Sealing:
 		why = planSealing(r, q, c.Sets, api.MaxShards)
@@ -366,7 +366,7 @@ func (s *State) endRelocation(r *api.Relocation, c *ReportRelocation) {
 		if r.Method != api.Retiring {
 			p.Since = r.Ended
 		}
-		if c.Discards != nil && !r.Topic && s.level >= api.FeatureRetiredDiscards {
+		if c.Discards != nil && !r.Topic && s.level >= featureRetiredDiscards {
 			sum := *c.Discards
 			if p.Discards != nil {
 				sum.Add(p.Discards)
@@ -374,7 +374,7 @@ func (s *State) endRelocation(r *api.Relocation, c *ReportRelocation) {
 			p.Discards = &sum
 		}
 	})
-	if r.Method == api.Retiring && r.Stage == api.Finished && r.From[0].ID.IsSpare() && s.level >= api.FeatureLostSets {
+	if r.Method == api.Retiring && r.Stage == api.Finished && r.From[0].ID.IsSpare() && s.level >= featureLostSets {
 		s.raiseSpareFloor(r.QueueID, c.Floor)
 	}
 	if c.Why != "" {

@@ -27,7 +27,7 @@ type relocationFixture struct {
 
 func newRelocationFixture(t testing.TB) relocationFixture {
 	m := relocationFixture{cluster(t), t}
-	m.must(&RaiseLevel{api.FeatureRelocation})
+	m.must(&RaiseLevel{featureRelocation})
 	m.must(&CreateQueue{Owner: owner, Name: "q", Shards: 1})
 	m.must(&CreateTopic{Owner: owner, Name: "t"})
 	m.finishTasks()
@@ -584,7 +584,7 @@ func TestSnapshotOfRelocationsMustBeConsistent(t *testing.T) {
 
 func TestDiscardsOfRetiredShardsAreAddedOnce(t *testing.T) {
 	m := newRelocationFixture(t)
-	m.must(&RaiseLevel{api.FeatureRetiredDiscards})
+	m.must(&RaiseLevel{featureRetiredDiscards})
 	m.seal(2, 3)
 	m.seal(3)
 	each := api.Discards{Counts: api.RemovalCounts{api.DiscardExpired: 2}, LastLoss: m.nowTime().UTC()}

@@ -39,7 +39,7 @@ func (t *tables) ReplicationFactorChosen() bool { return t.replicationFactor != 
 // runs at the first feature level.
 func (s *State) adoptBootstrapFactor() {
 	hasFive := func(set *api.Set) bool { return set.ID != api.ControllerSet && len(set.Replicas) == api.MaxReplicas }
-	unset := s.level >= api.FeatureFiveReplicas && !s.ReplicationFactorChosen()
+	unset := s.level >= featureFiveReplicas && !s.ReplicationFactorChosen()
 	if unset && slices.ContainsFunc(sortedmap.Values(s.sets), hasFive) {
 		s.replicationFactor = api.MaxReplicas
 	}

@@ -66,7 +66,7 @@ func revocationLimits(revokers []string, counts map[string]int, total int) map[s
 	return limits
 }
 
-// trimRevocationsAtLevel3 is trimRevocations below api.FeatureFairRevocations. Beyond the total, it discards the oldest records of any
+// trimRevocationsAtLevel3 is trimRevocations below featureFairRevocations. Beyond the total, it discards the oldest records of any
 // account.
 func trimRevocationsAtLevel3(list Revocations) Revocations {
 	if len(list) <= maxAccountRevocations {

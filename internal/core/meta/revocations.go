@@ -138,7 +138,7 @@ func (s *State) putRevocations(newer Revocations) {
 		}
 	}
 	list = slices.DeleteFunc(list, isBlockInForce)
-	if s.SharedLevel() < api.FeatureFairRevocations {
+	if s.SharedLevel() < featureFairRevocations {
 		list = trimRevocationsAtLevel3(list)
 	} else {
 		list = trimRevocations(list, maxAllAccountRevocations)
@@ -154,7 +154,7 @@ func (t *tables) Revocations() Revocations { return t.revocations.records }
 // RevocationSum returns a hash of the records. It is equal at two sites that have the same records.
 func (t *tables) RevocationSum() uint64 { return t.revocations.sum }
 
-// SharesRevocations reports whether the other site is known to merge revocations, which requires api.FeatureRevocationRecords at
+// SharesRevocations reports whether the other site is known to merge revocations, which requires featureRevocationRecords at
 // both sites. Otherwise a revocation is an ordinary change: only the metadata owner makes it, and a forced failover can undo it.
 func (t *tables) SharesRevocations() bool { return t.revocations.shared }
 
@@ -224,7 +224,7 @@ func enableEffect(on bool) effect {
 
 // executeAndRecord executes a command and updates the revocation records to match its result.
 func (s *State) executeAndRecord(c Command) Result {
-	if s.level < api.FeatureRevocationRecords {
+	if s.level < featureRevocationRecords {
 		return s.execute(c)
 	}
 	credential, e := effectOf(c)

@@ -20,7 +20,7 @@ func TestBytesOfRevocations(t *testing.T) {
 	}
 	f := newWriteForm(nil)
 	(&revocationState{records: records, shared: true}).fields(f)
-	golden.Bytes(t, "revocations in the image of the controller", api.FeatureRevocationRecords, f.Out)
+	golden.Bytes(t, "revocations in the image of the controller", featureRevocationRecords, f.Out)
 }
 
 func TestBothSitesForgetTheSameRevocations(t *testing.T) {

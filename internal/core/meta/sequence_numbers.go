@@ -6,12 +6,12 @@ import (
 )
 
 // SequenceNumbersFrom returns the time, in Unix milliseconds, from which new messages have the sequence numbers of
-// api.FeatureSequenceNumbers. Older messages keep the numbers that their senders and consumers know.
+// featureSequenceNumbers. Older messages keep the numbers that their senders and consumers know.
 func (t *tables) SequenceNumbersFrom() int64 { return t.numbersFrom }
 
-// noteSequenceNumbers records when api.FeatureSequenceNumbers first became active. Without a queue, no message is older.
+// noteSequenceNumbers records when featureSequenceNumbers first became active. Without a queue, no message is older.
 func (s *State) noteSequenceNumbers() {
-	if s.numbersFrom != 0 || s.SharedLevel() < api.FeatureSequenceNumbers {
+	if s.numbersFrom != 0 || s.SharedLevel() < featureSequenceNumbers {
 		return
 	}
 	s.numbersFrom = 1
@@ -23,18 +23,18 @@ func (s *State) noteSequenceNumbers() {
 // LongSequenceNumbers reports whether the FIFO queues without api.QueueAttributes.ShortNumbers have the sequence
 // numbers of release 0.4.0. A queue that may have issued one keeps that form, because a shorter number would be lower.
 func (t *tables) LongSequenceNumbers() bool {
-	return t.sites.LongNumbers || t.SharedLevel() == api.FeatureSequenceNumbers
+	return t.sites.LongNumbers || t.SharedLevel() == featureSequenceNumbers
 }
 
 // keepLongNumbers stores that LongSequenceNumbers is true, or was true before the current command, as soon as the
 // level allows it.
 func (s *State) keepLongNumbers(wereLong bool) {
-	if s.level >= api.FeatureShortNumbersInMetadata {
+	if s.level >= featureShortNumbersInMetadata {
 		s.sites.LongNumbers = wereLong || s.LongSequenceNumbers()
 	}
 }
 
 // needsShortNumbersFlag reports whether a new queue with these attributes gets api.QueueAttributes.ShortNumbers.
 func (t *tables) needsShortNumbersFlag(a *api.QueueAttributes) bool {
-	return a.Groups.FIFO && t.sites.LongNumbers && t.SharedLevel() >= api.FeatureShortNumbers
+	return a.Groups.FIFO && t.sites.LongNumbers && t.SharedLevel() >= featureShortNumbers
 }

@@ -35,7 +35,7 @@ func TestSequenceNumbersStayLongOnlyAfterLevel4(t *testing.T) {
 				put.Sites.Revision = s.sites.Revision
 			}
 			require.Nil(t, s.Apply(step, start).Err, name)
-			require.False(t, s.level < api.FeatureShortNumbersInMetadata && s.sites.LongNumbers, "0.4.0 would drop the field")
+			require.False(t, s.level < featureShortNumbersInMetadata && s.sites.LongNumbers, "0.4.0 would drop the field")
 			var err error
 			s, err = DecodeState(s.Encode())
 			require.NoError(t, err, name)

@@ -68,7 +68,7 @@ func (s *State) endAllSessions(key *api.AccessKey) {
 
 // disabledKeysBefore returns the access keys that are unusable now, if c is a command that may enable a key, a user or an account.
 func (s *State) disabledKeysBefore(c Command) (ids []string) {
-	if s.level < api.FeatureSessionRevocation {
+	if s.level < featureSessionRevocation {
 		return nil
 	}
 	switch c.(type) {
@@ -85,7 +85,7 @@ func (s *State) disabledKeysBefore(c Command) (ids []string) {
 
 // endSessionsOfEnabled ends the sessions of the keys that were disabled and are now usable again. The console refuses a session
 // while its key is disabled, and would otherwise accept the session again. Ending sessions on enabling, not on disabling, also
-// covers keys that were disabled below api.FeatureSessionRevocation.
+// covers keys that were disabled below featureSessionRevocation.
 func (s *State) endSessionsOfEnabled(wereDisabled []string) {
 	for _, id := range wereDisabled {
 		if key, known := sortedmap.Get(s.keys, id); known && s.Usable(key) {

@@ -50,7 +50,7 @@ func TestSessionsAgainstModel(t *testing.T) {
 				}
 			},
 			"finalize": func(*rapid.T) {
-				s.Apply(&RaiseLevel{api.FeatureSessionRevocation}, start)
+				s.Apply(&RaiseLevel{featureSessionRevocation}, start)
 				finalized = true
 			},
 			"restart": func(t *rapid.T) {
@@ -68,7 +68,7 @@ func TestSessionsAgainstModel(t *testing.T) {
 
 func TestSignedOutSessionsAreBounded(t *testing.T) {
 	s := withUserKey(t)
-	s.Apply(&RaiseLevel{api.FeatureSessionRevocation}, start)
+	s.Apply(&RaiseLevel{featureSessionRevocation}, start)
 	signOut := func(id int, now int64) {
 		require.Nil(t, s.Apply(&EndSession{"k", api.ConsoleSession{ID: uint64(id), Expires: now/1000 + 60}}, now).Err)
 	}
@@ -81,12 +81,12 @@ func TestSignedOutSessionsAreBounded(t *testing.T) {
 	require.Equal(t, api.EndedSessions{Epoch: 1}, s.KeyHistory("k").Sessions)
 
 	signOut(3, start+60_000)
-	golden.Bytes(t, "image of the controller with ended sessions", api.FeatureSessionRevocation, s.Encode())
+	golden.Bytes(t, "image of the controller with ended sessions", featureSessionRevocation, s.Encode())
 }
 
 func TestSessionsEndAtTheFollowerSite(t *testing.T) {
 	s := withUserKey(t)
-	s.Apply(&RaiseLevel{api.FeatureSessionRevocation}, start)
+	s.Apply(&RaiseLevel{featureSessionRevocation}, start)
 	s.sites = api.Sites{Other: api.Site{Number: 1}, MetadataOwner: 1}
 	for _, enabled := range []bool{false, true} {
 		key := *s.Table().Key("k")
@@ -110,5 +110,5 @@ func TestEndpointEncryptionRequiresFeatureLevel(t *testing.T) {
 	}
 	require.Equal(t, []string{"first", sub.Endpoint}, reseal(api.Level2, "first"))
 	require.Equal(t, []string{"first", sub.Endpoint}, reseal(api.Level2, "second"))
-	require.Equal(t, []string{"first", "second"}, reseal(api.FeatureEndpointEncryption, "second"))
+	require.Equal(t, []string{"first", "second"}, reseal(featureEndpointEncryption, "second"))
 }

@@ -104,7 +104,7 @@ func addedSettings(f *form, added api.SettingTable) {
 // addedAtLevel3 returns the added settings whose attributes addedAttributes stores. Later attributes are tagged fields.
 func addedAtLevel3(a *api.QueueAttributes) api.SettingTable {
 	added := api.AddedQueueSettings(new(api.QueueSettings), a, new(api.Limits))
-	return slices.DeleteFunc(added, func(n api.Setting) bool { return n.AddedIn > api.Level3 })
+	return slices.DeleteFunc(added, isAfterLevel3)
 }
 
 // addedAttributes encodes or decodes the attribute Trace, whose byte also says whether addedSettings follow with the added attributes that

@@ -13,9 +13,21 @@ func TestAddedSettingsKeepTheReleasedFormats(t *testing.T) {
 	added := api.AddedQueueSettings(new(api.QueueSettings), new(api.DefaultQueueAttributes()), new(api.Limits))
 	require.LessOrEqual(t, len(added), maxAddedSettings)
 	for _, n := range added {
-		require.Greater(t, n.AddedIn, api.SharedLevel(api.Level2), n.Name)
+		require.Greater(t, oldSettings.queue.of(&n), api.SharedLevel(api.Level2), n.Name)
 		require.Zero(t, n.Number(), "the default of %s", n.Name)
 	}
+}
+
+// A setting that is renamed without its entry would be applied in entries that have refused it.
+func TestOldSettingsExist(t *testing.T) {
+	exist := func(levels settingLevels, table api.SettingTable) {
+		for name := range levels {
+			require.NotNil(t, table.Find(name), name)
+		}
+	}
+	exist(oldSettings.queue, new(api.QueueSettings).Table())
+	exist(oldSettings.topic, new(api.TopicSettings).Table())
+	exist(oldSettings.subscription, new(api.SubscriptionSettings).Table())
 }
 
 // TestEverySettingIsStored follows each number and switch through a command, a snapshot, a reply and a global record.
@@ -32,10 +44,10 @@ func TestEverySettingIsStored(t *testing.T) {
 		given.GiveNumber(77)
 		command := roundTrip(t, &CreateQueue{Owner: owner, Name: "q", Shards: 1, Settings: settings})
 		s := cluster(t)
-		if n.AddedIn != 0 {
-			require.Nil(t, s.Apply(&RaiseLevel{api.ClusterLevel(n.AddedIn - 1)}, start).Err)
+		if level := oldSettings.queue.of(&n); level != 0 {
+			require.Nil(t, s.Apply(&RaiseLevel{api.ClusterLevel(level - 1)}, start).Err)
 			require.Equal(t, api.ErrUpgradePending, s.Apply(command, start).Err, n.Name)
-			require.Nil(t, s.Apply(&RaiseLevel{api.ClusterLevel(n.AddedIn)}, start).Err)
+			require.Nil(t, s.Apply(&RaiseLevel{api.ClusterLevel(level)}, start).Err)
 		}
 		require.Nil(t, s.Apply(command, start).Err, n.Name)
 
@@ -109,15 +121,16 @@ func TestEveryAddedSubscriptionSettingIsStored(t *testing.T) {
 		settings.Apply(&want, 0)
 		require.False(t, rows(&want)[i].IsZero(), n.Name)
 
+		level := oldSettings.subscription.of(&n)
 		s, command := cluster(t), roundTrip(t, &SetSubscription{owner, "t", "s", settings})
-		require.Nil(t, s.Apply(&RaiseLevel{api.ClusterLevel(n.AddedIn - 1)}, start).Err)
+		require.Nil(t, s.Apply(&RaiseLevel{api.ClusterLevel(level - 1)}, start).Err)
 		require.Nil(t, s.Apply(&CreateTopic{Owner: owner, Name: "t"}, start).Err)
 		require.Nil(t, s.Apply(&Subscribe{owner, "t", "s", api.SubscriptionSettings{
 			Protocol: new(api.ProtocolHTTP), Endpoint: new("http://old.test/"), Secret: new("secret"),
 		}}, start).Err)
 		before := s.auditedSubscription(owner, "t", "s")
 		require.Equal(t, api.ErrUpgradePending, s.Apply(command, start).Err, n.Name)
-		require.Nil(t, s.Apply(&RaiseLevel{api.ClusterLevel(n.AddedIn)}, start).Err)
+		require.Nil(t, s.Apply(&RaiseLevel{api.ClusterLevel(level)}, start).Err)
 		require.Nil(t, s.Apply(command, start).Err, n.Name)
 		require.Len(t, withChanges(api.Audited{}, before, s.auditedSubscription(owner, "t", "s")).Changes, 1, n.Name)
 

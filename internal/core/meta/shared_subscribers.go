@@ -56,7 +56,7 @@ func (s *State) subscriptionsOf(account string, topic *api.Topic) []*api.Subscri
 func (s *State) checkSubscriber(topic *api.Topic, sub *api.Subscription) *api.Error {
 	switch account, limit := sub.Account(), max(1, s.maxSubscriptions/subscriberShare); {
 	case account == topic.Owner:
-	case s.SharedLevel() < api.FeatureSharedSubscribers:
+	case s.SharedLevel() < featureSharedSubscribers:
 		return api.ErrUpgradePending
 	case !s.maySubscribe(account, topic):
 		return api.ErrTopicNotExist

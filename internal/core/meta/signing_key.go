@@ -33,8 +33,6 @@ func (t *tables) signingKeyFields(f *form) {
 
 func (c *CreateSigningKey) execute(s *State) Result {
 	switch {
-	case s.SharedLevel() < api.FeatureSNS:
-		return Result{Err: api.ErrUpgradePending}
 	case c.Key.PrivateKey == "" || c.Key.Certificate == "":
 		return Result{Err: api.ErrParameters}
 	case s.signingKey == nil:

@@ -169,7 +169,7 @@ func (t *tables) checkMode(mode *api.SiteMode) *api.Error {
 	switch {
 	case mode == nil:
 		return nil
-	case t.level < api.FeatureSites:
+	case t.level < featureSites:
 		return api.ErrUpgradePending
 	case *mode > api.SiteWait:
 		return api.ErrParameterRange("sitePolicy")
@@ -294,7 +294,7 @@ func (t *tables) SharedLevel() api.SharedLevel { return t.sites.SharedLevel(t.le
 // CanMoveLinks reports whether api.SNSIdentity.BaseURL can be changed. Like every SNS setting, it is refused while the other site is not
 // known to support SNS, as after a new link.
 func (t *tables) CanMoveLinks() bool {
-	return t.level >= api.FeatureMovableLinks && t.SharedLevel() >= api.FeatureSNS
+	return t.level >= featureMovableLinks && t.SharedLevel() >= featureSNS
 }
 
 // Site returns this cluster's site number, which is derived from its set numbers.

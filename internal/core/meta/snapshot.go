@@ -90,7 +90,7 @@ func (t *tables) fields(f *form) {
 	intField(f, &t.maxSubscriptions)
 	unsigned(f, &t.version)
 	unsigned(f, &t.nextQueue)
-	if t.level >= api.FeatureUsers {
+	if t.level >= featureUsers {
 		t.idRangeFields(f)
 	}
 	signed(f, &t.now)
@@ -109,10 +109,10 @@ func (t *tables) fields(f *form) {
 			text(f, &(*k).User)
 			signed(f, &(*k).Expires)
 		}
-		if t.level >= api.FeatureTrustRulesInMetadata {
+		if t.level >= featureTrustRulesInMetadata {
 			optionalTrust(f, *k)
 		}
-		if t.level >= api.FeatureKeyDetailsInMetadata {
+		if t.level >= featureKeyDetailsInMetadata {
 			keyDetails(f, *k)
 		}
 		*id = (*k).ID
@@ -124,7 +124,7 @@ func (t *tables) fields(f *form) {
 			layout(f, *q)
 			sitePolicy(f, &(*q).Attributes.Site)
 		}
-		if t.level >= api.FeatureRetiredDiscards && codec.Optional(&f.Form, &(*q).Placement.Discards) {
+		if t.level >= featureRetiredDiscards && codec.Optional(&f.Form, &(*q).Placement.Discards) {
 			discards(f, (*q).Placement.Discards)
 		}
 		*id = (*q).ID
@@ -151,7 +151,7 @@ func (t *tables) fields(f *form) {
 			f.loadSubscription(t, *s)
 		}
 	})
-	if t.level >= api.FeatureUsageMetering {
+	if t.level >= featureUsageMetering {
 		for i := range codec.List(&f.Form, &t.ledgers, 8) {
 			queue(f, allocOnRead(f, &t.ledgers[i]))
 		}
@@ -181,7 +181,7 @@ func (t *tables) fields(f *form) {
 			text(f, id)
 			optionalTimestamp(f, &allocOnRead(f, h).Created)
 			optionalTimestamp(f, &(*h).Used)
-			if t.level >= api.FeatureSessionRevocation {
+			if t.level >= featureSessionRevocation {
 				endedSessions(f, &(*h).Sessions)
 			}
 		})
@@ -192,7 +192,7 @@ func (t *tables) fields(f *form) {
 		tree(f, "states of nodes", t.states, func(id *api.NodeID, s **NodeState) {
 			unsigned(f, id)
 			nodeState(f, allocOnRead(f, s))
-			if t.level >= api.FeatureNodeStorage {
+			if t.level >= featureNodeStorage {
 				nodeStorage(f, &(*s).Storage)
 			}
 		})
@@ -207,25 +207,25 @@ func (t *tables) fields(f *form) {
 		sites(f, &t.sites)
 		t.globalSyncFields(f)
 	}
-	if t.level >= api.FeatureSNSInMetadata {
+	if t.level >= featureSNSInMetadata {
 		t.signingKeyFields(f)
 	}
-	if t.level >= api.FeatureAuditDetails {
+	if t.level >= featureAuditDetails {
 		t.formerNameFields(f)
 	}
-	if t.level >= api.FeatureSequenceNumbersInMetadata {
+	if t.level >= featureSequenceNumbersInMetadata {
 		signed(f, &t.numbersFrom)
 	}
-	if t.level >= api.FeatureBackupAge {
+	if t.level >= featureBackupAge {
 		t.backups.fields(f)
 	}
-	if t.level >= api.FeatureFiveReplicas {
+	if t.level >= featureFiveReplicas {
 		intField(f, &t.replicationFactor)
 	}
-	if t.level >= api.FeatureLostSets {
+	if t.level >= featureLostSets {
 		lostSets(f, &t.lostSets)
 	}
-	if t.level >= api.FeatureNearlyFullSets {
+	if t.level >= featureNearlyFullSets {
 		codec.Uints(&f.Form, &t.nearlyFullSets)
 	}
 	if f.readingOK() {

@@ -51,7 +51,7 @@ func (s *State) applySNSSettings(sub, old *api.Subscription, settings *api.Subsc
 		sub.Format = old.Format // CMQ's formats are ignored for every queue; see api.SubscriptionSettings.Apply
 	}
 	identity, fixed := settings.SNS.Identity, old.SNS.SNSIdentity
-	if identity != nil && s.level >= api.FeatureMovableLinks {
+	if identity != nil && s.level >= featureMovableLinks {
 		fixed.BaseURL = identity.BaseURL
 	}
 	switch {

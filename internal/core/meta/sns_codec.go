@@ -5,11 +5,11 @@ import (
 	"github.com/opencmq/cmq/internal/base/codec"
 )
 
-// This file has the encodings of the fields that need api.FeatureSNS. A topic, a subscription or a command contains them only if one
+// This file has the encodings of the fields that need featureSNS. A topic, a subscription or a command contains them only if one
 // of them is used, so that all other values are encoded as in the earlier releases.
 
 func snsTopic(f *form, t *api.Topic) {
-	history := t.HasHistoryShard() // from api.FeatureReplay on
+	history := t.HasHistoryShard() // from featureReplay on
 	f.BoolWithFlag(&t.Groups.FIFO, &history)
 	if history {
 		signed(f, &t.Rewind)
@@ -97,7 +97,7 @@ func deliveryPolicy(f *form, p *api.DeliveryPolicy) {
 	}
 }
 
-// HasSNSTopicSettings reports whether one of the settings that need api.FeatureSNS is given.
+// HasSNSTopicSettings reports whether one of the settings that need featureSNS is given.
 func HasSNSTopicSettings(s *api.TopicSettings) bool {
 	return s.Groups != api.TopicGroupSettings{} || s.SNS != api.SNSTopicSettings{}
 }
@@ -115,7 +115,7 @@ func snsTopicSettings(f *form, s *api.TopicSettings) {
 	o.failIfEmptyOrUnknown("SNS setting of a topic")
 }
 
-// HasSNSSubscriptionSettings reports whether one of the settings that need api.FeatureSNS is given.
+// HasSNSSubscriptionSettings reports whether one of the settings that need featureSNS is given.
 func HasSNSSubscriptionSettings(s *api.SubscriptionSettings) bool {
 	return s.FilterPolicy != nil || s.FilterOnBody != nil || s.SNS != api.SNSSubscriptionSettings{} || s.If != nil ||
 		s.AwaitedDeadLetter != nil

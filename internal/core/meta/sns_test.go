@@ -53,7 +53,7 @@ func fullSNSSubscriptionSettings() api.SubscriptionSettings {
 	return s
 }
 
-// snsCommands returns commands that need api.FeatureSNS, with a non-zero value in every new field. They succeed in this order.
+// snsCommands returns commands that need featureSNS, with a non-zero value in every new field. They succeed in this order.
 func snsCommands() []Command {
 	return []Command{
 		&CreateTopic{owner, "1.fifo", fullSNSTopicSettings()},
@@ -91,7 +91,7 @@ func TestSNSFieldsAreStored(t *testing.T) {
 	require.Equal(t, []string{"new", "old"}, restored.SigningCertificates())
 	require.Equal(t, sortedmap.Values(s.filterPolicies), sortedmap.Values(restored.filterPolicies))
 	golden.Bytes(t, "settings of an SNS topic", topicVersion, EncodeTopic(topic, sub))
-	golden.Bytes(t, "signing key for the other site", api.FeatureSNS, EncodeGlobalRecords([]GlobalRecord{{Value: s.signingKey}}))
+	golden.Bytes(t, "signing key for the other site", featureSNS, EncodeGlobalRecords([]GlobalRecord{{Value: s.signingKey}}))
 }
 
 func TestSNSCommandsAreEncodedAndNeedTheirLevelAtBothSites(t *testing.T) {
@@ -311,9 +311,9 @@ func TestOnlyTheBaseURLOfAnIdentityCanChange(t *testing.T) {
 	set := func(identity api.SNSIdentity) *api.Error {
 		return s.Apply(&SetSubscription{owner, "news", "sns", api.SubscriptionSettings{SNS: api.SNSSubscriptionSettings{Identity: &identity}}}, start).Err
 	}
-	s.level = api.FeatureMovableLinks - 1
+	s.level = featureMovableLinks - 1
 	require.ErrorContains(t, set(moved), "cannot be changed")
-	s.level = api.FeatureMovableLinks
+	s.level = featureMovableLinks
 	require.Nil(t, set(moved))
 	require.Equal(t, moved, s.Table().AllSubscriptions()[0].SNS.SNSIdentity)
 	moved.TopicARN = "arn:other"
@@ -322,7 +322,7 @@ func TestOnlyTheBaseURLOfAnIdentityCanChange(t *testing.T) {
 
 func TestLinksMoveAlthoughTheQueueWasCreatedLaterAsFIFO(t *testing.T) {
 	s, _ := clusterWithTopic(t)
-	s.level = api.FeatureMovableLinks
+	s.level = featureMovableLinks
 	settings := bySNS(api.SubscriptionSettings{Protocol: new(api.ProtocolQueue), Endpoint: new("later")})
 	subscribe(t, s, "news", "sns", settings)
 	require.Nil(t, s.Apply(&CreateQueue{Owner: owner, Name: "later", Shards: 1}, start).Err)

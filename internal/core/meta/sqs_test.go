@@ -9,7 +9,7 @@ import (
 	"github.com/opencmq/cmq/test/golden"
 )
 
-// sqsQueueSettings gives a value to every setting of api.FeatureSQS.
+// sqsQueueSettings gives a value to every setting of featureSQS.
 func sqsQueueSettings() api.QueueSettings {
 	return api.QueueSettings{DelaySeconds: ptr(int64(5)), VisibilityTimeout: ptr(int64(0)), SQS: api.SQSSettings{
 		Tags:       &api.MapChange{Remove: []string{"old"}, Set: api.NewTextMap(map[string]string{"team": "payments"})},
@@ -20,14 +20,14 @@ func sqsQueueSettings() api.QueueSettings {
 
 func TestSQSSettingsNeedTheirLevelAtBothSites(t *testing.T) {
 	s := cluster(t)
-	require.Nil(t, s.Apply(&RaiseLevel{api.FeatureSQSInMetadata}, start).Err)
+	require.Nil(t, s.Apply(&RaiseLevel{featureSQSInMetadata}, start).Err)
 	link := api.Sites{Other: api.Site{Number: 2}, MetadataOwner: 1}
 	require.Nil(t, s.Apply(&PutSites{Sites: link}, start).Err)
 	create := &CreateQueue{owner, "1st", sqsQueueSettings(), 1}
 	require.Equal(t, api.ErrQueueName, s.Apply(create, start).Err)
 	require.Equal(t, api.ErrUpgradePending, s.Apply(&CreateQueue{owner, "first", sqsQueueSettings(), 1}, start).Err)
 
-	link.Revision, link.PeerLevel = s.sites.Revision, api.FeatureSQSInMetadata
+	link.Revision, link.PeerLevel = s.sites.Revision, featureSQSInMetadata
 	require.Nil(t, s.Apply(&PutSites{Sites: link}, start).Err)
 	created := s.Apply(create, start)
 	require.Nil(t, created.Err)
@@ -43,7 +43,7 @@ func TestSQSSettingsNeedTheirLevelAtBothSites(t *testing.T) {
 }
 
 func TestChangedTagsRaiseThePermissionsRevision(t *testing.T) {
-	for level, step := range map[api.ClusterLevel]uint64{api.Level3: 0, api.FeatureTagRevision: 1} {
+	for level, step := range map[api.ClusterLevel]uint64{api.Level3: 0, featureTagRevision: 1} {
 		s := cluster(t)
 		raisedBy := func(c Command) uint64 {
 			before := s.permissions
@@ -71,7 +71,7 @@ func TestAwaitedDeadLetterPolicyNeedsItsLevel(t *testing.T) {
 	create := &CreateQueue{owner, "q", settings, 1}
 	require.Nil(t, s.Apply(&RaiseLevel{api.Level3}, start).Err)
 	require.Equal(t, api.ErrUpgradePending, s.Apply(create, start).Err)
-	require.Nil(t, s.Apply(&RaiseLevel{api.ClusterLevel(api.FeatureAwaitedDeadLetter)}, start).Err)
+	require.Nil(t, s.Apply(&RaiseLevel{api.ClusterLevel(featureAwaitedDeadLetter)}, start).Err)
 	require.Equal(t, api.AwaitedDeadLetter{Queue: "d", MaxReceiveCount: 4}, s.Apply(create, start).Queue.Attributes.SQS.Awaited)
 	golden.Bytes(t, "command that creates a queue with an awaited dead-letter policy", commandVersion, Encode(create))
 }

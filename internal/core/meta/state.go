@@ -29,9 +29,9 @@ type tables struct {
 
 	maxSubscriptions int // per topic
 
-	backups Backups // from api.FeatureBackupAge on
+	backups Backups // from featureBackupAge on
 
-	replicationFactor int // 0 until it is chosen; from api.FeatureFiveReplicas on
+	replicationFactor int // 0 until it is chosen; from featureFiveReplicas on
 
 	level       api.ClusterLevel // active in set 0; the data sets follow shortly
 	version     uint64           // increases with every change
@@ -47,38 +47,38 @@ type tables struct {
 	keys       *sortedmap.Map[string, *api.AccessKey]
 	tasks      *sortedmap.Map[api.ShardID, task]
 	tombstones *sortedmap.Map[api.QueueID, *Tombstone]
-	quotas     *sortedmap.Map[api.NodeID, *Quotas] // from each node's configuration; from api.FeatureConfiguredLimits on
+	quotas     *sortedmap.Map[api.NodeID, *Quotas] // from each node's configuration; from featureConfiguredLimits on
 
-	histories       *sortedmap.Map[string, *KeyHistory]    // of access keys; from api.FeatureKeyManagement on
-	encryptionKeys  *sortedmap.Map[api.NodeID, []string]   // fingerprints, see SetEncryptionKeys; from api.FeatureSecretEncryption on
-	states          *sortedmap.Map[api.NodeID, *NodeState] // from api.FeatureMembershipChanges on
-	pendingSet      PendingSet                             // from api.FeatureMembershipChanges on
+	histories       *sortedmap.Map[string, *KeyHistory]    // of access keys; from featureKeyManagement on
+	encryptionKeys  *sortedmap.Map[api.NodeID, []string]   // fingerprints, see SetEncryptionKeys; from featureSecretEncryption on
+	states          *sortedmap.Map[api.NodeID, *NodeState] // from featureMembershipChanges on
+	pendingSet      PendingSet                             // from featureMembershipChanges on
 	abortedSets     []api.SetID                            // see AbortSetCreation, ascending
-	lostSets        []api.LostSet                          // ascending; from api.FeatureLostSets on
-	nearlyFullSets  []api.SetID                            // ascending; from api.FeatureNearlyFullSets on
-	ledgers         []*api.Queue                           // from api.FeatureUsageMetering on
+	lostSets        []api.LostSet                          // ascending; from featureLostSets on
+	nearlyFullSets  []api.SetID                            // ascending; from featureNearlyFullSets on
+	ledgers         []*api.Queue                           // from featureUsageMetering on
 	deletionRecords outbox.Outbox                          // records for api.UsageLedger, see recordDeletion
 	auditRecords    outbox.Outbox                          // records for api.AuditLedger
 	lastAuditHash   string                                 // SHA-256 of the newest audit record
 
-	permissions uint64                               // increases with every change of keys and of this group of fields; the group exists from api.FeatureUsers on
+	permissions uint64                               // increases with every change of keys and of this group of fields; the group exists from featureUsers on
 	idRanges    *sortedmap.Map[api.QueueID, idRange] // of all accounts but the first, by range number
 	accounts    *sortedmap.Map[string, *api.Account] // by number; the first account is stored only once it has been changed
 	users       *sortedmap.Map[string, *api.User]    // by number; without root users
 	policies    *sortedmap.Map[string, *api.Policy]  // see nameKey
 	shares      *sortedmap.Map[string, *api.Sharing] // see shareKey
 
-	formerNames *sortedmap.Map[string, *formerName] // of deleted accounts and users, by number; from api.FeatureAuditDetails on
+	formerNames *sortedmap.Map[string, *formerName] // of deleted accounts and users, by number; from featureAuditDetails on
 
 	topics        *sortedmap.Map[api.TopicID, *api.Topic]
 	subscriptions *sortedmap.Map[api.SubscriptionID, *api.Subscription]
 
 	alarms alarms
 
-	relocations      *sortedmap.Map[api.QueueID, *api.Relocation] // in progress; this field and the next exist from api.FeatureRelocation on
+	relocations      *sortedmap.Map[api.QueueID, *api.Relocation] // in progress; this field and the next exist from featureRelocation on
 	endedRelocations []*api.Relocation                            // the most recent, oldest first
 
-	sites         api.Sites // this group of fields exists from api.FeatureSites on
+	sites         api.Sites // this group of fields exists from featureSites on
 	globalSync    GlobalSyncState
 	adoptions     uint64
 	localKeys     []string                           // see IsLocalKey
@@ -86,9 +86,9 @@ type tables struct {
 	conflictNotes []string                           // see ConflictNotes
 	gaps          *sortedmap.Map[api.QueueID, []Gap] // by id range
 
-	revocations revocationState // from api.FeatureRevocationRecords on
+	revocations revocationState // from featureRevocationRecords on
 
-	signingKey         *api.SigningKey // nil until it is first needed; this field and the next exist from api.FeatureSNS on
+	signingKey         *api.SigningKey // nil until it is first needed; this field and the next exist from featureSNS on
 	formerCertificates []string        // of replaced signing keys, newest first
 
 	decoding bool // set only while DecodeState runs; see addID
@@ -288,7 +288,7 @@ func (s *State) Apply(c Command, now int64) Result {
 
 // execute changes the state as the command says, unless the active feature level is too low for the command.
 func (s *State) execute(c Command) Result {
-	if err := s.checkLevel(c); err != nil {
+	if err := cmp.Or(s.checkLevel(c), s.checkOldSharedLevel(c)); err != nil {
 		return Result{Err: err}
 	}
 	return c.execute(s)

@@ -16,7 +16,7 @@ func pushing(s api.SubscriptionSettings) api.SubscriptionSettings {
 
 func clusterWithTopic(t *testing.T) (*State, *api.Topic) {
 	s := cluster(t)
-	require.Nil(t, s.Apply(&RaiseLevel{api.ClusterLevel(api.FeatureGroups)}, start).Err)
+	require.Nil(t, s.Apply(&RaiseLevel{api.ClusterLevel(featureGroups)}, start).Err)
 	return s, createTopic(t, s, "news", api.TopicSettings{})
 }
 
@@ -82,7 +82,7 @@ func TestGroupSettingsOfSubscriptionsNeedTheirLevelAtBothSites(t *testing.T) {
 	require.Nil(t, s.Apply(&PutSites{Sites: link}, start).Err)
 	create := &Subscribe{owner, "news", "s", pushing(api.SubscriptionSettings{FIFO: ptr(true)})}
 	require.Equal(t, api.ErrUpgradePending, s.Apply(create, start).Err)
-	link.Revision, link.PeerLevel = s.sites.Revision, api.ClusterLevel(api.FeatureGroups)
+	link.Revision, link.PeerLevel = s.sites.Revision, api.ClusterLevel(featureGroups)
 	require.Nil(t, s.Apply(&PutSites{Sites: link}, start).Err)
 	require.Nil(t, s.Apply(create, start).Err)
 }

@@ -138,11 +138,7 @@ func (s *State) changeSubscription(topic *api.Topic, old *api.Subscription, sett
 	if err := checkSubscriptionSettings(settings, createdBySNS(old)); err != nil {
 		return nil, err
 	}
-	if settings.Headers != nil && s.level < api.FeatureHeaders || HasGroupSettings(settings) && s.SharedLevel() < api.FeatureGroups ||
-		HasSNSSubscriptionSettings(settings) && s.SharedLevel() < api.FeatureSNS {
-		return nil, api.ErrUpgradePending
-	}
-	if s.SharedLevel() < settings.RequiredLevel() {
+	if s.SharedLevel() < levelOfSubscriptionSettings(settings) {
 		return nil, api.ErrUpgradePending
 	}
 	if settings.Protocol != nil && *settings.Protocol != old.Protocol {
@@ -172,7 +168,7 @@ func (s *State) changeSubscription(topic *api.Topic, old *api.Subscription, sett
 		return nil, err
 	}
 	startsSigning := sub.Push.StandardWebhooks && !old.Push.StandardWebhooks
-	if startsSigning && sub.Push.WebhookSalt == 0 && s.SharedLevel() >= api.FeatureWebhookSalt {
+	if startsSigning && sub.Push.WebhookSalt == 0 && s.SharedLevel() >= featureWebhookSalt {
 		sub.Push.WebhookSalt = s.newWebhookSalt()
 	}
 	if err := cmp.Or(sub.CheckGroups(), s.checkFIFOSubscription(topic, &sub, old, settings), s.checkFilterPolicy(topic, old.Policy, sub.Policy)); err != nil {
@@ -284,7 +280,7 @@ func (s *State) dropSubscription(topic *api.Topic, sub *api.Subscription) *api.S
 	sortedmap.Set(s.tombstones, id, &Tombstone{Queue: id, Topic: topic.ID, Owner: sub.Owner, Name: sub.Name, Deleted: s.nowTime(), Shards: 1})
 	sortedmap.Set(s.tasks, sub.ID.Shard(), task{Kind: DropShard, Set: topic.Set, Version: deleted.Version})
 	record := &api.DeletedResource{ID: id, Account: sub.Owner, Topic: topic.Name, Subscription: sub.Name}
-	if s.level >= api.FeatureDiscardCounts && sub.Format.OfSNS() { // not sub.Destination: a later release may parse URLs differently
+	if s.level >= featureDiscardCounts && sub.Format.OfSNS() { // not sub.Destination: a later release may parse URLs differently
 		record.Destination = choose(sub.Protocol == api.ProtocolQueue, "queue ", "") + endpointForAudit(sub.Endpoint)
 	}
 	s.recordDeletion(record)

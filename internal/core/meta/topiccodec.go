@@ -5,7 +5,7 @@ import (
 	"github.com/opencmq/cmq/internal/base/codec"
 )
 
-// topic encodes or decodes a topic. The byte of Trace also says whether the fields of api.FeatureSNS follow.
+// topic encodes or decodes a topic. The byte of Trace also says whether the fields of featureSNS follow.
 func topic(f *form, t *api.Topic) {
 	unsigned(f, &t.ID)
 	text(f, &t.Name)
@@ -52,7 +52,7 @@ func subscription(f *form, s *api.Subscription) {
 
 // push encodes or decodes the push attributes. more says whether the subscription has fields that release 0.1.0 did not know. It is
 // stored in a bit that was unused in that release. The byte of Paused says in the same way whether the settings for groups follow,
-// and the byte of FIFO stores sns, which says whether the subscription has fields of api.FeatureSNS.
+// and the byte of FIFO stores sns, which says whether the subscription has fields of featureSNS.
 func push(f *form, a *api.PushAttributes, more, sns *bool) {
 	text(f, &a.Secret)
 	intField(f, &a.Rate)

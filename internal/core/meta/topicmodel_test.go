@@ -198,7 +198,7 @@ func (m *model) subscribe(c *Subscribe, now int64) *api.Error {
 	sub.foreign = strings.Contains(sub.endpoint, "/")
 	switch {
 	case !sub.foreign:
-	case m.level < api.ClusterLevel(api.FeatureSharedSubscribers):
+	case m.level < api.ClusterLevel(featureSharedSubscribers):
 		return api.ErrUpgradePending
 	case topic.shared != api.SubscriberPreset:
 		return api.ErrTopicNotExist
@@ -236,7 +236,7 @@ func (m *model) changeSubscription(topic *modelTopic, sub *modelSubscription, s 
 		}
 	}
 	if identity := s.SNS.Identity; identity != nil {
-		if m.level >= api.FeatureMovableLinks {
+		if m.level >= featureMovableLinks {
 			sub.identity.BaseURL = identity.BaseURL
 		}
 		if sub.identity != *identity {

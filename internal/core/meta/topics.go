@@ -53,7 +53,7 @@ func (c *CreateTopic) execute(s *State) Result {
 // planTopic validates the command and returns the new topic, without changing the state.
 func (s *State) planTopic(c *CreateTopic) (*api.Topic, *api.Error) {
 	switch {
-	case !api.ValidName(c.Name) && (!api.ValidTopicName(c.Name) || s.SharedLevel() < api.FeatureSNS):
+	case !api.ValidName(c.Name) && (!api.ValidTopicName(c.Name) || s.SharedLevel() < featureSNS):
 		return nil, api.ErrTopicName
 	case !validOwner(c.Owner):
 		return nil, api.ErrParameters
@@ -91,10 +91,7 @@ func (s *State) planTopic(c *CreateTopic) (*api.Topic, *api.Error) {
 
 // checkTopicSettings refuses settings that are out of range, or that need a higher feature level.
 func (s *State) checkTopicSettings(settings *api.TopicSettings) *api.Error {
-	if HasSNSTopicSettings(settings) && s.SharedLevel() < api.FeatureSNS {
-		return api.ErrUpgradePending
-	}
-	if settings.RewindSeconds != nil && s.SharedLevel() < api.FeatureReplay {
+	if s.SharedLevel() < levelOfTopicSettings(settings) {
 		return api.ErrUpgradePending
 	}
 	return cmp.Or(checkTopicRanges(settings), s.checkMode(settings.SiteMode))

@@ -237,7 +237,7 @@ func TestTasksOfASubscription(t *testing.T) {
 
 	byHeader := api.SubscriptionSettings{Headers: ptr([]string{"tenant=north"})}
 	require.Equal(t, api.ErrUpgradePending, s.Apply(&SetSubscription{owner, "news", "reader", byHeader}, start+4).Err, "release 0.1.0 could not read it")
-	require.Nil(t, s.Apply(&RaiseLevel{api.FeatureHeaders}, start+4).Err)
+	require.Nil(t, s.Apply(&RaiseLevel{featureHeaders}, start+4).Err)
 	require.Equal(t, api.ErrHeaderFilter, s.Apply(&SetSubscription{owner, "news", "reader", api.SubscriptionSettings{Headers: ptr([]string{"="})}}, start+4).Err)
 	set(byHeader)
 	require.Equal(t, *byHeader.Headers, specOf(s.Table(), only()).Subscriber.Headers)

@@ -43,7 +43,7 @@ func subscriptionSettings(f *form, s *api.SubscriptionSettings) {
 	}
 }
 
-// HasGroupSettings reports whether one of the settings that need api.FeatureGroups is given.
+// HasGroupSettings reports whether one of the settings for groups is given.
 func HasGroupSettings(s *api.SubscriptionSettings) bool {
 	return s.FIFO != nil || s.MaxInFlightPerGroup != nil
 }

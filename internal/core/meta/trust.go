@@ -57,7 +57,7 @@ func (c *SetTrustRule) execute(s *State) Result {
 	rule := *old
 	rule.Trust, rule.MaxDuration = c.Trust, c.MaxDuration
 	switch {
-	case s.SharedLevel() < api.FeatureRuleChanges:
+	case s.SharedLevel() < featureRuleChanges:
 		return Result{Err: api.ErrUpgradePending}
 	case !rule.IsRule() || rule.Trust.Issuer != old.Trust.Issuer:
 		return Result{Err: api.ErrParameters}
@@ -93,8 +93,6 @@ func (c *AddTrustRule) execute(s *State) Result {
 	u, hasUser := sortedmap.Get(s.users, rule.User)
 	old, known := sortedmap.Get(s.keys, rule.ID)
 	switch {
-	case s.SharedLevel() < api.FeatureTrustRules, rule.MaxDuration != 0 && s.SharedLevel() < api.FeatureRuleChanges:
-		return Result{Err: api.ErrUpgradePending}
 	case !validKey(&rule) || !api.ValidRuleID(rule.ID) || !rule.IsRule():
 		return Result{Err: api.ErrParameters}
 	case hasUser && u.Account != rule.Owner, !hasUser && (rule.Owner != api.Operators || rule.User != ""):

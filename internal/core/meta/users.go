@@ -150,7 +150,7 @@ func (c *SetGrant) execute(s *State) Result {
 // presets exist.
 func (t *tables) grantable(u *api.User, g *api.Grant) bool {
 	if g.Preset {
-		topicFits := len(g.Topic) <= maxScope || len(g.Topic) <= maxTopicScope && t.SharedLevel() >= api.FeatureSNS
+		topicFits := len(g.Topic) <= maxScope || len(g.Topic) <= maxTopicScope && t.SharedLevel() >= featureSNS
 		return api.ValidUserName(g.Policy) && len(g.Queue) <= maxScope && topicFits
 	}
 	return t.Policy(u.Account, g.Policy) != nil && g.Queue == "" && g.Topic == ""
@@ -159,7 +159,7 @@ func (t *tables) grantable(u *api.User, g *api.Grant) bool {
 // maxScope is the maximum length of the name pattern for which a preset is granted: a queue name plus wildcards.
 const maxScope = 2 * api.MaxNameLength
 
-// maxTopicScope replaces maxScope for topics from api.FeatureSNS on.
+// maxTopicScope replaces maxScope for topics from featureSNS on.
 const maxTopicScope = 2 * api.MaxTopicNameLength
 
 func compareGrants(a, b api.Grant) int {

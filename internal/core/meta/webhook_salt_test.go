@@ -39,7 +39,7 @@ func TestWebhookSaltIsSetOnceWhenSigningStartsAtLevel8(t *testing.T) {
 
 	made := push(signedSubscription("new"))
 	require.NotZero(t, made.WebhookSalt)
-	require.Equal(t, api.FeatureWebhooks, made.AgentLevel())
+	require.Equal(t, featureWebhooks, made.AgentLevel())
 	for _, change := range []api.SubscriptionSettings{
 		on, {Secret: new("another")}, {NewEndpoint: new("http://b.test/")}, off, on,
 	} {

@@ -78,7 +78,7 @@ func (s *Shard) AdoptStaged(staged *Shard, from api.SetID) (whole bool) {
 	return true
 }
 
-// AppendCopied appends the snapshot section, written from api.FeatureRelocation on, for prepared messages that are not stored where
+// AppendCopied appends the snapshot section, written from level 2 on, for prepared messages that are not stored where
 // their ids say:
 //
 //	n, n × (id, index, slot, sent)

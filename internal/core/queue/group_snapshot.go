@@ -10,7 +10,7 @@ import (
 	"github.com/opencmq/cmq/internal/core/sorted"
 )
 
-// The state that api.FeatureGroups has added is written only if the shard has any, and a flag in the delivery counter announces it.
+// The state that level 3 has added is written only if the shard has any, and a flag in the delivery counter announces it.
 // A shard without such state is therefore encoded as at level 2, which a linked site of that level can read.
 //
 //	extension  groups, deduplication ids, receive attempts

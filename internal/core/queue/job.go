@@ -208,7 +208,7 @@ func (s *Shard) CountReturned(n int) {
 	}
 }
 
-// AppendJob appends the snapshot section for jobs, written from api.FeatureJobs on:
+// AppendJob appends the snapshot section for jobs, written from level 2 on:
 //
 //	n, n × (index in the transfer list, queue)   runs that a job moves
 //	state; unless that is 0: id, spec, created, tail, next, scanned, taken, returned

@@ -176,7 +176,7 @@ func (s *Shard) neededWithKept(yield func(lane int64, from uint64) bool) {
 	first.Scan(yield)
 }
 
-// AppendKept appends the snapshot section that is written from api.FeatureSites on:
+// AppendKept appends the snapshot section that is written from level 2 on:
 //
 //	epoch base, n, n × (lane, spans), n, n × (id, index, slot, bytes, sent)
 func (s *Shard) AppendKept(b []byte) []byte {

@@ -77,7 +77,7 @@ func (s *Shard) appendToLane(due int64, n uint64) (seq uint64) {
 // Receive locks the messages for a call, and appends them to out.
 //
 // Returned and new messages alternate. Among the new messages, those of due delayed lanes alternate with those of the main lane. If
-// MaxInFlight is 1, which asks for order, or before api.FeatureFairRedelivery, returned messages come first, then the delayed lanes,
+// MaxInFlight is 1, which asks for order, or before featureFairRedelivery, returned messages come first, then the delayed lanes,
 // then the main lane.
 //
 // If the shard has groups, see schedule.
@@ -104,7 +104,7 @@ func (s *Shard) Receive(level api.SetLevel, now int64, call *api.Receive, out []
 			s.Settle()
 		}
 		// The options do not depend on the level in force, so a copy or mirror applies them as its owner did.
-		fair := level >= api.FeatureFairRedelivery || call.ReceiveOptions != api.ReceiveOptions{}
+		fair := level >= featureFairRedelivery || call.ReceiveOptions != api.ReceiveOptions{}
 		out, err = s.receive(receiveRules{call.ReceiveOptions, call.Schedule, fair, call.ReturnedFirst}, now, call.Max, lock, out)
 	}
 	if call.AllowNoLock && (call.NoLock || s.lockEndFor(now, lock) == now) {
@@ -119,7 +119,7 @@ func (s *Shard) Receive(level api.SetLevel, now int64, call *api.Receive, out []
 type receiveRules struct {
 	api.ReceiveOptions
 	api.Schedule
-	fair          bool // the rule of api.FeatureFairRedelivery
+	fair          bool // the rule of featureFairRedelivery
 	returnedFirst bool // see api.Receive
 }
 

@@ -37,7 +37,8 @@ type Replay struct {
 	EarlierEnd uint64        // the messages of the main lane below this position were published before First
 }
 
-// ByGroup reports whether the rules of api.FeatureReplayByGroup apply. It is false for nil.
+// ByGroup reports whether the replay goes by group, as all do that began at level 9 or later.
+// It is false for nil.
 func (r *Replay) ByGroup() bool { return r != nil && r.MaxBlocked != api.CopyCount{} }
 
 // Reads reports whether the replay has yet to read a part of the history.

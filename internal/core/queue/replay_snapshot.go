@@ -19,8 +19,8 @@ const hasReplay = 1 << 60
 // The flags of that section.
 const (
 	replayOutbox        = 1 << iota
-	replayHistoryBegins // from api.FeatureHistoryBegins on
-	replayByGroup       // from api.FeatureReplayByGroup on
+	replayHistoryBegins // from level 9 on
+	replayByGroup       // from level 9 on
 	allReplayFlags      = 1<<iota - 1
 )
 

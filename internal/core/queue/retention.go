@@ -106,7 +106,7 @@ func (s *Shard) Expire(level api.SetLevel, marks []command.LaneWatermarks) {
 		s.countExpiredCopies(l.id, undelivered-l.pending()-l.live)
 		if s.rewindEnabled() {
 			s.raiseFloor(l, min(m.Floor, l.cursor))
-			if level >= api.FeatureRewindWindowBeyondCursorInSet {
+			if level >= featureRewindWindowBeyondCursor {
 				s.purgeSkipped(l, m.Floor)
 			}
 		}

@@ -11,7 +11,7 @@ import (
 )
 
 // spent is compact storage for spent lanes: delayed lanes whose messages are all deleted and can all be rewound. There is one for
-// each due time within the rewind window, until hundreds are folded into one; before api.FeatureLaneFolding there may be millions.
+// each due time within the rewind window, until hundreds are folded into one; before level 2 there may be millions.
 //
 // Most spent lanes never change again until they leave the rewind window. Here each takes about six bytes, and the totals are known
 // without a scan. A lane is taken out before it is changed.

@@ -186,7 +186,7 @@ func (d *transferList) reclaim(number uint64, asked func(to api.QueueID) bool, v
 	d.runs = kept
 }
 
-// AppendDeaths appends the snapshot section, written from api.FeatureDeadLetterReason on, for messages that consumers gave up:
+// AppendDeaths appends the snapshot section, written from level 2 on, for messages that consumers gave up:
 //
 //	n, n × (index in the transfer list, reason)
 func (s *Shard) AppendDeaths(b []byte) []byte {
