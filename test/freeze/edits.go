@@ -21,21 +21,18 @@ type edit struct {
 }
 
 const (
-	inDevelopment = "Release {version} is in development. The [changelog](../../CHANGELOG.md) has its changes."
+	inDevelopment = "Release {version} is in development. "
 
 	nextChanges = unreleased + `
-Earlier data and programs [keep working](docs/compatibility.md). [Upgrading to 0.{level+1}](docs/upgrade/0.{level+1}.md) ` +
-		`lists what needs feature level {level+1}.
+[Upgrading from 0.{level}](docs/upgrade/0.{level+1}.md) says how to upgrade the nodes, and what needs feature level {level+1}.
 
 ## {version}
 
 This release is commit {commit}, whose program reports the version ` + "`{reported}`."
 
-	nextUpgradePage = `# Upgrading to 0.{level+1}
+	nextUpgradePage = `# Upgrading from 0.{level} to 0.{level+1}
 
-Release {next} is in development. The [changelog](../../CHANGELOG.md) has its changes.
-
-## What can change a program's results
+Release {next} is in development. The [changelog](../../CHANGELOG.md) has the steps for programs, scripts and the configuration.
 
 ## What operators must know
 
@@ -44,30 +41,25 @@ Release {next} is in development. The [changelog](../../CHANGELOG.md) has its ch
 )
 
 func edits() []edit {
-	all := []edit{
+	return []edit{
 		{files: versionFile, old: "{reported}", new: "{next}-dev"},
 		{files: "packaging/helm/cmq/Chart.yaml", old: "ersion: {reported}\n", new: "ersion: {next}-dev\n"},
 		{files: "internal/api/level.go", old: "// release {version}, in development",
 			new: "// release {version}\nLevel{level+1} = {level+1} // release {next}, in development"},
 		{files: "internal/api/level.go", old: "NewestLevel = Level{level}", new: "NewestLevel = Level{level+1}"},
-		{files: "internal/api/adminapi/endpoints.go", old: "Since: Unreleased", new: `Since: "{version}"`, optional: true},
+		{files: examplesFile, old: unreleased, new: "## {version}\n", optional: true},
 		{files: "test/golden/release_test.go", old: "\",\n}\n", new: "\",\n\"{version}\": \"{checksum}\",\n}\n"},
 		{files: "CHANGELOG.md", old: unreleased, new: nextChanges},
 		{files: "README.md", old: "the latest release is {previous}", new: "the latest release is {version}"},
 		{files: "README.zh-CN.md", old: "最新版本为 {previous}", new: "最新版本为 {version}"},
-		{files: "docs/upgrade/README.md", old: "(0.{level}.md), which is in development",
-			new: "(0.{level}.md)\n- [0.{level+1}](0.{level+1}.md), which is in development"},
-		{files: "docs/upgrade/0.{level}.md", old: inDevelopment,
-			new: "The [changelog](../../CHANGELOG.md) has the changes of {version}."},
+		{files: "docs/operate/upgrade.md", old: "- [From 0.{level-1}](",
+			new: "- [From 0.{level}](../upgrade/0.{level+1}.md)\n- [From 0.{level-1}]("},
+		{files: "docs/upgrade/0.{level}.md", old: inDevelopment, new: ""},
 		// The runbooks show output of the program in development.
 		{files: "docs/runbooks/*.md", old: "{version}-dev", new: "{next}-dev", optional: true},
 		{files: "docs/runbooks/upgrade.md", old: "feature level {level}", new: "feature level {level+1}"},
 		{files: "docs/runbooks/upgrade.md", old: "{version}", new: "{next}"},
 	}
-	for _, files := range lists() {
-		all = append(all, edit{files: files, old: unreleased, new: "## {version}\n", optional: true})
-	}
-	return all
 }
 
 // editedFiles returns the new text of each file that the release changes or adds. It writes nothing.
@@ -98,6 +90,7 @@ func (r *release) placeholders(tree fs.FS) (expand func(string) string, err erro
 	_, newExamples, _ := strings.Cut(string(examples), "\n"+unreleased)
 	return strings.NewReplacer(
 		"{level}", fmt.Sprint(r.level),
+		"{level-1}", fmt.Sprint(r.level-1),
 		"{level+1}", fmt.Sprint(r.level+1),
 		"{previous}", versionOf(r.level-1),
 		"{version}", r.version(),

@@ -22,7 +22,7 @@ func copyOfTree(t *testing.T) *release {
 	require.NoError(t, err)
 	texts, err := r.editedFiles()
 	require.NoError(t, err, "make freeze would fail")
-	names := []string{"internal/api/adminapi/endpoints.go"}
+	var names []string
 	for name := range texts {
 		names = append(names, name)
 	}
@@ -66,7 +66,6 @@ func TestTheNextTwoReleasesCanBeFrozen(t *testing.T) {
 		require.Equal(t, level, r.level)
 		released, _, _ := strings.Cut(r.text(t, examplesFile), unreleased)
 		put(t, dir, examplesFile, released+unreleased+"\nexample\n")
-		put(t, dir, "internal/api/adminapi/endpoints.go", "package adminapi\n\nvar r = Route{Since: Unreleased}\n")
 
 		texts, err := r.editedFiles()
 		require.NoError(t, err)
@@ -77,13 +76,13 @@ func TestTheNextTwoReleasesCanBeFrozen(t *testing.T) {
 			{versionFile, next + "-dev\n"},
 			{examplesFile, released + "## " + version + "\n\nexample\n"},
 			{"test/golden/release_test.go", fmt.Sprintf("\t%q: \"%x\",\n}", version, sha256.Sum256([]byte("example")))},
-			{"internal/api/adminapi/endpoints.go", `Since: "` + version},
 			{"internal/api/level.go", fmt.Sprintf("NewestLevel = Level%d\n", level+1)},
 			{"internal/api/level.go", fmt.Sprintf("= %d // release %s, in development\n", level+1, next)},
 			{"packaging/helm/cmq/Chart.yaml", "\nversion: " + next + "-dev\nappVersion: " + next + "-dev\n"},
 			{"CHANGELOG.md", "\n## " + version + "\n\nThis release is commit 0123abcd"},
 			{"CHANGELOG.md", unreleased},
 			{fmt.Sprintf("docs/upgrade/0.%d.md", level+1), "Release " + next + " is in development"},
+			{"docs/operate/upgrade.md", fmt.Sprintf("- [From 0.%d](../upgrade/0.%d.md)\n", level, level+1)},
 			{"README.md", "the latest release is " + version},
 		} {
 			require.True(t, strings.Contains(r.text(t, want[0]), want[1]), "%s lacks %.200q", want[0], want[1])

@@ -32,7 +32,7 @@ func TestOnlyWhatTheCommitHasIsReleased(t *testing.T) {
 	git("commit", "-m", "first")
 	require.ErrorContains(t, check("--help"), "--help is not a commit")
 
-	put(t, r.root, "test/surface/cli.txt", unreleased+"\ncmq later\n")
+	put(t, r.root, "test/surface/cli.txt", "cmq later\n")
 	require.ErrorContains(t, check("HEAD"), "the working tree has changes")
 	git("commit", "-am", "second")
 	require.ErrorContains(t, check("HEAD~"), "These files differ:\ntest/surface/cli.txt")

@@ -1,6 +1,6 @@
 // Freeze does the mechanical steps of a release: make freeze COMMIT=fc95be74.
 //
-// The commit becomes the release that cmd/cmq/VERSION names. Freeze moves the unreleased interfaces, formats and changes under that
+// The commit becomes the release that cmd/cmq/VERSION names. Freeze moves the unreleased formats and changes under that
 // version, stores the release's data directories for the tests, and opens the next feature level and version.
 // It changes only the working tree. CONTRIBUTING.md has the steps before and after it.
 package main
@@ -39,7 +39,6 @@ func freeze(commit, binary string) error {
 	steps := []func() error{
 		func() error { return r.write(changed) },
 		r.addExamplesOfNextLevel,
-		r.updateAdminReference,
 		func() error { return r.writeGoldenData(binary) },
 	}
 	for _, step := range steps {

@@ -14,7 +14,7 @@ const (
 	examplesFile = "test/golden/bytes.txt"
 )
 
-// lists matches the files that record interfaces and formats under the heading of the first release that had them.
+// lists matches the files that record interfaces and formats. The released commit must have them as the working tree does.
 func lists() []string {
 	return []string{examplesFile, "test/surface/*.txt", "client/api.txt", "cmqtest/api.txt"}
 }
@@ -116,11 +116,6 @@ func missingExamples(printed string) string {
 		lines.WriteString(found[1] + "\n")
 	}
 	return lines.String()
-}
-
-func (r *release) updateAdminReference() error {
-	_, err := r.goTest("./internal/api/adminapi", "-update")
-	return err
 }
 
 func (r *release) writeGoldenData(binary string) error {
