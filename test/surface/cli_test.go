@@ -42,11 +42,11 @@ const commands = `
 0 queue list
 0 top
 0 queue set q --retention 1h
-0 queue attributes q
+0 queue show q
 0 queue create old --dead-letter dead --max-ttl 1h
 0 queue set old --site-policy sync
-0 queue attributes old
-0 queue attributes tx
+0 queue show old
+0 queue show tx
 0 queue undecided tx --all
 0 queue decide tx commit {msgId}
 3 receive q
@@ -107,10 +107,10 @@ const commands = `
 0 inspect {old}
 0 inspect segments {old}
 0 inspect archive {old}
-0 inspect images {old}
+0 inspect snapshots {old}
 0 inspect chunks {old}
 0 inspect chunks {old} --each
-0 inspect entries {old} --body --count 1000
+0 inspect entries {old} --body --limit 1000
 0 inspect queues {old}
 1 receive nothing
 2 receive

@@ -38,7 +38,7 @@ func TestSurfaceOfConfig(t *testing.T) {
 	for _, name := range stringLiterals(t, `CMQ_[A-Z_]+=?`, "../../internal/cli") { // the variables that commands read, or set for the programs they run
 		lines = append(lines, "commands: "+strings.TrimSuffix(name, "="))
 	}
-	if slices.Contains(lines, "server: CMQ_PUSH_ALLOW") { // cmq dev reads the server's variables, and release 0.2.0 promised this one
+	if slices.Contains(lines, "server: CMQ_PUSH_ALLOW") { // cmq dev reads the server's variables, and its help names this one
 		lines = append(lines, "commands: CMQ_PUSH_ALLOW")
 	}
 	keep(t, "config.txt", lines)

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var update = flag.Bool("update", false, "rewrite the unreleased lines of the lists, and the table of permissions")
+var update = flag.Bool("update", false, "rewrite the lists, and the table of permissions")
 
 func keep(t *testing.T, file string, now []string) {
 	t.Helper()
@@ -21,22 +21,19 @@ func keep(t *testing.T, file string, now []string) {
 	}
 }
 
-// TestCheck: an update changes only the unreleased lines, and without an update every difference is an error.
+// TestCheck: an update rewrites the list, and without an update every difference is an error.
 func TestCheck(t *testing.T) {
-	const released = preamble + "\n## 0.1.0\n\na\n\n## 0.2.0\n\nb\n"
-	const before = released + "\n## Unreleased\n\nc\n"
+	const before = preamble + "a\nb\n"
 	for _, c := range []struct {
 		name           string
 		now            []string
 		update         bool
 		problem, after string
 	}{
-		{"unchanged", []string{"c", "b", "a", "a"}, false, "", before},
-		{"released line removed", []string{"a", "c"}, false, "no longer true:\n\n\tb\n", before},
-		{"released line removed, with update", []string{"a", "d"}, true, "no longer true:\n\n\tb\n", before},
-		{"new line", []string{"a", "b", "c", "d"}, false, "lacks these lines:\n\n\td\n", before},
-		{"unreleased line removed", []string{"a", "b"}, false, "no longer true:\n\n\tc\n", before},
-		{"unreleased line replaced, with update", []string{"a", "b", "d"}, true, "", released + "\n## Unreleased\n\nd\n"},
+		{"unchanged", []string{"b", "a", "a"}, false, "", before},
+		{"line removed", []string{"a"}, false, "no longer true:\n\n\tb\n", before},
+		{"new line", []string{"a", "b", "c"}, false, "lacks these lines:\n\n\tc\n", before},
+		{"line replaced, with update", []string{"c", "a", "c"}, true, "", preamble + "a\nc\n"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			file := filepath.Join(t.TempDir(), "list.txt")
