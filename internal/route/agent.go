@@ -42,10 +42,7 @@ func belongsToAgent(s *api.Subscription, agent string) bool {
 func (r *Router) reportPresence(ctx context.Context, owner, agent string, p api.Presence) int {
 	ctx, cancel := context.WithTimeout(ctx, presenceTimeout)
 	defer cancel()
-	heartbeat := &api.AgentHeartbeat{Group: api.AgentGroup(owner, agent), Member: p.Member, TTL: p.TTL}
-	if r.SharedLevel() >= api.FeatureWebhooks {
-		heartbeat.Level = p.Level
-	}
+	heartbeat := &api.AgentHeartbeat{Group: api.AgentGroup(owner, agent), Member: p.Member, TTL: p.TTL, Level: p.Level}
 	reply, err := api.RefusalToError(r.Do(ctx, api.ControllerSet, api.Request{Call: heartbeat}))
 	switch {
 	case err != nil:

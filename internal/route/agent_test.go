@@ -67,7 +67,7 @@ func TestAgentDoesNotWaitForPresence(t *testing.T) {
 		require.NoError(t, err)
 		_, err = r.Subscribe(ctx, "me", "news", "s", toAgent("plant"))
 		require.NoError(t, err)
-		for _, fails := range []error{errors.New("an older program does not know this kind"), &api.NotLeaderError{}} {
+		for _, fails := range []error{errors.New("the leader has failed"), &api.NotLeaderError{}} {
 			c.before = func(_ api.NodeID, req api.Request) error {
 				if req.Call.Kind() == api.KindAgentHeartbeat {
 					return fails

@@ -32,9 +32,7 @@ func changesAllShards(call api.Call) bool {
 }
 
 // mayLackAddedShards reports whether an assignment can have added shards that q does not show.
-func (r *Router) mayLackAddedShards(q *api.Queue) bool {
-	return q != nil && q.SplitsByAssignment() && r.SharedLevel() >= api.FeatureAssignments
-}
+func mayLackAddedShards(q *api.Queue) bool { return q != nil && q.SplitsByAssignment() }
 
 // coverAddedShards makes the retrier visit every shard that this site knows. Without set 0, a call that changesAllShards
 // fails, and the others use this node's table.
@@ -54,7 +52,7 @@ func (t *retrier) coverAddedShards(ctx context.Context, call api.Call) error {
 // lacksAddedShards reports whether this node's table has gained a shard during the call. The other site has then checked
 // that table, and not t.q.
 func (t *retrier) lacksAddedShards() bool {
-	return t.r.mayLackAddedShards(t.q) && len(layout.Current(t.r.cfg.Meta.Table(), t.q).Shards) > len(t.q.Shards)
+	return mayLackAddedShards(t.q) && len(layout.Current(t.r.cfg.Meta.Table(), t.q).Shards) > len(t.q.Shards)
 }
 
 // addedShards has a bit for each ordinal that an assignment has added to the queue in this node's table. It takes the
@@ -76,7 +74,7 @@ func (r *Router) addedShards(id api.QueueID) uint64 {
 // senderLacksShards reports whether a call of the other site needs a shard that only this site knows.
 func (r *Router) senderLacksShards(ctx context.Context, req api.Request) (bool, error) {
 	id := req.Shard.Queue()
-	if req.Epoch == 0 || !needsAllShards(req.Call) || !r.mayLackAddedShards(r.cfg.Meta.Table().QueueByID(id)) {
+	if req.Epoch == 0 || !needsAllShards(req.Call) || !mayLackAddedShards(r.cfg.Meta.Table().QueueByID(id)) {
 		return false, nil
 	}
 	if changesAllShards(req.Call) {

@@ -29,7 +29,7 @@ func (a *attempt) start(req api.Request) api.Pending {
 	if a.waits {
 		r.polls.enter(a)
 	}
-	to, payload := a.node, encodeRequest(api.Level(r.cfg.Meta.Table().Level()), a.q.set, req)
+	to, payload := a.node, encodeRequest(a.q.set, req)
 	if a.via != 0 {
 		to, payload = a.via, encodeRelayed(a.node, payload)
 	}

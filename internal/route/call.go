@@ -39,9 +39,6 @@ type call struct {
 // api.Pending; a refusal is passed as an error. The kinds of call are those of frontend.Messages. The router owns the call, and may
 // modify it, until done is called.
 func (r *Router) Start(by api.Caller, owner, name string, op api.Call, done func(*api.Reply, error)) api.Pending {
-	if required := api.RequireLockIn(op); required != nil && *required && r.SharedLevel() < api.FeatureSettleOutcomes {
-		return api.Background(func(ctx context.Context) (*api.Reply, error) { return r.settleAtLevel3(ctx, by, owner, name, op) }, done)
-	}
 	c := &call{owner: owner, name: name, req: api.Request{Call: op, By: by}, done: done, began: clock.Instant(r.cfg.Clock)}
 	c.r, c.leaderRequest.done, c.wait = r, c.answered, c.req.Wait()
 	switch op := op.(type) {
@@ -50,7 +47,7 @@ func (r *Router) Start(by api.Caller, owner, name string, op api.Call, done func
 	case *api.Queries:
 		op.Node = r.cfg.Site.GlobalNodeID(r.cfg.Node)
 	case *api.Receive:
-		op.Schedule.RetriesFirst = r.cfg.Meta.Table().SharedLevel() >= api.FeatureScheduleOptions
+		op.Schedule.RetriesFirst = true
 	}
 	shard, refusal := c.firstShard()
 	switch {
@@ -77,10 +74,10 @@ func (c *call) firstShard() (shard api.Shard, refusal error) {
 	if !c.req.Call.Kind().ForClients() || !api.WellFormed(c.req.Call) {
 		return shard, api.ErrParameters
 	}
-	table := c.r.cfg.Meta.Table()
-	if table.SharedLevel() < api.RequiredLevel(c.req.Call) {
+	if c.r.SharedLevel() < api.RequiredLevel(c.req.Call) {
 		return shard, api.ErrUpgradePending
 	}
+	table := c.r.cfg.Meta.Table()
 	if publish, ok := c.req.Call.(*api.Publish); ok {
 		t := table.Topic(c.owner, c.name)
 		if t == nil {
@@ -95,7 +92,7 @@ func (c *call) firstShard() (shard api.Shard, refusal error) {
 		return api.Shard{ID: t.ID.Shard(), Set: t.Set}, unpublishable(t, publish)
 	}
 	q := table.Queue(c.owner, c.name)
-	if q == nil || len(q.Shards) == 0 || table.Level() < c.req.Call.Kind().Since() {
+	if q == nil || len(q.Shards) == 0 || c.r.level() < c.req.Call.Kind().Since() {
 		return shard, nil
 	}
 	c.queue = q
@@ -173,7 +170,7 @@ func (c *call) run(ctx context.Context) (reply *api.Reply, err error) {
 		return c.publish(ctx, publish)
 	}
 	err = c.r.onQueue(ctx, c.owner, c.name, func(q *api.Queue) error {
-		if kind := c.req.Call.Kind(); c.r.cfg.Meta.Table().Level() < kind.Since() && kind != api.KindWatch {
+		if c.r.level() < c.req.Call.Kind().Since() {
 			return api.ErrUpgradePending
 		}
 		reply, err = c.runWithRetrier(ctx, c.r.newRetrier(q), c.dispatch)
@@ -202,7 +199,7 @@ func (c *call) runWithRetrier(ctx context.Context, t *retrier, do func(context.C
 
 // dispatch runs the handler for the call's kind.
 func (c *call) dispatch(ctx context.Context, t *retrier) (*api.Reply, error) {
-	if needsAllShards(c.req.Call) && c.r.mayLackAddedShards(t.q) {
+	if needsAllShards(c.req.Call) && mayLackAddedShards(t.q) {
 		if err := t.coverAddedShards(ctx, c.req.Call); err != nil {
 			return nil, err
 		}

@@ -25,7 +25,7 @@ func (c *call) changeDelay(ctx context.Context, t *retrier) (*api.Reply, error) 
 			return nil, refusal
 		}
 		located := change.At(found, messages)
-		if change.Cancel && c.r.cfg.Meta.Table().SharedLevel() >= api.FeatureFreedGroups {
+		if change.Cancel {
 			peek := func(p *api.Peek) (*api.Reply, error) { return t.ask(ctx, shard, api.Request{Call: p}) }
 			located.FreeGroup, err = api.MayFreeGroup(found[0].At, t.q.Attributes.Delay, peek)
 			if err != nil {

@@ -8,7 +8,6 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/frontend"
-	"github.com/opencmq/cmq/internal/route"
 )
 
 func TestSummaryOfDeadLettersCoversAllShards(t *testing.T) {
@@ -34,17 +33,4 @@ func TestSummaryOfDeadLettersCoversAllShards(t *testing.T) {
 	require.Len(t, all.Groups, 1)
 	require.Equal(t, api.DeadLetterKey{Source: 7, Cause: api.CauseAge}, all.Groups[0].DeadLetterKey)
 	require.EqualValues(t, 3, all.Total())
-}
-
-// A leader of release 0.2.0 would ignore these filters, so a job would take all messages.
-func TestDeadLetterFiltersAreRefusedDuringAnUpgrade(t *testing.T) {
-	c, _ := withQueue(t, 1)
-	c.table = func(t route.Table) route.Table { return belowFeatureGroups{t} }
-	for _, filter := range []api.Peek{{Max: 1, IDs: []api.MsgID{1}}, {Max: 1, Dead: new(api.DeadLetterFilter)}} {
-		for _, call := range []api.Call{&filter, &api.Job{ID: 1, Spec: &api.JobSpec{Delete: true, Filter: filter}}} {
-			_, err := frontend.Ask(t.Context(), c.router(1), "me", "q", call)
-			require.ErrorIs(t, err, api.ErrUpgradePending)
-		}
-	}
-	require.Empty(t, c.asked)
 }

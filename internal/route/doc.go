@@ -8,7 +8,7 @@
 //	                        │
 //	                   package search decides which node to ask, what an answer means, and when to give up
 //
-// The format that Routers use with each other is in wire.go. That of release 0.1.0 is in wire_0_1.go.
+// The format that Routers use with each other is in wire.go.
 //
 // Clients never see a "not the leader" error: a leaderRequest follows leader hints and waits for an election to end. A request that
 // may have been executed is repeated only if it is idempotent, see api.Request.Repeatable. A request without an answer is neither

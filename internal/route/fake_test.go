@@ -23,8 +23,6 @@ import (
 
 // cluster is a fake cluster in which all nodes share one replica of each set, and one node leads each set.
 type cluster struct {
-	uncounted api.ShardID // its leader does not count rewound messages, as in release 0.6.0
-
 	sets          *frontendtest.Sets
 	metadataCache *controller.MetadataCache
 	nodes         map[api.NodeID]*node
@@ -235,12 +233,7 @@ func (n *node) end(set api.SetID, req api.Request, reply *api.Reply, err error) 
 	if err != nil {
 		return nil, err
 	}
-	switch kind := req.Call.Kind(); {
-	case kind == api.KindRelease:
-		reply.Errors = nil // as from a leader of release 0.1.0
-	case kind == api.KindRewind && req.Shard == c.uncounted:
-		reply.Restored = nil
-	case kind == api.KindAgentHeartbeat && c.newLeader:
+	if req.Call.Kind() == api.KindAgentHeartbeat && c.newLeader {
 		reply.MembersComplete = false
 	}
 	return reply, nil

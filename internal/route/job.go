@@ -116,15 +116,8 @@ func (r *Router) cancelJob(ctx context.Context, q *api.Queue, id uint64) {
 
 // resolveOrder fills in the ids of the queues that a job's order names. These queues must exist.
 func (c *call) resolveOrder(ctx context.Context, q *api.Queue, order api.JobSpec) (api.JobSpec, error) {
-	hasTools := c.r.cfg.Meta.Table().SharedLevel() >= api.FeatureDeadLetterTools
-	if order.Filter.UsesDeadLetterTools() && !hasTools { // an older leader would ignore the filter, and take all messages
-		return order, api.ErrUpgradePending
-	}
-	if order.Filter.GroupID != nil && c.r.cfg.Meta.Table().SharedLevel() < api.FeatureGroups {
-		return order, api.ErrUpgradePending
-	}
-	order.ToSubscriptions = hasTools && !order.Delete && order.Target == ""
-	order.TakesRetries = c.r.cfg.Meta.Table().SharedLevel() >= api.FeatureMessageChanges
+	order.ToSubscriptions = !order.Delete && order.Target == ""
+	order.TakesRetries = true
 	for _, named := range []struct {
 		name string
 		id   *api.QueueID

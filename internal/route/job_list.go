@@ -14,13 +14,10 @@ import (
 const remoteJobsTimeout = 4 * time.Second
 
 // Jobs returns the newest job of each of the owner's queues that has had one. The jobs of queues that are active at the other site
-// are read there. If that site does not answer, or runs release 0.2.0, they are listed as their mirrors at this site have them.
+// are read there. If that site does not answer, they are listed as their mirrors at this site have them.
 // Each queue with a shard on a lost set is listed with api.QueueJob.Lost.
 func (r *Router) Jobs(ctx context.Context, owner string) ([]api.QueueJob, error) {
 	table := r.cfg.Meta.Table()
-	if table.Level() < api.FeatureJobs {
-		return nil, api.ErrUpgradePending
-	}
 	total, queues := table.QueuePage(owner, "", 0, api.MaxSelectedShards)
 	sets := setsWith(table, queues)
 	if total > len(queues) {

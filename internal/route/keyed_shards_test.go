@@ -8,7 +8,6 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/frontend"
-	"github.com/opencmq/cmq/internal/route"
 )
 
 // withDeduplication returns a cluster with the queue "q", which has three shards and deduplicates.
@@ -56,18 +55,4 @@ func TestSendWithDeduplicationIDsIsRepeated(t *testing.T) {
 	mixed.Attributes[5] = api.PackedAttributes{}
 	_, err = frontend.Ask(t.Context(), c.router(3), "me", "q", mixed)
 	require.ErrorIs(t, err, api.ErrUnknownOutcome, "a message without an id would be stored twice")
-}
-
-// beforeGroups is the table of a cluster that has not finalized the upgrade to api.FeatureGroups.
-type beforeGroups struct{ route.Table }
-
-func (beforeGroups) SharedLevel() api.SharedLevel { return api.FeatureGroups - 1 }
-
-func TestKeysAreRefusedDuringAnUpgrade(t *testing.T) {
-	c, _ := withQueue(t, 1)
-	c.table = func(t route.Table) route.Table { return beforeGroups{t} }
-	send := &api.Send{Bodies: bodies("m"), Attributes: []api.PackedAttributes{api.PackedAttributes{}.WithKeys(api.MessageKeys{GroupID: "g"})}}
-	_, err := frontend.Ask(t.Context(), c.router(1), "me", "q", send)
-	require.ErrorIs(t, err, api.ErrUpgradePending)
-	require.Empty(t, c.asked)
 }

@@ -13,9 +13,6 @@ import (
 // In a queue that is not keyed, a group may have messages in several shards. Its counts then omit the shards in which it is not among
 // the api.MaxListedGroups largest, and the total counts it once more for each of those shards.
 func (c *call) listGroups(ctx context.Context, t *retrier, ask api.ListGroups) (*api.Reply, error) {
-	if c.r.cfg.Meta.Table().SharedLevel() < api.FeatureGroups {
-		return nil, api.ErrUpgradePending
-	}
 	limit := min(max(ask.Max, 0), api.MaxListedGroups)
 	if len(t.q.Shards) > 1 {
 		ask.Max = api.MaxListedGroups

@@ -10,7 +10,6 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/frontend"
-	"github.com/opencmq/cmq/internal/route"
 )
 
 // groupedQueue is the queue "q", used through node 3. That node leads no set, so every request is encoded and forwarded.
@@ -198,21 +197,4 @@ func TestPeekPagesThroughManyGroups(t *testing.T) {
 			require.Equal(t, sent[i:i+1], q.peekAll(api.Peek{GroupID: new(fmt.Sprint(i)), Back: back}), "group %d, back %v", i, back)
 		}
 	}
-}
-
-// belowFeatureGroups is the table of a cluster in which a leader may not know message groups.
-type belowFeatureGroups struct{ route.Table }
-
-func (belowFeatureGroups) SharedLevel() api.SharedLevel { return api.FeatureGroups - 1 }
-
-func TestGroupsCannotBeViewedDuringAnUpgrade(t *testing.T) {
-	c, _ := withQueue(t, 1)
-	c.table = func(t route.Table) route.Table { return belowFeatureGroups{t} }
-	for _, call := range []api.Call{&api.ListGroups{Max: 1}, &api.Peek{Max: 1, GroupID: new("a")}} {
-		_, err := frontend.Ask(t.Context(), c.router(1), "me", "q", call)
-		require.ErrorIs(t, err, api.ErrUpgradePending)
-	}
-	require.Empty(t, c.asked)
-	_, err := frontend.Ask(t.Context(), c.router(1), "me", "q", &api.Peek{Max: 1})
-	require.NoError(t, err)
 }

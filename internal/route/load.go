@@ -19,9 +19,6 @@ const loadTimeout = 2 * time.Second
 // QueueLoads returns the message counts and traffic of the owner's queues, in the requested order. It asks all sets concurrently,
 // each once for all its queues.
 func (r *Router) QueueLoads(ctx context.Context, owner string, o api.LoadQuery) (*api.LoadList, error) {
-	if r.cfg.Meta.Table().Level() < api.FeatureQueueMetrics {
-		return nil, api.ErrUpgradePending
-	}
 	if err := r.syncForList(ctx); err != nil {
 		return nil, err
 	}
@@ -166,9 +163,6 @@ func selectLoads(table Table, queues []*api.Queue) *api.ListLoads {
 // TopicLoads returns the load of each topic. It asks each set once for all its topics.
 func (r *Router) TopicLoads(ctx context.Context, topics []*api.Topic) ([]api.TopicLoad, error) {
 	table := r.cfg.Meta.Table()
-	if table.Level() < api.FeatureQueueMetrics {
-		return nil, api.ErrUpgradePending
-	}
 	backlogs := subscriptionsAsQueues(table, topics)
 	asked := slices.Concat(backlogs, queuesThatShowProblems(table, topics))
 	loads, list := r.loadsOf(ctx, table, asked, nil), make([]api.TopicLoad, len(topics))

@@ -42,14 +42,14 @@ func unreached(err error) bool {
 func isLost(err error) bool { return errors.As(err, new(*api.LostSetError)) && unreached(err) }
 
 // canSkip reports whether a request for a whole queue may succeed although a shard has failed with err.
-func (r *Router) canSkip(q *api.Queue, err error) bool {
-	return err != nil && isLost(err) && q.Standard() && r.SharedLevel() >= api.FeatureSpareShards
+func canSkip(q *api.Queue, err error) bool {
+	return err != nil && isLost(err) && q.Standard()
 }
 
 // lossForOtherSite turns the error for a lost set into a refusal, which the other site does not retry.
 func (r *Router) lossForOtherSite(ctx context.Context, req api.Request, err error) (*api.Reply, error) {
 	lost, ok := errors.AsType[*api.LostSetError](err)
-	if !ok || r.SharedLevel() < api.FeatureSpareShards {
+	if !ok {
 		return nil, err
 	}
 	if q := r.cfg.Meta.Table().QueueByID(req.Shard.Queue()); q != nil && req.Call.Kind().ForClients() {

@@ -32,9 +32,6 @@ func (r *Router) prepare(q *api.Queue, call api.Call) error {
 				c.Delays[i] = cmp.Or(delay, q.Attributes.Delay)
 			}
 		}
-		if api.SetLevel(r.cfg.Meta.Table().Level()).ExpiresBeforeDue(c.Delay, q.Attributes.MsgRetention) {
-			return api.ErrDelayExpires // a leader of release 0.1.0 would store the message and let it expire undelivered
-		}
 		return r.prepareKeys(q, c)
 	case *api.Prepare:
 		return checkPreparedKeys(c)
@@ -81,8 +78,8 @@ func (c *call) store(ctx context.Context, t *retrier) (*api.Reply, error) {
 	return nil, cmp.Or(full, lost)
 }
 
-// reasonSessionEnded is the reason of broker.ErrSessionEnded. Clients get api.ReasonSetLost instead, because the SDK,
-// from release 0.5.0 on, then sends the batch again in a new session.
+// reasonSessionEnded is the reason of broker.ErrSessionEnded. Clients get api.ReasonSetLost instead, because the SDK
+// then sends the batch again in a new session.
 const reasonSessionEnded = "session_ended"
 
 // sendToFormerOwners handles a send whose session is unknown to the owner of its key. A session stays in its shard when
@@ -196,7 +193,7 @@ func (c *call) onHandles(ctx context.Context, t *retrier, handles []api.Handle) 
 // coverHandles advances to a layout that contains the shards of all handles, if there is one. Another node may have learned of a new
 // shard, and received from it, before this node.
 func (t *retrier) coverHandles(ctx context.Context, handles []api.Handle) error {
-	if t.r.cfg.Meta.Table().Level() < api.FeatureRelocation || t.coverHandlesFrom(t.r.cfg.Meta.Table(), handles) {
+	if t.coverHandlesFrom(t.r.cfg.Meta.Table(), handles) {
 		return nil
 	}
 	if err := t.r.sync(ctx); err != nil {
@@ -247,15 +244,10 @@ func sameShard(q *api.Queue, handles []api.Handle) (none api.Shard) {
 	return shard
 }
 
-// checkAnswerCount checks that a reply has one result for each handle of the request. A leader of release 0.1.0 returns no results
-// for a Release, so those are filled in as successes.
+// checkAnswerCount checks that a reply has one result for each handle of the request.
 func checkAnswerCount(set api.SetID, req api.Request, reply *api.Reply) error {
 	handles := api.HandlesIn(req.Call)
 	if handles == nil || len(reply.Errors) == len(*handles) {
-		return nil
-	}
-	if len(reply.Errors) == 0 && req.Call.Kind() == api.KindRelease {
-		reply.Errors = make([]*api.Error, len(*handles))
 		return nil
 	}
 	return fmt.Errorf("set %d returned %d results for %d receipt handles", set, len(reply.Errors), len(*handles))

@@ -1,7 +1,6 @@
 package route
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -14,8 +13,7 @@ func (r *Router) prepareKeys(q *api.Queue, send *api.Send) error {
 	if len(send.Attributes) == 0 && !a.Keyed() {
 		return nil
 	}
-	shared := r.cfg.Meta.Table().SharedLevel()
-	send.UseGroupedDelay(shared, a.Groups.FIFO)
+	send.UseGroupedDelay(r.SharedLevel(), a.Groups.FIFO)
 	if send.Session.ID != 0 {
 		if err := checkSessions(q); err != nil {
 			return err
@@ -29,10 +27,7 @@ func (r *Router) prepareKeys(q *api.Queue, send *api.Send) error {
 		if i < len(send.Attributes) {
 			keys = send.Attributes[i].Keys()
 		}
-		if keys != (api.MessageKeys{}) && shared < api.FeatureGroups {
-			return api.ErrUpgradePending
-		}
-		if err := cmp.Or(a.CheckMessage(keys, send.DelayOf(i)), a.CheckDelayAt(shared, keys, send.DelayOf(i))); err != nil {
+		if err := a.CheckMessage(keys, send.DelayOf(i)); err != nil {
 			return err
 		}
 		if a.Dedup.ByContent && keys.DedupID == "" && i < len(send.Attributes) {

@@ -105,7 +105,7 @@ func (r *Router) there(ctx context.Context, req api.Request, depart departure) (
 		req.Epoch = r.addedShards(req.Shard.Queue())
 	}
 	answer, err := api.Await(ctx, func(done func([]byte, error)) api.Pending {
-		payload := encodeRequest(max(api.Level(api.FeatureSites), api.Level(r.SharedLevel())), 0, req)
+		payload := encodeRequest(0, req)
 		return r.sitePath.send(req, outgoing{payload, depart, done, func(late []byte) {
 			if reply, err := decodeAnswer(nil, late); err == nil {
 				r.releaseUnclaimedHere(req.Shard, reply.Deliveries())
@@ -174,8 +174,7 @@ func (r *Router) ServeSite(payload []byte, expires time.Time, reply func([]byte,
 		if errors.Is(err, api.ErrNoContact) && !errors.Is(err, api.ErrUnknownOutcome) {
 			err = api.ErrDropped
 		}
-		version := answerVersion(payload[0], answer, r.SharedLevel)
-		if !reply(encodeAnswer(version, req.Call, answer, errorForPeer(err, r.SharedLevel)), nil) {
+		if !reply(encodeAnswer(req.Call, answer, err), nil) {
 			r.releaseUnclaimedHere(req.Shard, answer.Deliveries())
 		}
 	})

@@ -33,7 +33,7 @@ func (r *Router) traceHere(ctx context.Context, id api.MsgID) *api.Reply {
 	})}
 }
 
-// traceThere asks the other site. Releases before 0.6.0 refuse the request, because it names no shard.
+// traceThere asks the other site.
 func (r *Router) traceThere(ctx context.Context, id api.MsgID) siteFindings {
 	asked := r.cfg.Clock.Now()
 	reply, err := api.RefusalToError(r.There(ctx, api.Request{Call: &api.ReadTrace{ID: id}}))

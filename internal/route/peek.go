@@ -12,13 +12,7 @@ import (
 // the next shard, or to the end of the previous shard for a backward peek that does not merge the shards.
 func (c *call) peek(ctx context.Context, t *retrier) (*api.Reply, error) {
 	ask := *c.req.Call.(*api.Peek)
-	if ask.GroupID != nil && c.r.cfg.Meta.Table().SharedLevel() < api.FeatureGroups { // an older leader would ignore the filter
-		return nil, api.ErrUpgradePending
-	}
-	if ask.UsesDeadLetterTools() && c.r.cfg.Meta.Table().SharedLevel() < api.FeatureDeadLetterTools {
-		return nil, api.ErrUpgradePending
-	}
-	if mergesShards(t.q, &ask) && c.r.cfg.Meta.Table().SharedLevel() >= api.FeatureMergedPeeks {
+	if mergesShards(t.q, &ask) {
 		return t.peekNewest(ctx, ask)
 	}
 	if ask.From != nil {

@@ -7,7 +7,6 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/frontend"
-	"github.com/opencmq/cmq/internal/route"
 )
 
 // A peek continues through all shards, even if its position is in a shard that no longer exists.
@@ -69,19 +68,6 @@ func TestPeekGoesThroughAllShards(t *testing.T) {
 	}
 	list, _ = page(api.Peek{From: middle})
 	require.Len(t, list, 2, "the page does not need the lost shard")
-}
-
-// ofFirstLevel is the table of a cluster in which there are nodes of release 0.1.0.
-type ofFirstLevel struct{ route.Table }
-
-func (ofFirstLevel) Level() api.ClusterLevel { return api.FirstLevel }
-
-// A new kind of request is refused during an upgrade, because a leader of release 0.1.0 could not parse it.
-func TestNewActionDuringAnUpgrade(t *testing.T) {
-	c, _ := withQueue(t, 1)
-	c.table = func(t route.Table) route.Table { return ofFirstLevel{t} }
-	_, err := frontend.Ask(t.Context(), c.router(1), "me", "q", &api.Peek{Max: 1})
-	require.ErrorIs(t, err, api.ErrUpgradePending)
 }
 
 // The pages of one listing can go to different nodes, so a position can name a shard that the node does not know yet.

@@ -102,9 +102,7 @@ func (p *poll) finished(ctx context.Context) bool {
 // shards returns the order in which to ask the shards, and makes the probes prefer the priority whose turn it is.
 func (p *poll) shards() []api.Shard {
 	order, prefer := layout.ShardsByPriority(p.q, p.turn, p.r.empty.has, p.r.priorities.get)
-	if p.r.cfg.Meta.Table().SharedLevel() >= api.FeatureScheduleOptions {
-		p.request.Schedule.Prefer = prefer
-	}
+	p.request.Schedule.Prefer = prefer
 	return order
 }
 
@@ -252,7 +250,7 @@ func (p *poll) handleProbe(b *probe) {
 	case b.err == nil:
 		p.r.empty.note(b.shard.ID, emptyFor)
 		p.sawEmpty = true
-	case p.r.canSkip(p.q, b.err):
+	case canSkip(p.q, b.err):
 		p.r.empty.note(b.shard.ID, stalledFor)
 		p.skipped = b.err
 	case errors.Is(b.err, api.ErrTooMany), errors.Is(b.err, api.ErrDiskFull):

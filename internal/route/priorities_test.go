@@ -10,7 +10,6 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/frontend"
-	"github.com/opencmq/cmq/internal/route"
 )
 
 func TestPrioritiesKeepTheirRatioAcrossShards(t *testing.T) {
@@ -47,11 +46,6 @@ func checkPriorityRatios(t *testing.T) {
 	}
 }
 
-// atLevel3 is the table of a cluster that has not finalized the upgrade to level 4.
-type atLevel3 struct{ route.Table }
-
-func (atLevel3) SharedLevel() api.SharedLevel { return api.Level3 }
-
 func TestDelayedMessageIsChangedInAnyShard(t *testing.T) {
 	c, _ := withQueue(t, 3)
 	ask := func(call api.Call) (*api.Reply, error) {
@@ -72,10 +66,4 @@ func TestDelayedMessageIsChangedInAnyShard(t *testing.T) {
 	_, status, err := c.router(3).QueueAttributes(t.Context(), "me", "q")
 	require.NoError(t, err)
 	require.Equal(t, [2]int64{3, 0}, [2]int64{status.Active, status.Delayed})
-
-	c.table = func(t route.Table) route.Table { return atLevel3{t} }
-	_, err = send()
-	require.ErrorContains(t, err, "until the upgrade to feature level 4 is finalized")
-	_, err = ask(&api.ChangeDelay{ID: 1})
-	require.ErrorIs(t, err, api.ErrUpgradePending)
 }

@@ -98,11 +98,12 @@ func (r *Router) reconcile(ctx context.Context, kind api.Kind, set api.SetID, re
 }
 
 // notifySet sends a change of the metadata to a set. Before it opens a shard, it raises the set's feature level to the cluster's.
-// The controller does that too, but a client may be faster: its first messages in a new set would then be refused for their headers,
-// and would have no traces.
+// The controller does that too, but a client may be faster: its first requests to a new set would then follow the
+// rules of a lower level.
 func (r *Router) notifySet(ctx context.Context, set api.SetID, req api.Request) error {
-	if level := r.cfg.Meta.Table().Level(); level > api.FirstLevel && req.Call.Kind() == api.KindOpenShard {
-		if _, err := api.RefusalToError(r.Do(ctx, set, api.Request{Call: &api.RaiseLevel{Level: api.SetLevel(level)}})); err != nil {
+	if req.Call.Kind() == api.KindOpenShard {
+		raise := &api.RaiseLevel{Level: api.SetLevel(r.level())}
+		if _, err := api.RefusalToError(r.Do(ctx, set, api.Request{Call: raise})); err != nil {
 			return err
 		}
 	}
@@ -126,7 +127,7 @@ func (r *Router) notifyShards(ctx context.Context, kind api.Kind, q *api.Queue) 
 		switch {
 		case err == nil:
 			r.report(ctx, shard, q)
-		case r.canSkip(q, err): // the task stays, so the shard converges before it delivers again
+		case canSkip(q, err): // the task stays, so the shard converges before it delivers again
 		case !layout.Outdated(err):
 			first = cmp.Or(first, err)
 		case kind != api.KindDropShard: // the table does not say where a deleted queue has moved; its relocation drops it there
@@ -251,13 +252,21 @@ func (r *Router) notifySources(ctx context.Context, owner string, sources []*api
 	}
 }
 
+// level returns the cluster's feature level. This node's table may show a level below the floor: it may be an old one
+// from the disk, and set 0 may have no majority to raise it. No set serves a request below the floor, so that level would
+// refuse requests that every leader can execute.
+func (r *Router) level() api.ClusterLevel { return max(r.cfg.Meta.Table().Level(), api.FloorLevel) }
+
 // SharedLevel returns the feature level that this cluster and its linked site both have, according to this node's table.
-func (r *Router) SharedLevel() api.SharedLevel { return r.cfg.Meta.Table().SharedLevel() }
+// Like the cluster's own level, it is at least the floor.
+func (r *Router) SharedLevel() api.SharedLevel {
+	return max(r.cfg.Meta.Table().SharedLevel(), api.FloorLevel)
+}
 
 // IDSalts returns the salts for the UUIDs of messages.
 func (r *Router) IDSalts() api.IDSalts { return r.cfg.Meta.Table().Sites().IDSalts }
 
-// LongSequenceNumbers reports whether FIFO queues without ShortNumbers keep the sequence numbers of release 0.4.0.
+// LongSequenceNumbers reports whether FIFO queues without ShortNumbers have sequence numbers of 39 digits.
 func (r *Router) LongSequenceNumbers() bool { return r.cfg.Meta.Table().LongSequenceNumbers() }
 
 // withDeadLetterName returns a copy of the queue with DeadLetterName filled in.

@@ -40,19 +40,22 @@ func (r *Router) relay(payload []byte, expires time.Time, reply func([]byte, err
 		return api.Answered{}
 	}
 	if node == r.cfg.Node || r.cfg.Peer(node).Overdue() {
-		reply(encodeAnswer(request[0], nil, nil, api.ErrDropped), nil)
+		reply(encodeAnswer(nil, nil, api.ErrDropped), nil)
 		return api.Answered{}
 	}
 	req.Expires = expires
-	if req.Expired(r.now) { // the leader checks this too, unless it runs a release without request expiry
-		reply(encodeAnswer(request[0], nil, nil, api.ErrExpired), nil)
+	if req.Expired(r.now) {
+		reply(encodeAnswer(nil, nil, api.ErrExpired), nil)
 		return api.Answered{}
+	}
+	if request[0] < versionTagged { // a leader of release 0.9.0 would answer in that version, which onLateReply cannot read
+		request = encodeRequest(set, req)
 	}
 	a := &attempt{q: &leaderRequest{r: r, set: set}}
 	a.shard = req.Shard
 	pending := r.send(node, set, req, outgoing{request, keepExpiry(expires), func(answer []byte, err error) {
 		if err != nil {
-			answer = encodeAnswer(request[0], nil, nil, errorForPeer(err, r.SharedLevel))
+			answer = encodeAnswer(nil, nil, err)
 		}
 		if !reply(answer, nil) && err == nil {
 			a.onLateReply(answer)

@@ -396,18 +396,15 @@ func TestRetiredShardIsSkipped(t *testing.T) {
 	})
 }
 
-// A time that one shard would refuse is refused before any other shard has rewound.
-func TestRewindOfManyShardsThatCheckTheTime(t *testing.T) {
+func TestRewindOfManyShardsOutlastsTheStartOfTheWindow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, q := withQueue(t, 2)
 		c.change(t, api.QueueSettings{RewindSeconds: ptr[int64](60)})
-		c.table = func(t route.Table) route.Table { return belowRewindToMessage{t} }
-		r, began := c.router(3), time.Now()
+		r := c.router(3)
 		c.ask(q.Shards[1].ID, &api.Send{Bodies: bodies("stays")})
 		<-time.After(10 * time.Second)
 		c.ask(q.Shards[0].ID, &api.Send{Bodies: bodies("deleted")})
 		c.ask(q.Shards[0].ID, &api.Delete{Handles: handles(c.ask(q.Shards[0].ID, &api.Receive{Max: 1}).Messages)})
-		require.ErrorIs(t, r.RewindQueue(t.Context(), "me", "q", began.Add(5*time.Second)), api.ErrRewindTime)
 		active, _ := c.holds(q.Shards[0].ID)
 		require.Zero(t, active)
 

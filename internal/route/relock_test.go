@@ -10,7 +10,6 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/frontend"
-	"github.com/opencmq/cmq/internal/route"
 )
 
 func TestChangeVisibilityFindsTheShards(t *testing.T) {
@@ -74,34 +73,25 @@ func TestChangeVisibilityRepeatedAfterALostAnswer(t *testing.T) {
 	}
 }
 
-type level3Table struct{ route.Table }
+func TestOutcomesOfRequireLock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := withQueue(t, 1)
+		r := c.router(2)
+		_, err := r.Send(t.Context(), "me", "q", bodies("locked", "unlocked", "deleted"), 0)
+		require.NoError(t, err)
+		got, err := r.Receive(t.Context(), "me", "q", 3, nil, time.Minute)
+		require.NoError(t, err)
+		_, err = r.ChangeVisibility(t.Context(), "me", "q", handles(got[1:2]), 0)
+		require.NoError(t, err)
+		_, err = r.Delete(t.Context(), "me", "q", handles(got[2:]))
+		require.NoError(t, err)
 
-func (level3Table) SharedLevel() api.SharedLevel { return api.Level3 }
-
-func TestRequireLockHasTheSameOutcomesAtLevel3(t *testing.T) {
-	for _, level3 := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
-			c, _ := withQueue(t, 1)
-			r := c.router(2)
-			if level3 {
-				c.table = func(table route.Table) route.Table { return level3Table{table} }
-			}
-			_, err := r.Send(t.Context(), "me", "q", bodies("locked", "unlocked", "deleted"), 0)
-			require.NoError(t, err)
-			got, err := r.Receive(t.Context(), "me", "q", 3, nil, time.Minute)
-			require.NoError(t, err)
-			_, err = r.ChangeVisibility(t.Context(), "me", "q", handles(got[1:2]), 0)
-			require.NoError(t, err)
-			_, err = r.Delete(t.Context(), "me", "q", handles(got[2:]))
-			require.NoError(t, err)
-
-			call := &api.Delete{Handles: handles(got), Receipts: []api.Receipt{got[0].Receipt, got[1].Receipt, got[2].Receipt}, RequireLock: true}
-			reply, err := frontend.Ask(t.Context(), r, "me", "q", call)
-			require.NoError(t, err)
-			require.Equal(t, fmt.Sprint([]*api.Error{nil, api.ErrLockExpired, api.ErrMessageGone}), fmt.Sprint(reply.Errors))
-			left, err := r.Receive(t.Context(), "me", "q", 3, nil, time.Minute)
-			require.NoError(t, err)
-			require.Len(t, left, 1)
-		})
-	}
+		call := &api.Delete{Handles: handles(got), Receipts: []api.Receipt{got[0].Receipt, got[1].Receipt, got[2].Receipt}, RequireLock: true}
+		reply, err := frontend.Ask(t.Context(), r, "me", "q", call)
+		require.NoError(t, err)
+		require.Equal(t, fmt.Sprint([]*api.Error{nil, api.ErrLockExpired, api.ErrMessageGone}), fmt.Sprint(reply.Errors))
+		left, err := r.Receive(t.Context(), "me", "q", 3, nil, time.Minute)
+		require.NoError(t, err)
+		require.Len(t, left, 1)
+	})
 }

@@ -30,7 +30,7 @@ func (r *Router) CancelReplay(ctx context.Context, by api.Caller, owner, topic, 
 	switch {
 	case err != nil:
 		return nil, err
-	case !t.HasHistoryShard(): // so the call reaches no leader of an earlier release
+	case !t.HasHistoryShard():
 		return nil, api.ErrNoReplay
 	}
 	return r.changeReplay(ctx, by, t, s, &api.Replay{Cancel: true})

@@ -4,20 +4,17 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/route/layout"
 )
 
-// rewindTries limits the attempts to rewind a shard that checks the time itself. Its range of valid times moves, but only
-// once a second.
-const rewindTries = 3
-
 // clear drops the messages of every shard. It drops none if a shard is out of reach at the start, or if this node
 // cannot know all shards.
 func (c *call) clear(ctx context.Context, t *retrier) (*api.Reply, error) {
-	if t.q.Standard() && c.r.SharedLevel() >= api.FeatureSpareShards && c.r.mayLackSpare(t.q) {
+	if t.q.Standard() && c.r.mayLackSpare(t.q) {
 		if err := c.r.sync(ctx); err != nil {
 			return nil, err
 		}
@@ -43,33 +40,27 @@ func (c *call) rewind(ctx context.Context, t *retrier, to time.Time) (*api.Reply
 	if window <= 0 {
 		return nil, api.ErrNotRewindable
 	}
-	now, oldestMessage, err := readShardTimes(ctx, t)
+	now, err := readShardTime(ctx, t)
 	if err != nil {
 		return nil, err
 	}
 	windowStart := now.Truncate(time.Second).Add(-window)
-	shardsCheck := c.r.SharedLevel() < api.FeatureRewindToMessage
-	switch {
-	case to.Before(windowStart), to.Sub(now) >= api.RewindMargin:
+	if to.Before(windowStart) || to.Sub(now) >= api.RewindMargin {
 		return nil, api.ErrRewindTime
-	case shardsCheck && to.Truncate(time.Second).After(oldestMessage):
-		return nil, api.ErrRewindTime
-	case to.Nanosecond() != 0:
+	}
+	if to.Nanosecond() != 0 {
 		to = to.Add(-min(api.RewindMargin, to.Sub(windowStart)))
 	}
 	total := &api.Reply{Restored: []uint64{0}}
 	return total, t.each(ctx, func(shard api.Shard) error {
-		if shardsCheck {
-			return c.rewindToValidTime(ctx, t, shard, to, total)
-		}
-		return c.rewindShard(ctx, t, shard, &api.Rewind{Time: to, AnyTime: true}, total)
+		return c.rewindShard(ctx, t, shard, to, total)
 	})
 }
 
-// readShardTimes returns the latest of the shards' present times, and the send time of the queue's oldest undeleted message.
-func readShardTimes(ctx context.Context, t *retrier) (now, oldestMessage time.Time, err error) {
+// readShardTime returns the latest of the shards' present times.
+func readShardTime(ctx context.Context, t *retrier) (now time.Time, err error) {
 	if len(t.q.Shards) == 0 {
-		return now, oldestMessage, noShards(t.q)
+		return now, noShards(t.q)
 	}
 	err = t.each(ctx, func(shard api.Shard) error {
 		reply, err := t.ask(ctx, shard, api.Request{Call: &api.Status{}})
@@ -79,47 +70,22 @@ func readShardTimes(ctx context.Context, t *retrier) (now, oldestMessage time.Ti
 		if reply.Status.Now.After(now) {
 			now = reply.Status.Now
 		}
-		if oldestMessage.IsZero() || reply.Status.MinMsgTime.Before(oldestMessage) {
-			oldestMessage = reply.Status.MinMsgTime
-		}
 		return nil
 	})
-	return now, oldestMessage, err
+	return now, err
 }
 
-// rewindShard rewinds one shard, and adds the number of restored messages to total. If the shard's leader does not report
-// that number, the total is unknown.
-func (c *call) rewindShard(ctx context.Context, t *retrier, shard api.Shard, op *api.Rewind, total *api.Reply) error {
-	reply, err := t.ask(ctx, shard, api.Request{Call: op, By: c.req.By})
-	switch {
-	case err != nil:
+// rewindShard rewinds one shard to a time that the router has checked, and adds the number of restored messages to total.
+func (c *call) rewindShard(ctx context.Context, t *retrier, shard api.Shard, to time.Time, total *api.Reply) error {
+	reply, err := t.ask(ctx, shard, api.Request{Call: &api.Rewind{Time: to, AnyTime: true}, By: c.req.By})
+	if err != nil {
 		return err
-	case len(reply.Restored) == 0 || len(total.Restored) == 0:
-		total.Restored = nil
-	default:
-		total.Restored[0] += reply.Restored[0]
 	}
+	if len(reply.Restored) != 1 || len(total.Restored) != 1 {
+		return fmt.Errorf("a leader has not reported how many messages of queue %s it has restored", t.q.Name)
+	}
+	total.Restored[0] += reply.Restored[0]
 	return nil
-}
-
-// rewindToValidTime is rewindShard for a shard that checks the time itself. If the time has left the shard's valid range
-// since the router's check, it uses the nearest valid time.
-func (c *call) rewindToValidTime(ctx context.Context, t *retrier, shard api.Shard, to time.Time, total *api.Reply) error {
-	for tries := 1; ; tries++ {
-		err := c.rewindShard(ctx, t, shard, &api.Rewind{Time: to}, total)
-		if !errors.Is(err, api.ErrRewindTime) || tries == rewindTries {
-			return err
-		}
-		reply, err := t.ask(ctx, shard, api.Request{Call: &api.Status{}})
-		if err != nil {
-			return err
-		}
-		if earliest := reply.Status.Now.Truncate(time.Second).Add(-t.q.Attributes.Rewind); to.Before(earliest) {
-			to = earliest
-		} else if to.After(reply.Status.MinMsgTime) {
-			to = reply.Status.MinMsgTime
-		}
-	}
 }
 
 // rewindToMessage rewinds the shard of a message to that message, and then the other shards to its time less the
@@ -157,7 +123,7 @@ func (c *call) rewindToMessage(ctx context.Context, t *retrier, op *api.Rewind) 
 		if shard.ID == first.ID {
 			return nil
 		}
-		return c.rewindShard(ctx, t, shard, &api.Rewind{Time: to, AnyTime: true}, total)
+		return c.rewindShard(ctx, t, shard, to, total)
 	})
 }
 

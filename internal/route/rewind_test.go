@@ -9,23 +9,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/frontend"
-	"github.com/opencmq/cmq/internal/route"
 )
-
-// belowRewindToMessage is the table of a cluster in which a node, or the linked site, may run release 0.5.0.
-type belowRewindToMessage struct{ route.Table }
-
-func (belowRewindToMessage) SharedLevel() api.SharedLevel { return api.FeatureRewindToMessage - 1 }
-
-func TestRewindToAMessageIsRefusedDuringAnUpgrade(t *testing.T) {
-	c, _ := withQueue(t, 1)
-	c.table = func(t route.Table) route.Table { return belowRewindToMessage{t} }
-	for _, call := range []*api.Rewind{{ID: 7}, {At: new(api.Position)}} {
-		_, err := frontend.Ask(t.Context(), c.router(1), "me", "q", call)
-		require.ErrorIs(t, err, api.ErrUpgradePending)
-	}
-	require.Empty(t, c.asked)
-}
 
 func TestRewindByTimeKeepsItsMarginInTheWindowAndIgnoresAStuckMessage(t *testing.T) {
 	const second, window = time.Second, time.Minute
@@ -71,17 +55,4 @@ func TestRewindByTimeKeepsItsMarginInTheWindowAndIgnoresAStuckMessage(t *testing
 			})
 		})
 	}
-}
-
-func TestRewindReportsNoCountUnlessEveryShardHasCounted(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c, q := withQueue(t, 2)
-		c.change(t, api.QueueSettings{RewindSeconds: new(int64(60))})
-		for _, shard := range q.Shards {
-			c.uncounted = shard.ID
-			reply, err := frontend.Ask(t.Context(), c.router(3), "me", "q", &api.Rewind{Time: time.Now()})
-			require.NoError(t, err)
-			require.Empty(t, reply.Restored)
-		}
-	})
 }

@@ -62,7 +62,7 @@ type Table interface {
 	DataSets() []api.SetID        // all except set 0
 	Node(api.NodeID) *api.Node    // nil: not found
 	Nodes() []*api.Node           // by id
-	Level() api.ClusterLevel      // the cluster's current feature level
+	Level() api.ClusterLevel      // may be below the floor; see Router.level
 	SharedLevel() api.SharedLevel // see api.Sites.SharedLevel
 	LongSequenceNumbers() bool    // see api.Sites.LongNumbers
 	Sites() *api.Sites

@@ -94,7 +94,7 @@ func TestAnyNodeTakesAnyAction(t *testing.T) {
 		require.Equal(t, ids[0], got[0].ID)
 		errs, err := r.Release(ctx, "me", "orders", handles(got[1:]))
 		require.NoError(t, err)
-		require.Equal(t, []*api.Error{nil}, errs, "as a leader of release 0.1.0 answers")
+		require.Equal(t, []*api.Error{nil}, errs)
 		errs, err = r.Delete(ctx, "me", "orders", []api.Handle{got[0].Handle, got[1].Handle})
 		require.NoError(t, err)
 		require.Nil(t, errs[0])
@@ -241,7 +241,8 @@ func TestUnknownOutcome(t *testing.T) {
 		}, true},
 		"release": {func(c *cluster, r router) error {
 			_, err := r.Release(context.Background(), "me", "q", []api.Handle{1})
-			return err
+			require.ErrorContains(t, err, "the request was retried", "the first attempt may have made the handle invalid")
+			return nil
 		}, true},
 		"set": {func(c *cluster, r router) error {
 			_, err := r.SetQueueAttributes(context.Background(), "me", "q", api.QueueSettings{})

@@ -25,8 +25,7 @@ func (r *Router) Serve(from api.NodeID, payload []byte, expires time.Time, reply
 	pending := r.cfg.Local.Start(set, req, func(answer *api.Reply, err error) {
 		answer, surplus := r.fitToLink(from, req.Call, answer)
 		r.releaseUnclaimed(set, req.Shard, surplus)
-		version := answerVersion(payload[0], answer, r.SharedLevel)
-		if !reply(encodeAnswer(version, req.Call, answer, errorForPeer(err, r.SharedLevel)), nil) {
+		if !reply(encodeAnswer(req.Call, answer, err), nil) {
 			r.releaseUnclaimed(set, req.Shard, answer.Deliveries())
 		}
 	})

@@ -79,11 +79,8 @@ func (r *Router) createSigningKey(ctx context.Context) (*api.SigningKey, error) 
 	if err := r.sync(ctx); err != nil {
 		return nil, err
 	}
-	switch table := r.cfg.Meta.Table(); {
-	case table.SigningKey() != nil:
-		return table.SigningKey(), nil
-	case table.SharedLevel() < api.FeatureSNS:
-		return nil, api.ErrUpgradePending
+	if stored := r.cfg.Meta.Table().SigningKey(); stored != nil {
+		return stored, nil
 	}
 	key, err := r.newSigningKey(r.cfg.Clock.Now())
 	if err != nil {

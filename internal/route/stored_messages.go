@@ -66,7 +66,7 @@ func (r *Router) StoredMessages(ctx context.Context, owners []string) (messages 
 	defer r.count.mu.Unlock()
 	if len(owners) == 0 {
 		r.count.last = nil
-	} else if r.cfg.Meta.Table().Level() >= api.FeatureQueueMetrics {
+	} else {
 		current = r.sync(ctx) == nil
 		count = r.countMessages(ctx, r.cfg.Meta.Table(), owners)
 	}

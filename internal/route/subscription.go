@@ -59,19 +59,6 @@ func (r *Router) notifySubscription(ctx context.Context, kind api.Kind, t *api.T
 	return nil
 }
 
-// mayFilter refuses a header filter while the feature level allows nodes that do not understand one. No subscription can have such a
-// filter then, so a request to clear the filter is ignored.
-func (r *Router) mayFilter(settings *api.SubscriptionSettings) error {
-	if settings.Headers == nil || r.cfg.Meta.Table().Level() >= api.FeatureHeaders {
-		return nil
-	}
-	if len(*settings.Headers) > 0 {
-		return api.ErrUpgradePending
-	}
-	settings.Headers = nil
-	return nil
-}
-
 // Subscribe creates a subscription. Messages published after it returns reach the subscription. For that, the topic's set must know
 // the subscription first, whereas a queue's shard can be opened by its first message. An error from that set means that the
 // subscription is created and that the set will learn of it later.
@@ -79,9 +66,6 @@ func (r *Router) Subscribe(ctx context.Context, owner, topic, name string, setti
 	known := r.KnownTopic(owner, topic)
 	if r.existsWithoutSetZero(ctx, known != nil && r.cfg.Meta.Table().Subscription(known.ID, name) != nil) {
 		return 0, api.ErrSubscriptionExists
-	}
-	if err := r.mayFilter(&settings); err != nil {
-		return 0, err
 	}
 	if settings.SNS.Identity != nil && r.cfg.Meta.Table().Sites().Linked() {
 		// Create the signing key now. At the first delivery, the site that owns the metadata may be unreachable.
@@ -117,9 +101,6 @@ func (r *Router) UpdateSubscriptionShard(ctx context.Context, owner, topic, name
 // SetSubscriptionAttributes changes the attributes that settings contains. Messages published after it returns are filtered by the
 // new attributes. An error from the shard means that the change is committed and will reach the shard later.
 func (r *Router) SetSubscriptionAttributes(ctx context.Context, owner, topic, name string, settings api.SubscriptionSettings) error {
-	if err := r.mayFilter(&settings); err != nil {
-		return err
-	}
 	t, s, err := r.cfg.Meta.SetSubscription(ctx, owner, topic, name, settings)
 	if err != nil {
 		return err

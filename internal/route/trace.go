@@ -23,9 +23,6 @@ func (r *Router) Trace(ctx context.Context, owner string, id api.MsgID, copyUUID
 		return nil, err
 	}
 	table := r.cfg.Meta.Table()
-	if table.Level() < api.FeatureTracing {
-		return nil, api.ErrUpgradePending
-	}
 	ctx, cancel := context.WithTimeout(ctx, traceTimeout)
 	defer cancel()
 	var there siteFindings

@@ -9,8 +9,7 @@ import (
 
 // watch waits until a receive from the queue may find a message, and locks nothing. Reply.Ready is 0 after a timeout.
 func (c *call) watch(ctx context.Context, q *api.Queue) (*api.Reply, error) {
-	inOrder := q.Ordered() && len(q.Shards) > 1 // a ready message may have to wait for another shard
-	if inOrder || c.r.cfg.Meta.Table().Level() < api.KindWatch.Since() {
+	if q.Ordered() && len(q.Shards) > 1 { // a ready message may have to wait for another shard
 		return &api.Reply{Ready: 1}, clock.Sleep(ctx, c.r.cfg.Clock, min(c.wait, orderedRecheckInterval))
 	}
 	group := c.r.pollGroups.join(c.r, q)

@@ -15,32 +15,18 @@ import (
 
 // The format of requests and answers between Routers:
 //
-//	request:  version u8 = 7 | set | kind u8 | shard | epoch | caller | the call's fields, see command.CallFields
-//	answer:   version u8, that of the request | outcome u8 | by outcome:
-//	            0 reply        see replyFields
+//	request:  version u8 = 9 | set | kind u8 | shard | epoch | caller | api.TaggedFields | command.CallFields
+//	answer:   version u8 = 9 or 10 | outcome u8 | by outcome:
+//	            0 reply        replyFields | the receipt of each message | taggedReplyFields
 //	            1 not leader   set | leader
 //	            6 failed       text
 //	            others         nothing
 //
-// The highest bit of the kind means that the call is api.Joined.
-//
-// From api.FeatureSQS on, nodes write version 8. It appends command.Level3Fields to a request, and the receipts of the messages to a reply.
-//
-// From api.FeatureTaggedFields on, nodes write version 9, which needs no successor for a new field. A request has api.TaggedFields before
-// the call's fields, in place of the bit in the kind and the additions of version 8. A reply of version 8 is followed by taggedReplyFields.
-//
-// From api.FeatureErrorReasons on, a reply that has errors is written in version 10: version 9, followed by the
-// ReasonFields of each error. Requests do not have this version.
-//
-// While the cluster may contain nodes of release 0.1.0, nodes write version 6, see wire_0_1.go. Newer nodes read both versions.
-// Version 6 cannot carry message headers, so anything with headers is written in version 7. That is safe because headers exist only
-// once all nodes read version 7, even nodes that have not learned of the new feature level yet.
+// A reply that has errors is written in version 10: version 9, followed by the ReasonFields of each error. A new field
+// gets a tag, and needs no new version. Requests of versions 6 to 8 are only read; see wire_0_1.go.
 const (
-	versionReasons = 10
 	versionTagged  = 9
-	versionSQS     = 8
-	wireVersion    = 7
-	version01      = 6
+	versionReasons = 10
 )
 
 // Outcomes of a request.
@@ -52,34 +38,11 @@ const (
 	outcomeBusy
 	outcomeStopping
 	outcomeFailed
-	outcomeExpired // only for a request with an expiry time, so releases without request expiry never get it
-	// These are outcomeBusy with a cause, from api.FeatureBusyCauses on.
-	outcomeSaturated
-	outcomeBacklog
-	outcomePartial // from the same level on
+	outcomeExpired   // only for a request with an expiry time
+	outcomeSaturated // outcomeBusy with a cause
+	outcomeBacklog   // likewise
+	outcomePartial
 )
-
-// errorForPeer removes the cause from api.ErrBusy, and reports a partial effect as unknown, while a node of either
-// site may be unable to decode these.
-func errorForPeer(err error, sharedLevel func() api.SharedLevel) error {
-	hasCause := errors.Is(err, flow.ErrSaturated) || errors.Is(err, flow.ErrBacklog)
-	if hasCause && sharedLevel() < api.FeatureBusyCauses {
-		return api.ErrBusy
-	}
-	if errors.Is(err, api.ErrPartial) && sharedLevel() < api.FeatureBusyCauses {
-		return api.ErrUnknownOutcome
-	}
-	return err
-}
-
-// answerVersion returns the version in which to answer a request of the given version. reply may be nil.
-func answerVersion(request byte, reply *api.Reply, sharedLevel func() api.SharedLevel) byte {
-	hasErrors := reply != nil && (reply.Err != nil || cmp.Or(reply.Errors...) != nil)
-	if hasErrors && request == versionTagged && sharedLevel() >= api.FeatureErrorReasons {
-		return versionReasons
-	}
-	return request
-}
 
 // outcomes maps outcome codes to the errors that keep their identity across the wire. The last match counts.
 var outcomes = [...]error{
@@ -95,64 +58,46 @@ type RemoteError struct{ Text string }
 
 func (e *RemoteError) Error() string { return e.Text }
 
-// encodeRequest encodes a request in the format that all nodes understand at this feature level.
-func encodeRequest(level api.Level, set api.SetID, req api.Request) []byte {
+// encodeRequest encodes a request. The format is the same at every feature level from the floor on.
+func encodeRequest(set api.SetID, req api.Request) []byte {
 	size := 128 + len(req.By)
 	for _, b := range api.BodiesIn(req.Call) {
 		size += 8 + len(b)
 	}
-	version := byte(wireVersion)
-	switch level := max(level, api.Level(api.RequiredLevel(req.Call))); {
-	case level < api.FeatureCompactRequests:
-		return encodeRequest01(make([]byte, 0, 2*size), set, req)
-	case level >= api.FeatureTaggedFields:
-		version = versionTagged
-	case level >= api.Level(api.FeatureSQS):
-		version = versionSQS
-	}
-	f := codec.Writer(append(make([]byte, 0, size), version))
+	f := codec.Writer(append(make([]byte, 0, size), versionTagged))
 	codec.Uint(&f, &set)
-	kind := byte(req.Call.Kind())
-	if api.IsJoined(req.Call) && version < versionTagged {
-		kind |= isJoined
-	}
-	f.Out = append(f.Out, kind)
-	codec.Uint(&f, &req.Shard)
-	codec.Uint(&f, &req.Epoch)
-	f.Text((*string)(&req.By))
-	callFields(&f, version, req.Call)
+	f.Out = append(f.Out, byte(req.Call.Kind()))
+	requestFields(&f, &req)
 	return f.Out
 }
 
-func callFields(f *codec.Form, version byte, call api.Call) {
-	if version == versionTagged {
-		t := api.BeginTags(f)
-		api.TaggedFields(&t, call)
-		t.End()
-	}
-	command.CallFields(f, call)
-	if version == versionSQS {
-		command.Level3Fields(f, call)
-	}
+// requestFields encodes or decodes what follows the kind of a request.
+func requestFields(f *codec.Form, req *api.Request) {
+	codec.Uint(f, &req.Shard)
+	codec.Uint(f, &req.Epoch)
+	f.Text((*string)(&req.By))
+	t := api.BeginTags(f)
+	api.TaggedFields(&t, req.Call)
+	t.End()
+	command.CallFields(f, req.Call)
 }
 
 // decodeRequest reads a request. Bodies and payload alias b.
 func decodeRequest(b []byte) (set api.SetID, req api.Request, err error) {
 	f := codec.FormOf(b)
 	switch version := f.Byte(); {
+	case version == versionTagged:
+		codec.Uint(&f, &set)
+		req.Call = api.Kind(f.Byte()).New()
+		if req.Call != nil {
+			requestFields(&f, &req)
+		}
 	case version == version01:
 		set, req = decodeRequest01(&f)
-	case version >= wireVersion && version <= versionTagged:
-		codec.Uint(&f, &set)
-		req.Call = newCall(f.Byte())
-		codec.Uint(&f, &req.Shard)
-		codec.Uint(&f, &req.Epoch)
-		f.Text((*string)(&req.By))
-		if req.Call != nil {
-			callFields(&f, version, req.Call)
-		}
+	case version == versionCompact, version == versionSQS:
+		set, req = decodeUntaggedRequest(&f, version)
 	case !f.Bad():
-		return 0, req, unknown(version)
+		return 0, req, unknown(version, version01, versionTagged)
 	}
 	if f.End() != nil || req.Call == nil || set > api.MaxSetID {
 		return 0, api.Request{}, errCodec
@@ -160,25 +105,8 @@ func decodeRequest(b []byte) (set api.SetID, req api.Request, err error) {
 	return set, req, nil
 }
 
-// isJoined is set in the kind of a call that is api.Joined.
-const isJoined = 0x80
-
-// newCall returns an empty call of the given kind, or nil if the kind is invalid.
-func newCall(kind byte) api.Call {
-	call := api.Kind(kind &^ isJoined).New()
-	if kind&isJoined == 0 {
-		return call
-	}
-	joined := api.Joined(call)
-	if joined == nil {
-		return nil
-	}
-	*joined = true
-	return call
-}
-
-func unknown(version byte) error {
-	return fmt.Errorf("%w: it has version %d, but this program supports versions %d to %d", errCodec, version, version01, versionTagged)
+func unknown(version, oldest, newest byte) error {
+	return fmt.Errorf("%w: it has version %d, but this program supports versions %d to %d", errCodec, version, oldest, newest)
 }
 
 // answer is the outcome of a request, as it is encoded.
@@ -192,34 +120,23 @@ type answer struct {
 }
 
 func (a *answer) fields(f *codec.Form) {
-	old := a.version == version01
 	switch a.outcome {
 	case outcomeReply:
-		if old {
-			reply01(f, a.call, &a.reply)
-		} else {
-			replyFields(f, a.call, &a.reply)
-		}
-		for i := 0; i < len(a.reply.Messages) && a.version >= versionSQS; i++ {
+		replyFields(f, a.call, &a.reply)
+		for i := range a.reply.Messages {
 			a.reply.Messages[i].Receipt.Fields(f)
 		}
-		if a.version >= versionTagged {
-			t := api.BeginTags(f)
-			taggedReplyFields(&t, &a.reply)
-			t.End()
-		}
-		if a.version >= versionReasons {
+		t := api.BeginTags(f)
+		taggedReplyFields(&t, &a.reply)
+		t.End()
+		if a.version == versionReasons {
 			reasonFields(f, &a.reply)
 		}
 	case outcomeNotLeader:
 		codec.Uint(f, &a.not.Set)
 		codec.Uint(f, &a.not.Leader)
 	case outcomeFailed:
-		if old {
-			text32(f, &a.text)
-		} else {
-			f.Text(&a.text)
-		}
+		f.Text(&a.text)
 	default:
 		if int(a.outcome) >= len(outcomes) {
 			f.Fail()
@@ -227,16 +144,16 @@ func (a *answer) fields(f *codec.Form) {
 	}
 }
 
-// encodeAnswer encodes a reply or an error in the given version, or at least in version 7 if the reply has message headers.
-func encodeAnswer(version byte, call api.Call, reply *api.Reply, err error) []byte {
-	if reply != nil && api.ListAttributes(reply.Messages) != nil {
-		version = max(version, wireVersion)
-	}
-	a := answer{version: version, call: call}
+// encodeAnswer encodes a reply or an error.
+func encodeAnswer(call api.Call, reply *api.Reply, err error) []byte {
+	a := answer{version: versionTagged, call: call}
 	size := 128
 	switch not := (*api.NotLeaderError)(nil); {
 	case err == nil:
 		a.reply = *reply
+		if reply.Err != nil || cmp.Or(reply.Errors...) != nil {
+			a.version = versionReasons
+		}
 		size += 8*len(reply.IDs) + len(reply.Payload)
 		for i := range reply.Messages {
 			size += 64 + len(reply.Messages[i].Body)
@@ -251,7 +168,7 @@ func encodeAnswer(version byte, call api.Call, reply *api.Reply, err error) []by
 			}
 		}
 	}
-	f := codec.Writer(append(make([]byte, 0, size), version, a.outcome))
+	f := codec.Writer(append(make([]byte, 0, size), a.version, a.outcome))
 	a.fields(&f)
 	return f.Out
 }
@@ -260,8 +177,8 @@ func encodeAnswer(version byte, call api.Call, reply *api.Reply, err error) []by
 func decodeAnswer(call api.Call, b []byte) (*api.Reply, error) {
 	f := codec.FormOf(b)
 	a := &answer{version: f.Byte(), outcome: f.Byte(), call: call}
-	if len(b) > 0 && (a.version < version01 || a.version > versionReasons) {
-		return nil, unknown(a.version)
+	if len(b) > 0 && (a.version < versionTagged || a.version > versionReasons) {
+		return nil, unknown(a.version, versionTagged, versionReasons)
 	}
 	a.fields(&f)
 	if f.End() != nil || a.not.Set > api.MaxSetID {
@@ -296,7 +213,7 @@ func replyFields(f *codec.Form, call api.Call, p *api.Reply) {
 	codec.Uint(f, replyQueue(call, p))
 	codec.Uint(f, &p.Upto)
 	codec.Int(f, &p.Overdue)
-	replyNumbers(f, wireVersion, call, p)
+	replyNumbers(f, call, p)
 	if counted := p.Status != (api.ShardStatus{}); flag(f, &counted) {
 		status(f, &p.Status)
 	}
@@ -316,14 +233,14 @@ func replyFields(f *codec.Form, call api.Call, p *api.Reply) {
 	}
 }
 
-// taggedReplyFields lists the fields that replies have from version 9 on.
+// taggedReplyFields lists the optional fields of a reply.
 func taggedReplyFields(t *api.Tags, p *api.Reply) {
-	api.TagUint(t, 8, api.FeatureScheduleOptions, &p.ReadyPriorities)
-	if api.TagList(t, 9, api.FeatureSequenceNumbers, &p.Orders) {
+	api.TagUint(t, 8, api.FloorLevel, &p.ReadyPriorities)
+	if api.TagList(t, 9, api.FloorLevel, &p.Orders) {
 		codec.Uints(t.Form, &p.Orders)
 	}
 	ordered := slices.ContainsFunc(p.Messages, func(m api.Message) bool { return m.Order != 0 })
-	t.Flag(10, api.FeatureSequenceNumbers, &ordered)
+	t.Flag(10, api.FloorLevel, &ordered)
 	for i := 0; ordered && i < len(p.Messages); i++ {
 		codec.Uint(t.Form, &p.Messages[i].Order)
 	}
@@ -344,6 +261,7 @@ func refusal(f *codec.Form, e **api.Error) {
 }
 
 // inferEffect gives a decoded error the effect of its numbers. In versionReasons, the sender's value replaces it.
+// A node of release 0.9.0 sends errors without that value while its table is below level 5.
 func inferEffect(f *codec.Form, e *api.Error) {
 	if !f.Writes {
 		e.Effect = api.EffectOfNumbers(e.Code, e.Module)

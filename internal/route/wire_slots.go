@@ -97,30 +97,22 @@ func replyList(call api.Call, p *api.Reply) *[]uint64 {
 }
 
 // replyFeed encodes or decodes the feed of an Export as a list of two numbers, which is empty in a refusal.
-func replyFeed(f *codec.Form, version byte, feed *api.Feed) {
+func replyFeed(f *codec.Form, feed *api.Feed) {
 	var list []uint64
 	if *feed != (api.Feed{}) {
 		list = []uint64{feed.Term, feed.Number}
 	}
-	numberList(f, version, &list)
+	codec.Uints(f, &list)
 	if len(list) == 2 {
 		feed.Term, feed.Number = list[0], list[1]
 	}
 }
 
 // replyNumbers encodes or decodes the list of numbers of a reply.
-func replyNumbers(f *codec.Form, version byte, call api.Call, p *api.Reply) {
+func replyNumbers(f *codec.Form, call api.Call, p *api.Reply) {
 	if _, ok := call.(*api.Export); ok {
-		replyFeed(f, version, &p.Feed)
+		replyFeed(f, &p.Feed)
 	} else {
-		numberList(f, version, replyList(call, p))
-	}
-}
-
-func numberList(f *codec.Form, version byte, list *[]uint64) {
-	if version == version01 {
-		numbers(f, list, 8)
-	} else {
-		codec.Uints(f, list)
+		codec.Uints(f, replyList(call, p))
 	}
 }

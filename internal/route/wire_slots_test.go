@@ -13,7 +13,7 @@ import (
 var listOfSend = api.Reply{Positions: []uint64{2, 3, 4}}
 
 // otherSlots has the fields that share the base, the queue or the list of a reply. sameBytes is the reply to a Send that is encoded
-// like the filled field. TestBytes pins the encoding of such replies.
+// like the filled field.
 var otherSlots = map[string]struct {
 	call      api.Call
 	sameBytes api.Reply
@@ -38,12 +38,10 @@ func TestFieldsThatShareASlotKeepTheReleasedBytes(t *testing.T) {
 	for name, slot := range otherSlots {
 		var want api.Reply
 		new(values).fill(reflect.ValueOf(&want).Elem().FieldByName(strings.TrimPrefix(name, "Reply.")))
-		for _, version := range versions {
-			data := encodeAnswer(version, slot.call, &want, nil)
-			require.Equal(t, encodeAnswer(version, send, &slot.sameBytes, nil), data, name)
-			got, err := decodeAnswer(slot.call, data)
-			require.NoError(t, err)
-			require.Equal(t, &want, got, name)
-		}
+		data := encodeAnswer(slot.call, &want, nil)
+		require.Equal(t, encodeAnswer(send, &slot.sameBytes, nil), data, name)
+		got, err := decodeAnswer(slot.call, data)
+		require.NoError(t, err)
+		require.Equal(t, &want, got, name)
 	}
 }

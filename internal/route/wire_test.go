@@ -4,7 +4,6 @@ import (
 	"errors"
 	"reflect"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -17,40 +16,12 @@ import (
 )
 
 // values gives every field, however deeply nested, a non-zero value, so that a field that the codec omits is noticed.
-type values struct {
-	n       int64
-	scale   int64 // of numbers with a sign
-	version byte  // only what this version has
-}
-
-// newer are fields that version 6 does not have.
-var newer = []string{"Cause", "Why", "Headers", "Returned", "Since", "Probe", "Site", "Joined"}
-
-// sqsFields are fields that only version 8 has. They use up no numbers, like addedJSON.
-var sqsFields = []string{
-	"Delays", "ReceiveOptions", "Receipts", "Receipt", "Attempt", "Groups", "Dedup", "Backoff",
-	"Subscriber.Policy", "Subscriber.Inactive", "AllowUnmatched", "AllowNoSubscription", "Publish.FIFO", "DedupPerGroup",
-}
-
-// level4Fields are fields that only version 9 has, like all fields of api.ShardAttributes after Backoff. They use up no numbers.
-var level4Fields = []string{
-	"Send.GroupedDelay", "Receive.Schedule", "Reply.ReadyPriorities", "Delete.RequireLock", "ChangeVisibility.RequireLock",
-	"Send.Imported", "Transfer.Remember", "ReadForReport.Keys", "Receive.At", "Receive.OrderedDeadLetters", "Reply.Orders",
-	"Message.Order", "Spread.Delay", "ChangeVisibility.UntilRetry", "ListLoads.Shards", "ListLoads.NonEmpty", "ListLoads.Changed",
-	"ListLoads.Recent", "OpenShard.Reopen",
-}
-
-func needsTags(of reflect.Type, i int) bool {
-	if backoff, _ := of.FieldByName("Backoff"); of == reflect.TypeFor[api.ShardAttributes]() && i > backoff.Index[0] {
-		return true
-	}
-	return slices.Contains(level4Fields, of.Name()+"."+of.Field(i).Name)
-}
+type values struct{ n int64 }
 
 // notFilled are fields that travel in Reply.Payload or in the sign of a lock, or that only the router reads.
 // SetShard shares its struct with OpenShard, but does not encode Reopen.
 var notFilled = []string{
-	"SetUsage.LacksMessages", // an optional JSON member, which releases up to 0.4.0 ignore; TestJSONFormats has it
+	"SetUsage.LacksMessages", // an optional JSON member; TestJSONFormats has it
 	"ShardStatus.Discards", "Receive.NoLock", "ChangeVisibility.DeadLetter", "Receive.DefaultWait", "Send.IgnoreQueueDelay", "Send.Oversized",
 	"Send.Unordered", "Publish.Unordered",
 	"SetShard.Reopen", "ShardStatus.Partial", "ShardStatus.Receives",
@@ -60,12 +31,12 @@ var notFilled = []string{
 	"Receive.ReturnedFirst",             // only the leader sets it
 	"Send.RepeatOnly", "Transfer.Query", // TestAssignmentsArrive has them
 	"OpenShard.Replay", "SetShard.Replay", "Spread.Published", // TestReplaysArrive has them
-	"ReplayStart.HistoryBegins",             // TestBeginningOfAHistoryIsSentOnlyAtItsLevel has it
+	"ReplayStart.HistoryBegins",             // TestBeginningOfAHistoryArrives has it
 	"Forget.Cause", "Transfer.Publications", // TestBytesOfFailedMessages has them
 	"OpenShard.SkipTransfers", "SetShard.SkipTransfers", "DeadLetterNow.InOrder", "ChangeMessage.InOrder", // only in the log
 	"Clear.KeepLeaving", "ChangeMessage.NoExpiry", // likewise
 	"ChangeVisibility.Pin", "ChangeVisibility.UnlessPinned", "ChangeVisibility.Failure", "ChangeVisibility.Uncounted",
-	"Delete.AnyDelivery", "Subscriber.DuplicateOf", // of level 5; encoded as in the log
+	"Delete.AnyDelivery", "Subscriber.DuplicateOf", // encoded as in the log
 	"Rewind.ID", "Rewind.Copies", "Rewind.At", "Rewind.AnyTime", // TestBytesOfRewinds in package command has them
 	"Handover.FromShard", "Handover.FromLane", // TestLaterPageOfLaneEndsArrives has them
 	"ListLoads.Specs", "AgentHeartbeat.Level", // optional JSON members
@@ -84,13 +55,6 @@ var (
 		"Reply.MissingSets": {new(api.ListLoads)}, "Reply.Level": {new(api.RaiseLevel)}, "Reply.CaughtUp": {new(api.Export)},
 	}
 )
-
-// addedJSON are members that JSON requests got after release 0.2.0. They use up no numbers, so that the examples of other requests stay the same.
-var addedJSON = []string{
-	"Peek.Remaining", "Peek.GroupID", "Job.WithStandby", "JobSpec.Shards", "JobSpec.Subscriptions", "JobSpec.Permitted", "JobSpec.Expected",
-	"Peek.IDs", "Peek.Dead", "Peek.Summarize", "JobSpec.ToSubscriptions", "Peek.WasDelayed", "Peek.Copies",
-	"JobSpec.TakesRetries", "JobBatch.Retries",
-}
 
 func (next *values) fill(v reflect.Value) {
 	if packed, ok := v.Addr().Interface().(*api.PackedAttributes); ok {
@@ -119,15 +83,8 @@ func (next *values) fill(v reflect.Value) {
 			return
 		}
 		for i := range v.NumField() {
-			name := v.Type().Field(i).Name
-			qualified := v.Type().Name() + "." + name
-			switch needsSQS := slices.Contains(sqsFields, name) || slices.Contains(sqsFields, qualified); {
-			case needsSQS && next.version < versionSQS, needsTags(v.Type(), i) && next.version < versionTagged:
-			case slices.Contains(notFilled, qualified), otherNumbers[qualified] != nil, otherSlots[qualified].call != nil:
-			case slices.Contains(addedJSON, qualified), needsSQS, needsTags(v.Type(), i):
-				new(*next).fill(v.Field(i))
-			case next.version == version01 && strings.HasSuffix(v.Field(i).Type().String(), "PackedAttributes"):
-			case next.version > version01 || !slices.Contains(newer, name):
+			name := v.Type().Name() + "." + v.Type().Field(i).Name
+			if !slices.Contains(notFilled, name) && otherNumbers[name] == nil && otherSlots[name].call == nil {
 				next.fill(v.Field(i))
 			}
 		}
@@ -154,27 +111,27 @@ func (next *values) fill(v reflect.Value) {
 	case reflect.Uint64, reflect.Uint32, reflect.Uint16:
 		v.SetUint(uint64(next.n))
 	case reflect.Int, reflect.Int64:
-		if v.Type() == reflect.TypeFor[time.Duration]() && next.scale > 0 {
+		if v.Type() == reflect.TypeFor[time.Duration]() {
 			v.SetInt(next.n * int64(time.Millisecond))
 		} else {
-			v.SetInt(next.n * next.scale)
+			v.SetInt(next.n)
 		}
 	default:
 		panic("no value for " + v.Type().String())
 	}
 }
 
-func full[T any](n, scale int64, version byte) *T {
+func full[T any](n int64) *T {
 	v := new(T)
-	(&values{n, scale, version}).fill(reflect.ValueOf(v).Elem())
+	(&values{n}).fill(reflect.ValueOf(v).Elem())
 	return v
 }
 
-// everyRequest returns two requests of each kind that exists at a feature level: one with a value in every field, and an empty one.
-func everyRequest(level api.Level) (list []api.Request) {
-	next := &values{1, 1, versionAt(level)}
+// everyRequest returns two requests of each kind: one with a value in every field, and an empty one.
+func everyRequest() (list []api.Request) {
+	next := &values{1}
 	for kind := range api.KindEnd {
-		if call := kind.New(); call != nil && kind.Since() <= api.ClusterLevel(level) {
+		if call := kind.New(); call != nil {
 			next.fill(reflect.ValueOf(call).Elem())
 			other := kind.New()
 			if h, ok := call.(*api.Handover); ok { // each step has its own fields
@@ -190,15 +147,12 @@ func everyRequest(level api.Level) (list []api.Request) {
 	return list
 }
 
-// Every request survives encoding and decoding at every feature level at which it exists.
 func TestEveryRequestArrives(t *testing.T) {
-	for level := api.Level(api.FirstLevel); level <= api.NewestLevel; level++ {
-		for _, want := range everyRequest(level) {
-			set, got, err := decodeRequest(encodeRequest(level, 77, want))
-			require.NoError(t, err, "level %d: %#v", level, want.Call)
-			require.EqualValues(t, 77, set)
-			require.Equal(t, want, got)
-		}
+	for _, want := range everyRequest() {
+		set, got, err := decodeRequest(encodeRequest(77, want))
+		require.NoError(t, err, "%#v", want.Call)
+		require.EqualValues(t, 77, set)
+		require.Equal(t, want, got)
 	}
 }
 
@@ -207,7 +161,7 @@ func TestAssignmentsArrive(t *testing.T) {
 	for _, call := range []api.Call{
 		&api.Send{RepeatOnly: true}, &api.Transfer{Query: true}, &api.SetShard{Attributes: attributes},
 	} {
-		_, got, err := decodeRequest(encodeRequest(api.Level6, 1, api.Request{Call: call}))
+		_, got, err := decodeRequest(encodeRequest(1, api.Request{Call: call}))
 		require.NoError(t, err)
 		require.Equal(t, call, got.Call)
 	}
@@ -215,19 +169,18 @@ func TestAssignmentsArrive(t *testing.T) {
 
 func TestReplaysArrive(t *testing.T) {
 	for _, call := range []api.Call{&api.OpenShard{Replay: api.ReplayStart{From: 5}}, &api.Spread{Published: []int64{6, 7}}} {
-		_, got, err := decodeRequest(encodeRequest(api.Level8, 1, api.Request{Call: call}))
+		_, got, err := decodeRequest(encodeRequest(1, api.Request{Call: call}))
 		require.NoError(t, err)
 		require.Equal(t, call, got.Call)
 	}
 }
 
-func TestBeginningOfAHistoryIsSentOnlyAtItsLevel(t *testing.T) {
+func TestBeginningOfAHistoryArrives(t *testing.T) {
 	topic := &api.Topic{HistorySince: 6}
-	require.Equal(t, api.ReplayStart{From: 5}, topic.ReplayStart(5, api.FeatureHistoryBegins-1))
-	start := topic.ReplayStart(5, api.FeatureHistoryBegins)
+	start := topic.ReplayStart(5, api.FloorLevel)
 	require.EqualValues(t, 6, start.HistoryBegins)
 	for _, call := range []api.Call{&api.OpenShard{Replay: start}, &api.Replay{Start: start}} {
-		_, got, err := decodeRequest(encodeRequest(api.Level9, 1, api.Request{Call: call}))
+		_, got, err := decodeRequest(encodeRequest(1, api.Request{Call: call}))
 		require.NoError(t, err)
 		require.Equal(t, call, got.Call)
 	}
@@ -237,78 +190,51 @@ func TestFlagsInTheSignOfALockArrive(t *testing.T) {
 	for _, call := range []api.Call{
 		&api.Receive{Lock: time.Millisecond, NoLock: true, ReceiveOptions: api.AllReceiveOptions}, &api.ChangeVisibility{Lock: time.Minute, DeadLetter: true},
 	} {
-		_, got, err := decodeRequest(encodeRequest(api.Level3, 1, api.Request{Call: call}))
+		_, got, err := decodeRequest(encodeRequest(1, api.Request{Call: call}))
 		require.NoError(t, err)
 		require.Equal(t, call, got.Call)
 	}
 }
 
-// versions are the wire versions, by the feature level that introduced them.
-var versions = []byte{version01, wireVersion, versionSQS, versionTagged}
-
-func versionAt(level api.Level) byte { return versions[min(int(level), len(versions))-1] }
-
 func TestRepliesArrive(t *testing.T) {
-	for _, version := range versions {
-		want := full[api.Reply](2000, 1, version)
-		want.Errors[1] = nil
-		for _, want := range []*api.Reply{want, {}, {Err: full[api.Error](1, 1, version)}} {
-			got, err := decodeAnswer(send, encodeAnswer(version, send, want, nil))
-			require.NoError(t, err)
-			require.Equal(t, want, got)
-		}
+	want := full[api.Reply](2000)
+	want.Errors[1] = nil
+	for _, want := range []*api.Reply{want, {}, {Err: full[api.Error](1)}} {
+		got, err := decodeAnswer(send, encodeAnswer(send, want, nil))
+		require.NoError(t, err)
+		require.Equal(t, want, got)
 	}
 }
 
-// Older releases have one field for all these numbers.
+// The format has one field for all these numbers.
 func TestNumberOfAReplyIsTheFieldOfItsCall(t *testing.T) {
 	for name, calls := range otherNumbers {
 		var want api.Reply
 		(&values{}).fill(reflect.ValueOf(&want).Elem().FieldByName(name[len("Reply."):]))
 		for _, call := range calls {
-			for _, version := range versions {
-				data := encodeAnswer(version, call, &want, nil)
-				require.Equal(t, encodeAnswer(version, send, &api.Reply{Duplicates: 1}, nil), data, name)
-				got, err := decodeAnswer(call, data)
-				require.NoError(t, err)
-				require.Equal(t, &want, got)
-			}
+			data := encodeAnswer(call, &want, nil)
+			require.Equal(t, encodeAnswer(send, &api.Reply{Duplicates: 1}, nil), data, name)
+			got, err := decodeAnswer(call, data)
+			require.NoError(t, err)
+			require.Equal(t, &want, got)
 		}
 	}
-}
-
-// Headers arrive even if a node has not learned of the new feature level yet.
-func TestHeadersArrive(t *testing.T) {
-	headers := []api.PackedAttributes{api.PackedFrom([]byte(`{"a":"b"}`))}
-	_, req, err := decodeRequest(encodeRequest(api.FirstLevel, 1, api.Request{Call: &api.Transfer{Bodies: [][]byte{{1}}, Attributes: headers}}))
-	require.NoError(t, err)
-	require.Equal(t, headers, api.AttributesIn(req.Call))
-	reply, err := decodeAnswer(send, encodeAnswer(version01, send, &api.Reply{Messages: []api.Message{{Attributes: headers[0]}}}, nil))
-	require.NoError(t, err)
-	require.Equal(t, headers, api.ListAttributes(reply.Messages))
 }
 
 func TestErrorsArrive(t *testing.T) {
-	for _, version := range versions {
-		_, err := decodeAnswer(send, encodeAnswer(version, send, nil, &api.NotLeaderError{Set: 7, Leader: 3}))
-		require.Equal(t, &api.NotLeaderError{Set: 7, Leader: 3}, err)
-		for _, want := range []error{api.ErrDropped, api.ErrUnknownOutcome, api.ErrBusy, api.ErrStopping} {
-			_, err := decodeAnswer(send, encodeAnswer(version, send, nil, errors.Join(errors.New("set 7"), want)))
-			require.ErrorIs(t, err, want)
-		}
-		_, err = decodeAnswer(send, encodeAnswer(version, send, nil, errors.New("set 7: something broke")))
-		require.EqualError(t, err, "set 7: something broke")
+	_, err := decodeAnswer(send, encodeAnswer(send, nil, &api.NotLeaderError{Set: 7, Leader: 3}))
+	require.Equal(t, &api.NotLeaderError{Set: 7, Leader: 3}, err)
+	for _, want := range []error{api.ErrDropped, api.ErrUnknownOutcome, api.ErrBusy, api.ErrStopping} {
+		_, err := decodeAnswer(send, encodeAnswer(send, nil, errors.Join(errors.New("set 7"), want)))
+		require.ErrorIs(t, err, want)
 	}
+	_, err = decodeAnswer(send, encodeAnswer(send, nil, errors.New("set 7: something broke")))
+	require.EqualError(t, err, "set 7: something broke")
 }
 
-func TestCauseOfBusyArrivesOnceAllNodesCanDecodeIt(t *testing.T) {
+func TestCauseOfBusyArrives(t *testing.T) {
 	for _, cause := range []error{flow.ErrSaturated, flow.ErrBacklog} {
-		encodeAt := func(level api.SharedLevel) []byte {
-			err := errorForPeer(errors.Join(api.ErrBusy, cause), func() api.SharedLevel { return level })
-			return encodeAnswer(versionTagged, send, nil, err)
-		}
-		require.Equal(t, []byte{versionTagged, outcomeBusy}, encodeAt(api.Level4))
-		_, err := decodeAnswer(send, encodeAt(api.Level5))
+		_, err := decodeAnswer(send, encodeAnswer(send, nil, errors.Join(api.ErrBusy, cause)))
 		require.ErrorIs(t, err, api.ErrBusy)
 		require.ErrorIs(t, err, cause)
 	}
@@ -316,27 +242,23 @@ func TestCauseOfBusyArrivesOnceAllNodesCanDecodeIt(t *testing.T) {
 
 func TestLaterPageOfLaneEndsArrives(t *testing.T) {
 	call := &api.Handover{Step: api.StepPrepareCopy, Epoch: 2, FromShard: 3, FromLane: 4}
-	_, got, err := decodeRequest(encodeRequest(api.NewestLevel, 1, api.Request{Call: call}))
+	_, got, err := decodeRequest(encodeRequest(1, api.Request{Call: call}))
 	require.NoError(t, err)
 	require.Equal(t, call, got.Call)
 }
 
 func TestTruncatedAndForeignPayloads(t *testing.T) {
-	for level := api.Level(api.FirstLevel); level <= api.NewestLevel; level++ {
-		for _, req := range everyRequest(level) {
-			whole := encodeRequest(level, 1, req)
-			for i := range whole {
-				_, _, err := decodeRequest(whole[:i:i])
-				require.ErrorIs(t, err, errCodec)
-			}
-		}
-	}
-	for _, version := range versions {
-		whole := encodeAnswer(version, send, full[api.Reply](1, 1, version), nil)
+	for _, req := range everyRequest() {
+		whole := encodeRequest(1, req)
 		for i := range whole {
-			_, err := decodeAnswer(send, whole[:i:i])
+			_, _, err := decodeRequest(whole[:i:i])
 			require.ErrorIs(t, err, errCodec)
 		}
+	}
+	whole := encodeAnswer(send, full[api.Reply](1), nil)
+	for i := range whole {
+		_, err := decodeAnswer(send, whole[:i:i])
+		require.ErrorIs(t, err, errCodec)
 	}
 	_, _, err := decodeRequest([]byte{99, 9})
 	require.ErrorContains(t, err, "version 99")
@@ -344,33 +266,9 @@ func TestTruncatedAndForeignPayloads(t *testing.T) {
 	require.ErrorContains(t, err, "version 99")
 }
 
-// TestBytes pins the encodings of release 0.1.0 and of the compact format that replaced it.
-func TestBytes(t *testing.T) {
-	next, set := &values{1000, -1, version01}, api.SetID(77)
-	var q request01
-	var p api.Reply
-	next.fill(reflect.ValueOf(&q).Elem())
-	next.fill(reflect.ValueOf(&p).Elem())
-	f := codec.Writer([]byte{version01})
-	q.fields(&f, &set)
-	golden.Bytes(t, "request to another node", version01, f.Out)
-	golden.Bytes(t, "reply to another node", version01, encodeAnswer(version01, send, &p, nil))
-	for level := api.FeatureCompactRequests; level < api.FeatureTaggedFields; level++ {
-		var all []byte
-		for _, req := range everyRequest(level) {
-			if kind := req.Call.Kind(); kind != api.KindPeek && kind != api.KindJob { // these are JSON, which may get further members
-				all = append(all, encodeRequest(level, set, req)...)
-			}
-		}
-		version := versionAt(level)
-		golden.Bytes(t, "request to another node", version, all)
-		golden.Bytes(t, "reply to another node", version, encodeAnswer(version, send, full[api.Reply](1, 1, version), nil))
-	}
-}
-
 func TestBytesWithTaggedFields(t *testing.T) {
 	call := &api.Delete{Handles: []api.Handle{3}, Receipts: []api.Receipt{{Lane: 4, Seq: 5, First: 6, Count: 7}}}
-	golden.Bytes(t, "request to another node", versionTagged, encodeRequest(api.FeatureTaggedFields, 1, api.Request{Shard: 2, Call: call}))
+	golden.Bytes(t, "request to another node", versionTagged, encodeRequest(1, api.Request{Shard: 2, Call: call}))
 }
 
 func TestBytesOfFieldsForGroups(t *testing.T) {
@@ -378,16 +276,16 @@ func TestBytesOfFieldsForGroups(t *testing.T) {
 		ID: 3, Due: true, Delay: 4 * time.Second, Positions: []api.ShardPosition{{Lane: 5, Seq: 6}},
 		IDs: []api.MsgID{7}, Bodies: [][]byte{{8}}, Sources: []api.Source{{Enqueued: time.UnixMilli(9), Cause: api.CauseRequeued}},
 	}
-	golden.Bytes(t, "request to change a delay", versionTagged, encodeRequest(api.Level(api.FeatureGroupedDelays), 1, api.Request{Shard: 2, Call: change}))
+	golden.Bytes(t, "request to change a delay", versionTagged, encodeRequest(1, api.Request{Shard: 2, Call: change}))
 	reply := &api.Reply{ReadyPriorities: 9, Orders: []uint64{2}, Messages: []api.Message{{ID: 3, Order: 4}}}
-	golden.Bytes(t, "reply with priorities and sequence numbers", versionTagged, encodeAnswer(versionTagged, send, reply, nil))
+	golden.Bytes(t, "reply with priorities and sequence numbers", versionTagged, encodeAnswer(send, reply, nil))
 }
 
 func TestBytesOfMessageChanges(t *testing.T) {
 	change := &api.ChangeMessage{At: api.ShardPosition{Lane: 3, Seq: 4}, Change: api.ChangeMove, Force: true, To: 5, Reason: "why"}
-	golden.Bytes(t, "request to change a message", versionTagged, encodeRequest(api.Level(api.FeatureMessageChanges), 1, api.Request{Shard: 2, Call: change}))
+	golden.Bytes(t, "request to change a message", versionTagged, encodeRequest(1, api.Request{Shard: 2, Call: change}))
 	pause := &api.SetShard{Version: 3, Attributes: api.ShardAttributes{Paused: true}}
-	golden.Bytes(t, "request to pause a shard", versionTagged, encodeRequest(api.Level(api.FeaturePause), 1, api.Request{Shard: 2, Call: pause}))
+	golden.Bytes(t, "request to pause a shard", versionTagged, encodeRequest(1, api.Request{Shard: 2, Call: pause}))
 }
 
 func TestBytesOfFailedMessages(t *testing.T) {
@@ -396,26 +294,28 @@ func TestBytesOfFailedMessages(t *testing.T) {
 		"request to forget with a cause":    &api.Forget{Number: 3, Cause: "why"},
 		"request to transfer with tags":     &api.Transfer{Bodies: [][]byte{{3}}, Publications: []api.Publication{{Tags: []string{"a"}, RoutingKey: "b"}}},
 	} {
-		golden.Bytes(t, name, versionTagged, encodeRequest(api.Level5, 1, api.Request{Shard: 2, Call: call}))
+		golden.Bytes(t, name, versionTagged, encodeRequest(1, api.Request{Shard: 2, Call: call}))
 	}
 }
 
 func TestBytesOfAReopening(t *testing.T) {
 	open := &api.OpenShard{Version: 3, Subscriber: &api.Subscriber{Topic: 4}, Reopen: true}
-	golden.Bytes(t, "request to reopen a subscription", versionTagged, encodeRequest(api.Level(api.FeatureReopenedSubscriptions), 1, api.Request{Shard: 2, Call: open}))
+	golden.Bytes(t, "request to reopen a subscription", versionTagged, encodeRequest(1, api.Request{Shard: 2, Call: open}))
 }
 
 func FuzzDecodeRequest(f *testing.F) {
-	for _, req := range everyRequest(api.NewestLevel) {
-		f.Add(encodeRequest(api.NewestLevel, 1, req))
-		f.Add(encodeRequest(api.FirstLevel, 1, req))
+	for _, req := range everyRequest() {
+		f.Add(encodeRequest(1, req))
+	}
+	for _, old := range oldRequests(f) {
+		f.Add(old.data)
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
 		set, req, err := decodeRequest(data)
 		if err != nil {
 			return
 		}
-		set2, again, err := decodeRequest(encodeRequest(api.NewestLevel, set, req))
+		set2, again, err := decodeRequest(encodeRequest(set, req))
 		require.NoError(t, err)
 		require.Equal(t, set, set2)
 		require.Equal(t, req.Call.Kind(), again.Call.Kind())
@@ -423,16 +323,14 @@ func FuzzDecodeRequest(f *testing.F) {
 }
 
 func FuzzDecodeAnswer(f *testing.F) {
-	for _, version := range versions {
-		f.Add(encodeAnswer(version, send, full[api.Reply](1, 1, version), nil))
-		f.Add(encodeAnswer(version, send, nil, &api.NotLeaderError{Set: 1, Leader: 2}))
-	}
+	f.Add(encodeAnswer(send, full[api.Reply](1), nil))
+	f.Add(encodeAnswer(send, nil, &api.NotLeaderError{Set: 1, Leader: 2}))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		reply, err := decodeAnswer(send, data)
 		if err != nil {
 			return
 		}
-		again, err := decodeAnswer(send, encodeAnswer(wireVersion, send, reply, nil))
+		again, err := decodeAnswer(send, encodeAnswer(send, reply, nil))
 		require.NoError(t, err)
 		require.Len(t, again.Messages, len(reply.Messages))
 	})
@@ -442,10 +340,10 @@ func BenchmarkForwardedSend(b *testing.B) {
 	req := api.Request{Shard: 1 << 20, Call: &api.Send{Bodies: [][]byte{make([]byte, 1024)}}}
 	b.ReportAllocs()
 	for range b.N {
-		if _, _, err := decodeRequest(encodeRequest(api.NewestLevel, 3, req)); err != nil {
+		if _, _, err := decodeRequest(encodeRequest(3, req)); err != nil {
 			b.Fatal(err)
 		}
-		if _, err := decodeAnswer(send, encodeAnswer(wireVersion, send, &api.Reply{IDs: []api.MsgID{77}}, nil)); err != nil {
+		if _, err := decodeAnswer(send, encodeAnswer(send, &api.Reply{IDs: []api.MsgID{77}}, nil)); err != nil {
 			b.Fatal(err)
 		}
 	}
@@ -455,19 +353,22 @@ func TestReasonsCrossTheWire(t *testing.T) {
 	e := api.ErrThrottled.Because("queue %s waits %v: %v", "orders", time.Minute, api.ErrParameterRange("limit"))
 	e.RetryAfter, e.Effect = time.Second, api.EffectPartial
 	sent := &api.Reply{Err: e, Errors: []*api.Error{nil, api.ErrLockExpired}}
-	encode := func(level api.SharedLevel) []byte {
-		return encodeAnswer(answerVersion(versionTagged, sent, func() api.SharedLevel { return level }), send, sent, nil)
-	}
-	got, err := decodeAnswer(send, encode(api.Level5))
+	got, err := decodeAnswer(send, encodeAnswer(send, sent, nil))
 	require.NoError(t, err)
 	require.Equal(t, sent.Err, got.Err)
 	require.Equal(t, sent.Errors, got.Errors)
 
-	require.EqualValues(t, versionTagged, encode(api.Level4)[0])
-	got, err = decodeAnswer(send, encode(api.Level4))
+	got, err = decodeAnswer(send, withoutReasons(sent))
 	require.NoError(t, err)
 	require.EqualError(t, got.Err, e.Error())
 	require.True(t, got.Err.Equal(api.ErrThrottled))
 	require.True(t, got.Errors[1].Equal(api.ErrLockExpired))
 	require.False(t, got.Errors[1].Equal(api.ErrHandleInvalid))
+}
+
+// withoutReasons encodes a reply that has errors as a node of release 0.9.0 does while its table is below level 5.
+func withoutReasons(reply *api.Reply) []byte {
+	f := codec.Writer([]byte{versionTagged, outcomeReply})
+	(&answer{version: versionTagged, call: send, reply: *reply}).fields(&f)
+	return f.Out
 }
