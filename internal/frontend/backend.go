@@ -46,7 +46,7 @@ func (b *Backend) Start(t Target, call api.Call, done func(*api.Reply, error)) a
 		done(nil, refusal)
 		return api.Answered{}
 	}
-	if refusal := b.checkSearch(call); refusal != nil {
+	if refusal := checkSearch(call); refusal != nil {
 		done(nil, refusal)
 		return api.Answered{}
 	}
@@ -186,7 +186,7 @@ func (b *Backend) SharedLevel() api.SharedLevel { return b.unguarded.SharedLevel
 // IDSalts returns the salts for the UUIDs of messages.
 func (b *Backend) IDSalts() api.IDSalts { return b.unguarded.IDSalts() }
 
-// LongSequenceNumbers reports whether FIFO queues without ShortNumbers keep the sequence numbers of release 0.4.0.
+// LongSequenceNumbers reports whether FIFO queues without ShortNumbers have sequence numbers of 39 digits.
 func (b *Backend) LongSequenceNumbers() bool { return b.unguarded.LongSequenceNumbers() }
 
 func (b *Backend) DeadLetterSources(ctx context.Context, t Target, search string, offset, limit int) (total int, queues []*api.Queue, err error) {
@@ -259,9 +259,6 @@ func (b *Backend) QueueRoute(ctx context.Context, t Target) ([]string, error) {
 func (b *Backend) Endpoints() (http, tcp []string) { return b.unguarded.Endpoints() }
 
 func (b *Backend) CreateTopic(ctx context.Context, t Target, settings api.TopicSettings) (api.TopicID, error) {
-	if refusal := settings.CheckRetentionAt(b.SharedLevel()); refusal != nil {
-		return 0, refusal
-	}
 	return b.unguardedFor(&t).CreateTopic(t.caller.withActor(ctx), t.owner, t.name, settings)
 }
 
@@ -299,9 +296,6 @@ func (b *Backend) TopicAttributes(ctx context.Context, t Target) (topic *api.Top
 }
 
 func (b *Backend) SetTopicAttributes(ctx context.Context, t Target, settings api.TopicSettings) error {
-	if refusal := settings.CheckRetentionAt(b.SharedLevel()); refusal != nil {
-		return refusal
-	}
 	return b.changeTags(ctx, &t, settings.SNS.Tags, func(tags *api.MapChange) error {
 		settings.SNS.Tags = tags
 		return b.unguardedFor(&t).SetTopicAttributes(t.caller.withActor(ctx), t.owner, t.name, settings)
@@ -349,7 +343,7 @@ func (b *Backend) Subscribe(ctx context.Context, t Target, settings api.Subscrip
 	if err := b.checkNewWebhook(&settings); err != nil {
 		return 0, err
 	}
-	if s := &settings; s.SNS.Identity == nil && s.Protocol != nil && *s.Protocol == api.ProtocolQueue && s.Endpoint != nil && !b.canCreate(*s.Endpoint) {
+	if s := &settings; s.SNS.Identity == nil && s.Protocol != nil && *s.Protocol == api.ProtocolQueue && s.Endpoint != nil && !canCreate(*s.Endpoint) {
 		// Such a name is valid only if an SQS client has created the queue; see RefusalForName.
 		_, isDryRun := b.unguarded.(dryRun) // an earlier step of the client may create the queue
 		if _, err := b.unguardedFor(&t).FindQueue(ctx, t.caller.Principal.Account(), *s.Endpoint); errors.Is(err, api.ErrQueueNotExist) && !isDryRun {
@@ -364,9 +358,7 @@ func (b *Backend) Subscribe(ctx context.Context, t Target, settings api.Subscrip
 }
 
 // canCreate reports whether a CMQ client can create a queue with this name.
-func (b *Backend) canCreate(queue string) bool {
-	return api.ValidName(queue) || api.HasFIFOSuffix(queue) && b.unguarded.SharedLevel() >= api.FeatureSQS
-}
+func canCreate(queue string) bool { return api.ValidName(queue) || api.HasFIFOSuffix(queue) }
 
 func (b *Backend) ListSubscriptions(ctx context.Context, t Target, search string, offset, limit int) (total int, subscriptions []*api.Subscription, err error) {
 	total, list, err := visiblePage(&t, offset, limit, func(offset, limit int) (int, []*api.Subscription, error) {

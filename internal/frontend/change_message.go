@@ -38,7 +38,7 @@ var (
 )
 
 // ChangeMessage finds a message by its id and changes it. It returns the state in which it has found the message. The errors are those of
-// api.ChangeMessage, and ErrUpgradePending.
+// api.ChangeMessage.
 func (b *Backend) ChangeMessage(ctx context.Context, t Target, c MessageChange) (was api.PeekedMessage, err error) {
 	if err := b.checkMessageChange(&t, &c); err != nil {
 		return was, err
@@ -139,14 +139,10 @@ func (b *Backend) checkMessageChange(t *Target, c *MessageChange) error {
 	return b.checkDestination(t, c.Target)
 }
 
-// shardsOf lists the shards of a queue, or the one shard of a subscription. It fails below api.FeatureMessageChanges.
+// shardsOf lists the shards of a queue, or the one shard of a subscription.
 func (b *Backend) shardsOf(ctx context.Context, t *Target) ([]api.ShardID, error) {
-	to := b.unguardedFor(t)
-	switch {
-	case to.SharedLevel() < api.FeatureMessageChanges:
-		return nil, api.ErrUpgradePending
-	case t.subscription == "":
-		q, err := to.FindQueue(ctx, t.owner, t.name)
+	if t.subscription == "" {
+		q, err := b.unguardedFor(t).FindQueue(ctx, t.owner, t.name)
 		if err != nil {
 			return nil, err
 		}
@@ -189,7 +185,7 @@ func (b *Backend) applyChange(ctx context.Context, t *Target, shard api.ShardID,
 
 // mayFreeGroup returns api.ChangeMessage.FreeGroup.
 func (b *Backend) mayFreeGroup(ctx context.Context, t *Target, shard api.ShardID, was api.PeekedMessage) (bool, error) {
-	if was.State != api.StateDelayed || t.subscription != "" || b.SharedLevel() < api.FeatureFreedGroups {
+	if was.State != api.StateDelayed || t.subscription != "" {
 		return false, nil
 	}
 	q, err := b.unguardedFor(t).FindQueue(ctx, t.owner, t.name)
@@ -267,16 +263,13 @@ func (b *Backend) search(ctx context.Context, shards []api.ShardID, look api.Pee
 	return messages, found, nil
 }
 
-// PeekSubscription executes a Peek on the undelivered messages of a subscription. It can fail with ErrUpgradePending.
+// PeekSubscription executes a Peek on the undelivered messages of a subscription.
 func (b *Backend) PeekSubscription(ctx context.Context, t Target, look *api.Peek) (reply *api.Reply, err error) {
 	if err := b.checkNotDenied(&t, ReceiveSubscriptionMessage); err != nil {
 		return nil, err
 	}
-	if refusal := b.checkSearch(look); refusal != nil {
+	if refusal := checkSearch(look); refusal != nil {
 		return nil, refusal
-	}
-	if look.State == api.StateFailed && b.SharedLevel() < api.FeatureFailedMessages {
-		return nil, api.ErrUpgradePending
 	}
 	audit := t.caller.Audit.recordCall(&t, look, func(*api.Reply, error) {})
 	defer func() { audit(nil, err) }()

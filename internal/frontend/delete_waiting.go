@@ -21,9 +21,6 @@ func (b *Backend) DeleteWaiting(ctx context.Context, t Target, d *WaitingDeletio
 	if err := b.checkMessageChange(&t, &MessageChange{Change: api.ChangeDelete}); err != nil {
 		return 0, err
 	}
-	if b.SharedLevel() < api.FeatureDeleteWaiting {
-		return 0, api.ErrUpgradePending
-	}
 	shard, onlyReady, err := b.messageShard(ctx, &t)
 	if err != nil {
 		return 0, err

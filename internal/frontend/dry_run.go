@@ -30,7 +30,7 @@ func (b *Backend) DryRun() *Backend {
 // CheckJob checks the permissions and the filters of a new job as Start does, and starts nothing.
 func (b *Backend) CheckJob(t Target, order api.JobSpec) error {
 	job := &api.Job{Spec: &order}
-	if refusal := cmp.Or(b.checkTLS(&t), b.checkSearch(job)); refusal != nil {
+	if refusal := cmp.Or(b.checkTLS(&t), checkSearch(job)); refusal != nil {
 		return refusal
 	}
 	return b.checkJob(&t, job)
@@ -40,7 +40,7 @@ func (b *Backend) CheckJob(t Target, order api.JobSpec) error {
 type dryRun struct{ Unguarded }
 
 // checkLevel refuses settings that the cluster's feature level lacks. Clients rely on this during an upgrade, because the request that
-// follows the dry run may reach a node of an older release, which would ignore these settings.
+// follows the dry run may reach a node of the previous release, which would ignore these settings.
 func (d dryRun) checkLevel(table api.SettingTable) error {
 	table.DropZerosAbove(d.SharedLevel())
 	if table.RequiredLevel() > d.SharedLevel() {

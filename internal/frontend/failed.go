@@ -24,9 +24,6 @@ func (b *Backend) ChangeFailed(ctx context.Context, t Target, c FailedChange) (d
 	if err := b.checkMessageChange(&t, &like); err != nil {
 		return done, err
 	}
-	if b.SharedLevel() < api.FeatureFailedMessages {
-		return done, api.ErrUpgradePending
-	}
 	shards, err := b.shardsOf(ctx, &t)
 	if err != nil {
 		return done, err
@@ -58,7 +55,7 @@ func (b *Backend) findFailed(ctx context.Context, t *Target, shard api.ShardID, 
 	if err := b.checkNotDenied(t, ReceiveSubscriptionMessage); err != nil && look.Searches() { // a count reveals contents
 		return nil, nil, err
 	}
-	if refusal := b.checkSearch(&look); refusal != nil {
+	if refusal := checkSearch(&look); refusal != nil {
 		return nil, nil, refusal
 	}
 	look.State, look.Remaining, look.Max, look.Back = api.StateFailed, true, api.MaxRemaining, false

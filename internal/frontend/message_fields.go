@@ -71,9 +71,6 @@ func (l *FieldLists) of(i int) *api.MessageFields {
 
 // CheckAttributes checks the rules that involve more than the attributes.
 func (b *Backend) CheckAttributes(packed api.PackedAttributes, body []byte) *api.Error {
-	if !packed.OnlyHeaders() && b.SharedLevel() < api.FeatureSQS {
-		return api.ErrUpgradePending
-	}
 	if _, structured, _ := packed.Scan(); structured && !notification.HasDefaultText(body) {
 		return api.ErrAttributes(`with MessageStructure json, the body must be a JSON object that has a string under the key "default"`)
 	}

@@ -23,19 +23,19 @@ import (
 //	                  transactional.
 //	Decide            Each entry of Errors is nil, ErrNotPrepared (unknown or already decided) or ErrTransaction.
 //	ListPrepared      Ordered by id. Fewer than Max results mean the end of the list.
-//	Peek              Returns up to 16 messages in their current state and changes nothing. ErrUpgradePending.
+//	Peek              Returns up to 16 messages in their current state and changes nothing.
 //	Job               Starts a JobSpec, whose queues are named by Target and Source, or sets the State of the job with this ID.
-//	                  Returns the resulting status of the job. ErrJobRunning, ErrNoJob, ErrJobTarget, ErrUpgradePending.
+//	                  Returns the resulting status of the job. ErrJobRunning, ErrNoJob, ErrJobTarget.
 //	Queries           The caller must forward the queries to producers, because each one counts against the queue's limit.
 //	Receive           Returns as soon as there is a message. DefaultWait and Lock 0 select the queue's settings. On timeout
 //	                  it returns no messages, or ErrNoMessage. ErrTooMany, ErrDiskFull.
 //	Watch             Waits until a Receive may find a message, and locks nothing. Ready is 0 after a timeout.
 //	Delete            Each entry of Errors is nil or ErrHandleInvalid. With Receipts, that error has one of the forms listed at api.Receipt.
 //	ChangeVisibility  Ends the locks after Lock from now, or at once if Lock is 0. The receive still counts. Errors as for Delete.
-//	DeadLetterNow     Dead-letters the messages now. Errors as for Delete. ErrNoDeadLetters, ErrUpgradePending.
+//	DeadLetterNow     Dead-letters the messages now. Errors as for Delete. ErrNoDeadLetters.
 //	Release           Undoes the receive of messages that no client got or processed. Errors as for Delete.
 //	Rewind            ErrNotRewindable, ErrRewindTime, ErrRewindMessage.
-//	ChangeDelay       Cancels or reschedules the delayed message with this ID. ErrNotDelayed, ErrUpgradePending.
+//	ChangeDelay       Cancels or reschedules the delayed message with this ID. ErrNotDelayed.
 //	Clear             Removes all messages.
 //	Publish           Stores the messages once for every matching subscription, or not at all. ErrNoSubscription, ErrRoutingKey.
 type Messages interface {

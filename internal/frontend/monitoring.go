@@ -11,7 +11,7 @@ import (
 
 // Monitoring is the part of Unguarded that reads history and alarms.
 type Monitoring interface {
-	// History omits subjects that do not exist. It can fail with ErrUpgradePending, and with ErrParameterRange for an invalid query.
+	// History omits subjects that do not exist. It can fail with ErrParameterRange for an invalid query.
 	History(ctx context.Context, subjects []api.Subject, q api.HistoryQuery) (*api.History, error)
 
 	// Alarms lists the active alarms of an account and of its queues and subscriptions: critical ones first, then the newest.

@@ -13,7 +13,7 @@ import (
 // A topic's history is the data of the topic's owner. A permission on subscriptions alone gives no access to it.
 
 // HistoryName stands for a topic's history in place of the name of a subscription, in PeekSubscription, ChangeMessage
-// and DeleteWaiting. No subscription can have this name, so earlier releases refuse it.
+// and DeleteWaiting. No subscription can have this name.
 const HistoryName = ".history"
 
 var errOnlyDeletion = api.ErrUnsupported("a message in a topic's history can only be deleted; " +

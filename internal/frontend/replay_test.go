@@ -17,7 +17,7 @@ type replayingTopic struct {
 	statusErr    error
 }
 
-func (*replayingTopic) SharedLevel() api.SharedLevel           { return api.FeatureReplay }
+func (*replayingTopic) SharedLevel() api.SharedLevel           { return api.NewestLevel }
 func (r *replayingTopic) KnownTopic(string, string) *api.Topic { return &r.topic }
 
 func (r *replayingTopic) ListSubscriptions(

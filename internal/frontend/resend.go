@@ -60,17 +60,14 @@ func errDestinationDeleted(t *Target, m *api.Message) error {
 }
 
 // Resend sends the copy, and then deletes the dead letter. So a failure between the two steps loses no message. The traces of both messages
-// name each other. It can fail like a Send, and with ErrUpgradePending.
+// name each other. It can fail like a Send.
 //
-// Resend locks the dead letter first, so that no other resend, job or consumer gets it meanwhile. Below api.FeatureReceiveAt, it can exclude
-// only this node's other resends and the jobs that are already running, and detects any other conflict afterwards; see Resent.AlreadyRemoved.
+// Resend locks the dead letter first, so that no other resend, job or consumer gets it meanwhile.
 func (b *Backend) Resend(ctx context.Context, t Target, r Resend) (_ Resent, err error) {
 	to := b.unguardedFor(&t)
 	switch {
 	case t.isForeign():
 		return Resent{}, errSharedResend
-	case to.SharedLevel() < api.FeatureDeadLetterTools:
-		return Resent{}, api.ErrUpgradePending
 	case !r.Keep:
 		if denied := b.denied(t.caller, DeleteMessage, t.name, ""); denied != nil {
 			return Resent{}, denied
@@ -238,8 +235,7 @@ func (b *Backend) sendCopy(ctx context.Context, t Target, source api.TraceLocati
 	send := sendOf(m.Body, m.Attributes.WithKeys(keys))
 	send.Oversized = true // checked above
 	// If the queue refuses its own delay for this message, the original was sent without it.
-	a := &q.Attributes
-	send.IgnoreQueueDelay = cmp.Or(a.CheckMessage(keys, a.Delay), a.CheckDelayAt(b.SharedLevel(), keys, a.Delay)) != nil
+	send.IgnoreQueueDelay = q.Attributes.CheckMessage(keys, q.Attributes.Delay) != nil
 	return api.Await(ctx, func(done func(*api.Reply, error)) api.Pending {
 		return b.unguarded.Start(by, t.owner, q.Name, send, done)
 	})

@@ -116,7 +116,7 @@ func (r *Resend) editedAttributes(stored api.PackedAttributes, e *api.Envelope) 
 }
 
 // editEnvelope edits a message whose body is the envelope e. Changed attributes go into the envelope, where consumers of SNS
-// read them, and also onto the message, where programs for earlier releases expect them.
+// read them, and also onto the message, where consumers that ask for the message's attributes find them.
 func (r *Resend) editEnvelope(m *api.Message, e *api.Envelope, edited api.MessageAttributes) (err error) {
 	shown, text := e.AddTo(m.Attributes), e.Message
 	if whole := r.wholeEnvelope(e); whole != nil {

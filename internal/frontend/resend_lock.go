@@ -22,11 +22,8 @@ type deadLetter struct {
 	handles []api.Handle // its handle, if it is locked
 }
 
-// lock locks the dead letter, if the feature level allows that. It fails if the dead letter is no longer ready.
+// lock locks the dead letter. It fails if the dead letter is no longer ready.
 func (d *deadLetter) lock(ctx context.Context) error {
-	if d.to.SharedLevel() < api.FeatureReceiveAt {
-		return nil
-	}
 	reply, err := d.to.Follow(ctx, api.Request{Shard: d.shard, Call: &api.Receive{Max: 1, Lock: resendLock, At: d.at, Probe: true}, By: d.by})
 	if err != nil {
 		return err
@@ -46,17 +43,14 @@ func (d *deadLetter) unlock(ctx context.Context) (err error) {
 	return err
 }
 
-// remove deletes the dead letter, whose copy has this id. It reports whether the dead letter was still there.
+// remove deletes the locked dead letter, whose copy has this id. It reports whether the dead letter was still there.
 func (d *deadLetter) remove(ctx context.Context, copyID api.MsgID) (bool, error) {
-	req := api.Request{Shard: d.shard, Call: &api.Discard{Spans: []api.Span{d.at}}, By: d.by.WithRelated(copyID)}
-	if d.handles != nil {
-		req.Call = &api.Delete{Handles: d.handles}
-	}
+	req := api.Request{Shard: d.shard, Call: &api.Delete{Handles: d.handles}, By: d.by.WithRelated(copyID)}
 	reply, err := d.to.Follow(ctx, req)
 	if err != nil {
 		return false, err
 	}
-	return slices.Contains(reply.Removed, 1) || slices.Contains(reply.Errors, nil), nil
+	return slices.Contains(reply.Errors, nil), nil
 }
 
 // queueLocks has a mutex for each queue. It serializes the resends and the starts of jobs that this node handles, so that two of them do

@@ -136,8 +136,6 @@ func (b *Backend) addEnvelope(ctx context.Context, t Target, s *api.Subscription
 	switch {
 	case b.AWS.Identity == nil:
 		return errWithoutAWS
-	case b.SharedLevel() < api.FeatureSNS:
-		return api.ErrUpgradePending
 	case protocol == api.ProtocolFunction || s.Agent != nil && *s.Agent != "":
 		return api.ErrUnsupported("a subscription with the format SNS or SNS_RAW cannot deliver to a function or through an agent")
 	}

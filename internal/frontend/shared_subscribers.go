@@ -31,9 +31,6 @@ func (t *Target) storedEndpoint(endpoint *string) *string {
 // ownSubscription checks that the caller's account has created the target, which is a subscription. For a subscription to a shared topic,
 // it returns the condition that the name still means that subscription. Otherwise the condition is nil.
 func (b *Backend) ownSubscription(ctx context.Context, t *Target) (*api.SubscriptionCondition, error) {
-	if !t.isForeign() && b.SharedLevel() < api.FeatureSharedSubscribers {
-		return nil, nil
-	}
 	s, err := b.subscriptionOf(ctx, t)
 	switch {
 	case errors.Is(err, api.ErrSubscriptionNotExist) && !t.isForeign(): // the action reports whether the topic or the subscription is missing

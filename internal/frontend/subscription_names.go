@@ -15,7 +15,8 @@ import (
 //
 // Users who may not see the endpoint see the name. The hash is therefore keyed, or they could test guesses of a password, a phone number
 // or a queue name against it. The key is the cluster's signing key, which all nodes of both sites have. Existing subscriptions are found
-// by their endpoint, because they may have been named below api.FeatureKeyedNames, or before a link to another site replaced the key.
+// by their endpoint, because release 0.3.0 named them by a hash without a key, and because a link to another site
+// replaces the key.
 
 // Endpoint is the endpoint that an SNS client wants to subscribe.
 type Endpoint struct {
@@ -39,17 +40,14 @@ func (g *Guard) NameForEndpoint(ctx context.Context, caller *Caller, topic strin
 	if !errors.Is(err, api.ErrSubscriptionNotExist) {
 		return "", false, err
 	}
-	hash := sha256.New()
-	if g.unguarded.SharedLevel() >= api.FeatureKeyedNames {
-		key, err := g.unguarded.SigningKey(ctx)
-		if err != nil {
-			return "", false, err
-		}
-		hash = hmac.New(sha256.New, []byte(key.PrivateKey))
-		hash.Write([]byte(owner + "/" + api.FoldName(topic) + " ")) // or a user could compute the names with a topic of their own
-		if owner != account {
-			hash.Write([]byte(account + " "))
-		}
+	key, err := g.unguarded.SigningKey(ctx)
+	if err != nil {
+		return "", false, err
+	}
+	hash := hmac.New(sha256.New, []byte(key.PrivateKey))
+	hash.Write([]byte(owner + "/" + api.FoldName(topic) + " ")) // or a user could compute the names with a topic of their own
+	if owner != account {
+		hash.Write([]byte(account + " "))
 	}
 	hash.Write([]byte(e.Text))
 	return "sns-" + hex.EncodeToString(hash.Sum(nil)[:12]), false, nil

@@ -35,7 +35,7 @@ type Topics interface {
 	// DeleteTopic fails with ErrTopicInUse while the topic has subscriptions.
 	DeleteTopic(ctx context.Context, owner, name string) error
 
-	// ForceDeleteTopic deletes the topic and its subscriptions. It can fail with ErrUpgradePending.
+	// ForceDeleteTopic deletes the topic and its subscriptions.
 	ForceDeleteTopic(ctx context.Context, owner, name string) error
 
 	// TopicRoute returns the "host:port" addresses of the TCP front end for the topic, the best first.
@@ -71,7 +71,7 @@ type Topics interface {
 
 	HistoryStatus(ctx context.Context, topic *api.Topic) (api.HistoryStatus, error)
 
-	// TopicLoads returns the backlog and traffic of each topic. It can fail with ErrUpgradePending.
+	// TopicLoads returns the backlog and traffic of each topic.
 	TopicLoads(ctx context.Context, topics []*api.Topic) ([]api.TopicLoad, error)
 
 	// KnownSubscriptions lists the subscriptions of the owner's topics, and those that it has made to shared topics, from this node's copy
@@ -84,7 +84,7 @@ type Topics interface {
 	// Unsubscribe deletes the subscription and its undelivered messages.
 	Unsubscribe(ctx context.Context, owner, topic, name string) error
 
-	// UnsubscribeIf is like Unsubscribe, but can also fail like api.SubscriptionCondition.Check, and with ErrUpgradePending.
+	// UnsubscribeIf is like Unsubscribe, but can also fail like api.SubscriptionCondition.Check.
 	UnsubscribeIf(ctx context.Context, owner, topic, name string, condition api.SubscriptionCondition) error
 
 	// UpdateSubscriptionShard returns when all committed changes of the subscription apply to the messages that are published next.

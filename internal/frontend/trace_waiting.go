@@ -50,8 +50,7 @@ func (b *Backend) explainWaiting(ctx context.Context, owner string, trace *api.T
 		}
 		m, seen := &messages[0], &found[0]
 		switch {
-		// Retrying is not set at level 3. There, the receive count shows that no consumer has received the message since the trace was read.
-		case seen.State == api.StateLocked && (seen.Retrying || m.DequeueCount == lastDelivery(trace, c.At.Shard)):
+		case seen.State == api.StateLocked && seen.Retrying:
 			c.State, c.Until = api.StateRetrying, m.NextVisible.UnixMilli()
 		case seen.State == api.StateReady && hasBlocking && b.isGroupBlocked(ctx, c.At.Shard, m):
 			c.State = stateBlocked
@@ -76,20 +75,6 @@ func countCopies(trace *api.Trace, shard api.ShardID) (n int) {
 		}
 	}
 	return n
-}
-
-// lastDelivery returns the number of the message's last delivery from a shard, or 0 if there was none or it was undone.
-func lastDelivery(trace *api.Trace, shard api.ShardID) (count int) {
-	for i := range trace.Steps {
-		switch s := &trace.Steps[i]; {
-		case s.At.Shard != shard:
-		case s.Kind == api.StepReceived:
-			count = s.Count
-		case s.Kind == api.StepReleased, s.Kind == api.StepRewound, s.Kind == api.StepArrived:
-			count = 0
-		}
-	}
-	return count
 }
 
 // isGroupBlocked reports whether the shard says that the group of a message is blocked.

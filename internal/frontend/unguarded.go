@@ -33,7 +33,7 @@ type Unguarded interface {
 	QueueNames(ctx context.Context, owner, from string) (iter.Seq[string], error)
 
 	// QueueLoads returns the message counts and rates of the owner's queues. It sorts them, and then counts and pages them like
-	// ListQueues. It can fail with ErrUpgradePending.
+	// ListQueues.
 	QueueLoads(ctx context.Context, owner string, order api.LoadQuery) (*api.LoadList, error)
 
 	// FindQueue returns the queue's current settings, with DeadLetterName filled in.
@@ -64,10 +64,10 @@ type Unguarded interface {
 	DeleteQueue(ctx context.Context, owner, name string) error
 
 	// ForceDeleteQueue is like DeleteQueue, but removes the dead-letter policies of other queues and of subscriptions that name the
-	// queue. It can fail with ErrUpgradePending.
+	// queue.
 	ForceDeleteQueue(ctx context.Context, owner, name string) error
 
-	// SharedLevel returns the feature level that decides whether api.FeatureSQS is available; see api.Sites.SharedLevel.
+	// SharedLevel returns the feature level of both sites; see api.Sites.SharedLevel. It is at least api.FloorLevel.
 	SharedLevel() api.SharedLevel
 	LongSequenceNumbers() bool
 	IDSalts() api.IDSalts
@@ -80,11 +80,11 @@ type Unguarded interface {
 	// no policy.
 	UnbindDeadLetter(ctx context.Context, owner, name string) error
 
-	// Jobs returns the latest job of each of the owner's queues that has had one, ordered by queue name. It can fail with ErrUpgradePending.
+	// Jobs returns the latest job of each of the owner's queues that has had one, ordered by queue name.
 	Jobs(ctx context.Context, owner string) ([]api.QueueJob, error)
 
 	// Trace returns the events of a message in the owner's queues and subscriptions. The trace has no steps if there is no such
-	// message. It can fail with ErrUpgradePending.
+	// message.
 	Trace(ctx context.Context, owner string, id api.MsgID, copyUUID ...string) (*api.Trace, error)
 
 	// QueueRoute returns the "host:port" addresses of the TCP front end for the queue.
@@ -102,7 +102,7 @@ type Unguarded interface {
 	// resource. A resource that another account shares counts as created by the root user.
 	Creator(account string, topic bool, name string) string
 
-	// SigningKey returns the key that signs SNS envelopes, and creates it on first use. It can fail with ErrUpgradePending.
+	// SigningKey returns the key that signs SNS envelopes, and creates it on first use.
 	SigningKey(ctx context.Context) (*api.SigningKey, error)
 
 	// PrepareSigningKey generates an RSA key in memory, unless the cluster has one. SigningKey stores it.

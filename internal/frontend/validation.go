@@ -47,17 +47,14 @@ func ReadDelay(l *api.Limits, seconds int64) (time.Duration, *api.Error) {
 	return time.Duration(seconds) * time.Second, nil
 }
 
-// checkSearch refuses a peek or a new job whose filters are too large, or which an older leader would misread.
-func (b *Backend) checkSearch(call api.Call) *api.Error {
+// checkSearch refuses a peek or a new job whose filters are too large.
+func checkSearch(call api.Call) *api.Error {
 	switch c := call.(type) {
 	case *api.Peek:
-		if c.Unwrap && b.SharedLevel() < api.FeatureUnwrap {
-			return api.ErrUpgradePending
-		}
 		return c.CheckSize()
 	case *api.Job:
 		if c.Spec != nil {
-			return b.checkSearch(&c.Spec.Filter)
+			return checkSearch(&c.Spec.Filter)
 		}
 	}
 	return nil

@@ -56,18 +56,3 @@ func TestValidMessageIsCheckedWithoutAllocation(t *testing.T) {
 		}
 	}))
 }
-
-type atLevel2 struct{ Unguarded }
-
-func (atLevel2) SharedLevel() api.SharedLevel { return api.Level2 }
-
-func TestBelowLevel3OnlyHeadersAreAccepted(t *testing.T) {
-	read := func(dataType string) *api.Error {
-		const msgAttributes = 4
-		lists := FieldLists{msgAttributes: {[]byte(`[{"name":"a","type":"` + dataType + `","value":"1"}]`)}}
-		_, refusal := NewBackend(atLevel2{}).ReadAttributes(new(api.DefaultLimits()), &lists, [][]byte{{1}})
-		return refusal
-	}
-	require.Nil(t, read("String"))
-	require.Equal(t, api.ErrUpgradePending, read("Number"))
-}

@@ -39,7 +39,7 @@ func (b *Backend) checkWebhookChange(ctx context.Context, t *Target, s *api.Subs
 		}
 	}
 	isAdded := s.Added().AnyGiven()
-	if b.SharedLevel() < api.FeatureWebhooks || (!isAdded && s.Secret == nil) { // below the level, the metadata refuses
+	if !isAdded && s.Secret == nil {
 		return nil
 	}
 	old, err := b.subscriptionOf(ctx, t)

@@ -239,6 +239,3 @@ func (c *Call) ClusterEncrypts(ctx context.Context) bool {
 	encrypts := c.server.config.Encrypts
 	return encrypts != nil && encrypts(ctx)
 }
-
-// UserAgent returns the request's User-Agent header. An action must call it before it starts to wait.
-func (c *Call) UserAgent() string { return string(c.request.Headers.Get("user-agent")) }

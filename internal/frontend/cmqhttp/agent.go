@@ -56,7 +56,7 @@ func (c *call) callerWithPushResult() (*frontend.Caller, error) {
 	return &by, err
 }
 
-// pace reads the pace that an agent reports, as far as the feature level allows.
+// pace reads the pace that an agent reports.
 func (c *call) pace() (api.Pace, error) {
 	concurrency, err := c.integerOr("currentConcurrency", api.Range{Max: math.MaxInt32}, 0)
 	if err != nil {
@@ -75,7 +75,7 @@ func (c *call) pace() (api.Pace, error) {
 	case api.SlowedByRefusals, api.SlowedByErrors: // a reason of a later agent must not make its delete fail
 		pace.Slowdown = reason
 	}
-	return pace.AtLevel(c.backend().SharedLevel()), nil
+	return pace, nil
 }
 
 // maxThrottleSeconds is far above the longest pause of an agent.
@@ -141,10 +141,20 @@ func (c *call) presence() (api.Presence, error) {
 	return api.Presence{Member: member, TTL: agentPresenceTTL, Level: level}, err
 }
 
-// agentLevel reads the latest feature level whose settings the agent applies.
+// agentLevel reads the latest feature level whose settings the agent applies, and refuses a level below the floor. An
+// agent need not declare a level. It then has level 0, and gets only the subscriptions whose settings need none.
+//
+// Deletes and changes of visibility do not read the level, so that a refused agent can settle the messages that it holds.
 func (c *call) agentLevel() (api.SharedLevel, error) {
 	level, err := c.integerOr("agentLevel", api.Range{Max: math.MaxUint16}, 0)
-	return api.SharedLevel(level), err
+	if err != nil {
+		return 0, err
+	}
+	if level != 0 && level < api.FloorLevel {
+		return 0, api.ErrUnsupported("the agent has feature level %d, but the cluster needs at least %d; "+
+			"install release %s or newer of the agent", level, api.FloorLevel, api.Level(api.FloorLevel).Release())
+	}
+	return api.SharedLevel(level), nil
 }
 
 // subscriptionsVersion returns a hash that changes whenever the output of appendAgentSubscription changes.
@@ -231,14 +241,14 @@ func (c *call) receiveSubscriptionMessage() error {
 		c.key("msgInfoList")
 		for i := range messages {
 			c.out = append(c.out, "[,"[min(i, 1)])
-			c.appendPublished(&messages[i], level)
+			c.appendPublished(&messages[i])
 		}
 		c.out = append(c.out, ']')
 	})
 }
 
 // appendPublished writes a message of a topic, with its exact body and with times in milliseconds.
-func (c *call) appendPublished(m *api.Message, agentLevel api.SharedLevel) {
+func (c *call) appendPublished(m *api.Message) {
 	c.out = appendQuotedUint(append(c.out, `{"msgId":`...), uint64(m.ID))
 	c.key("receiptHandle")
 	c.out = appendQuotedUint(c.out, uint64(m.Handle))
@@ -253,9 +263,7 @@ func (c *call) appendPublished(m *api.Message, agentLevel api.SharedLevel) {
 	}
 	salt := c.backend().IDSalts().Of(m.ID)
 	fields := m.Fields(salt)
-	if agentLevel >= api.FeatureWebhookSalt {
-		fields.UUID = m.UUID(salt) // the agent needs its salt for the webhook-id
-	}
+	fields.UUID = m.UUID(salt) // the agent needs its salt for the webhook-id
 	c.appendFieldList(&fields)
 	c.out = append(c.out, '}')
 }

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/opencmq/cmq/internal/api"
 )
 
@@ -27,6 +29,25 @@ const ofPlant = "subscriptionId=subsc-00000002"
 // ask lists the subscriptions of an agent.
 func (r *rig) ask(more ...string) string {
 	return r.do("ListSubscriptionByAgent", append([]string{"agent=plant", "instance=7"}, more...)...)
+}
+
+func TestAgentBelowTheFloorIsRefused(t *testing.T) {
+	r := agentRig(t)
+	r.ok("PublishMessage", "topicName=news", "msgBody=m")
+	for _, level := range []string{"agentLevel=1", "agentLevel=8"} {
+		list := r.do("ListSubscriptionByAgent", "agent=plant", "instance=8", level)
+		receive := r.do("ReceiveSubscriptionMessage", "agent=plant", ofPlant, level)
+		for _, response := range []string{list, receive} {
+			require.Contains(t, response, `"code":4000`)
+			require.Contains(t, response, "install release 0.9.0 or newer of the agent")
+		}
+	}
+	require.Contains(t, r.ask("agentLevel=9"), `"agents":1,`, "the refused process does not count as connected")
+	got := r.do("ReceiveSubscriptionMessage", "agent=plant", ofPlant, "agentLevel=9")
+	require.Contains(t, got, `"dequeueCount":1`, "the refused receives have locked nothing")
+
+	handle := regexp.MustCompile(`"receiptHandle":"([^"]+)"`).FindStringSubmatch(got)[1]
+	r.ok("DeleteSubscriptionMessage", "agent=plant", ofPlant, "receiptHandle="+handle, "agentLevel=8")
 }
 
 var version = regexp.MustCompile(`"version":"([0-9a-z]+)"`)
@@ -78,8 +99,8 @@ func TestAgentsMessages(t *testing.T) {
 		return r.do("ReceiveSubscriptionMessage", append([]string{"agent=Plant", ofPlant}, more...)...)
 	}
 	one := receive("pollingWaitSeconds=0")
-	r.want(one, `{"code":0,"message":"","requestId":"1","msgInfoList":[{"msgId":"#1","receiptHandle":"#3","msgBodyBase64":"AP8iw6k=","publishTimeMs":1700000000000,"firstDequeueTimeMs":1700000000000,"nextVisibleTimeMs":1700000030000,"dequeueCount":1,"msgTag":["a","b"],"routingKey":""}]}`)
-	r.want(receive("pollingWaitSeconds=0", "numOfMsg=16", "visibilityTimeout=5"), `{"code":0,"message":"","requestId":"1","msgInfoList":[{"msgId":"#2","receiptHandle":"#4","msgBodyBase64":"dHdv","publishTimeMs":1700000000000,"firstDequeueTimeMs":1700000000000,"nextVisibleTimeMs":1700000005000,"dequeueCount":1,"msgTag":[],"routingKey":"x.y"}]}`)
+	r.want(one, `{"code":0,"message":"","requestId":"1","msgInfoList":[{"msgId":"#1","receiptHandle":"#3","msgBodyBase64":"AP8iw6k=","publishTimeMs":1700000000000,"firstDequeueTimeMs":1700000000000,"nextVisibleTimeMs":1700000030000,"dequeueCount":1,"msgTag":["a","b"],"routingKey":"","msgUuid":"c2000000-2000-4000-8010-000000004000"}]}`)
+	r.want(receive("pollingWaitSeconds=0", "numOfMsg=16", "visibilityTimeout=5"), `{"code":0,"message":"","requestId":"1","msgInfoList":[{"msgId":"#2","receiptHandle":"#4","msgBodyBase64":"dHdv","publishTimeMs":1700000000000,"firstDequeueTimeMs":1700000000000,"nextVisibleTimeMs":1700000005000,"dequeueCount":1,"msgTag":[],"routingKey":"x.y","msgUuid":"c2000000-2000-4000-8010-000000005000"}]}`)
 	r.want(receive("pollingWaitSeconds=0"), refusal("7000", "(10200)no message"))
 
 	settle := func(action, handle string, more ...string) string {

@@ -59,14 +59,14 @@ func (c *call) readVisibilityChange() (api.Call, error) {
 		return nil, err
 	}
 	request, err := c.visibilityCall("visibilityTimeout", lock)
-	if change, ok := request.(*api.ChangeVisibility); ok && c.backend().SharedLevel() >= api.FeatureHandlerLocks {
+	if change, ok := request.(*api.ChangeVisibility); ok {
 		change.UnlessPinned, change.Uncounted = renewal != nil && *renewal, hold != nil && *hold
 	}
 	return request, err
 }
 
-// failureReport returns the call that adds a handler's error to the traces. The request must have no timeout, so that
-// earlier releases, which ignore the error, refuse it and do not change the lock.
+// failureReport returns the call that adds a handler's error to the traces. The request must have no timeout, because
+// it does not change the lock.
 func (c *call) failureReport(text []byte) (api.Call, error) {
 	timeout, err := c.find("visibilityTimeout")
 	switch {
@@ -74,8 +74,6 @@ func (c *call) failureReport(text []byte) (api.Call, error) {
 		return nil, err
 	case len(timeout) > 0:
 		return nil, api.ErrParameterRange("visibilityTimeout")
-	case c.backend().SharedLevel() < api.FeatureHandlerLocks:
-		return nil, api.ErrUpgradePending
 	}
 	return &api.ChangeVisibility{Failure: strings.ToValidUTF8(string(text[:min(len(text), api.MaxFailure)]), "?")}, nil
 }

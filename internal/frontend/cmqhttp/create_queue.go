@@ -19,7 +19,7 @@ func (c *call) createQueue(ctx context.Context) error {
 	if refusal != nil {
 		return refusal
 	}
-	linked := c.otherSite().Number != 0 && c.backend().SharedLevel() >= api.FeatureAssignments
+	linked := c.otherSite().Number != 0
 	if settings.Shards > 1 && !attributes.Keyed() && attributes.MaxInFlight == 1 {
 		return api.ErrUnsupported("a queue that keeps the order of its messages (maxInFlight is 1) must have a single shard")
 	}
@@ -82,8 +82,7 @@ func (c *call) queueSettings() (queue frontend.Target, s api.QueueSettings, err 
 	return queue, s, err
 }
 
-// readAwaitedPolicy reads a dead-letter policy whose queue need not exist. It checks the feature level itself, because a dry run does not
-// check that of a compound setting.
+// readAwaitedPolicy reads a dead-letter policy whose queue need not exist.
 func (c *call) readAwaitedPolicy(s *api.QueueSettings, row *api.Setting) error {
 	text, err := c.find(row.Name)
 	switch {
@@ -91,8 +90,6 @@ func (c *call) readAwaitedPolicy(s *api.QueueSettings, row *api.Setting) error {
 		return err
 	case s.DeadLetter != nil:
 		return row.Refusal("a queue has only one dead-letter policy; omit this parameter or deadLetterPolicy")
-	case c.backend().SharedLevel() < row.AddedIn:
-		return api.ErrUpgradePending
 	}
 	policy, err := parseDeadLetterPolicy(text, &c.server.config.Limits)
 	if err != nil {

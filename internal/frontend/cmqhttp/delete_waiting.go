@@ -10,8 +10,7 @@ import (
 
 var errWaitingFilter = api.ErrUnsupported("waitingMessages selects messages only by publishedBeforeMs; remove the other filters")
 
-// deleteWaiting is SetSubscriptionMessageState with the parameter waitingMessages. An earlier release refuses such a
-// request, because it has neither msgId nor failedMessages.
+// deleteWaiting is SetSubscriptionMessageState with the parameter waitingMessages.
 func (c *call) deleteWaiting(ctx context.Context, subscription frontend.Target, mode string) error {
 	if mode != "change" && mode != "count" {
 		return api.ErrParameterRange("waitingMessages")

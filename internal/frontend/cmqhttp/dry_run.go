@@ -8,8 +8,8 @@ import (
 	"github.com/opencmq/cmq/internal/frontend/httpcall"
 )
 
-// dryRunPrefix before the name of an action requests a dry run. It is part of the name and not a parameter, because an older server
-// would ignore an unknown parameter and execute the action.
+// dryRunPrefix before the name of an action requests a dry run. It is part of the name and not a parameter,
+// because a server without dry runs would ignore an unknown parameter and execute the action.
 const dryRunPrefix = "Check"
 
 // CountLimits holds the maximum numbers of queues and topics per account, and of subscriptions per topic.

@@ -22,7 +22,7 @@ func (c *call) changeFailed(ctx context.Context, subscription frontend.Target, m
 		return err
 	case look.State != api.StateReady && look.State != api.StateDeleted:
 		return api.ErrParameterRange("state")
-	case look.ID != 0: // an earlier release would ignore failedMessages, and change that message
+	case look.ID != 0:
 		return api.ErrUnsupported("failedMessages and msgId cannot be used together; use msgIds")
 	}
 	change := frontend.FailedChange{Delete: look.State == api.StateDeleted, CountOnly: mode == "count", Filter: look}

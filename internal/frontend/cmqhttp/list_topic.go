@@ -2,7 +2,6 @@ package cmqhttp
 
 import (
 	"context"
-	"errors"
 	"strconv"
 	"strings"
 
@@ -54,18 +53,13 @@ func (c *call) listTopic(ctx context.Context) error {
 	return nil
 }
 
-// topicLoads returns the loads of the topics if the request has withLoad, which is an extension. Otherwise, and while the feature level is
-// too low, it returns nil.
+// topicLoads returns the loads of the topics if the request has withLoad, which is an extension. Otherwise it returns nil.
 func (c *call) topicLoads(ctx context.Context, t frontend.Target, topics []*api.Topic) ([]api.TopicLoad, error) {
 	wanted, err := c.boolean("withLoad")
 	if wanted == nil || !*wanted {
 		return nil, err
 	}
-	loads, err := c.backend().TopicLoads(ctx, t, topics)
-	if errors.Is(err, api.ErrUpgradePending) {
-		return nil, nil
-	}
-	return loads, err
+	return c.backend().TopicLoads(ctx, t, topics)
 }
 
 // backlog writes the load of a topic or a subscription.

@@ -126,8 +126,8 @@ func (c *call) optionalPosition() (*api.Position, error) {
 	return at, nil
 }
 
-// unwrapParameter sets api.Peek.Unwrap. Earlier releases ignore an unknown parameter, and would then select other messages.
-// They take this name for an entry of a list, and refuse the request.
+// unwrapParameter sets api.Peek.Unwrap. A server without this extension takes the name for an entry of a list, and
+// refuses the request instead of selecting other messages.
 const unwrapParameter = "searchWord.unwrap"
 
 // readMessageFilter reads the conditions that select messages, regardless of their state and position.

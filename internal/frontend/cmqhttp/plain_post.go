@@ -82,8 +82,8 @@ func (c *call) postsUnknownAction(r *http1.Request) bool {
 	return !known
 }
 
-// postURL returns the target's URL for plain POSTs if the request has withPostUrl, which is an extension. It is empty
-// until all nodes serve it. name is the stored name of the queue or topic.
+// postURL returns the target's URL for plain POSTs if the request has withPostUrl, which is an extension.
+// name is the stored name of the queue or topic.
 func (c *call) postURL(target frontend.Target, name string) (string, error) {
 	wanted, err := c.boolean("withPostUrl")
 	if err != nil || wanted == nil || !*wanted {
@@ -91,8 +91,6 @@ func (c *call) postURL(target frontend.Target, name string) (string, error) {
 	}
 	path := c.backend().PostPath(c.Action == frontend.GetTopicAttributes, target.NameForCaller(name))
 	switch {
-	case path == "":
-		return "", nil
 	case c.server.config.PublicURL != "":
 		return c.server.config.PublicURL + path, nil
 	case c.server.port.ClientUsesTLS(c.Peer.Conn(), c.headers):

@@ -40,8 +40,7 @@ func (c *call) rewindSubscription(ctx context.Context) error {
 	return nil
 }
 
-// readReplayFrom reads the start time of a new subscription. The response confirms it, because earlier releases ignore
-// it.
+// readReplayFrom reads the start time of a new subscription. The response confirms it.
 func (c *call) readReplayFrom(s *api.SubscriptionSettings) error {
 	from, err := c.optionalRewindTime()
 	if err == nil && !from.IsZero() {

@@ -90,7 +90,8 @@ func (b *batch) epoch(h head, epoch uint64) {
 	b.buf = appendVarint(b.buf, fieldSessionEpoch, epoch)
 }
 
-// ids encodes the response to a send. It confirms the keys of a request that has them, because older servers ignore these fields.
+// ids encodes the response to a send. It confirms the keys of a request that has them, because a server without
+// this extension ignores these fields.
 func (b *batch) ids(h head, ids []api.MsgID, hasKeys bool, duplicates int, duplicateIndexes []int) {
 	extensions := make([]byte, 0, 32)
 	if hasKeys {

@@ -109,7 +109,7 @@ func (c *call) textOf(refusal *api.Error) string {
 		if !found || !refusal.Is(plain.of) {
 			continue
 		}
-		if refusal.Is(api.ErrNoMatch) && c.config.Backend.SharedLevel() >= api.FeatureAllowFiltered {
+		if refusal.Is(api.ErrNoMatch) {
 			details += "; to get status 200 instead, add unmatched=accept to the URL (the topic needs a confirmed subscription)"
 		}
 		return plain.text + details

@@ -19,6 +19,4 @@ func TestRefusedActions(t *testing.T) {
 	r := newRig(t)
 	require.Contains(t, r.fails("400 InvalidAction", "CreatePlatformApplication"), "does not support mobile push")
 	r.fails("400 InvalidAction", "SendMessage")
-	r.level.Store(uint32(api.FeatureSNS - 1))
-	require.Contains(t, r.fails("400 InvalidAction", "ListTopics"), "cmq cluster version --finalize")
 }

@@ -84,10 +84,6 @@ var refusedActions = map[string][]string{
 // withInput builds an action from a handler that takes the decoded parameters.
 func withInput[In any](config *Config, permission frontend.Action, handle func(call, *In) error) awscall.Action {
 	return awscall.Action{Permission: permission, Run: func(c *awscall.Call) error {
-		if c.Backend().SharedLevel() < api.FeatureSNS {
-			return awscall.InvalidAction.With("This cluster cannot serve SNS until its upgrade is finalized. When all nodes run release %s or later, run "+
-				"cmq cluster version --finalize, also at a linked site.", api.Level(api.FeatureSNS).Release())
-		}
 		in := new(In)
 		if err := c.Decode(in); err != nil {
 			return err

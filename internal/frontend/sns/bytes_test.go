@@ -8,12 +8,9 @@ import (
 	"github.com/opencmq/cmq/test/golden"
 )
 
-// TestBytes pins the hashes by which nodes of different releases find the same subscription.
+// TestBytes pins the hashes that stored subscriptions have.
 func TestBytes(t *testing.T) {
-	r := newRig(t)
-	r.level.Store(uint32(api.FeatureSNS))
-	r.subscribe(topicT, "sqs", queues+"q")
-	r.subscribe(topicT, "https", hook)
-	golden.Bytes(t, "names of SNS subscriptions", api.FeatureSNS, []byte(r.stored("sqs", queues+"q").Name+" "+r.stored("https", hook).Name))
-	golden.Bytes(t, "public UUID of a subscription", api.FeatureSNS, []byte(notification.PublicUUID(&api.Subscription{ID: 1, Name: "s"})))
+	names := nameAtLevel3("sqs", queues+"q") + " " + nameAtLevel3("https", hook)
+	golden.Bytes(t, "names of SNS subscriptions", api.Level3, []byte(names))
+	golden.Bytes(t, "public UUID of a subscription", api.Level3, []byte(notification.PublicUUID(&api.Subscription{ID: 1, Name: "s"})))
 }

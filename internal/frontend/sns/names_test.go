@@ -15,6 +15,18 @@ func nameAtLevel3(protocol, endpoint string) string {
 	return fmt.Sprintf("sns-%.12x", sha256.Sum256([]byte(endpointOfRequest(protocol, endpoint).Text)))
 }
 
+// renameAsAtLevel3 replaces a subscription with one that has the same ARN, and the name of nameAtLevel3.
+func (r *rig) renameAsAtLevel3(protocol, endpoint string) {
+	s := r.stored(protocol, endpoint)
+	require.NoError(r.t, r.fake.Unsubscribe(r.t.Context(), "1", "t", s.Name))
+	settings := api.SubscriptionSettings{Protocol: &s.Protocol, Endpoint: &s.Endpoint, Format: &s.Format}
+	settings.SNS.Identity = &s.SNS.SNSIdentity
+	settings.SNS.Confirmation = &s.SNS.Confirmation
+	settings.SNS.Stored = &api.MapChange{Set: s.SNS.Stored}
+	_, err := r.fake.Subscribe(r.t.Context(), "1", "t", nameAtLevel3(protocol, endpoint), settings)
+	require.NoError(r.t, err)
+}
+
 var endpointsByProtocol = map[string]string{
 	"https": "https://user:1234@example.com/", "sqs": queues + "q", "sms": "+15550100", "email": "a@example.com", "email-json": "a@example.com",
 }
@@ -36,9 +48,8 @@ func TestNameDoesNotFollowFromTheEndpoint(t *testing.T) {
 func TestNamesOfLevel3KeepWorking(t *testing.T) {
 	r := newRig(t)
 	for protocol, endpoint := range endpointsByProtocol {
-		r.level.Store(uint32(api.Level3))
 		arn := r.subscribe(topicT, protocol, endpoint)
-		r.level.Store(0)
+		r.renameAsAtLevel3(protocol, endpoint)
 		require.Equal(t, arn, r.subscribe(topicT, protocol, endpoint))
 		require.Equal(t, nameAtLevel3(protocol, endpoint), r.stored(protocol, endpoint).Name)
 	}
@@ -46,9 +57,9 @@ func TestNamesOfLevel3KeepWorking(t *testing.T) {
 
 func TestSubscriptionThatReplacesAnEndedOneGetsAKeyedName(t *testing.T) {
 	r := newRig(t)
-	r.level.Store(uint32(api.Level3))
-	r.get(unsubscribeLink(r.confirmedHook()))
-	r.level.Store(0)
+	arn := r.confirmedHook()
+	r.renameAsAtLevel3("https", hook)
+	r.get(unsubscribeLink(arn))
 	r.subscribe(topicT, "https", hook)
 	r.listedARN()
 	require.NotEqual(t, nameAtLevel3("https", hook), r.stored("https", hook).Name)

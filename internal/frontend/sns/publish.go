@@ -88,9 +88,7 @@ func (in *messageInput) addTo(publish *api.Publish, c call) {
 		SystemAttributes: api.SystemAttributes{Subject: orEmpty(in.Subject), TraceHeader: c.TraceHeader()},
 		MessageKeys:      api.MessageKeys{GroupID: orEmpty(in.GroupID), DedupID: orEmpty(in.DeduplicationID)},
 	}
-	if c.Backend().SharedLevel() >= api.FeatureCopyIDs {
-		stored.Copy = api.SharedCopy
-	}
+	stored.Copy = api.SharedCopy
 	if in.Structure == api.JSONStructure {
 		stored.Structure = api.JSONStructure
 	}

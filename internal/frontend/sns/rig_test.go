@@ -1,7 +1,6 @@
 package sns
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -37,7 +36,6 @@ type rig struct {
 	audit  *frontend.AuditBuffer
 	base   string
 	client *http.Client
-	level  atomic.Uint32 // replaces the feature level that the front end sees, unless it is 0
 
 	afterRead atomic.Pointer[func()] // see observed
 }
@@ -61,7 +59,7 @@ func newRig(t *testing.T, limits ...func(*api.Limits)) *rig {
 		client: &http.Client{Transport: new(http.Transport)},
 	}
 	r.users.Grant("1", "1")
-	backend := frontend.NewBackend(forcedLevel{observed{r.fake, &r.afterRead}, &r.level})
+	backend := frontend.NewBackend(fixedKey{observed{r.fake, &r.afterRead}})
 	port := cmqhttp.New(cmqhttp.Config{Backend: backend, Keys: r.users, Quotas: r.quotas, Audit: r.audit, Logger: slog.New(slog.DiscardHandler)})
 	service := Service(Config{CheckURL: refuseInternalHosts})
 	port.AddProtocol(awscall.New(awscall.Config{Port: port.Port(), Backend: backend, Clock: c}, sqs.Service(), service))
@@ -90,18 +88,11 @@ func refuseInternalHosts(url string) error {
 	return nil
 }
 
-// forcedLevel replaces the feature level, unless level is 0.
-type forcedLevel struct {
-	frontend.Unguarded
-	level *atomic.Uint32
-}
-
-func (s forcedLevel) SharedLevel() api.SharedLevel {
-	return cmp.Or(api.SharedLevel(s.level.Load()), s.Unguarded.SharedLevel())
-}
+// fixedKey has a signing key that it need not generate.
+type fixedKey struct{ frontend.Unguarded }
 
 // SigningKey is needed only for the names of subscriptions. Generating a real key would take most of the time of a test.
-func (forcedLevel) SigningKey(context.Context) (*api.SigningKey, error) {
+func (fixedKey) SigningKey(context.Context) (*api.SigningKey, error) {
 	return &api.SigningKey{PrivateKey: "private"}, nil
 }
 

@@ -143,8 +143,8 @@ func (c call) subscribeAgain(ctx context.Context, t *topic, s *api.Subscription,
 	if sameStart(change.ReplayFrom, storedReplayStart(s)) {
 		current[replayAttribute] = change.values[replayAttribute]
 	}
-	// Below api.FeatureAwaitingSubscriptions, a subscription loses its dead-letter queue when that is deleted, but keeps the text.
-	// The same Subscribe then restores the policy.
+	// Up to release 0.4.0, a subscription lost its dead-letter queue when that was deleted, but kept the text. The same
+	// Subscribe restores the policy of such a subscription.
 	redrive := change.values[redriveAttribute]
 	restore := redrive != "" && s.Push.DeadLetter == 0 && awscall.SameValue(redrive, s.SNS.Stored.Map()[redriveAttribute])
 	if restore {

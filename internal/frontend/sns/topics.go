@@ -63,7 +63,7 @@ func (c call) createTopic(ctx context.Context, in *createTopicInput) error {
 	// An existing topic is looked up first, because a lookup is cheaper than a refused change. Many clients create a topic to get its ARN.
 	t.Topic, err = c.Backend().FindTopic(ctx, t.target)
 	if errors.Is(err, api.ErrTopicNotExist) {
-		change.UseSafeRetention(c.Backend().SharedLevel())
+		change.MsgRetentionSeconds = new(int64(api.SafeTopicRetention / time.Second))
 		_, err = c.Backend().CreateTopic(ctx, t.target, change.TopicSettings)
 		if errors.Is(err, api.ErrTopicExists) { // a concurrent request has created it, or another account shares a topic under the name
 			t.Topic, _ = c.Backend().FindTopic(ctx, t.target)

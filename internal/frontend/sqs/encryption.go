@@ -16,7 +16,7 @@ func (c call) withDefaultEncryption(ctx context.Context, given *api.MapChange) *
 		values = given.Values()
 	}
 	_, chosen := values[managedSSEAttribute] // a KMS key turns it off
-	if chosen || !c.finalized() || !c.ClusterEncrypts(ctx) {
+	if chosen || !c.ClusterEncrypts(ctx) {
 		return given
 	}
 	values[managedSSEAttribute] = "true"

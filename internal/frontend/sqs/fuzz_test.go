@@ -13,7 +13,7 @@ import (
 // FuzzParameters puts arbitrary text into each parameter that has a syntax of its own. The response must be a success or the sender's error.
 func FuzzParameters(f *testing.F) {
 	for _, seed := range []string{
-		"", "-1.5e3", "http://host/000000000001/q", arnOf + "q", redriveTo("q", 3), formatTaskHandle(api.NewestLevel, 1, arnOf+"q"), (&receiptHandle{queue: 1, handle: 2}).text(true),
+		"", "-1.5e3", "http://host/000000000001/q", arnOf + "q", redriveTo("q", 3), formatTaskHandle(1, arnOf+"q"), (&receiptHandle{queue: 1, handle: 2}).text(),
 		`{"redrivePermission":"byQueue","sourceQueueArns":["` + arnOf + `q"]}`,
 		`{"Statement":[{"Sid":"a","Effect":"Deny","Principal":{"AWS":"*"},"Action":["*"],"Condition":{"Bool":{"aws:SecureTransport":false}}}]}`,
 	} {

@@ -45,7 +45,7 @@ func (c call) importedSources(q *queue, entries []sendEntry) (sources [awscall.M
 func (c call) findSource(q *queue, arn string) (*api.Queue, error) {
 	account := c.Caller.Principal.Account()
 	a, ok := parseARN(arn)
-	if !ok || !c.IsNumberOf(account, a.account) || !api.ValidQueueName(a.name) || c.Backend().SharedLevel() < api.FeatureImportedDeadLetters {
+	if !ok || !c.IsNumberOf(account, a.account) || !api.ValidQueueName(a.name) {
 		return nil, nil
 	}
 	target, denied := c.Backend().Authorize(&c.Caller, frontend.SendMessage, a.name, "")

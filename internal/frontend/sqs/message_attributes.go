@@ -51,19 +51,6 @@ func (all messageAttributes) checkSystem() error {
 	return nil
 }
 
-// checkOnlyHeaders refuses valid attributes that are more than headers, which are all that a cluster below api.FeatureSQS can store.
-func checkOnlyHeaders(m *api.MessageAttributes) error {
-	for _, a := range m.Typed {
-		if a.Type != "String" {
-			return needsUpgrade("message attributes of the type %s", awswire.Quote(a.Type))
-		}
-	}
-	if !m.Pack().OnlyHeaders() {
-		return needsUpgrade("message attributes that are not valid as headers of cmq")
-	}
-	return nil
-}
-
 // selectAttributes returns the attributes that match one of the patterns of a receive, or nil.
 func selectAttributes(list []api.TypedAttribute, patterns []string) (selected messageAttributes) {
 	for _, a := range list {

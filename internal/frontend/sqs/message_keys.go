@@ -28,9 +28,9 @@ func (in *messageInput) missingKey(a *api.QueueAttributes) *awscall.Error {
 }
 
 // ensureDeduplication turns deduplication on if a message has an id, and an earlier release has created its queue NAME.fifo without a
-// window. Below api.FeatureOptionalDedupID the queue stays as it is, because a window would make it refuse producers that send no id.
+// window.
 func (c call) ensureDeduplication(q *queue, in *messageInput) error {
-	if in.DeduplicationID == nil || q.Attributes.Dedup.Window > 0 || !api.HasFIFOSuffix(q.Name) || c.Backend().SharedLevel() < api.FeatureOptionalDedupID {
+	if in.DeduplicationID == nil || q.Attributes.Dedup.Window > 0 || !api.HasFIFOSuffix(q.Name) {
 		return nil
 	}
 	ctx, cancel := c.Context()

@@ -28,18 +28,19 @@ func TestSelectAttributes(t *testing.T) {
 	}
 }
 
-// If the whole request failed, an SDK would retry it and store the first entry twice. Only a cluster that is not finalized needs several
-// log entries for a batch.
+// If the whole request failed, an SDK would retry it and store the first entry twice. Imported dead letters of
+// different sources need several log entries for a batch.
 func TestBatchReportsWhatWasStoredBeforeAFailure(t *testing.T) {
 	r := newRig(t)
-	r.level.Store(uint32(api.Level2))
+	r.ok("CreateQueue", `{"QueueName":"source"}`)
 	r.fake.Answer(func(req api.Request) (*api.Reply, error) {
-		if send, is := req.Call.(*api.Send); is && send.Delay > 0 {
+		if send, is := req.Call.(*api.Send); is && send.Imported.Queue != 0 {
 			return nil, api.ErrThrottled
 		}
 		return nil, nil
 	})
-	body := r.ok("SendMessageBatch", `{"QueueUrl":"q","Entries":[{"Id":"a","MessageBody":"a"},{"Id":"b","MessageBody":"b","DelaySeconds":1}]}`)
+	body := r.ok("SendMessageBatch", `{"QueueUrl":"q","Entries":[{"Id":"a","MessageBody":"a"},
+		{"Id":"b","MessageBody":"b","DeadLetterQueueSourceArn":%q}]}`, arnOf+"source")
 	require.Equal(t, "a b:RequestThrottled", outcomes(t, body))
 	require.Contains(t, body, `"SenderFault":false`)
 }

@@ -23,12 +23,8 @@ type taskHandle struct {
 	Source string `json:"sourceArn"`
 }
 
-func formatTaskHandle(level api.SharedLevel, job uint64, sourceARN string) string {
-	handle := taskHandle{api.MsgID(job).String(), sourceARN}
-	if level >= api.FeatureTaskUUIDs {
-		handle.Task = api.MsgID(job).UUID(0)
-	}
-	return base64.StdEncoding.EncodeToString(awswire.EncodeJSON(handle))
+func formatTaskHandle(job uint64, sourceARN string) string {
+	return base64.StdEncoding.EncodeToString(awswire.EncodeJSON(taskHandle{api.MsgID(job).UUID(0), sourceARN}))
 }
 
 // queueOfTask finds a queue that a request about a task names by its ARN.
@@ -91,7 +87,7 @@ func (c call) startMessageMoveTask(ctx context.Context, in *startTaskInput) erro
 	if errors.Is(err, api.ErrQueueNotExist) {
 		return noSuchResource("DestinationArn")
 	}
-	c.Result = &struct{ TaskHandle string }{formatTaskHandle(c.Backend().SharedLevel(), id, c.arn(source.address))}
+	c.Result = &struct{ TaskHandle string }{formatTaskHandle(id, c.arn(source.address))}
 	return err
 }
 
@@ -192,7 +188,7 @@ func (c call) taskOf(source *queue, job *api.JobStatus) task {
 		t.DestinationArn = c.arn(c.ownAddress(job.Spec.Target))
 	}
 	if !job.State.Over() {
-		t.TaskHandle = formatTaskHandle(c.Backend().SharedLevel(), job.ID, t.SourceArn)
+		t.TaskHandle = formatTaskHandle(job.ID, t.SourceArn)
 	}
 	return t
 }

@@ -96,8 +96,6 @@ func (c call) editPolicy(ctx context.Context, in *removePermissionInput, edit fu
 		return missing("Label")
 	case !awscall.IsIdentifier(in.Label):
 		return invalidParameter.With("Label must have 1 to %d letters, digits, hyphens or underscores.", maxNameLength)
-	case !c.finalized():
-		return needsUpgrade("the attribute Policy")
 	}
 	for {
 		current, err := c.Backend().FindQueue(ctx, q.target)

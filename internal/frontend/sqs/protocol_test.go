@@ -130,7 +130,7 @@ func TestPermissions(t *testing.T) {
 			}
 		}
 	}
-	r.fails("403 AccessDenied", "CancelMessageMoveTask", `{"TaskHandle":%q}`, formatTaskHandle(api.NewestLevel, 1, arnOf+"secret"))
+	r.fails("403 AccessDenied", "CancelMessageMoveTask", `{"TaskHandle":%q}`, formatTaskHandle(1, arnOf+"secret"))
 
 	r.users.Grant("1", "7", `{"version":"2.0","statement":[{"effect":"allow","action":["name/cmqqueue:CreateQueue"],"resource":["*"]}]}`)
 	r.ok("CreateQueue", `{"QueueName":"secret"}`)

@@ -82,25 +82,7 @@ func (c call) readAttributes(ctx context.Context, given map[string]string, curre
 	}
 	var err error
 	change.SQS.Stored, err = changeOfStored(stored)
-	if err != nil || c.finalized() {
-		return change, err
-	}
-	return change, change.reduceToLevel2()
-}
-
-// reduceToLevel2 removes the settings that need api.FeatureSQS. It fails if one of them would have an effect.
-func (change *attributeChange) reduceToLevel2() error {
-	stored := change.SQS.Stored
-	change.SQS = api.SQSSettings{}
-	switch {
-	case stored != nil && stored.Set != "":
-		return needsUpgrade("the attribute %s", slices.Min(slices.Collect(maps.Keys(stored.Set.Map()))))
-	case change.DelaySeconds != nil && *change.DelaySeconds > 0:
-		return needsUpgrade("the attribute DelaySeconds")
-	case change.VisibilityTimeout != nil && *change.VisibilityTimeout == 0:
-		return needsUpgrade("a VisibilityTimeout of 0")
-	}
-	return nil
+	return change, err
 }
 
 func unknownAttribute(name string) error {

@@ -28,22 +28,17 @@ type urlResult struct {
 // maxNameLength is SQS's limit for the name of a queue and the label of a permission.
 const maxNameLength = api.MaxQueueNameLength
 
-func (in *createQueueInput) checkName(finalized bool) error {
+func (in *createQueueInput) checkName() error {
 	base, fifo := strings.CutSuffix(in.QueueName, api.FIFOSuffix)
-	switch {
-	case !awscall.IsIdentifier(base) || len(in.QueueName) > maxNameLength || fifo != strings.EqualFold(in.Attributes[fifoAttribute], "true"):
+	if !awscall.IsIdentifier(base) || len(in.QueueName) > maxNameLength || fifo != strings.EqualFold(in.Attributes[fifoAttribute], "true") {
 		return invalidParameter.With("A queue name must have 1 to %d letters, digits, hyphens or underscores. It must end with .fifo if and only if FifoQueue is true.", maxNameLength)
-	case !finalized && fifo:
-		return needsUpgrade("FIFO queues")
-	case !finalized && !api.ValidName(in.QueueName):
-		return needsUpgrade("queue names that do not begin with a letter or have more than %d characters", api.MaxNameLength)
 	}
 	return nil
 }
 
 // createQueue succeeds for an existing queue if the given attributes equal its current attributes.
 func (c call) createQueue(ctx context.Context, in *createQueueInput) error {
-	if err := in.checkName(c.finalized()); err != nil {
+	if err := in.checkName(); err != nil {
 		return err
 	}
 	c.SetRequestTags(in.Tags)
@@ -78,7 +73,6 @@ func (c call) createQueue(ctx context.Context, in *createQueueInput) error {
 	if errors.Is(err, api.ErrQueueNotExist) {
 		settings.SQS.Stored = c.withDefaultEncryption(ctx, settings.SQS.Stored)
 		_, err = c.Backend().CreateQueue(ctx, target, settings)
-		err = c.explainRestriction(err)
 		if errors.Is(err, api.ErrQueueExists) { // a concurrent request has created it, or another account shares a queue under the name
 			existing, _ = c.Backend().FindQueue(ctx, target)
 		}
@@ -213,10 +207,7 @@ func (c call) deleteQueue(ctx context.Context, in *queueInput) error {
 	if err != nil {
 		return err
 	}
-	if c.finalized() {
-		return c.Backend().ForceDeleteQueue(ctx, q.target)
-	}
-	return c.explainRestriction(c.Backend().DeleteQueue(ctx, q.target))
+	return c.Backend().ForceDeleteQueue(ctx, q.target)
 }
 
 func (c call) purgeQueue(in *queueInput) error {
@@ -263,7 +254,7 @@ func (c call) setQueueAttributes(ctx context.Context, in *setAttributesInput) er
 	}
 	if change.QueueSettings != (api.QueueSettings{}) {
 		if _, err := c.Backend().SetQueueAttributes(ctx, q.target, change.QueueSettings); err != nil {
-			return c.explainRestriction(err)
+			return err
 		}
 	}
 	if !change.removeRedrivePolicy {

@@ -3,7 +3,6 @@ package sqs
 import (
 	"bytes"
 	"encoding/base64"
-	"slices"
 	"strings"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -16,7 +15,7 @@ import (
 type receiptHandle struct {
 	queue    api.QueueID
 	handle   api.Handle
-	receipt  api.Receipt // zero if the message was received below api.FeatureSQS
+	receipt  api.Receipt // zero if the message was received below level 3, whose locks outlast an upgrade
 	received int64       // Unix seconds; 0 if the receive had a ReceiveRequestAttemptId
 }
 
@@ -36,13 +35,13 @@ func (h *receiptHandle) fields(f *codec.Form) {
 // its version byte. Standard Base64 has no hyphens either, but would break scripts that put a handle into a URL as it is.
 const escapedPrefix = "B"
 
-// text returns the handle for a client. With escape it has no hyphens, because AWS's extended client for Python cuts a handle
-// at the last one.
-func (h *receiptHandle) text(escape bool) string {
+// text returns the handle for a client. It has no hyphens, because AWS's extended client for Python cuts a handle at the
+// last one.
+func (h *receiptHandle) text() string {
 	f := codec.Writer(append(make([]byte, 0, 64), receiptVersion))
 	h.fields(&f)
 	plain := base64.RawURLEncoding.AppendEncode(make([]byte, 0, maxHandleLength), codec.AppendChecksum(f.Out, 0))
-	if !escape || bytes.IndexByte(plain, '-') < 0 {
+	if bytes.IndexByte(plain, '-') < 0 {
 		return string(plain)
 	}
 	escaped := append(make([]byte, 0, maxHandleLength), escapedPrefix...)
@@ -59,7 +58,8 @@ func (h *receiptHandle) text(escape bool) string {
 	return string(escaped)
 }
 
-// appendUnescaped appends the Base64 text of a handle in either form.
+// appendUnescaped appends the Base64 text of a handle in either form. A client may still hold a handle with
+// hyphens, which earlier releases issued.
 func appendUnescaped(plain []byte, text string) []byte {
 	text, escaped := strings.CutPrefix(text, escapedPrefix)
 	for i := range len(text) {
@@ -73,16 +73,6 @@ func appendUnescaped(plain []byte, text string) []byte {
 		}
 	}
 	return plain
-}
-
-// mayEscapeHandles reports whether all programs that decode the handles of this receive know the escaped form. Besides the
-// nodes, cmq receive --lambda decodes them. In releases 0.4.0 and 0.5.0 it sends Go's default User-Agent, which no AWS SDK
-// does, and "All" in all three lists. Later releases send their own User-Agent.
-func (c call) mayEscapeHandles(in *receiveInput) bool {
-	all := []string{"All"}
-	fromReleasedCommand := slices.Equal(in.AttributeNames, all) && slices.Equal(in.MessageSystemAttributeNames, all) &&
-		slices.Equal(in.MessageAttributeNames, all) && strings.HasPrefix(c.UserAgent(), "Go-http-client/")
-	return !fromReleasedCommand && c.Backend().SharedLevel() >= api.FeatureEscapedHandles
 }
 
 func decodeReceiptHandle(text string) (h receiptHandle, valid bool) {
@@ -100,7 +90,7 @@ func decodeReceiptHandle(text string) (h receiptHandle, valid bool) {
 }
 
 // DeliveryOf lets a command that has received a message through SQS use the actions that only CMQ's API has. It returns the handle for
-// that API, and the count of receives to which the queue's dead-letter policy applies. The count is 0 below api.FeatureSQS.
+// that API, and the count of receives to which the queue's dead-letter policy applies. The count is 0 if the handle has no receipt.
 func DeliveryOf(receiptHandle string) (handle api.Handle, receives int, valid bool) {
 	h, valid := decodeReceiptHandle(receiptHandle)
 	return h.handle, h.receipt.Count, valid
@@ -117,8 +107,6 @@ func (c call) parseReceiptHandle(queue api.QueueID, text string) (h receiptHandl
 		return h, invalidHandle.With("%s is not a receipt handle.", awswire.Quote(text))
 	case h.queue != queue:
 		return h, invalidHandle.With("The receipt handle belongs to another queue.")
-	case !c.finalized():
-		h.receipt = api.Receipt{}
 	}
 	return h, nil
 }

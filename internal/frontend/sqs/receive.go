@@ -32,7 +32,6 @@ type source struct {
 	id     api.QueueID
 	target frontend.Target
 	fifo   bool
-	escape bool // see mayEscapeHandles
 	numbering
 }
 
@@ -58,11 +57,11 @@ func (c call) receiveMessage(in *receiveInput) error {
 	if err != nil {
 		return err
 	}
-	from := source{q.ID, q.target, q.Attributes.Groups.FIFO, c.mayEscapeHandles(in), numberingOf(q.Queue)}
+	from := source{q.ID, q.target, q.Attributes.Groups.FIFO, numberingOf(q.Queue)}
 	if !from.fifo {
 		in.AttemptID = nil // SQS ignores it
 	}
-	request, err := in.validate(c.finalized())
+	request, err := in.validate()
 	if err != nil {
 		return err
 	}
@@ -107,8 +106,8 @@ const receivePause = 500 * time.Millisecond
 // maxNameBytes limits the attribute names of a receive, which it keeps in memory while it waits.
 const maxNameBytes = 4 << 10
 
-// validate returns the call for the receive. finalized is the result of call.finalized.
-func (in *receiveInput) validate(finalized bool) (*api.Receive, error) {
+// validate returns the call for the receive.
+func (in *receiveInput) validate() (*api.Receive, error) {
 	err := cmp.Or(
 		inRange("MaxNumberOfMessages", in.MaxNumberOfMessages, api.Range{Min: 1, Max: awscall.MaxBatchEntries}),
 		inRange("WaitTimeSeconds", in.WaitTimeSeconds, waitRange),
@@ -126,9 +125,7 @@ func (in *receiveInput) validate(finalized bool) (*api.Receive, error) {
 		return nil, invalidParameter.With("The lists of attribute names have %d bytes together. At most %d are allowed.", size, maxNameBytes)
 	}
 	request := &api.Receive{Max: 1, DefaultWait: in.WaitTimeSeconds == nil}
-	if finalized {
-		request.ReceiveOptions = api.ReceiveOptions{AllowNoLock: true, DeadLetterExhausted: true, BatchGroups: true}
-	}
+	request.ReceiveOptions = api.ReceiveOptions{AllowNoLock: true, DeadLetterExhausted: true, BatchGroups: true}
 	if in.MaxNumberOfMessages != nil {
 		request.Max = int(*in.MaxNumberOfMessages)
 	}
@@ -140,9 +137,6 @@ func (in *receiveInput) validate(finalized bool) (*api.Receive, error) {
 	}
 	if in.VisibilityTimeout != nil {
 		request.Lock, request.NoLock = time.Duration(*in.VisibilityTimeout)*time.Second, *in.VisibilityTimeout == 0
-		if request.NoLock && !finalized {
-			return nil, needsUpgrade("a VisibilityTimeout of 0")
-		}
 	}
 	return request, nil
 }
@@ -171,7 +165,7 @@ func (c call) present(in *receiveInput, from source, m *api.Message) receivedMes
 		handle.received = c.Now().Unix()
 	}
 	out := receivedMessage{
-		MessageID: m.UUID(c.Backend().IDSalts().Of(m.ID)), ReceiptHandle: handle.text(from.escape),
+		MessageID: m.UUID(c.Backend().IDSalts().Of(m.ID)), ReceiptHandle: handle.text(),
 		Body: awswire.StringOf(body), MD5OfBody: md5Hex(body),
 		MessageAttributes: attributes, MD5OfMessageAttributes: attributes.digest(),
 	}

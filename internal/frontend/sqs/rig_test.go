@@ -1,13 +1,11 @@
 package sqs
 
 import (
-	"cmp"
 	"log/slog"
 	"maps"
 	"net"
 	"net/http"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -32,8 +30,7 @@ type rig struct {
 	scheme string
 	host   string
 	client *http.Client
-	level  atomic.Uint32 // replaces the feature level that the front end sees, unless it is 0
-	user   string        // whose key signs the requests
+	user   string // whose key signs the requests
 }
 
 const (
@@ -60,7 +57,7 @@ func newRigWithBackend(t *testing.T, limits func(*api.Limits), wrap func(fronten
 	r := &rig{t: t, clock: c, fake: frontendtest.New(t, c, limits), users: new(frontendtest.Users), scheme: "http", user: "1", client: &http.Client{Transport: new(http.Transport)}}
 	r.users.Grant("1", "1")
 	r.users.Grant("2", "2")
-	backend := frontend.NewBackend(wrap(forcedLevel{r.fake, &r.level}))
+	backend := frontend.NewBackend(wrap(r.fake))
 	portConfig := cmqhttp.Config{Backend: backend, Keys: r.users, Logger: slog.New(slog.DiscardHandler)}
 	config := awscall.Config{Backend: portConfig.Backend, Clock: c}
 	for _, f := range change {
@@ -105,16 +102,6 @@ func (r *rig) serve(listener net.Listener) {
 		<-done
 	})
 	r.host = listener.Addr().String()
-}
-
-// forcedLevel replaces the feature level, unless level is 0.
-type forcedLevel struct {
-	frontend.Unguarded
-	level *atomic.Uint32
-}
-
-func (s forcedLevel) SharedLevel() api.SharedLevel {
-	return cmp.Or(api.SharedLevel(s.level.Load()), s.Unguarded.SharedLevel())
 }
 
 // aws returns the client for the rig's current address and user. The methods below are short forms of its methods.

@@ -80,11 +80,7 @@ func (in *messageInput) validate(c call, q *queue) (*message, error) {
 	if err != nil {
 		return nil, err
 	}
-	m := &message{Content: api.Content{Body: in.MessageBody.Bytes()}}
-	m.MessageAttributes, err = in.attributes(c, keys)
-	if err != nil {
-		return nil, err
-	}
+	m := &message{Content: api.Content{Body: in.MessageBody.Bytes(), MessageAttributes: in.attributes(c, keys)}}
 	m.result = sendResult{
 		MD5OfMessageBody: md5Hex(m.Body), MD5OfMessageAttributes: in.MessageAttributes.digest(), MD5OfMessageSystemAttributes: in.MessageSystemAttributes.digest(),
 	}
@@ -96,26 +92,17 @@ func (in *messageInput) validate(c call, q *queue) (*message, error) {
 	if refusal := q.Attributes.CheckMessage(keys, m.delay); refusal != nil {
 		return nil, refusal
 	}
-	if refusal := q.Attributes.CheckDelayAt(c.Backend().SharedLevel(), keys, m.delay); refusal != nil {
-		return nil, refusal
-	}
 	return m, nil
 }
 
 // attributes converts everything but the body of a valid message.
-func (in *messageInput) attributes(c call, keys api.MessageKeys) (api.MessageAttributes, error) {
+func (in *messageInput) attributes(c call, keys api.MessageKeys) api.MessageAttributes {
 	m := api.MessageAttributes{Typed: awscall.TypedAttributes(in.MessageAttributes), MessageKeys: keys}
-	if !c.finalized() {
-		if in.GroupID != nil || len(in.MessageSystemAttributes) > 0 {
-			return m, needsUpgrade("MessageGroupId or MessageSystemAttributes")
-		}
-		return m, checkOnlyHeaders(&m)
-	}
 	m.Sender, m.TraceHeader = c.Caller.Principal.User(), string(in.MessageSystemAttributes[traceAttribute].StringValue)
 	if m.TraceHeader == "" {
 		m.TraceHeader = c.TraceHeader()
 	}
-	return m, nil
+	return m
 }
 
 // sendCall returns the call that stores messages in one log entry.
@@ -211,9 +198,7 @@ func (c call) sendMessageBatch(in *sendBatchInput) error {
 		target = target.Importing(in.Entries[0].ImportID)
 	}
 	var duplicates uint64
-	together := func(i, k int) bool {
-		return sources[i] == sources[k] && (messages[i].delay == messages[k].delay || c.finalized())
-	}
+	together := func(i, k int) bool { return sources[i] == sources[k] }
 	err = b.runGroups(together, func(group []int) error {
 		send := sendCall(api.Pick(messages, group)...)
 		send.Imported = sources[group[0]]

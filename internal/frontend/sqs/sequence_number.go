@@ -33,7 +33,7 @@ type arrival struct {
 // That is lower than the queue's later numbers, also as text.
 func (c call) sequenceNumber(n numbering, a arrival) string {
 	switch {
-	case a.order == 0 || c.Backend().SharedLevel() < api.FeatureSequenceNumbers:
+	case a.order == 0:
 		return fmt.Sprintf("1%020d", a.position)
 	case !n.short && c.Backend().LongSequenceNumbers():
 		return a.longNumber()

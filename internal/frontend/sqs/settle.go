@@ -24,7 +24,7 @@ func (s *settlement) sharesCallWith(other *settlement) bool {
 }
 
 // settleCall returns the call that executes the settlements. In a FIFO queue, a handle expires with its visibility timeout.
-func (c call) settleCall(list ...*settlement) api.Call {
+func settleCall(list ...*settlement) api.Call {
 	handles := make([]api.Handle, len(list))
 	var receipts []api.Receipt
 	for i, s := range list {
@@ -34,7 +34,7 @@ func (c call) settleCall(list ...*settlement) api.Call {
 		}
 	}
 	if list[0].deletes {
-		anyDelivery := !list[0].fifo && receipts != nil && c.Backend().SharedLevel() >= api.FeatureLateDeletes
+		anyDelivery := !list[0].fifo && receipts != nil
 		return &api.Delete{Handles: handles, Receipts: receipts, RequireLock: list[0].fifo, AnyDelivery: anyDelivery}
 	}
 	return &api.ChangeVisibility{Handles: handles, Receipts: receipts, RequireLock: list[0].fifo, Lock: list[0].timeout}
@@ -55,8 +55,7 @@ func (s *settlement) outcome(refusal *api.Error, inBatch bool) error {
 	case refusal.Equal(api.ErrRedelivered), s.deletes && s.hasReceipt(): // another consumer has the message, or the delete is a repeat
 		return nil
 	case s.deletes:
-		return invalidHandle.With("The visibility timeout has ended, or the message is already deleted. Such deletes succeed for messages " +
-			"that are received after the upgrade of the cluster is finalized.")
+		return invalidHandle.With("The visibility timeout has ended, or the message is already deleted.")
 	case refusal.Equal(api.ErrMessageGone) && inBatch:
 		return invalidHandle.With("The message of this receipt handle was deleted or dead-lettered.")
 	}
@@ -107,7 +106,7 @@ func (c call) settle(url string, in settlementInput) error {
 	if err != nil {
 		return err
 	}
-	return c.Start(c.Backend(), q.target, c.settleCall(s), func(reply *api.Reply) error { return s.outcome(reply.Errors[0], false) })
+	return c.Start(c.Backend(), q.target, settleCall(s), func(reply *api.Reply) error { return s.outcome(reply.Errors[0], false) })
 }
 
 // settleBatch executes a batch of settlements, and returns the outcome of each entry.
@@ -128,7 +127,7 @@ func settleBatch[E interface {
 		list[i], b.errors[i] = e.validate(c, q)
 	}
 	return b, b.runGroups(func(i, k int) bool { return list[i].sharesCallWith(list[k]) }, func(group []int) error {
-		reply, err := c.StartAndWait(c.Backend(), q.target, c.settleCall(api.Pick(list, group)...))
+		reply, err := c.StartAndWait(c.Backend(), q.target, settleCall(api.Pick(list, group)...))
 		if err != nil {
 			return err
 		}

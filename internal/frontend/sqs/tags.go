@@ -15,9 +15,6 @@ func (c call) readTags(tags map[string]string) (*api.MapChange, error) {
 	if err := awscall.CheckTags(tags, invalidParameter); err != nil {
 		return nil, err
 	}
-	if !c.finalized() {
-		return nil, needsUpgrade("tags")
-	}
 	return &api.MapChange{Set: api.NewTextMap(tags)}, nil
 }
 
@@ -54,8 +51,6 @@ func (c call) untagQueue(ctx context.Context, in *untagInput) error {
 		return err
 	case len(in.TagKeys) == 0 || len(in.TagKeys) > awscall.MaxUntagKeys:
 		return invalidParameter.With("TagKeys must have 1 to %d keys.", awscall.MaxUntagKeys)
-	case !c.finalized(): // no queue has tags
-		return nil
 	}
 	return c.changeTags(ctx, q, awscall.RemoveTags(in.TagKeys))
 }

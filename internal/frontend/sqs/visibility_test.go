@@ -78,39 +78,6 @@ func TestQueueDelay(t *testing.T) {
 	}
 }
 
-func TestClusterThatIsNotFinalized(t *testing.T) {
-	r := newRig(t)
-	r.level.Store(uint32(api.Level2))
-	r.fake.Answer(func(req api.Request) (*api.Reply, error) {
-		if receive, is := req.Call.(*api.Receive); is {
-			receive.Schedule = api.Schedule{} // the router sets it by the real level, not by the one that the front end sees
-		}
-		if api.RequiredLevel(req.Call) > api.Level2 {
-			return nil, api.ErrInternal
-		}
-		return nil, nil
-	})
-	r.ok("CreateQueue", `{"QueueName":"work","Attributes":{"DelaySeconds":"0","Policy":"","SqsManagedSseEnabled":"false","RedrivePolicy":%q}}`, redriveTo("q", 5))
-	for _, c := range [][2]string{
-		{"CreateQueue", `"QueueName":"1a"`}, {"CreateQueue", `"QueueName":"a","tags":{"k":"v"}`}, {"TagQueue", `"Tags":{"k":"v"}`},
-		{"SetQueueAttributes", `"Attributes":{"VisibilityTimeout":"0"}`}, {"SetQueueAttributes", `"Attributes":{"DelaySeconds":"1"}`},
-		{"SetQueueAttributes", `"Attributes":{"Policy":"{}"}`}, {"RemovePermission", `"Label":"a"`}, {"DeleteQueue", `"Unused":1`},
-		{"CreateQueue", `"QueueName":"a","Attributes":{"RedrivePolicy":` + string(api.Payload(redriveTo("work", 1))) + `}`},
-		{"CreateQueue", `"QueueName":"a.fifo","Attributes":{"FifoQueue":"true"}`},
-		{"SendMessage", `"MessageBody":"a","MessageGroupId":"g"`}, {"ReceiveMessage", `"VisibilityTimeout":0`},
-		{"SendMessage", `"MessageBody":"a","MessageAttributes":{"n":{"DataType":"Number","StringValue":"1"}}`},
-	} {
-		require.Contains(t, r.fails("400 UnsupportedOperation", c[0], `{"QueueUrl":"q",%s}`, c[1]), "cmq cluster version --finalize")
-	}
-	r.ok("SendMessage", `{"QueueUrl":"q","MessageBody":"a","MessageAttributes":%s}`, twoAttributes)
-	got := r.receive("q")[0]
-	require.Equal(t, parse[awsclient.MessageAttributes](t, twoAttributes), got.MessageAttributes)
-	r.ok("DeleteMessage", awsclient.DeleteOne, "q", got.ReceiptHandle)
-	r.fails("404 ReceiptHandleIsInvalid", "DeleteMessage", awsclient.DeleteOne, "q", got.ReceiptHandle)
-	body := r.ok("SendMessageBatch", `{"QueueUrl":"q","Entries":[{"Id":"a","MessageBody":"a","MessageGroupId":"g"},{"Id":"b","MessageBody":"b"}]}`)
-	require.Equal(t, "b a:AWS.SimpleQueueService.UnsupportedOperation", outcomes(t, body), "an unsupported entry does not fail its batch")
-}
-
 func TestLateAndRepeatedFIFODeletesTakeOneWriteEach(t *testing.T) {
 	r := newFIFORig(t)
 	r.aws().SendTo(fifo, "g", "a")
