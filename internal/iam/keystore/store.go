@@ -111,7 +111,7 @@ func (k *Store) Loaded() bool {
 // EndedSessions implements console.Sessions. The sessions of temporary keys are recorded under their rule.
 func (k *Store) EndedSessions(key string) (ended api.EndedSessions, recorded bool) {
 	table := k.meta.Table()
-	return table.KeyHistory(api.StoredKeyID(key)).Sessions, table.Level() >= api.FeatureSessionRevocation
+	return table.KeyHistory(api.StoredKeyID(key)).Sessions, true
 }
 
 // EndSession implements console.Sessions.
@@ -144,7 +144,7 @@ func (k *Store) ReportUses(ctx context.Context, used map[string]bool) {
 			ids = append(ids, id)
 		}
 	}
-	if len(ids) == 0 || table.Level() < api.FeatureKeyManagement {
+	if len(ids) == 0 {
 		return
 	}
 	ctx, cancel := clock.WithTimeout(ctx, k.clock, UseCheckInterval)

@@ -51,11 +51,8 @@ func (k *Store) Issue(t api.TemporaryID) (*api.AccessKey, bool) {
 		return nil, false
 	}
 	blocked, generation := table.BlocksOf(&t)
-	switch {
-	case blocked || generation > 0: // these need the fingerprint, even while the level of a newly linked site is unknown
+	if blocked || generation > 0 { // these need the fingerprint
 		t.Fingerprint, t.Generation = cmp.Or(t.Fingerprint, api.SubjectFingerprint(t.Subject)), generation
-	case table.SharedLevel() < api.FeatureSubjectBlocks && len(t.Sources) == 0:
-		t.Fingerprint = ""
 	}
 	for ; ; t.Expires-- { // a login in the same second as an ended one would get the same id
 		id, ok := t.Format(func(text string) string { return macOf(rule, text) })

@@ -25,8 +25,8 @@ func withName(id api.TemporaryID, name string) api.TemporaryID {
 	return id
 }
 
-// describeToken begins with the quoted name, for api.Audited.DeriveSubject. BlockedSub parses it, and release 0.6.0
-// parses it up to the issuer. OpenID Connect limits a subject to 255 characters.
+// describeToken begins with the quoted name, for api.Audited.DeriveSubject. BlockedSub parses it, also in
+// stored records. OpenID Connect limits a subject to 255 characters.
 func describeToken(t *oidc.Token) string {
 	if t.Name != t.Subject {
 		return fmt.Sprintf("%.255q (sub %.255q) of %s", t.Name, t.Subject, t.Issuer)

@@ -59,7 +59,8 @@ var commonClaims = []string{
 	"ref", "ref_type", "ref_protected", "environment", "event_name", "workflow", "runner_environment", "repository_visibility",
 }
 
-// limitsSubject reports whether a condition excludes some subjects. It must accept all that release 0.4.0 accepted.
+// limitsSubject reports whether a condition excludes some subjects. It also judges stored rules, so it must
+// accept all that it has ever accepted.
 func limitsSubject(claim, pattern string) bool {
 	if slices.Contains(commonClaims, claim) || slices.Contains(publicGroups, pattern) {
 		return false

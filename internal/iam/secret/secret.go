@@ -100,8 +100,7 @@ func (r *Ring) readLines(ctx context.Context) (lines, lost []string, err error) 
 	return lines, lost, nil
 }
 
-// LostKeyPrefix and a fingerprint form the line with which an operator gives up a storage key. Releases before 0.6.0
-// read that line as a comment.
+// LostKeyPrefix and a fingerprint form the line with which an operator gives up a storage key.
 const LostKeyPrefix = "# lost-key:"
 
 // LostKeys returns the fingerprints that follow LostKeyPrefix. Only the ring that Guard.Check receives has them.

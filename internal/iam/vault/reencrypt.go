@@ -57,10 +57,9 @@ func (v *Vault) fingerprintsToReport() []string {
 	return reported
 }
 
-// reportFingerprints records the fingerprints in the metadata, unless they are already there or the feature level does not support
-// encryption.
+// reportFingerprints records the fingerprints in the metadata, unless they are already there.
 func (v *Vault) reportFingerprints(ctx context.Context, table *meta.Table, reported []string) error {
-	if table.Level() < api.FeatureSecretEncryption || slices.Equal(table.EncryptionKeysOf(v.cfg.Self), reported) {
+	if slices.Equal(table.EncryptionKeysOf(v.cfg.Self), reported) {
 		return nil
 	}
 	return v.cfg.Meta.Change(ctx, &meta.SetEncryptionKeys{Node: v.cfg.Self, Fingerprints: reported})
@@ -69,9 +68,6 @@ func (v *Vault) reportFingerprints(ctx context.Context, table *meta.Table, repor
 // encryptPlaintextSecrets reports this node's fingerprints. On the leader of set 0 it then encrypts the secrets that are in
 // plaintext, or decrypts all secrets if encryption is being disabled.
 func (v *Vault) encryptPlaintextSecrets(ctx context.Context, table *meta.Table, reported []string) error {
-	if table.Level() < api.FeatureSecretEncryption {
-		return nil
-	}
 	ctx, cancel := clock.WithTimeout(ctx, v.cfg.Clock, callTimeout)
 	defer cancel()
 	if err := v.reportFingerprints(ctx, table, reported); err != nil || !v.cfg.Leading() {
@@ -194,11 +190,6 @@ func (v *Vault) ReencryptAll(ctx context.Context) error {
 	switch {
 	case s.Key == "":
 		return adminapi.Errorf(adminapi.CodeConflict, "this node has no cluster secret (cluster.secret_file), so it cannot encrypt stored secrets")
-	case table.Level() < api.FeatureSecretEncryption:
-		return adminapi.Errorf(adminapi.CodeConflict,
-			"encrypting stored secrets needs feature level %d, but the cluster is at feature level %d; upgrade all nodes, then run: "+
-				"cmq cluster version --finalize",
-			api.FeatureSecretEncryption, table.Level())
 	case encryptionIsBeingDisabled(table):
 		return adminapi.Errorf(adminapi.CodeConflict, "peer.tls is off on a node, which means that the cluster secret is being removed, so stored secrets are not encrypted")
 	case len(s.Without) > 0:

@@ -23,7 +23,7 @@ func TestSigningKeyIsLostOnlyAfterAllOtherSecretsAreReplaced(t *testing.T) {
 		return &meta.SetEncryptionKeys{Node: 1, Fingerprints: []string{fingerprint}}
 	}
 	require.False(t, lostAfter(
-		&meta.Bootstrap{Cluster: 1, Nodes: []api.Node{{ID: 1}}}, &meta.RaiseLevel{Level: api.FeatureSNSInMetadata}, report(encrypt.Fingerprint(key)),
+		&meta.Bootstrap{Cluster: 1, Nodes: []api.Node{{ID: 1}}}, &meta.RaiseLevel{Level: api.FloorLevel}, report(encrypt.Fingerprint(key)),
 		&meta.CreateSigningKey{Key: api.SigningKey{PrivateKey: encrypt.Encrypt(key, "private", OwnerOfSigningKey()...), Certificate: "c"}},
 	))
 	require.False(t, lostAfter(report(fingerprintOff)), "the node may still have the key")

@@ -46,11 +46,6 @@ func UnpackSecret(packed string) string {
 	return string(stored)
 }
 
-// encryptsEndpoint reports whether the endpoint of a subscription is to be stored encrypted. A URL with credentials is encrypted as a whole.
-func encryptsEndpoint(table *meta.Table, endpoint string) bool {
-	return table.Level() >= api.FeatureEndpointEncryption && api.HasCredentials(endpoint)
-}
-
 // storedSecret is a secret in the metadata, in the form of the command that would replace it.
 type storedSecret struct {
 	meta.ReencryptSecret
@@ -89,7 +84,7 @@ func secretsOf(table *meta.Table, keys []string, resources []api.QueueID) (list 
 		for _, secret := range s.Push.Secrets() { // before the endpoint: if both have the same text, the command replaces the secret first
 			list = append(list, storedSecret{meta.ReencryptSecret{Subscription: s.ID, Old: secret}, OwnerOfPush(s.Owner, topic.Name, s.Name)})
 		}
-		if encrypt.IsEncrypted(s.Endpoint) || encryptsEndpoint(table, s.Endpoint) {
+		if encrypt.IsEncrypted(s.Endpoint) || api.HasCredentials(s.Endpoint) { // such a URL is encrypted as a whole
 			list = append(list, storedSecret{meta.ReencryptSecret{Subscription: s.ID, Old: s.Endpoint}, OwnerOfEndpoint(s.Owner, topic.Name, s.Name)})
 		}
 	}
@@ -107,9 +102,6 @@ type secretCounts struct {
 func (c *secretCounts) update(table *meta.Table) map[string]int {
 	if table == c.table {
 		return c.byKey
-	}
-	if c.table != nil && c.table.Level() != table.Level() { // see encryptsEndpoint
-		*c = secretCounts{}
 	}
 	keys, resources, count := table.ChangedKeys(c.table), table.ChangedResources(c.table), map[string]int{}
 	add := func(of *meta.Table, n int) {

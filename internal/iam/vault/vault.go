@@ -164,10 +164,10 @@ func (v *Vault) MissingKeys(table *meta.Table) (missing []string) {
 }
 
 // encryptionKey returns the key for encrypting secrets: the first key that all nodes have, or that is already in use. It returns nil
-// if secrets must stay in plaintext, because there is no cluster secret, the feature level does not support encryption, encryption
-// is being disabled, or some node could not decrypt them yet.
+// if secrets must stay in plaintext, because there is no cluster secret, encryption is being disabled, or some
+// node could not decrypt them yet.
 func (v *Vault) encryptionKey(table *meta.Table) []byte {
-	if table.Level() < api.FeatureSecretEncryption || encryptionIsBeingDisabled(table) {
+	if encryptionIsBeingDisabled(table) {
 		return nil
 	}
 	for _, key := range v.encryptionKeys() {
@@ -204,7 +204,7 @@ func (v *Vault) nodesWithoutKey(table *meta.Table, fingerprint string) (list []a
 // MaybeEncrypt encrypts a secret if the cluster currently encrypts secrets, and otherwise returns it unchanged.
 func (v *Vault) MaybeEncrypt(text string, owner []string) string {
 	table := v.cfg.Meta.Table()
-	if owner[0] == endpointOwner && !encryptsEndpoint(table, text) {
+	if owner[0] == endpointOwner && !api.HasCredentials(text) {
 		return text
 	}
 	if key := v.encryptionKey(table); key != nil && text != "" {
