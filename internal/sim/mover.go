@@ -71,10 +71,7 @@ func (m *mover) runStep(step transfer.Step) {
 		delete(m.v.active, m.key)
 	case step.Find != nil:
 		to, ok := m.find(step.Find.Queue)
-		if m.client.w.sharesLevel(api.FeatureFailedMessages) {
-			to.Level = api.FeatureFailedMessages
-		}
-		m.runStep(m.source.Found(to, ok, m.client.time()))
+		m.runStep(m.source.Found(to, ok))
 	case step.Offer != nil:
 		m.v.offer(step.Set, &offer{step.Offer, m})
 	case step.Backoff > 0:

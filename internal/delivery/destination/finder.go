@@ -32,20 +32,14 @@ type Finder struct {
 	Logger         *slog.Logger
 }
 
-// Find is a dispatch.Target.
-func (f *Finder) Find(ctx context.Context, queue api.QueueID, source api.ShardID) (transfer.Destination, bool) {
-	to, ok := f.find(ctx, queue, source)
-	to.Level = f.Meta.Table().SharedLevel()
-	return to, ok
-}
-
 // Paused is a dispatch.Paused.
 func (f *Finder) Paused(outbox api.ShardID) bool {
 	s := f.Meta.Table().SubscriptionByShard(outbox)
 	return s != nil && s.Push.Paused
 }
 
-func (f *Finder) find(ctx context.Context, queue api.QueueID, source api.ShardID) (transfer.Destination, bool) {
+// Find is a dispatch.Target.
+func (f *Finder) Find(ctx context.Context, queue api.QueueID, source api.ShardID) (transfer.Destination, bool) {
 	q := f.Meta.TargetQueue(ctx, queue, source)
 	switch {
 	case q == nil && queue == 0:
@@ -75,7 +69,7 @@ func (f *Finder) find(ctx context.Context, queue api.QueueID, source api.ShardID
 		return to, false
 	}
 	to.FailFast, to.Sync = s.Format.OfSNS(), f.Meta.Sync
-	if s.UsesQueueDelay() && table.SharedLevel() >= api.FeatureDelayedDeliveries {
+	if s.UsesQueueDelay() {
 		to.Delay = q.Attributes.Delay
 	}
 	topic := table.TopicByID(s.Topic)
@@ -88,7 +82,7 @@ func (f *Finder) find(ctx context.Context, queue api.QueueID, source api.ShardID
 	if c.formatter != nil && c.formatter.Signs() {
 		to.Parallel = onAllProcessors
 	}
-	if c.formatter != nil && table.SharedLevel() >= api.FeatureSubstitutions {
+	if c.formatter != nil {
 		to.Shared = c.shared()
 	}
 	return to, true
@@ -162,7 +156,7 @@ func (f *Finder) converter(ctx context.Context, t *api.Topic, s *api.Subscriptio
 		return nil
 	}
 	c := &converter{sub: s, dropKeys: s.Format.OfSNS() && t.Groups.FIFO && !q.Attributes.Groups.FIFO}
-	c.ownID = s.Format.OfSNS() && f.Meta.Table().SharedLevel() >= api.FeatureCopyIDs
+	c.ownID = s.Format.OfSNS()
 	if s.Format != api.FormatSNS {
 		return c
 	}

@@ -75,7 +75,7 @@ func (s *sets) left() int {
 	return len(s.dead)
 }
 
-// TestForwardOversizedMessage checks that the message blocks later messages only for a limited time.
+// TestForwardOversizedMessage checks that the message does not block later messages.
 func TestForwardOversizedMessage(t *testing.T) {
 	long := strings.Repeat("x", 11)
 	for _, set := range []api.SetID{2, 7} {
@@ -84,17 +84,8 @@ func TestForwardOversizedMessage(t *testing.T) {
 				s := &sets{outbox: true, dead: []string{"a", "b", long, long, "c"}, set: set, none: none}
 				m := s.mover(always)
 				m.Notify(7, source, s.topic())
-				if none { // below api.FeatureFailedMessages, the messages would be deleted
-					<-time.After(transfer.OversizeTimeout - time.Second)
-					synctest.Wait()
-					require.Equal(t, []string{"a", "b"}, s.delivered())
-					<-time.After(2 * transfer.MaxBackoff)
-					synctest.Wait()
-					require.Equal(t, 2, s.left(), "each has its time")
-				} else {
-					<-time.After(time.Second)
-					require.Zero(t, s.left())
-				}
+				<-time.After(time.Second)
+				require.Zero(t, s.left())
 				m.wait(t)
 				m.Close()
 				if none {
@@ -119,25 +110,6 @@ func TestUndeliveredMessageIsLoggedWithItsSubscription(t *testing.T) {
 		m.wait(t)
 		m.Close()
 		require.Contains(t, log.String(), "subscription=subsc-0000000b ")
-	})
-}
-
-// TestRaisedSizeLimitResumesForwarding checks that the queue gets the rejected message at once.
-func TestRaisedSizeLimitResumesForwarding(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := &sets{outbox: true, dead: []string{strings.Repeat("x", 11), "c"}, none: true, metadataChanged: make(chan struct{})}
-		m := s.mover(always)
-		defer m.Close()
-		m.Notify(sourceSet, source, s.topic())
-		<-time.After(transfer.OversizeTimeout - time.Second)
-		require.Empty(t, s.delivered())
-		s.mu.Lock()
-		s.size = 11
-		s.mu.Unlock()
-		close(s.metadataChanged)
-		<-time.After(2 * transfer.MinBackoff)
-		synctest.Wait()
-		require.Equal(t, []string{strings.Repeat("x", 11), "c"}, s.delivered())
 	})
 }
 

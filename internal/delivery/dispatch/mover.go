@@ -99,7 +99,7 @@ func (m *Mover) Notify(set api.SetID, shard, topic api.ShardID) {
 		return
 	}
 	m.active[at] = false
-	j := &job{task: clock.StartTask(m.clock), topic: topic, source: transfer.Source{Set: set, Shard: shard, Outbox: topic != 0, OversizeTimeout: transfer.OversizeTimeout}}
+	j := &job{task: clock.StartTask(m.clock), topic: topic, source: transfer.Source{Set: set, Shard: shard, Outbox: topic != 0}}
 	if topic != 0 {
 		m.topicOf(j.key()).expected[shard] = expectation{}
 	}
@@ -165,7 +165,7 @@ func (m *Mover) runStep(j *job, step transfer.Step) transfer.Step {
 		if j.listedInPause && step.Find.Queue == 0 && (ok || to.Deleted) {
 			return j.source.Begin() // an operator may have deleted the listed messages before resuming
 		}
-		return j.source.Found(to, ok, clock.Instant(m.clock))
+		return j.source.Found(to, ok)
 	case step.Offer != nil:
 		j.lastOffer = batcherKey{step.Set, step.Offer.Form}
 		v := m.offer(j.key(), j.lastOffer, &offer{Offer: step.Offer, answered: make(chan offerResult, 1)})

@@ -34,7 +34,7 @@ func listFor(ordinals ...uint8) *api.Reply {
 func firstCopyStep(s *Source, list *api.Reply, to Destination) Step {
 	s.Begin()
 	s.Answered(list, nil)
-	return s.Found(to, true, start)
+	return s.Found(to, true)
 }
 
 func TestDeadLettersGoToTheShardsOfTheirGroupsInOrder(t *testing.T) {

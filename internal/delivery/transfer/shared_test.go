@@ -33,7 +33,7 @@ func found(to Destination, sizes ...int) (*Source, Step) {
 	s := &Source{Set: 1, Shard: 5, Outbox: true}
 	s.Begin()
 	s.Answered(transferList(0, sizes...), nil)
-	return s, s.Found(to, true, start)
+	return s, s.Found(to, true)
 }
 
 func TestQueuesShareOneConvertedMessage(t *testing.T) {
@@ -80,10 +80,10 @@ func TestRefusedMessageReturnsToItsOutbox(t *testing.T) {
 	require.Equal(t, []*Offer{step.Offer}, l.Unshared)
 	require.Equal(t, "list 0 at 1", describe(s.Offered(0, ErrUnshared)))
 	s.Answered(transferList(0, 11, 1), nil)
-	require.Equal(t, "forget 8 at 1", describe(s.Found(to, true, start)), "the outbox gives the message up")
+	require.Equal(t, "forget 8 at 1", describe(s.Found(to, true)), "the outbox gives the message up")
 	s.Answered(&api.Reply{}, nil)
 	s.Answered(transferList(0, 1), nil)
-	require.Equal(t, "offer 1 to set 1", describe(s.Found(to, true, start)))
+	require.Equal(t, "offer 1 to set 1", describe(s.Found(to, true)))
 }
 
 func TestDelayedQueueGetsItsOwnCopy(t *testing.T) {

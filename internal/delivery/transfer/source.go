@@ -46,10 +46,6 @@ const (
 
 	// StandbyBackoff is the longest pause while the source is active at the other site, or that site is needed and unreachable.
 	StandbyBackoff = 500 * time.Millisecond
-
-	// OversizeTimeout is how long a message that is too large for its queue blocks the later messages, if giving it up
-	// would delete it. It equals the longest retry schedule of BACKOFF_RETRY. The timer restarts on a new leader.
-	OversizeTimeout = 3 * 29 * time.Second
 )
 
 // Reasons why messages wait.
@@ -61,7 +57,7 @@ var (
 
 // Destination is the shard of a queue that receives transferred messages.
 type Destination struct {
-	Deleted    bool // the queue no longer exists; of the other fields, only FailFast and Level may be set
+	Deleted    bool // the queue no longer exists; of the other fields, only FailFast may be set
 	Set        api.SetID
 	Shard      api.ShardID
 	MaxMsgSize int         // of the queue, in bytes
@@ -79,8 +75,6 @@ type Destination struct {
 	FailFast bool
 	// Sync brings the metadata up to date, from which this destination was read. It may be nil.
 	Sync func(context.Context) error
-	// Level decides which optional fields the requests may have.
-	Level api.SharedLevel
 	// Delay delays the messages of an outbox, but not its dead letters.
 	Delay time.Duration
 
@@ -111,17 +105,14 @@ func DestinationOf(q *api.Queue, source api.ShardID) Destination {
 
 // Source is the state of moving one shard's transfer list. It is not safe for concurrent use.
 type Source struct {
-	Set             api.SetID
-	Shard           api.ShardID
-	Outbox          bool
-	OversizeTimeout time.Duration
+	Set    api.SetID
+	Shard  api.ShardID
+	Outbox bool
 
 	phase    phase
 	list     *api.Reply // the head of the transfer list
 	deaths   api.TransferListInfo
 	to       Destination // the destination of an outbox's messages
-	refused  uint64      // transfer number of the message that is too large for the queue
-	since    time.Time   // when that message was first found to be too large; zero: there was none
 	synced   bool        // the metadata was synchronized after the transfer list was read
 	givenUp  *GivenUp    // the messages that are being given up
 	cause    string      // api.Forget.Cause for them
@@ -255,7 +246,7 @@ func (s *Source) listed(reply *api.Reply) Step {
 }
 
 // Found takes the result of a Find step. ok is false if the destination is unknown or must not get messages now.
-func (s *Source) Found(to Destination, ok bool, now time.Time) Step {
+func (s *Source) Found(to Destination, ok bool) Step {
 	switch {
 	case s.deaths.Moved && to.Deleted:
 		return s.reclaim()
@@ -263,7 +254,7 @@ func (s *Source) Found(to Destination, ok bool, now time.Time) Step {
 		s.givenUp.DeadLettered = false
 		return s.forget(s.list.FirstTransfer + uint64(len(s.list.Messages)))
 	case to.Deleted && to.FailFast && s.Outbox && s.list.Overdue == 0:
-		return s.giveUp(len(s.list.Messages), &to, errDeleted)
+		return s.giveUp(len(s.list.Messages), errDeleted)
 	case !ok:
 		return s.fail(ErrNoTarget)
 	}
@@ -282,9 +273,9 @@ func (s *Source) Found(to Destination, ok bool, now time.Time) Step {
 	case err != nil:
 		return s.fail(err)
 	case len(fit) == 0 && to.FailFast:
-		return s.giveUp(1, &to, refusal)
+		return s.giveUp(1, refusal)
 	case len(fit) == 0:
-		return s.tooLong(&to, refusal, now)
+		return s.tooLong(&to, refusal)
 	case len(fit) < len(s.list.Messages):
 		s.list.Upto = 0
 	}
@@ -345,7 +336,7 @@ func (s *Source) copy(to Destination) Step {
 		return s.fail(err)
 	}
 	for i := range s.list.Messages {
-		if to.Level < api.FeatureDeadLetterTags || s.Outbox { // a redrive of an outbox's dead letter goes to a queue
+		if s.Outbox { // a redrive of an outbox's dead letter goes to a queue
 			s.list.Messages[i].Publication = nil
 		}
 		// A subscription's dead letter that a job moves to the subscription's queue is no longer a dead letter; see sourceAfterMove.
@@ -368,35 +359,21 @@ func (s *Source) reclaim() Step {
 	return Step{Set: s.Set, Request: api.Request{Shard: s.Shard, Call: &api.Job{TakeBack: s.list.FirstTransfer + uint64(len(s.list.Messages))}}}
 }
 
-// tooLong handles an outbox whose first message is too large for its queue. It gives the message up at once if that keeps
-// the message, as a dead letter or a failed message. Otherwise it first waits for OversizeTimeout.
-func (s *Source) tooLong(to *Destination, refusal error, now time.Time) Step {
-	kept := s.list.Destination != 0 || to.Level >= api.FeatureFailedMessages
-	switch {
-	case kept && to.Sync != nil && !s.synced: // the limit may have been raised before the message was published
+// tooLong gives up an outbox's first message, which is too large for its queue.
+func (s *Source) tooLong(to *Destination, refusal error) Step {
+	if to.Sync != nil && !s.synced { // the limit may have been raised before the message was published
 		s.synced = true
 		return Step{Find: &Target{Sync: to.Sync}}
-	case kept:
-		return s.giveUp(1, to, refusal)
 	}
-	if s.since.IsZero() || s.refused != s.list.FirstTransfer {
-		s.refused, s.since = s.list.FirstTransfer, now
-	}
-	if now.Sub(s.since) < s.OversizeTimeout {
-		return s.fail(errTooLarge)
-	}
-	return s.giveUp(1, to, refusal)
+	return s.giveUp(1, refusal)
 }
 
 // giveUp moves the outbox's first n messages to the subscription's dead-letter queue. If there is none, it forgets
 // them with their reason, and the leader keeps them as failed messages.
-func (s *Source) giveUp(n int, to *Destination, reason error) Step {
+func (s *Source) giveUp(n int, reason error) Step {
 	s.list.Messages = s.list.Messages[:n]
 	s.givenUp = &GivenUp{Messages: s.list.Messages, Reason: reason, DeadLettered: s.list.Destination != 0}
-	s.cause = ""
-	if to.Level >= api.FeatureFailedMessages {
-		s.cause = causeOf(reason)
-	}
+	s.cause = causeOf(reason)
 	if s.list.Destination == 0 {
 		return s.forget(s.list.FirstTransfer + uint64(n))
 	}
@@ -473,7 +450,7 @@ func (s *Source) fail(err error) Step {
 	if errors.Is(err, api.ErrOtherSite) || errors.Is(err, api.ErrSiteDown) {
 		s.backoff = min(s.backoff, StandbyBackoff)
 	}
-	wake := relocated || errors.Is(err, ErrNoTarget) || errors.Is(err, errTooLarge) || errors.Is(err, api.ErrNoContact)
+	wake := relocated || errors.Is(err, ErrNoTarget) || errors.Is(err, api.ErrNoContact)
 	return Step{Backoff: s.backoff, MinBackoff: least, WakeOnChange: wake, Err: err}
 }
 

@@ -51,7 +51,7 @@ func TestDeadLettersAreCopiedThenForgotten(t *testing.T) {
 	s := Source{Set: 1, Shard: 5}
 	require.Equal(t, "list 0 at 1", describe(s.Begin()))
 	require.Equal(t, "find 9", describe(s.Answered(transferList(9, 1, 1), nil)))
-	require.Equal(t, "transfer 7 at 2", describe(s.Found(Destination{Set: 2, Shard: 6}, true, start)))
+	require.Equal(t, "transfer 7 at 2", describe(s.Found(Destination{Set: 2, Shard: 6}, true)))
 	require.Equal(t, "forget 9 at 1", describe(s.Answered(&api.Reply{NextTransfer: 9}, nil)))
 	require.Equal(t, "list 0 at 1", describe(s.Answered(&api.Reply{}, nil)))
 	require.Equal(t, "done", describe(s.Answered(&api.Reply{}, nil)))
@@ -61,7 +61,7 @@ func TestRecordsOfTheControllerLeaveInLargeBatches(t *testing.T) {
 	s := Source{Set: api.ControllerSet, Shard: api.AuditLedger.Outbox(api.ControllerSet)}
 	listed := s.Begin().Request.Call.(*api.TransferList).Max
 	s.Answered(transferList(api.AuditLedger, make([]int, listed)...), nil)
-	step := s.Found(Destination{Set: 2, Shard: api.AuditLedger.Shard(0)}, true, start)
+	step := s.Found(Destination{Set: 2, Shard: api.AuditLedger.Shard(0)}, true)
 	require.Len(t, step.Request.Call.(*api.Transfer).Bodies, 256)
 }
 
@@ -78,12 +78,12 @@ func TestMoved(t *testing.T) {
 	s := Source{Set: 1, Shard: 5}
 	s.Begin()
 	require.Equal(t, "find 9", describe(s.Answered(list, nil)))
-	step := s.Found(Destination{Set: 2, Shard: api.QueueID(9).Shard(0)}, true, start)
+	step := s.Found(Destination{Set: 2, Shard: api.QueueID(9).Shard(0)}, true)
 	require.Equal(t, []api.Source{{Enqueued: start}, {Enqueued: died}, {Queue: 8, Enqueued: died, DequeueCount: 3, Since: start}}, step.Request.Call.(*api.Transfer).Sources)
 	require.Equal(t, "rest 50ms news true", describe(s.Answered(nil, api.ErrQueueNotExist)))
 	s.AfterBackoff(true)
 	s.Answered(list, nil)
-	step = s.Found(Destination{Deleted: true}, false, start)
+	step = s.Found(Destination{Deleted: true}, false)
 	require.Equal(t, &api.Job{TakeBack: 10}, step.Request.Call)
 }
 
@@ -95,7 +95,7 @@ func TestReturned(t *testing.T) {
 	s := Source{Set: 1, Shard: 5}
 	s.Begin()
 	s.Answered(list, nil)
-	require.Equal(t, 1, s.Found(Destination{Set: 2, Shard: 6}, true, start).Request.Call.(*api.Transfer).Returned)
+	require.Equal(t, 1, s.Found(Destination{Set: 2, Shard: 6}, true).Request.Call.(*api.Transfer).Returned)
 }
 
 func TestOutboxes(t *testing.T) {
@@ -110,41 +110,36 @@ func TestOutboxes(t *testing.T) {
 		{"linked", transferList(9, 1, 1), Destination{Set: 1, MaxMsgSize: 9, Linked: true}, "find 0", "offer 2 to set 1"},
 		{"another set", transferList(9, 1, 1), Destination{Set: 2, MaxMsgSize: 9}, "find 0", "offer 2 to set 2"},
 		{"the second is too long", transferList(9, 1, 10, 1), Destination{Set: 2, MaxMsgSize: 9}, "find 0", "offer 1 to set 2"},
-		{"the first is", transferList(0, 10, 1), Destination{Set: 2, MaxMsgSize: 9}, "find 0", "rest 50ms news true"},
+		{"the first is", transferList(0, 10, 1), Destination{Set: 2, MaxMsgSize: 9}, "find 0", "forget 8 at 1"},
 		{"overdue", &api.Reply{Destination: 9, FirstTransfer: 7, Overdue: 1, Messages: transferList(9, 1, 1).Messages}, Destination{Set: 2}, "find 9", "transfer 7 at 2"},
 	} {
 		t.Run(row.name, func(t *testing.T) {
-			s := Source{Set: 1, Shard: 5, Outbox: true, OversizeTimeout: time.Minute}
+			s := Source{Set: 1, Shard: 5, Outbox: true}
 			s.Begin()
 			require.Equal(t, row.find, describe(s.Answered(row.list, nil)))
-			require.Equal(t, row.then, describe(s.Found(row.to, true, start)))
+			require.Equal(t, row.then, describe(s.Found(row.to, true)))
 		})
 	}
 }
 
-func TestOversizedMessageWaitsOnlyIfItWouldBeDeleted(t *testing.T) {
-	s, to := listed(transferList(0, 10, 1)), Destination{Set: 2, MaxMsgSize: 9, Level: api.FeatureFailedMessages - 1}
-	s.Found(to, true, start)
-	require.Equal(t, "rest 100ms news true", describe(s.Found(to, true, start.Add(OversizeTimeout-1))))
-	require.Equal(t, "forget 8 at 1", describe(s.Found(to, true, start.Add(OversizeTimeout))))
+func TestOversizedMessageIsGivenUpAtOnce(t *testing.T) {
+	s, to := listed(transferList(0, 10, 1)), Destination{Set: 2, MaxMsgSize: 9}
+	require.Equal(t, "forget 8 at 1", describe(s.Found(to, true)))
 	require.Equal(t, api.NewMsgID(1, 1, 0), s.Answered(&api.Reply{}, nil).GivenUp.Messages[0].ID)
 
 	s = listed(transferList(9, 10, 1))
-	require.Equal(t, "find 9", describe(s.Found(to, true, start)))
-	require.Equal(t, "transfer 7 at 2", describe(s.Found(to, true, start)))
+	require.Equal(t, "find 9", describe(s.Found(to, true)))
+	require.Equal(t, "transfer 7 at 2", describe(s.Found(to, true)))
 	require.Equal(t, "forget 8 at 1", describe(s.Answered(&api.Reply{NextTransfer: 8}, nil)))
-
-	to.Level = api.FeatureFailedMessages
-	require.Equal(t, "forget 8 at 1", describe(listed(transferList(0, 10, 1)).Found(to, true, start)))
 }
 
 func TestOversizedMessageIsCheckedAgainstCurrentMetadata(t *testing.T) {
 	for limit, want := range map[int]string{9: "forget 8 at 1", 10: "offer 2 to set 2"} {
-		to := Destination{Set: 2, MaxMsgSize: 9, Level: api.FeatureFailedMessages, Sync: func(context.Context) error { return nil }}
+		to := Destination{Set: 2, MaxMsgSize: 9, Sync: func(context.Context) error { return nil }}
 		s := listed(transferList(0, 10, 1))
-		require.NotNil(t, s.Found(to, true, start).Find.Sync)
+		require.NotNil(t, s.Found(to, true).Find.Sync)
 		to.MaxMsgSize = limit
-		require.Equal(t, want, describe(s.Found(to, true, start)))
+		require.Equal(t, want, describe(s.Found(to, true)))
 	}
 }
 
@@ -163,7 +158,7 @@ func TestBackoffGrows(t *testing.T) {
 	require.Equal(t, "done", describe(s.Answered(nil, api.ErrQueueNotExist)), "the source is gone")
 	s.Begin()
 	s.Answered(transferList(9, 1), nil)
-	s.Found(Destination{Set: 2}, true, start)
+	s.Found(Destination{Set: 2}, true)
 	step := s.Answered(nil, api.ErrQueueNotExist)
 	require.ErrorIs(t, step.Err, ErrNoTarget, "the queue is, or its set was not told yet")
 	require.True(t, step.WakeOnChange)
@@ -202,7 +197,7 @@ func TestOlderThanTheShard(t *testing.T) {
 	s := Source{Set: 1, Shard: 5, Outbox: true}
 	s.Begin()
 	s.Answered(transferList(0, 1, 1), nil)
-	require.Equal(t, "move 7 at 1", describe(s.Found(Destination{Set: 1, Shard: 6, MaxMsgSize: 1}, true, start)))
+	require.Equal(t, "move 7 at 1", describe(s.Found(Destination{Set: 1, Shard: 6, MaxMsgSize: 1}, true)))
 	require.Equal(t, "spread [0 1] of 7 at 1", describe(s.Answered(nil, api.ErrMustCopy)))
 	require.Equal(t, "forget 9 at 1", describe(s.Answered(&api.Reply{NextTransfers: []uint64{9}, Errors: []*api.Error{nil}}, nil)))
 }
@@ -215,7 +210,7 @@ func TestIDsOfAnotherSet(t *testing.T) {
 		s := Source{Set: 1, Shard: 5, Outbox: true}
 		s.Begin()
 		s.Answered(list, nil)
-		step := s.Found(Destination{Set: to, Shard: 6, MaxMsgSize: 1}, true, start)
+		step := s.Found(Destination{Set: to, Shard: 6, MaxMsgSize: 1}, true)
 		require.Equal(t, fmt.Sprint("spread [0 1 2] of 7 at ", to), describe(step))
 		require.Equal(t, []api.MsgID{api.NewMsgID(3, 1, 0), api.NewMsgID(1, 2, 0), api.NewMsgID(1, 3, 0)}, step.Request.Call.(*api.Spread).IDs)
 		require.Equal(t, "rest 50ms news false", describe(s.Answered(&api.Reply{NextTransfers: []uint64{7}, Errors: []*api.Error{api.ErrHeapFull}}, nil)))
@@ -231,7 +226,7 @@ func TestMarkedMessagesAreOfferedEvenOnTheSameSet(t *testing.T) {
 		convert := func(m *api.Message) (Converted, error) {
 			return Converted{Body: m.Body, Changed: true, Marked: onlyMarked}, nil
 		}
-		step := s.Found(Destination{Set: 1, Shard: 6, Convert: convert}, true, start)
+		step := s.Found(Destination{Set: 1, Shard: 6, Convert: convert}, true)
 		require.Equal(t, want, describe(step))
 		require.Equal(t, onlyMarked, step.Offer != nil && step.Offer.Marked)
 	}
@@ -244,7 +239,7 @@ func TestRelocations(t *testing.T) {
 	transfer := func() {
 		s.Begin()
 		s.Answered(transferList(9, 1), nil)
-		s.Found(Destination{Set: 2, Shard: 6}, true, start)
+		s.Found(Destination{Set: 2, Shard: 6}, true)
 	}
 	transfer()
 	require.Equal(t, "rest 2ms news true", describe(s.Answered(nil, api.ErrSealed)))
@@ -283,7 +278,7 @@ func TestOutboxCopiesAloneWhileItsQueueMayHoldUpOthers(t *testing.T) {
 		next := func() string {
 			s.Begin()
 			s.Answered(transferList(0, 1), nil)
-			return describe(s.Found(to, true, start))
+			return describe(s.Found(to, true))
 		}
 		require.Equal(t, "offer 1 to set 1", next())
 		s.Offered(0, refusal)

@@ -94,7 +94,7 @@ func TestBlockingMessageIsGivenUpBeforeTheRetentionEnds(t *testing.T) {
 	}
 }
 
-// Below api.FeatureImmediateDeadLetter the lock applies, and the shard dead-letters the message by its age when the lock ends.
+// If the shard keeps the message locked, it dead-letters the message by its age when the lock ends.
 func TestLockOfAMessageGivenUpEndsWithTheRetention(t *testing.T) {
 	s := subscription(func(s *api.Subscription) { s.Push.Ordered, s.Push.DeadLetter = true, 9 })
 	v := New(&api.Topic{MsgRetention: time.Minute}, s).failInGroup(start.Add(55*time.Second), 1, 1, Outcome{})

@@ -168,7 +168,6 @@ func (p *Service) createDispatcher() (err error) {
 func (p *Service) doPush(ctx context.Context, id api.SetID, req api.Request) (*api.Reply, error) {
 	result, reported := req.By.PushResult()
 	req.By = (api.CallerInfo{Node: p.cfg.Self}).Caller()
-	result.Pace = result.Pace.AtLevel(p.cfg.Meta.Table().SharedLevel())
 	if reported {
 		req.By = req.By.WithPushResult(result)
 	}
@@ -269,7 +268,7 @@ func (p *Service) Update() {
 	table := p.cfg.Meta.Table()
 	defer p.applied.Store(table)
 	led := slices.DeleteFunc(table.DataSets(), func(set api.SetID) bool { return p.cfg.Leader(set) != p.cfg.Self })
-	if p.listed == nil || p.listed.Level() != table.Level() || !slices.Equal(p.led, led) {
+	if p.listed == nil || !slices.Equal(p.led, led) {
 		p.listed, p.led = table, led
 		p.dispatcher.Update(p.outletsOf(table.PushSubscriptions()))
 		return
@@ -302,7 +301,7 @@ func (p *Service) outletsOf(subscriptions []*api.Subscription) (list []push.Outl
 			p.undecrypted = append(p.undecrypted, api.QueueID(s.ID))
 			continue
 		}
-		list = append(list, push.Outlet{Set: topic.Set, Topic: topic, Subscription: plain, MayWatch: p.listed.Level() >= api.FeatureRelocation})
+		list = append(list, push.Outlet{Set: topic.Set, Topic: topic, Subscription: plain, MayWatch: true})
 	}
 	return list
 }
