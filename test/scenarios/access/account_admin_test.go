@@ -391,7 +391,7 @@ func TestShareOfAnAdministratorNeedsAcceptance(t *testing.T) {
 		require.Equal(t, "viewer", mustPost(t, partner.admin, adminapi.ChangeShare, accept).Preset, "the owner chooses the preset")
 		shares := fixture.MustGet(t, shop.admin, adminapi.ListShares, "").Shares
 		require.Equal(t, []adminapi.Share{{Queue: "orders", Owner: shop.Number, OwnerName: "shop", With: partner.Number, WithName: "partner", As: "incoming", Preset: "viewer"}}, shares)
-		require.Len(t, listed(client.ListOptions{}), 1, "programs of release 0.2.0 get only the account's own queues")
+		require.Len(t, listed(client.ListOptions{}), 1, "a plain listing has only the account's own queues")
 		require.Equal(t, "shop", listed(client.ListOptions{IncludeShared: true, Search: "incoming"})[0].SharedBy)
 		loads, err := partner.sdk.QueueLoads(ctx, client.LoadOptions{})
 		require.NoError(t, err)
@@ -493,7 +493,7 @@ func TestAdministratorWorksAtBothSites(t *testing.T) {
 	nodetest.Run(t, func(t *testing.T) {
 		p := fixture.StartPartitionablePair(t)
 		nodetest.Await(t, func() bool {
-			return min(p.A.Meta.Table().SharedLevel(), p.B.Meta.Table().SharedLevel()) >= api.FeatureAccountAdmin
+			return min(p.A.Meta.Table().SharedLevel(), p.B.Meta.Table().SharedLevel()) >= api.FloorLevel
 		})
 		shop, partner := newTeam(p.North, "shop"), newTeam(p.North, "partner")
 		shop.createQueue(t, "orders")

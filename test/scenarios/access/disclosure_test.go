@@ -334,7 +334,7 @@ func TestCredentialsAreWriteOnly(t *testing.T) {
 		for _, agent := range []adminapi.Key{s.root, s.user(adminapi.Grant{Policy: "consumer", Topic: "news"})} {
 			require.Regexp(t, "marker-remote-password.*marker-remote-signing", s.call(agent, agentList), "an agent needs the credentials")
 		}
-		const officeList = "ListSubscriptionByAgent agent=office instance=8 agentLevel=7"
+		const officeList = "ListSubscriptionByAgent agent=office instance=8 agentLevel=9"
 		require.Contains(t, s.call(s.root, officeList), "marker-keyed-header")
 		receiver := s.user(s.policy("receives", "allow", "cmqtopic:ReceiveSubscriptionMessage", "*"))
 		require.Contains(t, s.call(receiver, officeList), "has credentials")

@@ -15,7 +15,6 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/iam/policy"
-	"github.com/opencmq/cmq/internal/node"
 	"github.com/opencmq/cmq/test/support/nodetest"
 )
 
@@ -130,33 +129,10 @@ func TestPlainPostWorksAtBothSitesAndWithARole(t *testing.T) {
 	})
 }
 
-// A node of release 0.6.0 would answer with status 200, and store nothing.
-func TestPostURLIsShownOnlyAfterTheUpgrade(t *testing.T) {
+func TestUnmatchedIsRecommendedAndCountsAsFiltered(t *testing.T) {
 	nodetest.Run(t, func(t *testing.T) {
-		c := nodetest.Start(t, 3, func(o *node.Options) { o.TestServer.InitialLevel = api.Level6 })
-		nodetest.Await(t, func() bool { return c.Node(1).Meta.Table().Level() == api.Level6 })
-		sdk, operator := c.CMQ(1), c.Node(1).AdminClient()
-		_, err := sdk.CreateQueue(t.Context(), "orders", client.Settings{})
-		require.NoError(t, err)
-		require.Empty(t, postURL(t, sdk.Queue("orders")))
-		mustPost(t, operator, adminapi.ChangeUser, adminapi.UserChange{Do: "create", User: "early"})
-		_, err = adminapi.ChangeUser.Call(t.Context(), operator, &adminapi.UserChange{Do: "grant", User: "early", Grant: senderGrant})
-		require.ErrorContains(t, err, "cmq cluster version --finalize")
-
-		nodetest.Await(t, func() bool {
-			_, _, err := c.Node(1).Upgrade.Finalize(t.Context())
-			return err == nil && c.Node(1).Meta.Table().Level() == api.NewestLevel
-		})
-		got, _ := plainPost(t, postURL(t, sdk.Queue("orders")), newUserKey(t, operator, "", "hook", senderGrant))
-		require.Equal(t, "200", got)
-	})
-}
-
-// A node of release 0.7.0 would refuse every request to a URL with the parameter.
-func TestUnmatchedIsRecommendedOnlyAfterTheUpgradeAndCountsAsFiltered(t *testing.T) {
-	nodetest.Run(t, func(t *testing.T) {
-		c := nodetest.Start(t, 3, nodetest.AllowLoopback, func(o *node.Options) { o.TestServer.InitialLevel = api.Level7 })
-		nodetest.Await(t, func() bool { return c.Node(1).Meta.Table().SharedLevel() == api.Level7 })
+		c := nodetest.Start(t, 3, nodetest.AllowLoopback)
+		c.AwaitNewestLevel()
 		sdk, key := c.CMQ(1), newUserKey(t, c.Node(1).AdminClient(), "", "hook", senderGrant)
 		_, err := sdk.CreateTopic(t.Context(), "issues", client.TopicSettings{})
 		require.NoError(t, err)
@@ -176,11 +152,6 @@ func TestUnmatchedIsRecommendedOnlyAfterTheUpgradeAndCountsAsFiltered(t *testing
 			require.NoError(t, json.NewDecoder(response.Body).Decode(&body))
 			return body.Message
 		}
-		require.NotContains(t, refusal(), "unmatched=accept")
-		nodetest.Await(t, func() bool {
-			_, _, err := c.Node(1).Upgrade.Finalize(t.Context())
-			return err == nil && c.Node(1).Meta.Table().SharedLevel() >= api.FeatureAllowFiltered
-		})
 		require.Contains(t, refusal(), "unmatched=accept")
 
 		got, _ := plainPost(t, url+"?unmatched=accept", key)

@@ -33,8 +33,12 @@ func startAgent(c *nodetest.Cluster, first api.NodeID) *testAgent {
 	return startAgentOfLevel(c, first, api.NewestLevel)
 }
 
-// startAgentOfLevel is startAgent for an agent of another release. Those before level 7 declare no level.
+// startAgentOfLevel is startAgent for an agent that declares this level, or none if it is 0.
 func startAgentOfLevel(c *nodetest.Cluster, first api.NodeID, level int) *testAgent {
+	return startAgentWith(c, first, func(a *client.Agent) agent.Service { return a.WithLevel(level) })
+}
+
+func startAgentWith(c *nodetest.Cluster, first api.NodeID, service func(*client.Agent) agent.Service) *testAgent {
 	var endpoints []string
 	for _, id := range slices.Concat(c.IDs()[first-1:], c.IDs()[:first-1]) {
 		endpoints = append(endpoints, "http://"+c.Machine(id).Addr.HTTP)
@@ -43,7 +47,7 @@ func startAgentOfLevel(c *nodetest.Cluster, first api.NodeID, level int) *testAg
 	require.NoError(c.T, err)
 	allow, err := guard.ParseAllowed([]string{"127.0.0.0/8"})
 	require.NoError(c.T, err)
-	a := &testAgent{Agent: agent.New(agent.Config{Name: "plant", Service: sdk.Agent("plant").WithLevel(level), Allow: allow, Dial: nodetest.Dial, Logger: slog.New(slog.DiscardHandler)}),
+	a := &testAgent{Agent: agent.New(agent.Config{Name: "plant", Service: service(sdk.Agent("plant")), Allow: allow, Dial: nodetest.Dial, Logger: slog.New(slog.DiscardHandler)}),
 		connected: make(chan int, 1), ended: make(chan error, 1)}
 	ctx, cancel := context.WithCancel(context.Background())
 	a.stop = cancel

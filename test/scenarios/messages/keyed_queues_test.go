@@ -256,7 +256,7 @@ func TestOrderAndDeduplicationSurviveAPlannedSiteSwitch(t *testing.T) {
 		a, b := nodetest.StartSite(t, 1, 1).Node(1), nodetest.StartSite(t, 2, 1).Node(1)
 		ids := map[string][]api.MsgID{}
 		create := func(name string) {
-			nodetest.Await(t, func() bool { return a.Meta.Table().SharedLevel() >= api.FeatureGroups })
+			nodetest.Await(t, func() bool { return a.Meta.Table().SharedLevel() >= api.FloorLevel })
 			_, err := a.Router.CreateQueue(nodetest.Context(t), "1", name, fifoSettings(3))
 			require.NoError(t, err)
 			ids[name] = mustAsk(t, a, name, keyedSend(groupBodies(0, 2)...)).IDs

@@ -76,7 +76,7 @@ func TestNewURLClosesTheCircuitAndKeepsFailedMessages(t *testing.T) {
 	})
 }
 
-func TestOlderAgentKeepsOnlyTheSubscriptionsThatItCanDeliver(t *testing.T) {
+func TestAgentWithoutALevelGetsOnlyTheSubscriptionsThatItCanDeliver(t *testing.T) {
 	nodetest.Run(t, func(t *testing.T) {
 		c := nodetest.Start(t, 3)
 		sdk := c.CMQ(1)

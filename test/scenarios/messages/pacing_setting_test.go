@@ -10,7 +10,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/client"
-	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/delivery/pacing"
 	"github.com/opencmq/cmq/test/support/nodetest"
 )
@@ -116,12 +115,12 @@ func TestStatusHasNoSlowdownWithoutABacklog(t *testing.T) {
 	})
 }
 
-func TestOlderAgentDeliversASubscriptionWithFixedPacing(t *testing.T) {
+func TestAgentWithoutALevelDeliversASubscriptionWithFixedPacing(t *testing.T) {
 	nodetest.Run(t, func(t *testing.T) {
 		c := nodetest.Start(t, 1, nodetest.Quiet)
 		push := client.PushSettings{Agent: new("plant"), Pacing: new(client.FixedPacing)}
 		s := subscribeFlaky(t, c, http.StatusOK, push)
-		require.Equal(t, 1, <-startAgentOfLevel(c, 1, api.Level7).connected)
+		require.Equal(t, 1, <-startAgentOfLevel(c, 1, 0).connected)
 		s.publish(1)
 		s.await(func() bool { return s.attributes().MsgCount == 0 })
 		s.await(func() bool { return s.attributes().Agents != nil })

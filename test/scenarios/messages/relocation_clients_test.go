@@ -138,7 +138,7 @@ func TestClientsNoticeNoRelocation(t *testing.T) {
 			nodes = append(nodes, m.StartNode(id, ids, nodetest.AllowLoopback))
 		}
 		m.AwaitReady()
-		require.Eventually(t, func() bool { return nodes[0].Meta.Table().Level() >= api.FeatureRelocation }, nodetest.StepTimeout, time.Millisecond)
+		require.Eventually(t, func() bool { return nodes[0].Meta.Table().Level() >= api.FloorLevel }, nodetest.StepTimeout, time.Millisecond)
 		var wg sync.WaitGroup
 		for _, test := range []func(relocationTest){
 			relocationTest.pollsAndHandles, relocationTest.sessions, relocationTest.transactions, relocationTest.deadLetters, relocationTest.topicToQueues, relocationTest.push, relocationTest.ordered,

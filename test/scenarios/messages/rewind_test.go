@@ -170,7 +170,7 @@ func TestRewindThroughTheStandbySurvivesASwitchover(t *testing.T) {
 		nodetest.Await(t, func() bool {
 			table := b.Meta.Table()
 			level := min(table.SharedLevel(), a.Meta.Table().SharedLevel())
-			return table.Queue("1", "q") != nil && level >= api.FeatureRewindToMessage
+			return table.Queue("1", "q") != nil && level >= api.FloorLevel
 		})
 		entries := []string{"g/0", "g/1", "g/2", "g/3", "g/4"}
 		ids := mustAsk(t, a, "q", keyedSend(entries[:3]...)).IDs

@@ -33,7 +33,7 @@ func snsSites(t *testing.T, settings api.TopicSettings) (a, b snsTopic) {
 	options := func(o *node.Options) { o.Secret, o.LeaseTerm = fixture.NewRingFile(t, secret.New()).Ring, time.Second }
 	a, b = snsTopic{nodetest.StartSite(t, 1, 1, options, nodetest.AllowLoopback)}, snsTopic{nodetest.StartSite(t, 2, 1, options, nodetest.AllowLoopback)}
 	nodetest.LinkSites(t, a.Node(1), b.Node(1))
-	nodetest.Await(t, func() bool { return a.Node(1).Meta.Table().SharedLevel() >= api.FeatureSNS })
+	nodetest.Await(t, func() bool { return a.Node(1).Meta.Table().SharedLevel() >= api.FloorLevel })
 	_, err := a.Node(1).Router.CreateTopic(nodetest.Context(t), "1", "news", settings)
 	require.NoError(t, err)
 	return a, b

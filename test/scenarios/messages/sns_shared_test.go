@@ -94,7 +94,7 @@ func TestQueuesShareOneStoredEnvelope(t *testing.T) {
 func TestSharedEnvelopeAtTheOtherSite(t *testing.T) {
 	nodetest.Run(t, func(t *testing.T) {
 		a, b := snsSites(t, api.TopicSettings{})
-		nodetest.Await(t, func() bool { return a.Node(1).Meta.Table().SharedLevel() >= api.FeatureSubstitutions })
+		nodetest.Await(t, func() bool { return a.Node(1).Meta.Table().SharedLevel() >= api.FloorLevel })
 		a.subscribeSharing(2)
 		envelopeFor := a.publishImitation(0)
 		<-time.After(2 * time.Second)

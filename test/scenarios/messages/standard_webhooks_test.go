@@ -1,6 +1,7 @@
 package messages
 
 import (
+	"context"
 	"net/http"
 	"testing"
 
@@ -8,7 +9,7 @@ import (
 
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/node"
+	"github.com/opencmq/cmq/internal/delivery/agent"
 	"github.com/opencmq/cmq/test/scenarios/fixture"
 	"github.com/opencmq/cmq/test/support/nodetest"
 )
@@ -25,36 +26,59 @@ func subscribeSigned(t *testing.T, c *nodetest.Cluster, topic string, status int
 	return requests
 }
 
-func TestOnlySubscriptionsSignedAtLevel8GetJSONAndSaltedIDs(t *testing.T) {
+func TestSignedSubscriptionsGetJSONAndSaltedIDs(t *testing.T) {
 	nodetest.Run(t, func(t *testing.T) {
-		atLevel7 := func(o *node.Options) { o.TestServer.InitialLevel = api.Level7 }
-		c := nodetest.Start(t, 3, nodetest.AllowLoopback, atLevel7)
-		nodetest.Await(t, func() bool { return c.Node(1).Meta.Table().SharedLevel() == api.Level7 })
+		c := nodetest.Start(t, 3, nodetest.AllowLoopback)
+		c.AwaitNewestLevel()
 		plain := client.Subscription{NotifyContentFormat: client.FormatSimplified}
 		typed := plain
 		typed.Push.Headers = &client.Entries{Values: map[string]string{"content-type": "application/x-own"}}
-		requests := map[string]<-chan fixture.Request{"old": subscribeSigned(t, c, "old", http.StatusOK, plain)}
-		nodetest.Await(t, func() bool {
-			_, _, err := c.Node(1).Upgrade.Finalize(t.Context())
-			return err == nil && c.Node(1).Meta.Table().SharedLevel() >= api.FeatureWebhookSalt
-		})
+		requests := make(map[string]<-chan fixture.Request)
 		for name, s := range map[string]client.Subscription{"plain": plain, "typed": typed, "wrapped": {}} {
 			requests[name] = subscribeSigned(t, c, name, http.StatusOK, s)
 		}
-		const salted = "_[0-9a-f]{23}_"
-		for _, row := range []struct{ topic, body, contentType, salt string }{
-			{"old", `{"order": 1}`, "text/plain", "_"},
-			{"plain", `{"order": 1}`, "application/json", salted},
-			{"plain", `{"order"`, "text/plain", salted},
-			{"typed", `{"order": 1}`, "application/x-own", salted},
-			{"wrapped", "text", "application/json", salted},
+		for _, row := range []struct{ topic, body, contentType string }{
+			{"plain", `{"order": 1}`, "application/json"},
+			{"plain", `{"order"`, "text/plain"},
+			{"typed", `{"order": 1}`, "application/x-own"},
+			{"wrapped", "text", "application/json"},
 		} {
 			id, err := c.CMQ(1).Topic(row.topic).Publish(t.Context(), row.body, client.PublishOptions{})
 			require.NoError(t, err)
 			h := fixture.NextRequest(t, requests[row.topic]).Header
 			require.Equal(t, []string{row.contentType}, h.Values("Content-Type"), row)
-			require.Regexp(t, "^subsc-[0-9a-z]+"+row.salt+id+"$", h.Get("webhook-id"), row)
+			require.Regexp(t, "^subsc-[0-9a-z]+_[0-9a-f]{23}_"+id+"$", h.Get("webhook-id"), row)
 		}
+	})
+}
+
+// unsalted lists subscriptions as they are stored if Standard Webhooks was turned on at level 7.
+type unsalted struct{ *client.Agent }
+
+func (s unsalted) Subscriptions(ctx context.Context, known string) (*client.AgentSubscriptions, error) {
+	all, err := s.Agent.Subscriptions(ctx, known)
+	if err != nil {
+		return nil, err
+	}
+	for i := range all.List {
+		all.List[i].WebhookSalt = ""
+	}
+	return all, nil
+}
+
+func TestSubscriptionWithoutASaltKeepsItsIDsAndContentType(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		c := nodetest.Start(t, 1, nodetest.Quiet)
+		c.AwaitNewestLevel()
+		s := client.Subscription{NotifyContentFormat: client.FormatSimplified}
+		s.Push.Agent = new("plant")
+		requests := subscribeSigned(t, c, "t", http.StatusOK, s)
+		id, err := c.CMQ(1).Topic("t").Publish(t.Context(), `{"order": 1}`, client.PublishOptions{})
+		require.NoError(t, err)
+		startAgentWith(c, 1, func(a *client.Agent) agent.Service { return unsalted{a.WithLevel(api.NewestLevel)} })
+		h := fixture.NextRequest(t, requests).Header
+		require.Equal(t, []string{"text/plain"}, h.Values("Content-Type"))
+		require.Regexp(t, "^subsc-[0-9a-z]+_"+id+"$", h.Get("webhook-id"))
 	})
 }
 
@@ -65,11 +89,7 @@ func TestAgentAndNodeGiveANoticeTheSameID(t *testing.T) {
 		topic := c.CMQ(1).Topic("t")
 		s := client.Subscription{Push: client.PushSettings{Agent: new("plant")}}
 		requests := subscribeSigned(t, c, "t", http.StatusInternalServerError, s)
-		list, err := c.CMQ(1).Agent("plant").WithLevel(api.Level7).Subscriptions(t.Context(), "")
-		require.NoError(t, err)
-		require.Len(t, list.List, 1, "an agent of release 0.7.0 gets the subscription")
-
-		_, err = topic.Publish(t.Context(), "notice", client.PublishOptions{})
+		_, err := topic.Publish(t.Context(), "notice", client.PublishOptions{})
 		require.NoError(t, err)
 		agent := startAgent(c, 1)
 		byAgent := fixture.NextRequest(t, requests).Header

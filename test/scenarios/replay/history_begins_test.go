@@ -7,7 +7,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/node"
 	"github.com/opencmq/cmq/test/support/nodetest"
 )
 
@@ -62,24 +61,5 @@ func TestBeginningOfTheHistoryOutlastsAFailover(t *testing.T) {
 		check := p.replayAcrossAGap()
 		p.failOver(func() {})
 		check(p.world)
-	})
-}
-
-func TestReplayFromBeforeTheHistoryWorksAtLevel8(t *testing.T) {
-	nodetest.Run(t, func(t *testing.T) {
-		atLevel8 := func(o *node.Options) { o.TestServer.InitialLevel = api.Level8 }
-		w := &world{Cluster: nodetest.Start(t, 3, atLevel8)}
-		nodetest.Await(t, func() bool { return w.router().SharedLevel() == api.Level8 })
-		_, err := w.router().CreateTopic(w.Context(), owner, topic, api.TopicSettings{})
-		require.NoError(t, err)
-		before := mark()
-		mark()
-		w.setTopic(api.TopicSettings{RewindSeconds: seconds(time.Hour)})
-		w.publish(2)
-		w.subscribeQueue("shop", api.SubscriptionSettings{ReplayFrom: new(before.UnixMilli())})
-		for _, status := range []*api.ReplayStatus{w.awaitFinished("shop"), w.rewind("shop", before)} {
-			require.EqualValues(t, 2, status.Total)
-			require.Zero(t, status.HistoryBegins)
-		}
 	})
 }

@@ -9,7 +9,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/node"
 	"github.com/opencmq/cmq/test/support/nodetest"
 )
 
@@ -73,23 +72,6 @@ func TestEarlierMessagesGoFirstAtTheOtherSite(t *testing.T) {
 		p.failOver(func() {})
 		p.pause("shop", false)
 		want := slices.Concat(earlier, replayed, replayed, fresh)
-		kind.requireOrder(t, want, bodiesOf(shop.await(len(want))))
-	})
-}
-
-func TestReplayBelowLevel9KeepsItsOrder(t *testing.T) {
-	forEach(t, inOrder, func(t *testing.T, kind subscriber) {
-		atLevel8 := func(o *node.Options) { o.TestServer.InitialLevel = api.Level8 }
-		w := &world{Cluster: nodetest.Start(t, 3, nodetest.AllowLoopback, atLevel8)}
-		withWindow := api.TopicSettings{RewindSeconds: seconds(time.Hour)}
-		nodetest.Await(t, func() bool {
-			_, err := w.router().CreateTopic(w.Context(), owner, topic, withWindow)
-			return err == nil
-		})
-		shop := kind.newSink(w, "shop")
-		earlier, replayed, fresh := w.rewindIntoBacklog(shop)
-		w.pause("shop", false)
-		want := slices.Concat(replayed, earlier, replayed, fresh)
 		kind.requireOrder(t, want, bodiesOf(shop.await(len(want))))
 	})
 }
