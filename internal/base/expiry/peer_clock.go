@@ -65,8 +65,7 @@ func (p *PeerClock) Observe(stamp Stamp, now time.Time) {
 }
 
 // Translate returns a stamp that the peer's clock reaches no later than this process's clock reaches expires. The stamp is early by
-// the time that the best reading took to arrive. Translate returns false if expires is zero, or if the peer has sent no reading,
-// because it runs a release without request expiry.
+// the time that the best reading took to arrive. Translate returns false if expires is zero, or if the peer has sent no reading.
 func (p *PeerClock) Translate(expires time.Time) (Stamp, bool) {
 	r := p.best.Load()
 	if r == nil || expires.IsZero() {

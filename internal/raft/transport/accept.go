@@ -139,7 +139,7 @@ func (t *Transport) register(h hello, conn *deadlineConn) error {
 	}
 	key := incomingKey{h.from, h.kind}
 	if old := t.accepted[key]; old != nil {
-		if other := old.self; other.Incarnation != 0 && h.self.Incarnation != 0 && other.Incarnation != h.self.Incarnation && old.alive(time.Now()) {
+		if old.self.Incarnation != h.self.Incarnation && old.alive(time.Now()) {
 			return fmt.Errorf("node %d is already running at %s; give each node its own node id and data directory", h.from, old.conn.RemoteAddr())
 		}
 		old.conn.Close()
@@ -162,7 +162,7 @@ func (t *Transport) unregister(key incomingKey, w *wire) {
 func (t *Transport) serve(w *wire, h hello) error {
 	q := newQueue(1<<16, 64<<20)
 	s := &server{t: t, from: h.from, queue: q, running: make(map[uint64]api.Pending), unsent: map[uint64]*unsentReply{}}
-	if h.kind != control && h.self.level() >= api.FeatureStallDetection {
+	if h.kind != control {
 		w.conn.(*deadlineConn).onRead = progressReporter(q, clock.WakeInterval)
 	}
 	stop := make(chan struct{})

@@ -31,8 +31,7 @@ const (
 // bulkWindow limits the bytes in flight on a bulk connection to what the link delivers in a short time. A socket would
 // accept megabytes, which nothing can overtake. The rest stays in the queue; see bulk_order.go.
 //
-// The writer follows its data with marks: echo frames, which the peer returns in order. The connection to a peer
-// whose release does not echo has no window.
+// The writer follows its data with marks: echo frames, which the peer returns in order.
 type bulkWindow struct {
 	mu        sync.Mutex
 	size      int

@@ -92,7 +92,6 @@ func (l *link) abortCalls() {
 	for _, p := range waiting {
 		p.abort(err)
 	}
-	l.discardUnenforced(waiting)
 }
 
 // markCancelled marks a call as cancelled. It returns false if the call has already ended.

@@ -37,11 +37,6 @@ func (p *peer) runOnDemand(ctx context.Context, l *link) {
 	})
 }
 
-func (t *Transport) acceptsControlCalls(id api.NodeID) bool {
-	info, _ := t.PeerInfo(id)
-	return info.level() >= api.FeatureControlCalls
-}
-
 // dropIfStalled closes a stalled connection for control calls. The other connections decide whether the peer is stalled.
 func (l *link) dropIfStalled(d *stall.Detector) {
 	if !l.connectedNow() {

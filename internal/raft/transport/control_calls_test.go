@@ -15,19 +15,10 @@ func startControl(from *transport.Transport) api.Pending {
 }
 
 func TestControlCallOvertakesBlockedCalls(t *testing.T) {
-	a, conn, got := stalledPair(t, transport.NodeInfo{Level: uint16(api.NewestLevel)})
+	a, conn, got := stalledPair(t)
 	defer close(conn.resume)
 	startControl(a).Cancel() // opens the connection
 	require.Eventually(t, func() bool { return a.Counters().Connects.Load() >= 4 }, testTimeout, time.Millisecond)
 	startControl(a)
 	require.Equal(t, "control", <-got)
-}
-
-func TestControlCallToAnOlderReleaseUsesTheCallConnection(t *testing.T) {
-	a, conn, got := stalledPair(t, transport.NodeInfo{Level: uint16(api.Level4)})
-	startControl(a)
-	close(conn.resume)
-	require.Equal(t, "stall", <-got)
-	require.Equal(t, "control", <-got)
-	require.LessOrEqual(t, a.Counters().Connects.Load(), uint64(3))
 }

@@ -1,7 +1,6 @@
 package transport
 
 import (
-	"slices"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -10,8 +9,7 @@ import (
 )
 
 // On a call connection the acceptor sends a reading of its clock with the welcome and with every pong. The dialler uses the readings
-// to convert the expiry time of each request to the acceptor's clock. Releases without request expiry ignore the readings and send
-// none, so they never get an expiry time.
+// to convert the expiry time of each request to the acceptor's clock.
 
 // stampClock converts between instants of the node's clock and the stamps that its peers see.
 type stampClock struct {
@@ -49,26 +47,17 @@ func (t *Transport) Exited(id api.NodeID) bool {
 // system is to drop the unsent data. It would otherwise keep retransmitting requests for which nobody waits.
 func (l *link) prepareForCalls(w *wire) {
 	l.t.stamps.observe(&w.peerClock, w.reading)
-	l.peerExpires.Store(w.reading != nil)
 	if tcp, ok := w.socket.(interface{ SetLinger(int) error }); ok {
 		_ = tcp.SetLinger(0) // the requests still expire if this fails
 	}
 }
 
 // dropIfGivenUp forgets a call that was given up before the writer took it, and reports whether it did. Such a call
-// would waste the link. It also stays in the queue when the connection is reset, and an older release would execute it.
+// would waste the link.
 func (p *pendingCall) dropIfGivenUp() bool {
 	if !p.cancelled.Load() {
 		return false
 	}
 	p.l.calls.remove(p.id)
 	return true
-}
-
-// discardUnenforced closes the connection if one of the calls should expire and the peer would not enforce that. The requests that
-// have not left this machine are then never delivered.
-func (l *link) discardUnenforced(calls []*pendingCall) {
-	if !l.peerExpires.Load() && slices.ContainsFunc(calls, func(p *pendingCall) bool { return !p.expires.IsZero() }) {
-		l.drop()
-	}
 }

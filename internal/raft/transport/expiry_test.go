@@ -26,12 +26,12 @@ func (h expiries) Call(_ api.NodeID, p []byte, expires time.Time, reply func([]b
 
 // expiringPair starts two nodes whose clocks stand still at different times, and returns a function that calls node 2. The function
 // returns for how long the call was still valid there, or 0 if it had no expiry time.
-func expiringPair(t *testing.T, self transport.NodeInfo) (call func(validity time.Duration) time.Duration) {
+func expiringPair(t *testing.T) (call func(validity time.Duration) time.Duration) {
 	clocks := map[api.NodeID]*manualclock.Clock{1: manualclock.New(time.Unix(1, 0)), 2: manualclock.New(time.Unix(2, 0))}
 	clocks[2].Advance(time.Hour)
 	got := make(chan time.Time, 1)
 	a, _, _, _ := pair(t, func(c *transport.Config) {
-		c.Clock, c.Self, c.Handler, c.IdleTimeout = clocks[c.Node], self, expiries{c.Handler, got}, time.Hour
+		c.Clock, c.Handler, c.IdleTimeout = clocks[c.Node], expiries{c.Handler, got}, time.Hour
 	})
 	return func(validity time.Duration) time.Duration {
 		var expires time.Time
@@ -52,13 +52,8 @@ func expiringPair(t *testing.T, self transport.NodeInfo) (call func(validity tim
 }
 
 func TestExpiryIsConvertedToTheClockOfThePeer(t *testing.T) {
-	call := expiringPair(t, transport.NodeInfo{Level: uint16(api.NewestLevel)})
+	call := expiringPair(t)
 	require.Equal(t, 998*time.Millisecond, call(time.Second), "less the allowance for drift")
 	require.Negative(t, call(-time.Second))
 	require.Zero(t, call(0))
-}
-
-// Without a NodeInfo in the hello the welcome has no reading, like that of a release without request expiry.
-func TestPeerWithoutAClockReadingGetsNoExpiry(t *testing.T) {
-	require.Zero(t, expiringPair(t, transport.NodeInfo{})(time.Second))
 }

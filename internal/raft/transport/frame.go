@@ -33,7 +33,7 @@ const (
 	typeReply   = 8 // call: id u64, then the reply; flags say which kind
 	typeCancel  = 9 // call: id u64: the caller has stopped waiting; answered by a reply, possibly one already in flight
 
-	typeEcho = 10 // bulk and call: the acceptor returns the frame; needs api.FeatureStallDetection at both ends (stalls.go)
+	typeEcho = 10 // bulk and call: the acceptor returns the frame (stalls.go)
 )
 
 // requestExpires is the flag of a request that has an expiry time, which is an expiry.Stamp of the acceptor.

@@ -59,10 +59,10 @@ func startExpiring(from *transport.Transport, payload string) api.Pending {
 
 // stalledPair starts two nodes, and stalls the call connection of the first with a call that has an expiry time. The caller must
 // close conn.resume.
-func stalledPair(t *testing.T, self transport.NodeInfo) (a *transport.Transport, conn *stalledConn, got <-chan string) {
+func stalledPair(t *testing.T) (a *transport.Transport, conn *stalledConn, got <-chan string) {
 	stalled, served := make(chan *stalledConn, 1), make(chan string, 4)
 	a, _, _, _ = pair(t, func(c *transport.Config) {
-		c.Self, c.Handler = self, payloads{c.Handler, served}
+		c.Handler = payloads{c.Handler, served}
 		c.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
 			conn, err := new(net.Dialer).DialContext(ctx, network, addr)
 			if err != nil {
@@ -80,20 +80,17 @@ func stalledPair(t *testing.T, self transport.NodeInfo) (a *transport.Transport,
 	return a, <-stalled, served
 }
 
-// A peer whose welcome has no clock reading is like one of release 0.3.0, which would execute a call that is given up.
-func TestConnectionIsResetOnlyIfThePeerIgnoresExpiry(t *testing.T) {
-	for self, reset := range map[transport.NodeInfo]bool{{}: true, {Level: uint16(api.NewestLevel)}: false} {
-		a, conn, _ := stalledPair(t, self)
-		a.AbortCalls(2)
-		closed := conn.closed.Load()
-		close(conn.resume)
-		require.Equal(t, reset, closed)
-		require.True(t, conn.resets.Load())
-	}
+func TestAbortedCallsLeaveTheConnectionOpen(t *testing.T) {
+	a, conn, _ := stalledPair(t)
+	a.AbortCalls(2)
+	closed := conn.closed.Load()
+	close(conn.resume)
+	require.False(t, closed)
+	require.True(t, conn.resets.Load())
 }
 
 func TestCallThatIsGivenUpInTheQueueIsNotSent(t *testing.T) {
-	a, conn, got := stalledPair(t, transport.NodeInfo{})
+	a, conn, got := stalledPair(t)
 	startExpiring(a, "given up").Cancel()
 	startExpiring(a, "next")
 	close(conn.resume)

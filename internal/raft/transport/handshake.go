@@ -17,8 +17,7 @@ import (
 //	| 0        | u16 = 1 | u8   | u8   | u64     | u64    | u64    |
 //	+----------+---------+------+------+---------+--------+--------+
 //
-// The dialler's NodeInfo follows (node_info.go); release 0.1.0 neither sends nor reads it. cluster is the stamp, the cluster number
-// in file headers.
+// The dialler's NodeInfo follows (node_info.go). cluster is the stamp, the cluster number in file headers.
 //
 // The acceptor answers with a welcome frame, which has its own NodeInfo if the dialler sent one, or with a refusal that gives the
 // reason. Data that is not a hello gets no answer.

@@ -36,7 +36,7 @@ func rawHello(version uint16, kind byte, cluster, from, to uint64) []byte {
 	for _, v := range []uint64{cluster, from, to} {
 		b = binary.LittleEndian.AppendUint64(b, v)
 	}
-	return rawFrame(1, 0, b)
+	return rawFrame(1, 0, append(b, 5, 2, api.FloorLevel, 0)) // the tag of the level
 }
 
 const (
@@ -178,7 +178,7 @@ func TestBadFrameAfterHelloEndsTheConnection(t *testing.T) {
 			tr, h, l := singleNode(t, nil)
 			got := speak(t, tr, row.kind, row.say)
 			require.Equal(t, byte(typeWelcome), got[4])
-			require.Len(t, got, 12)
+			require.Len(t, got, 12+int(binary.LittleEndian.Uint32(got)))
 			require.Eventually(t, func() bool { return tr.Counters().Damaged.Load() == 1 }, testTimeout, time.Millisecond)
 			require.Eventually(t, func() bool { return l.count("closed because it sent invalid data") == 1 }, testTimeout, time.Millisecond)
 			require.Empty(t, h.arrivals)
@@ -216,7 +216,7 @@ func TestNewConnectionReplacesTheOld(t *testing.T) {
 		require.NoError(t, err)
 		_, err = conn.Write(rawHello(1, 0, cluster, 2, 1))
 		require.NoError(t, err)
-		var welcome [12]byte
+		var welcome [12 + 4]byte // with the level
 		_, err = io.ReadFull(conn, welcome[:])
 		require.NoError(t, err)
 		require.Equal(t, byte(typeWelcome), welcome[4])

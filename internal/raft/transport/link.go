@@ -53,9 +53,8 @@ type link struct {
 	saturation saturation                 // bulk link only
 	window     atomic.Pointer[bulkWindow] // of the current connection, if it has one
 
-	refused     atomic.Bool               // nothing listens at the peer's last address, or at any of its addresses
-	peerExpires atomic.Bool               // the peer enforces expiry times
-	authErr     atomic.Pointer[AuthError] // set if the latest attempt failed authentication
+	refused atomic.Bool               // nothing listens at the peer's last address, or at any of its addresses
+	authErr atomic.Pointer[AuthError] // set if the latest attempt failed authentication
 
 	mu            sync.Mutex
 	conn          net.Conn           // the connection, while there is one
@@ -121,9 +120,6 @@ func pause(ctx context.Context, d time.Duration) { clock.Wait(ctx, clock.Real(),
 
 // connect dials and performs the handshake. It uses the address that worked last, or the next address after a failure.
 func (l *link) connect(ctx context.Context, open dialer) (w *wire, err error) {
-	if l.kind == controlCall && !l.t.acceptsControlCalls(l.to) {
-		return nil, errors.New("the peer's release has no connection for control calls")
-	}
 	list := *l.addrs.Load()
 	if len(list) == 0 {
 		return nil, errors.New("the peer's address is not known")
@@ -222,7 +218,7 @@ func (l *link) connected(ctx context.Context, w *wire) error {
 	w.sent, w.terms = &l.activity.sent, &l.t.terms
 	w.conn.(*deadlineConn).onRead = func(time.Time) { l.activity.received.Store(true) }
 	l.activity.received.Store(true) // the handshake
-	if l.kind == bulk && l.t.echoes(l.to) {
+	if l.kind == bulk {
 		w.bulk = &bulkOrder{window: bulkWindow{size: initialWindow}, terms: w.terms, turns: map[bulkFlow]int64{}}
 		l.window.Store(&w.bulk.window)
 		defer l.window.Store(nil)
@@ -234,11 +230,11 @@ func (l *link) connected(ctx context.Context, w *wire) error {
 		w.pings = &l.pings
 	}
 	wg.Go(func() { end(l.read(w)) })
-	if l.kind != control && l.t.echoes(l.to) {
+	if l.kind != control {
 		if err := w.send(typeEcho, padding[:]); err != nil { // the probe that stall.Detector requires
 			end(err)
 		}
-		// This peer reports its progress, so the read deadline detects its silence. A write deadline would also end a
+		// The peer reports its progress, so the read deadline detects its silence. A write deadline would also end a
 		// slow connection in the middle of every large frame.
 		if err := w.conn.(*deadlineConn).disableWriteDeadline(); err != nil {
 			end(err)

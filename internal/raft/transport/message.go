@@ -22,7 +22,7 @@ import (
 //
 // memory has the lowest three bits of set.Pressure. The formats of the parts, of which budget precedes the others:
 //
-//	budget: the higher bits of the pressure u8 | bytes i64; from api.FeatureMemoryShares on
+//	budget: the higher bits of the pressure u8 | bytes i64
 //	        bytes is 0 if set.HolesFull is the only higher bit and the pressure lacks set.MemoryFull
 //	raft:   type u8 | flags u8 (1 reject, 2 snapshot) | to, from, term, logTerm, index, commit, vote, rejectHint u64
 //	        | entries | bytes context | bytes snapshot (the raftpb.Snapshot of a MsgSnap, only with flag 2)

@@ -8,13 +8,13 @@ import (
 	"github.com/opencmq/cmq/internal/base/codec"
 )
 
-// NodeInfo describes a node. Nodes exchange it in every handshake. Release 0.1.0 sends none, so all its fields are zero.
+// NodeInfo describes a node. Nodes exchange it in every handshake. Only a discovery question has none.
 type NodeInfo struct {
 	Cluster     uint64 // the cluster's id; 0 means that the id equals the stamp in its file headers
 	Directory   uint64 // distinguishes the data directory from others with the same node id
 	Incarnation uint64 // distinguishes this process from others
 	Addr        string // where other nodes reach it
-	Level       uint16 // the highest feature level that the node supports
+	Level       uint16 // the highest feature level that the node supports; JoinCluster fills it in
 	Version     string // the version of its program
 	TLS         bool   // the node has credentials and wants to authenticate its peers
 }
@@ -122,10 +122,18 @@ const removed = "the cluster has removed "
 // tooOld is the prefix of the refusal for a node that does not support the cluster's feature level.
 const tooOld = "this program is too old: "
 
-// checkLevel returns an error if the described node does not support the cluster's feature level.
+// checkLevel returns an error if the described node does not support the cluster's feature level, or api.FloorLevel.
+//
+// Only the first error stops that node. A cluster that is still below the floor may have a majority of such nodes, and
+// one node that was upgraded by mistake must not stop them.
 func (m *membership) checkLevel(id api.NodeID, s *NodeInfo) error {
-	if s.level() >= api.ProgramLevel(m.clusterLevel) {
-		return nil
+	switch {
+	case s.level() < api.ProgramLevel(m.clusterLevel):
+		return fmt.Errorf("%snode %d supports feature levels up to %d, but the cluster uses level %d; install cmq %s or newer on that node",
+			tooOld, id, s.level(), m.clusterLevel, m.clusterLevel.Release())
+	case s.level() < api.FloorLevel:
+		return fmt.Errorf("node %d supports feature levels up to %d, but another node runs cmq %s, which needs level %d: %s",
+			id, s.level(), m.self.Version, api.FloorLevel, api.AdviceBelowFloor)
 	}
-	return fmt.Errorf("%snode %d supports feature levels up to %d, but the cluster uses level %d; install cmq %s or newer on that node", tooOld, id, s.level(), m.clusterLevel, m.clusterLevel.Release())
+	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"log/slog"
 	"net"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -21,7 +22,7 @@ func awaitPeerInfo(t *testing.T, tr *transport.Transport, id api.NodeID) (s tran
 
 func TestNodesExchangeNodeInfo(t *testing.T) {
 	selves := map[api.NodeID]transport.NodeInfo{
-		1: {Cluster: 9, Directory: 1 << 60, Incarnation: 3, Addr: "one:1", Level: 2, Version: "0.2.0"},
+		1: {Cluster: 9, Directory: 1 << 60, Incarnation: 3, Addr: "one:1", Level: 9, Version: "0.9.0"},
 		2: {Cluster: 9, Directory: 7, Incarnation: 8, Addr: "two:2", Level: 258, Version: "0.3.0"},
 	}
 	a, b, _, _ := pair(t, func(c *transport.Config) { c.Self = selves[c.Node] })
@@ -49,9 +50,9 @@ func TestClusterIsIdentifiedByItsID(t *testing.T) {
 		say  []byte
 		want byte
 	}{
-		"a member":                     {rawHelloWithInfo(0, 5, 1), typeWelcome},
-		"another cluster's":            {rawHelloWithInfo(0, 6, 1), typeRefused},
-		"release 0.1.0 has no such id": {rawHello(1, 0, cluster, 2, 1), typeRefused},
+		"a member":          {rawHelloWithInfo(0, 5, 1), typeWelcome},
+		"another cluster's": {rawHelloWithInfo(0, 6, 1), typeRefused},
+		"no id":             {rawHello(1, 0, cluster, 2, 1), typeRefused},
 	} {
 		require.Equal(t, row.want, talk(t, tr, append(row.say, rawFrame(200, 0, nil)...))[4], name)
 	}
@@ -101,24 +102,32 @@ func TestNodesWithoutAClusterAskEachOther(t *testing.T) {
 	require.Equal(t, byte(typeWelcome), speak(t, tr, 0, rawFrame(200, 0, nil))[4])
 }
 
+// Only a level that is in force stops the refused node. Below the floor, such nodes may be the majority of a working cluster.
 func TestProgramsThatDoNotKnowTheLevelAreRefused(t *testing.T) {
-	tr, h, _ := singleNode(t, func(c *transport.Config) { c.ClusterLevel = 2 })
-	told := make(chan error, 99)
-	old := transport.New(transport.Config{
-		Node: 2, Cluster: cluster, Self: transport.NodeInfo{Incarnation: 2, Level: 1}, Listener: listen(t, "127.0.0.1:0"), Handler: h,
-		Peers: map[api.NodeID][]string{1: {tr.Addr().String()}}, TooOld: func(err error) { told <- err }, Logger: slog.New(slog.DiscardHandler),
-	})
-	defer old.Close()
-	require.ErrorContains(t, <-told, "this program is too old: node 2 supports feature levels up to 1, but the cluster uses level 2; install cmq 0.2.0 or newer on that node")
-	got := talk(t, tr, rawHello(1, 0, cluster, 2, 1))
-	require.Equal(t, byte(typeRefused), got[4], "release 0.1.0 says nothing of levels")
-	require.Contains(t, string(got[12:]), "install cmq 0.2.0 or newer")
+	const supports = "node 2 supports feature levels up to 8, but "
+	for inForce, want := range map[api.ClusterLevel]string{
+		api.Level8:     supports + "another node runs cmq x, which needs level 9: " + api.AdviceBelowFloor,
+		api.FloorLevel: "this program is too old: " + supports + "the cluster uses level 9; install cmq 0.9.0 or newer on that node",
+	} {
+		tr, h, _ := singleNode(t, func(c *transport.Config) { c.ClusterLevel, c.Self.Version = inForce, "x" })
+		var stopped atomic.Bool
+		said := &logs{}
+		old := transport.New(transport.Config{
+			Node: 2, Cluster: cluster, Self: transport.NodeInfo{Level: api.Level8}, Listener: listen(t, "127.0.0.1:0"), Handler: h,
+			Peers: map[api.NodeID][]string{1: {tr.Addr().String()}}, TooOld: func(error) { stopped.Store(true) },
+			Logger: slog.New(slog.NewTextHandler(said, nil)),
+		})
+		defer old.Close()
+		require.Eventually(t, func() bool { return said.count(want) > 0 }, testTimeout, time.Millisecond)
+		require.Equal(t, inForce == api.FloorLevel, stopped.Load())
+	}
 }
 
 func TestLevelIsRaisedWhileConnected(t *testing.T) {
 	tr, _, _ := singleNode(t, nil)
 	require.Equal(t, byte(typeWelcome), speak(t, tr, 0, rawFrame(200, 0, nil))[4])
-	tr.RequireLevel(api.Level2)
+	tr.RequireLevel(api.NewestLevel)
+	tr.RequireLevel(api.FloorLevel)
 	tr.JoinCluster(cluster, transport.NodeInfo{})
 	require.Equal(t, byte(typeRefused), talk(t, tr, rawHello(1, 0, cluster, 2, 1))[4])
 }

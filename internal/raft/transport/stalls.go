@@ -46,13 +46,6 @@ func (t *Transport) controlSilence(p *peer) time.Duration {
 	return time.Since(t.started) - time.Duration(p.link[control].lastReply.Load())
 }
 
-// echoes reports whether the peer's release returns echo frames and reports its progress. Otherwise a stalled connection
-// cannot be told from a slow one.
-func (t *Transport) echoes(id api.NodeID) bool {
-	info, _ := t.PeerInfo(id)
-	return info.level() >= api.FeatureStallDetection
-}
-
 // saturatedSlowdown multiplies the time between checks of a saturated link. Such a link drops packets, so a connection
 // can be silent for several of TCP's retransmission timeouts. It also has little room for probes.
 const saturatedSlowdown = 4
@@ -73,10 +66,7 @@ func (t *Transport) watchStalls(ctx context.Context, id api.NodeID, p *peer) {
 		if !t.answersLate(p) {
 			lateChecks = 0
 		}
-		switch {
-		case !t.echoes(id):
-			bulkData, calls = stall.Detector{Periodic: true}, stall.Detector{}
-		case t.controlSilence(p) < 2*t.cfg.PingInterval:
+		if t.controlSilence(p) < 2*t.cfg.PingInterval {
 			if tick%saturatedSlowdown != 0 && (p.inbound.active() || p.link[bulk].saturation.active()) {
 				continue
 			}
@@ -86,7 +76,7 @@ func (t *Transport) watchStalls(ctx context.Context, id api.NodeID, p *peer) {
 			p.link[bulk].checkStall(&bulkData)
 			p.link[call].checkStall(&calls)
 			p.link[controlCall].dropIfStalled(&controlCalls)
-		default:
+		} else {
 			bulkData.Interrupt()
 			calls.Interrupt()
 			controlCalls.Interrupt()

@@ -29,32 +29,26 @@ func (c slowConn) Write(b []byte) (written int, err error) {
 }
 
 func TestSlowConnectionIsNotStalled(t *testing.T) {
-	for _, peerLevel := range []api.Level{api.Level(api.FeatureStallDetection), api.Level3} {
-		synctest.Test(t, func(t *testing.T) {
-			var n memnet.Network
-			la, err := n.Listen("a")
-			require.NoError(t, err)
-			lb, err := n.Listen("b")
-			require.NoError(t, err)
-			a, _, _, hb := pairOn(t, la, lb, func(c *transport.Config) {
-				c.Self.Level = uint16(api.NewestLevel)
-				if c.Node == 2 {
-					c.Self.Level = uint16(peerLevel)
-				}
-				c.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
-					conn, err := n.Dial(ctx, network, addr)
-					return slowConn{conn}, err
-				}
-			})
-			a.Send(2, 1, raftMessage(raftpb.MsgApp, 1, make([]byte, 500_000)))
-			for range 60 {
-				<-time.After(100 * time.Millisecond)
-				require.Less(t, a.SilentFor(2), 300*time.Millisecond)
+	synctest.Test(t, func(t *testing.T) {
+		var n memnet.Network
+		la, err := n.Listen("a")
+		require.NoError(t, err)
+		lb, err := n.Listen("b")
+		require.NoError(t, err)
+		a, _, _, hb := pairOn(t, la, lb, func(c *transport.Config) {
+			c.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+				conn, err := n.Dial(ctx, network, addr)
+				return slowConn{conn}, err
 			}
-			require.Len(t, hb.arrivals, 1)
-			require.Zero(t, a.Counters().Lost.Load())
 		})
-	}
+		a.Send(2, 1, raftMessage(raftpb.MsgApp, 1, make([]byte, 500_000)))
+		for range 60 {
+			<-time.After(100 * time.Millisecond)
+			require.Less(t, a.SilentFor(2), 300*time.Millisecond)
+		}
+		require.Len(t, hb.arrivals, 1)
+		require.Zero(t, a.Counters().Lost.Load())
+	})
 }
 
 func TestPeerThatKeepsAnsweringLateIsSilent(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 	"github.com/opencmq/cmq/internal/raft/transport/peerauth"
 )
 
-// A cluster without a secret, or one that runs release 0.1.0, uses plaintext on its peer ports. It migrates to TLS node by node. The
+// A cluster without a secret uses plaintext on its peer ports. It migrates to TLS node by node. The
 // acceptor distinguishes the two by the first bytes, which are either a frame's length or a TLS record header. The dialler tries TLS
 // first.
 
@@ -23,7 +23,7 @@ type Mode int32
 
 const (
 	// Auto uses TLS with every peer that supports it. It falls back to plaintext only if the peer has never used TLS and closes the
-	// connection without answering the TLS handshake, as release 0.1.0 does.
+	// connection without answering the TLS handshake, as a node without credentials does.
 	Auto Mode = iota
 	// Require uses only TLS, for both outgoing and incoming connections.
 	Require
@@ -168,7 +168,8 @@ func (t *Transport) explain(to api.NodeID, err error) error {
 	case t.hasUsedTLS(to):
 		return fmt.Errorf("%w, although it used TLS before: it is stopping, or no longer has the cluster's secret (cluster.secret_file); if you turned off TLS on that node, first set peer.tls: off on this node", err)
 	}
-	return fmt.Errorf("%w: it is stopping, does not have the cluster's secret (cluster.secret_file), or runs cmq 0.1.0; while a cluster switches to TLS, all nodes need peer.tls: auto", err)
+	return fmt.Errorf("%w: it is stopping, or does not have the cluster's secret (cluster.secret_file); "+
+		"while a cluster switches to TLS, all nodes need peer.tls: auto", err)
 }
 
 // authFailed marks an error as an authentication error.

@@ -229,8 +229,7 @@ func (t *Transport) Start(to api.NodeID, payload []byte, done func([]byte, error
 	return t.StartExpiring(to, payload, time.Time{}, done, late)
 }
 
-// StartExpiring is Start for a call that has an expiry time, which is an instant of Config.Clock. Zero means none. A peer that runs
-// a release without request expiry gets the call without that time.
+// StartExpiring is Start for a call that has an expiry time, which is an instant of Config.Clock. Zero means none.
 func (t *Transport) StartExpiring(to api.NodeID, payload []byte, expires time.Time, done func([]byte, error), late func([]byte)) api.Pending {
 	return t.startOn(call, to, payload, expires, done, late)
 }
@@ -262,6 +261,7 @@ func (t *Transport) startOn(
 func (t *Transport) JoinCluster(cluster uint64, self NodeInfo, former ...uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	self.Level = cmp.Or(self.Level, api.NewestLevel)
 	own := membership{stamp: cluster, self: self, former: former, clusterLevel: t.cfg.ClusterLevel, removed: t.cfg.IsRemoved}
 	if old := t.own.Load(); old != nil {
 		own.clusterLevel = old.clusterLevel
@@ -269,13 +269,13 @@ func (t *Transport) JoinCluster(cluster uint64, self NodeInfo, former ...uint64)
 	t.own.Store(&own)
 }
 
-// RequireLevel sets the cluster's feature level. Later handshakes refuse nodes that do not support it. The node must have joined a
+// RequireLevel raises the cluster's feature level. Later handshakes refuse nodes that do not support it. The node must have joined a
 // cluster.
 func (t *Transport) RequireLevel(level api.ClusterLevel) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	own := *t.own.Load()
-	own.clusterLevel = level
+	own.clusterLevel = max(own.clusterLevel, level)
 	t.own.Store(&own)
 }
 
