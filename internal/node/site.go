@@ -49,7 +49,6 @@ func (n *Node) newSiteService() *site.Service {
 		Link: link.Config{
 			Listener: n.opt.Link.Listener, Dial: n.dialOtherSite, Rate: n.opt.Link.Rate, Clock: n.clock, Logger: n.log,
 			Healthy: func() bool { return !n.contact.RejectsClients() }, Intercept: n.opt.TestServer.InterceptLink,
-			SendsReasons: func() bool { return n.router.SharedLevel() >= api.FeatureErrorReasons },
 		},
 		Lease: lease.Config{
 			Duration: n.opt.LeaseTerm, Clock: n.opt.LeaseClock,

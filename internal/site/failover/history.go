@@ -3,6 +3,7 @@ package failover
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/meta"
@@ -28,15 +29,14 @@ func (p HistoryPosition) includes(seen HistoryPosition) bool {
 	return p.Count >= seen.Count && p.Failover >= seen.Failover && !missesMetadata
 }
 
-// History is what the sites exchange before they use a connection, and again every few seconds. It is sent as JSON. Release 0.2.0
-// does not send it, and the zero value passes every check.
+// History is what the sites exchange before they use a connection, and again every few seconds. It is sent as JSON.
 type History struct {
 	Count    uint64           `json:"count,omitempty"`    // the sender's counter
 	Seen     HistoryPosition  `json:"seen,omitzero"`      // what the sender has seen of the receiver
 	WentBack bool             `json:"wentBack,omitempty"` // the sender knows that it went back in time
 	Level    api.ClusterLevel `json:"level,omitempty"`    // the sender's feature level; see api.Sites.PeerLevel
 
-	// LongNumbers is the sender's api.Sites.LongNumbers. The receiver may have missed the sender's time at level 4.
+	// LongNumbers is the sender's api.Sites.LongNumbers. Old FIFO queues must have the same form at both sites.
 	LongNumbers bool `json:"longNumbers,omitempty"`
 }
 
@@ -102,9 +102,16 @@ func MarkWentBack(ctx context.Context, c Store, other api.Site) error {
 
 var errRelinked = errors.New("the link between the sites was ended or replaced while this operation was running")
 
-// CheckHistory returns nil if neither site went back in time, so that the two may communicate. The table may be out of date, as for
-// CheckPosition.
+// ErrOtherBelowFloor means that the peer has a feature level below api.FloorLevel. Both sites show its text.
+var ErrOtherBelowFloor = fmt.Errorf("one site runs a release that needs feature level %d, and the other site is at a lower level. "+
+	"At that site, %s", api.FloorLevel, api.AdviceBelowFloor)
+
+// CheckHistory returns nil if the peer has api.FloorLevel and neither site went back in time, so that the two may communicate.
+// The table may be out of date, as for CheckPosition.
 func CheckHistory(ctx context.Context, c Store, known Table, other History) error {
+	if other.Level < api.FloorLevel {
+		return ErrOtherBelowFloor
+	}
 	err := CheckPosition(ctx, c, known, other.Seen)
 	if err == nil && other.WentBack {
 		return ErrOtherWentBack
@@ -114,24 +121,19 @@ func CheckHistory(ctx context.Context, c Store, known Table, other History) erro
 
 // RecordHistory stores the peer's counter, feature level and LongNumbers. Call it only after CheckHistory has passed.
 func RecordHistory(ctx context.Context, c Store, known Table, other History) error {
-	long := other.LongNumbers && known.Level() >= api.FeatureShortNumbersInMetadata
 	isNew := func(s *api.Sites) bool {
-		return other.Count > s.History.Seen || other.Level > s.PeerLevel || (long && !s.LongNumbers)
+		return other.Count > s.History.Seen || other.Level > s.PeerLevel || (other.LongNumbers && !s.LongNumbers)
 	}
-	if known.Level() < max(api.FeatureSiteHistory, api.FeaturePeerLevel) || !isNew(known.Sites()) {
+	if !isNew(known.Sites()) {
 		return nil
 	}
 	return updateSites(ctx, c, "", func(s *api.Sites) error {
 		if s.Other.Cluster != known.Sites().Other.Cluster || !isNew(s) {
 			return errNoChange
 		}
-		level := other.Level
-		if other.LongNumbers && !long && s.PeerLevel < api.FeatureSequenceNumbersInMetadata {
-			// This site may be finalizing right now. Level 4 implies long numbers, and the next exchange corrects it.
-			level = api.FeatureSequenceNumbersInMetadata
-		}
-		s.History.Seen, s.PeerLevel = max(s.History.Seen, other.Count), max(s.PeerLevel, level)
-		s.LongNumbers = s.LongNumbers || long
+		s.History.Seen = max(s.History.Seen, other.Count)
+		s.PeerLevel = max(s.PeerLevel, other.Level)
+		s.LongNumbers = s.LongNumbers || other.LongNumbers
 		return nil
 	})
 }
@@ -141,11 +143,8 @@ func RecordHistory(ctx context.Context, c Store, known Table, other History) err
 type Exchange func(context.Context) (History, error)
 
 // AdvanceHistory increments this site's counter and has the peer store it. From then on, every copy of this site's data that was
-// made before the call is recognized as old. Nothing happens while the peer runs at a feature level that stores no counter.
+// made before the call is recognized as old.
 func AdvanceHistory(ctx context.Context, c Store, known Table, exchange Exchange) error {
-	if known.Level() < api.FeatureSiteHistory {
-		return nil
-	}
 	other, err := exchange(ctx)
 	if err != nil {
 		return err

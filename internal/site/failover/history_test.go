@@ -142,21 +142,18 @@ func TestOlderCopyNeedsConfirmationIfOnlyTheOtherSiteKnowsAWitness(t *testing.T)
 	require.Contains(t, warning, "cmq key list")
 }
 
-// tableAtLevel is a table with another feature level.
-type tableAtLevel struct {
-	Table
-	level api.ClusterLevel
-}
-
-func (t tableAtLevel) Level() api.ClusterLevel { return t.level }
-
 func TestSiteLearnsOfLongNumbersThatItMissed(t *testing.T) {
 	w := newWorld(t)
-	w.north.record.LongNumbers, w.south.record.PeerLevel = true, api.Level3
-	report := roundTripJSON(HistoryOf(tableAtLevel{w.north.table(), api.Level5}))
-	for _, level := range []api.ClusterLevel{api.Level4, api.Level5} {
-		require.NoError(t, RecordHistory(t.Context(), w.south, tableAtLevel{w.south.table(), level}, report))
-		require.Equal(t, level, w.south.record.PeerLevel, "level 5 without LongNumbers would shorten the numbers")
-		require.Equal(t, level == api.Level5, w.south.record.LongNumbers)
+	w.north.record.LongNumbers = true
+	require.NoError(t, RecordHistory(t.Context(), w.south, w.south.table(), roundTripJSON(HistoryOf(w.north.table()))))
+	require.True(t, w.south.record.LongNumbers)
+}
+
+func TestSiteBelowTheFloorIsRefused(t *testing.T) {
+	w := newWorld(t)
+	other := HistoryOf(w.north.table())
+	for level, want := range map[api.ClusterLevel]error{0: ErrOtherBelowFloor, api.FloorLevel - 1: ErrOtherBelowFloor, api.FloorLevel: nil} {
+		other.Level = level
+		require.Equal(t, want, CheckHistory(t.Context(), w.south, w.south.table(), other), "level %d", level)
 	}
 }

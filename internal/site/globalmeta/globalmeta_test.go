@@ -390,7 +390,7 @@ func TestDisconnectedSitesMergeFIFOTopicsAndSigningKeys(t *testing.T) {
 	a, b := newPair(t)
 	for _, s := range []*site{a, b} {
 		sites := *s.Table().Sites()
-		sites.PeerLevel = api.FeatureSNSInMetadata
+		sites.PeerLevel = api.FloorLevel
 		s.must(&meta.PutSites{Sites: sites})
 	}
 	b.follow(a, -1)

@@ -3,18 +3,11 @@ package globalmeta
 import (
 	"slices"
 
-	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/meta"
 )
 
-// RevocationSum returns the checksum of this site's revocation records, which it sends to the other site. It returns nil if the
-// feature level has no such records.
-func RevocationSum(t *meta.Table) *uint64 {
-	if t.Level() < api.FeatureRevocationRecords {
-		return nil
-	}
-	return new(t.RevocationSum())
-}
+// RevocationSum returns the checksum of this site's revocation records, which it sends to the other site.
+func RevocationSum(t *meta.Table) *uint64 { return new(t.RevocationSum()) }
 
 // MustMerge reports whether the sites have to merge their revocations before this site adopts or offers any global records. Records
 // from a site that is missing a revocation would undo that revocation. other is the RevocationSum of the table from which the other
@@ -23,7 +16,7 @@ func MustMerge(t *meta.Table, other *uint64) bool {
 	if other == nil {
 		return t.SharesRevocations() // the response came from a node with an old table
 	}
-	return t.Level() >= api.FeatureRevocationRecords && (!t.SharesRevocations() || *other != t.RevocationSum())
+	return !t.SharesRevocations() || *other != t.RevocationSum()
 }
 
 // Merges returns the commands that store the other site's revocation records. There are none if the table is up to date.

@@ -56,8 +56,7 @@ func (m *Monitor) sitesStatus(ctx context.Context) *adminapi.SitesStatus {
 	return status.Combine(table, here, <-there)
 }
 
-// onlySettings is the request of link.Status for a report that has only the settings. Release 0.3.0 ignores it, and sends a whole
-// report without settings.
+// onlySettings is the request of link.Status for a report that has only the settings.
 const onlySettings = "settings"
 
 // HandleStatus serves link.Status.

@@ -120,10 +120,10 @@ func (k *Keeper) Grant(ctx context.Context, request []byte) ([]byte, error) {
 	return api.Payload(a), err
 }
 
-// recordIndex records an index that a node of the other site has reported. Release 0.2.0 reports 0.
+// recordIndex records an index that a node of the other site has reported.
 func (k *Keeper) recordIndex(ctx context.Context, index uint64) error {
 	known, block := *k.meta.Table().Sites(), api.BlockReached(index)
-	if index == 0 || !known.Linked() || !k.meta.RecordsIndexBlocks() || !known.RecordBlock(known.Other.Number, block) {
+	if index == 0 || !known.Linked() || !known.RecordBlock(known.Other.Number, block) {
 		return nil
 	}
 	return k.meta.ChangeSites(ctx, "", func(s *api.Sites) error {

@@ -79,12 +79,11 @@ func (w *Witness) serialOf(id uint64) uint64 {
 	return w.serial
 }
 
-// recordSerial keeps the highest serial, because responses may arrive out of order. A witness that was rolled back to release 0.3.0
-// sends 0 and drops its serial, so the node must forget it too.
+// recordSerial keeps the highest serial, because responses may arrive out of order.
 func (w *Witness) recordSerial(id, serial uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if id != w.id || serial > w.serial || serial == 0 {
+	if id != w.id || serial > w.serial {
 		w.id, w.serial = id, serial
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -114,6 +115,7 @@ type caller struct {
 	*session
 	done     chan struct{} // closed when its pending calls have been cancelled
 	isolated bool          // see Pair
+	opened   atomic.Bool   // see mayCall
 
 	mu      sync.Mutex
 	pending map[uint64]*servedCall // by call id
@@ -203,6 +205,12 @@ func (c *caller) cancel(w channelID, id uint64) {
 	}
 }
 
+// mayCall reports whether the caller may use a service. With Config.Open, a call of Pairs must have succeeded first.
+func (c *caller) mayCall(s Service) bool {
+	opened := c.l.cfg.Open == nil || c.opened.Load()
+	return s == Pairs || (s != Joins && opened && !c.isolated)
+}
+
 func (c *caller) serve(w channelID, m message) {
 	id, single := m.id, m.single
 	var expires time.Time
@@ -218,7 +226,7 @@ func (c *caller) serve(w channelID, m message) {
 	c.mu.Lock()
 	c.pending[id] = p
 	c.mu.Unlock()
-	p.Pending = c.l.handler(m.service, m.service == Pairs || m.service != Joins && !c.isolated)(m.body, expires, func(answer []byte, err error) bool {
+	p.Pending = c.l.handler(m.service, c.mayCall(m.service))(m.body, expires, func(answer []byte, err error) bool {
 		defer c.l.serving.Done()
 		c.mu.Lock()
 		delete(c.pending, id)
@@ -227,8 +235,10 @@ func (c *caller) serve(w channelID, m message) {
 		if dropped {
 			answer, err = nil, context.Canceled
 		}
-		// A site that pairs may have been restored to an older level than the one that this site remembers.
-		withReason := err != nil && m.service != Pairs && c.l.cfg.SendsReasons != nil && c.l.cfg.SendsReasons()
+		if err == nil && m.service == Pairs {
+			c.opened.Store(true)
+		}
+		withReason := m.service != Pairs && m.service != Joins // a site of any release must be able to read their refusals
 		response := answerOf(id, answer, err, withReason)
 		response.single, response.served = single, p
 		return c.channels[w].send(response) && !dropped

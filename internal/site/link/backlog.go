@@ -7,7 +7,7 @@ import (
 )
 
 // Late acks do not show that the link is full: a slow disk or a busy processor delays them too. So the calling node follows
-// replication requests with marks. A mark is a heartbeat on the channel of the requests, which every release answers at
+// replication requests with marks. A mark is a heartbeat on the channel of the requests, which the other node answers at
 // once. The channel has a backlog if a later heartbeat on the control channel overtakes a mark.
 
 const (

@@ -152,7 +152,7 @@ func (l *Link) connect(ctx context.Context, keys *tls.Config, addr string, limit
 		return nil, err
 	}
 	if tcp, ok := raw.(*net.TCPConn); ok {
-		// Closing then drops the unsent calls. That is the only protection against late calls if the other site has no request expiry.
+		// Closing then drops the unsent calls.
 		_ = tcp.SetLinger(0)
 	}
 	stop := context.AfterFunc(ctx, func() { raw.Close() })

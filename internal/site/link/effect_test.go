@@ -15,7 +15,7 @@ func TestEffectCrossesTheLink(t *testing.T) {
 		RecordChange(ctx, err)
 		return api.EffectOf(failure(err))
 	}
-	for err, belowLevel5 := range map[error]api.Effect{
+	for err, withoutReason := range map[error]api.Effect{
 		api.ErrQueueExists:               api.EffectNone,
 		api.ErrBusy:                      api.EffectNone,
 		io.EOF:                           api.EffectUnknown,
@@ -23,7 +23,7 @@ func TestEffectCrossesTheLink(t *testing.T) {
 	} {
 		current, old := decodeFailure(encodeFailure(err, true)), decodeFailure(encodeFailure(err, false))
 		require.Equal(t, api.EffectOf(err), afterChange(current), "%v", err)
-		require.Equal(t, belowLevel5, api.EffectOf(old), "%v", err)
+		require.Equal(t, withoutReason, api.EffectOf(old), "%v", err)
 		require.Equal(t, api.EffectUnknown, afterChange(old), "%v", err)
 	}
 }

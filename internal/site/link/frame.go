@@ -191,7 +191,7 @@ func decodeFailure(b []byte) error {
 	e, f := new(failure), codec.FormOf(b)
 	e.fields(&f)
 	switch {
-	case f.Len() > 0: // from api.FeatureErrorReasons on
+	case f.Len() > 0:
 		e.refusal.ReasonFields(&f)
 	case e.refusal.Code != 0:
 		e.refusal.Effect = api.EffectOfNumbers(e.refusal.Code, e.refusal.Module)

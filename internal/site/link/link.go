@@ -80,8 +80,6 @@ type Config struct {
 	Clock    clock.Clock  // the clock of expiry times; nil: the real clock
 	// Healthy reports whether this node is able to serve calls of the other site.
 	Healthy func() bool
-	// SendsReasons reports whether both sites have api.FeatureErrorReasons. Nil means no.
-	SendsReasons func() bool
 	// Saturated reports whether the link is too slow for the calls of Requests. Nil means never.
 	Saturated func() bool
 	// Refusing reports whether such calls are being refused for that reason. Nil means never.

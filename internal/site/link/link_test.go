@@ -56,8 +56,6 @@ func TestErrorsKeepTheirMeaning(t *testing.T) {
 		require.EqualError(t, fails(fmt.Errorf("because: %w", api.ErrSite("no"))), api.ErrSite("no").Error())
 		refusal := api.ErrSite("node %d is stopping", 3)
 		refusal.RetryAfter, refusal.Effect = time.Second, api.EffectPartial
-		require.Empty(t, fails(refusal).(*api.Error).Reason, "an older site could not decode it")
-		b.sendsReasons.Store(true)
 		require.Equal(t, refusal, fails(refusal))
 		require.ErrorIs(t, fails(api.ErrNoContact), api.ErrNoContact)
 		require.EqualError(t, fails(errors.New("disk")), "at the other site: disk")

@@ -121,9 +121,8 @@ func (n *network) carriers(least int64, do func()) (list []*wire) {
 // node is one end of the link. It answers each call with the call's payload.
 type node struct {
 	*link.Link
-	addr         string
-	unhealthy    atomic.Bool
-	sendsReasons atomic.Bool
+	addr      string
+	unhealthy atomic.Bool
 
 	mu  sync.Mutex
 	got [][]byte
@@ -133,7 +132,7 @@ func (n *network) node(addr string, rate int, pair link.Pair) *node {
 	listener, err := n.Listen(addr)
 	require.NoError(n.t, err)
 	o := &node{addr: addr}
-	o.Link = link.New(link.Config{Listener: listener, Dial: n.dial, Rate: rate, SendsReasons: o.sendsReasons.Load,
+	o.Link = link.New(link.Config{Listener: listener, Dial: n.dial, Rate: rate,
 		Healthy: func() bool { return !o.unhealthy.Load() }, Logger: slog.New(slog.DiscardHandler)})
 	for _, s := range []link.Service{link.Replication, link.Requests, link.Joins} {
 		o.Handle(s, o.echo)

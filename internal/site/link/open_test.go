@@ -14,6 +14,41 @@ import (
 	"github.com/opencmq/cmq/internal/site/link"
 )
 
+// A site of an early release opens no session, and a refused site could go on regardless.
+func TestCallerIsServedOnlyAfterPairsHasAccepted(t *testing.T) {
+	inNetwork(t, func(t *testing.T, n *network) {
+		listener, err := n.Listen("b")
+		require.NoError(t, err)
+		b, a := new(node), n.node("a", 0, link.Pair{Secret: south().Secret, Self: south().Other, Other: south().Self, Addrs: []string{"b"}})
+		b.Link = link.New(link.Config{
+			Listener: listener, Dial: n.dial, Logger: slog.New(slog.DiscardHandler),
+			Healthy: func() bool { return true },
+			Open:    func(context.Context, func([]byte) ([]byte, error)) error { return nil },
+		})
+		t.Cleanup(b.Close)
+		b.Handle(link.Requests, b.echo)
+		b.Handle(link.Pairs, link.Blocking(func(_ context.Context, level []byte) ([]byte, error) {
+			if string(level) == "old" {
+				return nil, api.ErrSite("too old")
+			}
+			return nil, nil
+		}))
+		b.Serve()
+		b.SetPair(south())
+		wait(time.Second)
+
+		_, err = a.call(t.Context(), link.Pairs, []byte("old"))
+		require.ErrorContains(t, err, "too old")
+		require.Empty(t, err.(*api.Error).Reason, "an early release could not decode it")
+		_, err = a.call(t.Context(), link.Requests, nil)
+		require.ErrorIs(t, err, api.ErrSiteDown)
+		_, err = a.call(t.Context(), link.Pairs, []byte("new"))
+		require.NoError(t, err)
+		_, err = a.call(t.Context(), link.Requests, nil)
+		require.NoError(t, err)
+	})
+}
+
 func TestSessionCarriesNothingBeforeItIsOpened(t *testing.T) {
 	inNetwork(t, func(t *testing.T, n *network) {
 		var ready atomic.Bool

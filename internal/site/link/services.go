@@ -31,8 +31,8 @@ func CallJSON[Response any](ctx context.Context, l *Link, s Service, request any
 	return response, json.Unmarshal(payload, response)
 }
 
-// RecordChange is api.RecordStep for a call that takes several steps at the other site. An error without a reason may
-// come from an older release, which reports only its last step.
+// RecordChange is api.RecordStep for a call that takes several steps at the other site. An error without a reason
+// says nothing about the earlier steps.
 func RecordChange(ctx context.Context, err error) {
 	if refusal, ok := errors.AsType[*api.Error](err); ok && refusal.Reason == "" {
 		err = api.ErrUnknownOutcome

@@ -66,9 +66,6 @@ func (m *Metadata) WentBack(sites *api.Sites) bool {
 	return sites.LinkedClusterID != 0 && sites.LinkedClusterID != m.clusterID()
 }
 
-// RecordsIndexBlocks reports whether the feature level allows the site record to store how far the other site's logs have advanced.
-func (m *Metadata) RecordsIndexBlocks() bool { return m.Table().Level() >= api.FeatureIndexBlocks }
-
 // AwaitTable returns the first table for which wanted is true. After the timeout it returns the newest table and false.
 func (m *Metadata) AwaitTable(ctx context.Context, timeout time.Duration, wanted func(*meta.Table) bool) (*meta.Table, bool) {
 	ctx, cancel := clock.WithTimeout(ctx, m.node.Clock, timeout)

@@ -13,8 +13,7 @@ import (
 	"github.com/opencmq/cmq/internal/site/link"
 )
 
-// revocationsRequest is the part of a Request by which the sites merge their revocations. It is sent only to a site that has
-// reported a checksum.
+// revocationsRequest is the part of a Request by which the sites merge their revocations.
 type revocationsRequest struct {
 	Sum     uint64           // checksum of the requester's records; if the responder's is equal, it returns no records
 	Records meta.Revocations `json:",omitempty"` // records that the responder is missing
@@ -57,9 +56,6 @@ func (s *Syncer) handleRevocationsRequest(ctx context.Context, q *revocationsReq
 // MergeRevocations commits the records of the other site that this site does not have yet.
 func (s *Syncer) MergeRevocations(ctx context.Context, records meta.Revocations) error {
 	table := s.meta.Table()
-	if table.Level() < api.FeatureRevocationRecords {
-		return api.ErrUpgradePending // a replica of an older release could not read the command
-	}
 	for _, c := range globalmeta.Merges(table, records) {
 		if _, err := s.meta.Commit(ctx, c); err != nil {
 			return err
@@ -90,7 +86,7 @@ func (s *Syncer) ShareRevocation(ctx context.Context) {
 // has just been cut off, and for finding that a set is out of reach.
 const enforceTimeout = 5 * time.Second
 
-// Enforce implements controller.OtherSite. A site that runs release 0.4.0 answers at once, because of NoWait.
+// Enforce implements controller.OtherSite.
 func (s *Syncer) Enforce(ctx context.Context) error {
 	sites := s.meta.Table().Sites()
 	if !s.link.Up() || sites.Paused || s.meta.WentBack(sites) {

@@ -27,7 +27,7 @@ func (p *Pair) CheckAddr() error {
 // recordLinkAddr brings this node's address in the site record up to date, unless the whole site has moved.
 func (p *Pair) recordLinkAddr(ctx context.Context) error {
 	table := p.meta.Table()
-	if table.Level() < api.FeatureSites {
+	if table.Version() == 0 {
 		return nil
 	}
 	isNew := p.node.HasNewAddr(table.Sites())

@@ -22,13 +22,14 @@ import (
 // historyInterval is the minimum time between two increments of the site's history counter.
 const historyInterval = time.Second
 
-// checkHistory returns nil if neither site went back in time.
+// checkHistory is failover.CheckHistory. An error that is not its verdict wraps local.ErrMetadata.
 func (p *Pair) checkHistory(ctx context.Context, other failover.History) error {
 	if p.meta.WentBack(p.meta.Table().Sites()) {
 		return failover.ErrWentBack
 	}
 	err := failover.CheckHistory(ctx, p.meta.Store(), p.meta.Table(), other)
-	if err == nil || errors.Is(err, failover.ErrOtherWentBack) || errors.Is(err, failover.ErrWentBack) {
+	wentBack := errors.Is(err, failover.ErrOtherWentBack) || errors.Is(err, failover.ErrWentBack)
+	if err == nil || wentBack || errors.Is(err, failover.ErrOtherBelowFloor) {
 		return err
 	}
 	return fmt.Errorf("%w: %w", local.ErrMetadata, err)
@@ -72,7 +73,7 @@ func callOpening(call func([]byte) ([]byte, error), own siteInfo) (siteInfo, err
 // After a failure, the next attempt to open a session repeats it.
 func (p *Pair) sendRevocations(call func([]byte) ([]byte, error), other *siteInfo) {
 	own := p.localInfo()
-	if own.RevocationSum == nil || other.RevocationSum == nil {
+	if other.RevocationSum == nil {
 		return
 	}
 	if sent := p.revocationsSent.Load(); sent != nil && *sent == [2]uint64{*own.RevocationSum, *other.RevocationSum} {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -39,7 +38,6 @@ type joinRequest struct {
 	Invitation string       `json:"invitation"`       // the invitation's secret
 	Secret     string       `json:"secret,omitempty"` // the pair's secret; empty: the guest only asks whether it may join
 
-	// Release 0.2.0 sends none of these fields.
 	Level      api.ClusterLevel `json:"level,omitempty"`
 	FirstBlock api.IndexBlock   `json:"firstBlock,omitempty"`
 	Index      uint64           `json:"index,omitempty"` // see local.Sets.HighestIndex
@@ -63,11 +61,6 @@ type joinResponse struct {
 
 // mayLink returns an error if this cluster cannot be linked with any other.
 func (l *Linker) mayLink(ctx context.Context) error {
-	if level := l.meta.Table().Level(); level < api.FeatureSites {
-		return refuse("linking clusters needs feature level %d, and this cluster is at feature level %d; upgrade all nodes, then run: "+
-			"cmq cluster version --finalize",
-			api.FeatureSites, level)
-	}
 	if err := l.pair.recordLinkAddr(ctx); err != nil {
 		return err
 	}
@@ -122,13 +115,9 @@ func (l *Linker) HandleJoin(ctx context.Context, payload []byte) ([]byte, error)
 			err := l.checkJoin(&guest, s)
 			s.Other, s.Secret, s.InvitedUntil = guest.Site, l.secrets.EncryptPairSecret(guest.Secret), 0
 			s.MetadataOwner, s.Former = l.node.Site, union(s.Former, guest.Former)
-			l.recordPeerLevel(s, guest.Level)
-			if len(guest.IDSalts) > 0 {
-				s.IDSalts = guest.IDSalts
-			}
-			if guest.Index != 0 && l.meta.RecordsIndexBlocks() {
-				s.RecordBlock(guest.Site.Number, api.BlockReached(guest.Index))
-			}
+			s.PeerLevel = guest.Level
+			s.IDSalts = guest.IDSalts
+			s.RecordBlock(guest.Site.Number, api.BlockReached(guest.Index))
 			return err
 		})
 	}
@@ -138,13 +127,6 @@ func (l *Linker) HandleJoin(ctx context.Context, payload []byte) ([]byte, error)
 		Site: l.pair.localSite(table), Former: sites.Former, OwnerSince: sites.OwnerSince,
 		Reached: l.reachedForGuest(*sites), Level: table.Level(), LongNumbers: sites.LongNumbers, IDSalts: sites.IDSalts,
 	}), err
-}
-
-// recordPeerLevel stores the other site's feature level, if this cluster's level has a place for it.
-func (l *Linker) recordPeerLevel(s *api.Sites, level api.ClusterLevel) {
-	if l.meta.Table().Level() >= api.FeaturePeerLevel {
-		s.PeerLevel = level
-	}
 }
 
 // checkJoin returns an error, worded for the guest's operator, if the guest may not join this cluster.
@@ -165,17 +147,15 @@ func (l *Linker) checkJoin(guest *joinRequest, s *api.Sites) error {
 			"create it again in empty data directories", l.node.Site)
 	case guest.Site.Name == name:
 		return refuse("both clusters are called %s: give this cluster another site.name, and restart its nodes", name)
-	case level >= api.FeatureSQSInMetadata && guest.Level < level: // the guest may be unable to read this cluster's queues
+	case guest.Level < level: // the guest may be unable to read this cluster's queues
 		return refuse("%s is at feature level %d, so the cluster that joins it needs that level too: install release %s or later on its nodes, "+
 			"then run there: cmq cluster version --finalize", name, level, level.Release())
-	case guest.Index == 0: // a guest of a later release checks this itself
-		return mayRecordBlocks(false, guest.Site.Name, slices.Collect(maps.Values(l.reachedForGuest(*s)))...)
 	}
 	return nil
 }
 
 // notInvitedText follows the host's name in the refusal of a code. It is part of the protocol and must not change: all refusals of a
-// join have the same error number, so the guest can recognize this one only by its text, and release 0.2.0 sends nothing else.
+// join have the same error number, so the guest can recognize this one only by its text.
 const notInvitedText = " does not know this code: it was used, or a newer one was made; get one there with: cmq site link"
 
 func notInvited(host string) error { return api.ErrSite("%s"+notInvitedText, host) }
@@ -210,8 +190,9 @@ func (l *Linker) joinSite(ctx context.Context, c *adminapi.LinkChange, result *a
 	}
 	guest.Keyless = l.pair.cfg.CollectSettings(ctx).Keyless()
 	host, err := l.sendJoin(ctx, invitation, &guest)
-	if err == nil {
-		err = l.bothRecordBlocks(&host)
+	if err == nil && host.Level < api.FloorLevel {
+		err = refuse("this release needs feature level %d, but %s is at a lower level. At that site, %s",
+			api.FloorLevel, host.Site.Name, api.AdviceBelowFloor)
 	}
 	result.Other = &host.Site
 	if err != nil || c.DryRun {
@@ -284,28 +265,23 @@ func (l *Linker) sendJoin(ctx context.Context, invitation *link.Invitation, gues
 func (l *Linker) recordHost(ctx context.Context, host *joinResponse) (secret string, err error) {
 	err = l.meta.ChangeSites(ctx, "LinkSite", func(s *api.Sites) (err error) {
 		if s.Other.Cluster == host.Site.Cluster {
-			s.IDSalts = l.saltsOfPair(host) // the host may have been upgraded since the earlier attempt
+			s.IDSalts = l.saltsOfPair(host) // the host's list may have changed since the earlier attempt
 			secret, err = l.secrets.PairSecret(s)
 			return err
 		}
 		err, secret = linkedAlready(s), link.NewSecret()
 		s.Other, s.Secret, s.InvitedUntil = host.Site, l.secrets.EncryptPairSecret(secret), 0
 		s.MetadataOwner, s.OwnerSince, s.Former = host.Site.Number, host.OwnerSince, union(s.Former, host.Former)
-		l.recordPeerLevel(s, host.Level)
+		s.PeerLevel = host.Level
 		s.LongNumbers, s.IDSalts = host.LongNumbers, l.saltsOfPair(host)
-		if l.meta.RecordsIndexBlocks() {
-			s.ReachedBlocks = host.Reached
-		}
+		s.ReachedBlocks = host.Reached
 		return err
 	})
 	return secret, err
 }
 
-// saltsOfPair returns the host's salts with one for this cluster, or nil if the host cannot store any.
+// saltsOfPair returns the host's salts with one for this cluster.
 func (l *Linker) saltsOfPair(host *joinResponse) api.IDSalts {
-	if host.Level < api.FeatureIDSalts {
-		return nil
-	}
 	salt := api.NewIDSalt(l.meta.Table().Cluster())
 	return host.IDSalts.With(api.IDRange{Salt: salt, Site: l.node.Site, Block: l.node.FirstBlock})
 }

@@ -142,7 +142,7 @@ type siteInfo struct {
 
 	// For a site that went back in time, which takes part in nothing else:
 	HasWitness    bool             `json:"witnessed,omitempty"`     // the sender has a witness
-	RevocationSum *uint64          `json:"revocationSum,omitempty"` // checksum of the sender's records; nil: it keeps none
+	RevocationSum *uint64          `json:"revocationSum,omitempty"` // checksum of the sender's records
 	Revocations   meta.Revocations `json:"revocations,omitempty"`   // for the receiver to merge
 }
 

@@ -13,5 +13,5 @@ func TestBytes(t *testing.T) {
 		Kind: api.DoneAtOldSite, Account: "a", Queue: "q", Topic: "t", Subscription: "s", ID: 1, Sent: time.Unix(2, 0).UTC(), Due: time.Unix(3, 0).UTC(),
 		Confirmed: true, Bytes: 4, Count: 5, OldSite: api.OldSiteDeleted, NewSite: api.NewSiteNeverReceived, Settled: api.Dismissed, SettledAt: time.Unix(6, 0).UTC(),
 	}
-	golden.Bytes(t, "line of the list of uncertain messages", api.FeatureSites, api.Payload(Entry{ReportEntry: u, Shard: 7}))
+	golden.Bytes(t, "line of the list of uncertain messages", api.Level2, api.Payload(Entry{ReportEntry: u, Shard: 7}))
 }

@@ -44,9 +44,11 @@ func (r *testSite) copyDeadLetters(from, to api.ShardID) uint64 {
 // policySetAgain forces a failover of a queue or subscription that has the dead letter "first" in transit. After the fork point, the
 // old site has removed the policy, which returned "first" to the source, has set the policy again, and has the dead letter "second"
 // in transit. The dead-letter queue is active at the new site throughout.
-func policySetAgain(t *testing.T, source api.ShardID, level api.ClusterLevel) (old, dest *testSite) {
-	old, dest = twoSitesAtLevel(t, level)
-	old.open(source, withDeadLetters())
+func policySetAgain(t *testing.T, source api.ShardID, mode api.SiteMode) (old, dest *testSite) {
+	old, dest = twoSites(t)
+	first := withDeadLetters()
+	first.Site.Mode = mode
+	old.open(source, first)
 	old.open(letters, attributes())
 	old.do(letters, &api.MirrorControl{Step: api.MirrorHandOver, SwitchID: 2})
 	unit, add := pay, func(body string) { old.send(body) }
@@ -56,6 +58,7 @@ func policySetAgain(t *testing.T, source api.ShardID, level api.ClusterLevel) (o
 	add("first")
 	old.deadLetter(source, "first")
 	old.partition(true)
+	old.do(unit, &api.MirrorControl{Step: api.MirrorForceDegrade})
 	old.do(source, &api.SetShard{Version: 2, Attributes: attributes()})
 	old.do(source, &api.SetShard{Version: 3, Attributes: withDeadLetters()})
 	add("second")
@@ -69,7 +72,7 @@ var onlyAtOldSite = []api.DiscrepancyKind{api.OnlyAtOldSite}
 // The old site never returns in this test, so there is no report from which the message could be restored.
 func TestDeadLetterArrivesAlthoughTheOldSiteSkippedItsNumber(t *testing.T) {
 	for _, source := range []api.ShardID{pay, pushed} {
-		old, dest := policySetAgain(t, source, api.ClusterLevel(api.FeatureRenumberOnFailover))
+		old, dest := policySetAgain(t, source, api.SiteAsync)
 		old.transfer(source, letters)
 		dest.transfer(source, letters)
 		require.Equal(t, []string{"second", "first"}, dest.consume(letters, 16))
@@ -96,11 +99,11 @@ func TestDeadLetterInTransitArrivesTwiceOnlyIfTheMirrorMayLag(t *testing.T) {
 	}
 }
 
-// Below api.FeatureRenumberOnFailover, a dead letter keeps its transfer number in a forced failover.
+// A dead letter keeps its transfer number if the mirror believes that the old site waits for it.
 func TestSkippedDeadLetterIsReportedWithItsBody(t *testing.T) {
 	for _, source := range []api.ShardID{pay, pushed} {
 		for n, failed := 1, new(true); *failed; n++ {
-			old, dest := policySetAgain(t, source, api.Level2)
+			old, dest := policySetAgain(t, source, api.SiteWait)
 			old.transfer(source, letters)
 			dest.transfer(source, letters)
 			require.Equal(t, []string{"second"}, dest.consume(letters, 16), "the queue takes the lower transfer number for a repetition")
@@ -121,7 +124,7 @@ func TestSkippedDeadLetterIsReportedWithItsBody(t *testing.T) {
 }
 
 func TestDeadLetterThatIsStillHereIsNotRestored(t *testing.T) {
-	old, dest := policySetAgain(t, pay, api.NewestLevel)
+	old, dest := policySetAgain(t, pay, api.SiteAsync)
 	old.comeBack()
 	first := api.Reconcile{Kinds: onlyAtOldSite, IDs: []api.MsgID{dest.do(pay, &api.TransferList{Max: 1}).Messages[0].ID}}
 	require.Equal(t, []string{"only-there pay leaving"}, summarize(dest.pages(first).Entries))

@@ -34,11 +34,11 @@ func (r *testSite) drain() string {
 }
 
 // loseKeyed forces a failover after the old site has stored the messages alone.
-func loseKeyed(t *testing.T, level api.ClusterLevel, fifo bool, texts string) (dest *testSite, lost []api.MsgID, comeBack func()) {
-	old, dest := twoSitesAtLevel(t, level)
+func loseKeyed(t *testing.T, fifo bool, texts string) (dest *testSite, lost []api.MsgID, comeBack func()) {
+	old, dest := twoSites(t)
 	a := attributes()
 	a.Transaction, a.Groups.FIFO, a.Dedup.Window = api.TransactionPolicy{}, fifo, testWindow
-	dest.keyed = Resource{FIFO: fifo, Dedup: a.Dedup, RemembersRestored: level >= api.ClusterLevel(api.FeatureRestoredDedupIDs)}
+	dest.keyed = Resource{FIFO: fifo, Dedup: a.Dedup}
 	old.open(pay, a)
 	old.partition(true)
 	lost = old.sendKeyed(texts)
@@ -69,18 +69,16 @@ func TestRestoreRespectsDeduplicationAndOrder(t *testing.T) {
 		"a standard queue has no ordering": {false, false, steps{send("a3")}, "a3 a1 a2 b1", nil},
 	} {
 		t.Run(name, func(t *testing.T) {
-			for _, level := range []api.ClusterLevel{api.ClusterLevel(api.FeatureGroups), api.NewestLevel} {
-				dest, _, comeBack := loseKeyed(t, level, c.fifo, "a1 a2 b1")
-				for _, step := range c.atNewSite {
-					step(dest)
-				}
-				comeBack()
-				ask := api.Reconcile{Settle: api.Restored, OutOfOrder: c.outOfOrder, DryRun: true}
-				require.Equal(t, c.skipped, dest.pages(ask).Skipped, "dry run")
-				ask.DryRun = false
-				require.Equal(t, c.skipped, dest.pages(ask).Skipped)
-				require.Equal(t, c.want, dest.drain())
+			dest, _, comeBack := loseKeyed(t, c.fifo, "a1 a2 b1")
+			for _, step := range c.atNewSite {
+				step(dest)
 			}
+			comeBack()
+			ask := api.Reconcile{Settle: api.Restored, OutOfOrder: c.outOfOrder, DryRun: true}
+			require.Equal(t, c.skipped, dest.pages(ask).Skipped, "dry run")
+			ask.DryRun = false
+			require.Equal(t, c.skipped, dest.pages(ask).Skipped)
+			require.Equal(t, c.want, dest.drain())
 		})
 	}
 }
@@ -91,7 +89,7 @@ func TestRestoreByIDKeepsTheOrderOfTheGroup(t *testing.T) {
 		for i := range between {
 			others.WriteString(" b" + api.MsgID(i).String())
 		}
-		dest, lost, comeBack := loseKeyed(t, api.NewestLevel, true, "a1"+others.String()+" a2")
+		dest, lost, comeBack := loseKeyed(t, true, "a1"+others.String()+" a2")
 		comeBack()
 		first, second := api.Reconcile{Settle: api.Restored, IDs: lost[:1]}, api.Reconcile{Settle: api.Restored, IDs: lost[len(lost)-1:]}
 		require.Equal(t, map[string]uint64{whyOvertaking: 1}, dest.pages(second).Skipped)
@@ -102,7 +100,7 @@ func TestRestoreByIDKeepsTheOrderOfTheGroup(t *testing.T) {
 }
 
 func TestRestoreOfManyGroupsTakesSeveralPages(t *testing.T) {
-	dest, _, comeBack := loseKeyed(t, api.NewestLevel, true, "")
+	dest, _, comeBack := loseKeyed(t, true, "")
 	for i := range 2*maxGroupsPerPage + 1 {
 		dest.other.do(pay, &api.Send{Bodies: bodies("m"), Attributes: []api.PackedAttributes{api.PackedAttributes{}.WithKeys(api.MessageKeys{GroupID: api.MsgID(i).String()})}})
 	}
@@ -111,13 +109,13 @@ func TestRestoreOfManyGroupsTakesSeveralPages(t *testing.T) {
 }
 
 func TestSendIsADuplicateOfARestoredMessage(t *testing.T) {
-	dest, lost, comeBack := loseKeyed(t, api.NewestLevel, false, "a1")
+	dest, lost, comeBack := loseKeyed(t, false, "a1")
 	comeBack()
 	dest.pages(api.Reconcile{Settle: api.Restored})
 	require.Equal(t, lost, dest.sendKeyed("a1"))
 	require.Equal(t, "a1", dest.drain())
 
-	dest, lost, comeBack = loseKeyed(t, api.NewestLevel, false, "a1")
+	dest, lost, comeBack = loseKeyed(t, false, "a1")
 	dest.pass(testWindow)
 	comeBack()
 	page, err := Page(t.Context(), dest.settler(), &api.Reconcile{Settle: api.Restored})

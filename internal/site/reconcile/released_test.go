@@ -32,8 +32,8 @@ func (r *testSite) releaseFork() {
 }
 
 // failOverWithBacklog promotes pay with 20 large messages, and letters with a small one.
-func failOverWithBacklog(t *testing.T, level api.ClusterLevel) (old, dest *testSite) {
-	old, dest = twoSitesAtLevel(t, level)
+func failOverWithBacklog(t *testing.T) (old, dest *testSite) {
+	old, dest = twoSites(t)
 	old.open(pay, attributes())
 	old.open(letters, attributes())
 	for range 20 {
@@ -50,7 +50,7 @@ func (r *testSite) consumeBacklog() {
 }
 
 func TestFullSetReleasesOnlyTheForkPointsThatFreeSpace(t *testing.T) {
-	_, dest := failOverWithBacklog(t, api.NewestLevel)
+	_, dest := failOverWithBacklog(t)
 	dest.setSpace(set.SpaceSoft)
 	require.False(t, dest.released(pay), "no message has left")
 	dest.setSpace(set.SpaceOK)
@@ -78,7 +78,7 @@ func TestForkSnapshotsAreMeasuredOffTheLoop(t *testing.T) {
 		"the queue is deleted": {func(r *testSite) { r.do(pay, &api.DropShard{}) }, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			_, dest := failOverWithBacklog(t, api.NewestLevel)
+			_, dest := failOverWithBacklog(t)
 			dest.consumeBacklog()
 			dest.holdsWork = true
 			dest.setSpace(set.SpaceSoft)
@@ -90,14 +90,6 @@ func TestForkSnapshotsAreMeasuredOffTheLoop(t *testing.T) {
 			require.Equal(t, c.released, dest.released(pay))
 		})
 	}
-}
-
-func TestForkMessagesAreKeptBelowTheFeatureLevel(t *testing.T) {
-	_, dest := failOverWithBacklog(t, api.ClusterLevel(api.FeatureForkRelease-1))
-	dest.consumeBacklog()
-	dest.setSpace(set.SpaceSoft)
-	require.False(t, dest.released(pay))
-	require.Equal(t, api.ErrUpgradePending, dest.try(pay, &api.MirrorControl{Step: api.MirrorReleaseForkMessages}).Err)
 }
 
 func TestReportAfterAReleaseHasEveryMissingMessageAndCountsTheLostIDs(t *testing.T) {

@@ -306,7 +306,7 @@ func (s Settler) restore(ctx context.Context, number uint64, run []*Entry) error
 	number += uint64(place.FirstBlock) * transfersPerBlock
 	remembers := make(map[api.MsgID]bool)
 	for _, l := range run {
-		remembers[l.ID] = place.RemembersRestored && s.Now.Sub(l.Sent) < l.dedupWindow(&place)
+		remembers[l.ID] = s.Now.Sub(l.Sent) < l.dedupWindow(&place)
 	}
 	err = errNoDestination
 	for _, dest := range place.Destinations {

@@ -66,15 +66,13 @@ type testSite struct {
 	fault func() bool
 }
 
-func twoSites(t *testing.T) (old, dest *testSite) { return twoSitesAtLevel(t, api.NewestLevel) }
-
-func twoSitesAtLevel(t *testing.T, level api.ClusterLevel) (old, dest *testSite) {
-	old, dest = newTestSite(t, 1, level), newTestSite(t, 1024, level)
+func twoSites(t *testing.T) (old, dest *testSite) {
+	old, dest = newTestSite(t, 1), newTestSite(t, 1024)
 	old.other, dest.other = dest, old
 	return old, dest
 }
 
-func newTestSite(t *testing.T, id api.SetID, level api.ClusterLevel) *testSite {
+func newTestSite(t *testing.T, id api.SetID) *testSite {
 	r := &testSite{t: t, id: id, now: 1_800_000_000_000, fault: func() bool { return false }}
 	r.other = r
 	r.traces = trace.Open(trace.Config{FS: vfs.NewDisk(rand.New(rand.NewPCG(1, 1))).Mount(), Dir: "traces"})
@@ -88,7 +86,7 @@ func newTestSite(t *testing.T, id api.SetID, level api.ClusterLevel) *testSite {
 		r.commit(nil)
 		r.service.Machine.Lead(1)
 	}))
-	r.do(0, &api.RaiseLevel{Level: api.SetLevel(level)})
+	r.do(0, &api.RaiseLevel{Level: api.NewestLevel})
 	for _, ledger := range []api.QueueID{api.ReportLedger, api.SettledLedger} {
 		r.do(ledger.Shard(0), &api.OpenShard{Version: 1, Attributes: api.ShardAttributes{MsgRetention: api.UntilSettled}})
 	}
@@ -245,7 +243,7 @@ func (r *testSite) Describe(shard api.ShardID) Resource {
 		return Resource{}
 	}
 	return map[api.ShardID]Resource{
-		pay:     {Account: "1", Queue: "pay", Destinations: []api.ShardID{pay}, FIFO: r.keyed.FIFO, Dedup: r.keyed.Dedup, RemembersRestored: r.keyed.RemembersRestored},
+		pay:     {Account: "1", Queue: "pay", Destinations: []api.ShardID{pay}, FIFO: r.keyed.FIFO, Dedup: r.keyed.Dedup},
 		letters: {Account: "1", Queue: "letters", Destinations: []api.ShardID{letters}},
 		topic:   {Account: "1", Topic: "news", Mode: api.SiteWait},
 		pushed:  {Account: "1", Topic: "news", Subscription: "pushed", Destinations: []api.ShardID{pushed}},

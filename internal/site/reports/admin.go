@@ -51,7 +51,7 @@ func (r *Reporter) Reconcile(ctx context.Context, ask *adminapi.Reconcile) (answ
 	return r.withLookups(*there), nil
 }
 
-// withLookups adds account names and the salts of ids at this site, because the other site may run a release that does not send them.
+// withLookups adds account names and the salts of ids at this site. The other site does not send them.
 func (r *Reporter) withLookups(answer adminapi.Reconciled) adminapi.Reconciled {
 	table := r.meta.Table()
 	for i, entry := range answer.Page.Entries {

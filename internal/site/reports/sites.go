@@ -50,7 +50,7 @@ func (s sites) Describe(shard api.ShardID) reconcile.Resource {
 	if q := table.QueueByID(shard.Queue()); q != nil {
 		return reconcile.Resource{
 			Account: q.Owner, Queue: q.Name, Mode: q.Attributes.Site.Mode, Destinations: shardsOf(q), ByGroup: ifShardedByKey(q), FirstBlock: s.node.FirstBlock,
-			FIFO: q.Attributes.Groups.FIFO, Dedup: q.Attributes.Dedup, RemembersRestored: table.SharedLevel() >= api.FeatureRestoredDedupIDs,
+			FIFO: q.Attributes.Groups.FIFO, Dedup: q.Attributes.Dedup,
 		}
 	}
 	if t := table.TopicOfHistory(shard); t != nil {

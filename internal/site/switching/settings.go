@@ -34,9 +34,6 @@ func (c *Cluster) checkSettings(ctx context.Context) api.SwitchCheck {
 	if len(all) > 0 {
 		warnings = append(warnings, drift.Summary(all))
 	}
-	if len(there.Nodes) == 0 {
-		warnings = append(warnings, there.Name+" runs a release that does not report its settings; compare the configuration files")
-	}
 	for _, id := range there.Unchecked {
 		warnings = append(warnings, fmt.Sprintf("node %d of %s has not reported its settings", id, there.Name))
 	}

@@ -22,13 +22,9 @@ func TestHarmlessDifferenceDoesNotHideThatASiteWasNotCompared(t *testing.T) {
 		return drift.Node{ID: id, Settings: []drift.Setting{{Name: "cluster.balance", Value: value, Digest: value, Impact: adminapi.ImpactBehavior}}}
 	}
 	here := drift.Site{Name: "north", Nodes: []drift.Node{node(1, "on"), node(2, "off")}}
-	for want, there := range map[string]drift.Site{
-		"south runs a release that does not report": {Name: "south"},
-		"node 2 of south has not reported":          {Name: "south", Nodes: []drift.Node{node(1, "on")}, Unchecked: []api.NodeID{2}},
-	} {
-		check := (&Cluster{settings: fixedSettings{here, there}}).checkSettings(t.Context())
-		require.True(t, check.Warning)
-		require.Contains(t, check.Problem, "cluster.balance differs")
-		require.Contains(t, check.Problem, want)
-	}
+	there := drift.Site{Name: "south", Nodes: []drift.Node{node(1, "on")}, Unchecked: []api.NodeID{2}}
+	check := (&Cluster{settings: fixedSettings{here, there}}).checkSettings(t.Context())
+	require.True(t, check.Warning)
+	require.Contains(t, check.Problem, "cluster.balance differs")
+	require.Contains(t, check.Problem, "node 2 of south has not reported")
 }

@@ -35,7 +35,7 @@ type Request struct {
 // Response is a lease, unless Refusal is set. The witness does not track leases: the node measures the duration on its own clock.
 type Response struct {
 	Refusal string `json:"refusal,omitempty"` // why the witness does not serve the pair
-	Serial  uint64 `json:"serial,omitempty"`  // see State.Serial; 0 from release 0.3.0 and older
+	Serial  uint64 `json:"serial,omitempty"`  // see State.Serial
 
 	LocalFailover api.SwitchID `json:"own,omitempty"`   // the requesting site's newest failover; Request.Failover was accepted if this is its ID
 	Count         uint64       `json:"count,omitempty"` // the highest history counter that the site has reported; a site with a lower one went back in time

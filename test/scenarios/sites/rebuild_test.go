@@ -20,7 +20,6 @@ import (
 // startNumbered starts a site of one node, and waits until it records its index blocks.
 func startNumbered(t *testing.T, number int, change ...nodetest.Option) *nodetest.Cluster {
 	c := nodetest.StartSite(t, number, 1, append(change, func(o *node.Options) { o.LeaseTerm = time.Second })...)
-	nodetest.Await(t, c.Node(1).Site.Metadata.RecordsIndexBlocks)
 	return c
 }
 

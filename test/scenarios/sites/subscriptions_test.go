@@ -26,7 +26,6 @@ func TestQueueDelayAndSCFFormatApplyAtBothSites(t *testing.T) {
 		first, second := nodetest.StartSite(t, 1, 1, nodetest.AllowLoopback), nodetest.StartSite(t, 2, 1, nodetest.AllowLoopback)
 		a, b := first.Node(1), second.Node(1)
 		nodetest.LinkSites(t, a, b)
-		nodetest.Await(t, func() bool { return a.Meta.Table().SharedLevel() >= api.FeatureQueueDelay })
 		ctx, c := nodetest.Context(t), first.CMQ(1)
 		url, calls := fixture.NewEndpoint(t, func(string) int { return http.StatusOK })
 		_, err := c.CreateQueue(ctx, "coupons", client.Settings{Delay: new(delay)})
@@ -76,9 +75,6 @@ func TestMerchantMovesWithTwoSites(t *testing.T) {
 		first, second := start(1), start(2)
 		a, b := first.Node(1), second.Node(1)
 		nodetest.LinkSites(t, a, b)
-		nodetest.Await(t, func() bool {
-			return min(a.Meta.Table().SharedLevel(), b.Meta.Table().SharedLevel()) >= api.FeatureWebhookSalt
-		})
 		merchant := fixture.NewMerchant(t, first.CMQ(1), "")
 		pair := fixture.PartitionablePair{North: first, South: second, A: a, B: b}
 		pair.AwaitHealthy(t)
@@ -295,9 +291,6 @@ func TestPacingThatIsSetAtTheStandbyReachesBothSites(t *testing.T) {
 	nodetest.Run(t, func(t *testing.T) {
 		first, second := nodetest.StartSites(t, 1)
 		ctx, nodes := nodetest.Context(t), []*nodetest.Node{first.Node(1), second.Node(1)}
-		for _, n := range nodes {
-			nodetest.Await(t, func() bool { return n.Meta.Table().SharedLevel() >= api.FeaturePacing })
-		}
 		_, err := second.CMQ(1).CreateTopic(ctx, "t", client.TopicSettings{})
 		require.NoError(t, err)
 		topic := second.CMQ(1).Topic("t")
