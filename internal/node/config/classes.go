@@ -154,7 +154,6 @@ var classes = map[string]class{
 	"limits.request_bytes":           {scope: AtBothSites, impact: clients},
 	"limits.tcp_connections":         {scope: Local},
 	"limits.tcp_unauthenticated":     {scope: Local},
-	"limits.tcp_strangers":           {scope: Local},
 	"limits.tcp_auth_timeout":        {scope: InCluster, impact: behavior},
 	"limits.tcp_idle_timeout":        {scope: InCluster, impact: behavior},
 

@@ -245,12 +245,10 @@ type Limits struct {
 
 	RequestBytes int `koanf:"request_bytes" doc:"Maximum size of an HTTP request after URL encoding, in bytes. Requests of AWS clients may be twice as large." size:"true"`
 
-	TCPConnections     int `koanf:"tcp_connections" doc:"Maximum number of open client connections over the TCP protocol. Further connections are closed immediately."`
-	TCPUnauthenticated int `koanf:"tcp_unauthenticated" doc:"Maximum number of TCP connections that have not logged in yet. Above it, the oldest of them is closed."`
-	// "tcp_strangers" is the name that tcp_unauthenticated had in release 0.1.0.
-	TCPStrangers   int           `koanf:"tcp_strangers" doc:"Former name of limits.tcp_unauthenticated, used in release 0.1.0. It applies if limits.tcp_unauthenticated is not set."`
-	TCPAuthTimeout time.Duration `koanf:"tcp_auth_timeout" doc:"A TCP connection is closed if it has not logged in within this time."`
-	TCPIdleTimeout time.Duration `koanf:"tcp_idle_timeout" doc:"A TCP connection is closed if the client sends nothing for this long, not even a heartbeat, or takes this long to send one frame."`
+	TCPConnections     int           `koanf:"tcp_connections" doc:"Maximum number of open client connections over the TCP protocol. Further connections are closed immediately."`
+	TCPUnauthenticated int           `koanf:"tcp_unauthenticated" doc:"Maximum number of TCP connections that have not logged in yet. Above it, the oldest of them is closed."`
+	TCPAuthTimeout     time.Duration `koanf:"tcp_auth_timeout" doc:"A TCP connection is closed if it has not logged in within this time."`
+	TCPIdleTimeout     time.Duration `koanf:"tcp_idle_timeout" doc:"A TCP connection is closed if the client sends nothing for this long, not even a heartbeat, or takes this long to send one frame."`
 }
 
 // Usage configures the usage records of queues and topics.

@@ -90,7 +90,7 @@ func TestEveryKeyCanBeSetEverywhere(t *testing.T) {
 			"tls.admin_required": "true", "trace.max_bytes": "2MiB", "trace.otlp_endpoint": "http://collector:4318",
 			"console.idle_timeout": "9m", "console.key_sign_in": "off",
 			"push.allow": "10.0.0.0/8", "push.smtp_tls": "off", "peer.tls": "off", "push.host_connections": "9", "limits.queues_per_owner": "9", "limits.topics_per_owner": "9", "limits.subscriptions_per_topic": "9", "limits.request_bytes": "70000", "shutdown.deadline": "9s", "auth.clock_skew": "9s", "storage.scrub_pause": "9s",
-			"limits.tcp_connections": "9", "limits.tcp_unauthenticated": "9", "limits.tcp_strangers": "9", "limits.tcp_auth_timeout": "9s", "limits.tcp_idle_timeout": "9s", "usage.retention": "99h", "audit.retention": "99h",
+			"limits.tcp_connections": "9", "limits.tcp_unauthenticated": "9", "limits.tcp_auth_timeout": "9s", "limits.tcp_idle_timeout": "9s", "usage.retention": "99h", "audit.retention": "99h",
 			"cluster.replicas": "5", "cluster.spread": "off", "site.number": "2", "site.rate": "2MiB", "cluster.merge_after": "19s", "limits.set_rate": "9", "monitor.interval": "5s", "monitor.max_queues": "9",
 			"monitor.slow_request": "9s", "storage.direct_writes": "off", "storage.encryption": "off", "storage.erase_deadline": "9m"}[k.Name]
 		if value == "" && strings.HasPrefix(k.Name, "storage.") {
@@ -362,15 +362,6 @@ func TestReferenceIsCurrent(t *testing.T) {
 	got, err := os.ReadFile(path)
 	require.NoError(t, err)
 	require.Equal(t, want.String(), string(got), "run: go test ./internal/node/config -update")
-}
-
-// TestOldNamesOfSettings checks that the names of release 0.1.0 still work, unless the new name is given too.
-func TestOldNamesOfSettings(t *testing.T) {
-	for file, want := range map[string]int{"": 1000, "limits: {tcp_strangers: 7}": 7, "limits: {tcp_strangers: 7, tcp_unauthenticated: 1000}": 1000} {
-		c, err := load(t, file, keyEnv)
-		require.NoError(t, err)
-		require.Equal(t, want, c.Limits.TCPUnauthenticated, file)
-	}
 }
 
 func TestInvalidSiteSettings(t *testing.T) {

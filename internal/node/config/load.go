@@ -111,7 +111,6 @@ func Load(src Sources) (Config, error) {
 	cfg := Default()
 	l.load(src, reflect.ValueOf(&cfg).Elem())
 	cfg.idAt, cfg.secretAt = KeyFrom(l.accessKey[:])
-	l.applyOldNames(&cfg)
 	if cfg.TLS.ClientCAFile != "" && !cfg.TLS.Required && src.Warn != nil {
 		src.Warn("tls.client_ca_file is set, but tls.required is not, so a client without a certificate can connect without TLS; set tls.required: true")
 	}
@@ -123,15 +122,7 @@ func Load(src Sources) (Config, error) {
 func Override(cfg *Config, environ []string) (variables map[string]string, err error) {
 	l := loader{keys: Keys()}
 	l.load(Sources{Environ: environ}, reflect.ValueOf(cfg).Elem())
-	l.applyOldNames(cfg)
 	return l.source, l.allProblems(nil)
-}
-
-// applyOldNames applies a setting that is given under its name of an earlier release, unless the current name is given too.
-func (l *loader) applyOldNames(cfg *Config) {
-	if old := cfg.Limits.TCPStrangers; old != 0 && l.source["limits.tcp_unauthenticated"] == "" {
-		cfg.Limits.TCPUnauthenticated = old
-	}
 }
 
 // load reads all sources into the struct into, which is a Config or an Agent.

@@ -324,7 +324,6 @@ func (v *validator) tcp() {
 	l := &v.c.Limits
 	v.between("limits.tcp_connections", l.TCPConnections, 1, 1_000_000)
 	v.between("limits.tcp_unauthenticated", l.TCPUnauthenticated, 1, 1_000_000)
-	v.between("limits.tcp_strangers", l.TCPStrangers, 0, 1_000_000)
 	for key, d := range map[string]time.Duration{"limits.tcp_auth_timeout": l.TCPAuthTimeout, "limits.tcp_idle_timeout": l.TCPIdleTimeout} {
 		if d < time.Second || d > time.Hour {
 			v.report(key, "is %s; give a duration from 1s to 1h", shortDuration(d))
