@@ -193,6 +193,7 @@ func (n *Node) buildHosting() {
 		Memory:     n.memory,
 		InitialKey: func() api.AccessKey { return n.vault.EncryptInitialKey(o.Key) },
 		FS:         o.FS, DataDir: o.DataDir, Identity: n.identity, InitialLevel: o.TestServer.InitialLevel,
+		MayRaiseToFloor: func(table *meta.Table) bool { return n.upgrade.MayRaiseToFloor(table) },
 		Storage: hosting.Storage{
 			SegmentSize: s.SegmentSize, CacheBytes: s.CacheBytes, FetchRate: s.FetchRate, ScrubRate: s.ScrubRate, ScrubPause: s.ScrubPause,
 			DirectWrites: s.DirectWrites, EraseDeadline: s.EraseDeadline, TraceBytes: o.Trace.MaxBytes, HasRoom: n.disk.HasRoom,
@@ -247,7 +248,7 @@ func (n *Node) buildMembership() {
 	})
 	n.upgrade = upgrade.New(upgrade.Config{
 		Finalize: o.Finalize, Seeds: o.Nodes, Identity: n.identity, Network: n.network, Meta: n.meta,
-		Do: n.router.Do, Raised: n.reconciler.Raised, Clock: n.clock, Logger: n.log,
+		Do: n.router.Do, Raised: n.reconciler.Raised, Fail: n.fail, Clock: n.clock, Logger: n.log,
 	})
 	n.settings = settings.New(settings.Config{
 		Self: o.ID, Join: o.Join, Key: o.Key, KeyIDAt: o.KeyIDAt, KeySecretAt: o.KeySecretAt, Replicas: o.Replicas,

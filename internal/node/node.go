@@ -175,6 +175,9 @@ func (n *Node) start() error {
 		n.run(n.spans.Run)
 	}
 	if n.identity.Load().Member() {
+		if err := n.member.CheckFloor(n.ctx); err != nil {
+			return err
+		}
 		if err := n.hosting.Open(); err != nil {
 			return err
 		}

@@ -31,9 +31,6 @@ func (n *Node) Start(id api.SetID, req api.Request, done func(*api.Reply, error)
 		if call.Subscriber != nil {
 			answer = n.push.AwaitMetadata(req.Shard, call.Version, answer)
 		}
-	case *api.ListReplicas:
-		h.ListReplicas(answer)
-		return api.Answered{}
 	case *api.AskReplica:
 		h.ServeBackupRead(call, answer)
 		return api.Answered{}

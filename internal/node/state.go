@@ -71,7 +71,6 @@ func (n *Node) state(ctx context.Context) adminapi.State {
 	out.BacklogSigning = n.backlogSigning()
 	out.KeyExpires = nextExpiry(table, out.Now)
 	out.Upgrade = n.upgrade.Pending(table)
-	out.NodesWithoutAWS, out.HasAWSClients = n.upgrade.NodesBelow(table, api.ProgramLevel(api.FeatureSQS)), n.awsServer.Used()
 	return out
 }
 

@@ -15,7 +15,7 @@ import (
 var three = []api.NodeID{1, 2, 3}
 
 func empty(id api.NodeID) Node {
-	return Node{ID: id, Name: "cmq", Nodes: three, Level: 2, Version: "0.2.0"}
+	return Node{ID: id, Name: "cmq", Nodes: three, Level: api.NewestLevel, Version: "present"}
 }
 
 func member(id api.NodeID, cluster datadir.Number) Node {
@@ -46,7 +46,7 @@ func TestDecide(t *testing.T) {
 		"members of two clusters":                   {empty(1), []Node{member(2, 7), member(3, 8)}, Wait, "node 2 belongs to cluster 0000000000000007 and node 3 to cluster 0000000000000008"},
 		"one was given up as lost":                  {empty(1), []Node{member(2, 7), change(member(3, 8), func(n *Node) { n.Former = []datadir.FormerCluster{{ID: 6}, {ID: 7}} })}, Join, ""},
 		"a cluster of another name":                 {empty(1), []Node{change(member(2, 7), func(n *Node) { n.Name = "shop" })}, Wait, `named "shop"`},
-		"a cluster of a later level":                {empty(1), []Node{member(2, 7), change(member(3, 7), func(n *Node) { n.ActiveLevel, n.Release = 3, "0.9.0" })}, Wait, "install cmq 0.9.0 or newer"},
+		"a cluster of a later level":                {empty(1), []Node{member(2, 7), change(member(3, 7), func(n *Node) { n.ActiveLevel, n.Release = 99, "0.99.0" })}, Wait, "install cmq 0.99.0 or newer"},
 		"a cluster of another site":                 {empty(1), []Node{change(member(2, 7), func(n *Node) { n.Site = 2 })}, Wait, "belongs to site 2"},
 		"other sites":                               {empty(1), []Node{change(empty(2), func(n *Node) { n.Site = 2 }), empty(3)}, Wait, "site.number is 1 here and 2 on node 2"},
 		"other first blocks":                        {change(empty(1), func(n *Node) { n.Site = 3 }), []Node{change(empty(2), func(n *Node) { n.Site, n.FirstBlock = 3, 1 }), empty(3)}, Wait, "is 3 here and 10 on node 2"},
@@ -263,13 +263,6 @@ func TestBootstrapWithLosses(t *testing.T) {
 	}
 	t.Logf("%d of 3000 ended with one cluster of all nodes", bootstrapped)
 	require.Greater(t, bootstrapped, 2900, "nodes come together when all are there")
-}
-
-func TestMemberThatCannotReportItsStorageKeysMayUseAny(t *testing.T) {
-	require.True(t, (&Node{Cluster: 1, Level: 4}).MayUseStorageKey("a"))
-	require.False(t, (&Node{Level: 4}).MayUseStorageKey("a"), "it has no data")
-	require.False(t, (&Node{Cluster: 1, Level: 3}).MayUseStorageKey("a"), "it cannot encrypt")
-	require.False(t, (&Node{Cluster: 1, Level: 5, StorageKeys: []string{"b"}}).MayUseStorageKey("a"))
 }
 
 func TestVoterRejoinsOnlyWithSetsThatEveryRecoveryHasKept(t *testing.T) {

@@ -21,7 +21,7 @@ type Node struct {
 	Stamp         datadir.Number `json:"stamp,omitzero"`    // the number in the headers of that cluster's files
 	Promise       datadir.Number `json:"promise,omitzero"`  // the cluster that it has promised to bootstrap
 	HasVotingData bool           `json:"votes,omitzero"`    // it has voting replicas, not only replicas that other nodes must still fill
-	VotesIn       []api.SetID    `json:"votesIn,omitempty"` // the sets of those replicas; release 0.5.0 does not report them
+	VotesIn       []api.SetID    `json:"votesIn,omitempty"` // the sets of those replicas
 	// Former lists the identities that the cluster had before it was recovered without its lost nodes.
 	Former []datadir.FormerCluster `json:"former,omitempty"`
 
@@ -36,13 +36,6 @@ type Node struct {
 
 	Encryption api.EncryptionMode `json:"encryption,omitempty"` // from its configuration
 	Encrypted  bool               `json:"encrypted,omitempty"`  // it, or another node of either site, encrypts its files
-}
-
-// MayUseStorageKey reports whether the node's files may need a key. Release 0.4.0 encrypts but does not report its
-// keys, so a member that runs it may use any key.
-func (n *Node) MayUseStorageKey(fingerprint string) bool {
-	unreported := n.Cluster != 0 && n.Level == uint16(api.Level4)
-	return unreported || slices.Contains(n.StorageKeys, fingerprint)
 }
 
 // site returns the node's site.number setting.
@@ -139,6 +132,9 @@ func decideJoin(self *Node, members []Node) Decision {
 		if !self.Encryption.MayStore(members[i].Encrypted) {
 			return wait("%s", lacksStorageKey(self))
 		}
+	}
+	if older := OlderNodes(members); len(older) > 0 && !HasFloor(members) {
+		return wait("%s", BelowFloor(older[0].ID, older[0].Version))
 	}
 	step := Join
 	if self.Promise == first.Cluster {

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/cluster/contact/keylease"
 	"github.com/opencmq/cmq/internal/core/liveness"
@@ -81,7 +80,6 @@ func (w *Watcher) memberships() (sets []keylease.Membership) {
 
 // renewLease extends the lease as far as the reports allow, and publishes it.
 func (w *Watcher) renewLease() {
-	needsSetZero := w.hasOlderPeer() && !w.Observe().Sets[api.ControllerSet].Exited
 	awaitsSetZero := w.stale.Load() && w.awaitsSetZero()
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -89,11 +87,7 @@ func (w *Watcher) renewLease() {
 	if enforced == 0 || w.cfg.Copy.FromFormerCluster() {
 		return
 	}
-	if needsSetZero {
-		w.renewBySetZeroLocked(enforced, now)
-	} else {
-		w.lease.Renew(enforced, sets, now)
-	}
+	w.lease.Renew(enforced, sets, now)
 	expiry := w.lease.Expiry()
 	if slices.ContainsFunc(sets, func(m keylease.Membership) bool { return len(m.Voters) == 1 }) {
 		expiry = never // no revocation completes without this node
@@ -130,29 +124,4 @@ func (w *Watcher) checkLease(v *liveness.View) (expired bool) {
 		w.notify()
 	}
 	return true
-}
-
-// hasOlderPeer reports whether a peer runs a release that neither grants leases nor waits for them when it revokes.
-func (w *Watcher) hasOlderPeer() bool {
-	return slices.ContainsFunc(w.cfg.Network.Peers(), func(id api.NodeID) bool {
-		return w.runsBelow(id, api.FeatureKeyLeases)
-	})
-}
-
-// runsBelow reports whether a peer's program is known not to support a feature.
-func (w *Watcher) runsBelow(id api.NodeID, level api.ProgramLevel) bool {
-	supported := w.cfg.Network.NodeLevel(id).Level
-	return supported != 0 && supported < level
-}
-
-// renewBySetZeroLocked applies the rule on which older peers rely: only the leader or a majority of set 0 confirms.
-func (w *Watcher) renewBySetZeroLocked(enforced uint64, now time.Duration) {
-	w.lease.Confirm(w.currentAt)
-	w.lease.ConfirmByMajority(w.cfg.Meta.Table().Set(api.ControllerSet).Replicas, func(id api.NodeID) (time.Duration, bool) {
-		if id == w.cfg.Self {
-			return now, true
-		}
-		r, ok := w.reports[id]
-		return r.AskedAt, ok && r.version <= enforced
-	})
 }

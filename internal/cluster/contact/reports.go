@@ -21,9 +21,7 @@ import (
 //	grant:           required version | age | count | each: set, count, voters
 //	acknowledgement: version | uptime | count | each: node, age
 //
-// All numbers are uvarints, and durations are nanoseconds. Further bytes are ignored. Release 0.4.0 ignores the target,
-// and its response ends before the node. Release 0.3.0 answers with an error, and then counts as having no report.
-// Release 0.5.0 neither sends nor reads the optional part of the response.
+// All numbers are uvarints, and durations are nanoseconds. Further bytes are ignored.
 const ReportRequestTag = 0xf8
 
 // report is a peer's view of the cluster.
@@ -31,7 +29,7 @@ type report struct {
 	liveness.Report // AskedAt is not encoded
 	version         uint64
 
-	node  api.NodeID     // 0 for release 0.4.0, which sends none of these fields
+	node  api.NodeID
 	grant keylease.Grant // zero in the answer to an announcement
 	ack   keylease.Ack   // zero in other answers
 }
@@ -42,9 +40,6 @@ func reportFields(f *codec.Form, r *report) {
 	codec.Uint(f, &r.version)
 	codec.Uints(f, &r.Reached)
 	codec.Uints(f, &r.Unreached)
-	if !f.Writes && f.Len() == 0 {
-		return
-	}
 	codec.Uint(f, &r.node)
 	codec.Uint(f, &r.grant.Required)
 	codec.Int(f, &r.grant.Age)
@@ -146,9 +141,7 @@ func (w *Watcher) recordReport(from api.NodeID, r report) {
 	w.mu.Lock()
 	w.reports[from] = r
 	w.observeLocked()
-	if r.node != 0 {
-		w.lease.Receive(from, r.grant, r.AskedAt)
-	}
+	w.lease.Receive(from, r.grant, r.AskedAt)
 	w.mu.Unlock()
 	w.renewLease()
 	if r.version > w.cfg.Meta.Table().Version() || w.cfg.Copy.FromFormerCluster() {

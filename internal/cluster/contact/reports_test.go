@@ -14,17 +14,12 @@ import (
 
 func TestReportEncoding(t *testing.T) {
 	r := report{version: 300, Report: liveness.Report{Serves: true, Reached: []api.NodeID{2, 5}, Unreached: []api.SetID{3}}}
-	released := []byte{1, 0xac, 2, 2, 2, 5, 1, 3} // as release 0.4.0 sends it
-	old, ok := decodeReport(released)
-	require.True(t, ok)
-	require.Equal(t, r, old)
-
 	r.node = 4
 	r.grant = keylease.Grant{Required: 5, Age: 6, Sets: []keylease.Membership{{Set: 7, Voters: []api.NodeID{8}}}}
 	r.ack = keylease.Ack{Version: 9, Uptime: 10, Holders: []keylease.Holder{{Node: 11, Age: 12}}}
 	b := r.encode()
-	require.Equal(t, append(released, 4, 5, 6, 1, 7, 1, 8, 9, 10, 1, 11, 12), b)
-	healthy := b // as release 0.5.0 sends it
+	require.Equal(t, []byte{1, 0xac, 2, 2, 2, 5, 1, 3, 4, 5, 6, 1, 7, 1, 8, 9, 10, 1, 11, 12}, b)
+	healthy := b
 	r.Hung, r.Empty = []api.NodeID{13}, []api.SetID{14}
 	b = r.encode()
 	require.Equal(t, append(healthy, 1, 13, 1, 14), b)
@@ -33,7 +28,7 @@ func TestReportEncoding(t *testing.T) {
 	require.Equal(t, r, decoded)
 	for n := range b {
 		_, ok := decodeReport(b[:n])
-		require.Equal(t, n == len(released) || n == len(healthy), ok, "%d bytes", n)
+		require.Equal(t, n == len(healthy), ok, "%d bytes", n)
 	}
 }
 

@@ -18,8 +18,6 @@ const (
 	reachTimeout = 4 * time.Second
 	// firstAckWait is the pause before a revocation is announced again. It doubles up to checkInterval.
 	firstAckWait = 2 * time.Millisecond
-	// unreportedDelay is how long a node that sends no reports (before release 0.4.0) needs to learn of a change.
-	unreportedDelay = time.Second
 )
 
 // Enforce returns nil when no node of this cluster serves clients by metadata that is older than version. Otherwise the
@@ -44,10 +42,7 @@ func (w *Watcher) Enforce(ctx context.Context, version uint64) error {
 			return notEnforced(missing, unreached)
 		}
 		for _, id := range missing {
-			w.announce(id, version, now-began, func(a keylease.Ack) {
-				if w.hasOlderPeer() {
-					a.Uptime = 0 // nodes renew through set 0, of which no node keeps a record
-				}
+			w.announce(id, version, func(a keylease.Ack) {
 				mu.Lock()
 				defer mu.Unlock()
 				revocation.Receive(id, a, w.realTime.Mono())
@@ -60,8 +55,8 @@ func (w *Watcher) Enforce(ctx context.Context, version uint64) error {
 	}
 }
 
-// announce tells a node of a revocation of the given age, and calls done if the node answers.
-func (w *Watcher) announce(id api.NodeID, version uint64, age time.Duration, done func(keylease.Ack)) {
+// announce tells a node of a revocation, and calls done if the node answers.
+func (w *Watcher) announce(id api.NodeID, version uint64, done func(keylease.Ack)) {
 	if id == w.cfg.Self {
 		done(w.acknowledge(version))
 		return
@@ -70,24 +65,15 @@ func (w *Watcher) announce(id api.NodeID, version uint64, age time.Duration, don
 	if p := w.Peer(id); p.Suspect() {
 		via = p.Relay
 	}
-	switch {
-	case via == 0:
-	case w.runsBelow(id, api.FeatureContactReports):
-		if age >= unreportedDelay && via == id {
-			done(keylease.Ack{Version: version})
-		}
-	default:
-		w.cfg.Network.StartControl(via, encodeAnnouncement(id, version), time.Time{}, func(response []byte, err error) {
-			r, ok := decodeReport(response)
-			switch {
-			case !ok || err != nil:
-			case r.node == id:
-				done(r.ack)
-			case r.node == 0 && via == id: // release 0.4.0
-				done(keylease.Ack{Version: r.version})
-			}
-		}, nil)
+	if via == 0 {
+		return
 	}
+	w.cfg.Network.StartControl(via, encodeAnnouncement(id, version), time.Time{}, func(response []byte, err error) {
+		r, ok := decodeReport(response)
+		if ok && err == nil && r.node == id {
+			done(r.ack)
+		}
+	}, nil)
 }
 
 // acknowledge answers an announcement with this node's progress, and makes the node fetch and store the version.

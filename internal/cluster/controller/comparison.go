@@ -58,7 +58,7 @@ func (r *Reconciler) RunComparisons(ctx context.Context) {
 	cache := r.cfg.MetadataCache
 	current := func() scope {
 		t := cache.Table()
-		return scope{cache.Leading() && t.Level() >= api.FeatureQueueMetrics, len(t.Sets()), rolesOf(t)}
+		return scope{cache.Leading(), len(t.Sets()), rolesOf(t)}
 	}
 	for ctx.Err() == nil {
 		var workers sync.WaitGroup
@@ -141,13 +141,9 @@ func (r *Reconciler) findDifferences(ctx context.Context, c *comparison) error {
 }
 
 func (r *Reconciler) listSpecs(ctx context.Context, set api.SetID, query api.SpecQuery) (api.SpecList, error) {
-	// A leader of release 0.4.0 ignores Specs. It lists no loads either, because no shard has the id 0.
-	reply, err := r.call(ctx, r.cfg.DoHere, set, api.Request{Call: &api.ListLoads{Specs: &query, Shards: []api.ShardID{0}}})
+	reply, err := r.call(ctx, r.cfg.DoHere, set, api.Request{Call: &api.ListLoads{Specs: &query}})
 	if err != nil {
 		return api.SpecList{}, err
-	}
-	if len(reply.Payload) == 0 {
-		return api.SpecList{}, api.ErrUpgradePending
 	}
 	return api.ReadPayload[api.SpecList](reply.Payload)
 }

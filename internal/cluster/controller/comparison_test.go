@@ -17,7 +17,7 @@ import (
 	"github.com/opencmq/cmq/internal/core/meta"
 )
 
-// comparedSets has a real state machine for set 1. Set 2 never answers, and the leader of set 3 runs release 0.4.0.
+// comparedSets has a real state machine for set 1. The other sets never answer.
 type comparedSets struct {
 	t     *testing.T
 	mu    sync.Mutex
@@ -27,13 +27,9 @@ type comparedSets struct {
 }
 
 func (s *comparedSets) do(ctx context.Context, set api.SetID, req api.Request) (*api.Reply, error) {
-	switch set {
-	case 2:
+	if set != 1 {
 		<-ctx.Done()
 		return nil, ctx.Err()
-	case 3:
-		require.Equal(s.t, api.KindListLoads, req.Call.Kind(), "an empty answer does not mean that the set is empty")
-		return new(api.Reply), nil
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/core/meta"
 )
@@ -94,9 +93,6 @@ func (m *Meta) fetch(ctx context.Context) error {
 		if err := m.fetchAll(ctx); err != nil {
 			return err
 		}
-	}
-	if m.fetched.state.Level() < api.FeatureMetadataDeltas {
-		return m.fetchAll(ctx)
 	}
 	return m.fetchChanges(ctx)
 }

@@ -35,9 +35,6 @@ const (
 // gatherQueues plans to copy queues to the sets of their topics. It must be called last, because every other step goes
 // first. The queues of one plan move together, since each round costs their sets a measurement.
 func (p *planner) gatherQueues() {
-	if p.Table.Level() < api.FeatureGathering {
-		return
-	}
 	postponed := p.postponedGatheringReason()
 	for _, from := range p.byBusy() {
 		for _, s := range p.loadedShards(from) {
@@ -191,7 +188,7 @@ func (m *Measurement) topicSources(table *meta.Table) map[api.ShardID]topicSourc
 	byTopic := map[fedQueue]api.Work{} // a queue may have several subscriptions to one topic
 	for route, w := range m.Forwarded {
 		sub := table.SubscriptionByShard(route.From)
-		if sub == nil || !isGatheredFormat(sub.Format, table.Level()) || table.TopicByID(sub.Topic) == nil {
+		if sub == nil || !isGatheredFormat(sub.Format) || table.TopicByID(sub.Topic) == nil {
 			continue
 		}
 		key := fedQueue{route.To.Queue(), sub.Topic}
@@ -206,12 +203,7 @@ func (m *Measurement) topicSources(table *meta.Table) map[api.ShardID]topicSourc
 }
 
 // isGatheredFormat reports whether subscriptions with this format can cause a move.
-func isGatheredFormat(f api.Format, level api.ClusterLevel) bool {
-	if f == api.FormatSNSRaw {
-		return level >= api.FeatureRawGathering
-	}
-	return !f.OfSNS()
-}
+func isGatheredFormat(f api.Format) bool { return f == api.FormatSNSRaw || !f.OfSNS() }
 
 // topicSource is a topic that has sent messages to a queue.
 type topicSource struct {

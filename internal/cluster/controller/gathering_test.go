@@ -306,29 +306,11 @@ func TestQueueThatWasCreatedOnItsTopicsSetIsSplitAsUsual(t *testing.T) {
 	require.Equal(t, []string{"split q [1] [1 2]"}, m.done)
 }
 
-func TestGatheringWaitsForTheUpgrade(t *testing.T) {
-	m := newModelAt(t, 3, api.FeatureGathering-1)
-	m.createOn("t", 1, 10, plain)
-	m.createFed("q", 2, 10)
-	m.run(60)
-	require.Empty(t, m.done)
-	m.apply(&meta.RaiseLevel{Level: api.FeatureGathering})
-	m.run(1)
-	require.Equal(t, []string{"copy q [2] [1]"}, m.done)
-}
-
-func TestRawSubscriptionIsGatheredOnlyAfterTheUpgrade(t *testing.T) {
-	m := newModelAt(t, 3, api.FeatureRawGathering-1)
+func TestRawSubscriptionIsGathered(t *testing.T) {
+	m := newModel(t, 3)
 	m.createOn("t", 1, 10, plain)
 	m.createOn("q", 2, 10, plain)
 	m.subscribe("t", "q", 100, ofSNS(api.FormatSNSRaw))
-	m.run(60)
-	load, _ := m.Loads.Shard(m.Now, m.layout("q").Shards[0])
-	require.NotZero(t, load.Messages)
-	require.Zero(t, load.Topic, "a controller of release 0.8.0 would move the queue")
-	require.Empty(t, m.done)
-
-	m.apply(&meta.RaiseLevel{Level: api.FeatureRawGathering})
 	m.run(60)
 	require.Equal(t, []string{"copy q [2] [1]"}, m.done)
 

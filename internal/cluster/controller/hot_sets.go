@@ -153,8 +153,6 @@ func (r *hotSetSearch) split(t loadedShard) (whyNot string) {
 		return "it is pinned"
 	case t.topic:
 		return "a topic cannot be split"
-	case t.Linked() && r.Table.SharedLevel() < api.FeatureAssignments:
-		return "the queue is mirrored to the other site, so it cannot be split until both sites have feature level 6"
 	case t.Ordered():
 		return "the queue keeps the order of its messages, so it cannot be split"
 	case t.Attributes.Keyed():

@@ -33,10 +33,6 @@ func (m *Meta) EnsureSpare(ctx context.Context, id api.QueueID) error {
 	return m.Change(ctx, c)
 }
 
-// errDeferredPurge refuses a meta.DeferPurge.
-var errDeferredPurge = api.ErrTryAnotherNode.Variant(api.ReasonSetLost,
-	api.Phrasef("a queue cannot be purged while one of its shards is out of reach; see: cmq cluster status"))
-
 // rescueReplicas is the size of a set from RescueSet: the smallest that survives the loss of a disk.
 const rescueReplicas = 3
 

@@ -3,7 +3,6 @@ package controller
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"sync/atomic"
@@ -27,6 +26,8 @@ type MachineConfig struct {
 	// If it is nil, the machine never bootstraps.
 	Bootstrap    *meta.Bootstrap
 	InitialLevel api.ClusterLevel // 0 means the newest
+	// MayRaiseToFloor is asked before a leader raises metadata that is below api.FloorLevel. It must not block. Nil means yes.
+	MayRaiseToFloor func(*meta.Table) bool
 	// Read is a linearizable read barrier (set.Replica's Read). It calls done when the state includes everything committed before
 	// the call, or with an error. If it is nil, queries go through the log.
 	Read func(done func(error))
@@ -106,8 +107,6 @@ func (m *Machine) SubmitCancellable(req api.Request, cancelled *atomic.Bool, don
 	w, err := newWaiter(req, done)
 	w.expires, w.cancelled = req.Expires, cancelled
 	switch {
-	case errors.Is(err, errDeferredPurge):
-		done(&api.Reply{Err: errDeferredPurge}, nil)
 	case err != nil:
 		done(nil, err)
 	case !m.leading && w.query.kind == queryTable && w.query.have == 0 && m.state.Bootstrapped():
@@ -115,10 +114,11 @@ func (m *Machine) SubmitCancellable(req api.Request, cancelled *atomic.Bool, don
 		done(m.answerQuery(w.query), nil)
 	case !m.leading:
 		done(nil, m.notLeader())
-	case w.command == nil && m.cfg.Read != nil:
+	case w.command == nil && m.cfg.Read != nil && !m.belowFloor(): // below the floor, it waits in the log behind the raise
 		m.read(w)
-	case len(w.command) > meta.MaxCommandAt(m.state.Level()): // a replica that runs an older release could not decode it
-		done(nil, fmt.Errorf("%w: a metadata command has %d bytes, but the maximum is %d", meta.ErrFormat, len(w.command), meta.MaxCommandAt(m.state.Level())))
+	case len(w.command) > meta.MaxCommand:
+		done(nil, fmt.Errorf("%w: a metadata command has %d bytes, but the maximum is %d",
+			meta.ErrFormat, len(w.command), meta.MaxCommand))
 	case len(m.waiting) >= maxWaiting:
 		done(nil, api.ErrBusy)
 	default:
@@ -143,16 +143,18 @@ func newWaiter(req api.Request, done func(*api.Reply, error)) (waiter, error) {
 		return waiter{query: q, done: done}, err
 	}
 	// A command that cannot be decoded must not enter the log, where it would stop every replica.
-	c, err := meta.Decode(call.Payload)
-	if meta.DefersPurge(c) { // a node of release 0.5.0 would report a purge as done that no leader executes
-		err = errDeferredPurge
-	}
+	_, err := meta.Decode(call.Payload)
 	return waiter{command: call.Payload, done: done}, err
 }
 
 func (m *Machine) enqueue(w waiter) {
 	m.waiting = append(m.waiting, w)
 	m.bytes += w.size()
+}
+
+// propose enqueues a command of the leader itself, for which nobody waits.
+func (m *Machine) propose(c meta.Command) {
+	m.enqueue(waiter{command: meta.Encode(c), done: func(*api.Reply, error) {}})
 }
 
 // size returns the approximate size of the request in an entry. It is positive for a query too, because a query also needs an entry.
@@ -199,9 +201,9 @@ func (m *Machine) Lead(term uint64) {
 	m.leading, m.term = true, term
 	if m.cfg.Bootstrap != nil && !m.state.Bootstrapped() {
 		m.enqueue(waiter{command: meta.Encode(m.cfg.Bootstrap), done: m.bootstrapped})
-		raise := &meta.RaiseLevel{Level: cmp.Or(m.cfg.InitialLevel, api.NewestLevel)}
-		m.enqueue(waiter{command: meta.Encode(raise), done: func(*api.Reply, error) {}})
+		m.propose(&meta.RaiseLevel{Level: cmp.Or(m.cfg.InitialLevel, api.NewestLevel)})
 	}
+	m.maybeRaiseToFloor()
 	m.cfg.MetadataCache.setLeading(true)
 	m.announceRecords()
 }
@@ -297,8 +299,8 @@ func (m *Machine) Ahead() int64 { return m.state.Ahead() }
 
 // SetAhead implements set.ClockOffsetKeeper.
 func (m *Machine) SetAhead(ms int64) {
-	if m.leading && m.state.Level() >= api.FeatureWallClockTimes {
-		m.enqueue(waiter{command: meta.Encode(&meta.SetClock{Ahead: ms}), done: func(*api.Reply, error) {}})
+	if m.leading {
+		m.propose(&meta.SetClock{Ahead: ms})
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 
 func TestMoreNodesGetMoreSets(t *testing.T) {
 	s := newClusterView(3, 5)
+	s.Sets[0].Replicas = nodeIDs(1, 2, 3, 4, 5) // set 0 grows first
 	s.Next = 4
 	moves, then := s.Plan()
 	require.EqualValues(t, 4, moves[0].Set)
@@ -31,6 +32,7 @@ func TestMoreNodesGetMoreSets(t *testing.T) {
 // TestNewSetWaitsForItsZones checks that a briefly full disk does not cause two replicas of a new set to be placed in one zone.
 func TestNewSetWaitsForItsZones(t *testing.T) {
 	s := newClusterView(3, 5)
+	s.Sets[0].Replicas = nodeIDs(1, 2, 3, 4, 5) // set 0 grows first
 	s.Next = 4
 	for i, zone := range []string{"a", "b", "c", "a", "b"} {
 		s.Nodes[i].Zone = zone

@@ -22,8 +22,7 @@ type ClusterView struct {
 	Now         int64     // Unix milliseconds
 	Next        api.SetID // number for the next new set; 0 if no numbers are left
 	CreatingSet bool      // a new set is being created
-	// ReplicationFactor is how many replicas a data set should have. It is 0 below api.FeatureFiveReplicas, where all
-	// sets have three.
+	// ReplicationFactor is how many replicas a data set should have; 0 means api.DefaultReplicas.
 	ReplicationFactor int
 	Liveness          liveness.View
 }

@@ -33,7 +33,7 @@ const (
 	// version.
 	queryTable = 0x81
 	// queryChanges is like querySync. In addition, the reply's Payload is replySnapshot or replyChanges followed by the data, or
-	// empty if the caller has that version. It requires feature level 2.
+	// empty if the caller has that version.
 	queryChanges = 0x82
 
 	// queryRecords represents an api.TransferList call, with which the mover reads a ledger's outbox. It is never encoded.

@@ -64,9 +64,6 @@ type Step struct {
 // Steps returns the steps to execute now and the steps that wait. It has no side effects, so the plan shown to operators is the plan
 // that is executed.
 func (s *QueueBalancer) Steps() []Step {
-	if s.Table.Level() < api.FeatureRelocation {
-		return nil
-	}
 	p := newPlanner(s)
 	for _, r := range s.Table.Relocations() {
 		p.trackRelocation(r)

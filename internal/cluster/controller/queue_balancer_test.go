@@ -38,9 +38,7 @@ type model struct {
 	doneAt  []int                         // the second in which each step was taken
 }
 
-func newModel(t *testing.T, nodes int) *model { return newModelAt(t, nodes, api.NewestLevel) }
-
-func newModelAt(t *testing.T, nodes int, level api.ClusterLevel) *model {
+func newModel(t *testing.T, nodes int) *model {
 	m := &model{t: t, state: meta.New(), offers: map[string]int64{}, takes: 1, outcome: api.Finished}
 	m.QueueBalancer = QueueBalancer{ClusterView: newClusterView(nodes, nodes), ByLoad: true, MergeAfter: 10 * time.Minute}
 	boot := plan()
@@ -49,7 +47,7 @@ func newModelAt(t *testing.T, nodes int, level api.ClusterLevel) *model {
 		boot.Nodes = append(boot.Nodes, api.Node{ID: p.Node, Peer: fmt.Sprint(p.Node)})
 	}
 	m.apply(boot)
-	m.apply(&meta.RaiseLevel{Level: level})
+	m.apply(&meta.RaiseLevel{Level: api.NewestLevel})
 	return m
 }
 
@@ -235,7 +233,7 @@ func TestQueueBalancerDecisions(t *testing.T) {
 		m.end(api.Finished, 0)
 	}
 	link := func(m *model) {
-		m.apply(&meta.PutSites{Sites: api.Sites{Other: api.Site{Number: 2}, MetadataOwner: 1}})
+		m.apply(&meta.PutSites{Sites: api.Sites{Other: api.Site{Number: 2}, MetadataOwner: 1, PeerLevel: api.FloorLevel}})
 	}
 	pin := func(m *model) { m.apply(&meta.Pin{Subject: nameOf("q"), Pinned: true}) }
 	for _, c := range []struct {
@@ -306,11 +304,7 @@ func TestQueueBalancerDecisions(t *testing.T) {
 			m.create("c", 2, 30, plain)
 			m.create("d", 3, 30, plain)
 		}},
-		{what: "a linked queue alone", waits: "mirrored to the other site", begin: func(m *model) { hotQueue(m); link(m) }},
-		{what: "a linked queue at level 6", done: []string{"split q [1] [1 2]"}, begin: func(m *model) {
-			hotQueue(m)
-			m.apply(&meta.PutSites{Sites: api.Sites{Other: api.Site{Number: 2}, MetadataOwner: 1, PeerLevel: api.Level6}})
-		}},
+		{what: "a linked queue alone", done: []string{"split q [1] [1 2]"}, begin: func(m *model) { hotQueue(m); link(m) }},
 		{what: "a linked queue is copied", done: []string{"copy b [1] [2]"},
 			begin: func(m *model) {
 				m.create("a", 1, 25, plain)

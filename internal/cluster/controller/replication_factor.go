@@ -17,7 +17,7 @@ func (s *ClusterView) factor() int { return cmp.Or(s.ReplicationFactor, api.Defa
 // Invariant: the result does not depend on which nodes respond. Otherwise an outage would lower the number of replicas
 // just when they are needed.
 func (s *ClusterView) wantedReplicas(set api.SetID) int {
-	if set == api.ControllerSet && s.ReplicationFactor != 0 && s.NodesInUse() >= api.MaxReplicas && s.CrowdedZone() == "" {
+	if set == api.ControllerSet && s.NodesInUse() >= api.MaxReplicas && s.CrowdedZone() == "" {
 		return api.MaxReplicas
 	}
 	return s.factor()
@@ -79,7 +79,7 @@ func (s *ClusterView) withMissingReplicas(set *api.Set, nodes []api.NodeID) []ap
 // withoutSurplusReplicas returns the set's replicas, without those that exceed the wanted number.
 func (s *ClusterView) withoutSurplusReplicas(set *api.Set) []api.NodeID {
 	nodes := slices.Clone(set.Replicas)
-	for s.ReplicationFactor != 0 && len(nodes) > s.wantedReplicas(set.ID) && s.hasMajority(set.Replicas) {
+	for len(nodes) > s.wantedReplicas(set.ID) && s.hasMajority(set.Replicas) {
 		surplus := slices.MaxFunc(nodes, func(a, b api.NodeID) int {
 			return slices.Compare(s.removalRank(set.ID, a, nodes), s.removalRank(set.ID, b, nodes))
 		})
@@ -128,7 +128,7 @@ func (s *ClusterView) belowFiveReplicas() string {
 	}
 	why := "the other nodes do not answer, or have no disk space for more replicas"
 	switch zone := s.CrowdedZone(); {
-	case zone != "" && s.ReplicationFactor == api.DefaultReplicas:
+	case zone != "" && s.factor() == api.DefaultReplicas:
 		return fmt.Sprintf("set 0 keeps three replicas, because three of five would be in zone %s; add a node in another zone", zone)
 	case len(sets) == 0:
 		return ""

@@ -24,13 +24,12 @@ func TestNumberOfReplicas(t *testing.T) {
 		controller, data int // replicas at the end
 		waits            string
 	}{
-		"before the upgrade is finalized": {nodes: 5, controller: 3, data: 3},
-		"four nodes":                      {nodes: 4, to: 3, controller: 3, data: 3},
-		"five nodes":                      {nodes: 5, to: 3, controller: 5, data: 3},
-		"three to five":                   {nodes: 7, from: 3, to: 5, controller: 5, data: 5},
-		"five to three":                   {nodes: 7, from: 5, to: 3, controller: 5, data: 3},
-		"five on four nodes":              {nodes: 4, to: 5, controller: 3, data: 3, waits: "run cmq cluster replicas 3"},
-		"a drain leaves four nodes":       {nodes: 5, from: 3, to: 3, drained: nodeIDs(2), controller: 3, data: 3},
+		"four nodes":                {nodes: 4, to: 3, controller: 3, data: 3},
+		"five nodes":                {nodes: 5, to: 3, controller: 5, data: 3},
+		"three to five":             {nodes: 7, from: 3, to: 5, controller: 5, data: 5},
+		"five to three":             {nodes: 7, from: 5, to: 3, controller: 5, data: 3},
+		"five on four nodes":        {nodes: 4, to: 5, controller: 3, data: 3, waits: "run cmq cluster replicas 3"},
+		"a drain leaves four nodes": {nodes: 5, from: 3, to: 3, drained: nodeIDs(2), controller: 3, data: 3},
 		"a lost node lowers no number": {
 			nodes: 5, from: 3, to: 3, lost: nodeIDs(2), controller: 5, data: 3, waits: "no other node can take all",
 		},

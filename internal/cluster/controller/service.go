@@ -152,9 +152,12 @@ func (m *Meta) do(ctx context.Context, payload []byte) (*api.Reply, error) {
 	return api.RefusalToError(m.cfg.Do(ctx, api.ControllerSet, req))
 }
 
+// sharedLevel returns the level at which a command will be applied. This node's table may be from before the raise to the floor.
+func (m *Meta) sharedLevel() api.SharedLevel { return max(m.Table().SharedLevel(), api.FloorLevel) }
+
 // execute executes a change at the appropriate site and waits until the metadata cache includes it.
 func (m *Meta) execute(ctx context.Context, c meta.Command) (*api.Reply, error) {
-	if m.Table().SharedLevel() < levelOfSettings(c) { // a replica that runs an older release could not decode the command
+	if m.sharedLevel() < levelOfSettings(c) { // some replica may be unable to decode it
 		return nil, api.ErrUpgradePending
 	}
 	if err := meta.CheckFilterPolicyCost(c); err != nil {
@@ -171,7 +174,7 @@ func (m *Meta) execute(ctx context.Context, c meta.Command) (*api.Reply, error) 
 
 // Commit executes a change at this site, regardless of which site owns the metadata, and waits until the metadata cache includes it.
 func (m *Meta) Commit(ctx context.Context, c meta.Command) (*api.Reply, error) {
-	if by := api.ActorOf(ctx); by != (api.Actor{}) && m.Table().Level() >= api.FeatureAuditLog {
+	if by := api.ActorOf(ctx); by != (api.Actor{}) {
 		c = &meta.WithActor{Actor: by, Command: c}
 	}
 	reply, err := m.do(ctx, meta.Encode(c))
@@ -216,13 +219,13 @@ func (m *Meta) ChangeQueue(ctx context.Context, c meta.Command) (*api.Queue, err
 // CreateQueue creates a queue. Its shards are not open yet: either the caller opens them with the queue's version and
 // reports Done, or the Reconciler does.
 func (m *Meta) CreateQueue(ctx context.Context, owner, name string, settings api.QueueSettings) (*api.Queue, error) {
-	settings.Table().DropZerosAbove(m.Table().SharedLevel())
+	settings.Table().DropZerosAbove(m.sharedLevel())
 	return m.ChangeQueue(ctx, &meta.CreateQueue{Owner: owner, Name: name, Settings: settings, Shards: max(settings.Shards, 1)})
 }
 
 // SetQueue changes a queue's attributes and returns the updated queue. The caller or the Reconciler must then update its shards.
 func (m *Meta) SetQueue(ctx context.Context, owner, name string, settings api.QueueSettings) (*api.Queue, error) {
-	settings.Table().DropZerosAbove(m.Table().SharedLevel())
+	settings.Table().DropZerosAbove(m.sharedLevel())
 	return m.ChangeQueue(ctx, &meta.SetQueue{Owner: owner, Name: name, Settings: settings})
 }
 
@@ -241,7 +244,7 @@ func (m *Meta) ChangeTopic(ctx context.Context, c meta.Command) (*api.Topic, *ap
 
 // CreateTopic creates a topic.
 func (m *Meta) CreateTopic(ctx context.Context, owner, name string, settings api.TopicSettings) (*api.Topic, error) {
-	settings.Table().DropZerosAbove(m.Table().SharedLevel())
+	settings.Table().DropZerosAbove(m.sharedLevel())
 	topic, _, err := m.ChangeTopic(ctx, &meta.CreateTopic{Owner: owner, Name: name, Settings: settings})
 	return topic, err
 }
@@ -249,12 +252,12 @@ func (m *Meta) CreateTopic(ctx context.Context, owner, name string, settings api
 // SetTopic changes a topic's attributes and returns the updated topic. If the retention, the site policy or the delivery policy
 // has changed, the shards of its subscriptions must be updated, with the subscriptions' new versions.
 func (m *Meta) SetTopic(ctx context.Context, owner, name string, settings api.TopicSettings) (*api.Topic, error) {
-	settings.Table().DropZerosAbove(m.Table().SharedLevel())
+	settings.Table().DropZerosAbove(m.sharedLevel())
 	topic, _, err := m.ChangeTopic(ctx, &meta.SetTopic{Owner: owner, Name: name, Settings: settings})
 	return topic, err
 }
 
-// CreateSigningKey stores the key that signs SNS envelopes, unless the cluster has one. It requires api.FeatureSNS.
+// CreateSigningKey stores the key that signs SNS envelopes, unless the cluster has one.
 func (m *Meta) CreateSigningKey(ctx context.Context, key api.SigningKey) error {
 	return m.Change(ctx, &meta.CreateSigningKey{Key: key})
 }
@@ -262,14 +265,14 @@ func (m *Meta) CreateSigningKey(ctx context.Context, key api.SigningKey) error {
 // Subscribe creates a subscription and returns it with its topic. The caller or the Reconciler must then open its shard on the
 // topic's set.
 func (m *Meta) Subscribe(ctx context.Context, owner, topic, name string, settings api.SubscriptionSettings) (*api.Topic, *api.Subscription, error) {
-	settings.Table().DropZerosAbove(m.Table().SharedLevel())
+	settings.Table().DropZerosAbove(m.sharedLevel())
 	return m.ChangeTopic(ctx, &meta.Subscribe{Owner: owner, Topic: topic, Name: name, Settings: settings})
 }
 
 // SetSubscription changes a subscription and returns the updated subscription with its topic. The caller or the Reconciler must then
 // update its shard.
 func (m *Meta) SetSubscription(ctx context.Context, owner, topic, name string, settings api.SubscriptionSettings) (*api.Topic, *api.Subscription, error) {
-	settings.Table().DropZerosAbove(m.Table().SharedLevel())
+	settings.Table().DropZerosAbove(m.sharedLevel())
 	return m.ChangeTopic(ctx, &meta.SetSubscription{Owner: owner, Topic: topic, Name: name, Settings: settings})
 }
 
@@ -281,10 +284,7 @@ func (m *Meta) Done(ctx context.Context, shard api.ShardID, version uint64) erro
 
 // RecordRequests appends audit records for requests that this node has refused or allowed.
 func (m *Meta) RecordRequests(ctx context.Context, list []api.AuditCount) error {
-	level := m.Table().Level()
-	return m.Change(ctx, &meta.RecordRequests{
-		List: list, WithMessages: level >= api.FeatureAuditedMessages, WithReplays: level >= api.FeatureAuditedReplays,
-	})
+	return m.Change(ctx, &meta.RecordRequests{List: list, WithMessages: true, WithReplays: true})
 }
 
 // Change executes a command whose reply has no result. The cluster must have the feature level of that command.

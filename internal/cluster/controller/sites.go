@@ -141,51 +141,17 @@ func localizeTopic(payload []byte, now, before *meta.Table) ([]byte, error) {
 	return meta.EncodeTopic(topic, sub), nil
 }
 
-// levelOfSettings returns the lowest feature level at which every replica can decode the queue or topic settings in a command.
+// levelOfSettings returns the lowest feature level at which every replica can decode the settings in a command.
 func levelOfSettings(c meta.Command) api.SharedLevel {
 	switch c := c.(type) {
 	case *meta.CreateQueue:
 		return c.Settings.RequiredLevel()
 	case *meta.SetQueue:
 		return c.Settings.RequiredLevel()
-	case *meta.DeleteQueue:
-		if c.Force {
-			return api.FeatureSQS
-		}
 	case *meta.Subscribe:
-		if level := c.Settings.RequiredLevel(); level > api.FeatureSNS {
-			return level
-		}
-		if meta.HasSNSSubscriptionSettings(&c.Settings) {
-			return api.FeatureSNS
-		}
-		if meta.HasGroupSettings(&c.Settings) {
-			return api.FeatureGroups
-		}
+		return c.Settings.RequiredLevel()
 	case *meta.SetSubscription:
-		return levelOfSettings((*meta.Subscribe)(c))
-	case *meta.CreateTopic:
-		if c.Settings.RewindSeconds != nil {
-			return api.FeatureReplay
-		}
-		if meta.HasSNSTopicSettings(&c.Settings) {
-			return api.FeatureSNS
-		}
-		if c.Settings.SiteMode != nil {
-			return api.SharedLevel(api.FeatureSites)
-		}
-	case *meta.SetTopic:
-		return levelOfSettings((*meta.CreateTopic)(c))
-	case *meta.DeleteTopic:
-		if c.Force {
-			return api.FeatureSNS
-		}
-	case *meta.Unsubscribe:
-		if c.If != nil {
-			return api.FeatureSNS
-		}
-	case *meta.CreateSigningKey:
-		return api.FeatureSNS
+		return c.Settings.RequiredLevel()
 	}
 	return api.FirstLevel
 }

@@ -18,17 +18,13 @@ func (s Site) Storage() map[api.NodeID]api.NodeStorage {
 	return all
 }
 
-func (n Node) storage() (storage api.NodeStorage) {
+func (n Node) storage() api.NodeStorage {
 	for _, s := range n.Settings {
-		if s.Name != StorageEncryption {
-			continue
-		}
-		storage = s.Storage
-		if s.Value == "on" { // release 0.4.0 sends only the value
-			storage.Mode = api.EncryptionOn
+		if s.Name == StorageEncryption {
+			return s.Storage
 		}
 	}
-	return storage
+	return api.NodeStorage{}
 }
 
 // Encrypts reports whether any node of the site encrypts its files.

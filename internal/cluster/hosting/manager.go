@@ -14,6 +14,7 @@ import (
 	"github.com/opencmq/cmq/internal/base/vfs"
 	"github.com/opencmq/cmq/internal/cluster/controller"
 	"github.com/opencmq/cmq/internal/cluster/peers"
+	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/engine"
 	"github.com/opencmq/cmq/internal/observe/slow"
 	"github.com/opencmq/cmq/internal/raft/set"
@@ -77,6 +78,8 @@ type Config struct {
 	InitialKey func() api.AccessKey
 	// InitialLevel is the feature level of a new cluster; 0 means the newest.
 	InitialLevel api.ClusterLevel
+	// MayRaiseToFloor is controller.MachineConfig.MayRaiseToFloor.
+	MayRaiseToFloor func(*meta.Table) bool
 
 	FS       vfs.FS
 	DataDir  string
@@ -130,7 +133,7 @@ func (m *Manager) newMachine(h *Replica) set.Machine {
 	if h.ID == api.ControllerSet {
 		h.meta = controller.NewMachine(controller.MachineConfig{
 			Node: m.cfg.Self, MetadataCache: m.cfg.Meta.MetadataCache, Bootstrap: m.bootstrapCommand(), Read: read, Logger: m.cfg.Logger,
-			Instant: instant, InitialLevel: m.cfg.InitialLevel,
+			Instant: instant, InitialLevel: m.cfg.InitialLevel, MayRaiseToFloor: m.cfg.MayRaiseToFloor,
 			Leader:    func() api.NodeID { return h.Raft.Leader() },
 			OnRecords: func(outbox api.ShardID) { m.cfg.Events.TransfersPending(h.ID, outbox, 0) },
 		})

@@ -31,8 +31,7 @@ func (m *Manager) reconcileMembers(h *Replica) {
 			if err := m.changeMembers(h); err != nil {
 				m.cfg.Logger.Debug("the members of a set could not be changed yet", "set", h.ID, "err", err)
 			}
-		case s != nil && len(s.Replicas) > 1 && len(h.replicas) == 1 && h.Host.Status().Leading && !recoveryChecked &&
-			m.cfg.Meta.Table().Level() >= api.FeatureMembershipChanges:
+		case s != nil && len(s.Replicas) > 1 && len(h.replicas) == 1 && h.Host.Status().Leading && !recoveryChecked:
 			err := m.reportRecovery(h)
 			wait, recoveryChecked = controller.MaxBackoff, err == nil
 		case m.cfg.Meta.Table().ReplicaRemoved(h.ID, m.cfg.Self):

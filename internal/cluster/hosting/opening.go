@@ -59,7 +59,31 @@ func (m *Manager) Open() error {
 	if err == nil {
 		err = m.checkMissingDirs(list)
 	}
+	if err == nil {
+		err = m.recordFloor(held)
+	}
 	return m.hostReplicas(list, err)
+}
+
+// recordFloor keeps releases below api.FloorLevel from opening the directory, because every set is about to be raised.
+// On a full disk it takes the space from a replica's reserve.
+func (m *Manager) recordFloor(held []datadir.HeldReplica) error {
+	raise := func(id *datadir.Identity) bool {
+		below := id.Level < api.FloorLevel
+		id.Level = max(id.Level, api.FloorLevel)
+		return below
+	}
+	freesSpace := func(h datadir.HeldReplica) bool { return store.FreeBallast(m.cfg.FS, m.setDir(h.Set)) }
+	for {
+		err := m.cfg.Identity.Update(raise)
+		if !isDiskFull(err) || !slices.ContainsFunc(held, freesSpace) {
+			return err
+		}
+	}
+}
+
+func isDiskFull(err error) bool {
+	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }
 
 // CheckSetsMatchSite returns an error if the cluster was bootstrapped with a different site number than the configuration has.
@@ -305,7 +329,7 @@ func (m *Manager) OpenAssigned() {
 		news := []<-chan struct{}{m.cfg.Meta.Changed(), m.cfg.Replicas.Changed()}
 		id, err := m.openMissing()
 		switch {
-		case errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT): // it may have filled since the assignment
+		case isDiskFull(err): // it may have filled since the assignment
 			m.cfg.Logger.Warn("the disk has no space for a new replica; retrying", "set", id, "err", err)
 		case err != nil:
 			m.cfg.Events.Failed(id, err)

@@ -57,23 +57,6 @@ func (c *metaCall) answer(reply *api.Reply, err error) {
 // Cancel implements api.Pending.
 func (c *metaCall) Cancel() { c.answer(nil, context.Canceled) }
 
-// ListReplicas lists the replicas of a set as its leader sees them. Nodes of release 0.2.0 ask for this.
-func (h *Replica) ListReplicas(done func(*api.Reply, error)) {
-	if !h.Host.Exec(func(now set.Now) {
-		if !h.Raft.Leading() {
-			done(nil, &api.NotLeaderError{Set: h.ID, Leader: h.Raft.Leader()})
-			return
-		}
-		reply := new(api.Reply)
-		for _, r := range h.Raft.Followers(now) {
-			reply.Replicas = api.AppendReplica(reply.Replicas, &r)
-		}
-		done(reply, nil)
-	}) {
-		done(nil, api.ErrStopping)
-	}
-}
-
 // ServeBackupRead serves a read request of the backup tool from this replica. If the set cannot hold its transfers yet, the reply tells
 // the tool to retry. An empty reply means that the requested data is no longer kept.
 func (h *Replica) ServeBackupRead(call *api.AskReplica, done func(*api.Reply, error)) {

@@ -200,17 +200,22 @@ func (m *Member) promiseBootstrap(q *bootstrap.Request) (why string) {
 // SeedsMayUseStorageKey reports whether the files of a reachable seed may need the key with the given fingerprint.
 func (m *Member) SeedsMayUseStorageKey(ctx context.Context, fingerprint string) bool {
 	nodes, _ := m.askSeeds(ctx, nil)
-	return slices.ContainsFunc(nodes, func(n bootstrap.Node) bool { return n.MayUseStorageKey(fingerprint) })
+	return slices.ContainsFunc(nodes, func(n bootstrap.Node) bool { return slices.Contains(n.StorageKeys, fingerprint) })
 }
 
 // askSeeds asks all seeds to describe themselves and, if plan is not nil, to promise the plan. It returns the descriptions from the
 // seeds that agreed, and the reasons from those that refused.
 func (m *Member) askSeeds(ctx context.Context, plan *bootstrap.Plan) (nodes []bootstrap.Node, refused []string) {
+	return m.askNodes(ctx, m.cfg.Seeds, plan)
+}
+
+// askNodes is askSeeds for any list of nodes.
+func (m *Member) askNodes(ctx context.Context, list []api.Node, plan *bootstrap.Plan) (nodes []bootstrap.Node, refused []string) {
 	question := bootstrap.Encode(&bootstrap.Request{From: m.bootstrapInfo(), Plan: plan})
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	for i := range m.cfg.Seeds {
-		other := &m.cfg.Seeds[i]
+	for i := range list {
+		other := &list[i]
 		if other.ID == m.cfg.Self {
 			continue
 		}
@@ -237,11 +242,11 @@ func (m *Member) askSeed(ctx context.Context, other *api.Node, question []byte) 
 	ctx, cancel := clock.WithTimeout(ctx, m.cfg.Clock, bootstrapCallTimeout)
 	defer cancel()
 	old := datadir.Number(datadir.ClusterID(m.cfg.Cluster))
-	answer, err := m.cfg.Network.Transport().Ask(ctx, other.ID, other.Peer, uint64(old), question)
+	answer, err := m.cfg.Network.Ask(ctx, other.ID, other.Peer, uint64(old), question)
 	if no, ok := errors.AsType[*transport.RefusedError](err); ok && no.Reason() == transport.RefusedUnknownKind {
-		// The seed runs release 0.1.0. Such a node is a member as soon as it starts, and its cluster ID is the hash of the cluster
-		// name.
-		return &bootstrap.Response{Node: bootstrap.Node{ID: other.ID, Name: m.cfg.Cluster, Cluster: old, Stamp: old}}, nil
+		// Only the first release refuses the question. Such a node must be noticed, like every node below the floor.
+		first := bootstrap.Node{ID: other.ID, Name: m.cfg.Cluster, Cluster: old, Stamp: old, Version: api.Level(api.FirstLevel).Release()}
+		return &bootstrap.Response{Node: first}, nil
 	}
 	if err != nil {
 		return nil, err

@@ -93,13 +93,9 @@ func (m *Member) Register(ctx context.Context) {
 		if registered && zoneSet {
 			return
 		}
-		if registered && table.Level() < api.FeatureMembershipChanges { // this feature level has no zones
-			clock.Wait(ctx, m.cfg.Clock, time.Hour, changed)
-			continue
-		}
 		if table.Version() > 0 {
 			err := error(nil)
-			if !zoneSet && table.Level() >= api.FeatureMembershipChanges { // set the zone first, because a new node gets replicas immediately
+			if !zoneSet { // set the zone first, because a new node gets replicas immediately
 				err = m.cfg.Meta.TryChange(ctx, &meta.SetZone{Node: m.cfg.Self, Zone: m.cfg.Zone})
 			}
 			if err == nil && !registered {

@@ -85,6 +85,20 @@ func (n *Network) recordMove(own *api.Node, unconfirmed []*api.Node) {
 
 func (n *Network) hasMoved(own *api.Node) bool { return own != nil && own.Peer != n.Advertised().Peer }
 
+// KnownNodes returns the configured nodes, and the stored ones unless this node may be a copy. It needs no transport.
+func (n *Network) KnownNodes() []api.Node {
+	nodes, table := slices.Clone(n.cfg.Seeds), n.cfg.Metadata.Table()
+	if n.hasMoved(table.Node(n.cfg.Self)) || len(n.cfg.Identity.Load().BeforeMove) > 0 {
+		return nodes
+	}
+	for _, o := range table.Nodes() {
+		if o.Peer != "" && n.configuredAddr(o.ID) == "" {
+			nodes = append(nodes, *o)
+		}
+	}
+	return nodes
+}
+
 // configuredAddr returns a node's address in cluster.nodes, or "".
 func (n *Network) configuredAddr(id api.NodeID) string {
 	for _, seed := range n.cfg.Seeds {

@@ -48,9 +48,8 @@ type Network struct {
 	incarnation uint64 // random; distinguishes this process from earlier processes of the node
 	transport   atomic.Pointer[transport.Transport]
 
-	// These fields are set by Listen, before it publishes the transport.
 	prover         *peerauth.Authenticator // nil if the node has neither a cluster secret nor a certificate
-	listeningSince time.Duration           // by the monotonic clock
+	listeningSince time.Duration           // by the monotonic clock; set by Listen, before it publishes the transport
 
 	peerTLS         atomic.Pointer[string] // the current value of the setting peer.tls
 	tlsPeersChanged chan struct{}          // capacity 1; signals that the list of peers known to use TLS has changed
@@ -63,6 +62,7 @@ type Network struct {
 // New returns a Network that has no transport yet.
 func New(cfg Config) *Network {
 	n := &Network{cfg: cfg, incarnation: rand.Uint64(), tlsPeersChanged: make(chan struct{}, 1)}
+	n.prover = newProver(cfg)
 	n.peerTLS.Store(&cfg.TLS)
 	n.withheld.Store(new([]api.NodeID))
 	n.beforeMove = map[api.NodeID]string{}
@@ -73,13 +73,16 @@ func New(cfg Config) *Network {
 // Listen starts to accept connections from other nodes. The caller sets the handler and the event callbacks in cfg, and Listen sets
 // the other fields. Config.Listener must not be nil. The node connects to its peers only after Connect.
 func (n *Network) Listen(cfg transport.Config) {
-	n.startPeerAuth()
+	n.warnIfOpen()
 	id := n.cfg.Identity.Load()
 	cfg.Node, cfg.Listener, cfg.Dial, cfg.Clock, cfg.Logger = n.cfg.Self, n.cfg.Listener, n.cfg.Dial, n.cfg.Clock, n.cfg.Logger
 	cfg.Auth, cfg.Mode, cfg.TLSPeers, cfg.OnTLSChange = n.prover, n.Mode(), id.SpokeTLS, n.notifyTLSPeersChanged
 	cfg.IsRemoved = func(peer api.NodeID) bool { return n.cfg.Metadata.Table().StateOf(peer).Removed }
 	if id.Member() {
-		cfg.Cluster, cfg.Self, cfg.Former, cfg.ClusterLevel = n.cfg.Identity.Stamp(), n.selfDescription(), n.formerClusterIDs(), api.ClusterLevel(id.Level)
+		cfg.Cluster, cfg.Self, cfg.Former = n.cfg.Identity.Stamp(), n.selfDescription(), n.formerClusterIDs()
+	}
+	if id.Level > api.FloorLevel { // the directory has the floor before the cluster has
+		cfg.ClusterLevel = api.ClusterLevel(id.Level)
 	}
 	n.listeningSince = n.cfg.Clock.Mono()
 	n.transport.Store(transport.New(cfg))
@@ -88,6 +91,15 @@ func (n *Network) Listen(cfg transport.Config) {
 
 // Transport returns the transport, or nil if the node does not listen.
 func (n *Network) Transport() *transport.Transport { return n.transport.Load() }
+
+// Ask is transport.Transport.Ask. It works before Listen too.
+func (n *Network) Ask(ctx context.Context, to api.NodeID, addr string, cluster uint64, question []byte) ([]byte, error) {
+	if t := n.transport.Load(); t != nil {
+		return t.Ask(ctx, to, addr, cluster, question)
+	}
+	cfg := transport.Config{Node: n.cfg.Self, Dial: n.cfg.Dial, Auth: n.prover, Mode: n.Mode()}
+	return transport.Ask(ctx, cfg, to, addr, cluster, question)
+}
 
 // ListeningFor returns the time since Listen.
 func (n *Network) ListeningFor() time.Duration { return n.cfg.Clock.Mono() - n.listeningSince }
@@ -185,9 +197,7 @@ func (n *Network) NodeLevel(id api.NodeID) adminapi.NodeLevel {
 		return k
 	}
 	k.Reachable = t.Connected(id)
-	if self, received := t.PeerInfo(id); received && self.Level == 0 {
-		k.Version, k.Level = api.Level(api.FirstLevel).Release(), api.FirstLevel
-	} else if received {
+	if self, received := t.PeerInfo(id); received {
 		k.Version, k.Level = self.Version, api.ProgramLevel(self.Level)
 	}
 	return k
@@ -235,7 +245,7 @@ func (n *Network) Advertised() api.Node {
 func (n *Network) selfDescription() transport.NodeInfo {
 	id := n.cfg.Identity.Load()
 	return transport.NodeInfo{
-		Cluster: uint64(id.ID), Directory: uint64(id.Directory), Incarnation: n.incarnation, Addr: n.Advertised().Peer, Level: uint16(api.NewestLevel),
+		Cluster: uint64(id.ID), Directory: uint64(id.Directory), Incarnation: n.incarnation, Addr: n.Advertised().Peer,
 		Version: n.cfg.Version, TLS: n.prover != nil,
 	}
 }

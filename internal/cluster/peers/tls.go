@@ -17,18 +17,21 @@ import (
 // peerModes maps the values of Config.TLS to transport modes.
 var peerModes = map[string]transport.Mode{"auto": transport.Auto, "require": transport.Require, "off": transport.Off}
 
-// startPeerAuth sets up the authentication of this node to its peers. Without a secret or a certificate, it warns if other machines
-// can reach the peer address.
-func (n *Network) startPeerAuth() {
+// newProver returns what authenticates this node to its peers, or nil if it has neither a secret nor a certificate.
+func newProver(cfg Config) *peerauth.Authenticator {
 	var ring peerauth.KeyRing
-	if n.cfg.Secret != nil {
-		ring = n.cfg.Secret
+	if cfg.Secret != nil {
+		ring = cfg.Secret
 	}
-	if ring != nil || n.cfg.Certificate != nil {
-		n.prover = peerauth.New(ring, n.cfg.Certificate)
-		return
+	if ring == nil && cfg.Certificate == nil {
+		return nil
 	}
-	if n.peerAddrIsExposed() {
+	return peerauth.New(ring, cfg.Certificate)
+}
+
+// warnIfOpen warns if other machines can reach the peer address, and need no credentials.
+func (n *Network) warnIfOpen() {
+	if n.prover == nil && n.peerAddrIsExposed() {
 		n.cfg.Logger.Warn("the cluster has no secret: anyone who can reach the peer address of this node can read its access keys and messages, and change them. "+
 			"Create a secret with cmq cluster secret, and give it to every node as cluster.secret_file; until then let only nodes reach that address",
 			"peer", n.cfg.Listener.Addr().String())

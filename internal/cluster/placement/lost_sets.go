@@ -15,7 +15,7 @@ func (p *Placer) WatchSets(ctx context.Context) {
 	realTime := clock.RealOf(p.cfg.Clock)
 	for ctx.Err() == nil {
 		changed, table := p.cfg.ViewChanged(), p.cfg.Meta.Table()
-		if table.Level() >= api.FeatureLostSets && p.cfg.Replicas.Leads(api.ControllerSet) {
+		if p.cfg.Replicas.Leads(api.ControllerSet) {
 			if err := p.recordLostSets(ctx, table, p.cfg.View()); err != nil {
 				p.cfg.Logger.Debug("the lost replica sets could not be recorded yet", "err", err)
 			}

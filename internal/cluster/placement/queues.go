@@ -49,7 +49,7 @@ func (p *Placer) PlaceQueues(ctx context.Context) {
 // recordNearlyFullSets tells the metadata which sets new queues should avoid, if that has changed.
 func (p *Placer) recordNearlyFullSets(ctx context.Context, table *meta.Table) {
 	sets := p.ClusterView(table).NearlyFullSets()
-	if table.Level() < api.FeatureNearlyFullSets || slices.Equal(sets, table.NearlyFullSets()) {
+	if slices.Equal(sets, table.NearlyFullSets()) {
 		return
 	}
 	if err := p.cfg.Meta.TryChange(ctx, &meta.SetNearlyFullSets{Sets: sets}); err != nil {

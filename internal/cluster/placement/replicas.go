@@ -70,7 +70,7 @@ func (p *Placer) PlaceReplicas(ctx context.Context) {
 		changed = p.cfg.Meta.Changed()
 		p.updateOutages() // on every node, so that the next leader knows the outages too
 		table := p.cfg.Meta.Table()
-		if !p.cfg.Replicas.Leads(api.ControllerSet) || table.Level() < api.FeatureMembershipChanges {
+		if !p.cfg.Replicas.Leads(api.ControllerSet) {
 			overloadedSince = 0
 			continue
 		}
@@ -123,9 +123,7 @@ func (p *Placer) ClusterView(table *meta.Table) *controller.ClusterView {
 		s.Lost = append(s.Lost, lost.Set)
 	}
 	s.CreatingSet, s.Next = table.PendingSet().Set != 0, table.NextSet()
-	if table.Level() >= api.FeatureFiveReplicas {
-		s.ReplicationFactor = table.ReplicationFactor()
-	}
+	s.ReplicationFactor = table.ReplicationFactor()
 	now, encrypts := p.cfg.Clock.Mono(), table.ExpectsStorageKeys()
 	outages := p.updateOutages() // so that all parts of the view are consistent
 	for _, o := range table.Nodes() {

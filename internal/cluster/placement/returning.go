@@ -33,7 +33,7 @@ func (g *ReturnGuard) Start(set api.SetID, req api.Request, done func(*api.Reply
 	table := g.Meta.Table()
 	_, unconfirmed := table.TaskSet(req.Shard)
 	// This table may be outdated, and a forced failover can undo the deletion of a subscription.
-	if !unconfirmed || table.Level() < api.FeatureLostSets || table.TopicOfDeleted(req.Shard) != nil {
+	if !unconfirmed || table.TopicOfDeleted(req.Shard) != nil {
 		return g.Local(set, req, done)
 	}
 	record := converge.Lookup(table, set, req.Shard, meta.MetadataVersion{})

@@ -106,7 +106,7 @@ func (x *Usage) Run(ctx context.Context) {
 		changed, delay := x.cfg.Metadata.Changed(), ReportInterval
 		x.measureLoads()
 		table := x.cfg.Metadata.Table()
-		if table.Level() < api.FeatureMembershipChanges {
+		if table.Version() == 0 {
 			clock.Wait(ctx, x.cfg.Clock, time.Hour, changed)
 			continue
 		}

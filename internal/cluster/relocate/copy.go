@@ -12,7 +12,6 @@ import (
 // nearly caught up, it tells the source to hand over, and continues to relay until the copy has taken over.
 func (c *driver) copy(ctx context.Context) error {
 	from, to := c.From[0], c.To[0]
-	paged := api.SetLevel(c.Table().Level()) >= api.FeaturePagedLaneEnds // ensureLevel raises both sets at least so far
 	if err := errors.Join(c.ensureLevel(ctx, from.Set), c.ensureLevel(ctx, to.Set)); err != nil {
 		return err
 	}
@@ -35,7 +34,7 @@ func (c *driver) copy(ctx context.Context) error {
 		}
 		page := export.LaneEnds
 		export = &api.Export{Epoch: c.Epoch, Feed: changes.Feed}
-		if paged && len(page) >= 3 { // the source has exported nothing yet
+		if len(page) >= 3 { // the source has exported nothing yet
 			export.LaneEnds, err = c.laneEndsAfter(ctx, page)
 			if err != nil {
 				return err

@@ -10,8 +10,7 @@ import (
 	"github.com/opencmq/cmq/internal/cluster/drift"
 )
 
-// RequestTag is the first byte of the call with which a node asks another node for its shared settings. Release 0.3.0 answers it
-// with an error.
+// RequestTag is the first byte of the call with which a node asks another node for its shared settings.
 //
 //	request:  u8 = 249, where requests of package route have their version
 //	response: a list of drift.Setting, as JSON

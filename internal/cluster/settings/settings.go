@@ -82,7 +82,7 @@ func (c *Checker) Run(ctx context.Context) {
 	for wait := controller.MinBackoff; ctx.Err() == nil; wait = backoff.Next(wait, controller.MinBackoff, controller.MaxBackoff) {
 		changed := c.cfg.Meta.Changed()
 		table := c.cfg.Meta.Table()
-		if table.Version() == 0 || len(table.Nodes()) == 1 && table.Level() < api.FeatureConfiguredLimits { // upgrade.Manager is about to raise the level
+		if table.Version() == 0 {
 			clock.Wait(ctx, c.cfg.Clock, wait, changed)
 			continue
 		}
@@ -105,7 +105,7 @@ func (c *Checker) Run(ctx context.Context) {
 
 // setQuotas registers this node's configured limits with the controller. A node with Config.Join uses the cluster's limits instead.
 func (c *Checker) setQuotas(ctx context.Context, table *meta.Table) error {
-	if c.cfg.Join || table.Level() < api.FeatureConfiguredLimits || table.QuotasOf(c.cfg.Self) == c.cfg.Quotas {
+	if c.cfg.Join || table.QuotasOf(c.cfg.Self) == c.cfg.Quotas {
 		return nil
 	}
 	return c.cfg.Meta.TryChange(ctx, &meta.SetQuotas{Node: c.cfg.Self, Quotas: c.cfg.Quotas})
@@ -132,7 +132,7 @@ func (c *Checker) Unapplied(table *meta.Table) []adminapi.UnappliedSetting {
 func (c *Checker) unappliedQuotas(table *meta.Table) (list []adminapi.UnappliedSetting) {
 	configured, effective := c.cfg.Quotas, table.Quotas()
 	// a joining node has no say, or the limits are still being registered
-	if c.cfg.Join || table.Level() >= api.FeatureConfiguredLimits && table.QuotasOf(c.cfg.Self) != configured {
+	if c.cfg.Join || table.QuotasOf(c.cfg.Self) != configured {
 		return nil
 	}
 	for _, l := range []struct {
@@ -149,17 +149,14 @@ func (c *Checker) unappliedQuotas(table *meta.Table) (list []adminapi.UnappliedS
 		}
 		u := adminapi.UnappliedSetting{Setting: l.setting,
 			What: fmt.Sprintf("%s is %d in this node's configuration, but the cluster uses %d", l.setting, l.configured, l.effective)}
-		if table.Level() < api.FeatureConfiguredLimits {
-			u.Do = "The setting takes effect at the next feature level. Upgrade all nodes, then run: cmq cluster version --finalize."
-		} else {
-			var nodes []string
-			for _, o := range table.Nodes() {
-				if l.of(table.QuotasOf(o.ID)) == l.effective {
-					nodes = append(nodes, fmt.Sprint(o.ID))
-				}
+		var nodes []string
+		for _, o := range table.Nodes() {
+			if l.of(table.QuotasOf(o.ID)) == l.effective {
+				nodes = append(nodes, fmt.Sprint(o.ID))
 			}
-			u.Do = fmt.Sprintf("The cluster uses the largest value of any node, which is that of node %s. Set the same value on all nodes.", strings.Join(nodes, ", "))
 		}
+		u.Do = fmt.Sprintf("The cluster uses the largest value of any node, which is that of node %s. "+
+			"Set the same value on all nodes.", strings.Join(nodes, ", "))
 		list = append(list, u)
 	}
 	return list

@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/cluster/drift"
 	"github.com/opencmq/cmq/internal/core/meta"
@@ -38,7 +37,7 @@ func (c *Checker) WatchDifferences(ctx context.Context) {
 func (c *Checker) recordOtherSite(ctx context.Context, there drift.Site) {
 	table := c.cfg.Meta.Table()
 	sites := *table.Sites()
-	if table.Level() < api.FeatureNodeStorage || len(there.Nodes) == 0 || sites.PeerEncrypts == there.Encrypts() {
+	if len(there.Nodes) == 0 || sites.PeerEncrypts == there.Encrypts() {
 		return
 	}
 	sites.PeerEncrypts = there.Encrypts()
@@ -55,8 +54,7 @@ func (c *Checker) RecordStorage(ctx context.Context) {
 	for ctx.Err() == nil {
 		changed := c.cfg.Meta.Changed()
 		table, storage := c.cfg.Meta.Table(), c.cfg.Storage()
-		canRecord := table.Level() >= api.FeatureNodeStorage && table.Node(c.cfg.Self) != nil
-		if canRecord && table.StateOf(c.cfg.Self).Storage != storage {
+		if table.Node(c.cfg.Self) != nil && table.StateOf(c.cfg.Self).Storage != storage {
 			if err := c.cfg.Meta.TryChange(ctx, &meta.SetNodeStorage{Node: c.cfg.Self, Storage: storage}); err != nil {
 				c.cfg.Logger.Debug("this node's encryption could not be recorded in the cluster's metadata yet", "err", err)
 			}

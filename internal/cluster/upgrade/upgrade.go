@@ -46,6 +46,8 @@ type Config struct {
 	Do controller.Do
 	// Raised returns a channel that is closed when this node's controller.Reconciler next raises a set.
 	Raised func() <-chan struct{}
+	// Fail stops the node after an error.
+	Fail   func(error)
 	Clock  clock.Clock
 	Logger *slog.Logger
 }
@@ -66,7 +68,10 @@ func (m *Manager) Run(ctx context.Context) {
 			m.cfg.Logger.Warn("the feature level could not be recorded in the data directory; retrying", "level", table.Level(), "err", err)
 			again = raiseRetryInterval
 		}
-		if m.FinalizesAutomatically(table) && table.Level() < api.NewestLevel {
+		if belowFloor(table) {
+			again = raiseRetryInterval
+			m.stopIfKeptBelowFloor(ctx)
+		} else if m.FinalizesAutomatically(table) && table.Level() < api.NewestLevel {
 			again = raiseRetryInterval
 			if l := m.Levels(table); l.Next > l.Level {
 				if err := m.cfg.Meta.TryChange(ctx, &meta.RaiseLevel{Level: l.Next}); err != nil {
@@ -88,11 +93,11 @@ func (m *Manager) FinalizesAutomatically(table *meta.Table) bool {
 // enforceLevel makes the transport reject nodes that do not support the level. It also records the level in the data directory, so
 // that an older release cannot open the data.
 func (m *Manager) enforceLevel(level api.ClusterLevel) error {
-	if level <= api.ClusterLevel(max(m.cfg.Identity.Load().Level, api.FirstLevel)) {
-		return nil
-	}
 	if t := m.cfg.Network.Transport(); t != nil {
 		t.RequireLevel(level)
+	}
+	if level <= api.ClusterLevel(m.cfg.Identity.Load().Level) {
+		return nil
 	}
 	err := m.cfg.Identity.Update(func(id *datadir.Identity) bool {
 		id.Level = api.Level(level)
@@ -126,16 +131,6 @@ func (m *Manager) Pending(table *meta.Table) *adminapi.Upgrade {
 		return nil
 	}
 	return &adminapi.Upgrade{Level: table.Level(), Newest: api.NewestLevel, Waits: m.Levels(table).Waits}
-}
-
-// NodesBelow lists the nodes whose release did not support the level when they last connected.
-func (m *Manager) NodesBelow(table *meta.Table, level api.ProgramLevel) (list []api.NodeID) {
-	for _, o := range table.Nodes() {
-		if supported := m.cfg.Network.NodeLevel(o.ID).Level; supported != 0 && supported < level {
-			list = append(list, o.ID)
-		}
-	}
-	return list
 }
 
 // evaluateLevels computes the highest level to which the cluster can be raised, and which nodes prevent a higher one. An unreachable
@@ -173,9 +168,6 @@ func evaluateLevels(current api.ClusterLevel, nodes []adminapi.NodeLevel) admina
 // SetsBelowLevel lists the data sets that have not reached the cluster's level, or do not respond.
 func (m *Manager) SetsBelowLevel(ctx context.Context, table *meta.Table) []api.SetID {
 	list := []api.SetID{}
-	if table.Level() == api.FirstLevel { // all sets have this level, and release 0.1.0 does not know the request
-		return list
-	}
 	ctx, cancel := clock.WithTimeout(ctx, m.cfg.Clock, setCallTimeout)
 	defer cancel()
 	var mu sync.Mutex

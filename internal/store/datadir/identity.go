@@ -36,13 +36,12 @@ const (
 
 // Identity records the node and the cluster that own a directory.
 //
-// Release 0.1.0 wrote only Cluster and Node, used a hash of the cluster's name as ID and Stamp, and ignores unknown fields. So a
-// node can be downgraded to 0.1.0 until the cluster enables a feature level that this release does not know (level.go).
+// Release 0.1.0 wrote only Cluster and Node, and used a hash of the cluster's name as ID and Stamp.
 type Identity struct {
 	Cluster string     `json:"cluster"` // the cluster's name
 	Node    api.NodeID `json:"node"`
 
-	// Level is the highest feature level known to be enabled in the cluster; 0 means the first. Release is the oldest release that
+	// Level is the highest feature level that the files may have; 0 means the first. Release is the oldest release that
 	// supports it, so that an older program can name that release in its error.
 	Level   api.Level `json:"level,omitzero"`
 	Release string    `json:"release,omitempty"`
@@ -225,8 +224,7 @@ func Read(fsys vfs.FS, dir string) (Identity, error) {
 // HistoryDir returns the directory of a node's metrics history.
 func HistoryDir(dir string) string { return filepath.Join(dir, HistoryName) }
 
-// MetadataCopy returns the file with a node's copy of the cluster's metadata. It is in the directory of the history,
-// because release 0.4.0 accepts and encrypts any file there, which matters if the node goes back to that release.
+// MetadataCopy returns the file with a node's copy of the cluster's metadata.
 func MetadataCopy(dir string) string { return filepath.Join(HistoryDir(dir), "metadata") }
 
 // anySet returns the name of some set's directory in dir, or "" if there is none.

@@ -17,8 +17,8 @@ import (
 // toStored returns the identity in the form that is written to the file.
 func (i Identity) toStored() Identity {
 	i.Name, i.Release, i.ClusterLevel = "", "", nil
-	if len(i.StorageKeys) > 0 && i.Level < api.Level(api.FeatureStorageEncryption) {
-		i.ClusterLevel, i.Level = new(i.Level), api.Level(api.FeatureStorageEncryption)
+	if len(i.StorageKeys) > 0 && i.Level < featureStorageEncryption {
+		i.ClusterLevel, i.Level = new(i.Level), featureStorageEncryption
 	}
 	if i.Level > api.FirstLevel {
 		i.Name, i.Release = i.Cluster, i.Level.Release()

@@ -99,11 +99,11 @@ func (l *Lease) Renew(enforced uint64, sets []Membership, now time.Duration) {
 	}
 	for _, g := range l.received {
 		if g.Required <= enforced {
-			l.Confirm(g.askedAt - g.Age)
+			l.confirm(g.askedAt - g.Age)
 		}
 	}
 	for _, m := range sets {
-		l.ConfirmByMajority(m.Voters, func(id api.NodeID) (time.Duration, bool) {
+		l.confirmByMajority(m.Voters, func(id api.NodeID) (time.Duration, bool) {
 			if id == l.self {
 				return now, true
 			}
@@ -113,11 +113,11 @@ func (l *Lease) Renew(enforced uint64, sets []Membership, now time.Duration) {
 	}
 }
 
-// Confirm records that the node had missed no revocation at the given time.
-func (l *Lease) Confirm(at time.Duration) { l.confirmedAt = max(l.confirmedAt, at) }
+// confirm records that the node had missed no revocation at the given time.
+func (l *Lease) confirm(at time.Duration) { l.confirmedAt = max(l.confirmedAt, at) }
 
-// ConfirmByMajority calls Confirm with the latest time that a majority of the voters has confirmed, if there is one.
-func (l *Lease) ConfirmByMajority(voters []api.NodeID, confirmedAt func(api.NodeID) (time.Duration, bool)) {
+// confirmByMajority calls confirm with the latest time that a majority of the voters has confirmed, if there is one.
+func (l *Lease) confirmByMajority(voters []api.NodeID, confirmedAt func(api.NodeID) (time.Duration, bool)) {
 	var times []time.Duration
 	for _, id := range voters {
 		if at, ok := confirmedAt(id); ok {
@@ -126,6 +126,6 @@ func (l *Lease) ConfirmByMajority(voters []api.NodeID, confirmedAt func(api.Node
 	}
 	if majority := len(voters)/2 + 1; len(times) >= majority {
 		slices.Sort(times)
-		l.Confirm(times[len(times)-majority])
+		l.confirm(times[len(times)-majority])
 	}
 }

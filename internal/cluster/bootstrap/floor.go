@@ -1,0 +1,36 @@
+package bootstrap
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/opencmq/cmq/internal/api"
+)
+
+// IsOlderProgram reports whether a program with this newest level would serve below api.FloorLevel. This program must not
+// raise a cluster to the floor while such a program runs in it.
+func IsOlderProgram(newest api.ProgramLevel) bool { return newest <= api.FloorLevel }
+
+// OlderNodes returns the nodes for which IsOlderProgram is true.
+func OlderNodes(nodes []Node) []Node {
+	return slices.DeleteFunc(slices.Clone(nodes), func(n Node) bool { return !IsOlderProgram(api.ProgramLevel(n.Level)) })
+}
+
+// HasFloor reports whether the cluster of these members has reached api.FloorLevel. One member is proof enough: the others may
+// have been down meanwhile, or have new disks.
+func HasFloor(members []Node) bool {
+	return slices.ContainsFunc(members, func(n Node) bool { return n.ActiveLevel >= api.FloorLevel })
+}
+
+// BelowFloor tells the operator why this program cannot run beside a node with an older one.
+func BelowFloor(node api.NodeID, version string) string {
+	return fmt.Sprintf("this release needs feature level %d, but the cluster is at a lower level, and node %d still runs cmq %s: %s",
+		api.FloorLevel, node, version, api.AdviceBelowFloor)
+}
+
+// OtherSiteBelowFloor is BelowFloor for a cluster that has the floor, while its linked site is not known to have it.
+func OtherSiteBelowFloor(site string, node api.NodeID, version string) string {
+	return fmt.Sprintf("this release needs feature level %d at both sites, but %s has not reported that level "+
+		"(is the link up? see: cmq site status), and node %d still runs cmq %s. At both sites, %s",
+		api.FloorLevel, site, node, version, api.AdviceBelowFloor)
+}
