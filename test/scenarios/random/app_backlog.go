@@ -5,16 +5,11 @@ import (
 	"fmt"
 
 	"github.com/opencmq/cmq/client"
-	"github.com/opencmq/cmq/internal/api"
 )
 
 // giveUpBacklog deletes the waiting messages of two paused subscriptions, to a webhook and to a queue. Neither may deliver them
 // afterwards. Both must deliver later messages, and a third subscription must deliver all.
 func (a *app) giveUpBacklog() {
-	if api.SharedLevel(a.initialLevel) < api.FeatureDeleteWaiting {
-		a.exempt("deleting waiting messages needs feature level 7")
-		return
-	}
 	hook, pause := a.newBook(), client.PushSettings{Paused: new(true)} // a push that has begun could still arrive
 	always := func() bool { return true }
 	topic := a.newWebhook(hook, always, client.Subscription{NotifyContentFormat: client.FormatSimplified, Push: pause})

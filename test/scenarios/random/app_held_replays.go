@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/client"
-	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 )
 
@@ -40,10 +39,6 @@ type heldReplays struct {
 // heldReplays replays one history while the topic moves, to subscribers that cannot keep up: a queue that is full, a
 // new subscription with a failing group, and a subscription whose backlog begins before the replay.
 func (a *app) heldReplays() {
-	if api.SharedLevel(a.initialLevel) < api.FeatureReplayByGroup {
-		a.exempt("a replay passes a failing group from feature level 9 on")
-		return
-	}
 	h := &heldReplays{app: a, topicName: a.newTopic("tenants", client.TopicSettings{Rewind: new(time.Hour)})}
 	fifo := a.choice.IntN(2) == 0
 	late := h.newHook("late", fifo)

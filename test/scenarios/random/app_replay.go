@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/client"
-	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 )
 
@@ -57,10 +56,6 @@ func (a *app) transcribe(topic, name string, s client.Subscription) *transcript 
 // replay lets a late subscriber start from the beginning of a topic that is in use, and moves the topic meanwhile. It must
 // get what an early subscriber with the same filter got. That also holds through a forced failover of synchronous mirrors.
 func (a *app) replay() {
-	if api.SharedLevel(a.initialLevel) < api.FeatureReplay {
-		a.exempt("a replay needs feature level 8")
-		return
-	}
 	name, settings := "events", client.TopicSettings{Rewind: new(time.Hour)}
 	if a.choice.IntN(2) == 0 {
 		name += ".fifo"

@@ -7,17 +7,12 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/client"
-	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 )
 
 // sqsExtensions turns the setting of that name on, and at once sends through any node with deduplication ids, a
 // priority and a long delay. It repeats the send.
 func (a *app) sqsExtensions() {
-	if api.SharedLevel(a.initialLevel) < api.FeatureSQSExtensions {
-		a.exempt("SQS extensions need feature level 9")
-		return
-	}
 	queue := a.newQueueWithShards("extended", client.Settings{DedupWindow: new(time.Hour)}, 1)
 	a.must("a setting is changed", func(ctx context.Context) error {
 		return a.queue(queue).SetAttributes(ctx, client.Settings{SQSExtensions: new(true)})

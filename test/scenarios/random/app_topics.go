@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/client"
-	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/sim/check"
 )
@@ -111,9 +110,6 @@ func (a *app) fanOut() {
 func (a *app) coupons() {
 	topic := a.newTopic("orders", client.TopicSettings{})
 	subscription := client.Subscription{Push: client.PushSettings{QueueDelay: new(true)}}
-	if api.SharedLevel(a.initialLevel) < api.FeatureQueueDelay { // only the formats of SNS get the delay
-		subscription = client.Subscription{NotifyContentFormat: client.FormatSNSRaw}
-	}
 	b := a.subscribeQueue(topic, "coupons", client.Settings{Delay: new(time.Second)}, subscription)
 	a.maybeMove(adminapi.Subject{Name: topic, Topic: true})
 	due := a.now() + time.Second - check.Eps(time.Second)
@@ -187,13 +183,9 @@ func (a *app) push() {
 }
 
 // newSecret changes the secret of a subscription that is being delivered. Later pushes must be signed with it.
-// If the level allows that, the same change gives it another URL, a hidden header, the second signature and fixed
-// pacing.
+// The same change gives it another URL, a hidden header, the second signature and fixed pacing.
 func (a *app) newSecret() {
 	const oldSecret, newSecret = "the secret before the change", "whsec_dGhlIHNlY3JldCBhZnRlciB0aGUgY2hhbmdl"
-	moves := api.SharedLevel(a.initialLevel) >= api.FeatureWebhooks
-	fixed := api.SharedLevel(a.initialLevel) >= api.FeaturePacing
-	salted := api.SharedLevel(a.initialLevel) >= api.FeatureWebhookSalt
 	var changed atomic.Bool // a push has had the new signature
 	b := a.newBook()
 	endpoint := a.platform.newEndpoint(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -205,7 +197,7 @@ func (a *app) newSecret() {
 		const anyTime = 100 * 365 * 24 * time.Hour // a fault may delay a push, or shift the node's clock
 		hasMoved := r.URL.Path == "/new" && r.Header.Get("X-Key") == "key" && r.Header.Get("webhook-signature") != ""
 		hasSalt := strings.Count(r.Header.Get("webhook-id"), "_") == 2
-		if client.VerifyPush(r.Header, body, anyTime, newSecret) == nil && hasMoved == moves && (hasSalt || !salted) {
+		if client.VerifyPush(r.Header, body, anyTime, newSecret) == nil && hasMoved && hasSalt {
 			changed.Store(true)
 		}
 		b.arrive("", string(body))
@@ -221,14 +213,10 @@ func (a *app) newSecret() {
 	}
 	deliver()
 	a.must("a subscription is changed", func(ctx context.Context) error {
-		change := client.Subscription{Push: client.PushSettings{Secret: new(newSecret)}}
-		if moves {
-			change.NewEndpoint, change.Push.StandardWebhooks = endpoint.URL+"/new", new(true)
-			change.Push.Headers = &client.Entries{Values: map[string]string{"X-Key": "key"}}
-		}
-		if fixed {
-			change.Push.Pacing = new(client.FixedPacing)
-		}
+		change := client.Subscription{NewEndpoint: endpoint.URL + "/new", Push: client.PushSettings{
+			Secret: new(newSecret), StandardWebhooks: new(true), Pacing: new(client.FixedPacing),
+			Headers: &client.Entries{Values: map[string]string{"X-Key": "key"}},
+		}}
 		return a.topic(topic).SetSubscription(ctx, "hook", change)
 	})
 	a.eventually("a push follows the changed subscription", deliveryLimit, func() error {
@@ -240,8 +228,8 @@ func (a *app) newSecret() {
 	})
 	a.must("a subscription keeps its pacing", func(ctx context.Context) error {
 		at, err := a.topic(topic).Subscription(ctx, "hook")
-		if err == nil && (at.Push.Pacing != nil) != fixed {
-			return fmt.Errorf("the subscription has fixed pacing: %t; want %t", at.Push.Pacing != nil, fixed)
+		if err == nil && at.Push.Pacing == nil {
+			return errors.New("the subscription has lost its fixed pacing")
 		}
 		return err
 	})

@@ -54,13 +54,13 @@ func (r *run) awaitMove(a arguments) error {
 }
 
 func (a *app) busyTopic() {
-	a.gatherQueues(api.FeatureGathering, "", func(ctx context.Context, topic, body string) error {
+	a.gatherQueues("", func(ctx context.Context, topic, body string) error {
 		return errorOf(a.topic(topic).Publish(ctx, body, client.PublishOptions{}))
 	})
 }
 
 func (a *app) busySNSTopic() {
-	a.gatherQueues(api.FeatureRawGathering, client.FormatSNSRaw, func(ctx context.Context, topic, body string) error {
+	a.gatherQueues(client.FormatSNSRaw, func(ctx context.Context, topic, body string) error {
 		c := a.amazon[rand.N(len(a.amazon))]
 		params := []string{"TopicArn", awsclient.ARN("sns", topic), "Message", body}
 		return errorOf(markRefusal(c.Call(ctx, "sns", "Publish", params...)))
@@ -71,8 +71,8 @@ type publishFunc func(ctx context.Context, topic, body string) error
 
 // gatherQueues publishes to three queues until the controller has gathered them, and then moves a queue and the topic.
 // The only consumer of each queue must get the messages in the order of publication, except for redeliveries.
-func (a *app) gatherQueues(level api.ClusterLevel, format string, publish publishFunc) {
-	if a.initialLevel < level || len(a.sets) < 2 || len(a.sites) > 1 {
+func (a *app) gatherQueues(format string, publish publishFunc) {
+	if len(a.sets) < 2 || len(a.sites) > 1 {
 		return
 	}
 	topic := a.newTopic("busy", client.TopicSettings{MaxMsgSize: 1 << 20, Trace: new(true)})
