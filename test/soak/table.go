@@ -144,7 +144,7 @@ var releaseTable = []group{
 			},
 		},
 		{
-			name: "upgrade", shows: "clusters of all earlier releases lose nothing in upgrades, rollbacks and a change to five replicas",
+			name: "upgrade", shows: "clusters of the last release lose nothing in upgrades, rollbacks and a change to five replicas",
 			minutes: 6,
 			steps: []step{
 				allUpgrades,
@@ -152,7 +152,7 @@ var releaseTable = []group{
 			},
 		},
 		{
-			name: "compare", shows: "requests and command scripts get the same results from earlier releases and the present build",
+			name: "compare", shows: "requests and command scripts get the same results from the last release and the present build",
 			needs: needs{programs: []program{{name: "jq", debian: "jq"}, curl}}, minutes: 5,
 			steps: []step{goTest{packages: []string{"./test/upgrade"}, tag: "soak", tests: []string{"TestProgramsGetTheSameResults"}}},
 		},

@@ -66,9 +66,9 @@ var (
 	}
 )
 
-// allUpgrades starts from every release. Continuous integration starts only from the last.
+// allUpgrades runs all scenarios. Continuous integration runs only the main ones.
 var allUpgrades = goTest{
-	packages: []string{"./test/upgrade"}, tag: "integration", flags: []string{"-exec", "env CMQ_UPGRADE_FROM=all"},
+	packages: []string{"./test/upgrade"}, tag: "integration", flags: []string{"-exec", "env CMQ_UPGRADE_SCENARIOS=all"},
 }
 
 // withFreshSeeds runs the tests of packages, and lets the property tests among them draw new seeds.

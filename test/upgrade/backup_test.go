@@ -24,18 +24,18 @@ import (
 	"github.com/opencmq/cmq/test/support/cluster"
 )
 
-func backUpWithRelease(t *testing.T, r *release) {
-	released, this := r.binaries(t)
+func backUpWithRelease(t *testing.T) {
+	released, this := binaries(t)
 	backUpTwiceAndRestore(t, this, released, this, false)
 }
 
-func backUpEncryptedWithRelease(t *testing.T, r *release) {
-	released, this := r.binaries(t)
+func backUpEncryptedWithRelease(t *testing.T) {
+	released, this := binaries(t)
 	backUpTwiceAndRestore(t, this, released, this, true)
 }
 
-func backUpReleasedServer(t *testing.T, r *release) {
-	released, this := r.binaries(t)
+func backUpReleasedServer(t *testing.T) {
+	released, this := binaries(t)
 	backUpTwiceAndRestore(t, released, this, this, false)
 }
 

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"sync"
 	"testing"
 
@@ -17,17 +18,16 @@ import (
 	"github.com/opencmq/cmq/test/support/cluster"
 )
 
-// release is a released version of cmq, from which the tests upgrade.
-type release struct {
-	version string
-	level   api.Level
-	build   func() (binary string, err error)
-}
+// lastLevel is the level of the last release.
+const lastLevel = api.Level(api.NewestLevel - 1)
 
 // scratch is a directory that lasts for the run.
 var scratch string
 
-var buildThis = sync.OnceValues(func() (string, error) { return cluster.Build(scratch) })
+var (
+	buildThis = sync.OnceValues(func() (string, error) { return cluster.Build(scratch) })
+	buildLast = sync.OnceValues(func() (string, error) { return buildRelease(lastLevel.Release()) })
+)
 
 func TestMain(m *testing.M) {
 	// The tests often wait, but many more clusters under load would starve each other. The flag -parallel overrides this.
@@ -43,32 +43,33 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-func newRelease(level api.Level) *release {
-	return &release{level.Release(), level, sync.OnceValues(func() (string, error) { return buildRelease(level.Release()) })}
-}
-
-// binaries returns the paths of the release's program and of the present program. Each is built once in a run.
-func (r *release) binaries(t *testing.T) (released, this string) {
+// binaries returns the paths of the last release's program and of the present program. Each is built once in a run.
+func binaries(t *testing.T) (released, this string) {
 	t.Helper()
-	released, err := r.build()
+	released, err := buildLast()
 	require.NoError(t, err)
 	this, err = buildThis()
 	require.NoError(t, err)
 	return released, this
 }
 
-// buildRelease compiles the program of a release from its commit. Inlining is turned off to shorten the compilation, but only for
-// the packages of cmq, so that the dependencies come from the build cache.
+// buildRelease compiles the program of a release from its commit. It uses the release's own Go, because the standard library
+// decides some results of a replica. Inlining is turned off to shorten the compilation.
 func buildRelease(version string) (binary string, err error) {
 	dir, err := unpack(version)
 	if err != nil {
 		return "", err
 	}
+	goMod, err := os.ReadFile(filepath.Join(dir, "go.mod"))
+	if err != nil {
+		return "", err
+	}
+	toolchain := regexp.MustCompile(`(?m)^go (\S+)$`).FindSubmatch(goMod)[1]
 	binary = filepath.Join(dir, "cmq-"+version)
-	const noInlining = "-gcflags=github.com/opencmq/cmq/...=-l -dwarf=false"
+	const noInlining = "-gcflags=all=-l -dwarf=false"
 	compile := exec.Command("go", "build", "-buildvcs=false", noInlining, "-ldflags=-s -w", "-o", binary, "./cmd/cmq")
 	compile.Dir = dir
-	compile.Env = append(os.Environ(), "CGO_ENABLED=0", "GOWORK=off")
+	compile.Env = append(os.Environ(), "CGO_ENABLED=0", "GOWORK=off", "GOTOOLCHAIN=go"+string(toolchain))
 	out, err := compile.CombinedOutput()
 	if err != nil {
 		return "", fmt.Errorf("building release %s: %w\n%s", version, err, out)

@@ -21,7 +21,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/client"
-	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/iam/auth"
 	"github.com/opencmq/cmq/internal/iam/oidc/oidctest"
 	"github.com/opencmq/cmq/test/support/awsclient"
@@ -59,11 +58,9 @@ func newOutcome(status int, output string) outcome {
 
 func (c comparison) start(t *testing.T, program, server string) *scriptRun {
 	config, issuer := "monitor: {interval: 1s}\npush: {allow: [127.0.0.0/8]}", oidctest.New(t)
-	if c.level >= api.Level4 {
-		keys := filepath.Join(t.TempDir(), "issuer.json")
-		require.NoError(t, os.WriteFile(keys, issuer.KeySet(), 0o600))
-		config += fmt.Sprintf("\nauth.issuers: [{name: corp, url: %q, keys_file: %q}]", issuer.URL, keys)
-	}
+	keys := filepath.Join(t.TempDir(), "issuer.json")
+	require.NoError(t, os.WriteFile(keys, issuer.KeySet(), 0o600))
+	config += fmt.Sprintf("\nauth.issuers: [{name: corp, url: %q, keys_file: %q}]", issuer.URL, keys)
 	single := cluster.Start(t, cluster.Options{Binary: server, Nodes: 1, Config: config})
 	n := single.Nodes[0]
 	require.NoError(t, cluster.AwaitNewestLevel("http://"+n.Admin, stepTimeout))

@@ -6,7 +6,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"strconv"
 	"strings"
 	"testing"
 
@@ -16,7 +15,7 @@ import (
 
 // step is a line of a script in testdata/compare. An indented line continues the line before it.
 //
-//	[since=LEVEL] [fails] [await=REGEXP] KIND ARGUMENTS
+//	[fails] [await=REGEXP] KIND ARGUMENTS
 //
 // The kinds are:
 //
@@ -30,7 +29,6 @@ import (
 // {NAME} stands for the latest value of a field with that name. {hook} is the URL of an endpoint that accepts pushes,
 // {tcpURL} is the node's TCP endpoint, {sqs} and {sns} begin an ARN, and {idToken} is anna's token from the issuer corp.
 type step struct {
-	since      int            // the step runs only if the old release has this feature level
 	fails      bool           // the old release refuses the step, or some releases do; otherwise it must succeed there
 	await      *regexp.Regexp // the step is repeated until its output matches
 	kind, args string
@@ -38,7 +36,7 @@ type step struct {
 
 func (s step) String() string { return s.kind + " " + s.args }
 
-var stepSyntax = regexp.MustCompile(`^(?:since=(\d+) )?(fails )?(?:await=(\S+) )?(sqs|sns|sts|sqs-json|api|GET|POST|pushed|\$) (.+)$`)
+var stepSyntax = regexp.MustCompile(`^(fails )?(?:await=(\S+) )?(sqs|sns|sts|sqs-json|api|GET|POST|pushed|\$) (.+)$`)
 
 // readScripts returns the scripts by name.
 func readScripts(t *testing.T) map[string][]step {
@@ -56,8 +54,7 @@ func readScripts(t *testing.T) map[string][]step {
 			}
 			parts := stepSyntax.FindStringSubmatch(line)
 			require.NotNil(t, parts, "%s: %s", path, line)
-			since, _ := strconv.Atoi(parts[1])
-			scripts[name] = append(scripts[name], step{since, parts[2] != "", regexp.MustCompile(parts[3]), parts[4], parts[5]})
+			scripts[name] = append(scripts[name], step{parts[1] != "", regexp.MustCompile(parts[2]), parts[3], parts[4]})
 		}
 	}
 	return scripts

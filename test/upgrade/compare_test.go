@@ -10,34 +10,29 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/opencmq/cmq/internal/api"
 )
 
 // TestProgramsGetTheSameResults runs each script with the old program and server, with the new program and server, and
 // with the old program against the new server. It fails for each difference that compare_rules_test.go does not explain.
 func TestProgramsGetTheSameResults(t *testing.T) {
-	newer, scripts := chooseProgram(t, cmp.Or(os.Getenv("CMQ_COMPARE_NEW"), "present")), readScripts(t)
-	for old := range strings.SplitSeq(cmp.Or(os.Getenv("CMQ_COMPARE_OLD"), "0.4.0,0.5.0,0.6.0,0.7.0,last"), ",") {
-		t.Run(filepath.Base(old), func(t *testing.T) {
-			c := comparison{old: chooseProgram(t, old), new: newer}
-			c.level = c.oldLevel(t)
-			for _, name := range slices.Sorted(maps.Keys(scripts)) {
-				t.Run(name, func(t *testing.T) {
-					t.Parallel() // A script mostly waits for its servers.
-					c.compare(t, scripts[name])
-				})
-			}
+	c := comparison{
+		old: chooseProgram(t, cmp.Or(os.Getenv("CMQ_COMPARE_OLD"), "last")),
+		new: chooseProgram(t, cmp.Or(os.Getenv("CMQ_COMPARE_NEW"), "present")),
+	}
+	scripts := readScripts(t)
+	for _, name := range slices.Sorted(maps.Keys(scripts)) {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel() // A script mostly waits for its servers.
+			c.compare(t, scripts[name])
 		})
 	}
 }
 
-// chooseProgram takes "present", "last", the version of a release, or the absolute path of a program.
+// chooseProgram takes "present", "last", or the absolute path of a program.
 func chooseProgram(t *testing.T, name string) (binary string) {
 	var err error
 	switch {
@@ -46,27 +41,16 @@ func chooseProgram(t *testing.T, name string) (binary string) {
 	case name == "present":
 		binary, err = buildThis()
 	case name == "last":
-		binary, err = buildRelease(api.Level(api.NewestLevel - 1).Release())
+		binary, err = buildLast()
 	default:
-		binary, err = buildRelease(name)
+		t.Fatalf("%q is neither present, nor last, nor an absolute path", name)
 	}
-	require.NoError(t, err, "choose present, last, a release such as 0.3.0, or an absolute path")
+	require.NoError(t, err)
 	return binary
 }
 
 // comparison has the paths of two programs.
-type comparison struct {
-	old, new string
-	level    api.Level // the newest that the old program has
-}
-
-func (c comparison) oldLevel(t *testing.T) api.Level {
-	levels := c.start(t, c.old, c.old).once(step{kind: "GET", args: "/cluster/levels"})
-	level, err := strconv.Atoi(levels.values[".level"].text)
-	require.NoError(t, err)
-	require.GreaterOrEqual(t, level, int(api.Level3), "the scripts need release 0.3.0 or later")
-	return api.Level(level)
-}
+type comparison struct{ old, new string }
 
 func (c comparison) compare(t *testing.T, steps []step) {
 	reference := c.start(t, c.old, c.old)
@@ -74,7 +58,6 @@ func (c comparison) compare(t *testing.T, steps []step) {
 	if slices.ContainsFunc(steps, func(s step) bool { return s.kind == "$" }) {
 		runs["old program, new server"] = c.start(t, c.old, c.new)
 	}
-	steps = slices.DeleteFunc(slices.Clone(steps), func(s step) bool { return s.since > int(c.level) })
 
 	values, reasons := 0, make(map[string]int)
 	for _, s := range steps {
@@ -87,7 +70,7 @@ func (c comparison) compare(t *testing.T, steps []step) {
 			got := runs[name].do(s)
 			var unexplained []string
 			for _, d := range differences(want.values, got.values, s.precisionOf) {
-				reason := reasonFor(c.level, fmt.Sprintf("%s: %s", name, s), d)
+				reason := reasonFor(fmt.Sprintf("%s: %s", name, s), d)
 				if reason == "" {
 					unexplained = append(unexplained, d)
 					continue
@@ -128,9 +111,9 @@ func (s step) precisionOf(path string) precision {
 	return exact
 }
 
-// reasonFor returns why a difference from the release with this level is permitted, or "".
-func reasonFor(old api.Level, step, difference string) string {
-	for _, r := range permittedDifferences[old] {
+// reasonFor returns why a difference from the last release is permitted, or "".
+func reasonFor(step, difference string) string {
+	for _, r := range permittedDifferences {
 		if r.matches(step, difference) {
 			return r.reason
 		}

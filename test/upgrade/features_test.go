@@ -15,7 +15,7 @@ import (
 	"github.com/opencmq/cmq/test/support/cluster"
 )
 
-// features uses each feature of level 2 once in each phase of an upgrade, and checks that the results of all earlier phases are still there.
+// features uses accounts, alarms, jobs and moves once in each phase of an upgrade, and checks that the results of all earlier phases are still there.
 type features struct {
 	t      *testing.T
 	c      *cluster.Cluster

@@ -9,14 +9,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/test/support/cluster"
 )
 
-// TestFiveReplicasAfterUpgrade takes a cluster of 0.4.0 to five replicas, destroys two disks at once, and goes back to
+// TestFiveReplicasAfterUpgrade takes a cluster of the last release to five replicas, destroys two disks at once, and goes back to
 // three replicas. Clients work all the time.
 func TestFiveReplicasAfterUpgrade(t *testing.T) {
-	released, this := newRelease(api.Level4).binaries(t)
+	released, this := binaries(t)
 	c := cluster.Start(t, cluster.Options{Binary: released, Nodes: 5})
 	ledgers := map[string]*cluster.Ledger{}
 	var loads []*cluster.Load
@@ -31,9 +30,7 @@ func TestFiveReplicasAfterUpgrade(t *testing.T) {
 		n.Binary = this
 		restartAll(c, n)
 	}
-	runPatiently(t, c, "node", "status", "--copies", "3")
-	_, err := c.Try(t.Context(), "cluster", "replicas", "5")
-	require.ErrorContains(t, err, "cmq cluster version --finalize")
+	runPatiently(t, c, "node", "status", "--replicas", "3")
 	runPatiently(t, c, "cluster", "version", "--finalize")
 
 	changeReplicasWithMishaps(t, c, "5")
@@ -49,7 +46,7 @@ func TestFiveReplicasAfterUpgrade(t *testing.T) {
 			require.NoError(t, cluster.Reach(l.Totals().Confirmed+20, func() int { return l.Totals().Confirmed }))
 		}
 		restartAll(c, pair...)
-		runPatiently(t, c, "node", "status", "--copies", "5")
+		runPatiently(t, c, "node", "status", "--replicas", "5")
 	}
 	changeReplicasWithMishaps(t, c, "3")
 

@@ -86,7 +86,7 @@ func start(c *cluster.Cluster, n *cluster.Node, binary string) {
 	c.WaitReady(n)
 }
 
-// levelAt is the level in force, as a node that runs 0.2.0 or a newer program knows it.
+// levelAt is the level in force, as a node knows it.
 func levelAt(t *testing.T, n *cluster.Node) api.Level {
 	t.Helper()
 	return api.Level(ask[adminapi.Levels](t, n, "cluster", "version").Level)

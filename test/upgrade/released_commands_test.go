@@ -17,10 +17,10 @@ import (
 	"github.com/opencmq/cmq/test/support/cluster"
 )
 
-// runReleasedCommands runs the command line of each release against a node that uses newer features. A response that
+// runReleasedCommands runs the command line of the last release against a node that uses newer features. A response that
 // the released program cannot decode fails the test.
-func runReleasedCommands(t *testing.T, r *release) {
-	released, this := r.binaries(t)
+func runReleasedCommands(t *testing.T) {
+	released, this := binaries(t)
 	config := settings + "\nmonitor: {interval: 1s}\npush: {allow: [127.0.0.0/8]}"
 	n := cluster.Start(t, cluster.Options{Binary: this, Nodes: 1, Config: config}).Nodes[0]
 	awaitNewestLevel(t, n)
@@ -38,8 +38,8 @@ func runReleasedCommands(t *testing.T, r *release) {
 
 	failing := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusBadGateway) }))
 	defer failing.Close()
-	run(this, clientSetupAtLevel3+"subscription create news hook --http "+failing.URL+"\ntopic publish news x", asClient...)
-	run(this, operatorSetupAtLevel3, asOperator...)
+	run(this, clientSetup+"subscription create news hook --http "+failing.URL+"\ntopic publish news x", asClient...)
+	run(this, operatorSetup, asOperator...)
 	var firing api.Alarm
 	eventually(t, func() error {
 		alarms := ask[[]api.Alarm](t, n, "alarm", "list", "--rule", "hook-down")
@@ -56,10 +56,6 @@ func runReleasedCommands(t *testing.T, r *release) {
 		run(released, releasedClientCommands, slices.Concat(asClient, []string{"-o", format})...)
 		operator := slices.Concat(asOperator, []string{"-o", format})
 		run(released, releasedOperatorCommands, operator...)
-		if r.level >= api.Level4 {
-			run(released, clientCommandsOfLevel4, slices.Concat(asClient, []string{"-o", format})...)
-			run(released, operatorCommandsOfLevel4, operator...)
-		}
 		for _, line := range []string{"alarm list", "alarm history", "alarm rule list"} {
 			require.Contains(t, run(released, line, operator...), "hook-down", "%s must not hide the alarm", line)
 		}
@@ -69,7 +65,7 @@ func runReleasedCommands(t *testing.T, r *release) {
 	require.Equal(t, api.MetricFailing, rules[slices.IndexFunc(rules, func(r adminapi.AlarmRule) bool { return r.Name == "hook-down" })].Metric)
 }
 
-const clientSetupAtLevel3 = `
+const clientSetup = `
 queue create orders --fifo
 queue create later --delay 1m
 send orders x --group a
@@ -78,24 +74,12 @@ topic create news
 subscription create news picky --queue later --filter-policy {"a":["b"]}
 `
 
-const operatorSetupAtLevel3 = `
+const operatorSetup = `
 account create shop
 user create lead --account shop
 user grant lead account-admin --account shop
 key create lead --account shop
 alarm rule set hook-down --scope subscription --metric failing --above 0 --for 0s
-`
-
-const clientCommandsOfLevel4 = `
-queue pause orders
-queue resume orders
-subscription peek news hook
-`
-
-const operatorCommandsOfLevel4 = `
-trust add lead --account shop --from-account 1
-trust list --account shop
-alarm rule set losses --metric lost --above 5
 `
 
 const releasedClientCommands = `
@@ -110,6 +94,9 @@ subscription show news picky
 subscription show news hook
 job list
 history subscription news hook
+queue pause orders
+queue resume orders
+subscription peek news hook
 `
 
 const releasedOperatorCommands = `
@@ -129,4 +116,7 @@ cluster version
 node list
 queue shards orders
 topic shards news
+trust add lead --account shop --from-account 1
+trust list --account shop
+alarm rule set losses --metric lost --above 5
 `

@@ -16,8 +16,8 @@ import (
 var update = flag.Bool("update", false, "write the outputs of the commands into docs/runbooks/upgrade.md")
 
 // followRunbook upgrades one node from the release, rolls it back, then upgrades all nodes and finalizes.
-func followRunbook(t *testing.T, from *release) {
-	released, this := from.binaries(t)
+func followRunbook(t *testing.T) {
+	released, this := binaries(t)
 	c := cluster.Start(t, cluster.Options{Binary: released, Name: "shop", Secret: true, Config: settings})
 	c.CreateQueue(t.Context(), "orders")
 	c.SendOnce("orders", "order 1")
@@ -32,7 +32,7 @@ func followRunbook(t *testing.T, from *release) {
 	r.AddMachines(c, "node1", "node2", "node3")
 
 	r.Run("1", "2", "3", "7")
-	require.Equal(t, from.level, levelAt(t, c.Nodes[0]))
+	require.Equal(t, lastLevel, levelAt(t, c.Nodes[0]))
 	r.Run("3", "4", "5", "6")
 	for _, n := range c.Nodes {
 		awaitNewestLevel(t, n)

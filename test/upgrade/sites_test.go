@@ -19,9 +19,9 @@ import (
 )
 
 // upgradeLinkedSites upgrades and finalizes the first site, and then the second, under load on a synchronous and an asynchronous
-// queue, and from SQS and SNS clients if the release serves them. In each mixed state the queues are switched to the other site and back.
-func upgradeLinkedSites(t *testing.T, from *release) {
-	released, this := from.binaries(t)
+// queue, and from SQS and SNS clients. In each mixed state the queues are switched to the other site and back.
+func upgradeLinkedSites(t *testing.T) {
+	released, this := binaries(t)
 	p := startPair(t, 3, released, released)
 	first, second := p.sites[0], p.sites[1]
 	ledgers := map[string]*cluster.Ledger{"logs": cluster.NewLedger(), "pay": cluster.NewLedger()}
@@ -31,10 +31,7 @@ func upgradeLinkedSites(t *testing.T, from *release) {
 			loads = append(loads, c.Load(t.Context(), queue, ledger, cluster.LoadOptions{Senders: 1, Receivers: 1, Every: sendEvery, Leave: 5}))
 		}
 	}
-	var aws *awsLoad
-	if from.level >= api.Level(api.FeatureSNS) {
-		aws = startAWSLoad(t, slices.Concat(first.Nodes, second.Nodes)...)
-	}
+	aws := startAWSLoad(t, slices.Concat(first.Nodes, second.Nodes)...)
 	restart := func(c *cluster.Cluster, binary string, nodes ...*cluster.Node) {
 		for _, n := range nodes {
 			stop(t, c, n)
@@ -50,9 +47,7 @@ func upgradeLinkedSites(t *testing.T, from *release) {
 		}
 		p.replicatesTo(second)
 		p.replicatesTo(first)
-		if aws != nil {
-			aws.requireProgress()
-		}
+		aws.requireProgress()
 		eventually(t, func() error {
 			for queue, ledger := range ledgers {
 				if ledger.Totals().Confirmed == confirmed[queue] {
@@ -64,27 +59,21 @@ func upgradeLinkedSites(t *testing.T, from *release) {
 	}
 
 	restart(first, this, first.Nodes[0])
-	bothWays("one node of the first site is upgraded", from.level, from.level)
+	bothWays("one node of the first site is upgraded", lastLevel, lastLevel)
 	restart(first, this, first.Nodes[1:]...)
-	bothWays("the first site is upgraded", from.level, from.level)
+	bothWays("the first site is upgraded", lastLevel, lastLevel)
 	for range rounds(t) {
 		restart(first, released, first.Nodes...)
-		bothWays("the first site has gone back", from.level, from.level)
+		bothWays("the first site has gone back", lastLevel, lastLevel)
 		restart(first, this, first.Nodes...)
 	}
 	finalize(t, first)
-	if from.level < api.Level(api.FeatureSQS) {
-		requireSQSIsRestricted(t, first.Nodes[0])
-	}
-	extensions := client.Settings{SQSExtensions: new(true)}
-	if from.level < api.Level(api.FeatureSQSExtensions) {
-		require.ErrorContains(t, first.SDK(false).Queue("logs").SetAttributes(t.Context(), extensions), "--finalize")
-	}
-	bothWays("the first site is finalized, and the second runs the release", api.NewestLevel, from.level)
+	bothWays("the first site is finalized, and the second runs the release", api.NewestLevel, lastLevel)
 	restart(second, this, second.Nodes...)
-	bothWays("the second site is upgraded", api.NewestLevel, from.level)
+	bothWays("the second site is upgraded", api.NewestLevel, lastLevel)
 	finalize(t, second)
 	storeSQS(t, second.Nodes[0])
+	extensions := client.Settings{SQSExtensions: new(true)}
 	eventually(t, func() error { return first.SDK(false).Queue("logs").SetAttributes(t.Context(), extensions) })
 	bothWays("both sites are finalized", api.NewestLevel, api.NewestLevel)
 	p.replicatesTo(second)
@@ -98,9 +87,7 @@ func upgradeLinkedSites(t *testing.T, from *release) {
 	consumeSQS(t, first.Nodes[0])
 	p.replicatesTo(first)
 
-	if aws != nil {
-		aws.nothingIsLost()
-	}
+	aws.nothingIsLost()
 	for _, load := range loads {
 		load.Stop()
 	}
@@ -113,21 +100,21 @@ func upgradeLinkedSites(t *testing.T, from *release) {
 
 // failOverBetweenReleases links a site of a release with a site at the newest level, in either role. The second site is killed with a message that
 // only it has, and a forced failover activates the first. When the second is back, the sites reconcile, and the message is copied to the first.
-func failOverBetweenReleases(t *testing.T, r *release) {
-	released, this := r.binaries(t)
-	for name, binaries := range map[string][2]string{"to the release": {released, this}, "from the release": {this, released}} {
+func failOverBetweenReleases(t *testing.T) {
+	released, this := binaries(t)
+	for name, programs := range map[string][2]string{"to the release": {released, this}, "from the release": {this, released}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			p := startPair(t, 1, released, binaries[1])
+			p := startPair(t, 1, released, programs[1])
 			survivor, lost := p.sites[0], p.sites[1]
 			here, there := survivor.Nodes[0], lost.Nodes[0]
-			if binaries[0] == this { // the release cannot join a site at the newest level, so that site is upgraded after linking
+			if programs[0] == this { // the release cannot join a site at the newest level, so that site is upgraded after linking
 				stop(t, survivor, here)
 				start(survivor, here, this)
 				awaitNewestLevel(t, here)
 				p.awaitCopies(survivor)
 			}
-			require.ElementsMatch(t, []api.Level{r.level, api.NewestLevel}, []api.Level{levelAt(t, here), levelAt(t, there)})
+			require.ElementsMatch(t, []api.Level{lastLevel, api.NewestLevel}, []api.Level{levelAt(t, here), levelAt(t, there)})
 			p.replicatesTo(lost)
 
 			paid := send(t, lost.SDK(false).Queue("pay"), "at both sites", client.SendOptions{})
@@ -149,13 +136,13 @@ func failOverBetweenReleases(t *testing.T, r *release) {
 }
 
 // A site at the newest level may have queues and messages that a release cannot read.
-func requireCannotJoin(t *testing.T, r *release) {
-	released, this := r.binaries(t)
+func requireCannotJoin(t *testing.T) {
+	released, this := binaries(t)
 	host := cluster.Start(t, cluster.Options{Binary: this, Nodes: 1, Site: 1, Config: settings}).Nodes[0]
 	guest := cluster.Start(t, cluster.Options{Binary: released, Nodes: 1, Site: 2, Config: settings}).Nodes[0]
 	awaitNewestLevel(t, host)
 	eventually(t, func() error {
-		if level := levelAt(t, guest); level != r.level {
+		if level := levelAt(t, guest); level != lastLevel {
 			return fmt.Errorf("the guest is at level %d", level)
 		}
 		return nil
@@ -172,10 +159,14 @@ type pair struct {
 }
 
 func startPair(t *testing.T, nodes int, first, second string) *pair {
-	p := &pair{t: t}
-	for i, binary := range []string{first, second} {
-		p.sites[i] = cluster.Start(t, cluster.Options{Binary: binary, Nodes: nodes, Site: i + 1, Config: settings})
+	site := func(number int, binary string) *cluster.Cluster {
+		return cluster.Start(t, cluster.Options{Binary: binary, Nodes: nodes, Site: number, Config: settings})
 	}
+	return linkPair(t, site(1, first), site(2, second))
+}
+
+func linkPair(t *testing.T, first, second *cluster.Cluster) *pair {
+	p := &pair{t: t, sites: [2]*cluster.Cluster{first, second}}
 	for name, mode := range map[string]client.SiteMode{"logs": client.SiteAsync, "pay": client.SiteSync} {
 		s := shortLock()
 		s.Site = mode

@@ -4,9 +4,7 @@ package upgrade
 
 import (
 	"errors"
-	"fmt"
 	"net/http"
-	"strings"
 	"testing"
 	"time"
 
@@ -31,46 +29,15 @@ var (
 	typedMessage = &sqsclient.Message{Body: "typed", Attributes: sqsclient.Attributes{"b": {DataType: "Binary", BinaryValue: []byte{0, 1}}}}
 )
 
-// sqsQueue has a name that needs level 3.
-const sqsQueue = "3rd-level"
+// sqsQueue has a name that only SQS allows.
+const sqsQueue = "3rd-queue"
 
 func sendSQS(t *testing.T, c *sqsclient.Client, queue string, m *sqsclient.Message) error {
 	results, err := c.Send(t.Context(), queue, []*sqsclient.Message{m})
 	return errors.Join(append(results, err)...)
 }
 
-// requireSQSIsRestricted checks that a node of this release serves SQS clients, but refuses the features of level 3 with advice.
-func requireSQSIsRestricted(t *testing.T, n *cluster.Node) {
-	c := sqsAt(t, n)
-	eventually(t, func() error {
-		_, err := c.CreateQueue(t.Context(), "plain", map[string]string{"DelaySeconds": "0"}, nil)
-		if err != nil {
-			return err
-		}
-		return sendSQS(t, c, "plain", &sqsclient.Message{Body: "text", Attributes: sqsclient.Attributes{"a": {DataType: "String", StringValue: "b"}}})
-	})
-	_, name := c.CreateQueue(t.Context(), sqsQueue, nil, nil)
-	_, tags := c.CreateQueue(t.Context(), "tagged", nil, sqsTags)
-	for _, err := range []error{name, tags, c.SetAttribute(t.Context(), "plain", "DelaySeconds", "1"), sendSQS(t, c, "plain", typedMessage)} {
-		require.ErrorContains(t, err, "cmq cluster version --finalize")
-	}
-}
-
-// awaitLossWarning waits until both status and doctor warn that a node loses the messages of AWS clients, or until neither mentions it.
-func awaitLossWarning(t *testing.T, n *cluster.Node, want bool) {
-	t.Helper()
-	for _, args := range [][]string{{"cluster", "status"}, {"doctor"}} {
-		eventually(t, func() error {
-			out, err := commandOutput(n.Binary, append(args, "--admin", n.Admin)...)
-			if warns := strings.Contains(out, "SQS or SNS clients send to node"); warns != want || warns && err == nil {
-				return fmt.Errorf("cmq %v ended with %v, and printed: %s", args, err, out)
-			}
-			return nil
-		})
-	}
-}
-
-// storeSQS creates a queue with the features of level 3, and sends a message with a typed attribute.
+// storeSQS creates a queue with settings and tags of SQS, and sends a message with a typed attribute.
 func storeSQS(t *testing.T, n *cluster.Node) {
 	c := sqsAt(t, n)
 	eventually(t, func() error {

@@ -20,10 +20,10 @@ import (
 	"github.com/opencmq/cmq/test/support/cluster"
 )
 
-// introduceSecret follows the manual to upgrade a cluster of release 0.1.0, to enable and then require TLS between its nodes,
+// introduceSecret follows the manual to upgrade a cluster without a secret, to enable and then require TLS between its nodes,
 // and to undo all of that. Programs that use the SDK must see no error.
-func introduceSecret(t *testing.T, from *release) {
-	released, this := from.binaries(t)
+func introduceSecret(t *testing.T) {
+	released, this := binaries(t)
 	secret := newSecret(t, this)
 
 	c := cluster.Start(t, cluster.Options{Binary: released, Config: settings})

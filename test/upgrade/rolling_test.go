@@ -20,22 +20,22 @@ import (
 	"github.com/opencmq/cmq/test/support/cluster"
 )
 
-// upgradeEncrypted has encrypted nodes and backups, and uses the features of level 4 in every phase.
-func upgradeEncrypted(t *testing.T, from *release) {
-	released, _ := from.binaries(t)
+// upgradeEncrypted has encrypted nodes and backups, and uses many features in every phase.
+func upgradeEncrypted(t *testing.T) {
+	released, _ := binaries(t)
 	keyFile := newSecret(t, released)
 	config := settings + "\ncluster.secret_file: " + newSecret(t, released) + "\nstorage.key_file: " + keyFile
-	u := startUpgrade(t, from, config)
+	u := startUpgrade(t, config)
 	one, two, three := u.c.Nodes[0], u.c.Nodes[1], u.c.Nodes[2]
 	aws := startAWSLoad(t, u.c.Nodes...)
-	f, l := &features{t: t, c: u.c, config: config, keyFile: keyFile}, newLevel4(t, u.c)
+	f, l := &features{t: t, c: u.c, config: config, keyFile: keyFile}, newAWSFeatures(t, u.c)
 	f.use(one, "released")
 	l.use(one, "released")
 	f.restore(f.backup(one), u.this)
 
 	u.restart(u.this, three)
 	u.finalizeIsRefused(three, fmt.Sprintf(
-		"node 1 runs cmq %s-dev, which supports feature levels up to %d: install %s or newer", from.version, from.level, newestRelease))
+		"node 1 runs cmq %s-dev, which supports feature levels up to %d: install %s or newer", lastLevel.Release(), lastLevel, newestRelease))
 	l.use(three, "mixed")
 	aws.requireProgress()
 	u.restart(u.this, one, two)
@@ -47,7 +47,7 @@ func upgradeEncrypted(t *testing.T, from *release) {
 	l.use(two, "rolled-back")
 	aws.requireProgress()
 	u.goForward(two)
-	require.Equal(t, from.level, levelAt(t, one))
+	require.Equal(t, lastLevel, levelAt(t, one))
 
 	finalize(t, u.c)
 	f.use(one, "finalized")
@@ -59,7 +59,7 @@ func upgradeEncrypted(t *testing.T, from *release) {
 		return err
 	})
 	f.restore(nightly, u.this)
-	u.finish(refusals{data: "start cmq " + newestRelease + " or newer; nothing was changed", join: newestRelease + " or newer"})
+	u.finish()
 	aws.nothingIsLost()
 	f.check(two)
 	f.receiveFrom(u.c)
@@ -67,23 +67,23 @@ func upgradeEncrypted(t *testing.T, from *release) {
 	l.receiveAll()
 }
 
-// level4 is like features, for temporary credentials, pauses, delays in groups and sequence numbers.
-type level4 struct {
+// awsFeatures is like features, for temporary credentials, pauses, delays in groups and sequence numbers.
+type awsFeatures struct {
 	t       *testing.T
 	c       *cluster.Cluster
 	roleARN string
-	phases  []level4Phase
+	phases  []awsPhase
 	highest map[string]*big.Int // sequence numbers, by the name of the queue or the ARN of the topic
 }
 
-type level4Phase struct {
+type awsPhase struct {
 	credentials client.Credentials
 	paused      string // a queue
 	delayedID   string // of a message in that queue
 	fifo        string // a queue and a topic
 }
 
-func newLevel4(t *testing.T, c *cluster.Cluster) *level4 {
+func newAWSFeatures(t *testing.T, c *cluster.Cluster) *awsFeatures {
 	n := c.Nodes[0]
 	eventually(t, func() error {
 		_, err := command(n.Binary, "user", "create", "role", "--admin", n.Admin)
@@ -94,10 +94,10 @@ func newLevel4(t *testing.T, c *cluster.Cluster) *level4 {
 	})
 	operate(t, n, "user", "grant", "role", "viewer", "--queue", "*")
 	rule := ask[adminapi.TrustRule](t, n, "trust", "add", "role", "--from-account", "1")
-	return &level4{t: t, c: c, roleARN: rule.RoleARN, highest: map[string]*big.Int{}}
+	return &awsFeatures{t: t, c: c, roleARN: rule.RoleARN, highest: map[string]*big.Int{}}
 }
 
-func (l *level4) call(n *cluster.Node, service, action string, params ...string) (response awsclient.Response) {
+func (l *awsFeatures) call(n *cluster.Node, service, action string, params ...string) (response awsclient.Response) {
 	eventually(l.t, func() (err error) {
 		response, err = callAWS(l.t.Context(), n, service, action, params...)
 		return err
@@ -106,9 +106,9 @@ func (l *level4) call(n *cluster.Node, service, action string, params ...string)
 }
 
 // use creates the objects of a phase through one node, and then checks those of all phases.
-func (l *level4) use(n *cluster.Node, name string) {
+func (l *awsFeatures) use(n *cluster.Node, name string) {
 	issued := l.call(n, "sts", "AssumeRole", "RoleArn", l.roleARN, "RoleSessionName", name)
-	p := level4Phase{paused: name + "-paused", fifo: name + ".fifo", credentials: client.Credentials{
+	p := awsPhase{paused: name + "-paused", fifo: name + ".fifo", credentials: client.Credentials{
 		SecretID:  issued["Credentials.AccessKeyId"],
 		SecretKey: issued["Credentials.SecretAccessKey"],
 		Token:     issued["Credentials.SessionToken"],
@@ -125,7 +125,7 @@ func (l *level4) use(n *cluster.Node, name string) {
 }
 
 // check asks every node, whichever program it runs.
-func (l *level4) check() {
+func (l *awsFeatures) check() {
 	for _, p := range l.phases {
 		for _, n := range l.c.Nodes {
 			l.requireRoleSeesPause(n, p)
@@ -135,7 +135,7 @@ func (l *level4) check() {
 	}
 }
 
-func (l *level4) requireRoleSeesPause(n *cluster.Node, p level4Phase) {
+func (l *awsFeatures) requireRoleSeesPause(n *cluster.Node, p awsPhase) {
 	credentials := func(context.Context) (client.Credentials, error) { return p.credentials, nil }
 	sdk, err := client.New("http://"+n.HTTP, "", "", client.WithCredentials(credentials))
 	require.NoError(l.t, err)
@@ -150,7 +150,7 @@ func (l *level4) requireRoleSeesPause(n *cluster.Node, p level4Phase) {
 }
 
 // requireHigherNumber sends or publishes a message, whose sequence number must be above the earlier ones of its target.
-func (l *level4) requireHigherNumber(n *cluster.Node, service, action, targetParam, target, bodyParam string) {
+func (l *awsFeatures) requireHigherNumber(n *cluster.Node, service, action, targetParam, target, bodyParam string) {
 	response := l.call(n, service, action, targetParam, target, bodyParam, rand.Text(), "MessageGroupId", "g")
 	number, ok := new(big.Int).SetString(response["SequenceNumber"], 10)
 	require.True(l.t, ok, "%v", response)
@@ -161,7 +161,7 @@ func (l *level4) requireHigherNumber(n *cluster.Node, service, action, targetPar
 }
 
 // receiveAll resumes the queue of each phase, makes its delayed message due, and receives it.
-func (l *level4) receiveAll() {
+func (l *awsFeatures) receiveAll() {
 	for _, p := range l.phases {
 		q := l.c.SDK(false).Queue(p.paused)
 		eventually(l.t, func() error { return q.Resume(l.t.Context()) })
