@@ -32,6 +32,7 @@ func TestAlarmsCanBeMovedAndCancelled(t *testing.T) {
 
 func TestDeletedMessagesAndQueuesLeaveNoAlarms(t *testing.T) {
 	r := newRig(t)
+	r.stopKeepalive()
 	r.open(func(a *api.ShardAttributes) { a.DeadLetter = api.DeadLetterPolicy{Queue: 9, MaxReceiveCount: 5} })
 	for range 20 {
 		r.send("x")

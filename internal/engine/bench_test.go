@@ -34,6 +34,7 @@ func newBenchService() *benchService {
 	})
 	w.m.Apply(2, 2, nil)
 	w.m.Lead(2)
+	w.turn() // the raise to the floor
 	w.s = &Service{Machine: w.m, Loop: w, Go: func(f func()) { f() }}
 	a := api.DefaultQueueAttributes()
 	w.m.Submit(start, api.Request{Shard: testShard, Call: &api.OpenShard{Attributes: a.ShardAttributes}}, nil)

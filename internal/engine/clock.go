@@ -10,7 +10,7 @@ func (m *Machine) Ahead() int64 { return m.b.DisplayClock().Ahead() }
 
 // SetAhead implements set.ClockOffsetKeeper.
 func (m *Machine) SetAhead(ms int64) {
-	if m.leading && m.b.Level() >= api.FeatureWallClockTimesInSet {
+	if m.leading {
 		req := api.Request{Call: &command.SetClock{Ahead: ms}}
 		m.enqueue(newCall(req, nil))
 	}

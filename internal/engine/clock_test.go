@@ -19,7 +19,6 @@ func (r *rig) jump(by time.Duration) {
 // times.
 func TestDisplayedTimesFollowWallClockJumps(t *testing.T) {
 	r := newRig(t)
-	r.raise(api.FeatureWallClockTimesInSet)
 	r.open(func(a *api.ShardAttributes) { a.Rewind = 24 * time.Hour; a.VisibilityTimeout = time.Minute })
 	clock := func() time.Time { return time.UnixMilli(r.now + r.m.Ahead()) }
 	sent := map[string]time.Time{}
@@ -67,7 +66,6 @@ func TestDisplayedTimesFollowWallClockJumps(t *testing.T) {
 // How long a delivery is retried depends on the message's real age, not on corrections of the wall clock.
 func TestClockCorrectionDoesNotAgeMessages(t *testing.T) {
 	r := newRig(t)
-	r.raise(api.FeatureWallClockTimesInSet)
 	r.subscribe()
 	r.publish(api.Publication{Tags: []string{"a"}}, "m")
 	published := r.now
@@ -81,15 +79,7 @@ func TestClockCorrectionDoesNotAgeMessages(t *testing.T) {
 
 func TestWallOffsetIsCommittedWithTheLock(t *testing.T) {
 	r := newRig(t)
-	r.raise(api.Level3)
 	r.open(nil)
-	r.jump(time.Hour)
-	r.m.ObserveWallOffset(time.Hour.Milliseconds() + 4000)
-	r.send("m")
-	require.Equal(t, time.Hour.Milliseconds(), r.m.WallOffset(), "release 0.3.0 could not apply the operation")
-	r.raise(api.FeatureWallOffset)
-	require.Equal(t, time.Hour.Milliseconds(), r.m.WallOffset())
-
 	for _, offset := range []int64{4000, -70} {
 		r.send("m")
 		r.m.ObserveWallOffset(offset)

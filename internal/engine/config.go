@@ -82,7 +82,8 @@ type Config struct {
 	QueueName func(api.QueueID) string
 	// SharedLevel returns the feature level that this cluster and its linked site both have. Nil: there is no other site.
 	SharedLevel func() api.SharedLevel
-	// SequenceNumbersFrom returns the time, in Unix milliseconds, before which messages have no api.Message.Order. Nil: all have one.
+	// SequenceNumbersFrom returns the time, in Unix milliseconds, before which messages have no api.Message.Order. It
+	// returns 0 while the node's metadata is too old to have that time, and then no message has one. Nil: all have one.
 	SequenceNumbersFrom func() int64
 	// ListedOnlyAtOtherSite reports whether a subscription's shard has arrived from the other site without its record.
 	// Nil: there is no other site.

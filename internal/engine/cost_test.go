@@ -27,7 +27,6 @@ func subscriptionWith(policy string, version uint64) *api.OpenShard {
 func newTopicRig(t *testing.T, n int, policy string) *rig {
 	r := newRig(t)
 	r.open(nil)
-	r.do(api.Request{Call: &api.RaiseLevel{Level: api.SetLevel(api.FeatureSNS)}})
 	for i := range n {
 		require.Nil(t, r.do(api.Request{Shard: api.SubscriptionID(100 + i).Shard(), Call: subscriptionWith(policy, 1)}).Err)
 	}
@@ -196,7 +195,6 @@ func TestFairQueuingKeepsEachShardsOrderAndStarvesNoCall(t *testing.T) {
 func TestManyGroupsAreListedAndRewoundInParts(t *testing.T) {
 	const groups = groupsPerScan + 100
 	r := newRig(t)
-	r.do(api.Request{Call: &api.RaiseLevel{Level: api.SetLevel(api.FeatureGroups)}})
 	r.open(func(a *api.ShardAttributes) { a.Groups.FIFO, a.Rewind = true, time.Hour })
 	for lo := 0; lo < groups; lo += 256 {
 		send := new(api.Send)

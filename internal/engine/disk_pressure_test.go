@@ -63,18 +63,19 @@ func TestWaitingMessagesAreRefusedWhenTheDisksFill(t *testing.T) {
 	share := api.Share{Shard: testShard, From: from, Indexes: []uint16{0, 1}}
 	for name, c := range map[string]struct {
 		call    api.Call
+		space   set.Space // 0: SpaceSoft
 		refusal *api.Error
 		stored  int
 	}{
 		"send":           {call: &api.Send{Bodies: large[1:]}, refusal: api.ErrDiskFull},
-		"large transfer": {call: &api.Transfer{From: from, Bodies: large, IDs: ids}, refusal: api.ErrDiskFull},
+		"large transfer": {call: &api.Transfer{From: from, Bodies: large, IDs: ids}, space: set.SpaceHard, refusal: api.ErrDiskFull},
 		"large spread":   {call: &api.Spread{Bodies: large, IDs: ids, Shares: []api.Share{share}}, refusal: api.ErrDiskFull},
 		"small transfer": {call: &api.Transfer{From: from, Bodies: large[1:], IDs: ids[1:]}, stored: 1},
 	} {
 		r := newRig(t)
 		r.open(nil)
 		waiting, _ := r.submit(api.Request{Call: c.call})
-		r.m.SetSpace(set.SpaceSoft)
+		r.m.SetSpace(max(c.space, set.SpaceSoft))
 		r.settle()
 		require.Equal(t, c.refusal, waiting.got.Reply.Err, name)
 		require.Zero(t, r.m.views.shard(testShard).sends, name)

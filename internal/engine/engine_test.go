@@ -62,13 +62,21 @@ var testShard = api.QueueID(7).Shard(0)
 
 func newRig(t *testing.T) *rig { return newRigOf(t, 3, start) }
 
+// newRigOf returns the leader of a new set, which it has raised to the floor.
 func newRigOf(t *testing.T, set api.SetID, now int64) *rig {
+	r := newFollowerRig(t, set, now)
+	r.m.Lead(r.term)
+	r.settle()
+	return r
+}
+
+// newFollowerRig returns a replica of a new set, which does not lead yet.
+func newFollowerRig(t *testing.T, set api.SetID, now int64) *rig {
 	r := &rig{set: set, t: t, log: make(map[uint64][]byte), index: 1, term: 2, now: now, fs: vfs.NewDisk(rand.New(rand.NewPCG(1, 2))).Mount(),
 		lost: make(map[store.Ref]error), peers: make(map[store.Ref]verdict)}
 	r.m = New(r.config())
 	r.m.Apply(2, r.term, nil)
 	r.index = 2
-	r.m.Lead(r.term)
 	return r
 }
 
@@ -841,6 +849,7 @@ func TestEntriesStaySmall(t *testing.T) {
 func TestManyExpiredLocksAreProcessed(t *testing.T) {
 	const n = 10_000
 	r := newRig(t)
+	r.stopKeepalive() // such an entry would touch the shard
 	r.open(nil)
 	batch := make([]string, 1000)
 	for range n / len(batch) {
@@ -858,5 +867,5 @@ func TestManyExpiredLocksAreProcessed(t *testing.T) {
 	require.False(t, r.m.b.HasUnlockBacklog(testShard))
 	require.EqualValues(t, 2, r.index-before, "10,000 locks in turns of 4,096, the first of which went with the send")
 	require.EqualValues(t, n+1, r.status().Active)
-	require.EqualValues(t, start+(4*24*time.Hour).Milliseconds(), r.m.Wake(), "nothing more is to be done before retention")
+	require.EqualValues(t, start+(4*24*time.Hour).Milliseconds(), r.m.alarms.next(), "nothing more is to be done before retention")
 }

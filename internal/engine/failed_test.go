@@ -13,7 +13,6 @@ import (
 // rigWithFailed publishes "a" and "b". Both subscriptions give "a" up.
 func rigWithFailed(t *testing.T) *rig {
 	r, _ := countingRig(t)
-	r.do(api.Request{Call: &api.RaiseLevel{Level: api.Level5}})
 	r.publish(api.Publication{}, "a", "b")
 	r.failLastAttempt()
 	r.do(api.Request{Shard: outbox.Shard(), Call: &api.Forget{Number: 1}, By: api.Caller("").WithRemoval(api.DiscardRejected)})
@@ -75,7 +74,7 @@ func TestOutboxListsRedrivenMessagesApartFromNewerOnes(t *testing.T) {
 	}
 }
 
-func TestFailedMessagesBecomeDeadLettersFromLevel6(t *testing.T) {
+func TestFailedMessagesBecomeDeadLetters(t *testing.T) {
 	r := rigWithFailed(t)
 	list := func(id api.SubscriptionID) *api.Reply {
 		return r.do(api.Request{Shard: id.Shard(), Call: &api.TransferList{Max: 9}})
@@ -84,10 +83,7 @@ func TestFailedMessagesBecomeDeadLettersFromLevel6(t *testing.T) {
 		r.changeAttributes(id.Shard(), func(a *api.ShardAttributes) {
 			a.DeadLetter = api.DeadLetterPolicy{Queue: 9, MaxReceiveCount: 4}
 		})
-		r.pass(time.Minute)
-		require.EqualValues(t, 1, r.m.b.Failed(id.Shard()))
 	}
-	r.do(api.Request{Call: &api.RaiseLevel{Level: api.Level6}})
 	r.pass(time.Minute)
 	ordinary := list(outbox)
 	require.Len(t, ordinary.Messages, 1)

@@ -37,14 +37,14 @@ type forkSize struct {
 
 // scheduleForkRelease repeats the check for as long as this replica leads a set that refuses sends.
 func (m *Machine) scheduleForkRelease() {
-	if !m.leading || m.space == set.SpaceOK || m.forkRelease.scheduled {
+	if !m.leading || m.belowFloor() || m.space == set.SpaceOK || m.forkRelease.scheduled {
 		return
 	}
 	m.forkRelease.scheduled = true
 	m.alarms.set(m.now+forkReleaseInterval, func(int64) {
 		m.forkRelease.scheduled = false
 		busy := m.forkRelease.measuring || m.forkRelease.proposed > 0
-		if m.space != set.SpaceOK && !busy && m.b.Level() >= api.FeatureForkRelease {
+		if m.space != set.SpaceOK && !busy {
 			m.checkForks()
 		}
 		m.scheduleForkRelease()

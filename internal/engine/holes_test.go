@@ -130,14 +130,10 @@ func TestJobWaitsForTheHolesOfAFollower(t *testing.T) {
 	require.Nil(t, r.deleteAt(ready[len(ready)-1]), "no other pressure holds up a job")
 }
 
-func TestHolesAreReportedFromTheirLevelOn(t *testing.T) {
+func TestHolesAreReportedWithoutABudget(t *testing.T) {
 	r := newRig(t)
 	r.m.cfg.Memory.Limit = 1000
 	r.m.cfg.Memory.holes.Store(200)
-	r.raise(api.FeatureHolesPressure - 1)
-	reported, _ := r.m.ReportedPressure()
-	require.Equal(t, set.MemoryOK, reported)
-	r.raise(api.FeatureHolesPressure)
 	reported, budget := r.m.ReportedPressure()
 	require.Equal(t, set.HolesFull, reported)
 	require.Zero(t, budget, "a budget could make more shards large")

@@ -7,21 +7,21 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/command"
 )
 
 func TestJobOfAnEarlierLevelLosesItsFilter(t *testing.T) {
-	r := newRig(t)
-	r.open(nil)
-	r.raise(api.Level4)
+	spec := &api.JobSpec{Delete: true, Filter: api.Peek{Word: []byte("card"), ID: 7}}
+	r := newOldRig(t, api.Level4, nil)
+	r.applyOld(&command.StartJob{ID: 1, Spec: api.Payload(spec)})
+	r.applyOld(&command.SetJobState{ID: 1, State: api.JobDone})
+	r.restart()
 	filterAfter := func(call api.Job) api.Peek {
 		status, err := api.ReadPayload[api.JobStatus](r.do(api.Request{Call: &call}).Payload)
 		require.NoError(t, err)
 		return status.Spec.Filter
 	}
-	spec := &api.JobSpec{Delete: true, Filter: api.Peek{Word: []byte("card"), ID: 7}}
-	filterAfter(api.Job{ID: 1, Spec: spec})
-	require.Equal(t, spec.Filter, filterAfter(api.Job{ID: 1, State: api.JobDone}))
-	r.raise(api.Level5)
+	require.Equal(t, spec.Filter, filterAfter(api.Job{}))
 	r.pass(2 * time.Second)
 	require.Equal(t, api.Peek{ID: 7}, filterAfter(api.Job{}))
 

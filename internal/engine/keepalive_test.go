@@ -15,15 +15,15 @@ func (r *rig) shutDownFor(d time.Duration) {
 	r.restart()
 }
 
+// stopKeepalive makes the leader write no keepalive entries, and count gaps in the log for retention.
+func (r *rig) stopKeepalive() {
+	r.m.cfg.NoDowntime = true
+	r.m.keepalive.next.cancel()
+}
+
 func TestDowntimeDoesNotCountForRetention(t *testing.T) {
 	r := newRig(t)
 	r.open(func(a *api.ShardAttributes) { a.MsgRetention = time.Hour })
-	r.send("lost at level 1")
-	r.shutDownFor(5 * 24 * time.Hour)
-	r.pass(2 * time.Second)
-	require.Empty(t, r.receive(1))
-
-	r.raise(api.FeatureDowntimeExclusion)
 	r.send("a")
 	require.Nil(t, r.sendDelayed(24*time.Hour, "due while nobody was there"))
 	r.pass(20 * time.Minute)
@@ -52,7 +52,6 @@ func TestDowntimeDoesNotCountForRetention(t *testing.T) {
 // Messages expire on time even if no client sends or receives.
 func TestIdleTimeIsNotDowntime(t *testing.T) {
 	r := newRig(t)
-	r.raise(api.FeatureDowntimeExclusion)
 	r.open(nil)
 	r.send("a")
 	r.pass(4*24*time.Hour - 2*time.Second)
@@ -66,7 +65,6 @@ func TestIdleTimeIsNotDowntime(t *testing.T) {
 func TestMessageAgedDuringDowntimeIsDeadLettered(t *testing.T) {
 	for _, away := range []time.Duration{50 * time.Second, time.Hour, 10 * 24 * time.Hour} {
 		r := newRig(t)
-		r.raise(api.FeatureDowntimeExclusion)
 		r.open(func(a *api.ShardAttributes) {
 			a.MsgRetention = time.Minute
 			a.DeadLetter = api.DeadLetterPolicy{Queue: 7, Policy: api.PolicyAge, MaxTimeToLive: 59 * time.Second}

@@ -24,30 +24,30 @@ func (r *rig) raise(level api.SetLevel) *api.Reply {
 func TestNothingIsWrittenAboveTheLevelInForce(t *testing.T) {
 	r := newRig(t)
 	r.open(nil)
-	require.Equal(t, api.SetLevel(api.FirstLevel), r.levelOf(r.index))
+	require.Equal(t, api.SetLevel(api.FloorLevel), r.levelOf(r.index))
 
-	raised, _ := r.submit(api.Request{Call: &api.RaiseLevel{Level: api.Level2}})
+	raised, _ := r.submit(api.Request{Call: &api.RaiseLevel{Level: api.NewestLevel}})
 	r.propose()
 	sent, _ := r.submit(api.Request{Call: &api.Send{Bodies: [][]byte{[]byte("on its way")}}})
 	r.propose()
 	r.applyHeld()
-	require.Equal(t, api.SetLevel(api.Level2), raised.got.Reply.Level)
+	require.Equal(t, api.SetLevel(api.NewestLevel), raised.got.Reply.Level)
 	require.Len(t, sent.got.Reply.IDs, 1)
-	require.Equal(t, api.SetLevel(api.FirstLevel), r.levelOf(r.index-1), "the entry that raises the level")
-	require.Equal(t, api.SetLevel(api.FirstLevel), r.levelOf(r.index), "an entry proposed before the level was in force")
+	require.Equal(t, api.SetLevel(api.FloorLevel), r.levelOf(r.index-1), "the entry that raises the level")
+	require.Equal(t, api.SetLevel(api.FloorLevel), r.levelOf(r.index), "an entry proposed before the level was in force")
 
 	r.send("behind it")
-	require.Equal(t, api.SetLevel(api.Level2), r.levelOf(r.index))
+	require.Equal(t, api.SetLevel(api.NewestLevel), r.levelOf(r.index))
 	require.Equal(t, []string{"on its way", "behind it"}, bodies(r.receive(9)))
 }
 
 func TestLevelIsReportedAndNeverDecreases(t *testing.T) {
 	r := newRig(t)
-	require.Equal(t, api.SetLevel(api.FirstLevel), r.raise(0).Level)
-	require.Equal(t, api.SetLevel(api.Level2), r.raise(api.Level2).Level)
+	require.Equal(t, api.SetLevel(api.FloorLevel), r.raise(0).Level)
+	require.Equal(t, api.SetLevel(api.NewestLevel), r.raise(api.NewestLevel).Level)
 	index := r.index
-	require.Equal(t, api.SetLevel(api.Level2), r.raise(api.Level2).Level)
-	require.Equal(t, api.SetLevel(api.Level2), r.raise(api.FirstLevel).Level)
+	require.Equal(t, api.SetLevel(api.NewestLevel), r.raise(api.NewestLevel).Level)
+	require.Equal(t, api.SetLevel(api.NewestLevel), r.raise(api.FloorLevel).Level)
 	require.Equal(t, index, r.index, "nothing is written for what is so already")
 	require.Equal(t, api.ErrParameters, r.raise(api.NewestLevel+1).Err)
 	require.Empty(t, r.m.views.byID, "no view is left of a shard that there is not")
@@ -60,16 +60,14 @@ func (r *rig) sendDelayed(delay time.Duration, body string) *api.Error {
 func TestRetentionOfDelayedMessagesCountsFromWhenTheyAreDue(t *testing.T) {
 	r := newRig(t)
 	r.open(func(a *api.ShardAttributes) { a.MsgRetention = time.Minute })
-	require.Equal(t, api.ErrDelayExpires, r.sendDelayed(time.Minute, "at level 1 it would end unread"))
-	require.Nil(t, r.sendDelayed(59*time.Second, "sent at level 1"))
-	r.raise(api.Level2)
+	require.Nil(t, r.sendDelayed(59*time.Second, "due soon"))
 	require.Nil(t, r.sendDelayed(3*time.Minute, "read"))
 	require.Nil(t, r.sendDelayed(3*time.Minute, "too late"))
 	require.Nil(t, r.sendDelayed(30*24*time.Hour, "for a birthday"))
 	r.send("at once")
 
 	r.pass(61 * time.Second)
-	require.Equal(t, []string{"sent at level 1"}, bodies(r.receive(9)))
+	require.Equal(t, []string{"due soon"}, bodies(r.receive(9)))
 	r.pass(2 * time.Minute)
 	require.Equal(t, []string{"read"}, bodies(r.receive(1)))
 	r.restart()
@@ -84,7 +82,6 @@ func TestRetentionOfDelayedMessagesCountsFromWhenTheyAreDue(t *testing.T) {
 
 func TestAgeOfDelayedMessagesCountsFromWhenTheyAreDue(t *testing.T) {
 	r := newRig(t)
-	r.raise(api.Level2)
 	r.open(func(a *api.ShardAttributes) {
 		a.DeadLetter = api.DeadLetterPolicy{Queue: 7, Policy: api.PolicyAge, MaxTimeToLive: 5 * time.Minute}
 	})
@@ -100,13 +97,11 @@ func TestAgeOfDelayedMessagesCountsFromWhenTheyAreDue(t *testing.T) {
 func TestDeadLetterNow(t *testing.T) {
 	for _, c := range []struct {
 		name  string
-		level api.SetLevel
 		queue api.QueueID
 		dead  int64
-	}{{"level 1", api.FirstLevel, 7, 0}, {"no dead-letter queue", api.FeatureImmediateDeadLetter, 0, 0}, {"dead", api.FeatureImmediateDeadLetter, 7, 1}} {
+	}{{"no dead-letter queue", 0, 0}, {"dead", 7, 1}} {
 		t.Run(c.name, func(t *testing.T) {
 			r := newRig(t)
-			r.raise(c.level)
 			r.open(func(a *api.ShardAttributes) {
 				a.DeadLetter = api.DeadLetterPolicy{Queue: c.queue, Policy: api.PolicyReceives, MaxReceiveCount: 9}
 			})
@@ -121,18 +116,13 @@ func TestDeadLetterNow(t *testing.T) {
 	}
 }
 
-// At the first feature level, a send with headers is refused instead of being stored without them, and DeadLetterNow is refused.
-func TestFeaturesRefusedAtFirstLevel(t *testing.T) {
+func TestNewSetAcceptsHeadersAndDeadLetterNow(t *testing.T) {
 	r := newRig(t)
 	r.open(func(a *api.ShardAttributes) { a.DeadLetter = api.DeadLetterPolicy{Queue: 7, MaxReceiveCount: 9} })
 	r.send("a")
 	handles := api.HandlesOf(r.receive(1))
 	headers := []api.PackedAttributes{api.PackedFrom([]byte(`{"a":"b"}`))}
 	calls := []api.Call{&api.Send{Bodies: [][]byte{{1}}, Attributes: headers}, &api.Transfer{From: 9, Bodies: [][]byte{{1}}, Attributes: headers}, &api.DeadLetterNow{Handles: handles, Reason: "no"}}
-	for _, call := range calls {
-		require.Equal(t, api.ErrUpgradePending, r.do(api.Request{Call: call}).Err, "%T", call)
-	}
-	r.raise(api.Level2)
 	for _, call := range calls {
 		require.Nil(t, r.do(api.Request{Call: call}).Err, "%T", call)
 	}

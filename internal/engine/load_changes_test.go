@@ -25,10 +25,9 @@ func TestFormerLeaderCompletesAnEmptyReceive(t *testing.T) {
 	require.Empty(t, receive.got.Reply.Messages)
 }
 
-func TestFailingSubscriptionIsListedAsChangedAfterTheLevelIsRaised(t *testing.T) {
+func TestFailingSubscriptionStaysListedAsChanged(t *testing.T) {
 	r := newRig(t)
-	r.m.cfg.NoDowntime = true // a keepalive entry would touch the shard
-	r.do(api.Request{Call: &api.RaiseLevel{Level: api.SetLevel(api.FeatureFailingMetric - 1)}})
+	r.stopKeepalive() // a keepalive entry would touch the shard
 	r.subscribe()
 	r.publish(api.Publication{}, "a")
 	retry := &api.ChangeVisibility{Handles: api.HandlesOf(r.receiveFrom(pushed, 1))}
@@ -40,9 +39,7 @@ func TestFailingSubscriptionIsListedAsChangedAfterTheLevelIsRaised(t *testing.T)
 		return ms
 	}
 	idle := 2*api.LoadSpan + time.Second
+	failing()
 	r.pass(idle)
-	require.Zero(t, failing())
-
-	r.do(api.Request{Call: &api.RaiseLevel{Level: api.FeatureFailingMetricInSet}})
 	require.Equal(t, idle.Milliseconds(), failing())
 }

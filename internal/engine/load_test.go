@@ -55,7 +55,7 @@ func TestLoads(t *testing.T) {
 
 func TestLoadsOfChangedAndOfNonEmptyShards(t *testing.T) {
 	r := newRig(t)
-	r.m.cfg.NoDowntime = true // a keepalive entry would touch the shard
+	r.stopKeepalive() // a keepalive entry would touch the shard
 	r.open(nil)
 	list := func(call api.ListLoads) map[api.ShardID]int64 {
 		active := map[api.ShardID]int64{}
@@ -97,7 +97,7 @@ func TestLoadsOfChangedAndOfNonEmptyShards(t *testing.T) {
 func TestRecentLoadsListAChangeForTheirWholeSpan(t *testing.T) {
 	for phase := time.Duration(0); phase < api.RecentLoadsSpan; phase += 7 * time.Second {
 		r := newRig(t)
-		r.m.cfg.NoDowntime = true // a keepalive entry would touch the shard
+		r.stopKeepalive() // a keepalive entry would touch the shard
 		r.open(nil)
 		listedFor := func(d time.Duration) (seconds int) {
 			for range d / time.Second {

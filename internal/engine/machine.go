@@ -40,6 +40,7 @@ type Machine struct {
 	watchesDeletions bool          // TakeDeletions was called for this state; without a deadline, no entry is examined
 
 	// Building entries, on the leader.
+	held         heldCalls // empty unless the set is below the floor
 	queue        callQueue
 	builder      *command.Builder
 	handles      []api.Handle // reused
@@ -198,7 +199,15 @@ func (m *Machine) Lead(term uint64) {
 	m.forks = make(map[api.ShardID]forkHandles)
 	m.regroupings = make(map[api.ShardID]*regrouping)
 	m.replays = make(map[api.ShardID]*replaying)
+	m.forkRelease = forkRelease{}
 	m.b.DiscardFiltered() // earlier leaders have counted those messages
+	if !m.belowFloor() {
+		m.startWork()
+	}
+}
+
+// startWork starts what a leader does without a request. It is called once in a leadership, when the set has the floor.
+func (m *Machine) startWork() {
 	m.b.Shards(func(id api.ShardID) bool {
 		if m.b.Serves(id) {
 			m.serviceShard(id)
@@ -206,7 +215,6 @@ func (m *Machine) Lead(term uint64) {
 		return true
 	})
 	m.mirrors.Start()
-	m.forkRelease = forkRelease{}
 	m.scheduleForkRelease()
 	m.metering.announceRecords()
 	m.keepalive.watchLog()
@@ -240,7 +248,7 @@ func (m *Machine) Follow() {
 	m.polls.release(func(heldReply) bool { return true })
 	m.decodings.release()
 	m.leading, m.transferHold, m.metering.hourEntryPending = false, nil, false
-	waiting := slices.Concat(m.queue.priority.calls, m.queue.regular.calls, m.throttle.clear())
+	waiting := slices.Concat(m.queue.priority.calls, m.queue.regular.calls, m.throttle.clear(), m.held.take())
 	m.queue = callQueue{}
 	m.turns.clear()
 	m.noteArrivals(waiting...)
@@ -306,6 +314,12 @@ func (m *Machine) Digest() uint64 { return m.b.Sum() }
 
 // Waiting implements set.Machine.
 func (m *Machine) Waiting() int {
+	switch {
+	case m.mustProposeRaise():
+		return raiseBytes
+	case m.belowFloor():
+		return 0
+	}
 	all := m.queue.bytes()
 	return max(all-m.turns.deferredBytes, min(all, 1)) // deferred sends do not count towards filling an entry
 }
@@ -362,6 +376,12 @@ const maxReusedEntry = 1 << 20
 func (m *Machine) NextEntry(now int64, limit int) []byte {
 	m.now = max(m.now, now)
 	m.number++
+	switch {
+	case m.mustProposeRaise():
+		return m.raiseEntry()
+	case m.belowFloor():
+		return nil
+	}
 	m.polls.entries++
 	if len(m.pending) == 0 {
 		clear(m.sequences)
@@ -529,7 +549,12 @@ func (m *Machine) Apply(index, term uint64, data []byte) {
 	}
 	m.decodings.start(m.out.Collected)
 	m.completeProposal(index, term, batch.Header)
-	if m.leading {
+	switch {
+	case !m.leading || m.belowFloor():
+	case level < api.FloorLevel: // the entry was the raise
+		m.startWork()
+		m.releaseHeld()
+	default:
 		m.afterApply()
 	}
 }

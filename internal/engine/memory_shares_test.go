@@ -100,19 +100,6 @@ func TestLeaderJudgesByTheBudgetOfItsFullestFollower(t *testing.T) {
 	require.True(t, r.sendIDs(testShard, 101, 1).Equal(api.ErrMemoryFull))
 }
 
-func TestBelowItsLevelFullMemoryRefusesSmallShardsAndReportsNoBudget(t *testing.T) {
-	r := newRig(t)
-	r.do(api.Request{Call: &api.RaiseLevel{Level: api.Level6}})
-	r.open(deduplicating)
-	r.m.cfg.Memory.Limit = smallBudget
-	r.m.cfg.Memory.state.Add(smallBudget)
-	r.m.cfg.Memory.dueTimes.Add(smallBudget)
-	require.Equal(t, api.ErrMemoryFull, r.sendIDs(testShard, 0, 1))
-	pressure, budget := r.m.ReportedPressure()
-	require.Equal(t, set.MemoryFull, pressure)
-	require.Zero(t, budget)
-}
-
 func TestLargestMemoryUsersComeFirst(t *testing.T) {
 	r := newRigWithMemory(t, new(Memory), nil)
 	for _, n := range rand.New(rand.NewPCG(1, 2)).Perm(20) {

@@ -64,18 +64,6 @@ func TestLowMemoryCombinesGroupsAndKeepsTheirOrder(t *testing.T) {
 	require.Zero(t, budget.state.Load())
 }
 
-func TestLowMemoryChangesNoFormatBelowItsLevel(t *testing.T) {
-	r := newRig(t)
-	r.do(api.Request{Call: &api.RaiseLevel{Level: api.Level5}})
-	r.open(nil)
-	r.m.SetPeerPressure(set.MemoryLow, 0)
-	r.do(keyedSend(0, 3000, "x", asGroup))
-	require.EqualValues(t, 3000*160, r.m.b.Memory().Total)
-	r.m.cfg.Memory.Limit = 1000
-	reported, _ := r.m.ReportedPressure()
-	require.Equal(t, set.MemoryOK, reported)
-}
-
 func TestFullMemoryRefusesOnlyMessagesThatNeedIt(t *testing.T) {
 	relief := map[string]func(*rig){
 		"the ids of an idle queue expire": func(r *rig) { r.pass(time.Minute + time.Second) },

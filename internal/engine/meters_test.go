@@ -8,13 +8,11 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/broker"
-	"github.com/opencmq/cmq/internal/core/command"
 )
 
 // An hour's usage reaches the ledger even if there is no traffic when the hour ends, and across a change of leader.
 func TestHourGoesToTheLedger(t *testing.T) {
 	r := newRig(t)
-	r.raise(api.FeatureUsageMeteringInSet)
 	r.open(nil)
 	r.send("a", "bcd")
 	r.restart()
@@ -54,26 +52,12 @@ func TestHourGoesToTheLedger(t *testing.T) {
 	require.Zero(t, sums(after.Meters))
 }
 
-// Joined requests are counted individually only from their feature level on. Below it, a replica of release 0.1.0 may have to read
-// the entry.
-func TestJoinedRequestsCountEachFromTheirLevelOn(t *testing.T) {
+func TestJoinedRequestsCountEach(t *testing.T) {
 	r := newRig(t)
 	r.open(nil)
-	exchange := func() {
-		r.do(api.Request{Call: &api.Send{Bodies: [][]byte{{1}, {2}, {3}}, Joined: true}})
-		got := r.do(api.Request{Call: &api.Receive{Max: 5, Joined: true}})
-		r.do(api.Request{Call: &api.Delete{Handles: append(got.Deliveries(), 1), Joined: true}})
-	}
-	exchange()
-	for _, data := range r.log {
-		batch, err := command.Parse(data)
-		require.NoError(t, err)
-		for op, it := new(command.Op), batch.Ops(); it.Next(op); {
-			require.False(t, api.IsJoined(op.Call))
-		}
-	}
-	r.raise(api.FeatureJoinedRequests)
-	exchange()
+	r.do(api.Request{Call: &api.Send{Bodies: [][]byte{{1}, {2}, {3}}, Joined: true}})
+	got := r.do(api.Request{Call: &api.Receive{Max: 5, Joined: true}})
+	r.do(api.Request{Call: &api.Delete{Handles: append(got.Deliveries(), 1), Joined: true}})
 	requests := uint64(0)
 	api.ReadMetered(r.do(api.Request{Call: &api.ReadMeters{}}).Meters, func(one *api.Metered) { requests += one.Counts.Requests })
 	require.EqualValues(t, 9, requests)

@@ -110,16 +110,6 @@ func TestFailbackWithManyRangesReplacesNothing(t *testing.T) {
 	require.Less(t, p.b.wire.bytes, listedBodySize)
 }
 
-func TestSiteOfAnEarlierReleaseGetsOneList(t *testing.T) {
-	p, all := sitesWithManyRanges(t)
-	p.b.m.cfg.SharedLevel = func() api.SharedLevel { return api.FeaturePagedRanges - 1 }
-	p.a.wire.pages = 0
-	p.pass(2 * time.Second)
-	require.Zero(t, p.a.wire.pages)
-	require.Less(t, p.a.wire.bytes, listedBodySize)
-	p.requireAfterFailover(all)
-}
-
 func TestRestartedMoveOmitsTheLanesOfAllPages(t *testing.T) {
 	from, to := twoSets(t, 0, nil)
 	sendInLanes(from, func() {})

@@ -65,7 +65,7 @@ func (w *fakeLink) Send(_ api.LinkMode, changeBatches []byte, done func([]byte, 
 			for _, change := range batch.Changes {
 				batch, err := command.Parse(change.Batch)
 				require.NoError(w.to.t, err)
-				require.Equal(w.to.t, api.SetLevel(api.Level2), batch.Level, "the other site may run release 0.2.0")
+				require.Equal(w.to.t, api.SetLevel(api.Level2), batch.Level, "see SetLevel.ForReplication")
 			}
 		}
 		if reply.Err != nil { // answer as the receiving site does for a refusal

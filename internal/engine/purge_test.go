@@ -25,9 +25,8 @@ func TestPendingDeferredPurgeDeletesNothing(t *testing.T) {
 }
 
 // rigWithGroup sends three messages to one group of a FIFO shard, and receives the first two.
-func rigWithGroup(t *testing.T, level api.SetLevel) (r *rig, ask func(api.Call) *api.Reply, handles []api.Handle) {
+func rigWithGroup(t *testing.T) (r *rig, ask func(api.Call) *api.Reply, handles []api.Handle) {
 	r = newRig(t)
-	r.do(api.Request{Call: &api.RaiseLevel{Level: level}})
 	ask = func(call api.Call) *api.Reply { return r.do(api.Request{Shard: api.QueueID(30).Shard(0), Call: call}) }
 	ask(&api.OpenShard{Version: 1, Attributes: api.ShardAttributes{
 		VisibilityTimeout: time.Minute, MsgRetention: time.Hour, Groups: api.GroupPolicy{FIFO: true},
@@ -41,23 +40,19 @@ func rigWithGroup(t *testing.T, level api.SetLevel) (r *rig, ask func(api.Call) 
 	return r, ask, api.HandlesOf(ask(&api.Receive{Max: 2, ReceiveOptions: api.AllReceiveOptions}).Messages)
 }
 
-func TestPurgeAtLevel5IsRefusedWhileADeadLetterWaits(t *testing.T) {
-	_, ask, handles := rigWithGroup(t, api.Level5)
+func TestPurgeKeepsADeadLetterThatWaitsForItsGroup(t *testing.T) {
+	_, ask, handles := rigWithGroup(t)
 	ask(&api.DeadLetterNow{Handles: handles[1:]})
-	require.Equal(t, errWaitingDeadLetters, ask(new(api.Clear)).Err)
+	require.Nil(t, ask(new(api.Clear)).Err)
+	require.Equal(t, []string{"b"}, bodies(ask(&api.TransferList{Max: 9}).Messages))
 }
 
 func TestDeadLetterByIDIsListedAtOnceAndOutlivesRetentionAndPurge(t *testing.T) {
-	for _, level := range []api.SetLevel{api.Level5, api.Level6} {
-		r, ask, _ := rigWithGroup(t, level)
-		ask(&api.ChangeMessage{At: api.ShardPosition{Lane: api.FirstGroupLane, Seq: 2}, Change: api.ChangeDeadLetter})
-		if level == api.Level6 {
-			require.Nil(t, ask(new(api.Clear)).Err)
-			r.pass(2 * time.Hour)
-		}
-		r.restart()
-		listed := ask(&api.TransferList{Max: 9}).Messages
-		require.Len(t, listed, 1)
-		require.Equal(t, "c", string(listed[0].Body))
-	}
+	r, ask, _ := rigWithGroup(t)
+	ask(&api.ChangeMessage{At: api.ShardPosition{Lane: api.FirstGroupLane, Seq: 2}, Change: api.ChangeDeadLetter})
+	require.Equal(t, []string{"c"}, bodies(ask(&api.TransferList{Max: 9}).Messages))
+	require.Nil(t, ask(new(api.Clear)).Err)
+	r.pass(2 * time.Hour)
+	r.restart()
+	require.Equal(t, []string{"c"}, bodies(ask(&api.TransferList{Max: 9}).Messages))
 }

@@ -11,7 +11,6 @@ import (
 
 func TestPushStatusSurvivesAChangeOfLeader(t *testing.T) {
 	r := newRig(t)
-	r.do(api.Request{Call: &api.RaiseLevel{Level: api.FeatureFailingMetricInSet}})
 	r.subscribe()
 	r.publish(api.Publication{}, "a")
 	attempt := func(result api.PushResult) {

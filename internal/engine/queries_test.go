@@ -92,7 +92,7 @@ func TestNoQueryWithoutWaitingFrontend(t *testing.T) {
 	ids := r.prepare(1, "a")
 	before := r.index
 	r.pass(time.Hour)
-	require.Equal(t, before, r.index, "no entry is made for it")
+	require.Equal(t, before+1, r.index, "only the end of the metering hour needs an entry")
 	require.EqualValues(t, 0, r.status().Undecided)
 	late, _ := r.parkQueryCall(2, 0)
 	require.Equal(t, ids, asked(late))

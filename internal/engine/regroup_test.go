@@ -17,7 +17,7 @@ func newestRig(t *testing.T, change func(*api.ShardAttributes)) *rig {
 }
 
 func (r *rig) sendKeyedLater(delay time.Duration, keys api.MessageKeys, bodies ...string) []api.MsgID {
-	send := &api.Send{Delay: delay, GroupedDelay: r.m.b.Level() >= api.SetLevel(api.FeatureGroupedDelays)}
+	send := &api.Send{Delay: delay, GroupedDelay: true}
 	for _, b := range bodies {
 		send.Bodies, send.Attributes = append(send.Bodies, []byte(b)), append(send.Attributes, api.PackedAttributes{}.WithKeys(keys))
 	}
@@ -93,24 +93,17 @@ func TestDelayIsChangedByIDAfterRestartAndMove(t *testing.T) {
 	}
 }
 
-func TestDelayedMessageFromBeforeTheUpgradeIsCancelled(t *testing.T) {
-	r := newRig(t)
-	r.do(api.Request{Call: &api.RaiseLevel{Level: api.Level3}})
-	r.open(nil)
-	id := r.sendKeyedLater(time.Hour, api.MessageKeys{}, "old")[0]
-	r.do(api.Request{Call: &api.RaiseLevel{Level: api.Level4}})
+// The message index has no id entries for messages that were sent below level 4. The first cancellation arrives before
+// the raise, and the second after a restart.
+func TestDelayedMessagesOfAnOldLevelAreCancelled(t *testing.T) {
+	r := newOldRig(t, api.Level3, nil)
+	r.applyOld(&api.Send{Delay: time.Hour, Bodies: [][]byte{[]byte("a"), []byte("b")}})
+	sent := r.index
 	r.restart()
-	require.Nil(t, r.changeDelay(api.ChangeDelay{ID: id, Cancel: true}))
-	require.Zero(t, r.status().Delayed)
-}
-
-// Routers send a cancellation as soon as the metadata has its level, which the set reaches later.
-func TestDelayedMessageIsCancelledBeforeItsSetIsUpgraded(t *testing.T) {
-	r := newRig(t)
-	r.do(api.Request{Call: &api.RaiseLevel{Level: api.Level3}})
-	r.open(nil)
-	id := r.sendKeyedLater(time.Hour, api.MessageKeys{}, "old")[0]
-	require.Nil(t, r.changeDelay(api.ChangeDelay{ID: id, Cancel: true}))
+	for slot := range uint16(2) {
+		require.Nil(t, r.changeDelay(api.ChangeDelay{ID: api.NewMsgID(r.set, sent, slot), Cancel: true}))
+		r.restart()
+	}
 	require.Zero(t, r.status().Delayed)
 }
 

@@ -12,11 +12,10 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 )
 
-// countingRig returns a rig with the subscriptions of rig.subscribe at the level that has discard counts, and its log.
+// countingRig returns a rig with the subscriptions of rig.subscribe, and its log.
 func countingRig(t *testing.T) (*rig, *bytes.Buffer) {
 	r, log := newRig(t), new(bytes.Buffer)
 	r.m.cfg.Logger = slog.New(slog.NewTextHandler(log, nil))
-	r.do(api.Request{Call: &api.RaiseLevel{Level: api.FeatureDiscardCountsInSet}})
 	r.subscribe()
 	return r, log
 }
@@ -27,15 +26,21 @@ func (r *rig) discardsOf(id api.SubscriptionID) api.Discards {
 	return status.Discards
 }
 
-// failLastAttempt drops the next message of the subscription pushed.
+// failLastAttempt gives up the next message of the subscription pushed, which keeps it as a failed message.
 func (r *rig) failLastAttempt() {
 	call := &api.Delete{Handles: api.HandlesOf(r.receiveFrom(pushed, 1))}
 	r.do(api.Request{Shard: pushed.Shard(), Call: call, By: api.Caller("").WithPushResult(api.PushResult{Answer: "status 500"})})
 }
 
+// failAndEvict drops the next message of the subscription pushed as undeliverable.
+func (r *rig) failAndEvict() {
+	r.failLastAttempt()
+	require.Nil(r.t, r.do(api.Request{Shard: pushed.Shard(), Call: &api.ChangeFailed{Action: api.EvictFailed}}).Err)
+}
+
 func TestDiscardsAreCountedAndLogged(t *testing.T) {
 	for how, discard := range map[api.Removal]func(r *rig, id api.MsgID){
-		api.DiscardUndeliverable: func(r *rig, _ api.MsgID) { r.failLastAttempt() },
+		api.DiscardUndeliverable: func(r *rig, _ api.MsgID) { r.failAndEvict() },
 		api.DiscardExpired:       func(r *rig, _ api.MsgID) { r.pass(retains + time.Minute) },
 		api.DiscardPurged:        func(r *rig, _ api.MsgID) { r.do(api.Request{Shard: pushed.Shard(), Call: &api.Clear{}}) },
 		api.DiscardRemoved: func(r *rig, _ api.MsgID) {
@@ -77,7 +82,7 @@ func TestDiscardLogHasARateLimit(t *testing.T) {
 	r, log := countingRig(t)
 	for range 30 {
 		r.publish(api.Publication{}, "a")
-		r.failLastAttempt()
+		r.failAndEvict()
 	}
 	require.Equal(t, 1, strings.Count(log.String(), "reason=undeliverable"))
 	r.pass(discardLogPeriod * time.Millisecond)
@@ -93,7 +98,7 @@ func TestLossesAreRecentForAnHour(t *testing.T) {
 	}{{0, 1}, {api.LossMemory - time.Minute, 2}, {api.LossMemory, 1}} {
 		r.pass(step.pause)
 		r.publish(api.Publication{}, "a")
-		r.failLastAttempt()
+		r.failAndEvict()
 		require.Equal(t, step.want, r.loadsNow()[pushed.Shard()].RecentlyLost)
 	}
 	r.pass(api.LossMemory)

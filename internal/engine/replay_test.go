@@ -40,15 +40,12 @@ func TestReplaySkipsOnlyAMessageThatNoReplicaHas(t *testing.T) {
 	require.EqualValues(t, 1, r.m.replayStatus(pushed.Shard()).Missed)
 }
 
-func TestReplayKeepsTheBeginningOfTheHistoryOnlyIfBothSitesKnowThatField(t *testing.T) {
-	for _, level := range []api.SharedLevel{api.FeatureHistoryBegins - 1, api.FeatureHistoryBegins} {
-		r := historyRig(t)
-		r.m.cfg.SharedLevel = func() api.SharedLevel { return level }
-		r.subscribe()
-		call := &api.Replay{Start: api.ReplayStart{From: start - 2000, HistoryBegins: start - 1000}}
-		require.Nil(t, r.do(api.Request{Shard: pushed.Shard(), Call: call}).Err)
-		require.Equal(t, level < api.FeatureHistoryBegins, r.m.replayStatus(pushed.Shard()).HistoryBegins.IsZero())
-	}
+func TestReplayKeepsTheBeginningOfTheHistory(t *testing.T) {
+	r := historyRig(t)
+	r.subscribe()
+	call := &api.Replay{Start: api.ReplayStart{From: start - 2000, HistoryBegins: start - 1000}}
+	require.Nil(t, r.do(api.Request{Shard: pushed.Shard(), Call: call}).Err)
+	require.Equal(t, start-1000, r.m.replayStatus(pushed.Shard()).HistoryBegins.UnixMilli())
 }
 
 func TestReplayWaitsForDiskSpace(t *testing.T) {

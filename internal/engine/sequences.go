@@ -30,8 +30,11 @@ func (m *Machine) withSequenceNumbers(topic api.ShardID, publish *api.Publish) *
 
 // orderOf returns the api.Message.Order of a message in a group, or 0 if the message keeps the number of an earlier release.
 func (cfg *Config) orderOf(shown broker.DisplayClock, arrived int64, seq uint64) uint64 {
-	if cfg.SequenceNumbersFrom != nil && shown.At(arrived) < cfg.SequenceNumbersFrom() {
-		return 0
+	if cfg.SequenceNumbersFrom != nil {
+		from := cfg.SequenceNumbersFrom()
+		if from == 0 || shown.At(arrived) < from {
+			return 0
+		}
 	}
 	return api.OrderOf(arrived, seq)
 }

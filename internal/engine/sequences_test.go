@@ -58,3 +58,14 @@ func TestSequenceNumbersOfAFIFOTopic(t *testing.T) {
 		require.NotEqual(t, topic.DedupShard(), id)
 	})
 }
+
+func TestMessagesHaveAnOrderOnlyFromTheTimeInTheMetadata(t *testing.T) {
+	for from, hasOrder := range map[int64]bool{0: false, 1: true, start: true, start + 1: false} {
+		r := newRig(t)
+		r.m.cfg.SequenceNumbersFrom = func() int64 { return from }
+		r.open(func(a *api.ShardAttributes) { a.Groups.FIFO = true })
+		order := r.do(keyedSend(0, 1, "a", asGroup)).Orders[0]
+		require.Equal(t, hasOrder, order != 0, "from %d", from)
+		require.Equal(t, order, r.receive(1)[0].Order)
+	}
+}

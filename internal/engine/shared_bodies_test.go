@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"bytes"
 	"fmt"
 	"math/rand/v2"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/codec"
 	"github.com/opencmq/cmq/internal/core/broker"
 	"github.com/opencmq/cmq/internal/core/command"
 	"github.com/opencmq/cmq/internal/store"
@@ -132,20 +134,55 @@ func (r *rig) storedBodies() (n int) {
 type topicMove struct {
 	from, to *rig
 	next     *api.Export
+	unshares bool // see unshared
 }
 
 func beginTopicMove(from, to *rig, epoch uint64) *topicMove {
 	host := to.step(topic.Shard(), api.Handover{Step: api.StepPrepareCopy, Epoch: epoch, Topic: true})
 	from.step(topic.Shard(), api.Handover{Step: api.StepAllowExport, Epoch: epoch, Topic: true})
-	return &topicMove{from, to, &api.Export{Epoch: epoch, Copy: host.Copy, LaneEnds: host.LaneEnds}}
+	return &topicMove{from: from, to: to, next: &api.Export{Epoch: epoch, Copy: host.Copy, LaneEnds: host.LaneEnds}}
 }
 
 func (m *topicMove) carry() (caughtUp bool) {
 	reply := m.from.do(api.Request{Shard: topic.Shard(), Call: m.next})
 	require.Nil(m.from.t, reply.Err)
+	if m.unshares {
+		reply.Payload = unshared(m.from.t, reply.Payload)
+	}
 	require.Nil(m.to.t, m.to.do(api.Request{Shard: topic.Shard(), Call: &api.Follow{Changes: reply.Payload}}).Err)
 	m.next = &api.Export{Epoch: m.next.Epoch, Feed: reply.Feed}
 	return reply.CaughtUp
+}
+
+// unshared returns the changes of an export with one body for each position, in the order of the subscriptions.
+func unshared(t *testing.T, payload []byte) []byte {
+	var changes command.FeedBatch
+	form := codec.FormOf(payload)
+	changes.Fields(&form)
+	require.NoError(t, form.End())
+	for i, data := range changes.Batches {
+		batch, err := command.Parse(data)
+		require.NoError(t, err)
+		var op command.Op
+		ops := batch.Ops()
+		ops.Next(&op)
+		shared, ok := op.Call.(*command.StageShared)
+		if !ok {
+			continue
+		}
+		b := command.NewBuilder()
+		b.Reset(batch.Header)
+		for _, run := range shared.Runs {
+			stored := make([]command.Stored, run.N)
+			for k := range run.N {
+				stored[k], err = command.ReadSlot(bytes.NewReader(data), run.Slot+k)
+				require.NoError(t, err)
+			}
+			b.AddStored(command.Op{Shard: run.Shard, Call: &command.Stage{Runs: []command.Staged{run.Staged}}}, stored)
+		}
+		changes.Batches[i] = b.Finish(0)
+	}
+	return codec.Append(nil, fieldsOfChanges, &changes)
 }
 
 // relayLaneEnds passes all pages of the copy's lane ends to the source.
@@ -170,18 +207,17 @@ func (m *topicMove) finish() {
 	m.from.step(topic.Shard(), api.Handover{Step: api.StepCleanUp, Epoch: m.next.Epoch})
 }
 
-func setsAt(t *testing.T, level api.SetLevel, exportBytes int) (a, b *rig) {
+func setsExporting(t *testing.T, exportBytes int) (a, b *rig) {
 	a, b = newRig(t), newRigOf(t, 4, start)
 	for _, r := range []*rig{a, b} {
 		r.m.cfg.ExportBytes = exportBytes
-		r.do(api.Request{Call: &api.RaiseLevel{Level: level}})
 	}
 	return a, b
 }
 
 func TestMovedTopicHasEachBodyOnce(t *testing.T) {
 	for _, exportBytes := range []int{256, 2000, 1 << 20} {
-		a, b := setsAt(t, api.NewestLevel, exportBytes)
+		a, b := setsExporting(t, exportBytes)
 		subs := newBacklogs(a, 5, api.SitePolicy{})
 		subs.fill(a)
 		want, _ := subs.counts()
@@ -206,7 +242,7 @@ func TestMovedTopicHasEachBodyOnce(t *testing.T) {
 func TestGroupsShareBodiesWithTheHistory(t *testing.T) {
 	const perGroup = 2
 	subscriptions, groups := 3, tier.Size(50, 10_000)
-	a, b := setsAt(t, api.NewestLevel, exportBytes)
+	a, b := setsExporting(t, exportBytes)
 	history := (&api.Topic{ID: topic, Version: 1, Rewind: 24 * time.Hour}).HistorySpec()
 	require.Nil(t, a.do(api.Request{Shard: topic.HistoryShard(), Call: history}).Err)
 	subs := newBacklogs(a, subscriptions, api.SitePolicy{})
@@ -240,18 +276,18 @@ func TestGroupsShareBodiesWithTheHistory(t *testing.T) {
 	require.Equal(t, subs.want[0][:10], bodies(b.receiveFrom(late, 10)))
 }
 
-// Below the level, the bodies are in the order of the subscriptions. Each lane of a later seed must still ascend.
-func TestTopicThatWasMovedBelowTheLevelKeepsItsMessages(t *testing.T) {
-	a, b := setsAt(t, api.FeatureSharedBodiesInMoves-1, 2000)
+// A move below level 9 has stored the bodies in the order of the subscriptions. Each lane of a later seed must still ascend.
+func TestTopicThatWasMovedWithoutSharedBodiesKeepsItsMessages(t *testing.T) {
+	a, b := setsExporting(t, 1<<20)
 	subs := newBacklogs(a, 5, api.SitePolicy{})
 	subs.fill(a)
-	beginTopicMove(a, b, 2).finish()
+	move := beginTopicMove(a, b, 2)
+	move.unshares = true
+	move.finish()
 	_, positions := subs.counts()
 	require.Equal(t, positions, b.storedBodies())
 
-	for _, r := range []*rig{a, b} {
-		r.do(api.Request{Call: &api.RaiseLevel{Level: api.NewestLevel}})
-	}
+	b.m.cfg.ExportBytes = 2000
 	subs.publish(b, 10)
 	before := a.storedBodies()
 	beginTopicMove(b, a, 3).finish()
@@ -260,7 +296,7 @@ func TestTopicThatWasMovedBelowTheLevelKeepsItsMessages(t *testing.T) {
 }
 
 func TestSharedBodiesBeforeAnUnreadableOneAreNotSentAgain(t *testing.T) {
-	a, b := setsAt(t, api.NewestLevel, 1000)
+	a, b := setsExporting(t, 1000)
 	subs := newBacklogs(a, 3, api.SitePolicy{})
 	subs.publish(a, 6)
 	subs.publish(a, 6, 1, 2)
@@ -278,7 +314,7 @@ func TestSharedBodiesBeforeAnUnreadableOneAreNotSentAgain(t *testing.T) {
 }
 
 func TestPartOfASeedHasALimitedNumberOfPositions(t *testing.T) {
-	a, b := setsAt(t, api.NewestLevel, minExportBytes)
+	a, b := setsExporting(t, minExportBytes)
 	subs := newBacklogs(a, 100, api.SitePolicy{})
 	subs.publish(a, 100)
 	beginTopicMove(a, b, 2).carry()
@@ -286,46 +322,36 @@ func TestPartOfASeedHasALimitedNumberOfPositions(t *testing.T) {
 }
 
 func TestSeededTopicHasEachBodyOnce(t *testing.T) {
-	for level, shares := range map[api.SharedLevel]bool{
-		api.FeatureSharedBodiesInSeeds - 1: false, api.FeatureSharedBodiesInSeeds: true,
-	} {
-		p := twoSites(t, api.SiteAsync, nil)
-		subs := newBacklogs(p.a, 5, api.SitePolicy{Mode: api.SiteAsync, Home: 1})
-		subs.publish(p.a, 3) // the mirror has these before the outage
-		p.pass(time.Second)
-		require.Equal(t, 3, p.b.storedBodies())
-		p.partition(true)
-		subs.fill(p.a)
-		for range 8 { // enough for several parts
-			subs.publish(p.a, 100)
-		}
-		p.a.restart()
-		p.a.m.cfg.SharedLevel = func() api.SharedLevel { return level }
-		p.a.wire.down, p.b.wire.down = false, false
-		interrupted := false
-		for range 200 {
-			p.a.pass(100 * time.Millisecond)
-			if len(p.a.wire.waiting) > 0 {
-				p.a.wire.next(false)
-			}
-			if !interrupted && p.b.storedBodies() > 3 {
-				require.Less(t, p.b.storedBodies(), 800)
-				interrupted = true
-				p.a.wire.waiting = nil
-				p.a.restart()
-				p.a.m.cfg.SharedLevel = func() api.SharedLevel { return level }
-				p.b.restart()
-			}
-		}
-		p.pass(time.Second)
-		want, positions := subs.counts()
-		if shares {
-			require.InDelta(t, want, p.b.storedBodies(), 3, "the first three may be deleted")
-		} else {
-			require.InDelta(t, positions, p.b.storedBodies(), 15)
-		}
-		promote := &api.MirrorControl{Step: api.MirrorPromote, SwitchID: 18, Topic: true}
-		require.Nil(t, p.b.do(api.Request{Shard: topic.Shard(), Call: promote}).Err)
-		subs.check(p.b)
+	p := twoSites(t, api.SiteAsync, nil)
+	subs := newBacklogs(p.a, 5, api.SitePolicy{Mode: api.SiteAsync, Home: 1})
+	subs.publish(p.a, 3) // the mirror has these before the outage
+	p.pass(time.Second)
+	require.Equal(t, 3, p.b.storedBodies())
+	p.partition(true)
+	subs.fill(p.a)
+	for range 8 { // enough for several parts
+		subs.publish(p.a, 100)
 	}
+	p.a.restart()
+	p.a.wire.down, p.b.wire.down = false, false
+	interrupted := false
+	for range 200 {
+		p.a.pass(100 * time.Millisecond)
+		if len(p.a.wire.waiting) > 0 {
+			p.a.wire.next(false)
+		}
+		if !interrupted && p.b.storedBodies() > 3 {
+			require.Less(t, p.b.storedBodies(), 800)
+			interrupted = true
+			p.a.wire.waiting = nil
+			p.a.restart()
+			p.b.restart()
+		}
+	}
+	p.pass(time.Second)
+	want, _ := subs.counts()
+	require.InDelta(t, want, p.b.storedBodies(), 3, "the first three may be deleted")
+	promote := &api.MirrorControl{Step: api.MirrorPromote, SwitchID: 18, Topic: true}
+	require.Nil(t, p.b.do(api.Request{Shard: topic.Shard(), Call: promote}).Err)
+	subs.check(p.b)
 }

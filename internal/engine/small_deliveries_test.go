@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -16,6 +17,15 @@ func transferOf(n, size int) api.Request {
 		call.Bodies, call.IDs = append(call.Bodies, make([]byte, size)), append(call.IDs, api.MsgID(i+1))
 	}
 	return api.Request{Call: call}
+}
+
+// asSpread returns a Spread that gives the test shard the messages of a transfer.
+func asSpread(call *api.Transfer) *api.Spread {
+	share := api.Share{Shard: testShard, From: call.From}
+	for i := range call.IDs {
+		share.Indexes = append(share.Indexes, uint16(i))
+	}
+	return &api.Spread{IDs: call.IDs, Bodies: call.Bodies, Shares: []api.Share{share}}
 }
 
 func TestFullSetTakesOnlySmallDeliveries(t *testing.T) {
@@ -43,7 +53,12 @@ func TestFullSetTakesOnlySmallDeliveries(t *testing.T) {
 			r.receive(16)
 		}
 		r.m.SetSpace(c.level)
-		if err := r.do(transferOf(c.n, c.size)).Err; c.want {
+		req := transferOf(c.n, c.size)
+		if c.level == set.SpaceSoft { // every Transfer passes here
+			req.Call = asSpread(req.Call.(*api.Transfer))
+		}
+		reply := r.do(req)
+		if err := cmp.Or(reply.Err, cmp.Or(reply.Errors...)); c.want {
 			require.Nil(t, err, name)
 		} else {
 			require.Equal(t, api.ErrDiskFull, err, name)
@@ -75,18 +90,13 @@ func TestFullSetJudgesEachShareOfASpread(t *testing.T) {
 
 func TestMovedMessagesPassUntilTheHardThreshold(t *testing.T) {
 	for name, c := range map[string]struct {
-		features api.SetLevel
-		space    set.Space
-		refusal  *api.Error
+		space   set.Space
+		refusal *api.Error
 	}{
-		"soft": {features: api.NewestLevel, space: set.SpaceSoft},
-		"hard": {features: api.NewestLevel, space: set.SpaceHard, refusal: api.ErrDiskFull},
-		"receives would stop at the hard threshold": {
-			features: api.FeatureReceivesPastHard - 1, space: set.SpaceSoft, refusal: api.ErrDiskFull,
-		},
+		"soft": {space: set.SpaceSoft},
+		"hard": {space: set.SpaceHard, refusal: api.ErrDiskFull},
 	} {
 		r := newRig(t)
-		require.Nil(t, r.do(api.Request{Call: &api.RaiseLevel{Level: c.features}}).Err)
 		r.open(nil)
 		for range fewMessages {
 			r.send("x")

@@ -345,15 +345,16 @@ func TestRetentionOfThousandsOfDelayedLanes(t *testing.T) {
 	}
 	r.settle()
 	require.EqualValues(t, lanes, r.status().Delayed)
+	r.pass(3 * time.Hour)
+	require.EqualValues(t, lanes, r.status().Active)
 	a, _, _ := r.m.b.Attributes(testShard)
 	a.MsgRetention = time.Minute
 	require.Nil(t, r.do(api.Request{Call: &api.SetShard{Version: 2, Attributes: a}}).Err)
 	r.restart()
-	r.pass(59 * time.Second)
-	require.EqualValues(t, lanes, r.status().Delayed)
+	require.NotEmpty(t, r.live(), "one scan does not reach all lanes")
 	r.pass(10 * time.Second)
-	require.Zero(t, r.status().Delayed)
 	require.Empty(t, r.live())
+	require.Zero(t, r.status().Active)
 }
 
 func TestLiveListsPreparedMessagesThatASeedHasDeliveredBeforeItsState(t *testing.T) {

@@ -35,10 +35,20 @@ func (m *Machine) submit(now int64, c *Call, req api.Request, done resultHandler
 		c.finish(nil, api.ErrExpired)
 		return
 	}
+	if m.awaitsFloor(req.Call) {
+		m.holdForFloor(c)
+		return
+	}
 	if m.queue.isFullFor(c, m.now) || m.congestedFor(c) {
 		m.refuseForBacklog(c)
 		return
 	}
+	m.dispatch(c)
+}
+
+// dispatch checks a request that the leader has accepted against the state of the set, and passes it to its handler.
+func (m *Machine) dispatch(c *Call) {
+	req := c.req
 	if m.transferHold != nil && isTransferStep(req.Call.Kind()) {
 		c.finish(nil, api.ErrBusy)
 		return

@@ -33,7 +33,7 @@ func (w *TimedWork) Add(other TimedWork) {
 // RunTimedWork starts all work that is due at the cluster time now, and describes the remaining work. pushed lists the shards that
 // push workers poll. For those shards, the end of a lock or a delay counts as work, because it starts a delivery.
 func (m *Machine) RunTimedWork(now int64, pushed []api.ShardID) TimedWork {
-	if !m.leading {
+	if !m.leading || m.belowFloor() {
 		return TimedWork{Busy: true}
 	}
 	m.Due(now)

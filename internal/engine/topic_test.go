@@ -320,6 +320,7 @@ func TestSpreadOfMissingMessagesIsRefused(t *testing.T) {
 // Expired messages do not take up the quota of arriving messages.
 func TestRetentionMakesRoomForShares(t *testing.T) {
 	r := newRig(t)
+	r.stopKeepalive()
 	r.open(func(a *api.ShardAttributes) { a.MsgRetention, a.MaxMsgHeapNum = time.Minute, 1 })
 	r.send("old")
 	r.now += time.Minute.Milliseconds() + 1
