@@ -29,7 +29,7 @@ func (m *Machine) ObserveWallOffset(ms int64) { m.wallOffset = ms }
 // valid when it began, and the offset needs no entry of its own.
 func (m *Machine) addWallOffset() {
 	change := m.wallOffset - m.b.WallOffset()
-	if m.b.Level() >= api.FeatureWallOffset && max(change, -change) > wallOffsetTolerance {
+	if max(change, -change) > wallOffsetTolerance {
 		m.builder.Add(command.Op{Call: &command.SetWallOffset{Offset: m.wallOffset}})
 	}
 }

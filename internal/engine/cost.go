@@ -31,9 +31,6 @@ func (c *Call) isUnmeasured() bool {
 func (m *Machine) estimateSteps(req api.Request) (steps int) {
 	switch call := req.Call.(type) {
 	case *api.Publish:
-		if m.b.Level() < api.FeatureIndexedPublish {
-			return m.b.CountSubscriptions(req.Shard) * broker.StepsPerShare
-		}
 		return m.b.CountCandidates(req.Shard, &call.Publication) * broker.StepsPerShare
 	case *api.Receive:
 		return max(call.Max, 0) * stepsPerMessage

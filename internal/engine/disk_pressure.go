@@ -35,8 +35,8 @@ func (m *Machine) SetSpace(level set.Space) {
 	}
 }
 
-// ReportsReserve implements set.ReserveReporter.
-func (m *Machine) ReportsReserve() bool { return m.b.Level() >= api.FeatureReceivesPastHard }
+// ReportsReserve reports that the replicas may report set.SpaceReserve.
+func (m *Machine) ReportsReserve() bool { return true }
 
 // diskRefuses reports whether the disks are too full for a request. Whatever adds bodies stops where sends stop, except
 // for moved messages, small deliveries, and what is needed to empty the disks. For the shares of a Spread, see
@@ -60,9 +60,9 @@ func (m *Machine) diskRefuses(req api.Request) bool {
 			return m.space >= set.SpaceReserve
 		case req.Shard.Internal(): // records that wait enlarge the snapshots of their source
 			return m.space >= set.SpaceHard
-		case m.space == set.SpaceSoft && m.ReportsReserve():
+		case m.space == set.SpaceSoft:
 			// Dead letters and a job's messages leave their source, where they could expire. They may use the space
-			// down to the hard threshold, unless the feature level is so low that receives would stop there.
+			// down to the hard threshold.
 			return false
 		}
 		return !m.admitsDelivery(req.Shard, delivery{}, deliveryOf(call.Bodies))

@@ -117,7 +117,7 @@ func (e *expiry) scanLanes(s *shard, from int64, skipYoung bool) (scan laneScan)
 		return laneScan{lookup: e.refs.lookup(), expires: math.MaxInt64, window: math.MaxInt64}
 	}
 	now := e.timeOf(s.id)
-	p := ageScan{lookup: e.refs.lookup(), shard: s.id, level: e.b.Level(), now: e.b.TimeOf(s.id, e.now)}
+	p := ageScan{lookup: e.refs.lookup(), shard: s.id, now: e.b.TimeOf(s.id, e.now)}
 	// Downtime, in which no consumer could receive, does not count for retention. It does count for the time to live, which moves a
 	// message instead of deleting it, and for the rewind window, because a rewind names a point in time.
 	var downtimes broker.Downtimes
@@ -136,7 +136,7 @@ func (e *expiry) scanLanes(s *shard, from int64, skipYoung bool) (scan laneScan)
 		shortest = min(shortest, a.Rewind.Milliseconds())
 	}
 	// The rewind window counts from the send times, which the number of a delayed lane does not tell.
-	agesFromDueTime := a.Rewind <= 0 && p.level >= api.FeatureRetentionFromDueTime
+	agesFromDueTime := a.Rewind <= 0
 	youngLane := int64(0)
 	visit := func(l broker.LaneInfo) bool {
 		if scan.lanes == scanLimit {
@@ -161,7 +161,7 @@ func (e *expiry) scanLanes(s *shard, from int64, skipYoung bool) (scan laneScan)
 		if a.Rewind > 0 {
 			mark.Floor = p.firstYounger(l.Lane, a.Rewind.Milliseconds(), max(l.Floor, mark.Low), l.Cursor, &window)
 		}
-		if a.Rewind > 0 && l.Skips && e.sharedLevel() >= api.FeatureRewindWindowBeyondCursor {
+		if a.Rewind > 0 && l.Skips {
 			lo, hi := e.b.Skipped(s.id, l.Lane)
 			if young := p.firstYounger(l.Lane, a.Rewind.Milliseconds(), lo, hi, &window); young > lo {
 				mark.Floor = young
@@ -216,7 +216,6 @@ func (e *expiry) scanLanes(s *shard, from int64, skipYoung bool) (scan laneScan)
 type ageScan struct {
 	lookup
 	shard  api.ShardID
-	level  api.SetLevel
 	now    int64
 	next   int64
 	since  int64 // the Since of the lane
@@ -226,7 +225,7 @@ type ageScan struct {
 // firstUnexpired returns the first position in [from, to) whose message has been receivable for less than age. It lowers *next to
 // the time at which that message reaches the age. All messages of a delayed lane become receivable at the same time.
 func (p *ageScan) firstUnexpired(lane, age int64, from, to uint64, next *int64) uint64 {
-	if api.DueTimeOf(lane) == 0 || p.level < api.FeatureRetentionFromDueTime || from >= to {
+	if api.DueTimeOf(lane) == 0 || from >= to {
 		return p.firstYounger(lane, age, from, to, next)
 	}
 	if lane <= p.now-age {

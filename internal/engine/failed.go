@@ -7,7 +7,7 @@ import (
 )
 
 // keepingFailed returns the command to log for a Delete or a Forget. If the request says that a subscription gives the
-// messages up, that is a Fail. The leader decides this, so it also holds for the agents of earlier releases.
+// messages up, that is a Fail.
 func (m *Machine) keepingFailed(req *api.Request, call api.Call) api.Call {
 	var fail command.Fail
 	switch c := call.(type) {
@@ -19,7 +19,7 @@ func (m *Machine) keepingFailed(req *api.Request, call api.Call) api.Call {
 		fail.Number, fail.Cause = c.Number, c.Cause
 		fail.Reason, _ = req.By.Removal()
 	}
-	if !fail.Reason.IsFailure() || m.b.Subscriber(req.Shard) == nil || m.sharedLevel() < api.FeatureFailedMessages {
+	if !fail.Reason.IsFailure() || m.b.Subscriber(req.Shard) == nil {
 		return call
 	}
 	return new(fail)
@@ -53,11 +53,7 @@ func (m *Machine) SetFullByReports(full bool) {
 // maybeRemoveFailed moves a shard's failed messages to its dead-letter queue, a part at a time. If they cannot go
 // there, it evicts them while a majority of the replicas report full disks.
 func (m *Machine) maybeRemoveFailed(s *shard) {
-	if s.removingFailed {
-		return
-	}
-	action, pending := m.failedAction(s)
-	if !pending {
+	if s.removingFailed || m.failedAction(s) == 0 {
 		return
 	}
 	s.removingFailed = true
@@ -65,12 +61,8 @@ func (m *Machine) maybeRemoveFailed(s *shard) {
 		s.removingFailed = false
 		m.maybeRemoveFailed(s)
 	}
-	pause := int64(failedInterval)
-	if action == 0 {
-		pause = recheckDelay
-	}
-	m.alarms.set(m.now+pause, func(now int64) {
-		if action, _ := m.failedAction(s); action != 0 {
+	m.alarms.set(m.now+failedInterval, func(now int64) {
+		if action := m.failedAction(s); action != 0 {
 			m.Submit(now, api.Request{Shard: s.id, Call: &api.ChangeFailed{Action: action}}, again)
 		} else {
 			again(nil, nil)
@@ -78,23 +70,22 @@ func (m *Machine) maybeRemoveFailed(s *shard) {
 	})
 }
 
-// failedAction returns what must happen to a shard's failed messages now, or 0. pending is also true while they wait for
-// the feature level, because no event tells a set that the other site has reached it.
-func (m *Machine) failedAction(s *shard) (action api.FailedAction, pending bool) {
+// failedAction returns what must happen to a shard's failed messages now, or 0.
+func (m *Machine) failedAction(s *shard) api.FailedAction {
 	if m.b.Failed(s.id) == 0 || !m.leading || m.views.byID[s.id] != s || !m.b.Serves(s.id) {
-		return 0, false
+		return 0
 	}
 	a, _, _ := m.b.Attributes(s.id)
 	switch {
-	case a.DeadLetter.Queue != 0 && m.sharedLevel() >= api.FeatureKeptDeadLetters:
+	case a.DeadLetter.Queue != 0:
 		if !m.isOutbox(s.id) && m.b.TransferCount(s.id) >= shortTransferList { // an outbox has its whole backlog on that list
-			return 0, false
+			return 0
 		}
-		return api.DeadLetterFailed, true
+		return api.DeadLetterFailed
 	case m.evicts:
-		return api.EvictFailed, true
+		return api.EvictFailed
 	}
-	return 0, a.DeadLetter.Queue != 0
+	return 0
 }
 
 // isOutbox reports whether a shard belongs to a subscription that delivers to a queue.

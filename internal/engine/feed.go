@@ -104,16 +104,13 @@ func (ex *exporter) export(c *Call, ask *api.Export) {
 	}
 	if len(ask.LaneEnds) > 0 && f.seed == nil && f.next == 1 {
 		f.holdings.AddLaneEnds(ask.LaneEnds)
-		if ex.b.Level() >= api.FeaturePagedLaneEnds { // a further page may follow
-			ex.finishExport(c, f, new(seed.Buffer))
-			return
-		}
+		ex.finishExport(c, f, new(seed.Buffer)) // a further page may follow
+		return
 	}
 	// A seed in progress continues even if its state is outdated. Its messages are still useful, and finding out which messages are
 	// missing takes time proportional to the size of the unit.
 	if f.seed == nil && f.needsSeed {
 		f.seed, f.backlog, f.bytes, f.needsSeed = seed.Freeze(ex.b, unit, ex.now), nil, 0, false
-		f.seed.SharesBodies = ex.b.Level() >= api.FeatureSharedBodiesInMoves
 	}
 	f.adaptPartSize(ex.now, ex.cfg.exportBytes())
 	l := &seed.Buffer{Limit: f.partBytes}

@@ -45,7 +45,7 @@ type folding struct {
 // take no memory. Their locations and send times are read from the references and become part of the log entry.
 func (fo *folder) fold(id api.ShardID) {
 	n, least := fo.b.Spent(id), fo.cfg.minFoldLanes()
-	if n < least || fo.b.Level() < api.FeatureLaneFolding || fo.space > set.SpaceOK || fo.b.Role(id) != broker.Active {
+	if n < least || fo.space > set.SpaceOK || fo.b.Role(id) != broker.Active {
 		return
 	}
 	if _, mirrored := fo.b.Mirror(id); mirrored { // a fold names storage locations, which differ at the mirror

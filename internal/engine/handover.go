@@ -42,8 +42,6 @@ func (m *Machine) refuseIfSealed(c *Call, s *shard) bool {
 func (m *Machine) handover(c *Call, call *api.Handover) {
 	arrives := call.Step == api.StepOpen || call.Step == api.StepPrepareCopy
 	switch {
-	case m.b.Level() < api.FeatureRelocationInSet, call.FromShard != 0 && m.b.Level() < api.FeaturePagedLaneEnds:
-		c.refuse(api.ErrUpgradePending)
 	case call.Step == 0 || call.Step >= api.StepEnd:
 		c.refuse(api.ErrParameters)
 	case call.Step == api.StepCleanUp && m.mirrors.StillReplies(c.req.Shard):
@@ -129,8 +127,6 @@ func (m *Machine) follow(c *Call, call *api.Follow) {
 		m.refuseFull(c)
 	case f.Empty():
 		c.finish(&Result{Reply: api.Reply{Progress: api.ProgressReversible}}, nil)
-	case m.b.Level() < api.FeatureRelocationInSet:
-		c.refuse(api.ErrUpgradePending)
 	default:
 		c.follow = f
 		m.enqueue(c)

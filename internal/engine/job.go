@@ -9,10 +9,6 @@ import (
 
 // job handles a call about the job of a shard. A call that only asks for the progress needs no log entry.
 func (m *Machine) job(c *Call, call *api.Job) {
-	if m.b.Level() < api.FeatureJobsInSet {
-		c.refuse(api.ErrUpgradePending)
-		return
-	}
 	if call.Spec != nil || call.State != 0 || call.Batch != nil || call.TakeBack != 0 {
 		m.enqueue(c)
 		return

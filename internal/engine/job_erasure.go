@@ -10,9 +10,6 @@ const redactionPause = 1000
 
 // redactedSpec returns the specification that a job keeps after its end, or nil if the stored one stays.
 func (m *Machine) redactedSpec(shard api.ShardID, id uint64) []byte {
-	if m.sharedLevel() < api.FeatureJobRedaction {
-		return nil
-	}
 	job := m.jobStatus(shard)
 	redacted := job.Spec.Redact()
 	if job.ID != id || !redacted {
@@ -21,10 +18,11 @@ func (m *Machine) redactedSpec(shard api.ShardID, id uint64) []byte {
 	return api.Payload(job.Spec)
 }
 
-// maybeRedactJob repeats the end of a job that still has its filter, because a Reclaim or an earlier level has ended it.
+// maybeRedactJob repeats the end of a job that still has its filter, because a Reclaim has ended it, or because it
+// ended below the floor.
 func (m *Machine) maybeRedactJob(s *shard) {
 	job, ended := m.b.EndedJob(s.id)
-	if !ended || s.checkedJobSpec == job.Spec || m.sharedLevel() < api.FeatureJobRedaction {
+	if !ended || s.checkedJobSpec == job.Spec {
 		return
 	}
 	s.checkedJobSpec = job.Spec
@@ -40,20 +38,6 @@ func (m *Machine) maybeRedactJob(s *shard) {
 			s.checkedJobSpec = ""
 			m.maybeRedactJob(s)
 		})
-	})
-}
-
-// redactEarlierJobs examines the jobs of idle shards once the level allows it. A later leader examines them in Lead.
-func (m *Machine) redactEarlierJobs() {
-	if m.redactsJobs || m.sharedLevel() < api.FeatureJobRedaction {
-		return
-	}
-	m.redactsJobs = true
-	m.b.Jobs(func(id api.ShardID) bool {
-		if m.b.Serves(id) {
-			m.maybeRedactJob(m.views.shard(id))
-		}
-		return true
 	})
 }
 

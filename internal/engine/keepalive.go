@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/broker"
 )
 
@@ -16,7 +15,7 @@ type keepalive struct {
 // watchLog ensures that the log gets an entry at least every broker.KeepAliveInterval while messages are ageing. The broker treats a longer
 // gap as downtime, which does not count for retention.
 func (k *keepalive) watchLog() {
-	if k.b.Level() < api.FeatureDowntimeExclusion || k.cfg.NoDowntime {
+	if k.cfg.NoDowntime {
 		return
 	}
 	if at := k.b.Time() + broker.KeepAliveInterval; !k.next.dueBy(at) {

@@ -62,8 +62,7 @@ func (v *shardViews) markChanged(s *shard) {
 func (v *shardViews) markListed(id api.ShardID, load *api.Load) {
 	readsMayFollow := load.Recent.Received > 0 // they add to Flow.Waited
 	delayMayEnd := load.Delayed > 0 && v.b.HasDueGroups(id, v.now)
-	failureMayShow := v.b.Level() < api.FeatureFailingMetricInSet && v.pushes[id] != nil && v.pushes[id].Failures > 0 // when the level is raised
-	if readsMayFollow || delayMayEnd || failureMayShow || load.Prepared+load.Undecided+load.Failing+load.RecentlyLost+load.FailedMessages > 0 {
+	if readsMayFollow || delayMayEnd || load.Prepared+load.Undecided+load.Failing+load.RecentlyLost+load.FailedMessages > 0 {
 		return
 	}
 	v.changes.changed.Delete(id)

@@ -105,8 +105,6 @@ type Machine struct {
 	loads               loadLister
 	discardLog          discardLog
 	listings            mirrorListings
-
-	redactsJobs bool // redactEarlierJobs has run
 }
 
 // The Raft driver finds its optional interfaces by type assertion, so only this list detects a changed method.
@@ -114,14 +112,12 @@ var (
 	_ set.Machine           = (*Machine)(nil)
 	_ set.ClockOffsetKeeper = (*Machine)(nil)
 	_ set.WallOffsetKeeper  = (*Machine)(nil)
-	_ set.ReserveReporter   = (*Machine)(nil)
 	_ set.Evictor           = (*Machine)(nil)
 	_ set.MemoryUser        = (*Machine)(nil)
 	_ set.BufferReporter    = (*Machine)(nil)
 	_ set.ReleaseCounter    = (*Machine)(nil)
 	_ set.References        = (*Machine)(nil)
 	_ set.Erasable          = (*Machine)(nil)
-	_ set.LevelReporter     = (*Machine)(nil)
 	_ set.RequestCounter    = (*Machine)(nil)
 	_ set.ArrivalReporter   = (*Machine)(nil)
 )
@@ -151,7 +147,6 @@ func (m *Machine) connectParts() {
 	m.mirrors = mirroring.NewSender(mirroring.Config{
 		Set: cfg.Set, Logger: cfg.Logger, QueueName: cfg.queueName, Link: cfg.Link, Seeds: seeds, RequestBytes: cfg.exportBytes(),
 		Broker: m.Broker, Now: func() int64 { return m.now }, Go: cfg.Go, Read: cfg.Read, SetAlarm: alarms.set, Propose: m.proposeMirrorStep,
-		SharedLevel: state.sharedLevel,
 	})
 	m.listings = mirrorListings{replicaState: state, alarms: alarms, open: make(incoming.Listings)}
 	m.guard = mirrorGuard{replicaState: state, mirrors: m.mirrors, enqueue: enqueue}
@@ -389,7 +384,7 @@ func (m *Machine) NextEntry(now int64, limit int) []byte {
 	}
 	m.entrySteps, m.entryExcess = 0, 0
 	m.builder.Reset(command.Header{Level: m.b.Level(), Proposer: uint64(m.cfg.Node), Number: m.number})
-	if m.pressure().Has(set.MemoryLow) && m.sharedLevel() >= api.FeatureCombinedGroups {
+	if m.pressure().Has(set.MemoryLow) {
 		m.builder.CombineGroups()
 	}
 	m.commits.setEntryLimit(limit, m.now)
@@ -473,9 +468,6 @@ func (m *Machine) add(c *Call) (added, full bool) {
 	}
 	if m.pressure().Has(set.DueTimesFull) {
 		call = m.withRoundedDelays(s.id, call)
-	}
-	if m.b.Level() < api.FeatureJoinedRequests && api.IsJoined(call) {
-		call = api.Unjoined(call)
 	}
 	if !m.builder.Fits(call) {
 		return false, true
@@ -595,7 +587,6 @@ func (m *Machine) completeProposal(index, term uint64, batch command.Header) {
 // afterApply does the leader's work for every shard and stream that the entry touched.
 func (m *Machine) afterApply() {
 	m.afterRelocation()
-	m.redactEarlierJobs()
 	for i := range m.out.Placed {
 		if !m.b.Serves(m.out.Placed[i].Shard) {
 			continue

@@ -110,9 +110,6 @@ func (m *Machine) chargeMemory(state queue.Memory, newRefs int64) {
 // ownPressure returns the pressure of this node, and its budget as in set.Message.
 func (rs *replicaState) ownPressure() (p set.Pressure, budget int64) {
 	p = rs.cfg.Memory.pressure()
-	if rs.b.Level() < api.FeatureMemoryShares {
-		return p & (set.MemoryFull | set.ReceivedFull | set.HolesFull), 0
-	}
 	if p.Has(set.MemoryFull) || p.Has(set.DueTimesFull) {
 		budget = rs.cfg.Memory.Limit
 	}
@@ -134,16 +131,7 @@ func (rs *replicaState) isLarge(bytes int64) bool {
 }
 
 // ReportedPressure implements set.MemoryUser.
-func (m *Machine) ReportedPressure() (p set.Pressure, budget int64) {
-	if m.b.Level() < api.FeatureMemoryPressure {
-		return set.MemoryOK, 0
-	}
-	p, budget = m.ownPressure()
-	if m.b.Level() < api.FeatureHolesPressure {
-		p &^= set.HolesFull
-	}
-	return p, budget
-}
+func (m *Machine) ReportedPressure() (p set.Pressure, budget int64) { return m.ownPressure() }
 
 // SetPeerPressure implements set.MemoryUser.
 func (m *Machine) SetPeerPressure(peers set.Pressure, budget int64) {
@@ -203,10 +191,7 @@ func (m *Machine) mayNotGrow(unit api.ShardID) bool {
 
 // memoryFullError returns the refusal for a placement unit, with the advice that helps this unit.
 func (m *Machine) memoryFullError(unit api.ShardID, topic bool) *api.Error {
-	switch used := m.b.MemoryOf(unit); {
-	case m.b.Level() < api.FeatureMemoryShares:
-		return api.ErrMemoryFull
-	case m.isLarge(used.Total):
+	if used := m.b.MemoryOf(unit); m.isLarge(used.Total) {
 		return api.ErrMemoryFullOf(used.Mostly(), topic)
 	}
 	return api.ErrMemoryFullOfOthers()
@@ -227,7 +212,7 @@ func (rs *replicaState) transferListFull(id api.ShardID) bool {
 // needsReturnedFirst reports whether the shard's receives get api.Receive.ReturnedFirst. Normally every second delivery is
 // a new message, so consumers that delete nothing would give the whole backlog records in memory, however few they lock.
 func (m *Machine) needsReturnedFirst(id api.ShardID) bool {
-	if !m.pressure().Has(set.ReceivedFull) || m.sharedLevel() < api.FeatureReturnedFirst {
+	if !m.pressure().Has(set.ReceivedFull) {
 		return false
 	}
 	_, returned := m.b.Received(id, m.now)

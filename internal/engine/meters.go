@@ -85,7 +85,7 @@ func (m *Machine) addWeight(s *shard) {
 		return
 	}
 	h := &s.traffic.sizeCorrection
-	if h.out.Load() == 0 && h.first.Load() == 0 || m.b.Level() < api.FeatureUsageMeteringInSet {
+	if h.out.Load() == 0 && h.first.Load() == 0 {
 		return
 	}
 	m.builder.Add(command.Op{Shard: s.id, Call: &command.CorrectUsage{Out: h.out.Swap(0), First: h.first.Swap(0)}})

@@ -43,8 +43,6 @@ func (m *Machine) proposeMirrorStep(unit api.ShardID, step *api.MirrorControl, d
 // mirror handles a step of a switchover or failover, or a query about mirrors.
 func (m *Machine) mirror(c *Call, call *api.MirrorControl) {
 	switch {
-	case m.b.Level() < call.Step.Level():
-		c.refuse(api.ErrUpgradePending)
 	case call.Step == 0 || call.Step >= api.MirrorStepEnd:
 		c.refuse(api.ErrParameters)
 	case call.Step == api.MirrorHandOver && m.mirrors.RefusesHandover(c.req.Shard, call.SwitchID):
@@ -111,19 +109,13 @@ func (m *Machine) listMirrors(from api.ShardID) (payload []byte, next api.ShardI
 // and is answered after a linearizable read.
 func (m *Machine) replicate(c *Call, call *api.Replicate) {
 	req, ok := incoming.ParseMirrorRequest(call.Batches)
-	full := ok && req.HasMessages(m.mirrorIsFull)
-	if full && m.sharedLevel() >= api.FeatureFullMirrors {
+	if ok && req.HasMessages(m.mirrorIsFull) {
 		m.stats.Full.Add(1)
 		req.RefuseMessages(m.mirrorIsFull)
-		full = false
 	}
 	switch {
 	case !ok:
 		c.refuse(api.ErrParameters)
-	case m.b.Level() < api.FeatureSitesInSet:
-		c.refuse(api.ErrUpgradePending)
-	case full:
-		m.refuseFull(c)
 	case !req.OnlyReads():
 		c.replicate = req
 		m.enqueue(c)

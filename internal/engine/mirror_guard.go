@@ -44,7 +44,7 @@ func (g *mirrorGuard) reject(c *Call) bool {
 		return false
 	case g.mirrors.Fenced(&t):
 		c.refuse(api.ErrOtherSite)
-	case startsNewWork(kind) && g.mirrors.Stalled(t.Unit) && (!onlyConsumes(c.req.Call) || !g.mirrors.ConsumersPass(t.Unit)):
+	case startsNewWork(kind) && g.mirrors.Stalled(t.Unit) && (!onlyConsumes(c.req.Call) || !g.mirrors.MirrorFull(t.Unit)):
 		c.refuse(g.whyStalled(t.Unit))
 	case len(api.BodiesIn(c.req.Call)) > 0 && g.mirrors.Congested(t.Unit):
 		g.mirrors.ReportRefusal()

@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/command"
 	"github.com/opencmq/cmq/internal/engine/incoming"
 )
@@ -26,10 +25,6 @@ type mirrorListings struct {
 func (ml *mirrorListings) addRanges(req *incoming.MirrorRequest, acks command.Acks, done func()) {
 	begun := req.BeginListings(ml.b, acks)
 	list := func() {
-		if len(begun) > 0 && ml.sharedLevel() < api.FeaturePagedRanges {
-			incoming.ListUnpaged(begun, acks)
-			begun = nil
-		}
 		ml.open.ListPages(req, begun, acks, ml.cfg.pageRanges())
 		ml.scheduleSweep()
 		done()

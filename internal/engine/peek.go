@@ -23,7 +23,6 @@ type peekState struct {
 	repeatsIDs         bool // a replay may have given the shard several messages with one id
 	policy             api.DeadLetterPolicy
 	brief              bool           // return body lengths instead of bodies, see api.ReadForReport
-	showsRetries       bool           // set api.PeekedMessage.Retrying
 	outbox             bool           // see outboxState
 	failedAnswers      *failedAnswers // may be nil
 	settled            *atomic.Bool   // see Call.settled
@@ -64,7 +63,6 @@ func (m *Machine) peek(c *Call, ask api.Peek) {
 		ask.State = api.StateAll
 	}
 	l := &peekState{request: ask, maxMessages: min(max(ask.Max, 0), minReplyMessages), settled: c.settled}
-	l.showsRetries = m.sharedLevel() >= api.FeatureMessageChanges
 	if ask.Remaining {
 		l.maxMessages = min(max(ask.Max, 0), api.MaxRemaining)
 	}
@@ -88,9 +86,6 @@ func (m *Machine) peek(c *Call, ask api.Peek) {
 		default:
 			a, _, _ := m.b.Attributes(c.req.Shard)
 			l.policy, l.hasForeignMessages, l.now = a.DeadLetter, m.b.Adopts(c.req.Shard), m.timeOf(c.req.Shard)
-			if m.b.Level() < api.FeatureIDIndex { // the index has no id entries yet, so a missing entry proves nothing
-				l.request.WasDelayed = false
-			}
 			shard := c.req.Shard
 			if status := m.pushes[shard]; status != nil {
 				l.failedAnswers = status.failed

@@ -124,15 +124,14 @@ func (m *Machine) statusPayload(id api.ShardID) []byte {
 	return api.Payload(status)
 }
 
-// failing returns api.Load.Failing and Blocked for a shard with this many undelivered messages. They are 0 at lower levels, so that no
-// alarm with a metric that older nodes cannot read enters the metadata.
+// failing returns api.Load.Failing and Blocked for a shard with this many undelivered messages.
 func (rs *replicaState) failing(id api.ShardID, backlog int64) (failing, blocked int64) {
 	status := rs.pushes[id]
-	if status == nil || rs.b.Level() < api.FeatureFailingMetricInSet {
+	if status == nil {
 		return 0, 0
 	}
 	failing = status.Failing(at(rs.displayClock().At(rs.now)), backlog).Milliseconds()
-	if status.Blocked && rs.b.Level() >= api.FeatureDiscardCountsInSet {
+	if status.Blocked {
 		blocked = failing
 	}
 	return failing, blocked

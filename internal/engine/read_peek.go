@@ -329,7 +329,7 @@ func (l *peekState) take(r, some *Result, run *broker.ViewRun, arrived []int64) 
 		place := some.positions[i]
 		r.positions, r.Reply.Messages = append(r.positions, place), append(r.Reply.Messages, *msg)
 		sight := api.PeekedMessage{At: api.Position{Ordinal: r.shard.Ordinal(), Lane: place.Lane, Seq: place.Seq}, State: run.State}
-		sight.Retrying, sight.Failure = run.Retrying && l.showsRetries, run.Failure
+		sight.Retrying, sight.Failure = run.Retrying, run.Failure
 		if run.State == api.StateFailed {
 			sight.Answer = l.failedAnswers.of(command.LaneSeq{Lane: place.Lane, Seq: place.Seq})
 		}

@@ -105,11 +105,11 @@ func (m *Machine) endRegroup(id api.ShardID, r *regrouping, err error) {
 // addIDEntries lets the message index find the messages that the entry at index has placed by their ids, as far as a ChangeDelay may
 // name them. If the entry has raised the level to that of the id entries, it marks the shards whose delayed messages have none.
 func (m *Machine) addIDEntries(batch *command.Batch, index uint64, before api.SetLevel) {
-	if m.b.Level() < api.FeatureIDIndex {
+	if m.b.Level() < featureIDIndex {
 		return
 	}
 	refs := m.refs.Load()
-	if before < api.FeatureIDIndex {
+	if before < featureIDIndex {
 		for id := range m.b.Shards {
 			if last := m.b.LastDelayedLane(id); last != 0 {
 				refs.MarkIDsIncomplete(msgindex.Key{Shard: uint64(id), Lane: last}, index)

@@ -302,10 +302,7 @@ func historyOf(s *api.Subscriber) api.ShardID {
 // means that the call now waits for references. If they cannot be read, the replay starts too early, and skips nothing.
 func (m *Machine) locateReplay(c *Call, s *api.Subscriber, start api.ReplayStart) (_ api.ReplayStart, later bool) {
 	start.At = 0
-	if m.sharedLevel() < api.FeatureHistoryBegins { // the set's level can rise after that of the metadata
-		start.HistoryBegins = 0
-	}
-	start.MaxBlocked = m.maxBlockedCopies(s, start)
+	start.MaxBlocked = maxBlockedCopies(s, start)
 	if s == nil || start.From == 0 || !m.b.Serves(historyOf(s)) {
 		return start, false
 	}

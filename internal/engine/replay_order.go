@@ -6,12 +6,12 @@ import (
 	"github.com/opencmq/cmq/internal/store/msgindex"
 )
 
-// This file has the leader's part of api.FeatureReplayByGroup.
+// This file has the leader's part of keeping the order of groups in a replay; see api.ReplayStart.MaxBlocked.
 
 // maxBlockedCopies returns ReplayStart.MaxBlocked for a replay of the subscription s, which may be nil. A subscription
 // that forwards to a queue has one transfer list, which keeps the order and knows no groups.
-func (m *Machine) maxBlockedCopies(s *api.Subscriber, start api.ReplayStart) api.CopyCount {
-	if s == nil || s.Forward || start.From == 0 || m.sharedLevel() < api.FeatureReplayByGroup {
+func maxBlockedCopies(s *api.Subscriber, start api.ReplayStart) api.CopyCount {
+	if s == nil || s.Forward || start.From == 0 {
 		return api.CopyCount{}
 	}
 	return api.MaxBlockedCopies()

@@ -71,15 +71,15 @@ func (m *Machine) rewind(c *Call, ask *api.Rewind, s *shard) (back api.Call, ref
 		m.await(c, s, unread)
 		return nil, nil, true
 	}
-	inFlight := a.Groups.FIFO && m.sharedLevel() >= api.FeatureRewindInFlight
-	return &command.Rewind{To: positions, InFlight: inFlight}, nil, false
+	return &command.Rewind{To: positions, InFlight: a.Groups.FIFO}, nil, false
 }
 
 // checkRewindTime returns the cluster time from which messages are rewound. It checks that the time is neither before
 // the rewind window nor after the oldest undeleted message. Both limits are in whole seconds, as the API shows them.
 //
-// Only routers before release 0.7, and those below api.FeatureRewindToMessage, leave this check to the shard. They need
-// the second limit: if one shard accepted a time that the next refused, they would replay the next from its oldest message.
+// Routers normally check the time themselves; see api.Rewind.AnyTime. A router of release 0.9.0 leaves that to the shard
+// while its table is still an old one. It needs the second limit: if one shard accepted a time that the next refused, it
+// would replay the next from its oldest message.
 func (m *Machine) checkRewindTime(c *Call, to time.Time, window time.Duration, s *shard) (from int64, refusal *api.Error, later bool) {
 	l, shown := m.refs.lookup(), m.displayClockOf(s.id)
 	asked := to.UnixMilli()

@@ -28,7 +28,8 @@ func (m *Machine) withSequenceNumbers(topic api.ShardID, publish *api.Publish) *
 	return &numbered
 }
 
-// orderOf returns the api.Message.Order of a message in a group, or 0 if the message keeps the number of an earlier release.
+// orderOf returns the api.Message.Order of a message in a group, or 0 if the message keeps the number
+// that it got before Config.SequenceNumbersFrom.
 func (cfg *Config) orderOf(shown broker.DisplayClock, arrived int64, seq uint64) uint64 {
 	if cfg.SequenceNumbersFrom != nil {
 		from := cfg.SequenceNumbersFrom()

@@ -41,7 +41,7 @@ func (m *Machine) BuffersOverflow() bool { return refsOverflow(m.refs.Load()) }
 
 func refsOverflow(refs *msgindex.Log) bool { return refs.Pending() >= 2*maxPendingRefs }
 
-// Level implements set.LevelReporter.
+// Level returns the feature level in force.
 func (m *Machine) Level() api.SetLevel { return m.b.Level() }
 
 // Released implements set.ReleaseCounter.

@@ -154,12 +154,6 @@ func (m *Machine) dispatch(c *Call) {
 		m.job(c, call)
 	case *api.ListLoads:
 		m.loads.listLoads(c, call)
-	case *api.DeadLetterNow:
-		if m.b.Level() < api.FeatureDeadLetterReason {
-			c.refuse(api.ErrUpgradePending)
-			return
-		}
-		m.enqueue(c)
 	default:
 		if !call.Kind().Logged() {
 			c.refuse(api.ErrParameters)
@@ -191,14 +185,10 @@ func (m *Machine) raise(c *Call, level api.SetLevel) {
 	}
 }
 
-// raiseFor handles a call that needs a higher feature level than the set has. A router sends a call that needs api.FeatureSQS only when
-// the metadata has that level, so the controller is about to raise the set. The leader does so at once and then executes the call,
-// because SQS clients do not retry a refusal.
+// raiseFor handles a call that needs a higher feature level than the set has. A router sends such a call only when the
+// metadata has that level, so the controller is about to raise the set. The leader does so at once and then executes
+// the call, because SQS clients do not retry a refusal.
 func (m *Machine) raiseFor(c *Call, level api.SharedLevel) {
-	if level < api.FeatureSQS {
-		c.refuse(api.ErrUpgradePending)
-		return
-	}
 	m.enqueue(newCall(api.Request{Call: &api.RaiseLevel{Level: api.SetLevel(level)}}, resultHandlerFunc(func(_ *Result, err error) {
 		switch {
 		case err != nil:
@@ -215,10 +205,6 @@ func (m *Machine) raiseFor(c *Call, level api.SharedLevel) {
 func (m *Machine) enqueue(c *Call) { m.queue.add(c, m.now) }
 
 func (m *Machine) send(c *Call, call *api.Send) {
-	if a, _, _ := m.b.Attributes(c.req.Shard); m.b.Has(c.req.Shard) && m.b.Level().ExpiresBeforeDue(call.Delay, a.MsgRetention) {
-		c.refuse(api.ErrDelayExpires)
-		return
-	}
 	m.enqueue(c)
 	if p := m.b.GroupPolicy(c.req.Shard); p.FIFO || p.MaxInFlight > 0 {
 		return // the messages may go to a blocked group, so a receive that is logged for them might find nothing
@@ -255,7 +241,7 @@ func (m *Machine) toLogCommand(c *Call, s *shard) (logged api.Call, refusal *api
 			call = new(*call)
 			call.Lock, call.NoLock = api.MinLock, false
 		}
-		if m.b.GroupPolicy(s.id).FIFO && m.sharedLevel() >= api.FeatureOrderedDeadLetters {
+		if m.b.GroupPolicy(s.id).FIFO {
 			call = new(*call)
 			call.OrderedDeadLetters = true
 		}
@@ -271,25 +257,21 @@ func (m *Machine) toLogCommand(c *Call, s *shard) (logged api.Call, refusal *api
 		return call, nil, false
 	case *api.OpenShard:
 		call = new(*call)
-		if m.sharedLevel() >= api.FeatureSkippedTransfers {
-			call.SkipTransfers = m.usedTransfers(call)
-		}
+		call.SkipTransfers = m.usedTransfers(call)
 		call.Replay, later = m.locateReplay(c, call.Subscriber, call.Replay)
 		return call, nil, later
 	case *api.Replay:
 		call = new(*call)
 		call.Start, later = m.locateReplay(c, m.b.Subscriber(s.id), call.Start)
 		return call, nil, later
-	case *api.Send, *api.Prepare, *api.Decide, *api.OpenSession, *api.DropShard, *api.ChangeFailed,
+	case *api.Send, *api.Prepare, *api.Decide, *api.OpenSession, *api.DropShard, *api.ChangeFailed, *api.Transfer,
 		*api.Discard, *api.ChangeDelay, *api.ReplayPage, *api.RaiseLevel, *api.Handover, *command.SetClock:
 		return call, nil, false
 	case *api.Clear:
-		logged, refusal = m.clearCall(s.id)
-		return logged, refusal, false
+		return &api.Clear{KeepLeaving: true}, nil, false
 	case *api.ChangeMessage:
 		call = new(*call)
-		call.NoExpiry = call.Change == api.ChangeDeadLetter && m.b.GroupPolicy(s.id).FIFO &&
-			m.sharedLevel() >= api.FeatureKeptDeadLetters
+		call.NoExpiry = call.Change == api.ChangeDeadLetter && m.b.GroupPolicy(s.id).FIFO
 		return call, nil, false
 	case *api.Forget:
 		return m.keepingFailed(&c.req, call), nil, false
@@ -299,29 +281,22 @@ func (m *Machine) toLogCommand(c *Call, s *shard) (logged api.Call, refusal *api
 		return m.inward(c.req), nil, false
 	case *api.ChangeVisibility:
 		change := m.inward(c.req).(*api.ChangeVisibility)
-		if a, _, _ := m.b.Attributes(s.id); m.b.Level() < api.FeatureImmediateDeadLetter || a.DeadLetter.Queue == 0 {
+		if a, _, _ := m.b.Attributes(s.id); a.DeadLetter.Queue == 0 {
 			change.DeadLetter = false
 		}
-		_, failed := c.req.By.PushResult()
-		change.UntilRetry = failed && m.sharedLevel() >= api.FeatureMessageChanges
-		change.Pin = len(change.Receipts) > 0 && m.sharedLevel() >= api.FeatureHandlerLocks
+		_, change.UntilRetry = c.req.By.PushResult()
+		change.Pin = len(change.Receipts) > 0
 		return change, nil, false
 	case *api.DeadLetterNow:
 		up := m.inward(c.req).(*api.DeadLetterNow)
 		up.Reason = api.TruncateReason(up.Reason)
-		up.InOrder = m.b.GroupPolicy(s.id).FIFO && m.sharedLevel() >= api.FeatureWaitingDeadLetters
+		up.InOrder = m.b.GroupPolicy(s.id).FIFO
 		return up, nil, false
 	case *api.Queries:
 		return &command.RecordQueries{IDs: c.ids}, nil, false
 	case *api.SetShard:
 		m.warnOfDeferredPurge(s.id, call)
 		s.marksAt = 0
-		return call, nil, false
-	case *api.Transfer:
-		if call.Returned > 0 && m.b.Level() < api.FeatureJobsInSet {
-			one := *call
-			one.Returned, call = 0, &one
-		}
 		return call, nil, false
 	case *api.Move:
 		if m.movable(call) {
@@ -359,14 +334,6 @@ func (m *Machine) toLogCommand(c *Call, s *shard) (logged api.Call, refusal *api
 		return &command.Expire{Watermarks: marks}, nil, false
 	}
 	return nil, api.ErrParameters, false
-}
-
-// sharedLevel returns the highest level whose operations this set and the mirrors of its shards can apply.
-func (rs *replicaState) sharedLevel() api.SharedLevel {
-	if rs.cfg.SharedLevel == nil {
-		return api.SharedLevel(rs.b.Level())
-	}
-	return min(api.SharedLevel(rs.b.Level()), rs.cfg.SharedLevel())
 }
 
 // movable reports whether a Move is well formed: all its messages are stored on this set, and each has a size.

@@ -82,10 +82,7 @@ func (e *expiry) firstExpiry(id api.ShardID, lane int64) int64 {
 		return math.MaxInt64
 	}
 	sent := e.b.TimeOf(id, e.b.Time())
-	from := sent // retention and time to live count from here
-	if e.b.Level() >= api.FeatureRetentionFromDueTime {
-		from = min(max(sent, api.DueTimeOf(lane)), math.MaxInt64/2)
-	}
+	from := min(max(sent, api.DueTimeOf(lane)), math.MaxInt64/2) // retention and time to live count from here
 	at := from + a.MsgRetention.Milliseconds()
 	if a.DeadLetter.LimitsAge() {
 		at = min(at, from+a.DeadLetter.MaxTimeToLive.Milliseconds())

@@ -19,7 +19,7 @@ type tracer struct{ *replicaState }
 
 // lastTraced returns the index of the last applied entry, or 0 if the feature level has no traces.
 func (tr *tracer) lastTraced() uint64 {
-	if tr.b.Level() < api.FeatureTracingInSet {
+	if tr.b.Level() < featureTracing {
 		return 0
 	}
 	return tr.b.Index()

@@ -9,16 +9,6 @@ import (
 // rangeWords is the number of elements that one range has in command.Ack.StoredRanges.
 const rangeWords = 4
 
-// Limits of a reply without pages, in ranges. The messages of further ranges are sent again.
-const (
-	// unpagedRanges is what the units of one reply share. It is about 4 MiB, which a slow link still carries in time.
-	unpagedRanges = 1 << 18
-	// minUnpagedShare is what a unit may list in any case, as in earlier releases.
-	minUnpagedShare = 1 << 16
-	// maxUnpagedRanges keeps the reply below the size of a message between nodes.
-	maxUnpagedRanges = 1 << 21
-)
-
 // Listing is the ranges of the messages that a mirror had when a seed began. All pages come from that one state, so
 // together they say exactly what a single ack would say. Whatever removes one of these messages also ends the seed, and
 // the mirror then refuses the seed's parts.
@@ -58,16 +48,6 @@ func (l *Listing) page(first uint64, n int) (page []uint64, unlisted uint64) {
 	first = min(first, total)
 	end := min(first+uint64(n), total)
 	return l.ranges[first*rangeWords : end*rangeWords], total - end
-}
-
-// ListUnpaged puts the beginning of each listing into its ack, for a site that cannot ask for further pages.
-func ListUnpaged(begun []*Listing, acks command.Acks) {
-	left := maxUnpagedRanges
-	for _, l := range begun {
-		share := max(unpagedRanges/len(begun), minUnpagedShare)
-		acks[l.ack].StoredRanges, _ = l.page(0, min(share, left))
-		left -= len(acks[l.ack].StoredRanges) / rangeWords
-	}
 }
 
 // Listings holds, by unit, the listings whose last page has not been sent. They exist only in the leader's memory. A

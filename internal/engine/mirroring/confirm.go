@@ -66,7 +66,7 @@ func (sd *Sender) ShardFenced(id api.ShardID) bool {
 func (sd *Sender) Stalled(unit api.ShardID) bool { return sd.stalled(sd.streamOf(unit)) }
 
 // stalled reports whether a unit can acknowledge nothing now, because it must wait for a mirror that is unreachable, full or
-// far behind. For the exception, see ConsumersPass.
+// far behind. For the exception, see MirrorFull.
 func (sd *Sender) stalled(s *stream) bool {
 	if s == nil || s.Degraded || !s.mustWait() || sd.cfg.Link.Standalone() {
 		return false

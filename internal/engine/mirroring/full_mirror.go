@@ -16,17 +16,11 @@ import (
 // probeGeneration is the generation of no stream, so the ack of such a probe does not decide what is sent next.
 const probeGeneration = -1
 
-// MirrorFull reports whether a unit's mirror refuses its messages because the other site's disks are full.
+// MirrorFull reports whether a unit's mirror refuses its messages because the other site's disks are full. The unit's
+// consumers may then continue, although the mirror lacks their changes.
 func (sd *Sender) MirrorFull(unit api.ShardID) bool { return sd.mirrorFull(sd.streamOf(unit)) }
 
 func (sd *Sender) mirrorFull(s *stream) bool { return s != nil && s.refusedAsFull && sd.cfg.Link.Up() }
-
-// ConsumersPass reports whether the consumers of a unit may continue although its mirror lacks their changes.
-func (sd *Sender) ConsumersPass(unit api.ShardID) bool { return sd.consumersPass(sd.streamOf(unit)) }
-
-func (sd *Sender) consumersPass(s *stream) bool {
-	return sd.mirrorFull(s) && sd.cfg.SharedLevel() >= api.FeatureConsumersPassFullMirror
-}
 
 // RequiredOfConsumer is Required for an operation that only hands out, returns or deletes messages.
 func (sd *Sender) RequiredOfConsumer(shard api.ShardID) []RequiredChange {
@@ -39,7 +33,7 @@ func (sd *Sender) RequiredOfConsumer(shard api.ShardID) []RequiredChange {
 
 // passesFullMirror reports whether a required change is met without an ack.
 func (sd *Sender) passesFullMirror(s *stream, n *RequiredChange) bool {
-	return n.consumer && sd.consumersPass(s) && s.standbyAt >= n.number
+	return n.consumer && sd.mirrorFull(s) && s.standbyAt >= n.number
 }
 
 // AwaitsEndOfWait reports whether an operator has ended the wait policy of a unit whose mirror is on this set, and
@@ -77,7 +71,7 @@ func (s *stream) recordFullness(p *sentBatch, r *command.Ack) {
 // backing off then. Its next attempt also brings an answer, so a probe is not repeated, and can be left out.
 func (sd *Sender) maybeProbeFullMirror(s *stream, n *RequiredChange) {
 	busy := sd.leadership.queues[api.SyncMode].smallInFlight >= maxSmallInFlight[api.SyncMode]/2
-	if !n.consumer || !sd.consumersPass(s) || s.probedAt >= n.number || busy {
+	if !n.consumer || !sd.mirrorFull(s) || s.probedAt >= n.number || busy {
 		return
 	}
 	s.probedAt = s.Position.Number

@@ -81,8 +81,7 @@ func (sd *Sender) beginSeed(s *stream) {
 		seed: seed.Freeze(sd.cfg.Broker(), s.Unit, sd.cfg.Now()),
 	}
 	s.listing = nil
-	s.seeding.seed.WithCounts = sd.cfg.SharedLevel() >= api.FeatureCountsInSeeds
-	s.seeding.seed.SharesBodies = sd.cfg.SharedLevel() >= api.FeatureSharedBodiesInSeeds
+	s.seeding.seed.WithCounts = true
 	sd.queueSeedRead(s)
 }
 

@@ -24,7 +24,7 @@ func (sd *Sender) sourceWaits(n *RequiredChange) bool {
 }
 
 // inOutage reports whether a stream's messages cannot get to its mirror now.
-func (sd *Sender) inOutage(s *stream) bool { return !sd.cfg.Link.Up() || sd.consumersPass(s) }
+func (sd *Sender) inOutage(s *stream) bool { return !sd.cfg.Link.Up() || sd.mirrorFull(s) }
 
 // unprotected reports whether a unit is known to promise nothing about its mirror.
 func unprotected(unit *api.MirrorStatus) bool {

@@ -24,8 +24,7 @@ type Seed struct {
 	unit  api.ShardID
 	level api.SetLevel
 
-	WithCounts   bool // the state's parts bring the counts of discarded and filtered messages
-	SharesBodies bool // the receiver knows command.StageShared
+	WithCounts bool // the state's parts bring the counts of discarded and filtered messages
 
 	planned bool       // missing has been computed
 	missing []posRange // messages still to send, in order; empty if merge has them
@@ -90,7 +89,7 @@ func (s *Seed) plan(has *Holdings) {
 
 // mayShareBodies reports whether the missing messages can be sent with command.StageShared, and are of several shards.
 func (s *Seed) mayShareBodies() bool {
-	if !s.SharesBodies || len(s.missing) == 0 || s.missing[0].key.Shard == s.missing[len(s.missing)-1].key.Shard {
+	if len(s.missing) == 0 || s.missing[0].key.Shard == s.missing[len(s.missing)-1].key.Shard {
 		return false
 	}
 	return !slices.ContainsFunc(s.missing, func(at posRange) bool { return at.prepared != nil })
