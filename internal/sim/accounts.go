@@ -27,9 +27,6 @@ type alarmSetting struct{ kind, name string }
 
 // change sends a few commands about a second account to a site.
 func (l *accountLedger) change(at *site) {
-	if !l.w.sharesLevel(api.FeatureAccountAdmin) {
-		return
-	}
 	table := at.metadata.table()
 	others := slices.DeleteFunc(table.Accounts(), func(a *api.Account) bool { return a.Number == owner })
 	if len(others) == 0 {

@@ -36,9 +36,6 @@ type deletion struct {
 	site          *site
 	failoverEpoch api.SwitchID // of the queue at that site, at the time of the deletion
 	at            time.Duration
-	// revocable is true if both sites have the feature level at which a deletion is undone when the other site has continued to
-	// serve the queue.
-	revocable bool
 }
 
 // deliveryLimit is the time in which the consumers must accept all remaining messages, once the cluster has settled.
@@ -87,7 +84,7 @@ func (l *messageLedger) recordDeletion(q *queue, at *site) {
 	if side.Role == api.MirrorDemoted && side.Reported { // the site has accepted the failover, although it still has its old state
 		epoch = side.DemotedTo
 	}
-	l.deletions[q] = append(l.deletions[q], deletion{at, epoch, l.w.now, at.metadata.table().SharesRevocations()})
+	l.deletions[q] = append(l.deletions[q], deletion{at, epoch, l.w.now})
 }
 
 // update adds the stamps of new transfers to the transferred messages. It then removes the messages that are accounted for or were
@@ -118,8 +115,6 @@ func (l *messageLedger) deletedWithQueue(st *replyStamp) bool {
 		switch unaware := st.site != d.site && st.at > d.at; {
 		case l.o.exists(st.unit.q):
 			return st.site == d.site && st.undone()
-		case unaware && !d.revocable:
-			return true
 		case unaware && st.linkDown:
 			return false
 		}

@@ -117,7 +117,6 @@ func (c *backupRun) end() {
 	default:
 		w.stats.hit("backups")
 		c.ended = w.now
-		// The metadata refuses this below its feature level.
 		w.metadata.do(&meta.RecordBackup{Run: 1, Elapsed: (w.now - c.began).Milliseconds(), Scheduled: true})
 		for _, n := range w.nodes {
 			for _, p := range n.replicas {
@@ -161,9 +160,6 @@ type backupWorker struct {
 // Cluster implements backup.Source.
 func (c *backupWorker) Cluster(context.Context) (*backup.Cluster, error) {
 	out := &backup.Cluster{Name: clusterName, ID: 1, Stamp: cluster, Level: c.w.home().level(), Sets: []api.SetID{api.ControllerSet}}
-	if c.w.cfg.Seed%2 == 0 { // the backup then parses snapshots as release 0.4.0 does, and gets stand-ins
-		out.Level = min(out.Level, api.Level4)
-	}
 	out.Sets = append(out.Sets, c.w.setIDs()...)
 	return out, nil
 }
@@ -277,7 +273,7 @@ func (c *backupRun) restore() (*world, error) {
 		r.memberships[id], t.level = &membership{}, api.NewestLevel
 	}
 	r.offTime = time.Duration(c.time-epoch) * time.Millisecond
-	r.headers, r.imported, r.raised, r.topics, r.restored = w.headers, w.imported, true, w.topics, true
+	r.headers, r.imported, r.topics, r.restored = w.headers, w.imported, w.topics, true
 	var err error
 	r.metadata.state, err = meta.DecodeState(c.table.Encode())
 	if err != nil {

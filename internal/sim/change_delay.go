@@ -7,24 +7,14 @@ import (
 	"github.com/opencmq/cmq/internal/sim/check"
 )
 
-// sharedLevel returns the level by which a router would choose the options of a send or a receive.
-func (w *world) sharedLevel() api.SharedLevel {
-	for level := api.SharedLevel(api.NewestLevel); level > api.FeatureGroups; level-- {
-		if w.sharesLevel(level) {
-			return level
-		}
-	}
-	return api.FeatureGroups
-}
-
 // addSchedule gives a receive the options that a router may set.
 func (a *actor) addSchedule(receive *api.Receive) {
-	if !a.w.usesGroups() || !a.w.sharesLevel(api.FeatureScheduleOptions) {
+	if !a.w.knobs.groups {
 		return
 	}
 	receive.Schedule.RetriesFirst = true
 	// The leader sets this only for more returned messages than a simulation has.
-	receive.ReturnedFirst = a.w.knobs.lowMemory && a.w.sharesLevel(api.FeatureReturnedFirst)
+	receive.ReturnedFirst = a.w.knobs.lowMemory
 	if a.keyRNG.chance(20) {
 		receive.Schedule.Prefer = api.PrioritySet(0).With(api.Priority(a.keyRNG.IntN(api.Priorities)))
 	}
@@ -33,7 +23,7 @@ func (a *actor) addSchedule(receive *api.Receive) {
 // maybeChangeDelays makes a producer cancel or reschedule some delayed messages of a send that has succeeded, soon or around their due time.
 func (a *actor) maybeChangeDelays(send *api.Send, op *check.Op) {
 	for i, id := range op.IDs {
-		if send.DelayOf(i) <= 0 || mayBeDuplicate(op, i) || !a.w.sharesLevel(api.FeatureGroupedDelays) {
+		if send.DelayOf(i) <= 0 || mayBeDuplicate(op, i) {
 			continue
 		}
 		for a.keyRNG.chance(25) {

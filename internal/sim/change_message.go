@@ -29,8 +29,6 @@ func (a *actor) operateLater() {
 	a.w.after(a.rng.between(time.Millisecond, operatorThinkTime), func() {
 		switch {
 		case a.w.phase != loading:
-		case !a.w.sharesLevel(api.FeatureMessageChanges):
-			a.operateLater()
 		case a.q.push == nil && a.rng.chance(4):
 			a.pauseQueue()
 		default:
@@ -42,7 +40,7 @@ func (a *actor) operateLater() {
 // findMessageToChange looks for a message as a front end does. The message may be in another state by the time of the change.
 func (a *actor) findMessageToChange() {
 	state := pick(a.rng, []api.State{api.StateLocked, api.StateLocked, api.StateReady, api.StateDelayed})
-	mayHaveFailed := a.q.push != nil && len(a.q.push.givenUp) > 0 && a.w.sharesLevel(api.FeatureFailedMessages)
+	mayHaveFailed := a.q.push != nil && len(a.q.push.givenUp) > 0
 	if mayHaveFailed && a.rng.chance(25) {
 		state = api.StateFailed
 	}

@@ -22,9 +22,6 @@ var consoleSession = api.ConsoleSession{ID: 1, Expires: math.MaxInt64}
 
 // signOut ends a session of a key that the site has just created.
 func (l *keyLedger) signOut(s *site, key string) {
-	if s.metadata.table().Level() < api.FeatureSessionRevocation {
-		return
-	}
 	s.metadata.must(&meta.EndSession{Key: key, Session: consoleSession})
 	l.signedOut = append(l.signedOut, endedSession{s.metadata, key})
 	l.w.stats.hit("console sessions ended")

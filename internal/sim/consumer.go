@@ -32,7 +32,7 @@ func (a *actor) receive() {
 		a.afterThinkTime(a.receive)
 	}
 	// A forced failover may undo a repeated receive but not its deliveries, which the history cannot express.
-	if receive.BatchGroups && a.w.usesGroups() && a.w.pair == nil && a.keyRNG.chance(40) {
+	if receive.BatchGroups && a.w.knobs.groups && a.w.pair == nil && a.keyRNG.chance(40) {
 		a.receiveWithAttempt(receive, timeout, then)
 		return
 	}
@@ -175,7 +175,7 @@ func (a *actor) processDeliveries(op *check.Op) {
 
 // deadLettersExplicitly reports whether consumers of the queue sometimes dead-letter a message themselves instead of releasing it.
 func (q *queue) deadLettersExplicitly() bool {
-	return q.attrs.DeadLetter.Queue != 0 && q.w.knobs.deadLettersExplicitly && q.w.raised
+	return q.attrs.DeadLetter.Queue != 0 && q.w.knobs.deadLettersExplicitly
 }
 
 // reason returns the reason that a consumer gives when it dead-letters a message.
@@ -241,7 +241,7 @@ func (a *actor) remove(kind check.Kind, handles []api.Handle, then func(op *chec
 	if kind == check.Delete {
 		receipts, requireLock := a.receiptsFor(op)
 		// The SQS front end never asks a FIFO queue for a late delete.
-		op.Late = op.ByReceipt && len(receipts) > 0 && !a.q.attrs.Groups.FIFO && a.w.sharesLevel(api.FeatureLateDeletes)
+		op.Late = op.ByReceipt && len(receipts) > 0 && !a.q.attrs.Groups.FIFO
 		call = &api.Delete{
 			Handles: handles, Receipts: receipts, RequireLock: requireLock, AnyDelivery: op.Late,
 			Joined: receipts == nil && len(handles)%2 == 0,

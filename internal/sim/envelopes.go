@@ -26,9 +26,9 @@ func (a *actor) wrap(body string) string {
 	return fmt.Sprintf(`{"Type":"Notification","TopicArn":"t","Message":%q,"Signature":%q}`, body, wantedWord)
 }
 
-// envelopeFilter selects the same messages before and after the upgrade.
-func (w *world) envelopeFilter() api.Peek {
-	return api.Peek{Word: []byte(wantedWord), Unwrap: w.sharesLevel(api.FeatureUnwrap)}
+// envelopeFilter selects the envelopes whose message has the wanted word.
+func envelopeFilter() api.Peek {
+	return api.Peek{Word: []byte(wantedWord), Unwrap: true}
 }
 
 // checkSelected checks that the filter selects a message that a job has moved out of the queue.

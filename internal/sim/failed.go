@@ -19,22 +19,20 @@ func givesUpEarly(seed uint64) bool { return newStream(seed, "one retry").chance
 // givenUp is a message that a pusher has asked to give up.
 type givenUp struct {
 	body string
-	kept bool // the request succeeded, at a level that keeps failed messages
+	kept bool // the request succeeded
 
 	delivered bool // a later attempt succeeded; the rules of the history allow that only after a release
 }
 
 // noteGivingUp is called before a pusher gives a message up. It returns the function that takes the answer.
 func (c *pusher) noteGivingUp(m *api.Message) func(*api.Reply, error) {
-	// While an upgrade is being finalized, the set reaches the level after the metadata.
-	setKeeps := c.replica.m.Broker().Level() >= api.SetLevel(api.FeatureFailedMessages)
-	all, keeps := c.q.push.givenUp, setKeeps && c.w.sharesLevel(api.FeatureFailedMessages)
+	all := c.q.push.givenUp
 	if all[m.ID] == nil {
 		all[m.ID] = &givenUp{body: string(m.Body)}
 	}
 	noted := all[m.ID]
 	return func(reply *api.Reply, err error) {
-		if keeps && err == nil && reply.Errors[0] == nil {
+		if err == nil && reply.Errors[0] == nil {
 			noted.kept = true
 		}
 	}
@@ -42,7 +40,7 @@ func (c *pusher) noteGivingUp(m *api.Message) func(*api.Reply, error) {
 
 // checkFailedMessages checks one subscription after another.
 func (w *world) checkFailedMessages(subscriptions []*queue, then func()) {
-	if len(subscriptions) == 0 || !w.sharesLevel(api.FeatureFailedMessages) {
+	if len(subscriptions) == 0 {
 		then()
 		return
 	}

@@ -86,7 +86,7 @@ type readyShard struct {
 // watchPoll looks at the shard of a long poll shortly before the poll ends.
 func (o *oracle) watchPoll(a *attempt) {
 	lead := a.req.Wait() - maxPollDelay - 10*time.Millisecond
-	if !o.w.usesGroups() || a.req.Call.Kind() != api.KindReceive || lead <= 0 {
+	if !o.w.knobs.groups || a.req.Call.Kind() != api.KindReceive || lead <= 0 {
 		return
 	}
 	a.node.after(lead, func() {

@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -9,36 +8,30 @@ import (
 	"github.com/opencmq/cmq/internal/sim/check"
 )
 
-// In half of the seeds, messages have groups and priorities as soon as the feature level allows them. If such a seed starts at that
-// level, its queues also get policies for groups, deduplication and backoff. The policies go to the queues that the seed has anyway,
-// so they meet dead letters, jobs, rewinds, retention and topics. All choices come from separate streams.
+// In half of the seeds, messages have groups and priorities, and queues get policies for groups, deduplication and
+// backoff. The policies go to the queues that the seed has anyway, so they meet dead letters, jobs, rewinds, retention
+// and topics. All choices come from separate streams.
 
 // groupsPerQueue is more than most queues keep apart, so that groups share lanes.
 const groupsPerQueue = 10
 
-// groupPolicies reports whether the queues of the seed have policies that need api.FeatureGroups.
-func (k *knobs) groupPolicies() bool { return k.groups && k.level >= api.FeatureGroups }
-
 // longestPause returns the longest pause of any backoff in the seed.
 func (k *knobs) longestPause() time.Duration {
-	if k.groupPolicies() {
+	if k.groups {
 		return maxPause
 	}
 	return 0
 }
 
-// usesGroups reports whether clients may now use the fields of api.FeatureGroups.
-func (w *world) usesGroups() bool { return w.knobs.groups && w.sharesLevel(api.FeatureGroups) }
-
 // chooseGroupPolicies adds a FIFO queue, and gives policies to the queues that can have them. The first queue stays plain.
 func (w *world) chooseGroupPolicies() {
-	if !w.knobs.groupPolicies() {
+	if !w.knobs.groups {
 		return
 	}
 	s := newStream(w.cfg.Seed, "group policies")
 	fifo := w.addQueue("fifo", api.SetID(1+s.IntN(w.knobs.sets)))
 	fifo.delays = s.chance(30)
-	if w.knobs.level >= api.FeatureOrderedDeadLetters && s.chance(70) { // limits that several messages of a group often reach together
+	if s.chance(70) { // limits that several messages of a group often reach together
 		fifo.deadLetterQueue = w.addQueue("fifo dead", api.SetID(1+s.IntN(w.knobs.sets)))
 		fifo.deadLetterQueue.hasProducers, fifo.delays = false, false
 		fifo.attrs.DeadLetter = pick(s, []api.DeadLetterPolicy{
@@ -63,7 +56,7 @@ func (w *world) chooseGroupPolicies() {
 			a.MaxInFlight = pick(s, []int{a.MaxInFlight, a.MaxInFlight, a.MaxInFlight, 4})
 		case p < 75:
 			a.Groups.MaxInFlight = 1
-			q.delays = q.delays || w.knobs.level >= api.FeatureGroupedDelays
+			q.delays = true
 		}
 		q.changeGroupPolicy(s)
 		if q.hasProducers && s.chance(50) {
@@ -107,7 +100,7 @@ func (a *actor) drawKeys(n int) []api.MessageKeys {
 // addSendKeys gives keys to the messages of a send, as far as a router would accept them for the queue. A producer whose last send
 // has an unknown outcome uses the same deduplication ids again. The bodies are new, so that a delivery shows which send was stored.
 func (a *actor) addSendKeys(send *api.Send, op *check.Op) {
-	if !a.w.usesGroups() {
+	if !a.w.knobs.groups {
 		return
 	}
 	keys, attrs := a.drawKeys(len(send.Bodies)), api.QueueAttributes{ShardAttributes: a.q.attrs}
@@ -119,7 +112,7 @@ func (a *actor) addSendKeys(send *api.Send, op *check.Op) {
 			keys[i].GroupID = keys[0].GroupID
 		}
 		refused := func() bool {
-			return cmp.Or(attrs.CheckMessage(keys[i], send.DelayOf(i)), attrs.CheckDelayAt(a.w.sharedLevel(), keys[i], send.DelayOf(i))) != nil
+			return attrs.CheckMessage(keys[i], send.DelayOf(i)) != nil
 		}
 		if refused() {
 			keys[i].Priority = api.PriorityNormal
@@ -168,7 +161,7 @@ func mayBeDuplicate(op *check.Op, i int) bool { return i < len(op.Keys) && op.Ke
 
 // addPublishKeys gives keys to the messages of a publish, if the topic forwards to queues.
 func (a *actor) addPublishKeys(t *topic, publish *api.Publish, op *check.Op) {
-	if a.w.usesGroups() && !slices.ContainsFunc(t.subscriptions, func(s *subscription) bool { return s.to.push != nil }) {
+	if a.w.knobs.groups && !slices.ContainsFunc(t.subscriptions, func(s *subscription) bool { return s.to.push != nil }) {
 		op.Keys = a.drawKeys(len(publish.Bodies))
 		publish.Attributes = a.w.withKeys(publish.Bodies, publish.Attributes, op.Keys)
 	}
@@ -222,7 +215,7 @@ func (a *actor) receiveWithAttempt(receive *api.Receive, timeout time.Duration, 
 func (a *actor) chooseByPosition(receive *api.Receive) {
 	q := a.q
 	limited := q.ordered || q.attrs.Groups.FIFO || q.attrs.Groups.MaxInFlight > 0 || q.attrs.MaxInFlight != api.DefaultMaxInFlight
-	if limited || receive.ReceiveOptions != (api.ReceiveOptions{}) || !a.w.sharesLevel(api.FeatureReceiveAt) || !a.keyRNG.chance(10) {
+	if limited || receive.ReceiveOptions != (api.ReceiveOptions{}) || !a.keyRNG.chance(10) {
 		return
 	}
 	receive.At = api.Span{Lane: q.lastDelivery.Lane, Seq: q.lastDelivery.Seq + uint64(a.keyRNG.IntN(4)), N: 1}

@@ -23,11 +23,11 @@ func (w *world) makeMoves(add func(name string) *queue) {
 	from := add("attic")
 	from.deadLetterQueue = add("cellar")
 	from.deadLetterQueue.hasProducers, from.movedByJobs = false, true
-	from.delays, from.noConsumers = s.chance(30), s.chance(70) && !w.knobs.groupPolicies()
+	from.delays, from.noConsumers = s.chance(30), s.chance(70) && !w.knobs.groups
 	if s.chance(30) {
 		from.attrs.Rewind = time.Hour
 	}
-	from.envelopes = s.chance(40) && w.knobs.level >= api.FeatureUnwrap
+	from.envelopes = s.chance(40)
 }
 
 // beginMoving starts the clients that start and control jobs.
@@ -44,9 +44,9 @@ func (w *world) beginMoving() {
 func (a *actor) controlJob() {
 	a.counter++
 	ask := &api.Job{ID: uint64(a.counter), Spec: &api.JobSpec{To: a.q.deadLetterQueue.id, Rate: pick(a.rng, []int{0, 0, 10, 50})}}
-	ask.Spec.TakesRetries = a.w.sharesLevel(api.FeatureMessageChanges)
+	ask.Spec.TakesRetries = true
 	if a.q.hasEnvelopes() {
-		ask.Spec.Filter = a.w.envelopeFilter()
+		ask.Spec.Filter = envelopeFilter()
 	}
 	if a.q.job != 0 && a.rng.chance(50) {
 		ask = &api.Job{ID: a.q.job, State: pick(a.rng, []api.JobState{api.JobPaused, api.JobRunning, api.JobRunning, api.JobCancelled})}

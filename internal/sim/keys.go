@@ -10,8 +10,7 @@ import (
 )
 
 // This file checks invariant 3 of the two-site design: a revocation is never silently undone. The simulated operator never enables a
-// key again, so a revoked key must never work again at a site that has had the revocation. Sites below feature level 3 only warn
-// that a revocation may be undone, so their revocations are not tracked.
+// key again, so a revoked key must never work again at a site that has had the revocation.
 
 // configuredKey is in the configuration of every site, including sites that are bootstrapped after the key was revoked.
 const configuredKey = "AKIDconfigured"
@@ -78,7 +77,7 @@ func (l *keyLedger) find(key string) *revocation {
 // recordRevocation records a revocation that a site has committed.
 func (l *keyLedger) recordRevocation(s *site, key string) {
 	t := s.metadata.table()
-	if t.Level() < api.FeatureRevocationRecords || t.Sites().Linked() && !t.SharesRevocations() || !t.Sites().Linked() && s != s.w.operations().survivor {
+	if !t.Sites().Linked() && s != s.w.operations().survivor {
 		return
 	}
 	l.w.stats.hit(map[bool]string{false: "keys revoked at the leading site", true: "keys revoked at the following site"}[t.IsMetadataFollower()])
@@ -130,8 +129,7 @@ func (l *keyLedger) forgetLostWithPeer(s *site) {
 func (l *keyLedger) checkFinal() {
 	for _, r := range l.revoked {
 		for _, s := range l.w.sites {
-			oldLevel := min(s.level(), s.other.level()) < api.FeatureRevocationRecords
-			if s.accepts(r.key) && !l.w.exempt(oldLevel, "a revoked key works below feature level 3") {
+			if s.accepts(r.key) {
 				l.w.violation("revoked key returns", "%s was revoked at site %d, and works at site %d in the end", r.key, r.sites[0].id, s.id)
 			}
 		}

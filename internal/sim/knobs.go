@@ -27,9 +27,9 @@ type knobs struct {
 	deletesMost           bool       // nearly every message is deleted soon, so that the start of the log can be dropped
 	headers               bool       // messages have headers
 	deadLettersExplicitly bool       // consumers sometimes dead-letter messages themselves
-	sqs                   bool       // clients also use the calls of the SQS front end, when the feature level allows them
+	sqs                   bool       // clients also use the calls of the SQS front end
 	trustRules            bool       // the operator also adds and revokes trust rules; see trust_rules.go
-	groups                bool       // messages have groups and priorities when the feature level allows them; see groups.go
+	groups                bool       // messages have groups and priorities; see groups.go
 	minFoldLanes          int        // engine.Config.MinFoldLanes; no run reaches the default
 	turnThreshold         int64      // engine.Config.TurnThreshold; few entries reach the default
 	firstVoter            api.NodeID // the only voter with which the sets start; 0 means all nodes
@@ -37,16 +37,15 @@ type knobs struct {
 	backupPercent         int        // percentage of the seeds that make a backup
 	extraSets             int        // number of sets that are added later, if there are nodes for them
 
-	raises             bool            // the sets leave feature level 1
-	lowMemory          bool            // see machine.SetPeerPressure
-	level              api.SharedLevel // the level to which they are raised, and at which the metadata starts
-	topicBacklogs      bool            // topics get more messages, and their subscriptions deliver late
-	relocates          bool            // queues and topics are moved, split and merged
-	skewed             bool            // the sets start with cluster times that are hours apart
-	pageRanges         int             // ranges on a page of what a mirror or a copy has; 0 means the default, which no run reaches
-	exportBytes        int             // bytes of a placement unit sent to its copy at a time; 0 means the default, which no run reaches
-	relocationInterval time.Duration   // average pause between two relocations
-	metadataLag        time.Duration   // longest delay until a node learns of a metadata change
+	lowMemory          bool             // see machine.SetPeerPressure
+	level              api.ClusterLevel // the feature level at which the load starts
+	topicBacklogs      bool             // topics get more messages, and their subscriptions deliver late
+	relocates          bool             // queues and topics are moved, split and merged
+	skewed             bool             // the sets start with cluster times that are hours apart
+	pageRanges         int              // ranges on a page of what a mirror or a copy has; 0 means the default, which no run reaches
+	exportBytes        int              // bytes of a placement unit sent to its copy at a time; 0 means the default, which no run reaches
+	relocationInterval time.Duration    // average pause between two relocations
+	metadataLag        time.Duration    // longest delay until a node learns of a metadata change
 
 	operations bool // the two sites run the operations workload
 	secondSite int  // the site.number setting of the second site in that workload
@@ -91,20 +90,10 @@ func newKnobs(cfg Config) knobs {
 	if !cfg.Sites && k.firstVoter == 0 && newStream(cfg.Seed, "backlogs").chance(10) {
 		k.forBacklogs()
 	}
-	k.raises = newStream(cfg.Seed, "raises").chance(75)
 	k.trustRules = newStream(cfg.Seed, "trust rules").chance(50)
 	k.lowMemory = newStream(cfg.Seed, "low memory").chance(20)
-	k.level = pick(newStream(cfg.Seed, "first level"), []api.SharedLevel{api.Level2, api.Level3, api.NewestLevel})
-	// A longer list above would change the level of most seeds. With this stream, the regression seeds keep theirs.
-	if k.level == api.NewestLevel && newStream(cfg.Seed, "from older version").chance(35) {
-		k.level = api.Level4
-	}
-	for level := api.SharedLevel(api.Level5); level < api.NewestLevel; level++ {
-		if k.level == api.NewestLevel && newStream(cfg.Seed, sprint("from level ", level)).chance(35) {
-			k.level = level
-		}
-	}
-	if s := newStream(cfg.Seed, "relocation knobs"); k.sets > 1 && k.raises {
+	k.level = pick(newStream(cfg.Seed, "first level"), []api.ClusterLevel{api.FloorLevel, api.NewestLevel})
+	if s := newStream(cfg.Seed, "relocation knobs"); k.sets > 1 && s.chance(75) {
 		k.relocates, k.skewed = true, s.chance(50)
 		k.relocationInterval = pick(s, []time.Duration{40 * time.Millisecond, 100 * time.Millisecond, 300 * time.Millisecond})
 		k.metadataLag = pick(s, []time.Duration{2 * time.Millisecond, 50 * time.Millisecond, 500 * time.Millisecond})
@@ -122,11 +111,8 @@ func newKnobs(cfg Config) knobs {
 	k.pageRanges = pick(newStream(cfg.Seed, "pages"), []int{0, 1, 3})
 	if s := newStream(cfg.Seed, "topic backlogs"); (k.relocates || cfg.Sites) && !k.operations && s.chance(35) {
 		k.topicBacklogs = true
-		if s.chance(70) { // seeds share bodies only at this level
-			k.level = max(k.level, api.FeatureSharedBodiesInSeeds)
-		}
 	}
-	k.groups = k.raises && !k.operations && newStream(cfg.Seed, "groups").chance(50)
+	k.groups = !k.operations && newStream(cfg.Seed, "groups").chance(50)
 	if k.deletesMost {
 		k.snapshotBytes, k.segmentSize = min(k.snapshotBytes, 4<<10), min(k.segmentSize, 16<<10)
 	}
@@ -139,7 +125,7 @@ func newKnobs(cfg Config) knobs {
 // forSites disables the features that are not simulated with two sites, and chooses the knobs for two sites.
 func (k *knobs) forSites(seed uint64) {
 	s := newStream(seed, "site knobs")
-	k.firstVoter, k.lateNode, k.backupPercent, k.raises = 0, 0, 0, true
+	k.firstVoter, k.lateNode, k.backupPercent = 0, 0, 0
 	k.sets, k.secondSiteSets = 1+s.IntN(2), 1+s.IntN(2)
 	k.relocates, k.skewed = k.sets+k.secondSiteSets > 2 && s.chance(50), s.chance(70)
 	k.relocationInterval = pick(s, []time.Duration{200 * time.Millisecond, time.Second})
@@ -153,9 +139,6 @@ func (k *knobs) forSites(seed uint64) {
 func (k *knobs) forOperations(seed uint64) {
 	s := newStream(seed, "operation knobs")
 	k.operations, k.relocates, k.secondSite = true, false, 2+s.IntN(2)
-	if s.chance(70) { // invariants 1 and 3 of the two-site design need this level
-		k.level = api.NewestLevel
-	}
 }
 
 // Limits of the locks and delays that clients request. The end of a run waits at least this long.
@@ -326,8 +309,8 @@ func (q *queue) settings() *check.Settings {
 		return s
 	}
 	s.DeadLetter, s.Moves = q.deadLetterQueue.name, q.movedByJobs
-	s.PassesOnInOrder = s.FIFO && q.w.pair == nil && (q.movedByJobs || q.w.knobs.level >= api.FeatureOrderedDeadLetters)
-	s.GivesUpInOrder = s.PassesOnInOrder && q.w.knobs.level >= api.FeatureWaitingDeadLetters
+	s.PassesOnInOrder = s.FIFO && q.w.pair == nil
+	s.GivesUpInOrder = s.PassesOnInOrder
 	if q.attrs.DeadLetter.Policy != api.PolicyReceives {
 		s.MaxAge = q.attrs.DeadLetter.MaxTimeToLive
 	}

@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"slices"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -10,61 +9,26 @@ import (
 	"github.com/opencmq/cmq/internal/sim/check"
 )
 
-// planRaise chooses the feature levels of a run. Every set starts at level 1, and a quarter of the seeds stay there. The other seeds
-// raise the level to knobs.level, which is 2 or more. A third of them do so at once, so that the load starts at that level. The others
-// do so during the load, while leaders change and replicas are down, and upgrade the nodes one by one until then. Most clusters that
-// are then below the newest level continue to it: see planFinalize.
-func (w *world) planRaise() {
-	switch s := newStream(w.cfg.Seed, "levels"); {
-	case !w.knobs.raises:
-		w.stats.hit("load starts at level 1")
-		w.upgrade(loadTime)
-	case s.chance(33) || w.cfg.Sites || w.knobs.groupPolicies():
-		w.stats.hit(sprint("load starts at level ", w.knobs.level))
-		w.raise(s)
-	default:
-		w.stats.hit("load starts at level 1")
-		at := s.between(0, loadTime)
-		if w.knobs.relocates { // relocations cannot start before the raise
-			at /= 4
-		}
-		w.upgrade(at)
-		w.after(at, func() {
-			if w.phase <= loading {
-				w.raise(s)
-			}
-		})
-	}
-}
-
 // loadTime is the approximate duration of the load phase.
 const loadTime = 12 * time.Second
-
-// upgrade starts every node on the previous release, and upgrades it at a random time before end. At level 1 both releases behave
-// the same unless the new release has a bug. So the only simulated difference is that the previous release does not have the mutants
-// that use a higher level too early.
-func (w *world) upgrade(end time.Duration) {
-	s := newStream(w.cfg.Seed, "programs")
-	for _, n := range w.nodes {
-		n.oldRelease = true
-		w.after(s.between(0, end), func() { n.oldRelease = false })
-	}
-}
 
 // levelClientID is the network address from which the controller raises the feature level. The addresses of actors start at 100.
 const levelClientID = 99
 
-// raise raises all sets from feature level 1 to knobs.level.
-func (w *world) raise(s stream) {
-	w.levelClient = &client{w: w, id: levelClientID, rng: s, leaders: map[api.SetID]api.NodeID{}}
+// startAtLevel calls then when the load may start at knobs.level. The leader of a new set raises it to the floor by
+// itself, and requests wait for that. A higher level is sent to the sets first.
+func (w *world) startAtLevel(then func()) {
+	w.levelClient = &client{w: w, id: levelClientID, rng: newStream(w.cfg.Seed, "levels"), leaders: map[api.SetID]api.NodeID{}}
 	w.hasLevel = map[api.SetID]bool{}
-	w.raiseSets(w.setIDs(), api.ClusterLevel(w.knobs.level), func() {
-		w.stats.hit(sprint("raised from level 1 to ", w.knobs.level))
-		w.raised = true
-		for _, site := range w.sites {
-			site.planFinalize()
-		}
-	})
+	w.stats.hit(sprint("load starts at level ", w.knobs.level))
+	if w.knobs.level > api.FloorLevel {
+		w.raiseSets(w.setIDs(), then)
+		return
+	}
+	for _, site := range w.sites {
+		site.planFinalize()
+	}
+	then()
 }
 
 // planFinalize raises a site that is below the newest feature level to that level during the load, in two of three seeds. Each site
@@ -84,29 +48,27 @@ func (s *site) planFinalize() {
 // finalize raises the site to the newest feature level.
 func (s *site) finalize() {
 	s.metadata.must(&meta.RaiseLevel{Level: api.NewestLevel})
-	s.w.raiseSets(s.setIDs(), api.NewestLevel, func() {
+	s.w.raiseSets(s.setIDs(), func() {
 		s.w.stats.hit(sprint("raised from level ", s.w.knobs.level, " to ", api.NewestLevel))
 	})
 }
 
 // raiseSets does what the leader of set 0 does when the metadata has a new feature level: it sends the level to each set until the
 // set has it.
-func (w *world) raiseSets(ids []api.SetID, level api.ClusterLevel, then func()) {
-	op := w.history.Invoke(&check.Op{Kind: check.Raise, Call: w.now, Level: int(level)})
+func (w *world) raiseSets(ids []api.SetID, then func()) {
 	waiting := len(ids)
 	for _, id := range ids {
 		w.sendLevel(id, func() {
 			waiting--
 			if waiting == 0 {
-				op.Finish(w.now, check.OK)
 				then()
 			}
 		})
 	}
 }
 
-// sendLevel sends the site's feature level to one set until the set acknowledges it, and then calls then. Before the first raise
-// there is nothing to send.
+// sendLevel sends the site's feature level to one set until the set acknowledges it, and then calls then. The world of a
+// restored backup has no controller that could send it.
 func (w *world) sendLevel(id api.SetID, then func()) {
 	if w.levelClient == nil {
 		then()
@@ -126,14 +88,6 @@ func (w *world) sendLevel(id api.SetID, then func()) {
 
 // level returns the feature level of the site's metadata.
 func (s *site) level() api.ClusterLevel { return s.metadata.table().Level() }
-
-// sharesLevel reports whether a node would accept requests that need a feature level at both sites.
-func (w *world) sharesLevel(level api.SharedLevel) bool {
-	if !w.raised || w.pair != nil && !w.pair.linked {
-		return false
-	}
-	return slices.ContainsFunc(w.sites, func(s *site) bool { return s.metadata.table().SharedLevel() >= level })
-}
 
 // checkReplicationLevel checks that a replication request has no batch above the receiving site's feature level, because that site's
 // release may not know a higher level.
@@ -159,22 +113,23 @@ func levelOf(batch *command.Batch) api.SetLevel {
 	level, ops := batch.Level, batch.Ops()
 	for op := (command.Op{}); ops.Next(&op); {
 		level = max(level, api.SetLevel(api.RequiredLevel(op.Call)))
-		if _, shares := op.Call.(*command.StageShared); shares {
-			level = max(level, api.SetLevel(api.FeatureSharedBodiesInSeeds))
-		}
 	}
 	return level
 }
 
-// checkLevel checks that an entry is not written at a higher feature level than the one in force at its index. It also counts lane
-// folds, which only leaders propose. p is the first replica to apply the entry.
+// checkLevel checks that an entry is not written at a higher feature level than the one in force at its index, and that only
+// the raise is written below the floor. It also counts lane folds, which only leaders propose. p is the first
+// replica to apply the entry.
 func (o *oracle) checkLevel(t *setHistory, p *replica, index uint64, data []byte) {
 	batch, err := command.Parse(data)
 	if err == nil && batch.Level > t.level {
 		o.w.violation("written ahead", "set %d: the entry at index %d is of level %d, and level %d is in force", p.set, index, batch.Level, t.level)
 	}
+	if err == nil && batch.Level < api.FloorLevel && (batch.Count != 1 || p.m.Broker().Level() != api.FloorLevel) {
+		o.w.violation("written below the floor", "set %d: the entry at index %d is of level %d, and is not only the raise", p.set, index, batch.Level)
+	}
 	if err == nil {
-		t.hasWallOffset = batch.Level >= api.FeatureWallOffset
+		t.hasWallOffset = batch.Level >= api.FloorLevel
 	}
 	if level := p.m.Broker().Level(); level != t.level {
 		o.w.trace.logf(o.w.now, "set %d has level %d at index %d", p.set, level, index)

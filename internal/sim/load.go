@@ -45,19 +45,16 @@ func (w *world) begin() {
 	}
 	w.pair.prepare()
 	w.makeFaults()
-	w.planRaise()
-	if o := w.operations(); o != nil {
-		o.begin()
-	}
-	w.openQueues()
+	w.startAtLevel(func() {
+		if o := w.operations(); o != nil {
+			o.begin()
+		}
+		w.openQueues()
+	})
 }
 
-// openQueues opens the queues and subscriptions. Queues with group policies must wait for their feature level.
+// openQueues opens the queues and subscriptions.
 func (w *world) openQueues() {
-	if w.knobs.groupPolicies() && !w.raised {
-		w.after(controllerPoll, w.openQueues)
-		return
-	}
 	for i, q := range w.queues {
 		if q.push == nil {
 			w.newActor(q, i).openQueue(w.maybeStartLoad)
@@ -275,9 +272,9 @@ func (a *actor) body() string {
 	return body
 }
 
-// makeHeaders returns headers for the bodies, in some seeds, once the feature level allows headers.
+// makeHeaders returns headers for the bodies, in some seeds.
 func (a *actor) makeHeaders(bodies [][]byte) (headers []api.PackedAttributes) {
-	if !a.w.knobs.headers || !a.w.raised {
+	if !a.w.knobs.headers {
 		return nil
 	}
 	for i, b := range bodies {
@@ -325,7 +322,7 @@ func (a *actor) send() {
 		a.sendAsSQS(send, op)
 	}
 	a.addSendKeys(send, op)
-	send.UseGroupedDelay(a.w.sharedLevel(), a.q.attrs.Groups.FIFO)
+	send.SetGroupedDelay(a.q.attrs.Groups.FIFO)
 	timeout := time.Second
 	if a.rng.chance(20) { // long enough for the reply of a leader that was partitioned for a while
 		timeout = 12 * time.Second

@@ -62,19 +62,17 @@ func (w *world) checkTraces() {
 		indexes[id] = w.shareTraces(id)
 	}
 	var seen []tracedOp
-	traced, since := make(map[api.MsgID]bool), check.Never
+	traced := make(map[api.MsgID]bool)
 	for _, op := range w.history.Ops {
 		switch {
 		case op.Outcome != check.OK:
-		case op.Kind == check.Raise:
-			since = min(since, op.Return)
 		case op.Kind == check.Receive:
 			for _, m := range op.Messages {
 				if traced[m.ID] {
 					seen = append(seen, tracedOp{op, m.ID, m.Count})
 				}
 			}
-		case op.Call > since && (op.Kind == check.Send || op.Kind == check.Prepare || op.Kind == check.Publish):
+		case op.Kind == check.Send || op.Kind == check.Prepare || op.Kind == check.Publish:
 			for i, id := range op.IDs {
 				traced[id] = true
 				if op.Kind != check.Publish && !mayBeDuplicate(op, i) {

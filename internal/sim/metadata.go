@@ -54,7 +54,7 @@ func newMetadata(s *site) *metadata {
 		plan.Sets[1+i].ID = id
 	}
 	m.must(plan)
-	m.must(&meta.RaiseLevel{Level: api.ClusterLevel(s.w.knobs.level)})
+	m.must(&meta.RaiseLevel{Level: s.w.knobs.level})
 	return m
 }
 
@@ -66,11 +66,7 @@ func (m *metadata) now() int64 { return epoch + m.w.now.Milliseconds() }
 // do applies a command to the metadata.
 func (m *metadata) do(command meta.Command) meta.Result {
 	m.number++
-	hadLongNumbers := m.state.LongSequenceNumbers() && m.table().QueueCount() > 0
 	result := m.state.ApplyBatch(&meta.Batch{Level: m.state.Level(), Proposer: 1, Number: m.number, Time: m.now(), Commands: []meta.Command{command}})[0]
-	if hadLongNumbers && m.state.Level() >= api.FeatureShortNumbersInMetadata && !m.state.LongSequenceNumbers() {
-		m.w.violation("G5", "site %d shortens the sequence numbers of its queues after %T", m.site.id, command)
-	}
 	if m.site.relocator != nil && !slices.Contains(m.recent, m.table()) {
 		m.publish()
 	}
@@ -213,20 +209,18 @@ func (m *metadata) subscribe(t *topic) api.SubscriptionID {
 	settings := api.SubscriptionSettings{Protocol: new(api.ProtocolHTTP), Endpoint: new("http://nowhere")}
 	// A lagging site can open a transient subscription from this record after the workload has forgotten its filter.
 	settings.Tags = &[]string{"never published"}
-	if m.table().SharedLevel() >= api.FeatureSNS {
-		settings.SNS.Identity = &api.SNSIdentity{UUID: m.newName(), BaseURL: "http://first"}
-	}
+	settings.SNS.Identity = &api.SNSIdentity{UUID: m.newName(), BaseURL: "http://first"}
 	id := m.must(&meta.Subscribe{Owner: owner, Topic: t.asQueue.subject.Name, Name: m.newName(), Settings: settings}).Subscription.ID
 	m.w.topicOf[id.Shard()] = t
 	return id
 }
 
-// resubscribe gives a subscription a new version. If the level allows, it also moves its SNS links, as the removal of a node does.
-// The other site must adopt that change, at whichever level it is.
+// resubscribe gives a subscription a new version. It also moves its SNS links, as the removal of a node does.
+// The other site must adopt that change.
 func (m *metadata) resubscribe(t *topic, id api.SubscriptionID) {
 	sub := m.table().SubscriptionByShard(id.Shard())
 	settings, identity := api.SubscriptionSettings{Tags: &[]string{m.newName()}}, sub.SNS.SNSIdentity
-	if identity.UUID != "" && m.table().CanMoveLinks() {
+	if identity.UUID != "" {
 		identity.BaseURL = "http://" + m.newName()
 		settings.SNS.Identity = &identity
 		m.w.stats.hit("SNS links moved")

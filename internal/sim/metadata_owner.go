@@ -275,9 +275,6 @@ func (c *siteTask) exchangeRevocations(ctx context.Context) error {
 
 func (c *siteTask) mergeRevocations(ctx context.Context, records meta.Revocations) error {
 	table := c.node.knownTable()
-	if table.Level() < api.FeatureRevocationRecords {
-		return api.ErrUpgradePending
-	}
 	for _, command := range globalmeta.Merges(table, records) {
 		if err := c.commit(ctx, command); err != nil {
 			return err

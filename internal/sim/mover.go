@@ -116,25 +116,17 @@ func (m *mover) find(id api.QueueID) (to transfer.Destination, ok bool) {
 	if s.maxAge > 0 && to.Set != m.source.Set && m.client.rng.chance(5) {
 		to.MaxMsgSize = 0
 	}
-	if newStream(m.v.w.cfg.Seed, "shared envelopes").chance(30) && m.v.w.sharedLevel() >= api.FeatureSubstitutions && m.setHasSNS() {
+	if newStream(m.v.w.cfg.Seed, "shared envelopes").chance(30) {
 		to.Convert, to.Shared = m.convert, &transfer.Shared{Form: "envelope", Convert: m.convertShared, Text: bodyPrefix}
 	}
-	if m.v.w.deliversLikeSNS() && m.client.rng.chance(50) && m.setHasSNS() {
+	if m.v.w.deliversLikeSNS() && m.client.rng.chance(50) {
 		to.Convert = m.convert
-		if m.v.w.sharedLevel() >= api.FeatureDelayedDeliveries && to.FIFO { // only a FIFO queue keeps the order of delayed messages
+		if to.FIFO { // only a FIFO queue keeps the order of delayed messages
 			m.v.w.stats.hit("delayed for a subscriber")
 			to.Delay = 50 * time.Millisecond
 		}
 	}
 	return to, true
-}
-
-// setHasSNS reports whether the outbox's set is at a feature level that has SNS. A node raises a set's level before it opens a
-// subscription's shard there, so no outbox converts messages below that level. At level 1, a queue would accept both a copy of a
-// message and a reference to it.
-func (m *mover) setHasSNS() bool {
-	p := m.v.w.node(m.key.node).replica(m.source.Set)
-	return p != nil && p.m.Broker().Level() >= api.SetLevel(api.FeatureSNS)
 }
 
 // convert makes the outbox send its own copy, as it does for an envelope. The copy has the same bytes, by which the checkers know the

@@ -31,8 +31,7 @@ type node struct {
 	rng  stream           // draws the latencies of the disk
 
 	up          bool
-	incarnation int  // incremented when the process starts and when it ends
-	oldRelease  bool // it runs the previous release, which matters only to the patches in test/mutants
+	incarnation int // incremented when the process starts and when it ends
 	booted      time.Duration
 	diskLoad    *set.DiskLoad
 	ticks       int64 // the number of the latest Raft tick

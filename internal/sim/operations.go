@@ -63,10 +63,6 @@ func (w *world) operations() *operations {
 // begin creates the queues at the first site, and starts the load when they are open.
 func (o *operations) begin() {
 	w, m := o.w, o.w.home().metadata
-	if !w.raised {
-		w.after(controllerPoll, o.begin)
-		return
-	}
 	o.createQueues(w.home())
 	for range 2 {
 		m.must(o.keys.newKey())
@@ -95,7 +91,7 @@ func (o *operations) creation(name string, rng stream) *meta.CreateQueue {
 	if name == rejectingQueue {
 		c.Settings.DeadLetter = deadLetterSettings()
 	}
-	if name == plainQueue && o.w.knobs.level >= api.FeatureRestoredDedupIDs {
+	if name == plainQueue {
 		c.Settings.DedupWindowSeconds = new(int64(300))
 	}
 	return c
@@ -206,9 +202,7 @@ func (o *operations) change(at *site, commands ...meta.Command) {
 func (o *operations) setMode(at *site, q *queue, mode api.SiteMode) {
 	if record := at.metadata.table().QueueByID(q.id); record != nil {
 		settings := api.QueueSettings{SiteMode: &mode}
-		if at.metadata.table().SharedLevel() >= api.FeatureSQS {
-			settings.SQS.Tags = &api.MapChange{Set: api.NewTextMap(map[string]string{"mode": sprint(mode)})}
-		}
+		settings.SQS.Tags = &api.MapChange{Set: api.NewTextMap(map[string]string{"mode": sprint(mode)})}
 		o.change(at, &meta.SetQueue{Owner: owner, Name: record.Name, Settings: settings})
 	}
 }

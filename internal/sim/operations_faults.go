@@ -109,14 +109,14 @@ func (f *fault) rebindDeadLetters() {
 func (f *fault) rebind(at *site) {
 	o := f.w.operations()
 	f.logf("at site %d", at.id)
-	if f.w.sharesLevel(api.FeatureAwaitedDeadLetter) && o.accounts.rng.chance(30) { // the policy waits for the new queue
+	if o.accounts.rng.chance(30) { // the policy waits for the new queue
 		o.change(at, &meta.DeleteQueue{Owner: owner, Name: deadLetterQueueName, Force: true}, o.creation(deadLetterQueueName, o.accounts.rng))
 		return
 	}
 	o.change(at, &meta.UnbindDeadLetter{Owner: owner, Name: rejectingQueue})
 	f.later(f.rng.skewedLow(20*time.Millisecond, time.Second), func() {
 		settings := api.QueueSettings{DeadLetter: deadLetterSettings()}
-		settings.SQS.AwaitDeadLetter = f.w.sharesLevel(api.FeatureAwaitedDeadLetter)
+		settings.SQS.AwaitDeadLetter = true
 		o.change(at, &meta.SetQueue{Owner: owner, Name: rejectingQueue, Settings: settings})
 	})
 }

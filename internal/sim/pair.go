@@ -128,17 +128,15 @@ func (p *sitePair) begin() {
 
 func (p *sitePair) link() {
 	w := p.w
-	if !w.raised {
-		w.after(controllerPoll, p.link)
-		return
-	}
 	if p.operations != nil {
 		p.operations.link(w.home(), w.home().other)
 		return
 	}
 	w.trace.logf(w.now, "the sites are linked")
 	for _, s := range w.sites {
-		s.metadata.must(&meta.PutSites{Sites: api.Sites{Other: s.other.asOther(), MetadataOwner: w.home().id}})
+		s.metadata.must(&meta.PutSites{Sites: api.Sites{
+			Other: s.other.asOther(), MetadataOwner: w.home().id, PeerLevel: s.other.level(),
+		}})
 	}
 	p.linked, p.links = true, 1
 	for _, q := range p.units {

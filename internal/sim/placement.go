@@ -59,7 +59,7 @@ func newPlacement(w *world) *placement {
 		c.do(&meta.SetZone{Node: w.nodes[i].id, Zone: w.nodes[i].zone})
 	}
 	if newStream(w.cfg.Seed, "five replicas").chance(60) {
-		c.do(&meta.SetReplicationFactor{Replicas: api.MaxReplicas}) // refused with four nodes, or at an older level
+		c.do(&meta.SetReplicationFactor{Replicas: api.MaxReplicas}) // refused with four nodes
 	}
 	c.fewestVoters = c.table().ReplicationFactor()
 	for m := c.pendingMove(); m != nil && (w.cfg.Mode == Liveness || c.fewestVoters == api.MaxReplicas); m = c.pendingMove() {
@@ -89,9 +89,7 @@ func (c *placement) situation() *controller.ClusterView {
 	for _, set := range table.Sets() {
 		s.Sets = append(s.Sets, *set)
 	}
-	if table.Level() >= api.FeatureFiveReplicas {
-		s.ReplicationFactor = table.ReplicationFactor()
-	}
+	s.ReplicationFactor = table.ReplicationFactor()
 	if len(s.Sets)-1 < c.w.knobs.sets+c.w.knobs.extraSets {
 		s.Next = table.NextSet()
 	}

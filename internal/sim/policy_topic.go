@@ -9,7 +9,7 @@ import (
 	"github.com/opencmq/cmq/internal/sim/check"
 )
 
-// A seed with topics and with group policies starts at api.FeatureSNS. It gets a further topic, which has filter policies and an inactive
+// A seed with topics and with group policies gets a further topic, which has filter policies and an inactive
 // subscription, and is usually a FIFO topic. Most of its publishes allow unmatched messages.
 
 // urgentField is the part of a body that the policy on the body accepts.
@@ -18,7 +18,7 @@ const urgentField = `"urgent":true`
 // makePolicyTopic creates that topic.
 func (w *world) makePolicyTopic(add func(name string) *queue) {
 	s := newStream(w.cfg.Seed, "policy topic")
-	if !w.knobs.groupPolicies() {
+	if !w.knobs.groups {
 		return
 	}
 	t := w.newTopic(s, "events", add, []check.Subscription{

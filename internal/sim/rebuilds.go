@@ -299,7 +299,7 @@ func (o *operations) replace(gone *site) {
 		n.start()
 	}
 	fresh.newRelocator()
-	w.raiseSets(fresh.setIDs(), fresh.level(), func() {
+	w.raiseSets(fresh.setIDs(), func() {
 		fresh.raised = true
 		fresh.planFinalize()
 	})
@@ -321,19 +321,14 @@ func (o *operations) unusedNumber(s *site) int {
 // link writes into the metadata of both sites what "cmq site link" would write.
 func (o *operations) link(host, guest *site) {
 	p := o.p
-	if guest.level() < api.FeatureTrustRulesInMetadata && len(host.metadata.table().TrustRules()) > 0 {
-		guest.finalize() // a real host refuses a guest of a lower level, which could not store its rules
-	}
 	here, peer := *host.metadata.table().Sites(), *guest.metadata.table().Sites()
 	here.Other, here.MetadataOwner = guest.asOther(), host.id
 	peer.Other, peer.MetadataOwner, peer.OwnerSince, peer.Former = host.asOther(), host.id, here.OwnerSince, here.Former
-	if host.level() >= api.FeatureIndexBlocks {
-		here.RecordBlock(guest.id, guest.firstBlock)
-		if guest.level() >= api.FeatureIndexBlocks {
-			peer.ReachedBlocks = here.ReachedBlocks
-			peer.RecordBlock(host.id, host.firstBlock)
-		}
-	}
+	here.PeerLevel = guest.level()
+	peer.PeerLevel = host.level()
+	here.RecordBlock(guest.id, guest.firstBlock)
+	peer.ReachedBlocks = here.ReachedBlocks
+	peer.RecordBlock(host.id, host.firstBlock)
 	o.w.trace.logf(o.w.now, "sites %d and %d are linked", host.id, guest.id)
 	guest.metadata.must(&meta.PutSites{Sites: peer})
 	host.metadata.must(&meta.PutSites{Sites: here})

@@ -74,9 +74,7 @@ func (r *relocator) schedule() {
 		if r.w.phase != loading {
 			return
 		}
-		if r.w.raised {
-			r.startOne()
-		}
+		r.startOne()
 		r.schedule()
 	})
 }
@@ -92,7 +90,7 @@ func (r *relocator) startOne() {
 	if layout == nil || len(r.site.setIDs()) == 1 || !r.w.pair.mayMove(q, r.site) {
 		return
 	}
-	if r.w.pair == nil && m.table().Level() >= api.FeatureLostSets && r.rng.chance(40) {
+	if r.w.pair == nil && r.rng.chance(40) {
 		r.loseSet(q, layout)
 	}
 	command := r.choose(q, layout)

@@ -159,14 +159,12 @@ type machine struct {
 var (
 	_ set.ClockOffsetKeeper = (*machine)(nil)
 	_ set.WallOffsetKeeper  = (*machine)(nil)
-	_ set.ReserveReporter   = (*machine)(nil)
 	_ set.Evictor           = (*machine)(nil)
 	_ set.MemoryUser        = (*machine)(nil)
 	_ set.BufferReporter    = (*machine)(nil)
 	_ set.ReleaseCounter    = (*machine)(nil)
 	_ set.References        = (*machine)(nil)
 	_ set.Erasable          = (*machine)(nil)
-	_ set.LevelReporter     = (*machine)(nil)
 	_ set.RequestCounter    = (*machine)(nil)
 	_ set.ArrivalReporter   = (*machine)(nil)
 )
@@ -227,7 +225,6 @@ func (w *world) engineConfig(p *replica) engine.Config {
 		},
 		Link:          w.pair.linkOf(p),
 		ClusterTime:   true,
-		SharedLevel:   w.sharedLevel,
 		Traces:        p.traces,
 		ExportBytes:   w.knobs.exportBytes,
 		PageRanges:    w.knobs.pageRanges,

@@ -89,7 +89,7 @@ func (c *siteTask) Describe(shard api.ShardID) reconcile.Resource {
 	}
 	place := reconcile.Resource{Account: owner, FirstBlock: c.site.firstBlock, Destinations: []api.ShardID{shard}}
 	if table := c.node.knownTable(); c.w.knobs.operations {
-		place.Dedup, place.RemembersRestored = table.QueueByID(shard.Queue()).Attributes.Dedup, table.SharedLevel() >= api.FeatureRestoredDedupIDs
+		place.Dedup = table.QueueByID(shard.Queue()).Attributes.Dedup
 	}
 	return place
 }
@@ -180,7 +180,7 @@ func (t *clientView) add(op *check.Op, shard api.ShardID, undone, repeated bool,
 		if m := (messageRef{shard, ids[handleKey{op.Queue, h}]}); op.Kind == check.Delete && doubtful {
 			t.mayDelete[m] = true
 			if undone && op.Done[i] && op.GivesUp {
-				t.received[m] = op // from level 5 it stays, as a failed message, and is reported as delivered
+				t.received[m] = op // it stays, as a failed message, and is reported as delivered
 			} else if undone && op.Done[i] {
 				t.deleted[m] = op
 			}

@@ -30,7 +30,7 @@ const restoreTime = 2500 * time.Millisecond
 
 func (f *fault) restore() {
 	o, s := f.w.operations(), f.anySite()
-	if s == nil || !o.intact() || min(s.level(), s.other.level()) < api.FeatureSiteHistory || !o.allMirrored() {
+	if s == nil || !o.intact() || !o.allMirrored() {
 		return
 	}
 	f.logf("site %d is copied", s.id)

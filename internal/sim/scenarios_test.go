@@ -9,7 +9,6 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/vfs"
-	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/test/support/tier"
 )
 
@@ -45,8 +44,6 @@ func (w *world) when(holds func() bool, then func()) {
 // The followers are paused and read the last heartbeat of a dead leader late, so the next leader's time lags by that pause.
 func TestRestartAfterALateHeartbeatEndsNoLockEarly(t *testing.T) {
 	runScenario(t, Config{Steps: 8000}, tier.Size(1, 5), func(w *world, happened func()) bool {
-		w.knobs.level = api.NewestLevel
-		w.home().metadata.must(&meta.RaiseLevel{Level: api.NewestLevel}) // it was created with the seed's level
 		history := w.oracle.sets[w.home().firstSets()[0]]
 		leads := func(n *node) bool {
 			p := n.replica(w.home().firstSets()[0])
@@ -70,7 +67,7 @@ func TestRestartAfterALateHeartbeatEndsNoLockEarly(t *testing.T) {
 			before := history.ahead
 			w.when(func() bool { return history.ahead < before-time.Second }, powerCut)
 		})
-		return w.knobs.raises && !w.knobs.skewed
+		return !w.knobs.skewed
 	})
 }
 
@@ -139,7 +136,7 @@ func TestRenamedTopicIsReportedAfterAFailover(t *testing.T) {
 			f.failOverCarefully(promoted, nil)
 			w.when(func() bool { return renamedHasRole(old, api.MirrorDemoted) }, happened)
 		})
-		return w.knobs.operations && w.knobs.level >= api.FeatureSharedSubscribers
+		return w.knobs.operations
 	})
 }
 
@@ -150,7 +147,7 @@ func TestGroupsKeepTheirOrderInOtherQueues(t *testing.T) {
 		w.when(func() bool {
 			return w.stats.hits["messages picked"]+w.stats.hits["sources of dead letters compared"] > 0
 		}, happened)
-		return w.knobs.raises && w.knobs.level >= api.FeatureOrderedDeadLetters
+		return true
 	})
 }
 
@@ -159,12 +156,6 @@ func TestJobsMoveOnlyTheEnvelopesThatTheySelect(t *testing.T) {
 		w.when(func() bool {
 			return w.stats.hits["jobs that look inside envelopes"] > 0 && w.stats.hits["moved envelopes compared"] > 0
 		}, happened)
-		if w.knobs.level < api.FeatureUnwrap {
-			w.knobs.level = api.FeatureUnwrap
-			for _, s := range w.sites {
-				s.metadata.must(&meta.RaiseLevel{Level: api.ClusterLevel(w.knobs.level)})
-			}
-		}
-		return w.knobs.raises
+		return true
 	})
 }

@@ -14,13 +14,7 @@ const sharedTopic = "bus"
 
 // subscriberCommands shares the topic with an account and subscribes it, or ends a share that it has.
 func (l *accountLedger) subscriberCommands(table *meta.Table, account string) []meta.Command {
-	if !l.w.sharesLevel(api.FeatureSharedSubscribers) {
-		return nil
-	}
-	preset := api.SubscriberPreset
-	if table.SharedLevel() >= api.FeatureSharePresets {
-		preset = "producer," + preset
-	}
+	preset := "producer," + api.SubscriberPreset
 	if table.Share(account, true, sharedTopic) != nil && l.rng.chance(70) {
 		return []meta.Command{&meta.DropShare{With: account, Topic: true, As: sharedTopic}}
 	}

@@ -119,9 +119,8 @@ type world struct {
 	lostReplyPercent int
 	headers          map[string]string    // the headers of each message, by its body
 	imported         map[string]time.Time // by body: ImportedSource.Sent of the imported dead letters
-	levelClient      *client              // sends the feature level to the sets; nil before the first raise
-	hasLevel         map[api.SetID]bool   // the sets that have acknowledged a feature level; nil before the first raise
-	raised           bool                 // every set has feature level 2 or higher
+	levelClient      *client              // sends the feature level to the sets; nil in the world of a restored backup
+	hasLevel         map[api.SetID]bool   // the sets that have acknowledged a feature level
 	restored         bool                 // this world was restored from a backup
 	violations       []string
 	limit            time.Duration // the run must have ended by this time

@@ -65,10 +65,9 @@ func neverHappened(sum *Summary) (names []string) {
 			names = append(names, "fault "+k.name)
 		}
 	}
-	levels := []string{"load starts at level 1"}
-	for level := api.Level2; level <= api.NewestLevel; level++ {
-		levels = append(levels, sprint("load starts at level ", level), sprint("raised from level 1 to ", level),
-			sprint("raised from level ", level-1, " to ", api.NewestLevel))
+	levels := []string{
+		sprint("load starts at level ", api.FloorLevel), sprint("load starts at level ", api.NewestLevel),
+		sprint("raised from level ", api.FloorLevel, " to ", api.NewestLevel),
 	}
 	for _, name := range append(levels,
 		"leaders", "starts from an image", "starts with a shortened log", "dead-letter transfers", "reasons of dead letters compared", "headers compared", "sources of imported dead letters compared", "rewinds", "locks changed", "queries", "undecided to the end", "sends repeated", "publishes",

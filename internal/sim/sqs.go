@@ -10,9 +10,9 @@ import (
 
 // In some seeds, clients mix the calls of the SQS front end with those of CMQ's protocols, on the same queues.
 
-// usesSQS decides whether the next call is one of the SQS front end. As in a node, that needs the feature level at both sites.
+// usesSQS decides whether the next call is one of the SQS front end.
 func (a *actor) usesSQS() bool {
-	return a.w.knobs.sqs && a.w.sharesLevel(api.FeatureSQS) && a.rng.chance(60)
+	return a.w.knobs.sqs && a.rng.chance(60)
 }
 
 // sendAsSQS gives each message of a send its own delay, and attributes in place of headers.
@@ -41,7 +41,7 @@ const importedQueue api.QueueID = 1 << 30
 
 // maybeImport turns some batches into dead letters of another service, which cmq import sqs sends without a delay.
 func (a *actor) maybeImport(send *api.Send) {
-	if len(send.Bodies)%2 == 1 || slices.Max(send.Delays) > 0 || !a.w.sharesLevel(api.FeatureImportedDeadLetters) {
+	if len(send.Bodies)%2 == 1 || slices.Max(send.Delays) > 0 {
 		return
 	}
 	send.Imported = api.ImportedSource{Queue: importedQueue, Sent: time.UnixMilli(epoch).Add(a.w.now).Truncate(time.Millisecond)}
@@ -94,7 +94,7 @@ func (a *actor) receiptsFor(op *check.Op) (receipts []api.Receipt, requireLock b
 		}
 		receipts = append(receipts, receipt)
 	}
-	if len(receipts) > 0 && receipts[0].Seq%4 == 0 && a.w.sharesLevel(api.FeatureSettleOutcomes) {
+	if len(receipts) > 0 && receipts[0].Seq%4 == 0 {
 		return receipts, true
 	}
 	op.ByReceipt = true

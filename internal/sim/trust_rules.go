@@ -33,9 +33,9 @@ func (l *keyLedger) storeAt(s *site) *keystore.Store {
 	return l.stores[s]
 }
 
-// newRules returns the commands that add a rule for the operators and one for the newest user, if the seed and the site have rules.
+// newRules returns the commands that add a rule for the operators and one for the newest user, if the seed has rules.
 func (l *keyLedger) newRules(at *site) (commands []meta.Command) {
-	if !l.w.knobs.trustRules || at.metadata.table().SharedLevel() < api.FeatureTrustRules {
+	if !l.w.knobs.trustRules {
 		return nil
 	}
 	rules := []api.AccessKey{{Owner: api.Operators}}
@@ -57,10 +57,10 @@ const subjectPrefix = "pod of "
 
 func isSubject(key string) bool { return strings.HasPrefix(key, subjectPrefix) }
 
-// newBlocks returns the command that blocks the subject of the newest temporary key, if the site can do that.
+// newBlocks returns the command that blocks the subject of the newest temporary key.
 // It spares every second key, so that blocks do not hide a fault in the revocation of rules.
 func (l *keyLedger) newBlocks(at *site) []meta.Command {
-	if len(l.temporary)%2 == 0 || at.metadata.table().SharedLevel() < api.FeatureSubjectBlocks {
+	if len(l.temporary)%2 == 0 {
 		return nil
 	}
 	subject := subjectPrefix + api.StoredKeyID(l.temporary[len(l.temporary)-1].ID)

@@ -4,8 +4,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/opencmq/cmq/internal/api"
 )
 
 func TestRevocationsEndTemporaryKeys(t *testing.T) {
@@ -14,7 +12,7 @@ func TestRevocationsEndTemporaryKeys(t *testing.T) {
 	for seed := uint64(1); missing("disabled rules") || missing("blocked subjects"); seed++ {
 		require.Less(t, sum.Seeds, 100, "no run has disabled a trust rule, or none has blocked a subject")
 		c := Config{Seed: seed, Sites: true, Nodes: 1, Steps: 5000, Faults: []string{"revoke"}}
-		if k := newKnobs(c.withDefaults()); k.operations && k.trustRules && k.level >= api.FeatureTrustRules {
+		if k := newKnobs(c.withDefaults()); k.operations && k.trustRules {
 			sum.add(c, simulate(t, c))
 		}
 	}

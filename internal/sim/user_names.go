@@ -13,7 +13,7 @@ import (
 // createdUser is a user that the simulated operator has tried to create.
 type createdUser struct {
 	api.User
-	knownTo []*meta.State // the states that have had the user at api.FeatureAuditDetails; a restored site has another state
+	knownTo []*meta.State // the states that have had the user; a restored site has another state
 }
 
 // replaceUser returns the commands that delete the users that a site has, and create the next user.
@@ -32,7 +32,7 @@ func (l *keyLedger) checkNames(s *site) {
 		switch known := slices.Contains(u.knownTo, state); {
 		case known && state.UserName(u.Number) != u.Name:
 			l.w.violation("name of a user is lost", "site %d has had %s, and no longer knows its name", s.id, u.Name)
-		case !known && state.User(u.Number) != nil && state.Level() >= api.FeatureAuditDetails:
+		case !known && state.User(u.Number) != nil:
 			u.knownTo = append(u.knownTo, state)
 		}
 	}

@@ -14,14 +14,14 @@ func TestDeadLettersByIDDoNotWaitForTheirGroups(t *testing.T) {
 	runScenario(t, Config{Steps: 10_000}, 2, func(w *world, happened func()) bool {
 		happened = sync.OnceFunc(happened)
 		w.knobs.groups, w.knobs.sqs, w.knobs.deadLettersExplicitly = true, true, true
-		w.when(func() bool { return w.sharesLevel(api.FeatureWaitingDeadLetters) }, func() {
+		w.when(func() bool { return true }, func() {
 			for i, q := range w.queues {
 				if q.attrs.Groups.FIFO && q.deadLettersExplicitly() {
 					w.newActor(q, 7900+i).deadLetterNewest(happened)
 				}
 			}
 		})
-		return w.knobs.raises && w.knobs.level >= api.FeatureWaitingDeadLetters
+		return true
 	})
 }
 

@@ -51,20 +51,16 @@ func TestPushIsGivenUpExactlyNearTheRetention(t *testing.T) {
 
 func TestDrainFindsFewerMessagesOnlyAfterAReceiveWithoutALock(t *testing.T) {
 	for _, row := range []struct {
-		name            string
-		unlocked, level bool
-		active          int64 // the drain finds 2
-		violation       bool
+		name      string
+		unlocked  bool
+		active    int64 // the drain finds 2
+		violation bool
 	}{
-		{"fewer", true, true, 3, false},
-		{"more", true, true, 1, true},
-		{"every receive had a lock", false, true, 3, true},
-		{"below the feature level", true, false, 3, true},
+		{"fewer", true, 3, false},
+		{"more", true, 1, true},
+		{"every receive had a lock", false, 3, true},
 	} {
 		st := newBuilder(Settings{FIFO: true, DeadLetter: "dead", MaxReceives: 1})
-		if row.level {
-			st.raise(5 * ms)
-		}
 		s := st.send(10*ms, "a", "b", "c")
 		st.receive(20*ms, s, 0, 1).Unlocked = row.unlocked
 		st.status(900*ms, row.active)
@@ -80,7 +76,6 @@ func TestDrainFindsFewerMessagesOnlyAfterAReceiveWithoutALock(t *testing.T) {
 func TestDrainFindsFewerMessagesOnlyIfANewSettingChangesTheLimit(t *testing.T) {
 	for limit, violation := range map[int]bool{1: false, 2: true} {
 		st := newBuilder(Settings{FIFO: true, DeadLetter: "dead", MaxReceives: 2})
-		st.raise(5 * ms)
 		s := st.send(10*ms, "a", "b", "c")
 		st.receive(20*ms, s, 0, 1)
 		settings := &Settings{Retention: time.Hour, FIFO: true, DeadLetter: "dead", MaxReceives: limit}

@@ -3,8 +3,6 @@ package check
 import (
 	"slices"
 	"time"
-
-	"github.com/opencmq/cmq/internal/api"
 )
 
 // NotDelayed is the reason for rejecting a ChangeDelay whose message is not delayed.
@@ -19,7 +17,7 @@ func (c *checker) indexDelayChange(op *Op) {
 func (c *checker) indexRequeued(m *message) {
 	for _, d := range m.deliveries {
 		s, q := c.bodyOf(d), c.queue(d.op.Queue)
-		joins := s != nil && s.delay > 0 && c.raised(api.SetLevel(api.FeatureGroupedDelays), d.op.Return)
+		joins := s != nil && s.delay > 0
 		if !q.groups.fifo && (joins || m.mayBeRescheduled()) {
 			q.requeued[d.Enqueued] = true
 		}

@@ -94,7 +94,6 @@ type checker struct {
 
 	fed           map[string]bool            // queues to which a subscription delivers
 	subscriptions map[string][]*subscription // by topic
-	raises        []*Op
 }
 
 // newChecker returns a checker that has indexed the history.
@@ -213,7 +212,6 @@ func (c *checker) index() {
 		case Publish:
 			c.indexPublish(op)
 		case Raise:
-			c.raises = append(c.raises, op)
 		case Subscribe, Unsubscribe, Deliver:
 		default:
 			c.indexOp(op, c.queue(op.Queue))
@@ -453,10 +451,10 @@ func (q *queue) rewoundSince(t time.Duration, enqueued int64) bool {
 	return q.rewoundFrom(t, enqueued) < Never
 }
 
-// restorableFrom returns the time from which a rewind undoes the acknowledged delete of d. From level 6, a rewind
+// restorableFrom returns the time from which a rewind undoes the acknowledged delete of d. A rewind
 // of a FIFO queue also covers the messages in flight.
 func (c *checker) restorableFrom(d *delivery) time.Duration {
-	if c.queue(d.op.Queue).groups.fifo && c.raised(api.SetLevel(api.FeatureRewindInFlight), d.deleted.Return) {
+	if c.queue(d.op.Queue).groups.fifo {
 		return d.op.Call
 	}
 	return d.deleted.Call

@@ -138,10 +138,6 @@ func (st *historyBuilder) status(at time.Duration, active int64) *Op {
 	return st.add(&Op{Kind: Status, Queue: "q", Phase: PhaseQuiet, Call: at, Counts: &Counts{Active: active}}, OK)
 }
 
-func (st *historyBuilder) raise(at time.Duration) {
-	st.add(&Op{Kind: Raise, Call: at, Level: int(api.NewestLevel)}, OK)
-}
-
 func (st *historyBuilder) rewind(at time.Duration, to time.Duration) *Op {
 	return st.add(&Op{Kind: Rewind, Queue: "q", Call: at, To: epoch + to.Milliseconds()}, OK)
 }

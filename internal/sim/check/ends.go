@@ -29,14 +29,11 @@ func (c *checker) clusterTime(t time.Duration) time.Duration { return t + c.jump
 const minDowntime = time.Minute
 
 // countedForRetention returns how much of the time from the start of the run until t may count towards the retention of a message.
-// It excludes the jumps that stand for downtime, once every set certainly had the feature level that excludes downtime.
+// It excludes the jumps that stand for downtime.
 func (c *checker) countedForRetention(t time.Duration) time.Duration {
 	sum := t
 	for _, j := range c.h.Jumps {
-		known := slices.ContainsFunc(c.raises, func(op *Op) bool {
-			return op.Level >= int(api.FeatureDowntimeExclusion) && op.Outcome == OK && op.Return <= j.At
-		})
-		if j.At <= t && (j.Ahead < minDowntime || !known) {
+		if j.At <= t && j.Ahead < minDowntime {
 			sum += j.Ahead
 		}
 	}

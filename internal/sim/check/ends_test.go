@@ -73,12 +73,10 @@ func badEnds() []badHistory {
 			st.endAll(time.Second)
 		}),
 		badWith("I1", "gone after days in which the cluster was off", Settings{Retention: 24 * time.Hour}, func(st *historyBuilder, s *Op) {
-			st.raise(20 * ms)
 			st.jump(time.Second, 9*24*time.Hour)
 			st.emptyReceive(10*time.Second, "q")
 		}),
 		badWith("I24", "received after the retention, though the cluster was off before it only", Settings{Retention: time.Minute}, func(st *historyBuilder, s *Op) {
-			st.raise(5 * ms)
 			st.receive(3*time.Minute, s, 0, 1)
 			st.jump(4*time.Minute, time.Hour)
 		}),
@@ -112,18 +110,11 @@ func goodEnds() []goodHistory {
 			st.emptyReceive(6*time.Second, "dead")
 		}),
 		good("there after days in which the cluster was off", Settings{Retention: time.Minute}, func(st *historyBuilder, s *Op) {
-			st.raise(20 * ms)
 			st.jump(time.Second, 9*24*time.Hour)
 			st.drain(10*time.Second, s, 0, 1)
 			st.emptyReceive(11*time.Second, "q")
 		}),
-		good("gone after days in which the cluster was off, when that counted still", Settings{Retention: 24 * time.Hour}, func(st *historyBuilder, s *Op) {
-			st.jump(time.Second, 9*24*time.Hour)
-			st.raise(2 * time.Second)
-			st.emptyReceive(10*time.Second, "q")
-		}),
 		good("gone after a short jump", Settings{Retention: 30 * time.Second}, func(st *historyBuilder, s *Op) {
-			st.raise(20 * ms)
 			st.jump(time.Second, 40*time.Second)
 			st.emptyReceive(10*time.Second, "q")
 		}),

@@ -11,17 +11,14 @@ import (
 
 func TestRewindDuringAFIFOLockExcusesOnlyTheReplay(t *testing.T) {
 	for name, row := range map[string]struct {
-		level            int
 		rewound, deleted time.Duration // the deliveries are at 20 and 500 ms
 		violates         string
 	}{
-		"replay":                     {6, 30 * ms, 40 * ms, ""},
-		"level 5 has no such replay": {5, 30 * ms, 40 * ms, "I7"},
-		"the rewind comes too late":  {6, 600 * ms, 40 * ms, "I7"},
-		"a stale handle is accepted": {6, 30 * ms, 600 * ms, "I6"},
+		"replay":                     {30 * ms, 40 * ms, ""},
+		"the rewind comes too late":  {600 * ms, 40 * ms, "I7"},
+		"a stale handle is accepted": {30 * ms, 600 * ms, "I6"},
 	} {
 		st := newBuilder(Settings{FIFO: true, Rewind: time.Hour})
-		st.add(&Op{Kind: Raise, Call: 5 * ms, Level: row.level}, OK)
 		s := st.send(10*ms, "a")
 		st.delete(row.deleted, st.receive(20*ms, s, 0, 1))
 		st.rewind(row.rewound, 0)

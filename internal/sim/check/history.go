@@ -36,8 +36,7 @@ const (
 	Unsubscribe Kind = "unsubscribe" // Subscription, of which only the name is used
 	Publish     Kind = "publish"     // Bodies, Keys, Tags → IDs, or Refused
 
-	// Raise puts a feature level in force for all queues. Rules that depend on the level use it. A history without a Raise is
-	// checked at the first level.
+	// Raise records that a feature level was put in force. No rule depends on it.
 	Raise Kind = "raise" // Level
 
 	// Deliver is an endpoint's record of one push attempt: IDs, Handles and Bodies (one of each), and Attempt. OK means that the

@@ -24,8 +24,7 @@ func (c *checker) indexRedrives() {
 			continue
 		}
 		for _, op := range d.changes {
-			kept := c.raised(api.SetLevel(api.FeatureFailedMessages), op.Return)
-			if op.Change == api.ChangeRelease && kept && d.mayBeDeletedBy(op.Return) {
+			if op.Change == api.ChangeRelease && d.mayBeDeletedBy(op.Return) {
 				d.redrives = append(d.redrives, op)
 			}
 		}

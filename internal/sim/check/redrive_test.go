@@ -37,8 +37,6 @@ func TestReleaseRedrivesOnlyAFailedMessage(t *testing.T) {
 			st.add(&Op{Kind: ChangeMessage, Queue: "shop", Call: row.at, Target: a.IDs[0], Change: row.change}, row.outcome)
 			st.add(&Op{Kind: Peek, Queue: "shop", Call: 60 * ms, State: api.StateReady, Messages: first.Messages}, OK)
 			st.accepted(70*ms, a, 1)
-			require.True(t, violates(st, "I7"), "below level 5, no message is kept")
-			st.add(&Op{Kind: Raise, Level: api.Level5}, OK)
 			for _, rule := range []string{"I5", "I7", "I8", "L1", "D5"} {
 				require.Equal(t, !row.redriven, violates(st, rule), rule)
 			}

@@ -2,8 +2,6 @@ package check
 
 import (
 	"slices"
-
-	"github.com/opencmq/cmq/internal/api"
 )
 
 // A rewind of a FIFO queue can restore messages before one that is in flight for the last time. When that lock ends, the
@@ -24,8 +22,7 @@ func (c *checker) movedAfterRewinds(q *queue) int64 {
 // heldByRewinds counts those messages of a source. It does not compare group ids, because a queue may combine groups.
 func (c *checker) heldByRewinds(q *queue) (n int64) {
 	quiet := slices.IndexFunc(q.statuses, func(op *Op) bool { return op.Phase == PhaseQuiet })
-	if quiet < 0 || !q.groups.fifo || len(q.rewinds) == 0 || q.drained == 0 ||
-		!c.raised(api.SetLevel(api.FeatureOrderedDeadLetters), q.drainEnd) {
+	if quiet < 0 || !q.groups.fifo || len(q.rewinds) == 0 || q.drained == 0 {
 		return 0
 	}
 	status := q.statuses[quiet]

@@ -22,7 +22,6 @@ func TestActiveMessageLeavesDuringTheDrainOnlyIfARewindHeldIt(t *testing.T) {
 		"both queues count it":     {true, 1, 1010 * ms, 1, true},
 	} {
 		st := newBuilder(Settings{FIFO: true, DeadLetter: "dead", MaxReceives: row.limit, Rewind: time.Hour})
-		st.raise(5 * ms)
 		s := st.send(10*ms, "a", "b")
 		st.delete(30*ms, st.receive(20*ms, s, 0, 1))
 		st.receive(40*ms, s, 1, 1)

@@ -345,12 +345,7 @@ func badTimes() []badHistory {
 		badWith("I24", "in the drain long after the retention", Settings{Retention: time.Minute}, func(st *historyBuilder, s *Op) {
 			st.drain(2*time.Minute, s, 0, 1)
 		}),
-		badWith("I24", "delayed, at a level where retention counts from the send", Settings{Retention: time.Minute}, func(st *historyBuilder, s *Op) {
-			s.Delay = 2 * time.Minute
-			st.drain(150*time.Second, s, 0, 1)
-		}),
 		badWith("I24", "delayed, and long after the retention", Settings{Retention: time.Minute}, func(st *historyBuilder, s *Op) {
-			st.raise(5 * ms)
 			s.Delay = 2 * time.Minute
 			st.drain(4*time.Minute, s, 0, 1)
 		}),
@@ -393,7 +388,6 @@ func goodLifecycles() []goodHistory {
 			st.emptyReceive(3*time.Second, "q")
 		}),
 		good("delayed for longer than the retention", Settings{Retention: time.Minute}, func(st *historyBuilder, s *Op) {
-			st.raise(5 * ms)
 			s.Delay = 2 * time.Minute
 			st.drain(150*time.Second, s, 0, 1)
 			st.emptyReceive(160*time.Second, "q")

@@ -3,8 +3,6 @@ package check
 import (
 	"slices"
 	"time"
-
-	"github.com/opencmq/cmq/internal/api"
 )
 
 // checkDelayAndRetention checks that no delivery came before the end of the message's delay (I10), and none long after the end of
@@ -25,13 +23,8 @@ func (c *checker) checkDelayAndRetention(m *message) {
 		if longest == 0 || d.op.Lock == 0 || c.exempt(moved, "the age of a moved message is unknown") {
 			continue
 		}
-		if c.raised(api.FeatureRetentionFromDueTime, d.op.Return) {
-			longest += s.delay
-		}
-		if c.raised(api.FeatureDowntimeExclusion, d.op.Return) {
-			longest += c.jumpedAhead(0, d.op.Return)
-		}
-		if d.age() > longest+scanSlack && c.raised(api.FeatureDowntimeExclusion, d.op.Return) {
+		longest += s.delay + c.jumpedAhead(0, d.op.Return)
+		if d.age() > longest+scanSlack {
 			longest += c.idleBeforeJumps(d.op.Queue, d.op.Return)
 		}
 		if d.age() > longest+scanSlack {
@@ -58,11 +51,6 @@ func (c *checker) idleBeforeJumps(queue string, to time.Duration) (sum time.Dura
 		sum, last = sum+j.At-last, j.At
 	}
 	return sum
-}
-
-// raised reports whether the feature level may have been in force at that time.
-func (c *checker) raised(level api.SetLevel, at time.Duration) bool {
-	return slices.ContainsFunc(c.raises, func(op *Op) bool { return op.Level >= int(level) && op.Call < at })
 }
 
 func (c *checker) checkNotEarly(d *delivery, send *Op, wait time.Duration) {
@@ -170,7 +158,7 @@ func (c *checker) explainsDrain(q *queue, active int64) bool {
 	}
 	for _, source := range c.queues {
 		mayWait := source.unlocks || source.changesMaxReceives()
-		if !mayWait || source.foundEmpty() || !c.raised(api.SetLevel(api.FeatureOrderedDeadLetters), q.drainEnd) {
+		if !mayWait || source.foundEmpty() {
 			continue
 		}
 		for _, op := range source.settings {

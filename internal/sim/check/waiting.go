@@ -2,8 +2,6 @@ package check
 
 import (
 	"slices"
-
-	"github.com/opencmq/cmq/internal/api"
 )
 
 // A consumer's dead letter of a FIFO queue counts as inactive while it waits behind an active message of its group. It reaches
@@ -11,7 +9,7 @@ import (
 
 // waitingDeadLetters returns how many of the inactive messages in a status of the quiet phase can be such dead letters.
 func (c *checker) waitingDeadLetters(q *queue, status *Op) (n int64) {
-	if !q.groups.fifo || status.Counts.Active == 0 || !c.raised(api.SetLevel(api.FeatureWaitingDeadLetters), status.Call) {
+	if !q.groups.fifo || status.Counts.Active == 0 {
 		return 0
 	}
 	for _, op := range c.h.Ops {

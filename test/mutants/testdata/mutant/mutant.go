@@ -15,13 +15,3 @@ func If[T any](mutated bool, wrong, right T) T {
 	}
 	return right
 }
-
-// OldRelease is true while the simulator runs a node of the previous release, which cannot have bugs that use a newer feature level.
-var OldRelease bool
-
-// RunAs sets OldRelease until restore is called. The simulator has only one thread.
-func RunAs(oldRelease bool) (restore func()) {
-	before := OldRelease
-	OldRelease = oldRelease
-	return func() { OldRelease = before }
-}
