@@ -4,18 +4,14 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"strings"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 )
 
-// levelOfClient returns the feature level of the command line that may have sent a request. Release 0.2.0 sends the default User-Agent of
-// Go's HTTP client, and later releases send adminapi.UserAgent. Other programs get the newest level.
+// levelOfClient returns the feature level of the command line that has sent a request; see adminapi.UserAgent. Other
+// programs get the newest level.
 func levelOfClient(r *http.Request) api.ProgramLevel {
-	if strings.HasPrefix(r.UserAgent(), "Go-http-client/") {
-		return api.Level2
-	}
 	var level api.ProgramLevel
 	if _, err := fmt.Sscanf(r.UserAgent(), adminapi.UserAgentFormat, &level); err != nil {
 		return api.NewestLevel

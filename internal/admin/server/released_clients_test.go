@@ -1,31 +1,40 @@
 package server
 
 import (
+	"encoding/json"
 	"net/http"
 	"net/http/httptest"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/observe/alarm"
 )
 
-func TestClientsGetOnlyTheMetricsThatTheyCanDecode(t *testing.T) {
-	all := []api.Metric{api.MetricActive, api.MetricFailing, api.MetricLost, api.MetricBlocked}
-	for userAgent, want := range map[string][]api.Metric{
-		"Go-http-client/1.1":    {api.MetricActive, 0, 0, 0},
-		"cmq (feature level 3)": {api.MetricActive, api.MetricFailing, 0, 0},
-		adminapi.UserAgent:      all,
-		"curl/8.5.0":            all,
-	} {
-		var alarms adminapi.Alarms
-		for _, m := range all {
-			alarms.Active = append(alarms.Active, api.Alarm{Metric: m})
-		}
-		level := levelOfClient(&http.Request{Header: http.Header{"User-Agent": {userAgent}}})
-		for i, a := range hideNewMetrics(alarms, level).(adminapi.Alarms).Active {
-			require.Equal(t, want[i], a.Metric, userAgent)
+func respondTo(userAgent string, route *adminapi.Route, response any) *httptest.ResponseRecorder {
+	w := httptest.NewRecorder()
+	writeResponse(w, &http.Request{Header: http.Header{"User-Agent": {userAgent}}}, route, response, nil)
+	return w
+}
+
+func builtInAlarms() (alarms adminapi.Alarms) {
+	for _, r := range alarm.Rules(nil, new(api.Sites), api.NewestLevel) {
+		alarms.Rules = append(alarms.Rules, adminapi.AlarmRule{AlarmRule: *r})
+	}
+	return alarms
+}
+
+func TestOtherProgramsGetEveryRuleWithItsMetric(t *testing.T) {
+	for _, userAgent := range []string{"Go-http-client/1.1", "curl/8.5.0", "", adminapi.UserAgent} {
+		var got adminapi.Alarms
+		w := respondTo(userAgent, &adminapi.ListAlarms.Route, builtInAlarms())
+		require.NoError(t, json.Unmarshal(w.Body.Bytes(), &got))
+		require.NotEmpty(t, got.Rules)
+		for _, r := range got.Rules {
+			assert.NotZero(t, r.Metric, "rule %s, for %q", r.Name, userAgent)
 		}
 	}
 }
