@@ -11,6 +11,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/raft/set"
 )
 
 // binding is an endpoint with its handler. body is nil for a public endpoint.
@@ -142,15 +143,15 @@ func declaredParams(route *adminapi.Route, r *http.Request) url.Values {
 // writeResponse writes the result of a handler. Errors of writing are ignored, because they only mean that the client has disconnected.
 func writeResponse(w http.ResponseWriter, r *http.Request, route *adminapi.Route, response any, err error) {
 	level := levelOfClient(r)
-	if info, ok := response.(adminapi.BackupInfo); ok && err == nil {
-		err = checkBackupProgram(info, level)
+	if _, beginsBackup := response.(adminapi.BackupInfo); beginsBackup && level < api.FloorLevel {
+		err = adminapi.Wrap(adminapi.CodeConflict, set.ErrOldBackupCommand)
 	}
 	if err != nil && adminapi.ResponseCode(err) != route.NegativeResult {
 		writeError(w, err)
 		return
 	}
 	if level < api.NewestLevel {
-		response = hideNewMetrics(response, level)
+		response = hideNewMetrics(response, func(m api.Metric) bool { return !m.AvailableAt(api.ClusterLevel(level)) })
 	}
 	body, isRaw := response.([]byte)
 	if isRaw {

@@ -115,6 +115,9 @@ func (h *maintenanceHandlers) getBackupInfo(ctx context.Context, _ url.Values) (
 		return adminapi.BackupInfo{}, err
 	}
 	id, table := h.Identity(), h.Meta.Table()
+	if table.Level() < api.FloorLevel { // the manifest must not have a lower level than the data that follows
+		return adminapi.BackupInfo{}, adminapi.Errorf(adminapi.CodeUnavailable, "this node is starting")
+	}
 	info := adminapi.BackupInfo{
 		Name: h.Cluster, ID: id.ID.String(), Stamp: id.Stamp.String(), Level: table.Level(), FirstBlock: id.FirstBlock, Protections: h.Protections(),
 		Encrypted: h.anyNodeEncrypts(ctx), EncryptsResponses: true,
@@ -126,7 +129,7 @@ func (h *maintenanceHandlers) getBackupInfo(ctx context.Context, _ url.Values) (
 }
 
 // anyNodeEncrypts reports whether a node encrypts its files. For a silent node, its record in the metadata counts,
-// and its last answer, because there are no records below api.FeatureNodeStorage.
+// and its last answer, because a node that has just begun to encrypt may not have a record yet.
 func (h *maintenanceHandlers) anyNodeEncrypts(ctx context.Context) bool {
 	site := h.collectSettings(ctx)
 	unencrypted := site.Unencrypted()
@@ -144,7 +147,8 @@ func (h *maintenanceHandlers) anyNodeEncrypts(ctx context.Context) bool {
 }
 
 var errPlaintextBackup = adminapi.Errorf(adminapi.CodeInvalidRequest,
-	"the cluster encrypts its files, so it sends no backup data as plaintext: use cmq 0.4.0 or later for the backup")
+	"the cluster encrypts its files, so it sends no backup data as plaintext: give the parameter %q",
+	adminapi.RecipientParam)
 
 // checkRecipient refuses a malformed public key, and a plaintext response of an encrypted cluster. Every backup begins with getBackupInfo,
 // so the other nodes are not asked again for each request.
@@ -171,9 +175,6 @@ func (h *maintenanceHandlers) readReplica(ctx context.Context, query url.Values,
 	if err != nil || id > uint64(api.MaxSetID) || backupIDErr != nil || holdErr != nil || hold > engine.MaxTransferHold {
 		return nil, adminapi.Errorf(adminapi.CodeInvalidRequest, "the parameters \"set\" (a replica set) and \"who\" (a backup id) must be numbers, "+
 			"as in %s?set=1&who=18446744073709551615", adminapi.ReadReplica.Path)
-	}
-	if err := requireLevel(h.Meta.Table(), api.KindAskReplica.Since(), "a backup of a running cluster needs feature level %d"); err != nil {
-		return nil, err
 	}
 	ctx, cancel := withTimeout(ctx, callTimeout)
 	defer cancel()

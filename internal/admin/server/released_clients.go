@@ -19,27 +19,10 @@ func levelOfClient(r *http.Request) api.ProgramLevel {
 	return level
 }
 
-// checkBackupProgram refuses the first request of a backup that the command line of an earlier level could not
-// complete. That program parses the snapshots of the data sets, and gets stand-ins for them only from api.FeatureCopyLists
-// on. Release 0.2.0 is not refused, because it cannot be told from other programs in Go.
-func checkBackupProgram(info adminapi.BackupInfo, level api.ProgramLevel) error {
-	switch {
-	case level <= api.Level2:
-		return nil
-	case level < api.ProgramLevel(info.Level) && info.Level < api.ClusterLevel(api.FeatureCopyLists):
-		return adminapi.Errorf(adminapi.CodeConflict, "the cluster has feature level %d, and this program can back up only levels up to %d: "+
-			"use cmq %s or later for the backup, or finalize the upgrade to %s",
-			info.Level, level, info.Level.Release(), api.Level(api.FeatureCopyLists).Release())
-	case level < api.FeatureStorageEncryption && info.Encrypted:
-		return errPlaintextBackup
-	}
-	return nil
-}
-
-// hideNewMetrics changes a response so that the command line of an earlier level can decode it. That program rejects a whole response if it has
-// the name of an unknown metric, but accepts an empty name. Alarms and rules stay in the response, so that an operator misses no alarm.
-func hideNewMetrics(response any, level api.ProgramLevel) any {
-	isNew := func(m api.Metric) bool { return !m.AvailableAt(api.ClusterLevel(level)) }
+// hideNewMetrics changes a response so that the command line of the previous release can decode it. That program
+// rejects a whole response if it has the name of an unknown metric, but accepts an empty name. Alarms and rules stay in
+// the response, so that an operator misses no alarm.
+func hideNewMetrics(response any, isNew func(api.Metric) bool) any {
 	hide := func(m *api.Metric) {
 		if isNew(*m) {
 			*m = 0

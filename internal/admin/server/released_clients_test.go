@@ -2,6 +2,7 @@ package server
 
 import (
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"testing"
@@ -39,25 +40,24 @@ func TestOtherProgramsGetEveryRuleWithItsMetric(t *testing.T) {
 	}
 }
 
-func TestBackupIsRefusedToAProgramThatCannotCompleteIt(t *testing.T) {
-	for _, c := range []struct {
-		userAgent string
-		cluster   adminapi.BackupInfo
-		refusal   string
-	}{
-		{"cmq (feature level 3)", adminapi.BackupInfo{Level: api.Level3}, ""},
-		{"cmq (feature level 3)", adminapi.BackupInfo{Level: api.Level4}, "has feature level 4"},
-		{"cmq (feature level 3)", adminapi.BackupInfo{Level: api.Level3, Encrypted: true}, "encrypts its files"},
-		{"cmq (feature level 3)", adminapi.BackupInfo{Level: api.Level5}, ""},
-		{"cmq (feature level 3)", adminapi.BackupInfo{Level: api.Level5, Encrypted: true}, "encrypts its files"},
-		{"cmq (feature level 4)", adminapi.BackupInfo{Level: api.Level5, Encrypted: true}, ""},
-		{adminapi.UserAgent, adminapi.BackupInfo{Level: api.NewestLevel + 1}, ""},
-		{adminapi.UserAgent, adminapi.BackupInfo{Level: api.NewestLevel, Encrypted: true}, ""},
-		{"Go-http-client/1.1", adminapi.BackupInfo{Level: api.NewestLevel}, ""},
+func TestAlarmOfANewMetricStaysWithoutItsMetric(t *testing.T) {
+	alarms := adminapi.Alarms{Active: []api.Alarm{{Metric: api.MetricActive}, {Metric: api.MetricLost}}}
+	got := hideNewMetrics(alarms, func(m api.Metric) bool { return m == api.MetricLost })
+	require.Equal(t, []api.Alarm{{Metric: api.MetricActive}, {}}, got.(adminapi.Alarms).Active)
+}
+
+func TestBackupCommandBelowTheFloorIsRefused(t *testing.T) {
+	for userAgent, want := range map[string]int{
+		"cmq (feature level 3)":                                 http.StatusConflict,
+		fmt.Sprintf(adminapi.UserAgentFormat, api.FloorLevel-1): http.StatusConflict,
+		fmt.Sprintf(adminapi.UserAgentFormat, api.FloorLevel):   http.StatusOK,
+		adminapi.UserAgent:                                      http.StatusOK,
+		"Go-http-client/1.1":                                    http.StatusOK,
 	} {
-		w := httptest.NewRecorder()
-		writeResponse(w, &http.Request{Header: http.Header{"User-Agent": {c.userAgent}}}, &adminapi.GetBackupInfo.Route, c.cluster, nil)
-		require.Equal(t, c.refusal == "", w.Code == http.StatusOK, "%+v", c)
-		require.Contains(t, w.Body.String(), c.refusal)
+		w := respondTo(userAgent, &adminapi.GetBackupInfo.Route, adminapi.BackupInfo{Level: api.NewestLevel})
+		require.Equal(t, want, w.Code, userAgent)
+		if want != http.StatusOK {
+			require.Contains(t, w.Body.String(), "use cmq "+api.Level(api.FloorLevel).Release()+" or later")
+		}
 	}
 }

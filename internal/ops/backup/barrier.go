@@ -58,7 +58,7 @@ func (c *backupRun) pinSnapshots(ctx context.Context, sets []api.SetID) ([]*fetc
 	snapshots := make([]*fetch.Response, len(c.m.Sets))
 	pin := func(i int) (err error) {
 		s := &c.m.Sets[i]
-		snapshots[i], err = c.pinSnapshot(ctx, s.ID, c.absentAt[s.ID], c.m.Level)
+		snapshots[i], err = c.pinSnapshot(ctx, s.ID, c.absentAt[s.ID])
 		if err == nil {
 			s.Index, s.Term = snapshots[i].Index, snapshots[i].Term
 		}

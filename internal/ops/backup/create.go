@@ -25,7 +25,7 @@ type Options struct {
 	Keep     int               // number of generations to keep; 0: the last run's number at this destination, or DefaultKeep
 	Progress func(text string) // receives progress messages and warnings; may be nil
 	Temp     string            // directory for temporary files; empty: the system's default
-	Runtime  Runtime           // nil: the real clock and goroutines, with temporary files in Temp
+	Runtime  Runtime           // nil: the real clock and goroutines
 
 	Plaintext bool // allows an unencrypted backup of an encrypted cluster
 	Partial   bool // allows a generation without the data sets that are unavailable
@@ -57,7 +57,7 @@ func Create(ctx context.Context, from Source, to Destination, opt Options) (*Res
 		opt.Progress = func(string) {}
 	}
 	if opt.Runtime == nil {
-		opt.Runtime = systemRuntime(opt.Temp)
+		opt.Runtime = systemRuntime{}
 	}
 	c := &backupRun{
 		replicaClient: newReplicaClient(from, opt.Rate, opt.Runtime), to: to, opt: opt,
@@ -244,7 +244,7 @@ func (c *backupRun) commit(held *Lock) error {
 }
 
 // checkAllStored checks that no object of the new generation has been deleted since it was written or verified. That can happen
-// because release 0.2.0 takes no lock.
+// if another program, or a lifecycle rule of the bucket, ignores the lock.
 func (c *backupRun) checkAllStored(ctx context.Context) error {
 	names, err := c.to.List(ctx, "")
 	if err != nil {
@@ -382,11 +382,6 @@ func (c *backupRun) copySet(ctx context.Context, s *Set, snapshot *fetch.Respons
 	if codec.Checksum(state) != snapshot.Sum {
 		return fmt.Errorf("the snapshot of replica set %d does not match the checksum that its leader reported: %w", s.ID, set.ErrNotPinned)
 	}
-	m, err := newMessageCopier(c, s, state)
-	if err != nil {
-		return err
-	}
-	defer m.close()
 	for _, f := range snapshot.Files {
 		refs := Refs{File: f}
 		name := strings.TrimSuffix(f.Name, refsSuffix)
@@ -402,12 +397,9 @@ func (c *backupRun) copySet(ctx context.Context, s *Set, snapshot *fetch.Respons
 		if codec.Checksum(data) != f.CRC {
 			return fmt.Errorf("message index file %s of replica set %d has changed during the backup, probably because the set has a new leader: %w", f.Name, s.ID, set.ErrNotPinned)
 		}
-		if err := m.addRefFile(f, data); err != nil {
-			return err
-		}
 		s.Refs = append(s.Refs, refs)
 	}
-	return m.copy(ctx)
+	return (&messageCopier{c, s}).copy(ctx)
 }
 
 const refsSuffix = ".chunk"

@@ -39,7 +39,7 @@ type fakeCluster struct {
 }
 
 func (fakeCluster) Cluster(context.Context) (*Cluster, error) {
-	return &Cluster{Name: "test", ID: 1, Stamp: 1, Level: api.Level2, Sets: []api.SetID{api.ControllerSet}}, nil
+	return &Cluster{Name: "test", ID: 1, Stamp: 1, Level: api.FloorLevel, Sets: []api.SetID{api.ControllerSet}}, nil
 }
 
 func (c fakeCluster) Ask(ctx context.Context, _ api.SetID, q *api.AskReplica) ([]byte, error) {
@@ -54,12 +54,15 @@ func (c fakeCluster) Ask(ctx context.Context, _ api.SetID, q *api.AskReplica) ([
 	a := &fetch.Response{
 		ID: m.Request.ID, Kind: m.Request.Kind, Verdict: fetch.Found, Index: c.index, Term: 1, Commit: c.index, Size: uint64(len(snapshot)), Sum: codec.Checksum(snapshot),
 	}
+	if m.Request.Kind == fetch.File { // the list of messages is empty
+		a.Size = 0
+	}
 	if m.Request.Kind == fetch.Snapshot {
 		if c.during != nil {
 			c.during()
 		}
 		a.Data = snapshot[m.Request.Offset:]
-		err = systemRuntime("").Sleep(ctx, c.slow)
+		err = systemRuntime{}.Sleep(ctx, c.slow)
 	}
 	return transport.Encode(&set.Message{Response: a}), err
 }
@@ -101,7 +104,7 @@ func inEachDestination(t *testing.T, test func(*testing.T, Destination)) {
 // create makes a generation whose snapshot has the given index, a second after the last one.
 func create(t *testing.T, p Destination, index uint64, keep int) *Result {
 	t.Helper()
-	require.NoError(t, systemRuntime("").Sleep(t.Context(), time.Second))
+	require.NoError(t, systemRuntime{}.Sleep(t.Context(), time.Second))
 	r, err := Create(t.Context(), fakeCluster{index: index}, p, Options{Keep: keep})
 	require.NoError(t, err)
 	return r
@@ -280,7 +283,7 @@ func TestSecondWriterIsRefused(t *testing.T) {
 			require.ErrorIs(t, err, ErrLocked)
 			require.Less(t, time.Since(began), 2*leaseRenewal)
 			require.Equal(t, map[int]uint64{1: 11}, restorableIndexes(t, p))
-			require.NoError(t, systemRuntime("").Sleep(t.Context(), 10*leaseExpiry))
+			require.NoError(t, systemRuntime{}.Sleep(t.Context(), 10*leaseExpiry))
 		}
 		require.NoError(t, <-slow)
 		require.Equal(t, map[int]uint64{2: 12}, restorableIndexes(t, p))
@@ -291,7 +294,7 @@ func TestSecondWriterIsRefused(t *testing.T) {
 // In TestWritersThatStartTogether every request takes the same time, so that all writers see an empty locks/ and then collide.
 func TestWritersThatStartTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := inBucket(fakes3.New("b"), func(r *http.Request) error { return systemRuntime("").Sleep(r.Context(), 10*time.Millisecond) })
+		p := inBucket(fakes3.New("b"), func(r *http.Request) error { return systemRuntime{}.Sleep(r.Context(), 10*time.Millisecond) })
 		errs := make([]error, 5)
 		var writers sync.WaitGroup
 		for i := range errs {

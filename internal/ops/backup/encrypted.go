@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/iam/encrypt"
 )
 
@@ -160,8 +161,14 @@ var ErrPlaintext = errors.New("the cluster encrypts its files, but this backup w
 // admittedCluster returns the cluster's description, or ErrPlaintext.
 func (c *backupRun) admittedCluster(ctx context.Context) (*Cluster, error) {
 	cluster, err := c.cluster(ctx)
-	if err == nil && cluster.Encrypted && KeyOf(c.to) == "" && !c.opt.Plaintext {
+	switch {
+	case err != nil:
+		return nil, err
+	case cluster.Level < api.FloorLevel:
+		return nil, fmt.Errorf("the cluster is at feature level %d, and this program backs up only clusters from level %d on; "+
+			"use the cmq program that the nodes run. This program can restore that backup", cluster.Level, api.FloorLevel)
+	case cluster.Encrypted && KeyOf(c.to) == "" && !c.opt.Plaintext:
 		return nil, ErrPlaintext
 	}
-	return cluster, err
+	return cluster, nil
 }

@@ -180,7 +180,7 @@ func TestEncryptedWriterTakesTheLock(t *testing.T) {
 }
 
 func TestTemporaryFilesAreEncrypted(t *testing.T) {
-	fsys, dir, remove, err := systemRuntime(t.TempDir()).Scratch()
+	fsys, dir, remove, err := tempDir(t.TempDir()).scratch()
 	require.NoError(t, err)
 	defer remove()
 	require.NoError(t, vfs.WriteFile(fsys, filepath.Join(dir, "file"), []byte("a message")))

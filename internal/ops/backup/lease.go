@@ -64,7 +64,7 @@ func takeLease(ctx context.Context, p Destination, progress func(string)) (*Lock
 		if removeErr := l.remove(ctx); err != nil || removeErr != nil {
 			return nil, cmp.Or(err, removeErr)
 		}
-		if err := systemRuntime("").Sleep(ctx, rand.N(leasePoll)); err != nil { // so that two writers do not collide again
+		if err := (systemRuntime{}).Sleep(ctx, rand.N(leasePoll)); err != nil { // so that two writers do not collide again
 			return nil, err
 		}
 	}
@@ -97,7 +97,7 @@ func awaitNoLease(ctx context.Context, p Destination, progress func(string)) err
 				return err
 			}
 		}
-		if err := systemRuntime("").Sleep(ctx, leasePoll); err != nil {
+		if err := (systemRuntime{}).Sleep(ctx, leasePoll); err != nil {
 			return err
 		}
 	}
@@ -148,7 +148,7 @@ func (l *lease) start(ctx context.Context) {
 
 func (l *lease) keepRenewing() {
 	defer close(l.stopped)
-	for pause := leaseRenewal; systemRuntime("").Sleep(l.ctx, pause) == nil; {
+	for pause := leaseRenewal; (systemRuntime{}).Sleep(l.ctx, pause) == nil; {
 		pause = leaseRenewal
 		if l.renew(leaseValidity/2) != nil { // a request that hangs leaves time for another attempt
 			pause = leasePoll

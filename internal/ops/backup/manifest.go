@@ -7,11 +7,11 @@ import (
 	"fmt"
 	"io/fs"
 	"path"
+	"strings"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/codec"
-	"github.com/opencmq/cmq/internal/raft/serve/copylist"
 	"github.com/opencmq/cmq/internal/store/datadir"
 	"github.com/opencmq/cmq/internal/store/msgindex"
 )
@@ -65,12 +65,16 @@ type Set struct {
 	Messages []MessageRange `json:"messages,omitempty"` // in ascending order; the ranges do not overlap
 }
 
-// realSnapshot returns the set's snapshot and its reference files. In a backup by the command of an earlier release,
-// s.Snapshot may be a stand-in; see package copylist.
+// realSnapshotPrefix begins the name of the reference file that holds the real snapshot in a backup with a stand-in.
+const realSnapshotPrefix = "refs-4294967294-snapshot-"
+
+// realSnapshot returns the set's snapshot and its reference files. The backup commands up to release 0.4.0 parsed the
+// snapshot to find its messages, so the clusters of 0.5.0 to 0.9.0 gave them a made-up snapshot of level 1. In such a
+// backup, s.Snapshot is that stand-in, and the real snapshot is listed among the reference files.
 func (s *Set) realSnapshot() (snapshot Blob, refs []Refs) {
 	snapshot = s.Snapshot
 	for _, f := range s.Refs {
-		if copylist.IsSnapshotFile(f.Name) {
+		if strings.HasPrefix(f.Name, realSnapshotPrefix) {
 			snapshot = f.Blob
 		} else {
 			refs = append(refs, f)

@@ -3,20 +3,13 @@ package backup
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"time"
 
-	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/vfs"
-	"github.com/opencmq/cmq/internal/engine"
 	"github.com/opencmq/cmq/internal/raft/fetch"
 	"github.com/opencmq/cmq/internal/raft/serve/copylist"
 	"github.com/opencmq/cmq/internal/store"
-	"github.com/opencmq/cmq/internal/store/msgindex"
 )
 
 const (
@@ -39,48 +32,6 @@ const (
 type messageCopier struct {
 	*backupRun
 	set *Set
-
-	// Below the feature level api.FeatureCopyLists, the leader may not serve lists, so the snapshot is parsed here.
-	parses bool
-	state  []byte
-	fs     vfs.FS
-	dir    string // temporary directory with the reference files
-	files  []msgindex.File
-	close  func()
-}
-
-func newMessageCopier(c *backupRun, s *Set, state []byte) (*messageCopier, error) {
-	m := &messageCopier{backupRun: c, set: s, state: state, parses: c.m.Level < api.ClusterLevel(api.FeatureCopyLists), close: func() {}}
-	if !m.parses {
-		return m, nil
-	}
-	var err error
-	m.fs, m.dir, m.close, err = c.Scratch()
-	return m, err
-}
-
-func (m *messageCopier) addRefFile(f msgindex.File, data []byte) error {
-	if !m.parses {
-		return nil
-	}
-	m.files = append(m.files, f)
-	file, err := m.fs.OpenFile(filepath.Join(m.dir, f.Name), os.O_CREATE|os.O_RDWR, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = file.WriteAt(data, 0)
-	return errors.Join(err, file.Close())
-}
-
-// live returns the messages that the snapshot needs. It may return nil for a set without messages.
-func (m *messageCopier) live(ctx context.Context) (store.Live, error) {
-	if !m.parses {
-		return copylist.Remote(func(name string) ([]byte, error) { return m.list(ctx, m.set, name) }), nil
-	}
-	if m.set.ID == api.ControllerSet {
-		return nil, nil
-	}
-	return engine.New(machineConfig(m.fs, m.dir, m.m.Stamp, m.set.ID)).Live(m.state, m.files)
 }
 
 // span is the log entries [lo, hi), with the approximate size of their needed messages.
@@ -91,13 +42,10 @@ type span struct {
 
 // copy copies the needed messages that earlier backups do not have, and lists all ranges in the manifest.
 func (m *messageCopier) copy(ctx context.Context) error {
-	live, err := m.live(ctx)
-	if err != nil || live == nil {
-		return err
-	}
+	live := copylist.Remote(func(name string) ([]byte, error) { return m.list(ctx, m.set, name) })
 	var spans []span
-	err = live.Weigh(func(lo, hi, bytes uint64) {
-		// A range must not claim later entries: releases up to 0.4.0 would reuse it without adding their messages.
+	err := live.Weigh(func(lo, hi, bytes uint64) {
+		// A range must not claim later entries, because it does not have their messages.
 		spans = append(spans, span{lo, min(hi, m.set.Index+1), int64(bytes)})
 	})
 	if err != nil {

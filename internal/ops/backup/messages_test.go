@@ -1,19 +1,15 @@
 package backup
 
 import (
-	"cmp"
 	"context"
-	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"pgregory.net/rapid"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/codec"
-	"github.com/opencmq/cmq/internal/engine"
 	"github.com/opencmq/cmq/internal/raft/fetch"
 	"github.com/opencmq/cmq/internal/raft/serve/copylist"
 	"github.com/opencmq/cmq/internal/raft/set"
@@ -21,7 +17,6 @@ import (
 	"github.com/opencmq/cmq/internal/store"
 	"github.com/opencmq/cmq/internal/store/msgindex"
 	"github.com/opencmq/cmq/internal/store/segment"
-	"github.com/opencmq/cmq/test/support/property"
 )
 
 // runList is a store.Live.
@@ -79,7 +74,7 @@ func (c futureCluster) Ask(ctx context.Context, id api.SetID, question *api.AskR
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, 10*time.Second, ErrBusy) // as in the admin server
 	defer cancel()
-	return raw, systemRuntime("").Sleep(ctx, time.Duration(len(raw))*time.Second/time.Duration(c.rate))
+	return raw, systemRuntime{}.Sleep(ctx, time.Duration(len(raw))*time.Second/time.Duration(c.rate))
 }
 
 func (c futureCluster) respond(id api.SetID, q *fetch.Request) (a *fetch.Response, err error) {
@@ -190,34 +185,28 @@ func TestLastCompleteGenerationOutlivesIncompleteOnes(t *testing.T) {
 	})
 }
 
-func TestStandInHasTheMessagesOfTheRealSnapshot(t *testing.T) {
-	sorted := func(l runList) runList {
-		slices.SortFunc(l, func(a, b store.Run) int { return cmp.Or(cmp.Compare(a.Index, b.Index), cmp.Compare(a.Slot, b.Slot)) })
-		return l
-	}
-	property.Check(t, func(t *rapid.T) {
-		var want, got runList
-		for slot := range rapid.Uint16Range(0, 5).Draw(t, "queues") {
-			r := store.Run{Index: rapid.Uint64Range(1, 1<<39).Draw(t, "index"), Slot: 1000 * slot}
-			r.N, r.Bytes = rapid.Uint16Range(1, 1000).Draw(t, "n"), rapid.Uint32Range(0, 8<<20).Draw(t, "bytes")
-			for range rapid.IntRange(1, 1500).Draw(t, "runs") {
-				want = append(want, r)
-				r.Index += uint64(slot) + 1
-			}
-		}
-		files := []msgindex.File{copylist.SnapshotFile(9, []byte("x")), {Name: "refs-0000000007-0a0b0c0d.chunk", Size: 50, CRC: 3}}
-		standIn, err := copylist.StandIn(3, want, files)
-		require.NoError(t, err)
-		live, err := engine.New(machineConfig(newDisk().Mount(), "/", 1, 3)).Live(standIn, files)
-		require.NoError(t, err)
-		var all span
-		require.NoError(t, live.Weigh(func(lo, hi, _ uint64) { all = span{lo: min(cmp.Or(all.lo, lo), lo), hi: max(all.hi, hi)} }))
-		require.NoError(t, live.Each(all.lo, all.hi, func(r store.Run) error {
-			got = append(got, store.Run{Index: r.Index, Slot: r.Slot, N: r.N, Bytes: r.Bytes}) // the rest only guides sorting
-			return nil
-		}))
-		require.Equal(t, sorted(want), sorted(got))
-	})
+// oldCluster runs below the floor.
+type oldCluster struct{ futureCluster }
+
+func (c oldCluster) Cluster(ctx context.Context) (*Cluster, error) {
+	cluster, err := c.futureCluster.Cluster(ctx)
+	cluster.Level = api.FloorLevel - 1
+	return cluster, err
+}
+
+func TestClusterBelowTheFloorIsRefusedBeforeAnythingIsWritten(t *testing.T) {
+	p := Dir(t.TempDir())
+	_, err := Create(t.Context(), oldCluster{}, p, Options{})
+	require.ErrorContains(t, err, "use the cmq program that the nodes run")
+	require.Empty(t, objectNames(t, p, ""))
+}
+
+func TestRealSnapshotIsUsedInPlaceOfAStandIn(t *testing.T) {
+	real := Refs{msgindex.File{Name: "refs-4294967294-snapshot-9.chunk"}, Blob{{Name: "real"}}}
+	index := Refs{msgindex.File{Name: "refs-0000000007-0a0b0c0d.chunk"}, Blob{{Name: "index"}}}
+	snapshot, refs := (&Set{Snapshot: Blob{{Name: "stand-in"}}, Refs: []Refs{index, real}}).realSnapshot()
+	require.Equal(t, real.Blob, snapshot)
+	require.Equal(t, []Refs{index}, refs)
 }
 
 // erasingCluster has an erasure deadline.

@@ -38,7 +38,7 @@ type slowBody struct {
 }
 
 func (b slowBody) Read(p []byte) (int, error) {
-	if err := systemRuntime("").Sleep(b.ctx, b.pause); err != nil {
+	if err := (systemRuntime{}).Sleep(b.ctx, b.pause); err != nil {
 		return 0, err
 	}
 	return b.ReadCloser.Read(p[:1])

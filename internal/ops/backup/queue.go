@@ -84,10 +84,10 @@ const maxSetInMemory = 128 << 20
 
 // withSet unpacks a set into temporary files, which exist while f runs.
 func (q *Queue) withSet(ctx context.Context, from Destination, m *Manifest, s *Set, f func(*setRestore) error) error {
-	scratch := systemRuntime(q.Temp).Scratch
+	scratch := tempDir(q.Temp).scratch
 	size := (&Manifest{Sets: []Set{*s}}).Size()
 	if size > maxSetInMemory {
-		scratch = systemRuntime(q.Temp).scratchOnDisk
+		scratch = tempDir(q.Temp).scratchOnDisk
 	}
 	fsys, dir, remove, err := scratch()
 	if err != nil {

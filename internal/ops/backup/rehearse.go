@@ -52,7 +52,7 @@ func Rehearse(ctx context.Context, from Destination, o Rehearsal) (*Rehearsed, e
 	if o.Secret == nil && slices.Contains(m.Protections, secretSetting) {
 		return nil, errors.New("a restore needs the cluster secret from the time of the backup: give your copy with --secret-file")
 	}
-	fsys, dir, remove, err := systemRuntime(o.Temp).scratchOnDisk()
+	fsys, dir, remove, err := tempDir(o.Temp).scratchOnDisk()
 	if err != nil {
 		return nil, fmt.Errorf("the rehearsal needs about %d MiB: %w; name a writable directory with --temp-dir", m.Size()>>20+1, err)
 	}

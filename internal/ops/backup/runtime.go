@@ -13,8 +13,8 @@ import (
 	"github.com/opencmq/cmq/internal/base/vfs"
 )
 
-// Runtime provides a backup with time, concurrency and temporary files. The simulator has its own implementation, because it has no
-// real clock and runs on a single goroutine.
+// Runtime provides a backup with time and concurrency. The simulator has its own implementation, because it has no real
+// clock and runs on a single goroutine.
 type Runtime interface {
 	Now() time.Time
 	// Sleep waits for d. If ctx ends earlier, it returns the cause.
@@ -23,12 +23,10 @@ type Runtime interface {
 	Parallel(n int, f func(i int) error) error
 	// Background runs f concurrently. Calling end cancels f's context and waits for f to return.
 	Background(ctx context.Context, f func(context.Context)) (end func())
-	// Scratch creates an empty temporary directory, which remove deletes.
-	Scratch() (fsys vfs.FS, dir string, remove func(), err error)
 }
 
-// systemRuntime is the Runtime of a real process. Its value is the directory for temporary files; empty means the system's default.
-type systemRuntime string
+// systemRuntime is the Runtime of a real process.
+type systemRuntime struct{}
 
 func (systemRuntime) Now() time.Time { return time.Now() }
 
@@ -59,8 +57,12 @@ func (systemRuntime) Background(ctx context.Context, f func(context.Context)) (e
 	}
 }
 
-// Scratch uses memory if no directory was named and the system has no usable one, as in a container with a read-only root.
-func (s systemRuntime) Scratch() (fsys vfs.FS, dir string, remove func(), err error) {
+// tempDir is the directory for temporary files. Empty means the system's default.
+type tempDir string
+
+// scratch creates an empty temporary directory, which remove deletes. It uses memory if no directory was named and the
+// system has no usable one, as in a container with a read-only root.
+func (s tempDir) scratch() (fsys vfs.FS, dir string, remove func(), err error) {
 	fsys, dir, remove, err = s.scratchOnDisk()
 	if err == nil || s != "" {
 		return fsys, dir, remove, err
@@ -70,7 +72,7 @@ func (s systemRuntime) Scratch() (fsys vfs.FS, dir string, remove func(), err er
 }
 
 // scratchOnDisk encrypts the files, because a command that is killed leaves them behind.
-func (s systemRuntime) scratchOnDisk() (fsys vfs.FS, dir string, remove func(), err error) {
+func (s tempDir) scratchOnDisk() (fsys vfs.FS, dir string, remove func(), err error) {
 	dir, err = os.MkdirTemp(string(s), "cmq-backup-")
 	return cryptfs.Temporary(vfs.OS()), dir, func() { _ = os.RemoveAll(dir) }, err
 }

@@ -79,7 +79,7 @@ type request struct {
 }
 
 // limitTo asks for a response of about that many bytes. It also drops the references beyond that size, because a leader
-// does not limit the messages that it fetches from other replicas, and releases before 0.5.0 ignore the limit.
+// does not limit the messages that it fetches from other replicas.
 func (q *request) limitTo(bytes int) {
 	q.SetLimit(bytes)
 	n := 0
@@ -226,12 +226,9 @@ func (a *replicaClient) renewPins(ctx context.Context) {
 }
 
 // pinSnapshot asks a set to keep its newest snapshot, with its reference files and messages, and returns the snapshot's description.
-// The snapshot has at least the index minIndex. level is the cluster's feature level.
-func (a *replicaClient) pinSnapshot(ctx context.Context, id api.SetID, minIndex uint64, level api.ClusterLevel) (*fetch.Response, error) {
-	q := fetch.Request{Kind: fetch.Manifest, Lo: minIndex}
-	if level >= api.ClusterLevel(api.FeatureCopyLists) {
-		q.Name = copylist.Wanted
-	}
+// The snapshot has at least the index minIndex.
+func (a *replicaClient) pinSnapshot(ctx context.Context, id api.SetID, minIndex uint64) (*fetch.Response, error) {
+	q := fetch.Request{Kind: fetch.Manifest, Lo: minIndex, Name: copylist.Wanted}
 	snapshot, _, err := a.ask(ctx, id, request{Request: q})
 	if err == nil {
 		a.mu.Lock()

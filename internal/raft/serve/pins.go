@@ -28,13 +28,10 @@ type Pin struct {
 	data     []byte // the snapshot's bytes
 	Release  func()
 
-	// The remaining fields are for backups. Only the replica's loop uses the exported ones.
+	// The remaining fields are for backups. Only the replica's loop uses OnFullDisk.
 	OnFullDisk bool // the disk has been full ever since the pin was granted
-	StandIn    bool // the backup gets a stand-in snapshot
-	Awaited    bool // the backup has not begun to read, so a Manifest request is a retry and keeps this pin
-	term       uint64
 	files      []msgindex.File
-	derived    derived
+	lists      lists
 }
 
 // Put stores the requester's pin and releases its previous pin.
@@ -123,7 +120,7 @@ func NewPin(st *store.Store, index uint64, a *fetch.Response) *Pin {
 		release()
 		return nil
 	}
-	x := &Pin{Index: index, pinned: pinned, data: snapshot.Data(), Release: release, term: snapshot.Term, files: snapshot.Refs}
+	x := &Pin{Index: index, pinned: pinned, data: snapshot.Data(), Release: release, files: snapshot.Refs}
 	a.Verdict, a.Index, a.Term, a.Conf, a.Size, a.Sum, a.Files = fetch.Found, snapshot.Index, snapshot.Term, snapshot.ConfState, uint64(len(x.data)), store.SnapshotSum(x.data), snapshot.Refs
 	return x
 }

@@ -4,41 +4,23 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/raft/fetch"
 	"github.com/opencmq/cmq/internal/raft/serve"
-	"github.com/opencmq/cmq/internal/raft/serve/copylist"
 )
 
-// pinForBackup answers the Manifest request of a backup. A backup that reads no lists gets a stand-in snapshot, but not
-// before the upgrade is finalized: until then, the previous release must be able to restore the backup.
-func (r *Replica) pinForBackup(from serve.RequesterID, q *fetch.Request, a *fetch.Response, reply func(Now)) {
-	m, parsed := r.machine.(LevelReporter)
-	if !parsed || m.Level() < api.FeatureCopyLists || q.Name == copylist.Wanted {
-		r.read(from, q, a, reply)
-		return
-	}
-	if x := r.pins[from]; x != nil && x.Awaited && x.Index >= q.Lo {
-		r.readDerived(x, q, a, reply)
-		return
-	}
-	r.read(from, q, a, func(now Now) {
-		if a.Verdict != fetch.Found {
-			reply(now)
-			return
-		}
-		x := r.pins[from]
-		x.StandIn, x.Awaited = true, true
-		r.readDerived(x, q, a, reply)
-	})
-}
+// ErrOldBackupCommand refuses a backup command that is older than the floor. The admin server knows such a command by
+// its User-Agent. The leader refuses every command that does not ask for lists, which also covers requests through a
+// node of the previous release: that command would parse the snapshot, and could miss messages.
+var ErrOldBackupCommand = api.ErrUnsupported("this backup command is too old for the cluster, so no backup was made; "+
+	"use cmq %s or later for the backup", api.Level(api.FloorLevel).Release())
 
-// readDerived runs serve.Pin.ReadDerived outside the loop. If that fails, for example because the message index is
+// readList runs serve.Pin.ReadList outside the loop. If that fails, for example because the message index is
 // damaged, the backup must not get an incomplete list. It loses its pin, and starts again.
-func (r *Replica) readDerived(x *serve.Pin, q *fetch.Request, a *fetch.Response, reply func(Now)) {
+func (r *Replica) readList(x *serve.Pin, q *fetch.Request, a *fetch.Response, reply func(Now)) {
 	var failure error
 	r.answering++
 	r.jobs = append(r.jobs, &Job{
 		Class: Reader, Bytes: fetch.PartBytes,
 		run: func() error {
-			failure = x.ReadDerived(r.set, r.machine, q, a)
+			failure = x.ReadList(r.machine, q, a)
 			return nil
 		},
 		done: func(now Now, _ error) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/raft/fetch"
 	"github.com/opencmq/cmq/internal/raft/serve"
+	"github.com/opencmq/cmq/internal/raft/serve/copylist"
 )
 
 // backupScene is a single replica with 600 entries, and a backup that talks to it.
@@ -35,7 +36,7 @@ func (s *backupScene) ask(q fetch.Request) (answer *fetch.Response, err error) {
 // pin asks for a snapshot until the backup gets one.
 func (s *backupScene) pin() {
 	for range 20 {
-		a, err := s.ask(fetch.Request{Kind: fetch.Manifest})
+		a, err := s.ask(fetch.Request{Kind: fetch.Manifest, Name: copylist.Wanted})
 		require.NoError(s.t, err)
 		if a.Verdict == fetch.Found {
 			s.index = a.Index
@@ -132,4 +133,13 @@ func TestRepairOfAnArchiveFileWaitsForABackupWithoutSnapshots(t *testing.T) {
 	s.tick(int(serve.PinExpiry / TickInterval))
 	require.Empty(t, l.r.scrub.damaged, "the repair ends after the backup")
 	require.Empty(t, l.lost())
+}
+
+func TestBackupThatReadsNoListsIsRefusedAndPinsNothing(t *testing.T) {
+	s := newBackupScene(t)
+	_, err := s.ask(fetch.Request{Kind: fetch.Manifest})
+	require.Same(t, ErrOldBackupCommand, err)
+	require.False(t, s.l.r.pins.HasBackup())
+	s.pin()
+	require.True(t, s.l.r.pins.HasBackup())
 }

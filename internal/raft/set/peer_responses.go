@@ -7,6 +7,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/raft/fetch"
 	"github.com/opencmq/cmq/internal/raft/serve"
+	"github.com/opencmq/cmq/internal/raft/serve/copylist"
 	"github.com/opencmq/cmq/internal/store"
 )
 
@@ -27,8 +28,6 @@ func (r *Replica) answer(now Now, from api.NodeID, q *fetch.Request) {
 	}
 	wrong := r.repair != nil && (r.repair.Diverged || r.repair.DivergenceSaved)
 	switch {
-	case q.Kind == fetch.Successor:
-		r.handOver(now, func(id uint64) bool { return id != uint64(from) })
 	case q.Kind == fetch.Status:
 		a.Verdict, a.Index = fetch.Found, q.Index
 		if !r.intact() || !r.completeness().Complete() {
@@ -59,11 +58,12 @@ func (r *Replica) Ask(now Now, requester serve.RequesterID, q *fetch.Request, do
 		done(nil, &api.NotLeaderError{Set: r.set, Leader: r.leader})
 		return
 	}
+	if q.Kind == fetch.Manifest && q.Name != copylist.Wanted {
+		done(nil, ErrOldBackupCommand)
+		return
+	}
 	r.pins.Touch(requester, now)
 	x := r.pins.Get(requester, q.Index)
-	if x != nil && q.Kind != fetch.Status {
-		x.Awaited = false
-	}
 	switch {
 	case q.Kind == fetch.LogEnd:
 		r.Read(func(_ Now, err error) {
@@ -71,15 +71,15 @@ func (r *Replica) Ask(now Now, requester serve.RequesterID, q *fetch.Request, do
 			done(a, err)
 		})
 	case q.Kind == fetch.Manifest && r.admitsBackup(now) && r.hasSnapshot(q.Lo):
-		r.pinForBackup(requester, q, a, reply)
+		r.read(requester, q, a, reply)
 	case q.Kind == fetch.Manifest: // the snapshot is being taken
 		reply(now)
 	case x == nil:
 		done(nil, ErrNotPinned)
 	case q.Kind == fetch.Status || r.answering >= maxAnswering:
 		reply(now)
-	case x.Derives(q):
-		r.readDerived(x, q, a, reply)
+	case serve.IsList(q):
+		r.readList(x, q, a, reply)
 	default:
 		r.read(requester, q, a, func(now Now) {
 			if r.pins.Get(requester, q.Index) == nil { // messages may have been removed during the read

@@ -9,6 +9,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/raft/fetch"
 	"github.com/opencmq/cmq/internal/raft/repair"
+	"github.com/opencmq/cmq/internal/raft/serve/copylist"
 	"github.com/opencmq/cmq/internal/store"
 	"github.com/opencmq/cmq/internal/store/archive"
 )
@@ -158,7 +159,7 @@ func TestBackupMustAskAgainWhileAReplicaWithTheMessageIsDown(t *testing.T) {
 		require.NotNil(t, response)
 		return response
 	}
-	messages := fetch.Request{Kind: fetch.Messages, Index: ask(fetch.Request{Kind: fetch.Manifest}).Index, Refs: []store.Ref{{Index: 3, Slot: 9}}}
+	messages := fetch.Request{Kind: fetch.Messages, Index: ask(fetch.Request{Kind: fetch.Manifest, Name: copylist.Wanted}).Index, Refs: []store.Ref{{Index: 3, Slot: 9}}}
 	require.Equal(t, fetch.Absent, ask(messages).Verdict)
 	c.crash(3)
 	require.Equal(t, fetch.Retry, ask(messages).Verdict)

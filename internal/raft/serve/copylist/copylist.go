@@ -1,6 +1,6 @@
 // Package copylist encodes the lists in which a leader tells a backup which messages to copy. The backup command
 // therefore parses no snapshot, and works with clusters of later releases. Package serve writes the lists, and package
-// backup reads them. standin.go does the same job for the commands up to release 0.4.0, which do parse snapshots.
+// backup reads them.
 //
 // Released programs depend on everything in this package, so no feature level may change its formats.
 package copylist
@@ -15,7 +15,7 @@ import (
 	"github.com/opencmq/cmq/internal/store"
 )
 
-// Wanted is the Name in the fetch.Manifest request of a backup that reads lists. Other backups get a stand-in snapshot.
+// Wanted is the Name in the fetch.Manifest request of a backup. A leader refuses a backup without it.
 const Wanted = "lists"
 
 // A backup reads a list like a file of the pinned snapshot, with fetch.File. Each response has the list's size. All
