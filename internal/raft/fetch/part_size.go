@@ -9,7 +9,7 @@ const (
 	minPartBytes = 32 << 10 // also the size of the first part
 )
 
-// canLimit reports whether Anchor is free to carry a size limit. Releases up to 0.4.0 ignore it in these requests.
+// canLimit reports whether Anchor is free to carry a size limit.
 func (q *Request) canLimit() bool { return q.AnchorTerm == 0 && q.Kind != References }
 
 // SetLimit asks for a response of about that many bytes.

@@ -18,8 +18,7 @@ const (
 	// committed entries are supplied.
 	Entries Kind = iota + 1
 	// LogEnd requests the leader's last log index, its term and the set's membership. The leader responds after a quorum has
-	// confirmed its leadership. Any other replica responds with Retry and the end of its own log; in release 0.1.0 it does not
-	// respond.
+	// confirmed its leadership. Any other replica responds with Retry and the end of its own log.
 	LogEnd
 	// Messages requests the messages listed in Refs.
 	Messages
@@ -80,7 +79,7 @@ type Response struct {
 	First, Last, Commit, CurrentTerm uint64
 
 	Index, Term uint64 // Manifest: of the snapshot; LogEnd: of the last log entry; Status: see probeIndex
-	Conf        []byte // Manifest, LogEnd: encoded Raft membership; absent from LogEnd in release 0.1.0
+	Conf        []byte // Manifest, LogEnd: encoded Raft membership
 	Size        uint64 // Manifest, Snapshot: total size in bytes; Status: see Incomplete
 	Sum         uint32 // Manifest: store.SnapshotSum of the snapshot
 	Files       []msgindex.File
@@ -91,8 +90,7 @@ type Response struct {
 	Data        []byte // Snapshot, File: the bytes; References: damaged bytes, beside the readable Runs
 }
 
-// Incomplete reports whether the sender of a Status response may lack messages. The flag travels in Size, which releases
-// up to 0.4.0 ignore in such a response and leave 0, so it needs no feature level.
+// Incomplete reports whether the sender of a Status response may lack messages. The flag travels in Size.
 func (a *Response) Incomplete() bool { return a.Size != 0 }
 
 // SetIncomplete sets that flag.

@@ -14,8 +14,8 @@ func Voters(conf *raftpb.ConfState) []uint64 {
 	return slices.Compact(all)
 }
 
-// Membership decodes the membership in a response. It returns nil if there is none, as in LogEnd responses of release 0.1.0, whose
-// sets never change members.
+// Membership decodes the membership in a response. It returns nil if there is none, as from a replica that
+// has no state yet.
 func Membership(p []byte) *raftpb.ConfState {
 	conf := new(raftpb.ConfState)
 	if proto.Unmarshal(p, conf) != nil || len(conf.GetVoters()) == 0 {

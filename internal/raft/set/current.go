@@ -11,7 +11,6 @@ import (
 
 // recency tracks how recent a follower's state is; see Status.CurrentAt. The commit index in Raft's heartbeat never exceeds the
 // follower's own log, so it hides any lag. A heartbeat therefore also carries the leader's commit index, in its unused field Vote.
-// Leaders of release 0.3.0 leave that field 0.
 type recency struct {
 	currentAt time.Duration
 	// The replica was current at pendingAt once it has applied pendingIndex. pendingAt is 0 if no heartbeat is pending.
@@ -23,7 +22,7 @@ type recency struct {
 func (c *recency) receiveHeartbeat(now Now, m *raftpb.Message, applied uint64) {
 	c.advance(applied)
 	if c.pendingAt == 0 {
-		c.pendingAt, c.pendingIndex = now.Mono, max(m.GetVote(), m.GetCommit())
+		c.pendingAt, c.pendingIndex = now.Mono, m.GetVote()
 	}
 }
 

@@ -10,12 +10,12 @@ const (
 	MemoryFull   Pressure = 2 | MemoryLow // large shards refuse messages that would take memory
 	ReceivedFull Pressure = 4             // the messages that are received but not deleted must not become more
 
-	// These need api.FeatureMemoryShares, and are reported only together with a budget.
+	// These are reported only together with a budget.
 
 	MemoryExhausted Pressure = 8 | MemoryFull // small shards refuse those messages too
 	DueTimesFull    Pressure = 16             // large shards round long delays
 
-	// This needs api.FeatureHolesPressure. It adds no budget, because holes must not change which shards are large.
+	// This adds no budget, because holes must not change which shards are large.
 
 	HolesFull Pressure = 32 // jobs add no holes
 )

@@ -22,10 +22,10 @@ type Message struct {
 
 	// Space is how full the sender's disk is.
 	Space Space
-	// Memory is the pressure of the sender's node. It is MemoryOK below api.FeatureMemoryPressure.
+	// Memory is the pressure of the sender's node.
 	Memory Pressure
-	// Budget is the memory that the sender's node may use, in bytes. It is 0 below api.FeatureMemoryShares, and unless
-	// Memory has MemoryFull or DueTimesFull.
+	// Budget is the memory that the sender's node may use, in bytes. It is 0 unless Memory has MemoryFull or
+	// DueTimesFull.
 	Budget int64
 	// Sync is the median duration of the sender's latest synced writes in microseconds, or 0 if unknown.
 	// While a write hangs, it is the duration of that write.
@@ -50,7 +50,7 @@ const (
 	SpaceOK      Space = iota
 	SpaceSoft          // new messages are refused
 	SpaceHard          // only what consumers need, and operations that free space, are logged
-	SpaceReserve       // only the reserve is left, so receives are refused too; see ReserveReporter
+	SpaceReserve       // only the reserve is left, so receives are refused too
 )
 
 // Refusals returns a set's level as operators see it: 0, 1 if sends are refused, or 2 if receives are refused too.

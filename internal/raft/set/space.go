@@ -106,24 +106,16 @@ func (d *disks) recordSync(r *Replica, now Now) {
 }
 
 // space returns the level of the local disk. It is SpaceReserve below the hard threshold if the log is about to need the
-// ballast, and whenever a log write does not fit. It is SpaceHard instead if other replicas may not know that level.
+// ballast, and whenever a log write does not fit. Set 0 has no receives to refuse, so it ends at SpaceHard.
 func (r *Replica) space() Space {
 	fits := r.full == nil && (r.disks.local < SpaceHard || r.storage.log().HasRoom(r.disks.free))
 	if fits {
 		return r.disks.local
 	}
-	if m, ok := r.machine.(ReserveReporter); ok && m.ReportsReserve() {
-		return SpaceReserve
+	if r.set == api.ControllerSet {
+		return SpaceHard
 	}
-	return SpaceHard
-}
-
-// assumeWorst returns the level on which the machine must act. While replicas cannot report SpaceReserve, SpaceHard may mean that.
-func (r *Replica) assumeWorst(level Space) Space {
-	if m, ok := r.machine.(ReserveReporter); ok && level == SpaceHard && !m.ReportsReserve() {
-		return SpaceReserve
-	}
-	return level
+	return SpaceReserve
 }
 
 // level returns the level of the fullest disk in the majority that has the most space. Fuller replicas are treated like absent ones:
@@ -192,13 +184,13 @@ func (d *disks) known(r *Replica) Space {
 	case r.leader == 0 || r.leader != d.hint.from || d.hint.level == 0:
 		return SpaceOK
 	}
-	return r.assumeWorst(Space(min(d.hint.level-1, uint64(SpaceReserve))))
+	return Space(min(d.hint.level-1, uint64(SpaceReserve)))
 }
 
 // report passes the set's level and fullByReports to the leader's machine, if they have changed.
 func (d *disks) report(r *Replica, now Now) {
 	// While the members change, an entry needs a majority of the old voters too.
-	level := r.assumeWorst(max(d.level(r, now, r.conf.GetVoters()), d.level(r, now, r.conf.GetVotersOutgoing())))
+	level := max(d.level(r, now, r.conf.GetVoters()), d.level(r, now, r.conf.GetVotersOutgoing()))
 	if level != d.reported {
 		d.reported = level
 		r.machine.SetSpace(level)
