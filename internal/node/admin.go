@@ -58,7 +58,7 @@ func (n *Node) adminConfig() adminserver.Config {
 		},
 		Membership: adminserver.Membership{
 			Balance: n.opt.Balance, HasSecret: n.opt.Secret != nil, UsageInterval: placement.ReportInterval,
-			View: n.placer.ClusterView, IsResponsive: n.network.IsResponsive, NodeLevel: n.network.NodeLevel, Dial: n.opt.Dial,
+			View: n.placer.ClusterView, IsResponsive: n.network.IsResponsive, NodeLevel: n.network.NodeLevel,
 			IsReady: n.isReadyForClients, HasPublicURL: n.opt.PublicURL != "",
 			SharedSettings: n.sharedSettings, CollectSettings: n.settings.Collect, OtherSiteSettings: n.site.Health.OtherSiteSettings,
 			HasUsage: func(id api.NodeID) bool {

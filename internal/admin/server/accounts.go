@@ -52,11 +52,6 @@ func randomPrincipalNumber() string {
 	return fmt.Sprint(random.Int64() + lowest)
 }
 
-// requireUsersFeature returns an error if the feature level does not support accounts, users and policies yet.
-func requireUsersFeature(table *meta.Table) error {
-	return requireLevel(table, api.FeatureUsers, "accounts, users and policies need feature level %d")
-}
-
 func (h *accessHandlers) listAccounts(ctx context.Context, query url.Values) (none adminapi.Accounts, _ error) {
 	table, list := h.Meta.Table(), []adminapi.Account{}
 	if s, nameOrNumber := scopeOf(ctx), query.Get("account"); nameOrNumber != "" || !s.isOperator() {
@@ -83,7 +78,7 @@ func accountToAdmin(table *meta.Table, a *api.Account) adminapi.Account {
 
 func (h *accessHandlers) changeAccount(ctx context.Context, c *adminapi.AccountChange) (shown adminapi.Account, err error) {
 	table := h.Meta.Table()
-	if err := requireUsersFeature(table); err != nil {
+	if err := requireTable(table); err != nil {
 		return shown, err
 	}
 	if c.Do == "create" {

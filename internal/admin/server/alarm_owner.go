@@ -21,7 +21,7 @@ type alarmOwner struct {
 // alarmOwnerOf returns the owner that a request names. The default is the caller's account, or the cluster for an operator.
 func alarmOwnerOf(ctx context.Context, table *meta.Table, nameOrNumber string) (alarmOwner, error) {
 	o, s := alarmOwner{table: table}, scopeOf(ctx)
-	if err := requireMonitoringFeature(table); err != nil || s.isOperator() && nameOrNumber == "" {
+	if err := requireTable(table); err != nil || s.isOperator() && nameOrNumber == "" {
 		return o, err
 	}
 	a, err := s.account(table, nameOrNumber)
@@ -29,7 +29,7 @@ func alarmOwnerOf(ctx context.Context, table *meta.Table, nameOrNumber string) (
 		return o, err
 	}
 	o.number = a.Number
-	return o, requireLevel(table, api.FeatureAccountAdminInMetadata, "alarm settings of accounts need feature level %d")
+	return o, nil
 }
 
 func (o alarmOwner) stored(name string) string { return api.OwnedName(o.number, name) }

@@ -11,7 +11,6 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
-	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/delivery/alarmpush"
 	"github.com/opencmq/cmq/internal/observe/alarm"
 	"github.com/opencmq/cmq/internal/observe/alarm/notify"
@@ -36,15 +35,6 @@ type monitoringHandlers struct {
 
 // defaultAlarmPageSize is the number of alarms or events that are listed if the request gives no limit.
 const defaultAlarmPageSize = 100
-
-// requireMonitoringFeature returns an error if the node is still starting, or if the feature level does not support alarms and
-// history yet.
-func requireMonitoringFeature(table *meta.Table) error {
-	if table.Version() == 0 {
-		return adminapi.Errorf(adminapi.CodeUnavailable, "this node is starting")
-	}
-	return requireLevel(table, api.FeatureMonitoring, "history and alarms need feature level %d")
-}
 
 // readCount parses a non-negative integer parameter into to. A missing parameter leaves to unchanged.
 func readCount(query url.Values, name string, to *int) (err error) {

@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 
-	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/core/meta"
 )
@@ -12,9 +11,6 @@ func (h *maintenanceHandlers) recordBackup(ctx context.Context, r *adminapi.Back
 	if r.ElapsedMillis < 0 || r.ElapsedMillis > meta.MaxBackupDuration.Milliseconds() {
 		return adminapi.LastBackup{}, adminapi.Errorf(adminapi.CodeInvalidRequest,
 			"elapsedMillis is %d; it must be between 0 and %d", r.ElapsedMillis, meta.MaxBackupDuration.Milliseconds())
-	}
-	if err := requireLevel(h.Meta.Table(), api.FeatureBackupAge, "recording a backup needs feature level %d"); err != nil {
-		return adminapi.LastBackup{}, err
 	}
 	ctx, cancel := withTimeout(ctx, callTimeout)
 	defer cancel()

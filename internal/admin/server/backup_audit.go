@@ -25,14 +25,14 @@ type backupAudit struct {
 	recorded map[api.AuditCount]time.Duration // by the monotonic clock
 }
 
-// record returns nil if the audit log has a recent record for the backup and the caller, or the feature level has no audit log.
+// record returns nil if the audit log has a recent record for the backup and the caller.
 func (a *backupAudit) record(ctx context.Context, n *Node, backupID uint64) error {
 	note := api.AuditCount{Actor: api.ActorOf(ctx), Action: "CreateBackup", On: fmt.Sprint("backup ", backupID)}
 	note.Request = ""
 	a.mu.Lock()
 	at, known := a.recorded[withoutPort(note)]
 	a.mu.Unlock()
-	if known && n.Clock.Mono()-at < backupAuditPeriod || n.Meta.Table().Level() < api.FeatureAuditLog {
+	if known && n.Clock.Mono()-at < backupAuditPeriod {
 		return nil
 	}
 	if err := n.Meta.RecordRequests(ctx, []api.AuditCount{note}); err != nil {

@@ -25,15 +25,6 @@ func (h *accessHandlers) blockSubs(ctx context.Context, b api.SubjectBlock) ([]a
 			"and sessions that began with an unverified address. Also block the sub, or repeat the command at the site "+
 			"where the person has signed in", b.Subject))
 	}
-	if h.Meta.Table().SharedLevel() < api.FeatureBlockedSubs {
-		for _, sub := range subs {
-			if sub.Subject != b.Subject {
-				adminapi.Warn(ctx, fmt.Sprintf("below feature level %d, a block covers only the name; also block the sub %q",
-					api.FeatureBlockedSubs, sub.Subject))
-			}
-		}
-		return nil, nil
-	}
 	for _, sub := range subs {
 		if err := h.storeBlock(ctx, meta.BlockOfSub(b, sub.Issuer, sub.Subject)); err != nil {
 			return nil, err

@@ -29,15 +29,6 @@ func blockToAdmin(table *meta.Table, b meta.Block) adminapi.Block {
 	}
 }
 
-// requireTrustFeature refuses a request that needs api.FeatureSubjectBlocks or api.FeatureRuleChanges.
-func requireTrustFeature(table *meta.Table, needed api.SharedLevel) error {
-	if table.SharedLevel() >= needed {
-		return nil
-	}
-	return adminapi.Errorf(adminapi.CodeConflict, "blocks, duration limits and changes of trust rules need feature level %d, "+
-		"also at a linked site; upgrade all nodes, then run: cmq cluster version --finalize", needed)
-}
-
 // parseBlock checks a request, and limits it to the caller's account.
 func parseBlock(s scope, table *meta.Table, c *adminapi.SubjectBlock) (b api.SubjectBlock, err error) {
 	isPlain := c.Subject == strings.Trim(c.Subject, " *") && !strings.ContainsFunc(c.Subject, unicode.IsControl)
@@ -47,10 +38,7 @@ func parseBlock(s scope, table *meta.Table, c *adminapi.SubjectBlock) (b api.Sub
 	}
 	b = api.SubjectBlock(*c)
 	b.Account, err = s.reportAccount(table, c.Account)
-	if err != nil {
-		return b, err
-	}
-	return b, requireTrustFeature(table, api.FeatureSubjectBlocks)
+	return b, err
 }
 
 func (h *accessHandlers) blockSubject(ctx context.Context, c *adminapi.SubjectBlock) (r adminapi.BlockResult, err error) {

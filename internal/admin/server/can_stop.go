@@ -50,7 +50,7 @@ func (h *membershipHandlers) canStop(ctx context.Context, query url.Values) ([]b
 	for _, other := range uncheckedNodes {
 		if states.byNode[other] != nil {
 			answer = fmt.Appendf(answer, "not checked: whether the data files of node %d exist. "+
-				"It runs release 0.8.0 or older, or could not list its files in time.\n", other)
+				"It could not list its files in time.\n", other)
 		}
 	}
 	return answer, nil
@@ -93,21 +93,14 @@ func (h *membershipHandlers) whyCannotRestart(ctx context.Context, state *admina
 	ctx, cancel := withTimeout(ctx, stateTimeout+time.Second) // longer than another node waits for its check
 	defer cancel()
 	var problems, unchecked []string
-	switch {
-	case state.Node == h.ID:
+	if state.Node == h.ID {
 		problems, unchecked = h.checkRestart(ctx)
-	case h.NodeLevel(state.Node).Level >= api.FeatureRestartCheck:
+	} else {
 		checked, err := adminapi.GetState.Call(ctx, h.peerClient(state.Node), url.Values{adminapi.CheckRestart: {""}})
 		if err != nil {
 			return api.Phrasef("node %d does not answer", state.Node), nil
 		}
 		problems, unchecked = checked.RestartProblems, checked.RestartUnchecked
-	case state.Encryption != nil && state.Encryption.RefusedReload != "":
-		return api.Phrasef("it has rejected its cluster.secret_file, and would not serve clients after a restart: %s",
-			api.Fixed(state.Encryption.RefusedReload)), nil
-	case state.StorageEncryption != nil && state.StorageEncryption.RefusedReload != "":
-		return api.Phrasef("it has rejected its storage keys, and would not start with them: %s",
-			api.Fixed(state.StorageEncryption.RefusedReload)), nil
 	}
 	if len(problems) == 0 {
 		return api.Phrase{}, unchecked
@@ -115,13 +108,10 @@ func (h *membershipHandlers) whyCannotRestart(ctx context.Context, state *admina
 	return api.Phrasef("it could not start again: %s", strings.Join(problems, "; ")), unchecked
 }
 
-// isReady asks a node for /readyz. A node of release 0.1.0 cannot be asked, so it counts as ready.
+// isReady asks a node for /readyz.
 func (h *membershipHandlers) isReady(ctx context.Context, id api.NodeID) bool {
 	if id == h.ID {
 		return h.IsReady()
-	}
-	if h.NodeLevel(id).Level == api.FirstLevel {
-		return true
 	}
 	ctx, cancel := withTimeout(ctx, setCallTimeout)
 	defer cancel()

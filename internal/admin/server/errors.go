@@ -8,6 +8,15 @@ import (
 	"github.com/opencmq/cmq/internal/core/meta"
 )
 
+// requireTable returns an error while the node is starting. Its table is empty then, so a handler would report that an
+// existing object does not exist.
+func requireTable(table *meta.Table) error {
+	if table.Version() == 0 {
+		return adminapi.Errorf(adminapi.CodeUnavailable, "this node is starting")
+	}
+	return nil
+}
+
 // requireLevel returns an error if the cluster's feature level is below needed. feature starts the message, and has a %d for that level.
 func requireLevel(table *meta.Table, needed api.ClusterLevel, feature string) error {
 	if table.Level() >= needed {

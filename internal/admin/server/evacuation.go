@@ -13,7 +13,7 @@ import (
 
 func (h *placementHandlers) planEvacuation(ctx context.Context, query url.Values) (none adminapi.EvacuationPlan, _ error) {
 	table := h.Meta.Table()
-	if err := requireRelocationFeature(table); err != nil {
+	if err := requireTable(table); err != nil {
 		return none, err
 	}
 	sets := table.DataSets()

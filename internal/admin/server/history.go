@@ -11,7 +11,7 @@ import (
 )
 
 func (h *monitoringHandlers) queryHistory(ctx context.Context, q *adminapi.HistoryQuery) (none api.History, _ error) {
-	if err := requireMonitoringFeature(h.Meta.Table()); err != nil {
+	if err := requireTable(h.Meta.Table()); err != nil {
 		return none, err
 	}
 	for i := range q.Subjects {

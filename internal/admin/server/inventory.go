@@ -42,9 +42,6 @@ func (h *placementHandlers) querySets(ctx context.Context, table *meta.Table, se
 	ctx, cancel := clock.WithTimeout(ctx, h.Clock, setCallTimeout)
 	defer cancel()
 	v := &inventory{table: table, sets: map[api.SetID]*setInventory{}}
-	if table.Level() < api.FeatureQueueMetrics {
-		return v
-	}
 	responses := make([]*setInventory, len(sets))
 	var wg sync.WaitGroup
 	for i, set := range sets {
@@ -171,7 +168,7 @@ func (v *inventory) layout(s meta.Subject, q *api.Queue, r *api.Relocation) admi
 	}
 	if s.Topic {
 		l.Subscriptions = len(v.table.Subscriptions(api.TopicID(q.ID)))
-		l.SharesBodies = api.SetLevel(v.table.Level()) >= api.FeatureSharedBodiesInMoves // a move raises its sets first
+		l.SharesBodies = true
 	}
 	if q.Attributes.MaxInFlight < api.DefaultMaxInFlight {
 		l.MaxInFlight = q.Attributes.MaxInFlight

@@ -45,7 +45,7 @@ func keyToAdmin(table *meta.Table, key *api.AccessKey) adminapi.Key {
 // changeKey creates, enables, disables or deletes an access key.
 func (h *accessHandlers) changeKey(ctx context.Context, c *adminapi.KeyChange) (k adminapi.Key, err error) {
 	table := h.Meta.Table()
-	if err := requireLevel(table, api.FeatureKeyManagement, "changing access keys needs feature level %d"); err != nil {
+	if err := requireTable(table); err != nil {
 		return k, err
 	}
 	if c.Do == "create" {

@@ -75,7 +75,7 @@ func simulateDrain(s *controller.ClusterView, c *adminapi.NodeChange) *controlle
 // checkNodeChange calls validateNodeChange. For a drain it also checks the free space and the connectivity that the other nodes
 // report.
 func (h *membershipHandlers) checkNodeChange(ctx context.Context, c *adminapi.NodeChange) error {
-	if c.Do != "drain" || h.Meta.Table().Level() < api.FeatureMembershipChanges {
+	if c.Do != "drain" {
 		return h.validateNodeChange(c)
 	}
 	h.awaitUsage(ctx)
@@ -119,8 +119,8 @@ func (h *membershipHandlers) validateNodeChange(c *adminapi.NodeChange) error {
 			}
 		}
 		return nil
-	case table.Level() < api.FeatureMembershipChanges:
-		return requireLevel(table, api.FeatureMembershipChanges, "adding, draining and removing nodes needs feature level %d")
+	case table.Version() == 0:
+		return requireTable(table)
 	case !slices.Contains([]string{"drain", "keep", "remove"}, c.Do):
 		return adminapi.Errorf(adminapi.CodeInvalidRequest, "unknown action %q for a node; use add, drain, keep or remove", c.Do)
 	case table.StateOf(c.Node).Removed:
@@ -310,11 +310,7 @@ func (h *membershipHandlers) reserveNodeID(ctx context.Context, c *adminapi.Node
 		}
 	}()
 	for {
-		table := h.Meta.Table()
-		c.Node = table.NextNode()
-		if table.Level() < api.FeatureMembershipChanges { // this feature level cannot reserve a number
-			return nil
-		}
+		c.Node = h.Meta.Table().NextNode()
 		err := h.Meta.Change(ctx, &meta.ReserveNodeID{Node: c.Node})
 		if !errors.Is(err, api.ErrMembershipChanged) {
 			return err

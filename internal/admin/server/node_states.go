@@ -9,7 +9,6 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
-	"github.com/opencmq/cmq/internal/base/httpclient"
 	"github.com/opencmq/cmq/internal/core/liveness"
 	"github.com/opencmq/cmq/internal/core/meta"
 )
@@ -17,8 +16,7 @@ import (
 // maxReplicaLag is how many entries a replica may be behind its leader and still count as complete.
 const maxReplicaLag = 1000
 
-// nodeStates holds the states that the nodes reported at about the same time. Every release can report its state, so this also works
-// during an upgrade.
+// nodeStates holds the states that the nodes reported at about the same time.
 type nodeStates struct {
 	byNode  map[api.NodeID]*adminapi.State
 	missing map[api.NodeID]error // why a node has reported no state
@@ -51,30 +49,15 @@ func (h *membershipHandlers) fetchState(ctx context.Context, o *api.Node, checkF
 	if checkFiles {
 		query.Set(adminapi.CheckFiles, "")
 	}
-	switch {
-	case o.ID == h.ID:
+	if o.ID == h.ID {
 		return new(h.localState(ctx, checkFiles)), nil
-	case !h.IsResponsive(o.ID):
-	case h.NodeLevel(o.ID).Level == api.FirstLevel:
-		return h.fetchStateOverHTTP(ctx, o)
-	default:
+	}
+	if h.IsResponsive(o.ID) {
 		if state, err := adminapi.GetState.Call(ctx, h.peerClient(o.ID), query); err == nil {
 			return &state, nil
 		}
 	}
 	return nil, api.Errorf("node %d does not answer", o.ID)
-}
-
-// fetchStateOverHTTP queries a node of release 0.1.0, which reports its state only at its admin address.
-func (h *membershipHandlers) fetchStateOverHTTP(ctx context.Context, o *api.Node) (*adminapi.State, error) {
-	transport := httpclient.Transport(httpclient.Options{Dial: h.Dial})
-	client := &adminapi.Client{URL: "http://" + o.Admin, IgnoreRedirects: true, Transport: transport}
-	state, err := adminapi.GetState.Call(ctx, client, nil)
-	if err != nil || state.Node != o.ID || state.Cluster != h.Cluster { // a loopback address may lead to a different node
-		return nil, fmt.Errorf("node %d runs cmq 0.1.0, and its admin address (%q) cannot be reached from node %d; check /readyz on that node instead",
-			o.ID, o.Admin, h.ID)
-	}
-	return &state, nil
 }
 
 // missingReasons returns the error text for each of the nodes that has reported no state.
@@ -205,7 +188,7 @@ func (s *nodeStates) completeReplicas(set api.SetID) (count int) {
 	return count
 }
 
-// reaches reports whether one node gets responses from another. Release 0.1.0 does not report this, so it counts as connected.
+// reaches reports whether one node gets responses from another.
 func (s *nodeStates) reaches(from, to api.NodeID) bool {
 	return !slices.ContainsFunc(s.byNode[from].Nodes, func(o adminapi.Node) bool {
 		return o.ID == to && liveness.Reported(o.Quiet).Down()

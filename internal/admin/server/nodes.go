@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"net"
 	"net/url"
 	"slices"
 	"time"
@@ -36,8 +35,6 @@ type Membership struct {
 	SharedSettings    func() []drift.Setting
 	CollectSettings   func(context.Context) drift.Site
 	OtherSiteSettings func(context.Context) (drift.Site, error)
-	// Dial connects to the admin address of a node of release 0.1.0. If it is nil, the real network is used.
-	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 }
 
 type membershipHandlers struct {
@@ -63,8 +60,7 @@ func (h *membershipHandlers) listNodes(ctx context.Context, query url.Values) (a
 
 // refreshView fetches the current metadata and the nodes' reports of their disk space.
 func (h *membershipHandlers) refreshView(ctx context.Context) error {
-	err := h.refreshMetadata(ctx)
-	if err != nil || h.Meta.Table().Level() < api.FeatureMembershipChanges {
+	if err := h.refreshMetadata(ctx); err != nil {
 		return err
 	}
 	return h.ExchangeUsage(ctx)

@@ -68,9 +68,6 @@ func (h *placementHandlers) getPlacement(ctx context.Context, query url.Values) 
 
 func (h *placementHandlers) getPlan(ctx context.Context, _ url.Values) (none adminapi.Plan, _ error) {
 	plan := adminapi.Plan{Spread: h.Spread, Steps: []adminapi.Step{}}
-	if h.Meta.Table().Level() < api.FeatureRelocation {
-		return plan, nil
-	}
 	if err := h.ExchangeUsage(ctx); err != nil {
 		return none, err
 	}

@@ -15,14 +15,9 @@ import (
 // byOperator is the recorded reason for relocations that the admin API starts.
 const byOperator = "an operator asked for it"
 
-// requireRelocationFeature returns an error if the feature level does not support relocations yet.
-func requireRelocationFeature(table *meta.Table) error {
-	return requireLevel(table, api.FeatureRelocation, "moving queues and topics needs feature level %d")
-}
-
 func (h *placementHandlers) changePlacement(ctx context.Context, c *adminapi.PlacementChange) (l adminapi.Layout, err error) {
 	table := h.Meta.Table()
-	if err := requireRelocationFeature(table); err != nil {
+	if err := requireTable(table); err != nil {
 		return l, err
 	}
 	s, q, err := lookup.Layout(table, c.Subject)

@@ -2,7 +2,6 @@ package server
 
 import (
 	"fmt"
-	"net/http"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -100,12 +99,6 @@ func TestEmptyingDistributesShards(t *testing.T) {
 		gets[m.To[0].Set]++
 	}
 	require.Equal(t, map[api.SetID]int{3: 4, 4: 4}, gets)
-}
-
-func TestNothingMovesBeforeTheUpgradeIsFinished(t *testing.T) {
-	err := requireRelocationFeature(fourSets(t).Table())
-	require.Equal(t, http.StatusConflict, adminapi.ResponseCode(err).Status())
-	require.ErrorContains(t, err, "cmq cluster version --finalize")
 }
 
 // fourSets returns the metadata of a cluster at the first feature level.

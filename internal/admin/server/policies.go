@@ -69,7 +69,7 @@ func policyToAdmin(table *meta.Table, p *api.Policy) adminapi.Policy {
 
 func (h *accessHandlers) changePolicy(ctx context.Context, c *adminapi.PolicyChange) (shown adminapi.Policy, err error) {
 	table := h.Meta.Table()
-	if err := requireUsersFeature(table); err != nil {
+	if err := requireTable(table); err != nil {
 		return shown, err
 	}
 	a, err := scopeOf(ctx).account(table, c.Account)
@@ -107,11 +107,7 @@ func (h *accessHandlers) importPolicy(ctx context.Context, a *api.Account, old *
 	if old == nil && api.FoldName(c.Name) == policy.AccountAdmin && !scopeOf(ctx).isOperator() { // see presetOf
 		return shown, adminapi.Errorf(adminapi.CodeConflict, "%s is a preset, which cannot be changed; use another name", policy.AccountAdmin)
 	}
-	level := h.Meta.Table().SharedLevel()
-	document, err := policy.Parse(c.Document, policy.Options{
-		Account: a.Number, Lenient: c.Lenient, ShortNames: level < api.FeatureSQS, Level3: level < api.FeatureMessageChanges,
-		Level4: level < api.FeatureAWSActionKey, Level7: level < api.FeatureReplay,
-	})
+	document, err := policy.Parse(c.Document, policy.Options{Account: a.Number, Lenient: c.Lenient})
 	if err != nil {
 		return shown, badRequest(err)
 	}

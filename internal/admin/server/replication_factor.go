@@ -21,9 +21,6 @@ func (h *membershipHandlers) setReplicas(ctx context.Context, c *adminapi.Replic
 	if err := h.refreshView(ctx); err != nil {
 		return none, err
 	}
-	if table := h.Meta.Table(); table.Level() < api.FeatureFiveReplicas {
-		return none, requireLevel(table, api.FeatureFiveReplicas, "changing the number of replicas needs feature level %d")
-	}
 	h.awaitUsage(ctx)
 	view := h.View(h.Meta.Table())
 	grows := c.Replicas > view.ReplicationFactor

@@ -124,7 +124,7 @@ func (h *membershipHandlers) checkSuccessorSettings(ctx context.Context, c *admi
 	for _, id := range site.Unchecked {
 		switch {
 		case !h.IsResponsive(id) && id != c.Successor: // for example the lost node that is being replaced
-		case h.NodeLevel(id).Level < api.FeatureSettingsComparison || c.IgnoreSettings || c.Successor == 0:
+		case h.NodeLevel(id).Level == 0 || c.IgnoreSettings || c.Successor == 0: // level 0: it has never been reached
 			warnings = append(warnings, fmt.Sprintf("node %d does not report its settings, so they were not compared; check its configuration", id))
 		default:
 			return nil, adminapi.Errorf(adminapi.CodeUnavailable, "node %d has not reported its settings in time; try again", id)

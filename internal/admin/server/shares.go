@@ -48,7 +48,7 @@ func shareToAdmin(s scope, table *meta.Table, x *api.Sharing) adminapi.Share {
 
 func (h *accessHandlers) changeShare(ctx context.Context, c *adminapi.ShareChange) (shown adminapi.Share, err error) {
 	table := h.Meta.Table()
-	if err := requireUsersFeature(table); err != nil {
+	if err := requireTable(table); err != nil {
 		return shown, err
 	}
 	s := scopeOf(ctx)
@@ -131,12 +131,7 @@ func checkKeepsSubscriptions(table *meta.Table, x *api.Sharing) error {
 		table.AccountName(x.With), n, x.Preset)
 }
 
-func errSubscriberNeedsUpgrade() error {
-	return adminapi.Errorf(adminapi.CodeConflict, "the preset subscriber needs feature level %d, also at a linked site; upgrade all nodes, then run: "+
-		"cmq cluster version --finalize", api.FeatureSharedSubscribers)
-}
-
-func checkPresets(table *meta.Table, ofTopic bool, presets []string) error {
+func checkPresets(ofTopic bool, presets []string) error {
 	for _, p := range presets {
 		switch ofQueues := shareablePresets[:3]; {
 		case !ofTopic && !slices.Contains(ofQueues, p):
@@ -145,8 +140,6 @@ func checkPresets(table *meta.Table, ofTopic bool, presets []string) error {
 		case !slices.Contains(shareablePresets, p):
 			return adminapi.Errorf(adminapi.CodeInvalidRequest,
 				"a topic can be shared as consumer, producer, subscriber or viewer, not as %q%s", p, nearest.Hint(p, shareablePresets))
-		case p == api.SubscriberPreset && table.SharedLevel() < api.FeatureSharedSubscribers:
-			return errSubscriberNeedsUpgrade()
 		}
 	}
 	return nil
@@ -157,17 +150,13 @@ func checkShare(table *meta.Table, x *api.Sharing) error {
 	if x.Topic {
 		what = "topic"
 	}
-	presets := api.SplitPresets(x.Preset)
-	switch invalid := checkPresets(table, x.Topic, presets); {
+	switch invalid := checkPresets(x.Topic, api.SplitPresets(x.Preset)); {
 	case x.With == x.Owner:
 		return adminapi.Errorf(adminapi.CodeInvalidRequest, "an account cannot share with itself; give its users permissions with: cmq user grant")
 	case !api.ValidName(x.As):
 		return adminapi.Errorf(adminapi.CodeInvalidRequest, "%q cannot be the name of a %s that is shared; give another name with --as", x.As, what)
 	case invalid != nil:
 		return invalid
-	case len(presets) > 1 && table.SharedLevel() < api.FeatureSharePresets:
-		return adminapi.Errorf(adminapi.CodeConflict, "a share with several presets needs feature level %d, also at a "+
-			"linked site; upgrade all nodes, then run: cmq cluster version --finalize", api.FeatureSharePresets)
 	case x.Topic && table.Topic(x.Owner, x.Name) == nil, !x.Topic && table.Queue(x.Owner, x.Name) == nil:
 		return adminapi.Errorf(adminapi.CodeNotFound, "account %s has no %s %s", x.Owner, what, x.Name)
 	}

@@ -112,9 +112,8 @@ func (h *accessHandlers) resetTrustRule(ctx context.Context, old *api.AccessKey)
 
 func (h *accessHandlers) addTrustRule(ctx context.Context, c *adminapi.NewTrustRule) (r adminapi.TrustRule, err error) {
 	table := h.Meta.Table()
-	if table.SharedLevel() < api.FeatureTrustRules {
-		return r, adminapi.Errorf(adminapi.CodeConflict, "trust rules need feature level %d, also at a linked site; upgrade all nodes, then run: "+
-			"cmq cluster version --finalize", api.FeatureTrustRules)
+	if err := requireTable(table); err != nil {
+		return r, err
 	}
 	s := scopeOf(ctx)
 	rule := api.AccessKey{Enabled: !c.Disabled}

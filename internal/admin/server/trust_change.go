@@ -27,9 +27,6 @@ func (h *accessHandlers) setTrustRule(ctx context.Context, c *adminapi.TrustRule
 			return r, err
 		}
 	}
-	if err := requireTrustFeature(table, api.FeatureRuleChanges); err != nil {
-		return r, err
-	}
 	switch widens, equal := roles.Includes(&rule.Trust, &old.Trust), table.EqualTrustRule(&rule, old.ID); {
 	case equal != nil:
 		return r, adminapi.Errorf(adminapi.CodeConflict, "rule %s already has these conditions; delete one of the two rules", equal.ID)
@@ -71,7 +68,6 @@ func setConditions(s scope, table *meta.Table, rule *api.AccessKey, c *adminapi.
 	rule.MaxDuration = time.Duration(maxSeconds) * time.Second
 	if rule.MaxDuration == roles.MaxDuration {
 		rule.MaxDuration = 0
-		return nil
 	}
-	return requireTrustFeature(table, api.FeatureRuleChanges)
+	return nil
 }

@@ -40,9 +40,6 @@ func (h *ledgerHandlers) readUsage(ctx context.Context, b *usageQuery) error {
 		return err
 	}
 	table := h.Meta.Table()
-	if err := requireLevel(table, api.FeatureUsageMetering, "usage metering needs feature level %d"); err != nil {
-		return err
-	}
 	var err error
 	b.account, err = scopeOf(ctx).reportAccount(table, b.account)
 	if err != nil {

@@ -78,7 +78,7 @@ func userToAdmin(ctx context.Context, table *meta.Table, u *api.User, keys map[s
 
 func (h *accessHandlers) changeUser(ctx context.Context, c *adminapi.UserChange) (shown adminapi.User, err error) {
 	table := h.Meta.Table()
-	if err := requireUsersFeature(table); err != nil {
+	if err := requireTable(table); err != nil {
 		return shown, err
 	}
 	a, err := scopeOf(ctx).account(table, c.Account)
@@ -165,16 +165,6 @@ func (h *accessHandlers) grant(ctx context.Context, table *meta.Table, u *api.Us
 		}
 	} else if _, err := preset.Text(policy.Scope{Queue: g.Queue, Topic: g.Topic}); err != nil {
 		return badRequest(err)
-	} else if given && g.Policy == policy.AccountAdmin && table.SharedLevel() < api.FeatureAccountAdmin {
-		return adminapi.Errorf(adminapi.CodeConflict, "account administrators need feature level %d, also at a linked site; upgrade all nodes, then run: "+
-			"cmq cluster version --finalize", api.FeatureAccountAdmin)
-	} else if given && g.Policy == policy.Subscriber && table.SharedLevel() < api.FeatureSharedSubscribers {
-		return errSubscriberNeedsUpgrade()
-	} else if given && g.Policy == policy.Sender && table.SharedLevel() < api.FeatureSenders {
-		return adminapi.Errorf(adminapi.CodeConflict, "the preset sender needs feature level %d, also at a linked site; "+
-			"upgrade all nodes, then run: cmq cluster version --finalize", api.FeatureSenders)
-	} else if given && table.SharedLevel() < api.FeatureSQS && (policy.NeedsLongNames(g.Queue) || policy.NeedsLongNames(g.Topic)) {
-		return adminapi.Errorf(adminapi.CodeInvalidRequest, "%s", policy.LongNamesAdvice)
 	}
 	err := h.Meta.Change(ctx, &meta.SetGrant{User: u.Number, Grant: g, Given: given})
 	if errors.Is(err, api.ErrPolicyNotExist) && !given {
