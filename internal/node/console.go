@@ -5,7 +5,6 @@ import (
 	"net/http"
 
 	"github.com/opencmq/cmq/internal/admin/console"
-	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/frontend"
 )
 
@@ -21,7 +20,6 @@ func (n *Node) newConsole(backend *frontend.Backend) http.Handler {
 		Protocols: n.push.Protocols(), Endpoint: n.push.CheckEndpoint, Clock: n.clock,
 		Roles: n.roles, AnyKey: n.opt.substituteKey(), DevKey: n.opt.Key.ID, DevOperator: n.devOperator,
 		IdleTimeout: n.opt.ConsoleIdle, NoKeySignIn: n.opt.NoKeySignIn,
-		Level:     func() api.ClusterLevel { return n.meta.Table().Level() },
 		PublicURL: n.opt.PublicURL, AWSNumber: func(account string) string { return n.awsServer.AWSNumber(account) },
 	})
 	return n.console

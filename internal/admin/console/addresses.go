@@ -22,13 +22,9 @@ func (v *pageRequest) QueueURL(name string) string {
 	return v.AWSAddress() + "/" + v.config.AWSNumber(v.Account) + "/" + name
 }
 
-// PostURL returns the URL for a plain POST to a "queue" or a "topic", or "" until all nodes serve it.
+// PostURL returns the URL for a plain POST to a "queue" or a "topic".
 func (v *pageRequest) PostURL(kind, name string) string {
-	path := v.config.Backend.PostPath(kind == "topic", name)
-	if path == "" {
-		return ""
-	}
-	return v.AWSAddress() + path
+	return v.AWSAddress() + v.config.Backend.PostPath(kind == "topic", name)
 }
 
 // ARN returns the ARN of a queue, with the service "sqs", or of a topic, with "sns".

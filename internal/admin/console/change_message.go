@@ -18,7 +18,7 @@ var messageChanges = map[string]api.Change{
 
 // CanChange reports whether the cluster can change a message in this state by its id.
 func (v *pageRequest) CanChange(state api.State) bool {
-	return (state.Remains() || state == api.StateFailed) && v.config.Backend.SharedLevel() >= api.FeatureMessageChanges
+	return state.Remains() || state == api.StateFailed
 }
 
 // changeQueueMessage handles the forms of a message's page.

@@ -41,7 +41,6 @@ type Config struct {
 
 	IdleTimeout time.Duration // ends a session whose user opens no page; 0 for no limit
 	NoKeySignIn bool          // only single sign-on begins a session
-	Level       func() api.ClusterLevel
 
 	Limits  api.Limits
 	Quotas  *quota.Limiter

@@ -3,7 +3,6 @@ package console
 import (
 	"cmp"
 	"context"
-	"errors"
 	"net/url"
 	"slices"
 	"time"
@@ -30,7 +29,6 @@ type heldDeadLetters struct {
 	Total      int64
 	Partial    bool // the queue is too long to be grouped in one request, so the counts are too low
 	Omitted    bool // see api.DeadLetterSummary.ErrorsOmitted
-	Ungrouped  bool // the upgrade of the cluster is not finalized, so there are no groups, and no selections
 }
 
 // deadLetterGroup is a row of the table of groups.
@@ -163,22 +161,18 @@ func (v *pageRequest) heldDeadLetters(q *queueHead) (*heldDeadLetters, error) {
 		return held, nil
 	}
 	found, err := v.summarize(q.Name, look)
-	switch {
-	case errors.Is(err, api.ErrUpgradePending):
-		held.Ungrouped = true
-	case err != nil:
+	if err != nil {
 		return nil, err
-	default:
-		look.Dead = cmp.Or(look.Dead, new(api.DeadLetterFilter))
-		held.Total, held.Partial, held.Omitted = found.Summary.Total(), found.Next != nil, found.Summary.ErrorsOmitted
-		for _, g := range found.Summary.Groups {
-			noError := g.Cause == api.CauseConsumer && g.Error == "" && !held.Omitted
-			row := deadLetterGroup{DeadLetterGroup: g, From: v.sourceName(q.Name, g.Source), NoError: noError}
-			if g.Error == "" {
-				row.LastError = v.lastDeliveryError(row.From)
-			}
-			held.Groups = append(held.Groups, row)
+	}
+	look.Dead = cmp.Or(look.Dead, new(api.DeadLetterFilter))
+	held.Total, held.Partial, held.Omitted = found.Summary.Total(), found.Next != nil, found.Summary.ErrorsOmitted
+	for _, g := range found.Summary.Groups {
+		noError := g.Cause == api.CauseConsumer && g.Error == "" && !held.Omitted
+		row := deadLetterGroup{DeadLetterGroup: g, From: v.sourceName(q.Name, g.Source), NoError: noError}
+		if g.Error == "" {
+			row.LastError = v.lastDeliveryError(row.From)
 		}
+		held.Groups = append(held.Groups, row)
 	}
 	look.Back, look.From = true, from
 	held.scanResult, err = v.scan(q.Name, look, pageSize, func(m *peekedMessage) bool { return m.State == api.StateReady && m.Source != nil })

@@ -77,7 +77,7 @@ func (v *pageRequest) jobs() error {
 
 func (v *pageRequest) queueJobs(q *queueHead) error {
 	data, err := v.listJobs(q.Name)
-	if err != nil { // show the page anyway: a rewind needs neither other sets nor feature level 2
+	if err != nil { // show the page anyway: a rewind needs no other sets
 		v.Bad = cmp.Or(v.Bad, v.errorText(err))
 	}
 	data.Sources = v.deadLetterSources(q)
@@ -226,9 +226,8 @@ func (v *pageRequest) dryRun(q *queueHead, order *api.JobSpec, filters []api.Pee
 		}
 		return err
 	})
-	toSubscriptions := order.Source == "" && v.config.Backend.SharedLevel() >= api.FeatureDeadLetterTools
 	takes := func(source api.QueueID) bool {
-		return anywhere || sourceQueues[source] || toSubscriptions && v.sourceName(q.Name, source).Topic != ""
+		return anywhere || sourceQueues[source] || (order.Source == "" && v.sourceName(q.Name, source).Topic != "")
 	}
 	var f scanResult
 	var err error
@@ -254,9 +253,6 @@ func (v *pageRequest) dryRun(q *queueHead, order *api.JobSpec, filters []api.Pee
 	c.Says, c.Messages = []string{count, v.t("dry.about")}, firstOf(f.Messages, dryRunSamples)
 	if skipped > 0 && order.Source == "" && err == nil {
 		c.Says = slices.Insert(c.Says, 1, v.t("dry.noSource", formatNumber(skipped)))
-	}
-	if v.MissesEnvelopes() {
-		c.Says = slices.Insert(c.Says, 1, v.t("peek.noEnvelopes"))
 	}
 	if behind > 0 && err == nil {
 		c.Says = slices.Insert(c.Says, 1, v.t("dry.behind", formatNumber(behind)))

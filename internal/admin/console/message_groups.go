@@ -1,7 +1,6 @@
 package console
 
 import (
-	"errors"
 	"html/template"
 	"slices"
 
@@ -27,9 +26,6 @@ func (v *pageRequest) messageGroups(q *queueHead) (section groupsSection) {
 	var blocked api.GroupList
 	if err == nil && largest.Blocked > 0 {
 		blocked, err = v.listGroups(q, true)
-	}
-	if errors.Is(err, api.ErrUpgradePending) { // the cluster cannot have groups yet
-		return section
 	}
 	if err != nil {
 		return groupsSection{Error: v.errorText(err)}

@@ -139,7 +139,7 @@ func (v *pageRequest) scan(queue string, look api.Peek, limit int, keep func(*pe
 			return f, err
 		}
 		for i := range reply.Messages {
-			if repeats.Visit(reply.Messages[i].ID, then.MayMove(i)) {
+			if repeats.Visit(reply.Messages[i].ID, then.Messages[i].MayMove) {
 				continue
 			}
 			m := v.newPeekedMessage(reply.Messages[i], then.Messages[i], queue)
@@ -148,7 +148,7 @@ func (v *pageRequest) scan(queue string, look api.Peek, limit int, keep func(*pe
 			}
 			if m.Source != nil {
 				m.From = v.sourceName(queue, m.Source.Queue)
-				if m.Source.Queue != 0 && v.config.Backend.SharedLevel() >= api.FeatureDeadLetterTools {
+				if m.Source.Queue != 0 {
 					m.SourceID = m.Source.Queue.String()
 				}
 			}
@@ -212,13 +212,7 @@ func (v *pageRequest) filter() (look api.Peek, err error) {
 
 // unwraps reports whether the request's filter applies to the messages inside SNS envelopes.
 func (v *pageRequest) unwraps() bool {
-	byContent := v.r.FormValue("search")+v.formValue("json")+v.formValue("header") != ""
-	return byContent && v.config.Backend.SharedLevel() >= api.FeatureUnwrap
-}
-
-// MissesEnvelopes reports whether the filter cannot find messages inside envelopes, because an upgrade is not finalized.
-func (v *pageRequest) MissesEnvelopes() bool {
-	return v.formValue("json")+v.formValue("header") != "" && !v.unwraps()
+	return v.r.FormValue("search")+v.formValue("json")+v.formValue("header") != ""
 }
 
 // filterFlags formats the request's filter as command-line flags.

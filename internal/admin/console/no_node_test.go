@@ -32,7 +32,7 @@ func TestSessionExpiresOvernight(t *testing.T) {
 	require.True(t, valid(cookie, evening.Add(11*time.Hour)))
 	require.False(t, valid(cookie, evening.Add(12*time.Hour)))
 	require.False(t, valid("9"+cookie, evening), "nobody makes a session longer")
-	require.Len(t, strings.Split(cookie, "."), 3, "below level 3, nodes of release 0.2.0 must accept the cookie")
+	require.False(t, valid(cookie[:strings.LastIndex(cookie, ".")], evening), "the nonce is required")
 }
 
 // idleMonitor is a Monitor without alarms and samples.
@@ -69,12 +69,12 @@ func TestClusterWithoutAMajority(t *testing.T) {
 		Nodes: []adminapi.Member{{Node: 1, Draining: true, Sets: []api.SetID{1}}}, Changing: []adminapi.Move{{Set: 1, Bytes: 8, Copied: 2}},
 	}
 	answers[adminapi.GetEncryption.Path] = adminapi.EncryptionStatus{Key: "k", Plaintext: 4}
-	answers[adminapi.GetLevels.Path] = adminapi.Levels{Level: 1, Next: 2}
+	answers[adminapi.GetLevels.Path] = adminapi.Levels{Level: api.FloorLevel, Next: api.FloorLevel + 1}
 	require.Contains(t, page("/cluster/node/1"), `<progress max="8" value="2"`)
 	require.Contains(t, page("/cluster/support"), "<button>Re-encrypt")
 	require.Contains(t, page("/cluster/upgrade"), `<button class="main">Finalize the upgrade`)
 
-	answers[adminapi.FinalizeUpgrade.Path] = adminapi.Levels{Level: 2, Behind: []api.SetID{1}}
+	answers[adminapi.FinalizeUpgrade.Path] = adminapi.Levels{Level: api.FloorLevel + 1, Behind: []api.SetID{1}}
 	w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/cluster/upgrade", nil)
 	r.PostForm = url.Values{"confirm": {""}}
 	r.Form = r.PostForm

@@ -135,9 +135,6 @@ func (v *pageRequest) consequences(l *adminapi.Layout) (says []string) {
 		for _, s := range l.Remaining {
 			says = append(says, v.t("place.remains", s.Ordinal, s.Set, messages(s)))
 		}
-		if l.Subscriptions > 1 && !l.SharesBodies {
-			says = append(says, v.t("place.times", l.Subscriptions))
-		}
 	} else {
 		for _, s := range r.To {
 			says = append(says, v.t("place.takes", s.Ordinal, s.Set))

@@ -10,8 +10,8 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 )
 
-// Some texts arrive without their format and arguments: the errors of nodes below api.FeatureErrorReasons, and the
-// strings in stored records and status reports. This file finds the format that such a text was made of.
+// Some texts arrive without their format and arguments: the strings in stored records and status reports, and the errors
+// of relayed requests. This file finds the format that such a text was made of.
 
 // Limits on the work for one text, which may contain a user's input. Longer texts are not translated.
 const maxTranslatedBytes, maxTranslatedParts = 2000, 16

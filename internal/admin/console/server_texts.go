@@ -65,7 +65,7 @@ func (v *pageRequest) errorText(err error) string {
 		err = worded // a client of the API would not see the context of a refusal either
 	}
 	p := api.PhraseOf(err)
-	if p.Format == "" { // from an older node
+	if p.Format == "" { // see plain_texts.go
 		return v.catalog.translate(p.Text)
 	}
 	return v.catalog.phrase(p)

@@ -27,12 +27,12 @@ import (
 
 // A session is a cookie that names the signed-in access key and the time at which the session expires:
 //
-//	END "." HMAC-SHA256 in hex "." ID in base64 ["." NONCE]
+//	END "." HMAC-SHA256 in hex "." ID in base64 "." NONCE
 //
 // The HMAC key combines a key derived from the cluster secret with the secret of the access key. So every node can verify the
-// cookie, and forging it needs both secrets. The session is rejected while the access key is disabled. From feature level
-// api.FeatureSessionRevocation on, the cluster also records ended sessions, and a nonce distinguishes sessions that began in the same second. A
-// browser may have two sessions: one for an account's key and one for an operator's key.
+// cookie, and forging it needs both secrets. The session is rejected while the access key is disabled. The cluster also
+// records ended sessions, and the nonce distinguishes sessions that began in the same second. A browser may have two
+// sessions: one for an account's key and one for an operator's key.
 
 // SessionUse is the label with which the session signing keys are derived from the cluster secret.
 const SessionUse = "console session"
@@ -59,10 +59,7 @@ func (c *Console) endedSessions(key string) (ended api.EndedSessions, recorded b
 // signSession returns the signature of a session. cluster is empty if the cluster has no secret.
 func signSession(cluster []byte, key *api.AccessKey, end string, epoch uint64, nonce string) []byte {
 	mac := hmac.New(sha256.New, append(cluster[:len(cluster):len(cluster)], key.Secret...))
-	fmt.Fprintf(mac, "cmq console\n%s\n%s", end, key.ID)
-	if epoch != 0 || nonce != "" { // otherwise it is the signature of release 0.2.0, whose nodes may be in the cluster
-		fmt.Fprintf(mac, "\n%d\n%s", epoch, nonce)
-	}
+	fmt.Fprintf(mac, "cmq console\n%s\n%s\n%d\n%s", end, key.ID, epoch, nonce)
 	return mac.Sum(nil)
 }
 
@@ -76,22 +73,17 @@ func (c *Console) sessionKeys() [][]byte {
 
 // newSessionCookie returns the cookie value for a new session.
 func (c *Console) newSessionCookie(key *api.AccessKey, now time.Time) string {
-	end, nonce := strconv.FormatInt(now.Add(sessionLifetime).Unix(), 10), ""
-	ended, recorded := c.endedSessions(key.ID)
-	if recorded {
-		nonce = rand.Text()
-	}
+	end := strconv.FormatInt(now.Add(sessionLifetime).Unix(), 10)
+	nonce := rand.Text()
+	ended, _ := c.endedSessions(key.ID)
 	signature := hex.EncodeToString(signSession(c.sessionKeys()[0], key, end, ended.Epoch, nonce))
-	return strings.TrimSuffix(end+"."+signature+"."+base64.RawURLEncoding.EncodeToString([]byte(key.ID))+"."+nonce, ".")
+	return end + "." + signature + "." + base64.RawURLEncoding.EncodeToString([]byte(key.ID)) + "." + nonce
 }
 
 // verifySession returns the session of a cookie and its access key, which may be disabled. The key is nil if the cookie is invalid
 // or the session has ended.
 func (c *Console) verifySession(cookie string, now time.Time) (key *api.AccessKey, session api.ConsoleSession) {
 	parts := strings.Split(cookie, ".")
-	if len(parts) == 3 {
-		parts = append(parts, "")
-	}
 	if len(parts) != 4 {
 		return nil, session
 	}
@@ -116,7 +108,7 @@ func (c *Console) verifySession(cookie string, now time.Time) (key *api.AccessKe
 }
 
 // sessionKey returns the access key of the browser's session of this kind, or nil. It deletes the cookie of a disabled or expired
-// key. Below feature level api.FeatureSessionRevocation, only this deletion keeps the session from resuming when the key is enabled again.
+// key.
 func (v *pageRequest) sessionKey(kind string) *api.AccessKey {
 	key, session := v.verifySession(v.readCookie(kind), time.Now())
 	if key == nil || (v.config.NoKeySignIn && !key.IsTemporary()) {

@@ -11,7 +11,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/iam/oidc"
 	"github.com/opencmq/cmq/internal/iam/roles"
 )
@@ -123,10 +122,8 @@ func (s *singleSignOn) callbackURL() string {
 }
 
 func (s *singleSignOn) begin() {
-	s.attempt, s.form = oidc.NewAttempt(), signInForm{Next: s.r.FormValue("next"), Operator: s.formValue("operator") != ""}
-	if s.config.Level() >= api.FeatureConsoleTokens {
-		s.attempt = oidc.NewConsoleAttempt()
-	}
+	s.attempt = oidc.NewConsoleAttempt()
+	s.form = signInForm{Next: s.r.FormValue("next"), Operator: s.formValue("operator") != ""}
 	if len(s.form.Next) > maxNextBytes {
 		s.form.Next = ""
 	}

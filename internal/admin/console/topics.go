@@ -5,6 +5,7 @@ import (
 	"context"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/frontend"
@@ -51,7 +52,7 @@ func (v *pageRequest) createTopic() error {
 		return err
 	}
 	settings := api.TopicSettings{Filter: &filter, MaxMsgSize: new(min(api.SafeTopicMsgSize, v.config.Limits.MaxMsgSize.Max))}
-	settings.UseSafeRetention(v.config.Backend.SharedLevel())
+	settings.MsgRetentionSeconds = new(int64(api.SafeTopicRetention / time.Second))
 	if v.formValue("fifo") == "true" {
 		settings.Groups.FIFO = new(true)
 	}
