@@ -83,7 +83,7 @@ func (r *Reporter) Submit(ctx context.Context, list []api.AuditCount) (left []ap
 	defer cancel()
 	for len(list) > 0 {
 		batch := list[:min(len(list), maxNotesPerCommand)]
-		if r.Meta.Table().Level() < api.FeatureAuditLog || r.Meta.RecordRequests(ctx, batch) != nil {
+		if r.Meta.RecordRequests(ctx, batch) != nil {
 			break
 		}
 		list = list[len(batch):]

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// ruleByQueue is the only rule whose series of cmq_alarms_firing name queues, as the alerts of release 0.6.0 expect.
+	// ruleByQueue is the only rule whose series of cmq_alarms_firing name queues. The manual promises that.
 	ruleByQueue = "old-messages"
 	// maxNamedAlarms limits the series of one rule. Further alarms are counted in its series without a subject.
 	maxNamedAlarms = 100

@@ -18,45 +18,45 @@ import (
 type collector struct {
 	src *Sources
 
-	connections, ready                            *prometheus.Desc
-	tcpConns                                      *prometheus.Desc
-	tcpUnauthenticated, tcpUnauthenticatedOldName *prometheus.Desc
-	tcpRefused, tcpBad, polls                     *prometheus.Desc
-	queues, topics, subscriptions                 *prometheus.Desc
-	alarms, nodeAlarms, alarmsBySubject           *prometheus.Desc
-	tableVersion, failingChannels                 *prometheus.Desc
-	leader, term, applied                         *prometheus.Desc
-	logFirst, logLast, dropped                    *prometheus.Desc
-	sent, received, deleted                       *prometheus.Desc
-	released, empty, busy                         *prometheus.Desc
-	full, repaired, quarantined                   *prometheus.Desc
-	prepared, undecided                           *prometheus.Desc
-	committed, rolledBack, asked                  *prometheus.Desc
-	steps                                         *prometheus.Desc
-	repeated                                      *prometheus.Desc
-	published, filtered                           *prometheus.Desc
-	forwarded, pushedBySet, deadLettered          *prometheus.Desc
-	discarded, requests                           *prometheus.Desc
-	free, diskFull, space, snapshot               *prometheus.Desc
-	logBytes, archiveBytes, unsorted, sorted      *prometheus.Desc
-	traceBytes, traceGaps, spansDropped           *prometheus.Desc
-	written                                       *prometheus.Desc
-	damage, scrubs                                *prometheus.Desc
-	restartProblems, settingsDiffer               *prometheus.Desc
-	state, wrong, erasureOverdue                  *prometheus.Desc
-	issuerFailing                                 *prometheus.Desc
-	peerBytes, peerDrops, refused                 *prometheus.Desc
-	lost, plainLinks, certificate                 *prometheus.Desc
-	clientCertificate, backupAge                  *prometheus.Desc
-	pushed, pushFailed, pushSubscriptions         *prometheus.Desc
-	pushGivenUp, pushUnsettled                    *prometheus.Desc
-	pushOpen, pushTries                           *prometheus.Desc
-	pushWaiting                                   *prometheus.Desc
-	agents, agentsMissed, agentMissing            *prometheus.Desc
-	slow                                          *prometheus.Desc
-	linesDropped                                  *prometheus.Desc
-	setBusy, spread, sealed                       *prometheus.Desc
-	relocations, finished, givenUp                *prometheus.Desc
+	connections, ready                       *prometheus.Desc
+	tcpConns                                 *prometheus.Desc
+	tcpUnauthenticated                       *prometheus.Desc
+	tcpRefused, tcpBad, polls                *prometheus.Desc
+	queues, topics, subscriptions            *prometheus.Desc
+	alarms, nodeAlarms, alarmsBySubject      *prometheus.Desc
+	tableVersion, failingChannels            *prometheus.Desc
+	leader, term, applied                    *prometheus.Desc
+	logFirst, logLast, dropped               *prometheus.Desc
+	sent, received, deleted                  *prometheus.Desc
+	released, empty, busy                    *prometheus.Desc
+	full, repaired, quarantined              *prometheus.Desc
+	prepared, undecided                      *prometheus.Desc
+	committed, rolledBack, asked             *prometheus.Desc
+	steps                                    *prometheus.Desc
+	repeated                                 *prometheus.Desc
+	published, filtered                      *prometheus.Desc
+	forwarded, pushedBySet, deadLettered     *prometheus.Desc
+	discarded, requests                      *prometheus.Desc
+	free, diskFull, space, snapshot          *prometheus.Desc
+	logBytes, archiveBytes, unsorted, sorted *prometheus.Desc
+	traceBytes, traceGaps, spansDropped      *prometheus.Desc
+	written                                  *prometheus.Desc
+	damage, scrubs                           *prometheus.Desc
+	restartProblems, settingsDiffer          *prometheus.Desc
+	state, wrong, erasureOverdue             *prometheus.Desc
+	issuerFailing                            *prometheus.Desc
+	peerBytes, peerDrops, refused            *prometheus.Desc
+	lost, plainLinks, certificate            *prometheus.Desc
+	clientCertificate, backupAge             *prometheus.Desc
+	pushed, pushFailed, pushSubscriptions    *prometheus.Desc
+	pushGivenUp, pushUnsettled               *prometheus.Desc
+	pushOpen, pushTries                      *prometheus.Desc
+	pushWaiting                              *prometheus.Desc
+	agents, agentsMissed, agentMissing       *prometheus.Desc
+	slow                                     *prometheus.Desc
+	linesDropped                             *prometheus.Desc
+	setBusy, spread, sealed                  *prometheus.Desc
+	relocations, finished, givenUp           *prometheus.Desc
 }
 
 func newCollector(src *Sources) *collector {
@@ -69,9 +69,7 @@ func newCollector(src *Sources) *collector {
 		connections:        single("cmq_http_connections", "Open HTTP connections of clients."),
 		tcpConns:           single("cmq_tcp_connections", "Open client connections over the TCP protocol."),
 		tcpUnauthenticated: single("cmq_tcp_unauthenticated", "Open TCP connections that have not logged in yet."),
-		// "strangers" is the released name for unauthenticated connections.
-		tcpUnauthenticatedOldName: single("cmq_tcp_strangers", "Name of cmq_tcp_unauthenticated in release 0.1.0."),
-		tcpRefused:                single("cmq_tcp_refused_total", "TCP connections closed because limits.tcp_connections or limits.tcp_unauthenticated was reached."),
+		tcpRefused:         single("cmq_tcp_refused_total", "TCP connections closed because limits.tcp_connections or limits.tcp_unauthenticated was reached."),
 		tcpBad: single("cmq_tcp_bad_frames_total",
 			"TCP connections closed because the client sent an invalid frame."),
 		polls:           single("cmq_polls", "Open long polls: receive requests that are waiting for a message."),
@@ -224,7 +222,6 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	tcp := c.src.TCP()
 	gauge(c.tcpConns, float64(tcp.Conns))
 	gauge(c.tcpUnauthenticated, float64(tcp.Unauthenticated))
-	gauge(c.tcpUnauthenticatedOldName, float64(tcp.Unauthenticated))
 	counter(c.tcpRefused, tcp.Refused)
 	counter(c.tcpBad, tcp.BadFrames)
 	gauge(c.polls, float64(c.src.OpenPolls()))

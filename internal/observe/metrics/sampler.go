@@ -42,12 +42,9 @@ func (m *Sampler) Measure(ctx context.Context, occupancy monitor.Occupancy) *mon
 	values[api.MetricRestartBlocked] = float64(len(m.cfg.RestartProblems()))
 	values[api.MetricSettingsDiffer] = float64(m.cfg.SettingsDiffer())
 	values[api.MetricMemoryPercent] = float64(m.cfg.Memory().Percent())
-	refusals := m.cfg.Refusals()
-	if m.cfg.Metadata.Table().Level() >= api.FeatureRefusalAlarm {
-		for cause, length := range refusals {
-			report.Refusals = append(report.Refusals, monitor.Refusal{Cause: cause, For: length})
-			values[api.MetricRefusing] = max(values[api.MetricRefusing], length.Seconds())
-		}
+	for cause, length := range m.cfg.Refusals() {
+		report.Refusals = append(report.Refusals, monitor.Refusal{Cause: cause, For: length})
+		values[api.MetricRefusing] = max(values[api.MetricRefusing], length.Seconds())
 	}
 	var mu sync.Mutex
 	var wg sync.WaitGroup

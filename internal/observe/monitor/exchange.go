@@ -14,8 +14,8 @@ import (
 //	response: empty
 const ReportTag = 0xfc
 
-// reportMetrics periodically measures this node and the sets that it leads, and sends the report to all peers. It also measures at
-// feature level 1, where nothing is sent, so that the first reported rates are correct.
+// reportMetrics periodically measures this node and the sets that it leads, and sends the report to all peers. It also measures while
+// the node has no metadata and sends nothing, so that the first reported rates are correct.
 func (s *Service) reportMetrics(ctx context.Context, measure func(context.Context, Occupancy) *Report) {
 	var sent []api.Pending
 	s.eachInterval(ctx, 0, nil, func(time.Time) {

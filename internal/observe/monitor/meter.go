@@ -63,13 +63,9 @@ func (m *Meter) Measure(set api.SetID, term uint64, loads []uint64, now, interva
 	measure := func(id api.ShardID, l *api.Load) history.Row { return rowOf(id, l, l.All.Since(before[id]), seconds) }
 	m.summary.follow(s.Table, m.itemized)
 	excess := newOverflow(set, loads, measure, s)
-	reportsMoves := s.Table != nil && s.Table.Level() >= api.FeatureMovedRates
 	api.ScanLoads(loads, func(id api.ShardID, l *api.Load) {
 		row := measure(id, l)
-		var moved float64
-		if reportsMoves {
-			moved = float64(l.All.Since(before[id]).Moved) / seconds
-		}
+		moved := float64(l.All.Since(before[id]).Moved) / seconds
 		if !row.Idle() && !excess.take(row, id, moved) {
 			report.Rows = append(report.Rows, ShardRow{id, row, moved})
 		}

@@ -39,7 +39,7 @@ type setZero struct {
 func newSetZero(t testing.TB) *setZero {
 	z, both := &setZero{t: t, state: meta.New(), loses: func() bool { return false }}, []api.NodeID{1, 2}
 	z.must(&meta.Bootstrap{Cluster: 7, MaxQueues: 10_000, Nodes: []api.Node{{ID: 1}, {ID: 2}}, Sets: []api.Set{{Replicas: both}, {ID: 1, Replicas: both}}})
-	z.must(&meta.RaiseLevel{Level: api.FeatureMonitoring})
+	z.must(&meta.RaiseLevel{Level: api.FloorLevel})
 	return z
 }
 
@@ -173,7 +173,7 @@ func TestSampleOfAQueueThatIsRelocated(t *testing.T) {
 	z, both := newSetZero(t), []api.NodeID{1, 2}
 	z.state = meta.New()
 	z.must(&meta.Bootstrap{Cluster: 7, MaxQueues: 10, Nodes: []api.Node{{ID: 1}, {ID: 2}}, Sets: []api.Set{{Replicas: both}, {ID: 1, Replicas: both}, {ID: 2, Replicas: both}}})
-	z.must(&meta.RaiseLevel{Level: api.FeatureRelocation})
+	z.must(&meta.RaiseLevel{Level: api.FloorLevel})
 	m := newMonitor(Config{Meta: z, Interval: history.Step, Clock: manualclock.New(noon), Logger: quiet})
 	first := z.queue("q", api.QueueSettings{})
 	second, q := first.Queue().Shard(1), meta.Subject{Owner: "1", Name: "q"}

@@ -24,8 +24,6 @@ func (m *Monitor) History(ctx context.Context, subjects []api.Subject, q api.His
 	to := cmp.Or(q.To, now)
 	from := cmp.Or(q.From, to.Add(-time.Hour))
 	switch {
-	case m.cfg.Meta.Table().Level() < api.FeatureMonitoring:
-		return nil, api.ErrUpgradePending
 	case !from.Before(to):
 		return nil, api.ErrParameterRange("startTime")
 	case q.Points < 0 || q.Points > api.MaxHistoryPoints:
@@ -110,9 +108,6 @@ func subscriptionOf(table *meta.Table, s api.Subject) *api.Subscription {
 // Alarms implements frontend.Monitoring.
 func (m *Monitor) Alarms(_ context.Context, owner string) (list []api.Alarm, err error) {
 	table := m.cfg.Meta.Table()
-	if table.Level() < api.FeatureMonitoring {
-		return nil, api.ErrUpgradePending
-	}
 	for _, a := range ActiveOf(table, owner) {
 		list = append(list, m.WithCurrentValue(ShownTo(table, owner, a)))
 	}

@@ -15,7 +15,7 @@ type Report struct {
 	Interval time.Duration // until its next report
 	Node     history.Row
 	Sets     []SetReport // the sets that the node leads
-	Refusals []Refusal   // none below api.FeatureRefusalAlarm
+	Refusals []Refusal
 }
 
 // SetReport has a row for each shard that a set serves and that is not idle, except for the shards that it summarizes.
@@ -30,7 +30,7 @@ type SetReport struct {
 type ShardRow struct {
 	Shard api.ShardID
 	history.Row
-	Moved float64 // the rate of api.Flow.Moved, which is part of MetricIn; 0 below api.FeatureMovedRates
+	Moved float64 // the rate of api.Flow.Moved, which is part of MetricIn
 }
 
 // Append encodes the report.

@@ -105,7 +105,7 @@ func (s *Service) eachInterval(ctx context.Context, delay time.Duration, extra <
 }
 
 func (s *Service) enabled() bool {
-	return s.cfg.Meta.Table().Level() >= api.FeatureMonitoring && !s.cfg.Excluded()
+	return s.cfg.Meta.Table().Version() > 0 && !s.cfg.Excluded()
 }
 
 // evaluateMetrics takes a sample in each interval, once the peers' reports have had time to arrive. It passes the sample on for

@@ -46,7 +46,7 @@ func (m *Monitor) occupancy() Occupancy {
 // room returns how many of the queues that the history keeps may belong to a set. A set may use the rows that the others did not need
 // in their last reports. Sets that need more share those rows equally. It returns false if nothing may be summarized.
 func (c Summaries) room(set api.SetID) (int, bool) {
-	if c.Table == nil || c.Table.Level() < api.FeatureLoadSummaries {
+	if c.Table == nil {
 		return 0, false
 	}
 	sets, free, sharing := c.Table.DataSets(), c.MaxQueues, 1

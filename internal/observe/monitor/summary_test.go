@@ -31,7 +31,6 @@ func TestSummariesChangeNoTotalAndNoAlarm(t *testing.T) {
 	for i := range both {
 		s := &both[i]
 		s.setZero = newSetZero(t)
-		s.must(&meta.RaiseLevel{Level: api.FeatureLoadSummaries})
 		s.monitor = newMonitor(Config{Meta: s.setZero, Interval: history.Step, Clock: now, Logger: quiet})
 		for q := range queues {
 			var settings api.QueueSettings
@@ -130,7 +129,6 @@ func TestSummariesChangeNoTotalAndNoAlarm(t *testing.T) {
 func TestReportOfManyBusyShardsHasRowsOnlyForTheLargest(t *testing.T) {
 	const queues, maxQueues = 40, 10
 	s := newSetZero(t)
-	s.must(&meta.RaiseLevel{Level: api.FeatureLoadSummaries})
 	var answer []uint64
 	for q := range int64(queues) {
 		id := s.queue(fmt.Sprint("q", q), api.QueueSettings{})
@@ -162,7 +160,7 @@ func TestSetsShareTheHistoryByTheirNeed(t *testing.T) {
 		s.must(&meta.Bootstrap{Cluster: 7, Nodes: []api.Node{{ID: 1}}, Sets: []api.Set{
 			{Replicas: nodes}, {ID: 1, Replicas: nodes}, {ID: 2, Replicas: nodes}, {ID: 3, Replicas: nodes},
 		}})
-		s.must(&meta.RaiseLevel{Level: api.FeatureLoadSummaries})
+		s.must(&meta.RaiseLevel{Level: api.FloorLevel})
 		var answers [3][]uint64
 		for set, need := range row.need {
 			for q := range need {

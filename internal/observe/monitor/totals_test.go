@@ -15,17 +15,13 @@ import (
 func TestTotalsCountEachArrivalOnce(t *testing.T) {
 	for _, c := range []struct {
 		name      string
-		level     api.ClusterLevel
 		maxQueues int
-		want      string
 	}{
-		{"every shard has a row", api.FeatureMovedRates, 100, "in=10/s out=10/s"},
-		{"shards are summarized", api.FeatureMovedRates, 1, "in=10/s out=10/s"},
-		{"older nodes cannot read moves", api.FeatureMovedRates - 1, 100, "in=12/s out=10/s"},
+		{"every shard has a row", 100},
+		{"shards are summarized", 1},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			z := newSetZero(t)
-			z.must(&meta.RaiseLevel{Level: c.level})
 			z.must(&meta.CreateTopic{Owner: "1", Name: "t"})
 			subscribe := func(protocol api.Protocol, endpoint string) api.ShardID {
 				settings := api.SubscriptionSettings{Protocol: &protocol, Endpoint: &endpoint}
@@ -47,7 +43,8 @@ func TestTotalsCountEachArrivalOnce(t *testing.T) {
 			m.Receive(1, report)
 			m.Receive(2, &Report{Interval: history.Step})
 			all := shown(m.Sample(noon))
-			require.Subset(t, all, map[string]string{"account 1": c.want, "node 1": c.want, "cluster": c.want})
+			const want = "in=10/s out=10/s"
+			require.Subset(t, all, map[string]string{"account 1": want, "node 1": want, "cluster": want})
 			if c.maxQueues > 1 {
 				require.Subset(t, all, map[string]string{"queue parked": "in=2/s out=2/s", "subscription t/queue": "in=5/s"})
 			}
@@ -61,7 +58,7 @@ func TestReportEndsWithTheMovesOfEachRow(t *testing.T) {
 		{6, 7, []ShardRow{{Shard: 8, Moved: 9}}},
 	}}
 	data := report.Append(nil)
-	golden.Bytes(t, "report of a node's metrics", api.FeatureMovedRates, data)
+	golden.Bytes(t, "report of a node's metrics", api.Level5, data)
 	read, err := ReadReport(data)
 	require.NoError(t, err)
 	require.Equal(t, report, read)
