@@ -45,7 +45,8 @@ func gather(ctx context.Context, client *adminapi.Client, include func(api.NodeI
 	}
 	others, answered := first.others(ctx, include)
 	warnings, notices := JudgeSettings(first.state.Settings, unmetEncryption)
-	return &survey{first, others, append(compare(answered), warnings...), append(unprotected(answered), notices...)}, nil
+	clusterWide := slices.Concat(judgeFloor(answered), compare(answered), warnings)
+	return &survey{first, others, clusterWide, append(unprotected(answered), notices...)}, nil
 }
 
 // gatherAt calls gather for an admin address that a user has given.
@@ -203,37 +204,13 @@ func (a *nodeStatus) others(ctx context.Context, include func(api.NodeID) bool) 
 	return list, answered
 }
 
-// askOther asks another node through this node's relay. Release 0.1.0 has no relay, so askOther falls back to the other node's admin
-// address. That may be a loopback address on another machine.
+// askOther asks another node through this node's relay.
 func (a *nodeStatus) askOther(ctx context.Context, id api.NodeID) (*nodeStatus, error) {
 	o, err := ask(ctx, a.client.Via(id), nil)
-	response, isResponse := errors.AsType[*adminapi.Error](err)
-	if !isResponse {
-		return o, err
-	}
-	if !slices.Contains([]adminapi.Code{adminapi.CodeUnknownEndpoint, adminapi.CodeNotFound, adminapi.CodeRelayUnsupported}, response.Code) {
+	if response, isResponse := errors.AsType[*adminapi.Error](err); isResponse {
 		return nil, errors.New(strings.TrimPrefix(response.Message, fmt.Sprintf("node %d ", id)))
 	}
-	i := slices.IndexFunc(a.state.Nodes, func(n adminapi.Node) bool { return n.ID == id })
-	admin := a.state.Nodes[i].Admin
-	if admin == "" {
-		return nil, errors.New("the node has not reported an admin address: it is starting, or admin.addr is off")
-	}
-	if adminapi.UsesTLS(a.client.URL) {
-		return nil, fmt.Errorf("the node can be checked only at its own admin address, which has no TLS: run the command with --admin http://%s", admin)
-	}
-	direct := &adminapi.Client{URL: "http://" + admin, Timeout: requestTimeout}
-	if _, inProcess := a.client.Transport.(adminapi.HandlerTransport); !inProcess {
-		direct.Transport = a.client.Transport // it has the command's CA
-	}
-	o, err = ask(ctx, direct, nil)
-	if err == nil && o.state.Node != id { // a loopback address has led to a different node, on this machine
-		err = fmt.Errorf("node %d can be checked only on its own machine: run the command there (on this machine, its admin address %s reaches node %d)", id, admin, o.state.Node)
-	}
-	if err != nil {
-		return nil, err
-	}
-	return o, nil
+	return o, err
 }
 
 func (a *nodeStatus) describe() string {

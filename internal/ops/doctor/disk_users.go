@@ -38,8 +38,7 @@ func judgeFullSetOfSite(subject string, site *adminapi.SiteHealth, t *adminapi.S
 	switch {
 	case site.Seeding > 0:
 		f.What = fmt.Sprintf("the disks are full, and some queues or topics have no complete mirror at %s", other)
-		f.Means = fmt.Sprintf("After a forced failover, the messages that only %s has also need space here. "+
-			"Until an upgrade to 0.9 is finalized, deletes and purges do not free the messages that this site took over.", other)
+		f.Means = fmt.Sprintf("After a forced failover, the messages that only %s has also need space here.", other)
 		f.Do = fmt.Sprintf("After a forced failover, run consumers and repeat cmq site reconcile --restore, "+
 			"or add disk space. If %s is lost for good, unlink it; see docs/runbooks/site-rebuild.md.", other)
 	case site.Active == 0:

@@ -560,25 +560,16 @@ func TestWrongSecretIsNotReportedAsLostDisk(t *testing.T) {
 	}
 }
 
-// TestNodeThatIsStarting covers a node that has not yet told the other nodes its admin address.
+// TestNodeThatIsStarting covers a node that does not serve relayed requests yet.
 func TestNodeThatIsStarting(t *testing.T) {
-	old := httptest.NewServer(http.NotFoundHandler()) // release 0.1.0 does not relay requests to other nodes
-	defer old.Close()
-	a := &nodeStatus{client: &adminapi.Client{URL: old.URL}, state: adminapi.State{Node: 1, Nodes: []adminapi.Node{{ID: 1}, {ID: 2, Peer: "10.0.0.2:7672"}}}}
+	relay := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		http.Error(w, "it is starting", adminapi.CodeRelayUnsupported.Status())
+	}))
+	defer relay.Close()
+	a := &nodeStatus{client: &adminapi.Client{URL: relay.URL}, state: adminapi.State{Node: 1, Nodes: []adminapi.Node{{ID: 1}, {ID: 2, Peer: "10.0.0.2:7672"}}}}
 	all := func(api.NodeID) bool { return true }
 	others, _ := a.others(t.Context(), all)
 	require.Len(t, others, 1)
 	require.Nil(t, others[0].status)
 	require.Contains(t, others[0].report.Unchecked[0], "it is starting")
-}
-
-func TestNodeOfRelease01IsNotAskedWithoutTLS(t *testing.T) {
-	proxy := httptest.NewTLSServer(http.NotFoundHandler())
-	defer proxy.Close()
-	other := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("the node was asked without TLS") }))
-	defer other.Close()
-	nodes := []adminapi.Node{{ID: 1}, {ID: 2, Admin: other.Listener.Addr().String()}}
-	a := &nodeStatus{client: &adminapi.Client{URL: proxy.URL, Transport: proxy.Client().Transport}, state: adminapi.State{Node: 1, Nodes: nodes}}
-	others, _ := a.others(t.Context(), func(api.NodeID) bool { return true })
-	require.Contains(t, others[0].report.Unchecked[0], "has no TLS")
 }

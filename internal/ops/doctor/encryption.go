@@ -15,7 +15,7 @@ func judgeStorageEncryption(node string, e *adminapi.StorageEncryption) (list []
 	if e.RefusedReload != "" {
 		list = append(list, Finding{Warning, node, "the node could not start with its changed storage keys: " + e.RefusedReload,
 			"The node still has the keys that it read before, perhaps as their last copy.",
-			"Do not stop the node. Correct the key file or the key command. Release 0.4.0 also needs a SIGHUP. " +
+			"Do not stop the node. Correct the key file or the key command. " +
 				"If a missing key has no copy, add the line '# lost-key: FINGERPRINT' to convert the files to the first key."})
 	}
 	if e.DamagedHeaders > 0 {
@@ -63,7 +63,7 @@ func judgeUnmetEncryption(settings *adminapi.Settings, level Level) []Finding {
 	}
 	what := fmt.Sprintf("the files of %s are not encrypted, but queues or topics ask for encryption: %s", strings.Join(u.Nodes, ", "), names)
 	if len(u.Nodes) == 0 {
-		what = fmt.Sprintf("the files of %s may not be encrypted (no answer, or release 0.3.0 or older), but queues or topics ask for encryption: %s",
+		what = fmt.Sprintf("the files of %s may not be encrypted (no answer), but queues or topics ask for encryption: %s",
 			strings.Join(u.Unknown, ", "), names)
 	}
 	return []Finding{{level, "cluster", what,

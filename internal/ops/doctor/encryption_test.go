@@ -6,7 +6,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 )
 
@@ -21,13 +20,4 @@ func TestDoctorWarnsUntilAConversionHasEnded(t *testing.T) {
 	} {
 		require.Contains(t, fmt.Sprint(judgeStorageEncryption("node 1", e)), says)
 	}
-}
-
-func TestOnlyARollbackToAReleaseWithoutEncryptionNeedsDecryptedNodes(t *testing.T) {
-	s := &adminapi.State{Upgrade: &adminapi.Upgrade{Level: api.Level3, Newest: api.Level4}}
-	require.NotContains(t, judgeUpgrade([]*adminapi.State{s})[0].Means, "decrypted")
-	s.StorageEncryption = &adminapi.StorageEncryption{Needed: []string{"a"}}
-	require.Contains(t, judgeUpgrade([]*adminapi.State{s})[0].Means, "must first be decrypted")
-	s.Upgrade = &adminapi.Upgrade{Level: api.Level4, Newest: api.Level5}
-	require.NotContains(t, judgeUpgrade([]*adminapi.State{s})[0].Means, "decrypted", "release 0.4.0 reads encrypted files")
 }

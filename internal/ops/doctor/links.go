@@ -42,7 +42,7 @@ func linksExplainNoLeader(s *adminapi.State, t *adminapi.Set) bool {
 }
 
 // shareKnowledge completes the states of the nodes with what the other nodes have reported: which nodes are running, and which lead.
-// A node of release 0.3.0 knows neither about a node behind a broken link.
+// Behind a broken link, a node learns both only from the reports of its peers, which may not have arrived yet.
 func shareKnowledge(nodes []*nodeStatus) {
 	for _, a := range nodes {
 		for _, b := range nodes {

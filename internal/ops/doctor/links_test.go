@@ -10,7 +10,7 @@ import (
 	"github.com/opencmq/cmq/internal/api/adminapi"
 )
 
-// Node 2 runs release 0.3.0, so only the state of node 3 shows that node 1 is running and leads.
+// Node 2 has no report yet, so only the state of node 3 shows that node 1 is running and leads.
 func TestBrokenLinkOfAnOlderNodeIsNamed(t *testing.T) {
 	state := func(self, leader api.NodeID, quiet int64) *nodeStatus {
 		return &nodeStatus{state: adminapi.State{

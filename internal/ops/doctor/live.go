@@ -71,8 +71,7 @@ func Judge(live, ready Health, s *adminapi.State) (list []Finding) {
 	list = append(list, judgeStorageEncryption(node, s.StorageEncryption)...)
 	list = append(list, judgeRestart(node, s)...)
 	list = append(list, judgeErasure(node, s.Erasure)...)
-	encrypts := s.Upgrade == nil || s.Upgrade.Level >= api.FeatureSecretEncryption // otherwise judgeUpgrade names the cause
-	if c := s.Encryption; encrypts && c != nil && c.Plaintext > 0 && len(c.Without) > 0 {
+	if c := s.Encryption; c != nil && c.Plaintext > 0 && len(c.Without) > 0 {
 		list = append(list, Finding{Warning, node, fmt.Sprintf("%s stored unencrypted in the metadata, because node %s would not be able to decrypt secrets", countNoun(c.Plaintext, "secret is", "secrets are"), api.JoinIDs(c.Without)),
 			"Anyone who can read a data directory or a backup can read the access keys.", "Give that node the same cluster secret (cluster.secret_file) as the other nodes, and restart it."})
 	}
@@ -89,7 +88,6 @@ func Judge(live, ready Health, s *adminapi.State) (list []Finding) {
 	for _, u := range s.UnappliedSettings {
 		list = append(list, Finding{Warning, node + ", " + u.Setting, u.What, "The cluster keeps its current value and ignores the value in the configuration.", u.Do})
 	}
-	list = append(list, judgeOldNodes(s)...)
 	list = append(list, judgeIssuers(node, s.FailingIssuers)...)
 	list = append(list, judgeSigning(node, s.BacklogSigning)...)
 	list = append(list, judgePeers(node, s.Now, s.Peers)...)
@@ -136,7 +134,7 @@ func Judge(live, ready Health, s *adminapi.State) (list []Finding) {
 	return slices.Concat(list, judgeRelocations(s), judgeSite(node, s.Site), judgeClocks(node, s))
 }
 
-// certificateExpiresSoon judges a certificate as the built-in alarm does. Nodes of earlier releases omit begins.
+// certificateExpiresSoon judges a certificate as the built-in alarm does.
 func certificateExpiresSoon(begins, expires *time.Time, now time.Time) bool {
 	return expires != nil && alarm.CertificateExpiresSoon(*cmp.Or(begins, new(time.Time)), *expires, now)
 }

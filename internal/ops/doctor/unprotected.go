@@ -20,7 +20,7 @@ func unprotected(nodes []*nodeStatus) []Finding {
 			states = append(states, &a.state)
 		}
 	}
-	return slices.Concat(noticeOldNodes(states), judgeUpgrade(states), judgeReplicationFactor(states), judgeZones(states), judgeAdmission(states),
+	return slices.Concat(judgeUpgrade(states), judgeReplicationFactor(states), judgeZones(states), judgeAdmission(states),
 		noticeSaturatedLinks(states), noticeMemory(states), judgeOpenRules(states))
 }
 
@@ -44,24 +44,12 @@ func featuresOfLevel(level api.ClusterLevel) string {
 }
 
 // mainFeatures has the features that the doctor names. A level needs no entry.
-var mainFeatures = map[api.ClusterLevel]string{
-	api.Level2: "backups of the running cluster, alarms, history, audit, usage, traces, encryption of stored secrets, changes of access keys, accounts " +
-		"and users, adding and replacing nodes, placement by zone, moves of queues, a second site, message headers, redrive and other jobs",
-	api.Level3: "FIFO queues and topics, message groups, priorities, deduplication, retry backoff, default delays of queues, " +
-		"Amazon SNS, some features of Amazon SQS, filter policies, grouping and resending of dead letters, account administrators, the alarm for " +
-		"failing endpoints, encryption of subscription URLs that contain credentials, detection of a site that starts from an older copy, " +
-		"revocation of keys at both sites while the link is down",
-	api.Level4: "roles and single sign-on, pausing a queue, changing a message by its id, delays together with groups or " +
-		"priorities, subscriptions of other accounts, alarms for lost messages",
-	api.Level5: "five replicas, queues that continue when their set is lost, failed messages of subscriptions, " +
-		"blocking a person, the alarm for overdue backups",
-	api.Level6: "splitting linked queues, rewinding to a message, counts of filtered messages",
-}
+var mainFeatures = map[api.ClusterLevel]string{}
 
-// judgeUpgrade reports an upgrade that is not finalized.
+// judgeUpgrade reports an upgrade that is not finalized. Below the floor, judgeFloor says what to do.
 func judgeUpgrade(states []*adminapi.State) []Finding {
 	s := newestMetadata(states, func(s *adminapi.State) bool { return s.Upgrade != nil })
-	if s == nil {
+	if s == nil || s.Upgrade.Level < api.FloorLevel {
 		return nil
 	}
 	u := s.Upgrade
@@ -70,10 +58,6 @@ func judgeUpgrade(states []*adminapi.State) []Finding {
 		features = append(features, featuresOfLevel(level))
 	}
 	means := fmt.Sprintf("Each node can still be rolled back to release %s. ", u.Level.Release())
-	encrypted := func(s *adminapi.State) bool { return s.StorageEncryption != nil && len(s.StorageEncryption.Needed) > 0 }
-	if u.Level < api.ClusterLevel(api.FeatureStorageEncryption) && slices.ContainsFunc(states, encrypted) {
-		means += "An encrypted node must first be decrypted, with storage.encryption: off. "
-	}
 	means += "These features are not available until the upgrade is finalized: " + strings.Join(features, ", ") + "."
 	do := "When you no longer need to roll back, run: cmq cluster version --finalize."
 	if len(u.Waits) > 0 {
@@ -101,7 +85,7 @@ func judgeReplicationFactor(states []*adminapi.State) []Finding {
 // judgeZones reports the sets that have at least half of their replicas in one zone. A node without a zone shares it with no other node.
 func judgeZones(states []*adminapi.State) (list []Finding) {
 	s := newestMetadata(states, func(s *adminapi.State) bool {
-		return slices.ContainsFunc(s.Nodes, func(o adminapi.Node) bool { return o.Zone != "" }) // release 0.2.0 does not report zones
+		return slices.ContainsFunc(s.Nodes, func(o adminapi.Node) bool { return o.Zone != "" })
 	})
 	if s == nil {
 		return nil

@@ -25,22 +25,18 @@ func TestMissingProtectionsAreListed(t *testing.T) {
 			s.Peers = &adminapi.Peers{TLS: tls}
 		}
 	}
-	upgrade := func(level api.Level, waits ...string) func(*adminapi.State) {
+	upgrade := func(waits ...string) func(*adminapi.State) {
 		return func(s *adminapi.State) {
-			s.Upgrade = &adminapi.Upgrade{Level: api.ClusterLevel(level), Newest: api.Level3, Waits: waits}
+			s.Upgrade = &adminapi.Upgrade{Level: api.FloorLevel, Newest: api.NewestLevel, Waits: waits}
 		}
 	}
 	for name, row := range map[string]struct {
 		change          func(*adminapi.State)
 		what, means, do string // if what is empty, no notice is expected
 	}{
-		"upgrade from level 1": {upgrade(1), "not finalized: the cluster uses feature level 1", "backups of the running cluster, alarms", "cmq cluster version --finalize"},
-		"upgrade from level 2": {upgrade(2), "not finalized: the cluster uses feature level 2", "release 0.2.0. These features are not available until the upgrade is finalized: FIFO queues", "cmq cluster version --finalize"},
-		"no node can encrypt at level 1": {func(s *adminapi.State) {
-			upgrade(1)(s)
-			s.Encryption = &adminapi.EncryptionStatus{Key: "k", Plaintext: 1, Without: []api.NodeID{1, 2, 3}}
-		}, "not finalized", "encryption of stored secrets", "--finalize"},
-		"upgrade with a node down": {upgrade(2, "node 3 cannot be reached: start it"), "not finalized", "",
+		"upgrade": {upgrade(), "not finalized: the cluster uses feature level 9",
+			"release 0.9.0. These features are not available until the upgrade is finalized: ", "cmq cluster version --finalize"},
+		"upgrade with a node down": {upgrade("node 3 cannot be reached: start it"), "not finalized", "",
 			"Node 3 cannot be reached: start it. Then run: cmq cluster version --finalize"},
 
 		"three zones":                  {change: zones("a", "b", "c")},
@@ -88,7 +84,7 @@ func TestRefusedSecretFileIsAFinding(t *testing.T) {
 }
 
 func TestEveryLevelNamesThePageWithItsFeatures(t *testing.T) {
-	for level := api.ClusterLevel(api.Level2); level <= api.NewestLevel; level++ {
+	for level := api.ClusterLevel(api.FloorLevel + 1); level <= api.NewestLevel; level++ {
 		page := regexp.MustCompile(`docs/\S+`).FindString(featuresOfLevel(level))
 		require.FileExists(t, "../../../"+page, "level %d", level)
 	}
