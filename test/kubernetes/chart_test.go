@@ -18,7 +18,7 @@ import (
 
 const (
 	chart         = "../../packaging/helm/cmq"
-	releasedChart = "testdata/cmq-0.2.0.tgz"
+	releasedChart = "testdata/cmq-0.9.0.tgz"
 )
 
 // release is the release "cmq" of the chart. Its pods are cmq-1, cmq-2 and so on.
@@ -37,7 +37,7 @@ func TestLifeOfARelease(t *testing.T) {
 		}
 	})
 	r.addMachines("a", "b", "c")
-	require.NoError(t, r.deploy(releasedChart))
+	require.NoError(t, r.deploy(releasedChart, "podAnnotations.step=released"))
 	r.waitForNodes(3)
 	r.cmq("queue", "create", "orders")
 	r.cmq("send", "orders", "first message")
@@ -46,9 +46,9 @@ func TestLifeOfARelease(t *testing.T) {
 		name string
 		run  func()
 	}{
-		{"the chart of 0.2.0 stops a second pod", r.releasedChartStopsASecondPod},
+		{"the strategy RollingUpdate stops a second pod", r.rollingUpdateStopsASecondPod},
 		{"an upgrade waits for a pod that is down", r.upgradeWaitsForAPodThatIsDown},
-		{"a rollback to the chart of 0.2.0 restarts the pods", r.rollbackToTheReleasedChart},
+		{"a rollback to the released chart restarts the pods", r.rollbackToTheReleasedChart},
 		{"a rollback repairs a broken upgrade", r.rollbackRepairsABrokenUpgrade},
 		{"pods do not share a machine", r.growToFive},
 		{"only drained nodes are stopped", r.shrinkToThree},
@@ -61,15 +61,21 @@ func TestLifeOfARelease(t *testing.T) {
 }
 
 // This step shows that the test can see the fault that the rollout job prevents.
-func (r *release) releasedChartStopsASecondPod() {
+func (r *release) rollingUpdateStopsASecondPod() {
+	patch := func(spec string) {
+		path := "/apis/apps/v1" + strings.TrimPrefix(namespacePath, "/api/v1") + "/statefulsets/cmq"
+		require.NoError(r.t, r.request(http.MethodPatch, path, json.RawMessage(`{"spec": `+spec+`}`), nil))
+	}
 	r.loseMachineOfPod1()
-	require.NoError(r.t, r.deploy(releasedChart, "podAnnotations.step=released"))
+	patch(`{"updateStrategy": {"type": "RollingUpdate"}, "template": {"metadata": {"annotations": {"step": "rolling"}}}}`)
 	r.eventually("a second pod is stopped", func() error {
 		return unless(slices.Contains(r.takeOverlaps(), "cmq-3 was stopped while cmq-1 was down"), "no overlap yet")
 	})
 	require.NoError(r.t, r.request(http.MethodDelete, namespacePath+"/pods/cmq-1", nil, nil))
 	r.setUnreachable("")
-	r.eventually("the rollout ends", func() error { return r.allReady(3, "released") })
+	r.eventually("the rollout ends", func() error { return r.allReady(3, "rolling") })
+	patch(`{"updateStrategy": {"type": "OnDelete", "rollingUpdate": null}, "template": {"metadata": {"annotations": {"step": null}}}}`)
+	require.NoError(r.t, r.deploy(releasedChart, "podAnnotations.step=released"))
 	r.takeOverlaps()
 }
 

@@ -5,9 +5,9 @@
 // address, and reports their readiness. So the chart's hooks, permissions, scheduling rules and settings are tested, but not the image, DNS,
 // the network policy, or the probes' timing.
 //
-// The test begins with the chart of release 0.2.0, which was packed by
+// The test begins with the chart of release 0.9.0, which was packed by
 //
-//	git archive -9 --prefix=cmq/ -o test/kubernetes/testdata/cmq-0.2.0.tgz ebde168:packaging/helm/cmq
+//	git archive -9 --prefix=cmq/ -o test/kubernetes/testdata/cmq-0.9.0.tgz cdcb21c7f:packaging/helm/cmq
 //
 // The chart of 0.5.0 (ef7cfe49) was packed likewise, for test/containers.
 package kubernetes

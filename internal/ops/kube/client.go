@@ -108,17 +108,9 @@ func (c *Client) api(ctx context.Context, method, path string, request, response
 	req.Header.Set("Authorization", "Bearer "+strings.TrimSpace(string(token)))
 	req.Header.Set("Content-Type", "application/json")
 	if method == http.MethodPatch {
-		req.Header.Set("Content-Type", patchType(request))
+		req.Header.Set("Content-Type", "application/merge-patch+json")
 	}
 	return c.do(req, response)
-}
-
-// patchType returns the media type of a patch, which is a list of operations or an object to merge.
-func patchType(patch any) string {
-	if _, merges := patch.(object); merges {
-		return "application/merge-patch+json"
-	}
-	return "application/json-patch+json"
 }
 
 // admin returns a client for the admin address of a pod.

@@ -23,7 +23,6 @@ type fakeCluster struct {
 	// pods has one word for each pod, from pod 1 on: "missing", or a revision ("old", "new") with an optional state ("-unready", "-crashed",
 	// "-terminating").
 	pods       []string
-	strategy   string
 	unobserved bool           // the controller has not seen the newest StatefulSet
 	refuse     map[string]int // status by the last element of a request's path
 	nodes      adminapi.Nodes
@@ -32,9 +31,9 @@ type fakeCluster struct {
 
 	restoreFrom string // the value restore.from of the chart
 
-	template podSpec          // of the StatefulSet
-	state    adminapi.State   // of every node
-	level    api.ProgramLevel // likewise
+	template podSpec         // of the StatefulSet
+	state    adminapi.State  // of every node
+	levels   adminapi.Levels // likewise
 }
 
 func (f *fakeCluster) client(t *testing.T) *Client {
@@ -70,11 +69,11 @@ func (f *fakeCluster) answer(r *http.Request) (int, any) {
 		generation := map[bool]int{false: 1, true: 2}[f.unobserved]
 		return http.StatusOK, object{
 			"metadata": object{
-				"name": "shop", "generation": generation, "managedFields": []object{{"manager": "helm"}, {"manager": fieldManager}},
+				"name": "shop", "generation": generation,
 				"annotations": object{restoreAnnotation: f.restoreFrom},
 			},
 			"spec": object{
-				"replicas": len(f.pods), "updateStrategy": object{"type": f.strategy}, "template": object{"spec": f.template},
+				"replicas": len(f.pods), "template": object{"spec": f.template},
 			},
 			"status": object{"observedGeneration": 1, "updateRevision": "new"},
 		}
@@ -86,7 +85,7 @@ func (f *fakeCluster) answer(r *http.Request) (int, any) {
 		f.state.Node = 7
 		return http.StatusOK, f.state
 	case r.URL.Path == adminapi.GetLevels.Path:
-		return http.StatusOK, adminapi.Levels{Nodes: []adminapi.NodeLevel{{Node: 7, Level: f.level}}}
+		return http.StatusOK, f.levels
 	case r.URL.RequestURI() != adminapi.CanStop.Path+"?node=7":
 		return http.StatusBadRequest, nil
 	}
@@ -165,28 +164,38 @@ func TestRolloutStep(t *testing.T) {
 	}
 }
 
-func TestOldNodesDoNotBlockTheRepair(t *testing.T) {
+func TestClusterBelowTheFloorIsRefusedBeforeAPodRestarts(t *testing.T) {
+	const floor = api.FloorLevel
 	for name, row := range map[string]struct {
-		change func(*fakeCluster)
-		action string
+		pods    string
+		level   api.ClusterLevel
+		program api.ProgramLevel
+		refuse  map[string]int
+		refused bool
 	}{
-		"the others are healthy": {func(*fakeCluster) {}, "evict 3"},
-		"a replica lags":         {func(f *fakeCluster) { f.state.Sets[0].Lagging = true }, ""},
-		"a disk is full":         {func(f *fakeCluster) { f.state.Disk.Soft = 1 }, ""},
-		"the files stay":         {func(f *fakeCluster) { f.template = podSpec{} }, ""},
-		"no file is wrong":       {func(f *fakeCluster) { f.state.RestartProblems = nil }, ""},
-		"a new node has refused": {func(f *fakeCluster) { f.level = api.FeatureIgnoreFiles }, ""},
+		"an older release":            {"old old old", floor - 1, floor - 1, nil, true},
+		"a single node":               {"old", floor - 1, floor - 1, nil, true},
+		"the floor is not finalized":  {"old old old", floor - 1, floor, nil, true},
+		"the floor is finalized":      {"old old old", floor, floor, nil, false},
+		"this program has not raised": {"old old old", floor - 1, api.NewestLevel, nil, false},
+		"all nodes are stopped":       {"old-crashed old-crashed old-crashed", floor - 1, floor - 1, nil, false},
+		"the cluster does not answer": {"old old old", floor - 1, floor - 1, map[string]int{path.Base(adminapi.GetLevels.Path): 503}, false},
 	} {
-		f := &fakeCluster{pods: strings.Fields("old old old"), refuse: map[string]int{"can-stop": 409}}
-		f.level = api.FeatureIgnoreFiles - 1
-		f.state.RestartProblems = []string{"cluster.secret_file lacks the line"}
-		f.state.Sets = []adminapi.Set{{Leader: 1, Voters: []api.NodeID{1, 2, 7}}}
-		const spec = `{"containers": [{"name": "cmq", "env": [{"name": "CMQ_CLUSTER_SECRET_FILE", "value": "/saved"}]}]}`
-		require.NoError(t, json.Unmarshal([]byte(spec), &f.template))
-		row.change(f)
-		_, _, err := f.client(t).rolloutStep(t.Context(), "shop")
-		require.NoError(t, err)
-		require.Equal(t, row.action, strings.Join(f.actions, ", "), name)
+		t.Run(name, func(t *testing.T) {
+			f := &fakeCluster{pods: strings.Fields(row.pods), refuse: row.refuse}
+			f.levels = adminapi.Levels{Level: row.level, Nodes: []adminapi.NodeLevel{{Node: 7, Reachable: true, Level: row.program}}}
+			err := f.client(t).CheckLevel(t.Context(), "shop")
+			if !row.refused {
+				require.NoError(t, err)
+				_, _, err = f.client(t).rolloutStep(t.Context(), "shop")
+				require.NoError(t, err)
+				require.Len(t, f.actions, 1)
+				return
+			}
+			require.Regexp(t, "upgrade to release 0.9.0 first.*--finalize.*kubectl delete statefulset shop", err)
+			require.Equal(t, err, f.client(t).Rollout(t.Context(), "shop", io.Discard))
+			require.Empty(t, f.actions)
+		})
 	}
 }
 
@@ -238,17 +247,6 @@ func TestCheckScale(t *testing.T) {
 			require.ErrorContains(t, err, row.problem)
 		})
 	}
-}
-
-func TestDisableRollingUpdate(t *testing.T) {
-	f := &fakeCluster{strategy: "OnDelete"}
-	require.NoError(t, f.client(t).DisableRollingUpdate(t.Context(), "shop"))
-	require.Empty(t, f.actions)
-	f.strategy = "RollingUpdate"
-	require.NoError(t, f.client(t).DisableRollingUpdate(t.Context(), "shop"))
-	require.Len(t, f.actions, 2)
-	require.JSONEq(t, `[{"op":"replace","path":"/spec/updateStrategy","value":{"type":"OnDelete"}}]`, f.actions[0])
-	require.Contains(t, f.actions[1], `{"op":"remove","path":"/metadata/managedFields/1"}`)
 }
 
 func TestBudgetOfTwoPodsNeedsFiveReplicas(t *testing.T) {

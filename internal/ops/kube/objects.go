@@ -20,18 +20,14 @@ type metadata struct {
 	DeletionTimestamp string
 	Labels            map[string]string
 	Annotations       map[string]string
-	ManagedFields     []managedFields
 }
-
-type managedFields struct{ Manager string }
 
 type statefulSet struct {
 	Metadata metadata
 	Spec     struct {
-		Replicas       int
-		UpdateStrategy struct{ Type string }
-		Selector       struct{ MatchLabels map[string]string }
-		Template       struct{ Spec podSpec }
+		Replicas int
+		Selector struct{ MatchLabels map[string]string }
+		Template struct{ Spec podSpec }
 	}
 	Status struct {
 		ObservedGeneration int64

@@ -2,6 +2,7 @@ package kube
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -29,7 +30,8 @@ const minFaultTolerant = 3
 func (c *Client) Rollout(ctx context.Context, name string, log io.Writer) error {
 	for previous := ""; ; {
 		progress, done, err := c.rolloutStep(ctx, name)
-		if hasStatus(err, http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound) {
+		belowFloor := errors.As(err, new(floorError))
+		if belowFloor || hasStatus(err, http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound) {
 			return err
 		}
 		if err != nil {
@@ -67,6 +69,11 @@ func (c *Client) rolloutStep(ctx context.Context, name string) (progress string,
 		return "all pods are up to date and ready", true, nil
 	case next == nil:
 		return "waiting for pods that are not ready: " + strings.Join(down, ", "), false, nil
+	}
+	if next.ready() { // a pod that is down may be the one that the nodes have refused, and need a rollback
+		if err := c.checkLevel(ctx, set, pods); err != nil {
+			return "", false, err
+		}
 	}
 	err = c.restart(ctx, set, pods, next)
 	if hasStatus(err, http.StatusUnauthorized, http.StatusForbidden) {
@@ -135,13 +142,8 @@ func (c *Client) canStop(ctx context.Context, set *statefulSet, pods map[string]
 		query.Set(adminapi.IgnoreFiles, "")
 	}
 	_, err = adminapi.CanStop.Call(ctx, c.admin(other), query)
-	if code := adminapi.CodeOf(err); code == adminapi.CodeNotFound || code == adminapi.CodeUnknownEndpoint { // not a member of the cluster, or release 0.1.0
+	if adminapi.CodeOf(err) == adminapi.CodeNotFound { // not a member of the cluster
 		return nil
-	}
-	wrongFiles := len(state.RestartProblems) > 0 || len(wrongKeyFiles(&state)) > 0
-	blocksRepair := adminapi.CodeOf(err) == adminapi.CodeConflict && wrongFiles && query.Has(adminapi.IgnoreFiles)
-	if blocksRepair && c.alwaysChecksFiles(ctx, other) {
-		return c.checkOthersHealthy(ctx, set, pods, p)
 	}
 	return err
 }

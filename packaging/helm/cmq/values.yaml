@@ -22,7 +22,7 @@ zoneSource: auto
 image:
   repository: cmq
   tag: ""  # empty: appVersion of the chart
-  # For the chart's jobs and init containers, which need 0.3.0 or later, and 0.6.0 to create the secret or to restore.
+  # For the chart's jobs and init containers.
   helperTag: ""  # empty: the same as tag
   pullPolicy: IfNotPresent
 imagePullSecrets: []
@@ -51,7 +51,7 @@ auth:
   # As in docs/operate/roles.md. If an issuer names files of the pod's service account, the chart mounts them.
   issuers: []
 
-# A CronJob that runs cmq backup create, with an image of 0.5.0 or later. The restore job uses the values from s3Endpoint on too.
+# A CronJob that runs cmq backup create. The restore job uses the values from s3Endpoint on too.
 backup:
   destination: ""  # s3://BUCKET/PREFIX, or a folder in backup.extraVolumeMounts. Empty: no backups
   schedule: "0 3 * * *"

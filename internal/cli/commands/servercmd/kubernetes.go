@@ -88,8 +88,8 @@ func kubernetesRollout(a *app.App) *cobra.Command {
 func kubernetesPrepare(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "prepare STATEFULSET", Short: "check that the number of pods can be changed safely, before a Helm upgrade", Args: cmdline.ExactArgs("STATEFULSET"),
-		Long: "Fails if the new number of pods would stop a node that is not drained, or reuse the id of a removed node. Otherwise it sets the\n" +
-			"update strategy of the StatefulSet to OnDelete, which the chart of release 0.2.0 did not have.",
+		Long: "Fails if the new number of pods would stop a node that is not drained, or reuse the id of a removed node.\n" +
+			"It also fails if the cluster's feature level is too old for a rolling upgrade to this version.",
 	}
 	s := chartStepFlags(a, cmd, true)
 	replicas := cmd.Flags().Int("replicas", api.DefaultReplicas, "number of replicas on which the disruption budget relies: 3 or 5")
@@ -105,13 +105,13 @@ func kubernetesPrepare(a *app.App) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		if err := c.CheckLevel(cmd.Context(), args[0]); err != nil {
+			return err
+		}
 		if err := c.CheckReplicas(cmd.Context(), args[0], *replicas); err != nil {
 			return err
 		}
-		if err := c.CheckScale(cmd.Context(), args[0], ids); err != nil {
-			return err
-		}
-		return c.DisableRollingUpdate(cmd.Context(), args[0])
+		return c.CheckScale(cmd.Context(), args[0], ids)
 	}
 	return cmd
 }

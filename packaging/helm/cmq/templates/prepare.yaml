@@ -2,8 +2,8 @@
 {{- $metadata := include "cmq.hookMetadata" (list . (printf "%s-prepare" $name) "pre-upgrade,pre-rollback") }}
 {{- $args := list "kubernetes" "prepare" $name (printf "--node-ids=%s" (include "cmq.nodeIds" .)) }}
 {{- if eq (include "cmq.replicas" .) "5" }}{{ $args = append $args "--replicas=5" }}{{ end }}
-# Before an upgrade or a rollback, this job checks a changed number of nodes. If it fails, helm changes nothing, and the job's log says why.
-# It also switches a StatefulSet of the 0.2.0 chart to the update strategy OnDelete, which a server-side apply cannot do.
+# Before an upgrade or a rollback, this job checks the feature level and a changed number of nodes. If it fails, helm changes
+# nothing, and the job's log says why.
 # Its permissions are hooks too, because they must exist before helm applies the release.
 apiVersion: batch/v1
 kind: Job
@@ -22,7 +22,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata: {{- $metadata | nindent 2 }}
 rules:
-  - {apiGroups: [apps], resources: [statefulsets], verbs: [get, patch], resourceNames: [{{ $name }}]}
+  - {apiGroups: [apps], resources: [statefulsets], verbs: [get], resourceNames: [{{ $name }}]}
   - {apiGroups: [""], resources: [pods], verbs: [list]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
