@@ -72,7 +72,7 @@ func (p *Plan) probe(ctx context.Context, cfg transport.Config, n *api.Node) err
 	text, err := transport.Ask(ctx, cfg, n.ID, n.Peer, old, question)
 	var refused *transport.RefusedError
 	if errors.As(err, &refused) && refused.Reason() == transport.RefusedUnknownKind && uint64(id.Stamp) == old {
-		return p.stillRunningError(n) // release 0.1.0
+		return p.stillRunningError(n) // a node that runs 0.1.0 does not know the question, but has its data
 	}
 	var unproven *transport.AuthError
 	switch {

@@ -69,8 +69,8 @@ func (p *Plan) checkSeparateRecovery(table *meta.Table) {
 	switch {
 	case linked:
 		why = "the cluster is linked with another site"
-	case level < api.FeatureSkippedTransfers:
-		why = fmt.Sprintf("the cluster is below feature level %d", api.FeatureSkippedTransfers)
+	case level < featureSkippedTransfers:
+		why = fmt.Sprintf("the cluster is below feature level %d", featureSkippedTransfers)
 	case moving:
 		why = "a queue or topic was being moved"
 	default:

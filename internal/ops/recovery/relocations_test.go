@@ -21,7 +21,7 @@ func movingTable(t *testing.T, way api.RelocationMethod, stage api.RelocationSta
 		return r
 	}
 	must(&meta.Bootstrap{Cluster: 7, Nodes: []api.Node{{ID: 1}}, Sets: []api.Set{{Replicas: one}, {ID: 1, Replicas: one}, {ID: 2, Replicas: one}}})
-	must(&meta.RaiseLevel{Level: api.FeatureRelocation})
+	must(&meta.RaiseLevel{Level: api.Level2})
 	q := must(&meta.CreateQueue{Owner: "1", Name: "q", Shards: 1}).Queue
 	must(&meta.CompleteTask{Shard: q.Shards[0].ID, Version: q.Version})
 	must(&meta.Relocate{Subject: meta.Subject{Owner: "1", Name: "q"}, Epoch: 1, Way: way, Sets: []api.SetID{2}})

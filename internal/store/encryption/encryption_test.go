@@ -231,7 +231,7 @@ func TestEncryptedDirectoryStopsOlderReleases(t *testing.T) {
 		return id
 	}
 	s.convert(s.a)
-	require.Equal(t, api.Level(api.FeatureStorageEncryption), stored().Level)
+	require.Equal(t, api.Level(api.Level4), stored().Level)
 	s.decrypting = true
 	s.convert(s.a)
 	require.Equal(t, api.Level(api.Level3), stored().Level)
