@@ -32,7 +32,7 @@ const (
 // that this program cannot decode.
 var UserAgent = fmt.Sprintf(UserAgentFormat, api.NewestLevel)
 
-// UserAgentFormat is the form of UserAgent in all releases from 0.3.0 on.
+// UserAgentFormat is the form of UserAgent. It never changes, because nodes of other releases parse it.
 const UserAgentFormat = "cmq (feature level %d)"
 
 // Client calls the admin API of one node. The methods Call and Stream of the endpoints take it:
@@ -86,8 +86,7 @@ func ParseURL(address string) (string, error) {
 func UsesTLS(address string) bool { return strings.HasPrefix(strings.ToLower(address), "https://") }
 
 // Via returns a client that reaches the node id through c's node. It serves only the endpoints with Route.Relayed. Calls fail with
-// CodeUnknownEndpoint if c's node runs release 0.1.0, with CodeRelayUnsupported if the node id does, and with CodeUpstreamFailed if the node
-// id does not respond.
+// CodeRelayUnsupported if the node id is starting, and with CodeUpstreamFailed if it does not respond.
 func (c *Client) Via(id api.NodeID) *Client {
 	relayed := *c
 	relayed.URL += strings.NewReplacer("{node}", fmt.Sprint(id), "/{path...}", "").Replace(Relay.Path)

@@ -47,11 +47,11 @@ func TestCodeOfAnErrorResponse(t *testing.T) {
 	}{
 		"the header decides":          {respond(404, "no key", CodeHeader, "unknown_key"), CodeUnknownKey},
 		"a code of a later release":   {respond(409, "no", CodeHeader, "new_code"), "new_code"},
-		"0.2.0: unknown account":      {respond(404, "there is no account x"), CodeNotFound},
-		"0.2.0: unknown key":          {respond(404, "(10270)secret id is not existed"), CodeUnknownKey},
-		"0.2.0: unknown path":         {respond(404, "404 page not found"), CodeUnknownEndpoint},
-		"0.2.0: conflict":             {respond(409, "no"), CodeConflict},
-		"0.2.0: needs force":          {respond(428, "the key was used"), CodeForceRequired},
+		"relayed: unknown account":    {respond(404, "there is no account x"), CodeNotFound},
+		"relayed: unknown key":        {respond(404, "(10270)secret id is not existed"), CodeUnknownKey},
+		"relayed: unknown path":       {respond(404, "404 page not found"), CodeUnknownEndpoint},
+		"relayed: conflict":           {respond(409, "no"), CodeConflict},
+		"relayed: needs force":        {respond(428, "the key was used"), CodeForceRequired},
 		"a proxy without its backend": {respond(504, ""), CodeOther},
 	} {
 		_, err := ListKeys.Call(t.Context(), row.client, nil)

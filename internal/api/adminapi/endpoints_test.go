@@ -6,7 +6,6 @@ import (
 	"go/token"
 	"maps"
 	"net/http"
-	"os"
 	"reflect"
 	"regexp"
 	"slices"
@@ -63,17 +62,6 @@ func TestEndpointsAreDescribed(t *testing.T) {
 	}
 }
 
-// A new endpoint cannot escape the convention by naming a release. A release changes Since together with the heading in test/surface/admin.txt.
-func TestSinceAgreesWithTheListOfReleasedRoutes(t *testing.T) {
-	list, err := os.ReadFile("../../../test/surface/admin.txt")
-	require.NoError(t, err)
-	released, _, _ := strings.Cut(string(list), "## Unreleased")
-	for _, e := range endpoints(t) {
-		assert.Regexp(t, `^(\d+\.\d+\.\d+|unreleased)$`, e.Since, e.name)
-		assert.Equal(t, strings.Contains(released, "\n"+e.Pattern()+"\n"), e.Since != Unreleased, "%s has Since %q", e.name, e.Since)
-	}
-}
-
 // convention has the rules for new endpoints. The reference page prints their texts.
 var convention = []struct {
 	text  string
@@ -123,9 +111,19 @@ func brokenRules(r Route) (numbers []int) {
 	return numbers
 }
 
+// olderThanTheConvention names the endpoints that keep their own styles. Never add one.
+const olderThanTheConvention = `
+	GetLiveness GetReadiness GetMetrics GetQueueMetrics GetState GetSlowRequests GetCopyProgress Relay GetProfiles
+	GetProgramName GetCPUProfile GetSymbols GetExecutionTrace ListKeys ChangeKey ListAccounts ChangeAccount ListUsers
+	ChangeUser ListPolicies ChangePolicy ListShares ChangeShare ExplainAccess GetEncryption Reencrypt ListNodes
+	ChangeNode CanStop GetLevels FinalizeUpgrade GetBackupInfo ReadReplica GetPlacement ChangePlacement ListRelocations
+	AwaitRelocation PlanEvacuation GetPlan ListAlarms ChangeAlarms ListAlarmEvents QueryHistory GetUsage GetAuditLog
+	GetSiteStatus ChangeLink GetSwitch StartSwitch DeclareStandalone ChangeWitness ReconcileSites ActionDescribeSites
+	ActionSwitchSite ActionReturnSite ActionListUncertain ActionSettleUncertain`
+
 func TestNewEndpointsFollowTheConvention(t *testing.T) {
 	for _, e := range endpoints(t) {
-		if e.Since != "0.1.0" && e.Since != "0.2.0" { // these releases are older than the convention
+		if !slices.Contains(strings.Fields(olderThanTheConvention), e.name) {
 			assert.Empty(t, brokenRules(e.Route), "%s breaks these rules of docs/reference/admin-api.md", e.name)
 		}
 	}

@@ -73,8 +73,7 @@ func Codes() []CodeInfo {
 		{CodeBusy, http.StatusLocked, "Another operation on the queue or topic is about to end. Retry shortly."},
 		{CodeForceRequired, http.StatusPreconditionRequired, "The change is risky. Repeat the request with force to make it anyway."},
 		{CodeThrottled, http.StatusTooManyRequests, "The caller's account has exceeded a quota of requests. Retry later."},
-		{CodeRelayUnsupported, http.StatusNotImplemented, "The node to which the request was forwarded cannot serve it: it is starting, " +
-			"or runs release 0.1.0."},
+		{CodeRelayUnsupported, http.StatusNotImplemented, "The node to which the request was forwarded cannot serve it: it is starting."},
 		{CodeUpstreamFailed, http.StatusBadGateway, "The node to which the request was forwarded does not respond, or a test notification did not arrive."},
 		{CodeUnavailable, http.StatusServiceUnavailable, "The node is starting or unhealthy, or a set has no leader. A change may have been made " +
 			"nevertheless."},
@@ -200,7 +199,7 @@ func ParseError(status int, header http.Header, body []byte) *Error {
 	return e
 }
 
-// inferCode finds the code of a response without CodeHeader. Releases up to 0.2.0 do not send the header, and the protocol for relayed
+// inferCode finds the code of a response without CodeHeader. A proxy does not send the header, and the protocol for relayed
 // requests has no headers. This is the only place that examines the text of an error.
 func inferCode(status int, message string) Code {
 	switch {
@@ -243,7 +242,7 @@ type NotAdminError struct {
 
 func (e *NotAdminError) Error() string {
 	if errors.Is(e.Err, http.ErrSchemeMismatch) {
-		return e.URL + ": this address does not use TLS, for which a node needs tls.cert_file and cmq 0.5.0 or later; " +
+		return e.URL + ": this address does not use TLS, for which a node needs tls.cert_file; " +
 			"to connect without TLS, begin it with http://"
 	}
 	if failure, ok := errors.AsType[*tls.CertificateVerificationError](e.Err); ok {

@@ -11,7 +11,7 @@ type MemoryBudget struct {
 	Largest []MemoryUser `json:"largest,omitempty"` // at most five, the largest first
 
 	// Holes is the memory of the gaps between waiting messages, such as those that a job with a filter leaves.
-	// It does not count towards Limit. It is absent if there are none, and from release 0.8.0 or older.
+	// It does not count towards Limit. It is absent if there are none.
 	Holes uint64 `json:"holesBytes,omitempty"`
 	// HolesLimit is the value of Holes from which jobs wait before they add more. It is absent if there is no limit.
 	HolesLimit uint64 `json:"holesLimitBytes,omitempty"`

@@ -23,7 +23,7 @@ type Nodes struct {
 	Balance  bool       `json:"balance"`  // the value of cluster.balance
 	Waits    []string   `json:"waits"`    // why a change has not been made yet
 
-	Replicas int `json:"replicas,omitempty"` // how many replicas each data set should have; missing below feature level 5
+	Replicas int `json:"replicas,omitempty"` // how many replicas each data set should have
 
 	Copies map[api.SetID]int `json:"copies,omitempty"` // for each set, the number of replicas that are up and complete
 
@@ -76,7 +76,7 @@ type ReplicasChange struct {
 	DryRun   bool `json:"dryRun,omitempty"` // change nothing, and show the resulting moves in Nodes.Planned
 }
 
-// ReplicationFactor returns how many replicas each data set should have, at any feature level.
+// ReplicationFactor returns how many replicas each data set should have.
 func (n *Nodes) ReplicationFactor() int { return max(n.Replicas, api.DefaultReplicas) }
 
 // Holders returns the nodes that have a replica of each set.

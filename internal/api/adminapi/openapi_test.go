@@ -218,7 +218,7 @@ func (s *schemas) operation(list []endpoint) object {
 		}
 	}
 	op := object{
-		"operationId": first.name, "tags": []string{first.group}, "description": description, "x-since": first.Since,
+		"operationId": first.name, "tags": []string{first.group}, "description": description,
 		"parameters": params, "responses": responses,
 	}
 	if first.Access != Public {
@@ -269,7 +269,7 @@ func openAPI(t *testing.T) []byte {
 				NodeHeader:    object{"description": "The responding node and its cluster, for people.", "schema": text},
 				WarningHeader: object{"description": "A warning about a successful change. It may be repeated.", "schema": text},
 				EffectHeader:  object{"description": "Whether the request has changed anything: none, partial or unknown.", "schema": text},
-				CodeHeader:    object{"description": "The kind of the error. Releases up to 0.2.0 do not send it.", "schema": object{"anyOf": codes}},
+				CodeHeader:    object{"description": "The kind of the error.", "schema": object{"anyOf": codes}},
 			},
 			"responses": object{"Error": object{
 				"description": "An error. The body is a line of text for people.", "headers": headerRefs(NodeHeader, CodeHeader, EffectHeader),

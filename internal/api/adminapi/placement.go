@@ -42,6 +42,7 @@ type Layout struct {
 	SeveralAccounts bool    `json:"severalAccounts,omitempty"` // the cluster has several accounts, so the name may be ambiguous
 
 	// SharesBodies means that a move of the topic stores a message once for all its subscriptions and its rewind window.
+	// It is set for every topic.
 	SharesBodies bool `json:"sharesBodies,omitempty"`
 
 	// SpareOn is the set of the spare shard that a move adds in place of a relocation, because the queue's set is lost.

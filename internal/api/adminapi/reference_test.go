@@ -59,12 +59,6 @@ the keys of accounts there.
 A node accepts each signature once, and a request body of at most 64 KiB. It ignores unknown query parameters, so a random parameter can make the
 signatures of two equal requests differ.
 
-## Programs in Go
-
-Set the header 'User-Agent' to any value of your own. A node assumes that a request with the default value of the Go HTTP client, 'Go-http-client/…',
-comes from the command line of release 0.2.0, which cannot decode the names of later metrics such as 'failing'. In responses to such a request, alarms
-and rules for these metrics have an empty 'metric', and the history omits their series.
-
 ## Response headers
 
 | Header | Meaning |
@@ -78,7 +72,7 @@ and rules for these metrics have an empty 'metric', and the history omits their 
 ## Errors
 
 An error response has a status, a code in 'Cmq-Error-Code', and a line of text as its body. Programs should use the code, because the text may change.
-Use the status if the code is unknown or missing: later releases may add codes, and releases up to 0.2.0 send none.
+Use the status if the code is unknown or missing: later releases may add codes, and a request through another node may get none.
 
 | Code | Status | Meaning |
 |---|---|---|
@@ -95,7 +89,7 @@ func referencePage(t *testing.T) []byte {
 			writeGroup(page, slices.DeleteFunc(slices.Clone(all), func(o endpoint) bool { return o.group != e.group }))
 		}
 	}
-	page.WriteString("\n## Convention for new endpoints\n\nThe endpoints of releases up to 0.2.0 keep their different styles. A test checks these rules " +
+	page.WriteString("\n## Convention for new endpoints\n\nThe oldest endpoints keep their different styles. A test checks these rules " +
 		"for all later ones.\n\n")
 	for i, rule := range convention {
 		fmt.Fprintf(page, "%d. %s\n", i+1, rule.text)
@@ -104,7 +98,7 @@ func referencePage(t *testing.T) []byte {
 }
 
 func writeGroup(page *bytes.Buffer, group []endpoint) {
-	fmt.Fprintf(page, "\n## %s\n\n| Endpoint | Access | Since | Request | Response | Description |\n|---|---|---|---|---|---|\n", group[0].group)
+	fmt.Fprintf(page, "\n## %s\n\n| Endpoint | Access | Request | Response | Description |\n|---|---|---|---|---|\n", group[0].group)
 	var params strings.Builder
 	for _, e := range group {
 		target, description := e.Pattern(), e.Summary
@@ -120,8 +114,8 @@ func writeGroup(page *bytes.Buffer, group []endpoint) {
 		if e.NegativeResult != "" {
 			description += fmt.Sprintf(" A negative result has the code `%s` and the normal response as its body.", e.NegativeResult)
 		}
-		fmt.Fprintf(page, "| `%s` | %s | %s | %s | %s | %s |\n",
-			target, e.Access, e.Since, bodyName(e.Request, binary), bodyName(cmp.Or(e.Record, e.Response), e.ContentType), description)
+		fmt.Fprintf(page, "| `%s` | %s | %s | %s | %s |\n",
+			target, e.Access, bodyName(e.Request, binary), bodyName(cmp.Or(e.Record, e.Response), e.ContentType), description)
 		for _, p := range e.Params {
 			fmt.Fprintf(&params, "| `%s` | `%s` | %s | %s |\n", e.Pattern(), p.Name, p.Type, p.Doc)
 		}

@@ -25,14 +25,10 @@ func (a Access) OpenToAccounts() bool { return a == AccountAdmin || a == AnyKey 
 // the keys of accounts there.
 const ClientPrefix = "/cmq-admin"
 
-// Unreleased is the Route.Since of an endpoint that no release has yet.
-const Unreleased = "unreleased"
-
 // Route describes one endpoint. The server, the client, the OpenAPI file and the reference page are all derived from it.
 type Route struct {
 	Path    string
 	Access  Access
-	Since   string // the first release with the endpoint, or Unreleased
 	Summary string // one sentence
 	Params  []Param
 

@@ -25,7 +25,7 @@ const CompareSettings = "settings"
 // Settings is the result of comparing the settings that must agree. It contains no secret and no hash of a secret.
 type Settings struct {
 	Differences []SettingDifference `json:"differences"`
-	// Unchecked names the nodes that could not be compared, because they do not answer or run release 0.3.0 or older.
+	// Unchecked names the nodes that could not be compared, because they do not answer.
 	Unchecked []string `json:"unchecked,omitempty"`
 	// UnmetEncryption is nil if no queue or topic asks for encryption, or all nodes of both sites encrypt their files.
 	UnmetEncryption *UnmetEncryption `json:"unmetEncryption,omitempty"`

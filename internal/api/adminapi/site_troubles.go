@@ -72,7 +72,7 @@ func (h *SiteHealth) Troubles() (list []SiteTrouble) {
 		fmt.Sprintf("the disks of %s are full, so it stores no new messages; queues and topics affected: %d", l.To, h.MirrorFull),
 		"Their mirrors fall behind, so a failover would repeat the messages that are consumed now. "+
 			"Those with the policy \"sync, wait\" refuse sends, and pass no dead letters or published messages to queues. "+
-			"From feature level 8 on, their receives, deletes and purges still work.",
+			"Their receives, deletes and purges still work.",
 		fmt.Sprintf("Free or add disk space at %s. To see what uses it, run there: cmq cluster status", l.To))
 	refused, unstall := "Sends and receives on these queues and topics are refused.", l.stoppedAdvice()
 	switch {

@@ -31,7 +31,7 @@ type BacklogSigning struct {
 const CheckRestart = "restart"
 
 // CheckFiles is a parameter of GetState. With it, each replica first checks that its files exist; see
-// State.FilesChecked. Releases up to 0.8.0 ignore it.
+// State.FilesChecked.
 const CheckFiles = "checkFiles"
 
 // IgnoreFiles is a parameter of CanStop, for a node whose next start reads other files than the node can see.
@@ -49,7 +49,7 @@ type State struct {
 	Waits    string     `json:"waits,omitempty"`   // why the node has not joined a cluster yet; empty if it has
 	Process  Process    `json:"process"`
 	Disk     Disk       `json:"disk"`
-	Peers    *Peers     `json:"peers,omitempty"` // nil: the node has no peer address, or runs release 0.1.0
+	Peers    *Peers     `json:"peers,omitempty"` // nil: the node has no peer address
 	// ClientCertificateExpires and ClientCertificateBegins are the validity period of the certificate that clients see. They are nil
 	// if there is no certificate.
 	ClientCertificateExpires *time.Time `json:"clientCertificateExpires,omitempty"`
@@ -83,11 +83,11 @@ type State struct {
 
 	Site *SiteHealth `json:"site,omitempty"` // covers the sets that the node leads; nil if the cluster is not linked
 
-	Memory *MemoryBudget `json:"memory,omitempty"` // nil from release 0.6.0 or older
+	Memory *MemoryBudget `json:"memory,omitempty"`
 
 	Erasure *Erasure `json:"erasure,omitempty"` // nil if the node has no storage.erase_deadline
 
-	Settings *Settings `json:"settings,omitempty"` // only with CompareSettings, and never from release 0.3.0 or older
+	Settings *Settings `json:"settings,omitempty"` // only with CompareSettings
 
 	UnappliedSettings []UnappliedSetting `json:"unheeded,omitempty"`
 	Encryption        *EncryptionStatus  `json:"sealing,omitempty"` // nil if the node has no cluster secret

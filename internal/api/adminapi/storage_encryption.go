@@ -32,6 +32,6 @@ type UnmetEncryption struct {
 	Count int      `json:"count"`           // of the queues and topics
 	Names []string `json:"names,omitempty"` // of the first few; only an operator gets them
 	Nodes []string `json:"nodes,omitempty"` // such as "node 2 of site-2"
-	// Unknown names the nodes that do not answer, or run release 0.3.0 or older, which cannot encrypt.
+	// Unknown names the nodes that do not answer.
 	Unknown []string `json:"unknown,omitempty"`
 }

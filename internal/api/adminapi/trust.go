@@ -136,7 +136,7 @@ type Blocks struct {
 	Blocks []Block `json:"blocks"`
 }
 
-// BlockResult is a new block, with the keys and rules that its subject has created from feature level 5 on.
+// BlockResult is a new block, with the keys and rules that its subject has created.
 type BlockResult struct {
 	Block
 	Keys  []Key       `json:"keys"`
