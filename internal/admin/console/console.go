@@ -32,7 +32,7 @@ type Config struct {
 	Version string // version of the program
 
 	Backend *frontend.Backend
-	Keys    auth.Keys
+	Keys    Keys
 	Roles   *roles.Service // for single sign-on
 	AnyKey  string         // the key of browsers that have not signed in, see auth.Config.AnyKey; may be empty
 	// DevOperator is the operator key of the browsers that use the key with the ID DevKey. It is nil on a production node.

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"context"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -20,6 +21,10 @@ import (
 type oneKey api.AccessKey
 
 func (k *oneKey) Key(id string) (*api.AccessKey, bool) { return (*api.AccessKey)(k), id == k.ID }
+
+func (*oneKey) EndedSessions(string) api.EndedSessions { return api.EndedSessions{} }
+
+func (*oneKey) EndSession(context.Context, string, api.ConsoleSession) error { return nil }
 
 func TestSessionExpiresOvernight(t *testing.T) {
 	key, evening := &api.AccessKey{ID: "id", Secret: "secret", Enabled: true}, time.Now()

@@ -40,20 +40,13 @@ const SessionUse = "console session"
 // sessionLifetime covers a working day.
 const sessionLifetime = 12 * time.Hour
 
-// Sessions is implemented by a Config.Keys that records ended sessions for all nodes.
-type Sessions interface {
-	// EndedSessions returns the ended sessions of an access key. recorded is false while the cluster's feature level is too low to
-	// record any.
-	EndedSessions(key string) (ended api.EndedSessions, recorded bool)
+// Keys has the access keys, and records their ended sessions for all nodes.
+type Keys interface {
+	auth.Keys
+	// EndedSessions returns the ended sessions of an access key.
+	EndedSessions(key string) api.EndedSessions
 	// EndSession records a sign-out.
 	EndSession(ctx context.Context, key string, session api.ConsoleSession) error
-}
-
-func (c *Console) endedSessions(key string) (ended api.EndedSessions, recorded bool) {
-	if sessions, ok := c.config.Keys.(Sessions); ok {
-		return sessions.EndedSessions(key)
-	}
-	return ended, false
 }
 
 // signSession returns the signature of a session. cluster is empty if the cluster has no secret.
@@ -75,7 +68,7 @@ func (c *Console) sessionKeys() [][]byte {
 func (c *Console) newSessionCookie(key *api.AccessKey, now time.Time) string {
 	end := strconv.FormatInt(now.Add(sessionLifetime).Unix(), 10)
 	nonce := rand.Text()
-	ended, _ := c.endedSessions(key.ID)
+	ended := c.config.Keys.EndedSessions(key.ID)
 	signature := hex.EncodeToString(signSession(c.sessionKeys()[0], key, end, ended.Epoch, nonce))
 	return end + "." + signature + "." + base64.RawURLEncoding.EncodeToString([]byte(key.ID)) + "." + nonce
 }
@@ -96,7 +89,7 @@ func (c *Console) verifySession(cookie string, now time.Time) (key *api.AccessKe
 	if !known {
 		return nil, session
 	}
-	ended, _ := c.endedSessions(key.ID)
+	ended := c.config.Keys.EndedSessions(key.ID)
 	for _, cluster := range c.sessionKeys() {
 		signature := signSession(cluster, key, parts[0], ended.Epoch, parts[3])
 		session = api.ConsoleSession{ID: binary.BigEndian.Uint64(signature), Expires: end}
@@ -364,10 +357,8 @@ func (v *pageRequest) endSession(ctx context.Context, kind string) error {
 	if key == nil {
 		return nil
 	}
-	if _, recorded := v.endedSessions(key.ID); recorded {
-		if err := v.config.Keys.(Sessions).EndSession(ctx, key.ID, session); err != nil {
-			return err
-		}
+	if err := v.config.Keys.EndSession(ctx, key.ID, session); err != nil {
+		return err
 	}
 	v.config.Roles.RecordSession(key, v.audited(signOutAction))
 	return nil

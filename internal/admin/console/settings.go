@@ -40,7 +40,7 @@ func (v *pageRequest) queueChanges(f *form, q *api.Queue) (s api.QueueSettings, 
 	table := api.QueueTable(&s, new(api.QueueAttributes), l)
 	f.read(table)
 	s.SiteMode = f.siteMode()
-	s.KeepDeduplication(q.Name, q.ID == 0, v.config.Backend.SharedLevel())
+	s.KeepDeduplication(q.Name, q.ID == 0)
 	if err := cmp.Or(f.err, v.caller.SetRequestTags(table.Find("tags")), v.config.Backend.CompleteQueue(&s)); err != nil {
 		return s, err
 	}

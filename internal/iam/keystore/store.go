@@ -108,13 +108,12 @@ func (k *Store) Loaded() bool {
 	return table.Version() > 0 && len(k.vault.MissingKeys(table)) == 0
 }
 
-// EndedSessions implements console.Sessions. The sessions of temporary keys are recorded under their rule.
-func (k *Store) EndedSessions(key string) (ended api.EndedSessions, recorded bool) {
-	table := k.meta.Table()
-	return table.KeyHistory(api.StoredKeyID(key)).Sessions, true
+// EndedSessions implements console.Keys. The sessions of temporary keys are recorded under their rule.
+func (k *Store) EndedSessions(key string) api.EndedSessions {
+	return k.meta.Table().KeyHistory(api.StoredKeyID(key)).Sessions
 }
 
-// EndSession implements console.Sessions.
+// EndSession implements console.Keys.
 func (k *Store) EndSession(ctx context.Context, key string, session api.ConsoleSession) error {
 	return k.meta.Change(ctx, &meta.EndSession{Key: api.StoredKeyID(key), Session: session})
 }
