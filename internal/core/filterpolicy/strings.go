@@ -3,6 +3,8 @@ package filterpolicy
 import (
 	"strings"
 	"unicode/utf8"
+
+	"github.com/opencmq/cmq/internal/api"
 )
 
 // stringCondition parses the operand of an operator for which isStringOperator is true.
@@ -28,11 +30,11 @@ func (b *testBuilder) stringCondition(operator string, operand *value) (conditio
 		b.steps += stepsToCompare(want, false)
 		return func(v *value, budget *Budget) bool { return v.kind == kindString && parts.match(v, budget) }, nil
 	case operator == opIgnoreCase:
-		matches = func(text string) bool { return strings.EqualFold(text, want) }
+		matches = func(text string) bool { return api.StableEqualFold(text, want) }
 	case operator == opPrefix && ignoreCase:
-		matches = func(text string) bool { return strings.EqualFold(firstRunes(text, length), want) }
+		matches = func(text string) bool { return api.StableEqualFold(firstRunes(text, length), want) }
 	case operator == opSuffix && ignoreCase:
-		matches = func(text string) bool { return strings.EqualFold(lastRunes(text, length), want) }
+		matches = func(text string) bool { return api.StableEqualFold(lastRunes(text, length), want) }
 	case operator == opPrefix:
 		matches = func(text string) bool { return strings.HasPrefix(text, want) }
 	default:

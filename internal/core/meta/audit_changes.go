@@ -97,7 +97,7 @@ const maxAuditRecord = 32 << 10
 func encodeAuditRecord(r *api.Audited) []byte {
 	const shortest = 64
 	for limit := maxAuditRecord / 2; ; limit /= 2 {
-		record := api.Payload(r)
+		record := api.StablePayload(r)
 		if len(record) <= maxAuditRecord || len(r.Changes) <= 1 && limit < shortest {
 			return record
 		}

@@ -3,7 +3,6 @@ package meta
 import (
 	"cmp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -71,7 +70,7 @@ func isBlockInForce(r Revocation) bool { return r.Kind == recordSubject && r.InF
 
 func describeBlock(b api.SubjectBlock) string {
 	if whole, applied := splitBlock(b); whole != b {
-		return "sub " + strconv.Quote(applied.Subject) + " of subject " + whole.Subject + " of " + applied.Issuer
+		return "sub " + api.StableQuote(applied.Subject) + " of subject " + whole.Subject + " of " + applied.Issuer
 	}
 	return "subject " + b.Subject + " of " + cmp.Or(b.Issuer, "any issuer")
 }

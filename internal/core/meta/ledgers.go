@@ -78,7 +78,7 @@ func (t *tables) Records(ledger api.QueueID, limit int) (number uint64, list []o
 // need this record to resolve the id.
 func (s *State) recordDeletion(b *api.DeletedResource) {
 	if s.ledger(api.UsageLedger) != nil {
-		s.deletionRecords.Add(s.now, api.Payload(b))
+		s.deletionRecords.Add(s.now, api.StablePayload(b))
 	}
 }
 
