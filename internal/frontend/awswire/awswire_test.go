@@ -92,6 +92,15 @@ func TestEncodeResponse(t *testing.T) {
 	require.NotContains(t, string(EncodeResponse("Do", "ns", "1", nil)), "DoResult")
 }
 
+func TestQueryResponseAsJSONHasListsUnderTheNamesOfAWS(t *testing.T) {
+	result := struct {
+		Messages  []value  `json:",omitempty"`
+		QueueURLs []string `json:"QueueUrls,omitempty"`
+	}{Messages: []value{{Text: "t"}}}
+	const want = `{"DoResponse":{"DoResult":{"messages":[{"Text":"t"}],"queueUrls":null},"ResponseMetadata":{"RequestId":"1"}}}`
+	require.Equal(t, want, string(EncodeResponseAsJSON("Do", "1", &result)))
+}
+
 func FuzzDecodeQuery(f *testing.F) {
 	f.Add("Value.1.Key=a&Value.1.Content.Bytes=AgME&Name.1=x&Count=3&..=&Name..1=")
 	f.Fuzz(func(t *testing.T, form string) {

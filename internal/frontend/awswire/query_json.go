@@ -6,8 +6,7 @@ import (
 	"strings"
 )
 
-// listNames has the names that AWS gives two lists in this encoding, where they are null if empty. A response has each list
-// under both names, because programs that were written for release 0.4.0 read the name of the JSON protocol.
+// listNames has the names that AWS gives two lists in this encoding, where they are null if empty.
 var listNames = map[string]string{"Messages": "messages", "QueueUrls": "queueUrls"}
 
 // EncodeResponseAsJSON is EncodeResponse for a Query request that asks for JSON. As in XML, a map is a list of entries.
@@ -31,14 +30,14 @@ func withEntryLists(f field, v reflect.Value) any {
 			declared := v.Type().FieldByIndex(f.index)
 			name, _, _ := strings.Cut(declared.Tag.Get("json"), ",")
 			name = cmp.Or(name, declared.Name)
-			if value := v.FieldByIndex(f.index); !f.omitEmpty || !value.IsZero() {
-				members[name] = withEntryLists(f, value)
-			}
-			if atAWS := listNames[name]; atAWS != "" {
+			value := v.FieldByIndex(f.index)
+			switch atAWS := listNames[name]; {
+			case atAWS != "" && value.Len() == 0:
 				members[atAWS] = nil
-				if v.FieldByIndex(f.index).Len() > 0 {
-					members[atAWS] = members[name]
-				}
+			case atAWS != "":
+				members[atAWS] = withEntryLists(f, value)
+			case !f.omitEmpty || !value.IsZero():
+				members[name] = withEntryLists(f, value)
 			}
 		}
 		return members
