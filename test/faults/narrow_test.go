@@ -54,7 +54,7 @@ func TestCopiesOverNarrowLinks(t *testing.T) {
 			_, err := c.Try(ctx, "node", "list")
 			return err
 		}))
-		operate(fmt.Sprintf("the new disk of node %d is a copy", n.ID), "node", "status", "--copies", "3")
+		operate(fmt.Sprintf("the new disk of node %d is a copy", n.ID), "node", "status", "--replicas", "3")
 	}
 	operate("the queue has moved", "queue", "move", queue, "--copy", "--to", fmt.Sprint(set%3+1))
 	load.Stop()

@@ -31,7 +31,7 @@ func startFiveMachines(t *testing.T, replicas int) *fiveMachines {
 	s := &fiveMachines{t: t, net: NewNetwork(t, 5), ledgers: map[string]*cluster.Ledger{}}
 	config := fmt.Sprintf("cluster.replicas: %d\ncluster.merge_after: 10s", replicas)
 	s.Cluster = cluster.Start(t, cluster.Options{Binary: cmq, Nodes: 5, Home: s.net.Home, Config: config})
-	s.Run("node", "status", "--copies", fmt.Sprint(replicas))
+	s.Run("node", "status", "--replicas", fmt.Sprint(replicas))
 	return s
 }
 

@@ -145,10 +145,10 @@ func (s *disasterScene) reconcile(d *disaster) verdict {
 	survivor := s.standby
 	survivor.awaitInSync(len(disasterQueues), waitTimeout)
 	v := d.checkReport(s.j.since(d.began), exported(survivor))
-	survivor.Run("site", "reconcile", "--bring")
+	survivor.Run("site", "reconcile", "--restore")
 	survivor.awaitEmpty(disasterQueues, waitTimeout)
 	survivor.Run("site", "reconcile", "--dismiss", "--all")
-	requireNone(s.t, "missing after --bring", s.j.since(d.began).filter((*message).confirmed, d.unfinished))
+	requireNone(s.t, "missing after --restore", s.j.since(d.began).filter((*message).confirmed, d.unfinished))
 	return v
 }
 

@@ -136,7 +136,7 @@ func (p *partitionScene) runCase(t *testing.T, how partitionCase) map[string]str
 		missing := delayed.filter((*message).sync, onlyAtOldSite(a))
 		requireNone(t, "acknowledged by a synchronous queue, but missing at the new site", missing)
 	}
-	brought := cluster.Ask[struct{ Messages int }](a.Cluster, "site", "reconcile", "--bring")[0].Messages
+	brought := cluster.Ask[struct{ Messages int }](a.Cluster, "site", "reconcile", "--restore")[0].Messages
 	t.Logf("%s: %v took over, after %v; %d changes of owner, with at least %v between two; in step %v after the healing; %d confirmed, %d brought",
 		how.name, took, brief(waited), len(pauses), brief(quantile(pauses, 0)), brief(healed), len(confirmed), brought)
 	return twice

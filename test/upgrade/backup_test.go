@@ -19,6 +19,7 @@ import (
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/ops/backup"
 	"github.com/opencmq/cmq/internal/raft/fetch"
+	"github.com/opencmq/cmq/internal/raft/serve/copylist"
 	"github.com/opencmq/cmq/internal/raft/set"
 	"github.com/opencmq/cmq/internal/raft/transport"
 	"github.com/opencmq/cmq/test/support/cluster"
@@ -132,7 +133,7 @@ func takeSnapshot(t *testing.T, n *cluster.Node) {
 	}
 	end := request(fetch.Request{Kind: fetch.LogEnd}).Commit
 	eventually(t, func() error {
-		if request(fetch.Request{Kind: fetch.Manifest, Lo: end}).Verdict != fetch.Found {
+		if request(fetch.Request{Kind: fetch.Manifest, Name: copylist.Wanted, Lo: end}).Verdict != fetch.Found {
 			return fmt.Errorf("no snapshot includes entry %d", end)
 		}
 		return nil

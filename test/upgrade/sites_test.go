@@ -128,7 +128,7 @@ func failOverBetweenReleases(t *testing.T) {
 			operate(t, here, "site", "resume")
 			p.awaitCopies(survivor)
 			require.True(t, ask[api.ReportEntry](t, here, "site", "reconcile", "--kind", "only-there", "--id", stranded).Confirmed)
-			operate(t, here, "site", "reconcile", "--bring")
+			operate(t, here, "site", "reconcile", "--restore")
 			p.replicatesTo(lost)
 			receive(t, lost.SDK(false).Queue("logs"), stranded)
 		})

@@ -127,7 +127,7 @@ func (d *decoder) request() *fetch.Request {
 
 func (d *decoder) kind() fetch.Kind {
 	k := fetch.Kind(d.Byte())
-	if k == 0 || k > fetch.Successor {
+	if k == 0 || k > fetch.Status {
 		d.Fail()
 	}
 	return k

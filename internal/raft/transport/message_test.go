@@ -38,7 +38,7 @@ func fullMessage(data int) set.Message {
 		Space: set.SpaceHard,
 		Sync:  789,
 		Request: &fetch.Request{
-			ID: 10, Kind: fetch.Successor, Lo: 11, Hi: 12, Anchor: 13, AnchorTerm: 14, Index: 15, Offset: 16, Name: "file", Shard: 17, Lane: -18,
+			ID: 10, Kind: fetch.Status, Lo: 11, Hi: 12, Anchor: 13, AnchorTerm: 14, Index: 15, Offset: 16, Name: "file", Shard: 17, Lane: -18,
 			Refs: []store.Ref{{Index: 19, Slot: 20}, {Index: 21, Slot: 22}},
 		},
 		Response: &fetch.Response{
@@ -145,7 +145,7 @@ func TestForgedMessagesAreRefused(t *testing.T) {
 		"unknown memory pressure":   func(m *set.Message) { m.Memory, m.Budget = 64, 1 },
 		"no budget":                 func(m *set.Message) { m.Memory = set.HolesFull | set.DueTimesFull },
 		"negative budget":           func(m *set.Message) { m.Budget = -1 },
-		"question does not exist":   func(m *set.Message) { m.Request.Kind = fetch.Successor + 1 },
+		"question does not exist":   func(m *set.Message) { m.Request.Kind = fetch.Status + 1 },
 		"no question":               func(m *set.Message) { m.Request.Kind = 0 },
 		"anchor beyond reach":       func(m *set.Message) { m.Request.Anchor = api.MaxIndex + 1 },
 		"reference beyond reach":    func(m *set.Message) { m.Request.Refs[1].Index = api.MaxIndex + 1 },

@@ -8,7 +8,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/test/support/nodetest"
 )
 
@@ -89,8 +88,6 @@ func TestPurgeIsRefusedOnBothSidesWhileAShardIsOutOfReach(t *testing.T) {
 		require.ErrorContains(t, err, "has lost its majority")
 		require.Equal(t, api.EffectNone, api.EffectOf(err))
 		require.Error(t, c.at(4).calls().ClearQueue(c.Context(), account, q), "this node does not know the spare shard")
-		_, err = c.Node(1).Meta.Commit(c.Context(), &meta.DeferPurge{Queue: c.Node(1).Meta.Table().Queue(account, q).ID})
-		require.ErrorContains(t, err, "cannot be purged", "a node of release 0.5.0 sends this command")
 		c.heal()
 		require.ElementsMatch(t, []string{"old", "at the spare"}, c.drain(q))
 		require.NoError(t, c.calls().ClearQueue(c.Context(), account, q))

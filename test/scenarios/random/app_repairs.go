@@ -221,16 +221,11 @@ func (a *app) browse() {
 func (a *app) trace(id string) {
 	a.must("a message has a trace", func(ctx context.Context) error {
 		sdk := a.sdk()
-		hasKnownFault := a.reaches[sdk].runs050.Load() && len(a.sites) > 1
 		trace, err := sdk.Trace(ctx, id)
-		switch {
-		case err != nil || len(trace.Events) > 0:
+		if err != nil || len(trace.Events) > 0 {
 			return err
-		case trace.Complete && hasKnownFault:
-			a.exempt("an attempt got an empty trace from 0.5.0, which does not ask the other site")
-		default:
-			a.expect(!trace.Complete, "an empty trace is not called complete", id, "at", a.reaches[sdk])
 		}
+		a.expect(!trace.Complete, "an empty trace is not called complete", id, "at", a.reaches[sdk])
 		return fmt.Errorf("the trace is %+v", trace)
 	})
 }

@@ -60,6 +60,6 @@
 //
 // The machine may be busy, so the time limits are longer (processLimits). Applications always behave as after a fault:
 // they wait longer, and accept unknown outcomes and expired locks. The rule about the metadata's version is not checked,
-// and a failed script is not shrunk. app.trace and nodeForPurge allow for known behavior of 0.5.0. If a failed seed
-// passes with CMQ_MIXED_OLD=present, the bug is probably in that release, or in the mix.
+// and a failed script is not shrunk. If a failed seed passes with CMQ_MIXED_OLD=present, the bug is probably in the old
+// release, or in the mix.
 package random

@@ -5,7 +5,6 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
-	"github.com/opencmq/cmq/internal/sim/check"
 	"github.com/opencmq/cmq/test/support/nodetest"
 )
 
@@ -25,21 +24,12 @@ func (r *run) awaitInitialLevel(c *nodetest.Cluster) {
 			return table.Level() == r.initialLevel && len(n.Upgrade.SetsBelowLevel(r.context(), table)) == 0
 		})
 	}
-	r.history.Invoke(&check.Op{Kind: check.Raise, Level: int(r.initialLevel)}).Finish(0, check.OK)
 }
 
-// finalize ends an upgrade. A set without a leader gets the level later, so the history has an unknown outcome.
+// finalize ends an upgrade.
 func (r *run) finalize(a arguments) error {
-	r.recordRaise()
 	_, err := adminapi.FinalizeUpgrade.Call(r.context(), r.admin(r.site(a[0])), nil)
 	return err
-}
-
-func (r *run) recordRaise() {
-	raise := &check.Op{Kind: check.Raise, Level: int(api.NewestLevel), Call: r.now()}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.history.Invoke(raise)
 }
 
 // finalizeSomewhere makes the script begin with an unfinalized upgrade.

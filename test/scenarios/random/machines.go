@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -39,7 +38,6 @@ type machine struct {
 	startedAt         time.Duration
 	emptiedAt         time.Duration // when its disk was emptied or damaged; 0 once the cluster counts its replicas again
 
-	runs050 atomic.Bool // its process is release 0.5.0
 }
 
 func (m *machine) String() string          { return fmt.Sprintf("node %d of site %d", m.Addr.ID, m.site.number) }

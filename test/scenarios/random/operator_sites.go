@@ -219,7 +219,7 @@ func (r *run) siteHealthy(s *site) error {
 	return nil
 }
 
-// reconcile is "cmq site reconcile --bring", step 7 of docs/runbooks/site-lost.md.
+// reconcile is "cmq site reconcile --restore", step 7 of docs/runbooks/site-lost.md.
 func (r *run) reconcile() error {
 	request := adminapi.SettleUncertain{Settle: api.Restored, OutOfOrder: true}
 	request.Kinds = []api.DiscrepancyKind{api.OnlyAtOldSite}

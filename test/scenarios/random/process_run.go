@@ -13,7 +13,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/iam/oidc/oidctest"
-	"github.com/opencmq/cmq/internal/sim/check"
 	"github.com/opencmq/cmq/test/support/cluster"
 )
 
@@ -116,8 +115,6 @@ func (p *processes) startSites(s script) {
 	if s.layout == sitesWithWitness {
 		p.addWitness()
 	}
-	p.initialLevel = p.active.table().Level()
-	p.history.Invoke(&check.Op{Kind: check.Raise, Level: int(p.initialLevel)}).Finish(0, check.OK)
 }
 
 const processConfig = `storage.segment_bytes: 1048576
@@ -134,7 +131,6 @@ func (p *processes) startSite(number, size int) *cluster.Cluster {
 	for _, n := range c.Nodes {
 		require.NoError(p.t, cluster.AwaitNewestLevel("http://"+n.Admin, p.limits.setup))
 		m := &machine{site: s}
-		m.runs050.Store(filepath.Base(n.Binary) == "cmq-0.5.0")
 		p.assign(m, n)
 		s.machines = append(s.machines, m)
 	}
@@ -144,7 +140,6 @@ func (p *processes) startSite(number, size int) *cluster.Cluster {
 // upgradeEverySecondNode leaves site b with the old program if each site has one node.
 func (p *processes) upgradeEverySecondNode() {
 	if len(p.active.machines) == 1 {
-		p.recordRaise() // a single node finalizes by itself
 		p.upgrade(p.active.machines[0])
 	} else {
 		for pair := range slices.Chunk(p.nodes(), 2) {
@@ -156,7 +151,6 @@ func (p *processes) upgradeEverySecondNode() {
 
 func (p *processes) installNewProgram(m *machine) {
 	p.servers[m].Binary = p.programs.New
-	m.runs050.Store(false)
 }
 
 func (p *processes) upgrade(m *machine) {

@@ -111,8 +111,6 @@ func (p *processes) executeOrSkip(s step) {
 		return
 	case limited:
 		p.count(fmt.Sprintf("replaced %s: %s", name, l.reason), 1)
-	case name == "purge":
-		s.args = arguments{s.args[0], p.nodeForPurge(s.args[1]), s.args[2]}
 	case slices.Contains(undoing, name):
 		p.foreground.Wait()
 		p.interruptSteadyLoad()
@@ -123,25 +121,6 @@ func (p *processes) executeOrSkip(s step) {
 		const minFault = 4 * time.Second // longer than an election and a lease
 		cluster.Elapse(minFault - time.Since(began))
 	}
-}
-
-// nodeForPurge follows docs/upgrade/0.6.md while a set may be lost: it returns an upgraded node for one of 0.5.0.
-// 0.5.0 may acknowledge a purge that it has only deferred, and an upgraded leader drops such a purge.
-func (p *processes) nodeForPurge(name string) string {
-	named := p.machine(name)
-	absent, upgraded := 0, name
-	for i, m := range named.site.machines {
-		if m.down || p.servers[m].frozen {
-			absent++
-		} else if !m.runs050.Load() {
-			upgraded = fmt.Sprint(name[:1], i+1)
-		}
-	}
-	if absent < 2 || !named.runs050.Load() || upgraded == name { // a set survives one absent node
-		return name
-	}
-	p.count("replaced the node of a purge: 0.5.0 may defer it while a set is lost", 1)
-	return upgraded
 }
 
 // waitLonger extends a wait just above transitTime to the longer limit, so the next step excuses no earlier message.

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -187,32 +186,4 @@ func TestDrainRefusesATargetPartitionedFromAnotherReplica(t *testing.T) {
 		status, answer = postNodeChange(m.Node(1), &adminapi.NodeChange{Do: "drain", Node: 3, Successor: 4})
 		require.Equal(t, http.StatusOK, status, answer)
 	})
-}
-
-// Nodes of release 0.2.0 ask the leader of each set for its replicas to answer can-stop.
-func TestLeaderListsReplicasForRelease02(t *testing.T) {
-	nodetest.Run(t, func(t *testing.T) {
-		m, three := nodetest.New(t), []api.NodeID{1, 2, 3}
-		for _, id := range three {
-			m.StartNode(id, three, func(o *node.Options) { o.Finalize = true })
-		}
-		m.AwaitReady()
-		m.Stop(3)
-		require.Eventually(t, func() bool {
-			reply, err := m.Node(2).Router.Do(m.Context(), 1, api.Request{Call: &api.ListReplicas{}})
-			if err != nil {
-				return false
-			}
-			list := readReplicas(reply.Replicas)
-			return len(list) == 3 && list[0].Present && list[1].Present && !list[2].Present && list[2].Votes
-		}, nodetest.StepTimeout, nodetest.StepTimeout/100)
-	})
-}
-
-// readReplicas decodes the reply to a ListReplicas as release 0.2.0 does.
-func readReplicas(answer []uint64) (list []api.Replica) {
-	for n := range slices.Chunk(answer, 4) {
-		list = append(list, api.Replica{Node: api.NodeID(n[0]), Votes: n[1] != 0, Present: n[2] != 0, Behind: n[3]})
-	}
-	return list
 }
