@@ -109,10 +109,6 @@ func TestOneIdeaHasOneName(t *testing.T) {
 	for _, cmd := range listedCommands() {
 		path, text := cmd.CommandPath(), help.Text(cmd, help.DefaultWidth)
 		assert.Empty(t, retired.FindString(text), path)
-		for former, current := range formerFlags[strings.TrimPrefix(path, "cmq ")] {
-			assert.NotRegexp(t, "--"+former+`[^\w-]`, text, path)
-			assert.Equal(t, current, cmd.Flags().Lookup(former).Name, path)
-		}
 		cmd.Flags().VisitAll(func(f *pflag.Flag) {
 			for name, usage := range ideas {
 				assert.False(t, usage.MatchString(f.Usage) && f.Name != name, "%s --%s should be --%s", path, f.Name, name)

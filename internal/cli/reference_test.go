@@ -4,7 +4,6 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -48,7 +47,8 @@ const referenceOutcome = "\n## Output and exit codes\n\n" +
 	"| `msgId`, `msgBody`, `receiptHandle` | the id, body and receipt handle of a message; `msgBodyBase64` has the exact body if it is not UTF-8 |\n" +
 	"| `secretId`, `secretKey` | the id and the secret of an access key |\n" +
 	"| `…Seconds` | a duration in seconds; a point in time looks like `2026-01-31T12:00:00Z` |\n\n" +
-	"Some values also appear under their name from release 0.1.0, such as `queueName`. Those names keep working.\n\n" +
+	"JSON and CSV output write `active`, `locked`, `dead` and `out` for ready, in-flight, dead-lettered and deleted\n" +
+	"messages. `--sort` and `--metric` accept these words too, and `--state` accepts `locked` and `dead`.\n\n" +
 	"| exit code | meaning |\n|---|---|\n" +
 	"| 0 | success |\n| 1 | the request was refused or failed |\n| 2 | wrong usage or configuration; nothing was done |\n| 3 | there was no message |\n" +
 	"| 4 | the endpoint cannot be reached |\n| 5 | `cmq diff` found differences |\n| 130 | interrupted by Ctrl-C or another signal |\n\n" +
@@ -68,7 +68,6 @@ func TestReferenceIsCurrent(t *testing.T) {
 	for _, cmd := range root.Commands() {
 		r.command(cmd, "##")
 	}
-	r.formerNames()
 	if *update {
 		require.NoError(t, os.WriteFile(referencePage, []byte(r.String()), 0o644))
 	}
@@ -98,17 +97,6 @@ func sharedFlags(root *cobra.Command) (shared []*pflag.Flag) {
 // isDocumented reports whether a command appears on the page. The commands that cobra adds do not.
 func isDocumented(cmd *cobra.Command) bool {
 	return cmd.IsAvailableCommand() && !slices.Contains([]string{"help", "completion"}, cmd.Name())
-}
-
-func (r *reference) formerNames() {
-	r.WriteString("\n## Former names\n\nThese flags of earlier releases keep working. So do the values `active`, `locked`, `dead` and `out` of\n" +
-		"`--sort` and `--metric`, and `locked` and `dead` of `--state`. JSON and CSV output keep those values.\n\n" +
-		"| command | former flag | current flag |\n|---|---|---|\n")
-	for _, path := range slices.Sorted(maps.Keys(formerFlags)) {
-		for _, former := range slices.Sorted(maps.Keys(formerFlags[path])) {
-			fmt.Fprintf(r, "| `cmq %s` | `--%s` | `--%s` |\n", path, former, formerFlags[path][former])
-		}
-	}
 }
 
 func (r *reference) overview(root *cobra.Command) {

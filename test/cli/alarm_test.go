@@ -89,7 +89,7 @@ func TestAlarmAndHistoryCommands(t *testing.T) {
 			{"history node 9", exit.Failure, "there is no node 9"},
 			{"history queue q --account first", exit.Failure, "there is no queue q"},
 			{"history node 1 --metric dead", exit.Usage, `no metric "dead"`},
-			{"history cluster --from 1h --to 2h", exit.Usage, "not before the end"},
+			{"history cluster --since 1h --until 2h", exit.Usage, "not before the end"},
 		} {
 			var out bytes.Buffer
 			code := cli.Run(t.Context(), &app.App{Stdout: &out, Stderr: &out}, cli.StartNode, append(strings.Fields(strings.Replace(c.line, "URL", hook.URL, 1)), "--admin", p.Admin))

@@ -46,7 +46,7 @@ func TestSendReceiveDelete(t *testing.T) {
 	require.Equal(t, exit.OK, code)
 	require.Equal(t, "4\n5\n", out)
 
-	_, out, _ = call(t, url, "", "receive", "q", "--max", "2", "--body")
+	_, out, _ = call(t, url, "", "receive", "q", "--limit", "2", "--body")
 	require.Equal(t, "one\ntwo\n\n", out)
 	code, out, _ = call(t, url, "", "receive", "q", "-o", "json")
 	require.Equal(t, exit.OK, code)
@@ -60,7 +60,7 @@ func TestSendReceiveDelete(t *testing.T) {
 	code, _, errs = call(t, url, "", "delete", "q", m.Handle)
 	require.Equal(t, exit.Failure, code)
 	require.Contains(t, errs, "the visibility timeout has ended")
-	code, out, _ = call(t, url, "", "receive", "q", "--max", "20", "--delete")
+	code, out, _ = call(t, url, "", "receive", "q", "--limit", "20", "--delete")
 	require.Equal(t, exit.OK, code)
 	require.Contains(t, out, "five")
 	code, out, _ = call(t, url, "", "receive", "q", "-o", "json")
@@ -89,69 +89,69 @@ func TestDestructiveCommandsAsk(t *testing.T) {
 
 func TestUsageErrors(t *testing.T) {
 	for line, want := range map[string]string{
-		"sned":                                 `unknown command "sned" for "cmq"; did you mean: cmq send`,
-		"queue crate":                          `unknown command "crate" for "cmq queue"; did you mean: cmq queue create`,
-		"zzzzz":                                `unknown command "zzzzz" for "cmq"; see: cmq --help`,
-		"send --dealy 1s q":                    `unknown flag: --dealy; did you mean --delay?`,
-		"send q x --group-id g":                `unknown flag: --group-id; did you mean --group?`,
-		"site standalone x":                    `unexpected argument "x"`,
-		"send --delay 5 q":                     `invalid argument "5" for "--delay"`,
-		"send --delay -1s q x":                 `a duration cannot be negative`,
-		"queue set q --polling-wait=-1m":       `a duration cannot be negative`,
-		"queue create q --max-size 64X":        `sizes are written as 65536, 64K or 1M`,
-		"queue create q --max-size -1":         `sizes are written as`,
-		"queue create q --max-messages 5m":     `invalid argument "5m" for "--max-messages" flag: "5m" is not a whole number`,
-		"receive q --max 99999999999999999999": `is too large or too small`,
-		"bench --rate x":                       `"x" is no`,
-		"subscription set t s --http u":        `did you mean --url?`,
-		"subscription set t s --header a=b":    `did you mean --push-header or --filter-header?`,
-		"subscription set t s --endpoint u":    `--url changes the URL of the subscription`,
-		"queue delete q --force":               `did you mean --yes?`,
-		"queue delete q -y":                    `did you mean --yes?`,
-		"queue create q --visibility 1m":       `did you mean --visibility-timeout?`,
-		"receive q --timeout 1m":               `did you mean --wait or --visibility-timeout?`,
-		"receive q -n 5":                       `did you mean --limit?`,
-		"queue rename a b":                     `a queue cannot be renamed`,
-		"send":                                 `QUEUE is missing; usage: cmq send QUEUE`,
-		"receive q extra":                      `unexpected argument "extra"`,
-		"receive q --max 0":                    `--limit must be at least 1`,
-		"receive q --wait 31s":                 `--wait must be between 0s and 30s`,
-		"extend q h":                           `the time must be between 1s and 12h`,
-		"release q h --uncounted --after 1s":   `cannot be used with --delay`,
-		"receive q --visibility-timeout 0s":    `--visibility-timeout must be between 1s and 12h`,
-		"send q -5":                            `put -- before it, as in: cmq send orders -- -5`,
-		"send q --lines x":                     `--lines reads standard input or --file, and cannot be combined with a BODY`,
-		"send q --csv cli_test.go":             `--csv reads standard input, not an argument; to read the file, use: --csv --file cli_test.go`,
-		"send q --csv --jsonl":                 `use only one of --lines, --jsonl and --csv`,
-		"send q x --file y":                    `--file y cannot be combined with a BODY`,
-		"send q --file nowhere":                `nowhere: no such file`,
-		"send q --file .":                      `. is a directory`,
-		"send q --lines --body-column x":       `--body-column needs --csv`,
-		"send q --from-line 2":                 `--from-line needs`,
-		"send q --lines --from-line 0":         `--from-line must be at least 1`,
-		"send q x --encoding gbk":              `--encoding needs --lines`,
-		"send q --lines --encoding klingon":    `unknown --encoding "klingon"`,
-		"receive q -o yaml":                    `unknown output format "yaml"`,
-		"receive q --context nowhere":          `there is no context "nowhere"`,
-		"queue create":                         `NAME is missing`,
-		"queue create q --dead-letter d":       `--dead-letter NAME must be given together with`,
-		"queue set q":                          `nothing to change`,
-		"queue peek q --max 0":                 `--limit must be at least 1`,
-		"queue decide q commit":                `ID is missing`,
-		"queue decide q keep 1":                `the decision must be commit or rollback, not "keep"`,
-		"queue rewind q --to yesterday":        `"yesterday" is not a valid time`,
-		"queue rewind q --to 1h --id 7":        `give exactly one of`,
-		"queue rewind q --to 10":               `--to 10 needs a unit, such as 10m for minutes ago`,
-		"bench --mode sideways":                `--mode must be`,
-		"bench --mode receive --rate 5":        `--rate cannot be negative, and cannot be used with --mode receive`,
-		"bench --connections 0":                `--connections must be between 1 and 1024`,
-		"bench --endpoint tcp://127.0.0.1:1":   `add --endpoint http://HOST:PORT, or use existing queues with --queue`,
-		"queue list --endpoint tcp://a:1":      `ListQueueLoad is available only over HTTP; add --endpoint http://HOST:PORT`,
-		"send q x --endpoint tcp://a":          `is not of the form tcp://HOST:PORT`,
-		"dev --nodes 0":                        `--nodes must be between 1 and 9`,
-		"server --node-id x --log-level wrn":   `did you mean "warn"?`,
-		"send q x --endpoint nonsense":         `is not of the form http://HOST:PORT`,
-		"queue list --endpoint 127.0.0.1:1":    `tcp://HOST:PORT; did you mean http://127.0.0.1:1?`,
+		"sned":                                   `unknown command "sned" for "cmq"; did you mean: cmq send`,
+		"queue crate":                            `unknown command "crate" for "cmq queue"; did you mean: cmq queue create`,
+		"zzzzz":                                  `unknown command "zzzzz" for "cmq"; see: cmq --help`,
+		"send --dealy 1s q":                      `unknown flag: --dealy; did you mean --delay?`,
+		"send q x --group-id g":                  `unknown flag: --group-id; did you mean --group?`,
+		"site standalone x":                      `unexpected argument "x"`,
+		"send --delay 5 q":                       `invalid argument "5" for "--delay"`,
+		"send --delay -1s q x":                   `a duration cannot be negative`,
+		"queue set q --polling-wait=-1m":         `a duration cannot be negative`,
+		"queue create q --max-size 64X":          `sizes are written as 65536, 64K or 1M`,
+		"queue create q --max-size -1":           `sizes are written as`,
+		"queue create q --max-messages 5m":       `invalid argument "5m" for "--max-messages" flag: "5m" is not a whole number`,
+		"receive q --limit 99999999999999999999": `is too large or too small`,
+		"bench --rate x":                         `"x" is no`,
+		"subscription set t s --http u":          `did you mean --url?`,
+		"subscription set t s --header a=b":      `did you mean --push-header or --filter-header?`,
+		"subscription set t s --endpoint u":      `--url changes the URL of the subscription`,
+		"queue delete q --force":                 `did you mean --yes?`,
+		"queue delete q -y":                      `did you mean --yes?`,
+		"queue create q --visibility 1m":         `did you mean --visibility-timeout?`,
+		"receive q --timeout 1m":                 `did you mean --wait or --visibility-timeout?`,
+		"receive q -n 5":                         `did you mean --limit?`,
+		"queue rename a b":                       `a queue cannot be renamed`,
+		"send":                                   `QUEUE is missing; usage: cmq send QUEUE`,
+		"receive q extra":                        `unexpected argument "extra"`,
+		"receive q --limit 0":                    `--limit must be at least 1`,
+		"receive q --wait 31s":                   `--wait must be between 0s and 30s`,
+		"extend q h":                             `the time must be between 1s and 12h`,
+		"release q h --uncounted --delay 1s":     `cannot be used with --delay`,
+		"receive q --visibility-timeout 0s":      `--visibility-timeout must be between 1s and 12h`,
+		"send q -5":                              `put -- before it, as in: cmq send orders -- -5`,
+		"send q --lines x":                       `--lines reads standard input or --file, and cannot be combined with a BODY`,
+		"send q --csv cli_test.go":               `--csv reads standard input, not an argument; to read the file, use: --csv --file cli_test.go`,
+		"send q --csv --jsonl":                   `use only one of --lines, --jsonl and --csv`,
+		"send q x --file y":                      `--file y cannot be combined with a BODY`,
+		"send q --file nowhere":                  `nowhere: no such file`,
+		"send q --file .":                        `. is a directory`,
+		"send q --lines --body-column x":         `--body-column needs --csv`,
+		"send q --from-line 2":                   `--from-line needs`,
+		"send q --lines --from-line 0":           `--from-line must be at least 1`,
+		"send q x --encoding gbk":                `--encoding needs --lines`,
+		"send q --lines --encoding klingon":      `unknown --encoding "klingon"`,
+		"receive q -o yaml":                      `unknown output format "yaml"`,
+		"receive q --context nowhere":            `there is no context "nowhere"`,
+		"queue create":                           `NAME is missing`,
+		"queue create q --dead-letter d":         `--dead-letter NAME must be given together with`,
+		"queue set q":                            `nothing to change`,
+		"queue peek q --limit 0":                 `--limit must be at least 1`,
+		"queue decide q commit":                  `ID is missing`,
+		"queue decide q keep 1":                  `the decision must be commit or rollback, not "keep"`,
+		"queue rewind q --to yesterday":          `"yesterday" is not a valid time`,
+		"queue rewind q --to 1h --id 7":          `give exactly one of`,
+		"queue rewind q --to 10":                 `--to 10 needs a unit, such as 10m for minutes ago`,
+		"bench --mode sideways":                  `--mode must be`,
+		"bench --mode receive --rate 5":          `--rate cannot be negative, and cannot be used with --mode receive`,
+		"bench --connections 0":                  `--connections must be between 1 and 1024`,
+		"bench --endpoint tcp://127.0.0.1:1":     `add --endpoint http://HOST:PORT, or use existing queues with --queue`,
+		"queue list --endpoint tcp://a:1":        `ListQueueLoad is available only over HTTP; add --endpoint http://HOST:PORT`,
+		"send q x --endpoint tcp://a":            `is not of the form tcp://HOST:PORT`,
+		"dev --nodes 0":                          `--nodes must be between 1 and 9`,
+		"server --node-id x --log-level wrn":     `did you mean "warn"?`,
+		"send q x --endpoint nonsense":           `is not of the form http://HOST:PORT`,
+		"queue list --endpoint 127.0.0.1:1":      `tcp://HOST:PORT; did you mean http://127.0.0.1:1?`,
 	} {
 		code, _, errs := call(t, "http://127.0.0.1:1", "", strings.Fields(line)...)
 		require.Equal(t, exit.Usage, code, line)
@@ -204,7 +204,7 @@ func TestEndpointOfTheEnvironment(t *testing.T) {
 }
 
 func TestBenchAgainstAService(t *testing.T) {
-	for _, args := range []string{"--mode send --batch 1", "--mode both --queues 2 --rate 2000",
+	for _, args := range []string{"--mode send --batch-size 1", "--mode both --queues 2 --rate 2000",
 		"--mode receive --prefill 100 --size 70000 --outstanding 8 --duration 60s"} {
 		f, url := newFakeService(t)
 		began := time.Now()
@@ -233,7 +233,7 @@ func TestBenchAgainstAService(t *testing.T) {
 // With -o json, every command calls a queue's fields name and id. The field names of release 0.1.0 are printed too.
 func TestJSONFieldNamesAreConsistent(t *testing.T) {
 	_, url := newFakeService(t)
-	for _, line := range []string{"queue create q", "queue list", "queue attributes q"} {
+	for _, line := range []string{"queue create q", "queue list", "queue show q"} {
 		_, out, _ := call(t, url, "", append(strings.Fields(line), "-o", "json")...)
 		require.Contains(t, out, `"name": "q"`, line)
 	}
@@ -248,9 +248,9 @@ func TestJSONFieldNamesAreConsistent(t *testing.T) {
 func TestOldestMessage(t *testing.T) {
 	url := newHTTPServer(t)
 	mustRun(t, url, "queue", "create", "q", "--max-size", "128K")
-	shown := collapseSpaces(mustRun(t, url, "queue", "attributes", "q"))
+	shown := collapseSpaces(mustRun(t, url, "queue", "show", "q"))
 	require.Contains(t, shown, "oldest message none waiting receives 0 ")
 	require.Contains(t, shown, " max messages 1000000000 max size 131072 bytes ")
 	mustRun(t, url, "send", "q", "x")
-	require.Contains(t, collapseSpaces(mustRun(t, url, "queue", "attributes", "q")), "oldest message 20")
+	require.Contains(t, collapseSpaces(mustRun(t, url, "queue", "show", "q")), "oldest message 20")
 }

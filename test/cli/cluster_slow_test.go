@@ -30,7 +30,7 @@ func TestClusterSlow(t *testing.T) {
 		"of all nodes, in order": {&adminapi.Slow{Node: 1, Stalls: []adminapi.Stall{late}}, &adminapi.Slow{Stalls: []adminapi.Stall{early}}, nil,
 			"BEGAN LASTED NODE SET REQUESTS SLOWEST WAITED FOR 2026-01-02 03:04:05.000 1.5s 2 1 70 412ms disk 380ms, " +
 				"followers 31ms 2026-01-02 03:05:05.000 8.3ms 1 3 1 8.3ms reading 8.3ms", ""},
-		"the last": {&adminapi.Slow{Node: 1, Stalls: []adminapi.Stall{early, late}}, &adminapi.Slow{}, []string{"--last", "1"},
+		"the last": {&adminapi.Slow{Node: 1, Stalls: []adminapi.Stall{early, late}}, &adminapi.Slow{}, []string{"--limit", "1"},
 			"BEGAN LASTED NODE SET REQUESTS SLOWEST WAITED FOR 2026-01-02 03:05:05.000 8.3ms 1 3 1 8.3ms reading 8.3ms", "earlier periods not shown: 1"},
 		"none":           {&adminapi.Slow{Node: 1, Threshold: 100}, &adminapi.Slow{}, nil, "no request has taken 100ms or longer since the nodes started", ""},
 		"none are noted": {&adminapi.Slow{Node: 1}, &adminapi.Slow{}, nil, "slow requests are not recorded, because monitor.slow_request is 0s at node 1", ""},

@@ -189,7 +189,7 @@ func TestLambdaReusesItsConnections(t *testing.T) {
 	}
 	proxy.Start()
 	t.Cleanup(proxy.Close)
-	runtime := s.startLambda("--endpoint", proxy.URL, "--batch-size", "1", "--parallel", "1")
+	runtime := s.startLambda("--endpoint", proxy.URL, "--batch-size", "1", "--concurrency", "1")
 	for i := range batches {
 		call := runtime.next()
 		s.awaitMetric("deleted_total", i) // both connections are idle now
@@ -224,7 +224,7 @@ func TestLambdaKeepsGroupsInOrder(t *testing.T) {
 		_, err := s.q.SendWith(t.Context(), body, client.SendOptions{GroupID: body[:1]})
 		require.NoError(t, err)
 	}
-	runtime := s.startLambda("--batch-size", "3", "--parallel", "2")
+	runtime := s.startLambda("--batch-size", "3", "--concurrency", "2")
 	first, second := runtime.next(), runtime.next()
 	require.Equal(t, []string{"a1 a2 a3", "b1"}, []string{first.bodies(), second.bodies()})
 	require.Contains(t, first.event, `"MessageGroupId":"a"`)
@@ -241,13 +241,13 @@ func TestLambdaBatchEndsAtItsSizeOrWindow(t *testing.T) {
 	t.Parallel()
 	s := newConsumerScene(t)
 	s.send(strings.Split("abcdefghijklmnopqrstuvwxyz", "")...)
-	call := s.startLambda("--batch-size", "25", "--batch-window", "5m", "--max", "25").next()
+	call := s.startLambda("--batch-size", "25", "--batch-window", "5m", "--limit", "25").next()
 	require.Len(t, call.Records, 25)
 	call.respond()
 	require.Equal(t, exit.OK, s.wait())
 
 	begin := time.Now()
-	call = s.startLambda("--batch-window", "1s", "--max", "2").next()
+	call = s.startLambda("--batch-window", "1s", "--limit", "2").next()
 	require.GreaterOrEqual(t, time.Since(begin), time.Second)
 	require.Equal(t, "z", call.bodies())
 	call.respond()
@@ -282,7 +282,7 @@ func TestLambdaLimitsConcurrencyAndTime(t *testing.T) {
 	t.Parallel()
 	s := newConsumerScene(t)
 	s.send("a", "b")
-	runtime := s.startLambda("--batch-size", "1", "--exec-timeout", "1s", "--max", "2")
+	runtime := s.startLambda("--batch-size", "1", "--exec-timeout", "1s", "--limit", "2")
 	begin := time.Now()
 	first := runtime.next()
 	second := runtime.next()
@@ -328,7 +328,7 @@ func TestVisibilityTimeoutOfAHandlerHolds(t *testing.T) {
 	t.Parallel()
 	s := newConsumerScene(t)
 	ids := s.send("longer", "shorter", "untouched")
-	call := s.startLambda("--visibility-timeout", "9s", "--max", "3").next()
+	call := s.startLambda("--visibility-timeout", "9s", "--limit", "3").next()
 	timeouts := []int{600, 8}
 	for i, seconds := range timeouts {
 		s.aws("sqs", "ChangeMessageVisibility", "QueueUrl", "q", "ReceiptHandle", call.Records[i].ReceiptHandle,
@@ -396,7 +396,7 @@ func TestLambdaGetsSNSEvents(t *testing.T) {
 	subscription := s.aws("sns", "Subscribe", "TopicArn", topic, "Protocol", "sqs", "Endpoint", awsclient.ARN("sqs", "q"))["SubscriptionArn"]
 	id := s.aws("sns", "Publish", "TopicArn", topic, "Message", "hello", "MessageAttributes.entry.1.Name", "n",
 		"MessageAttributes.entry.1.Value.DataType", "Number", "MessageAttributes.entry.1.Value.StringValue", "7")["MessageId"]
-	call := s.startLambda("--event", "sns", "--max", "2").next()
+	call := s.startLambda("--event", "sns", "--limit", "2").next()
 	for _, part := range []string{
 		`{"Records":[{"EventSource":"aws:sns","EventVersion":"1.0","EventSubscriptionArn":"` + subscription + `","Sns":{"Type":"Notification"`,
 		`"MessageId":"` + id, `"TopicArn":"` + topic, `"Subject":null,"Message":"hello"`, `"SigningCertUrl":"http`, `"UnsubscribeUrl":"http`,

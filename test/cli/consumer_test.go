@@ -153,7 +153,7 @@ func TestPostDeletesOnlyAfter2xx(t *testing.T) {
 		}
 	})
 	ids := s.send("later", "accepted", "redirect", "crash", "missing", "ok")
-	s.start("--post", url, "--max", "6")
+	s.start("--post", url, "--limit", "6")
 	require.Equal(t, exit.OK, s.wait())
 	retry := s.awaitEvent(ids[0], "lockChanged")
 	require.WithinDuration(t, retry.Time.Add(600*time.Second), retry.Until, time.Second)
@@ -165,7 +165,7 @@ func TestPostTimeoutDeletesNothing(t *testing.T) {
 	s := newConsumerScene(t)
 	s.send("slow")
 	url := newHTTPService(t, func(_ http.ResponseWriter, r *http.Request, _ string) { <-r.Context().Done() })
-	s.start("--post", url, "--max", "1", "--exec-timeout", "1s")
+	s.start("--post", url, "--limit", "1", "--exec-timeout", "1s")
 	s.log.next("did not respond within 1s")
 	require.Equal(t, exit.OK, s.wait())
 	require.Equal(t, []string{"slow:1"}, s.remaining())
@@ -191,7 +191,7 @@ func TestPostHeaders(t *testing.T) {
 		require.NoError(t, err)
 		headers := make(chan http.Header, 1)
 		url := newHTTPService(t, func(_ http.ResponseWriter, r *http.Request, _ string) { headers <- r.Header })
-		s.start("--post", url, "--max", "1", "--format", format, "--signing-secret-file", secret)
+		s.start("--post", url, "--limit", "1", "--format", format, "--signing-secret-file", secret)
 		header := <-headers
 		require.NoError(t, client.VerifyPush(header, []byte("\xff\x00"), 0, "sesame"))
 		for name, value := range want {
@@ -214,7 +214,7 @@ func TestBeanstalkTasksGoToTheirPaths(t *testing.T) {
 		}})
 		require.NoError(t, err)
 	}
-	s.start("--post", url+"/work", "--format", "sqsd", "--max", "3")
+	s.start("--post", url+"/work", "--format", "sqsd", "--limit", "3")
 	require.Equal(t, exit.OK, s.wait())
 	require.Equal(t, []string{"/tasks/a?all=1 nightly", "/b nightly"}, []string{<-requests, <-requests})
 	require.Equal(t, []string{"task:1"}, s.remaining())
@@ -234,7 +234,7 @@ func TestServiceThatIsDownCostsNoReceives(t *testing.T) {
 	address, err := syscall.Getsockname(socket)
 	require.NoError(t, err)
 
-	s.start("--post", fmt.Sprintf("http://127.0.0.1:%d/", address.(*syscall.SockaddrInet4).Port), "--parallel", "2")
+	s.start("--post", fmt.Sprintf("http://127.0.0.1:%d/", address.(*syscall.SockaddrInet4).Port), "--concurrency", "2")
 	s.log.next("pausing for 1s, and then trying one message: the handler cannot be reached")
 	s.awaitStatus("/healthz", "503 the handler keeps failing")
 	require.NoError(t, syscall.Listen(socket, 8))
@@ -253,7 +253,7 @@ func TestFailedTLSHandshakeCostsNoReceive(t *testing.T) {
 	s := newConsumerScene(t)
 	s.send("a")
 	url := newHTTPService(t, func(http.ResponseWriter, *http.Request, string) {})
-	s.start("--max", "1", "--post", strings.Replace(url, "http:", "https:", 1))
+	s.start("--limit", "1", "--post", strings.Replace(url, "http:", "https:", 1))
 	require.Equal(t, exit.OK, s.wait())
 	require.Equal(t, []string{"a:0"}, s.remaining())
 }
@@ -263,7 +263,7 @@ func TestUnavailableServiceSparesTheBacklog(t *testing.T) {
 	s := newConsumerScene(t, "--dead-letter", "dead", "--max-receives", "1")
 	ids := s.send(strings.Fields("a b c d e f g h i j")...)
 	calls := make(chan time.Time, len(ids))
-	s.start("--max", "6", "--post", newHTTPService(t, func(w http.ResponseWriter, _ *http.Request, _ string) {
+	s.start("--limit", "6", "--post", newHTTPService(t, func(w http.ResponseWriter, _ *http.Request, _ string) {
 		calls <- time.Now()
 		http.Error(w, "no database", http.StatusServiceUnavailable)
 	}))
@@ -333,7 +333,7 @@ func TestPostExtendsLocks(t *testing.T) {
 	t.Parallel()
 	s := newConsumerScene(t)
 	id, finish := s.send("slow")[0], make(chan struct{})
-	s.start("--visibility-timeout", "3s", "--max", "1", "--post", newHTTPService(t, func(http.ResponseWriter, *http.Request, string) { <-finish }))
+	s.start("--visibility-timeout", "3s", "--limit", "1", "--post", newHTTPService(t, func(http.ResponseWriter, *http.Request, string) { <-finish }))
 	defer close(finish)
 	require.True(t, s.awaitEvent(id, "lockChanged").Until.After(s.awaitEvent(id, "received").Until))
 }

@@ -83,7 +83,7 @@ func TestWholeMessagesComeWithAWarningIfAnOlderNodeAnswers(t *testing.T) {
 	n.run("queue", "create", "pay")
 	old := n.asRelease030()
 	for command, warns := range map[string]bool{
-		"receive pay -o json --delete": true, "queue peek pay -o json": true, "receive pay --follow --max 1 --exec true": true,
+		"receive pay -o json --delete": true, "queue peek pay -o json": true, "receive pay --follow --limit 1 --exec true": true,
 		"receive pay --delete": false, "queue peek pay --body": false,
 	} {
 		for _, endpoint := range []string{old, n.Endpoint()} {

@@ -162,7 +162,7 @@ func TestDefinitionFileFormats(t *testing.T) {
 	}
 	mustRun(t, url, "apply", "-f", fileWith(t, string(wide)))
 	require.Empty(t, mustRun(t, url, "diff", fileWith(t, "\xef\xbb\xbf"+text)), "shells write a.yaml b.yaml for *.yaml")
-	require.Contains(t, collapseSpaces(mustRun(t, url, "queue", "attributes", "b")),
+	require.Contains(t, collapseSpaces(mustRun(t, url, "queue", "show", "b")),
 		"retention 2h0m0s rewind 0s max in flight 120000 delay 0s dead-letter queue dead after 3 receives")
 	require.Contains(t, mustRun(t, url, "export"), "\n  \"null\":\n")
 }
@@ -173,7 +173,7 @@ func TestPruneRefusesASectionWithoutAValue(t *testing.T) {
 	code, _, errs := call(t, url, "", "apply", "--prune", "--yes", "-f", fileWith(t, "queues:\n"))
 	require.Equal(t, exit.Usage, code)
 	require.Contains(t, errs, "write queues: {}")
-	mustRun(t, url, "queue", "attributes", "orders")
+	mustRun(t, url, "queue", "show", "orders")
 	mustRun(t, url, "apply", "--prune", "--yes", "-f", fileWith(t, "queues: {}\n"))
 	require.NotContains(t, mustRun(t, url, "queue", "list"), "orders")
 }

@@ -26,7 +26,7 @@ func TestSendReportsDuplicates(t *testing.T) {
 	require.Contains(t, errs, "line 3 was not stored")
 	require.Contains(t, errs, "messages stored: 1; dropped as duplicates: 1")
 
-	saved := n.run("receive", "q", "--max", "2", "--delete", "-o", "json")
+	saved := n.run("receive", "q", "--limit", "2", "--delete", "-o", "json")
 	code, _, errs = n.try(saved, "send", "q", "--jsonl")
 	require.Equal(t, exit.Failure, code, "the only copies are in the input")
 	require.Contains(t, errs, "--new-dedup-ids")

@@ -90,7 +90,7 @@ func TestImportSQSFromAnotherCluster(t *testing.T) {
 	require.Contains(t, collapseSpaces(out), "dead created yes 1 0 0 0 0 work created yes 12 0 0 0 0")
 	require.Contains(t, errs, "left behind: topic *: topics and subscriptions cannot be read")
 	require.Equal(t, mustRun(t, source, "export"), mustRun(t, destination, "export"))
-	require.Equal(t, bodies, strings.Fields(mustRun(t, destination, "receive", "work", "--max", "16", "--body")))
+	require.Equal(t, bodies, strings.Fields(mustRun(t, destination, "receive", "work", "--limit", "16", "--body")))
 	require.Contains(t, mustRun(t, destination, "receive", "dead", "-o", "json"), `{"trace":"1"}`)
 
 	mustRun(t, source, "send", "dead", "later", "--delay", "1h")

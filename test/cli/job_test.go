@@ -213,7 +213,7 @@ func TestRedriveOfASourceQueueNamesItsDeadLetterQueue(t *testing.T) {
 		"PeekMessage":        {"msgInfoList": []any{object{"msgId": "11", "state": "ready"}}},
 		"StartJob":           {"jobInfo": object{"jobId": "7", "queueName": "orders", "jobType": "redrive", "state": "done", "notDeadMsgNum": 0}},
 	}
-	for _, args := range []string{"orders", "orders --dry-run", "orders --detach", "orders --from Orders"} {
+	for _, args := range []string{"orders", "orders --dry-run", "orders --no-wait", "orders --from Orders"} {
 		code, _, errs := call(t, url, "", strings.Fields("queue redrive "+args)...)
 		require.Equal(t, exit.Failure, code, args)
 		require.Contains(t, errs, "cmq queue redrive failed --from orders")

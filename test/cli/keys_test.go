@@ -22,7 +22,7 @@ func TestSendAndReceiveWithKeys(t *testing.T) {
 
 	const keys = `"groupId":"g","dedupId":"d","priority":"high"`
 	require.Contains(t, mustRun(t, url, "queue", "peek", "q", "-o", "json"), keys)
-	received := mustRun(t, url, "receive", "q", "--max", "5", "-o", "json")
+	received := mustRun(t, url, "receive", "q", "--limit", "5", "-o", "json")
 	require.Equal(t, 1, strings.Count(received, keys))
 	code, _, errs := call(t, url, received, "send", "copy", "--jsonl")
 	require.Equal(t, exit.OK, code, errs)
@@ -58,7 +58,7 @@ func TestFileKeepsTheOrderOfEachGroup(t *testing.T) {
 	}
 	mustRun(t, url, "send", "q", "--csv", "--file", fileWith(t, input), "--group", "default", "--resume")
 	got := make(map[string][]string)
-	for line := range strings.Lines(mustRun(t, url, "receive", "q", "--max", "100", "--delete", "-o", "json")) {
+	for line := range strings.Lines(mustRun(t, url, "receive", "q", "--limit", "100", "--delete", "-o", "json")) {
 		var m struct{ MsgBody, GroupID string }
 		require.NoError(t, json.Unmarshal([]byte(line), &m))
 		got[m.GroupID] = append(got[m.GroupID], m.MsgBody)
@@ -79,7 +79,7 @@ func TestBodyColumnIgnoresColumnsNamedLikeKeys(t *testing.T) {
 func TestGroupSettingsAreShownExportedAndApplied(t *testing.T) {
 	url := newHTTPServer(t)
 	mustRun(t, url, "queue", "create", "plain")
-	require.NotContains(t, mustRun(t, url, "queue", "attributes", "plain"), "dedup")
+	require.NotContains(t, mustRun(t, url, "queue", "show", "plain"), "dedup")
 	mustRun(t, url, "queue", "create", "q", "--fifo", "--dedup-window", "5m", "--dedup-per-group", "--shards", "2")
 	const groupRows = "dedup window 5m0s fifo yes dedup by content yes dedup per group yes shards 2"
 	require.Contains(t, collapseSpaces(mustRun(t, url, "queue", "set", "q", "--dedup-by-content")), groupRows)
@@ -90,9 +90,9 @@ func TestGroupSettingsAreShownExportedAndApplied(t *testing.T) {
 	exported, other := mustRun(t, url, "export"), newHTTPServer(t)
 	mustRun(t, other, "apply", "-f", fileWith(t, exported))
 	require.Equal(t, exported, mustRun(t, other, "export"))
-	require.Contains(t, collapseSpaces(mustRun(t, other, "queue", "attributes", "q")), groupRows)
+	require.Contains(t, collapseSpaces(mustRun(t, other, "queue", "show", "q")), groupRows)
 	mustRun(t, url, "apply", "-f", fileWith(t, "queues:\n  plain: {fifo: false, shards: 1}\n  q: {fifo: true, shards: 2, dedup-by-content: false}\n"))
-	require.NotContains(t, mustRun(t, url, "queue", "attributes", "q"), "by content")
+	require.NotContains(t, mustRun(t, url, "queue", "show", "q"), "by content")
 
 	for definition, want := range map[string]string{
 		"plain: {fifo: true}": "fifo is chosen when a queue is created", "q: {fifo: false}": "fifo is chosen when a queue is created",

@@ -92,7 +92,7 @@ func TestValuesThatTheServerRefusesAreUsageErrors(t *testing.T) {
 		"queue peek left --group é":                          "is not valid",
 		"queue groups left --group é":                        "is not valid",
 		"queue redrive failed --rate 2000000":                "--rate must be between",
-		"release left 1 --after 13h":                         "between 0s and 12h",
+		"release left 1 --delay 13h":                         "between 0s and 12h",
 		"receive left --visibility-timeout 13h":              "between 1s and 12h",
 	} {
 		code, _, errs := call(t, r.server, "", strings.Fields(line)...)

@@ -159,7 +159,7 @@ func TestLocksOfAWorkerInTheShell(t *testing.T) {
 	for h := range f.queues["q"].locked {
 		handle = h
 	}
-	for line, want := range map[string]string{"extend --for 1h": "3600", "release": "0", "release --after 5s": "5", "release --uncounted": "0"} {
+	for line, want := range map[string]string{"extend --for 1h": "3600", "release": "0", "release --delay 5s": "5", "release --uncounted": "0"} {
 		args := strings.Fields(line)
 		code, out, errs := call(t, url, "", append([]string{args[0], "q", handle}, args[1:]...)...)
 		require.Equal(t, exit.OK, code, errs)

@@ -48,25 +48,44 @@ func TestShowPrintsTheAddressesThatAWSClientsGet(t *testing.T) {
 	assert.NotEqual(t, subscription, asViewer, "a viewer must not get the ARN that unsubscribes")
 }
 
-func TestFormerNamesWorkSilently(t *testing.T) {
+func TestFlagsAcceptTheWordsOfJSONOutput(t *testing.T) {
 	n := memoryNode{cmqtest.Start(t), t}
 	n.run("queue", "create", "pay")
 	n.run("send", "pay", "one", "two", "three")
-	n.run("receive", "pay", "--max", "2", "--visibility-timeout", "1h")
-	for former, current := range map[string]string{
-		"queue attributes pay":                         "queue show pay",
-		"queue peek pay --max=1 --state locked --body": "queue peek pay --limit=1 --state in-flight --body",
-		"queue list --search none --sort out":          "queue list --search none --sort deleted",
-		"top --search none --sort dead":                "top --search none --sort dead-lettered",
-		"usage --from 9h --to 8h":                      "usage --since 9h --until 8h",
-		"alarm rule set a --metric active --above 100": "alarm rule set a --metric ready --above 100",
+	n.run("receive", "pay", "--limit", "2", "--visibility-timeout", "1h")
+	for line, current := range map[string]string{
+		"queue peek pay --limit=1 --state locked --body": "queue peek pay --limit=1 --state in-flight --body",
+		"queue list --search none --sort out":            "queue list --search none --sort deleted",
+		"top --search none --sort dead":                  "top --search none --sort dead-lettered",
+		"alarm rule set a --metric active --above 100":   "alarm rule set a --metric ready --above 100",
 	} {
-		code, out, errs := n.try("", strings.Fields(former)...)
-		require.Equal(t, exit.OK, code, "%s: %s", former, errs)
+		code, out, errs := n.try("", strings.Fields(line)...)
+		require.Equal(t, exit.OK, code, "%s: %s", line, errs)
 		_, wantOut, wantErrs := n.try("", strings.Fields(current)...)
-		assert.Equal(t, wantOut+wantErrs, out+errs, former)
+		assert.Equal(t, wantOut+wantErrs, out+errs, line)
 	}
 	assert.Contains(t, n.run("history", "queue", "pay", "--metric", "ready,locked", "-o", "csv"), "TIME,ACTIVE,LOCKED")
+}
+
+// A script with a name of an earlier release must stop, and not run without that flag.
+func TestRemovedNamesAreErrors(t *testing.T) {
+	n := memoryNode{cmqtest.Start(t), t}
+	n.run("queue", "create", "pay")
+	n.run("send", "pay", "one", "two")
+	for _, line := range []string{
+		"receive pay --delete --max 1", "queue delete-messages pay --search o --yes --detach", "release pay 1 --after 1s",
+		"queue attributes pay", "site go-on --yes", "site reconcile --bring", "usage --from 9h --to 8h",
+	} {
+		code, _, errs := n.try("", strings.Fields(line)...)
+		assert.Equal(t, exit.Usage, code, "%s: %s", line, errs)
+	}
+	assert.Equal(t, "one\ntwo\n", n.run("queue", "peek", "pay", "--body"))
+}
+
+func TestNodeStatusAcceptsTheFlagOfTheLastRunbook(t *testing.T) {
+	n := memoryNode{cmqtest.Start(t), t}
+	code, _, errs := n.try("", "node", "status", "--copies", "1")
+	require.Equal(t, exit.OK, code, errs)
 }
 
 func TestCompletionOfNamesInACluster(t *testing.T) {

@@ -19,7 +19,7 @@ func TestQueuePeek(t *testing.T) {
 	require.Equal(t, []any{exit.OK, "", ""}, []any{code, out, errs}, "nothing there is no failure")
 	call(t, url, strings.Repeat("x\n", 19)+"\xff\n", "send", "q", "--lines")
 
-	_, out, errs = call(t, url, "", "queue", "peek", "q", "--max", "18", "--body")
+	_, out, errs = call(t, url, "", "queue", "peek", "q", "--limit", "18", "--body")
 	require.Equal(t, strings.Repeat("x\n", 18), out)
 	require.Equal(t, "there may be more messages; continue with: --position 18\n", errs)
 	require.Empty(t, f.last.Get("maxBodySize"))
@@ -55,7 +55,7 @@ func TestQueueSearch(t *testing.T) {
 	require.Equal(t, []string{"", "searched 40 messages, found 0\n"}, []string{out, errs})
 	call(t, service, "", "queue", "peek", "q", "--search", "x", "--state", "ready")
 	require.Equal(t, "ready", f.last.Get("state"))
-	_, _, errs = call(t, service, "", "queue", "peek", "q", "--search", "x", "--max", "1", "--position", "7")
+	_, _, errs = call(t, service, "", "queue", "peek", "q", "--search", "x", "--limit", "1", "--position", "7")
 	require.Equal(t, "searched 1 messages, found 1\nthere may be more messages; continue with: --position 8\n", errs)
 	f.intercept = func(form url.Values) object {
 		if form.Get("position") != "" {
@@ -66,7 +66,7 @@ func TestQueueSearch(t *testing.T) {
 	code, _, errs := call(t, service, "", "queue", "peek", "q", "--search", "y")
 	require.Equal(t, exit.Failure, code)
 	require.Contains(t, errs, "searched 10 messages, found 0\nthere may be more messages; continue with: --position 10\n", "what was done is not lost")
-	_, _, errs = call(t, service, "", "queue", "peek", "q", "--max", "20")
+	_, _, errs = call(t, service, "", "queue", "peek", "q", "--limit", "20")
 	require.Contains(t, errs, "there may be more messages; continue with: --position 16\n")
 
 	call(t, service, "", "queue", "peek", "q", "--tail", "--state", "all", "--since", "1700000000", "--until", "1700000001", "--json-path", "a.b=c=d", "--id", "7")

@@ -51,7 +51,7 @@ func TestPipesCopyBodiesExactly(t *testing.T) {
 		return copied
 	}
 	bodies := []string{"\xef\xbb\xbfmarked", "two\r\nlines\r\n", " ", "\xff\xfe", "plain"}
-	require.Equal(t, bodies, pipe("receive from --null --max 16", "send to --null", bodies...))
+	require.Equal(t, bodies, pipe("receive from --null --limit 16", "send to --null", bodies...))
 	for _, body := range append(bodies, "a\x00b") {
 		require.Equal(t, []string{body}, pipe("receive from --raw", "send to", body))
 	}
@@ -61,7 +61,7 @@ func TestPipesCopyBodiesExactly(t *testing.T) {
 	require.Equal(t, []any{exit.Failure, ""}, []any{code, out})
 	require.Contains(t, errs, "contains a NUL byte")
 	require.NotEqual(t, "DeleteMessage", f.last.Get("Action"))
-	for _, wrong := range []string{"receive from --raw --max 2", "receive from --raw --follow", "receive from --raw --null", "send to --null --lines"} {
+	for _, wrong := range []string{"receive from --raw --limit 2", "receive from --raw --follow", "receive from --raw --null", "send to --null --lines"} {
 		code, _, _ := call(t, endpoint, "", strings.Fields(wrong)...)
 		require.Equal(t, exit.Usage, code, wrong)
 	}

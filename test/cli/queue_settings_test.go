@@ -31,7 +31,7 @@ func TestEveryQueueSettingReachesTheServer(t *testing.T) {
 		}
 		row := " " + strings.ReplaceAll(n.Flag, "-", " ") + " " + shown + " "
 		showsValue := func(queue string) {
-			require.Contains(t, collapseSpaces(mustRun(t, url, "queue", "attributes", queue))+" ", row, queue)
+			require.Contains(t, collapseSpaces(mustRun(t, url, "queue", "show", queue))+" ", row, queue)
 		}
 
 		transactional := fmt.Sprint("--transactional=", n.Section == api.TransactionSection)
@@ -63,7 +63,7 @@ func TestAwaitedDeadLetterPolicyIsSetShownAndRemoved(t *testing.T) {
 	t.Parallel()
 	url := newHTTPServer(t)
 	mustRun(t, url, "queue", "create", "q", "--awaited-dead-letter", "failed", "--max-receives", "4")
-	require.Contains(t, mustRun(t, url, "queue", "attributes", "q"), "none until failed is created, then after 4 receives")
+	require.Contains(t, mustRun(t, url, "queue", "show", "q"), "none until failed is created, then after 4 receives")
 	require.Contains(t, collapseSpaces(mustRun(t, url, "export")), "awaited-dead-letter: failed max-receives: 4")
 	mustRun(t, url, "queue", "set", "q", "--no-dead-letter")
 	require.NotContains(t, mustRun(t, url, "export"), "awaited")

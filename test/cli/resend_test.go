@@ -129,7 +129,7 @@ func TestResendIsRefusedWhileAJobSelectsTheDeadLetter(t *testing.T) {
 		}
 		return nil, nil
 	})
-	r.run("queue redrive failed --from left --detach")
+	r.run("queue redrive failed --from left --no-wait")
 	r.fails("queue resend failed 1", "a running job may move or delete this dead letter")
 	r.run("queue resend failed 2")
 }

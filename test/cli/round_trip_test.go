@@ -185,8 +185,8 @@ func checkRoundTrips(t *testing.T, d messageDrawer) {
 	peeked := n.run("queue", "peek", "flags", "--all", "-o", "json")
 	n.pipe(peeked, "send", "peek", "--jsonl")
 	n.pipe(asCSV(t, peeked), "send", "csv", "--csv")
-	n.run("send", "receive", "--jsonl", "--resume", "--file", fileWith(t, n.run("receive", "peek", "--max", "99", "-o", "json")))
-	n.pipe(n.run("receive", "csv", "--max", "99", "-o", "json", "--endpoint", n.TCPEndpoint()), "send", "tcp", "--jsonl", "--endpoint", n.TCPEndpoint())
+	n.run("send", "receive", "--jsonl", "--resume", "--file", fileWith(t, n.run("receive", "peek", "--limit", "99", "-o", "json")))
+	n.pipe(n.run("receive", "csv", "--limit", "99", "-o", "json", "--endpoint", n.TCPEndpoint()), "send", "tcp", "--jsonl", "--endpoint", n.TCPEndpoint())
 	n.pipe(n.run("backup", "messages", dir, "flags"), "send", "backup", "--jsonl")
 	n.pipe(n.exportedByReconcile(stored(t, dir, "flags")), "send", "reconcile", "--jsonl")
 
@@ -206,7 +206,7 @@ func checkRoundTrips(t *testing.T, d messageDrawer) {
 	}
 	n.pipe(lines, "topic", "publish", "topic", "--jsonl")
 	for strings.Count(received, "\n") < len(published) {
-		received += n.run("receive", "subscribed", "--max", "99", "--wait", "30s", "-o", "json")
+		received += n.run("receive", "subscribed", "--limit", "99", "--wait", "30s", "-o", "json")
 	}
 
 	n.run("backup", "create", dir)

@@ -64,15 +64,15 @@ func TestReconcileShowsTheReport(t *testing.T) {
 	for line, says := range map[string][]string{
 		"": {"done-there       7          0                    0", "news/mail  (up to 7)", "only-there  shop ", "\nshop     orders",
 			"msg_id >= 9007199254749185 AND msg_id < 13510798882111488", "msg_uuid >= '" + api.MsgID(9007199254749185).UUID(0)},
-		"-o csv":            {"only-there,1,'-pay,,,4503599627378688,2027-01-15T08:00:00.118Z,,true,2,,,never,,," + api.MsgID(4503599627378688).UUID(0) + "\n", "may be incomplete"},
-		"-o json":           {`{"kind":"done-there","account":"1","topic":"news","subscription":"mail","confirmed":true,"count":7,"here":"never"}` + "\n"},
-		"--summary -o csv":  {"kind,open,waiting,settled\n", "the link is paused"},
-		"--id 7":            {"No entry has the id 7"},
-		"--drop --id 7":     {"no unsettled entry has the id 7"},
-		"--export -":        {`"accountName":"shop"`, `"msg_id":"4503599627378688"`, `"msgBodyBase64":"aP8="`},
-		"--bring --dry-run": {"2  would be brought"},
-		"--restore":         {"2  brought"},
-		"--match - -o csv":  {"orders,2,came,\n", "orders,3,never-came,\n", "'-pay,4,never-came,only-there\n", "ordres,5,unknown,\n", `"ordres" is the correct queue name`},
+		"-o csv":              {"only-there,1,'-pay,,,4503599627378688,2027-01-15T08:00:00.118Z,,true,2,,,never,,," + api.MsgID(4503599627378688).UUID(0) + "\n", "may be incomplete"},
+		"-o json":             {`{"kind":"done-there","account":"1","topic":"news","subscription":"mail","confirmed":true,"count":7,"here":"never"}` + "\n"},
+		"--summary -o csv":    {"kind,open,waiting,settled\n", "the link is paused"},
+		"--id 7":              {"No entry has the id 7"},
+		"--drop --id 7":       {"no unsettled entry has the id 7"},
+		"--export -":          {`"accountName":"shop"`, `"msg_id":"4503599627378688"`, `"msgBodyBase64":"aP8="`},
+		"--restore --dry-run": {"2  would be brought"},
+		"--restore":           {"2  brought"},
+		"--match - -o csv":    {"orders,2,came,\n", "orders,3,never-came,\n", "'-pay,4,never-came,only-there\n", "ordres,5,unknown,\n", `"ordres" is the correct queue name`},
 	} {
 		code, out, _ := runReconcile(t, ids, line)
 		require.Equal(t, exit.OK, code, out)
@@ -94,7 +94,7 @@ func TestReconcileShowsTheReport(t *testing.T) {
 
 func TestReconcileSettlesOnlySelectedEntries(t *testing.T) {
 	for line, kinds := range map[string][]api.DiscrepancyKind{
-		"--bring": {api.OnlyAtOldSite}, "--drop --queue pay": {api.DeletedAtOldSite}, "--drop --kind gone-there": {api.GoneAtOldSite}, "--dismiss --all": nil,
+		"--restore": {api.OnlyAtOldSite}, "--drop --queue pay": {api.DeletedAtOldSite}, "--drop --kind gone-there": {api.GoneAtOldSite}, "--dismiss --all": nil,
 		"--restore --kind missing,prepared": {api.OnlyAtOldSite, api.PreparedAtOldSite},
 	} {
 		_, _, asked := runReconcile(t, "", line)
@@ -102,7 +102,7 @@ func TestReconcileSettlesOnlySelectedEntries(t *testing.T) {
 	}
 	kept := filepath.Join(t.TempDir(), "kept")
 	require.NoError(t, os.WriteFile(kept, nil, 0o600))
-	for _, line := range []string{"--dismiss", "--drop --queue=", "--drop --id=", "--drop --id 12x", "--kind only", "--bring --all", "--bring --drop",
+	for _, line := range []string{"--dismiss", "--drop --queue=", "--drop --id=", "--drop --id 12x", "--kind only", "--restore --all", "--restore --drop",
 		"--export " + kept} {
 		code, out, asked := runReconcile(t, "", line)
 		require.Equal(t, exit.Usage, code, "%s: %s", line, out)

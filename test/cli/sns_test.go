@@ -49,7 +49,7 @@ func TestMessagesAboutFIFONames(t *testing.T) {
 		"topic create u.fifo":                         "needs --fifo",
 		"queue create q.fifo":                         "needs --fifo",
 		"topic show u.fifo":                           "cmq topic create u.fifo --fifo",
-		"queue attributes q.fifo":                     "cmq queue create q.fifo --fifo",
+		"queue show q.fifo":                           "cmq queue create q.fifo --fifo",
 		"subscription create t.fifo 9s --queue q":     `"9s" is not a valid name`,
 		"subscription create t.fifo s.fifo --queue q": `"s.fifo" is not a valid name`,
 	} {

@@ -34,7 +34,7 @@ func TestReceivedMessagesAreSentAgain(t *testing.T) {
 	bodies := []string{"two\nlines", `{"order": 1}`, "\xff\x00 no text", " ", "订单 <1> & \u2028"}
 	call(t, url, "", append([]string{"send", "q"}, bodies...)...)
 	require.Equal(t, bodies, f.sent())
-	code, printed, errs := call(t, url, "", "receive", "q", "-o", "json", "--max", "16", "--delete")
+	code, printed, errs := call(t, url, "", "receive", "q", "-o", "json", "--limit", "16", "--delete")
 	require.Equal(t, exit.OK, code, errs)
 	require.Empty(t, f.sent())
 	code, _, errs = call(t, url, printed, "send", "q", "--jsonl")

@@ -89,7 +89,7 @@ func TestTopicLifecycle(t *testing.T) {
 	require.Equal(t, 2, strings.Count(out, `{"msgId":"`))
 	var got []string
 	for len(got) < 6 {
-		got = append(got, strings.Fields(mustRun(t, url, "receive", "orders", "--max", "16", "--wait", "10s", "--delete", "--body"))...)
+		got = append(got, strings.Fields(mustRun(t, url, "receive", "orders", "--limit", "16", "--wait", "10s", "--delete", "--body"))...)
 	}
 	require.ElementsMatch(t, []string{"hello", "hello", "one", "two", "three", "four"}, got)
 

@@ -59,13 +59,13 @@ func TestExec(t *testing.T) {
 		call(t, endpoint, "", "send", "q", row.body)
 		became := recordOutcomes(f)
 		f.lists = map[string]object{"GetQueueAttributes": {"visibilityTimeout": 30, "deadLetterPolicy": `{"deadLetterQueue":"dead","maxReceiveCount":9}`}}
-		args := append([]string{"receive", "q", "--follow", "--exec", `eval "$(cat)"`, "--max", "1"}, strings.Fields(row.flags)...)
+		args := append([]string{"receive", "q", "--follow", "--exec", `eval "$(cat)"`, "--limit", "1"}, strings.Fields(row.flags)...)
 		code, out, errs := call(t, endpoint, "", args...)
 		require.Equal(t, []any{row.out, row.errs, []string{row.settled}}, []any{out, errs, *became}, row.body)
 		require.Equal(t, exit.OK, code, row.body)
 	}
-	for _, wrong := range []string{"--exec true", "--follow --exec= ", "--follow --parallel 2", "--follow --exec true --delete",
-		"--follow --exec true --parallel 0"} {
+	for _, wrong := range []string{"--exec true", "--follow --exec= ", "--follow --concurrency 2", "--follow --exec true --delete",
+		"--follow --exec true --concurrency 0"} {
 		code, _, _ := call(t, "http://127.0.0.1:1", "", append([]string{"receive", "q"}, strings.Split(wrong, " ")...)...)
 		require.Equal(t, exit.Usage, code, wrong)
 	}
@@ -86,7 +86,7 @@ func TestWorkerReportsMessageOutcome(t *testing.T) {
 		call(t, endpoint, "", "send", "q", "x")
 		recordOutcomes(f)
 		f.lists = map[string]object{"GetQueueAttributes": {"visibilityTimeout": 30, "deadLetterPolicy": row.policy}}
-		_, _, errs := call(t, endpoint, "", "receive", "q", "--follow", "--exec", row.command, "--max", "1")
+		_, _, errs := call(t, endpoint, "", "receive", "q", "--follow", "--exec", row.command, "--limit", "1")
 		require.Equal(t, "cmq: message 1, receive 1: "+row.errs, errs)
 	}
 }
@@ -108,7 +108,7 @@ func TestWorkerReportsFailures(t *testing.T) {
 		}
 		return nil
 	}
-	code, _, errs := call(t, endpoint, "", "receive", "q", "--follow", "--exec", "true", "--max", "1")
+	code, _, errs := call(t, endpoint, "", "receive", "q", "--follow", "--exec", "true", "--limit", "1")
 	require.Equal(t, exit.OK, code)
 	require.Equal(t, 1, strings.Count(errs, "cmq: the receive failed, retrying: "), errs)
 	require.Regexp(t, "1 message\\(s\\) were processed .* delivered again: .*receipt handle is invalid", errs)

@@ -114,7 +114,7 @@ func (s *alarmScene) await(status string, alarms ...string) {
 func (s *alarmScene) awaitHistory(before time.Time) {
 	s.t.Helper()
 	s.until("history", func() bool {
-		out, _ := s.try("history queue slow --metric active --from 30m --to %d -o csv", before.Unix())
+		out, _ := s.try("history queue slow --metric active --since 30m --until %d -o csv", before.Unix())
 		return regexp.MustCompile(`,[1-9]\n`).MatchString(out) // a send that was repeated may be stored twice
 	})
 }

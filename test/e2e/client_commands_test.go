@@ -25,7 +25,7 @@ func TestClientCommandsSurviveMishaps(t *testing.T) {
 
 		s.fill("slow", 600)
 		s.prepare("queue create slow-target")
-		s.prepare("queue move-messages slow slow-target --rate 1 --detach")
+		s.prepare("queue move-messages slow slow-target --rate 1 --no-wait")
 		s.run(change{"job pause slow", s.shows("job list", `"paused"`)})
 		s.run(change{"job resume slow", s.omits("job list", `"paused"`)})
 		s.run(change{"job cancel slow", s.shows("job list", `"cancelled"`)})
@@ -36,7 +36,7 @@ func TestClientCommandsSurviveMishaps(t *testing.T) {
 
 // hasActive returns a check for change.done: the queue has count receivable messages.
 func (s *commandScene) hasActive(queue string, count int) func() error {
-	return s.shows("queue attributes "+queue, fmt.Sprintf(`"active":%d,`, count))
+	return s.shows("queue show "+queue, fmt.Sprintf(`"active":%d,`, count))
 }
 
 // fill creates a queue with exactly count messages: cmq send repeats requests in a session, which stores each message once.
@@ -59,7 +59,7 @@ func (s *commandScene) definitionChanges() []change {
 	require.NoError(s.t, os.WriteFile(definitions, []byte("queues:\n  applied-1:\n  applied-2:\n"), 0o600))
 	return []change{
 		{"queue create new", s.shows("queue list", `"new"`)},
-		{"queue set changed --max-in-flight 77", s.shows("queue attributes changed", `"maxInFlight":77`)},
+		{"queue set changed --max-in-flight 77", s.shows("queue show changed", `"maxInFlight":77`)},
 		{"queue delete gone --yes", s.omits("queue list", `"gone"`)},
 		{"topic create new-topic", s.shows("topic list", `"new-topic"`)},
 		{"topic set changed-topic --max-size 2K", s.shows("topic show changed-topic", `"maxSize":2048`)},
@@ -90,7 +90,7 @@ func (s *commandScene) messageChanges() []change {
 	require.NoError(s.t, cluster.Eventually(commandLimit, func() error {
 		_, _ = s.try("receive failing") // the lock ends, and the message goes to the dead-letter queue
 		_, _ = s.try("receive rewound --delete")
-		return errors.Join(s.hasActive("dead", 1)(), s.shows("queue attributes rewound", `"rewindable":1,`)())
+		return errors.Join(s.hasActive("dead", 1)(), s.shows("queue show rewound", `"rewindable":1,`)())
 	}))
 
 	s.prepare("queue create bank --transactional --first-query 1h")

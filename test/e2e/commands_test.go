@@ -246,7 +246,7 @@ func (s *commandScene) changeNodes() {
 	s.prepare("node status --wait")
 	s.run(change{"node remove 5", s.nodeIs(5, removed)})
 	s.c.Kill(s.c.Nodes[4])
-	s.prepare("node status --copies 3")
+	s.prepare("node status --replicas 3")
 }
 
 // join starts a new node, and waits until it can take replicas.

@@ -62,7 +62,7 @@ func TestSiteCommandsSurviveMishaps(t *testing.T) {
 		a.run(change{"site resume", a.siteIs(func(s *adminapi.SiteStatus) bool { return !s.Link.Paused })})
 		a.run(change{"site return", b.siteIs(active)})
 		require.NoError(t, a.shows("site reconcile --summary", "only-there")())
-		a.run(change{"site reconcile --bring", a.shows("site reconcile", `"settled":"brought"`)})
+		a.run(change{"site reconcile --restore", a.shows("site reconcile", `"settled":"brought"`)})
 		a.prepare("site switch --to site-1")
 
 		addr, codeFile := startWitness(t)
@@ -72,7 +72,7 @@ func TestSiteCommandsSurviveMishaps(t *testing.T) {
 
 		b.c.KillAll()
 		a.awaitSite(func(s *adminapi.SiteStatus) bool { return !s.Link.Up })
-		a.run(change{"site go-on --old-site-is-stopped --yes", func() error { return sendWithin(15*time.Second, a, "pay") }})
+		a.run(change{"site standalone --old-site-is-stopped --yes", func() error { return sendWithin(15*time.Second, a, "pay") }})
 		a.run(change{"site unlink --yes", a.shows("site status", `"linked":false`)})
 		for name, ledger := range ledgers {
 			require.NoError(t, a.c.Drain(ctx, name, ledger, time.Minute), name)

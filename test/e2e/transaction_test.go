@@ -96,7 +96,7 @@ func TestUndecidedMessages(t *testing.T) {
 		require.Positive(t, m.Node)
 	}
 	var attributes struct{ Prepared, Undecided int }
-	require.NoError(t, json.Unmarshal(run("", "queue", "attributes", "tx"), &attributes))
+	require.NoError(t, json.Unmarshal(run("", "queue", "show", "tx"), &attributes))
 	require.Equal(t, 2, attributes.Prepared)
 	require.Equal(t, 2, attributes.Undecided)
 	require.NoError(t, cluster.Eventually(time.Minute, func() error {

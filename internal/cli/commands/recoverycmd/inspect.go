@@ -52,14 +52,10 @@ func Inspect(a *app.App) *cobra.Command {
 	in := &inspector{app: a}
 	cmd := in.command("inspect [DIR]", "show the contents of a data directory, without changing it",
 		"Shows an overview of the nodes and replicas in a data directory. The subcommands show details.", in.overviews)
-	// "images" is the released name of "snapshots". Unlike a cobra alias, a hidden command does not appear in the help.
-	images := in.command("images [DIR]", "snapshots of each replica's state", "", in.eachSet(in.snapshots))
-	images.Hidden = true
 	cmd.AddCommand(
 		in.withQuick(in.command("segments [DIR]", "segment files of the Raft log and of the archive", "", in.eachSet(in.segments))),
 		in.entriesCommand(),
 		in.command("snapshots [DIR]", "snapshots of each replica's state", "", in.eachSet(in.snapshots)),
-		images,
 		in.chunksCommand(),
 		in.withQuick(in.command("archive [DIR]", "archive files, which store older messages, with the bytes that are still in use and the bytes that can be freed", "", in.eachSet(in.archive))),
 		in.command("queues [DIR]", "queues, with their message counts and disk usage", queuesHelp, in.eachSet(in.queues)),
