@@ -230,7 +230,7 @@ func TestBenchAgainstAService(t *testing.T) {
 	}
 }
 
-// With -o json, every command calls a queue's fields name and id. The field names of release 0.1.0 are printed too.
+// With -o json, every command calls a queue's fields name and id.
 func TestJSONFieldNamesAreConsistent(t *testing.T) {
 	_, url := newFakeService(t)
 	for _, line := range []string{"queue create q", "queue list", "queue show q"} {
@@ -238,7 +238,7 @@ func TestJSONFieldNamesAreConsistent(t *testing.T) {
 		require.Contains(t, out, `"name": "q"`, line)
 	}
 	_, out, _ := call(t, url, "", "queue", "list", "-o", "json")
-	require.JSONEq(t, `[{"name": "q", "id": "queue-1", "queueName": "q", "queueId": "queue-1"}]`, out)
+	require.JSONEq(t, `[{"name": "q", "id": "queue-1"}]`, out)
 	call(t, url, "", "queue", "delete", "q", "--yes")
 	_, out, _ = call(t, url, "", "queue", "list", "-o", "json")
 	require.Equal(t, "[]\n", out)

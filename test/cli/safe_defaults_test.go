@@ -39,7 +39,7 @@ func TestOnlyNewResourcesGetTheSafeDefaults(t *testing.T) {
 		require.Contains(t, r.run(line+" -o json"), want, line)
 	}
 	for name, want := range map[string]string{"left": "1000000000", "2new": "1000000000", "1old": "100000000"} {
-		require.Regexp(t, `"maxMessages": ?`+want+`\b`, r.run("queue show "+name+" -o json"), name)
+		require.Regexp(t, `"max-messages": ?`+want+`\b`, r.run("queue show "+name+" -o json"), name)
 	}
 	require.Contains(t, r.warnings("subscription create new small --queue 1old"), "accepts only 65536")
 	require.Empty(t, r.warnings("subscription create new large --queue 2new"))

@@ -59,7 +59,7 @@ func (s *commandScene) definitionChanges() []change {
 	require.NoError(s.t, os.WriteFile(definitions, []byte("queues:\n  applied-1:\n  applied-2:\n"), 0o600))
 	return []change{
 		{"queue create new", s.shows("queue list", `"new"`)},
-		{"queue set changed --max-in-flight 77", s.shows("queue show changed", `"maxInFlight":77`)},
+		{"queue set changed --max-in-flight 77", s.shows("queue show changed", `"max-in-flight":77`)},
 		{"queue delete gone --yes", s.omits("queue list", `"gone"`)},
 		{"topic create new-topic", s.shows("topic list", `"new-topic"`)},
 		{"topic set changed-topic --max-size 2K", s.shows("topic show changed-topic", `"maxSize":2048`)},

@@ -19,7 +19,6 @@ import (
 // preparedView is the JSON form of a prepared message.
 type preparedView struct {
 	ID        string     `json:"msgId"`
-	OldID     string     `json:"id"` // the name of this field in release 0.1.0
 	Size      int        `json:"size"`
 	Prepared  *time.Time `json:"prepared,omitempty"`
 	Queries   int        `json:"queries"`
@@ -68,7 +67,7 @@ func allPreparedMessages(ctx context.Context, q *client.Queue, undecided bool) (
 func showPrepared(a *app.App, list []client.PreparedMessage, now time.Time) error {
 	views, rows := []preparedView{}, [][]string{}
 	for _, m := range list {
-		v := preparedView{ID: m.ID, OldID: m.ID, Size: m.Size, Queries: m.Queries, Undecided: m.Undecided, Node: m.Node, Producer: m.Producer}
+		v := preparedView{ID: m.ID, Size: m.Size, Queries: m.Queries, Undecided: m.Undecided, Node: m.Node, Producer: m.Producer}
 		age, next, from := "-", "never", fmt.Sprintf("node %d", m.Node)
 		if !m.Prepared.IsZero() {
 			at := m.Prepared.UTC()

@@ -175,43 +175,11 @@ type attributesView struct {
 	addresses
 	discardsView
 	*receivesView
-	releasedSettingsView
 	Settings   map[string]any  `json:"settings"` // all settings, as in a definition file
 	DeadLetter *deadLetterView `json:"deadLetter,omitempty"`
 	Created    time.Time       `json:"created"`
 	Modified   time.Time       `json:"modified"`
 	settings.SitePolicy
-}
-
-// releasedSettingsView has the fields of releases up to 0.3.0. Later settings are only in attributesView.Settings.
-type releasedSettingsView struct {
-	MaxMessages              int64 `json:"maxMessages"`
-	MaxSize                  int   `json:"maxSize"`
-	PollingWaitSeconds       int64 `json:"pollingWaitSeconds"`
-	VisibilityTimeoutSeconds int64 `json:"visibilityTimeoutSeconds"`
-	RetentionSeconds         int64 `json:"retentionSeconds"`
-	RewindSeconds            int64 `json:"rewindSeconds"`
-	MaxInFlight              int   `json:"maxInFlight"`
-	DelaySeconds             int64 `json:"delaySeconds,omitempty"`
-	MaxInFlightPerGroup      int   `json:"maxInFlightPerGroup,omitempty"`
-	MaxGroups                int   `json:"maxGroups,omitempty"`
-	DedupWindowSeconds       int64 `json:"dedupWindowSeconds,omitempty"`
-	MaxDedupIDs              int   `json:"maxDedupIds,omitempty"`
-	RetryDelaySeconds        int64 `json:"retryDelaySeconds,omitempty"`
-	MaxRetryDelaySeconds     int64 `json:"maxRetryDelaySeconds,omitempty"`
-	FIFO                     bool  `json:"fifo,omitempty"`
-	DedupByContent           bool  `json:"dedupByContent,omitempty"`
-	DedupPerGroup            bool  `json:"dedupPerGroup,omitempty"`
-	Shards                   int   `json:"shards,omitempty"`
-}
-
-func viewOfReleasedSettings(a *client.Attributes) releasedSettingsView {
-	seconds := func(d time.Duration) int64 { return int64(d / time.Second) }
-	return releasedSettingsView{
-		a.MaxMsgHeapNum, a.MaxMsgSize, seconds(a.PollingWait), seconds(a.VisibilityTimeout), seconds(a.MsgRetention), seconds(a.Rewind),
-		a.MaxInFlight, seconds(a.Delay), a.MaxInFlightPerGroup, a.MaxGroups, seconds(a.DedupWindow), a.MaxDedupIDs,
-		seconds(a.RetryDelay), seconds(a.MaxRetryDelay), a.FIFO, a.DedupByContent, a.DedupPerGroup, a.Shards,
-	}
 }
 
 type deadLetterView struct {
@@ -230,7 +198,7 @@ func showAttributes(ctx context.Context, a *app.App, q *client.Queue, address ad
 	v := attributesView{
 		Name: q.Name(), Active: at.ActiveMsgNum, Inactive: at.InactiveMsgNum, Delayed: at.DelayMsgNum, Rewindable: at.RewindMsgNum,
 		Transactional: at.Transactional, Prepared: at.PreparedMsgNum, Undecided: at.UndecidedMsgNum, PartialCounts: at.PartialCounts,
-		Oldest: at.MinMsgTime.UTC(), releasedSettingsView: viewOfReleasedSettings(at), Settings: settings.Values(list),
+		Oldest: at.MinMsgTime.UTC(), Settings: settings.Values(list),
 		discardsView: viewOfDiscards(at.Discards), addresses: address, receivesView: receives,
 		Created: at.Created.UTC(), Modified: at.Modified.UTC(), SitePolicy: settings.SitePolicies[at.Site],
 	}
