@@ -42,8 +42,8 @@ const (
 
 // Client is a client for one CMQ service. It is safe for concurrent use.
 type Client struct {
-	addresses  []Address // http:// and https://
-	tcpAddrs   []string  // host:port of the tcp:// or tcps:// endpoints
+	addresses  []httpAddress // http:// and https://
+	tcpAddrs   []string      // host:port of the tcp:// or tcps:// endpoints
 	keys       keyring
 	token      string       // of WithToken
 	identity   *webIdentity // nil without WithWebIdentity
@@ -53,7 +53,7 @@ type Client struct {
 	log        *slog.Logger
 	observer   Observer
 	endpoints  endpoints // the HTTP addresses, and which of them is in use
-	transport  Transport
+	transport  httpTransport
 	timeout    time.Duration
 	retries    int
 	clock      func() time.Time
@@ -112,13 +112,6 @@ func WithLogger(l *slog.Logger) Option {
 // WithObserver reports every operation to o, for traces and metrics.
 func WithObserver(o Observer) Option {
 	return func(c *Client) error { c.observer = o; return nil }
-}
-
-// WithTransport replaces net/http, for example with NewLeanTransport.
-//
-// Deprecated: It still works, but was meant only for the SDK itself. Use [WithHTTPClient] for proxies, certificates and tests.
-func WithTransport(t Transport) Option {
-	return func(c *Client) error { c.transport = t; return nil }
 }
 
 // WithTLS sets the TLS configuration for https:// and tcps:// endpoints, such as the trusted certificate authorities and a client
@@ -191,7 +184,7 @@ func New(endpoint, secretID, secretKey string, opts ...Option) (*Client, error) 
 	if err := c.initKeys(secretID, secretKey); err != nil {
 		return nil, err
 	}
-	if c.transport == nil {
+	if c.transport.c == nil {
 		c.transport = c.newHTTPTransport()
 	}
 	c.endpoints.init(c)
@@ -213,31 +206,32 @@ func (c *Client) Close() error {
 	}
 	c.background.wait()
 	c.keys.stopTimer()
-	return c.transport.Close()
+	c.transport.c.CloseIdleConnections()
+	return nil
 }
 
 // parseEndpoint validates and parses an HTTP endpoint.
-func parseEndpoint(endpoint string) (Address, error) {
+func parseEndpoint(endpoint string) (httpAddress, error) {
 	const wrong = "endpoint %q is not of the form http://HOST:PORT, https://HOST:PORT or tcp://HOST:PORT"
 	if !strings.Contains(endpoint, "://") {
 		if _, err := parseEndpoint("http://" + endpoint); err == nil {
-			return Address{}, fmt.Errorf(wrong+"; did you mean http://%s?", endpoint, endpoint)
+			return httpAddress{}, fmt.Errorf(wrong+"; did you mean http://%s?", endpoint, endpoint)
 		}
-		return Address{}, fmt.Errorf(wrong, endpoint)
+		return httpAddress{}, fmt.Errorf(wrong, endpoint)
 	}
 	u, err := url.Parse(endpoint)
 	if err != nil {
-		return Address{}, fmt.Errorf("endpoint %q: %w", endpoint, err)
+		return httpAddress{}, fmt.Errorf("endpoint %q: %w", endpoint, err)
 	}
 	if (u.Scheme != "http" && u.Scheme != "https") || u.Host == "" || u.RawQuery != "" || u.User != nil {
-		return Address{}, fmt.Errorf(wrong, endpoint)
+		return httpAddress{}, fmt.Errorf(wrong, endpoint)
 	}
 	path := u.EscapedPath()
 	if path == "" || path == "/" {
 		path = defaultPath
 	}
 	host := strings.ToLower(u.Host)
-	return Address{URL: u.Scheme + "://" + host + path, Host: host, Path: path, TLS: u.Scheme == "https"}, nil
+	return httpAddress{URL: u.Scheme + "://" + host + path, Host: host, Path: path, TLS: u.Scheme == "https"}, nil
 }
 
 // retrySafety says after which failures an action may be retried.

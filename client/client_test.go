@@ -1,6 +1,7 @@
 package client_test
 
 import (
+	"bytes"
 	"context"
 	"crypto/hmac"
 	"crypto/sha256"
@@ -8,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -83,71 +85,63 @@ func newClient(t testing.TB, endpoint string, opts ...client.Option) *client.Cli
 	return c
 }
 
-// transports runs f with each transport.
-func transports(t *testing.T, f func(t *testing.T, opts ...client.Option)) {
-	t.Run("net/http", func(t *testing.T) { f(t) })
-	t.Run("lean", func(t *testing.T) { f(t, client.WithTransport(client.NewLeanTransport())) })
-}
-
 func TestMessageActions(t *testing.T) {
 	bodies := []string{"hello world & =+", "你好", "a \"quoted\" \\ line\n", "@all", strings.Repeat("x", 60000)}
-	transports(t, func(t *testing.T, opts ...client.Option) {
-		var last url.Values
-		var next string
-		srv := service(t, func(f url.Values) string { last = f; return next })
-		q := newClient(t, srv.URL, opts...).Queue("orders")
-		ctx := t.Context()
+	var last url.Values
+	var next string
+	srv := service(t, func(f url.Values) string { last = f; return next })
+	q := newClient(t, srv.URL).Queue("orders")
+	ctx := t.Context()
 
-		for _, body := range bodies {
-			next = `{"code":0,"message":"","requestId":"7","msgId":"281474976710657"}`
-			id, err := q.SendDelayed(ctx, body, 1500*time.Millisecond)
-			require.NoError(t, err)
-			require.Equal(t, "281474976710657", id)
-			require.Equal(t, body, last.Get("msgBody"))
-			require.Equal(t, "2", last.Get("delaySeconds"), "a delay is rounded up")
-			require.Equal(t, "SendMessage", last.Get("Action"))
-		}
-
-		next = `{"code":0,"message":"","requestId":"1","msgList":[{"msgId":"1"},{"msgId":"2"},{"msgId":"3"},{"msgId":"4"},{"msgId":"5"}]}`
-		ids, err := q.BatchSend(ctx, bodies, 0)
+	for _, body := range bodies {
+		next = `{"code":0,"message":"","requestId":"7","msgId":"281474976710657"}`
+		id, err := q.SendDelayed(ctx, body, 1500*time.Millisecond)
 		require.NoError(t, err)
-		require.Equal(t, []string{"1", "2", "3", "4", "5"}, ids)
-		require.Equal(t, bodies[1], last.Get("msgBody.2"))
-		require.False(t, last.Has("delaySeconds"))
+		require.Equal(t, "281474976710657", id)
+		require.Equal(t, body, last.Get("msgBody"))
+		require.Equal(t, "2", last.Get("delaySeconds"), "a delay is rounded up")
+		require.Equal(t, "SendMessage", last.Get("Action"))
+	}
 
-		next = `{"code":0,"message":"","requestId":"1","msgBody":"a \"b\"\n\u4f60","msgId":"5","receiptHandle":"6","enqueueTime":1700000000,"firstDequeueTime":1700000001,"nextVisibleTime":1700000031,"dequeueCount":2}`
-		m, err := q.Receive(ctx, 3*time.Second)
+	next = `{"code":0,"message":"","requestId":"1","msgList":[{"msgId":"1"},{"msgId":"2"},{"msgId":"3"},{"msgId":"4"},{"msgId":"5"}]}`
+	ids, err := q.BatchSend(ctx, bodies, 0)
+	require.NoError(t, err)
+	require.Equal(t, []string{"1", "2", "3", "4", "5"}, ids)
+	require.Equal(t, bodies[1], last.Get("msgBody.2"))
+	require.False(t, last.Has("delaySeconds"))
+
+	next = `{"code":0,"message":"","requestId":"1","msgBody":"a \"b\"\n\u4f60","msgId":"5","receiptHandle":"6","enqueueTime":1700000000,"firstDequeueTime":1700000001,"nextVisibleTime":1700000031,"dequeueCount":2}`
+	m, err := q.Receive(ctx, 3*time.Second)
+	require.NoError(t, err)
+	require.Equal(t, &client.Message{ID: "5", Handle: "6", Body: "a \"b\"\n你", Enqueued: time.Unix(1700000000, 0),
+		FirstDequeue: time.Unix(1700000001, 0), NextVisible: time.Unix(1700000031, 0), DequeueCount: 2}, m)
+	require.Equal(t, "3", last.Get("pollingWaitSeconds"))
+
+	for _, members := range []string{`"msgBody":"\ufffd","msgBodyBase64":"/w=="`, `"msgBodyBase64":"/w==","msgBody":"\ufffd"`} {
+		next = `{"code":0,"message":"","requestId":"1",` + members + `,"msgId":"5","receiptHandle":"6"}`
+		m, err = q.Receive(ctx, 0)
 		require.NoError(t, err)
-		require.Equal(t, &client.Message{ID: "5", Handle: "6", Body: "a \"b\"\n你", Enqueued: time.Unix(1700000000, 0),
-			FirstDequeue: time.Unix(1700000001, 0), NextVisible: time.Unix(1700000031, 0), DequeueCount: 2}, m)
-		require.Equal(t, "3", last.Get("pollingWaitSeconds"))
+		require.Equal(t, "\xff", m.Body, "the exact bytes count, wherever they stand")
+	}
+	next = `{"code":0,"message":"","requestId":"1","msgBodyBase64":"?","msgId":"5","receiptHandle":"6"}`
+	_, err = q.Receive(ctx, 0)
+	require.ErrorContains(t, err, "not valid base64")
 
-		for _, members := range []string{`"msgBody":"\ufffd","msgBodyBase64":"/w=="`, `"msgBodyBase64":"/w==","msgBody":"\ufffd"`} {
-			next = `{"code":0,"message":"","requestId":"1",` + members + `,"msgId":"5","receiptHandle":"6"}`
-			m, err = q.Receive(ctx, 0)
-			require.NoError(t, err)
-			require.Equal(t, "\xff", m.Body, "the exact bytes count, wherever they stand")
-		}
-		next = `{"code":0,"message":"","requestId":"1","msgBodyBase64":"?","msgId":"5","receiptHandle":"6"}`
-		_, err = q.Receive(ctx, 0)
-		require.ErrorContains(t, err, "not valid base64")
+	next = `{"code":0,"message":"","requestId":"1","msgInfoList":[{"msgBody":"x","msgId":"5","receiptHandle":"6","dequeueCount":1,"more":[1,{"a":null}]},` +
+		`{"msgBody":"y","msgId":"7","receiptHandle":"8","originalQueueId":"queue-00000009","originalEnqueueTime":1600000000,"originalDequeueCount":3}]}`
+	ms, err := q.BatchReceive(ctx, 16, client.QueueWait)
+	require.NoError(t, err)
+	require.Len(t, ms, 2)
+	require.Equal(t, "y", ms[1].Body)
+	require.Nil(t, ms[0].Origin)
+	require.Equal(t, &client.Origin{QueueID: "queue-00000009", Enqueued: time.Unix(1600000000, 0), DequeueCount: 3}, ms[1].Origin)
+	require.Equal(t, "16", last.Get("numOfMsg"))
+	require.False(t, last.Has("pollingWaitSeconds"))
 
-		next = `{"code":0,"message":"","requestId":"1","msgInfoList":[{"msgBody":"x","msgId":"5","receiptHandle":"6","dequeueCount":1,"more":[1,{"a":null}]},` +
-			`{"msgBody":"y","msgId":"7","receiptHandle":"8","originalQueueId":"queue-00000009","originalEnqueueTime":1600000000,"originalDequeueCount":3}]}`
-		ms, err := q.BatchReceive(ctx, 16, client.QueueWait)
-		require.NoError(t, err)
-		require.Len(t, ms, 2)
-		require.Equal(t, "y", ms[1].Body)
-		require.Nil(t, ms[0].Origin)
-		require.Equal(t, &client.Origin{QueueID: "queue-00000009", Enqueued: time.Unix(1600000000, 0), DequeueCount: 3}, ms[1].Origin)
-		require.Equal(t, "16", last.Get("numOfMsg"))
-		require.False(t, last.Has("pollingWaitSeconds"))
-
-		next = `{"code":0,"message":"","requestId":"1"}`
-		require.NoError(t, q.Delete(ctx, "6"))
-		require.NoError(t, q.BatchDelete(ctx, []string{"6", "8"}))
-		require.Equal(t, "8", last.Get("receiptHandle.2"))
-	})
+	next = `{"code":0,"message":"","requestId":"1"}`
+	require.NoError(t, q.Delete(ctx, "6"))
+	require.NoError(t, q.BatchDelete(ctx, []string{"6", "8"}))
+	require.Equal(t, "8", last.Get("receiptHandle.2"))
 }
 
 func TestRefusals(t *testing.T) {
@@ -236,76 +230,70 @@ func TestManagement(t *testing.T) {
 // A throttled request is rejected before it has any effect, so every action may be retried. After a broken connection it is unknown
 // whether a send was stored, so a send is not retried, but a read is.
 func TestRetriesOnlyWhereSafe(t *testing.T) {
-	transports(t, func(t *testing.T, opts ...client.Option) {
-		var calls atomic.Int32
-		srv := service(t, func(url.Values) string {
-			if calls.Add(1) == 1 {
-				return `{"code":4420,"message":"(10250)qps throttling","requestId":"1"}`
-			}
-			return `{"code":0,"message":"","requestId":"1","msgId":"5"}`
-		})
-		_, err := newClient(t, srv.URL, opts...).Queue("q").Send(t.Context(), "x")
-		require.NoError(t, err)
-		require.EqualValues(t, 2, calls.Load())
+	var calls atomic.Int32
+	srv := service(t, func(url.Values) string {
+		if calls.Add(1) == 1 {
+			return `{"code":4420,"message":"(10250)qps throttling","requestId":"1"}`
+		}
+		return `{"code":0,"message":"","requestId":"1","msgId":"5"}`
 	})
-	transports(t, func(t *testing.T, opts ...client.Option) {
-		var calls atomic.Int32
-		srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			calls.Add(1)
-			panic(http.ErrAbortHandler)
-		}))
-		defer srv.Close()
-		c := newClient(t, srv.URL, append(opts, client.WithRetries(2))...)
-		_, err := c.Queue("q").Send(t.Context(), "x")
-		var broken *client.TransportError
-		require.ErrorAs(t, err, &broken)
-		require.True(t, broken.Sent)
-		require.EqualValues(t, 1, calls.Load())
-		_, err = c.Queue("q").Attributes(t.Context())
-		require.ErrorAs(t, err, &broken)
-		require.EqualValues(t, 4, calls.Load())
-	})
+	_, err := newClient(t, srv.URL).Queue("q").Send(t.Context(), "x")
+	require.NoError(t, err)
+	require.EqualValues(t, 2, calls.Load())
+
+	calls.Store(0)
+	srv = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		calls.Add(1)
+		panic(http.ErrAbortHandler)
+	}))
+	defer srv.Close()
+	c := newClient(t, srv.URL, client.WithRetries(2))
+	_, err = c.Queue("q").Send(t.Context(), "x")
+	var broken *client.TransportError
+	require.ErrorAs(t, err, &broken)
+	require.True(t, broken.Sent)
+	require.EqualValues(t, 1, calls.Load())
+	_, err = c.Queue("q").Attributes(t.Context())
+	require.ErrorAs(t, err, &broken)
+	require.EqualValues(t, 4, calls.Load())
 }
 
 func TestUnreachableEndpointIsSkipped(t *testing.T) {
 	const dead = "http://127.0.0.1:1"
-	transports(t, func(t *testing.T, opts ...client.Option) {
-		srv := service(t, func(url.Values) string { return `{"code":0,"message":"","requestId":"1","msgId":"5"}` })
-		c := newClient(t, dead, append(opts, client.WithEndpoints(srv.URL))...)
-		_, err := c.Queue("q").Send(t.Context(), "x")
-		require.NoError(t, err)
+	srv := service(t, func(url.Values) string { return `{"code":0,"message":"","requestId":"1","msgId":"5"}` })
+	c := newClient(t, dead, client.WithEndpoints(srv.URL))
+	_, err := c.Queue("q").Send(t.Context(), "x")
+	require.NoError(t, err)
 
-		c = newClient(t, dead, append(opts, client.WithRetries(1))...)
-		_, err = c.Queue("q").Send(t.Context(), "x")
-		var broken *client.TransportError
-		require.ErrorAs(t, err, &broken)
-		require.False(t, broken.Sent)
-	})
+	c = newClient(t, dead, client.WithRetries(1))
+	_, err = c.Queue("q").Send(t.Context(), "x")
+	var broken *client.TransportError
+	require.ErrorAs(t, err, &broken)
+	require.False(t, broken.Sent)
 }
 
 func TestContextEndsTheWait(t *testing.T) {
-	transports(t, func(t *testing.T, opts ...client.Option) {
-		asked := make(chan struct{})
-		release := make(chan struct{})
-		srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			close(asked)
-			<-release
-		}))
-		defer srv.Close()
-		defer close(release)
-		ctx, cancel := context.WithCancel(t.Context())
-		go func() { <-asked; cancel() }()
-		_, err := newClient(t, srv.URL, opts...).Queue("q").Receive(ctx, 30*time.Second)
-		require.ErrorIs(t, err, context.Canceled)
-	})
-	transports(t, func(t *testing.T, opts ...client.Option) {
-		release := make(chan struct{})
-		srv := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { <-release }))
-		defer srv.Close()
-		defer close(release)
-		_, err := newClient(t, srv.URL, append(opts, client.WithTimeout(20*time.Millisecond))...).Queue("q").Send(t.Context(), "x")
-		require.ErrorIs(t, err, context.DeadlineExceeded)
-	})
+	asked := make(chan struct{})
+	release := make(chan struct{})
+	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		close(asked)
+		<-release
+	}))
+	defer srv.Close()
+	defer close(release)
+	ctx, cancel := context.WithCancel(t.Context())
+	go func() { <-asked; cancel() }()
+	_, err := newClient(t, srv.URL).Queue("q").Receive(ctx, 30*time.Second)
+	require.ErrorIs(t, err, context.Canceled)
+}
+
+func TestTimeoutEndsTheWait(t *testing.T) {
+	release := make(chan struct{})
+	srv := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { <-release }))
+	defer srv.Close()
+	defer close(release)
+	_, err := newClient(t, srv.URL, client.WithTimeout(20*time.Millisecond)).Queue("q").Send(t.Context(), "x")
+	require.ErrorIs(t, err, context.DeadlineExceeded)
 }
 
 func TestAnswersThatAreNotCMQ(t *testing.T) {
@@ -331,42 +319,30 @@ func TestAnswersThatAreNotCMQ(t *testing.T) {
 		})
 	}
 	t.Run("status 502", func(t *testing.T) {
-		transports(t, func(t *testing.T, opts ...client.Option) {
-			srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(502) }))
-			defer srv.Close()
-			_, err := newClient(t, srv.URL, append(opts, client.WithRetries(0))...).Queue("q").Send(t.Context(), "x")
-			require.ErrorContains(t, err, "502")
-		})
+		srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(502) }))
+		defer srv.Close()
+		_, err := newClient(t, srv.URL, client.WithRetries(0)).Queue("q").Send(t.Context(), "x")
+		require.ErrorContains(t, err, "502")
 	})
 }
 
-// The test covers chunked responses, responses that end with the connection, and responses with a Content-Length.
-func TestLeanTransportReadsEveryFraming(t *testing.T) {
-	long := strings.Repeat("b", 100_000)
-	srv := service(t, func(url.Values) string { // beyond 2 KB net/http chunks an answer of unknown length
-		return `{"code":0,"message":"","requestId":"1","msgBody":"` + long + `","msgId":"5","receiptHandle":"6"}`
-	})
-	q := newClient(t, srv.URL, client.WithTransport(client.NewLeanTransport())).Queue("q")
-	for range 3 {
-		m, err := q.Receive(t.Context(), 0)
-		require.NoError(t, err)
-		require.Equal(t, long, m.Body)
+// servedBy is an http.RoundTripper that answers a form without a network.
+type servedBy func(ctx context.Context, host string, form []byte) (response []byte, err error)
+
+// errRefused is the error for a host that is down.
+var errRefused = &net.OpError{Op: "dial", Err: errors.New("connection refused")}
+
+func (serve servedBy) RoundTrip(r *http.Request) (*http.Response, error) {
+	form, _ := io.ReadAll(r.Body) // it is in memory
+	response, err := serve(r.Context(), r.URL.Host, form)
+	if err != nil {
+		return nil, err
 	}
-	closing := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		conn, buf, err := w.(http.Hijacker).Hijack()
-		if err == nil {
-			io.WriteString(buf, "HTTP/1.0 200 OK\r\n\r\n"+`{"code":0,"msgId":"5"}`)
-			buf.Flush()
-			conn.Close()
-		}
-	}))
-	defer closing.Close()
-	q = newClient(t, closing.URL, client.WithTransport(client.NewLeanTransport())).Queue("q")
-	for range 2 {
-		id, err := q.Send(t.Context(), "x")
-		require.NoError(t, err)
-		require.Equal(t, "5", id)
-	}
+	return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(bytes.NewReader(response))}, nil
+}
+
+func withService(serve servedBy) client.Option {
+	return client.WithHTTPClient(&http.Client{Transport: serve})
 }
 
 // roundTripper counts the requests that go through it.
@@ -401,18 +377,14 @@ func TestNewRefusesBadEndpoints(t *testing.T) {
 	require.False(t, errors.Is(err, client.ErrSignature))
 }
 
-func BenchmarkTransport(b *testing.B) {
+func BenchmarkSendOverHTTP(b *testing.B) {
 	srv := service(b, func(url.Values) string { return `{"code":0,"message":"","requestId":"1","msgId":"5"}` })
-	for name, opts := range map[string][]client.Option{"net-http": nil, "lean": {client.WithTransport(client.NewLeanTransport())}} {
-		b.Run(name, func(b *testing.B) {
-			q := newClient(b, srv.URL, opts...).Queue("q")
-			body := strings.Repeat("x", 1024)
-			b.ReportAllocs()
-			for b.Loop() {
-				if _, err := q.Send(b.Context(), body); err != nil {
-					b.Fatal(err)
-				}
-			}
-		})
+	q := newClient(b, srv.URL).Queue("q")
+	body := strings.Repeat("x", 1024)
+	b.ReportAllocs()
+	for b.Loop() {
+		if _, err := q.Send(b.Context(), body); err != nil {
+			b.Fatal(err)
+		}
 	}
 }

@@ -2,7 +2,6 @@ package client_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -11,8 +10,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/opencmq/cmq/client"
 )
 
 // hosts simulates the machines of a service, and unrelated machines. Each host has its own list of nodes; a host without an entry is
@@ -29,30 +26,28 @@ func (h *hosts) set(nodes map[string]string) {
 	h.nodes = nodes
 }
 
-func (h *hosts) RoundTrip(_ context.Context, a client.Address, form, dst []byte) ([]byte, error) {
+func (h *hosts) respond(_ context.Context, host string, form []byte) ([]byte, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	names, on := h.nodes[a.Host]
+	names, on := h.nodes[host]
 	if !on {
-		return dst, client.NotSent(errors.New("connection refused"))
+		return nil, errRefused
 	}
 	if strings.Contains(string(form), "ListEndpoint") {
-		return fmt.Appendf(dst, `{"code":0,"message":"","http":["%s"]}`, strings.Join(strings.Fields(names), `","`)), nil
+		return fmt.Appendf(nil, `{"code":0,"message":"","http":["%s"]}`, strings.Join(strings.Fields(names), `","`)), nil
 	}
 	if len(form) > 0 { // an empty form is a probe of the round-trip time
-		h.asked = append(h.asked, a.Host)
+		h.asked = append(h.asked, host)
 	}
-	return append(dst, `{"code":0,"message":"","msgId":"5"}`...), nil
+	return []byte(`{"code":0,"message":"","msgId":"5"}`), nil
 }
-
-func (h *hosts) Close() error { return nil }
 
 // TestNodesThatCameLaterAreUsed checks that the client uses discovered nodes when all configured endpoints are gone. It must not use
 // unreachable nodes, or nodes of another service.
 func TestNodesThatCameLaterAreUsed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := new(hosts)
-		c := newClient(t, "http://a:1", client.WithTransport(h))
+		c := newClient(t, "http://a:1", withService(h.respond))
 		send := func(want string) {
 			_, err := c.Queue("q").Send(t.Context(), "x")
 			require.NoError(t, err)

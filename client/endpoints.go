@@ -48,7 +48,7 @@ type choice struct{ *endpoint }
 
 // endpoint is one HTTP address, with its health.
 type endpoint struct {
-	Address
+	httpAddress
 	near.Status
 	inFlight     atomic.Int32 // number of requests in flight
 	lastResponse atomic.Int64 // time of the last response, or of the first request after being idle; nanoseconds since created
@@ -70,8 +70,8 @@ func (s *endpoints) init(c *Client) {
 	}
 }
 
-func newEndpoint(a Address) *endpoint {
-	e := &endpoint{Address: a}
+func newEndpoint(a httpAddress) *endpoint {
+	e := &endpoint{httpAddress: a}
 	e.ctx, e.cancel = context.WithCancel(context.Background())
 	return e
 }
@@ -97,7 +97,7 @@ func (s *endpoints) after(e *endpoint) []*endpoint {
 // roundTrip sends a request to e. The request fails with errHung if a probe finds that e hangs.
 func (s *endpoints) roundTrip(ctx context.Context, e *endpoint, form, dst []byte) ([]byte, error) {
 	if len(*s.list.Load()) == 1 {
-		return s.c.transport.RoundTrip(ctx, e.Address, form, dst)
+		return s.c.transport.roundTrip(ctx, e.httpAddress, form, dst)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -105,7 +105,7 @@ func (s *endpoints) roundTrip(ctx context.Context, e *endpoint, form, dst []byte
 	defer e.inFlight.Add(-1)
 	defer context.AfterFunc(life, cancel)()
 	s.watch()
-	answer, err := s.c.transport.RoundTrip(ctx, e.Address, form, dst)
+	answer, err := s.c.transport.roundTrip(ctx, e.httpAddress, form, dst)
 	switch {
 	case err == nil:
 		e.noteResponse(s)
@@ -113,7 +113,7 @@ func (s *endpoints) roundTrip(ctx context.Context, e *endpoint, form, dst []byte
 	case life.Err() != nil && wasSent(err):
 		err = errHung
 	case life.Err() != nil:
-		err = NotSent(errHung)
+		err = notSent{errHung}
 	}
 	return answer, err
 }
@@ -219,7 +219,7 @@ func (s *endpoints) findResponsive(ctx context.Context, e *endpoint) *endpoint {
 
 // responds reports whether an endpoint gives any response. The request has no action, so the server executes nothing.
 func (s *endpoints) responds(ctx context.Context, e *endpoint) bool {
-	_, err := s.c.transport.RoundTrip(ctx, e.Address, nil, nil)
+	_, err := s.c.transport.roundTrip(ctx, e.httpAddress, nil, nil)
 	if err == nil {
 		e.noteResponse(s)
 	}

@@ -32,16 +32,14 @@ func stored(url.Values) string { return `{"code":0,"message":"","requestId":"1",
 // is not retried.
 func TestHangingEndpointIsLeft(t *testing.T) {
 	t.Parallel()
-	transports(t, func(t *testing.T, opts ...client.Option) {
-		c := newClient(t, hanging(t).URL, append(opts, client.WithEndpoints(service(t, stored).URL), client.WithTimeout(time.Minute))...)
-		_, err := c.Queue("q").Send(t.Context(), "x")
-		var broken *client.TransportError
-		require.ErrorAs(t, err, &broken)
-		require.True(t, broken.Sent)
-		require.ErrorContains(t, err, "does not respond, while other servers do")
-		_, err = c.Queue("q").Send(t.Context(), "x")
-		require.NoError(t, err)
-	})
+	c := newClient(t, hanging(t).URL, client.WithEndpoints(service(t, stored).URL), client.WithTimeout(time.Minute))
+	_, err := c.Queue("q").Send(t.Context(), "x")
+	var broken *client.TransportError
+	require.ErrorAs(t, err, &broken)
+	require.True(t, broken.Sent)
+	require.ErrorContains(t, err, "does not respond, while other servers do")
+	_, err = c.Queue("q").Send(t.Context(), "x")
+	require.NoError(t, err)
 }
 
 // If no server answers, the client itself may be cut off from the network, so the request keeps waiting.
@@ -74,32 +72,28 @@ func TestSlowEndpointIsNotLeft(t *testing.T) {
 
 // A server that reports that it is unavailable has executed nothing, so even a send is retried, at the next server.
 func TestUnavailableEndpointIsLeft(t *testing.T) {
-	transports(t, func(t *testing.T, opts ...client.Option) {
-		var asked atomic.Int32
-		away := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			asked.Add(1)
-			w.WriteHeader(http.StatusServiceUnavailable)
-			io.WriteString(w, `{"code":4420,"message":"(10250)this server has no contact with the others, please try another one","requestId":"1"}`)
-		}))
-		defer away.Close()
-		c := newClient(t, away.URL, append(opts, client.WithEndpoints(service(t, stored).URL))...)
-		for range 3 {
-			_, err := c.Queue("q").Send(t.Context(), "x")
-			require.NoError(t, err)
-		}
-		require.EqualValues(t, 1, asked.Load())
-	})
-	transports(t, func(t *testing.T, opts ...client.Option) {
-		proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			w.WriteHeader(http.StatusServiceUnavailable)
-			io.WriteString(w, "<html>no healthy upstream</html>")
-		}))
-		defer proxy.Close()
-		_, err := newClient(t, proxy.URL, append(opts, client.WithRetries(0))...).Queue("q").Send(t.Context(), "x")
-		var broken *client.TransportError
-		require.ErrorAs(t, err, &broken)
-		require.True(t, broken.Sent, "nobody knows what is behind a proxy")
-	})
+	var asked atomic.Int32
+	away := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		asked.Add(1)
+		w.WriteHeader(http.StatusServiceUnavailable)
+		io.WriteString(w, `{"code":4420,"message":"(10250)this server has no contact with the others, please try another one","requestId":"1"}`)
+	}))
+	defer away.Close()
+	c := newClient(t, away.URL, client.WithEndpoints(service(t, stored).URL))
+	for range 3 {
+		_, err := c.Queue("q").Send(t.Context(), "x")
+		require.NoError(t, err)
+	}
+	require.EqualValues(t, 1, asked.Load())
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusServiceUnavailable)
+		io.WriteString(w, "<html>no healthy upstream</html>")
+	}))
+	defer proxy.Close()
+	_, err := newClient(t, proxy.URL, client.WithRetries(0)).Queue("q").Send(t.Context(), "x")
+	var broken *client.TransportError
+	require.ErrorAs(t, err, &broken)
+	require.True(t, broken.Sent, "nobody knows what is behind a proxy")
 }
 
 // When all servers fail, the client returns the error of the server that gave a reason, and not that of a server that is down and
@@ -107,18 +101,16 @@ func TestUnavailableEndpointIsLeft(t *testing.T) {
 func TestMostInformativeFailureIsReturned(t *testing.T) {
 	t.Parallel()
 	const off = "http://127.0.0.1:1"
-	transports(t, func(t *testing.T, opts ...client.Option) {
-		away := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			w.WriteHeader(http.StatusServiceUnavailable)
-			io.WriteString(w, `{"code":4420,"message":"(10250)this server has no contact with the others, please try another one","requestId":"1"}`)
-		}))
-		defer away.Close()
-		for _, all := range [][]string{{off, away.URL, off}, {away.URL, off, off}, {off, off, away.URL}} {
-			_, err := newClient(t, all[0], append(opts, client.WithEndpoints(all[1:]...))...).Queue("q").Send(t.Context(), "x")
-			var broken *client.TransportError
-			require.ErrorAs(t, err, &broken)
-			require.False(t, broken.Sent)
-			require.ErrorContains(t, err, "no contact with the others")
-		}
-	})
+	away := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusServiceUnavailable)
+		io.WriteString(w, `{"code":4420,"message":"(10250)this server has no contact with the others, please try another one","requestId":"1"}`)
+	}))
+	defer away.Close()
+	for _, all := range [][]string{{off, away.URL, off}, {away.URL, off, off}, {off, off, away.URL}} {
+		_, err := newClient(t, all[0], client.WithEndpoints(all[1:]...)).Queue("q").Send(t.Context(), "x")
+		var broken *client.TransportError
+		require.ErrorAs(t, err, &broken)
+		require.False(t, broken.Sent)
+		require.ErrorContains(t, err, "no contact with the others")
+	}
 }

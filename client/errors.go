@@ -157,16 +157,11 @@ func (e *TransportError) Error() string {
 // Unwrap returns the cause, for example context.DeadlineExceeded.
 func (e *TransportError) Unwrap() error { return e.Err }
 
-// notSent marks an error of a Transport that happened before anything was written.
+// notSent marks the error of a request that was not executed: no byte of it was sent, or the server has said that it
+// did nothing.
 type notSent struct{ error }
 
 func (e notSent) Unwrap() error { return e.error }
-
-// NotSent wraps an error of a Transport to show that the request was not executed: no byte of it was sent, or the server has said
-// that it did nothing.
-//
-// Deprecated: Only a [Transport] needs it.
-func NotSent(err error) error { return notSent{err} }
 
 func wasSent(err error) bool {
 	return !errors.As(err, new(notSent))

@@ -2,7 +2,6 @@ package client_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -76,27 +75,25 @@ func (s *twoSites) serve(host, queue string) (id uint64, on bool) {
 	return uint64(host[0]-'a'+1)*10 + uint64(host[1]-'0'), on
 }
 
-func (s *twoSites) RoundTrip(_ context.Context, a client.Address, form, dst []byte) ([]byte, error) {
+func (s *twoSites) respond(_ context.Context, host string, form []byte) ([]byte, error) {
 	params, _ := url.ParseQuery(string(form))
-	id, on := s.serve(a.Host, params.Get("queueName"))
+	id, on := s.serve(host, params.Get("queueName"))
 	own, other := `["`+strings.Join(siteHosts[:3], `","`)+`"]`, `["`+strings.Join(siteHosts[3:], `","`)+`"]`
-	if a.Host[0] == 'b' {
+	if host[0] == 'b' {
 		own, other = other, own
 	}
 	switch action := params.Get("Action"); {
 	case !on:
-		return dst, client.NotSent(errors.New("connection refused"))
+		return nil, errRefused
 	case action == "QueryQueueRoute":
-		return fmt.Appendf(dst, `{"code":0,"addr":%s,"otherSiteAddr":%s}`, own, other), nil
+		return fmt.Appendf(nil, `{"code":0,"addr":%s,"otherSiteAddr":%s}`, own, other), nil
 	case action == "ListEndpoint":
-		return fmt.Appendf(dst, `{"code":0,"http":%s,"otherSiteHttp":%s}`, own, other), nil
+		return fmt.Appendf(nil, `{"code":0,"http":%s,"otherSiteHttp":%s}`, own, other), nil
 	case id == 0:
-		return append(dst, `{"code":6000,"message":"(11360)this needs the other site"}`...), nil
+		return []byte(`{"code":6000,"message":"(11360)this needs the other site"}`), nil
 	}
-	return fmt.Appendf(dst, `{"code":0,"message":"","msgId":"%d"}`, id), nil
+	return fmt.Appendf(nil, `{"code":0,"message":"","msgId":"%d"}`, id), nil
 }
-
-func (s *twoSites) Close() error { return nil }
 
 // siteClient is a client of twoSites.
 type siteClient struct {
@@ -132,7 +129,7 @@ func atTwoSites(t *testing.T, f func(t *testing.T, c siteClient)) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := &twoSites{net: tcptest.NewNetwork(), trips: map[string]time.Duration{}}
-				opts := append(way.opts, client.WithTransport(s), client.WithDialer(s.net.Dial))
+				opts := append(way.opts, withService(s.respond), client.WithDialer(s.net.Dial))
 				for _, host := range siteHosts[1:] {
 					opts = append(opts, client.WithEndpoints(way.scheme+host))
 				}
@@ -198,7 +195,7 @@ func TestQueueGoesToTheSiteThatServesIt(t *testing.T) {
 func TestOtherSiteIsDiscovered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &twoSites{net: tcptest.NewNetwork(), trips: map[string]time.Duration{}}
-		c := siteClient{s, newClient(t, "http://a1:1", client.WithTransport(s)), t}
+		c := siteClient{s, newClient(t, "http://a1:1", withService(s.respond)), t}
 		c.start('a', 1, 1, 1)
 		c.start('b', 25, 25, 25)
 		require.Equal(t, "11", c.acceptedByAfter(63, "q"))

@@ -15,10 +15,10 @@ import (
 // delays is a service whose host a answers probes, sends and receives after these times. Host b always answers after the time other.
 type delays struct{ probe, send, receive, other time.Duration }
 
-func (d delays) RoundTrip(ctx context.Context, a client.Address, form, dst []byte) ([]byte, error) {
+func (d delays) respond(ctx context.Context, host string, form []byte) ([]byte, error) {
 	delay, answer := d.receive, `{"code":7000,"message":"(10200)no message"}`
 	switch {
-	case a.Host != "a:1":
+	case host != "a:1":
 		delay, answer = d.other, stored(nil)
 	case len(form) == 0:
 		delay = d.probe
@@ -27,13 +27,11 @@ func (d delays) RoundTrip(ctx context.Context, a client.Address, form, dst []byt
 	}
 	select {
 	case <-time.After(delay):
-		return append(dst, answer...), nil
+		return []byte(answer), nil
 	case <-ctx.Done():
-		return dst, ctx.Err()
+		return nil, ctx.Err()
 	}
 }
-
-func (delays) Close() error { return nil }
 
 // A late probe alone does not end the polls that wait at an endpoint. A frozen endpoint is still left soon.
 func TestLateProbe(t *testing.T) {
@@ -51,7 +49,7 @@ func TestLateProbe(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c := newClient(t, "http://a:1", client.WithEndpoints("http://b:1"), client.WithTransport(row.delays))
+				c := newClient(t, "http://a:1", client.WithEndpoints("http://b:1"), withService(row.delays.respond))
 				q, began, ended := c.Queue("q"), time.Now(), make(chan error, row.polls)
 				go q.Send(t.Context(), "x")
 				for range row.polls {

@@ -86,7 +86,7 @@ func newTCPCarrier(c *Client) *tcpCarrier {
 		dial = func(ctx context.Context, addr string) (net.Conn, error) { return d.DialContext(ctx, "tcp", addr) }
 	}
 	if len(c.tcpAddrs) == 0 { // discovered TCP addresses use TLS if all HTTP endpoints do
-		c.settings.useTLS = !slices.ContainsFunc(c.addresses, func(a Address) bool { return !a.TLS })
+		c.settings.useTLS = !slices.ContainsFunc(c.addresses, func(a httpAddress) bool { return !a.TLS })
 	}
 	if c.settings.useTLS {
 		dial = dialTLS(dial, c.settings.tls, c.tcpAddrs)

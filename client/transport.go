@@ -12,23 +12,15 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"slices"
+	"time"
 )
 
-// Transport sends one form to an endpoint and returns the body of the response. An error wrapped with NotSent means that the request
-// was not executed; after any other error it may have been. Implementations must be safe for concurrent use.
-//
-// Deprecated: It still works, but was meant only for the SDK itself. Use [WithHTTPClient] for proxies, certificates and tests.
-type Transport interface {
-	// RoundTrip appends the response body to dst and returns the extended slice.
-	RoundTrip(ctx context.Context, to Address, form, dst []byte) ([]byte, error)
-	// Close closes idle connections.
-	Close() error
-}
+// maxIdleTime is how long an idle connection may be reused. Servers close idle connections after a minute or more, and a request
+// written to a closing connection would have an unknown outcome.
+const maxIdleTime = 30 * time.Second
 
-// Address is a parsed HTTP endpoint.
-//
-// Deprecated: Only a [Transport] needs it.
-type Address struct {
+// httpAddress is a parsed HTTP endpoint.
+type httpAddress struct {
 	URL  string // "http://127.0.0.1:7670/v2/index.php"
 	Host string // "127.0.0.1:7670" as signed and sent in the Host header
 	Path string // "/v2/index.php" as signed and sent
@@ -38,7 +30,7 @@ type Address struct {
 // maxAnswer limits the size of a response. The largest valid response has sixteen bodies of 1 MiB, with each byte escaped to six.
 const maxAnswer = 128 << 20
 
-// httpTransport is the default: net/http, with its proxies, TLS and HTTP/2.
+// httpTransport sends requests through net/http, with its proxies, TLS and HTTP/2.
 type httpTransport struct {
 	c         *http.Client
 	diagnosis tlsDiagnosis // has the client's TLS configuration, if it is known
@@ -52,13 +44,15 @@ func (c *Client) newHTTPTransport() httpTransport {
 	if c.settings.tls != nil {
 		t.TLSClientConfig = c.settings.tls.Clone()
 	}
-	if slices.ContainsFunc(c.addresses, func(a Address) bool { return a.TLS }) {
+	if slices.ContainsFunc(c.addresses, func(a httpAddress) bool { return a.TLS }) {
 		t.DialContext = keepingAlerts(t.DialContext)
 	}
 	return httpTransport{&http.Client{Transport: t}, tlsDiagnosis{c.settings.tls}}
 }
 
-func (t httpTransport) RoundTrip(ctx context.Context, to Address, form, dst []byte) ([]byte, error) {
+// roundTrip sends one form to an endpoint, and appends the body of the response to dst. An error of the type notSent
+// means that the request was not executed; after any other error it may have been.
+func (t httpTransport) roundTrip(ctx context.Context, to httpAddress, form, dst []byte) ([]byte, error) {
 	var looking, found bool // net/http has looked for a connection, and has found one
 	var conn net.Conn
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
@@ -67,7 +61,7 @@ func (t httpTransport) RoundTrip(ctx context.Context, to Address, form, dst []by
 	})
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, to.URL, bytes.NewReader(form))
 	if err != nil {
-		return dst, NotSent(err)
+		return dst, notSent{err}
 	}
 	req.Header.Set("Content-Type", formType)
 	resp, err := t.c.Do(req)
@@ -86,10 +80,10 @@ func (t httpTransport) RoundTrip(ctx context.Context, to Address, form, dst []by
 }
 
 // failed returns the error for a request that got no response. conn is its connection, if it had one.
-func (t httpTransport) failed(to Address, conn net.Conn, err error, unsent bool) error {
+func (t httpTransport) failed(to httpAddress, conn net.Conn, err error, unsent bool) error {
 	if to.TLS {
 		if known := cmp.Or(t.diagnosis.explain(err), t.diagnosis.explain(readError(conn))); known != nil {
-			return NotSent(known)
+			return notSent{known}
 		}
 	}
 	switch {
@@ -98,7 +92,7 @@ func (t httpTransport) failed(to Address, conn net.Conn, err error, unsent bool)
 	case to.TLS:
 		err = t.diagnosis.explainDialError(err, "http://")
 	}
-	return NotSent(err)
+	return notSent{err}
 }
 
 // statusError returns the error for a response with a status other than 200. Two such responses have the service's usual JSON form:
@@ -114,15 +108,10 @@ func statusError(status int, answer []byte) error {
 		e := newError("", refusal.Code, refusal.Message, refusal.RequestID).withCause(causeIn(answer))
 		switch {
 		case status == http.StatusServiceUnavailable:
-			return NotSent(e)
+			return notSent{e}
 		case errors.Is(e, ErrNotPrivate):
 			return e
 		}
 	}
 	return fmt.Errorf("HTTP status %d; is this a CMQ endpoint?", status)
-}
-
-func (t httpTransport) Close() error {
-	t.c.CloseIdleConnections()
-	return nil
 }

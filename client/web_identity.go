@@ -116,7 +116,7 @@ func decodeText(data []byte) string {
 }
 
 // exchange makes one request in the protocol of AWS STS.
-func (w *webIdentity) exchange(ctx context.Context, to Address, form url.Values) (Credentials, error) {
+func (w *webIdentity) exchange(ctx context.Context, to httpAddress, form url.Values) (Credentials, error) {
 	ctx, cancel := context.WithTimeout(ctx, w.c.timeout)
 	defer cancel()
 	root := strings.TrimSuffix(to.URL, defaultPath) + "/"
@@ -126,10 +126,7 @@ func (w *webIdentity) exchange(ctx context.Context, to Address, form url.Values)
 	}
 	request.Header.Set("Content-Type", formType)
 	request.Close = true // the next exchange is many minutes away
-	transport, ok := w.c.transport.(httpTransport)
-	if !ok { // a Transport does not return the body of a refusal
-		transport = w.c.newHTTPTransport()
-	}
+	transport := w.c.transport
 	direct := *transport.c
 	direct.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse } // a redirect would pass the token on
 	response, err := direct.Do(request)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/opencmq/cmq/client"
@@ -111,7 +110,7 @@ func (b *benchmark) connect(t connection.Target) error {
 			client.MaxBatch, client.MaxWide)
 	}
 	for _, g := range groups {
-		c, err := t.Client(g, b.clientOptions(g[0])...)
+		c, err := t.Client(g, b.clientOptions()...)
 		if err != nil {
 			return err
 		}
@@ -127,18 +126,13 @@ func singletonGroups(endpoints []string) (groups [][]string) {
 	return groups
 }
 
-// clientOptions returns the options of the client for an endpoint. Retries are disabled, because the benchmark measures single
-// requests.
-func (b *benchmark) clientOptions(endpoint string) []client.Option {
+// clientOptions returns the options of a client. Retries are disabled, because the benchmark measures single requests.
+func (b *benchmark) clientOptions() []client.Option {
 	once := client.WithRetries(0)
-	switch {
-	case b.options.protocol == "tcp":
+	if b.options.protocol == "tcp" {
 		return []client.Option{once, client.WithTCP(), client.WithConnections(b.options.Connections)}
-	case strings.HasPrefix(endpoint, "https:"):
-		return []client.Option{once}
 	}
-	//lint:ignore SA1019 over HTTP nothing else measures the server more than the client
-	return []client.Option{once, client.WithTransport(client.NewLeanTransport())}
+	return []client.Option{once}
 }
 
 func (b *benchmark) close() {

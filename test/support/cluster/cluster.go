@@ -429,8 +429,7 @@ func SetOf(t testing.TB, msgID string) uint64 {
 // Client returns a client of the i-th node, counted from 0. If all is true, the client fails over to the other nodes. It does not
 // retry, and has a timeout of five seconds, unless the options in more override that.
 func (c *Cluster) Client(i int, all bool, more ...client.Option) *client.Client {
-	//lint:ignore SA1019 servers and many of these clients share a processor
-	opts := []client.Option{client.WithTransport(client.NewLeanTransport()), client.WithTimeout(5 * time.Second), client.WithRetries(0)}
+	opts := []client.Option{client.WithTimeout(5 * time.Second), client.WithRetries(0)}
 	for k := 1; all && k < len(c.Nodes); k++ {
 		opts = append(opts, client.WithEndpoints("http://"+c.Nodes[(i+k)%len(c.Nodes)].HTTP))
 	}
