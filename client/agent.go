@@ -31,8 +31,8 @@ func (c *Client) Agent(name string) *Agent {
 }
 
 // WithLevel returns a handle for the same process that declares the feature level whose settings the program applies.
-// The service withholds a subscription that uses later settings. Without WithLevel, those are the settings from level 7
-// on: Push.Headers and Push.StandardWebhooks. Push.Pacing needs no level.
+// The service withholds a subscription that uses later settings. Without WithLevel, it also withholds those with
+// Push.Headers or Push.StandardWebhooks. It refuses an agent that declares a level below 9.
 func (a *Agent) WithLevel(level int) *Agent {
 	declared := *a
 	declared.level = level
@@ -47,10 +47,10 @@ type AgentSubscription struct {
 	Topic      string
 	TopicOwner string // the account that owns the topic
 
-	TopicRetention time.Duration // 0 if the server is older than release 0.5.0
+	TopicRetention time.Duration
 
-	// WebhookSalt is a part of the header webhook-id; see docs/reference/push.md. It is empty unless
-	// Push.StandardWebhooks was turned on at feature level 8 or later.
+	// WebhookSalt is a part of the header webhook-id; see docs/reference/push.md. It may be empty, because a
+	// subscription keeps the ids with which its Push.StandardWebhooks began.
 	WebhookSalt string
 }
 
@@ -129,7 +129,7 @@ type PublishedMessage struct {
 	UUID          string
 	TopicSequence string
 
-	FirstAttempt time.Time // zero if the server is older than release 0.5.0
+	FirstAttempt time.Time
 }
 
 // wirePublished is a message in the response to ReceiveSubscriptionMessage.
@@ -237,7 +237,7 @@ func (a *Agent) Retry(ctx context.Context, subscriptionID, handle string, d time
 }
 
 // Release returns a message that the agent has not tried to deliver. The message can be received again at once, and this receive
-// does not count as an attempt. Servers of release 0.1.0 do count it, as they do for ChangeVisibility with 0.
+// does not count as an attempt.
 func (a *Agent) Release(ctx context.Context, subscriptionID, handle string) error {
 	params := a.params(Param{"subscriptionId", subscriptionID}, Param{"receiptHandle", handle},
 		Param{"visibilityTimeoutMs", "0"}, Param{"uncounted", "true"})

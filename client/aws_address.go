@@ -2,7 +2,7 @@ package client
 
 import "context"
 
-// AWSAddress is how SQS and SNS clients name a queue, a topic or a subscription. It is empty if the server is older than release 0.5.0.
+// AWSAddress is how SQS and SNS clients name a queue, a topic or a subscription. It is empty if the service is not cmq.
 type AWSAddress struct {
 	URL string `json:"url,omitempty"` // only of a queue
 	ARN string `json:"arn,omitempty"`

@@ -24,7 +24,7 @@ const (
 	// MaxBatch is the maximum number of messages or handles in one batch request.
 	MaxBatch = 16
 	// MaxWide is the maximum number of messages or handles in one request, when the service is cmq and the protocol is
-	// TCP. For sends and publishes, it needs release 0.9.0; see ProducerOptions.Batch.
+	// TCP. For sends and publishes, see ProducerOptions.Batch.
 	MaxWide = 256
 
 	// DefaultTimeout limits one attempt of a request. A receive gets its wait time in addition.
@@ -146,14 +146,13 @@ func WithRetries(n int) Option {
 // subscriptions, or start jobs, cmq checks the parameters and the permissions, but not which queues and topics exist;
 // ids in the results are empty. cmq rejects all other calls. A setting that the server's release does not have fails
 // as it does without this option.
-// Release 0.2.0 and other services reject every call: see Unsupported.
+// Other services reject every call: see Unsupported.
 func WithDryRun() Option {
 	return func(c *Client) error { c.dryRun = true; return nil }
 }
 
 // WithSettingsOnly makes Queue.Attributes, Topic.Attributes and Topic.Subscription skip counts and delivery status, so
 // that they also work while the nodes with the messages are down. The count and status fields are then zero.
-// Servers before 0.6.0 ignore this option.
 func WithSettingsOnly() Option {
 	return func(c *Client) error { c.settingsOnly = true; return nil }
 }

@@ -235,7 +235,7 @@ func TestConsumerStopsAtFullSpeed(t *testing.T) {
 	})
 }
 
-// The expected shares are those of release 0.6.0, which had one receive of 16 messages in flight.
+// The expected shares are those of a consumer that has one receive of 16 messages in flight.
 func TestConsumersShareASmallBacklog(t *testing.T) {
 	for _, row := range []struct{ concurrency, backlog, fewest, most int }{
 		{16, 100, 0, 16},

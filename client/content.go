@@ -55,8 +55,9 @@ type SystemAttributes struct {
 }
 
 // ErrAttributesUnsupported means that the service has stored nothing, because it does not know Attributes and System. That is the case for
-// release 0.3.0, older releases and other services.
-var ErrAttributesUnsupported = errors.New("nothing was stored, because the server does not support typed attributes and system attributes; upgrade the server")
+// services other than cmq.
+var ErrAttributesUnsupported = errors.New(
+	"nothing was stored, because the server does not support typed attributes and system attributes")
 
 // Content returns the message as it was sent. Sending it again makes a copy that lacks nothing.
 func (m *Message) Content() Content {
@@ -131,7 +132,7 @@ func listFields(each []wire.SentFields) (lists wire.FieldLists) {
 		for i := range each {
 			lists[k][i] = each[i][k]
 			if k == wire.Headers {
-				lists[k][i] = cmp.Or(each[i][k], "{}") // older servers refuse an empty text
+				lists[k][i] = cmp.Or(each[i][k], "{}") // an empty text is no JSON object
 			}
 		}
 		isKey := k >= wire.GroupID && k <= wire.Priority // keys stay lists, so that the service can check their number
@@ -166,9 +167,9 @@ type SendResult struct {
 	IDs []string // one for each message; a duplicate has the id of its original
 
 	// Duplicates counts the messages that were not stored, because the queue or topic remembers their deduplication ids. After a retry,
-	// the original may be from the first attempt of the same call. Servers of release 0.3.0 do not report duplicates.
+	// the original may be from the first attempt of the same call.
 	Duplicates int
-	// DuplicateIndexes has the indexes of these messages. It may lack some while the cluster has nodes of release 0.3.0.
+	// DuplicateIndexes has the indexes of these messages.
 	DuplicateIndexes []int
 }
 
@@ -236,12 +237,14 @@ func (o *sendOptions) conclude(action string, confirmed confirmation, err error,
 	return err
 }
 
-const missingParameter = 10390 // an Error.Module
-
-// foundNoBody reports whether the service has refused a request as if it had no body.
+// foundNoBody reports whether the service has refused a request as if it had no body. Other services do not say which
+// parameter is missing or has the wrong size.
 func foundNoBody(err error) bool {
-	const emptyBody, batchSize = 10120, 10370
+	const emptyBody, batchSize, missingParameter = 10120, 10370, 10390
 	var refused *Error
-	return errors.As(err, &refused) && (refused.Module == emptyBody ||
-		(refused.Module == batchSize || refused.Module == missingParameter) && slices.Contains(refused.Args(), "msgBody"))
+	if !errors.As(err, &refused) {
+		return false
+	}
+	aboutParameter := refused.Module == batchSize || refused.Module == missingParameter
+	return refused.Module == emptyBody || (aboutParameter && refused.Reason == "")
 }

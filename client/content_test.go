@@ -198,7 +198,7 @@ func TestDuplicatesAreReported(t *testing.T) {
 	})
 }
 
-func TestAnOlderServerStoresNoMessageWithoutItsAttributes(t *testing.T) {
+func TestAnotherServiceStoresNoMessageWithoutItsAttributes(t *testing.T) {
 	check := func(t *testing.T, c *client.Client) {
 		_, err := c.Queue("q").SendWith(t.Context(), "x", client.SendOptions{System: client.SystemAttributes{TraceHeader: "Root=1"}})
 		require.ErrorIs(t, err, client.ErrAttributesUnsupported)
@@ -216,17 +216,4 @@ func TestAnOlderServerStoresNoMessageWithoutItsAttributes(t *testing.T) {
 		n.Start("a:1", answering(new(tcptest.Request), &tcptest.Answer{Result: 10120, Error: "message body can't be empty"}))
 		check(t, c)
 	})
-}
-
-func TestAnOlderServerResendsNothingThatMustLoseItsEnvelope(t *testing.T) {
-	c := newClient(t, service(t, func(params url.Values) string {
-		if params.Has("queueName") || params.Has("queueNameWithAttributes") {
-			return `{"code":0,"message":"","requestId":"1","msgId":"8","originalDeleted":true}`
-		}
-		return `{"code":4000,"message":"(10390)lacked of required parameter queueName","requestId":"1"}`
-	}).URL)
-	for _, attributes := range [][]client.MessageAttribute{nil, {{Name: "a", Type: "String", Text: "b"}}} {
-		_, err := c.Queue("q").Resend(t.Context(), "7", client.ResendOptions{RemoveEnvelope: true, Attributes: attributes})
-		require.ErrorIs(t, err, client.ErrCannotRemoveEnvelope)
-	}
 }

@@ -182,7 +182,7 @@ func TestFailedExchangeSaysWhetherToRetry(t *testing.T) {
 		"issuer is down": {token: "secret-token", status: 400, code: "IDPCommunicationError", says: "the reason", temporary: true},
 		"throttled":      {token: "secret-token", status: 400, code: "Throttling", says: "the reason", temporary: true},
 		"redirected":     {token: "secret-token", status: 307, says: "status 307"},
-		"older release":  {token: "secret-token", status: 200, says: "roles need cmq 0.4.0"},
+		"other service":  {token: "secret-token", status: 200, says: "is it an HTTP endpoint of cmq?"},
 		"empty file":     {token: "\n", says: "is empty"},
 	} {
 		t.Run(name, func(t *testing.T) {

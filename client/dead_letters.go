@@ -34,8 +34,9 @@ func (f *DeadLetterFilter) appendTo(params []Param) []Param {
 	return params
 }
 
-// ErrFiltersIgnored means that the server does not know the filters PeekOptions.IDs and PeekOptions.Dead, or a job's GroupID. Nothing was changed.
-var ErrFiltersIgnored = errors.New("the server cannot select messages by group or by a list of ids, or dead letters by source, reason or error; upgrade the server")
+// ErrFiltersIgnored means that the server does not know the filters PeekOptions.IDs and PeekOptions.Dead.
+var ErrFiltersIgnored = errors.New(
+	"the server cannot select messages by a list of ids, or dead letters by source, reason or error")
 
 // DeadLetterGroup counts the dead letters that have the same source and reason, and similar errors.
 type DeadLetterGroup struct {
@@ -53,7 +54,7 @@ type DeadLetterSummary struct {
 	Groups []DeadLetterGroup // the largest first
 	// ErrorsOmitted is set if there were too many different errors. Each group then has all dead letters with its source and reason.
 	ErrorsOmitted bool
-	// ByError is set by Topic.FailedGroups from release 0.7.0. It splits Groups by the result of the last attempt, such
+	// ByError is set by Topic.FailedGroups. It splits Groups by the result of the last attempt, such
 	// as "status 500". Error is empty for the messages whose result the service does not know.
 	ByError []DeadLetterGroup
 }
@@ -76,14 +77,9 @@ func (c *Client) summarize(ctx context.Context, action string, o PeekOptions, of
 			ByError       []wireDeadLetterGroup `json:"errorGroupList"`
 			ErrorsOmitted bool                  `json:"errorsOmitted"`
 			Next          string                `json:"nextPosition"`
-
-			Messages json.RawMessage `json:"msgInfoList"` // from a server that ignores groupFailed
 		}
 		if err := c.call(ctx, action, o.appendTo(slices.Clone(of)), always, &page); err != nil {
-			return nil, o.explain(err)
-		}
-		if page.Messages != nil {
-			return nil, errors.New("the server cannot count failed messages by reason; upgrade it to release 0.6")
+			return nil, err
 		}
 		all.Groups, byError.Groups = appendGroups(all.Groups, page.Groups), appendGroups(byError.Groups, page.ByError)
 		all.ErrorsOmitted = all.ErrorsOmitted || page.ErrorsOmitted
@@ -142,15 +138,12 @@ type ResendOptions struct {
 	SourceID string
 	// RemoveAttributes has the names of attributes to remove. Headers cannot remove an attribute that is not valid as a header.
 	RemoveAttributes []string
-	// Attributes are added last. Each replaces the attribute or header with its name. See ErrAttributesUnsupported.
+	// Attributes are added last. Each replaces the attribute or header with its name.
 	Attributes []MessageAttribute
 	// RemoveEnvelope replaces an SNS envelope by the message and the attributes in it. Otherwise the copy keeps the
-	// envelope, and the edits apply inside it. See ErrCannotRemoveEnvelope.
+	// envelope, and the edits apply inside it.
 	RemoveEnvelope bool
 }
-
-// ErrCannotRemoveEnvelope means that the server does not know ResendOptions.RemoveEnvelope, and has changed nothing.
-var ErrCannotRemoveEnvelope = errors.New("nothing was sent, because the server cannot remove envelopes; upgrade it to 0.7")
 
 // Resent is the result of Resend.
 type Resent struct {
@@ -161,7 +154,7 @@ type Resent struct {
 	SourceID string // the id of To
 	// AlreadyRemoved is set if another request resent, redrove or deleted the dead letter at the same time. To may then get the message twice.
 	AlreadyRemoved bool
-	// EnvelopeKept is set if the copy is in the dead letter's SNS envelope. Servers before release 0.7.0 do not report it.
+	// EnvelopeKept is set if the copy is in the dead letter's SNS envelope.
 	EnvelopeKept bool
 }
 
@@ -184,11 +177,11 @@ func (q *Queue) Resend(ctx context.Context, id string, o ResendOptions) (*Resent
 		params = append(params, Param{"removeAttributes", strings.Join(o.RemoveAttributes, ",")})
 	}
 	if len(o.Attributes) > 0 {
-		params[0].Name = "queueNameWithAttributes" // an older server must not send the copy without them
+		params[0].Name = "queueNameWithAttributes" // a server must not ignore them, and send the copy
 		params = append(params, Param{"msgAttributes", jsonText(exactAttributes(o.Attributes))})
 	}
 	if o.RemoveEnvelope {
-		params[0].Name = "queueNameWithRemoveEnvelope" // an older server must not send the envelope, and delete the dead letter
+		params[0].Name = "queueNameWithRemoveEnvelope" // a server must not ignore it, and delete the dead letter
 		params = append(params, Param{"removeEnvelope", "true"})
 	}
 	if o.Keep {
@@ -206,14 +199,7 @@ func (q *Queue) Resend(ctx context.Context, id string, o ResendOptions) (*Resent
 		Envelope bool   `json:"envelopeKept"`
 	}
 	err := q.c.call(ctx, "ResendMessage", params, onlyUnsent, &out)
-	var refused *Error
-	olderServer := errors.As(err, &refused) && refused.Module == missingParameter && slices.Contains(refused.Args(), "queueName")
-	switch {
-	case olderServer && o.RemoveEnvelope:
-		return nil, ErrCannotRemoveEnvelope
-	case olderServer && len(o.Attributes) > 0:
-		return nil, ErrAttributesUnsupported
-	case err != nil:
+	if err != nil {
 		return nil, err
 	}
 	return &Resent{

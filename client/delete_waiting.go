@@ -25,7 +25,7 @@ type WaitingResult struct {
 // It may need many requests: after an error, at least Messages were deleted, and another call takes the rest.
 // It is refused while the subscription replays; see CancelReplay.
 //
-// It is an extension of cmq from release 0.7.0 on, and needs HTTP. An earlier release refuses it.
+// It is an extension of cmq, and needs HTTP.
 func (t *Topic) DeleteWaiting(ctx context.Context, subscription string, o WaitingOptions) (WaitingResult, error) {
 	mode, retry := "change", onlyUnsent
 	if o.DryRun {

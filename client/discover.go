@@ -25,7 +25,8 @@ func (s *endpoints) maybeDiscover() {
 func (s *endpoints) discover(ctx context.Context) {
 	named, err := s.listEndpoints(ctx, s.inUse().endpoint)
 	if err != nil {
-		s.c.log.Debug("the service did not return its list of nodes", "error", err) // release 0.1.0 does not have this action
+		// Other services do not have this action.
+		s.c.log.Debug("the service did not return its list of nodes", "error", err)
 		return
 	}
 	old, list := *s.list.Load(), slices.Clone(s.configured)

@@ -17,7 +17,7 @@ type Error struct {
 	Action    string // the rejected action; empty in the Err values below
 
 	// Reason names the error, such as "rate_quota", and tells errors with the same numbers apart. It is empty for
-	// ErrNoMessage and in the Err values below, and may be empty until the servers have finalized release 0.5.0.
+	// ErrNoMessage and in the Err values below, and if the service is not cmq.
 	Reason string
 
 	args       string // a JSON array; with a slice, Error would not be comparable

@@ -14,7 +14,7 @@ type FailedOptions struct {
 // RedriveFailed makes a subscription deliver its failed messages again, in the order of each group. It returns their
 // number. It may need many requests: after an error, at least that number were redriven, and another call takes the rest.
 //
-// It is an extension of cmq from release 0.5.0 on, and needs HTTP.
+// It is an extension of cmq, and needs HTTP.
 func (t *Topic) RedriveFailed(ctx context.Context, subscription string, o FailedOptions) (int64, error) {
 	return t.changeFailed(ctx, subscription, ChangeRelease, o)
 }
@@ -25,7 +25,7 @@ func (t *Topic) DeleteFailed(ctx context.Context, subscription string, o FailedO
 }
 
 // FailedGroups is like Queue.DeadLetterGroups for the failed messages of a subscription. A group has a Reason, but no
-// source or error, and its times are publish times. It needs release 0.6.0. DeadLetterSummary.ByError has the errors.
+// source or error, and its times are publish times. DeadLetterSummary.ByError has the errors.
 func (t *Topic) FailedGroups(ctx context.Context, subscription string, o PeekOptions) (*DeadLetterSummary, error) {
 	params := t.params(Param{"subscriptionName", subscription}, Param{"groupFailed", "true"})
 	return t.c.summarize(ctx, "PeekSubscriptionMessage", o, params)
@@ -37,7 +37,7 @@ func (t *Topic) changeFailed(ctx context.Context, subscription, state string, o 
 		mode, retry = "count", always
 	}
 	look.State, look.Position = state, ""
-	if look.ID != "" { // an earlier release would change the message of ID, in any state and in a dry run too
+	if look.ID != "" { // msgId asks this action to change one message, in any state and without a dry run
 		if look.IDs != "" && !strings.Contains(","+look.IDs+",", ","+look.ID+",") {
 			return 0, nil
 		}

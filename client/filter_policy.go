@@ -12,10 +12,10 @@ const (
 )
 
 // ErrFilterPolicyIgnored means that the service has created or changed a subscription, but without its FilterPolicy. The service is
-// not cmq, or is a release without filter policies.
+// not cmq.
 var ErrFilterPolicyIgnored = errors.New("the service does not support filter policies, and has stored the subscription without its policy; " +
-	"the subscription now also receives messages that the policy would reject; upgrade the service and set the policy again, " +
-	"or delete the subscription, which also deletes its undelivered messages")
+	"the subscription now also receives messages that the policy would reject; " +
+	"you can delete the subscription, which also deletes its undelivered messages")
 
 // wirePolicyAccepted is part of the responses to Subscribe and SetSubscriptionAttributes.
 type wirePolicyAccepted struct {

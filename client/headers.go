@@ -36,8 +36,8 @@ type SendOptions struct {
 	Delay time.Duration // the messages cannot be received until the delay has passed; whole seconds
 
 	// Headers are stored with each message and stay with it when it moves. The limits are 16 headers and 4 KiB in total. A name has
-	// up to 64 bytes and consists of letters, digits, "-", "_" and ".". Headers are an extension of cmq; other services and release
-	// 0.1.0 ignore them.
+	// up to 64 bytes and consists of letters, digits, "-", "_" and ".". Headers are an extension of cmq; other services
+	// ignore them.
 	Headers map[string]string
 
 	// Attributes are typed attributes, which SQS and SNS clients see as message attributes. A header is an attribute of the type String,

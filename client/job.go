@@ -55,13 +55,10 @@ type Job struct {
 	Locked     int64 // in flight when the job reached them, or behind such a message of their group
 	Delayed    int64 // they were not due when the job started
 
-	SkippedUnknown bool // the job is done, but the four counts are missing: a node of release 0.2.0 ran the job or answered the request
-
 	WaitReason string // why a running job has made no progress for 10 seconds or more; the text may change between releases
 }
 
-// Skipped returns the number of messages that a finished job has left in its queue, for any reason. It is 0 if SkippedUnknown is
-// set.
+// Skipped returns the number of messages that a finished job has left in its queue, for any reason.
 func (j *Job) Skipped() int64 { return j.NotDead + j.SourceGone + j.Locked + j.Delayed }
 
 // Over reports whether the job has ended, in any state.
@@ -95,12 +92,6 @@ func (q *Queue) startJob(ctx context.Context, o JobOptions, params ...Param) (*J
 	params = append(params, Param{"jobId", strconv.FormatUint(binary.LittleEndian.Uint64(random[:])>>1|1, 10)})
 	which := PeekOptions{Since: o.Which.Since, Until: o.Which.Until, ID: o.Which.ID, Word: o.Which.Word, JSONPath: o.Which.JSONPath, JSONValue: o.Which.JSONValue, Header: o.Which.Header, HeaderValue: o.Which.HeaderValue}
 	which.IDs, which.Dead, which.GroupID, which.Unwrap = o.Which.IDs, o.Which.Dead, o.Which.GroupID, o.Which.Unwrap
-	// An older server would ignore these filters, and move or delete all messages.
-	if !q.c.dryRun && (which.selectsDeadLetters() || which.GroupID != nil) {
-		if _, err := q.Peek(ctx, PeekOptions{Max: 1, MaxBody: 1, Dead: &DeadLetterFilter{}}); err != nil {
-			return nil, err
-		}
-	}
 	params = append(params, which.params(q.name)...)
 	if o.Source != "" {
 		params = append(params, Param{"sourceQueueName", o.Source})
@@ -108,8 +99,11 @@ func (q *Queue) startJob(ctx context.Context, o JobOptions, params ...Param) (*J
 	if o.Rate != 0 {
 		params = append(params, Param{"messagesPerSecond", strconv.Itoa(o.Rate)})
 	}
-	job, err := q.c.onJob(ctx, "StartJob", params)
-	return job, which.explain(err)
+	// A server without dry runs would ignore some filters, and move or delete all messages.
+	if err := q.c.tryFirst(ctx, "StartJob", params, nil); err != nil {
+		return nil, err
+	}
+	return q.c.onJob(ctx, "StartJob", params)
 }
 
 // PauseJob pauses a job of the queue. Messages in transit still arrive.
@@ -176,22 +170,18 @@ type wireJob struct {
 	Leaving  int64  `json:"leavingMsgNum"`
 	Returned int64  `json:"returnedMsgNum"`
 
-	NotDead    *int64 `json:"notDeadMsgNum"` // nil: the answer has none of the four counts
-	SourceGone int64  `json:"sourceGoneMsgNum"`
-	Locked     int64  `json:"lockedMsgNum"`
-	Delayed    int64  `json:"delayedMsgNum"`
+	NotDead    int64 `json:"notDeadMsgNum"`
+	SourceGone int64 `json:"sourceGoneMsgNum"`
+	Locked     int64 `json:"lockedMsgNum"`
+	Delayed    int64 `json:"delayedMsgNum"`
 
 	WaitReason string `json:"waitReason"`
 }
 
 func (w *wireJob) job() Job {
-	j := Job{
+	return Job{
 		ID: w.ID, Queue: w.Queue, Type: w.Type, State: w.State, Target: w.Target, Source: w.Source, Rate: w.Rate,
 		Searched: w.Searched, Moved: w.Moved, Leaving: w.Leaving, Returned: w.Returned, WaitReason: w.WaitReason,
-		SourceGone: w.SourceGone, Locked: w.Locked, Delayed: w.Delayed, SkippedUnknown: w.State == JobDone && w.NotDead == nil,
+		NotDead: w.NotDead, SourceGone: w.SourceGone, Locked: w.Locked, Delayed: w.Delayed,
 	}
-	if w.NotDead != nil {
-		j.NotDead = *w.NotDead
-	}
-	return j
 }

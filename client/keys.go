@@ -22,6 +22,6 @@ type MessageKeys struct {
 }
 
 // ErrKeysIgnored means that the service has stored the messages without their group ids, deduplication ids and priorities, because it
-// does not know these fields. Release 0.2.0, older releases and other services ignore them. OutcomeOf returns Stored for this error.
+// does not know these fields. Services other than cmq ignore them. OutcomeOf returns Stored for this error.
 var ErrKeysIgnored = errors.New("the messages are stored, but the server has ignored their group ids, deduplication ids and priorities, " +
-	"because it does not support them; upgrade the server")
+	"because it does not support them")

@@ -27,14 +27,3 @@ func TestListGroups(t *testing.T) {
 		require.Equal(t, []string{value}, last[name], name)
 	}
 }
-
-func TestJobForAGroupIsNotStartedAtAServerThatIgnoresTheFilter(t *testing.T) {
-	srv := service(t, func(form url.Values) string {
-		if form.Get("Action") != "PeekMessage" {
-			t.Error("the job was requested")
-		}
-		return `{"code":0}`
-	})
-	_, err := newClient(t, srv.URL).Queue("orders").MoveMessages(t.Context(), "other", client.JobOptions{Which: client.PeekOptions{GroupID: new("a")}})
-	require.ErrorIs(t, err, client.ErrFiltersIgnored)
-}

@@ -1,7 +1,7 @@
 package client
 
 import (
-	"fmt"
+	"cmp"
 	"slices"
 )
 
@@ -26,10 +26,9 @@ import (
 //		return errors.New("the list may be incomplete")
 //	}
 type Listing struct {
-	options   *PeekOptions
-	movable   map[string]bool // the ids of the listed messages that may still get a new position
-	mayOmit   bool
-	unchecked bool
+	options *PeekOptions
+	movable map[string]bool // the ids of the listed messages that may still get a new position
+	mayOmit bool
 }
 
 // NewListing begins a listing with these options, which Advance updates for each next page.
@@ -41,22 +40,18 @@ func NewListing(options *PeekOptions) *Listing {
 // Advance removes from a page the messages that an earlier page had, and sets the options for the next page. It returns
 // false after the last page. A message that has left the queue and has come back counts as a new one.
 func (l *Listing) Advance(page *PeekPage) (more bool) {
-	checked := page.checkpoint != ""
 	page.Messages = slices.DeleteFunc(page.Messages, func(m PeekedMessage) bool {
 		// The copies of a replay share an id, but they are never delayed, so they are all listed.
 		isRepeat := l.movable[m.ID]
-		if m.mayMove || (!checked && isDelayedPosition(m.Position)) {
+		if m.mayMove {
 			l.movable[m.ID] = true
 		} else {
 			delete(l.movable, m.ID)
 		}
 		return isRepeat
 	})
-	if checked {
-		l.options.checkpoint = page.checkpoint
-	}
+	l.options.checkpoint = cmp.Or(page.checkpoint, l.options.checkpoint)
 	l.mayOmit = l.mayOmit || page.mayOmit
-	l.unchecked = l.unchecked || !checked
 	l.options.Position = page.Next
 	return page.Next != ""
 }
@@ -64,14 +59,3 @@ func (l *Listing) Advance(page *PeekPage) (more bool) {
 // MayOmit reports whether delayed messages became due or got another delay before the listing had reached them, and
 // may be missing from it. Messages that were sent, received or deleted meanwhile do not count.
 func (l *Listing) MayOmit() bool { return l.mayOmit }
-
-// Unchecked reports whether a server of a release before 0.9 has handled a page. MayOmit does not cover such a page.
-func (l *Listing) Unchecked() bool { return l.unchecked }
-
-// isDelayedPosition reports whether a server of a release before 0.9 keeps delayed messages at this position.
-func isDelayedPosition(position string) bool {
-	const firstGroupLane = 1 << 62
-	var shard, lane uint64
-	_, err := fmt.Sscanf(position, "%d-%d-", &shard, &lane)
-	return err == nil && lane > 0 && lane < firstGroupLane
-}

@@ -9,12 +9,12 @@ import (
 	"github.com/opencmq/cmq/client"
 )
 
-func TestListingAtEarlierReleaseRemovesRepeatsButKeepsCopies(t *testing.T) {
+func TestListingRemovesRepeatsButKeepsCopies(t *testing.T) {
 	const group = "0-4611686018427387904-"
 	srv := service(t, func(form url.Values) string {
 		if form.Get("position") == "" {
 			return `{"code":0,"nextPosition":"0-9-1","msgInfoList":[{"msgId":"1","position":"0-0-0"},` +
-				`{"msgId":"1","position":"0-0-1"},{"msgId":"2","position":"0-9-0"}]}`
+				`{"msgId":"1","position":"0-0-1"},{"msgId":"2","position":"0-9-0","mayMove":true}]}`
 		}
 		return `{"code":0,"msgInfoList":[{"msgId":"1","position":"` + group + `0"},{"msgId":"2","position":"` + group + `1"}]}`
 	})
@@ -30,6 +30,5 @@ func TestListingAtEarlierReleaseRemovesRepeatsButKeepsCopies(t *testing.T) {
 		}
 	}
 	require.Equal(t, []string{"1", "1", "2", "1"}, ids)
-	require.True(t, listing.Unchecked())
 	require.False(t, listing.MayOmit())
 }

@@ -17,8 +17,8 @@ import (
 // name, separated by commas:
 //
 //	number     a switch that the API writes as 0 or 1
-//	checked    release 0.2.0 ignores the setting without an error, so a dry run precedes a request that turns it on
-//	confirmed  like checked, but release 0.3.0 ignores it too, so the response must name the setting
+//	checked    other services ignore the setting without an error, so a dry run precedes a request that turns it on
+//	confirmed  like checked, and the response must name the setting; each new setting needs this during an upgrade
 
 // Entries are the tags, the AWS attributes or the push headers of a queue, a topic or a subscription. In settings, they
 // change only the entries that they name.
@@ -181,8 +181,24 @@ func (w *wireStored) ignored(action string, settings []string) error {
 	return nil
 }
 
+// tryFirst makes a dry run of a change that a server must not misread, and requires it to confirm these settings.
+func (c *Client) tryFirst(ctx context.Context, action string, params []Param, settings []string) error {
+	if c.dryRun {
+		return nil
+	}
+	var trial wireStored
+	err := c.call(ctx, "Check"+action, params, always, &trial)
+	switch {
+	case errors.Is(err, ErrNoRights): // only the refusal of the action itself enters the audit log
+		return nil
+	case err != nil:
+		return err
+	}
+	return trial.ignored(action, settings)
+}
+
 // storeSettings executes an action with params and the fields of the struct settings that are not zero. If that turns on a setting
-// which an older release would ignore, a dry run comes first. It succeeds only in a cluster that has the setting.
+// which a server may ignore, a dry run comes first. It succeeds only in a cluster that has the setting.
 func (c *Client) storeSettings(ctx context.Context, action string, params []Param, settings any, safe retrySafety) (out wireStored, err error) {
 	var checked, confirmed []string
 	for p, field := range taggedFields(reflect.ValueOf(settings)) {
@@ -200,16 +216,13 @@ func (c *Client) storeSettings(ctx context.Context, action string, params []Para
 			checked = append(checked, p.name)
 		}
 	}
-	if len(checked) > 0 && !c.dryRun {
-		var trial wireStored
-		err := c.call(ctx, "Check"+action, params, always, &trial)
-		if err == nil {
-			err = trial.ignored(action, confirmed)
+	if len(checked) > 0 {
+		err := c.tryFirst(ctx, action, params, confirmed)
+		if Unsupported(err) {
+			name := slices.Concat(confirmed, checked)[0]
+			return out, fmt.Errorf("nothing was changed, because the setting %s is not available: %w", name, err)
 		}
-		switch {
-		case Unsupported(err):
-			return out, fmt.Errorf("nothing was changed, because the setting %s is not available: %w", slices.Concat(confirmed, checked)[0], err)
-		case err != nil && !errors.Is(err, ErrNoRights): // only the refusal of the action itself enters the audit log
+		if err != nil {
 			return out, err
 		}
 	}

@@ -6,10 +6,11 @@ import (
 	"net/http/httptest"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
-// Release 0.3.0 answers a dry run with success, and ignores the parameters that it does not know.
+// During an upgrade, an old node answers a dry run with success, and ignores the parameters that it does not know.
 func TestSettingThatTheServerIgnoresIsAnError(t *testing.T) {
 	for name, row := range map[string]struct {
 		trial, want string
@@ -41,7 +42,7 @@ func TestSettingThatTheServerIgnoresIsAnError(t *testing.T) {
 	}
 }
 
-func TestOlderServerHasOnlyAdaptivePacing(t *testing.T) {
+func TestAnotherServiceHasOnlyAdaptivePacing(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		io.WriteString(w, `{"code":0}`)
 	}))
@@ -54,4 +55,17 @@ func TestOlderServerHasOnlyAdaptivePacing(t *testing.T) {
 	}
 	require.NoError(t, set(AdaptivePacing))
 	require.True(t, Unsupported(set(FixedPacing)))
+}
+
+func TestNoJobStartsAtAServerWithoutDryRuns(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		assert.Equal(t, "CheckStartJob", r.FormValue("Action"))
+		io.WriteString(w, `{"code":4000,"message":"(10430)action name is not existed"}`)
+	}))
+	defer server.Close()
+	c, err := New(server.URL, "id", "key")
+	require.NoError(t, err)
+	defer c.Close()
+	_, err = c.Queue("q").DeleteMessages(t.Context(), JobOptions{Which: PeekOptions{IDs: "7,8", GroupID: new("a")}})
+	require.True(t, Unsupported(err), "%v", err)
 }

@@ -2,8 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"strconv"
 	"time"
 )
@@ -46,35 +44,21 @@ type PeekOptions struct {
 	JSONValue   *string   // the value at JSONPath is this string, or is written as this number, true, false or null
 	Header      string    // has a header of this name, ignoring case
 	HeaderValue *string   // that header has this value
-	GroupID     *string   // has this group id; empty: has no group id. Servers of release 0.2.0 ignore this filter.
+	GroupID     *string   // has this group id; empty: has no group id
 
 	// With these filters, a call fails with ErrFiltersIgnored if the server does not know them.
 	IDs  string            // has one of these ids, which are separated by commas; at most 200
 	Dead *DeadLetterFilter // is a dead letter that matches this filter
 
 	// Unwrap applies JSONPath and Header to the published message, if a body is an SNS envelope. Header then finds its
-	// attributes and its "Subject". From release 0.6, Word needs it only for binary messages and attributes.
-	// Bodies are returned as they are stored. A release before 0.5 gives ErrCannotUnwrap.
+	// attributes and its "Subject". Word needs it only for binary messages and attributes.
+	// Bodies are returned as they are stored.
 	Unwrap bool
 
 	// SkipDeleted makes a peek with StateAll faster, because it passes over the messages that are kept for a rewind.
-	// A server of a release before 0.9 still returns them.
 	SkipDeleted bool
 
 	checkpoint string // see Listing
-}
-
-// ErrCannotUnwrap means that the server has refused PeekOptions.Unwrap, and has changed nothing.
-var ErrCannotUnwrap = errors.New("the server cannot search inside SNS envelopes; finish the upgrade of the cluster to 0.5")
-
-// explain adds ErrCannotUnwrap to the error with which an earlier release refuses the parameter for Unwrap.
-func (o *PeekOptions) explain(err error) error {
-	const repeatedParameter = 10330
-	var refused *Error
-	if o.Unwrap && errors.As(err, &refused) && refused.Module == repeatedParameter {
-		return fmt.Errorf("%w: %w", ErrCannotUnwrap, err)
-	}
-	return err
 }
 
 // PeekedMessage is a message that Peek has returned. It is not received, so it has no Handle.
@@ -128,7 +112,7 @@ func (c *Client) peek(ctx context.Context, action string, o *PeekOptions, params
 		MayOmit    bool   `json:"mayOmitDueMessages"`
 	}
 	if err := c.call(ctx, action, params, always, &out); err != nil {
-		return nil, o.explain(err)
+		return nil, err
 	}
 	if o.selectsDeadLetters() && !out.Accepted {
 		return nil, ErrFiltersIgnored

@@ -2,8 +2,8 @@ package client
 
 import "context"
 
-// PostURL returns the URL at which a plain POST sends its body to the queue. It is empty until all nodes, also those of
-// a linked site, run release 0.7.0 or later and the upgrade is finalized.
+// PostURL returns the URL at which a plain POST sends its body to the queue. It is empty if the service is
+// not cmq.
 func (q *Queue) PostURL(ctx context.Context) (string, error) {
 	return q.c.postURL(ctx, "GetQueueAttributes", []Param{{"queueName", q.name}})
 }

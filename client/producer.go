@@ -15,7 +15,7 @@ import (
 type ProducerOptions struct {
 	// Batch is the maximum number of messages per request; default MaxBatch. Over TCP it may be up to MaxWide, which
 	// saves processor time; raise BatchBytes with it. A higher value counts as the protocol's maximum. If the service
-	// accepts only MaxBatch, as cmq did up to release 0.8.0, the Producer falls back to that. With a Batch
+	// accepts only MaxBatch, as other services do, the Producer falls back to that. With a Batch
 	// above MaxBatch, RetryFor starts again for a throttled request whenever another request succeeds.
 	Batch int
 

@@ -14,7 +14,7 @@ import (
 	"github.com/opencmq/cmq/client/internal/wire"
 )
 
-// tooWide is how release 0.8.0 refuses a request with more than MaxBatch messages.
+// tooWide is how a service without wide sends refuses a request with more than MaxBatch messages.
 var tooWide = &tcptest.Answer{Result: 10370, Error: "msgBody parameter batch size is out of range"}
 
 var throttledSend = &tcptest.Answer{Result: 10250, Error: "request throttled"}
@@ -54,7 +54,7 @@ func TestSizesOfAProducersRequests(t *testing.T) {
 		"the default":       {0, &sends{}, 20, []int{16, 4, 16, 4}},
 		"wide":              {40, &sends{}, 50, []int{40, 10, 40, 10}},
 		"above the maximum": {1000, &sends{}, 300, []int{256, 44, 256, 44}},
-		"an older server":   {20, refusingWide(tooWide), 40, []int{20, 16, 4, 16, 4, 16, 16, 8}},
+		"only batches":      {20, refusingWide(tooWide), 40, []int{20, 16, 4, 16, 4, 16, 16, 8}},
 		"another service":   {20, refusingWide(invalid), 20, []int{20, 16, 4, 16, 4}},
 		"room for parts":    {20, refusingWide(full), 20, []int{20, 16, 4, 20, 16, 4}},
 		"throttled":         {20, refusingWide(throttledSend), 20, []int{20, 16, 4, 20, 16, 4}},
@@ -167,7 +167,7 @@ func TestInvalidMessageOfAWideRequestStopsOnlyItsGroup(t *testing.T) {
 }
 
 // The first response is lost, and the Producer then reaches a node that refuses wide requests.
-func TestWideRequestOfASessionIsStoredOnceAtAnOlderNode(t *testing.T) {
+func TestWideRequestOfASessionIsStoredOnceAtAServerWithoutWideSends(t *testing.T) {
 	for name, firstIsStored := range map[string]bool{"stored": true, "refused": false} {
 		t.Run(name, func(t *testing.T) {
 			tcpBubble(t, nil, func(t *testing.T, n *tcptest.Network, c *client.Client) {

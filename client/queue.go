@@ -43,7 +43,7 @@ func (q *Queue) send(ctx context.Context, body string, o *sendOptions) (string, 
 }
 
 // BatchSend stores 1 to MaxBatch messages atomically, and returns their ids in the same order. The bodies may have 1 MiB in total.
-// Over TCP, cmq accepts up to MaxWide messages from release 0.9.0 on, unless a low rate limit or quota applies.
+// Over TCP, cmq accepts up to MaxWide messages, unless a low rate limit or quota applies.
 // The errors are those of Send.
 func (q *Queue) BatchSend(ctx context.Context, bodies []string, delay time.Duration) ([]string, error) {
 	return q.batchSend(ctx, bodies, &sendOptions{delay: delay})
@@ -143,7 +143,7 @@ func (q *Queue) BatchChangeVisibility(ctx context.Context, handles []string, d t
 // Release returns a message that the caller has not processed. The message can be received again at once, and this delivery does not
 // count for the dead-letter policy. ErrHandleInvalid means that the lock had already expired.
 //
-// It is an extension of cmq. Servers of release 0.1.0 count the delivery, as they do for ChangeVisibility with 0. Other services
+// It is an extension of cmq. Other services
 // reject it.
 func (q *Queue) Release(ctx context.Context, handle string) error {
 	return q.BatchRelease(ctx, []string{handle})
@@ -162,7 +162,7 @@ func (q *Queue) BatchRelease(ctx context.Context, handles []string) error {
 // delivery would not help. The first KiB of why appears as Origin.Error of the dead letter. ErrHandleInvalid means that the lock had
 // already expired. ErrNoDeadLetters means that the queue has no dead-letter queue; the message then stays locked.
 //
-// It is an extension of cmq. Release 0.1.0 and other services reject it: see Unsupported.
+// It is an extension of cmq. Other services reject it: see Unsupported.
 func (q *Queue) DeadLetter(ctx context.Context, handle, why string) error {
 	return q.BatchDeadLetter(ctx, []string{handle}, why)
 }

@@ -56,9 +56,3 @@ func TestReasonDecidesWhateverTheTextIs(t *testing.T) {
 		require.Equal(t, waits, waited.Load())
 	}
 }
-
-func TestArgsOfOlderServers(t *testing.T) {
-	for _, e := range []*api.Error{api.ErrParameterMissing("p"), api.ErrParameterRange("p"), api.ErrParameterBatch("p")} {
-		require.Equal(t, e.AppendValues(nil), (&client.Error{Message: e.Text}).Args())
-	}
-}

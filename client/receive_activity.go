@@ -17,7 +17,7 @@ type ReceiveActivity struct {
 	Last time.Time
 }
 
-// ReceiveActivity returns nil without an error if the service does not report it, like cmq before release 0.8.0.
+// ReceiveActivity returns nil without an error if the service does not report it.
 func (q *Queue) ReceiveActivity(ctx context.Context) (*ReceiveActivity, error) {
 	var out struct {
 		Waiting *int64 `json:"waitingReceiveNum"`

@@ -27,7 +27,7 @@ type Replay struct {
 	WaitsFor string    `param:"replayWaitsFor"`     // such as "confirmation", "disk space", "message quota"; or empty
 
 	// HistoryBegins is set if the topic's history began after From, because its rewind window was shorter or off
-	// before. The replay lacks the messages in between, and does not count them. It needs release 0.9.0.
+	// before. The replay lacks the messages in between, and does not count them.
 	HistoryBegins time.Time `param:"replayHistoryBeginTime"`
 
 	Total     int64 `param:"replayMsgNum"`          // messages that it goes through, before the filters
@@ -38,10 +38,10 @@ type Replay struct {
 
 // RewindSubscription delivers the messages that were published at or after start again, to this subscription alone.
 // start must be within TopicSettings.Rewind, and is as exact as in Queue.Rewind. The subscription's other messages wait
-// behind the replay, and still expire with the topic's retention. From release 0.9.0 on, an ordered or FIFO
+// behind the replay, and still expire with the topic's retention. An ordered or FIFO
 // subscription first delivers those from before start. The call fails while an earlier replay is running.
 //
-// It is an extension of cmq from release 0.8.0 on, and needs HTTP and the permission RewindTopic. See also
+// It is an extension of cmq, and needs HTTP and the permission RewindTopic. See also
 // Subscription.From.
 func (t *Topic) RewindSubscription(ctx context.Context, name string, start time.Time) (*Replay, error) {
 	return t.changeReplay(ctx, name, rewindTimeParams(start)...)

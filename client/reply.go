@@ -25,8 +25,7 @@ type Message struct {
 	DedupID      string    // see SendOptions. A queue that deduplicates by content has set it to the SHA-256 of the body
 	Priority     Priority
 
-	// Attributes has all typed attributes. It is empty if Headers has all of them, and all have the type String. Servers of release 0.3.0
-	// return it only for Peek, and do not return the fields below.
+	// Attributes has all typed attributes. It is empty if Headers has all of them, and all have the type String.
 	Attributes MessageAttributes
 	System     SystemAttributes
 
@@ -40,7 +39,7 @@ type Origin struct {
 	QueueID      string
 	Enqueued     time.Time // when it was sent to that queue, to the second
 	DequeueCount int       // number of receives in that queue
-	Reason       string    // such as ReasonReceives; empty from old servers. Later releases may add reasons
+	Reason       string    // such as ReasonReceives; empty if it was not stored. Later releases may add reasons
 	Error        string    // the text that the consumer passed to DeadLetter
 
 	Source Place // the names of the source. Only Peek sets it, and only if the source exists and the caller may see it

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// ErrCannotRewindToMessage means that the server can only rewind to a time, and has changed nothing.
-var ErrCannotRewindToMessage = errors.New("the server can only rewind to a time; finish the upgrade of the cluster to 0.6")
+// ErrCannotRewindToMessage is never returned.
+var ErrCannotRewindToMessage = errors.New("the server can only rewind to a time")
 
 // RewindStart is where a rewind begins. Set exactly one field.
 type RewindStart struct {
@@ -20,7 +20,7 @@ type RewindStart struct {
 
 // Rewound is the result of RewindFrom.
 type Rewound struct {
-	// Restored is the number of deleted messages that came back. It is nil if a server is older than 0.7.0, and did not count.
+	// Restored is the number of deleted messages that came back. It is nil if the service does not count them.
 	Restored *int64 `json:"restoredMsgNum"`
 }
 
@@ -37,7 +37,7 @@ func (q *Queue) Rewind(ctx context.Context, start time.Time) error {
 // RewindToMessage makes deleted messages available again, beginning with the message that has this id. That message must
 // be within the rewind window. If the queue has several shards, the others go back to one second before its send time.
 //
-// It is an extension of cmq. Before feature level 6, it fails with ErrCannotRewindToMessage.
+// It is an extension of cmq.
 func (q *Queue) RewindToMessage(ctx context.Context, id string) error {
 	_, err := q.rewindTo(ctx, "msgId", id)
 	return err
@@ -80,13 +80,7 @@ func (q *Queue) rewindTo(ctx context.Context, name, value string) (*Rewound, err
 	if value == "" {
 		return nil, fmt.Errorf("the %s to rewind to is empty", name)
 	}
-	const upgradePending = 10430
-	result, err := q.rewind(ctx, Param{name, value})
-	var refused *Error
-	if errors.As(err, &refused) && (refused.Module == missingParameter || refused.Module == upgradePending) {
-		return nil, fmt.Errorf("%w: %w", ErrCannotRewindToMessage, err)
-	}
-	return result, err
+	return q.rewind(ctx, Param{name, value})
 }
 
 func (q *Queue) rewind(ctx context.Context, start ...Param) (*Rewound, error) {

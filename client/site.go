@@ -12,7 +12,7 @@ const (
 	SiteSyncGoOn                     // like SiteSync, but degrade to SiteAsync and raise an alarm after some seconds without the other site
 )
 
-// wireSite is the API's encoding of a SiteMode. "go-on" is the released name of the degrade policy.
+// wireSite is the API's encoding of a SiteMode. "go-on" is the API's name of the degrade policy.
 type wireSite struct {
 	SitePolicy string `json:"sitePolicy"`
 	SiteDown   string `json:"siteDown"`

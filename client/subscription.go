@@ -172,7 +172,7 @@ type SubscriptionInfo struct {
 	Endpoint string `json:"endpoint"`
 
 	// Problems says why messages do not reach the subscriber, such as "paused,queue-missing". It needs
-	// ListOptions.WithLoad and release 0.6.0. Later releases may add names.
+	// ListOptions.WithLoad. Later releases may add names.
 	Problems string `json:"problems,omitempty"`
 
 	// These fields need ListOptions.WithLoad.

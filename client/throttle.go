@@ -25,13 +25,13 @@ func RetryAfter(err error) time.Duration {
 	if !errors.As(err, &refused) || !refused.Is(ErrThrottled) {
 		return 0
 	}
-	return refused.explained().retryAfter
+	return refused.retryAfter
 }
 
 // exceedsRate reports whether a request was rejected by a rate quota, which recovers with time, unlike the quota of connections.
 func exceedsRate(err error) bool {
 	var refused *Error
-	return RetryAfter(err) > 0 && errors.As(err, &refused) && refused.explained().Reason == reasonRateQuota
+	return RetryAfter(err) > 0 && errors.As(err, &refused) && refused.Reason == reasonRateQuota
 }
 
 // callerWaits is the key of a context value that makes a call return at once when it exceeds a rate quota, because its caller has a retry loop.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/client/internal/tcptest"
@@ -26,7 +27,10 @@ func (q *throttling) refuse(r *tcptest.Request) *tcptest.Answer {
 		return nil
 	}
 	text := fmt.Sprintf("qps throttling: the account's quota is 1000 bytes a second; try again in %d ms", q.wait.Milliseconds())
-	return &tcptest.Answer{Result: 10250, Error: text}
+	cause := protowire.AppendString(protowire.AppendTag(nil, 10009, protowire.BytesType), "rate_quota")
+	cause = protowire.AppendTag(cause, 10011, protowire.VarintType)
+	cause = protowire.AppendVarint(cause, uint64(q.wait.Milliseconds()))
+	return &tcptest.Answer{Result: 10250, Error: text, Raw: cause}
 }
 
 func TestSendWaitsAsThrottlingAsks(t *testing.T) {

@@ -89,7 +89,7 @@ type TopicInfo struct {
 	Name string `json:"topicName"`
 	// SharedBy is the name of the account that owns the topic and shares it with this account. It is empty for the account's own topics.
 	SharedBy string `json:"sharedBy,omitempty"`
-	// SharedPreset has the presets of that share, such as "producer,subscriber". Servers before release 0.5.0 omit it.
+	// SharedPreset has the presets of that share, such as "producer,subscriber".
 	SharedPreset string `json:"sharedPreset,omitempty"`
 
 	// These fields need ListOptions.WithLoad. A message counts once for each subscription that gets it.

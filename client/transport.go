@@ -15,8 +15,8 @@ import (
 	"time"
 )
 
-// maxIdleTime is how long an idle connection may be reused. Servers close idle connections after a minute or more, and a request
-// written to a closing connection would have an unknown outcome.
+// maxIdleTime is how long an idle connection may be reused. Servers close idle connections after a minute or more,
+// and a request written to a closing connection would have an unknown outcome.
 const maxIdleTime = 30 * time.Second
 
 // httpAddress is a parsed HTTP endpoint.

@@ -155,7 +155,8 @@ func (w *webIdentity) parse(endpoint string, response *http.Response) (Credentia
 	if code != "" {
 		err = fmt.Errorf("the token in %s was not accepted for the role %s: %s (%s)", w.file, w.role, body.Error.Message, code)
 	} else {
-		err = fmt.Errorf("%s responded with the status %d and issued no credentials; roles need cmq 0.4.0 or later", endpoint, status)
+		err = fmt.Errorf("%s responded with the status %d and issued no credentials; is it an HTTP endpoint of cmq?",
+			endpoint, status)
 	}
 	return Credentials{}, &CredentialsError{Err: err, Permanent: !temporary}
 }

@@ -63,7 +63,7 @@ func reportError(a *app.App, err error) {
 	var j jsonError
 	j.Error.Exit = exit.Code(err)
 	if refused, ok := errors.AsType[*client.Error](err); ok {
-		problem = err.Error() // the text of release 0.1.0, because programs may match the service's wording
+		problem = err.Error() // the service's wording, because programs may match it
 		j.Error.Code, j.Error.Module, j.Error.RequestID = refused.Code, refused.Module, refused.RequestID
 		j.Error.Reason, j.Error.Args = refused.Reason, refused.Args()
 		j.Error.RetryAfter = client.RetryAfter(err).Milliseconds()

@@ -11,21 +11,12 @@ import (
 )
 
 // incompleteOutput lists the operator commands that succeed below a feature level, but then show or do less than usual. The node
-// refuses other commands that need a higher level, and names the missing step itself.
+// refuses other commands that need a higher level, and names the missing step itself. The keys are paths, such as
+// "cmq node list". Only levels above api.FloorLevel belong here.
 var incompleteOutput = map[string]struct {
 	level   api.ClusterLevel
 	missing string
-}{
-	"cmq audit list":     {api.FeatureAuditLog, "changes are not recorded in the audit log"},
-	"cmq audit export":   {api.FeatureAuditLog, "changes are not recorded in the audit log"},
-	"cmq cluster plan":   {api.FeatureRelocation, "no replica, queue or topic is moved"},
-	"cmq cluster reseal": {api.FeatureSecretEncryption, "stored secrets are not encrypted"},
-	"cmq node add":       {api.FeatureMembershipChanges, "a new node gets no replicas"},
-	"cmq node list":      {api.FeatureMembershipChanges, "the zones and the free disk space of nodes are not known"},
-	"cmq node status":    {api.FeatureMembershipChanges, "no replica is moved"},
-	"cmq queue shards":   {api.FeatureQueueMetrics, "the leaders and message counts of shards are not available"},
-	"cmq topic shards":   {api.FeatureQueueMetrics, "the leaders and message counts of shards are not available"},
-}
+}{}
 
 // noteIncompleteOutput runs after a command has succeeded, and prints a note if the command is limited by an unfinalized upgrade. If
 // the node does not report its feature level, there is no note.

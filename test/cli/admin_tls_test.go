@@ -61,7 +61,7 @@ func TestCommandsUseTLSAtTheAdminAddress(t *testing.T) {
 		{env: "CMQ_SERVER_CA=$ca", line: "key list --admin $plain"},
 		{env: "CMQ_SERVER_CA=$dir/none", line: "key list --admin $plain", says: "warning: cannot read the CA"},
 		{line: "key list --admin http://$plain --server-ca $ca", says: "is not encrypted, although a CA was given"},
-		{line: "key list --admin $plain --server-ca $ca", says: "is not encrypted"}, // works in release 0.4.0
+		{line: "key list --admin $plain --server-ca $ca", says: "is not encrypted"}, // the CA may be for the endpoint
 		{line: "node list --admin $plain --server-ca $ca", fails: true, says: "does not use TLS"},
 		{line: "key list --admin http://$required", fails: true, says: "tls.admin_required"},
 		{line: "doctor --admin http://$required", fails: true, says: "tls.admin_required"},

@@ -57,7 +57,7 @@ func TestErrorsUseCommandLineTerms(t *testing.T) {
 		{"subscription create keys x --queue q", "the topic filters by keys, and the subscription has no binding key … --key '#' matches every message"},
 		{"subscription create tags x --http http://example.com/ --rate -1", "--rate -1 is refused … up to 100000"},
 		{"subscription create tags x --http http://example.com/ --agent a.b", "--agent a.b is refused … up to 64 letters"},
-		{"subscription set tags s --format sns", "cannot have this format … release 0.6 … only for a new subscription"},
+		{"subscription set tags s --format sns", "cannot have this format … only for a new subscription"},
 		{"subscription create tags x --http nonsense", "a URL must be http://HOST/PATH … --http nonsense"},
 	} {
 		code, _, errs := call(t, url, "", strings.Fields(row.line)...)

@@ -9,7 +9,6 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -38,10 +37,10 @@ func TestResealFailsWhileSecretsAreLeft(t *testing.T) {
 }
 
 func TestFinalizeFailsWhileASetIsBelowTheLevel(t *testing.T) {
-	admin := fixedAdminServer(t, adminapi.Levels{Level: 3, Next: 3, Behind: []api.SetID{2}})
+	admin := fixedAdminServer(t, adminapi.Levels{Level: 10, Next: 10, Behind: []api.SetID{2}})
 	code, out, errs := call(t, "", "", "cluster", "version", "--finalize", "--admin", admin, "-o", "json")
 	require.Equal(t, exit.Failure, code)
-	require.Contains(t, errs, "level 3 has not been confirmed by set 2")
+	require.Contains(t, errs, "level 10 has not been confirmed by set 2")
 	require.True(t, json.Valid([]byte(out)), out)
 	mustRun(t, "", "cluster", "version", "--admin", admin)
 }
@@ -53,25 +52,6 @@ func TestFinalizeFailsWhileAllNodesRunAnOlderRelease(t *testing.T) {
 	require.Contains(t, errs, "nothing was finalized")
 	require.Contains(t, errs, "install cmq "+api.Level(api.NewestLevel).Release())
 	mustRun(t, "", "cluster", "version", "--finalize", "--admin", fixedAdminServer(t, adminapi.Levels{Level: api.NewestLevel, Next: api.NewestLevel}))
-}
-
-func TestFinalizeWarnsOnlyIfAReleasedBackupCommandStops(t *testing.T) {
-	for _, c := range []struct {
-		from, to api.Level
-		warns    bool
-	}{{3, 4, true}, {3, 5, false}, {4, 5, false}, {4, 4, false}} {
-		srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			levels := adminapi.Levels{Level: api.ClusterLevel(c.from), Next: api.ClusterLevel(c.to)}
-			if r.Method == http.MethodPost {
-				levels.Level = api.ClusterLevel(c.to)
-			}
-			json.NewEncoder(w).Encode(levels)
-		}))
-		_, _, errs := call(t, "", "", "cluster", "version", "--finalize", "--admin", srv.URL)
-		srv.Close()
-		require.Equal(t, c.warns, strings.Contains(errs, "0.3.0 cannot back up"), "%+v: %s", c, errs)
-		require.Equal(t, c.to == 5, strings.Contains(errs, "cannot verify or restore"), "%+v: %s", c, errs)
-	}
 }
 
 func TestHelpOfTheSecretNamesAllSteps(t *testing.T) {

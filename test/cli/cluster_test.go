@@ -23,10 +23,10 @@ import (
 )
 
 func TestClusterVersion(t *testing.T) {
-	node := adminapi.NodeLevel{Node: 1, Reachable: true, Version: "0.2.0", Level: 2}
-	old := adminapi.Levels{Level: 1, Release: "0.1.0", Next: 2, Nodes: []adminapi.NodeLevel{node}}
-	current := adminapi.Levels{Level: 2, Release: "0.2.0", Next: 2, Nodes: []adminapi.NodeLevel{node}}
-	waiting := adminapi.Levels{Level: 1, Release: "0.1.0", Next: 1, Nodes: []adminapi.NodeLevel{node, {Node: 2, Replicas: 3}}, Waits: []string{"node 2 is asleep"}}
+	node := adminapi.NodeLevel{Node: 1, Reachable: true, Version: "0.10.0", Level: 10}
+	old := adminapi.Levels{Level: 9, Release: "0.9.0", Next: 10, Nodes: []adminapi.NodeLevel{node}}
+	current := adminapi.Levels{Level: 10, Release: "0.10.0", Next: 10, Nodes: []adminapi.NodeLevel{node}}
+	waiting := adminapi.Levels{Level: 9, Release: "0.9.0", Next: 9, Nodes: []adminapi.NodeLevel{node, {Node: 2, Replicas: 3}}, Waits: []string{"node 2 is asleep"}}
 	answer := func(status int, l adminapi.Levels) func(http.ResponseWriter) {
 		return func(w http.ResponseWriter) {
 			w.WriteHeader(status)
@@ -39,12 +39,12 @@ func TestClusterVersion(t *testing.T) {
 		code        int
 		stdout, err string
 	}{
-		"a newer one is possible": {answer(200, old), false, exit.OK, "can be raised to feature level 2", ""},
+		"a newer one is possible": {answer(200, old), false, exit.OK, "can be raised to feature level 10", ""},
 		"it has to wait":          {answer(200, waiting), false, exit.OK, "cannot be raised yet: node 2 is asleep", ""},
-		"in force now":            {answer(200, current), true, exit.OK, "is at feature level 2 (needs cmq 0.2.0 or later)", ""},
+		"in force now":            {answer(200, current), true, exit.OK, "is at feature level 10 (needs cmq 0.10.0 or later)", ""},
 		"one has gone":            {answer(200, waiting), false, exit.OK, "2     3         no         unknown  unknown", ""},
 		"refused":                 {answer(409, waiting), true, exit.Failure, "", "node 2 is asleep"},
-		"release 0.1.0":           {func(w http.ResponseWriter) { w.WriteHeader(404) }, false, exit.Failure, "", "upgrade that node first"},
+		"another program":         {func(w http.ResponseWriter) { w.WriteHeader(404) }, false, exit.Failure, "", "is this the admin address"},
 		"not a node":              {answer(200, adminapi.Levels{}), false, exit.Failure, "", "is this the admin address"},
 		"without a leader":        {func(w http.ResponseWriter) { http.Error(w, "no leader", http.StatusServiceUnavailable) }, true, exit.Failure, "", "no leader"},
 	} {

@@ -136,7 +136,7 @@ func TestAnyKeyAcceptsTheAddressesOfOtherEmulators(t *testing.T) {
 			succeeds(path, "Action=SendMessage&MessageBody=x")
 			succeeds("/", "Action=PurgeQueue&QueueUrl=http://sqs.eu-west-1.localhost.localstack.cloud:4566"+path)
 		}
-		require.Contains(t, succeeds("/queue/orders", "Action=GetQueueAttributes&AttributeName.1=QueueArn"), ":000000000001:orders<", "as in release 0.3.0")
+		require.Contains(t, succeeds("/queue/orders", "Action=GetQueueAttributes&AttributeName.1=QueueArn"), ":000000000001:orders<")
 		succeeds("/", "Action=StartMessageMoveTask&SourceArn="+sqsARN+"dead&DestinationArn="+sqsARN+"orders")
 
 		require.Contains(t, succeeds("/", "Action=CreateTopic&Name=events"), ":000000000001:events<")

@@ -46,7 +46,7 @@ func TestPeekLooksIntoEnvelopesAndJobsAskForUnwrap(t *testing.T) {
 	require.Regexp(t, `^ID.*\n.*"id":16}\n.*"id":18}\n$`, n.run("queue", "peek", "q"))
 }
 
-// A script for release 0.4.0 may delete each message that its search prints.
+// A script may delete each message that its search prints.
 func TestOutputForScriptsIncludesEnvelopesOnlyOnRequest(t *testing.T) {
 	n := memoryNode{cmqtest.Start(t), t}
 	n.run("queue", "create", "q")

@@ -100,6 +100,8 @@ func (f *fakeService) do(form url.Values) object {
 	switch action := form.Get("Action"); {
 	case f.lists[action] != nil:
 		return f.lists[action]
+	case action == "CheckStartJob":
+		return object{}
 	case action == "ListQueueLoad":
 		return refuse(4000, 10430, "no such action")
 	case action == "ListQueue":

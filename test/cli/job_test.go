@@ -168,29 +168,6 @@ func TestJobThatLeavesMessagesFails(t *testing.T) {
 	}
 }
 
-// TestJobWithoutCounts: a node of release 0.2.0 does not report how many messages a job has skipped.
-func TestJobWithoutCounts(t *testing.T) {
-	for _, row := range []struct {
-		peek object
-		want int
-	}{
-		{object{}, exit.OK},
-		{object{"msgInfoList": []any{object{"msgId": "11", "state": "ready"}}}, exit.Failure},
-		{object{"msgInfoList": []any{object{"msgId": "11", "state": "delayed"}}}, exit.Failure},
-		{refuse(4000, 10461, "no cam authentication"), exit.Failure},
-	} {
-		f, url := newFakeService(t)
-		f.lists = map[string]object{
-			"StartJob":    {"jobInfo": object{"jobId": "7", "queueName": "dead", "jobType": "move", "state": "done"}},
-			"PeekMessage": row.peek, "GetQueueAttributes": {"activeMsgNum": 1},
-		}
-		code, out, errs := call(t, url, "", "queue", "move-messages", "dead", "shelf")
-		require.Equal(t, row.want, code, "%v: %s", row.peek, errs)
-		require.Contains(t, out, "unknown")
-		require.Contains(t, errs, "the number of skipped messages is unknown")
-	}
-}
-
 func TestDryRunCountsLockedAndDelayedMessages(t *testing.T) {
 	f, url := newFakeService(t)
 	var messages []any
@@ -198,10 +175,9 @@ func TestDryRunCountsLockedAndDelayedMessages(t *testing.T) {
 		messages = append(messages, object{"msgId": fmt.Sprint(i + 1), "state": state})
 	}
 	f.lists = map[string]object{
-		"PeekMessage": {"msgInfoList": messages}, "GetQueueAttributes": {}, "CheckStartJob": refuse(4000, 10430, "no such action"),
+		"PeekMessage": {"msgInfoList": messages}, "GetQueueAttributes": {},
 	}
 	_, _, errs := call(t, url, "", "queue", "move-messages", "a", "b", "--dry-run")
-	require.Contains(t, errs, "this server cannot check the permissions")
 	require.Regexp(t, "would be moved: 1\n.*in flight: 2\n.*delayed: 3\n", errs)
 	require.JSONEq(t, `{"queue":"a","messages":1,"skipped":5}`, mustRun(t, url, "queue", "move-messages", "a", "b", "--dry-run", "-o", "json"))
 }

@@ -68,7 +68,7 @@ func TestOnlyKeysOfAdministratorsPreventRunningAsOperator(t *testing.T) {
 		check(throttling.URL, lead.SecretID, lead.SecretKey, exit.Failure, "over quota", "--admin")
 		check(down, lead.SecretID, lead.SecretKey, exit.Unreachable, down+" cannot be reached", "--admin")
 
-		// Release 0.2.0 ran these as an operator. The key may also be an administrator's key of another cluster.
+		// These run as an operator. The key may also be an administrator's key of another cluster.
 		check(up, "AKIDunknown", "x", exit.OK, notice)
 		check(throttling.URL, "AKIDunknown", "x", exit.OK, notice, "over quota")
 		check(down, "AKIDunknown", "x", exit.OK, notice, down+" cannot be reached")

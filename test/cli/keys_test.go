@@ -66,7 +66,7 @@ func TestFileKeepsTheOrderOfEachGroup(t *testing.T) {
 	require.Equal(t, want, got)
 }
 
-// Release 0.2.0 ignores these columns with --body-column, and their names are common in files that were not made for cmq.
+// With --body-column these columns are ignored, because their names are common in files that were not made for cmq.
 func TestBodyColumnIgnoresColumnsNamedLikeKeys(t *testing.T) {
 	url := newHTTPServer(t)
 	mustRun(t, url, "queue", "create", "q")

@@ -28,7 +28,7 @@ func TestQueueList(t *testing.T) {
 	require.Contains(t, errs, `--sort must be name, ready, `)
 }
 
-// TestQueueListOfOtherServices: a server of release 0.1.0, or of another vendor, returns only names.
+// TestQueueListOfOtherServices: a server of another vendor returns only names.
 func TestQueueListOfOtherServices(t *testing.T) {
 	_, url := newFakeService(t)
 	mustRun(t, url, "queue", "create", "q")

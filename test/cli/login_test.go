@@ -123,9 +123,9 @@ func TestLogin(t *testing.T) {
 		login := "login --browser --endpoint http://" + at.HTTP
 		ada.run(exit.Usage, "login", "no endpoint")
 		ada.run(exit.Usage, "login --endpoint http://"+strings.Replace(at.HTTP, "127.0.0.1", "0.0.0.0", 1), "must begin with https://")
-		older := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, `{"Response":{}}`) }))
-		defer older.Close()
-		ada.run(exit.Failure, "login --endpoint "+older.URL, "cmq 0.4.0 or later")
+		foreign := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, `{"Response":{}}`) }))
+		defer foreign.Close()
+		ada.run(exit.Failure, "login --endpoint "+foreign.URL, "needs the HTTP endpoint of cmq")
 		ada.run(exit.Usage, login+" --provider other", "the cluster has: corp")
 		ada.run(exit.Failure, login, "access_denied")
 		inGroups("guests")

@@ -4,7 +4,6 @@ package cli_test
 
 import (
 	"bytes"
-	"io"
 	"maps"
 	"net/http"
 	"net/http/httptest"
@@ -149,23 +148,4 @@ func TestJobPreviewCountsMessageOnceWhileConsumerTakesIt(t *testing.T) {
 	require.Zero(t, s.execute(strings.Fields(line), &out, &errs), &errs)
 	require.JSONEq(t, `{"queue":"q","messages":40,"skipped":0}`, out.String())
 	require.Equal(t, 3, strings.Count(s.cmq("queue peek q --state in-flight -o json"), `"msgId"`))
-}
-
-func TestPeekAllWarnsIfServerCannotCheckDelayedMessages(t *testing.T) {
-	server := cmqtest.Start(t)
-	s := inProcess(t, server)
-	earlierRelease := proxyPages(t, server, func(page []byte) []byte {
-		return bytes.ReplaceAll(page, []byte(`"checkpoint"`), []byte(`"ignored"`))
-	})
-	warns := func(endpoint string) bool {
-		var errs strings.Builder
-		require.Zero(t, s.execute(strings.Fields("queue peek q --all --endpoint "+endpoint), io.Discard, &errs), &errs)
-		return strings.Contains(errs.String(), "this server cannot tell")
-	}
-	s.cmq("queue create q")
-	s.cmq("send q %s", numberWords(20))
-	require.False(t, warns(earlierRelease), "no message is delayed")
-	s.cmq("send q --group g --delay 10m later")
-	require.True(t, warns(earlierRelease))
-	require.False(t, warns(server.Endpoint()))
 }

@@ -82,15 +82,8 @@ func TestDeadLettersShowTheirSourceQueue(t *testing.T) {
 	letter := object{"state": "ready", "msgId": "7", "msgBody": "x", "receiptHandle": "h", "enqueueTime": 1700000000, "firstDequeueTime": 1700000000,
 		"nextVisibleTime": 1700000030,
 		"dequeueCount":    1, "originalQueueId": "queue-1", "originalEnqueueTime": 1600000000, "originalDequeueCount": 3}
-	f.intercept = func(form url.Values) object {
-		switch form.Get("Action") {
-		case "ListDeadLetterSourceQueues":
-			return object{"queueList": []object{{"queueId": "queue-1", "queueName": "orders"}}}
-		case "ListQueue":
-			return object{"totalCount": 1, "queueList": []object{{"queueId": "queue-2", "queueName": "elsewhere"}}}
-		}
-		return object{"msgInfoList": []object{letter}}
-	}
+	letter["originalQueueName"] = "orders"
+	f.intercept = func(url.Values) object { return object{"msgInfoList": []object{letter}} }
 	for command, name := range map[string]string{"receive dead": "", "queue peek dead": `"originalQueueName":"orders",`} {
 		_, out, errs := call(t, endpoint, "", append(strings.Fields(command), "-o", "json")...)
 		require.Empty(t, errs)
@@ -106,10 +99,10 @@ func TestDeadLettersShowTheirSourceQueue(t *testing.T) {
 	_, out, _ = call(t, endpoint, "", "receive", "dead", "-o", "json")
 	require.Contains(t, out, `"originalDeadLetterReason":"consumer","originalDeadLetterError":"no sku\u001b"}`)
 	letter["originalDeadLetterReason"], letter["originalDeadLetterError"] = "maxTimeToLive", ""
-	letter["originalDequeueCount"], letter["originalQueueId"] = 0, "queue-2"
+	letter["originalDequeueCount"], letter["originalQueueName"] = 0, "elsewhere"
 	_, out, _ = call(t, endpoint, "", "queue", "peek", "dead")
-	require.Regexp(t, ` elsewhere, expired `, out, "not any more, or never, with a policy for this queue")
-	letter["originalQueueId"] = "queue-3"
+	require.Regexp(t, ` elsewhere, expired `, out)
+	letter["originalQueueId"], letter["originalQueueName"] = "queue-3", ""
 	_, out, _ = call(t, endpoint, "", "queue", "peek", "dead")
 	require.Regexp(t, ` queue-3 \(deleted or hidden\), expired `, out, "it is deleted")
 }

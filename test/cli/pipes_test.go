@@ -106,7 +106,9 @@ func TestCommandsOutlastThrottling(t *testing.T) {
 		if refusals < 0 {
 			return nil
 		}
-		return refuse(4420, 10250, "qps throttling: the account's quota is 500 requests a second; try again in 2 ms")
+		refusal := refuse(4420, 10250, "qps throttling: the account's quota is 500 requests a second; try again in 2 ms")
+		refusal["reason"], refusal["retryAfterMs"] = "rate_quota", 2
+		return refusal
 	}
 	require.Equal(t, "1\n", mustRun(t, endpoint, "send", "q", "x"))
 }

@@ -51,10 +51,10 @@ func TestEveryQueueSettingReachesTheServer(t *testing.T) {
 func TestTagFlagsChangeOnlyTheNamedTags(t *testing.T) {
 	t.Parallel()
 	url := newHTTPServer(t)
-	for kind, show := range map[string]string{"queue": "attributes", "topic": "show"} {
+	for _, kind := range []string{"queue", "topic"} {
 		mustRun(t, url, kind, "create", "x", "--tag", "a=1", "--tag", "b=2", "--tag", "c=")
 		require.Contains(t, collapseSpaces(mustRun(t, url, kind, "set", "x", "--tag", "a-", "--tag", "b=x=y-")), "tag b=x=y- tag c= ")
-		require.Contains(t, collapseSpaces(mustRun(t, url, kind, show, "x", "-o", "json")), `"tags": { "b": "x=y-", "c": "" }`)
+		require.Contains(t, collapseSpaces(mustRun(t, url, kind, "show", "x", "-o", "json")), `"tags": { "b": "x=y-", "c": "" }`)
 		requireFailure(t, url, "write NAME=VALUE", kind, "set", "x", "--tag", "a")
 	}
 }

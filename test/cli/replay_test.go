@@ -8,7 +8,6 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"net/url"
 	"strings"
 	"sync"
 	"testing"
@@ -208,14 +207,6 @@ func TestApplyStartsOnlyANewSubscriptionWithAReplay(t *testing.T) {
 	require.NotContains(t, exported, "from:")
 	require.Contains(t, n.said(exit.OK, file("rewind: 0s,", "1d"), "apply -f -"), "a window of 0s deletes 3 at once")
 	require.NotContains(t, n.says("export"), "rewind:")
-}
-
-func TestOlderServerIsNamedAsTheReasonForNoRewindWindow(t *testing.T) {
-	f, server := newFakeService(t)
-	f.intercept = func(url.Values) object { return refuse(4000, 10430, "action name is not existed") }
-	for _, verb := range []string{"create", "set"} {
-		requireFailure(t, server, "needs release 0.8.0", "topic", verb, "events", "--rewind", "1h")
-	}
 }
 
 func TestCommandsSayThatAReplayWaitsForTheQuota(t *testing.T) {

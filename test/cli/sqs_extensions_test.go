@@ -12,10 +12,10 @@ import (
 	"github.com/opencmq/cmq/internal/cli/exit"
 )
 
-func TestSQSExtensionsAreExportedOnlyIfTheyAreOn(t *testing.T) {
+func TestSQSExtensionsAreExportedAndApplied(t *testing.T) {
 	url, other := newHTTPServer(t), newHTTPServer(t)
 	mustRun(t, url, "queue", "create", "q")
-	require.NotContains(t, mustRun(t, url, "export"), "sqs-extensions", "release 0.8.0 must be able to read the file")
+	require.Contains(t, mustRun(t, url, "export"), "sqs-extensions: false")
 	require.Contains(t, collapseSpaces(mustRun(t, url, "queue", "set", "q", "--sqs-extensions")), "sqs extensions yes")
 
 	mustRun(t, other, "apply", "-f", fileWith(t, mustRun(t, url, "export")))
@@ -27,7 +27,7 @@ func TestSQSExtensionsAreExportedOnlyIfTheyAreOn(t *testing.T) {
 	require.NotContains(t, mustRun(t, other, "queue", "show", "q"), "sqs extensions")
 }
 
-// An earlier release ignores a parameter that it does not know, also in a dry run.
+// During an upgrade, an old node ignores a parameter that it does not know, also in a dry run.
 func TestNothingIsChangedAtAServerThatIgnoresASetting(t *testing.T) {
 	f, endpoint := newFakeService(t)
 	f.lists = map[string]object{"ListTopic": {}}

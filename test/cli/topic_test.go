@@ -264,7 +264,7 @@ func TestPacingIsSetShownExportedAndApplied(t *testing.T) {
 	}
 	mustRun(t, url, "topic", "create", "t")
 	mustRun(t, url, "subscription", "create", "t", "s", "--http", "https://a.test/", "--pacing", "fixed", "--agent", "plant")
-	require.Contains(t, show(), "pacing fixed (agents before release 0.8.0 ignore it)")
+	require.Contains(t, show(), "pacing fixed")
 	require.Contains(t, show(), "(no agent is connected")
 	fixed := mustRun(t, url, "export")
 	require.Contains(t, fixed, "pacing: fixed")
@@ -272,7 +272,7 @@ func TestPacingIsSetShownExportedAndApplied(t *testing.T) {
 	mustRun(t, url, "subscription", "set", "t", "s", "--pacing", "adaptive", "--agent", "")
 	require.NotContains(t, show(), "pacing")
 	require.Regexp(t, `"pacing": ?"adaptive"`, show("-o", "json"))
-	require.NotContains(t, mustRun(t, url, "export"), "pacing", "earlier releases can read the file")
+	require.Contains(t, mustRun(t, url, "export"), "pacing: adaptive")
 
 	require.Contains(t, mustRun(t, url, "apply", "-f", fileWith(t, fixed)), "pacing fixed (was adaptive)")
 	adaptive := fileWith(t, strings.Replace(fixed, "pacing: fixed", "pacing: adaptive", 1))

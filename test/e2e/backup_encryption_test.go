@@ -70,7 +70,7 @@ func TestBackupOfAnEncryptedSiteIsNeverPlaintext(t *testing.T) {
 	require.Contains(t, s.exits(0, create("backup", "--key-command", "cat "+in("new.key")+" "+in("old.key"))), "all data is copied again")
 	require.Empty(t, texts.foundIn(t, in("backup")))
 	require.Empty(t, texts.foundInText(tap.seen))
-	old, err := http.Post("http://"+b.Nodes[0].Admin+"/cluster/backup?set=0&who=1", "", nil) // as release 0.3.0 asks
+	old, err := http.Post("http://"+b.Nodes[0].Admin+"/cluster/backup?set=0&who=1", "", nil) // without a recipient
 	require.NoError(t, err)
 	said, err := httputil.DumpResponse(old, true)
 	require.NoError(t, errors.Join(err, old.Body.Close()))

@@ -25,7 +25,7 @@ type Answer struct {
 	bodies [][]byte // one for each of Messages; they point into the frame, and exist only during Decode
 }
 
-// Cause is what servers from release 0.5.0 on add to the number and the text of an error.
+// Cause is what cmq adds to the number and the text of an error.
 type Cause struct {
 	Reason       string   // 10009
 	Args         []string // 10010

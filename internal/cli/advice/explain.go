@@ -292,7 +292,7 @@ func findAdvice(e *client.Error) *errorAdvice {
 	if len(same) == 1 {
 		return same[0]
 	}
-	// The text of an older server may also begin like that of a shorter entry.
+	// Without a reason, as from another service, the text decides. It may begin like that of a shorter entry.
 	slices.SortStableFunc(same, func(a, b *errorAdvice) int { return len(b.err.Text) - len(a.err.Text) })
 	for _, r := range same {
 		if HasReason(e, r.err) {

@@ -128,8 +128,6 @@ var adviceTable = []errorAdvice{
 		advice: fmt.Sprintf("raise the limit, up to %d bytes, with: cmq queue set {queue} --max-size BYTES (for a topic: cmq topic set)",
 			api.DefaultLimits().MaxMsgSize.Max)},
 	{err: api.ErrDelayRange, problem: "the delay is out of range", advice: "the maximum delay is ten years (3650d)", flags: "delay"},
-	{err: api.ErrDelayExpires, problem: "the message would expire before its delay ends", advice: "raise the retention with: " +
-		"cmq queue set {queue} --retention TIME; or finalize the upgrade of the cluster with: cmq cluster version --finalize", flags: "delay"},
 	{err: api.ErrHeapFull, problem: "the message quota is reached", advice: "wait until consumers have deleted messages, or raise the queue's limit " +
 		"with: cmq queue set {queue} --max-messages N; an operator can raise the account's quota with: cmq account limit"},
 	{err: api.ErrTooMany, problem: "the queue has its maximum number of messages in flight",
@@ -200,7 +198,7 @@ var adviceTable = []errorAdvice{
 		flags: "http function queue mail sms"},
 
 	{err: api.ErrFormat, problem: "the subscription cannot have this format",
-		advice: "scf needs a server of release 0.6 or later; sns and sns-raw can be chosen only for a new subscription"},
+		advice: "sns and sns-raw can be chosen only for a new subscription"},
 	{err: api.ErrUpgradePending, problem: "this feature is not available until the upgrade of the cluster is finalized", advice: Finalize},
 	{err: api.ErrAction(""), anyReason: true, problem: "the server does not support this request",
 		advice: "the server runs an older release, or is not cmq; if its cluster is being upgraded: " + Finalize},

@@ -36,13 +36,6 @@ func (a *App) AccountAdminFlags(cmd *cobra.Command) *Operator {
 	return o
 }
 
-// RequireAccountFilters fails if the node runs release 0.2.0. Such a node ignores the parameters that limit usage and alarms to one
-// account, and would show or change those of the whole cluster.
-func (o *Operator) RequireAccountFilters(cmd *cobra.Command) error {
-	_, err := Fetch(cmd, o, adminapi.GetCaller, nil)
-	return err
-}
-
 // UseAccessKey makes a command with AccountAdminFlags sign with the access key, even if that is not an administrator's.
 func (o *Operator) UseAccessKey() { o.account.decided, o.account.useKey = true, true }
 
@@ -127,7 +120,7 @@ func (x *accountAccess) call(a *App, request func(*adminapi.Client) error) error
 			if e.Err != nil {
 				return fmt.Errorf("the request to %s failed: %w", endpoint, e.Err)
 			}
-			return fmt.Errorf("%s does not serve account administrators; they need cmq 0.3.0 or later", endpoint)
+			return fmt.Errorf("%s does not serve account administrators; is it an HTTP endpoint of cmq?", endpoint)
 		case *adminapi.UnreachableError:
 			err = exit.UnreachableError{Err: fmt.Errorf("%s cannot be reached: %w", endpoint, e.Err)}
 			if !e.BeforeSending() { // the node may have made the change

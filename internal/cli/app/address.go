@@ -1,9 +1,6 @@
 package app
 
 import (
-	"errors"
-	"strings"
-
 	"github.com/spf13/cobra"
 
 	"github.com/opencmq/cmq/internal/api/adminapi"
@@ -30,10 +27,6 @@ func (a *App) ResolveAddress(cmd *cobra.Command, address string) (r adminapi.Res
 		err = access.call(a, request) // every user may run this command, so o must not decide yet that the user is an operator
 	default:
 		err = o.Call(request)
-	}
-	// At a client endpoint, release 0.3.0 takes every path that it does not know for one of the operators.
-	if code := adminapi.CodeOf(err); code == adminapi.CodeUnknownEndpoint || code == adminapi.CodeForbidden && strings.Contains(err.Error(), "cluster's operators") {
-		err = errors.New("the server's release cannot resolve URLs and ARNs")
 	}
 	return r, err
 }

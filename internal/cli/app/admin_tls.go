@@ -27,8 +27,8 @@ import (
 //	HOST, if caIsForAdmin                  TLS
 //	HOST or http://HOST     plaintext      TLS; plaintext after a warning only if the node does not offer TLS
 //
-// The last case cannot be an error. Up to release 0.4.0 the CA was only for the clients' endpoint, so scripts have it
-// beside admin addresses that have no TLS.
+// The last case cannot be an error. The same CA setting serves the clients' endpoint, which may have TLS while
+// the admin address has none.
 
 // ServerCAFlag adds --server-ca to a command, unless it has the flag.
 func (a *App) ServerCAFlag(cmd *cobra.Command) {
@@ -38,8 +38,8 @@ func (a *App) ServerCAFlag(cmd *cobra.Command) {
 	}
 }
 
-// caIsForAdmin reports whether --server-ca was given to a command that has no endpoint. The other commands had that flag in
-// release 0.4.0, and ignored it for the admin address.
+// caIsForAdmin reports whether --server-ca was given to a command that has no endpoint. In the other commands, the flag
+// may be meant only for the endpoint.
 func (a *App) caIsForAdmin() bool {
 	return a.Target.CA != "" && (a.CurrentCmd == nil || a.CurrentCmd.Flags().Lookup("endpoint") == nil)
 }
@@ -155,11 +155,11 @@ func (o *Operator) newTransport(idleConnections int) (*http.Transport, error) {
 
 func (o *Operator) dialPreferringTLS(ctx context.Context, address string, roots *x509.CertPool, otherName string) (net.Conn, error) {
 	a := o.App
-	if IsLoopback(address) || address == o.localNode { // few certificates name the address that a node's own machine uses
+	if isLoopback(address) || address == o.localNode { // few certificates name the address that a node's own machine uses
 		otherName = anyName
 	}
 	return adminapi.DialPreferringTLS(ctx, address, trusting(roots, hostOf(address), otherName), func() {
-		if IsLoopback(address) && a.Target.CA == "" {
+		if isLoopback(address) && a.Target.CA == "" {
 			return // nothing crosses a network
 		}
 		a.warnOnce(address, fmt.Sprintf("the connection to the admin address %s is not encrypted, although a CA was given: "+
@@ -201,8 +201,8 @@ func hostOf(admin string) string {
 	return cmp.Or(u.Hostname(), "localhost") // Go dials ":7673" on this machine
 }
 
-// IsLoopback reports whether an admin address is on this machine's loopback interface.
-func IsLoopback(admin string) bool {
+// isLoopback reports whether an admin address is on this machine's loopback interface.
+func isLoopback(admin string) bool {
 	host := hostOf(admin)
 	return host == "localhost" || net.ParseIP(host).IsLoopback()
 }

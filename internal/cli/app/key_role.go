@@ -18,9 +18,10 @@ import (
 )
 
 // A command that has an access key only in its environment or context must find out whether the key is an account administrator's. An
-// administrator's command should not run as an operator, because it would change the first account. But release 0.2.0 ignored the client
-// settings in these commands, so operators' scripts may have any key, endpoint or context in their environment. A command therefore runs as
-// an operator unless the key is known to be an administrator's. If nothing is known about the key, the command says what it does.
+// administrator's command should not run as an operator, because it would change the first account. But operators
+// also send and receive messages, so their scripts may have any key, endpoint or context in their environment. A
+// command therefore runs as an operator unless the key is known to be an administrator's. If nothing is known
+// about the key, the command says what it does.
 //
 // An unknown id is either unrelated to the cluster, or a mistake. It counts as a mistake if it was given with a flag, or if it resembles
 // a key of the cluster. The command is then refused.
@@ -117,9 +118,6 @@ func lookUpKey(ctx context.Context, o *Operator, target connection.Target) (foun
 		list, err = adminapi.ListKeys.Call(ctx, c, nil)
 		return err
 	})
-	if adminapi.CodeOf(err) == adminapi.CodeUnknownEndpoint { // release 0.1.0 has no administrators
-		return found, nil
-	}
 	if err != nil || id == "" {
 		return found, err
 	}

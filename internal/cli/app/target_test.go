@@ -35,8 +35,8 @@ func TestFlagOverEnvironmentOverContext(t *testing.T) {
 	check("http://flag,http://flag2", "i1", "k1")
 }
 
-// TestKeyIDAndSecretFromDifferentSources: the id and the secret each come from the first source that has a value, as in release
-// 0.1.0. If the cluster rejects the key, the command names both sources.
+// TestKeyIDAndSecretFromDifferentSources: the id and the secret each come from the first source that has a value.
+// If the cluster rejects the key, the command names both sources.
 func TestKeyIDAndSecretFromDifferentSources(t *testing.T) {
 	a := &App{Environ: []string{"XDG_CONFIG_HOME=" + t.TempDir(), "CMQ_SECRET_ID=ie"}}
 	require.NoError(t, a.SaveContexts(savedContexts{Current: "one",

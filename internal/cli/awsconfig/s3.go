@@ -19,7 +19,7 @@ func (r *Resolver) S3Endpoint() (string, error) {
 	if value := r.Env("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"); value != "" {
 		ignore = strings.EqualFold(value, "true")
 	}
-	if ignore { // this variable still counts, so that no job of an earlier release moves from its store to Amazon
+	if ignore { // this variable still counts, so that a backup job never moves from its store to Amazon
 		return r.Env("AWS_ENDPOINT_URL"), nil
 	}
 	if address := cmp.Or(r.Env("AWS_ENDPOINT_URL_S3"), r.Env("AWS_ENDPOINT_URL")); address != "" {

@@ -42,7 +42,8 @@ func (p *Plan) checkAtServer(ctx context.Context, current *Set) error {
 				some[i].accepted = true
 			case advice.IsServiceError(err, api.ErrNoAction): // the SDK's error for a setting that the server ignored
 				some[i].blocker = p.refusalText(some[i], err) + "\nupgrade the cluster, or remove the setting"
-			case client.Unsupported(err) && !advice.HasReason(err, api.ErrUpgradePending): // another node may run an older release
+			case client.Unsupported(err) && !advice.HasReason(err, api.ErrUpgradePending):
+				// During an upgrade, another node may lack the action.
 			case errors.As(err, new(*client.Error)) && !client.Temporary(err):
 				some[i].blocker = p.refusalText(some[i], err)
 			default:

@@ -68,13 +68,11 @@ func (q *queueDefinition) exported(model *deadLetterModel) []settings.Item {
 	if !keyed { // the shards of a standard queue are placement, and a cluster without a link would refuse them
 		complete.settings.Shards = nil
 	}
-	return slices.DeleteFunc(complete.list(), func(s settings.Item) bool { // earlier releases can then read the file
-		return s.Empty && (s.Key == "dedup-id-optional" || s.Key == "sqs-extensions")
-	})
+	return complete.list()
 }
 
 // exported is like queueDefinition.exported. It omits the settings of FIFO topics for a standard topic. It also
-// omits a rewind window that is off, so that earlier releases can read the file.
+// omits a rewind window that is off, because applying that would delete the messages of a window that was added later.
 func (t *topicDefinition) exported() []settings.Item {
 	if t.shared {
 		return []settings.Item{{Key: "shared", Value: true}}
@@ -102,13 +100,18 @@ func (d *subscriptionDefinition) exported(t *topicDefinition) []settings.Item {
 			return toQueue && !d.ofSNS()
 		case "fifo", "max-in-flight-per-group", "confirmation":
 			return toQueue
-		case "awaited-dead-letter", "queue-delay":
+		case "awaited-dead-letter":
 			return s.Empty
+		case "push-headers": // applying an empty list would delete secrets that were added later
+			return s.Empty
+		case "queue-delay":
+			return s.Empty && (!toQueue || d.ofSNS())
+		case "standard-webhooks":
+			return s.Empty && (!toURL || d.ofSNS())
+		case "pacing":
+			return s.Empty && toQueue
 		case "agent", "ca":
 			return s.Empty && !toURL
-		}
-		if s.Row != nil && s.Row.AddedIn >= api.FeatureWebhooks { // earlier releases can then read the file
-			return s.Empty
 		}
 		return s.Key == "signed" && !toURL
 	})

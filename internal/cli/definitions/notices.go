@@ -22,7 +22,7 @@ func (p *Plan) warnOfExpiry(ctx context.Context, want *Set) {
 		switch {
 		case s.paused != nil && !change.Pause:
 			p.warnings = append(p.warnings, positionPrefix(s.def)+s.subject()+": paused: false ends its pause; "+
-				"remove that line, which earlier releases exported, to leave pauses to operators")
+				"remove that line to leave pauses to operators")
 		case s.kind == "subscription" && change.Pause:
 			change.Retention = want.topics[api.FoldName(s.topic)].settings.MsgRetention
 			p.warnings = append(p.warnings, change.OfSubscriptions(ctx, c.Topic(s.topic), s.storedName)...)

@@ -82,8 +82,6 @@ type Config struct {
 	Reader *client.Client
 	// CheckAddress fails unless a queue URL or ARN is of the client's account. If it is nil, the account is ignored.
 	CheckAddress func(address string) error
-	// Complete calls CompleteAtLevel3. It is nil if no older node can answer.
-	Complete func(*Set) error
 	// Trust is nil if the command cannot change trust rules.
 	Trust *TrustRules
 	// Operators lets the files of an account control the trust rules of the operator's role too.
@@ -127,12 +125,6 @@ func NewPlan(ctx context.Context, want *Set, config Config) (*Plan, error) {
 		return nil, err
 	}
 	p := &Plan{config: config}
-	if some := current.dependingOnAWS(want); config.Complete != nil && len(some.queues)+len(some.topics) > 0 {
-		if err := config.Complete(some); err != nil {
-			p.warnings = append(p.warnings, "the comparison of tags and AWS attributes may be wrong, because release 0.3.0 shows them only to SQS and "+
-				"SNS clients: "+err.Error())
-		}
-	}
 	if err := current.fetchSharedIn(ctx, config.Reader, want); err != nil {
 		return nil, err
 	}
@@ -211,7 +203,8 @@ func (p *Plan) queue(q *queueDefinition, want, current *Set) *planStep {
 	change := *q
 	rules := q.settings.AWSRules // it is not stored, so it is no difference
 	change.settings.AWSRules = nil
-	if window := q.settings.DedupWindow; api.HasFIFOSuffix(q.name) && window != nil && *window == 0 { // as in exports of release 0.3.0
+	// A saved export may have 0 for the default window of a FIFO queue.
+	if window := q.settings.DedupWindow; api.HasFIFOSuffix(q.name) && window != nil && *window == 0 {
 		change.settings.DedupWindow, change.settings.DedupPerGroup = nil, nil
 	}
 	if d := q.settings.DeadLetter; d != nil {
@@ -440,7 +433,7 @@ func (p *Plan) subscription(t *topicDefinition, d *subscriptionDefinition, topic
 		if byKey && len(d.settings.BindingKeys) == 0 {
 			s.blocker = "its topic filters by keys, so it needs a key; key: '#' matches every message"
 		}
-		if api.IsMasked(d.settings.Endpoint) { // release 0.2.0 would store the mask
+		if api.IsMasked(d.settings.Endpoint) {
 			s.blocker = maskedURLRule
 		}
 		p.setDeadLetter(s, change.settings.Push.DeadLetter, want, current)

@@ -89,8 +89,7 @@ func (t *TrustRules) missingCaller(ctx context.Context, c *adminapi.TrustConditi
 	return err
 }
 
-// confirmRevocations returns nil when every node refuses the rules that were disabled or deleted. Release 0.4.0 ignores
-// the parameter.
+// confirmRevocations returns nil when every node refuses the rules that were disabled or deleted.
 func (t *TrustRules) confirmRevocations(ctx context.Context) error {
 	_, err := getAdmin(ctx, t, adminapi.ListTrustRules, url.Values{"enforced": {""}})
 	return err

@@ -108,8 +108,8 @@ func (t *trustPlanner) limitScope(ctx context.Context, want *Set) (ofUsers []*tr
 
 const operatorsRemedy = "move the rules for operators to a file of their own, or add --operators"
 
-// restrictOperators plans the operator's rules in the files of an account. Such a file may be an outdated export of
-// release 0.4.0, so it gives no access, and deletes no rule, which may be that of the current operators. If it takes
+// restrictOperators plans the operator's rules in the files of an account. Such a file may be an outdated
+// export, so it gives no access, and deletes no rule, which may be that of the current operators. If it takes
 // access away, the plan does that or fails.
 func (t *trustPlanner) restrictOperators(ctx context.Context, entries []*trustDefinition) error {
 	restricts := func(d *trustDefinition) bool {

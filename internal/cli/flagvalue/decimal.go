@@ -11,7 +11,7 @@ import (
 // decimalValue wraps an integer flag so that leading zeros are ignored. pflag alone would read 010 as octal 8.
 type decimalValue struct{ pflag.Value }
 
-// Set passes on forms such as 0x10 and 1_000 unchanged, because release 0.1.0 accepted them.
+// Set passes on forms such as 0x10 and 1_000 unchanged, as flags of the type int accept them.
 func (d decimalValue) Set(text string) error { return d.Value.Set(AsDecimal(text)) }
 
 var leadingZeros = regexp.MustCompile(`^([+-]?)0([0-9_]*)$`)

@@ -14,7 +14,7 @@ type Size int
 
 // Set accepts the suffixes K, M and G, optionally followed by B or iB. All are powers of 1024, like the limits of a queue.
 func (s *Size) Set(text string) error {
-	if n, err := strconv.ParseInt(AsDecimal(text), 0, strconv.IntSize); err == nil && n >= 0 { // the forms that release 0.1.0 accepted, including 0x1B and 65_536
+	if n, err := strconv.ParseInt(AsDecimal(text), 0, strconv.IntSize); err == nil && n >= 0 { // the forms of an int flag, including 0x1B and 65_536
 		*s = Size(n)
 		return nil
 	}
@@ -31,7 +31,7 @@ func (s *Size) Set(text string) error {
 
 func (s *Size) String() string { return strconv.Itoa(int(*s)) }
 
-// Type returns "int" for compatibility with release 0.1.0, which accepted only plain numbers.
+// Type returns "int" because the value is a number of bytes.
 func (s *Size) Type() string { return "int" }
 
 // SizeVar adds a flag for a number of bytes.

@@ -15,11 +15,11 @@ import (
 var stateFormat = regexp.MustCompile(`^[0-9a-f]{8}( [0-9a-f]{8})+$`)
 
 // editedRecord is a message of the input that has msgAttributes. Commands write its text attributes into msgHeaders
-// too, and a script may have edited either form. Scripts of release 0.3.0 know only the headers.
+// too, and a script may have edited either form.
 type editedRecord struct {
 	headers    map[string]string
 	attributes []api.TypedAttribute
-	state      api.RecordState // empty if the record is from release 0.4.0 or earlier, or from another program
+	state      api.RecordState // empty if the record is from another program or an old file, or a script has dropped it
 	warning    string
 }
 
@@ -61,8 +61,8 @@ func (r *editedRecord) hasHeader(a api.TypedAttribute) bool {
 	return found
 }
 
-// warnOfRemovedAttributes warns of a header whose attribute was removed. The header is still sent, because scripts of
-// release 0.4.0 may replace msgAttributes and expect the headers to stay.
+// warnOfRemovedAttributes warns of a header whose attribute was removed. The header is still sent, because a script
+// may replace msgAttributes and expect the headers to stay.
 func (r *editedRecord) warnOfRemovedAttributes() {
 	for _, name := range slices.Sorted(maps.Keys(r.headers)) {
 		listed := slices.ContainsFunc(r.attributes, func(a api.TypedAttribute) bool { return a.Name == name })
@@ -76,7 +76,7 @@ func (r *editedRecord) warnOfRemovedAttributes() {
 func (r *editedRecord) applyRemovals(anyHeaderIsLeft bool) {
 	if !anyHeaderIsLeft {
 		if !r.state.HadAttributes(r.attributes) {
-			return // release 0.4.0 accepted a changed attribute only if the script dropped or changed the headers too
+			return // the script has dropped the headers in order to edit the list
 		}
 		r.warning = "all headers were removed, so their attributes are not sent; to keep them, leave msgHeaders unchanged"
 	}
@@ -85,7 +85,8 @@ func (r *editedRecord) applyRemovals(anyHeaderIsLeft bool) {
 	})
 }
 
-// inferRemovals is applyRemovals for a record without a state. It acts only on a list that a command could have
+// inferRemovals is applyRemovals for a record without a state, so that a header that a script has removed is not sent
+// as an attribute. It acts only on a list that a command could have
 // written: sorted, with a type other than String, and repeating a header if any is left. A missing header of the type
 // String counts as removed, because a script needs msgAttributes only to add other types.
 func (r *editedRecord) inferRemovals() {
@@ -96,7 +97,7 @@ func (r *editedRecord) inferRemovals() {
 		return
 	}
 	shown := (&api.MessageAttributes{Typed: r.attributes}).Pack().HeaderMap()
-	// A script of release 0.4.0 may clear the headers in order to edit the list, so only a single removal counts then.
+	// A script may clear the headers in order to edit the list, so only a single removal counts then.
 	cleared := len(r.headers) == 0 && len(shown) > 1
 	r.attributes = slices.DeleteFunc(r.attributes, func(a api.TypedAttribute) bool {
 		_, wasShown := shown[a.Name]

@@ -7,9 +7,8 @@ import (
 )
 
 // A file that is sent with --body-column may come from another program, where a column such as group_id or priority
-// means something else. Release 0.3.0 ignored the columns of ambiguousFields, and 0.4.0 read them. For the scripts of
-// both, such a column is read only if there is a sign that it is meant for cmq, and it never overrides the flag
-// --group or --priority.
+// means something else. So a column of ambiguousFields is read only if there is a sign that it is meant for cmq, and
+// it never overrides the flag --group or --priority.
 var ambiguousFields = []inputField{groupField, dedupField, priorityField, attributesField, systemField, idField}
 
 // isOwnColumn reports whether a column for f has a name that is specific to cmq or SQS.

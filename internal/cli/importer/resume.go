@@ -70,7 +70,7 @@ func (s messageHash) extend(m *inputMessage) messageHash {
 	h.Write(s)
 	_ = binary.Write(h, binary.BigEndian, int64(m.delay)) // writing to a hash never fails
 	h.Write([]byte(m.fields.Headers))
-	if m.keys() != (client.MessageKeys{}) { // the hash of other messages must stay as in the progress files of release 0.2.0
+	if m.keys() != (client.MessageKeys{}) { // the hash of other messages must stay as it is in saved progress files
 		fmt.Fprintf(h, "%q", m.keys())
 	}
 	h.Write([]byte(m.fields.Attributes + m.fields.System))

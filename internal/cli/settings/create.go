@@ -22,7 +22,7 @@ func CreateQueue(ctx context.Context, c *client.Client, name string, s client.Se
 	return c.CreateQueue(ctx, name, s)
 }
 
-// CreateTopic creates a topic with the defaults of TopicTable. If the cluster does not allow that retention yet, the
+// CreateTopic creates a topic with the defaults of TopicTable. If the service does not allow that retention, the
 // topic gets the server's default, which is the longest there.
 func CreateTopic(ctx context.Context, c *client.Client, name string, s client.TopicSettings) (id string, err error) {
 	s.MaxMsgSize = cmp.Or(s.MaxMsgSize, api.SafeTopicMsgSize)
@@ -30,8 +30,7 @@ func CreateTopic(ctx context.Context, c *client.Client, name string, s client.To
 		safe := s
 		safe.MsgRetention = api.SafeTopicRetention
 		id, err = c.CreateTopic(ctx, name, safe)
-		outOfRange := advice.IsServiceError(err, api.ErrParameterRange("msgRetentionSeconds"))
-		if !outOfRange && !advice.HasReason(err, api.ErrUpgradePending) {
+		if !advice.IsServiceError(err, api.ErrParameterRange("msgRetentionSeconds")) {
 			return id, err
 		}
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // SitePolicy is the replication policy of a queue or topic, in the form that flags and output use. The zero value means unspecified.
-// "go-on" is the released name of the degrade policy: a synchronous queue acknowledges without its mirror while the other site is
+// "go-on" is the API's name of the degrade policy: a synchronous queue acknowledges without its mirror while the other site is
 // down.
 type SitePolicy struct {
 	Policy string `json:"sitePolicy,omitempty"`

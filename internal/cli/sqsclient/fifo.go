@@ -12,7 +12,7 @@ import (
 // id as its deduplication id.
 //
 // cmq reports no duplicate if the stored message has the same ImportId. So a send that is repeated, after a failover or a
-// crash of the import, is stored once. Releases before 0.5.0 ignore that id, and store the message twice.
+// crash of the import, is stored once.
 func (c *Client) SendFIFO(ctx context.Context, url string, m *Message) (result, err error) {
 	id, duplicate := cmp.Or(m.SystemAttributes[dedupID], m.ID), false
 	entryOf := func(m *Message) object {

@@ -130,7 +130,7 @@ func (p *Plan) Report() Report {
 		}
 		if q.lostSources > 0 {
 			leave("queue", q.Name, fmt.Sprintf("%d dead letter(s) do not know their source queue, so their redrive needs a destination. cmq must have "+
-				"that queue and feature level 4, and the key must be allowed to send to it", q.lostSources))
+				"that queue, and the key must be allowed to send to it", q.lostSources))
 		}
 	}
 	for _, t := range p.topics {

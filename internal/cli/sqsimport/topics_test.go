@@ -171,7 +171,7 @@ func TestImportCopiesAnArchivePolicyAndStartsNoReplay(t *testing.T) {
 		require.Contains(r, r.leftBehind()["orders"], "archived messages are not copied")
 		require.Contains(r, r.leftBehind()["orders -> billing"], "an import starts no replay")
 
-		delete(copied.attributes, "ArchivePolicy") // as after an import by release 0.7.0
+		delete(copied.attributes, "ArchivePolicy") // as if it was added after the first import
 		r.run()
 		require.Empty(r, r.report.Problems())
 		require.NotContains(r, copied.attributes, "ArchivePolicy")

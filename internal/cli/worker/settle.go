@@ -135,7 +135,7 @@ func (w *Worker) noteFailure(failed []message, why, logged string) (policy *clie
 }
 
 // reportFailure counts failed messages, and adds the handler's error to their traces and their future dead letters. If
-// that fails, as it does below level 5, only the log has the error.
+// that fails, only the log has the error.
 func (w *Worker) reportFailure(handles []string, text string) {
 	w.status.failed.Add(int64(len(handles)))
 	ctx, cancel := context.WithTimeout(w.killCtx, commandGracePeriod)

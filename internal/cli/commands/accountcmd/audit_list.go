@@ -1,7 +1,6 @@
 package accountcmd
 
 import (
-	"bytes"
 	"cmp"
 	"fmt"
 	"net/url"
@@ -46,9 +45,6 @@ func auditList(a *app.App) *cobra.Command {
 			query.Set(name, f.Lookup(name).Value.String())
 		}
 		records, err := auditRecords(o, cmd, query, *limit)
-		if adminapi.CodeOf(err) == adminapi.CodeUnknownEndpoint && !slices.ContainsFunc([]string{"account", "queue", "search", "limit"}, f.Changed) {
-			records, err = auditRecordsOfOldNode(o, cmd, query)
-		}
 		if err != nil {
 			return err
 		}
@@ -77,25 +73,6 @@ func auditRecords(o *app.Operator, cmd *cobra.Command, query url.Values, limit i
 		}
 		query.Set("cursor", page.Next)
 	}
-}
-
-// auditRecordsOfOldNode reads from a node of release 0.2.0, which returns only the whole log.
-func auditRecordsOfOldNode(o *app.Operator, cmd *cobra.Command, query url.Values) ([]adminapi.AuditRecord, error) {
-	lines, err := auditLines(o, cmd, query)
-	if err != nil {
-		return nil, err
-	}
-	records := []adminapi.AuditRecord{}
-	for line := range bytes.Lines(lines) {
-		r, err := api.ReadPayload[api.Audited](line)
-		if err != nil {
-			return nil, o.NotAdminError()
-		}
-		if only := query.Get("only"); only == "" || only == r.Category() {
-			records = append(records, adminapi.AuditRecord{Audited: r, Target: r.On})
-		}
-	}
-	return records, nil
 }
 
 // maxChangesWidth limits the column of changes. The JSON output has the complete values.

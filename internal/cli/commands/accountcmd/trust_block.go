@@ -60,7 +60,7 @@ func trustBlock(a *app.App) *cobra.Command {
 		ctx, cancel := context.WithTimeout(cmd.Context(), auditSearchTimeout)
 		defer cancel()
 		if err := addFromAuditLog(ctx, o, &r); err != nil {
-			fmt.Fprintf(a.Stderr, "cmq: the block is in force, but keys from before feature level 5 may not be listed: %v\n", err)
+			fmt.Fprintf(a.Stderr, "cmq: the block is in force, but the list may lack old keys: %v\n", err)
 		}
 		rows := [][]string{{"blocked", r.Subject}, {"issuer", cmp.Or(r.Issuer, "all")}, {"roles", blockedRoles(&r.Block)}}
 		for _, sub := range r.Subs {

@@ -49,9 +49,6 @@ func Usage(a *app.App) *cobra.Command {
 			return exit.Usagef("--by must be queue or account, not %q", *by)
 		}
 		if *account != "" {
-			if err := o.RequireAccountFilters(cmd); err != nil {
-				return err
-			}
 			ask.Set("account", *account)
 		}
 		if *day && !*hour {

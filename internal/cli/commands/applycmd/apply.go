@@ -112,7 +112,6 @@ func runWithPlan(a *app.App, cmd *cobra.Command, f *definitionFlags, do func(con
 				Prune: f.prune, OverwriteSecrets: f.secrets, Trust: trust, Operators: f.operators, Now: a.Now, Reader: reader,
 				Client: c, NewDryRunClient: func() (*client.Client, error) { return a.Client(client.WithDryRun()) },
 				Command: a.CommandLine(), Stdout: a.Stdout, Stderr: a.Stderr, JSON: a.Output == "json",
-				Complete: func(some *definitions.Set) error { return complete(ctx, a, some) },
 				CheckAddress: func(address string) error {
 					_, err := a.ResolveAddress(cmd, address)
 					return err

@@ -2,19 +2,14 @@ package applycmd
 
 import (
 	"context"
-	"crypto/tls"
 	"fmt"
-	"net/http"
 
 	"github.com/spf13/cobra"
 
 	"github.com/opencmq/cmq/client"
-	"github.com/opencmq/cmq/internal/api/adminapi"
-	"github.com/opencmq/cmq/internal/base/httpclient"
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/cmdline"
 	"github.com/opencmq/cmq/internal/cli/definitions"
-	"github.com/opencmq/cmq/internal/cli/sqsclient"
 )
 
 // Export builds cmq export.
@@ -44,41 +39,19 @@ func Export(a *app.App) *cobra.Command {
 			}
 			err = all.FetchTrust(ctx, trust)
 			switch {
-			case err == nil || adminapi.CodeOf(err) == adminapi.CodeUnknownEndpoint: // an older release has no rules
+			case err == nil:
 			case *intended:
 				return fmt.Errorf("the trust rules cannot be read: %w", err)
 			default: // a YAML comment, because docker run -t and kubectl exec -t mix standard error into the file
 				fmt.Fprintf(a.Stderr, "# trust rules are not exported: %v\n", err)
 			}
-			incomplete := complete(ctx, a, all)
 			if err := all.FetchShared(ctx, c); err != nil {
 				return err
 			}
-			if err := write(a, all); err != nil || incomplete == nil {
-				return err
-			}
-			return fmt.Errorf("the export may lack tags and AWS attributes, which release 0.3.0 shows only to SQS and SNS clients: %w\n"+
-				"correct that, or export again after the upgrade is finalized", incomplete)
+			return write(a, all)
 		}, client.WithSettingsOnly())
 	}
 	return cmd
-}
-
-// complete adds what a node of release 0.3.0 has omitted.
-func complete(ctx context.Context, a *app.App, all *definitions.Set) error {
-	dry, err := a.Client(client.WithDryRun())
-	if err != nil {
-		return err
-	}
-	defer dry.Close()
-	transport := httpclient.Transport(httpclient.Options{Proxy: true, IdleConnections: 2})
-	defer transport.CloseIdleConnections()
-	return all.CompleteAtLevel3(ctx, dry, func(region string) (*sqsclient.Client, error) {
-		return a.AWSClient(region, func(private *tls.Config) *http.Transport {
-			transport.TLSClientConfig = private
-			return transport
-		})
-	})
 }
 
 func write(a *app.App, all *definitions.Set) error {

@@ -55,9 +55,6 @@ func clusterVersionCommand(a *app.App) *cobra.Command {
 		} else {
 			err = printLevels(a, l, o.Admin)
 		}
-		if warning := backupJobWarning(before, l.Level); warning != "" {
-			fmt.Fprintln(a.Stderr, "cmq: warning: "+warning)
-		}
 		switch {
 		case err != nil || !*finalize:
 			return err
@@ -86,8 +83,7 @@ func fetchLevels(ctx context.Context, o *app.Operator, finalize bool) (l adminap
 	case err != nil && code == "" && finalize:
 		return l, fmt.Errorf("%w\nif the node received the request, the feature level may have been raised; check with: cmq cluster version", err)
 	case code == adminapi.CodeUnknownEndpoint || code == adminapi.CodeNotFound:
-		return l, fmt.Errorf("%s does not support feature levels: it is not an admin address, or its node runs cmq %s; upgrade that node first",
-			o.Admin, api.Level(api.FirstLevel).Release())
+		return l, o.NotAdminError()
 	case err != nil && code != adminapi.CodeUpgradeBlocked:
 		return l, err
 	case l.Level == 0:
@@ -140,16 +136,4 @@ func printLevels(a *app.App, l adminapi.Levels, admin string) error {
 	}
 	_, err := io.WriteString(a.Stdout, b.String())
 	return err
-}
-
-// backupJobWarning says which backup commands of earlier releases stop working when the level rises, or returns "".
-func backupJobWarning(before, after api.ClusterLevel) string {
-	switch {
-	case after == before || after < api.Level4:
-		return ""
-	case after == api.Level4:
-		return "cmq 0.3.0 cannot back up a cluster at feature level 4; if the last backup came from it, give the backup job a newer cmq"
-	}
-	return "earlier releases can still create backups, but cannot verify or restore the new ones; " +
-		"if your backup job verifies or restores, upgrade its cmq"
 }

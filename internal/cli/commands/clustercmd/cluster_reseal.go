@@ -52,7 +52,7 @@ func clusterResealCommand(a *app.App) *cobra.Command {
 }
 
 // reencryptSecrets repeats the request until all secrets are encrypted with the first line of the cluster secret, or a request makes
-// no progress. One request works for only a few seconds. "reseal" is the released name of this re-encryption.
+// no progress. One request works for only a few seconds. "reseal" is the command's name for this re-encryption.
 func reencryptSecrets(ctx context.Context, o *app.Operator) (adminapi.EncryptionStatus, error) {
 	const advice = "keep the old line in cluster.secret_file until cmq cluster reseal has succeeded"
 	for before := math.MaxInt; ; {

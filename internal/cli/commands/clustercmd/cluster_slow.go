@@ -81,11 +81,7 @@ func fetchSlowRequests(o *app.Operator, cmd *cobra.Command) (r slowReport, none 
 			r.Stalls = append(r.Stalls, other.Stalls...)
 			continue
 		}
-		why := "does not answer"
-		if adminapi.CodeOf(err) == adminapi.CodeRelayUnsupported {
-			why = "runs an older release"
-		}
-		fmt.Fprintf(o.App.Stderr, "cmq: the slow requests of node %d are not shown, because it %s\n", n.ID, why)
+		fmt.Fprintf(o.App.Stderr, "cmq: the slow requests of node %d are not shown, because it does not answer\n", n.ID)
 		r.Missing, none = append(r.Missing, n.ID), "the other nodes have recorded no slow request"
 	}
 	slices.SortStableFunc(r.Stalls, func(a, b adminapi.Stall) int { return a.Began.Compare(b.Began) })

@@ -53,13 +53,13 @@ type nodeStatus struct {
 	Disk     uint64  `json:"diskBytes,omitempty"`
 	Free     uint64  `json:"freeBytes,omitempty"`
 	FullIn   *int64  `json:"fullInSeconds,omitempty"` // at the rate of the last hour; nil if the disk will not fill soon, or this is unknown
-	TLS      *string `json:"tls,omitempty"`           // nil if unknown, as for release 0.1.0; empty if the node has no cluster secret
+	TLS      *string `json:"tls,omitempty"`           // nil if unknown; empty if the node has no cluster secret
 	Plain    *int    `json:"plainLinks,omitempty"`    // connections with other nodes that are not encrypted
 	Unknown  string  `json:"unknown,omitempty"`       // why the node's state could not be fetched
 
 	StorageEncryption *adminapi.StorageEncryption `json:"storageEncryption,omitempty"` // nil if the node has no storage key
 
-	Memory *adminapi.MemoryBudget `json:"memory,omitempty"` // nil if unknown, as for release 0.6.0
+	Memory *adminapi.MemoryBudget `json:"memory,omitempty"` // nil if unknown
 }
 
 // setStatus is a replica set as its leader sees it.
@@ -78,7 +78,7 @@ func clusterStatusCommand(a *app.App) *cobra.Command {
 			"uses TLS with the other nodes (peer.tls). Then it shows replica moves, active alarms, problems, and what to do. A replica set is a\n" +
 			"Raft group that stores a part of the cluster's queues and topics.\n\n" +
 			noticesHelp + "\n\n" +
-			"You can ask any node. It queries the other nodes, so you need not reach their admin addresses, except for nodes of release 0.1.0.\n" +
+			"You can ask any node. It queries the other nodes, so you need not reach their admin addresses.\n" +
 			"Exit codes: 0 healthy, 1 a problem was found, 2 some nodes could not be queried. Alarms and notices do not change the exit code.",
 	}
 	o := &app.Operator{App: a}
@@ -89,7 +89,7 @@ func clusterStatusCommand(a *app.App) *cobra.Command {
 		defer stop()
 		client, err := o.UnsignedClient()
 		if err != nil {
-			return errors.New(err.Error()) // the released exit code for an invalid address is 1
+			return errors.New(err.Error()) // exit code 1, because 2 means that nodes could not be queried
 		}
 		look, err := doctor.Cluster(ctx, client)
 		if errors.As(err, new(*net.OpError)) {

@@ -21,7 +21,6 @@ import (
 	"github.com/opencmq/cmq/internal/cli/exit"
 	"github.com/opencmq/cmq/internal/cli/flagvalue"
 	"github.com/opencmq/cmq/internal/cli/interrupt"
-	"github.com/opencmq/cmq/internal/cluster/drift"
 )
 
 // Node builds cmq node.
@@ -336,24 +335,10 @@ func nodeAdd(a *app.App) *cobra.Command {
 	return cmd
 }
 
-// nodeConfig returns the configuration of the node whose id is reserved in nodes. A node of release 0.3.0 or older does not report its
-// settings, so the result then has only what is needed to join.
+// nodeConfig returns the configuration of the node whose id is reserved in nodes.
 func nodeConfig(ctx context.Context, o *app.Operator, nodes *adminapi.Nodes, host, port string) (adminapi.NodeConfig, error) {
-	config, err := app.Get(ctx, o, adminapi.GetNodeConfig, url.Values{"node": {fmt.Sprint(nodes.Next)}, "peer": {net.JoinHostPort(host, port)}})
-	if code := adminapi.CodeOf(err); code != adminapi.CodeUnknownEndpoint && code != adminapi.CodeNotFound {
-		return config, err
-	}
-	joiner, from := drift.Joiner{ID: nodes.Next, Host: host, Port: port, Cluster: nodes.Cluster}, drift.Node{}
-	for _, n := range nodes.Nodes {
-		joiner.Members = append(joiner.Members, &api.Node{ID: n.Node, Peer: n.Peer})
-	}
-	if nodes.Secret {
-		from.Settings = []drift.Setting{{Name: "cluster.secret_file", Value: "/etc/cmq/cluster.secret", Step: "copy the file from another node"}}
-	}
-	config = drift.JoinConfig(joiner, from)
-	config.Steps = append(config.Steps, "copy the settings that must agree, such as push.allow and tls.required, from another node's configuration; "+
-		"the node that answered runs a release that does not report them")
-	return config, nil
+	query := url.Values{"node": {fmt.Sprint(nodes.Next)}, "peer": {net.JoinHostPort(host, port)}}
+	return app.Get(ctx, o, adminapi.GetNodeConfig, query)
 }
 
 func ignoreSettingsFlag(cmd *cobra.Command, to *bool) {

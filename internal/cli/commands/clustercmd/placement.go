@@ -94,9 +94,8 @@ func queueMove(a *app.App) *cobra.Command {
 func topicMove(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "move NAME --to SET", Short: "move a topic and its subscriptions to another replica set, while they are in use", Args: cmdline.ExactArgs("NAME"),
-		Long: "Copies a topic to another replica set, with its subscriptions, their undelivered messages and its rewind window.\n" +
-			"Until the upgrade to 0.9 is finalized, the target set stores a message once for each subscription " +
-			"that still has to deliver it." + relocationHelp,
+		Long: "Copies a topic to another replica set, with its subscriptions, their undelivered messages " +
+			"and its rewind window." + relocationHelp,
 	}
 	to := cmd.Flags().String("to", "", "`SET` (replica set) that is the destination of the move")
 	return relocationCommand(a, cmd, func(c *adminapi.PlacementChange) (err error) {

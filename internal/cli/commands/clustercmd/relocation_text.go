@@ -116,15 +116,8 @@ func relocationPreview(l *adminapi.Layout, c *adminapi.PlacementChange) []string
 	case r.Topic:
 		add("the topic stays in use, and is copied with its subscriptions and the %s that they have to deliver",
 			copiedText(r))
-		if sum, _ := totalLoad(r.From[0]); sum.Rewindable > 0 && l.SharesBodies {
+		if sum, _ := totalLoad(r.From[0]); sum.Rewindable > 0 {
 			add("its rewind window is copied too; messages in it: %d", sum.Rewindable)
-		} else if sum.Rewindable > 0 {
-			add("its rewind window is copied too, and needs disk space of its own on set %d; messages in it: %d",
-				r.To[0].Set, sum.Rewindable)
-		}
-		if l.Subscriptions > 1 && !l.SharesBodies {
-			add("a message is stored once for each subscription that has to deliver it: "+
-				"on set %d the backlog may need up to %d times the disk space", r.To[0].Set, l.Subscriptions)
 		}
 		add("effect on clients: requests pause briefly during the switch to the new replica set; no message is lost, and no client has to reconnect")
 	case r.Copies():

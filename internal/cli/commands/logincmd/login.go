@@ -188,7 +188,7 @@ func connect(s *app.SavedContext) (*sqsclient.Client, error) {
 func (l *login) findProvider(ctx context.Context, cluster *sqsclient.Client) (*oidc.Client, error) {
 	providers, err := cluster.IdentityProviders(ctx)
 	if refusal, ok := errors.AsType[*sqsclient.Error](err); err != nil && !sqsclient.IsTemporary(err) && (!ok || refusal.Code != "AccessDenied") {
-		return nil, fmt.Errorf("%w\nsingle sign-on needs the HTTP endpoint of cmq 0.4.0 or later; with an older release, use an access key", err)
+		return nil, fmt.Errorf("%w\nsingle sign-on needs the HTTP endpoint of cmq", err)
 	}
 	if err != nil {
 		return nil, err

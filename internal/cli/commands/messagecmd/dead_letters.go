@@ -59,9 +59,6 @@ func queueDeadLetters(a *app.App) *cobra.Command {
 				p.Unwrap = true
 			}
 			summary, err := c.Queue(args[0]).DeadLetterGroups(ctx, p.PeekOptions)
-			if p.dropDefaultUnwrap(a, err) {
-				summary, err = c.Queue(args[0]).DeadLetterGroups(ctx, p.PeekOptions)
-			}
 			if err != nil {
 				return err
 			}

@@ -2,7 +2,6 @@ package messagecmd
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -78,22 +77,13 @@ func (r *failedRunner) deleteWaiting(a *app.App, cmd *cobra.Command, topic, name
 // explainWaitingRefusal adds advice to an error of DeleteWaiting.
 func explainWaitingRefusal(err error, topic, name string) error {
 	if !advice.HasReason(err, api.ErrReplayRunning) {
-		return explainOldServer(err)
+		return err
 	}
 	return advice.Error{
 		Err: err, Problem: "waiting messages cannot be deleted while the subscription replays",
 		Advice: fmt.Sprintf("wait until the replay has finished, or skip its rest with: "+
 			"cmq subscription rewind %s %s --cancel\nthen run this command again", topic, name),
 	}
-}
-
-// explainOldServer adds advice to the answer of an earlier release, which takes the request for one about a single message.
-func explainOldServer(err error) error {
-	var refusal *client.Error
-	if errors.As(err, &refusal) && refusal.Module == api.ErrParameterMissing("msgId").Module {
-		return advice.Error{Err: err, Advice: "--waiting needs release 0.7.0 on every node; nothing was deleted"}
-	}
-	return err
 }
 
 func formatCutoff(result client.WaitingResult) string {

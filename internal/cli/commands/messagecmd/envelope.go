@@ -2,8 +2,6 @@ package messagecmd
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -16,14 +14,13 @@ import (
 	"github.com/opencmq/cmq/internal/cli/output"
 )
 
-// For a table, --json-path and --header apply to the messages in SNS envelopes by default. A script that was written for
-// release 0.4.0 must select what it selected then. So jobs need --unwrap, and so do -o json and --body, whose output a script
-// may pass to a command that deletes. The commands tell the user when the flag makes a difference.
+// For a table, --json-path and --header apply to the messages in SNS envelopes by default. A script must not delete
+// more than its filters say. So jobs need --unwrap, and so do -o json and --body, whose output a script may pass to a
+// command that deletes. The commands tell the user when the flag makes a difference.
 
 const (
-	unwrapForJobs      = "to select the same messages with redrive, move-messages or delete-messages, add --unwrap"
-	unwrapForScripts   = "this output leaves out matches inside SNS envelopes; to include them, add --unwrap"
-	unwrapNeedsUpgrade = "until the upgrade to 0.5 is finalized, only --search looks into SNS envelopes"
+	unwrapForJobs    = "to select the same messages with redrive, move-messages or delete-messages, add --unwrap"
+	unwrapForScripts = "this output leaves out matches inside SNS envelopes; to include them, add --unwrap"
 )
 
 // mayNeedUnwrap reports whether --unwrap could select more messages, and the user has not decided about it.
@@ -39,22 +36,8 @@ func (p *peekOptions) omitsEnvelopes(a *app.App) bool {
 	return forScript && p.mayNeedUnwrap() && !intoMessage
 }
 
-// dropDefaultUnwrap reports whether a request has failed only because Unwrap is on by default. It then turns Unwrap off.
-func (p *peekOptions) dropDefaultUnwrap(a *app.App, err error) bool {
-	if p.unwrapGiven || !p.Unwrap || !cannotUnwrap(err) {
-		return false
-	}
-	p.Unwrap = false
-	fmt.Fprintln(a.Stderr, unwrapNeedsUpgrade)
-	return true
-}
-
-func cannotUnwrap(err error) bool {
-	return errors.Is(err, client.ErrCannotUnwrap) || client.Unsupported(err)
-}
-
-// isEnvelopeThatFails reports whether a message is an envelope that the filters do not select with this value of --unwrap.
-func (p *peekOptions) isEnvelopeThatFails(m *client.PeekedMessage, unwrap bool) bool {
+// isEnvelopeThatFails reports whether a message is an envelope that the filters do not select without --unwrap.
+func (p *peekOptions) isEnvelopeThatFails(m *client.PeekedMessage) bool {
 	var stored api.Message
 	stored.Body = []byte(m.Body)
 	if api.OpenEnvelope(stored.Body) == nil {
@@ -64,24 +47,20 @@ func (p *peekOptions) isEnvelopeThatFails(m *client.PeekedMessage, unwrap bool) 
 	stored.Attributes, _ = record.Pack() // the server has accepted them
 	look := api.Peek{
 		Word: []byte(p.Word), JSON: api.JSONPath(p.JSONPath), Value: p.JSONValue,
-		Header: p.Header, HeaderValue: p.HeaderValue, Unwrap: unwrap,
+		Header: p.Header, HeaderValue: p.HeaderValue,
 	}
 	stored.Enqueued = m.Enqueued
 	matches, err := look.Matcher()
 	return err == nil && !matches(&stored)
 }
 
-// unwrapAdvice returns a note if --unwrap decides whether one of the found messages matches, or "".
+// unwrapAdvice returns a note if one of the found messages matches only because Unwrap is on by default, or "".
 func (p *peekOptions) unwrapAdvice(found []client.PeekedMessage) string {
-	differs := func(m client.PeekedMessage) bool { return p.isEnvelopeThatFails(&m, !p.Unwrap) }
-	switch {
-	case p.unwrapGiven || !p.isSearch() || !slices.ContainsFunc(found, differs):
+	needsUnwrap := func(m client.PeekedMessage) bool { return p.isEnvelopeThatFails(&m) }
+	if p.unwrapGiven || !p.Unwrap || !slices.ContainsFunc(found, needsUnwrap) {
 		return ""
-	case p.Unwrap:
-		return "found inside SNS envelopes; " + unwrapForJobs
 	}
-	// Only a server before release 0.6 finds such messages.
-	return "some messages have the text only in their SNS envelope, such as its signature; to leave them out, add --unwrap"
+	return "found inside SNS envelopes; " + unwrapForJobs
 }
 
 // completeEnvelopes fetches the rest of each truncated body that may be an envelope. A body stays truncated if that fails.
@@ -111,14 +90,12 @@ func (m *jobRunner) missedEnvelopes(ctx context.Context, c *client.Client, q *cl
 		one := []client.PeekedMessage{msg}
 		completeEnvelopes(ctx, q, one)
 		seen++
-		missed = m.isEnvelopeThatFails(&one[0], false)
+		missed = m.isEnvelopeThatFails(&one[0])
 		return !missed && seen < maxPlainMatches
 	})
 	switch {
 	case missed:
 		return "cmq: messages that match inside their SNS envelopes are NOT selected; to select them, run:\n  " + m.withUnwrap + "\n"
-	case cannotUnwrap(err):
-		return unwrapNeedsUpgrade + "\n"
 	case err != nil || seen == maxPlainMatches:
 		return "cmq: if the queue has SNS envelopes, select the messages in them with:\n  " + m.withUnwrap + "\n"
 	}

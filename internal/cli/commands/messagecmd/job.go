@@ -107,7 +107,7 @@ func jobStartCommand(a *app.App, m *jobRunner, cmd *cobra.Command) *cobra.Comman
 		if m.Rate > maxJobRate {
 			a.IfRefused("--rate must be between 0 (no limit) and %d", maxJobRate)
 		}
-		if api.ValidQueueName(m.from) && !isSourceID(m.from) { // servers of every release understand the name of a queue
+		if api.ValidQueueName(m.from) && !isSourceID(m.from) { // the server looks up the name of a queue itself
 			m.Source, m.from = m.from, ""
 		}
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
@@ -217,35 +217,6 @@ func checkQueueExists(ctx context.Context, c *client.Client, name string) error 
 // maxJobRate is the highest --rate that the service accepts.
 const maxJobRate = 1_000_000
 
-// checkRemaining determines the outcome of a finished job whose skipped messages the server has not counted. It searches for
-// matching messages itself, and cannot distinguish them from messages that arrived after the job started.
-func (m *jobRunner) checkRemaining(ctx context.Context, a *app.App, c *client.Client, q *client.Queue) error {
-	const unknown = "the number of skipped messages is unknown, because a node of release 0.2.0 does not count them"
-	remain := false
-	err := m.eachMatch(ctx, c, q, func(client.PeekedMessage, string) bool {
-		remain = true
-		return false
-	})
-	if ctx.Err() != nil {
-		return ctx.Err()
-	}
-	if err != nil && m.Source == "" && m.PeekOptions == (client.PeekOptions{}) { // without filters, every message matches
-		var at *client.Attributes
-		at, err = q.Attributes(ctx)
-		remain = err == nil && at.ActiveMsgNum+at.InactiveMsgNum+at.DelayMsgNum > 0
-	}
-	switch {
-	case remain:
-		return advice.Error{Err: fmt.Errorf("%s; matching messages remain in %s", unknown, q.Name()), Advice: "see them with: cmq queue peek " +
-			q.Name() + " --state all"}
-	case err != nil:
-		fmt.Fprintf(a.Stderr, "cmq: %s; the search for remaining messages in %s failed: %v\n", unknown, q.Name(), err)
-	default:
-		fmt.Fprintf(a.Stderr, "cmq: %s; no matching message remains in %s\n", unknown, q.Name())
-	}
-	return nil
-}
-
 // sourceQueueNames maps queue ids to names, for a redrive or with --from; otherwise it returns nil. It also corrects the
 // capitalization of m.Source.
 func (m *jobRunner) sourceQueueNames(ctx context.Context, c *client.Client) (names map[string]string, err error) {
@@ -305,9 +276,6 @@ func (m *jobRunner) follow(ctx context.Context, a *app.App, c *client.Client, jo
 	}
 	if err := showJob(a, job); err != nil {
 		return err
-	}
-	if job.SkippedUnknown {
-		return m.checkRemaining(ctx, a, c, c.Queue(job.Queue))
 	}
 	return cmp.Or(jobOutcome(ctx, c, job), m.checkCount(job))
 }
@@ -439,8 +407,6 @@ type jobView struct {
 	Locked     int64 `json:"locked,omitempty"`
 	Delayed    int64 `json:"delayed,omitempty"`
 
-	SkippedUnknown bool `json:"skippedUnknown,omitempty"`
-
 	WaitReason string `json:"waitReason,omitempty"`
 }
 
@@ -474,8 +440,5 @@ func jobRow(j client.Job) []string {
 	}
 	number := func(n int64) string { return strconv.FormatInt(n, 10) }
 	skipped := number(j.Skipped())
-	if j.SkippedUnknown {
-		skipped = "unknown"
-	}
 	return []string{j.Queue, what, j.State, number(j.Searched), number(j.Moved), number(j.Leaving), number(j.Returned), skipped}
 }

@@ -72,10 +72,7 @@ func (m *jobRunner) checkStart(ctx context.Context, a *app.App, c *client.Client
 		return err
 	}
 	defer dry.Close()
-	switch _, err := m.begin(ctx, dry.Queue(args[0]), args, m.JobOptions); {
-	case client.Unsupported(err):
-		fmt.Fprintln(a.Stderr, "cmq: this server cannot check the permissions of a job in advance, so it may still refuse the job")
-	case err != nil:
+	if _, err := m.begin(ctx, dry.Queue(args[0]), args, m.JobOptions); err != nil {
 		return err
 	}
 	return checkQueueExists(ctx, c, m.target)
@@ -117,10 +114,8 @@ func (m *jobRunner) preview(ctx context.Context, a *app.App, c *client.Client, q
 		return output.JSONLine(a.Stdout, map[string]any{"queue": q.Name(), "messages": n, "skipped": noSource + locked + behind + delayed})
 	}
 	if len(shown) > 0 {
-		died := originResolver{c: c, dead: q}
-		died.resolve(ctx, shown)
 		completeEnvelopes(ctx, q, shown)
-		if err := writePeekedTable(a.Stdout, shown, &died, shownIDs(ctx, a, c, api.MsgID.UUID)); err != nil {
+		if err := writePeekedTable(a.Stdout, shown, shownIDs(ctx, a, c, api.MsgID.UUID)); err != nil {
 			return err
 		}
 	}

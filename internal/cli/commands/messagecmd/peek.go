@@ -1,7 +1,6 @@
 package messagecmd
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -49,7 +48,7 @@ func queuePeek(a *app.App) *cobra.Command {
 			"  deleted        deleted, and kept for a rewind\n" +
 			"  prepared       sent in a transaction that is not yet committed\n" +
 			"  all            any state\n\n" +
-			"--tail sorts by time. Without it, or below feature level 5, a queue with several shards is shown shard by shard.\n" +
+			"--tail sorts by time. Without it, a queue with several shards is shown shard by shard.\n" +
 			"Without --tail, messages with a group id or a priority come last, group by group. --group shows one group, in all states.\n\n" +
 			"--id, --search and --json-path search the whole queue, in all states. That takes some seconds for a million messages; Ctrl-C stops\n" +
 			"it. Tables show only the beginning of each body; -o json (one object per line) and --body print whole bodies. If there may be more\n" +
@@ -211,12 +210,9 @@ func (p *peekOptions) run(ctx context.Context, a *app.App, c *client.Client, q *
 		p.MaxBody = (maxBodyChars + 1) * utf8.UTFMax
 	}
 	s := searchProgress{a: a, fetchTotal: func() int64 { return p.countOf(ctx, q) }}
-	died := originResolver{c: c, dead: q}
-	rows := peekTable{w: a.Stdout, from: &died}
+	rows := peekTable{w: a.Stdout}
 	rows.ids = sync.OnceValue(func() idFormat { return shownIDs(ctx, a, c, api.MsgID.UUID) })
 	listing := client.NewListing(&p.PeekOptions)
-	mayMove := sync.OnceValue(func() bool { return p.mayHaveMovingMessages(ctx, q) })
-	unchecked := false // an earlier release has served the listing, and the queue had delayed messages
 	var failed error
 	var advice string
 	p.Unwrap = p.Unwrap || p.mayNeedUnwrap()
@@ -225,9 +221,6 @@ func (p *peekOptions) run(ctx context.Context, a *app.App, c *client.Client, q *
 	for left := p.max; left > 0; {
 		p.Max = min(left, client.MaxBatch)
 		page, err := q.Peek(ctx, p.PeekOptions)
-		if p.dropDefaultUnwrap(a, err) {
-			continue
-		}
 		if err != nil {
 			failed = err
 			break
@@ -242,15 +235,11 @@ func (p *peekOptions) run(ctx context.Context, a *app.App, c *client.Client, q *
 			continue // read this page again; Unwrap has added nothing to the earlier ones
 		}
 		more := listing.Advance(page)
-		unchecked = unchecked || (p.all && more && listing.Unchecked() && mayMove())
 		left -= len(page.Messages)
 		for _, m := range page.Messages {
 			shards[shardOf(m.Position)] = true
 		}
 		s.update(page, p.max-left)
-		if !p.bodies {
-			died.resolve(ctx, page.Messages)
-		}
 		if len(page.Messages) > 0 && (!table || len(rows.pending)+len(page.Messages) >= tableBlockRows) {
 			s.clear()
 		}
@@ -267,14 +256,8 @@ func (p *peekOptions) run(ctx context.Context, a *app.App, c *client.Client, q *
 			return err
 		}
 	}
-	if unchecked {
-		fmt.Fprintln(a.Stderr, serverCannotCheck)
-	}
 	if advice != "" {
 		fmt.Fprintln(a.Stderr, advice)
-	}
-	if !table && !p.bodies && s.found > 0 {
-		warnIfIncomplete(ctx, a, omittedByPeek)
 	}
 	if failed != nil && !begun {
 		return failed
@@ -313,7 +296,7 @@ func (p *peekOptions) printPage(a *app.App, messages []client.PeekedMessage, tab
 		return table.add(messages...)
 	}
 	for i := range messages {
-		if err := p.print(a, &messages[i], table.from); err != nil {
+		if err := p.print(a, &messages[i]); err != nil {
 			return err
 		}
 	}
@@ -428,7 +411,7 @@ type peekedView struct {
 	originView
 }
 
-func (p *peekOptions) print(a *app.App, m *client.PeekedMessage, from *originResolver) error {
+func (p *peekOptions) print(a *app.App, m *client.PeekedMessage) error {
 	if p.bodies {
 		_, err := fmt.Fprintln(a.Stdout, m.Body)
 		return err
@@ -436,7 +419,6 @@ func (p *peekOptions) print(a *app.App, m *client.PeekedMessage, from *originRes
 	v := peekedView{MessageRecord: recordOf(&m.Message), State: m.State, Enqueued: m.Enqueued.UTC(), DequeueCount: m.DequeueCount,
 		Reason: m.DeadLetterReason, Error: m.DeadLetterError, Position: m.Position, Retrying: m.WaitsForRetry, originView: viewOfOrigin(m.Origin)}
 	v.Failure = m.FailureReason
-	v.Queue = cmp.Or(v.Queue, from.names[v.QueueID])
 	if !m.FirstDequeue.IsZero() {
 		v.FirstDequeue = m.FirstDequeue.UTC()
 	}

@@ -1,7 +1,6 @@
 package messagecmd
 
 import (
-	"context"
 	"fmt"
 	"io"
 
@@ -9,12 +8,8 @@ import (
 	"github.com/opencmq/cmq/internal/cli/exit"
 )
 
-const (
-	dueMessagesMayBeMissing = "delayed messages became due or got another delay during the listing, " +
-		"so some may be missing"
-	serverCannotCheck = "cmq: this server cannot tell whether delayed messages became due during the listing; " +
-		"if they did, some may be missing. Upgrade the servers to 0.9 to detect that"
-)
+const dueMessagesMayBeMissing = "delayed messages became due or got another delay during the listing, " +
+	"so some may be missing"
 
 // reportOmissions returns an error if --all may have missed messages. A listing with a limit only gets a warning.
 func (p *peekOptions) reportOmissions(w io.Writer, listing *client.Listing, found int) error {
@@ -35,13 +30,4 @@ func (p *peekOptions) reportOmissions(w io.Writer, listing *client.Listing, foun
 	// With -o json, an ordinary error would add a line to the output, which people save and send again.
 	fmt.Fprintf(w, "cmq: %s\n     no message was printed twice; %s\n", dueMessagesMayBeMissing, again)
 	return exit.Silent(exit.Failure)
-}
-
-// mayHaveMovingMessages reports whether the queue has delayed messages that may get new positions during this listing.
-func (p *peekOptions) mayHaveMovingMessages(ctx context.Context, q *client.Queue) bool {
-	if p.State != client.StateReady && p.State != client.StateDelayed && p.State != client.StateAll {
-		return false
-	}
-	at, err := q.Attributes(ctx)
-	return err == nil && !at.FIFO && at.DelayMsgNum > 0
 }

@@ -17,9 +17,8 @@ const tableBlockRows = 1000
 // peekTable writes the messages of a listing as a table, block by block. A later block has a header only if it needs
 // more columns than the earlier ones.
 type peekTable struct {
-	w    io.Writer
-	from *originResolver
-	ids  func() idFormat
+	w   io.Writer
+	ids func() idFormat
 
 	pending  []client.PeekedMessage
 	header   []string               // the last that was written
@@ -38,11 +37,11 @@ func (t *peekTable) add(messages ...client.PeekedMessage) error {
 
 // keepExamples keeps each pending message that adds a column, so that later blocks do not lose that column.
 func (t *peekTable) keepExamples() {
-	all, _ := peekedRows(slices.Concat(t.examples, t.pending), t.from, t.ids())
-	kept, _ := peekedRows(t.examples, t.from, t.ids())
+	all, _ := peekedRows(slices.Concat(t.examples, t.pending), t.ids())
+	kept, _ := peekedRows(t.examples, t.ids())
 	for i := 0; len(kept) < len(all); i++ {
 		with := slices.Concat(t.examples, t.pending[i:i+1])
-		if header, _ := peekedRows(with, t.from, t.ids()); len(header) > len(kept) {
+		if header, _ := peekedRows(with, t.ids()); len(header) > len(kept) {
 			t.examples, kept = with, header
 		}
 	}
@@ -50,7 +49,7 @@ func (t *peekTable) keepExamples() {
 
 // flush writes the pending messages, and the header if none has been written.
 func (t *peekTable) flush() error {
-	header, rows := peekedRows(slices.Concat(t.examples, t.pending), t.from, t.ids())
+	header, rows := peekedRows(slices.Concat(t.examples, t.pending), t.ids())
 	var block bytes.Buffer
 	_ = output.Table(&block, header, rows[len(t.examples):]) // a buffer never fails
 	if slices.Equal(header, t.header) {
@@ -63,14 +62,14 @@ func (t *peekTable) flush() error {
 }
 
 // writePeekedTable writes a few messages as a table.
-func writePeekedTable(w io.Writer, list []client.PeekedMessage, from *originResolver, ids idFormat) error {
-	header, rows := peekedRows(list, from, ids)
+func writePeekedTable(w io.Writer, list []client.PeekedMessage, ids idFormat) error {
+	header, rows := peekedRows(list, ids)
 	return output.Table(w, header, rows)
 }
 
 // peekedRows returns the cells of a table of messages. The columns for the dead-letter source, the keys and the
 // attributes appear only if a message has them.
-func peekedRows(list []client.PeekedMessage, from *originResolver, ids idFormat) (header []string, rows [][]string) {
+func peekedRows(list []client.PeekedMessage, ids idFormat) (header []string, rows [][]string) {
 	died := slices.ContainsFunc(list, func(m client.PeekedMessage) bool { return m.Origin != nil })
 	header = []string{"id", "state", "receives", "sent", "hidden until", "bytes", "body"}
 	if died {
@@ -97,7 +96,7 @@ func peekedRows(list []client.PeekedMessage, from *originResolver, ids idFormat)
 		}
 		row := []string{ids.of(&m.Message), state, receives, m.Enqueued.Format(time.RFC3339), nextVisibleText(m), strconv.Itoa(m.Size), bodyCell(m.Body)}
 		if died {
-			row = slices.Insert(row, 5, from.describe(m))
+			row = slices.Insert(row, 5, describeOrigin(m))
 		}
 		row = slices.Insert(row, len(row)-1, fields.cells(&m.Message)...)
 		rows = append(rows, row)

@@ -236,11 +236,7 @@ func (r *receiveOptions) receiveBatch(ctx context.Context, a *app.App, q *client
 		_ = q.BatchRelease(ctx, handlesOf(messages)) // they were not printed; if the release fails, they become visible when their locks expire
 		return 0, err
 	}
-	err = r.ack(ctx, q, messages)
-	if first && a.Output == "json" && !r.bodies {
-		warnIfIncomplete(ctx, a, omittedByReceive)
-	}
-	return len(messages), err
+	return len(messages), r.ack(ctx, q, messages)
 }
 
 // messageView is the JSON form of a message.

@@ -190,9 +190,6 @@ func (h *handlerOptions) run(cmd *cobra.Command, a *app.App, queue string, confi
 func runWorker(cmd *cobra.Command, a *app.App, queue string, config worker.Config) error {
 	w := worker.New(config)
 	return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-		if config.Lambda == nil { // an SQS client gets all attributes from every release
-			warnIfIncomplete(ctx, a, omittedByReceive)
-		}
 		return w.Run(ctx, c.Queue(queue))
 	}, w.ClientOptions()...)
 }

@@ -24,7 +24,7 @@ func shownIDs(ctx context.Context, a *app.App, c *client.Client, uuid func(api.M
 		ctx, cancel := context.WithTimeout(ctx, saltsTimeout)
 		defer cancel()
 		var out struct {
-			Salts api.IDSalts `json:"idSalts"` // nil from an earlier release
+			Salts api.IDSalts `json:"idSalts"` // nil from another service
 		}
 		if c.Call(ctx, "ListEndpoint", []client.Param{{Name: "idSalts", Value: "true"}}, &out) != nil {
 			return nil

@@ -71,7 +71,7 @@ func subscriptionPeek(a *app.App) *cobra.Command {
 }
 
 func (p *peekOptions) showSubscription(ctx context.Context, a *app.App, t *client.Topic, name string, ids idFormat) error {
-	rows := peekTable{w: a.Stdout, from: new(originResolver), ids: func() idFormat { return ids }}
+	rows := peekTable{w: a.Stdout, ids: func() idFormat { return ids }}
 	table := a.Output != "json" && !p.bodies
 	listing := client.NewListing(&p.PeekOptions)
 	left := p.max
@@ -163,11 +163,7 @@ func (p *peekOptions) showFailedGroups(ctx context.Context, a *app.App, t *clien
 		}
 		return view
 	})
-	groups := summary.ByError
-	if len(groups) == 0 { // a server before release 0.7.0
-		groups = summary.Groups
-	}
-	rows := output.Map(groups, func(g client.DeadLetterGroup) []string {
+	rows := output.Map(summary.ByError, func(g client.DeadLetterGroup) []string {
 		first, last := g.First.UTC().Format(time.RFC3339), g.Last.UTC().Format(time.RFC3339)
 		return []string{fmt.Sprint(g.Count), g.Reason, first, last, output.OneLine(cmp.Or(g.Error, unknown), output.MaxErrorChars)}
 	})
@@ -303,7 +299,7 @@ func (r *failedRunner) showSample(ctx context.Context, a *app.App, t *client.Top
 		look.Position, more = page.Next, page.Next != ""
 	}
 	if len(rows) > 0 {
-		_ = writePeekedTable(a.Stderr, rows, new(originResolver), ids)
+		_ = writePeekedTable(a.Stderr, rows, ids)
 	}
 }
 

@@ -28,7 +28,7 @@ type traceView struct {
 	OtherSiteMissing bool `json:"otherSiteMissing,omitempty"`
 }
 
-const otherSiteMissing = "the other site did not answer, or runs a release before 0.6.0; check it with: cmq site status"
+const otherSiteMissing = "the other site did not answer; check it with: cmq site status"
 
 // Trace builds cmq trace.
 func Trace(a *app.App) *cobra.Command {

@@ -38,7 +38,9 @@ func Alarm(a *app.App) *cobra.Command {
 // ownerFlag returns the value of --owner.
 func ownerFlag(o *app.Operator, cmd *cobra.Command) (string, error) {
 	if owner := cmd.Flag("owner").Value.String(); owner != "" {
-		return owner, o.RequireAccountFilters(cmd)
+		// A node without this endpoint would ignore the owner, and change or delete the rules of the whole cluster.
+		_, err := app.Fetch(cmd, o, adminapi.GetCaller, nil)
+		return owner, err
 	}
 	return "", cmdline.RejectEmptyFlags(cmd, "owner")
 }

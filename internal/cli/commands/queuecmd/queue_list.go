@@ -13,9 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/opencmq/cmq/client"
-	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/terms"
-	"github.com/opencmq/cmq/internal/cli/advice"
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/cmdline"
 	"github.com/opencmq/cmq/internal/cli/connection"
@@ -59,7 +57,7 @@ func queueList(a *app.App) *cobra.Command {
 			return exit.Usagef("--sort must be %s", joinWithOr(SortTerms()))
 		}
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-			queues, err := allLoads(ctx, a, c, o)
+			queues, err := allLoads(ctx, c, o)
 			if err != nil {
 				return err
 			}
@@ -131,7 +129,7 @@ const loadsPageSize = 10_000
 
 // allLoads lists the queues with their load, across all pages. If the server does not support load figures, it returns only the
 // names.
-func allLoads(ctx context.Context, a *app.App, c *client.Client, o client.LoadOptions) ([]client.QueueLoad, error) {
+func allLoads(ctx context.Context, c *client.Client, o client.LoadOptions) ([]client.QueueLoad, error) {
 	limit, list := o.Limit, []client.QueueLoad{}
 	for {
 		o.Offset, o.Limit = len(list), loadsPageSize
@@ -140,9 +138,6 @@ func allLoads(ctx context.Context, a *app.App, c *client.Client, o client.LoadOp
 		}
 		page, err := c.QueueLoads(ctx, o)
 		if client.Unsupported(err) && o.SortBy == "" {
-			if advice.HasReason(err, api.ErrUpgradePending) {
-				a.NoteUnfinalized("message counts and rates are not available")
-			}
 			return namesOnly(ctx, c, o.Search, limit)
 		}
 		if err != nil {

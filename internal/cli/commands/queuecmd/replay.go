@@ -8,7 +8,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/opencmq/cmq/client"
-	"github.com/opencmq/cmq/internal/cli/advice"
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/cmdline"
 	"github.com/opencmq/cmq/internal/cli/exit"
@@ -116,7 +115,7 @@ func startReplay(ctx context.Context, a *app.App, t *client.Topic, name string, 
 		return err
 	})
 	if err != nil {
-		return explainMissingReplay(err)
+		return err
 	}
 	err = a.Show(viewOfReplay(replay), nil, [][]string{{"rewound", name, from.UTC().Format(time.RFC3339Nano)}})
 	describeReplay(ctx, a, t, replay, from)
@@ -126,7 +125,7 @@ func startReplay(ctx context.Context, a *app.App, t *client.Topic, name string, 
 func cancelReplay(ctx context.Context, a *app.App, t *client.Topic, name string) error {
 	replay, err := t.CancelReplay(ctx, name)
 	if err != nil {
-		return explainMissingReplay(err)
+		return err
 	}
 	err = a.Show(viewOfReplay(replay), nil, [][]string{{"cancelled", name}})
 	fmt.Fprintf(a.Stderr, "messages skipped: %d; the subscription still gets those that were waiting for it apart from "+
@@ -144,7 +143,7 @@ func subscribeFrom(
 		return err
 	})
 	if err != nil {
-		return id, explainMissingReplay(err)
+		return id, err
 	}
 	var replay client.Replay
 	if at, err := t.Subscription(ctx, name); err == nil { // the key may not be allowed to read it
@@ -165,19 +164,4 @@ func describeReplay(ctx context.Context, a *app.App, t *client.Topic, replay *cl
 	}
 	at, _ := t.Attributes(ctx) // the key may not be allowed to read them
 	printNotices(a, notice.Replay(at, from, replay.HistoryBegins))
-}
-
-func explainMissingReplay(err error) error {
-	if client.Unsupported(err) {
-		return advice.Error{Err: err, Advice: "a topic's rewind window or replay needs release 0.8.0; " + advice.Finalize}
-	}
-	return err
-}
-
-// explainMissingWindow explains why a server has refused a topic's settings, if they have a rewind window.
-func explainMissingWindow(err error, s client.TopicSettings) error {
-	if s.Rewind == nil || *s.Rewind == 0 {
-		return err
-	}
-	return explainMissingReplay(err)
 }

@@ -3,9 +3,7 @@ package queuecmd
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"strconv"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -63,9 +61,6 @@ func queueRewind(a *app.App) *cobra.Command {
 func rewindToMessage(a *app.App, cmd *cobra.Command, queue string, start client.RewindStart) error {
 	return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 		result, err := c.Queue(queue).RewindFrom(ctx, start)
-		if errors.Is(err, client.ErrCannotRewindToMessage) {
-			return advice.Error{Err: client.ErrCannotRewindToMessage, Advice: "use --to for now; " + advice.Finalize}
-		}
 		if err != nil {
 			return err
 		}
@@ -79,22 +74,19 @@ func rewindToTime(a *app.App, cmd *cobra.Command, queue, text string) error {
 		return err
 	}
 	return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-		var used time.Time
 		var result *client.Rewound
 		at, err := start.Use(a.Now, func(at time.Time) (err error) {
-			used, result, err = rewindExactly(ctx, c, queue, at)
+			result, err = c.Queue(queue).RewindFrom(ctx, client.RewindStart{Time: at})
 			return err
 		})
 		if err != nil {
-			return explainRewindTime(ctx, c.Queue(queue), err, at, a.Now())
+			return explainRewindTime(ctx, c.Queue(queue), err, a.Now())
 		}
-		switch {
-		case used.UnixMilli() != at.UnixMilli():
-			cmd.PrintErrln("note: the server is older than 0.6, so the queue went back to the beginning of that second")
-		case at.Nanosecond() != 0 && result.Restored != nil:
+		if at.Nanosecond() != 0 {
 			cmd.PrintErrln("note: the queue went back up to one more second, because send times can be that late")
 		}
-		return showRewound(a, rewoundView{Name: queue, To: used.UTC().Format(time.RFC3339Nano), Restored: result.Restored})
+		to := at.Truncate(time.Millisecond).UTC().Format(time.RFC3339Nano)
+		return showRewound(a, rewoundView{Name: queue, To: to, Restored: result.Restored})
 	})
 }
 
@@ -105,7 +97,7 @@ func showRewound(a *app.App, v rewoundView) error {
 	}
 	switch {
 	case v.Restored == nil:
-		fmt.Fprintln(a.Stderr, "messages restored: unknown, because a server is older than 0.7")
+		fmt.Fprintln(a.Stderr, "messages restored: unknown")
 	case *v.Restored == 0:
 		fmt.Fprintln(a.Stderr, "messages restored: 0; a rewind restores only deleted messages, and does not skip waiting ones")
 	default:
@@ -114,23 +106,8 @@ func showRewound(a *app.App, v rewoundView) error {
 	return nil
 }
 
-// rewindExactly is Queue.RewindFrom, but also returns the time that the server has understood.
-func rewindExactly(ctx context.Context, c *client.Client, queue string, at time.Time) (time.Time, *client.Rewound, error) {
-	if millis := at.UnixMilli(); millis%1000 != 0 {
-		params := []client.Param{{Name: "queueName", Value: queue}, {Name: "startConsumeTimeMs", Value: strconv.FormatInt(millis, 10)}}
-		var result client.Rewound
-		err := c.Call(ctx, "RewindQueue", params, &result)
-		if !advice.IsServiceError(err, api.ErrParameterMissing("startConsumeTime")) {
-			return time.UnixMilli(millis), &result, err
-		}
-		at = at.Truncate(time.Second)
-	}
-	result, err := c.Queue(queue).RewindFrom(ctx, client.RewindStart{Time: at})
-	return at.Truncate(time.Second), result, err
-}
-
 // explainRewindTime adds the valid range to the error for a time that is out of range.
-func explainRewindTime(ctx context.Context, q *client.Queue, err error, asked, now time.Time) error {
+func explainRewindTime(ctx context.Context, q *client.Queue, err error, now time.Time) error {
 	if !advice.IsServiceError(err, api.ErrRewindTime) {
 		return err
 	}
@@ -139,10 +116,6 @@ func explainRewindTime(ctx context.Context, q *client.Queue, err error, asked, n
 		return err
 	}
 	first := now.Add(-at.Rewind)
-	if asked.After(first) && asked.Before(now) && asked.After(at.MinMsgTime) && !isQueueEmpty(at) {
-		return advice.Error{Err: err, Advice: fmt.Sprintf("until the cluster is upgraded to 0.7, --to must not be after %s, "+
-			"the send time of the oldest message that is not deleted; --id has no such limit", at.MinMsgTime.UTC().Format(time.RFC3339))}
-	}
 	return advice.Error{Err: err, Advice: fmt.Sprintf("--to must be between %s (%s ago) and now, "+
 		"because deleted messages are kept only for the rewind period", first.UTC().Format(time.RFC3339),
 		output.Duration(at.Rewind))}

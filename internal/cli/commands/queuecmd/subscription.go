@@ -245,7 +245,7 @@ type subscriptionView struct {
 	discardsView
 	Settings map[string]any `json:"settings"` // all settings, as in a definition file
 
-	agentLevel api.SharedLevel // the level that its agent needs
+	needsAgentLevel bool // it has a setting that not every agent supports; see api.PushAttributes.AgentLevel
 }
 
 func showSubscription(ctx context.Context, a *app.App, t *client.Topic, name string, address client.AWSAddress) error {
@@ -265,11 +265,10 @@ func showSubscription(ctx context.Context, a *app.App, t *client.Topic, name str
 		FilterPolicy: settings.DerefOrZero(at.FilterPolicy), FilterPolicyScope: at.FilterPolicyScope, Confirmation: at.Confirmation,
 		LastSuccess: at.Status.LastSuccess.UTC(), LastFailure: at.Status.LastFailure.UTC(), LastError: at.Status.LastError, Failures: at.Status.Failures,
 		FailingSince: at.Status.FailingSince.UTC(), CircuitOpen: at.Status.CircuitOpen, Blocked: at.Status.Blocked, discardsView: viewOfDiscards(at.Discards)}
-	for _, item := range list {
-		if !item.Empty && item.Row.AddedIn >= api.FeatureWebhooks && item.Key != "pacing" { // see AgentLevel
-			v.agentLevel = max(v.agentLevel, item.Row.AddedIn)
-		}
-	}
+	v.needsAgentLevel = slices.ContainsFunc(list, func(item settings.Item) bool {
+		isOptional := item.Key == "push-headers" || item.Key == "standard-webhooks"
+		return !item.Empty && (isOptional || item.Row.AddedIn > api.FloorLevel)
+	})
 	v.Filtered, v.CurrentConcurrency = at.Filtered, at.Status.Concurrency
 	v.ThrottledUntil, v.Oldest = at.Status.ThrottledUntil.UTC(), at.Status.Oldest.UTC()
 	v.Slowdown = at.Status.Slowdown
@@ -374,8 +373,7 @@ func (v *subscriptionView) pushRows() (before, after [][]string) {
 	add(&before, v.Signed, "signed", "yes")
 	add(&before, v.Rate > 0, "rate", strconv.Itoa(v.Rate)+" per second")
 	fixed := v.Settings["pacing"] == client.FixedPacing
-	add(&after, fixed && v.Agent == "", "pacing", "fixed")
-	add(&after, fixed && v.Agent != "", "pacing", "fixed (agents before release 0.8.0 ignore it)")
+	add(&after, fixed, "pacing", "fixed")
 	add(&after, v.DeadLetter != "", "dead-letter queue", v.DeadLetter)
 	add(&after, v.AwaitedDeadLetter != "", "dead-letter queue", v.AwaitedDeadLetter+" (no effect until this queue is created)")
 	add(&after, v.CA != "", "CA certificates", "custom")
@@ -406,9 +404,8 @@ func (v *subscriptionView) agentText() string {
 	switch {
 	case v.Agents == nil:
 		return v.Agent
-	case *v.Agents == 0 && v.agentLevel > 0:
-		return fmt.Sprintf("%s (no agent of release %s or later is connected, so messages wait; older agents would ignore some of the settings)",
-			v.Agent, api.Level(v.agentLevel).Release())
+	case *v.Agents == 0 && v.needsAgentLevel:
+		return v.Agent + " (no agent that supports all these settings is connected, so messages wait)"
 	case *v.Agents == 0:
 		return v.Agent + " (no agent is connected, so messages wait)"
 	}

@@ -44,7 +44,7 @@ func topicCreate(a *app.App) *cobra.Command {
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 			id, err := settings.CreateTopic(ctx, c, args[0], values)
 			if err != nil {
-				return explainMissingWindow(err, values)
+				return err
 			}
 			return a.Show(viewOfTopic(client.TopicInfo{ID: id, Name: args[0]}), nil, [][]string{{"created", args[0], id}})
 		})
@@ -101,7 +101,7 @@ func topicSet(a *app.App) *cobra.Command {
 			change := notice.Change{Retention: settings.MsgRetention, Window: settings.Rewind, Now: a.Now}
 			notices := append(change.OfSubscriptions(ctx, t), change.OfWindow(ctx, t)...)
 			if err := t.SetAttributes(ctx, settings); err != nil {
-				return explainMissingWindow(err, settings)
+				return err
 			}
 			printNotices(a, notices)
 			if settings.MaxMsgSize > 0 {

@@ -2,8 +2,8 @@ package queuecmd
 
 import "github.com/opencmq/cmq/client"
 
-// With -o json, all commands use the same field names: name and id for queues, topics, subscriptions and contexts, msgId for
-// messages, and secretId for keys. Each view is converted from the SDK's type, so a new field there must be
+// With -o json, all commands use the same field names: name and id for queues, topics, subscriptions and contexts,
+// msgId for messages, and secretId for keys. Each view is converted from the SDK's type, so a new field there must be
 // added here too.
 
 type queueView struct {

@@ -73,7 +73,7 @@ func backupCreate(a *app.App) *cobra.Command {
 		}
 		closeConnections := o.KeepConnections()
 		defer closeConnections()
-		from, err := openBackupSource(ctx, o, backup.KeyOf(to) != "", a.PrintProgress)
+		from, err := openBackupSource(ctx, o, a.PrintProgress)
 		if err != nil {
 			return err
 		}

@@ -11,7 +11,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/exit"
@@ -79,9 +78,6 @@ const recordAttempts = 4
 
 // record tells the cluster of a complete backup. A failure is only a warning, because the backup can be restored.
 func (j *backupJob) record(ctx context.Context, s *backupSource, began time.Time) {
-	if s.level < api.FeatureBackupAge {
-		return
-	}
 	report := adminapi.BackupReport{Run: uint64(rand.Uint32()) + 1, Scheduled: j.scheduled}
 	var err error
 	for range recordAttempts {

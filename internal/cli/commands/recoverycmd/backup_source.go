@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -27,14 +26,10 @@ import (
 // that would give up TLS.
 type backupSource struct {
 	clusterID datadir.Number
-	level     api.ClusterLevel // the feature level when the backup began
 	notify    func(text string)
 
-	recipient    adminapi.Recipient
-	confidential bool // the data must not cross a network unencrypted
-	encrypted    bool // another node has said that the cluster encrypts its files
-
-	storageKeys []string // see backup.Cluster
+	recipient   adminapi.Recipient // nodes encrypt their responses for it
+	storageKeys []string           // see backup.Cluster
 
 	mu      sync.Mutex
 	nodes   []*adminNode // the first is the node that --admin names
@@ -47,30 +42,23 @@ type adminNode struct {
 	// verified is set if the address has responded with the cluster's id since its last failure. Another cluster may listen there,
 	// for example when --admin is the end of a tunnel. Guarded by backupSource.mu.
 	verified bool
-	encrypts bool  // the node encrypts its responses; guarded by backupSource.mu
 	failure  error // the error of the last failed request; guarded by backupSource.mu
 }
 
 // openBackupSource asks the node of --admin, which must answer, for the cluster's id and the admin addresses of the other nodes.
-func openBackupSource(ctx context.Context, o *app.Operator, confidential bool, say func(string)) (*backupSource, error) {
+func openBackupSource(ctx context.Context, o *app.Operator, say func(string)) (*backupSource, error) {
 	cluster, err := describeCluster(ctx, o)
 	if err != nil {
 		return nil, err
 	}
-	s := &backupSource{clusterID: cluster.ID, level: cluster.Level, notify: withoutRepeats(say), confidential: confidential}
-	s.nodes = []*adminNode{{Operator: o, verified: true, encrypts: cluster.EncryptsResponses}}
-	if err := s.admit(o.Admin, cluster); err != nil {
-		return nil, err
-	}
+	s := &backupSource{clusterID: cluster.ID, notify: withoutRepeats(say)}
+	s.nodes = []*adminNode{{Operator: o, verified: true}}
 	s.recipient, err = adminapi.NewRecipient()
 	if err != nil {
 		return nil, err
 	}
 	for _, addr := range otherAdmins(ctx, o) {
 		s.nodes = append(s.nodes, &adminNode{Operator: o.At(addr)})
-	}
-	if !confidential && !cluster.EncryptsResponses {
-		s.encrypted = s.anotherNodeReportsEncryption(ctx)
 	}
 	if cluster.Encrypted {
 		s.storageKeys = s.collectStorageKeys(ctx)
@@ -91,23 +79,6 @@ func withoutRepeats(say func(string)) func(string) {
 
 // probeTimeout limits the wait for nodes that the backup may never need.
 const probeTimeout = 3 * time.Second
-
-// anotherNodeReportsEncryption asks the other nodes whether the cluster encrypts its files. A node of release 0.3.0 does not know that.
-func (s *backupSource) anotherNodeReportsEncryption(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
-	defer cancel()
-	var encrypted atomic.Bool
-	var wg sync.WaitGroup
-	for _, node := range s.nodes[1:] {
-		wg.Go(func() {
-			if c, err := describeCluster(ctx, node.Operator); err == nil && c.ID == s.clusterID && c.Encrypted {
-				encrypted.Store(true)
-			}
-		})
-	}
-	wg.Wait()
-	return encrypted.Load()
-}
 
 // collectStorageKeys returns the fingerprints of the storage keys of the nodes that answer.
 func (s *backupSource) collectStorageKeys(ctx context.Context) []string {
@@ -143,18 +114,6 @@ func (s *backupSource) warnAboutSilentNodes(ctx context.Context) {
 				"this backup is not encrypted", n.ID))
 		}
 	}
-}
-
-// admit returns an error unless the backup may read from the node at an admin address, given the node's description of its cluster.
-func (s *backupSource) admit(admin string, cluster *backup.Cluster) error {
-	switch {
-	case cluster.ID != s.clusterID:
-		return fmt.Errorf("the node belongs to another cluster (id %v, not %v)", cluster.ID, s.clusterID)
-	case s.confidential && !cluster.EncryptsResponses && !adminapi.UsesTLS(admin) && !app.IsLoopback(admin):
-		return fmt.Errorf("the node at %s runs an older release, which would send the data of the encrypted backup as plaintext: "+
-			"upgrade the node, run the command on its machine, or use a proxy with https://", admin)
-	}
-	return nil
 }
 
 // describeCluster decodes the response itself, because backup.Cluster has the types of the data directory in place of their texts.
@@ -198,8 +157,8 @@ func (s *backupSource) Cluster(ctx context.Context) (*backup.Cluster, error) {
 // describe asks a node to describe its cluster, and verifies that this is the cluster being backed up.
 func (s *backupSource) describe(ctx context.Context, node *adminNode) (*backup.Cluster, error) {
 	cluster, err := describeCluster(ctx, node.Operator)
-	if err == nil {
-		err = s.admit(node.Admin, cluster)
+	if err == nil && cluster.ID != s.clusterID {
+		err = fmt.Errorf("the node belongs to another cluster (id %v, not %v)", cluster.ID, s.clusterID)
 	}
 	if err != nil {
 		return nil, s.failOver(ctx, node, err)
@@ -209,8 +168,7 @@ func (s *backupSource) describe(ctx context.Context, node *adminNode) (*backup.C
 	if !node.verified && len(s.nodes) > 1 {
 		s.notify("continuing through " + node.Admin)
 	}
-	node.verified, node.encrypts = true, cluster.EncryptsResponses
-	cluster.Encrypted = cluster.Encrypted || s.encrypted
+	node.verified = true
 	cluster.StorageKeys = s.storageKeys
 	return cluster, nil
 }
@@ -224,18 +182,14 @@ func (s *backupSource) Ask(ctx context.Context, id api.SetID, q *api.AskReplica)
 		}
 	}
 	query := url.Values{"set": {fmt.Sprintf("%d", id)}, "who": {fmt.Sprintf("%d", q.RequesterID)}, "apart": {q.HoldTransfers.String()}}
-	s.mu.Lock()
-	if node.encrypts {
-		query.Set(adminapi.RecipientParam, s.recipient.PublicKey())
-	}
-	s.mu.Unlock()
+	query.Set(adminapi.RecipientParam, s.recipient.PublicKey())
 	var answer []byte
 	err := node.Call(func(c *adminapi.Client) (err error) {
 		limitIdleTime(c)
 		answer, err = adminapi.ReadReplica.CallWithQuery(ctx, c, query, &q.Message)
 		return err
 	})
-	if err == nil && query.Has(adminapi.RecipientParam) {
+	if err == nil {
 		answer, err = s.recipient.Decrypt(answer)
 	}
 	switch code := adminapi.CodeOf(err); {
@@ -243,8 +197,6 @@ func (s *backupSource) Ask(ctx context.Context, id api.SetID, q *api.AskReplica)
 		return answer, nil
 	case code == adminapi.CodeDataGone:
 		return nil, fmt.Errorf("set %d: %w (usually the leader has changed, or its disk is nearly full)", id, backup.ErrNotKept)
-	case code != "" && s.level < api.KindAskReplica.Since(): // every node refuses until the upgrade is finalized
-		return nil, err
 	}
 	return nil, s.failOver(ctx, node, err) // the node may be down, stopping or partitioned from the leader, or a proxy responds in its place
 }

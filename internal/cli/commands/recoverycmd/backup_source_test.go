@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"encoding/pem"
-	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -18,6 +17,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -36,9 +36,11 @@ func TestBackupFailsOverOnlyWithinItsCluster(t *testing.T) {
 			case r.URL.Path == adminapi.GetState.Path:
 				_ = json.NewEncoder(w).Encode(state.Load())
 			case r.Method == http.MethodGet:
-				_ = json.NewEncoder(w).Encode(adminapi.BackupInfo{ID: clusterID, Stamp: "1", Level: api.Level2, Sets: []api.SetID{0}})
+				_ = json.NewEncoder(w).Encode(adminapi.BackupInfo{ID: clusterID, Stamp: "1", Level: api.FloorLevel, Sets: []api.SetID{0}})
 			default:
-				fmt.Fprint(w, answer)
+				encrypted, err := adminapi.EncryptFor(r.URL.Query().Get(adminapi.RecipientParam), []byte(answer))
+				assert.NoError(t, err)
+				_, _ = w.Write(encrypted)
 			}
 		}))
 		t.Cleanup(s.Close)
@@ -50,7 +52,7 @@ func TestBackupFailsOverOnlyWithinItsCluster(t *testing.T) {
 		nodes.Nodes = append(nodes.Nodes, adminapi.Node{ID: api.NodeID(i + 1), Admin: strings.TrimPrefix(s.URL, "http://")})
 	}
 	state.Store(nodes)
-	source, err := openBackupSource(t.Context(), &app.Operator{App: new(app.App), Admin: first.URL, ResponderAnnounced: true}, false, func(string) {})
+	source, err := openBackupSource(t.Context(), &app.Operator{App: new(app.App), Admin: first.URL, ResponderAnnounced: true}, func(string) {})
 	require.NoError(t, err)
 
 	first.Close()
@@ -76,37 +78,6 @@ func TestBackupThroughTLSUsesOnlyAddressesWithTLS(t *testing.T) {
 		ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
 		require.NoError(t, os.WriteFile(o.App.Target.CA, ca, 0o600))
 		require.Equal(t, want, otherAdmins(t.Context(), o))
-	}
-}
-
-func TestEncryptedBackupRefusesAPlaintextTransfer(t *testing.T) {
-	s := &backupSource{confidential: true}
-	require.ErrorContains(t, s.admit("192.0.2.1:7673", new(backup.Cluster)), "runs an older release")
-	require.NoError(t, s.admit("192.0.2.1:7673", &backup.Cluster{EncryptsResponses: true}))
-	for _, admin := range []string{"https://192.0.2.1", "127.0.0.1:7673", "http://localhost:7673", "[::1]:7673"} {
-		require.NoError(t, s.admit(admin, new(backup.Cluster)))
-	}
-}
-
-func TestBackupThroughAnOlderNodeLearnsThatTheClusterIsEncrypted(t *testing.T) {
-	node := func(state adminapi.State, encrypted bool) string {
-		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			var response any = adminapi.BackupInfo{ID: "1", Stamp: "1", Sets: []api.SetID{0}, Encrypted: encrypted, EncryptsResponses: encrypted}
-			if r.URL.Path == adminapi.GetState.Path {
-				response = state
-			}
-			_ = json.NewEncoder(w).Encode(response)
-		}))
-		t.Cleanup(s.Close)
-		return strings.TrimPrefix(s.URL, "http://")
-	}
-	for _, encrypted := range []bool{false, true} {
-		older := node(adminapi.State{Node: 1, Nodes: []adminapi.Node{{ID: 2, Admin: node(adminapi.State{}, encrypted)}}}, false)
-		source, err := openBackupSource(t.Context(), &app.Operator{App: new(app.App), Admin: older, ResponderAnnounced: true}, false, func(string) {})
-		require.NoError(t, err)
-		cluster, err := source.Cluster(t.Context())
-		require.NoError(t, err)
-		require.Equal(t, encrypted, cluster.Encrypted)
 	}
 }
 
@@ -154,7 +125,7 @@ func TestBackupLearnsStorageKeysAndNamesSilentNodes(t *testing.T) {
 	defer s.Close()
 	var said []string
 	o := &app.Operator{App: new(app.App), Admin: s.URL, ResponderAnnounced: true}
-	source, err := openBackupSource(t.Context(), o, false, func(text string) { said = append(said, text) })
+	source, err := openBackupSource(t.Context(), o, func(text string) { said = append(said, text) })
 	require.NoError(t, err)
 	cluster, err := source.Cluster(t.Context())
 	require.NoError(t, err)

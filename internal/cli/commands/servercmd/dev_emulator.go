@@ -37,7 +37,7 @@ func (d *devCluster) applyAnyKeyDefaults(f *pflag.FlagSet) error {
 	if d.anyAWSKey != anyKeyOnLoopback && d.anyAWSKey != anyKeyFromAll {
 		return exit.Usagef("%q is not a value of --any-aws-key; give --any-aws-key without a value, or --any-aws-key=all", d.anyAWSKey)
 	}
-	// Tests that were written for release 0.3.0, which had the flag only in memory, may compare URLs and ARNs with account 000000000001.
+	// In memory the account keeps the number 000000000001, because tests compare URLs and ARNs with it.
 	if len(d.conf.SQS.AccountNumbers) == 0 && !d.inMemory {
 		d.conf.SQS.AccountNumbers = []string{"1=000000000000"}
 	}

@@ -19,7 +19,7 @@ import (
 
 // reconciler is one run of cmq site reconcile, which shows and settles the reconciliation report after a forced failover.
 //
-// The released interface calls the report's entries "lines". "There" is the old site, "here" is the promoted site,
+// JSON and the admin API call the report's entries "lines". "There" is the old site, "here" is the promoted site,
 // and --restore restores messages.
 type reconciler struct {
 	*app.Operator

@@ -354,7 +354,7 @@ func (r *reconciler) showGaps(gaps []gapView) error {
 	return output.Table(r.App.Stdout, []string{"ACCOUNT", "QUEUE", "POLICY", "NOT REPLICATED SINCE", "MISSING AT NEW SITE"}, rows)
 }
 
-// skipExplanations explains why an entry was not settled. The keys are the reasons that the server gives, which are released as JSON
+// skipExplanations explains why an entry was not settled. The keys are the reasons that the server gives, which are also JSON
 // keys and CSV values. A reason that is missing here is shown unchanged.
 var skipExplanations = map[string]string{
 	"of a kind that cannot be brought":                    "--restore applies only to the kinds only-there, prepared-there and decided-there",

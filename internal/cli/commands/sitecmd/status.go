@@ -112,7 +112,7 @@ func queueAtSitesRow(q adminapi.QueueAtSites) []string {
 		settings.SitePolicy{Policy: q.Policy, Down: q.Down}.String(), behind, cmp.Or(strings.Join(output.Map(q.States(), stateLabel), ", "), "ok")}
 }
 
-// stateLabel explains the released name of a replication state, and keeps that name because JSON, metrics and alarms use it.
+// stateLabel explains the API's name of a replication state, and keeps that name because JSON, metrics and alarms use it.
 func stateLabel(state string) string {
 	switch state {
 	case "alone":

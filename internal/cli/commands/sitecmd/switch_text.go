@@ -10,7 +10,7 @@ import (
 	"github.com/opencmq/cmq/internal/api/adminapi"
 )
 
-// checkLabels says what each check of a switch requires. The keys are the names that the server gives, which are released as JSON values.
+// checkLabels says what each check of a switch requires. The keys are the names that the server gives, which are also JSON values.
 var checkLabels = map[string]string{
 	"link":                                  "the link is up and not paused",
 	"witness":                               "the witness is available",

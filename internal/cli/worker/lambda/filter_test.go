@@ -17,7 +17,7 @@ func TestFiltersFollowEventBridge(t *testing.T) {
 	}{
 		{`{"a":[{"exists":true}]}`, `{"a":null}`, true},
 		{`{"a":[{"exists":true}]}`, `{"a":{"b":1}}`, false},
-		{`{"a":[{"exists":false}]}`, `{"a":null}`, true}, // unlike in EventBridge; release 0.4.0 passed it on
+		{`{"a":[{"exists":false}]}`, `{"a":null}`, true}, // unlike in EventBridge
 		{`{"a":[{"exists":false}]}`, `{"a":[null]}`, true},
 		{`{"a":[{"exists":false}]}`, `{"a":[null,1]}`, false},
 		{`{"a":[{"exists":false}]}`, `{"a":0}`, false},
