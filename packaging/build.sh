@@ -4,8 +4,8 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-# The newest patch release of Go has the latest fixes to the standard library. `go list -m go@1.26` prints its version.
-export GOTOOLCHAIN=${RELEASE_GO:-go1.26.12}
+# The newest patch release of Go has the latest fixes to the standard library. `go list -m go@1.27` prints its version.
+export GOTOOLCHAIN=${RELEASE_GO:-go1.27.5}
 export CGO_ENABLED=0 SOURCE_DATE_EPOCH VERSION ARCH
 systems=${SYSTEMS:-linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64 windows/arm64}
 
