@@ -77,7 +77,7 @@ func TestConsumersThroughKills(t *testing.T) {
 		fmt.Fprintf(handled, "%s\n", body)
 	}))
 	defer service.Close()
-	const lambda = "WORK=5ms exec cmq receive work --follow --lambda 127.0.0.1:0 --exec ./bootstrap --parallel 2"
+	const lambda = "WORK=5ms exec cmq receive work --follow --lambda 127.0.0.1:0 --exec ./bootstrap --concurrency 2"
 	commands := []*process{r.start(lambda), r.start(lambda), r.start("exec cmq receive work --follow --post " + service.URL)}
 
 	kills := make(map[string]int)
@@ -135,7 +135,7 @@ func TestLambdaRate(t *testing.T) {
 	consumers := [2]func(){
 		func() { r.consumePlainly("work", messages, concurrency) },
 		func() {
-			r.run(fmt.Sprintf("HANDLER=nothing cmq receive work --follow --lambda 127.0.0.1:0 --exec ./bootstrap --parallel %d --max %d", concurrency, messages))
+			r.run(fmt.Sprintf("HANDLER=nothing cmq receive work --follow --lambda 127.0.0.1:0 --exec ./bootstrap --concurrency %d --limit %d", concurrency, messages))
 		},
 	}
 	var ratios []float64

@@ -136,7 +136,7 @@ func testLambdaHandlers(r *consumerRig, standard, fifo, ofTopic string) {
 	require.Regexp(t, "cannot digest poison|^FullBatchFailureError", reason) // the second is how Powertools wraps the error
 
 	r.run("cmq send ordered --group a a1 flaky-a2 a3 a4; cmq send ordered --group b b1 b2")
-	inOrder := r.consume("ordered", receive("ordered", fifo, "--parallel 2"), 6)
+	inOrder := r.consume("ordered", receive("ordered", fifo, "--concurrency 2"), 6)
 	slices.SortStableFunc(inOrder, func(a, b string) int { return int(a[len(a)-2]) - int(b[len(b)-2]) }) // by group
 	require.Equal(t, strings.Fields("a1 flaky-a2 a3 a4 b1 b2"), inOrder)
 

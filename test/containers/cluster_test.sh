@@ -51,6 +51,6 @@ eventually podman exec node1 /cmq cluster version --finalize
 podman exec node1 /cmq backup create /tmp/backup
 step "upgraded, finalized, and took a backup inside a container"
 
-timeout 300 cmq receive orders --follow --max "$(wc -l <sent)" --body --delete >received
+timeout 300 cmq receive orders --follow --limit "$(wc -l <sent)" --body --delete >received
 diff <(sort sent) <(sort received)
 step "received all $(wc -l <received) messages"
