@@ -14,7 +14,9 @@ compile_last_release() {
   [ -z "${CMQ_OLD_BIN:-}" ] || return 0
   rm -rf "$out/old"
   tools/release-sources.sh "$out/old"
-  go -C "$out/old" build -trimpath -buildvcs=false '-gcflags=github.com/opencmq/cmq/...=-l -dwarf=false' \
+  # The release's own Go, because the standard library decides some results of a replica.
+  GOTOOLCHAIN=go$(sed -n 's/^go //p' "$out/old/go.mod") \
+    go -C "$out/old" build -trimpath -buildvcs=false '-gcflags=github.com/opencmq/cmq/...=-l -dwarf=false' \
     -o "${CMQ_OLD_BIN:=$out/cmq-old}" ./cmd/cmq
 }
 
