@@ -39,6 +39,8 @@ type cluster struct {
 	noSync    bool // set 0 does not answer Sync
 	newLeader bool // the leader of set 0 does not know yet which agents are connected
 
+	sent func(payload []byte) // gets every request to another node; may be nil
+
 	// before and after run around every Local.Start. An error from them becomes its answer.
 	before, after func(n api.NodeID, req api.Request) error
 }
@@ -126,6 +128,9 @@ func (n remote) StartExpiring(to api.NodeID, payload []byte, expires time.Time, 
 	if unreached {
 		done(nil, fmt.Errorf("node %d: %w", to, api.ErrDropped))
 		return api.Answered{}
+	}
+	if n.c.sent != nil {
+		n.c.sent(payload)
 	}
 	p := &remoteCall{done: done, late: late}
 	p.at = n.c.nodes[to].router.Serve(n.id, payload, expires, func(reply []byte, err error) bool {

@@ -1,6 +1,7 @@
 package route_test
 
 import (
+	"encoding/binary"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -49,4 +50,25 @@ func TestTableBelowTheFloorRefusesNothing(t *testing.T) {
 			require.NoError(t, err)
 		})
 	}
+}
+
+// A node of release 0.9.0 answers in the version of the request. The relay must be able to read that answer, or it could
+// not release the messages of a caller that has left.
+func TestRelayForwardsAnOldRequestInTheCurrentVersion(t *testing.T) {
+	c, q := withQueue(t, 1)
+	var versions []byte
+	c.sent = func(payload []byte) { versions = append(versions, payload[0]) }
+	shard := q.Shards[0]
+	request := binary.LittleEndian.AppendUint64([]byte{0xff}, uint64(c.leader[shard.Set]))
+	request = append(request, 7, byte(shard.Set), byte(api.KindStatus))
+	request = append(binary.AppendUvarint(request, uint64(shard.ID)), 0, 0) // no epoch and no caller
+	answer, err := api.Await(t.Context(), func(done func([]byte, error)) api.Pending {
+		return c.nodes[2].router.Serve(3, request, time.Time{}, func(answer []byte, err error) bool {
+			done(answer, err)
+			return true
+		})
+	})
+	require.NoError(t, err)
+	require.Equal(t, []byte{9}, versions)
+	require.Equal(t, []byte{9, 0}, answer[:2], "a reply without an error")
 }
