@@ -229,9 +229,3 @@ func actionsOn(kind Kind) (all actionSet) {
 }
 
 const allActions = actionSet(1<<len(actionTable) - 2)
-
-// level3Actions are the actions that release 0.3.0 knows.
-const level3Actions = actionSet(1<<51 - 2)
-
-// level7Actions are the actions that release 0.7.0 knows.
-const level7Actions = actionSet(1<<54 - 2)

@@ -21,10 +21,7 @@ func TestIAMPolicyIsReferredToTheImport(t *testing.T) {
 	require.ErrorContains(t, err, `did you mean "statement"`)
 }
 
-func TestAWSActionKeyIsRefusedAtLevel4(t *testing.T) {
-	const text = `{"version":"2.0","statement":{"effect":"allow","action":"*","resource":"*",
-		"condition":{"string_equal":{"cmq:aws_action":"sqs:TagQueue"}}}}`
-	mustParse(t, text, Options{})
-	_, err := Parse(text, Options{Level4: true})
-	require.ErrorContains(t, err, "needs feature level 5")
+func TestAWSActionKeyIsAConditionKey(t *testing.T) {
+	mustParse(t, `{"version":"2.0","statement":{"effect":"allow","action":"*","resource":"*",
+		"condition":{"string_equal":{"cmq:aws_action":"sqs:TagQueue"}}}}`, Options{})
 }

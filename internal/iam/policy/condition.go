@@ -212,11 +212,6 @@ func (p *parser) compare(c *condition, op *operator, m *member) bool {
 		p.refuse(m.name.at, badCondition, "requests to queues and topics have no condition key %s%s", quote(m.name.text), nearest.Hint(m.name.text, names))
 		return false
 	}
-	if m.name.text == AWSActionKey && p.options.Level4 {
-		p.refuse(m.name.at, badCondition, "the condition key %s, which tells the actions of SQS and SNS apart, needs feature "+
-			"level 5; run cmq cluster version --finalize, also at a linked site", AWSActionKey)
-		return false
-	}
 	c.text = op.name + " " + m.name.text
 	if valueType := conditionKeys[c.key].valueType; op.name != "null_equal" && op.valueType != valueType {
 		p.refuse(m.name.at, badOperator, "%s cannot compare %s; use %s_equal or another operator that begins with %s_", op.name, m.name.text, valueType, valueType)

@@ -25,19 +25,6 @@ type Options struct {
 	// Lenient skips statements that concern only services which cmq does not have, and lists them in Document.Notes. Documents
 	// written for Tencent Cloud often have such statements.
 	Lenient bool
-
-	// ShortNames refuses the resources for which NeedsLongNames is true.
-	ShortNames bool
-
-	// Level3 refuses the names of actions that release 0.3.0 does not know. A node of that release could not parse the policy, and would
-	// deny everything.
-	Level3 bool
-
-	// Level4 likewise refuses AWSActionKey, which release 0.4.0 does not know.
-	Level4 bool
-
-	// Level7 is Level3 for release 0.7.0.
-	Level7 bool
 }
 
 // Document is a parsed policy.
@@ -281,10 +268,6 @@ func (p *parser) action(n *node) actionSet {
 	}
 	found, names := matchActions(service, strings.ToLower(name))
 	switch {
-	case found != 0 && found&level7Actions == 0 && p.options.Level7:
-		p.refuse(n.at, badAction, "%s needs feature level 8; run cmq cluster version --finalize, also at a linked site", quote(name))
-	case found != 0 && found&level3Actions == 0 && p.options.Level3:
-		p.refuse(n.at, badAction, "%s needs feature level 4; run cmq cluster version --finalize, also at a linked site", quote(name))
 	case found != 0:
 		p.known = true
 	case withoutPermission[name] != "":

@@ -62,8 +62,6 @@ func (p *parser) resource(n *node) (found pattern) {
 	}
 	found, help, known := parseResourcePath(service, parts[5])
 	switch {
-	case help == "" && p.options.ShortNames && (NeedsLongNames(found.name) || NeedsLongNames(found.subscription)):
-		p.refuse(n.at, badResource, "%s: %s", quote(n.text), LongNamesAdvice)
 	case help == "":
 		p.known = true
 		if project != "" {
@@ -168,18 +166,6 @@ func isName(pattern string) bool {
 	}
 	fixed := strings.ReplaceAll(base, "*", "")
 	return api.ValidTopicName(fixed) || fixed == "" && base != ""
-}
-
-// LongNamesAdvice explains why a pattern for which NeedsLongNames is true is refused.
-const LongNamesAdvice = "a name must begin with a letter and have at most 64 characters until the upgrade of the cluster is finalized"
-
-// NeedsLongNames reports whether a pattern for names is valid only from api.FeatureSQS on. Release 0.2.0 cannot parse a policy with such
-// a pattern, and denies everything to the users who have it.
-func NeedsLongNames(pattern string) bool {
-	if strings.HasPrefix(pattern, "*") {
-		pattern = "a" + pattern
-	}
-	return pattern != "" && !api.ValidName(strings.ReplaceAll(pattern, "*", ""))
 }
 
 // isOwnAccount reports whether the account part of a resource refers to the account that owns the policy. Presets of the published
