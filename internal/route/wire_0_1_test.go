@@ -30,6 +30,9 @@ func oldRequests(t testing.TB) (list []oldRequest) {
 
 func TestRequestsOfOldVersionsAreRead(t *testing.T) {
 	for _, old := range oldRequests(t) {
+		if api.Kind(old.tagged[2]).New() == nil { // a kind that no node of 0.9.0 sends, and whose number is reserved
+			continue
+		}
 		wantSet, want, err := decodeRequest(old.tagged)
 		require.NoError(t, err)
 		set, got, err := decodeRequest(old.data)

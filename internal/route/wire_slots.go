@@ -82,8 +82,6 @@ func replyList(call api.Call, p *api.Reply) *[]uint64 {
 		return &p.Loads
 	case *api.ReadMeters:
 		return &p.Meters
-	case *api.ListReplicas:
-		return &p.Replicas
 	case *api.Handover:
 		return &p.LaneEnds
 	case *api.ReadForReport:

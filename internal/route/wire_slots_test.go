@@ -28,7 +28,6 @@ var otherSlots = map[string]struct {
 	"Reply.NextTransfers":   {new(api.Spread), listOfSend},
 	"Reply.Loads":           {new(api.ListLoads), listOfSend},
 	"Reply.Meters":          {new(api.ReadMeters), listOfSend},
-	"Reply.Replicas":        {new(api.ListReplicas), listOfSend},
 	"Reply.BodySizes":       {new(api.ReadForReport), listOfSend},
 	"Reply.Restored":        {new(api.Rewind), listOfSend},
 	"Reply.Removed":         {new(api.Discard), listOfSend},

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
@@ -52,11 +51,7 @@ type Server struct {
 	services []*Service
 	calls    sync.Pool // *Call
 	buffers  sync.Pool // *buffers
-	used     atomic.Bool
 }
-
-// Used reports whether a request with a valid signature has arrived since the start.
-func (s *Server) Used() bool { return s.used.Load() }
 
 // New creates a Server for the services and for STS. The first service reports the errors that occur before a request's service is known.
 func New(config Config, services ...*Service) *Server {
@@ -124,9 +119,6 @@ func (c *Call) serve() error {
 	gate := c.server.config.Port.Gate
 	if err := gate.Run(&c.Call, size, c.authenticate); err != nil {
 		return c.serveLink(err)
-	}
-	if !c.server.used.Load() { // a store for each request would make the processors contend
-		c.server.used.Store(true)
 	}
 	if err := gate.Run(&c.Call, size, c.parseBody); err != nil {
 		return err
