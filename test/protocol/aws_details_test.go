@@ -111,8 +111,8 @@ func TestSQSQueryCanAskForJSON(t *testing.T) {
 
 		require.Contains(t, ask("Action=ReceiveMessage"), `"messages":null`)
 		ask("Action=SendMessage&MessageBody=hello")
-		require.Regexp(t, `"Messages":\[{"Body":"hello".*"messages":\[{"Body":"hello"`, ask("Action=ReceiveMessage&WaitTimeSeconds=20"))
-		require.Regexp(t, `"QueueUrls":\["http.*"queueUrls":\["http`, ask("Action=ListQueues"))
+		require.Regexp(t, `"ReceiveMessageResult":{"messages":\[{"Body":"hello"`, ask("Action=ReceiveMessage&WaitTimeSeconds=20"))
+		require.Regexp(t, `"ListQueuesResult":{"queueUrls":\["http`, ask("Action=ListQueues"))
 		require.Contains(t, ask("Action=ListQueues&QueueNamePrefix=none"), `"queueUrls":null`)
 	})
 }
