@@ -43,7 +43,8 @@ var tunedCommands = []string{"cmq server", "cmq agent", "cmq bench", "cmq sim"}
 
 // flagLines describes the flags of a command, under each name by which the parser finds them.
 func flagLines(cmd *cobra.Command, path string) (lines []string) {
-	for _, f := range flagUsage.FindAllStringSubmatch(cmd.LocalFlags().FlagUsages(), -1) {
+	usages := strings.ReplaceAll(cmd.LocalFlags().FlagUsages(), "[=true|false]", "")
+	for _, f := range flagUsage.FindAllStringSubmatch(usages, -1) {
 		letter, names, kind, byDefault := f[1], []string{f[2]}, f[3], f[4]
 		if path == "cmq node status" && f[2] == "replicas" {
 			names = append(names, "copies") // see acceptFormerNames

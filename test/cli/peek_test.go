@@ -26,7 +26,7 @@ func TestQueuePeek(t *testing.T) {
 	_, out, errs = call(t, url, "", "queue", "peek", "q", "--position", "18", "-o", "json")
 	require.Empty(t, errs)
 	require.Equal(t, `{"msgId":"19","msgBody":"x","state":"ready","enqueued":"2023-11-14T22:13:20Z","dequeueCount":0,"position":"0-0-19"}
-{"msgId":"20","msgBody":"`+"\\ufffd"+`","msgBodyBase64":"/w==","state":"ready","enqueued":"2023-11-14T22:13:20Z","dequeueCount":0,"position":"0-0-20"}
+{"msgId":"20","msgBody":"`+"\ufffd"+`","msgBodyBase64":"/w==","state":"ready","enqueued":"2023-11-14T22:13:20Z","dequeueCount":0,"position":"0-0-20"}
 `, out)
 	_, out, _ = call(t, url, "", "queue", "peek", "q", "--position", "19")
 	require.Contains(t, out, `\xff`)

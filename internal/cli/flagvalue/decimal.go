@@ -3,6 +3,7 @@ package flagvalue
 import (
 	"cmp"
 	"regexp"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -11,8 +12,19 @@ import (
 // decimalValue wraps an integer flag so that leading zeros are ignored. pflag alone would read 010 as octal 8.
 type decimalValue struct{ pflag.Value }
 
-// Set passes on forms such as 0x10 and 1_000 unchanged, as flags of the type int accept them.
-func (d decimalValue) Set(text string) error { return d.Value.Set(AsDecimal(text)) }
+// Set passes on forms such as 0x10 and 1_000 unchanged. For an invalid number it returns a *strconv.NumError, because
+// the error of pflag calls a number that is too large "not an integer".
+func (d decimalValue) Set(text string) error {
+	text = AsDecimal(text)
+	err := d.Value.Set(text)
+	if _, isSize := d.Value.(*Size); err == nil || isSize {
+		return err
+	}
+	if _, err := strconv.ParseInt(text, 0, 64); err != nil {
+		return err
+	}
+	return &strconv.NumError{Func: "ParseInt", Num: text, Err: strconv.ErrRange}
+}
 
 var leadingZeros = regexp.MustCompile(`^([+-]?)0([0-9_]*)$`)
 

@@ -57,7 +57,7 @@ func describeFlag(f *pflag.Flag) (name, text string) {
 	var set pflag.FlagSet
 	set.AddFlag(f)
 	name, text, _ = strings.Cut(strings.TrimSpace(set.FlagUsages()), "  ")
-	return "  " + name, text
+	return "  " + strings.TrimSuffix(name, "[=true|false]"), text
 }
 
 // Section is a list of commands or flags under one heading.
