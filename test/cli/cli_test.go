@@ -102,7 +102,7 @@ func TestUsageErrors(t *testing.T) {
 		"queue create q --max-size -1":           `sizes are written as`,
 		"queue create q --max-messages 5m":       `invalid argument "5m" for "--max-messages" flag: "5m" is not a whole number`,
 		"receive q --limit 99999999999999999999": `is too large or too small`,
-		"bench --rate x":                         `"x" is no`,
+		"bench --rate x":                         `invalid argument "x" for "--rate" flag: must be a number`,
 		"subscription set t s --http u":          `did you mean --url?`,
 		"subscription set t s --header a=b":      `did you mean --push-header or --filter-header?`,
 		"subscription set t s --endpoint u":      `--url changes the URL of the subscription`,

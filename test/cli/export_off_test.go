@@ -24,7 +24,7 @@ topics: {t: {subscriptions: {copy: {queue: q}, hook: {http: "https://a.test/"}}}
 	mustRun(t, url, "topic", "set", "t", "--rewind", "1h")
 	mustRun(t, url, "subscription", "set", "t", "hook", "--push-header", "Authorization=secret")
 	applied := mustRun(t, url, "apply", "-f", file)
-	require.Contains(t, applied, "change queue q: sqs-extensions")
-	require.NotContains(t, applied, "change topic")
-	require.NotContains(t, applied, "change subscription")
+	require.Contains(t, applied, "changed queue q: sqs-extensions")
+	require.NotContains(t, applied, "topic")
+	require.NotContains(t, applied, "subscription")
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/cli/commands/servercmd"
 	"github.com/opencmq/cmq/internal/cli/exit"
 )
@@ -33,8 +34,9 @@ func TestOnlyNewResourcesGetTheSafeDefaults(t *testing.T) {
 	require.Contains(t, r.warnings("apply -f "+file), "queue 1old accepts only 65536")
 	require.Empty(t, r.warnings("diff -f "+file))
 	for line, want := range map[string]string{
-		"queue show left": "1048576", "queue show 2new": "1048576", "queue show 1old": "65536",
-		"topic show new": "345600", "topic show old": "86400", "topic set new --max-size 256K": "345600",
+		"queue show left": `"max-size": "1M"`, "queue show 2new": `"max-size": "1M"`,
+		"queue show 1old": `"max-size": "64K"`,
+		"topic show new":  "345600", "topic show old": "86400", "topic set new --max-size 256K": "345600",
 	} {
 		require.Contains(t, r.run(line+" -o json"), want, line)
 	}
@@ -50,7 +52,9 @@ func TestTopicIsCreatedAtAServerWithoutLongRetention(t *testing.T) {
 	f, server := newFakeService(t)
 	f.intercept = func(form url.Values) object {
 		if form.Has("msgRetentionSeconds") {
-			return refuse(4000, 10350, "parameter msgRetentionSeconds value or length is out of range")
+			refusal := refuse(4000, 10350, "parameter msgRetentionSeconds value or length is out of range")
+			refusal["reason"], refusal["reasonArgs"] = api.ErrParameterRange("").Reason, []string{"msgRetentionSeconds"}
+			return refusal
 		}
 		return object{"topicId": "topic-1"}
 	}

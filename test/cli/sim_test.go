@@ -23,7 +23,7 @@ func TestSim(t *testing.T) {
 	require.NoError(t, err)
 	require.Contains(t, string(lines), `"type":"invoke"`)
 
-	code, out, _ = call(t, "", "", "sim", "--seeds", "2", "--steps", "500", "--faults", "none", "--json")
+	code, out, _ = call(t, "", "", "sim", "--seeds", "2", "--steps", "500", "--faults", "none", "-o", "json")
 	require.Equal(t, exit.OK, code)
 	s := sim.NewSummary()
 	require.NoError(t, json.Unmarshal([]byte(out), s))

@@ -57,7 +57,7 @@ func TestSwitchCommandsConfirmForcedFailover(t *testing.T) {
 		"a link waits": {"link c", "", []string{linked, status(`{"seeding":true},{}`), status(`{"alone":true},{}`), status(`{},{}`)}, 0,
 			"1 of 2 queues and topics are copied"},
 		"flag without --force": {"switch --to south --old-site-is-stopped", "", nil, exit.Usage, "only be used with --force"},
-		"standalone":           {"go-on --old-site-is-stopped --yes", "", []string{ready, over}, 0, "south now continues without north"},
+		"standalone":           {"standalone --old-site-is-stopped --yes", "", []string{ready, over}, 0, "south now continues without north"},
 		"standalone asks":      {"standalone", "", []string{ready}, exit.Usage, "not confirmed"},
 		"a witness":            {"witness third:1 --code c", "", []string{`{"addr":"third:1"}`}, 0, "third:1 is the witness"},
 		"witness without code": {"witness third:1", "", nil, exit.Usage, "--code-file"},
