@@ -79,6 +79,19 @@ func TestTextKeepsWhatJSONWouldReplace(t *testing.T) {
 	require.ErrorContains(t, DecodeJSON([]byte(`{`), new(example)), "not a valid JSON object")
 }
 
+func TestDecodeJSONNamesTheMemberWithTheWrongType(t *testing.T) {
+	for body, member := range map[string]string{
+		`{"Url":1}`:                              `"Url"`,
+		`{"n":1e99}`:                             `"n"`,
+		`{"Text":1}`:                             `"Text"`,
+		`{"Text":["\n"]}`:                        `"Text"`,
+		`{"List":[{},{"Count":"1"}]}`:            `"List.1.Count"`,
+		`{"List":[{"Values":{"k":{"Text":1}}}]}`: `"List.0.Values.k.Text"`,
+	} {
+		require.ErrorContains(t, DecodeJSON([]byte(body), new(document)), "the member "+member+" has the wrong type", body)
+	}
+}
+
 func TestDecodeJSONLimitsTheNumberOfValues(t *testing.T) {
 	require.ErrorContains(t, DecodeJSON([]byte(`{"Names":[`+strings.Repeat(`"",`, maxValues)+`""]}`), new(example)), "more than 1024 values")
 	require.NoError(t, DecodeJSON([]byte(`{"Text":"\"`+strings.Repeat(",", 2*maxValues)+`"}`), new(value)))

@@ -3,6 +3,8 @@ package awswire
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
 	"errors"
 	"fmt"
 	"reflect"
@@ -20,9 +22,16 @@ func (t Text) Bytes() []byte { return unsafe.Slice(unsafe.StringData(string(t)),
 // StringOf returns a message body as a string without copying it. The body must not be modified afterwards.
 func StringOf(body []byte) string { return unsafe.String(unsafe.SliceData(body), len(body)) }
 
-// UnmarshalJSON implements json.Unmarshaler.
-func (t *Text) UnmarshalJSON(literal []byte) error {
-	if literal[0] == '"' && bytes.IndexByte(literal, '\\') < 0 {
+// UnmarshalJSONFrom implements jsonv2.UnmarshalerFrom. An error of UnmarshalJSON would not name the member.
+func (t *Text) UnmarshalJSONFrom(d *jsontext.Decoder) error {
+	if d.PeekKind() != '"' {
+		return jsonv2.UnmarshalDecode(d, (*string)(t))
+	}
+	literal, err := d.ReadValue()
+	if err != nil {
+		return err
+	}
+	if bytes.IndexByte(literal, '\\') < 0 {
 		*t = Text(literal[1 : len(literal)-1])
 		return nil
 	}
