@@ -38,7 +38,6 @@ type cmqClient int
 const (
 	viaTCP        cmqClient = iota // the SDK's asynchronous calls, with one message in a request
 	viaSDK                         // the SDK's Producer and Consumer, with peakOptions
-	viaNarrowSDK                   // the same with narrowOptions
 	viaDefaults                    // the same without any option, and so over HTTP
 	viaWorker                      // the same with one message at a time
 	viaSQS                         // package rawhttp, with one message in a request
@@ -53,8 +52,6 @@ func newCMQ(w workload, n nodes) Peer {
 	switch w.client {
 	case viaSDK:
 		return cmqSDK{q, peakOptions, w.fanOut, w.settled}
-	case viaNarrowSDK:
-		return cmqSDK{q, narrowOptions, w.fanOut, w.settled}
 	case viaDefaults:
 		return cmqSDK{q, sdkOptions{}, w.fanOut, w.settled}
 	case viaWorker:

@@ -28,12 +28,6 @@ var (
 		producer: client.ProducerOptions{
 			Batch: client.MaxWide, BatchBytes: 256 << 10, InFlight: 4, MaxMessages: peakOutstanding,
 		},
-		consumer: narrowOptions.consumer,
-	}
-	// narrowOptions do the same for release 0.8.0, which accepts only 16 messages in a send.
-	narrowOptions = sdkOptions{
-		tcp:      true,
-		producer: client.ProducerOptions{InFlight: 64, MaxMessages: peakOutstanding},
 		consumer: client.ConsumerOptions{Concurrency: peakOutstanding / 2},
 	}
 	oneAtATime = sdkOptions{tcp: true, consumer: client.ConsumerOptions{Concurrency: 1, Prefetch: -1}}
