@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -20,38 +19,38 @@ import (
 func TestClients(t *testing.T) {
 	cacheDir(t)
 	binary := build(t)
+	nodeWith := func(project string) func(*testing.T) string {
+		return func(t *testing.T) string {
+			prefix := installNode(t)
+			installNPM(t, prefix, project)
+			return prefix
+		}
+	}
 	for _, row := range []struct {
-		name     string
-		packages []string // from conda-forge; none: the client is a Debian package
-		test     func(t *testing.T, c *cluster.Cluster, s *shell, prefix string)
+		name    string
+		install func(*testing.T) string
+		test    func(t *testing.T, c *cluster.Cluster, s *shell, prefix string)
 	}{
-		{"opentofu", openTofuPackages, testOpenTofu},
-		{"boto3", pythonPackages, testBoto3("json")},
-		{"debian-boto3", nil, testBoto3("query")},
-		{"aws-cli", awsCLIPackages, testAWSCLI},
-		{"javascript", nodePackages, testJavaScript},
-		{"celery", pythonPackages, testCelery},
-		{"symfony", nil, testSymfony},
-		{"boto3-fifo", pythonPackages, testBoto3FIFO},
-		{"debian-boto3-fifo", nil, testBoto3FIFO},
-		{"javascript-fifo", nodePackages, testJavaScriptFIFO},
-		{"celery-fifo", pythonPackages, testCeleryFIFO},
-		{"sns-opentofu", openTofuPackages, testOpenTofuSNS},
-		{"sns-boto3", pythonPackages, testBoto3SNS},
-		{"sns-aws-cli", awsCLIPackages, testSNSGuide},
-		{"sns-validator", nodePackages, testSNSValidator},
-		{"express", nodePackages, testExpress},
-		{"webhook-guide", nodePackages, testWebhookGuide},
+		{"opentofu", installOpenTofu, testOpenTofu},
+		{"boto3", installPython, testBoto3("json")},
+		{"debian-boto3", fromDebian, testBoto3("query")},
+		{"aws-cli", installAWSCLI, testAWSCLI},
+		{"javascript", nodeWith("javascript"), testJavaScript},
+		{"celery", installPython, testCelery},
+		{"symfony", fromDebian, testSymfony},
+		{"boto3-fifo", installPython, testBoto3FIFO},
+		{"debian-boto3-fifo", fromDebian, testBoto3FIFO},
+		{"javascript-fifo", nodeWith("javascript"), testJavaScriptFIFO},
+		{"celery-fifo", installPython, testCeleryFIFO},
+		{"sns-opentofu", installOpenTofu, testOpenTofuSNS},
+		{"sns-boto3", installPython, testBoto3SNS},
+		{"sns-aws-cli", installAWSCLI, testSNSGuide},
+		{"sns-validator", nodeWith("sns-validator"), testSNSValidator},
+		{"express", nodeWith("express"), testExpress},
+		{"webhook-guide", nodeWith("express"), testWebhookGuide},
 	} {
 		t.Run(row.name, func(t *testing.T) {
-			prefix := "/usr"
-			if row.packages != nil {
-				prefix = installConda(t, row.packages)
-			}
-			if slices.Equal(row.packages, nodePackages) {
-				installNPM(t, prefix, "javascript") // now, because two rows must not install in parallel
-				installNPM(t, prefix, "express")
-			}
+			prefix := row.install(t) // before t.Parallel, because two rows must not install at the same time
 			t.Parallel()
 			c := startCluster(t, binary)
 			row.test(t, c, newShell(t, c.Nodes[0].HTTP, prefix), prefix)

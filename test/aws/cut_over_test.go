@@ -44,7 +44,7 @@ func newMigration(t *testing.T, binary, prefix string) *migration {
 	addr := reserve()
 	host, port, err := net.SplitHostPort(addr)
 	require.NoError(t, err)
-	require.NoError(t, newShellWithoutEndpoint(t, installConda(t, motoPackages)).start(fmt.Sprintf(motoServer, host, port)).awaitOutput("Running on"))
+	require.NoError(t, newShellWithoutEndpoint(t, installPip(t, "moto")).start(fmt.Sprintf(motoServer, host, port)).awaitOutput("Running on"))
 
 	m := &migration{shell: newShellWithoutEndpoint(t, prefix), moto: "http://" + addr, metrics: reserve()}
 	m.cluster = cluster.Start(t, cluster.Options{
@@ -146,7 +146,7 @@ func TestCutOver(t *testing.T) {
 }
 
 func TestTerraformStateCarriesOver(t *testing.T) {
-	prefix := installConda(t, openTofuPackages)
+	prefix := installOpenTofu(t)
 	m := newMigration(t, build(t), prefix)
 	useProviderMirror(t, m.shell, prefix)
 	m.env = append(m.env, "TF_CLI_ARGS=-no-color", "TF_INPUT=0", "TF_CLI_ARGS_apply=-auto-approve", "AWS_ENDPOINT_URL="+m.moto)

@@ -3,6 +3,7 @@
 //
 // make aws runs the tests of the SDK for Go. The tests of other clients download about 500 MB, so they run only in
 // soak tests, such as sqs-clients and aws-apps. These set CMQ_SQS_CLIENTS to the directory in which the clients are
-// installed and kept for later runs. The programs that use the clients are in testdata. The program in sender belongs to
-// the availability benchmark.
+// installed and kept for later runs. They need Python 3.15, Java 25 and Maven 3.10, and install Node.js 26 with
+// micromamba. The programs that use the clients are in testdata. The program in sender belongs to the availability
+// benchmark.
 package aws

@@ -35,7 +35,7 @@ func TestExtensionsWithPythonAndJavaScript(t *testing.T) {
 	cacheDir(t)
 	binary := build(t)
 	t.Run("boto3", func(t *testing.T) {
-		s := newExtensionsShell(t, binary, installConda(t, pythonPackages))
+		s := newExtensionsShell(t, binary, installPython(t))
 		s.copy("boto3")
 		requireExtensions(s, "python3 extensions.py")
 
@@ -46,7 +46,7 @@ func TestExtensionsWithPythonAndJavaScript(t *testing.T) {
 			s.run("cmq receive orders --limit 16 --body"))
 	})
 	t.Run("javascript", func(t *testing.T) {
-		prefix := installConda(t, nodePackages)
+		prefix := installNode(t)
 		s := newExtensionsShell(t, binary, prefix)
 		copyJavaScript(t, s, prefix)
 		requireExtensions(s, "node extensions.mjs")

@@ -22,7 +22,7 @@ import (
 // TestFirstHour follows the README, the quick start and the tutorial in one terminal, so that each page meets the
 // queues, files and variables that the earlier pages have left.
 func TestFirstHour(t *testing.T) {
-	python, cli := installConda(t, pythonPackages), installConda(t, awsCLIPackages)
+	python, cli := installPython(t), installAWSCLI(t)
 	binary := build(t)
 	for _, row := range []struct{ language, readme, quickStart string }{
 		{"English", "README.md", "docs/quick-start.md"},

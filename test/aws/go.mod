@@ -9,8 +9,8 @@ require (
 	github.com/aws/aws-sdk-go-v2 v1.52.1
 	github.com/aws/aws-sdk-go-v2/config v1.34.9
 	github.com/aws/aws-sdk-go-v2/credentials v1.22.9
-	github.com/aws/aws-sdk-go-v2/service/sns v1.50.2
-	github.com/aws/aws-sdk-go-v2/service/sqs v1.55.2
+	github.com/aws/aws-sdk-go-v2/service/sns v1.50.6
+	github.com/aws/aws-sdk-go-v2/service/sqs v1.55.6
 	github.com/aws/aws-sdk-go-v2/service/sts v1.57.9
 	github.com/aws/smithy-go v1.35.0
 	github.com/opencmq/cmq v0.0.0-00010101000000-000000000000

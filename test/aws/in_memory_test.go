@@ -27,14 +27,14 @@ func TestInMemoryServerWithClients(t *testing.T) {
 	cacheDir(t)
 	binary := build(t)
 	t.Run("pytest", func(t *testing.T) {
-		s := newInMemoryShell(t, binary, installConda(t, pythonPackages))
+		s := newInMemoryShell(t, binary, installPython(t))
 		s.write("test_orders.py", codeBlocks(t, testingGuide, "Python", 1)[0])
 		output := s.run("pytest")
 		t.Log(output)
 		require.Contains(t, output, " 2 passed ")
 	})
 	t.Run("node", func(t *testing.T) {
-		prefix := installConda(t, nodePackages)
+		prefix := installNode(t)
 		s := newInMemoryShell(t, binary, prefix)
 		require.NoError(t, os.Symlink(installNPM(t, prefix, "javascript"), filepath.Join(s.dir, "node_modules")))
 		s.write("orders.test.mjs", codeBlocks(t, testingGuide, "Node.js", 1)[0])

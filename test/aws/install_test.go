@@ -14,16 +14,19 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The conda-forge packages of each client. The clients have separate environments, so that a test installs only the client that it runs.
-var (
-	pythonPackages   = []string{"python=3.12", "boto3=1.43", "celery=5.6", "pycurl", "pytest"}
-	awsCLIPackages   = []string{"awscli=2.36"}
-	nodePackages     = []string{"nodejs=24"} // sqs-consumer needs a newer Node.js than Debian has
-	motoPackages     = []string{"moto=5.1", "flask", "flask-cors"}
-	openTofuPackages = []string{"opentofu=1.11", "terraform-provider-aws=6.46"}
+// Each of these functions returns a directory with a client's programs in bin. The clients have separate environments,
+// so that a test installs only the client that it runs.
 
-	kubernetesPackages = []string{"kubernetes-server=1.34", "etcd"}
-)
+func installPython(t *testing.T) string { return installPip(t, "python") }
+func installAWSCLI(t *testing.T) string { return installConda(t, "awscli=2.36") }
+func installNode(t *testing.T) string   { return installConda(t, "nodejs=26") }
+
+func installOpenTofu(t *testing.T) string {
+	return installConda(t, "opentofu=1.11", "terraform-provider-aws=6.46")
+}
+
+// fromDebian is for a client that is a package of the system.
+func fromDebian(*testing.T) string { return "/usr" }
 
 // cacheDir returns the directory in which clients are installed. It skips the test if none is set.
 func cacheDir(t *testing.T) string {
@@ -51,7 +54,7 @@ func cached(t *testing.T, kind, specification string, install func(dir string)) 
 }
 
 // installConda returns the directory of an environment with packages from conda-forge.
-func installConda(t *testing.T, packages []string) string {
+func installConda(t *testing.T, packages ...string) string {
 	list := strings.Join(packages, " ")
 	return cached(t, "conda", list, func(dir string) {
 		t.Log("installing", list)
@@ -86,7 +89,7 @@ func installMaven(t *testing.T, properties ...string) string {
 	return cached(t, "maven", string(pom)+strings.Join(properties, " "), func(dir string) {
 		t.Log("installing the Java libraries")
 		args := []string{"--batch-mode", "--quiet", "-DoutputDirectory=" + dir,
-			"org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies"}
+			"org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies"}
 		maven := exec.CommandContext(t.Context(), "mvn", append(args, properties...)...)
 		maven.Dir = t.TempDir()
 		maven.Env = append(os.Environ(), "MAVEN_OPTS="+os.Getenv("MAVEN_OPTS")+" "+quickJVM)
@@ -101,7 +104,9 @@ func installPip(t *testing.T, project string) string {
 	file := filepath.Join(testdata, project, "requirements.txt")
 	requirements, err := os.ReadFile(file)
 	require.NoError(t, err)
-	return cached(t, "pip", string(requirements), func(dir string) {
+	python, err := exec.CommandContext(t.Context(), "python3", "--version").Output()
+	require.NoError(t, err)
+	return cached(t, "pip", string(python)+string(requirements), func(dir string) {
 		t.Log("installing the Python packages")
 		for _, args := range [][]string{
 			{"python3", "-m", "venv", dir},

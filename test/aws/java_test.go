@@ -71,8 +71,8 @@ func TestJavaClients(t *testing.T) {
 		{"v2-batch-manager", "V2BatchManager", "sqs", nil},
 		{"v1", "V1", "aws-java-sdk-sqs", nil},
 		{"jms", "Jms", "amazon-sqs-java-messaging-lib", nil},
-		{"spring-3", "Spring", "spring-cloud-aws-sqs", nil},
-		{"spring-4", "Spring", "spring-cloud-aws-sqs", []string{"-Dawspring.version=4.0.0", "-Dboot.version=4.0.10"}},
+		{"spring-3", "Spring", "spring-cloud-aws-sqs", []string{"-Dawspring.version=3.4.2", "-Dboot.version=3.5.16"}},
+		{"spring-4", "Spring", "spring-cloud-aws-sqs", nil},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			libraries := installMaven(t, row.properties...)

@@ -37,7 +37,8 @@ func startAPIServer(t *testing.T) *apiServer {
 		require.NoError(t, err)
 		return address
 	}
-	k := &apiServer{shell: newShellWithoutEndpoint(t, installConda(t, kubernetesPackages)), addr: reserve(), etcd: "http://" + reserve(), adminToken: rand.Text()}
+	prefix := installConda(t, "kubernetes-server=1.34", "etcd")
+	k := &apiServer{shell: newShellWithoutEndpoint(t, prefix), addr: reserve(), etcd: "http://" + reserve(), adminToken: rand.Text()}
 	k.shell.start(fmt.Sprintf("exec etcd --unsafe-no-fsync --listen-client-urls %s --advertise-client-urls %[1]s "+
 		"--listen-peer-urls %[2]s --initial-advertise-peer-urls %[2]s --initial-cluster default=%[2]s", k.etcd, "http://"+reserve()))
 	k.write("tokens.csv", k.adminToken+",admin,admin,system:masters\n")

@@ -28,9 +28,9 @@ func (r *consumerRig) runGuideCommand(block int) {
 
 // npm installs version 3 of the runtime client for Node.js 20, and version 4 from Node.js 22 on.
 func TestLambdaHandlersInNode(t *testing.T) {
-	for version, project := range map[string]string{"20": "lambda-node20", "24": "lambda-node"} {
+	for version, project := range map[string]string{"20": "lambda-node20", "26": "lambda-node"} {
 		t.Run(version, func(t *testing.T) {
-			prefix := installConda(t, []string{"nodejs=" + version, "libcurl"})
+			prefix := installConda(t, "nodejs="+version, "libcurl")
 			r := newConsumerRig(t, prefix)
 			r.copy("lambda-node")
 			require.NoError(t, os.Symlink(installNPM(t, prefix, project), filepath.Join(r.dir, "node_modules")))

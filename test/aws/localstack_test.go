@@ -11,7 +11,7 @@ import (
 
 func TestScriptForLocalStackRunsUnchanged(t *testing.T) {
 	cacheDir(t)
-	s := newInMemoryShell(t, build(t), installConda(t, awsCLIPackages))
+	s := newInMemoryShell(t, build(t), installAWSCLI(t))
 	s.copy("localstack")
 	server := s.start("cmq dev --any-aws-key --http-addr 127.0.0.1:0 --tcp-addr 127.0.0.1:0 --peer-addr 127.0.0.1:0 --admin-addr 127.0.0.1:0")
 	require.NoError(t, server.awaitOutput("Ctrl-C"))

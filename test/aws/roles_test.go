@@ -105,8 +105,11 @@ func TestKubernetesTokensWithDefaultCredentialChains(t *testing.T) {
 	endpoint := front.start(t, c)
 	clients := []struct {
 		name, program string
-		packages      []string
-	}{{"boto3", "python3 echo.py", pythonPackages}, {"cli", "bash echo.sh", awsCLIPackages}, {"javascript", "node echo.mjs", nodePackages}, {name: "go"}}
+		install       func(*testing.T) string
+	}{
+		{"boto3", "python3 echo.py", installPython}, {"cli", "bash echo.sh", installAWSCLI},
+		{"javascript", "node echo.mjs", installNode}, {name: "go"},
+	}
 	var processes []*process
 	for _, client := range clients {
 		c.CreateQueue(t.Context(), client.name)
@@ -121,7 +124,7 @@ func TestKubernetesTokensWithDefaultCredentialChains(t *testing.T) {
 			startGoEcho(t, variables, queue, queue+"-out")
 			continue
 		}
-		prefix := installConda(t, client.packages)
+		prefix := client.install(t)
 		s := newShellWithoutEndpoint(t, prefix)
 		s.env = append(s.env, variables...)
 		s.copy("roles")

@@ -5,23 +5,29 @@
   <artifactId>java-clients</artifactId>
   <version>1</version>
   <properties>
-    <awspring.version>3.4.0</awspring.version>
-    <boot.version>3.5.16</boot.version>
+    <awspring.version>4.1.0</awspring.version>
+    <boot.version>4.2.1</boot.version>
   </properties>
   <dependencyManagement>
     <dependencies>
       <dependency>
         <groupId>software.amazon.awssdk</groupId>
         <artifactId>bom</artifactId>
-        <version>2.59.7</version>
+        <version>2.61.10</version>
         <type>pom</type>
         <scope>import</scope>
+      </dependency>
+      <!-- Spring Cloud AWS 4.1 needs it. This is the version that Spring names; that of the list above is not available. -->
+      <dependency>
+        <groupId>software.amazon.awssdk</groupId>
+        <artifactId>sns-message-manager</artifactId>
+        <version>2.47.4</version>
       </dependency>
       <!-- SDK 1 asks for 1.1.3, with which Spring Boot 4 does not log why it failed to start. -->
       <dependency>
         <groupId>commons-logging</groupId>
         <artifactId>commons-logging</artifactId>
-        <version>1.3.5</version>
+        <version>1.4.0</version>
       </dependency>
     </dependencies>
   </dependencyManagement>
