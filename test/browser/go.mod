@@ -2,9 +2,9 @@ module github.com/opencmq/cmq/test/browser
 
 go 1.27.0
 
-require github.com/chromedp/chromedp v0.23.0
+require github.com/chromedp/chromedp v0.25.0
 
 require (
-	github.com/chromedp/cdproto v0.159.0 // indirect
-	github.com/go-json-experiment/json v0.0.0-20260213210345-44df1a37e875 // indirect
+	github.com/chromedp/cdproto v0.162.8 // indirect
+	github.com/go-json-experiment/json v1.27.2 // indirect
 )

@@ -9,15 +9,16 @@
     <profile>
       <id>kafka</id>
       <dependencies>
+        <!-- It comes first, so that its version of slf4j-api wins over Kafka's. -->
+        <dependency>
+          <groupId>org.slf4j</groupId>
+          <artifactId>slf4j-simple</artifactId>
+          <version>2.0.20</version>
+        </dependency>
         <dependency>
           <groupId>org.apache.kafka</groupId>
           <artifactId>kafka_2.13</artifactId>
           <version>${peer.version}</version>
-        </dependency>
-        <dependency>
-          <groupId>org.slf4j</groupId>
-          <artifactId>slf4j-simple</artifactId>
-          <version>1.7.36</version>
         </dependency>
       </dependencies>
     </profile>
