@@ -7,9 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
-	"slices"
 	"strings"
-	"unicode"
 
 	"github.com/opencmq/cmq/internal/api/adminapi"
 )
@@ -51,15 +49,13 @@ func describeJSONError(err error) string {
 	if !ok {
 		return strings.TrimPrefix(err.Error(), "json: ")
 	}
-	embedded := func(name string) bool { return name == "" || unicode.IsUpper(rune(name[0])) }
-	path := slices.DeleteFunc(strings.Split(wrong.Field, "."), embedded)
-	if len(path) == 0 {
+	if wrong.Field == "" {
 		return "the body must be a JSON object"
 	}
 	wanted := map[reflect.Kind]string{reflect.String: "a string", reflect.Bool: "true or false", reflect.Slice: "a list",
 		reflect.Struct: "an object"}[wrong.Type.Kind()]
-	if path[0] == "from" {
+	if first, _, _ := strings.Cut(wrong.Field, "."); strings.EqualFold(first, "from") {
 		wanted = `the value "next" of the previous page`
 	}
-	return fmt.Sprintf("%q has a JSON %s where %s is expected", strings.Join(path, "."), wrong.Value, cmp.Or(wanted, "a whole number"))
+	return fmt.Sprintf("%q has a JSON %s where %s is expected", wrong.Field, wrong.Value, cmp.Or(wanted, "a whole number"))
 }
