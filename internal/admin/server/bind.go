@@ -144,7 +144,7 @@ func declaredParams(route *adminapi.Route, r *http.Request) url.Values {
 func writeResponse(w http.ResponseWriter, r *http.Request, route *adminapi.Route, response any, err error) {
 	level := levelOfClient(r)
 	if _, beginsBackup := response.(adminapi.BackupInfo); beginsBackup && level < api.FloorLevel {
-		err = adminapi.Wrap(adminapi.CodeConflict, set.ErrOldBackupCommand)
+		err = adminapi.Errorf(adminapi.CodeConflict, "%s", set.ErrOldBackupCommand.Phrase)
 	}
 	if err != nil && adminapi.ResponseCode(err) != route.NegativeResult {
 		writeError(w, err)

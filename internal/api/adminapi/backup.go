@@ -20,7 +20,7 @@ type BackupInfo struct {
 	Protections []string `json:"protections,omitempty"`
 	// Encrypted is set if some node encrypts its files. The cluster then sends its data only with RecipientParam.
 	Encrypted bool `json:"encrypted,omitempty"`
-	// EncryptsResponses is set if the answering node knows RecipientParam.
+	// EncryptsResponses is always set: every node knows RecipientParam.
 	EncryptsResponses bool `json:"encryptsResponses,omitempty"`
 }
 

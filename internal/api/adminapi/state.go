@@ -100,9 +100,6 @@ type State struct {
 	RestartUnchecked []string `json:"restartUnchecked,omitempty"`
 	// FilesChecked is set if every replica has just checked that its files exist, as the parameter checkFiles requests.
 	FilesChecked bool `json:"filesChecked,omitempty"`
-
-	NodesWithoutAWS []api.NodeID `json:"nodesWithoutAws,omitempty"` // they run a release that has neither SQS nor SNS
-	HasAWSClients   bool         `json:"hasAwsClients,omitempty"`   // an AWS client has used this node since it started
 }
 
 // Erasure says whether deleted messages leave the files within storage.erase_deadline.

@@ -30,9 +30,8 @@ type Cluster struct {
 	FirstBlock api.IndexBlock `json:"firstBlock"`
 	// Protections names the security settings that the answering node has in its configuration, which is not part of a backup.
 	Protections []string `json:"protections"`
-	// Encrypted is set if some node encrypts its files, and EncryptsResponses if the answering node can encrypt the data for the transfer.
-	Encrypted         bool `json:"encrypted"`
-	EncryptsResponses bool `json:"encryptsResponses"`
+	// Encrypted is set if some node encrypts its files.
+	Encrypted bool `json:"encrypted"`
 	// StorageKeys has the fingerprints of the keys that encrypt the files of the nodes, as far as those are known.
 	StorageKeys []string `json:"-"`
 }

@@ -35,10 +35,7 @@ const (
 	File
 	// Status requests the fields that every response has, and Response.Incomplete.
 	Status
-	// Successor is sent only by release 0.1.0. The sender has lost its log, but the receiver, as leader, still remembers what the
-	// sender acknowledged. The receiver should transfer leadership, because a new leader probes the sender's log again. There is no
-	// response.
-	Successor
+	_ // reserved: release 0.1.0 asked the leader to transfer its leadership
 )
 
 // Request asks another replica for data. Kind determines which fields are used.

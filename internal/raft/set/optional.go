@@ -3,7 +3,6 @@ package set
 import (
 	"time"
 
-	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/raft/serve"
 	"github.com/opencmq/cmq/internal/store/msgindex"
 )
@@ -35,15 +34,6 @@ type WallOffsetKeeper interface {
 	// ObserveWallOffset gives the leader the current offset. It is called before every NextEntry, unless
 	// Config.ClockJumps is set.
 	ObserveWallOffset(ms int64)
-}
-
-// ReserveReporter is a Machine that serves receives at SpaceHard.
-//
-// Without it, the replica never reports SpaceReserve, and the leader never treats SpaceHard as SpaceReserve. So
-// receives could use up the space that deletes need (space.go).
-type ReserveReporter interface {
-	// ReportsReserve reports whether all replicas run a release that can report SpaceReserve.
-	ReportsReserve() bool
 }
 
 // Evictor is a Machine that deletes data to make room.
@@ -133,15 +123,6 @@ type Erasable interface {
 	// EraseTraces erases users' data from the machine's own files, up to a log index that a snapshot includes. Any
 	// goroutine may call it.
 	EraseTraces(index uint64, throttle func(bytes int) error) error
-}
-
-// LevelReporter is a Machine that reports its feature level. The driver needs it to decide whether an old backup
-// command (up to release 0.4.0) gets a stand-in snapshot.
-//
-// Without it, every backup gets the real snapshot, and never a stand-in (backup_lists.go).
-type LevelReporter interface {
-	// Level returns the feature level in force.
-	Level() api.SetLevel
 }
 
 // RequestCounter is a Machine that counts its requests, so that the leader can adapt to the load.
