@@ -12,14 +12,12 @@ import (
 
 // maySearchErrors lists the files that may decide by the text of an error, each with its reason.
 var maySearchErrors = map[string]string{
-	"client/reason.go":                           "servers before 0.5.0 send no reason",
-	"internal/cli/app/address.go":                "it recognizes release 0.3.0",
 	"internal/raft/transport/refusal_reasons.go": "the handshake is the same for all releases",
-	"internal/site/pairing/join.go":              "a site that joins may run any release",
+	"internal/site/pairing/join.go":              "the host's refusal has no reason of its own",
 	"internal/cli/interrupt/signal.go":           "os/signal has no type for the error",
 	"internal/core/filterpolicy/json.go":         "encoding/json has no type for the error",
 	"internal/frontend/tlsconn/failures.go":      "crypto/tls has no type for the error",
-	"internal/api/adminapi/errors.go":            "releases up to 0.2.0 send no code",
+	"internal/api/adminapi/errors.go":            "the responses to relayed requests have no code",
 }
 
 var (
