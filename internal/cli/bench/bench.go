@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/opencmq/cmq/client"
@@ -110,7 +112,7 @@ func (b *benchmark) connect(t connection.Target) error {
 			client.MaxBatch, client.MaxWide)
 	}
 	for _, g := range groups {
-		c, err := t.Client(g, b.clientOptions()...)
+		c, err := t.Client(g, b.clientOptions(g[0])...)
 		if err != nil {
 			return err
 		}
@@ -126,13 +128,17 @@ func singletonGroups(endpoints []string) (groups [][]string) {
 	return groups
 }
 
-// clientOptions returns the options of a client. Retries are disabled, because the benchmark measures single requests.
-func (b *benchmark) clientOptions() []client.Option {
+// clientOptions returns the options of the client for an endpoint. Retries are disabled, because the benchmark measures
+// single requests.
+func (b *benchmark) clientOptions(endpoint string) []client.Option {
 	once := client.WithRetries(0)
-	if b.options.protocol == "tcp" {
+	switch {
+	case b.options.protocol == "tcp":
 		return []client.Option{once, client.WithTCP(), client.WithConnections(b.options.Connections)}
+	case strings.HasPrefix(endpoint, "https:"):
+		return []client.Option{once}
 	}
-	return []client.Option{once}
+	return []client.Option{once, client.WithHTTPClient(&http.Client{Transport: newInlineTransport()})}
 }
 
 func (b *benchmark) close() {
