@@ -99,8 +99,8 @@ func TestAgentsMessages(t *testing.T) {
 		return r.do("ReceiveSubscriptionMessage", append([]string{"agent=Plant", ofPlant}, more...)...)
 	}
 	one := receive("pollingWaitSeconds=0")
-	r.want(one, `{"code":0,"message":"","requestId":"1","msgInfoList":[{"msgId":"#1","receiptHandle":"#3","msgBodyBase64":"AP8iw6k=","publishTimeMs":1700000000000,"firstDequeueTimeMs":1700000000000,"nextVisibleTimeMs":1700000030000,"dequeueCount":1,"msgTag":["a","b"],"routingKey":"","msgUuid":"c2000000-2000-4000-8010-000000004000"}]}`)
-	r.want(receive("pollingWaitSeconds=0", "numOfMsg=16", "visibilityTimeout=5"), `{"code":0,"message":"","requestId":"1","msgInfoList":[{"msgId":"#2","receiptHandle":"#4","msgBodyBase64":"dHdv","publishTimeMs":1700000000000,"firstDequeueTimeMs":1700000000000,"nextVisibleTimeMs":1700000005000,"dequeueCount":1,"msgTag":[],"routingKey":"x.y","msgUuid":"c2000000-2000-4000-8010-000000005000"}]}`)
+	r.want(one, `{"code":0,"message":"","requestId":"1","msgInfoList":[{"msgId":"#1","receiptHandle":"#3","msgBodyBase64":"AP8iw6k=","publishTimeMs":1700000000000,"firstDequeueTimeMs":1700000000000,"nextVisibleTimeMs":1700000030000,"dequeueCount":1,"msgTag":["a","b"],"routingKey":"","msgUuid":"c2000000-2000-4000-8010-000000005000"}]}`)
+	r.want(receive("pollingWaitSeconds=0", "numOfMsg=16", "visibilityTimeout=5"), `{"code":0,"message":"","requestId":"1","msgInfoList":[{"msgId":"#2","receiptHandle":"#4","msgBodyBase64":"dHdv","publishTimeMs":1700000000000,"firstDequeueTimeMs":1700000000000,"nextVisibleTimeMs":1700000005000,"dequeueCount":1,"msgTag":[],"routingKey":"x.y","msgUuid":"c2000000-2000-4000-8010-000000006000"}]}`)
 	r.want(receive("pollingWaitSeconds=0"), refusal("7000", "(10200)no message"))
 
 	settle := func(action, handle string, more ...string) string {

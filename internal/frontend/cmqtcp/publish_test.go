@@ -41,7 +41,7 @@ func TestGoldenPublished(t *testing.T) {
 		r.topic("jt", api.FilterTags, "blue")
 		c := r.login()
 		c.hex(goldenPublish)
-		require.Equal(t, "000019000000080c10830818002200e80180c0818080808008", hex.EncodeToString(c.raw()))
+		require.Equal(t, "000019000000080c10830818002200e80180e0818080808008", hex.EncodeToString(c.raw()))
 		synctest.Wait() // waits until the message has moved from the topic to the queue
 		require.Equal(t, "tagged", string(c.call(receiveFrom(13, "sub", 0)).PullRsp.MsgBody))
 		c.conn.Close()
