@@ -97,7 +97,7 @@ func Restore(ctx context.Context, from Destination, to Target) (*Restored, error
 		return nil, errors.New("the backup is encrypted, but the restored files would not be: give the new node's key with --storage-key-file or " +
 			"--storage-key-command, or allow unencrypted files with --plaintext")
 	}
-	// The operator has allowed plaintext for this backup, and scripts for release 0.4.0 restore it without a flag.
+	// The operator has allowed plaintext for this backup, so a warning is enough.
 	if len(m.StorageKeys) > 0 && to.StorageKeys == nil && !to.Plaintext && to.Progress != nil {
 		to.Progress("warning: the old cluster encrypted its files, but the restored files are plaintext until the node gets " +
 			"storage.key_file; --storage-key-file would encrypt them from the start")
