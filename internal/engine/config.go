@@ -80,8 +80,6 @@ type Config struct {
 	EntryLimit func(waiting int) int
 	// QueueName returns the name of a queue or subscription for log lines. If it is nil or returns "", the id is logged instead.
 	QueueName func(api.QueueID) string
-	// SharedLevel is not used.
-	SharedLevel func() api.SharedLevel
 	// SequenceNumbersFrom returns the time, in Unix milliseconds, before which messages have no api.Message.Order. It
 	// returns 0 while the node's metadata is too old to have that time, and then no message has one. Nil: all have one.
 	SequenceNumbersFrom func() int64

@@ -35,9 +35,6 @@ func (m *Machine) SetSpace(level set.Space) {
 	}
 }
 
-// ReportsReserve reports that the replicas may report set.SpaceReserve.
-func (m *Machine) ReportsReserve() bool { return true }
-
 // diskRefuses reports whether the disks are too full for a request. Whatever adds bodies stops where sends stop, except
 // for moved messages, small deliveries, and what is needed to empty the disks. For the shares of a Spread, see
 // dropLargeShares.

@@ -41,9 +41,6 @@ func (m *Machine) BuffersOverflow() bool { return refsOverflow(m.refs.Load()) }
 
 func refsOverflow(refs *msgindex.Log) bool { return refs.Pending() >= 2*maxPendingRefs }
 
-// Level returns the feature level in force.
-func (m *Machine) Level() api.SetLevel { return m.b.Level() }
-
 // Released implements set.ReleaseCounter.
 func (m *Machine) Released() uint64 { return m.released }
 
