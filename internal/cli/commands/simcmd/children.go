@@ -24,7 +24,7 @@ const simChunk = 25
 // arguments returns the command line of a child process for a range of seeds.
 func (o *simOptions) arguments(first uint64, seeds int) []string {
 	args := []string{
-		"sim", "--json", "--concurrency", "1", "--seed", strconv.FormatUint(first, 10), "--seeds", strconv.Itoa(seeds),
+		"sim", "-o", "json", "--concurrency", "1", "--seed", strconv.FormatUint(first, 10), "--seeds", strconv.Itoa(seeds),
 		"--steps", strconv.Itoa(o.steps), "--nodes", strconv.Itoa(o.nodes), "--mode", o.mode,
 	}
 	if o.faults != nil {

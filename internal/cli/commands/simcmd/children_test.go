@@ -11,7 +11,7 @@ import (
 
 func TestSimChildGetsTheSameSimulation(t *testing.T) {
 	o := simOptions{steps: 77, nodes: 5, mode: "liveness", faults: []string{"cut", "crash"}, failFast: true}
-	require.Equal(t, []string{"sim", "--json", "--concurrency", "1", "--seed", "9", "--seeds", "3", "--steps", "77", "--nodes", "5",
+	require.Equal(t, []string{"sim", "-o", "json", "--concurrency", "1", "--seed", "9", "--seeds", "3", "--steps", "77", "--nodes", "5",
 		"--mode", "liveness", "--faults", "cut,crash", "--fail-fast"}, o.arguments(9, 3))
 	o.faults = []string{}
 	require.Contains(t, o.arguments(9, 3), "none")

@@ -32,7 +32,6 @@ type simOptions struct {
 	faults   []string
 	parallel int
 	mutants  bool
-	json     bool
 	trace    bool
 	verbose  bool
 	failFast bool // stop at the first seed that fails
@@ -65,15 +64,11 @@ func Sim(a *app.App) *cobra.Command {
 	f.IntVar(&o.parallel, "concurrency", runtime.NumCPU(), "number of processes that run simulations in parallel")
 	f.BoolVar(&o.mutants, "mutants", false,
 		"try each deliberate bug, or only the one in CMQ_MUTANT, and fail unless all are caught (needs the binary that make mutants builds)")
-	f.BoolVar(&o.json, "json", false, "the same as -o json")
 	f.BoolVar(&o.trace, "trace", false, "print what happens, and what the nodes log, to stderr")
 	f.BoolVarP(&o.verbose, "verbose", "v", false, "with --trace: also print every message between nodes")
 	f.BoolVar(&o.failFast, "fail-fast", false, "stop at the first simulation run that violates a guarantee")
 	f.StringVar(&o.history, "history", "", "write the clients' requests and responses to this file, as JSON lines")
 	cmd.RunE = func(*cobra.Command, []string) error {
-		if o.json {
-			a.Output = "json"
-		}
 		if f.Changed("encrypt") || o.mutants { // the seeds that catch the mutants do not depend on the share of encrypted runs
 			o.encrypt = encrypt
 		}
