@@ -11,7 +11,6 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/codec"
-	"github.com/opencmq/cmq/internal/base/vfs"
 	"github.com/opencmq/cmq/internal/cluster/controller"
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/ops/backup"
@@ -150,7 +149,7 @@ func (p *replica) askReplica(ask *api.AskReplica, done func(*api.Reply, error)) 
 	})
 }
 
-// backupWorker is the environment of package backup: the simulated cluster, simulated time and a reliable scratch disk. It runs
+// backupWorker is the environment of package backup: the simulated cluster and simulated time. It runs
 // parallel work sequentially, with random pauses.
 type backupWorker struct {
 	*backupRun
@@ -218,12 +217,6 @@ func (c *backupWorker) Parallel(n int, f func(i int) error) error {
 // is shorter than such a hold.
 func (c *backupWorker) Background(context.Context, func(context.Context)) (end func()) {
 	return func() {}
-}
-
-// Scratch implements backup.Worker.
-func (c *backupWorker) Scratch() (fsys vfs.FS, dir string, remove func(), err error) {
-	fsys = vfs.NewDisk(newStream(c.w.cfg.Seed, "scratch").Rand).Mount()
-	return fsys, "/scratch", func() {}, fsys.MkdirAll("/scratch", 0o700)
 }
 
 // memoryStorage is an in-memory destination for a backup.

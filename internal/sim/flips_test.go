@@ -124,6 +124,7 @@ func newStoppedCluster(t *testing.T) *stoppedCluster {
 // destroyed on every replica. The nodes are not started.
 func (s *stoppedCluster) withDamage(damage func(disks []*vfs.Disk) []api.MsgID) *world {
 	w := idleWorld(s.cfg)
+	w.oracle.sets[1].level = api.FloorLevel // the raise may be in a snapshot
 	var disks []*vfs.Disk
 	for _, d := range s.disks {
 		disks = append(disks, d.Fork(rand.New(rand.NewPCG(1, 1))))

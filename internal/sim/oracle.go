@@ -227,8 +227,8 @@ func (o *oracle) checkLeader(p *replica, term uint64) {
 // checkTime checks that a leader's cluster time is not ahead of the previous leader's by more than the clocks may drift. It may fall
 // behind, because a new leader knows the old leader's time only from messages, which take a while. The time of a leader that
 // committed nothing is not binding, because no other node needs to know it. A replica with no memory of cluster time may jump ahead,
-// which happens after it and a majority have been down. Such a jump is recorded in the history. Once the wall offset is recorded, only
-// a wrong wall clock excuses it, because it ends locks and delays early.
+// which happens after it and a majority have been down. Such a jump is recorded in the history. Once the wall
+// offset is recorded, only a wrong wall clock excuses it, because it ends locks and delays early.
 func (o *oracle) checkTime(t *setHistory, p *replica, term uint64, committed bool) {
 	ms := p.r.Time(p.node.now())
 	if ms == 0 || term < t.term {

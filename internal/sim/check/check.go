@@ -211,7 +211,6 @@ func (c *checker) index() {
 		switch op.Kind {
 		case Publish:
 			c.indexPublish(op)
-		case Raise:
 		case Subscribe, Unsubscribe, Deliver:
 		default:
 			c.indexOp(op, c.queue(op.Queue))

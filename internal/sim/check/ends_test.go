@@ -97,9 +97,9 @@ func goodEnds() []goodHistory {
 			st.add(&Op{Kind: Receive, Queue: "q", Call: 20 * ms, Max: 1, Lock: 100 * ms}, Info)
 			st.endAll(2 * time.Hour)
 		}),
-		good("died of its age, and expired as a dead letter when time jumped ahead", deadLetterOnAge, func(st *historyBuilder, s *Op) {
+		good("died of its age, and expired as a dead letter after time had jumped ahead", deadLetterOnAge, func(st *historyBuilder, s *Op) {
 			st.jump(2*time.Minute, 9*time.Hour)
-			st.endAll(3 * time.Minute)
+			st.endAll(2 * time.Hour)
 		}),
 		good("died of its age when time jumped ahead, and is a dead letter", deadLetterOnAge, func(st *historyBuilder, s *Op) {
 			st.jump(time.Second, 9*time.Hour)

@@ -36,9 +36,6 @@ const (
 	Unsubscribe Kind = "unsubscribe" // Subscription, of which only the name is used
 	Publish     Kind = "publish"     // Bodies, Keys, Tags → IDs, or Refused
 
-	// Raise records that a feature level was put in force. No rule depends on it.
-	Raise Kind = "raise" // Level
-
 	// Deliver is an endpoint's record of one push attempt: IDs, Handles and Bodies (one of each), and Attempt. OK means that the
 	// endpoint accepted the message, and Fail that it did not.
 	Deliver Kind = "deliver"
@@ -126,8 +123,6 @@ type Op struct {
 	Attempt        int           `json:"try,omitempty"`   // of a Deliver: the attempt number that the endpoint was given
 	RetryAfter     time.Duration `json:"after,omitempty"` // of a Deliver: the pause that the endpoint asked for
 	AnswerReceived time.Duration `json:"heard,omitempty"` // of a Deliver: when the pushing node got the answer; 0 means never
-
-	Level int `json:"level,omitempty"`
 
 	IDs      []api.MsgID `json:"ids,omitempty"`
 	Messages []Delivery  `json:"messages,omitempty"`
