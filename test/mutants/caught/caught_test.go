@@ -120,7 +120,7 @@ func (r *runner) simulate(t *testing.T, m *mutants.Mutant) {
 	program := r.build(t, "cmd/cmq", "build")
 	t.Parallel()
 	var errs strings.Builder
-	cmd := exec.CommandContext(t.Context(), program, "sim", "--mutants", "--json")
+	cmd := exec.CommandContext(t.Context(), program, "sim", "--mutants", "-o", "json")
 	cmd.Env, cmd.Stderr = append(os.Environ(), mutantVariable+"="+m.Name), &errs
 	out, err := cmd.Output()
 	require.NoError(t, err, "%s\n%s", m.Bug, &errs)
