@@ -68,7 +68,7 @@ func (f *features) agentTopic(base string, push client.PushSettings) (topic, sub
 }
 
 // webhookSettings leaves a subscription with a new URL, headers and a Standard Webhooks signature, and a message that
-// was published before the URL changed. Only an agent of level 7 gets the subscription.
+// was published before the URL changed. Only an agent that declares its level gets the subscription.
 func (f *features) webhookSettings() (topic string) {
 	secret := "whsec_" + base64.StdEncoding.EncodeToString([]byte(strings.Repeat(f.part, 7)[:24]))
 	headers := map[string]string{"Authorization": "Bearer " + f.part, "Content-Type": "application/xml", "X-Old": "1"}
@@ -82,18 +82,21 @@ func (f *features) webhookSettings() (topic string) {
 	}))
 
 	f.add(subscriptionQuery("GetSubscriptionAttributes", topic), "/new", "application/xml", "***", `"standardWebhooks":true`)
-	list := func(level string) query {
-		q := query{Action: "ListSubscriptionByAgent", Params: params("agent", topic, "instance", "1", "agentLevel", level)}
+	list := func(more ...string) query {
+		q := query{Action: "ListSubscriptionByAgent", Params: params(append([]string{"agent", topic, "instance", "1"}, more...)...)}
 		return q.ignoring("agents", "version")
 	}
-	f.use(list("7"), secret, "Bearer "+f.part, "/new")
-	f.use(list("6"), `"subscriptionList":[]`)
+	f.use(list("agentLevel", agentLevel), secret, "Bearer "+f.part, "/new")
+	f.use(list(), `"subscriptionList":[]`)
 	f.use(agentReceive(topic, id).ignoring("receiptHandle", "firstDequeueTimeMs", "nextVisibleTimeMs"), "msgBodyBase64")
 	return topic
 }
 
+// agentLevel is the level that the agents of the scenes declare.
+const agentLevel = "9"
+
 func agentReceive(agent, subscriptionID string) query {
-	list := params("agent", agent, "subscriptionId", subscriptionID, "agentLevel", "7", "pollingWaitSeconds", "20")
+	list := params("agent", agent, "subscriptionId", subscriptionID, "agentLevel", agentLevel, "pollingWaitSeconds", "20")
 	return query{Action: "ReceiveSubscriptionMessage", Params: list}
 }
 

@@ -49,13 +49,12 @@ func (f *features) mirroredLevel8() (subjects []adminapi.Subject) {
 	return subjects
 }
 
-// fixedPacing leaves a subscription that was created with fixed pacing, which an agent of level 7 gets too, and one that
-// went back to adaptive pacing.
+// fixedPacing leaves a subscription that was created with fixed pacing, and one that went back to adaptive pacing.
 func (f *features) fixedPacing() (topic string) {
 	fixed := client.PushSettings{Pacing: new(client.FixedPacing)}
 	topic, _ = f.agentTopic("fixed", fixed)
 	f.add(subscriptionQuery("GetSubscriptionAttributes", topic), `"pacing":"fixed"`)
-	list := query{Action: "ListSubscriptionByAgent", Params: params("agent", topic, "instance", "1", "agentLevel", "7")}
+	list := query{Action: "ListSubscriptionByAgent", Params: params("agent", topic, "instance", "1", "agentLevel", agentLevel)}
 	f.use(list.ignoring("agents", "version"), `"pacing":"fixed"`)
 
 	changed, _ := f.agentTopic("adaptive", fixed)
@@ -84,17 +83,16 @@ func (f *features) reportedSlowdown() {
 	f.add(query{Action: "TraceMessage", Params: params("msgId", message), NotInBackup: true}, "200")
 }
 
-// webhookSalt leaves a subscription with a salt for its webhook ids, which an agent of level 7 gets too, and a message
-// whose UUID has the other salt.
+// webhookSalt leaves a subscription with a salt for its webhook ids, and a message whose UUID has the other salt.
 func (f *features) webhookSalt() (topic string) {
 	signed := client.PushSettings{Secret: new("whsec_MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIz"), StandardWebhooks: new(true)}
 	topic, id := f.agentTopic("salted", signed)
 	f.publish(topic, "notice", client.PublishOptions{})
-	list := query{Action: "ListSubscriptionByAgent", Params: params("agent", topic, "instance", "1", "agentLevel", "7")}
+	list := query{Action: "ListSubscriptionByAgent", Params: params("agent", topic, "instance", "1", "agentLevel", agentLevel)}
 	f.use(list.ignoring("agents", "version"), `"webhookSalt":"`)
 	receive := query{
 		Action: "ReceiveSubscriptionMessage",
-		Params: params("agent", topic, "subscriptionId", id, "agentLevel", "8", "pollingWaitSeconds", "20"),
+		Params: params("agent", topic, "subscriptionId", id, "agentLevel", agentLevel, "pollingWaitSeconds", "20"),
 	}
 	f.use(receive.ignoring("receiptHandle", "firstDequeueTimeMs", "nextVisibleTimeMs"), `"msgUuid":"c2`)
 	return topic

@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -322,16 +323,67 @@ func (q *query) unescapeHandle(now any) {
 	}
 }
 
+// Releases up to 0.9.0 took the test for the command of 0.2.0, and hid the later metrics from it. Alarms and rules then
+// have an empty metric, and a history lacks those series. The changelog lists the correction.
+
+// withoutHiddenMetrics removes the empty metrics from a recorded response about alarms.
+func (q *query) withoutHiddenMetrics() *query {
+	corrected := *q
+	corrected.Response = nil
+	recorded := regexp.MustCompile(`"metric":"",|,"metric":""`).ReplaceAll(toJSON(q.Response), nil)
+	if err := json.Unmarshal(recorded, &corrected.Response); err != nil {
+		panic(err)
+	}
+	return &corrected
+}
+
+// removeLaterSeries removes from a history the series whose metric the recorded one does not have in that scope.
+func removeLaterSeries(history, recorded any) {
+	kindOf := func(series any) [2]any { return [2]any{memberOf(series, "scope"), memberOf(series, "metric")} }
+	known := map[[2]any]bool{}
+	for _, series := range memberOf(recorded, "series").([]any) {
+		known[kindOf(series)] = true
+	}
+	if all, ok := memberOf(history, "series").([]any); ok {
+		history.(map[string]any)["series"] = slices.DeleteFunc(all, func(series any) bool { return !known[kindOf(series)] })
+	}
+}
+
+// fromUpgradedAgent returns the query as an agent sends it that the present program serves. Agents that declare a level
+// below the floor are refused. The recorded level 6 stands for an agent without push headers, which need declare none.
+func (q *query) fromUpgradedAgent() *query {
+	upgraded := *q
+	upgraded.Params = nil
+	for _, p := range q.Params {
+		if p.Name == "agentLevel" {
+			level, _ := strconv.Atoi(p.Value)
+			if level <= api.Level6 {
+				continue
+			}
+			p.Value = strconv.Itoa(max(level, api.FloorLevel))
+		}
+		upgraded.Params = append(upgraded.Params, p)
+	}
+	return &upgraded
+}
+
 // check sends the request and compares the response with the recorded one. It repeats a request that fails, as it may during an election.
 // It also waits until a trace names all nodes that have an event: a new leader knows that only when each of them has answered it.
 // It repeats a receive of SQS until the recorded message has arrived.
 func (q *query) check(ctx context.Context, t testing.TB, at addresses) {
 	var now any
+	q = q.fromUpgradedAgent()
 	if strings.HasPrefix(q.Path, "/cluster/policies") {
 		q = q.withoutAgentCredentials()
 	}
+	if strings.HasPrefix(q.Path, adminapi.ListAlarms.Path) {
+		q = q.withoutHiddenMetrics()
+	}
 	require.NoError(t, cluster.Eventually(waitTimeout, func() (err error) {
 		now, err = q.run(ctx, at)
+		if q.Path == adminapi.QueryHistory.Path {
+			removeLaterSeries(now, q.Response)
+		}
 		q.unescapeHandle(now)
 		switch {
 		case err != nil || q.Grows:

@@ -177,10 +177,14 @@ func (v *visitor) connect() {
 	var err error
 	v.c, err = client.New("http://"+v.at.http, cluster.SecretID, cluster.SecretKey, client.WithClock(v.clock.Now))
 	require.NoError(v.t, err)
-	list, err := v.c.ListQueues(v.ctx, client.ListOptions{Limit: 50})
-	require.NoError(v.t, err)
-	for _, q := range list.Queues {
-		v.names[q.ID] = q.Name
+	const page = 50
+	for offset, total := 0, 1; offset < total; offset += page {
+		list, err := v.c.ListQueues(v.ctx, client.ListOptions{Offset: offset, Limit: page})
+		require.NoError(v.t, err)
+		for _, q := range list.Queues {
+			v.names[q.ID] = q.Name
+		}
+		total = list.Total
 	}
 	v.terms = v.sumOfTerms()
 }
