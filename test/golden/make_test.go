@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"sync"
 	"syscall"
 	"testing"
@@ -126,7 +127,8 @@ func (m *maker) recordUses() {
 	}
 }
 
-// build compiles cmq as it was at a commit.
+// build compiles cmq as it was at a commit, with the Go version that its go.mod names. Another version of the standard
+// library could store other bytes.
 func build(t *testing.T, commit string) string {
 	dir := t.TempDir()
 	archive := exec.Command("git", "archive", commit)
@@ -139,9 +141,19 @@ func build(t *testing.T, commit string) string {
 	binary := filepath.Join(dir, "cmq")
 	compile := exec.Command("go", "build", "-trimpath", "-o", binary, "./cmd/cmq")
 	compile.Dir = dir
+	compile.Env = append(os.Environ(), "GOTOOLCHAIN="+toolchainOf(t, dir))
 	out, err := compile.CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	return binary
+}
+
+// toolchainOf returns the name of the Go toolchain that the module in dir requires.
+func toolchainOf(t *testing.T, dir string) string {
+	text, err := os.ReadFile(filepath.Join(dir, "go.mod"))
+	require.NoError(t, err)
+	version := regexp.MustCompile(`(?m)^go (\d+\.\d+\.\d+)$`).FindSubmatch(text)
+	require.NotNil(t, version, "go.mod names no release of Go")
+	return "go" + string(version[1])
 }
 
 // dev runs a node of cmq dev, and stops it with Ctrl-C.
