@@ -79,10 +79,15 @@ func (m *maker) startSite(dir string, nodes, site int, config string) *cluster.C
 		Binary: m.binary, Nodes: nodes, Site: site, Config: settings + "monitor: {interval: 2s}\n" + config,
 		Dir: func(id int) string { return filepath.Join(dir, fmt.Sprint("node", id)) },
 	})
-	secret, err := os.ReadFile(setting(c, `cluster.secret_file: "(.*)"`))
+	m.copySecret(c, dir)
+	return c
+}
+
+// copySecret writes the cluster's secret into dir.
+func (m *maker) copySecret(c *cluster.Cluster, dir string) {
+	secret, err := os.ReadFile(c.Nodes[0].SecretFile())
 	require.NoError(m.t, err)
 	require.NoError(m.t, os.WriteFile(filepath.Join(dir, secretFile), secret, 0o600))
-	return c
 }
 
 // setting returns the first group of a pattern in the configuration of the first node.

@@ -214,8 +214,16 @@ func (f *features) blockedSub() {
 // retiredDiscards purges a queue, moves it by sealing, and waits until the sealed shard is retired. Only the metadata
 // of the queue then reports the discards.
 func (f *features) retiredDiscards() {
-	const purged = 3
-	queue := f.createQueue("retired", client.Settings{})
+	queue, purged := f.retirePurgedShard()
+	discards := queueQuery("GetQueueAttributes", queue)
+	discards.Only = "discardedMsgNum"
+	f.add(discards, fmt.Sprint(`"purged":`, purged))
+}
+
+// retirePurgedShard purges the messages of a new queue, moves it by sealing, and waits until its old shard is retired.
+func (f *features) retirePurgedShard() (queue string, purged int) {
+	purged = 3
+	queue = f.createQueue("retired", client.Settings{})
 	ids, err := f.c.Queue(queue).BatchSend(f.ctx, slices.Repeat([]string{"purged"}, purged), 0)
 	f.ok(err)
 	f.ok(f.c.Queue(queue).Clear(f.ctx))
@@ -227,10 +235,7 @@ func (f *features) retiredDiscards() {
 		}
 		return err
 	}))
-
-	discards := queueQuery("GetQueueAttributes", queue)
-	discards.Only = "discardedMsgNum"
-	f.add(discards, fmt.Sprint(`"purged":`, purged))
+	return queue, purged
 }
 
 // splitLinkedQueues leaves linked queues with an assignment: one with three shards that a topic delivers to, one that was

@@ -58,6 +58,7 @@ var scenes = map[string]struct {
 	"level8-killed":     {(*maker).level8, api.Level8},
 	"level9-killed":     {(*maker).level9, api.Level9},
 	"full-site-killed":  {(*maker).fullSite, api.Level9},
+	defaultsScene:       {(*maker).defaults, api.Level9},
 }
 
 // levelOf returns the highest feature level of a release.
@@ -80,6 +81,8 @@ type maker struct {
 	scene  *scene
 	issuer *oidctest.Issuer // of tokens; see configureIssuer
 
+	logsBegin map[string]uint64 // by the directory of a replica; see beginLogs
+
 	// restart starts the release again, after its directory is packed, and returns the addresses of its sites. A scene that has uses must set it.
 	restart func() [2]addresses
 }
@@ -100,19 +103,24 @@ func makeRelease(t *testing.T) {
 		var all sync.WaitGroup // The scenes mostly wait for snapshots. t.Parallel would run only as many as there are processors.
 		defer all.Wait()
 		for name, scene := range scenes {
-			if levelOf(*release) < scene.level {
+			if levelOf(*release) < scene.level || (name == defaultsScene && *release != "0.9.0") {
 				continue
 			}
 			run := func(t *testing.T) {
 				m := &maker{t: t, ctx: t.Context(), binary: binary, dir: t.TempDir(), r: &record{Release: *release, Commit: *commit}}
 				scene.play(m)
-				pack(t, m.dir, filepath.Join(into, name+".tar.gz"))
-				m.recordUses()
-				m.r.save(t, filepath.Join(into, name+".json"))
+				m.save(filepath.Join(into, name))
 			}
 			all.Go(func() { t.Run(name, run) })
 		}
 	})
+}
+
+// save writes the archive and the record of a scene that has ended. name has no extension.
+func (m *maker) save(name string) {
+	pack(m.t, m.dir, name+".tar.gz")
+	m.recordUses()
+	m.r.save(m.t, name+".json")
 }
 
 // recordUses records what the release itself answers when it opens the packed directory.

@@ -30,6 +30,9 @@ func TestStoredDataOpens(t *testing.T) {
 	if *release != "" {
 		makeRelease(t)
 	}
+	if *oldLevels {
+		makeOldLevels(t)
+	}
 	names, err := filepath.Glob("testdata/*/*.json")
 	require.NoError(t, err)
 	require.NotEmpty(t, names)
@@ -49,6 +52,12 @@ func TestStoredDataOpens(t *testing.T) {
 			})
 		}
 		switch r := load(t, name+".json"); {
+		case r.Logs != nil && r.Pair != nil:
+			run("", (*visitor).visitOldSites)
+		case r.Logs != nil:
+			run("", (*visitor).visitLogs)
+		case r.OnlyBackup:
+			run("", (*visitor).visitBackup)
 		case r.Pair != nil && r.Pair.Diverged:
 			run("", (*visitor).visitFullSite)
 		case r.Pair != nil:

@@ -51,6 +51,11 @@ type record struct {
 
 	// From level 6 on:
 	NameClaim string `json:"nameClaim,omitempty"` // of the issuer
+
+	// In old-levels and in 0.9.0/defaults-killed:
+	Logs       []replayed        `json:"logs,omitempty"`       // of all replicas, set 0 of the first node first
+	IDs        map[string]string `json:"ids,omitempty"`        // by "queue Q", "topic T" or "subscription T/S"
+	OnlyBackup bool              `json:"onlyBackup,omitempty"` // the archive has a backup in backupDir, and no node
 }
 
 // generation describes a generation of a backup.
@@ -81,6 +86,9 @@ type pair struct {
 
 	// Diverged says that site 1 has not returned since a forced failover. Such sites have no witness.
 	Diverged bool `json:"diverged,omitempty"`
+
+	// Alone says that site 2 never returns, and is not in the archive.
+	Alone bool `json:"alone,omitempty"`
 
 	// Mirrored are the queues and topics of the record's uses. They are active at site 2.
 	Mirrored []adminapi.Subject `json:"mirrored,omitempty"`

@@ -31,6 +31,21 @@ type state struct {
 	table    *meta.Table    // of set 0
 	data     *broker.Broker // of a data set
 	entries  [][]byte       // the batches after the snapshot
+	levels   [2]api.Level   // at the indexes from and to
+	refusals []refusal      // of set 0, after the snapshot
+}
+
+// refusal is a metadata command that was refused when it was applied.
+type refusal struct {
+	index uint64
+	text  string
+}
+
+// snapshotFiles returns the paths of a replica's snapshots.
+func snapshotFiles(t testing.TB, node string, set api.SetID) []string {
+	files, err := filepath.Glob(filepath.Join(datadir.SetDir(node, set), "*.image"))
+	require.NoError(t, err)
+	return files
 }
 
 // digest returns a value that differs between different states.
@@ -43,6 +58,13 @@ func (s *state) digest() string {
 
 // read reads the state of a set from a node's directory. If older is set, it starts from the older of the two snapshots.
 func read(t testing.TB, storageKeys *secret.Ring, node string, set api.SetID, older bool) *state {
+	return readEach(t, storageKeys, node, set, older, func(*state) {})
+}
+
+// readEach is like read, and calls applied with the state after each entry.
+func readEach(
+	t testing.TB, storageKeys *secret.Ring, node string, set api.SetID, older bool, applied func(*state),
+) *state {
 	overlay := vfs.NewOverlay(vfs.OS())
 	defer overlay.Close()
 	shadow, err := encryption.Unlock(overlay, storageKeys, node)
@@ -51,8 +73,7 @@ func read(t testing.TB, storageKeys *secret.Ring, node string, set api.SetID, ol
 	owner, err := store.Owner(shadow, dir)
 	require.NoError(t, err)
 	if older {
-		snapshots, err := filepath.Glob(filepath.Join(dir, "*.image"))
-		require.NoError(t, err)
+		snapshots := snapshotFiles(t, node, set)
 		require.Len(t, snapshots, 2, dir)
 		require.NoError(t, shadow.Remove(slices.Max(snapshots)))
 	}
@@ -72,14 +93,23 @@ func read(t testing.TB, storageKeys *secret.Ring, node string, set api.SetID, ol
 			table, err = meta.DecodeState(data)
 			require.NoError(t, err)
 		}
-		s.replay(t, st.Log(), func(_, _ uint64, data []byte) {
+		s.levels[0] = api.Level(table.Level())
+		s.replay(t, st.Log(), func(index, _ uint64, data []byte) {
 			if data == nil {
 				return
 			}
 			b, err := meta.ParseBatch(data)
 			require.NoError(t, err)
-			table.ApplyBatch(b)
+			for i, result := range table.ApplyBatch(b) {
+				if result.Err != nil {
+					text := fmt.Sprint(meta.Summary(b.Commands[i]), ": ", result.Err)
+					s.refusals = append(s.refusals, refusal{index, text})
+				}
+			}
+			s.table = table.Freeze()
+			applied(s)
 		})
+		s.levels[1] = api.Level(table.Level())
 		s.table = table.Table()
 		return s
 	}
@@ -88,8 +118,13 @@ func read(t testing.TB, storageKeys *secret.Ring, node string, set api.SetID, ol
 		Refs: msgindex.Options{Cluster: owner.Cluster, Set: owner.Set},
 	})
 	require.NoError(t, m.Restore(snapshot.Index, snapshot.Data(), snapshot.Refs))
-	s.replay(t, st.Log(), func(index, term uint64, data []byte) { m.Apply(index, term, data) })
 	s.data = m.Broker()
+	s.levels[0] = api.Level(s.data.Level())
+	s.replay(t, st.Log(), func(index, term uint64, data []byte) {
+		m.Apply(index, term, data)
+		applied(s)
+	})
+	s.levels[1] = api.Level(s.data.Level())
 	return s
 }
 
