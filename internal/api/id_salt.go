@@ -31,10 +31,10 @@ func (s IDSalt) prefix(kind uint64) uint64 { return kind<<56 | uint64(s)<<(56-sa
 
 // copyUUID returns the UUID of a copy. The low 10 bits of the tag take the bits that FormatUUID leaves at zero.
 func (s IDSalt) copyUUID(id MsgID, tag uint64) string {
-	raw := uuidBytes(s.prefix(saltedCopy)|tag>>10<<16, uint64(id))
+	raw := newUUID(s.prefix(saltedCopy)|tag>>10<<16, uint64(id))
 	raw[6] |= byte(tag >> 6 & 0xf)
 	raw[8] |= byte(tag & 0x3f)
-	return uuidText(raw)
+	return raw.String()
 }
 
 // splitUUID returns the fields of a salted UUID, without checking the rest of it. The salt of any other text is 0.

@@ -2,10 +2,10 @@ package api
 
 import (
 	"encoding/binary"
-	"encoding/hex"
 	"fmt"
 	"strconv"
 	"strings"
+	"uuid"
 )
 
 // NodeID is the number of one server process. It is also its raft id in every set it holds a replica of.
@@ -107,24 +107,13 @@ func (m MsgID) TopicUUID(salt IDSalt) string {
 // FormatUUID returns a UUID of version 4 that has the high 48 bits of prefix at its start, and all of id in its last 18 digits:
 //
 //	PPPPPPPP-PPPP-40II-80II-IIIIIIIIIIII
-func FormatUUID(prefix, id uint64) string { return uuidText(uuidBytes(prefix, id)) }
+func FormatUUID(prefix, id uint64) string { return newUUID(prefix, id).String() }
 
-func uuidBytes(prefix, id uint64) (raw [16]byte) {
+func newUUID(prefix, id uint64) (raw uuid.UUID) {
 	binary.BigEndian.PutUint64(raw[:8], prefix)
 	binary.BigEndian.PutUint64(raw[8:], id)
 	raw[6], raw[7], raw[8] = 0x40, raw[8], 0x80
 	return raw
-}
-
-func uuidText(raw [16]byte) string {
-	text := make([]byte, 0, uuidLength)
-	for i, group := range [...][]byte{raw[:4], raw[4:6], raw[6:8], raw[8:10], raw[10:]} {
-		if i > 0 {
-			text = append(text, '-')
-		}
-		text = hex.AppendEncode(text, group)
-	}
-	return string(text)
 }
 
 const uuidLength = 36

@@ -4,10 +4,10 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/subtle"
-	"encoding/binary"
 	"encoding/hex"
 	"errors"
 	"math"
+	"uuid"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/delivery/notification"
@@ -19,7 +19,7 @@ import (
 // only in signed requests.
 
 // NewSubscriptionUUID returns a value for api.SNSIdentity.UUID.
-func NewSubscriptionUUID() string { return formatUUID(randomBytes(16)) }
+func NewSubscriptionUUID() string { return uuid.NewV4().String() }
 
 // NewConfirmation returns a confirmation with a new token.
 func NewConfirmation(state api.ConfirmationState) *api.Confirmation {
@@ -30,10 +30,6 @@ func randomBytes(n int) []byte {
 	b := make([]byte, n)
 	rand.Read(b) // never fails
 	return b
-}
-
-func formatUUID(b []byte) string {
-	return api.FormatUUID(binary.BigEndian.Uint64(b), binary.BigEndian.Uint64(b[8:]))
 }
 
 // isSecret compares in constant time. An empty secret matches nothing.
