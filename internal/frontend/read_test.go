@@ -100,8 +100,7 @@ func TestStalledConsumersNeitherExhaustMemoryNorStarveOthers(t *testing.T) {
 				stalled.Go(func() { q.consume(ctx, "q", new(Reader), writeTimeout) })
 			}
 			servedWithin := func(limit time.Duration, name string, reader *Reader) {
-				<-time.After(7300 * time.Millisecond)
-				synctest.Wait()
+				synctest.Sleep(7300 * time.Millisecond)
 				require.LessOrEqual(t, q.locked.Load(), int64(80))
 				require.GreaterOrEqual(t, q.memory.port.Reserved(), q.locked.Load()<<20)
 				began := time.Now()
@@ -166,8 +165,7 @@ func TestIdlePollEndsOnTimeBesideStalledConsumers(t *testing.T) {
 		for range 20 {
 			go q.consume(t.Context(), "q", new(Reader), time.Hour)
 		}
-		<-time.After(20 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(20 * time.Second)
 		require.Len(t, outcome, 1)
 		require.NoError(t, <-outcome)
 	})

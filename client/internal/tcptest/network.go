@@ -84,6 +84,5 @@ func (n *Network) Close() {
 
 // Pass advances the virtual time of a synctest bubble, and waits until everything that is due has happened.
 func Pass(d time.Duration) {
-	<-time.After(d)
-	synctest.Wait()
+	synctest.Sleep(d)
 }

@@ -16,10 +16,7 @@ import (
 func onBothClocks(t *testing.T, test func(t *testing.T, c clock.Clock, advance func(time.Duration))) {
 	t.Run("real", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			test(t, clock.Real(), func(d time.Duration) {
-				<-time.After(d)
-				synctest.Wait()
-			})
+			test(t, clock.Real(), synctest.Sleep)
 		})
 	})
 	t.Run("manual", func(t *testing.T) {

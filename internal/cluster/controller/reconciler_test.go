@@ -122,8 +122,7 @@ func (w *reconcilerFixture) create(t *testing.T, name string) *api.Queue {
 
 // pass advances the fake time of the synctest bubble.
 func pass(d time.Duration) {
-	<-time.After(d)
-	synctest.Wait()
+	synctest.Sleep(d)
 }
 
 func TestLeftoverTasksAreExecuted(t *testing.T) {

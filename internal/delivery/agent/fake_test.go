@@ -201,8 +201,7 @@ func (w *world) connected(name string) int {
 
 // pass advances virtual time and waits until all goroutines are idle.
 func (w *world) pass(d time.Duration) {
-	<-time.After(d)
-	synctest.Wait()
+	synctest.Sleep(d)
 }
 
 // answers sets how the endpoints respond from now on.

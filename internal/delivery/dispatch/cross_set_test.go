@@ -385,8 +385,7 @@ func TestTrickleWaitsForOneCommit(t *testing.T) {
 		defer n.mover.Close()
 		for range 20 {
 			n.publish(1)
-			<-time.After(commits)
-			synctest.Wait()
+			synctest.Sleep(commits)
 			n.arrived(t)
 			<-time.After(5 * linger)
 		}

@@ -49,8 +49,7 @@ func TestForwardWaitsForRoom(t *testing.T) {
 		s := &sets{outbox: true, dead: many(40), room: 5}
 		m := s.mover(always)
 		m.Notify(sourceSet, source, s.topic())
-		<-time.After(time.Minute)
-		synctest.Wait()
+		synctest.Sleep(time.Minute)
 		require.Equal(t, many(40)[:5], s.arrived, "as many as there is room for")
 		s.mu.Lock()
 		s.room = 0
@@ -122,20 +121,17 @@ func TestDeliveriesResumeAtOnce(t *testing.T) {
 		m := s.mover(func() bool { return !paused })
 		defer m.Close()
 		m.Notify(sourceSet, source, s.topic())
-		<-time.After(time.Minute)
-		synctest.Wait()
+		synctest.Sleep(time.Minute)
 		s.mu.Lock()
 		before := s.calls
 		close(s.metadataChanged) // it stays closed, like constant metadata changes
 		s.mu.Unlock()
-		<-time.After(time.Second)
-		synctest.Wait()
+		synctest.Sleep(time.Second)
 		s.mu.Lock()
 		require.LessOrEqual(t, s.calls-before, int(time.Second/transfer.MinBackoff)+1)
 		paused = false
 		s.mu.Unlock()
-		<-time.After(2 * transfer.MinBackoff)
-		synctest.Wait()
+		synctest.Sleep(2 * transfer.MinBackoff)
 		require.Equal(t, many(3), s.delivered())
 	})
 }

@@ -178,8 +178,7 @@ func TestRequestsOutliveTheirConnection(t *testing.T) {
 		early := s.cancelled
 		s.mu.Unlock()
 		require.Zero(t, early)
-		<-time.After(time.Minute)
-		synctest.Wait()
+		synctest.Sleep(time.Minute)
 		require.Equal(t, 2, s.cancelled)
 	})
 }

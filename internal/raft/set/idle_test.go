@@ -104,8 +104,7 @@ func TestIdleFollowersReplaceSilentLeaderOnTime(t *testing.T) {
 				silent = true
 				last := lastHeartbeat
 				mu.Unlock()
-				<-time.After(time.Until(last.Add(15 * TickInterval)))
-				synctest.Wait()
+				synctest.Sleep(time.Until(last.Add(15 * TickInterval)))
 				require.Contains(t, []api.NodeID{2, 3}, hosts[2].Leader())
 				mu.Lock()
 				defer mu.Unlock()

@@ -63,8 +63,7 @@ func TestPeerThatKeepsAnsweringLateIsSilent(t *testing.T) {
 					heal()
 					heal = impair(memnet.Link{Latency: min(step*50*time.Millisecond, roundTrip/2)})
 					a.Send(2, 1, raftMessage(raftpb.MsgApp, 1, []byte("entry")))
-					<-time.After(300 * time.Millisecond)
-					synctest.Wait()
+					synctest.Sleep(300 * time.Millisecond)
 					if step >= 40 {
 						require.Equal(t, silent, a.SilentFor(2) > time.Second, "step %d", step)
 						require.False(t, a.Stalled(2), "the MTU is not the cause")

@@ -66,8 +66,7 @@ func (w *rareWork) recurringWork(t *testing.T, resources, periods, seconds int, 
 		before := w.events.Load()
 		work := int(allocatedBy(func() {
 			change(i)
-			<-time.After(time.Second)
-			synctest.Wait()
+			synctest.Sleep(time.Second)
 		}))
 		total += work
 		if w.events.Load() != before {
