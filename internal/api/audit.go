@@ -43,7 +43,8 @@ type Audited struct {
 	Refused string `json:"refused,omitempty"` // the reason if the request was refused; then nothing was changed
 	Times   uint64 `json:"times,omitempty"`   // number of such requests in ten seconds (see AuditCount); 0 for a change
 
-	// The following fields are stored from level 3 on. Names are those at the time of the record.
+	// Old records may lack the following fields. Names are those at the time of the record.
+
 	AccountName string `json:"accountName,omitempty"` // of the caller's account
 	UserName    string `json:"userName,omitempty"`    // of the caller
 	Owner       string `json:"owner,omitempty"`       // number of the account that the resource belongs to; empty for the cluster's resources
@@ -54,7 +55,7 @@ type Audited struct {
 
 	AuditedMessage
 
-	// Subject is the person or workload that has used or requested temporary credentials. It is stored from level 5 on.
+	// Subject is the person or workload that has used or requested temporary credentials. Old records may lack it.
 	Subject string `json:"subject,omitempty"`
 }
 

@@ -50,9 +50,6 @@ const (
 	SlowedByErrors   = "errors"   // failures have lowered the concurrency
 )
 
-// AtLevel returns the part of the pace that the replicas of a cluster at this level can read.
-func (p Pace) AtLevel(SharedLevel) Pace { return p }
-
 // MaxPushAnswer is the maximum length of PushResult.Answer in bytes.
 const MaxPushAnswer = 200
 

@@ -96,9 +96,3 @@ func (c *ChangeDelay) wellFormed() bool {
 func (s *Send) SetGroupedDelay(fifo bool) {
 	s.GroupedDelay = s.Undelayed() < len(s.Bodies) && (fifo || len(s.Attributes) > 0)
 }
-
-// UseGroupedDelay is SetGroupedDelay.
-func (s *Send) UseGroupedDelay(_ SharedLevel, fifo bool) { s.SetGroupedDelay(fifo) }
-
-// CheckDelayAt accepts every delay.
-func (a *QueueAttributes) CheckDelayAt(SharedLevel, MessageKeys, time.Duration) *Error { return nil }

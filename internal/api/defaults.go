@@ -17,11 +17,3 @@ func SafeQueueAttributes() QueueAttributes {
 	a.MaxMsgHeapNum = DefaultLimits().MaxMsgHeapNum.Max
 	return a
 }
-
-// UseSafeRetention gives a new topic SafeTopicRetention.
-func (s *TopicSettings) UseSafeRetention(SharedLevel) {
-	s.MsgRetentionSeconds = new(int64(SafeTopicRetention / time.Second))
-}
-
-// CheckRetentionAt accepts every retention.
-func (s *TopicSettings) CheckRetentionAt(SharedLevel) *Error { return nil }

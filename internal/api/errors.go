@@ -109,7 +109,6 @@ var (
 	ErrHeaderFilter  = entry(4000, 10940, "header_filter", "filterHeader must be at most 16 times name=text or name, 1024 bytes in all, with names as headers have them")                                               // not published
 	ErrHeaders       = entry(4000, 10930, "headers", "msgHeaders must be a json object of at most 16 texts without control characters, with names of letters, digits, -, _ and . of up to 64 bytes, 4096 bytes in all") // not published
 	ErrDelayRange    = entry(4000, 10692, "delay_range", "delay seconds is out of range")
-	ErrDelayExpires  = entry(4000, 10692, "delay_expires", "delay seconds is out of range: the message would expire before it can be received; raise msgRetentionSeconds of the queue, or finish the upgrade of the cluster: cmq cluster version --finalize")
 	ErrHeapFull      = entry(4410, 10240, "heap_full", "reach maximum retention number of message")
 	ErrHandleInvalid = entry(4430, 10260, "handle_invalid", "receipt handle is invalid")
 	ErrTooMany       = entry(6070, 10690, "too_many", "too many unacked(inactive) messages or delayed messages")

@@ -114,7 +114,6 @@ var explanations = []explained{
 	{ErrMsgSize, "The body is larger than `maxMsgSize` of the queue or topic.", ""},
 	{ErrBatchSize, "", ""},
 	{ErrDelayRange, "`delaySeconds` is negative or longer than ten years.", ""},
-	{ErrDelayExpires, "This happens only in an upgrade from release 0.1.0.", ""},
 	{ErrHeapFull, "The queue holds `maxMsgHeapNum` messages, or the account has reached its message quota.", ""},
 	{ErrHandleInvalid, "The message was deleted, or its visibility timeout has ended and it is delivered again.", "[Extend the timeout](messages.md#changemessagevisibility) while you work."},
 	{ErrTooMany, "The queue has ready messages, but `maxInFlight` messages are already in flight.", ""},

@@ -47,7 +47,7 @@ const FIFONameDedupWindow = 5 * time.Minute
 
 // KeepDeduplication gives a queue whose name ends with FIFOSuffix its default window, if the settings would leave it without one.
 // Its owner has not asked for a window, so its producers need not send ids.
-func (s *QueueSettings) KeepDeduplication(name string, isNew bool, _ ...SharedLevel) {
+func (s *QueueSettings) KeepDeduplication(name string, isNew bool) {
 	window := s.DedupWindowSeconds
 	keepsWindow := window == nil && !isNew
 	getsWindow := window != nil && *window > 0

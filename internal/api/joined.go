@@ -45,19 +45,3 @@ func RequestsIn(call Call) int {
 	}
 	return 1
 }
-
-// Unjoined returns the call with its Joined flag cleared. It does not modify the argument.
-func Unjoined(call Call) Call {
-	switch c := call.(type) {
-	case *Send:
-		call = new(*c)
-	case *Receive:
-		call = new(*c)
-	case *Delete:
-		call = new(*c)
-	default:
-		return call
-	}
-	*Joined(call) = false
-	return call
-}

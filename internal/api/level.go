@@ -1,9 +1,6 @@
 package api
 
-import (
-	"fmt"
-	"time"
-)
+import "fmt"
 
 // Level is a feature level: a version of the formats and rules that replicas share. It determines how log entries, snapshots and
 // files sent between replicas are encoded, and how a replica applies an entry. Replicas that followed different rules would diverge,
@@ -95,6 +92,3 @@ func aboveFloor(level SharedLevel) SharedLevel {
 	}
 	return level
 }
-
-// ExpiresBeforeDue is false, because the retention of a delayed message counts from its due time.
-func (l SetLevel) ExpiresBeforeDue(delay, retention time.Duration) bool { return false }

@@ -100,11 +100,6 @@ func (s MirrorStep) Logged() bool {
 	return (s >= MirrorHandOver && s < MirrorGetStatus) || s == MirrorReleaseForkMessages
 }
 
-// Level returns a level of a set that has the step.
-func (s MirrorStep) Level() SetLevel {
-	return FloorLevel
-}
-
 // MirrorRole is the role of a placement unit at one site.
 type MirrorRole string
 

@@ -99,7 +99,7 @@ func (b *Backend) CreateQueue(ctx context.Context, t Target, settings api.QueueS
 	if err := b.checkQueueDestinations(&t, &settings); err != nil {
 		return 0, err
 	}
-	settings.KeepDeduplication(t.name, true, b.SharedLevel())
+	settings.KeepDeduplication(t.name, true)
 	return b.unguardedFor(&t).CreateQueue(t.caller.withActor(ctx), t.owner, t.name, settings)
 }
 
@@ -158,7 +158,7 @@ func (b *Backend) SetQueueAttributes(ctx context.Context, t Target, settings api
 	if err := b.checkQueueDestinations(&t, &settings); err != nil {
 		return nil, err
 	}
-	settings.KeepDeduplication(t.name, false, b.SharedLevel())
+	settings.KeepDeduplication(t.name, false)
 	var q *api.Queue
 	err := b.changeTags(ctx, &t, settings.SQS.Tags, func(tags *api.MapChange) (err error) {
 		settings.SQS.Tags = tags

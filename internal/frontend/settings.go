@@ -175,7 +175,7 @@ func (b *Backend) StartDeduplication(ctx context.Context, t Target) (*api.Queue,
 	q, err := b.unguardedFor(&t).FindQueue(ctx, t.owner, t.name)
 	if err == nil && q.Attributes.Dedup.Window == 0 {
 		settings := api.QueueSettings{Shards: len(q.Shards)}
-		settings.KeepDeduplication(q.Name, true, b.SharedLevel())
+		settings.KeepDeduplication(q.Name, true)
 		q, err = b.unguarded.SetQueueAttributes(t.caller.withActor(ctx), t.owner, t.name, settings)
 	}
 	return b.redactQueue(&t, q), err

@@ -13,7 +13,7 @@ func (r *Router) prepareKeys(q *api.Queue, send *api.Send) error {
 	if len(send.Attributes) == 0 && !a.Keyed() {
 		return nil
 	}
-	send.UseGroupedDelay(r.SharedLevel(), a.Groups.FIFO)
+	send.SetGroupedDelay(a.Groups.FIFO)
 	if send.Session.ID != 0 {
 		if err := checkSessions(q); err != nil {
 			return err

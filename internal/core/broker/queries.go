@@ -261,14 +261,6 @@ func (b *Broker) TransferCount(id api.ShardID) int64 {
 	return 0
 }
 
-// WaitingDead is queue.Shard.WaitingDead.
-func (b *Broker) WaitingDead(id api.ShardID) int {
-	if s := b.shards[id]; s != nil {
-		return s.WaitingDead()
-	}
-	return 0
-}
-
 // TransferHead returns the transfer number of the head of the transfer list, and up to max messages numbered consecutively from it. No
 // message with a lower number remains, so the number is the Base of the transfer.
 func (b *Broker) TransferHead(id api.ShardID, max int) (number uint64, at []InTransit) {

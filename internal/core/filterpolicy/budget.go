@@ -1,7 +1,6 @@
 package filterpolicy
 
 import (
-	"bytes"
 	"fmt"
 	"strings"
 
@@ -82,12 +81,6 @@ func (b *Budget) Err() *api.Error {
 		return api.ErrUnsupported("a filter policy of the topic cannot be applied to the body of a message: %v", b.body)
 	}
 	return nil
-}
-
-// MayExceedLimits is a quick test for a body. A body that fails it is not nested too deeply, and has so few values that only a policy with
-// more than 1,000 keys and conditions in its alternatives could reach maxComparisons.
-func MayExceedLimits(body []byte) bool {
-	return bytes.Count(body, []byte(","))+bytes.Count(body, []byte("["))+bytes.Count(body, []byte("{")) >= maxNesting
 }
 
 // stepsToConvert returns the cost of strconv.ParseFloat.

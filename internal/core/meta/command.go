@@ -121,15 +121,6 @@ const commandVersion = 4
 // MaxCommand is the maximum size of an encoded command in bytes. It is large enough for a subscription with the largest filter policy.
 const MaxCommand = 1 << 20
 
-// MaxCommandAt returns the size of the largest command that every replica can decode at a feature level. The limit of the earlier
-// releases is large enough for the Bootstrap of a large cluster.
-func MaxCommandAt(level api.ClusterLevel) int {
-	if level < featureSNSInMetadata {
-		return 256 << 10
-	}
-	return MaxCommand
-}
-
 // Encode returns the encoding of a command.
 //
 //	+-------------+----------+----------------------------------+

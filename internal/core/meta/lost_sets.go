@@ -29,15 +29,6 @@ type DeferPurge struct {
 // purgeMargin is the number of milliseconds that release 0.5.0 subtracts from the time of a DeferPurge.
 const purgeMargin = 2000
 
-// DefersPurge reports whether a command is or wraps a DeferPurge.
-func DefersPurge(c Command) bool {
-	if wrapper, ok := c.(*WithActor); ok {
-		c = wrapper.Command
-	}
-	_, defers := c.(*DeferPurge)
-	return defers
-}
-
 func (c *SetLostSets) fields(f *form) { lostSets(f, &c.Sets) }
 
 func (c *AddSpare) fields(f *form) {

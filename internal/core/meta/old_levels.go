@@ -167,7 +167,7 @@ func levelOfQueueSettings(s *api.QueueSettings) api.SharedLevel {
 // levelOfTopicSettings is like levelOfQueueSettings.
 func levelOfTopicSettings(s *api.TopicSettings) api.SharedLevel {
 	level := oldSettings.topic.required(s.Table())
-	if HasSNSTopicSettings(s) {
+	if hasSNSTopicSettings(s) {
 		level = max(level, featureSNS)
 	}
 	return level
@@ -176,7 +176,7 @@ func levelOfTopicSettings(s *api.TopicSettings) api.SharedLevel {
 // levelOfSubscriptionSettings is like levelOfQueueSettings.
 func levelOfSubscriptionSettings(s *api.SubscriptionSettings) api.SharedLevel {
 	level := oldSettings.subscription.required(s.Table())
-	if HasSNSSubscriptionSettings(s) {
+	if hasSNSSubscriptionSettings(s) {
 		level = max(level, featureSNS)
 	}
 	if s.Format != nil && *s.Format == api.FormatSCF {

@@ -97,8 +97,8 @@ func deliveryPolicy(f *form, p *api.DeliveryPolicy) {
 	}
 }
 
-// HasSNSTopicSettings reports whether one of the settings that need featureSNS is given.
-func HasSNSTopicSettings(s *api.TopicSettings) bool {
+// hasSNSTopicSettings reports whether one of the settings that need featureSNS is given.
+func hasSNSTopicSettings(s *api.TopicSettings) bool {
 	return s.Groups != api.TopicGroupSettings{} || s.SNS != api.SNSTopicSettings{}
 }
 
@@ -115,8 +115,8 @@ func snsTopicSettings(f *form, s *api.TopicSettings) {
 	o.failIfEmptyOrUnknown("SNS setting of a topic")
 }
 
-// HasSNSSubscriptionSettings reports whether one of the settings that need featureSNS is given.
-func HasSNSSubscriptionSettings(s *api.SubscriptionSettings) bool {
+// hasSNSSubscriptionSettings reports whether one of the settings that need featureSNS is given.
+func hasSNSSubscriptionSettings(s *api.SubscriptionSettings) bool {
 	return s.FilterPolicy != nil || s.FilterOnBody != nil || s.SNS != api.SNSSubscriptionSettings{} || s.If != nil ||
 		s.AwaitedDeadLetter != nil
 }

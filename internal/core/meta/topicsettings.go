@@ -13,7 +13,7 @@ func topicSettings(f *form, s *api.TopicSettings) {
 	option(&o, &s.Filter, intField)
 	option(&o, &s.Trace, boolean)
 	option(&o, &s.SiteMode, unsigned)
-	if o.present(HasSNSTopicSettings(s)) {
+	if o.present(hasSNSTopicSettings(s)) {
 		snsTopicSettings(f, s)
 	}
 	option(&o, &s.RewindSeconds, signed)
@@ -38,13 +38,13 @@ func subscriptionSettings(f *form, s *api.SubscriptionSettings) {
 	option(&o, &s.Headers, texts)
 	added := s.Added()
 	later := s.QueueDelay != nil || added.AnyGiven() || s.IfVersion != nil || s.ReplayFrom != nil
-	if o.present(HasGroupSettings(s) || HasSNSSubscriptionSettings(s) || later) {
+	if o.present(hasGroupSettings(s) || hasSNSSubscriptionSettings(s) || later) {
 		level3SubscriptionSettings(f, s, added)
 	}
 }
 
-// HasGroupSettings reports whether one of the settings for groups is given.
-func HasGroupSettings(s *api.SubscriptionSettings) bool {
+// hasGroupSettings reports whether one of the settings for groups is given.
+func hasGroupSettings(s *api.SubscriptionSettings) bool {
 	return s.FIFO != nil || s.MaxInFlightPerGroup != nil
 }
 
@@ -53,7 +53,7 @@ func level3SubscriptionSettings(f *form, s *api.SubscriptionSettings, added api.
 	o := f.options(1)
 	option(&o, &s.FIFO, boolean)
 	option(&o, &s.MaxInFlightPerGroup, signed)
-	if o.present(HasSNSSubscriptionSettings(s)) {
+	if o.present(hasSNSSubscriptionSettings(s)) {
 		snsSubscriptionSettings(f, s)
 	}
 	option(&o, &s.QueueDelay, boolean)

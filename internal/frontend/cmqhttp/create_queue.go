@@ -14,7 +14,7 @@ func (c *call) createQueue(ctx context.Context) error {
 	}
 	// The defaults of a new queue are known here, so invalid combinations are refused without asking the controller. The dead-letter
 	// queue is not looked up for this check: any id other than 0 stands for it.
-	settings.KeepDeduplication(queue.Name(), true, c.backend().SharedLevel())
+	settings.KeepDeduplication(queue.Name(), true)
 	attributes, refusal := settings.Apply(api.DefaultQueueAttributes(), 1)
 	if refusal != nil {
 		return refusal
