@@ -2,7 +2,7 @@ package api
 
 import "time"
 
-// ListReplicas asks the leader of a set for the state of its replicas. Request.Shard is not used. Reply: Replicas; see AppendReplica.
+// ListReplicas only reserves the number of its kind. No node sends or answers it.
 type ListReplicas struct{}
 
 // Kind implements Call.
@@ -28,10 +28,4 @@ type Replica struct {
 	Votes   bool
 	Present bool   // it responds, and is not fetching a snapshot
 	Behind  uint64 // number of log entries that it is missing
-}
-
-// AppendReplica appends a replica to the reply to a ListReplicas.
-func AppendReplica(answer []uint64, r *Replica) []uint64 {
-	truth := map[bool]uint64{true: 1}
-	return append(answer, uint64(r.Node), truth[r.Votes], truth[r.Present], r.Behind)
 }

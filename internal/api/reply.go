@@ -40,7 +40,6 @@ type Reply struct {
 	NextTransfers []uint64 // Spread: the NextTransfer of each Share
 	Loads         []uint64 // ListLoads: see ReadLoads
 	Meters        []uint64 // ReadMeters: see ReadMetered
-	Replicas      []uint64 // ListReplicas: see AppendReplica
 	LaneEnds      []uint64 // StepPrepareCopy: what the destination has already
 	BodySizes     []uint64 // ReadForReport without bodies: the size of each body
 	Removed       []uint64 // Discard: the number of removed messages of each span

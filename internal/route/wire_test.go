@@ -27,7 +27,6 @@ var notFilled = []string{
 	"SetShard.Reopen", "ShardStatus.Partial", "ShardStatus.Receives",
 	"Peek.ByArrival", "Peek.Unwrap", "Peek.Checkpoint", "Peek.SkipDeleted", // optional JSON members; TestJSONFormats has them
 	"Publish.AllowFiltered",             // only the router reads it
-	"Reply.Replicas",                    // no node answers a ListReplicas
 	"Message.Salt",                      // set after the reply has arrived
 	"Receive.ReturnedFirst",             // only the leader sets it
 	"Send.RepeatOnly", "Transfer.Query", // TestAssignmentsArrive has them
