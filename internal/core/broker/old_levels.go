@@ -8,6 +8,14 @@ import (
 // The gates up to api.FloorLevel. No set serves below that level, but its log and its snapshots may have been written
 // there, and a new set begins at the first level. Every entry must give the state that it gave when it was written, and
 // every state the same snapshot. So no value in this file ever changes.
+//
+// The data of test/golden never falls below the gate in the following comparisons, so it would not show their loss:
+//   - checkOldLevel, featureWallClockTimes, featureImmediateDeadLetter, and featureRelocation in ownershipForStep. The
+//     leader did not propose those operations below the level, so they are only a second defence.
+//   - featureSpareRetirement, because no spare shard exists below it.
+//   - featureRelocation in the snapshot of a unit. It validates input, and the first level writes no unit.
+//   - featureDiscardCounts and featureFilteredCounts in setDiscards. A seed can reach a set that is not raised yet, but
+//     no stored log has this case.
 const (
 	featureDowntimeExclusion   = api.SetLevel(api.Level2) // time in which a set was down does not count as retention
 	featureImmediateDeadLetter = api.SetLevel(api.Level2) // api.ChangeVisibility.DeadLetter

@@ -6,6 +6,30 @@ import "github.com/opencmq/cmq/internal/api"
 // have been written there, and a new cluster begins at the first level. Every entry must give the result that it gave
 // when it was written. That includes refusals: a command that was refused for its level is in the log, and executing it
 // now would shift the ids of all later queues. So no value in this file ever changes.
+//
+// The data of test/golden never falls below the gate in the following comparisons, so it would not show their loss.
+//
+// The proposer refuses first, so they are only a second defence:
+//   - the levels in commandTable, featureSites in checkMode, featureAccountAdminInMetadata for the owner of an alarm,
+//     featureEndpointEncryption, and the setting filterHeader.
+//
+// The proposer refuses first, but a new link lowers the shared level to 2, also for a command that is in flight:
+//   - the levels of the other settings, checkOldSharedLevel, featureAssignments, featureSpareShards,
+//     featureSharedSubscribers, featureRuleChanges in SetTrustRule, and featureSNS for the scope of a grant.
+//
+// Nothing below the gate produces the case:
+//   - featureUsers in accounts.go, and featureKeyManagement in keys.go. At the first level the key comes with
+//     Bootstrap, although that release could have proposed PutKey and DeleteKey.
+//   - featureRetiredDiscards and featureLostSets at the end of a relocation. No set reports discards, and no spare
+//     shard exists.
+//
+// A log can have the case, but no stored log has it:
+//   - the gates in adopt.go, when the other site has a higher level and offers its records;
+//   - featureDuplicateSubscriptions, when both sites create the same subscription while they are apart;
+//   - featureAssignmentsInMetadata in siblingLoad, when a queue gets more shards without named sets;
+//   - featureFiveReplicas in adoptBootstrapFactor, where both branches agree, since no set had five replicas.
+//
+// CanMoveLinks is only a query. It predicts the refusal after a new link.
 
 // Gates that are compared with the level of the metadata. Those that end with InMetadata decide the formats and the
 // local rules of a feature that clients can use only at the shared level of the same name.
