@@ -5,7 +5,7 @@
 //   - ids (NodeID, SetID, QueueID, ShardID, MsgID, Handle) and the metadata records Queue, Topic, Subscription, Set and Node;
 //   - Request, Call and Reply, which the front ends and the router send to the leader of a replica set;
 //   - Error, the catalogue of errors that clients see, and Limits;
-//   - Level and the Feature constants, which say from which feature level on a feature is available;
+//   - Level and the gates in features.go, which say from which feature level on a new feature is available;
 //   - the types of relocation (Relocation, Handover) and of two-site replication (Sites, Switch, MirrorControl, ReportEntry).
 //
 // In the comment of a call, "Reply:" lists the fields of Reply that the call fills in.
