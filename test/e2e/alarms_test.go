@@ -224,7 +224,7 @@ func TestBuiltInAlarms(t *testing.T) {
 
 	s.cmq("queue clear slow --yes")
 	s.cmq("queue clear dead --yes")
-	s.removeAll("queue undecided tx -o json", `"id": ?"(\d+)"`, "queue decide tx rollback %s")
+	s.removeAll("queue undecided tx -o json", `"msgId": ?"(\d+)"`, "queue decide tx rollback %s")
 	s.removeAll("key list", `(AKID\w{8,})`, "key delete %s --yes") // the cluster's own key has a shorter id
 	freeDisk()
 	if full {

@@ -74,7 +74,7 @@ func TestUndecidedMessages(t *testing.T) {
 	ids := prepare(ctx, t, c, q, "committed", "rolled back", "waiting")
 	require.NoError(t, cluster.Retry(func() error { return q.Confirm(ctx, client.Decision{ID: ids[2], State: client.Commit}) }, client.ErrNotPrepared))
 	var list []struct {
-		ID        string
+		MsgID     string
 		Size      int
 		Prepared  time.Time
 		Queries   int
@@ -88,7 +88,7 @@ func TestUndecidedMessages(t *testing.T) {
 		return client.ErrNoMessage
 	}))
 	for i, m := range list {
-		require.Equal(t, ids[i], m.ID)
+		require.Equal(t, ids[i], m.MsgID)
 		require.Equal(t, []int{9, 11}[i], m.Size)
 		require.Equal(t, 1, m.Queries)
 		require.True(t, m.Undecided)
