@@ -8,9 +8,6 @@ import (
 	"time"
 )
 
-// ErrCannotRewindToMessage is never returned.
-var ErrCannotRewindToMessage = errors.New("the server can only rewind to a time")
-
 // RewindStart is where a rewind begins. Set exactly one field.
 type RewindStart struct {
 	Time      time.Time // see Queue.Rewind

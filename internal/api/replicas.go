@@ -21,11 +21,3 @@ type AskReplica struct {
 
 // Kind implements Call.
 func (*AskReplica) Kind() Kind { return KindAskReplica }
-
-// Replica is the state of one replica of a set, as the leader sees it.
-type Replica struct {
-	Node    NodeID
-	Votes   bool
-	Present bool   // it responds, and is not fetching a snapshot
-	Behind  uint64 // number of log entries that it is missing
-}

@@ -24,7 +24,6 @@ type Options struct {
 	Rate     int64             // limit for reading from the cluster, in bytes per second; 0: unlimited
 	Keep     int               // number of generations to keep; 0: the last run's number at this destination, or DefaultKeep
 	Progress func(text string) // receives progress messages and warnings; may be nil
-	Temp     string            // directory for temporary files; empty: the system's default
 	Runtime  Runtime           // nil: the real clock and goroutines
 
 	Plaintext bool // allows an unencrypted backup of an encrypted cluster

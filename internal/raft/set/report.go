@@ -1,7 +1,6 @@
 package set
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -104,18 +103,4 @@ func (r *Replica) Holders() func(index uint64) []api.NodeID {
 		slices.Sort(nodes)
 		return nodes
 	}
-}
-
-// Followers returns the leader's view of all replicas of the set, including the leader itself.
-func (r *Replica) Followers(now Now) (list []api.Replica) {
-	for id, p := range r.rn.Status().Progress {
-		_, filled := r.seeding[id]
-		f := api.Replica{Node: api.NodeID(id), Votes: !p.IsLearner, Present: !filled && r.disks.peers[api.NodeID(id)].present(now), Behind: r.last - min(p.Match, r.last)}
-		if f.Node == r.id {
-			f.Present, f.Behind = true, 0
-		}
-		list = append(list, f)
-	}
-	slices.SortFunc(list, func(a, b api.Replica) int { return cmp.Compare(a.Node, b.Node) })
-	return list
 }

@@ -58,8 +58,6 @@ type Resource struct {
 	Dedup api.DedupPolicy // of the queue, or of the subscription's topic
 	// DedupShard has the deduplication ids of the subscription's topic. If it is 0, the Destinations have the ids.
 	DedupShard api.ShardID
-	// RemembersRestored says that the Destinations can remember the deduplication id of a restored message.
-	RemembersRestored bool
 }
 
 // Converter changes a message of a subscription's shard to the form that the subscription's queue gets, such as an envelope of SNS.

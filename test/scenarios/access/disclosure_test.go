@@ -230,7 +230,7 @@ func findMarkers(t *testing.T, who string, texts map[string]string, markers ...s
 
 func (s *accessFixture) backupFiles() map[string]string {
 	dir, files := s.T.TempDir(), map[string]string{}
-	_, err := backup.Create(s.ctx, fixture.BackupSource(s.Node(1), func() {}), backup.Dir(dir), backup.Options{Temp: s.T.TempDir()})
+	_, err := backup.Create(s.ctx, fixture.BackupSource(s.Node(1), func() {}), backup.Dir(dir), backup.Options{})
 	require.NoError(s.T, err)
 	require.NoError(s.T, filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {

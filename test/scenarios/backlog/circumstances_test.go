@@ -82,7 +82,7 @@ const backupDuration = 20 * time.Second
 
 func (c *fullCluster) startBackup() {
 	from, to := fixture.BackupSource(c.Node(1), func() {}), backup.Dir(c.T.TempDir())
-	options := backup.Options{Rate: usableBytes() / int64(backupDuration.Seconds()), Temp: c.T.TempDir()}
+	options := backup.Options{Rate: usableBytes() / int64(backupDuration.Seconds())}
 	ctx, cancel := context.WithTimeout(c.ctx, nodetest.TestTimeout)
 	c.backupResult = make(chan error, 1)
 	go func() {

@@ -142,7 +142,7 @@ func seedStandby(s *scene) {
 
 func takeBackup(s *scene) {
 	source := fixture.BackupSource(s.Node(1), func() {})
-	_, err := backup.Create(s.ctx, source, backup.Dir(s.t.TempDir()), backup.Options{Temp: s.t.TempDir()})
+	_, err := backup.Create(s.ctx, source, backup.Dir(s.t.TempDir()), backup.Options{})
 	require.NoError(s.t, err)
 }
 

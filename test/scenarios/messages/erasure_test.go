@@ -191,7 +191,7 @@ func TestRunningBackupThatDelaysErasureIsReported(t *testing.T) {
 		n := nodetest.StartSite(t, 1, 1, withEraseDeadline(t)).Node(1)
 		mustCreateQueue(t, n, "orders", api.QueueSettings{})
 		marker, asked := sendMarker(t, n, "orders"), false
-		_, err := backup.Create(nodetest.Context(t), fixture.BackupSource(n, func() {}), backup.Dir(t.TempDir()), backup.Options{Temp: t.TempDir(), Progress: func(string) {
+		_, err := backup.Create(nodetest.Context(t), fixture.BackupSource(n, func() {}), backup.Dir(t.TempDir()), backup.Options{Progress: func(string) {
 			if asked {
 				return
 			}

@@ -159,7 +159,7 @@ func TestJobsAndFiltersOnEveryLayout(t *testing.T) {
 				}
 				if layout.restore {
 					place := backup.Dir(t.TempDir())
-					_, err := backup.Create(m.Context(), fixture.BackupSource(m.Node(1), func() {}), place, backup.Options{Temp: t.TempDir()})
+					_, err := backup.Create(m.Context(), fixture.BackupSource(m.Node(1), func() {}), place, backup.Options{})
 					require.NoError(t, err)
 					m.stopAll()
 					m.restore(place)
@@ -375,7 +375,7 @@ func TestSequenceNumbersRiseThroughAMoveAndARestore(t *testing.T) {
 		m.relocate(queue, api.Copying, 1)
 		send()
 		place := backup.Dir(t.TempDir())
-		_, err = backup.Create(m.Context(), fixture.BackupSource(m.Node(1), func() {}), place, backup.Options{Temp: t.TempDir()})
+		_, err = backup.Create(m.Context(), fixture.BackupSource(m.Node(1), func() {}), place, backup.Options{})
 		require.NoError(t, err)
 		send() // the restore loses these messages
 		m.stopAll()

@@ -241,7 +241,7 @@ func TestOrderAndDeduplicationSurviveBackupAndRestore(t *testing.T) {
 		m.relocate(q, api.Copying, 1)
 		ids := mustAsk(t, m.Node(1), "q", keyedSend(groupBodies(0, 3)...)).IDs
 		place := backup.Dir(t.TempDir())
-		_, err := backup.Create(m.Context(), fixture.BackupSource(m.Node(1), func() {}), place, backup.Options{Temp: t.TempDir()})
+		_, err := backup.Create(m.Context(), fixture.BackupSource(m.Node(1), func() {}), place, backup.Options{})
 		require.NoError(t, err)
 		m.stopAll()
 		require.Len(t, backedUp(t, place, "q"), 2*testGroups)

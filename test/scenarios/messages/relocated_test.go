@@ -256,7 +256,7 @@ func TestBackupWhileQueuesAreRelocated(t *testing.T) {
 			}
 		}
 		ctx, place := m.Context(), backup.Dir(t.TempDir())
-		_, err := backup.Create(ctx, fixture.BackupSource(n, moment), place, backup.Options{Temp: t.TempDir()})
+		_, err := backup.Create(ctx, fixture.BackupSource(n, moment), place, backup.Options{})
 		require.NoError(t, err)
 		m.stopAll()
 
@@ -292,7 +292,7 @@ func TestBackupOfAQueueWithoutAnOwner(t *testing.T) {
 				assert.Empty(t, slowRelocations(t, n, time.Now()))
 				assert.Len(t, slowRelocations(t, n, time.Now().Add(time.Hour)), 1, "for the doctor")
 			}
-		}), place, backup.Options{Temp: t.TempDir()})
+		}), place, backup.Options{})
 		require.NoError(t, err)
 		m.stopAll()
 		require.Equal(t, map[api.MsgID]string{id: "m"}, backedUp(t, place, "q"))

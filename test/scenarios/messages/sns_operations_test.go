@@ -157,7 +157,7 @@ func TestFIFOTopicDeduplicatesAfterAMoveAndARestore(t *testing.T) {
 		require.Equal(t, first.IDs, news.publish("duplicate", withDedupID("1")).IDs)
 
 		place := backup.Dir(t.TempDir())
-		_, err = backup.Create(m.Context(), fixture.BackupSource(m.Node(1), func() {}), place, backup.Options{Temp: t.TempDir()})
+		_, err = backup.Create(m.Context(), fixture.BackupSource(m.Node(1), func() {}), place, backup.Options{})
 		require.NoError(t, err)
 		m.stopAll()
 		inspected := m.inspected()

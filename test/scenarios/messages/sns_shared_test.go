@@ -78,7 +78,7 @@ func TestQueuesShareOneStoredEnvelope(t *testing.T) {
 		news.requireEnvelope(0, envelopeFor)
 
 		place := backup.Dir(t.TempDir())
-		_, err = backup.Create(m.Context(), fixture.BackupSource(m.Node(1), func() {}), place, backup.Options{Temp: t.TempDir()})
+		_, err = backup.Create(m.Context(), fixture.BackupSource(m.Node(1), func() {}), place, backup.Options{})
 		require.NoError(t, err)
 		saved := backedUp(t, place, sharingQueue(1))
 		require.Len(t, saved, 1)

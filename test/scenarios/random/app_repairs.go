@@ -2,7 +2,6 @@ package random
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -122,18 +121,9 @@ func (a *app) rewindToMessages(queue string) {
 		}
 		b.owe(bodies[first:]...)
 		a.maybeMove(adminapi.Subject{Name: queue})
-		var err error
 		a.once("a rewind to a message succeeds", func(ctx context.Context) error {
-			err = a.queue(queue).RewindToMessage(ctx, ids[first])
-			if errors.Is(err, client.ErrCannotRewindToMessage) {
-				return nil
-			}
-			return err
+			return a.queue(queue).RewindToMessage(ctx, ids[first])
 		})
-		if err != nil {
-			a.exempt("a rewind to a message needs feature level 6")
-			return
-		}
 		a.drain(queue, b)
 	}
 }

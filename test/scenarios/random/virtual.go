@@ -124,7 +124,7 @@ func (v virtual) recoverTogether(survivors []*machine) *recovery.Plan {
 
 func (v virtual) backUp(m *machine, dir string) error {
 	source := fixture.BackupSource(m.node(), func() {})
-	return errorOf(backup.Create(v.context(), source, backup.Dir(dir), backup.Options{Temp: v.t.TempDir()}))
+	return errorOf(backup.Create(v.context(), source, backup.Dir(dir), backup.Options{}))
 }
 
 func (v virtual) restore(m *machine, dir string) error {

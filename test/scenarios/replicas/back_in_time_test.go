@@ -159,7 +159,7 @@ func TestCopiesOfAllNodesServeNothingWithoutTheNewestReplica(t *testing.T) {
 
 func restoreTwice(t *testing.T) *timeline {
 	l, place := newTimeline(t, 3), backup.Dir(t.TempDir())
-	_, err := backup.Create(l.Context(), fixture.BackupSource(l.Node(1), func() {}), place, backup.Options{Temp: t.TempDir()})
+	_, err := backup.Create(l.Context(), fixture.BackupSource(l.Node(1), func() {}), place, backup.Options{})
 	require.NoError(t, err)
 	for range 2 {
 		l.traffic()

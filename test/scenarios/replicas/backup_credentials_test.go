@@ -74,7 +74,7 @@ func TestRestoredSubscriptionKeepsItsHeadersSignatureAndPacing(t *testing.T) {
 		}
 		paused(true)
 		merchant.Move(m.CMQ(1))
-		_, err := backup.Create(m.Context(), fixture.BackupSource(n, func() {}), place, backup.Options{Temp: t.TempDir()})
+		_, err := backup.Create(m.Context(), fixture.BackupSource(n, func() {}), place, backup.Options{})
 		require.NoError(t, err)
 		m.Stop(1)
 

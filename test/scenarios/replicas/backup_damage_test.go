@@ -40,7 +40,7 @@ func TestBackupReplacesDamagedObjects(t *testing.T) {
 		<-time.After(time.Second)
 
 		create := func() *backup.Result {
-			r, err := backup.Create(ctx, fixture.BackupSource(n, func() {}), backup.Dir(dir), backup.Options{Temp: t.TempDir()})
+			r, err := backup.Create(ctx, fixture.BackupSource(n, func() {}), backup.Dir(dir), backup.Options{})
 			require.NoError(t, err)
 			return r
 		}

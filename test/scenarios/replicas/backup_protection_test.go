@@ -58,7 +58,7 @@ func backupOfOneNode(m *nodetest.Cluster, options nodetest.Option, asRelease02 b
 	awaitNewestLevel(m, n)
 	bodies := fillQueue(m, n, "orders")
 	require.Eventually(t, func() bool { return n.Options.Secret == nil || len(n.Meta.Table().EncryptionKeysOf(1)) > 0 }, nodetest.StepTimeout, time.Millisecond)
-	_, err := backup.Create(m.Context(), fixture.BackupSource(n, func() {}), backup.Dir(dir), backup.Options{Temp: t.TempDir()})
+	_, err := backup.Create(m.Context(), fixture.BackupSource(n, func() {}), backup.Dir(dir), backup.Options{})
 	require.NoError(t, err)
 	m.Stop(1)
 	if asRelease02 {

@@ -91,7 +91,7 @@ func TestBackupWhileMessagesChangeSets(t *testing.T) {
 			}
 		}
 		place := backup.Dir(t.TempDir())
-		_, err = backup.Create(ctx, fixture.BackupSource(n, kill), place, backup.Options{Temp: t.TempDir()})
+		_, err = backup.Create(ctx, fixture.BackupSource(n, kill), place, backup.Options{})
 		require.NoError(t, err)
 		require.Equal(t, moments, kills)
 		require.GreaterOrEqual(t, held, sets, "messages changed sets while these were asked where they end")
@@ -159,7 +159,7 @@ func TestRestoredShardsGetTheChangesMadeDuringTheBackup(t *testing.T) {
 			nodetest.Await(t, func() bool { return len(n.Meta.Table().Tasks()) == 0 })
 		}
 		place := backup.Dir(t.TempDir())
-		_, err = backup.Create(ctx, fixture.BackupSource(n, change), place, backup.Options{Temp: t.TempDir()})
+		_, err = backup.Create(ctx, fixture.BackupSource(n, change), place, backup.Options{})
 		require.NoError(t, err)
 		m.Stop(1)
 

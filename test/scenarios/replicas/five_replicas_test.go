@@ -367,7 +367,7 @@ func (c *downloadCounter) Write(line []byte) (int, error) {
 func TestRestoredClusterGrowsBackToFiveReplicas(t *testing.T) {
 	nodetest.Run(t, func(t *testing.T) {
 		c, place := fillCluster(nodetest.Start(t, 5, fiveReplicas)), backup.Dir(t.TempDir())
-		_, err := backup.Create(c.Context(), fixture.BackupSource(c.Node(1), func() {}), place, backup.Options{Temp: t.TempDir()})
+		_, err := backup.Create(c.Context(), fixture.BackupSource(c.Node(1), func() {}), place, backup.Options{})
 		require.NoError(t, err)
 		c.destroy(c.IDs()...)
 		require.Zero(t, restoreOn(c.Cluster, 1, place).Missing)

@@ -169,7 +169,7 @@ func TestCopiesYieldToClientsAndFinish(t *testing.T) {
 			var done atomic.Bool
 			go func() {
 				source := fixture.BackupSource(b.Node(far), func() {})
-				_, err := backup.Create(t.Context(), source, backup.Dir(t.TempDir()), backup.Options{Temp: t.TempDir()})
+				_, err := backup.Create(t.Context(), source, backup.Dir(t.TempDir()), backup.Options{})
 				assert.NoError(t, err)
 				done.Store(true)
 			}()

@@ -39,7 +39,7 @@ func TestClustersFromOneBackupShareOnlyTheWebhookIDsOfItsMessages(t *testing.T) 
 			require.NoError(t, err)
 		}
 		publish()
-		_, err = backup.Create(m.Context(), fixture.BackupSource(n, func() {}), place, backup.Options{Temp: t.TempDir()})
+		_, err = backup.Create(m.Context(), fixture.BackupSource(n, func() {}), place, backup.Options{})
 		require.NoError(t, err)
 
 		// deliver returns the requests for the message of the backup and for a new one, and stops the cluster.

@@ -34,7 +34,7 @@ func TestMessageIDsDifferAfterEachRestoreAndStayAcrossSites(t *testing.T) {
 		}
 		sqs(c, "CreateQueue", "QueueName", "q")
 		stored, place := send(c), backup.Dir(t.TempDir())
-		_, err := backup.Create(ctx, fixture.BackupSource(c.Node(1), func() {}), place, backup.Options{Temp: t.TempDir()})
+		_, err := backup.Create(ctx, fixture.BackupSource(c.Node(1), func() {}), place, backup.Options{})
 		require.NoError(t, err)
 		var latest string
 		for range 2 {

@@ -110,7 +110,7 @@ func TestRestoredSiteWaitsForAnOperator(t *testing.T) {
 		nodetest.Await(t, func() bool { return b.MirrorOf(ctx, "orders").Role == api.MirrorStandby && send(a) == nil })
 
 		place := backup.Dir(t.TempDir())
-		_, err = backup.Create(ctx, fixture.BackupSource(b, func() {}), place, backup.Options{Temp: t.TempDir()})
+		_, err = backup.Create(ctx, fixture.BackupSource(b, func() {}), place, backup.Options{})
 		require.NoError(t, err)
 		var bodies []string
 		require.NoError(t, backup.Messages(ctx, place, backup.Queue{Name: "orders", Temp: t.TempDir()}, func(m *api.Message, _ api.State, _ api.IDSalt) error {

@@ -163,7 +163,7 @@ func TestSiteNumberAboveNineSurvivesARestoreAndItsIndexesAreRecorded(t *testing.
 	nodetest.Run(t, func(t *testing.T) {
 		ctx, c := nodetest.Context(t), startNumbered(t, 10)
 		place := backup.Dir(t.TempDir())
-		_, err := backup.Create(ctx, fixture.BackupSource(c.Node(1), func() {}), place, backup.Options{Temp: t.TempDir()})
+		_, err := backup.Create(ctx, fixture.BackupSource(c.Node(1), func() {}), place, backup.Options{})
 		require.NoError(t, err)
 		c.Stop(1)
 		c.EmptyDisks(1)
