@@ -54,8 +54,8 @@ const (
 )
 
 // AdviceBelowFloor names the two ways in which a cluster below FloorLevel gets this release.
-const AdviceBelowFloor = "either upgrade to release 0.9.0 first and run cmq cluster version --finalize, " +
-	"or stop all nodes and then start the new release on them"
+const AdviceBelowFloor = "either run release 0.9.0 on all nodes first and finalize it with cmq cluster version --finalize, " +
+	"or stop all nodes and then start the new release on them, which cannot be rolled back"
 
 // Release returns the first release that supports the level, or "" if this program does not know the level.
 func (l Level) Release() string {

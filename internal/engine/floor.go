@@ -14,8 +14,8 @@ import (
 //   - The leader's own work, such as expiry, mirroring and the keepalive, starts only afterwards; see startWork.
 //   - A call that the leader queues nevertheless, such as a correction of the clock, stays in the queue.
 //
-// The raise is no call, so neither full disks nor any other limit can refuse it. No state records that it is needed: a
-// new leader has applied all entries of earlier terms, so the level tells whether an earlier raise was committed.
+// The raise bypasses the checks of a Call, so neither full disks nor any other limit can refuse it. No state records
+// that it is needed: a new leader has applied all entries of earlier terms, so the level shows an earlier raise.
 
 // raiseBytes is about the size of the entry that raises the level.
 const raiseBytes = 64
@@ -41,10 +41,10 @@ func (m *Machine) mustProposeRaise() bool { return m.leading && m.belowFloor() &
 
 // raiseEntry returns the entry that raises the set to the floor.
 //
-// The entry repeats the time of the previous one, so it changes nothing that depends on time. The broker derives
-// downtime from the gaps between entries, and a later time would end the current gap although no consumer can receive
-// yet. The recorded wall offset also stays valid for the set's time, so that no lock ends early after a restart. Only
-// the first entry of a set has the current time.
+// The entry repeats the time of the previous entry, for two reasons. The broker counts the gap between two entries as
+// downtime, and that gap must not end before consumers can receive. And the stored offset between the wall clock and
+// the set's time stays valid, so that no lock ends early after a restart. If the set has no previous entry, the raise
+// has the current time.
 func (m *Machine) raiseEntry() []byte {
 	m.builder.Reset(command.Header{Level: m.b.Level(), Proposer: uint64(m.cfg.Node), Number: m.number})
 	m.builder.Add(command.Op{Call: &api.RaiseLevel{Level: api.FloorLevel}})

@@ -7,8 +7,9 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 )
 
-// IsOlderProgram reports whether a program with this newest level would serve below api.FloorLevel. This program must not
-// raise a cluster to the floor while such a program runs in it.
+// IsOlderProgram reports whether a program with this newest level can serve below api.FloorLevel. That includes the release
+// whose newest level is the floor, because its cluster may not be finalized. This program must not raise a cluster to the
+// floor while such a program runs in it.
 func IsOlderProgram(newest api.ProgramLevel) bool { return newest <= api.FloorLevel }
 
 // OlderNodes returns the nodes for which IsOlderProgram is true.
@@ -30,7 +31,7 @@ func BelowFloor(node api.NodeID, version string) string {
 
 // OtherSiteBelowFloor is BelowFloor for a cluster that has the floor, while its linked site is not known to have it.
 func OtherSiteBelowFloor(site string, node api.NodeID, version string) string {
-	return fmt.Sprintf("this release needs feature level %d at both sites, but %s has not reported that level "+
-		"(is the link up? see: cmq site status), and node %d still runs cmq %s. At both sites, %s",
+	return fmt.Sprintf("this release needs feature level %d at both sites, but site %s has not reported that level, and node %d of "+
+		"this site still runs cmq %s. Check the link with: cmq site status. At each site below that level, %s",
 		api.FloorLevel, site, node, version, api.AdviceBelowFloor)
 }

@@ -24,8 +24,9 @@ func (m *Machine) maybeRaiseToFloor() {
 		m.propose(&meta.RaiseLevel{Level: api.FloorLevel})
 		return
 	}
-	// The other site is refused until it has the floor, so it may be assumed to have it. The release of the floor would
-	// not refuse it, and would send it data that it cannot read. The newest level keeps that release from returning.
+	// Record the other site as being at the floor: the link is refused until that is true. Release 0.9.0 has no such
+	// check. After a rollback it would trust this record, and send the other site data that it cannot read. So raise
+	// this site to the newest level, which prevents that rollback.
 	//
 	// RaiseLevel comes first, because it notes from the real PeerLevel whether FIFO queues have long sequence numbers.
 	sites.PeerLevel = api.FloorLevel

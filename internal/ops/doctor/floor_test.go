@@ -35,7 +35,7 @@ func TestClusterBelowTheFloorIsOneFinding(t *testing.T) {
 				return
 			}
 			requireOneFinding(t, list, Warning, "below feature level", "does not start")
-			require.Regexp(t, "upgrade to release "+last+".*--finalize.*stop all nodes", list[0].Do)
+			require.Regexp(t, "run release "+last+".*--finalize.*stop all nodes", list[0].Do)
 			require.Empty(t, unprotected(nodes))
 		})
 	}

@@ -14,7 +14,8 @@ type floorError string
 
 func (e floorError) Error() string {
 	return fmt.Sprintf("no pod was restarted, because the cluster is below feature level %d: %s. "+
-		"To stop all nodes and keep their volumes, run: kubectl delete statefulset %s --cascade=foreground",
+		"To stop all nodes and keep their volumes, run in the cluster's namespace: "+
+		"kubectl delete statefulset %s --cascade=foreground. Then repeat the upgrade, which starts them",
 		api.FloorLevel, api.AdviceBelowFloor, string(e))
 }
 

@@ -95,7 +95,7 @@ func (h hello) check(node api.NodeID, own *membership, admits func(hello) bool) 
 	case h.from == node || !admits(h):
 		return fmt.Errorf("node %d is not a peer of node %d", h.from, node)
 	}
-	return own.checkLevel(h.from, &h.self)
+	return own.checkLevel(node, h.from, &h.self)
 }
 
 // sendHello performs the dialler's side of the handshake and returns the acceptor's NodeInfo.

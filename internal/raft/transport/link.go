@@ -186,7 +186,7 @@ func (l *link) handshake(w *wire) error {
 		l.prepareForCalls(w)
 	}
 	l.t.setPeerInfo(l.to, self)
-	return own.checkLevel(l.to, &self)
+	return own.checkLevel(l.t.cfg.Node, l.to, &self)
 }
 
 // connected serves the connection until it fails or ctx ends.

@@ -124,16 +124,16 @@ const tooOld = "this program is too old: "
 
 // checkLevel returns an error if the described node does not support the cluster's feature level, or api.FloorLevel.
 //
-// Only the first error stops that node. A cluster that is still below the floor may have a majority of such nodes, and
-// one node that was upgraded by mistake must not stop them.
-func (m *membership) checkLevel(id api.NodeID, s *NodeInfo) error {
+// A node exits when it is refused with the prefix tooOld. The refusal for the floor must not have that prefix: older nodes
+// may still be the majority, and one node that was upgraded by mistake must not stop them.
+func (m *membership) checkLevel(self, id api.NodeID, s *NodeInfo) error {
 	switch {
 	case s.level() < api.ProgramLevel(m.clusterLevel):
 		return fmt.Errorf("%snode %d supports feature levels up to %d, but the cluster uses level %d; install cmq %s or newer on that node",
 			tooOld, id, s.level(), m.clusterLevel, m.clusterLevel.Release())
 	case s.level() < api.FloorLevel:
-		return fmt.Errorf("node %d supports feature levels up to %d, but another node runs cmq %s, which needs level %d: %s",
-			id, s.level(), m.self.Version, api.FloorLevel, api.AdviceBelowFloor)
+		return fmt.Errorf("node %d supports feature levels up to %d, but node %d runs cmq %s, which needs level %d: %s",
+			id, s.level(), self, m.self.Version, api.FloorLevel, api.AdviceBelowFloor)
 	}
 	return nil
 }

@@ -106,7 +106,7 @@ func TestNodesWithoutAClusterAskEachOther(t *testing.T) {
 func TestProgramsThatDoNotKnowTheLevelAreRefused(t *testing.T) {
 	const supports = "node 2 supports feature levels up to 8, but "
 	for inForce, want := range map[api.ClusterLevel]string{
-		api.Level8:     supports + "another node runs cmq x, which needs level 9: " + api.AdviceBelowFloor,
+		api.Level8:     supports + "node 1 runs cmq x, which needs level 9: " + api.AdviceBelowFloor,
 		api.FloorLevel: "this program is too old: " + supports + "the cluster uses level 9; install cmq 0.9.0 or newer on that node",
 	} {
 		tr, h, _ := singleNode(t, func(c *transport.Config) { c.ClusterLevel, c.Self.Version = inForce, "x" })

@@ -103,8 +103,8 @@ func MarkWentBack(ctx context.Context, c Store, other api.Site) error {
 var errRelinked = errors.New("the link between the sites was ended or replaced while this operation was running")
 
 // ErrOtherBelowFloor means that the peer has a feature level below api.FloorLevel. Both sites show its text.
-var ErrOtherBelowFloor = fmt.Errorf("one site runs a release that needs feature level %d, and the other site is at a lower level. "+
-	"At that site, %s", api.FloorLevel, api.AdviceBelowFloor)
+var ErrOtherBelowFloor = fmt.Errorf("one site runs a release that needs feature level %d at both sites. "+
+	"At the site where cmq cluster version shows a lower level, %s", api.FloorLevel, api.AdviceBelowFloor)
 
 // CheckHistory returns nil if the peer has api.FloorLevel and neither site went back in time, so that the two may communicate.
 // The table may be out of date, as for CheckPosition.
