@@ -21,7 +21,11 @@ func TestCallThatArrivesAfterItsExpiryIsRefused(t *testing.T) {
 	r.open(nil)
 	r.send("kept")
 	for kind := api.Kind(1); kind < api.KindEnd; kind++ {
-		req := r.expiring(kind.New())
+		call := kind.New()
+		if call == nil { // a reserved number
+			continue
+		}
+		req := r.expiring(call)
 		if !req.CanExpire() {
 			continue
 		}

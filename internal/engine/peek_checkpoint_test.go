@@ -18,7 +18,7 @@ func (r *rig) list(ask api.Peek, pause int, meanwhile func()) (list []string, ma
 		messages, page := r.peek(ask, 2)
 		require.True(r.t, page.Checkpoint.Valid(), page.Checkpoint)
 		for i, m := range messages {
-			if !repeats.Visit(m.ID, page.MayMove(i)) {
+			if !repeats.Visit(m.ID, page.Messages[i].MayMove) {
 				list = append(list, string(m.Body))
 			}
 		}
