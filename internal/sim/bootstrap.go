@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/backoff"
 	"github.com/opencmq/cmq/internal/cluster/bootstrap"
 	"github.com/opencmq/cmq/internal/store/datadir"
@@ -54,7 +55,10 @@ func (s *site) bootstrapped() bool {
 // bootstrapInfo returns what the node reports about itself to other nodes.
 func (n *node) bootstrapInfo() bootstrap.Node {
 	id := n.dir.Identity()
-	return bootstrap.Node{ID: n.id, Name: clusterName, Nodes: n.site.nodeIDs(), Cluster: id.ID, Stamp: id.Stamp, Promise: id.Promised}
+	return bootstrap.Node{
+		ID: n.id, Name: clusterName, Nodes: n.site.nodeIDs(), Cluster: id.ID, Stamp: id.Stamp, Promise: id.Promised,
+		Level: api.NewestLevel,
+	}
 }
 
 // discoverCluster asks the other nodes for their state, and joins or bootstraps a cluster. If the responses decide nothing, it asks
