@@ -74,12 +74,6 @@ func JoinCheckpoints(list []Checkpoint) Checkpoint {
 	return Checkpoint(strings.Join(texts, ","))
 }
 
-// MayMove reports whether message i may get a new position. A page of an earlier release does not say so, and every
-// message in a delayed lane then counts.
-func (r *PeekResult) MayMove(i int) bool {
-	return r.Messages[i].MayMove || (r.Checkpoint == "" && DueTimeOf(r.Messages[i].At.Lane) != 0)
-}
-
 // Repeats has the ids of the listed messages that may still get a new position.
 type Repeats map[MsgID]bool
 

@@ -35,7 +35,7 @@ const (
 	KindJob
 	KindListLoads
 	KindDeadLetterNow
-	KindListReplicas
+	_ // reserved: release 0.2.0 listed the replicas of a set with it
 	KindReportUsage
 	KindAskReplica
 	KindReadMeters
@@ -88,7 +88,6 @@ var kinds = [KindEnd]traits{
 	KindListPrepared:  {name: "ListPrepared", new: empty[ListPrepared], clients: true, repeatable: true},
 	KindPeek:          {name: "Peek", new: empty[Peek], clients: true, repeatable: true},
 	KindListLoads:     {name: "ListLoads", new: empty[ListLoads], repeatable: true},
-	KindListReplicas:  {name: "ListReplicas", new: empty[ListReplicas], repeatable: true},
 	KindAskReplica:    {name: "AskReplica", new: empty[AskReplica], repeatable: true},
 	KindReadMeters:    {name: "ReadMeters", new: empty[ReadMeters], repeatable: true},
 	KindWatch:         {name: "Watch", new: empty[Watch], waits: true, repeatable: true},

@@ -2,12 +2,6 @@ package api
 
 import "time"
 
-// ListReplicas only reserves the number of its kind. No node sends or answers it.
-type ListReplicas struct{}
-
-// Kind implements Call.
-func (*ListReplicas) Kind() Kind { return KindListReplicas }
-
 // AskReplica lets a backup send the leader of a set one of the requests that replicas send each other. Request.Shard is not used.
 //
 // Reply: Payload is the response. It is empty if the leader no longer keeps the data that this requester is copying.
